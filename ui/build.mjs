@@ -17,7 +17,10 @@ const write = {
       if (result.errors.length > 0) return;
       rmSync(join(dist, "assets"), { recursive: true, force: true });
       mkdirSync(join(dist, "assets"), { recursive: true });
-      const pages = ["index.html", "terminal.html"].map((name) => [name, readFileSync(join(here, "src", name), "utf8")]);
+      const pages = ["index.html", "terminal.html"].map((name) => [
+        name,
+        readFileSync(join(here, "src", name), "utf8"),
+      ]);
       for (const file of result.outputFiles) {
         const name = basename(file.path);
         writeFileSync(join(dist, "assets", name + ".gz"), gzipSync(file.contents, { level: 9 }));
@@ -30,7 +33,11 @@ const write = {
 };
 
 const build = await context({
-  entryPoints: { app: join(here, "src/app.tsx"), theme: join(here, "src/theme.ts"), terminal: join(here, "src/terminal.ts") },
+  entryPoints: {
+    app: join(here, "src/app.tsx"),
+    theme: join(here, "src/theme.ts"),
+    terminal: join(here, "src/terminal.ts"),
+  },
   outdir: join(dist, "assets"),
   bundle: true,
   minify: true,

@@ -4,11 +4,45 @@ import { fileURLToPath } from "node:url";
 
 /** The types that the UI uses. The types that they refer to are added automatically. */
 const rootTypes = [
-  "Overview", "JobListItem", "JobView", "AllocListItem", "AllocView", "NodeListItem", "NodeView", "Explanation",
-  "NodeExplanation", "FuzzySearchAnswer", "SearchAnswer", "JobVersionsAnswer", "LogLine", "AllocExplanation", "CheckStatus",
-  "AllocStats", "HostStats", "FileInfo", "JobPlanAnswer", "JobParseAnswer", "JobRegisterAnswer", "JobSubmission",
-  "DeploymentView", "DispatchAnswer", "Topology", "Room", "DrainAnswer", "AgentSelf", "RecoveryView",
-  "ServicesOfNamespace", "ServiceRegistration", "IngressRoute", "NameMeaning", "EventItem", "Activity", "UIConfig", "ACLSelf", "VariableMetadata", "NewACLToken",
+  "Overview",
+  "JobListItem",
+  "JobView",
+  "AllocListItem",
+  "AllocView",
+  "NodeListItem",
+  "NodeView",
+  "Explanation",
+  "NodeExplanation",
+  "FuzzySearchAnswer",
+  "SearchAnswer",
+  "JobVersionsAnswer",
+  "LogLine",
+  "AllocExplanation",
+  "CheckStatus",
+  "AllocStats",
+  "HostStats",
+  "FileInfo",
+  "JobPlanAnswer",
+  "JobParseAnswer",
+  "JobRegisterAnswer",
+  "JobSubmission",
+  "DeploymentView",
+  "DispatchAnswer",
+  "Topology",
+  "Room",
+  "DrainAnswer",
+  "AgentSelf",
+  "RecoveryView",
+  "ServicesOfNamespace",
+  "ServiceRegistration",
+  "IngressRoute",
+  "NameMeaning",
+  "EventItem",
+  "Activity",
+  "UIConfig",
+  "ACLSelf",
+  "VariableMetadata",
+  "NewACLToken",
 ];
 
 /** Returns the contents of src/types.ts for an OpenAPI document. */
@@ -42,7 +76,9 @@ export function types(openapi) {
     out += `\nexport interface ${name} {\n`;
     for (const [field, type] of Object.entries(s.properties)) {
       // Request schemas list no required fields. In responses, their scalar fields are always present.
-      const required = s.required ? s.required.includes(field) : !type.$ref && !["array", "object"].includes([type.type].flat()[0]);
+      const required = s.required
+        ? s.required.includes(field)
+        : !type.$ref && !["array", "object"].includes([type.type].flat()[0]);
       out += `  ${field}${required ? "" : "?"}: ${typeOf(type)};\n`;
     }
     out += "}\n";

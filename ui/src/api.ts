@@ -71,7 +71,12 @@ export async function request(path: string, init: RequestInit = {}): Promise<Res
   }
   if (res.ok || res.status === 304) return res;
   const body = await res.json().catch(() => ({}));
-  throw new ApiError(body.Code ?? "unknown", body.Message ?? `the agent responded with status ${res.status}`, body.Next, body.Notes);
+  throw new ApiError(
+    body.Code ?? "unknown",
+    body.Message ?? `the agent responded with status ${res.status}`,
+    body.Next,
+    body.Notes,
+  );
 }
 
 /** Sends a GET request and decodes the JSON response. The data is undefined if the given ETag still matches. */

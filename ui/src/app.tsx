@@ -59,7 +59,13 @@ function Header({ data }: { data?: Overview }) {
 const Logo = () => (
   <svg viewBox="0 0 24 24" aria-hidden="true">
     <g fill="var(--running)">
-      {[[5, 8], [12, 5.4], [19, 8], [8.4, 13], [15.6, 13]].map(([x, y]) => (
+      {[
+        [5, 8],
+        [12, 5.4],
+        [19, 8],
+        [8.4, 13],
+        [15.6, 13],
+      ].map(([x, y]) => (
         <circle key={x} cx={x} cy={y} r="2.6" />
       ))}
     </g>
@@ -94,12 +100,18 @@ function StaleBanner({ data }: { data?: Overview }) {
     <div class="banner" role="alert">
       <StatusIcon state="unknown" />
       <p>
-        <b>{reachable ? "The cluster has no leader." : "This agent is unreachable."}</b> Running workloads are not affected. The data shown is {formatDuration(age())} old{reachable ? ", and changes will fail until quorum is restored." : "."}
+        <b>{reachable ? "The cluster has no leader." : "This agent is unreachable."}</b> Running workloads are not
+        affected. The data shown is {formatDuration(age())} old
+        {reachable ? ", and changes will fail until quorum is restored." : "."}
       </p>
       {!reachable &&
         others.map((s) => (
-          <a key={s.ID} class="btn" href={`${scheme}//${s.HTTPAddr}/ui/${pagePath}`}
-            title={s.Alive ? "" : "This server was also unreachable"}>
+          <a
+            key={s.ID}
+            class="btn"
+            href={`${scheme}//${s.HTTPAddr}/ui/${pagePath}`}
+            title={s.Alive ? "" : "This server was also unreachable"}
+          >
             Go to {s.Name}
           </a>
         ))}
@@ -113,7 +125,9 @@ function DownloadFailure() {
     <div class="banner" role="alert">
       <StatusIcon state="unknown" />
       <p>{downloadFailure.value}</p>
-      <button class="btn" onClick={() => (downloadFailure.value = "")}>Dismiss</button>
+      <button class="btn" onClick={() => (downloadFailure.value = "")}>
+        Dismiss
+      </button>
     </div>
   );
 }
@@ -127,8 +141,12 @@ function Nav({ data }: { data?: Overview }) {
       {routes
         .filter((r) => r.icon)
         .map((r) => (
-          <a key={r.path} href={r.path || "./"} aria-current={section === r.path ? "page" : undefined}
-            class={`${r.wide ? "wide" : ""} ${r.footer ? "footer" : ""}`}>
+          <a
+            key={r.path}
+            href={r.path || "./"}
+            aria-current={section === r.path ? "page" : undefined}
+            class={`${r.wide ? "wide" : ""} ${r.footer ? "footer" : ""}`}
+          >
             <Icon name={r.icon!} />
             {r.title}
             {r.path === "" && problems > 0 && (
@@ -153,7 +171,9 @@ function CurrentUser() {
   return (
     <p>
       Logged in as {self.Name || (self.AccessorID ? `token ${shortID(self.AccessorID)}` : "anonymous")}.{" "}
-      <button class="link" onClick={self.AccessorID ? logOut : logIn}>{self.AccessorID ? "Log out" : "Log in"}</button>
+      <button class="link" onClick={self.AccessorID ? logOut : logIn}>
+        {self.AccessorID ? "Log out" : "Log in"}
+      </button>
     </p>
   );
 }
@@ -162,7 +182,11 @@ function NotFound() {
   return (
     <div class="panel empty">
       <b>Page not found: {currentLocation.value.path.join("/")}</b>
-      The link may be from another version of Drover. Go to the <a href="./"><u>overview</u></a>.
+      The link may be from another version of Drover. Go to the{" "}
+      <a href="./">
+        <u>overview</u>
+      </a>
+      .
     </div>
   );
 }
@@ -181,7 +205,14 @@ function App() {
   }, [path.join("/"), problems, data?.Cluster.Name]);
   return (
     <div class="app">
-      <a class="skip" href="#main" onClick={(e) => { e.preventDefault(); main.current?.focus(); }}>
+      <a
+        class="skip"
+        href="#main"
+        onClick={(e) => {
+          e.preventDefault();
+          main.current?.focus();
+        }}
+      >
         Skip to content
       </a>
       <Header data={data} />

@@ -16,8 +16,8 @@ export function useMissingPermission(capability: string, namespace?: string): st
   const { data: self } = useSelf(namespace);
   if (!self || self.Open || self.Management || self.Capabilities?.includes(capability)) return "";
   const scope = namespace ? ` in namespace ${namespace}` : "";
-const reason = self.AccessorID ? "which your token does not grant" : "and you are not logged in";
-return `requires ${capability}${scope}, ${reason}`;
+  const reason = self.AccessorID ? "which your token does not grant" : "and you are not logged in";
+  return `requires ${capability}${scope}, ${reason}`;
 }
 
 /** Shares the token between tabs. A message is a token, "" for a logout, or null to request the token. */
@@ -108,11 +108,13 @@ function download(e: MouseEvent) {
   if (!a || !token() || a.href.startsWith("blob:")) return;
   e.preventDefault();
   downloadFailure.value = "";
-  request(a.href, { signal: new AbortController().signal }).then(async (res) => {
-    const link = document.createElement("a");
-    link.href = URL.createObjectURL(await res.blob());
-    link.download = a.download;
-    link.click();
-    URL.revokeObjectURL(link.href);
-  }).catch((e: Error) => (downloadFailure.value = `Failed to download ${a.download}: ${e.message}`));
+  request(a.href, { signal: new AbortController().signal })
+    .then(async (res) => {
+      const link = document.createElement("a");
+      link.href = URL.createObjectURL(await res.blob());
+      link.download = a.download;
+      link.click();
+      URL.revokeObjectURL(link.href);
+    })
+    .catch((e: Error) => (downloadFailure.value = `Failed to download ${a.download}: ${e.message}`));
 }

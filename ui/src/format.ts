@@ -7,7 +7,8 @@ const number = new Intl.NumberFormat("en");
 export const formatCount = (n: number) => number.format(n);
 
 /** Formats a count with a noun: "1 node", "3 nodes". */
-export const pluralize = (n: number, singular: string, plural = `${singular}s`) => `${formatCount(n)} ${n === 1 ? singular : plural}`;
+export const pluralize = (n: number, singular: string, plural = `${singular}s`) =>
+  `${formatCount(n)} ${n === 1 ? singular : plural}`;
 
 /** Formats MiB: "3.5 GiB". */
 export function formatMiB(mib: number): string {
@@ -42,7 +43,8 @@ export const formatAge = (ns: number) => formatDuration(now.value - ns / 1e6);
 export const formatDate = (ns: number) => new Date(ns / 1e6).toLocaleString();
 
 /** Formats an API timestamp as hours and minutes. */
-export const formatTime = (ns: number) => new Date(ns / 1e6).toLocaleTimeString([], { hour: "2-digit", minute: "2-digit", hourCycle: "h23" });
+export const formatTime = (ns: number) =>
+  new Date(ns / 1e6).toLocaleTimeString([], { hour: "2-digit", minute: "2-digit", hourCycle: "h23" });
 
 /** Returns the first eight characters of an ID, which the CLI accepts as a prefix. */
 export const shortID = (id: string) => id.slice(0, 8);
@@ -52,11 +54,12 @@ export const shortID = (id: string) => id.slice(0, 8);
  * "HTTP check of service api", or "check of service api" if the type is not known.
  */
 export function checkDisplayName(name: string, type = ""): string {
-const match = /^service: "(.*)" check( \d+)?$/.exec(name);
-if (!match) return name;
-const kind = { http: "HTTP ", tcp: "TCP ", grpc: "gRPC ", script: "Script " }[type] ?? "";
-return `${kind}check${match[2] ?? ""} of service ${match[1]}`;
+  const match = /^service: "(.*)" check( \d+)?$/.exec(name);
+  if (!match) return name;
+  const kind = { http: "HTTP ", tcp: "TCP ", grpc: "gRPC ", script: "Script " }[type] ?? "";
+  return `${kind}check${match[2] ?? ""} of service ${match[1]}`;
 }
 
 /** Replaces the quoted default names of health checks in a message from the server. */
-export const withCheckDisplayNames = (message: string) => message.replace(/\b(check) "service: \\"(.*?)\\" check( \d+)?"/gi, "$1$3 of service $2");
+export const withCheckDisplayNames = (message: string) =>
+  message.replace(/\b(check) "service: \\"(.*?)\\" check( \d+)?"/gi, "$1$3 of service $2");

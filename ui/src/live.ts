@@ -143,7 +143,10 @@ export function watchCluster() {
     now.value = Date.now();
     if (!stream && now.value - lastOwnerMessage > ownerTimeout) {
       stream = new AbortController();
-      void listen(stream.signal, () => { refresh(); broadcast("changed"); });
+      void listen(stream.signal, () => {
+        refresh();
+        broadcast("changed");
+      });
     }
     if (stream) broadcast("listening");
   };
@@ -179,7 +182,7 @@ async function readEvents(signal: AbortSignal, onChange: () => void) {
   const res = await request("v1/event/stream?namespace=*&payload=none&every=1s", { signal });
   const reader = res.body!.pipeThrough(new TextDecoderStream()).getReader();
   onChange();
-  for (let rest = ""; ; ) {
+  for (let rest = ""; ;) {
     const { value, done } = await reader.read();
     if (done) return;
     const lines = (rest + value).split("\n");

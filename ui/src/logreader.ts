@@ -26,10 +26,18 @@ const maxClockSkew = 10_000; // tolerated clock difference between nodes, in mil
 const batchDelay = 60; // milliseconds for which lines are batched before delivery
 
 /** Returns the API path of the logs, with any extra query parameters. */
-export function logsPath(source: LogSource, filter: LogFilter, extra: Record<string, string | number | boolean> = {}): string {
+export function logsPath(
+  source: LogSource,
+  filter: LogFilter,
+  extra: Record<string, string | number | boolean> = {},
+): string {
   const path = query(`v1/job/${encodeURIComponent(source.job)}/logs`, {
-    namespace: source.namespace, stale: true, type: filter.type, previous: filter.previous,
-    since: filter.from ? new Date(filter.from).toISOString() : "", ...extra,
+    namespace: source.namespace,
+    stale: true,
+    type: filter.type,
+    previous: filter.previous,
+    since: filter.from ? new Date(filter.from).toISOString() : "",
+    ...extra,
   });
   const lists = [...(source.allocs ?? []).map((id) => ["alloc", id]), ...filter.match.map((m) => ["match", m])];
   return path + lists.map(([name, value]) => `&${name}=${encodeURIComponent(value!)}`).join("");
@@ -39,7 +47,12 @@ export function logsPath(source: LogSource, filter: LogFilter, extra: Record<str
  * Calls onLines with new lines until the signal aborts. A call with no lines means that the backlog has been delivered.
  * It throws an ApiError if retrying would not help.
  */
-export async function readLogs(source: LogSource, filter: LogFilter, signal: AbortSignal, onLines: (batch: LogLine[]) => void) {
+export async function readLogs(
+  source: LogSource,
+  filter: LogFilter,
+  signal: AbortSignal,
+  onLines: (batch: LogLine[]) => void,
+) {
   const offsets = new Map<string, number>(); // last delivered offset, by stream
   let newest = 0;
   let backlogRead = false;
@@ -72,7 +85,10 @@ export async function readLogs(source: LogSource, filter: LogFilter, signal: Abo
     await whenVisible();
     const since = new Date(newest / 1e6 - maxClockSkew).toISOString();
     const tail = Math.max(20, Math.floor(maxLines / 2 / Math.max(1, source.streams)));
-    const path = logsPath(source, filter, { follow: !filter.previous, ...(resuming ? { since } : filter.from ? {} : { tail }) });
+    const path = logsPath(source, filter, {
+      follow: !filter.previous,
+      ...(resuming ? { since } : filter.from ? {} : { tail }),
+    });
     try {
       if (await readStream(path, signal, onLine)) return flush();
     } catch (e) {
@@ -93,7 +109,7 @@ async function readStream(path: string, signal: AbortSignal, onLine: (l: LogLine
   try {
     const res = await request(path, { signal: AbortSignal.any([signal, controller.signal]) });
     const reader = res.body!.pipeThrough(new TextDecoderStream()).getReader();
-    for (let rest = ""; ; ) {
+    for (let rest = ""; ;) {
       const { value, done } = await reader.read();
       if (done) return true;
       const parts = (rest + value).split("\n");

@@ -36,8 +36,11 @@ export function visibleProblems(o: Overview | undefined): Problem[] {
 
 /** Returns the problems of a job, most severe first. */
 export function jobProblems(o: Overview | undefined, id: string, ns: string): Problem[] {
-  return (o?.Problems ?? []).filter((p) => p.Subject.Type === "job" && p.Subject.ID === id && p.Subject.Namespace === ns);
+  return (o?.Problems ?? []).filter(
+    (p) => p.Subject.Type === "job" && p.Subject.ID === id && p.Subject.Namespace === ns,
+  );
 }
 
 /** Returns the most severe problem of a job. */
-export const worstJobProblem = (o: Overview | undefined, id: string, ns: string): Problem | undefined => jobProblems(o, id, ns)[0];
+export const worstJobProblem = (o: Overview | undefined, id: string, ns: string): Problem | undefined =>
+  jobProblems(o, id, ns)[0];

@@ -53,7 +53,11 @@ export function installRouter() {
     const a = (e.target as Element).closest?.("a");
     if (!a || e.defaultPrevented || e.button || e.metaKey || e.ctrlKey || e.shiftKey || e.altKey || a.target) return;
     const url = new URL(a.href);
-    if (url.origin !== uiBase.origin || !url.pathname.startsWith(uiBase.pathname) || a.getAttribute("href")?.startsWith("#")) {
+    if (
+      url.origin !== uiBase.origin ||
+      !url.pathname.startsWith(uiBase.pathname) ||
+      a.getAttribute("href")?.startsWith("#")
+    ) {
       return;
     }
     e.preventDefault();
@@ -74,6 +78,7 @@ export const jobURL = (id: string, namespace: string) => `jobs/${encode(id)}@${e
 export const editJobURL = (id: string, namespace: string) => `jobs/run?job=${encode(`${id}@${namespace}`)}`;
 export const allocURL = (id: string) => `allocations/${encode(id)}`;
 /** Returns the URL of the events between two API timestamps. */
-export const eventsURL = (from: number, until: number) => `events?from=${Math.floor(from / 1e6)}&until=${Math.ceil(until / 1e6)}`;
+export const eventsURL = (from: number, until: number) =>
+  `events?from=${Math.floor(from / 1e6)}&until=${Math.ceil(until / 1e6)}`;
 export const serviceURL = (name: string, namespace: string) => `services/${encode(name)}@${encode(namespace)}`;
 export const nodeURL = (id: string) => `clients/${encode(id)}`;

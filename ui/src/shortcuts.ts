@@ -21,7 +21,12 @@ function focusSearch() {
   else openPalette();
 }
 
-const actions: Record<string, () => void> = { "/": focusSearch, "?": openShortcutHelp, j: () => moveFocus(1), k: () => moveFocus(-1) };
+const actions: Record<string, () => void> = {
+  "/": focusSearch,
+  "?": openShortcutHelp,
+  j: () => moveFocus(1),
+  k: () => moveFocus(-1),
+};
 
 export function installShortcuts() {
   let prefixTime = 0;

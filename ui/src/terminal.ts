@@ -32,7 +32,13 @@ const chunkSize = 16_384; // maximum bytes of input per message
 /** Returns the terminal colors for the page's current theme. */
 function theme() {
   const { color, backgroundColor } = getComputedStyle(document.body);
-  return { background: backgroundColor, foreground: color, cursor: color, cursorAccent: backgroundColor, selectionBackground: "#7f9fbf66" };
+  return {
+    background: backgroundColor,
+    foreground: color,
+    cursor: color,
+    cursorAccent: backgroundColor,
+    selectionBackground: "#7f9fbf66",
+  };
 }
 
 const term = new Terminal({
@@ -53,14 +59,21 @@ const toBase64 = (data: Uint8Array) => btoa(String.fromCharCode(...data));
  * task.
  */
 function run(command: string[]): Promise<string | undefined> {
-  const url = new URL(query(`v1/client/allocation/${params.get("alloc")}/exec`, {
-    task: params.get("task") ?? "", tty: true, ws_handshake: true, command: JSON.stringify(command),
-  }), apiBase);
+  const url = new URL(
+    query(`v1/client/allocation/${params.get("alloc")}/exec`, {
+      task: params.get("task") ?? "",
+      tty: true,
+      ws_handshake: true,
+      command: JSON.stringify(command),
+    }),
+    apiBase,
+  );
   url.protocol = url.protocol.replace("http", "ws");
   const socket = new WebSocket(url);
   const send = (message: object) => socket.readyState === WebSocket.OPEN && socket.send(JSON.stringify(message));
   const sendInput = (data: Uint8Array) => {
-    for (let i = 0; i < data.length; i += chunkSize) send({ stdin: { data: toBase64(data.subarray(i, i + chunkSize)) } });
+    for (let i = 0; i < data.length; i += chunkSize)
+      send({ stdin: { data: toBase64(data.subarray(i, i + chunkSize)) } });
   };
   const sendSize = () => send({ tty_size: { height: term.rows, width: term.cols } });
   const heartbeatTimer = setInterval(() => send({}), heartbeatInterval);
@@ -85,7 +98,8 @@ function run(command: string[]): Promise<string | undefined> {
       if (!started) postStatus({ command: command.join(" ") });
       started = true;
     }
-    if (out.error) outcome = out.result?.exit_code === notFound ? undefined : `${out.error.Message}. ${out.error.Next ?? ""}`;
+    if (out.error)
+      outcome = out.result?.exit_code === notFound ? undefined : `${out.error.Message}. ${out.error.Next ?? ""}`;
     else if (out.exited) outcome = `Exited with code ${out.result?.exit_code ?? 0}.`;
   };
   return new Promise((done) => {
@@ -106,7 +120,11 @@ async function session() {
     postStatus({ ended });
     return;
   }
-  postStatus({ ended: requested ? `Command not found in the task: ${commands[0]![0]}` : "No shell was found in the image. Enter a command to run." });
+  postStatus({
+    ended: requested
+      ? `Command not found in the task: ${commands[0]![0]}`
+      : "No shell was found in the image. Enter a command to run.",
+  });
 }
 
 const applyTheme = () => (term.options.theme = theme());

@@ -11,7 +11,10 @@ let reader;
 
 describe("a cluster that requires tokens", () => {
   before(async () => {
-    await call(cluster.url, "PUT", "/v1/acl/policy/readers", { Namespaces: [{ Name: "*", Access: "read" }], Node: "read" });
+    await call(cluster.url, "PUT", "/v1/acl/policy/readers", {
+      Namespaces: [{ Name: "*", Access: "read" }],
+      Node: "read",
+    });
     reader = (await call(cluster.url, "PUT", "/v1/acl/token", { Name: "rita", Policies: ["readers"] })).SecretID;
   });
 
@@ -41,7 +44,10 @@ describe("a cluster that requires tokens", () => {
     const second = await context.newPage(); // a new tab gets the token from the other tabs
     await second.goto(`${cluster.url}/ui/`);
     await second.getByRole("navigation", { name: "Main" }).getByText("Logged in as rita").waitFor();
-    assert.deepEqual(urls.filter((url) => url.includes(reader)), []);
+    assert.deepEqual(
+      urls.filter((url) => url.includes(reader)),
+      [],
+    );
     assert.deepEqual(await context.cookies(), []);
     assert.ok(!(await page.evaluate(() => JSON.stringify(localStorage))).includes(reader));
 
@@ -57,13 +63,21 @@ describe("a cluster that requires tokens", () => {
   });
 
   test("the link of drover ui logs in once", async () => {
-    const once = (await call(cluster.url, "PUT", "/v1/acl/token", { Name: "root@ams-01", Type: "one-time", ExpirationTTL: 60e9 })).SecretID;
-    for (const [first, text] of [[true, "Logged in as root@ams-01"], [false, "This link was used"]]) {
+    const once = (
+      await call(cluster.url, "PUT", "/v1/acl/token", { Name: "root@ams-01", Type: "one-time", ExpirationTTL: 60e9 })
+    ).SecretID;
+    for (const [first, text] of [
+      [true, "Logged in as root@ams-01"],
+      [false, "This link was used"],
+    ]) {
       const { context, urls, page } = await newVisitor();
       await page.goto(`${cluster.url}/ui/jobs#login=${once}`);
       await page.getByText(text).first().waitFor();
       assert.equal(new URL(page.url()).hash, "");
-      assert.deepEqual(urls.filter((url) => new URL(url).search.includes(once)), []);
+      assert.deepEqual(
+        urls.filter((url) => new URL(url).search.includes(once)),
+        [],
+      );
       if (first) assert.ok(await page.getByRole("link", { name: "Run job" }).isVisible());
       await context.close();
     }
@@ -72,12 +86,17 @@ describe("a cluster that requires tokens", () => {
   /** Creates a token and a login link for it, as `drover ui` does. */
   async function createLoginLink(name, policy) {
     const user = await call(cluster.url, "PUT", "/v1/acl/token", { Name: name, Policies: [policy] });
-    const res = await fetch(`${cluster.url}/v1/acl/token/onetime`, { method: "PUT", headers: { "X-Drover-Token": user.SecretID } });
+    const res = await fetch(`${cluster.url}/v1/acl/token/onetime`, {
+      method: "PUT",
+      headers: { "X-Drover-Token": user.SecretID },
+    });
     return { user, fragment: `#login=${(await res.json()).OneTimeSecretID}` };
   }
 
   const runningAlloc = async () =>
-    (await call(cluster.url, "GET", "/v1/job/search/allocations")).find((a) => a.DesiredStatus === "run" && a.ClientStatus === "running");
+    (await call(cluster.url, "GET", "/v1/job/search/allocations")).find(
+      (a) => a.DesiredStatus === "run" && a.ClientStatus === "running",
+    );
 
   test("a link logs in a user of one namespace, until that user's token is deleted", async () => {
     const { user, fragment } = await createLoginLink("dana", "developer@default");
@@ -88,12 +107,18 @@ describe("a cluster that requires tokens", () => {
     await page.getByText("drover ui", { exact: true }).waitFor();
     await page.goto(`${cluster.url}/ui/${fragment}`); // only the fragment changes
     await page.getByText("Logged in as dana").waitFor();
-    assert.deepEqual(sent.filter((text) => text.includes(fragment.split("=")[1])), []);
+    assert.deepEqual(
+      sent.filter((text) => text.includes(fragment.split("=")[1])),
+      [],
+    );
 
     const alloc = await runningAlloc();
     await page.goto(`${cluster.url}/ui/allocations/${alloc.ID}`);
     await page.getByText("index loaded in 4.1 s").first().waitFor();
-    const [file] = await Promise.all([page.waitForEvent("download"), page.getByRole("link", { name: "Download" }).first().click()]);
+    const [file] = await Promise.all([
+      page.waitForEvent("download"),
+      page.getByRole("link", { name: "Download" }).first().click(),
+    ]);
     assert.match(await readFile(await file.path(), "utf8"), /index loaded/);
     await page.getByRole("link", { name: "Terminal" }).click();
     await page.frameLocator("iframe").locator(".xterm-rows").getByText("$").waitFor();
@@ -110,7 +135,10 @@ describe("a cluster that requires tokens", () => {
     const { context, page } = await newVisitor();
     await page.goto(`${cluster.url}/ui/servers${fragment}`);
     await page.getByRole("link", { name: "Download snapshot" }).click();
-    await page.getByRole("alert").getByText(/Failed to download .* (needs|requires) /).waitFor();
+    await page
+      .getByRole("alert")
+      .getByText(/Failed to download .* (needs|requires) /)
+      .waitFor();
     await page.goto(`${cluster.url}/ui/allocations/${(await runningAlloc()).ID}/exec`);
     await page.getByText("Permission denied").waitFor();
 

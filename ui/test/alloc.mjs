@@ -6,7 +6,9 @@ import { cluster, open, page, expectText } from "./fixtures.mjs";
 import { call } from "./cluster.mjs";
 
 const allocOf = async (job) =>
-  (await call(cluster.url, "GET", `/v1/job/${job}/allocations`)).find((a) => a.Index === 0 && a.DesiredStatus === "run");
+  (await call(cluster.url, "GET", `/v1/job/${job}/allocations`)).find(
+    (a) => a.Index === 0 && a.DesiredStatus === "run",
+  );
 
 test("files can be viewed and downloaded", async () => {
   const alloc = await allocOf("search");

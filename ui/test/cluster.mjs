@@ -61,11 +61,18 @@ export async function call(url, method, path, body) {
 }
 
 /** Registers a job with one group. The script configures its task; see package runtime/fake. */
-export function runJob(url, id, { count = 1, memory = 64, type = "service", script = {}, update, namespace = "default", restart, service } = {}) {
-  const port = service ? { Networks: [{ DynamicPorts: [{ Label: "http" }] }], Services: [{ PortLabel: "http", ...service }] } : {};
+export function runJob(
+  url,
+  id,
+  { count = 1, memory = 64, type = "service", script = {}, update, namespace = "default", restart, service } = {},
+) {
+  const port = service
+    ? { Networks: [{ DynamicPorts: [{ Label: "http" }] }], Services: [{ PortLabel: "http", ...service }] }
+    : {};
   const group = {
     ...port,
-    Name: id, Count: count,
+    Name: id,
+    Count: count,
     Tasks: [{ Name: "server", Driver: "fake", Config: script, Resources: { CPU: 20, MemoryMB: memory } }],
     ...(update ? { Update: update } : {}),
     ...(restart ? { RestartPolicy: restart } : {}),

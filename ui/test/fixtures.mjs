@@ -32,7 +32,13 @@ export async function newPage(url = cluster.url) {
   // a bug in the page.
   page.on("console", (m) => m.type() === "error" && !/status of 50\d/.test(m.text()) && browserErrors.push(m.text()));
   page.on("pageerror", (e) => browserErrors.push(String(e)));
-  page.on("request", (r) => r.url().startsWith(url) || /^(data|blob):/.test(r.url()) || browserErrors.push(`unexpected request to ${r.url()}`));
+  page.on(
+    "request",
+    (r) =>
+      r.url().startsWith(url) ||
+      /^(data|blob):/.test(r.url()) ||
+      browserErrors.push(`unexpected request to ${r.url()}`),
+  );
   return page;
 }
 

@@ -7,7 +7,13 @@ import { call, runJob, submit, waitUntil } from "./cluster.mjs";
 const dialog = () => page.locator("dialog[open]");
 const press = (name) => dialog().getByRole("button", { name, exact: true }).click();
 
-const update = { MaxParallel: 2, MinHealthyTime: 0, HealthCheck: "task_states", HealthyDeadline: 60e9, ProgressDeadline: 120e9 };
+const update = {
+  MaxParallel: 2,
+  MinHealthyTime: 0,
+  HealthCheck: "task_states",
+  HealthyDeadline: 60e9,
+  ProgressDeadline: 120e9,
+};
 
 /** Registers a version and waits until its deployment succeeds. */
 async function deploy(id, options) {
@@ -71,7 +77,9 @@ test("a job whose check fails is not ready, and its allocation's page has the re
 });
 
 test("a check's default name is displayed with its type and service", async () => {
-await submit(cluster.url, `job "unnamed" {
+  await submit(
+    cluster.url,
+    `job "unnamed" {
   group "g" {
     network {
       port "http" {}
@@ -90,19 +98,25 @@ await submit(cluster.url, `job "unnamed" {
       driver = "fake"
     }
   }
-}`);
-const alloc = await waitUntil("it is placed", async () => (await call(cluster.url, "GET", "/v1/job/unnamed/allocations"))[0]);
-await open(`allocations/${alloc.ID}`);
-await expectText("HTTP check of service api", ".checks");
-await expectText(/Not ready: .*check of service api/);
-await call(cluster.url, "DELETE", "/v1/job/unnamed?purge=true");
+}`,
+  );
+  const alloc = await waitUntil(
+    "it is placed",
+    async () => (await call(cluster.url, "GET", "/v1/job/unnamed/allocations"))[0],
+  );
+  await open(`allocations/${alloc.ID}`);
+  await expectText("HTTP check of service api", ".checks");
+  await expectText(/Not ready: .*check of service api/);
+  await call(cluster.url, "DELETE", "/v1/job/unnamed?purge=true");
 });
 
 test("allocations that still have an old value of a variable are listed", async () => {
   const put = (password) => call(cluster.url, "PUT", "/v1/var/rotated/db", { Items: { password } });
   await put("old");
   // The first allocation to restart must stay ready for minutes before the second one follows.
-  await submit(cluster.url, `job "rotated" {
+  await submit(
+    cluster.url,
+    `job "rotated" {
     group "g" {
       count = 2
       update { min_healthy_time = "4m" }
@@ -115,8 +129,12 @@ test("allocations that still have an old value of a variable are listed", async 
         }
       }
     }
-  }`);
-  await waitUntil("both are ready", async () => (await call(cluster.url, "GET", "/v1/job/rotated/summary")).Summary.g.Ready === 2);
+  }`,
+  );
+  await waitUntil(
+    "both are ready",
+    async () => (await call(cluster.url, "GET", "/v1/job/rotated/summary")).Summary.g.Ready === 2,
+  );
   await put("new");
   await open("jobs/rotated@default");
   const stale = "section[aria-label='Stale variables']";

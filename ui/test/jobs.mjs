@@ -16,8 +16,14 @@ test("a filter survives a reload", async () => {
 });
 
 test("unhealthy jobs come first, and replaced allocations do not count as failures", async () => {
-  await runJob(cluster.url, "flaky", { script: { run_for: "100ms", exit_code: 1 }, restart: { Attempts: 0, Mode: "fail" } });
-  await waitUntil("it failed", async () => (await call(cluster.url, "GET", "/v1/job/flaky/summary")).Summary.flaky.Failed > 0);
+  await runJob(cluster.url, "flaky", {
+    script: { run_for: "100ms", exit_code: 1 },
+    restart: { Attempts: 0, Mode: "fail" },
+  });
+  await waitUntil(
+    "it failed",
+    async () => (await call(cluster.url, "GET", "/v1/job/flaky/summary")).Summary.flaky.Failed > 0,
+  );
   await runJob(cluster.url, "flaky", {});
   await open("jobs");
   await expectText("unhealthy first");
@@ -73,16 +79,19 @@ test("seven tabs share one open stream, and none when they are hidden", async ()
 
 test("10,000 jobs scroll smoothly", async () => {
   const total = 10_000;
-const batchSize = 500;
+  const batchSize = 500;
   for (let from = 0; from < total; from += batchSize) {
     const Jobs = Array.from({ length: batchSize }, (_, i) => ({
       Job: {
-        ID: `many-${from + i}`, Type: "service", Datacenters: ["*"],
+        ID: `many-${from + i}`,
+        Type: "service",
+        Datacenters: ["*"],
         TaskGroups: [{ Name: "a", Count: 0, Tasks: [{ Name: "a", Driver: "fake" }] }],
       },
     }));
     // A request may time out on a busy machine. The idempotency token makes retries safe.
-    const register = () => call(cluster.url, "PUT", `/v1/jobs/apply?idempotency_token=many-${from}`, { Jobs }).catch(() => false);
+    const register = () =>
+      call(cluster.url, "PUT", `/v1/jobs/apply?idempotency_token=many-${from}`, { Jobs }).catch(() => false);
     await waitUntil("the jobs are registered", register, 60_000);
   }
   await open("jobs?search=many-&sort=Name");

@@ -7,7 +7,9 @@ import { largeTopology } from "./nodes-data.mjs";
 
 test("the capacity search gives the same reason as a job of that size", async () => {
   await runJob(cluster.url, "giant", { memory: 400_000 });
-  const explanation = await waitUntil("it waits", () => call(cluster.url, "GET", "/v1/job/giant/why").then((w) => w.Groups[0].NearestMiss && w));
+  const explanation = await waitUntil("it waits", () =>
+    call(cluster.url, "GET", "/v1/job/giant/why").then((w) => w.Groups[0].NearestMiss && w),
+  );
   const [reason] = explanation.Groups[0].NearestMiss.Failed;
   await open("clients?need=400000");
   await expectText(reason, ".title");
@@ -23,11 +25,12 @@ test("5,000 nodes with 100,000 allocations are drawn within 500 ms, and can be n
     await tab.route(/v1\/topology/, (route) => route.fulfill({ body: topology, headers: { etag: "x" } }));
     const cdp = await tab.context().newCDPSession(tab);
     await cdp.send("Performance.enable", { timeDomain: "threadTicks" });
-    const cpuTime = async () => (await cdp.send("Performance.getMetrics")).metrics.find((m) => m.name === "TaskDuration").value;
+    const cpuTime = async () =>
+      (await cdp.send("Performance.getMetrics")).metrics.find((m) => m.name === "TaskDuration").value;
     const before = await cpuTime();
     await tab.goto(`${cluster.url}/ui/clients`);
     await waitUntil("it is drawn", () => tab.evaluate(() => performance.getEntriesByName("nodes drawn").length >= 3));
-    const took = await cpuTime() - before;
+    const took = (await cpuTime()) - before;
     t.diagnostic(`drawn in ${took} s`);
     assert.ok(took < 0.5, `${took} s`);
     await tab.locator("canvas").first().focus();
@@ -58,8 +61,14 @@ test("an unreachable node is shown within 10 s", async () => {
   await open("clients");
   const start = Date.now();
   await cluster.send(`stop ${name}`);
-  await page.locator(".card", { hasText: name }).getByText(/unreachable|down/).waitFor();
+  await page
+    .locator(".card", { hasText: name })
+    .getByText(/unreachable|down/)
+    .waitFor();
   assert.ok(Date.now() - start < 10_000);
   await cluster.send(`start ${name}`);
-  await page.locator(".card", { hasText: name }).getByText(/[GM]iB/).waitFor();
+  await page
+    .locator(".card", { hasText: name })
+    .getByText(/[GM]iB/)
+    .waitFor();
 });

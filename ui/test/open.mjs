@@ -12,7 +12,10 @@ describe("an open cluster", () => {
     page = await newPage(cluster.url);
     await runJob(cluster.url, "search", { count: 3 });
     alloc = await waitUntil("search runs", async () =>
-      (await call(cluster.url, "GET", "/v1/job/search/allocations")).find((a) => a.Index === 2 && a.ClientStatus === "running"));
+      (await call(cluster.url, "GET", "/v1/job/search/allocations")).find(
+        (a) => a.Index === 2 && a.ClientStatus === "running",
+      ),
+    );
   });
 
   after(async () => {

@@ -35,7 +35,8 @@ test("the UI works behind a reverse proxy with a path prefix", async () => {
 test("when the leader is killed, the page keeps working without an error", async () => {
   const [first, second] = Object.keys(cluster.urls);
   const leader = async () => (await call(cluster.url, "GET", "/v1/overview?stale")).Cluster.Leader;
-  if ((await leader()) === first) { // the agent that serves the page must survive
+  if ((await leader()) === first) {
+    // the agent that serves the page must survive
     const members = await call(cluster.url, "GET", "/v1/agent/members");
     const id = members.Members.find((m) => m.Name === second).ID;
     await call(cluster.url, "PUT", `/v1/operator/raft/transfer-leadership?id=${id}`);
@@ -53,7 +54,8 @@ test("when the leader is killed, the page keeps working without an error", async
   await expectText("after-the-leader");
   await cluster.send(`start ${killed}`);
   await waitUntil("it is back", async () =>
-    (await call(cluster.url, "GET", "/v1/overview?stale")).Cluster.Servers.every((s) => s.Alive));
+    (await call(cluster.url, "GET", "/v1/overview?stale")).Cluster.Servers.every((s) => s.Alive),
+  );
 });
 
 test("without quorum or without its agent, the page keeps its data and shows its age", async () => {

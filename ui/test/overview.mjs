@@ -10,7 +10,7 @@ test("the overview lists problems with their causes", async () => {
   await expectText("service has no endpoints");
   await expectText(/Check "alive" fails on/);
   await expectText("3 of 3 allocations cannot be placed");
-await expectText(/Closest fit/);
+  await expectText(/Closest fit/);
   await expectText("panic: dial tcp 10.0.4.7:5432: connect: connection refused");
   await page.getByRole("link", { name: "View placement failures" }).click();
   await expectText("Placement failures");
@@ -42,7 +42,10 @@ test("a favourite job appears on the overview", async () => {
   await open("jobs/search@default");
   await page.getByRole("button", { name: "Favourite", exact: true }).click();
   await open("");
-  await page.getByRole("region", { name: /Favourites/ }).getByRole("link", { name: "search" }).waitFor();
+  await page
+    .getByRole("region", { name: /Favourites/ })
+    .getByRole("link", { name: "search" })
+    .waitFor();
 });
 
 test("Ctrl-K finds an allocation by an ID prefix, without a mouse", async () => {
@@ -96,8 +99,11 @@ test("settings survive a reload", async () => {
 test("Nomad UI URLs open the equivalent pages", async () => {
   const [alloc] = await call(cluster.url, "GET", "/v1/job/web/allocations");
   for (const [path, heading] of [
-    ["jobs/web@default/allocations", "web"], ["jobs?namespace=*", "Jobs"], ["topology", "Nodes"],
-    [`allocations/${alloc.ID}/server/logs`, alloc.Name], [`clients/${alloc.NodeID}/monitor`, alloc.NodeName],
+    ["jobs/web@default/allocations", "web"],
+    ["jobs?namespace=*", "Jobs"],
+    ["topology", "Nodes"],
+    [`allocations/${alloc.ID}/server/logs`, alloc.Name],
+    [`clients/${alloc.NodeID}/monitor`, alloc.NodeName],
   ]) {
     await open(path);
     await page.getByRole("heading", { name: heading, exact: true }).first().waitFor();

@@ -13,7 +13,12 @@ export const launch = () => chromium.launch({ executablePath: "/usr/bin/chromium
 
 /** The selector that appears when a page has loaded, for pages where ".panel" is not enough. */
 export const readySelectors = {
-  nodes: ".card", alloc: ".logs li", job: ".logs li", events: "tbody tr", services: "tbody tr", variables: "tbody tr",
+  nodes: ".card",
+  alloc: ".logs li",
+  job: ".logs li",
+  events: "tbody tr",
+  services: "tbody tr",
+  variables: "tbody tr",
 };
 
 /** Returns the paths of the pages to capture, by screenshot name. */
@@ -21,14 +26,28 @@ export async function pagePaths(url) {
   const allocs = await call(url, "GET", "/v1/job/payments-worker/allocations");
   const web = await call(url, "GET", "/v1/job/web/allocations");
   return {
-    overview: "", jobs: "jobs", job: "jobs/web@default", "job-crashing": "jobs/payments-worker@default",
-    "job-unplaced": "jobs/checkout@default", alloc: `allocations/${allocs[0].ID}`, "alloc-healthy": `allocations/${web[0].ID}`,
-    terminal: `allocations/${web[0].ID}/exec`, files: `allocations/${web[0].ID}/fs/alloc`,
-    file: `allocations/${web[0].ID}/fs/alloc/logs/server.stdout`, nodes: "clients",
-    "nodes-capacity": "clients?need=512&job=web", "nodes-table": "clients?view=table", servers: "servers",
-    services: "services", service: "services/invoices@default", events: "events", settings: "settings",
-    node: `clients/${web[0].NodeID}`, variables: "variables",
-    "job-new": "jobs/run", "job-edit": "jobs/run?job=web@default",
+    overview: "",
+    jobs: "jobs",
+    job: "jobs/web@default",
+    "job-crashing": "jobs/payments-worker@default",
+    "job-unplaced": "jobs/checkout@default",
+    alloc: `allocations/${allocs[0].ID}`,
+    "alloc-healthy": `allocations/${web[0].ID}`,
+    terminal: `allocations/${web[0].ID}/exec`,
+    files: `allocations/${web[0].ID}/fs/alloc`,
+    file: `allocations/${web[0].ID}/fs/alloc/logs/server.stdout`,
+    nodes: "clients",
+    "nodes-capacity": "clients?need=512&job=web",
+    "nodes-table": "clients?view=table",
+    servers: "servers",
+    services: "services",
+    service: "services/invoices@default",
+    events: "events",
+    settings: "settings",
+    node: `clients/${web[0].NodeID}`,
+    variables: "variables",
+    "job-new": "jobs/run",
+    "job-edit": "jobs/run?job=web@default",
   };
 }
 
@@ -53,7 +72,9 @@ if (process.argv[1] === fileURLToPath(import.meta.url)) {
           page.on("console", (m) => m.type() === "error" && console.log(name, m.text()));
           page.on("pageerror", (e) => console.log(name, String(e)));
           await page.goto(`${cluster.url}/ui/${path}`);
-          await waitUntil("a heading", () => page.locator("h1").count(), 5000).catch((e) => console.log(name, e.message));
+          await waitUntil("a heading", () => page.locator("h1").count(), 5000).catch((e) =>
+            console.log(name, e.message),
+          );
           await page.waitForTimeout(1200);
           await page.screenshot({ path: `${screenshotDir}${name}-${theme}-${width}.png` });
           await page.close();

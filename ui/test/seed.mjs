@@ -2,7 +2,10 @@
 import { call, runJob, submit, waitUntil } from "./cluster.mjs";
 
 const lines = [
-  "listening on 0.0.0.0:8080", "GET /healthz 200 1ms", "GET /cart/81723 200 12ms", "POST /cart/81723/items 201 31ms",
+  "listening on 0.0.0.0:8080",
+  "GET /healthz 200 1ms",
+  "GET /cart/81723 200 12ms",
+  "POST /cart/81723/items 201 31ms",
   "cache: 1204 of 1310 found",
 ].join("\n");
 
@@ -58,7 +61,12 @@ export async function seedCluster(url) {
   for (const path of ["shop/db", "nomad/jobs/search"]) {
     await call(url, "PUT", `/v1/var/${path}`, { Items: { password: "not-for-pages" } });
   }
-  await runJob(url, "search", { count: 4, memory: 512, script: { stdout: "index loaded in 4.1 s" }, service: { Name: "search" } });
+  await runJob(url, "search", {
+    count: 4,
+    memory: 512,
+    script: { stdout: "index loaded in 4.1 s" },
+    service: { Name: "search" },
+  });
   await runJob(url, "cache", { count: 2, memory: 1024 });
   await runJob(url, "mail", { count: 2, namespace: "office" });
   await runJob(url, "checkout", { count: 3, memory: 400_000 });
@@ -68,11 +76,16 @@ export async function seedCluster(url) {
   });
   await runJob(url, "nightly-report", { type: "batch", script: { run_for: "100ms", stdout: "212 reports sent" } });
   await runJob(url, "payments-worker", {
-    count: 4, memory: 128,
+    count: 4,
+    memory: 128,
     script: { run_for: "700ms", exit_code: 1, stderr: "panic: dial tcp 10.0.4.7:5432: connect: connection refused" },
     restart: { Attempts: 100, Interval: 3600e9, Delay: 2e9, Mode: "delay" },
   });
   await waitUntil("web runs", async () => (await call(url, "GET", "/v1/job/web/summary")).Summary.web.Running === 6);
-  await waitUntil("a crash is reported", async () => (await call(url, "GET", "/v1/overview")).Problems.some((p) => p.Tail));
-  await waitUntil("invoices is down", async () => (await call(url, "GET", "/v1/overview")).Problems.some((p) => p.Kind === "service"));
+  await waitUntil("a crash is reported", async () =>
+    (await call(url, "GET", "/v1/overview")).Problems.some((p) => p.Tail),
+  );
+  await waitUntil("invoices is down", async () =>
+    (await call(url, "GET", "/v1/overview")).Problems.some((p) => p.Kind === "service"),
+  );
 }

@@ -11,8 +11,10 @@ describe("the terminal", () => {
   before(async () => {
     const { NodeID: localNode } = await call(cluster.url, "GET", "/v1/agent/self");
     alloc = await waitUntil("search runs on another node", async () =>
-      (await call(cluster.url, "GET", "/v1/job/search/allocations"))
-        .find((a) => a.NodeID !== localNode && a.DesiredStatus === "run" && a.ClientStatus === "running"));
+      (await call(cluster.url, "GET", "/v1/job/search/allocations")).find(
+        (a) => a.NodeID !== localNode && a.DesiredStatus === "run" && a.ClientStatus === "running",
+      ),
+    );
   });
 
   test("a terminal opens in the selected allocation, echoes, follows its window's size and shows the exit code", async () => {
@@ -42,6 +44,12 @@ describe("the terminal", () => {
 
   test("the terminal is accessible at every screen size", async () => {
     const known = browserErrors.length;
-    assert.deepEqual([...await auditPage(page, "terminal", `allocations/${alloc.ID}/exec`, cluster.url), ...browserErrors.slice(known)], []);
+    assert.deepEqual(
+      [
+        ...(await auditPage(page, "terminal", `allocations/${alloc.ID}/exec`, cluster.url)),
+        ...browserErrors.slice(known),
+      ],
+      [],
+    );
   });
 });

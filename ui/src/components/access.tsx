@@ -17,14 +17,45 @@ export function Access() {
     );
   }
   return (
-    <Panel title="Access" end={self.AccessorID && <button class="btn" onClick={logOut}>Log out</button>}>
+    <Panel
+      title="Access"
+      end={
+        self.AccessorID && (
+          <button class="btn" onClick={logOut}>
+            Log out
+          </button>
+        )
+      }
+    >
       <dl class="properties">
-        <dt>User</dt><dd>{self.Name || (self.AccessorID ? "unnamed token" : "anonymous")}</dd>
-        {self.AccessorID && <><dt>Accessor ID</dt><dd class="mono">{self.AccessorID}</dd></>}
-        {self.ExpirationTime && <><dt>Session expires</dt><dd>{formatDate(Date.parse(self.ExpirationTime) * 1e6)}</dd></>}
-        {self.AccessorID && !self.Management && <><dt>Policies</dt><dd>{list([...(self.Policies ?? []), ...(self.Roles ?? [])])}</dd></>}
-        <dt>Capabilities</dt><dd>{self.Management ? "all" : list(self.Capabilities)}</dd>
-        {!self.Management && <><dt>Namespaces</dt><dd>{list(self.Namespaces)}</dd></>}
+        <dt>User</dt>
+        <dd>{self.Name || (self.AccessorID ? "unnamed token" : "anonymous")}</dd>
+        {self.AccessorID && (
+          <>
+            <dt>Accessor ID</dt>
+            <dd class="mono">{self.AccessorID}</dd>
+          </>
+        )}
+        {self.ExpirationTime && (
+          <>
+            <dt>Session expires</dt>
+            <dd>{formatDate(Date.parse(self.ExpirationTime) * 1e6)}</dd>
+          </>
+        )}
+        {self.AccessorID && !self.Management && (
+          <>
+            <dt>Policies</dt>
+            <dd>{list([...(self.Policies ?? []), ...(self.Roles ?? [])])}</dd>
+          </>
+        )}
+        <dt>Capabilities</dt>
+        <dd>{self.Management ? "all" : list(self.Capabilities)}</dd>
+        {!self.Management && (
+          <>
+            <dt>Namespaces</dt>
+            <dd>{list(self.Namespaces)}</dd>
+          </>
+        )}
       </dl>
     </Panel>
   );

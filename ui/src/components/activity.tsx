@@ -10,7 +10,13 @@ const height = 44; // of the area above the axis; the area below is half as high
 const minLabelGap = 14; // minimum distance between two labels, in percent of the width
 
 /** Renders the chart. The optional to returns the URL for a bar from its start and end in nanoseconds. */
-export function ActivityChart({ params, barURL }: { params: Record<string, string>; barURL?: (from: number, until: number) => string }) {
+export function ActivityChart({
+  params,
+  barURL,
+}: {
+  params: Record<string, string>;
+  barURL?: (from: number, until: number) => string;
+}) {
   const { data } = useQuery<Activity>(query("v1/events/activity", { stale: true, ...params }), 30_000);
   if (!data) return <div class="activity" />;
   const buckets = data.Changes ?? [];
@@ -21,9 +27,15 @@ export function ActivityChart({ params, barURL }: { params: Record<string, strin
   const barHeight = (n: number, maxHeight: number) => (n === 0 ? 0 : Math.max(2, maxHeight * Math.sqrt(n / peak)));
   return (
     <div class="activity">
-      <span class="sr">{formatCount(sum(data.Changes))} changes, including {formatCount(sum(data.Failures))} failures</span>
+      <span class="sr">
+        {formatCount(sum(data.Changes))} changes, including {formatCount(sum(data.Failures))} failures
+      </span>
       <ul aria-hidden="true">
-        {visibleLabels(data, start).map((m) => <li key={m.text} class={m.bad ? "bad" : ""} style={{ left: `${m.at}%` }}>{m.text}</li>)}
+        {visibleLabels(data, start).map((m) => (
+          <li key={m.text} class={m.bad ? "bad" : ""} style={{ left: `${m.at}%` }}>
+            {m.text}
+          </li>
+        ))}
       </ul>
       <svg viewBox={`0 0 ${buckets.length * 10} ${height * 1.5 + 2}`} preserveAspectRatio="none" aria-hidden="true">
         {buckets.map((n, i) => {
@@ -38,7 +50,15 @@ export function ActivityChart({ params, barURL }: { params: Record<string, strin
             </>
           );
           const at = start + i * data.Step;
-          return <g key={i} class={barURL && n > 0 ? "clickable" : ""} onClick={() => barURL && n > 0 && navigate(barURL(at, at + data.Step))}>{bars}</g>;
+          return (
+            <g
+              key={i}
+              class={barURL && n > 0 ? "clickable" : ""}
+              onClick={() => barURL && n > 0 && navigate(barURL(at, at + data.Step))}
+            >
+              {bars}
+            </g>
+          );
         })}
       </svg>
       <p>
@@ -57,7 +77,8 @@ function visibleLabels(a: Activity, start: number) {
   const sorted = [...(a.Marks ?? [])].reverse().sort((x, y) => Number(y.Bad ?? false) - Number(x.Bad ?? false));
   for (const m of sorted) {
     const at = Math.min(100 - minLabelGap, (100 * (m.Time - start)) / span);
-    if (at >= 0 && out.every((o) => Math.abs(o.at - at) >= minLabelGap)) out.push({ at, text: m.Text, bad: m.Bad ?? false });
+    if (at >= 0 && out.every((o) => Math.abs(o.at - at) >= minLabelGap))
+      out.push({ at, text: m.Text, bad: m.Bad ?? false });
   }
   return out;
 }

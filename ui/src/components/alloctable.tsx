@@ -13,7 +13,7 @@ export interface AllocStatusFields {
   Health?: string;
   Ready: boolean;
   Healthy: boolean;
-NextAllocation?: string;
+  NextAllocation?: string;
   TaskStates?: Record<string, TaskState>;
 }
 
@@ -29,11 +29,12 @@ export function allocStatus(a: AllocStatusFields): DisplayStatus {
   const live = state === "running" || state === "pending";
   if (a.DesiredStatus !== "run") {
     if (live) return { state: "pending", label: "stopping", rank: 3 };
-if (state === "complete") return { state, label: "stopped", rank: previousRank };
-return { state, label: `${state} (${a.NextAllocation ? "replaced" : "stopped"})`, rank: previousRank };
+    if (state === "complete") return { state, label: "stopped", rank: previousRank };
+    return { state, label: `${state} (${a.NextAllocation ? "replaced" : "stopped"})`, rank: previousRank };
   }
   if (state === "failed") return { state, label: "failed", rank: 0 };
-  if (state === "lost" || state === "unknown") return { state, label: state === "lost" ? "lost" : "unreachable", rank: 1 };
+  if (state === "lost" || state === "unknown")
+    return { state, label: state === "lost" ? "lost" : "unreachable", rank: 1 };
   return live ? liveStatus(a) : { state, label: state, rank: 5 };
 }
 
@@ -47,7 +48,9 @@ function liveStatus(a: AllocStatusFields): DisplayStatus {
   const batch = a.JobType === "batch" || a.JobType === "sysbatch";
   if (batch ? a.ClientStatus === "running" : a.Ready) {
     const recent = restarts > 0 && !a.Healthy && !batch;
-    return recent ? { state: "pending", label: `ready, ${pluralize(restarts, "restart")}`, rank: 2 } : { state: "running", label: "running", rank: 4 };
+    return recent
+      ? { state: "pending", label: `ready, ${pluralize(restarts, "restart")}`, rank: 2 }
+      : { state: "running", label: "running", rank: 4 };
   }
   if (tasks.some((t) => t.Restarting)) return { state: "pending", label: "restarting", rank: 2 };
   if (tasks.some((t) => t.Restarts > 0 && t.State === "pending")) {
@@ -62,8 +65,13 @@ function liveStatus(a: AllocStatusFields): DisplayStatus {
 /** Sorts allocations by severity: failing ones first, then running ones, then previous ones. */
 export function sortBySeverity(allocs: AllocListItem[]): AllocListItem[] {
   const ranked = allocs.map((a) => ({ a, rank: allocStatus(a).rank }));
-  ranked.sort((x, y) => x.rank - y.rank || x.a.TaskGroup.localeCompare(y.a.TaskGroup) || x.a.Index - y.a.Index ||
-    y.a.CreateIndex - x.a.CreateIndex);
+  ranked.sort(
+    (x, y) =>
+      x.rank - y.rank ||
+      x.a.TaskGroup.localeCompare(y.a.TaskGroup) ||
+      x.a.Index - y.a.Index ||
+      y.a.CreateIndex - x.a.CreateIndex,
+  );
   return ranked.map((x) => x.a);
 }
 
@@ -84,9 +92,15 @@ export function AllocTable({ allocs, on }: { allocs: AllocListItem[]; on: "job" 
           <th scope="col">Allocation</th>
           <th scope="col">Status</th>
           {on === "job" && <th scope="col">Node</th>}
-          <th scope="col" class="wide num">Memory</th>
-          <th scope="col" class="wide num">Version</th>
-          <th scope="col" class="wide num">Age</th>
+          <th scope="col" class="wide num">
+            Memory
+          </th>
+          <th scope="col" class="wide num">
+            Version
+          </th>
+          <th scope="col" class="wide num">
+            Age
+          </th>
         </tr>
       </thead>
       <tbody>
@@ -95,14 +109,24 @@ export function AllocTable({ allocs, on }: { allocs: AllocListItem[]; on: "job" 
           return (
             <tr key={a.ID}>
               <td title={a.Name}>
-                <a class="name" href={allocURL(a.ID)}>{on === "job" ? `${a.TaskGroup}[${a.Index}]` : a.Name}</a>
+                <a class="name" href={allocURL(a.ID)}>
+                  {on === "job" ? `${a.TaskGroup}[${a.Index}]` : a.Name}
+                </a>
                 <small class="wide"> {shortID(a.ID)}</small>
               </td>
-              <td title={withCheckDisplayNames(a.ClientDescription || a.NotReady || label)}><Status state={state}>{label}</Status></td>
-              {on === "job" && <td><a href={nodeURL(a.NodeID)}>{a.NodeName}</a></td>}
+              <td title={withCheckDisplayNames(a.ClientDescription || a.NotReady || label)}>
+                <Status state={state}>{label}</Status>
+              </td>
+              {on === "job" && (
+                <td>
+                  <a href={nodeURL(a.NodeID)}>{a.NodeName}</a>
+                </td>
+              )}
               <td class="wide num dim">{formatMiB(a.Resources.MemoryMB)}</td>
               <td class="wide num dim">{a.JobVersion}</td>
-              <td class="wide num dim"><Ago at={a.CreateTime} /></td>
+              <td class="wide num dim">
+                <Ago at={a.CreateTime} />
+              </td>
             </tr>
           );
         })}

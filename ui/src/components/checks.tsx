@@ -10,17 +10,24 @@ const states: Record<string, State> = { passing: "running", pending: "pending", 
 
 /** Shows a check's name with its service. A default name is replaced with one that includes the check's type. */
 function CheckName({ alloc, check }: { alloc: AllocView; check: CheckStatus }) {
-const group = alloc.Job?.TaskGroups?.find((g) => g.Name === alloc.TaskGroup);
-const services = [group, ...(group?.Tasks ?? [])].flatMap((owner) => owner?.Services ?? []);
-const spec = services.flatMap((s) => s.Checks ?? []).find((c) => c.Name === check.Check);
-const name = checkDisplayName(check.Check, spec?.Type);
-if (name !== check.Check) return <b>{name}</b>;
-return <span><b>{name}</b> of service {check.Service}</span>;
+  const group = alloc.Job?.TaskGroups?.find((g) => g.Name === alloc.TaskGroup);
+  const services = [group, ...(group?.Tasks ?? [])].flatMap((owner) => owner?.Services ?? []);
+  const spec = services.flatMap((s) => s.Checks ?? []).find((c) => c.Name === check.Check);
+  const name = checkDisplayName(check.Check, spec?.Type);
+  if (name !== check.Check) return <b>{name}</b>;
+  return (
+    <span>
+      <b>{name}</b> of service {check.Service}
+    </span>
+  );
 }
 
 export function Checks({ alloc: a }: { alloc: AllocView }) {
   const running = a.ClientStatus === "running";
-  const { data } = useQuery<Record<string, CheckStatus>>(running ? query(`v1/client/allocation/${a.ID}/checks`, {}) : null, 5_000);
+  const { data } = useQuery<Record<string, CheckStatus>>(
+    running ? query(`v1/client/allocation/${a.ID}/checks`, {}) : null,
+    5_000,
+  );
   const checks = Object.values(data ?? {});
   if (checks.length === 0) return null;
   return (
@@ -30,8 +37,14 @@ export function Checks({ alloc: a }: { alloc: AllocView }) {
           <li key={c.ID}>
             <StatusIcon state={states[c.Status] ?? "unknown"} />
             <CheckName alloc={a} check={c} />
-            <span class="dim">{c.Status} <Ago at={c.Since} prefix="for " /></span>
-            {c.Status !== "passing" && c.Output && <pre class="output" tabIndex={0} aria-label="Check output">{c.Output}</pre>}
+            <span class="dim">
+              {c.Status} <Ago at={c.Since} prefix="for " />
+            </span>
+            {c.Status !== "passing" && c.Output && (
+              <pre class="output" tabIndex={0} aria-label="Check output">
+                {c.Output}
+              </pre>
+            )}
           </li>
         ))}
       </ul>

@@ -5,7 +5,12 @@ import { formatAge, formatCount, formatDate } from "../format";
 import { StatusIcon, type State } from "./icons";
 
 /** A panel with a heading. */
-export function Panel(p: { title: string; note?: ComponentChildren; end?: ComponentChildren; children: ComponentChildren }) {
+export function Panel(p: {
+  title: string;
+  note?: ComponentChildren;
+  end?: ComponentChildren;
+  children: ComponentChildren;
+}) {
   return (
     <section class="panel" aria-label={p.title}>
       <div class="head">

@@ -16,19 +16,32 @@ export function DeploymentPanel({ deployment: d, allocs }: { deployment: Deploym
   const active = d.Status === "running" || d.Status === "paused";
   if (!active && (d.Status !== "failed" || d.Recovered)) return null;
   const groups = Object.entries(d.TaskGroups ?? {});
-  const previousCount = (group: string) => allocs.filter((a) => isLive(a) && a.TaskGroup === group && a.JobVersion !== d.JobVersion).length;
+  const previousCount = (group: string) =>
+    allocs.filter((a) => isLive(a) && a.TaskGroup === group && a.JobVersion !== d.JobVersion).length;
   const canaries = groups.filter(([, g]) => g.DesiredCanaries > 0 && !g.Promoted);
   return (
     <Panel title="Deployment" note={`version ${d.JobVersion}${d.Status === "paused" ? ", paused" : ""}`}>
       <table>
-        <colgroup><col style={{ width: "22%" }} /><col /><col style={{ width: "84px" }} /><col style={{ width: "64px" }} /><col class="wide" style={{ width: "110px" }} /></colgroup>
+        <colgroup>
+          <col style={{ width: "22%" }} />
+          <col />
+          <col style={{ width: "84px" }} />
+          <col style={{ width: "64px" }} />
+          <col class="wide" style={{ width: "110px" }} />
+        </colgroup>
         <thead>
           <tr>
             <th scope="col">Group</th>
             <th scope="col">Progress</th>
-            <th scope="col" class="num">Healthy</th>
-            <th scope="col" class="num">Previous</th>
-            <th scope="col" class="wide num" title="The deployment fails if it makes no progress by this time">Deadline</th>
+            <th scope="col" class="num">
+              Healthy
+            </th>
+            <th scope="col" class="num">
+              Previous
+            </th>
+            <th scope="col" class="wide num" title="The deployment fails if it makes no progress by this time">
+              Deadline
+            </th>
           </tr>
         </thead>
         <tbody>
@@ -36,12 +49,22 @@ export function DeploymentPanel({ deployment: d, allocs }: { deployment: Deploym
             <tr key={name}>
               <td title={name}>{name}</td>
               <td>
-                <AllocStrip states={[["running", g.HealthyAllocs], ["failed", g.UnhealthyAllocs],
-                  ["pending", Math.max(0, g.PlacedAllocs - g.HealthyAllocs - g.UnhealthyAllocs)], ["complete", previousCount(name)]]} />
+                <AllocStrip
+                  states={[
+                    ["running", g.HealthyAllocs],
+                    ["failed", g.UnhealthyAllocs],
+                    ["pending", Math.max(0, g.PlacedAllocs - g.HealthyAllocs - g.UnhealthyAllocs)],
+                    ["complete", previousCount(name)],
+                  ]}
+                />
               </td>
-              <td class="num">{formatCount(g.HealthyAllocs)} of {formatCount(g.DesiredTotal)}</td>
+              <td class="num">
+                {formatCount(g.HealthyAllocs)} of {formatCount(g.DesiredTotal)}
+              </td>
               <td class="num">{formatCount(previousCount(name))}</td>
-              <td class="wide num dim">{g.RequireProgressBy ? `in ${formatDuration(g.RequireProgressBy / 1e6 - now.value)}` : ""}</td>
+              <td class="wide num dim">
+                {g.RequireProgressBy ? `in ${formatDuration(g.RequireProgressBy / 1e6 - now.value)}` : ""}
+              </td>
             </tr>
           ))}
         </tbody>
@@ -57,13 +80,15 @@ export function DeploymentPanel({ deployment: d, allocs }: { deployment: Deploym
 
 /** Describes what a deployment is waiting for, or why it has stopped. */
 function statusText(d: DeploymentView): string {
-const groups = Object.values(d.TaskGroups ?? {});
-if (groups.some((g) => g.DesiredCanaries > 0 && !g.Promoted && g.Ready)) {
-return "The canaries are healthy and are waiting for promotion.";
-}
-if (d.StatusDescription) return d.StatusDescription;
-const remaining = groups.reduce((n, g) => n + Math.max(0, g.DesiredTotal - g.HealthyAllocs), 0);
-return remaining > 0 ? `Waiting for ${pluralize(remaining, "allocation")} to become healthy.` : "The deployment is finishing.";
+  const groups = Object.values(d.TaskGroups ?? {});
+  if (groups.some((g) => g.DesiredCanaries > 0 && !g.Promoted && g.Ready)) {
+    return "The canaries are healthy and are waiting for promotion.";
+  }
+  if (d.StatusDescription) return d.StatusDescription;
+  const remaining = groups.reduce((n, g) => n + Math.max(0, g.DesiredTotal - g.HealthyAllocs), 0);
+  return remaining > 0
+    ? `Waiting for ${pluralize(remaining, "allocation")} to become healthy.`
+    : "The deployment is finishing.";
 }
 
 function DeploymentActions({ d, canaries }: { d: DeploymentView; canaries: boolean }) {
@@ -71,21 +96,48 @@ function DeploymentActions({ d, canaries }: { d: DeploymentView; canaries: boole
   return (
     <div class="buttons footer">
       {canaries && (
-        <Action label="Promote" capability="submit-job" namespace={d.Namespace} title={`Promote the canaries of version ${d.JobVersion}?`} command={command("promote")}
-          run={() => updateDeployment(d, "promote", { All: true })}>
+        <Action
+          label="Promote"
+          capability="submit-job"
+          namespace={d.Namespace}
+          title={`Promote the canaries of version ${d.JobVersion}?`}
+          command={command("promote")}
+          run={() => updateDeployment(d, "promote", { All: true })}
+        >
           The canaries become regular allocations, and a rolling update replaces the remaining old allocations.
         </Action>
       )}
       {d.Status === "paused" ? (
-        <Action label="Resume" capability="submit-job" namespace={d.Namespace} title="Resume the deployment?" command={command("resume")} run={() => updateDeployment(d, "pause", { Pause: false })}>
+        <Action
+          label="Resume"
+          capability="submit-job"
+          namespace={d.Namespace}
+          title="Resume the deployment?"
+          command={command("resume")}
+          run={() => updateDeployment(d, "pause", { Pause: false })}
+        >
           The deployment continues to replace allocations.
         </Action>
       ) : (
-        <Action label="Pause" capability="submit-job" namespace={d.Namespace} title="Pause the deployment?" command={command("pause")} run={() => updateDeployment(d, "pause", { Pause: true })}>
+        <Action
+          label="Pause"
+          capability="submit-job"
+          namespace={d.Namespace}
+          title="Pause the deployment?"
+          command={command("pause")}
+          run={() => updateDeployment(d, "pause", { Pause: true })}
+        >
           Old and new allocations keep running. No more allocations are replaced until you resume the deployment.
         </Action>
       )}
-      <Action label="Fail" capability="submit-job" namespace={d.Namespace} title={`Fail the deployment of version ${d.JobVersion}?`} command={command("fail")} run={() => updateDeployment(d, "fail")}>
+      <Action
+        label="Fail"
+        capability="submit-job"
+        namespace={d.Namespace}
+        title={`Fail the deployment of version ${d.JobVersion}?`}
+        command={command("fail")}
+        run={() => updateDeployment(d, "fail")}
+      >
         This stops the allocations of this version and restores those of the last working version.
       </Action>
     </div>

@@ -23,7 +23,8 @@ export function Action(p: {
   const [error, setError] = useState<ApiError>();
   // Move the focus into the dialog, so that it can be confirmed with the keyboard.
   useEffect(() => {
-    if (open) dialog.current?.querySelector<HTMLElement>(".control :is(input, textarea, select), .buttons button")?.focus();
+    if (open)
+      dialog.current?.querySelector<HTMLElement>(".control :is(input, textarea, select), .buttons button")?.focus();
   }, [open]);
   const openDialog = () => {
     setError(undefined);
@@ -53,10 +54,18 @@ export function Action(p: {
             <b>{p.title}</b>
             <div class="dialog-body">{p.children}</div>
             <code class="mono">{p.command}</code>
-            {error && <p role="alert" class="failed">{error.message}. {error.next}</p>}
+            {error && (
+              <p role="alert" class="failed">
+                {error.message}. {error.next}
+              </p>
+            )}
             <div class="buttons">
-              <button class="btn primary" disabled={busy || p.ready === false} onClick={run}>{p.label}</button>
-              <button class="btn" onClick={() => dialog.current?.close()}>Cancel</button>
+              <button class="btn primary" disabled={busy || p.ready === false} onClick={run}>
+                {p.label}
+              </button>
+              <button class="btn" onClick={() => dialog.current?.close()}>
+                Cancel
+              </button>
             </div>
           </div>
         )}

@@ -9,7 +9,8 @@ function truncatePair(before: string, after: string): [string, string] {
   let from = 0;
   while (from < Math.min(before.length, after.length) && before[from] === after[from]) from++;
   const start = Math.max(0, from - 16);
-  const excerpt = (s: string) => (start > 0 && s ? "…" : "") + s.slice(start, start + maxLength) + (s.length > start + maxLength ? "…" : "");
+  const excerpt = (s: string) =>
+    (start > 0 && s ? "…" : "") + s.slice(start, start + maxLength) + (s.length > start + maxLength ? "…" : "");
   return [excerpt(before), excerpt(after)];
 }
 
@@ -21,8 +22,18 @@ export function Diff({ lines }: { lines: DiffLine[] }) {
         return (
           <li key={d.Path}>
             <code>{d.Path.split(".").flatMap((part, i) => (i > 0 ? [".", <wbr key={i} />, part] : [part]))}</code>
-            {before && <del><span class="sr">old value: </span>{before}</del>}
-            {after && <ins><span class="sr">new value: </span>{after}</ins>}
+            {before && (
+              <del>
+                <span class="sr">old value: </span>
+                {before}
+              </del>
+            )}
+            {after && (
+              <ins>
+                <span class="sr">new value: </span>
+                {after}
+              </ins>
+            )}
           </li>
         );
       })}

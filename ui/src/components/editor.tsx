@@ -36,7 +36,13 @@ export function Editor(p: { label: string; value: string; notes: TextNote[]; onI
   };
   const selectNote = (n: TextNote) => {
     const el = field.current!;
-    const from = el.value.split("\n").slice(0, n.Line - 1).reduce((sum, l) => sum + l.length + 1, 0) + n.Column - 1;
+    const from =
+      el.value
+        .split("\n")
+        .slice(0, n.Line - 1)
+        .reduce((sum, l) => sum + l.length + 1, 0) +
+      n.Column -
+      1;
     el.focus();
     el.setSelectionRange(from, from + n.Width);
   };
@@ -44,9 +50,23 @@ export function Editor(p: { label: string; value: string; notes: TextNote[]; onI
     <>
       <div class="editor">
         <div class="code">
-          <div aria-hidden="true">{lines.map((tokens, i) => <Line key={i} tokens={tokens} invalid={invalid.has(i + 1)} />)}</div>
-          <textarea ref={field} aria-label={p.label} value={p.value} spellcheck={false} autocapitalize="off" autocomplete="off"
-            aria-invalid={invalid.size > 0} wrap="off" onInput={(e) => p.onInput(e.currentTarget.value)} onKeyDown={onKeyDown} />
+          <div aria-hidden="true">
+            {lines.map((tokens, i) => (
+              <Line key={i} tokens={tokens} invalid={invalid.has(i + 1)} />
+            ))}
+          </div>
+          <textarea
+            ref={field}
+            aria-label={p.label}
+            value={p.value}
+            spellcheck={false}
+            autocapitalize="off"
+            autocomplete="off"
+            aria-invalid={invalid.size > 0}
+            wrap="off"
+            onInput={(e) => p.onInput(e.currentTarget.value)}
+            onKeyDown={onKeyDown}
+          />
         </div>
       </div>
       {p.notes.length > 0 && (

@@ -5,7 +5,12 @@ import { jobID } from "./jobtable";
 export function FavouriteButton({ job }: { job: { Namespace: string; ID: string } }) {
   const isFavourite = favourites().includes(jobID(job));
   return (
-    <button class="btn" aria-pressed={isFavourite} title="Show this job on the overview" onClick={() => setFavourite(jobID(job), !isFavourite)}>
+    <button
+      class="btn"
+      aria-pressed={isFavourite}
+      title="Show this job on the overview"
+      onClick={() => setFavourite(jobID(job), !isFavourite)}
+    >
       <span aria-hidden="true">{isFavourite ? "★" : "☆"}</span> Favourite
     </button>
   );

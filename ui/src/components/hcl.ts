@@ -26,10 +26,9 @@ function endOfString(text: string, from: number): number {
     if (c === "\\") i++;
     else if (c === "\n") return i;
     else if (c === "$" && text[i + 1] === "{" && text[i - 1] !== "$") {
-depth++;
-i++;
-}
-    else if (c === "}" && depth > 0) depth--;
+      depth++;
+      i++;
+    } else if (c === "}" && depth > 0) depth--;
     else if (c === '"' && depth > 0) i = endOfString(text, i) - 1;
     else if (c === '"') return i + 1;
   }
@@ -56,7 +55,7 @@ function tokenAt(text: string, from: number, json: boolean): Token {
 export function highlight(text: string): Token[][] {
   const lines: Token[][] = [[]];
   const json = /^\s*\{/.test(text);
-  for (let from = 0; from < text.length; ) {
+  for (let from = 0; from < text.length;) {
     const [kind, token] = tokenAt(text, from, json);
     from += token.length;
     token.split("\n").forEach((part, i) => {

@@ -3,7 +3,12 @@ import type { ComponentChildren } from "preact";
 
 export type State = "running" | "pending" | "failed" | "lost" | "unknown" | "complete" | "blocked";
 
-const strokeStyle = { fill: "none", stroke: "currentColor", "stroke-linecap": "round", "stroke-linejoin": "round" } as const;
+const strokeStyle = {
+  fill: "none",
+  stroke: "currentColor",
+  "stroke-linecap": "round",
+  "stroke-linejoin": "round",
+} as const;
 
 const shapes: Record<State, ComponentChildren> = {
   running: <circle cx="8" cy="8" r="5.2" fill="currentColor" />,
@@ -55,13 +60,16 @@ const icons = {
   overview: "M3 8.5L10 3l7 5.5V17h-5v-5H8v5H3z",
   jobs: "M4 3.5h12a1 1 0 0 1 1 1v3a1 1 0 0 1-1 1H4a1 1 0 0 1-1-1v-3a1 1 0 0 1 1-1zM4 11.5h12a1 1 0 0 1 1 1v3a1 1 0 0 1-1 1H4a1 1 0 0 1-1-1v-3a1 1 0 0 1 1-1z",
   nodes: "M3 3h6v6H3zM11 3h6v3h-6zM11 8h6v9h-6zM3 11h6v6H3z",
-  servers: "M10 7.8a2.2 2.2 0 1 0 0 4.4a2.2 2.2 0 0 0 0-4.4M10 1.9a1.5 1.5 0 1 0 0 3a1.5 1.5 0 0 0 0-3M4 13.5a1.5 1.5 0 1 0 0 3a1.5 1.5 0 0 0 0-3M16 13.5a1.5 1.5 0 1 0 0 3a1.5 1.5 0 0 0 0-3M10 5v2.8M8.3 11.4L5.2 14M11.7 11.4l3.1 2.6",
-  services: "M5 7.5a2.5 2.5 0 1 0 0 5a2.5 2.5 0 0 0 0-5M15 2.5a2.5 2.5 0 1 0 0 5a2.5 2.5 0 0 0 0-5M15 12.5a2.5 2.5 0 1 0 0 5a2.5 2.5 0 0 0 0-5M7.3 9l5.5-2.8M7.3 11l5.5 2.8",
+  servers:
+    "M10 7.8a2.2 2.2 0 1 0 0 4.4a2.2 2.2 0 0 0 0-4.4M10 1.9a1.5 1.5 0 1 0 0 3a1.5 1.5 0 0 0 0-3M4 13.5a1.5 1.5 0 1 0 0 3a1.5 1.5 0 0 0 0-3M16 13.5a1.5 1.5 0 1 0 0 3a1.5 1.5 0 0 0 0-3M10 5v2.8M8.3 11.4L5.2 14M11.7 11.4l3.1 2.6",
+  services:
+    "M5 7.5a2.5 2.5 0 1 0 0 5a2.5 2.5 0 0 0 0-5M15 2.5a2.5 2.5 0 1 0 0 5a2.5 2.5 0 0 0 0-5M15 12.5a2.5 2.5 0 1 0 0 5a2.5 2.5 0 0 0 0-5M7.3 9l5.5-2.8M7.3 11l5.5 2.8",
   variables: "M6.5 7a3 3 0 1 0 0 6a3 3 0 0 0 0-6M9.5 10H17v3M14 10v2",
   events: "M2 10h4l2.5-6 3.5 12 2.5-6H18",
   settings: "M3 6h7M14 6h3M3 14h3M10 14h7M12 4a2 2 0 1 0 0 4a2 2 0 0 0 0-4M8 12a2 2 0 1 0 0 4a2 2 0 0 0 0-4",
   find: "M9 4a5 5 0 1 0 0 10A5 5 0 0 0 9 4M13 13l4 4",
-  theme: "M10 6.6a3.4 3.4 0 1 0 0 6.8a3.4 3.4 0 0 0 0-6.8M10 2v2M10 16v2M2 10h2M16 10h2M4.3 4.3l1.4 1.4M14.3 14.3l1.4 1.4M4.3 15.7l1.4-1.4M14.3 5.7l1.4-1.4",
+  theme:
+    "M10 6.6a3.4 3.4 0 1 0 0 6.8a3.4 3.4 0 0 0 0-6.8M10 2v2M10 16v2M2 10h2M16 10h2M4.3 4.3l1.4 1.4M14.3 14.3l1.4 1.4M4.3 15.7l1.4-1.4M14.3 5.7l1.4-1.4",
 };
 
 export type IconName = keyof typeof icons;

@@ -28,7 +28,12 @@ export function useJobs(refs: JobRef[]): JobListItem[] {
 export function countByState(type: string, g: GroupSummary): [State, number][] {
   if (g.Progress) {
     const p = g.Progress;
-    return [["complete", p.Complete], ["running", p.Running], ["pending", p.Waiting], ["failed", p.Failed]];
+    return [
+      ["complete", p.Complete],
+      ["running", p.Running],
+      ["pending", p.Waiting],
+      ["failed", p.Failed],
+    ];
   }
   const ready = type.endsWith("batch") ? g.Running : Math.min(g.Ready, g.Running);
   const running = Math.min(ready, g.Wanted);
@@ -39,7 +44,10 @@ export function countByState(type: string, g: GroupSummary): [State, number][] {
     return taken;
   };
   const parts: [State, number][] = [
-    ["running", running], ["pending", take(g.Starting + g.Running - ready)], ["unknown", take(g.Unknown)], ["blocked", take(g.Queued)],
+    ["running", running],
+    ["pending", take(g.Starting + g.Running - ready)],
+    ["unknown", take(g.Unknown)],
+    ["blocked", take(g.Queued)],
   ];
   return [...parts, [type === "service" ? "failed" : "complete", remaining]];
 }
@@ -64,8 +72,14 @@ function jobAllocStates(job: JobListItem, problem?: Problem): [State, number][] 
 
 /** Maps the API's Standing values to status icons. */
 const standingIcons: Record<string, State> = {
-  unplaced: "blocked", failing: "failed", missing: "unknown", promote: "pending", rollout: "pending", starting: "pending",
-  complete: "complete", stopped: "complete",
+  unplaced: "blocked",
+  failing: "failed",
+  missing: "unknown",
+  promote: "pending",
+  rollout: "pending",
+  starting: "pending",
+  complete: "complete",
+  stopped: "complete",
 };
 
 /** Returns the display status of a job. */
@@ -79,7 +93,10 @@ export function jobStatus(job: JobListItem, overview?: Overview): { state: State
   if (job.Stop) return { state: "complete", label: "stopped" };
   if (job.Periodic || job.ParameterizedJob) {
     const runs = job.JobSummary.Children?.Running ?? 0;
-    return { state: "running", label: runs ? pluralize(runs, "run") : job.Periodic ? "scheduled" : "waiting for dispatch" };
+    return {
+      state: "running",
+      label: runs ? pluralize(runs, "run") : job.Periodic ? "scheduled" : "waiting for dispatch",
+    };
   }
   const counts = new Map(jobAllocStates(job));
   if (counts.get("blocked")) return { state: "blocked", label: `${counts.get("blocked")} unplaced` };
@@ -98,27 +115,44 @@ export function jobStatus(job: JobListItem, overview?: Overview): { state: State
 export function jobColumns(overview: Overview | undefined, showNamespace: boolean): Column<JobListItem>[] {
   return [
     {
-      title: "Job", sortBy: "Name", width: "34%", tooltip: (job) => job.ID,
+      title: "Job",
+      sortBy: "Name",
+      width: "34%",
+      tooltip: (job) => job.ID,
       cell: (job) => (
         <>
-          <a class="name" href={jobURL(job.ID, job.Namespace)}>{job.Name}</a>
+          <a class="name" href={jobURL(job.ID, job.Namespace)}>
+            {job.Name}
+          </a>
           {showNamespace && <small class="wide"> {job.Namespace}</small>}
         </>
       ),
     },
     {
-      title: "Allocations", class: "wide", width: "22%",
-      cell: (job) => <AllocStrip states={job.Stop ? [] : jobAllocStates(job, worstJobProblem(overview, job.ID, job.Namespace))} />,
+      title: "Allocations",
+      class: "wide",
+      width: "22%",
+      cell: (job) => (
+        <AllocStrip states={job.Stop ? [] : jobAllocStates(job, worstJobProblem(overview, job.ID, job.Namespace))} />
+      ),
     },
     {
-      title: "Status", sortBy: "Standing", tooltip: (job) => jobStatus(job, overview).label,
+      title: "Status",
+      sortBy: "Standing",
+      tooltip: (job) => jobStatus(job, overview).label,
       cell: (job) => {
         const { state, label } = jobStatus(job, overview);
         return <Status state={state}>{label}</Status>;
       },
     },
     { title: "Version", sortBy: "-Version", class: "wide num dim", width: "80px", cell: (job) => job.Version },
-    { title: "Updated", sortBy: "-SubmitTime", class: "wide num dim", width: "88px", cell: (job) => <Ago at={job.SubmitTime} /> },
+    {
+      title: "Updated",
+      sortBy: "-SubmitTime",
+      class: "wide num dim",
+      width: "88px",
+      cell: (job) => <Ago at={job.SubmitTime} />,
+    },
   ];
 }
 
@@ -126,5 +160,7 @@ export const jobID = (job: { Namespace: string; ID: string }) => `${job.Namespac
 
 /** A table of jobs that are already loaded. */
 export function JobTable({ jobs, overview }: { jobs: JobListItem[]; overview?: Overview }) {
-  return <Table columns={jobColumns(overview, new Set(jobs.map((j) => j.Namespace)).size > 1)} rows={jobs} id={jobID} />;
+  return (
+    <Table columns={jobColumns(overview, new Set(jobs.map((j) => j.Namespace)).size > 1)} rows={jobs} id={jobID} />
+  );
 }

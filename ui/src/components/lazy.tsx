@@ -9,10 +9,27 @@ export function lazy<P extends object>(load: () => Promise<ComponentType<P>>): C
   return function Lazy(props: P) {
     const [state, setState] = useState<"" | "loaded" | "failed">("");
     useEffect(() => {
-      if (!Loaded) load().then((c) => { Loaded = c; setState("loaded"); }, () => setState("failed"));
+      if (!Loaded)
+        load().then(
+          (c) => {
+            Loaded = c;
+            setState("loaded");
+          },
+          () => setState("failed"),
+        );
     }, []);
     if (Loaded) return <Loaded {...props} />;
     if (state !== "failed") return null;
-    return <ErrorPanel error={new ApiError("gone", "Failed to load this part of the page", "Reload the page. The agent may have been upgraded.")} />;
+    return (
+      <ErrorPanel
+        error={
+          new ApiError(
+            "gone",
+            "Failed to load this part of the page",
+            "Reload the page. The agent may have been upgraded.",
+          )
+        }
+      />
+    );
   };
 }

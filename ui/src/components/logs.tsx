@@ -20,42 +20,91 @@ export function Logs({ source, note }: { source: LogSource; note?: string }) {
   const [filter, setFilter] = useState<LogFilter>({ match: [], type: "", previous: false, from: 0 });
   const [paused, setPaused] = useState(false);
   const log = useLines(source, filter, paused);
-  const change = (update: Partial<LogFilter>) => { setPaused(false); setFilter({ ...filter, ...update }); };
+  const change = (update: Partial<LogFilter>) => {
+    setPaused(false);
+    setFilter({ ...filter, ...update });
+  };
   useEffect(() => {
     const match = [search, errors ? `/${errorPattern}/` : ""].filter(Boolean);
     if (match.join("\n") === filter.match.join("\n")) return;
     const timer = setTimeout(() => change({ match }), searchDelay);
     return () => clearTimeout(timer);
   }, [search, errors, filter]);
-  const toEnd = () => { if (filter.from) return change({ from: 0 }); setPaused(false); log.catchUp(); };
+  const toEnd = () => {
+    if (filter.from) return change({ from: 0 });
+    setPaused(false);
+    log.catchUp();
+  };
   const frozen = paused || filter.from > 0;
   return (
     <section class="panel logs" id="logs" aria-label="Logs">
       <div class="head">
         <h2>Logs</h2>
         <span class="dim">{note}</span>
-        <span class="end" role="status">{statusText(filter, paused, log)}</span>
+        <span class="end" role="status">
+          {statusText(filter, paused, log)}
+        </span>
       </div>
       <div class="toolbar">
-        <input class="field" type="search" placeholder="Text or /regex/" aria-label="Search logs" value={search}
-          onInput={(e) => setSearch(e.currentTarget.value)} aria-invalid={log.error?.code === "invalid"} />
-        <select class="field" aria-label="Stream" value={filter.type} onChange={(e) => change({ type: e.currentTarget.value })}>
+        <input
+          class="field"
+          type="search"
+          placeholder="Text or /regex/"
+          aria-label="Search logs"
+          value={search}
+          onInput={(e) => setSearch(e.currentTarget.value)}
+          aria-invalid={log.error?.code === "invalid"}
+        />
+        <select
+          class="field"
+          aria-label="Stream"
+          value={filter.type}
+          onChange={(e) => change({ type: e.currentTarget.value })}
+        >
           <option value="">All streams</option>
           <option value="stdout">stdout</option>
           <option value="stderr">stderr</option>
         </select>
-        <input class="field" type="datetime-local" step={1} aria-label="Start time"
-          value={filter.from ? toLocalInput(filter.from) : ""} onChange={(e) => change({ from: Date.parse(e.currentTarget.value) || 0 })} />
-        <button class="btn" aria-pressed={errors} onClick={() => setErrors(!errors)}>Errors only</button>
-        <button class="btn" aria-pressed={filter.previous} onClick={() => change({ previous: !filter.previous })}>Previous run</button>
+        <input
+          class="field"
+          type="datetime-local"
+          step={1}
+          aria-label="Start time"
+          value={filter.from ? toLocalInput(filter.from) : ""}
+          onChange={(e) => change({ from: Date.parse(e.currentTarget.value) || 0 })}
+        />
+        <button class="btn" aria-pressed={errors} onClick={() => setErrors(!errors)}>
+          Errors only
+        </button>
+        <button class="btn" aria-pressed={filter.previous} onClick={() => change({ previous: !filter.previous })}>
+          Previous run
+        </button>
         {frozen ? (
-          <button class="btn primary" onClick={toEnd}>Follow</button>
+          <button class="btn primary" onClick={toEnd}>
+            Follow
+          </button>
         ) : (
-          <button class="btn" onClick={() => setPaused(true)}>Pause</button>
+          <button class="btn" onClick={() => setPaused(true)}>
+            Pause
+          </button>
         )}
-        <a class="btn" download={`${source.job}.log`} href={new URL(logsPath(source, filter, { plain: true }), apiBase).href}>Download</a>
+        <a
+          class="btn"
+          download={`${source.job}.log`}
+          href={new URL(logsPath(source, filter, { plain: true }), apiBase).href}
+        >
+          Download
+        </a>
       </div>
-      <Lines singleAlloc={source.allocs?.length === 1} log={log} frozen={frozen} pattern={searchPattern(search)} filter={filter} pause={setPaused} resume={toEnd} />
+      <Lines
+        singleAlloc={source.allocs?.length === 1}
+        log={log}
+        frozen={frozen}
+        pattern={searchPattern(search)}
+        filter={filter}
+        pause={setPaused}
+        resume={toEnd}
+      />
     </section>
   );
 }
@@ -86,7 +135,14 @@ interface LogState {
 
 /** Streams log lines while the component is mounted. New lines are buffered while it is paused. */
 function useLines(source: LogSource, filter: LogFilter, paused: boolean): LogState {
-  const initial = { blocks: [] as Block[], missed: 0, backlogRead: false, ended: false, full: false, error: undefined as ApiError | undefined };
+  const initial = {
+    blocks: [] as Block[],
+    missed: 0,
+    backlogRead: false,
+    ended: false,
+    full: false,
+    error: undefined as ApiError | undefined,
+  };
   const [log, setLog] = useState(initial);
   const buffered = useRef<LogLine[]>([]);
   const pausedRef = useRef(paused);
@@ -106,12 +162,14 @@ function useLines(source: LogSource, filter: LogFilter, paused: boolean): LogSta
         const blocks = appendLines(isFirstBatch ? [] : g.blocks, batch, filter.from > 0);
         const full = filter.from > 0 && lineCount(blocks) >= maxLines;
         if (full) controller.abort();
-        return { ...initial, blocks, full, backlogRead: g.backlogRead && !isFirstBatch || batch.length === 0 };
+        return { ...initial, blocks, full, backlogRead: (g.backlogRead && !isFirstBatch) || batch.length === 0 };
       });
     };
     readLogs(source, filter, controller.signal, onLines).then(
       () => setLog((g) => (controller.signal.aborted ? g : { ...g, backlogRead: true, ended: true })),
-      (e) => !controller.signal.aborted && setLog({ ...initial, error: e instanceof ApiError ? e : new ApiError("bug", String(e)) }),
+      (e) =>
+        !controller.signal.aborted &&
+        setLog({ ...initial, error: e instanceof ApiError ? e : new ApiError("bug", String(e)) }),
     );
     return () => controller.abort();
   }, [JSON.stringify([source, filter])]);
@@ -123,7 +181,8 @@ function useLines(source: LogSource, filter: LogFilter, paused: boolean): LogSta
   return { ...log, catchUp };
 }
 
-const lineCount = (blocks: Block[]) => (blocks.length === 0 ? 0 : (blocks.length - 1) * blockSize + blocks.at(-1)!.lines.length);
+const lineCount = (blocks: Block[]) =>
+  blocks.length === 0 ? 0 : (blocks.length - 1) * blockSize + blocks.at(-1)!.lines.length;
 
 /** Appends lines and enforces the line limit by dropping the oldest blocks, or the newest if keepFirst is set. */
 function appendLines(blocks: Block[], batch: LogLine[], keepFirst: boolean): Block[] {
@@ -134,14 +193,21 @@ function appendLines(blocks: Block[], batch: LogLine[], keepFirst: boolean): Blo
     at = blockSize - last.lines.length;
     out[out.length - 1] = { n: last.n, lines: last.lines.concat(batch.slice(0, at)) };
   }
-  for (; at < batch.length; at += blockSize) out.push({ n: (out.at(-1)?.n ?? 0) + 1, lines: batch.slice(at, at + blockSize) });
+  for (; at < batch.length; at += blockSize)
+    out.push({ n: (out.at(-1)?.n ?? 0) + 1, lines: batch.slice(at, at + blockSize) });
   const maxBlocks = maxLines / blockSize;
   return out.length <= maxBlocks ? out : keepFirst ? out.slice(0, maxBlocks) : out.slice(-maxBlocks);
 }
 
 /** The scrolling list of lines. It sticks to the bottom until the user scrolls up. */
 function Lines(p: {
-  singleAlloc: boolean; log: LogState; filter: LogFilter; frozen: boolean; pattern: RegExp | undefined; pause: (p: boolean) => void; resume: () => void;
+  singleAlloc: boolean;
+  log: LogState;
+  filter: LogFilter;
+  frozen: boolean;
+  pattern: RegExp | undefined;
+  pause: (p: boolean) => void;
+  resume: () => void;
 }) {
   const box = useRef<HTMLDivElement>(null);
   const content = useRef<HTMLDivElement>(null);
@@ -166,11 +232,23 @@ function Lines(p: {
   };
   const onInput = () => (lastInput.current = Date.now());
   return (
-    <div ref={box} class={p.frozen ? "lines paused" : "lines"} tabIndex={0} role="group" aria-label="Output" onScroll={onScroll}
-      onWheel={onInput} onTouchMove={onInput} onKeyDown={onInput} onPointerDown={onInput}>
+    <div
+      ref={box}
+      class={p.frozen ? "lines paused" : "lines"}
+      tabIndex={0}
+      role="group"
+      aria-label="Output"
+      onScroll={onScroll}
+      onWheel={onInput}
+      onTouchMove={onInput}
+      onKeyDown={onInput}
+      onPointerDown={onInput}
+    >
       <div ref={content}>
         {p.log.blocks.length === 0 && <p class="note">{emptyText(p.log, p.filter)}</p>}
-        {p.log.blocks.map((b) => <LineBlock key={b.n} lines={b.lines} singleAlloc={p.singleAlloc} pattern={p.pattern} />)}
+        {p.log.blocks.map((b) => (
+          <LineBlock key={b.n} lines={b.lines} singleAlloc={p.singleAlloc} pattern={p.pattern} />
+        ))}
       </div>
     </div>
   );
@@ -193,22 +271,38 @@ const controlChars = /\x1b\[[0-9;?]*[A-Za-z]|\r/g;
  * A block of lines, which re-renders only when its lines or the search change. Lines from a single allocation are
  * labeled by task only.
  */
-function LineBlock({ lines, singleAlloc, pattern }: { lines: LogLine[]; singleAlloc: boolean; pattern: RegExp | undefined }) {
-  return useMemo(() => (
-    <ol>
-      {lines.map((l, i) => {
-        if (l.Note) return <li key={i} class="note">{l.Note}</li>;
-        const text = l.Line.replace(controlChars, "");
-        return (
-          <li key={i} class={errorRegExp.test(text) ? "error" : undefined}>
-            <time class="wide">{timeFormat.format(l.Time / 1e6)}</time>
-            {!singleAlloc ? <b>{l.Name}</b> : l.Name.includes(" ") && <b>{l.Task}</b>}
-            <span>{pattern ? highlightMatch(text, pattern) : text}</span>
-          </li>
-        );
-      })}
-    </ol>
-  ), [lines, pattern?.source]);
+function LineBlock({
+  lines,
+  singleAlloc,
+  pattern,
+}: {
+  lines: LogLine[];
+  singleAlloc: boolean;
+  pattern: RegExp | undefined;
+}) {
+  return useMemo(
+    () => (
+      <ol>
+        {lines.map((l, i) => {
+          if (l.Note)
+            return (
+              <li key={i} class="note">
+                {l.Note}
+              </li>
+            );
+          const text = l.Line.replace(controlChars, "");
+          return (
+            <li key={i} class={errorRegExp.test(text) ? "error" : undefined}>
+              <time class="wide">{timeFormat.format(l.Time / 1e6)}</time>
+              {!singleAlloc ? <b>{l.Name}</b> : l.Name.includes(" ") && <b>{l.Task}</b>}
+              <span>{pattern ? highlightMatch(text, pattern) : text}</span>
+            </li>
+          );
+        })}
+      </ol>
+    ),
+    [lines, pattern?.source],
+  );
 }
 
 /** Returns the pattern to highlight: case-insensitive text, or a regular expression between slashes. */
@@ -229,4 +323,5 @@ function highlightMatch(text: string, pattern: RegExp) {
 }
 
 /** Formats a time for a datetime-local input. */
-const toLocalInput = (ms: number) => new Date(ms - new Date(ms).getTimezoneOffset() * 60_000).toISOString().slice(0, 19);
+const toLocalInput = (ms: number) =>
+  new Date(ms - new Date(ms).getTimezoneOffset() * 60_000).toISOString().slice(0, 19);

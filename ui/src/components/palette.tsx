@@ -33,7 +33,9 @@ const actions: SearchResult[] = [
 
 const matchingPages = (text: string): SearchResult[] =>
   [
-    ...routes.filter((r) => r.icon || r.key).map((r): SearchResult => ({ name: r.title, detail: r.key ? `page, g ${r.key}` : "page", url: r.path || "./" })),
+    ...routes
+      .filter((r) => r.icon || r.key)
+      .map((r): SearchResult => ({ name: r.title, detail: r.key ? `page, g ${r.key}` : "page", url: r.path || "./" })),
     ...actions,
   ].filter((h) => h.name.toLowerCase().includes(text.toLowerCase()));
 
@@ -46,11 +48,23 @@ async function search(text: string): Promise<SearchResult[]> {
   ]);
   const matches = (kind: string) => named.Matches?.[kind] ?? [];
   const hits: SearchResult[] = [
-    ...matches("jobs").map((m) => ({ name: m.ID, detail: `job in ${m.Scope?.[0]}`, url: jobURL(m.Scope?.[1] ?? m.ID, m.Scope?.[0] ?? "default") })),
+    ...matches("jobs").map((m) => ({
+      name: m.ID,
+      detail: `job in ${m.Scope?.[0]}`,
+      url: jobURL(m.Scope?.[1] ?? m.ID, m.Scope?.[0] ?? "default"),
+    })),
     ...matches("nodes").map((m) => ({ name: m.ID, detail: "node", url: nodeURL(m.Scope?.at(-1) ?? m.ID) })),
     ...(ids.Matches?.["allocs"] ?? []).map((id) => ({ name: shortID(id), detail: "allocation", url: allocURL(id) })),
-    ...matches("allocs").map((m) => ({ name: m.ID, detail: `allocation ${shortID(m.Scope?.at(-1) ?? "")}`, url: allocURL(m.Scope?.at(-1) ?? "") })),
-    ...matches("images").map((m) => ({ name: m.ID, detail: `image of ${m.Scope?.[1]}`, url: jobURL(m.Scope?.[1] ?? "", m.Scope?.[0] ?? "default") })),
+    ...matches("allocs").map((m) => ({
+      name: m.ID,
+      detail: `allocation ${shortID(m.Scope?.at(-1) ?? "")}`,
+      url: allocURL(m.Scope?.at(-1) ?? ""),
+    })),
+    ...matches("images").map((m) => ({
+      name: m.ID,
+      detail: `image of ${m.Scope?.[1]}`,
+      url: jobURL(m.Scope?.[1] ?? "", m.Scope?.[0] ?? "default"),
+    })),
   ];
   return [...matchingPages(text), ...hits].slice(0, 30);
 }
@@ -63,13 +77,19 @@ export function Palette() {
   useEffect(() => {
     if (!open.value) return;
     let active = true;
-    const timer = setTimeout(async () => {
-      const found = await search(text.trim()).catch(() => matchingPages(text));
-      if (!active) return;
-setHits(found);
-setSelected(0);
-    }, text ? 120 : 0);
-    return () => { active = false; clearTimeout(timer); };
+    const timer = setTimeout(
+      async () => {
+        const found = await search(text.trim()).catch(() => matchingPages(text));
+        if (!active) return;
+        setHits(found);
+        setSelected(0);
+      },
+      text ? 120 : 0,
+    );
+    return () => {
+      active = false;
+      clearTimeout(timer);
+    };
   }, [text, open.value]);
   const activate = (hit?: SearchResult) => {
     if (!hit) return;
@@ -88,14 +108,37 @@ setSelected(0);
     }
   };
   return (
-    <dialog class="palette" ref={dialog} aria-label="Search or jump to" onClose={() => { open.value = false; setText(""); }}
-      onClick={(e) => e.target === dialog.current && dialog.current?.close()}>
-      <input type="text" role="combobox" aria-expanded="true" aria-controls="hits" aria-label="Job, allocation, node or page"
-        aria-activedescendant={hits[selected] ? `hit-${selected}` : undefined} placeholder="Job, allocation, node or page"
-        value={text} onInput={(e) => setText(e.currentTarget.value)} onKeyDown={onKeyDown} />
+    <dialog
+      class="palette"
+      ref={dialog}
+      aria-label="Search or jump to"
+      onClose={() => {
+        open.value = false;
+        setText("");
+      }}
+      onClick={(e) => e.target === dialog.current && dialog.current?.close()}
+    >
+      <input
+        type="text"
+        role="combobox"
+        aria-expanded="true"
+        aria-controls="hits"
+        aria-label="Job, allocation, node or page"
+        aria-activedescendant={hits[selected] ? `hit-${selected}` : undefined}
+        placeholder="Job, allocation, node or page"
+        value={text}
+        onInput={(e) => setText(e.currentTarget.value)}
+        onKeyDown={onKeyDown}
+      />
       <ul id="hits" role="listbox" aria-label="Results">
         {hits.map((h, i) => (
-          <li key={h.url + h.name} id={`hit-${i}`} role="option" aria-selected={i === selected} onClick={() => activate(h)}>
+          <li
+            key={h.url + h.name}
+            id={`hit-${i}`}
+            role="option"
+            aria-selected={i === selected}
+            onClick={() => activate(h)}
+          >
             <span>{h.name}</span>
             <small>{h.detail}</small>
           </li>

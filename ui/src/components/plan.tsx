@@ -19,13 +19,21 @@ const sum = (plan: JobPlanAnswer, field: "Place" | "Replace" | "Stop" | "InPlace
 /** Summarizes a plan: "2 allocations will be placed, 4 replaced." */
 export function planSummary(plan: JobPlanAnswer): string {
   const parts = [
-    [sum(plan, "Place"), "placed"], [sum(plan, "Replace"), "replaced"], [sum(plan, "InPlace"), "updated in place"],
-    [sum(plan, "Stop"), "stopped"], [sum(plan, "Held"), "placed later"], [sum(plan, "Preempt"), "preempted from other jobs"],
+    [sum(plan, "Place"), "placed"],
+    [sum(plan, "Replace"), "replaced"],
+    [sum(plan, "InPlace"), "updated in place"],
+    [sum(plan, "Stop"), "stopped"],
+    [sum(plan, "Held"), "placed later"],
+    [sum(plan, "Preempt"), "preempted from other jobs"],
   ] as const;
   const nonZero = parts.filter(([n]) => n > 0);
-  if (nonZero.length === 0) return sum(plan, "Unplaced") > 0 ? "No allocations can be placed now." : "No allocations will change.";
+  if (nonZero.length === 0)
+    return sum(plan, "Unplaced") > 0 ? "No allocations can be placed now." : "No allocations will change.";
   const [first, ...rest] = nonZero;
-  const phrases = [`${pluralize(first![0], "allocation")} will be ${first![1]}`, ...rest.map(([n, verb]) => `${n} ${verb}`)];
+  const phrases = [
+    `${pluralize(first![0], "allocation")} will be ${first![1]}`,
+    ...rest.map(([n, verb]) => `${n} ${verb}`),
+  ];
   return phrases.join(", ") + ".";
 }
 
@@ -59,15 +67,29 @@ export function Plan({ plan, diff = true }: { plan: JobPlanAnswer; diff?: boolea
   const groups = (plan.Groups ?? []).filter((g) => g.Rollout || g.Waits?.length);
   return (
     <div class="plan">
-      <p class="status"><StatusIcon state="complete" color="running" /> <b>{planSummary(plan)}</b></p>
-      {unplaced > 0 && <p class="status"><StatusIcon state="blocked" /> <b>{pluralize(unplaced, "allocation")} cannot be placed.</b></p>}
+      <p class="status">
+        <StatusIcon state="complete" color="running" /> <b>{planSummary(plan)}</b>
+      </p>
+      {unplaced > 0 && (
+        <p class="status">
+          <StatusIcon state="blocked" /> <b>{pluralize(unplaced, "allocation")} cannot be placed.</b>
+        </p>
+      )}
       <Nodes plan={plan} />
       {groups.map((g) => (
-        <p key={g.TaskGroup} class="dim">{g.TaskGroup}: {[g.Rollout, ...(g.Waits ?? [])].filter(Boolean).join("; ")}</p>
+        <p key={g.TaskGroup} class="dim">
+          {g.TaskGroup}: {[g.Rollout, ...(g.Waits ?? [])].filter(Boolean).join("; ")}
+        </p>
       ))}
       {plan.Explanation && <PlacementFailures groups={plan.Explanation.Groups ?? []} />}
-      {(plan.Warnings ?? []).map((w) => <p key={w} class="status"><StatusIcon state="lost" /> <span class="wrap">{w}</span></p>)}
-      {diff && plan.JobModifyIndex > 0 && (plan.Diff?.length ? <Diff lines={plan.Diff} /> : <p class="dim">The job specification is unchanged.</p>)}
+      {(plan.Warnings ?? []).map((w) => (
+        <p key={w} class="status">
+          <StatusIcon state="lost" /> <span class="wrap">{w}</span>
+        </p>
+      ))}
+      {diff &&
+        plan.JobModifyIndex > 0 &&
+        (plan.Diff?.length ? <Diff lines={plan.Diff} /> : <p class="dim">The job specification is unchanged.</p>)}
     </div>
   );
 }
@@ -80,10 +102,25 @@ export function PlanPreview({ job, diff }: { job: Job; diff?: boolean }) {
   useEffect(() => {
     let active = true;
     const timer = setTimeout(() => {
-      fetchPlan(job).then((p) => { if (!active) return; setPlan(p); setError(undefined); }, (e) => active && setError(e));
+      fetchPlan(job).then(
+        (p) => {
+          if (!active) return;
+          setPlan(p);
+          setError(undefined);
+        },
+        (e) => active && setError(e),
+      );
     }, 150);
-    return () => { active = false; clearTimeout(timer); };
+    return () => {
+      active = false;
+      clearTimeout(timer);
+    };
   }, [text]);
-  if (error) return <p role="alert" class="failed">{error.message}. {error.next}</p>;
+  if (error)
+    return (
+      <p role="alert" class="failed">
+        {error.message}. {error.next}
+      </p>
+    );
   return plan ? <Plan plan={plan} diff={diff} /> : <p class="dim">Planning…</p>;
 }

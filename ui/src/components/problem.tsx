@@ -6,7 +6,11 @@ import { StatusIcon, type State } from "./icons";
 import { withCheckDisplayNames } from "../format";
 
 const problemIcons: Record<string, State> = {
-  unplaced: "blocked", node: "lost", server: "lost", promote: "pending", held: "unknown",
+  unplaced: "blocked",
+  node: "lost",
+  server: "lost",
+  promote: "pending",
+  held: "unknown",
 };
 
 function subjectURL(s: Problem["Subject"]): string | undefined {
@@ -18,19 +22,37 @@ function subjectURL(s: Problem["Subject"]): string | undefined {
 const openLabels: Record<string, string> = { node: "View allocations", unplaced: "View placement failures" };
 
 /** Renders a problem. Set onSubjectPage on the page of the problem's subject, and warning if nothing has failed. */
-export function ProblemItem({ problem: p, onSubjectPage, warning }: { problem: Problem; onSubjectPage?: boolean; warning?: boolean }) {
+export function ProblemItem({
+  problem: p,
+  onSubjectPage,
+  warning,
+}: {
+  problem: Problem;
+  onSubjectPage?: boolean;
+  warning?: boolean;
+}) {
   const s = p.Subject;
   const url = subjectURL(s);
   const name = s.Name || s.ID;
   return (
     <li class="problem">
-      <StatusIcon state={warning ? "blocked" : problemIcons[p.Kind] ?? "failed"} />
+      <StatusIcon state={warning ? "blocked" : (problemIcons[p.Kind] ?? "failed")} />
       <h2>
-        {onSubjectPage ? p.What[0]!.toUpperCase() + p.What.slice(1) : <>{url ? <a href={url}>{name}</a> : name} <span>{p.What}</span></>}
+        {onSubjectPage ? (
+          p.What[0]!.toUpperCase() + p.What.slice(1)
+        ) : (
+          <>
+            {url ? <a href={url}>{name}</a> : name} <span>{p.What}</span>
+          </>
+        )}
       </h2>
       {p.Since ? <Ago at={p.Since} prefix="for " /> : <span />}
       <p class="cause">{withCheckDisplayNames(p.Why ?? "")}</p>
-      {p.Tail && <pre class="output" tabIndex={0} aria-label="Last output">{p.Tail.join("\n")}</pre>}
+      {p.Tail && (
+        <pre class="output" tabIndex={0} aria-label="Last output">
+          {p.Tail.join("\n")}
+        </pre>
+      )}
       {p.Suggestions?.map((x) => (
         <p class="cause" key={x.Text}>
           {x.Text}: <code class="mono">{x.Command}</code>
@@ -43,7 +65,11 @@ export function ProblemItem({ problem: p, onSubjectPage, warning }: { problem: P
               View logs
             </a>
           )}
-          {p.Kind === "unplaced" && <a class="btn primary" href={editJobURL(s.ID, s.Namespace ?? "")}>Edit and plan</a>}
+          {p.Kind === "unplaced" && (
+            <a class="btn primary" href={editJobURL(s.ID, s.Namespace ?? "")}>
+              Edit and plan
+            </a>
+          )}
           {!onSubjectPage && (
             <a class={p.AllocID || p.Kind === "unplaced" ? "btn" : "btn primary"} href={url}>
               {openLabels[p.Kind] ?? `View ${s.Type}`}

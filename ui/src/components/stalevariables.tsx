@@ -10,8 +10,11 @@ export function StaleVariables({ allocs }: { allocs: AllocListItem[] }) {
   const stale = allocs.filter((a) => a.StaleVariables?.length).sort((a, b) => a.Name.localeCompare(b.Name));
   if (stale.length === 0) return null;
   return (
-    <Panel title="Stale variables" note={`in ${pluralize(stale.length, "allocation")}`}
-      end={stale.length > maxRows ? `first ${maxRows}` : undefined}>
+    <Panel
+      title="Stale variables"
+      note={`in ${pluralize(stale.length, "allocation")}`}
+      end={stale.length > maxRows ? `first ${maxRows}` : undefined}
+    >
       <table>
         <thead>
           <tr>
@@ -22,8 +25,12 @@ export function StaleVariables({ allocs }: { allocs: AllocListItem[] }) {
         <tbody>
           {stale.slice(0, maxRows).map((a) => (
             <tr key={a.ID}>
-              <td title={a.Name}><a class="name" href={allocURL(a.ID)}>{`${a.TaskGroup}[${a.Index}]`}</a></td>
-              <td class="mono" title={a.StaleVariables?.join(", ")}>{a.StaleVariables?.join(", ")}</td>
+              <td title={a.Name}>
+                <a class="name" href={allocURL(a.ID)}>{`${a.TaskGroup}[${a.Index}]`}</a>
+              </td>
+              <td class="mono" title={a.StaleVariables?.join(", ")}>
+                {a.StaleVariables?.join(", ")}
+              </td>
             </tr>
           ))}
         </tbody>

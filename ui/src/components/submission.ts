@@ -12,8 +12,25 @@ export interface Draft {
 
 /** The fields of a job that are not part of its specification. */
 const nonSpecFields = new Set([
-  "Status", "StatusDescription", "JobSummary", "NextRuns", "HasSubmission", "Stop", "Purge", "Version", "SubmitTime",
-  "CreateIndex", "ModifyIndex", "JobModifyIndex", "Blocked", "Rollout", "Reason", "VersionTag", "Runs", "StartIndex", "Stack",
+  "Status",
+  "StatusDescription",
+  "JobSummary",
+  "NextRuns",
+  "HasSubmission",
+  "Stop",
+  "Purge",
+  "Version",
+  "SubmitTime",
+  "CreateIndex",
+  "ModifyIndex",
+  "JobModifyIndex",
+  "Blocked",
+  "Rollout",
+  "Reason",
+  "VersionTag",
+  "Runs",
+  "StartIndex",
+  "Stack",
   "SubmittedBy",
   "Warnings",
 ]);
@@ -56,6 +73,8 @@ export async function fetchDraft(id: string, namespace: string): Promise<Draft> 
     return { source: JSON.stringify(jobSpec(job), null, 2), variables: "", base: { ...base, stored: false } };
   }
   const text = (await read<JobSubmission>(path("/submission", { version: job.Version }))).data!;
-  const flags = Object.entries(text.VariableFlags ?? {}).map(variableLine).join("");
+  const flags = Object.entries(text.VariableFlags ?? {})
+    .map(variableLine)
+    .join("");
   return { source: text.Source, variables: (text.Variables ?? "") + flags, base: { ...base, stored: true } };
 }

@@ -24,11 +24,21 @@ function Head<T>({ columns, sort }: { columns: Column<T>[]; sort?: string }) {
         {columns.map((c) => {
           const sorted = c.sortBy && (sort === c.sortBy || sort === opposite(c.sortBy));
           return (
-            <th key={c.title} scope="col" class={c.class}
-              aria-sort={sorted ? (sort!.startsWith("-") ? "descending" : "ascending") : undefined}>
+            <th
+              key={c.title}
+              scope="col"
+              class={c.class}
+              aria-sort={sorted ? (sort!.startsWith("-") ? "descending" : "ascending") : undefined}
+            >
               {c.sortBy && sort !== undefined ? (
-                <button onClick={() => setParam("sort", sort === c.sortBy ? opposite(c.sortBy!) : c.sortBy!)}>{c.title}</button>
-              ) : c.hideTitle ? <span class="sr">{c.title}</span> : c.title}
+                <button onClick={() => setParam("sort", sort === c.sortBy ? opposite(c.sortBy!) : c.sortBy!)}>
+                  {c.title}
+                </button>
+              ) : c.hideTitle ? (
+                <span class="sr">{c.title}</span>
+              ) : (
+                c.title
+              )}
             </th>
           );
         })}
@@ -39,12 +49,20 @@ function Head<T>({ columns, sort }: { columns: Column<T>[]; sort?: string }) {
 
 const Widths = <T,>({ columns }: { columns: Column<T>[] }) => (
   <colgroup>
-    {columns.map((c) => <col key={c.title} class={c.class?.includes("wide") ? "wide" : ""} style={{ width: c.width ?? "" }} />)}
+    {columns.map((c) => (
+      <col key={c.title} class={c.class?.includes("wide") ? "wide" : ""} style={{ width: c.width ?? "" }} />
+    ))}
   </colgroup>
 );
 
 const Row = <T,>({ row, columns }: { row: T; columns: Column<T>[] }) => (
-  <tr>{columns.map((c) => <td key={c.title} class={c.class} title={c.tooltip?.(row)}>{c.cell(row)}</td>)}</tr>
+  <tr>
+    {columns.map((c) => (
+      <td key={c.title} class={c.class} title={c.tooltip?.(row)}>
+        {c.cell(row)}
+      </td>
+    ))}
+  </tr>
 );
 
 /** A table of rows that are already loaded. */
@@ -53,7 +71,11 @@ export function Table<T>({ columns, rows, id }: { columns: Column<T>[]; rows: T[
     <table>
       <Widths columns={columns} />
       <Head columns={columns} />
-      <tbody>{rows.map((r) => <Row key={id(r)} row={r} columns={columns} />)}</tbody>
+      <tbody>
+        {rows.map((r) => (
+          <Row key={id(r)} row={r} columns={columns} />
+        ))}
+      </tbody>
     </table>
   );
 }
@@ -104,10 +126,19 @@ export function PagedTable<T>(p: {
   }, [first.data, total]);
   if (!first.data && last.current.error) return <ErrorPanel error={last.current.error} />;
   if (!first.data && !last.current.data) return null;
-  if (total === 0) return <section class="panel" aria-label={p.label}>{p.empty}</section>;
+  if (total === 0)
+    return (
+      <section class="panel" aria-label={p.label}>
+        {p.empty}
+      </section>
+    );
   const rendered = [first, secondPage].flatMap((v, i) => {
     const rowCount = Math.max(0, Math.min(pageSize, total - (top + i) * pageSize));
-    return v.data ? rowsOf(v.data).map((r) => <Row key={p.id(r)} row={r} columns={p.columns} />) : <Spacer key={i} rows={rowCount} body={body} />;
+    return v.data ? (
+      rowsOf(v.data).map((r) => <Row key={p.id(r)} row={r} columns={p.columns} />)
+    ) : (
+      <Spacer key={i} rows={rowCount} body={body} />
+    );
   });
   return (
     <section class="panel" aria-label={p.label}>
@@ -129,5 +160,9 @@ const rowHeight = (body: HTMLElement | null) => body?.querySelector<HTMLElement>
 /** A spacer with the height of the rows that are not rendered. */
 function Spacer({ rows, body }: { rows: number; body: { current: HTMLElement | null } }) {
   if (rows === 0) return null;
-  return <tr class="gap" aria-hidden="true"><td style={{ height: `${rows * rowHeight(body.current)}px` }} /></tr>;
+  return (
+    <tr class="gap" aria-hidden="true">
+      <td style={{ height: `${rows * rowHeight(body.current)}px` }} />
+    </tr>
+  );
 }

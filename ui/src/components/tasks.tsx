@@ -12,9 +12,23 @@ export function LastFailure({ name, task }: { name: string; task: TaskState }) {
   if (!c) return null;
   const lines = [...(c.Stdout ?? []), ...(c.Stderr ?? [])];
   return (
-    <Panel title={`Last failure of ${name}`} note={withCheckDisplayNames(c.Reason)} end={<><Ago at={c.Time} /> ago</>}>
+    <Panel
+      title={`Last failure of ${name}`}
+      note={withCheckDisplayNames(c.Reason)}
+      end={
+        <>
+          <Ago at={c.Time} /> ago
+        </>
+      }
+    >
       <div class="meters">
-        {lines.length > 0 ? <pre class="output" tabIndex={0} aria-label="Last output">{lines.join("\n")}</pre> : "The task produced no output."}
+        {lines.length > 0 ? (
+          <pre class="output" tabIndex={0} aria-label="Last output">
+            {lines.join("\n")}
+          </pre>
+        ) : (
+          "The task produced no output."
+        )}
       </div>
     </Panel>
   );
@@ -31,17 +45,29 @@ export function Tasks({ tasks, alloc }: { tasks: NamedTask[]; alloc: AllocView }
     <Panel title="Tasks">
       <table>
         <colgroup>
-          <col /><col style={{ width: "32%" }} /><col style={{ width: "76px" }} /><col class="wide" style={{ width: "90px" }} />
-          <col class="wide" style={{ width: "90px" }} /><col style={{ width: "68px" }} />
+          <col />
+          <col style={{ width: "32%" }} />
+          <col style={{ width: "76px" }} />
+          <col class="wide" style={{ width: "90px" }} />
+          <col class="wide" style={{ width: "90px" }} />
+          <col style={{ width: "68px" }} />
         </colgroup>
         <thead>
           <tr>
             <th scope="col">Task</th>
             <th scope="col">Status</th>
-            <th scope="col" class="num">Restarts</th>
-            <th scope="col" class="wide num">Memory</th>
-            <th scope="col" class="wide num">CPU</th>
-            <th scope="col" class="num">Since</th>
+            <th scope="col" class="num">
+              Restarts
+            </th>
+            <th scope="col" class="wide num">
+              Memory
+            </th>
+            <th scope="col" class="wide num">
+              CPU
+            </th>
+            <th scope="col" class="num">
+              Since
+            </th>
           </tr>
         </thead>
         <tbody>
@@ -51,11 +77,15 @@ export function Tasks({ tasks, alloc }: { tasks: NamedTask[]; alloc: AllocView }
             return (
               <tr key={name}>
                 <td title={name}>{name}</td>
-                <td><Status state={state}>{label}</Status></td>
+                <td>
+                  <Status state={state}>{label}</Status>
+                </td>
                 <td class="num">{t.Restarts}</td>
                 <td class="wide num dim">{resources && formatMiB(resources.MemoryMB)}</td>
                 <td class="wide num dim">{resources && formatMHz(resources.CPU)}</td>
-                <td class="num dim"><Ago at={(t.State === "dead" ? t.FinishedAt : t.StartedAt) || 0} /></td>
+                <td class="num dim">
+                  <Ago at={(t.State === "dead" ? t.FinishedAt : t.StartedAt) || 0} />
+                </td>
               </tr>
             );
           })}
@@ -67,14 +97,19 @@ export function Tasks({ tasks, alloc }: { tasks: NamedTask[]; alloc: AllocView }
 
 /** Lists the events of all tasks, newest first. */
 export function TaskEvents({ tasks }: { tasks: NamedTask[] }) {
-  const events = tasks.flatMap(([task, t]) => (t.Events ?? []).map((e) => ({ ...e, task }))).sort((a, b) => b.Time - a.Time);
+  const events = tasks
+    .flatMap(([task, t]) => (t.Events ?? []).map((e) => ({ ...e, task })))
+    .sort((a, b) => b.Time - a.Time);
   if (events.length === 0) return null;
   const showTask = tasks.length > 1;
   return (
     <Panel title="Events">
       <table class="events">
         <colgroup>
-          <col style={{ width: "76px" }} />{showTask && <col style={{ width: "18%" }} />}<col style={{ width: "26%" }} /><col />
+          <col style={{ width: "76px" }} />
+          {showTask && <col style={{ width: "18%" }} />}
+          <col style={{ width: "26%" }} />
+          <col />
         </colgroup>
         <thead>
           <tr>
@@ -87,7 +122,9 @@ export function TaskEvents({ tasks }: { tasks: NamedTask[] }) {
         <tbody>
           {events.map((e, i) => (
             <tr key={i}>
-              <td class="dim" title={formatDate(e.Time)}><Ago at={e.Time} /></td>
+              <td class="dim" title={formatDate(e.Time)}>
+                <Ago at={e.Time} />
+              </td>
               {showTask && <td>{e.task}</td>}
               <td>{e.Type}</td>
               <td class="dim">{withCheckDisplayNames(e.Message ?? "")}</td>

@@ -19,7 +19,8 @@ export function TerminalPanel({ alloc }: { alloc: AllocView }) {
   const [status, setStatus] = useState<TerminalStatus>({});
   const frame = useRef<HTMLIFrameElement>(null);
   useEffect(() => {
-    const onMessage = (e: MessageEvent) => e.source === frame.current?.contentWindow && setStatus(e.data as TerminalStatus);
+    const onMessage = (e: MessageEvent) =>
+      e.source === frame.current?.contentWindow && setStatus(e.data as TerminalStatus);
     addEventListener("message", onMessage);
     return () => removeEventListener("message", onMessage);
   }, []);
@@ -36,25 +37,61 @@ export function TerminalPanel({ alloc }: { alloc: AllocView }) {
     <section class="panel terminal" aria-label="Terminal">
       <form class="toolbar" onSubmit={start}>
         {tasks.length > 1 && (
-          <select class="field" aria-label="Task" value={task} onChange={(e) => { setStatus({}); setTask(e.currentTarget.value); }}>
-            {tasks.map((t) => <option key={t}>{t}</option>)}
+          <select
+            class="field"
+            aria-label="Task"
+            value={task}
+            onChange={(e) => {
+              setStatus({});
+              setTask(e.currentTarget.value);
+            }}
+          >
+            {tasks.map((t) => (
+              <option key={t}>{t}</option>
+            ))}
           </select>
         )}
-        <input class="field mono" aria-label="Command" placeholder="Default shell" value={command} autocomplete="off"
-          spellcheck={false} onInput={(e) => setCommand(e.currentTarget.value)} />
-        <button class={status.ended ? "btn primary" : "btn"} disabled={!canConnect}>{status.ended ? "Reconnect" : "Run"}</button>
+        <input
+          class="field mono"
+          aria-label="Command"
+          placeholder="Default shell"
+          value={command}
+          autocomplete="off"
+          spellcheck={false}
+          onInput={(e) => setCommand(e.currentTarget.value)}
+        />
+        <button class={status.ended ? "btn primary" : "btn"} disabled={!canConnect}>
+          {status.ended ? "Reconnect" : "Run"}
+        </button>
         <span role="status" class="grow">
-          {status.ended ?? (!canConnect ? "" : status.command ? `Running ${status.command} in ${task}.` : "Connecting…")}
+          {status.ended ??
+            (!canConnect ? "" : status.command ? `Running ${status.command} in ${task}.` : "Connecting…")}
         </span>
         <code class="mono dim wide">{cliCommand}</code>
       </form>
       {canConnect || status.command || status.ended ? (
-        <iframe ref={frame} key={`${task} ${run.n}`} title={`Terminal in ${task}`}
-          src={new URL(query("terminal", { alloc: alloc.ID, task, command: args.length > 0 ? JSON.stringify(args) : "" }), uiBase).href} />
+        <iframe
+          ref={frame}
+          key={`${task} ${run.n}`}
+          title={`Terminal in ${task}`}
+          src={
+            new URL(
+              query("terminal", { alloc: alloc.ID, task, command: args.length > 0 ? JSON.stringify(args) : "" }),
+              uiBase,
+            ).href
+          }
+        />
       ) : (
         <p class="empty">
-          {denied ? <><b>Permission denied</b>A terminal {denied}.</> : (
-            <><b>Task {task} is not running</b>A terminal requires a running task. The task's files and logs are still available.</>
+          {denied ? (
+            <>
+              <b>Permission denied</b>A terminal {denied}.
+            </>
+          ) : (
+            <>
+              <b>Task {task} is not running</b>A terminal requires a running task. The task's files and logs are still
+              available.
+            </>
           )}
         </p>
       )}

@@ -13,24 +13,39 @@ const timeRanges = { "1h": "1 hour", "24h": "1 day", "72h": "3 days" };
 export function Usage({ path, node, mhz, mib }: { path: string; node?: string; mhz: number; mib: number }) {
   const [span, setSpan] = useState("1h");
   const [task, setTask] = useState("");
-  const { data, error } = useQuery<{ History?: UsageHistory }>(query(path, { since: span, node_id: node }), span === "1h" ? 10_000 : 60_000);
+  const { data, error } = useQuery<{ History?: UsageHistory }>(
+    query(path, { since: span, node_id: node }),
+    span === "1h" ? 10_000 : 60_000,
+  );
   const h = data?.History;
   const tasks = Object.keys(h?.Series ?? {}).sort();
   const points = h ? sum(tasks.filter((t) => !task || t === task).map((t) => h.Series![t]!)) : [];
   const mhzPerCore = h?.MHz || 0;
-  const cpu = (thousandths: number) => (mhzPerCore ? formatMHz(Math.round((thousandths * mhzPerCore) / 1000)) : `${(thousandths / 10).toFixed(0)} %`);
+  const cpu = (thousandths: number) =>
+    mhzPerCore ? formatMHz(Math.round((thousandths * mhzPerCore) / 1000)) : `${(thousandths / 10).toFixed(0)} %`;
   const hasData = (metric: (p: UsagePoint) => number) => points.some((p) => metric(p) > 0);
   const rate = (n: number) => `${formatBytes(Math.round(n))}/s`;
   const end = (
     <span class="buttons">
       {tasks.length > 1 && (
-        <select class="field" aria-label="Filter usage by task" value={task} onChange={(e) => setTask(e.currentTarget.value)}>
+        <select
+          class="field"
+          aria-label="Filter usage by task"
+          value={task}
+          onChange={(e) => setTask(e.currentTarget.value)}
+        >
           <option value="">All tasks</option>
-          {tasks.map((t) => <option key={t}>{t}</option>)}
+          {tasks.map((t) => (
+            <option key={t}>{t}</option>
+          ))}
         </select>
       )}
       <select class="field" aria-label="Time range" value={span} onChange={(e) => setSpan(e.currentTarget.value)}>
-        {Object.entries(timeRanges).map(([s, label]) => <option key={s} value={s}>{label}</option>)}
+        {Object.entries(timeRanges).map(([s, label]) => (
+          <option key={s} value={s}>
+            {label}
+          </option>
+        ))}
       </select>
     </span>
   );
@@ -38,17 +53,34 @@ export function Usage({ path, node, mhz, mib }: { path: string; node?: string; m
   return (
     <Panel title="Resource usage" end={end}>
       {points.length === 0 ? (
-        <p class="empty">{error ? `${error.message}. ${error.next}` : data ? "No data yet. Usage is sampled every 10 seconds." : "Loading…"}</p>
+        <p class="empty">
+          {error
+            ? `${error.message}. ${error.next}`
+            : data
+              ? "No data yet. Usage is sampled every 10 seconds."
+              : "Loading…"}
+        </p>
       ) : (
         <div class="charts">
-          <Chart {...common} title="CPU" metric={(p) => p.CPU} top={(p) => p.CPUMax} format={cpu} limit={mhzPerCore && !task ? (mhz * 1000) / mhzPerCore : 0}
-            suffix={node ? "" : " reserved"} />
-          <Chart {...common} title="Memory" metric={(p) => p.Memory} top={(p) => p.MemoryMax} format={(kib) => formatMiB(kib / 1024)}
-            limit={task ? 0 : mib * 1024} />
+          <Chart
+            {...common}
+            title="CPU"
+            metric={(p) => p.CPU}
+            top={(p) => p.CPUMax}
+            format={cpu}
+            limit={mhzPerCore && !task ? (mhz * 1000) / mhzPerCore : 0}
+            suffix={node ? "" : " reserved"}
+          />
+          <Chart
+            {...common}
+            title="Memory"
+            metric={(p) => p.Memory}
+            top={(p) => p.MemoryMax}
+            format={(kib) => formatMiB(kib / 1024)}
+            limit={task ? 0 : mib * 1024}
+          />
           {hasData(net) && <Chart {...common} title="Network I/O" metric={net} format={rate} />}
-          {hasData(disk) && (
-            <Chart {...common} title="Disk I/O" metric={disk} format={rate} />
-          )}
+          {hasData(disk) && <Chart {...common} title="Disk I/O" metric={disk} format={rate} />}
         </div>
       )}
     </Panel>
@@ -62,7 +94,9 @@ function sum(series: UsagePoint[][]): UsagePoint[] {
   for (const p of series.flat()) {
     const all = at.get(p.Time);
     if (!all) at.set(p.Time, { ...p });
-    else for (const key of Object.keys(p) as (keyof UsagePoint)[]) if (key !== "Time") all[key] = (all[key] ?? 0) + (p[key] ?? 0);
+    else
+      for (const key of Object.keys(p) as (keyof UsagePoint)[])
+        if (key !== "Time") all[key] = (all[key] ?? 0) + (p[key] ?? 0);
   }
   return [...at.values()].sort((a, b) => a.Time - b.Time);
 }
@@ -75,8 +109,14 @@ const height = 100;
 
 /** Charts one metric over time: the mean as a line, the maximum as a shaded area, and the limit as a dashed line. */
 function Chart(p: {
-  title: string; points: UsagePoint[]; step: number; limit?: number; suffix?: string;
-  metric: (p: UsagePoint) => number; top?: (p: UsagePoint) => number; format: (v: number) => string;
+  title: string;
+  points: UsagePoint[];
+  step: number;
+  limit?: number;
+  suffix?: string;
+  metric: (p: UsagePoint) => number;
+  top?: (p: UsagePoint) => number;
+  format: (v: number) => string;
 }) {
   const [hover, setHover] = useState<UsagePoint>();
   const value = (x: UsagePoint) => p.metric(x) || 0;
@@ -91,9 +131,15 @@ function Chart(p: {
   const x = (t: number) => (((t - from) / duration) * width).toFixed(1);
   const y = (v: number) => (height - (v / yMax) * height).toFixed(1);
   const segments = splitAtGaps(p.points, 2.5 * p.step);
-  const line = (metric: (x: UsagePoint) => number) => segments.map((r) => "M" + r.map((q) => `${x(q.Time)} ${y(metric(q))}`).join("L")).join("");
+  const line = (metric: (x: UsagePoint) => number) =>
+    segments.map((r) => "M" + r.map((q) => `${x(q.Time)} ${y(metric(q))}`).join("L")).join("");
   const area = (metric: (x: UsagePoint) => number) =>
-    segments.map((r) => `M${x(r[0]!.Time)} ${height}L${r.map((q) => `${x(q.Time)} ${y(metric(q))}`).join("L")}L${x(r.at(-1)!.Time)} ${height}z`).join("");
+    segments
+      .map(
+        (r) =>
+          `M${x(r[0]!.Time)} ${height}L${r.map((q) => `${x(q.Time)} ${y(metric(q))}`).join("L")}L${x(r.at(-1)!.Time)} ${height}z`,
+      )
+      .join("");
   const onPointerMove = (e: PointerEvent) => {
     const box = (e.currentTarget as Element).getBoundingClientRect();
     const at = from + ((e.clientX - box.left) / box.width) * duration;
@@ -101,21 +147,34 @@ function Chart(p: {
   };
   const shown = hover ?? last;
   const ofLimit = p.limit ? ` of ${p.format(p.limit)}${p.suffix ?? ""}` : "";
-const label = `${p.title}: ${p.format(value(last))} now, peak ${p.format(peak)}${ofLimit}`;
+  const label = `${p.title}: ${p.format(value(last))} now, peak ${p.format(peak)}${ofLimit}`;
   return (
     <figure class="chart">
       <figcaption>
-        <b>{p.title}</b> <span>{p.format(value(shown))}<span class="dim">{ofLimit}</span></span>
+        <b>{p.title}</b>{" "}
+        <span>
+          {p.format(value(shown))}
+          <span class="dim">{ofLimit}</span>
+        </span>
       </figcaption>
-      <svg viewBox={`0 0 ${width} ${height}`} preserveAspectRatio="none" role="img" aria-label={label} onPointerMove={onPointerMove}
-        onPointerLeave={() => setHover(undefined)}>
+      <svg
+        viewBox={`0 0 ${width} ${height}`}
+        preserveAspectRatio="none"
+        role="img"
+        aria-label={label}
+        onPointerMove={onPointerMove}
+        onPointerLeave={() => setHover(undefined)}
+      >
         <path class="top" d={area(top)} />
         <path class="used" d={area(value)} />
         <path class="line" d={line(value)} />
         {drawnLimit > 0 && <path class="limit" d={`M0 ${y(drawnLimit)}H${width}`} />}
         {hover && <path class="at" d={`M${x(hover.Time)} 0V${height}`} />}
       </svg>
-      <p><span>{formatAxisTime(from, duration)}</span><span>{hover ? formatAxisTime(hover.Time, duration) : formatAxisTime(last.Time, duration)}</span></p>
+      <p>
+        <span>{formatAxisTime(from, duration)}</span>
+        <span>{hover ? formatAxisTime(hover.Time, duration) : formatAxisTime(last.Time, duration)}</span>
+      </p>
     </figure>
   );
 }
@@ -132,4 +191,7 @@ function splitAtGaps(points: UsagePoint[], gap: number): UsagePoint[][] {
 }
 
 const formatAxisTime = (s: number, duration: number) =>
-  new Date(s * 1000).toLocaleString("en-GB", duration > 86_400 ? { weekday: "short", hour: "2-digit", minute: "2-digit" } : { timeStyle: "short" });
+  new Date(s * 1000).toLocaleString(
+    "en-GB",
+    duration > 86_400 ? { weekday: "short", hour: "2-digit", minute: "2-digit" } : { timeStyle: "short" },
+  );

@@ -15,27 +15,31 @@ const maxVersions = 10;
 
 export function Versions({ job }: { job: JobView }) {
   const { data } = useQuery<JobVersionsAnswer>(
-    query(`v1/job/${encodeURIComponent(job.ID)}/versions`, { namespace: job.Namespace, stale: true }));
+    query(`v1/job/${encodeURIComponent(job.ID)}/versions`, { namespace: job.Namespace, stale: true }),
+  );
   const versions = data?.Versions ?? [];
   if (versions.length === 0) return null;
   return (
     <Panel title="Versions" end={versions.length > maxVersions ? `${maxVersions} of ${versions.length}` : undefined}>
       <ol class="versions">
-        {versions.slice(0, maxVersions).map((v, i) => <Version key={v.Version} job={job} v={v} diff={data?.Diffs?.[i]} />)}
+        {versions.slice(0, maxVersions).map((v, i) => (
+          <Version key={v.Version} job={job} v={v} diff={data?.Diffs?.[i]} />
+        ))}
       </ol>
     </Panel>
   );
 }
 
 function describeChanges(v: Job, diff?: DiffLine[]): string {
-if (diff) return diff.length > 0 ? pluralize(diff.length, "change") : "no changes";
-return v.Version === 0 ? "initial version" : "oldest retained version";
+  if (diff) return diff.length > 0 ? pluralize(diff.length, "change") : "no changes";
+  return v.Version === 0 ? "initial version" : "oldest retained version";
 }
 
 function Version({ job, v, diff }: { job: JobView; v: Job; diff?: DiffLine[] }) {
   const isCurrent = v.Version === job.Version;
   const tag = v.VersionTag?.Name;
-  const path = (tail: string, extra = {}) => query(`v1/job/${encodeURIComponent(job.ID)}${tail}`, { namespace: job.Namespace, ...extra });
+  const path = (tail: string, extra = {}) =>
+    query(`v1/job/${encodeURIComponent(job.ID)}${tail}`, { namespace: job.Namespace, ...extra });
   const flag = namespaceFlag(job.Namespace);
   return (
     <li>
@@ -44,22 +48,45 @@ function Version({ job, v, diff }: { job: JobView; v: Job; diff?: DiffLine[] }) 
           <b>{v.Version}</b>
           {tag && <span class="tag">{tag}</span>}
           <span class="grow">{v.Reason || describeChanges(v, diff)}</span>
-          <small>{isCurrent ? "current" : <><Ago at={v.SubmitTime} /> ago</>}{v.SubmittedBy && ` by ${v.SubmittedBy}`}</small>
+          <small>
+            {isCurrent ? (
+              "current"
+            ) : (
+              <>
+                <Ago at={v.SubmitTime} /> ago
+              </>
+            )}
+            {v.SubmittedBy && ` by ${v.SubmittedBy}`}
+          </small>
         </summary>
         {diff && diff.length > 0 && <Diff lines={diff} />}
         <div class="buttons">
           {!isCurrent && (
-            <Action label="Revert" capability="submit-job" namespace={job.Namespace} title={`Revert ${job.Name} to version ${v.Version}?`} command={`drover job revert${flag} ${job.ID} ${v.Version}`}
-              run={() => write(path("/revert"), { JobVersion: v.Version, EnforcePriorVersion: job.Version })}>
+            <Action
+              label="Revert"
+              capability="submit-job"
+              namespace={job.Namespace}
+              title={`Revert ${job.Name} to version ${v.Version}?`}
+              command={`drover job revert${flag} ${job.ID} ${v.Version}`}
+              run={() => write(path("/revert"), { JobVersion: v.Version, EnforcePriorVersion: job.Version })}
+            >
               <PlanPreview job={jobSpec(v)} />
             </Action>
           )}
           {tag ? (
-            <Action label="Remove tag" capability="submit-job" namespace={job.Namespace} title={`Remove tag ${tag}?`} command={`drover job tag unset${flag} --name ${tag} ${job.ID}`}
-              run={() => request(path("/tag", { tag }), { method: "DELETE" })}>
+            <Action
+              label="Remove tag"
+              capability="submit-job"
+              namespace={job.Namespace}
+              title={`Remove tag ${tag}?`}
+              command={`drover job tag unset${flag} --name ${tag} ${job.ID}`}
+              run={() => request(path("/tag", { tag }), { method: "DELETE" })}
+            >
               Version {v.Version} will be garbage collected like any untagged version.
             </Action>
-          ) : <Tag job={job} version={v.Version} path={path} />}
+          ) : (
+            <Tag job={job} version={v.Version} path={path} />
+          )}
         </div>
       </details>
     </li>
@@ -69,13 +96,25 @@ function Version({ job, v, diff }: { job: JobView; v: Job; diff?: DiffLine[] }) 
 function Tag(p: { job: JobView; version: number; path: (tail: string, extra: object) => string }) {
   const [name, setName] = useState("");
   return (
-    <Action label="Tag" capability="submit-job" namespace={p.job.Namespace} title={`Tag version ${p.version}`} ready={name !== ""}
+    <Action
+      label="Tag"
+      capability="submit-job"
+      namespace={p.job.Namespace}
+      title={`Tag version ${p.version}`}
+      ready={name !== ""}
       command={`drover job tag apply${namespaceFlag(p.job.Namespace)} --name ${name || "…"} --version ${p.version} ${p.job.ID}`}
-      run={() => write(p.path("/tag", { tag: name }), { Version: p.version })}>
+      run={() => write(p.path("/tag", { tag: name }), { Version: p.version })}
+    >
       <p>A tagged version is retained for as long as the job exists.</p>
       <label class="form-row">
         <span>Name</span>
-        <input class="field" type="text" value={name} placeholder="stable" onInput={(e) => setName(e.currentTarget.value.trim())} />
+        <input
+          class="field"
+          type="text"
+          value={name}
+          placeholder="stable"
+          onInput={(e) => setName(e.currentTarget.value.trim())}
+        />
       </label>
     </Action>
   );

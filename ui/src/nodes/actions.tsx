@@ -13,13 +13,23 @@ interface NodeRef {
 export function Eligibility({ node: n, eligible }: { node: NodeRef; eligible: boolean }) {
   const set = (Eligibility: string) => () => write(`v1/node/${n.ID}/eligibility`, { Eligibility });
   return eligible ? (
-    <Action label="Mark ineligible" capability="node:write" title={`Mark ${n.Name} ineligible for scheduling?`} command={`drover node eligibility --disable ${n.Name}`}
-      run={set("ineligible")}>
+    <Action
+      label="Mark ineligible"
+      capability="node:write"
+      title={`Mark ${n.Name} ineligible for scheduling?`}
+      command={`drover node eligibility --disable ${n.Name}`}
+      run={set("ineligible")}
+    >
       Existing allocations keep running. New allocations are placed on other nodes.
     </Action>
   ) : (
-    <Action label="Mark eligible" capability="node:write" title={`Mark ${n.Name} eligible for scheduling?`} command={`drover node eligibility --enable ${n.Name}`}
-      run={set("eligible")}>
+    <Action
+      label="Mark eligible"
+      capability="node:write"
+      title={`Mark ${n.Name} eligible for scheduling?`}
+      command={`drover node eligibility --enable ${n.Name}`}
+      run={set("eligible")}
+    >
       New allocations can be placed on this node again.
     </Action>
   );
@@ -40,13 +50,22 @@ export function Drain({ node: n }: { node: NodeRef }) {
   const [selected, setSelected] = useState(1);
   const { flag, duration } = deadlines[selected]!;
   return (
-    <Action label="Drain" capability="node:write" title={`Drain ${n.Name}?`} command={`drover node drain ${flag} ${n.Name}`}
-      run={() => write(`v1/node/${n.ID}/drain`, { DrainSpec: { Deadline: duration } })}>
+    <Action
+      label="Drain"
+      capability="node:write"
+      title={`Drain ${n.Name}?`}
+      command={`drover node drain ${flag} ${n.Name}`}
+      run={() => write(`v1/node/${n.ID}/drain`, { DrainSpec: { Deadline: duration } })}
+    >
       <DrainPreview node={n} />
       <label class="deadline">
         Stop remaining allocations
         <select class="field" value={selected} onChange={(e) => setSelected(Number(e.currentTarget.value))}>
-          {deadlines.map((d, i) => <option key={d.flag} value={i}>{d.label}</option>)}
+          {deadlines.map((d, i) => (
+            <option key={d.flag} value={i}>
+              {d.label}
+            </option>
+          ))}
         </select>
       </label>
     </Action>
@@ -55,8 +74,13 @@ export function Drain({ node: n }: { node: NodeRef }) {
 
 export function CancelDrain({ node: n }: { node: NodeRef }) {
   return (
-    <Action label="Stop drain" capability="node:write" title={`Stop draining ${n.Name}?`} command={`drover node drain --disable ${n.Name}`}
-      run={() => write(`v1/node/${n.ID}/drain`, { MarkEligible: true })}>
+    <Action
+      label="Stop drain"
+      capability="node:write"
+      title={`Stop draining ${n.Name}?`}
+      command={`drover node drain --disable ${n.Name}`}
+      run={() => write(`v1/node/${n.ID}/drain`, { MarkEligible: true })}
+    >
       Migrated allocations stay on their new nodes. This node becomes eligible for scheduling again.
     </Action>
   );
@@ -64,10 +88,16 @@ export function CancelDrain({ node: n }: { node: NodeRef }) {
 
 export function DeclareLost({ node: n, reachable, allocs }: { node: NodeRef; reachable: boolean; allocs: number }) {
   return (
-    <Action label="Declare lost" capability="node:write" title={`Declare ${n.Name} lost?`} command={`drover node lost ${n.Name}`}
-      run={() => write(`v1/node/${n.ID}/lost`)}>
+    <Action
+      label="Declare lost"
+      capability="node:write"
+      title={`Declare ${n.Name} lost?`}
+      command={`drover node lost ${n.Name}`}
+      run={() => write(`v1/node/${n.ID}/lost`)}
+    >
       {reachable && <b>This node is still reachable. Draining it is safer.</b>}
-      This immediately replaces {pluralize(allocs, "allocation")} on other nodes, even if the originals are still running. If the node reconnects, it stops the originals.
+      This immediately replaces {pluralize(allocs, "allocation")} on other nodes, even if the originals are still
+      running. If the node reconnects, it stops the originals.
     </Action>
   );
 }
@@ -88,7 +118,10 @@ export function useDrainPlan(node: NodeRef): { plan?: DrainPlan; error?: ApiErro
       if (active) timer = window.setTimeout(poll, 5_000);
     };
     void poll();
-    return () => { active = false; clearTimeout(timer); };
+    return () => {
+      active = false;
+      clearTimeout(timer);
+    };
   }, [node.ID]);
   return result;
 }
@@ -96,26 +129,40 @@ export function useDrainPlan(node: NodeRef): { plan?: DrainPlan; error?: ApiErro
 /** Shows which allocations a drain would migrate, and which cannot be placed elsewhere. */
 function DrainPreview({ node }: { node: NodeRef }) {
   const { plan, error } = useDrainPlan(node);
-  if (error) return <p class="failed">{error.message}. {error.next}</p>;
+  if (error)
+    return (
+      <p class="failed">
+        {error.message}. {error.next}
+      </p>
+    );
   if (!plan) return <p>Planning the drain…</p>;
   const steps = plan.Allocs ?? [];
   // "moves", "ends", "stops" and "no room" are enum values of the API.
-const stepsWith = (action: string) => steps.filter((s) => s.Does === action);
+  const stepsWith = (action: string) => steps.filter((s) => s.Does === action);
   const moves = stepsWith("moves");
   const nodes = new Set(moves.map((s) => s.ToID)).size;
   return (
     <>
       <p>
-        {steps.length === 0 ? "The node has no allocations. It will be marked ineligible." :
-          moves.length > 0 ? `${pluralize(moves.length, "allocation")} will migrate to ${pluralize(nodes, "other node")}.` :
-          "No allocations will migrate."}
-        {stepsWith("ends").length > 0 && ` ${pluralize(stepsWith("ends").length, "batch allocation")} will run to completion.`}
-        {stepsWith("stops").length > 0 && ` ${pluralize(stepsWith("stops").length, "system allocation")} will stop last.`}
+        {steps.length === 0
+          ? "The node has no allocations. It will be marked ineligible."
+          : moves.length > 0
+            ? `${pluralize(moves.length, "allocation")} will migrate to ${pluralize(nodes, "other node")}.`
+            : "No allocations will migrate."}
+        {stepsWith("ends").length > 0 &&
+          ` ${pluralize(stepsWith("ends").length, "batch allocation")} will run to completion.`}
+        {stepsWith("stops").length > 0 &&
+          ` ${pluralize(stepsWith("stops").length, "system allocation")} will stop last.`}
       </p>
       <Unplaceable steps={stepsWith("no room")} />
       {moves.length > 0 && (
         <ul class="moves" tabIndex={0} aria-label="Planned migrations">
-          {moves.map((s) => <li key={s.AllocID}><span>{s.Name}</span><span>→ {s.ToName}</span></li>)}
+          {moves.map((s) => (
+            <li key={s.AllocID}>
+              <span>{s.Name}</span>
+              <span>→ {s.ToName}</span>
+            </li>
+          ))}
         </ul>
       )}
     </>
@@ -125,7 +172,11 @@ const stepsWith = (action: string) => steps.filter((s) => s.Does === action);
 /** Lists the allocations that cannot be placed on another node. */
 export function Unplaceable({ steps }: { steps: DrainStep[] }) {
   if (steps.length === 0) return null;
-  const names = steps.slice(0, 3).map((s) => s.Name).join(", ") + (steps.length > 3 ? `, ${steps.length - 3} more` : "");
+  const names =
+    steps
+      .slice(0, 3)
+      .map((s) => s.Name)
+      .join(", ") + (steps.length > 3 ? `, ${steps.length - 3} more` : "");
   return (
     <p class="unplaceable">
       <b>{pluralize(steps.length, "allocation")} cannot be placed on another node:</b> {names}. {steps[0]!.Why}

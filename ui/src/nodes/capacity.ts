@@ -27,19 +27,28 @@ export function useCapacity(request: CapacityRequest | null, index: number): { c
   useEffect(() => {
     if (!request) return;
     let active = true;
-    const timer = setTimeout(async () => {
-      const next = await write<Room>("v1/room?stale", { ...request, MaxNodes: 10_000 }).then((capacity) => ({ capacity }))
-        .catch((e) => ({ error: e instanceof ApiError ? e : new ApiError("bug", String(e)) }));
-      if (active) setResult({ key: body!, ...next });
-    }, result.key ? searchDelay : 0);
-    return () => { active = false; clearTimeout(timer); };
+    const timer = setTimeout(
+      async () => {
+        const next = await write<Room>("v1/room?stale", { ...request, MaxNodes: 10_000 })
+          .then((capacity) => ({ capacity }))
+          .catch((e) => ({ error: e instanceof ApiError ? e : new ApiError("bug", String(e)) }));
+        if (active) setResult({ key: body!, ...next });
+      },
+      result.key ? searchDelay : 0,
+    );
+    return () => {
+      active = false;
+      clearTimeout(timer);
+    };
   }, [body, index]);
   return result.key === body ? result : {};
 }
 
 /** Formats a request: "512 MiB and 500 MHz". */
 export const formatRequest = (a: CapacityRequest) =>
-  [a.MemoryMB > 0 && `${formatCount(a.MemoryMB)} MiB`, a.CPU > 0 && `${formatCount(a.CPU)} MHz`].filter(Boolean).join(" and ");
+  [a.MemoryMB > 0 && `${formatCount(a.MemoryMB)} MiB`, a.CPU > 0 && `${formatCount(a.CPU)} MHz`]
+    .filter(Boolean)
+    .join(" and ");
 
 /** Summarizes the result of a capacity search. */
 export function capacitySummary(request: CapacityRequest, r: Room): string {
@@ -52,5 +61,11 @@ export function capacitySummary(request: CapacityRequest, r: Room): string {
 
 /** Returns the equivalent CLI command. */
 export const capacityCommand = (a: CapacityRequest) =>
-  ["drover node room", a.MemoryMB > 0 && `--memory ${a.MemoryMB}`, a.CPU > 0 && `--cpu ${a.CPU}`,
-    a.Count > 1 && `--count ${a.Count}`].filter(Boolean).join(" ");
+  [
+    "drover node room",
+    a.MemoryMB > 0 && `--memory ${a.MemoryMB}`,
+    a.CPU > 0 && `--cpu ${a.CPU}`,
+    a.Count > 1 && `--count ${a.Count}`,
+  ]
+    .filter(Boolean)
+    .join(" ");

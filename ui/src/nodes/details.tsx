@@ -10,7 +10,11 @@ const maxRows = 9;
 
 /** Status icons by allocation state. The keys are enum values of the API. */
 const allocIcons: Record<string, State> = {
-  running: "running", starting: "pending", failing: "failed", silent: "unknown", stopping: "pending",
+  running: "running",
+  starting: "pending",
+  failing: "failed",
+  silent: "unknown",
+  stopping: "pending",
 };
 
 export function NodeDetails({ topology, node: s, job }: { topology: ClusterTopology; node: MapNode; job: number }) {
@@ -21,27 +25,53 @@ export function NodeDetails({ topology, node: s, job }: { topology: ClusterTopol
   return (
     <aside class="panel details" aria-live="polite" aria-label="Selected node">
       <div class="head">
-        <h2><StatusIcon state={state} /> {s.name}</h2>
-        <span class="end">{lookUp(topology.Nodes.Datacenter)}, pool {lookUp(topology.Nodes.Pool)}</span>
+        <h2>
+          <StatusIcon state={state} /> {s.name}
+        </h2>
+        <span class="end">
+          {lookUp(topology.Nodes.Datacenter)}, pool {lookUp(topology.Nodes.Pool)}
+        </span>
       </div>
       <dl class="properties">
-        {s.state !== "ready" && <><dt>Status</dt><dd>{label}</dd></>}
-        <dt>Free memory</dt><dd>{formatMiB(s.free)} of {formatMiB(s.memory)}</dd>
-        <dt>Free CPU</dt><dd>{formatMHz(s.freeCPU)} of {formatMHz(s.cpu)}</dd>
+        {s.state !== "ready" && (
+          <>
+            <dt>Status</dt>
+            <dd>{label}</dd>
+          </>
+        )}
+        <dt>Free memory</dt>
+        <dd>
+          {formatMiB(s.free)} of {formatMiB(s.memory)}
+        </dd>
+        <dt>Free CPU</dt>
+        <dd>
+          {formatMHz(s.freeCPU)} of {formatMHz(s.cpu)}
+        </dd>
       </dl>
       <div class="buttons node-actions">
-        <a class="btn" href={nodeURL(s.id)}>View node</a>
+        <a class="btn" href={nodeURL(s.id)}>
+          View node
+        </a>
         {s.state !== "draining" && s.state !== "down" && <Drain node={nodeRef} />}
-        {(s.state === "ready" || s.state === "ineligible") && <Eligibility node={nodeRef} eligible={s.state === "ready"} />}
+        {(s.state === "ready" || s.state === "ineligible") && (
+          <Eligibility node={nodeRef} eligible={s.state === "ready"} />
+        )}
       </div>
       <h3>{pluralize(s.to - s.from, "allocation")}</h3>
       <ul class="contents">
         {rows.slice(0, maxRows).map((r) => {
           const { ID, Namespace } = topology.Jobs[r.job]!;
           return (
-            <li key={r.job + r.state} class={r.job === job ? "highlight" : ""} title={`${ID}, ${r.state === "silent" ? "unreachable" : r.state}`}>
+            <li
+              key={r.job + r.state}
+              class={r.job === job ? "highlight" : ""}
+              title={`${ID}, ${r.state === "silent" ? "unreachable" : r.state}`}
+            >
               <StatusIcon state={allocIcons[r.state] ?? "unknown"} />
-              <a href={jobURL(ID, Namespace)}>{ID}{r.count > 1 && ` × ${r.count}`}</a>
+              <a href={jobURL(ID, Namespace)}>
+                {ID}
+                {r.count > 1 && ` × ${r.count}`}
+              </a>
               <small>{formatMiB(r.memory)}</small>
             </li>
           );

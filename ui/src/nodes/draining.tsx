@@ -9,22 +9,38 @@ const isTerminal = (a: AllocListItem) => ["complete", "failed", "lost"].includes
 
 export function Draining({ node, strategy, allocs }: { node: NodeView; strategy: Drain; allocs: AllocListItem[] }) {
   const { plan } = useDrainPlan(node);
-  const remaining = allocs.filter((a) => !isTerminal(a) && !(strategy.IgnoreSystemJobs && a.JobType === "system")).length;
-  const drained = allocs.filter((a) => isTerminal(a) && a.DesiredStatus !== "run" && a.ModifyTime >= strategy.StartedAt).length;
+  const remaining = allocs.filter(
+    (a) => !isTerminal(a) && !(strategy.IgnoreSystemJobs && a.JobType === "system"),
+  ).length;
+  const drained = allocs.filter(
+    (a) => isTerminal(a) && a.DesiredStatus !== "run" && a.ModifyTime >= strategy.StartedAt,
+  ).length;
   const timeLeft = strategy.ForceDeadline / 1e6 - now.value;
   return (
     <Panel title="Draining" note={strategy.Meta?.["message"]}>
       <div class="meters">
         <div>
           <span>{remaining > 0 ? `${pluralize(remaining, "allocation")} remaining` : "No allocations remaining"}</span>
-          <span class="dim">{drained} of {drained + remaining} drained</span>
-          <span class="bar" role="progressbar" aria-label="Drain progress" aria-valuemin={0} aria-valuemax={drained + remaining} aria-valuenow={drained}>
+          <span class="dim">
+            {drained} of {drained + remaining} drained
+          </span>
+          <span
+            class="bar"
+            role="progressbar"
+            aria-label="Drain progress"
+            aria-valuemin={0}
+            aria-valuemax={drained + remaining}
+            aria-valuenow={drained}
+          >
             <i style={{ width: `${(100 * drained) / Math.max(1, drained + remaining)}%` }} />
           </span>
         </div>
         <p class="dim" title={strategy.ForceDeadline ? formatDate(strategy.ForceDeadline) : undefined}>
-          {!strategy.ForceDeadline ? "No deadline." :
-            timeLeft > 0 ? `Remaining allocations will be stopped in ${formatDuration(timeLeft)}.` : "The deadline has passed. Remaining allocations are being stopped."}
+          {!strategy.ForceDeadline
+            ? "No deadline."
+            : timeLeft > 0
+              ? `Remaining allocations will be stopped in ${formatDuration(timeLeft)}.`
+              : "The deadline has passed. Remaining allocations are being stopped."}
         </p>
         <Unplaceable steps={(plan?.Allocs ?? []).filter((s) => s.Does === "no room")} />
       </div>

@@ -4,7 +4,14 @@ import { StatusIcon } from "../components/icons";
 import { navigate, nodeURL } from "../router";
 import type { Room } from "../types";
 import { pluralize, formatMiB } from "../format";
-import { type NodeGroup, type Grouping, type ClusterTopology, groupNodes, allocCountsByNode, type MapNode } from "./topology";
+import {
+  type NodeGroup,
+  type Grouping,
+  type ClusterTopology,
+  groupNodes,
+  allocCountsByNode,
+  type MapNode,
+} from "./topology";
 import { NodeDetails } from "./details";
 import { nodeStatus } from "./status";
 import { draw, type Grid, gridFor } from "./tiles";
@@ -27,7 +34,8 @@ export function NodeMap({ topology, grouping, job, capacity }: Props) {
   const all = groups.flatMap((g) => g.nodes);
   const node = all.find((s) => s.id === selected) ?? all.find((s) => jobAllocs[s.index]! > 0 || s.failing) ?? all[0];
   // Narrow screens have no details panel, so a click opens the node's page.
-  const onSelect = (s: MapNode) => (matchMedia("(max-width: 900px)").matches ? navigate(nodeURL(s.id)) : setSelected(s.id));
+  const onSelect = (s: MapNode) =>
+    matchMedia("(max-width: 900px)").matches ? navigate(nodeURL(s.id)) : setSelected(s.id);
   const layoutProps = { topology, groups, jobAllocs, job, fits, selected: node?.id ?? "", onSelect };
   return (
     <div class="map">
@@ -55,7 +63,9 @@ const freeMemory = (g: NodeGroup) => g.nodes.reduce((sum, s) => sum + (s.state =
 const Heading = ({ group: g }: { group: NodeGroup }) => (
   <div class="group">
     <h2>{g.name}</h2>
-    <span class="dim">{pluralize(g.nodes.length, "node")}, {formatMiB(freeMemory(g))} free</span>
+    <span class="dim">
+      {pluralize(g.nodes.length, "node")}, {formatMiB(freeMemory(g))} free
+    </span>
   </div>
 );
 
@@ -68,7 +78,9 @@ function Cards({ topology, groups, jobAllocs, job, fits, selected, onSelect }: L
   const onKeyDown = (e: KeyboardEvent) => {
     const cards = [...list.current!.querySelectorAll<HTMLElement>(".card")];
     const index = cards.indexOf(document.activeElement as HTMLElement);
-    const columns = getComputedStyle(cards[index]?.closest(".cards") ?? list.current!).gridTemplateColumns.split(" ").length;
+    const columns = getComputedStyle(cards[index]?.closest(".cards") ?? list.current!).gridTemplateColumns.split(
+      " ",
+    ).length;
     const step = arrowOffset(e.key, columns);
     if (index < 0 || !step) return;
     e.preventDefault();
@@ -82,8 +94,15 @@ function Cards({ topology, groups, jobAllocs, job, fits, selected, onSelect }: L
           <ul class="cards">
             {g.nodes.map((s) => (
               <li key={s.id}>
-                <Card topology={topology} node={s} job={job} highlighted={jobAllocs[s.index]! > 0} fits={fits && fits.has(s.id)} selected={s.id === selected}
-                  onSelect={() => onSelect(s)} />
+                <Card
+                  topology={topology}
+                  node={s}
+                  job={job}
+                  highlighted={jobAllocs[s.index]! > 0}
+                  fits={fits && fits.has(s.id)}
+                  selected={s.id === selected}
+                  onSelect={() => onSelect(s)}
+                />
               </li>
             ))}
           </ul>
@@ -113,7 +132,11 @@ function Card({ topology, node: s, job, fits, selected, onSelect }: CardProps) {
       <b>{s.name}</b>
       <small>{ready ? formatMiB(s.free) : label}</small>
       {s.failing && <span class="sr">failing allocation</span>}
-      <span class="bar" aria-hidden="true">{barSegments(topology, s, job).map((p, i) => <i key={i} class={p.className} style={{ width: `${p.share}%` }} />)}</span>
+      <span class="bar" aria-hidden="true">
+        {barSegments(topology, s, job).map((p, i) => (
+          <i key={i} class={p.className} style={{ width: `${p.share}%` }} />
+        ))}
+      </span>
     </button>
   );
 }
@@ -124,7 +147,8 @@ function barSegments(topology: ClusterTopology, s: MapNode, job: number) {
   const failing = topology.Words.indexOf("failing");
   const all = Array.from({ length: s.to - s.from }, (_, k) => {
     const i = s.from + k;
-    const className = topology.Allocs.State[i] === failing ? "failed" : topology.Allocs.Job[i] === job ? "highlight" : "";
+    const className =
+      topology.Allocs.State[i] === failing ? "failed" : topology.Allocs.Job[i] === job ? "highlight" : "";
     return { className, share: (100 * topology.Allocs.MemoryMB[i]!) / Math.max(1, s.memory) };
   });
   const rank = { failed: 2, highlight: 1, "": 0 };
@@ -153,7 +177,9 @@ function Tiles({ groups, jobAllocs, fits, selected, onSelect }: LayoutProps) {
       {groups.map((g) => (
         <section key={g.name} aria-label={g.name}>
           <Heading group={g} />
-          {grid && <TileGrid group={g} grid={grid} jobAllocs={jobAllocs} fits={fits} selected={selected} onSelect={onSelect} />}
+          {grid && (
+            <TileGrid group={g} grid={grid} jobAllocs={jobAllocs} fits={fits} selected={selected} onSelect={onSelect} />
+          )}
         </section>
       ))}
     </div>
@@ -170,7 +196,11 @@ function TileGrid({ group: { name, nodes }, grid, jobAllocs, fits, selected, onS
   const canvas = useRef<HTMLCanvasElement>(null);
   const theme = useTheme();
   useEffect(() => {
-    const options = { selected, highlighted: (s: MapNode) => jobAllocs[s.index]! > 0, fits: fits && ((s: MapNode) => fits.has(s.id)) };
+    const options = {
+      selected,
+      highlighted: (s: MapNode) => jobAllocs[s.index]! > 0,
+      fits: fits && ((s: MapNode) => fits.has(s.id)),
+    };
     draw(canvas.current!, nodes, grid, options);
     performance.mark("nodes drawn");
   }, [nodes, grid, jobAllocs, fits, selected, theme]);
@@ -182,7 +212,9 @@ function TileGrid({ group: { name, nodes }, grid, jobAllocs, fits, selected, onS
   };
   const showTooltip = (e: MouseEvent) => {
     const s = nodeAt(e);
-    canvas.current!.title = s ? `${s.name}: ${s.state === "ready" ? `${formatMiB(s.free)} free` : nodeStatus(s.state).label}` : "";
+    canvas.current!.title = s
+      ? `${s.name}: ${s.state === "ready" ? `${formatMiB(s.free)} free` : nodeStatus(s.state).label}`
+      : "";
   };
   const onKeyDown = (e: KeyboardEvent) => {
     const index = nodes.findIndex((s) => s.id === selected);
@@ -195,8 +227,16 @@ function TileGrid({ group: { name, nodes }, grid, jobAllocs, fits, selected, onS
     }
   };
   return (
-    <canvas ref={canvas} class="tiles" tabIndex={0} role="application" onClick={click} onMouseMove={showTooltip} onKeyDown={onKeyDown}
-      aria-label={`${pluralize(nodes.length, "node")} in ${name}. Use the arrow keys to select a node and Enter to open it.`} />
+    <canvas
+      ref={canvas}
+      class="tiles"
+      tabIndex={0}
+      role="application"
+      onClick={click}
+      onMouseMove={showTooltip}
+      onKeyDown={onKeyDown}
+      aria-label={`${pluralize(nodes.length, "node")} in ${name}. Use the arrow keys to select a node and Enter to open it.`}
+    />
   );
 }
 
@@ -209,19 +249,47 @@ function useTheme(): number {
     root.observe(document.documentElement, { attributeFilter: ["data-theme"] });
     const system = matchMedia("(prefers-color-scheme: dark)");
     system.addEventListener("change", change);
-    return () => { root.disconnect(); system.removeEventListener("change", change); };
+    return () => {
+      root.disconnect();
+      system.removeEventListener("change", change);
+    };
   }, []);
   return n;
 }
 
 const Legend = ({ job, searching }: { job: string; searching: boolean }) => (
   <ul class="legend">
-    <li><i />allocated memory</li>
-    <li><i class="free" />free</li>
-    {searching && <li><i class="fits" />has capacity</li>}
-    {job && <li><i class="highlight" />{job}</li>}
-    <li><StatusIcon state="failed" />failing allocation</li>
-    <li><StatusIcon state="lost" />node down</li>
-    <li><StatusIcon state="pending" />ineligible or draining</li>
+    <li>
+      <i />
+      allocated memory
+    </li>
+    <li>
+      <i class="free" />
+      free
+    </li>
+    {searching && (
+      <li>
+        <i class="fits" />
+        has capacity
+      </li>
+    )}
+    {job && (
+      <li>
+        <i class="highlight" />
+        {job}
+      </li>
+    )}
+    <li>
+      <StatusIcon state="failed" />
+      failing allocation
+    </li>
+    <li>
+      <StatusIcon state="lost" />
+      node down
+    </li>
+    <li>
+      <StatusIcon state="pending" />
+      ineligible or draining
+    </li>
   </ul>
 );

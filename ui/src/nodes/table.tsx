@@ -10,9 +10,19 @@ import { statusOfNode } from "./status";
 const maxCapacityRows = 100;
 
 const columns: Column<NodeListItem>[] = [
-  { title: "Node", sortBy: "Name", tooltip: (n) => n.Name, cell: (n) => <a class="name" href={nodeURL(n.ID)}>{n.Name}</a> },
   {
-    title: "Status", sortBy: "Status",
+    title: "Node",
+    sortBy: "Name",
+    tooltip: (n) => n.Name,
+    cell: (n) => (
+      <a class="name" href={nodeURL(n.ID)}>
+        {n.Name}
+      </a>
+    ),
+  },
+  {
+    title: "Status",
+    sortBy: "Status",
     cell: (n) => {
       const { state, label } = statusOfNode(n);
       return <Status state={state}>{label}</Status>;
@@ -26,7 +36,14 @@ const columns: Column<NodeListItem>[] = [
 ];
 
 const capacityColumns: Column<RoomOn>[] = [
-  { title: "Node", cell: (n) => <a class="name" href={nodeURL(n.NodeID)}>{n.NodeName}</a> },
+  {
+    title: "Node",
+    cell: (n) => (
+      <a class="name" href={nodeURL(n.NodeID)}>
+        {n.NodeName}
+      </a>
+    ),
+  },
   { title: "Allocations that fit", class: "num", cell: (n) => formatCount(n.Fit) },
   { title: "Limited by", cell: (n) => n.LimitedBy },
 ];
@@ -38,11 +55,27 @@ export function NodeTable({ capacity }: { capacity: Room | null }) {
   return (
     <>
       <div class="toolbar">
-        <input class="field" type="search" placeholder="Name" aria-label="Search nodes by name" value={search}
-          onInput={(e) => setParam("search", e.currentTarget.value)} />
+        <input
+          class="field"
+          type="search"
+          placeholder="Name"
+          aria-label="Search nodes by name"
+          value={search}
+          onInput={(e) => setParam("search", e.currentTarget.value)}
+        />
       </div>
-      <PagedTable<NodeListItem> label="Nodes" defaultSort="Name" columns={columns} id={(n) => n.ID}
-        path={query("v1/nodes", { stale: true, filter })} empty={<div class="empty"><b>No matching nodes</b></div>} />
+      <PagedTable<NodeListItem>
+        label="Nodes"
+        defaultSort="Name"
+        columns={columns}
+        id={(n) => n.ID}
+        path={query("v1/nodes", { stale: true, filter })}
+        empty={
+          <div class="empty">
+            <b>No matching nodes</b>
+          </div>
+        }
+      />
     </>
   );
 }
@@ -52,7 +85,11 @@ function CapacityTable({ nodes }: { nodes: RoomOn[] }) {
   return (
     <section class="panel" aria-label="Nodes with capacity">
       <Table columns={capacityColumns} rows={nodes.slice(0, maxCapacityRows)} id={(n) => n.NodeID} />
-      {nodes.length > maxCapacityRows && <p class="summary">Showing the {maxCapacityRows} of {formatCount(nodes.length)} nodes with the most capacity.</p>}
+      {nodes.length > maxCapacityRows && (
+        <p class="summary">
+          Showing the {maxCapacityRows} of {formatCount(nodes.length)} nodes with the most capacity.
+        </p>
+      )}
     </section>
   );
 }

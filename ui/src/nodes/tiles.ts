@@ -67,7 +67,16 @@ export function draw(canvas: HTMLCanvasElement, nodes: MapNode[], { pitch, colum
   paint("text", (s) => (options.highlighted(s) ? 1 : 0));
   nodes.forEach((s, i) => {
     const problem = problemOf(s);
-    if (problem) drawIcon(c, problem, color, origin(i).map((v) => v + side / 2) as [number, number], Math.max(side * 0.8, 6), width, height);
+    if (problem)
+      drawIcon(
+        c,
+        problem,
+        color,
+        origin(i).map((v) => v + side / 2) as [number, number],
+        Math.max(side * 0.8, 6),
+        width,
+        height,
+      );
   });
   const index = nodes.findIndex((s) => s.id === options.selected);
   if (index >= 0) {
@@ -88,8 +97,15 @@ function problemOf(s: MapNode): NodeProblem | "" {
 }
 
 /** Draws a status icon in a disc slightly larger than a tile. */
-function drawIcon(c: CanvasRenderingContext2D, problem: NodeProblem, color: (name: string) => string, [x, y]: [number, number],
-  r: number, width: number, height: number) {
+function drawIcon(
+  c: CanvasRenderingContext2D,
+  problem: NodeProblem,
+  color: (name: string) => string,
+  [x, y]: [number, number],
+  r: number,
+  width: number,
+  height: number,
+) {
   x = Math.min(Math.max(x, r + 1), width - r - 1);
   y = Math.min(Math.max(y, r + 1), height - r - 1);
   c.fillStyle = color("surface");

@@ -42,8 +42,17 @@ export function groupNodes(topology: ClusterTopology, by: Grouping): NodeGroup[]
     let hasFailing = false;
     for (let i = from; i < to; i++) hasFailing ||= topology.Allocs.State[i] === failing;
     const node = {
-      index, id, name: n.Name[index]!, state: topology.Words[n.State[index]!]!, memory: n.MemoryMB[index]!, free: n.FreeMB[index]!,
-      cpu: n.CPU[index]!, freeCPU: n.FreeCPU[index]!, from, to, failing: hasFailing,
+      index,
+      id,
+      name: n.Name[index]!,
+      state: topology.Words[n.State[index]!]!,
+      memory: n.MemoryMB[index]!,
+      free: n.FreeMB[index]!,
+      cpu: n.CPU[index]!,
+      freeCPU: n.FreeCPU[index]!,
+      from,
+      to,
+      failing: hasFailing,
     };
     const group = groups.get(column[index]!);
     if (group) group.push(node);
@@ -51,7 +60,10 @@ export function groupNodes(topology: ClusterTopology, by: Grouping): NodeGroup[]
     from = to;
   });
   return [...groups]
-    .map(([word, nodes]) => ({ name: topology.Words[word] || `no ${by}`, nodes: nodes.sort((a, b) => byName.compare(a.name, b.name)) }))
+    .map(([word, nodes]) => ({
+      name: topology.Words[word] || `no ${by}`,
+      nodes: nodes.sort((a, b) => byName.compare(a.name, b.name)),
+    }))
     .sort((a, b) => byName.compare(a.name, b.name));
 }
 
@@ -84,6 +96,7 @@ export function summarizeAllocs(topology: ClusterTopology, node: MapNode, highli
     entry.memory += topology.Allocs.MemoryMB[i]!;
     entries.set(job + state, entry);
   }
-  const rank = (x: { job: number; state: string }) => (x.state === "failing" ? 2 : 0) + (x.job === highlightedJob ? 1 : 0);
+  const rank = (x: { job: number; state: string }) =>
+    (x.state === "failing" ? 2 : 0) + (x.job === highlightedJob ? 1 : 0);
   return [...entries.values()].sort((a, b) => rank(b) - rank(a) || b.memory - a.memory);
 }

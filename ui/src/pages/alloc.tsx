@@ -31,22 +31,38 @@ export function AllocPage({ id }: { id: string }) {
   return (
     <>
       <ul class="crumbs">
-        <li><a href="jobs">Jobs</a></li>
-        <li><JobLink object={a} /></li>
+        <li>
+          <a href="jobs">Jobs</a>
+        </li>
+        <li>
+          <JobLink object={a} />
+        </li>
       </ul>
       <div class="title">
         <h1>{a.Name}</h1>
-        <p><Status state={state}>{label}</Status></p>
+        <p>
+          <Status state={state}>{label}</Status>
+        </p>
         {a.DesiredStatus === "run" && ["running", "pending"].includes(a.ClientStatus) && <Actions alloc={a} />}
       </div>
       <nav class="tabs" aria-label="Allocation">
         {Object.entries(tabs).map(([part, title]) => (
-          <a key={part} href={part ? `${allocURL(a.ID)}/${part}` : allocURL(a.ID)} aria-current={part === tab ? "page" : undefined}>
+          <a
+            key={part}
+            href={part ? `${allocURL(a.ID)}/${part}` : allocURL(a.ID)}
+            aria-current={part === tab ? "page" : undefined}
+          >
             {title}
           </a>
         ))}
       </nav>
-      {tab === "exec" ? <TerminalPanel alloc={a} /> : tab === "fs" ? <Files alloc={a} path={rest.slice(at + 1)} /> : <AllocOverview alloc={a} />}
+      {tab === "exec" ? (
+        <TerminalPanel alloc={a} />
+      ) : tab === "fs" ? (
+        <Files alloc={a} path={rest.slice(at + 1)} />
+      ) : (
+        <AllocOverview alloc={a} />
+      )}
     </>
   );
 }
@@ -62,27 +78,50 @@ function Actions({ alloc: a }: { alloc: AllocView }) {
   const taskSelect = tasks.length > 1 && (
     <select class="field" aria-label="Task" value={task} onChange={(e) => setTask(e.currentTarget.value)}>
       <option value="">All tasks</option>
-      {tasks.map((t) => <option key={t}>{t}</option>)}
+      {tasks.map((t) => (
+        <option key={t}>{t}</option>
+      ))}
     </select>
   );
   const target = task ? `task ${task}` : tasks.length > 1 ? "all tasks" : "the task";
   return (
     <div class="buttons actions">
-      <Action label="Restart" capability="alloc-lifecycle" namespace={a.Namespace} title={`Restart ${a.Name}?`} command={`drover alloc restart ${id}${task && ` ${task}`}`}
-        run={() => write(`v1/client/allocation/${a.ID}/restart`, task ? { TaskName: task } : {})}>
+      <Action
+        label="Restart"
+        capability="alloc-lifecycle"
+        namespace={a.Namespace}
+        title={`Restart ${a.Name}?`}
+        command={`drover alloc restart ${id}${task && ` ${task}`}`}
+        run={() => write(`v1/client/allocation/${a.ID}/restart`, task ? { TaskName: task } : {})}
+      >
         This restarts {target} in place on {a.NodeName}. The allocation's files are preserved. {taskSelect}
       </Action>
-      <Action label="Signal" capability="alloc-lifecycle" namespace={a.Namespace} title={`Send a signal to ${a.Name}?`}
+      <Action
+        label="Signal"
+        capability="alloc-lifecycle"
+        namespace={a.Namespace}
+        title={`Send a signal to ${a.Name}?`}
         command={`drover alloc signal -s ${signal} ${id}${task && ` ${task}`}`}
-        run={() => write(`v1/client/allocation/${a.ID}/signal`, { Signal: signal, Task: task })}>
-        The effect depends on the program; many reload their configuration on SIGHUP. A task that exits on the signal is restarted. {taskSelect}{" "}
+        run={() => write(`v1/client/allocation/${a.ID}/signal`, { Signal: signal, Task: task })}
+      >
+        The effect depends on the program; many reload their configuration on SIGHUP. A task that exits on the signal is
+        restarted. {taskSelect}{" "}
         <select class="field" aria-label="Signal" value={signal} onChange={(e) => setSignal(e.currentTarget.value)}>
-          {signals.map((s) => <option key={s}>{s}</option>)}
+          {signals.map((s) => (
+            <option key={s}>{s}</option>
+          ))}
         </select>
       </Action>
-      <Action label="Reschedule" capability="alloc-lifecycle" namespace={a.Namespace} title={`Reschedule ${a.Name}?`} command={`drover alloc stop ${id}`}
-        run={() => write(`v1/allocation/${a.ID}/stop`)}>
-        This stops the allocation and creates a replacement, which is placed on {a.NodeName} only if no other node is a better fit. Data in the allocation's directories is not migrated.
+      <Action
+        label="Reschedule"
+        capability="alloc-lifecycle"
+        namespace={a.Namespace}
+        title={`Reschedule ${a.Name}?`}
+        command={`drover alloc stop ${id}`}
+        run={() => write(`v1/allocation/${a.ID}/stop`)}
+      >
+        This stops the allocation and creates a replacement, which is placed on {a.NodeName} only if no other node is a
+        better fit. Data in the allocation's directories is not migrated.
       </Action>
     </div>
   );
@@ -92,39 +131,74 @@ function Actions({ alloc: a }: { alloc: AllocView }) {
 function AllocOverview({ alloc: a }: { alloc: AllocView }) {
   const tasks = Object.entries(a.TaskStates ?? {}).sort(([x], [y]) => x.localeCompare(y));
   const live = a.DesiredStatus === "run" && ["running", "pending"].includes(a.ClientStatus);
-  const reasons = (live ? [
-    a.NotReady && !a.JobType.endsWith("batch") && `Not ready: ${withCheckDisplayNames(a.NotReady)}`,
-    a.StaleVariables?.length && `This allocation is still using an old value of ${a.StaleVariables.join(", ")}.`,
-  ] : [a.ClientDescription, a.DesiredDescription]).filter(Boolean);
+  const reasons = (
+    live
+      ? [
+          a.NotReady && !a.JobType.endsWith("batch") && `Not ready: ${withCheckDisplayNames(a.NotReady)}`,
+          a.StaleVariables?.length && `This allocation is still using an old value of ${a.StaleVariables.join(", ")}.`,
+        ]
+      : [a.ClientDescription, a.DesiredDescription]
+  ).filter(Boolean);
   return (
     <div class="cols">
       <div class="stack">
-        {reasons.length > 0 && <section class="panel reason" aria-label="Reason">{reasons.map((w) => <p key={w}>{w}</p>)}</section>}
-        {tasks.map(([name, t]) => <LastFailure key={name} name={name} task={t} />)}
+        {reasons.length > 0 && (
+          <section class="panel reason" aria-label="Reason">
+            {reasons.map((w) => (
+              <p key={w}>{w}</p>
+            ))}
+          </section>
+        )}
+        {tasks.map(([name, t]) => (
+          <LastFailure key={name} name={name} task={t} />
+        ))}
         {tasks.length > 0 && <Tasks tasks={tasks} alloc={a} />}
         {tasks.length > 0 && (
           <Logs source={{ job: a.JobID, namespace: a.Namespace, allocs: [a.ID], streams: 2 * tasks.length }} />
         )}
         {tasks.length > 0 && (
-          <Usage path={`v1/client/allocation/${a.ID}/stats`} mhz={a.Resources.CPU} mib={a.Resources.MemoryMaxMB || a.Resources.MemoryMB} />
+          <Usage
+            path={`v1/client/allocation/${a.ID}/stats`}
+            mhz={a.Resources.CPU}
+            mib={a.Resources.MemoryMaxMB || a.Resources.MemoryMB}
+          />
         )}
         <TaskEvents tasks={tasks} />
       </div>
       <div class="stack">
         <Panel title="Allocation">
           <dl class="properties">
-            <dt>ID</dt><dd class="mono" title={a.ID}>{shortID(a.ID)}</dd>
-            <dt>Node</dt><dd><a href={nodeURL(a.NodeID)}><u>{a.NodeName}</u></a></dd>
-            <dt>Job version</dt><dd>{a.JobVersion}{a.Canary && ", canary"}</dd>
+            <dt>ID</dt>
+            <dd class="mono" title={a.ID}>
+              {shortID(a.ID)}
+            </dd>
+            <dt>Node</dt>
+            <dd>
+              <a href={nodeURL(a.NodeID)}>
+                <u>{a.NodeName}</u>
+              </a>
+            </dd>
+            <dt>Job version</dt>
+            <dd>
+              {a.JobVersion}
+              {a.Canary && ", canary"}
+            </dd>
             {live && !a.JobType.endsWith("batch") && (
               <>
-                <dt>Ready</dt><dd title={withCheckDisplayNames(a.NotReady ?? "")}>{a.Ready ? "yes" : "no"}</dd>
-                <dt>Healthy</dt><dd>{a.Healthy ? "yes" : "no"}</dd>
+                <dt>Ready</dt>
+                <dd title={withCheckDisplayNames(a.NotReady ?? "")}>{a.Ready ? "yes" : "no"}</dd>
+                <dt>Healthy</dt>
+                <dd>{a.Healthy ? "yes" : "no"}</dd>
               </>
             )}
-            <dt>Created</dt><dd><Ago at={a.CreateTime} /> ago</dd>
-            <dt>Memory</dt><dd>{formatMiB(a.Resources.MemoryMB)}</dd>
-            <dt>CPU</dt><dd>{formatMHz(a.Resources.CPU)}</dd>
+            <dt>Created</dt>
+            <dd>
+              <Ago at={a.CreateTime} /> ago
+            </dd>
+            <dt>Memory</dt>
+            <dd>{formatMiB(a.Resources.MemoryMB)}</dd>
+            <dt>CPU</dt>
+            <dd>{formatMHz(a.Resources.CPU)}</dd>
             {a.PreviousAllocation && <RelatedAlloc title="Replaces" id={a.PreviousAllocation} />}
             {a.NextAllocation && <RelatedAlloc title="Replaced by" id={a.NextAllocation} />}
           </dl>
@@ -140,7 +214,11 @@ function AllocOverview({ alloc: a }: { alloc: AllocView }) {
 const RelatedAlloc = ({ title, id }: { title: string; id: string }) => (
   <>
     <dt>{title}</dt>
-    <dd class="mono"><a href={allocURL(id)}><u>{shortID(id)}</u></a></dd>
+    <dd class="mono">
+      <a href={allocURL(id)}>
+        <u>{shortID(id)}</u>
+      </a>
+    </dd>
   </>
 );
 
@@ -151,7 +229,12 @@ function Addresses({ alloc: a }: { alloc: AllocView }) {
   return (
     <Panel title="Network">
       <dl class="properties">
-        {a.Address && (<><dt>IP address</dt><dd class="mono">{a.Address}</dd></>)}
+        {a.Address && (
+          <>
+            <dt>IP address</dt>
+            <dd class="mono">{a.Address}</dd>
+          </>
+        )}
         {ports.map((p) => (
           <>
             <dt>{p.Label}</dt>

@@ -28,8 +28,11 @@ const toApiError = (e: unknown) => (e instanceof ApiError ? e : new ApiError("bu
 const contentKey = (d: Draft) => d.source + "\0" + d.variables;
 
 const parse = (d: Draft, pin: string) =>
-  write<JobParseAnswer>(query("v1/jobs/parse", { namespace: d.base?.namespace }),
-    { JobHCL: d.source, Variables: d.variables, Pin: pin });
+  write<JobParseAnswer>(query("v1/jobs/parse", { namespace: d.base?.namespace }), {
+    JobHCL: d.source,
+    Variables: d.variables,
+    Pin: pin,
+  });
 
 /** Returns the job with the group counts that are currently registered. */
 function withCurrentCounts(job: Job, plan: JobPlanAnswer): Job {
@@ -96,27 +99,37 @@ function JobEditor({ jobID, initial, discard }: { jobID: string; initial: Draft;
     if (!draft.source.trim() || text === contentKey(initial)) return;
     let active = true;
     const timer = setTimeout(() => {
-      parse(draft, "").then(() => active && setNotes([]), (e) => active && setNotes(toApiError(e).notes));
+      parse(draft, "").then(
+        () => active && setNotes([]),
+        (e) => active && setNotes(toApiError(e).notes),
+      );
     }, validateDelay);
-    return () => { active = false; clearTimeout(timer); };
+    return () => {
+      active = false;
+      clearTimeout(timer);
+    };
   }, [text]);
-  const plan = (counts = preserveCounts, target = draft) => withBusy(async () => {
-    setPlanned(await makePlan(target, counts));
-    setNotes([]);
-  });
-  const run = (p: PlanResult) => withBusy(async () => {
-    const format = /^\s*\{/.test(draft.source) ? "json" : "hcl2";
-    const res = await write<JobRegisterAnswer>(query("v1/jobs", { namespace: p.job.Namespace }), {
-      Job: p.job, EnforceIndex: true, JobModifyIndex: p.view.JobModifyIndex,
-      Submission: { Source: draft.source, Format: format, Variables: draft.variables },
-    }).catch(async (e) => {
-      if (toApiError(e).code === "conflict") setPlanned(await makePlan(draft, preserveCounts)); // plan again against the current job
-      throw e;
+  const plan = (counts = preserveCounts, target = draft) =>
+    withBusy(async () => {
+      setPlanned(await makePlan(target, counts));
+      setNotes([]);
     });
-    saveDraft(jobID, null);
-    navigate(jobURL(res.ID, res.Namespace));
-    refresh();
-  });
+  const run = (p: PlanResult) =>
+    withBusy(async () => {
+      const format = /^\s*\{/.test(draft.source) ? "json" : "hcl2";
+      const res = await write<JobRegisterAnswer>(query("v1/jobs", { namespace: p.job.Namespace }), {
+        Job: p.job,
+        EnforceIndex: true,
+        JobModifyIndex: p.view.JobModifyIndex,
+        Submission: { Source: draft.source, Format: format, Variables: draft.variables },
+      }).catch(async (e) => {
+        if (toApiError(e).code === "conflict") setPlanned(await makePlan(draft, preserveCounts)); // plan again against the current job
+        throw e;
+      });
+      saveDraft(jobID, null);
+      navigate(jobURL(res.ID, res.Namespace));
+      refresh();
+    });
   const base = draft.base;
   const denied = useMissingPermission("submit-job", base?.namespace);
   const title = base ? `Edit ${base.id}` : "Run job";
@@ -134,8 +147,14 @@ function JobEditor({ jobID, initial, discard }: { jobID: string; initial: Draft;
   return (
     <>
       <ul class="crumbs">
-        <li><a href="jobs">Jobs</a></li>
-        {base && <li><a href={jobURL(base.id, base.namespace)}>{base.id}</a></li>}
+        <li>
+          <a href="jobs">Jobs</a>
+        </li>
+        {base && (
+          <li>
+            <a href={jobURL(base.id, base.namespace)}>{base.id}</a>
+          </li>
+        )}
       </ul>
       <div class="title">
         <h1>{title}</h1>
@@ -143,38 +162,87 @@ function JobEditor({ jobID, initial, discard }: { jobID: string; initial: Draft;
       </div>
       <div class="editor-layout" onKeyDown={onKeyDown}>
         <div class="stack">
-          <Panel title="Job file" note={base && !base.stored ? "shown as JSON because the source is not stored" : undefined}
-            end={loadSavedDraft(jobID) && <button class="link" onClick={discard}>Discard changes</button>}>
-            <Editor label="Job file" value={draft.source} notes={notesFor("job file")} onInput={(source) => set({ source })} />
+          <Panel
+            title="Job file"
+            note={base && !base.stored ? "shown as JSON because the source is not stored" : undefined}
+            end={
+              loadSavedDraft(jobID) && (
+                <button class="link" onClick={discard}>
+                  Discard changes
+                </button>
+              )
+            }
+          >
+            <Editor
+              label="Job file"
+              value={draft.source}
+              notes={notesFor("job file")}
+              onInput={(source) => set({ source })}
+            />
           </Panel>
-          <details class="panel" open={draft.variables !== "" || notes.some((n) => /^variable .* has no value/.test(n.Message))}>
-            <summary class="head">Input variables <span class="dim">one name = value per line</span></summary>
-            <Editor label="Input variables" value={draft.variables} notes={notesFor("variables")} onInput={(variables) => set({ variables })} />
+          <details
+            class="panel"
+            open={draft.variables !== "" || notes.some((n) => /^variable .* has no value/.test(n.Message))}
+          >
+            <summary class="head">
+              Input variables <span class="dim">one name = value per line</span>
+            </summary>
+            <Editor
+              label="Input variables"
+              value={draft.variables}
+              notes={notesFor("variables")}
+              onInput={(variables) => set({ variables })}
+            />
           </details>
         </div>
         <div class="stack">
           {empty && <Examples onSelect={(source) => set({ source })} />}
           {error && <ErrorPanel error={error} />}
           {conflict && (
-            <EditConflict base={base} discard={discard} rebase={(index, version) => {
-              const next = { ...draft, base: { ...base, index, version } };
-              setDraft(next);
-              void plan(preserveCounts, next);
-            }} />
+            <EditConflict
+              base={base}
+              discard={discard}
+              rebase={(index, version) => {
+                const next = { ...draft, base: { ...base, index, version } };
+                setDraft(next);
+                void plan(preserveCounts, next);
+              }}
+            />
           )}
           <Panel title="Plan">
-            {!planned && <p class="note">The plan shows which allocations will start and stop on each node, and which cannot be placed.</p>}
-            {planned && <PlanOutput planned={planned} outdated={planned.draftKey !== text} preserveCounts={preserveCounts}
-              setPreserveCounts={(on) => { setPreserveCounts(on); void plan(on); }} />}
+            {!planned && (
+              <p class="note">
+                The plan shows which allocations will start and stop on each node, and which cannot be placed.
+              </p>
+            )}
+            {planned && (
+              <PlanOutput
+                planned={planned}
+                outdated={planned.draftKey !== text}
+                preserveCounts={preserveCounts}
+                setPreserveCounts={(on) => {
+                  setPreserveCounts(on);
+                  void plan(on);
+                }}
+              />
+            )}
             {denied && <p class="note">Running a job {denied}.</p>}
             <div class="buttons footer">
-              <button class={planned?.draftKey === text || empty ? "btn" : "btn primary"} disabled={busy || empty || denied !== ""} onClick={() => plan()}>
+              <button
+                class={planned?.draftKey === text || empty ? "btn" : "btn primary"}
+                disabled={busy || empty || denied !== ""}
+                onClick={() => plan()}
+              >
                 {planned ? "Plan again" : "Plan"}
               </button>
               {planned && planned.draftKey === text && !conflict && (
                 <>
-                  <button class="btn primary" disabled={busy} onClick={() => run(planned)}>Run</button>
-                  <code class="mono">drover job run -check-index {planned.view.JobModifyIndex} {planned.job.ID}.nomad.hcl</code>
+                  <button class="btn primary" disabled={busy} onClick={() => run(planned)}>
+                    Run
+                  </button>
+                  <code class="mono">
+                    drover job run -check-index {planned.view.JobModifyIndex} {planned.job.ID}.nomad.hcl
+                  </code>
                 </>
               )}
             </div>
@@ -185,7 +253,12 @@ function JobEditor({ jobID, initial, discard }: { jobID: string; initial: Draft;
   );
 }
 
-function PlanOutput(p: { planned: PlanResult; outdated: boolean; preserveCounts: boolean; setPreserveCounts: (on: boolean) => void }) {
+function PlanOutput(p: {
+  planned: PlanResult;
+  outdated: boolean;
+  preserveCounts: boolean;
+  setPreserveCounts: (on: boolean) => void;
+}) {
   const { view, warnings } = p.planned;
   const counts = (view.Diff ?? []).some((d) => /^group\..*\.count$/.test(d.Path) && d.Old && d.New);
   return (
@@ -194,7 +267,12 @@ function PlanOutput(p: { planned: PlanResult; outdated: boolean; preserveCounts:
       <Plan plan={{ ...view, Warnings: [...warnings, ...(view.Warnings ?? [])] }} />
       {(counts || p.preserveCounts) && (
         <label class="note">
-          <input type="checkbox" checked={p.preserveCounts} onChange={(e) => p.setPreserveCounts(e.currentTarget.checked)} /> Preserve current group counts
+          <input
+            type="checkbox"
+            checked={p.preserveCounts}
+            onChange={(e) => p.setPreserveCounts(e.currentTarget.checked)}
+          />{" "}
+          Preserve current group counts
         </label>
       )}
     </div>
@@ -202,21 +280,35 @@ function PlanOutput(p: { planned: PlanResult; outdated: boolean; preserveCounts:
 }
 
 /** Shows the changes that another user made during the edit, and offers to keep or discard the draft. */
-function EditConflict(p: { base: NonNullable<Draft["base"]>; discard: () => void; rebase: (index: number, version: number) => void }) {
+function EditConflict(p: {
+  base: NonNullable<Draft["base"]>;
+  discard: () => void;
+  rebase: (index: number, version: number) => void;
+}) {
   const { id, namespace, version } = p.base;
   const { data } = useQuery<JobVersionsAnswer>(
-    query(`v1/job/${encodeURIComponent(id)}/versions`, { namespace, diff_version: String(version) }));
+    query(`v1/job/${encodeURIComponent(id)}/versions`, { namespace, diff_version: String(version) }),
+  );
   const latest = data?.Versions?.[0];
   if (!latest) return null;
   return (
     <section class="panel" role="alert" aria-label="Edit conflict">
-      <div class="head"><h2>{id} was modified while you were editing</h2></div>
+      <div class="head">
+        <h2>{id} was modified while you were editing</h2>
+      </div>
       <div class="plan">
-        <p>The job was updated from version {version} to {latest.Version}{latest.Reason ? `: ${latest.Reason}` : ""}. Your draft does not include these changes.</p>
+        <p>
+          The job was updated from version {version} to {latest.Version}
+          {latest.Reason ? `: ${latest.Reason}` : ""}. Your draft does not include these changes.
+        </p>
         <Diff lines={data.Diffs?.[0] ?? []} />
         <div class="buttons">
-          <button class="btn" onClick={() => p.rebase(latest.JobModifyIndex, latest.Version)}>Keep my draft</button>
-          <button class="btn" onClick={p.discard}>Discard draft and load version {latest.Version}</button>
+          <button class="btn" onClick={() => p.rebase(latest.JobModifyIndex, latest.Version)}>
+            Keep my draft
+          </button>
+          <button class="btn" onClick={p.discard}>
+            Discard draft and load version {latest.Version}
+          </button>
         </div>
       </div>
     </section>
@@ -229,7 +321,9 @@ function Examples({ onSelect }: { onSelect: (source: string) => void }) {
       <ul class="examples">
         {examples.map((e) => (
           <li key={e.name}>
-            <button onClick={() => onSelect(e.source)}><b>{e.name}</b> {e.about}</button>
+            <button onClick={() => onSelect(e.source)}>
+              <b>{e.name}</b> {e.about}
+            </button>
           </li>
         ))}
       </ul>

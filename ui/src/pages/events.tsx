@@ -26,11 +26,16 @@ const humanize = (type: string) => {
 
 const columns: Column<EventItem>[] = [
   {
-    title: "Time", sortBy: "-Index", width: "92px", class: "dim", tooltip: (e) => formatDate(e.Time),
+    title: "Time",
+    sortBy: "-Index",
+    width: "92px",
+    class: "dim",
+    tooltip: (e) => formatDate(e.Time),
     cell: (e) => new Date(e.Time / 1e6).toLocaleTimeString([], { timeStyle: "medium", hourCycle: "h23" }),
   },
   {
-    title: "Message", tooltip: (e) => e.Text,
+    title: "Message",
+    tooltip: (e) => e.Text,
     cell: (e) => {
       const url = subjectURL(e);
       const message = withCheckDisplayNames(e.Text).replace(/^[0-9a-f]{8} /, ""); // drop the ID prefix, which the link contains
@@ -40,7 +45,10 @@ const columns: Column<EventItem>[] = [
   },
   { title: "Type", sortBy: "Type", class: "wide dim", width: "220px", cell: (e) => humanize(e.Type) },
   {
-    title: "Index", class: "wide num", width: "88px", tooltip: () => "Permalink to all events at this Raft index",
+    title: "Index",
+    class: "wide num",
+    width: "88px",
+    tooltip: () => "Permalink to all events at this Raft index",
     cell: (e) => <a href={`events?index=${e.Index}`}>#{e.Index}</a>,
   },
 ];
@@ -51,11 +59,15 @@ export function EventsPage() {
   const [total, setTotal] = useState<number>();
   const topic = topics.includes(getParam("topic")) ? getParam("topic") : "";
   const search = getParam("search");
-const failuresOnly = getParam("bad") !== "";
-const index = Number(getParam("index")) || 0;
+  const failuresOnly = getParam("bad") !== "";
+  const index = Number(getParam("index")) || 0;
   const filter = [
-    search && `Text contains ${JSON.stringify(search)}`, failuresOnly && "Bad == true", index && `Index == ${index}`,
-  ].filter(Boolean).join(" and ");
+    search && `Text contains ${JSON.stringify(search)}`,
+    failuresOnly && "Bad == true",
+    index && `Index == ${index}`,
+  ]
+    .filter(Boolean)
+    .join(" and ");
   const narrowed = timeParam("from") || index;
   const clearFilters = () => ["search", "bad", "index", "topic", "from", "until"].forEach((name) => setParam(name, ""));
   return (
@@ -70,28 +82,65 @@ const index = Number(getParam("index")) || 0;
         </Panel>
         <div>
           <div class="toolbar">
-            <input class="field" type="search" placeholder="Name, ID or reason" aria-label="Search events" value={search}
-              onInput={(e) => setParam("search", e.currentTarget.value)} />
-            <select class="field" aria-label="Topic" value={topic} onChange={(e) => setParam("topic", e.currentTarget.value)}>
+            <input
+              class="field"
+              type="search"
+              placeholder="Name, ID or reason"
+              aria-label="Search events"
+              value={search}
+              onInput={(e) => setParam("search", e.currentTarget.value)}
+            />
+            <select
+              class="field"
+              aria-label="Topic"
+              value={topic}
+              onChange={(e) => setParam("topic", e.currentTarget.value)}
+            >
               <option value="">All topics</option>
-              {topics.map((t) => <option key={t} value={t}>{humanize(t)}s</option>)}
+              {topics.map((t) => (
+                <option key={t} value={t}>
+                  {humanize(t)}s
+                </option>
+              ))}
             </select>
-            <button class="btn" aria-pressed={failuresOnly} onClick={() => setParam("bad", failuresOnly ? "" : "1")}>Failures only</button>
+            <button class="btn" aria-pressed={failuresOnly} onClick={() => setParam("bad", failuresOnly ? "" : "1")}>
+              Failures only
+            </button>
             {narrowed !== 0 && narrowed !== "" && (
               <button class="btn" onClick={() => ["index", "from", "until"].forEach((name) => setParam(name, ""))}>
-                {index ? `Index #${index}` : `From ${formatTime(Number(getParam("from")) * 1e6)} to ${formatTime(Number(getParam("until")) * 1e6)}`} ✕
+                {index
+                  ? `Index #${index}`
+                  : `From ${formatTime(Number(getParam("from")) * 1e6)} to ${formatTime(Number(getParam("until")) * 1e6)}`}{" "}
+                ✕
               </button>
             )}
           </div>
-          <PagedTable label="Events" defaultSort="-Index" columns={columns} onTotal={setTotal} id={(e) => `${e.Index}/${e.Topic}/${e.Key}`}
-            path={query("v1/events", { stale: true, namespace: namespace.value, topic, filter, since: timeParam("from"), until: timeParam("until") })}
+          <PagedTable
+            label="Events"
+            defaultSort="-Index"
+            columns={columns}
+            onTotal={setTotal}
+            id={(e) => `${e.Index}/${e.Topic}/${e.Key}`}
+            path={query("v1/events", {
+              stale: true,
+              namespace: namespace.value,
+              topic,
+              filter,
+              since: timeParam("from"),
+              until: timeParam("until"),
+            })}
             empty={
               <div class="empty">
                 <b>No matching events</b>
                 Each server retains up to 10,000 events since it last started.
-                <div class="buttons"><button class="btn" onClick={clearFilters}>Clear filters</button></div>
+                <div class="buttons">
+                  <button class="btn" onClick={clearFilters}>
+                    Clear filters
+                  </button>
+                </div>
               </div>
-            } />
+            }
+          />
         </div>
       </div>
     </>

@@ -35,20 +35,32 @@ export function JobPage({ id }: { id: string }) {
   return (
     <>
       <ul class="crumbs">
-        <li><a href="jobs">Jobs</a></li>
-        {job.ParentID && <li><a href={jobURL(job.ParentID, namespace)}>{job.ParentID}</a></li>}
+        <li>
+          <a href="jobs">Jobs</a>
+        </li>
+        {job.ParentID && (
+          <li>
+            <a href={jobURL(job.ParentID, namespace)}>{job.ParentID}</a>
+          </li>
+        )}
         <li>{namespace}</li>
       </ul>
       <div class="title">
         <h1>{job.Name}</h1>
-        <p><Status state={state}>{label}</Status></p>
+        <p>
+          <Status state={state}>{label}</Status>
+        </p>
         <JobActions job={job} allocs={allocs ?? []} />
       </div>
       <div class="cols">
         <div class="stack">
           {problems.length > 0 && (
             <section class="panel" aria-label="Problem">
-              <ul>{problems.map((p) => <ProblemItem key={p.Kind} problem={p} onSubjectPage />)}</ul>
+              <ul>
+                {problems.map((p) => (
+                  <ProblemItem key={p.Kind} problem={p} onSubjectPage />
+                ))}
+              </ul>
             </section>
           )}
           {job.Blocked && <Unplaced path={path("/why")} />}
@@ -72,16 +84,24 @@ export function JobPage({ id }: { id: string }) {
 function Unplaced({ path }: { path: string }) {
   const { data } = useQuery<Explanation>(path);
   const groups = (data?.Groups ?? []).filter((g) => g.Unplaced > 0);
-  return groups.length > 0 ? <Panel title="Placement failures"><PlacementFailures groups={groups} /></Panel> : null;
+  return groups.length > 0 ? (
+    <Panel title="Placement failures">
+      <PlacementFailures groups={groups} />
+    </Panel>
+  ) : null;
 }
 
 /** Lists the child jobs of a periodic or parameterized job. */
 function Runs({ job, overview }: { job: JobView; overview?: Overview }) {
   const { data } = useQuery<JobListItem[]>(
-    query("v1/jobs", { namespace: job.Namespace, prefix: `${job.ID}/`, reverse: true, per_page: maxRuns, stale: true }));
+    query("v1/jobs", { namespace: job.Namespace, prefix: `${job.ID}/`, reverse: true, per_page: maxRuns, stale: true }),
+  );
   const runs = (data ?? []).filter((j) => j.ParentID === job.ID);
   return (
-    <Panel title="Runs" note={job.NextRuns?.length ? <>next at {new Date(job.NextRuns[0]! / 1e6).toLocaleString()}</> : undefined}>
+    <Panel
+      title="Runs"
+      note={job.NextRuns?.length ? <>next at {new Date(job.NextRuns[0]! / 1e6).toLocaleString()}</> : undefined}
+    >
       {runs.length > 0 ? <JobTable jobs={runs} overview={overview} /> : <p class="empty">No runs yet.</p>}
     </Panel>
   );
@@ -95,14 +115,26 @@ function Groups({ job }: { job: JobView }) {
   return (
     <Panel title="Task groups">
       <table>
-        <colgroup><col style={{ width: "22%" }} /><col /><col style={{ width: "76px" }} /><col class="wide" style={{ width: "110px" }} /><col style={{ width: "112px" }} /></colgroup>
+        <colgroup>
+          <col style={{ width: "22%" }} />
+          <col />
+          <col style={{ width: "76px" }} />
+          <col class="wide" style={{ width: "110px" }} />
+          <col style={{ width: "112px" }} />
+        </colgroup>
         <thead>
           <tr>
             <th scope="col">Group</th>
             <th scope="col">Allocations</th>
-            <th scope="col" class="num">{batch ? "Running" : "Ready"}</th>
-            <th scope="col" class="wide num">Memory</th>
-            <th scope="col"><span class="sr">Actions</span></th>
+            <th scope="col" class="num">
+              {batch ? "Running" : "Ready"}
+            </th>
+            <th scope="col" class="wide num">
+              Memory
+            </th>
+            <th scope="col">
+              <span class="sr">Actions</span>
+            </th>
           </tr>
         </thead>
         <tbody>
@@ -113,7 +145,9 @@ function Groups({ job }: { job: JobView }) {
               <tr key={g.Name}>
                 <td>{g.Name}</td>
                 <td>{s && !job.Stop && <AllocStrip states={countByState(job.Type, s)} />}</td>
-                <td class="num">{s && !isParent ? `${formatCount(batch ? s.Running : s.Ready)} of ${formatCount(s.Wanted)}` : ""}</td>
+                <td class="num">
+                  {s && !isParent ? `${formatCount(batch ? s.Running : s.Ready)} of ${formatCount(s.Wanted)}` : ""}
+                </td>
                 <td class="wide num dim">{formatMiB(memory)}</td>
                 <td class="num">{!system && !job.Stop && <Scale job={job} group={g} />}</td>
               </tr>
@@ -129,8 +163,11 @@ function Allocs({ allocs }: { allocs: AllocListItem[] }) {
   const sorted = sortBySeverity(allocs);
   const previous = sorted.filter((a) => allocStatus(a).rank === previousRank).length;
   return (
-    <Panel title="Allocations" note={previous > 0 ? `includes ${formatCount(previous)} previous` : undefined}
-      end={sorted.length > maxRows ? `first ${maxRows} of ${formatCount(sorted.length)}` : undefined}>
+    <Panel
+      title="Allocations"
+      note={previous > 0 ? `includes ${formatCount(previous)} previous` : undefined}
+      end={sorted.length > maxRows ? `first ${maxRows} of ${formatCount(sorted.length)}` : undefined}
+    >
       <AllocTable allocs={sorted.slice(0, maxRows)} on="job" />
     </Panel>
   );
@@ -145,8 +182,15 @@ function JobLogs({ job, allocs }: { job: JobView; allocs: AllocListItem[] }) {
   // Round up to a power of two, so that a small change in the count does not restart the stream.
   const rounded = 2 ** Math.ceil(Math.log2(Math.max(1, streams)));
   return (
-    <Logs source={{ job: job.ID, namespace: job.Namespace, streams: rounded, ...(live.length > 0 ? {} : { allocs: [last.ID] }) }}
-      note={live.length > 0 ? pluralize(live.length, "allocation") : "last allocation"} />
+    <Logs
+      source={{
+        job: job.ID,
+        namespace: job.Namespace,
+        streams: rounded,
+        ...(live.length > 0 ? {} : { allocs: [last.ID] }),
+      }}
+      note={live.length > 0 ? pluralize(live.length, "allocation") : "last allocation"}
+    />
   );
 }
 
@@ -154,13 +198,26 @@ function JobDetails({ job }: { job: JobView }) {
   return (
     <Panel title="Job">
       <dl class="properties">
-        <dt>Type</dt><dd>{job.Type}</dd>
-        <dt>Version</dt><dd>{job.Version}</dd>
-        <dt>Updated</dt><dd><Ago at={job.SubmitTime} /> ago</dd>
-        <dt>Priority</dt><dd>{job.Priority}</dd>
-        <dt>Node pool</dt><dd>{job.NodePool}</dd>
-        <dt>Datacenters</dt><dd>{(job.Datacenters ?? []).join(", ")}</dd>
-        {job.Stack && (<><dt>Stack</dt><dd>{job.Stack}</dd></>)}
+        <dt>Type</dt>
+        <dd>{job.Type}</dd>
+        <dt>Version</dt>
+        <dd>{job.Version}</dd>
+        <dt>Updated</dt>
+        <dd>
+          <Ago at={job.SubmitTime} /> ago
+        </dd>
+        <dt>Priority</dt>
+        <dd>{job.Priority}</dd>
+        <dt>Node pool</dt>
+        <dd>{job.NodePool}</dd>
+        <dt>Datacenters</dt>
+        <dd>{(job.Datacenters ?? []).join(", ")}</dd>
+        {job.Stack && (
+          <>
+            <dt>Stack</dt>
+            <dd>{job.Stack}</dd>
+          </>
+        )}
       </dl>
     </Panel>
   );

@@ -17,7 +17,13 @@ const states: Record<string, string[]> = {
   ended: ["complete", "stopped"],
 };
 
-const stateLabels: Record<string, string> = { "": "All", trouble: "Unhealthy", changing: "Deploying", running: "Running", ended: "Stopped" };
+const stateLabels: Record<string, string> = {
+  "": "All",
+  trouble: "Unhealthy",
+  changing: "Deploying",
+  running: "Running",
+  ended: "Stopped",
+};
 
 const types = ["service", "batch", "system", "sysbatch"];
 
@@ -29,7 +35,9 @@ function filter(): string {
     getParam("search") && `(ID contains ${search} or Name contains ${search})`,
     byStatus && `(${byStatus})`,
     types.includes(getParam("type")) && `Type == ${getParam("type")}`,
-  ].filter(Boolean).join(" and ");
+  ]
+    .filter(Boolean)
+    .join(" and ");
 }
 
 export function JobsPage() {
@@ -39,27 +47,49 @@ export function JobsPage() {
   const unfiltered = getParam("search") + getParam("state") + getParam("type") === "";
   const showNamespace = namespace.value === "*" && (overview?.Namespaces?.length ?? 0) > 1;
   const selectColumn: Column<JobListItem> = {
-    title: "Select", hideTitle: true, width: "40px", class: "select wide",
+    title: "Select",
+    hideTitle: true,
+    width: "40px",
+    class: "select wide",
     cell: (job) => (
-      <input type="checkbox" aria-label={`Select ${job.Name}`} checked={selected.has(jobID(job))}
+      <input
+        type="checkbox"
+        aria-label={`Select ${job.Name}`}
+        checked={selected.has(jobID(job))}
         onChange={(e) => {
           const next = new Map(selected);
           if (e.currentTarget.checked) next.set(jobID(job), job);
           else next.delete(jobID(job));
           setSelected(next);
-        }} />
+        }}
+      />
     ),
   };
   return (
     <>
       <div class="title">
         <h1>Jobs</h1>
-        {total !== undefined && <p>{pluralize(total, "job")}{getParam("sort") ? "" : ", unhealthy first"}</p>}
-        <div class="buttons actions"><a class="btn" href="jobs/run">Run job</a></div>
+        {total !== undefined && (
+          <p>
+            {pluralize(total, "job")}
+            {getParam("sort") ? "" : ", unhealthy first"}
+          </p>
+        )}
+        <div class="buttons actions">
+          <a class="btn" href="jobs/run">
+            Run job
+          </a>
+        </div>
       </div>
       <div class="toolbar">
-        <input class="field" type="search" placeholder="Name" aria-label="Search jobs by name" value={getParam("search")}
-          onInput={(e) => setParam("search", e.currentTarget.value)} />
+        <input
+          class="field"
+          type="search"
+          placeholder="Name"
+          aria-label="Search jobs by name"
+          value={getParam("search")}
+          onInput={(e) => setParam("search", e.currentTarget.value)}
+        />
         <div class="buttons" role="group" aria-label="Status">
           {["", ...Object.keys(states)].map((k) => (
             <button key={k} class="btn" aria-pressed={getParam("state") === k} onClick={() => setParam("state", k)}>
@@ -67,15 +97,28 @@ export function JobsPage() {
             </button>
           ))}
         </div>
-        <select class="field" aria-label="Type" value={getParam("type")} onChange={(e) => setParam("type", e.currentTarget.value)}>
+        <select
+          class="field"
+          aria-label="Type"
+          value={getParam("type")}
+          onChange={(e) => setParam("type", e.currentTarget.value)}
+        >
           <option value="">All types</option>
-          {types.map((t) => <option key={t}>{t}</option>)}
+          {types.map((t) => (
+            <option key={t}>{t}</option>
+          ))}
         </select>
       </div>
       {selected.size > 0 && <BulkActions jobs={[...selected.values()]} onDone={() => setSelected(new Map())} />}
-      <PagedTable label="Jobs" defaultSort="Standing" columns={[selectColumn, ...jobColumns(overview, showNamespace)]} id={jobID} onTotal={setTotal}
+      <PagedTable
+        label="Jobs"
+        defaultSort="Standing"
+        columns={[selectColumn, ...jobColumns(overview, showNamespace)]}
+        id={jobID}
+        onTotal={setTotal}
         path={query("v1/jobs", { stale: true, namespace: namespace.value, filter: filter() })}
-        empty={<Empty unfiltered={unfiltered} />} />
+        empty={<Empty unfiltered={unfiltered} />}
+      />
     </>
   );
 }
@@ -88,7 +131,9 @@ function Empty({ unfiltered }: { unfiltered: boolean }) {
         <code class="mono">drover job init && drover job run hello.nomad.hcl</code>
       ) : (
         <div class="buttons">
-          <button class="btn" onClick={() => ["search", "state", "type"].forEach((name) => setParam(name, ""))}>Clear filters</button>
+          <button class="btn" onClick={() => ["search", "state", "type"].forEach((name) => setParam(name, ""))}>
+            Clear filters
+          </button>
         </div>
       )}
     </div>
@@ -96,7 +141,10 @@ function Empty({ unfiltered }: { unfiltered: boolean }) {
 }
 
 const countRunning = (jobs: JobListItem[]) =>
-  jobs.reduce((sum, j) => Object.values(j.JobSummary.Summary ?? {}).reduce((n, g) => n + g.Running + g.Starting, sum), 0);
+  jobs.reduce(
+    (sum, j) => Object.values(j.JobSummary.Summary ?? {}).reduce((n, g) => n + g.Running + g.Starting, sum),
+    0,
+  );
 
 const path = (job: JobListItem, tail = "") =>
   query(`v1/job/${encodeURIComponent(job.ID)}${tail}`, { namespace: job.Namespace });
@@ -104,8 +152,9 @@ const path = (job: JobListItem, tail = "") =>
 /** Returns the equivalent CLI commands, one per line. */
 function commands(verb: string, jobs: JobListItem[]): string {
   const maxShown = 4;
-  const lines = jobs.slice(0, maxShown).map((j) =>
-    `drover job ${verb} ${j.ID}${j.Namespace === "default" ? "" : ` --namespace ${j.Namespace}`}`);
+  const lines = jobs
+    .slice(0, maxShown)
+    .map((j) => `drover job ${verb} ${j.ID}${j.Namespace === "default" ? "" : ` --namespace ${j.Namespace}`}`);
   return [...lines, ...(jobs.length > maxShown ? [`# and ${jobs.length - maxShown} more`] : [])].join("\n");
 }
 
@@ -117,14 +166,29 @@ function BulkActions({ jobs, onDone }: { jobs: JobListItem[]; onDone: () => void
   return (
     <div class="selection" role="region" aria-label="Selected jobs">
       <b>{jobCount} selected</b>
-      <Action label="Stop" capability="submit-job" namespace={jobs[0]?.Namespace} title={`Stop ${jobCount}?`} command={commands("stop", jobs)}
-        run={finish((job) => request(path(job), { method: "DELETE" }))}>
+      <Action
+        label="Stop"
+        capability="submit-job"
+        namespace={jobs[0]?.Namespace}
+        title={`Stop ${jobCount}?`}
+        command={commands("stop", jobs)}
+        run={finish((job) => request(path(job), { method: "DELETE" }))}
+      >
         This stops {allocs}. The jobs can be started again.
       </Action>
-      <Action label="Restart" capability="alloc-lifecycle" namespace={jobs[0]?.Namespace} title={`Restart ${jobCount}?`} command={commands("restart", jobs)} run={finish(restart)}>
+      <Action
+        label="Restart"
+        capability="alloc-lifecycle"
+        namespace={jobs[0]?.Namespace}
+        title={`Restart ${jobCount}?`}
+        command={commands("restart", jobs)}
+        run={finish(restart)}
+      >
         This restarts {allocs}, one at a time within each job. The job specifications do not change.
       </Action>
-      <button class="btn" onClick={onDone}>Clear selection</button>
+      <button class="btn" onClick={onDone}>
+        Clear selection
+      </button>
     </div>
   );
 }
@@ -132,16 +196,22 @@ function BulkActions({ jobs, onDone }: { jobs: JobListItem[]; onDone: () => void
 async function restart(job: JobListItem) {
   const res = await request(path(job, "/allocations"));
   for (const a of (await res.json()) as AllocListItem[]) {
-    if (a.DesiredStatus === "run" && a.ClientStatus === "running") await write(`v1/client/allocation/${a.ID}/restart`, {});
+    if (a.DesiredStatus === "run" && a.ClientStatus === "running")
+      await write(`v1/client/allocation/${a.ID}/restart`, {});
   }
 }
 
 /** Applies an action to every job, continuing after errors, and throws if any of them failed. */
 async function forEachJob(jobs: JobListItem[], action: (job: JobListItem) => Promise<unknown>) {
   const results = await Promise.allSettled(jobs.map(action));
-  const failed = results.flatMap((r, i) => (r.status === "rejected" ? [{ job: jobs[i]!, error: r.reason as Error }] : []));
+  const failed = results.flatMap((r, i) =>
+    r.status === "rejected" ? [{ job: jobs[i]!, error: r.reason as Error }] : [],
+  );
   if (failed.length === 0) return;
   const { job, error } = failed[0]!;
-  throw new ApiError("partly", `The action failed for ${failed.length} of ${pluralize(jobs.length, "job")}. First error, for ${job.ID}: ${error.message}`,
-    error instanceof ApiError ? error.next : "");
+  throw new ApiError(
+    "partly",
+    `The action failed for ${failed.length} of ${pluralize(jobs.length, "job")}. First error, for ${job.ID}: ${error.message}`,
+    error instanceof ApiError ? error.next : "",
+  );
 }

@@ -27,15 +27,21 @@ export function NodePage({ id }: { id: string }) {
   return (
     <>
       <ul class="crumbs">
-        <li><a href="clients">Nodes</a></li>
+        <li>
+          <a href="clients">Nodes</a>
+        </li>
         <li>{n.Datacenter}</li>
       </ul>
       <div class="title">
         <h1>{n.Name}</h1>
-        <p><Status state={state}>{label}</Status></p>
+        <p>
+          <Status state={state}>{label}</Status>
+        </p>
         <div class="buttons actions">
           {n.Drain ? <CancelDrain node={n} /> : n.Status !== "down" && <Drain node={n} />}
-          {n.Status === "ready" && !n.Drain && <Eligibility node={n} eligible={n.SchedulingEligibility === "eligible"} />}
+          {n.Status === "ready" && !n.Drain && (
+            <Eligibility node={n} eligible={n.SchedulingEligibility === "eligible"} />
+          )}
           {n.Status !== "down" && <DeclareLost node={n} reachable={n.Status === "ready"} allocs={live} />}
         </div>
       </div>
@@ -44,22 +50,43 @@ export function NodePage({ id }: { id: string }) {
           {n.DrainStrategy && <Draining node={n} strategy={n.DrainStrategy} allocs={allocs ?? []} />}
           {!n.Drain && (explanation?.Problems ?? []).length > 0 && (
             <Panel title="Scheduling problems">
-              <ul class="reasons">{explanation!.Problems!.map((p) => <li key={p}>{p}</li>)}</ul>
+              <ul class="reasons">
+                {explanation!.Problems!.map((p) => (
+                  <li key={p}>{p}</li>
+                ))}
+              </ul>
             </Panel>
           )}
-          <Panel title="Allocations" note={`${formatCount(live)} current`}
-            end={sorted.length > maxRows ? `first ${maxRows} of ${formatCount(sorted.length)}` : undefined}>
-            {sorted.length > 0 ? <AllocTable allocs={sorted.slice(0, maxRows)} on="node" /> : <p class="empty">No allocations on this node.</p>}
+          <Panel
+            title="Allocations"
+            note={`${formatCount(live)} current`}
+            end={sorted.length > maxRows ? `first ${maxRows} of ${formatCount(sorted.length)}` : undefined}
+          >
+            {sorted.length > 0 ? (
+              <AllocTable allocs={sorted.slice(0, maxRows)} on="node" />
+            ) : (
+              <p class="empty">No allocations on this node.</p>
+            )}
           </Panel>
           {blocked.length > 0 && (
             <Panel title="Blocked jobs that do not fit on this node">
               <table>
-                <colgroup><col style={{ width: "30%" }} /><col /></colgroup>
-                <thead><tr><th scope="col">Job</th><th scope="col">Reason</th></tr></thead>
+                <colgroup>
+                  <col style={{ width: "30%" }} />
+                  <col />
+                </colgroup>
+                <thead>
+                  <tr>
+                    <th scope="col">Job</th>
+                    <th scope="col">Reason</th>
+                  </tr>
+                </thead>
                 <tbody>
                   {blocked.map((f) => (
                     <tr key={f.Namespace + f.JobID + f.TaskGroup}>
-                      <td>{f.JobID}.{f.TaskGroup}</td>
+                      <td>
+                        {f.JobID}.{f.TaskGroup}
+                      </td>
                       <td title={f.Failed!.join("; ")}>{f.Failed![0]}</td>
                     </tr>
                   ))}
@@ -75,25 +102,61 @@ export function NodePage({ id }: { id: string }) {
         <div class="stack">
           <Panel title="Capacity">
             <div class="meters">
-              <UsageBar name="Memory" used={n.Allocated.MemoryMB} total={n.Resources.MemoryMB}
-                text={`${formatMiB(n.Resources.MemoryMB - n.Allocated.MemoryMB)} free of ${formatMiB(n.Resources.MemoryMB)}`} />
-              <UsageBar name="CPU" used={n.Allocated.CPU} total={n.Resources.CPU}
-                text={`${formatMHz(n.Resources.CPU - n.Allocated.CPU)} free of ${formatMHz(n.Resources.CPU)}`} />
-              <UsageBar name="Disk" used={n.Allocated.DiskMB} total={n.Resources.DiskMB}
-                text={`${formatMiB(n.Resources.DiskMB - n.Allocated.DiskMB)} free of ${formatMiB(n.Resources.DiskMB)}`} />
+              <UsageBar
+                name="Memory"
+                used={n.Allocated.MemoryMB}
+                total={n.Resources.MemoryMB}
+                text={`${formatMiB(n.Resources.MemoryMB - n.Allocated.MemoryMB)} free of ${formatMiB(n.Resources.MemoryMB)}`}
+              />
+              <UsageBar
+                name="CPU"
+                used={n.Allocated.CPU}
+                total={n.Resources.CPU}
+                text={`${formatMHz(n.Resources.CPU - n.Allocated.CPU)} free of ${formatMHz(n.Resources.CPU)}`}
+              />
+              <UsageBar
+                name="Disk"
+                used={n.Allocated.DiskMB}
+                total={n.Resources.DiskMB}
+                text={`${formatMiB(n.Resources.DiskMB - n.Allocated.DiskMB)} free of ${formatMiB(n.Resources.DiskMB)}`}
+              />
             </div>
           </Panel>
           <Panel title="Node">
             <dl class="properties">
-              <dt>ID</dt><dd class="mono">{shortID(n.ID)}</dd>
-              <dt>Address</dt><dd class="mono">{n.HostIP}</dd>
-              <dt>Node pool</dt><dd>{n.NodePool}</dd>
-              {n.NodeClass && (<><dt>Class</dt><dd>{n.NodeClass}</dd></>)}
+              <dt>ID</dt>
+              <dd class="mono">{shortID(n.ID)}</dd>
+              <dt>Address</dt>
+              <dd class="mono">{n.HostIP}</dd>
+              <dt>Node pool</dt>
+              <dd>{n.NodePool}</dd>
+              {n.NodeClass && (
+                <>
+                  <dt>Class</dt>
+                  <dd>{n.NodeClass}</dd>
+                </>
+              )}
               <dt>Drivers</dt>
-              <dd>{Object.entries(n.Drivers ?? {}).filter(([, d]) => d.Healthy).map(([name]) => name).join(", ") || "none"}</dd>
-              <dt>OS</dt><dd>{n.Attributes?.["os.name"]} {n.Attributes?.["os.version"]}</dd>
-              <dt>Drover version</dt><dd>{n.Attributes?.["drover.version"]}</dd>
-              {n.StatusUpdatedAt > 0 && (<><dt>Status</dt><dd>{n.Status} for <Ago at={n.StatusUpdatedAt} /></dd></>)}
+              <dd>
+                {Object.entries(n.Drivers ?? {})
+                  .filter(([, d]) => d.Healthy)
+                  .map(([name]) => name)
+                  .join(", ") || "none"}
+              </dd>
+              <dt>OS</dt>
+              <dd>
+                {n.Attributes?.["os.name"]} {n.Attributes?.["os.version"]}
+              </dd>
+              <dt>Drover version</dt>
+              <dd>{n.Attributes?.["drover.version"]}</dd>
+              {n.StatusUpdatedAt > 0 && (
+                <>
+                  <dt>Status</dt>
+                  <dd>
+                    {n.Status} for <Ago at={n.StatusUpdatedAt} />
+                  </dd>
+                </>
+              )}
             </dl>
           </Panel>
         </div>

@@ -24,15 +24,27 @@ export function NodesPage() {
       <div class="title">
         <h1>Nodes</h1>
         <p role="status">
-          {search.error ? `${search.error.message}. ${search.error.next}` : request ? search.capacity && capacitySummary(request, search.capacity) :
-            job >= 0 ? jobSummary(topology, job) : clusterSummary(topology)}
+          {search.error
+            ? `${search.error.message}. ${search.error.next}`
+            : request
+              ? search.capacity && capacitySummary(request, search.capacity)
+              : job >= 0
+                ? jobSummary(topology, job)
+                : clusterSummary(topology)}
         </p>
       </div>
       <Toolbar topology={topology} grouping={grouping} table={table} />
       {request && search.capacity && <Suggestions request={request} capacity={search.capacity} />}
       {topology.Nodes.ID.length === 0 ? (
-        <div class="panel empty"><b>No nodes yet</b>Run <code class="mono">drover invite</code> on a server to get the command that joins a node.</div>
-      ) : table ? <NodeTable capacity={search.capacity ?? null} /> : <NodeMap topology={topology} grouping={grouping} job={job} capacity={search.capacity ?? null} />}
+        <div class="panel empty">
+          <b>No nodes yet</b>Run <code class="mono">drover invite</code> on a server to get the command that joins a
+          node.
+        </div>
+      ) : table ? (
+        <NodeTable capacity={search.capacity ?? null} />
+      ) : (
+        <NodeMap topology={topology} grouping={grouping} job={job} capacity={search.capacity ?? null} />
+      )}
     </>
   );
 }
@@ -45,9 +57,14 @@ function clusterSummary(topology: ClusterTopology): string {
     return n > 0 ? `, ${formatCount(n)} ${label}` : "";
   };
   const ready = states.filter((s) => s === "ready").length;
-  const largest = topology.Nodes.FreeMB.reduce((most, free, i) => (states[i] === "ready" ? Math.max(most, free) : most), 0);
-  return `${formatCount(ready)} ready${countIn("down", "down")}${countIn("disconnected", "unreachable")}${countIn("draining", "draining")}` +
-    `${countIn("ineligible", "ineligible")}; ${pluralize(topology.Allocs.Job.length, "allocation")}. Most free memory on one node: ${formatMiB(largest)}.`;
+  const largest = topology.Nodes.FreeMB.reduce(
+    (most, free, i) => (states[i] === "ready" ? Math.max(most, free) : most),
+    0,
+  );
+  return (
+    `${formatCount(ready)} ready${countIn("down", "down")}${countIn("disconnected", "unreachable")}${countIn("draining", "draining")}` +
+    `${countIn("ineligible", "ineligible")}; ${pluralize(topology.Allocs.Job.length, "allocation")}. Most free memory on one node: ${formatMiB(largest)}.`
+  );
 }
 
 function jobSummary(topology: ClusterTopology, job: number): string {
@@ -62,8 +79,10 @@ function jobSummary(topology: ClusterTopology, job: number): string {
     nodes++;
     datacenters.add(topology.Nodes.Datacenter[at]!);
   });
-  return `${topology.Jobs[job]!.ID} has ${pluralize(allocs, "allocation")} on ${formatCount(nodes)} of ${pluralize(topology.Nodes.ID.length, "node")}, ` +
-    `in ${pluralize(datacenters.size, "datacenter")}.`;
+  return (
+    `${topology.Jobs[job]!.ID} has ${pluralize(allocs, "allocation")} on ${formatCount(nodes)} of ${pluralize(topology.Nodes.ID.length, "node")}, ` +
+    `in ${pluralize(datacenters.size, "datacenter")}.`
+  );
 }
 
 const maxSuggestions = 200;
@@ -71,35 +90,63 @@ const maxSuggestions = 200;
 function Toolbar({ topology, grouping, table }: { topology: ClusterTopology; grouping: Grouping; table: boolean }) {
   const typed = getParam("job");
   const names = topology.Jobs.map((j) => (j.Namespace === "default" ? j.ID : `${j.ID}@${j.Namespace}`))
-    .filter((name) => topology.Jobs.length <= maxSuggestions || name.startsWith(typed)).slice(0, maxSuggestions).sort();
+    .filter((name) => topology.Jobs.length <= maxSuggestions || name.startsWith(typed))
+    .slice(0, maxSuggestions)
+    .sort();
   const number = (name: string, label: string, step: number, placeholder = "any") => (
-    <input class="field" type="number" min="0" step={step} placeholder={placeholder} aria-label={label} value={getParam(name)}
-      onInput={(e) => setParam(name, e.currentTarget.value)} />
+    <input
+      class="field"
+      type="number"
+      min="0"
+      step={step}
+      placeholder={placeholder}
+      aria-label={label}
+      value={getParam(name)}
+      onInput={(e) => setParam(name, e.currentTarget.value)}
+    />
   );
   return (
     <div class="toolbar">
       {!table && (
         <label class="control">
           Highlight job
-          <input class="field job" list="jobs-here" placeholder="all" value={typed} onInput={(e) => setParam("job", e.currentTarget.value)} />
-          <datalist id="jobs-here">{names.map((name) => <option key={name} value={name} />)}</datalist>
+          <input
+            class="field job"
+            list="jobs-here"
+            placeholder="all"
+            value={typed}
+            onInput={(e) => setParam("job", e.currentTarget.value)}
+          />
+          <datalist id="jobs-here">
+            {names.map((name) => (
+              <option key={name} value={name} />
+            ))}
+          </datalist>
         </label>
       )}
       <div class="control" role="group" aria-label="Find capacity for">
         Find capacity for {number("need", "Memory in MiB", 256)} MiB
-        <span class="control wide">{number("cpu", "CPU in MHz", 100)} MHz × {number("count", "Allocations", 1, "1")}</span>
+        <span class="control wide">
+          {number("cpu", "CPU in MHz", 100)} MHz × {number("count", "Allocations", 1, "1")}
+        </span>
       </div>
       {!table && (
         <label class="control">
           Group by
           <select class="field" value={grouping} onChange={(e) => setParam("by", e.currentTarget.value)}>
-            {groupings.map((g) => <option key={g}>{g}</option>)}
+            {groupings.map((g) => (
+              <option key={g}>{g}</option>
+            ))}
           </select>
         </label>
       )}
       <div class="segmented" role="group" aria-label="View">
-        <button aria-pressed={!table} onClick={() => setParam("view", "")}>Map</button>
-        <button aria-pressed={table} onClick={() => setParam("view", "table")}>Table</button>
+        <button aria-pressed={!table} onClick={() => setParam("view", "")}>
+          Map
+        </button>
+        <button aria-pressed={table} onClick={() => setParam("view", "table")}>
+          Table
+        </button>
       </div>
     </div>
   );
@@ -111,9 +158,13 @@ function Suggestions({ request, capacity }: { request: CapacityRequest; capacity
   return (
     <ul class="suggestions">
       {capacity.Suggestions.slice(0, 3).map((s) => (
-        <li key={s.Change}>{s.Change[0]!.toUpperCase() + s.Change.slice(1)}: {pluralize(s.Nodes, "node")} could fit one more allocation.</li>
+        <li key={s.Change}>
+          {s.Change[0]!.toUpperCase() + s.Change.slice(1)}: {pluralize(s.Nodes, "node")} could fit one more allocation.
+        </li>
       ))}
-      <li>CLI equivalent: <code class="mono">{capacityCommand(request)}</code></li>
+      <li>
+        CLI equivalent: <code class="mono">{capacityCommand(request)}</code>
+      </li>
     </ul>
   );
 }

@@ -24,14 +24,18 @@ export function OverviewPage() {
                 {problems.map((p) => (
                   <ProblemItem key={p.Kind + p.Subject.Namespace + p.Subject.ID} problem={p} />
                 ))}
-                {data.More ? <li class="summary">{pluralize(data.More, "more problem")} not shown. Resolve these first.</li> : null}
+                {data.More ? (
+                  <li class="summary">{pluralize(data.More, "more problem")} not shown. Resolve these first.</li>
+                ) : null}
               </ul>
             ) : (
               <div class="no-problems">
                 <StatusIcon state="complete" color="running" />
                 <p class="dim">
                   <b>No problems</b>
-                  {data.Jobs > 0 ? "No job needs attention." : "To get started, run drover job init, then drover job run."}
+                  {data.Jobs > 0
+                    ? "No job needs attention."
+                    : "To get started, run drover job init, then drover job run."}
                 </p>
               </div>
             )}
@@ -61,12 +65,20 @@ export function OverviewPage() {
 
 function Headline({ data, problems }: { data: Overview; problems: Problem[] }) {
   const a = data.Allocs;
-  const jobs = new Set(problems.filter((p) => p.Subject.Type === "job").map((p) => p.Subject.Namespace + "/" + p.Subject.ID));
+  const jobs = new Set(
+    problems.filter((p) => p.Subject.Type === "job").map((p) => p.Subject.Namespace + "/" + p.Subject.ID),
+  );
   const affected = jobs.size > 0 ? `, ${pluralize(jobs.size, "job")} affected` : "";
   const starting = namespace.value === "*" && a.Running < a.Wanted; // the counts cover all namespaces
   return (
     <div class="title headline">
-      <h1>{problems.length > 0 ? pluralize(problems.length, "problem") + affected : starting ? "Starting" : "Cluster is healthy"}</h1>
+      <h1>
+        {problems.length > 0
+          ? pluralize(problems.length, "problem") + affected
+          : starting
+            ? "Starting"
+            : "Cluster is healthy"}
+      </h1>
       <p>
         {a.Wanted === a.Running
           ? `${pluralize(a.Running, "allocation")} on ${pluralize(data.Nodes.Ready, "node")}.`
@@ -79,11 +91,16 @@ function Headline({ data, problems }: { data: Overview; problems: Problem[] }) {
 
 /** Lists the jobs that are being deployed and the user's favourites. */
 function WatchedJobs({ data }: { data: Overview }) {
-  const favouriteRefs = favourites().map((p) => ({ Namespace: p.slice(0, p.indexOf("/")), ID: p.slice(p.indexOf("/") + 1) }));
+  const favouriteRefs = favourites().map((p) => ({
+    Namespace: p.slice(0, p.indexOf("/")),
+    ID: p.slice(p.indexOf("/") + 1),
+  }));
   const deploying = data.Rollouts ?? [];
   const jobs = useJobs([...deploying, ...favouriteRefs.filter((p) => !deploying.some((r) => jobID(r) === jobID(p)))]);
   if (jobs.length === 0) return null;
-  const title = [deploying.length > 0 && "Active deployments", favouriteRefs.length > 0 && "Favourites"].filter(Boolean).join(" · ");
+  const title = [deploying.length > 0 && "Active deployments", favouriteRefs.length > 0 && "Favourites"]
+    .filter(Boolean)
+    .join(" · ");
   return (
     <Panel title={title} end={<a href="jobs">All {pluralize(data.Jobs, "job")}</a>}>
       <JobTable jobs={jobs} overview={data} />
@@ -97,18 +114,31 @@ function Capacity({ data }: { data: Overview }) {
   return (
     <Panel title="Capacity" end={<a href="clients">{pluralize(data.Nodes.Ready, "node")}</a>}>
       <div class="meters">
-        <UsageBar name="Memory" used={r.MemoryMB.Used} total={r.MemoryMB.Total}
-          text={`${formatMiB(r.MemoryMB.Total - r.MemoryMB.Used)} free of ${formatMiB(r.MemoryMB.Total)}`} />
-        <UsageBar name="CPU" used={r.CPU.Used} total={r.CPU.Total}
-          text={`${formatMHz(r.CPU.Total - r.CPU.Used)} free of ${formatMHz(r.CPU.Total)}`} />
-        <UsageBar name="Disk" used={r.DiskMB.Used} total={r.DiskMB.Total}
-          text={`${formatMiB(r.DiskMB.Total - r.DiskMB.Used)} free of ${formatMiB(r.DiskMB.Total)}`} />
+        <UsageBar
+          name="Memory"
+          used={r.MemoryMB.Used}
+          total={r.MemoryMB.Total}
+          text={`${formatMiB(r.MemoryMB.Total - r.MemoryMB.Used)} free of ${formatMiB(r.MemoryMB.Total)}`}
+        />
+        <UsageBar
+          name="CPU"
+          used={r.CPU.Used}
+          total={r.CPU.Total}
+          text={`${formatMHz(r.CPU.Total - r.CPU.Used)} free of ${formatMHz(r.CPU.Total)}`}
+        />
+        <UsageBar
+          name="Disk"
+          used={r.DiskMB.Used}
+          total={r.DiskMB.Total}
+          text={`${formatMiB(r.DiskMB.Total - r.DiskMB.Used)} free of ${formatMiB(r.DiskMB.Total)}`}
+        />
       </div>
       {data.Nodes.Total > 1 && (
         <Summary state={n > 0 ? "complete" : "blocked"}>
           {n > 0 ? (
             <>
-              <b>Tolerates {pluralize(n, "node failure")}.</b> The remaining nodes have enough memory for all allocations.
+              <b>Tolerates {pluralize(n, "node failure")}.</b> The remaining nodes have enough memory for all
+              allocations.
             </>
           ) : (
             <>

@@ -10,19 +10,51 @@ import { formatAddress, formatRule, HealthyCount } from "./services";
 import "./service.css";
 
 const columns: Column<ServiceRegistration>[] = [
-  { title: "Allocation", sortBy: "AllocName", width: "24%", cell: (r) => <a class="name" href={allocURL(r.AllocID)}>{r.AllocName}</a> },
   {
-    title: "Status", sortBy: "-Why", tooltip: (r) => withCheckDisplayNames(r.Why ?? "healthy"),
-    cell: (r) => (r.Why ? <Status state={/check .* is |down/.test(r.Why) ? "failed" : "pending"}>{withCheckDisplayNames(r.Why)}</Status> : <Status state="running">healthy</Status>),
+    title: "Allocation",
+    sortBy: "AllocName",
+    width: "24%",
+    cell: (r) => (
+      <a class="name" href={allocURL(r.AllocID)}>
+        {r.AllocName}
+      </a>
+    ),
   },
-  { title: "Address", class: "wide mono", width: "190px", cell: (r) => (r.Port ? `${r.Address}:${r.Port}` : r.Address) },
-  { title: "Node", sortBy: "NodeName", class: "wide", width: "16%", cell: (r) => <a href={nodeURL(r.NodeID)}>{r.NodeName}</a> },
+  {
+    title: "Status",
+    sortBy: "-Why",
+    tooltip: (r) => withCheckDisplayNames(r.Why ?? "healthy"),
+    cell: (r) =>
+      r.Why ? (
+        <Status state={/check .* is |down/.test(r.Why) ? "failed" : "pending"}>{withCheckDisplayNames(r.Why)}</Status>
+      ) : (
+        <Status state="running">healthy</Status>
+      ),
+  },
+  {
+    title: "Address",
+    class: "wide mono",
+    width: "190px",
+    cell: (r) => (r.Port ? `${r.Address}:${r.Port}` : r.Address),
+  },
+  {
+    title: "Node",
+    sortBy: "NodeName",
+    class: "wide",
+    width: "16%",
+    cell: (r) => <a href={nodeURL(r.NodeID)}>{r.NodeName}</a>,
+  },
 ];
 
 const routeColumns: Column<IngressRoute>[] = [
   { title: "Host", cell: formatRule, tooltip: formatRule, class: "mono" },
   { title: "Protocol", width: "96px", cell: (r) => (r.TCP ? "TCP" : r.Route.Entry || "http, https") },
-  { title: "Backends", width: "34%", tooltip: (r) => r.Why ?? "", cell: (r) => r.Why || pluralize(r.Serving, "allocation") },
+  {
+    title: "Backends",
+    width: "34%",
+    tooltip: (r) => r.Why ?? "",
+    cell: (r) => r.Why || pluralize(r.Serving, "allocation"),
+  },
 ];
 
 /** The service page. The id has the same form as a job's, "web@default". */
@@ -30,7 +62,9 @@ export function ServicePage({ id }: { id: string }) {
   const { name, namespace } = parseNamespacedID(id);
   const apiPath = (path: string, extra = {}) => query(path, { namespace, stale: true, ...extra });
   const exact = `ServiceName == ${JSON.stringify(name)}`;
-  const { data: lists, error } = useQuery<ServicesOfNamespace[]>(apiPath("v1/services", { prefix: name, filter: exact }));
+  const { data: lists, error } = useQuery<ServicesOfNamespace[]>(
+    apiPath("v1/services", { prefix: name, filter: exact }),
+  );
   const { data: routes } = useQuery<IngressRoute[]>(apiPath("v1/ingress", { prefix: name, filter: exact }));
   const { data: names } = useQuery<NameMeaning[]>(apiPath(`v1/name/${encodeURIComponent(name)}`));
   if (!lists) return error ? <ErrorPanel error={error} /> : null;
@@ -39,31 +73,81 @@ export function ServicePage({ id }: { id: string }) {
     return (
       <div class="panel empty">
         <h1>Service {name} not found</h1>
-        No job in namespace {namespace} currently registers this service. <a href="services"><u>All services</u></a>
+        No job in namespace {namespace} currently registers this service.{" "}
+        <a href="services">
+          <u>All services</u>
+        </a>
       </div>
     );
   }
   return (
     <>
-      <ul class="crumbs"><li><a href="services">Services</a></li><li>{namespace}</li></ul>
-      <div class="title"><h1>{name}</h1><p><HealthyCount service={service} /> <span class="dim">healthy</span></p></div>
+      <ul class="crumbs">
+        <li>
+          <a href="services">Services</a>
+        </li>
+        <li>{namespace}</li>
+      </ul>
+      <div class="title">
+        <h1>{name}</h1>
+        <p>
+          <HealthyCount service={service} /> <span class="dim">healthy</span>
+        </p>
+      </div>
       <div class="cols">
         <div class="stack">
-          <FailingChecks name={name} path={apiPath(`v1/service/${encodeURIComponent(name)}`, { all: true, filter: 'Why != ""' })} />
-          <PagedTable<ServiceRegistration> label="Allocations" defaultSort="-Why" columns={columns} id={(r) => r.ID}
+          <FailingChecks
+            name={name}
+            path={apiPath(`v1/service/${encodeURIComponent(name)}`, { all: true, filter: 'Why != ""' })}
+          />
+          <PagedTable<ServiceRegistration>
+            label="Allocations"
+            defaultSort="-Why"
+            columns={columns}
+            id={(r) => r.ID}
             path={apiPath(`v1/service/${encodeURIComponent(name)}`, { all: true })}
-            empty={<div class="empty"><b>No allocations</b>The job of this service is stopped or still starting.</div>} />
+            empty={
+              <div class="empty">
+                <b>No allocations</b>The job of this service is stopped or still starting.
+              </div>
+            }
+          />
           {routes && routes.some((r) => r.Route.Rule || r.TCP) && (
-            <Panel title="Ingress"><Table columns={routeColumns} rows={routes} id={(r) => r.Route.Name + formatRule(r)} /></Panel>
+            <Panel title="Ingress">
+              <Table columns={routeColumns} rows={routes} id={(r) => r.Route.Name + formatRule(r)} />
+            </Panel>
           )}
         </div>
         <Panel title="Service">
           <dl class="properties">
-            <dt>Address</dt><dd class="mono">{formatAddress(service) || "per allocation"}</dd>
-            <dt>Jobs</dt><dd>{(service.Jobs ?? []).map((j) => <a key={j} href={jobURL(j, namespace)}><u>{j}</u></a>)}</dd>
-            {names && <><dt>DNS names</dt><dd class="mono">{names.slice(0, 3).map((n) => <div key={n.Name}>{n.Name}</div>)}</dd></>}
-            {(service.Tags ?? []).length > 0 && (<><dt>Tags</dt><dd>{service.Tags!.join(", ")}</dd></>)}
-            <dt>Allowed from</dt><dd>{(service.AllowFrom ?? []).join(", ") || "all services"}</dd>
+            <dt>Address</dt>
+            <dd class="mono">{formatAddress(service) || "per allocation"}</dd>
+            <dt>Jobs</dt>
+            <dd>
+              {(service.Jobs ?? []).map((j) => (
+                <a key={j} href={jobURL(j, namespace)}>
+                  <u>{j}</u>
+                </a>
+              ))}
+            </dd>
+            {names && (
+              <>
+                <dt>DNS names</dt>
+                <dd class="mono">
+                  {names.slice(0, 3).map((n) => (
+                    <div key={n.Name}>{n.Name}</div>
+                  ))}
+                </dd>
+              </>
+            )}
+            {(service.Tags ?? []).length > 0 && (
+              <>
+                <dt>Tags</dt>
+                <dd>{service.Tags!.join(", ")}</dd>
+              </>
+            )}
+            <dt>Allowed from</dt>
+            <dd>{(service.AllowFrom ?? []).join(", ") || "all services"}</dd>
           </dl>
         </Panel>
       </div>
@@ -83,8 +167,16 @@ function FailingChecks({ path }: { name: string; path: string }) {
     <Panel title="Failing health checks">
       {[...byReason].slice(0, 5).map(([reason, registrations]) => (
         <div key={reason} class="check">
-          <p>{registrations.slice(0, 3).map((r) => r.AllocName).join(", ")}{registrations.length > 3 ? ` and ${formatCount(registrations.length - 3)} more` : ""}</p>
-          <pre class="output" tabIndex={0} aria-label="Check output">{withCheckDisplayNames(reason).replace(/^its /, "")}</pre>
+          <p>
+            {registrations
+              .slice(0, 3)
+              .map((r) => r.AllocName)
+              .join(", ")}
+            {registrations.length > 3 ? ` and ${formatCount(registrations.length - 3)} more` : ""}
+          </p>
+          <pre class="output" tabIndex={0} aria-label="Check output">
+            {withCheckDisplayNames(reason).replace(/^its /, "")}
+          </pre>
         </div>
       ))}
     </Panel>

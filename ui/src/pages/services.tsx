@@ -11,7 +11,11 @@ import { formatCount, pluralize } from "../format";
 /** Shows how many allocations of a service are healthy. */
 export function HealthyCount({ service: s }: { service: { Serving: number; Allocations: number } }) {
   const state = s.Serving === s.Allocations && s.Serving > 0 ? "running" : s.Serving > 0 ? "pending" : "failed";
-  return <Status state={state}>{formatCount(s.Serving)} of {formatCount(s.Allocations)}</Status>;
+  return (
+    <Status state={state}>
+      {formatCount(s.Serving)} of {formatCount(s.Allocations)}
+    </Status>
+  );
 }
 
 /** Formats a route's rule. A simple host and path rule is shown as "shop.example.com/cart". */
@@ -29,14 +33,22 @@ export function ServicesPage() {
   const showNamespace = namespace.value === "*" && (overview?.Namespaces?.length ?? 0) > 1;
   const search = getParam("search");
   const unhealthyOnly = getParam("state") === "trouble";
-  const filter = [search && `ServiceName contains ${JSON.stringify(search)}`, unhealthyOnly && "Missing != 0"].filter(Boolean).join(" and ");
-  const routesOf = (s: ServiceListItem) => (routes ?? []).filter((r) => r.Namespace === s.Namespace && r.ServiceName === s.ServiceName);
+  const filter = [search && `ServiceName contains ${JSON.stringify(search)}`, unhealthyOnly && "Missing != 0"]
+    .filter(Boolean)
+    .join(" and ");
+  const routesOf = (s: ServiceListItem) =>
+    (routes ?? []).filter((r) => r.Namespace === s.Namespace && r.ServiceName === s.ServiceName);
   const columns: Column<ServiceListItem>[] = [
     {
-      title: "Service", sortBy: "ServiceName", width: "26%", tooltip: (s) => s.ServiceName,
+      title: "Service",
+      sortBy: "ServiceName",
+      width: "26%",
+      tooltip: (s) => s.ServiceName,
       cell: (s) => (
         <>
-          <a class="name" href={serviceURL(s.ServiceName, s.Namespace)}>{s.ServiceName}</a>
+          <a class="name" href={serviceURL(s.ServiceName, s.Namespace)}>
+            {s.ServiceName}
+          </a>
           {showNamespace && <small class="wide"> {s.Namespace}</small>}
         </>
       ),
@@ -44,26 +56,59 @@ export function ServicesPage() {
     { title: "Healthy", sortBy: "-Missing", width: "112px", cell: (s) => <HealthyCount service={s} /> },
     { title: "Address", class: "mono", tooltip: formatAddress, cell: (s) => formatAddress(s) || "per allocation" },
     {
-      title: "Ingress", class: "wide", tooltip: (s) => routesOf(s).map(formatRule).join("\n"),
+      title: "Ingress",
+      class: "wide",
+      tooltip: (s) => routesOf(s).map(formatRule).join("\n"),
       cell: (s) => routesOf(s).map(formatRule).join(", ") || <span class="dim">–</span>,
     },
     {
-      title: "Job", class: "wide", width: "16%",
-      cell: (s) => (s.Jobs ?? []).map((j, i) => <>{i > 0 && ", "}<a key={j} href={jobURL(j, s.Namespace)}>{j}</a></>),
+      title: "Job",
+      class: "wide",
+      width: "16%",
+      cell: (s) =>
+        (s.Jobs ?? []).map((j, i) => (
+          <>
+            {i > 0 && ", "}
+            <a key={j} href={jobURL(j, s.Namespace)}>
+              {j}
+            </a>
+          </>
+        )),
     },
   ];
   return (
     <>
       <div class="title">
         <h1>Services</h1>
-        {total !== undefined && <p>{pluralize(total, "service")}{getParam("sort") ? "" : ", unhealthy first"}</p>}
+        {total !== undefined && (
+          <p>
+            {pluralize(total, "service")}
+            {getParam("sort") ? "" : ", unhealthy first"}
+          </p>
+        )}
       </div>
       <div class="toolbar">
-        <input class="field" type="search" placeholder="Name" aria-label="Search services by name" value={search}
-          onInput={(e) => setParam("search", e.currentTarget.value)} />
-        <button class="btn" aria-pressed={unhealthyOnly} onClick={() => setParam("state", unhealthyOnly ? "" : "trouble")}>Unhealthy only</button>
+        <input
+          class="field"
+          type="search"
+          placeholder="Name"
+          aria-label="Search services by name"
+          value={search}
+          onInput={(e) => setParam("search", e.currentTarget.value)}
+        />
+        <button
+          class="btn"
+          aria-pressed={unhealthyOnly}
+          onClick={() => setParam("state", unhealthyOnly ? "" : "trouble")}
+        >
+          Unhealthy only
+        </button>
       </div>
-      <PagedTable<ServiceListItem> label="Services" defaultSort="-Missing" columns={columns} onTotal={setTotal}
+      <PagedTable<ServiceListItem>
+        label="Services"
+        defaultSort="-Missing"
+        columns={columns}
+        onTotal={setTotal}
         id={(s) => `${s.Namespace}/${s.ServiceName}`}
         path={query("v1/services", { stale: true, namespace: namespace.value, filter })}
         rowsOf={(response) => (response as ServicesOfNamespace[]).flatMap((n) => n.Services ?? [])}
@@ -71,12 +116,19 @@ export function ServicesPage() {
           <div class="empty">
             <b>{filter ? "No matching services" : "No services yet"}</b>
             {filter ? (
-              <div class="buttons"><button class="btn" onClick={() => ["search", "state"].forEach((name) => setParam(name, ""))}>Clear filters</button></div>
+              <div class="buttons">
+                <button class="btn" onClick={() => ["search", "state"].forEach((name) => setParam(name, ""))}>
+                  Clear filters
+                </button>
+              </div>
             ) : (
-              <>Add a service block to a job to register a service. See <code class="mono">drover explain service</code></>
+              <>
+                Add a service block to a job to register a service. See <code class="mono">drover explain service</code>
+              </>
             )}
           </div>
-        } />
+        }
+      />
     </>
   );
 }

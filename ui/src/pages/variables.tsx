@@ -12,8 +12,12 @@ const columns: Column<VariableMetadata>[] = [
   { title: "Namespace", sortBy: "Namespace", class: "wide", width: "20%", cell: (v) => v.Namespace },
   { title: "Version", class: "num", width: "88px", cell: (v) => v.Version },
   {
-    title: "Updated", sortBy: "-ModifyTime", class: "num", width: "104px",
-    tooltip: (v) => formatDate(v.ModifyTime), cell: (v) => formatAge(v.ModifyTime),
+    title: "Updated",
+    sortBy: "-ModifyTime",
+    class: "num",
+    width: "104px",
+    tooltip: (v) => formatDate(v.ModifyTime),
+    cell: (v) => formatAge(v.ModifyTime),
   },
 ];
 
@@ -25,13 +29,27 @@ export function VariablesPage() {
     <>
       <div class="title">
         <h1>Variables</h1>
-        {!!total && <p>{pluralize(total, "variable")}. Use <code class="mono">drover var get</code> to read their values.</p>}
+        {!!total && (
+          <p>
+            {pluralize(total, "variable")}. Use <code class="mono">drover var get</code> to read their values.
+          </p>
+        )}
       </div>
       <div class="toolbar">
-        <input class="field" type="search" placeholder="Path" aria-label="Search variables by path" value={search}
-          onInput={(e) => setParam("search", e.currentTarget.value)} />
+        <input
+          class="field"
+          type="search"
+          placeholder="Path"
+          aria-label="Search variables by path"
+          value={search}
+          onInput={(e) => setParam("search", e.currentTarget.value)}
+        />
       </div>
-      <PagedTable<VariableMetadata> label="Variables" defaultSort="Path" columns={columns} onTotal={setTotal}
+      <PagedTable<VariableMetadata>
+        label="Variables"
+        defaultSort="Path"
+        columns={columns}
+        onTotal={setTotal}
         id={(v) => `${v.Namespace}/${v.Path}`}
         path={query("v1/vars", { stale: true, namespace: namespace.value, filter })}
         empty={
@@ -39,7 +57,8 @@ export function VariablesPage() {
             <b>{filter ? "No matching variables" : "No variables yet"}</b>
             Create a variable with <code class="mono">drover var put app/db password=@file</code>
           </div>
-        } />
+        }
+      />
     </>
   );
 }
