@@ -1,14 +1,14 @@
-// Package templates renders the templates of tasks: those of Go's text/template, with the functions that Nomad's users
-// know.
+// Package templates renders task templates, using Go's text/template with the consul-template functions that Nomad
+// provides.
 //
-// It owns the functions, the limits of a rendering, and what is said of functions whose data does not exist. It knows
-// no task and no node: whatever a template reads comes through Read. It is a leaf that every room may import: job files
-// are checked with it and nodes render with it.
+// The package defines the functions, the limits on rendering, and the errors for unsupported functions. It knows
+// nothing about tasks or nodes: all external data comes through a Read function. Any package may import it; it is used
+// both to validate job files and to render templates on nodes.
 //
-// Template.Render stops common mistakes (limits.go), but Go cannot limit the memory or the stack of a goroutine, nor
-// interrupt a function. Only a Pool, which renders in child processes, is safe for templates of untrusted users.
+// Template.Render guards against common mistakes (see limits.go), but Go cannot limit the memory or stack of a
+// goroutine, or interrupt a function. Only a Pool, which renders in child processes, is safe for untrusted templates.
 //
-// To add a function that reads something new, move it from absent (absent.go) to reading (read.go), and have the node's
-// Values (package runtime) answer it. What it read is part of a rendering's Digest, so that a
-// change of it is noticed.
+// To support a function that reads new data, move it from unsupportedFuncs (unsupported.go) to readFuncs (read.go) and
+// implement it in runtime.Values. Everything that a template reads is part of Rendered.Digest, so that changes are
+// detected.
 package templates

@@ -10,79 +10,82 @@ import (
 	"github.com/Masterminds/sprig/v3"
 )
 
-// maxCount bounds the numbers that say how often sprig's functions repeat something.
+// maxCount is the maximum repeat count or length accepted by sprig's functions.
 const maxCount = 100_000
 
-// functions are all that a template may call, and those of absent, so that they can be named.
+// functions returns all template functions. It includes stubs for the unsupported ones, so that calls to them parse and
+// can be reported.
 func (r *rendering) functions() template.FuncMap {
-	all := template.FuncMap{}
-	foreign := sprig.TxtFuncMap()
-	for name, f := range foreign {
-		all["sprig_"+name] = f
+	funcs := template.FuncMap{}
+	sprigFuncs := sprig.TxtFuncMap()
+	for name, f := range sprigFuncs {
+		funcs["sprig_"+name] = f
 	}
 	for _, name := range []string{"repeat", "until", "untilStep", "seq", "indent", "nindent", "randAlphaNum",
 		"randAlpha", "randAscii", "randNumeric", "randBytes", "wrap", "wrapWith"} {
-		all["sprig_"+name] = sparing(foreign[name])
+		funcs["sprig_"+name] = withCountLimit(sprigFuncs[name])
 	}
-	all["mergeMap"] = foreign["merge"]
-	all["mergeMapWithOverride"] = foreign["mergeOverwrite"]
-	for name, reason := range absent() {
-		all[name] = func(...any) (string, error) { return "", fmt.Errorf("%s %s", name, reason) }
+	funcs["mergeMap"] = sprigFuncs["merge"]
+	funcs["mergeMapWithOverride"] = sprigFuncs["mergeOverwrite"]
+	for name, reason := range unsupportedFuncs() {
+		funcs[name] = func(...any) (string, error) { return "", fmt.Errorf("%s %s", name, reason) }
 	}
-	all["sprig_set"] = set
-	all["executeTemplate"] = r.execute
-	all["loop"] = r.loop
-	all["scratch"] = func() scratch { return r.notes }
+	funcs["sprig_set"] = set
+	funcs["executeTemplate"] = r.execute
+	funcs["loop"] = r.loop
+	funcs["scratch"] = func() scratch { return r.scratch }
 	for _, group := range []map[string]any{
-		builtins(), r.reading(), r.variables(), texts(), codecs(), numbers(), lists(),
+		builtinFuncs(), r.readFuncs(), r.variableFuncs(), stringFuncs(), encodingFuncs(), mathFuncs(),
+		collectionFuncs(),
 	} {
-		maps.Copy(all, group)
+		maps.Copy(funcs, group)
 	}
-	return all
+	return funcs
 }
 
-// functionsOf prepares the functions whose names occur in a text. Preparing all would take longer than most renderings.
+// functionsOf wraps and returns the functions whose names occur in text. Wrapping all functions would take longer than
+// rendering most templates.
 func (r *rendering) functionsOf(text string) template.FuncMap {
 	used := template.FuncMap{}
 	for name, f := range r.functions() {
 		switch {
 		case !strings.Contains(text, name):
-		case name == "sprig_set", name == "scratch": // they check each value that is added
-			used[name] = texted(f)
+		case name == "sprig_set", name == "scratch": // these check each value as it is added
+			used[name] = acceptItems(f)
 		default:
-			used[name] = measured(texted(f))
+			used[name] = withValueLimit(acceptItems(f))
 		}
 	}
 	return used
 }
 
-// sparing is a function that refuses large numbers.
-func sparing(f any) any {
+// withCountLimit wraps f to reject integer arguments whose magnitude exceeds maxCount.
+func withCountLimit(f any) any {
 	v := reflect.ValueOf(f)
-	was := v.Type()
-	in := make([]reflect.Type, was.NumIn())
-	out := []reflect.Type{was.Out(0), reflect.TypeFor[error]()}
+	fnType := v.Type()
+	in := make([]reflect.Type, fnType.NumIn())
+	out := []reflect.Type{fnType.Out(0), reflect.TypeFor[error]()}
 	for i := range in {
-		in[i] = was.In(i)
+		in[i] = fnType.In(i)
 	}
-	return reflect.MakeFunc(reflect.FuncOf(in, out, was.IsVariadic()), func(args []reflect.Value) []reflect.Value {
+	return reflect.MakeFunc(reflect.FuncOf(in, out, fnType.IsVariadic()), func(args []reflect.Value) []reflect.Value {
 		for _, arg := range args {
 			for _, n := range integers(arg) {
 				if n > maxCount || n < -maxCount {
-					err := error(bound{fmt.Sprintf("%d is more than the %d that are allowed", n, maxCount)})
+					err := error(limitError{fmt.Sprintf("%d exceeds the limit of %d", n, maxCount)})
 					return []reflect.Value{reflect.Zero(out[0]), reflect.ValueOf(&err).Elem()}
 				}
 			}
 		}
 		call := v.Call
-		if was.IsVariadic() {
+		if fnType.IsVariadic() {
 			call = v.CallSlice
 		}
 		return []reflect.Value{call(args)[0], reflect.Zero(out[1])}
 	}).Interface()
 }
 
-// integers are the numbers in an argument.
+// integers returns the integers in an argument.
 func integers(v reflect.Value) []int {
 	switch n := v.Interface().(type) {
 	case int:
@@ -93,7 +96,7 @@ func integers(v reflect.Value) []int {
 	return nil
 }
 
-// loop counts: loop 3 is 0 1 2, loop 5 8 is 5 6 7.
+// loop returns a sequence of integers: loop 3 yields 0 1 2, and loop 5 8 yields 5 6 7.
 func (r *rendering) loop(numbers ...int) (func(yield func(int) bool), error) {
 	from, to := 0, 0
 	switch len(numbers) {
@@ -102,7 +105,7 @@ func (r *rendering) loop(numbers ...int) (func(yield func(int) bool), error) {
 	case 2:
 		from, to = numbers[0], numbers[1]
 	default:
-		return nil, fmt.Errorf("loop takes one number or two, not %d", len(numbers))
+		return nil, fmt.Errorf("loop takes 1 or 2 arguments, not %d", len(numbers))
 	}
 	return func(yield func(int) bool) {
 		for i := from; i < to && yield(i); i++ {
@@ -110,22 +113,22 @@ func (r *rendering) loop(numbers ...int) (func(yield func(int) bool), error) {
 	}, nil
 }
 
-// scratch keeps values while a template is rendered.
+// scratch is the scratchpad in which a template can store values while it is rendered.
 type scratch map[string]any
 
-// Key reports whether there is a value.
+// Key reports whether k is set.
 func (s scratch) Key(k string) bool { _, ok := s[k]; return ok }
 
-// Get returns a value.
+// Get returns the value of k.
 func (s scratch) Get(k string) any { return s[k] }
 
-// Set sets a value.
+// Set sets k to v.
 func (s scratch) Set(k string, v any) (string, error) {
 	_, err := set(s, k, v)
 	return "", err
 }
 
-// SetX sets a value unless there is one.
+// SetX sets k to v unless k is already set.
 func (s scratch) SetX(k string, v any) (string, error) {
 	if s.Key(k) {
 		return "", nil
@@ -133,27 +136,27 @@ func (s scratch) SetX(k string, v any) (string, error) {
 	return s.Set(k, v)
 }
 
-// MapSet sets a value in a map of values.
+// MapSet sets mk to v in the map stored at k.
 func (s scratch) MapSet(k, mk string, v any) (string, error) {
-	m, err := s.inner(k)
+	m, err := s.mapAt(k)
 	if err == nil {
 		_, err = set(m, mk, v)
 	}
 	return "", err
 }
 
-// MapSetX sets a value in a map of values unless there is one.
+// MapSetX is like MapSet but does nothing if mk is already set.
 func (s scratch) MapSetX(k, mk string, v any) (string, error) {
-	m, err := s.inner(k)
+	m, err := s.mapAt(k)
 	if _, ok := m[mk]; err == nil && !ok {
 		_, err = set(m, mk, v)
 	}
 	return "", err
 }
 
-// MapValues returns the values of a map, in the order of their keys.
+// MapValues returns the values of the map stored at k, sorted by key.
 func (s scratch) MapValues(k string) ([]any, error) {
-	m, err := s.inner(k)
+	m, err := s.mapAt(k)
 	var all []any
 	for _, key := range sortedKeys(m) {
 		all = append(all, m[key])
@@ -161,7 +164,7 @@ func (s scratch) MapValues(k string) ([]any, error) {
 	return all, err
 }
 
-func (s scratch) inner(k string) (map[string]any, error) {
+func (s scratch) mapAt(k string) (map[string]any, error) {
 	if !s.Key(k) {
 		s[k] = map[string]any{}
 	}
@@ -172,9 +175,9 @@ func (s scratch) inner(k string) (map[string]any, error) {
 	return m, nil
 }
 
-// lists are functions that look into lists, maps and strings.
-func lists() map[string]any {
-	some := func(wanted, in any, enough func(found, of int) bool) (bool, error) {
+// collectionFuncs returns the functions that inspect lists, maps and strings.
+func collectionFuncs() map[string]any {
+	matchCount := func(wanted, in any, accept func(found, total int) bool) (bool, error) {
 		all, err := elements(wanted)
 		if err != nil {
 			return false, err
@@ -189,23 +192,23 @@ func lists() map[string]any {
 				found++
 			}
 		}
-		return enough(found, len(all)), nil
+		return accept(found, len(all)), nil
 	}
-	which := func(enough func(found, of int) bool) any {
-		return func(wanted, in any) (bool, error) { return some(wanted, in, enough) }
+	quantifier := func(accept func(found, total int) bool) any {
+		return func(wanted, in any) (bool, error) { return matchCount(wanted, in, accept) }
 	}
 	return map[string]any{
 		"in":             contains,
 		"contains":       func(v, in any) (bool, error) { return contains(in, v) },
-		"containsAll":    which(func(found, of int) bool { return found == of }),
-		"containsAny":    which(func(found, _ int) bool { return found > 0 }),
-		"containsNone":   which(func(found, _ int) bool { return found == 0 }),
-		"containsNotAll": which(func(found, of int) bool { return found < of }),
+		"containsAll":    quantifier(func(found, total int) bool { return found == total }),
+		"containsAny":    quantifier(func(found, _ int) bool { return found > 0 }),
+		"containsNone":   quantifier(func(found, _ int) bool { return found == 0 }),
+		"containsNotAll": quantifier(func(found, total int) bool { return found < total }),
 		"explodeMap":     explode,
 	}
 }
 
-// contains reports whether a list has an element, a map a key, or a string a part.
+// contains reports whether v is an element of a list, a key of a map, or a substring of a string.
 func contains(in, v any) (bool, error) {
 	if s, ok := in.(string); ok {
 		return strings.Contains(s, fmt.Sprint(v)), nil
@@ -213,7 +216,7 @@ func contains(in, v any) (bool, error) {
 	list := reflect.ValueOf(in)
 	if list.Kind() == reflect.Map {
 		for _, key := range list.MapKeys() {
-			if same(key.Interface(), v) {
+			if looselyEqual(key.Interface(), v) {
 				return true, nil
 			}
 		}
@@ -221,15 +224,15 @@ func contains(in, v any) (bool, error) {
 	}
 	all, err := elements(in)
 	for _, e := range all {
-		if same(e, v) {
+		if looselyEqual(e, v) {
 			return true, nil
 		}
 	}
 	return false, err
 }
 
-// same compares as people do who do not see the types: 1 of a JSON text is the 1 of the template.
-func same(a, b any) bool { return reflect.DeepEqual(a, b) || fmt.Sprint(a) == fmt.Sprint(b) }
+// looselyEqual compares values regardless of type, so that a 1 parsed from JSON equals a literal 1 in the template.
+func looselyEqual(a, b any) bool { return reflect.DeepEqual(a, b) || fmt.Sprint(a) == fmt.Sprint(b) }
 
 func elements(list any) ([]any, error) {
 	v := reflect.ValueOf(list)
@@ -246,7 +249,7 @@ func elements(list any) ([]any, error) {
 	return all, nil
 }
 
-// explode makes a map of maps from one whose keys are paths: "a/b" becomes b in a.
+// explode converts a map whose keys are paths into nested maps: "a/b" becomes key b in map a.
 func explode(flat map[string]any) (map[string]any, error) {
 	top := map[string]any{}
 	for _, path := range sortedKeys(flat) {
@@ -258,7 +261,7 @@ func explode(flat map[string]any) (map[string]any, error) {
 			}
 			next, ok := m[name].(map[string]any)
 			if !ok {
-				return nil, fmt.Errorf("%q is both a value and a group of values", name)
+				return nil, fmt.Errorf("%q is both a value and a prefix of other keys", name)
 			}
 			m = next
 		}

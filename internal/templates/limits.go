@@ -12,34 +12,34 @@ import (
 	"text/template/parse"
 )
 
-// Limits that hold in any process. A Pool adds hard limits on memory and time.
+// Limits that apply in any process. A Pool adds hard limits on memory and time.
 const (
 	MaxOutput = 8 << 20 // bytes
 
-	maxSteps        = 200_000  // iterations of loops and calls of templates
-	maxExecuteDepth = 100      // of executeTemplate within itself
-	maxDepth        = 1000     // of templates within each other, and of lists and maps
-	maxValue        = 32 << 20 // bytes of the result of a function
-	elementSize     = 16       // bytes that each element of a value counts
+	maxSteps        = 200_000  // loop iterations and template calls
+	maxExecuteDepth = 100      // nested executeTemplate calls
+	maxDepth        = 1000     // nesting of templates, and of lists and maps
+	maxValue        = 32 << 20 // bytes in the result of a function
+	elementSize     = 16       // bytes charged for each element of a value
 
 	maxDelimiter = 256         // bytes
-	maxBlocks    = 10_000      // if, else, range, with, block and define in one text
-	maxLookups   = 100_000_000 // variables times their uses: the parser searches a list for each use
+	maxBlocks    = 10_000      // if, else, range, with, block and define actions in one template
+	maxLookups   = 100_000_000 // variables times uses; the parser does a linear search for each use
 )
 
-// bound is the error of a template that exceeds a limit.
-type bound struct{ message string }
+// limitError is returned when a template exceeds a limit.
+type limitError struct{ message string }
 
-func (b bound) Error() string { return b.message }
+func (e limitError) Error() string { return e.message }
 
-func boundf(format string, args ...any) error { return bound{fmt.Sprintf(format, args...)} }
+func limitErrorf(format string, args ...any) error { return limitError{fmt.Sprintf(format, args...)} }
 
-// bounded is a buffer that refuses more than MaxOutput.
-type bounded struct{ text bytes.Buffer }
+// limitedBuffer is a buffer that rejects writes beyond MaxOutput.
+type limitedBuffer struct{ text bytes.Buffer }
 
-func (b *bounded) Write(p []byte) (int, error) {
+func (b *limitedBuffer) Write(p []byte) (int, error) {
 	if b.text.Len()+len(p) > MaxOutput {
-		return 0, boundf("it writes more than %d MiB", MaxOutput>>20)
+		return 0, limitErrorf("output is more than %d MiB", MaxOutput>>20)
 	}
 	return b.text.Write(p)
 }
@@ -49,24 +49,24 @@ var (
 	assignment   = regexp.MustCompile(`\$[\pL\p{Nd}_]*\s*[:=,]`)
 )
 
-// checkSize refuses a text that the parser would need too much stack or time for. It does not tokenize the text, so
-// strings and comments can only raise its counts.
+// checkSize rejects a template that would take too much stack or time to parse. It does not tokenize the text, so
+// strings and comments may cause overcounting, but never undercounting.
 func (t Template) checkSize() error {
 	left := t.Left
 	if left == "" {
 		left = "{{"
 	}
 	if len(left) > maxDelimiter || len(t.Right) > maxDelimiter {
-		return boundf("a delimiter has more than %d bytes", maxDelimiter)
+		return limitErrorf("delimiter is longer than %d bytes", maxDelimiter)
 	}
 	blocks, scanned := 0, 0
-	for at := 0; blocks <= maxBlocks; at++ { // delimiters may overlap: {{{if
-		i := strings.Index(t.Text[at:], left)
+	for pos := 0; blocks <= maxBlocks; pos++ { // delimiters may overlap: {{{if
+		i := strings.Index(t.Text[pos:], left)
 		if i < 0 {
 			break
 		}
-		at += i
-		if from := at + len(left); from >= scanned { // a delimiter of spaces must not rescan them
+		pos += i
+		if from := pos + len(left); from >= scanned { // avoid rescanning whitespace when the delimiter is a space
 			action := strings.TrimLeft(t.Text[from:], "- \t\r\n")
 			scanned = len(t.Text) - len(action)
 			if blockKeyword.MatchString(action) {
@@ -75,23 +75,24 @@ func (t Template) checkSize() error {
 		}
 	}
 	if blocks > maxBlocks {
-		return boundf("it has more than %d blocks such as if, range and with", maxBlocks)
+		return limitErrorf("template has more than %d blocks such as if, range and with", maxBlocks)
 	}
 	uses := strings.Count(t.Text, "$")
-	if most := maxLookups / max(1, uses); uses > most && len(assignment.FindAllStringIndex(t.Text, most+1)) > most {
-		return boundf("it has too many variables")
+	if limit := maxLookups / max(1, uses); uses > limit && len(assignment.FindAllStringIndex(t.Text, limit+1)) > limit {
+		return limitErrorf("template has too many variables")
 	}
 	return nil
 }
 
-// Functions that instrument adds to a template. They are defined after parsing, so no user can call them.
+// Names of the functions that instrument inserts into a template. They are defined after parsing, so users cannot call
+// them.
 const (
 	stepName  = "_step"
 	enterName = "_enter"
 	leaveName = "_leave"
 )
 
-// instrument makes a template count the iterations of its loops, and the calls of its templates with their depth.
+// instrument modifies a template to count loop iterations, template calls and call depth.
 func (r *rendering) instrument(tmpl *template.Template) error {
 	counters := template.FuncMap{stepName: r.step, enterName: r.enter, leaveName: r.leave}
 	trees, err := parse.Parse("counters", "{{"+stepName+"}}{{"+enterName+"}}{{"+leaveName+"}}", "", "", counters)
@@ -102,13 +103,13 @@ func (r *rendering) instrument(tmpl *template.Template) error {
 	step := calls[:1]
 	enter := calls[1:2]
 	leave := calls[2:]
-	for _, one := range tmpl.Templates() {
-		walk(one.Root, func(n parse.Node) {
+	for _, t := range tmpl.Templates() {
+		walk(t.Root, func(n parse.Node) {
 			if loop, ok := n.(*parse.RangeNode); ok {
 				loop.List.Nodes = slices.Concat(step, loop.List.Nodes)
 			}
 		})
-		one.Root.Nodes = slices.Concat(enter, one.Root.Nodes, leave)
+		t.Root.Nodes = slices.Concat(enter, t.Root.Nodes, leave)
 	}
 	tmpl.Funcs(counters)
 	return nil
@@ -117,10 +118,10 @@ func (r *rendering) instrument(tmpl *template.Template) error {
 func (r *rendering) step() (string, error) {
 	r.steps++
 	if r.steps > maxSteps {
-		return "", boundf("its loops take more than %d turns", maxSteps)
+		return "", limitErrorf("loops run for more than %d iterations", maxSteps)
 	}
 	if r.ctx.Err() != nil {
-		return "", boundf("rendering it takes too long: %v", context.Cause(r.ctx))
+		return "", limitErrorf("rendering took too long: %v", context.Cause(r.ctx))
 	}
 	return "", nil
 }
@@ -128,7 +129,7 @@ func (r *rendering) step() (string, error) {
 func (r *rendering) enter() (string, error) {
 	r.depth++
 	if r.depth > maxDepth {
-		return "", boundf("it exceeded maximum template depth (%d): a template calls itself without an end", maxDepth)
+		return "", limitErrorf("exceeded maximum template depth (%d); check for infinite recursion", maxDepth)
 	}
 	return r.step()
 }
@@ -138,39 +139,40 @@ func (r *rendering) leave() string {
 	return ""
 }
 
-// checkValue refuses a value that is too large or too deep to be printed, such as a map that contains itself.
+// checkValue rejects a value that is too large or too deeply nested to print, such as a map that contains itself.
 func checkValue(v any) error {
-	left := maxValue
-	return measure(reflect.ValueOf(v), 0, &left)
+	remaining := maxValue
+	return measure(reflect.ValueOf(v), 0, &remaining)
 }
 
-func measure(v reflect.Value, depth int, left *int) (err error) {
+func measure(v reflect.Value, depth int, remaining *int) (err error) {
 	if v.Kind() == reflect.Interface {
 		v = v.Elem()
 	}
-	*left -= elementSize
+	*remaining -= elementSize
 	if v.Kind() == reflect.String {
-		*left -= v.Len()
+		*remaining -= v.Len()
 	}
 	switch {
-	case *left < 0:
-		return boundf("it makes a value of more than %d MiB", maxValue>>20)
+	case *remaining < 0:
+		return limitErrorf("template creates a value of more than %d MiB", maxValue>>20)
 	case depth > maxDepth:
-		return boundf("it makes a value that contains itself, or is nested more than %d levels deep", maxDepth)
+		return limitErrorf("template creates a value that contains itself or is nested more than %d levels deep",
+			maxDepth)
 	case v.Kind() == reflect.Slice:
 		for i := 0; i < v.Len() && err == nil; i++ {
-			err = measure(v.Index(i), depth+1, left)
+			err = measure(v.Index(i), depth+1, remaining)
 		}
 	case v.Kind() == reflect.Map:
 		for it := v.MapRange(); err == nil && it.Next(); {
-			err = measure(it.Value(), depth+1, left)
+			err = measure(it.Value(), depth+1, remaining)
 		}
 	}
 	return err
 }
 
-// measured is a function whose results must pass checkValue.
-func measured(f any) any {
+// withValueLimit wraps f so that its result must pass checkValue.
+func withValueLimit(f any) any {
 	v := reflect.ValueOf(f)
 	call := v.Call
 	if v.Type().IsVariadic() {
@@ -185,7 +187,8 @@ func measured(f any) any {
 	}).Interface()
 }
 
-// set is sprig_set. It checks only the new value, so that filling a map takes linear time. A new cycle includes it.
+// set implements sprig_set. It checks only the new value, so that filling a map takes linear time. This is sufficient,
+// because any new cycle passes through the new value.
 func set(m map[string]any, key string, value any) (map[string]any, error) {
 	m[key] = value
 	if err := checkValue(value); err != nil {
@@ -194,8 +197,9 @@ func set(m map[string]any, key string, value any) (map[string]any, error) {
 	return m, nil
 }
 
-// builtins replace those functions of text/template that make strings, so that they can be measured.
-func builtins() map[string]any {
+// builtinFuncs returns replacements for the text/template builtins that produce strings, so that their results can be
+// limited.
+func builtinFuncs() map[string]any {
 	return map[string]any{
 		"print": fmt.Sprint, "printf": fmt.Sprintf, "println": fmt.Sprintln,
 		"html": template.HTMLEscaper, "js": template.JSEscaper, "urlquery": template.URLQueryEscaper,

@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	// maxDuration bounds a rendering with its reads, without the time in the queue, and without that in which the
-	// worker computes or waits for a CPU: maxCPU bounds the former, and the latter is not the template's fault.
+	// maxDuration limits the time for one rendering, including reads. It excludes time in the queue and time in which
+	// the worker is runnable: computation is limited by maxCPU, and waiting for a CPU is not the template's fault.
 	maxDuration = 30 * time.Second
-	// maxStarved bounds a rendering whose worker gets too little CPU time to reach maxCPU.
+	// maxStarved limits the time for a rendering whose worker gets too little CPU time to reach maxCPU.
 	maxStarved = 10 * time.Minute
-	// slowRead is how long a rendering keeps its turn while it waits for a variable.
+	// slowRead is how long a rendering keeps its slot while waiting for a variable.
 	slowRead = 250 * time.Millisecond
-	// keepIdle is how long a worker waits for the next template.
-	keepIdle = 30 * time.Second
+	// idleTimeout is how long an idle worker is kept for reuse.
+	idleTimeout = 30 * time.Second
 )
 
 // Pool renders templates in workers: child processes with limited memory and CPU time that can open neither files nor
@@ -31,22 +31,22 @@ type Pool struct {
 	queue queue
 
 	mu   sync.Mutex
-	idle []*process // the oldest first
+	idle []*process // oldest first
 }
 
-// Render is Template.Render in a worker. read must bound its own time.
+// Render is like Template.Render but runs in a worker. read must enforce its own timeout.
 //
-// A rendering that waits for a server does not hold up others: it gives up its turn, and starts again when the
-// variable has arrived. So read should keep the variables that it has returned.
+// A rendering that is waiting for a server does not block others: it releases its slot, and restarts once the variable
+// has arrived. For that reason, read should cache the variables that it returns.
 func (p *Pool) Render(ctx context.Context, o Owner, t Template, read Read) (Rendered, error) {
-	for left := maxDuration; left > 0; {
-		leave, err := p.queue.enter(ctx, o)
+	for remaining := maxDuration; remaining > 0; {
+		release, err := p.queue.acquire(ctx, o)
 		if err != nil {
 			return Rendered{}, err
 		}
-		began, s := time.Now(), &session{read: read}
-		out, err := p.attempt(ctx, o.Namespace, t, s, left)
-		leave()
+		start, s := time.Now(), &session{read: read}
+		out, err := p.attempt(ctx, o.Namespace, t, s, remaining)
+		release()
 		s.reading.Wait()
 		switch {
 		case !s.interrupted:
@@ -54,15 +54,15 @@ func (p *Pool) Render(ctx context.Context, o Owner, t Template, read Read) (Rend
 		case s.readErr != nil:
 			return Rendered{}, s.readErr
 		}
-		left -= time.Since(began)
+		remaining -= time.Since(start)
 	}
 	return Rendered{}, ErrSlowReads
 }
 
-// ErrSlowReads says that a rendering spent its time waiting for variables. Rendering again may succeed.
-var ErrSlowReads = errors.New("its variables arrive too slowly")
+// ErrSlowReads is returned when a rendering runs out of time waiting for variables. Rendering again may succeed.
+var ErrSlowReads = errors.New("timed out waiting for variables")
 
-func tooLong() error { return boundf("rendering it takes more than %s", maxDuration) }
+func timeoutError() error { return limitErrorf("rendering took more than %s", maxDuration) }
 
 func (p *Pool) attempt(ctx context.Context, namespace string, t Template, s *session, limit time.Duration) (
 	Rendered, error,
@@ -72,17 +72,17 @@ func (p *Pool) attempt(ctx context.Context, namespace string, t Template, s *ses
 		return Rendered{}, err
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	var watching sync.WaitGroup
-	defer watching.Wait()
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	defer cancel(nil)
 	sample := func() procstate.Sample { return procstate.Of(w.cmd.Process.Pid) }
-	watching.Go(func() { cancel(expire(ctx, limit, sample)) })
-	spare := context.AfterFunc(ctx, w.kill)
+	wg.Go(func() { cancel(awaitTimeout(ctx, limit, sample)) })
+	cancelKill := context.AfterFunc(ctx, w.kill)
 	m, err := w.exchange(t)
 	for err == nil && m.Function != "" {
-		m, err = w.exchange(s.answer(m))
+		m, err = w.exchange(s.respond(m))
 	}
-	if killed := !spare(); killed || err != nil {
+	if killed := !cancelKill(); killed || err != nil {
 		err = w.stop()
 		if killed {
 			err = context.Cause(ctx)
@@ -94,17 +94,18 @@ func (p *Pool) attempt(ctx context.Context, namespace string, t Template, s *ses
 	case m.Error == "":
 		return m.Rendered, nil
 	case m.Missing:
-		return Rendered{}, &failure{m.Error, ErrMissing}
+		return Rendered{}, &renderError{m.Error, ErrMissing}
 	case s.interrupted:
-		return Rendered{}, nil // Render starts again
+		return Rendered{}, nil // Render retries
 	}
-	return Rendered{}, &failure{m.Error, s.readErr}
+	return Rendered{}, &renderError{m.Error, s.readErr}
 }
 
-// expire returns the reason to kill a worker once there is one, or ctx's error.
-func expire(ctx context.Context, limit time.Duration, sample func() procstate.Sample) error {
+// awaitTimeout blocks until a worker must be killed and returns the reason, or returns the error of ctx if it is done
+// first.
+func awaitTimeout(ctx context.Context, limit time.Duration, sample func() procstate.Sample) error {
 	const tick = time.Second
-	for all := time.Duration(0); all < maxStarved; all += tick {
+	for elapsed := time.Duration(0); elapsed < maxStarved; elapsed += tick {
 		if err := pause.For(ctx, tick); err != nil {
 			return err
 		}
@@ -112,49 +113,49 @@ func expire(ctx context.Context, limit time.Duration, sample func() procstate.Sa
 			limit -= tick
 		}
 		if limit <= 0 {
-			return tooLong()
+			return timeoutError()
 		}
 	}
-	return fmt.Errorf("%w: it gets too little CPU time", ErrWorker)
+	return fmt.Errorf("%w: the process is starved of CPU time", ErrWorker)
 }
 
-// session answers the reads of one attempt.
+// session serves the reads of one attempt.
 type session struct {
 	read        Read
 	reading     sync.WaitGroup
 	interrupted bool  // a read took longer than slowRead
-	readErr     error // of the last read; once interrupted, valid only after reading.Wait
+	readErr     error // error of the last read; if interrupted, valid only after reading.Wait
 }
 
-func (s *session) answer(m message) answer {
+func (s *session) respond(m message) readResponse {
 	var slow <-chan time.Time
 	if strings.HasPrefix(m.Function, "variable") {
 		slow = time.After(slowRead)
 	}
-	done := make(chan answer, 1)
+	done := make(chan readResponse, 1)
 	s.reading.Go(func() {
 		v, err := s.read(m.Function, m.Args...)
 		s.readErr = err
-		done <- encodeAnswer(v, err)
+		done <- encodeResponse(v, err)
 	})
 	select {
-	case a := <-done:
-		return a
+	case resp := <-done:
+		return resp
 	case <-slow:
 		s.interrupted = true
-		return answer{Error: "interrupted"} // a template cannot catch an error
+		return readResponse{Error: "interrupted"} // a template cannot catch an error
 	}
 }
 
-// take returns an idle worker of the namespace, or a new one.
+// take returns an idle worker for the namespace, or starts a new one.
 func (p *Pool) take(namespace string) (*process, error) {
 	if w := p.remove(func(w *process) bool { return w.namespace == namespace }); w != nil {
 		return w, nil
 	}
 	p.mu.Lock()
-	crowded := len(p.idle)+p.queue.size() > maxRunning
+	full := len(p.idle)+p.queue.size() > maxRunning
 	p.mu.Unlock()
-	if crowded {
+	if full {
 		p.retire(func(*process) bool { return true })
 	}
 	return startProcess(namespace)
@@ -163,11 +164,11 @@ func (p *Pool) take(namespace string) (*process, error) {
 func (p *Pool) put(w *process) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	w.expiry = time.AfterFunc(keepIdle, func() { p.retire(func(idle *process) bool { return idle == w }) })
+	w.expiry = time.AfterFunc(idleTimeout, func() { p.retire(func(idle *process) bool { return idle == w }) })
 	p.idle = append(p.idle, w)
 }
 
-// remove takes the oldest matching worker out of the idle ones. It returns nil if there is none.
+// remove removes the oldest matching worker from the idle list and returns it, or nil if none matches.
 func (p *Pool) remove(match func(*process) bool) *process {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -185,12 +186,12 @@ func (p *Pool) remove(match func(*process) bool) *process {
 func (p *Pool) retire(match func(*process) bool) bool {
 	w := p.remove(match)
 	if w != nil {
-		_ = w.stop() // it was idle
+		_ = w.stop() // an idle worker has no error to report
 	}
 	return w != nil
 }
 
-// Close stops the idle workers. The caller must wait for its renderings first.
+// Close stops the idle workers. The caller must first wait for all calls to Render to return.
 func (p *Pool) Close() {
 	for p.retire(func(*process) bool { return true }) {
 	}

@@ -31,8 +31,8 @@ func TestMain(m *testing.M) {
 
 var errRefused = errors.New("refused")
 
-// cluster answers each function with a value of its usual type.
-func cluster(function string, args ...string) (any, error) {
+// fakeRead is a Read that returns a value of the usual type for each function.
+func fakeRead(function string, args ...string) (any, error) {
 	switch {
 	case len(args) > 0 && args[0] == "none":
 		return nil, nil
@@ -56,10 +56,10 @@ func newPool(t testing.TB) *Pool {
 	return p
 }
 
-// spin takes minutes in one call of a function, without a loop or output.
+// spin is a template that spends minutes in a single function call, without a loop or output.
 const spin = `{{ sprig_until 100000 | sprig_concat (sprig_until 99999) | sprig_uniq | len }}`
 
-func TestWorkerRendersLikeThisProcess(t *testing.T) {
+func TestWorkerMatchesInProcessRender(t *testing.T) {
 	p := newPool(t)
 	for _, text := range []string{
 		``, "\xfe{{ env `A` }}{{ env `A` }}{{ env `none` }}{{ file `f` }}",
@@ -68,22 +68,22 @@ func TestWorkerRendersLikeThisProcess(t *testing.T) {
 		`{{ service "web" | toJSON }}{{ range service "web" }}{{ .Port | add 1 }}{{ end }}`,
 		`{{ sprig_dateInZone "15:04" 0 "Asia/Tokyo" }} {{ sprig_randAlpha 5 | len }}`,
 	} {
-		want, err := Template{Text: text}.Render(t.Context(), cluster)
+		want, err := Template{Text: text}.Render(t.Context(), fakeRead)
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := p.Render(t.Context(), Owner{}, Template{Text: text}, cluster)
+		got, err := p.Render(t.Context(), Owner{}, Template{Text: text}, fakeRead)
 		if err != nil || string(got.Text) != string(want.Text) || got.Digest != want.Digest {
 			t.Errorf("%s: got %.80q, %v, want %.80q", text, got, err, want)
 		}
 	}
 	for text, want := range map[string]error{`{{ nomadVar "none" }}`: ErrMissing, `{{ env "refused" }}`: errRefused} {
-		if _, err := p.Render(t.Context(), Owner{}, Template{Text: text}, cluster); !errors.Is(err, want) {
+		if _, err := p.Render(t.Context(), Owner{}, Template{Text: text}, fakeRead); !errors.Is(err, want) {
 			t.Errorf("%s: got %v, want %v", text, err, want)
 		}
 	}
 	if len(p.idle) != 1 {
-		t.Errorf("%d workers for renderings that ran one after the other", len(p.idle))
+		t.Errorf("sequential renderings left %d workers, want 1", len(p.idle))
 	}
 }
 
@@ -97,7 +97,7 @@ func TestWorkerLimits(t *testing.T) {
 		{`{{ scratch.MapSet "a" "b" scratch }}{{ scratch | toYAML }}`, "contains itself"},
 		{`{{ $l := 1 }}{{ range 60 }}{{ $l = sprig_list $l $l }}{{ end }}{{ $l }}`, "value of more than 32 MiB"},
 		{`{{ $s := "x" }}{{ range 60 }}{{ $s = print $s $s }}{{ end }}`, "value of more than 32 MiB"},
-		{`{{ range 9000000000000000000 }}{{ end }}`, "more than 200000 turns"},
+		{`{{ range 9000000000000000000 }}{{ end }}`, "more than 200000 iterations"},
 		{`{{ sprig_repeat 100000 "x" | sprig_repeat 100000 }}`, "more than 256 MiB of memory"},
 		{`{{ printf (sprig_repeat 100000 "%999999[1]d") 1 }}`, "more than 256 MiB of memory"},
 		{`{{ sprig_repeat 100000 "x\n" | indent 100000 }}`, "more than 256 MiB of memory"},
@@ -108,17 +108,17 @@ func TestWorkerLimits(t *testing.T) {
 		{`{{ env (sprig_repeat 100000 "x") }}`, "more than 16 KiB"},
 		{spin, "more than 10s of CPU time"},
 	} {
-		_, err := p.Render(t.Context(), Owner{}, Template{Text: c[0]}, cluster)
+		_, err := p.Render(t.Context(), Owner{}, Template{Text: c[0]}, fakeRead)
 		if err == nil || !strings.Contains(err.Error(), c[1]) {
 			t.Errorf("%.100s: got %.200v, want %q", c[0], err, c[1])
 		}
-		if got, err := p.Render(t.Context(), Owner{}, Template{Text: "ok"}, cluster); string(got.Text) != "ok" {
+		if got, err := p.Render(t.Context(), Owner{}, Template{Text: "ok"}, fakeRead); string(got.Text) != "ok" {
 			t.Errorf("after %.100s: %v", c[0], err)
 		}
 	}
 }
 
-func TestSlowTemplatesLeaveRoomForOtherNamespaces(t *testing.T) {
+func TestSlowTemplatesDoNotBlockOtherNamespaces(t *testing.T) {
 	p := newPool(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
@@ -128,7 +128,7 @@ func TestSlowTemplatesLeaveRoomForOtherNamespaces(t *testing.T) {
 			_, err := p.Render(ctx, Owner{Namespace: "slow"}, Template{Text: `{{ env "A" }}` + spin},
 				func(string, ...string) (any, error) { running <- struct{}{}; return "", nil })
 			if !errors.Is(err, context.Canceled) {
-				t.Errorf("a slow rendering ended with %v", err)
+				t.Errorf("slow rendering returned %v, want context.Canceled", err)
 			}
 		})
 	}
@@ -141,18 +141,18 @@ func TestSlowTemplatesLeaveRoomForOtherNamespaces(t *testing.T) {
 	wg.Wait()
 }
 
-func TestWaitingForAVariableBlocksNobody(t *testing.T) {
+func TestSlowReadReleasesSlot(t *testing.T) {
 	p := newPool(t)
 	var wg sync.WaitGroup
-	asked := make(chan struct{}, 20)
+	requested := make(chan struct{}, 20)
 	arrived := make(chan struct{})
 	for range 2 * maxRunning {
 		wg.Go(func() {
 			got, err := p.Render(t.Context(), Owner{}, Template{Text: `{{ key "a" }}`},
 				func(function string, args ...string) (any, error) {
-					asked <- struct{}{}
+					requested <- struct{}{}
 					<-arrived
-					return cluster(function, args...)
+					return fakeRead(function, args...)
 				})
 			if string(got.Text) != "secret" {
 				t.Errorf("got %q, %v", got.Text, err)
@@ -160,27 +160,27 @@ func TestWaitingForAVariableBlocksNobody(t *testing.T) {
 		})
 	}
 	for range 2 * maxRunning {
-		<-asked
+		<-requested
 	}
 	close(arrived)
 	wg.Wait()
 }
 
-func TestQueueTakesTurns(t *testing.T) {
+func TestQueueIsFair(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		var q queue
 		var wg sync.WaitGroup
 		started := make(chan string, 100)
 		for i, name := range strings.Fields("a/1 a/1 b/1 a/1 a/1 b/1 a/2 c/1") {
 			wg.Go(func() {
-				leave, err := q.enter(t.Context(), Owner{name[:1], name[2:]})
+				release, err := q.acquire(t.Context(), Owner{name[:1], name[2:]})
 				if err != nil {
 					t.Error(err)
 					return
 				}
 				started <- name
 				time.Sleep(time.Second + time.Duration(i)*time.Millisecond)
-				leave()
+				release()
 			})
 			synctest.Wait()
 		}
@@ -195,7 +195,7 @@ func TestQueueTakesTurns(t *testing.T) {
 	})
 }
 
-func TestCheckIsBounded(t *testing.T) {
+func TestCheckLimits(t *testing.T) {
 	var variables strings.Builder
 	for i := range 30_000 {
 		fmt.Fprintf(&variables, "{{$v%d:=1}}{{$v%[1]d}}", i)
@@ -245,8 +245,8 @@ func FuzzTemplate(f *testing.F) {
 		problems := Check(tpl)
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
-		got, err := p.Render(ctx, Owner{}, tpl, cluster)
-		if errors.Is(err, ErrWorker) || err != nil && strings.HasPrefix(err.Error(), "rendering it failed") {
+		got, err := p.Render(ctx, Owner{}, tpl, fakeRead)
+		if errors.Is(err, ErrWorker) || err != nil && strings.HasPrefix(err.Error(), "rendering failed") {
 			t.Errorf("the worker crashed: %v", err)
 		}
 		if len(got.Text) > MaxOutput || err == nil && len(problems) > 0 && problems[0].Word == "" {
@@ -255,17 +255,18 @@ func FuzzTemplate(f *testing.F) {
 	})
 }
 
-// Waiting for a CPU is not the template's fault, and does not fail its task.
-func TestStarvedWorkerIsNotTooSlow(t *testing.T) {
+// TestStarvedWorkerIsRetryable checks that a worker that is waiting for a CPU gets more time, and then fails with an
+// error that does not fail its task.
+func TestStarvedWorkerIsRetryable(t *testing.T) {
 	for _, c := range []struct {
 		runnable, retry bool
 		after           time.Duration
 	}{{false, false, 30 * time.Second}, {true, true, 10 * time.Minute}} {
 		simtime.Test(t, func(t *testing.T) {
-			began := time.Now()
+			start := time.Now()
 			sample := func() procstate.Sample { return procstate.Sample{Runnable: c.runnable} }
-			err := expire(t.Context(), maxDuration, sample)
-			if took := time.Since(began); took != c.after || errors.Is(err, ErrWorker) != c.retry {
+			err := awaitTimeout(t.Context(), maxDuration, sample)
+			if took := time.Since(start); took != c.after || errors.Is(err, ErrWorker) != c.retry {
 				t.Errorf("%+v: after %s: %v", c, took, err)
 			}
 		})

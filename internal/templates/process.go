@@ -13,29 +13,29 @@ import (
 	"github.com/drover-io/drover/internal/capped"
 )
 
-// ErrWorker says that a worker could not start or was ended from outside. Rendering again may succeed.
-var ErrWorker = errors.New("the process that renders templates is not available")
+// ErrWorker is returned when a worker fails to start or is killed externally. Rendering again may succeed.
+var ErrWorker = errors.New("template rendering process is unavailable")
 
-// process is a worker as its Pool sees it.
+// process is the Pool's handle on a worker.
 type process struct {
 	cmd    *exec.Cmd
 	in     *gob.Encoder
 	out    *gob.Decoder
 	stderr *capped.Buffer
 
-	namespace string      // the only one whose templates it renders
-	expiry    *time.Timer // while it is idle
+	namespace string      // the worker renders templates of this namespace only
+	expiry    *time.Timer // runs while the worker is idle
 }
 
 func startProcess(namespace string) (*process, error) {
-	cmd := exec.Command("/proc/self/exe", Command) //nolint:noctx // it serves many renderings
+	cmd := exec.Command("/proc/self/exe", Command) //nolint:noctx // the process outlives any one rendering
 	cmd.Args[0] = "drover"
 	cmd.Dir = "/"
 	cmd.Env = []string{"GOMAXPROCS=1", "GOTRACEBACK=none"}
 	if zone, ok := os.LookupEnv("TZ"); ok {
 		cmd.Env = append(cmd.Env, "TZ="+zone)
 	}
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C is for the agent; a worker ends with its input
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // ignore the agent's Ctrl-C; a worker exits on EOF
 	p := &process{cmd: cmd, stderr: capped.Head(1000), namespace: namespace}
 	cmd.Stderr = p.stderr
 	in, err := cmd.StdinPipe()
@@ -54,7 +54,7 @@ func startProcess(namespace string) (*process, error) {
 	return p, nil
 }
 
-// exchange sends a Template or an answer and returns the worker's next message.
+// exchange sends a Template or a readResponse and returns the worker's next message.
 func (p *process) exchange(v any) (m message, err error) {
 	if err = p.in.Encode(v); err == nil {
 		err = p.out.Decode(&m)
@@ -62,25 +62,25 @@ func (p *process) exchange(v any) (m message, err error) {
 	return m, err
 }
 
-func (p *process) kill() { _ = p.cmd.Process.Kill() } // it may have ended
+func (p *process) kill() { _ = p.cmd.Process.Kill() } // it may have exited
 
-// stop ends the process and returns the reason that it had ended for, if it had.
+// stop kills the process and waits for it. If the process had already exited, the error explains why.
 func (p *process) stop() error {
 	p.kill()
-	ended := p.cmd.Wait()
-	said := p.stderr.String()
+	waitErr := p.cmd.Wait()
+	stderr := p.stderr.String()
 	switch code := p.cmd.ProcessState.ExitCode(); {
-	case code == codeCPU:
-		return boundf("rendering it takes more than %s of CPU time", maxCPU)
-	case strings.Contains(said, "stack overflow"), strings.Contains(said, "stack exceeds"):
-		return boundf("it is nested too deeply, or makes a value that contains itself")
-	// Go's collector faults when it does not get the memory that it asks for.
-	case strings.Contains(said, "out of memory"), strings.Contains(said, "cannot allocate memory"),
-		strings.HasPrefix(said, "SIGSEGV"):
-		return boundf("rendering it takes more than %d MiB of memory", maxMemory>>20)
-	case code == codeBroken, said == "":
-		return fmt.Errorf("%w: %s", ErrWorker, strings.TrimSpace(fmt.Sprint(ended, " ", said)))
+	case code == exitCPULimit:
+		return limitErrorf("rendering used more than %s of CPU time", maxCPU)
+	case strings.Contains(stderr, "stack overflow"), strings.Contains(stderr, "stack exceeds"):
+		return limitErrorf("template is nested too deeply or creates a value that contains itself")
+	// Go's garbage collector segfaults when one of its own allocations fails.
+	case strings.Contains(stderr, "out of memory"), strings.Contains(stderr, "cannot allocate memory"),
+		strings.HasPrefix(stderr, "SIGSEGV"):
+		return limitErrorf("rendering used more than %d MiB of memory", maxMemory>>20)
+	case code == exitWorkerError, stderr == "":
+		return fmt.Errorf("%w: %s", ErrWorker, strings.TrimSpace(fmt.Sprint(waitErr, " ", stderr)))
 	}
-	first, _, _ := strings.Cut(said, "\n")
-	return fmt.Errorf("rendering it failed: %s", first)
+	first, _, _ := strings.Cut(stderr, "\n")
+	return fmt.Errorf("rendering failed: %s", first)
 }

@@ -6,10 +6,10 @@ import (
 	"reflect"
 )
 
-// A Pool and its worker take turns, in gob over the worker's standard input and output. The pool sends a Template. The
-// worker sends a message for each read, and gets an answer, until it sends the message with the result.
+// A Pool and its worker exchange gob messages over the worker's standard input and output. The pool sends a Template.
+// The worker sends a message for each read and waits for the readResponse. Finally, it sends a message with the result.
 
-// message is a read if Function is set, otherwise the result.
+// message is sent by a worker. It is a read request if Function is set, and the result otherwise.
 type message struct {
 	Function string
 	Args     []string
@@ -19,57 +19,58 @@ type message struct {
 	Missing  bool // the error is ErrMissing
 }
 
-// answer is the result of a Read. Values other than strings are JSON, which tells an empty list from none.
-type answer struct {
+// readResponse is the result of a Read. Values other than strings are encoded as JSON, which distinguishes an empty
+// list from nil.
+type readResponse struct {
 	Error   string
-	Type    string // of the value; "" for nil
+	Type    string // Go type of the value; "" for nil
 	Data    []byte
-	Indexes []uint64 // of a []Variable, whose JSON has none
+	Indexes []uint64 // the Index fields of a []Variable, which JSON omits
 }
 
-func encodeAnswer(v any, err error) answer {
+func encodeResponse(v any, err error) readResponse {
 	if err != nil {
-		return answer{Error: err.Error()}
+		return readResponse{Error: err.Error()}
 	}
-	a := answer{Type: fmt.Sprintf("%T", v)}
+	resp := readResponse{Type: fmt.Sprintf("%T", v)}
 	switch v := v.(type) {
 	case nil:
-		return answer{}
+		return readResponse{}
 	case string:
-		a.Data = []byte(v)
-		return a
+		resp.Data = []byte(v)
+		return resp
 	case []Variable:
-		for _, one := range v {
-			a.Indexes = append(a.Indexes, one.Index)
+		for _, variable := range v {
+			resp.Indexes = append(resp.Indexes, variable.Index)
 		}
 	}
-	if a.Data, err = json.Marshal(v); err != nil {
-		return answer{Error: err.Error()}
+	if resp.Data, err = json.Marshal(v); err != nil {
+		return readResponse{Error: err.Error()}
 	}
-	return a
+	return resp
 }
 
-// decode returns a new copy of the value. One whose type is not among types becomes maps and lists.
-func (a answer) decode(types []reflect.Type) (any, error) {
-	switch a.Type {
+// decode returns a new copy of the value. A value whose type is not in types is decoded into maps and slices.
+func (r readResponse) decode(types []reflect.Type) (any, error) {
+	switch r.Type {
 	case "":
 		return nil, nil
 	case "string":
-		return string(a.Data), nil
+		return string(r.Data), nil
 	}
 	into := reflect.New(reflect.TypeFor[any]())
 	for _, t := range append(types, reflect.TypeFor[map[string]string](), reflect.TypeFor[[]Variable]()) {
-		if t.String() == a.Type {
+		if t.String() == r.Type {
 			into = reflect.New(t)
 		}
 	}
-	if err := json.Unmarshal(a.Data, into.Interface()); err != nil {
+	if err := json.Unmarshal(r.Data, into.Interface()); err != nil {
 		return nil, err
 	}
 	v := into.Elem().Interface()
 	if all, ok := v.([]Variable); ok {
 		for i := range all {
-			all[i].Index = a.Indexes[i]
+			all[i].Index = r.Indexes[i]
 		}
 	}
 	return v, nil

@@ -8,26 +8,26 @@ import (
 )
 
 const (
-	maxRunning          = 3 // renderings at once
-	maxRunningNamespace = 2 // of one namespace, so that it never blocks the others
+	maxRunning          = 3 // concurrent renderings
+	maxRunningNamespace = 2 // per namespace, so that one namespace cannot block the others
 )
 
 // Owner is the job that a template belongs to.
 type Owner struct{ Namespace, Job string }
 
-// queue limits how many renderings run at once. Namespaces take turns, and so do the jobs of a namespace.
+// queue limits the number of concurrent renderings. It is fair between namespaces, and between the jobs of a namespace.
 type queue struct {
-	mu      sync.Mutex
-	running int
-	turns   uint64
-	waiting []*waiter
-	shares  map[Owner]*share // of jobs, and without Job of namespaces, while they run or wait
+	mu         sync.Mutex
+	running    int
+	admissions uint64
+	waiting    []*waiter
+	shares     map[Owner]*share // active jobs and namespaces; a namespace's key has an empty Job
 }
 
 type share struct {
-	users    int // renderings that run or wait
-	running  int
-	lastTurn uint64
+	users         int // running and waiting renderings
+	running       int
+	lastAdmission uint64
 }
 
 type waiter struct {
@@ -35,15 +35,15 @@ type waiter struct {
 	admitted       chan struct{}
 }
 
-// enter waits for a turn. The caller must call leave after it.
-func (q *queue) enter(ctx context.Context, o Owner) (leave func(), err error) {
+// acquire waits for a slot. The caller must call release when it is done.
+func (q *queue) acquire(ctx context.Context, o Owner) (release func(), err error) {
 	keys := []Owner{{Namespace: o.Namespace}, {Namespace: o.Namespace, Job: "/" + o.Job}}
 	q.mu.Lock()
 	w := &waiter{namespace: q.use(keys[0]), job: q.use(keys[1]), admitted: make(chan struct{})}
 	q.waiting = append(q.waiting, w)
 	q.admit()
 	q.mu.Unlock()
-	leave = func() {
+	release = func() {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		if i := slices.Index(q.waiting, w); i >= 0 {
@@ -61,9 +61,9 @@ func (q *queue) enter(ctx context.Context, o Owner) (leave func(), err error) {
 	}
 	select {
 	case <-w.admitted:
-		return leave, nil
+		return release, nil
 	case <-ctx.Done():
-		leave()
+		release()
 		return nil, context.Cause(ctx)
 	}
 }
@@ -85,28 +85,28 @@ func (q *queue) count(w *waiter, n int) {
 	w.job.running += n
 }
 
-// admit starts waiters while there is room.
+// admit starts waiters while slots are free.
 func (q *queue) admit() {
-	before := func(a, b *share) int {
-		return cmp.Or(cmp.Compare(a.running, b.running), cmp.Compare(a.lastTurn, b.lastTurn))
+	compare := func(a, b *share) int {
+		return cmp.Or(cmp.Compare(a.running, b.running), cmp.Compare(a.lastAdmission, b.lastAdmission))
 	}
 	for q.running < maxRunning && len(q.waiting) > 0 {
 		next := slices.MinFunc(q.waiting, func(a, b *waiter) int {
-			return cmp.Or(before(a.namespace, b.namespace), before(a.job, b.job))
+			return cmp.Or(compare(a.namespace, b.namespace), compare(a.job, b.job))
 		})
 		if next.namespace.running >= maxRunningNamespace {
 			return
 		}
 		q.waiting = slices.DeleteFunc(q.waiting, func(w *waiter) bool { return w == next })
 		q.count(next, 1)
-		q.turns++
-		next.namespace.lastTurn = q.turns
-		next.job.lastTurn = q.turns
+		q.admissions++
+		next.namespace.lastAdmission = q.admissions
+		next.job.lastAdmission = q.admissions
 		close(next.admitted)
 	}
 }
 
-// size is the number of renderings that run.
+// size returns the number of running renderings.
 func (q *queue) size() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()

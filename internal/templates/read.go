@@ -6,31 +6,37 @@ import (
 	"hash"
 )
 
-// Read answers the functions that read what only a node knows: "env" with a name ("NOMAD_PORT_http", "attr.cpu.arch",
-// "meta.rack"), "file" with a path, "sockaddr" with an expression, "service" and "nomadService" with a name or with a
-// number, a key and a name, "services" and "nomadServices" with nothing, "variable" with a path (a map of texts),
-// "variables" with the beginning of paths ([]Variable, in their order). What does not exist is nil. Answers are not
-// changed afterwards.
+// Read provides the data that only a node has. The functions and their arguments are:
+//
+//   - "env": a name, such as "NOMAD_PORT_http", "attr.cpu.arch" or "meta.rack"
+//   - "file": a path
+//   - "sockaddr": an expression
+//   - "service" and "nomadService": a name, or a count, a key and a name
+//   - "services" and "nomadServices": no arguments
+//   - "variable": a path; returns a map[string]string
+//   - "variables": a path prefix; returns a []Variable sorted by path
+//
+// Read returns nil for data that does not exist. Returned values must not be modified afterwards.
 type Read func(function string, args ...string) (any, error)
 
-// reading are the functions that read something.
-func (r *rendering) reading() map[string]any {
+// readFuncs returns the functions that read data from the node.
+func (r *rendering) readFuncs() map[string]any {
 	return map[string]any{
 		"env":          func(name string) (string, error) { return r.env(name, "", false) },
 		"mustEnv":      func(name string) (string, error) { return r.env(name, "", true) },
 		"envOrDefault": func(name, fallback string) (string, error) { return r.env(name, fallback, false) },
-		"file":         func(path string) (any, error) { return r.ask("file", path) },
-		"sockaddr":     func(words ...string) (any, error) { return r.ask("sockaddr", words...) },
+		"file":         func(path string) (any, error) { return r.lookup("file", path) },
+		"sockaddr":     func(words ...string) (any, error) { return r.lookup("sockaddr", words...) },
 
-		"service":       func(words ...any) (any, error) { return r.ask("service", written(words)...) },
-		"nomadService":  func(words ...any) (any, error) { return r.ask("nomadService", written(words)...) },
-		"services":      func() (any, error) { return r.ask("services") },
-		"nomadServices": func() (any, error) { return r.ask("nomadServices") },
+		"service":       func(words ...any) (any, error) { return r.lookup("service", toStrings(words)...) },
+		"nomadService":  func(words ...any) (any, error) { return r.lookup("nomadService", toStrings(words)...) },
+		"services":      func() (any, error) { return r.lookup("services") },
+		"nomadServices": func() (any, error) { return r.lookup("nomadServices") },
 	}
 }
 
-// written are arguments that may be numbers.
-func written(words []any) []string {
+// toStrings formats arguments, which may be numbers, as strings.
+func toStrings(words []any) []string {
 	out := make([]string, len(words))
 	for i, w := range words {
 		out[i] = fmt.Sprint(w)
@@ -38,17 +44,17 @@ func written(words []any) []string {
 	return out
 }
 
-// ask reads, and notes what was read in the digest.
-func (r *rendering) ask(function string, args ...string) (any, error) {
+// lookup calls r.read and adds the call and its result to the digest.
+func (r *rendering) lookup(function string, args ...string) (any, error) {
 	v, err := r.read(function, args...)
 	if err != nil {
 		return nil, err
 	}
-	return v, note(r.sum, function, args, v)
+	return v, addToDigest(r.sum, function, args, v)
 }
 
 func (r *rendering) env(name, fallback string, must bool) (string, error) {
-	v, err := r.ask("env", name)
+	v, err := r.lookup("env", name)
 	if err != nil {
 		return "", err
 	}
@@ -61,8 +67,8 @@ func (r *rendering) env(name, fallback string, must bool) (string, error) {
 	return fallback, nil
 }
 
-// note adds values to a digest.
-func note(sum hash.Hash, values ...any) error {
+// addToDigest writes values to a hash.
+func addToDigest(sum hash.Hash, values ...any) error {
 	text, err := json.Marshal(values)
 	if err != nil {
 		return err

@@ -10,15 +10,16 @@ import (
 )
 
 const (
-	maxSockaddr = 1024 // bytes of an expression
-	maxJoins    = 2    // each multiplies the size of a text by the number of addresses
+	maxSockaddr = 1024 // bytes in an expression
+	maxJoins    = 2    // each join multiplies the output size by the number of addresses
 )
 
-// Sockaddr evaluates the argument of the function sockaddr. That is a template itself, and it needs the node's
-// interfaces, which a confined process cannot list. So it is limited to one pipeline of functions that stay small.
+// Sockaddr evaluates the argument of the sockaddr function. The argument is itself a template, and needs the node's
+// interfaces, which a confined worker cannot list. Because it runs unconfined, it is restricted to a single pipeline of
+// functions whose output stays small.
 func Sockaddr(expression string) (string, error) {
 	if len(expression) > maxSockaddr {
-		return "", fmt.Errorf("the expression has more than %d bytes", maxSockaddr)
+		return "", fmt.Errorf("the expression is longer than %d bytes", maxSockaddr)
 	}
 	text := "{{ " + expression + " }}"
 	tree := parse.New("sockaddr")

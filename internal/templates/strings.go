@@ -24,8 +24,8 @@ import (
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
-// texts are functions of strings. What is usually piped into them comes last.
-func texts() map[string]any {
+// stringFuncs returns the string functions. The piped operand is the last argument.
+func stringFuncs() map[string]any {
 	return map[string]any{
 		"toLower":    strings.ToLower,
 		"toUpper":    strings.ToUpper,
@@ -34,8 +34,8 @@ func texts() map[string]any {
 		"trimPrefix": func(prefix, s string) string { return strings.TrimPrefix(s, prefix) },
 		"trimSuffix": func(suffix, s string) string { return strings.TrimSuffix(s, suffix) },
 		"trimSpace":  strings.TrimSpace,
-		"replaceAll": func(old, with, s string) string { return strings.ReplaceAll(s, old, with) },
-		"join":       func(between string, list any) (string, error) { return join(between, list) },
+		"replaceAll": func(old, repl, s string) string { return strings.ReplaceAll(s, old, repl) },
+		"join":       func(sep string, list any) (string, error) { return join(sep, list) },
 		"split":      split,
 		"splitToMap": splitToMap,
 		"indent": func(n int, s string) (string, error) {
@@ -48,12 +48,12 @@ func texts() map[string]any {
 			re, err := regexp.Compile(pattern)
 			return err == nil && re.MatchString(s), err
 		},
-		"regexReplaceAll": func(pattern, with, s string) (string, error) {
+		"regexReplaceAll": func(pattern, repl, s string) (string, error) {
 			re, err := regexp.Compile(pattern)
 			if err != nil {
 				return "", err
 			}
-			return re.ReplaceAllString(s, with), nil
+			return re.ReplaceAllString(s, repl), nil
 		},
 		"timestamp": func(layout ...string) string { return timestamp(time.Now().UTC(), layout...) },
 		"sha256Hex": func(s string) string { sum := sha256.Sum256([]byte(s)); return hex.EncodeToString(sum[:]) },
@@ -76,32 +76,32 @@ func timestamp(now time.Time, layout ...string) string {
 	return now.Format(layout[0])
 }
 
-func join(between string, list any) (string, error) {
+func join(sep string, list any) (string, error) {
 	all, err := elements(list)
 	words := make([]string, len(all))
 	for i, v := range all {
 		words[i] = fmt.Sprint(v)
 	}
-	return strings.Join(words, between), err
+	return strings.Join(words, sep), err
 }
 
-func split(at, s string) []string {
+func split(sep, s string) []string {
 	if s = strings.TrimSpace(s); s == "" {
 		return []string{}
 	}
-	return strings.Split(s, at)
+	return strings.Split(s, sep)
 }
 
-func splitToMap(between, in, s string) map[string]string {
+func splitToMap(sep, kvSep, s string) map[string]string {
 	all := map[string]string{}
-	for _, pair := range split(between, s) {
-		k, v, _ := strings.Cut(pair, in)
+	for _, pair := range split(sep, s) {
+		k, v, _ := strings.Cut(pair, kvSep)
 		all[k] = v
 	}
 	return all
 }
 
-// indent puts spaces before every line that is not empty.
+// indent prefixes every non-empty line with n spaces.
 func indent(n int, s string) string {
 	var b strings.Builder
 	for line := range strings.Lines(s) {
@@ -113,9 +113,9 @@ func indent(n int, s string) string {
 	return b.String()
 }
 
-// codecs are functions that read and write formats.
-func codecs() map[string]any {
-	unbase := func(e *base64.Encoding) any {
+// encodingFuncs returns the functions that encode and decode data formats.
+func encodingFuncs() map[string]any {
+	base64Decoder := func(e *base64.Encoding) any {
 		return func(s string) (string, error) { text, err := e.DecodeString(s); return string(text), err }
 	}
 	toJSON := func(escape bool, indent string) any {
@@ -130,9 +130,9 @@ func codecs() map[string]any {
 	}
 	return map[string]any{
 		"base64Encode":          func(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) },
-		"base64Decode":          unbase(base64.StdEncoding),
+		"base64Decode":          base64Decoder(base64.StdEncoding),
 		"base64URLEncode":       func(s string) string { return base64.URLEncoding.EncodeToString([]byte(s)) },
-		"base64URLDecode":       unbase(base64.URLEncoding),
+		"base64URLDecode":       base64Decoder(base64.URLEncoding),
 		"toJSON":                toJSON(true, ""),
 		"toJSONPretty":          toJSON(true, "  "),
 		"toUnescapedJSON":       toJSON(false, ""),
@@ -141,32 +141,32 @@ func codecs() map[string]any {
 		"toTOML":                func(v any) (string, error) { return trimmed(toml.Marshal(v)) },
 		"parseJSON":             func(s string) (any, error) { return decode(json.Unmarshal, s) },
 		"parseYAML":             func(s string) (any, error) { return decode(yaml.Unmarshal, s) },
-		"parseBool":             parser(strconv.ParseBool),
-		"parseInt":              parser(func(s string) (int64, error) { return strconv.ParseInt(s, 10, 64) }),
-		"parseUint":             parser(func(s string) (uint64, error) { return strconv.ParseUint(s, 10, 64) }),
-		"parseFloat":            parser(func(s string) (float64, error) { return strconv.ParseFloat(s, 64) }),
+		"parseBool":             zeroIfEmpty(strconv.ParseBool),
+		"parseInt":              zeroIfEmpty(func(s string) (int64, error) { return strconv.ParseInt(s, 10, 64) }),
+		"parseUint":             zeroIfEmpty(func(s string) (uint64, error) { return strconv.ParseUint(s, 10, 64) }),
+		"parseFloat":            zeroIfEmpty(func(s string) (float64, error) { return strconv.ParseFloat(s, 64) }),
 	}
 }
 
 func trimmed(text []byte, err error) (string, error) { return strings.TrimSpace(string(text)), err }
 
-// decode reads a value. Nothing is an empty map, so that a template can look into it.
-func decode(read func([]byte, any) error, s string) (any, error) {
+// decode unmarshals s. An empty string yields an empty map, so that a template can still index the result.
+func decode(unmarshal func([]byte, any) error, s string) (any, error) {
 	if s == "" {
 		return map[string]any{}, nil
 	}
 	var v any
-	err := read([]byte(s), &v)
+	err := unmarshal([]byte(s), &v)
 	return v, err
 }
 
-// parser reads a value; nothing is the zero one.
-func parser[T any](read func(string) (T, error)) func(string) (T, error) {
+// zeroIfEmpty wraps a parse function to return the zero value for an empty string.
+func zeroIfEmpty[T any](parse func(string) (T, error)) func(string) (T, error) {
 	return func(s string) (T, error) {
 		if s == "" {
 			var zero T
 			return zero, nil
 		}
-		return read(s)
+		return parse(s)
 	}
 }

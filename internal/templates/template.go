@@ -19,35 +19,35 @@ import (
 	"github.com/drover-io/drover/internal/nearest"
 )
 
-// maxProblems bounds what Check reports.
+// maxProblems is the maximum number of problems that Check returns.
 const maxProblems = 100
 
-// Template is the text of a template and how it is to be read.
+// Template is the text of a template and its parsing options.
 type Template struct {
 	Text        string
 	Left, Right string // delimiters; "" means {{ and }}
-	Strict      bool   // a key that is missing in a map is an error
+	Strict      bool   // whether a missing map key is an error
 }
 
-// Problem is something that is wrong with a template.
+// Problem is an error found in a template.
 type Problem struct {
-	Line    int    // from 1
-	Word    string // what is meant, "" when it is not one word
+	Line    int    // 1-based
+	Word    string // the offending identifier, if any
 	Message string
 }
 
-// Check says what is wrong with a template, as far as that can be said without rendering it.
+// Check returns the problems that can be found in a template without rendering it.
 func Check(t Template) []Problem {
 	r := &rendering{}
 	tmpl, err := r.parse(t)
 	if err != nil {
-		return []Problem{explain(err, r.functions())}
+		return []Problem{toProblem(err, r.functions())}
 	}
 	var calls []*parse.IdentifierNode
-	not := absent()
-	for _, one := range tmpl.Templates() {
-		walk(one.Root, func(n parse.Node) {
-			if id, ok := n.(*parse.IdentifierNode); ok && not[id.Ident] != "" {
+	unsupported := unsupportedFuncs()
+	for _, named := range tmpl.Templates() {
+		walk(named.Root, func(n parse.Node) {
+			if id, ok := n.(*parse.IdentifierNode); ok && unsupported[id.Ident] != "" {
 				calls = append(calls, id)
 			}
 		})
@@ -57,7 +57,7 @@ func Check(t Template) []Problem {
 	for _, id := range calls[:min(len(calls), maxProblems)] {
 		found = append(found, Problem{
 			Line: 1 + strings.Count(t.Text[:int(id.Pos)], "\n"), Word: id.Ident,
-			Message: id.Ident + " " + not[id.Ident],
+			Message: id.Ident + " " + unsupported[id.Ident],
 		})
 	}
 	slices.SortFunc(found, func(a, b Problem) int {
@@ -67,24 +67,24 @@ func Check(t Template) []Problem {
 }
 
 var (
-	atLine   = regexp.MustCompile(`^template: template:(\d+)(?::\d+)?: (?:executing "[^"]*" at )?`)
-	noSuch   = regexp.MustCompile(`^function "([^"]*)" not defined$`)
-	ownNames = strings.NewReplacer(`template: `, ``)
+	linePrefix    = regexp.MustCompile(`^template: template:(\d+)(?::\d+)?: (?:executing "[^"]*" at )?`)
+	undefinedFunc = regexp.MustCompile(`^function "([^"]*)" not defined$`)
+	stripPrefix   = strings.NewReplacer(`template: `, ``)
 )
 
-// explain turns an error of text/template into a problem.
-func explain(err error, known template.FuncMap) Problem {
+// toProblem converts a text/template error to a Problem.
+func toProblem(err error, known template.FuncMap) Problem {
 	text := err.Error()
-	p := Problem{Line: 1, Message: ownNames.Replace(text)}
-	if m := atLine.FindStringSubmatch(text); m != nil {
+	p := Problem{Line: 1, Message: stripPrefix.Replace(text)}
+	if m := linePrefix.FindStringSubmatch(text); m != nil {
 		p.Line, _ = strconv.Atoi(m[1])
 		p.Message = text[len(m[0]):]
 	}
-	if m := noSuch.FindStringSubmatch(p.Message); m != nil {
+	if m := undefinedFunc.FindStringSubmatch(p.Message); m != nil {
 		p.Word = m[1]
-		p.Message = fmt.Sprintf("there is no function %s", m[1])
-		if near := nearest.Name(m[1], slices.Sorted(maps.Keys(known))); near != "" {
-			p.Message += ", did you mean " + near + "?"
+		p.Message = fmt.Sprintf("unknown function %s", m[1])
+		if suggestion := nearest.Name(m[1], slices.Sorted(maps.Keys(known))); suggestion != "" {
+			p.Message += ", did you mean " + suggestion + "?"
 		}
 	}
 	return p
@@ -93,58 +93,58 @@ func explain(err error, known template.FuncMap) Problem {
 // Rendered is the result of a rendering.
 type Rendered struct {
 	Text []byte
-	// Digest is of the template and of everything that it read. While it stays the same nothing has changed, though a
-	// template that writes the time would give another text.
+	// Digest is a hash of the template and all data that it read. An unchanged digest means that the inputs are
+	// unchanged, even if Text differs, as it does for a template that prints the time.
 	Digest string
 }
 
 // rendering is one execution of a template.
 type rendering struct {
-	ctx   context.Context //nolint:containedctx // functions of templates get none
-	read  Read
-	sum   hash.Hash
-	tmpl  *template.Template
-	steps int
-	depth int // of templates
-	notes scratch
+	ctx     context.Context //nolint:containedctx // template functions take no context
+	read    Read
+	sum     hash.Hash
+	tmpl    *template.Template
+	steps   int
+	depth   int // depth of template calls
+	scratch scratch
 
 	executing int // depth of executeTemplate
 }
 
-// Render executes a template in this process. ctx bounds the time of its loops.
+// Render executes the template in this process. Its loops stop when ctx is done.
 func (t Template) Render(ctx context.Context, read Read) (Rendered, error) {
-	r := &rendering{ctx: ctx, read: read, sum: sha256.New(), notes: scratch{}}
+	r := &rendering{ctx: ctx, read: read, sum: sha256.New(), scratch: scratch{}}
 	tmpl, err := r.parse(t)
 	if err != nil {
-		p := explain(err, r.functions())
+		p := toProblem(err, r.functions())
 		return Rendered{}, fmt.Errorf("line %d: %s", p.Line, p.Message)
 	}
 	if err := r.instrument(tmpl); err != nil {
 		return Rendered{}, err
 	}
-	if err := note(r.sum, t); err != nil {
+	if err := addToDigest(r.sum, t); err != nil {
 		return Rendered{}, err
 	}
 	r.tmpl = tmpl
-	var out bounded
+	var out limitedBuffer
 	if err := tmpl.Execute(&out, nil); err != nil {
-		if own := (bound{}); errors.As(err, &own) {
-			return Rendered{}, own
+		if limitErr := (limitError{}); errors.As(err, &limitErr) {
+			return Rendered{}, limitErr
 		}
-		p := explain(err, nil)
-		return Rendered{}, &failure{fmt.Sprintf("line %d: %s", p.Line, p.Message), err}
+		p := toProblem(err, nil)
+		return Rendered{}, &renderError{fmt.Sprintf("line %d: %s", p.Line, p.Message), err}
 	}
 	return Rendered{Text: out.text.Bytes(), Digest: hex.EncodeToString(r.sum.Sum(nil)[:16])}, nil
 }
 
-// failure says in short what its cause says at length.
-type failure struct {
+// renderError wraps an error with a shorter message.
+type renderError struct {
 	message string
 	cause   error
 }
 
-func (f *failure) Error() string { return f.message }
-func (f *failure) Unwrap() error { return f.cause }
+func (e *renderError) Error() string { return e.message }
+func (e *renderError) Unwrap() error { return e.cause }
 
 func (r *rendering) parse(t Template) (*template.Template, error) {
 	if err := t.checkSize(); err != nil {
@@ -157,23 +157,23 @@ func (r *rendering) parse(t Template) (*template.Template, error) {
 	return template.New("template").Delims(t.Left, t.Right).Option(missing).Funcs(r.functionsOf(t.Text)).Parse(t.Text)
 }
 
-// execute is the function executeTemplate: a template that was defined, as text.
+// execute implements executeTemplate, which returns the output of a named template.
 func (r *rendering) execute(name string, data ...any) (string, error) {
 	r.executing++
 	if r.executing > maxExecuteDepth {
-		return "", bound{"executeTemplate calls itself without an end"}
+		return "", limitError{"executeTemplate is nested too deeply; check for infinite recursion"}
 	}
 	defer func() { r.executing-- }()
-	var with any
+	var dot any
 	if len(data) > 0 {
-		with = data[0]
+		dot = data[0]
 	}
-	var out bounded
-	err := r.tmpl.ExecuteTemplate(&out, name, with)
+	var out limitedBuffer
+	err := r.tmpl.ExecuteTemplate(&out, name, dot)
 	return out.text.String(), err
 }
 
-// walk visits a node and everything below it.
+// walk calls visit for n and all its descendants.
 func walk(n parse.Node, visit func(parse.Node)) {
 	visit(n)
 	branch := func(b *parse.BranchNode) {
@@ -185,8 +185,8 @@ func walk(n parse.Node, visit func(parse.Node)) {
 	}
 	switch n := n.(type) {
 	case *parse.ListNode:
-		for _, kid := range n.Nodes {
-			walk(kid, visit)
+		for _, child := range n.Nodes {
+			walk(child, visit)
 		}
 	case *parse.ActionNode:
 		walk(n.Pipe, visit)

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// values answers env with a map.
-func values(m map[string]string) Read {
+// readFromMap returns a Read that looks up values in m.
+func readFromMap(m map[string]string) Read {
 	return func(function string, args ...string) (any, error) {
 		switch v, ok := m[args[0]]; {
 		case function == "file":
@@ -23,7 +23,7 @@ func values(m map[string]string) Read {
 }
 
 func TestRender(t *testing.T) {
-	env := values(map[string]string{"PORT": "80", "meta.rack": "r7", "JSON": `{"a":{"b":[1,2.5]},"t":"<x>"}`, "EMPTY": ""})
+	env := readFromMap(map[string]string{"PORT": "80", "meta.rack": "r7", "JSON": `{"a":{"b":[1,2.5]},"t":"<x>"}`, "EMPTY": ""})
 	for text, want := range map[string]string{
 		``:                                     ``,
 		`listen {{ env "PORT" }};`:             `listen 80;`,
@@ -74,46 +74,46 @@ func TestRender(t *testing.T) {
 	}
 }
 
-// TestRenderErrors: an error names the line; what would take the node's agent down ends.
+// TestRenderErrors checks that errors include the line, and that templates that could crash the agent are stopped.
 func TestRenderErrors(t *testing.T) {
-	lost := errors.New("the source is away")
-	away := func(string, ...string) (any, error) { return nil, lost }
+	errUnavailable := errors.New("source unavailable")
+	failingRead := func(string, ...string) (any, error) { return nil, errUnavailable }
 	for text, want := range map[string]string{
 		"a\n{{ mustEnv \"X\" }}":            "line 2: <mustEnv \"X\">: error calling mustEnv: X is not set",
 		`{{ "x" | parseJSON }}`:             "invalid character 'x'",
 		`{{ divide 0 1 }}`:                  "division by zero",
-		`{{ "1" | add 1 }}`:                 `"1" is text, not a number`,
-		`{{ range loop 2000000 }}{{ end }}`: "more than 200000 turns",
+		`{{ "1" | add 1 }}`:                 `"1" is a string, not a number`,
+		`{{ range loop 2000000 }}{{ end }}`: "more than 200000 iterations",
 		`{{ define "a" }}{{ template "a" }}{{ template "a" }}{{ end }}{{ template "a" }}`: "exceeded maximum template depth",
-		`{{ define "a" }}{{ executeTemplate "a" }}{{ end }}{{ template "a" }}`:            "calls itself without an end",
-		`{{ sprig_repeat 1000000000 "x" }}`:                                               "1000000000 is more than the 100000 that are allowed",
-		`{{ sprig_until 1000000000 }}`:                                                    "allowed",
-		`{{ sprig_seq 1 1000000000 }}`:                                                    "allowed",
+		`{{ define "a" }}{{ executeTemplate "a" }}{{ end }}{{ template "a" }}`:            "check for infinite recursion",
+		`{{ sprig_repeat 1000000000 "x" }}`:                                               "1000000000 exceeds the limit of 100000",
+		`{{ sprig_until 1000000000 }}`:                                                    "exceeds the limit",
+		`{{ sprig_seq 1 1000000000 }}`:                                                    "exceeds the limit",
 		`{{ range loop 100000 }}{{ sprig_repeat 100 "x" }}{{ end }}`:                      "more than 8 MiB",
 	} {
-		got, err := Template{Text: text}.Render(t.Context(), values(nil))
+		got, err := Template{Text: text}.Render(t.Context(), readFromMap(nil))
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s\n got %.80q, %v\nwant %q", text, got.Text, err, want)
 		}
 	}
-	if _, err := (Template{Text: `{{ (parseJSON "{}").x }}`, Strict: true}).Render(t.Context(), away); err == nil {
-		t.Error("a missing key was no error")
+	if _, err := (Template{Text: `{{ (parseJSON "{}").x }}`, Strict: true}).Render(t.Context(), failingRead); err == nil {
+		t.Error("want an error for a missing key")
 	}
-	if _, err := (Template{Text: `{{ env "X" }}`}).Render(t.Context(), away); !errors.Is(err, lost) {
-		t.Errorf("the cause is lost in %v", err)
+	if _, err := (Template{Text: `{{ env "X" }}`}).Render(t.Context(), failingRead); !errors.Is(err, errUnavailable) {
+		t.Errorf("error does not wrap its cause: %v", err)
 	}
-	ended, cancel := context.WithCancel(t.Context())
+	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := (Template{Text: `{{ range loop 5000 }}{{ end }}`}).Render(ended, away); err == nil {
-		t.Error("it went on after its time")
+	if _, err := (Template{Text: `{{ range loop 5000 }}{{ end }}`}).Render(canceled, failingRead); err == nil {
+		t.Error("want an error after the context is canceled")
 	}
 }
 
-// TestDigest: it changes with what a template reads, not with the time that it writes.
+// TestDigest checks that the digest depends on the template and the data that it reads, and not on its output.
 func TestDigest(t *testing.T) {
 	text := `{{ env "A" }} {{ sprig_uuidv4 }}`
 	digest := func(text string, env map[string]string) string {
-		got, err := Template{Text: text}.Render(t.Context(), values(env))
+		got, err := Template{Text: text}.Render(t.Context(), readFromMap(env))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -121,12 +121,12 @@ func TestDigest(t *testing.T) {
 	}
 	first := digest(text, map[string]string{"A": "1", "B": "1"})
 	if again := digest(text, map[string]string{"A": "1", "B": "2"}); again != first {
-		t.Error("another digest for the same values")
+		t.Error("digest changed although the values did not")
 	}
 	for name, other := range map[string]string{"value": digest(text, map[string]string{"A": "2"}),
 		"no value": digest(text, nil), "text": digest(text+" ", map[string]string{"A": "1"})} {
 		if other == first {
-			t.Errorf("another %s has the same digest", name)
+			t.Errorf("%s changed, but the digest did not", name)
 		}
 	}
 }
@@ -134,14 +134,15 @@ func TestDigest(t *testing.T) {
 func TestCheck(t *testing.T) {
 	for text, want := range map[string][]Problem{
 		"{{ with nomadVar 1 }}\n{{ .a }}{{ range node 1 }}{{ end }}\n{{ end }}{{ if (pkiCert 1) }}{{ end }}": {
-			{2, "node", "node reads from Consul, which is not supported; write the address"},
-			{3, "pkiCert", "pkiCert has Vault make a certificate, which is not supported; put one into a variable"},
+			{2, "node", "node reads from Consul, which is not supported; specify the address directly"},
+			{3, "pkiCert", "pkiCert requests a certificate from Vault, which is not supported; store the certificate " +
+				"in a variable"},
 		},
-		"\n{{ toJson 1 }}":                      {{2, "toJson", "there is no function toJson, did you mean toJSON?"}},
+		"\n{{ toJson 1 }}":                      {{2, "toJson", "unknown function toJson, did you mean toJSON?"}},
 		"a\nb {{ if }}":                         {{2, "", "missing value for if"}},
 		"{{ if true }}\n":                       {{2, "", "unexpected EOF"}},
-		`{{ _step }}`:                           {{1, "_step", "there is no function _step"}},
-		`{{ "x" | writeToFile "/etc/passwd" }}`: {{1, "writeToFile", "writeToFile is not allowed; write a template for each file"}},
+		`{{ _step }}`:                           {{1, "_step", "unknown function _step"}},
+		`{{ "x" | writeToFile "/etc/passwd" }}`: {{1, "writeToFile", "writeToFile is not allowed; use a separate template for each file"}},
 	} {
 		got := Check(Template{Text: text})
 		if len(got) != len(want) {

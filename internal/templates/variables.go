@@ -9,41 +9,42 @@ import (
 	"strings"
 )
 
-// Variable is a variable of the cluster.
+// Variable is a cluster variable.
 type Variable struct {
 	Path      string
 	Namespace string
 	Items     map[string]string
-	Index     uint64 `json:"-"` // its ModifyIndex; not part of a rendering's digest
+	Index     uint64 `json:"-"` // the variable's ModifyIndex; excluded from Rendered.Digest
 }
 
-// String is the path: {{ range nomadVarList }}{{ . }}{{ end }}.
+// String returns the path, for use as in {{ range nomadVarList }}{{ . }}{{ end }}.
 func (v Variable) String() string { return v.Path }
 
-// ErrMissing says that a template reads a variable that there is not yet. Rendering it again helps once there is.
-var ErrMissing = errors.New("is not there yet")
+// ErrMissing is returned when a template reads a variable that does not exist. Rendering succeeds once the variable is
+// created.
+var ErrMissing = errors.New("does not exist yet")
 
-// Items is what a variable says, by the names of its items.
+// Items holds the items of a variable by name.
 type Items map[string]Item
 
-// Item is one value. Templates write {{ .password }} or {{ .password.Value }}.
+// Item is the value of one item. Templates can use either {{ .password }} or {{ .password.Value }}.
 type Item string
 
-// Value is the text.
+// Value returns the item as a string.
 func (i Item) Value() string { return string(i) }
 
-// Pair is an item with its name, or a key of Consul's with its value.
+// Pair is an item or a Consul-style key, with its value.
 type Pair struct {
 	Key, Value string
-	K, V       string // the same
+	K, V       string // aliases of Key and Value
 }
 
 func pair(key, value string) Pair { return Pair{key, value, key, value} }
 
-// Keys are the names, in order.
+// Keys returns the sorted item names.
 func (i Items) Keys() []string { return sortedKeys(i) }
 
-// Values are the values in the order of their names.
+// Values returns the item values, sorted by name.
 func (i Items) Values() (all []string) {
 	for _, name := range sortedKeys(i) {
 		all = append(all, string(i[name]))
@@ -51,7 +52,7 @@ func (i Items) Values() (all []string) {
 	return all
 }
 
-// Tuples are names and values.
+// Tuples returns the items as pairs, sorted by name.
 func (i Items) Tuples() (all []Pair) {
 	for _, name := range sortedKeys(i) {
 		all = append(all, pair(name, string(i[name])))
@@ -59,24 +60,24 @@ func (i Items) Tuples() (all []Pair) {
 	return all
 }
 
-// variables are the functions that read variables of the cluster: Nomad's, and those of Vault and Consul, whose paths
-// are paths of variables.
-func (r *rendering) variables() map[string]any {
+// variableFuncs returns the functions that read cluster variables. Besides Nomad's functions, these include the Vault
+// and Consul functions, whose paths are treated as variable paths.
+func (r *rendering) variableFuncs() map[string]any {
 	return map[string]any{
 		"nomadVar": r.nomadVar,
 		"nomadVarExists": func(path any) (bool, error) {
 			v, err := r.variable(fmt.Sprint(path))
 			return v != nil, err
 		},
-		"nomadVarList":     r.below,
-		"nomadVarListSafe": r.below,
+		"nomadVarList":     r.listVariables,
+		"nomadVarListSafe": r.listVariables,
 
 		"secret":  r.secret,
-		"secrets": func(prefix string) ([]string, error) { return r.names(prefix) },
+		"secrets": func(prefix string) ([]string, error) { return r.childNames(prefix) },
 
 		"key": func(path string) (string, error) {
 			v, found, err := r.key(path)
-			return v, missing(path, found, err)
+			return v, errIfMissing(path, found, err)
 		},
 		"keyExists": func(path string) (bool, error) { _, found, err := r.key(path); return found, err },
 		"keyOrDefault": func(path, fallback string) (string, error) {
@@ -92,23 +93,23 @@ func (r *rendering) variables() map[string]any {
 	}
 }
 
-func missing(path string, found bool, err error) error {
+func errIfMissing(path string, found bool, err error) error {
 	if err != nil || found {
 		return err
 	}
-	return fmt.Errorf("variable %s %w; write it with `drover var put %s`", path, ErrMissing, path)
+	return fmt.Errorf("variable %s %w; create it with `drover var put %s`", path, ErrMissing, path)
 }
 
-// variable reads a variable, nil for none.
+// variable returns the items of a variable, or nil if it does not exist.
 func (r *rendering) variable(path string) (map[string]string, error) {
-	v, err := r.ask("variable", strings.Trim(path, "/"))
+	v, err := r.lookup("variable", strings.Trim(path, "/"))
 	items, _ := v.(map[string]string)
 	return items, err
 }
 
 func (r *rendering) nomadVar(path any) (Items, error) {
 	items, err := r.variable(fmt.Sprint(path))
-	if err := missing(fmt.Sprint(path), items != nil, err); err != nil {
+	if err := errIfMissing(fmt.Sprint(path), items != nil, err); err != nil {
 		return nil, err
 	}
 	out := Items{}
@@ -118,25 +119,27 @@ func (r *rendering) nomadVar(path any) (Items, error) {
 	return out, nil
 }
 
-// below reads the variables whose paths begin with a prefix: of all that the task may read without one.
-func (r *rendering) below(prefix ...string) ([]Variable, error) {
-	v, err := r.ask("variables", strings.TrimLeft(strings.Join(prefix, ""), "/"))
+// listVariables returns the variables whose paths start with prefix. Without a prefix, it returns all variables that
+// the task may read.
+func (r *rendering) listVariables(prefix ...string) ([]Variable, error) {
+	v, err := r.lookup("variables", strings.TrimLeft(strings.Join(prefix, ""), "/"))
 	all, _ := v.([]Variable)
 	return all, err
 }
 
-// secret is what Vault answers for a path. Its second version has "data" in the path, and once more in the answer.
-func (r *rendering) secret(path string, more ...string) (any, error) {
-	if len(more) > 0 {
-		return nil, fmt.Errorf("secret %q: there is no Vault to write to or to ask more of; write its path alone",
+// secret returns a variable in the shape of a Vault response. It also supports KV version 2, which adds "data" to both
+// the path and the response.
+func (r *rendering) secret(path string, params ...string) (any, error) {
+	if len(params) > 0 {
+		return nil, fmt.Errorf("secret %q: Vault writes and parameters are not supported; pass only the path",
 			path)
 	}
 	items, err := r.variable(path)
-	if short := strings.Replace(path, "/data/", "/", 1); items == nil && err == nil && short != path {
-		path = short
+	if v1Path := strings.Replace(path, "/data/", "/", 1); items == nil && err == nil && v1Path != path {
+		path = v1Path
 		items, err = r.variable(path)
 	}
-	if err := missing(path, items != nil, err); err != nil {
+	if err := errIfMissing(path, items != nil, err); err != nil {
 		return nil, err
 	}
 	data := map[string]any{"data": items}
@@ -146,14 +149,14 @@ func (r *rendering) secret(path string, more ...string) (any, error) {
 	return struct{ Data map[string]any }{data}, nil
 }
 
-// names are those directly below a path, directories with a slash.
-func (r *rendering) names(prefix string) (names []string, err error) {
+// childNames returns the names directly below a path. Directory names end in a slash.
+func (r *rendering) childNames(prefix string) (names []string, err error) {
 	prefix = strings.Trim(prefix, "/") + "/"
-	all, err := r.below(prefix)
+	all, err := r.listVariables(prefix)
 	for _, v := range all {
 		if rest, ok := strings.CutPrefix(v.Path, prefix); ok {
-			first, _, more := strings.Cut(rest, "/")
-			if more {
+			first, _, isDir := strings.Cut(rest, "/")
+			if isDir {
 				first += "/"
 			}
 			names = append(names, first)
@@ -162,11 +165,12 @@ func (r *rendering) names(prefix string) (names []string, err error) {
 	return slices.Compact(names), err
 }
 
-// key is the value of a key of Consul's: that of a variable with one item, or an item of the variable above.
+// key returns the value of a Consul-style key: either the single value of the variable at that path, or the item of
+// that name in the parent variable.
 func (r *rendering) key(key string) (value string, found bool, err error) {
 	key = strings.Trim(key, "/")
 	items, err := r.variable(key)
-	if value, found = only(items); found || err != nil {
+	if value, found = singleValue(items); found || err != nil {
 		return value, found, err
 	}
 	dir, name := path.Split(key)
@@ -178,8 +182,8 @@ func (r *rendering) key(key string) (value string, found bool, err error) {
 	return value, found, err
 }
 
-// only is the item "value", or the only one.
-func only(items map[string]string) (value string, found bool) {
+// singleValue returns the item named "value", or else the only item.
+func singleValue(items map[string]string) (value string, found bool) {
 	if value, found = items["value"]; found || len(items) != 1 {
 		return value, found
 	}
@@ -188,17 +192,17 @@ func only(items map[string]string) (value string, found bool) {
 	return value, true
 }
 
-// pairs are the keys below a path with their values: those directly there, or all.
-func (r *rendering) pairs(prefix string, deep bool) (out []Pair, err error) {
+// pairs returns the keys and values below a path. It includes nested keys only if recursive is set.
+func (r *rendering) pairs(prefix string, recursive bool) (out []Pair, err error) {
 	prefix = strings.Trim(prefix, "/")
-	all, err := r.below(prefix)
+	all, err := r.listVariables(prefix)
 	add := func(key, value string) {
-		if rest, ok := strings.CutPrefix(key, prefix+"/"); ok && (deep || !strings.Contains(rest, "/")) {
+		if rest, ok := strings.CutPrefix(key, prefix+"/"); ok && (recursive || !strings.Contains(rest, "/")) {
 			out = append(out, pair(rest, value))
 		}
 	}
 	for _, v := range all {
-		if value, one := only(v.Items); one && v.Path != prefix {
+		if value, ok := singleValue(v.Items); ok && v.Path != prefix {
 			add(v.Path, value)
 			continue
 		}
@@ -209,34 +213,34 @@ func (r *rendering) pairs(prefix string, deep bool) (out []Pair, err error) {
 	return out, err
 }
 
-// texted is a function that takes an Item for each of its texts: {{ .password | base64Encode }}.
-func texted(f any) any {
+// acceptItems wraps f so that its string parameters also accept an Item, as in {{ .password | base64Encode }}.
+func acceptItems(f any) any {
 	v := reflect.ValueOf(f)
-	was := v.Type()
-	in := make([]reflect.Type, was.NumIn())
-	out := []reflect.Type{was.Out(0), reflect.TypeFor[error]()}
-	texts := false
+	fnType := v.Type()
+	in := make([]reflect.Type, fnType.NumIn())
+	out := []reflect.Type{fnType.Out(0), reflect.TypeFor[error]()}
+	hasStrings := false
 	for i := range in {
-		if in[i] = was.In(i); in[i] == reflect.TypeFor[string]() {
-			in[i], texts = reflect.TypeFor[any](), true
+		if in[i] = fnType.In(i); in[i] == reflect.TypeFor[string]() {
+			in[i], hasStrings = reflect.TypeFor[any](), true
 		}
 	}
-	if !texts {
+	if !hasStrings {
 		return f
 	}
-	return reflect.MakeFunc(reflect.FuncOf(in, out, was.IsVariadic()), func(args []reflect.Value) []reflect.Value {
+	return reflect.MakeFunc(reflect.FuncOf(in, out, fnType.IsVariadic()), func(args []reflect.Value) []reflect.Value {
 		for i := range args {
-			if was.In(i) != reflect.TypeFor[string]() {
+			if fnType.In(i) != reflect.TypeFor[string]() {
 				continue
 			}
 			if args[i].Elem().Kind() != reflect.String {
-				err := fmt.Errorf("want a text, not %v", args[i])
+				err := fmt.Errorf("expected a string, got %v", args[i])
 				return []reflect.Value{reflect.Zero(out[0]), reflect.ValueOf(&err).Elem()}
 			}
-			args[i] = args[i].Elem().Convert(was.In(i))
+			args[i] = args[i].Elem().Convert(fnType.In(i))
 		}
 		call := v.Call
-		if was.IsVariadic() {
+		if fnType.IsVariadic() {
 			call = v.CallSlice
 		}
 		result := call(args)

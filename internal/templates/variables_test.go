@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// fewVariables answers as a node does.
-func fewVariables(function string, args ...string) (any, error) {
+// readVariables is a Read that serves a fixed set of variables.
+func readVariables(function string, args ...string) (any, error) {
 	all := []Variable{
 		{Path: "app/db", Items: map[string]string{"user": "bob", "password": "pä$$"}},
 		{Path: "app/port", Items: map[string]string{"value": "80"}},
@@ -50,21 +50,21 @@ func TestVariables(t *testing.T) {
 		`{{ "a,b" | split "," | join "+" }}{{ printf "%s" (nomadVar "app/db").user }}`:     `a+bbob`,
 		`{{ if eq (nomadVar "app/db").user "bob" }}yes{{ end }}{{ "x" | regexMatch "x" }}`: `yestrue`,
 	} {
-		got, err := Template{Text: text}.Render(t.Context(), fewVariables)
+		got, err := Template{Text: text}.Render(t.Context(), readVariables)
 		if err != nil || string(got.Text) != want {
 			t.Errorf("%s\n got %q, %v\nwant %q", text, got.Text, err, want)
 		}
 	}
 	for text, want := range map[string]string{
-		`{{ with nomadVar "app" }}{{ end }}`:            "variable app is not there yet; write it with `drover var put app`",
-		`{{ key "no" }}`:                                "is not there yet",
-		`{{ with secret "kv/data/no" }}{{ end }}`:       "variable kv/no is not there yet",
-		`{{ with secret "pki/issue" "cn=a" }}{{ end }}`: "there is no Vault to write to",
-		`{{ 1 | toUpper }}`:                             "want a text, not 1",
+		`{{ with nomadVar "app" }}{{ end }}`:            "variable app does not exist yet; create it with `drover var put app`",
+		`{{ key "no" }}`:                                "does not exist yet",
+		`{{ with secret "kv/data/no" }}{{ end }}`:       "variable kv/no does not exist yet",
+		`{{ with secret "pki/issue" "cn=a" }}{{ end }}`: "Vault writes and parameters are not supported",
+		`{{ 1 | toUpper }}`:                             "expected a string, got 1",
 	} {
-		_, err := Template{Text: text}.Render(t.Context(), fewVariables)
+		_, err := Template{Text: text}.Render(t.Context(), readVariables)
 		if err == nil || !strings.Contains(err.Error(), want) ||
-			errors.Is(err, ErrMissing) != strings.Contains(want, "not there yet") {
+			errors.Is(err, ErrMissing) != strings.Contains(want, "does not exist yet") {
 			t.Errorf("%s\n got %v\nwant %q", text, err, want)
 		}
 	}

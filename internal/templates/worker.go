@@ -19,28 +19,28 @@ import (
 	"github.com/drover-io/drover/internal/capped"
 )
 
-// Command is the argument with which a Pool starts the running program, which must then call Main.
+// Command is the argument that a Pool passes when it re-executes the current program, which must then call Main.
 const Command = "template-render"
 
-// Limits of one rendering in a worker.
+// Limits for one rendering in a worker.
 const (
 	maxMemory    = 256 << 20
 	maxStack     = 64 << 20
-	maxCPU       = 10 * time.Second // an RSA key of 4096 bits takes a few
-	maxReads     = 10_000           // different ones
-	maxReadBytes = 32 << 20         // of their answers together
-	maxArguments = 16 << 10         // bytes, of one read
-	maxError     = 4 << 10          // bytes of a message
+	maxCPU       = 10 * time.Second // generating a 4096-bit RSA key takes a few seconds
+	maxReads     = 10_000           // distinct reads
+	maxReadBytes = 32 << 20         // total size of the responses
+	maxArguments = 16 << 10         // bytes in the arguments of one read
+	maxError     = 4 << 10          // bytes in an error message
 )
 
 // Exit codes of a worker.
 const (
-	codeCPU    = 124
-	codeBroken = 125
+	exitCPULimit    = 124
+	exitWorkerError = 125
 )
 
-// Main is a worker: it renders templates until its standard input ends, and returns the exit code. types are the
-// types that Read returns in addition to those of this package.
+// Main runs a worker. It renders templates until its standard input is closed, and returns the exit code. types lists
+// the types that Read returns in addition to those of this package.
 func Main(types ...reflect.Type) int {
 	err := confine()
 	w := worker{in: gob.NewDecoder(os.Stdin), out: gob.NewEncoder(os.Stdout), types: types}
@@ -53,15 +53,16 @@ func Main(types ...reflect.Type) int {
 	if errors.Is(err, io.EOF) {
 		return 0
 	}
-	fmt.Fprintf(os.Stderr, "drover %s is started by the agent, not by hand: %v\n", Command, err)
-	return codeBroken
+	fmt.Fprintf(os.Stderr, "drover %s is an internal command that only the agent runs: %v\n", Command, err)
+	return exitWorkerError
 }
 
-// confine limits the memory of this process and takes away its files and connections.
+// confine limits the memory of this process and prevents it from opening files or connections.
 func confine() error {
 	time.Sleep(time.Nanosecond) // makes Go open the descriptors that its timers need
 	_ = time.Local.String()     // loads the local time zone
-	// The kernel should end a worker first. Without this it inherits the agent's protection, but is limited anyway.
+	// Make the OOM killer prefer workers. If this fails, the worker inherits the agent's score, but its memory is still
+	// limited.
 	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0)
 	if err := capped.Memory(maxMemory); err != nil {
 		return err
@@ -69,10 +70,10 @@ func confine() error {
 	debug.SetMaxStack(maxStack)
 	for _, resource := range []int{unix.RLIMIT_NOFILE, unix.RLIMIT_FSIZE, unix.RLIMIT_CORE} {
 		if err := unix.Setrlimit(resource, &unix.Rlimit{}); err != nil {
-			return fmt.Errorf("limit this process: %w", err)
+			return fmt.Errorf("set resource limit: %w", err)
 		}
 	}
-	return unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0) // its memory has secrets
+	return unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0) // the process holds secrets in memory
 }
 
 type worker struct {
@@ -80,7 +81,7 @@ type worker struct {
 	out   *gob.Encoder
 	types []reflect.Type
 
-	answers   map[string]answer // of the current rendering
+	responses map[string]readResponse // cache for the current rendering
 	readBytes int
 }
 
@@ -90,9 +91,9 @@ func (w *worker) render(t Template) message {
 	defer wg.Wait()
 	defer cancel()
 	wg.Go(func() { limitCPU(ctx) })
-	w.answers, w.readBytes = map[string]answer{}, 0
+	w.responses, w.readBytes = map[string]readResponse{}, 0
 	rendered, err := t.Render(ctx, w.read)
-	w.answers = nil
+	w.responses = nil
 	if err == nil {
 		return message{Rendered: rendered}
 	}
@@ -103,7 +104,8 @@ func (w *worker) render(t Template) message {
 	return message{Error: text, Missing: errors.Is(err, ErrMissing)}
 }
 
-// limitCPU ends the process if it uses maxCPU before ctx ends. RLIMIT_CPU would count all renderings together.
+// limitCPU exits the process if it uses maxCPU before ctx is done. RLIMIT_CPU is unsuitable because it would count all
+// renderings together.
 func limitCPU(ctx context.Context) {
 	used := func() time.Duration {
 		var t unix.Timespec
@@ -119,33 +121,33 @@ func limitCPU(ctx context.Context) {
 		case <-tick.C:
 		}
 	}
-	os.Exit(codeCPU)
+	os.Exit(exitCPULimit)
 }
 
-// read is a Read that asks the pool, once for each question.
+// read is a Read that forwards each distinct request to the pool once and caches the response.
 func (w *worker) read(function string, args ...string) (any, error) {
 	key := readKey(function, args)
-	a, known := w.answers[key]
+	resp, known := w.responses[key]
 	switch {
 	case known:
-		return a.decode(w.types)
+		return resp.decode(w.types)
 	case len(key) > maxArguments:
-		return nil, fmt.Errorf("the arguments have more than %d KiB", maxArguments>>10)
-	case len(w.answers) >= maxReads:
-		return nil, boundf("it reads more than %d different values", maxReads)
+		return nil, fmt.Errorf("arguments are more than %d KiB", maxArguments>>10)
+	case len(w.responses) >= maxReads:
+		return nil, limitErrorf("template reads more than %d different values", maxReads)
 	}
 	if err := w.out.Encode(message{Function: function, Args: args}); err != nil {
 		return nil, err
 	}
-	if err := w.in.Decode(&a); err != nil {
+	if err := w.in.Decode(&resp); err != nil {
 		return nil, err
 	}
-	if a.Error != "" {
-		return nil, errors.New(a.Error)
+	if resp.Error != "" {
+		return nil, errors.New(resp.Error)
 	}
-	if w.readBytes += len(key) + len(a.Data); w.readBytes > maxReadBytes {
-		return nil, boundf("it reads more than %d MiB", maxReadBytes>>20)
+	if w.readBytes += len(key) + len(resp.Data); w.readBytes > maxReadBytes {
+		return nil, limitErrorf("template reads more than %d MiB", maxReadBytes>>20)
 	}
-	w.answers[key] = a
-	return a.decode(w.types)
+	w.responses[key] = resp
+	return resp.decode(w.types)
 }
