@@ -13,18 +13,18 @@ import (
 	"github.com/hashicorp/cronexpr"
 )
 
-// Schedule is a set of cron expressions in one time zone. It is for one goroutine at a time.
+// Schedule is a set of cron expressions in one time zone. It is not safe for concurrent use.
 type Schedule struct {
-	lines []line
+	exprs []expression
 	zone  *time.Location
 }
 
-type line struct {
-	expr   *cronexpr.Expression
-	hourly bool // due in every hour of its days
+type expression struct {
+	cron   *cronexpr.Expression
+	hourly bool // whether the expression matches in every hour of the days that it selects
 }
 
-// Parse reads expressions. The zone is a name of the IANA database; "" is UTC.
+// Parse parses cron expressions. zone is an IANA time zone name; "" means UTC.
 func Parse(exprs []string, zone string) (*Schedule, error) {
 	loc, err := Zone(zone)
 	if err != nil {
@@ -32,57 +32,58 @@ func Parse(exprs []string, zone string) (*Schedule, error) {
 	}
 	s := &Schedule{zone: loc}
 	for _, text := range exprs {
-		l, err := parseLine(text)
+		e, err := parseExpression(text)
 		if err != nil {
 			return nil, err
 		}
-		s.lines = append(s.lines, l)
+		s.exprs = append(s.exprs, e)
 	}
 	return s, nil
 }
 
-// Zone finds a time zone by its name in the IANA database; "" is UTC.
+// Zone returns the time zone with the given IANA name; "" means UTC.
 func Zone(name string) (*time.Location, error) {
-	if name == "Local" { // each server has its own
-		return nil, errors.New(`"Local" is not a time zone; name it, for example "Europe/Berlin"`)
+	if name == "Local" { // the local zone may differ between servers
+		return nil, errors.New(`"Local" is not a valid time zone; use a name such as "Europe/Berlin"`)
 	}
 	loc, err := time.LoadLocation(name)
 	if err != nil {
-		return nil, fmt.Errorf(`%q is not a time zone; write "UTC", or a name such as "Europe/Berlin"`, name)
+		return nil, fmt.Errorf(`unknown time zone %q; use "UTC" or a name such as "Europe/Berlin"`, name)
 	}
 	return loc, nil
 }
 
-func parseLine(text string) (line, error) {
+func parseExpression(text string) (expression, error) {
 	fields := len(strings.Fields(text))
-	word := strings.HasPrefix(strings.TrimSpace(text), "@")
-	if !word && (fields < 5 || fields > 7) {
-		return line{}, fmt.Errorf("%q has %d fields; write 5: minute hour day month weekday, 6 with a year at the "+
-			"end, 7 with seconds in front as well, or a word such as @daily", text, fields)
+	shorthand := strings.HasPrefix(strings.TrimSpace(text), "@")
+	if !shorthand && (fields < 5 || fields > 7) {
+		return expression{}, fmt.Errorf("%q has %d fields; use 5 (minute hour day month weekday), 6 (with a trailing "+
+			"year), 7 (with leading seconds and a trailing year), or a shorthand such as @daily", text, fields)
 	}
 	expr, err := cronexpr.Parse(text)
 	switch {
-	case word && (err != nil || fields > 1):
-		return line{}, fmt.Errorf("%q is not known; there are @hourly, @daily, @weekly, @monthly and @yearly", text)
+	case shorthand && (err != nil || fields > 1):
+		return expression{}, fmt.Errorf("unknown shorthand %q; use @hourly, @daily, @weekly, @monthly or @yearly", text)
 	case err != nil:
-		return line{}, fmt.Errorf("%q: %w", text, err)
+		return expression{}, fmt.Errorf("%q: %w", text, err)
 	}
 	if field := emptyField(strings.Fields(strings.ToLower(text))); field != "" {
-		return line{}, fmt.Errorf("%q is never due: the range %s runs backwards; write two ranges", text, field)
+		return expression{}, fmt.Errorf("%q never matches: the range %s is reversed; split it into two ranges", text,
+			field)
 	}
 	first := expr.Next(time.Unix(0, 0).UTC())
 	if first.IsZero() {
-		return line{}, fmt.Errorf("%q is never due", text)
+		return expression{}, fmt.Errorf("%q never matches any date", text)
 	}
-	l := line{expr: expr, hourly: true}
-	for hour := first.Truncate(24 * time.Hour); l.hourly && hour.Day() == first.Day(); hour = hour.Add(time.Hour) {
-		l.hourly = expr.Next(hour.Add(-time.Second)).Before(hour.Add(time.Hour))
+	e := expression{cron: expr, hourly: true}
+	for hour := first.Truncate(24 * time.Hour); e.hourly && hour.Day() == first.Day(); hour = hour.Add(time.Hour) {
+		e.hourly = expr.Next(hour.Add(-time.Second)).Before(hour.Add(time.Hour))
 	}
-	return l, nil
+	return e, nil
 }
 
-// emptyField returns a field of seconds, minutes, hours or months that has only ranges that run backwards, such as
-// 22-2. cronexpr would search every second of a century for it, or panic.
+// emptyField returns a seconds, minutes, hours or months field that consists only of reversed ranges such as 22-2, or
+// "" if there is none. For such a field, cronexpr would search every second of a century, or panic.
 func emptyField(fields []string) string {
 	if len(fields) < 5 {
 		return ""
@@ -103,35 +104,35 @@ func emptyField(fields []string) string {
 func hasValues(entry string) bool {
 	entry, _, _ = strings.Cut(entry, "/")
 	first, last, isRange := strings.Cut(entry, "-")
-	return !isRange || number(first) <= number(last)
+	return !isRange || fieldValue(first) <= fieldValue(last)
 }
 
-// number is the value of a number or of the name of a month.
-func number(word string) int {
+// fieldValue returns the numeric value of a number or a month name.
+func fieldValue(word string) int {
 	for month := time.January; month <= time.December; month++ {
 		if strings.HasPrefix(word, strings.ToLower(month.String()[:3])) {
 			return int(month)
 		}
 	}
-	n, _ := strconv.Atoi(word) // cronexpr has accepted it
+	n, _ := strconv.Atoi(word) // already validated by cronexpr
 	return n
 }
 
-// Next is the first time after one at which the schedule is due; zero if there is none.
+// Next returns the first scheduled time that is later than after, or the zero time if there is none.
 func (s *Schedule) Next(after time.Time) time.Time {
 	after = after.Truncate(time.Second).In(s.zone)
 	var next time.Time
-	for _, l := range s.lines {
-		if at := l.next(after); !at.IsZero() && (next.IsZero() || at.Before(next)) {
+	for _, e := range s.exprs {
+		if at := e.next(after); !at.IsZero() && (next.IsZero() || at.Before(next)) {
 			next = at
 		}
 	}
 	return next
 }
 
-// Last is the last time after one and up to another at which the schedule was due; zero if there is none.
+// Last returns the latest scheduled time in the interval (after, until], or the zero time if there is none.
 func (s *Schedule) Last(after, until time.Time) time.Time {
-	due := func(from time.Time) bool { // between from and until
+	due := func(from time.Time) bool { // whether a scheduled time lies in (from, until]
 		at := s.Next(from)
 		return !at.IsZero() && !at.After(until)
 	}
@@ -143,37 +144,38 @@ func (s *Schedule) Last(after, until time.Time) time.Time {
 	return s.Next(after.Add(time.Duration(from) * time.Second))
 }
 
-// next looks through the spans between changes of the clock.
-func (l line) next(after time.Time) time.Time {
+// next returns the first time later than after that matches the expression. It searches each period between zone
+// transitions in turn.
+func (e expression) next(after time.Time) time.Time {
 	start, end := zoneBounds(after)
-	shown := clock(after)
-	if !l.hourly && !start.IsZero() {
-		if before := clock(start.Add(-time.Second)); before.After(shown) {
-			shown = before // the clock was set back: all up to this was there
+	wall := wallClock(after)
+	if !e.hourly && !start.IsZero() {
+		if before := wallClock(start.Add(-time.Second)); before.After(wall) {
+			wall = before // the clock was set back: skip the repeated times
 		}
 	}
 	for {
-		due := l.expr.Next(shown)
+		due := e.cron.Next(wall)
 		if due.IsZero() {
 			return due
 		}
-		at := after.Add(due.Sub(clock(after)))
+		at := after.Add(due.Sub(wallClock(after)))
 		if at.Before(start) {
-			at = start // the clock skipped it
+			at = start // the clock skipped this time
 		}
 		if end.IsZero() || at.Before(end) {
 			return at
 		}
-		if l.hourly {
-			shown = clock(end).Add(-time.Second)
+		if e.hourly {
+			wall = wallClock(end).Add(-time.Second)
 		}
 		after, start = end, end
 		_, end = zoneBounds(end)
 	}
 }
 
-// zoneBounds is Time.ZoneBounds with an end that is after the time. In years that a zone's rule stands for, Go ends the
-// last span after 365 days, also in a leap year.
+// zoneBounds is like Time.ZoneBounds but guarantees that end is later than at. For years covered by a zone's recurring
+// rule, Go ends the last period of the year after 365 days, even in a leap year.
 func zoneBounds(at time.Time) (start, end time.Time) {
 	start, end = at.ZoneBounds()
 	if !end.IsZero() && !end.After(at) {
@@ -182,8 +184,8 @@ func zoneBounds(at time.Time) (start, end time.Time) {
 	return start, end
 }
 
-// clock is what a clock shows at a time, as if that were UTC.
-func clock(at time.Time) time.Time {
+// wallClock returns the wall clock reading of at, expressed as a UTC time.
+func wallClock(at time.Time) time.Time {
 	_, offset := at.Zone()
 	return at.UTC().Add(time.Duration(offset) * time.Second)
 }

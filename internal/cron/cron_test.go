@@ -10,7 +10,7 @@ import (
 )
 
 func TestNext(t *testing.T) {
-	const ask = "2006-01-02 15:04:05"
+	const layout = "2006-01-02 15:04:05"
 	for _, c := range []struct{ exprs, zone, after, want string }{
 		{"30 2 * * *", "", "2027-03-28 00:00:00", "28T02:30:00Z 29T02:30:00Z"},
 		{"@daily", "", "2027-03-28 00:00:00", "29T00:00:00Z 30T00:00:00Z"},
@@ -25,13 +25,13 @@ func TestNext(t *testing.T) {
 		{"0 2 * * *;0 3 * * *", "Europe/Berlin", "2027-03-28 00:00:00", "28T03:00:00+02:00 29T02:00:00+02:00"},
 		{"5 * * * *", "Europe/Berlin", "2027-03-28 01:00:00", "28T01:05:00+01:00 28T03:05:00+02:00 28T04:05:00+02:00"},
 
-		// And has 02:00 to 03:00 twice on 31 October.
+		// Berlin repeats 02:00 to 03:00 on 31 October.
 		{"30 2 * * *", "Europe/Berlin", "2027-10-31 00:00:00", "31T02:30:00+02:00 01T02:30:00+01:00"},
 		{"0 */2 * * *", "Europe/Berlin", "2027-10-31 01:00:00", "31T02:00:00+02:00 31T04:00:00+01:00"},
 		{"0 3 * * *", "Europe/Berlin", "2027-10-31 01:00:00", "31T03:00:00+01:00"},
 		{"30 * * * *", "Europe/Berlin", "2027-10-31 01:59:00", "31T02:30:00+02:00 31T02:30:00+01:00 31T03:30:00+01:00"},
 
-		// Midnight is missing in Cairo on 30 April, half an hour on Lord Howe Island, a day in Samoa.
+		// Cairo skips midnight on 30 April, Lord Howe Island skips half an hour, and Samoa skipped a day.
 		{"@daily", "Africa/Cairo", "2027-04-29 12:00:00", "30T01:00:00+03:00 01T00:00:00+03:00"},
 		{"15 2 * * *", "Australia/Lord_Howe", "2027-10-02 12:00:00", "03T02:30:00+11:00 04T02:15:00+11:00"},
 		{"0 12 30 12 *", "Pacific/Apia", "2011-12-29 13:00:00", "31T00:00:00+14:00 30T12:00:00+14:00"},
@@ -41,7 +41,7 @@ func TestNext(t *testing.T) {
 			t.Errorf("%s: %v", c.exprs, err)
 			continue
 		}
-		at, err := time.ParseInLocation(ask, c.after, s.zone)
+		at, err := time.ParseInLocation(layout, c.after, s.zone)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -58,11 +58,11 @@ func TestNext(t *testing.T) {
 	}
 }
 
-func TestParseRefuses(t *testing.T) {
+func TestParseErrors(t *testing.T) {
 	for expr, want := range map[string]string{
 		"": "0 fields", "* * * *": "4 fields", "* * * * * * * *": "8 fields", "TZ=UTC 0 0 * * *": "syntax error",
-		"61 * * * *": "'61'", "@every 5m": "there are @hourly", "@reboot": "there are @hourly",
-		"0 0 31 2 *": "never due", "5-1 * * * *": "never due",
+		"61 * * * *": "'61'", "@every 5m": "use @hourly", "@reboot": "use @hourly",
+		"0 0 31 2 *": "never matches", "5-1 * * * *": "never matches",
 	} {
 		if _, err := Parse([]string{expr}, ""); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %s", expr, err, want)
@@ -75,9 +75,9 @@ func TestParseRefuses(t *testing.T) {
 	}
 }
 
-// TestEachSlotOnce walks over both changes of the clock minute by minute, and compares.
+// TestEachSlotOnce compares Next and Last with a minute-by-minute reference across both daylight saving transitions.
 func TestEachSlotOnce(t *testing.T) {
-	changes := []time.Time{ // in Berlin, New York, and on Lord Howe Island, there by half an hour
+	changes := []time.Time{ // Berlin, New York, and Lord Howe Island (which shifts by half an hour)
 		time.Date(2027, 3, 28, 1, 0, 0, 0, time.UTC), time.Date(2027, 10, 31, 1, 0, 0, 0, time.UTC),
 		time.Date(2027, 3, 14, 7, 0, 0, 0, time.UTC), time.Date(2027, 11, 7, 6, 0, 0, 0, time.UTC),
 		time.Date(2027, 10, 2, 15, 30, 0, 0, time.UTC), time.Date(2027, 4, 3, 15, 0, 0, 0, time.UTC),
@@ -85,23 +85,23 @@ func TestEachSlotOnce(t *testing.T) {
 	zones := []string{"Europe/Berlin", "Europe/Berlin", "America/New_York", "America/New_York", "Australia/Lord_Howe",
 		"Australia/Lord_Howe"}
 	rapid.Check(t, func(t *rapid.T) {
-		which := rapid.IntRange(0, len(changes)-1).Draw(t, "change")
+		i := rapid.IntRange(0, len(changes)-1).Draw(t, "change")
 		hour := rapid.SampledFrom([]string{"*", "*/2", "2", "3", "1-3", "0,2"}).Draw(t, "hour")
 		minute := rapid.SampledFrom([]string{"0", "*/15", "7,30", "59"}).Draw(t, "minute")
 		expr := fmt.Sprintf("%s %s * * *", minute, hour)
-		s, err := Parse([]string{expr}, zones[which])
+		s, err := Parse([]string{expr}, zones[i])
 		if err != nil {
 			t.Fatal(err)
 		}
-		from := changes[which].Add(-5 * time.Hour)
-		to := changes[which].Add(5 * time.Hour)
-		want := walk(s, from, to)
+		from := changes[i].Add(-5 * time.Hour)
+		to := changes[i].Add(5 * time.Hour)
+		want := referenceTimes(s, from, to)
 		var got []time.Time
 		for at := s.Next(from); !at.After(to); at = s.Next(at) {
 			got = append(got, at)
 		}
 		if fmt.Sprint(got) != fmt.Sprint(want) {
-			t.Fatalf("%s in %s:\ngot  %v\nwant %v", expr, zones[which], got, want)
+			t.Fatalf("%s in %s:\ngot  %v\nwant %v", expr, zones[i], got, want)
 		}
 		until := from.Add(time.Duration(rapid.IntRange(0, 600).Draw(t, "minutes")) * time.Minute)
 		var last time.Time
@@ -111,22 +111,22 @@ func TestEachSlotOnce(t *testing.T) {
 			}
 		}
 		if got := s.Last(from, until); !got.Equal(last) {
-			t.Fatalf("%s in %s: last up to %s is %s, want %s", expr, zones[which], until.In(s.zone), got, last)
+			t.Fatalf("%s in %s: last up to %s is %s, want %s", expr, zones[i], until.In(s.zone), got, last)
 		}
 	})
 }
 
-// walk looks at the clock every minute: a slot is due when the clock first shows its time or a later one, and of what
-// is due every hour whenever it shows its time.
-func walk(s *Schedule, from, to time.Time) (due []time.Time) {
-	l := s.lines[0]
-	matches := func(shown time.Time) bool { return l.expr.Next(shown.Add(-time.Second)).Equal(shown) }
-	latest := clock(from.In(s.zone))
+// referenceTimes computes the scheduled times by checking the wall clock every minute. A slot is due when the clock
+// first reaches or passes it. For an hourly expression, a slot is due whenever the clock matches it.
+func referenceTimes(s *Schedule, from, to time.Time) (due []time.Time) {
+	e := s.exprs[0]
+	matches := func(wall time.Time) bool { return e.cron.Next(wall.Add(-time.Second)).Equal(wall) }
+	latest := wallClock(from.In(s.zone))
 	for at := from.Add(time.Minute); !at.After(to); at = at.Add(time.Minute) {
 		at := at.In(s.zone)
-		shown := clock(at)
-		hit := l.hourly && matches(shown)
-		for !l.hourly && latest.Before(shown) {
+		wall := wallClock(at)
+		hit := e.hourly && matches(wall)
+		for !e.hourly && latest.Before(wall) {
 			latest = latest.Add(time.Minute)
 			hit = hit || matches(latest)
 		}
@@ -137,7 +137,7 @@ func walk(s *Schedule, from, to time.Time) (due []time.Time) {
 	return due
 }
 
-func TestLastAfterALongTime(t *testing.T) {
+func TestLastOverLongInterval(t *testing.T) {
 	s, err := Parse([]string{"* * * * * * *"}, "")
 	if err != nil {
 		t.Fatal(err)

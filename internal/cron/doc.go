@@ -1,7 +1,9 @@
-// Package cron says when a schedule of cron expressions is due, by the clock of a time zone.
+// Package cron evaluates cron schedules in a time zone.
 //
-// Expressions have 5 to 7 fields: [second] minute hour day month weekday [year], where the sixth of six is the year; or
-// they are @hourly, @daily, @weekly, @monthly or @yearly. Where a clock is set forward or back, a slot is due at the
-// first moment at which the clock shows its time or a later one: what is skipped runs right after, what comes twice
-// runs once. A line that is due in every hour goes on by the time that passes instead.
+// An expression has 5 to 7 fields: [second] minute hour day month weekday [year]. If there are six, the last is the
+// year. The shorthands @hourly, @daily, @weekly, @monthly and @yearly are also accepted.
+//
+// Across a daylight saving transition, a slot is due when the wall clock first reaches or passes it: a skipped time
+// runs immediately after the transition, and a repeated time runs once. An expression that matches every hour follows
+// elapsed time instead.
 package cron

@@ -17,7 +17,7 @@ func FuzzParse(f *testing.F) {
 		}
 		now := time.Unix(int64(seconds), 0)
 		if next := s.Next(now); !next.IsZero() && !next.After(now) {
-			t.Fatalf("after %s comes %s", now, next)
+			t.Fatalf("Next(%s) = %s, want a later time", now, next)
 		}
 	})
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestLastDayOfALeapYear(t *testing.T) {
+func TestLastDayOfLeapYear(t *testing.T) {
 	for expr, want := range map[string]string{
 		"0 0 29 2 * 2096":   "2096-02-29T00:00:00+01:00",
 		"0 12 31 12 * 2040": "2040-12-31T12:00:00+01:00",
@@ -24,9 +24,9 @@ func TestLastDayOfALeapYear(t *testing.T) {
 	}
 }
 
-func TestBackwardRanges(t *testing.T) {
+func TestReversedRanges(t *testing.T) {
 	for _, expr := range []string{"5-1 * * * *", "* 22-2 * * *", "* * * DEC-feb/2,5-1 *", "5-1 * * * * * *"} {
-		if _, err := Parse([]string{expr}, ""); err == nil || !strings.Contains(err.Error(), "runs backwards") {
+		if _, err := Parse([]string{expr}, ""); err == nil || !strings.Contains(err.Error(), "is reversed") {
 			t.Errorf("%s: %v", expr, err)
 		}
 	}

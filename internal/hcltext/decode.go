@@ -10,31 +10,32 @@ import (
 	"github.com/hashicorp/hcl/v2"
 )
 
-// File is a file that somebody wrote.
+// File describes a user-written file, for use in diagnostics.
 type File struct {
-	Name string // as diagnostics call it
-	What string // what it should be: "a job file"
-	Help string // a sentence for whoever passes something else
+	Name string // file name shown in diagnostics
+	What string // expected kind of file, such as "a job file"
+	Help string // hint shown when the file is of another kind
 }
 
-// Decode returns the text of a file in UTF-8, without a byte-order mark and with \n at the end of each line. There is
-// one diagnostic when it is no text, or in an encoding that nothing in the file tells.
+// Decode converts the contents of a file to UTF-8 with
+// line endings and no byte order mark. It returns a single diagnostic if the file is binary or its encoding cannot be
+// detected.
 func (f File) Decode(data []byte) ([]byte, hcl.Diagnostics) {
-	if what := packed(data); what != "" {
-		return nil, f.Is(what)
+	if actual := binaryKind(data); actual != "" {
+		return nil, f.Is(actual)
 	}
 	text := data
 	if rest, marked := bytes.CutPrefix(data, []byte("\xef\xbb\xbf")); marked {
 		text = rest
-	} else if order, skip := wide(data); order != nil {
+	} else if order, skip := detectUTF16(data); order != nil {
 		text = fromUTF16(data[skip:], order)
 	}
 	if i := bytes.IndexByte(text, 0); i >= 0 {
 		return nil, f.Is("a binary file")
 	}
-	if i := badUTF8(text); i >= 0 {
-		return text, f.problem(text, i, "The file is not in UTF-8",
-			fmt.Sprintf("Save it as UTF-8 in your editor. The first wrong byte is 0x%x.", text[i]))
+	if i := indexInvalidUTF8(text); i >= 0 {
+		return text, f.errorAt(text, i, "Invalid UTF-8",
+			fmt.Sprintf("Save the file as UTF-8. The first invalid byte is 0x%x.", text[i]))
 	}
 	if !bytes.ContainsRune(text, '\r') {
 		return text, nil
@@ -46,9 +47,10 @@ func (f File) Decode(data []byte) ([]byte, hcl.Diagnostics) {
 	return text, nil
 }
 
-// wide finds the byte order of UTF-16 and the length of its mark. Files without one begin with a letter of ASCII, half
-// of which is a zero.
-func wide(data []byte) (order binary.ByteOrder, skip int) {
+// detectUTF16 returns the byte order of UTF-16 data and the length of its byte order mark, or a nil order if data is
+// not UTF-16. A file without a mark is recognized by its first character, which is assumed to be ASCII and so contains
+// a zero byte.
+func detectUTF16(data []byte) (order binary.ByteOrder, skip int) {
 	if len(data) < 2 {
 		return nil, 0
 	}
@@ -74,7 +76,7 @@ func fromUTF16(data []byte, order binary.ByteOrder) []byte {
 	return []byte(string(utf16.Decode(units)))
 }
 
-func badUTF8(text []byte) int {
+func indexInvalidUTF8(text []byte) int {
 	if utf8.Valid(text) {
 		return -1
 	}
@@ -88,23 +90,23 @@ func badUTF8(text []byte) int {
 	return -1
 }
 
-// Is says that the file is something else.
-func (f File) Is(what string) hcl.Diagnostics {
+// Is returns a diagnostic reporting that the file is of the given kind rather than the expected one.
+func (f File) Is(actual string) hcl.Diagnostics {
 	help := f.Help
-	if what == compose && f.What == JobFile {
+	if actual == compose && f.What == JobFile {
 		name := f.Name
 		if name == "<stdin>" {
 			name = "compose.yml"
 		}
-		help = "Make one of it: drover convert " + name + " -o job.nomad.hcl"
+		help = "To convert it, run: drover convert " + name + " -o job.nomad.hcl"
 	}
-	return f.problem(nil, 0, "This is "+what+", not "+f.What, help)
+	return f.errorAt(nil, 0, "This is "+actual+", not "+f.What, help)
 }
 
-// problem is one diagnostic at a byte of the text.
-func (f File) problem(text []byte, at int, summary, detail string) hcl.Diagnostics {
-	before := text[:at]
-	start := hcl.Pos{Line: 1 + bytes.Count(before, []byte("\n")), Byte: at,
+// errorAt returns a single error diagnostic located at a byte offset in text.
+func (f File) errorAt(text []byte, offset int, summary, detail string) hcl.Diagnostics {
+	before := text[:offset]
+	start := hcl.Pos{Line: 1 + bytes.Count(before, []byte("\n")), Byte: offset,
 		Column: 1 + utf8.RuneCount(before[bytes.LastIndexByte(before, '\n')+1:])}
 	end := start
 	end.Byte, end.Column = start.Byte+1, start.Column+1

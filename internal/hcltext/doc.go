@@ -1,7 +1,7 @@
-// Package hcltext reads the files that people write in HCL, as they, their editors and their systems save them: in
-// UTF-8 with or without a mark, in UTF-16, with any line ends, with names in quotes. What is no HCL it calls by its
-// name, because "invalid expression" helps nobody who has passed a Compose file.
+// Package hcltext decodes and parses hand-written HCL files. It accepts UTF-8 with or without a byte order mark,
+// UTF-16, any line endings, and quoted names. When a file is not HCL, it reports what kind of file it is, because
+// "invalid expression" does not help a user who passed a Compose file.
 //
-// It owns text and syntax. What the names in a file mean is for those who read it. It is a leaf that every room may
-// import. To recognise another program's file, add it to kinds.go.
+// The package handles only encoding and syntax; its callers interpret the contents. Any package may import it. To
+// recognize another program's file format, add it to kinds.go.
 package hcltext

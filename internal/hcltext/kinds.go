@@ -8,11 +8,11 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 )
 
-// packed names a file that is no text by how it begins.
-func packed(data []byte) string {
+// binaryKind identifies a binary file format by its magic number. It returns "" if the format is not recognized.
+func binaryKind(data []byte) string {
 	for _, p := range [][2]string{
 		{"\x1f\x8b", "a gzip archive"}, {"PK\x03\x04", "a zip archive"}, {"\x28\xb5\x2f\xfd", "a zstd archive"},
-		{"BZh", "a bzip2 archive"}, {"\xfd7zXZ", "an xz archive"}, {"\x7fELF", "a program"},
+		{"BZh", "a bzip2 archive"}, {"\xfd7zXZ", "an xz archive"}, {"\x7fELF", "an executable"},
 		{"%PDF-", "a PDF document"},
 	} {
 		if bytes.HasPrefix(data, []byte(p[0])) {
@@ -22,25 +22,27 @@ func packed(data []byte) string {
 	return ""
 }
 
-// kind is a sort of file that has another syntax: how its first line with a content looks, and another one.
-type kind struct{ name, first, also string }
+// kind describes a file format other than HCL. firstLine is a regular expression for the first significant line, and
+// content is one that must match somewhere in the file.
+type kind struct{ name, firstLine, content string }
 
-// compose is the kind that has a command to make a job file of it.
+// compose is the kind of file that `drover convert` can turn into a job file. Package jobspecs/compose compares the
+// result of Kind with this text and with "a YAML file".
 const compose = "a Compose file"
 
-// kinds are the files that people mistake for HCL, the most telling first. The first line decides, because HCL may hold
-// any of them in a string.
+// kinds returns the formats that users mistake for HCL, most specific first. Detection relies on the first line,
+// because an HCL file may embed any of these formats in a string.
 func kinds() []kind {
 	const yaml = `^(---|- |["'\w./-]+\s*:(\s|$))`
 	const yamlOrJSON = yaml + `|^\{`
 	return []kind{
-		{"text between lines of ```", "^```", ""},
+		{"a Markdown code block (```)", "^```", ""},
 		{"a web page", `(?i)^<(!doctype html|html)`, ""},
 		{"an XML file", `^<\?xml`, ""},
 		{"a Kubernetes manifest", yamlOrJSON, `(?m)^["{ ]*apiVersion"?\s*:`},
 		{compose, yamlOrJSON, `(?m)^(services|[{ ]*"services")\s*:`},
 		{"a YAML file", yaml, ""},
-		{"a template of Levant or Nomad Pack", "", `\[\[-?\s*(\.\w|if |range |template |var ")`},
+		{"a Levant or Nomad Pack template", "", `\[\[-?\s*(\.\w|if |range |template |var ")`},
 		{"a systemd unit", `^\[`, `(?m)^\[(Unit|Service|Install|Socket|Timer|Container|Pod|Kube|Volume|Network)\]`},
 		{"a TOML file", `^\[\[?[\w."-]+\]\]?\s*(#.*)?$`, ""},
 		{"a TOML file", `^[\w."-]+\s*=`, `(?m)^\[\[?[\w."-]+\]\]?\s*(#.*)?$`},
@@ -48,21 +50,22 @@ func kinds() []kind {
 	}
 }
 
-// Kind names what a text is that is no HCL: "a Compose file". It is "" where nothing tells.
+// Kind describes the format of a file that is not HCL, such as "a Compose file". It returns "" if the format is not
+// recognized.
 func Kind(text []byte) string {
 	if bytes.HasPrefix(text, []byte("#!")) {
 		return "a script"
 	}
 	first := firstLine(text)
 	for _, k := range kinds() {
-		if regexp.MustCompile(k.first).MatchString(first) && regexp.MustCompile(k.also).Match(text) {
+		if regexp.MustCompile(k.firstLine).MatchString(first) && regexp.MustCompile(k.content).Match(text) {
 			return k.name
 		}
 	}
 	return ""
 }
 
-// firstLine is the first line that is more than a comment.
+// firstLine returns the first line that is neither blank nor a comment.
 func firstLine(text []byte) string {
 	for line := range strings.Lines(string(text)) {
 		if line = strings.TrimSpace(line); line != "" && line[0] != '#' && !strings.HasPrefix(line, "//") {
@@ -72,17 +75,18 @@ func firstLine(text []byte) string {
 	return ""
 }
 
-// The kinds of files in HCL that this program has commands for.
+// Kinds of HCL files that Drover's commands read.
 const (
 	JobFile     = "a job file"
-	AgentConfig = "the configuration of an agent"
-	PoolFile    = "a node pool's file"
-	VolumeFile  = "a volume's file"
+	AgentConfig = "an agent configuration file"
+	PoolFile    = "a node pool file"
+	VolumeFile  = "a volume file"
 	PolicyFile  = "an access policy"
 	QuotaFile   = "a quota file"
 )
 
-// KindOf names a file in HCL by the names at its top: "a Terraform configuration". It is "" where nothing tells.
+// KindOf describes an HCL file, such as "a Terraform configuration", based on its top-level names. It returns "" if the
+// file is not recognized.
 func KindOf(body *hclsyntax.Body) string {
 	for _, k := range []struct{ name, blocks, attributes string }{
 		{JobFile, "job", ""},

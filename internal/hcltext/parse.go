@@ -13,90 +13,93 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 )
 
-// Parse reads text that Decode returned. It takes names in quotes and with dots, as the first version of HCL did. Where
-// the library would stumble over what follows from one mistake, there is one diagnostic. There may be a body beside
-// errors: it tells what else is wrong.
+// Parse parses text returned by Decode. Like HCL 1, it accepts quoted and dotted names. Where one mistake would cause a
+// cascade of errors in the HCL parser, Parse returns a single diagnostic. It may return a body along with errors, so
+// that the caller can report further problems.
 func (f File) Parse(text []byte) (*hclsyntax.Body, hcl.Diagnostics) {
-	if !bytes.HasSuffix(text, []byte("\n")) { // the marker that ends a heredoc needs one
+	if !bytes.HasSuffix(text, []byte("\n")) { // a heredoc's closing marker needs a newline
 		text = append(bytes.Clone(text), '\n')
 	}
 	file, diags := hclsyntax.ParseConfig(text, f.Name, hcl.InitialPos)
 	if !diags.HasErrors() {
 		return file.Body.(*hclsyntax.Body), diags
 	}
-	tokens, strange := hclsyntax.LexConfig(text, f.Name, hcl.InitialPos)
+	tokens, lexDiags := hclsyntax.LexConfig(text, f.Name, hcl.InitialPos)
 	if q := unquote(text, tokens); q.found {
-		again, rest := hclsyntax.ParseConfig(q.text, f.Name, hcl.InitialPos)
-		diags = rest
-		if !rest.HasErrors() {
-			body := again.Body.(*hclsyntax.Body)
+		reparsed, reparseDiags := hclsyntax.ParseConfig(q.text, f.Name, hcl.InitialPos)
+		diags = reparseDiags
+		if !reparseDiags.HasErrors() {
+			body := reparsed.Body.(*hclsyntax.Body)
 			return body, q.restore(body)
 		}
 	}
-	if what := Kind(text); what != "" {
-		return nil, f.Is(what)
+	if actual := Kind(text); actual != "" {
+		return nil, f.Is(actual)
 	}
 	if strings.HasPrefix(firstLine(text), "{") {
 		return nil, f.Is("JSON with a comment")
 	}
 	if i := bytes.Index(text, []byte("\n<<<<<<< ")); i >= 0 {
-		return nil, f.problem(text, i+1, "There is a merge conflict", "Settle it, and remove the lines of git.")
+		return nil, f.errorAt(text, i+1, "Unresolved merge conflict",
+			"Resolve the conflict and remove the conflict markers.")
 	}
 	if d := badHeredoc(text, tokens); d != nil {
 		return nil, hcl.Diagnostics{d}
 	}
 	if all := f.strayDirectives(text, tokens); all != nil {
-		return f.without(text, all), all
+		return f.parseIgnoring(text, all), all
 	}
-	if strange.HasErrors() { // what the parser says follows from that
-		diags = strange
+	if lexDiags.HasErrors() { // parser errors are a consequence of lexer errors
+		diags = lexDiags
 	}
 	for _, d := range diags {
-		explain(text, d)
+		addHint(text, d)
 	}
 	return nil, diags
 }
 
-// explain says of some mistakes what to write instead.
-func explain(text []byte, d *hcl.Diagnostic) {
+// addHint rewrites the diagnostics for common mistakes to suggest a fix. The summaries that it matches are those of the
+// HCL library.
+func addHint(text []byte, d *hcl.Diagnostic) {
 	if d.Subject == nil {
 		return
 	}
-	at := *d.Subject
+	subject := *d.Subject
 	switch d.Summary {
 	case "Invalid escape sequence":
-		if at.End.Byte <= len(text) {
-			d.Detail = fmt.Sprintf(`A backslash is written twice: "\%s".`, text[at.Start.Byte:at.End.Byte])
+		if subject.End.Byte <= len(text) {
+			d.Detail = fmt.Sprintf(`To write a literal backslash, double it: "\%s".`, text[subject.Start.Byte:subject.End.Byte])
 		}
 	case "Invalid character":
-		r, _ := utf8.DecodeRune(text[min(at.Start.Byte, len(text)):])
+		r, _ := utf8.DecodeRune(text[min(subject.Start.Byte, len(text)):])
 		if unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) {
-			d.Detail = fmt.Sprintf("%U looks like a space or like nothing, and is neither. Type a plain space.", r)
+			d.Detail = fmt.Sprintf("%U is an invisible character that HCL does not accept. Replace it with a plain "+
+				"space.", r)
 		} else if r == '$' {
-			d.Summary = "There is a ${ within another one"
-			d.Detail = "Write the name as a whole."
+			d.Summary = "Nested interpolation"
+			d.Detail = "A ${ cannot appear inside another one. Write out the full name."
 		}
 	case "Invalid string literal":
 		if strings.HasPrefix(d.Detail, "Template sequences are not allowed") {
-			d.Summary = "A label is plain text"
-			d.Detail = `To have a value in the name of a job, write id = "…" in it.`
+			d.Summary = "Invalid block label"
+			d.Detail = `Labels cannot contain expressions. To compute a job's name, set id = "…" in the job block.`
 		}
 	case "Invalid single-argument block definition":
-		d.Summary = "The block does not end on this line"
-		d.Detail = "Begin a new line after its opening brace."
+		d.Summary = "Invalid single-line block"
+		d.Detail = "Start a new line after the opening brace."
 	case "Invalid multi-line string":
-		if bytes.HasSuffix(text[:min(at.Start.Byte, len(text))], []byte(`\"`)) {
-			d.Summary = "The string has no end"
-			d.Detail = `A backslash before the quote makes it a part of the string; a backslash is written twice: "\\".`
+		if bytes.HasSuffix(text[:min(subject.Start.Byte, len(text))], []byte(`\"`)) {
+			d.Summary = "Unterminated string"
+			d.Detail = `The backslash escapes the closing quote. To write a literal backslash, double it: "\\".`
 		}
 	}
 }
 
-// directive is how one begins in text; "%%{" is how "%{" is written.
+// directive matches the start of a template directive, including any leading % that escapes it.
 var directive = regexp.MustCompile(`(%*)%\{~?[ \t]*(\w*)`)
 
-// strayDirectives finds each %{ that is meant as text, as the patterns of other programs have it.
-func (f File) strayDirectives(text []byte, tokens hclsyntax.Tokens) (all hcl.Diagnostics) {
+// strayDirectives returns a diagnostic for each %{ that is meant literally, as in the patterns of other programs.
+func (f File) strayDirectives(text []byte, tokens hclsyntax.Tokens) (diags hcl.Diagnostics) {
 	known := func(word string) bool {
 		return slices.Contains([]string{"if", "else", "endif", "for", "endfor"}, word)
 	}
@@ -105,18 +108,19 @@ func (f File) strayDirectives(text []byte, tokens hclsyntax.Tokens) (all hcl.Dia
 	}
 	for _, m := range directive.FindAllSubmatchIndex(text, -1) {
 		if m[3]-m[2] == 0 && !known(string(text[m[4]:m[5]])) {
-			all = append(all, f.problem(text, m[0], "This begins a directive of HCL", "For the text %{ write %%{.")...)
+			diags = append(diags, f.errorAt(text, m[0], "Invalid template directive",
+				"To write a literal %{, escape it as %%{.")...)
 		}
 	}
-	return all
+	return diags
 }
 
-// without is the file as if there were no stray directives, so that what else is wrong can be told with them; nil where
-// it has other mistakes of its syntax.
-func (f File) without(text []byte, directives hcl.Diagnostics) *hclsyntax.Body {
+// parseIgnoring parses text as if the stray directives were absent, so that other problems can be reported along with
+// them. It returns nil if the text has other syntax errors.
+func (f File) parseIgnoring(text []byte, directives hcl.Diagnostics) *hclsyntax.Body {
 	text = bytes.Clone(text)
 	for _, d := range directives {
-		text[d.Subject.Start.Byte+1] = '(' // in place of the brace, so that everything stays where it is
+		text[d.Subject.Start.Byte+1] = '(' // replace the brace, preserving all positions
 	}
 	body, diags := f.Parse(text)
 	if diags.HasErrors() {
@@ -125,8 +129,8 @@ func (f File) without(text []byte, directives hcl.Diagnostics) *hclsyntax.Body {
 	return body
 }
 
-// badHeredoc finds the beginning of a heredoc that the library does not take for one. Two signs < behind each other are
-// nothing else in HCL.
+// badHeredoc returns a diagnostic for a malformed heredoc marker, or nil if there is none. Two adjacent < tokens have
+// no other meaning in HCL.
 func badHeredoc(text []byte, tokens hclsyntax.Tokens) *hcl.Diagnostic {
 	for i := 1; i < len(tokens); i++ {
 		a, b := tokens[i-1], tokens[i]
@@ -134,22 +138,22 @@ func badHeredoc(text []byte, tokens hclsyntax.Tokens) *hcl.Diagnostic {
 			continue
 		}
 		rest, _, _ := bytes.Cut(text[b.Range.End.Byte:], []byte("\n"))
-		mark := bytes.TrimLeft(rest, "- \t'\"")
-		if n := bytes.IndexFunc(mark, func(r rune) bool { return !isName(r) }); n >= 0 {
-			mark = mark[:n]
+		marker := bytes.TrimLeft(rest, "- \t'\"")
+		if n := bytes.IndexFunc(marker, func(r rune) bool { return !isNameRune(r) }); n >= 0 {
+			marker = marker[:n]
 		}
-		if len(mark) == 0 {
-			mark = []byte("EOT")
+		if len(marker) == 0 {
+			marker = []byte("EOT")
 		}
-		at := hcl.RangeBetween(a.Range, b.Range)
-		at.End.Byte = at.End.Byte + len(rest)
-		at.End.Column = at.End.Column + len([]rune(string(rest)))
-		d := &hcl.Diagnostic{Severity: hcl.DiagError, Subject: &at, Summary: "This does not begin a heredoc",
-			Detail: fmt.Sprintf("Write <<%s at the end of the line, with nothing between or behind.", mark)}
-		if bytes.Equal(bytes.TrimSpace(bytes.TrimPrefix(rest, []byte("-"))), mark) {
+		subject := hcl.RangeBetween(a.Range, b.Range)
+		subject.End.Byte = subject.End.Byte + len(rest)
+		subject.End.Column = subject.End.Column + len([]rune(string(rest)))
+		d := &hcl.Diagnostic{Severity: hcl.DiagError, Subject: &subject, Summary: "Invalid heredoc marker",
+			Detail: fmt.Sprintf("Write <<%s at the end of the line, without spaces, quotes or trailing text.", marker)}
+		if bytes.Equal(bytes.TrimSpace(bytes.TrimPrefix(rest, []byte("-"))), marker) {
 			d.Detail = fmt.Sprintf("Remove the space after <<%s.", bytes.TrimSpace(rest))
 			if rest[0] == ' ' || rest[0] == '\t' {
-				d.Detail = fmt.Sprintf("Remove the space between << and %s.", mark)
+				d.Detail = fmt.Sprintf("Remove the space between << and %s.", marker)
 			}
 		}
 		return d
@@ -157,6 +161,6 @@ func badHeredoc(text []byte, tokens hclsyntax.Tokens) *hcl.Diagnostic {
 	return nil
 }
 
-func isName(r rune) bool {
+func isNameRune(r rune) bool {
 	return r == '_' || r == '-' || r >= '0' && r <= '9' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r > 0x7f
 }

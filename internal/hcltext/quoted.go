@@ -10,17 +10,17 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 )
 
-// unquoted is text in which names that were in quotes, or with dots, are bare, each as long as before, so that places
-// stay right.
+// unquoted is a text in which quoted and dotted names were replaced by identifiers. Each replacement is padded to the
+// original length, so that positions remain valid.
 type unquoted struct {
 	text  []byte
-	found bool              // there is one
-	names map[string]string // by what stands for them
-	next  int64             // number of the next word that stands for a name
+	found bool              // whether any name was replaced
+	names map[string]string // original names by identifier
+	next  int64             // number of the next placeholder identifier
 }
 
-// unquote finds the names that begin an item of a block in quotes or with dots: "rack" = "1", node.name = "a". Names
-// within { } that are a value are left alone, because the library takes those.
+// unquote replaces the quoted and dotted names of attributes and blocks, as in "rack" = "1" or node.name = "a". Keys of
+// object values are left alone, because the HCL parser accepts them.
 func unquote(text []byte, tokens hclsyntax.Tokens) unquoted {
 	q := unquoted{text: bytes.Clone(text), names: map[string]string{}}
 	for _, t := range tokens {
@@ -28,29 +28,29 @@ func unquote(text []byte, tokens hclsyntax.Tokens) unquoted {
 			q.names[string(t.Bytes)] = string(t.Bytes)
 		}
 	}
-	inBlock := []bool{true} // for each open bracket whether it is a block's
-	before := hclsyntax.TokenNewline
+	inBlock := []bool{true} // for each open bracket, whether it opens a block
+	prev := hclsyntax.TokenNewline
 	for i, t := range tokens {
 		switch t.Type {
 		case hclsyntax.TokenOBrace:
-			inBlock = append(inBlock, before == hclsyntax.TokenIdent || before == hclsyntax.TokenCQuote)
+			inBlock = append(inBlock, prev == hclsyntax.TokenIdent || prev == hclsyntax.TokenCQuote)
 		case hclsyntax.TokenOBrack, hclsyntax.TokenOParen, hclsyntax.TokenTemplateInterp,
 			hclsyntax.TokenTemplateControl:
 			inBlock = append(inBlock, false)
 		case hclsyntax.TokenCBrace, hclsyntax.TokenCBrack, hclsyntax.TokenCParen, hclsyntax.TokenTemplateSeqEnd:
 			inBlock = inBlock[:max(1, len(inBlock)-1)]
 		case hclsyntax.TokenOQuote, hclsyntax.TokenIdent:
-			begins := strings.ContainsRune("\nC{", rune(before)) // a new line, a comment, a brace
-			if begins && inBlock[len(inBlock)-1] && i+3 < len(tokens) {
+			startsItem := strings.ContainsRune("\nC{", rune(prev)) // after a newline, comment or opening brace
+			if startsItem && inBlock[len(inBlock)-1] && i+3 < len(tokens) {
 				q.replace(tokens[i:])
 			}
 		}
-		before = t.Type
+		prev = t.Type
 	}
 	return q
 }
 
-// replace writes something bare in place of a name in quotes, or with dots. tokens begin with it.
+// replace substitutes an identifier for the quoted or dotted name, if any, at the start of tokens.
 func (q *unquoted) replace(tokens hclsyntax.Tokens) {
 	if tokens[0].Type == hclsyntax.TokenIdent {
 		const dot, ident = hclsyntax.TokenDot, hclsyntax.TokenIdent
@@ -59,8 +59,8 @@ func (q *unquoted) replace(tokens hclsyntax.Tokens) {
 			end += 2
 		}
 		if end > 1 && tokens[end].Type == hclsyntax.TokenEqual {
-			place := q.text[tokens[0].Range.Start.Byte:tokens[end-1].Range.End.Byte]
-			q.put(place, string(place))
+			span := q.text[tokens[0].Range.Start.Byte:tokens[end-1].Range.End.Byte]
+			q.substitute(span, string(span))
 		}
 		return
 	}
@@ -70,27 +70,27 @@ func (q *unquoted) replace(tokens hclsyntax.Tokens) {
 		return
 	}
 	if name, diags := hclsyntax.ParseStringLiteralToken(tokens[1]); !diags.HasErrors() {
-		q.put(q.text[tokens[0].Range.Start.Byte:tokens[2].Range.End.Byte], name)
+		q.substitute(q.text[tokens[0].Range.Start.Byte:tokens[2].Range.End.Byte], name)
 	}
 }
 
-// put writes something bare that stands for name.
-func (q *unquoted) put(place []byte, name string) {
+// substitute overwrites span with an identifier that represents name.
+func (q *unquoted) substitute(span []byte, name string) {
 	bare := name
 	for !hclsyntax.ValidIdentifier(bare) || q.names[bare] != "" && bare != name {
 		digits := strconv.FormatInt(q.next, 36)
 		q.next++
-		if 1+len(digits) > len(place) {
+		if 1+len(digits) > len(span) {
 			return
 		}
-		bare = "_" + strings.Repeat("0", len(place)-1-len(digits)) + digits
+		bare = "_" + strings.Repeat("0", len(span)-1-len(digits)) + digits
 	}
 	q.found, q.names[bare] = true, name
-	copy(place, bytes.Repeat([]byte(" "), len(place)))
-	copy(place, bare)
+	copy(span, bytes.Repeat([]byte(" "), len(span)))
+	copy(span, bare)
 }
 
-// restore gives the names back to what was parsed.
+// restore puts the original names back into the parsed body.
 func (q unquoted) restore(body *hclsyntax.Body) (diags hcl.Diagnostics) {
 	attributes := make(hclsyntax.Attributes, len(body.Attributes))
 	for bare, a := range body.Attributes {

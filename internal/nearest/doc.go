@@ -1,3 +1,3 @@
-// Package nearest finds the known name that an unknown one is most likely a slip of, for messages that say "did you
-// mean". It is a leaf that every room may import.
+// Package nearest finds the known name that a misspelled name most likely refers to, for "did you mean" suggestions. It
+// has no dependencies, so any package may import it.
 package nearest

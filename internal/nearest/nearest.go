@@ -5,11 +5,11 @@ import (
 	"strings"
 )
 
-// maxName bounds what is compared: whoever sends a longer name gets no suggestion, and no work is done for it.
+// maxName is the length of the longest name that gets a suggestion. It limits the work that a client can cause.
 const maxName = 128
 
-// Name returns the name closest to given, upper and lower case being the same, or "" when none is close: at most a
-// third of its letters, one to three, may differ. Of several equally close ones it is the first.
+// Name returns the element of names that is closest to given, ignoring case, or "" if none is close. A name is close if
+// the edit distance is at most a third of the length of given, clamped to between 1 and 3. Ties go to the first name.
 func Name(given string, names []string) string {
 	if len(given) > maxName {
 		return ""
@@ -23,8 +23,8 @@ func Name(given string, names []string) string {
 	return best
 }
 
-// distance counts the insertions, deletions, replacements and swaps of neighbours between a and b; it stops counting at
-// limit.
+// distance returns the number of insertions, deletions, substitutions and adjacent transpositions that turn a into b.
+// It returns early once the distance is known to be at least limit.
 func distance(a, b string, limit int) int {
 	if abs(len(a)-len(b)) >= limit {
 		return limit

@@ -12,17 +12,17 @@ import (
 	"strings"
 )
 
-// Checksum is what a file must be.
+// Checksum is the expected checksum of a file.
 type Checksum struct {
 	Type string // md5, sha1, sha256 or sha512
 	Sum  string // lower-case hexadecimal
-	List string // URL of a file that says it, instead
+	List string // URL of a checksum file, used instead of Type and Sum
 }
 
-// IsZero reports whether there is nothing to compare with.
+// IsZero reports whether no checksum is specified.
 func (c Checksum) IsZero() bool { return c == Checksum{} }
 
-// New is a hash of the checksum's type.
+// New returns a hash of the checksum's type.
 func (c Checksum) New() hash.Hash {
 	switch c.Type {
 	case "md5":
@@ -35,8 +35,8 @@ func (c Checksum) New() hash.Hash {
 	return sha256.New()
 }
 
-// byLength are the types by the length of their sums in hexadecimal.
-var byLength = map[int]string{32: "md5", 40: "sha1", 64: "sha256", 128: "sha512"}
+// typeByLength maps the length of a hexadecimal sum to its checksum type.
+var typeByLength = map[int]string{32: "md5", 40: "sha1", 64: "sha256", 128: "sha512"}
 
 func parseChecksum(text string) (Checksum, error) {
 	if text == "" {
@@ -53,17 +53,18 @@ func parseChecksum(text string) (Checksum, error) {
 		return Checksum{List: sum}, nil
 	}
 	sum = strings.ToLower(strings.TrimSpace(sum))
-	if _, err := hex.DecodeString(sum); err != nil || byLength[len(sum)] == "" || typed && byLength[len(sum)] != kind {
-		return Checksum{}, fmt.Errorf("checksum must be sha256:, sha512:, sha1: or md5: and the whole sum in "+
-			"hexadecimal, or file: and the URL of a list of sums, is %.200q", Hide(text))
+	if _, err := hex.DecodeString(sum); err != nil || typeByLength[len(sum)] == "" ||
+		typed && typeByLength[len(sum)] != kind {
+		return Checksum{}, fmt.Errorf("checksum must be sha256:, sha512:, sha1: or md5: followed by the full "+
+			"hexadecimal sum, or file: followed by the URL of a checksum file, not %.200q", Hide(text))
 	}
-	return Checksum{Type: byLength[len(sum)], Sum: sum}, nil
+	return Checksum{Type: typeByLength[len(sum)], Sum: sum}, nil
 }
 
-// Find looks up a file in a list of checksums, as sha256sum and its like write them: "sum  name", "sum *name",
-// "SHA256 (name) = sum", or a sum alone.
+// Find returns the checksum for name from a checksum file. It accepts the formats of sha256sum and similar tools: "sum
+// name", "sum *name", "SHA256 (name) = sum", or a single sum without a name.
 func Find(list, name string) (Checksum, error) {
-	var alone []Checksum
+	var unnamed []Checksum
 	for line := range strings.Lines(list) {
 		line = strings.TrimSpace(line)
 		if head, sum, ok := strings.Cut(line, ") = "); ok {
@@ -81,14 +82,14 @@ func Find(list, name string) (Checksum, error) {
 			return c, nil
 		}
 		if file == "" {
-			alone = append(alone, c)
+			unnamed = append(unnamed, c)
 		}
 	}
-	if len(alone) == 1 {
-		return alone[0], nil
+	if len(unnamed) == 1 {
+		return unnamed[0], nil
 	}
-	if len(alone) > 1 {
-		return Checksum{}, errors.New("it has several checksums without names")
+	if len(unnamed) > 1 {
+		return Checksum{}, errors.New("found multiple checksums without file names")
 	}
-	return Checksum{}, fmt.Errorf("it has no checksum of %s", name)
+	return Checksum{}, fmt.Errorf("no checksum found for %s", name)
 }

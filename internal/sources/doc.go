@@ -1,3 +1,3 @@
-// Package sources reads what an artifact of a job file is to be fetched from, as users of this field write it: URLs,
-// git:: in front of them, //path behind them, options in a map or in the query. It only reads: nothing is asked.
+// Package sources parses artifact sources in the syntax of Nomad job files: a URL with an optional prefix such as
+// git::, an optional //subdirectory, and options in a map or in the query string. It does not fetch anything.
 package sources

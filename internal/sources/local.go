@@ -11,15 +11,17 @@ import (
 )
 
 // ErrForbidden is wrapped by the errors for paths that a job may not read.
-var ErrForbidden = errors.New("this node does not let jobs read")
+var ErrForbidden = errors.New("this node does not allow jobs to read")
 
-// Local says which files of a node a job may name as the source of an artifact or an image. nil allows all.
+// Local restricts the host files that a job may use as the source of an artifact or an image. A nil *Local allows all
+// files.
 type Local struct {
-	Allowed []string // absolute paths; a directory stands for everything below it
-	DataDir string   // the agent's, without symbolic links; never allowed
+	Allowed []string // absolute paths; a directory includes everything below it
+	DataDir string   // the agent's data directory, with symbolic links resolved; never allowed
 }
 
-// Resolve returns the path without symbolic links, if the job may read it and everything below it.
+// Resolve returns path with symbolic links resolved. It returns an error unless the job may read the path and
+// everything below it.
 func (l *Local) Resolve(path string) (string, error) {
 	if l == nil {
 		return path, nil
@@ -42,7 +44,7 @@ func (l *Local) Resolve(path string) (string, error) {
 	return resolved, l.check(path, resolved, allowed)
 }
 
-// Open opens a path that the job may read. It does not wait for the writer of a pipe.
+// Open opens path if the job may read it. It does not block if the path is a named pipe without a writer.
 func (l *Local) Open(path string) (*os.File, error) {
 	resolved, err := l.Resolve(path)
 	if err != nil {
@@ -52,10 +54,10 @@ func (l *Local) Open(path string) (*os.File, error) {
 	if err != nil || l == nil {
 		return f, err
 	}
-	// A task that can write there may have replaced a part of the path by a link meanwhile.
+	// A task with write access may have replaced a path component with a symbolic link since Resolve.
 	opened, err := os.Readlink(fmt.Sprintf("/proc/self/fd/%d", f.Fd()))
 	if err == nil && opened != resolved {
-		err = fmt.Errorf("%s changed while it was opened", path)
+		err = fmt.Errorf("%s changed while it was being opened", path)
 	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
@@ -63,15 +65,15 @@ func (l *Local) Open(path string) (*os.File, error) {
 	return f, nil
 }
 
-func (l *Local) check(written, path string, allowed []string) error {
+func (l *Local) check(original, path string, allowed []string) error {
 	switch {
 	case !filepath.IsAbs(path):
-		return fmt.Errorf("%w %q: the path must be absolute", ErrForbidden, written)
+		return fmt.Errorf("%w %q: the path must be absolute", ErrForbidden, original)
 	case l.DataDir != "" && (within(path, l.DataDir) || within(l.DataDir, path)):
-		return fmt.Errorf("%w %s: it overlaps the agent's data directory", ErrForbidden, written)
+		return fmt.Errorf("%w %s: it overlaps the agent's data directory", ErrForbidden, original)
 	case !slices.ContainsFunc(allowed, func(dir string) bool { return within(path, filepath.Clean(dir)) }):
-		return fmt.Errorf("%w the host path %s; its agent's configuration would have to list it, and the targets of "+
-			"its links, in drivers { containerd { allow_files = […] } }", ErrForbidden, written)
+		return fmt.Errorf("%w the host path %s; add the path and the targets of its symbolic links to drivers { "+
+			"containerd { allow_files = […] } } in the agent configuration", ErrForbidden, original)
 	}
 	return nil
 }

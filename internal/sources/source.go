@@ -16,7 +16,7 @@ import (
 	"github.com/drover-io/drover/internal/nearest"
 )
 
-// Kind is how a source is fetched.
+// Kind specifies how a source is fetched.
 type Kind string
 
 // Kinds of sources.
@@ -26,49 +26,52 @@ const (
 	Git  Kind = "git"
 )
 
-// Source is where an artifact comes from.
+// Source is the parsed location of an artifact.
 type Source struct {
 	Kind     Kind
 	URL      *url.URL
-	Name     string   // of a single file
-	Archive  string   // one of the archives below; "" is not unpacked
-	Sub      string   // only this part of the archive or repository
-	Checksum Checksum // of the file, before it is unpacked
-	Ref      string   // of git: a branch, a tag or a commit
-	Depth    int      // of git: so many commits; 0 means all
-	SSHKey   string   // of git: a private key in base64
+	Name     string   // file name, for a single file
+	Archive  string   // an element of archives; "" if the file is not unpacked
+	Sub      string   // subdirectory to extract from the archive or repository
+	Checksum Checksum // checksum of the file before unpacking
+	Ref      string   // git only: branch, tag or commit
+	Depth    int      // git only: number of commits to fetch; 0 means all
+	SSHKey   string   // git only: base64-encoded private key
 }
 
-// archives are the endings of files that are unpacked. Those with "tar" and zip hold many files, the others one.
+// archives lists the extensions of files that are unpacked. The tar and zip formats hold many files; the others hold
+// one.
 var archives = []string{"tar.gz", "tar.bz2", "tar.xz", "tar.zst", "tar", "zip", "gz", "bz2", "xz", "zst"}
 
-// short are other endings for the same.
-var short = map[string]string{"tgz": "tar.gz", "tbz2": "tar.bz2", "tbz": "tar.bz2", "txz": "tar.xz", "tzst": "tar.zst"}
+// archiveAliases maps abbreviated extensions to elements of archives.
+var archiveAliases = map[string]string{"tgz": "tar.gz", "tbz2": "tar.bz2", "tbz": "tar.bz2", "txz": "tar.xz",
+	"tzst": "tar.zst"}
 
-// options are those that a source may have, by the kind that they are for; "" is all that is a file.
+// options maps each option to the kind of source that it applies to; "" means every kind except Git.
 var options = map[string]Kind{"checksum": "", "archive": "", "filename": "", "ref": Git, "depth": Git, "sshkey": Git}
 
 var (
-	forced   = regexp.MustCompile(`^([A-Za-z0-9]+)::(.*)$`)
-	scpLike  = regexp.MustCompile(`^([\w.-]+@[\w.-]+):([^/].*|/.*)$`)
-	userInfo = regexp.MustCompile(`//[^/?#]*@`)
-	unknown  = regexp.MustCompile(`\$\{[^}]*\}`)
+	forcedKind    = regexp.MustCompile(`^([A-Za-z0-9]+)::(.*)$`)
+	scpLike       = regexp.MustCompile(`^([\w.-]+@[\w.-]+):([^/].*|/.*)$`)
+	userInfo      = regexp.MustCompile(`//[^/?#]*@`)
+	interpolation = regexp.MustCompile(`\$\{[^}]*\}`)
 )
 
-// Hide is a source as logs and events may show it: without user, password and query, where credentials stand.
+// Hide returns source in a form that is safe for logs and events. It removes the user, password and query, which may
+// contain credentials.
 func Hide(source string) string {
 	source = userInfo.ReplaceAllString(source, "//")
-	if shown, query, ok := strings.Cut(source, "?"); ok && query != "" {
-		return shown + "?…"
+	if base, query, ok := strings.Cut(source, "?"); ok && query != "" {
+		return base + "?…"
 	}
 	return source
 }
 
-// Check finds mistakes in a source whose expressions, ${…}, are not known yet.
-func Check(source string, with map[string]string) error {
+// Check validates a source that may contain ${…} expressions whose values are not yet known.
+func Check(source string, opts map[string]string) error {
 	known := map[string]string{}
-	for name, value := range with {
-		if unknown.MatchString(value) {
+	for name, value := range opts {
+		if interpolation.MatchString(value) {
 			value = ""
 		}
 		known[name] = value
@@ -76,68 +79,70 @@ func Check(source string, with map[string]string) error {
 	if strings.HasPrefix(source, "${") {
 		return checkOptions(known)
 	}
-	_, err := Parse(unknown.ReplaceAllString(source, "0"), known)
+	_, err := Parse(interpolation.ReplaceAllString(source, "0"), known)
 	return err
 }
 
-// Parse reads a source. Its errors hold no credentials.
-func Parse(source string, with map[string]string) (Source, error) {
-	if err := checkOptions(with); err != nil {
+// Parse parses a source and its options. Its errors never contain credentials.
+func Parse(source string, opts map[string]string) (Source, error) {
+	if err := checkOptions(opts); err != nil {
 		return Source{}, err
 	}
-	s, err := locate(source)
+	s, err := parseURL(source)
 	if err != nil {
 		return s, err
 	}
 	query, err := url.ParseQuery(s.URL.RawQuery)
 	if err != nil {
-		return s, errors.New("the part behind ? is not written as in a URL")
+		return s, errors.New("the query string (after ?) is malformed")
 	}
-	set := map[string]string{}
+	merged := map[string]string{}
 	for name, kind := range options {
 		if (s.Kind == Git) == (kind == Git) && query.Has(name) {
-			set[name] = query.Get(name)
+			merged[name] = query.Get(name)
 			query.Del(name)
 			s.URL.RawQuery = query.Encode()
 		}
-		if with[name] != "" {
-			set[name] = with[name]
+		if opts[name] != "" {
+			merged[name] = opts[name]
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(set)) {
+	for _, name := range slices.Sorted(maps.Keys(merged)) {
 		switch kind := options[name]; {
 		case kind == Git && s.Kind != Git:
-			return s, fmt.Errorf("%s is an option of git; write git:: in front of the source", name)
-		case kind != Git && s.Kind == Git && set[name] != "":
-			return s, fmt.Errorf("a git repository has no %s; for certain content set ref to a commit", name)
+			return s, fmt.Errorf("option %s applies only to git repositories; prefix the source with git::", name)
+		case kind != Git && s.Kind == Git && merged[name] != "":
+			return s, fmt.Errorf("option %s does not apply to git repositories; to pin the content, set ref to a "+
+				"commit", name)
 		}
 	}
 	if s.Kind == Git {
-		return s, s.repository(set)
+		return s, s.applyGitOptions(merged)
 	}
-	return s, s.file(set)
+	return s, s.applyFileOptions(merged)
 }
 
-func checkOptions(with map[string]string) error {
+func checkOptions(opts map[string]string) error {
 	names := slices.Sorted(maps.Keys(options))
-	for _, name := range slices.Sorted(maps.Keys(with)) {
+	for _, name := range slices.Sorted(maps.Keys(opts)) {
 		if _, ok := options[name]; ok {
 			continue
 		}
-		if near := nearest.Name(name, names); near != "" {
-			return fmt.Errorf("there is no option %q, did you mean %q", name, near)
+		if suggestion := nearest.Name(name, names); suggestion != "" {
+			return fmt.Errorf("unknown option %q, did you mean %q", name, suggestion)
 		}
-		return fmt.Errorf("there is no option %q, only %s; what the server is to read goes behind ? in the source",
+		return fmt.Errorf("unknown option %q (valid options: %s); put parameters for the server in the query string "+
+			"of the source",
 			name, strings.Join(names, ", "))
 	}
 	return nil
 }
 
-// locate finds out the kind and the URL.
-func locate(source string) (Source, error) {
+// parseURL determines the kind and the URL of a source.
+func parseURL(source string) (Source, error) {
 	var s Source
 	text := source
-	if m := forced.FindStringSubmatch(text); m != nil {
+	if m := forcedKind.FindStringSubmatch(text); m != nil {
 		switch k := strings.ToLower(m[1]); k {
 		case "git", "file", "http":
 			s.Kind, text = Kind(k), m[2]
@@ -148,21 +153,21 @@ func locate(source string) (Source, error) {
 		}
 	}
 	var git bool
-	if text, git = spellOut(text); git {
+	if text, git = expandShorthand(text); git {
 		s.Kind = Git
 	}
 	u, err := url.Parse(text)
 	if err != nil {
-		return s, fmt.Errorf("%q is not a URL", Hide(source)) // the error itself shows all of it
+		return s, fmt.Errorf("%q is not a URL", Hide(source)) // err would include the credentials
 	}
 	kind, ok := map[string]Kind{"http": HTTP, "https": HTTP, "file": File, "ssh": Git, "git": Git}[u.Scheme]
 	switch {
 	case u.Scheme == "":
-		return s, fmt.Errorf("must be a URL, such as https://example.org/app.tar.gz, is %q", Hide(source))
+		return s, fmt.Errorf("must be a URL, such as https://example.org/app.tar.gz, not %q", Hide(source))
 	case !ok:
 		return s, unsupported(u.Scheme + "://")
 	case kind != File && u.Host == "":
-		return s, fmt.Errorf("%q names no server", Hide(source))
+		return s, fmt.Errorf("%q has no host", Hide(source))
 	}
 	before, _, _ := strings.Cut(u.Path, "//")
 	if s.Kind == "" && kind == HTTP && strings.HasSuffix(before, ".git") {
@@ -176,12 +181,13 @@ func locate(source string) (Source, error) {
 }
 
 func unsupported(scheme string) error {
-	return fmt.Errorf("%s is not supported: sources are https, http, git and file; objects of S3 and its like have "+
-		"https addresses, signed ones too", scheme)
+	return fmt.Errorf("%s is not supported; use https, http, git or file (for S3 and similar stores, use an https "+
+		"URL, which may be presigned)", scheme)
 }
 
-// spellOut makes URLs of what people write for short. git says that it can be nothing else.
-func spellOut(text string) (full string, git bool) {
+// expandShorthand converts absolute paths, scp-style addresses and shorthands such as github.com/a/b to URLs. git is
+// true if the source can only be a git repository.
+func expandShorthand(text string) (full string, git bool) {
 	if strings.HasPrefix(text, "/") {
 		return "file://" + text, false
 	}
@@ -192,8 +198,8 @@ func spellOut(text string) (full string, git bool) {
 		if !strings.HasPrefix(text, host) {
 			continue
 		}
-		where, query, asks := strings.Cut(text, "?")
-		parts := strings.SplitN(where, "/", 4)
+		repoPath, query, hasQuery := strings.Cut(text, "?")
+		parts := strings.SplitN(repoPath, "/", 4)
 		if len(parts) < 3 {
 			return text, false
 		}
@@ -201,7 +207,7 @@ func spellOut(text string) (full string, git bool) {
 		if len(parts) == 4 {
 			full += "//" + strings.TrimPrefix(parts[3], "/")
 		}
-		if asks {
+		if hasQuery {
 			full += "?" + query
 		}
 		return full, true
@@ -209,71 +215,71 @@ func spellOut(text string) (full string, git bool) {
 	return text, false
 }
 
-// repository reads what is left of the source of a git repository.
-func (s *Source) repository(set map[string]string) error {
-	s.Ref, s.SSHKey = set["ref"], set["sshkey"]
+// applyGitOptions applies the options and the subdirectory of a git source.
+func (s *Source) applyGitOptions(opts map[string]string) error {
+	s.Ref, s.SSHKey = opts["ref"], opts["sshkey"]
 	if strings.HasPrefix(s.Ref, "-") {
 		return fmt.Errorf("ref %q is not the name of a branch, a tag or a commit", s.Ref)
 	}
-	if d := set["depth"]; d != "" {
+	if d := opts["depth"]; d != "" {
 		n, err := strconv.Atoi(d)
 		if err != nil || n < 1 {
-			return fmt.Errorf("depth must be a number of commits, is %q", d)
+			return fmt.Errorf("depth must be a number of commits, not %q", d)
 		}
 		s.Depth = n
 	}
-	return s.split()
+	return s.splitSubdir()
 }
 
-// file reads what is left of the source of a file.
-func (s *Source) file(set map[string]string) (err error) {
+// applyFileOptions applies the options and the subdirectory of a file or HTTP source.
+func (s *Source) applyFileOptions(opts map[string]string) (err error) {
 	if s.Kind == File && s.URL.Host != "" && s.URL.Host != "localhost" {
-		return fmt.Errorf("a file is on the node itself: write file:///%s/…", s.URL.Host)
+		return fmt.Errorf("a file URL cannot have a host; use file:///%s/…", s.URL.Host)
 	}
-	if s.Checksum, err = parseChecksum(set["checksum"]); err != nil {
+	if s.Checksum, err = parseChecksum(opts["checksum"]); err != nil {
 		return err
 	}
-	before, _, parted := strings.Cut(s.URL.Path, "//")
-	if parted && (archiveOf(before) != "" || slices.Contains(archives, set["archive"])) {
-		if err := s.split(); err != nil {
+	before, _, hasSubdir := strings.Cut(s.URL.Path, "//")
+	if hasSubdir && (archiveOf(before) != "" || slices.Contains(archives, opts["archive"])) {
+		if err := s.splitSubdir(); err != nil {
 			return err
 		}
 	}
 	if !strings.HasSuffix(s.URL.Path, "/") && s.URL.Path != "" {
 		s.Name = path.Base(s.URL.Path)
 	}
-	if name := set["filename"]; name != "" {
+	if name := opts["filename"]; name != "" {
 		if name != filepath.Base(name) || name == ".." || name == "." {
-			return fmt.Errorf("filename must be a name without a directory, is %q", name)
+			return fmt.Errorf("filename must be a name without a directory, not %q", name)
 		}
 		s.Name = name
 	}
-	return s.packing(set["archive"])
+	return s.setArchive(opts["archive"])
 }
 
-// packing finds out how to unpack the file.
-func (s *Source) packing(set string) error {
-	switch set {
+// setArchive determines the archive format from the archive option or the file extension.
+func (s *Source) setArchive(option string) error {
+	switch option {
 	case "false", "no", "0":
 		return nil
 	case "", "true":
-		s.Archive = cmp.Or(archiveOf(s.URL.Path), archiveOf(s.Name)) // some URLs end with a number
+		s.Archive = cmp.Or(archiveOf(s.URL.Path), archiveOf(s.Name)) // some URLs end in an ID instead of a file name
 		return nil
 	}
-	s.Archive = set
-	if short[set] != "" {
-		s.Archive = short[set]
+	s.Archive = option
+	if archiveAliases[option] != "" {
+		s.Archive = archiveAliases[option]
 	}
 	if !slices.Contains(archives, s.Archive) {
-		return fmt.Errorf("archive must be false or one of %s, is %q", strings.Join(archives, ", "), set)
+		return fmt.Errorf("archive must be false or one of %s, not %q", strings.Join(archives, ", "), option)
 	}
 	return nil
 }
 
-// split takes the path within the archive or the repository off the URL.
-func (s *Source) split() error {
-	before, sub, parted := strings.Cut(s.URL.Path, "//")
-	if !parted {
+// splitSubdir moves the part of the URL path after // into s.Sub.
+func (s *Source) splitSubdir() error {
+	before, sub, hasSubdir := strings.Cut(s.URL.Path, "//")
+	if !hasSubdir {
 		return nil
 	}
 	s.URL.Path, s.URL.RawPath = before, ""
@@ -281,12 +287,12 @@ func (s *Source) split() error {
 	if sub == "" {
 		s.Sub = ""
 	} else if !filepath.IsLocal(s.Sub) {
-		return fmt.Errorf("the path behind //, %q, leads out of what is fetched", sub)
+		return fmt.Errorf("subdirectory %q (after //) is outside the archive or repository", sub)
 	}
 	return nil
 }
 
-// archiveOf is the kind of archive that a path ends with; "" for another file.
+// archiveOf returns the archive format indicated by the extension of name, or "" if it is not an archive.
 func archiveOf(name string) string {
 	name = strings.ToLower(name)
 	for _, kind := range archives {
@@ -294,5 +300,5 @@ func archiveOf(name string) string {
 			return kind
 		}
 	}
-	return short[strings.TrimPrefix(path.Ext(name), ".")]
+	return archiveAliases[strings.TrimPrefix(path.Ext(name), ".")]
 }

@@ -23,11 +23,11 @@ func TestParse(t *testing.T) {
 		"git::file:///srv/r?depth=2":                "git file:///srv/r depth=2",
 		"a.zip":                                     "must be a URL",
 		"./a.zip":                                   "must be a URL",
-		"https:///a":                                "names no server",
-		"file://srv/a":                              "write file:///srv/",
+		"https:///a":                                "has no host",
+		"file://srv/a":                              "use file:///srv/",
 		"hg::https://e.org/a":                       "hg:: is not supported",
 		"https://u:secret@e.org/%zz":                `"https://e.org/%zz" is not a URL`,
-		"https://e.org/a.zip//../b":                 "leads out",
+		"https://e.org/a.zip//../b":                 "is outside the archive",
 		"git::https://e.org/a?ref=--upload-pack=x":  "is not the name of a branch",
 		"git::https://e.org/a?depth=x":              "depth must be a number",
 		"https://e.org/a?archive=rar":               "archive must be false or one of",
@@ -77,8 +77,8 @@ func TestFind(t *testing.T) {
 		a + " *x\r\n" + b + " *app\r\n": b,
 		"SHA256 (app) = " + b:           b,
 		b + "\n":                        b,
-		"# nothing\n" + a + "  x":       "it has no checksum of app",
-		a + "\n" + b:                    "it has several checksums without names",
+		"# nothing\n" + a + "  x":       "no checksum found for app",
+		a + "\n" + b:                    "found multiple checksums without file names",
 	} {
 		c, err := Find(list, "app")
 		if got := c.Sum; got != want && fmt.Sprint(err) != want {

@@ -1,12 +1,13 @@
-// Package values converts what people write, in job files, in the options of containers and in the agent's
-// configuration, to what the program works with. It is a leaf that every room may import.
+// Package values converts user input from job files, container options and the agent configuration to Go types. Any
+// package may import it.
 //
-// It takes plain values: nil, bool, string, numbers (of Go, of encoding/json, or *big.Float), []any and map[string]any,
-// as encoding/json makes them and FromHCL does. Text that looks like a number or a boolean may stand for one, and the
-// other way round, because quotes come and go on the way through templates, variables and the environment.
+// Its functions take plain values, as produced by encoding/json and FromHCL: nil, bool, string, numbers (Go numbers,
+// json.Number or *big.Float), []any and map[string]any. Strings, numbers and booleans are converted into each other
+// where possible, because quotes are often added or lost as values pass through templates, variables and the
+// environment.
 //
-// An error is the rest of a sentence that begins with the name of what was written: `must be true or false, not
+// Errors are sentence fragments that the caller prefixes with the name of the field, as in `must be true or false, not
 // "maybe"`.
 //
-// To accept another unit, add it to its measure in measures.go.
+// To accept another unit, add it to its Measure in measures.go.
 package values

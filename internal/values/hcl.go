@@ -7,12 +7,12 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// FromHCL returns a value of HCL as a plain one: nil, bool, string, *big.Float, []any or map[string]any.
+// FromHCL converts an HCL value to a plain value: nil, bool, string, *big.Float, []any or map[string]any.
 func FromHCL(v cty.Value) (any, error) {
 	ty := v.Type()
 	switch {
 	case !v.IsKnown():
-		return nil, errors.New("may not depend on what is unknown")
+		return nil, errors.New("must not depend on an unknown value")
 	case v.IsNull():
 		return nil, nil
 	case ty == cty.String:
@@ -44,5 +44,5 @@ func FromHCL(v cty.Value) (any, error) {
 		}
 		return m, nil
 	}
-	return nil, fmt.Errorf("may not be a %s", ty.FriendlyName())
+	return nil, fmt.Errorf("must not be a %s", ty.FriendlyName())
 }

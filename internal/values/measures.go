@@ -7,26 +7,27 @@ import (
 	"strings"
 )
 
-// Measure is what an amount is counted in, and the other units that may stand behind a number.
+// Measure is a kind of quantity, with a base unit and the unit suffixes that it accepts.
 type Measure struct {
-	Unit    string // of a bare number and of the result
-	units   []unit
-	anyCase bool   // upper and lower case of units are the same
-	hint    string // which units to write, for messages
+	Unit       string // base unit, used for bare numbers and for results
+	units      []unit
+	ignoreCase bool   // whether suffixes are case-insensitive
+	hint       string // suggested suffixes, for error messages
 }
 
-// unit is the names of a unit and how many of the measure's own it is: times ÷ per.
+// unit is a unit suffix, with its space-separated spellings. One such unit equals num/den base units.
 type unit struct {
-	names      string
-	times, per int64
+	names    string
+	num, den int64
 }
 
-// Memory counts MiB. Units are the standard's: MiB in 1024s, MB and M in 1000s.
+// Memory returns the Measure for memory, in MiB. Suffixes have their standard meaning: MiB is a power of 1024, while MB
+// and M are powers of 1000.
 func Memory() Measure {
 	return Measure{
-		Unit:    "MiB",
-		anyCase: true,
-		hint:    "write MiB, GiB (1024s) or MB, GB (1000s)",
+		Unit:       "MiB",
+		ignoreCase: true,
+		hint:       "use MiB or GiB (powers of 1024), or MB or GB (powers of 1000)",
 		units: []unit{
 			{"B", 1, 1 << 20},
 			{"KiB Ki", 1, 1 << 10}, {"MiB Mi", 1, 1}, {"GiB Gi", 1 << 10, 1}, {"TiB Ti", 1 << 20, 1},
@@ -35,38 +36,38 @@ func Memory() Measure {
 	}
 }
 
-// Bytes counts bytes with the units of Docker, which are all in 1024s.
+// Bytes returns the Measure for sizes in bytes. As in Docker, all suffixes are powers of 1024.
 func Bytes() Measure {
 	return Measure{
-		Unit:    "bytes",
-		anyCase: true,
-		hint:    "write k, m or g (1024s)",
-		units:   []unit{{"b", 1, 1}, {"k kb kib", 1 << 10, 1}, {"m mb mib", 1 << 20, 1}, {"g gb gib", 1 << 30, 1}},
+		Unit:       "bytes",
+		ignoreCase: true,
+		hint:       "use k, m or g (powers of 1024)",
+		units:      []unit{{"b", 1, 1}, {"k kb kib", 1 << 10, 1}, {"m mb mib", 1 << 20, 1}, {"g gb gib", 1 << 30, 1}},
 	}
 }
 
-// Frequency counts MHz.
+// Frequency returns the Measure for CPU frequency, in MHz.
 func Frequency() Measure {
 	return Measure{
-		Unit:    "MHz",
-		anyCase: true,
-		hint:    "write MHz, GHz or, for thousandths of a core, m",
-		units:   []unit{{"MHz", 1, 1}, {"GHz", 1000, 1}},
+		Unit:       "MHz",
+		ignoreCase: true,
+		hint:       "use MHz, GHz, or m for millicores",
+		units:      []unit{{"MHz", 1, 1}, {"GHz", 1000, 1}},
 	}
 }
 
-// MilliCores counts thousandths of a core.
+// MilliCores returns the Measure for thousandths of a CPU core.
 func MilliCores() Measure {
-	return Measure{Unit: "thousandths of a core", hint: "write m", units: []unit{{"m", 1, 1}}}
+	return Measure{Unit: "millicores", hint: "use m", units: []unit{{"m", 1, 1}}}
 }
 
-// maxAmount is the largest number up to which JSON readers hold all whole ones.
+// maxAmount is the largest number up to which a float64, and so any JSON parser, represents all integers exactly.
 const maxAmount = 1 << 53
 
 const letters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 
-// Read takes whole numbers of the measure's unit, and text of a number with a unit. The result is rounded up, so that
-// nobody gets less than was asked for.
+// Read converts v to base units. It accepts an integer, or a string with a number and a unit suffix. The result is
+// rounded up, so that it is never less than requested.
 func (m Measure) Read(v any) (int64, error) {
 	s, ok := v.(string)
 	s = strings.TrimSpace(s)
@@ -74,43 +75,44 @@ func (m Measure) Read(v any) (int64, error) {
 	name := s[len(digits):]
 	switch digits = strings.TrimSpace(digits); {
 	case !ok:
-		return whole(v, "a whole number of "+m.Unit)
+		return toInt(v, "a whole number of "+m.Unit)
 	case name == "" || digits == "":
-		return whole(s, "a whole number of "+m.Unit)
+		return toInt(s, "a whole number of "+m.Unit)
 	}
-	u, err := m.find(name)
+	u, err := m.lookupUnit(name)
 	if err != nil {
 		return 0, err
 	}
-	n, ok := decimal(digits)
+	n, ok := parseDecimal(digits)
 	if !ok {
 		return 0, fmt.Errorf("must be a number of %s, or a number with a unit, not %q", m.Unit, Short(s))
 	}
-	n.Mul(n, big.NewRat(u.times, u.per))
-	up := new(big.Int).Add(n.Num(), new(big.Int).Sub(n.Denom(), big.NewInt(1)))
-	up.Div(up, n.Denom())
-	if !up.IsInt64() || up.Int64() > maxAmount {
+	n.Mul(n, big.NewRat(u.num, u.den))
+	ceil := new(big.Int).Add(n.Num(), new(big.Int).Sub(n.Denom(), big.NewInt(1)))
+	ceil.Div(ceil, n.Denom())
+	if !ceil.IsInt64() || ceil.Int64() > maxAmount {
 		return 0, errors.New("is too large")
 	}
-	return up.Int64(), nil
+	return ceil.Int64(), nil
 }
 
-// decimal reads digits with or without a point. The library's parser alone would take exponents that fill the memory.
-func decimal(s string) (*big.Rat, bool) {
+// parseDecimal parses digits with an optional decimal point. It rejects exponents, with which big.Rat could exhaust
+// memory.
+func parseDecimal(s string) (*big.Rat, bool) {
 	if len(s) > maxDigits || strings.Trim(s, ".0123456789") != "" {
 		return nil, false
 	}
 	return new(big.Rat).SetString(s)
 }
 
-// find returns the unit of a name.
-func (m Measure) find(name string) (unit, error) {
+// lookupUnit returns the unit with the given name.
+func (m Measure) lookupUnit(name string) (unit, error) {
 	for _, u := range m.units {
 		for _, known := range strings.Fields(u.names) {
-			if name == known || m.anyCase && strings.EqualFold(name, known) {
+			if name == known || m.ignoreCase && strings.EqualFold(name, known) {
 				return u, nil
 			}
 		}
 	}
-	return unit{}, fmt.Errorf("has the unknown unit %q; %s", Short(name), m.hint)
+	return unit{}, fmt.Errorf("has unknown unit %q; %s", Short(name), m.hint)
 }

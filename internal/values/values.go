@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// Text takes strings, numbers and booleans.
+// Text converts a string, number or boolean to a string.
 func Text(v any) (string, error) {
 	switch v := v.(type) {
 	case string:
@@ -21,17 +21,18 @@ func Text(v any) (string, error) {
 	case bool:
 		return strconv.FormatBool(v), nil
 	}
-	n, ok := number(v)
+	n, ok := toNumber(v)
 	switch {
 	case !ok:
 		return "", fmt.Errorf("must be a string, not %s", Show(v))
 	case !Finite(n):
-		return "", errors.New("is a number too large to be text")
+		return "", errors.New("is a number that is too large to convert to a string")
 	}
 	return n.Text('f', -1), nil
 }
 
-// Bool takes true and false, and the text of either; "1" and "0" too, as the environment often has them.
+// Bool converts a boolean, "true" or "false" to a bool. It also accepts "1" and "0", which are common in environment
+// variables.
 func Bool(v any) (bool, error) {
 	switch v {
 	case true, "true", "1":
@@ -42,12 +43,12 @@ func Bool(v any) (bool, error) {
 	return false, fmt.Errorf("must be true or false, not %s", Show(v))
 }
 
-// Whole takes whole numbers and the text of one.
-func Whole(v any) (int64, error) { return whole(v, "a whole number") }
+// Whole converts an integer, or a string that contains one, to an int64.
+func Whole(v any) (int64, error) { return toInt(v, "a whole number") }
 
-// whole is Whole with words of its own for what is wanted.
-func whole(v any, want string) (int64, error) {
-	n, ok := number(v)
+// toInt is like Whole, with want describing the expected value in errors.
+func toInt(v any, want string) (int64, error) {
+	n, ok := toNumber(v)
 	if s, isText := v.(string); isText {
 		f, _, err := big.ParseFloat(strings.TrimSpace(s), 10, 128, big.ToNearestEven)
 		n, ok = f, err == nil && Finite(f)
@@ -61,36 +62,38 @@ func whole(v any, want string) (int64, error) {
 	return 0, errors.New("is too large")
 }
 
-// leastNanoseconds is the smallest bare number that counts nanoseconds, as programs write durations. People mean
-// seconds or milliseconds by less.
-const leastNanoseconds = 10 * time.Millisecond
+// minBareDuration is the smallest bare number that is accepted as nanoseconds, which is how programs encode durations.
+// A smaller number was probably meant as seconds or milliseconds.
+const minBareDuration = 10 * time.Millisecond
 
-// Duration takes "1h30m", and whole numbers of nanoseconds unless they are too small to be meant.
+// Duration converts a string such as "1h30m", or an integer number of nanoseconds, to a duration. It rejects nonzero
+// numbers below minBareDuration.
 func Duration(v any) (time.Duration, error) {
 	const want = `a duration such as "30s"`
 	s, ok := v.(string)
 	if !ok {
-		n, err := whole(v, want)
-		if d := time.Duration(n); err != nil || d == 0 || d.Abs() >= leastNanoseconds {
+		n, err := toInt(v, want)
+		if d := time.Duration(n); err != nil || d == 0 || d.Abs() >= minBareDuration {
 			return d, err
 		}
-		return 0, fmt.Errorf(`has no unit; write "%ds"`, n)
+		return 0, fmt.Errorf(`has no unit; did you mean "%ds"?`, n)
 	}
 	d, err := time.ParseDuration(s)
 	if err == nil {
 		return d, nil
 	}
 	if _, err := strconv.ParseFloat(strings.TrimSpace(s), 64); err == nil {
-		return 0, fmt.Errorf("has no unit; write %q", Short(strings.TrimSpace(s))+"s")
+		return 0, fmt.Errorf("has no unit; did you mean %q?", Short(strings.TrimSpace(s))+"s")
 	}
-	if better := plainDuration(s); better != "" {
-		return 0, fmt.Errorf("must be %s, not %q; write %q", want, Short(s), better)
+	if suggestion := suggestDuration(s); suggestion != "" {
+		return 0, fmt.Errorf("must be %s, not %q; did you mean %q?", want, Short(s), suggestion)
 	}
 	return 0, fmt.Errorf("must be %s, not %q", want, Short(s))
 }
 
-// plainDuration is "24h" for "1d", "5m" for "5 minutes"; "" for what is no number and a unit of time.
-func plainDuration(s string) string {
+// suggestDuration converts an informal duration to Go syntax, such as "1d" to "24h" or "5 minutes" to "5m". It returns
+// "" if s is not a number followed by a time unit.
+func suggestDuration(s string) string {
 	s = strings.ToLower(strings.TrimSpace(s))
 	digits := strings.TrimRight(s, letters+" ")
 	n, err := strconv.Atoi(digits)
@@ -114,7 +117,7 @@ func plainDuration(s string) string {
 	return ""
 }
 
-// List takes a list of what Text takes.
+// List converts a list to strings, applying Text to each element.
 func List(v any) ([]string, error) {
 	var list []any
 	switch v := v.(type) {
@@ -129,14 +132,14 @@ func List(v any) ([]string, error) {
 	for i, e := range list {
 		s, err := Text(e)
 		if err != nil {
-			return nil, fmt.Errorf("must be a list of strings; number %d %w", i+1, err)
+			return nil, fmt.Errorf("must be a list of strings; element %d %w", i+1, err)
 		}
 		out[i] = s
 	}
 	return out, nil
 }
 
-// Map takes a map of what Text takes. A null leaves its key out.
+// Map converts a map to strings, applying Text to each value. Keys with null values are omitted.
 func Map(v any) (map[string]string, error) {
 	var m map[string]any
 	switch v := v.(type) {
@@ -161,15 +164,14 @@ func Map(v any) (map[string]string, error) {
 	return out, nil
 }
 
-// JSON takes any value and turns its numbers into float64, as encoding/json reads them. It changes lists and maps in
-// place.
+// JSON converts the numbers in v to float64, as encoding/json would decode them. It modifies lists and maps in place.
 func JSON(v any) (any, error) {
 	var err error
 	switch v := v.(type) {
 	case *big.Float:
 		n, _ := v.Float64()
 		if !Finite(v) || v.IsInt() && !sameInteger(n, v) {
-			return nil, errors.New("has a number that JSON readers cannot hold exactly; write it as a string")
+			return nil, errors.New("contains a number that cannot be represented exactly in JSON; write it as a string")
 		}
 		return n, nil
 	case []any:
@@ -188,14 +190,14 @@ func JSON(v any) (any, error) {
 	return v, nil
 }
 
-// sameInteger reports whether f, written in the shortest way that reads back as f, is v.
+// sameInteger reports whether the shortest decimal representation of f equals v.
 func sameInteger(f float64, v *big.Float) bool {
-	back, _, err := big.ParseFloat(strconv.FormatFloat(f, 'f', -1, 64), 10, v.Prec(), big.ToNearestEven)
-	return err == nil && back.Cmp(v) == 0
+	parsed, _, err := big.ParseFloat(strconv.FormatFloat(f, 'f', -1, 64), 10, v.Prec(), big.ToNearestEven)
+	return err == nil && parsed.Cmp(v) == 0
 }
 
-// number is v if it is one; text is none.
-func number(v any) (*big.Float, bool) {
+// toNumber returns v as a *big.Float if it has a numeric type. It does not parse strings.
+func toNumber(v any) (*big.Float, bool) {
 	switch v := v.(type) {
 	case *big.Float:
 		return v, true
@@ -214,7 +216,7 @@ func number(v any) (*big.Float, bool) {
 	return nil, false
 }
 
-// ParseNumber reads a number of JSON text. It refuses those that would take much memory or time to write out.
+// ParseNumber parses a JSON number. It rejects numbers that would take too much memory or time to format.
 func ParseNumber(s string) (*big.Float, error) {
 	if len(s) > maxDigits {
 		return nil, errors.New("the number has too many digits")
@@ -226,15 +228,16 @@ func ParseNumber(s string) (*big.Float, error) {
 	return n, nil
 }
 
-const maxDigits = 400 // float64 has no number that needs more
+const maxDigits = 400 // enough for any float64
 
-// Finite reports whether n is within float64's range, so that it has few digits.
+// Finite reports whether n is within the range of float64, which limits its number of digits.
 func Finite(n *big.Float) bool {
 	f, _ := n.Float64()
 	return n.Sign() == 0 || f != 0 && !math.IsInf(f, 0)
 }
 
-// Show is a value as a message shows it: text, numbers and booleans themselves, of the others what they are.
+// Show formats a value for an error message. Strings, numbers and booleans are shown literally; other values are
+// described by their type.
 func Show(v any) string {
 	switch v := v.(type) {
 	case nil:
@@ -246,7 +249,7 @@ func Show(v any) string {
 	case []any, []string, []map[string]any:
 		return "a list"
 	}
-	if _, ok := number(v); !ok {
+	if _, ok := toNumber(v); !ok {
 		return "a map"
 	}
 	if s, err := Text(v); err == nil {
@@ -255,11 +258,11 @@ func Show(v any) string {
 	return "a number"
 }
 
-// Short is text for a message, cut off where it is long.
+// Short truncates s for use in an error message.
 func Short(s string) string {
-	const most = 40
-	if r := []rune(s); len(r) > most {
-		return string(r[:most]) + "…"
+	const maxRunes = 40
+	if r := []rune(s); len(r) > maxRunes {
+		return string(r[:maxRunes]) + "…"
 	}
 	return s
 }
