@@ -8,7 +8,8 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// Leases and elections use monotonic time. Skew affects certificates for users, schedules and the order of log lines.
+// Thresholds for clock skew. Leases and elections use monotonic time, so skew only affects user certificates, schedules
+// and the order of log lines.
 const skewWarning, skewFailure = 2 * time.Second, time.Minute
 
 const enableNTP = "timedatectl set-ntp true"
@@ -35,18 +36,18 @@ func checkClock(c Clock) api.Finding {
 		"Run an NTP client such as systemd-timesyncd or chrony:", enableNTP)
 }
 
-// CheckSkew judges a clock that is ahead of the named reference by offset, give or take uncertainty.
+// CheckSkew returns the finding for a clock that is ahead of the named reference by offset, plus or minus uncertainty.
 func CheckSkew(offset, uncertainty time.Duration, reference string) api.Finding {
-	least, direction := offset.Abs()-uncertainty, "ahead of"
+	minSkew, direction := offset.Abs()-uncertainty, "ahead of"
 	if offset < 0 {
 		direction = "behind"
 	}
 	f := finding(NameSkew, api.FindingWarning, "the clock is %s %s that of %s", offset.Abs().Round(time.Second),
 		direction, reference)
 	switch {
-	case least > skewFailure:
+	case minSkew > skewFailure:
 		f.Status = api.FindingFailed
-	case least > skewWarning:
+	case minSkew > skewWarning:
 	case uncertainty > skewWarning:
 		return finding(NameSkew, api.FindingSkipped, "the response was too slow to compare with the clock of %s",
 			reference)

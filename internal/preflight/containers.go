@@ -11,13 +11,14 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// Runc says where runc is.
+// Runc describes the location of the runc binary.
 type Runc struct {
 	Path       string // "" if it was not found
 	Configured string // the path in the configuration, if any
 }
 
-// findProgram looks in PATH and in the system's directories, which a user's PATH may lack. It returns "" for none.
+// findProgram returns the path of a program, or "" if it is not installed. It searches PATH and the system directories,
+// which a user's PATH may lack.
 func findProgram(name string) string {
 	for _, dir := range []string{"", "/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"} {
 		if path, err := exec.LookPath(filepath.Join(dir, name)); err == nil {
@@ -44,7 +45,7 @@ func checkRunc(r Runc) api.Finding {
 	if r.Configured != "" {
 		return withFix(f, "Install runc there, or correct its path in the drivers block of the configuration.")
 	}
-	return withFix(f, "Install the package runc, on Debian and Ubuntu with:", "apt install runc")
+	return withFix(f, "Install the runc package. On Debian and Ubuntu:", "apt install runc")
 }
 
 // Cgroups describes the cgroup file systems.
@@ -77,7 +78,8 @@ func checkCgroups(c Cgroups) api.Finding {
 	if len(missing) == 0 {
 		return finding(NameCgroups, api.FindingOK, "v%d with cpu, cpuset, memory and pids", c.Version)
 	}
-	f := finding(NameCgroups, api.FindingFailed, "cgroup v%d lacks the controllers for these limits of tasks: %s",
+	f := finding(NameCgroups, api.FindingFailed,
+		"cgroup v%d is missing controllers needed for task resource limits: %s",
 		c.Version, List(missing))
 	if slices.Equal(missing, []string{"cpuset"}) { // only tasks with reserved cores need it
 		f.Status = api.FindingWarning

@@ -16,19 +16,20 @@ import (
 	"github.com/drover-io/drover/internal/pause"
 )
 
-// The kernel owns the UDP ports of the pod network and does not respond to strangers. So one node sends datagrams that
-// the kernel will discard, and the other watches for them on a raw socket, which sees what has passed the firewall.
+// The kernel owns the UDP ports of the pod network and does not respond to unknown senders. To probe them, one node
+// sends datagrams that the kernel will discard, and the other watches for them on a raw socket, which sees every packet
+// that passes the firewall.
 
 const (
-	// datagramMagic begins a probe. It is no valid header of VXLAN, WireGuard or gossip.
-	datagramMagic = "\xf7drv"
-	datagramEvery = 100 * time.Millisecond
-	datagramWait  = 4 * time.Second
-	udpHeader     = 8
+	// datagramMagic is the prefix of a probe. It is not a valid VXLAN, WireGuard or gossip header.
+	datagramMagic    = "\xf7drv"
+	datagramInterval = 100 * time.Millisecond
+	datagramTimeout  = 4 * time.Second
+	udpHeader        = 8
 )
 
-// SendDatagrams sends probes with a nonce to an IPv4 address until ctx ends. It uses the source address from if the
-// machine has it.
+// SendDatagrams sends probes with a nonce to an IPv4 address until ctx is done. It uses from as the source address if
+// the host has that address.
 func SendDatagrams(ctx context.Context, from netip.Addr, to netip.AddrPort, nonce string) error {
 	conn, err := net.ListenUDP("udp4", net.UDPAddrFromAddrPort(netip.AddrPortFrom(from, 0)))
 	if err != nil {
@@ -37,21 +38,21 @@ func SendDatagrams(ctx context.Context, from netip.Addr, to netip.AddrPort, nonc
 		}
 	}
 	for {
-		// An error, from a local firewall for example, shows as a datagram that does not arrive.
+		// An error, such as one caused by a local firewall, shows up as a datagram that does not arrive.
 		_, _ = conn.WriteToUDPAddrPort([]byte(datagramMagic+nonce), to)
-		if pause.For(ctx, datagramEvery) != nil {
+		if pause.For(ctx, datagramInterval) != nil {
 			return conn.Close()
 		}
 	}
 }
 
-// AwaitDatagram reports whether a probe with the nonce arrives at a UDP port within a few seconds. It needs root.
+// AwaitDatagram reports whether a probe with the nonce arrives at a UDP port within a few seconds. It requires root.
 func AwaitDatagram(port uint16, nonce string) (bool, error) {
 	conn, err := net.ListenPacket("ip4:udp", "0.0.0.0")
 	if err != nil {
 		return false, fmt.Errorf("watch for probes: %w", err)
 	}
-	defer func() { _ = conn.Close() }() // only read
+	defer func() { _ = conn.Close() }() // the socket is only read
 	filter, err := bpf.Assemble([]bpf.Instruction{
 		bpf.LoadMemShift{Off: 0}, // the length of the IP header
 		bpf.LoadIndirect{Off: 2, Size: 2},
@@ -61,7 +62,8 @@ func AwaitDatagram(port uint16, nonce string) (bool, error) {
 		bpf.RetConstant{Val: 512},
 		bpf.RetConstant{Val: 0},
 	})
-	err = errors.Join(err, ipv4.NewPacketConn(conn).SetBPF(filter), conn.SetReadDeadline(time.Now().Add(datagramWait)))
+	err = errors.Join(err, ipv4.NewPacketConn(conn).SetBPF(filter),
+		conn.SetReadDeadline(time.Now().Add(datagramTimeout)))
 	buf := make([]byte, 512)
 	for err == nil {
 		var n int

@@ -11,14 +11,14 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// podMark is on the packets of the pod network. The agent inserts a rule that accepts them into every table of
-// nftables, but cannot change those of iptables-legacy.
+// podMark is the packet mark of pod network traffic. The agent inserts a rule that accepts marked packets into every
+// nftables table, but cannot change iptables-legacy tables.
 const podMark = 0x1000
 
 func (r *ruleset) legacy() bool { return strings.HasSuffix(r.tool, "-legacy") }
 
-// blockage is what one input chain does to the ports of a Spec.
-type blockage struct {
+// chainResult is the result of evaluating one input chain for the ports of a Spec.
+type chainResult struct {
 	*ruleset
 	input     string
 	blocked   []Port
@@ -35,12 +35,12 @@ func checkFirewall(s Spec, f Firewall) []api.Finding {
 	var uncertain []Port
 	for _, r := range f.rulesets {
 		for _, input := range r.inputs {
-			b := r.evaluate(input, ports, s, f.iface)
-			if slices.ContainsFunc(b.blocked, r.leftToOperator) {
-				out = append(out, b.finding(len(s.Peers)))
+			res := r.evaluate(input, ports, s, f.iface)
+			if slices.ContainsFunc(res.blocked, r.needsManualRule) {
+				out = append(out, res.finding(len(s.Peers)))
 			}
-			for _, p := range b.uncertain {
-				uncertain = appendNew(uncertain, p)
+			for _, p := range res.uncertain {
+				uncertain = appendUnique(uncertain, p)
 			}
 		}
 		if s.Tasks && r.legacy() && !s.Addr.Is6() {
@@ -52,8 +52,8 @@ func checkFirewall(s Spec, f Firewall) []api.Finding {
 	case len(ports) == 0:
 		out = append(out, finding(NameFirewall, api.FindingSkipped, "the agent listens on loopback only"))
 	case f.err != nil:
-		why := strings.ReplaceAll(f.err.Error(), "\n", "; ")
-		out = append(out, finding(NameFirewall, api.FindingSkipped, "%s", why))
+		reason := strings.ReplaceAll(f.err.Error(), "\n", "; ")
+		out = append(out, finding(NameFirewall, api.FindingSkipped, "%s", reason))
 	case len(uncertain) > 0:
 		out = append(out, finding(NameFirewall, api.FindingSkipped, "whether the rules accept %s depends on the "+
 			"sender, or on matches that cannot be evaluated", List(uncertain)))
@@ -63,11 +63,11 @@ func checkFirewall(s Spec, f Firewall) []api.Finding {
 	return out
 }
 
-// leftToOperator reports whether a port stays blocked once the agent has added its rule.
-func (r *ruleset) leftToOperator(p Port) bool { return !p.forPods() || r.legacy() }
+// needsManualRule reports whether the operator must open p, because the rule that the agent adds does not cover it.
+func (r *ruleset) needsManualRule(p Port) bool { return !p.forPods() || r.legacy() }
 
-func (r *ruleset) evaluate(input string, ports []Port, s Spec, iface string) blockage {
-	b := blockage{ruleset: r, input: input}
+func (r *ruleset) evaluate(input string, ports []Port, s Spec, iface string) chainResult {
+	res := chainResult{ruleset: r, input: input}
 	sources := s.Peers
 	if len(sources) == 0 {
 		sources = []netip.Addr{{}}
@@ -80,64 +80,66 @@ func (r *ruleset) evaluate(input string, ports []Port, s Spec, iface string) blo
 		for _, p.src = range sources {
 			switch passes, in := r.passes(input, p); {
 			case passes == no:
-				b.blocked = appendNew(b.blocked, port)
-				b.droppedIn = appendNew(b.droppedIn, in)
-				b.from = appendNew(b.from, p.src)
-			case passes == maybe && r.leftToOperator(port):
-				b.uncertain = appendNew(b.uncertain, port)
+				res.blocked = appendUnique(res.blocked, port)
+				res.droppedIn = appendUnique(res.droppedIn, in)
+				res.from = appendUnique(res.from, p.src)
+			case passes == maybe && r.needsManualRule(port):
+				res.uncertain = appendUnique(res.uncertain, port)
 			}
 		}
 	}
-	return b
+	return res
 }
 
-func (b blockage) finding(peers int) api.Finding {
-	name, fix, commands := b.remedy()
-	f := finding(NameFirewall, api.FindingWarning, "%s blocks %s", name, List(b.blocked))
-	if len(b.from) < peers {
-		f.Message += " from " + List(b.from)
+func (res chainResult) finding(peers int) api.Finding {
+	name, fix, commands := res.fixCommands()
+	f := finding(NameFirewall, api.FindingWarning, "%s blocks %s", name, List(res.blocked))
+	if len(res.from) < peers {
+		f.Message += " from " + List(res.from)
 	}
-	// Nodes work together without each other's API.
-	if slices.ContainsFunc(b.blocked, func(p Port) bool { return p.Purpose != api.PurposeAPI && b.leftToOperator(p) }) {
+	// A blocked API port is only a warning, because nodes do not use each other's API.
+	if slices.ContainsFunc(res.blocked, func(p Port) bool {
+		return p.Purpose != api.PurposeAPI && res.needsManualRule(p)
+	}) {
 		f.Status = api.FindingFailed
 	}
 	return withFix(f, fix, commands...)
 }
 
-// remedy names the firewall, and returns the commands that open the blocked ports in it.
-func (b blockage) remedy() (name, fix string, commands []string) {
-	const persist = "Open them, and add the same rules to the firewall's saved configuration:"
-	tool := strings.TrimSuffix(b.tool, "-nft")
+// fixCommands returns the name of the firewall, and the instruction and commands that open the blocked ports.
+func (res chainResult) fixCommands() (name, fix string, commands []string) {
+	const persist = "Open the ports, and add the same rules to the firewall's saved configuration:"
+	tool := strings.TrimSuffix(res.tool, "-nft")
 	switch {
-	case b.chains["ufw-user-input"] != nil || b.chains["ufw6-user-input"] != nil:
+	case res.chains["ufw-user-input"] != nil || res.chains["ufw6-user-input"] != nil:
 		allow := "ufw allow"
-		if slices.ContainsFunc(b.droppedIn, func(c string) bool { return strings.HasSuffix(c, "-user-input") }) {
+		if slices.ContainsFunc(res.droppedIn, func(c string) bool { return strings.HasSuffix(c, "-user-input") }) {
 			allow = "ufw prepend allow" // ahead of the rule that denies them
 		}
-		return "ufw", "Open them:", b.perProtocol(allow + " %[2]s/%[1]s")
-	case b.table == "inet firewalld":
+		return "ufw", "Open the ports:", res.perProtocol(allow + " %[2]s/%[1]s")
+	case res.table == "inet firewalld":
 		command := "firewall-cmd --permanent"
-		if zone, ok := strings.CutPrefix(b.droppedIn[0], "filter_IN_"); ok && !strings.Contains(zone, "_") {
-			command += " --zone=" + shellWord(zone)
+		if zone, ok := strings.CutPrefix(res.droppedIn[0], "filter_IN_"); ok && !strings.Contains(zone, "_") {
+			command += " --zone=" + shellQuote(zone)
 		}
-		for _, p := range b.blocked {
+		for _, p := range res.blocked {
 			command += " --add-port=" + p.String()
 		}
-		return "firewalld", "Open them:", []string{command, "firewall-cmd --reload"}
-	case b.tool == "nft":
-		family, table, _ := strings.Cut(b.table, " ")
-		at := strings.ReplaceAll(family+" "+shellWord(table)+" "+shellWord(b.input), "%", "%%")
-		return fmt.Sprintf("nftables (table %s, chain %s)", b.table, b.input), persist,
-			b.perProtocol("nft insert rule " + at + " %s dport '{ %s }' accept")
+		return "firewalld", "Open the ports:", []string{command, "firewall-cmd --reload"}
+	case res.tool == "nft":
+		family, table, _ := strings.Cut(res.table, " ")
+		chainSpec := strings.ReplaceAll(family+" "+shellQuote(table)+" "+shellQuote(res.input), "%", "%%")
+		return fmt.Sprintf("nftables (table %s, chain %s)", res.table, res.input), persist,
+			res.perProtocol("nft insert rule " + chainSpec + " %s dport '{ %s }' accept")
 	}
-	return tool, persist, b.perProtocol(tool + " -I INPUT -p %s -m multiport --dports %s -j ACCEPT")
+	return tool, persist, res.perProtocol(tool + " -I INPUT -p %s -m multiport --dports %s -j ACCEPT")
 }
 
-// perProtocol formats a command with each protocol and its blocked ports.
-func (b blockage) perProtocol(format string) (commands []string) {
+// perProtocol returns one command per protocol, by applying format to the protocol and its blocked ports.
+func (res chainResult) perProtocol(format string) (commands []string) {
 	for _, protocol := range []string{"tcp", "udp"} {
 		var numbers []string
-		for _, p := range b.blocked {
+		for _, p := range res.blocked {
 			if p.Protocol == protocol {
 				numbers = append(numbers, strconv.Itoa(int(p.Addr.Port())))
 			}
@@ -149,8 +151,8 @@ func (b blockage) perProtocol(format string) (commands []string) {
 	return commands
 }
 
-// shellWord quotes a name that a shell would interpret.
-func shellWord(s string) string {
+// shellQuote quotes s if a shell would otherwise interpret it.
+func shellQuote(s string) string {
 	if regexp.MustCompile(`^[\w./-]+$`).MatchString(s) {
 		return s
 	}
@@ -160,17 +162,18 @@ func shellWord(s string) string {
 // checkPodTraffic reports legacy rules that drop forwarded packets of allocations, or their DNS queries to the node.
 func (r *ruleset) checkPodTraffic(iface string) (out []api.Finding) {
 	for _, x := range []struct {
-		chain, what string
-		p           packet
+		chain, traffic string
+		p              packet
 	}{
 		{"FORWARD", "forwarded packets", packet{protocol: "tcp", port: 49152, in: "drover0", out: iface}},
 		{"INPUT", "DNS queries", packet{protocol: "udp", port: 53, in: "drover0"}},
 	} {
 		x.p.mark = podMark
 		if passes, _ := r.passes(x.chain, x.p); passes == no {
-			f := finding(NameFirewall, api.FindingFailed, "%s drops %s of allocations", r.tool, x.what)
-			out = append(out, withFix(f, "Accept them, and add the same rule to the firewall's saved configuration:",
-				fmt.Sprintf("%s -I %s -m mark --mark %#[3]x/%#[3]x -j ACCEPT", r.tool, x.chain, podMark)))
+			f := finding(NameFirewall, api.FindingFailed, "%s drops %s of allocations", r.tool, x.traffic)
+			out = append(out,
+				withFix(f, "Accept this traffic, and add the same rule to the firewall's saved configuration:",
+					fmt.Sprintf("%s -I %s -m mark --mark %#[3]x/%#[3]x -j ACCEPT", r.tool, x.chain, podMark)))
 		}
 	}
 	return out

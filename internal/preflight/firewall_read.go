@@ -17,11 +17,11 @@ import (
 	"github.com/drover-io/drover/network/nft"
 )
 
-// Firewall is the packet filter of a machine, without Drover's own table.
+// Firewall holds the packet filter rules of a machine, excluding Drover's own table.
 type Firewall struct {
 	rulesets []*ruleset
-	iface    string // that has the node's address; "" if unknown
-	err      error  // why rules are missing
+	iface    string // interface with the node's address; "" if unknown
+	err      error  // why some rules could not be read
 }
 
 func readFirewall(ctx context.Context, addr netip.Addr) Firewall {
@@ -44,7 +44,7 @@ func readFirewall(ctx context.Context, addr netip.Addr) Firewall {
 		legacyTables = "/proc/net/ip6_tables_names"
 	}
 	for _, t := range tables {
-		if t.ofIptables { // nft does not show the arguments of its extensions
+		if t.isIptables { // nft does not show the arguments of its extensions
 			if r, err := readIptables(ctx, iptables+"-nft"); err == nil && r.chains["INPUT"] != nil {
 				add(r, nil)
 				continue
@@ -59,13 +59,14 @@ func readFirewall(ctx context.Context, addr netip.Addr) Firewall {
 	return f
 }
 
-// inputTable is a table of nftables with an input chain.
+// inputTable is an nftables table that has an input chain.
 type inputTable struct {
 	family, name string
-	ofIptables   bool // the table and the chain have the names that iptables gives them
+	isIptables   bool // the table and the chain have the names that iptables gives them
 }
 
-// inputTables asks the kernel for the tables that filter incoming packets. Most machines have none, and need no tool.
+// inputTables queries the kernel for the tables that filter incoming packets. Most machines have none, so neither nft
+// nor iptables needs to be installed.
 func inputTables(ipv6 bool) (tables []inputTable, err error) {
 	conn, err := nft.Open()
 	if err != nil {
@@ -75,33 +76,34 @@ func inputTables(ipv6 bool) (tables []inputTable, err error) {
 	if ipv6 {
 		families = map[int]string{unix.NFPROTO_INET: "inet", unix.NFPROTO_IPV6: "ip6"}
 	}
-	places, err := conn.Chains()
-	for _, p := range places {
+	chains, err := conn.Chains()
+	for _, p := range chains {
 		family := families[int(p.Table.Family)]
 		name := p.Table.Name
 		c := p.Chain
 		if family != "" && name != "drover" && c.Kind == "filter" && c.Hook == unix.NF_INET_LOCAL_IN {
-			tables = appendNew(tables, inputTable{family, name, family != "inet" && name+" "+c.Name == "filter INPUT"})
+			tables = appendUnique(tables, inputTable{family, name, family != "inet" &&
+				name+" "+c.Name == "filter INPUT"})
 		}
 	}
 	return tables, errors.Join(err, conn.Close())
 }
 
 func readIptables(ctx context.Context, tool string) (*ruleset, error) {
-	text, err := output(ctx, tool, "-w", "-S")
+	text, err := commandOutput(ctx, tool, "-w", "-S")
 	return parseIptables(tool, string(text)), err
 }
 
 func readNft(ctx context.Context, family, name string, ipv6 bool) (*ruleset, error) {
 	table := family + " " + name
-	text, err := output(ctx, "nft", "-j", "list", "table", family, name)
+	text, err := commandOutput(ctx, "nft", "-j", "list", "table", family, name)
 	if err != nil {
 		return nil, fmt.Errorf("read table %s: %w", table, err)
 	}
 	return parseNft(table, text, ipv6)
 }
 
-func output(ctx context.Context, program string, args ...string) ([]byte, error) {
+func commandOutput(ctx context.Context, program string, args ...string) ([]byte, error) {
 	path := findProgram(program)
 	if path == "" {
 		return nil, fmt.Errorf("%s is not installed", program)

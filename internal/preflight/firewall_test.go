@@ -11,8 +11,8 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// node is the Spec of a machine with the default ports.
-func node(peers ...string) Spec {
+// nodeSpec returns the Spec of a node with the default ports.
+func nodeSpec(peers ...string) Spec {
 	s := Spec{Listeners: listeners(config.Default()), PodPorts: podPorts(), Tasks: true, Containers: true,
 		Addr: netip.MustParseAddr("10.0.0.1")}
 	for _, p := range peers {
@@ -39,7 +39,7 @@ func fixture(t *testing.T, name string) string {
 
 const (
 	allPorts = "4646/tcp, 4647/tcp, 4648/tcp, 4648/udp, 4790/udp and 4791/udp"
-	open     = "ok: no input rule blocks the cluster's ports"
+	allOpen  = "ok: no input rule blocks the cluster's ports"
 )
 
 func TestUfw(t *testing.T) {
@@ -50,13 +50,13 @@ func TestUfw(t *testing.T) {
 	}{
 		"default": {want: "failed: ufw blocks " + allPorts +
 			"\nufw allow 4646,4647,4648/tcp\nufw allow 4648,4790,4791/udp"},
-		"the agent opens the pod network's ports": {rules: []string{tcp, udp}, want: open},
+		"the agent opens the pod network's ports": {rules: []string{tcp, udp}, want: allOpen},
 		"only TCP": {rules: []string{tcp},
 			want: "failed: ufw blocks 4648/udp, 4790/udp and 4791/udp\nufw allow 4648,4790,4791/udp"},
 		"only the API is denied": {rules: []string{"-p tcp -m tcp --dport 4646 -j DROP", "-j ACCEPT"},
 			want: "warning: ufw blocks 4646/tcp\nufw prepend allow 4646/tcp"},
-		"by interface": {rules: []string{`-i eth+ -m comment --comment "a -j DROP" -j ACCEPT`}, want: open},
-		"by subnet":    {rules: []string{"-s 10.0.0.0/24 -j ACCEPT"}, peers: []string{"10.0.0.2"}, want: open},
+		"by interface": {rules: []string{`-i eth+ -m comment --comment "a -j DROP" -j ACCEPT`}, want: allOpen},
+		"by subnet":    {rules: []string{"-s 10.0.0.0/24 -j ACCEPT"}, peers: []string{"10.0.0.2"}, want: allOpen},
 		"by subnet, without peers": {rules: []string{"-s 10.0.0.0/24 -j ACCEPT"},
 			want: "skipped: whether the rules accept 4646/tcp, 4647/tcp, 4648/tcp and 4648/udp depends on the " +
 				"sender, or on matches that cannot be evaluated"},
@@ -69,7 +69,7 @@ func TestUfw(t *testing.T) {
 			text += "-A ufw-user-input " + r + "\n"
 		}
 		f := Firewall{rulesets: []*ruleset{parseIptables("iptables-nft", text)}, iface: "eth0"}
-		if got := render(checkFirewall(node(c.peers...), f)...); got != c.want {
+		if got := render(checkFirewall(nodeSpec(c.peers...), f)...); got != c.want {
 			t.Errorf("%s:\n%s\nwant\n%s", name, got, c.want)
 		}
 	}
@@ -83,23 +83,24 @@ func TestFirewalld(t *testing.T) {
 	want := "failed: firewalld blocks " + allPorts + "\nfirewall-cmd --permanent --zone=public --add-port=4646/tcp " +
 		"--add-port=4647/tcp --add-port=4648/tcp --add-port=4648/udp --add-port=4790/udp --add-port=4791/udp\n" +
 		"firewall-cmd --reload"
-	if got := render(checkFirewall(node(), Firewall{rulesets: []*ruleset{r}})...); got != want {
+	if got := render(checkFirewall(nodeSpec(), Firewall{rulesets: []*ruleset{r}})...); got != want {
 		t.Errorf("%s\nwant\n%s", got, want)
 	}
 }
 
-// TestDockerForwarding: the agent adds its own rule to nftables, but cannot to iptables-legacy.
+// TestDockerForwarding checks that Docker's FORWARD policy is reported only for iptables-legacy, where the agent cannot
+// add its own rule.
 func TestDockerForwarding(t *testing.T) {
 	const docker = "-P INPUT ACCEPT\n-P FORWARD DROP\n-A FORWARD -i docker0 ! -o docker0 -j ACCEPT\n"
 	const pass = "FORWARD -m mark --mark 0x1000/0x1000 -j ACCEPT"
 	for _, c := range []struct{ tool, rules, want string }{
-		{"iptables-nft", docker, open},
-		{"iptables-legacy", docker + "-A " + pass, open},
+		{"iptables-nft", docker, allOpen},
+		{"iptables-legacy", docker + "-A " + pass, allOpen},
 		{"iptables-legacy", docker,
 			"failed: iptables-legacy drops forwarded packets of allocations\niptables-legacy -I " + pass},
 	} {
 		f := Firewall{rulesets: []*ruleset{parseIptables(c.tool, c.rules)}}
-		if got := render(checkFirewall(node(), f)...); got != c.want {
+		if got := render(checkFirewall(nodeSpec(), f)...); got != c.want {
 			t.Errorf("%s:\n%s\nwant\n%s", c.tool, got, c.want)
 		}
 	}
@@ -117,7 +118,7 @@ func TestPrintedCommandsOpenThePorts(t *testing.T) {
 		}
 	}
 	check := func() []api.Finding {
-		s := node("10.0.0.2")
+		s := nodeSpec("10.0.0.2")
 		return checkFirewall(s, readFirewall(t.Context(), s.Addr))
 	}
 	for rules, want := range map[string]string{
@@ -146,7 +147,7 @@ END`: "failed: nftables (table inet host, chain input) blocks 4647/tcp, 4790/udp
 			t.Fatalf("%s\nwant\n%s", render(found...), want)
 		}
 		sh(strings.ReplaceAll(strings.Join(found[0].Commands, "\n"), "iptables ", "iptables-nft "))
-		if got := render(check()...); got != open {
+		if got := render(check()...); got != allOpen {
 			t.Errorf("after %q: %s", found[0].Commands, got)
 		}
 	}
@@ -154,7 +155,7 @@ END`: "failed: nftables (table inet host, chain input) blocks 4647/tcp, 4790/udp
 }
 
 func TestUnreadableRulesAreNotOK(t *testing.T) {
-	found := checkFirewall(node(), Firewall{err: os.ErrPermission})
+	found := checkFirewall(nodeSpec(), Firewall{err: os.ErrPermission})
 	if len(found) != 1 || found[0].Status != api.FindingSkipped {
 		t.Error(render(found...))
 	}

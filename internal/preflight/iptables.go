@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// parseIptables reads the output of `iptables -S`.
+// parseIptables parses the output of `iptables -S`.
 func parseIptables(tool, text string) *ruleset {
 	r := &ruleset{tool: tool, chains: map[string]*chain{}, inputs: []string{"INPUT"}}
 	word := regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\S+`)
@@ -47,7 +47,7 @@ func iptablesRule(words []string) (x rule) {
 	return x
 }
 
-// iptablesVerdict treats targets such as LOG as jumps to a chain without rules.
+// iptablesVerdict returns the verdict for a target. Targets such as LOG are treated as jumps to an empty chain.
 func iptablesVerdict(option, target string) string {
 	switch target {
 	case "ACCEPT", "DROP", "RETURN":
@@ -92,15 +92,15 @@ func iptablesMatch(option, value string) match {
 	return always(maybe)
 }
 
-// markMatch takes "0x1" or "0x1/0xf".
+// markMatch returns a match for a mark of the form "0x1" or "0x1/0xf".
 func markMatch(value string) match {
 	text, maskText, masked := strings.Cut(value, "/")
 	if !masked {
 		maskText = "0xffffffff"
 	}
 	want, err := strconv.ParseUint(text, 0, 32)
-	mask, bad := strconv.ParseUint(maskText, 0, 32)
-	if err != nil || bad != nil {
+	mask, parseErr := strconv.ParseUint(maskText, 0, 32)
+	if err != nil || parseErr != nil {
 		return always(maybe)
 	}
 	return func(p packet) truth { return truthOf(uint64(p.mark)&mask == want) }

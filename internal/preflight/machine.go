@@ -12,7 +12,7 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// Names of checks. Scripts compare them.
+// Check names. Scripts depend on these values.
 const (
 	NameRunc         = "runc"
 	NameCgroups      = "cgroups"
@@ -25,25 +25,25 @@ const (
 	NameSkew         = "clock-skew"
 )
 
-// AgentState says who may hold the agent's ports.
+// AgentState specifies whether an agent is expected to hold its ports.
 type AgentState int
 
 // Values of AgentState.
 const (
 	AgentStopped AgentState = iota // the ports must be free
 	AgentRunning                   // an agent is running or starting, and reports a conflict itself
-	AgentServing                   // this process listens on them
+	AgentServing                   // this process is listening on the ports
 )
 
-// Spec is what an agent needs of its machine.
+// Spec describes what an agent requires of its machine.
 type Spec struct {
 	Listeners  []Port
 	PodPorts   []Port
-	Tasks      bool // it runs tasks
+	Tasks      bool // whether the agent runs tasks
 	Containers bool
 	RuncPath   string
-	Addr       netip.Addr   // at which others reach it; invalid if unknown
-	Peers      []netip.Addr // of other nodes, as far as they are known
+	Addr       netip.Addr   // advertised address; invalid if unknown
+	Peers      []netip.Addr // known addresses of other nodes
 	Agent      AgentState
 }
 
@@ -62,7 +62,7 @@ func SpecOf(cfg config.Config) Spec {
 	return s
 }
 
-// Facts are what Gather has read.
+// Facts holds the information that Gather reads from the machine.
 type Facts struct {
 	Runc     Runc
 	Cgroups  Cgroups
@@ -71,7 +71,7 @@ type Facts struct {
 	Firewall Firewall
 }
 
-// Gather reads the facts that Check needs. ctx limits the programs that it runs.
+// Gather reads the facts that Check needs. Any programs that it runs are stopped when ctx is done.
 func Gather(ctx context.Context, s Spec) Facts {
 	return Facts{
 		Runc: findRunc(s.RuncPath), Cgroups: readCgroups("/sys/fs/cgroup"), Ports: BusyPorts(s), Clock: readClock(),
@@ -103,7 +103,7 @@ func withFix(f api.Finding, fix string, commands ...string) api.Finding {
 	return f
 }
 
-// maxListed limits the items that a message names.
+// maxListed is the maximum number of items listed in a message.
 const maxListed = 8
 
 // List joins items for a message: "a, b and c".
@@ -121,7 +121,7 @@ func List[T any](items []T) string {
 	return strings.Join(words, "")
 }
 
-func appendNew[T comparable](list []T, x T) []T {
+func appendUnique[T comparable](list []T, x T) []T {
 	if slices.Contains(list, x) {
 		return list
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-func TestOnlyAListenerPreventsTheStart(t *testing.T) {
-	s := node()
+func TestOnlyBusyListenerPreventsStart(t *testing.T) {
+	s := nodeSpec()
 	for _, c := range []struct {
 		change func(*Facts)
 		want   string
@@ -25,7 +25,7 @@ func TestOnlyAListenerPreventsTheStart(t *testing.T) {
 		{func(f *Facts) { f.Runc = Runc{} },
 			"failed: runc is not installed, so containers cannot run\napt install runc", false},
 		{func(f *Facts) { f.Cgroups.Controllers = []string{"cpu", "cpuset", "pids"} },
-			"failed: cgroup v2 lacks the controllers for these limits of tasks: memory", false},
+			"failed: cgroup v2 is missing controllers needed for task resource limits: memory", false},
 		{func(f *Facts) { f.Clock = Clock{} },
 			"warning: the clock is not synchronized and may drift\n" + enableNTP, false},
 		{func(f *Facts) { f.Ports = []BusyPort{{Port: s.PodPorts[0], Holder: "x (PID 7)"}} },
@@ -49,7 +49,7 @@ func TestBusyPorts(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	s := node()
+	s := nodeSpec()
 	busy := BusyPorts(s)
 	if len(busy) != 1 || busy[0].String() != "4647/tcp" || !strings.Contains(busy[0].Holder, fmt.Sprint(os.Getpid())) {
 		t.Errorf("on all addresses: %+v", busy)

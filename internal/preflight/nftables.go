@@ -16,7 +16,7 @@ type nftParser struct {
 	ipv6 bool
 }
 
-// parseNft reads the output of `nft -j list table`.
+// parseNft parses the output of `nft -j list table`.
 func parseNft(table string, text []byte, ipv6 bool) (*ruleset, error) {
 	type set struct {
 		Name string
@@ -59,8 +59,8 @@ func parseNft(table string, text []byte, ipv6 bool) (*ruleset, error) {
 	return r, nil
 }
 
-// only returns the single key of an object with its value.
-func only(v any) (key string, value any) {
+// singleEntry returns the key and value of a JSON object that has one entry.
+func singleEntry(v any) (key string, value any) {
 	o, _ := v.(object)
 	for key, value := range o {
 		return key, value
@@ -68,11 +68,11 @@ func only(v any) (key string, value any) {
 	return "", nil
 }
 
-// rules translates one rule. A verdict map becomes a rule per element.
+// rules translates the statements of one nftables rule. A verdict map yields one rule per element.
 func (n nftParser) rules(statements []any) []rule {
 	var x rule
 	for _, s := range statements {
-		kind, value := only(s)
+		kind, value := singleEntry(s)
 		arg, _ := value.(object)
 		switch kind {
 		case "counter", "log", "comment", "mangle", "set":
@@ -88,7 +88,7 @@ func (n nftParser) rules(statements []any) []rule {
 			x.verdict, x.target = kind, fmt.Sprint(arg["target"])
 		case "queue":
 			x.verdict = "unknown"
-		case "xt": // an extension of iptables, whose arguments nft does not show
+		case "xt": // an iptables extension, whose arguments nft does not show
 			x.matches = append(x.matches, always(maybe))
 			if arg == nil || arg["name"] == "REJECT" {
 				x.verdict = "unknown"
@@ -115,9 +115,9 @@ func (n nftParser) verdictMap(before []match, arg object) (out []rule) {
 	return out
 }
 
-// elements returns those of a list, a set or a named set.
+// elements returns the elements of a list, an anonymous set or a named set.
 func (n nftParser) elements(v any) ([]any, bool) {
-	if kind, value := only(v); kind == "set" {
+	if kind, value := singleEntry(v); kind == "set" {
 		v = value
 	}
 	if name, ok := v.(string); ok {
@@ -153,7 +153,7 @@ func (n nftParser) match(arg object) match {
 	}
 }
 
-// valueText writes a value as iptables does.
+// valueText formats a value in iptables syntax.
 func valueText(v any) (string, bool) {
 	switch v := v.(type) {
 	case string:
@@ -161,10 +161,10 @@ func valueText(v any) (string, bool) {
 	case float64:
 		return strconv.FormatFloat(v, 'f', -1, 64), true
 	}
-	kind, value := only(v)
+	kind, value := singleEntry(v)
 	arg, _ := value.(object)
-	if ends, _ := value.([]any); kind == "range" && len(ends) == 2 {
-		return fmt.Sprintf("%v:%v", ends[0], ends[1]), true
+	if bounds, _ := value.([]any); kind == "range" && len(bounds) == 2 {
+		return fmt.Sprintf("%v:%v", bounds[0], bounds[1]), true
 	}
 	if kind == "elem" {
 		return valueText(arg["val"])
@@ -175,11 +175,11 @@ func valueText(v any) (string, bool) {
 // comparison compares a field of a packet with one value.
 type comparison func(p packet, value string) truth
 
-// field returns whether a packet has the header that an expression reads, and how to compare its value.
+// field returns a match for packets that have the header that an expression reads, and a comparison for its value.
 func (n nftParser) field(left any) (match, comparison) {
-	kind, value := only(left)
+	kind, value := singleEntry(left)
 	if operands, _ := value.([]any); kind == "&" && len(operands) == 2 {
-		if inner, _ := only(operands[0]); inner == "meta" {
+		if inner, _ := singleEntry(operands[0]); inner == "meta" {
 			return n.field(operands[0])
 		}
 	}

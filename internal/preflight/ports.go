@@ -17,22 +17,22 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Port is one that a node listens on.
+// Port is a port that a node listens on.
 type Port struct {
 	Addr     netip.AddrPort
 	Protocol string // "tcp" or "udp"
 	Purpose  string // an api.Purpose constant
-	setting  string // that changes it; for the pod network, the link that holds it
+	setting  string // flag or key that changes the port; for the pod network, the link that holds it
 }
 
-// String is the port as firewalls write it.
+// String returns the port in firewall notation, such as "4647/tcp".
 func (p Port) String() string { return fmt.Sprintf("%d/%s", p.Addr.Port(), p.Protocol) }
 
 func listeners(cfg config.Config) []Port {
 	var out []Port
 	add := func(addr, protocol, purpose, setting string) {
-		if at, err := netip.ParseAddrPort(addr); err == nil && at.Port() != 0 {
-			out = append(out, Port{at, protocol, purpose, setting})
+		if addrPort, err := netip.ParseAddrPort(addr); err == nil && addrPort.Port() != 0 {
+			out = append(out, Port{addrPort, protocol, purpose, setting})
 		}
 	}
 	bind := cfg.BindAddrs()
@@ -55,8 +55,8 @@ func podPorts() []Port {
 // BusyPort is a port that cannot be opened.
 type BusyPort struct {
 	Port
-	Holder string // "nginx (PID 7)"; "" if unknown
-	Err    error  // the reason, unless it is in use
+	Holder string // process that holds the port, as in "nginx (PID 7)"; "" if unknown
+	Err    error  // why the port cannot be opened; nil if it is in use
 }
 
 // BusyPorts returns the ports of a Spec that the agent could not open.
@@ -72,7 +72,7 @@ func BusyPorts(s Spec) []BusyPort {
 	for _, p := range ports {
 		inodes := socketsOn(p)
 		if len(inodes) == 0 && p.Addr.Addr().IsUnspecified() && p.Addr.Port() >= 1024 {
-			continue // opening it, however briefly, could fail an agent that is starting
+			continue // binding it, however briefly, could make a starting agent fail
 		}
 		switch err := tryListen(p); {
 		case errors.Is(err, syscall.EADDRINUSE):
@@ -114,12 +114,12 @@ func socketsOn(p Port) (inodes []string) {
 	return inodes
 }
 
-// holderOf names a process that has one of the sockets open.
+// holderOf returns the name and PID of a process that has one of the sockets open, or "" if it finds none.
 func holderOf(inodes []string) string {
 	fds, _ := filepath.Glob("/proc/[0-9]*/fd/*") // the pattern is valid
 	for _, fd := range fds {
-		to, _ := os.Readlink(fd)
-		inode, isSocket := strings.CutPrefix(strings.TrimSuffix(to, "]"), "socket:[")
+		target, _ := os.Readlink(fd)
+		inode, isSocket := strings.CutPrefix(strings.TrimSuffix(target, "]"), "socket:[")
 		if !isSocket || !slices.Contains(inodes, inode) {
 			continue
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// connectTimeout allows for two lost SYNs. The peer's kernel responds however busy its agent is.
+// connectTimeout allows for two lost SYNs. The peer's kernel responds no matter how busy its agent is.
 const connectTimeout = 4 * time.Second
 
 // ProbeTCP connects to p.Addr, sends nothing, and returns p with the result.
@@ -40,7 +40,7 @@ func ProbeTCP(
 	return p.With(api.FindingFailed, err.Error())
 }
 
-// Details of probes.
+// Values of api.PortProbe.Detail. Agents send them to each other and compare them, so they must not change.
 const (
 	OutOfTime    = "the time for probes ran out"
 	Unresponsive = "it accepts connections, but its agent does not respond"
@@ -58,9 +58,9 @@ func MergeProbes(probes []api.PortProbe) []api.PortProbe {
 	return slices.CompactFunc(out, func(a, b api.PortProbe) bool { return path(a) == path(b) })
 }
 
-// probeGroup is the probes to one node that had the same result.
+// probeGroup is a set of probes to one node that had the same result.
 type probeGroup struct {
-	api.PortProbe // the first
+	api.PortProbe // the first probe of the group
 	from          []string
 	ports         []string // "4647/tcp (RPC)"
 	allow         []string // "4647/tcp"
@@ -82,11 +82,12 @@ func groupProbes(probes []api.PortProbe, status string) []*probeGroup {
 			i = len(byPort)
 			byPort = append(byPort, &probeGroup{PortProbe: p})
 		}
-		byPort[i].from = appendNew(byPort[i].from, p.From)
+		byPort[i].from = appendUnique(byPort[i].from, p.From)
 	}
 	for _, g := range byPort {
 		i := slices.IndexFunc(out, func(x *probeGroup) bool {
-			return x.To == g.To && slices.Equal(x.from, g.from) && (x.Detail == g.Detail || silent(x) && silent(g))
+			return x.To == g.To && slices.Equal(x.from, g.from) && (x.Detail == g.Detail ||
+				noResponse(x) && noResponse(g))
 		})
 		if i < 0 {
 			i = len(out)
@@ -101,8 +102,9 @@ func groupProbes(probes []api.PortProbe, status string) []*probeGroup {
 	return out
 }
 
-// silent reports whether nothing came back.
-func silent(g *probeGroup) bool { return g.Detail == "timed out" || g.Detail == NoDatagram }
+// noResponse reports whether the probes of g got no response. The details that it compares may come from agents of
+// other versions, so they must not change.
+func noResponse(g *probeGroup) bool { return g.Detail == "timed out" || g.Detail == NoDatagram }
 
 // NoDatagram is the detail of a UDP probe that did not arrive.
 const NoDatagram = "no packet arrived"
@@ -123,7 +125,7 @@ func CheckProbes(probes []api.PortProbe) []api.Finding {
 	passed := 0
 	for _, p := range probes {
 		if p.Status == api.FindingOK {
-			passed, ports = passed+1, appendNew(ports, portOf(p))
+			passed, ports = passed+1, appendUnique(ports, portOf(p))
 		}
 	}
 	slices.Sort(ports)
@@ -145,7 +147,8 @@ func CheckProbes(probes []api.PortProbe) []api.Finding {
 	return out
 }
 
-// failure describes failed probes. responds says whether any other connection to the node succeeded.
+// failure returns the finding for a group of failed probes. responds is true if any other connection to the node
+// succeeded.
 func (g *probeGroup) failure(responds bool) api.Finding {
 	host, _, _ := net.SplitHostPort(g.Addr)
 	f := finding(NameReachability, api.FindingFailed, "%s cannot reach %s at %s: %s", List(g.from), List(g.ports), host,

@@ -7,12 +7,12 @@ import (
 	"strings"
 )
 
-// truth is the result of a match. A rule's matches combine by min, alternatives by max.
+// truth is the three-valued result of a match. Logical AND is min, and logical OR is max.
 type truth int
 
 const (
 	no    truth = iota
-	maybe       // it depends on something unknown, or the match is not understood
+	maybe       // the result depends on an unknown field, or the match is not supported
 	yes
 )
 
@@ -39,30 +39,30 @@ type match func(p packet) truth
 
 func always(t truth) match { return func(packet) truth { return t } }
 
-// rule is one of iptables or nftables.
+// rule is an iptables or nftables rule.
 type rule struct {
 	matches []match
 	verdict string // "accept", "drop", "return", "jump", "goto", "unknown", or "" to continue
-	target  string // of jump and goto
+	target  string // chain name for jump and goto
 }
 
 type chain struct {
 	rules []rule
-	drops bool // its policy
+	drops bool // whether the chain's policy is drop
 }
 
-// ruleset is one table. A packet must pass each of its input chains, and those of all other tables.
+// ruleset is one table. A packet must pass every input chain of every table.
 type ruleset struct {
-	tool   string // the command that changes it
+	tool   string // the command that modifies the table
 	table  string // family and name, for nft
 	chains map[string]*chain
 	inputs []string
 }
 
-// outcome is everything that may happen to a packet in a chain.
+// outcome is the set of possible results for a packet in a chain.
 type outcome struct {
 	accepted, returned bool
-	droppedIn          string // the chain that may drop it; "" if none does
+	droppedIn          string // the chain that may drop the packet; "" if none does
 }
 
 // passes reports whether a packet passes a base chain, and if not, which chain drops it.
@@ -82,7 +82,7 @@ func (r *ruleset) passes(base string, p packet) (truth, string) {
 	return no, o.droppedIn
 }
 
-// walk follows both branches of each rule that may or may not match.
+// walk returns the outcome for p in the named chain. It follows both branches of each rule that may or may not match.
 func (r *ruleset) walk(name string, p packet, seen map[string]outcome) outcome {
 	c := r.chains[name]
 	if known, ok := seen[name]; ok {
@@ -90,7 +90,7 @@ func (r *ruleset) walk(name string, p packet, seen map[string]outcome) outcome {
 	} else if c == nil {
 		return outcome{returned: true}
 	}
-	seen[name] = outcome{} // the kernel refuses loops
+	seen[name] = outcome{} // the kernel rejects loops
 	o, reachesEnd := outcome{}, true
 	for _, x := range c.rules {
 		matched := yes
@@ -114,7 +114,7 @@ func (r *ruleset) walk(name string, p packet, seen map[string]outcome) outcome {
 	return o
 }
 
-// apply returns what a matching rule does, and whether the packet may continue with the next rule.
+// apply returns the outcome of a matching rule, and whether the packet may continue to the next rule.
 func (r *ruleset) apply(in string, x rule, p packet, seen map[string]outcome) (o outcome, continues bool) {
 	switch x.verdict {
 	case "accept":
@@ -135,31 +135,31 @@ func (r *ruleset) apply(in string, x rule, p packet, seen map[string]outcome) (o
 	return outcome{}, true
 }
 
-// The following functions compare a field of a packet with a value as iptables writes it.
+// The following functions compare a packet field with a value in iptables syntax.
 
 func isProtocol(have, want string) truth {
 	return truthOf(want == have || want == "all" || want == map[string]string{"tcp": "6", "udp": "17"}[have])
 }
 
-// inPorts takes "80" or "80:90".
+// inPorts matches port against a single port ("80") or a range ("80:90").
 func inPorts(port int, ports string) truth {
 	first, last, isRange := strings.Cut(ports, ":")
 	if !isRange {
 		last = first
 	}
 	low, err := strconv.Atoi(first)
-	high, bad := strconv.Atoi(last)
-	if err != nil || bad != nil || port == 0 {
+	high, parseErr := strconv.Atoi(last)
+	if err != nil || parseErr != nil || port == 0 {
 		return maybe
 	}
 	return truthOf(low <= port && port <= high)
 }
 
-// inNetwork takes an address or a prefix.
+// inNetwork matches addr against an address or a prefix.
 func inNetwork(addr netip.Addr, network string) truth {
 	prefix, err := netip.ParsePrefix(network)
-	if one, bad := netip.ParseAddr(network); bad == nil {
-		prefix, err = netip.PrefixFrom(one, one.BitLen()), nil
+	if single, parseErr := netip.ParseAddr(network); parseErr == nil {
+		prefix, err = netip.PrefixFrom(single, single.BitLen()), nil
 	}
 	switch {
 	case err != nil:
@@ -174,7 +174,7 @@ func inNetwork(addr netip.Addr, network string) truth {
 	return maybe
 }
 
-// isInterface takes a name, which may end in a wildcard.
+// isInterface matches an interface name against a name that may end in a wildcard.
 func isInterface(have, want string) truth {
 	prefix := strings.TrimRight(want, "+*")
 	switch {
