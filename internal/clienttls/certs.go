@@ -24,8 +24,8 @@ var (
 // IsPEM reports whether a value is the content of a PEM file rather than its name.
 func IsPEM(value string) bool { return strings.Contains(value, "-----BEGIN ") }
 
-// Parse reads certificates in PEM or DER. It accepts what editors, shells and CI systems make of PEM: UTF-16, a byte
-// order mark, other line endings, indentation, surrounding text, and newlines that were joined or escaped.
+// Parse parses certificates in PEM or DER format. It tolerates the ways in which editors, shells and CI systems alter
+// PEM: UTF-16, a byte order mark, other line endings, indentation, surrounding text, and joined or escaped newlines.
 func Parse(data []byte) ([]*x509.Certificate, error) {
 	if certs, err := x509.ParseCertificates(data); err == nil && len(certs) > 0 {
 		return certs, nil
@@ -35,33 +35,33 @@ func Parse(data []byte) ([]*x509.Certificate, error) {
 	}
 	text := strings.NewReplacer(`\n`, "\n", `\r`, "\n", "\x00", "").Replace(string(data))
 	blocks := certificateBlock.FindAllStringSubmatch(text, -1)
-	other := blockType.FindStringSubmatch(text)
+	firstBlock := blockType.FindStringSubmatch(text)
 	switch {
 	case strings.TrimSpace(text) == "":
-		return nil, errors.New("it is empty")
+		return nil, errors.New("the input is empty")
 	case len(blocks) < strings.Count(text, beginCertificate):
 		return nil, errors.New("a certificate is incomplete: its END CERTIFICATE line is missing")
-	case len(blocks) == 0 && other != nil:
-		return nil, fmt.Errorf("it contains a %s, not a certificate", strings.ToLower(other[1]))
+	case len(blocks) == 0 && firstBlock != nil:
+		return nil, fmt.Errorf("found a %s, not a certificate", strings.ToLower(firstBlock[1]))
 	case len(blocks) == 0:
-		return nil, errors.New("it contains no certificate: there is no " + beginCertificate + " line")
+		return nil, errors.New("no certificate found: missing " + beginCertificate + " line")
 	}
 	var certs []*x509.Certificate
-	var damaged error
+	var parseErr error
 	for i, block := range blocks {
 		der, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(block[1]), ""))
 		if err != nil {
-			return nil, fmt.Errorf("certificate %d is damaged: %w", i+1, err)
+			return nil, fmt.Errorf("certificate %d is malformed: %w", i+1, err)
 		}
-		// Bundles of public CAs may have a certificate that Go rejects; it skips those too.
+		// Bundles of public CAs may contain a certificate that Go rejects. Skip it, as crypto/x509 does.
 		if cert, err := x509.ParseCertificate(der); err == nil {
 			certs = append(certs, cert)
 		} else {
-			damaged = fmt.Errorf("certificate %d is damaged: %w", i+1, err)
+			parseErr = fmt.Errorf("certificate %d is malformed: %w", i+1, err)
 		}
 	}
 	if len(certs) == 0 {
-		return nil, damaged
+		return nil, parseErr
 	}
 	return certs, nil
 }

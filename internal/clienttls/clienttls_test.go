@@ -22,20 +22,20 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func parsed(ders ...[]byte) (certs []*x509.Certificate) {
+func parseDER(ders ...[]byte) (certs []*x509.Certificate) {
 	for _, der := range ders {
 		certs = append(certs, must(x509.ParseCertificate(der)))
 	}
 	return certs
 }
 
-func leaf(ca *trust.Authority, hosts ...string) []byte {
+func issueLeaf(ca *trust.Authority, hosts ...string) []byte {
 	return must(ca.SignWeb(must(must(trust.Newcomer("n")).WebPublicKey()), hosts, time.Now()))
 }
 
 func TestParse(t *testing.T) {
 	der := must(trust.NewAuthority()).Certificate
-	text := Encode(parsed(der))
+	text := Encode(parseDER(der))
 	for name, data := range map[string]string{
 		"PEM": text, "DER": string(der), "CRLF": strings.ReplaceAll(text, "\n", "\r\n"), "BOM": "\ufeff" + text,
 		"UTF-16":     must(unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(text)),
@@ -51,8 +51,8 @@ func TestParse(t *testing.T) {
 	for data, want := range map[string]string{
 		" \n": "empty", "<html>": "no certificate", text[:200]: "incomplete", text + text[:200]: "incomplete",
 		"-----BEGIN EC PRIVATE KEY-----\n":     "private key, not a certificate",
-		strings.Replace(text, "MII", "", 1):    "damaged",
-		strings.Replace(text, "MII", "AAA", 1): "damaged",
+		strings.Replace(text, "MII", "", 1):    "malformed",
+		strings.Replace(text, "MII", "AAA", 1): "malformed",
 	} {
 		if _, err := Parse([]byte(data)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.30q: %v, want %q", data, err, want)
@@ -62,8 +62,8 @@ func TestParse(t *testing.T) {
 
 func TestNames(t *testing.T) {
 	ca := must(trust.NewAuthority())
-	server := leaf(ca, "10.0.0.1", trust.ServerName)
-	worker := leaf(ca, "10.0.0.4", "w")
+	server := issueLeaf(ca, "10.0.0.1", trust.ServerName)
+	worker := issueLeaf(ca, "10.0.0.4", "w")
 	for _, c := range []struct {
 		name, serverName, addr string
 		leaf                   []byte
@@ -75,19 +75,20 @@ func TestNames(t *testing.T) {
 		{"a wrong name", "x", "lb:443", server, false},
 		{"a learned server despite a name", "x", "10.0.0.1:4646", server, true},
 		{"a worker at a server's address", "", "10.0.0.1:4646", worker, false},
-		{"the given name at a learned address", "", "10.0.0.1:4646", leaf(ca, "lb"), true},
-		{"another cluster's server", "", "lb:443", leaf(must(trust.NewAuthority()), "lb", trust.ServerName), false},
+		{"the given name at a learned address", "", "10.0.0.1:4646", issueLeaf(ca, "lb"), true},
+		{"another cluster's server", "", "lb:443", issueLeaf(must(trust.NewAuthority()), "lb", trust.ServerName),
+			false},
 	} {
 		v := &Verifier{Given: []string{"lb:443"}, ServerName: c.serverName}
-		v.Trust(parsed(ca.Certificate), false)
-		if err := v.Verify(c.addr, parsed(c.leaf, ca.Certificate)); (err == nil) != c.ok {
+		v.Trust(parseDER(ca.Certificate), false)
+		if err := v.Verify(c.addr, parseDER(c.leaf, ca.Certificate)); (err == nil) != c.ok {
 			t.Errorf("%s: %v", c.name, err)
 		}
 	}
 }
 
-// TestRotations checks that the first CA verifies the chain after each rotation that a cluster remembers, with Go and
-// with OpenSSL, which curl uses.
+// TestRotations checks that the first CA still verifies the chain after each rotation that a cluster retains, both with
+// Go and with OpenSSL, which curl uses.
 func TestRotations(t *testing.T) {
 	first := must(trust.NewAuthority())
 	ca := first
@@ -98,24 +99,24 @@ func TestRotations(t *testing.T) {
 		links = append([][]byte{must(ca.Vouch(next.Certificate))}, links...)
 		ca = next
 		roots = append([][]byte{next.Certificate}, roots...)
-		chain := append(parsed(leaf(ca, "m1")), append(parsed(links...), parsed(roots...)...)...)
+		chain := append(parseDER(issueLeaf(ca, "m1")), append(parseDER(links...), parseDER(roots...)...)...)
 		for root, want := range map[*trust.Authority]bool{first: true, ca: false} {
 			outdated := false
 			v := &Verifier{Outdated: func() { outdated = true }}
-			v.Trust(parsed(root.Certificate), false)
+			v.Trust(parseDER(root.Certificate), false)
 			if err := v.Verify("m1:4646", chain); err != nil || outdated != want {
 				t.Fatalf("after %d rotations: outdated: %t, %v", n, outdated, err)
 			}
 		}
 		if n <= 3 {
-			verifyWithOpenSSL(t, parsed(first.Certificate), chain)
+			verifyWithOpenSSL(t, parseDER(first.Certificate), chain)
 		}
 	}
 	v := &Verifier{}
-	v.Trust(parsed(first.Certificate), false)
-	err := v.Verify("m1:4646", parsed(leaf(ca, "m1"), ca.Certificate))
+	v.Trust(parseDER(first.Certificate), false)
+	err := v.Verify("m1:4646", parseDER(issueLeaf(ca, "m1"), ca.Certificate))
 	if !errors.As(err, &x509.UnknownAuthorityError{}) {
-		t.Errorf("without links: %v", err)
+		t.Errorf("without cross-signed certificates: %v", err)
 	}
 }
 

@@ -1,3 +1,3 @@
-// Package clienttls decides whether a client trusts the HTTPS certificate of an agent, and reads the CA certificates
-// that users supply for that.
+// Package clienttls verifies the HTTPS certificates of agents for API clients, and parses the CA certificates that
+// users supply for that purpose.
 package clienttls

@@ -18,12 +18,13 @@ import (
 
 // Verifier checks the certificates of a cluster's agents. Set its fields before the first connection.
 type Verifier struct {
-	// Given are the host:port pairs that the user named. A certificate for one of these hosts is also accepted at the
-	// addresses that the cluster announces, because an operator's certificate rarely lists those.
+	// Given lists the host:port pairs that the user specified. A certificate for one of these hosts is also accepted at
+	// the addresses that the cluster advertises, because an operator's certificate rarely lists those.
 	Given []string
-	// ServerName, if set, is the only name that is accepted at a given address.
+	// ServerName, if set, is the only name accepted at an address in Given.
 	ServerName string
-	// Outdated, unless nil, is called when a certificate is trusted only through a CA that the cluster has replaced.
+	// Outdated, if not nil, is called when a certificate is trusted only through a CA that the cluster has since
+	// rotated.
 	Outdated func()
 
 	mu     sync.Mutex
@@ -31,38 +32,38 @@ type Verifier struct {
 	system bool
 }
 
-// Trust sets the trusted CAs: roots and, with system, those of this machine. It may be called at any time.
+// Trust sets the trusted CAs to roots, plus the system roots if system is true. It may be called at any time.
 func (v *Verifier) Trust(roots []*x509.Certificate, system bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.roots, v.system = roots, system
 }
 
-// Verify checks the chain that the agent at addr, a host:port, has presented.
+// Verify checks the certificate chain presented by the agent at addr (host:port).
 func (v *Verifier) Verify(addr string, chain []*x509.Certificate) error {
 	if len(chain) == 0 {
 		return errors.New("the agent sent no certificate")
 	}
-	path, err := v.path(chain)
+	path, err := v.shortestPath(chain)
 	if err != nil {
 		return err
 	}
-	ofCluster := trust.IsAuthority(path[len(path)-1])
-	if err := v.verifyName(addr, chain[0], ofCluster); err != nil {
+	clusterCA := trust.IsAuthority(path[len(path)-1])
+	if err := v.verifyName(addr, chain[0], clusterCA); err != nil {
 		return err
 	}
-	if ofCluster && len(path) > 2 && v.Outdated != nil {
+	if clusterCA && len(path) > 2 && v.Outdated != nil {
 		v.Outdated()
 	}
 	return nil
 }
 
-// path returns the shortest path from the leaf to a trusted CA.
-func (v *Verifier) path(chain []*x509.Certificate) ([]*x509.Certificate, error) {
+// shortestPath returns the shortest verified chain from the leaf to a trusted CA.
+func (v *Verifier) shortestPath(chain []*x509.Certificate) ([]*x509.Certificate, error) {
 	v.mu.Lock()
 	roots, system := v.roots, v.system
 	v.mu.Unlock()
-	opts := x509.VerifyOptions{Roots: pool(roots), Intermediates: pool(chain[1:])}
+	opts := x509.VerifyOptions{Roots: newCertPool(roots), Intermediates: newCertPool(chain[1:])}
 	paths, err := chain[0].Verify(opts)
 	if system && errors.As(err, &x509.UnknownAuthorityError{}) {
 		opts.Roots = nil
@@ -74,28 +75,28 @@ func (v *Verifier) path(chain []*x509.Certificate) ([]*x509.Certificate, error) 
 	return slices.MinFunc(paths, func(a, b []*x509.Certificate) int { return len(a) - len(b) }), nil
 }
 
-func (v *Verifier) verifyName(addr string, leaf *x509.Certificate, ofCluster bool) error {
+func (v *Verifier) verifyName(addr string, leaf *x509.Certificate, clusterCA bool) error {
 	given := slices.Contains(v.Given, addr)
 	if given && v.ServerName != "" {
 		return leaf.VerifyHostname(v.ServerName)
 	}
-	var others []string
-	if ofCluster { // any other CA may have issued that name to anybody
-		others = append(others, trust.ServerName)
+	var altNames []string
+	if clusterCA { // any other CA could have issued this name to anyone
+		altNames = append(altNames, trust.ServerName)
 	}
 	if !given {
-		others = append(others, v.ServerName)
+		altNames = append(altNames, v.ServerName)
 		for _, g := range v.Given {
-			others = append(others, hostOf(g))
+			altNames = append(altNames, hostOf(g))
 		}
 	}
-	if slices.ContainsFunc(others, func(name string) bool { return name != "" && leaf.VerifyHostname(name) == nil }) {
+	if slices.ContainsFunc(altNames, func(name string) bool { return name != "" && leaf.VerifyHostname(name) == nil }) {
 		return nil
 	}
 	return leaf.VerifyHostname(hostOf(addr))
 }
 
-func pool(certs []*x509.Certificate) *x509.CertPool {
+func newCertPool(certs []*x509.Certificate) *x509.CertPool {
 	p := x509.NewCertPool()
 	for _, c := range certs {
 		p.AddCert(c)
@@ -111,9 +112,9 @@ func hostOf(addr string) string {
 }
 
 const (
-	// dialTimeout bounds a TCP connection attempt: a machine that is off never responds.
+	// dialTimeout limits a TCP connection attempt, because a host that is down never responds.
 	dialTimeout = 5 * time.Second
-	// handshakeTimeout bounds a TLS handshake: the kernel accepts connections for an agent that hangs.
+	// handshakeTimeout limits a TLS handshake, because the kernel accepts connections even for a hung agent.
 	handshakeTimeout = 15 * time.Second
 )
 
@@ -125,15 +126,15 @@ func (v *Verifier) Transport(dial DialFunc) *http.Transport {
 	if dial == nil {
 		dial = (&net.Dialer{KeepAlive: 15 * time.Second}).DialContext
 	}
-	plain := func(ctx context.Context, network, addr string) (net.Conn, error) {
+	dialTCP := func(ctx context.Context, network, addr string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 		defer cancel()
 		return dial(ctx, network, addr)
 	}
 	return &http.Transport{
-		DialContext: plain,
+		DialContext: dialTCP,
 		DialTLSContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
-			raw, err := plain(ctx, network, addr)
+			raw, err := dialTCP(ctx, network, addr)
 			if err != nil {
 				return nil, err
 			}
@@ -157,13 +158,13 @@ func (v *Verifier) handshake(ctx context.Context, raw net.Conn, addr string) (ne
 	v.mu.Unlock()
 	conn := tls.Client(raw, &tls.Config{
 		MinVersion: tls.VersionTLS12, ServerName: name, NextProtos: protocols,
-		InsecureSkipVerify: true, // VerifyConnection does it
+		InsecureSkipVerify: true, // VerifyConnection verifies the chain
 		VerifyConnection:   func(s tls.ConnectionState) error { return v.Verify(addr, s.PeerCertificates) },
 	})
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	if err := conn.HandshakeContext(ctx); err != nil {
-		_ = raw.Close() // the handshake's error says more
+		_ = raw.Close() // the handshake error is more useful
 		return nil, err
 	}
 	return conn, nil

@@ -1,11 +1,12 @@
-// Package failover is an HTTP transport for the API client that uses whichever server of a cluster works.
+// Package failover provides an HTTP transport for the API client that fails over between the servers of a cluster.
 //
-// Before the first request it probes the servers, the preferred one first, and selects one that is in contact with the
-// leader. It selects again when a request fails, and when a request makes no progress and the server fails a probe
-// that another server passes. A slow server is never abandoned for a dead one.
+// Before the first request, the transport probes the servers, starting with the preferred one, and selects a server
+// that is in contact with the leader. It selects again when a request fails, or when a request stalls and its server
+// fails a probe that another server passes. A slow server is never abandoned for a dead one.
 //
-// A request is sent again only if it did not leave this machine, if the server responded that it did nothing, or if
-// repeating it is safe: a read, or a write that the cluster recognizes by its request ID.
+// A request is retried only if it was never sent, if the server responded that it had no effect, or if it is
+// idempotent: a read, or a write that the cluster deduplicates by request ID.
 //
-// Probes carry no token. The package keeps nothing on disk and verifies no certificates: both are up to its caller.
+// Probes carry no token. The package stores nothing on disk and does not verify certificates; the caller is responsible
+// for both.
 package failover

@@ -14,11 +14,12 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// server passes probes and fails requests in a chosen way. Faults of real agents are tested in cmd/drover.
+// server is a fake server that passes probes and fails requests in a configurable way. Failures of real agents are
+// tested in cmd/drover.
 type server struct {
 	*httptest.Server
 	mu       sync.Mutex
-	requests []string // their IDs
+	requests []string // request IDs
 }
 
 func newServer(t *testing.T, cluster string, fail func(http.ResponseWriter)) *server {
@@ -29,7 +30,7 @@ func newServer(t *testing.T, cluster string, fail func(http.ResponseWriter)) *se
 		case r.URL.Path == "/v1/status/access" && r.Header.Get(api.TokenHeader) != "":
 			t.Error("a probe carries the token")
 		case r.URL.Path == "/v1/status/access" && cluster == "":
-			refuse(api.CodeNoRoute)(w)
+			respondWithError(api.CodeNoRoute)(w)
 		case r.URL.Path == "/v1/status/access":
 			_ = json.NewEncoder(w).Encode(api.AccessInfo{ClusterID: cluster})
 		case r.URL.Path == "/v1/status/leader":
@@ -57,7 +58,7 @@ func (s *server) seen() []string {
 
 func hangUp(http.ResponseWriter) { panic(http.ErrAbortHandler) }
 
-func refuse(code string) func(http.ResponseWriter) {
+func respondWithError(code string) func(http.ResponseWriter) {
 	return func(w http.ResponseWriter) {
 		e := api.NewError(code, "", "refused")
 		w.Header().Set(api.HeaderError, code)
@@ -66,7 +67,7 @@ func refuse(code string) func(http.ResponseWriter) {
 	}
 }
 
-func client(t *testing.T, cfg Config) *api.Client {
+func newClient(t *testing.T, cfg Config) *api.Client {
 	cfg.Base = &http.Transport{DisableKeepAlives: true}
 	c, err := api.New(api.Config{Addr: cfg.Given[0], Token: "secret", HTTPClient: &http.Client{Transport: New(cfg)}})
 	if err != nil {
@@ -75,7 +76,7 @@ func client(t *testing.T, cfg Config) *api.Client {
 	return c
 }
 
-func TestOnlySafeRequestsAreRepeated(t *testing.T) {
+func TestRetriesOnlySafeRequests(t *testing.T) {
 	create := func(c *api.Client) error { _, err := c.CreateACLToken(t.Context(), &api.ACLTokenRequest{}); return err }
 	revoke := func(c *api.Client) error {
 		_, err := c.RevokeACLToken(t.Context(), "a", api.WriteOptions{})
@@ -85,8 +86,8 @@ func TestOnlySafeRequestsAreRepeated(t *testing.T) {
 		_, err := c.Exec(t.Context(), api.ExecRequest{AllocID: "a", Command: []string{"rm"}}, api.ExecIO{})
 		return err
 	}
-	noLeader := refuse(api.CodeNoLeader)
-	unknown := refuse(api.CodeUnknownOutcome)
+	noLeader := respondWithError(api.CodeNoLeader)
+	unknown := respondWithError(api.CodeUnknownOutcome)
 	for name, c := range map[string]struct {
 		call          func(*api.Client) error
 		first, second func(http.ResponseWriter)
@@ -103,7 +104,7 @@ func TestOnlySafeRequestsAreRepeated(t *testing.T) {
 	} {
 		a := newServer(t, "c", c.first)
 		b := newServer(t, "c", c.second)
-		if err := c.call(client(t, Config{Given: []string{a.URL, b.URL}})); !errors.Is(err, c.want) {
+		if err := c.call(newClient(t, Config{Given: []string{a.URL, b.URL}})); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
 		}
 		if len(a.seen()) != 1 || c.repeated && !slices.Equal(a.seen(), b.seen()) || !c.repeated && len(b.seen()) > 0 {
@@ -117,16 +118,16 @@ func TestLearnedAddressOfAnotherCluster(t *testing.T) {
 	foreign := newServer(t, "other", nil)
 	own := newServer(t, "c", nil)
 	dead.Close()
-	c := client(t, Config{Given: []string{dead.URL}, Learned: []string{foreign.URL, own.URL}, ClusterID: "c"})
+	c := newClient(t, Config{Given: []string{dead.URL}, Learned: []string{foreign.URL, own.URL}, ClusterID: "c"})
 	if _, err := c.Keys(t.Context()); err != nil || len(foreign.seen()) > 0 || len(own.seen()) != 1 {
 		t.Errorf("%v; the other cluster got %d requests", err, len(foreign.seen()))
 	}
 }
 
-func TestServersOfAnOlderVersion(t *testing.T) {
+func TestOlderServerVersion(t *testing.T) {
 	dead, old := newServer(t, "", nil), newServer(t, "", nil)
 	dead.Close()
-	if _, err := client(t, Config{Given: []string{dead.URL, old.URL}}).Keys(t.Context()); err != nil {
+	if _, err := newClient(t, Config{Given: []string{dead.URL, old.URL}}).Keys(t.Context()); err != nil {
 		t.Error(err)
 	}
 }
@@ -134,7 +135,7 @@ func TestServersOfAnOlderVersion(t *testing.T) {
 func TestShortDeadlinesReachTheNextServer(t *testing.T) {
 	hung := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
 	defer hung.Close()
-	c := client(t, Config{Given: []string{hung.URL, newServer(t, "c", nil).URL}})
+	c := newClient(t, Config{Given: []string{hung.URL, newServer(t, "c", nil).URL}})
 	var err error
 	for range 100 {
 		ctx, cancel := context.WithTimeout(t.Context(), headStart/2)
@@ -148,11 +149,11 @@ func TestShortDeadlinesReachTheNextServer(t *testing.T) {
 }
 
 func TestUsable(t *testing.T) {
-	announced := []string{"https://a:1", "http://b:1", "unix:///x", "https://c:1/path", "https://u@d:1", ""}
-	if got := Usable("https://x:1", announced); !slices.Equal(got, announced[:1]) {
+	advertised := []string{"https://a:1", "http://b:1", "unix:///x", "https://c:1/path", "https://u@d:1", ""}
+	if got := Usable("https://x:1", advertised); !slices.Equal(got, advertised[:1]) {
 		t.Errorf("from HTTPS: %q", got)
 	}
-	if got := Usable("http://x:1", announced); !slices.Equal(got, announced[:2]) {
+	if got := Usable("http://x:1", advertised); !slices.Equal(got, advertised[:2]) {
 		t.Errorf("from HTTP: %q", got)
 	}
 }

@@ -8,18 +8,19 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// policy is what may be done with a request when its server fails.
+// policy describes how a request may be retried when its server fails.
 type policy struct {
-	write      bool // it may change something, as an exec does
-	repeatable bool // sending it twice has the effect of sending it once
-	rewindable bool // its body can be sent again
-	resumable  bool // its caller can continue at another server after the response has begun
+	write      bool // the request may have side effects; this includes exec
+	idempotent bool // sending the request twice has the same effect as sending it once
+	rewindable bool // the body can be sent again
+	resumable  bool // the caller can resume at another server after the response has started
 }
 
-// policyOf decides by the table of routes. A path that is not in the table is repeated only if it is read.
+// policyOf returns the retry policy for req according to the route table. A request for an unknown path is idempotent
+// only if it is a read.
 func policyOf(routes []api.Route, req *http.Request) policy {
 	read := (req.Method == http.MethodGet || req.Method == http.MethodHead) && req.Header.Get("Upgrade") == ""
-	p := policy{write: !read, repeatable: read, resumable: true, rewindable: rewindable(req)}
+	p := policy{write: !read, idempotent: read, resumable: true, rewindable: rewindable(req)}
 	known, retry := false, true
 	for i := range routes {
 		r := &routes[i]
@@ -32,7 +33,7 @@ func policyOf(routes []api.Route, req *http.Request) policy {
 			p.resumable = false
 		}
 	}
-	p.repeatable = p.repeatable || known && retry
+	p.idempotent = p.idempotent || known && retry
 	return p
 }
 
@@ -40,12 +41,12 @@ func rewindable(req *http.Request) bool {
 	return req.Body == nil || req.Body == http.NoBody || req.GetBody != nil
 }
 
-// allowsAnother reports whether a request may be sent again after an attempt that failed.
-func (p policy) allowsAnother(failed attempt) bool {
-	return p.rewindable && (p.repeatable || !failed.applied)
+// allowsRetry reports whether the request may be sent again after the failed attempt.
+func (p policy) allowsRetry(failed attempt) bool {
+	return p.rewindable && (p.idempotent || !failed.maybeApplied)
 }
 
-// matches reports whether a path fits a pattern of http.ServeMux.
+// matches reports whether path matches an http.ServeMux pattern.
 func matches(pattern, path string) bool {
 	want := strings.Split(pattern, "/")
 	have := strings.Split(path, "/")

@@ -20,23 +20,23 @@ import (
 const (
 	// headStart is how long a server is probed alone before the next one is probed too.
 	headStart = 300 * time.Millisecond
-	// leaderGrace is how long to wait for a server with a leader once one without has responded.
+	// leaderGrace is how long to wait for a server that has a leader after a server without one has responded.
 	leaderGrace = time.Second
-	// probeTimeout is how long a server has to respond when no other does.
+	// probeTimeout is how long to wait for a probe response when no other server responds.
 	probeTimeout = 12 * time.Second
-	// maxLastContact is how long a healthy server may not have heard from the leader.
+	// maxLastContact is the maximum time since a healthy server last heard from the leader.
 	maxLastContact = time.Second
-	// maxProbeBody bounds the response to a probe, in bytes.
+	// maxProbeBody is the maximum size of a probe response, in bytes.
 	maxProbeBody = 64 << 10
 )
 
-// Failure is why one server cannot be used.
+// Failure records why a server cannot be used.
 type Failure struct {
 	Addr string
 	Err  error
 }
 
-// Error says that no server can be used.
+// Error is returned when no server is available.
 type Error struct{ Failures []Failure }
 
 // Error lists the failure of each server.
@@ -44,11 +44,11 @@ func (e *Error) Error() string {
 	if len(e.Failures) == 1 {
 		return e.Failures[0].Err.Error()
 	}
-	var each []string
+	var msgs []string
 	for _, f := range e.Failures {
-		each = append(each, fmt.Sprintf("%s: %s", f.Addr, f.Err))
+		msgs = append(msgs, fmt.Sprintf("%s: %s", f.Addr, f.Err))
 	}
-	return "no server can be used: " + strings.Join(each, "; ")
+	return "no server is available: " + strings.Join(msgs, "; ")
 }
 
 // Unwrap returns the error of each server.
@@ -60,7 +60,7 @@ func (e *Error) Unwrap() []error {
 	return errs
 }
 
-// server returns the server to use. One in avoid is returned only if no other is as good.
+// server returns the address of the server to use. It returns an address in avoid only if no other server is as good.
 func (t *Transport) server(ctx context.Context, avoid []string) (string, error) {
 	select {
 	case t.selecting <- struct{}{}:
@@ -69,14 +69,15 @@ func (t *Transport) server(ctx context.Context, avoid []string) (string, error) 
 	}
 	t.mu.Lock()
 	addr := t.current
-	fresh := time.Since(t.heard) < freshFor && time.Since(t.probed) < relearnEvery
+	fresh := time.Since(t.lastResponse) < freshFor && time.Since(t.lastProbe) < relearnInterval
 	t.mu.Unlock()
 	if fresh && !slices.Contains(avoid, addr) {
 		<-t.selecting
 		return addr, nil
 	}
-	// The selection outlives its request: a caller that polls with short deadlines would never reach the second server.
-	done := make(chan report, 1)
+	// The selection outlives the request. Otherwise a caller that polls with short deadlines would never reach the
+	// second server.
+	done := make(chan probeResult, 1)
 	t.selection.Go(func() {
 		defer func() { <-t.selecting }()
 		best, err := t.race(t.candidates(avoid))
@@ -94,7 +95,7 @@ func (t *Transport) server(ctx context.Context, avoid []string) (string, error) 
 	}
 }
 
-// candidates are the addresses in order of preference.
+// candidates returns the server addresses in order of preference.
 func (t *Transport) candidates(avoid []string) []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -112,12 +113,12 @@ func (t *Transport) candidates(avoid []string) []string {
 	return append(first, last...)
 }
 
-// use selects a server.
-func (t *Transport) use(r report) {
+// use makes the probed server the current one.
+func (t *Transport) use(r probeResult) {
 	t.mu.Lock()
 	t.current = r.addr
-	t.heard = time.Now()
-	t.probed = time.Now()
+	t.lastResponse = time.Now()
+	t.lastProbe = time.Now()
 	t.healthy = r.healthy
 	if !r.healthy {
 		r.info = nil
@@ -132,8 +133,9 @@ func (t *Transport) use(r report) {
 	}
 }
 
-// refresh learns from a probe of the selected server, so that a long stream knows the servers that joined meanwhile.
-func (t *Transport) refresh(r report) {
+// refresh updates the server list from a probe of the current server, so that a long-lived stream can fail over to
+// servers that joined after it started.
+func (t *Transport) refresh(r probeResult) {
 	select {
 	case t.selecting <- struct{}{}:
 		defer func() { <-t.selecting }()
@@ -144,26 +146,30 @@ func (t *Transport) refresh(r report) {
 	}
 }
 
-// Usable returns those of the addresses announced by the server at from that are well-formed and no less secure.
-func Usable(from string, announced []string) []string {
-	return slices.DeleteFunc(slices.Clone(announced), func(addr string) bool {
+// Usable filters the addresses advertised by the server at from. It returns those that are well-formed and at least as
+// secure as from.
+func Usable(from string, advertised []string) []string {
+	return slices.DeleteFunc(slices.Clone(advertised), func(addr string) bool {
 		u, err := url.Parse(addr)
-		return err != nil || u.Host == "" || addr != u.Scheme+"://"+u.Host ||
-			u.Scheme != "https" && (u.Scheme != "http" || strings.HasPrefix(from, "https:"))
+		if err != nil || u.Host == "" || addr != u.Scheme+"://"+u.Host {
+			return true
+		}
+		secureEnough := u.Scheme == "https" || u.Scheme == "http" && !strings.HasPrefix(from, "https:")
+		return !secureEnough
 	})
 }
 
-// race probes the addresses, each with a head start over the next, and returns the first that is healthy. Without one
-// it returns the first that responded: that server can still serve stale reads and explain why there is no leader.
-func (t *Transport) race(addrs []string) (report, error) {
+// race probes addrs, giving each a head start over the next, and returns the first healthy server. If none is healthy,
+// it returns the first that responded, which can still serve stale reads and report why there is no leader.
+func (t *Transport) race(addrs []string) (probeResult, error) {
 	var probes sync.WaitGroup
 	defer probes.Wait()
 	probing, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	reports := make(chan report, len(addrs))
+	reports := make(chan probeResult, len(addrs))
 	next := time.NewTimer(0)
 	defer next.Stop()
-	var fallback *report
+	var fallback *probeResult
 	var grace <-chan time.Time
 	failures := make([]Failure, len(addrs))
 	for started, finished := 0, 0; finished < len(addrs); {
@@ -193,30 +199,30 @@ func (t *Transport) race(addrs []string) (report, error) {
 	if fallback != nil {
 		return *fallback, nil
 	}
-	return report{}, &Error{failures}
+	return probeResult{}, &Error{failures}
 }
 
-// report is the result of a probe.
-type report struct {
+// probeResult is the result of probing one server.
+type probeResult struct {
 	addr    string
-	err     error // why it did not respond
+	err     error // why the server cannot be used
 	agent   bool  // an agent responded, not a proxy in front of it
-	healthy bool  // it is in contact with the leader
+	healthy bool  // the server is in contact with the leader
 	info    *api.AccessInfo
 }
 
 // probe requests a server's status, without a token.
-func (t *Transport) probe(parent context.Context, addr string, timeout time.Duration) report {
-	// Without the parent's values: its httptrace hooks would take the probe for the request.
+func (t *Transport) probe(parent context.Context, addr string, timeout time.Duration) probeResult {
+	// Drop the parent's values, so that its httptrace hooks do not mistake the probe for the request.
 	ctx, cancel := context.WithTimeoutCause(context.Background(), timeout, fmt.Errorf("no response within %s", timeout))
 	defer cancel()
 	defer context.AfterFunc(parent, cancel)()
-	r := report{addr: addr, info: &api.AccessInfo{}}
+	r := probeResult{addr: addr, info: &api.AccessInfo{}}
 	header, ok, err := t.get(ctx, addr+"/v1/status/access", r.info)
 	if !ok {
 		r.info = nil
 	}
-	if err == nil && header.Get(api.HeaderError) == api.CodeNoRoute { // an older version
+	if err == nil && header.Get(api.HeaderError) == api.CodeNoRoute { // older versions lack this route
 		header, ok, err = t.get(ctx, addr+"/v1/status/leader", new(string))
 	}
 	r.err = err
@@ -230,8 +236,8 @@ func (t *Transport) probe(parent context.Context, addr string, timeout time.Dura
 	return r
 }
 
-// checkCluster refuses a learned address that now belongs to something else. A private address may mean another machine
-// on the client's network, and over plain HTTP no certificate shows that.
+// checkCluster returns an error if a learned address no longer belongs to this cluster. A private address may refer to
+// a different host on the client's network, and over plain HTTP there is no certificate to reveal that.
 func (t *Transport) checkCluster(addr string, info *api.AccessInfo) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -239,7 +245,7 @@ func (t *Transport) checkCluster(addr string, info *api.AccessInfo) error {
 	case slices.Contains(t.cfg.Given, addr), info == nil && strings.HasPrefix(addr, "https:"):
 		return nil
 	case info == nil || info.ClusterID != t.cfg.ClusterID:
-		return errors.New("it is not a server of this cluster")
+		return errors.New("address does not belong to a server of this cluster")
 	}
 	return nil
 }
@@ -255,7 +261,7 @@ func (t *Transport) get(ctx context.Context, url string, out any) (header http.H
 	if err != nil {
 		return nil, false, err
 	}
-	defer func() { _ = res.Body.Close() }() // only read
+	defer func() { _ = res.Body.Close() }() // the body is only read
 	body, err := io.ReadAll(io.LimitReader(res.Body, maxProbeBody))
 	return res.Header, err == nil && res.StatusCode == http.StatusOK && json.Unmarshal(body, out) == nil, err
 }

@@ -15,32 +15,32 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// Config says which servers a Transport may use. Addresses are URLs without a path.
+// Config specifies the servers that a Transport may use. Addresses are URLs without a path.
 type Config struct {
-	Given     []string // addresses that the user named
-	Learned   []string // addresses that the cluster announced
-	ClusterID string   // of that cluster; a learned address at which another cluster responds is not used
-	Preferred string   // the address that worked last
-	Learn     bool     // also use the addresses that servers announce from now on
+	Given     []string // addresses specified by the user
+	Learned   []string // addresses advertised by the cluster
+	ClusterID string   // ID of that cluster; a learned address that belongs to another cluster is skipped
+	Preferred string   // the last address that worked
+	Learn     bool     // whether to update Learned from the addresses that servers advertise
 
 	Base http.RoundTripper // sends the requests
-	// Selected, unless nil, is called with the selected server and what it announced. info is nil for a server that
-	// has no leader, whose state may be outdated, and for a version that announces nothing.
+	// Selected, if not nil, is called with the selected server and the information that it advertised. info is nil if
+	// the server has no leader, since its state may be stale, or if its version advertises nothing.
 	Selected func(addr string, info *api.AccessInfo)
 }
 
-// Transport sends each request to a server that works, whatever host its URL names.
+// Transport sends each request to an available server, regardless of the host in the request URL.
 type Transport struct {
 	cfg       Config
 	routes    []api.Route
 	selecting chan struct{} // held while servers are probed
 	selection sync.WaitGroup
 
-	mu      sync.Mutex
-	current string    // "" before the first selection
-	heard   time.Time // when current last passed a probe or responded; zero after a failure
-	probed  time.Time // when current was selected
-	healthy bool      // current was in contact with the leader then
+	mu           sync.Mutex
+	current      string    // "" before the first selection
+	lastResponse time.Time // when current last passed a probe or responded; zero after a failure
+	lastProbe    time.Time // when current was selected
+	healthy      bool      // whether current was in contact with the leader when selected
 }
 
 // New returns a transport. It does not connect.
@@ -49,17 +49,17 @@ func New(cfg Config) *Transport {
 }
 
 const (
-	// freshFor is how long after a response a server is taken to be alive without a probe.
+	// freshFor is how long after a response a server is assumed to be alive without a probe.
 	freshFor = 2 * time.Second
-	// relearnEvery is how often a busy transport refreshes its list of servers.
-	relearnEvery = time.Minute
-	// maxAttempts bounds the servers that one request is sent to.
+	// relearnInterval is how often a busy transport refreshes its list of servers.
+	relearnInterval = time.Minute
+	// maxAttempts is the maximum number of servers that one request is sent to.
 	maxAttempts = 3
 )
 
 // RoundTrip implements http.RoundTripper.
 func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
-	if req.Response != nil { // a redirect, as from HTTP to HTTPS, names its own target
+	if req.Response != nil { // a redirect, such as from HTTP to HTTPS, goes to the host that it names
 		return t.cfg.Base.RoundTrip(req)
 	}
 	p := policyOf(t.routes, req)
@@ -69,7 +69,7 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 		addr, err := t.server(req.Context(), failed)
 		if err != nil && len(failed) == 0 {
 			if req.Body != nil {
-				_ = req.Body.Close() // a RoundTripper must, and the error says more
+				_ = req.Body.Close() // required of a RoundTripper; err is more useful
 			}
 			return nil, err
 		}
@@ -77,20 +77,20 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 			break
 		}
 		next := t.send(req, addr, p, len(failed) > 0)
-		last = last.then(next)
+		last = last.merge(next)
 		if next.succeeded() || req.Context().Err() != nil {
 			break
 		}
 		t.suspect(addr)
 		failed = append(failed, addr)
-		if !p.allowsAnother(next) {
+		if !p.allowsRetry(next) {
 			break
 		}
 	}
 	return last.res, last.err
 }
 
-// CloseIdleConnections waits for a selection that is in progress, and closes those of the base transport.
+// CloseIdleConnections waits for any selection in progress and then closes the idle connections of the base transport.
 func (t *Transport) CloseIdleConnections() {
 	t.selecting <- struct{}{}
 	t.selection.Wait()
@@ -100,7 +100,7 @@ func (t *Transport) CloseIdleConnections() {
 	}
 }
 
-// Current returns the address of the selected server, "" before the first request.
+// Current returns the address of the selected server, or "" before the first request.
 func (t *Transport) Current() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -113,21 +113,22 @@ func (t *Transport) hasLeader() bool {
 	return t.healthy
 }
 
-// attempt is the result of a request at one server.
+// attempt is the result of sending a request to one server.
 type attempt struct {
-	res     *http.Response
-	err     error
-	refused bool // res says that this server cannot serve the request now
-	applied bool // the request failed, but may have taken effect
-	// leaderless: the server has waited for a leader in vain. Another one without a leader would only wait as long.
+	res          *http.Response
+	err          error
+	refused      bool // the server responded that it cannot serve the request now
+	maybeApplied bool // the request failed, but may have taken effect
+	// leaderless is set if the server timed out waiting for a leader. Retrying at another server without a leader would
+	// only repeat the wait.
 	leaderless bool
 }
 
 func (a attempt) succeeded() bool { return a.err == nil && !a.refused }
 
-// then returns the result to report after another attempt, and discards the other one.
-func (a attempt) then(next attempt) attempt {
-	if a.applied && !next.applied && !next.succeeded() { // "nothing was done" would not be true
+// merge returns whichever of a and the next attempt should be reported to the caller, and discards the other.
+func (a attempt) merge(next attempt) attempt {
+	if a.maybeApplied && !next.maybeApplied && !next.succeeded() { // reporting next would wrongly imply no effect
 		next.discard()
 		return a
 	}
@@ -142,31 +143,31 @@ func (a attempt) discard() {
 }
 
 // send sends a request to one server.
-func (t *Transport) send(req *http.Request, addr string, p policy, again bool) attempt {
-	to, err := url.Parse(addr)
+func (t *Transport) send(req *http.Request, addr string, p policy, retry bool) attempt {
+	target, err := url.Parse(addr)
 	if err != nil {
 		return attempt{err: err}
 	}
 	var sent atomic.Bool
 	ctx, cancel := context.WithCancelCause(req.Context())
 	out := req.Clone(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteHeaders: func() { sent.Store(true) }}))
-	out.URL.Scheme = to.Scheme
-	out.URL.Host = to.Host
+	out.URL.Scheme = target.Scheme
+	out.URL.Host = target.Host
 	out.Host = ""
-	if again && req.GetBody != nil {
+	if retry && req.GetBody != nil {
 		if out.Body, err = req.GetBody(); err != nil {
 			cancel(err)
 			return attempt{err: err}
 		}
 	}
-	w := &watch{t: t, addr: addr, policy: p, ctx: ctx, cancel: cancel}
-	stop := w.waiting()
+	w := &watchdog{t: t, addr: addr, policy: p, ctx: ctx, cancel: cancel}
+	stop := w.start()
 	res, err := t.cfg.Base.RoundTrip(out)
 	stop()
 	if err != nil {
-		err = w.explain(err)
+		err = w.cause(err)
 		cancel(err)
-		return attempt{err: err, applied: sent.Load() && p.write}
+		return attempt{err: err, maybeApplied: sent.Load() && p.write}
 	}
 	if res.StatusCode == http.StatusSwitchingProtocols {
 		cancel(nil) // the connection no longer depends on the request, and its body must stay writable
@@ -177,9 +178,9 @@ func (t *Transport) send(req *http.Request, addr string, p policy, again bool) a
 	case api.CodeNoLeader:
 		return attempt{res: res, refused: true, leaderless: true}
 	case api.CodeUnknownOutcome:
-		return attempt{res: res, refused: true, leaderless: true, applied: true}
+		return attempt{res: res, refused: true, leaderless: true, maybeApplied: true}
 	case api.CodeUnavailable: // the agent is stopping, perhaps in the middle of the request
-		return attempt{res: res, refused: true, applied: p.write}
+		return attempt{res: res, refused: true, maybeApplied: p.write}
 	}
 	t.responded(addr)
 	return attempt{res: res}
@@ -189,33 +190,33 @@ func (t *Transport) responded(addr string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.current == addr {
-		t.heard = time.Now()
+		t.lastResponse = time.Now()
 	}
 }
 
-// suspect makes the next request probe the servers.
+// suspect marks addr as possibly failed, so that the next request probes the servers.
 func (t *Transport) suspect(addr string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.current == addr {
-		t.heard = time.Time{}
+		t.lastResponse = time.Time{}
 	}
 }
 
-// watchedBody is a response body whose server is probed while a read makes no progress.
+// watchedBody is a response body whose server is probed while a read is stalled.
 type watchedBody struct {
 	io.ReadCloser
-	w *watch
+	w *watchdog
 }
 
 func (b *watchedBody) Read(p []byte) (int, error) {
 	if b.w.policy.resumable {
-		defer b.w.waiting()()
+		defer b.w.start()()
 	}
 	n, err := b.ReadCloser.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) {
 		b.w.t.suspect(b.w.addr)
-		err = b.w.explain(err)
+		err = b.w.cause(err)
 	}
 	return n, err
 }

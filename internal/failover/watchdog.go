@@ -10,29 +10,31 @@ import (
 )
 
 const (
-	// stalledAfter is how long a request may make no progress before its server is probed, again and again.
-	stalledAfter = 2 * time.Second
-	// stalledProbe is how long the server of a stalled request has for a probe before other servers are considered.
-	stalledProbe = 3 * time.Second
+	// stallTimeout is how long a request may make no progress before its server is probed. It is also the interval
+	// between further probes.
+	stallTimeout = 2 * time.Second
+	// stallProbeTimeout is how long the server of a stalled request has to respond to a probe before other servers are
+	// considered.
+	stallProbeTimeout = 3 * time.Second
 )
 
-// errAbandoned ends a request at a server that was replaced by another.
-var errAbandoned = errors.New("another server is used from now on")
+// errAbandoned is the cancellation cause of a request whose server was replaced by another.
+var errAbandoned = errors.New("switching to another server")
 
-// watch ends a request whose server has failed without closing the connection.
-type watch struct {
+// watchdog cancels a request whose server has failed without closing the connection.
+type watchdog struct {
 	t      *Transport
 	addr   string
 	policy policy
-	ctx    context.Context // of the request
+	ctx    context.Context // the request's context
 	cancel context.CancelCauseFunc
 }
 
-// waiting probes the server from stalledAfter on, until stop is called.
-func (w *watch) waiting() (stop func()) {
+// start probes the server every stallTimeout until stop is called.
+func (w *watchdog) start() (stop func()) {
 	ctx, cancel := context.WithCancel(w.ctx)
-	timer := time.AfterFunc(stalledAfter, func() {
-		for !w.abandon(ctx) && pause.For(ctx, stalledAfter) == nil {
+	timer := time.AfterFunc(stallTimeout, func() {
+		for !w.abandon(ctx) && pause.For(ctx, stallTimeout) == nil {
 		}
 	})
 	return func() {
@@ -41,17 +43,17 @@ func (w *watch) waiting() (stop func()) {
 	}
 }
 
-// abandon ends the request if its server fails a probe and a better one exists.
-func (w *watch) abandon(ctx context.Context) bool {
+// abandon cancels the request if its server fails a probe and a better server exists. It reports whether it did.
+func (w *watchdog) abandon(ctx context.Context) bool {
 	if len(w.t.candidates(nil)) < 2 {
 		return false
 	}
-	own := w.t.probe(ctx, w.addr, stalledProbe)
-	if own.healthy {
-		w.t.refresh(own)
+	current := w.t.probe(ctx, w.addr, stallProbeTimeout)
+	if current.healthy {
+		w.t.refresh(current)
 		return false
 	}
-	if own.err == nil && w.policy.write { // the server will say what became of the write
+	if current.err == nil && w.policy.write { // the server will report the outcome of the write
 		return false
 	}
 	w.t.suspect(w.addr)
@@ -59,19 +61,19 @@ func (w *watch) abandon(ctx context.Context) bool {
 	if err != nil || other == w.addr || ctx.Err() != nil {
 		return false
 	}
-	why := "stopped responding"
-	if own.err == nil {
-		why = "has lost the leader"
-		if !w.t.probe(ctx, other, stalledProbe).healthy {
+	reason := "stopped responding"
+	if current.err == nil {
+		reason = "lost contact with the leader"
+		if !w.t.probe(ctx, other, stallProbeTimeout).healthy {
 			return false
 		}
 	}
-	w.cancel(fmt.Errorf("%s %s; %w", w.addr, why, errAbandoned))
+	w.cancel(fmt.Errorf("%s %s; %w", w.addr, reason, errAbandoned))
 	return true
 }
 
-// explain replaces "context canceled" by the reason.
-func (w *watch) explain(err error) error {
+// cause returns the reason for abandoning the request, if it was abandoned, and err otherwise.
+func (w *watchdog) cause(err error) error {
 	if cause := context.Cause(w.ctx); errors.Is(cause, errAbandoned) {
 		return cause
 	}

@@ -7,9 +7,9 @@ import (
 )
 
 const (
-	// Protocol is what such a client offers in ALPN. It is never negotiated.
+	// Protocol is the ALPN protocol that such a client offers. It is never negotiated.
 	Protocol = "drover-cluster-ca"
-	// AuthorityName is the common name of every cluster's CA.
+	// AuthorityName is the common name of every cluster's CA. It appears in existing certificates and must not change.
 	AuthorityName = "Drover cluster authority"
 )
 
@@ -24,7 +24,7 @@ func NextProtosFor(roots []*x509.Certificate) []string {
 	return nil
 }
 
-// NextProtosForPEM is NextProtosFor for certificates in PEM.
+// NextProtosForPEM is like NextProtosFor but takes PEM-encoded certificates.
 func NextProtosForPEM(text []byte) []string {
 	var roots []*x509.Certificate
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
