@@ -9,8 +9,8 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// reserveAPIHost reserves a host name for the API, checks that a job cannot have it, and releases it. The name is not a
-// public one, so no certificate authority is contacted.
+// reserveAPIHost reserves a host name for the API, checks that a job cannot use it, and releases it. The name is not
+// public, so no CA is contacted.
 func reserveAPIHost(ctx context.Context, m *model, r *rand.Rand) error {
 	const host = "api.soak.test"
 	return m.onJob(r, func(j *job) bool { return j.host != "" }, func(j *job) error {
@@ -29,7 +29,7 @@ func reserveAPIHost(ctx context.Context, m *model, r *rand.Rand) error {
 			return errOf(c.RegisterJob(ctx, &api.JobRegisterRequest{Job: file}, w))
 		})
 		if !errors.Is(err, api.ErrConflict) {
-			return errors.Join(fmt.Errorf("a job with the API's host name %s was not refused", host), err)
+			return errors.Join(fmt.Errorf("a job with the API's host name %s was not rejected", host), err)
 		}
 		return m.write(ctx, "", func(ctx context.Context, c *api.Client, w api.WriteOptions) error {
 			return errOf(c.RemoveAPICertificate(ctx, host, w))

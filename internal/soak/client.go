@@ -19,40 +19,40 @@ import (
 
 const (
 	requestTimeout = 10 * time.Second
-	retryEvery     = 500 * time.Millisecond
+	retryInterval  = 500 * time.Millisecond
 )
 
-// entry returns the node to send the next request to. It rotates through those whose agent runs.
-func (m *model) entry() int {
+// nextNode returns the node to send the next request to. It cycles through the nodes whose agent is responsive.
+func (m *model) nextNode() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for range m.nodes {
-		m.turn = (m.turn + 1) % len(m.nodes)
-		if m.nodes[m.turn].responsive() {
+		m.lastNode = (m.lastNode + 1) % len(m.nodes)
+		if m.nodes[m.lastNode].responsive() {
 			break
 		}
 	}
-	return m.turn
+	return m.lastNode
 }
 
-// try makes requests to one agent.
+// try calls f once with a client for one of the agents.
 func (m *model) try(ctx context.Context, f func(context.Context, *api.Client) error) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	return f(ctx, m.cluster.API(m.entry()))
+	return f(ctx, m.cluster.API(m.nextNode()))
 }
 
-// call repeats requests until they succeed or the cluster refuses them, which may be after a fault has been healed.
+// call retries f until it succeeds or fails permanently, which may not happen until a fault is healed.
 func (m *model) call(ctx context.Context, f func(context.Context, *api.Client) error) error {
 	for {
 		err := m.try(ctx, f)
-		if err == nil || refused(err) || pause.For(ctx, retryEvery) != nil {
+		if err == nil || isPermanent(err) || pause.For(ctx, retryInterval) != nil {
 			return err
 		}
 	}
 }
 
-// write is call for a write. All attempts have one request ID, so the write takes effect once.
+// write is like call but for a write. All attempts share one request ID, so the write takes effect only once.
 func (m *model) write(
 	ctx context.Context, namespace string, f func(context.Context, *api.Client, api.WriteOptions) error,
 ) error {
@@ -60,8 +60,8 @@ func (m *model) write(
 	return m.call(ctx, func(ctx context.Context, c *api.Client) error { return f(ctx, c, w) })
 }
 
-// refused reports whether an error is a final response.
-func refused(err error) bool {
+// isPermanent reports whether err is an API error that retrying cannot fix.
+func isPermanent(err error) bool {
 	var e *api.Error
 	return errors.As(err, &e) && slices.Contains([]string{
 		api.CodeInvalid, api.CodeForbidden, api.CodeNotFound, api.CodeNoRoute, api.CodeConflict, api.CodeInternal,

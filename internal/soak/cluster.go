@@ -9,28 +9,29 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// Cluster is a running cluster under test. Nodes are numbered from 0. The model tracks the state of each node and makes
-// no call that does not fit it, such as killing an agent twice. API, Processes, RestartJob and Health are called
-// concurrently with the other methods.
+// Cluster is a running cluster under test. Nodes are numbered from 0. The model tracks the state of each node and never
+// makes an invalid call, such as killing an agent twice. API, Processes, RestartJob and Health are called concurrently
+// with the other methods.
 type Cluster interface {
 	// Nodes returns the names of the nodes.
 	Nodes() []string
-	// API returns a client of a node's agent that is allowed to do everything.
+	// API returns a client with full permissions for a node's agent.
 	API(node int) *api.Client
 	// Driver returns the driver and the config block of a task that runs the workload, in a container or as a native
 	// process.
 	Driver(container bool) string
-	// RestartJob does what `drover job restart` does.
+	// RestartJob is the equivalent of `drover job restart`.
 	RestartJob(ctx context.Context, node int, namespace, id string) error
-	// Health does what `drover health` does. It returns the problems, or "" if there is none.
+	// Health is the equivalent of `drover health`. It returns the problems, or "" if there are none.
 	Health(ctx context.Context, node int) (string, error)
 
-	// Processes returns the workload's processes on all machines, without asking an agent.
+	// Processes returns the workload's processes on all machines, without querying an agent.
 	Processes() []Process
-	// Backends returns the IDs of the allocations to which a node sends a service's traffic, for each path that it has:
-	// "DNS", "ingress". expected says how many to look for on a path that picks one for each request.
+	// Backends returns the IDs of the allocations to which a node routes a service's traffic, for each path that the
+	// node has, such as "DNS" or "ingress". expected is the number of backends to look for on a path that picks one per
+	// request.
 	Backends(ctx context.Context, node int, s Service, expected int) (map[string][]string, error)
-	// Resources returns what exists on a machine on behalf of allocations.
+	// Resources returns the resources on a machine that belong to allocations.
 	Resources(node int) ([]Resource, error)
 	// Exited returns an error if an agent has exited unexpectedly.
 	Exited(node int) error
@@ -39,30 +40,32 @@ type Cluster interface {
 	StartAgent(node int) error
 	// Freeze stops or resumes an agent, as SIGSTOP and SIGCONT do.
 	Freeze(node int, frozen bool) error
-	// StopTasks does what `drover agent shutdown` does on a machine whose agent is running. PowerOff follows.
+	// StopTasks is the equivalent of `drover agent shutdown` on a machine whose agent is running. It is followed by
+	// PowerOff.
 	StopTasks(ctx context.Context, node int) error
 	PowerOff(node int) error
 	// PowerOn boots a machine and starts its agent.
 	PowerOn(node int) error
-	// Reinstall boots a machine that is off with an empty disk, and joins it by a new plain invitation.
+	// Reinstall boots a powered-off machine with an empty disk, and joins it with a new invitation that specifies no
+	// role.
 	Reinstall(ctx context.Context, node int) error
-	// Cut drops or delivers all packets between two machines that are on. Cutting or healing twice does nothing.
+	// Cut blocks or restores all traffic between two running machines. It is idempotent.
 	Cut(a, b int, cut bool) error
 }
 
 // Kernel is implemented by a Cluster whose machines have a kernel. Without it jobs use the host network, and the faults
 // that need these methods are skipped.
 type Kernel interface {
-	// KillDaemon kills "containerd" or "edge" on a machine. The agent must start it again. It returns
-	// ErrNotRunning if there is no such process, as may be the case right after another fault.
+	// KillDaemon kills "containerd" or "edge" on a machine. The agent must restart it. KillDaemon returns ErrNotRunning
+	// if the process does not exist, as may be the case right after another fault.
 	KillDaemon(node int, name string) error
 	// FlushFirewall deletes a machine's nftables rules.
 	FlushFirewall(node int) error
 	// DamageNetwork removes a random part of the links, routes, addresses and sysctls that the agent has configured.
 	DamageNetwork(node int, r *rand.Rand) error
-	// PodPackets counts the packets of the pod network that have crossed the wire between machines since the start.
+	// PodPackets returns the number of pod network packets sent between machines since the start.
 	PodPackets() (encrypted, plaintext int, err error)
-	// Usage counts what a node holds, such as "goroutines".
+	// Usage returns a node's resource counts by name, such as "goroutines".
 	Usage(ctx context.Context, node int) (map[string]int, error)
 }
 
@@ -74,7 +77,7 @@ type Process struct {
 	Node      int
 	ID        string // unique for this run of the task
 	Env       map[string]string
-	Transport http.RoundTripper // reaches the process, also on a machine that is cut off
+	Transport http.RoundTripper // connects to the process, even on a partitioned machine
 }
 
 func (p Process) allocID() string { return p.Env["NOMAD_ALLOC_ID"] }
@@ -83,15 +86,15 @@ func (p Process) task() string    { return p.Env["NOMAD_TASK_NAME"] }
 // Service is a service of a job.
 type Service struct {
 	Namespace, Name string
-	Host            string // of its ingress route; "" if it has none
+	Host            string // host of the ingress route; "" if there is none
 }
 
 // ServicePort is the port of every service, and of its allocations in a bridge network.
 const ServicePort = 8080
 
-// Resource is something on a machine that belongs to an allocation.
+// Resource is an object on a machine, such as a mount or a link, that belongs to an allocation.
 type Resource struct {
 	Name    string // for messages: "mount /run/…"
 	AllocID string // "" if it has no owner
-	Kept    bool   // it may exist until the allocation is garbage-collected, not only while it runs
+	Kept    bool   // may remain after the allocation stops, until it is garbage-collected
 }

@@ -16,11 +16,11 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-const pollEvery = time.Second
+const pollInterval = time.Second
 
 // eventually polls until check succeeds, and returns its last error when Options.Settle has passed.
 func (m *model) eventually(ctx context.Context, check func() error) error {
-	for began := time.Now(); ; {
+	for start := time.Now(); ; {
 		for _, n := range m.nodes {
 			if m.isRemoved(n) {
 				continue
@@ -33,29 +33,29 @@ func (m *model) eventually(ctx context.Context, check func() error) error {
 		if err == nil {
 			return nil
 		}
-		if time.Since(began) > m.Settle || pause.For(ctx, pollEvery+time.Since(began)/30) != nil {
-			return fmt.Errorf("after %s: %w", time.Since(began).Round(time.Second), err)
+		if time.Since(start) > m.Settle || pause.For(ctx, pollInterval+time.Since(start)/30) != nil {
+			return fmt.Errorf("after %s: %w", time.Since(start).Round(time.Second), err)
 		}
 	}
 }
 
-// settle waits until all invariants hold in one view, and records the state in which they do.
-func (m *model) settle(ctx context.Context) error {
-	began, enabled := time.Now(), map[string]bool{}
+// converge waits until all invariants hold in the same view, and records that state in the model.
+func (m *model) converge(ctx context.Context) error {
+	start, enabled := time.Now(), map[string]bool{}
 	var v *view
-	slowest := "nothing"
+	lastViolation := "nothing"
 	err := m.eventually(ctx, func() (err error) {
 		commands := m.commands.Load()
 		if v, err = m.observe(ctx); err != nil {
 			return err
 		}
-		if err := m.attend(ctx, v, enabled); err != nil {
+		if err := m.actAsOperator(ctx, v, enabled); err != nil {
 			return err
 		}
 		for _, i := range invariants() {
 			if err := i.check(ctx, m, v); err != nil {
-				slowest, _, _ = strings.Cut(i.name+": "+err.Error(), "\n")
-				return errViolated
+				lastViolation, _, _ = strings.Cut(i.name+": "+err.Error(), "\n")
+				return errNotConverged
 			}
 		}
 		if commands > 0 {
@@ -63,23 +63,23 @@ func (m *model) settle(ctx context.Context) error {
 		}
 		return nil
 	})
-	if errors.Is(err, errViolated) {
+	if errors.Is(err, errNotConverged) {
 		return errors.Join(err, m.violations(ctx, v))
 	} else if err != nil {
 		return err
 	}
-	m.log("settled after %s; last to hold: %.160s", time.Since(began).Round(time.Second), slowest)
+	m.log("converged after %s; last violation: %.160s", time.Since(start).Round(time.Second), lastViolation)
 	m.draining = nil
 	m.volumeNodes = slices.DeleteFunc(slices.Clone(m.nodes), func(n *node) bool { return n.id != v.volume.NodeID })
 	for j, stored := range v.jobs {
-		if isServer(j) && !j.stopped {
-			j.settle(specOf(stored))
+		if isLongRunning(j) && !j.stopped {
+			j.markConverged(specOf(stored))
 		}
 	}
 	return nil
 }
 
-var errViolated = errors.New("the cluster has not settled")
+var errNotConverged = errors.New("the cluster did not converge")
 
 // violations returns all invariants that do not hold in a view.
 func (m *model) violations(ctx context.Context, v *view) error {
@@ -97,9 +97,9 @@ func (m *model) violations(ctx context.Context, v *view) error {
 	return errors.Join(errs...)
 }
 
-// attend does what only an operator can. It promotes canaries, and makes each node eligible once it is back and not
-// draining, which also lifts the hold on a node that has flapped.
-func (m *model) attend(ctx context.Context, v *view, enabled map[string]bool) error {
+// actAsOperator performs the steps that require an operator. It promotes canaries, and marks each node eligible once it
+// is ready and not draining, which also lifts the hold on a node that has flapped.
+func (m *model) actAsOperator(ctx context.Context, v *view, enabled map[string]bool) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	for _, n := range v.nodes {
@@ -120,8 +120,9 @@ func (m *model) attend(ctx context.Context, v *view, enabled map[string]bool) er
 	return m.promote(ctx, v.deployments)
 }
 
-// detectOutage is the other direction of I6. In a settled cluster it makes the checks of one or all allocations of a
-// service fail. They must get no more traffic, and health must name the job.
+// detectOutage checks the other direction of I6. In a converged cluster, it makes the health checks of one or all
+// allocations of a service fail. Those allocations must stop receiving traffic, and `drover health` must report the
+// job.
 func (m *model) detectOutage(ctx context.Context, r *rand.Rand) error {
 	return m.onJob(r, isService, func(j *job) error {
 		failing := m.processesOf(j)
@@ -129,7 +130,7 @@ func (m *model) detectOutage(ctx context.Context, r *rand.Rand) error {
 			failing = failing[:min(1, len(failing))]
 		}
 		setFailing := func(value bool) (err error) {
-			m.log("the check of %d allocations of %s fails: %t", len(failing), j.id, value)
+			m.log("health check of %d allocations of %s failing: %t", len(failing), j.id, value)
 			for _, p := range failing {
 				err = errors.Join(err, errOf(p.request(ctx, http.MethodPut, fmt.Sprint("/failing/", value))))
 			}
@@ -144,12 +145,12 @@ func (m *model) detectOutage(ctx context.Context, r *rand.Rand) error {
 		if err := setFailing(false); err != nil {
 			return err
 		}
-		return m.settle(ctx)
+		return m.converge(ctx)
 	})
 }
 
 func (m *model) outageIsVisible(ctx context.Context, j *job) error {
-	problems, err := m.cluster.Health(ctx, m.entry())
+	problems, err := m.cluster.Health(ctx, m.nextNode())
 	if err != nil {
 		return err
 	}
@@ -166,7 +167,7 @@ func (m *model) outageIsVisible(ctx context.Context, j *job) error {
 	return nil
 }
 
-// dump describes the allocations that are active or ended in this round, with their last events.
+// dump describes the allocations that are active or finished in this round, with their latest events.
 func (m *model) dump(ctx context.Context) string {
 	var allocs []api.AllocListItem
 	if err := m.try(ctx, func(ctx context.Context, c *api.Client) (err error) {
@@ -177,7 +178,7 @@ func (m *model) dump(ctx context.Context) string {
 	}
 	var b strings.Builder
 	for _, a := range allocs {
-		if !active(a) && (a.ModifyTime < m.roundBegan.UnixNano() || a.JobType == state.JobTypeBatch) {
+		if !active(a) && (a.ModifyTime < m.roundStart.UnixNano() || a.JobType == state.JobTypeBatch) {
 			continue
 		}
 		fmt.Fprintf(&b, "%s %.8s on %s: version %d, desired %s (%s), %s, %s\n", a.Name, a.ID, a.NodeName, a.JobVersion,
@@ -185,7 +186,7 @@ func (m *model) dump(ctx context.Context) string {
 		for _, task := range slices.Sorted(maps.Keys(a.TaskStates)) {
 			events := a.TaskStates[task].Events
 			for _, e := range events[max(0, len(events)-4):] {
-				if e.Time >= m.roundBegan.UnixNano() {
+				if e.Time >= m.roundStart.UnixNano() {
 					fmt.Fprintf(&b, "    %s  %s: %s: %s\n", time.Unix(0, e.Time).UTC().Format(timeLayout), task, e.Type,
 						e.Message)
 				}

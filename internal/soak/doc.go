@@ -1,9 +1,9 @@
-// Package soak is a model-based test of a whole cluster. It runs a mix of jobs, and in each round interleaves random
-// operations with random faults, heals the faults and checks invariants from outside: by the processes on the machines
-// and their responses. Two harnesses implement [Cluster]: e2e/soak with real agents and containers (`make soak`), and
-// agent/agenttest in virtual time.
+// Package soak is a model-based test of a whole cluster. It runs a mix of jobs. In each round it interleaves random
+// operations with random faults, heals the faults, and checks invariants from the outside, using the processes on the
+// machines and their responses. Two harnesses implement [Cluster]: e2e/soak with real agents and containers (`make
+// soak`), and agent/agenttest in virtual time.
 //
-// After the faults are healed and the cluster has settled:
+// After the faults are healed and the cluster has converged:
 //
 //	I1  every job has exactly its count of allocations, running the right version and ready
 //	I2  the processes on each node are exactly those that the API lists
@@ -12,7 +12,7 @@
 //	I5  no deployment, drain, stop, volume move or key rotation is in progress
 //	I6  `drover health` exits with 0 exactly when I1 to I5 hold
 //	I7  no links, mounts, cgroups, directories, goroutines or file descriptors have leaked
-//	I11 the wanted number of servers votes, and no machine that was removed and replaced is listed anywhere
+//	I11 the desired number of servers are voters, and no removed machine is listed anywhere
 //	I12 login tokens work until they are revoked, and keep the expiry that was last acknowledged
 //
 // At all times:
@@ -20,17 +20,18 @@
 //	I8  voluntary disruptions never take a group below its budget
 //	I9  a single-writer volume never has two writers, and acknowledged data is never lost
 //	I10 the second namespace never runs more allocations than its quota allows
-//	I13 no packet of the pod network crosses the wire unencrypted, and encrypted ones do
+//	I13 pod network traffic flows between nodes, and is always encrypted
 //
-// The seed fixes which operations and faults happen and when they are due. It does not fix how goroutines and processes
-// are scheduled, so a failure may need several runs to recur. The error of [Run] holds the seed and the history.
+// The seed determines the operations and faults and their timing. It does not determine how goroutines and processes
+// are scheduled, so a failure may take several runs to reproduce. The error from [Run] includes the seed and the
+// history.
 //
 // To extend the model, write one function and add it to the list at the top of its file:
 //
-//	jobs.go        a job: its file, and what its task must see
-//	operations.go  an operation: it calls the API and records what the model now expects
+//	jobs.go        a job: its file, and the values that its task must see
+//	operations.go  an operation: it calls the API and updates the model's expectations
 //	faults.go      a fault: it breaks something and returns the function that heals it
-//	invariants.go  an invariant of a settled cluster: it returns an error while it does not hold
+//	invariants.go  an invariant of a converged cluster: it returns an error while it does not hold
 //	monitors.go    an invariant that holds at all times
 //
 // Never weaken an invariant to make a seed pass.

@@ -23,26 +23,26 @@ func setPodNetwork(ctx context.Context, m *model, r *rand.Rand) error {
 	})
 }
 
-// noPlaintext is I13.
+// noPlaintext checks the part of I13 that forbids unencrypted packets.
 func noPlaintext(_ context.Context, m *model) error {
 	if m.kernel == nil {
 		return nil
 	}
 	_, plaintext, err := m.kernel.PodPackets()
 	if err == nil && plaintext > 0 {
-		return fmt.Errorf("I13: %d packets of the pod network crossed the wire unencrypted", plaintext)
+		return fmt.Errorf("I13: %d pod network packets were sent unencrypted", plaintext)
 	}
 	return err
 }
 
-// trafficIsEncrypted is the other half of I13. It follows I3, which has sent requests between the nodes.
+// trafficIsEncrypted checks the other part of I13. It runs after I3, which sends requests between the nodes.
 func trafficIsEncrypted(ctx context.Context, m *model, _ *view) error {
 	if m.kernel == nil {
 		return nil
 	}
 	encrypted, _, err := m.kernel.PodPackets()
 	if err == nil && encrypted == 0 {
-		err = errors.New("no encrypted packet has crossed the wire")
+		err = errors.New("no encrypted packet was sent between nodes")
 	}
 	return errors.Join(err, noPlaintext(ctx, m))
 }

@@ -22,20 +22,20 @@ func faults() []fault {
 	}
 }
 
-// node is what the model knows of a machine. Only faults change it, while holding model.mu.
+// node is the model's state for a machine. Only faults change it, while holding model.mu.
 type node struct {
 	index    int
 	name, id string
 
 	off, killed, frozen bool
 	removed             bool        // see replaceMachine
-	cuts                map[int]int // active partitions that separate it from another node
-	disrupted           bool        // in this round, so its allocations may be unavailable outside any budget
+	cuts                map[int]int // number of active partitions between this node and each other node
+	disrupted           bool        // disrupted in this round, so its allocations are exempt from budgets
 }
 
 func (n *node) responsive() bool { return !n.off && !n.killed && !n.frozen }
 
-// change changes the state of a node and marks it as disrupted. Call it before the fault ends any process.
+// change calls f to modify a node, and marks the node as disrupted. Call it before the fault kills any process.
 func (m *model) change(n *node, f func()) {
 	m.mu.Lock()
 	n.disrupted = true
@@ -57,7 +57,7 @@ func (m *model) victim(ctx context.Context, r *rand.Rand) *node {
 	n, role := pick(r, m.nodes), r.IntN(4)
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	name, c := "", m.cluster.API(m.entry())
+	name, c := "", m.cluster.API(m.nextNode())
 	switch role {
 	case 0:
 		if o, err := c.Overview(ctx); err == nil {
@@ -107,28 +107,30 @@ func freezeAgent(_ context.Context, m *model, n *node, _ *rand.Rand) (func() err
 }
 
 func killContainerd(_ context.Context, m *model, n *node, _ *rand.Rand) (func() error, error) {
-	return nil, m.inKernel(n, "kill containerd", func() error { return m.kernel.KillDaemon(n.index, "containerd") })
+	return nil, m.injectKernelFault(n, "kill containerd", func() error {
+		return m.kernel.KillDaemon(n.index, "containerd")
+	})
 }
 
 func killEdge(_ context.Context, m *model, n *node, _ *rand.Rand) (func() error, error) {
-	return nil, m.inKernel(n, "kill the edge", func() error { return m.kernel.KillDaemon(n.index, "edge") })
+	return nil, m.injectKernelFault(n, "kill the edge", func() error { return m.kernel.KillDaemon(n.index, "edge") })
 }
 
 func flushFirewall(_ context.Context, m *model, n *node, _ *rand.Rand) (func() error, error) {
-	return nil, m.inKernel(n, "flush the firewall", func() error { return m.kernel.FlushFirewall(n.index) })
+	return nil, m.injectKernelFault(n, "flush the firewall", func() error { return m.kernel.FlushFirewall(n.index) })
 }
 
 func restartNetworkManager(_ context.Context, m *model, n *node, r *rand.Rand) (func() error, error) {
-	return nil, m.inKernel(n, "let a network manager remove what it does not know from the network",
+	return nil, m.injectKernelFault(n, "damage the network configuration",
 		func() error { return m.kernel.DamageNetwork(n.index, r) })
 }
 
-// inKernel injects a fault that needs a running kernel.
-func (m *model) inKernel(n *node, what string, inject func() error) error {
+// injectKernelFault injects a fault that requires a running kernel.
+func (m *model) injectKernelFault(n *node, desc string, inject func() error) error {
 	if m.kernel == nil || n.off {
 		return nil
 	}
-	m.log("FAULT %s of %s", what, n.name)
+	m.log("FAULT %s of %s", desc, n.name)
 	m.disrupt(n)
 	return m.tolerate(inject(), ErrNotRunning)
 }
@@ -151,7 +153,7 @@ func rebootNode(_ context.Context, m *model, n *node, _ *rand.Rand) (func() erro
 	}, m.cluster.PowerOff(n.index)
 }
 
-// shutDownNode reboots a machine in an orderly way. No task may be left when the power goes off.
+// shutDownNode reboots a machine gracefully. No task may still be running at power-off.
 func shutDownNode(ctx context.Context, m *model, n *node, r *rand.Rand) (func() error, error) {
 	if !n.responsive() {
 		return nil, nil
@@ -163,7 +165,8 @@ func shutDownNode(ctx context.Context, m *model, n *node, r *rand.Rand) (func() 
 	}
 	for _, p := range m.cluster.Processes() {
 		if p.Node == n.index {
-			return nil, fmt.Errorf("task %s of %s still runs after the shutdown of %s", p.task(), p.allocID(), n.name)
+			return nil, fmt.Errorf("task %s of %s is still running after the shutdown of %s", p.task(), p.allocID(),
+				n.name)
 		}
 	}
 	return rebootNode(ctx, m, n, r)
@@ -200,7 +203,7 @@ func splitCluster(_ context.Context, m *model, n *node, r *rand.Rand) (func() er
 	return m.partition(n, m.nodes[(n.index+1+r.IntN(len(m.nodes)-1))%len(m.nodes)])
 }
 
-// partition separates some nodes from the others.
+// partition separates the given nodes from the others.
 func (m *model) partition(side ...*node) (func() error, error) {
 	var names []string
 	for _, n := range side {
@@ -225,7 +228,7 @@ func (m *model) partition(side ...*node) (func() error, error) {
 	}, add(1)
 }
 
-// applyCuts makes the network between the machines that are on match the active partitions.
+// applyCuts configures the network between running machines to match the active partitions.
 func (m *model) applyCuts() (err error) {
 	for i, a := range m.nodes {
 		for _, b := range m.nodes[:i] {

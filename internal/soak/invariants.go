@@ -15,35 +15,36 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// An invariant must hold once the faults are healed and the cluster has settled. It returns an error while it does not.
+// An invariant must hold once the faults are healed and the cluster has converged. Its check returns an error while it
+// does not hold.
 type invariant struct {
 	name  string
 	check func(ctx context.Context, m *model, v *view) error
 }
 
-// invariants returns the invariants, the cheapest first: polling stops at the first that does not hold.
+// invariants returns the invariants, cheapest first, because polling stops at the first violation.
 func invariants() []invariant {
 	return []invariant{
 		{"I5", nothingInProgress}, {"I1", jobsRun}, {"I2", processesMatch}, {"I4", templatesAreCurrent},
-		{"I3", trafficReachesReady}, {"I6", healthIsOK}, {"I9", recordsAreKept}, {"I7", nothingLeaked},
-		{"I7", usageIsBounded}, {"I11", membersAreKnown}, {"I12", loginsAreKept}, {"I13", trafficIsEncrypted},
+		{"I3", trafficReachesReady}, {"I6", healthIsOK}, {"I9", recordsAreDurable}, {"I7", nothingLeaked},
+		{"I7", usageWithinLimit}, {"I11", membersAreKnown}, {"I12", loginsAreDurable}, {"I13", trafficIsEncrypted},
 	}
 }
 
-// jobsRun is I1.
+// jobsRun checks I1.
 func jobsRun(_ context.Context, m *model, v *view) error {
 	var errs []error
 	for _, j := range m.jobs {
 		var err error
 		switch stored := v.jobs[j]; {
 		case j.stopped:
-			if len(v.of(j)) > 0 || stored != nil && !stored.Stop {
-				err = errors.New("was stopped, but still runs")
+			if len(v.processesOf(j)) > 0 || stored != nil && !stored.Stop {
+				err = errors.New("was stopped, but is still running")
 			}
 		case stored == nil || stored.Stop:
 			err = errors.New("is missing or stopped")
-		case isServer(j):
-			err = m.serverRuns(j, v)
+		case isLongRunning(j):
+			err = m.checkLongRunningJob(j, v)
 		case !slices.ContainsFunc(v.allocs, func(a api.AllocListItem) bool { return m.completes(j, a) }):
 			err = errors.New("has no completed allocation")
 		}
@@ -54,14 +55,14 @@ func jobsRun(_ context.Context, m *model, v *view) error {
 	return errors.Join(errs...)
 }
 
-// completes reports whether an allocation has completed a batch job, or a periodic job's run in this round.
+// completes reports whether a is a completed allocation of a batch job, or of a periodic job's run in this round.
 func (m *model) completes(j *job, a api.AllocListItem) bool {
 	return a.ClientStatus == state.ClientComplete && a.Namespace == j.namespace &&
-		(a.JobID == j.id || strings.HasPrefix(a.JobID, j.id+"/") && a.CreateTime >= m.roundBegan.UnixNano())
+		(a.JobID == j.id || strings.HasPrefix(a.JobID, j.id+"/") && a.CreateTime >= m.roundStart.UnixNano())
 }
 
-// serverRuns checks the version and the processes of a service or system job.
-func (m *model) serverRuns(j *job, v *view) error {
+// checkLongRunningJob checks the version and the processes of a service or system job.
+func (m *model) checkLongRunningJob(j *job, v *view) error {
 	s, count := specOf(v.jobs[j])
 	if !j.allows(s, count) {
 		return fmt.Errorf("is at %+v with count %d, want %+v with count %d", s, count, j.spec, j.count)
@@ -70,7 +71,7 @@ func (m *model) serverRuns(j *job, v *view) error {
 		count = len(m.nodes)
 	}
 	slots := map[string]bool{}
-	for _, p := range v.of(j) {
+	for _, p := range v.processesOf(j) {
 		if err := m.checkProcess(j, p, s, v); err != nil {
 			return fmt.Errorf("%s %w", m.describe(p), err)
 		}
@@ -80,8 +81,9 @@ func (m *model) serverRuns(j *job, v *view) error {
 			slots[p.Env["NOMAD_ALLOC_INDEX"]] = true
 		}
 	}
-	if len(v.of(j)) != count || len(slots) != count {
-		return fmt.Errorf("has %d processes for %v, want %d", len(v.of(j)), slices.Sorted(maps.Keys(slots)), count)
+	if len(v.processesOf(j)) != count || len(slots) != count {
+		return fmt.Errorf("has %d processes for %v, want %d", len(v.processesOf(j)), slices.Sorted(maps.Keys(slots)),
+			count)
 	}
 	return nil
 }
@@ -100,13 +102,13 @@ func (m *model) checkProcess(j *job, p Process, s spec, v *view) error {
 		if !slices.ContainsFunc(v.processes, func(o Process) bool {
 			return o.allocID() == p.allocID() && o.task() == task
 		}) {
-			return fmt.Errorf("lacks its task %s", task)
+			return fmt.Errorf("is missing task %s", task)
 		}
 	}
 	return nil
 }
 
-// processesMatch is I2.
+// processesMatch checks I2.
 func processesMatch(_ context.Context, m *model, v *view) error {
 	surplus := map[string]int{}
 	for _, p := range v.processes {
@@ -130,7 +132,7 @@ func processesMatch(_ context.Context, m *model, v *view) error {
 	return errors.Join(errs...)
 }
 
-// trafficReachesReady is I3.
+// trafficReachesReady checks I3.
 func trafficReachesReady(ctx context.Context, m *model, v *view) error {
 	for _, j := range m.jobs {
 		if !isService(j) {
@@ -149,7 +151,7 @@ func trafficReachesReady(ctx context.Context, m *model, v *view) error {
 				slices.Sort(got)
 				if !slices.Equal(got, want) {
 					return fmt.Errorf("service %s: the %s of %s uses %v, but %v are ready", j.id, path, n.name,
-						short(got), short(want))
+						shortIDs(got), shortIDs(want))
 				}
 			}
 		}
@@ -157,7 +159,7 @@ func trafficReachesReady(ctx context.Context, m *model, v *view) error {
 	return nil
 }
 
-// checkRegistrations checks what the API says about a service.
+// checkRegistrations checks that the API lists exactly the ready allocations of a service, with current tags.
 func (m *model) checkRegistrations(ctx context.Context, j *job, v *view) error {
 	all, err := m.registrations(ctx, j)
 	if err != nil {
@@ -176,7 +178,7 @@ func (m *model) checkRegistrations(ctx context.Context, j *job, v *view) error {
 	}
 	slices.Sort(got)
 	if !slices.Equal(got, v.ready(j)) {
-		return fmt.Errorf("the API lists %v, but %v are ready %q", short(got), short(v.ready(j)), reasons)
+		return fmt.Errorf("the API lists %v, but %v are ready %q", shortIDs(got), shortIDs(v.ready(j)), reasons)
 	}
 	return nil
 }
@@ -193,16 +195,16 @@ func (m *model) registrations(ctx context.Context, j *job) (all []state.ServiceR
 	return all, err
 }
 
-// templatesAreCurrent is I4.
+// templatesAreCurrent checks I4.
 func templatesAreCurrent(_ context.Context, m *model, v *view) error {
 	words := func(text string) []string { return slices.Sorted(strings.FieldsSeq(text)) }
 	var errs []error
 	for _, j := range m.jobs {
-		if j.sees == nil {
+		if j.wantValues == nil {
 			continue
 		}
-		for name, want := range j.sees(m, v) {
-			for _, p := range v.of(j) {
+		for name, want := range j.wantValues(m, v) {
+			for _, p := range v.processesOf(j) {
 				if got, ok := v.statuses[p.ID].Sees[name]; !ok || !slices.Equal(words(got), words(want)) {
 					errs = append(errs, fmt.Errorf("%s sees %s as %q, want %q", m.describe(p), name, got, want))
 				}
@@ -212,7 +214,7 @@ func templatesAreCurrent(_ context.Context, m *model, v *view) error {
 	return errors.Join(errs...)
 }
 
-// nothingInProgress is I5.
+// nothingInProgress checks I5.
 func nothingInProgress(_ context.Context, m *model, v *view) error {
 	var errs []error
 	for _, n := range v.nodes {
@@ -236,11 +238,12 @@ func nothingInProgress(_ context.Context, m *model, v *view) error {
 	if v.keys.Step != "" {
 		errs = append(errs, fmt.Errorf("the key rotation has not finished: %+v", *v.keys))
 	}
-	return errors.Join(append(errs, m.volumeAtRest(v.volume))...)
+	return errors.Join(append(errs, m.checkVolumeLocation(v.volume))...)
 }
 
-// volumeAtRest checks that the volume is where it was last moved to. A fault may have aborted the move.
-func (m *model) volumeAtRest(v *api.VolumeView) error {
+// checkVolumeLocation checks that the volume is on the node that it was last moved to. In a round with faults, a move
+// may have been aborted.
+func (m *model) checkVolumeLocation(v *api.VolumeView) error {
 	if v.Status != api.VolumeReady || len(v.Old) > 0 {
 		return fmt.Errorf("the volume is %s: %+v", v.Status, *v.Volume)
 	}
@@ -254,21 +257,21 @@ func (m *model) volumeAtRest(v *api.VolumeView) error {
 	return nil
 }
 
-// healthIsOK is one direction of I6. See detectOutage for the other.
+// healthIsOK checks one direction of I6. See detectOutage for the other.
 func healthIsOK(ctx context.Context, m *model, _ *view) error {
-	problems, err := m.cluster.Health(ctx, m.entry())
+	problems, err := m.cluster.Health(ctx, m.nextNode())
 	if err == nil && problems != "" {
 		err = fmt.Errorf("health reports: %s", problems)
 	}
 	return err
 }
 
-// recordsAreKept is the part of I9 that concerns data. See oneWriter for the rest.
-func recordsAreKept(ctx context.Context, m *model, v *view) error {
+// recordsAreDurable checks the part of I9 that concerns data loss. See singleWriter for the rest.
+func recordsAreDurable(ctx context.Context, m *model, v *view) error {
 	m.mu.Lock()
 	acknowledged := slices.Clone(m.records)
 	m.mu.Unlock()
-	for _, p := range v.of(m.job("db")) {
+	for _, p := range v.processesOf(m.job("db")) {
 		body, err := p.request(ctx, http.MethodGet, "/records")
 		if err != nil {
 			return err
@@ -279,18 +282,18 @@ func recordsAreKept(ctx context.Context, m *model, v *view) error {
 			return found
 		})
 		if len(lost) > 0 {
-			return fmt.Errorf("%s lacks %d of %d acknowledged records, from %s to %s", m.describe(p), len(lost),
+			return fmt.Errorf("%s is missing %d of %d acknowledged records, from %s to %s", m.describe(p), len(lost),
 				len(acknowledged), lost[0], lost[len(lost)-1])
 		}
 	}
 	return nil
 }
 
-// collectWithin is how long a node may keep the directory of an allocation that has been garbage-collected. It learns
-// of that when it next lists all its allocations to a server, which it does about once a minute.
-const collectWithin = 2 * time.Minute
+// gcGracePeriod is how long a node may keep the directory of a garbage-collected allocation. The node finds out when it
+// next sends its full allocation list to a server, which it does about once a minute.
+const gcGracePeriod = 2 * time.Minute
 
-// nothingLeaked is the part of I7 that concerns what belongs to allocations.
+// nothingLeaked checks the part of I7 that concerns resources owned by allocations.
 func nothingLeaked(_ context.Context, m *model, v *view) error {
 	var errs []error
 	for _, n := range m.nodes {
@@ -305,7 +308,7 @@ func nothingLeaked(_ context.Context, m *model, v *view) error {
 			if _, seen := m.orphaned[r]; r.Kept && !seen {
 				m.orphaned[r] = time.Now()
 			}
-			if !r.Kept || time.Since(m.orphaned[r]) > collectWithin {
+			if !r.Kept || time.Since(m.orphaned[r]) > gcGracePeriod {
 				errs = append(errs, fmt.Errorf("%s has leaked: %s", n.name, r.Name))
 			}
 		}
@@ -313,9 +316,9 @@ func nothingLeaked(_ context.Context, m *model, v *view) error {
 	return errors.Join(errs...)
 }
 
-// usageIsBounded is the part of I7 that concerns what can only be counted. The limit is what the busiest node held
-// before the first round, plus an allowance for pooled connections and for each task.
-func usageIsBounded(ctx context.Context, m *model, v *view) error {
+// usageWithinLimit checks the part of I7 that concerns resources that can only be counted. The limit is the usage of
+// the busiest node before the first round, plus an allowance for pooled connections and for each task.
+func usageWithinLimit(ctx context.Context, m *model, v *view) error {
 	const pooled, perTask = 30, 10
 	if m.kernel == nil {
 		return nil
@@ -326,12 +329,12 @@ func usageIsBounded(ctx context.Context, m *model, v *view) error {
 			return err
 		}
 		tasks := len(slices.DeleteFunc(slices.Clone(v.processes), func(p Process) bool { return p.Node != n.index }))
-		for what, count := range usage {
+		for resource, count := range usage {
 			if m.round == 0 {
-				m.baseline[what] = max(m.baseline[what], count)
+				m.baseline[resource] = max(m.baseline[resource], count)
 			}
-			if limit := m.baseline[what] + pooled + perTask*tasks; count > limit {
-				return fmt.Errorf("%s holds %d %s for %d tasks, want at most %d", n.name, count, what, tasks, limit)
+			if limit := m.baseline[resource] + pooled + perTask*tasks; count > limit {
+				return fmt.Errorf("%s holds %d %s for %d tasks, want at most %d", n.name, count, resource, tasks, limit)
 			}
 		}
 	}

@@ -7,10 +7,10 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// mainTask is the task of each job whose responses the invariants judge.
+// mainTask is the task of each job whose responses the invariants check.
 const mainTask = "main"
 
-// kind says what the model expects of a job.
+// kind determines what the model expects of a job.
 type kind int
 
 const (
@@ -20,26 +20,27 @@ const (
 	batch                // completes once; no operation touches it
 )
 
-// job is a job of the mix and what the model expects of it.
+// job is a job in the mix, with the model's expectations for it.
 type job struct {
 	namespace, id string // the namespace may be "" for the default
 	kind          kind
-	counts        []int    // to which a service may be scaled; it starts with the first
-	sidecars      []string // tasks that run beside the main task
-	host          string   // of its ingress route
+	counts        []int    // counts that a service may be scaled to; it starts with the first
+	sidecars      []string // tasks that run alongside the main task
+	host          string   // host of the ingress route
 	file          string   // the body of the job block, a text/template with [[ and ]]
-	// sees returns what the main task must report in workload.Status.Sees, as words in any order.
-	sees func(*model, *view) map[string]string
+	// wantValues returns the values that the main task must report in workload.Status.Sees. The words of each value may
+	// be in any order.
+	wantValues func(*model, *view) map[string]string
 
 	spec  spec // the last good version that was submitted
 	count int  // the last count that was submitted
-	// specs and sizes are the good versions and the counts that the job has had since the cluster last settled.
+	// specs and sizes are the good versions and the counts that the job has had since the cluster last converged.
 	specs []spec
 	sizes []int
-	// rollback says that the last version will fail. The job may then end at any of specs and sizes, depending on which
-	// had become stable.
+	// rollback is set if the latest version will fail. The job may then converge on any of specs and sizes, depending
+	// on which had become stable.
 	rollback bool
-	stable   bool // the job has settled since it was last stopped, so there is a version to roll back to
+	stable   bool // the job has converged since it was last stopped, so it can roll back
 	stopped  bool
 	purged   bool
 
@@ -50,8 +51,8 @@ func (j *job) service() Service { return Service{Namespace: j.namespace, Name: j
 
 func (j *job) query() api.QueryOptions { return api.QueryOptions{Namespace: j.namespace} }
 
-// runs reports whether a process is the job's main task.
-func (j *job) runs(p Process) bool {
+// isMainProcess reports whether p is a process of the job's main task.
+func (j *job) isMainProcess(p Process) bool {
 	return p.Env["NOMAD_NAMESPACE"] == j.namespace && p.Env["NOMAD_JOB_ID"] == j.id && p.task() == mainTask
 }
 
@@ -66,7 +67,7 @@ func (j *job) expect(s spec, count int) {
 	}
 }
 
-// allows reports whether the job may settle at a version.
+// allows reports whether the job may converge on the given version and count.
 func (j *job) allows(s spec, count int) bool {
 	if j.rollback {
 		return slices.Contains(j.specs, s) && slices.Contains(j.sizes, count)
@@ -74,8 +75,8 @@ func (j *job) allows(s spec, count int) bool {
 	return s == j.spec && (j.kind != service || count == j.count)
 }
 
-// settle records the version at which the job has settled.
-func (j *job) settle(s spec, count int) {
+// markConverged records the version and count on which the job has converged.
+func (j *job) markConverged(s spec, count int) {
 	j.specs = nil
 	j.sizes = nil
 	j.stable = true

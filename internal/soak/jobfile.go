@@ -11,8 +11,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// sharedBlocks are the parts that job files have in common. A broken release has short deadlines, so that it fails
-// within a round. A good one has deadlines that outlast any fault.
+// sharedBlocks holds the blocks that the job files have in common. A broken release has short deadlines, so that it
+// fails within a round. A good release has deadlines that outlast any fault.
 const sharedBlocks = `
 [[define "service"]]
 count = [[.Count]]
@@ -89,13 +89,13 @@ template {
 // maxParallel is the disruption budget of every service.
 const maxParallel = 1
 
-// spec is what differs between the versions of a job, apart from its count.
+// spec holds the settings that differ between the versions of a job, apart from its count.
 type spec struct {
 	Release int    // a change replaces the allocations
-	Broken  string // the workload's BROKEN
+	Broken  string // value of the workload's BROKEN variable
 	Canary  bool
-	Tag     int // of the service; changes in place
-	Check   int // part of the check's path; changes in place
+	Tag     int // service tag; updated in place
+	Check   int // part of the check's path; updated in place
 }
 
 // render returns a version of a job.
@@ -120,21 +120,21 @@ func (m *model) render(j *job, s spec, count int) (*state.Job, error) {
 	return parsed, nil
 }
 
-// specOf is the inverse of render. What a job does not have is zero.
+// specOf is the inverse of render. Settings that the job lacks are zero.
 func specOf(j *state.Job) (s spec, count int) {
 	g := &j.TaskGroups[0]
 	env := g.Task(mainTask).Env
-	s = spec{Release: number(env["RELEASE"]), Broken: env["BROKEN"], Canary: g.Update.Canary > 0}
+	s = spec{Release: atoiOrZero(env["RELEASE"]), Broken: env["BROKEN"], Canary: g.Update.Canary > 0}
 	if len(g.Services) > 0 {
 		_, check, _ := strings.Cut(g.Services[0].Checks[0].Path, "?")
-		s.Tag = number(g.Services[0].Tags[0])
-		s.Check = number(check)
+		s.Tag = atoiOrZero(g.Services[0].Tags[0])
+		s.Check = atoiOrZero(check)
 	}
 	return s, g.Count
 }
 
-// number returns 0 for text that is not a number.
-func number(text string) int {
+// atoiOrZero parses an integer, and returns 0 if text is not one.
+func atoiOrZero(text string) int {
 	n, _ := strconv.Atoi(text)
 	return n
 }

@@ -37,7 +37,7 @@ group "g" {
     }
   }
 }`,
-		sees: func(m *model, _ *view) map[string]string {
+		wantValues: func(m *model, _ *view) map[string]string {
 			return map[string]string{"SECRET": m.variables[api.DefaultNamespace][secretPath]}
 		}}
 }
@@ -70,7 +70,7 @@ group "g" {
     }
   }
 }`,
-		sees: func(m *model, v *view) map[string]string {
+		wantValues: func(m *model, v *view) map[string]string {
 			upstreams := strings.Join(v.ready(m.job("web")), " ")
 			return map[string]string{"upstreams.conf": upstreams, "flags.conf": m.flags()}
 		}}
@@ -123,7 +123,7 @@ group "g" {
     }
   }
 }`,
-		sees: func(m *model, _ *view) map[string]string { return map[string]string{"flags.live": m.flags()} }}
+		wantValues: func(m *model, _ *view) map[string]string { return map[string]string{"flags.live": m.flags()} }}
 }
 
 // reportJob starts a run every ten seconds, unless the previous one is still active.
@@ -199,7 +199,7 @@ group "g" {
     env { ROLE = "once" }
   }
 }`,
-		sees: func(m *model, _ *view) map[string]string {
+		wantValues: func(m *model, _ *view) map[string]string {
 			return map[string]string{"SECRET": m.variables[secondNamespace][secretPath]}
 		}}
 }
@@ -210,7 +210,7 @@ func (m *model) flags() string {
 	return strings.Join(slices.DeleteFunc(paths, func(p string) bool { return !strings.HasPrefix(p, flagPrefix) }), " ")
 }
 
-// job returns the job with an ID.
+// job returns the job with the given ID.
 func (m *model) job(id string) *job {
 	i := slices.IndexFunc(m.jobs, func(j *job) bool { return j.id == id })
 	if i < 0 {

@@ -24,10 +24,10 @@ const loginTTL = 1000 * time.Hour
 type login struct {
 	name, accessor, secret string
 	fixed, revoked         bool
-	expires                time.Time // as last acknowledged
+	expires                time.Time // last acknowledged expiry
 }
 
-// useLogin renews the token of a new or an earlier user, and sometimes revokes it.
+// useLogin renews the token of a new or existing user, and sometimes revokes it.
 func useLogin(ctx context.Context, m *model, r *rand.Rand) error {
 	valid := slices.DeleteFunc(slices.Clone(m.logins), func(l *login) bool { return l.revoked })
 	if len(valid) < 2 {
@@ -48,7 +48,8 @@ func useLogin(ctx context.Context, m *model, r *rand.Rand) error {
 }
 
 func (m *model) logIn(ctx context.Context, fixed bool) error {
-	l := &login{name: fmt.Sprint("user", m.next()), accessor: uuid.NewString(), secret: uuid.NewString(), fixed: fixed}
+	l := &login{name: fmt.Sprint("user", m.nextID()), accessor: uuid.NewString(), secret: uuid.NewString(),
+		fixed: fixed}
 	m.log("login %s, fixed expiry: %t", l.name, fixed)
 	var invitation trust.Invitation
 	if err := m.call(ctx, func(ctx context.Context, c *api.Client) error {
@@ -117,8 +118,8 @@ func (l *login) request(ctx context.Context, c *api.Client, method, path string)
 	return t, nil
 }
 
-// loginsAreKept is I12.
-func loginsAreKept(ctx context.Context, m *model, _ *view) error {
+// loginsAreDurable checks I12.
+func loginsAreDurable(ctx context.Context, m *model, _ *view) error {
 	for _, l := range m.logins {
 		var t *api.ACLTokenView
 		err := m.try(ctx, func(ctx context.Context, c *api.Client) (err error) {

@@ -11,16 +11,16 @@ import (
 	"time"
 )
 
-// monitorEvery is the time between two calls of a monitor.
-const monitorEvery = 400 * time.Millisecond
+// monitorInterval is the time between two calls of a monitor.
+const monitorInterval = 400 * time.Millisecond
 
 // A monitor is called repeatedly throughout a round, concurrently with operations and faults. An error fails the test
 // immediately.
 type monitor func(ctx context.Context, m *model) error
 
-func monitors() []monitor { return []monitor{withinBudget, oneWriter, withinQuota, noPlaintext} }
+func monitors() []monitor { return []monitor{withinBudget, singleWriter, withinQuota, noPlaintext} }
 
-// budget says how many allocations of a service must be available during a round.
+// budget is the disruption budget of a service: the number of allocations that must be available during a round.
 type budget struct {
 	mu       sync.Mutex
 	count    int             // the job's lowest count in this round
@@ -55,58 +55,60 @@ func (b *budget) floor() int {
 func (m *model) exemptDisrupted() {
 	for _, p := range m.cluster.Processes() {
 		for _, j := range m.jobs {
-			if j.runs(p) && m.isDisrupted(p.Node) {
+			if j.isMainProcess(p) && m.isDisrupted(p.Node) {
 				j.budget.exempt(p)
 			}
 		}
 	}
 }
 
-// withinBudget is I8. A sample is not atomic, so an allocation counts as unavailable only if it is in two samples.
+// withinBudget checks I8. Sampling is not atomic, so an allocation counts as unavailable only if it is unavailable in
+// two samples.
 func withinBudget(ctx context.Context, m *model) error {
 	m.exemptDisrupted()
 	for _, j := range m.jobs {
 		if !isService(j) || j.budget.floor() <= 0 {
 			continue
 		}
-		available, others := map[string]bool{}, map[string]string{}
+		available, unavailable := map[string]bool{}, map[string]string{}
 		for sample := 0; sample < 2 && len(available) < j.budget.floor(); sample++ {
-			m.sampleAvailable(ctx, j, available, others)
+			m.sampleAvailable(ctx, j, available, unavailable)
 		}
 		if floor := j.budget.floor(); len(available) < floor && ctx.Err() == nil {
 			return fmt.Errorf("I8: job %s has %d available allocations %v, its budget requires %d; unavailable: %v",
-				j.id, len(available), slices.Sorted(maps.Keys(available)), floor, others)
+				j.id, len(available), slices.Sorted(maps.Keys(available)), floor, unavailable)
 		}
 	}
 	return nil
 }
 
-// sampleAvailable adds the allocations whose process is ready and that are registered in their service, and says why
-// the others are not available. While the API is unavailable the process alone decides.
-func (m *model) sampleAvailable(ctx context.Context, j *job, available map[string]bool, others map[string]string) {
+// sampleAvailable adds to available the allocations that are ready and registered in their service, and records in
+// unavailable why each of the others is not. While the API is unreachable, only the process is checked.
+func (m *model) sampleAvailable(ctx context.Context, j *job, available map[string]bool, unavailable map[string]string) {
 	apiCtx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	registrations, apiErr := m.registrations(apiCtx, j)
-	why := map[string]string{}
+	reasons := map[string]string{}
 	for _, r := range registrations {
-		why[r.AllocID] = r.Why
+		reasons[r.AllocID] = r.Why
 	}
 	for _, p := range m.processesOf(j) {
-		if reason, listed := why[p.allocID()]; apiErr == nil && (!listed || reason != "") {
-			others[m.describe(p)] = "not registered: " + reason
+		if reason, listed := reasons[p.allocID()]; apiErr == nil && (!listed || reason != "") {
+			unavailable[m.describe(p)] = "not registered: " + reason
 		} else if _, err := p.request(ctx, http.MethodGet, "/health"); err != nil {
-			others[m.describe(p)] = err.Error()
+			unavailable[m.describe(p)] = err.Error()
 		} else {
 			available[m.describe(p)] = true
 		}
 	}
 }
 
-// oneWriter is the part of I9 that holds at all times. It also stores a record through every writer that it finds.
-func oneWriter(ctx context.Context, m *model) error {
+// singleWriter checks the part of I9 that holds at all times. It also stores a record through every writer that it
+// finds.
+func singleWriter(ctx context.Context, m *model) error {
 	db := m.job("db")
 	writers := m.processesOf(db)
-	if len(writers) > 1 { // a sample is not atomic: both must still be there
+	if len(writers) > 1 { // sampling is not atomic, so confirm that both are still running
 		again := m.processesOf(db)
 		both := slices.DeleteFunc(slices.Clone(writers), func(p Process) bool {
 			return !slices.ContainsFunc(again, func(o Process) bool { return o.ID == p.ID })
@@ -116,7 +118,7 @@ func oneWriter(ctx context.Context, m *model) error {
 		}
 	}
 	for _, p := range writers {
-		record := strconv.FormatInt(time.Since(m.began).Milliseconds(), 10) + "ms"
+		record := strconv.FormatInt(time.Since(m.startTime).Milliseconds(), 10) + "ms"
 		if _, err := p.request(ctx, http.MethodPut, "/records/"+record); err == nil {
 			m.mu.Lock()
 			m.records = append(m.records, record)

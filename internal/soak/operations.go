@@ -13,11 +13,11 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// An operation does what a user would, and records what the model now expects. Operations run one after another, but
-// none waits for the cluster to finish what it has accepted. An error fails the test.
+// An operation performs a user action and updates the model's expectations. Operations run sequentially, but do not
+// wait for the cluster to finish the work that it has accepted. An error fails the test.
 type operation func(ctx context.Context, m *model, r *rand.Rand) error
 
-// operations returns the operations. One that is listed twice happens twice as often.
+// operations returns the operations. An operation that is listed twice runs twice as often.
 func operations() []operation {
 	return []operation{
 		runRelease, runRelease, runBroken, runBroken, runCanary, runCanary, promoteCanaries, changeTag, changeCheck,
@@ -26,26 +26,26 @@ func operations() []operation {
 		exceedPriority,
 		useLogin,
 		setNetworkDefault, setPodNetwork,
-		takeHost, toggleNamesake, reserveAPIHost,
+		stealHost, toggleSameNameVolume, reserveAPIHost,
 	}
 }
 
-// onJob makes an operation on a random running job that fits.
-func (m *model) onJob(r *rand.Rand, fits func(*job) bool, f func(*job) error) error {
-	fitting := slices.DeleteFunc(slices.Clone(m.jobs), func(j *job) bool { return j.stopped || !fits(j) })
-	if len(fitting) == 0 {
+// onJob calls f with a random running job that satisfies match. It does nothing if there is none.
+func (m *model) onJob(r *rand.Rand, match func(*job) bool, f func(*job) error) error {
+	matching := slices.DeleteFunc(slices.Clone(m.jobs), func(j *job) bool { return j.stopped || !match(j) })
+	if len(matching) == 0 {
 		return nil
 	}
-	return f(pick(r, fitting))
+	return f(pick(r, matching))
 }
 
-func isService(j *job) bool    { return j.kind == service }
-func isReplicated(j *job) bool { return len(j.counts) > 1 }
-func isServer(j *job) bool     { return j.kind == service || j.kind == system }
+func isService(j *job) bool     { return j.kind == service }
+func isReplicated(j *job) bool  { return len(j.counts) > 1 }
+func isLongRunning(j *job) bool { return j.kind == service || j.kind == system }
 
-// runChanged submits a changed version of a random job that fits.
-func (m *model) runChanged(ctx context.Context, r *rand.Rand, fits func(*job) bool, change func(*spec)) error {
-	return m.onJob(r, fits, func(j *job) error {
+// runChanged submits a modified version of a random job that satisfies match.
+func (m *model) runChanged(ctx context.Context, r *rand.Rand, match func(*job) bool, change func(*spec)) error {
+	return m.onJob(r, match, func(j *job) error {
 		s := j.spec
 		change(&s)
 		m.log("job run %s %+v", j.id, s)
@@ -54,32 +54,32 @@ func (m *model) runChanged(ctx context.Context, r *rand.Rand, fits func(*job) bo
 }
 
 func runRelease(ctx context.Context, m *model, r *rand.Rand) error {
-	return m.runChanged(ctx, r, isServer, func(s *spec) { s.Release, s.Canary = m.next(), false })
+	return m.runChanged(ctx, r, isLongRunning, func(s *spec) { s.Release, s.Canary = m.nextID(), false })
 }
 
 func runBroken(ctx context.Context, m *model, r *rand.Rand) error {
 	return m.runChanged(ctx, r, func(j *job) bool { return isService(j) && j.stable }, func(s *spec) {
-		s.Release = m.next()
+		s.Release = m.nextID()
 		s.Broken = pick(r, []string{"crash", "check"})
 	})
 }
 
 func runCanary(ctx context.Context, m *model, r *rand.Rand) error {
-	return m.runChanged(ctx, r, isReplicated, func(s *spec) { s.Release, s.Canary = m.next(), true })
+	return m.runChanged(ctx, r, isReplicated, func(s *spec) { s.Release, s.Canary = m.nextID(), true })
 }
 
 func changeTag(ctx context.Context, m *model, r *rand.Rand) error {
-	return m.runChanged(ctx, r, isService, func(s *spec) { s.Tag = m.next() })
+	return m.runChanged(ctx, r, isService, func(s *spec) { s.Tag = m.nextID() })
 }
 
 func changeCheck(ctx context.Context, m *model, r *rand.Rand) error {
-	return m.runChanged(ctx, r, isService, func(s *spec) { s.Check = m.next() })
+	return m.runChanged(ctx, r, isService, func(s *spec) { s.Check = m.nextID() })
 }
 
 func promoteCanaries(ctx context.Context, m *model, _ *rand.Rand) error {
 	var all []api.DeploymentView
 	if err := m.call(ctx, func(ctx context.Context, c *api.Client) (err error) {
-		all, _, err = api.All(ctx, c.Deployments, everywhere())
+		all, _, err = api.All(ctx, c.Deployments, allNamespaces())
 		return err
 	}); err != nil {
 		return err
@@ -116,10 +116,10 @@ func scaleJob(ctx context.Context, m *model, r *rand.Rand) error {
 	})
 }
 
-// restartJob runs `job restart` in the background. The command may fail when faults or other operations interfere. If
-// it succeeds, the allocations that were running must have new processes. It skips those on unreachable nodes.
+// restartJob runs `job restart` in the background. The command may fail if faults or other operations interfere. If it
+// succeeds, the allocations that were running must have new processes, except on unreachable nodes.
 func restartJob(ctx context.Context, m *model, r *rand.Rand) error {
-	return m.onJob(r, isServer, func(j *job) error {
+	return m.onJob(r, isLongRunning, func(j *job) error {
 		var allocs []api.AllocListItem
 		if err := m.call(ctx, func(ctx context.Context, c *api.Client) (err error) {
 			allocs, _, err = c.JobAllocations(ctx, j.id, j.query())
@@ -134,7 +134,7 @@ func restartJob(ctx context.Context, m *model, r *rand.Rand) error {
 		})
 		m.log("job restart %s", j.id)
 		m.command(func(ctx context.Context) {
-			if err := m.cluster.RestartJob(ctx, m.entry(), j.namespace, j.id); err != nil {
+			if err := m.cluster.RestartJob(ctx, m.nextNode(), j.namespace, j.id); err != nil {
 				m.log("job restart %s failed: %v", j.id, err)
 				return
 			}
@@ -149,7 +149,7 @@ func restartJob(ctx context.Context, m *model, r *rand.Rand) error {
 	})
 }
 
-// restartAlloc restarts one allocation, which needs no budget. It fails if the node is unreachable.
+// restartAlloc restarts one allocation, which is exempt from the budget. The request fails if the node is unreachable.
 func restartAlloc(ctx context.Context, m *model, r *rand.Rand) error {
 	return m.onJob(r, isService, func(j *job) error {
 		running := m.processesOf(j)
@@ -200,7 +200,7 @@ func revertJob(ctx context.Context, m *model, r *rand.Rand) error {
 }
 
 func (m *model) putVariable(ctx context.Context, namespace, path string) error {
-	value := fmt.Sprintf("value-%d", m.next())
+	value := fmt.Sprintf("value-%d", m.nextID())
 	m.log("var put %s %s in namespace %s", path, value, namespace)
 	m.variables[namespace][path] = value
 	return m.write(ctx, namespace, func(ctx context.Context, c *api.Client, w api.WriteOptions) error {
@@ -246,7 +246,7 @@ func drainNode(ctx context.Context, m *model, r *rand.Rand) error {
 	n := pick(r, m.nodes)
 	spec := api.DrainSpec{Deadline: time.Hour}
 	if slices.Contains(m.volumeNodes, n) {
-		// db cannot leave its volume. The deadline stops it, and whatever else is left.
+		// db cannot migrate away from its volume, so the deadline stops it along with any other remaining allocations.
 		spec.Deadline = 10 * time.Second
 		m.disrupt(n)
 	}
@@ -257,7 +257,7 @@ func drainNode(ctx context.Context, m *model, r *rand.Rand) error {
 	})
 }
 
-// moveVolume stops or purges db, moves its volume as soon as the cluster allows it, and starts db again.
+// moveVolume stops or purges db, moves its volume as soon as the cluster allows it, and restarts db.
 func moveVolume(ctx context.Context, m *model, r *rand.Rand) error {
 	db := m.job("db")
 	to := pick(r, m.nodes)
@@ -272,11 +272,11 @@ func moveVolume(ctx context.Context, m *model, r *rand.Rand) error {
 		}
 	}
 	var err error
-	for range 20 { // refused while the volume is in use, or a node is down
+	for range 20 { // rejected while the volume is in use or a node is down
 		err = m.write(ctx, "", func(ctx context.Context, c *api.Client, w api.WriteOptions) error {
 			return errOf(c.MoveVolume(ctx, volumeName, to.id, w))
 		})
-		if !errors.Is(err, api.ErrConflict) || pause.For(ctx, retryEvery) != nil {
+		if !errors.Is(err, api.ErrConflict) || pause.For(ctx, retryInterval) != nil {
 			break
 		}
 	}
@@ -306,7 +306,7 @@ func collectGarbage(ctx context.Context, m *model, _ *rand.Rand) error {
 		j.purged = j.purged || j.stopped
 	}
 	err := m.call(ctx, func(ctx context.Context, c *api.Client) error { return errOf(c.CollectGarbage(ctx)) })
-	if err == nil && m.job("cart").stopped { // no running job depends on schema, so it may be gone
+	if err == nil && m.job("cart").stopped { // no running job depends on schema, so it may have been collected
 		m.log("job run schema")
 		return m.submit(ctx, m.job("schema"), spec{})
 	}
@@ -320,7 +320,7 @@ func rotateKeyring(ctx context.Context, m *model, _ *rand.Rand) error {
 	})
 }
 
-// setNetworkDefault must not disturb any job.
+// setNetworkDefault changes the default network mode, which must not disturb any job.
 func setNetworkDefault(ctx context.Context, m *model, r *rand.Rand) error {
 	cfg := api.NetworkConfig{DefaultMode: pick(r, []string{state.NetworkBridge, state.NetworkHost})}
 	m.log("operator network set-config --default-mode %s", cfg.DefaultMode)
@@ -337,7 +337,7 @@ func rotateCA(ctx context.Context, m *model, _ *rand.Rand) error {
 	return m.tolerate(err, api.ErrConflict) // a rotation is in progress, or a server is unreachable
 }
 
-// tolerate notes an expected refusal in the history, and returns any other error.
+// tolerate logs err and returns nil if it matches expected. It returns any other error unchanged.
 func (m *model) tolerate(err, expected error) error {
 	if errors.Is(err, expected) {
 		m.log("no effect: %v", err)
@@ -346,8 +346,8 @@ func (m *model) tolerate(err, expected error) error {
 	return err
 }
 
-// takeHost submits a job with the host of a running job in another namespace, which must be refused.
-func takeHost(ctx context.Context, m *model, r *rand.Rand) error {
+// stealHost submits a job that uses the ingress host of a running job in another namespace. The cluster must reject it.
+func stealHost(ctx context.Context, m *model, r *rand.Rand) error {
 	return m.onJob(r, func(j *job) bool { return j.host != "" }, func(j *job) error {
 		other := job{namespace: "intruder", id: j.id, host: j.host, file: j.file}
 		file, err := m.render(&other, j.spec, 1)

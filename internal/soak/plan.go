@@ -8,14 +8,14 @@ import (
 
 const (
 	operationsPerRound = 5
-	operationGap       = 4 * time.Second  // longest pause before an operation
-	faultWindow        = 10 * time.Second // in which the faults of a round begin
-	faultLength        = 12 * time.Second // longest, unless Options.LongFaults is set
-	longFaultLength    = 6 * time.Minute  // more than it takes to replace the allocations of a disconnected node
+	operationGap       = 4 * time.Second  // maximum pause before an operation
+	faultWindow        = 10 * time.Second // period in which the faults of a round start
+	faultLength        = 12 * time.Second // maximum duration, unless Options.LongFaults is set
+	longFaultLength    = 6 * time.Minute  // long enough for a disconnected node's allocations to be replaced
 )
 
-// plan is what happens in a round. It depends only on the seed. Each step has its own generator, so what one step
-// draws does not change the next.
+// plan describes one round. It depends only on the seed. Each step has its own generator, so that the numbers drawn by
+// one step do not affect the next.
 type plan struct {
 	operations []plannedOperation
 	faults     []plannedFault
@@ -24,13 +24,13 @@ type plan struct {
 }
 
 type plannedOperation struct {
-	after time.Duration // the previous operation
+	after time.Duration // delay after the previous operation
 	run   operation
 	rand  *rand.Rand
 }
 
 type plannedFault struct {
-	from, to time.Duration // since the round began
+	from, to time.Duration // offsets from the start of the round
 	inject   fault
 	rand     *rand.Rand
 }
@@ -41,7 +41,7 @@ type planner struct {
 	longFaults bool
 	operations deck[operation]
 	faults     deck[fault]
-	counts     deck[int] // of faults in a round; without any, the budget applies to all allocations
+	counts     deck[int] // faults per round; with none, the budget applies to all allocations
 	outages    deck[bool]
 	replacing  *rand.Rand
 	replaces   deck[bool]
@@ -96,7 +96,7 @@ func (d *deck[T]) draw(r *rand.Rand) T {
 
 func pick[T any](r *rand.Rand, from []T) T { return from[r.IntN(len(from))] }
 
-// upTo returns a random duration below a limit. Short ones are more likely: they make steps collide.
+// upTo returns a random duration below limit. It favors short durations, which make steps overlap.
 func upTo(r *rand.Rand, limit time.Duration) time.Duration {
 	d := time.Duration(r.Int64N(int64(limit)))
 	if r.IntN(4) == 0 {

@@ -26,13 +26,13 @@ func steps(seed uint64, rounds int) (lines []string, called []uintptr) {
 	return lines, called
 }
 
-func TestSeedFixesThePlan(t *testing.T) {
+func TestSeedDeterminesPlan(t *testing.T) {
 	first, _ := steps(1, 15)
 	if again, _ := steps(1, 15); !slices.Equal(first, again) {
-		t.Error("one seed gave two plans")
+		t.Error("the same seed produced different plans")
 	}
 	if other, _ := steps(2, 15); slices.Equal(first, other) {
-		t.Error("two seeds gave one plan")
+		t.Error("different seeds produced the same plan")
 	}
 }
 

@@ -48,8 +48,8 @@ func exceedPriority(ctx context.Context, m *model, _ *rand.Rand) error {
 	return m.tolerate(err, api.ErrConflict)
 }
 
-// withinQuota is I10. Allocations on disrupted nodes may have been replaced while they still run. A sample is not
-// atomic, so only allocations that are in two samples count.
+// withinQuota checks I10. It ignores disrupted nodes, whose allocations may have been replaced while still running.
+// Sampling is not atomic, so only allocations that appear in two samples count.
 func withinQuota(_ context.Context, m *model) error {
 	sample := func() (allocs []string) {
 		for _, p := range m.cluster.Processes() {

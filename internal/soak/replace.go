@@ -12,10 +12,10 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// replaceMachine removes a machine from a settled cluster, dead or after a drain, and joins a new one under its name
-// and address by a plain invitation. A server must be replaced by a server.
+// replaceMachine removes a machine from a converged cluster, either dead or after a drain. It then joins a new machine
+// with the same name and address, using an invitation that specifies no role. A server must be replaced by a server.
 func (m *model) replaceMachine(ctx context.Context, r *rand.Rand) error {
-	n, err := m.withoutVolumes(ctx, r)
+	n, err := m.pickNodeWithoutVolumes(ctx, r)
 	if err != nil {
 		return err
 	}
@@ -26,7 +26,7 @@ func (m *model) replaceMachine(ctx context.Context, r *rand.Rand) error {
 		m.change(n, func() { n.off, n.removed = true, true })
 		err = m.cluster.PowerOff(n.index)
 	} else {
-		err = m.drainEmpty(ctx, n)
+		err = m.drainAndWait(ctx, n)
 	}
 	if err != nil {
 		return err
@@ -42,7 +42,7 @@ func (m *model) replaceMachine(ctx context.Context, r *rand.Rand) error {
 	if err := m.joinMachine(ctx, n); err != nil {
 		return fmt.Errorf("join a new %s: %w", n.name, err)
 	}
-	return m.settle(ctx)
+	return m.converge(ctx)
 }
 
 func (m *model) isRemoved(n *node) bool {
@@ -51,18 +51,18 @@ func (m *model) isRemoved(n *node) bool {
 	return n.removed
 }
 
-// withoutVolumes picks a node whose removal, by its plan, loses no data.
-func (m *model) withoutVolumes(ctx context.Context, r *rand.Rand) (*node, error) {
+// pickNodeWithoutVolumes picks a node whose removal plan reports no data loss.
+func (m *model) pickNodeWithoutVolumes(ctx context.Context, r *rand.Rand) (*node, error) {
 	for _, i := range r.Perm(len(m.nodes)) {
 		plan, err := m.planRemoval(ctx, m.nodes[i])
 		if err != nil {
 			return nil, err
 		}
-		if len(plan.Volumes) == 0 { // if that is wrong, I9 fails
+		if len(plan.Volumes) == 0 { // if the plan is wrong, I9 fails
 			return m.nodes[i], nil
 		}
 	}
-	return nil, errors.New("every node is said to have the only copy of a volume")
+	return nil, errors.New("the removal plan of every node reports the loss of a volume")
 }
 
 func (m *model) planRemoval(ctx context.Context, n *node) (plan *api.RemovalPlan, err error) {
@@ -73,8 +73,8 @@ func (m *model) planRemoval(ctx context.Context, n *node) (plan *api.RemovalPlan
 	return plan, err
 }
 
-// drainEmpty drains a node and waits until it is empty. From then on the model sends it no requests.
-func (m *model) drainEmpty(ctx context.Context, n *node) error {
+// drainAndWait drains a node and waits until it is empty. The model sends it no further requests.
+func (m *model) drainAndWait(ctx context.Context, n *node) error {
 	defer m.change(n, func() { n.off, n.removed = true, true })
 	if err := m.write(ctx, "", func(ctx context.Context, c *api.Client, w api.WriteOptions) error {
 		return errOf(c.DrainNode(ctx, n.id, api.DrainRequest{DrainSpec: &api.DrainSpec{Deadline: time.Minute}}, w))
@@ -90,7 +90,7 @@ func (m *model) drainEmpty(ctx context.Context, n *node) error {
 	})
 }
 
-// removeMachine requests the removal until it is complete. Repeating it must do no harm.
+// removeMachine repeats the removal request until the removal is complete. The request must be idempotent.
 func (m *model) removeMachine(ctx context.Context, n *node) error {
 	return m.eventually(ctx, func() error {
 		if err := m.write(ctx, "", func(ctx context.Context, c *api.Client, w api.WriteOptions) error {
@@ -106,7 +106,7 @@ func (m *model) removeMachine(ctx context.Context, n *node) error {
 	})
 }
 
-// awaitExit waits until the agent of a removed machine has exited by itself, and powers the machine off.
+// awaitExit waits for the agent of a removed machine to exit, and then powers the machine off.
 func (m *model) awaitExit(ctx context.Context, n *node) error {
 	if err := m.eventually(ctx, func() error {
 		if m.cluster.Exited(n.index) == nil {
@@ -136,8 +136,8 @@ func (m *model) joinMachine(ctx context.Context, n *node) error {
 	})
 }
 
-// membersAreKnown is I11: the nodes, the members of gossip and the Raft peers are the model's machines, and the wanted
-// number of them votes.
+// membersAreKnown checks I11: all nodes, gossip members and Raft peers are machines of the model, and the desired
+// number of servers are voters.
 func membersAreKnown(ctx context.Context, m *model, v *view) error {
 	var ids []string
 	for _, n := range v.nodes {

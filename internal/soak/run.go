@@ -22,45 +22,45 @@ const timeLayout = "15:04:05.000"
 type Options struct {
 	Seed       uint64
 	Rounds     int
-	Settle     time.Duration     // how long the cluster may take to settle after the faults are healed
+	Settle     time.Duration     // how long the cluster may take to converge after the faults are healed
 	LongFaults bool              // some faults last minutes; for virtual time
 	Progress   func(line string) // receives each line of the history; may be nil
 }
 
-// model is the state of a run. Operations own what the model expects, and faults own the nodes.
+// model is the state of a run. Operations own the expectations, and faults own the nodes.
 type model struct {
 	Options
-	cluster Cluster
-	kernel  Kernel // nil in virtual time
-	began   time.Time
+	cluster   Cluster
+	kernel    Kernel // nil in virtual time
+	startTime time.Time
 
 	jobs        []*job
 	variables   map[string]map[string]string // by namespace and path
-	volumeNodes []*node                      // where the volume was when the round began, and each destination since
+	volumeNodes []*node                      // the volume's node at the start of the round, and each destination since
 	draining    *node
 	logins      []*login
 	counter     int
-	baseline    map[string]int         // see usageIsBounded
-	orphaned    map[Resource]time.Time // when nothingLeaked first found it without its allocation
+	baseline    map[string]int         // see usageWithinLimit
+	orphaned    map[Resource]time.Time // when nothingLeaked first found each resource without its allocation
 
 	round      int // 0 while the jobs are first started
-	roundBegan time.Time
+	roundStart time.Time
 	faulty     bool            // the round has faults
-	roundCtx   context.Context // ends with the round; for commands
+	roundCtx   context.Context // context for background commands; canceled when the round ends
 	background sync.WaitGroup  // see command
-	commands   atomic.Int32    // that are running
-	restarted  sync.Map        // IDs of the processes that `job restart` claims to have ended
+	commands   atomic.Int32    // number of running background commands
+	restarted  sync.Map        // IDs of the processes that `job restart` claims to have replaced
 
-	mu      sync.Mutex
-	nodes   []*node
-	turn    int      // see entry
-	records []string // that db has acknowledged
-	history []string
+	mu       sync.Mutex
+	nodes    []*node
+	lastNode int      // see nextNode
+	records  []string // records that db has acknowledged
+	history  []string
 }
 
-// Run tests a new cluster of at least three ready nodes. An error holds the seed, the history and the allocations.
+// Run tests a new cluster of at least three ready nodes. Its error includes the seed, the history and the allocations.
 func Run(ctx context.Context, c Cluster, o Options) error {
-	m := &model{Options: o, cluster: c, began: time.Now(), roundBegan: time.Now(), jobs: jobs(),
+	m := &model{Options: o, cluster: c, startTime: time.Now(), roundStart: time.Now(), jobs: jobs(),
 		variables: map[string]map[string]string{}, baseline: map[string]int{}, orphaned: map[Resource]time.Time{}}
 	m.kernel, _ = c.(Kernel)
 	for i, name := range c.Nodes() {
@@ -89,8 +89,8 @@ func (m *model) log(format string, args ...any) {
 	}
 }
 
-// next returns a number that no release, tag or value has had.
-func (m *model) next() int {
+// nextID returns a new unique number for a release, tag or value.
+func (m *model) nextID() int {
 	m.counter++
 	return m.counter
 }
@@ -127,12 +127,12 @@ func (m *model) setUp(parent context.Context) error {
 			return fmt.Errorf("run job %s: %w", j.id, err)
 		}
 	}
-	return m.settle(parent)
+	return m.converge(parent)
 }
 
 func (m *model) createVolumeAndNamespace(ctx context.Context) error {
 	m.volumeNodes = []*node{m.nodes[m.Seed%uint64(len(m.nodes))]}
-	// The cluster refuses these writes until it has raised its level.
+	// The cluster rejects these writes until it has raised its feature level.
 	return m.eventually(ctx, func() error {
 		return m.try(ctx, func(ctx context.Context, c *api.Client) error {
 			for _, n := range m.nodes {
@@ -151,10 +151,10 @@ func (m *model) createVolumeAndNamespace(ctx context.Context) error {
 	})
 }
 
-// runRound runs a plan while the monitors watch, and waits for the cluster to settle.
+// runRound runs a plan under the monitors, and waits for the cluster to converge.
 func (m *model) runRound(ctx context.Context, p plan) error {
 	m.log("ROUND %d", m.round)
-	m.roundBegan, m.faulty = time.Now(), len(p.faults) > 0
+	m.roundStart, m.faulty = time.Now(), len(p.faults) > 0
 	for _, n := range m.nodes {
 		n.disrupted = false
 	}
@@ -164,11 +164,11 @@ func (m *model) runRound(ctx context.Context, p plan) error {
 			j.budget.lower(0)
 		}
 	}
-	if err := m.monitored(ctx, func(ctx context.Context) error {
-		if err := m.disturb(ctx, p); err != nil {
+	if err := m.withMonitors(ctx, func(ctx context.Context) error {
+		if err := m.runPlan(ctx, p); err != nil {
 			return err
 		}
-		return m.settle(ctx)
+		return m.converge(ctx)
 	}); err != nil {
 		return err
 	}
@@ -183,15 +183,15 @@ func (m *model) runRound(ctx context.Context, p plan) error {
 	return nil
 }
 
-// monitored calls f while the monitors run, and returns the first error of any.
-func (m *model) monitored(ctx context.Context, f func(context.Context) error) error {
+// withMonitors calls f while the monitors run, and returns the first error from f or a monitor.
+func (m *model) withMonitors(ctx context.Context, f func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	g, ctx := errgroup.WithContext(ctx)
 	m.roundCtx = ctx
 	for _, check := range monitors() {
 		g.Go(func() error {
-			for pause.For(ctx, monitorEvery) == nil {
+			for pause.For(ctx, monitorInterval) == nil {
 				if err := check(ctx, m); err != nil {
 					m.log("VIOLATION %v", err)
 					return err
@@ -212,12 +212,12 @@ func (m *model) monitored(ctx context.Context, f func(context.Context) error) er
 	return err
 }
 
-// disturb runs the operations and the faults of a plan concurrently. It returns when all faults are healed.
-func (m *model) disturb(ctx context.Context, p plan) error {
+// runPlan runs the operations and the faults of a plan concurrently. It returns when all faults are healed.
+func (m *model) runPlan(ctx context.Context, p plan) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return m.injectFaults(ctx, p.faults) })
 	g.Go(func() error {
-		if err := m.operate(ctx, p); err != nil {
+		if err := m.runOperations(ctx, p); err != nil {
 			return fmt.Errorf("an operation failed: %w", err)
 		}
 		return nil
@@ -225,8 +225,8 @@ func (m *model) disturb(ctx context.Context, p plan) error {
 	return g.Wait()
 }
 
-// operate starts the jobs that the last round left stopped, and runs the operations.
-func (m *model) operate(ctx context.Context, p plan) error {
+// runOperations starts the jobs that the previous round left stopped, and runs the operations.
+func (m *model) runOperations(ctx context.Context, p plan) error {
 	ctx, cancel := context.WithTimeout(ctx, longFaultLength+m.Settle)
 	defer cancel()
 	for _, j := range m.jobs {
@@ -269,7 +269,7 @@ func (m *model) injectFaults(ctx context.Context, planned []plannedFault) error 
 	}
 	slices.SortStableFunc(events, func(a, b event) int { return cmp.Compare(a.at, b.at) })
 	for _, e := range events {
-		if err := pause.For(ctx, time.Until(m.roundBegan.Add(e.at))); err != nil {
+		if err := pause.For(ctx, time.Until(m.roundStart.Add(e.at))); err != nil {
 			return err
 		}
 		if err := e.do(); err != nil {

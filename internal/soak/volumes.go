@@ -8,9 +8,9 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// toggleNamesake deletes the second namespace's volume that has the name of db's, or creates it on the same node. The
-// invariants of db's data fail if that touches the wrong volume.
-func toggleNamesake(ctx context.Context, m *model, _ *rand.Rand) error {
+// toggleSameNameVolume deletes or creates a volume in the second namespace with the same name and node as db's volume.
+// If this affects the wrong volume, the invariants on db's data fail.
+func toggleSameNameVolume(ctx context.Context, m *model, _ *rand.Rand) error {
 	m.log("volume delete or create %s in namespace %s", volumeName, secondNamespace)
 	err := m.write(ctx, secondNamespace, func(ctx context.Context, c *api.Client, w api.WriteOptions) error {
 		return errOf(c.DeleteVolume(ctx, volumeName, false, w))
@@ -21,5 +21,5 @@ func toggleNamesake(ctx context.Context, m *model, _ *rand.Rand) error {
 			return errOf(c.CreateVolume(ctx, create, w))
 		})
 	}
-	return m.tolerate(err, api.ErrConflict) // its node is down
+	return m.tolerate(err, api.ErrConflict) // the volume's node is down
 }

@@ -1,14 +1,14 @@
-// Package workload is the program that every task of the soak test runs. It reports what the task sees (its release,
-// its environment, its rendered files) over HTTP, so that the test can judge a cluster without trusting its API.
+// Package workload is the program that every task of the soak test runs. It reports the task's release, environment and
+// rendered files over HTTP, so that the test can check a cluster without trusting its API.
 //
-// It starts no goroutine and opens no socket: e2e/soak/workload runs it as a process, agent/agenttest as a task of the
-// fake driver. The environment configures it:
+// It starts no goroutines and opens no sockets: e2e/soak/workload runs it as a process, and agent/agenttest runs it as
+// a task of the fake driver. It is configured by environment variables:
 //
-//	ROLE     server answers requests; sidecar only runs; once writes alloc/data/prepared and exits
+//	ROLE     "server" serves requests; "sidecar" only runs; "once" writes alloc/data/prepared and exits
 //	RELEASE  reported in the Status
-//	BROKEN   crash exits with 1 at start; check never passes its health check
-//	WARM_UP  how long the health check fails after a start
-//	PREPARED if set, the server exits unless a task with the role once ran before it
-//	DATA     directory in which it stores records
+//	BROKEN   "crash" exits with 1 at startup; "check" never passes its health check
+//	WARM_UP  how long the health check fails after startup
+//	PREPARED if set, the server exits unless a task with the role "once" ran before it
+//	DATA     directory in which records are stored
 //	SECRET   reported in the Status
 package workload

@@ -38,8 +38,8 @@ type Program struct {
 	failing bool
 }
 
-// Start starts a run. path translates the task's paths into those of this process. A run that ends immediately has no
-// Program; the error then says whether it failed.
+// Start starts a run. path translates the task's paths to paths of this process. If the run exits immediately, Start
+// returns a nil Program, and an error if the run failed.
 func Start(env map[string]string, path func(string) string) (*Program, error) {
 	prepared := filepath.Join(path(env["NOMAD_ALLOC_DIR"]), "data", "prepared")
 	if env["ROLE"] == "once" {
@@ -65,7 +65,7 @@ func Start(env map[string]string, path func(string) string) (*Program, error) {
 	return p, nil
 }
 
-// Port is the port on which the run must listen, or "" if it is not a server.
+// Port returns the port on which the run must listen, or "" if it is not a server.
 func (p *Program) Port() string {
 	if p.env["ROLE"] != "server" {
 		return ""
@@ -73,14 +73,15 @@ func (p *Program) Port() string {
 	return p.env["NOMAD_PORT_http"]
 }
 
-// Reload reads the configuration files again. It is the reaction to SIGHUP.
+// Reload rereads the configuration files. It handles SIGHUP.
 func (p *Program) Reload() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.loaded = p.read(".conf")
 }
 
-// read returns the files with an extension. The error takes the place of a file that cannot be read.
+// read returns the contents of the files with the given extension, by name. If a file cannot be read, its content is
+// the error message.
 func (p *Program) read(ext string) map[string]string {
 	dir := p.path(p.env["NOMAD_TASK_DIR"])
 	files := map[string]string{}
