@@ -1,4 +1,4 @@
-// Package image makes small container images out of one static program, on the spot and without a registry: for
-// end-to-end tests and the demo. The same program gives the same digest every time. It makes images for the machine's
-// own architecture and nothing with layers of somebody else.
+// Package image builds small container images from a single static binary, without a registry, for end-to-end tests and
+// the demo. The same binary always yields the same digest. Images are built for the host's architecture and have no
+// base layers.
 package image

@@ -17,7 +17,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 )
 
-// Config is what the image says of itself.
+// Config is the configuration of an image.
 type Config struct {
 	Entrypoint []string // nil means the program, "/bin/<name>"
 	Cmd        []string
@@ -26,11 +26,11 @@ type Config struct {
 	WorkingDir string
 	StopSignal string
 	Volumes    []string
-	Files      map[string]string // further files by absolute path, mode 0644
+	Files      map[string]string // additional files by absolute path, with mode 0644
 }
 
-// Build makes an image whose single layer holds the program as /bin/<its file name>, a few directories and an
-// /etc/passwd with root and nobody. The program must be static: nothing else is in there.
+// Build returns an image whose single layer contains the program as /bin/<file name>, a few directories, and an
+// /etc/passwd with root and nobody. The program must be statically linked, because the image has no libraries.
 func Build(program string, c Config) (v1.Image, error) {
 	layer, err := buildLayer(program, c.Files)
 	if err != nil {
@@ -68,13 +68,13 @@ func Build(program string, c Config) (v1.Image, error) {
 	return mutate.ConfigFile(img, cf)
 }
 
-// WriteTar writes a docker archive, as "docker save" does, under the name ref.
+// WriteTar writes img to dst as a Docker archive, like "docker save", tagged as ref.
 func WriteTar(img v1.Image, dst, ref string) error {
 	tag, err := name.NewTag(ref)
 	if err != nil {
 		return fmt.Errorf("write image archive %s: %w", dst, err)
 	}
-	return replace(dst, func(w io.Writer) error { return tarball.Write(tag, img, w) })
+	return writeAtomically(dst, func(w io.Writer) error { return tarball.Write(tag, img, w) })
 }
 
 func buildLayer(program string, files map[string]string) ([]byte, error) {
@@ -100,7 +100,7 @@ func buildLayer(program string, files map[string]string) ([]byte, error) {
 	return w.buf.Bytes(), w.err
 }
 
-// layerWriter keeps the first error.
+// layerWriter writes tar entries and records the first error.
 type layerWriter struct {
 	buf bytes.Buffer
 	tar *tar.Writer

@@ -13,7 +13,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/validate"
 )
 
-func TestSameProgramSameImage(t *testing.T) {
+func TestBuildIsReproducible(t *testing.T) {
 	dir := t.TempDir()
 	bin := filepath.Join(dir, "prog")
 	if err := os.WriteFile(bin, []byte("not really a program"), 0o700); err != nil {
@@ -28,10 +28,10 @@ func TestSameProgramSameImage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	one, err1 := img.Digest()
-	two, err2 := again.Digest()
-	if one != two || err1 != nil || err2 != nil {
-		t.Errorf("%s, %v and %s, %v", one, err1, two, err2)
+	digest1, err1 := img.Digest()
+	digest2, err2 := again.Digest()
+	if digest1 != digest2 || err1 != nil || err2 != nil {
+		t.Errorf("digests differ: %s, %v and %s, %v", digest1, err1, digest2, err2)
 	}
 	cf, err := img.ConfigFile()
 	if err != nil || cf.Config.Entrypoint[0] != "/bin/prog" || cf.Config.Env[0] != "PATH=/bin" {
@@ -59,9 +59,9 @@ func TestArchives(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	back, err := tarball.ImageFromPath(docker, &tag)
+	loaded, err := tarball.ImageFromPath(docker, &tag)
 	if err == nil {
-		err = validate.Image(back)
+		err = validate.Image(loaded)
 	}
 	if err != nil {
 		t.Error(err)
@@ -70,19 +70,20 @@ func TestArchives(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if names := list(t, oci); !names["index.json"] || !names["oci-layout"] || !names["blobs/sha256/"+digest.Hex] ||
+	if names := tarEntries(t, oci); !names["index.json"] || !names["oci-layout"] ||
+		!names["blobs/sha256/"+digest.Hex] ||
 		len(names) != 5 {
-		t.Errorf("the layout holds %v", names)
+		t.Errorf("got layout entries %v", names)
 	}
 	if err := WriteTar(img, docker, "Not A Name"); err == nil {
-		t.Error("a bad name was taken")
+		t.Error("want an error for an invalid reference")
 	}
 	if _, err := Build(filepath.Join(dir, "none"), Config{}); err == nil {
-		t.Error("an image of nothing")
+		t.Error("want an error for a missing program")
 	}
 }
 
-func list(t *testing.T, path string) map[string]bool {
+func tarEntries(t *testing.T, path string) map[string]bool {
 	t.Helper()
 	f, err := os.Open(path)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 )
 
-// WriteOCITar writes the image as an OCI layout in a tar file, under the name ref.
+// WriteOCITar writes img to dst as a tar archive of an OCI layout, tagged as ref.
 func WriteOCITar(img v1.Image, dst, ref string) error {
 	index := mutate.AppendManifests(mutate.IndexMediaType(empty.Index, types.OCIImageIndex), mutate.IndexAddendum{
 		Add: img,
@@ -24,7 +24,7 @@ func WriteOCITar(img v1.Image, dst, ref string) error {
 			"org.opencontainers.image.ref.name": ref,
 		}},
 	})
-	return replace(dst, func(w io.Writer) error { return writeLayout(w, img, index) })
+	return writeAtomically(dst, func(w io.Writer) error { return writeLayout(w, img, index) })
 }
 
 func writeLayout(out io.Writer, img v1.Image, index v1.ImageIndex) error {
@@ -83,8 +83,8 @@ func compressed(l v1.Layer) ([]byte, error) {
 	return b, errors.Join(err, r.Close())
 }
 
-// replace writes a file beside dst and then renames it, so that nobody imports half of it.
-func replace(dst string, write func(io.Writer) error) error {
+// writeAtomically writes a temporary file and renames it to dst, so that a partial archive is never imported.
+func writeAtomically(dst string, write func(io.Writer) error) error {
 	f, err := os.Create(dst + ".tmp")
 	if err != nil {
 		return fmt.Errorf("write image archive: %w", err)

@@ -1,3 +1,3 @@
-// Package ownnet runs the tests of a package in a network of their own: the machine's addresses, links, routes and
-// rules are out of reach.
+// Package ownnet runs the tests of a package in a separate network namespace, isolated from the host's addresses,
+// links, routes and firewall rules.
 package ownnet

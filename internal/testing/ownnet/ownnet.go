@@ -13,8 +13,8 @@ import (
 
 const insideEnv = "DROVER_TEST_OWN_NETWORK"
 
-// Run is what a TestMain does: it starts the test binary again in a network that has nothing but loopback, and returns
-// its exit code. Those who are not root are root in there.
+// Run re-executes the test binary in a network namespace that has only a loopback interface, and returns its exit code.
+// Call it from TestMain. An unprivileged user is mapped to root in a new user namespace.
 func Run(m *testing.M) int {
 	if os.Getenv(insideEnv) != "" {
 		lo, err := netlink.LinkByName("lo")
@@ -44,7 +44,7 @@ func Run(m *testing.M) int {
 	case errors.As(err, &exit):
 		return exit.ExitCode()
 	case err != nil:
-		fmt.Fprintln(os.Stderr, "run the tests in namespaces of their own:", err)
+		fmt.Fprintln(os.Stderr, "run tests in a new network namespace:", err)
 		return 1
 	}
 	return 0

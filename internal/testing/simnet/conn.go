@@ -11,46 +11,46 @@ import (
 	"time"
 )
 
-// window is how many bytes one direction holds before writers wait.
+// window is the number of bytes buffered in each direction before writers block.
 const window = 256 << 10
 
-// pair is one connection.
+// pair is the shared state of the two endpoints of a connection.
 type pair struct {
 	net   *Net
 	proto Proto
-	ends  [2]*end
+	ends  [2]*endpoint
 
-	mu   sync.Mutex // guards everything of both ends
-	lost bool       // one machine vanished: nothing passes any more
+	mu   sync.Mutex // guards the fields of both endpoints
+	lost bool       // a host vanished, so no more data is delivered
 	wake chan struct{}
 }
 
-// end is one side of a connection: its inbox, and what it can do.
-type end struct {
-	pair    *pair
-	host    *Host
-	addr    net.Addr
-	other   *end
-	inbox   []segment
-	size    int       // bytes in inbox
-	fin     bool      // the other side will write no more
-	rst     bool      // the other side, or its machine, gave the connection up
-	closed  bool      // this side did
-	last    time.Time // arrival of the newest segment, so that order is kept
-	readBy  time.Time // deadlines; zero: none
-	writeBy time.Time
+// endpoint is one side of a connection.
+type endpoint struct {
+	pair          *pair
+	host          *Host
+	addr          net.Addr
+	peer          *endpoint
+	inbox         []segment
+	size          int       // bytes in inbox
+	fin           bool      // the peer has closed its write side
+	rst           bool      // the connection was reset by the peer or its host
+	closed        bool      // this side has closed the connection
+	lastArrival   time.Time // arrival time of the newest segment, to preserve ordering
+	readDeadline  time.Time // zero means no deadline
+	writeDeadline time.Time
 }
 
-// segment is bytes and when they arrive.
+// segment is a chunk of data with its arrival time.
 type segment struct {
 	b  []byte
 	at time.Time
 }
 
-// conn is an end as net.Conn.
+// conn implements net.Conn for an endpoint.
 type conn struct {
 	*pair
-	end *end
+	local *endpoint
 }
 
 var _ net.Conn = (*conn)(nil)
@@ -58,10 +58,10 @@ var _ net.Conn = (*conn)(nil)
 // newPair connects two hosts. Callers hold n.mu.
 func newPair(n *Net, p Proto, from, to *Host, local, remote netip.AddrPort) (dialed, accepted *conn) {
 	pr := &pair{net: n, proto: p, wake: make(chan struct{})}
-	a := &end{pair: pr, host: from, addr: tcpAddr(local)}
-	b := &end{pair: pr, host: to, addr: tcpAddr(remote)}
-	a.other, b.other = b, a
-	pr.ends = [2]*end{a, b}
+	a := &endpoint{pair: pr, host: from, addr: tcpAddr(local)}
+	b := &endpoint{pair: pr, host: to, addr: tcpAddr(remote)}
+	a.peer, b.peer = b, a
+	pr.ends = [2]*endpoint{a, b}
 	return &conn{pr, a}, &conn{pr, b}
 }
 
@@ -71,25 +71,25 @@ func (p *pair) notify() {
 	p.wake = make(chan struct{})
 }
 
-// carries reports whether what from sent reaches the other side now. Callers hold p.mu.
-func (p *pair) carries(from *end) bool {
+// canDeliver reports whether data sent by from can currently reach its peer. Callers hold p.mu.
+func (p *pair) canDeliver(from *endpoint) bool {
 	if p.lost {
 		return false
 	}
 	p.net.mu.Lock()
 	defer p.net.mu.Unlock()
-	return !from.host.frozen && !from.other.host.frozen && p.net.open(from.host, from.other.host, p.proto)
+	return !from.host.frozen && !from.peer.host.frozen && p.net.reachable(from.host, from.peer.host, p.proto)
 }
 
-// lose marks the connection as one whose machine vanished, or no longer.
-func (p *pair) lose(lost bool) {
+// setLost sets whether one of the connection's hosts has vanished.
+func (p *pair) setLost(lost bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.lost = lost
 	p.notify()
 }
 
-// reset gives up both sides: the machine is back and knows nothing of the connection.
+// reset resets both endpoints, as happens when a host reboots and no longer knows the connection.
 func (p *pair) reset() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -97,58 +97,59 @@ func (p *pair) reset() {
 		e.rst = true
 	}
 	p.notify()
-	p.forget()
+	p.unregister()
 }
 
-// forget drops the connection from the network's list once nobody can be told anything through it. Callers hold p.mu.
-func (p *pair) forget() {
+// unregister removes a finished connection from the network. Callers hold p.mu.
+func (p *pair) unregister() {
 	p.net.mu.Lock()
 	defer p.net.mu.Unlock()
 	delete(p.net.conns, p)
 }
 
-// kill ends this side because its process or machine ended. tell sends the other side a reset.
-func (e *end) kill(tell bool) {
+// kill closes the endpoint because its process or host died. If sendReset is true, the peer receives a reset.
+func (e *endpoint) kill(sendReset bool) {
 	p := e.pair
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	e.closed = true
-	if tell {
-		e.other.rst = true
+	if sendReset {
+		e.peer.rst = true
 	}
-	if e.other.closed {
-		p.forget()
+	if e.peer.closed {
+		p.unregister()
 	}
 	p.notify()
 }
 
-// Read reads what has arrived.
+// Read implements net.Conn.
 func (c *conn) Read(b []byte) (int, error) {
 	for {
 		changed := c.net.watch()
 		c.mu.Lock()
-		n, until, err := c.end.read(b)
-		wake, by := c.wake, c.end.readBy
+		n, until, err := c.local.read(b)
+		wake, deadline := c.wake, c.local.readDeadline
 		c.mu.Unlock()
 		if err != nil && !errors.Is(err, io.EOF) {
-			err = opError("read", c.end.addr, c.end.other.addr, err)
+			err = opError("read", c.local.addr, c.local.peer.addr, err)
 		}
 		if n > 0 || err != nil || len(b) == 0 {
 			return n, err
 		}
-		wait(wake, changed, earlier(until, by))
+		wait(wake, changed, earlier(until, deadline))
 	}
 }
 
-// read takes from the inbox what is there, or says until when to wait. Callers hold pair.mu.
-func (e *end) read(b []byte) (n int, until time.Time, err error) {
+// read copies the data that has arrived into b without blocking. If data is still in flight, until is its arrival time.
+// Callers hold pair.mu.
+func (e *endpoint) read(b []byte) (n int, until time.Time, err error) {
 	now := time.Now()
 	switch {
 	case e.closed:
 		return 0, until, net.ErrClosed
-	case expired(e.readBy, now):
+	case expired(e.readDeadline, now):
 		return 0, until, os.ErrDeadlineExceeded
-	case !e.pair.carries(e.other):
+	case !e.pair.canDeliver(e.peer):
 		return 0, until, nil
 	}
 	for len(e.inbox) > 0 && n < len(b) {
@@ -165,7 +166,7 @@ func (e *end) read(b []byte) (n int, until time.Time, err error) {
 	}
 	switch {
 	case n > 0:
-		e.pair.notify() // there is room to write
+		e.pair.notify() // wake blocked writers
 	case len(e.inbox) > 0:
 		until = e.inbox[0].at
 	case e.rst:
@@ -176,40 +177,40 @@ func (e *end) read(b []byte) (n int, until time.Time, err error) {
 	return n, until, err
 }
 
-// Write sends b, waiting while the other side's window is full.
+// Write implements net.Conn. It blocks while the peer's window is full.
 func (c *conn) Write(b []byte) (int, error) {
 	sent := 0
 	for {
 		changed := c.net.watch()
 		c.mu.Lock()
-		n, err := c.end.write(b[sent:])
-		wake, by := c.wake, c.end.writeBy
+		n, err := c.local.write(b[sent:])
+		wake, deadline := c.wake, c.local.writeDeadline
 		c.mu.Unlock()
 		sent += n
 		if err != nil {
-			return sent, opError("write", c.end.addr, c.end.other.addr, err)
+			return sent, opError("write", c.local.addr, c.local.peer.addr, err)
 		}
 		if sent == len(b) {
 			return sent, nil
 		}
 		if n == 0 {
-			wait(wake, changed, by)
+			wait(wake, changed, deadline)
 		}
 	}
 }
 
-// write puts into the other side's inbox what fits. Callers hold pair.mu.
-func (e *end) write(b []byte) (int, error) {
+// write appends as much of b as fits to the peer's inbox. Callers hold pair.mu.
+func (e *endpoint) write(b []byte) (int, error) {
 	now := time.Now()
-	to := e.other
+	to := e.peer
 	switch {
 	case e.closed:
 		return 0, net.ErrClosed
-	case expired(e.writeBy, now):
+	case expired(e.writeDeadline, now):
 		return 0, os.ErrDeadlineExceeded
-	case to.fin: // CloseWrite was called here
+	case to.fin: // CloseWrite was called on this side
 		return 0, os.NewSyscallError("write", syscall.EPIPE)
-	case (e.rst || to.closed) && e.pair.carries(to):
+	case (e.rst || to.closed) && e.pair.canDeliver(to):
 		return 0, os.NewSyscallError("write", syscall.ECONNRESET)
 	}
 	n := min(len(b), window-to.size)
@@ -222,78 +223,78 @@ func (e *end) write(b []byte) (int, error) {
 	return n, nil
 }
 
-// arrival is when something sent now gets there, not before what was sent earlier. Callers hold pair.mu.
-func (e *end) arrival(now time.Time) time.Time {
+// arrival returns the arrival time of data sent now, which is never before that of earlier data. Callers hold pair.mu.
+func (e *endpoint) arrival(now time.Time) time.Time {
 	e.pair.net.mu.Lock()
 	at := now.Add(e.pair.net.delay())
 	e.pair.net.mu.Unlock()
-	if at.Before(e.last) {
-		at = e.last
+	if at.Before(e.lastArrival) {
+		at = e.lastArrival
 	}
-	e.last = at
+	e.lastArrival = at
 	return at
 }
 
-// Close ends this side. What was written still arrives.
+// Close implements net.Conn. Data that was already written is still delivered.
 func (c *conn) Close() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.end.closed {
-		return opError("close", c.end.addr, c.end.other.addr, net.ErrClosed)
+	if c.local.closed {
+		return opError("close", c.local.addr, c.local.peer.addr, net.ErrClosed)
 	}
-	c.end.closed = true
-	c.end.other.fin = true
-	if c.end.other.closed {
-		c.forget()
+	c.local.closed = true
+	c.local.peer.fin = true
+	if c.local.peer.closed {
+		c.unregister()
 	}
 	c.notify()
 	return nil
 }
 
-// CloseWrite tells the other side that no more comes; reading goes on.
+// CloseWrite closes the write side of the connection. Reads continue to work.
 func (c *conn) CloseWrite() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.end.closed {
-		return opError("close", c.end.addr, c.end.other.addr, net.ErrClosed)
+	if c.local.closed {
+		return opError("close", c.local.addr, c.local.peer.addr, net.ErrClosed)
 	}
-	c.end.other.fin = true
+	c.local.peer.fin = true
 	c.notify()
 	return nil
 }
 
-// LocalAddr returns this side's address.
-func (c *conn) LocalAddr() net.Addr { return c.end.addr }
+// LocalAddr implements net.Conn.
+func (c *conn) LocalAddr() net.Addr { return c.local.addr }
 
-// RemoteAddr returns the other side's address.
-func (c *conn) RemoteAddr() net.Addr { return c.end.other.addr }
+// RemoteAddr implements net.Conn.
+func (c *conn) RemoteAddr() net.Addr { return c.local.peer.addr }
 
-// SetDeadline limits reads and writes.
-func (c *conn) SetDeadline(t time.Time) error { return c.limit(&t, &t) }
+// SetDeadline implements net.Conn.
+func (c *conn) SetDeadline(t time.Time) error { return c.setDeadlines(&t, &t) }
 
-// SetReadDeadline limits reads.
-func (c *conn) SetReadDeadline(t time.Time) error { return c.limit(&t, nil) }
+// SetReadDeadline implements net.Conn.
+func (c *conn) SetReadDeadline(t time.Time) error { return c.setDeadlines(&t, nil) }
 
-// SetWriteDeadline limits writes.
-func (c *conn) SetWriteDeadline(t time.Time) error { return c.limit(nil, &t) }
+// SetWriteDeadline implements net.Conn.
+func (c *conn) SetWriteDeadline(t time.Time) error { return c.setDeadlines(nil, &t) }
 
-func (c *conn) limit(read, write *time.Time) error {
+func (c *conn) setDeadlines(read, write *time.Time) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.end.closed {
-		return opError("set", c.end.addr, c.end.other.addr, net.ErrClosed)
+	if c.local.closed {
+		return opError("set", c.local.addr, c.local.peer.addr, net.ErrClosed)
 	}
 	if read != nil {
-		c.end.readBy = *read
+		c.local.readDeadline = *read
 	}
 	if write != nil {
-		c.end.writeBy = *write
+		c.local.writeDeadline = *write
 	}
 	c.notify()
 	return nil
 }
 
-// wait waits for a change of the connection, of the network, or for a moment; zero means none.
+// wait blocks until the connection or the network changes, or until the given time if it is not zero.
 func wait(wake, changed <-chan struct{}, until time.Time) {
 	var timer <-chan time.Time
 	if !until.IsZero() {
@@ -308,9 +309,9 @@ func wait(wake, changed <-chan struct{}, until time.Time) {
 	}
 }
 
-func expired(by, now time.Time) bool { return !by.IsZero() && !now.Before(by) }
+func expired(deadline, now time.Time) bool { return !deadline.IsZero() && !now.Before(deadline) }
 
-// earlier returns the first of two moments; zero means none.
+// earlier returns the earlier of two times, ignoring a zero time.
 func earlier(a, b time.Time) time.Time {
 	if a.IsZero() || !b.IsZero() && b.Before(a) {
 		return b

@@ -1,6 +1,6 @@
-// Package simnet is a network in memory for tests of whole agents: hosts with an IP each, TCP connections, gossip
-// packets, and the ways in which real networks and machines fail. It works in and outside testing/synctest bubbles;
-// inside, minutes of waiting for time-outs cost nothing.
+// Package simnet simulates a network in memory for tests of whole agents. It provides hosts with one IP address each,
+// TCP connections, gossip packets, and common network and host failures. It works both inside and outside
+// testing/synctest bubbles; inside one, waiting for timeouts takes no real time.
 //
 //	net := simnet.New(simnet.Options{})
 //	defer net.Close()
@@ -8,22 +8,23 @@
 //	ln, err := a.Listen(ctx, "10.0.0.1:80")
 //	conn, err := b.Dial(ctx, "10.0.0.1:80")
 //	gossip, err := b.GossipTransport("10.0.0.2:7946")
-//	net.Cut(a, b)            // dials hang, what is written waits; Heal delivers it, as TCP would
+//	net.Cut(a, b)            // dials hang and writes are buffered; Heal delivers them, as TCP would
 //	net.Kill(a, simnet.Refuse)
 //
-// A Host is what agent.Network asks for. How faults look:
+// A Host implements agent.Network. The faults have these effects:
 //
-//	Cut, CutOneWay, Isolate, Partition   packets lost, dials hang until their context ends, connections stay and wait
-//	Kill(h, Refuse)                      the process died: connections reset, dials refused
-//	Kill(h, Silent)                      the machine is gone: dials hang, its peers' connections say nothing more
-//	Freeze(h)                            SIGSTOP: dials succeed, nothing is answered; Thaw lets everything through
-//	SetLoss                              that share of gossip packets is lost
+//	Cut, CutOneWay, Isolate, Partition   packets are lost, dials hang until canceled, connections stall
+//	Kill(h, Refuse)                      process crash: connections are reset, dials are refused
+//	Kill(h, Silent)                      host failure: dials hang, peers receive nothing more
+//	Freeze(h)                            SIGSTOP: dials succeed but get no response until Thaw
+//	SetLoss                              a fraction of gossip packets is dropped
 //
-// Each takes protocols, so that gossip can be blocked while TCP works and the other way round. The code of a killed
-// host still runs in the test's process: the test closes it. Everything it tries on the network fails meanwhile.
+// Link faults can be limited to some protocols, so that gossip is blocked while TCP works, or vice versa. The code of a
+// killed host keeps running in the test process until the test stops it, but all its network operations fail.
 //
-// In a bubble, nobody may hold a mutex while waiting for the network: another who waits for that mutex stops virtual
-// time for all. Use a channel of capacity one where a turn must be held that long.
+// In a bubble, never hold a mutex while waiting for the network: a goroutine that is blocked on that mutex stops
+// virtual time. Use a channel with a capacity of one for a lock that must be held that long.
 //
-// Delays and losses come from a seeded generator. Two runs are alike as far as the scheduler allows, not bit for bit.
+// Latency and packet loss come from a seeded generator. Runs are reproducible only as far as goroutine scheduling
+// allows.
 package simnet

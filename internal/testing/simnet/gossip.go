@@ -11,18 +11,19 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// inboxSize is how many packets wait for a member that does not read; more are lost, as by a full socket buffer.
+// inboxSize is the number of unread packets that are buffered for a member. Further packets are dropped, as with a full
+// socket buffer.
 const inboxSize = 512
 
-// transport carries memberlist's packets and streams for one port.
+// transport implements memberlist.Transport for one port.
 type transport struct {
 	host    *Host
 	addr    netip.AddrPort
 	packets chan *memberlist.Packet
-	held    []*memberlist.Packet // arrived while the host is frozen; guarded by host.net.mu
+	held    []*memberlist.Packet // received while the host is frozen; guarded by host.net.mu
 	streams chan net.Conn
 	backlog chan *conn
-	ctx     context.Context // ends with Shutdown
+	ctx     context.Context // canceled by Shutdown
 	cancel  context.CancelFunc
 	once    sync.Once
 	wg      sync.WaitGroup
@@ -30,7 +31,7 @@ type transport struct {
 
 var _ memberlist.Transport = (*transport)(nil)
 
-// GossipTransport binds memberlist's packets and streams to host:port; port 0 picks one.
+// GossipTransport returns a memberlist transport bound to addr (host:port). Port 0 selects a free port.
 func (h *Host) GossipTransport(addr string) (memberlist.Transport, error) {
 	ap, err := h.parse(addr)
 	if err != nil {
@@ -52,7 +53,7 @@ func (h *Host) GossipTransport(addr string) (memberlist.Transport, error) {
 	return t, nil
 }
 
-// accept hands waiting streams to memberlist, unless the host is frozen.
+// accept passes incoming streams to memberlist while the host is not frozen.
 func (t *transport) accept() {
 	for {
 		changed, thawed := t.host.running()
@@ -70,14 +71,14 @@ func (t *transport) accept() {
 			select {
 			case t.streams <- c:
 			case <-t.ctx.Done():
-				c.end.kill(true)
+				c.local.kill(true)
 				return
 			}
 		}
 	}
 }
 
-// FinalAdvertiseAddr returns what the member tells the others.
+// FinalAdvertiseAddr returns the address that the member advertises.
 func (t *transport) FinalAdvertiseAddr(ip string, port int) (net.IP, int, error) {
 	addr := t.addr.Addr()
 	if ip != "" {
@@ -92,7 +93,7 @@ func (t *transport) FinalAdvertiseAddr(ip string, port int) (net.IP, int, error)
 	return net.IP(addr.AsSlice()), port, nil
 }
 
-// WriteTo sends a packet, which may be lost without a word.
+// WriteTo sends a packet, which may be silently dropped.
 func (t *transport) WriteTo(b []byte, addr string) (time.Time, error) {
 	now := time.Now()
 	to, err := netip.ParseAddrPort(addr)
@@ -110,13 +111,13 @@ func (t *transport) WriteTo(b []byte, addr string) (time.Time, error) {
 	return now, nil
 }
 
-// deliver puts a packet where it was sent, if the network and the machine there still exist.
+// deliver delivers a packet if its destination is up and reachable.
 func (n *Net) deliver(from *Host, addr netip.AddrPort, p *memberlist.Packet) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.packets, p)
 	to := n.hosts[addr.Addr()]
-	if to == nil || to.state != up || !n.open(from, to, GossipPackets) {
+	if to == nil || to.state != up || !n.reachable(from, to, GossipPackets) {
 		return
 	}
 	t := to.gossip[addr.Port()]
@@ -130,31 +131,31 @@ func (n *Net) deliver(from *Host, addr netip.AddrPort, p *memberlist.Packet) {
 		}
 		return
 	}
-	t.put(p)
+	t.enqueue(p)
 }
 
-// put queues a packet or loses it. Callers hold net.mu.
-func (t *transport) put(p *memberlist.Packet) {
+// enqueue queues a packet, or drops it if the inbox is full. Callers hold net.mu.
+func (t *transport) enqueue(p *memberlist.Packet) {
 	select {
 	case t.packets <- p:
 	default:
 	}
 }
 
-// release delivers what arrived while the host was frozen.
+// release delivers the packets that arrived while the host was frozen.
 func (t *transport) release() {
 	t.host.net.mu.Lock()
 	defer t.host.net.mu.Unlock()
 	for _, p := range t.held {
-		t.put(p)
+		t.enqueue(p)
 	}
 	t.held = nil
 }
 
-// PacketCh returns the packets that arrive.
+// PacketCh returns the channel of incoming packets.
 func (t *transport) PacketCh() <-chan *memberlist.Packet { return t.packets }
 
-// StreamCh returns the streams that others open.
+// StreamCh returns the channel of incoming streams.
 func (t *transport) StreamCh() <-chan net.Conn { return t.streams }
 
 // DialTimeout opens a stream to another member.
@@ -163,7 +164,7 @@ func (t *transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
 	}
-	ctx, cancel := context.WithTimeout(t.ctx, timeout) // Shutdown ends dials
+	ctx, cancel := context.WithTimeout(t.ctx, timeout) // Shutdown cancels dials
 	defer cancel()
 	c, err := t.host.dial(ctx, ap, GossipStreams)
 	if err != nil {
@@ -172,7 +173,7 @@ func (t *transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 	return c, nil
 }
 
-// Shutdown stops listening; streams that were handed out stay.
+// Shutdown stops listening. Accepted streams remain open.
 func (t *transport) Shutdown() error {
 	t.once.Do(func() {
 		t.cancel()

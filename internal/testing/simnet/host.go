@@ -14,17 +14,17 @@ import (
 
 const (
 	firstPort = 32768
-	// backlog is how many connections wait for Accept; dials beyond that wait, as for a full SYN queue.
+	// backlog is the number of connections that can wait for Accept. Further dials block, as with a full SYN queue.
 	backlog = 128
 )
 
-// state of a host.
+// state is the state of a host.
 type state int
 
 const (
 	up state = iota
 	refusing
-	silent
+	unreachable
 )
 
 var errHostDown = errors.New("this host is down")
@@ -39,14 +39,14 @@ type Host struct {
 	frozen    bool
 	listeners map[uint16]*listener
 	gossip    map[uint16]*transport
-	next      uint16 // port for dials and for listening on port 0
+	nextPort  uint16 // next ephemeral port
 }
 
 // IP returns the host's address.
 func (h *Host) IP() string { return h.ip.String() }
 
-// Listen accepts TCP connections at host:port; port 0 picks one. An empty or unspecified host and loopback mean this
-// host; other hosts reach all of them.
+// Listen listens for TCP connections at addr (host:port). Port 0 selects a free port. An empty, unspecified or loopback
+// address is treated as the host's own IP, and so is reachable from other hosts.
 func (h *Host) Listen(_ context.Context, addr string) (net.Listener, error) {
 	ap, err := h.parse(addr)
 	if err != nil {
@@ -64,7 +64,7 @@ func (h *Host) Listen(_ context.Context, addr string) (net.Listener, error) {
 	return l, nil
 }
 
-// bind finds the port for something that listens. Callers hold net.mu.
+// bind validates a listen address and returns the port to use. Callers hold net.mu.
 func (h *Host) bind(ap netip.AddrPort) (uint16, error) {
 	if h.net.closed || h.state != up {
 		return 0, errHostDown
@@ -74,7 +74,7 @@ func (h *Host) bind(ap netip.AddrPort) (uint16, error) {
 	}
 	port := ap.Port()
 	if port == 0 {
-		port = h.port()
+		port = h.freePort()
 	}
 	if h.listeners[port] != nil || h.gossip[port] != nil {
 		return 0, os.NewSyscallError("bind", syscall.EADDRINUSE)
@@ -82,18 +82,18 @@ func (h *Host) bind(ap netip.AddrPort) (uint16, error) {
 	return port, nil
 }
 
-// port returns a port that nothing listens on. Callers hold net.mu.
-func (h *Host) port() uint16 {
+// freePort returns a port that has no listener. Callers hold net.mu.
+func (h *Host) freePort() uint16 {
 	for {
-		p := h.next
-		h.next = max(h.next+1, firstPort)
+		p := h.nextPort
+		h.nextPort = max(h.nextPort+1, firstPort)
 		if h.listeners[p] == nil && h.gossip[p] == nil {
 			return p
 		}
 	}
 }
 
-// Dial connects to host:port until ctx ends.
+// Dial connects to addr (host:port). It gives up when ctx is done.
 func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	ap, err := h.parse(addr)
 	if err != nil {
@@ -106,23 +106,23 @@ func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return c, nil
 }
 
-// dial knocks until it is let in, refused or out of time.
+// dial retries until the connection is accepted or refused, or ctx is done.
 func (h *Host) dial(ctx context.Context, ap netip.AddrPort, p Proto) (*conn, error) {
-	pause, err := h.knockDelay()
+	delay, err := h.roundTripDelay()
 	if err != nil {
 		return nil, err
 	}
 	for {
-		if err := sleep(ctx, pause); err != nil {
+		if err := sleep(ctx, delay); err != nil {
 			return nil, err
 		}
 		changed := h.net.watch()
-		c, err := h.knock(ap, p)
+		c, err := h.tryConnect(ap, p)
 		if c != nil || err != nil {
 			return c, err
 		}
-		pause = 0
-		// Nobody answers: try again when the network changes, and now and then for a backlog that was full.
+		delay = 0
+		// No response. Retry when the network changes, and periodically in case the backlog was full.
 		retry := time.NewTimer(time.Second)
 		select {
 		case <-changed:
@@ -135,8 +135,8 @@ func (h *Host) dial(ctx context.Context, ap netip.AddrPort, p Proto) (*conn, err
 	}
 }
 
-// knockDelay is a round trip.
-func (h *Host) knockDelay() (time.Duration, error) {
+// roundTripDelay returns the latency of one round trip.
+func (h *Host) roundTripDelay() (time.Duration, error) {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
 	if h.net.closed || h.state != up {
@@ -145,8 +145,8 @@ func (h *Host) knockDelay() (time.Duration, error) {
 	return h.net.delay() + h.net.delay(), nil
 }
 
-// knock tries once: a connection, a refusal, or neither when nobody answers.
-func (h *Host) knock(ap netip.AddrPort, p Proto) (*conn, error) {
+// tryConnect makes one connection attempt. It returns nil, nil if there is no response.
+func (h *Host) tryConnect(ap netip.AddrPort, p Proto) (*conn, error) {
 	n := h.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -154,8 +154,8 @@ func (h *Host) knock(ap netip.AddrPort, p Proto) (*conn, error) {
 		return nil, errHostDown
 	}
 	to := n.hosts[ap.Addr()]
-	if to == nil || to.state == silent || h.frozen || !n.open(h, to, p) || !n.open(to, h, p) {
-		return nil, nil // an address without a machine is as silent as a dead one
+	if to == nil || to.state == unreachable || h.frozen || !n.reachable(h, to, p) || !n.reachable(to, h, p) {
+		return nil, nil // an unassigned address behaves like a dead host
 	}
 	refused := os.NewSyscallError("connect", syscall.ECONNREFUSED)
 	if to.state == refusing {
@@ -170,30 +170,30 @@ func (h *Host) knock(ap netip.AddrPort, p Proto) (*conn, error) {
 	default:
 		return nil, refused
 	}
-	mine, theirs := newPair(n, p, h, to, netip.AddrPortFrom(h.ip, h.port()), ap)
+	dialed, accepted := newPair(n, p, h, to, netip.AddrPortFrom(h.ip, h.freePort()), ap)
 	select {
-	case accept <- theirs:
-		n.conns[mine.pair] = struct{}{}
-		return mine, nil
+	case accept <- accepted:
+		n.conns[dialed.pair] = struct{}{}
+		return dialed, nil
 	default:
 		return nil, nil
 	}
 }
 
-// down ends the host's side of everything, and by the manner its peers'.
+// down closes the host's connections, listeners and transports. m determines what its peers observe.
 func (h *Host) down(m Manner) {
 	n := h.net
-	var mine []*pair
+	var conns []*pair
 	var listeners []*listener
 	var transports []*transport
 	n.change(func() {
 		h.state, h.frozen = refusing, false
 		if m == Silent {
-			h.state = silent
+			h.state = unreachable
 		}
 		for p := range n.conns {
 			if p.ends[0].host == h || p.ends[1].host == h {
-				mine = append(mine, p)
+				conns = append(conns, p)
 			}
 		}
 		for _, l := range h.listeners {
@@ -203,9 +203,9 @@ func (h *Host) down(m Manner) {
 			transports = append(transports, t)
 		}
 	})
-	for _, p := range mine {
+	for _, p := range conns {
 		if m == Silent {
-			p.lose(true)
+			p.setLost(true)
 		}
 		for _, e := range p.ends {
 			if e.host == h {
@@ -214,16 +214,16 @@ func (h *Host) down(m Manner) {
 		}
 	}
 	for _, l := range listeners {
-		_ = l.Close() // the host is down: nobody listens to the error
+		_ = l.Close() // never fails
 	}
 	for _, t := range transports {
-		_ = t.Shutdown() // the same
+		_ = t.Shutdown() // never fails
 	}
 }
 
 func tcpAddr(ap netip.AddrPort) *net.TCPAddr { return net.TCPAddrFromAddrPort(ap) }
 
-// sleep waits for a delay or the end of ctx.
+// sleep waits until d has passed or ctx is done.
 func sleep(ctx context.Context, d time.Duration) error {
 	if ctx.Err() != nil {
 		return dialError(ctx)
@@ -241,7 +241,7 @@ func sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// dialError is what package net makes of a context that ended.
+// dialError returns the error that package net would return for a context that is done.
 func dialError(ctx context.Context) error {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return os.ErrDeadlineExceeded
@@ -249,7 +249,7 @@ func dialError(ctx context.Context) error {
 	return fmt.Errorf("operation was canceled: %w", ctx.Err())
 }
 
-// listener hands out connections of one port.
+// listener implements net.Listener for one port.
 type listener struct {
 	host  *Host
 	addr  *net.TCPAddr
@@ -276,14 +276,14 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 }
 
-// running reports whether the host is not frozen, with a channel for when that may have changed.
+// running returns a channel that is closed at the next network change, and reports whether the host is not frozen.
 func (h *Host) running() (<-chan struct{}, bool) {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
 	return h.net.changed, !h.frozen
 }
 
-// Close stops listening. Connections that were accepted stay; those still waiting are reset.
+// Close stops listening. Accepted connections remain open; pending ones are reset.
 func (l *listener) Close() error {
 	l.once.Do(func() {
 		close(l.done)
@@ -298,17 +298,17 @@ func (l *listener) Close() error {
 	return nil
 }
 
-// drain resets connections that nobody will accept.
+// drain resets the pending connections in queue.
 func drain(queue <-chan *conn) {
 	for {
 		select {
 		case c := <-queue:
-			c.end.kill(true)
+			c.local.kill(true)
 		default:
 			return
 		}
 	}
 }
 
-// Addr returns where it listens.
+// Addr returns the listener's address.
 func (l *listener) Addr() net.Addr { return l.addr }

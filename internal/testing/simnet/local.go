@@ -6,10 +6,10 @@ import (
 	"strconv"
 )
 
-// localPort stands for the socket that users of a host itself connect to.
+// localPort is the port that simulates the host's Unix socket.
 const localPort = 1
 
-// ListenLocal accepts connections of the host's own root; the path does not matter.
+// ListenLocal simulates listening on a Unix socket whose clients are all root. The path is ignored.
 func (h *Host) ListenLocal(ctx context.Context, _ string) (net.Listener, error) {
 	l, err := h.Listen(ctx, h.localAddr())
 	if err != nil {
@@ -18,7 +18,7 @@ func (h *Host) ListenLocal(ctx context.Context, _ string) (net.Listener, error) 
 	return rootListener{l}, nil
 }
 
-// DialLocal connects to it.
+// DialLocal connects to the listener created by ListenLocal.
 func (h *Host) DialLocal(ctx context.Context) (net.Conn, error) { return h.Dial(ctx, h.localAddr()) }
 
 func (h *Host) localAddr() string { return net.JoinHostPort(h.IP(), strconv.Itoa(localPort)) }
@@ -33,5 +33,5 @@ func (l rootListener) Accept() (net.Conn, error) {
 
 type rootConn struct{ net.Conn }
 
-// Rooted is what connections of users of a machine say of themselves.
+// Rooted reports that the peer is root on this host.
 func (rootConn) Rooted() bool { return true }

@@ -11,50 +11,50 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Proto is a set of protocols that a fault touches.
+// Proto is a set of protocols that a fault affects.
 type Proto uint8
 
-// The protocols, and the sets of them that tests want.
+// Protocols and common sets of them.
 const (
-	TCP           Proto = 1 << iota // what Host.Dial and Host.Listen carry
+	TCP           Proto = 1 << iota // connections made by Host.Dial and Host.Listen
 	GossipPackets                   // memberlist's UDP
 	GossipStreams                   // memberlist's TCP
 	Gossip        = GossipPackets | GossipStreams
 	All           = TCP | Gossip
 )
 
-// Manner is how a host goes away.
+// Manner is a failure mode: it specifies how a killed host appears to its peers.
 type Manner int
 
-// The manners of Kill.
+// Failure modes for Kill.
 const (
-	Refuse Manner = iota // the process died, the machine answers for it with resets
-	Silent               // the machine is gone or its cable is out
+	Refuse Manner = iota // the process died, and the kernel responds with resets
+	Silent               // the host is powered off or disconnected
 )
 
-// Options are the traits of a network. Zero values are replaced by defaults.
+// Options configures a network. Zero values select the defaults.
 type Options struct {
-	Seed       uint64        // of delays and losses
-	MinLatency time.Duration // one way; default 200 µs. Negative: none at all
+	Seed       uint64        // seed for latency and packet loss
+	MinLatency time.Duration // one way; default 200 µs; negative means no latency
 	MaxLatency time.Duration // one way; default 1 ms
 }
 
-// Net is one network. Its methods may be called from any goroutine.
+// Net is a simulated network. It is safe for concurrent use.
 type Net struct {
 	min, max time.Duration
 
-	mu       sync.Mutex
-	rng      *rand.Rand
-	hosts    map[netip.Addr]*Host
-	changed  chan struct{} // closed and replaced at every change of the faults
-	cuts     map[[2]*Host]Proto
-	isolated map[*Host]Proto
-	groups   map[*Host]int // partition; hosts in none are together in group 0
-	split    Proto         // what the partition separates
-	loss     float64
-	conns    map[*pair]struct{}
-	closed   bool
-	packets  map[*memberlist.Packet]*time.Timer // on their way
+	mu          sync.Mutex
+	rng         *rand.Rand
+	hosts       map[netip.Addr]*Host
+	changed     chan struct{} // closed and replaced whenever a fault is added or removed
+	cuts        map[[2]*Host]Proto
+	isolated    map[*Host]Proto
+	groups      map[*Host]int // partition group of each host; unlisted hosts are in group 0
+	partitioned Proto         // protocols that the partition affects
+	loss        float64
+	conns       map[*pair]struct{}
+	closed      bool
+	packets     map[*memberlist.Packet]*time.Timer // packets in flight
 }
 
 // New returns a network without hosts or faults.
@@ -74,21 +74,21 @@ func New(o Options) *Net {
 	return n
 }
 
-// Host returns the host with this IP, adding it when it is new. It panics when ip is none.
+// Host returns the host with the given IP address, creating it if necessary. It panics if ip is invalid.
 func (n *Net) Host(ip string) *Host {
 	addr := netip.MustParseAddr(ip)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	h, ok := n.hosts[addr]
 	if !ok {
-		h = &Host{net: n, ip: addr, listeners: map[uint16]*listener{}, gossip: map[uint16]*transport{}, next: firstPort}
+		h = &Host{net: n, ip: addr, listeners: map[uint16]*listener{}, gossip: map[uint16]*transport{},
+			nextPort: firstPort}
 		n.hosts[addr] = h
 	}
 	return h
 }
 
-// Close resets every connection and closes every listener and transport, so that nothing blocks on the network any
-// more.
+// Close resets every connection and closes every listener and transport, which unblocks all network operations.
 func (n *Net) Close() {
 	n.mu.Lock()
 	n.closed = true
@@ -106,7 +106,7 @@ func (n *Net) Close() {
 	}
 }
 
-// CutOneWay blocks what from sends to the other host.
+// CutOneWay blocks traffic in one direction between two hosts.
 func (n *Net) CutOneWay(from, to *Host, protos ...Proto) {
 	n.change(func() { n.cuts[[2]*Host{from, to}] |= union(protos) })
 }
@@ -119,7 +119,7 @@ func (n *Net) Cut(a, b *Host, protos ...Proto) {
 	})
 }
 
-// Mend undoes Cut between two hosts and leaves other faults as they are.
+// Mend undoes Cut between two hosts. Other faults remain in effect.
 func (n *Net) Mend(a, b *Host) {
 	n.change(func() {
 		delete(n.cuts, [2]*Host{a, b})
@@ -132,14 +132,14 @@ func (n *Net) Isolate(h *Host, protos ...Proto) {
 	n.change(func() { n.isolated[h] |= union(protos) })
 }
 
-// Partition lets hosts talk within their group only. Hosts in no group form one of their own. It replaces an earlier
-// partition.
+// Partition restricts hosts to communicating within their group. Unlisted hosts form an additional group. It replaces
+// any earlier partition.
 func (n *Net) Partition(groups ...[]*Host) { n.PartitionProto(All, groups...) }
 
-// PartitionProto is Partition for some protocols.
+// PartitionProto is like Partition but affects only the given protocols.
 func (n *Net) PartitionProto(p Proto, groups ...[]*Host) {
 	n.change(func() {
-		n.groups, n.split = map[*Host]int{}, p
+		n.groups, n.partitioned = map[*Host]int{}, p
 		for i, g := range groups {
 			for _, h := range g {
 				n.groups[h] = i + 1
@@ -148,27 +148,26 @@ func (n *Net) PartitionProto(p Proto, groups ...[]*Host) {
 	})
 }
 
-// Heal ends every cut, isolation, partition and loss. Killed and frozen hosts stay so.
+// Heal removes all cuts, isolation, partitions and packet loss. It does not affect killed or frozen hosts.
 func (n *Net) Heal() { n.change(n.clear) }
 
 func (n *Net) clear() {
 	n.cuts = map[[2]*Host]Proto{}
 	n.isolated = map[*Host]Proto{}
 	n.groups = map[*Host]int{}
-	n.split = 0
+	n.partitioned = 0
 	n.loss = 0
 }
 
-// SetLoss makes the network lose this share of gossip packets, between 0 and 1.
-func (n *Net) SetLoss(share float64) {
-	n.change(func() { n.loss = share })
+// SetLoss sets the fraction of gossip packets that are dropped, between 0 and 1.
+func (n *Net) SetLoss(fraction float64) {
+	n.change(func() { n.loss = fraction })
 }
 
-// Kill ends a host. Its listeners, transports and connections are closed on its own side; what the others see is the
-// manner.
+// Kill takes a host down and closes its listeners, transports and connections. m determines what its peers observe.
 func (n *Net) Kill(h *Host, m Manner) { h.down(m) }
 
-// Restart brings a killed host back: it can listen and dial again, and what is left of its old connections is reset.
+// Restart brings a killed host back up, so that it can listen and dial again. Its remaining old connections are reset.
 func (n *Net) Restart(h *Host) {
 	var stale []*pair
 	n.change(func() {
@@ -180,18 +179,18 @@ func (n *Net) Restart(h *Host) {
 		}
 	})
 	for _, p := range stale {
-		p.lose(false)
+		p.setLost(false)
 		p.reset()
 	}
 }
 
-// Freeze stops a host as SIGSTOP does: its kernel accepts connections and data, and nothing comes back.
+// Freeze pauses a host as SIGSTOP would: its kernel accepts connections and data, but nothing responds.
 func (n *Net) Freeze(h *Host) { n.change(func() { h.frozen = true }) }
 
-// Thaw lets a frozen host go on.
+// Thaw resumes a frozen host.
 func (n *Net) Thaw(h *Host) { n.change(func() { h.frozen = false }) }
 
-// change alters the faults and wakes whoever waits for the network.
+// change calls f to modify the faults, and wakes all goroutines that are waiting for the network.
 func (n *Net) change(f func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -207,18 +206,18 @@ func (n *Net) watch() <-chan struct{} {
 	return n.changed
 }
 
-// open reports whether the network carries p from one host to the other. Callers hold mu.
-func (n *Net) open(from, to *Host, p Proto) bool {
+// reachable reports whether protocol p can travel from one host to the other. Callers hold mu.
+func (n *Net) reachable(from, to *Host, p Proto) bool {
 	switch {
 	case from == to:
 		return true
 	case n.cuts[[2]*Host{from, to}]&p != 0, (n.isolated[from]|n.isolated[to])&p != 0:
 		return false
 	}
-	return n.split&p == 0 || n.groups[from] == n.groups[to]
+	return n.partitioned&p == 0 || n.groups[from] == n.groups[to]
 }
 
-// delay returns one way's latency. Callers hold mu.
+// delay returns a random one-way latency. Callers hold mu.
 func (n *Net) delay() time.Duration {
 	if n.max <= n.min {
 		return n.min
@@ -237,12 +236,12 @@ func union(protos []Proto) Proto {
 	return p
 }
 
-// opError is an error as package net gives it.
+// opError wraps err as package net would.
 func opError(op string, local, remote net.Addr, err error) error {
 	return &net.OpError{Op: op, Net: "tcp", Source: local, Addr: remote, Err: err}
 }
 
-// parse splits host:port; an empty or unspecified host and localhost mean h itself.
+// parse parses host:port. An empty, unspecified or loopback host is replaced by the address of h.
 func (h *Host) parse(addr string) (netip.AddrPort, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {

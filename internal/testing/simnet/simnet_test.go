@@ -19,41 +19,41 @@ import (
 	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
-// world is two hosts; b listens on port 80.
-type world struct {
+// fixture is a network with two hosts, of which b listens on port 80.
+type fixture struct {
 	t    *testing.T
 	net  *Net
 	a, b *Host
 	ln   net.Listener
 }
 
-func newWorld(t *testing.T, o Options) *world {
+func newFixture(t *testing.T, o Options) *fixture {
 	t.Helper()
 	n := New(o)
-	w := &world{t: t, net: n, a: n.Host("10.0.0.1"), b: n.Host("10.0.0.2")}
+	f := &fixture{t: t, net: n, a: n.Host("10.0.0.1"), b: n.Host("10.0.0.2")}
 	var err error
-	if w.ln, err = w.b.Listen(t.Context(), "10.0.0.2:80"); err != nil {
+	if f.ln, err = f.b.Listen(t.Context(), "10.0.0.2:80"); err != nil {
 		t.Fatal(err)
 	}
-	return w
+	return f
 }
 
-// pipe is a connection from a to b, both ends.
-func (w *world) pipe() (a, b net.Conn) {
-	w.t.Helper()
-	a, err := w.a.Dial(w.t.Context(), "10.0.0.2:80")
+// pipe connects a to b and returns both ends.
+func (f *fixture) pipe() (a, b net.Conn) {
+	f.t.Helper()
+	a, err := f.a.Dial(f.t.Context(), "10.0.0.2:80")
 	if err != nil {
-		w.t.Fatal(err)
+		f.t.Fatal(err)
 	}
-	if b, err = w.ln.Accept(); err != nil {
-		w.t.Fatal(err)
+	if b, err = f.ln.Accept(); err != nil {
+		f.t.Fatal(err)
 	}
 	return a, b
 }
 
-// dial tries for five seconds.
-func (w *world) dial(from *Host, addr string) error {
-	ctx, cancel := context.WithTimeout(w.t.Context(), 5*time.Second)
+// dial attempts a connection with a five-second timeout.
+func (f *fixture) dial(from *Host, addr string) error {
+	ctx, cancel := context.WithTimeout(f.t.Context(), 5*time.Second)
 	defer cancel()
 	c, err := from.Dial(ctx, addr)
 	if err == nil {
@@ -62,16 +62,16 @@ func (w *world) dial(from *Host, addr string) error {
 	return err
 }
 
-func say(t *testing.T, c net.Conn, text string) {
+func mustWrite(t *testing.T, c net.Conn, text string) {
 	t.Helper()
 	if _, err := io.WriteString(c, text); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// hear reads once with a deadline.
-func hear(c net.Conn, within time.Duration) (string, error) {
-	if err := c.SetReadDeadline(time.Now().Add(within)); err != nil {
+// readOnce performs one read with a timeout.
+func readOnce(c net.Conn, timeout time.Duration) (string, error) {
+	if err := c.SetReadDeadline(time.Now().Add(timeout)); err != nil {
 		return "", err
 	}
 	b := make([]byte, 100)
@@ -79,27 +79,27 @@ func hear(c net.Conn, within time.Duration) (string, error) {
 	return string(b[:n]), err
 }
 
-func wantHear(t *testing.T, c net.Conn, want string) {
+func wantRead(t *testing.T, c net.Conn, want string) {
 	t.Helper()
-	if got, err := hear(c, time.Second); got != want || err != nil {
+	if got, err := readOnce(c, time.Second); got != want || err != nil {
 		t.Fatalf("read %q, %v; want %q", got, err, want)
 	}
 }
 
 func wantTimeout(t *testing.T, c net.Conn) {
 	t.Helper()
-	got, err := hear(c, time.Second)
+	got, err := readOnce(c, time.Second)
 	var ne net.Error
 	if got != "" || !errors.Is(err, os.ErrDeadlineExceeded) || !errors.As(err, &ne) || !ne.Timeout() {
-		t.Fatalf("read %q, %v; want a time-out", got, err)
+		t.Fatalf("read %q, %v; want a timeout", got, err)
 	}
 }
 
 func TestBytesArriveInOrder(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		w := newWorld(t, Options{Seed: 7})
-		defer w.net.Close()
-		a, b := w.pipe()
+		f := newFixture(t, Options{Seed: 7})
+		defer f.net.Close()
+		a, b := f.pipe()
 		sent := bytes.Repeat([]byte("drover "), 300_000) // much more than the window
 		var wg sync.WaitGroup
 		wg.Go(func() {
@@ -131,11 +131,11 @@ func TestBytesArriveInOrder(t *testing.T) {
 
 func TestDeadlines(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		w := newWorld(t, Options{})
-		defer w.net.Close()
-		a, b := w.pipe()
+		f := newFixture(t, Options{})
+		defer f.net.Close()
+		a, b := f.pipe()
 		wantTimeout(t, a)
-		// A deadline set while a read waits wakes it.
+		// Setting a deadline wakes a blocked read.
 		if err := a.SetDeadline(time.Time{}); err != nil {
 			t.Fatal(err)
 		}
@@ -150,7 +150,7 @@ func TestDeadlines(t *testing.T) {
 			t.Fatal(err)
 		}
 		wg.Wait()
-		// A full window blocks writes until the deadline, not for ever.
+		// A full window blocks writes only until the deadline.
 		if err := b.SetWriteDeadline(time.Now().Add(time.Second)); err != nil {
 			t.Fatal(err)
 		}
@@ -163,27 +163,27 @@ func TestDeadlines(t *testing.T) {
 
 func TestCutHoldsAndHealDelivers(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		w := newWorld(t, Options{})
-		defer w.net.Close()
-		a, b := w.pipe()
-		w.net.CutOneWay(w.a, w.b)
-		say(t, a, "late")
-		say(t, b, "early")
-		wantHear(t, a, "early")
+		f := newFixture(t, Options{})
+		defer f.net.Close()
+		a, b := f.pipe()
+		f.net.CutOneWay(f.a, f.b)
+		mustWrite(t, a, "late")
+		mustWrite(t, b, "early")
+		wantRead(t, a, "early")
 		wantTimeout(t, b)
-		if err := w.dial(w.a, "10.0.0.2:80"); !errors.Is(err, os.ErrDeadlineExceeded) {
+		if err := f.dial(f.a, "10.0.0.2:80"); !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("dial over a cut link: %v", err)
 		}
-		if err := w.dial(w.b, "10.0.0.1:80"); !errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Errorf("dial whose answer cannot come back: %v", err)
+		if err := f.dial(f.b, "10.0.0.1:80"); !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Errorf("dial with the return path cut: %v", err)
 		}
-		w.net.Heal()
-		wantHear(t, b, "late")
-		// A dial that waits gets through at the moment of healing.
-		w.net.Isolate(w.b)
-		time.AfterFunc(3*time.Second, w.net.Heal)
+		f.net.Heal()
+		wantRead(t, b, "late")
+		// A blocked dial succeeds as soon as the network is healed.
+		f.net.Isolate(f.b)
+		time.AfterFunc(3*time.Second, f.net.Heal)
 		start := time.Now()
-		if err := w.dial(w.a, "10.0.0.2:80"); err != nil || time.Since(start) > 3100*time.Millisecond {
+		if err := f.dial(f.a, "10.0.0.2:80"); err != nil || time.Since(start) > 3100*time.Millisecond {
 			t.Errorf("dial during isolation: %v after %s", err, time.Since(start))
 		}
 	})
@@ -191,36 +191,36 @@ func TestCutHoldsAndHealDelivers(t *testing.T) {
 
 func TestKillRefuse(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		w := newWorld(t, Options{})
-		defer w.net.Close()
-		a, b := w.pipe()
-		say(t, b, "last words")
+		f := newFixture(t, Options{})
+		defer f.net.Close()
+		a, b := f.pipe()
+		mustWrite(t, b, "last words")
 		time.Sleep(time.Second)
-		w.net.Kill(w.b, Refuse)
-		wantHear(t, a, "last words")
-		if _, err := hear(a, time.Second); !errors.Is(err, syscall.ECONNRESET) {
+		f.net.Kill(f.b, Refuse)
+		wantRead(t, a, "last words")
+		if _, err := readOnce(a, time.Second); !errors.Is(err, syscall.ECONNRESET) {
 			t.Errorf("read from a dead process: %v", err)
 		}
-		if err := w.dial(w.a, "10.0.0.2:80"); !errors.Is(err, syscall.ECONNREFUSED) {
+		if err := f.dial(f.a, "10.0.0.2:80"); !errors.Is(err, syscall.ECONNREFUSED) {
 			t.Errorf("dial a dead process: %v", err)
 		}
 		if _, err := b.Read(make([]byte, 1)); !errors.Is(err, net.ErrClosed) {
 			t.Errorf("read on the dead host: %v", err)
 		}
-		if _, err := w.ln.Accept(); !errors.Is(err, net.ErrClosed) {
+		if _, err := f.ln.Accept(); !errors.Is(err, net.ErrClosed) {
 			t.Errorf("accept on the dead host: %v", err)
 		}
-		if err := w.dial(w.b, "10.0.0.1:80"); !errors.Is(err, errHostDown) {
+		if err := f.dial(f.b, "10.0.0.1:80"); !errors.Is(err, errHostDown) {
 			t.Errorf("dial from the dead host: %v", err)
 		}
-		if _, err := w.b.Listen(t.Context(), ":80"); !errors.Is(err, errHostDown) {
+		if _, err := f.b.Listen(t.Context(), ":80"); !errors.Is(err, errHostDown) {
 			t.Errorf("listen on the dead host: %v", err)
 		}
-		w.net.Restart(w.b)
-		if _, err := w.b.Listen(t.Context(), ":80"); err != nil {
+		f.net.Restart(f.b)
+		if _, err := f.b.Listen(t.Context(), ":80"); err != nil {
 			t.Fatal(err)
 		}
-		if err := w.dial(w.a, "10.0.0.2:80"); err != nil {
+		if err := f.dial(f.a, "10.0.0.2:80"); err != nil {
 			t.Errorf("dial after the restart: %v", err)
 		}
 	})
@@ -228,38 +228,38 @@ func TestKillRefuse(t *testing.T) {
 
 func TestKillSilent(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		w := newWorld(t, Options{})
-		defer w.net.Close()
-		a, b := w.pipe()
-		say(t, b, "on its way")
-		w.net.Kill(w.b, Silent)
+		f := newFixture(t, Options{})
+		defer f.net.Close()
+		a, b := f.pipe()
+		mustWrite(t, b, "on its way")
+		f.net.Kill(f.b, Silent)
 		wantTimeout(t, a)
-		say(t, a, "into the void")
-		if err := w.dial(w.a, "10.0.0.2:80"); !errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Errorf("dial a machine that is gone: %v", err)
+		mustWrite(t, a, "into the void")
+		if err := f.dial(f.a, "10.0.0.2:80"); !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Errorf("dial a dead host: %v", err)
 		}
-		w.net.Restart(w.b)
-		if _, err := hear(a, time.Second); err != nil && !errors.Is(err, syscall.ECONNRESET) {
-			t.Errorf("read after the machine came back: %v", err)
+		f.net.Restart(f.b)
+		if _, err := readOnce(a, time.Second); err != nil && !errors.Is(err, syscall.ECONNRESET) {
+			t.Errorf("read after the restart: %v", err)
 		}
-		if _, err := hear(a, time.Second); !errors.Is(err, syscall.ECONNRESET) {
-			t.Errorf("read after the machine came back: %v", err)
+		if _, err := readOnce(a, time.Second); !errors.Is(err, syscall.ECONNRESET) {
+			t.Errorf("read after the restart: %v", err)
 		}
-		if err := w.dial(w.a, "10.0.0.2:80"); !errors.Is(err, syscall.ECONNREFUSED) {
-			t.Errorf("dial before anybody listens: %v", err)
+		if err := f.dial(f.a, "10.0.0.2:80"); !errors.Is(err, syscall.ECONNREFUSED) {
+			t.Errorf("dial without a listener: %v", err)
 		}
 	})
 }
 
 func TestFreeze(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		w := newWorld(t, Options{})
-		defer w.net.Close()
-		a, b := w.pipe()
-		w.net.Freeze(w.b)
-		say(t, a, "hello?")
+		f := newFixture(t, Options{})
+		defer f.net.Close()
+		a, b := f.pipe()
+		f.net.Freeze(f.b)
+		mustWrite(t, a, "hello?")
 		wantTimeout(t, b)
-		c, err := w.a.Dial(t.Context(), "10.0.0.2:80")
+		c, err := f.a.Dial(t.Context(), "10.0.0.2:80")
 		if err != nil {
 			t.Fatalf("dial a frozen host: %v", err)
 		}
@@ -267,7 +267,7 @@ func TestFreeze(t *testing.T) {
 		accepted := make(chan net.Conn, 1)
 		var wg sync.WaitGroup
 		wg.Go(func() {
-			if c, err := w.ln.Accept(); err == nil {
+			if c, err := f.ln.Accept(); err == nil {
 				accepted <- c
 			}
 		})
@@ -275,42 +275,42 @@ func TestFreeze(t *testing.T) {
 		if len(accepted) != 0 {
 			t.Error("a frozen host accepted")
 		}
-		w.net.Thaw(w.b)
+		f.net.Thaw(f.b)
 		wg.Wait()
-		wantHear(t, b, "hello?")
-		say(t, <-accepted, "here")
-		wantHear(t, c, "here")
+		wantRead(t, b, "hello?")
+		mustWrite(t, <-accepted, "here")
+		wantRead(t, c, "here")
 	})
 }
 
 func TestListenerCloseKeepsAccepted(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		w := newWorld(t, Options{})
-		defer w.net.Close()
-		a, b := w.pipe()
-		waiting, err := w.a.Dial(t.Context(), "10.0.0.2:80")
+		f := newFixture(t, Options{})
+		defer f.net.Close()
+		a, b := f.pipe()
+		waiting, err := f.a.Dial(t.Context(), "10.0.0.2:80")
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := w.ln.Close(); err != nil {
+		if err := f.ln.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := hear(waiting, time.Second); !errors.Is(err, syscall.ECONNRESET) {
+		if _, err := readOnce(waiting, time.Second); !errors.Is(err, syscall.ECONNRESET) {
 			t.Errorf("connection that was never accepted: %v", err)
 		}
-		say(t, b, "still here")
-		wantHear(t, a, "still here")
-		if err := w.dial(w.a, "10.0.0.2:80"); !errors.Is(err, syscall.ECONNREFUSED) {
+		mustWrite(t, b, "still here")
+		wantRead(t, a, "still here")
+		if err := f.dial(f.a, "10.0.0.2:80"); !errors.Is(err, syscall.ECONNREFUSED) {
 			t.Errorf("dial a closed port: %v", err)
 		}
-		if _, err := w.b.Listen(t.Context(), "0.0.0.0:80"); err != nil {
+		if _, err := f.b.Listen(t.Context(), "0.0.0.0:80"); err != nil {
 			t.Errorf("listen again: %v", err)
 		}
-		if _, err := w.b.Listen(t.Context(), "10.0.0.2:80"); !errors.Is(err, syscall.EADDRINUSE) {
+		if _, err := f.b.Listen(t.Context(), "10.0.0.2:80"); !errors.Is(err, syscall.EADDRINUSE) {
 			t.Errorf("listen twice: %v", err)
 		}
-		if _, err := w.b.Listen(t.Context(), "10.0.0.9:80"); !errors.Is(err, syscall.EADDRNOTAVAIL) {
-			t.Errorf("listen on another's address: %v", err)
+		if _, err := f.b.Listen(t.Context(), "10.0.0.9:80"); !errors.Is(err, syscall.EADDRNOTAVAIL) {
+			t.Errorf("listen on another host's address: %v", err)
 		}
 	})
 }
@@ -333,7 +333,7 @@ func TestPartition(t *testing.T) {
 			_, err := hosts[i].Dial(ctx, fmt.Sprintf("10.0.0.%d:1", j+1))
 			return err == nil
 		}
-		n.Partition(hosts[:2], hosts[2:3]) // the fourth is alone with whoever is in no group
+		n.Partition(hosts[:2], hosts[2:3]) // the fourth host is in the implicit group
 		for i := range 4 {
 			for j := range 4 {
 				want := i == j || i < 2 && j < 2
@@ -345,31 +345,31 @@ func TestPartition(t *testing.T) {
 		n.Heal()
 		n.PartitionProto(Gossip, hosts[:2])
 		if !reach(0, 3) {
-			t.Error("a partition of gossip stopped TCP")
+			t.Error("a gossip partition blocked TCP")
 		}
 		n.Cut(hosts[0], hosts[3], TCP)
 		if reach(0, 3) || reach(3, 0) || !reach(1, 3) {
-			t.Error("a cut of TCP did not stop it, or more than it")
+			t.Error("a TCP cut must block exactly the two hosts")
 		}
 	})
 }
 
-func TestHTTPRunsOverIt(t *testing.T) {
+func TestHTTP(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		w := newWorld(t, Options{})
-		defer w.net.Close()
+		f := newFixture(t, Options{})
+		defer f.net.Close()
 		srv := &http.Server{Handler: http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 			select {
-			case <-time.After(30 * time.Second): // a long poll that finds nothing
+			case <-time.After(30 * time.Second): // a long poll that times out
 				fmt.Fprint(rw, "nothing new")
 			case <-r.Context().Done():
 			}
 		})}
 		var wg sync.WaitGroup
-		wg.Go(func() { _ = srv.Serve(w.ln) })
+		wg.Go(func() { _ = srv.Serve(f.ln) })
 		tr := &http.Transport{DialContext: func(ctx context.Context, _, addr string) (net.Conn,
 			error) {
-			return w.a.Dial(ctx, addr)
+			return f.a.Dial(ctx, addr)
 		}}
 		client := &http.Client{Transport: tr}
 		start := time.Now()
@@ -382,8 +382,8 @@ func TestHTTPRunsOverIt(t *testing.T) {
 			t.Errorf("got %q, %v after %s", body, err, time.Since(start))
 		}
 		_ = resp.Body.Close()
-		time.AfterFunc(time.Second, func() { w.net.Kill(w.b, Refuse) })
-		// The client sees a reset, tries once more by itself and is refused.
+		time.AfterFunc(time.Second, func() { f.net.Kill(f.b, Refuse) })
+		// The client sees a reset, retries automatically, and is refused.
 		if resp, err := client.Get("http://10.0.0.2:80/"); !errors.Is(err, syscall.ECONNREFUSED) {
 			t.Errorf("poll of a server that dies: %v, %v", resp, err)
 		}

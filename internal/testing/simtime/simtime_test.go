@@ -45,8 +45,8 @@ var failures = []struct {
 	}, []string{"wrong result", "request canceled"}},
 }
 
-// TestFailsAlone runs each kind of failure in a child process, followed by a test that must still run and pass.
-func TestFailsAlone(t *testing.T) {
+// TestFailureIsIsolated runs each kind of failure in a child process, followed by a test that must still run and pass.
+func TestFailureIsIsolated(t *testing.T) {
 	for _, tc := range failures {
 		t.Run(tc.name, func(t *testing.T) {
 			if os.Getenv(failEnv) != "" {
@@ -54,7 +54,7 @@ func TestFailsAlone(t *testing.T) {
 				t.Run("next", func(t *testing.T) { Test(t, func(*testing.T) { time.Sleep(time.Hour) }) })
 				return
 			}
-			cmd := exec.Command(os.Args[0], "-test.v", "-test.run=^TestFailsAlone$/^"+tc.name+"$")
+			cmd := exec.Command(os.Args[0], "-test.v", "-test.run=^TestFailureIsIsolated$/^"+tc.name+"$")
 			cmd.Env = append(os.Environ(), failEnv+"=1")
 			out, err := cmd.CombinedOutput()
 			if cmd.ProcessState.ExitCode() != 1 {

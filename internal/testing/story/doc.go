@@ -1,21 +1,22 @@
-// Package story reads files of command lines with what they print, the proofs of the command line:
+// Package story implements golden-file tests for the command line. A story is a transcript of commands and their
+// output:
 //
-//	# A story tells something.
+//	# A comment.
 //
 //	$ drover job status
-//	No jobs. `drover job init` writes an example, `drover job run` runs it.
+//	No jobs found.
 //
 //	= web 2 running
 //
 //	$ drover job stats
-//	Error: `drover job` has no command "stats"; did you mean `drover job status`?
+//	Error: unknown command "stats"
 //	[exit 127]
 //
-// A line that begins with "$ " is a command line; behind it comes what it prints and, unless it is 0, its exit code.
-// One that begins with "= " waits for something that its teller understands. What differs from run to run is replaced
-// by Normal, an answer in JSON by its Outline. A test compares the story with what is printed now; told with -rewrite
-// it takes that over.
+// A line that starts with "$ " is a command. It is followed by the command's output, and by its exit code unless that
+// is 0. A line that starts with "= " waits for a condition, which the Teller interprets. Normal replaces output that
+// varies between runs, and Outline reduces JSON output to its structure. A test compares the story with the current
+// output, or updates the story when run with -rewrite.
 //
-// It owns the format and knows no command. Two tellers use it: the tests of cmd/drover, with one agent whose machine
-// pretends to run tasks, and e2e/cli, with real agents and a shell.
+// The package defines only the format and knows no commands. It is used by the tests of cmd/drover, with one agent and
+// a fake driver, and by e2e/cli, with real agents and a shell.
 package story

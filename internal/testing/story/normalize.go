@@ -9,13 +9,13 @@ import (
 	"strings"
 )
 
-// rule replaces a part of outputs that differs from run to run.
-type rule struct{ find, put string }
+// rule replaces output that varies between runs.
+type rule struct{ pattern, replacement string }
 
-// rules are what Normal replaces, in this order. Columns keep their widths.
-func rules() []rule {
+// runRules returns the replacements that Normal applies, in order. They preserve column widths.
+func runRules() []rule {
 	return []rule{
-		// Which steps of a roll-out are seen depends on the moment.
+		// Which steps of a rollout are printed depends on timing.
 		{`(?m)^ +\d+\.\ds  [0-9a-f]{8}  .*(placed|running|stopping|stopped|complete) on .*\n`, ""},
 		// The first deployment of a job succeeds some time after job run has returned.
 		{`(?m)^(Deployment += version \d+), (running|successful)$`, "${1}, running or successful"},
@@ -34,53 +34,54 @@ func rules() []rule {
 		{`Z  #\d+ +`, "Z  #N  "},
 		{`waiting [0-9.]+s,`, "waiting 0s,"},
 		{`(?i)(index[ :=]+|check-index )\d+`, "${1}N"},
-		{`(?m)^(Level +=) \d+$`, "${1} N"},                          // it rises with versions
-		{`(?s)(\nCommands:\n).*?(\nShortcuts:\n)`, "${1}  …\n${2}"}, // it grows with every noun
+		{`(?m)^(Level +=) \d+$`, "${1} N"},                          // increases with new releases
+		{`(?s)(\nCommands:\n).*?(\nShortcuts:\n)`, "${1}  …\n${2}"}, // grows with every new command
 		{`\d+ bytes`, "N bytes"},
 		{`127\.0\.0\.1:\d+`, "127.0.0.1:PORT_"},
 		{`127\.0\.0\.1  \d+ `, "127.0.0.1  PORT_ "},
 		{`(?m)^(CPU|Memory|Disk) .*\n`, "${1} …\n"},
 		{`\d\d+ (MiB|MHz)`, "N ${1}"},
-		{`(?m)(^|[^\d.])(-?)\d\.\d\d\d($|[^\d.])`, "${1}${2}N.NNN${3}"}, // a score, no part of an address
+		{`(?m)(^|[^\d.])(-?)\d\.\d\d\d($|[^\d.])`, "${1}${2}N.NNN${3}"}, // a score, but not part of an address
 		{`\d+( ?)%`, "N${1}%"},
 	}
 }
 
-// Normal replaces what differs from run to run.
+// Normal normalizes text by replacing the parts that vary between runs.
 func Normal(text string) string {
-	for _, r := range rules() {
-		text = regexp.MustCompile(r.find).ReplaceAllString(text, r.put)
+	for _, r := range runRules() {
+		text = regexp.MustCompile(r.pattern).ReplaceAllString(text, r.replacement)
 	}
 	return text
 }
 
-// anywhere are what Anywhere replaces beyond that, in this order.
-func anywhere() []rule {
+// hostRules returns the additional replacements that Anywhere applies, in order.
+func hostRules() []rule {
 	return []rule{
-		{`\b\d+(\.\d+)? ([KMGT]i)?B\b`, "N B"}, // a disk, a directory and a program are as large as they are
+		{`\b\d+(\.\d+)? ([KMGT]i)?B\b`, "N B"}, // sizes of disks, directories and binaries
 		{`\b(\d+[hm])?\d+[smd] ago\b`, "0s ago"},
 		{`\b(containerd|runc) \d+\.\d+\.\d+`, "${1} VERSION"},
 		{`\blinux/(amd64|arm64)\b`, "linux/ARCH"},
-		{`\bsha256:[0-9a-f]{12,64}`, "sha256:DIGEST"}, // of what was built just now
+		{`\bsha256:[0-9a-f]{12,64}`, "sha256:DIGEST"}, // digests of freshly built images
 		{`\b(2\d{4}|3[01]\d{3})\b`, "PORT_"},          // dynamic ports
-		// columns are as wide as addresses and versions make them
+		// Column widths depend on addresses and versions.
 		{`(\S) {2,}`, "${1}  "},
-		// where allocations are placed is the scheduler's business
+		// The scheduler may place an allocation on any node.
 		{`\b(on |xxxxxxxx  |Node Name  = |closest node: )m\d\b`, "${1}mN"},
 	}
 }
 
-// Anywhere replaces what Normal does and, beside it, what differs from machine to machine and from build to build.
-// Columns lose their widths.
+// Anywhere normalizes text like Normal, and also replaces the parts that vary between hosts and builds. It does not
+// preserve column widths.
 func Anywhere(text string) string {
 	text = Normal(text)
-	for _, r := range anywhere() {
-		text = regexp.MustCompile(r.find).ReplaceAllString(text, r.put)
+	for _, r := range hostRules() {
+		text = regexp.MustCompile(r.pattern).ReplaceAllString(text, r.replacement)
 	}
 	return text
 }
 
-// Outline checks that an answer is JSON and shows its shape: values differ from run to run.
+// Outline checks that text is valid JSON and returns a summary of its structure. It omits the values, which vary
+// between runs.
 func Outline(text string) (string, error) {
 	var v any
 	if err := json.Unmarshal([]byte(text), &v); err != nil {

@@ -3,28 +3,29 @@ package story
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 )
 
-// Teller does what the lines of a story say.
+// Teller is a runner that executes the lines of a story.
 type Teller interface {
-	// Type runs a command line, without its "$ ", and returns what it printed, normalised, with its exit code.
+	// Type runs a command line, given without its "$ " prefix, and returns its normalized output and exit code.
 	Type(line string) string
-	// Wait waits for what a line, without its "= ", says.
+	// Wait blocks until the condition on a line, given without its "= " prefix, is met.
 	Wait(line string)
 }
 
-// Tell tells a story and returns it with what its command lines print now.
+// Tell runs a story and returns it with the current output of its commands.
 func Tell(text string, t Teller) string {
 	var b strings.Builder
-	output := false // lines of the story that are output of a command are left out
+	afterOutput := false // whether the last line written was command output
 	for _, line := range strings.Split(strings.TrimRight(text, "\n"), "\n") {
 		switch {
 		case strings.HasPrefix(line, "$ "):
 			if b.Len() > 0 && !strings.HasSuffix(b.String(), "\n\n") {
 				b.WriteString("\n")
 			}
-			output = true
+			afterOutput = true
 			b.WriteString(line + "\n" + t.Type(strings.TrimPrefix(line, "$ ")))
 		case strings.HasPrefix(line, "= "):
 			t.Wait(strings.TrimPrefix(line, "= "))
@@ -32,13 +33,13 @@ func Tell(text string, t Teller) string {
 				b.WriteString("\n")
 			}
 			b.WriteString(line + "\n")
-			output = false
+			afterOutput = false
 		case strings.HasPrefix(line, "# "):
-			if output {
+			if afterOutput {
 				b.WriteString("\n")
 			}
 			b.WriteString(line + "\n")
-			output = false
+			afterOutput = false
 		}
 	}
 	return b.String()
@@ -49,7 +50,7 @@ func lastLine(s string) string {
 	return lines[len(lines)-1]
 }
 
-// Printed is how a command's output and exit code stand in a story.
+// Printed formats the output and exit code of a command as they appear in a story.
 func Printed(output string, code int) string {
 	if output != "" && !strings.HasSuffix(output, "\n") {
 		output += "\n"
@@ -60,13 +61,13 @@ func Printed(output string, code int) string {
 	return output
 }
 
-// Line is a command line of a story, with what it prints there.
+// Line is a command in a story, with its recorded output.
 type Line struct {
-	Text   string // without its "$ "
+	Text   string // without the "$ " prefix
 	Output string
 }
 
-// Lines are the command lines of a story.
+// Lines returns the commands in a story.
 func Lines(text string) []Line {
 	var out []Line
 	for _, block := range strings.Split("\n"+text, "\n$ ")[1:] {
@@ -76,32 +77,32 @@ func Lines(text string) []Line {
 	return out
 }
 
-// complains reports whether a command said that something is wrong.
-func (l Line) complains() bool {
+// hasError reports whether the command printed an error.
+func (l Line) hasError() bool {
 	return strings.Contains("\n"+l.Output, "\nError:") || strings.Contains(l.Output, "error:")
 }
 
-// Failed reports whether the line was refused: a command that was used wrongly, or that could not do what it was asked
-// for.
+// Failed reports whether the command printed an error and exited with a nonzero code.
 func (l Line) Failed() bool {
-	return strings.Contains(l.Output, "[exit ") && l.complains()
+	return strings.Contains(l.Output, "[exit ") && l.hasError()
 }
 
-// AsksJSON reports whether a command line asks for JSON. "-json job.json" says what the file is.
+// AsksJSON reports whether args request JSON output. In "-json job.json", the flag describes the input instead.
 func AsksJSON(args []string) bool {
 	for i, a := range args {
 		if a == "-json" && i+1 < len(args) && strings.HasSuffix(args[i+1], ".json") {
 			continue
 		}
-		if a == "-json" || a == "--json" || a == "-o=json" || a == "-ojson" || a == "json" && i > 0 &&
-			(args[i-1] == "-o" || args[i-1] == "--output") {
+		isFlag := slices.Contains([]string{"-json", "--json", "-o=json", "-ojson"}, a)
+		isOutputValue := a == "json" && i > 0 && (args[i-1] == "-o" || args[i-1] == "--output")
+		if isFlag || isOutputValue {
 			return true
 		}
 	}
 	return false
 }
 
-// Calls are the words of each call of a program in a command line of a shell, without the program's name.
+// Calls returns the arguments of each invocation of program in a shell command line.
 func Calls(program, line string) [][]string {
 	var out [][]string
 	call := regexp.MustCompile(`(?:^|[\s'"|;&(])` + program + `((?:\s+[^|;&()'"<>\s]+|\s+'[^']*'|\s+"[^"]*")*)`)
@@ -111,10 +112,11 @@ func Calls(program, line string) [][]string {
 	return out
 }
 
-// Proof is how a command is proven by stories.
+// Proof is the story coverage of a command: whether it is shown succeeding (Well), failing (Wrong) and printing JSON.
 type Proof struct{ Well, Wrong, JSON bool }
 
-// Prove notes what a story proves of a program's commands; path is the command that the words of a call name.
+// Prove adds the coverage of a story to proofs, by command. path returns the command that the arguments of an
+// invocation select.
 func Prove(proofs map[string]*Proof, program, text string, path func(words []string) string) {
 	for _, line := range Lines(text) {
 		for _, call := range Calls(program, line.Text) {
@@ -124,9 +126,9 @@ func Prove(proofs map[string]*Proof, program, text string, path func(words []str
 				p = &Proof{}
 				proofs[name] = p
 			}
-			p.Well = p.Well || !line.complains() // also where a pipe hides the exit code
+			p.Well = p.Well || !line.hasError() // a pipe may hide the exit code
 			p.Wrong = p.Wrong || line.Failed()
-			p.JSON = p.JSON || !line.complains() && AsksJSON(call)
+			p.JSON = p.JSON || !line.hasError() && AsksJSON(call)
 		}
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// echo prints what it is told, and fails when told to.
+// echo is a Teller that prints each command, except that "fail" fails.
 type echo struct{ waited []string }
 
 func (*echo) Type(line string) string {
@@ -17,16 +17,16 @@ func (*echo) Type(line string) string {
 
 func (e *echo) Wait(line string) { e.waited = append(e.waited, line) }
 
-func TestTellAgainChangesNothing(t *testing.T) {
+func TestTellIsIdempotent(t *testing.T) {
 	e := &echo{}
-	told := Tell("# About it.\n$ after 12.3 s\nold output\n= web 1 running\n$ fail\n$ drover job status --json\n", e)
+	got := Tell("# About it.\n$ after 12.3 s\nold output\n= web 1 running\n$ fail\n$ drover job status --json\n", e)
 	want := "# About it.\n\n$ after 12.3 s\nafter 0.0 s\n\n= web 1 running\n\n$ fail\nError: no\n[exit 3]\n\n$ " +
 		"drover job status --json\ndrover job status --json\n"
-	if told != want {
-		t.Fatalf("got\n%s\nwant\n%s", told, want)
+	if got != want {
+		t.Fatalf("got\n%s\nwant\n%s", got, want)
 	}
-	if again := Tell(told, e); again != told {
-		t.Errorf("told again:\n%s", again)
+	if again := Tell(got, e); again != got {
+		t.Errorf("second run changed the story:\n%s", again)
 	}
 	if got := strings.Join(e.waited, ","); got != "web 1 running,web 1 running" {
 		t.Errorf("waited for %s", got)
@@ -39,7 +39,7 @@ func TestLines(t *testing.T) {
 		t.Errorf("%+v", lines)
 	}
 	if !AsksJSON(strings.Fields(lines[1].Text)) || AsksJSON(strings.Fields(lines[0].Text)) {
-		t.Error("who asks for JSON")
+		t.Error("want only the second command to request JSON")
 	}
 }
 
@@ -49,7 +49,7 @@ func TestNormal(t *testing.T) {
 			"xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx",
 		"    0.4s  0f3c2a10  web.g[0]  running on m2\n    0.5s  0f3c2a10  web.g[0]  task \"t\": Downloading " +
 			"Image: app:1\n": "",
-		// archives of the repository are the same everywhere
+		// Normal keeps digests, which are the same on every host for checked-in archives.
 		"12 MiB used, 1.5 GiB of sha256:da23a06c8b5a": "N MiB used, 1.5 GiB of sha256:da23a06c8b5a",
 		"Modify Index = 17":                           "Modify Index = N",
 		"score 0.123, 12 %":                           "score N.NNN, N %",
@@ -88,6 +88,6 @@ func TestOutline(t *testing.T) {
 		}
 	}
 	if _, err := Outline("no"); err == nil {
-		t.Error("no error")
+		t.Error("want an error for invalid JSON")
 	}
 }

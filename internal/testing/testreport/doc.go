@@ -1,3 +1,3 @@
-// Command testreport reads files with the output of `go test -json` and prints what ran, what failed with its output,
-// and every skipped test with its reason. It exits with 1 when a test failed or nothing ran.
+// Command testreport summarizes files of `go test -json` output. It prints the packages that ran, the output of failed
+// tests, and every skipped test with its reason. It exits with 1 if a test failed or no test ran.
 package main

@@ -14,20 +14,20 @@ import (
 	"sync"
 )
 
-// longestTests is how many of the slowest tests are named at the end.
-const longestTests = 10
+// slowestTests is the number of slowest tests listed in the summary.
+const slowestTests = 10
 
-// recapLines is how many lines of a failed test are repeated at the end.
+// recapLines is the number of lines of each failed test that are repeated in the summary.
 const recapLines = 10
 
-// message matches the first line of what a test says, and of a panic.
+// message matches the first line of a test log message or a panic.
 var message = regexp.MustCompile(`^( {4}\S+\.go:\d+: |panic: |fatal error: )`)
 
 // event is one line of `go test -json`, see `go doc test2json`.
 type event struct {
 	Action  string
 	Package string
-	// ImportPath stands in for Package in build events: "example.org/pkg [example.org/pkg.test]".
+	// ImportPath replaces Package in build events, as in "example.org/pkg [example.org/pkg.test]".
 	ImportPath string
 	Test       string
 	Elapsed    float64
@@ -36,18 +36,18 @@ type event struct {
 
 // report gathers the events of all packages.
 type report struct {
-	mu                      sync.Mutex // held by read
-	out                     io.Writer
-	output                  map[string][]string // "package test" → lines
-	begun                   map[string][]string // package → its tests that have not ended
-	skipped, recap          []string
-	passed, failed, ignored int
-	build                   []string
-	slow                    []event // tests of their own, not parts of one, that passed
+	mu                         sync.Mutex // held by read
+	out                        io.Writer
+	output                     map[string][]string // "package test" → lines
+	running                    map[string][]string // package → tests that have not finished
+	skipped, recap             []string
+	passed, failed, numSkipped int
+	buildFailures              []string
+	slow                       []event // top-level tests that passed
 }
 
 func newReport(out io.Writer) *report {
-	return &report{out: out, output: map[string][]string{}, begun: map[string][]string{}}
+	return &report{out: out, output: map[string][]string{}, running: map[string][]string{}}
 }
 
 func main() {
@@ -62,12 +62,12 @@ func main() {
 		})
 	}
 	wg.Wait()
-	if !r.close() {
+	if !r.summarize() {
 		os.Exit(1)
 	}
 }
 
-// read takes the output of one go test, while others are read.
+// read processes the output of one go test run. It may be called concurrently.
 func (r *report) read(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -99,32 +99,32 @@ func (r *report) add(e event) {
 	case "output", "build-output":
 		r.output[key] = append(r.output[key], e.Output)
 	case "build-fail":
-		r.build = append(r.build, e.Package)
+		r.buildFailures = append(r.buildFailures, e.Package)
 	case "run":
-		r.begun[e.Package] = append(r.begun[e.Package], e.Test)
+		r.running[e.Package] = append(r.running[e.Package], e.Test)
 	case "pass":
-		r.end(e, "ok  ")
+		r.finish(e, "ok  ")
 	case "fail":
-		r.end(e, "FAIL")
+		r.finish(e, "FAIL")
 		fmt.Fprint(r.out, strings.Join(r.output[key], ""))
 	case "skip":
-		r.forget(e)
+		r.markFinished(e)
 		r.skip(e, key)
 	}
 }
 
-// forget notes that a test has ended.
-func (r *report) forget(e event) {
-	r.begun[e.Package] = slices.DeleteFunc(r.begun[e.Package], func(name string) bool { return name == e.Test })
+// markFinished removes a test from the list of running tests.
+func (r *report) markFinished(e event) {
+	r.running[e.Package] = slices.DeleteFunc(r.running[e.Package], func(name string) bool { return name == e.Test })
 }
 
-func (r *report) end(e event, word string) {
-	r.forget(e)
+func (r *report) finish(e event, result string) {
+	r.markFinished(e)
 	switch {
 	case e.Test == "":
-		r.died(e.Package)
-		fmt.Fprintf(r.out, "%s  %-60s %6.1fs\n", word, e.Package, e.Elapsed)
-	case word == "FAIL":
+		r.failUnfinished(e.Package)
+		fmt.Fprintf(r.out, "%s  %-60s %6.1fs\n", result, e.Package, e.Elapsed)
+	case result == "FAIL":
 		r.fail(e.Package, e.Test)
 		fmt.Fprintf(r.out, "FAIL  %s %s\n", e.Package, e.Test)
 	default:
@@ -134,35 +134,36 @@ func (r *report) end(e event, word string) {
 			r.slow = append(r.slow, e)
 		}
 	}
-	if word == "FAIL" && e.Test == "" && r.failed == 0 {
-		r.failed++ // a package that did not build, or died outside a test
+	if result == "FAIL" && e.Test == "" && r.failed == 0 {
+		r.failed++ // the package failed to build, or crashed outside a test
 	}
 }
 
-// fail counts a failed test and keeps its first messages for the end: a CI shows only the tail of a long log.
+// fail counts a failed test and saves its first messages for the summary, because CI systems show only the tail of a
+// long log.
 func (r *report) fail(pkg, test string) {
 	r.failed++
-	said := slices.Clone(r.output[pkg+" "+test])
-	said = slices.DeleteFunc(said, func(line string) bool { return !message.MatchString(line) })
-	said = said[:min(recapLines, len(said))]
-	r.recap = append(r.recap, fmt.Sprintf("FAIL  %s %s\n%s", pkg, test, strings.Join(said, "")))
+	messages := slices.Clone(r.output[pkg+" "+test])
+	messages = slices.DeleteFunc(messages, func(line string) bool { return !message.MatchString(line) })
+	messages = messages[:min(recapLines, len(messages))]
+	r.recap = append(r.recap, fmt.Sprintf("FAIL  %s %s\n%s", pkg, test, strings.Join(messages, "")))
 }
 
-// died names the tests that a package took with it when it ended, and prints what they said: a panic is among it, and
-// test2json gives them no end of their own.
-func (r *report) died(pkg string) {
-	for _, test := range r.begun[pkg] {
+// failUnfinished fails the tests that were still running when their package exited, and prints their output, which
+// includes any panic. test2json emits no result for such tests.
+func (r *report) failUnfinished(pkg string) {
+	for _, test := range r.running[pkg] {
 		r.fail(pkg, test)
-		fmt.Fprintf(r.out, "FAIL  %s %s: did not end\n%s", pkg, test, strings.Join(r.output[pkg+" "+test], ""))
+		fmt.Fprintf(r.out, "FAIL  %s %s: did not finish\n%s", pkg, test, strings.Join(r.output[pkg+" "+test], ""))
 	}
-	delete(r.begun, pkg)
+	delete(r.running, pkg)
 }
 
 func (r *report) skip(e event, key string) {
 	if e.Test == "" {
 		return // a package without tests
 	}
-	r.ignored++
+	r.numSkipped++
 	reason := "no reason given"
 	for _, line := range r.output[key] {
 		if text := strings.TrimSpace(line); text != "" && !strings.HasPrefix(text, "=== ") &&
@@ -173,25 +174,25 @@ func (r *report) skip(e event, key string) {
 	r.skipped = append(r.skipped, fmt.Sprintf("skip  %s %s: %s", e.Package, e.Test, reason))
 }
 
-// longest names the tests that took longest: the first place to look when the suite gets slow.
-func (r *report) longest() {
+// printSlowest lists the slowest tests.
+func (r *report) printSlowest() {
 	slices.SortStableFunc(r.slow, func(a, b event) int { return cmp.Compare(b.Elapsed, a.Elapsed) })
-	for _, e := range r.slow[:min(longestTests, len(r.slow))] {
+	for _, e := range r.slow[:min(slowestTests, len(r.slow))] {
 		fmt.Fprintf(r.out, "slow  %s %s: %.1fs\n", e.Package, e.Test, e.Elapsed)
 	}
 }
 
-func (r *report) close() bool {
+func (r *report) summarize() bool {
 	sort.Strings(r.skipped)
 	for _, line := range r.skipped {
 		fmt.Fprintln(r.out, line)
 	}
-	for _, pkg := range r.build {
-		fmt.Fprintln(r.out, "FAIL  does not build:", pkg)
+	for _, pkg := range r.buildFailures {
+		fmt.Fprintln(r.out, "FAIL  build failed:", pkg)
 		fmt.Fprint(r.out, strings.Join(r.output[pkg+" "], ""))
 	}
-	r.longest()
+	r.printSlowest()
 	fmt.Fprint(r.out, strings.Join(r.recap, ""))
-	fmt.Fprintf(r.out, "%d passed, %d failed, %d skipped\n", r.passed, r.failed, r.ignored)
-	return r.failed == 0 && len(r.build) == 0 && r.passed > 0
+	fmt.Fprintf(r.out, "%d passed, %d failed, %d skipped\n", r.passed, r.failed, r.numSkipped)
+	return r.failed == 0 && len(r.buildFailures) == 0 && r.passed > 0
 }

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestADeathIsTold: a test that took its package with it is named, with what it said, and counts as failed.
-func TestADeathIsTold(t *testing.T) {
+// TestUnfinishedTestFails checks that a test that crashes its package is reported with its output and counts as failed.
+func TestUnfinishedTestFails(t *testing.T) {
 	var out strings.Builder
 	r := newReport(&out)
 	for _, e := range []event{
@@ -23,11 +23,11 @@ func TestADeathIsTold(t *testing.T) {
 	} {
 		r.add(e)
 	}
-	if r.close() {
-		t.Error("taken for a success")
+	if r.summarize() {
+		t.Error("got success, want failure")
 	}
 	for _, want := range []string{
-		"FAIL  p TestDeadly: did not end\npanic: no\n", "FAIL  q TestWrong\n1, want 2\n",
+		"FAIL  p TestDeadly: did not finish\npanic: no\n", "FAIL  q TestWrong\n1, want 2\n",
 		"1 passed, 2 failed, 1 skipped\n",
 	} {
 		if !strings.Contains(out.String(), want) {
@@ -35,12 +35,12 @@ func TestADeathIsTold(t *testing.T) {
 		}
 	}
 	if strings.Contains(out.String(), "fine") {
-		t.Error("a test that passed is told of")
+		t.Error("output of a passing test was printed")
 	}
 }
 
-// TestTheSlowestAreNamed: a suite that grows says where its time goes, the longest first; parts count with their test.
-func TestTheSlowestAreNamed(t *testing.T) {
+// TestSlowestTests checks that top-level tests are listed slowest first, without their subtests.
+func TestSlowestTests(t *testing.T) {
 	var out strings.Builder
 	r := newReport(&out)
 	for _, e := range []event{
@@ -50,8 +50,8 @@ func TestTheSlowestAreNamed(t *testing.T) {
 	} {
 		r.add(e)
 	}
-	if !r.close() {
-		t.Error("taken for a failure")
+	if !r.summarize() {
+		t.Error("got failure, want success")
 	}
 	want := "slow  p TestLong: 9.5s\nslow  p TestQuick: 0.1s\n3 passed, 0 failed, 0 skipped\n"
 	if out.String() != want {
@@ -59,7 +59,7 @@ func TestTheSlowestAreNamed(t *testing.T) {
 	}
 }
 
-// TestFailuresAreRepeated: the last lines say why a test failed, without the logs that it quoted.
+// TestFailuresAreRepeated checks that the summary repeats failure messages without their continuation lines.
 func TestFailuresAreRepeated(t *testing.T) {
 	var out strings.Builder
 	r := newReport(&out)
@@ -68,9 +68,9 @@ func TestFailuresAreRepeated(t *testing.T) {
 	}
 	r.add(event{Action: "fail", Package: "p", Test: "TestWrong"})
 	r.add(event{Action: "pass", Package: "p", Test: "TestFine", Elapsed: 1})
-	r.close()
+	r.summarize()
 	want := "TestFine: 1.0s\nFAIL  p TestWrong\n    a_test.go:7: 1, want 2\n1 passed, 1 failed, 0 skipped\n"
 	if !strings.HasSuffix(out.String(), want) {
-		t.Errorf("got\n%swant at its end\n%s", out.String(), want)
+		t.Errorf("got\n%swant suffix\n%s", out.String(), want)
 	}
 }

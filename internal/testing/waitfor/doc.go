@@ -1,3 +1,3 @@
-// Package waitfor waits for a condition of the real world (a process, a port, an answer) with a deadline: what
-// end-to-end tests, the demo and the drills use instead of sleeping.
+// Package waitfor polls for an external condition, such as a running process or an open port, with a timeout.
+// End-to-end tests, the demo and the drills use it instead of sleeping.
 package waitfor

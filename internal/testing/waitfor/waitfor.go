@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// True calls check every interval until it returns nil, and returns how long that took. After the timeout, or when ctx
-// ends, it returns the last error of check.
+// True calls check every interval until it returns nil, and returns the elapsed time. If the timeout expires or ctx is
+// done first, it returns an error that wraps the last error from check.
 func True(ctx context.Context, timeout, interval time.Duration, check func(context.Context) error) (time.Duration,
 	error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -24,7 +24,7 @@ func True(ctx context.Context, timeout, interval time.Duration, check func(conte
 		}
 		select {
 		case <-ctx.Done():
-			return time.Since(start), fmt.Errorf("not within %s: %w", timeout, last)
+			return time.Since(start), fmt.Errorf("condition not met within %s: %w", timeout, last)
 		case <-t.C:
 		}
 	}
