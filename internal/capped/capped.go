@@ -18,7 +18,7 @@ func Head(limit int) *Buffer { return &Buffer{limit: limit} }
 // Tail returns a Buffer that keeps the last limit bytes.
 func Tail(limit int) *Buffer { return &Buffer{limit: limit, tail: true} }
 
-// Write accepts all of p and keeps what fits.
+// Write stores as much of p as the limit allows. It always returns len(p) and a nil error.
 func (b *Buffer) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -32,17 +32,17 @@ func (b *Buffer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Bytes returns what was kept. The caller must not change it.
+// Bytes returns the retained bytes. The caller must not modify them.
 func (b *Buffer) Bytes() []byte {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.data[:len(b.data):len(b.data)]
 }
 
-// String returns what was kept.
+// String returns the retained bytes as a string.
 func (b *Buffer) String() string { return string(b.Bytes()) }
 
-// Truncated reports whether more was written than was kept.
+// Truncated reports whether any bytes were discarded.
 func (b *Buffer) Truncated() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -30,8 +30,8 @@ func TestBuffer(t *testing.T) {
 	}
 }
 
-// os/exec copies with io.Copy, which prefers a ReadFrom method to Write.
-func TestOutputOfAProgram(t *testing.T) {
+// TestCommandOutput checks that the limit also applies to os/exec, which uses io.Copy and so prefers ReadFrom to Write.
+func TestCommandOutput(t *testing.T) {
 	head, tail := Head(6), Tail(7)
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", "seq 100000; seq 100000 >&2")
 	cmd.Stdout, cmd.Stderr = head, tail
@@ -39,6 +39,6 @@ func TestOutputOfAProgram(t *testing.T) {
 		t.Fatal(err)
 	}
 	if head.String() != "1\n2\n3\n" || tail.String() != "100000\n" {
-		t.Errorf("kept %.20q and %.20q", head, tail)
+		t.Errorf("got head %.20q and tail %.20q", head, tail)
 	}
 }

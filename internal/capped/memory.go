@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Memory lets this process, and each that it starts, allocate at most so many more bytes. Go ends a process that
-// exceeds the limit.
-func Memory(more int) error {
+// Memory limits this process and its children to the current data size plus extra bytes. The Go runtime terminates a
+// process that exceeds the limit.
+func Memory(extra int) error {
 	statm, err := os.ReadFile("/proc/self/statm")
 	if err != nil {
 		return fmt.Errorf("limit memory: %w", err)
@@ -23,10 +23,10 @@ func Memory(more int) error {
 	if err := unix.Getrlimit(unix.RLIMIT_DATA, &old); err != nil {
 		return fmt.Errorf("limit memory: %w", err)
 	}
-	limit := min(uint64(dataPages*os.Getpagesize()+more), old.Max) //nolint:gosec // sizes
+	limit := min(uint64(dataPages*os.Getpagesize()+extra), old.Max) //nolint:gosec // sizes are not negative
 	if err := unix.Setrlimit(unix.RLIMIT_DATA, &unix.Rlimit{Cur: limit, Max: limit}); err != nil {
 		return fmt.Errorf("limit memory: %w", err)
 	}
-	debug.SetMemoryLimit(int64(more / 2))
+	debug.SetMemoryLimit(int64(extra / 2))
 	return nil
 }

@@ -7,8 +7,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// A check that changes holdChanges times within holdWithin keeps its worse status until it has been better for holdFor.
-// Every change reaches every node, and clients would see a service that comes and goes.
+// A check that changes status holdChanges times within holdWithin is flapping. It keeps its worse status until it has
+// been better for holdFor. Without this damping, every change would be sent to every node, and clients would see the
+// service appear and disappear.
 const (
 	holdChanges = 3
 	holdWithin  = time.Minute
@@ -17,19 +18,19 @@ const (
 
 // flapping is the recent history of a check's undamped status.
 type flapping struct {
-	since   time.Duration   // of the latest change
-	changes []time.Duration // the latest holdChanges changes
+	since   time.Duration   // time of the latest change
+	changes []time.Duration // times of the latest holdChanges changes
 	worse   bool            // the latest change was for the worse
 	held    bool            // improvements are held back
 }
 
-// damp derives the status from the undamped one, whose previous value is was.
-func (t *Tracker) damp(was string, age time.Duration) {
-	if t.found != was {
+// damp updates the damped status from the raw status. prev is the previous raw status.
+func (t *Tracker) damp(prev string, age time.Duration) {
+	if t.rawStatus != prev {
 		t.since = age
-		t.noteChange(severity(t.found) > severity(was), was == state.CheckPending)
+		t.recordChange(severity(t.rawStatus) > severity(prev), prev == state.CheckPending)
 	}
-	better := severity(t.found) < severity(t.status)
+	better := severity(t.rawStatus) < severity(t.status)
 	switch {
 	case t.held && better && age-t.since >= holdFor:
 		t.held, t.changes = false, nil
@@ -37,16 +38,17 @@ func (t *Tracker) damp(was string, age time.Duration) {
 		t.held = true
 	}
 	if !t.held || !better {
-		t.status = t.found
+		t.status = t.rawStatus
 	}
 	if t.held {
-		t.output = fmt.Sprintf("it changed %d times within %s, and stays so until it has passed for %s; now it is %s: "+
-			"%s", holdChanges, holdWithin, holdFor, t.found, t.output)
+		t.output = fmt.Sprintf("check is flapping (%d changes within %s) and keeps its status until it has passed "+
+			"for %s; latest result is %s: %s", holdChanges, holdWithin, holdFor, t.rawStatus, t.output)
 	}
 }
 
-// noteChange records a change. Two steps in one direction count once, and the first result does not count.
-func (f *flapping) noteChange(worse, first bool) {
+// recordChange records a status change. Consecutive changes in the same direction count as one, and the first result
+// does not count.
+func (f *flapping) recordChange(worse, first bool) {
 	switch {
 	case first:
 	case len(f.changes) > 0 && f.worse == worse:

@@ -14,9 +14,9 @@ const startupInterval = time.Second
 type Tracker struct {
 	check *state.ServiceCheck
 
-	status string // after flap damping
-	found  string // before flap damping
-	output string // of the latest result
+	status    string // after flap damping
+	rawStatus string // before flap damping
+	output    string // output of the latest probe
 
 	successes int // consecutive results
 	failures  int
@@ -25,21 +25,21 @@ type Tracker struct {
 	decided     bool          // the status comes from results, not from initial_status
 	responded   bool          // a probe has succeeded in this run
 	passed      bool          // the check has passed in this run
-	lastFailure time.Duration // of the latest failure that was counted
+	lastFailure time.Duration // time of the latest counted failure
 
 	flapping
 }
 
-// New returns the state of a check whose task has just started.
+// New returns a Tracker for a check whose task has just started.
 func New(c *state.ServiceCheck) *Tracker {
 	status := cmp.Or(c.InitialStatus, state.CheckPending)
-	return &Tracker{check: c, status: status, found: status}
+	return &Tracker{check: c, status: status, rawStatus: status}
 }
 
 // Restore resumes from a status that was recorded earlier in the same run.
 func (t *Tracker) Restore(status, output string) {
 	t.status = status
-	t.found = status
+	t.rawStatus = status
 	t.output = output
 	t.decided = status != state.CheckPending
 	t.responded = t.decided
@@ -64,19 +64,20 @@ func (t *Tracker) Held() bool { return t.held }
 // Observe records a probe result and reports whether check_restart calls for a restart of the task.
 func (t *Tracker) Observe(status, output string, age time.Duration) (restart bool) {
 	t.output = output
-	was, startup := t.found, !t.passed
+	prev, startup := t.rawStatus, !t.passed
 	if status != state.CheckCritical {
 		t.succeed(status)
-		t.damp(was, age)
+		t.damp(prev, age)
 		return (!startup || t.passed) && t.needsRestart(age)
 	}
 	t.successes = 0
 	// Probes are more frequent at start-up, which must not shorten the time that the thresholds give a task.
-	if t.inGracePeriod(age) || startup && t.failures > 0 && age-t.lastFailure < t.check.Interval {
+	tooSoon := startup && t.failures > 0 && age-t.lastFailure < t.check.Interval
+	if t.inGracePeriod(age) || tooSoon {
 		return false
 	}
 	t.fail(age)
-	t.damp(was, age)
+	t.damp(prev, age)
 	return t.needsRestart(age)
 }
 
@@ -85,7 +86,7 @@ func (t *Tracker) succeed(status string) {
 	t.failures = 0
 	t.responded = true
 	if t.successes >= t.check.SuccessBeforePassing {
-		t.found = status
+		t.rawStatus = status
 		t.decided, t.passed = true, true
 	}
 }
@@ -95,9 +96,9 @@ func (t *Tracker) fail(age time.Duration) {
 	t.lastFailure = age
 	switch {
 	case t.failures >= t.check.FailuresBeforeCritical:
-		t.found, t.decided = state.CheckCritical, true
+		t.rawStatus, t.decided = state.CheckCritical, true
 	case t.passed && t.check.FailuresBeforeWarning > 0 && t.failures >= t.check.FailuresBeforeWarning:
-		t.found = state.CheckWarning // a warning counts as ready, so only a check that has passed gets one
+		t.rawStatus = state.CheckWarning // a warning counts as ready, so only a check that has passed gets one
 	}
 }
 
@@ -116,7 +117,7 @@ func (t *Tracker) needsRestart(age time.Duration) bool {
 	if r == nil || r.Limit == 0 || age < r.Grace {
 		return false
 	}
-	if t.found == state.CheckCritical || t.found == state.CheckWarning && !r.IgnoreWarnings {
+	if t.rawStatus == state.CheckCritical || t.rawStatus == state.CheckWarning && !r.IgnoreWarnings {
 		t.unhealthy++
 	} else {
 		t.unhealthy = 0

@@ -8,28 +8,28 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestStatus plays results, one an interval of 10 s, p(assing) w(arning) c(ritical), and compares the statuses, with
-// R where the task is restarted. The first result comes 5 s after the start of the task.
+// TestStatus feeds a Tracker one result every 10s, starting 5s after the task, and compares the statuses. The letters
+// are p(assing), w(arning), c(ritical), - for pending and R for a restart.
 func TestStatus(t *testing.T) {
 	for name, test := range map[string]struct {
 		check         state.ServiceCheck
 		results, want string
 	}{
-		"a status follows each result":      {results: "pwcp", want: "pwcp"},
-		"a first failure is still starting": {results: "cccp", want: "-ccp"},
-		"an initial status holds meanwhile": {state.ServiceCheck{InitialStatus: "critical"}, "cp", "cp"},
+		"status follows each result":       {results: "pwcp", want: "pwcp"},
+		"first failure is in grace period": {results: "cccp", want: "-ccp"},
+		"initial status in grace period":   {state.ServiceCheck{InitialStatus: "critical"}, "cp", "cp"},
 		"thresholds": {state.ServiceCheck{SuccessBeforePassing: 2, FailuresBeforeCritical: 3},
 			"ppccpccc", "-ppppppc"},
-		"a warning on the way": {state.ServiceCheck{FailuresBeforeCritical: 3, FailuresBeforeWarning: 2},
+		"warning before critical": {state.ServiceCheck{FailuresBeforeCritical: 3, FailuresBeforeWarning: 2},
 			"pccccp", "ppwccp"},
 		"no warning before the first pass": {state.ServiceCheck{FailuresBeforeCritical: 3, FailuresBeforeWarning: 2},
 			"ccccp", "---cp"},
-		"three failures in a row restart it": {withRestart(3, 0, false), "pccpccc", "pccpccR"},
-		"warnings count, too":                {withRestart(2, 0, false), "pww", "pwR"},
-		"unless they are ignored":            {withRestart(2, 0, true), "pwwwcc", "pwwwcR"},
-		"nothing counts in the grace":        {withRestart(1, 30*time.Second, false), "cccc", "---R"},
-		"a good answer does not end it":      {withRestart(1, 30*time.Second, false), "pccc", "pccR"},
-		"no limit, no restart":               {withRestart(0, 0, false), "pcccccc", "pcccccc"},
+		"three failures restart the task": {withRestart(3, 0, false), "pccpccc", "pccpccR"},
+		"warnings count as failures":      {withRestart(2, 0, false), "pww", "pwR"},
+		"ignore_warnings":                 {withRestart(2, 0, true), "pwwwcc", "pwwwcR"},
+		"no restart during grace":         {withRestart(1, 30*time.Second, false), "cccc", "---R"},
+		"success does not shorten grace":  {withRestart(1, 30*time.Second, false), "pccc", "pccR"},
+		"no restart without a limit":      {withRestart(0, 0, false), "pcccccc", "pcccccc"},
 	} {
 		c := test.check
 		c.Interval = 10 * time.Second
@@ -55,43 +55,43 @@ func TestStatus(t *testing.T) {
 	}
 }
 
-// TestHold plays results, one a second, of a check that keeps changing.
-func TestHold(t *testing.T) {
-	second := strings.Repeat("pc", 150)
+// TestFlapDamping feeds a Tracker one result per second from a flapping check.
+func TestFlapDamping(t *testing.T) {
+	alternating := strings.Repeat("pc", 150)
 	for name, test := range map[string]struct {
-		results, want string // + is passing for 10 s; a status counts until another one does
-		says          int    // how often the cluster is told
+		results, want string // + means passing for 10s; want lists each status change
+		updates       int    // number of updates sent to the servers
 	}{
-		"two changes are two changes":           {"p+cp+", "pcp", 3},
-		"the third one is held":                 {"p+cpcp", "pcpc", 4},
-		"also when it is a good one":            {"cpcpp", "cpc", 4},
-		"a minute later they count anew":        {"p+cp++++++cp", "pcpcp", 5},
-		"from bad to worse is one change":       {"pwcpp", "pwcp", 4},
-		"until it has passed for 30 s":          {"p+cpcp+++", "pcpcp", 5},
-		"where one failure begins it anew":      {"p+cpcp++cp++", "pcpc", 4},
-		"a check that fails for good is silent": {"pcpc" + strings.Repeat("c", 300), "pcpc", 4},
-		"it may alternate for five minutes":     {second, "pcpc", 4},
-		"warnings are better than failures":     {"pwpwpwpw", "pwpw", 4},
+		"two changes are not damped":         {"p+cp+", "pcp", 3},
+		"third change is damped":             {"p+cpcp", "pcpc", 4},
+		"third change is an improvement":     {"cpcpp", "cpc", 4},
+		"changes expire after a minute":      {"p+cp++++++cp", "pcpcp", 5},
+		"warning to critical is one change":  {"pwcpp", "pwcp", 4},
+		"damping ends after passing for 30s": {"p+cpcp+++", "pcpcp", 5},
+		"failure restarts the 30s":           {"p+cpcp++cp++", "pcpc", 4},
+		"steady failure sends no updates":    {"pcpc" + strings.Repeat("c", 300), "pcpc", 4},
+		"alternating for five minutes":       {alternating, "pcpc", 4},
+		"warnings are damped too":            {"pwpwpwpw", "pwpw", 4},
 	} {
 		c := state.ServiceCheck{Interval: time.Second}
 		s := New(&c)
 		got := ""
-		said := 0
+		updates := 0
 		age := 5 * time.Second
 		for _, r := range strings.ReplaceAll(test.results, "+", strings.Repeat("p", 10)) {
-			was, held := s.status, s.held
+			prev, held := s.status, s.held
 			s.Observe(map[rune]string{'p': state.CheckPassing, 'w': state.CheckWarning,
 				'c': state.CheckCritical}[r], "", age)
-			if s.status != was {
+			if s.status != prev {
 				got += s.status[:1]
 			}
-			if s.status != was || s.held && !held {
-				said++
+			if s.status != prev || s.held && !held {
+				updates++
 			}
 			age += c.Interval
 		}
-		if got != test.want || said != test.says {
-			t.Errorf("%s: got %s, told %d times, want %s and %d", name, got, said, test.want, test.says)
+		if got != test.want || updates != test.updates {
+			t.Errorf("%s: got %s with %d updates, want %s with %d", name, got, updates, test.want, test.updates)
 		}
 	}
 }
@@ -100,8 +100,8 @@ func withRestart(limit int, grace time.Duration, ignore bool) state.ServiceCheck
 	return state.ServiceCheck{CheckRestart: &state.CheckRestart{Limit: limit, Grace: grace, IgnoreWarnings: ignore}}
 }
 
-// TestStartup: a new run is probed every second until the check passes, and those probes do not bring check_restart's
-// limit closer than probes at the check's interval would.
+// TestStartup checks that a new run is probed every second until the check passes, and that these probes do not reach
+// the check_restart limit sooner than probes at the normal interval would.
 func TestStartup(t *testing.T) {
 	c := withRestart(3, 0, false)
 	c.Interval = 30 * time.Second
@@ -121,7 +121,7 @@ func TestStartup(t *testing.T) {
 	}
 }
 
-// TestRestore: a restored status has no grace period.
+// TestRestore checks that a restored status has no grace period.
 func TestRestore(t *testing.T) {
 	s := New(&state.ServiceCheck{Interval: time.Minute})
 	s.Restore(state.CheckPassing, "")
@@ -142,7 +142,7 @@ func TestAcceptable(t *testing.T) {
 			}
 		}
 		if got != test.passes {
-			t.Errorf("on_update %q: %q serve, want %q", test.update, got, test.passes)
+			t.Errorf("on_update %q: accepted %q, want %q", test.update, got, test.passes)
 		}
 	}
 }

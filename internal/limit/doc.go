@@ -1,4 +1,3 @@
-// Package limit keeps one client from using up a resource that all clients share: connections, slots for
-// expensive work, or the log. Its memory use is proportional to what is in use, not to the number of
-// clients seen.
+// Package limit prevents one client from exhausting a resource that all clients share: connections, slots for expensive
+// work, or the log. Its memory use is proportional to the resources in use, not to the number of clients seen.
 package limit

@@ -7,17 +7,18 @@ import (
 	"sync"
 )
 
-// Counter counts what each key has in use. The zero value is ready to use.
+// Counter counts the resources in use per key. The zero value is ready to use.
 type Counter[K comparable] struct {
 	mu    sync.Mutex
 	inUse map[K]int
 }
 
-// Acquire counts one more for key and returns true, unless key already has most. If most is 0, there is no limit.
-func (c *Counter[K]) Acquire(key K, most int) bool {
+// Acquire increments the count for key unless it has reached limit, and reports whether it did. A limit of 0 means
+// unlimited.
+func (c *Counter[K]) Acquire(key K, limit int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if most > 0 && c.inUse[key] >= most {
+	if limit > 0 && c.inUse[key] >= limit {
 		return false
 	}
 	if c.inUse == nil {
@@ -45,23 +46,23 @@ type Queue[K comparable] struct {
 
 type semaphore struct {
 	slots chan struct{}
-	users int // that hold a slot or wait for one
+	users int // number of holders and waiters
 }
 
-// Acquire waits until fewer than most hold key, or ctx is done. All callers must pass the same most for a key.
-func (q *Queue[K]) Acquire(ctx context.Context, key K, most int) (release func(), err error) {
+// Acquire blocks until key has fewer than limit holders or ctx is done. All callers must pass the same limit for a key.
+func (q *Queue[K]) Acquire(ctx context.Context, key K, limit int) (release func(), err error) {
 	q.mu.Lock()
 	s := q.keys[key]
 	if s == nil {
 		if q.keys == nil {
 			q.keys = map[K]*semaphore{}
 		}
-		s = &semaphore{slots: make(chan struct{}, most)}
+		s = &semaphore{slots: make(chan struct{}, limit)}
 		q.keys[key] = s
 	}
 	s.users++
 	q.mu.Unlock()
-	leave := func() {
+	unref := func() {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		s.users--
@@ -73,22 +74,23 @@ func (q *Queue[K]) Acquire(ctx context.Context, key K, most int) (release func()
 	case s.slots <- struct{}{}:
 		return func() {
 			<-s.slots
-			leave()
+			unref()
 		}, nil
 	case <-ctx.Done():
-		leave()
+		unref()
 		return nil, context.Cause(ctx)
 	}
 }
 
-// Client returns the key of the client at a remote address: its IPv4 address, or its IPv6 /64 network, because a host
-// can choose any address in that. It returns "" if there is no IP address, as for a Unix socket.
+// Client returns the key that identifies the client at a remote address: its IPv4 address, or its IPv6 /64 network,
+// because a host can choose any address in that network. It returns "" if remote has no IP address, as for a Unix
+// socket.
 func Client(remote string) string {
-	at, err := netip.ParseAddrPort(remote)
+	addr, err := netip.ParseAddrPort(remote)
 	if err != nil {
 		return ""
 	}
-	ip := at.Addr().Unmap()
+	ip := addr.Addr().Unmap()
 	if ip.Is4() {
 		return ip.String()
 	}
@@ -98,8 +100,8 @@ func Client(remote string) string {
 // Listener closes new connections of a client that is at its limit.
 type Listener struct {
 	net.Listener
-	// Limit returns the client of a connection and how many connections it may have; 0 means any number.
-	Limit func(net.Conn) (client string, most int)
+	// Limit returns the client key of a connection and that client's connection limit; 0 means unlimited.
+	Limit func(net.Conn) (client string, limit int)
 	// Rejected is called for each connection that is closed because of the limit.
 	Rejected func(client string)
 
@@ -113,8 +115,8 @@ func (l *Listener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		client, most := l.Limit(c)
-		if l.open.Acquire(client, most) {
+		client, limit := l.Limit(c)
+		if l.open.Acquire(client, limit) {
 			return &Conn{Conn: c, release: sync.OnceFunc(func() { l.open.Release(client) })}, nil
 		}
 		l.Rejected(client)

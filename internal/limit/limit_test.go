@@ -42,7 +42,7 @@ func TestQueue(t *testing.T) {
 	done, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := q.Acquire(done, "a", 1); err == nil {
-		t.Error("two hold a")
+		t.Error("acquired key a twice")
 	}
 	releaseA()
 	releaseB()

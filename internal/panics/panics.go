@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// logInterval is the least time between two log entries for one handler. A client that can cause a panic can usually
+// logInterval is the minimum time between two log entries for one handler. A client that can cause a panic can usually
 // repeat it.
 const logInterval = 10 * time.Second
 
@@ -79,18 +79,18 @@ func (r *Recorder) Do(handler string, f func() error) (err error) {
 
 // Handler records the panics of an HTTP handler. The response is aborted, because a part of it may have been sent.
 func (r *Recorder) Handler(handler string, next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		defer func() {
 			p := recover()
 			if p == nil {
 				return
 			}
-			if p != http.ErrAbortHandler { //nolint:errorlint // net/http compares it so
+			if p != http.ErrAbortHandler { //nolint:errorlint // net/http also compares by identity
 				r.Record(handler, p)
 			}
 			panic(http.ErrAbortHandler)
 		}()
-		next.ServeHTTP(w, q)
+		next.ServeHTTP(w, req)
 	})
 }
 
@@ -106,17 +106,17 @@ type serverLog struct {
 	other    io.Writer
 }
 
-// Write takes one log entry.
+// Write handles one log entry.
 func (l serverLog) Write(entry []byte) (int, error) {
 	first, _, _ := strings.Cut(string(entry), "\n")
 	if !strings.HasPrefix(first, "http: panic serving") {
 		return l.other.Write(entry)
 	}
-	l.recorder.Record(l.handler, first) // the server logs while the stack is still that of the panic
+	l.recorder.Record(l.handler, first) // the panicking stack is still intact here
 	return len(entry), nil
 }
 
-// Record counts a recovered panic and logs it with the current stack. args are further key-value pairs for the log.
+// Record counts a recovered panic and logs it with the current stack. args are additional key-value pairs for the log.
 func (r *Recorder) Record(handler string, value any, args ...any) {
 	if r == nil {
 		return

@@ -1,3 +1,3 @@
-// Package procstate tells a process that is slow from one that is stuck, by what the kernel reports about it. A process
-// that computes, or waits for a CPU or a disk, is slow: killing it gains nothing, because its replacement would be too.
+// Package procstate distinguishes a slow process from a stuck one, using /proc. A process that is computing, or waiting
+// for a CPU or a disk, is slow: killing it would not help, because its replacement would be slow too.
 package procstate

@@ -12,14 +12,14 @@ import (
 // clockTick is the unit of times in /proc on every architecture that Go supports.
 const clockTick = time.Second / 100
 
-// Sample is what a process is doing at one moment. It is the zero value for a process that has exited.
+// Sample is a snapshot of the state of a process. It is the zero value for a process that has exited.
 type Sample struct {
 	Runnable bool          // a thread is running, or is waiting for a CPU or a disk
-	Stopped  bool          // by a signal or a debugger
-	CPU      time.Duration // used by all threads so far
+	Stopped  bool          // stopped by a signal or a debugger
+	CPU      time.Duration // CPU time used by all threads so far
 }
 
-// Of samples a process.
+// Of returns a Sample of the process with the given PID.
 func Of(pid int) (s Sample) {
 	const state, userTime, systemTime = 0, 11, 12 // see proc_pid_stat(5)
 	if f := statFields(fmt.Sprintf("/proc/%d/stat", pid)); len(f) > systemTime {

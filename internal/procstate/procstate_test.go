@@ -16,23 +16,23 @@ func TestSamples(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	until := func(what string, holds func(Sample) bool) (s Sample) {
+	waitUntil := func(desc string, cond func(Sample) bool) (s Sample) {
 		t.Helper()
 		if _, err := waitfor.True(t.Context(), time.Minute, 10*time.Millisecond, func(context.Context) error {
-			if s = Of(cmd.Process.Pid); !holds(s) {
-				return fmt.Errorf("the sample is %+v", s)
+			if s = Of(cmd.Process.Pid); !cond(s) {
+				return fmt.Errorf("got sample %+v", s)
 			}
 			return nil
 		}); err != nil {
-			t.Fatalf("%s: %v", what, err)
+			t.Fatalf("%s: %v", desc, err)
 		}
 		return s
 	}
-	until("it computes", func(s Sample) bool { return s.Runnable && s.CPU > 0 })
+	waitUntil("running", func(s Sample) bool { return s.Runnable && s.CPU > 0 })
 	if err := cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	stopped := until("it is stopped", func(s Sample) bool { return s.Stopped && !s.Runnable })
+	stopped := waitUntil("stopped", func(s Sample) bool { return s.Stopped && !s.Runnable })
 	if !stopped.BusySince(Sample{}) || stopped.BusySince(stopped) {
 		t.Errorf("%+v must be busy since its start, and not since it stopped", stopped)
 	}
@@ -40,5 +40,5 @@ func TestSamples(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = cmd.Wait() // it was killed
-	until("it has exited", func(s Sample) bool { return s == Sample{} })
+	waitUntil("exited", func(s Sample) bool { return s == Sample{} })
 }

@@ -15,7 +15,8 @@ var (
 	assignment  = regexp.MustCompile(`(?m)^(?:export )?\w+=["']?(.*?)["']?\r?$`)
 )
 
-// forms returns the texts that give a secret away: the secret and its parts, each as programs commonly write it.
+// forms returns the strings that would reveal a secret: the secret and its parts, each in the encodings that programs
+// commonly use.
 func forms(secret string) (all []string) {
 	if len(secret) < minLength {
 		return nil
@@ -32,8 +33,8 @@ func forms(secret string) (all []string) {
 	return all
 }
 
-// parts returns a secret and what a program may take out of it: lines, values of JSON and of environment files, and
-// passwords of URLs.
+// parts returns a secret and the parts that a program may extract from it: lines, values in JSON and environment files,
+// and passwords in URLs.
 func parts(secret string) []string {
 	all := []string{secret}
 	for line := range strings.Lines(secret) {

@@ -6,7 +6,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Logger returns a logger that passes the strings and errors among the values of each entry through hide.
+// Logger returns a logger that passes the string and error values of each entry through hide.
 func Logger(to hclog.Logger, hide func(string) string) hclog.Logger { return &logger{to, hide} }
 
 type logger struct {

@@ -10,19 +10,19 @@ import (
 const Marker = "[redacted]"
 
 const (
-	// minLength is the length of the shortest secret: shorter values are ports and flags.
+	// minLength is the minimum length of a secret. Shorter values are usually ports or flags.
 	minLength = 6
-	// minFragment is the length from which the beginning or the end of a secret is hidden anywhere.
+	// minFragment is the minimum length of a prefix or suffix of a secret that is hidden wherever it appears.
 	minFragment = 12
-	// minCut is the length from which it is hidden at an edge of a text that may have been truncated.
+	// minCut is the minimum length of a prefix or suffix that is hidden at the edge of a possibly truncated text.
 	minCut = 3
-	// longText is the length from which a text may have been truncated.
+	// longText is the minimum length of a text that is treated as possibly truncated.
 	longText = 256
-	// maxText bounds the work of Hide: it truncates longer texts.
+	// maxText limits the work done by Hide, which truncates longer texts.
 	maxText = 16 << 10
-	// maxBytes bounds a Set. The oldest secrets are forgotten first.
+	// maxBytes is the maximum size of a Set. The oldest secrets are evicted first.
 	maxBytes = 8 << 20
-	// overhead is what a text counts beyond its length.
+	// overhead is the size charged for each entry in addition to its length.
 	overhead = 16
 )
 
@@ -33,15 +33,15 @@ type Set struct {
 	known map[string]bool
 	size  int
 
-	starts, ends index // nil until they are needed
+	starts, ends index // prefix and suffix indexes, built on demand
 }
 
 // Add adds secrets and reports whether any was new.
-func (s *Set) Add(secrets ...string) (grown bool) {
+func (s *Set) Add(secrets ...string) (added bool) {
 	for _, secret := range secrets {
-		grown = s.Restore(forms(secret)) || grown
+		added = s.Restore(forms(secret)) || added
 	}
-	return grown
+	return added
 }
 
 // Texts returns the contents of the set, for Restore.
@@ -51,8 +51,8 @@ func (s *Set) Texts() []string {
 	return slices.Clone(s.texts)
 }
 
-// Restore adds texts as they are and reports whether any was new.
-func (s *Set) Restore(texts []string) (grown bool) {
+// Restore adds the result of Texts, without deriving further forms, and reports whether any entry was new.
+func (s *Set) Restore(texts []string) (added bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.known == nil {
@@ -65,7 +65,7 @@ func (s *Set) Restore(texts []string) (grown bool) {
 			s.size = s.size + overhead + len(text)
 			s.starts = nil
 			s.ends = nil
-			grown = true
+			added = true
 		}
 	}
 	for s.size > maxBytes {
@@ -73,10 +73,10 @@ func (s *Set) Restore(texts []string) (grown bool) {
 		s.size -= overhead + len(s.texts[0])
 		s.texts = s.texts[1:]
 	}
-	return grown
+	return added
 }
 
-// Hide replaces the secrets in a text, whatever the case of their letters.
+// Hide replaces the secrets in text with Marker, ignoring ASCII case.
 func (s *Set) Hide(text string) string {
 	starts, ends := s.indexes()
 	if len(starts) == 0 {
@@ -126,7 +126,7 @@ func (s *Set) indexes() (starts, ends index) {
 // index is a sorted list of secrets.
 type index []string
 
-// mark sets hidden for the bytes of text that are a secret or the beginning of one. The text may be truncated at end.
+// mark sets hidden for the bytes of text that are a secret or a prefix of one. The text may be truncated at end.
 func (x index) mark(text string, end int, hidden []bool) {
 	marked := 0
 	for i := range len(text) {
@@ -146,7 +146,7 @@ func (x index) has(text string) bool {
 	return found
 }
 
-// longestPrefix is the length of the longest prefix that text shares with a secret.
+// longestPrefix returns the length of the longest prefix that text shares with a secret.
 func (x index) longestPrefix(text string) (longest int) {
 	i, _ := slices.BinarySearch(x, text)
 	for _, neighbor := range x[max(0, i-1):min(len(x), i+1)] {
@@ -159,7 +159,7 @@ func (x index) longestPrefix(text string) (longest int) {
 	return longest
 }
 
-// fold changes ASCII letters to lower case, and so keeps all offsets.
+// fold converts ASCII letters to lower case, preserving all byte offsets.
 func fold(text string) string {
 	b := []byte(text)
 	for i, c := range b {

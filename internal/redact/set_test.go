@@ -35,7 +35,7 @@ func TestHide(t *testing.T) {
 		}
 	}
 	if s.Add("hunter2") {
-		t.Error("a known secret was new")
+		t.Error("Add reported a known secret as new")
 	}
 	var restored Set
 	restored.Restore(s.Texts())

@@ -1,6 +1,6 @@
-// Package termtext keeps text from controlling a terminal.
+// Package termtext prevents untrusted text from controlling a terminal.
 //
-// Control characters other than newline and tab, and the characters that change the direction of text, are written
-// as \uXXXX. That is also their spelling in the strings of JSON, YAML and HCL, so such output keeps its meaning. A
-// program's own control sequences pass if they were marked by Control.
+// Control characters other than newline and tab, and bidirectional control characters, are written as \uXXXX. JSON,
+// YAML and HCL strings use the same escape, so output in those formats keeps its meaning. The program's own control
+// sequences pass through if they were marked by Control.
 package termtext

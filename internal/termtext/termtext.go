@@ -11,7 +11,8 @@ import (
 	"unicode/utf8"
 )
 
-// mark precedes each control character of the program's own. It is random and never printed, so no text can forge it.
+// mark precedes each control character that the program itself emits. It is random and never printed, so untrusted text
+// cannot forge it.
 var mark = "\x00" + rand.Text()
 
 const (
@@ -28,7 +29,7 @@ func Unsafe(r rune) bool {
 	return unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r)
 }
 
-// Control marks a control sequence as the program's own. The result must reach a Writer in one call of Write.
+// Control marks a control sequence as trusted. The result must be passed to a Writer in a single call to Write.
 func Control(sequence string) string {
 	var b strings.Builder
 	for _, c := range []byte(sequence) {
@@ -40,13 +41,13 @@ func Control(sequence string) string {
 	return b.String()
 }
 
-// Escape returns what a Writer makes of a text.
+// Escape returns text escaped as a Writer would escape it.
 func Escape(text string) string {
 	var w Writer
 	return string(w.filter([]byte(text), escapeColors, true))
 }
 
-// colorMode is what happens to the color sequences (SGR) in a text.
+// colorMode specifies how color (SGR) sequences are handled.
 type colorMode int
 
 const (
@@ -60,8 +61,8 @@ const (
 type Writer struct {
 	mu      sync.Mutex
 	to      io.Writer
-	pending []byte // the end of the last write, whose meaning depends on the next
-	colored bool   // a color of the text is in effect
+	pending []byte // incomplete sequence at the end of the previous write
+	colored bool   // whether a color set by the text is in effect
 }
 
 // NewWriter returns a Writer to w. The caller must call Flush at the end.
@@ -73,14 +74,14 @@ func (w *Writer) Unwrap() io.Writer { return w.to }
 // Write writes p, escaped.
 func (w *Writer) Write(p []byte) (int, error) { return w.write(p, escapeColors, false) }
 
-// Flush writes an incomplete character that was held back, and ends the colors of a log.
+// Flush writes any buffered incomplete character and resets any color set by a log.
 func (w *Writer) Flush() error {
 	_, err := w.write(nil, escapeColors, true)
 	return err
 }
 
-// Log returns a writer for the output of other programs. With color, their colors pass and last until the end of the
-// line; without, they are dropped. All other sequences are escaped.
+// Log returns a writer for the output of other programs. If color is true, color sequences pass through and last until
+// the end of the line; otherwise they are dropped. All other sequences are escaped.
 func (w *Writer) Log(color bool) io.Writer {
 	if color {
 		return logWriter{w, keepColors}
@@ -126,7 +127,8 @@ func (w *Writer) filter(p []byte, mode colorMode, last bool) []byte {
 	return out
 }
 
-// next appends what becomes of the first character or sequence of p, and returns how many bytes that was.
+// next appends the filtered form of the first character or sequence of p to out. It returns out and the number of bytes
+// consumed.
 func (w *Writer) next(out, p []byte, mode colorMode) ([]byte, int) {
 	r, size := utf8.DecodeRune(p)
 	switch {
@@ -159,12 +161,12 @@ func (w *Writer) endColor(out []byte) []byte {
 	return append(out, reset...)
 }
 
-// incomplete reports whether all of p is the beginning of a character or of a sequence.
+// incomplete reports whether p is a proper prefix of a character or sequence.
 func incomplete(p []byte, mode colorMode) bool {
 	return !utf8.FullRune(p) || string(p) == "\r" || mode != escapeColors && colorPrefix(p) == len(p)
 }
 
-// colorPrefix is the number of bytes at the start of p that a color sequence may have before its final "m".
+// colorPrefix returns the length of the longest prefix of p that could precede the final "m" of a color sequence.
 func colorPrefix(p []byte) int {
 	for i, c := range p {
 		switch {

@@ -31,19 +31,19 @@ func TestLog(t *testing.T) {
 		false: "red\nplain \\u001b[2Jgreen",
 	} {
 		for size := 1; size <= len(text); size++ {
-			if got := inPieces(t, text, size, func(w *Writer) io.Writer { return w.Log(color) }); got != want {
+			if got := writeInChunks(t, text, size, func(w *Writer) io.Writer { return w.Log(color) }); got != want {
 				t.Errorf("color %v, writes of %d bytes: got %q, want %q", color, size, got, want)
 			}
 		}
 	}
 }
 
-func inPieces(t *testing.T, text string, size int, through func(*Writer) io.Writer) string {
+func writeInChunks(t *testing.T, text string, size int, wrap func(*Writer) io.Writer) string {
 	t.Helper()
 	var b strings.Builder
 	w := NewWriter(&b)
 	for ; text != ""; text = text[min(size, len(text)):] {
-		if _, err := io.WriteString(through(w), text[:min(size, len(text))]); err != nil {
+		if _, err := io.WriteString(wrap(w), text[:min(size, len(text))]); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -58,14 +58,15 @@ func FuzzWriter(f *testing.F) {
 	f.Add("a\x1b]0;x\a\u009b\u202e\r\n\xc2", uint8(0))
 	f.Add("\x1b[31mü\x7f\r", uint8(2))
 	f.Fuzz(func(t *testing.T, text string, size uint8) {
-		got := inPieces(t, text, int(size)+1, func(w *Writer) io.Writer { return w })
+		got := writeInChunks(t, text, int(size)+1, func(w *Writer) io.Writer { return w })
 		if got != Escape(text) || strings.ContainsFunc(got, Unsafe) || !utf8.ValidString(got) {
 			t.Errorf("%q became %q, and %q in one write", text, got, Escape(text))
 		}
 		encoded, _ := json.Marshal(text)
-		var back string
-		if err := json.Unmarshal([]byte(Escape(string(encoded))), &back); err != nil || back != string([]rune(text)) {
-			t.Errorf("%q as JSON became %q: %v", text, back, err)
+		var decoded string
+		if err := json.Unmarshal([]byte(Escape(string(encoded))), &decoded); err != nil ||
+			decoded != string([]rune(text)) {
+			t.Errorf("%q as JSON became %q: %v", text, decoded, err)
 		}
 	})
 }

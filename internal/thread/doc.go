@@ -1,2 +1,2 @@
-// Package thread runs functions on threads of their own, for what the kernel keeps per thread, such as namespaces.
+// Package thread runs functions on dedicated OS threads, for changing per-thread kernel state such as namespaces.
 package thread

@@ -7,18 +7,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Own runs fn on a thread that ends with it, so that nobody inherits the namespaces that it entered. The main thread
-// never ends, and /proc/self is its view: it would show the whole process another's namespaces from then on.
+// Own runs fn on a dedicated OS thread that exits when fn returns, so that no other goroutine inherits the namespaces
+// that fn entered. It never uses the main thread, which cannot exit and whose namespaces /proc/self reports for the
+// whole process.
 func Own(fn func()) {
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		runtime.LockOSThread()
 		if unix.Gettid() == unix.Getpid() {
-			Own(fn) // this one is held meanwhile: the next is another
+			Own(fn) // the main thread stays locked, so this call gets another thread
 			runtime.UnlockOSThread()
 			return
 		}
-		fn() // never unlocked
+		fn() // the thread stays locked, so it exits with the goroutine
 	})
 	wg.Wait()
 }
