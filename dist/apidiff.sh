@@ -29,7 +29,7 @@ run() {
   exit 2
 }
 
-# The API of a commit never changes, so it is kept in the build cache. Its format depends on the tool's build.
+# The API of a commit never changes, so it is cached. The cache format depends on the tool's build.
 cache=$(go env GOCACHE)/drover-apidiff
 old=$cache/$commit-$(go tool buildid "$apidiff" | sha256sum | cut -c1-16)
 if [ ! -s "$old" ]; then
@@ -40,7 +40,7 @@ if [ ! -s "$old" ]; then
 fi
 run . -incompatible "$old" "$module" >"$tmp/changes"
 
-# apidiff exits with 0 whatever it finds. Its lines look like these:
+# apidiff exits with 0 even if it finds changes. Its output looks like this:
 #   - ./state.MaxLevel: value changed from 3 to 4
 #   - package example.com/module/e2e/demo: removed
 awk -v module="$module" -v growing=" $growing " '

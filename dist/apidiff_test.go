@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// writeFiles writes files below dir. An empty text removes the file.
+// writeFiles writes files below dir. A file with empty content is removed instead.
 func writeFiles(t *testing.T, dir string, files map[string]string) {
 	t.Helper()
 	for name, text := range files {

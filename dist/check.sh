@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Format, vet, staticcheck, lint limits, import star, documented names, API compatibility, tidy. Prints one line
-# per check, and exits non-zero if any fails.
+# Runs the static checks: formatting, vet, staticcheck, size limits, import rules, documented names, API compatibility
+# and go mod tidy. Prints one line per check, and exits non-zero if any fails.
 set -u
 cd "$(dirname "$0")/.."
 fail=0
@@ -17,10 +17,10 @@ formatted() {
 step format formatted
 step vet go vet ./...
 step staticcheck go tool staticcheck ./...
-step "lint, import star, documented names" go test -count=1 ./internal/arch
+step "size limits, import rules, documented names" go test -count=1 ./internal/arch
 step "API compatibility" bash dist/apidiff.sh
 step tidy go mod tidy -diff
-nomadclient() { # a module of its own, for its dependency
+nomadclient() { # a separate module, because it depends on Nomad's client
   local staticcheck
   staticcheck=$(go tool -n staticcheck) && cd e2e/nomadclient && go vet ./... && "$staticcheck" ./... && go mod tidy -diff
 }

@@ -1,21 +1,21 @@
 #!/usr/bin/env bash
-# Installs the Debian packages that are missing: runc to run containers and, for the tests, containerd 1.6 beside the
-# embedded one, a C compiler for the race detector, and shells whose completion is tested; for test-ui a browser and
-# Node; for bench-ingress nginx. A host that has them, or is not root, is left alone.
+# Installs missing Debian packages. runc is always needed. WITH_TESTS=1 adds the test dependencies, such as containerd 1.6
+# (tested in addition to the embedded one), WITH_UI=1 a browser and Node, WITH_NGINX=1 nginx for bench-ingress, and
+# WITH_VM=1 the tools for virtual machines. Installs nothing unless it runs as root.
 set -eu
 missing=()
 command -v runc >/dev/null || missing+=(runc)
 if [ "${WITH_TESTS:-}" = 1 ]; then
   command -v containerd >/dev/null || missing+=(containerd)
-  command -v curl >/dev/null || missing+=(curl) # the manual's examples are run
-  for shell in zsh fish; do command -v $shell >/dev/null || missing+=($shell); done # completion is tried in every shell
+  command -v curl >/dev/null || missing+=(curl) # used by the manual's examples
+  for shell in zsh fish; do command -v $shell >/dev/null || missing+=($shell); done # for completion tests
   [ -e /usr/share/bash-completion/bash_completion ] || missing+=(bash-completion)
-  # The rules of the pod network are printed, saved and disturbed by the programs that people use for that.
+  # The tests list, save and flush the pod network's rules with the standard tools.
   command -v nft >/dev/null || missing+=(nftables)
   command -v iptables >/dev/null || missing+=(iptables)
-  command -v wireguard-go >/dev/null || missing+=(wireguard-go) # encrypts the pod network where the kernel cannot
+  command -v wireguard-go >/dev/null || missing+=(wireguard-go) # encrypts the pod network if the kernel lacks WireGuard
   command -v pebble >/dev/null || missing+=(pebble) # Let's Encrypt's ACME server for tests
-  command -v musl-gcc >/dev/null || missing+=(musl-tools) # names are looked up as Alpine's programs do
+  command -v musl-gcc >/dev/null || missing+=(musl-tools) # tests DNS lookups with Alpine's resolver
   command -v gcc >/dev/null || missing+=(gcc libc6-dev) # the race detector needs cgo
 fi
 if [ "${WITH_UI:-}" = 1 ]; then
@@ -24,7 +24,7 @@ if [ "${WITH_UI:-}" = 1 ]; then
   command -v npm >/dev/null || missing+=(npm)
 fi
 if [ "${WITH_NGINX:-}" = 1 ]; then
-  command -v nginx >/dev/null || missing+=(nginx-light) # to compare with
+  command -v nginx >/dev/null || missing+=(nginx-light) # the benchmark's baseline
 fi
 if [ "${WITH_VM:-}" = 1 ]; then
   for tool in mmdebstrap:mmdebstrap qemu-system-x86_64:qemu-system-x86 qemu-system-aarch64:qemu-system-arm \
@@ -34,7 +34,7 @@ if [ "${WITH_VM:-}" = 1 ]; then
 fi
 [ ${#missing[@]} -gt 0 ] || exit 0
 if [ "$(id -u)" != 0 ]; then
-  echo "not root: leaving these packages uninstalled: ${missing[*]} (run: sudo apt-get install ${missing[*]})"
+  echo "not running as root, so these packages were not installed: ${missing[*]} (run: sudo apt-get install ${missing[*]})"
   exit 0
 fi
 if ! command -v apt-get >/dev/null; then
@@ -44,7 +44,7 @@ fi
 echo "installing ${missing[*]}"
 export DEBIAN_FRONTEND=noninteractive
 apt-get update -qq >/dev/null
-# The tests and the benchmarks start their own daemons: keep apt from starting the host's.
+# The tests and the benchmarks start their own daemons, so prevent apt from starting the system services.
 if [ ! -e /usr/sbin/policy-rc.d ]; then
   printf '#!/bin/sh\nexit 101\n' >/usr/sbin/policy-rc.d
   chmod +x /usr/sbin/policy-rc.d

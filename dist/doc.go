@@ -1,5 +1,5 @@
-// Package dist holds what a machine gets beside the binary: the systemd unit, examples of configuration, and what packs
-// them for Debian (package.sh). Alerts and a dashboard for Prometheus and Grafana are here, too.
+// Package dist contains the files that are distributed with the binary: the systemd units, example configurations, the
+// Debian packaging (package.sh), Prometheus alerts and a Grafana dashboard.
 //
-// It refuses every import of ours.
+// It must not import any other package of this module.
 package dist

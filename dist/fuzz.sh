@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-# go list knows files that are not committed yet, and skips those of other platforms.
+# go list includes uncommitted files, and skips those of other platforms.
 targets=$(go list -f '{{$dir := .Dir}}{{range .TestGoFiles}}{{$dir}}/{{.}}
 {{end}}{{range .XTestGoFiles}}{{$dir}}/{{.}}
 {{end}}' ./... | while read -r file; do
@@ -26,7 +26,7 @@ fuzz() {
     </dev/null 2>&1 | tee "$log"
 }
 
-# The fuzzer sometimes reports the end of its own time as a failure, without a failing input.
+# The fuzzer sometimes reports its own time limit as a failure, without a failing input.
 ran_out_of_time() {
   grep -qx ' *context deadline exceeded' "$log" && ! grep -q 'Failing input\|seed corpus entry' "$log"
 }

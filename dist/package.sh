@@ -1,13 +1,17 @@
 #!/usr/bin/env bash
-# Packs a binary for Debian: package.sh <binary> <architecture> <directory>. What runs here writes the manual pages and
-# the completion: DROVER, by default the binary. The same commit and binary give the same bytes.
+# Builds a Debian package. The output is reproducible for a given commit and binary.
+#
+# Usage: dist/package.sh BINARY ARCHITECTURE DIRECTORY
+#
+# DROVER is the executable that generates the manual pages and shell completions. It must run on this machine, and
+# defaults to BINARY.
 set -eu -o pipefail
 binary=$(realpath "$1") arch=$2 out=$(realpath "$3")
 drover=$(realpath "${DROVER:-$1}")
 cd "$(dirname "$0")"
 umask 022
 
-# v1.2 is 1.2, what comes after it 1.2+5.gabcdef; before the first tag the number of commits counts.
+# Tag v1.2 becomes 1.2, and later commits become 1.2+5.gabcdef. Without a tag, the version uses the commit count.
 version() {
   local v
   v=$(git describe --tags --dirty=+dirty 2>/dev/null) || v="0~r$(git rev-list --count HEAD).g$(git describe --always --dirty=+dirty)"

@@ -9,24 +9,24 @@ import (
 	"testing"
 )
 
-// host is a directory that dpkg takes for a machine with systemd.
+// host is a root directory that dpkg treats as a machine running systemd.
 type host struct {
 	t         *testing.T
 	root, bin string
 	env       []string
 }
 
-// newHost makes one whose systemctl only notes what it is told.
+// newHost returns a host with a fake systemctl that records its arguments.
 func newHost(t *testing.T) *host {
 	t.Helper()
 	for _, program := range []string{"dpkg", "dpkg-deb", "git"} {
 		if _, err := exec.LookPath(program); err != nil {
-			t.Skip("Debian packages are made on Debian:", err)
+			t.Skip("building a Debian package requires Debian's tools:", err)
 		}
 	}
 	drover, err := filepath.Abs(os.Getenv("DROVER_BIN"))
 	if err != nil || os.Getenv("DROVER_BIN") == "" {
-		t.Skip("DROVER_BIN is not set: `make test` builds the binary that writes the package's manual pages")
+		t.Skip("DROVER_BIN is not set: `make test` builds the binary that generates the package's manual pages")
 	}
 	h := &host{t: t, root: t.TempDir(), bin: t.TempDir()}
 	h.env = append(os.Environ(), "DROVER="+drover, "COMPRESSION=none", "PATH="+h.bin+":"+os.Getenv("PATH")+":/sbin")
@@ -37,7 +37,7 @@ func newHost(t *testing.T) *host {
 	}
 	h.write(h.path("var/lib/dpkg/status"), "")
 	h.write(filepath.Join(h.bin, "systemctl"), "#!/bin/sh\necho \"$@\" >>\"$DPKG_ROOT/systemctl\"\n")
-	h.write(filepath.Join(h.bin, "drover"), "#!/bin/sh\n") // to be packed: the real one is large
+	h.write(filepath.Join(h.bin, "drover"), "#!/bin/sh\n") // packaged in place of the large real binary
 	return h
 }
 
@@ -70,35 +70,35 @@ func (h *host) run(name string, args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// pack makes a package of a version, "" for that of the commit.
-func (h *host) pack(version string) string {
+// buildPackage builds a package and returns its path. An empty version selects the version of the current commit.
+func (h *host) buildPackage(version string) string {
 	h.t.Helper()
 	h.env = append(h.env, "PACKAGE_VERSION="+version)
 	return h.run("./package.sh", filepath.Join(h.bin, "drover"), "amd64", h.t.TempDir())
 }
 
-// dpkg changes the packages of the host. It says what systemd was told meanwhile.
-func (h *host) dpkg(args ...string) (told []string) {
+// dpkg runs dpkg on the host and returns the systemctl calls that it made.
+func (h *host) dpkg(args ...string) (calls []string) {
 	h.t.Helper()
 	h.write(h.path("systemctl"), "")
 	h.run("dpkg", append([]string{"--root=" + h.root, "--force-not-root,script-chrootless,bad-path"}, args...)...)
 	return strings.Split(strings.TrimSpace(h.read(h.path("systemctl"))), "\n")
 }
 
-// TestPackage installs, upgrades, removes and purges the package. Only the agent is ever started again or stopped, and
-// what a user has configured stays.
+// TestPackage installs, upgrades, removes and purges the package. It checks that only the agent is restarted or
+// stopped, and that the user's configuration is preserved.
 func TestPackage(t *testing.T) {
 	h := newHost(t)
-	first, second := h.pack("0~r1"), h.pack("")
-	if h.read(second) != h.read(h.pack("")) {
+	first, second := h.buildPackage("0~r1"), h.buildPackage("")
+	if h.read(second) != h.read(h.buildPackage("")) {
 		t.Error("two packages of one commit differ")
 	}
 	version := h.run("dpkg-deb", "--field", second, "Version")
 	h.run("dpkg", "--validate-version", version)
 	h.run("dpkg", "--compare-versions", version, "gt", "0~r1")
 	steps := []struct {
-		do         []string
-		told       []string
+		args       []string
+		calls      []string
 		configured bool
 	}{
 		{[]string{"--install", first}, []string{"daemon-reload", "try-restart drover.service"}, true},
@@ -109,8 +109,8 @@ func TestPackage(t *testing.T) {
 	}
 	config := h.path("etc/drover.d/drover.hcl")
 	for i, step := range steps {
-		if told := h.dpkg(step.do...); !slices.Equal(told, step.told) {
-			t.Errorf("%s: systemd was told %q, want %q", step.do[0], told, step.told)
+		if calls := h.dpkg(step.args...); !slices.Equal(calls, step.calls) {
+			t.Errorf("%s: got systemctl calls %q, want %q", step.args[0], calls, step.calls)
 		}
 		if i == 0 {
 			for _, name := range []string{
@@ -128,19 +128,19 @@ func TestPackage(t *testing.T) {
 		}
 		text, err := os.ReadFile(config)
 		if (err == nil && string(text) == "# mine\n") != step.configured {
-			t.Errorf("after %s the configuration is %q, %v", step.do[0], text, err)
+			t.Errorf("after %s the configuration is %q, %v", step.args[0], text, err)
 		}
 	}
 }
 
-// verifyUnit has systemd read the unit, where there is one.
+// verifyUnit checks the units with systemd-analyze, if it is installed.
 func (h *host) verifyUnit() {
 	h.t.Helper()
 	if _, err := exec.LookPath("systemd-analyze"); err != nil {
-		h.t.Log("systemd does not check the unit:", err)
+		h.t.Log("skipping verification of the units:", err)
 		return
 	}
-	// It looks for the program on this machine.
+	// systemd-analyze requires the executable to exist on this machine.
 	dir, args := h.t.TempDir(), []string{"verify", "--man=no"}
 	for name, text := range map[string]string{"drover.service": Unit(), "drover-shutdown.service": ShutdownUnit()} {
 		args = append(args, filepath.Join(dir, name))

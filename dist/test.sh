@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
-# Runs every test and names what ran and what was skipped. Needs root for network namespaces and containerd; what needs
-# root is skipped by name otherwise. `make check` vets and runs internal/arch; `make race` has the race detector.
+# Runs all tests and reports which ran and which were skipped. Tests that need root, for network namespaces or
+# containerd, are skipped otherwise. `make check` runs vet and internal/arch; `make race` uses the race detector.
 set -u -o pipefail
 cd "$(dirname "$0")/.."
 export CGO_ENABLED=0
-# Property tests use the same histories in every run; `make properties` draws new ones.
+# Property tests use a fixed seed; `make properties` uses a random one.
 export RAPID_SEED=${RAPID_SEED:-1}
-# Real agents and containers wait more than they work, so the others run beside them, the longest first. Those make
-# much garbage on small heaps: collecting less often saves a fifth of their time. Nomad's client is a module of its own.
+# Tests with real agents and containers mostly wait, so the other tests run concurrently with them, longest first.
+# Those allocate heavily on small heaps, and a higher GOGC saves a fifth of their time. e2e/nomadclient is a separate
+# module.
 real="./e2e/... ./runtime/containerd ./runtime/artifacts ./runtime/exec ./network/..."
 long="./agent/agenttest ./cmd/drover ./api/server"
 others=$(go list ./... | grep -vxF "$(go list $real $long ./internal/arch)")

@@ -1,6 +1,6 @@
 package dist
 
-import _ "embed" // the units are files
+import _ "embed" // for go:embed
 
 //go:embed drover.service
 var unit string
@@ -8,11 +8,11 @@ var unit string
 //go:embed drover-shutdown.service
 var shutdownUnit string
 
-// PackagedExe is where the package has the binary, as its units say.
+// PackagedExe is the path at which the package installs the binary, and which its units refer to.
 const PackagedExe = "/usr/bin/drover"
 
-// Unit is the text of the systemd unit as the package has it.
+// Unit returns the contents of drover.service as shipped in the package.
 func Unit() string { return unit }
 
-// ShutdownUnit is the text of drover-shutdown.service, which stops the tasks at a system shutdown.
+// ShutdownUnit returns the contents of drover-shutdown.service, which stops the tasks at system shutdown.
 func ShutdownUnit() string { return shutdownUnit }
