@@ -18,7 +18,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/resource"
 )
 
-// commands is the tree: nouns, shortcuts for frequent verbs, and the rest.
+// commands returns the top-level commands, grouped for the help page.
 func commands(a *cli.App) []*cobra.Command {
 	nouns := []*cobra.Command{
 		daemon.NewUpCommand(a),
@@ -44,7 +44,7 @@ func commands(a *cli.App) []*cobra.Command {
 		cluster.NewEventsCommand(a),
 		access.NewAuditCommand(a),
 		access.NewContextCommand(a),
-		cli.NewGroupCommand("config", "Check the configuration of an agent", "  drover config validate /etc/drover.d",
+		cli.NewGroupCommand("config", "Validate agent configuration", "  drover config validate /etc/drover.d",
 			daemon.NewConfigValidateCommand(a)),
 	}
 	short := []*cobra.Command{
@@ -83,7 +83,7 @@ func commands(a *cli.App) []*cobra.Command {
 	return slices.Concat(inGroup(groupNouns, nouns), inGroup(groupShort, short), inGroup(groupOther, other))
 }
 
-// inGroup lists commands under one heading of the help.
+// inGroup assigns cmds to a heading of the help page and returns them.
 func inGroup(id string, cmds []*cobra.Command) []*cobra.Command {
 	for _, c := range cmds {
 		c.GroupID = id
@@ -91,7 +91,7 @@ func inGroup(id string, cmds []*cobra.Command) []*cobra.Command {
 	return cmds
 }
 
-// shortForm makes a verb a shortcut at the top level.
+// shortForm adapts the help of a subcommand of noun for use as a top-level shortcut.
 func shortForm(noun string, cmd *cobra.Command) *cobra.Command {
 	for _, c := range append(cmd.Commands(), cmd) {
 		c.Example = strings.ReplaceAll(c.Example, "drover "+noun+" "+cmd.Name(), "drover "+cmd.Name())

@@ -16,7 +16,7 @@ func newCompletion(a *cli.App) *cobra.Command {
 		Use:   "completion bash|zsh|fish",
 		Short: "Print a shell completion script",
 		Long: `Print a script that completes commands, flags, and the IDs of jobs, allocations
-and nodes. "drover completion install" puts it in the right place for you.`,
+and nodes. To install the script, run "drover completion install".`,
 		Example: `  drover completion install
   source <(drover completion bash)    # in ~/.bashrc, with bash-completion installed
   source <(drover completion zsh)     # in ~/.zshrc, after compinit
@@ -37,7 +37,7 @@ and nodes. "drover completion install" puts it in the right place for you.`,
 	return cmd
 }
 
-// completionScript is the script of a shell.
+// completionScript returns the completion script for shell.
 func completionScript(root *cobra.Command, shell string) ([]byte, error) {
 	var b bytes.Buffer
 	var err error
@@ -49,7 +49,7 @@ func completionScript(root *cobra.Command, shell string) ([]byte, error) {
 	case "fish":
 		err = root.GenFishCompletion(&b, true)
 	default:
-		err = fmt.Errorf("no completion for shell %q, only for %s", shell, humanize.Join(cli.Shells()))
+		err = fmt.Errorf("unsupported shell %q: completion is available for %s", shell, humanize.Join(cli.Shells()))
 	}
 	return b.Bytes(), err
 }
@@ -59,9 +59,9 @@ func newCompletionInstall(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "install [bash|zsh|fish]",
 		Short: "Install shell completion",
-		Long: `Install shell completion for your user, by default for the shell in $SHELL. For
-bash and fish this writes a file to their completion directory; for zsh it also
-adds a line to ~/.zshrc. Run it again to update.`,
+		Long: `Install shell completion for the current user. The default is the shell in $SHELL.
+For bash and fish, this writes a file to the shell's completion directory. For zsh,
+it also adds a line to ~/.zshrc. Run the command again to update the script.`,
 		Example: `  drover completion install
   drover completion install zsh
   drover completion install --remove`,
@@ -87,11 +87,12 @@ adds a line to ~/.zshrc. Run it again to update.`,
 			return installCompletion(a, shell, path, script)
 		},
 	}
-	cmd.Flags().BoolVar(&remove, "remove", false, "uninstall it")
+	cmd.Flags().BoolVar(&remove, "remove", false, "uninstall shell completion")
 	return cmd
 }
 
-// zshLine loads the script in ~/.zshrc.
+// zshLine returns the line for ~/.zshrc that loads the script. The trailing comment must not change, because
+// cli.StripCompletionLines uses it to recognize installed lines.
 func zshLine(path string) string {
 	return fmt.Sprintf("[ -f %s ] && source %s # drover completion", humanize.ShellQuote(path),
 		humanize.ShellQuote(path))
@@ -101,10 +102,10 @@ func installCompletion(a *cli.App, shell, path string, script []byte) error {
 	if err := cli.WritePrivateFile(path, script); err != nil {
 		return err
 	}
-	next := "Open a new shell to use it."
+	next := "Open a new shell to use completion."
 	switch shell {
 	case "bash":
-		next = "Open a new shell to use it; this needs the package bash-completion."
+		next = "Open a new shell to use completion. The bash-completion package is required."
 	case "zsh":
 		rc := filepath.Join(a.Getenv("HOME"), ".zshrc")
 		if err := cli.EditLines(rc, func(lines []string) []string {
@@ -112,7 +113,7 @@ func installCompletion(a *cli.App, shell, path string, script []byte) error {
 		}); err != nil {
 			return err
 		}
-		next = "A new line in ~/.zshrc loads it; keep that line after compinit."
+		next = "Added a line to ~/.zshrc that loads the script. Keep that line after compinit."
 	}
 	_, err := fmt.Fprintf(a.Out, "Wrote %s. %s\n", path, next)
 	return err

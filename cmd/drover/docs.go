@@ -14,9 +14,9 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
-// newDocs are commands for packagers and tests.
+// newDocs returns the hidden `docs` command, which packagers and tests use.
 func newDocs(a *cli.App) *cobra.Command {
-	cmd := cli.NewGroupCommand("docs", "Generate documentation of the command line", "  drover docs man dist/man",
+	cmd := cli.NewGroupCommand("docs", "Generate command line documentation", "  drover docs man dist/man",
 		newDocsMan(a), newDocsTree(a))
 	cmd.Hidden = true
 	return cmd
@@ -35,7 +35,7 @@ func newDocsMan(a *cli.App) *cobra.Command {
 			}
 			root := cmd.Root()
 			cli.Walk(root, asMarkdown)
-			root.DisableAutoGenTag = true // pages of one version are always the same
+			root.DisableAutoGenTag = true // keeps the output reproducible
 			epoch := time.Unix(0, 0).UTC()
 			header := &doc.GenManHeader{Section: "1", Source: cli.VersionLine(), Manual: "Drover", Date: &epoch}
 			if err := doc.GenManTree(root, header, args[0]); err != nil {
@@ -51,34 +51,34 @@ func newDocsMan(a *cli.App) *cobra.Command {
 	}
 }
 
-// asMarkdown turns the plain text of a command's help into Markdown, which manual pages are made from: indented lines
-// are kept as they are, and <names> are not tags.
+// asMarkdown converts the help text of cmd to Markdown, the source format of manual pages. Indented lines become code
+// blocks, and <placeholders> are escaped.
 func asMarkdown(cmd *cobra.Command) {
 	escape := strings.NewReplacer("<", `\<`, "*", `\*`, "_", `\_`)
 	cmd.Use = escape.Replace(cmd.Use)
 	var out []string
-	table := false
+	inCodeBlock := false
 	for line := range strings.SplitSeq(cmd.Long, "\n") {
-		if indented := strings.HasPrefix(line, "  "); indented != table {
-			table = indented
+		if indented := strings.HasPrefix(line, "  "); indented != inCodeBlock {
+			inCodeBlock = indented
 			out = append(out, "```")
 		}
-		if !table {
+		if !inCodeBlock {
 			line = escape.Replace(line)
 		}
 		out = append(out, line)
 	}
-	if table {
+	if inCodeBlock {
 		out = append(out, "```")
 	}
 	cmd.Long = strings.Join(out, "\n")
 }
 
-// commandView is a command as `docs tree` lists it.
+// commandView is an entry in the output of `docs tree`.
 type commandView struct {
 	Path   string
-	JSON   bool // it has --json
-	Holder bool // it only holds other commands
+	JSON   bool // the command has a --json flag
+	Holder bool // the command only contains subcommands
 }
 
 func newDocsTree(a *cli.App) *cobra.Command {
@@ -103,7 +103,7 @@ func newDocsTree(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// commandTree lists a command and those below it that users are shown.
+// commandTree returns cmd and its visible descendants.
 func commandTree(cmd *cobra.Command) []commandView {
 	var out []commandView
 	cli.Walk(cmd, func(c *cobra.Command) {

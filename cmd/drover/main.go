@@ -25,7 +25,7 @@ var version = "dev"
 func main() {
 	cli.Version = version
 
-	// The agent starts this binary again under other names; those must come first and start nothing else.
+	// The agent re-executes this binary for its helper processes. Dispatch those before initializing anything else.
 	if handled, code := embedded.Main(os.Args); handled {
 		os.Exit(code)
 	}
@@ -45,7 +45,7 @@ func main() {
 		os.Exit(edge.Main(os.Args[2:]))
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop) // a second signal ends the process, whatever it is waiting for
+	context.AfterFunc(ctx, stop) // restores the default handler, so that a second signal terminates the process
 	code := run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr)
 	stop()
 	os.Exit(code)
@@ -62,20 +62,20 @@ func execute(ctx context.Context, a *cli.App, args []string) int {
 	root := newRoot(a)
 	root.SetArgs(cli.NormalizeArgs(root, args))
 	err := root.ExecuteContext(ctx)
-	var said cli.ExitCode
+	var code cli.ExitCode
 	switch {
 	case err == nil:
 		return 0
-	case errors.As(err, &said):
-		return int(said)
+	case errors.As(err, &code):
+		return int(code)
 	case ctx.Err() != nil && errors.Is(err, context.Canceled):
 		fmt.Fprintln(a.Err, "Interrupted.")
 		return cli.ExitInterrupted
 	}
 	fmt.Fprintln(a.Err, "Error:", cli.FormatError(a, err))
-	var c cli.ExitError
-	if errors.As(err, &c) {
-		return c.Code
+	var exitErr cli.ExitError
+	if errors.As(err, &exitErr) {
+		return exitErr.Code
 	}
 	return cli.ExitFailure
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
 
-// Groups of commands in the first help page.
+// Command groups on the top-level help page.
 const (
 	groupNouns = "nouns"
 	groupShort = "short"
@@ -20,10 +20,10 @@ func newRoot(a *cli.App) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "drover",
 		Short: "Run containers on a cluster of nodes",
-		Long: `Drover runs containers and programs on a cluster of nodes. Every node runs the
-same agent; a few of them, the servers, replicate the state of the cluster. When a
-node dies, its allocations are placed on other nodes.`,
-		Example: `  drover agent --dev             # start a cluster of one node
+		Long: `Drover runs containers and native processes on a cluster of nodes. Every node runs
+the same agent. A few nodes, the servers, replicate the cluster state. When a node
+fails, its allocations are rescheduled on other nodes.`,
+		Example: `  drover agent --dev             # start a single-node development cluster
   drover job init                # write an example job file
   drover job run hello.nomad.hcl
   drover job status hello`,
@@ -56,13 +56,13 @@ node dies, its allocations are placed on other nodes.`,
 	root.AddCommand(commands(a)...)
 	root.SetHelpCommand(newHelp(a))
 	root.InitDefaultHelpCmd()
-	finish(root)
+	applyDefaults(root)
 	cli.AddAliases(root)
 	return root
 }
 
-// finish completes every command with what it has not set.
-func finish(cmd *cobra.Command) {
+// applyDefaults sets the default completion and the help flag on cmd and its descendants.
+func applyDefaults(cmd *cobra.Command) {
 	if cmd.ValidArgsFunction == nil && !strings.Contains(cmd.Use, "file") && !strings.Contains(cmd.Use, "path") &&
 		!cmd.HasSubCommands() && len(cmd.ValidArgs) == 0 {
 		cmd.ValidArgsFunction = cobra.NoFileCompletions
@@ -72,11 +72,12 @@ func finish(cmd *cobra.Command) {
 		f.Usage = "show this help"
 	}
 	for _, sub := range cmd.Commands() {
-		finish(sub)
+		applyDefaults(sub)
 	}
 }
 
-// usageTemplate is a help page below its description. Only the first page explains the global flags.
+// usageTemplate renders the part of a help page below the description. Only the top-level page describes the global
+// flags.
 const usageTemplate = `Usage:{{if .Runnable}}{{if index .Annotations "holder"}}
   {{.CommandPath}} <command>{{else}}
   {{.UseLine}}{{end}}{{end}}{{if .Aliases}}
@@ -114,16 +115,16 @@ func newHelp(a *cli.App) *cobra.Command {
 		Annotations: map[string]string{cli.AnnotationOffline: "true"},
 		Args:        cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			about := cmd.Root()
+			target := cmd.Root()
 			for _, word := range args {
-				sub := cli.Subcommand(about, word)
+				sub := cli.Subcommand(target, word)
 				if sub == nil {
-					return cli.UnknownCommandError(about, word)
+					return cli.UnknownCommandError(target, word)
 				}
-				about = sub
+				target = sub
 			}
-			about.SetOut(a.Out)
-			return about.Help()
+			target.SetOut(a.Out)
+			return target.Help()
 		},
 	}
 }

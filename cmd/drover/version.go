@@ -10,13 +10,13 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
 
-// versionView is what `version` says.
+// versionView is the output of `version`.
 type versionView struct {
 	Version string
 	Go      string
 	OS      string
 	Arch    string
-	Commit  string `json:",omitempty"` // where the version does not name it
+	Commit  string `json:",omitempty"` // set only if Version does not include the commit
 }
 
 func newVersionCommand(a *cli.App) *cobra.Command {

@@ -15,11 +15,12 @@ type AgentSelector struct{ node, server string }
 // AddFlags registers the flags on cmd.
 func (r *AgentSelector) AddFlags(cmd *cobra.Command, a *App) {
 	fs := cmd.Flags()
-	fs.StringVar(&r.node, "node", "", "`agent`, by name or node ID prefix (default: the one you are connected to)")
+	fs.StringVar(&r.node, "node", "", "`agent` to query, by name or node ID prefix (default: the connected agent)")
 	fs.StringVar(&r.server, "server", "", "`server`, by name or node ID prefix, or \"leader\"")
-	fs.StringVar(&r.node, "node-id", "", "the same as --node")
-	fs.StringVar(&r.server, "server-id", "", "the same as --server")
-	_, _ = fs.MarkHidden("node-id"), fs.MarkHidden("server-id") // they exist
+	fs.StringVar(&r.node, "node-id", "", "alias for --node")
+	fs.StringVar(&r.server, "server-id", "", "alias for --server")
+	_ = fs.MarkHidden("node-id") // cannot fail: the flags are defined above
+	_ = fs.MarkHidden("server-id")
 	complete := func(cmd *cobra.Command, _ []string, word string) ([]string, cobra.ShellCompDirective) {
 		return a.CompleteAgents(cmd, nil, word)
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// synonyms are the aliases of a verb under every noun, as users of Nomad, Docker and kubectl type them.
+// synonyms returns the aliases that a verb has under every noun, for users of Nomad, Docker and kubectl.
 func synonyms() map[string][]string {
 	return map[string][]string{
 		"list":   {"ls"},

@@ -10,12 +10,12 @@ import (
 )
 
 // JobFlagUsage is the help text of --job, which keeps an argument from being read as an allocation ID prefix.
-const JobFlagUsage = "read the first argument as a job ID only"
+const JobFlagUsage = "treat the first argument as a job ID, never as an allocation ID"
 
 // ResolveAlloc finds an allocation by ID, or the newest running allocation of a job. If onlyJob is set, word must
 // be a job ID.
 func (a *App) ResolveAlloc(ctx context.Context, c *api.Client, word string, onlyJob bool) (api.AllocListItem, error) {
-	return allocOf(ctx, c, word, onlyJob, api.QueryOptions{}, func() (api.JobListItem, error) {
+	return resolveAlloc(ctx, c, word, onlyJob, api.QueryOptions{}, func() (api.JobListItem, error) {
 		return c.FindJob(ctx, word, api.QueryOptions{})
 	})
 }
@@ -23,7 +23,7 @@ func (a *App) ResolveAlloc(ctx context.Context, c *api.Client, word string, only
 // AllocFinder returns a lookup function for Find that resolves names like ResolveAlloc, but allows stale reads.
 func AllocFinder(c *api.Client) func(context.Context, string, api.QueryOptions) (api.AllocListItem, error) {
 	return func(ctx context.Context, word string, q api.QueryOptions) (api.AllocListItem, error) {
-		return allocOf(ctx, c, word, false, q, func() (api.JobListItem, error) { return c.FindJob(ctx, word, q) })
+		return resolveAlloc(ctx, c, word, false, q, func() (api.JobListItem, error) { return c.FindJob(ctx, word, q) })
 	}
 }
 
@@ -31,12 +31,12 @@ func AllocFinder(c *api.Client) func(context.Context, string, api.QueryOptions) 
 // allocation use it.
 func (a *App) ResolveAllocForWrite(ctx context.Context, c *api.Client, word string,
 	onlyJob bool) (api.AllocListItem, error) {
-	return allocOf(ctx, c, word, onlyJob, api.QueryOptions{}, func() (api.JobListItem, error) {
+	return resolveAlloc(ctx, c, word, onlyJob, api.QueryOptions{}, func() (api.JobListItem, error) {
 		return a.ResolveJobForWrite(ctx, c, word)
 	})
 }
 
-func allocOf(
+func resolveAlloc(
 	ctx context.Context, c *api.Client, word string, onlyJob bool, q api.QueryOptions,
 	findJob func() (api.JobListItem, error),
 ) (api.AllocListItem, error) {
@@ -54,17 +54,18 @@ func allocOf(
 	if err != nil {
 		return api.AllocListItem{}, err
 	}
-	return newestOf(ctx, c, job, q)
+	return newestAlloc(ctx, c, job, q)
 }
 
-// isJob reports whether a job has this name. A job called "cafe" comes before an ID that begins so.
+// isJob reports whether word is the exact ID of a job. A job named "cafe" takes precedence over an allocation ID with
+// that prefix.
 func isJob(ctx context.Context, c *api.Client, word string, q api.QueryOptions) bool {
 	job, err := c.FindJob(ctx, word, q)
 	return err == nil && job.ID == word
 }
 
-// newestOf is the newest running allocation of a job, or else the newest.
-func newestOf(
+// newestAlloc returns the newest running allocation of a job, or the newest allocation if none is running.
+func newestAlloc(
 	ctx context.Context, c *api.Client, job api.JobListItem, q api.QueryOptions,
 ) (api.AllocListItem, error) {
 	q.Namespace = job.Namespace

@@ -32,20 +32,20 @@ type App struct {
 	region        string
 	Namespace     string
 	Token         string
-	useContext    string // --context
+	contextName   string // --context
 	caCert        string
 	caPath        string
 	ServerName    string // --tls-server-name
 	AllNamespaces bool   // --all-namespaces
 	noColor       bool
-	color         bool // --force-color
+	forceColor    bool // --force-color
 
 	Cmd          *cobra.Command // the running command
 	Context      SavedContext   // the active context, or the zero value if there is none
 	CachedClient *api.Client    // created on first use, see Client
 	Target       Target         // the agent that the client talks to
 	Conn         *Connection    // nil if the client uses a Unix socket
-	answers      *bufio.Reader  // of confirm
+	promptReader *bufio.Reader  // buffers In for Confirm
 
 	Getenv  func(name string) string
 	Notify  func(c chan<- os.Signal, signals ...os.Signal) // signal.Notify, for `agent`
@@ -80,8 +80,8 @@ func (a *App) Env(name string) string {
 // the help is the same everywhere and never shows a token.
 func (a *App) AddGlobalFlags(fs *pflag.FlagSet) {
 	fs.StringVar(&a.Address, "address", "",
-		"`URL` of the agent, or several with commas (DROVER_ADDR; default the agent of this machine)")
-	fs.StringVar(&a.region, "region", "", "`region` of the request (DROVER_REGION; default that of the agent)")
+		"agent `URL`, or a comma-separated list (DROVER_ADDR; default: the local agent)")
+	fs.StringVar(&a.region, "region", "", "`region` to query (DROVER_REGION; default: the agent's region)")
 	fs.StringVar(&a.Namespace, "namespace", "", "`namespace`, * for all (DROVER_NAMESPACE; default \"default\")")
 	fs.BoolVarP(&a.AllNamespaces, "all-namespaces", "A", false, "all namespaces, same as --namespace '*'")
 	fs.StringVar(&a.Token, "token", "", "access `token` (DROVER_TOKEN)")
@@ -89,16 +89,17 @@ func (a *App) AddGlobalFlags(fs *pflag.FlagSet) {
 	fs.StringVar(&a.caPath, "ca-path", "", "`directory` of CA certificates (DROVER_CAPATH)")
 	fs.StringVar(&a.ServerName, "tls-server-name", "",
 		"`name` to expect in the agent's certificate (DROVER_TLS_SERVER_NAME)")
-	fs.StringVar(&a.useContext, "context", "", "saved `context` to use (DROVER_CONTEXT; see drover context)")
+	fs.StringVar(&a.contextName, "context", "", "saved `context` to use (DROVER_CONTEXT; see drover context)")
 	fs.BoolVar(&a.noColor, "no-color", false, "disable colors (DROVER_CLI_NO_COLOR, NO_COLOR)")
-	fs.BoolVar(&a.color, "force-color", false, "use colors even if this is no terminal (DROVER_CLI_FORCE_COLOR)")
+	fs.BoolVar(&a.forceColor, "force-color", false,
+		"use colors even if the output is not a terminal (DROVER_CLI_FORCE_COLOR)")
 }
 
 // Prepare sets up the screen and, for commands that contact an agent, loads the active context.
 func (a *App) Prepare(cmd *cobra.Command) error {
 	a.Cmd = cmd
 	if _, done := a.Out.(*Screen); !done {
-		s := &Screen{Writer: a.Out, terminal: IsTerminal(a.Out), color: a.colored(a.Out)}
+		s := &Screen{Writer: a.Out, terminal: IsTerminal(a.Out), color: a.useColor(a.Out)}
 		if s.terminal {
 			s.Width = a.TerminalWidth()
 		}
@@ -162,16 +163,16 @@ func (a *App) TerminalWidth() int {
 	return 80
 }
 
-// colored reports whether a stream may have colors.
-func (a *App) colored(stream io.Writer) bool {
-	if a.color || a.Env("CLI_FORCE_COLOR") != "" {
+// useColor reports whether output to stream may be colored.
+func (a *App) useColor(stream io.Writer) bool {
+	if a.forceColor || a.Env("CLI_FORCE_COLOR") != "" {
 		return true
 	}
 	return IsTerminal(stream) && !a.noColor && a.Env("CLI_NO_COLOR") == "" && a.Getenv("NO_COLOR") == ""
 }
 
-// marked warns that an answer may be out of date.
-func (a *App) marked(meta api.QueryMeta) {
-	fmt.Fprintf(a.Err, "Warning: the cluster has no leader. This is the state that the agent at %s had %s ago.\n",
+// warnStale warns that a response may be out of date.
+func (a *App) warnStale(meta api.QueryMeta) {
+	fmt.Fprintf(a.Err, "Warning: the cluster has no leader. Showing the state known to the agent at %s as of %s ago.\n",
 		a.AgentURL(), meta.LastContact.Round(time.Second))
 }

@@ -11,12 +11,12 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
-// completeWait bounds how long the shell waits for an agent after the user pressed tab.
-const completeWait = time.Second
+// completionTimeout limits how long shell completion waits for an agent.
+const completionTimeout = time.Second
 
 // CompleteFlag registers a fixed set of completions for a flag.
 func CompleteFlag(cmd *cobra.Command, flag string, values []string) {
-	// it exists
+	// Registration fails only if the flag is not defined.
 	_ = cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp))
 }
 
@@ -27,12 +27,12 @@ func (a *App) Complete(
 	if len(args) > 0 {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	a.AgentTimeout = completeWait
+	a.AgentTimeout = completionTimeout
 	c, err := a.Client()
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	ctx, cancel := context.WithTimeout(cmd.Context(), completeWait)
+	ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
 	defer cancel()
 	names, err := list(ctx, c)
 	if err != nil {
@@ -105,16 +105,16 @@ func (a *App) CompleteContexts(_ *cobra.Command, args []string, _ string) ([]str
 }
 
 // AppendCompletion appends name and its description to out if name starts with word.
-func AppendCompletion(out []string, word, name, about string) []string {
+func AppendCompletion(out []string, word, name, description string) []string {
 	if name == "" || !strings.HasPrefix(name, word) {
 		return out
 	}
-	return append(out, name+"\t"+about)
+	return append(out, name+"\t"+description)
 }
 
 // CompleteNamespaceFlag completes the value of a flag that names a namespace.
 func (a *App) CompleteNamespaceFlag(cmd *cobra.Command, _ []string, word string) ([]string, cobra.ShellCompDirective) {
-	a.Namespace = "" // what is being typed names none yet
+	a.Namespace = "" // the partially typed value must not scope the query
 	return a.CompleteNamespaces(cmd, nil, word)
 }
 

@@ -47,6 +47,7 @@ func (a *App) RemoveCompletion(shell, path string) error {
 }
 
 // StripCompletionLines returns the lines of a shell startup file without those that load the completion script.
+// The marker comment must not change, because it is in the files of existing installations.
 func StripCompletionLines(lines []string) []string {
 	var out []string
 	for _, l := range lines {

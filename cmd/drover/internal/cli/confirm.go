@@ -7,19 +7,19 @@ import (
 	"strings"
 )
 
-// errDeclined ends a command whose question was answered with no.
+// errDeclined is returned when the user answers no to a prompt.
 var errDeclined = errors.New("canceled")
 
 // Confirm prompts the user and returns an error unless the answer is yes.
 func (a *App) Confirm(question string) error {
-	if a.answers == nil {
-		a.answers = bufio.NewReader(a.In) // kept: it may have read the next answer, too
+	if a.promptReader == nil {
+		a.promptReader = bufio.NewReader(a.In) // reused, because it may have buffered the next answer
 	}
 	fmt.Fprintf(a.Err, "%s [y/N] ", question)
-	line, err := a.answers.ReadString('\n')
+	line, err := a.promptReader.ReadString('\n')
 	if err != nil && line == "" {
 		fmt.Fprintln(a.Err)
-		return errors.New("no answer on standard input; use --yes to skip the question")
+		return errors.New("cannot read a confirmation from standard input; use --yes to skip the prompt")
 	}
 	switch strings.ToLower(strings.TrimSpace(line)) {
 	case "y", "yes":

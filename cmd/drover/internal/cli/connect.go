@@ -24,7 +24,7 @@ type Connection struct {
 	URLs     []string // as configured by the user or the context
 	CA       TrustedCA
 	Verifier *clienttls.Verifier
-	servers  *failover.Transport // nil if exactly one agent is meant
+	servers  *failover.Transport // nil if the command must not fail over
 }
 
 // Client returns the API client, creating it on first use. It does not connect.
@@ -61,7 +61,7 @@ func (a *App) Client() (*api.Client, error) {
 	return a.CachedClient, nil
 }
 
-// connect prepares a.conn for the addresses in a.asks.
+// connect sets a.Conn and returns an HTTP client for the addresses in a.Target.
 func (a *App) connect() (*http.Client, error) {
 	given, err := ParseAddresses(a.Target.URL, a.impliesTLS())
 	if err != nil {
@@ -71,12 +71,12 @@ func (a *App) connect() (*http.Client, error) {
 	if c.CA, err = a.chooseCA(given); err != nil {
 		return nil, err
 	}
-	c.Verifier = &clienttls.Verifier{Given: Names(given, HostPort), ServerName: a.askedServerName()}
+	c.Verifier = &clienttls.Verifier{Given: Names(given, HostPort), ServerName: a.expectedServerName()}
 	c.Verifier.Trust(c.CA.Certs, c.CA.System)
 	if c.CA.Explicit {
 		c.Verifier.Outdated = sync.OnceFunc(func() {
-			fmt.Fprintf(a.Err, "Warning: the cluster has replaced the CA that %s names. It is still accepted; "+
-				"update it with the output of `drover operator ca cert`.\n", c.CA.Source)
+			fmt.Fprintf(a.Err, "Warning: the cluster has rotated the CA in %s. The old CA is still accepted; replace "+
+				"it with the output of `drover operator ca cert`.\n", c.CA.Source)
 		})
 	}
 	var transport http.RoundTripper = c.Verifier.Transport(a.Dial)
@@ -85,14 +85,14 @@ func (a *App) connect() (*http.Client, error) {
 		cfg.Learned = a.Context.Servers
 		cfg.ClusterID = a.Context.ClusterID
 		cfg.Preferred = a.Context.LastServer
-		cfg.Learn, cfg.Selected = true, a.contextLearner(c)
+		cfg.Learn, cfg.Selected = true, a.contextUpdater(c)
 	}
-	if (a.Target.context || len(given) > 1) && !meansOneAgent(a.Cmd) {
+	if (a.Target.context || len(given) > 1) && !targetsConnectedAgent(a.Cmd) {
 		c.servers = failover.New(cfg)
 		transport = c.servers
 	}
 	a.Conn = c
-	return &http.Client{Transport: &tokenKeeper{app: a, next: transport}}, nil
+	return &http.Client{Transport: &tokenRenewer{app: a, next: transport}}, nil
 }
 
 // AgentURL returns the address of the agent that requests currently go to.
@@ -103,9 +103,9 @@ func (a *App) AgentURL() string {
 	return a.Target.URL
 }
 
-// meansOneAgent reports whether a command acts on "the agent you are connected to". Such a command goes to the first
-// address only: after a failover it would drain or remove another machine.
-func meansOneAgent(cmd *cobra.Command) bool {
+// targetsConnectedAgent reports whether cmd acts on the agent that it connects to. Such a command uses only the first
+// address, because after a failover it would drain or remove a different node.
+func targetsConnectedAgent(cmd *cobra.Command) bool {
 	if cmd == nil {
 		return false
 	}
@@ -152,7 +152,7 @@ func ParseAddresses(list string, secure bool) ([]string, error) {
 		}
 	}
 	if len(urls) == 0 {
-		return nil, errors.New("there is no address: give one as https://host:port")
+		return nil, errors.New("no address given: expected https://host:port")
 	}
 	return urls, nil
 }
@@ -171,10 +171,12 @@ func (a *App) contextApplies() bool {
 	if a.Context.Address == "" || a.Target.URL == a.Context.Address {
 		return true
 	}
-	asked, err := ParseAddresses(a.Target.URL, a.impliesTLS())
-	own, _ := ParseAddresses(a.Context.Address, false) // none for a socket
-	known := slices.Concat(own, a.Context.Servers)
-	return err == nil && !slices.ContainsFunc(asked, func(addr string) bool { return !slices.Contains(known, addr) })
+	requested, err := ParseAddresses(a.Target.URL, a.impliesTLS())
+	saved, _ := ParseAddresses(a.Context.Address, false) // empty for a socket address
+	known := slices.Concat(saved, a.Context.Servers)
+	return err == nil && !slices.ContainsFunc(requested, func(addr string) bool {
+		return !slices.Contains(known, addr)
+	})
 }
 
 // CurrentToken returns the token to send. A context's token is sent only to the servers of that context.
@@ -186,8 +188,9 @@ func (a *App) CurrentToken() string {
 	return strings.TrimSpace(token) // a secret that was stored from a file often ends with a newline
 }
 
-// askedServerName is the name that the certificate must have instead of the address's host, "" for none.
-func (a *App) askedServerName() string {
+// expectedServerName returns the name to verify in the certificate instead of the address's host, or "" if none is
+// configured.
+func (a *App) expectedServerName() string {
 	name := cmp.Or(a.ServerName, a.Env("TLS_SERVER_NAME"))
 	if name == "" && a.contextApplies() {
 		return a.Context.ServerName

@@ -14,11 +14,11 @@ import (
 	"github.com/drover-io/drover/internal/clienttls"
 )
 
-// maxCAFile bounds a file of CA certificates, in bytes. A bundle of all public CAs has about 250 KiB.
-const maxCAFile = 4 << 20
+// maxCAFileSize limits the size of a CA file, in bytes. A bundle of all public CAs is about 250 KiB.
+const maxCAFileSize = 4 << 20
 
-// printCAAdvice says where a CA certificate comes from.
-const printCAAdvice = "`sudo drover operator ca cert` on a server prints the cluster's CA certificate"
+// printCAHint tells the user how to obtain the CA certificate.
+const printCAHint = "Run `sudo drover operator ca cert` on a server to print the cluster's CA certificate"
 
 // TrustedCA is the set of CAs whose certificates a command accepts.
 type TrustedCA struct {
@@ -28,7 +28,8 @@ type TrustedCA struct {
 	Explicit bool   // set by a flag or an environment variable
 }
 
-// chooseCA applies the precedence: flags, the environment, the context, this machine's CAs.
+// chooseCA returns the CAs to trust. The order of precedence is flags, the environment, the context and the system's
+// CAs.
 func (a *App) chooseCA(addrs []string) (TrustedCA, error) {
 	secure := slices.ContainsFunc(addrs, func(addr string) bool { return strings.HasPrefix(addr, "https:") })
 	ca, err := a.ExplicitCA(secure)
@@ -69,26 +70,27 @@ func (a *App) ExplicitCA(env bool) (TrustedCA, error) {
 		}
 		certs, err := read(s.value)
 		if err != nil {
-			return TrustedCA{}, fmt.Errorf("%s: %w\n  %s", s.from, err, printCAAdvice)
+			return TrustedCA{}, fmt.Errorf("%s: %w\n  %s", s.from, err, printCAHint)
 		}
 		return TrustedCA{Certs: certs, Source: s.from, Explicit: true}, nil
 	}
 	return TrustedCA{}, nil
 }
 
-// readCA reads the certificates in a file, or in the value itself: CI systems keep them in variables.
+// readCA parses the certificates in the file named by value. The value may also be the PEM text itself, as CI systems
+// store it in environment variables.
 func (a *App) readCA(value string) ([]*x509.Certificate, error) {
 	if clienttls.IsPEM(value) {
 		return clienttls.Parse([]byte(value))
 	}
-	const longestName = 255
-	if len(filepath.Base(value)) > longestName || strings.Contains(value, "\n") {
-		return nil, errors.New("the value is neither a file name nor a certificate in PEM")
+	const maxNameLen = 255
+	if len(filepath.Base(value)) > maxNameLen || strings.Contains(value, "\n") {
+		return nil, errors.New("the value is neither a file name nor a PEM certificate")
 	}
-	data, err := a.ReadInput(value, maxCAFile)
-	var failed *fs.PathError
-	if errors.As(err, &failed) {
-		return nil, fmt.Errorf("cannot read %s: %w", value, failed.Err)
+	data, err := a.ReadInput(value, maxCAFileSize)
+	var pathErr *fs.PathError
+	if errors.As(err, &pathErr) {
+		return nil, fmt.Errorf("cannot read %s: %w", value, pathErr.Err)
 	}
 	if err != nil {
 		return nil, err

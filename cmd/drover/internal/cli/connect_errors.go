@@ -14,34 +14,35 @@ import (
 	"github.com/drover-io/drover/trust"
 )
 
-// explainConnection formats an error of several servers or of a certificate; "" for any other.
+// explainConnection formats a certificate error or a failure of all servers. It returns "" for other errors.
 func (a *App) explainConnection(err error) string {
-	next := a.certificateAdvice(err)
-	var all *failover.Error
-	if !errors.As(err, &all) || len(all.Failures) < 2 {
-		if next == "" {
+	hint := a.certificateHint(err)
+	var failoverErr *failover.Error
+	if !errors.As(err, &failoverErr) || len(failoverErr.Failures) < 2 {
+		if hint == "" {
 			return ""
 		}
 		return fmt.Sprintf("cannot verify the certificate of %s (%s): %s\n  %s", a.Target.URL, a.Target.Source,
-			certificateError(err), next)
+			certificateError(err), hint)
 	}
-	text := fmt.Sprintf("none of the %d servers of %s can be used", len(all.Failures), a.Target.Source)
-	for _, f := range all.Failures {
+	text := fmt.Sprintf("none of the %d servers of %s is available", len(failoverErr.Failures), a.Target.Source)
+	for _, f := range failoverErr.Failures {
 		text += fmt.Sprintf("\n    %s: %s", f.Addr, certificateError(f.Err))
 	}
 	switch {
-	case next != "":
+	case hint != "":
 	case a.Target.context:
-		next = "Check the network. If all servers were replaced, name a new one: drover context set " + a.Context.Name +
+		hint = "Check the network. If all servers were replaced, set a new address: drover context set " +
+			a.Context.Name +
 			" --address <URL>"
 	default:
-		next = "Check the network and the addresses"
+		hint = "Check the network and the addresses"
 	}
-	return text + "\n  " + next
+	return text + "\n  " + hint
 }
 
-// missingPort is the advice for an unreachable address that has no port; "" for any other.
-func missingPort(addr string) string {
+// missingPortHint returns a hint if addr has no port, or "" otherwise.
+func missingPortHint(addr string) string {
 	u, err := url.Parse(addr)
 	if err != nil || u.Hostname() == "" || u.Port() != "" || u.Scheme != "http" && u.Scheme != "https" {
 		return ""
@@ -51,13 +52,15 @@ func missingPort(addr string) string {
 		port, u.Scheme, u.Host, port)
 }
 
-// fromOlderAgent reports whether an agent does not know a path or a field that a command sent.
+// fromOlderAgent reports whether the agent rejected a request because of an unknown path or field. The prefixes must
+// match the messages of released agents.
 func fromOlderAgent(e *api.Error) bool {
 	return e.Code == api.CodeNoRoute && strings.HasPrefix(e.Message, "there is no path ") ||
 		e.Code == api.CodeInvalid && e.Next == "" && strings.HasPrefix(e.Message, "the body has an unknown field ")
 }
 
-// certificateError is the x509 error in err, without the details of signatures that do not match; else err.
+// certificateError returns the message of the x509 error in err, without details of mismatched signatures. For other
+// errors it returns err's message.
 func certificateError(err error) string {
 	var name x509.HostnameError
 	var invalid x509.CertificateInvalidError
@@ -77,8 +80,8 @@ func IsUnknownCA(err error) bool {
 	return errors.As(err, &x509.UnknownAuthorityError{}) || errors.As(err, &x509.SystemRootsError{})
 }
 
-// certificateAdvice says what to do about a certificate that was refused; "" for other errors.
-func (a *App) certificateAdvice(err error) string {
+// certificateHint returns a hint for a rejected certificate, or "" for other errors.
+func (a *App) certificateHint(err error) string {
 	if a.Conn == nil {
 		return ""
 	}
@@ -86,14 +89,15 @@ func (a *App) certificateAdvice(err error) string {
 	var invalid x509.CertificateInvalidError
 	switch ca := a.Conn.CA; {
 	case IsUnknownCA(err) && ca.Source == "":
-		return printCAAdvice + ".\n  Name that file with --ca-cert or DROVER_CACERT, or use `drover login`"
+		return printCAHint + ".\n  Pass that file with --ca-cert or DROVER_CACERT, or use `drover login`"
 	case IsUnknownCA(err):
-		fix := "Replace the one in " + ca.Source + " with it"
+		fix := "Replace the certificate in " + ca.Source + " with that output"
 		if !ca.Explicit {
 			fix = "Save it with: drover context set " + a.Context.Name + " --ca-cert <file>"
 		}
-		return "The CA certificate in " + ca.Source + " is another cluster's, or was revoked by " +
-			"`drover operator ca rotate --distrust`.\n  " + printCAAdvice + ".\n  " + fix
+		return "The CA certificate in " + ca.Source +
+			" belongs to another cluster, or was revoked by `drover operator ca rotate --distrust`.\n  " +
+			printCAHint + ".\n  " + fix
 	case errors.As(err, &name):
 		text := "Use one of the certificate's names in the address, or set it with --tls-server-name or " +
 			"DROVER_TLS_SERVER_NAME"
@@ -102,9 +106,9 @@ func (a *App) certificateAdvice(err error) string {
 		}
 		return text
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
-		return "Check the clocks of this machine and of the server, and `drover health` on a server"
+		return "Check the clocks of this machine and the server, and run `drover health` on a server"
 	case errors.As(err, &invalid):
-		return "Check that --ca-cert or DROVER_CACERT names the CA certificate: " + printCAAdvice
+		return "Check that --ca-cert or DROVER_CACERT points to the CA certificate. " + printCAHint
 	}
 	return ""
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// The errors are those of a released agent to `acl token renew` and `invite --token-ttl`.
+// The test cases are the responses of a released agent to `acl token renew` and `invite --token-ttl`.
 func TestOlderAgentIsExplained(t *testing.T) {
 	a := NewApp(strings.NewReader(""), io.Discard, io.Discard)
 	for err, older := range map[*api.Error]bool{

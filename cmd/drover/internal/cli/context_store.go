@@ -13,35 +13,36 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/atomicfile"
 	"github.com/drover-io/drover/internal/nearest"
 )
 
 // SavedContext holds the saved settings for connecting to a cluster.
 type SavedContext struct {
-	Name      string `json:"-"` // of its file
+	Name      string `json:"-"` // taken from the file name
 	Address   string `json:"address,omitempty"`
 	Token     string `json:"token,omitempty"`
 	Namespace string `json:"namespace,omitempty"`
 	Region    string `json:"region,omitempty"`
-	Authority string `json:"authority,omitempty"` // the only CAs that are trusted, as PEM; "" for this machine's
+	Authority string `json:"authority,omitempty"` // PEM of the only trusted CAs; "" for the system's CAs
 	// ServerName is expected in the certificate instead of the host of Address.
 	ServerName string `json:"tls_server_name,omitempty"`
 
-	// What commands have learned from the cluster.
+	// The remaining fields are discovered from the cluster.
 	Servers    []string `json:"servers,omitempty"`
-	LastServer string   `json:"last_server,omitempty"` // is tried first
+	LastServer string   `json:"last_server,omitempty"` // tried first
 	ClusterID  string   `json:"cluster_id,omitempty"`
-	ClusterCA  string   `json:"cluster_ca,omitempty"` // without Authority: trusted in addition to this machine's CAs
+	ClusterCA  string   `json:"cluster_ca,omitempty"` // if Authority is empty, trusted in addition to the system's CAs
 }
 
-// contextName is what a context may be called: the name is that of a file.
-var contextName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
+// contextNamePattern matches valid context names, which are used as file names.
+var contextNamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
 
 const (
-	// contextEnding is the extension of context files.
-	contextEnding = ".json"
+	// contextExt is the extension of context files.
+	contextExt = ".json"
 	// MaxContextFileSize limits the size of a context file, in bytes.
-	MaxContextFileSize = 2 * maxCAFile
+	MaxContextFileSize = 2 * maxCAFileSize
 )
 
 // ConfigDir returns the user's configuration directory, or "" if the environment does not define one.
@@ -57,14 +58,14 @@ func (a *App) ConfigDir() string {
 
 // ContextPath returns the path of the file that stores the named context.
 func (a *App) ContextPath(name string) (string, error) {
-	if !contextName.MatchString(name) {
+	if !contextNamePattern.MatchString(name) {
 		return "", fmt.Errorf("invalid context name %q: use up to 63 letters, digits, '.', '_' and '-'", name)
 	}
 	dir := a.ConfigDir()
 	if dir == "" {
 		return "", errors.New("cannot locate contexts: neither HOME nor XDG_CONFIG_HOME is set")
 	}
-	return filepath.Join(dir, "contexts", name+contextEnding), nil
+	return filepath.Join(dir, "contexts", name+contextExt), nil
 }
 
 // ContextNames returns the sorted names of the saved contexts.
@@ -81,7 +82,7 @@ func (a *App) ContextNames() ([]string, error) {
 	}
 	var names []string
 	for _, e := range entries {
-		if name, ok := strings.CutSuffix(e.Name(), contextEnding); ok && contextName.MatchString(name) {
+		if name, ok := strings.CutSuffix(e.Name(), contextExt); ok && contextNamePattern.MatchString(name) {
 			names = append(names, name)
 		}
 	}
@@ -116,14 +117,14 @@ func (a *App) ContextNotFound(name string) error {
 	if err != nil {
 		return err
 	}
-	next := "`drover context list` lists them"
+	next := "list contexts with `drover context list`"
 	switch near := nearest.Name(name, names); {
 	case len(names) == 0:
 		next = fmt.Sprintf("create it with `drover context set %s --address <URL>`", name)
 	case near != "":
 		next = "did you mean " + near + "?"
 	}
-	return fmt.Errorf("there is no context %q\n  %s", name, humanize.UpperFirst(next))
+	return fmt.Errorf("context %q does not exist\n  %s", name, humanize.UpperFirst(next))
 }
 
 // WriteContext saves a context.
@@ -136,7 +137,8 @@ func (a *App) WriteContext(c SavedContext) error {
 	if err != nil {
 		return err
 	}
-	if target, err := filepath.EvalSymlinks(path); err == nil { // a link into a directory of dotfiles stays one
+	// preserve a symlink, such as one into a dotfiles directory
+	if target, err := filepath.EvalSymlinks(path); err == nil {
 		path = target
 	}
 	return WritePrivateFile(path, append(data, '\n'))
@@ -147,18 +149,7 @@ func WritePrivateFile(path string, data []byte) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), ".new-*") // with mode 0600
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return nil
+	return atomicfile.Write(path, data, atomicfile.Options{Sync: true, Concurrent: true})
 }
 
 // CurrentContext returns the name set by `context use`, or "" if there is none.
@@ -191,7 +182,7 @@ func (a *App) SetCurrentContext(name string) error {
 // ActiveContextName returns the context selected by a flag, the environment or `context use`, or "" if there is
 // none.
 func (a *App) ActiveContextName() (string, error) {
-	if name := cmp.Or(a.useContext, a.Env("CONTEXT")); name != "" {
+	if name := cmp.Or(a.contextName, a.Env("CONTEXT")); name != "" {
 		return name, nil
 	}
 	return a.CurrentContext()

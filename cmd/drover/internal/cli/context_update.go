@@ -19,8 +19,8 @@ import (
 	"github.com/drover-io/drover/trust"
 )
 
-// lockWait bounds the wait for another command that is changing a context.
-const lockWait = 2 * time.Second
+// lockTimeout limits the wait for another command that is modifying a context.
+const lockTimeout = 2 * time.Second
 
 // LockContexts keeps other commands from changing contexts until unlock is called. Readers need no lock, because
 // files are replaced atomically. On a file system that does not support locks, it proceeds without one.
@@ -32,14 +32,14 @@ func (a *App) LockContexts() (unlock func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	unlock = func() { _ = dir.Close() } // only read
-	for began := time.Now(); time.Since(began) < lockWait; time.Sleep(5 * time.Millisecond) {
+	unlock = func() { _ = dir.Close() } // read-only
+	for start := time.Now(); time.Since(start) < lockTimeout; time.Sleep(5 * time.Millisecond) {
 		if err := syscall.Flock(int(dir.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); !errors.Is(err, syscall.EWOULDBLOCK) {
 			return unlock, nil
 		}
 	}
 	unlock()
-	return nil, errors.New("another drover command is changing the contexts; try again")
+	return nil, errors.New("another drover command is modifying the contexts; try again")
 }
 
 // UpdateContext applies change to a saved context. It skips a file that is read-only or belongs to another user, as
@@ -73,31 +73,32 @@ func (a *App) UpdateContext(name string, change func(*SavedContext)) error {
 	return a.WriteContext(c)
 }
 
-// contextLearner returns the function that saves the selected server, and what it announced, in the context in use.
-func (a *App) contextLearner(conn *Connection) func(addr string, info *api.AccessInfo) {
+// contextUpdater returns a callback that saves the selected server, and the addresses and CA that it announced, in the
+// active context.
+func (a *App) contextUpdater(conn *Connection) func(addr string, info *api.AccessInfo) {
 	known := a.Context
 	return func(addr string, info *api.AccessInfo) {
-		learn := func(c *SavedContext) {
+		update := func(c *SavedContext) {
 			if c.Address != known.Address || c.Authority != known.Authority {
-				return // another command has changed it
+				return // another command has modified the context
 			}
-			// With another CA from a flag or a variable, the context's own has not verified this server.
+			// If a flag or the environment supplied the CA, the context's CA has not verified this server, so keep it.
 			c.UpdateServers(addr, info)
 			if info != nil && !conn.CA.Explicit {
 				c.UpdateCA(info.CACert)
 			}
 		}
-		now := known
-		learn(&now)
-		if reflect.DeepEqual(now, known) {
+		updated := known
+		update(&updated)
+		if reflect.DeepEqual(updated, known) {
 			return
 		}
-		if certs, err := clienttls.Parse([]byte(cmp.Or(now.Authority, now.ClusterCA))); err == nil &&
+		if certs, err := clienttls.Parse([]byte(cmp.Or(updated.Authority, updated.ClusterCA))); err == nil &&
 			!conn.CA.Explicit {
 			conn.Verifier.Trust(certs, conn.CA.System)
 		}
-		_ = a.UpdateContext(known.Name, learn) // a context that cannot be written works with what it has
-		known = now
+		_ = a.UpdateContext(known.Name, update) // best effort: a read-only context is still usable
+		known = updated
 	}
 }
 
@@ -120,7 +121,7 @@ func (c *SavedContext) UpdateCA(text string) {
 		c.ClusterCA = text
 		return
 	}
-	pinned, _ := clienttls.Parse([]byte(c.Authority)) // none if it is damaged
+	pinned, _ := clienttls.Parse([]byte(c.Authority)) // empty if the PEM is invalid
 	if slices.ContainsFunc(pinned, trust.IsAuthority) {
 		c.Authority = clienttls.Encode(slices.DeleteFunc(pinned, trust.IsAuthority)) + text
 	}
@@ -128,8 +129,8 @@ func (c *SavedContext) UpdateCA(text string) {
 
 // Trusts reports whether the context contains any of the CAs, comparing their public keys.
 func (c *SavedContext) Trusts(cas []*x509.Certificate) bool {
-	own, _ := clienttls.Parse([]byte(cmp.Or(c.Authority, c.ClusterCA))) // none if there is none
-	return slices.ContainsFunc(own, func(x *x509.Certificate) bool {
+	trusted, _ := clienttls.Parse([]byte(cmp.Or(c.Authority, c.ClusterCA))) // empty if the context has no CA
+	return slices.ContainsFunc(trusted, func(x *x509.Certificate) bool {
 		return slices.ContainsFunc(cas, func(y *x509.Certificate) bool {
 			return bytes.Equal(x.RawSubjectPublicKeyInfo, y.RawSubjectPublicKeyInfo)
 		})

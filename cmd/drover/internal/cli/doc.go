@@ -1,5 +1,5 @@
-// Package cli provides what all drover commands share: global flags, the connection to an agent, saved contexts,
-// output formats, queries, shell completion and error reporting.
+// Package cli provides the code that all drover commands share: global flags, the connection to an agent, saved
+// contexts, output formats, queries, shell completion and error reporting.
 //
 // A command prints to App.Out and App.Err, which escape control characters, and returns errors, which package main
 // turns into exit codes. It is built from these parts:

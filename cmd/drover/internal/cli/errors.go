@@ -18,72 +18,73 @@ import (
 func FormatError(a *App, err error) string {
 	var e *api.Error
 	if !errors.As(err, &e) {
-		return exclusive(err.Error())
+		return rewriteExclusiveFlagsError(err.Error())
 	}
 	if text := a.explainConnection(err); text != "" && e.Code == api.CodeUnreachable {
 		return strings.Replace(err.Error(), e.Error(), text, 1)
 	}
-	text := strings.Replace(err.Error(), e.Error(), e.Message, 1) // with what was said around it, without the advice
+	text := strings.Replace(err.Error(), e.Error(), e.Message, 1) // keep the wrapping text, drop the hint
 	if url := a.Target.URL; url != "" && strings.Contains(e.Message, url) {
 		text = strings.Replace(text, url, fmt.Sprintf("%s (%s)", url, a.Target.Source), 1)
 	}
-	if next := advice(a, e); next != "" {
+	if next := errorHint(a, e); next != "" {
 		text += "\n  " + humanize.UpperFirst(next)
 	}
 	return text
 }
 
-// exclusive says in fewer words than cobra that flags exclude each other.
-func exclusive(text string) string {
+// rewriteExclusiveFlagsError shortens cobra's error for mutually exclusive flags. Other messages are returned
+// unchanged.
+func rewriteExclusiveFlagsError(text string) string {
 	_, given, found := strings.Cut(text, "none of the others can be; [")
 	if !found {
 		return text
 	}
 	flags := strings.Fields(strings.TrimSuffix(given, "] were all set"))
-	return "--" + strings.Join(flags, " and --") + " exclude each other"
+	return "--" + strings.Join(flags, " and --") + " cannot be used together"
 }
 
-// advice is what to do about an API error, in terms of commands.
-func advice(a *App, e *api.Error) string {
+// errorHint returns the suggested next step for an API error, phrased for command line users.
+func errorHint(a *App, e *api.Error) string {
 	switch {
 	case strings.Contains(e.Message, "HTTP response to HTTPS client"):
-		return "this agent has no TLS: write http:// instead of https://"
+		return "this agent does not use TLS: use http:// instead of https://"
 	case e.Code == api.CodeUnreachable && a.Target.URL != "" && strings.Contains(e.Message, a.Target.URL):
-		return cmp.Or(missingPort(a.Target.URL), a.Target.Hint)
+		return cmp.Or(missingPortHint(a.Target.URL), a.Target.Hint)
 	case fromOlderAgent(e) && (a.Cmd == nil || a.Cmd.CommandPath() != "drover operator api"):
-		return "the agent probably runs an older version than this command, without this feature: upgrade the agent"
+		return "the agent probably runs an older version that lacks this feature: upgrade the agent"
 	case e.Code == api.CodeUnknownOutcome:
-		return "check whether it took effect before you try again"
+		return "check whether the change was applied before you retry"
 	case e.Code == api.CodeNotFound && a.CurrentNamespace() != "" && a.CurrentNamespace() != api.AllNamespaces &&
-		!strings.HasSuffix(e.Next, " -A`"): // it says already how to look everywhere
+		!strings.HasSuffix(e.Next, " -A`"): // the hint already suggests all namespaces
 		return strings.TrimSpace(e.Next + fmt.Sprintf(" (searched namespace %q; use --namespace '*' for all)",
 			a.CurrentNamespace()))
 	}
-	next, _, _ := strings.Cut(e.Next, " or GET /v1/") // who has the command needs no path
+	next, _, _ := strings.Cut(e.Next, " or GET /v1/") // drop the API path; the command is enough
 	return next
 }
 
 // UnknownCommandError returns the error for a word that is not a subcommand of cmd.
 func UnknownCommandError(cmd *cobra.Command, word string) error {
 	var names []string
-	means := map[string]string{}
+	suggestions := map[string]string{}
 	for _, sub := range cmd.Commands() {
 		if sub.Hidden {
 			continue
 		}
 		names = append(names, sub.Name())
-		for _, habit := range sub.SuggestFor {
-			means[habit] = sub.Name()
+		for _, alias := range sub.SuggestFor {
+			suggestions[alias] = sub.Name()
 		}
 	}
 	text := fmt.Sprintf("`%s` has no command %q", cmd.CommandPath(), word)
-	near := means[word]
-	instead := cmp.Or(ForeignCommands()[cmd.Name()+" "+word], ForeignCommands()[word])
-	if near == "" && instead != "" {
-		return ExitError{fmt.Errorf("%s\n  %s", text, humanize.UpperFirst(instead)), ExitUnknownCommand}
+	near := suggestions[word]
+	foreignHint := cmp.Or(ForeignCommands()[cmd.Name()+" "+word], ForeignCommands()[word])
+	if near == "" && foreignHint != "" {
+		return ExitError{fmt.Errorf("%s\n  %s", text, humanize.UpperFirst(foreignHint)), ExitUnknownCommand}
 	}
-	if same := namesakes(cmd, word); near == "" && len(same) > 0 {
-		text += fmt.Sprintf("; did you mean %s?", strings.Join(same, " or "))
+	if matches := commandsNamed(cmd, word); near == "" && len(matches) > 0 {
+		text += fmt.Sprintf("; did you mean %s?", strings.Join(matches, " or "))
 	} else if near = cmp.Or(near, nearest.Name(word, names)); near != "" {
 		text += fmt.Sprintf("; did you mean `%s %s`?", cmd.CommandPath(), near)
 	}
@@ -96,7 +97,7 @@ func FlagError(cmd *cobra.Command, err error) error {
 	if errors.As(err, &invalid) {
 		f := invalid.GetFlag()
 		want := map[string]string{
-			"int": "a whole number", "int64": "a whole number", "uint64": "a whole number, 0 or more",
+			"int": "an integer", "int64": "an integer", "uint64": "a non-negative integer",
 			"bool":     "true or false",
 			"duration": "a duration such as 30s or 5m",
 		}[f.Value.Type()]
@@ -111,7 +112,7 @@ func FlagError(cmd *cobra.Command, err error) error {
 		return fmt.Errorf("%w\n  See `%s --help`", err, cmd.CommandPath())
 	}
 	if words := cmd.Flags().Args(); cmd.Annotations[AnnotationGroup] != "" && len(words) > 0 {
-		return UnknownCommandError(cmd, words[0]) // a flag of a command that there is not
+		return UnknownCommandError(cmd, words[0]) // the flag belongs to an unknown subcommand
 	}
 	name := unknown.GetSpecifiedName()
 	var names []string
@@ -127,20 +128,20 @@ func FlagError(cmd *cobra.Command, err error) error {
 }
 
 // RangeArgs returns a validator for the number of positional arguments.
-func RangeArgs(least, most int) cobra.PositionalArgs {
+func RangeArgs(minArgs, maxArgs int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		switch {
-		case len(args) < least:
+		case len(args) < minArgs:
 			line := strings.TrimSuffix(cmd.UseLine(), " [flags]")
 			return fmt.Errorf("missing argument, usage: %s\n  See `%s --help`", line, cmd.CommandPath())
-		case len(args) > most && most == 0:
+		case len(args) > maxArgs && maxArgs == 0:
 			return fmt.Errorf("`%s` takes no arguments, got %q\n  See `%s --help`",
 				cmd.CommandPath(), args[0], cmd.CommandPath())
-		case len(args) > most:
-			return fmt.Errorf("`%s` takes at most %s, got %q too\n  See `%s --help`",
-				cmd.CommandPath(), humanize.Plural(most, "argument"), args[most], cmd.CommandPath())
-		case len(args) > 0 && args[0] == "": // everything begins with it
-			return fmt.Errorf("the first argument is empty; is a variable of the shell unset?\n  See `%s --help`",
+		case len(args) > maxArgs:
+			return fmt.Errorf("`%s` takes at most %s, got extra argument %q\n  See `%s --help`",
+				cmd.CommandPath(), humanize.Plural(maxArgs, "argument"), args[maxArgs], cmd.CommandPath())
+		case len(args) > 0 && args[0] == "": // an empty prefix would match everything
+			return fmt.Errorf("the first argument is empty; is a shell variable unset?\n  See `%s --help`",
 				cmd.CommandPath())
 		}
 		return nil

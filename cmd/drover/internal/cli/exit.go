@@ -2,10 +2,10 @@ package cli
 
 import "fmt"
 
-// Exit codes that every command may have.
+// Exit codes common to all commands.
 const (
 	ExitFailure        = 1
-	ExitUnknownCommand = 127 // there is no such command
+	ExitUnknownCommand = 127 // the command does not exist
 	ExitInterrupted    = 130
 )
 

@@ -7,8 +7,9 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// IsUpgradePending reports whether the cluster rejected a request that it will support once all servers are
-// upgraded. Commands that exist in older versions must keep working until then.
+// IsUpgradePending reports whether the cluster rejected a request that it will support once all servers are upgraded.
+// Commands that exist in older versions must keep working until then. The matched text is sent by released agents and
+// must not change.
 func IsUpgradePending(err error) bool {
 	var e *api.Error
 	return errors.As(err, &e) &&

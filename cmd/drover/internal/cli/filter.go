@@ -12,7 +12,8 @@ import (
 func (r *Query) AddListFilterFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&r.filter, "filter", "",
 		"list only items that match an `expression`: 'Status == \"running\"'")
-	cmd.Flags().StringVar(&r.Sort, "sort", "", "order by `fields`, with a minus the greatest first: Type,-Priority")
+	cmd.Flags().StringVar(&r.Sort, "sort", "",
+		"sort by `fields`; prefix a field with - for descending order: Type,-Priority")
 }
 
 // AddFilterFlags adds --filter and --sort to a command that either lists items or shows one. The flags are rejected
@@ -22,10 +23,10 @@ func (r *Query) AddFilterFlags(cmd *cobra.Command) {
 	show := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if r.filter != "" && len(args) > 0 {
-			return fmt.Errorf("use either --filter or %q, not both: --filter is for lists", args[0])
+			return fmt.Errorf("use either --filter or %q, not both: --filter only applies to lists", args[0])
 		}
 		if r.Sort != "" && len(args) > 0 {
-			return fmt.Errorf("use either --sort or %q, not both: --sort is for lists", args[0])
+			return fmt.Errorf("use either --sort or %q, not both: --sort only applies to lists", args[0])
 		}
 		return show(cmd, args)
 	}

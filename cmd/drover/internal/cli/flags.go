@@ -15,13 +15,13 @@ import (
 // that the error shows all of it.
 func NormalizeArgs(root *cobra.Command, args []string) []string {
 	if len(args) > 0 && strings.HasPrefix(args[0], cobra.ShellCompRequestCmd) {
-		return args // the shell asks about a line that is being written
+		return args // a completion request for an incomplete command line
 	}
-	flags := flagsOf(root, args)
+	flags := flagsFor(root, args)
 	out := make([]string, 0, len(args))
 	for i := 0; i < len(args); i++ {
 		arg := args[i]
-		if arg == "--" || i == flags.ends {
+		if arg == "--" || i == flags.stopAt {
 			return append(out, args[i:]...)
 		}
 		name, _, hasValue := strings.Cut(strings.TrimLeft(arg, "-"), "=")
@@ -29,28 +29,28 @@ func NormalizeArgs(root *cobra.Command, args []string) []string {
 			out = append(out, arg)
 			continue
 		}
-		if !strings.HasPrefix(arg, "--") && len(name) > 1 && flags.long(name) {
-			arg = "-" + flags.meant(arg, name)
+		if !strings.HasPrefix(arg, "--") && len(name) > 1 && flags.isLong(name) {
+			arg = "-" + flags.resolveAlias(arg, name)
 		}
 		out = append(out, arg)
-		if f := flags.of(arg, name); f != nil && f.NoOptDefVal == "" && !hasValue && i+1 < len(args) {
+		if f := flags.lookup(arg, name); f != nil && f.NoOptDefVal == "" && !hasValue && i+1 < len(args) {
 			i++
-			out = append(out, args[i]) // its value, whatever it looks like
+			out = append(out, args[i]) // the flag's value, even if it starts with a dash
 		}
 	}
 	return out
 }
 
-// flagWords are the flags that a command line may have.
-type flagWords struct {
-	set  *pflag.FlagSet
-	ends int // position of the argument that ends them; -1 for none
+// commandFlags holds the flags that are valid on a command line.
+type commandFlags struct {
+	set    *pflag.FlagSet
+	stopAt int // index of the argument at which flag parsing stops, or -1
 }
 
-// flagsOf are the flags of the command that a command line names, and the global ones.
-func flagsOf(root *cobra.Command, args []string) flagWords {
+// flagsFor returns the flags of the command that args select, including the global flags.
+func flagsFor(root *cobra.Command, args []string) commandFlags {
 	cmd := root
-	flags := flagWords{AllFlags(root, cmd), -1}
+	flags := commandFlags{AllFlags(root, cmd), -1}
 	for i := 0; i < len(args) && args[i] != "--"; i++ {
 		name, _, hasValue := strings.Cut(strings.TrimLeft(args[i], "-"), "=")
 		if strings.HasPrefix(args[i], "-") {
@@ -66,12 +66,12 @@ func flagsOf(root *cobra.Command, args []string) flagWords {
 		sub := Subcommand(cmd, args[i])
 		if sub == nil {
 			if cmd.Annotations[AnnotationVerbatim] != "" {
-				flags.ends = i
+				flags.stopAt = i
 			}
 			break
 		}
 		cmd = sub
-		flags = flagWords{AllFlags(root, cmd), -1}
+		flags = commandFlags{AllFlags(root, cmd), -1}
 	}
 	return flags
 }
@@ -96,29 +96,30 @@ func Subcommand(cmd *cobra.Command, name string) *cobra.Command {
 	return nil
 }
 
-// long reports whether a word after one dash is meant as a long flag.
-func (f flagWords) long(name string) bool {
+// isLong reports whether name, given with a single dash, is meant as a long flag.
+func (f commandFlags) isLong(name string) bool {
 	if f.set.Lookup(name) != nil {
 		return true
 	}
 	if f.set.ShorthandLookup(name[:1]) == nil {
-		return true // an unknown flag, whole
+		return true // an unknown flag; report its full name
 	}
 	var names []string
 	f.set.VisitAll(func(x *pflag.Flag) { names = append(names, x.Name) })
-	return len(name) > 3 && nearest.Name(name, names) != "" // -tial is no template "ial"
+	return len(name) > 3 && nearest.Name(name, names) != "" // -tial is a typo of --tail, not -t with the value "ial"
 }
 
-// meant is an argument with the flag that is meant by one dash: -json is the format of a job file where there is one.
-func (f flagWords) meant(arg, name string) string {
+// resolveAlias rewrites a single-dash -json to JSONInputFlag on commands that have that flag.
+func (f commandFlags) resolveAlias(arg, name string) string {
 	if name == "json" && f.set.Lookup(JSONInputFlag) != nil {
 		return strings.Replace(arg, name, JSONInputFlag, 1)
 	}
 	return arg
 }
 
-// of finds the flag of an argument, nil for none. Combined short flags contain their value.
-func (f flagWords) of(arg, name string) *pflag.Flag {
+// lookup returns the flag for arg, or nil if there is none. It returns nil for combined short flags, which include
+// their value.
+func (f commandFlags) lookup(arg, name string) *pflag.Flag {
 	switch {
 	case strings.HasPrefix(arg, "--"):
 		return f.set.Lookup(name)
@@ -131,14 +132,14 @@ func (f flagWords) of(arg, name string) *pflag.Flag {
 // OptionalUint is a numeric flag that distinguishes 0 from unset. Value is nil if the flag is not set.
 type OptionalUint struct{ Value *uint64 }
 
-// Set reads the flag's value.
+// Set implements pflag.Value.
 func (o *OptionalUint) Set(text string) error {
 	n, err := strconv.ParseUint(text, 10, 64)
 	o.Value = &n
 	return err
 }
 
-// String is the flag's value.
+// String implements pflag.Value.
 func (o *OptionalUint) String() string {
 	if o.Value == nil {
 		return ""
@@ -146,7 +147,7 @@ func (o *OptionalUint) String() string {
 	return strconv.FormatUint(*o.Value, 10)
 }
 
-// Type is the flag's type for error messages.
+// Type implements pflag.Value.
 func (o *OptionalUint) Type() string { return "uint64" }
 
 // Or returns the value of the flag, or n if the flag is not set.
@@ -157,6 +158,6 @@ func (o *OptionalUint) Or(n uint64) uint64 {
 	return *o.Value
 }
 
-// JSONInputFlag is the flag that a single-dash -json stands for, as in Nomad, on commands where --json selects the
+// JSONInputFlag is the flag that a single-dash -json selects, as in Nomad, on commands where --json selects the
 // output format.
 const JSONInputFlag = "json-input"

@@ -8,25 +8,25 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// ignored marks a flag that users of Nomad bring and that means nothing here. Its value says why.
-const ignored = "ignored"
+// annotationIgnored marks a Nomad flag that has no effect in Drover. The annotation's value is the reason.
+const annotationIgnored = "ignored"
 
-// nomadFlags are such flags with the reason; a "=" says that one has a value.
+// nomadFlags maps ignored Nomad flags to the reason. A trailing "=" marks a flag that takes a value.
 func nomadFlags() map[string]string {
 	const tls, consul, vault = "users are identified by tokens", "jobs do not use Consul", "jobs do not use Vault"
 	return map[string]string{
-		"authenticate": "the link logs in where it can",
-		"by-name":      "roles are known by their names",
-		"all-tasks":    "all running tasks are restarted unless you name one",
+		"authenticate": "the link logs you in automatically when possible",
+		"by-name":      "roles are always identified by name",
+		"all-tasks":    "all running tasks are restarted unless a task is specified",
 		"client-cert=": tls, "client-key=": tls,
 		"tls-skip-verify": "certificates are always verified; use --ca-cert",
 		"consul-token=":   consul, "consul-namespace=": consul, "vault-token=": vault, "vault-namespace=": vault,
-		"eval-priority=":    "the priority of the job counts",
-		"evals":             "there are no evaluations; see drover job why",
+		"eval-priority=":    "the job's priority is used",
+		"evals":             "Drover has no evaluations; see drover job why",
 		"global":            "a job belongs to one region",
-		"no-shutdown-delay": "a restart does not wait for the shutdown_delay",
-		"policy-override":   "there are no policies",
-		"short":             "the example is short",
+		"no-shutdown-delay": "a restart does not wait for shutdown_delay",
+		"policy-override":   "Drover has no Sentinel policies",
+		"short":             "the example is always short",
 		"stats":             "see drover alloc stats",
 		"ui":                "`drover ui` opens the web UI",
 	}
@@ -36,23 +36,23 @@ func nomadFlags() map[string]string {
 // warning.
 func AddIgnoredFlags(fs *pflag.FlagSet, names ...string) {
 	for _, name := range names {
-		why, isBool := nomadFlags()[name]
+		reason, isBool := nomadFlags()[name]
 		if isBool {
 			fs.Bool(name, false, "accepted for compatibility")
 		} else {
-			why = nomadFlags()[name+"="]
+			reason = nomadFlags()[name+"="]
 			fs.String(name, "", "accepted for compatibility")
 		}
 		_ = fs.MarkHidden(name)
-		_ = fs.SetAnnotation(name, ignored, []string{why}) // it exists
+		_ = fs.SetAnnotation(name, annotationIgnored, []string{reason}) // cannot fail: the flag is defined above
 	}
 }
 
-// warnIgnored names the flags of a command line that have no effect.
+// warnIgnored prints a warning for each ignored flag that was set.
 func (a *App) warnIgnored(cmd *cobra.Command) {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
-		if why := f.Annotations[ignored]; why != nil {
-			fmt.Fprintf(a.Err, "Warning: --%s has no effect: %s.\n", f.Name, strings.Join(why, ""))
+		if reason := f.Annotations[annotationIgnored]; reason != nil {
+			fmt.Fprintf(a.Err, "Warning: --%s has no effect: %s.\n", f.Name, strings.Join(reason, ""))
 		}
 	})
 }

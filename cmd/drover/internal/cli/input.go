@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// byteOrderMark is what some editors begin a file with.
+// byteOrderMark is written by some editors at the start of a file.
 const byteOrderMark = "\ufeff"
 
 // ReadInput reads at most limit bytes from a file, or from standard input if path is "-".
@@ -18,7 +18,7 @@ func (a *App) ReadInput(path string, limit int64) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		defer func() { _ = f.Close() }() // only read
+		defer func() { _ = f.Close() }() // read-only
 		in, name = f, path
 	}
 	data, err := io.ReadAll(io.LimitReader(in, limit+1))

@@ -19,7 +19,7 @@ import (
 func (a *App) ResolveJobForWrite(ctx context.Context, c *api.Client, name string) (api.JobListItem, error) {
 	job, err := c.FindJob(ctx, name, api.QueryOptions{})
 	if IsNotFound(err) {
-		if near, ok := misspelt(ctx, c, name); ok {
+		if near, ok := findSimilarJob(ctx, c, name); ok {
 			job, err = near, nil
 		}
 	}
@@ -29,11 +29,11 @@ func (a *App) ResolveJobForWrite(ctx context.Context, c *api.Client, name string
 	return job, a.ConfirmNearMatch("job", name, job.ID)
 }
 
-// misspelt finds the job whose name is almost this one, among the first that the cluster lists.
-func misspelt(ctx context.Context, c *api.Client, name string) (api.JobListItem, bool) {
+// findSimilarJob returns a job with a name similar to name. It considers only the first 1,000 jobs.
+func findSimilarJob(ctx context.Context, c *api.Client, name string) (api.JobListItem, bool) {
 	jobs, _, err := c.Jobs(ctx, api.QueryOptions{PerPage: 1000})
 	if err != nil {
-		return api.JobListItem{}, false // the error that there is says enough
+		return api.JobListItem{}, false // the caller reports its not-found error
 	}
 	var names []string
 	for _, j := range jobs {
@@ -50,19 +50,19 @@ func misspelt(ctx context.Context, c *api.Client, name string) (api.JobListItem,
 // terminal. It ignores --yes, which was given for the typed name only.
 func (a *App) ConfirmNearMatch(kind, typed, near string) error {
 	if IsTerminal(a.In) {
-		return a.Confirm(fmt.Sprintf("There is no %s %q. Did you mean %q?", kind, typed, near))
+		return a.Confirm(fmt.Sprintf("The %s %q does not exist. Did you mean %q?", kind, typed, near))
 	}
-	return fmt.Errorf("there is no %s %q; did you mean %q?\n  To change something, type its whole name: %s",
+	return fmt.Errorf("%s %q does not exist; did you mean %q?\n  Commands that make changes require the full name: %s",
 		kind, typed, near, RewriteCommandLine(a.Cmd, typed, near))
 }
 
 // RewriteCommandLine returns the command line as typed, with one argument replaced and the token removed.
-func RewriteCommandLine(cmd *cobra.Command, old, now string) string {
+func RewriteCommandLine(cmd *cobra.Command, old, replacement string) string {
 	words := []string{cmd.CommandPath()}
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		values := []string{f.Value.String()}
-		if many, ok := f.Value.(pflag.SliceValue); ok {
-			values = many.GetSlice()
+		if slice, ok := f.Value.(pflag.SliceValue); ok {
+			values = slice.GetSlice()
 		}
 		for _, v := range values {
 			switch {
@@ -75,8 +75,8 @@ func RewriteCommandLine(cmd *cobra.Command, old, now string) string {
 		}
 	})
 	for _, arg := range cmd.Flags().Args() {
-		if name, path, _ := strings.Cut(arg, ":"); name == old { // api, or api:/local
-			arg, old = strings.TrimSuffix(now+":"+path, ":"), ""
+		if name, path, _ := strings.Cut(arg, ":"); name == old { // matches both "api" and "api:/local"
+			arg, old = strings.TrimSuffix(replacement+":"+path, ":"), ""
 		}
 		words = append(words, humanize.ShellQuote(arg))
 	}

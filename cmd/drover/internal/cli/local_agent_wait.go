@@ -18,15 +18,16 @@ import (
 const (
 	// DefaultAgentTimeout is how long a command waits for a local agent that is starting or slow.
 	DefaultAgentTimeout = 2 * time.Minute
-	// agentNoticeAfter is when it tells the user that it is waiting.
-	agentNoticeAfter = 2 * time.Second
-	agentPollEvery   = 100 * time.Millisecond
+	// agentNoticeDelay is how long a command waits before it prints a notice.
+	agentNoticeDelay  = 2 * time.Second
+	agentPollInterval = 100 * time.Millisecond
 )
 
 // ErrAgentSlow indicates that a local agent exists but does not respond.
-var ErrAgentSlow = errors.New("the agent on this machine")
+var ErrAgentSlow = errors.New("the local agent")
 
-// startingPrefix begins the names of the sockets of agents that are still starting. Older commands ignore them.
+// startingPrefix returns the prefix of the socket names of agents that are still starting. Older commands ignore these
+// sockets.
 func (a *App) startingPrefix() string {
 	return strings.TrimSuffix(a.AnnouncePrefix, "/") + "-starting/"
 }
@@ -36,49 +37,50 @@ func (a *App) startingPrefix() string {
 func (a *App) AnnounceStart() (stop func()) {
 	name := "@" + a.startingPrefix() + strconv.Itoa(os.Getpid())
 	closeSocket, err := serveText(name, func() string { return "" })
-	if err != nil { // commands then report that no agent runs, until it does
+	if err != nil { // commands then report that no agent is running until it has started
 		return func() {}
 	}
 	return func() { _ = closeSocket() } // may be called twice
 }
 
-// agentWait is one command's wait for the local agent.
-type agentWait struct {
-	app   *App
-	ctx   context.Context
-	began time.Time
-	told  bool
+// agentWaiter tracks how long a command has waited for the local agent.
+type agentWaiter struct {
+	app      *App
+	ctx      context.Context
+	start    time.Time
+	notified bool
 }
 
-func (a *App) newAgentWait() *agentWait {
-	w := &agentWait{app: a, ctx: context.Background(), began: time.Now()}
+func (a *App) newAgentWaiter() *agentWaiter {
+	w := &agentWaiter{app: a, ctx: context.Background(), start: time.Now()}
 	if a.Cmd != nil && a.Cmd.Context() != nil {
 		w.ctx = a.Cmd.Context()
 	}
 	return w
 }
 
-// next pauses before another look at an agent in the given state, or returns why the wait is over.
-func (w *agentWait) next(state string) error {
-	waited := time.Since(w.began)
+// wait pauses before the next poll of an agent in the given state. It returns an error if the timeout has expired or
+// the command was interrupted.
+func (w *agentWaiter) wait(state string) error {
+	waited := time.Since(w.start)
 	if waited >= w.app.AgentTimeout {
-		return fmt.Errorf("%w %s: gave up after %s\n  See its log (`journalctl -u drover` for the service), and "+
+		return fmt.Errorf("%w %s: timed out after %s\n  Check its log (`journalctl -u drover` for the service) and "+
 			"try again", ErrAgentSlow, state, waited.Round(time.Second))
 	}
-	if waited >= agentNoticeAfter && !w.told {
-		w.told = true
-		fmt.Fprintf(w.app.Err, "The agent on this machine %s; waiting for up to %s.\n", state, w.app.AgentTimeout)
+	if waited >= agentNoticeDelay && !w.notified {
+		w.notified = true
+		fmt.Fprintf(w.app.Err, "The local agent %s; waiting for up to %s.\n", state, w.app.AgentTimeout)
 	}
-	return pause.For(w.ctx, agentPollEvery)
+	return pause.For(w.ctx, agentPollInterval)
 }
 
-// socketOf asks an agent for the socket at which this user needs no token; "" for none. An agent that has exited gives
-// an error for which agentGone is true.
-func (w *agentWait) socketOf(x LocalAgent) (string, error) {
+// querySocket returns the path of the agent's socket on which this user needs no token, or "" if there is none. If the
+// agent has exited, the error satisfies isAgentGone.
+func (w *agentWaiter) querySocket(x LocalAgent) (string, error) {
 	const slow = "is running but slow to respond"
 	conn, err := net.Dial("unix", x.name)
-	for errors.Is(err, syscall.EAGAIN) { // its backlog is full
-		if err := w.next(slow); err != nil {
+	for errors.Is(err, syscall.EAGAIN) { // the listen backlog is full
+		if err := w.wait(slow); err != nil {
 			return "", err
 		}
 		conn, err = net.Dial("unix", x.name)
@@ -92,7 +94,7 @@ func (w *agentWait) socketOf(x LocalAgent) (string, error) {
 	}
 	var text []byte
 	for {
-		if err := conn.SetReadDeadline(time.Now().Add(agentPollEvery)); err != nil {
+		if err := conn.SetReadDeadline(time.Now().Add(agentPollInterval)); err != nil {
 			return "", err
 		}
 		part, err := io.ReadAll(io.LimitReader(conn, 4096))
@@ -100,12 +102,12 @@ func (w *agentWait) socketOf(x LocalAgent) (string, error) {
 		if !errors.Is(err, os.ErrDeadlineExceeded) {
 			return string(text), err
 		}
-		if err := w.next(slow); err != nil {
+		if err := w.wait(slow); err != nil {
 			return "", err
 		}
 	}
 }
 
-func agentGone(err error) bool {
+func isAgentGone(err error) bool {
 	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET)
 }

@@ -43,7 +43,7 @@ func formats() []string {
 	return []string{string(formatTable), string(formatWide), string(formatJSON), string(formatYAML), string(FormatName)}
 }
 
-// Set reads the flag's value.
+// Set implements pflag.Value.
 func (f *Format) Set(text string) error {
 	if !slices.Contains(formats(), text) {
 		near := nearest.Name(text, formats())
@@ -56,19 +56,19 @@ func (f *Format) Set(text string) error {
 	return nil
 }
 
-// String is the flag's value.
+// String implements pflag.Value.
 func (f *Format) String() string { return string(*f) }
 
-// Type is the word for the value in help.
+// Type implements pflag.Value.
 func (f *Format) Type() string { return "format" }
 
-// goTemplate is the value of --template, parsed with the flags.
+// goTemplate is the value of --template. It is parsed during flag parsing.
 type goTemplate struct {
 	text string
 	t    *template.Template
 }
 
-// Set reads a template.
+// Set implements pflag.Value.
 func (g *goTemplate) Set(text string) error {
 	t, err := template.New("template").Funcs(template.FuncMap{"json": toJSON, "join": strings.Join}).Parse(text)
 	if err != nil {
@@ -78,10 +78,10 @@ func (g *goTemplate) Set(text string) error {
 	return nil
 }
 
-// String is the template's text.
+// String implements pflag.Value.
 func (g *goTemplate) String() string { return g.text }
 
-// Type is the word for the value in help.
+// Type implements pflag.Value.
 func (g *goTemplate) Type() string { return "template" }
 
 // AddFlags adds -o, --json and -t to cmd.
@@ -94,12 +94,12 @@ func (s *Output) AddFlags(cmd *cobra.Command) {
 
 // AddJSONFlags adds only --json and -t, for results that are neither a list nor a status.
 func (s *Output) AddJSONFlags(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&s.JSON, "json", false, "print JSON")
+	cmd.Flags().BoolVar(&s.JSON, "json", false, "print the output as JSON")
 	example := "{{." + cmp.Or(s.ExampleField, "ID") + "}}"
 	if strings.HasPrefix(s.ExampleField, "{{") {
 		example = s.ExampleField
 	}
-	cmd.Flags().VarP(&s.template, "template", "t", "print with a Go `template`, such as '"+example+"'")
+	cmd.Flags().VarP(&s.template, "template", "t", "format the output with a Go `template`, such as '"+example+"'")
 	cmd.MarkFlagsMutuallyExclusive("json", "template")
 }
 
@@ -112,45 +112,46 @@ func (s Output) MachineReadable() bool {
 func (s Output) wide() bool { return s.Format == formatWide }
 
 // Print writes v in the selected format. It calls the given function for the human-readable format.
-func (s Output) Print(w io.Writer, v any, people func(io.Writer) error) error {
-	return s.PrintNamed(w, v, "", people)
+func (s Output) Print(w io.Writer, v any, printText func(io.Writer) error) error {
+	return s.PrintNamed(w, v, "", printText)
 }
 
 // PrintNamed is like Print, but also supports -o name.
-func (s Output) PrintNamed(w io.Writer, v any, name string, people func(io.Writer) error) error {
+func (s Output) PrintNamed(w io.Writer, v any, name string, printText func(io.Writer) error) error {
 	switch {
 	case s.JSON || s.Format == formatJSON:
 		return WriteJSON(w, v)
 	case s.Format == formatYAML:
 		return writeYAML(w, v)
 	case s.Format == FormatName && name == "":
-		return fmt.Errorf("-o name is not available here; use -o json")
+		return fmt.Errorf("this command does not support -o name; use -o json")
 	case s.Format == FormatName:
 		_, err := fmt.Fprintln(w, name)
 		return err
 	case s.template.t != nil:
-		return s.fill(w, v, v)
+		return s.executeTemplate(w, v, v)
 	}
 	if sc, ok := w.(*Screen); ok && s.wide() {
 		unbounded := *sc
 		unbounded.Width = 0
-		return people(&unbounded)
+		return printText(&unbounded)
 	}
-	return people(w)
+	return printText(w)
 }
 
-// fill executes the template on the answer. One that means the fields of an item ('{{.ID}}') and not those of the whole
-// answer is executed on each of the items.
-func (s Output) fill(w io.Writer, answer, items any) error {
+// executeTemplate executes the template on response. If the template refers to fields of an item, such as '{{.ID}}', it
+// is executed on each item instead.
+func (s Output) executeTemplate(w io.Writer, response, items any) error {
 	var text strings.Builder
-	err := s.template.t.Execute(&text, answer)
+	err := s.template.t.Execute(&text, response)
 	text.WriteByte('\n')
-	each := reflect.ValueOf(items)
-	if err != nil && each.Kind() == reflect.Slice && strings.HasSuffix(err.Error(), fmt.Sprintf("in type %T", answer)) {
+	list := reflect.ValueOf(items)
+	if err != nil && list.Kind() == reflect.Slice && strings.HasSuffix(err.Error(), fmt.Sprintf("in type %T",
+		response)) {
 		text.Reset()
 		err = nil
-		for i := 0; i < each.Len() && err == nil; i++ {
-			err = s.template.t.Execute(&text, each.Index(i).Interface())
+		for i := 0; i < list.Len() && err == nil; i++ {
+			err = s.template.t.Execute(&text, list.Index(i).Interface())
 			text.WriteByte('\n')
 		}
 	}
@@ -167,7 +168,7 @@ type List[T any] struct {
 	Response any                   // printed by --json; nil means Items
 	Empty    string                // printed if there are no items
 	Name     func(T) string        // printed by -o name
-	Columns  []Column[T]           // of the table
+	Columns  []Column[T]           // columns of the table
 	Footer   func(io.Writer) error // prints additional text below the table
 }
 
@@ -182,9 +183,9 @@ type Column[T any] struct {
 
 // PrintList prints a list in the selected format.
 func PrintList[T any](w io.Writer, s Output, l List[T]) error {
-	answer := l.Response
-	if answer == nil {
-		answer = l.Items
+	response := l.Response
+	if response == nil {
+		response = l.Items
 	}
 	if s.Format == FormatName {
 		for _, x := range l.Items {
@@ -195,9 +196,9 @@ func PrintList[T any](w io.Writer, s Output, l List[T]) error {
 		return nil
 	}
 	if s.template.t != nil {
-		return s.fill(w, answer, l.Items)
+		return s.executeTemplate(w, response, l.Items)
 	}
-	return s.Print(w, answer, func(w io.Writer) error {
+	return s.Print(w, response, func(w io.Writer) error {
 		if len(l.Items) == 0 && l.Empty != "" {
 			_, err := fmt.Fprintln(w, l.Empty)
 			return err
@@ -211,18 +212,18 @@ func PrintList[T any](w io.Writer, s Output, l List[T]) error {
 
 // WriteTable prints the list as a table. Wide columns are included only if wide is set.
 func (l List[T]) WriteTable(w io.Writer, wide bool) error {
-	var heads []string
-	var spare []int
+	var headers []string
+	var dropOrder []int
 	for _, c := range l.Columns {
 		if wide || !c.Wide {
-			heads = append(heads, c.Header)
-			spare = append(spare, c.DropOrder)
+			headers = append(headers, c.Header)
+			dropOrder = append(dropOrder, c.DropOrder)
 		}
 	}
 	var rows [][]string
 	now := time.Now()
 	for _, x := range l.Items {
-		row := make([]string, 0, len(heads))
+		row := make([]string, 0, len(headers))
 		for _, c := range l.Columns {
 			switch {
 			case c.Wide && !wide:
@@ -235,9 +236,9 @@ func (l List[T]) WriteTable(w io.Writer, wide bool) error {
 		rows = append(rows, row)
 	}
 	if s, ok := w.(*Screen); ok && s.Width > 0 && !wide {
-		heads, rows = leaveOut(heads, rows, spare, s.Width)
+		headers, rows = dropColumns(headers, rows, dropOrder, s.Width)
 	}
-	return WriteTable(w, strings.Join(heads, "|"), rows)
+	return WriteTable(w, strings.Join(headers, "|"), rows)
 }
 
 // WriteJSON writes v as indented JSON.
@@ -251,14 +252,14 @@ func WriteJSON(w io.Writer, v any) error {
 	return enc.Encode(v)
 }
 
-// writeYAML writes the same as writeJSON, as YAML.
+// writeYAML writes the same data as WriteJSON in YAML format.
 func writeYAML(w io.Writer, v any) error {
 	var text strings.Builder
 	if err := WriteJSON(&text, v); err != nil {
 		return err
 	}
 	var doc yaml.Node
-	if err := yaml.Unmarshal([]byte(termtext.Escape(text.String())), &doc); err != nil { // JSON is YAML
+	if err := yaml.Unmarshal([]byte(termtext.Escape(text.String())), &doc); err != nil { // JSON is valid YAML
 		return fmt.Errorf("convert to YAML: %w", err)
 	}
 	plainStyle(&doc)
@@ -270,14 +271,14 @@ func writeYAML(w io.Writer, v any) error {
 	return enc.Close()
 }
 
-// plainStyle removes the brackets and quotes of JSON where YAML needs none.
+// plainStyle removes the JSON brackets and quotes that YAML does not need.
 func plainStyle(n *yaml.Node) {
 	n.Style = 0
 	if n.Tag == "!!str" && slices.Contains([]string{"y", "n", "yes", "no", "on", "off"}, strings.ToLower(n.Value)) {
-		n.Style = yaml.DoubleQuotedStyle // older readers take these for true and false
+		n.Style = yaml.DoubleQuotedStyle // YAML 1.1 parsers read these as booleans
 	}
 	if strings.ContainsFunc(n.Value, termtext.Unsafe) {
-		n.Style = yaml.DoubleQuotedStyle // the only style that has escapes
+		n.Style = yaml.DoubleQuotedStyle // the only style that supports escapes
 	}
 	if len(n.Content) == 0 && (n.Kind == yaml.MappingNode || n.Kind == yaml.SequenceNode) {
 		n.Style = yaml.FlowStyle // {} and []

@@ -18,7 +18,7 @@ func TestTablesFitTheTerminal(t *testing.T) {
 	plain := termtext.Escape(b.String())
 	for _, code := range []string{"\033[1m", "\033[0m", "\033[32m", "\033[31m"} {
 		if !strings.Contains(plain, code) {
-			t.Errorf("no %q in %q", code, plain)
+			t.Errorf("missing %q in %q", code, plain)
 		}
 		plain = strings.ReplaceAll(plain, code, "")
 	}
@@ -28,9 +28,9 @@ func TestTablesFitTheTerminal(t *testing.T) {
 	}
 }
 
-// TestTemplatesOfLists: a template is for the whole list, or for the fields of its items.
-func TestTemplatesOfLists(t *testing.T) {
-	type answer struct{ Members []api.Member }
+// TestListTemplates checks that a template can refer to the whole response or to the fields of an item.
+func TestListTemplates(t *testing.T) {
+	type response struct{ Members []api.Member }
 	members := []api.Member{{ID: "a", Name: "n1"}, {ID: "b", Name: "n2"}}
 	for text, want := range map[string]string{
 		"{{.ID}}":                               "a\nb\n",
@@ -45,14 +45,14 @@ func TestTemplatesOfLists(t *testing.T) {
 			t.Fatal(err)
 		}
 		var b bytes.Buffer
-		err := PrintList(&b, s, List[api.Member]{Items: members, Response: answer{members}})
+		err := PrintList(&b, s, List[api.Member]{Items: members, Response: response{members}})
 		if got := b.String(); got != want && (err == nil || !strings.Contains(err.Error(), want)) {
 			t.Errorf("%s: got %q, %v, want %q", text, got, err, want)
 		}
 	}
 }
 
-func TestYAMLSaysWhatJSONSays(t *testing.T) {
+func TestYAMLMatchesJSON(t *testing.T) {
 	var b bytes.Buffer
 	v := map[string]any{"A": "yes", "B": []string{}, "C": 12345678901234567, "D": "two\nlines", "E": nil,
 		"F": map[string]any{"G": "1.0", "H": true}}
@@ -65,7 +65,7 @@ func TestYAMLSaysWhatJSONSays(t *testing.T) {
 	}
 }
 
-func TestWatchAppendsOnlyWhatIsNew(t *testing.T) {
+func TestWatchAppendsOnlyNewLines(t *testing.T) {
 	before := "ID   Status\nweb  running\nsum  dead\n"
 	now := "ID         Status\nweb        running\nlong-name  pending\nsum        dead\n"
 	if got, want := newLines(before, now), "long-name  pending\n"; got != want {
@@ -75,7 +75,7 @@ func TestWatchAppendsOnlyWhatIsNew(t *testing.T) {
 
 func TestRedrawStaysOnOneScreen(t *testing.T) {
 	got := termtext.Escape(redraw("1\n2\n3\n4\n5\n6\n", 5))
-	if want := "\033[H1\033[K\r\n2\033[K\r\n3\033[K\r\n… 3 lines more\033[K\r\n\033[J"; got != want {
+	if want := "\033[H1\033[K\r\n2\033[K\r\n3\033[K\r\n… 3 more lines\033[K\r\n\033[J"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

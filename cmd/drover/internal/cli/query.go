@@ -18,9 +18,9 @@ type Query struct {
 	filter   string
 	Sort     string
 
-	marked bool
-	Index  uint64 // index of the first read in this round
-	since  uint64 // the next read waits for a newer index; 0: it does not wait
+	warnedStale bool
+	Index       uint64 // index of the first read in this round
+	waitIndex   uint64 // the next read blocks until the index exceeds this; 0 disables blocking
 }
 
 // AddFlags adds --stale and --watch. Call it after setting RunE, which --watch repeats.
@@ -31,13 +31,13 @@ func (r *Query) AddFlags(cmd *cobra.Command) {
 
 // AddWatchFlag adds only --watch.
 func (r *Query) AddWatchFlag(cmd *cobra.Command) {
-	cmd.Flags().BoolVarP(&r.Watching, "watch", "w", false, "refresh whenever something changes, until interrupted")
+	cmd.Flags().BoolVarP(&r.Watching, "watch", "w", false, "refresh the output on every change until interrupted")
 	show := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !r.Watching {
 			return show(cmd, args)
 		}
-		return r.watch(cmd.Context(), forPrograms(cmd), func(ctx context.Context) error {
+		return r.watch(cmd.Context(), wantsDocument(cmd), func(ctx context.Context) error {
 			cmd.SetContext(ctx)
 			return show(cmd, args)
 		})
@@ -46,44 +46,44 @@ func (r *Query) AddWatchFlag(cmd *cobra.Command) {
 
 // AddStaleFlag adds only --stale.
 func (r *Query) AddStaleFlag(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&r.Stale, "stale", false, "let any server answer, not only the leader")
+	cmd.Flags().BoolVar(&r.Stale, "stale", false, "allow stale reads from any server instead of only the leader")
 }
 
 // Fetch performs one read, falling back to any server if there is no leader.
 func Fetch[T any](r *Query, q api.QueryOptions, read func(q api.QueryOptions) (T, api.QueryMeta, error)) (T, error) {
-	q.Stale, q.Index = r.Stale, r.since
-	r.since = 0 // only the first read of a round waits
+	q.Stale, q.Index = r.Stale, r.waitIndex
+	r.waitIndex = 0 // only the first read of a refresh blocks
 	out, meta, err := read(q)
 	if errors.Is(err, api.ErrNoLeader) && !r.Stale {
 		r.Stale, q.Stale = true, true // later reads need not wait for a leader again
-		old, oldMeta, serr := read(q)
-		if serr != nil {
-			return out, err // the missing leader is the better explanation
+		stale, staleMeta, staleErr := read(q)
+		if staleErr != nil {
+			return out, err // the missing leader is the more useful error
 		}
-		out, meta, err = old, oldMeta, nil
+		out, meta, err = stale, staleMeta, nil
 	}
 	if r.Index == 0 {
 		r.Index = meta.Index
 	}
-	if err == nil && r.Stale && !meta.KnownLeader && !r.marked {
-		r.marked = true
-		r.App.marked(meta)
+	if err == nil && r.Stale && !meta.KnownLeader && !r.warnedStale {
+		r.warnedStale = true
+		r.App.warnStale(meta)
 	}
 	return out, err
 }
 
 // Find resolves a name or an ID prefix.
 func Find[T any](
-	ctx context.Context, r *Query, q api.QueryOptions, prefix string, one func(context.Context, string,
+	ctx context.Context, r *Query, q api.QueryOptions, prefix string, find func(context.Context, string,
 		api.QueryOptions) (T, error),
 ) (T, error) {
-	since := r.since
+	waitIndex := r.waitIndex
 	out, err := Fetch(r, q, func(q api.QueryOptions) (T, api.QueryMeta, error) {
 		q.Index = 0
-		out, err := one(ctx, prefix, q)
-		return out, api.QueryMeta{KnownLeader: true}, err // the next read warns if it is old
+		out, err := find(ctx, prefix, q)
+		return out, api.QueryMeta{KnownLeader: true}, err // the next read prints any staleness warning
 	})
-	r.since = since // the next read waits
+	r.waitIndex = waitIndex // the next read blocks instead of this one
 	return out, err
 }
 
@@ -107,7 +107,7 @@ func JobRuns(c *api.Client, job string) Pager[api.JobListItem] {
 // FetchAll reads every page of a list.
 func FetchAll[T any](ctx context.Context, r *Query, q api.QueryOptions, list Pager[T]) ([]T, error) {
 	return Fetch(r, q, func(q api.QueryOptions) ([]T, api.QueryMeta, error) {
-		var first uint64 // a change that comes between two pages must wake the next look
+		var first uint64 // a change between two pages must wake the next blocking query
 		all, meta, err := api.All(ctx, func(ctx context.Context, q api.QueryOptions) ([]T, api.QueryMeta, error) {
 			page, meta, err := list(ctx, q)
 			if first == 0 {

@@ -9,8 +9,8 @@ import (
 
 // IsTemporary reports whether a retry, possibly on another server, may succeed.
 func IsTemporary(err error) bool {
-	var refused *api.Error
-	return !errors.As(err, &refused) || refused.Status() > 500 || refused.Code == api.CodeBusy
+	var apiErr *api.Error
+	return !errors.As(err, &apiErr) || apiErr.Status() > 500 || apiErr.Code == api.CodeBusy
 }
 
 const (

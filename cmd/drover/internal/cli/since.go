@@ -11,7 +11,7 @@ type SinceFlag struct {
 	At  time.Time
 }
 
-// Set reads the flag's value.
+// Set implements pflag.Value.
 func (s *SinceFlag) Set(text string) error {
 	if d, err := time.ParseDuration(text); err == nil && d > 0 {
 		s.Ago = d
@@ -34,7 +34,7 @@ func (s *SinceFlag) Duration() time.Duration {
 	return max(time.Since(s.At), time.Second)
 }
 
-// String is the flag's value.
+// String implements pflag.Value.
 func (s *SinceFlag) String() string {
 	switch {
 	case s.Ago > 0:
@@ -45,5 +45,5 @@ func (s *SinceFlag) String() string {
 	return ""
 }
 
-// Type is the word for the value in help.
+// Type implements pflag.Value.
 func (s *SinceFlag) Type() string { return "time" }

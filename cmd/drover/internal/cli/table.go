@@ -19,10 +19,10 @@ import (
 // once the flags are parsed.
 type Screen struct {
 	io.Writer
-	terminal bool
-	Width    int  // columns of the terminal; 0 means no limit
-	color    bool // whether to use colors
-	lasting  bool // lines stay on the screen, so show times instead of ages
+	terminal      bool
+	Width         int  // columns of the terminal; 0 means no limit
+	color         bool // whether to use colors
+	absoluteTimes bool // output is not redrawn, so show times instead of ages
 }
 
 // ANSI colors.
@@ -41,11 +41,11 @@ func Colorize(w io.Writer, code, text string) string {
 	return termtext.Control("\033["+code+"m") + text + termtext.Control("\033[0m")
 }
 
-// statusColumns are the columns whose words are colored.
+// statusColumns lists the columns whose cells are colored.
 const statusColumns = "|Status|State|Client Status|Eligibility|Healthy|Desired|"
 
-// wordColor is the color of a status, "" for none.
-func wordColor(cell string) string {
+// statusColor returns the color of a status, or "" if it has none.
+func statusColor(cell string) string {
 	word, _, _ := strings.Cut(cell, " ")
 	switch word {
 	case "running", "ready", "alive", "complete", "successful", "healthy", "leader":
@@ -60,22 +60,22 @@ func wordColor(cell string) string {
 
 const (
 	columnGap = 2
-	// leastColumn is the least width of a shortened column.
-	leastColumn = 12
+	// minColumnWidth is the minimum width of a truncated column.
+	minColumnWidth = 12
 )
 
 // WriteTable prints rows in aligned columns. The column names in header are separated by "|". On a narrow terminal,
 // the widest columns are truncated.
 func WriteTable(w io.Writer, header string, rows [][]string) error {
-	heads := strings.Split(header, "|")
-	widths := make([]int, len(heads))
-	for i, h := range heads {
+	headers := strings.Split(header, "|")
+	widths := make([]int, len(headers))
+	for i, h := range headers {
 		widths[i] = utf8.RuneCountInString(h)
 	}
 	clean := make([][]string, len(rows))
 	for i, r := range rows {
-		clean[i] = make([]string, len(heads))
-		for j := range heads {
+		clean[i] = make([]string, len(headers))
+		for j := range headers {
 			if j < len(r) {
 				clean[i][j] = OneLine(r[j])
 				widths[j] = max(widths[j], utf8.RuneCountInString(clean[i][j]))
@@ -83,7 +83,7 @@ func WriteTable(w io.Writer, header string, rows [][]string) error {
 		}
 	}
 	if s, ok := w.(*Screen); ok && s.Width > 0 {
-		narrow(heads, widths, clean, s.Width)
+		shrinkColumns(headers, widths, clean, s.Width)
 	}
 	line := func(cells []string, color func(i int) string) error {
 		var b strings.Builder
@@ -98,11 +98,11 @@ func WriteTable(w io.Writer, header string, rows [][]string) error {
 		_, err := fmt.Fprintln(w, strings.TrimRight(b.String(), " "))
 		return err
 	}
-	if err := line(heads, func(int) string { return ColorBold }); err != nil {
+	if err := line(headers, func(int) string { return ColorBold }); err != nil {
 		return err
 	}
 	for _, r := range clean {
-		if err := line(r, func(i int) string { return cellColor(heads[i], r[i]) }); err != nil {
+		if err := line(r, func(i int) string { return cellColor(headers[i], r[i]) }); err != nil {
 			return err
 		}
 	}
@@ -113,52 +113,53 @@ func cellColor(head, cell string) string {
 	if !strings.Contains(statusColumns, "|"+head+"|") {
 		return ""
 	}
-	return wordColor(cell)
+	return statusColor(cell)
 }
 
-// readableColumn is the width down to which columns are shortened before others are left out.
-const readableColumn = 16
+// readableColumnWidth is the width to which columns may be truncated before any column is dropped.
+const readableColumnWidth = 16
 
-// leaveOut leaves out columns, the most spare first, until the others fit with texts that are still readable.
-func leaveOut(heads []string, rows [][]string, spare []int, limit int) ([]string, [][]string) {
+// dropColumns removes columns, highest drop order first, until the rest fit within limit at a readable width.
+func dropColumns(headers []string, rows [][]string, dropOrder []int, limit int) ([]string, [][]string) {
 	for {
-		total, most := -columnGap, 0
-		for i, head := range heads {
+		total, drop := -columnGap, 0
+		for i, head := range headers {
 			width := utf8.RuneCountInString(head)
 			for _, r := range rows {
-				width = max(width, shortest(r[i], readableColumn))
+				width = max(width, minCellWidth(r[i], readableColumnWidth))
 			}
 			total += width + columnGap
-			if spare[i] > spare[most] {
-				most = i
+			if dropOrder[i] > dropOrder[drop] {
+				drop = i
 			}
 		}
-		if total <= limit || spare[most] == 0 {
-			return heads, rows
+		if total <= limit || dropOrder[drop] == 0 {
+			return headers, rows
 		}
-		heads = slices.Delete(heads, most, most+1)
-		spare = slices.Delete(spare, most, most+1)
+		headers = slices.Delete(headers, drop, drop+1)
+		dropOrder = slices.Delete(dropOrder, drop, drop+1)
 		for i := range rows {
-			rows[i] = slices.Delete(rows[i], most, most+1)
+			rows[i] = slices.Delete(rows[i], drop, drop+1)
 		}
 	}
 }
 
-// narrow shortens the widest columns until the table fits, down to leastColumn. Headers and whole IDs stay whole.
-func narrow(heads []string, widths []int, rows [][]string, limit int) {
+// shrinkColumns narrows the widest columns, down to minColumnWidth, until the table fits. Headers and full IDs are
+// never truncated.
+func shrinkColumns(headers []string, widths []int, rows [][]string, limit int) {
 	total := columnGap * (len(widths) - 1)
-	least := make([]int, len(widths))
+	minWidths := make([]int, len(widths))
 	for i, n := range widths {
 		total += n
-		least[i] = utf8.RuneCountInString(heads[i])
+		minWidths[i] = utf8.RuneCountInString(headers[i])
 		for _, r := range rows {
-			least[i] = max(least[i], shortest(r[i], leastColumn))
+			minWidths[i] = max(minWidths[i], minCellWidth(r[i], minColumnWidth))
 		}
 	}
 	for total > limit {
 		widest := -1
 		for i, n := range widths {
-			if n > max(least[i], leastColumn) && (widest < 0 || n > widths[widest]) {
+			if n > max(minWidths[i], minColumnWidth) && (widest < 0 || n > widths[widest]) {
 				widest = i
 			}
 		}
@@ -170,9 +171,9 @@ func narrow(heads []string, widths []int, rows [][]string, limit int) {
 	}
 }
 
-// shortest is the width down to which a text may be shortened: a whole ID is there to be copied, and half a time says
-// nothing.
-func shortest(cell string, limit int) int {
+// minCellWidth returns the width to which cell may be truncated. Full IDs and timestamps are useless when truncated, so
+// they keep their width.
+func minCellWidth(cell string, limit int) int {
 	if _, err := time.Parse(time.RFC3339, cell); err == nil || uuid.Validate(cell) == nil {
 		return len(cell)
 	}
@@ -218,7 +219,7 @@ func WriteKeyValues(w io.Writer, pairs ...string) error {
 
 // Age formats a time in Unix nanoseconds relative to now, or as an absolute time if the output stays on the screen.
 func Age(w io.Writer, ns int64, now time.Time) string {
-	if s, ok := w.(*Screen); ok && s.lasting {
+	if s, ok := w.(*Screen); ok && s.absoluteTimes {
 		return humanize.Time(ns)
 	}
 	return humanize.Ago(ns, now)

@@ -13,7 +13,7 @@ func (a *App) EscapeOutput() (flush func()) {
 	out := termtext.NewWriter(a.Out)
 	errOut := termtext.NewWriter(a.Err)
 	a.Out, a.Err = out, errOut
-	return func() { _, _ = out.Flush(), errOut.Flush() } // it only fails when nobody reads any more
+	return func() { _, _ = out.Flush(), errOut.Flush() } // fails only if the reader has gone away
 }
 
 // RawWriter returns the file or pipe behind App.Out or App.Err.
@@ -34,14 +34,14 @@ func (a *App) ByteStream(w io.Writer) io.Writer {
 		w = s.Writer
 	}
 	if t, ok := w.(*termtext.Writer); ok && IsTerminal(t) {
-		return t.Log(a.colored(t))
+		return t.Log(a.useColor(t))
 	}
 	return RawWriter(w)
 }
 
 // PrintDiagnostics prints the errors and warnings of a file. Diagnostics escape their own text.
 func (a *App) PrintDiagnostics(diags jobspecs.Diagnostics) error {
-	return diags.WriteTo(RawWriter(a.Err), a.colored(a.Err), 100)
+	return diags.WriteTo(RawWriter(a.Err), a.useColor(a.Err), 100)
 }
 
 // ClearLine returns the escape sequence that erases the current line.

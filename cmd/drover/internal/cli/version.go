@@ -14,11 +14,11 @@ func BuildVersion() (name, commit string) {
 	if Version != "dev" || !ok {
 		return Version, ""
 	}
-	return builtAs(info)
+	return versionFromBuildInfo(info)
 }
 
-// builtAs reads what `go install` and `go build` note in a binary.
-func builtAs(info *debug.BuildInfo) (name, commit string) {
+// versionFromBuildInfo returns the version and commit that `go install` or `go build` recorded in the binary.
+func versionFromBuildInfo(info *debug.BuildInfo) (name, commit string) {
 	name = Version
 	if v := info.Main.Version; v != "" && v != "(devel)" {
 		name = v

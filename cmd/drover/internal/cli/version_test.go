@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestVersionOfABinaryThatMakeDidNotBuild: go install and go build leave the version and the commit in the binary.
-func TestVersionOfABinaryThatMakeDidNotBuild(t *testing.T) {
+// TestVersionFromBuildInfo covers binaries that were built with go install or go build instead of make.
+func TestVersionFromBuildInfo(t *testing.T) {
 	const commit = "dc63e9f0123456789abcdef0123456789abcdef0"
 	for _, c := range []struct{ module, revision, name, commit string }{
 		{"v1.2.3", "", "v1.2.3", ""},
@@ -20,7 +20,7 @@ func TestVersionOfABinaryThatMakeDidNotBuild(t *testing.T) {
 		if c.revision != "" {
 			info.Settings = []debug.BuildSetting{{Key: "vcs", Value: "git"}, {Key: "vcs.revision", Value: c.revision}}
 		}
-		if name, commit := builtAs(info); name != c.name || commit != c.commit {
+		if name, commit := versionFromBuildInfo(info); name != c.name || commit != c.commit {
 			t.Errorf("%+v: %q, %q", c, name, commit)
 		}
 	}

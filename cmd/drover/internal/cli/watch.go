@@ -21,14 +21,14 @@ import (
 )
 
 const (
-	// watchPause is the least time between two updates of --watch.
-	watchPause = 300 * time.Millisecond
-	// watchPoll is how often to poll what cannot be waited for.
-	watchPoll = 2 * time.Second
+	// watchMinInterval is the minimum time between two updates of --watch.
+	watchMinInterval = 300 * time.Millisecond
+	// watchPollInterval is the polling interval for reads that do not support blocking queries.
+	watchPollInterval = 2 * time.Second
 )
 
-// forPrograms reports whether the flags ask for a format that is only useful as a whole.
-func forPrograms(cmd *cobra.Command) bool {
+// wantsDocument reports whether the flags select a format, such as JSON, that must be printed in full on each update.
+func wantsDocument(cmd *cobra.Command) bool {
 	for _, name := range []string{"json", "template", "output"} {
 		if f := cmd.Flags().Lookup(name); f != nil && f.Changed &&
 			!slices.Contains([]string{"table", "wide", "name", "false"}, f.Value.String()) {
@@ -38,29 +38,29 @@ func forPrograms(cmd *cobra.Command) bool {
 	return false
 }
 
-// watch repeats show whenever what it read has changed, until ctx ends.
-func (r *Query) watch(ctx context.Context, programs bool, show func(ctx context.Context) error) error {
-	v := &view{r: r, out: r.App.Out, whole: programs, stale: r.Stale}
+// watch calls show again whenever the data that it read changes, until ctx is canceled.
+func (r *Query) watch(ctx context.Context, printFull bool, show func(ctx context.Context) error) error {
+	v := &watchView{r: r, out: r.App.Out, printFull: printFull, stale: r.Stale}
 	for {
-		began := time.Now()
-		text, err := v.round(ctx, show)
+		start := time.Now()
+		text, err := v.render(ctx, show)
 		if ctx.Err() != nil {
 			return nil
 		}
-		wait := watchPause
+		wait := watchMinInterval
 		if err != nil {
 			if err := v.retry(err); err != nil {
 				return err
 			}
-			wait = watchPoll
+			wait = watchPollInterval
 		} else {
-			v.trouble = time.Time{}
+			v.failingSince = time.Time{}
 			changed, err := v.update(text)
 			if err != nil {
 				return err
 			}
-			if r.Index == 0 || !changed && time.Since(began) < watchPause {
-				wait = watchPoll // it does not wait by itself
+			if r.Index == 0 || !changed && time.Since(start) < watchMinInterval {
+				wait = watchPollInterval // the read does not block
 			}
 		}
 		if pause.For(ctx, wait) != nil {
@@ -69,76 +69,77 @@ func (r *Query) watch(ctx context.Context, programs bool, show func(ctx context.
 	}
 }
 
-// view is the current output of --watch.
-type view struct {
-	r       *Query
-	out     io.Writer // the real one
-	whole   bool      // an answer for programs: each is printed whole
-	stale   bool      // as the user asked
-	last    string
-	begun   bool
-	trouble time.Time // since when reading fails
+// watchView holds the current output of --watch.
+type watchView struct {
+	r            *Query
+	out          io.Writer // the unbuffered destination
+	printFull    bool      // print every update in full
+	stale        bool      // the original value of --stale
+	last         string
+	started      bool
+	failingSince time.Time // when reads started to fail
 }
 
-// round runs show into a buffer. All rounds but the first wait for a change.
-func (v *view) round(ctx context.Context, show func(ctx context.Context) error) (string, error) {
+// render runs show and returns its output. Every call but the first blocks until something changes.
+func (v *watchView) render(ctx context.Context, show func(ctx context.Context) error) (string, error) {
 	r, a := v.r, v.r.App
-	r.since = r.Index
+	r.waitIndex = r.Index
 	r.Index = 0
 	r.Stale = v.stale
 	var text bytes.Buffer
-	buffer := &Screen{Writer: &text, lasting: true}
-	if s, ok := v.out.(*Screen); ok && !v.whole {
+	buffer := &Screen{Writer: &text, absoluteTimes: true}
+	if s, ok := v.out.(*Screen); ok && !v.printFull {
 		buffer.Width = s.Width
 		buffer.color = s.color
-		buffer.lasting = !s.terminal
+		buffer.absoluteTimes = !s.terminal
 	}
 	a.Out = buffer
 	defer func() { a.Out = v.out }()
 	err := show(ctx)
 	if err != nil {
-		r.Index = 0 // another server may be behind what was seen
+		r.Index = 0 // the next server may be behind the last seen index
 	}
 	return text.String(), err
 }
 
-// retry returns an error that will not go away by itself, or that has lasted too long.
-func (v *view) retry(err error) error {
-	final := !v.begun || IsNotFound(err) || errors.Is(err, api.ErrForbidden) || errors.Is(err, api.ErrInvalid)
+// retry returns nil if the read should be retried. It returns err if the error is permanent or has lasted longer than
+// RetryTimeout.
+func (v *watchView) retry(err error) error {
+	final := !v.started || IsNotFound(err) || errors.Is(err, api.ErrForbidden) || errors.Is(err, api.ErrInvalid)
 	if final {
 		return err
 	}
-	if v.trouble.IsZero() {
-		v.trouble = time.Now()
+	if v.failingSince.IsZero() {
+		v.failingSince = time.Now()
 		fmt.Fprintf(v.r.App.Err, "Warning: %s; retrying\n", humanize.BriefError(err))
 	}
-	if time.Since(v.trouble) > RetryTimeout {
+	if time.Since(v.failingSince) > RetryTimeout {
 		return err
 	}
 	return nil
 }
 
-// update prints what is new.
-func (v *view) update(text string) (changed bool, err error) {
-	before, begun := v.last, v.begun
-	v.last, v.begun = text, true
+// update prints the new output and reports whether it changed.
+func (v *watchView) update(text string) (changed bool, err error) {
+	before, started := v.last, v.started
+	v.last, v.started = text, true
 	switch {
-	case begun && text == before:
+	case started && text == before:
 		return false, nil
-	case v.whole || !begun && !IsTerminal(v.out):
+	case v.printFull || !started && !IsTerminal(v.out):
 		_, err = io.WriteString(v.out, text)
 	case IsTerminal(v.out):
 		_, err = io.WriteString(v.out, redraw(text, v.rows()))
 	default:
-		news := newLines(before, text)
-		_, err = io.WriteString(v.out, news)
-		return news != "", err
+		added := newLines(before, text)
+		_, err = io.WriteString(v.out, added)
+		return added != "", err
 	}
 	return true, err
 }
 
-// rows is the height of the terminal, 0 if unknown.
-func (v *view) rows() int {
+// rows returns the height of the terminal, or 0 if it is unknown.
+func (v *watchView) rows() int {
 	if f, ok := RawWriter(v.out).(*os.File); ok {
 		if _, rows, err := term.GetSize(int(f.Fd())); err == nil {
 			return rows
@@ -147,28 +148,29 @@ func (v *view) rows() int {
 	return 0
 }
 
-// redraw overwrites the terminal with a text. The last line counts what does not fit.
+// redraw returns the output that replaces the terminal's content with text. If text does not fit, the last line shows
+// the number of omitted lines.
 func redraw(text string, rows int) string {
 	lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
 	if rows > 2 && len(lines) >= rows {
-		more := len(lines) - (rows - 2)
-		lines = append(lines[:rows-2:rows-2], fmt.Sprintf("… %s more", humanize.Plural(more, "line")))
+		omitted := len(lines) - (rows - 2)
+		lines = append(lines[:rows-2:rows-2], fmt.Sprintf("… %d more lines", omitted))
 	}
 	end := termtext.Control("\033[K\r\n")
 	return termtext.Control("\033[H") + strings.Join(lines, end) + end + termtext.Control("\033[J")
 }
 
-// newLines are the lines that a text did not have before, whatever the width of its columns.
-func newLines(before, now string) string {
-	had := map[string]int{}
-	for _, line := range strings.Split(before, "\n") {
-		had[strings.Join(strings.Fields(line), " ")]++
+// newLines returns the lines of current that are not in previous, ignoring column widths.
+func newLines(previous, current string) string {
+	seen := map[string]int{}
+	for _, line := range strings.Split(previous, "\n") {
+		seen[strings.Join(strings.Fields(line), " ")]++
 	}
 	var b strings.Builder
-	for _, line := range strings.Split(strings.TrimSuffix(now, "\n"), "\n") {
+	for _, line := range strings.Split(strings.TrimSuffix(current, "\n"), "\n") {
 		key := strings.Join(strings.Fields(line), " ")
-		if had[key] > 0 || key == "" {
-			had[key]--
+		if seen[key] > 0 || key == "" {
+			seen[key]--
 			continue
 		}
 		b.WriteString(line + "\n")

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -17,6 +16,7 @@ import (
 	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/dist"
+	"github.com/drover-io/drover/internal/atomicfile"
 	"github.com/drover-io/drover/trust"
 )
 
@@ -72,23 +72,19 @@ func (m Machine) WriteFile(name string, from io.Reader, mode fs.FileMode) error 
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), ".drover-*")
-	if err != nil {
+	opts := atomicfile.Options{Perm: mode, Sync: true, Concurrent: true}
+	err := atomicfile.WriteFunc(path, opts, func(w io.Writer) error {
+		_, err := io.Copy(w, from)
 		return err
-	}
-	_, err = io.Copy(f, from)
-	err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), path)
-	}
+	})
 	if err != nil {
-		return errors.Join(fmt.Errorf("write %s: %w", path, err), os.Remove(f.Name()))
+		return fmt.Errorf("write %s: %w", path, err)
 	}
 	return nil
 }
 
 // Install installs the executable and its units, unless a package already has. It returns the files that it wrote.
-func (m Machine) Install(exe string) (wrote []string, err error) {
+func (m Machine) Install(exe string) (written []string, err error) {
 	if exe == dist.PackagedExe && m.Exists(PackageUnitPath) {
 		return nil, os.MkdirAll(m.Path(ConfigDir), 0o755)
 	}
@@ -97,11 +93,11 @@ func (m Machine) Install(exe string) (wrote []string, err error) {
 		if err != nil {
 			return nil, err
 		}
-		defer func() { _ = f.Close() }() // only read
+		defer func() { _ = f.Close() }() // read-only
 		if err := m.WriteFile(ExePath, f, 0o755); err != nil {
 			return nil, err
 		}
-		wrote = append(wrote, ExePath)
+		written = append(written, ExePath)
 	}
 	for name, text := range map[string]string{UnitPath: dist.Unit(), ShutdownUnitPath: dist.ShutdownUnit()} {
 		unit := strings.ReplaceAll(text, dist.PackagedExe, ExePath)
@@ -109,15 +105,15 @@ func (m Machine) Install(exe string) (wrote []string, err error) {
 			return nil, err
 		}
 	}
-	return append(wrote, UnitPath, ShutdownUnitPath), os.MkdirAll(m.Path(ConfigDir), 0o755)
+	return append(written, UnitPath, ShutdownUnitPath), os.MkdirAll(m.Path(ConfigDir), 0o755)
 }
 
 // CheckInstallable returns an error if the service cannot be installed on this machine or by this user.
 func (m Machine) CheckInstallable(cmd string) error {
 	switch {
 	case !m.HasSystemd():
-		return fmt.Errorf("--service: systemd does not run here\n  Without --service `drover %s` runs in the "+
-			"foreground, for any other service manager", cmd)
+		return fmt.Errorf("--service: systemd is not running on this machine\n  Without --service, `drover %s` runs "+
+			"in the foreground, which suits any other service manager", cmd)
 	case m.UID != 0:
 		return fmt.Errorf("--service: only root can install a service: sudo drover %s … --service", cmd)
 	}
@@ -125,7 +121,7 @@ func (m Machine) CheckInstallable(cmd string) error {
 }
 
 // Configure saves flags as configuration for the service, which starts without flags.
-func (m Machine) Configure(flags []config.Flag) (wrote []string, err error) {
+func (m Machine) Configure(flags []config.Flag) (written []string, err error) {
 	if len(flags) == 0 {
 		return nil, nil
 	}
@@ -138,12 +134,12 @@ func (m Machine) Configure(flags []config.Flag) (wrote []string, err error) {
 
 // Enroll makes the machine a cluster member unless it already is one, and reports whether it bootstraps a new
 // cluster.
-func (m Machine) Enroll(ctx context.Context, how *agent.Membership) (begins bool, err error) {
+func (m Machine) Enroll(ctx context.Context, membership *agent.Membership) (bootstraps bool, err error) {
 	cfg, err := m.Config("")
-	if err != nil || how.Token+how.Restore == "" && trust.Has(cfg.DataDir) {
+	if err != nil || membership.Token+membership.Restore == "" && trust.Has(cfg.DataDir) {
 		return false, err
 	}
-	return how.Token+how.Restore == "", agent.Enrol(ctx, cfg, agent.Options{Membership: how})
+	return membership.Token+membership.Restore == "", agent.Enrol(ctx, cfg, agent.Options{Membership: membership})
 }
 
 // Config loads the configuration of the service.
