@@ -16,7 +16,7 @@ import (
 
 // NewACLCommand returns the `acl` command.
 func NewACLCommand(a *cli.App) *cobra.Command {
-	return cli.SuggestFor(cli.NewGroupCommand("acl", "Manage who may do what",
+	return cli.SuggestFor(cli.NewGroupCommand("acl", "Manage access control policies, roles and tokens",
 		"  drover acl policy apply shop-dev shop.hcl\n  drover acl token create --name=alice --policy=shop-dev",
 		newACLPolicy(a),
 		newACLRole(a),
@@ -29,9 +29,9 @@ func newACLBootstrap(a *cli.App) *cobra.Command {
 	s := cli.Output{ExampleField: "SecretID"}
 	cmd := &cobra.Command{
 		Use:   "bootstrap",
-		Short: "Make a management token",
-		Long: `Make a token that may do everything. Root on a server needs none: commands that root
-types there may do everything. So a lost token is no loss: make another.`,
+		Short: "Create a management token",
+		Long: `Create a management token, which has all permissions. Root on a server has all
+permissions without a token, so you can run this command again if the token is lost.`,
 		Example: "  sudo drover acl bootstrap",
 		Args:    cli.RangeArgs(0, 0),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
@@ -40,7 +40,7 @@ types there may do everything. So a lost token is no loss: make another.`,
 			if err != nil {
 				return err
 			}
-			t := withAccess(ctx, a, c, created)
+			t := withConnectionInfo(ctx, a, c, created)
 			return s.PrintNamed(a.Out, t, t.AccessorID, func(w io.Writer) error { return writeNewToken(w, t) })
 		}),
 	}
@@ -48,7 +48,7 @@ types there may do everything. So a lost token is no loss: make another.`,
 	return cmd
 }
 
-// aclNames are policies or roles that a command names.
+// aclNames lists the names of policies or roles, for flags and shell completion.
 type aclNames struct {
 	kind string // "policy" or "role"
 	list func(ctx context.Context, c *api.Client) ([]string, error)
@@ -68,7 +68,7 @@ func roleNames() aclNames {
 	}}
 }
 
-// complete offers the names for a flag or an argument.
+// complete returns a function that completes the names.
 func (n aclNames) complete(a *cli.App) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
 		return a.Complete(cmd, args, func(ctx context.Context, c *api.Client) ([]string, error) {
@@ -78,14 +78,14 @@ func (n aclNames) complete(a *cli.App) cobra.CompletionFunc {
 	}
 }
 
-// addFlag adds a flag that takes names, once or with commas between them.
-func (n aclNames) addFlag(a *cli.App, cmd *cobra.Command, into *[]string, flag string) {
-	cmd.Flags().StringSliceVar(into, flag, nil, "`"+n.kind+"` by name (repeatable)")
-	_ = cmd.RegisterFlagCompletionFunc(flag, // it exists
+// addFlag adds a flag that accepts names. The flag can be repeated or given a comma-separated list.
+func (n aclNames) addFlag(a *cli.App, cmd *cobra.Command, dst *[]string, flag string) {
+	cmd.Flags().StringSliceVar(dst, flag, nil, "`"+n.kind+"` by name (repeatable)")
+	_ = cmd.RegisterFlagCompletionFunc(flag, // cannot fail: the flag is defined above
 		func(cmd *cobra.Command, _ []string, word string) ([]string, cobra.ShellCompDirective) {
 			return n.complete(a)(cmd, nil, word)
 		})
 }
 
-// listed are names for people, "-" for none.
-func listed(names []string) string { return humanize.OrDash(strings.Join(names, ", ")) }
+// joinOrDash returns names as a comma-separated list, or "-" if there are none.
+func joinOrDash(names []string) string { return humanize.OrDash(strings.Join(names, ", ")) }

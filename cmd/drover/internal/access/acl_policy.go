@@ -16,7 +16,7 @@ import (
 )
 
 func newACLPolicy(a *cli.App) *cobra.Command {
-	return cli.SuggestFor(cli.NewGroupCommand("policy", "Manage policies: what somebody may do",
+	return cli.SuggestFor(cli.NewGroupCommand("policy", "Manage ACL policies",
 		"  drover acl policy list",
 		newPolicyApply(a),
 		newPolicyList(a),
@@ -31,7 +31,7 @@ func newPolicyApply(a *cli.App) *cobra.Command {
 		Use:   "apply <policy> <file>",
 		Short: "Create or update a policy",
 		Long: `Create or update a policy from an HCL or JSON file, or from standard input (-).
-The file is one of Nomad's policies:
+The file uses the format of Nomad's ACL policies:
 
   namespace "shop" {
     policy       = "write"
@@ -46,10 +46,11 @@ The file is one of Nomad's policies:
     policy = "read"
   }
 
-Running a command in a task of raw_exec, or copying files to its
-allocation, also needs the capability alloc-node-exec, which "write" does not
-include. A variable path that is denied in namespace "*" is denied in every
-namespace that has no rule for an equally long or longer path.`,
+Running a command in a raw_exec task, or copying files to its allocation, also
+requires the alloc-node-exec capability, which "write" does not include.
+
+A variable path that is denied in namespace "*" is denied in every namespace that
+has no rule for an equally long or longer path.`,
 		Example:    "  drover acl policy apply shop-dev shop-dev.hcl",
 		SuggestFor: []string{"create", "update", "put", "write"},
 		Args:       cli.RangeArgs(2, 2),
@@ -59,29 +60,30 @@ namespace that has no rule for an equally long or longer path.`,
 				return err
 			}
 			if p.Name != "" && p.Name != args[0] {
-				return fmt.Errorf("the file is of policy %q, not %q\n  Use one name in both places", p.Name, args[0])
+				return fmt.Errorf("the file defines policy %q, not %q\n  Use the same name in the file and on the "+
+					"command line", p.Name, args[0])
 			}
 			p.Name = args[0]
 			p.Description = cmp.Or(description, p.Description)
 			if _, err := c.PutACLPolicy(ctx, p, api.WriteOptions{}); err != nil {
 				return err
 			}
-			fmt.Fprintf(a.Out, "Saved policy %q. Give it to somebody with:\n  drover acl token create --policy=%s\n",
+			fmt.Fprintf(a.Out, "Saved policy %q. Create a token for it with:\n  drover acl token create --policy=%s\n",
 				p.Name, p.Name)
 			return nil
 		}),
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
 			if len(args) == 1 {
-				return nil, cobra.ShellCompDirectiveDefault // a file
+				return nil, cobra.ShellCompDirectiveDefault // complete file names
 			}
 			return policyNames().complete(a)(cmd, args, word)
 		},
 	}
-	cmd.Flags().StringVar(&description, "description", "", "`text` for people")
+	cmd.Flags().StringVar(&description, "description", "", "description `text`")
 	return cmd
 }
 
-// readPolicy reads a policy's file, "-" for standard input, and prints its warnings and errors.
+// readPolicy parses a policy file, or standard input if path is "-", and prints its warnings and errors.
 func readPolicy(a *cli.App, path string) (*state.ACLPolicy, error) {
 	data, err := a.ReadInput(path, jobspecs.MaxSource)
 	if err != nil {
@@ -116,7 +118,7 @@ func newPolicyList(a *cli.App) *cobra.Command {
 				return err
 			}
 			return cli.PrintList(a.Out, s, cli.List[api.ACLPolicyView]{
-				Items: all, Empty: "No policies. Write one with `drover acl policy apply <policy> <file>`.",
+				Items: all, Empty: "No policies. Create one with `drover acl policy apply <policy> <file>`.",
 				Name: func(p api.ACLPolicyView) string { return p.Name },
 				Columns: []cli.Column[api.ACLPolicyView]{
 					{Header: "Name", Cell: func(p api.ACLPolicyView) string { return p.Name }},
@@ -140,8 +142,8 @@ func newPolicyInfo(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "info <policy>",
 		Short: "Show a policy",
-		Example: "  drover acl policy info developer\n" +
-			"  drover acl policy info --rules developer > mine.hcl   # as a file to change",
+		Example: "  drover acl policy info developer\n  drover acl policy info --rules developer > mine.hcl   # " +
+			"export for editing",
 		SuggestFor: []string{"describe", "inspect", "show", "read"},
 		Args:       cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
@@ -169,7 +171,7 @@ func newPolicyInfo(a *cli.App) *cobra.Command {
 	}
 	s.AddFlags(cmd)
 	r.AddStaleFlag(cmd)
-	cmd.Flags().BoolVar(&rules, "rules", false, "show the rules only, as a file for `drover acl policy apply`")
+	cmd.Flags().BoolVar(&rules, "rules", false, "print only the rules, in the format of `drover acl policy apply`")
 	return cmd
 }
 
@@ -177,7 +179,7 @@ func newPolicyDelete(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:               "delete <policy>",
 		Short:             "Delete a policy",
-		Long:              "Delete a policy. Whoever has it loses what it allowed.",
+		Long:              "Delete a policy. Tokens and roles that use the policy lose its permissions.",
 		Example:           "  drover acl policy delete shop-dev",
 		SuggestFor:        []string{"rm", "remove"},
 		Args:              cli.RangeArgs(1, 1),

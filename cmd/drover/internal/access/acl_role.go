@@ -17,7 +17,7 @@ import (
 )
 
 func newACLRole(a *cli.App) *cobra.Command {
-	return cli.SuggestFor(cli.NewGroupCommand("role", "Manage roles: names for several policies",
+	return cli.SuggestFor(cli.NewGroupCommand("role", "Manage ACL roles, which are named sets of policies",
 		"  drover acl role list",
 		newRoleCreate(a),
 		newRoleUpdate(a),
@@ -39,13 +39,13 @@ func newRoleCreate(a *cli.App) *cobra.Command {
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
 			switch {
 			case role.Name == "":
-				return errors.New("--name is missing: name the role, for example --name=on-call")
+				return errors.New("--name is required, for example --name=on-call")
 			case len(role.Policies) == 0:
-				return errors.New("--policy is missing: the role would allow nothing\n" +
-					"  List the policies with `drover acl policy list`")
+				return errors.New("--policy is required: a role without policies grants no permissions\n  List the " +
+					"policies with `drover acl policy list`")
 			}
 			if _, _, err := c.ACLRole(ctx, role.Name, api.QueryOptions{}); err == nil {
-				return fmt.Errorf("there is a role %q already\n  Change it with `drover acl role update %s`",
+				return fmt.Errorf("role %q already exists\n  Update it with `drover acl role update %s`",
 					role.Name, role.Name)
 			} else if !errors.Is(err, api.ErrNotFound) {
 				return err
@@ -54,7 +54,7 @@ func newRoleCreate(a *cli.App) *cobra.Command {
 		}),
 	}
 	cmd.Flags().StringVar(&role.Name, "name", "", "`name` of the role")
-	cmd.Flags().StringVar(&role.Description, "description", "", "`text` for people")
+	cmd.Flags().StringVar(&role.Description, "description", "", "description `text`")
 	policyNames().addFlag(a, cmd, &role.Policies, "policy")
 	s.AddFlags(cmd)
 	return cmd
@@ -73,17 +73,18 @@ func saveRole(ctx context.Context, a *cli.App, c *api.Client, role *state.ACLRol
 
 func writeRole(w io.Writer, r *state.ACLRole) error {
 	return cli.WriteKeyValues(w, "Name", r.Name, "Description", humanize.OrDash(r.Description), "Policies",
-		listed(r.Policies))
+		joinOrDash(r.Policies))
 }
 
 func newRoleUpdate(a *cli.App) *cobra.Command {
-	var change state.ACLRole
+	var update state.ACLRole
 	var replace bool
 	s := cli.Output{ExampleField: "Name"}
 	cmd := &cobra.Command{
-		Use:     "update <role>",
-		Short:   "Change a role",
-		Long:    "Change a role. Policies are added to those that it has; --no-merge replaces them.",
+		Use:   "update <role>",
+		Short: "Update a role",
+		Long: `Update a role. The given policies are added to the role's existing policies,
+unless --no-merge is set.`,
 		Example: "  drover acl role update --policy=shop-ops on-call",
 		Args:    cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
@@ -91,25 +92,25 @@ func newRoleUpdate(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			role.Description = cmp.Or(change.Description, role.Description)
-			role.Policies = withMore(role.Policies, change.Policies, replace)
+			role.Description = cmp.Or(update.Description, role.Description)
+			role.Policies = mergeNames(role.Policies, update.Policies, replace)
 			return saveRole(ctx, a, c, role, s)
 		}),
 		ValidArgsFunction: roleNames().complete(a),
 	}
-	cmd.Flags().StringVar(&change.Description, "description", "", "`text` for people")
-	policyNames().addFlag(a, cmd, &change.Policies, "policy")
-	cmd.Flags().BoolVar(&replace, "no-merge", false, "leave out the policies that are not named")
+	cmd.Flags().StringVar(&update.Description, "description", "", "description `text`")
+	policyNames().addFlag(a, cmd, &update.Policies, "policy")
+	cmd.Flags().BoolVar(&replace, "no-merge", false, "replace the existing policies instead of adding to them")
 	s.AddFlags(cmd)
 	return cmd
 }
 
-// withMore are the names that somebody has after others were given.
-func withMore(has, given []string, replace bool) []string {
+// mergeNames returns the sorted union of existing and added, or only added if replace is set.
+func mergeNames(existing, added []string, replace bool) []string {
 	if replace {
-		has = nil
+		existing = nil
 	}
-	all := slices.Concat(has, given)
+	all := slices.Concat(existing, added)
 	slices.Sort(all)
 	return slices.Compact(all)
 }
@@ -129,11 +130,11 @@ func newRoleList(a *cli.App) *cobra.Command {
 				return err
 			}
 			return cli.PrintList(a.Out, s, cli.List[state.ACLRole]{
-				Items: all, Empty: "No roles. Make one with `drover acl role create`.",
+				Items: all, Empty: "No roles. Create one with `drover acl role create`.",
 				Name: func(r state.ACLRole) string { return r.Name },
 				Columns: []cli.Column[state.ACLRole]{
 					{Header: "Name", Cell: func(r state.ACLRole) string { return r.Name }},
-					{Header: "Policies", Cell: func(r state.ACLRole) string { return listed(r.Policies) }},
+					{Header: "Policies", Cell: func(r state.ACLRole) string { return joinOrDash(r.Policies) }},
 					{Header: "Description", Cell: func(r state.ACLRole) string {
 						return humanize.OrDash(r.Description)
 					}},
@@ -177,7 +178,7 @@ func newRoleDelete(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:               "delete <role>",
 		Short:             "Delete a role",
-		Long:              "Delete a role. Whoever has it loses what it allowed.",
+		Long:              "Delete a role. Tokens that use the role lose its permissions.",
 		Example:           "  drover acl role delete on-call",
 		SuggestFor:        []string{"rm", "remove"},
 		Args:              cli.RangeArgs(1, 1),

@@ -19,7 +19,7 @@ import (
 )
 
 func newACLToken(a *cli.App) *cobra.Command {
-	return cli.SuggestFor(cli.NewGroupCommand("token", "Manage tokens: who somebody is", "  drover acl token list",
+	return cli.SuggestFor(cli.NewGroupCommand("token", "Manage ACL tokens", "  drover acl token list",
 		newTokenCreate(a),
 		newTokenUpdate(a),
 		newTokenList(a),
@@ -30,10 +30,10 @@ func newACLToken(a *cli.App) *cobra.Command {
 	), "tokens")
 }
 
-// addTokenFlags adds the flags that say whose a token is and what it allows.
+// addTokenFlags adds the flags that set a token's name and permissions.
 func addTokenFlags(a *cli.App, cmd *cobra.Command, req *api.ACLTokenRequest) {
-	cmd.Flags().StringVar(&req.Name, "name", "", "`name` of the person or program")
-	cmd.Flags().StringVar(&req.Type, "type", "", "client, or management for a token that may do everything")
+	cmd.Flags().StringVar(&req.Name, "name", "", "`name` of the user or program that holds the token")
+	cmd.Flags().StringVar(&req.Type, "type", "", "token type: client, or management for all permissions")
 	cli.CompleteFlag(cmd, "type", []string{state.TokenClient, state.TokenManagement})
 	policyNames().addFlag(a, cmd, &req.Policies, "policy")
 	roleNames().addFlag(a, cmd, &req.Roles, "role-name")
@@ -45,24 +45,24 @@ func newTokenCreate(a *cli.App) *cobra.Command {
 	s := cli.Output{ExampleField: "SecretID"}
 	cmd := &cobra.Command{
 		Use:   "create",
-		Short: "Make a token",
-		Long: `Create a token, and print it with the servers' addresses and the CA certificate: the
-values of DROVER_TOKEN, DROVER_ADDR and DROVER_CACERT. The secret is shown once. With
---json and -t they are the fields SecretID, Address and CACert.`,
+		Short: "Create a token",
+		Long: `Create a token and print it with the server addresses and the CA certificate. These
+are the values for DROVER_TOKEN, DROVER_ADDR and DROVER_CACERT. With --json and -t,
+they are the fields SecretID, Address and CACert. The secret is shown only once.`,
 		Example: "  drover acl token create --name=alice --policy=shop-dev\n" +
 			"  drover acl token create --name=ci --policy=deployer --ttl=720h",
 		SuggestFor: []string{"add", "new", "make"},
 		Args:       cli.RangeArgs(0, 0),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
 			if req.Type != state.TokenManagement && len(req.Policies) == 0 && len(req.Roles) == 0 {
-				return errors.New("--policy is missing: the token would allow nothing\n" +
-					"  List the policies with `drover acl policy list`; --type=management allows everything")
+				return errors.New("--policy is required: a token without policies grants no permissions\n  List the " +
+					"policies with `drover acl policy list`, or use --type=management for all permissions")
 			}
 			created, err := c.CreateACLToken(ctx, &req)
 			if err != nil {
 				return err
 			}
-			t := withAccess(ctx, a, c, created)
+			t := withConnectionInfo(ctx, a, c, created)
 			err = s.PrintNamed(a.Out, t, t.AccessorID, func(w io.Writer) error { return writeNewToken(w, t) })
 			if err != nil {
 				return revokeUnprinted(ctx, c, t.AccessorID, err)
@@ -71,23 +71,24 @@ values of DROVER_TOKEN, DROVER_ADDR and DROVER_CACERT. The secret is shown once.
 		}),
 	}
 	addTokenFlags(a, cmd, &req)
-	cmd.Flags().DurationVar(&req.ExpirationTTL, "ttl", 0, "time until it expires; it cannot be renewed (default never)")
+	cmd.Flags().DurationVar(&req.ExpirationTTL, "ttl", 0,
+		"lifetime of the token, which cannot be renewed (default: no expiry)")
 	s.AddFlags(cmd)
 	return cmd
 }
 
-func tokenFacts(t *api.ACLTokenView) []string {
-	all := []string{"Name", humanize.OrDash(t.Name), "Type", t.Type, "Policies", listed(t.Policies), "Roles",
-		listed(t.Roles),
-		"Create Time", t.CreateTime.Local().Format(time.RFC3339), "Expires", expiry(t)}
+func tokenFields(t *api.ACLTokenView) []string {
+	fields := []string{"Name", humanize.OrDash(t.Name), "Type", t.Type, "Policies", joinOrDash(t.Policies), "Roles",
+		joinOrDash(t.Roles),
+		"Create Time", t.CreateTime.Local().Format(time.RFC3339), "Expires", formatExpiry(t)}
 	if t.RenewalPeriod > 0 {
-		all = append(all, "Renewable", "for "+lifetime(t.RenewalPeriod)+" at a time")
+		fields = append(fields, "Renewable", "for "+formatLifetime(t.RenewalPeriod)+" at a time")
 	}
-	return all
+	return fields
 }
 
-// lifetime is a token's, in days where that is exact.
-func lifetime(d time.Duration) string {
+// formatLifetime formats a token's lifetime, in days if it is a whole number of days.
+func formatLifetime(d time.Duration) string {
 	const day = 24 * time.Hour
 	if d%day == 0 && d > day {
 		return fmt.Sprintf("%d days", d/day)
@@ -95,7 +96,7 @@ func lifetime(d time.Duration) string {
 	return d.String()
 }
 
-func expiry(t *api.ACLTokenView) string {
+func formatExpiry(t *api.ACLTokenView) string {
 	if t.ExpirationTime == nil {
 		return "never"
 	}
@@ -103,14 +104,14 @@ func expiry(t *api.ACLTokenView) string {
 }
 
 func newTokenUpdate(a *cli.App) *cobra.Command {
-	var change api.ACLTokenRequest
+	var update api.ACLTokenRequest
 	var replace bool
 	s := cli.Output{ExampleField: "AccessorID"}
 	cmd := &cobra.Command{
 		Use:   "update <name|accessor>",
-		Short: "Change a token",
-		Long: `Change a token's name, policies and roles. Those are added to what it has; --no-merge
-replaces them. The secret stays.`,
+		Short: "Update a token",
+		Long: `Update a token's name, policies and roles. The given policies and roles are added to
+the existing ones, unless --no-merge is set. The secret does not change.`,
 		Example: "  drover acl token update --policy=shop-ops 3f9c1d2a",
 		Args:    cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
@@ -118,30 +119,33 @@ replaces them. The secret stays.`,
 			if err != nil {
 				return err
 			}
-			req := &api.ACLTokenRequest{Name: cmp.Or(change.Name, t.Name), Type: cmp.Or(change.Type, t.Type)}
+			req := &api.ACLTokenRequest{Name: cmp.Or(update.Name, t.Name), Type: cmp.Or(update.Type, t.Type)}
 			if req.Type != state.TokenManagement {
-				req.Policies = withMore(t.Policies, change.Policies, replace)
-				req.Roles = withMore(t.Roles, change.Roles, replace)
+				req.Policies = mergeNames(t.Policies, update.Policies, replace)
+				req.Roles = mergeNames(t.Roles, update.Roles, replace)
 			}
 			if _, err := c.UpdateACLToken(ctx, t.AccessorID, req, api.WriteOptions{}); err != nil {
 				return err
 			}
-			now, _, err := c.ACLToken(ctx, t.AccessorID, api.QueryOptions{})
+			updated, _, err := c.ACLToken(ctx, t.AccessorID, api.QueryOptions{})
 			if err != nil {
 				return err
 			}
-			return s.PrintNamed(a.Out, now, now.AccessorID, func(w io.Writer) error { return writeToken(w, now) })
+			return s.PrintNamed(a.Out, updated, updated.AccessorID, func(w io.Writer) error {
+				return writeToken(w, updated)
+			})
 		}),
 		ValidArgsFunction: completeTokens(a),
 	}
-	addTokenFlags(a, cmd, &change)
-	cmd.Flags().BoolVar(&replace, "no-merge", false, "take away the policies and roles that are not named")
+	addTokenFlags(a, cmd, &update)
+	cmd.Flags().BoolVar(&replace, "no-merge", false,
+		"replace the existing policies and roles instead of adding to them")
 	s.AddFlags(cmd)
 	return cmd
 }
 
 func writeToken(w io.Writer, t *api.ACLTokenView) error {
-	return cli.WriteKeyValues(w, append([]string{"Accessor ID", t.AccessorID}, tokenFacts(t)...)...)
+	return cli.WriteKeyValues(w, append([]string{"Accessor ID", t.AccessorID}, tokenFields(t)...)...)
 }
 
 func newTokenList(a *cli.App) *cobra.Command {
@@ -160,15 +164,15 @@ func newTokenList(a *cli.App) *cobra.Command {
 			}
 			slices.SortStableFunc(all, func(a, b api.ACLTokenView) int { return strings.Compare(a.Name, b.Name) })
 			return cli.PrintList(a.Out, s, cli.List[api.ACLTokenView]{
-				Items: all, Empty: "No tokens. Make one with `drover acl token create`.",
+				Items: all, Empty: "No tokens. Create one with `drover acl token create`.",
 				Name: func(t api.ACLTokenView) string { return t.AccessorID },
 				Columns: []cli.Column[api.ACLTokenView]{
 					{Header: "Name", Cell: func(t api.ACLTokenView) string { return humanize.OrDash(t.Name) }},
 					{Header: "Type", Cell: func(t api.ACLTokenView) string { return t.Type }},
 					{Header: "Accessor ID", Cell: func(t api.ACLTokenView) string { return t.AccessorID }},
-					{Header: "Policies", Cell: func(t api.ACLTokenView) string { return listed(t.Policies) }},
-					{Header: "Roles", Cell: func(t api.ACLTokenView) string { return listed(t.Roles) }},
-					{Header: "Expires", Cell: func(t api.ACLTokenView) string { return expiry(&t) }},
+					{Header: "Policies", Cell: func(t api.ACLTokenView) string { return joinOrDash(t.Policies) }},
+					{Header: "Roles", Cell: func(t api.ACLTokenView) string { return joinOrDash(t.Roles) }},
+					{Header: "Expires", Cell: func(t api.ACLTokenView) string { return formatExpiry(&t) }},
 				},
 			})
 		}),
@@ -205,43 +209,44 @@ func newTokenSelf(a *cli.App) *cobra.Command {
 	s := cli.Output{ExampleField: "AccessorID"}
 	cmd := &cobra.Command{
 		Use:        "self",
-		Short:      "Show who you are and what you may do",
+		Short:      "Show your identity and permissions",
 		Example:    "  drover acl token self",
 		SuggestFor: []string{"whoami", "me"},
 		Args:       cli.RangeArgs(0, 0),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
-			me, _, err := c.ACLSelf(ctx, api.QueryOptions{Stale: true})
+			self, _, err := c.ACLSelf(ctx, api.QueryOptions{Stale: true})
 			if err != nil {
 				return err
 			}
-			return s.PrintNamed(a.Out, me, me.AccessorID, func(w io.Writer) error { return writeSelf(w, me) })
+			return s.PrintNamed(a.Out, self, self.AccessorID, func(w io.Writer) error { return writeSelf(w, self) })
 		}),
 	}
 	s.AddFlags(cmd)
 	return cmd
 }
 
-func writeSelf(w io.Writer, me *api.ACLSelf) error {
-	if me.Open {
-		_, err := fmt.Fprintln(w, "This cluster is open: everybody may do everything, with or without a token.")
+func writeSelf(w io.Writer, self *api.ACLSelf) error {
+	if self.Open {
+		_, err := fmt.Fprintln(w, "This cluster is open: all requests are allowed, with or without a token.")
 		return err
 	}
-	who := []string{"Name", cmp.Or(me.Name, state.PolicyAnonymous)}
-	may := "everything"
-	if me.AccessorID != "" {
-		who = append([]string{"Accessor ID", me.AccessorID}, tokenFacts(&me.ACLTokenView)...)
+	fields := []string{"Name", cmp.Or(self.Name, state.PolicyAnonymous)}
+	permissions := "everything"
+	if self.AccessorID != "" {
+		fields = append([]string{"Accessor ID", self.AccessorID}, tokenFields(&self.ACLTokenView)...)
 	}
-	if !me.Management {
-		may = listed(me.Capabilities)
+	if !self.Management {
+		permissions = joinOrDash(self.Capabilities)
 	}
-	return cli.WriteKeyValues(w, append(who, "Namespaces", listed(me.Namespaces), "May", may)...)
+	return cli.WriteKeyValues(w, append(fields, "Namespaces", joinOrDash(self.Namespaces), "May", permissions)...)
 }
 
 func newTokenDelete(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:               "delete <name|accessor>",
-		Short:             "Revoke a token",
-		Long:              "Revoke a token. What its owner has open, such as logs or a shell, ends within a second.",
+		Use:   "delete <name|accessor>",
+		Short: "Revoke a token",
+		Long: `Revoke a token. Open sessions that use the token, such as log streams and shells,
+are closed within a second.`,
 		Example:           "  drover acl token delete ci\n  drover acl token delete 3f9c1d2a",
 		SuggestFor:        []string{"rm", "remove", "revoke"},
 		Args:              cli.RangeArgs(1, 1),
@@ -254,7 +259,7 @@ func newTokenDelete(a *cli.App) *cobra.Command {
 			if _, err := c.RevokeACLToken(ctx, t.AccessorID, api.WriteOptions{}); err != nil {
 				return err
 			}
-			fmt.Fprintf(a.Out, "Revoked token %s (%s).\n", t.AccessorID, cmp.Or(t.Name, "without a name"))
+			fmt.Fprintf(a.Out, "Revoked token %s (%s).\n", t.AccessorID, cmp.Or(t.Name, "unnamed"))
 			return nil
 		}),
 	}

@@ -17,11 +17,12 @@ import (
 )
 
 const (
-	// minTokenPrefix is the shortest prefix by which a token is changed: a name such as "db" that no token has any more
-	// must not select one whose ID happens to begin with it.
+	// minTokenPrefix is the shortest accessor ID prefix that selects a token for modification. It keeps the name of a
+	// deleted token, such as "db", from matching an unrelated ID.
 	minTokenPrefix = 4
-	// shownTokenPrefix is the length of accessor IDs in messages. From it on, a word is as likely an ID as a name.
-	shownTokenPrefix = 8
+	// displayedTokenPrefix is the length of accessor IDs in messages. An argument of at least this length is matched
+	// against both IDs and names.
+	displayedTokenPrefix = 8
 )
 
 // tokenFinder returns a function that finds a token by its name, its accessor ID or a prefix of at least minPrefix.
@@ -42,10 +43,10 @@ func tokenFinder(
 	}
 }
 
-// pickToken returns the one token that a word means.
+// pickToken returns the token that word identifies, or an error unless exactly one matches.
 func pickToken(all []api.ACLTokenView, word string, minPrefix int) (api.ACLTokenView, error) {
 	named := slices.ContainsFunc(all, func(t api.ACLTokenView) bool { return t.Name == word })
-	byPrefix := len(word) >= shownTokenPrefix || !named && len(word) >= minPrefix
+	byPrefix := len(word) >= displayedTokenPrefix || !named && len(word) >= minPrefix
 	var found []api.ACLTokenView
 	for _, t := range all {
 		if t.AccessorID == word {
@@ -57,34 +58,34 @@ func pickToken(all []api.ACLTokenView, word string, minPrefix int) (api.ACLToken
 	}
 	switch len(found) {
 	case 0:
-		return api.ACLTokenView{}, noToken(all, word)
+		return api.ACLTokenView{}, tokenNotFound(all, word)
 	case 1:
 		return found[0], nil
 	}
 	slices.SortStableFunc(found, func(a, b api.ACLTokenView) int { return a.CreateTime.Compare(b.CreateTime) })
-	const most = 10
+	const maxListed = 10
 	var list strings.Builder
-	for _, t := range found[:min(len(found), most)] {
+	for _, t := range found[:min(len(found), maxListed)] {
 		fmt.Fprintf(&list, "\n    %s  %s  created %s  %s", t.AccessorID, cli.OneLine(humanize.OrDash(t.Name)),
 			t.CreateTime.Local().Format(time.RFC3339),
 			cmp.Or(strings.Join(slices.Concat(t.Policies, t.Roles), ","), t.Type))
 	}
-	if len(found) > most {
+	if len(found) > maxListed {
 		list.WriteString("\n    …")
 	}
-	return api.ACLTokenView{}, api.NewError(api.CodeConflict, "name one by its accessor ID",
+	return api.ACLTokenView{}, api.NewError(api.CodeConflict, "specify the token by its accessor ID",
 		"%q is ambiguous: it matches %d tokens%s", word, len(found), list.String())
 }
 
-func noToken(all []api.ACLTokenView, word string) error {
-	next := "list them with `drover acl token list`"
+func tokenNotFound(all []api.ACLTokenView, word string) error {
+	hint := "list them with `drover acl token list`"
 	if slices.ContainsFunc(all, func(t api.ACLTokenView) bool { return strings.HasPrefix(t.AccessorID, word) }) {
 		return api.NewError(api.CodeNotFound,
-			fmt.Sprintf("give at least %d characters of an accessor ID", minTokenPrefix),
+			fmt.Sprintf("use at least %d characters of an accessor ID", minTokenPrefix),
 			"no token is named %q", word)
 	}
 	if near := nearest.Name(word, cli.Names(all, func(t api.ACLTokenView) string { return t.Name })); near != "" {
-		next = "did you mean " + near + "?"
+		hint = "did you mean " + near + "?"
 	}
-	return api.NewError(api.CodeNotFound, next, "no token has the name or accessor ID %q", word)
+	return api.NewError(api.CodeNotFound, hint, "no token has the name or accessor ID %q", word)
 }

@@ -16,10 +16,10 @@ func newTokenRenew(a *cli.App) *cobra.Command {
 	s := cli.Output{ExampleField: "ExpirationTime"}
 	cmd := &cobra.Command{
 		Use:   "renew",
-		Short: "Extend your login token",
-		Long: `Extend the token that you got from "drover login" by its lifetime, counted from now.
-The secret stays the same. Other commands do this automatically once a tenth of the
-lifetime has passed.
+		Short: "Renew your login token",
+		Long: `Renew the token that "drover login" created, so that its full lifetime starts again
+now. The secret does not change. Other commands renew the token automatically once
+a tenth of its lifetime has passed.
 
 A token that has expired, or that was created with --ttl, cannot be renewed.`,
 		Example:    "  drover acl token renew",
@@ -32,7 +32,7 @@ A token that has expired, or that was created with --ttl, cannot be renewed.`,
 			}
 			return s.PrintNamed(a.Out, t, t.AccessorID, func(w io.Writer) error {
 				_, err := fmt.Fprintf(w, "Renewed token %s (%s). It expires at %s.\n", t.AccessorID,
-					cmp.Or(t.Name, "without a name"), expiry(t))
+					cmp.Or(t.Name, "unnamed"), formatExpiry(t))
 				return err
 			})
 		}),

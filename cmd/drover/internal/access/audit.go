@@ -14,10 +14,10 @@ import (
 	"github.com/drover-io/drover/internal/pause"
 )
 
-// auditEvery is the pause between two looks of `audit --follow`.
-const auditEvery = time.Second
+// auditPollInterval is the delay between two polls of `audit --follow`.
+const auditPollInterval = time.Second
 
-// auditOptions are the flags of `audit`.
+// auditOptions holds the flags of `audit`.
 type auditOptions struct {
 	actor        string
 	since        cli.SinceFlag
@@ -30,66 +30,70 @@ func NewAuditCommand(a *cli.App) *cobra.Command {
 	var o auditOptions
 	cmd := &cobra.Command{
 		Use:   "audit",
-		Short: "Show who did what",
-		Long: `Show who did what, and who was refused, newest last: what all servers have noted in
-their data directories, in audit. Each keeps it for 90 days, and at most 1 GiB.`,
+		Short: "Show the audit log",
+		Long: `Show the audit log of all servers, including denied requests, with the newest entry
+last. Each server stores its log under audit/ in its data directory, for up to
+90 days and 1 GiB.`,
 		Example: "  drover audit --since 24h\n  drover audit --actor alice --json | jq .\n  drover audit -f",
 		Args:    cli.RangeArgs(0, 0),
 		RunE:    a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error { return o.show(ctx, a, c) }),
 	}
 	fs := cmd.Flags()
-	fs.StringVar(&o.actor, "actor", "", "only who has this in the `name`: alice, anonymous, root@m1")
-	fs.Var(&o.since, "since", "only since a `time` or duration: 24h or 2026-01-02T15:04:05")
-	fs.IntVarP(&o.tail, "tail", "n", 100, "newest `lines` to show, at most 10000")
-	fs.BoolVar(&o.json, "json", false, "print JSON; with -f one object per line")
-	fs.BoolVarP(&o.follow, "follow", "f", false, "follow what comes, until interrupted")
+	fs.StringVar(&o.actor, "actor", "", "show only actors whose `name` contains this text: alice, anonymous, root@m1")
+	fs.Var(&o.since, "since", "show only entries since a `time` or duration: 24h or 2026-01-02T15:04:05")
+	fs.IntVarP(&o.tail, "tail", "n", 100, "number of recent `lines` to show, at most 10000")
+	fs.BoolVar(&o.json, "json", false, "print JSON; with -f, one object per line")
+	fs.BoolVarP(&o.follow, "follow", "f", false, "stream new entries until interrupted")
 	return cli.SuggestFor(cmd, "auditlog", "whodid")
 }
 
 func (o *auditOptions) show(ctx context.Context, a *cli.App, c *api.Client) error {
 	if o.tail < 1 || o.tail > api.MaxAuditLines {
-		return fmt.Errorf("--tail must be 1 to %d, not %d; --since and --actor choose among more", api.MaxAuditLines,
+		return fmt.Errorf("--tail must be between 1 and %d, not %d; use --since and --actor to narrow the results",
+			api.MaxAuditLines,
 			o.tail)
 	}
 	req := api.AuditRequest{Actor: o.actor, Tail: o.tail}
 	if ago := o.since.Duration(); ago > 0 {
 		req.Since = time.Now().Add(-ago)
 	}
-	got, err := c.Audit(ctx, req)
+	resp, err := c.Audit(ctx, req)
 	if err != nil {
 		return err
 	}
-	if len(got.Silent) > 0 {
-		fmt.Fprintf(a.Err, "Warning: no answer from %s: what they alone noted is missing.\n",
-			strings.Join(got.Silent, ", "))
+	if len(resp.Silent) > 0 {
+		fmt.Fprintf(a.Err, "Warning: no response from %s: entries that only those servers recorded are missing.\n",
+			strings.Join(resp.Silent, ", "))
 	}
 	if o.json && !o.follow {
-		return cli.WriteJSON(a.Out, got.Lines)
+		return cli.WriteJSON(a.Out, resp.Lines)
 	}
-	if len(got.Lines) == 0 && !o.follow {
-		fmt.Fprintln(a.Out, "Nothing like that was noted.")
+	if len(resp.Lines) == 0 && !o.follow {
+		fmt.Fprintln(a.Out, "No matching audit entries.")
 	}
-	seen, err := o.printNew(a, got.Lines, nil)
+	seen, err := o.printNew(a, resp.Lines, nil)
 	for o.follow && err == nil {
-		if pause.For(ctx, auditEvery) != nil {
-			return nil // interrupted: that is how following ends
+		if pause.For(ctx, auditPollInterval) != nil {
+			return nil // an interrupt is the normal way to stop following
 		}
-		req = following(req, got.Lines)
-		got, err = c.Audit(ctx, req)
+		req = nextAuditRequest(req, resp.Lines)
+		resp, err = c.Audit(ctx, req)
 		if ctx.Err() != nil {
 			return nil
 		}
 		if err == nil {
-			seen, err = o.printNew(a, got.Lines, seen)
+			seen, err = o.printNew(a, resp.Lines, seen)
 		}
 	}
 	return err
 }
 
-// following asks for what comes after some lines, and for the last of them again: the clocks of servers differ.
-func following(req api.AuditRequest, lines []api.AuditLine) api.AuditRequest {
+// nextAuditRequest returns the request for the entries after lines. It overlaps with lines by up to a minute, because
+// the clocks of servers differ.
+func nextAuditRequest(req api.AuditRequest, lines []api.AuditLine) api.AuditRequest {
 	if n := len(lines); n > 0 {
-		if req.Since = lines[n-1].Time.Add(-time.Minute); n == req.Tail && lines[0].Time.After(req.Since) {
+		req.Since = lines[n-1].Time.Add(-time.Minute)
+		if truncated := n == req.Tail; truncated && lines[0].Time.After(req.Since) {
 			req.Since = lines[0].Time
 		}
 	}
@@ -97,13 +101,13 @@ func following(req api.AuditRequest, lines []api.AuditLine) api.AuditRequest {
 	return req
 }
 
-// printNew prints the lines that the look before did not have, and returns those of this one.
+// printNew prints the lines that are not in seen, and returns the set of all lines for the next poll.
 func (o *auditOptions) printNew(a *cli.App, lines []api.AuditLine, seen map[api.AuditLine]bool) (
 	map[api.AuditLine]bool, error,
 ) {
-	now := map[api.AuditLine]bool{}
+	current := map[api.AuditLine]bool{}
 	for _, line := range lines {
-		now[line] = true
+		current[line] = true
 		if seen[line] {
 			continue
 		}
@@ -111,7 +115,7 @@ func (o *auditOptions) printNew(a *cli.App, lines []api.AuditLine, seen map[api.
 			return nil, err
 		}
 	}
-	return now, nil
+	return current, nil
 }
 
 func (o *auditOptions) print(a *cli.App, line api.AuditLine) error {

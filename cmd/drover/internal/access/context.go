@@ -19,17 +19,21 @@ import (
 // NewContextCommand returns the `context` command.
 func NewContextCommand(a *cli.App) *cobra.Command {
 	cmd := cli.NewGroupCommand("context", "Save and switch between cluster connections",
-		`  drover context set prod --address https://10.0.0.1:4646 --namespace shop
+		`  drover context set prod --address https://10.0.0.1:4646 --ca-cert drover-ca.pem
   drover context use prod
   drover --context test job status`,
 		newContextList(a), newContextUse(a), newContextSet(a), newContextShow(a), newContextDelete(a))
-	cmd.Long = `Save and switch between cluster connections. A context holds an address and, if
-you like, a token, a namespace and a region. Flags and environment variables take
-precedence over it. It learns the addresses of all servers, and uses another server
-when one fails.
+	cmd.Long = `Save and switch between cluster connections. A context stores an address and,
+optionally, a CA certificate, a token, a namespace and a region. Flags and
+environment variables take precedence over the context. A context discovers the
+addresses of all servers, and commands fail over when a server is unreachable.
+
+The easiest way to create a context is "drover login", with an invitation from
+"drover invite --user". To create one by hand, you need a token and the output of
+"drover operator ca cert".
 
 Contexts are files in ~/.config/drover/contexts that only you can read. A token is
-only sent to the servers of its context.`
+sent only to the servers of its context.`
 	return cli.SuggestFor(cmd, "contexts", "ctx", "config", "cluster", "profile")
 }
 
@@ -42,10 +46,10 @@ type contextView struct {
 	Region    string
 	HasToken  bool
 	HasCACert bool
-	Servers   []string // learned from the cluster
+	Servers   []string // discovered from the cluster
 }
 
-func viewContext(c cli.SavedContext, current string) contextView {
+func newContextView(c cli.SavedContext, current string) contextView {
 	return contextView{
 		Name: c.Name, Current: c.Name == current, Address: c.Address, Namespace: c.Namespace, Region: c.Region,
 		HasToken: c.Token != "", HasCACert: c.Authority != "", Servers: append([]string{}, c.Servers...),
@@ -76,13 +80,13 @@ func newContextList(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				views = append(views, viewContext(c, current))
+				views = append(views, newContextView(c, current))
 			}
 			return cli.PrintList(a.Out, s, cli.List[contextView]{
 				Items: views, Name: func(c contextView) string { return c.Name },
-				Empty: "No contexts. Create one with `drover context set <name> --address <URL>`.",
+				Empty: "No contexts. Create one with `drover login` or `drover context set <name> --address <URL>`.",
 				Columns: []cli.Column[contextView]{
-					{Header: "Current", Cell: func(c contextView) string { return mark(c.Current) }},
+					{Header: "Current", Cell: func(c contextView) string { return currentMarker(c.Current) }},
 					{Header: "Name", Cell: func(c contextView) string { return c.Name }},
 					{Header: "Address", Cell: func(c contextView) string { return humanize.OrDash(c.Address) }},
 					{Header: "Namespace", Cell: func(c contextView) string { return humanize.OrDash(c.Namespace) }},
@@ -96,8 +100,8 @@ func newContextList(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-func mark(yes bool) string {
-	if yes {
+func currentMarker(current bool) string {
+	if current {
 		return "*"
 	}
 	return ""
@@ -109,13 +113,13 @@ func newContextUse(a *cli.App) *cobra.Command {
 		Use:   "use <context>",
 		Short: "Switch to a context",
 		Example: `  drover context use prod
-  drover context use --none   # back to the local agent`,
+  drover context use --none   # switch back to the local agent`,
 		SuggestFor:  []string{"use-context", "switch", "select"},
 		Annotations: map[string]string{cli.AnnotationOffline: "true"},
 		Args:        cli.RangeArgs(0, 1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if none == (len(args) == 1) {
-				return errors.New("name a context, or use --none\n  `drover context list` lists them")
+				return errors.New("specify either a context or --none\n  List contexts with `drover context list`")
 			}
 			if none {
 				if err := a.SetCurrentContext(""); err != nil {
@@ -132,12 +136,12 @@ func newContextUse(a *cli.App) *cobra.Command {
 				return err
 			}
 			_, err = fmt.Fprintf(a.Out, "Switched to context %q (%s).\n", c.Name,
-				cmp.Or(c.Address, "the agent of this machine"))
+				cmp.Or(c.Address, "the local agent"))
 			return err
 		},
 		ValidArgsFunction: a.CompleteContexts,
 	}
-	cmd.Flags().BoolVar(&none, "none", false, "use no context")
+	cmd.Flags().BoolVar(&none, "none", false, "stop using a context")
 	return cmd
 }
 
@@ -145,15 +149,16 @@ func newContextSet(a *cli.App) *cobra.Command {
 	var use bool
 	cmd := &cobra.Command{
 		Use:   "set <context>",
-		Short: "Create or change a context",
-		Long: `Create a context, or change it. The flags --address, --namespace, --region, --token,
---ca-cert and --tls-server-name set its values; an empty value removes one. The CA
-certificate is copied into the context. --token - reads the token from standard
-input, which keeps it out of the process list.`,
-		Example: `  drover context set prod --address https://10.0.0.1:4646
-  drover context set prod --namespace shop --use
+		Short: "Create or update a context",
+		Long: `Create or update a context. The flags --address, --namespace, --region, --token,
+--ca-cert and --tls-server-name set its values; an empty value removes a setting.
+
+A cluster created by "drover up" requires --ca-cert and --token. The CA certificate
+is copied into the context. "--token -" reads the token from standard input, which
+keeps it out of the process list.`,
+		Example: `  drover context set prod --address https://10.0.0.1:4646 --ca-cert drover-ca.pem
   drover context set prod --token - < token.txt
-  drover context set prod --ca-cert drover-ca.pem`,
+  drover context set prod --namespace shop --use`,
 		SuggestFor:  []string{"add", "create", "new", "set-context"},
 		Annotations: map[string]string{cli.AnnotationOffline: "true"},
 		Args:        cli.RangeArgs(1, 1),
@@ -189,7 +194,7 @@ func setContext(a *cli.App, cmd *cobra.Command, name string, use bool) error {
 			return err
 		}
 	}
-	changed, err := changeContext(a, cmd, &c)
+	changed, err := applyContextFlags(a, cmd, &c)
 	if err != nil {
 		return err
 	}
@@ -212,8 +217,8 @@ func setContext(a *cli.App, cmd *cobra.Command, name string, use bool) error {
 	return nil
 }
 
-// changeContext applies the flags to a context, and reports whether there were any.
-func changeContext(a *cli.App, cmd *cobra.Command, c *cli.SavedContext) (changed bool, err error) {
+// applyContextFlags applies the flags to c and reports whether any flag was set.
+func applyContextFlags(a *cli.App, cmd *cobra.Command, c *cli.SavedContext) (changed bool, err error) {
 	fs, address := cmd.Flags(), c.Address
 	for flag, field := range map[string]*string{"address": &c.Address, "namespace": &c.Namespace, "region": &c.Region,
 		"token": &c.Token, "tls-server-name": &c.ServerName} {
@@ -231,7 +236,7 @@ func changeContext(a *cli.App, cmd *cobra.Command, c *cli.SavedContext) (changed
 		c.Authority = clienttls.Encode(ca.Certs)
 		c.ClusterCA = ""
 	}
-	if c.Address != address { // it may be another cluster's
+	if c.Address != address { // the new address may belong to another cluster
 		c.Servers = nil
 		c.LastServer = ""
 		c.ClusterID = ""
@@ -267,13 +272,13 @@ func newContextShow(a *cli.App) *cobra.Command {
 				name = args[0]
 			}
 			if name == "" {
-				return errors.New("no context is in use\n  `drover context list` lists them")
+				return errors.New("no context is in use\n  List contexts with `drover context list`")
 			}
 			c, err := a.ReadContext(name)
 			if err != nil {
 				return err
 			}
-			v := viewContext(c, current)
+			v := newContextView(c, current)
 			return s.PrintNamed(a.Out, v, v.Name, func(w io.Writer) error {
 				return cli.WriteKeyValues(w,
 					"Name", v.Name, "In Use", humanize.YesNo(v.Current), "Address", humanize.OrDash(v.Address),

@@ -19,27 +19,29 @@ import (
 // NewInviteCommand returns the `invite` command.
 func NewInviteCommand(a *cli.App) *cobra.Command {
 	var req api.InvitationRequest
-	var worker, server, before bool
+	var worker, server, offline bool
 	cmd := &cobra.Command{
 		Use:   "invite",
-		Short: "Invite machines and people into the cluster",
-		Long: `Make an invitation, and print the command that joins a machine by it. The token is
-shown once. Whoever has it can join until it expires or is revoked.
+		Short: "Invite a machine or a user to the cluster",
+		Long: `Create an invitation and print the command that joins a machine to the cluster. The
+token is shown only once. Any machine with the token can join until the invitation
+expires or is revoked.
 
-With --user it is for a person, who gets a token of their own by "drover login".
-With --namespace that token is for one namespace alone: the policy, developer unless you
-name deployer or viewer, applies there and lets them read the nodes. The token expires
-when it has not been used for --token-ttl, or with --no-renew that long after the login.
+With --user, the invitation is for a user, who exchanges it for a personal token
+with "drover login". With --namespace, that token is limited to one namespace: the
+policy (developer by default, or deployer or viewer) applies to that namespace and
+also allows reading nodes. The token expires when it has not been used for
+--token-ttl. With --no-renew, it expires that long after the login.
 
-With --offline no cluster is asked: it prints tokens for the configuration of machines
-that are still to found one.`,
+With --offline, the command contacts no cluster. It prints join tokens for the
+configuration files of servers that will bootstrap a new cluster, and of its workers.`,
 		Example: "  drover invite\n  drover invite --worker --ttl 1h --uses 5\n" +
 			"  drover invite --user alice --policy developer\n  drover invite --user bob --namespace shop\n" +
 			"  drover invite list\n  drover invite revoke 5f3a81c2",
 		Args: cli.RangeArgs(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if before {
-				return inviteFounders(a)
+			if offline {
+				return printBootstrapTokens(a)
 			}
 			ctx := cmd.Context()
 			c, err := a.Client()
@@ -59,16 +61,18 @@ that are still to found one.`,
 		},
 	}
 	cmd.Flags().DurationVar(&req.TTL, "ttl", 24*time.Hour, "time until the invitation expires")
-	cmd.Flags().IntVar(&req.Uses, "uses", 0, "number of machines that may join by it (default unlimited)")
-	cmd.Flags().BoolVar(&worker, "worker", false, "for machines that only run work")
-	cmd.Flags().BoolVar(&server, "server", false, "for servers, however many there are")
-	cmd.Flags().StringVar(&req.Pool, "pool", "", "for workers of this node `pool`; \"all\" lets them choose")
-	cmd.Flags().BoolVar(&before, "offline", false, "print tokens to found a cluster with")
-	cmd.Flags().StringVar(&req.User, "user", "", "for a person: their `name`, with --policy or --namespace")
-	cmd.Flags().StringArrayVar(&req.Policies, "policy", nil, "`policy` that the person gets (repeatable)")
+	cmd.Flags().IntVar(&req.Uses, "uses", 0, "maximum number of machines that can join (default: unlimited)")
+	cmd.Flags().BoolVar(&worker, "worker", false, "invite machines as workers only")
+	cmd.Flags().BoolVar(&server, "server", false,
+		"invite machines as servers, regardless of the current number of servers")
+	cmd.Flags().StringVar(&req.Pool, "pool", "",
+		"invite workers into this node `pool`; \"all\" lets each worker choose")
+	cmd.Flags().BoolVar(&offline, "offline", false, "print join tokens for bootstrapping a new cluster")
+	cmd.Flags().StringVar(&req.User, "user", "", "`name` of the user to invite; requires --policy or --namespace")
+	cmd.Flags().StringArrayVar(&req.Policies, "policy", nil, "`policy` to grant to the user (repeatable)")
 	cmd.Flags().DurationVar(&req.TokenTTL, "token-ttl", api.DefaultTokenTTL,
-		"lifetime of the person's token, 0 for no expiry")
-	cmd.Flags().BoolVar(&req.FixedExpiry, "no-renew", false, "the person's token cannot be renewed")
+		"lifetime of the user's token, 0 for no expiry")
+	cmd.Flags().BoolVar(&req.FixedExpiry, "no-renew", false, "disable renewal of the user's token")
 	cmd.AddCommand(newInviteList(a), newInviteRevoke(a))
 	return cmd
 }
@@ -83,7 +87,7 @@ func invite(ctx context.Context, a *cli.App, c *api.Client, req *api.InvitationR
 		fmt.Fprintln(a.Out, JoinCommandLine(i))
 		return nil
 	}
-	fmt.Fprintf(a.Out, "drover login %s --token %s\n", shortAddr(i.Web, config.Default().Ports.HTTP), i.Token)
+	fmt.Fprintf(a.Out, "drover login %s --token %s\n", omitDefaultPort(i.Web, config.Default().Ports.HTTP), i.Token)
 	if i.TokenTTL == 0 && req.TokenTTL == 0 {
 		fmt.Fprintln(a.Err, "Warning: the token will not expire, because not all servers are upgraded.")
 	}
@@ -95,7 +99,7 @@ func setTokenTTL(cmd *cobra.Command, req *api.InvitationRequest) error {
 	given := cmd.Flags().Changed("token-ttl")
 	switch {
 	case (given || req.FixedExpiry) && req.Role != state.RoleUser:
-		return errors.New("--token-ttl and --no-renew need --user; --ttl limits the invitation")
+		return errors.New("--token-ttl and --no-renew require --user; use --ttl to limit the invitation itself")
 	case req.TokenTTL < 0:
 		return errors.New("--token-ttl must not be negative; 0 means no expiry")
 	case !given:
@@ -106,14 +110,14 @@ func setTokenTTL(cmd *cobra.Command, req *api.InvitationRequest) error {
 	return nil
 }
 
-// setInvitedRole sets whom an invitation is for.
+// setInvitedRole sets the role of the invitation from the flags.
 func setInvitedRole(req *api.InvitationRequest, worker, server bool) error {
 	switch {
 	case worker && server:
-		return errors.New("--worker and --server exclude each other")
+		return errors.New("--worker and --server cannot be used together")
 	case req.User != "" || len(req.Policies) > 0:
 		if worker || server || req.User == "" || len(req.Policies) == 0 {
-			return errors.New("--user needs --policy or --namespace, and excludes --worker and --server")
+			return errors.New("--user requires --policy or --namespace, and cannot be used with --worker or --server")
 		}
 		req.Role = state.RoleUser
 	case worker:
@@ -124,7 +128,7 @@ func setInvitedRole(req *api.InvitationRequest, worker, server bool) error {
 	return nil
 }
 
-// scopedPolicies limits policies to a namespace. Without any, the person is a developer there.
+// scopedPolicies limits policies to a namespace. The default policy is developer.
 func scopedPolicies(policies []string, namespace string) []string {
 	if len(policies) == 0 {
 		policies = []string{"developer"}
@@ -135,22 +139,22 @@ func scopedPolicies(policies []string, namespace string) []string {
 	return cli.Names(policies, func(name string) string { return api.ScopedPolicy(name, namespace) })
 }
 
-// inviteFounders prints what belongs into the configuration of machines that are to found a cluster.
-func inviteFounders(a *cli.App) error {
-	founding, err := trust.NewFounding()
+// printBootstrapTokens prints the join tokens for the configuration files of machines that will bootstrap a cluster.
+func printBootstrapTokens(a *cli.App) error {
+	bootstrap, err := trust.NewFounding()
 	if err != nil {
 		return err
 	}
-	worker, err := founding.Invitation(state.RoleWorker)
+	worker, err := bootstrap.Invitation(state.RoleWorker)
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(a.Out, `# Servers, beside bootstrap_expect and retry_join. Keep it secret: who has it can be one.
+	_, err = fmt.Fprintf(a.Out, `# For servers, with bootstrap_expect and retry_join. Keep it secret: it admits a server.
 join_token = %q
 
-# Nodes that only run work, beside retry_join
+# For workers, with retry_join
 join_token = %q
-`, founding.Token(), worker.Token())
+`, bootstrap.Token(), worker.Token())
 	return err
 }
 
@@ -169,7 +173,7 @@ func newInviteList(a *cli.App) *cobra.Command {
 				return err
 			}
 			return cli.PrintList(a.Out, s, cli.List[api.InvitationView]{
-				Items: all, Empty: "No invitation counts. Make one with `drover invite`.",
+				Items: all, Empty: "No active invitations. Create one with `drover invite`.",
 				Name: func(i api.InvitationView) string { return i.ID },
 				Columns: []cli.Column[api.InvitationView]{
 					{Header: "ID", Cell: func(i api.InvitationView) string { return i.ID }},
@@ -198,7 +202,7 @@ func invitedRole(i api.InvitationView) string {
 		return "servers"
 	case state.RoleWorker:
 		if i.Pool != state.NodePoolDefault && i.Pool != "" {
-			return "workers of " + i.Pool
+			return "workers in pool " + i.Pool
 		}
 		return "workers"
 	case state.RoleUser:
@@ -211,7 +215,7 @@ func newInviteRevoke(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:        "revoke <id>",
 		Short:      "Revoke an invitation",
-		Long:       "Revoke an invitation. Machines that joined by it stay.",
+		Long:       "Revoke an invitation. Nodes that have already joined with it stay in the cluster.",
 		Example:    "  drover invite revoke 5f3a81c2",
 		SuggestFor: []string{"rm", "delete", "remove"},
 		Args:       cli.RangeArgs(1, 1),

@@ -10,12 +10,12 @@ import (
 
 // JoinCommandLine returns the command to run on a machine to join the cluster.
 func JoinCommandLine(i *api.NewInvitation) string {
-	return "drover join " + shortAddr(i.Server, config.Default().Ports.RPC) + " --token " + i.Token
+	return "drover join " + omitDefaultPort(i.Server, config.Default().Ports.RPC) + " --token " + i.Token
 }
 
-// shortAddr is an address without its port where that is the usual one.
-func shortAddr(addr string, usual int) string {
-	if host, port, err := net.SplitHostPort(addr); err == nil && port == strconv.Itoa(usual) {
+// omitDefaultPort returns addr without its port if the port is defaultPort.
+func omitDefaultPort(addr string, defaultPort int) string {
+	if host, port, err := net.SplitHostPort(addr); err == nil && port == strconv.Itoa(defaultPort) {
 		return host
 	}
 	return addr

@@ -19,7 +19,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// publicURLTimeout limits the test of whether the API's public host name can be reached.
+// publicURLTimeout limits the check of whether the API's public host name is reachable.
 const publicURLTimeout = 3 * time.Second
 
 // NewUICommand returns the `ui` command.
@@ -28,9 +28,11 @@ func NewUICommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ui",
 		Short: "Open the web UI",
-		Long: `Open the web UI in a browser, or print a link where there is none. The link logs you
-in, once and within two minutes. The session has your permissions. It ends after 12
-hours, or earlier if your token expires or is deleted.`,
+		Long: `Open the web UI in a browser, or print a link if no browser is available. The link
+logs you in; it works once and expires after two minutes. The session has your
+permissions. It expires after 12 hours, or earlier if your token expires or is revoked.
+
+On another machine, run "drover login" first.`,
 		Example:    "  drover ui\n  sudo drover ui --show-url",
 		SuggestFor: []string{"web", "dashboard", "browser"},
 		Args:       cli.RangeArgs(0, 0),
@@ -39,7 +41,7 @@ hours, or earlier if your token expires or is deleted.`,
 			if err != nil {
 				return err
 			}
-			if !show && a.IsTerminal() && browse(a, link) {
+			if !show && a.IsTerminal() && openBrowser(a, link) {
 				_, err = fmt.Fprintln(a.Out, "Opened the web UI in your browser.")
 				return err
 			}
@@ -47,21 +49,21 @@ hours, or earlier if your token expires or is deleted.`,
 			return err
 		}),
 	}
-	cmd.Flags().BoolVar(&show, "show-url", false, "print the address, open no browser")
+	cmd.Flags().BoolVar(&show, "show-url", false, "print the link instead of opening a browser")
 	cli.AddIgnoredFlags(cmd.Flags(), "authenticate")
 	return cmd
 }
 
-// uiLink returns the address of the web UI. The one-time token is in the fragment, which browsers put in no request and
-// in no Referer.
+// uiLink returns the URL of the web UI. The one-time token is in the fragment, which browsers never send in a request
+// or a Referer header.
 func uiLink(ctx context.Context, a *cli.App, c *api.Client) (string, error) {
-	me, _, err := c.ACLSelf(ctx, api.QueryOptions{})
+	self, _, err := c.ACLSelf(ctx, api.QueryOptions{})
 	if err != nil {
 		return "", err
 	}
 	login := &api.LoginLink{}
-	if !me.Open {
-		if login, err = loginLink(ctx, a, c, me); err != nil {
+	if !self.Open {
+		if login, err = loginLink(ctx, a, c, self); err != nil {
 			return "", err
 		}
 	}
@@ -72,7 +74,8 @@ func uiLink(ctx context.Context, a *cli.App, c *api.Client) (string, error) {
 	link += "/ui/"
 	if login.WorkerID != "" {
 		link += "clients/" + url.PathEscape(login.WorkerID)
-		fmt.Fprintln(a.Err, "Root of a worker sees only this node. For the whole cluster, run `drover ui` on a server.")
+		fmt.Fprintln(a.Err,
+			"Root on a worker can see only this node. To see the whole cluster, run `drover ui` on a server.")
 	}
 	if login.OneTimeSecretID != "" {
 		link += "#login=" + login.OneTimeSecretID
@@ -81,63 +84,64 @@ func uiLink(ctx context.Context, a *cli.App, c *api.Client) (string, error) {
 }
 
 // loginLink creates a one-time token. If the user cannot have one, it warns and returns an empty LoginLink.
-func loginLink(ctx context.Context, a *cli.App, c *api.Client, me *api.ACLSelf) (*api.LoginLink, error) {
+func loginLink(ctx context.Context, a *cli.App, c *api.Client, self *api.ACLSelf) (*api.LoginLink, error) {
 	login, err := c.CreateLoginLink(ctx)
 	if !errors.Is(err, api.ErrForbidden) && !errors.Is(err, api.ErrConflict) && !errors.Is(err, api.ErrInvalid) {
 		return login, err
 	}
 	switch {
-	case me.Management && me.AccessorID == "": // below level 4, only root of a server can log in with a link
-		self, err := c.AgentSelf(ctx)
+	// below feature level 4, only root on a server can log in with a link
+	case self.Management && self.AccessorID == "":
+		agent, err := c.AgentSelf(ctx)
 		if err != nil {
 			return nil, err
 		}
-		t, err := c.CreateACLToken(ctx, &api.ACLTokenRequest{Name: "root@" + self.Name, Type: state.TokenOneTime,
+		t, err := c.CreateACLToken(ctx, &api.ACLTokenRequest{Name: "root@" + agent.Name, Type: state.TokenOneTime,
 			ExpirationTTL: state.LoginLinkTTL})
 		if err != nil {
 			return nil, err
 		}
 		return &api.LoginLink{OneTimeSecretID: t.SecretID}, nil
-	case me.AccessorID == "" && errors.Is(err, api.ErrForbidden):
+	case self.AccessorID == "" && errors.Is(err, api.ErrForbidden):
 		fmt.Fprintln(a.Err, "Warning: you have no token, so this link does not log you in. "+
 			"Use sudo on a server, set DROVER_TOKEN, or run `drover login`.")
 	default:
-		fmt.Fprintln(a.Err, "Warning: this link does not log you in; paste a token into the login page. "+
-			"Login links need all servers at cluster level 4, and a token that is not a session of the web UI.")
+		fmt.Fprintln(a.Err, "Warning: this link does not log you in; paste a token into the login page. Login links "+
+			"require all servers at feature level 4, and a token that is not a web UI session.")
 	}
 	return &api.LoginLink{}, nil
 }
 
-// browserURL returns the address under which the user's browser reaches the API. public is the one with an ACME
+// browserURL returns the URL at which the user's browser can reach the API. public is the URL that has an ACME
 // certificate, or "".
 func browserURL(ctx context.Context, a *cli.App, c *api.Client, public string) (string, error) {
-	used := a.AgentURL()
-	if !strings.Contains(used, "://") {
-		used = "http://" + used
+	agentURL := a.AgentURL()
+	if !strings.Contains(agentURL, "://") {
+		agentURL = "http://" + agentURL
 	}
-	// An address that the user has chosen is known to work from this machine; the public one may be firewalled.
-	if !strings.HasPrefix(used, "unix:") && a.Target.Source != cli.SourceLocal {
+	// An address that the user configured is known to work from this machine, but the public one may be firewalled.
+	if !strings.HasPrefix(agentURL, "unix:") && a.Target.Source != cli.SourceLocal {
 		if public != "" && respondsWithTrustedCertificate(ctx, public) {
 			return public, nil
 		}
-		u, err := url.Parse(used)
+		u, err := url.Parse(agentURL)
 		if err != nil {
 			return "", err
 		}
 		return u.Scheme + "://" + u.Host, nil
 	}
-	// On a node, the browser is usually on another machine, which reaches neither the socket nor the loopback address.
+	// On a node, the browser usually runs on another machine, which can reach neither the socket nor loopback.
 	if public != "" {
 		return public, nil
 	}
 	ui, err := c.UIConfig(ctx)
-	if err == nil && ui.Address == "" { // an agent of level 3
+	if err == nil && ui.Address == "" { // an agent at feature level 3
 		var self *api.AgentSelf
 		if self, err = c.AgentSelf(ctx); err == nil {
 			ui.Address = self.HTTPAddr
 		}
 	}
-	if at, bad := netip.ParseAddrPort(ui.Address); ui.HTTPS && (bad != nil || !at.Addr().IsLoopback()) {
+	if addr, parseErr := netip.ParseAddrPort(ui.Address); ui.HTTPS && (parseErr != nil || !addr.Addr().IsLoopback()) {
 		return "https://" + ui.Address, err
 	}
 	return "http://" + ui.Address, err
@@ -157,8 +161,8 @@ func respondsWithTrustedCertificate(ctx context.Context, address string) bool {
 	return err == nil
 }
 
-// browse opens a link in a browser. It is false where there is none.
-func browse(a *cli.App, link string) bool {
+// openBrowser opens link in a browser and reports whether that succeeded.
+func openBrowser(a *cli.App, link string) bool {
 	if cmp.Or(a.Getenv("DISPLAY"), a.Getenv("WAYLAND_DISPLAY")) == "" || os.Geteuid() == 0 {
 		return false
 	}
