@@ -12,7 +12,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
 
-// agentFlags are the flags of `drover agent` beside those of the configuration.
+// agentFlags holds the flags of `drover agent` that are not configuration keys.
 type agentFlags struct {
 	dev     bool
 	configs []string
@@ -24,18 +24,19 @@ func NewAgentCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "agent",
 		Short: "Run a Drover agent",
-		Long: `Run an agent in the foreground: a server, a client, or both. SIGINT and SIGTERM
-stop it. Its tasks keep running, and the agent finds them again when it restarts.
-With leave_on_interrupt or leave_on_terminate it first leaves the cluster.
+		Long: `Run an agent in the foreground as a server, a client, or both. Logs go to standard
+error. With --dev, the agent runs a single-node cluster and needs no configuration.
+To create a secure cluster, use "drover up" and "drover join" instead.
 
-SIGHUP reloads the configuration. The log says which changes took effect and
-which need a restart; an invalid configuration changes nothing. If the agent runs
-on a terminal, closing the terminal stops it.
+SIGINT and SIGTERM stop the agent. Its tasks keep running, and the agent reattaches
+to them when it restarts. With leave_on_interrupt or leave_on_terminate, the agent
+leaves the cluster first.
 
-With --dev the agent is a cluster of its own and needs no configuration.
+SIGHUP reloads the configuration. The log shows which changes took effect and which
+require a restart. An invalid configuration is rejected as a whole. If the agent
+runs in a terminal, closing the terminal stops it.
 
-"drover config validate" checks the configuration without starting anything.
-Logs go to standard error.`,
+To check a configuration without starting an agent, use "drover config validate".`,
 		Example: `  drover agent --dev
   drover agent --config /etc/drover.d
   drover agent --server --client --data-dir /var/lib/drover --bootstrap-expect 3 \
@@ -43,24 +44,24 @@ Logs go to standard error.`,
 		Annotations: map[string]string{cli.AnnotationOffline: "true"},
 		Args:        cli.RangeArgs(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			src := config.Sources{Dev: f.dev, Files: f.configs, Env: a.Getenv, Flags: givenKeys(cmd.Flags())}
+			src := config.Sources{Dev: f.dev, Files: f.configs, Env: a.Getenv, Flags: changedConfigFlags(cmd.Flags())}
 			return runAgent(cmd.Context(), a, src, nil)
 		},
 	}
 	fs := cmd.Flags()
-	fs.BoolVar(&f.dev, "dev", false, "run a cluster of one node, with its data in a temporary directory")
+	fs.BoolVar(&f.dev, "dev", false, "run a single-node cluster with its data in a temporary directory")
 	addConfigFlags(fs, &f.configs, func(config.Key) bool { return true })
 	cmd.AddCommand(newAgentLeave(a), newAgentShutdown(a))
 	return cmd
 }
 
-// addConfigFlags adds the flags of the configuration that are wanted.
-func addConfigFlags(fs *pflag.FlagSet, files *[]string, wanted func(config.Key) bool) {
+// addConfigFlags adds --config and a flag for each configuration key that include accepts.
+func addConfigFlags(fs *pflag.FlagSet, files *[]string, include func(config.Key) bool) {
 	fs.StringArrayVar(files, "config", nil,
-		"configuration `file` or directory, HCL or JSON (repeatable, later ones win)")
+		"configuration `file` or directory, HCL or JSON (repeatable; later files take precedence)")
 	for _, k := range config.Keys() {
 		switch {
-		case k.Flag == "" || !wanted(k):
+		case k.Flag == "" || !include(k):
 		case k.IsBool():
 			fs.Bool(k.Flag, false, k.Meaning)
 		case k.IsList():
@@ -71,8 +72,8 @@ func addConfigFlags(fs *pflag.FlagSet, files *[]string, wanted func(config.Key) 
 	}
 }
 
-// givenKeys are the configuration flags on the command line.
-func givenKeys(fs *pflag.FlagSet) []config.Flag {
+// changedConfigFlags returns the configuration flags that were set on the command line.
+func changedConfigFlags(fs *pflag.FlagSet) []config.Flag {
 	var out []config.Flag
 	for _, k := range config.Keys() {
 		f := fs.Lookup(k.Flag)
@@ -109,8 +110,8 @@ func loadConfig(a *cli.App, src config.Sources, member bool) (config.Config, err
 	return cfg, nil
 }
 
-// printScreen tells what was started, where it listens and what to do next.
-func printScreen(a *cli.App, cfg config.Config, ag *agent.Agent) {
+// printBanner prints the agent's identity, its listen addresses and suggested next commands.
+func printBanner(a *cli.App, cfg config.Config, ag *agent.Agent) {
 	w := a.Out
 	name, _ := cli.BuildVersion()
 	_, peer, gossip := ag.Addrs()
@@ -136,17 +137,18 @@ func printScreen(a *cli.App, cfg config.Config, ag *agent.Agent) {
         Data  %s
 `, name, cfg.Name, ag.NodeID(), mode, ag.URL(), peer, gossip, cfg.DataDir)
 	if addr := ag.NomadAddr(); addr != "" {
-		fmt.Fprintf(w, "       Nomad  http://%s  (for clients made for it)\n", addr)
+		fmt.Fprintf(w, "       Nomad  http://%s  (for Nomad API clients)\n", addr)
 	}
 	if ag.Secured() {
-		fmt.Fprint(w, "      Access  root of this machine; users with a token; agents that were invited\n")
+		fmt.Fprint(w, "      Access  root on this machine, users with a token, invited agents\n")
 	}
 	fmt.Fprint(w, "\nNext, in another terminal:\n")
 	local := "http://" + ag.LocalAddr()
 	if ag.Secured() {
 		local = "unix://" + ag.Socket()
 	}
-	if t, _ := a.ChooseAgent(a.LocalAgents()); t.URL != "http://"+ag.LocalAddr() { // commands would ask another
+	// commands would select a different agent
+	if t, _ := a.ChooseAgent(a.LocalAgents()); t.URL != "http://"+ag.LocalAddr() {
 		fmt.Fprintf(w, "  export DROVER_ADDR=%s\n", local)
 	}
 	if cfg.Dev {

@@ -23,11 +23,11 @@ func NewAgentInfoCommand(a *cli.App) *cobra.Command {
 		Example: "  drover agent-info\n  drover agent-info --server leader --json",
 		Args:    cli.RangeArgs(0, 0),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
-			who, err := ref.Ref()
+			target, err := ref.Ref()
 			if err != nil {
 				return err
 			}
-			self, err := c.SelfOf(ctx, who)
+			self, err := c.SelfOf(ctx, target)
 			if err != nil {
 				return err
 			}
@@ -42,11 +42,11 @@ func NewAgentInfoCommand(a *cli.App) *cobra.Command {
 				); err != nil {
 					return err
 				}
-				for _, organ := range cli.SortedKeys(self.Stats) {
-					fmt.Fprintf(w, "\n%s\n", organ)
+				for _, subsystem := range cli.SortedKeys(self.Stats) {
+					fmt.Fprintf(w, "\n%s\n", subsystem)
 					var pairs []string
-					for _, name := range cli.SortedKeys(self.Stats[organ]) {
-						pairs = append(pairs, "  "+name, self.Stats[organ][name])
+					for _, name := range cli.SortedKeys(self.Stats[subsystem]) {
+						pairs = append(pairs, "  "+name, self.Stats[subsystem][name])
 					}
 					if err := cli.WriteKeyValues(w, pairs...); err != nil {
 						return err

@@ -13,41 +13,44 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// moveEach empties a node without a drain: nothing new comes, and each allocation is stopped and placed again.
-func moveEach(ctx context.Context, c *api.Client, n api.NodeListItem, out io.Writer) (left []api.AllocListItem,
+// migrateAllocs empties a node on a cluster that does not support drains. It marks the node ineligible and stops each
+// allocation, so that it is rescheduled. On failure it returns the remaining allocations.
+func migrateAllocs(ctx context.Context, c *api.Client, n api.NodeListItem,
+	out io.Writer) (remaining []api.AllocListItem,
 	err error,
 ) {
 	if _, err := c.SetEligibility(ctx, n.ID, state.NodeIneligible, api.WriteOptions{}); err != nil {
 		return nil, err
 	}
-	asked, said := map[string]bool{}, -1
+	stopped, lastCount := map[string]bool{}, -1
 	for {
 		allocs, _, err := c.NodeAllocations(ctx, n.ID, api.QueryOptions{})
 		if ctx.Err() != nil {
-			return left, context.Cause(ctx)
+			return remaining, context.Cause(ctx)
 		} else if err != nil {
-			return left, err
+			return remaining, err
 		}
-		left = left[:0]
+		remaining = remaining[:0]
 		for _, x := range allocs {
 			if alloc.IsTerminal(x) {
 				continue
 			}
-			left = append(left, x)
-			if asked[x.ID] || x.DesiredStatus != state.DesiredRun {
+			remaining = append(remaining, x)
+			if stopped[x.ID] || x.DesiredStatus != state.DesiredRun {
 				continue
 			}
 			if _, err := c.StopAllocation(ctx, x.ID, api.WriteOptions{}); err != nil {
-				return left, err
+				return remaining, err
 			}
-			asked[x.ID] = true
+			stopped[x.ID] = true
 		}
-		if len(left) == 0 {
+		if len(remaining) == 0 {
 			return nil, nil
 		}
-		if len(left) != said {
-			said = len(left)
-			fmt.Fprintf(out, "  %s left: %s\n", humanize.Plural(said, "allocation"), node.AllocNames(left))
+		if len(remaining) != lastCount {
+			lastCount = len(remaining)
+			fmt.Fprintf(out, "  %s remaining: %s\n", humanize.Plural(lastCount, "allocation"),
+				node.AllocNames(remaining))
 		}
 		_ = pause.For(ctx, node.DrainPollInterval)
 	}

@@ -17,17 +17,17 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
 
-// leaveWithin bounds how long an agent may take to leave when it is told to end.
-const leaveWithin = 30 * time.Second
+// leaveTimeout limits how long an agent may take to leave the cluster after a signal.
+const leaveTimeout = 30 * time.Second
 
-func runAgent(ctx context.Context, a *cli.App, src config.Sources, how *agent.Membership) error {
-	cfg, err := loadConfig(a, src, how != nil)
+func runAgent(ctx context.Context, a *cli.App, src config.Sources, membership *agent.Membership) error {
+	cfg, err := loadConfig(a, src, membership != nil)
 	if err != nil {
 		return err
 	}
-	started := a.AnnounceStart()
-	defer started()
-	stopChecks, err := checkStart(ctx, a, cfg, how)
+	endStartup := a.AnnounceStart()
+	defer endStartup()
+	stopChecks, err := checkStart(ctx, a, cfg, membership)
 	if err != nil {
 		return err
 	}
@@ -44,33 +44,33 @@ func runAgent(ctx context.Context, a *cli.App, src config.Sources, how *agent.Me
 	name, _ := cli.BuildVersion()
 	ag, err := agent.Open(ctx, cfg, agent.Options{
 		Version: name, Logger: log, Drivers: a.Drivers, Ready: manager.ready,
-		Membership: how, ConfineTemplates: a.Drivers == nil,
+		Membership: membership, ConfineTemplates: a.Drivers == nil,
 	})
 	if err != nil {
-		return errors.Join(err, discard()) // nothing has run in it
+		return errors.Join(err, discard()) // no task has used the directory yet
 	}
 	if ag.Secured() {
 		defer a.LinkSocket(ag.Socket())()
 	}
-	hush, err := a.Announce("http://"+ag.LocalAddr(), func() string {
-		if ag.Secured() { // since a moment ago, maybe
+	stopAnnouncing, err := a.Announce("http://"+ag.LocalAddr(), func() string {
+		if ag.Secured() { // the cluster may have been secured since startup
 			return ag.Socket()
 		}
 		return ""
 	})
 	if err != nil {
-		log.Warn("commands on this machine will not find this agent by themselves", "error", err)
-		hush = func() error { return nil }
+		log.Warn("commands on this machine cannot discover this agent automatically", "error", err)
+		stopAnnouncing = func() error { return nil }
 	}
-	started()
-	printScreen(a, cfg, ag)
-	k := &keeper{app: a, src: src, agent: ag, log: log, manager: manager, terminal: cli.IsTerminal(a.In)}
-	ctx, release := k.keep(ctx)
+	endStartup()
+	printBanner(a, cfg, ag)
+	sup := &supervisor{app: a, src: src, agent: ag, log: log, manager: manager, terminal: cli.IsTerminal(a.In)}
+	ctx, release := sup.handleSignals(ctx)
 	var inviting sync.WaitGroup
 	if ag.Founded() {
 		inviting.Go(func() {
-			if err := invites(ctx, a, "unix://"+ag.Socket()); err != nil && ctx.Err() == nil {
-				log.Warn("nobody is invited yet", "error", err)
+			if err := printInvitation(ctx, a, "unix://"+ag.Socket()); err != nil && ctx.Err() == nil {
+				log.Warn("failed to create the first invitation", "error", err)
 			}
 		})
 	}
@@ -78,57 +78,57 @@ func runAgent(ctx context.Context, a *cli.App, src config.Sources, how *agent.Me
 	manager.stopping()
 	release()
 	inviting.Wait()
-	if err = errors.Join(err, hush()); err != nil {
+	if err = errors.Join(err, stopAnnouncing()); err != nil {
 		return errors.Join(err, ag.Close())
 	}
 	if !temporary {
 		discard = nil
 	}
-	return k.retire(cfg, discard)
+	return sup.finish(cfg, discard)
 }
 
-// vacateWithin bounds how long the end of the containerd of our own may take.
-const vacateWithin = 10 * time.Second
+// vacateTimeout limits how long the embedded containerd may take to stop.
+const vacateTimeout = 10 * time.Second
 
-// retire closes an agent that has stopped, and says how to start it again. One that left its cluster, or was a cluster
-// of its own, takes along what served its tasks when there are none, and its temporary directory when no job is left
-// that would run there again.
-func (k *keeper) retire(cfg config.Config, discard func() error) error {
-	vacant, over := false, false
-	if cfg.Dev || k.agent.Left() {
-		ctx, cancel := context.WithTimeout(context.Background(), vacateWithin)
+// finish closes an agent that has stopped and prints how to restart it. If the agent left its cluster or ran in
+// development mode, and has no tasks, finish also stops the runtime's helper processes. It removes a temporary data
+// directory unless a job remains that would run again.
+func (s *supervisor) finish(cfg config.Config, discard func() error) error {
+	vacant, unused := false, false
+	if cfg.Dev || s.agent.Left() {
+		ctx, cancel := context.WithTimeout(context.Background(), vacateTimeout)
 		defer cancel()
 		var err error
-		if vacant, err = k.agent.Vacate(ctx); err != nil {
-			k.log.Warn("cannot end what served this node's tasks", "error", err)
+		if vacant, err = s.agent.Vacate(ctx); err != nil {
+			s.log.Warn("failed to stop the node's runtime processes", "error", err)
 		}
-		over = vacant && !k.agent.HasJobs()
+		unused = vacant && !s.agent.HasJobs()
 	}
-	if err := k.agent.Close(); err != nil {
+	if err := s.agent.Close(); err != nil {
 		return err
 	}
-	if over && discard != nil {
+	if unused && discard != nil {
 		if err := discard(); err != nil {
 			return err
 		}
-		_, err := fmt.Fprintln(k.app.Out, "\nAgent stopped. Nothing was running, so its data is removed.")
+		_, err := fmt.Fprintln(s.app.Out, "\nAgent stopped. Nothing was running, so its data was removed.")
 		return err
 	}
-	if k.agent.Removed() {
-		_, err := fmt.Fprintf(k.app.Out, "\nAgent stopped: this node was removed from its cluster.\n%s\n",
-			k.agent.RemovalAdvice())
+	if s.agent.Removed() {
+		_, err := fmt.Fprintf(s.app.Out, "\nAgent stopped: this node was removed from its cluster.\n%s\n",
+			s.agent.RemovalAdvice())
 		return err
 	}
-	tasks := "Its tasks keep running; start"
-	if vacant || k.tasksStopped {
+	tasks := "Its tasks keep running; restart"
+	if vacant || s.tasksStopped {
 		tasks = "Start"
 	}
-	_, err := fmt.Fprintf(k.app.Out, "\nAgent stopped. %s it again with:\n  --data-dir %s\n", tasks, cfg.DataDir)
+	_, err := fmt.Fprintf(s.app.Out, "\nAgent stopped. %s it with:\n  --data-dir %s\n", tasks, cfg.DataDir)
 	return err
 }
 
-// keeper handles the signals of a running agent.
-type keeper struct {
+// supervisor handles the signals of a running agent.
+type supervisor struct {
 	app      *cli.App
 	src      config.Sources
 	agent    *agent.Agent
@@ -139,84 +139,86 @@ type keeper struct {
 	tasksStopped bool
 }
 
-// keep returns the context to run the agent with, and a function that releases the signals. The agent first leaves
-// the cluster if it is configured to, so its context ends after ctx. SIGHUP reloads the configuration, or ends an
-// agent whose terminal is closed. It must not be ignored: tasks would inherit that.
-func (k *keeper) keep(ctx context.Context) (run context.Context, release func()) {
-	run, end := context.WithCancel(context.WithoutCancel(ctx))
+// handleSignals returns the context to run the agent with, and a function that stops signal handling. The context is
+// canceled after ctx, so that the agent can first leave the cluster if it is configured to.
+//
+// SIGHUP reloads the configuration, or stops an agent that runs in a terminal. SIGHUP must not be ignored, because
+// tasks would inherit that disposition.
+func (s *supervisor) handleSignals(ctx context.Context) (runCtx context.Context, release func()) {
+	runCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	signals := make(chan os.Signal, 4)
-	k.app.Notify(signals, syscall.SIGHUP, os.Interrupt, syscall.SIGTERM, agent.ShutdownSignal)
+	s.app.Notify(signals, syscall.SIGHUP, os.Interrupt, syscall.SIGTERM, agent.ShutdownSignal)
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		defer end()
+		defer cancel()
 		for {
 			select {
-			case <-run.Done():
+			case <-runCtx.Done():
 				return
 			case <-ctx.Done():
-				// The signal that ended ctx is on its way here, too.
+				// The signal that canceled ctx is also delivered to this channel.
 				select {
-				case s := <-signals:
-					k.ended(run, s)
+				case sig := <-signals:
+					s.leaveIfConfigured(runCtx, sig)
 				case <-time.After(100 * time.Millisecond):
 				}
 				return
-			case s := <-signals:
-				if s == agent.ShutdownSignal {
-					k.stopTasks(ctx)
-					s = syscall.SIGTERM
+			case sig := <-signals:
+				if sig == agent.ShutdownSignal {
+					s.stopTasks(ctx)
+					sig = syscall.SIGTERM
 				}
-				if s != syscall.SIGHUP || k.terminal {
-					k.ended(run, s)
+				if sig != syscall.SIGHUP || s.terminal {
+					s.leaveIfConfigured(runCtx, sig)
 					return
 				}
-				k.reload()
+				s.reload()
 			}
 		}
 	})
-	return run, func() {
-		end()
+	return runCtx, func() {
+		cancel()
 		wg.Wait()
 		signal.Stop(signals)
 	}
 }
 
 // stopTasks stops the node's tasks because the machine is shutting down.
-func (k *keeper) stopTasks(ctx context.Context) {
-	k.manager.stoppingTasks()
-	k.tasksStopped = k.agent.StopTasks(ctx) == nil // the agent has logged the error
+func (s *supervisor) stopTasks(ctx context.Context) {
+	s.manager.stoppingTasks()
+	s.tasksStopped = s.agent.StopTasks(ctx) == nil // the agent has logged the error
 }
 
-// ended leaves the cluster if the configuration asks for it on this signal. An agent that may not leave ends all the
-// same.
-func (k *keeper) ended(ctx context.Context, s os.Signal) {
-	cfg := k.agent.Config()
+// leaveIfConfigured leaves the cluster if the configuration requests that for the signal. The agent stops even if
+// leaving fails.
+func (s *supervisor) leaveIfConfigured(ctx context.Context, sig os.Signal) {
+	cfg := s.agent.Config()
 	switch {
-	case s == os.Interrupt && cfg.LeaveOnInterrupt, s == syscall.SIGTERM && cfg.LeaveOnTerminate:
+	case sig == os.Interrupt && cfg.LeaveOnInterrupt, sig == syscall.SIGTERM && cfg.LeaveOnTerminate:
 	default:
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, leaveWithin)
+	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
-	if _, err := k.agent.Leave(ctx, true); err != nil {
-		k.log.Error("could not leave the cluster", "signal", s, "error", err)
+	if _, err := s.agent.Leave(ctx, true); err != nil {
+		s.log.Error("failed to leave the cluster", "signal", sig, "error", err)
 	}
 }
 
-// reload reads the configuration again. An invalid one changes nothing.
-func (k *keeper) reload() {
-	k.manager.reloading()
-	defer k.manager.ready()
-	cfg, warnings, err := config.Load(k.src)
+// reload reloads the configuration. An invalid configuration changes nothing.
+func (s *supervisor) reload() {
+	s.manager.reloading()
+	defer s.manager.ready()
+	cfg, warnings, err := config.Load(s.src)
 	if err == nil {
-		err = k.agent.Reload(cfg)
+		err = s.agent.Reload(cfg)
 	} else {
-		k.agent.RefuseReload(err)
+		s.agent.RefuseReload(err)
 	}
 	if err != nil {
-		return // the agent has said so
+		return // the agent has logged the error
 	}
 	for _, w := range append(warnings, cfg.Warnings()...) {
-		k.log.Warn("configuration", "warning", w)
+		s.log.Warn("configuration", "warning", w)
 	}
 }

@@ -18,23 +18,24 @@ func newAgentShutdown(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "shutdown",
 		Short: "Stop this machine's tasks and its agent before a reboot or power-off",
-		Long: `Stop this machine's tasks and then its agent. Each task leaves its services, waits
-for its shutdown_delay, and gets its kill signal and kill_timeout; sidecars stop
-last. The allocations stay on the node and start again with the agent. If the
-agent is not running, the command stops the tasks itself.
+		Long: `Stop this machine's tasks and then its agent. Each task is deregistered from its
+services, waits for its shutdown_delay, and receives its kill signal, with
+kill_timeout to exit. Sidecars stop last. The allocations stay on the node and
+restart with the agent. If the agent is not running, the command stops the tasks
+directly.
 
 Under systemd, drover-shutdown.service runs this command at every system shutdown.
 With another init system, run it before the network goes down.
 
-It does not power the machine off. To move the work to other nodes first, use
-"drover node drain".`,
+The command does not power the machine off. To migrate the allocations to other
+nodes first, use "drover node drain".`,
 		Example:     "  drover agent shutdown",
 		Annotations: map[string]string{cli.AnnotationOffline: "true"},
 		Args:        cli.RangeArgs(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg, err := a.Machine.Config(dataDir)
 			if err != nil {
-				// A mistake in a file that no agent has read yet must not cost the tasks their data.
+				// An error in a file that no agent has loaded yet must not prevent a clean shutdown of the tasks.
 				fmt.Fprintf(a.Err, "Warning: using the default configuration: %v\n", err)
 			}
 			log := hclog.New(&hclog.LoggerOptions{Output: a.Err, DisableTime: true})
@@ -42,7 +43,7 @@ It does not power the machine off. To move the work to other nodes first, use
 			case errors.Is(err, fs.ErrPermission):
 				return fmt.Errorf("%w\n  Run it as the agent's user: sudo drover agent shutdown", err)
 			case errors.Is(err, fs.ErrNotExist):
-				return fmt.Errorf("%w\n  Name the agent's data directory with --data-dir", err)
+				return fmt.Errorf("%w\n  Specify the agent's data directory with --data-dir", err)
 			case err != nil:
 				return err
 			}
@@ -51,6 +52,6 @@ It does not power the machine off. To move the work to other nodes first, use
 		},
 	}
 	cmd.Flags().StringVar(&dataDir, "data-dir", "",
-		"data `directory` (default that of the service, or "+host.DefaultDataDir+")")
+		"data `directory` (default: the service's, or "+host.DefaultDataDir+")")
 	return cmd
 }

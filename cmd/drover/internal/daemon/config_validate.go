@@ -17,10 +17,10 @@ func NewConfigValidateCommand(a *cli.App) *cobra.Command {
 	var dev bool
 	cmd := &cobra.Command{
 		Use:   "validate <path>...",
-		Short: "Validate configuration files of an agent",
-		Long: `Validate the configuration that an agent would read from these files and
-directories, in this order, and from the environment. On a member of a secure cluster,
-the files need not set what "drover up" sets: the roles and the data directory.`,
+		Short: "Validate agent configuration files",
+		Long: `Validate the configuration that an agent would load from the given files and
+directories, in order, and from the environment. On a member of a secure cluster,
+the files can omit the roles and the data directory, which "drover up" sets.`,
 		Example:     "  drover config validate /etc/drover.d\n  drover config validate base.hcl machine.hcl",
 		SuggestFor:  []string{"check", "test"},
 		Annotations: map[string]string{cli.AnnotationOffline: "true"},
@@ -37,11 +37,12 @@ the files need not set what "drover up" sets: the roles and the data directory.`
 			return err
 		},
 	}
-	cmd.Flags().BoolVar(&dev, "dev", false, "validate it as for an agent started with --dev")
+	cmd.Flags().BoolVar(&dev, "dev", false, "validate the configuration for an agent started with --dev")
 	return cmd
 }
 
-// impliedByUp returns the settings that `drover up` adds, if this machine is a member and no configured server.
+// impliedByUp returns the settings that `drover up` adds, if this machine is a cluster member and the configuration
+// does not enable the server.
 func impliedByUp(a *cli.App, src config.Sources) []config.Flag {
 	cfg, _, err := config.Load(src)
 	dataDir := cmp.Or(cfg.DataDir, a.Machine.Path(host.DefaultDataDir))

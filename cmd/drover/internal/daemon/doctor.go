@@ -23,7 +23,7 @@ import (
 
 // doctorReport is the result of `drover doctor`.
 type doctorReport struct {
-	Failed   int // findings with that status
+	Failed   int // number of failed findings
 	Findings []api.Finding
 	Probes   []api.PortProbe
 }
@@ -36,17 +36,17 @@ func NewDoctorCommand(a *cli.App) *cobra.Command {
 		Use:   "doctor",
 		Short: "Check the machines and the connections between nodes",
 		Long: `Check each node's machine (runc, cgroups, ports, clock, firewall), every port
-between the nodes in both directions, and the skew of their clocks. Each problem is
-printed with its fix. The exit code is 1 if a check has failed.
+between the nodes in both directions, and clock skew. Each problem is printed with
+its fix. The exit code is 1 if any check fails.
 
-The command needs no leader. If no agent responds, it checks this machine alone, as
-"drover up" and "drover join" do; --config and --data-dir then say how the agent is
-configured. What could not be checked is listed as skipped.`,
+The command works without a leader. If no agent responds, it checks only this
+machine, as "drover up" and "drover join" do. In that case, --config and --data-dir
+specify the agent's configuration. Checks that cannot run are listed as skipped.`,
 		Example: "  drover doctor\n  drover doctor --json",
 		Args:    cli.RangeArgs(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg, err := doctorConfig(a, files, givenKeys(cmd.Flags()))
-			if err != nil && (len(files) > 0 || len(givenKeys(cmd.Flags())) > 0) {
+			cfg, err := doctorConfig(a, files, changedConfigFlags(cmd.Flags()))
+			if err != nil && (len(files) > 0 || len(changedConfigFlags(cmd.Flags())) > 0) {
 				return err
 			}
 			r, err := diagnose(cmd.Context(), a, localSetup{cfg, err})
@@ -64,19 +64,19 @@ configured. What could not be checked is listed as skipped.`,
 	return cmd
 }
 
-// diagnose has the agents check themselves, and checks this machine if its agent cannot.
+// diagnose collects the findings of all agents. If no agent responds, it checks this machine directly.
 func diagnose(ctx context.Context, a *cli.App, local localSetup) (*doctorReport, error) {
 	r := &doctorReport{}
-	a.AgentTimeout = min(a.AgentTimeout, doctorPatience)
+	a.AgentTimeout = min(a.AgentTimeout, doctorAgentTimeout)
 	c, err := a.Client()
 	if err != nil && !errors.Is(err, cli.ErrAgentSlow) {
 		return nil, err
 	}
 	if err == nil {
-		err = agentResponds(ctx, a, c)
+		err = pingAgent(ctx, a, c)
 	}
 	if err == nil {
-		err = r.askAgents(ctx, c)
+		err = r.queryAgents(ctx, c)
 	}
 	if err != nil {
 		diagnoseWithoutAgent(ctx, a, r, local, err)
@@ -87,7 +87,7 @@ func diagnose(ctx context.Context, a *cli.App, local localSetup) (*doctorReport,
 	r.Probes = append([]api.PortProbe{}, preflight.MergeProbes(r.Probes)...)
 	r.Findings = append(r.Findings, preflight.CheckProbes(r.Probes)...)
 	if err == nil && len(r.Probes) == 0 {
-		r.skip("", preflight.NameReachability, "the agent knows no other node")
+		r.skip("", preflight.NameReachability, "the agent knows of no other nodes")
 	}
 	slices.SortStableFunc(r.Findings, func(x, y api.Finding) int {
 		return cmp.Or(statusRank(x.Status)-statusRank(y.Status), cmp.Compare(x.Check, y.Check),
@@ -98,18 +98,18 @@ func diagnose(ctx context.Context, a *cli.App, local localSetup) (*doctorReport,
 }
 
 const (
-	// doctorPatience is how long doctor waits for a slow local agent before it reports that.
-	doctorPatience = 30 * time.Second
+	// doctorAgentTimeout is how long doctor waits for a slow local agent before it reports a failure.
+	doctorAgentTimeout = 30 * time.Second
 	// doctorMaxNodes limits the size of a cluster in which every node probes every other.
 	doctorMaxNodes = 50
-	// doctorAtOnce limits the agents that probe at the same time.
-	doctorAtOnce = 8
+	// doctorConcurrency limits the number of agents that probe concurrently.
+	doctorConcurrency = 8
 )
 
-// agentResponds fails sooner than a diagnosis would. Where no agent has announced itself, the default port may belong
-// to another program.
-func agentResponds(ctx context.Context, a *cli.App, c *api.Client) error {
-	limit := doctorPatience
+// pingAgent returns an error if the agent does not respond, sooner than a full diagnosis would. The timeout is shorter
+// if no agent has announced itself, because the default port may belong to another program.
+func pingAgent(ctx context.Context, a *cli.App, c *api.Client) error {
+	limit := doctorAgentTimeout
 	if a.Target.Source == cli.SourceDefault {
 		limit = 5 * time.Second
 	}
@@ -119,8 +119,8 @@ func agentResponds(ctx context.Context, a *cli.App, c *api.Client) error {
 	return err
 }
 
-// askAgents has the connected agent probe in both directions, and then every other agent in one.
-func (r *doctorReport) askAgents(ctx context.Context, c *api.Client) error {
+// queryAgents makes the connected agent probe in both directions, and then every other agent in one direction.
+func (r *doctorReport) queryAgents(ctx context.Context, c *api.Client) error {
 	first, err := c.Diagnose(ctx, api.AgentRef{}, false)
 	if err != nil {
 		return err
@@ -129,14 +129,15 @@ func (r *doctorReport) askAgents(ctx context.Context, c *api.Client) error {
 	others := slices.DeleteFunc(slices.Clone(first.Probes), func(p api.PortProbe) bool {
 		return p.FromID != first.NodeID || p.Purpose != api.PurposeRPC
 	})
-	const instead = "run `drover doctor` on the node to check its machine and its connections to the others"
+	const hint = "run `drover doctor` on the node to check its machine and its connections to the others"
 	if len(others) >= doctorMaxNodes {
-		r.skip("", preflight.NameAgent, fmt.Sprintf("the other %d nodes are too many to ask; %s", len(others), instead))
+		r.skip("", preflight.NameAgent, fmt.Sprintf("the other %d nodes are too many to query; %s", len(others),
+			hint))
 		return nil
 	}
 	var mu sync.Mutex
 	var g errgroup.Group
-	g.SetLimit(doctorAtOnce)
+	g.SetLimit(doctorConcurrency)
 	for _, p := range others {
 		g.Go(func() error {
 			d := &api.Diagnosis{}
@@ -147,7 +148,7 @@ func (r *doctorReport) askAgents(ctx context.Context, c *api.Client) error {
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
-				r.skip(p.To, preflight.NameAgent, whyNotDiagnosed(err)+"; "+instead)
+				r.skip(p.To, preflight.NameAgent, skipReason(err)+"; "+hint)
 			} else {
 				r.Findings = append(r.Findings, d.Findings...)
 				r.Probes = append(r.Probes, d.Probes...)
@@ -158,7 +159,7 @@ func (r *doctorReport) askAgents(ctx context.Context, c *api.Client) error {
 	return g.Wait()
 }
 
-func whyNotDiagnosed(err error) string {
+func skipReason(err error) string {
 	var e *api.Error
 	switch {
 	case !errors.As(err, &e):
@@ -166,13 +167,13 @@ func whyNotDiagnosed(err error) string {
 	case e.Code == api.CodeNoRoute:
 		return "the agent runs an older version of Drover"
 	case e.Code == api.CodeForbidden:
-		return "asking another agent needs root on a server, or a token"
+		return "querying another agent requires a token, or root on a server"
 	}
 	return e.Message
 }
 
-func (r *doctorReport) skip(node, check, why string) {
-	r.Findings = append(r.Findings, api.Finding{Node: node, Check: check, Status: api.FindingSkipped, Message: why})
+func (r *doctorReport) skip(node, check, reason string) {
+	r.Findings = append(r.Findings, api.Finding{Node: node, Check: check, Status: api.FindingSkipped, Message: reason})
 }
 
 func (r *doctorReport) count(status string) (n int) {
@@ -184,16 +185,16 @@ func (r *doctorReport) count(status string) (n int) {
 	return n
 }
 
-// statusRank puts failures last, where they stay on the screen.
+// statusRank returns the sort order of a status. Failures sort last, so that they stay on the screen.
 func statusRank(status string) int {
 	return slices.Index([]string{api.FindingOK, api.FindingSkipped, api.FindingWarning, api.FindingFailed}, status)
 }
 
-// write prints findings that several nodes share once.
+// write prints the report. Identical findings of several nodes are merged into one line.
 func (r *doctorReport) write(w io.Writer) error {
 	const statusWidth, checkWidth = 9, 14
 	text := func(f api.Finding) string {
-		return f.Message + fixText(f, strings.Repeat(" ", statusWidth+checkWidth+2))
+		return f.Message + formatFix(f, strings.Repeat(" ", statusWidth+checkWidth+2))
 	}
 	for rest := slices.Clone(r.Findings); len(rest) > 0; {
 		f := rest[0]

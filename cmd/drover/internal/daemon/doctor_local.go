@@ -19,13 +19,13 @@ import (
 	"github.com/drover-io/drover/trust"
 )
 
-// localSetup is the configuration of this machine's agent, as far as it could be read.
+// localSetup holds the configuration of the local agent, and the error from loading it.
 type localSetup struct {
 	cfg config.Config
 	err error
 }
 
-// doctorConfig reads the given configuration, or else that of the service.
+// doctorConfig loads the given configuration files, or the service's configuration if there are none.
 func doctorConfig(a *cli.App, files []string, flags []config.Flag) (config.Config, error) {
 	if len(files) == 0 && a.Machine.Exists(host.ConfigDir) {
 		files = []string{a.Machine.Path(host.ConfigDir)}
@@ -36,34 +36,35 @@ func doctorConfig(a *cli.App, files []string, flags []config.Flag) (config.Confi
 	return cfg, err
 }
 
-// diagnoseWithoutAgent reports why the agent gave no diagnosis, and checks this machine unless the agent is elsewhere.
-func diagnoseWithoutAgent(ctx context.Context, a *cli.App, r *doctorReport, local localSetup, why error) {
-	cfg, here := local.cfg, a.LocalAgents()
-	running := len(here.Own) > 0 || len(here.Foreign) > 0 || here.Starting || here.Unknown
+// diagnoseWithoutAgent records why the agent returned no diagnosis, and checks this machine unless the user selected a
+// specific agent.
+func diagnoseWithoutAgent(ctx context.Context, a *cli.App, r *doctorReport, local localSetup, cause error) {
+	cfg, agents := local.cfg, a.LocalAgents()
+	running := len(agents.Own) > 0 || len(agents.Foreign) > 0 || agents.Starting || agents.Unknown
 	start := a.Machine.StartHint()
 	if start == "" && trust.Has(cfg.DataDir) {
 		start = "start it with `drover up` and its flags"
 	}
-	message, fix, _ := strings.Cut(cli.FormatError(a, why), "\n  ")
+	message, fix, _ := strings.Cut(cli.FormatError(a, cause), "\n  ")
 	f := api.Finding{Check: preflight.NameAgent, Status: api.FindingFailed, Message: message, Fix: fix}
-	named := !errors.Is(why, cli.ErrAgentSlow) && a.Target.Source != cli.SourceDefault &&
+	explicit := !errors.Is(cause, cli.ErrAgentSlow) && a.Target.Source != cli.SourceDefault &&
 		a.Target.Source != cli.SourceLocal
 	switch e := new(api.Error); {
-	case errors.As(why, &e) && e.Code == api.CodeNoRoute:
+	case errors.As(cause, &e) && e.Code == api.CodeNoRoute:
 		f.Status = api.FindingSkipped
-		f.Message = whyNotDiagnosed(why)
+		f.Message = skipReason(cause)
 		f.Fix = ""
-	case named || running:
+	case explicit || running:
 	case start != "":
 		f.Message = "the agent is not running"
 		f.Fix = humanize.UpperFirst(start) + "."
 	default:
 		f.Status = api.FindingSkipped
-		f.Message = "no agent runs here, and the machine has joined no cluster"
+		f.Message = "no agent is running, and this machine has not joined a cluster"
 		f.Fix = ""
 	}
 	found := []api.Finding{f}
-	if !named {
+	if !explicit {
 		found = append(found, diagnoseMachine(ctx, a, r, local, running)...)
 		host, _ := os.Hostname() // findings are still useful without a name
 		for i := range found {
@@ -71,14 +72,15 @@ func diagnoseWithoutAgent(ctx context.Context, a *cli.App, r *doctorReport, loca
 		}
 	}
 	r.Findings = append(r.Findings, found...)
-	r.skip("", preflight.NameReachability, "UDP ports, connections from other nodes and clock skew need the agent")
+	r.skip("", preflight.NameReachability,
+		"checking UDP ports, inbound connections and clock skew requires a running agent")
 }
 
-// diagnoseMachine checks this machine, and its TCP connections to the servers that it last knew.
+// diagnoseMachine checks this machine and its TCP connections to the last known servers.
 func diagnoseMachine(ctx context.Context, a *cli.App, r *doctorReport, local localSetup, running bool) []api.Finding {
 	if local.err != nil {
 		return []api.Finding{{Check: "config", Status: api.FindingFailed, Message: cli.OneLine(local.err.Error()),
-			Fix: "Correct the configuration:", Commands: []string{"drover config validate " + host.ConfigDir}}}
+			Fix: "Fix the configuration:", Commands: []string{"drover config validate " + host.ConfigDir}}}
 	}
 	spec := preflight.SpecOf(local.cfg)
 	if running {
@@ -87,14 +89,15 @@ func diagnoseMachine(ctx context.Context, a *cli.App, r *doctorReport, local loc
 	if m, err := trust.Load(local.cfg.DataDir); err == nil && m != nil { // only root may read it
 		for purpose, addrs := range map[string][]string{api.PurposeRPC: m.Peers, api.PurposeGossip: m.Servers} {
 			for _, addr := range addrs {
-				at, err := netip.ParseAddrPort(addr)
-				if err != nil || at.Addr() == spec.Addr {
+				addrPort, err := netip.ParseAddrPort(addr)
+				if err != nil || addrPort.Addr() == spec.Addr {
 					continue
 				}
 				if purpose == api.PurposeRPC {
-					spec.Peers = append(spec.Peers, at.Addr())
+					spec.Peers = append(spec.Peers, addrPort.Addr())
 				}
-				r.Probes = append(r.Probes, api.PortProbe{From: "this machine", To: at.Addr().String(), Addr: addr,
+				r.Probes = append(r.Probes, api.PortProbe{From: "this machine", To: addrPort.Addr().String(),
+					Addr:     addr,
 					Protocol: "tcp", Purpose: purpose})
 			}
 		}
@@ -107,5 +110,5 @@ func diagnoseMachine(ctx context.Context, a *cli.App, r *doctorReport, local loc
 	for i, p := range r.Probes {
 		wg.Go(func() { r.Probes[i] = preflight.ProbeTCP(ctx, dial, p) })
 	}
-	return inspect(ctx, a, spec)
+	return runPreflight(ctx, a, spec)
 }

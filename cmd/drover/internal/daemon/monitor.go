@@ -19,30 +19,30 @@ func NewMonitorCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "monitor",
 		Short: "Stream the log of an agent",
-		Long: `Print the newest log lines of an agent, then follow its log until interrupted.
-Every agent can be reached through the one you are connected to. --log-level
-applies to this command only, not to the agent's own log.`,
+		Long: `Print an agent's recent log lines, then stream its log until interrupted. Use --node
+or --server to select any agent in the cluster. --log-level applies only to this
+command's output and does not change the agent's log level.`,
 		Example: `  drover monitor
   drover monitor --log-level debug --node m3
   drover monitor --server leader --json`,
 		Args: cli.RangeArgs(0, 0),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
-			who, err := ref.Ref()
+			target, err := ref.Ref()
 			if err != nil {
 				return err
 			}
 			req.Follow = !once
-			r, err := c.Monitor(ctx, who, req)
+			r, err := c.Monitor(ctx, target, req)
 			if err != nil {
 				return err
 			}
-			defer func() { _ = r.Close() }() // read to its end, or given up
+			defer func() { _ = r.Close() }() // read-only
 			_, err = io.Copy(a.Out, r)
 			if ctx.Err() != nil {
-				return nil // interrupted: that is how it ends
+				return nil // an interrupt is the normal way to stop streaming
 			}
 			if err != nil {
-				return fmt.Errorf("lost the connection to the log: %w; the agent may have stopped", err)
+				return fmt.Errorf("the log stream was interrupted: %w; the agent may have stopped", err)
 			}
 			return nil
 		}),
@@ -51,7 +51,7 @@ applies to this command only, not to the agent's own log.`,
 	fs := cmd.Flags()
 	fs.StringVar(&req.Level, "log-level", "info", "minimum `level`: trace, debug, info, warn or error")
 	fs.BoolVar(&req.JSON, "json", false, "print one JSON object per line")
-	fs.BoolVar(&once, "once", false, "print the newest lines and exit")
+	fs.BoolVar(&once, "once", false, "print the recent lines and exit")
 	cli.CompleteFlag(cmd, "log-level", []string{"trace", "debug", "info", "warn", "error"})
 	return cmd
 }

@@ -17,32 +17,34 @@ import (
 	"github.com/drover-io/drover/trust"
 )
 
-// inspectTimeout limits the programs that list firewall rules. A check that runs out of time is skipped.
-const inspectTimeout = 20 * time.Second
+// preflightTimeout limits the programs that list firewall rules. A check that times out is skipped.
+const preflightTimeout = 20 * time.Second
 
-// inspect checks this machine.
-func inspect(ctx context.Context, a *cli.App, spec preflight.Spec) []api.Finding {
-	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
+// runPreflight runs the preflight checks on this machine.
+func runPreflight(ctx context.Context, a *cli.App, spec preflight.Spec) []api.Finding {
+	ctx, cancel := context.WithTimeout(ctx, preflightTimeout)
 	defer cancel()
 	return preflight.Check(spec, a.GatherFacts(ctx, spec))
 }
 
-// checkStart checks the machine for `up` and `join`; how is nil for `agent`. The checks of a member run alongside its
-// start, which they neither delay nor prevent. stop ends them.
-func checkStart(ctx context.Context, a *cli.App, cfg config.Config, how *agent.Membership) (stop func(), err error) {
+// checkStart runs the preflight checks for `up` and `join`. For `agent`, membership is nil and no checks run. On a
+// machine that is already a member, the checks run concurrently with startup and cannot delay or prevent it; stop
+// cancels them.
+func checkStart(ctx context.Context, a *cli.App, cfg config.Config,
+	membership *agent.Membership) (stop func(), err error) {
 	switch {
-	case how == nil:
+	case membership == nil:
 		return func() {}, nil
 	case !trust.Has(cfg.DataDir):
-		return func() {}, checkMachine(ctx, a, cfg, how, preflight.AgentStopped)
+		return func() {}, checkMachine(ctx, a, cfg, membership, preflight.AgentStopped)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
-	how.ClockOffset = reportSkew(a)
+	membership.ClockOffset = reportSkew(a)
 	wg.Go(func() {
 		spec := preflight.SpecOf(cfg)
-		spec.Agent, spec.PodPorts = preflight.AgentRunning, nil // it is opening them now
-		warnOf(a, inspect(ctx, a, spec))
+		spec.Agent, spec.PodPorts = preflight.AgentRunning, nil // the agent is opening its ports now
+		printWarnings(a, runPreflight(ctx, a, spec))
 	})
 	return func() {
 		cancel()
@@ -51,71 +53,73 @@ func checkStart(ctx context.Context, a *cli.App, cfg config.Config, how *agent.M
 }
 
 // CheckService runs the preflight checks for `up --service` and `join --service`.
-func CheckService(ctx context.Context, a *cli.App, how *agent.Membership) error {
+func CheckService(ctx context.Context, a *cli.App, membership *agent.Membership) error {
 	cfg, err := a.Machine.Config("")
 	if err != nil {
 		return err
 	}
 	state := preflight.AgentStopped
-	if here := a.LocalAgents(); trust.Has(cfg.DataDir) && (len(here.Own) > 0 || here.Starting || here.Unknown) {
+	if agents := a.LocalAgents(); trust.Has(cfg.DataDir) && (len(agents.Own) > 0 || agents.Starting || agents.Unknown) {
 		state = preflight.AgentRunning
 	}
-	return checkMachine(ctx, a, cfg, how, state)
+	return checkMachine(ctx, a, cfg, membership, state)
 }
 
 // checkMachine prints warnings, and fails if a machine that is not yet a member cannot start an agent.
 func checkMachine(
-	ctx context.Context, a *cli.App, cfg config.Config, how *agent.Membership, state preflight.AgentState,
+	ctx context.Context, a *cli.App, cfg config.Config, membership *agent.Membership, state preflight.AgentState,
 ) error {
-	if how.Token != "" {
-		if _, err := trust.ParseToken(how.Token); err != nil && !trust.Has(cfg.DataDir) {
-			return err // before any warning
+	if membership.Token != "" {
+		if _, err := trust.ParseToken(membership.Token); err != nil && !trust.Has(cfg.DataDir) {
+			return err // report an invalid token before any warning
 		}
-		how.ClockOffset = reportSkew(a)
+		membership.ClockOffset = reportSkew(a)
 	}
 	spec := preflight.SpecOf(cfg)
 	spec.Agent = state
-	for _, server := range how.Servers {
-		whole, _ := config.JoinAddr(server, cfg.Ports.RPC) // the join reports the error
-		if addr, err := netip.ParseAddrPort(whole); err == nil {
+	for _, server := range membership.Servers {
+		hostPort, _ := config.JoinAddr(server, cfg.Ports.RPC) // the join reports the error
+		if addr, err := netip.ParseAddrPort(hostPort); err == nil {
 			spec.Peers = append(spec.Peers, addr.Addr())
 		}
 	}
 	var warnings []api.Finding
 	var fatal []string
-	for _, f := range inspect(ctx, a, spec) {
+	for _, f := range runPreflight(ctx, a, spec) {
 		switch {
 		case preflight.PreventsStart(f) && !trust.Has(cfg.DataDir):
-			fatal = append(fatal, f.Message+fixText(f, "  "))
-		case f.Check != preflight.NameClock || how.Token == "": // a join compares with the server's clock instead
+			fatal = append(fatal, f.Message+formatFix(f, "  "))
+		// a join compares the clock with the server's instead
+		case f.Check != preflight.NameClock || membership.Token == "":
 			warnings = append(warnings, f)
 		}
 	}
-	warnOf(a, warnings)
+	printWarnings(a, warnings)
 	if len(fatal) > 0 {
 		return errors.New(strings.Join(fatal, "\nError: "))
 	}
 	return nil
 }
 
-// reportSkew warns of a clock that differs from the server's. HTTP dates have whole seconds.
+// reportSkew returns a callback that warns if the local clock differs from the server's. The tolerance allows for HTTP
+// dates, which have a resolution of one second.
 func reportSkew(a *cli.App) func(server string, offset time.Duration) {
 	return func(server string, offset time.Duration) {
-		warnOf(a, []api.Finding{preflight.CheckSkew(offset, 2*time.Second, "the server at "+server)})
+		printWarnings(a, []api.Finding{preflight.CheckSkew(offset, 2*time.Second, "the server at "+server)})
 	}
 }
 
-// warnOf prints the findings that need attention.
-func warnOf(a *cli.App, findings []api.Finding) {
+// printWarnings prints the findings that are warnings or failures.
+func printWarnings(a *cli.App, findings []api.Finding) {
 	for _, f := range findings {
 		if f.Status == api.FindingWarning || f.Status == api.FindingFailed {
-			fmt.Fprintf(a.Err, "Warning: %s%s\n", f.Message, fixText(f, "  "))
+			fmt.Fprintf(a.Err, "Warning: %s%s\n", f.Message, formatFix(f, "  "))
 		}
 	}
 }
 
-// fixText is the fix of a finding, on indented lines that follow its message.
-func fixText(f api.Finding, indent string) string {
+// formatFix returns the fix for a finding as indented lines to append to its message.
+func formatFix(f api.Finding, indent string) string {
 	if f.Fix == "" {
 		return ""
 	}

@@ -12,6 +12,6 @@ import (
 // environment, whose value must not appear in the help.
 func AddRecoveryCodeFlag(a *cli.App, cmd *cobra.Command) func() string {
 	given := cmd.Flags().String("recovery-code", "",
-		"`code` that opens the snapshot's keys (default: DROVER_RECOVERY_CODE)")
+		"recovery `code` that decrypts the snapshot's keys (default: DROVER_RECOVERY_CODE)")
 	return func() string { return cmp.Or(*given, a.Getenv("DROVER_RECOVERY_CODE")) }
 }

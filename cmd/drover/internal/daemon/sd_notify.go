@@ -18,25 +18,25 @@ func newNotifier(getenv func(string) string, log hclog.Logger) *notifier {
 	return &notifier{socket: getenv("NOTIFY_SOCKET"), log: log}
 }
 
-// ready reports that the API serves, or that a reload is finished.
-func (n *notifier) ready() { n.tell("READY=1\nSTATUS=serving") }
+// ready reports that the API is serving, or that a reload has finished.
+func (n *notifier) ready() { n.notify("READY=1\nSTATUS=serving") }
 
-// reloading reports the start of a reload; ready follows in any case.
+// reloading reports the start of a reload. The caller must call ready afterwards, even if the reload fails.
 func (n *notifier) reloading() {
 	var now unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_MONOTONIC, &now); err != nil {
-		return // never on Linux
+		return // cannot fail on Linux
 	}
-	n.tell(fmt.Sprintf("RELOADING=1\nMONOTONIC_USEC=%d", now.Nano()/1000))
+	n.notify(fmt.Sprintf("RELOADING=1\nMONOTONIC_USEC=%d", now.Nano()/1000))
 }
 
 // stoppingTasks reports that the machine is shutting down. STOPPING=1 would start the unit's stop timeout.
-func (n *notifier) stoppingTasks() { n.tell("STATUS=stopping tasks for a shutdown") }
+func (n *notifier) stoppingTasks() { n.notify("STATUS=stopping tasks for a shutdown") }
 
 // stopping reports that the agent is about to exit.
-func (n *notifier) stopping() { n.tell("STOPPING=1\nSTATUS=stopping") }
+func (n *notifier) stopping() { n.notify("STOPPING=1\nSTATUS=stopping") }
 
-func (n *notifier) tell(state string) {
+func (n *notifier) notify(state string) {
 	if n.socket == "" {
 		return
 	}
@@ -46,6 +46,6 @@ func (n *notifier) tell(state string) {
 		_ = conn.Close() // the datagram was sent
 	}
 	if err != nil {
-		n.log.Warn("cannot tell the service manager", "socket", n.socket, "error", err)
+		n.log.Warn("failed to notify the service manager", "socket", n.socket, "error", err)
 	}
 }

@@ -21,7 +21,7 @@ func newServerMembers(a *cli.App) *cobra.Command {
 		Use:        "members",
 		SuggestFor: []string{"status", "list", "ls"},
 		Short:      "List servers",
-		Example:    "  drover server members\n  drover server members --all   # include clients",
+		Example:    "  drover server members\n  drover server members --all   # include workers",
 		Args:       cli.RangeArgs(0, 0),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
 			resp, err := c.AgentMembers(ctx)
@@ -35,14 +35,14 @@ func newServerMembers(a *cli.App) *cobra.Command {
 				}
 			}
 			resp.Members = shown
-			l := MemberList(verbose)
-			l.Items, l.Response = shown, resp
-			l.Footer = func(w io.Writer) error { return node.WriteFullDisks(w, shown) }
-			return cli.PrintList(a.Out, s, l)
+			list := MemberList(verbose)
+			list.Items, list.Response = shown, resp
+			list.Footer = func(w io.Writer) error { return node.WriteFullDisks(w, shown) }
+			return cli.PrintList(a.Out, s, list)
 		}),
 	}
 	s.AddFlags(cmd)
-	cmd.Flags().BoolVar(&all, "all", false, "list all agents, including clients")
+	cmd.Flags().BoolVar(&all, "all", false, "list all agents, including workers")
 	cmd.Flags().BoolVarP(&verbose, "verbose", "v", false, "show IDs and API addresses")
 	return cmd
 }
@@ -50,7 +50,7 @@ func newServerMembers(a *cli.App) *cobra.Command {
 // MemberList returns a printable list of agents.
 func MemberList(verbose bool) cli.List[api.Member] {
 	return cli.List[api.Member]{
-		Empty: "This agent has not found a server yet.",
+		Empty: "This agent has not discovered any servers yet.",
 		Name:  func(m api.Member) string { return m.Name },
 		Columns: []cli.Column[api.Member]{
 			{Header: "Name", Cell: func(m api.Member) string { return m.Name }},
@@ -73,10 +73,12 @@ func MemberList(verbose bool) cli.List[api.Member] {
 func newServerJoin(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "join <address>...",
-		Short: "Join the agent to a cluster",
-		Long: `Make the agent you are connected to gossip with the agents at these addresses:
-a host, or host:port if its gossip port is not 4648. Normally retry_join in the
-agent's configuration does this.`,
+		Short: "Join the agent to an open cluster",
+		Long: `Make the connected agent join the gossip pool of the agents at the given addresses.
+An address is a host, or host:port if the gossip port is not 4648. Normally,
+retry_join in the agent's configuration does this automatically.
+
+To add a machine to a cluster created by "drover up", use "drover join" instead.`,
 		Example: "  drover server join 10.0.0.1\n  drover server join 10.0.0.1:4648 10.0.0.2:4648",
 		Args:    cli.RangeArgs(1, 64),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
@@ -94,9 +96,9 @@ func newServerForceLeave(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "force-leave <agent>",
 		Short: "Remove a dead agent from the member list",
-		Long: `Remove a dead agent from the member list of all servers, where it would otherwise
-stay for a day. Name it by its name, its node ID or a unique prefix. An agent that
-comes back is listed again.` + node.RemoveHelp,
+		Long: `Remove a dead agent from the member list of all servers, where it otherwise stays
+for a day. Specify the agent by name, node ID or unique prefix. If the agent comes
+back, it is listed again.` + node.RemoveHelp,
 		Example:    "  drover server force-leave m3",
 		SuggestFor: []string{"remove", "rm", "forget"},
 		Args:       cli.RangeArgs(1, 1),

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strconv"
@@ -13,7 +14,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// wantedView compares the servers that a cluster wants with those that vote.
+// wantedView compares the desired number of servers with the number of voters.
 type wantedView struct {
 	WantedServers int
 	Voters        int
@@ -23,11 +24,13 @@ func newServerWanted(a *cli.App) *cobra.Command {
 	s := cli.Output{ExampleField: "WantedServers"}
 	cmd := &cobra.Command{
 		Use:   "wanted [<number>]",
-		Short: "Show or set the number of servers that the cluster keeps",
-		Long: `Show or set the number of servers that the cluster keeps: 3 by default, which tolerate
-one failure; 5 tolerate two. While fewer servers are reachable, a machine that joins
-becomes a server unless it or its invitation says --worker. "drover health" warns while
-voters are missing. Changing the number adds and removes no server.`,
+		Short: "Show or set the desired number of servers",
+		Long: `Show or set the desired number of servers. The default is 3, which tolerates one
+failure; 5 servers tolerate two.
+
+While fewer servers are reachable, a joining machine becomes a server, unless it
+joins or was invited with --worker. "drover health" warns while there are too few
+voters. Changing the number does not add or remove servers.`,
 		Example:    "  drover server wanted\n  drover server wanted 5",
 		SuggestFor: []string{"count", "scale"},
 		Args:       cli.RangeArgs(0, 1),
@@ -35,10 +38,10 @@ voters are missing. Changing the number adds and removes no server.`,
 			if len(args) == 1 {
 				n, err := strconv.Atoi(args[0])
 				if err != nil {
-					return fmt.Errorf("the number of servers must be a whole number, not %q", args[0])
+					return fmt.Errorf("the number of servers must be an integer, not %q", args[0])
 				}
 				if _, err := c.SetWantedServers(ctx, n, api.WriteOptions{}); err != nil {
-					return err
+					return explainWantedError(err)
 				}
 			}
 			conf, _, err := c.RaftConfiguration(ctx, api.QueryOptions{})
@@ -46,7 +49,7 @@ voters are missing. Changing the number adds and removes no server.`,
 				return err
 			}
 			v := wantedView{WantedServers: conf.WantedServers}
-			if v.WantedServers == 0 { // servers of level 3 have no setting
+			if v.WantedServers == 0 { // servers at feature level 3 do not have this setting
 				v.WantedServers = state.DefaultWantedServers
 			}
 			for _, p := range conf.Servers {
@@ -62,4 +65,18 @@ voters are missing. Changing the number adds and removes no server.`,
 	}
 	s.AddJSONFlags(cmd)
 	return cmd
+}
+
+// wantedServersLevel is the feature level that introduced the desired number of servers.
+const wantedServersLevel = 4
+
+// explainWantedError replaces the state machine's error for a cluster whose feature level is too low. It returns other
+// errors unchanged.
+func explainWantedError(err error) error {
+	if !errors.Is(err, api.ErrConflict) || !cli.IsUpgradePending(err) {
+		return err
+	}
+	return api.NewError(api.CodeConflict, "upgrade all servers first; if the cluster is new, try again in a moment",
+		"setting the desired number of servers needs level %d, and the cluster is at a lower feature level",
+		wantedServersLevel)
 }

@@ -14,28 +14,29 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
-// serve makes this machine a member, and has systemd run its agent. On a member it installs this binary in the place of
-// the one before.
-func serve(a *cli.App, cmd *cobra.Command, files []string, flags []config.Flag, how *agent.Membership) error {
+// installService makes this machine a cluster member and runs its agent as a systemd service. On an existing member, it
+// replaces the installed binary with this one.
+func installService(a *cli.App, cmd *cobra.Command, files []string, flags []config.Flag,
+	membership *agent.Membership) error {
 	m, ctx := a.Machine, cmd.Context()
 	if err := m.CheckInstallable(cmd.Name()); err != nil {
 		return err
 	}
 	if len(files) > 0 {
-		return fmt.Errorf("--config: a service reads the files in %s: put them there", host.ConfigDir)
+		return fmt.Errorf("--config cannot be used with --service: put the configuration files in %s", host.ConfigDir)
 	}
 	exe, err := os.Executable()
 	if err != nil {
-		return fmt.Errorf("find own binary: %w", err)
+		return fmt.Errorf("locate the drover executable: %w", err)
 	}
-	wrote, err := m.Configure(flags)
+	written, err := m.Configure(flags)
 	if err != nil {
 		return err
 	}
-	if err := CheckService(ctx, a, how); err != nil {
+	if err := CheckService(ctx, a, membership); err != nil {
 		return err
 	}
-	begins, err := m.Enroll(ctx, how)
+	bootstraps, err := m.Enroll(ctx, membership)
 	if err != nil {
 		return err
 	}
@@ -43,20 +44,20 @@ func serve(a *cli.App, cmd *cobra.Command, files []string, flags []config.Flag, 
 	if err != nil {
 		return err
 	}
-	if wrote = append(installed, wrote...); len(wrote) > 0 {
-		fmt.Fprintf(a.Out, "Wrote %s.\n", humanize.Join(wrote))
+	if written = append(installed, written...); len(written) > 0 {
+		fmt.Fprintf(a.Out, "Wrote %s.\n", humanize.Join(written))
 	}
 	for _, args := range [][]string{{"daemon-reload"}, {"enable", "drover.service"}, {"restart", "drover.service"}} {
 		if err := m.Systemctl(ctx, args...); err != nil {
 			return err
 		}
 	}
-	fmt.Fprint(a.Out, "The agent runs, now and after each boot: systemctl status drover, journalctl -u drover.\n")
-	if begins {
-		return invitesOfService(ctx, a)
+	fmt.Fprint(a.Out, "The agent is running and starts at boot. See: systemctl status drover, journalctl -u drover\n")
+	if bootstraps {
+		return printServiceInvitation(ctx, a)
 	}
 	return nil
 }
 
-// stopWithin bounds how long an agent may take to end.
-const stopWithin = time.Minute
+// stopTimeout limits how long the service may take to stop.
+const stopTimeout = time.Minute

@@ -20,63 +20,64 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
-// uninstalling are the flags of `drover uninstall`.
-type uninstalling struct {
+// uninstallOptions holds the flags of `drover uninstall`.
+type uninstallOptions struct {
 	dryRun, keepData, yes, force bool
 	dataDir                      string
 	out                          cli.Output
 }
 
-// traceView is something that Drover has put on this machine.
+// traceView describes a file, process or other resource that Drover created on this machine.
 type traceView struct {
 	Kind string
 	Name string
-	Runs bool `json:",omitempty"` // a task that runs
+	Runs bool `json:",omitempty"` // the resource is a running task
 
-	remove func() error // of a file
+	remove func() error // set for files
 }
 
-// inventory is what uninstall has found.
+// inventory lists the resources that uninstall found.
 type inventory struct {
-	all            []traceView
+	removable      []traceView
 	kept           []agent.Trace
 	running        int
-	others         bool // the machine has another agent
-	foreignService bool // the service is that of the other agent
+	hasOtherAgent  bool // the machine has another agent
+	foreignService bool // the service belongs to the other agent
 }
 
-// removeWithin bounds the removal of one trace.
-const removeWithin = 2 * time.Minute
+// removeTimeout limits the removal of one resource.
+const removeTimeout = 2 * time.Minute
 
 // NewUninstallCommand returns the `uninstall` command.
 func NewUninstallCommand(a *cli.App) *cobra.Command {
-	u := uninstalling{out: cli.Output{ExampleField: "Name"}}
+	u := uninstallOptions{out: cli.Output{ExampleField: "Name"}}
 	cmd := &cobra.Command{
 		Use:   "uninstall",
-		Short: "Remove Drover and all that it made from this machine",
-		Long: `List what Drover has put on this machine, ask, and remove it: tasks, images, the
-network, the service, your contexts and the data directory with its volumes. It
-refuses while tasks are running, and fails if it cannot remove something.
+		Short: "Remove Drover and its data from this machine",
+		Long: `List everything that Drover has created on this machine and, after confirmation,
+remove it: tasks, images, the network, the service, your contexts, and the data
+directory with its volumes. Without --force, the command refuses to run while tasks
+are running. It fails if anything cannot be removed.
 
-Take the machine out of its cluster first: drover node remove NAME. Of a Debian
-package the files stay: apt purge drover.`,
+Remove the node from its cluster first with "drover node remove NAME". Files that
+belong to the Debian package are kept; remove them with "apt purge drover".`,
 		Example:     "  drover uninstall --dry-run\n  drover uninstall --keep-data",
 		Annotations: map[string]string{cli.AnnotationOffline: "true"},
 		Args:        cli.RangeArgs(0, 0),
 		RunE:        func(cmd *cobra.Command, _ []string) error { return u.run(cmd.Context(), a) },
 	}
 	fs := cmd.Flags()
-	fs.BoolVar(&u.dryRun, "dry-run", false, "only list what would be removed")
-	fs.BoolVar(&u.keepData, "keep-data", false, "keep the data directory, with the node's identity, and contexts")
-	fs.BoolVarP(&u.yes, "yes", "y", false, "do not ask")
-	fs.BoolVar(&u.force, "force", false, "stop the tasks that run here")
-	fs.StringVar(&u.dataDir, "data-dir", "", "data `directory` (default that of the service, or "+host.DefaultDataDir+
-		")")
+	fs.BoolVar(&u.dryRun, "dry-run", false, "list what would be removed and exit")
+	fs.BoolVar(&u.keepData, "keep-data", false,
+		"keep the data directory, including the node's identity, and saved contexts")
+	fs.BoolVarP(&u.yes, "yes", "y", false, "skip the confirmation prompt")
+	fs.BoolVar(&u.force, "force", false, "stop running tasks")
+	fs.StringVar(&u.dataDir, "data-dir", "", "data `directory` (default: the service's, or "+host.DefaultDataDir+")")
 	u.out.AddFlags(cmd)
 	return cmd
 }
 
-func (u *uninstalling) run(ctx context.Context, a *cli.App) error {
+func (u *uninstallOptions) run(ctx context.Context, a *cli.App) error {
 	cfg, err := a.Machine.Config(u.dataDir)
 	if err != nil {
 		return err
@@ -84,60 +85,60 @@ func (u *uninstalling) run(ctx context.Context, a *cli.App) error {
 	if cfg.DataDir, err = filepath.Abs(cfg.DataDir); err != nil {
 		return err
 	}
-	in, err := u.find(ctx, a, cfg)
+	inv, err := u.find(ctx, a, cfg)
 	if errors.Is(err, os.ErrPermission) && a.Machine.UID != 0 {
 		return fmt.Errorf("%w\n  Run it as root: sudo drover uninstall", err)
 	}
 	if err != nil {
 		return err
 	}
-	if err := u.list(a, in); err != nil || u.dryRun || len(in.all) == 0 {
+	if err := u.list(a, inv); err != nil || u.dryRun || len(inv.removable) == 0 {
 		return err
 	}
 	switch {
 	case a.Machine.UID != 0:
-		return errors.New("only root can remove this: sudo drover uninstall")
-	case in.running > 0 && !u.force:
-		return fmt.Errorf("tasks that run here: %d\n  Take the node out of its cluster "+
-			"(`drover node remove`), or stop them with --force", in.running)
+		return errors.New("only root can uninstall Drover: sudo drover uninstall")
+	case inv.running > 0 && !u.force:
+		return fmt.Errorf("tasks running on this machine: %d\n  Remove the node from its cluster (`drover node "+
+			"remove`), or stop the tasks with --force", inv.running)
 	case !u.yes:
-		if err := a.Confirm("Remove all this from the machine?"); err != nil {
+		if err := a.Confirm("Remove all of this from the machine?"); err != nil {
 			return err
 		}
 	}
-	return u.remove(ctx, a, cfg, in)
+	return u.remove(ctx, a, cfg, inv)
 }
 
-// find lists what there is to remove.
-func (u *uninstalling) find(ctx context.Context, a *cli.App, cfg config.Config) (in inventory, err error) {
+// find returns the resources to remove.
+func (u *uninstallOptions) find(ctx context.Context, a *cli.App, cfg config.Config) (inv inventory, err error) {
 	traces, release, err := a.Machine.Traces(ctx, cfg)
 	if err != nil {
-		return in, fmt.Errorf("find out what Drover has on this machine: %w", err)
+		return inv, fmt.Errorf("list Drover's resources on this machine: %w", err)
 	}
-	defer func() { _ = release() }() // only connections
+	defer func() { _ = release() }() // only closes connections
 	service, err := a.Machine.Config("")
 	if err != nil {
-		return in, err
+		return inv, err
 	}
 	for _, t := range traces {
 		if t.Kind == agent.KindOtherAgent {
-			in.others = true
-			in.foreignService = in.foreignService || t.Name == filepath.Clean(service.DataDir)
+			inv.hasOtherAgent = true
+			inv.foreignService = inv.foreignService || t.Name == filepath.Clean(service.DataDir)
 		}
 		if t.Kept != "" {
-			in.kept = append(in.kept, t)
+			inv.kept = append(inv.kept, t)
 			continue
 		}
-		in.all = append(in.all, traceView{Kind: t.Kind, Name: t.Name, Runs: t.Runs})
+		inv.removable = append(inv.removable, traceView{Kind: t.Kind, Name: t.Name, Runs: t.Runs})
 		if t.Runs {
-			in.running++
+			inv.running++
 		}
 	}
 	if !u.keepData && hasData(cfg.DataDir) {
-		in.all = append(in.all, traceView{Kind: "data directory", Name: cfg.DataDir})
+		inv.removable = append(inv.removable, traceView{Kind: "data directory", Name: cfg.DataDir})
 	}
-	in.all = append(in.all, u.ownFiles(a, in, cfg.DataDir)...)
-	return in, nil
+	inv.removable = append(inv.removable, u.filesToRemove(a, inv, cfg.DataDir)...)
+	return inv, nil
 }
 
 // hasData reports whether a data directory exists and is not an empty mount point, which cannot be removed.
@@ -146,52 +147,54 @@ func hasData(dir string) bool {
 	if errors.Is(err, os.ErrNotExist) {
 		return false
 	}
-	mounted, _ := mountinfo.Mounted(dir) // if that is unknown, removal is attempted
+	mounted, _ := mountinfo.Mounted(dir) // on error, removal is attempted
 	return !mounted || slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() != "lost+found" })
 }
 
-func (u *uninstalling) list(a *cli.App, in inventory) error {
-	empty := "Drover has nothing on this machine."
-	if in.others {
-		empty = "This data directory has nothing on this machine."
+func (u *uninstallOptions) list(a *cli.App, inv inventory) error {
+	empty := "Nothing to remove: Drover has no resources on this machine."
+	if inv.hasOtherAgent {
+		empty = "Nothing to remove: no resources on this machine belong to this data directory."
 	}
 	err := cli.PrintList(a.Out, u.out, cli.List[traceView]{
-		Items: in.all, Empty: empty, Name: func(t traceView) string { return t.Name },
+		Items: inv.removable, Empty: empty, Name: func(t traceView) string { return t.Name },
 		Columns: []cli.Column[traceView]{
 			{Header: "Kind", Cell: func(t traceView) string { return t.Kind }},
 			{Header: "Name", Cell: func(t traceView) string { return t.Name }},
 			{Header: "Running Task", Cell: func(t traceView) string { return humanize.YesNo(t.Runs) }},
 		},
 	})
-	for _, t := range in.kept {
+	for _, t := range inv.kept {
 		fmt.Fprintf(a.Err, "Keeping %s: %s.\n", strings.TrimSpace(t.Kind+" "+t.Name), t.Kept)
 	}
-	if in.others {
-		fmt.Fprintln(a.Err, "Keeping what agents share, such as the pod network and the binary.")
+	if inv.hasOtherAgent {
+		fmt.Fprintln(a.Err,
+			"Keeping resources that are shared with another agent, such as the pod network and the binary.")
 	}
 	return err
 }
 
-// remove ends the agent first: it would start again what it misses.
-func (u *uninstalling) remove(ctx context.Context, a *cli.App, cfg config.Config, in inventory) error {
+// remove deletes the resources in the inventory. It stops the agent first, which would otherwise recreate them.
+func (u *uninstallOptions) remove(ctx context.Context, a *cli.App, cfg config.Config, inv inventory) error {
 	m := a.Machine
-	if !in.foreignService {
-		if err := uninstall(ctx, m); err != nil {
+	if !inv.foreignService {
+		if err := removeService(ctx, m); err != nil {
 			return err
 		}
 	}
 	if err := agent.Unused(cfg.DataDir); err != nil {
-		return fmt.Errorf("an agent is at work: %w", err)
+		return fmt.Errorf("an agent is still running: %w", err)
 	}
 	if err := removeTraces(ctx, m, cfg); err != nil {
-		return fmt.Errorf("%w\n  The data directory and the files stay: fix this and try again", err)
+		return fmt.Errorf("%w\n  The data directory and the installed files were kept: fix the problem and try again",
+			err)
 	}
 	if !u.keepData {
 		if err := agent.RemoveDataDir(cfg.DataDir); err != nil {
 			return fmt.Errorf("remove the data directory: %w", err)
 		}
 	}
-	for _, file := range in.all {
+	for _, file := range inv.removable {
 		if file.remove == nil {
 			continue
 		}
@@ -200,21 +203,21 @@ func (u *uninstalling) remove(ctx context.Context, a *cli.App, cfg config.Config
 		}
 	}
 	fmt.Fprintln(a.Out, "Removed.")
-	if m.Exists(host.PackageUnitPath) && !in.others {
+	if m.Exists(host.PackageUnitPath) && !inv.hasOtherAgent {
 		fmt.Fprintln(a.Out, "The package is still installed: apt purge drover")
 	}
 	return nil
 }
 
-// removeTraces removes traces in passes, because removing one can reveal others: a daemon leaves its shims. What fails
-// is tried again in the next pass. It returns the errors of the last one.
+// removeTraces removes resources in several passes, because removing one can reveal others: a daemon leaves its shims
+// behind. Failed removals are retried in the next pass. It returns the errors of the last pass.
 func removeTraces(ctx context.Context, m host.Machine, cfg config.Config) (err error) {
 	const passes = 3
 	removed := map[string]bool{}
 	for range passes {
 		traces, release, listErr := m.Traces(ctx, cfg)
 		if listErr != nil {
-			return errors.Join(err, fmt.Errorf("find out what Drover has on this machine: %w", listErr))
+			return errors.Join(err, fmt.Errorf("list Drover's resources on this machine: %w", listErr))
 		}
 		key := func(t agent.Trace) string { return t.Kind + " " + t.Name }
 		traces = slices.DeleteFunc(traces, func(t agent.Trace) bool { return t.Kept != "" || removed[key(t)] })
@@ -223,14 +226,14 @@ func removeTraces(ctx context.Context, m host.Machine, cfg config.Config) (err e
 		}
 		err = nil
 		for _, t := range traces {
-			ctx, cancel := context.WithTimeout(ctx, removeWithin)
-			if failed := t.Remove(ctx); failed != nil {
+			ctx, cancel := context.WithTimeout(ctx, removeTimeout)
+			if removeErr := t.Remove(ctx); removeErr != nil {
 				removed[key(t)] = false
-				err = errors.Join(err, fmt.Errorf("remove %s: %w", key(t), failed))
+				err = errors.Join(err, fmt.Errorf("remove %s: %w", key(t), removeErr))
 			}
 			cancel()
 		}
-		_ = release() // only connections
+		_ = release() // only closes connections
 		if len(traces) == 0 {
 			break
 		}
@@ -238,10 +241,10 @@ func removeTraces(ctx context.Context, m host.Machine, cfg config.Config) (err e
 	return err
 }
 
-// uninstall removes the service. What a package has installed stays for it to remove.
-func uninstall(ctx context.Context, m host.Machine) error {
+// removeService stops and removes the service. Files that belong to a package are left to the package manager.
+func removeService(ctx context.Context, m host.Machine) error {
 	if m.HasSystemd() && (m.Exists(host.UnitPath) || m.Exists(host.PackageUnitPath)) {
-		ctx, cancel := context.WithTimeout(ctx, stopWithin)
+		ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 		defer cancel()
 		if err := m.Systemctl(ctx, "disable", "--now", "drover.service"); err != nil {
 			return err

@@ -10,14 +10,14 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/host"
 )
 
-// dropIns are the directories that `systemctl edit` creates for Drover's units.
-func dropIns() []string {
+// dropInDirs returns the directories that `systemctl edit` creates for Drover's units.
+func dropInDirs() []string {
 	return []string{host.UnitPath + ".d", "/etc/systemd/system/drover-shutdown.service.d"}
 }
 
-// ownFiles returns the files to remove, apart from the data directory. The binary is last: a failed uninstall can be
-// repeated.
-func (u *uninstalling) ownFiles(a *cli.App, in inventory, dataDir string) (files []traceView) {
+// filesToRemove returns the files to remove, excluding the data directory. The binary is last, so that a failed
+// uninstall can be repeated.
+func (u *uninstallOptions) filesToRemove(a *cli.App, inv inventory, dataDir string) (files []traceView) {
 	m := a.Machine
 	add := func(name string, remove func() error) {
 		files = append(files, traceView{Kind: "file", Name: name, remove: remove})
@@ -25,19 +25,19 @@ func (u *uninstalling) ownFiles(a *cli.App, in inventory, dataDir string) (files
 	if target, err := os.Readlink(m.Path(a.SocketLink)); err == nil && filepath.Dir(target) == dataDir {
 		add(a.SocketLink, func() error { return os.RemoveAll(m.Path(a.SocketLink)) })
 	}
-	if in.foreignService {
+	if inv.foreignService {
 		return files
 	}
-	if !in.others {
+	if !inv.hasOtherAgent {
 		files = append(files, u.userFiles(a)...)
 	}
-	names := append(dropIns(), m.InstalledFiles()...)
+	names := append(dropInDirs(), m.InstalledFiles()...)
 	if !slices.Contains(names, host.ConfigDir) { // the package owns the directory, but not this file
 		names = append(names, host.FlagsFile)
 	}
 	names = slices.DeleteFunc(names, func(name string) bool {
 		shared := name == host.ExePath || filepath.Dir(name) == "/dev/shm"
-		return !m.Exists(name) || in.others && shared
+		return !m.Exists(name) || inv.hasOtherAgent && shared
 	})
 	if i := slices.Index(names, host.ExePath); i >= 0 {
 		names = append(slices.Delete(names, i, i+1), host.ExePath)
@@ -48,20 +48,20 @@ func (u *uninstalling) ownFiles(a *cli.App, in inventory, dataDir string) (files
 	return files
 }
 
-// userFiles are the shell completion and the saved contexts of the user who runs the command. With `sudo -E`, HOME is
-// another user's, whose files stay.
-func (u *uninstalling) userFiles(a *cli.App) (files []traceView) {
-	mine := func(path string) bool {
+// userFiles returns the shell completion and the saved contexts of the current user. With `sudo -E`, HOME belongs to
+// another user, whose files are kept.
+func (u *uninstallOptions) userFiles(a *cli.App) (files []traceView) {
+	isOwned := func(path string) bool {
 		info, err := os.Lstat(a.Machine.Path(path))
 		return path != "" && err == nil && int(info.Sys().(*syscall.Stat_t).Uid) == a.Machine.UID
 	}
 	for _, shell := range cli.Shells() {
-		if path, err := a.CompletionPath(shell); err == nil && mine(path) {
+		if path, err := a.CompletionPath(shell); err == nil && isOwned(path) {
 			files = append(files, traceView{Kind: "shell completion", Name: path,
 				remove: func() error { return a.RemoveCompletion(shell, a.Machine.Path(path)) }})
 		}
 	}
-	if dir := a.ConfigDir(); !u.keepData && mine(dir) {
+	if dir := a.ConfigDir(); !u.keepData && isOwned(dir) {
 		files = append(files, traceView{Kind: "contexts", Name: dir,
 			remove: func() error { return os.RemoveAll(a.Machine.Path(dir)) }})
 	}

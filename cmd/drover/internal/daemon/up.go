@@ -20,8 +20,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// settled are the keys that follow from how an agent became a member.
-func settled() []string {
+// membershipFlags returns the configuration flags that `up` and `join` do not accept, because their values are
+// determined by how the agent joined the cluster.
+func membershipFlags() []string {
 	return []string{"server", "client", "bootstrap-expect", "retry-join", "servers", "insecure", "encrypt"}
 }
 
@@ -32,36 +33,35 @@ func NewUpCommand(a *cli.App) *cobra.Command {
 	var code func() string
 	cmd := &cobra.Command{
 		Use:   "up",
-		Short: "Start a cluster, or this node's agent again",
-		Long: `Start a cluster on this machine, and print how others join it. Only machines that
-are invited get in, and all that agents say to each other is encrypted.
+		Short: "Create a cluster, or restart this node's agent",
+		Long: `Create a cluster on this machine and print the command that joins other machines to
+it. Only invited machines can join, and all traffic between agents is encrypted.
+On a machine that is already a member, "up" restarts its agent.
 
-On a machine that is a member already, "up" starts its agent again.
+The machine is checked first, as by "drover doctor". A port that is in use prevents
+the first start. Other problems are printed as warnings, with their fixes.
 
-The machine is checked first, as by "drover doctor". A port that is in use stops
-the first start; other problems are printed as warnings, with their fixes.
+The agent runs in the foreground or, with --service, as a systemd service that starts
+at boot. Its data is stored in ` + host.DefaultDataDir + `. Root on this machine needs no
+token. To give other users access, run "drover invite --user"; they then run
+"drover login" on their own machines.
 
-The agent runs in the foreground, or with --service as a service of systemd that
-starts with the machine. Its data is in ` + host.DefaultDataDir + `. Root needs no token
-here. Others use the cluster from their machines by "drover login", once
-"drover invite --user" has invited them.
-
-A cluster that has lost all its servers begins again here with --restore and its
-recovery code. Its nodes return by themselves, with what they run. Like the service,
---restore reads ` + host.ConfigDir + `, unless --config or --data-dir is given.`,
+To restore a cluster that has lost all its servers, use --restore with a snapshot and
+the recovery code. The nodes reconnect automatically and keep their workloads. Like the
+service, --restore reads ` + host.ConfigDir + `, unless --config or --data-dir is given.`,
 		Example: "  drover up\n  drover up --service\n  drover up --data-dir /srv/drover --node-class ssd\n" +
 			"  drover up --restore backup.snap --recovery-code dr1-…",
 		Annotations: map[string]string{cli.AnnotationOffline: "true"},
 		Args:        cli.RangeArgs(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if restore == "" && cmd.Flags().Changed("recovery-code") {
-				return errors.New("--recovery-code needs a snapshot: name it with --restore")
+				return errors.New("--recovery-code requires a snapshot: specify one with --restore")
 			}
 			return runMember(a, cmd, files, &agent.Membership{Restore: restore, RecoveryCode: code()})
 		},
 	}
 	addMemberFlags(cmd, &files)
-	cmd.Flags().StringVar(&restore, "restore", "", "begin a lost cluster again from this snapshot `file`")
+	cmd.Flags().StringVar(&restore, "restore", "", "restore a lost cluster from this snapshot `file`")
 	code = AddRecoveryCodeFlag(a, cmd)
 	return cmd
 }
@@ -69,78 +69,80 @@ recovery code. Its nodes return by themselves, with what they run. Like the serv
 // NewJoinCommand returns the `join` command.
 func NewJoinCommand(a *cli.App) *cobra.Command {
 	var files []string
-	var how agent.Membership
+	var membership agent.Membership
 	var worker, server bool
 	cmd := &cobra.Command{
 		Use:   "join <address>... --token <token>",
 		Short: "Join this machine to a cluster",
-		Long: `Join this machine to a cluster by the invitation that "drover up" or
-"drover invite" printed, and run its agent in the foreground, or with --service as a
-service of systemd. The address is that of any server.
+		Long: `Join this machine to a cluster with the invitation that "drover up" or "drover invite"
+printed. The address can be that of any server. The agent runs in the foreground or,
+with --service, as a systemd service.
 
-A machine becomes a server, too, while the cluster has fewer reachable servers than it
-wants (3, see "drover server wanted"); otherwise it only runs work.
+The machine becomes a server if the cluster has fewer reachable servers than desired
+(3 by default, see "drover server wanted"). Otherwise it becomes a worker.
 
 The machine is checked first, as by "drover up", and its clock is compared with
 the server's.
 
-A server that is slow, unreachable or without a leader is tried again until --timeout.
-A join that timed out or was interrupted can be repeated with the same invitation.`,
+If the server is slow, unreachable or has no leader, the command retries until
+--timeout. A join that timed out or was interrupted can be repeated with the same
+invitation.`,
 		Example:     "  drover join 10.0.0.1 --token dj1-…\n  drover join 10.0.0.1 --token dj1-… --worker --service",
 		Annotations: map[string]string{cli.AnnotationOffline: "true"},
 		Args:        cli.RangeArgs(1, 9),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			how.Servers, how.Retrying = args, reportJoinRetry(a)
+			membership.Servers, membership.Retrying = args, reportJoinRetry(a)
 			switch {
-			case how.Timeout < 0:
-				return fmt.Errorf("--timeout must not be negative, not %s", how.Timeout)
+			case membership.Timeout < 0:
+				return fmt.Errorf("--timeout must not be negative, got %s", membership.Timeout)
 			case worker && server:
-				return errors.New("--worker and --server exclude each other")
+				return errors.New("--worker and --server cannot be used together")
 			case worker:
-				how.Role = state.RoleWorker
+				membership.Role = state.RoleWorker
 			case server:
-				how.Role = state.RoleServer
+				membership.Role = state.RoleServer
 			}
-			if how.Token == "" {
-				return errors.New("--token is missing: `drover invite` on a server prints one; an open cluster takes " +
-					"`drover server join`")
+			if membership.Token == "" {
+				return errors.New("--token is required: create one with `drover invite` on a server; for an open " +
+					"cluster, use `drover server join`")
 			}
-			return runMember(a, cmd, files, &how)
+			return runMember(a, cmd, files, &membership)
 		},
 	}
 	addMemberFlags(cmd, &files)
-	cmd.Flags().StringVar(&how.Token, "token", a.Getenv("DROVER_JOIN_TOKEN"),
-		"invitation to the cluster (default: DROVER_JOIN_TOKEN)")
-	cmd.Flags().DurationVar(&how.Timeout, "timeout", 0,
+	cmd.Flags().StringVar(&membership.Token, "token", a.Getenv("DROVER_JOIN_TOKEN"),
+		"invitation token (default: DROVER_JOIN_TOKEN)")
+	cmd.Flags().DurationVar(&membership.Timeout, "timeout", 0,
 		"how long to retry (default 5m, or 1m while no server can be reached)")
-	cmd.Flags().BoolVar(&worker, "worker", false, "only run work")
-	cmd.Flags().BoolVar(&server, "server", false, "also be a server, however many there are")
+	cmd.Flags().BoolVar(&worker, "worker", false, "join as a worker only")
+	cmd.Flags().BoolVar(&server, "server", false, "join as a server, regardless of the current number of servers")
 	return cmd
 }
 
-func reportJoinRetry(a *cli.App) func(reason error, left time.Duration) {
-	return func(reason error, left time.Duration) {
-		fmt.Fprintf(a.Err, "Not joined yet, retrying for up to %s: %v\n", left.Round(time.Second), reason)
+func reportJoinRetry(a *cli.App) func(reason error, remaining time.Duration) {
+	return func(reason error, remaining time.Duration) {
+		fmt.Fprintf(a.Err, "Not joined yet, retrying for up to %s: %v\n", remaining.Round(time.Second), reason)
 	}
 }
 
-// addMemberFlags adds the flags of `drover agent` that a member may choose.
+// addMemberFlags adds the flags of `drover agent` that `up` and `join` accept.
 func addMemberFlags(cmd *cobra.Command, files *[]string) {
-	addConfigFlags(cmd.Flags(), files, func(k config.Key) bool { return !slices.Contains(settled(), k.Flag) })
+	addConfigFlags(cmd.Flags(), files, func(k config.Key) bool { return !slices.Contains(membershipFlags(), k.Flag) })
 	cmd.Flags().Lookup("data-dir").DefValue = host.DefaultDataDir
-	cmd.Flags().Bool("service", false, "install the agent as a service of systemd, and start it")
+	cmd.Flags().Bool("service", false, "install the agent as a systemd service and start it")
 }
 
-// runMember runs the agent of a cluster whose agents know each other.
-func runMember(a *cli.App, cmd *cobra.Command, files []string, how *agent.Membership) error {
-	given := slices.DeleteFunc(givenKeys(cmd.Flags()), func(f config.Flag) bool {
-		return slices.Contains(settled(), f.Name)
+// runMember runs the agent of a secure cluster, or installs it as a service.
+func runMember(a *cli.App, cmd *cobra.Command, files []string, membership *agent.Membership) error {
+	given := slices.DeleteFunc(changedConfigFlags(cmd.Flags()), func(f config.Flag) bool {
+		return slices.Contains(membershipFlags(), f.Name)
 	})
 	if service, err := cmd.Flags().GetBool("service"); service || err != nil {
-		return errors.Join(err, serve(a, cmd, files, given, how))
+		return errors.Join(err, installService(a, cmd, files, given, membership))
 	}
-	if how.Restore != "" && len(files) == 0 && !cmd.Flags().Changed("data-dir") && a.Machine.Exists(host.ConfigDir) {
-		files = []string{a.Machine.Path(host.ConfigDir)} // restore where the service will look
+	if membership.Restore != "" && len(files) == 0 && !cmd.Flags().Changed("data-dir") &&
+		a.Machine.Exists(host.ConfigDir) {
+		files = []string{a.Machine.Path(host.ConfigDir)} // restore into the service's data directory
 	}
 	src := config.Sources{Files: files, Env: a.Getenv, Flags: append(given, config.Flag{Name: "client", Value: "true"})}
 	cfg, _, err := config.Load(src)
@@ -150,46 +152,49 @@ func runMember(a *cli.App, cmd *cobra.Command, files []string, how *agent.Member
 	if cfg.DataDir == "" {
 		src.Flags = append(src.Flags, config.Flag{Name: "data-dir", Value: host.DefaultDataDir})
 	}
-	return runAgent(cmd.Context(), a, src, how)
+	return runAgent(cmd.Context(), a, src, membership)
 }
 
-// inviteWithin bounds how long a new cluster may take until it can invite others.
-const inviteWithin = 10 * time.Minute
+// firstInviteTimeout limits the wait for a new cluster to be able to create an invitation.
+const firstInviteTimeout = 10 * time.Minute
 
-// inviteNoticeEvery is how often a longer wait for that is reported.
-const inviteNoticeEvery = 15 * time.Second
+// inviteNoticeInterval is how often a notice is printed during that wait.
+const inviteNoticeInterval = 15 * time.Second
 
-// invitesOfService is invites for the agent of the service, by its socket whatever the environment says.
-func invitesOfService(ctx context.Context, a *cli.App) error {
+// printServiceInvitation calls printInvitation for the service's agent. It always uses the agent's socket, regardless
+// of the environment.
+func printServiceInvitation(ctx context.Context, a *cli.App) error {
 	cfg, err := a.Machine.Config("")
 	if err != nil {
 		return err
 	}
-	return invites(ctx, a, "unix://"+filepath.Join(cfg.DataDir, "api.sock"))
+	return printInvitation(ctx, a, "unix://"+filepath.Join(cfg.DataDir, "api.sock"))
 }
 
-// invites prints how others join a cluster that has just begun.
-func invites(ctx context.Context, a *cli.App, url string) error {
+// printInvitation creates the first invitation of a new cluster and prints the join command.
+func printInvitation(ctx context.Context, a *cli.App, url string) error {
 	c, err := api.New(api.Config{Addr: url})
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(ctx, inviteWithin)
+	ctx, cancel := context.WithTimeout(ctx, firstInviteTimeout)
 	defer cancel()
-	for told := time.Now(); ; {
+	for lastNotice := time.Now(); ; {
 		i, err := c.Invite(ctx, &api.InvitationRequest{})
 		if err == nil {
-			fmt.Fprintf(a.Out, "On other machines, within 24 hours:\n  %s\n\n", access.JoinCommandLine(i))
-			fmt.Fprint(a.Out, "Backups need a code; keep it somewhere else:\n  drover operator recovery-code\n\n")
+			fmt.Fprintf(a.Out, "To add other machines, run this on them within 24 hours:\n  %s\n\n",
+				access.JoinCommandLine(i))
+			fmt.Fprint(a.Out, "Restoring a backup requires the recovery code. Print it and store it elsewhere:\n  "+
+				"drover operator recovery-code\n\n")
 			return nil
 		}
-		if time.Since(told) >= inviteNoticeEvery {
-			told = time.Now()
+		if time.Since(lastNotice) >= inviteNoticeInterval {
+			lastNotice = time.Now()
 			fmt.Fprintln(a.Err, "Waiting for the agent to start and elect a leader.")
 		}
 		if pause.For(ctx, 200*time.Millisecond) != nil {
-			return fmt.Errorf("invite others: %w; try `drover invite`", err)
+			return fmt.Errorf("create an invitation: %w; try `drover invite`", err)
 		}
 	}
 }
