@@ -14,7 +14,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
-// apiOptions are the flags of `operator api`.
+// apiOptions holds the flags of `operator api`.
 type apiOptions struct {
 	method  string
 	headers []string
@@ -24,7 +24,7 @@ type apiOptions struct {
 	verbose bool
 }
 
-// maxAPIBody bounds what `operator api` reads to send, in bytes.
+// maxAPIBody limits the request body of `operator api`, in bytes.
 const maxAPIBody = 64 << 20
 
 func newOperatorAPI(a *cli.App) *cobra.Command {
@@ -32,14 +32,13 @@ func newOperatorAPI(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "api <path>",
 		Short: "Send a request to the HTTP API",
-		Long: `Send a request to the HTTP API with the address, token, namespace and region of
-the command line, and print the response. With a body (-d) the method is PUT
-unless -X names another. -d @FILE reads the body from a file, -d - from standard
-input.
+		Long: `Send a request to the HTTP API and print the response. The request uses the same
+address, token, namespace and region as other commands. With a body (-d), the default
+method is PUT. "-d @FILE" reads the body from a file, and "-d -" from standard input.
 
 Exit codes:
-  0  the API answered with a 2xx status
-  1  any other answer`,
+  0  the API responded with a 2xx status
+  1  any other response`,
 		Example: `  drover operator api /v1/jobs
   drover operator api -X DELETE '/v1/job/hello?purge=true'
   drover operator api --dryrun /v1/nodes`,
@@ -52,8 +51,8 @@ Exit codes:
 	fs := cmd.Flags()
 	fs.StringVarP(&o.method, "method", "X", "", "HTTP `method` (default GET, or PUT with a body)")
 	fs.StringArrayVarP(&o.headers, "header", "H", nil, "`header` to send: \"Name: value\" (repeatable)")
-	fs.StringVarP(&o.data, "data", "d", "", "request `body`; @FILE reads a file, - standard input")
-	fs.StringVar(&o.filter, "filter", "", "`expression` to filter lists by")
+	fs.StringVarP(&o.data, "data", "d", "", "request `body`; @FILE reads a file, and - reads standard input")
+	fs.StringVar(&o.filter, "filter", "", "filter `expression` for lists")
 	fs.BoolVar(&o.dryRun, "dryrun", false, "print the equivalent curl command and exit")
 	fs.BoolVarP(&o.verbose, "verbose", "v", false, "print the status and headers to standard error")
 	return cmd
@@ -76,7 +75,7 @@ func (o apiOptions) run(cmd *cobra.Command, a *cli.App, path string) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = res.Body.Close() }() // read to its end
+	defer func() { _ = res.Body.Close() }() // read-only
 	if o.verbose {
 		fmt.Fprintf(a.Err, "%s %s\n", res.Proto, res.Status)
 		for _, name := range cli.SortedKeys(res.Header) {
@@ -96,7 +95,7 @@ func (o apiOptions) run(cmd *cobra.Command, a *cli.App, path string) error {
 	return nil
 }
 
-// request builds the request.
+// request builds the HTTP request from the flags.
 func (o apiOptions) request(cmd *cobra.Command, a *cli.App, c *api.Client, path string) (*http.Request, error) {
 	body, err := o.body(cmd, a)
 	if err != nil {
@@ -123,14 +122,14 @@ func (o apiOptions) request(cmd *cobra.Command, a *cli.App, c *api.Client, path 
 	return c.RawRequest(cmd.Context(), method, path, header, body)
 }
 
-// path is the API path with --filter in its query.
+// path returns the full API path, with --filter added to its query.
 func (o apiOptions) path(path string) (string, error) {
 	u, err := url.Parse(path)
 	if err != nil {
 		return "", fmt.Errorf("parse path: %w", err)
 	}
 	if u.Host != "" {
-		return "", fmt.Errorf("use only the path %s, and --address %s://%s", u.RequestURI(), u.Scheme, u.Host)
+		return "", fmt.Errorf("specify only the path %s, and use --address %s://%s", u.RequestURI(), u.Scheme, u.Host)
 	}
 	if !strings.HasPrefix(u.Path, "/") {
 		u.Path = "/" + u.Path
@@ -146,7 +145,7 @@ func (o apiOptions) path(path string) (string, error) {
 	return u.String(), nil
 }
 
-// body reads the request body, nil for none.
+// body returns the request body, or nil if there is none.
 func (o apiOptions) body(cmd *cobra.Command, a *cli.App) ([]byte, error) {
 	switch {
 	case !cmd.Flags().Changed("data"):
@@ -159,7 +158,8 @@ func (o apiOptions) body(cmd *cobra.Command, a *cli.App) ([]byte, error) {
 	return []byte(o.data), nil
 }
 
-// curlLine is the equivalent curl command. It names the variable of the token, not the token.
+// curlLine returns the curl command that is equivalent to req. It refers to $DROVER_TOKEN instead of including the
+// token.
 func curlLine(req *http.Request, data string) string {
 	words := []string{"curl", "-X", req.Method}
 	for _, name := range cli.SortedKeys(req.Header) {

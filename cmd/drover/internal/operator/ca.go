@@ -17,7 +17,7 @@ import (
 )
 
 func newCA(a *cli.App) *cobra.Command {
-	return cli.NewGroupCommand("ca", "Manage the cluster's certificate authority",
+	return cli.NewGroupCommand("ca", "Manage the cluster's certificate authority (CA)",
 		"  drover operator ca cert\n  drover operator ca status\n  drover operator ca rotate",
 		newCACert(a), newCAStatus(a), newCARotate(a))
 }
@@ -27,9 +27,10 @@ func newCACert(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cert",
 		Short: "Print the cluster's CA certificate",
-		Long: `Print the cluster's CA certificate as PEM, for --ca-cert, DROVER_CACERT, NOMAD_CACERT
-or curl --cacert. During a rotation it prints the old and the new one. The certificate
-is not secret, and reading it needs no token.`,
+		Long: `Print the cluster's CA certificate in PEM format, for use with --ca-cert,
+DROVER_CACERT, NOMAD_CACERT or curl --cacert. During a rotation, the output contains
+both the old and the new certificate. The certificate is not secret, and reading it
+does not require a token.`,
 		Example:    "  drover operator ca cert > drover-ca.pem",
 		SuggestFor: []string{"certificate", "show", "get", "export", "print", "root", "pem"},
 		Args:       cli.RangeArgs(0, 0),
@@ -44,12 +45,12 @@ is not secret, and reading it needs no token.`,
 			case info.CACert == "":
 				return errors.New("this cluster is open and has no CA\n  `drover operator secure` creates one")
 			case info.Rotating:
-				fmt.Fprintln(a.Err, "Warning: the CA is being replaced, so this is the old and the new certificate. "+
-					"Print it again afterwards to drop the old one.")
+				fmt.Fprintln(a.Err, "Warning: the CA is being rotated, so the output contains both the old and the "+
+					"new certificate. Print it again after the rotation to drop the old one.")
 			}
 			if info.CustomCertificate {
-				fmt.Fprintln(a.Err, "Warning: this server presents the certificate of its tls block to users, "+
-					"which this CA has not signed.")
+				fmt.Fprintln(a.Err, "Warning: this server presents users with the certificate from its tls block, "+
+					"which is not signed by this CA.")
 			}
 			return s.Print(a.Out, info, func(w io.Writer) error {
 				_, err := io.WriteString(w, info.CACert)
@@ -65,7 +66,7 @@ func newCAStatus(a *cli.App) *cobra.Command {
 	s := cli.Output{ExampleField: "Secured"}
 	cmd := &cobra.Command{
 		Use:     "status",
-		Short:   "Show whether the cluster is secure, and who lacks its newest keys",
+		Short:   "Show whether the cluster is secure, and the progress of a key rotation",
 		Example: "  drover operator ca status",
 		Args:    cli.RangeArgs(0, 0),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
@@ -74,13 +75,13 @@ func newCAStatus(a *cli.App) *cobra.Command {
 				return err
 			}
 			if v.Step == "" {
-				v.Waiting = nil // a node that has just joined is no unfinished rotation
+				v.Waiting = nil // a node that has just joined does not indicate a rotation
 			}
 			return s.Print(a.Out, v, func(w io.Writer) error {
 				return cli.WriteKeyValues(w, "Secure", humanize.YesNo(v.Secured), "Members", strconv.Itoa(v.Members),
-					"New Keys", keysStep(v.Step),
-					"Waiting For", humanize.OrDash(strings.Join(keysNames(v.Waiting), ", ")),
-					"Without Keys", humanize.OrDash(strings.Join(keysNames(v.Absent), ", ")))
+					"New Keys", describeKeysStep(v.Step),
+					"Waiting For", humanize.OrDash(strings.Join(nodeNames(v.Waiting), ", ")),
+					"Without Keys", humanize.OrDash(strings.Join(nodeNames(v.Absent), ", ")))
 			})
 		}),
 	}
@@ -88,12 +89,12 @@ func newCAStatus(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-func keysStep(step string) string {
+func describeKeysStep(step string) string {
 	switch step {
 	case state.KeysLearn:
-		return "agents learn them"
+		return "being distributed to agents"
 	case state.KeysUse:
-		return "agents use them, and still know the old ones"
+		return "in use; agents still accept the old keys"
 	}
 	return "-"
 }

@@ -25,10 +25,10 @@ func newCertificateAdd(a *cli.App) *cobra.Command {
 		Use:   "add <host>",
 		Short: "Serve the API and the web UI under a host name, with an ACME certificate",
 		Long: `Reserve a host name for the API and the web UI, order a certificate for it from
-Let's Encrypt or the servers' ingress.acme.directory, and wait for it. The name must
-resolve to servers, and the certificate authority must reach their port 80.
+Let's Encrypt or the servers' ingress.acme.directory, and wait until it is issued.
+The name must resolve to the servers, and the CA must be able to reach their port 80.
 
-The certificate is renewed automatically. Run the command again to order one now.`,
+The certificate is renewed automatically. To renew it now, run the command again.`,
 		Example: "  drover operator certificate add drover.example.com",
 		Args:    cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
@@ -44,13 +44,14 @@ The certificate is renewed automatically. Run the command again to order one now
 				return err
 			}
 			if err := resource.WaitForCertificate(ctx, a, c.APICertificates, host); err != nil {
-				return fmt.Errorf("%w\n  The cluster keeps trying; `drover operator certificate remove %s` stops it",
+				return fmt.Errorf("%w\n  The cluster keeps retrying; to stop it, run `drover operator certificate "+
+					"remove %s`",
 					err, host)
 			}
 			return nil
 		}),
 	}
-	cmd.Flags().BoolVar(&detach, "detach", false, "do not wait")
+	cmd.Flags().BoolVar(&detach, "detach", false, "return without waiting for the certificate")
 	return cmd
 }
 
@@ -59,7 +60,7 @@ func newCertificateList(a *cli.App) *cobra.Command {
 	r := &cli.Query{App: a}
 	cmd := &cobra.Command{
 		Use:     "list",
-		Short:   "List the API's certificates, and why orders have failed",
+		Short:   "List the API's certificates and any failed orders",
 		Example: "  drover operator certificate list",
 		Args:    cli.RangeArgs(0, 0),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
@@ -83,7 +84,7 @@ func newCertificateList(a *cli.App) *cobra.Command {
 func newCertificateRemove(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:     "remove <host>",
-		Short:   "Delete a certificate of the API and release its host name",
+		Short:   "Delete an API certificate and release its host name",
 		Example: "  drover operator certificate remove drover.example.com",
 		Args:    cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {

@@ -15,7 +15,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
-// debugOptions are the flags of `operator debug`.
+// debugOptions holds the flags of `operator debug`.
 type debugOptions struct {
 	output   string
 	duration time.Duration
@@ -26,10 +26,10 @@ type debugOptions struct {
 }
 
 const (
-	// debugMost bounds --duration: agents profile no longer than this.
-	debugMost = 30 * time.Second
-	// debugStep bounds one request to an agent, in addition to --duration.
-	debugStep = 15 * time.Second
+	// maxDebugDuration is the limit for --duration. Agents do not record longer profiles.
+	maxDebugDuration = 30 * time.Second
+	// debugRequestTimeout limits one request to an agent, in addition to --duration.
+	debugRequestTimeout = 15 * time.Second
 )
 
 func newOperatorDebug(a *cli.App) *cobra.Command {
@@ -37,9 +37,9 @@ func newOperatorDebug(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "debug",
 		Short: "Collect an archive for troubleshooting",
-		Long: `Collect the state of the cluster and, from every reachable agent, its health,
-metrics, profiles and log into one archive (tar.gz). errors.txt in it lists what
-could not be collected.
+		Long: `Collect the cluster state and the health, metrics, profiles and log of every
+reachable agent into one tar.gz archive. The file errors.txt in the archive lists
+anything that could not be collected.
 
 Environment variables and values whose names suggest a secret are redacted.`,
 		Example: `  drover operator debug
@@ -47,8 +47,8 @@ Environment variables and values whose names suggest a secret are redacted.`,
   drover operator debug --agent m1 --no-profiles`,
 		Args: cli.RangeArgs(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if o.duration < time.Second || o.duration > debugMost {
-				return fmt.Errorf("--duration must be 1s to %[2]s, not %[1]s", o.duration, debugMost)
+			if o.duration < time.Second || o.duration > maxDebugDuration {
+				return fmt.Errorf("--duration must be between 1s and %[2]s, not %[1]s", o.duration, maxDebugDuration)
 			}
 			skip, err := cmd.Flags().GetBool("no-profiles")
 			if err != nil {
@@ -59,11 +59,11 @@ Environment variables and values whose names suggest a secret are redacted.`,
 		},
 	}
 	fs := cmd.Flags()
-	fs.StringVar(&o.output, "output", ".", "directory, or `file` ending in .tar.gz, to write to")
+	fs.StringVar(&o.output, "output", ".", "output directory, or a `file` name that ends in .tar.gz")
 	fs.DurationVar(&o.duration, "duration", 5*time.Second, "how long to record logs and CPU profiles, 1s to 30s")
 	fs.StringVar(&o.level, "log-level", "debug", "minimum `level` of log lines")
-	fs.StringArrayVar(&o.agents, "agent", nil, "only this `agent` (repeatable)")
-	fs.Bool("no-profiles", false, "leave out profiles")
+	fs.StringArrayVar(&o.agents, "agent", nil, "collect only from this `agent` (repeatable)")
+	fs.Bool("no-profiles", false, "do not collect profiles")
 	fs.BoolVar(&o.jobs, "jobs", true, "include job specifications")
 	return cmd
 }
@@ -74,7 +74,7 @@ func (o debugOptions) run(ctx context.Context, a *cli.App) error {
 		return err
 	}
 	if _, err := c.AgentSelf(ctx); err != nil {
-		return err // there is nobody to ask
+		return err // the agent is unreachable
 	}
 	started := time.Now()
 	name := "drover-debug-" + started.UTC().Format("2006-01-02T150405Z")
@@ -86,8 +86,8 @@ func (o debugOptions) run(ctx context.Context, a *cli.App) error {
 	if err != nil {
 		return err
 	}
-	g := &gatherer{debugOptions: o, a: a, c: c, b: b, started: started}
-	g.gather(ctx)
+	g := &bundleCollector{debugOptions: o, app: a, client: c, bundle: b, started: started}
+	g.collect(ctx)
 	if ctx.Err() != nil {
 		return errors.Join(ctx.Err(), b.discard())
 	}
@@ -98,48 +98,48 @@ func (o debugOptions) run(ctx context.Context, a *cli.App) error {
 	fmt.Fprintf(a.Out, "Wrote %s (%d KiB): %s from %s.\n", path, (size+1023)/1024, humanize.Plural(b.files, "file"),
 		humanize.Plural(g.reached, "agent"))
 	if n := len(b.errs); n > 0 {
-		fmt.Fprintf(a.Out, "%s could not be collected, see errors.txt in the archive. The first: %s\n",
+		fmt.Fprintf(a.Out, "%s could not be collected, see errors.txt in the archive. First error: %s\n",
 			humanize.Plural(n, "item"), cli.FirstLine(b.errs[0]))
 	}
 	return nil
 }
 
-// putJSON adds an API response, redacted.
-func (g *gatherer) putJSON(name string, v any, err error) {
+// putJSON adds a redacted API response to the bundle, or records err.
+func (g *bundleCollector) putJSON(name string, v any, err error) {
 	if err == nil {
 		var data []byte
 		if data, err = redactedJSON(v); err == nil {
-			err = g.b.put(name, data)
+			err = g.bundle.put(name, data)
 		}
 	}
-	g.b.note(name, err)
+	g.bundle.recordError(name, err)
 }
 
-// putStream adds a stream, up to the size limit.
-func (g *gatherer) putStream(name string, r io.ReadCloser, err error) {
+// putStream adds a stream to the bundle, truncated to the size limit, or records err.
+func (g *bundleCollector) putStream(name string, r io.ReadCloser, err error) {
 	if err != nil {
-		g.b.note(name, err)
+		g.bundle.recordError(name, err)
 		return
 	}
 	data, err := io.ReadAll(io.LimitReader(r, maxBundleFile))
-	_ = r.Close() // read as far as wanted
+	_ = r.Close() // read-only
 	if errors.Is(err, context.DeadlineExceeded) {
-		err = nil // a log that was read for as long as wanted
+		err = nil // the log was read for the full duration
 	}
 	if len(data) > 0 || err == nil {
-		g.b.note(name, g.b.put(name, data))
+		g.bundle.recordError(name, g.bundle.put(name, data))
 	}
-	g.b.note(name, err)
+	g.bundle.recordError(name, err)
 }
 
-func (g *gatherer) step(format string, args ...any) {
+func (g *bundleCollector) logProgress(format string, args ...any) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	fmt.Fprintf(g.a.Err, "  %5.1fs  %s\n", time.Since(g.started).Seconds(), fmt.Sprintf(format, args...))
+	fmt.Fprintf(g.app.Err, "  %5.1fs  %s\n", time.Since(g.started).Seconds(), fmt.Sprintf(format, args...))
 }
 
-// all reads all pages of a list from any server.
-func all[T any](ctx context.Context, list cli.Pager[T], namespace string) ([]T, error) {
+// listAll reads all pages of a list, allowing stale reads.
+func listAll[T any](ctx context.Context, list cli.Pager[T], namespace string) ([]T, error) {
 	out, _, err := api.All(ctx, list, api.QueryOptions{Namespace: namespace, Stale: true})
 	return out, err
 }

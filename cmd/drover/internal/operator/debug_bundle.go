@@ -15,14 +15,14 @@ import (
 	"time"
 )
 
-// maxBundleFile bounds one file of a bundle, in bytes.
+// maxBundleFile limits the size of one file in a bundle, in bytes.
 const maxBundleFile = 64 << 20
 
 // bundle is an archive being written. It is safe for concurrent use.
 type bundle struct {
-	name string // of the directory that everything is in
-	path string
-	at   time.Time
+	name    string // name of the top-level directory
+	path    string
+	modTime time.Time
 
 	mu    sync.Mutex
 	f     *os.File
@@ -32,17 +32,17 @@ type bundle struct {
 	errs  []string
 }
 
-// newBundle creates an archive. It gets its name only when it is complete.
-func newBundle(path, name string, at time.Time) (*bundle, error) {
+// newBundle creates an archive under a temporary name. It is renamed to path when it is closed.
+func newBundle(path, name string, modTime time.Time) (*bundle, error) {
 	f, err := os.OpenFile(path+".part", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600) // jobs may contain secrets
 	if err != nil {
 		return nil, err
 	}
 	zip := gzip.NewWriter(f)
-	return &bundle{name: name, path: path, at: at, f: f, zip: zip, tar: tar.NewWriter(zip)}, nil
+	return &bundle{name: name, path: path, modTime: modTime, f: f, zip: zip, tar: tar.NewWriter(zip)}, nil
 }
 
-// fileName turns the name of an agent into a file name.
+// fileName converts the name of an agent to a safe file name.
 func fileName(s string) string {
 	s = strings.Map(func(r rune) rune {
 		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '-' || r == '_' {
@@ -53,11 +53,11 @@ func fileName(s string) string {
 	return s[:min(len(s), 64)]
 }
 
-// put adds a file.
+// put adds a file to the archive.
 func (b *bundle) put(name string, data []byte) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	head := &tar.Header{Name: path.Join(b.name, name), Mode: 0o600, Size: int64(len(data)), ModTime: b.at,
+	head := &tar.Header{Name: path.Join(b.name, name), Mode: 0o600, Size: int64(len(data)), ModTime: b.modTime,
 		Format: tar.FormatPAX}
 	if err := b.tar.WriteHeader(head); err != nil {
 		return err
@@ -67,8 +67,8 @@ func (b *bundle) put(name string, data []byte) error {
 	return err
 }
 
-// note records an error; nil is none.
-func (b *bundle) note(name string, err error) {
+// recordError records err for errors.txt, unless it is nil.
+func (b *bundle) recordError(name string, err error) {
 	if err == nil {
 		return
 	}
@@ -77,9 +77,9 @@ func (b *bundle) note(name string, err error) {
 	b.errs = append(b.errs, fmt.Sprintf("%s: %s", name, strings.ReplaceAll(err.Error(), "\n", " ")))
 }
 
-// close adds the errors and gives the archive its name.
+// close writes errors.txt, moves the archive to its final path and returns its size.
 func (b *bundle) close() (size int64, err error) {
-	text := "Nothing is missing.\n"
+	text := "No errors.\n"
 	if len(b.errs) > 0 {
 		text = strings.Join(b.errs, "\n") + "\n"
 	}
@@ -98,11 +98,11 @@ func (b *bundle) discard() error {
 	return errors.Join(b.f.Close(), os.Remove(b.f.Name()))
 }
 
-// redacted replaces secrets.
+// redacted is the placeholder for a secret.
 const redacted = "(redacted)"
 
-// secretName matches the names of secrets.
-func secretName() *regexp.Regexp {
+// secretKeyPattern returns a pattern that matches the keys of secret values.
+func secretKeyPattern() *regexp.Regexp {
 	return regexp.MustCompile(`(?i)(passw|secret|token|credential|api_?key|private_?key|access_?key|auth|encrypt)`)
 }
 
@@ -114,15 +114,15 @@ func redactedJSON(v any) ([]byte, error) {
 	}
 	var plain any
 	dec := json.NewDecoder(bytes.NewReader(data))
-	dec.UseNumber() // times in nanoseconds have more digits than a float keeps
+	dec.UseNumber() // a float64 cannot hold nanosecond timestamps exactly
 	if err := dec.Decode(&plain); err != nil {
 		return nil, err
 	}
-	out, err := json.MarshalIndent(redact(plain, secretName(), false), "", "  ")
+	out, err := json.MarshalIndent(redact(plain, secretKeyPattern(), false), "", "  ")
 	return append(out, '\n'), err
 }
 
-// redact replaces secrets in a JSON value; all says that every string in it is one.
+// redact replaces the secrets in a JSON value. If all is set, it replaces every string.
 func redact(v any, secret *regexp.Regexp, all bool) any {
 	switch v := v.(type) {
 	case string:

@@ -16,71 +16,71 @@ import (
 )
 
 const (
-	// debugAgents is how many agents are asked at a time.
-	debugAgents = 8
-	// debugJobs bounds the number of job specifications.
-	debugJobs = 500
+	// debugConcurrency is the number of agents that are queried concurrently.
+	debugConcurrency = 8
+	// maxDebugJobs limits the number of job specifications in a bundle.
+	maxDebugJobs = 500
 )
 
-// gatherer collects the contents of a bundle.
-type gatherer struct {
+// bundleCollector collects the contents of a bundle.
+type bundleCollector struct {
 	debugOptions
-	a       *cli.App
-	c       *api.Client
-	b       *bundle
+	app     *cli.App
+	client  *api.Client
+	bundle  *bundle
 	started time.Time
 
 	mu      sync.Mutex
 	reached int
 }
 
-// gather collects everything. Errors are recorded.
-func (g *gatherer) gather(ctx context.Context) {
-	members := g.cluster(ctx)
+// collect collects all data. It records errors in the bundle.
+func (g *bundleCollector) collect(ctx context.Context) {
+	members := g.collectCluster(ctx)
 	var group errgroup.Group
-	group.SetLimit(debugAgents)
+	group.SetLimit(debugConcurrency)
 	for _, m := range members {
 		group.Go(func() error {
-			g.agent(ctx, m)
+			g.collectAgent(ctx, m)
 			return nil
 		})
 	}
-	_ = group.Wait() // each notes its own errors
+	_ = group.Wait() // each goroutine records its own errors
 }
 
-// cluster collects the state of the cluster, and returns the agents to ask.
-func (g *gatherer) cluster(ctx context.Context) []api.Member {
-	g.step("cluster state")
-	once, cancel := context.WithTimeout(ctx, 4*debugStep)
+// collectCluster collects the cluster state and returns the agents to query.
+func (g *bundleCollector) collectCluster(ctx context.Context) []api.Member {
+	g.logProgress("cluster state")
+	reqCtx, cancel := context.WithTimeout(ctx, 4*debugRequestTimeout)
 	defer cancel()
-	c, stale := g.c, api.QueryOptions{Stale: true}
-	members, err := c.AgentMembers(once)
+	c, stale := g.client, api.QueryOptions{Stale: true}
+	members, err := c.AgentMembers(reqCtx)
 	g.putJSON("cluster/members.json", members, err)
-	leader, err := c.StatusLeader(once)
+	leader, err := c.StatusLeader(reqCtx)
 	g.putJSON("cluster/leader.json", leader, err)
-	raft, _, err := c.RaftConfiguration(once, stale)
+	raft, _, err := c.RaftConfiguration(reqCtx, stale)
 	g.putJSON("cluster/raft.json", raft, err)
-	guard, err := c.Evictions(once)
+	guard, err := c.Evictions(reqCtx)
 	g.putJSON("cluster/evictions.json", guard, err)
-	nodes, err := all(once, c.Nodes, "")
+	nodes, err := listAll(reqCtx, c.Nodes, "")
 	g.putJSON("cluster/nodes.json", nodes, err)
-	allocs, err := all(once, c.Allocations, api.AllNamespaces)
+	allocs, err := listAll(reqCtx, c.Allocations, api.AllNamespaces)
 	g.putJSON("cluster/allocations.json", allocs, err)
-	jobs, err := all(once, c.Jobs, api.AllNamespaces)
+	jobs, err := listAll(reqCtx, c.Jobs, api.AllNamespaces)
 	g.putJSON("cluster/jobs.json", jobs, err)
 	if g.jobs {
-		g.specifications(once, jobs)
+		g.collectJobSpecs(reqCtx, jobs)
 	}
 	name, _ := cli.BuildVersion()
 	g.putJSON("version.json", name, nil)
 	if members == nil {
 		return nil
 	}
-	return g.wanted(members.Members)
+	return g.selectMembers(members.Members)
 }
 
-// wanted are the members that the flags select.
-func (g *gatherer) wanted(members []api.Member) []api.Member {
+// selectMembers returns the members that --agent selects.
+func (g *bundleCollector) selectMembers(members []api.Member) []api.Member {
 	var out []api.Member
 	for _, m := range members {
 		if len(g.agents) == 0 || slices.ContainsFunc(g.agents, func(w string) bool {
@@ -91,23 +91,24 @@ func (g *gatherer) wanted(members []api.Member) []api.Member {
 	}
 	for _, w := range g.agents {
 		if !slices.ContainsFunc(members, func(m api.Member) bool { return m.Name == w || strings.HasPrefix(m.ID, w) }) {
-			g.b.note("agents/"+w, fmt.Errorf("no agent matches %q", w))
+			g.bundle.recordError("agents/"+w, fmt.Errorf("no agent matches %q", w))
 		}
 	}
 	return out
 }
 
-// specifications collects up to debugJobs job specifications.
-func (g *gatherer) specifications(ctx context.Context, jobs []api.JobListItem) {
+// collectJobSpecs collects up to maxDebugJobs job specifications.
+func (g *bundleCollector) collectJobSpecs(ctx context.Context, jobs []api.JobListItem) {
 	var out []*api.JobView
 	for i, j := range jobs {
-		if i == debugJobs {
-			g.b.note("cluster/specifications.json", fmt.Errorf("left out %d of %d jobs", len(jobs)-i, len(jobs)))
+		if i == maxDebugJobs {
+			g.bundle.recordError("cluster/specifications.json", fmt.Errorf("omitted %d of %d jobs", len(jobs)-i,
+				len(jobs)))
 			break
 		}
-		view, _, err := g.c.Job(ctx, j.ID, api.QueryOptions{Namespace: j.Namespace, Stale: true})
+		view, _, err := g.client.Job(ctx, j.ID, api.QueryOptions{Namespace: j.Namespace, Stale: true})
 		if err != nil {
-			g.b.note("cluster/specifications.json: "+j.ID, err)
+			g.bundle.recordError("cluster/specifications.json: "+j.ID, err)
 			continue
 		}
 		out = append(out, view)
@@ -115,57 +116,57 @@ func (g *gatherer) specifications(ctx context.Context, jobs []api.JobListItem) {
 	g.putJSON("cluster/specifications.json", out, nil)
 }
 
-// agent collects the data of one agent.
-func (g *gatherer) agent(ctx context.Context, m api.Member) {
+// collectAgent collects the data of one agent.
+func (g *bundleCollector) collectAgent(ctx context.Context, m api.Member) {
 	dir := "agents/" + fileName(m.Name) + "-" + fileName(humanize.ShortID(m.ID, false)) + "/"
 	if m.Status != api.MemberAlive && m.Status != api.MemberSuspect {
-		g.step("skipped agent %s: %s", m.Name, m.Status)
-		g.b.note(dir, fmt.Errorf("agent %s (%s) at %s is %s", m.Name, m.ID, m.HTTPAddr, m.Status))
+		g.logProgress("skipped agent %s: %s", m.Name, m.Status)
+		g.bundle.recordError(dir, fmt.Errorf("agent %s (%s) at %s is %s", m.Name, m.ID, m.HTTPAddr, m.Status))
 		return
 	}
 	ref := api.AgentRef{Node: m.ID}
-	ctx, cancel := context.WithTimeout(ctx, 4*debugStep+g.duration)
+	ctx, cancel := context.WithTimeout(ctx, 4*debugRequestTimeout+g.duration)
 	defer cancel()
-	self, err := g.c.SelfOf(ctx, ref)
+	self, err := g.client.SelfOf(ctx, ref)
 	g.putJSON(dir+"self.json", self, err)
 	if err != nil {
-		g.step("agent %s does not answer", m.Name)
+		g.logProgress("agent %s is unreachable", m.Name)
 		return
 	}
-	health, err := g.c.HealthOf(ctx, ref)
+	health, err := g.client.HealthOf(ctx, ref)
 	g.putJSON(dir+"health.json", health, err)
-	host, err := g.c.HostStats(ctx, ref)
+	host, err := g.client.HostStats(ctx, ref)
 	g.putJSON(dir+"host.json", host, err)
-	r, err := g.c.MetricsOf(ctx, ref, "prometheus")
+	r, err := g.client.MetricsOf(ctx, ref, "prometheus")
 	g.putStream(dir+"metrics.prom", r, err)
-	var both sync.WaitGroup
-	both.Go(func() { g.log(ctx, dir, ref) })
+	var wg sync.WaitGroup
+	wg.Go(func() { g.collectLog(ctx, dir, ref) })
 	if g.profiles {
-		g.profile(ctx, dir, ref)
+		g.collectProfiles(ctx, dir, ref)
 	}
-	both.Wait()
-	r, err = g.c.MetricsOf(ctx, ref, "prometheus")
+	wg.Wait()
+	r, err = g.client.MetricsOf(ctx, ref, "prometheus")
 	g.putStream(dir+"metrics-later.prom", r, err)
 	g.mu.Lock()
 	g.reached++
 	g.mu.Unlock()
-	g.step("agent %s", m.Name)
+	g.logProgress("agent %s", m.Name)
 }
 
-// log reads an agent's log for a while.
-func (g *gatherer) log(ctx context.Context, dir string, ref api.AgentRef) {
+// collectLog records an agent's log for --duration.
+func (g *bundleCollector) collectLog(ctx context.Context, dir string, ref api.AgentRef) {
 	ctx, cancel := context.WithTimeout(ctx, g.duration)
 	defer cancel()
-	r, err := g.c.Monitor(ctx, ref, api.MonitorRequest{Level: g.level, Follow: true})
+	r, err := g.client.Monitor(ctx, ref, api.MonitorRequest{Level: g.level, Follow: true})
 	g.putStream(dir+"agent.log", r, err)
 }
 
-// profile collects the profiles of an agent's process.
-func (g *gatherer) profile(ctx context.Context, dir string, ref api.AgentRef) {
-	r, err := g.c.Profile(ctx, ref, "goroutine", 0, 2)
+// collectProfiles collects the goroutine, heap and CPU profiles of an agent.
+func (g *bundleCollector) collectProfiles(ctx context.Context, dir string, ref api.AgentRef) {
+	r, err := g.client.Profile(ctx, ref, "goroutine", 0, 2)
 	g.putStream(dir+"goroutines.txt", r, err)
-	r, err = g.c.Profile(ctx, ref, "heap", 0, 0)
+	r, err = g.client.Profile(ctx, ref, "heap", 0, 0)
 	g.putStream(dir+"heap.pprof", r, err)
-	r, err = g.c.Profile(ctx, ref, "profile", g.duration, 0)
+	r, err = g.client.Profile(ctx, ref, "profile", g.duration, 0)
 	g.putStream(dir+"cpu.pprof", r, err)
 }

@@ -20,10 +20,10 @@ func TestSecretsAreRedacted(t *testing.T) {
 	for _, want := range []string{`"image": "web:1"`, `"team": "shop"`, "1795320000123456789", `"PATH": "(redacted)"`,
 		`"EMPTY": ""`, `"username": "(redacted)"`} {
 		if !strings.Contains(text, want) {
-			t.Errorf("no %s in\n%s", want, text)
+			t.Errorf("missing %s in\n%s", want, text)
 		}
 	}
 	if strings.Contains(text, "hidden") || strings.Contains(text, "/bin") {
-		t.Errorf("a secret stands there:\n%s", text)
+		t.Errorf("the output contains a secret:\n%s", text)
 	}
 }

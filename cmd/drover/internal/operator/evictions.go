@@ -17,8 +17,9 @@ func newEvictionsStatus(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show the state of the eviction guard",
-		Long: `Show the state of the eviction guard. When many nodes of a pool go silent at once,
-the guard assumes a network fault and does not replace their allocations yet.`,
+		Long: `Show the state of the eviction guard. When many nodes of a pool become unreachable
+at the same time, the guard assumes a network failure and pauses the rescheduling of
+their allocations.`,
 		Example: "  drover operator evictions status",
 		Args:    cli.RangeArgs(0, 0),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
@@ -28,7 +29,7 @@ the guard assumes a network fault and does not replace their allocations yet.`,
 			}
 			return cli.PrintList(a.Out, s, cli.List[api.PoolGuard]{
 				Items: view.Pools, Response: view, Name: func(p api.PoolGuard) string { return p.NodePool },
-				Empty: "The eviction guard is inactive: all nodes respond.",
+				Empty: "The eviction guard is inactive: all nodes are reachable.",
 				Columns: []cli.Column[api.PoolGuard]{
 					{Header: "Node Pool", Cell: func(p api.PoolGuard) string { return p.NodePool }},
 					{Header: "Nodes", Cell: func(p api.PoolGuard) string { return strconv.Itoa(p.Nodes) }},
@@ -47,15 +48,15 @@ func newEvictionsAllow(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "allow",
 		Short: "Release the eviction guard",
-		Long: `Release the eviction guard: silent nodes are declared down, a few at a time, and
-their allocations are placed on other nodes.`,
+		Long: `Release the eviction guard. Unreachable nodes are marked down, a few at a time, and
+their allocations are rescheduled on other nodes.`,
 		Example: "  drover operator evictions allow",
 		Args:    cli.RangeArgs(0, 0),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
 			if _, err := c.AllowEvictions(ctx, api.WriteOptions{}); err != nil {
 				return err
 			}
-			fmt.Fprintln(a.Out, "Released the eviction guard; silent nodes will be declared down, a few at a time.")
+			fmt.Fprintln(a.Out, "Released the eviction guard; unreachable nodes will be marked down, a few at a time.")
 			return nil
 		}),
 	}

@@ -12,16 +12,17 @@ import (
 
 func newKeyringRotate(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:     "rotate",
-		Short:   "Have a new key seal variables",
-		Long:    "Have a new key seal variables from now on. What older keys have sealed stays readable.",
+		Use:   "rotate",
+		Short: "Rotate the key that encrypts variables",
+		Long: `Create a new key and use it to encrypt variables from now on. Variables that were
+encrypted with older keys remain readable.`,
 		Example: "  drover operator keyring rotate",
 		Args:    cli.RangeArgs(0, 0),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
 			if _, err := c.RotateKeyring(ctx, api.WriteOptions{}); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintln(a.Out, "A new key seals variables from now on.")
+			_, err := fmt.Fprintln(a.Out, "Rotated the key. Variables are encrypted with the new key from now on.")
 			return err
 		}),
 	}

@@ -50,32 +50,31 @@ func newNetworkGet(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-const networkSetHelp = `Change the network configuration. Settings that are not given stay as they are.
+const networkSetHelp = `Update the network configuration. Settings without a flag are unchanged.
 
---default-mode is the network mode of containers whose job names none:
-
+--default-mode is the network mode of containers whose job does not specify one:
   bridge  each allocation has its own network, and only declared ports are published
   host    containers use the node's network, where all their ports are reachable
-
-New clusters have bridge, upgraded ones host. Stored jobs stay as they are: a job gets
-the new default when its file is run again, and "drover job plan" shows the change.
+The default is bridge for new clusters and host for upgraded ones. Stored jobs are
+unchanged: a job gets the new default when its file is run again, and
+"drover job plan" shows the change.
 
 --encryption applies to traffic between allocations on different nodes:
-
-  preferred  encrypt between nodes that have WireGuard; a node that has encrypted
-             never falls back to plaintext (the default)
+  preferred  encrypt between nodes that support WireGuard; a node that has used
+             encryption never falls back to plaintext (the default)
   required   also block the traffic of nodes that do not encrypt
-  off        encrypt nothing
+  off        disable encryption
 
---mtu is the MTU of allocations' interfaces. With auto, each node uses that of its own
-link less 60 bytes for WireGuard, or 36 without. Running allocations are not restarted.`
+--mtu is the MTU of the allocations' interfaces. With auto, each node uses the MTU of
+its link minus 60 bytes with WireGuard, or minus 36 without. Running allocations are
+not restarted.`
 
 func newNetworkSet(a *cli.App) *cobra.Command {
 	var cfg api.NetworkConfig
 	var mtu string
 	cmd := &cobra.Command{
 		Use:   "set-config",
-		Short: "Change the network configuration",
+		Short: "Update the network configuration",
 		Long:  networkSetHelp,
 		Example: "  drover operator network set-config --default-mode bridge\n" +
 			"  drover operator network set-config --encryption required --mtu 1340",
@@ -118,15 +117,15 @@ func writeNetworkChange(w io.Writer, cfg api.NetworkConfig) {
 	case state.EncryptionPreferred:
 		fmt.Fprintln(w, "Encryption is preferred. `drover health` warns of links that are not encrypted.")
 	case state.EncryptionRequired:
-		fmt.Fprintln(w, "Encryption is required. `drover health` names the nodes whose traffic is now blocked.")
+		fmt.Fprintln(w, "Encryption is required. `drover health` lists the nodes whose traffic is now blocked.")
 	case state.EncryptionOff:
 		fmt.Fprintln(w, "Encryption is off. Traffic between allocations crosses the network in plaintext.")
 	}
 	switch {
 	case cfg.MTU == nil:
 	case *cfg.MTU == 0:
-		fmt.Fprintln(w, "The MTU follows each node's link, also for running allocations.")
+		fmt.Fprintln(w, "The MTU is derived from each node's link. This also applies to running allocations.")
 	default:
-		fmt.Fprintf(w, "The MTU is %d, also for running allocations.\n", *cfg.MTU)
+		fmt.Fprintf(w, "The MTU is %d. This also applies to running allocations.\n", *cfg.MTU)
 	}
 }

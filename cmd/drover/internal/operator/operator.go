@@ -8,14 +8,14 @@ import (
 
 // NewOperatorCommand returns the `operator` command.
 func NewOperatorCommand(a *cli.App) *cobra.Command {
-	return cli.NewGroupCommand("operator", "Operate the servers of the cluster",
+	return cli.NewGroupCommand("operator", "Administer the cluster and its servers",
 		"  drover operator raft list-peers\n  drover operator snapshot save backup.snap",
 		cli.NewGroupCommand("raft", "Manage the Raft configuration", "  drover operator raft list-peers",
 			newRaftPeers(a),
 			newRaftRemove(a),
 			newRaftTransfer(a),
 		),
-		cli.NewGroupCommand("snapshot", "Save and restore the state of the cluster",
+		cli.NewGroupCommand("snapshot", "Save and restore snapshots of the cluster state",
 			"  drover operator snapshot save backup.snap",
 			newSnapshotSave(a),
 			newSnapshotRestore(a),
@@ -29,7 +29,7 @@ func NewOperatorCommand(a *cli.App) *cobra.Command {
 		newSecure(a),
 		newCA(a),
 		newOperatorCertificate(a),
-		cli.NewGroupCommand("keyring", "Manage the keys that seal variables", "  drover operator keyring rotate",
+		cli.NewGroupCommand("keyring", "Manage the keys that encrypt variables", "  drover operator keyring rotate",
 			newKeyringRotate(a)),
 		newScheduler(a),
 		newOperatorNetwork(a),
@@ -43,7 +43,7 @@ func NewOperatorCommand(a *cli.App) *cobra.Command {
 
 // NewSystemCommand returns the `system` command.
 func NewSystemCommand(a *cli.App) *cobra.Command {
-	return cli.NewGroupCommand("system", "Maintain the cluster", "  drover system gc",
+	return cli.NewGroupCommand("system", "Run cluster maintenance tasks", "  drover system gc",
 		newSystemGC(a),
 	)
 }

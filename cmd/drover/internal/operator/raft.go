@@ -22,7 +22,7 @@ func newRaftPeers(a *cli.App) *cobra.Command {
 		Use:   "list-peers",
 		Short: "List the servers in the Raft configuration",
 		Example: `  drover operator raft list-peers
-  drover operator raft list-peers --stale   # ask any server, not the leader`,
+  drover operator raft list-peers --stale   # works without a leader`,
 		Args: cli.RangeArgs(0, 0),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
 			conf, err := cli.Fetch(r, api.QueryOptions{},
@@ -61,10 +61,11 @@ func newRaftRemove(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "remove-peer <server>",
 		Short: "Remove a server from the Raft configuration",
-		Long: `Remove a dead server from the Raft configuration. Name it by its name, its node ID
-or a unique prefix. A live one is added again. The command fails for the last
-server, and if the remaining voters have no majority that answers; the error says
-what to do then.` + node.RemoveHelp,
+		Long: `Remove a dead server from the Raft configuration. Specify the server by name, node ID
+or unique prefix. A server that is still running is added back automatically.
+
+The command fails for the last server, or if the remaining voters would not have a
+reachable quorum. The error then explains what to do.` + node.RemoveHelp,
 		Example: "  drover operator raft remove-peer s3\n  drover operator raft remove-peer 8f3c",
 		Args:    cli.RangeArgs(0, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
@@ -74,10 +75,10 @@ what to do then.` + node.RemoveHelp,
 			case len(args) == 1:
 				id = args[0]
 			case id == "":
-				return errors.New("missing server ID\n  `drover operator raft list-peers` lists the servers")
+				return errors.New("missing server ID\n  List the servers with `drover operator raft list-peers`")
 			}
 			named := id
-			id, err := raftServer(ctx, c, id)
+			id, err := resolveRaftServer(ctx, c, id)
 			if err != nil {
 				return err
 			}
@@ -89,39 +90,39 @@ what to do then.` + node.RemoveHelp,
 			return nil
 		}),
 	}
-	cmd.Flags().StringVar(&id, "peer-id", "", "`server`, the same as the argument")
+	cmd.Flags().StringVar(&id, "peer-id", "", "`server` to remove, as an alternative to the argument")
 	return cmd
 }
 
-// raftServer is the ID of the server that a word names in the Raft configuration.
-func raftServer(ctx context.Context, c *api.Client, word string) (string, error) {
+// resolveRaftServer returns the ID of the Raft peer with the given name, address, ID or ID prefix.
+func resolveRaftServer(ctx context.Context, c *api.Client, word string) (string, error) {
 	conf, _, err := c.RaftConfiguration(ctx, api.QueryOptions{})
 	if err != nil {
 		return "", err
 	}
-	var named, begins []string
+	var matches, prefixMatches []string
 	for _, p := range conf.Servers {
 		switch {
 		case p.ID == word:
 			return word, nil
 		case p.Node == word || p.Address == word:
-			named = append(named, p.ID)
+			matches = append(matches, p.ID)
 		case strings.HasPrefix(p.ID, word):
-			begins = append(begins, p.ID)
+			prefixMatches = append(prefixMatches, p.ID)
 		}
 	}
-	if len(named) == 0 {
-		named = begins
+	if len(matches) == 0 {
+		matches = prefixMatches
 	}
-	const list = "list them with `drover operator raft list-peers`"
-	switch len(named) {
+	const hint = "list them with `drover operator raft list-peers`"
+	switch len(matches) {
 	case 0:
-		return "", api.NewError(api.CodeNotFound, list, "there is no server %s in the Raft configuration", word)
+		return "", api.NewError(api.CodeNotFound, hint, "server %s is not in the Raft configuration", word)
 	case 1:
-		return named[0], nil
+		return matches[0], nil
 	}
-	return "", api.NewError(api.CodeConflict, "use a whole ID", "several servers match %q: %s", word,
-		strings.Join(named, ", "))
+	return "", api.NewError(api.CodeConflict, "use the full ID", "several servers match %q: %s", word,
+		strings.Join(matches, ", "))
 }
 
 func newRaftTransfer(a *cli.App) *cobra.Command {
@@ -134,7 +135,7 @@ func newRaftTransfer(a *cli.App) *cobra.Command {
 		Args: cli.RangeArgs(0, 0),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) (err error) {
 			if id != "" {
-				if id, err = raftServer(ctx, c, id); err != nil {
+				if id, err = resolveRaftServer(ctx, c, id); err != nil {
 					return err
 				}
 			}
@@ -145,6 +146,7 @@ func newRaftTransfer(a *cli.App) *cobra.Command {
 			return nil
 		}),
 	}
-	cmd.Flags().StringVar(&id, "peer-id", "", "new leader, a `server` by name or ID (default: the most up-to-date one)")
+	cmd.Flags().StringVar(&id, "peer-id", "",
+		"`server` to make leader, by name or ID (default: the most up-to-date server)")
 	return cmd
 }

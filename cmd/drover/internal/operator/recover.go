@@ -24,20 +24,22 @@ func newRecover(a *cli.App) *cobra.Command {
 	var yes, force, dryRun bool
 	cmd := &cobra.Command{
 		Use:   "recover",
-		Short: "Recover a cluster that lost most of its servers",
-		Long: `Recover a cluster after the majority of its servers is lost for good. Run this as
-root on the surviving server; if there are several, on the one with the newest log.
-Its agent must be running. From another machine, use --address and a token.
+		Short: "Recover a cluster that has lost quorum",
+		Long: `Recover a cluster that has permanently lost a majority of its servers. Run this
+command as root on the surviving server, while its agent is running. If several
+servers survive, use the one with the newest log. From another machine, use a
+context, or --address with a token and the CA certificate.
 
-The command shows which servers are left and what is at risk, and asks before it
-changes anything. The survivor then leads the cluster alone. Tasks keep running,
-nodes reconnect, and former servers join again once their raft/ is moved away.
+The command shows the remaining servers and the data at risk, and prompts before it
+changes anything. The surviving server then becomes the only voter and the leader.
+Tasks keep running and nodes reconnect. Former servers rejoin once you move raft/
+out of their data directories. New servers need an invitation and "drover join".
 
-If servers are only stopped or cut off, bring them back instead: that loses
-nothing. Recovery is refused while there is a leader, and, without --force, while a
-majority answers or another server has a newer log.`,
-		Example: `  drover operator recover --dry-run
-  drover operator recover`,
+If the servers are only stopped or partitioned, bring them back instead, which loses
+no data. Recovery is refused while there is a leader. Without --force, it is also
+refused while a quorum is reachable or another server has a newer log.`,
+		Example: `  sudo drover operator recover --dry-run
+  sudo drover operator recover`,
 		Args: cli.RangeArgs(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx := cmd.Context()
@@ -54,7 +56,7 @@ majority answers or another server has a newer log.`,
 				}
 			}
 			if v.Leader == "" && (len(v.Refusals) == 0 || force) && !yes {
-				if err := a.Confirm(fmt.Sprintf("Recover the cluster from server %s alone?",
+				if err := a.Confirm(fmt.Sprintf("Recover the cluster with %s as its only server?",
 					cmp.Or(v.Name, v.NodeID))); err != nil {
 					return err
 				}
@@ -68,14 +70,15 @@ majority answers or another server has a newer log.`,
 		},
 	}
 	s.AddJSONFlags(cmd)
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
-	cmd.Flags().BoolVar(&force, "force", false, "recover even if others answer; entries that only they have are lost")
+	cmd.Flags().BoolVar(&yes, "yes", false, "skip the confirmation prompt")
+	cmd.Flags().BoolVar(&force, "force", false,
+		"recover even if other servers respond; log entries that only they have are lost")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show what would happen and exit")
 	return cmd
 }
 
-// surveyRecovery connects to the surviving server. Without a leader nobody can create a token, so root needs none even
-// if --address or a context names this machine's agent by its IP address.
+// surveyRecovery connects to the surviving server and returns its view of the cluster. Tokens cannot be created without
+// a leader, so root uses the local socket even if --address or a context selects the local agent by IP address.
 func surveyRecovery(ctx context.Context, a *cli.App) (*api.Client, *api.RecoveryView, error) {
 	c, err := a.Client()
 	if err != nil {
@@ -100,27 +103,45 @@ func surveyRecovery(ctx context.Context, a *cli.App) (*api.Client, *api.Recovery
 	return c, v, err
 }
 
-// isLocalAgent reports whether an address is that of the only agent of this machine.
+// isLocalAgent reports whether address belongs to the only agent on this machine.
 func isLocalAgent(a *cli.App, address string) bool {
-	here := a.LocalAgents().Own
-	own, err := net.InterfaceAddrs()
-	return err == nil && len(here) == 1 && sameListener(address, here[0].URL, own)
+	agents := a.LocalAgents().Own
+	localAddrs, err := net.InterfaceAddrs()
+	return err == nil && len(agents) == 1 && sameListener(address, agents[0].URL, localAddrs)
 }
 
-// sameListener reports whether address has the port of the URL local, and an IP address of this machine.
-func sameListener(address, local string, own []net.Addr) bool {
+// sameListener reports whether address has the same port as the URL local, and one of this machine's IP addresses.
+func sameListener(address, local string, localAddrs []net.Addr) bool {
 	hostPort := func(url string) (netip.AddrPort, error) {
 		if _, rest, ok := strings.Cut(url, "://"); ok {
 			url = rest
 		}
 		return netip.ParseAddrPort(strings.Replace(strings.TrimSuffix(url, "/"), "localhost:", "127.0.0.1:", 1))
 	}
-	named, err := hostPort(address)
-	agent, bad := hostPort(local)
-	return err == nil && bad == nil && named.Port() == agent.Port() && slices.ContainsFunc(own, func(x net.Addr) bool {
-		n, ok := x.(*net.IPNet)
-		return ok && n.IP.Equal(named.Addr().AsSlice())
-	})
+	target, err := hostPort(address)
+	agent, localErr := hostPort(local)
+	return err == nil && localErr == nil && target.Port() == agent.Port() && slices.ContainsFunc(localAddrs,
+		func(x net.Addr) bool {
+			n, ok := x.(*net.IPNet)
+			return ok && n.IP.Equal(target.Addr().AsSlice())
+		})
+}
+
+// describeServerState translates the state of a server for display. The API's values cannot change.
+func describeServerState(state string) string {
+	switch state {
+	case api.ServerAnswers:
+		return "reachable, has a log"
+	case api.ServerWiped:
+		return "reachable, empty log"
+	case api.ServerOther:
+		return "address used by another server"
+	case api.ServerSilent:
+		return "unreachable"
+	case api.ServerWaiting:
+		return "not in the configuration, waiting to join"
+	}
+	return state
 }
 
 func printSurvey(w io.Writer, v *api.RecoveryView) error {
@@ -139,7 +160,8 @@ func printSurvey(w io.Writer, v *api.RecoveryView) error {
 		if p.LastIndex > 0 {
 			newest = fmt.Sprintf("%d (term %d)", p.LastIndex, p.LastTerm)
 		}
-		rows = append(rows, []string{humanize.OrDash(p.Name), p.ID, p.Address, strconv.FormatBool(p.Voter), p.State,
+		rows = append(rows, []string{humanize.OrDash(p.Name), p.ID, p.Address, strconv.FormatBool(p.Voter),
+			describeServerState(p.State),
 			newest})
 	}
 	fmt.Fprintln(w)
@@ -171,12 +193,12 @@ func printSurvey(w io.Writer, v *api.RecoveryView) error {
 }
 
 func printRecovered(w io.Writer, resp *api.RecoverResponse, v *api.RecoveryView) error {
-	_, err := fmt.Fprintf(w, `Recovered the cluster with server %s alone, at index %d, restore generation %d.
-Nodes stop no allocation until they have reported what they run.
+	_, err := fmt.Fprintf(w, `Recovered the cluster with %s as its only server, at index %d, restore generation %d.
+No allocations are stopped until their nodes have reported their state.
 
-Next
-  * On any other former server, stop the agent, move raft/ out of its data directory
-    and start it again. It joins by itself.
+Next steps
+  * On every other former server, stop the agent, move raft/ out of its data directory
+    and restart the agent. It rejoins automatically.
   * Remove each server that will not return: drover node remove <node>
   * Replace it: drover invite --server prints the command for a new machine.
   * Check for three voters: drover operator raft list-peers, drover health

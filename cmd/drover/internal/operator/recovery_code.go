@@ -17,11 +17,13 @@ func newRecoveryCode(a *cli.App) *cobra.Command {
 	r := &cli.Query{App: a}
 	cmd := &cobra.Command{
 		Use:   "recovery-code",
-		Short: "Show the code that opens the keys in snapshots",
-		Long: `Snapshots have the cluster's keys, members and tokens sealed under this code. Without
-it, variables are lost with the last server, and nodes must join anew.
+		Short: "Show the recovery code that decrypts snapshots",
+		Long: `Show the recovery code. The cluster's keys, members and tokens are encrypted with this
+code in every snapshot. If all servers are lost and you do not have the code,
+variables cannot be decrypted and every node must join again.
 
-Keep it apart from the snapshots: whoever has both has the cluster.`,
+Store the code separately from the snapshots. Together they give full access to the
+cluster.`,
 		Example: "  drover operator recovery-code\n  drover operator recovery-code --rotate",
 		Args:    cli.RangeArgs(0, 0),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
@@ -29,7 +31,7 @@ Keep it apart from the snapshots: whoever has both has the cluster.`,
 				if _, err := c.RotateRecoveryCode(ctx, api.WriteOptions{}); err != nil {
 					return err
 				}
-				fmt.Fprintln(a.Err, "Snapshots that were saved until now still need the old code.")
+				fmt.Fprintln(a.Err, "Existing snapshots still require the old code.")
 			}
 			got, err := cli.Fetch(r, api.QueryOptions{},
 				func(q api.QueryOptions) (*api.RecoveryCode, api.QueryMeta, error) { return c.RecoveryCode(ctx, q) })
@@ -40,16 +42,16 @@ Keep it apart from the snapshots: whoever has both has the cluster.`,
 			return err
 		}),
 	}
-	cmd.Flags().BoolVar(&rotate, "rotate", false, "replace it for the snapshots saved from now on")
+	cmd.Flags().BoolVar(&rotate, "rotate", false, "generate a new code for future snapshots")
 	r.AddStaleFlag(cmd)
 	cmd.MarkFlagsMutuallyExclusive("rotate", "stale")
 	return cmd
 }
 
-// writeLocked names the variables that a restore could not open.
-func writeLocked(w io.Writer, locked []api.VariableMetadata) {
+// writeLockedVariables lists the variables that could not be decrypted after a restore.
+func writeLockedVariables(w io.Writer, locked []api.VariableMetadata) {
 	if len(locked) > 0 {
-		fmt.Fprintf(w, "%s cannot be read here. Restore again with --recovery-code, or put them anew:\n",
+		fmt.Fprintf(w, "%s cannot be decrypted. Restore again with --recovery-code, or write the values again:\n",
 			humanize.Plural(len(locked), "variable"))
 	}
 	for _, v := range locked {

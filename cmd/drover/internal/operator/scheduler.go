@@ -63,18 +63,19 @@ func newSchedulerSet(a *cli.App) *cobra.Command {
 	var preempt job.PreemptionFlags
 	cmd := &cobra.Command{
 		Use:   "set-config",
-		Short: "Change the scheduler configuration",
-		Long: `Change the scheduler configuration; settings without a flag stay as they are.
-Running allocations do not move. Node pools can override these settings for their
-jobs, see "drover node pool apply".
+		Short: "Update the scheduler configuration",
+		Long: `Update the scheduler configuration. Settings without a flag are unchanged, and running
+allocations are not moved. Node pools can override these settings for their jobs; see
+"drover node pool apply".
 
-  binpack  fills one node after another, which leaves room for large jobs
-  spread   keeps the free resources of all nodes even
+Scheduler algorithms:
+  binpack  fills one node after another, which keeps capacity free for large jobs
+  spread   balances the free resources across all nodes
 
-With memory oversubscription, tasks may use up to their memory_max.
+With memory oversubscription, tasks can use memory up to their memory_max.
 
-Jobs that preempt take the room of allocations whose priority is at least 10 lower
-when there is none otherwise. By default only system jobs do.`,
+With preemption, a job that cannot be placed otherwise evicts allocations whose
+priority is at least 10 lower. By default, only system jobs preempt.`,
 		Example: `  drover operator scheduler set-config --scheduler-algorithm spread
   drover operator scheduler set-config --memory-oversubscription=true
   drover operator scheduler set-config --preempt-service-scheduler=true`,
@@ -93,18 +94,18 @@ when there is none otherwise. By default only system jobs do.`,
 			if err != nil {
 				return err
 			}
-			now := got.SchedulerConfig
+			current := got.SchedulerConfig
 			if !changed("scheduler-algorithm") {
-				req.SchedulerAlgorithm = now.SchedulerAlgorithm
+				req.SchedulerAlgorithm = current.SchedulerAlgorithm
 			}
 			if !changed("memory-oversubscription") {
-				req.MemoryOversubscriptionEnabled = now.MemoryOversubscriptionEnabled
+				req.MemoryOversubscriptionEnabled = current.MemoryOversubscriptionEnabled
 			}
 			if !changed("reject-job-registration") {
-				req.RejectJobRegistration = now.RejectJobRegistration
+				req.RejectJobRegistration = current.RejectJobRegistration
 			}
-			req.PreemptionConfig = preempt.Apply(now.PreemptionConfig, changed)
-			cas := check.Or(now.ModifyIndex) // what somebody else sets meanwhile is not undone
+			req.PreemptionConfig = preempt.Apply(current.PreemptionConfig, changed)
+			cas := check.Or(current.ModifyIndex) // check-and-set, so that a concurrent update is not overwritten
 			if _, err := c.SetSchedulerConfig(cmd.Context(), req, &cas, api.WriteOptions{}); err != nil {
 				return err
 			}
@@ -115,10 +116,10 @@ when there is none otherwise. By default only system jobs do.`,
 	fs := cmd.Flags()
 	fs.StringVar(&req.SchedulerAlgorithm, "scheduler-algorithm", "", "`algorithm`: binpack or spread")
 	fs.BoolVar(&req.MemoryOversubscriptionEnabled, "memory-oversubscription", false,
-		"let tasks use up to their memory_max")
+		"allow tasks to use memory up to their memory_max")
 	fs.BoolVar(&req.RejectJobRegistration, "reject-job-registration", false, "reject new and changed jobs")
 	preempt.AddFlags(fs)
-	fs.Var(&check, "check-index", "change only if the configuration has this modify `index`")
+	fs.Var(&check, "check-index", "update only if the configuration has this modify `index`")
 	cli.CompleteFlag(cmd, "scheduler-algorithm", []string{state.AlgorithmBinPack, state.AlgorithmSpread})
 	return cmd
 }

@@ -21,38 +21,39 @@ import (
 func newSecure(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "secure",
-		Short: "Make an open cluster a secure one",
-		Long: `Make a cluster that was begun with "drover agent" one like those of "drover up":
-only machines that are invited get in, and all that agents say to each other is
-encrypted. Agents and what they run go on. Users may do what they could.
+		Short: "Convert an open cluster to a secure cluster",
+		Long: `Convert a cluster that was created with "drover agent" to a secure cluster, like one
+created with "drover up". Afterwards, only invited machines can join, and all traffic
+between agents is encrypted. Agents and workloads keep running, and users keep their
+access.
 
-All servers must be there, on a network that you trust until this is done. Nodes that
-are not there are listed: join them with "drover join", with the data directory that
-they have.
+All servers must be reachable, on a network that you trust until the command finishes.
+Unreachable nodes are listed. Add them with "drover join" and their existing data
+directories.
 
-If it is interrupted, the servers go on by themselves; run it again to see how far
-they are.`,
+If the command is interrupted, the servers continue the conversion. Run it again to
+follow the progress.`,
 		Example: "  drover operator secure",
 		Args:    cli.RangeArgs(0, 0),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
 			if _, err := c.Secure(ctx, api.WriteOptions{}); err != nil {
 				return err
 			}
-			fmt.Fprintln(a.Out, "All agents get keys; nothing is restarted.")
-			v, err := followKeys(ctx, a, c, func(*api.KeysView) {})
+			fmt.Fprintln(a.Out, "Distributing keys to all agents; nothing is restarted.")
+			v, err := waitForKeys(ctx, a, c, func(*api.KeysView) {})
 			if err != nil {
 				return err
 			}
 			fmt.Fprintf(a.Out, "The cluster is secure and has %s.\n", humanize.Plural(v.Members, "member"))
-			if err := inviteBack(ctx, a, c, v.Absent); err != nil {
+			if err := inviteAbsentNodes(ctx, a, c, v.Absent); err != nil {
 				return err
 			}
 			if _, _, err := c.ACLPolicy(ctx, state.PolicyAnonymous, api.QueryOptions{}); cli.IsNotFound(err) {
-				return nil // it was a secure one before
+				return nil // the cluster was already secure
 			}
 			fmt.Fprint(a.Out, `
-Whoever reaches an agent may still do everything, by the policy "anonymous". Once all
-have tokens, take that away:
+The "anonymous" policy still grants full access to any client that can reach an agent.
+Once all users have tokens, delete it:
   drover acl policy delete anonymous
 `)
 			return nil
@@ -60,8 +61,8 @@ have tokens, take that away:
 	}
 }
 
-// inviteBack says how nodes that were not there become members.
-func inviteBack(ctx context.Context, a *cli.App, c *api.Client, absent []api.KeysNode) error {
+// inviteAbsentNodes creates an invitation for the nodes that were unreachable, and prints the join command.
+func inviteAbsentNodes(ctx context.Context, a *cli.App, c *api.Client, absent []api.KeysNode) error {
 	if len(absent) == 0 {
 		return nil
 	}
@@ -70,63 +71,66 @@ func inviteBack(ctx context.Context, a *cli.App, c *api.Client, absent []api.Key
 		return err
 	}
 	fmt.Fprintf(a.Out, `
-Not there, and shut out until they join: %s.
-On each, within 24 hours, with its --data-dir:
+These nodes were unreachable and are locked out until they join: %s.
+Run this on each of them within 24 hours, with its --data-dir:
   %s
 `,
-		humanize.Join(keysNames(absent)), access.JoinCommandLine(i))
+		humanize.Join(nodeNames(absent)), access.JoinCommandLine(i))
 	return nil
 }
 
-func keysNames(nodes []api.KeysNode) []string {
-	const most = 10
+func nodeNames(nodes []api.KeysNode) []string {
+	const maxNames = 10
 	var names []string
-	for _, n := range nodes[:min(len(nodes), most)] {
+	for _, n := range nodes[:min(len(nodes), maxNames)] {
 		names = append(names, cmp.Or(n.Name, n.ID))
 	}
-	if more := len(nodes) - most; more > 0 {
-		names = append(names, fmt.Sprintf("%d more", more))
+	if omitted := len(nodes) - maxNames; omitted > 0 {
+		names = append(names, fmt.Sprintf("%d more", omitted))
 	}
 	return names
 }
 
 const (
-	// keysEvery is how often is asked how far new keys are.
-	keysEvery = 200 * time.Millisecond
-	// keysSilence is how long the servers may have no leader meanwhile, and keysRemark how long a step may take before
-	// the nodes are named for which it waits.
-	keysSilence, keysRemark = 30 * time.Second, 5 * time.Second
+	// keysPollInterval is how often the progress of a key change is polled.
+	keysPollInterval = 200 * time.Millisecond
+	// keysErrorTimeout is how long polling may fail, such as during an election.
+	keysErrorTimeout = 30 * time.Second
+	// keysNoticeDelay is how long a step may take before the nodes that it is waiting for are listed.
+	keysNoticeDelay = 5 * time.Second
 )
 
-// followKeys waits until the cluster's keys are at rest, and says for whom they wait. It passes each view of an
-// unfinished step to seen.
-func followKeys(ctx context.Context, a *cli.App, c *api.Client, seen func(*api.KeysView)) (*api.KeysView, error) {
-	heard := time.Now()
-	remark := time.Now()
+// waitForKeys waits until a key change has finished, and prints the nodes that it is waiting for. It calls onProgress
+// with each view of an unfinished step.
+func waitForKeys(ctx context.Context, a *cli.App, c *api.Client,
+	onProgress func(*api.KeysView)) (*api.KeysView, error) {
+	lastResponse := time.Now()
+	lastNotice := time.Now()
 	step := ""
 	for {
 		v, err := c.Keys(ctx)
 		if err == nil && v.Step != "" {
-			seen(v)
+			onProgress(v)
 		}
 		switch {
-		case err != nil && (ctx.Err() != nil || time.Since(heard) > keysSilence || errors.Is(err, api.ErrForbidden)):
-			return nil, fmt.Errorf("%w\n  The servers go on by themselves; see `drover operator ca status`", err)
+		case err != nil && (ctx.Err() != nil || time.Since(lastResponse) > keysErrorTimeout ||
+			errors.Is(err, api.ErrForbidden)):
+			return nil, fmt.Errorf("%w\n  The servers continue automatically; see `drover operator ca status`", err)
 		case err != nil:
 		case v.Step == "" && len(v.Waiting) == 0:
 			return v, nil
 		case v.Step != step:
-			heard = time.Now()
-			remark = time.Now()
+			lastResponse = time.Now()
+			lastNotice = time.Now()
 			step = v.Step
-		case len(v.Waiting) > 0 && time.Since(remark) > keysRemark:
-			heard, remark = time.Now(), time.Now().Add(keysRemark)
-			fmt.Fprintf(a.Out, "  waiting for %s; a node is skipped after a minute down\n",
-				strings.Join(keysNames(v.Waiting), ", "))
+		case len(v.Waiting) > 0 && time.Since(lastNotice) > keysNoticeDelay:
+			lastResponse, lastNotice = time.Now(), time.Now().Add(keysNoticeDelay)
+			fmt.Fprintf(a.Out, "  waiting for %s; a node is skipped after it has been down for a minute\n",
+				strings.Join(nodeNames(v.Waiting), ", "))
 		default:
-			heard = time.Now()
+			lastResponse = time.Now()
 		}
-		if err := pause.For(ctx, keysEvery); err != nil {
+		if err := pause.For(ctx, keysPollInterval); err != nil {
 			return nil, err
 		}
 	}

@@ -24,11 +24,12 @@ func newSnapshotSave(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "save <file>",
 		Short: "Save a snapshot of the cluster state",
-		Long: `Save a snapshot of the cluster state to a file, or to standard output (-). An
-existing file is replaced once the new one is complete. Two snapshots of the same
-state are identical byte by byte.
+		Long: `Save a snapshot of the cluster state to a file, or to standard output (-). An existing
+file is replaced only when the new snapshot is complete. Two snapshots of the same
+state are byte-for-byte identical.
 
-Keys and tokens are sealed in it: keep "drover operator recovery-code", too.`,
+Keys and tokens in the snapshot are encrypted. To restore them, you also need the
+output of "drover operator recovery-code".`,
 		Example: `  drover operator snapshot save backup.snap
   drover operator snapshot save - | gzip > backup.snap.gz
   drover operator snapshot save --stale backup.snap   # without a leader`,
@@ -38,36 +39,37 @@ Keys and tokens are sealed in it: keep "drover operator recovery-code", too.`,
 			if err != nil {
 				return err
 			}
-			defer func() { _ = r.Close() }() // read to its end
+			defer func() { _ = r.Close() }() // read-only
 			p := a.NewProgressReader(r, 0)
 			if args[0] == "-" {
-				return saveOut(a.ByteStream(a.Out), p)
+				return saveToStream(a.ByteStream(a.Out), p)
 			}
-			n, err := saveTo(args[0], p)
+			n, err := saveToFile(args[0], p)
 			p.Done()
 			if err != nil {
 				return fmt.Errorf("save snapshot: %w", err)
 			}
 			if stale && meta.LastContact > 0 {
-				fmt.Fprintf(a.Err, "Warning: the server lost the leader %s ago; the snapshot has no newer changes.\n",
+				fmt.Fprintf(a.Err, "Warning: the server lost contact with the leader %s ago; later changes are not "+
+					"in the snapshot.\n",
 					meta.LastContact.Round(time.Second))
 			}
 			_, err = fmt.Fprintf(a.Out, "Saved the state at index %d to %s (%d bytes).\n", meta.Index, args[0], n)
 			return err
 		}),
 	}
-	cmd.Flags().BoolVar(&stale, "stale", false, "let any server answer, even without a leader")
+	cmd.Flags().BoolVar(&stale, "stale", false, "allow any server to respond, even without a leader")
 	return cmd
 }
 
-// saveOut writes a snapshot to a stream, and checks that it is complete.
-func saveOut(w io.Writer, r io.Reader) error {
+// saveToStream writes a snapshot to w and verifies that it is complete.
+func saveToStream(w io.Writer, r io.Reader) error {
 	pr, pw := io.Pipe()
 	checked := make(chan error, 1)
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		_, err := state.CountRecords(pr)
-		_ = pr.CloseWithError(err) // the writer sees why
+		_ = pr.CloseWithError(err) // passes the error to the writer
 		checked <- err
 	})
 	_, err := io.Copy(w, io.TeeReader(r, pw))
@@ -82,8 +84,9 @@ func saveOut(w io.Writer, r io.Reader) error {
 	return nil
 }
 
-// saveTo writes a snapshot to a file, which gets its name only when it is complete.
-func saveTo(path string, r io.Reader) (n int64, err error) {
+// saveToFile writes a snapshot to a temporary file, verifies it, and renames it to path. It does not use
+// atomicfile, because it must read the temporary file back before the rename.
+func saveToFile(path string, r io.Reader) (n int64, err error) {
 	part := path + ".part"
 	f, err := os.OpenFile(part, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600) // jobs may contain secrets
 	if err != nil {
@@ -94,7 +97,7 @@ func saveTo(path string, r io.Reader) (n int64, err error) {
 		err = f.Sync()
 	}
 	if err == nil {
-		_, err = inspect(part) // it may be truncated
+		_, err = inspectSnapshot(part) // detect a truncated download
 	}
 	if err = errors.Join(err, f.Close()); err == nil {
 		err = os.Rename(part, path)
@@ -111,26 +114,26 @@ func newSnapshotRestore(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore <file>",
 		Short: "Restore a snapshot of the cluster state",
-		Long: `Replace the cluster state with that of a snapshot. Anything that is not in the
-snapshot is forgotten. Nodes stop no allocation until they have reported what they
-run. A damaged file is rejected and changes nothing. On a terminal, the command asks
-if the cluster has jobs.
+		Long: `Replace the cluster state with a snapshot. Anything that is not in the snapshot is
+lost. No allocations are stopped until their nodes have reported their state. A
+corrupt file is rejected and changes nothing. On a terminal, the command prompts for
+confirmation if the cluster has jobs.
 
-The snapshot may come from another cluster. This cluster keeps its identity and
-runs the jobs on its own nodes; the nodes of the other cluster are listed as down,
-and their allocations keep running. Its variables, policies and tokens come along with
-that cluster's recovery code.`,
+The snapshot can come from another cluster. This cluster keeps its identity and runs
+the jobs on its own nodes. The other cluster's nodes are listed as down, and their
+allocations keep running. To also restore that cluster's variables, policies and
+tokens, pass its recovery code.`,
 		Example: `  drover operator snapshot restore backup.snap
   zcat backup.snap.gz > backup.snap && drover operator snapshot restore backup.snap`,
 		Args: cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			v, err := inspect(args[0])
+			v, err := inspectSnapshot(args[0])
 			if err != nil {
 				return err
 			}
-			if !yes && cli.IsTerminal(a.In) && hasJobs(ctx, c) {
+			if !yes && cli.IsTerminal(a.In) && mayHaveJobs(ctx, c) {
 				if err := a.Confirm(fmt.Sprintf(
-					"The cluster has jobs. Replace its state with that of %s (%s, last changed %s)?",
+					"The cluster has jobs. Replace its state with %s (%s, last changed %s)?",
 					args[0], humanize.Plural(v.Jobs, "job"), humanize.Time(v.LatestTime))); err != nil {
 					return err
 				}
@@ -138,13 +141,13 @@ that cluster's recovery code.`,
 			return restoreFrom(ctx, a, c, args[0], code(), v)
 		}),
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	code = daemon.AddRecoveryCodeFlag(a, cmd)
 	return cmd
 }
 
-// hasJobs reports whether a cluster has jobs, or cannot tell.
-func hasJobs(ctx context.Context, c *api.Client) bool {
+// mayHaveJobs reports whether the cluster has jobs. It returns true if the jobs cannot be listed.
+func mayHaveJobs(ctx context.Context, c *api.Client) bool {
 	jobs, _, err := c.Jobs(ctx, api.QueryOptions{Namespace: api.AllNamespaces, PerPage: 1, Stale: true})
 	return err != nil || len(jobs) > 0
 }
@@ -154,17 +157,17 @@ func restoreFrom(ctx context.Context, a *cli.App, c *api.Client, path, code stri
 	if err != nil {
 		return err
 	}
-	defer func() { _ = f.Close() }() // only read
+	defer func() { _ = f.Close() }() // read-only
 	p := a.NewProgressReader(f, v.Bytes)
-	done, err := c.RestoreSnapshotWith(ctx, p, v.Bytes, code)
+	result, err := c.RestoreSnapshotWith(ctx, p, v.Bytes, code)
 	p.Done()
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(a.Out, "Restored the state at index %d from %s: %s, %s.\n"+
-		"Nodes stop no allocation until they have reported what they run.\n",
+	fmt.Fprintf(a.Out, "Restored the state at index %d from %s: %s, %s.\nNo allocations are stopped until their "+
+		"nodes have reported their state.\n",
 		v.Index, path, humanize.Plural(v.Jobs, "job"), humanize.Plural(v.Allocs, "allocation"))
-	writeLocked(a.Out, done.Locked)
+	writeLockedVariables(a.Out, result.Locked)
 	if self, err := c.AgentSelf(ctx); err == nil && self.ClusterID != v.ClusterID {
 		_, err = fmt.Fprintf(a.Out, "The snapshot is from cluster %s; cluster %s runs its jobs on its own nodes.\n",
 			v.ClusterID, self.ClusterID)
@@ -182,7 +185,7 @@ type snapshotView struct {
 	Jobs       int
 	Nodes      int
 	Allocs     int
-	LatestTime int64 // newest stamp, nanoseconds since the Unix epoch
+	LatestTime int64 // newest timestamp, in nanoseconds since the Unix epoch
 	Bytes      int64 // size of the file
 	Records    []state.RecordCount
 	JobIDs     []state.JobKey
@@ -200,7 +203,7 @@ func newSnapshotInspect(a *cli.App) *cobra.Command {
 		Annotations: map[string]string{cli.AnnotationOffline: "true"},
 		Args:        cli.RangeArgs(1, 1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			v, err := inspect(args[0])
+			v, err := inspectSnapshot(args[0])
 			if err != nil {
 				return err
 			}
@@ -208,7 +211,7 @@ func newSnapshotInspect(a *cli.App) *cobra.Command {
 		},
 	}
 	s.AddFlags(cmd)
-	cmd.Flags().BoolVar(&jobs, "jobs", false, "list the jobs in it")
+	cmd.Flags().BoolVar(&jobs, "jobs", false, "list the jobs in the snapshot")
 	return cmd
 }
 
@@ -237,19 +240,19 @@ func printSnapshot(w io.Writer, v snapshotView, jobs bool) error {
 	return cli.WriteTable(w, "Namespace|Job", rows)
 }
 
-// inspect reads a snapshot as a server would.
-func inspect(path string) (snapshotView, error) {
+// inspectSnapshot decodes a snapshot file in the same way as a server, and returns a summary.
+func inspectSnapshot(path string) (snapshotView, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return snapshotView{}, err
 	}
-	defer func() { _ = f.Close() }() // only read
-	damaged := func(err error) error {
-		return fmt.Errorf("read snapshot %s: %w; the file is damaged or not a snapshot", path, err)
+	defer func() { _ = f.Close() }() // read-only
+	corrupt := func(err error) error {
+		return fmt.Errorf("read snapshot %s: %w; the file is corrupt or not a snapshot", path, err)
 	}
 	snap, err := state.ReadSnapshot(f)
 	if err != nil {
-		return snapshotView{}, damaged(err)
+		return snapshotView{}, corrupt(err)
 	}
 	v := snapshotView{
 		ClusterID: snap.ClusterID(), Index: snap.Index(), Level: snap.Level(), Generation: snap.Generation(),
@@ -266,7 +269,7 @@ func inspect(path string) (snapshotView, error) {
 		return snapshotView{}, err
 	}
 	if v.Records, err = state.CountRecords(f); err != nil {
-		return snapshotView{}, damaged(err)
+		return snapshotView{}, corrupt(err)
 	}
 	return v, nil
 }

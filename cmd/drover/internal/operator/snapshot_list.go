@@ -12,8 +12,8 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
-// keptSnapshot is a scheduled snapshot and the server that has it.
-type keptSnapshot struct {
+// storedSnapshot is a scheduled snapshot and the server that stores it.
+type storedSnapshot struct {
 	Server string
 	api.SnapshotFile
 }
@@ -24,10 +24,10 @@ func newSnapshotList(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List scheduled snapshots",
-		Long: `List the snapshots that servers took on schedule, newest first. Each server keeps
-its own files. To restore one, run "drover operator snapshot restore" on that server.
-The configuration of a server sets the schedule:
+		Long: `List the scheduled snapshots of all servers, newest first. Each server stores its own
+files. To restore one, run "drover operator snapshot restore" on that server.
 
+Set the schedule in the server's configuration:
   server { snapshots { interval = "1h" } }`,
 		Example: "  drover operator snapshot list\n  drover operator snapshot list --server s1 --json",
 		Args:    cli.RangeArgs(0, 0),
@@ -39,18 +39,18 @@ The configuration of a server sets the schedule:
 					return err
 				}
 			}
-			answer := []*api.SnapshotFiles{}
-			rows := []keptSnapshot(nil)
+			response := []*api.SnapshotFiles{}
+			rows := []storedSnapshot(nil)
 			scheduled := false
 			for _, id := range servers {
 				v, err := c.SnapshotFiles(ctx, api.AgentRef{Server: id})
 				if err != nil {
 					return err
 				}
-				answer = append(answer, v)
+				response = append(response, v)
 				scheduled = scheduled || v.Interval > 0
 				for _, f := range v.Files {
-					rows = append(rows, keptSnapshot{v.Name, f})
+					rows = append(rows, storedSnapshot{v.Name, f})
 				}
 				if v.LastError != "" {
 					fmt.Fprintf(a.Err, "Warning: the last snapshot on %s failed (%s since the agent started): %s\n",
@@ -61,28 +61,28 @@ The configuration of a server sets the schedule:
 			if !scheduled {
 				empty = "No snapshots are scheduled. Schedule them with server { snapshots { interval = \"1h\" } }."
 			}
-			return cli.PrintList(a.Out, s, cli.List[keptSnapshot]{
-				Items: rows, Response: answer, Name: func(k keptSnapshot) string { return k.Path }, Empty: empty,
-				Columns: []cli.Column[keptSnapshot]{
-					{Header: "Server", Cell: func(k keptSnapshot) string { return k.Server }},
-					{Header: "Taken", Cell: func(k keptSnapshot) string { return humanize.Time(k.Time) }},
-					{Header: "Unchanged Until", Cell: func(k keptSnapshot) string {
+			return cli.PrintList(a.Out, s, cli.List[storedSnapshot]{
+				Items: rows, Response: response, Name: func(k storedSnapshot) string { return k.Path }, Empty: empty,
+				Columns: []cli.Column[storedSnapshot]{
+					{Header: "Server", Cell: func(k storedSnapshot) string { return k.Server }},
+					{Header: "Taken", Cell: func(k storedSnapshot) string { return humanize.Time(k.Time) }},
+					{Header: "Unchanged Until", Cell: func(k storedSnapshot) string {
 						return humanize.Time(k.Confirmed)
 					}},
-					{Header: "Index", Cell: func(k keptSnapshot) string { return strconv.FormatUint(k.Index, 10) }},
-					{Header: "Size", Cell: func(k keptSnapshot) string { return fmt.Sprintf("%d bytes", k.Bytes) }},
-					{Header: "File", Cell: func(k keptSnapshot) string { return k.Path }},
+					{Header: "Index", Cell: func(k storedSnapshot) string { return strconv.FormatUint(k.Index, 10) }},
+					{Header: "Size", Cell: func(k storedSnapshot) string { return fmt.Sprintf("%d bytes", k.Bytes) }},
+					{Header: "File", Cell: func(k storedSnapshot) string { return k.Path }},
 				},
 			})
 		}),
 	}
 	s.AddFlags(cmd)
-	cmd.Flags().StringVar(&server, "server", "", "only this `server`, by name or node ID prefix, or \"leader\"")
-	_ = cmd.RegisterFlagCompletionFunc("server", a.CompleteAgents) // it exists
+	cmd.Flags().StringVar(&server, "server", "", "list only this `server`, by name or node ID prefix, or \"leader\"")
+	_ = cmd.RegisterFlagCompletionFunc("server", a.CompleteAgents) // cannot fail: the flag is defined above
 	return cmd
 }
 
-// liveServers are the IDs of the reachable servers, sorted by name.
+// liveServers returns the IDs of the reachable servers, sorted by name.
 func liveServers(ctx context.Context, c *api.Client) ([]string, error) {
 	members, err := c.AgentMembers(ctx)
 	if err != nil {

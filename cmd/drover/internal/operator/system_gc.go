@@ -17,9 +17,9 @@ func newSystemGC(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "gc",
 		Short: "Garbage-collect finished jobs, allocations and dead nodes",
-		Long: `Garbage-collect finished jobs, allocations and dead nodes now, instead of some
-hours after they ended. Allocations that may still run again are kept, and so is
-the latest result of each allocation that a job still needs.`,
+		Long: `Garbage-collect finished jobs, allocations and dead nodes immediately, instead of
+several hours after they stop. Allocations that may run again are kept, as is the
+latest result of each allocation that a job still needs.`,
 		Example: "  drover system gc",
 		Args:    cli.RangeArgs(0, 0),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
