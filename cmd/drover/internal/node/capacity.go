@@ -18,41 +18,42 @@ import (
 
 func newNodeRoom(a *cli.App) *cobra.Command {
 	s := cli.Output{ExampleField: "Fit"}
-	var ask state.RoomAsk
+	var req state.RoomAsk
 	cmd := &cobra.Command{
 		Use:   "room [--cpu <MHz>] [--memory <MiB>]",
-		Short: "Find room for allocations",
-		Long: `Show how many allocations of a size would fit now beside what runs, and on which
-nodes. If fewer fit than --count, show what is missing.`,
+		Short: "Show how many allocations of a given size would fit",
+		Long: `Show how many more allocations of the given size the cluster has capacity for, and on
+which nodes. If fewer than --count fit, show which resources are missing.`,
 		Example: `  drover node room --memory 512 --cpu 500
   drover node room --memory 4096 --count 20 --datacenter dc1`,
 		SuggestFor: []string{"free", "capacity"},
 		Args:       cli.RangeArgs(0, 0),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
-			if ask.CPU+ask.Cores+ask.MemoryMB+ask.DiskMB == 0 {
-				return errors.New("missing size of an allocation\n  Add --memory 512 or --cpu 500, for example")
+			if req.CPU+req.Cores+req.MemoryMB+req.DiskMB == 0 {
+				return errors.New("missing allocation size\n  For example, add --memory 512 or --cpu 500")
 			}
-			room, err := c.Room(ctx, &ask)
+			room, err := c.Room(ctx, &req)
 			if err != nil {
 				return err
 			}
-			return s.Print(a.Out, room, func(w io.Writer) error { return writeRoom(w, room) })
+			return s.Print(a.Out, room, func(w io.Writer) error { return writeCapacity(w, room) })
 		}),
 	}
 	fs := cmd.Flags()
-	fs.IntVar(&ask.CPU, "cpu", 0, "`MHz` for each allocation")
-	fs.IntVar(&ask.Cores, "cores", 0, "whole cores for each allocation")
-	fs.IntVar(&ask.MemoryMB, "memory", 0, "`MiB` for each allocation")
-	fs.IntVar(&ask.DiskMB, "disk", 0, "`MiB` for each allocation")
-	fs.IntVar(&ask.Count, "count", 1, "allocations")
-	fs.StringVar(&ask.NodePool, "pool", "", "node pool (default \"default\")")
-	fs.StringSliceVar(&ask.Datacenters, "datacenter", nil, "only in this datacenter (repeatable)")
+	fs.IntVar(&req.CPU, "cpu", 0, "CPU per allocation, in `MHz`")
+	fs.IntVar(&req.Cores, "cores", 0, "dedicated cores per allocation")
+	fs.IntVar(&req.MemoryMB, "memory", 0, "memory per allocation, in `MiB`")
+	fs.IntVar(&req.DiskMB, "disk", 0, "disk space per allocation, in `MiB`")
+	fs.IntVar(&req.Count, "count", 1, "number of allocations to place")
+	fs.StringVar(&req.NodePool, "pool", "", "node pool (default \"default\")")
+	fs.StringSliceVar(&req.Datacenters, "datacenter", nil, "consider only this datacenter (repeatable)")
 	s.AddJSONFlags(cmd)
 	return cmd
 }
 
-func writeRoom(w io.Writer, r *state.Room) error {
-	fmt.Fprintf(w, "There is room for %s, on %d of %s.\n", humanize.Plural(r.Fit, "allocation"), r.NodesFeasible,
+func writeCapacity(w io.Writer, r *state.Room) error {
+	fmt.Fprintf(w, "The cluster has capacity for %s, on %d of %s.\n", humanize.Plural(r.Fit, "allocation"),
+		r.NodesFeasible,
 		humanize.Plural(r.NodesEvaluated, "node"))
 	if len(r.Nodes) > 0 {
 		var rows [][]string
@@ -64,8 +65,8 @@ func writeRoom(w io.Writer, r *state.Room) error {
 		if err := cli.WriteTable(w, "Node|ID|Fit|Limited By", rows); err != nil {
 			return err
 		}
-		if more := r.NodesFeasible - len(r.Nodes); more > 0 {
-			fmt.Fprintf(w, "%s not shown\n", humanize.Plural(more, "node"))
+		if omitted := r.NodesFeasible - len(r.Nodes); omitted > 0 {
+			fmt.Fprintf(w, "%s not shown\n", humanize.Plural(omitted, "node"))
 		}
 	}
 	if r.Fit >= r.Count {

@@ -12,8 +12,8 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// nodeResources are the rows of a node's resources: allocated and total.
-func nodeResources(n *api.NodeView) [][]string {
+// resourceRows returns a table row with the allocated and total amount of each resource of a node.
+func resourceRows(n *api.NodeView) [][]string {
 	r, u := n.Resources, n.Allocated
 	rows := [][]string{
 		{"CPU", fmt.Sprintf("%d MHz", u.CPU), fmt.Sprintf("%d MHz", r.CPU)},
@@ -27,7 +27,7 @@ func nodeResources(n *api.NodeView) [][]string {
 	return rows
 }
 
-// writeDevices lists the devices of a node.
+// writeDevices prints the devices of a node.
 func writeDevices(w io.Writer, n *api.NodeView, verbose bool) error {
 	if len(n.Resources.Devices) == 0 {
 		return nil
@@ -36,34 +36,35 @@ func writeDevices(w io.Writer, n *api.NodeView, verbose bool) error {
 	var rows [][]string
 	for i := range n.Resources.Devices {
 		d := &n.Resources.Devices[i]
-		var held, sick, all []string
-		for _, in := range d.Instances {
-			all = append(all, in.ID)
-			if !in.Healthy {
-				sick = append(sick, strings.TrimSpace(in.ID+" "+in.HealthDescription))
+		var allocated, unhealthy, all []string
+		for _, instance := range d.Instances {
+			all = append(all, instance.ID)
+			if !instance.Healthy {
+				unhealthy = append(unhealthy, strings.TrimSpace(instance.ID+" "+instance.HealthDescription))
 			}
 		}
 		for _, u := range n.Allocated.Devices {
 			if u.ID() == d.ID() {
-				held = append(held, u.IDs...)
+				allocated = append(allocated, u.IDs...)
 			}
 		}
-		slices.Sort(held)
-		of := fmt.Sprintf("%d", len(all))
+		slices.Sort(allocated)
+		total := fmt.Sprintf("%d", len(all))
 		if d.Shared {
-			of = "shared"
+			total = "shared"
 		}
-		row := []string{d.ID(), fmt.Sprintf("%d", len(held)), of, humanize.OrDash(strings.Join(sick, "; "))}
+		row := []string{d.ID(), fmt.Sprintf("%d", len(allocated)), total,
+			humanize.OrDash(strings.Join(unhealthy, "; "))}
 		if verbose {
 			row = append(row, strings.Join(all, " "), humanize.OrDash(joinPairs(d.Attributes)))
 		}
 		rows = append(rows, row)
 	}
-	head := "Device|Allocated|Of|Unhealthy"
+	header := "Device|Allocated|Of|Unhealthy"
 	if verbose {
-		head += "|Instances|Attributes"
+		header += "|Instances|Attributes"
 	}
-	return cli.WriteTable(w, head, rows)
+	return cli.WriteTable(w, header, rows)
 }
 
 func joinPairs(m map[string]string) string {

@@ -28,7 +28,7 @@ func newNodeEligibility(a *cli.App) *cobra.Command {
 			if disable {
 				want = state.NodeIneligible
 			}
-			c, n, err := oneNode(cmd.Context(), a, args, self)
+			c, n, err := resolveNode(cmd.Context(), a, args, self)
 			if err != nil {
 				return err
 			}
@@ -40,27 +40,28 @@ func newNodeEligibility(a *cli.App) *cobra.Command {
 		},
 		ValidArgsFunction: a.CompleteNodes,
 	}
-	cmd.Flags().BoolVar(&enable, "enable", false, "allow new allocations on the node, also if it is flapping")
-	cmd.Flags().BoolVar(&disable, "disable", false, "allow no new allocations; running ones stay")
-	cmd.Flags().BoolVar(&self, "self", false, "the node of the agent you are connected to")
+	cmd.Flags().BoolVar(&enable, "enable", false, "allow new allocations on the node, even if it is flapping")
+	cmd.Flags().BoolVar(&disable, "disable", false, "prevent new allocations; running allocations are not affected")
+	cmd.Flags().BoolVar(&self, "self", false, "select the node of the connected agent")
 	return cmd
 }
 
-// oneNode finds the node that the arguments name.
-func oneNode(ctx context.Context, a *cli.App, args []string, self bool) (*api.Client, api.NodeListItem, error) {
+// resolveNode returns the API client and the node that args or --self select.
+func resolveNode(ctx context.Context, a *cli.App, args []string, self bool) (*api.Client, api.NodeListItem, error) {
 	c, err := a.Client()
 	if err != nil {
 		return nil, api.NodeListItem{}, err
 	}
 	if self {
-		me, err := c.AgentSelf(ctx)
+		agent, err := c.AgentSelf(ctx)
 		if err != nil {
 			return nil, api.NodeListItem{}, err
 		}
-		args = []string{me.NodeID}
+		args = []string{agent.NodeID}
 	}
 	if len(args) != 1 {
-		return nil, api.NodeListItem{}, errors.New("missing node name or ID\n  `drover node status` lists the nodes")
+		return nil, api.NodeListItem{},
+			errors.New("missing node name or ID\n  List the nodes with `drover node status`")
 	}
 	n, err := c.FindNode(ctx, args[0], api.QueryOptions{})
 	return c, n, err

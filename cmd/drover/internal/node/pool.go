@@ -87,7 +87,7 @@ func newPoolInfo(a *cli.App) *cobra.Command {
 }
 
 func writePool(w io.Writer, p *api.NodePoolView) error {
-	algorithm, memory := "the cluster's", "the cluster's"
+	algorithm, memory := "cluster default", "cluster default"
 	if c := p.SchedulerConfiguration; c != nil {
 		if c.SchedulerAlgorithm != "" {
 			algorithm = c.SchedulerAlgorithm
@@ -183,8 +183,8 @@ func newPoolApply(a *cli.App) *cobra.Command {
 		Use:   "apply <file>",
 		Short: "Create or update a node pool",
 		Long: `Create or update a node pool from an HCL or JSON file, or from standard input (-).
-The configuration of an agent names the pool of its node; a pool that does not
-exist yet is created when its first node registers.`,
+A node's pool is set in its agent configuration. A pool that does not exist yet is
+created automatically when its first node registers.`,
 		Example: "  drover node pool init\n  drover node pool apply pool.nomad.hcl",
 		Args:    cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
@@ -222,9 +222,9 @@ func newPoolInit(a *cli.App) *cobra.Command {
 				return err
 			}
 			_, err = f.WriteString(poolExample)
-			closed := f.Close()
+			closeErr := f.Close()
 			if err == nil {
-				err = closed
+				err = closeErr
 			}
 			if err != nil {
 				return fmt.Errorf("write %s: %w", path, err)
@@ -238,7 +238,7 @@ func newPoolInit(a *cli.App) *cobra.Command {
 func newPoolDelete(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:               "delete <pool>",
-		Short:             "Delete a node pool without nodes and jobs",
+		Short:             "Delete a node pool that has no nodes or jobs",
 		Example:           "  drover node pool delete gpu",
 		SuggestFor:        []string{"rm", "remove"},
 		Args:              cli.RangeArgs(1, 1),

@@ -16,11 +16,11 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// maxPoolFile bounds a node pool's file.
+// maxPoolFile limits the size of a node pool file, in bytes.
 const maxPoolFile = 64 << 10
 
-const poolExample = `# A node pool is a set of nodes that jobs select with node_pool = "gpu". A node joins
-# it by the configuration of its agent: client { node_pool = "gpu" }.
+const poolExample = `# A node pool is a set of nodes that jobs select with node_pool = "gpu". A node's pool
+# is set in its agent configuration: client { node_pool = "gpu" }.
 node_pool "gpu" {
   description = "nodes with GPUs"
 
@@ -36,7 +36,7 @@ node_pool "gpu" {
 }
 `
 
-// poolFile is what a node pool's file may hold.
+// poolFile is the HCL schema of a node pool file.
 type poolFile struct {
 	Pools []struct {
 		Name        string            `hcl:"name,label"`
@@ -52,7 +52,7 @@ type poolFile struct {
 	} `hcl:"node_pool,block"`
 }
 
-// readPool reads a node pool from a file, or from the standard input when path is "-".
+// readPool reads a node pool from a file, or from standard input if path is "-".
 func readPool(a *cli.App, path string) (*state.NodePool, error) {
 	data, err := a.ReadInput(path, maxPoolFile)
 	if err != nil {
@@ -85,22 +85,23 @@ func parsePool(name string, data []byte) (*state.NodePool, error) {
 		var body *hclsyntax.Body
 		if body, diags = f.Parse(text); !diags.HasErrors() {
 			diags = gohcl.DecodeBody(body, nil, &file)
-			if what := hcltext.KindOf(body); what != "" && what != f.What {
-				diags = f.Is(what)
+			if kind := hcltext.KindOf(body); kind != "" && kind != f.What {
+				diags = f.Is(kind)
 			}
 		}
 	}
 	if diags.HasErrors() {
-		return nil, poolProblems(diags)
+		return nil, poolParseError(diags)
 	}
 	if len(file.Pools) != 1 {
-		return nil, errors.New("it must have one node_pool block\n  `drover node pool init` writes an example")
+		return nil,
+			errors.New("the file must contain exactly one node_pool block\n  `drover node pool init` writes an example")
 	}
 	p := file.Pools[0]
 	pool := &state.NodePool{Name: p.Name, Description: p.Description, Meta: p.MetaMap}
 	if p.Meta != nil {
 		if pool.Meta, diags = cli.StringAttributes(p.Meta.Rest); diags.HasErrors() {
-			return nil, poolProblems(diags)
+			return nil, poolParseError(diags)
 		}
 	}
 	if p.Scheduler != nil {
@@ -111,7 +112,7 @@ func parsePool(name string, data []byte) (*state.NodePool, error) {
 	return pool, nil
 }
 
-// poolProblems are the parser's errors, one a line, each with its place.
-func poolProblems(diags hcl.Diagnostics) error {
+// poolParseError returns an error that lists each diagnostic with its position.
+func poolParseError(diags hcl.Diagnostics) error {
 	return fmt.Errorf("%w\n  `drover node pool init` writes an example", cli.DiagnosticsError(diags))
 }

@@ -5,8 +5,9 @@ import (
 	"testing"
 )
 
-// TestPoolFilesAsPeopleWriteThem: names in quotes, marks and Windows line ends are taken, other files called by name.
-func TestPoolFilesAsPeopleWriteThem(t *testing.T) {
+// TestParsePool checks that quoted names, byte order marks and CRLF line endings are accepted, and that other kinds of
+// file are identified in the error.
+func TestParsePool(t *testing.T) {
 	const text = "node_pool \"gpu\" {\n meta {\n  \"a.b\" = \"1\"\n }\n}\n"
 	for _, data := range []string{text, "\ufeff" + text, strings.ReplaceAll(text, "\n", "\r\n"),
 		"\ufeff" + `{"Name": "gpu", "Meta": {"a.b": "1"}}`} {

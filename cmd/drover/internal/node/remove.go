@@ -17,73 +17,75 @@ import (
 )
 
 const (
-	// removeEvery is how often `node remove` looks at how far the removal has come.
-	removeEvery = 200 * time.Millisecond
-	// removalWithin bounds the wait for that. Key rotation waits a minute for a node that has just become unreachable.
-	removalWithin = 3 * time.Minute
-	// retireLevel is the level from which a removed agent stops its tasks.
-	retireLevel = 4
+	// removalPollInterval is how often `node remove` checks the progress of the removal.
+	removalPollInterval = 200 * time.Millisecond
+	// removalTimeout limits the wait for a removal. Key rotation waits a minute for a node that has just become
+	// unreachable.
+	removalTimeout = 3 * time.Minute
+	// stopsTasksLevel is the lowest feature level at which a removed agent stops its tasks.
+	stopsTasksLevel = 4
 )
 
-// removing is a run of `drover node remove`.
-type removing struct {
+// remover holds the flags and the state of `drover node remove`.
+type remover struct {
 	*cli.App
 	yes, force, dryRun bool
 	deadline           time.Duration
-	format             cli.Output
+	output             cli.Output
 
-	c    *api.Client
-	plan *api.RemovalPlan
+	client *api.Client
+	plan   *api.RemovalPlan
 	// oldAgent is set if the machine's agent does not stop its tasks when it is removed.
 	oldAgent bool
 }
 
 func newNodeRemove(a *cli.App) *cobra.Command {
-	r := &removing{App: a, format: cli.Output{ExampleField: "Name"}}
+	r := &remover{App: a, output: cli.Output{ExampleField: "Name"}}
 	cmd := &cobra.Command{
 		Use:   "remove <node>",
-		Short: "Remove a machine from the cluster: alive or dead, server or worker",
-		Long: `Remove a machine from the cluster permanently. Name it by its name, its node ID or a
-unique prefix of that. The command shows what will happen, and asks on a terminal.
+		Short: "Remove a node from the cluster permanently",
+		Long: `Remove a server or worker, alive or dead, from the cluster permanently. Specify the node
+by name, ID or unique ID prefix. The command shows its plan and, on a terminal, prompts
+for confirmation.
 
-A reachable node is drained first; the allocations of an unreachable one are replaced
-immediately and their volume claims released, so power it off first. A server then
-gives up leadership and its vote; that is refused if the rest would have no quorum.
-The machine's key is revoked and the gossip key rotated. Its agent stops its tasks and
+A reachable node is drained first. The allocations of an unreachable node are replaced
+immediately and their volume claims are released, so power the node off first. A server
+then gives up leadership and its vote; this is refused if the cluster would lose quorum.
+The node's key is revoked and the gossip key is rotated. Its agent stops its tasks and
 exits, now or when it next reaches a server. The data on its disks is not deleted.
 
-The command succeeds when all of this is done. If it is interrupted, run it again.`,
+The command succeeds once all steps are complete. If it is interrupted, run it again.`,
 		Example: `  drover node remove m7
   drover node remove --dry-run m7
-  drover node remove --force m7   # it was stolen: revoke its key without a drain`,
+  drover node remove --force m7   # a stolen node: revoke its key without a drain`,
 		SuggestFor: []string{"rm", "delete", "purge"},
 		Args:       cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			r.c = c
+			r.client = c
 			return r.run(ctx, args[0])
 		}),
 		ValidArgsFunction: a.CompleteNodes,
 	}
 	fs := cmd.Flags()
-	fs.BoolVarP(&r.yes, "yes", "y", false, "do not ask")
-	fs.BoolVar(&r.dryRun, "dry-run", false, "only show what would happen")
-	fs.BoolVar(&r.force, "force", false, "do not drain: replace the node's allocations immediately")
-	fs.DurationVar(&r.deadline, "deadline", time.Hour, "stop what the drain has not moved after this time")
+	fs.BoolVarP(&r.yes, "yes", "y", false, "skip the confirmation prompt")
+	fs.BoolVar(&r.dryRun, "dry-run", false, "show the plan and exit")
+	fs.BoolVar(&r.force, "force", false, "skip the drain and replace the node's allocations immediately")
+	fs.DurationVar(&r.deadline, "deadline", time.Hour, "stop the allocations that have not migrated after this time")
 	cmd.MarkFlagsMutuallyExclusive("force", "deadline")
-	r.format.AddJSONFlags(cmd)
+	r.output.AddJSONFlags(cmd)
 	return cmd
 }
 
-func (r *removing) run(ctx context.Context, name string) (err error) {
+func (r *remover) run(ctx context.Context, name string) (err error) {
 	if r.deadline <= 0 {
-		return errors.New("--deadline must be more than 0; use --force to skip the drain")
+		return errors.New("--deadline must be greater than 0; use --force to skip the drain")
 	}
-	r.plan, err = r.c.PlanRemoval(ctx, name)
+	r.plan, err = r.client.PlanRemoval(ctx, name)
 	switch {
 	case errors.Is(err, &api.Error{Code: api.CodeNoRoute}):
 		return r.runOnOldServers(ctx, name)
 	case errors.Is(err, api.ErrNoLeader):
-		return fmt.Errorf("cannot remove %s: %s\n  Removing a machine needs a quorum. Bring a server back or, if the "+
+		return fmt.Errorf("cannot remove %s: %s\n  Removing a node requires a quorum. Bring a server back or, if the "+
 			"quorum is lost permanently, run: drover operator recover", name, humanize.BriefError(err))
 	case err != nil:
 		return err
@@ -91,8 +93,8 @@ func (r *removing) run(ctx context.Context, name string) (err error) {
 		return r.plan.Refusal
 	}
 	repeated := r.plan.Removed
-	if repeated && !r.dryRun { // a removal below level 4 has left the node listed
-		_, err = r.c.RemoveNode(ctx, r.plan.NodeID, api.WriteOptions{})
+	if repeated && !r.dryRun { // a removal below feature level 4 leaves the node listed
+		_, err = r.client.RemoveNode(ctx, r.plan.NodeID, api.WriteOptions{})
 	} else {
 		err = r.prepare(ctx)
 	}
@@ -100,20 +102,20 @@ func (r *removing) run(ctx context.Context, name string) (err error) {
 		return err
 	}
 	if err := r.remove(ctx); err != nil {
-		return r.unfinished(ctx, err)
+		return r.incompleteError(ctx, err)
 	}
 	r.plan.RemovalStatus = api.RemovalStatus{Removed: true}
-	return r.format.Print(r.Out, r.plan, func(w io.Writer) error { return writeRemoved(w, r.plan, repeated) })
+	return r.output.Print(r.Out, r.plan, func(w io.Writer) error { return writeRemoved(w, r.plan, repeated) })
 }
 
-// prepare shows the plan, asks, and drains the node.
-func (r *removing) prepare(ctx context.Context) error {
+// prepare prints the plan, prompts for confirmation and drains the node.
+func (r *remover) prepare(ctx context.Context) error {
 	if r.plan.Client && !r.plan.Removed {
-		n, _, err := r.c.Node(ctx, r.plan.NodeID, api.QueryOptions{})
+		n, _, err := r.client.Node(ctx, r.plan.NodeID, api.QueryOptions{})
 		if err != nil {
 			return err
 		}
-		r.oldAgent = n.Node.Level < retireLevel
+		r.oldAgent = n.Node.Level < stopsTasksLevel
 	}
 	steps, err := r.planDrain(ctx)
 	if err != nil {
@@ -121,7 +123,7 @@ func (r *removing) prepare(ctx context.Context) error {
 	}
 	show := func(w io.Writer) error { return r.writePlan(w, steps) }
 	if r.dryRun {
-		return r.format.Print(r.Out, r.plan, show)
+		return r.output.Print(r.Out, r.plan, show)
 	}
 	if err := show(r.Err); err != nil {
 		return err
@@ -131,18 +133,18 @@ func (r *removing) prepare(ctx context.Context) error {
 			return err
 		}
 	}
-	if !r.drains() {
+	if !r.shouldDrain() {
 		return nil
 	}
 	if err := r.drain(ctx, steps); err != nil {
-		return r.unfinished(ctx, err)
+		return r.incompleteError(ctx, err)
 	}
 	return nil
 }
 
-// unfinished adds to an error how to continue.
-func (r *removing) unfinished(ctx context.Context, err error) error {
-	next := fmt.Sprintf("The removal of %s is not complete. Continue it: drover node remove %s", r.plan.Name,
+// incompleteError adds instructions for resuming the removal to err.
+func (r *remover) incompleteError(ctx context.Context, err error) error {
+	next := fmt.Sprintf("The removal of %s is not complete. To resume it: drover node remove %s", r.plan.Name,
 		r.plan.NodeID)
 	if ctx.Err() != nil {
 		fmt.Fprintln(r.Err, next)
@@ -151,67 +153,70 @@ func (r *removing) unfinished(ctx context.Context, err error) error {
 	return fmt.Errorf("%s\n  %s", cli.FormatError(r.App, err), next)
 }
 
-// remove requests the removal until the cluster reports it, and waits until it is complete.
-func (r *removing) remove(ctx context.Context) error {
-	said, requested := "", false
-	for began := time.Now(); ; {
+// remove requests the removal, retrying until the cluster accepts it, and waits until it is complete.
+func (r *remover) remove(ctx context.Context) error {
+	lastPending, requested := "", false
+	for start := time.Now(); ; {
 		status, err := r.status(ctx)
 		switch {
 		case !requested && !status.Removed:
-			_, err = r.c.RemoveNode(ctx, r.plan.NodeID, api.WriteOptions{})
-			if requested = err == nil; !requested && r.refused(ctx, err) {
+			_, err = r.client.RemoveNode(ctx, r.plan.NodeID, api.WriteOptions{})
+			if requested = err == nil; !requested && r.isPermanentError(ctx, err) {
 				return err
 			}
-		case status.Removed && status.Pending == "", cli.IsNotFound(err): // below level 4 a server may leave no row
+		// below feature level 4, a removed server may leave no record
+		case status.Removed && status.Pending == "", cli.IsNotFound(err):
 			return nil
-		case errors.Is(err, api.ErrForbidden): // an agent of level 3 that has removed itself
+		case errors.Is(err, api.ErrForbidden): // an agent at feature level 3 that has removed itself
 			return err
-		case status.Removed && status.Pending != said:
-			said = status.Pending
-			fmt.Fprintf(r.Err, "%s.\n", humanize.UpperFirst(said))
+		case status.Removed && status.Pending != lastPending:
+			lastPending = status.Pending
+			fmt.Fprintf(r.Err, "%s.\n", humanize.UpperFirst(lastPending))
 		}
-		if time.Since(began) > removalWithin {
+		if time.Since(start) > removalTimeout {
 			return errors.Join(fmt.Errorf("timed out after %s: %s; see `drover operator ca status`",
-				brieflyFor(removalWithin), cmp.Or(said, "the removal is not confirmed")), err)
+				shortDuration(removalTimeout), cmp.Or(lastPending, "the removal is not confirmed")), err)
 		}
-		if err := pause.For(ctx, removeEvery); err != nil {
+		if err := pause.For(ctx, removalPollInterval); err != nil {
 			return err
 		}
 	}
 }
 
-// refused reports whether repeating a request is pointless. The agent that is being removed is refused too, once an
-// earlier attempt has succeeded; it then learns of that within moments.
-func (r *removing) refused(ctx context.Context, err error) bool {
+// isPermanentError reports whether retrying the request is pointless. The agent that is being removed is also denied
+// once an earlier attempt has succeeded, so a denial is only permanent if the agent does not learn of its removal
+// shortly afterwards.
+func (r *remover) isPermanentError(ctx context.Context, err error) bool {
 	if errors.Is(err, api.ErrForbidden) {
-		_ = pause.For(ctx, 10*removeEvery) // the next request reports a canceled context
-		status, unknown := r.status(ctx)
-		return unknown != nil || !status.Removed
+		_ = pause.For(ctx, 10*removalPollInterval) // the next request reports a canceled context
+		status, statusErr := r.status(ctx)
+		return statusErr != nil || !status.Removed
 	}
 	return errors.Is(err, api.ErrConflict) || errors.Is(err, api.ErrInvalid) || cli.IsNotFound(err)
 }
 
-// status is how far the removal has come. If this command uses the machine's own agent, that agent can no longer
-// forward requests, and reports what the leader tells it about itself.
-func (r *removing) status(ctx context.Context) (api.RemovalStatus, error) {
-	if own, err := r.c.AgentRemoval(ctx); err == nil && own.NodeID == r.plan.NodeID {
-		return own.RemovalStatus, nil
+// status returns the progress of the removal. If this command is connected to the agent that is being removed, that
+// agent can no longer forward requests, and reports the status that the leader sent it.
+func (r *remover) status(ctx context.Context) (api.RemovalStatus, error) {
+	if local, err := r.client.AgentRemoval(ctx); err == nil && local.NodeID == r.plan.NodeID {
+		return local.RemovalStatus, nil
 	}
-	now, err := r.c.PlanRemoval(ctx, r.plan.NodeID)
+	plan, err := r.client.PlanRemoval(ctx, r.plan.NodeID)
 	if err != nil {
 		return api.RemovalStatus{}, err
 	}
-	return now.RemovalStatus, nil
+	return plan.RemovalStatus, nil
 }
 
-// runOnOldServers removes a node from a cluster whose leader cannot plan a removal, as that version's command does.
-func (r *removing) runOnOldServers(ctx context.Context, name string) error {
-	n, err := r.c.FindNode(ctx, name, api.QueryOptions{})
+// runOnOldServers removes a node from a cluster whose leader is too old to plan a removal. It behaves like that
+// version's command.
+func (r *remover) runOnOldServers(ctx context.Context, name string) error {
+	n, err := r.client.FindNode(ctx, name, api.QueryOptions{})
 	if err != nil {
 		return err
 	}
 	if r.dryRun {
-		return errors.New("--dry-run needs servers of this version: upgrade them first")
+		return errors.New("--dry-run is not supported by the cluster's servers: upgrade them first")
 	}
 	fmt.Fprintln(r.Err, "The leader runs an older version: the node is removed without a drain.")
 	if !r.yes && cli.IsTerminal(r.In) {
@@ -219,24 +224,24 @@ func (r *removing) runOnOldServers(ctx context.Context, name string) error {
 			return err
 		}
 	}
-	done, err := r.c.RemoveNode(ctx, n.ID, api.WriteOptions{})
+	result, err := r.client.RemoveNode(ctx, n.ID, api.WriteOptions{})
 	if err != nil {
 		return err
 	}
 	p := &api.RemovalPlan{
-		NodeID: n.ID, Name: n.Name, Server: done.Server, Client: true, Secure: true, Allocations: n.Allocs,
-		Variables: done.Variables, HiddenVariables: done.Hidden, RemovalStatus: api.RemovalStatus{Removed: true},
+		NodeID: n.ID, Name: n.Name, Server: result.Server, Client: true, Secure: true, Allocations: n.Allocs,
+		Variables: result.Variables, HiddenVariables: result.Hidden, RemovalStatus: api.RemovalStatus{Removed: true},
 	}
-	return r.format.Print(r.Out, p, func(w io.Writer) error { return writeRemoved(w, p, false) })
+	return r.output.Print(r.Out, p, func(w io.Writer) error { return writeRemoved(w, p, false) })
 }
 
 // PrintRemoveHint suggests `node remove` from a command that performs only one step of a removal.
 func PrintRemoveHint(a *cli.App, name string) {
-	fmt.Fprintf(a.Err, "To remove a machine from the cluster permanently, in one step: drover node remove %s\n",
+	fmt.Fprintf(a.Err, "To remove a node from the cluster permanently, in one step: drover node remove %s\n",
 		humanize.ShellQuote(name))
 }
 
 // RemoveHelp is appended to the help of commands that perform only one step of a removal.
 const RemoveHelp = `
 
-To remove a machine from the cluster permanently, use "drover node remove".`
+To remove a node from the cluster permanently, use "drover node remove".`

@@ -13,39 +13,39 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// disconnectedFor is how long a drain waits for a node that stops responding: its agent may be restarting.
-const disconnectedFor = 15 * time.Second
+// disconnectGrace is how long a drain waits for an unreachable node, whose agent may be restarting.
+const disconnectGrace = 15 * time.Second
 
-// drains reports whether the node is drained before it is removed.
-func (r *removing) drains() bool { return r.plan.Client && r.plan.Reachable && !r.force }
+// shouldDrain reports whether the node is drained before it is removed.
+func (r *remover) shouldDrain() bool { return r.plan.Client && r.plan.Reachable && !r.force }
 
 // planDrain returns what the drain will do to each allocation.
-func (r *removing) planDrain(ctx context.Context) ([]state.DrainStep, error) {
-	if !r.drains() || r.plan.Allocations == 0 {
+func (r *remover) planDrain(ctx context.Context) ([]state.DrainStep, error) {
+	if !r.shouldDrain() || r.plan.Allocations == 0 {
 		return nil, nil
 	}
-	plan, err := r.c.PlanDrain(ctx, r.plan.NodeID, api.DrainSpec{})
+	plan, err := r.client.PlanDrain(ctx, r.plan.NodeID, api.DrainSpec{})
 	if err != nil {
 		return nil, err
 	}
 	return plan.Allocs, nil
 }
 
-// drain returns when the node is empty or has failed. It continues through a leader change.
-func (r *removing) drain(ctx context.Context, steps []state.DrainStep) error {
+// drain drains the node and returns when it is empty or has failed. It tolerates a leader change.
+func (r *remover) drain(ctx context.Context, steps []state.DrainStep) error {
 	if err := r.setDrain(ctx, r.deadline); err != nil {
 		return err
 	}
-	f := &DrainMonitor{App: r.App, Client: r.c, Node: api.NodeListItem{ID: r.plan.NodeID, Name: r.plan.Name},
+	monitor := &DrainMonitor{App: r.App, Client: r.client, Node: api.NodeListItem{ID: r.plan.NodeID, Name: r.plan.Name},
 		Out: r.Err}
-	for heard := time.Now(); ; {
-		over, err := r.lookAtDrain(ctx, f, steps)
+	for lastResponse := time.Now(); ; {
+		done, err := r.pollDrain(ctx, monitor, steps)
 		switch {
-		case over:
+		case done:
 			return err
 		case err == nil:
-			heard = time.Now()
-		case errors.Is(err, api.ErrForbidden), time.Since(heard) > cli.RetryTimeout:
+			lastResponse = time.Now()
+		case errors.Is(err, api.ErrForbidden), time.Since(lastResponse) > cli.RetryTimeout:
 			return err
 		}
 		if err := pause.For(ctx, DrainPollInterval); err != nil {
@@ -54,46 +54,49 @@ func (r *removing) drain(ctx context.Context, steps []state.DrainStep) error {
 	}
 }
 
-func (r *removing) setDrain(ctx context.Context, deadline time.Duration) error {
-	_, err := r.c.DrainNode(ctx, r.plan.NodeID, api.DrainRequest{
-		DrainSpec: &api.DrainSpec{Deadline: deadline}, Meta: map[string]string{"message": "it is being removed"},
+func (r *remover) setDrain(ctx context.Context, deadline time.Duration) error {
+	_, err := r.client.DrainNode(ctx, r.plan.NodeID, api.DrainRequest{
+		DrainSpec: &api.DrainSpec{Deadline: deadline}, Meta: map[string]string{"message": "the node is being removed"},
 	}, api.WriteOptions{})
 	return err
 }
 
-// lookAtDrain reports whether the drain is over, and stops the allocations that cannot move once only they are left.
-func (r *removing) lookAtDrain(ctx context.Context, f *DrainMonitor, steps []state.DrainStep) (bool, error) {
-	n, _, err := r.c.Node(ctx, r.plan.NodeID, api.QueryOptions{})
+// pollDrain reports whether the drain has finished. Once only unplaceable allocations remain, it stops them.
+func (r *remover) pollDrain(ctx context.Context, monitor *DrainMonitor, steps []state.DrainStep) (bool, error) {
+	n, _, err := r.client.Node(ctx, r.plan.NodeID, api.QueryOptions{})
 	if err != nil {
 		return false, err
 	}
 	r.plan.Allocations = n.Allocs
 	if n.Status == state.NodeStatusReady {
-		f.trouble = time.Time{}
-	} else if f.trouble.IsZero() {
-		f.trouble = time.Now()
+		monitor.failingSince = time.Time{}
+	} else if monitor.failingSince.IsZero() {
+		monitor.failingSince = time.Now()
 	}
-	if n.Status == state.NodeStatusDown || !f.trouble.IsZero() && time.Since(f.trouble) > disconnectedFor {
+	if n.Status == state.NodeStatusDown || !monitor.failingSince.IsZero() &&
+		time.Since(monitor.failingSince) > disconnectGrace {
 		fmt.Fprintf(r.Err, "Node %s is %s: removing it without waiting for the drain.\n", n.Name, n.Status)
 		return true, nil
 	}
-	if over, err := f.look(ctx); over || err != nil {
+	if done, err := monitor.poll(ctx); done || err != nil {
 		if err == nil {
 			r.plan.Allocations = 0
 		}
-		return over, err
+		return done, err
 	}
-	if stranded, err := r.onlyStranded(ctx, f.Remaining, steps); err != nil || !stranded ||
-		len(f.Remaining) < n.Allocs {
+	if stranded, err := r.onlyUnplaceable(ctx, monitor.Remaining, steps); err != nil || !stranded ||
+		len(monitor.Remaining) < n.Allocs {
 		return false, err
 	}
-	f.say("  stopping what no other node can run")
+	monitor.printOnce("  stopping the allocations that cannot be placed on another node")
 	return false, r.setDrain(ctx, -1)
 }
 
-// onlyStranded reports whether the drain waits only for allocations that cannot be placed, as the plan has announced.
-func (r *removing) onlyStranded(ctx context.Context, left []api.AllocListItem, steps []state.DrainStep) (bool, error) {
-	waiting := slices.DeleteFunc(slices.Clone(left), func(x api.AllocListItem) bool {
+// onlyUnplaceable reports whether the drain is waiting only for allocations that cannot be placed, and that the plan
+// announced as such.
+func (r *remover) onlyUnplaceable(ctx context.Context, remaining []api.AllocListItem,
+	steps []state.DrainStep) (bool, error) {
+	waiting := slices.DeleteFunc(slices.Clone(remaining), func(x api.AllocListItem) bool {
 		return x.JobType == state.JobTypeSystem || x.DesiredStatus != state.DesiredRun
 	})
 	for _, x := range waiting {
@@ -102,7 +105,7 @@ func (r *removing) onlyStranded(ctx context.Context, left []api.AllocListItem, s
 		}) {
 			return false, nil
 		}
-		j, _, err := r.c.Job(ctx, x.JobID, api.QueryOptions{Namespace: x.Namespace})
+		j, _, err := r.client.Job(ctx, x.JobID, api.QueryOptions{Namespace: x.Namespace})
 		if err != nil || j.Blocked == nil || j.Blocked.Groups[x.TaskGroup] == 0 {
 			return false, err
 		}

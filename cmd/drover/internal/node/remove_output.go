@@ -10,8 +10,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// writePlan says what the removal will do.
-func (r *removing) writePlan(w io.Writer, steps []state.DrainStep) error {
+// writePlan prints what the removal will do.
+func (r *remover) writePlan(w io.Writer, steps []state.DrainStep) error {
 	p := r.plan
 	if p.Removed {
 		return writeRemoved(w, p, true)
@@ -27,7 +27,7 @@ func (r *removing) writePlan(w io.Writer, steps []state.DrainStep) error {
 	}
 	lines := r.allocationLines(steps)
 	if p.Server {
-		lines = append(lines, fmt.Sprintf("It leaves the Raft configuration; voters afterwards: %d of %d wanted.",
+		lines = append(lines, fmt.Sprintf("It leaves the Raft configuration; voters afterwards: %d of %d desired.",
 			p.Voters, p.WantedServers))
 	}
 	if p.Secure {
@@ -41,44 +41,46 @@ func (r *removing) writePlan(w io.Writer, steps []state.DrainStep) error {
 	return err
 }
 
-// agentLine says what happens on the machine itself.
-func (r *removing) agentLine() string {
+// agentLine describes what the node's agent will do.
+func (r *remover) agentLine() string {
 	switch {
 	case !r.oldAgent:
 		return "Its agent stops its tasks and exits, now or when it next reaches a server."
-	case r.drains():
-		return "Its agent is of an older version, and exits with an error. Run `drover uninstall` there afterwards."
+	case r.shouldDrain():
+		return "Its agent runs an older version and exits with an error. Run `drover uninstall` on the machine " +
+			"afterwards."
 	}
-	return "Warning: its agent is of an older version and does NOT stop its tasks, which keep running beside their " +
-		"replacements. Power the machine off, or run `drover uninstall` there."
+	return "Warning: its agent runs an older version and does NOT stop its tasks, which keep running alongside their " +
+		"replacements. Power the machine off, or run `drover uninstall` on it."
 }
 
-func (r *removing) allocationLines(steps []state.DrainStep) []string {
-	const most = 20
+func (r *remover) allocationLines(steps []state.DrainStep) []string {
+	const maxListed = 20
 	p := r.plan
 	switch {
 	case p.Allocations == 0:
 		return nil
-	case !r.drains():
-		return []string{fmt.Sprintf("Without a drain, the cluster gives up its %s and their volume claims. "+
-			"Power it off first if it may still write to a shared volume.", humanize.Plural(p.Allocations,
+	case !r.shouldDrain():
+		return []string{fmt.Sprintf("Without a drain, the cluster abandons its %s and releases their volume claims. "+
+			"Power the node off first if it may still write to a shared volume.", humanize.Plural(p.Allocations,
 			"allocation"))}
 	}
-	lines := []string{fmt.Sprintf("It is drained first, for at most %s:", brieflyFor(r.deadline))}
-	for _, s := range steps[:min(len(steps), most)] {
-		what := drainStepWords(&s)
+	lines := []string{fmt.Sprintf("It is drained first, for at most %s:", shortDuration(r.deadline))}
+	for _, s := range steps[:min(len(steps), maxListed)] {
+		action := formatDrainStep(&s)
 		if s.Does == state.DrainNoRoom {
-			what = strings.TrimSpace("cannot be placed elsewhere, and is STOPPED. " + s.Why)
+			action = strings.TrimSpace("cannot be placed elsewhere, and is STOPPED. " + s.Why)
 		}
-		lines = append(lines, "  "+s.Name+" "+what)
+		lines = append(lines, "  "+s.Name+" "+action)
 	}
-	if len(steps) > most {
-		lines = append(lines, fmt.Sprintf("  and %d more: drover node drain --dry-run %s", len(steps)-most, p.NodeID))
+	if len(steps) > maxListed {
+		lines = append(lines, fmt.Sprintf("  and %d more: drover node drain --dry-run %s", len(steps)-maxListed,
+			p.NodeID))
 	}
 	return lines
 }
 
-// volumeLines warn of the data that the cluster loses with the machine.
+// volumeLines returns warnings about the volumes that are lost with the node.
 func volumeLines(p *api.RemovalPlan) (lines []string) {
 	n := len(p.Volumes) + p.HiddenVolumes
 	if n == 0 {
@@ -94,47 +96,46 @@ func volumeLines(p *api.RemovalPlan) (lines []string) {
 		lines = append(lines, line)
 	}
 	if p.HiddenVolumes > 0 {
-		lines = append(lines, fmt.Sprintf("  %d that you may not list", p.HiddenVolumes))
+		lines = append(lines, fmt.Sprintf("  %d that you are not permitted to list", p.HiddenVolumes))
 	}
 	return lines
 }
 
-// writeRemoved reports a complete removal, and what is left for the operator to do.
+// writeRemoved reports a completed removal and the remaining steps for the operator.
 func writeRemoved(w io.Writer, p *api.RemovalPlan, repeated bool) error {
-	who := fmt.Sprintf("%s (%s)", p.Name, humanize.ShortID(p.NodeID, false))
+	label := fmt.Sprintf("%s (%s)", p.Name, humanize.ShortID(p.NodeID, false))
 	switch {
 	case repeated:
-		fmt.Fprintf(w, "Node %s is already removed.\n", who)
+		fmt.Fprintf(w, "Node %s is already removed.\n", label)
 	case p.Allocations > 0:
-		fmt.Fprintf(w, "Removed node %s; its allocations will be replaced.\n", who)
+		fmt.Fprintf(w, "Removed node %s; its allocations will be replaced.\n", label)
 	default:
-		fmt.Fprintf(w, "Removed node %s.\n", who)
+		fmt.Fprintf(w, "Removed node %s.\n", label)
 	}
 	if p.Server && p.Voters < p.WantedServers {
 		next := "start another agent with --server"
 		if p.Secure {
 			next = "join a new machine: drover invite"
 		}
-		fmt.Fprintf(w, "The cluster has %d of %d wanted voters. To add one, %s\n", p.Voters, p.WantedServers, next)
+		fmt.Fprintf(w, "The cluster has %d of %d desired voters. To add one, %s\n", p.Voters, p.WantedServers, next)
 	}
 	writeExposed(w, p)
 	return nil
 }
 
-// writeExposed says what a thief would have found on a machine.
+// writeExposed lists the secrets to rotate if the machine was stolen.
 func writeExposed(w io.Writer, p *api.RemovalPlan) {
 	if p.Server && p.Secure {
-		fmt.Fprint(w, "It was a server. If it was stolen, replace the keys that it had:\n"+
-			"  drover operator ca rotate --distrust\n  drover operator keyring rotate\n"+
-			"  drover operator recovery-code --rotate\n")
+		fmt.Fprint(w, "The node was a server. If it was stolen, rotate the keys that it held:\n  drover operator ca "+
+			"rotate --distrust\n  drover operator keyring rotate\n  drover operator recovery-code --rotate\n")
 	}
 	if n := len(p.Variables) + p.HiddenVariables; n > 0 {
-		fmt.Fprintf(w, "It could read %s. If it was stolen, put new values:\n", humanize.Plural(n, "variable"))
+		fmt.Fprintf(w, "The node could read %s. If it was stolen, change the values:\n", humanize.Plural(n, "variable"))
 	}
 	for _, v := range p.Variables {
 		fmt.Fprintf(w, "  %s (namespace %s)\n", v.Path, v.Namespace)
 	}
 	if p.HiddenVariables > 0 {
-		fmt.Fprintf(w, "  %d that you may not list\n", p.HiddenVariables)
+		fmt.Fprintf(w, "  %d that you are not permitted to list\n", p.HiddenVariables)
 	}
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestRemoveWarnsOfOldAgent: a removed agent of level 3 leaves its tasks running, so the plan must not promise more.
+// TestRemoveWarnsOfOldAgent checks that the plan warns that a removed agent at feature level 3 leaves its tasks
+// running.
 func TestRemoveWarnsOfOldAgent(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
@@ -28,11 +29,11 @@ func TestRemoveWarnsOfOldAgent(t *testing.T) {
 	} {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Content-Type", "application/json")
-			var answer any = api.NodeView{Node: &state.Node{ID: "id", Level: tc.level}}
+			var response any = api.NodeView{Node: &state.Node{ID: "id", Level: tc.level}}
 			if strings.HasSuffix(r.URL.Path, "/removal") {
-				answer = api.RemovalPlan{NodeID: "id", Name: "n1", Client: true, Reachable: tc.reachable}
+				response = api.RemovalPlan{NodeID: "id", Name: "n1", Client: true, Reachable: tc.reachable}
 			}
-			if err := json.NewEncoder(w).Encode(answer); err != nil {
+			if err := json.NewEncoder(w).Encode(response); err != nil {
 				t.Error(err)
 			}
 		}))
@@ -42,7 +43,7 @@ func TestRemoveWarnsOfOldAgent(t *testing.T) {
 			t.Fatal(err)
 		}
 		var out strings.Builder
-		r := &removing{App: cli.NewApp(nil, &out, io.Discard), c: c, dryRun: true, deadline: time.Hour}
+		r := &remover{App: cli.NewApp(nil, &out, io.Discard), client: c, dryRun: true, deadline: time.Hour}
 		if err := r.run(t.Context(), "n1"); err != nil || !strings.Contains(out.String(), tc.want) {
 			t.Errorf("%+v: %v\n%s", tc, err, out.String())
 		}

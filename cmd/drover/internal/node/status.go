@@ -21,7 +21,7 @@ import (
 // StatusOptions selects how much detail is printed about nodes.
 type StatusOptions struct {
 	verbose, self, short bool
-	allocs, os           bool // columns of the list
+	allocs, os           bool // optional columns of the list
 	quiet, stats         bool
 }
 
@@ -31,7 +31,7 @@ func newNodeStatus(a *cli.App) *cobra.Command {
 	r := &cli.Query{App: a}
 	cmd := &cobra.Command{
 		Use:   "status [node]",
-		Short: "List nodes, or show one with its resources and allocations",
+		Short: "List nodes, or show the status of one node",
 		Example: `  drover node status
   drover node status m2
   drover node status --self --verbose
@@ -40,11 +40,11 @@ func newNodeStatus(a *cli.App) *cobra.Command {
 		Args:       cli.RangeArgs(0, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
 			if o.self {
-				me, err := c.AgentSelf(ctx)
+				agent, err := c.AgentSelf(ctx)
 				if err != nil {
 					return err
 				}
-				args = []string{me.NodeID}
+				args = []string{agent.NodeID}
 			}
 			if o.quiet {
 				s.Format = cli.FormatName
@@ -60,19 +60,19 @@ func newNodeStatus(a *cli.App) *cobra.Command {
 	r.AddFlags(cmd)
 	r.AddFilterFlags(cmd)
 	fs := cmd.Flags()
-	fs.BoolVarP(&o.verbose, "verbose", "v", false, "show full IDs, and the attributes of a node")
-	fs.BoolVar(&o.self, "self", false, "the node of the agent you are connected to")
-	fs.BoolVar(&o.short, "short", false, "leave out drivers, resources and allocations")
-	fs.BoolVar(&o.allocs, "allocs", false, "list the number of running allocations")
-	fs.BoolVar(&o.os, "os", false, "list the operating system")
-	fs.BoolVar(&o.stats, "stats", false, "show the current usage of a node")
+	fs.BoolVarP(&o.verbose, "verbose", "v", false, "show full IDs and node attributes")
+	fs.BoolVar(&o.self, "self", false, "select the node of the connected agent")
+	fs.BoolVar(&o.short, "short", false, "omit drivers, resources and allocations")
+	fs.BoolVar(&o.allocs, "allocs", false, "show the number of running allocations per node")
+	fs.BoolVar(&o.os, "os", false, "show the operating system of each node")
+	fs.BoolVar(&o.stats, "stats", false, "show the node's current resource usage")
 	fs.BoolVarP(&o.quiet, "quiet", "q", false, "print only IDs, same as -o name")
 	return cmd
 }
 
-// nodeList lists nodes.
+// nodeList returns a printable list of nodes, without items.
 func nodeList(o StatusOptions) cli.List[api.NodeListItem] {
-	of := func(used, all int, unit string) string { return fmt.Sprintf("%d/%d %s", used, all, unit) }
+	formatUsage := func(used, total int, unit string) string { return fmt.Sprintf("%d/%d %s", used, total, unit) }
 	return cli.List[api.NodeListItem]{
 		Empty: "No nodes. Start an agent with --client, or client { enabled = true }.",
 		Name:  func(n api.NodeListItem) string { return n.ID },
@@ -94,10 +94,10 @@ func nodeList(o StatusOptions) cli.List[api.NodeListItem] {
 				return strconv.Itoa(n.Allocs)
 			}},
 			{Header: "CPU", Wide: true, Cell: func(n api.NodeListItem) string {
-				return of(n.Allocated.CPU, n.Resources.CPU, "MHz")
+				return formatUsage(n.Allocated.CPU, n.Resources.CPU, "MHz")
 			}},
 			{Header: "Memory", Wide: true, Cell: func(n api.NodeListItem) string {
-				return of(n.Allocated.MemoryMB, n.Resources.MemoryMB, "MiB")
+				return formatUsage(n.Allocated.MemoryMB, n.Resources.MemoryMB, "MiB")
 			}},
 		},
 	}
@@ -111,7 +111,7 @@ func listNodes(ctx context.Context, r *cli.Query, c *api.Client, s cli.Output, o
 	l := nodeList(o)
 	l.Items = nodes
 	l.Footer = func(w io.Writer) error {
-		if !r.Stale { // only a leader has a guard
+		if !r.Stale { // only the leader runs the eviction guard
 			if err := writeGuard(ctx, w, c); err != nil {
 				return err
 			}
@@ -121,11 +121,11 @@ func listNodes(ctx context.Context, r *cli.Query, c *api.Client, s cli.Output, o
 	return cli.PrintList(r.App.Out, s, l)
 }
 
-// writeFullNodes names the nodes whose disks are nearly full: all, or the one with an ID.
+// writeFullNodes prints the nodes whose disks are nearly full. If id is set, it considers only that node.
 func writeFullNodes(ctx context.Context, w io.Writer, c *api.Client, id string) error {
 	resp, err := c.AgentMembers(ctx)
 	if errors.Is(err, api.ErrForbidden) {
-		return nil // as with the guard below
+		return nil // optional, as in writeGuard
 	}
 	if err != nil {
 		return err
@@ -133,11 +133,11 @@ func writeFullNodes(ctx context.Context, w io.Writer, c *api.Client, id string) 
 	return WriteFullDisks(w, slices.DeleteFunc(resp.Members, func(m api.Member) bool { return id != "" && m.ID != id }))
 }
 
-// writeGuard adds the state of the eviction guard if it is active.
+// writeGuard prints the state of the eviction guard if it is active.
 func writeGuard(ctx context.Context, w io.Writer, c *api.Client) error {
 	view, err := c.Evictions(ctx)
 	if errors.Is(err, api.ErrForbidden) {
-		return nil // who may see nodes need not know how the servers decide
+		return nil // permission to read nodes does not imply permission to read the guard
 	}
 	if err != nil {
 		return err
@@ -169,22 +169,22 @@ func ShowStatus(ctx context.Context, r *cli.Query, c *api.Client, prefix string,
 	if err != nil {
 		return err
 	}
-	answer := struct {
+	response := struct {
 		*api.NodeView
 		Allocations []api.AllocListItem
 		HostStats   *api.HostStats `json:",omitempty"`
 	}{n, allocs, nil}
 	if o.stats {
-		if answer.HostStats, err = c.HostStats(ctx, api.AgentRef{Node: n.ID}); err != nil {
+		if response.HostStats, err = c.HostStats(ctx, api.AgentRef{Node: n.ID}); err != nil {
 			return err
 		}
 	}
-	return s.PrintNamed(r.App.Out, answer, n.ID, func(w io.Writer) error {
+	return s.PrintNamed(r.App.Out, response, n.ID, func(w io.Writer) error {
 		if err := errors.Join(writeNode(w, n, o), writeFullNodes(ctx, w, c, n.ID)); err != nil {
 			return err
 		}
-		if answer.HostStats != nil {
-			if err := writeHost(w, answer.HostStats); err != nil {
+		if response.HostStats != nil {
+			if err := writeHost(w, response.HostStats); err != nil {
 				return err
 			}
 		}
@@ -208,21 +208,21 @@ func writeNode(w io.Writer, n *api.NodeView, o StatusOptions) error {
 	if err := cli.WriteKeyValues(w,
 		"ID", humanize.ShortID(n.ID, o.verbose), "Name", n.Name, "Node Pool", n.NodePool, "Class",
 		humanize.OrDash(n.NodeClass),
-		"DC", n.Datacenter, "Drain", drainWords(n.Node.Drain), "Eligibility", n.Eligibility, "Status", status,
+		"DC", n.Datacenter, "Drain", formatDrain(n.Node.Drain), "Eligibility", n.Eligibility, "Status", status,
 		"Address", n.HostIP, "API", n.HTTPAddr,
 	); err != nil || o.short {
 		return err
 	}
-	if why := n.Attributes[state.AttrNoPods]; why != "" {
-		fmt.Fprintf(w, "\nAllocations get no addresses of their own on this node: %s.\n", why)
-	} else if why := n.Attributes[state.AttrPodsFault]; why != "" {
-		fmt.Fprintf(w, "\nThe pod network of this node has a problem: %s.\n", why)
+	if reason := n.Attributes[state.AttrNoPods]; reason != "" {
+		fmt.Fprintf(w, "\nAllocations do not get their own IP addresses on this node: %s.\n", reason)
+	} else if reason := n.Attributes[state.AttrPodsFault]; reason != "" {
+		fmt.Fprintf(w, "\nThe pod network of this node has a problem: %s.\n", reason)
 	}
-	if why := n.Attributes[state.AttrNoNames]; why != "" {
-		fmt.Fprintf(w, "\nNot all names resolve for containers on this node: %s.\n", why)
+	if reason := n.Attributes[state.AttrNoNames]; reason != "" {
+		fmt.Fprintf(w, "\nDNS is not fully available to containers on this node: %s.\n", reason)
 	}
-	if why := n.Attributes[state.AttrNoIngress]; why != "" {
-		fmt.Fprintf(w, "\nNot all requests from outside are answered on this node: %s.\n", why)
+	if reason := n.Attributes[state.AttrNoIngress]; reason != "" {
+		fmt.Fprintf(w, "\nIngress is not fully available on this node: %s.\n", reason)
 	}
 	fmt.Fprintln(w, "\nDrivers")
 	var rows [][]string
@@ -235,7 +235,7 @@ func writeNode(w io.Writer, n *api.NodeView, o StatusOptions) error {
 		return err
 	}
 	fmt.Fprintln(w, "\nResources")
-	if err := cli.WriteTable(w, "Resource|Allocated|Of", nodeResources(n)); err != nil {
+	if err := cli.WriteTable(w, "Resource|Allocated|Of", resourceRows(n)); err != nil {
 		return err
 	}
 	if err := writeDevices(w, n, o.verbose); err != nil {
@@ -271,7 +271,7 @@ func WriteFullDisks(w io.Writer, members []api.Member) error {
 		if m.Full == "" {
 			continue
 		}
-		_, err := fmt.Fprintf(w, "\nThe disk of %s on %s is nearly full: free space there.\n", m.Full, m.Name)
+		_, err := fmt.Fprintf(w, "\nThe disk of %s on %s is nearly full: free up disk space.\n", m.Full, m.Name)
 		if err != nil {
 			return err
 		}

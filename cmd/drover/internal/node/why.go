@@ -20,10 +20,10 @@ func newNodeWhy(a *cli.App) *cobra.Command {
 	r := &cli.Query{App: a}
 	cmd := &cobra.Command{
 		Use:   "why <node>",
-		Short: "Explain what fits on a node",
-		Long: `Show the free resources of a node, whether the allocations that cannot be placed
-would fit there and why not, and how many more allocations of each other task
-group would fit.`,
+		Short: "Explain which allocations fit on a node",
+		Long: `Show a node's free resources. For allocations that cannot be placed, show whether they
+would fit on the node and, if not, why. For every other task group, show how many more
+allocations would fit.`,
 		Example:    "  drover node why m2\n  drover node why --json m2",
 		SuggestFor: []string{"explain", "fits"},
 		Args:       cli.RangeArgs(1, 1),
@@ -66,7 +66,7 @@ func writeNodeWhy(w io.Writer, e *state.NodeExplanation) error {
 		fmt.Fprintln(w, "\nNot schedulable:", p)
 	}
 	fmt.Fprintln(w)
-	if err := cli.WriteTable(w, "Resource|Free|Of", roomRows(e)); err != nil {
+	if err := cli.WriteTable(w, "Resource|Free|Of", freeResourceRows(e)); err != nil {
 		return err
 	}
 	if len(e.Blocked) > 0 {
@@ -84,19 +84,20 @@ func writeNodeWhy(w io.Writer, e *state.NodeExplanation) error {
 		}
 	}
 	if len(e.Blocked) == 0 && len(e.Groups) == 0 {
-		fmt.Fprintln(w, "\nThere are no jobs.")
+		fmt.Fprintln(w, "\nNo jobs.")
 	}
 	if e.LeftOut > 0 {
-		_, err := fmt.Fprintf(w, "%s not shown: too many to check at once\n", humanize.Plural(e.LeftOut, "group"))
+		_, err := fmt.Fprintf(w, "%s not shown: too many to check in one request\n", humanize.Plural(e.LeftOut,
+			"group"))
 		return err
 	}
 	return nil
 }
 
-func roomRows(e *state.NodeExplanation) [][]string {
-	row := func(name string, free, of int, unit string) []string {
+func freeResourceRows(e *state.NodeExplanation) [][]string {
+	row := func(name string, free, total int, unit string) []string {
 		text := func(n int) string { return strings.TrimSpace(fmt.Sprintf("%d %s", n, unit)) }
-		return []string{name, text(free), text(of)}
+		return []string{name, text(free), text(total)}
 	}
 	rows := [][]string{
 		row("CPU", e.Free.CPU, e.Total.CPU, "MHz"), row("Memory", e.Free.MemoryMB, e.Total.MemoryMB, "MiB"),
@@ -119,15 +120,15 @@ func roomRows(e *state.NodeExplanation) [][]string {
 func fitRows(fits []state.NodeFit, blocked bool) [][]string {
 	var rows [][]string
 	for _, f := range fits {
-		because := strings.Join(f.Failed, "; ")
+		reason := strings.Join(f.Failed, "; ")
 		if len(f.Failed) == 0 && f.LimitedBy != "" {
-			because = "limited by " + f.LimitedBy
+			reason = "limited by " + f.LimitedBy
 		}
 		count := f.Here
 		if blocked {
 			count = f.Unplaced
 		}
-		rows = append(rows, []string{f.JobID, f.TaskGroup, strconv.Itoa(count), strconv.Itoa(f.More), because})
+		rows = append(rows, []string{f.JobID, f.TaskGroup, strconv.Itoa(count), strconv.Itoa(f.More), reason})
 	}
 	return rows
 }
