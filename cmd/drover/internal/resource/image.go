@@ -20,7 +20,7 @@ import (
 
 // NewImageCommand returns the `image` command.
 func NewImageCommand(a *cli.App) *cobra.Command {
-	return cli.SuggestFor(cli.NewGroupCommand("image", "Manage images that need no registry",
+	return cli.SuggestFor(cli.NewGroupCommand("image", "Manage images that are imported without a registry",
 		"  docker save app:1 | drover image import -\n  drover image list",
 		newImageImport(a), newImageList(a), newImageInfo(a), newImageRemove(a)), "images", "registry")
 }
@@ -46,20 +46,20 @@ func newImageList(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			able := 0
+			capable := 0
 			if !s.MachineReadable() {
 				nodes, err := cli.FetchAll(ctx, r, api.QueryOptions{}, c.Nodes)
 				if err != nil {
 					return err
 				}
-				able = keepers(nodes)
+				capable = countImageNodes(nodes)
 			}
-			l := imageList(images, verbose, able)
+			l := imageList(images, verbose, capable)
 			if r.Sort == "" {
-				slices.SortStableFunc(l.Items, func(a, b imageLine) int { return strings.Compare(a.name, b.name) })
+				slices.SortStableFunc(l.Items, func(a, b imageRow) int { return strings.Compare(a.name, b.name) })
 			}
 			if q.Filter != "" || q.Prefix != "" {
-				l.Empty = "No imported image matches. `drover image list` lists all."
+				l.Empty = "No imported images match. List all images with `drover image list`."
 			}
 			return cli.PrintList(a.Out, s, l)
 		}),
@@ -72,14 +72,14 @@ func newImageList(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// imageLine is one name of an image.
-type imageLine struct {
+// imageRow is a table row for one name of an image.
+type imageRow struct {
 	api.ImageListItem
 	name string
 }
 
-// keepers counts the nodes that can have an image, whether they answer or not.
-func keepers(nodes []api.NodeListItem) int {
+// countImageNodes returns the number of nodes that can store images, whether or not they are reachable.
+func countImageNodes(nodes []api.NodeListItem) int {
 	n := 0
 	for _, node := range nodes {
 		if api.KeepsImages(&state.Node{Drivers: node.Drivers}) {
@@ -89,33 +89,33 @@ func keepers(nodes []api.NodeListItem) int {
 	return n
 }
 
-// imageList lists images, a line for each name; able is how many nodes can have one. For scripts, the answer is the
-// images themselves.
-func imageList(images []api.ImageListItem, verbose bool, able int) cli.List[imageLine] {
-	var lines []imageLine
+// imageList returns a printable list with one row per image name. capable is the number of nodes that can store images.
+// Machine-readable output has one entry per image.
+func imageList(images []api.ImageListItem, verbose bool, capable int) cli.List[imageRow] {
+	var rows []imageRow
 	for _, img := range images {
 		for _, n := range img.Names {
-			lines = append(lines, imageLine{img, state.FamiliarImage(n)})
+			rows = append(rows, imageRow{img, state.FamiliarImage(n)})
 		}
 		if len(img.Names) == 0 {
-			lines = append(lines, imageLine{img, ""})
+			rows = append(rows, imageRow{img, ""})
 		}
 	}
-	add := func(head string, cell func(imageLine) string) cli.Column[imageLine] {
-		return cli.Column[imageLine]{Header: head, Cell: cell}
+	column := func(header string, cell func(imageRow) string) cli.Column[imageRow] {
+		return cli.Column[imageRow]{Header: header, Cell: cell}
 	}
-	l := cli.List[imageLine]{
-		Items: lines, Response: images,
+	l := cli.List[imageRow]{
+		Items: rows, Response: images,
 		Empty: "No imported images. Import one with: docker save app:1 | drover image import -",
-		Name:  func(i imageLine) string { return cmp.Or(i.name, i.Digest) },
-		Columns: []cli.Column[imageLine]{
-			add("Name", func(i imageLine) string { return humanize.OrDash(i.name) }),
-			add("Digest", func(i imageLine) string { return shownDigest(i.Digest, verbose) }),
-			add("Size", func(i imageLine) string { return humanize.Bytes(i.Size) }),
-			add("Platforms", func(i imageLine) string { return strings.Join(i.Platforms, ",") }),
-			add("Machines", func(i imageLine) string { return nodeWords(i.ImageListItem, able) }),
-			{Header: "Imported", Time: func(i imageLine) int64 { return i.CreatedAt }},
-			{Header: "Source", Wide: true, Cell: func(i imageLine) string { return humanize.OrDash(i.Source) }},
+		Name:  func(i imageRow) string { return cmp.Or(i.name, i.Digest) },
+		Columns: []cli.Column[imageRow]{
+			column("Name", func(i imageRow) string { return humanize.OrDash(i.name) }),
+			column("Digest", func(i imageRow) string { return formatDigest(i.Digest, verbose) }),
+			column("Size", func(i imageRow) string { return humanize.Bytes(i.Size) }),
+			column("Platforms", func(i imageRow) string { return strings.Join(i.Platforms, ",") }),
+			column("Machines", func(i imageRow) string { return formatImageCopies(i.ImageListItem, capable) }),
+			{Header: "Imported", Time: func(i imageRow) int64 { return i.CreatedAt }},
+			{Header: "Source", Wide: true, Cell: func(i imageRow) string { return humanize.OrDash(i.Source) }},
 		},
 	}
 	if len(images) == 0 {
@@ -124,17 +124,18 @@ func imageList(images []api.ImageListItem, verbose bool, able int) cli.List[imag
 	return l
 }
 
-func shownDigest(digest string, verbose bool) string {
+func formatDigest(digest string, verbose bool) string {
 	if verbose {
 		return digest
 	}
 	return state.ShortDigest(digest)
 }
 
-// nodeWords is how many nodes have an image, of those that should and can: "3", "2 (1 down)", "1 of 3".
-func nodeWords(i api.ImageListItem, able int) string {
+// formatImageCopies formats the number of nodes that have an image, compared with the achievable target: "3", "2 (1
+// down)", "1 of 3".
+func formatImageCopies(i api.ImageListItem, capable int) string {
 	text := strconv.Itoa(i.Live)
-	if want := min(i.Copies, max(able, i.Holders)); i.Live < want {
+	if want := min(i.Copies, max(capable, i.Holders)); i.Live < want {
 		text += fmt.Sprintf(" of %d", want)
 	}
 	if down := i.Holders - i.Live; down > 0 {
@@ -168,7 +169,7 @@ func newImageInfo(a *cli.App) *cobra.Command {
 
 func writeImage(w io.Writer, v *api.ImageView) error {
 	if err := cli.WriteKeyValues(w,
-		"Names", humanize.OrDash(names(v.Image)), "Digest", v.Digest, "Size", humanize.Bytes(v.Size),
+		"Names", humanize.OrDash(formatImageNames(v.Image)), "Digest", v.Digest, "Size", humanize.Bytes(v.Size),
 		"Platforms", strings.Join(v.Platforms, ", "), "Imported", humanize.Time(v.CreatedAt), "Source",
 		humanize.OrDash(v.Source),
 		"Copies wanted", strconv.Itoa(v.Copies),
@@ -185,7 +186,7 @@ func writeImage(w io.Writer, v *api.ImageView) error {
 		return err
 	}
 	if len(v.Jobs) == 0 {
-		_, err := fmt.Fprintln(w, "\nNo job uses it.")
+		_, err := fmt.Fprintln(w, "\nNo jobs use this image.")
 		return err
 	}
 	fmt.Fprintln(w, "\nJobs")
@@ -201,9 +202,9 @@ func newImageRemove(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "remove <image>...",
 		Short: "Remove an imported image or one of its names",
-		Long: `Remove a name from an imported image. The image itself is removed with its last
-name, or if you give its digest. Images that jobs need are kept unless you pass
---force: their allocations then keep running, but cannot be started again.`,
+		Long: `Remove a name from an imported image. The image itself is removed with its last name,
+or if you specify its digest. Images that jobs need are kept unless you pass --force.
+The allocations of those jobs then keep running, but cannot be restarted.`,
 		Example:    "  drover image remove app:1\n  drover image remove --force sha256:4f1c",
 		Aliases:    []string{"rm"},
 		SuggestFor: []string{"delete", "prune", "rmi"},
@@ -228,8 +229,8 @@ func removeImage(ctx context.Context, a *cli.App, c *api.Client, ref string, for
 	if err != nil {
 		return err
 	}
-	full, whole := meantOf(v, ref)
-	if !whole {
+	full, exact := matchImageRef(v, ref)
+	if !exact {
 		near := state.FamiliarImage(full)
 		if err := a.ConfirmNearMatch("image", ref, near); err != nil {
 			return err
@@ -249,9 +250,8 @@ func removeImage(ctx context.Context, a *cli.App, c *api.Client, ref string, for
 	return err
 }
 
-// meantOf is what a word means of the image that it found: one of its names, or its digest. It is not whole when it is
-// only the beginning of a name.
-func meantOf(v *api.ImageView, word string) (full string, whole bool) {
+// matchImageRef returns the name or digest of v that word refers to. exact is false if word is only a prefix of a name.
+func matchImageRef(v *api.ImageView, word string) (full string, exact bool) {
 	parsed, err := state.ParseImage(word)
 	if err == nil && slices.Contains(v.Names, parsed.Name) {
 		return parsed.Name, true

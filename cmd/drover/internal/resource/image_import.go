@@ -19,11 +19,11 @@ import (
 )
 
 const (
-	// copiesLook is how often the number of copies is checked.
-	copiesLook = 300 * time.Millisecond
+	// copiesPollInterval is how often the number of copies is checked.
+	copiesPollInterval = 300 * time.Millisecond
 )
 
-// importOptions are the flags of `image import`.
+// importOptions holds the flags of `image import`.
 type importOptions struct {
 	name    string
 	node    string
@@ -38,13 +38,13 @@ func newImageImport(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "import <file>",
 		Short: "Import an image archive into the cluster",
-		Long: `Import images from an archive that "docker save" or "podman save" wrote, or from a
-tar file with an OCI layout, compressed or not; - reads standard input. One node
-receives the archive, and --copies nodes keep a copy. Any other node fetches the
-image from them when a task needs it, so no registry is involved.
+		Long: `Import images from a "docker save" or "podman save" archive, or from a tar file with an
+OCI layout. The file may be compressed; - reads standard input. One node receives the
+archive, and --copies nodes store a copy. Other nodes fetch the image from those nodes
+when a task needs it, so no registry is required.
 
-Images keep the names they have in the archive unless you pass --name. If a name
-already exists it moves to the new image; jobs submitted before keep the old one.`,
+Images keep their names from the archive unless you pass --name. An existing name is
+moved to the new image; jobs that were submitted earlier keep using the old image.`,
 		Example: `  docker save app:1 | drover image import -
   drover image import app.tar --name team/app:1
   drover image import app.tar --node m2 --copies 5`,
@@ -52,7 +52,7 @@ already exists it moves to the new image; jobs submitted before keep the old one
 		Args:       cli.RangeArgs(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if o.copies < 1 || o.copies > state.MaxImageCopies {
-				return fmt.Errorf("--copies must be 1 to %d, not %d", state.MaxImageCopies, o.copies)
+				return fmt.Errorf("--copies must be between 1 and %d, not %d", state.MaxImageCopies, o.copies)
 			}
 			return importImage(cmd.Context(), a, o, s, args[0])
 		},
@@ -61,8 +61,8 @@ already exists it moves to the new image; jobs submitted before keep the old one
 	fs := cmd.Flags()
 	fs.StringVar(&o.name, "name", "", "`name` for the image, such as app:1")
 	fs.StringVar(&o.node, "node", "", "`node` that receives the archive")
-	fs.IntVar(&o.copies, "copies", api.DefaultImageCopies, "`number` of nodes that keep a copy")
-	fs.BoolVar(&o.detach, "detach", false, "exit once the first node has the image")
+	fs.IntVar(&o.copies, "copies", api.DefaultImageCopies, "`number` of nodes that store a copy")
+	fs.BoolVar(&o.detach, "detach", false, "return as soon as the first node has the image")
 	fs.DurationVar(&o.timeout, "timeout", 5*time.Minute, "how long to wait for the other copies")
 	_ = cmd.RegisterFlagCompletionFunc("node", a.CompleteNodes)
 	return cmd
@@ -87,7 +87,7 @@ func importImage(ctx context.Context, a *cli.App, o importOptions, s cli.Output,
 		if err != nil {
 			return err
 		}
-		defer func() { _ = f.Close() }() // only read
+		defer func() { _ = f.Close() }() // read-only
 		info, err := f.Stat()
 		if err != nil {
 			return err
@@ -111,11 +111,11 @@ func importImage(ctx context.Context, a *cli.App, o importOptions, s cli.Output,
 	if !s.MachineReadable() {
 		for _, img := range res.Images {
 			fmt.Fprintf(a.Out, "Imported %s as %s, %s, on %s.\n",
-				names(img), state.ShortDigest(img.Digest), humanize.Bytes(img.Size), res.NodeName)
+				formatImageNames(img), state.ShortDigest(img.Digest), humanize.Bytes(img.Size), res.NodeName)
 		}
 	}
 	if !o.detach {
-		if err := waitCopies(ctx, a, c, o, res, s.MachineReadable()); err != nil {
+		if err := waitForCopies(ctx, a, c, o, res, s.MachineReadable()); err != nil {
 			return err
 		}
 	}
@@ -125,8 +125,8 @@ func importImage(ctx context.Context, a *cli.App, o importOptions, s cli.Output,
 	return nil
 }
 
-// names formats the names of an image.
-func names(img *state.Image) string {
+// formatImageNames returns the short names of an image as a comma-separated list.
+func formatImageNames(img *state.Image) string {
 	out := make([]string, len(img.Names))
 	for i, n := range img.Names {
 		out[i] = state.FamiliarImage(n)
@@ -134,29 +134,30 @@ func names(img *state.Image) string {
 	return strings.Join(out, ", ")
 }
 
-// waitCopies waits until enough nodes have the image. A timeout is no error: the import succeeded.
-func waitCopies(
+// waitForCopies waits until enough nodes have the imported images. A timeout only prints a warning, because the import
+// has succeeded.
+func waitForCopies(
 	ctx context.Context, a *cli.App, c *api.Client, o importOptions, res *api.ImageImportResponse, quiet bool,
 ) error {
 	deadline := time.Now().Add(o.timeout)
 	for _, img := range res.Images {
 		for {
-			live, want, err := copiesOf(ctx, c, img.Digest)
+			live, want, err := countCopies(ctx, c, img.Digest)
 			if err != nil && !errors.Is(err, api.ErrNoLeader) && !errors.Is(err, api.ErrUnreachable) {
 				return err
 			}
 			if err == nil && live >= want {
 				if !quiet {
-					fmt.Fprintf(a.Out, "%s is available on %s.\n", names(img), humanize.Plural(live, "node"))
+					fmt.Fprintf(a.Out, "%s is available on %s.\n", formatImageNames(img), humanize.Plural(live, "node"))
 				}
 				break
 			}
 			if time.Now().After(deadline) {
 				fmt.Fprintf(a.Err, "Warning: after %s only %d of %d nodes have %s. See: drover image info %s\n",
-					o.timeout, live, want, names(img), state.FamiliarImage(img.Names[0]))
+					o.timeout, live, want, formatImageNames(img), state.FamiliarImage(img.Names[0]))
 				return nil
 			}
-			if pause.For(ctx, copiesLook) != nil {
+			if pause.For(ctx, copiesPollInterval) != nil {
 				return ctx.Err()
 			}
 		}
@@ -164,8 +165,9 @@ func waitCopies(
 	return nil
 }
 
-// copiesOf counts the ready nodes that have an image, and how many should: no more than can.
-func copiesOf(ctx context.Context, c *api.Client, digest string) (live, want int, err error) {
+// countCopies returns the number of ready nodes that have an image, and the target, which is capped at the number of
+// nodes that can store it.
+func countCopies(ctx context.Context, c *api.Client, digest string) (live, want int, err error) {
 	v, _, err := c.Image(ctx, digest, api.QueryOptions{})
 	if err != nil {
 		return 0, 0, err
@@ -179,7 +181,7 @@ func copiesOf(ctx context.Context, c *api.Client, digest string) (live, want int
 			live++
 		}
 	}
-	able := live
+	capable := live
 	for _, n := range nodes {
 		held := false
 		for _, h := range v.HolderNodes {
@@ -187,8 +189,8 @@ func copiesOf(ctx context.Context, c *api.Client, digest string) (live, want int
 		}
 		if !held && n.Status == state.NodeStatusReady && n.SchedulingEligibility == state.NodeEligible &&
 			api.KeepsImages(&state.Node{Drivers: n.Drivers}) {
-			able++
+			capable++
 		}
 	}
-	return live, min(v.Copies, able), nil
+	return live, min(v.Copies, capable), nil
 }

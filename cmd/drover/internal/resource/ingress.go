@@ -20,7 +20,7 @@ import (
 
 // NewIngressCommand returns the `ingress` command.
 func NewIngressCommand(a *cli.App) *cobra.Command {
-	return cli.SuggestFor(cli.NewGroupCommand("ingress", "See which requests from outside lead where",
+	return cli.SuggestFor(cli.NewGroupCommand("ingress", "Inspect ingress routes, certificates and access logs",
 		"  drover ingress list\n  drover ingress test https://shop.example.com/cart",
 		newIngressList(a),
 		newIngressCertificates(a),
@@ -35,7 +35,7 @@ func newIngressList(a *cli.App) *cobra.Command {
 	r := &cli.Query{App: a}
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "List routes from outside to services, and what of their tags is ignored",
+		Short: "List ingress routes and any ignored service tags",
 		Example: "  drover ingress list\n  drover ingress list -A -o wide\n" +
 			"  drover ingress list --filter 'Serving == 0'",
 		SuggestFor: []string{"ls", "status", "get"},
@@ -49,17 +49,17 @@ func newIngressList(a *cli.App) *cobra.Command {
 				return err
 			}
 			for _, route := range found {
-				for _, why := range route.Ignored {
-					fmt.Fprintf(a.Out, "Service %s: %s\n", route.ServiceName, why)
+				for _, reason := range route.Ignored {
+					fmt.Fprintf(a.Out, "Service %s: %s\n", route.ServiceName, reason)
 				}
-				for _, why := range slices.Concat(route.Conflicts, route.Notes) {
-					if why != route.Why {
+				for _, reason := range slices.Concat(route.Conflicts, route.Notes) {
+					if reason != route.Why {
 						fmt.Fprintf(a.Out, "Service %s: %s: %s\n", route.ServiceName,
-							cmp.Or(route.Route.Rule, entryOf(route)), why)
+							cmp.Or(route.Route.Rule, formatEntry(route)), reason)
 					}
 				}
 			}
-			return writeAddresses(ctx, a, r, c)
+			return writeFloatingIPs(ctx, a, r, c)
 		}),
 	}
 	s.AddFlags(cmd)
@@ -68,12 +68,12 @@ func newIngressList(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// writeAddresses says which nodes answer at the addresses that nodes share.
-func writeAddresses(ctx context.Context, a *cli.App, r *cli.Query, c *api.Client) error {
+// writeFloatingIPs prints the node that holds each floating IP.
+func writeFloatingIPs(ctx context.Context, a *cli.App, r *cli.Query, c *api.Client) error {
 	found, err := cli.FetchAll(ctx, r, api.QueryOptions{}, c.IngressAddresses)
 	for _, addr := range found {
 		if addr.NodeID == "" {
-			fmt.Fprintf(a.Out, "Address %s: no node yet\n", addr.Address)
+			fmt.Fprintf(a.Out, "Address %s: not assigned to a node yet\n", addr.Address)
 			continue
 		}
 		fmt.Fprintf(a.Out, "Address %s: node %s\n", addr.Address, addr.NodeName)
@@ -84,12 +84,11 @@ func writeAddresses(ctx context.Context, a *cli.App, r *cli.Query, c *api.Client
 func ingressList(a *cli.App, items []state.IngressRoute) cli.List[state.IngressRoute] {
 	l := cli.List[state.IngressRoute]{
 		Items: items,
-		Empty: "Nothing leads from outside to a service. " +
-			"An ingress block in a service does: drover explain service.ingress",
-		Name: func(r state.IngressRoute) string { return r.ServiceName },
+		Empty: "No ingress routes. Define one with an ingress block in a service: drover explain service.ingress",
+		Name:  func(r state.IngressRoute) string { return r.ServiceName },
 		Columns: []cli.Column[state.IngressRoute]{
 			{Header: "Service", Cell: func(r state.IngressRoute) string { return r.ServiceName }},
-			{Header: "Entry", Cell: entryOf},
+			{Header: "Entry", Cell: formatEntry},
 			{Header: "Serving", Cell: func(r state.IngressRoute) string { return strconv.Itoa(r.Serving) }},
 			{Header: "Rule", Cell: func(r state.IngressRoute) string { return humanize.OrDash(r.Route.Rule) }},
 			{Header: "Priority", Wide: true, Cell: func(r state.IngressRoute) string {
@@ -107,7 +106,7 @@ func ingressList(a *cli.App, items []state.IngressRoute) cli.List[state.IngressR
 	return l
 }
 
-func entryOf(r state.IngressRoute) string {
+func formatEntry(r state.IngressRoute) string {
 	switch {
 	case r.TCP != 0:
 		return "tcp " + strconv.Itoa(r.TCP)
@@ -122,20 +121,20 @@ func entryOf(r state.IngressRoute) string {
 func newIngressTest(a *cli.App) *cobra.Command {
 	s := cli.Output{ExampleField: "{{.URL}}"}
 	r := &cli.Query{App: a}
-	var ask api.IngressQuestion
+	var req api.IngressQuestion
 	cmd := &cobra.Command{
 		Use:   "test <url>",
-		Short: "Show which allocation would get a request, or why none would",
+		Short: "Show which allocations would receive a request, or why none would",
 		Example: `  drover ingress test https://shop.example.com/cart
   drover ingress test --method POST shop.example.com/api
   drover ingress test -H "Accept: text/html" --client 192.0.2.7 shop.example.com`,
 		SuggestFor: []string{"why", "try", "explain", "find"},
 		Args:       cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			ask.URL = args[0]
+			req.URL = args[0]
 			found, err := cli.Fetch(r, api.QueryOptions{},
 				func(q api.QueryOptions) (api.IngressTest, api.QueryMeta, error) {
-					return c.TestIngress(ctx, ask, q)
+					return c.TestIngress(ctx, req, q)
 				})
 			if err != nil {
 				return err
@@ -144,10 +143,10 @@ func newIngressTest(a *cli.App) *cobra.Command {
 		}),
 		ValidArgsFunction: completeHosts(a),
 	}
-	cmd.Flags().StringVar(&ask.Method, "method", "", "method of the request (default GET)")
-	cmd.Flags().StringArrayVarP(&ask.Headers, "header", "H", nil,
-		"a `header` of the request, as \"Name: value\"; may be repeated")
-	cmd.Flags().StringVar(&ask.Client, "client", "", "`address` of the client that asks")
+	cmd.Flags().StringVar(&req.Method, "method", "", "HTTP method of the request (default GET)")
+	cmd.Flags().StringArrayVarP(&req.Headers, "header", "H", nil,
+		"request `header`, as \"Name: value\" (repeatable)")
+	cmd.Flags().StringVar(&req.Client, "client", "", "IP `address` of the client")
 	s.AddJSONFlags(cmd)
 	r.AddStaleFlag(cmd)
 	return cmd
@@ -155,35 +154,36 @@ func newIngressTest(a *cli.App) *cobra.Command {
 
 func writeIngressTest(w io.Writer, t *api.IngressTest) error {
 	if t.Route == nil {
-		_, err := fmt.Fprintf(w, "%s leads nowhere: %s.\n", t.URL, t.Why)
+		_, err := fmt.Fprintf(w, "%s matches no route: %s.\n", t.URL, t.Why)
 		return err
 	}
-	fmt.Fprintf(w, "%s leads to service %s in namespace %s, by %s\n", t.URL, t.Route.ServiceName, t.Route.Namespace,
+	fmt.Fprintf(w, "%s is routed to service %s in namespace %s by rule %s\n", t.URL, t.Route.ServiceName,
+		t.Route.Namespace,
 		t.Route.Route.Rule)
 	for _, m := range t.Route.Route.Middlewares {
 		if m.Redirect != nil && m.Redirect.Scheme != "" && !strings.HasPrefix(t.URL, m.Redirect.Scheme+":") {
-			_, err := fmt.Fprintf(w, "Clients are sent to %s first.\n", m.Redirect.Scheme)
+			_, err := fmt.Fprintf(w, "Clients are redirected to %s first.\n", m.Redirect.Scheme)
 			return err
 		}
 	}
 	if t.Why != "" {
-		_, err := fmt.Fprintf(w, "Nobody answers: %s.\n", t.Why)
+		_, err := fmt.Fprintf(w, "No backend is available: %s.\n", t.Why)
 		return err
 	}
 	var rows [][]string
 	for _, e := range t.Allocations {
-		rows = append(rows, []string{humanize.ShortID(e.AllocID, false), e.AllocName, e.NodeName, placeOf(&e)})
+		rows = append(rows, []string{humanize.ShortID(e.AllocID, false), e.AllocName, e.NodeName, registrationAddr(&e)})
 	}
 	return cli.WriteTable(w, "ID|Allocation|Node|Address", rows)
 }
 
-// completeHosts offers the hosts that lead somewhere.
+// completeHosts completes the host names of ingress routes.
 func completeHosts(a *cli.App) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
 		return a.Complete(cmd, args, func(ctx context.Context, c *api.Client) (out []string, err error) {
 			found, _, err := c.Ingress(ctx, api.QueryOptions{Stale: true, PerPage: 50})
 			for _, r := range found {
-				for _, host := range hostsOf(r.Route.Rule) {
+				for _, host := range ruleHosts(r.Route.Rule) {
 					if strings.HasPrefix(host, word) {
 						out = append(out, host+"\t"+r.ServiceName)
 					}
@@ -194,7 +194,7 @@ func completeHosts(a *cli.App) cobra.CompletionFunc {
 	}
 }
 
-func hostsOf(text string) []string {
+func ruleHosts(text string) []string {
 	r, err := rule.Parse(text)
 	if err != nil {
 		return nil

@@ -20,7 +20,7 @@ func newIngressCertificates(a *cli.App) *cobra.Command {
 	r := &cli.Query{App: a}
 	cmd := &cobra.Command{
 		Use:        "certificates",
-		Short:      "List the certificates that the cluster orders, and why some fail",
+		Short:      "List ACME certificates and any failed orders",
 		Example:    "  drover ingress certificates\n  drover ingress certificates -A -o wide",
 		SuggestFor: []string{"certs", "cert", "tls", "acme"},
 		Args:       cli.RangeArgs(0, 0),
@@ -43,9 +43,9 @@ func PrintCertificates(a *cli.App, s cli.Output, table cli.List[api.Certificate]
 	if err := cli.PrintList(a.Out, s, table); err != nil || s.MachineReadable() {
 		return err
 	}
-	for _, one := range table.Items {
-		if one.Status == api.CertificateFailed {
-			fmt.Fprintf(a.Out, "%s: %s\n", one.Host, one.Problem)
+	for _, cert := range table.Items {
+		if cert.Status == api.CertificateFailed {
+			fmt.Fprintf(a.Out, "%s: %s\n", cert.Host, cert.Problem)
 		}
 	}
 	return nil
@@ -54,7 +54,7 @@ func PrintCertificates(a *cli.App, s cli.Output, table cli.List[api.Certificate]
 // CertificateList returns a printable list of certificates.
 func CertificateList(a *cli.App, items []api.Certificate) cli.List[api.Certificate] {
 	return cli.List[api.Certificate]{
-		Items: items, Empty: `No service wants a certificate. One does by tls = "auto" in its ingress block.`,
+		Items: items, Empty: "No certificates. To request one, set tls = \"auto\" in a service's ingress block.",
 		Name: func(c api.Certificate) string { return c.Host },
 		Columns: []cli.Column[api.Certificate]{
 			{Header: "Host", Cell: func(c api.Certificate) string { return c.Host }},
@@ -72,9 +72,10 @@ func newIngressRenew(a *cli.App) *cobra.Command {
 	var detach bool
 	cmd := &cobra.Command{
 		Use:   "renew <host>",
-		Short: "Order a host's certificate now",
-		Long: `Order a host's certificate now, with a new key, and wait for it: after you have
-corrected its DNS record, for example. Certificates are renewed without this, too.`,
+		Short: "Renew a host's certificate now",
+		Long: `Order a new certificate for a host, with a new key, and wait until it is issued. Use
+this after you fix the host's DNS record, for example. Certificates are also renewed
+automatically.`,
 		Example: "  drover ingress renew shop.example.com",
 		Args:    cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
@@ -93,7 +94,7 @@ corrected its DNS record, for example. Certificates are renewed without this, to
 		}),
 		ValidArgsFunction: completeHosts(a),
 	}
-	cmd.Flags().BoolVar(&detach, "detach", false, "do not wait")
+	cmd.Flags().BoolVar(&detach, "detach", false, "return without waiting for the certificate")
 	return cmd
 }
 
@@ -107,11 +108,11 @@ func WaitForCertificate(ctx context.Context, a *cli.App, certificates certificat
 		case err != nil:
 			return err
 		case len(found) == 0 || found[0].Host != host || found[0].Status == api.CertificateUnused:
-			return fmt.Errorf("the certificate for %s is no longer wanted", host)
+			return fmt.Errorf("the certificate for %s is no longer in use", host)
 		case found[0].Status == api.CertificateFailed:
 			return errors.New(found[0].Problem)
 		case found[0].Status == api.CertificateValid:
-			_, err := fmt.Fprintf(a.Out, "%s has signed it, until %s.\n", found[0].Issuer,
+			_, err := fmt.Fprintf(a.Out, "The certificate was issued by %s and is valid until %s.\n", found[0].Issuer,
 				humanize.Time(found[0].NotAfter))
 			return err
 		}

@@ -20,14 +20,14 @@ import (
 )
 
 func newIngressLogs(a *cli.App) *cobra.Command {
-	l := &ingressLogs{a: a}
+	l := &ingressLogs{app: a}
 	node := ""
 	cmd := &cobra.Command{
 		Use:   "logs [service]",
-		Short: "Print which requests from outside were answered, and how",
-		Long: `Print the newest requests from outside that the nodes have answered: when, by
-which node, who asked, the status, how long it took, the request, and the
-allocation that answered or why none did.`,
+		Short: "Show the ingress access log",
+		Long: `Show the most recent requests that the nodes' reverse proxies handled. Each line has the
+time, node, client address, status, duration and request, followed by the allocation
+that served the request or the reason why none did.`,
 		Example: `  drover ingress logs shop
   drover ingress logs -f --status 5xx
   drover ingress logs --node web-1 --tail 1000 --json`,
@@ -40,7 +40,7 @@ allocation that answered or why none did.`,
 			if len(args) == 1 {
 				l.req.Service = args[0]
 			}
-			nodes, err := answering(ctx, c, node)
+			nodes, err := ingressNodes(ctx, c, node)
 			if err != nil {
 				return err
 			}
@@ -48,17 +48,17 @@ allocation that answered or why none did.`,
 		}),
 		ValidArgsFunction: completeServices(a),
 	}
-	cmd.Flags().BoolVarP(&l.req.Follow, "follow", "f", false, "print new requests as they are answered")
-	cmd.Flags().IntVarP(&l.req.Tail, "tail", "n", 100, "the last `N` requests")
-	cmd.Flags().StringVar(&l.req.Status, "status", "", "only answers with this `status`, such as 404 or 5xx")
-	cmd.Flags().StringVar(&node, "node", "", "only requests that this `node` answered")
-	cmd.Flags().BoolVar(&l.json, "json", false, "print one JSON object a line")
-	_ = cmd.RegisterFlagCompletionFunc("node", a.CompleteNodes) // the flag is there
+	cmd.Flags().BoolVarP(&l.req.Follow, "follow", "f", false, "stream new requests")
+	cmd.Flags().IntVarP(&l.req.Tail, "tail", "n", 100, "show the last `N` requests")
+	cmd.Flags().StringVar(&l.req.Status, "status", "", "show only responses with this `status`, such as 404 or 5xx")
+	cmd.Flags().StringVar(&node, "node", "", "show only requests that this `node` handled")
+	cmd.Flags().BoolVar(&l.json, "json", false, "print one JSON object per line")
+	_ = cmd.RegisterFlagCompletionFunc("node", a.CompleteNodes) // cannot fail: the flag is defined above
 	return cmd
 }
 
-// answering are the nodes that may have answered requests: all that live, or the one that is named.
-func answering(ctx context.Context, c *api.Client, name string) (nodes []api.NodeListItem, err error) {
+// ingressNodes returns the named node, or all nodes that are not down if name is empty.
+func ingressNodes(ctx context.Context, c *api.Client, name string) (nodes []api.NodeListItem, err error) {
 	if name != "" {
 		n, err := c.FindNode(ctx, name, api.QueryOptions{})
 		return []api.NodeListItem{n}, err
@@ -72,18 +72,18 @@ func answering(ctx context.Context, c *api.Client, name string) (nodes []api.Nod
 	return nodes, err
 }
 
-// ingressLogs prints the access logs of nodes together.
+// ingressLogs merges and prints the access logs of several nodes.
 type ingressLogs struct {
-	a    *cli.App
+	app  *cli.App
 	req  api.IngressLogsRequest
 	json bool
 
-	mu    sync.Mutex
-	older []answered // of all nodes, to be sorted
+	mu      sync.Mutex
+	entries []accessLogEntry // entries of all nodes, sorted before printing
 }
 
-// answered is one request from outside.
-type answered struct {
+// accessLogEntry is one request in a node's access log.
+type accessLogEntry struct {
 	Time                                                        time.Time
 	Namespace, Service, Alloc, Client, Method, Host, URI, Error string
 	Status, Lost                                                int
@@ -95,76 +95,77 @@ type answered struct {
 
 func (l *ingressLogs) print(ctx context.Context, c *api.Client, nodes []api.NodeListItem) error {
 	errs := make([]error, len(nodes))
-	each := l.keep
+	handle := l.buffer
 	if l.req.Follow {
-		each = l.write
+		handle = l.write
 	}
-	var reading sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, n := range nodes {
-		reading.Go(func() { errs[i] = l.read(ctx, c, n, each) })
+		wg.Go(func() { errs[i] = l.read(ctx, c, n, handle) })
 	}
-	reading.Wait()
+	wg.Wait()
 	if ctx.Err() != nil {
-		return nil // interrupted: that is how following ends
+		return nil // an interrupt is the normal way to stop following
 	}
-	slices.SortStableFunc(l.older, func(a, b answered) int { return a.Time.Compare(b.Time) })
-	for _, x := range l.older[max(0, len(l.older)-l.req.Tail):] {
+	slices.SortStableFunc(l.entries, func(a, b accessLogEntry) int { return a.Time.Compare(b.Time) })
+	for _, x := range l.entries[max(0, len(l.entries)-l.req.Tail):] {
 		l.write(x)
 	}
 	if len(nodes) > 0 && !slices.Contains(errs, nil) {
-		return errs[0] // most likely that of all
+		return errs[0] // all nodes failed, most likely for the same reason
 	}
 	for i, err := range errs {
 		if err != nil {
-			fmt.Fprintf(l.a.Err, "Warning: %s: %s\n", nodes[i].Name, humanize.BriefError(err))
+			fmt.Fprintf(l.app.Err, "Warning: %s: %s\n", nodes[i].Name, humanize.BriefError(err))
 		}
 	}
 	return nil
 }
 
-// read reads the log of one node.
-func (l *ingressLogs) read(ctx context.Context, c *api.Client, n api.NodeListItem, each func(answered)) error {
+// read calls handle for each entry in the access log of one node.
+func (l *ingressLogs) read(ctx context.Context, c *api.Client, n api.NodeListItem, handle func(accessLogEntry)) error {
 	body, err := c.IngressLogs(ctx, api.AgentRef{Node: n.ID}, l.req)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = body.Close() }() // read to its end, or given up
+	defer func() { _ = body.Close() }() // read-only
 	in := bufio.NewScanner(body)
 	in.Buffer(nil, alloc.MaxLogLine)
 	for in.Scan() {
-		x := answered{node: n.Name, line: slices.Clone(in.Bytes())}
+		x := accessLogEntry{node: n.Name, line: slices.Clone(in.Bytes())}
 		if err := json.Unmarshal(x.line, &x); err != nil {
-			return fmt.Errorf("read its log: %w", err)
+			return fmt.Errorf("parse the access log: %w", err)
 		}
-		each(x)
+		handle(x)
 	}
 	return in.Err()
 }
 
-func (l *ingressLogs) keep(x answered) {
+func (l *ingressLogs) buffer(x accessLogEntry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.older = append(l.older, x)
+	l.entries = append(l.entries, x)
 }
 
-func (l *ingressLogs) write(x answered) {
+func (l *ingressLogs) write(x accessLogEntry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	name, _ := json.Marshal(x.node) // never fails
-	when := x.Time.Local().Format("2006-01-02 15:04:05.000")
+	timestamp := x.Time.Local().Format("2006-01-02 15:04:05.000")
 	switch {
 	case l.json:
-		fmt.Fprintf(l.a.Out, "{\"node\":%s,%s\n", name, x.line[1:])
+		fmt.Fprintf(l.app.Out, "{\"node\":%s,%s\n", name, x.line[1:])
 	case x.Lost > 0:
-		fmt.Fprintf(l.a.Out, "%s  %s  %d requests are not noted: the disk was slow\n", when, cli.OneLine(x.node),
+		fmt.Fprintf(l.app.Out, "%s  %s  %d requests were not logged because the disk was too slow\n", timestamp,
+			cli.OneLine(x.node),
 			x.Lost)
 	default:
-		by := x.Error
-		if by == "" {
-			by = humanize.ShortID(x.Alloc, false)
+		backend := x.Error
+		if backend == "" {
+			backend = humanize.ShortID(x.Alloc, false)
 		}
-		fmt.Fprintln(l.a.Out, cli.OneLine(fmt.Sprintf("%s  %s  %-15s  %d  %6.0f ms  %s %s%s  %s", when, x.node,
+		fmt.Fprintln(l.app.Out, cli.OneLine(fmt.Sprintf("%s  %s  %-15s  %d  %6.0f ms  %s %s%s  %s", timestamp, x.node,
 			x.Client,
-			x.Status, x.MS, x.Method, x.Host, x.URI, by)))
+			x.Status, x.MS, x.Method, x.Host, x.URI, backend)))
 	}
 }

@@ -43,7 +43,7 @@ func newNamespaceList(a *cli.App) *cobra.Command {
 				return err
 			}
 			return cli.PrintList(a.Out, s, cli.List[api.NamespaceView]{
-				Items: all, Empty: "No namespaces in which you may list jobs.",
+				Items: all, Empty: "No namespaces in which you are permitted to list jobs.",
 				Name: func(n api.NamespaceView) string { return n.Name },
 				Columns: []cli.Column[api.NamespaceView]{
 					{Header: "Name", Cell: func(n api.NamespaceView) string { return n.Name }},
@@ -68,7 +68,7 @@ func newNamespaceStatus(a *cli.App) *cobra.Command {
 		Example:    "  drover namespace status shop",
 		SuggestFor: []string{"info", "describe", "show"},
 	}
-	readsNamespace(a, cmd, func(n *api.NamespaceView) error {
+	configureNamespaceRead(a, cmd, func(n *api.NamespaceView) error {
 		return s.PrintNamed(a.Out, n, n.Name, func(w io.Writer) error { return writeNamespace(w, n) })
 	})
 	s.AddFlags(cmd)
@@ -82,15 +82,15 @@ func newNamespaceInspect(a *cli.App) *cobra.Command {
 		Short:   "Show a namespace as JSON",
 		Example: "  drover namespace inspect shop",
 	}
-	readsNamespace(a, cmd, func(n *api.NamespaceView) error {
+	configureNamespaceRead(a, cmd, func(n *api.NamespaceView) error {
 		return s.Print(a.Out, n, func(w io.Writer) error { return cli.WriteJSON(w, n) })
 	})
 	s.AddJSONFlags(cmd)
 	return cmd
 }
 
-// readsNamespace makes a command show one namespace.
-func readsNamespace(a *cli.App, cmd *cobra.Command, show func(n *api.NamespaceView) error) {
+// configureNamespaceRead sets up cmd to fetch the namespace in its argument and pass it to show.
+func configureNamespaceRead(a *cli.App, cmd *cobra.Command, show func(n *api.NamespaceView) error) {
 	r := &cli.Query{App: a}
 	cmd.Args = cli.RangeArgs(1, 1)
 	cmd.ValidArgsFunction = a.CompleteNamespaces
@@ -123,7 +123,7 @@ func writeNamespace(w io.Writer, n *api.NamespaceView) error {
 	return nil
 }
 
-// namespaceLimits are labels and values of what a namespace's jobs may use.
+// namespaceLimits returns the restrictions of a namespace as label and value pairs.
 func namespaceLimits(n *api.NamespaceView) (pairs []string) {
 	list := func(label string, names []string) {
 		if names != nil {
@@ -153,15 +153,15 @@ func namespaceLimits(n *api.NamespaceView) (pairs []string) {
 		list("Allowed pools", p.Allowed)
 		list("Denied pools", p.Denied)
 	}
-	return append(pairs, ingressFacts(n.Ingress)...)
+	return append(pairs, ingressFields(n.Ingress)...)
 }
 
 func newNamespaceDelete(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "delete <namespace>",
-		Short: "Delete a namespace without jobs",
-		Long: `Delete a namespace without jobs, volumes and variables. Tokens, roles and
-invitations lose their policies for it, such as developer@shop.`,
+		Short: "Delete an empty namespace",
+		Long: `Delete a namespace that has no jobs, volumes or variables. Tokens, roles and
+invitations lose the policies that are scoped to it, such as developer@shop.`,
 		Example:           "  drover namespace delete shop",
 		SuggestFor:        []string{"rm", "remove"},
 		Args:              cli.RangeArgs(1, 1),

@@ -14,13 +14,14 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-const namespaceApplyHelp = `Create or update a namespace, by its name or from an HCL or JSON file, or from
-standard input (-). A job file may name one that does not exist yet: running the job
-creates it.
+const namespaceApplyHelp = `Create or update a namespace by name, from an HCL or JSON file, or from standard
+input (-). Running a job in a namespace that does not exist also creates it.
 
---restricted prepares it for a team that is not trusted with the nodes: containers only,
-without host access, the host network or static ports, at most priority 50, and with a
-quota. A file replaces all settings, and can choose each limit:
+--restricted configures the namespace for a team that is not trusted with the nodes.
+Its jobs can run only containers, without host access, the host network or static
+ports, with a priority of at most 50 and under a quota.
+
+A file replaces all settings, and can set each limit individually:
 
   name  = "shop"
   quota = "shop"
@@ -32,18 +33,18 @@ quota. A file replaces all settings, and can choose each limit:
     host_access           = false
   }
   node_pool_config {
-    default = "shop"                       # takes the place of the pool default
+    default = "shop"                       # replaces the pool "default"
     allowed = ["gpu-*"]                    # or denied
   }
   ingress {
-    hosts = ["*.shop.example.com"]         # no other namespace gets their traffic
+    hosts = ["*.shop.example.com"]         # reserved for this namespace
     ports = [5432]
   }
 
-Limits apply to jobs that are registered from now on.`
+Limits apply only to jobs that are registered after the change.`
 
-// namespaceApply are the flags of namespace apply.
-type namespaceApply struct {
+// namespaceApplyOptions holds the flags of `namespace apply`.
+type namespaceApplyOptions struct {
 	description string
 	quota       *string // nil if the flag is not given
 	restricted  bool
@@ -51,7 +52,7 @@ type namespaceApply struct {
 }
 
 func newNamespaceApply(a *cli.App) *cobra.Command {
-	var f namespaceApply
+	var f namespaceApplyOptions
 	cmd := &cobra.Command{
 		Use:   "apply <name|file>",
 		Short: "Create or update a namespace",
@@ -64,22 +65,23 @@ func newNamespaceApply(a *cli.App) *cobra.Command {
 			return applyNamespace(ctx, a, c, args[0], &f)
 		}),
 	}
-	cmd.Flags().StringVar(&f.description, "description", "", "`text` for people")
-	cmd.Flags().Func("quota", "`name` of the quota that limits it; \"\" for none", func(name string) error {
+	cmd.Flags().StringVar(&f.description, "description", "", "description `text`")
+	cmd.Flags().Func("quota", "`name` of the namespace's quota; \"\" for none", func(name string) error {
 		f.quota = &name
 		return nil
 	})
-	cmd.Flags().BoolVar(&f.restricted, "restricted", false, "set the limits for an untrusted team")
+	cmd.Flags().BoolVar(&f.restricted, "restricted", false, "apply the limits for an untrusted team")
 	f.ingress.addFlags(cmd)
 	return cmd
 }
 
-func applyNamespace(ctx context.Context, a *cli.App, c *api.Client, arg string, f *namespaceApply) error {
-	n, notes, err := describeNamespace(ctx, a, c, arg)
+func applyNamespace(ctx context.Context, a *cli.App, c *api.Client, arg string, f *namespaceApplyOptions) error {
+	n, warnings, err := loadNamespace(ctx, a, c, arg)
 	if err != nil {
 		return err
 	}
-	n.Description, n.Ingress = cmp.Or(f.description, n.Description), f.ingress.replace(n.Ingress)
+	n.Description = cmp.Or(f.description, n.Description)
+	n.Ingress = f.ingress.merge(n.Ingress)
 	if f.quota != nil {
 		n.Quota = *f.quota
 	}
@@ -97,20 +99,22 @@ func applyNamespace(ctx context.Context, a *cli.App, c *api.Client, arg string, 
 		return err
 	}
 	fmt.Fprintf(a.Out, "Saved namespace %q.\n", n.Name)
-	notes = append(notes, liftedLimits(old, n)...)
+	warnings = append(warnings, liftedLimits(old, n)...)
 	if saved, _, err := c.Namespace(ctx, n.Name, api.QueryOptions{}); err == nil {
-		notes = append(notes, saved.Warnings...)
+		warnings = append(warnings, saved.Warnings...)
 	}
-	for _, note := range notes {
-		fmt.Fprintf(a.Err, "Warning: %s.\n", note)
+	for _, warning := range warnings {
+		fmt.Fprintf(a.Err, "Warning: %s.\n", warning)
 	}
 	if f.restricted {
-		fmt.Fprintf(a.Out, "Give somebody access to it alone: drover invite --user <name> --namespace %s\n", n.Name)
+		fmt.Fprintf(a.Out, "To give a user access to only this namespace: drover invite --user <name> --namespace %s\n",
+			n.Name)
 	}
 	return nil
 }
 
-// restrict sets the limits of a restricted namespace. Static ports and a maximum priority that were chosen stay.
+// restrict applies the limits of a restricted namespace. It keeps static ports and a maximum priority that are already
+// set.
 func restrict(n *state.Namespace, needsQuota bool) {
 	c := state.RestrictedCapabilities()
 	if old := n.Capabilities; old != nil {
@@ -129,9 +133,9 @@ func restrict(n *state.Namespace, needsQuota bool) {
 	}
 }
 
-// prepareQuota checks that the namespace's quota exists, and creates that of a restricted namespace. A file may name
-// a quota that is applied later.
-func prepareQuota(ctx context.Context, a *cli.App, c *api.Client, n *state.Namespace, f *namespaceApply) error {
+// prepareQuota checks that the quota given by --quota exists, and creates the quota of a restricted namespace. It does
+// not check a quota that only a file names, which may be applied later.
+func prepareQuota(ctx context.Context, a *cli.App, c *api.Client, n *state.Namespace, f *namespaceApplyOptions) error {
 	if n.Quota == "" || f.quota == nil && !f.restricted {
 		return nil
 	}
@@ -139,7 +143,7 @@ func prepareQuota(ctx context.Context, a *cli.App, c *api.Client, n *state.Names
 		return err
 	}
 	if f.quota != nil {
-		return fmt.Errorf("there is no quota %q; create it first with `drover quota apply`", n.Quota)
+		return fmt.Errorf("quota %q does not exist; create it first with `drover quota apply`", n.Quota)
 	}
 	if _, err := c.PutQuota(ctx, RestrictedQuota(n.Quota), api.WriteOptions{}); err != nil {
 		return err
@@ -156,7 +160,7 @@ func RestrictedQuota(name string) *state.Quota {
 	}}}}
 }
 
-// liftedLimits warns when a namespace loses the limits that make it a boundary, as when a file omits them.
+// liftedLimits returns a warning if an update removes the namespace's isolation, such as when a file omits the limits.
 func liftedLimits(old *api.NamespaceView, n *state.Namespace) []string {
 	if old == nil {
 		return nil
@@ -164,10 +168,10 @@ func liftedLimits(old *api.NamespaceView, n *state.Namespace) []string {
 	confined := func(c *state.NamespaceCapabilities) bool { return c != nil && c.DisableHostAccess }
 	var lifted []string
 	if confined(old.Capabilities) && !confined(n.Capabilities) {
-		lifted = append(lifted, "its jobs may use host access now")
+		lifted = append(lifted, "jobs in this namespace can now use host access")
 	}
 	if old.Quota != "" && n.Quota == "" {
-		lifted = append(lifted, fmt.Sprintf("quota %q no longer limits it", old.Quota))
+		lifted = append(lifted, fmt.Sprintf("quota %q no longer applies to the namespace", old.Quota))
 	}
 	if len(lifted) == 0 {
 		return nil

@@ -18,10 +18,10 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// maxNamespaceFile bounds a namespace's file.
+// maxNamespaceFile limits the size of a namespace file, in bytes.
 const maxNamespaceFile = 64 << 10
 
-// namespaceFile is what a namespace's file may hold: Nomad's specification.
+// namespaceFile is the HCL schema of a namespace file, which is compatible with Nomad's.
 type namespaceFile struct {
 	Name        string            `hcl:"name"`
 	Description string            `hcl:"description,optional"`
@@ -45,21 +45,21 @@ type namespaceFile struct {
 		Denied  []string `hcl:"denied,optional"`
 	} `hcl:"node_pool_config,block"`
 	Ingress *namespaceIngress `hcl:"ingress,block"`
-	Vault   *anyBody          `hcl:"vault,block"`
-	Consul  *anyBody          `hcl:"consul,block"`
+	Vault   *ignoredBlock     `hcl:"vault,block"`
+	Consul  *ignoredBlock     `hcl:"consul,block"`
 }
 
-// anyBody is a block whose content does not count.
-type anyBody struct {
+// ignoredBlock is a block whose content is ignored.
+type ignoredBlock struct {
 	Rest hcl.Body `hcl:",remain"`
 }
 
-// describeNamespace reads a namespace from a file, or takes the one of that name. notes are what will be otherwise than
-// somebody may expect.
-func describeNamespace(ctx context.Context, a *cli.App, c *api.Client, arg string) (*state.Namespace, []string, error) {
+// loadNamespace reads a namespace from the file arg. If arg is not a file, it returns the existing or a new namespace
+// with that name. It also returns warnings about ignored settings.
+func loadNamespace(ctx context.Context, a *cli.App, c *api.Client, arg string) (*state.Namespace, []string, error) {
 	if info, err := os.Stat(arg); arg != "-" && (err != nil || info.IsDir()) {
 		if strings.ContainsAny(arg, "/.") {
-			return nil, nil, fmt.Errorf("there is no file %s, and it cannot be the name of a namespace", arg)
+			return nil, nil, fmt.Errorf("file %s does not exist, and it is not a valid namespace name", arg)
 		}
 		n, _, err := c.Namespace(ctx, arg, api.QueryOptions{})
 		if errors.Is(err, api.ErrNotFound) {
@@ -74,23 +74,25 @@ func describeNamespace(ctx context.Context, a *cli.App, c *api.Client, arg strin
 	if err != nil {
 		return nil, nil, fmt.Errorf("read the namespace: %w", err)
 	}
-	n, notes, err := ParseNamespace(arg, data)
+	n, warnings, err := ParseNamespace(arg, data)
 	if err == nil {
 		err = n.Validate()
 	}
 	if err != nil {
-		return nil, nil, fmt.Errorf("read the namespace: %w\n"+
-			"  A name needs no file: drover namespace apply shop", err)
+		return nil, nil,
+			fmt.Errorf("read the namespace: %w\n  To create a namespace without a file: drover namespace apply shop",
+				err)
 	}
-	return n, notes, nil
+	return n, warnings, nil
 }
 
 // ParseNamespace parses a namespace specification and returns it with any warnings.
 func ParseNamespace(name string, data []byte) (*state.Namespace, []string, error) {
-	f := hcltext.File{Name: name, What: "a namespace's file", Help: `Write name = "shop" and what else there is to say.`}
+	f := hcltext.File{Name: name, What: "a namespace's file",
+		Help: "Write name = \"shop\", followed by any other settings."}
 	text, diags := f.Decode(data)
 	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
-		in := struct { // what `drover namespace inspect` writes
+		in := struct { // the output of `drover namespace inspect`
 			*state.Namespace
 			Jobs     int
 			Warnings []string
@@ -110,11 +112,12 @@ func ParseNamespace(name string, data []byte) (*state.Namespace, []string, error
 	if diags.HasErrors() {
 		return nil, nil, cli.DiagnosticsError(diags)
 	}
-	return n, file.ignored(), nil
+	return n, file.warnings(), nil
 }
 
-// decodeFile decodes HCL into a struct unless diags has errors. It recognizes a file of another kind.
-func decodeFile(f hcltext.File, text []byte, diags hcl.Diagnostics, into any) hcl.Diagnostics {
+// decodeFile decodes HCL into dst, unless diags already has errors. It reports an error if the text is another kind of
+// file.
+func decodeFile(f hcltext.File, text []byte, diags hcl.Diagnostics, dst any) hcl.Diagnostics {
 	if diags.HasErrors() {
 		return diags
 	}
@@ -122,16 +125,16 @@ func decodeFile(f hcltext.File, text []byte, diags hcl.Diagnostics, into any) hc
 	if diags.HasErrors() {
 		return diags
 	}
-	if what := hcltext.KindOf(body); what != "" && what != f.What {
-		return f.Is(what)
+	if kind := hcltext.KindOf(body); kind != "" && kind != f.What {
+		return f.Is(kind)
 	}
-	return gohcl.DecodeBody(body, nil, into)
+	return gohcl.DecodeBody(body, nil, dst)
 }
 
-// namespace is what the file says, but for a meta block.
+// namespace converts the file to a namespace, except for a meta block.
 func (f *namespaceFile) namespace() *state.Namespace {
 	n := &state.Namespace{Name: f.Name, Description: f.Description, Meta: f.MetaMap, Quota: f.Quota,
-		Ingress: f.Ingress.listed()}
+		Ingress: f.Ingress.toState()}
 	if c := f.Capabilities; c != nil {
 		n.Capabilities = &state.NamespaceCapabilities{
 			EnabledTaskDrivers: c.Enabled, DisabledTaskDrivers: c.Disabled,
@@ -146,14 +149,14 @@ func (f *namespaceFile) namespace() *state.Namespace {
 	return n
 }
 
-// ignored says what the file asks for that there is not.
-func (f *namespaceFile) ignored() []string {
-	var notes []string
+// warnings returns a warning for each unsupported block in the file.
+func (f *namespaceFile) warnings() []string {
+	var warnings []string
 	if f.Vault != nil {
-		notes = append(notes, "vault has no effect: jobs do not use Vault")
+		warnings = append(warnings, "vault has no effect: jobs do not use Vault")
 	}
 	if f.Consul != nil {
-		notes = append(notes, "consul has no effect: jobs do not use Consul")
+		warnings = append(warnings, "consul has no effect: jobs do not use Consul")
 	}
-	return notes
+	return warnings
 }

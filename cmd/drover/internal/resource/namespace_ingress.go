@@ -11,7 +11,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// namespaceIngress is the ingress block of a namespace's file, or the flags that stand for it.
+// namespaceIngress holds the ingress block of a namespace file, or the equivalent flags.
 type namespaceIngress struct {
 	Hosts []string `hcl:"hosts,optional"`
 	Ports []int    `hcl:"ports,optional"`
@@ -19,8 +19,8 @@ type namespaceIngress struct {
 
 func (in *namespaceIngress) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringSliceVar(&in.Hosts, "ingress-hosts", nil,
-		"host `names` that belong to the namespace; \"\" for none")
-	cmd.Flags().Func("ingress-ports", "TCP `ports` that belong to the namespace; \"\" for none", in.addPorts)
+		"host `names` reserved for the namespace; \"\" for none")
+	cmd.Flags().Func("ingress-ports", "TCP `ports` reserved for the namespace; \"\" for none", in.addPorts)
 }
 
 func (in *namespaceIngress) addPorts(list string) error {
@@ -30,33 +30,33 @@ func (in *namespaceIngress) addPorts(list string) error {
 	for text := range strings.FieldsFuncSeq(list, func(r rune) bool { return r == ',' || r == ' ' }) {
 		port, err := strconv.Atoi(text)
 		if err != nil {
-			return fmt.Errorf("%q is not a port; write a list such as 5432,6379", text)
+			return fmt.Errorf("%q is not a port; expected a list such as 5432,6379", text)
 		}
 		in.Ports = append(in.Ports, port)
 	}
 	return nil
 }
 
-// listed returns nil if nothing is listed.
-func (in *namespaceIngress) listed() *state.NamespaceIngress {
+// toState converts the settings to their stored form. It returns nil if there are no hosts or ports.
+func (in *namespaceIngress) toState() *state.NamespaceIngress {
 	if in == nil || len(in.Hosts) == 0 && len(in.Ports) == 0 {
 		return nil
 	}
 	return &state.NamespaceIngress{Hosts: in.Hosts, Ports: in.Ports}
 }
 
-// replace returns old with the lists that were given as flags.
-func (in namespaceIngress) replace(old *state.NamespaceIngress) *state.NamespaceIngress {
+// merge returns old with each list replaced by its flag, if that flag was set.
+func (in namespaceIngress) merge(old *state.NamespaceIngress) *state.NamespaceIngress {
 	if old != nil && in.Hosts == nil {
 		in.Hosts = old.Hosts
 	}
 	if old != nil && in.Ports == nil {
 		in.Ports = old.Ports
 	}
-	return in.listed()
+	return in.toState()
 }
 
-func ingressFacts(in *state.NamespaceIngress) (pairs []string) {
+func ingressFields(in *state.NamespaceIngress) (pairs []string) {
 	if in == nil {
 		return nil
 	}

@@ -19,7 +19,7 @@ import (
 
 // NewQuotaCommand returns the `quota` command.
 func NewQuotaCommand(a *cli.App) *cobra.Command {
-	return cli.SuggestFor(cli.NewGroupCommand("quota", "Limit the resources of namespaces",
+	return cli.SuggestFor(cli.NewGroupCommand("quota", "Manage resource quotas for namespaces",
 		"  drover quota apply quota.hcl\n  drover quota status shop",
 		newQuotaApply(a),
 		newQuotaList(a),
@@ -33,14 +33,14 @@ func newQuotaApply(a *cli.App) *cobra.Command {
 		Use:   "apply <file>",
 		Short: "Create or replace a quota",
 		Long: `Create or replace a quota from an HCL or JSON file in Nomad's format, or from standard
-input (-). It limits the namespaces that name it, all together.
+input (-). A quota limits the combined usage of all namespaces that use it.
 
   name = "shop"
   limit {
     region_limit {
       cpu         = 4000  # MHz
       memory      = 4096  # MiB
-      memory_max  = 8192  # if left out, memory limits this too
+      memory_max  = 8192  # defaults to the memory limit
       allocations = 20
       storage {
         host_volumes = 10240
@@ -48,8 +48,8 @@ input (-). It limits the namespaces that name it, all together.
     }
   }
 
-An amount that is 0 or left out is unlimited, and -1 allows none. Allocations that exceed
-a lowered limit keep running.`,
+A limit that is 0 or omitted means unlimited, and -1 allows none. Lowering a limit does
+not stop running allocations.`,
 		Example:    "  drover quota apply quota.hcl\n  drover namespace apply --quota shop shop",
 		SuggestFor: []string{"create", "add", "update", "init"},
 		Args:       cli.RangeArgs(1, 1),
@@ -64,7 +64,7 @@ a lowered limit keep running.`,
 			fmt.Fprintf(a.Out, "Saved quota %q.\n", q.Name)
 			// The quota is saved even if the caller may not read it.
 			if saved, _, err := c.Quota(ctx, q.Name, api.QueryOptions{}); err == nil {
-				quotaNotes(a, saved)
+				printQuotaWarnings(a, saved)
 				if len(q.Limits) > 1 {
 					fmt.Fprintf(a.Err, "Warning: only the limit for region %q applies to this cluster.\n",
 						cmp.Or(saved.Limits[0].Region, "global"))
@@ -75,20 +75,21 @@ a lowered limit keep running.`,
 	}
 }
 
-// quotaNotes says if a quota limits nothing yet, or is exceeded already.
-func quotaNotes(a *cli.App, q *api.QuotaView) {
+// printQuotaWarnings prints a notice if no namespace uses the quota, or if it is already exceeded.
+func printQuotaWarnings(a *cli.App, q *api.QuotaView) {
 	if len(q.Namespaces) == 0 {
-		fmt.Fprintf(a.Out, "No namespace uses it yet: drover namespace apply --quota %s <namespace>\n", q.Name)
+		fmt.Fprintf(a.Out, "No namespace uses the quota yet: drover namespace apply --quota %s <namespace>\n", q.Name)
 	}
 	for _, l := range limitedLines(q) {
 		if l.Used > max(0, l.Limit) {
-			fmt.Fprintf(a.Err, "Warning: %s exceeds quota %q already: %d of %s in use. Nothing is stopped, but "+
-				"nothing that needs more is started or replaced.\n", l.Resource, q.Name, l.Used, l.Format(l.Limit))
+			fmt.Fprintf(a.Err, "Warning: %s already exceeds quota %q: %d of %s in use. Running allocations are not "+
+				"stopped, but allocations that need more are not started or replaced.\n", l.Resource, q.Name, l.Used,
+				l.Format(l.Limit))
 		}
 	}
 }
 
-// limitedLines are the lines that have a limit. memory_max is left out where it repeats memory.
+// limitedLines returns the usage lines that have a limit. It omits memory_max if that is the same as memory.
 func limitedLines(q *api.QuotaView) (lines []state.QuotaLine) {
 	for _, l := range q.Usage {
 		repeats := false
@@ -102,7 +103,7 @@ func limitedLines(q *api.QuotaView) (lines []state.QuotaLine) {
 	return lines
 }
 
-// quotaSummary is the usage of a quota in one line.
+// quotaSummary formats the usage of a quota on one line.
 func quotaSummary(q api.QuotaView) string {
 	parts := cli.Names(limitedLines(&q), func(l state.QuotaLine) string {
 		return fmt.Sprintf("%s %d/%s", l.Resource, l.Used, l.Format(l.Limit))
@@ -149,8 +150,8 @@ func newQuotaStatus(a *cli.App) *cobra.Command {
 	r := &cli.Query{App: a}
 	cmd := &cobra.Command{
 		Use:               "status <quota>",
-		Short:             "Show the limits and the usage of a quota",
-		Long:              "Show the limits and the usage of a quota. `quota apply` accepts the output of --json.",
+		Short:             "Show a quota's limits and usage",
+		Long:              "Show a quota's limits and usage. `quota apply` accepts the output of --json.",
 		Example:           "  drover quota status shop",
 		SuggestFor:        []string{"info", "describe", "show", "inspect", "usage"},
 		Args:              cli.RangeArgs(1, 1),

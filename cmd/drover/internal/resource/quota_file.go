@@ -17,7 +17,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// maxQuotaFile bounds a quota file.
+// maxQuotaFile limits the size of a quota file, in bytes.
 const maxQuotaFile = 64 << 10
 
 // quotaFile is Nomad's quota specification, with allocations and disk added.
@@ -64,16 +64,16 @@ func readQuota(a *cli.App, name string) (*state.Quota, error) {
 	return q, nil
 }
 
-// validateQuota checks each limit by itself: the server chooses that of its region.
+// validateQuota validates each limit separately, because the server uses only the limit for its region.
 func validateQuota(q *state.Quota) error {
-	one := *q
+	single := *q
 	for i := range q.Limits {
-		one.Limits = q.Limits[i : i+1]
-		if one.Validate() != nil {
+		single.Limits = q.Limits[i : i+1]
+		if single.Validate() != nil {
 			break
 		}
 	}
-	return one.Validate()
+	return single.Validate()
 }
 
 // ParseQuota parses a quota specification.
@@ -89,10 +89,10 @@ func ParseQuota(name string, data []byte) (*state.Quota, error) {
 	}
 	q := &state.Quota{Name: file.Name, Description: file.Description}
 	for _, l := range file.Limits {
-		r, more := l.Resources.amounts()
+		r, moreDiags := l.Resources.amounts()
 		r.Storage.VariablesMB = cmp.Or(r.Storage.VariablesMB, l.Variables)
 		q.Limits = append(q.Limits, state.QuotaLimit{Region: l.Region, RegionLimit: r})
-		diags = append(diags, more...)
+		diags = append(diags, moreDiags...)
 	}
 	if diags.HasErrors() {
 		return nil, cli.DiagnosticsError(diags)
@@ -105,8 +105,8 @@ func (r *quotaResources) amounts() (out state.QuotaResources, diags hcl.Diagnost
 		return out, nil
 	}
 	size := func(attribute *hcl.Attribute) int {
-		mb, more := quotaSize(attribute)
-		diags = append(diags, more...)
+		mb, moreDiags := quotaSize(attribute)
+		diags = append(diags, moreDiags...)
 		return mb
 	}
 	out = state.QuotaResources{
@@ -122,7 +122,7 @@ func (r *quotaResources) amounts() (out state.QuotaResources, diags hcl.Diagnost
 	return out, diags
 }
 
-// quotaSize reads a number of MiB, or a size with a unit.
+// quotaSize parses a number of MiB, or a size with a unit.
 func quotaSize(attribute *hcl.Attribute) (mb int, diags hcl.Diagnostics) {
 	if attribute == nil {
 		return 0, nil

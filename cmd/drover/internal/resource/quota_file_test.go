@@ -33,8 +33,8 @@ func TestParseQuota(t *testing.T) {
 	}
 }
 
-// A mistake must not leave a resource unlimited.
-func TestParseQuotaRefuses(t *testing.T) {
+// An invalid value must not leave a resource unlimited.
+func TestParseQuotaRejectsInvalidValues(t *testing.T) {
 	for _, line := range []string{`memroy = 5`, `memory = "much"`, `memory = 0.5`, `memory = "1 KiB"`, `cpu = 0.5`} {
 		text := "name = \"a\"\nlimit {\nregion_limit {\n" + line + "\n}\n}"
 		q, err := ParseQuota("q", []byte(text))

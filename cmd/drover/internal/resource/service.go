@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
@@ -18,7 +19,7 @@ import (
 
 // NewServiceCommand returns the `service` command.
 func NewServiceCommand(a *cli.App) *cobra.Command {
-	return cli.SuggestFor(cli.NewGroupCommand("service", "Find services and what serves them",
+	return cli.SuggestFor(cli.NewGroupCommand("service", "Inspect services and their allocations",
 		"  drover service list\n  drover service info web\n  drover service why web\n"+
 			"  drover service resolve web",
 		newServiceList(a),
@@ -33,12 +34,12 @@ func newServiceList(a *cli.App) *cobra.Command {
 	r := &cli.Query{App: a}
 	cmd := &cobra.Command{
 		Use:        "list",
-		Short:      "List services with their addresses and how many allocations serve them",
+		Short:      "List services with their addresses and ready allocations",
 		Example:    "  drover service list\n  drover service list -A\n  drover service list -o name",
 		SuggestFor: []string{"ls", "status", "get"},
 		Args:       cli.RangeArgs(0, 0),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
-			found, err := cli.FetchAll(ctx, r, r.ListOptions(), servicesOf(c))
+			found, err := cli.FetchAll(ctx, r, r.ListOptions(), servicePager(c))
 			if err != nil {
 				return err
 			}
@@ -51,8 +52,8 @@ func newServiceList(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// servicesOf lists services one by one, and not by namespace.
-func servicesOf(c *api.Client) cli.Pager[api.ServiceListItem] {
+// servicePager returns a Pager that flattens the per-namespace service lists.
+func servicePager(c *api.Client) cli.Pager[api.ServiceListItem] {
 	return func(ctx context.Context, q api.QueryOptions) (all []api.ServiceListItem, meta api.QueryMeta, err error) {
 		lists, meta, err := c.Services(ctx, q)
 		for _, l := range lists {
@@ -64,13 +65,13 @@ func servicesOf(c *api.Client) cli.Pager[api.ServiceListItem] {
 
 func serviceList(a *cli.App, items []api.ServiceListItem) cli.List[api.ServiceListItem] {
 	l := cli.List[api.ServiceListItem]{
-		Items: items, Empty: "There are no services. A job offers one with a service block: drover explain service",
+		Items: items, Empty: "No services. Define one with a service block in a job: drover explain service",
 		Name: func(s api.ServiceListItem) string { return s.ServiceName },
 		Columns: []cli.Column[api.ServiceListItem]{
 			{Header: "Name", Cell: func(s api.ServiceListItem) string { return s.ServiceName }},
 			{Header: "Address", Cell: func(s api.ServiceListItem) string { return humanize.OrDash(s.Address) }},
-			{Header: "Ports", Cell: func(s api.ServiceListItem) string { return portsOf(&s) }},
-			{Header: "Serving", Cell: func(s api.ServiceListItem) string { return servingOf(&s) }},
+			{Header: "Ports", Cell: func(s api.ServiceListItem) string { return formatPorts(&s) }},
+			{Header: "Serving", Cell: func(s api.ServiceListItem) string { return formatServing(&s) }},
 			{Header: "Jobs", DropOrder: 1, Cell: func(s api.ServiceListItem) string {
 				return strings.Join(s.Jobs, ", ")
 			}},
@@ -86,7 +87,7 @@ func serviceList(a *cli.App, items []api.ServiceListItem) cli.List[api.ServiceLi
 	return l
 }
 
-func portsOf(s *api.ServiceListItem) string {
+func formatPorts(s *api.ServiceListItem) string {
 	var ports []string
 	for _, p := range s.Ports {
 		ports = append(ports, strconv.Itoa(p))
@@ -94,25 +95,25 @@ func portsOf(s *api.ServiceListItem) string {
 	return humanize.OrDash(strings.Join(ports, ", "))
 }
 
-func servingOf(s *api.ServiceListItem) string {
+func formatServing(s *api.ServiceListItem) string {
 	return fmt.Sprintf("%d of %d", s.Serving, s.Allocations)
 }
 
-// allowedOf says who reaches a service.
-func allowedOf(s *api.ServiceListItem) string {
+// formatAllowFrom returns the services that the network policy allows to connect.
+func formatAllowFrom(s *api.ServiceListItem) string {
 	if len(s.AllowFrom) == 0 {
-		return "everybody"
+		return "all"
 	}
 	return strings.Join(s.AllowFrom, ", ")
 }
 
-// serviceView is a service with its allocations, also those that do not serve.
+// serviceView is a service with all its allocations, including those that are not ready.
 type serviceView struct {
 	api.ServiceListItem
 	Registrations []state.ServiceRegistration
 }
 
-// fetchService reads a service.
+// fetchService returns a service and its registrations, sorted by allocation name.
 func fetchService(ctx context.Context, r *cli.Query, c *api.Client, name string) (v serviceView, err error) {
 	if v.ServiceListItem, err = cli.Find(ctx, r, api.QueryOptions{}, name, c.FindService); err != nil {
 		return v, err
@@ -154,9 +155,9 @@ func newServiceInfo(a *cli.App) *cobra.Command {
 func writeService(w io.Writer, v *serviceView) error {
 	if err := cli.WriteKeyValues(w,
 		"Name", v.ServiceName, "Namespace", v.Namespace,
-		"Address", humanize.OrDash(v.Address), "Ports", portsOf(&v.ServiceListItem),
+		"Address", humanize.OrDash(v.Address), "Ports", formatPorts(&v.ServiceListItem),
 		"Jobs", strings.Join(v.Jobs, ", "), "Tags", humanize.OrDash(strings.Join(v.Tags, ", ")),
-		"Serving", servingOf(&v.ServiceListItem), "Allowed", allowedOf(&v.ServiceListItem),
+		"Serving", formatServing(&v.ServiceListItem), "Allowed", formatAllowFrom(&v.ServiceListItem),
 	); err != nil || len(v.Registrations) == 0 {
 		return err
 	}
@@ -164,16 +165,17 @@ func writeService(w io.Writer, v *serviceView) error {
 	for _, e := range v.Registrations {
 		serves := "yes"
 		if e.Why != "" {
-			serves = "no: " + e.Why
+			serves = "no: " + alloc.SimplifyCheckNames(e.Why)
 		}
-		rows = append(rows, []string{humanize.ShortID(e.AllocID, false), e.AllocName, e.NodeName, placeOf(&e), serves})
+		rows = append(rows, []string{humanize.ShortID(e.AllocID, false), e.AllocName, e.NodeName, registrationAddr(&e),
+			serves})
 	}
 	fmt.Fprintln(w)
 	return cli.WriteTable(w, "ID|Allocation|Node|Address|Serves", rows)
 }
 
-// placeOf is where an allocation serves.
-func placeOf(e *state.ServiceRegistration) string {
+// registrationAddr returns the address of a registration, with its port if it has one.
+func registrationAddr(e *state.ServiceRegistration) string {
 	if e.Port == 0 {
 		return humanize.OrDash(e.Address)
 	}
@@ -183,9 +185,9 @@ func placeOf(e *state.ServiceRegistration) string {
 func completeServices(a *cli.App) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
 		return a.Complete(cmd, args, func(ctx context.Context, c *api.Client) (out []string, err error) {
-			found, _, err := servicesOf(c)(ctx, api.QueryOptions{Prefix: word, Stale: true, PerPage: 50})
+			found, _, err := servicePager(c)(ctx, api.QueryOptions{Prefix: word, Stale: true, PerPage: 50})
 			for _, s := range found {
-				out = append(out, s.ServiceName+"\t"+servingOf(&s)+" serve")
+				out = append(out, s.ServiceName+"\t"+formatServing(&s)+" ready")
 			}
 			return out, err
 		})

@@ -17,9 +17,10 @@ func newServiceResolve(a *cli.App) *cobra.Command {
 	r := &cli.Query{App: a}
 	cmd := &cobra.Command{
 		Use:   "resolve <name>",
-		Short: "Show what a name means to containers, and the other names of the same service",
-		Long: `Show what a name means to the containers of a namespace: its addresses, and with their ports what a
-question for SRV records is answered. Below are the other names by which they find the same service.`,
+		Short: "Show the DNS records and aliases of a service name",
+		Long: `Show how a DNS name resolves for the containers of a namespace: its addresses, and the
+addresses and ports that an SRV query returns. The remaining rows are other names for
+the same service.`,
 		Example: `  drover service resolve web
   drover service resolve --namespace prod web.service.consul
   drover service resolve -t '{{range (index . 0).Addresses}}{{.}} {{end}}' pods.web`,
@@ -46,10 +47,10 @@ func nameList(names []state.NameMeaning) cli.List[state.NameMeaning] {
 		Name:  func(m state.NameMeaning) string { return m.Name },
 		Columns: []cli.Column[state.NameMeaning]{
 			{Header: "Name", Cell: func(m state.NameMeaning) string { return m.Name }},
-			{Header: "Address", Cell: func(m state.NameMeaning) string { return joined(m.Addresses) }},
-			{Header: "SRV", Cell: func(m state.NameMeaning) string { return joined(m.Places) }},
+			{Header: "Address", Cell: func(m state.NameMeaning) string { return joinOrDash(m.Addresses) }},
+			{Header: "SRV", Cell: func(m state.NameMeaning) string { return joinOrDash(m.Places) }},
 		},
 	}
 }
 
-func joined(words []string) string { return humanize.OrDash(strings.Join(words, ", ")) }
+func joinOrDash(words []string) string { return humanize.OrDash(strings.Join(words, ", ")) }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
@@ -19,7 +20,7 @@ func newServiceWhy(a *cli.App) *cobra.Command {
 	r := &cli.Query{App: a}
 	cmd := &cobra.Command{
 		Use:        "why <service>",
-		Short:      "Explain why allocations of a service get no requests, or refuse them",
+		Short:      "Explain why a service's allocations are not receiving traffic",
 		Example:    "  drover service why web\n  drover service why --json web",
 		SuggestFor: []string{"explain", "debug"},
 		Args:       cli.RangeArgs(1, 1),
@@ -43,10 +44,10 @@ func newServiceWhy(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-func writeServiceWhy(w io.Writer, v *serviceView, idle []state.ServiceRegistration) error {
+func writeServiceWhy(w io.Writer, v *serviceView, notReady []state.ServiceRegistration) error {
 	if len(v.AllowFrom) > 0 {
-		fmt.Fprintf(w, "Connections from others than %s are refused: see network.allow_from in job %s.\n",
-			allowedOf(&v.ServiceListItem), strings.Join(v.Jobs, ", "))
+		fmt.Fprintf(w, "Connections are accepted only from %s: see network.allow_from in job %s.\n",
+			formatAllowFrom(&v.ServiceListItem), strings.Join(v.Jobs, ", "))
 	}
 	switch {
 	case v.Allocations == 0:
@@ -55,20 +56,22 @@ func writeServiceWhy(w io.Writer, v *serviceView, idle []state.ServiceRegistrati
 			fmt.Fprintf(w, "  drover job why %s\n", job)
 		}
 		return nil
-	case len(idle) == 0:
-		_, err := fmt.Fprintf(w, "All of service %s serves: %s.\n", v.ServiceName, humanize.Plural(v.Allocations,
-			"allocation"))
+	case len(notReady) == 0:
+		_, err := fmt.Fprintf(w, "All allocations of service %s are ready (%s).\n", v.ServiceName,
+			humanize.Plural(v.Allocations,
+				"allocation"))
 		return err
 	}
-	fmt.Fprintf(w, "Service %s: %s allocations serve.\n", v.ServiceName, servingOf(&v.ServiceListItem))
-	for _, e := range idle {
-		fmt.Fprintf(w, "  %s (%s) on %s does not: %s\n", e.AllocName, humanize.ShortID(e.AllocID, false), e.NodeName,
-			e.Why)
+	fmt.Fprintf(w, "Service %s: %s allocations are ready.\n", v.ServiceName, formatServing(&v.ServiceListItem))
+	for _, e := range notReady {
+		fmt.Fprintf(w, "  %s (%s) on %s is not ready: %s\n", e.AllocName, humanize.ShortID(e.AllocID, false),
+			e.NodeName,
+			alloc.SimplifyCheckNames(e.Why))
 	}
-	next := "status"
-	if strings.Contains(idle[0].Why, "check") {
-		next = "checks"
+	subcommand := "status"
+	if strings.Contains(notReady[0].Why, "check") {
+		subcommand = "checks"
 	}
-	_, err := fmt.Fprintf(w, "See more: drover alloc %s %s\n", next, humanize.ShortID(idle[0].AllocID, false))
+	_, err := fmt.Fprintf(w, "Details: drover alloc %s %s\n", subcommand, humanize.ShortID(notReady[0].AllocID, false))
 	return err
 }

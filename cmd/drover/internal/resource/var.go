@@ -16,7 +16,8 @@ import (
 
 // NewVarCommand returns the `var` command.
 func NewVarCommand(a *cli.App) *cobra.Command {
-	return cli.SuggestFor(cli.NewGroupCommand("var", "Manage variables: what tasks read and job files do not say",
+	return cli.SuggestFor(cli.NewGroupCommand("var",
+		"Manage variables, the cluster's encrypted store for secrets and settings",
 		"  drover var put app/db user=bob password=@password.txt\n  drover var get app/db",
 		newVarPut(a),
 		newVarGet(a),
@@ -28,10 +29,10 @@ func NewVarCommand(a *cli.App) *cobra.Command {
 	), "vars", "variable", "secret", "secrets", "configmap", "vault", "kv")
 }
 
-// addOut adds -out, which Nomad's users type for --output.
-func addOut(cmd *cobra.Command, s *cli.Output) {
-	cmd.Flags().Var(&s.Format, "out", "the same as --output")
-	_ = cmd.Flags().MarkHidden("out") // it exists
+// addOutAlias adds --out, Nomad's name for --output, as a hidden alias.
+func addOutAlias(cmd *cobra.Command, s *cli.Output) {
+	cmd.Flags().Var(&s.Format, "out", "alias for --output")
+	_ = cmd.Flags().MarkHidden("out") // cannot fail: the flag is defined above
 }
 
 func newVarList(a *cli.App) *cobra.Command {
@@ -39,7 +40,7 @@ func newVarList(a *cli.App) *cobra.Command {
 	r := &cli.Query{App: a}
 	cmd := &cobra.Command{
 		Use:        "list [prefix]",
-		Short:      "List variables, without what they say",
+		Short:      "List variables without their values",
 		Example:    "  drover var list\n  drover var list app/",
 		SuggestFor: []string{"ls", "status"},
 		Args:       cli.RangeArgs(0, 1),
@@ -51,7 +52,7 @@ func newVarList(a *cli.App) *cobra.Command {
 				return err
 			}
 			return cli.PrintList(a.Out, s, cli.List[api.VariableMetadata]{
-				Items: all, Empty: "There are no variables. Write one: drover var put app/db user=bob",
+				Items: all, Empty: "No variables. Create one with: drover var put app/db user=bob",
 				Name: func(v api.VariableMetadata) string { return v.Path },
 				Columns: []cli.Column[api.VariableMetadata]{
 					{Header: "Path", Cell: func(v api.VariableMetadata) string { return v.Path }},
@@ -64,7 +65,7 @@ func newVarList(a *cli.App) *cobra.Command {
 		ValidArgsFunction: completeVars(a),
 	}
 	s.AddFlags(cmd)
-	addOut(cmd, &s)
+	addOutAlias(cmd, &s)
 	r.AddFilterFlags(cmd)
 	return cmd
 }
@@ -77,10 +78,10 @@ func newVarGet(a *cli.App) *cobra.Command {
 	var version cli.OptionalUint
 	cmd := &cobra.Command{
 		Use:   "get <path>",
-		Short: "Show a variable with what it says",
-		Long: `Show a variable with what it says. --item prints one value and nothing else, not even the
-end of the line, for scripts and pipes. "Old Value In" lists the allocations that have not
-applied the current value yet.`,
+		Short: "Show a variable and its values",
+		Long: `Show a variable and its values. For scripts and pipes, --item prints a single value
+without a trailing newline. "Old Value In" lists the allocations that have not applied
+the current value yet.`,
 		Example: `  drover var get app/db
   drover var get --item password app/db
   drover var get --version 2 app/db`,
@@ -94,7 +95,7 @@ applied the current value yet.`,
 			if item != "" {
 				value, found := v.Items[item]
 				if !found {
-					return fmt.Errorf("variable %s has no item %q; it has %s", v.Path, item,
+					return fmt.Errorf("variable %s has no item %q; its items are %s", v.Path, item,
 						strings.Join(cli.SortedKeys(v.Items), ", "))
 				}
 				_, err := io.WriteString(a.ByteStream(a.Out), value)
@@ -105,7 +106,7 @@ applied the current value yet.`,
 		ValidArgsFunction: completeVars(a),
 	}
 	s.AddFlags(cmd)
-	addOut(cmd, &s)
+	addOutAlias(cmd, &s)
 	cmd.Flags().StringVar(&item, "item", "", "print only the value of this `item`")
 	cmd.Flags().Var(&version, "version", "show an earlier `version`")
 	return cmd
@@ -138,7 +139,7 @@ func newVarHistory(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "history <path>",
 		Short:   "List the versions of a variable",
-		Long:    "List the versions of a variable that are kept, the newest first: ten at most.",
+		Long:    "List the stored versions of a variable, newest first. Up to ten versions are kept.",
 		Example: "  drover var history app/db",
 		Args:    cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
@@ -157,7 +158,7 @@ func newVarHistory(a *cli.App) *cobra.Command {
 		ValidArgsFunction: completeVars(a),
 	}
 	s.AddFlags(cmd)
-	addOut(cmd, &s)
+	addOutAlias(cmd, &s)
 	return cmd
 }
 

@@ -15,20 +15,20 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
-// maxVarImport bounds the file of `var import`.
+// maxVarImport limits the size of the file for `var import`, in bytes.
 const maxVarImport = 256 << 20
 
 func newVarImport(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "import <file> [path]",
-		Short: "Write variables from an export of Vault or Consul",
-		Long: `Write variables from a file, or from standard input (-):
+		Short: "Import variables from a Vault or Consul export",
+		Long: `Import variables from a file, or from standard input (-). The supported formats are:
 
-  vault kv get -format=json kv/app    one variable, whose path you name: kv/app
-  consul kv export                    one for each key, with the item "value"
-  {"app/db": {"user": "bob"}, …}      one for each path
+  vault kv get -format=json kv/app    one variable, at the path that you specify
+  consul kv export                    one variable per key, with the item "value"
+  {"app/db": {"user": "bob"}, …}      one variable per path
 
-Templates that read secret "kv/data/app" or key "app/port" find them unchanged.`,
+Templates that read secret "kv/data/app" or key "app/port" work without changes.`,
 		Example: `  vault kv get -format=json kv/app | drover var import - kv/app
   consul kv export | drover var import -
   drover var import variables.json`,
@@ -38,40 +38,40 @@ Templates that read secret "kv/data/app" or key "app/port" find them unchanged.`
 			if err != nil {
 				return err
 			}
-			all, err := readVariables(text, strings.Join(args[1:], ""))
+			all, err := parseVariables(text, strings.Join(args[1:], ""))
 			if err != nil {
 				return fmt.Errorf("%s: %w", args[0], err)
 			}
 			for i, path := range cli.SortedKeys(all) {
 				if _, err := c.PutVariable(ctx, path, all[path], nil, api.WriteOptions{}); err != nil {
-					return fmt.Errorf("after %s: variable %s: %w", humanize.Plural(i, "variable"), path, err)
+					return fmt.Errorf("after importing %s: variable %s: %w", humanize.Plural(i, "variable"), path, err)
 				}
 			}
-			_, err = fmt.Fprintf(a.Out, "Wrote %s.\n", humanize.Plural(len(all), "variable"))
+			_, err = fmt.Fprintf(a.Out, "Imported %s.\n", humanize.Plural(len(all), "variable"))
 			return err
 		}),
 	}
 }
 
-// readVariables reads the items of variables by their paths. path is that of an export that names none.
-func readVariables(text []byte, path string) (map[string]map[string]string, error) {
+// parseVariables returns the items of each variable in an export, by path. The path argument is for Vault exports,
+// which do not include one.
+func parseVariables(text []byte, path string) (map[string]map[string]string, error) {
 	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("[")) {
-		return readConsul(text)
+		return parseConsulExport(text)
 	}
 	var doc map[string]json.RawMessage
 	if err := json.Unmarshal(text, &doc); err != nil {
-		return nil, fmt.Errorf("want an export in JSON: %w", err)
+		return nil, fmt.Errorf("expected a JSON export: %w", err)
 	}
-	data, leased := doc["data"], doc["lease_duration"] != nil
-	if leased {
-		return readVault(data, path)
+	if isVault := doc["lease_duration"] != nil; isVault {
+		return parseVaultExport(doc["data"], path)
 	}
 	if path != "" {
-		return nil, errors.New("its variables have their own paths; leave out yours")
+		return nil, errors.New("the file already contains the paths of its variables; omit the path argument")
 	}
 	all := map[string]map[string]string{}
 	for path, raw := range doc {
-		items, err := readTexts(raw)
+		items, err := parseStringMap(raw)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", path, err)
 		}
@@ -80,24 +80,25 @@ func readVariables(text []byte, path string) (map[string]map[string]string, erro
 	return all, nil
 }
 
-// readVault reads the data of a secret; version 2 of Vault's store has another data in it.
-func readVault(data []byte, path string) (map[string]map[string]string, error) {
+// parseVaultExport parses the data of a Vault secret. Version 2 of Vault's KV store nests it in a second data object.
+func parseVaultExport(data []byte, path string) (map[string]map[string]string, error) {
 	if path == "" {
-		return nil, errors.New("an export of Vault does not say its path; name it: drover var import <file> kv/app")
+		return nil, errors.New("a Vault export does not contain its path; specify it: drover var import <file> kv/app")
 	}
 	var v2 struct{ Data, Metadata json.RawMessage }
 	if err := json.Unmarshal(data, &v2); err == nil && v2.Data != nil && v2.Metadata != nil {
 		data = v2.Data
 	}
-	items, err := readTexts(data)
+	items, err := parseStringMap(data)
 	return map[string]map[string]string{path: items}, err
 }
 
-// readTexts reads an object. What is no text stays as its JSON, which is how templates write it.
-func readTexts(object []byte) (map[string]string, error) {
+// parseStringMap parses a JSON object. Values that are not strings are kept as JSON text, which is how templates render
+// them.
+func parseStringMap(object []byte) (map[string]string, error) {
 	var values map[string]json.RawMessage
 	if err := json.Unmarshal(object, &values); err != nil {
-		return nil, errors.New("want an object with names and values")
+		return nil, errors.New("expected a JSON object of names and values")
 	}
 	items := map[string]string{}
 	for name, raw := range values {
@@ -110,17 +111,17 @@ func readTexts(object []byte) (map[string]string, error) {
 	return items, nil
 }
 
-func readConsul(text []byte) (map[string]map[string]string, error) {
+func parseConsulExport(text []byte) (map[string]map[string]string, error) {
 	var pairs []struct {
 		Key   string
 		Value []byte
 	}
 	if err := json.Unmarshal(text, &pairs); err != nil {
-		return nil, fmt.Errorf("want what `consul kv export` writes: %w", err)
+		return nil, fmt.Errorf("expected the output of `consul kv export`: %w", err)
 	}
 	all := map[string]map[string]string{}
 	for _, p := range pairs {
-		if !strings.HasSuffix(p.Key, "/") { // that is a folder
+		if !strings.HasSuffix(p.Key, "/") { // skip folders
 			all[p.Key] = map[string]string{"value": string(p.Value)}
 		}
 	}

@@ -19,17 +19,19 @@ import (
 
 func newVarPut(a *cli.App) *cobra.Command {
 	s := cli.Output{ExampleField: "ModifyIndex"}
-	var seen cli.OptionalUint
+	var checkIndex cli.OptionalUint
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "put <path> <item=value>...",
-		Short: "Write a variable",
-		Long: `Write a variable: its items are what you give, those it had before are gone. A value of
-@file is what the file holds, - is standard input, and \@ begins one with an @. In the
-place of items may stand - or @file, which hold them as a JSON object.
+		Short: "Create or update a variable",
+		Long: `Create or update a variable. The given items replace all existing items.
 
-Tasks read it by their templates: {{ with nomadVar "app/db" }}{{ .password }}{{ end }}.
-Those that run get the new values, as many at a time as their update block allows.`,
+A value of @file is read from that file, and - from standard input. To start a value
+with a literal @, write \@. Instead of item=value pairs, you can pass - or @file with a
+JSON object of items.
+
+Tasks read variables in templates: {{ with nomadVar "app/db" }}{{ .password }}{{ end }}.
+Running tasks receive the new values in a rolling update, as their update block allows.`,
 		Example: `  drover var put app/db user=bob password=@password.txt
   pass show db | drover var put app/db user=bob password=-
   drover var put --check-index 0 app/db user=bob`,
@@ -40,32 +42,34 @@ Those that run get the new values, as many at a time as their update block allow
 			if err != nil {
 				return err
 			}
-			v, err := c.PutVariable(ctx, args[0], items, seen.Value, api.WriteOptions{})
+			v, err := c.PutVariable(ctx, args[0], items, checkIndex.Value, api.WriteOptions{})
 			if err != nil {
 				return err
 			}
-			return s.Print(a.Out, v, func(w io.Writer) error { return wroteVariable(w, v) })
+			return s.Print(a.Out, v, func(w io.Writer) error { return writeVariableSummary(w, v) })
 		}),
 		ValidArgsFunction: completeVars(a),
 	}
 	s.AddFlags(cmd)
-	addOut(cmd, &s)
-	cmd.Flags().Var(&seen, "check-index", "write only if it has this modify `index`; 0: if there is none yet")
-	cmd.Flags().BoolVar(&force, "force", false, "accepted for compatibility: without --check-index it always writes")
-	_ = cmd.Flags().MarkHidden("force") // it exists
+	addOutAlias(cmd, &s)
+	cmd.Flags().Var(&checkIndex, "check-index",
+		"write only if the variable has this modify `index`; 0 means it must not exist")
+	cmd.Flags().BoolVar(&force, "force", false,
+		"accepted for compatibility: without --check-index, the variable is always written")
+	_ = cmd.Flags().MarkHidden("force") // cannot fail: the flag is defined above
 	return cmd
 }
 
-// maxVarItems bounds the arguments of `var put`.
+// maxVarItems limits the number of arguments of `var put`.
 const maxVarItems = 1000
 
-func wroteVariable(w io.Writer, v *api.Variable) error {
+func writeVariableSummary(w io.Writer, v *api.Variable) error {
 	_, err := fmt.Fprintf(w, "Variable %q is at version %d, with %s.\n", v.Path, v.Version,
 		humanize.Plural(len(v.Items), "item"))
 	return err
 }
 
-// readItems reads the items of a variable from arguments.
+// readItems parses the items of a variable from command line arguments.
 func readItems(a *cli.App, args []string) (map[string]string, error) {
 	items, piped := map[string]string{}, 0
 	for _, arg := range args {
@@ -82,7 +86,7 @@ func readItems(a *cli.App, args []string) (map[string]string, error) {
 	return items, nil
 }
 
-// readItem adds what an argument says: an item, or a file of them.
+// readItem adds the item in arg to items, or all items of a JSON file if arg names one.
 func readItem(a *cli.App, arg string, items map[string]string) error {
 	name, value, pair := strings.Cut(arg, "=")
 	if !pair {
@@ -91,11 +95,11 @@ func readItem(a *cli.App, arg string, items map[string]string) error {
 	from, file := strings.CutPrefix(value, "@")
 	switch {
 	case pair && name == "":
-		return fmt.Errorf("%q: an item has a name: name=value", arg)
+		return fmt.Errorf("%q: the item name is missing; expected name=value", arg)
 	case value == "-":
 		file = true
 	case !pair && !file:
-		return fmt.Errorf("%q is no item; write name=value, name=@file or name=-", arg)
+		return fmt.Errorf("invalid item %q; expected name=value, name=@file or name=-", arg)
 	}
 	if !file {
 		if escaped, ok := strings.CutPrefix(value, `\@`); ok {
@@ -110,12 +114,12 @@ func readItem(a *cli.App, arg string, items map[string]string) error {
 	}
 	if !pair {
 		if err := json.Unmarshal(text, &items); err != nil {
-			return fmt.Errorf("%s: want a JSON object of texts: %w", arg, err)
+			return fmt.Errorf("%s: expected a JSON object of strings: %w", arg, err)
 		}
 		return nil
 	}
 	if !utf8.Valid(text) {
-		return fmt.Errorf("item %s: %s is no text; encode it: base64 -w0 %s", name, from, from)
+		return fmt.Errorf("item %s: %s is not valid UTF-8 text; encode it: base64 -w0 %s", name, from, from)
 	}
 	items[name] = string(text)
 	return nil
@@ -124,9 +128,10 @@ func readItem(a *cli.App, arg string, items map[string]string) error {
 func newVarRevert(a *cli.App) *cobra.Command {
 	s := cli.Output{ExampleField: "ModifyIndex"}
 	cmd := &cobra.Command{
-		Use:        "revert <path> [version]",
-		Short:      "Write an earlier version of a variable again",
-		Long:       "Write an earlier version of a variable again: the one that you name, or the one before.",
+		Use:   "revert <path> [version]",
+		Short: "Revert a variable to an earlier version",
+		Long: `Revert a variable to the given version, or to the previous version by default.
+The old items are written as a new version.`,
 		Example:    "  drover var revert app/db\n  drover var revert app/db 3",
 		SuggestFor: []string{"rollback", "undo", "restore"},
 		Args:       cli.RangeArgs(1, 2),
@@ -134,14 +139,15 @@ func newVarRevert(a *cli.App) *cobra.Command {
 			var version cli.OptionalUint
 			if len(args) == 2 {
 				if err := version.Set(args[1]); err != nil {
-					return fmt.Errorf("%q is no version; `drover var history %s` lists them", args[1], args[0])
+					return fmt.Errorf("invalid version %q; list the versions with `drover var history %s`", args[1],
+						args[0])
 				}
 			}
 			v, err := c.RevertVariable(ctx, args[0], version.Value, api.WriteOptions{})
 			if err != nil {
 				return err
 			}
-			return s.Print(a.Out, v, func(w io.Writer) error { return wroteVariable(w, v) })
+			return s.Print(a.Out, v, func(w io.Writer) error { return writeVariableSummary(w, v) })
 		}),
 		ValidArgsFunction: completeVars(a),
 	}
@@ -150,15 +156,15 @@ func newVarRevert(a *cli.App) *cobra.Command {
 }
 
 func newVarPurge(a *cli.App) *cobra.Command {
-	var seen cli.OptionalUint
+	var checkIndex cli.OptionalUint
 	cmd := &cobra.Command{
 		Use:        "purge <path>",
-		Short:      "Remove a variable with all its versions",
+		Short:      "Delete a variable and all its versions",
 		Example:    "  drover var purge app/db",
 		SuggestFor: []string{"delete", "rm", "remove"},
 		Args:       cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			if _, err := c.DeleteVariable(ctx, args[0], seen.Value, api.WriteOptions{}); err != nil {
+			if _, err := c.DeleteVariable(ctx, args[0], checkIndex.Value, api.WriteOptions{}); err != nil {
 				return err
 			}
 			_, err := fmt.Fprintf(a.Out, "Purged variable %q.\n", args[0])
@@ -166,6 +172,6 @@ func newVarPurge(a *cli.App) *cobra.Command {
 		}),
 		ValidArgsFunction: completeVars(a),
 	}
-	cmd.Flags().Var(&seen, "check-index", "remove it only if it has this modify `index`")
+	cmd.Flags().Var(&checkIndex, "check-index", "delete only if the variable has this modify `index`")
 	return cmd
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestReadVariables(t *testing.T) {
+func TestParseVariables(t *testing.T) {
 	type all = map[string]map[string]string
 	for name, c := range map[string]struct {
 		text, path string
@@ -24,7 +24,7 @@ func TestReadVariables(t *testing.T) {
 		"no object":        {`{"app/db":"bob"}`, "", nil},
 		"no JSON":          {`a: b`, "", nil},
 	} {
-		got, err := readVariables([]byte(c.text), c.path)
+		got, err := parseVariables([]byte(c.text), c.path)
 		if diff := cmp.Diff(c.want, got); (err != nil) != (c.want == nil) || err == nil && diff != "" {
 			t.Errorf("%s: %v (-want +got)\n%s", name, err, diff)
 		}

@@ -17,7 +17,7 @@ import (
 
 // NewVolumeCommand returns the `volume` command.
 func NewVolumeCommand(a *cli.App) *cobra.Command {
-	return cli.SuggestFor(cli.NewGroupCommand("volume", "Manage volumes: directories of nodes that outlive allocations",
+	return cli.SuggestFor(cli.NewGroupCommand("volume", "Manage volumes, which are persistent directories on nodes",
 		"  drover volume create data --node m1\n  drover volume move data --to m2",
 		newVolumeCreate(a),
 		newVolumeList(a),
@@ -54,26 +54,26 @@ func listVolumes(ctx context.Context, a *cli.App, c *api.Client, s cli.Output, r
 		return err
 	}
 	return cli.PrintList(a.Out, s, cli.List[api.VolumeView]{
-		Items: volumes, Empty: "There are no volumes. Create one: drover volume create data",
+		Items: volumes, Empty: "No volumes. Create one with: drover volume create data",
 		Name: func(v api.VolumeView) string { return v.Name },
 		Columns: []cli.Column[api.VolumeView]{
 			{Header: "Name", Cell: func(v api.VolumeView) string { return v.Name }},
-			{Header: "Node", Cell: func(v api.VolumeView) string { return nodesOf(&v) }},
+			{Header: "Node", Cell: func(v api.VolumeView) string { return formatVolumeNodes(&v) }},
 			{Header: "Status", Cell: func(v api.VolumeView) string { return v.Status }},
 			{Header: "Used By", Cell: func(v api.VolumeView) string {
-				return humanize.OrDash(strings.Join(usersOf(&v), ", "))
+				return humanize.OrDash(strings.Join(volumeUsers(&v), ", "))
 			}},
-			{Header: "Namespace", Cell: func(v api.VolumeView) string { return ownerOf(&v) }},
+			{Header: "Namespace", Cell: func(v api.VolumeView) string { return formatVolumeOwner(&v) }},
 			{Header: "Type", Cell: func(v api.VolumeView) string { return humanize.OrDash(v.Type) }},
 		},
 	})
 }
 
-func nodesOf(v *api.VolumeView) string {
+func formatVolumeNodes(v *api.VolumeView) string {
 	return humanize.OrDash(cmp.Or(v.NodeName, strings.Join(v.NodeNames, ", ")))
 }
 
-func ownerOf(v *api.VolumeView) string {
+func formatVolumeOwner(v *api.VolumeView) string {
 	switch {
 	case v.Unclaimed:
 		return humanize.OrDash(v.Namespace) + " (unclaimed)"
@@ -83,7 +83,7 @@ func ownerOf(v *api.VolumeView) string {
 	return humanize.OrDash(v.Namespace)
 }
 
-func usersOf(v *api.VolumeView) (names []string) {
+func volumeUsers(v *api.VolumeView) (names []string) {
 	for _, u := range v.Allocations {
 		if job.IsUnconfirmed(u.ClientStatus) {
 			u.Name += " (" + u.ClientStatus + ")"
@@ -98,7 +98,7 @@ func newVolumeStatus(a *cli.App) *cobra.Command {
 	r := &cli.Query{App: a}
 	cmd := &cobra.Command{
 		Use:        "status [volume]",
-		Short:      "Show a volume, or list all",
+		Short:      "List volumes, or show the status of one volume",
 		Example:    "  drover volume status\n  drover volume status data",
 		SuggestFor: []string{"info", "describe", "inspect", "show"},
 		Args:       cli.RangeArgs(0, 1),
@@ -130,25 +130,26 @@ func writeVolume(w io.Writer, v *api.VolumeView) error {
 		requested = humanize.Bytes(mb<<20) + ", not enforced on disk"
 	}
 	if v.Capacity > 0 {
-		capacity = humanize.Bytes(v.Capacity) + ", shared with all on its file system"
+		capacity = humanize.Bytes(v.Capacity) + ", shared with the rest of its file system"
 	}
 	if v.Status == api.VolumeMoving {
-		status += " to " + v.MovingTo + progressOf(v)
+		status += " to " + v.MovingTo + formatCopyProgress(v)
 	}
 	if err := cli.WriteKeyValues(w,
-		"Name", v.Name, "Namespace", ownerOf(v), "Type", humanize.OrDash(v.Type), "Status", status, "Node", nodesOf(v),
+		"Name", v.Name, "Namespace", formatVolumeOwner(v), "Type", humanize.OrDash(v.Type), "Status", status, "Node",
+		formatVolumeNodes(v),
 		"Path", humanize.OrDash(v.Path), "Capacity", capacity, "Requested", requested,
 		"Access Modes", humanize.OrDash(strings.Join(v.AccessModes, ", ")), "Used By",
-		humanize.OrDash(strings.Join(usersOf(v), ", ")),
+		humanize.OrDash(strings.Join(volumeUsers(v), ", ")),
 	); err != nil || v.Problem == "" {
 		return err
 	}
-	_, err := fmt.Fprintf(w, "\nThe last copy was given up: %s\n", v.Problem)
+	_, err := fmt.Fprintf(w, "\nThe last move failed: %s\n", v.Problem)
 	return err
 }
 
-// progressOf is how much of a volume is copied.
-func progressOf(v *api.VolumeView) string {
+// formatCopyProgress returns the progress of a volume's move, or "" if it is unknown.
+func formatCopyProgress(v *api.VolumeView) string {
 	if v.Copy == nil || v.Copy.Total == 0 {
 		return ""
 	}
@@ -159,18 +160,18 @@ func newVolumeDelete(a *cli.App) *cobra.Command {
 	var force, yes bool
 	cmd := &cobra.Command{
 		Use:   "delete <volume>",
-		Short: "Delete a volume with its data",
-		Long: `Delete a volume with its data. No allocation may use it. A volume that containers have
-created by name is deleted on every node that has it.
+		Short: "Delete a volume and its data",
+		Long: `Delete a volume and its data. The volume must not be in use by any allocation. A named
+volume that containers created is deleted on every node that has it.
 
-If its node is gone for good, use --force: should the node return, the data is still
-there, in the directory that "drover volume status" shows now.`,
+If the volume's node is permanently lost, use --force. If that node ever returns, the
+data is still on it, in the directory that "drover volume status" shows now.`,
 		Example:    "  drover volume delete data\n  drover volume delete --force data",
 		SuggestFor: []string{"rm", "remove"},
 		Args:       cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
 			if !yes && cli.IsTerminal(a.In) {
-				if err := a.Confirm(fmt.Sprintf("Delete volume %q with its data?", args[0])); err != nil {
+				if err := a.Confirm(fmt.Sprintf("Delete volume %q and its data?", args[0])); err != nil {
 					return err
 				}
 			}
@@ -182,8 +183,8 @@ there, in the directory that "drover volume status" shows now.`,
 		}),
 		ValidArgsFunction: completeVolumes(a),
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "its node is gone for good")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVar(&force, "force", false, "delete the volume even if its node is permanently lost")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	return cmd
 }
 

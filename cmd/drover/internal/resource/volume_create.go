@@ -20,22 +20,22 @@ func newVolumeCreate(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "create <name|file>",
 		Short: "Create a volume on a node",
-		Long: `Create a volume: a directory in the data directory of a node's agent. Jobs use it as
-volume "data" { type = "host" source = "data" } and run where it is. Without --node the
-cluster chooses the node.
+		Long: `Create a volume, which is a directory in the data directory of a node's agent. Without
+--node, the cluster chooses the node. A job uses the volume with
+volume "data" { type = "host" source = "data" } and is placed on the volume's node.
 
-A file holds what Nomad's specification of a host volume holds: name, namespace,
-node_id, node_pool, capacity_min, capacity_max, capability, constraint and the parameters
-mode, uid and gid.
+A file uses Nomad's host volume specification: name, namespace, node_id, node_pool,
+capacity_min, capacity_max, capability, constraint, and the parameters mode, uid and gid.
 
-On a node where containers have made a Docker volume of that name, its data is kept.`,
+If containers have already created a Docker volume with that name on the node, its data
+is kept.`,
 		Example: `  drover volume create data --node m1
   drover volume create pgdata --node m1 --uid 999 --gid 999 --mode 0700
   drover volume create volume.hcl`,
 		SuggestFor: []string{"add", "register"},
 		Args:       cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			if err := describeVolume(a, args[0], &req); err != nil {
+			if err := loadVolumeRequest(a, args[0], &req); err != nil {
 				return err
 			}
 			if capacity != "" {
@@ -53,7 +53,7 @@ On a node where containers have made a Docker volume of that name, its data is k
 				req.NodeID = n.ID
 			}
 			namespace := cmp.Or(a.Namespace, req.Namespace, a.CurrentNamespace(), api.DefaultNamespace)
-			req.Namespace = "" // the query has it, which older servers accept too
+			req.Namespace = "" // sent as a query parameter, which older servers also accept
 			if _, err := c.CreateVolume(ctx, req, api.WriteOptions{Namespace: namespace}); err != nil {
 				return err
 			}
@@ -61,34 +61,35 @@ On a node where containers have made a Docker volume of that name, its data is k
 				_, err := fmt.Fprintf(a.Out, "Creating volume %q.\n", req.Name)
 				return err
 			}
-			return (&volumeFollower{App: a, c: c, name: req.Name, namespace: namespace}).follow(ctx)
+			return (&volumeMonitor{App: a, client: c, name: req.Name, namespace: namespace}).wait(ctx)
 		}),
 	}
 	fs := cmd.Flags()
 	fs.StringVar(&req.NodeID, "node", "", "name or ID of the node")
-	fs.StringVar(&req.NodePool, "node-pool", "", "choose a node of this pool")
+	fs.StringVar(&req.NodePool, "node-pool", "", "choose a node from this pool")
 	fs.StringArrayVar(&req.AccessModes, "access-mode", nil,
-		"what jobs may do, such as single-node-single-writer (repeatable)")
+		"allowed access mode, such as single-node-single-writer (repeatable)")
 	fs.StringVar(&capacity, "capacity", "", "size that counts against the quota, such as 10GiB")
 	fs.StringVar(&req.Mode, "mode", "", "permissions of the directory (default 0755)")
-	fs.IntVar(&req.UID, "uid", 0, "owner of the directory")
-	fs.IntVar(&req.GID, "gid", 0, "group of the directory")
-	fs.BoolVarP(&detach, "detach", "d", false, "do not wait until it is there")
-	_ = cmd.RegisterFlagCompletionFunc("node", completeNodeFlag(a)) // it exists
+	fs.IntVar(&req.UID, "uid", 0, "user ID that owns the directory")
+	fs.IntVar(&req.GID, "gid", 0, "group ID that owns the directory")
+	fs.BoolVarP(&detach, "detach", "d", false, "return without waiting for the volume to be created")
+	_ = cmd.RegisterFlagCompletionFunc("node", completeNodeFlag(a)) // cannot fail: the flag is defined above
 	cli.CompleteFlag(cmd, "access-mode", []string{"single-node-writer", "single-node-single-writer",
 		"single-node-multi-writer", "single-node-reader-only"})
 	return cmd
 }
 
-// completeNodeFlag offers nodes whatever the arguments are.
+// completeNodeFlag completes node names for a flag, regardless of the positional arguments.
 func completeNodeFlag(a *cli.App) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, _ []string, word string) ([]string, cobra.ShellCompDirective) {
 		return a.CompleteNodes(cmd, nil, word)
 	}
 }
 
-// describeVolume reads a volume's file; what is none is the volume's name. Flags win.
-func describeVolume(a *cli.App, arg string, req *api.VolumeCreateRequest) error {
+// loadVolumeRequest fills in req from the file arg, or uses arg as the volume's name if it is not a file. Flags take
+// precedence over the file.
+func loadVolumeRequest(a *cli.App, arg string, req *api.VolumeCreateRequest) error {
 	_, err := os.Stat(arg)
 	if arg != "-" && err != nil && !strings.HasSuffix(arg, ".hcl") && !strings.HasSuffix(arg, ".json") {
 		req.Name = arg

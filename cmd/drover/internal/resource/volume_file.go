@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
-	"github.com/hashicorp/hcl/v2/gohcl"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
@@ -19,14 +18,14 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// maxVolumeFile bounds a volume's file.
+// maxVolumeFile limits the size of a volume file, in bytes.
 const maxVolumeFile = 64 << 10
 
-// volumeFile is what a volume's file may hold: Nomad's specification of host volumes.
+// volumeFile is the HCL schema of a volume file, which is Nomad's host volume specification.
 type volumeFile struct {
 	Name         string            `hcl:"name"`
 	Type         string            `hcl:"type,optional"`
-	ID           string            `hcl:"id,optional"` // what Nomad gives it, in files that were written out
+	ID           string            `hcl:"id,optional"` // assigned by Nomad and present in exported files; ignored
 	Namespace    string            `hcl:"namespace,optional"`
 	PluginID     string            `hcl:"plugin_id,optional"`
 	NodeID       string            `hcl:"node_id,optional"`
@@ -48,11 +47,12 @@ type volumeFile struct {
 	} `hcl:"parameters,block"`
 }
 
-// readVolume reads a volume from a file, or from the standard input when path is "-".
+// readVolume reads a volume from a file, or from standard input if path is "-".
 func readVolume(a *cli.App, path string) (req *api.VolumeCreateRequest, err error) {
 	data, err := a.ReadInput(path, maxVolumeFile)
 	if err != nil {
-		return nil, fmt.Errorf("read the volume: %w\n  A volume needs no file: drover volume create data", err)
+		return nil, fmt.Errorf("read the volume: %w\n  To create a volume without a file: drover volume create data",
+			err)
 	}
 	f := hcltext.File{Name: path, What: hcltext.VolumeFile}
 	text, diags := f.Decode(data)
@@ -66,17 +66,7 @@ func readVolume(a *cli.App, path string) (req *api.VolumeCreateRequest, err erro
 		return req, nil
 	}
 	var file volumeFile
-	if !diags.HasErrors() {
-		body, more := f.Parse(text)
-		if diags = more; !diags.HasErrors() {
-			if what := hcltext.KindOf(body); what != "" && what != f.What {
-				diags = f.Is(what)
-			} else {
-				diags = gohcl.DecodeBody(body, nil, &file)
-			}
-		}
-	}
-	if diags.HasErrors() {
+	if diags = decodeFile(f, text, diags, &file); diags.HasErrors() {
 		return nil, fmt.Errorf("read the volume:\n%w", cli.DiagnosticsError(diags))
 	}
 	req, err = file.request(text)
@@ -86,24 +76,24 @@ func readVolume(a *cli.App, path string) (req *api.VolumeCreateRequest, err erro
 	return req, nil
 }
 
-// check refuses what only other kinds of volumes have.
-func (f *volumeFile) check() error {
+// validate rejects settings that apply only to unsupported kinds of volume.
+func (f *volumeFile) validate() error {
 	switch {
 	case f.Type != "" && f.Type != state.VolumeTypeHost:
-		return fmt.Errorf("type is %q; volumes are directories of nodes: type = \"host\"", f.Type)
+		return fmt.Errorf("type %q is not supported; volumes are directories on nodes: use type = \"host\"", f.Type)
 	case f.PluginID != "" && f.PluginID != "mkdir":
-		return fmt.Errorf("there is no plugin %q; without plugin_id the agent makes a directory", f.PluginID)
+		return fmt.Errorf("plugin %q is not supported; omit plugin_id, and the agent creates a directory", f.PluginID)
 	}
 	for _, c := range f.Capabilities {
 		if c.AttachmentMode != "" && c.AttachmentMode != "file-system" {
-			return fmt.Errorf("attachment_mode is %q; a directory can only be a \"file-system\"", c.AttachmentMode)
+			return fmt.Errorf("attachment_mode %q is not supported; use \"file-system\"", c.AttachmentMode)
 		}
 	}
 	return nil
 }
 
 func (f *volumeFile) request(text []byte) (*api.VolumeCreateRequest, error) {
-	if err := f.check(); err != nil {
+	if err := f.validate(); err != nil {
 		return nil, err
 	}
 	req := &api.VolumeCreateRequest{Name: f.Name, NodeID: f.NodeID, NodePool: f.NodePool, Namespace: f.Namespace}
@@ -119,7 +109,7 @@ func (f *volumeFile) request(text []byte) (*api.VolumeCreateRequest, error) {
 			req.AccessModes = append(req.AccessModes, c.AccessMode)
 		}
 	}
-	for _, c := range f.Constraints { // the attribute is for the scheduler: "${attr.kernel.name}"
+	for _, c := range f.Constraints { // attributes such as "${attr.kernel.name}" are left for the scheduler to evaluate
 		attribute := strings.Trim(string(c.Attribute.Range().SliceBytes(text)), `"`)
 		req.Constraints = append(req.Constraints,
 			state.Constraint{LTarget: attribute, Operand: cmp.Or(c.Operator, "="), RTarget: c.Value})
@@ -142,9 +132,9 @@ func setParameter(req *api.VolumeCreateRequest, name, value string) error {
 	case name == "mode":
 		req.Mode = value
 	case name != "uid" && name != "gid":
-		return fmt.Errorf("there is no parameter %s; known are mode, uid and gid", name)
+		return fmt.Errorf("unknown parameter %s; the supported parameters are mode, uid and gid", name)
 	case err != nil:
-		return fmt.Errorf("parameter %s is %q; it must be a number", name, value)
+		return fmt.Errorf("parameter %s must be a number, not %q", name, value)
 	case name == "uid":
 		req.UID = id
 	default:
@@ -153,7 +143,7 @@ func setParameter(req *api.VolumeCreateRequest, name, value string) error {
 	return nil
 }
 
-// parameters are those of the block, or of the map.
+// parameters returns the parameters from either the block or the map syntax.
 func (f *volumeFile) parameters() (map[string]string, error) {
 	if f.ParameterBlock == nil {
 		return f.Parameters, nil
@@ -165,7 +155,7 @@ func (f *volumeFile) parameters() (map[string]string, error) {
 	return out, nil
 }
 
-// capacityMB reads a size such as "10GiB". As in Nomad, a number without a unit counts bytes.
+// capacityMB parses a size such as "10GiB" into MiB. As in Nomad, a number without a unit is in bytes.
 func capacityMB(field, size string) (int64, error) {
 	if size == "" {
 		return 0, nil

@@ -13,27 +13,28 @@ import (
 	"github.com/drover-io/drover/internal/pause"
 )
 
-// volumeEvery is how often a volume that is being made or moved is looked at.
-const volumeEvery = 300 * time.Millisecond
+// volumePollInterval is how often a volume is polled while it is being created or moved.
+const volumePollInterval = 300 * time.Millisecond
 
 func newVolumeMove(a *cli.App) *cobra.Command {
 	var to string
 	var detach bool
 	cmd := &cobra.Command{
 		Use:   "move <volume> --to <node>",
-		Short: "Copy a volume to another node, and remove it from the old one",
-		Long: `Copy a volume to another node, and remove it from the old one. No allocation may use it:
-stop the job first, and start it again when the volume is there.
+		Short: "Move a volume to another node",
+		Long: `Copy a volume to another node and then delete it from the old node. The volume must not
+be in use: stop the job first, and start it again after the move.
 
-The volume belongs to the old node until the copy is complete, whatever happens
-meanwhile. Move it to the node that it is on to cancel.`,
+The volume stays on the old node until the copy is complete, even if something fails.
+To cancel a move, move the volume to its current node.`,
 		Example: `  drover job stop db && drover volume move data --to m2 && drover job start db
   drover volume move data --to m2 --detach`,
 		SuggestFor: []string{"mv", "migrate"},
 		Args:       cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
 			if to == "" {
-				return errors.New("say where to: --to NODE\n  `drover node status` lists the nodes")
+				return errors.New("--to is required: specify the destination node\n  List the nodes with `drover " +
+					"node status`")
 			}
 			n, err := c.FindNode(ctx, to, api.QueryOptions{})
 			if err != nil {
@@ -46,65 +47,65 @@ meanwhile. Move it to the node that it is on to cancel.`,
 				_, err := fmt.Fprintf(a.Out, "Moving volume %q to node %s.\n", args[0], n.Name)
 				return err
 			}
-			return (&volumeFollower{App: a, c: c, name: args[0], to: n.ID}).follow(ctx)
+			return (&volumeMonitor{App: a, client: c, name: args[0], to: n.ID}).wait(ctx)
 		}),
 		ValidArgsFunction: completeVolumes(a),
 	}
-	cmd.Flags().StringVar(&to, "to", "", "name or ID of the node")
-	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "do not follow the copy")
-	_ = cmd.RegisterFlagCompletionFunc("to", completeNodeFlag(a)) // it exists
+	cmd.Flags().StringVar(&to, "to", "", "name or ID of the destination node")
+	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "return without waiting for the move to finish")
+	_ = cmd.RegisterFlagCompletionFunc("to", completeNodeFlag(a)) // cannot fail: the flag is defined above
 	return cmd
 }
 
-// volumeFollower tells how a volume is made or moved.
-type volumeFollower struct {
+// volumeMonitor reports the progress of a volume that is being created or moved.
+type volumeMonitor struct {
 	*cli.App
-	c         *api.Client
-	name      string
-	namespace string    // "" for that of the client
-	to        string    // node that it is moved to; "" where it is made
-	trouble   time.Time // since when the cluster cannot be asked
-	said      string
+	client       *api.Client
+	name         string
+	namespace    string    // "" for the client's namespace
+	to           string    // destination node ID; "" if the volume is being created
+	failingSince time.Time // when requests started to fail
+	lastLine     string
 }
 
-func (f *volumeFollower) follow(ctx context.Context) error {
+func (m *volumeMonitor) wait(ctx context.Context) error {
 	for {
-		v, _, err := f.c.Volume(ctx, f.name, api.QueryOptions{Namespace: f.namespace})
+		v, _, err := m.client.Volume(ctx, m.name, api.QueryOptions{Namespace: m.namespace})
 		switch {
 		case ctx.Err() != nil:
-			_, err := fmt.Fprintf(f.Out, "Detached; it goes on. See drover volume status %s\n", f.name)
+			_, err := fmt.Fprintf(m.Out, "Detached; the operation continues. See drover volume status %s\n", m.name)
 			return err
 		case err == nil:
-			f.trouble = time.Time{}
-			if over, err := f.tell(v); over || err != nil {
+			m.failingSince = time.Time{}
+			if done, err := m.report(v); done || err != nil {
 				return err
 			}
 		case cli.IsNotFound(err), errors.Is(err, api.ErrForbidden), errors.Is(err, api.ErrInvalid):
 			return err
-		case f.trouble.IsZero():
-			f.trouble = time.Now()
-		case time.Since(f.trouble) > cli.RetryTimeout:
+		case m.failingSince.IsZero():
+			m.failingSince = time.Now()
+		case time.Since(m.failingSince) > cli.RetryTimeout:
 			return err
 		}
-		_ = pause.For(ctx, volumeEvery) // an end of ctx is seen above
+		_ = pause.For(ctx, volumePollInterval) // cancellation is handled at the top of the loop
 	}
 }
 
-// tell says what is new, and whether it is over.
-func (f *volumeFollower) tell(v *api.VolumeView) (over bool, err error) {
+// report prints any new progress and reports whether the operation has finished.
+func (m *volumeMonitor) report(v *api.VolumeView) (done bool, err error) {
 	switch {
 	case v.Status == api.VolumeFailed:
-		return true, fmt.Errorf("cannot create volume %q: %s\n  Try again, with another --node if you like", f.name,
+		return true, fmt.Errorf("cannot create volume %q: %s\n  Try again, or choose another node with --node", m.name,
 			v.Problem)
 	case v.Copy != nil:
-		if line := "  copied" + progressOf(v); v.Copy.Total > 0 && line != f.said {
-			f.said = line
-			fmt.Fprintln(f.Out, line)
+		if line := "  copied" + formatCopyProgress(v); v.Copy.Total > 0 && line != m.lastLine {
+			m.lastLine = line
+			fmt.Fprintln(m.Out, line)
 		}
 		return false, nil
-	case f.to != "" && v.NodeID != f.to:
-		return true, fmt.Errorf("volume %q stays on node %s: %s", f.name, v.NodeName, v.Problem)
+	case m.to != "" && v.NodeID != m.to:
+		return true, fmt.Errorf("volume %q stays on node %s: %s", m.name, v.NodeName, v.Problem)
 	}
-	_, err = fmt.Fprintf(f.Out, "Volume %q is on node %s.\n", f.name, v.NodeName)
+	_, err = fmt.Fprintf(m.Out, "Volume %q is on node %s.\n", m.name, v.NodeName)
 	return true, err
 }
