@@ -1,16 +1,16 @@
-# A node that runs work, for the servers of server.hcl.
+# A worker that joins the servers of server.hcl.
 name      = "m1"
 data_dir  = "/var/lib/drover"
 bind_addr = "10.0.1.1"
 
-# `drover invite --offline` prints two tokens; this file holds that of workers.
+# `drover invite --offline` prints two tokens. This file contains the worker token.
 join_token_file = "/etc/drover.d/token"
 
 client {
   enabled    = true
   node_class = "general"
 
-  # Kept from tasks, for the machine itself.
+  # Resources reserved for the operating system. Tasks cannot use them.
   reserved {
     cpu            = 500  # MHz
     memory         = 1024 # MiB

@@ -1,8 +1,8 @@
-# One of three nodes that are servers and run work. Change bind_addr and the addresses; the rest is the same on all three.
+# One of three nodes that are both servers and workers. Set bind_addr on each node, and list all three in retry_join.
 data_dir  = "/var/lib/drover"
 bind_addr = "10.0.0.1"
 
-# `drover invite --offline` prints two tokens; this file holds that of servers.
+# `drover invite --offline` prints two tokens. This file contains the server token.
 join_token_file = "/etc/drover.d/token"
 
 server {

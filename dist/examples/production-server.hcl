@@ -1,12 +1,12 @@
-# A server for production: a log in JSON, scheduled snapshots on another disk, metrics for Prometheus. It runs
-# no work, so that no task can keep it from its disk.
+# A production server with JSON logs, scheduled snapshots on a separate disk, and Prometheus metrics. It runs no tasks,
+# so that none can compete with it for disk I/O.
 name      = "s1"
 data_dir  = "/var/lib/drover"
 bind_addr = "10.0.0.1"
 log_level = "info"
 log_json  = true
 
-# `drover invite --offline` prints two tokens; this file holds that of servers.
+# `drover invite --offline` prints two tokens. This file contains the server token.
 join_token_file = "/etc/drover.d/token"
 
 server {
@@ -25,6 +25,6 @@ telemetry {
   prometheus_metrics = true
 }
 
-# A server that is stopped is expected back. Both are the default; see docs/operations.md, Agents.
+# A stopped server remains a member, because it is expected to return. These are the defaults; see docs/operations.md.
 leave_on_interrupt = false
 leave_on_terminate = false

@@ -1,9 +1,9 @@
-# One of three servers that run no work. Change name, bind_addr and the addresses; the rest is the same on all three.
+# One of three dedicated servers. Set name and bind_addr on each server, and list all three in retry_join.
 name      = "s1"
 data_dir  = "/var/lib/drover"
 bind_addr = "10.0.0.1"
 
-# `drover invite --offline` prints two tokens; this file holds that of servers.
+# `drover invite --offline` prints two tokens. This file contains the server token.
 join_token_file = "/etc/drover.d/token"
 
 server {

@@ -1,4 +1,4 @@
-# Alerts on a Drover cluster, for rule_files of Prometheus.
+# Alerting rules for a Drover cluster. Add this file to rule_files in the Prometheus configuration.
 groups:
   - name: drover
     rules:
@@ -7,40 +7,40 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "No leader: running tasks go on, nothing can be changed"
+          summary: "The cluster has no leader: tasks keep running, but changes are rejected"
       - alert: DroverServerBehind
         expr: max(drover_raft_last_contact_seconds) > 10
         labels: { severity: warning }
         annotations:
-          summary: A server does not hear the leader
+          summary: A server has lost contact with the leader
       - alert: DroverStateDivergence
         expr: increase(drover_state_divergence_total[1h]) > 0
         labels: { severity: critical }
         annotations:
-          summary: A server held a different state and exited
+          summary: A server exited because its state diverged
       - alert: DroverNodeDown
         expr: max(drover_nodes{status="down"}) > 0
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: A node is gone
+          summary: A node is down
       - alert: DroverNodeWithoutOrders
         expr: min(drover_client_healthy) == 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: A node gets no orders
+          summary: A node cannot reach any server
       - alert: DroverEvictionsHeld
         expr: max(drover_eviction_guard_holding) > 0
         labels: { severity: critical }
         annotations:
-          summary: "Much of a node pool fell silent at once: drover operator evictions status"
+          summary: "Rescheduling is paused because many nodes of a pool are unreachable; run: drover operator evictions status"
       - alert: DroverJobsBlocked
         expr: max(drover_jobs_blocked) > 0
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "Allocations cannot be placed: drover health"
+          summary: "Allocations cannot be placed; run: drover health"
       - alert: DroverSnapshotFailed
         expr: increase(drover_snapshot_failures_total[1h]) > 0
         labels: { severity: warning }
