@@ -9,11 +9,11 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// agentPorts are the ports that this agent listens on or advertises, ascending.
+// agentPorts returns the ports that this agent listens on or advertises, in ascending order.
 func (c *Client) agentPorts() (ports []int) {
 	bind := c.cfg.BindAddrs()
 	for _, addr := range []string{bind.HTTP, bind.RPC, bind.Serf, c.cfg.BindNomad(), c.cfg.HTTPAddr, c.cfg.PeerAddr} {
-		_, text, _ := net.SplitHostPort(addr) // the listener for Nomad's clients may be off
+		_, text, _ := net.SplitHostPort(addr) // the Nomad-compatible listener may be disabled
 		if port, _ := strconv.Atoi(text); port > 0 {
 			ports = append(ports, port)
 		}
@@ -22,7 +22,7 @@ func (c *Client) agentPorts() (ports []int) {
 	return slices.Compact(ports)
 }
 
-// describePorts tells the servers which ports jobs must not ask for.
+// describePorts records the agent's ports in the node's attributes, so that the scheduler does not give them to jobs.
 func (c *Client) describePorts(n *state.Node) {
 	var texts []string
 	for _, port := range c.agentPorts() {

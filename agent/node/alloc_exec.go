@@ -15,7 +15,7 @@ import (
 
 var _ apiserver.Inside = (*Client)(nil)
 
-// Exec finds the task and checks the command.
+// Exec validates the command and returns a function that runs it in the task.
 func (c *Client) Exec(_ context.Context, req api.ExecRequest) (apiserver.ExecFunc, error) {
 	run, err := c.runner.Exec(req.AllocID, req.Task, runtime.Command{Args: req.Command, TTY: req.TTY})
 	if err != nil {
@@ -28,8 +28,8 @@ func (c *Client) Exec(_ context.Context, req api.ExecRequest) (apiserver.ExecFun
 		}
 		var wg sync.WaitGroup
 		defer wg.Wait()
-		over := make(chan struct{})
-		defer close(over)
+		done := make(chan struct{})
+		defer close(done)
 		if x.Resize != nil {
 			select {
 			case s := <-x.Resize:
@@ -40,7 +40,7 @@ func (c *Client) Exec(_ context.Context, req api.ExecRequest) (apiserver.ExecFun
 			cmd.Resize = sizes
 			wg.Go(func() {
 				defer panics.FromContext(ctx).Recover(panics.API)
-				passSizes(x.Resize, sizes, over)
+				forwardResizes(x.Resize, sizes, done)
 			})
 		}
 		code, err := run(ctx, cmd)
@@ -55,10 +55,10 @@ func readCloser(r io.Reader) io.ReadCloser {
 	return io.NopCloser(r)
 }
 
-func passSizes(from <-chan api.TTYSize, to chan<- runtime.TTYSize, over <-chan struct{}) {
+func forwardResizes(from <-chan api.TTYSize, to chan<- runtime.TTYSize, done <-chan struct{}) {
 	for {
 		select {
-		case <-over:
+		case <-done:
 			return
 		case s, open := <-from:
 			if !open {
@@ -66,7 +66,7 @@ func passSizes(from <-chan api.TTYSize, to chan<- runtime.TTYSize, over <-chan s
 			}
 			select {
 			case to <- runtime.TTYSize{Rows: s.Height, Columns: s.Width}:
-			case <-over:
+			case <-done:
 				return
 			}
 		}
@@ -78,13 +78,13 @@ func (c *Client) Signal(ctx context.Context, allocID, task, signal string) error
 	return insideError(c.runner.SignalTask(ctx, allocID, task, signal))
 }
 
-// insideError gives an error of the runtime the code that the API has for it. The sentinel's own words say nothing to a
-// user.
+// insideError converts a runtime error to an API error with the matching code. It strips the sentinel's text, which
+// means nothing to a user.
 func insideError(err error) error {
 	if err == nil {
 		return nil
 	}
-	for _, known := range []struct {
+	for _, mapping := range []struct {
 		is   error
 		code string
 	}{
@@ -95,8 +95,8 @@ func insideError(err error) error {
 		{runtime.ErrNotFound, api.CodeNotFound}, {runtime.ErrUnavailable, api.CodeUnavailable},
 		{runtime.ErrNotRetryable, api.CodeInvalid},
 	} {
-		if errors.Is(err, known.is) {
-			return api.NewError(known.code, "", "%s", strings.TrimSuffix(err.Error(), ": "+known.is.Error()))
+		if errors.Is(err, mapping.is) {
+			return api.NewError(mapping.code, "", "%s", strings.TrimSuffix(err.Error(), ": "+mapping.is.Error()))
 		}
 	}
 	return ownerError(err)

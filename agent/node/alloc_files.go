@@ -19,7 +19,7 @@ func (c *Client) Files(allocID, task string) (apiserver.Files, error) {
 	return files{f}, nil
 }
 
-// files are an allocation's files in the terms of the API.
+// files adapts an allocation's directory to apiserver.Files.
 type files struct{ f *runtime.Files }
 
 // List lists a directory.
@@ -48,7 +48,7 @@ func fileInfo(info runtime.FileInfo) api.FileInfo {
 	}
 }
 
-// Open opens a regular file to be read.
+// Open opens a regular file for reading.
 func (f files) Open(path string) (apiserver.File, error) {
 	file, err := f.f.Open(path)
 	if err != nil {
@@ -57,10 +57,10 @@ func (f files) Open(path string) (apiserver.File, error) {
 	return openFile{file}, nil
 }
 
-// openFile is a file that may grow.
+// openFile is an open file that may still be growing.
 type openFile struct{ *os.File }
 
-// Size is how long the file is now.
+// Size returns the current size of the file.
 func (f openFile) Size() (int64, error) {
 	info, err := f.Stat()
 	if err != nil {
@@ -74,7 +74,7 @@ func (f files) Pack(ctx context.Context, path string, w io.Writer) error {
 	return insideError(f.f.Pack(ctx, path, w))
 }
 
-// Unpack writes the files of a tar archive below a directory.
+// Unpack extracts a tar archive into a directory.
 func (f files) Unpack(ctx context.Context, path string, r io.Reader) error {
 	return insideError(f.f.Unpack(ctx, path, r))
 }

@@ -22,18 +22,18 @@ var (
 // Owns reports whether the allocation is on this node.
 func (c *Client) Owns(allocID string) bool { return slices.Contains(c.runner.Found(), allocID) }
 
-// Restart restarts one task of an allocation, all of them when task is "".
+// Restart restarts one task of an allocation, or all of its tasks if task is empty.
 func (c *Client) Restart(ctx context.Context, allocID, task string) error {
 	return ownerError(c.runner.RestartAlloc(ctx, allocID, task))
 }
 
-// RestartWith is Restart with the options of the request.
+// RestartWith is like Restart but applies the options of the request.
 func (c *Client) RestartWith(ctx context.Context, allocID string, req api.RestartRequest, noShutdownDelay bool) error {
 	o := runtime.RestartOptions{Queue: req.Queue, NoShutdownDelay: noShutdownDelay}
 	return ownerError(c.runner.Restart(ctx, allocID, req.TaskName, o))
 }
 
-// Logs hands out a task's output, piece by piece.
+// Logs streams a task's output to emit in chunks.
 func (c *Client) Logs(ctx context.Context, req api.LogsRequest, emit func(offset int64, p []byte) error) error {
 	task, err := c.taskOf(req)
 	if err != nil {
@@ -48,7 +48,7 @@ func (c *Client) Logs(ctx context.Context, req api.LogsRequest, emit func(offset
 		return ownerError(err)
 	}
 	if req.Follow {
-		// sends the head: the reader knows that it follows although nothing is written yet
+		// Flush the response headers, so that the client knows the stream is open before the task writes anything.
 		if err := emit(offset, nil); err != nil {
 			return err
 		}
@@ -56,7 +56,7 @@ func (c *Client) Logs(ctx context.Context, req api.LogsRequest, emit func(offset
 	return log.ReadUntil(ctx, offset, until, req.Follow && !req.Previous, emit)
 }
 
-// logRange is the part of a log that is asked for.
+// logRange returns the byte range of the log that req selects.
 func logRange(log *runtime.LogReader, req api.LogsRequest) (offset, until int64, err error) {
 	first, end, err := log.Range()
 	if err != nil {
@@ -90,7 +90,7 @@ func logRange(log *runtime.LogReader, req api.LogsRequest) (offset, until int64,
 	return max(offset, from), until, err
 }
 
-// taskOf is the task whose output is asked for.
+// taskOf returns the task that req names, or the allocation's only task if it names none.
 func (c *Client) taskOf(req api.LogsRequest) (string, error) {
 	if req.Task != "" {
 		return req.Task, nil
@@ -105,7 +105,7 @@ func (c *Client) taskOf(req api.LogsRequest) (string, error) {
 	}
 	sort.Strings(names)
 	if len(names) != 1 {
-		return "", api.NewError(api.CodeInvalid, "name one with task=", "allocation %s has %d tasks: %s",
+		return "", api.NewError(api.CodeInvalid, "select a task with task=", "allocation %s has %d tasks: %s",
 			req.AllocID, len(names), strings.Join(names, ", "))
 	}
 	return names[0], nil

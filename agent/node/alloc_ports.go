@@ -14,11 +14,10 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// dialPortTimeout bounds how long connecting to a task may take.
+// dialPortTimeout limits how long connecting to a task may take.
 const dialPortTimeout = 5 * time.Second
 
-// DialPort connects to a port of an allocation. Only its own ports can be reached: the node's others are nobody's
-// business.
+// DialPort connects to a port of an allocation. Other ports of the node cannot be reached this way.
 func (c *Client) DialPort(ctx context.Context, allocID, name string) (net.Conn, error) {
 	ports, err := c.runner.Ports(allocID)
 	if err != nil {
@@ -43,29 +42,29 @@ func (c *Client) DialPort(ctx context.Context, allocID, name string) (net.Conn, 
 	}
 	return nil, api.NewError(api.CodeUnavailable,
 		"check with `drover alloc logs` that the task is ready and listens on $NOMAD_PORT_"+port.Label,
-		"nothing answers on port %q of allocation %s: %s", port.Label, allocID, last)
+		"cannot connect to port %q of allocation %s: %s", port.Label, allocID, last)
 }
 
-// choosePort finds a port by its label, or by its number inside or outside of the allocation.
+// choosePort finds a port by its label, its host port number or its mapped port number.
 func choosePort(ports []state.AllocPort, name string) (state.AllocPort, error) {
-	var has []string
+	var available []string
 	for _, p := range ports {
 		number := strconv.Itoa(p.HostPort)
 		if p.Label == name || number == name || strconv.Itoa(p.To) == name {
 			return p, nil
 		}
-		has = append(has, fmt.Sprintf("%s (%s)", p.Label, number))
+		available = append(available, fmt.Sprintf("%s (%s)", p.Label, number))
 	}
-	if len(has) == 0 {
-		return state.AllocPort{}, api.NewError(api.CodeInvalid, "give the group a network block with a port",
+	if len(available) == 0 {
+		return state.AllocPort{}, api.NewError(api.CodeInvalid, "add a network block with a port to the group",
 			"the allocation has no ports")
 	}
-	return state.AllocPort{}, api.NewError(api.CodeInvalid, "name one by its label or its number",
-		"the allocation has no port %q, it has %s", name, strings.Join(has, ", "))
+	return state.AllocPort{}, api.NewError(api.CodeInvalid, "specify a port by its label or number",
+		"the allocation has no port %q; its ports are %s", name, strings.Join(available, ", "))
 }
 
-// portAddrs are where a port may be listened on: in the allocation's own network, or else at the node's address or
-// its loopback.
+// portAddrs returns the addresses on which a task may be listening for p: the allocation's IP address if it has one,
+// and otherwise the node's IP address and loopback.
 func portAddrs(p state.AllocPort) []string {
 	host := strconv.Itoa(p.HostPort)
 	if p.AllocIP != "" {

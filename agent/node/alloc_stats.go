@@ -9,7 +9,7 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// Stats reads what the running tasks of an allocation use.
+// Stats returns the resource usage of an allocation's running tasks.
 func (c *Client) Stats(ctx context.Context, allocID string) (*api.AllocStats, error) {
 	used, err := c.runner.Usage(ctx, []string{allocID})
 	if err != nil {
@@ -26,9 +26,9 @@ func (c *Client) Stats(ctx context.Context, allocID string) (*api.AllocStats, er
 	return &stats, nil
 }
 
-// allocStats sums readings up by allocation.
+// allocStats aggregates task usage by allocation.
 func (c *Client) allocStats(used map[runtime.TaskID]runtime.TaskUsage) map[string]api.AllocStats {
-	// absent where the node does not say: 0
+	// The frequency is 0 if the node does not report it.
 	mhz, _ := strconv.ParseFloat(c.current().Attributes["cpu.frequency"], 64)
 	out := map[string]api.AllocStats{}
 	for id, u := range used {
@@ -36,7 +36,7 @@ func (c *Client) allocStats(used map[runtime.TaskID]runtime.TaskUsage) map[strin
 		if a.Tasks == nil {
 			a.Tasks = map[string]api.TaskStats{}
 		}
-		one := api.ResourceUsage{
+		taskUsage := api.ResourceUsage{
 			CpuStats: api.CPUStats{
 				Percent: u.CPUPercent, TotalTicks: u.CPUPercent / 100 * mhz, TotalNanos: u.CPUNanos,
 				ThrottledPeriods: u.ThrottledPeriods, ThrottledTime: u.ThrottledNanos,
@@ -45,15 +45,15 @@ func (c *Client) allocStats(used map[runtime.TaskID]runtime.TaskUsage) map[strin
 				Limit: u.MemoryLimit},
 			Processes: u.Pids,
 		}
-		a.Tasks[id.Task] = api.TaskStats{ResourceUsage: one, Timestamp: u.At.UnixNano()}
-		a.ResourceUsage.Add(one)
+		a.Tasks[id.Task] = api.TaskStats{ResourceUsage: taskUsage, Timestamp: u.At.UnixNano()}
+		a.ResourceUsage.Add(taskUsage)
 		a.Timestamp = max(a.Timestamp, u.At.UnixNano())
 		out[id.AllocID] = a
 	}
 	return out
 }
 
-// MachineStats reads what each allocation of this machine uses.
+// MachineStats returns the resource usage of every allocation on this node.
 func (c *Client) MachineStats(ctx context.Context) (*api.MachineStats, error) {
 	used, err := c.runner.Usage(ctx, c.runner.Running())
 	if err != nil {

@@ -15,73 +15,75 @@ import (
 )
 
 const (
-	// certsEvery is how often certificates are looked at: programs that renew them do not tell.
-	certsEvery = 5 * time.Second
-	maxCert    = 1 << 20
+	// certPollInterval is how often certificate files are checked for changes. Tools that renew them send no
+	// notification.
+	certPollInterval = 5 * time.Second
+	maxCertSize      = 1 << 20
 )
 
-// certificates are what this node answers requests from outside with. The process that does must not read files.
-type certificates struct {
+// fileCerts loads the ingress TLS certificates that the configuration names. The agent reads them because the edge
+// process is not allowed to read files.
+type fileCerts struct {
 	log   hclog.Logger
-	files func() []config.Certificate // as configured now
+	files func() []config.Certificate // returns the current configuration
 
-	mu    sync.Mutex
-	known map[config.Certificate]certificate
-	order []config.Certificate
-	wrong string
+	mu      sync.Mutex
+	loaded  map[config.Certificate]fileCert
+	order   []config.Certificate
+	lastErr string
 }
 
-// certificate is one as last read. One that cannot be read any more stays.
-type certificate struct {
-	pair   proxy.Pair
-	stamps [2]time.Time // of the files
-	err    error
+// fileCert is the last successfully loaded version of a certificate. It stays in use if its files become unreadable.
+type fileCert struct {
+	pair     proxy.Pair
+	modTimes [2]time.Time // of the certificate file and the key file
+	err      error
 }
 
-// look reads what has changed, and reports whether something has.
-func (c *certificates) look() (changed bool) {
+// reload reads the files that have changed and reports whether the set of certificates changed.
+func (c *fileCerts) reload() (changed bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	now := c.files()
-	known := map[config.Certificate]certificate{}
+	configured := c.files()
+	loaded := map[config.Certificate]fileCert{}
 	var errs []error
-	for _, files := range now {
-		was := c.known[files]
-		is := was.again(files)
-		known[files] = is
-		if is.err != nil {
-			errs = append(errs, fmt.Errorf("certificate %q: %w", files.Name, is.err))
+	for _, files := range configured {
+		prev := c.loaded[files]
+		cert := prev.reload(files)
+		loaded[files] = cert
+		if cert.err != nil {
+			errs = append(errs, fmt.Errorf("certificate %q: %w", files.Name, cert.err))
 		}
-		changed = changed || !reflect.DeepEqual(was.pair, is.pair)
+		changed = changed || !reflect.DeepEqual(prev.pair, cert.pair)
 	}
-	changed = changed || !reflect.DeepEqual(c.order, now)
-	c.known, c.order = known, now
-	was := c.wrong
-	c.wrong = ""
+	changed = changed || !reflect.DeepEqual(c.order, configured)
+	c.loaded, c.order = loaded, configured
+	prev := c.lastErr
+	c.lastErr = ""
 	if len(errs) > 0 {
-		c.wrong = errors.Join(errs...).Error()
+		c.lastErr = errors.Join(errs...).Error()
 	}
-	if c.wrong != was && c.wrong != "" {
-		c.log.Error("cannot answer requests from outside with every certificate", "error", c.wrong)
+	if c.lastErr != prev && c.lastErr != "" {
+		c.log.Error("cannot load all ingress certificates", "error", c.lastErr)
 	}
 	return changed
 }
 
-// again reads the files if they have changed.
-func (c certificate) again(files config.Certificate) certificate {
-	var next certificate
+// reload returns the certificate, read again if its files have changed.
+func (c fileCert) reload(files config.Certificate) fileCert {
+	var next fileCert
 	for i, path := range []string{files.CertFile, files.KeyFile} {
 		fi, err := os.Stat(path)
-		if err == nil && (!fi.Mode().IsRegular() || fi.Size() > maxCert) {
-			err = fmt.Errorf("%s is no file of at most %d bytes", path, maxCert)
+		if err == nil && (!fi.Mode().IsRegular() || fi.Size() > maxCertSize) {
+			err = fmt.Errorf("%s is not a regular file of at most %d bytes", path, maxCertSize)
 		}
 		if err != nil {
 			c.err = err
 			return c
 		}
-		next.stamps[i] = fi.ModTime()
+		next.modTimes[i] = fi.ModTime()
 	}
-	if next.stamps == c.stamps && c.err == nil {
+	if next.modTimes == c.modTimes && c.err == nil {
 		return c
 	}
 	if next.pair.Cert, c.err = os.ReadFile(files.CertFile); c.err == nil {
@@ -97,21 +99,21 @@ func (c certificate) again(files config.Certificate) certificate {
 	return next
 }
 
-// pairs are the certificates that can be used.
-func (c *certificates) pairs() (all []proxy.Pair) {
+// pairs returns the usable certificates in configuration order.
+func (c *fileCerts) pairs() (all []proxy.Pair) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, files := range c.order {
-		if one := c.known[files]; one.pair.Cert != nil {
-			all = append(all, one.pair)
+		if cert := c.loaded[files]; cert.pair.Cert != nil {
+			all = append(all, cert.pair)
 		}
 	}
 	return all
 }
 
-// problem says which cannot be used; "" when all can.
-func (c *certificates) problem() string {
+// problem describes the certificates that failed to load. It returns "" if there are none.
+func (c *fileCerts) problem() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.wrong
+	return c.lastErr
 }

@@ -44,7 +44,7 @@ func writePair(t *testing.T, files config.Certificate, at time.Time) {
 	}
 }
 
-func TestCertificatesAreReadAgain(t *testing.T) {
+func TestFileCertsReload(t *testing.T) {
 	dir, now := t.TempDir(), time.Unix(1e9, 0)
 	files := func(name string) config.Certificate {
 		path := filepath.Join(dir, name)
@@ -52,33 +52,33 @@ func TestCertificatesAreReadAgain(t *testing.T) {
 	}
 	one, two := files("one"), files("two")
 	configured := []config.Certificate{one, two}
-	c := &certificates{log: hclog.NewNullLogger(), files: func() []config.Certificate { return configured }}
-	is := func(what string, changed bool, pairs int, problem string) {
+	c := &fileCerts{log: hclog.NewNullLogger(), files: func() []config.Certificate { return configured }}
+	check := func(step string, changed bool, pairs int, problem string) {
 		t.Helper()
-		if got := c.look(); got != changed {
-			t.Errorf("%s: changed: %t", what, got)
+		if got := c.reload(); got != changed {
+			t.Errorf("%s: changed: %t", step, got)
 		}
 		if got := len(c.pairs()); got != pairs || (problem == "") != (c.problem() == "") ||
 			!strings.Contains(c.problem(), problem) {
-			t.Errorf("%s: %d certificates, problem %q; want %d, %q", what, got, c.problem(), pairs, problem)
+			t.Errorf("%s: %d certificates, problem %q; want %d, %q", step, got, c.problem(), pairs, problem)
 		}
 	}
 	writePair(t, one, now)
-	is("one is missing", true, 1, `certificate "two": stat `+two.CertFile)
+	check("one certificate missing", true, 1, `certificate "two": stat `+two.CertFile)
 	writePair(t, two, now)
-	is("both are there", true, 2, "")
-	is("nothing happens", false, 2, "")
+	check("both present", true, 2, "")
+	check("no change", false, 2, "")
 	old := string(c.pairs()[0].Cert)
 	writePair(t, one, now.Add(time.Second))
-	is("one is renewed", true, 2, "")
+	check("one certificate renewed", true, 2, "")
 	if string(c.pairs()[0].Cert) == old {
-		t.Error("the old one is still used")
+		t.Error("the old certificate is still in use")
 	}
 	if err := os.Rename(two.KeyFile, one.KeyFile); err != nil {
 		t.Fatal(err)
 	}
 	writePair(t, two, now)
-	is("a key of another", false, 2, one.CertFile+" with "+one.KeyFile+": tls: private key does not match")
+	check("mismatched key", false, 2, one.CertFile+" with "+one.KeyFile+": tls: private key does not match")
 	configured = configured[1:]
-	is("one is not configured any more", true, 1, "")
+	check("one certificate removed from the configuration", true, 1, "")
 }

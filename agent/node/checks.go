@@ -16,46 +16,47 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// How many checks a node does at a time. A program costs more than a connection.
+// Limits on concurrent health checks per node. A script costs more than a network probe.
 const (
-	maxScripts = 8
-	maxLooks   = 64
+	maxScriptProbes  = 8
+	maxNetworkProbes = 64
 )
 
-// checkers probe the checks of this node's allocations.
-type checkers struct {
-	c              *Client
-	scripts, looks chan struct{}
+// prober runs the health checks of this node's allocations.
+type prober struct {
+	c                         *Client
+	scriptSlots, networkSlots chan struct{}
 }
 
-func newCheckers(c *Client) *checkers {
-	return &checkers{c: c, scripts: make(chan struct{}, maxScripts), looks: make(chan struct{}, maxLooks)}
+func newProber(c *Client) *prober {
+	return &prober{c: c, scriptSlots: make(chan struct{}, maxScriptProbes), networkSlots: make(chan struct{},
+		maxNetworkProbes)}
 }
 
 // probe returns the function that probes a check. The check is resolved at its first probe, and again after an error.
-func (k *checkers) probe(in runtime.StepInput, def state.GroupCheck) runtime.Probe {
+func (p *prober) probe(in runtime.StepInput, def state.GroupCheck) runtime.Probe {
 	host := &checks.Host{
-		Dial:  k.c.cfg.Dial,
-		Enter: k.enter,
+		Dial:  p.c.cfg.Dial,
+		Enter: p.acquire,
 		Exec: func(ctx context.Context, task string, command []string, out io.Writer) (int, error) {
-			return k.c.runner.ExecCheck(ctx, in.Alloc.ID, task, command, out)
+			return p.c.runner.ExecCheck(ctx, in.Alloc.ID, task, command, out)
 		},
 	}
 	var check *checks.Check
 	return func(ctx context.Context) (status, output string) {
 		if check == nil || check.Problem != "" {
-			check = k.resolve(in, def)
+			check = p.resolve(in, def)
 		}
 		result, _ := host.Probe(ctx, check)
 		return result.Status, result.Output
 	}
 }
 
-// resolve completes a check with what only its node knows.
-func (k *checkers) resolve(in runtime.StepInput, def state.GroupCheck) *checks.Check {
-	hostIP := k.c.cfg.HostIP
-	if in.Alloc.Slot > 0 && k.c.pods != nil && in.Group.ListensInside(def.Task) {
-		hostIP = k.c.pods.addr(in.Alloc)
+// resolve completes a check with the values that only its node knows.
+func (p *prober) resolve(in runtime.StepInput, def state.GroupCheck) *checks.Check {
+	hostIP := p.c.cfg.HostIP
+	if in.Alloc.Slot > 0 && p.c.pods != nil && in.Group.ListensInside(def.Task) {
+		hostIP = p.c.pods.addr(in.Alloc)
 	} else if !in.Group.UsesHostNetwork() {
 		hostIP = "" // a port number would be that of the agent, a host process or another allocation
 	}
@@ -66,52 +67,53 @@ func (k *checkers) resolve(in runtime.StepInput, def state.GroupCheck) *checks.C
 	return c
 }
 
-// enter waits for one of the places.
-func (k *checkers) enter(ctx context.Context, c *checks.Check) (leave func(), err error) {
-	places := k.looks
+// acquire waits for a free concurrency slot and returns a function that releases it.
+func (p *prober) acquire(ctx context.Context, c *checks.Check) (release func(), err error) {
+	slots := p.networkSlots
 	if c.Type == state.CheckScript {
-		places = k.scripts
+		slots = p.scriptSlots
 	}
 	select {
-	case places <- struct{}{}:
-		return func() { <-places }, nil
+	case slots <- struct{}{}:
+		return func() { <-slots }, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 }
 
-// expandCheck replaces the expressions in a check and finds its address.
+// expandCheck interpolates the expressions in a check and determines its address.
 func expandCheck(in runtime.StepInput, c *checks.Check, def state.GroupCheck, hostIP string) error {
-	written := struct {
+	fields := struct {
 		Check         state.ServiceCheck
 		Port, Service string
 	}{c.ServiceCheck, def.Port, c.Service}
-	text, err := json.Marshal(written)
+	text, err := json.Marshal(fields)
 	if err != nil {
 		return err
 	}
-	var plain any
-	if err := json.Unmarshal(text, &plain); err != nil {
+	var generic any
+	if err := json.Unmarshal(text, &generic); err != nil {
 		return err
 	}
-	if plain, err = in.Expand(def.Home, plain); err != nil {
+	if generic, err = in.Expand(def.Home, generic); err != nil {
 		return err
 	}
-	if text, err = json.Marshal(plain); err != nil {
+	if text, err = json.Marshal(generic); err != nil {
 		return err
 	}
-	written.Check = state.ServiceCheck{} // its lists are the job's
-	if err := json.Unmarshal(text, &written); err != nil {
+	fields.Check = state.ServiceCheck{} // do not decode into slices that are shared with the job
+	if err := json.Unmarshal(text, &fields); err != nil {
 		return err
 	}
-	c.ServiceCheck, c.Service = written.Check, written.Service
+	c.ServiceCheck, c.Service = fields.Check, fields.Service
 	if c.Type != state.CheckScript {
-		c.Addr, err = checkAddr(in.Alloc.Ports, written.Port, hostIP)
+		c.Addr, err = checkAddr(in.Alloc.Ports, fields.Port, hostIP)
 	}
 	return err
 }
 
-// checkAddr is where a port is to be reached: at the allocation's own address, or else at its node's, hostIP.
+// checkAddr returns the address at which to probe a port: on the allocation's IP address if it has one, and otherwise
+// on the node's. hostIP is used for a port that is given as a number.
 func checkAddr(ports []state.AllocPort, port, hostIP string) (string, error) {
 	i := slices.IndexFunc(ports, func(p state.AllocPort) bool { return p.Label == port })
 	if i >= 0 && ports[i].AllocIP != "" {
@@ -129,7 +131,7 @@ func checkAddr(ports []state.AllocPort, port, hostIP string) (string, error) {
 	return net.JoinHostPort(hostIP, port), nil
 }
 
-// Checks is how the checks of an allocation stand, with the newest output of each.
+// Checks returns the status and latest output of each health check of an allocation.
 func (c *Client) Checks(allocID string) (api.AllocChecks, error) {
 	list, err := c.runner.Checks(allocID)
 	if err != nil {

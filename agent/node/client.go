@@ -22,35 +22,36 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// refingerprintEvery is how often the node is looked at again for what changed.
-const refingerprintEvery = 30 * time.Second
+// fingerprintInterval is how often the node is fingerprinted.
+const fingerprintInterval = 30 * time.Second
 
-// unhealthyDriverEvery replaces refingerprintEvery while a driver is unhealthy, so that its recovery is reported soon.
-const unhealthyDriverEvery = 5 * time.Second
+// unhealthyDriverInterval replaces fingerprintInterval while a driver is unhealthy, so that its recovery is reported
+// promptly.
+const unhealthyDriverInterval = 5 * time.Second
 
-// Agent is what the client's part needs of the agent that it belongs to.
+// Agent is the interface that a Client requires of the agent that owns it.
 type Agent interface {
 	Identity
-	// Config is what counts now: some keys change while the agent runs.
+	// Config returns the current configuration. Some keys can be reloaded while the agent runs.
 	Config() config.Config
 }
 
-// Config is what the client's part is opened with.
+// Config configures a Client.
 type Config struct {
-	config.Config // of the agent, as it was opened with
+	config.Config // the agent's configuration at startup
 
 	NodeID, BootID     string
-	Version            string                    // of the agent
-	PeerAddr, HTTPAddr string                    // where others reach this agent
-	HostIP             string                    // where the ports of its tasks are
-	Dial               checks.Dial               // how checks reach them
-	Index, Generation  uint64                    // of the newest state that this node obeyed in its last life
-	Epoch              string                    // of that state
-	Secured            func() bool               // the cluster's agents know each other
-	Simulated          map[string]runtime.Driver // instead of the node's, for simulations
-	Servers            func() []string           // peer addresses, the best to ask first
-	PollServers        func() []string           // the same in the order in which this node polls them
-	Members            func() []api.Member       // as gossip knows them
+	Version            string                    // agent version
+	PeerAddr, HTTPAddr string                    // advertised addresses
+	HostIP             string                    // address on which task ports are published
+	Dial               checks.Dial               // used by health checks to connect to tasks
+	Index, Generation  uint64                    // of the newest state that this node applied before it restarted
+	Epoch              string                    // of the same state
+	Secured            func() bool               // reports whether agents authenticate each other
+	Simulated          map[string]runtime.Driver // replaces the real drivers in simulations
+	Servers            func() []string           // returns the servers' peer addresses in order of preference
+	PollServers        func() []string           // returns the same addresses in polling order
+	Members            func() []api.Member       // returns the gossip members
 	Agent              Agent
 	Peers              *peers.Peers
 	Metrics            *metrics.Registry
@@ -59,47 +60,47 @@ type Config struct {
 	Removed            func(context.Context) (bool, error) // see LinkConfig
 }
 
-// Client is the node's side of an agent: it has the machine's allocations run as its Link with the servers says.
+// Client is the worker side of an agent. It runs the allocations that the servers assign to it through its Link.
 type Client struct {
 	*Link
-	cfg     Config
-	agent   Agent
-	peers   *peers.Peers
-	log     hclog.Logger
-	drivers map[string]runtime.Driver
-	cpusets *runtime.Cpusets // nil where tasks cannot have cores for themselves
-	images  *images          // nil without a driver that keeps images
-	volumes *nodeVolumes
-	pods    *pods  // nil on simulated nodes, which have no kernel
-	names   *names // nil where no container asks for any
-	table   *Table
-	closers []func() error
-	// of its allocations
-	checkers *checkers
-	runner   *runtime.Runner
-	history  history
-	look     chan struct{} // has something in it when the node is to be looked at again
+	cfg           Config
+	agent         Agent
+	peers         *peers.Peers
+	log           hclog.Logger
+	drivers       map[string]runtime.Driver
+	cpusets       *runtime.Cpusets // nil if the node cannot reserve cores
+	images        *images          // nil if no driver stores images
+	volumes       *volumeManager
+	pods          *pods        // nil on simulated nodes
+	edge          *edgeManager // nil if the node runs no containers
+	table         *Table
+	closers       []func() error
+	prober        *prober
+	runner        *runtime.Runner
+	history       history
+	refingerprint chan struct{} // signals fingerprintLoop to run now
 
-	missing string // volumes that were not there at the last look
+	missingVolumes string // host volumes that the last fingerprint did not find
 
 	mu   sync.Mutex
-	node *state.Node // as last fingerprinted
+	node *state.Node // latest fingerprint
 
-	sharedFault atomic.Value // a string, see sharedProblem
+	floatingIPErr atomic.Value // a string; see floatingIPProblem
 
-	redactor atomic.Pointer[runtime.Runner] // runner, for drivers, which log before it is open
+	redactor atomic.Pointer[runtime.Runner] // same as runner; drivers may log before it is set
 }
 
-// Open opens the drivers, looks at the node and opens the runner. Nothing is started or stopped.
+// Open opens the drivers, fingerprints the node and opens the runner. It does not start or stop any task.
 func Open(ctx context.Context, cfg Config) (*Client, error) {
 	c := &Client{
-		cfg: cfg, agent: cfg.Agent, peers: cfg.Peers, log: cfg.Logger.Named("client"), look: make(chan struct{}, 1),
+		cfg: cfg, agent: cfg.Agent, peers: cfg.Peers, log: cfg.Logger.Named("client"),
+		refingerprint: make(chan struct{}, 1),
 	}
 	if err := c.openDrivers(c.agent.ClusterID); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	c.openCpusets()
-	c.images, c.checkers = openImages(c), newCheckers(c)
+	c.images, c.prober = openImages(c), newProber(c)
 	c.volumes = openVolumes(filepath.Join(cfg.DataDir, "volumes"), cfg.Peers, c.log, c.dockerVolume)
 	c.node = c.fingerprint(ctx)
 	var err error
@@ -111,23 +112,23 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		return nil, errors.Join(err, c.Close())
 	}
 	c.volumes.allocDir = c.runner.AllocDir
-	c.volumes.written = c.runner.WrittenVolumes
+	c.volumes.inUse = c.runner.WrittenVolumes
 	c.volumes.changed = c.LookAgain
 	c.openTable()
-	var given func(api.PodNetwork)
+	var setSubnet func(api.PodNetwork)
 	if cfg.Simulated == nil {
 		c.pods = c.openPods()
 		c.pods.describe(c.node)
-		c.describeShared(c.node)
-		given = c.pods.give
-		c.names = c.openNames()
+		c.describeFloatingIP(c.node)
+		setSubnet = c.pods.setSubnet
+		c.edge = c.openEdge()
 	}
-	var certificates func(uint64)
-	if c.names != nil {
-		certificates = c.names.ordered.hear
+	var setCertIndex func(uint64)
+	if c.edge != nil {
+		setCertIndex = c.edge.acme.setIndex
 	}
 	c.Link = NewLink(cfg.Agent, c.runner, LinkConfig{
-		Given: given, Certificates: certificates, Removed: cfg.Removed,
+		Given: setSubnet, Certificates: setCertIndex, Removed: cfg.Removed,
 		NodeID: cfg.NodeID, Node: c.current, Index: cfg.Index, Generation: cfg.Generation, Epoch: cfg.Epoch,
 		Servers: cfg.Servers, PollServers: cfg.PollServers, Peers: cfg.Peers, Logger: c.log,
 	})
@@ -135,7 +136,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	return c, nil
 }
 
-// Close releases the drivers. Tasks run on.
+// Close releases the drivers. Tasks keep running.
 func (c *Client) Close() error {
 	var errs []error
 	for _, f := range c.closers {
@@ -145,7 +146,7 @@ func (c *Client) Close() error {
 	return errors.Join(errs...)
 }
 
-// Run works for the node until ctx ends. Tasks run on.
+// Run runs the client until ctx is canceled. Tasks keep running after it returns.
 func (c *Client) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return c.runner.Run(ctx) })
@@ -153,95 +154,95 @@ func (c *Client) Run(ctx context.Context) error {
 	g.Go(func() error { return c.table.Run(ctx) })
 	g.Go(func() error { return c.fingerprintLoop(ctx) })
 	g.Go(func() error { return c.volumes.run(ctx) })
-	g.Go(func() error { return c.endCutOff(ctx) })
-	g.Go(func() error { return c.keepHistory(ctx) })
+	g.Go(func() error { return c.disconnectLoop(ctx) })
+	g.Go(func() error { return c.historyLoop(ctx) })
 	if c.pods != nil {
 		g.Go(func() error { return c.pods.run(ctx) })
-		g.Go(func() error { return c.holdShared(ctx) })
+		g.Go(func() error { return c.floatingIPLoop(ctx) })
 	}
 	if c.images != nil {
 		g.Go(func() error { return c.images.run(ctx) })
 	}
-	if c.names != nil {
-		g.Go(func() error { return c.names.run(ctx) })
+	if c.edge != nil {
+		g.Go(func() error { return c.edge.run(ctx) })
 	}
 	return g.Wait()
 }
 
-// fingerprintLoop looks at the node now and then, and registers again when it has changed.
+// fingerprintLoop fingerprints the node periodically and registers it again when the result changes.
 func (c *Client) fingerprintLoop(ctx context.Context) error {
-	for wait := refingerprintEvery; ; {
+	for wait := fingerprintInterval; ; {
 		for _, driver := range c.current().Drivers {
 			if driver.Detected && !driver.Healthy {
-				wait = min(wait, unhealthyDriverEvery)
+				wait = min(wait, unhealthyDriverInterval)
 			}
 		}
-		again := time.NewTimer(wait)
-		wait = refingerprintEvery
+		timer := time.NewTimer(wait)
+		wait = fingerprintInterval
 		select {
 		case <-ctx.Done():
-			again.Stop()
+			timer.Stop()
 			return ctx.Err()
-		case <-again.C:
-		case <-c.look:
-			again.Stop()
+		case <-timer.C:
+		case <-c.refingerprint:
+			timer.Stop()
 		}
 		node := c.fingerprint(ctx)
 		c.mu.Lock()
-		was := c.node
+		prev := c.node
 		c.node = node
 		c.mu.Unlock()
-		if !sameMachine(was, node) {
+		if !sameFingerprint(prev, node) {
 			c.runner.NodeChanged()
 		}
-		if c.knows(node) {
+		if c.isRegisteredAs(node) {
 			continue
 		}
 		if err := c.register(ctx); err != nil {
 			c.log.Warn("cannot report the node's changed resources", "error", err)
-			if c.Health() == nil { // the servers are there, and hear of it in no other way
+			if c.Health() == nil { // the servers are reachable, so nothing else will trigger a registration
 				wait = retryMax
 			}
 		}
 	}
 }
 
-// LookAgain has the node fingerprinted soon: what it says of itself may have changed.
+// LookAgain schedules an immediate fingerprint, because the node's attributes may have changed.
 func (c *Client) LookAgain() {
 	select {
-	case c.look <- struct{}{}:
+	case c.refingerprint <- struct{}{}:
 	default:
 	}
 }
 
-// Encrypt has what allocations send to other nodes encrypted from now on: the cluster has become a secure one.
+// Encrypt enables encryption of pod traffic to other nodes. It is called when the cluster becomes secure.
 func (c *Client) Encrypt() {
 	if c.pods != nil {
-		c.pods.openAgain()
+		c.pods.reopen()
 	}
 }
 
-// offered is what this node has to give.
-func (c *Client) offered() state.NodeResources {
+// capacity returns the resources that this node offers to allocations.
+func (c *Client) capacity() state.NodeResources {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.node.Resources
 }
 
-// promised is what the allocations with running tasks hold of it.
-func (c *Client) promised() state.AllocResources { return c.asked(c.runner.Running()) }
+// allocated returns the resources reserved by allocations that have running tasks.
+func (c *Client) allocated() state.AllocResources { return c.sumResources(c.runner.Running()) }
 
-// Running is how many allocations have running tasks here.
+// Running returns the number of allocations that have running tasks.
 func (c *Client) Running() int { return len(c.runner.Running()) }
 
-// StopAll stops every allocation, for a node that the cluster has removed. It returns how many are still running.
+// StopAll stops every allocation after the node was removed from the cluster. It returns how many are still running.
 func (c *Client) StopAll() int {
 	c.runner.Obey(runtime.Orders{Stop: c.runner.Found()})
 	return c.Running()
 }
 
-// Vacate removes what served this node's tasks, such as containerd, DNS and the pod network, when none is left. It
-// reports whether none is; what a driver has and no allocation explains counts, too.
+// Vacate shuts down the services that support tasks, such as containerd, DNS and the pod network, if no task remains.
+// It reports whether the node is empty. A task that a driver lists counts even if it belongs to no allocation.
 func (c *Client) Vacate(ctx context.Context) (vacant bool, err error) {
 	if !c.runner.Idle() {
 		return false, nil
@@ -254,30 +255,30 @@ func (c *Client) Vacate(ctx context.Context) (vacant bool, err error) {
 	if c.cfg.Simulated != nil {
 		return true, nil
 	}
-	if c.names != nil {
-		err = c.names.Stop()
+	if c.edge != nil {
+		err = c.edge.Stop()
 	}
-	if box, ok := c.drivers["containerd"].(*containerd.Driver); ok && box.Daemon() != nil {
-		err = errors.Join(err, box.Daemon().Stop(ctx))
+	if ctr, ok := c.drivers["containerd"].(*containerd.Driver); ok && ctr.Daemon() != nil {
+		err = errors.Join(err, ctr.Daemon().Stop(ctx))
 	}
 	return true, errors.Join(err, c.removeTraces(ctx))
 }
 
-// Drivers are what runs tasks on this node, by name.
+// Drivers returns the node's task drivers by name.
 func (c *Client) Drivers() map[string]runtime.Driver { return c.drivers }
 
-// Volumes are what operators had this node make.
+// Volumes returns the manager of the volumes that operators have created on this node.
 func (c *Client) Volumes() apiserver.Volumes { return c.volumes }
 
-// dockerVolume is where a container would make a volume of that name.
+// dockerVolume returns the path at which a container would create the named volume.
 func (c *Client) dockerVolume(name string) string {
-	if box, ok := c.drivers["containerd"].(*containerd.Driver); ok {
-		return box.OwnVolume(name)
+	if ctr, ok := c.drivers["containerd"].(*containerd.Driver); ok {
+		return ctr.OwnVolume(name)
 	}
 	return ""
 }
 
-// Images is this node's share in the cluster's images; nil without a driver that keeps some.
+// Images returns the manager of this node's cluster images, or nil if no driver stores images.
 func (c *Client) Images() apiserver.Images {
 	if c.images == nil {
 		return nil

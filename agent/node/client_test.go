@@ -7,7 +7,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-func TestSameMachine(t *testing.T) {
+func TestSameFingerprint(t *testing.T) {
 	base := func() *state.Node {
 		return &state.Node{
 			ID: "a", Attributes: map[string]string{"kernel.name": "linux", "unique.storage.bytesfree": "1"},
@@ -31,18 +31,18 @@ func TestSameMachine(t *testing.T) {
 	} {
 		a, b := base(), base()
 		tc.change(b)
-		if got := sameMachine(a, b); got != tc.same {
+		if got := sameFingerprint(a, b); got != tc.same {
 			t.Errorf("%s: same machine: %v, want %v", tc.name, got, tc.same)
 		}
-		if sameMachine(b, a) != tc.same || a.Attributes["unique.storage.bytesfree"] != "1" {
-			t.Errorf("%s: not symmetric, or the rows were changed", tc.name)
+		if sameFingerprint(b, a) != tc.same || a.Attributes["unique.storage.bytesfree"] != "1" {
+			t.Errorf("%s: the comparison is not symmetric or modified its arguments", tc.name)
 		}
 	}
 }
 
-// TestMayWait: only what nobody has to do anything about waits for more.
-func TestMayWait(t *testing.T) {
-	one := func(status, task string, failed bool) state.AllocReport {
+// TestCanBatch checks that a report is delayed only if it requires no action from the servers.
+func TestCanBatch(t *testing.T) {
+	report := func(status, task string, failed bool) state.AllocReport {
 		return state.AllocReport{Status: status,
 			Tasks: map[string]state.TaskState{"a": {State: state.TaskRunning}, "b": {State: task, Failed: failed}}}
 	}
@@ -51,16 +51,16 @@ func TestMayWait(t *testing.T) {
 		want bool
 	}{
 		{want: true},
-		{[]state.AllocReport{one(state.ClientRunning, state.TaskRunning, false),
-			one(state.ClientPending, state.TaskPending, false)}, true},
-		{[]state.AllocReport{one(state.ClientRunning, state.TaskRunning, false),
-			one(state.ClientComplete, state.TaskDead, false)}, false},
-		{[]state.AllocReport{one(state.ClientFailed, state.TaskDead, true)}, false},
-		{[]state.AllocReport{one(state.ClientRunning, state.TaskDead, false)}, false},
-		{[]state.AllocReport{one(state.ClientRunning, state.TaskRunning, true)}, false},
+		{[]state.AllocReport{report(state.ClientRunning, state.TaskRunning, false),
+			report(state.ClientPending, state.TaskPending, false)}, true},
+		{[]state.AllocReport{report(state.ClientRunning, state.TaskRunning, false),
+			report(state.ClientComplete, state.TaskDead, false)}, false},
+		{[]state.AllocReport{report(state.ClientFailed, state.TaskDead, true)}, false},
+		{[]state.AllocReport{report(state.ClientRunning, state.TaskDead, false)}, false},
+		{[]state.AllocReport{report(state.ClientRunning, state.TaskRunning, true)}, false},
 		{make([]state.AllocReport, runtime.MaxReport), false},
 	} {
-		if got := mayWait(c.news); got != c.want {
+		if got := canBatch(c.news); got != c.want {
 			t.Errorf("%+v: %t", c.news, got)
 		}
 	}

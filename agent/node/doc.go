@@ -1,9 +1,10 @@
-// Package node is the client's part of an agent: it registers the machine, polls the servers for what its allocations
-// are to do, has the runtime do it, and reports what came of it. It serves what users ask of a single allocation
-// (alloc_*.go), and keeps the machine's share of the cluster's images.
+// Package node implements the worker side of an agent. It registers the node, polls the servers for its allocations,
+// runs them with package runtime, and reports their status. It also serves requests for individual allocations
+// (alloc_*.go) and stores the node's share of the cluster's images.
 //
-// Only the newest word of its own cluster ends an allocation: a lost server, an old answer or an empty one never does.
+// An allocation is stopped only on the newest response from the node's own cluster. An unreachable server, a stale
+// response or an empty response never stops an allocation.
 //
-// Open looks at the machine and opens its drivers, Run works until its context ends, Close lets go of the drivers;
-// tasks run on. All other methods may be called from any goroutine.
+// Open fingerprints the node and opens its drivers, Run runs until its context is canceled, and Close releases the
+// drivers while tasks keep running. All other methods are safe for concurrent use.
 package node

@@ -25,32 +25,34 @@ import (
 
 const (
 	resolvConf = "/etc/resolv.conf"
-	// accessLog is in the data directory.
+	// AccessLog is the path of the ingress access log, relative to the data directory.
 	accessLog = "edge/access.log"
-	// namesWithin is how long a container waits at most for its resolver to be there.
-	namesWithin = 30 * time.Second
-	// portsWithin is how long one waits at most for a port that the edge has: as long as a hung one is noticed.
-	portsWithin = edge.ResponseLimit + 15*time.Second
+	// resolverTimeout limits how long a starting allocation waits for the DNS resolver.
+	resolverTimeout = 30 * time.Second
+	// portReleaseTimeout limits how long an allocation waits for the edge process to release a port. It is long enough
+	// to detect a hung process.
+	portReleaseTimeout = edge.ResponseLimit + 15*time.Second
 )
 
-// names are what this node's containers find services by: a process that answers from what the pods know.
-type names struct {
+// Edge manages the edge process, which serves DNS and ingress. It keeps the process supplied with the service table,
+// the node's allocations and TLS certificates.
+type edgeManager struct {
 	*edge.Process
-	pods    *pods
-	log     hclog.Logger
-	certs   *certificates
-	ordered *ordered
-	trust   func() []netip.Prefix // load balancers, as configured now
-	heard   func() time.Time      // when a server last said which services there are
+	pods           *pods
+	log            hclog.Logger
+	certs          *fileCerts
+	acme           *acmeCerts
+	trustedProxies func() []netip.Prefix // returns the currently trusted proxies
+	lastSync       func() time.Time      // returns when a server last confirmed the service table
 
-	maxConns int // of one client of the ingress
+	maxConns int // per ingress client
 
 	mu    sync.Mutex
-	freed map[string]bool // allocations that need their ports no more
+	freed map[string]bool // IDs of allocations that no longer need their ports
 }
 
-// openNames describes the process; nil where nobody would ask, because no container runs here.
-func (c *Client) openNames() *names {
+// openEdge prepares the edge process without starting it. It returns nil if this node cannot run containers.
+func (c *Client) openEdge() *edgeManager {
 	if _, ok := c.drivers["containerd"]; !ok || c.pods == nil {
 		return nil
 	}
@@ -62,49 +64,49 @@ func (c *Client) openNames() *names {
 		Addr: netip.AddrPortFrom(netip.MustParseAddr(state.ResolverAddr), 53), Changed: c.LookAgain,
 	}
 	if ip, err := netip.ParseAddr(c.cfg.HostIP); err == nil && ip.IsLoopback() {
-		cfg.Web = ip // others cannot reach the rest of this agent either
+		cfg.Web = ip // the rest of the agent listens only on loopback too
 	}
 	files := func() []config.Certificate { return c.agent.Config().Ingress.Certificates }
-	n := &names{pods: c.pods, log: log, Process: edge.New(cfg), freed: map[string]bool{},
-		certs: &certificates{log: log, files: files}, heard: c.table.Heard,
-		maxConns: c.cfg.Limits.IngressMaxConnsPerClient,
-		trust:    func() []netip.Prefix { return c.agent.Config().Ingress.Trusted() }}
-	n.certs.look()
-	n.ordered = openOrdered(filepath.Join(c.cfg.DataDir, "client", "certificates.json"), c.peers, log)
-	c.pods.follow(n.tell)
+	n := &edgeManager{pods: c.pods, log: log, Process: edge.New(cfg), freed: map[string]bool{},
+		certs: &fileCerts{log: log, files: files}, lastSync: c.table.Heard,
+		maxConns:       c.cfg.Limits.IngressMaxConnsPerClient,
+		trustedProxies: func() []netip.Prefix { return c.agent.Config().Ingress.Trusted() }}
+	n.certs.reload()
+	n.acme = openACMECerts(filepath.Join(c.cfg.DataDir, "client", "certificates.json"), c.peers, log)
+	c.pods.subscribe(n.update)
 	return n
 }
 
-// run keeps the edge running, and tells it of certificates and load balancers that change.
-func (n *names) run(ctx context.Context) error {
+// Run keeps the edge process running and passes it changes to certificates and trusted proxies.
+func (e *edgeManager) run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return n.Run(ctx) })
-	g.Go(func() error { return n.ordered.run(ctx, n.refresh) })
+	g.Go(func() error { return e.Run(ctx) })
+	g.Go(func() error { return e.acme.run(ctx, e.refresh) })
 	g.Go(func() error {
-		for was := n.trust(); ; {
-			if err := pause.For(ctx, certsEvery); err != nil {
+		for prev := e.trustedProxies(); ; {
+			if err := pause.For(ctx, certPollInterval); err != nil {
 				return err
 			}
-			now := n.trust()
-			if n.certs.look() || !slices.Equal(was, now) {
-				n.refresh()
+			current := e.trustedProxies()
+			if e.certs.reload() || !slices.Equal(prev, current) {
+				e.refresh()
 			}
-			was = now
+			prev = current
 		}
 	})
 	return g.Wait()
 }
 
-// tell adds to what the pods know what else the edge has to.
-func (n *names) tell(v edge.View) {
-	v.Certs, v.Trust, v.Old = n.certs.pairs(), n.trust(), n.heard().IsZero()
-	v.Ordered = n.ordered.now.Load()
-	v.MaxConnsPerClient = n.maxConns
-	n.mu.Lock()
-	defer n.mu.Unlock()
+// update adds certificates, ingress settings and ports in use to v and sends it to the edge process.
+func (e *edgeManager) update(v edge.View) {
+	v.Certs, v.Trust, v.Old = e.certs.pairs(), e.trustedProxies(), e.lastSync().IsZero()
+	v.Ordered = e.acme.current.Load()
+	v.MaxConnsPerClient = e.maxConns
+	e.mu.Lock()
+	defer e.mu.Unlock()
 	freed := map[string]bool{}
-	for _, a := range n.pods.runner.Assigned() {
-		if n.freed[a.ID] {
+	for _, a := range e.pods.runner.Assigned() {
+		if e.freed[a.ID] {
 			freed[a.ID] = true
 			continue
 		}
@@ -112,120 +114,122 @@ func (n *names) tell(v edge.View) {
 			v.Taken = append(v.Taken, p.HostPort)
 		}
 	}
-	n.freed = freed
-	n.Tell(v)
+	e.freed = freed
+	e.Tell(v)
 }
 
-// refresh has names mean what the pods know now.
-func (n *names) refresh() {
-	n.pods.mu.Lock()
-	defer n.pods.mu.Unlock()
-	if n.pods.table != nil {
-		n.tell(n.pods.view())
+// refresh sends the current view to the edge process.
+func (e *edgeManager) refresh() {
+	e.pods.mu.Lock()
+	defer e.pods.mu.Unlock()
+	if e.pods.table != nil {
+		e.update(e.pods.view())
 	}
 }
 
-// follow has somebody told what this node knows of names, from the first table on.
-func (p *pods) follow(tell func(edge.View)) {
+// subscribe registers a function that is called whenever the view changes, once a service table is available.
+func (p *pods) subscribe(onView func(edge.View)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.tellNames = tell
-	p.renamed()
+	p.onView = onView
+	p.notifyView()
 }
 
-// renamed tells of a table or a network that has changed. p.mu is held.
-func (p *pods) renamed() {
-	if p.tellNames != nil && p.table != nil {
-		p.tellNames(p.view())
+// notifyView calls the subscriber after the table or the network has changed. The caller must hold p.mu.
+func (p *pods) notifyView() {
+	if p.onView != nil && p.table != nil {
+		p.onView(p.view())
 	}
 }
 
-// view is what this node knows of names. p.mu is held.
+// view returns the service table and local allocations for the edge process. The caller must hold p.mu.
 func (p *pods) view() edge.View {
 	v := edge.View{Table: p.table, Direct: p.net == nil, Pods: map[netip.Addr]string{}, Jobs: map[netip.Addr]string{}}
 	for _, a := range p.runner.Assigned() {
-		if a.Slot > 0 && p.part.Node > 0 {
-			addr := state.PodAddr(p.part.Range, p.part.Node, int(a.Slot))
+		if a.Slot > 0 && p.subnet.Node > 0 {
+			addr := state.PodAddr(p.subnet.Range, p.subnet.Node, int(a.Slot))
 			v.Pods[addr], v.Jobs[addr] = a.Namespace, a.JobID
 		}
 	}
 	return v
 }
 
-// steps have somebody answer before a container asks, and know who it is. They also give the allocation its ports, at
-// which the edge may answer requests.
-func (n *names) steps(in runtime.StepInput) []runtime.Step {
-	free := func(needed bool) {
-		n.mu.Lock()
-		n.freed[in.Alloc.ID] = !needed
-		n.mu.Unlock()
-		n.refresh()
+// Steps returns the setup steps that an allocation requires of the edge process. The first waits until the DNS resolver
+// is running and knows the allocation. The second waits until ingress has released the allocation's ports.
+func (e *edgeManager) steps(in runtime.StepInput) []runtime.Step {
+	setPortsNeeded := func(needed bool) {
+		e.mu.Lock()
+		e.freed[in.Alloc.ID] = !needed
+		e.mu.Unlock()
+		e.refresh()
 	}
 	return []runtime.Step{{
 		Name: "names",
 		Ensure: func(ctx context.Context) error {
-			free(true)
-			wait, cancel := context.WithTimeout(ctx, namesWithin)
+			setPortsNeeded(true)
+			wait, cancel := context.WithTimeout(ctx, resolverTimeout)
 			defer cancel()
-			_ = n.Await(wait) // whom nobody answers has the node's own resolvers
+			_ = e.Await(wait) // on timeout, the task uses the node's resolvers
 			return ctx.Err()
 		},
 	}, {
 		Name: "ports",
 		Ensure: func(ctx context.Context) error {
-			wait, cancel := context.WithTimeout(ctx, portsWithin)
+			wait, cancel := context.WithTimeout(ctx, portReleaseTimeout)
 			defer cancel()
 			for _, p := range in.Alloc.Ports {
-				if err := n.Free(wait, p.HostPort); err != nil {
+				if err := e.Free(wait, p.HostPort); err != nil {
 					return errors.Join(ctx.Err(),
-						fmt.Errorf("free port %d: drover edge still answers requests there", p.HostPort))
+						fmt.Errorf("free port %d: the ingress proxy (drover edge) is still listening on it",
+							p.HostPort))
 				}
 			}
 			return nil
 		},
 		Remove: func(context.Context) error {
-			free(false)
+			setPortsNeeded(false)
 			return nil
 		},
 	}}
 }
 
-// complete has a task find services by their names. Programs of raw_exec are there to work on the node itself: they see
-// its own file.
-func (n *names) complete(in runtime.StepInput, spec *runtime.TaskSpec) {
+// Complete points a task at the cluster's DNS resolver. raw_exec tasks are meant to operate on the node itself, so they
+// keep the node's resolv.conf.
+func (e *edgeManager) complete(in runtime.StepInput, spec *runtime.TaskSpec) {
 	t := in.Group.Task(spec.ID.Task)
-	given := len(in.Group.Networks) > 0 && in.Group.Networks[0].DNS != nil // which containers get: see pods.complete
-	if !n.Answers() || t.Driver == "raw_exec" || given && state.DriverOf(t) != "containerd" {
+	customDNS := len(in.Group.Networks) > 0 && in.Group.Networks[0].DNS != nil // for containers, see Pods.Complete
+	if !e.Answers() || t.Driver == "raw_exec" || customDNS && state.DriverOf(t) != "containerd" {
 		return
 	}
-	own, err := os.ReadFile(resolvConf)
+	hostConf, err := os.ReadFile(resolvConf)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		n.log.Warn("cannot read this node's resolv.conf; containers get none of its domains and options", "error", err)
+		e.log.Warn("cannot read the node's resolv.conf; containers will not inherit its search domains and options",
+			"error", err)
 	}
-	spec.ResolvConf = edge.ResolvConf(string(own), in.Alloc.Namespace)
+	spec.ResolvConf = edge.ResolvConf(string(hostConf), in.Alloc.Namespace)
 }
 
-// AccessLog opens what notes the requests from outside that this node has answered.
+// AccessLog opens the node's ingress access log.
 func (c *Client) AccessLog() (*os.File, error) {
 	return os.Open(filepath.Join(c.cfg.DataDir, accessLog))
 }
 
-// hasNames reports whether containers find services by their names here.
-func (c *Client) hasNames() bool { return c.names != nil && c.clusterLevel() >= 3 }
+// hasDNS reports whether this node provides DNS service discovery to its tasks.
+func (c *Client) hasDNS() bool { return c.edge != nil && c.clusterLevel() >= 3 }
 
-// NamesProblem says why names of services, or others, do not resolve on this node; "" where they do, or nobody asks.
+// NamesProblem returns why DNS resolution fails on this node, or "" if it works or is not needed.
 func (c *Client) NamesProblem() string {
-	if c.names == nil {
+	if c.edge == nil {
 		return ""
 	}
-	return c.names.Problem()
+	return c.edge.Problem()
 }
 
-// IngressProblem says why requests from outside are not answered on this node, or not all; "" where they are, or there
-// is no route for any.
+// IngressProblem returns why this node cannot serve some or all ingress traffic, or "" if it can or there are no
+// routes.
 func (c *Client) IngressProblem() string {
-	if c.names == nil {
-		return c.sharedProblem()
+	if c.edge == nil {
+		return c.floatingIPProblem()
 	}
-	return cmp.Or(c.sharedProblem(), c.names.WebProblem(), c.names.certs.problem())
+	return cmp.Or(c.floatingIPProblem(), c.edge.WebProblem(), c.edge.certs.problem())
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/drover-io/drover/agent/config"
 )
 
-// hostNetworks are this node's addresses in the networks that its configuration names. The network "loopback" exists
-// unless the configuration defines it otherwise.
+// hostNetworks returns this node's address in each configured host network. The network "loopback" is added unless the
+// configuration defines it.
 func (c *Client) hostNetworks() map[string]string {
 	const loopback = "loopback"
 	found := c.configuredNetworks()
@@ -28,36 +28,37 @@ func (c *Client) configuredNetworks() map[string]string {
 	}
 	links, err := net.Interfaces()
 	if err != nil {
-		c.log.Warn("cannot find this machine's addresses; no ports can be opened on its other networks", "error", err)
+		c.log.Warn("cannot list network interfaces; host networks are unavailable", "error", err)
 		return nil
 	}
-	has := map[string][]netip.Addr{}
+	ifaceAddrs := map[string][]netip.Addr{}
 	for _, l := range links {
-		addrs, _ := l.Addrs() // a link that is just going away
+		addrs, _ := l.Addrs() // fails if the interface is being removed
 		for _, a := range addrs {
-			if own, err := netip.ParsePrefix(a.String()); err == nil && own.Addr() != c.shared() {
-				has[l.Name] = append(has[l.Name], own.Addr())
+			if prefix, err := netip.ParsePrefix(a.String()); err == nil && prefix.Addr() != c.floatingIP() {
+				ifaceAddrs[l.Name] = append(ifaceAddrs[l.Name], prefix.Addr())
 			}
 		}
 	}
-	return addressesIn(c.cfg.Client.HostNetworks, has)
+	return addressesIn(c.cfg.Client.HostNetworks, ifaceAddrs)
 }
 
-// addressesIn are the lowest IPv4 addresses that fit networks, by their names. has are the addresses of each interface.
-func addressesIn(networks map[string]config.HostNetwork, has map[string][]netip.Addr) map[string]string {
+// addressesIn returns the lowest matching IPv4 address for each network, by network name. ifaceAddrs maps interface
+// names to their addresses.
+func addressesIn(networks map[string]config.HostNetwork, ifaceAddrs map[string][]netip.Addr) map[string]string {
 	out := map[string]string{}
 	for name, n := range networks {
-		var fit []netip.Addr
-		within, _ := netip.ParsePrefix(n.CIDR) // Validate has read it
-		for link, addrs := range has {
+		var matches []netip.Addr
+		cidr, _ := netip.ParsePrefix(n.CIDR) // checked by Validate
+		for link, addrs := range ifaceAddrs {
 			for _, a := range addrs {
-				if a.Is4() && (n.Interface == "" || n.Interface == link) && (n.CIDR == "" || within.Contains(a)) {
-					fit = append(fit, a)
+				if a.Is4() && (n.Interface == "" || n.Interface == link) && (n.CIDR == "" || cidr.Contains(a)) {
+					matches = append(matches, a)
 				}
 			}
 		}
-		if len(fit) > 0 {
-			out[name] = slices.MinFunc(fit, netip.Addr.Compare).String()
+		if len(matches) > 0 {
+			out[name] = slices.MinFunc(matches, netip.Addr.Compare).String()
 		}
 	}
 	return out

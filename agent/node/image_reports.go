@@ -10,8 +10,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// announce brings back images that the cluster has forgotten.
-func (k *images) announce(ctx context.Context, held []state.Image, digests []string) error {
+// reannounce registers local images that are missing from the cluster's state.
+func (k *images) reannounce(ctx context.Context, held []state.Image, digests []string) error {
 	k.mu.Lock()
 	imports := k.imports
 	k.mu.Unlock()
@@ -22,17 +22,17 @@ func (k *images) announce(ctx context.Context, held []state.Image, digests []str
 		if !slices.Contains(digests, held[i].Digest) {
 			continue
 		}
-		if _, err := k.tell(ctx, &held[i], true, api.NewRequestID()); err != nil {
-			k.end(held[i].Digest, imageRest)
-			k.log.Warn("cannot tell the servers of an image that they have forgotten", "digest", held[i].Digest,
+		if _, err := k.announceImage(ctx, &held[i], true, api.NewRequestID()); err != nil {
+			k.markDone(held[i].Digest, failureCooldown)
+			k.log.Warn("cannot register an image that is missing from the cluster's state", "digest", held[i].Digest,
 				"error", err)
 		}
 	}
 	return nil
 }
 
-// tell has the leader store an image that is here.
-func (k *images) tell(
+// announce asks the leader to register an image that this node holds.
+func (k *images) announceImage(
 	ctx context.Context, img *state.Image, restored bool, requestID string,
 ) (index uint64, err error) {
 	req := &api.ImageAnnounceRequest{NodeID: k.cfg.NodeID, ClusterID: k.agent.ClusterID(), RequestID: requestID,
@@ -49,8 +49,8 @@ func (k *images) tell(
 	return index, err
 }
 
-// report says which images are here: now, and not when orders were asked for. An image that was imported meanwhile
-// would be taken for lost, and fetched once more than it was asked for.
+// report sends the servers the list of local images. It lists them again instead of reusing the list from the poll,
+// because an image imported in between would be considered lost and get one replica too many.
 func (k *images) report(ctx context.Context) error {
 	held, err := k.store.HeldImages(ctx)
 	if err != nil {
@@ -65,7 +65,7 @@ func (k *images) report(ctx context.Context) error {
 	return k.peers.Each(ctx, func(ctx context.Context, peer *api.Client) error {
 		resp, err := peer.HoldImages(ctx, req)
 		if err == nil {
-			k.saw(resp.Index)
+			k.observeIndex(resp.Index)
 		}
 		return err
 	})

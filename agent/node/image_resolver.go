@@ -13,39 +13,40 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// resolveTimeout bounds the question what tags mean: a registry that is away must not hold up a job.
+// resolveTimeout limits tag resolution, so that an unreachable registry does not block job submission.
 const resolveTimeout = 5 * time.Second
 
-// ImageResolver finds out what the tags of images mean.
+// ImageResolver resolves image tags to digests.
 type ImageResolver struct {
 	Peers   *peers.Peers
-	Drivers map[string]runtime.Driver // nil where nothing runs: then only the cluster's own images are known
+	Drivers map[string]runtime.Driver // nil if the agent runs no tasks; then only imported images resolve
 }
 
-// Resolve says what tags mean now: by the cluster's word for imported images, by their registries' for the others.
-func (r ImageResolver) Resolve(ctx context.Context, questions []api.ImageQuestion) []api.ImageAnswer {
+// Resolve returns the current digest of each tag. Imported images are looked up in the cluster, and all others in their
+// registries.
+func (r ImageResolver) Resolve(ctx context.Context, queries []api.ImageQuestion) []api.ImageAnswer {
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
-	answers := make([]api.ImageAnswer, len(questions))
+	results := make([]api.ImageAnswer, len(queries))
 	var g errgroup.Group
 	g.SetLimit(8)
-	for i, q := range questions {
+	for i, q := range queries {
 		g.Go(func() error {
 			err := panics.FromContext(ctx).Do(panics.API, func() error {
-				answers[i] = r.one(ctx, q)
+				results[i] = r.resolveImage(ctx, q)
 				return nil
 			})
 			if err != nil {
-				answers[i] = api.ImageAnswer{Image: q.Image, Error: err.Error()}
+				results[i] = api.ImageAnswer{Image: q.Image, Error: err.Error()}
 			}
 			return nil
 		})
 	}
-	_ = g.Wait() // each answer has its own error
-	return answers
+	_ = g.Wait() // errors are reported per image
+	return results
 }
 
-func (r ImageResolver) one(ctx context.Context, q api.ImageQuestion) api.ImageAnswer {
+func (r ImageResolver) resolveImage(ctx context.Context, q api.ImageQuestion) api.ImageAnswer {
 	out := api.ImageAnswer{Image: q.Image}
 	var view *api.ImageView
 	err := r.Peers.Each(ctx, func(ctx context.Context, peer *api.Client) error {
@@ -61,7 +62,7 @@ func (r ImageResolver) one(ctx context.Context, q api.ImageQuestion) api.ImageAn
 		out.Error = err.Error()
 		return out
 	}
-	out.Error = "this agent has no driver that could ask its registry"
+	out.Error = "this agent has no driver that can query the image's registry"
 	for _, d := range r.Drivers {
 		resolver, ok := d.(runtime.ImageResolver)
 		if !ok {

@@ -21,12 +21,12 @@ import (
 )
 
 const (
-	// imageLevel is the cluster's level from which on it can store images.
-	imageLevel = 2
-	// imageRest is how long an image that could not be fetched, or announced, is left alone.
-	imageRest = time.Minute
-	// imageFetches is how many images a node fetches at a time beside those that its tasks wait for.
-	imageFetches = 2
+	// minLevel is the feature level that the cluster requires to store images.
+	minLevel = 2
+	// failureCooldown is how long to wait before retrying an image that could not be fetched or announced.
+	failureCooldown = time.Minute
+	// maxFetches limits concurrent background fetches. Fetches that tasks are waiting for do not count.
+	maxFetches = 2
 )
 
 var (
@@ -34,32 +34,33 @@ var (
 	_ runtime.ImageSource = (*images)(nil)
 )
 
-// images is a node's share in the cluster's images: it takes in archives, tells the servers what is here, does what
-// they say about it, and gives the drivers a way to the other machines.
+// Manager manages a node's share of the cluster's images. It imports archives, reports local images to the servers,
+// fetches and deletes images as they instruct, and lets the driver read images from other nodes.
 type images struct {
-	cfg    Config
-	agent  Agent
-	peers  *peers.Peers
-	client *Client
-	log    hclog.Logger
-	store  runtime.ImageStore
-	kick   chan struct{} // capacity 1: what is here has changed
+	cfg     Config
+	agent   Agent
+	peers   *peers.Peers
+	client  *Client
+	log     hclog.Logger
+	store   runtime.ImageStore
+	changed chan struct{} // signals that the set of local images has changed
 
 	mu sync.Mutex
-	// digest → until when the servers need not order it again; zero while it is being fetched
+	// busy maps a digest to the time until which the servers should not order it again. The time is zero while the
+	// image is being fetched.
 	busy  map[string]time.Time
-	index uint64 // newest state that was acted upon
+	index uint64 // index of the newest state applied
 
-	imports int // under way
+	imports int // number of imports in progress
 }
 
-// openImages finds the driver that keeps images; nil when none does.
+// openImages returns a manager for the driver that stores images, or nil if there is no such driver.
 func openImages(c *Client) *images {
 	for _, d := range c.drivers {
 		if store, ok := d.(runtime.ImageStore); ok {
 			k := &images{
 				cfg: c.cfg, agent: c.agent, peers: c.peers, client: c, log: c.cfg.Logger.Named("images"), store: store,
-				kick: make(chan struct{}, 1), busy: map[string]time.Time{},
+				changed: make(chan struct{}, 1), busy: map[string]time.Time{},
 			}
 			store.UseImages(k)
 			return k
@@ -68,21 +69,21 @@ func openImages(c *Client) *images {
 	return nil
 }
 
-// run keeps what is here, and what the servers believe is here, the same until ctx ends.
+// Run reconciles the local images with the cluster's state until ctx is canceled.
 func (k *images) run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
 		var fetches errgroup.Group
-		fetches.SetLimit(imageFetches)
-		defer func() { _ = fetches.Wait() }() // they end with ctx, and say themselves what is wrong
+		fetches.SetLimit(maxFetches)
+		defer func() { _ = fetches.Wait() }() // fetches stop with ctx and log their own errors
 		wait := retryMin
 		for ctx.Err() == nil {
-			err := k.round(ctx, &fetches)
+			err := k.reconcile(ctx, &fetches)
 			if err == nil {
 				wait = retryMin
 				continue
 			}
-			k.log.Debug("no orders about images", "error", err, "retry_in", wait)
+			k.log.Debug("image poll failed", "error", err, "retry_in", wait)
 			if pause.For(ctx, wait) != nil {
 				break
 			}
@@ -93,8 +94,8 @@ func (k *images) run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// round asks once what is to do, and does it.
-func (k *images) round(ctx context.Context, fetches *errgroup.Group) error {
+// reconcile polls the servers once and carries out their instructions.
+func (k *images) reconcile(ctx context.Context, fetches *errgroup.Group) error {
 	held, err := k.store.HeldImages(ctx)
 	if err != nil {
 		return err
@@ -103,7 +104,8 @@ func (k *images) round(ctx context.Context, fetches *errgroup.Group) error {
 	if err != nil || resp == nil {
 		return err
 	}
-	k.log.Debug("orders about images", "held", len(held), "report", resp.Report, "announce", len(resp.Announce), "drop",
+	k.log.Debug("received image instructions", "held", len(held), "report", resp.Report, "announce", len(resp.Announce),
+		"drop",
 		len(resp.Drop), "fetch", len(resp.Fetch))
 	for _, dgst := range resp.Drop {
 		k.log.Info("image was removed from the cluster", "digest", dgst)
@@ -111,14 +113,14 @@ func (k *images) round(ctx context.Context, fetches *errgroup.Group) error {
 			return err
 		}
 	}
-	if err := k.announce(ctx, held, resp.Announce); err != nil {
+	if err := k.reannounce(ctx, held, resp.Announce); err != nil {
 		return err
 	}
 	for _, order := range resp.Fetch {
-		k.begin(order.Image.Digest)
+		k.markBusy(order.Image.Digest)
 		started := fetches.TryGo(func() error { k.fetch(ctx, order); return nil })
 		if !started {
-			k.end(order.Image.Digest, retryMax)
+			k.markDone(order.Image.Digest, retryMax)
 		}
 	}
 	if resp.Report && len(resp.Drop) == 0 {
@@ -127,7 +129,7 @@ func (k *images) round(ctx context.Context, fetches *errgroup.Group) error {
 	return nil
 }
 
-// poll names what is here and waits for orders. It returns nil when something has changed here meanwhile.
+// poll sends the list of local images and waits for instructions. It returns nil if the local images change first.
 func (k *images) poll(ctx context.Context, held []state.Image) (*api.ImagePollResponse, error) {
 	req := &api.ImagePollRequest{NodeID: k.cfg.NodeID, ClusterID: k.agent.ClusterID(), Wait: api.MaxPollWait}
 	for i := range held {
@@ -143,48 +145,49 @@ func (k *images) poll(ctx context.Context, held []state.Image) (*api.ImagePollRe
 		req.Busy = append(req.Busy, dgst)
 	}
 	if len(req.Busy) > 0 {
-		req.Wait = retryMax // it is asked again soon whether they are still wanted
+		req.Wait = retryMax // poll again soon to learn whether the busy images are still needed
 	}
 	k.mu.Unlock()
 	if req.ClusterID == "" {
 		return nil, errors.New("this node has not joined a cluster yet")
 	}
-	asked, cancel := context.WithTimeout(ctx, req.Wait+10*time.Second)
+	pollCtx, cancel := context.WithTimeout(ctx, req.Wait+10*time.Second)
 	defer cancel()
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
 	wg.Go(func() {
 		select {
-		case <-k.kick:
+		case <-k.changed:
 			cancel()
-		case <-asked.Done():
+		case <-pollCtx.Done():
 		}
 	})
 	var resp *api.ImagePollResponse
-	err := k.peers.EachWithin(asked, req.Wait+minLeasePeriod, func(ctx context.Context, peer *api.Client) error {
+	err := k.peers.EachWithin(pollCtx, req.Wait+minLeasePeriod, func(ctx context.Context, peer *api.Client) error {
 		var err error
 		resp, err = peer.ImageOrders(ctx, req, true)
 		return err
 	})
 	switch {
-	case err != nil && asked.Err() != nil && ctx.Err() == nil:
+	case err != nil && pollCtx.Err() != nil && ctx.Err() == nil:
 		return nil, nil
 	case errors.Is(err, api.ErrBehind):
-		k.saw(0) // the servers may have begun anew from a backup
+		k.observeIndex(0) // the servers may have been restored from a snapshot
 		return nil, err
 	case err != nil:
 		return nil, err
 	case resp.ClusterID != req.ClusterID:
-		return nil, fmt.Errorf("a server of cluster %s answered; this node belongs to cluster %s", resp.ClusterID,
+		return nil, fmt.Errorf("received a response from cluster %s, but this node belongs to cluster %s",
+			resp.ClusterID,
 			req.ClusterID)
 	}
-	k.saw(resp.Index)
+	k.observeIndex(resp.Index)
 	return resp, nil
 }
 
-// saw remembers the newest state seen; 0 forgets it.
-func (k *images) saw(index uint64) {
+// observeIndex records the newest index seen. An index of 0 resets it.
+func (k *images) observeIndex(index uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if index == 0 || index > k.index {
@@ -192,25 +195,25 @@ func (k *images) saw(index uint64) {
 	}
 }
 
-// begin and end note what is being done with an image.
-func (k *images) begin(dgst string) {
+// markBusy records that an image is being fetched.
+func (k *images) markBusy(dgst string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.busy[dgst] = time.Time{}
 }
 
-func (k *images) end(dgst string, rest time.Duration) {
+func (k *images) markDone(dgst string, cooldown time.Duration) {
 	k.mu.Lock()
-	k.busy[dgst] = time.Now().Add(rest)
-	if rest == 0 {
+	k.busy[dgst] = time.Now().Add(cooldown)
+	if cooldown == 0 {
 		delete(k.busy, dgst)
 	}
 	k.mu.Unlock()
 	k.wake()
 }
 
-// importing counts the imports that are under way.
-func (k *images) importing(n int) {
+// addImports adjusts the number of imports in progress.
+func (k *images) addImports(n int) {
 	k.mu.Lock()
 	k.imports += n
 	k.mu.Unlock()
@@ -219,23 +222,23 @@ func (k *images) importing(n int) {
 
 func (k *images) wake() {
 	select {
-	case k.kick <- struct{}{}:
+	case k.changed <- struct{}{}:
 	default:
 	}
 }
 
-// fetch fetches an image of which the cluster has too few copies.
+// fetch fetches an under-replicated image.
 func (k *images) fetch(ctx context.Context, order api.ImageOrder) {
-	k.log.Debug("fetching an image that too few nodes hold", "digest", order.Image.Digest)
+	k.log.Debug("fetching under-replicated image", "digest", order.Image.Digest)
 	err := k.store.FetchImage(ctx, clusterImage(order.Image, order.Holders))
-	rest := time.Duration(0)
+	cooldown := time.Duration(0)
 	if err != nil && ctx.Err() == nil {
-		if !k.has(ctx, order.Image.Digest) { // one that is made for other nodes is kept for them
-			k.log.Warn("cannot fetch an image that too few nodes hold", "digest", order.Image.Digest, "error", err)
-			rest = imageRest
+		if !k.has(ctx, order.Image.Digest) { // an image for another platform is stored despite the error
+			k.log.Warn("cannot fetch under-replicated image", "digest", order.Image.Digest, "error", err)
+			cooldown = failureCooldown
 		}
 	}
-	k.end(order.Image.Digest, rest)
+	k.markDone(order.Image.Digest, cooldown)
 }
 
 func (k *images) has(ctx context.Context, dgst string) bool {
@@ -243,21 +246,21 @@ func (k *images) has(ctx context.Context, dgst string) bool {
 	return err == nil && slices.ContainsFunc(held, func(img state.Image) bool { return img.Digest == dgst })
 }
 
-// CanImport reports whether this node's driver is well.
+// CanImport reports whether the driver that stores images is healthy.
 func (k *images) CanImport() bool {
 	node := k.client.current()
 	return node != nil && api.KeepsImages(node)
 }
 
-// Import reads an archive, keeps the images in it and tells the cluster.
+// Import stores the images in an archive and registers them with the cluster.
 func (k *images) Import(
 	ctx context.Context, req *api.ImageImportRequest, archive io.Reader,
 ) (*api.ImageImportResponse, error) {
-	if err := k.ready(ctx); err != nil {
+	if err := k.waitForLevel(ctx); err != nil {
 		return nil, err
 	}
-	k.importing(1) // what is here and not known to the cluster yet is no image that it has forgotten
-	defer k.importing(-1)
+	k.addImports(1) // keeps reannounce from mistaking the new images for lost ones
+	defer k.addImports(-1)
 	found, err := k.store.ImportImage(ctx, archive, req.Name)
 	switch {
 	case errors.Is(err, runtime.ErrBadImage):
@@ -273,13 +276,14 @@ func (k *images) Import(
 	for i := range found {
 		img := &found[i]
 		img.Source, img.Copies = req.Source, req.Copies
-		if out.Index, err = k.tell(ctx, img, false, api.NewRequestID()); err != nil {
-			return nil, fmt.Errorf("image %s is on node %s, but the cluster could not be told yet: %w", img.Names[0],
+		if out.Index, err = k.announceImage(ctx, img, false, api.NewRequestID()); err != nil {
+			return nil, fmt.Errorf("image %s is stored on node %s but is not registered with the cluster yet: %w",
+				img.Names[0],
 				k.cfg.Name, err)
 		}
-		k.saw(out.Index)
+		k.observeIndex(out.Index)
 		if err := k.store.NoteImage(ctx, *img); err != nil {
-			k.log.Warn("cannot note what an image is; should the cluster forget it, it comes back without its source",
+			k.log.Warn("cannot store image metadata; the image's source will be lost if it has to be registered again",
 				"digest", img.Digest, "error", err)
 		}
 		k.log.Info("image imported", "names", img.Names, "digest", img.Digest, "bytes", img.Size, "source", img.Source)
@@ -289,16 +293,17 @@ func (k *images) Import(
 	return out, nil
 }
 
-// ready waits a moment until the cluster can store images: its level is raised soon after it began.
-func (k *images) ready(ctx context.Context) error {
+// waitForLevel waits briefly until the cluster can store images. A new cluster raises its feature level shortly after
+// it is created.
+func (k *images) waitForLevel(ctx context.Context) error {
 	for deadline := time.Now().Add(10 * time.Second); ; {
 		level := k.client.clusterLevel()
-		if level >= imageLevel {
+		if level >= minLevel {
 			return nil
 		}
 		if time.Now().After(deadline) {
 			return api.NewError(api.CodeUnavailable, "upgrade every server, then try again",
-				"the cluster is at level %d and stores images from level %d on", level, imageLevel)
+				"the cluster is at feature level %d, but storing images requires level %d", level, minLevel)
 		}
 		if err := pause.For(ctx, 100*time.Millisecond); err != nil {
 			return err
@@ -306,11 +311,11 @@ func (k *images) ready(ctx context.Context) error {
 	}
 }
 
-// OpenBlob opens a part of an image that this node holds.
+// OpenBlob opens a blob of an image that this node holds.
 func (k *images) OpenBlob(ctx context.Context, digest string) (apiserver.ImageBlob, error) {
 	blob, err := k.store.OpenBlob(ctx, digest)
 	if errors.Is(err, runtime.ErrNoContent) {
-		k.wake() // the cluster may believe that it is here
+		k.wake() // the cluster may still list this node as a holder
 		return nil, api.NewError(api.CodeNotFound, "", "on node %s: %s", k.cfg.Name, err)
 	}
 	if err != nil {
@@ -319,8 +324,8 @@ func (k *images) OpenBlob(ctx context.Context, digest string) (apiserver.ImageBl
 	return blob, nil
 }
 
-// FindImage asks the cluster's leader what an image is: a server that is behind might not know yet what was imported a
-// moment ago.
+// FindImage looks up an image on the leader, because a follower may not know of a recent import yet. It returns nil if
+// the cluster has no such image.
 func (k *images) FindImage(ctx context.Context, ref string) (*runtime.ClusterImage, error) {
 	var view *api.ImageView
 	err := k.peers.Each(ctx, func(ctx context.Context, peer *api.Client) error {
@@ -348,7 +353,7 @@ func clusterImage(img *state.Image, holders []api.ImageHolder) *runtime.ClusterI
 	return out
 }
 
-// ReadBlob opens a part of an image on another node.
+// ReadBlob opens a blob of an image on another node.
 func (k *images) ReadBlob(
 	ctx context.Context, from runtime.ImageHolder, digest string, offset int64,
 ) (io.ReadCloser, error) {
@@ -362,5 +367,5 @@ func (k *images) ReadBlob(
 	return body, err
 }
 
-// Stored has the servers told that an image is whole here.
+// Stored triggers a report to the servers after an image has been stored completely.
 func (k *images) Stored(string) { k.wake() }

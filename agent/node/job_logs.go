@@ -13,18 +13,18 @@ import (
 )
 
 const (
-	// logsEvery is how often logs that are followed together are looked at.
-	logsEvery = 250 * time.Millisecond
-	// logsBeat is how often a reader hears something although nothing is written.
-	logsBeat = 10 * time.Second
-	// logsBatch bounds the lines that are handed out at once.
-	logsBatch = 500
-	// searchStep is how many lines are searched at a time for the last ones that match.
+	// logPollInterval is how often followed logs are checked for new lines.
+	logPollInterval = 250 * time.Millisecond
+	// logHeartbeatInterval is how often an idle stream sends a heartbeat.
+	logHeartbeatInterval = 10 * time.Second
+	// maxLogBatch limits the number of lines per call to emit.
+	maxLogBatch = 500
+	// searchStep is how many lines are scanned at a time when searching backward for matches.
 	searchStep = 10_000
 )
 
-// JobLogs hands out the lines of allocations of this node, at first by their time. With Follow a line with nothing set
-// says that these were all there are, and it goes on until their tasks have ended.
+// JobLogs streams the log lines of allocations on this node, starting with the existing lines in time order. With
+// Follow, an empty line marks the end of the existing lines, and the stream continues until the tasks have exited.
 func (c *Client) JobLogs(ctx context.Context, req *api.JobLogsRequest, emit func([]api.LogLine) error) error {
 	match, err := req.Matcher()
 	if err != nil {
@@ -34,7 +34,7 @@ func (c *Client) JobLogs(ctx context.Context, req *api.JobLogsRequest, emit func
 	if err != nil {
 		return err
 	}
-	if _, err := handOut(ctx, logs, !req.Follow, emit); err != nil || !req.Follow {
+	if _, err := emitMerged(ctx, logs, !req.Follow, emit); err != nil || !req.Follow {
 		return err
 	}
 	if err := emit([]api.LogLine{{}}); err != nil {
@@ -43,24 +43,24 @@ func (c *Client) JobLogs(ctx context.Context, req *api.JobLogsRequest, emit func
 	return followLogs(ctx, logs, emit)
 }
 
-// followLogs hands out what is written until the tasks have ended or ctx has.
-func followLogs(ctx context.Context, logs []*openLog, emit func([]api.LogLine) error) error {
-	heard, quiet := time.Now(), 0 // looks that found nothing more: what copies output may lag behind the task's end
-	for looked := time.Now(); quiet < 3 && pause.For(ctx, logsEvery) == nil; looked = time.Now() {
+// followLogs streams new lines until the tasks have exited or ctx is canceled.
+func followLogs(ctx context.Context, logs []*logStream, emit func([]api.LogLine) error) error {
+	lastEmit, idlePolls := time.Now(), 0 // empty polls since the tasks exited; log copying may lag
+	for lastPoll := time.Now(); idlePolls < 3 && pause.For(ctx, logPollInterval) == nil; lastPoll = time.Now() {
 		for _, l := range logs {
-			l.after = looked.UnixNano()
+			l.drainedAt = lastPoll.UnixNano()
 		}
-		over := !slices.ContainsFunc(logs, func(l *openLog) bool { return !l.log.Over() })
-		some, err := handOut(ctx, logs, over, emit)
-		quiet++
-		if some || !over {
-			quiet = 0
+		done := !slices.ContainsFunc(logs, func(l *logStream) bool { return !l.log.Over() })
+		emitted, err := emitMerged(ctx, logs, done, emit)
+		idlePolls++
+		if emitted || !done {
+			idlePolls = 0
 		}
-		if !some && time.Since(heard) >= logsBeat {
-			some, err = true, emit([]api.LogLine{{}})
+		if !emitted && time.Since(lastEmit) >= logHeartbeatInterval {
+			emitted, err = true, emit([]api.LogLine{{}})
 		}
-		if some {
-			heard = time.Now()
+		if emitted {
+			lastEmit = time.Now()
 		}
 		if err != nil {
 			return err
@@ -69,20 +69,20 @@ func followLogs(ctx context.Context, logs []*openLog, emit func([]api.LogLine) e
 	return nil
 }
 
-// openLog is one stream of one task that is read.
-type openLog struct {
+// logStream reads stdout or stderr of one task.
+type logStream struct {
 	log           *runtime.LogReader
-	of            api.LogLine // what its lines have in common
+	template      api.LogLine // fields shared by all lines
 	match         func(line []byte) bool
 	offset, until int64
-	lines         []api.LogLine // read and not handed out yet
-	dry           bool          // there is nothing more for now
-	after         int64         // when there was nothing more: later lines are no older
+	lines         []api.LogLine // read but not yet emitted
+	drained       bool          // no more lines are available for now
+	drainedAt     int64         // when the stream was last drained; new lines are no older
 }
 
 func (c *Client) openLogs(
 	ctx context.Context, req *api.JobLogsRequest, match func([]byte) bool,
-) (logs []*openLog, err error) {
+) (logs []*logStream, err error) {
 	kinds := []string{api.LogStdout, api.LogStderr}
 	if req.Type != "" {
 		kinds = []string{req.Type}
@@ -90,7 +90,7 @@ func (c *Client) openLogs(
 	for _, id := range req.Allocs {
 		tasks, err := c.runner.Tasks(id)
 		if errors.Is(err, runtime.ErrNotFound) {
-			continue // nothing of it is left
+			continue // already garbage collected
 		}
 		if err != nil {
 			return nil, ownerError(err)
@@ -100,12 +100,12 @@ func (c *Client) openLogs(
 				continue
 			}
 			for _, kind := range kinds {
-				l := &openLog{match: match, of: api.LogLine{Alloc: id, Task: task, Stream: kind}}
+				l := &logStream{match: match, template: api.LogLine{Alloc: id, Task: task, Stream: kind}}
 				if l.log, err = c.runner.OpenLog(id, task, runtime.LogKind(kind)); err == nil {
-					err = l.begin(ctx, req)
+					err = l.seek(ctx, req)
 				}
 				if errors.Is(err, runtime.ErrNotFound) {
-					continue // it has no run before, or is gone by now
+					continue // the task has no previous run, or was just removed
 				}
 				if err != nil {
 					return nil, ownerError(err)
@@ -117,13 +117,13 @@ func (c *Client) openLogs(
 	return logs, nil
 }
 
-// begin finds where to begin: the last lines that are asked for are those that match.
-func (l *openLog) begin(ctx context.Context, req *api.JobLogsRequest) (err error) {
-	one := req.LogsRequest
+// seek sets the start offset. If the request has a filter, Tail counts only matching lines.
+func (l *logStream) seek(ctx context.Context, req *api.JobLogsRequest) (err error) {
+	rangeReq := req.LogsRequest
 	if len(req.Match) > 0 {
-		one.Tail = 0
+		rangeReq.Tail = 0
 	}
-	l.offset, l.until, err = logRange(l.log, one)
+	l.offset, l.until, err = logRange(l.log, rangeReq)
 	if err != nil || len(req.Match) == 0 || req.Tail == 0 {
 		return err
 	}
@@ -143,15 +143,15 @@ func (l *openLog) begin(ctx context.Context, req *api.JobLogsRequest) (err error
 		}
 		left -= len(found)
 		if from <= l.offset || from >= end {
-			return nil // that was the first line
+			return nil // reached the start of the log
 		}
 		end = from
 	}
 	return nil
 }
 
-// search finds the offsets of lines that match.
-func (l *openLog) search(ctx context.Context, from, until int64) (found []int64, err error) {
+// search returns the offsets of matching lines.
+func (l *logStream) search(ctx context.Context, from, until int64) (found []int64, err error) {
 	for from < until && ctx.Err() == nil {
 		lines, next, err := l.log.Lines(ctx, from, until, true)
 		if err != nil || len(lines) == 0 {
@@ -168,46 +168,48 @@ func (l *openLog) search(ctx context.Context, from, until int64) (found []int64,
 	return found, nil
 }
 
-// fill reads until there is a line to hand out, or nothing more.
-func (l *openLog) fill(ctx context.Context, ended bool) error {
-	for len(l.lines) == 0 && !l.dry && ctx.Err() == nil {
-		lines, next, err := l.log.Lines(ctx, l.offset, l.until, ended)
+// fill reads until a line is buffered or the stream is drained.
+func (l *logStream) fill(ctx context.Context, final bool) error {
+	for len(l.lines) == 0 && !l.drained && ctx.Err() == nil {
+		lines, next, err := l.log.Lines(ctx, l.offset, l.until, final)
 		if err != nil {
 			return ownerError(err)
 		}
-		l.dry, l.offset = len(lines) == 0, next
+		l.drained, l.offset = len(lines) == 0, next
 		for _, line := range lines {
 			if l.match(line.Text) {
-				one := l.of
-				one.Time = max(line.Time, l.after)
-				one.Line = string(line.Text)
-				one.Offset = line.End
-				l.lines = append(l.lines, one)
+				out := l.template
+				out.Time = max(line.Time, l.drainedAt)
+				out.Line = string(line.Text)
+				out.Offset = line.End
+				l.lines = append(l.lines, out)
 			}
 		}
 	}
 	return nil
 }
 
-// handOut hands out what there is, by time, and reports whether there was something. ended says that no line goes on.
-func handOut(ctx context.Context, logs []*openLog, ended bool, emit func([]api.LogLine) error) (some bool, err error) {
+// emitMerged emits all available lines in time order and reports whether there were any. If final is set, an
+// unterminated last line is treated as complete.
+func emitMerged(ctx context.Context, logs []*logStream, final bool,
+	emit func([]api.LogLine) error) (emitted bool, err error) {
 	for _, l := range logs {
-		l.dry = false
+		l.drained = false
 	}
 	for batch := []api.LogLine(nil); ctx.Err() == nil; {
-		var next *openLog
+		var next *logStream
 		for _, l := range logs {
-			if err := l.fill(ctx, ended); err != nil {
-				return some, err
+			if err := l.fill(ctx, final); err != nil {
+				return emitted, err
 			}
 			if len(l.lines) > 0 && (next == nil || l.lines[0].Time < next.lines[0].Time) {
 				next = l
 			}
 		}
-		if len(batch) > 0 && (next == nil || len(batch) == logsBatch) {
-			some = true
+		if len(batch) > 0 && (next == nil || len(batch) == maxLogBatch) {
+			emitted = true
 			if err := emit(batch); err != nil {
-				return some, err
+				return emitted, err
 			}
 			batch = batch[:0]
 		}
@@ -217,5 +219,5 @@ func handOut(ctx context.Context, logs []*openLog, ended bool, emit func([]api.L
 		batch = append(batch, next.lines[0])
 		next.lines = next.lines[1:]
 	}
-	return some, nil
+	return emitted, nil
 }

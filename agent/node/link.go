@@ -18,66 +18,68 @@ import (
 )
 
 const (
-	// retryMin and retryMax bound the back-off of a node that reaches no server.
+	// retryMin and retryMax limit the backoff when no server is reachable.
 	retryMin = 200 * time.Millisecond
 	retryMax = 3 * time.Second
-	// maxGather is the longest that news may wait for more, whatever a server says.
-	maxGather = 10 * time.Second
-	// minLeasePeriod is how often a node of a small cluster renews its lease, and overduePeriods how many periods pass
-	// before it is missed.
+	// maxBatchDelay limits how long a report may be delayed, regardless of what a server requests.
+	maxBatchDelay = 10 * time.Second
+	// minLeasePeriod is how often a node in a small cluster renews its lease. overduePeriods is the number of missed
+	// periods after which the node is overdue.
 	minLeasePeriod = time.Second
 	overduePeriods = 3
-	// gatherLook is how often it is looked whether the servers still want reports to wait.
-	gatherLook = time.Second
+	// batchCheckInterval is how often a delayed report checks whether the servers still request the delay.
+	batchCheckInterval = time.Second
 )
 
-// Identity is what a node must not forget of the cluster.
+// Identity is the persistent state that ties a node to its cluster.
 type Identity interface {
-	// ClusterID is the cluster that the agent belongs to; "" before it joined one.
+	// ClusterID returns the ID of the agent's cluster, or "" if it has not joined one.
 	ClusterID() string
-	// JoinCluster remembers the cluster for ever; an agent of another one refuses.
+	// JoinCluster stores the cluster ID permanently. It fails if the agent belongs to another cluster.
 	JoinCluster(id string) error
-	// Boot is the boot counter that the agent speaks under, and AdoptBoot raises it to what the cluster wants.
+	// Boot returns the boot counter that the agent sends with its requests. AdoptBoot raises it to the value that the
+	// cluster requires.
 	Boot() uint64
 	AdoptBoot(boot uint64) error
-	// Remember notes the newest state that this node obeyed.
+	// Remember persists the position of the newest state that this node has applied.
 	Remember(index, generation uint64, epoch string) error
 }
 
-// Runner runs a node's allocations: *runtime.Runner, or what stands for it in simulations.
+// Runner runs a node's allocations. It is implemented by *runtime.Runner and by fakes in simulations.
 type Runner interface {
-	// Found are the IDs of the allocations on the node, in order.
+	// Found returns the sorted IDs of the allocations on the node.
 	Found() []string
 	Obey(runtime.Orders)
-	// Reports has something in it when there is news. TakeReport answers it all, with a number for AckReport; 0 for
-	// none.
+	// Reports is signaled when there are status updates. TakeReport returns all pending updates with a sequence number
+	// for AckReport, which is 0 if there are none.
 	Reports() <-chan struct{}
 	TakeReport() (seq uint64, news []state.AllocReport)
 	AckReport(seq uint64)
 	ReportAll()
 }
 
-// LinkConfig is what a Link is made with.
+// LinkConfig configures a Link.
 type LinkConfig struct {
-	Certificates func(index uint64) // is told when the cluster's last changed, and must not wait; may be nil
+	Certificates func(index uint64) // receives the index of the last certificate change; must not block; may be nil
 
 	NodeID            string
-	Node              func() *state.Node // what the machine is, as last looked at
-	Index, Generation uint64             // of the newest state that this node obeyed in its last life
-	Epoch             string             // of that state
-	Servers           func() []string    // peer addresses, the best to ask first
-	PollServers       func() []string    // the same in the order in which this node polls them
+	Node              func() *state.Node // returns the latest fingerprint
+	Index, Generation uint64             // of the newest state that this node applied before it restarted
+	Epoch             string             // of the same state
+	Servers           func() []string    // returns the servers' peer addresses in order of preference
+	PollServers       func() []string    // returns the same addresses in polling order
 	Peers             *peers.Peers
 	Logger            hclog.Logger
-	Given             func(api.PodNetwork) // takes the node's addresses; nil where allocations have none
-	// Removed asks whether an operator has removed this node, when the servers refuse it. May be nil.
+	Given             func(api.PodNetwork) // receives the node's pod subnet; nil if there is no pod network
+	// Removed reports whether an operator has removed this node. It is called when the servers reject the node, and may
+	// be nil.
 	Removed func(context.Context) (bool, error)
 }
 
-// Link is a node's side of the protocol with the servers: it registers, polls for orders, reports, and so renews its
-// lease.
+// Link implements the node's side of the protocol with the servers. It registers the node, polls for allocations, which
+// also renews the node's lease, and reports their status.
 type Link struct {
-	registering chan struct{} // full while a registration is under way
+	registering chan struct{} // semaphore that serializes registrations
 
 	cfg    LinkConfig
 	agent  Identity
@@ -85,52 +87,52 @@ type Link struct {
 	peers  *peers.Peers
 	log    hclog.Logger
 
-	mu       sync.Mutex
-	told     *state.Node // as the servers know it; nil before they do
-	orders   session
-	assigned map[string]runtime.Assigned // rows that the leader sent, for the orders that only name them
-	hold     time.Time                   // until then nothing is ended: a backup was restored
-	roster   api.Roster
-	withheld bool // what was to end was not ended because of hold
-	// why the newest state obeyed could not be written down; "" when it was
-	forgetful string
-	leader    leaderHint
-	level     int             // the cluster's, as a server last said
-	keyring   uint64          // the newest of which a server said that the cluster has it
-	removals  uint64          // see api.PollResponse
-	ordered   time.Time       // when orders were last taken
-	quiet     context.Context // ends when this node is to poll no more; not a request's, so that it may stand here
-	hush      context.CancelFunc
-	healthy   error // why the node cannot work, nil when it can
+	mu         sync.Mutex
+	registered *state.Node // as last registered; nil before the first registration
+	session    session
+	assigned   map[string]runtime.Assigned // cached by ID, because later responses contain only the ID
+	holdUntil  time.Time                   // no allocation is stopped before this time, after a restore
+	roster     api.Roster
+	withheld   bool // a stop was suppressed because of holdUntil
+	// lastSaveErr is the error from the last attempt to persist the applied state, or "" if it succeeded.
+	lastSaveErr string
+	leader      leaderHint
+	level       int             // the cluster's feature level, from the last poll
+	keyring     uint64          // newest keyring version that a server has reported
+	removals    uint64          // see api.PollResponse
+	lastPoll    time.Time       // time of the last successful poll
+	pollCtx     context.Context // canceled by stopPolling; not tied to a request
+	stopPolling context.CancelFunc
+	healthErr   error // nil if the last exchange with the servers succeeded
 }
 
-// session is what the registration answered.
+// session holds the values that the servers return on registration and update in poll responses.
 type session struct {
-	generation uint64 // the node's
+	generation uint64 // generation of the node's registration
 	period     time.Duration
-	gather     time.Duration // how long news that allocations run may wait for more
-	index      uint64        // newest index obeyed by this process
-	restore    uint64        // restore generation of it
-	epoch      string        // of the cluster, as seen with it
-	level      int           // the cluster's when it took the registration
-	first      bool          // the next poll is the first since the agent started: the leader itself must answer
+	batchDelay time.Duration // how long routine reports may be delayed for batching
+	index      uint64        // newest index that this process has applied
+	restore    uint64        // restore generation of index
+	epoch      string        // cluster epoch of index
+	level      int           // the cluster's feature level at registration
+	first      bool          // no poll has succeeded since startup, so the leader must serve the next
 }
 
-// leaderHint is who led when a server last said so.
+// leaderHint identifies the leader according to the last poll response.
 type leaderHint struct{ id, addr string }
 
-// NewLink makes the link of an agent to what runs its allocations. Run does the talking.
+// NewLink returns a Link that connects runner to the servers. It sends no requests until Run is called.
 func NewLink(agent Identity, runner Runner, cfg LinkConfig) *Link {
 	l := &Link{
 		cfg: cfg, agent: agent, runner: runner, peers: cfg.Peers, log: cfg.Logger, registering: make(chan struct{}, 1),
-		assigned: map[string]runtime.Assigned{}, healthy: errors.New("not registered with a server yet"),
+		assigned: map[string]runtime.Assigned{}, healthErr: errors.New("not registered with a server yet"),
 	}
-	l.quiet, l.hush = context.WithCancel(context.Background())
-	l.orders = session{first: true, index: cfg.Index, restore: cfg.Generation, epoch: cfg.Epoch}
+	l.pollCtx, l.stopPolling = context.WithCancel(context.Background())
+	l.session = session{first: true, index: cfg.Index, restore: cfg.Generation, epoch: cfg.Epoch}
 	return l
 }
 
-// Run talks until ctx ends.
+// Run polls the servers and sends reports until ctx is canceled.
 func (l *Link) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return l.pollLoop(ctx) })
@@ -138,22 +140,22 @@ func (l *Link) Run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// pollLoop registers, then asks for orders for as long as it may.
+// pollLoop polls until ctx is canceled or StopPolling is called. In the second case it still waits for ctx.
 func (l *Link) pollLoop(ctx context.Context) error {
-	all := ctx
+	parent := ctx
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(l.quiet, cancel)()
-	err := l.pollWhile(ctx)
-	if all.Err() != nil || ctx.Err() == nil {
+	defer context.AfterFunc(l.pollCtx, cancel)()
+	err := l.pollUntilDone(ctx)
+	if parent.Err() != nil || ctx.Err() == nil {
 		return err
 	}
-	<-all.Done() // hushed: what runs is watched until the agent ends
-	return all.Err()
+	<-parent.Done() // polling was stopped; keep supervising tasks until the agent exits
+	return parent.Err()
 }
 
-// pollWhile is pollLoop until ctx ends.
-func (l *Link) pollWhile(ctx context.Context) error {
+// pollUntilDone registers the node and polls until ctx is canceled or a fatal error occurs.
+func (l *Link) pollUntilDone(ctx context.Context) error {
 	wait, registered := retryMin, false
 	for ctx.Err() == nil {
 		var err error
@@ -164,7 +166,7 @@ func (l *Link) pollWhile(ctx context.Context) error {
 		if err == nil {
 			registered, err = l.poll(ctx)
 		}
-		l.note(err)
+		l.setHealth(err)
 		if err == nil {
 			wait = retryMin
 			continue
@@ -172,10 +174,10 @@ func (l *Link) pollWhile(ctx context.Context) error {
 		if ctx.Err() != nil {
 			break
 		}
-		if fatal := l.fatal(ctx, err); fatal != nil {
+		if fatal := l.fatalError(ctx, err); fatal != nil {
 			return fatal
 		}
-		l.log.Debug("no orders", "error", err, "retry_in", wait)
+		l.log.Debug("poll failed", "error", err, "retry_in", wait)
 		if pause.For(ctx, wait) != nil {
 			break
 		}
@@ -184,54 +186,55 @@ func (l *Link) pollWhile(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// fatal says which refusals cannot be waited out. A node that was removed only stops polling: its agent stops the tasks
-// and exits in order.
-func (l *Link) fatal(ctx context.Context, err error) error {
+// fatalError returns an error if the servers have rejected the node permanently, and nil if the request should be
+// retried. A removed node only stops polling, so that its agent can stop the tasks and exit cleanly.
+func (l *Link) fatalError(ctx context.Context, err error) error {
 	var e *api.Error
 	if !errors.As(err, &e) || e.Code != api.CodeForbidden {
 		return nil
 	}
 	if l.cfg.Removed != nil {
-		switch removed, unknown := l.cfg.Removed(ctx); {
+		switch removed, checkErr := l.cfg.Removed(ctx); {
 		case removed:
-			l.hush()
+			l.stopPolling()
 			return nil
-		case unknown != nil:
-			l.log.Warn("the servers reject this agent; retrying", "error", errors.Join(err, unknown))
+		case checkErr != nil:
+			l.log.Warn("the servers reject this agent; retrying", "error", errors.Join(err, checkErr))
 			return nil
 		}
 	}
 	return fmt.Errorf("the servers reject this agent: %w", err)
 }
 
-func (l *Link) note(err error) {
+func (l *Link) setHealth(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	switch was := l.healthy; {
-	case errors.Is(err, api.ErrConflict) && (was == nil || was.Error() != err.Error()):
-		// Another machine has this ID. It may be this one under its old address, which is given up after a while.
+	switch prev := l.healthErr; {
+	case errors.Is(err, api.ErrConflict) && (prev == nil || prev.Error() != err.Error()):
+		// Another node has this ID. It may be this node under a previous address, in which case the conflict expires.
 		l.log.Error("the servers reject this node", "error", err)
-	case err != nil && was == nil && !errors.Is(err, context.Canceled): // an agent that ends has lost nothing
+	// cancellation means that the agent is stopping
+	case err != nil && prev == nil && !errors.Is(err, context.Canceled):
 		l.log.Warn("lost contact with the servers; allocations keep running", "error", err)
 	}
-	l.healthy = err
+	l.healthErr = err
 }
 
-// register tells the leader what this node is.
+// register sends the node's fingerprint to the leader.
 func (l *Link) register(ctx context.Context) error {
-	if err := l.quiet.Err(); err != nil {
-		return err // this node has said that it goes
+	if err := l.pollCtx.Err(); err != nil {
+		return err // the node is leaving the cluster
 	}
 	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()
-	select { // one at a time, or what it was a moment ago could have the last word
+	select { // serialize, so that an older fingerprint cannot overwrite a newer one
 	case l.registering <- struct{}{}:
 		defer func() { <-l.registering }()
 	case <-ctx.Done():
 		return fmt.Errorf("register node: %w", ctx.Err())
 	}
 	l.mu.Lock()
-	history := api.History{Epoch: l.orders.epoch, Generation: l.orders.restore}
+	history := api.History{Epoch: l.session.epoch, Generation: l.session.restore}
 	l.mu.Unlock()
 	node := *l.cfg.Node()
 	node.Boot = l.agent.Boot()
@@ -250,14 +253,14 @@ func (l *Link) register(ctx context.Context) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.told = &node
+	l.registered = &node
 	l.roster.Recheck()
-	l.orders.generation = resp.Generation
-	l.orders.period = resp.LeasePeriod
-	l.orders.level = resp.Level
-	if resp.RestoreGeneration == l.orders.restore {
-		// The state that knows this registration, or a newer one, gives the orders.
-		l.orders.index = max(l.orders.index, resp.Index)
+	l.session.generation = resp.Generation
+	l.session.period = resp.LeasePeriod
+	l.session.level = resp.Level
+	if resp.RestoreGeneration == l.session.restore {
+		// Accept only responses from a state that includes this registration.
+		l.session.index = max(l.session.index, resp.Index)
 	}
 	if l.cfg.Given != nil {
 		l.cfg.Given(resp.Pods)
@@ -266,50 +269,50 @@ func (l *Link) register(ctx context.Context) error {
 	return nil
 }
 
-// clusterLevel is the cluster's level, as a server last said.
+// clusterLevel returns the cluster's feature level as of the last poll.
 func (l *Link) clusterLevel() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.level
 }
 
-// Keyring is which keys the cluster has, as a server last said; 0 for none.
+// Keyring returns the version of the cluster's keyring as of the last poll, or 0 if there is none.
 func (l *Link) Keyring() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.keyring
 }
 
-// Removals changes when a machine is removed from the cluster; 0 while none was.
+// Removals returns a value that changes whenever a node is removed from the cluster. It is 0 until the first removal.
 func (l *Link) Removals() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.removals
 }
 
-// Leader is who led when a server last said so; "" for nobody.
+// Leader returns the leader as of the last poll, or empty strings if there was none.
 func (l *Link) Leader() (id, peerAddr string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.leader.id, l.leader.addr
 }
 
-// lastOrders is when orders were last taken.
-func (l *Link) lastOrders() time.Time {
+// lastPollTime returns the time of the last successful poll.
+func (l *Link) lastPollTime() time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.ordered
+	return l.lastPoll
 }
 
-// knows reports whether the servers know the node as it is.
-func (l *Link) knows(node *state.Node) bool {
+// isRegisteredAs reports whether node matches the fingerprint that was last registered.
+func (l *Link) isRegisteredAs(node *state.Node) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.told != nil && sameMachine(l.told, node)
+	return l.registered != nil && sameFingerprint(l.registered, node)
 }
 
-// asked is what some of the allocations ask of the node.
-func (l *Link) asked(ids []string) (sum state.AllocResources) {
+// sumResources returns the total CPU and memory reserved by the given allocations.
+func (l *Link) sumResources(ids []string) (sum state.AllocResources) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, id := range ids {
@@ -321,19 +324,19 @@ func (l *Link) asked(ids []string) (sum state.AllocResources) {
 	return sum
 }
 
-// Period is how often the node renews its lease.
+// Period returns how often the node renews its lease.
 func (l *Link) Period() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return max(l.orders.period, minLeasePeriod)
+	return max(l.session.period, minLeasePeriod)
 }
 
-// Health says why this node gets no orders; nil when it does.
+// Health returns the error that prevents the node from polling the servers, or nil.
 func (l *Link) Health() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.healthy
+	return l.healthErr
 }
 
-// StopPolling ends the node's talk with the servers, for an agent that leaves the cluster. What runs is watched on.
-func (l *Link) StopPolling() { l.hush() }
+// StopPolling stops polling and registering when the agent leaves the cluster. Running tasks are still supervised.
+func (l *Link) StopPolling() { l.stopPolling() }

@@ -23,13 +23,14 @@ type anyCluster struct{ Identity }
 func (anyCluster) ClusterID() string { return "" }
 func (anyCluster) Boot() uint64      { return 1 }
 
-// TestRegistrationsTakeTurns: none overtakes one that waits for a server, which would then undo it.
-func TestRegistrationsTakeTurns(t *testing.T) {
+// TestRegistrationsAreSerialized checks that a registration cannot overtake a pending one, which would then overwrite
+// it.
+func TestRegistrationsAreSerialized(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		var described atomic.Int32
-		answer := make(chan struct{})
+		unblock := make(chan struct{})
 		dial := func(context.Context, string) (net.Conn, error) {
-			<-answer
+			<-unblock
 			return nil, net.ErrClosed
 		}
 		to, err := peers.New(dial, dial, "n", func() []string { return []string{"server:4647"} })
@@ -47,25 +48,25 @@ func TestRegistrationsTakeTurns(t *testing.T) {
 		}
 		synctest.Wait()
 		if described.Load() != 1 {
-			t.Errorf("%d are under way", described.Load())
+			t.Errorf("%d registrations are in progress, want 1", described.Load())
 		}
-		close(answer)
+		close(unblock)
 		all.Wait()
 		if described.Load() != 2 {
-			t.Error("the second did not follow")
+			t.Error("the second registration was not sent")
 		}
 	})
 }
 
-// TestEndingIsNoLossOfContact: only a server that fails is worth a warning.
-func TestEndingIsNoLossOfContact(t *testing.T) {
+// TestCancellationIsNotLostContact checks that only a server failure is logged as lost contact.
+func TestCancellationIsNotLostContact(t *testing.T) {
 	for cause, want := range map[error]bool{context.Canceled: false, errors.New("connection refused"): true} {
-		var said strings.Builder
-		l := NewLink(anyCluster{}, nil, LinkConfig{Logger: hclog.New(&hclog.LoggerOptions{Output: &said})})
-		l.note(nil)
-		l.note(fmt.Errorf("ask for orders: %w", cause))
-		if got := strings.Contains(said.String(), "lost contact"); got != want {
-			t.Errorf("after %v the log says %q", cause, &said)
+		var logs strings.Builder
+		l := NewLink(anyCluster{}, nil, LinkConfig{Logger: hclog.New(&hclog.LoggerOptions{Output: &logs})})
+		l.setHealth(nil)
+		l.setHealth(fmt.Errorf("poll the servers: %w", cause))
+		if got := strings.Contains(logs.String(), "lost contact"); got != want {
+			t.Errorf("log after %v: %q", cause, &logs)
 		}
 	}
 }

@@ -8,12 +8,12 @@ import (
 	"github.com/drover-io/drover/network/proxy"
 )
 
-// registerGauges registers what is read when it is asked for.
+// registerGauges registers the metrics that are computed on each scrape.
 func (c *Client) registerGauges(m *metrics.Registry) {
 	started := time.Now()
 	m.Gauge("drover_client_healthy", func() float64 { return metrics.Bool(c.Health() == nil) })
 	m.Gauge("drover_client_last_orders_seconds", func() float64 {
-		last := c.lastOrders()
+		last := c.lastPollTime()
 		if last.IsZero() {
 			last = started
 		}
@@ -21,20 +21,20 @@ func (c *Client) registerGauges(m *metrics.Registry) {
 	})
 	m.Gauge("drover_client_allocations", func() float64 { return float64(len(c.runner.Found())) })
 	m.Gauge("drover_client_allocations_running", func() float64 { return float64(len(c.runner.Running())) })
-	m.Gauge("drover_client_cpu_offered_mhz", func() float64 { return float64(c.offered().CPU) })
-	m.Gauge("drover_client_cpu_allocated_mhz", func() float64 { return float64(c.promised().CPU) })
-	m.Gauge("drover_client_memory_offered_bytes", func() float64 { return float64(c.offered().MemoryMB) * (1 << 20) })
+	m.Gauge("drover_client_cpu_offered_mhz", func() float64 { return float64(c.capacity().CPU) })
+	m.Gauge("drover_client_cpu_allocated_mhz", func() float64 { return float64(c.allocated().CPU) })
+	m.Gauge("drover_client_memory_offered_bytes", func() float64 { return float64(c.capacity().MemoryMB) * (1 << 20) })
 	m.Gauge("drover_client_memory_allocated_bytes",
-		func() float64 { return float64(c.promised().MemoryMB) * (1 << 20) })
-	if c.names != nil {
-		m.Requests(func() []metrics.Requests { return requests(c.names.Counts()) })
-		m.Totals("drover_edge_panics_total", c.names.Panics)
-		m.Totals("drover_edge_connections_rejected_total", c.names.RejectedConns)
+		func() float64 { return float64(c.allocated().MemoryMB) * (1 << 20) })
+	if c.edge != nil {
+		m.Requests(func() []metrics.Requests { return requestMetrics(c.edge.Counts()) })
+		m.Totals("drover_edge_panics_total", c.edge.Panics)
+		m.Totals("drover_edge_connections_rejected_total", c.edge.RejectedConns)
 	}
 }
 
-// requests are the edge's counts as Prometheus has them.
-func requests(counts []proxy.Count) (all []metrics.Requests) {
+// requestMetrics converts the edge process's request counts to Prometheus form.
+func requestMetrics(counts []proxy.Count) (all []metrics.Requests) {
 	for _, c := range counts {
 		r := metrics.Requests{Namespace: c.Namespace, Service: c.Service, Seconds: c.Seconds,
 			Codes: map[string]uint64{}, Within: map[float64]uint64{}}

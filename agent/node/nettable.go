@@ -25,63 +25,65 @@ import (
 )
 
 const (
-	// saveEvery is how often the table is written down while it changes: what the next agent has from there is old
-	// anyway, and the servers tell it the rest. saveShare bounds what that costs.
-	saveEvery = 2 * time.Second
-	saveShare = 100
-	// mournEvery is how often gossip is asked who is dead while no server says it.
-	mournEvery = time.Second
-	// unknownRetry is how soon servers are asked again that do not know the question yet.
-	unknownRetry = 30 * time.Second
+	// saveInterval is the minimum time between writes of a changing table. The cached table may be stale, because the
+	// servers update it after a restart. The wait is also at least saveWaitFactor times the duration of the last write,
+	// which limits the cost for large tables.
+	saveInterval   = 2 * time.Second
+	saveWaitFactor = 100
+	// deadNodeInterval is how often gossip is checked for dead nodes while no server is reachable.
+	deadNodeInterval = time.Second
+	// unsupportedRetry is the retry delay for servers that do not support the request yet.
+	unsupportedRetry = 30 * time.Second
 )
 
-// TableConfig is what a Table is made with.
+// TableConfig configures a Table.
 type TableConfig struct {
 	NodeID    string
 	ClusterID func() string
-	Period    func() time.Duration // of the node's lease: servers answer as often at least
-	Servers   func() []string      // peer addresses in the order in which this node asks them
+	Period    func() time.Duration // returns the lease period; servers respond at least this often
+	Servers   func() []string      // returns the servers' peer addresses in polling order
 	Peers     *peers.Peers
-	Members   func() []api.Member // as gossip knows them; nil: nobody is mourned
+	Members   func() []api.Member // returns the gossip members; if nil, dead nodes are not dropped
 	Dial      checks.Dial
-	File      string                // keeps the table for the next agent; "": nothing does
-	Set       func(*state.NetTable) // is told of every change, one at a time; never of nil
+	File      string                // caches the table across restarts; "" disables the cache
+	Set       func(*state.NetTable) // called serially on every change, never with nil
 	Logger    hclog.Logger
 }
 
-// Table is what this node knows of the network: it follows the servers, and while none answers, gossip.
+// Table is the node's copy of the cluster's nodes and service endpoints. It is updated from the servers, and from
+// gossip while no server is reachable.
 type Table struct {
 	cfg TableConfig
 
 	mu         sync.Mutex
-	told       *state.NetTable // by servers; nil before the first word
-	generation uint64          // restore generation of it
-	heard      time.Time       // see Heard
-	dead       []int           // nodes that gossip calls dead while no server answers
-	now        *state.NetTable // what counts: told without the endpoints of dead nodes
+	received   *state.NetTable // from the servers; nil until the first update
+	generation uint64          // restore generation of received
+	lastSync   time.Time       // see Heard
+	dead       []int           // numbers of the nodes found dead while no server is reachable
+	current    *state.NetTable // received without the endpoints of dead nodes
 }
 
-// kept is a table on disk.
-type kept struct {
+// tableFile is the on-disk form of the table.
+type tableFile struct {
 	Generation uint64
 	Table      *state.NetTable
 }
 
-// OpenTable reads what the agent before knew.
+// OpenTable returns a Table that starts with the table cached by the previous agent process, if any.
 func OpenTable(cfg TableConfig) *Table {
 	t := &Table{cfg: cfg}
 	old, err := readTable(cfg.File)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		cfg.Logger.Warn("cannot read what this node knew of services; the servers will say", "error", err)
+		cfg.Logger.Warn("cannot read the cached service table; fetching it from the servers", "error", err)
 	}
 	if old.Table != nil {
-		t.told, t.generation = old.Table, old.Generation
-		t.settle()
+		t.received, t.generation = old.Table, old.Generation
+		t.publish()
 	}
 	return t
 }
 
-func readTable(path string) (k kept, err error) {
+func readTable(path string) (k tableFile, err error) {
 	if path == "" {
 		return k, nil
 	}
@@ -94,27 +96,28 @@ func readTable(path string) (k kept, err error) {
 	return k, err
 }
 
-// Now is the table that counts; nil while nothing is known.
+// Now returns the current table, or nil if there is none yet.
 func (t *Table) Now() *state.NetTable {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.now
+	return t.current
 }
 
-// Heard is when the question was asked that a server answered last: what Now says was so then, or later. Zero: not yet.
+// Heard returns the start time of the last successful poll, or the zero time if there was none. The table that Now
+// returns was current at that time or later.
 func (t *Table) Heard() time.Time {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.heard
+	return t.lastSync
 }
 
-// Run follows until ctx ends.
+// Run keeps the table up to date until ctx is canceled.
 func (t *Table) Run(ctx context.Context) error {
 	var saving sync.WaitGroup
 	defer saving.Wait()
-	saving.Go(func() { t.save(ctx) })
+	saving.Go(func() { t.saveLoop(ctx) })
 	for wait := retryMin; ctx.Err() == nil; {
-		err := t.ask(ctx)
+		err := t.poll(ctx)
 		if err == nil {
 			wait = retryMin
 			continue
@@ -122,38 +125,38 @@ func (t *Table) Run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			break
 		}
-		t.mourn(ctx)
+		t.dropDeadNodes(ctx)
 		if refused := new(api.Error); errors.As(err, &refused) && refused.Code == api.CodeNoRoute {
-			wait = unknownRetry // a server of an earlier version
+			wait = unsupportedRetry // the server runs an older version
 		}
-		t.cfg.Logger.Debug("no news of services", "error", err, "retry_in", wait)
+		t.cfg.Logger.Debug("service table poll failed", "error", err, "retry_in", wait)
 		if pause.For(ctx, wait) != nil {
 			break
 		}
-		wait = min(2*wait, mournEvery)
+		wait = min(2*wait, deadNodeInterval)
 	}
 	return ctx.Err()
 }
 
-// ask asks the servers once and takes over what they say.
-func (t *Table) ask(ctx context.Context) error {
+// poll requests one update from the servers and applies it.
+func (t *Table) poll(ctx context.Context) error {
 	t.mu.Lock()
 	req := &api.NetworkRequest{NodeID: t.cfg.NodeID, ClusterID: t.cfg.ClusterID(), Generation: t.generation}
-	if t.told != nil {
-		req.Since, req.Digest = t.told.Index, t.told.Digest
-		req.RestartDigest = new(t.told.RestartDigest())
+	if t.received != nil {
+		req.Since, req.Digest = t.received.Index, t.received.Digest
+		req.RestartDigest = new(t.received.RestartDigest())
 	}
-	atOnce := len(t.dead) > 0 || t.heard.IsZero() // this node waits to know that nothing has changed
+	noWait := len(t.dead) > 0 || t.lastSync.IsZero() // needs confirmation even if nothing changed
 	t.mu.Unlock()
 	period := t.cfg.Period()
-	if !atOnce {
+	if !noWait {
 		req.Wait = api.RenewIn(t.cfg.NodeID, period, time.Now())
 	}
 	limit := api.PollLimit(req.Wait, period)
 	ctx, cancel := context.WithTimeout(ctx, 2*limit+peers.TryFor)
 	defer cancel()
 	var u *state.NetUpdate
-	asked := time.Now()
+	start := time.Now()
 	err := t.cfg.Peers.EachOf(ctx, t.cfg.Servers(), limit, func(ctx context.Context, peer *api.Client) (err error) {
 		u, err = peer.NodeNetwork(ctx, req)
 		return err
@@ -161,80 +164,81 @@ func (t *Table) ask(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	t.take(u)
+	t.applyUpdate(u)
 	t.mu.Lock()
-	first := t.heard.IsZero() && t.told != nil // a server that has just started may have said nothing
-	t.heard = asked
+	first := t.lastSync.IsZero() && t.received != nil // a server that has just started may send no table
+	t.lastSync = start
 	t.mu.Unlock()
-	if first { // also when nothing has changed: what counts is not old any more
-		t.settle()
+	if first { // publish even if unchanged, because the table is no longer stale
+		t.publish()
 	}
 	return nil
 }
 
-// take takes over what a server says; nil is that nothing has changed.
-func (t *Table) take(u *state.NetUpdate) {
+// applyUpdate applies an update from a server. A nil update means that nothing has changed.
+func (t *Table) applyUpdate(u *state.NetUpdate) {
 	t.mu.Lock()
 	changed := len(t.dead) > 0
 	t.dead = nil
 	if u != nil {
-		next, same := t.told.With(u)
+		next, same := t.received.With(u)
 		same = same && next.RestartDigest() == u.RestartDigest
-		t.told = next
+		t.received = next
 		t.generation = u.Generation
 		changed = true
 		if !same && !u.Whole {
-			next.Index = 0 // which asks for everything
-			t.cfg.Logger.Debug("what this node knows of services differs from its server's: asking for all of it")
+			next.Index = 0 // requests a full table
+			t.cfg.Logger.Debug("service table differs from the server's; requesting a full table")
 		}
 	}
 	t.mu.Unlock()
 	if changed {
-		t.settle()
+		t.publish()
 	}
 }
 
-// mourn takes dead nodes out while no server can: gossip says whose agents do not answer. When many seem dead it is
-// this node that is cut off.
-func (t *Table) mourn(ctx context.Context) {
+// dropDeadNodes removes the endpoints of nodes that gossip reports as failed and that are unreachable. It is used while
+// no server is reachable. If more than a third of the workers appear dead, this node is probably the one that is
+// partitioned, and the table is left unchanged.
+func (t *Table) dropDeadNodes(ctx context.Context) {
 	if t.cfg.Members == nil {
 		return
 	}
-	gone := map[string]bool{}
-	server := map[string]bool{}
-	now := t.Now()
-	var knocking sync.WaitGroup
+	unreachable := map[string]bool{}
+	isServer := map[string]bool{}
+	current := t.Now()
+	var probes sync.WaitGroup
 	var mu sync.Mutex
 	for _, m := range t.cfg.Members() {
-		server[m.ID] = m.Server
-		if m.Status != api.MemberFailed || now == nil {
+		isServer[m.ID] = m.Server
+		if m.Status != api.MemberFailed || current == nil {
 			continue
 		}
-		knocking.Go(func() {
-			if t.silent(ctx, m.PeerAddr) {
+		probes.Go(func() {
+			if t.unreachable(ctx, m.PeerAddr) {
 				mu.Lock()
 				defer mu.Unlock()
-				gone[m.ID] = true
+				unreachable[m.ID] = true
 			}
 		})
 	}
-	knocking.Wait()
+	probes.Wait()
 	t.mu.Lock()
 	var dead []int
-	if t.told != nil {
-		others, lost := 0, 0 // that are no servers: those are all silent anyway
-		for _, n := range t.told.Nodes {
-			if !server[n.ID] {
-				others++
+	if t.received != nil {
+		workers, deadWorkers := 0, 0 // servers are not counted, since all of them are unreachable
+		for _, n := range t.received.Nodes {
+			if !isServer[n.ID] {
+				workers++
 			}
-			if gone[n.ID] {
+			if unreachable[n.ID] {
 				dead = append(dead, n.Number)
-				if !server[n.ID] {
-					lost++
+				if !isServer[n.ID] {
+					deadWorkers++
 				}
 			}
 		}
-		if 3*lost > others {
+		if 3*deadWorkers > workers {
 			dead = t.dead
 		}
 	}
@@ -242,48 +246,48 @@ func (t *Table) mourn(ctx context.Context) {
 	t.dead = dead
 	t.mu.Unlock()
 	if changed {
-		t.cfg.Logger.Warn("no server answers; services go on without nodes that are dead", "nodes", len(dead))
-		t.settle()
+		t.cfg.Logger.Warn("no server is reachable; removing dead nodes from services", "nodes", len(dead))
+		t.publish()
 	}
 }
 
-// silent reports whether nothing comes back from a node. One that refuses connections lost its agent, and its tasks
-// live.
-func (t *Table) silent(ctx context.Context, addr string) bool {
-	ctx, cancel := context.WithTimeout(ctx, mournEvery)
+// unreachable reports whether a connection attempt to addr gets no response. A node that refuses the connection is
+// reachable: only its agent is down, and its tasks are still running.
+func (t *Table) unreachable(ctx context.Context, addr string) bool {
+	ctx, cancel := context.WithTimeout(ctx, deadNodeInterval)
 	defer cancel()
 	c, err := t.cfg.Dial(ctx, addr)
 	if err == nil {
-		_ = c.Close() // somebody is there
+		_ = c.Close() // only the connection attempt matters
 	}
 	return err != nil && !errors.Is(err, syscall.ECONNREFUSED)
 }
 
-// settle tells what counts now.
-func (t *Table) settle() {
+// publish recomputes the current table and passes it to cfg.Set.
+func (t *Table) publish() {
 	t.mu.Lock()
-	t.now = t.told.Without(t.dead)
-	now := t.now
+	t.current = t.received.Without(t.dead)
+	current := t.current
 	t.mu.Unlock()
-	t.cfg.Set(now)
+	t.cfg.Set(current)
 }
 
-// openTable begins with what the agent before knew.
+// openTable opens the service table from its cache.
 func (c *Client) openTable() {
 	c.table = OpenTable(TableConfig{
 		NodeID: c.cfg.NodeID, ClusterID: c.agent.ClusterID, Servers: c.cfg.PollServers, Peers: c.peers,
-		Period:  func() time.Duration { return c.Period() }, // of the Link, which comes later
+		Period:  func() time.Duration { return c.Period() }, // c.Link is not set yet
 		Members: c.cfg.Members, Dial: c.cfg.Dial, File: filepath.Join(c.cfg.DataDir, "client", "services.json.z"),
 		Set: c.SetTable, Logger: c.log.Named("services"),
 	})
 }
 
-// NetTable is what this node knows of services and other nodes; nil while that is nothing.
+// NetTable returns the node's table of nodes and service endpoints, or nil if there is none yet.
 func (c *Client) NetTable() *state.NetTable { return c.table.Now() }
 
-// linger is how long it takes at most until every node knows that an allocation has left its services: servers gather
-// changes for longer where there are many nodes.
-func (c *Client) linger() time.Duration {
+// propagationDelay returns the longest time until every node learns that an allocation has left its services. Servers
+// batch changes for longer in larger clusters.
+func (c *Client) propagationDelay() time.Duration {
 	const least, perNode = 500 * time.Millisecond, 600 * time.Microsecond
 	if t := c.NetTable(); t != nil {
 		return max(least, time.Duration(len(t.Nodes))*perNode)
@@ -291,8 +295,8 @@ func (c *Client) linger() time.Duration {
 	return least
 }
 
-// called reports whether an allocation has callers whom its programs have not heard yet.
-func (c *Client) called(a *state.Alloc) bool {
+// hasPendingConns reports whether an allocation has incoming connections that its tasks have not read from yet.
+func (c *Client) hasPendingConns(a *state.Alloc) bool {
 	if c.pods == nil {
 		return false
 	}
@@ -304,14 +308,14 @@ func (c *Client) called(a *state.Alloc) bool {
 			ports = append(ports, p.HostPort)
 		}
 	}
-	called, err := network.Called(path, ports)
+	pending, err := network.Called(path, ports)
 	if err != nil {
-		c.log.Debug("cannot tell whether an allocation has callers", "alloc", a.ID, "error", err)
+		c.log.Debug("cannot check an allocation for pending connections", "alloc", a.ID, "error", err)
 	}
-	return called
+	return pending
 }
 
-// SetTable takes over what the servers say of other nodes and of services.
+// SetTable applies a new table of nodes and service endpoints.
 func (c *Client) SetTable(t *state.NetTable) {
 	if c.pods != nil {
 		c.pods.setTable(t)
@@ -319,32 +323,32 @@ func (c *Client) SetTable(t *state.NetTable) {
 	c.runner.ServicesChanged()
 }
 
-// save keeps the table on disk.
-func (t *Table) save(ctx context.Context) {
+// saveLoop writes the table to disk when it has changed, and once more when ctx is canceled.
+func (t *Table) saveLoop(ctx context.Context) {
 	if t.cfg.File == "" {
 		return
 	}
 	var last *state.NetTable
-	for wait := saveEvery; ; {
-		over := pause.For(ctx, wait) != nil
+	for wait := saveInterval; ; {
+		done := pause.For(ctx, wait) != nil
 		t.mu.Lock()
-		k := kept{t.generation, t.told}
+		k := tableFile{t.generation, t.received}
 		t.mu.Unlock()
 		if k.Table != last && k.Table != nil {
-			began := time.Now()
+			start := time.Now()
 			if err := writeTable(t.cfg.File, k); err != nil {
-				t.cfg.Logger.Warn("cannot write down what this node knows of services", "error", err)
+				t.cfg.Logger.Warn("cannot cache the service table on disk", "error", err)
 			}
 			last = k.Table
-			wait = max(saveEvery, saveShare*time.Since(began))
+			wait = max(saveInterval, saveWaitFactor*time.Since(start))
 		}
-		if over {
+		if done {
 			return
 		}
 	}
 }
 
-func writeTable(path string, k kept) error {
+func writeTable(path string, k tableFile) error {
 	file, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*")
 	if err != nil {
 		return err

@@ -12,9 +12,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestNoTableIsNoChange: a server that has just started has nothing to say, and a node may have kept nothing. The
-// network, which is open by then, must not be handed a table that is not there.
-func TestNoTableIsNoChange(t *testing.T) {
+// TestEmptyResponseSetsNoTable covers a server that has just started and sends no table to a node that has no cached
+// one. The pod network is already open then and must not be given a nil table.
+func TestEmptyResponseSetsNoTable(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer server.Close()
 	servers := func() []string { return []string{server.Listener.Addr().String()} }
@@ -29,12 +29,12 @@ func TestNoTableIsNoChange(t *testing.T) {
 	table := OpenTable(TableConfig{
 		NodeID: "n", ClusterID: anyCluster{}.ClusterID, Servers: servers, Peers: to,
 		Period: func() time.Duration { return time.Minute },
-		Set:    func(now *state.NetTable) { t.Errorf("told of the table %v", now) },
+		Set:    func(now *state.NetTable) { t.Errorf("Set was called with table %v", now) },
 	})
-	if err := table.ask(t.Context()); err != nil {
+	if err := table.poll(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if table.Heard().IsZero() {
-		t.Error("the next question would not wait either")
+		t.Error("Heard is zero, so the next poll would not block")
 	}
 }

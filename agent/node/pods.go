@@ -26,161 +26,166 @@ import (
 )
 
 const (
-	// podsDir is where the namespaces of a node's allocations are pinned. It is empty after a reboot, as they are.
+	// PodsDir is where the network namespaces of allocations are bind-mounted. Like the namespaces, its contents do not
+	// survive a reboot.
 	podsDir = "/run/drover/pods"
-	// podsAgain is how long a node that could not have its network waits before it tries again.
-	podsAgain = 3 * time.Second
-	// supportAgain replaces podsAgain on a machine that has never had the network, because its test is expensive.
-	supportAgain = 30 * time.Second
-	// ordinaryMTU is that of links that lead anywhere. A loopback interface, which takes more, does not.
-	ordinaryMTU = 1500
+	// retryInterval is the delay before retrying to open the pod network.
+	retryInterval = 3 * time.Second
+	// unsupportedRetryInterval replaces retryInterval on a node that has never had a pod network, because the support
+	// check is expensive.
+	unsupportedRetryInterval = 30 * time.Second
+	// DefaultMTU is the standard Ethernet MTU. It is also used for loopback, whose larger MTU does not apply to
+	// external traffic.
+	defaultMTU = 1500
 )
 
-// pods are the addresses of this node's allocations: from when the cluster has said which are this node's.
+// Pods manages the node's pod network, which gives allocations their own IP addresses. The network is opened once the
+// cluster has assigned the node a subnet.
 type pods struct {
-	cfg     network.Config
-	file    string // what the cluster said last
-	log     hclog.Logger
-	runner  *runtime.Runner
-	look    func() // has the node described again
-	given   chan api.PodNetwork
-	reopen  chan struct{} // has something in it when the cluster has become secure or changed its settings
-	secured func() bool
-	never   bool // this node cannot have the network until its agent is restarted
+	cfg      network.Config
+	file     string // caches the assigned subnet
+	log      hclog.Logger
+	runner   *runtime.Runner
+	changed  func() // triggers a new fingerprint
+	assigned chan api.PodNetwork
+	reopenCh chan struct{} // signaled when the cluster becomes secure or changes its settings
+	secured  func() bool
+	disabled bool // the network is unavailable until the agent restarts
 
-	mu      sync.Mutex
-	part    api.PodNetwork
-	net     *network.Network // nil while there is none
-	trouble string           // why
-	failed  bool             // the node should have the network: trouble is no deliberate configuration
-	capable bool             // the machine has passed lookAround
-	noted   api.PodNetwork   // in file; zero on a machine that has never been capable
-	table   *state.NetTable
+	mu        sync.Mutex
+	subnet    api.PodNetwork
+	net       *network.Network // nil while the network is not open
+	problem   string           // why net is nil
+	failed    bool             // problem is a failure, not a deliberate configuration
+	supported bool             // checkSupport has succeeded
+	saved     api.PodNetwork   // contents of file; zero if the node has never been supported
+	table     *state.NetTable
 
-	tellNames func(edge.View) // what they mean now; nil: nobody asks
+	onView func(edge.View) // may be nil
 }
 
-// openPods takes over the network that is on this node, if the cluster has given it addresses before.
+// OpenPods returns the node's pod network. If the node was assigned a subnet before, it reattaches to the existing
+// network.
 func (c *Client) openPods() *pods {
 	p := &pods{
 		file: filepath.Join(c.cfg.DataDir, "client", "network.json"), log: c.log.Named("network"), runner: c.runner,
-		look: c.LookAgain, given: make(chan api.PodNetwork, 1),
-		reopen: make(chan struct{}, 1), secured: c.cfg.Secured,
-		trouble: "the cluster has not given this node any addresses yet", table: c.table.Now(),
+		changed: c.LookAgain, assigned: make(chan api.PodNetwork, 1),
+		reopenCh: make(chan struct{}, 1), secured: c.cfg.Secured,
+		problem: "the cluster has not assigned this node a pod subnet yet", table: c.table.Now(),
 	}
 	p.cfg = network.Config{Routed: c.cfg.Network.Transport == config.TransportRouted,
-		Dir: filepath.Join(podsDir, c.cfg.NodeID), Log: p.log, Event: p.tell,
+		Dir: filepath.Join(podsDir, c.cfg.NodeID), Log: p.log, Event: p.emitEvent,
 		AgentPorts: c.agentPorts(), Busy: c.LookAgain}
 	c.closers = append(c.closers, p.close)
-	p.sweep()
+	p.removeOrphans()
 	ip, err := netip.ParseAddr(c.cfg.HostIP)
 	if ip = ip.Unmap(); err != nil || !ip.Is4() {
-		err = fmt.Errorf("others reach this agent at %q, which is not an IPv4 address", c.cfg.HostIP)
-		p.never = true
+		err = fmt.Errorf("the agent's advertised address %q is not an IPv4 address", c.cfg.HostIP)
+		p.disabled = true
 	} else {
 		p.cfg.HostIP = ip
-		err = p.lookAround()
-		p.never = err != nil && os.Geteuid() != 0
+		err = p.checkSupport()
+		p.disabled = err != nil && os.Geteuid() != 0
 	}
 	if err != nil {
-		p.trouble = err.Error()
-		p.log.Warn("allocations cannot have addresses of their own on this node", "reason", err)
+		p.problem = err.Error()
+		p.log.Warn("the pod network is unavailable on this node", "reason", err)
 	}
-	if p.never {
+	if p.disabled {
 		return p
 	}
-	var part api.PodNetwork
+	var subnet api.PodNetwork
 	text, err := os.ReadFile(p.file)
 	if err == nil {
-		err = json.Unmarshal(text, &part)
+		err = json.Unmarshal(text, &subnet)
 	}
 	switch {
 	case err == nil:
-		p.noted = part
-		p.open(part)
+		p.saved = subnet
+		p.open(subnet)
 	case !errors.Is(err, os.ErrNotExist):
-		p.log.Warn("cannot read which addresses are this node's; the cluster will say", "error", err)
+		p.log.Warn("cannot read the cached pod subnet; waiting for the servers to send it", "error", err)
 	}
 	return p
 }
 
-// sweep removes the networks of allocations that have ended unseen: their files were lost.
-func (p *pods) sweep() {
+// removeOrphans removes the network namespaces of allocations whose state files were lost.
+func (p *pods) removeOrphans() {
 	entries, err := os.ReadDir(p.cfg.Dir)
 	if errors.Is(err, os.ErrNotExist) {
 		return
 	}
-	here := map[string]bool{}
+	known := map[string]bool{}
 	for _, a := range p.runner.Assigned() {
-		here[a.ID] = true
+		known[a.ID] = true
 	}
 	for _, e := range entries {
-		if !here[e.Name()] {
+		if !known[e.Name()] {
 			err = errors.Join(err, network.Remove(p.path(e.Name())))
 		}
 	}
 	if err != nil {
-		p.log.Warn("cannot remove what is left of allocations that have ended", "error", err)
+		p.log.Warn("cannot remove the network namespaces of stopped allocations", "error", err)
 	}
 }
 
-// lookAround finds out where this node stands and whether it can have the network at all.
-func (p *pods) lookAround() (err error) {
-	if p.capable {
+// checkSupport determines the MTU and checks that the node supports a pod network.
+func (p *pods) checkSupport() (err error) {
+	if p.supported {
 		return nil
 	}
 	if p.cfg.MTU, err = mtuOf(p.cfg.HostIP); err != nil {
 		return err
 	}
 	err = network.Trouble()
-	p.capable = err == nil
+	p.supported = err == nil
 	return err
 }
 
-// open opens the network with the addresses that the cluster gave, in place of the one that is open. Nobody sees the
-// node without a network in between.
-func (p *pods) open(part api.PodNetwork) {
+// open replaces the current network with one for the given subnet. It holds the lock throughout, so that callers never
+// observe the node without a network.
+func (p *pods) open(subnet api.PodNetwork) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.net != nil {
 		if err := p.net.Close(); err != nil {
-			p.log.Warn("close the pod network", "error", err)
+			p.log.Warn("cannot close the pod network", "error", err)
 		}
 	}
-	n, err := p.connect(part)
-	trouble := ""
+	n, err := p.connect(subnet)
+	problem := ""
 	if err != nil {
-		trouble = err.Error()
+		problem = err.Error()
 	}
-	same := err != nil && p.part == part && p.trouble == trouble
-	if err != nil && p.trouble != trouble {
-		p.log.Error("allocations cannot have addresses of their own on this node", "reason", err)
+	same := err != nil && p.subnet == subnet && p.problem == problem
+	if err != nil && p.problem != problem {
+		p.log.Error("the pod network is unavailable on this node", "reason", err)
 	}
-	p.part = part
+	p.subnet = subnet
 	p.net = n
-	p.trouble = trouble
+	p.problem = problem
 	p.failed = errors.Is(err, network.ErrKernel) ||
-		err != nil && p.noted.Node > 0 && !errors.Is(err, network.ErrClaimed)
+		err != nil && p.saved.Node > 0 && !errors.Is(err, network.ErrClaimed)
 	if !same {
-		p.renamed()
-		p.look()
+		p.notifyView()
+		p.changed()
 	}
 }
 
-// connect makes one attempt to open the network. p.mu is held.
-func (p *pods) connect(part api.PodNetwork) (*network.Network, error) {
-	if err := p.lookAround(); err != nil {
+// connect makes one attempt to open the network. The caller must hold p.mu.
+func (p *pods) connect(subnet api.PodNetwork) (*network.Network, error) {
+	if err := p.checkSupport(); err != nil {
 		return nil, err
 	}
-	if p.noted != part {
-		if err := p.remember(part); err != nil {
-			p.log.Warn("cannot note which addresses are this node's", "error", err)
+	if p.saved != subnet {
+		if err := p.saveSubnet(subnet); err != nil {
+			p.log.Warn("cannot cache the pod subnet on disk", "error", err)
 		}
-		p.noted = part
+		p.saved = subnet
 	}
 	cfg := p.cfg
-	cfg.Range = part.Range
-	cfg.Number = part.Node
+	cfg.Range = subnet.Range
+	cfg.Number = subnet.Node
 	cfg.Table = p.table
 	if p.secured() {
 		cfg.KeyFile = filepath.Join(filepath.Dir(p.file), "network.key")
@@ -190,13 +195,13 @@ func (p *pods) connect(part api.PodNetwork) (*network.Network, error) {
 			cfg.Pods = append(cfg.Pods, podOf(a.Alloc, a.Group))
 		}
 	}
-	if err := noteForwarding(filepath.Dir(p.file)); err != nil {
+	if err := recordForwardingOff(filepath.Dir(p.file)); err != nil {
 		p.log.Warn("cannot record that IP forwarding was off; uninstall will leave it on", "error", err)
 	}
 	return network.Open(cfg)
 }
 
-// podOf is an allocation as the network knows it.
+// podOf converts an allocation to a network.Pod.
 func podOf(a *state.Alloc, g *state.TaskGroup) network.Pod {
 	p := network.Pod{AllocID: a.ID, Slot: int(a.Slot), Callers: g.Callers(a.Namespace),
 		Ports: slices.DeleteFunc(slices.Clone(a.Ports),
@@ -207,7 +212,7 @@ func podOf(a *state.Alloc, g *state.TaskGroup) network.Pod {
 	return p
 }
 
-// close leaves the network on the node.
+// Close releases the network but leaves it configured in the kernel.
 func (p *pods) close() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -215,84 +220,85 @@ func (p *pods) close() error {
 		return nil
 	}
 	err := p.net.Close()
-	p.net, p.trouble = nil, "the agent ends"
+	p.net, p.problem = nil, "the agent is stopping"
 	return err
 }
 
-// give takes over which addresses the cluster says are this node's.
-func (p *pods) give(part api.PodNetwork) {
-	if part.Node == 0 || p.never {
+// SetSubnet passes the subnet that the cluster has assigned to Run, replacing any pending one.
+func (p *pods) setSubnet(subnet api.PodNetwork) {
+	if subnet.Node == 0 || p.disabled {
 		return
 	}
 	select {
-	case <-p.given:
+	case <-p.assigned:
 	default:
 	}
-	p.given <- part
+	p.assigned <- subnet
 }
 
-// run keeps the network as it should be until ctx ends. It stays on the node.
+// Run maintains the network until ctx is canceled. The network stays configured after Run returns.
 func (p *pods) run(ctx context.Context) error {
 	for {
 		p.mu.Lock()
 		n := p.net
 		p.mu.Unlock()
-		life, end := context.WithCancel(ctx)
+		runCtx, cancel := context.WithCancel(ctx)
 		var serving sync.WaitGroup
 		if n != nil {
-			serving.Go(func() { n.Run(life) })
+			serving.Go(func() { n.Run(runCtx) })
 		}
-		part, again := p.next(ctx)
-		end()
+		subnet, ok := p.waitForChange(ctx)
+		cancel()
 		serving.Wait()
-		if !again {
+		if !ok {
 			return ctx.Err()
 		}
-		p.open(part)
+		p.open(subnet)
 	}
 }
 
-// next waits until there is another network to open, or one that could not be opened is worth another try.
-func (p *pods) next(ctx context.Context) (part api.PodNetwork, ok bool) {
+// waitForChange blocks until the network must be reopened or a failed attempt should be retried, and returns the subnet
+// to use. It returns false if ctx is canceled.
+func (p *pods) waitForChange(ctx context.Context) (subnet api.PodNetwork, ok bool) {
 	p.mu.Lock()
-	now := p.part
+	current := p.subnet
 	closed := p.net == nil
-	wait := podsAgain
-	if p.noted.Node == 0 {
-		wait = supportAgain
+	wait := retryInterval
+	if p.saved.Node == 0 {
+		wait = unsupportedRetryInterval
 	}
 	p.mu.Unlock()
-	var again <-chan time.Time
-	if closed && now.Node > 0 {
-		again = time.After(wait)
+	var retry <-chan time.Time
+	if closed && current.Node > 0 {
+		retry = time.After(wait)
 	}
 	for {
 		select {
 		case <-ctx.Done():
-			return now, false
-		case <-again:
-			return now, true
-		case <-p.reopen:
+			return current, false
+		case <-retry:
+			return current, true
+		case <-p.reopenCh:
 			if !closed {
-				return now, true
+				return current, true
 			}
-		case part = <-p.given:
-			if part != now {
-				return part, true
+		case subnet = <-p.assigned:
+			if subnet != current {
+				return subnet, true
 			}
 		}
 	}
 }
 
-func (p *pods) remember(part api.PodNetwork) error {
-	text, err := json.Marshal(part)
+func (p *pods) saveSubnet(subnet api.PodNetwork) error {
+	text, err := json.Marshal(subnet)
 	if err != nil {
 		return err
 	}
 	return os.WriteFile(p.file, text, 0o600)
 }
 
-// setTable takes over what is known of other nodes and of services.
+// SetTable applies a new table of nodes and service endpoints.
 func (p *pods) setTable(t *state.NetTable) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -300,26 +306,26 @@ func (p *pods) setTable(t *state.NetTable) {
 	if p.net != nil {
 		p.net.SetTable(t)
 		if p.net.Outdated(t) {
-			p.openAgain()
+			p.reopen()
 		}
 	}
-	p.renamed()
+	p.notifyView()
 }
 
-// openAgain has run open the network again, with the current settings.
-func (p *pods) openAgain() {
+// Reopen makes Run reopen the network with the current settings.
+func (p *pods) reopen() {
 	select {
-	case p.reopen <- struct{}{}:
+	case p.reopenCh <- struct{}{}:
 	default:
 	}
 }
 
-// FreePodRange is the range that a cluster takes which is founded on this node.
+// FreePodRange returns an unused pod address range for a cluster that is created on this node.
 func FreePodRange(cfg config.Network) string {
 	return network.FreeRange(cfg.Transport == config.TransportRouted)
 }
 
-// describe says whether allocations can have addresses here.
+// Describe adds the state of the pod network to a fingerprint.
 func (p *pods) describe(n *state.Node) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -332,14 +338,14 @@ func (p *pods) describe(n *state.Node) {
 		describeCondition(n, p.net.Condition())
 		return
 	}
-	n.Attributes[state.AttrNoPods] = p.trouble
+	n.Attributes[state.AttrNoPods] = p.problem
 	if p.failed {
-		n.Attributes[state.AttrPodsFault] = p.trouble
+		n.Attributes[state.AttrPodsFault] = p.problem
 	}
 }
 
-// tell has the allocations with addresses say what befell the network.
-func (p *pods) tell(kind, message string) {
+// emitEvent logs a network event and records it on every allocation that has an IP address.
+func (p *pods) emitEvent(kind, message string) {
 	p.log.Warn(message)
 	for _, a := range p.runner.Assigned() {
 		if a.Slot > 0 {
@@ -348,7 +354,7 @@ func (p *pods) tell(kind, message string) {
 	}
 }
 
-// steps make and remove the network that an allocation has for itself.
+// Steps returns the setup step that creates and removes an allocation's network namespace.
 func (p *pods) steps(in runtime.StepInput) []runtime.Step {
 	if !hasNetwork(in) {
 		return nil
@@ -360,14 +366,14 @@ func (p *pods) steps(in runtime.StepInput) []runtime.Step {
 			if in.Alloc.Slot == 0 {
 				return network.MakeAlone(p.path(id))
 			}
-			n, err := p.opened()
+			n, err := p.network()
 			if err != nil {
 				return err
 			}
 			return n.AddPod(ctx, podOf(in.Alloc, in.Group))
 		},
 		Remove: func(ctx context.Context) error {
-			if n, err := p.opened(); err == nil {
+			if n, err := p.network(); err == nil {
 				return n.RemovePod(ctx, id)
 			}
 			return network.Remove(p.path(id))
@@ -375,25 +381,25 @@ func (p *pods) steps(in runtime.StepInput) []runtime.Step {
 	}}
 }
 
-// hasNetwork reports whether an allocation has a network namespace of its own.
+// hasNetwork reports whether an allocation has its own network namespace.
 func hasNetwork(in runtime.StepInput) bool {
-	alone := len(in.Group.Networks) > 0 && in.Group.Networks[0].Mode == state.NetworkNone
-	return in.Alloc.Slot > 0 || alone
+	isolated := len(in.Group.Networks) > 0 && in.Group.Networks[0].Mode == state.NetworkNone
+	return in.Alloc.Slot > 0 || isolated
 }
 
-func (p *pods) opened() (*network.Network, error) {
+func (p *pods) network() (*network.Network, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.net == nil {
-		return nil, fmt.Errorf("this node has no pod network: %s", p.trouble)
+		return nil, fmt.Errorf("this node has no pod network: %s", p.problem)
 	}
 	return p.net, nil
 }
 
 func (p *pods) path(allocID string) string { return filepath.Join(p.cfg.Dir, allocID) }
 
-// complete has a task join the network of its allocation, under a name of its own, and gives a container what its group
-// says of names.
+// Complete places a task in its allocation's network namespace. For a container it also applies the group's host name
+// and DNS settings, unless the task's config sets them.
 func (p *pods) complete(in runtime.StepInput, spec *runtime.TaskSpec) {
 	t := in.Group.Task(spec.ID.Task)
 	name := ""
@@ -406,31 +412,31 @@ func (p *pods) complete(in runtime.StepInput, spec *runtime.TaskSpec) {
 	if state.DriverOf(t) != "containerd" {
 		return
 	}
-	given := map[string]any{}
+	defaults := map[string]any{}
 	if len(in.Group.Networks) > 0 {
 		n := &in.Group.Networks[0]
 		name = cmp.Or(n.Hostname, name)
 		if n.DNS != nil {
-			given["dns_servers"] = anyOf(n.DNS.Servers)
-			given["dns_search_domains"] = anyOf(n.DNS.Searches)
-			given["dns_options"] = anyOf(n.DNS.Options)
+			defaults["dns_servers"] = configList(n.DNS.Servers)
+			defaults["dns_search_domains"] = configList(n.DNS.Searches)
+			defaults["dns_options"] = configList(n.DNS.Options)
 		}
 	}
-	given["hostname"] = name
+	defaults["hostname"] = name
 	if spec.Config["uts_mode"] == "host" {
-		delete(given, "hostname")
+		delete(defaults, "hostname")
 	}
 	config := maps.Clone(spec.Config)
-	for key, value := range given {
-		if _, own := config[key]; !own && value != nil && value != "" {
+	for key, value := range defaults {
+		if _, set := config[key]; !set && value != nil && value != "" {
 			config[key] = value
 		}
 	}
 	spec.Config = config
 }
 
-// anyOf is a list as a config block holds it; nil for an empty one.
-func anyOf(words []string) any {
+// configList converts a list to the form used in a task's config block. It returns nil for an empty list.
+func configList(words []string) any {
 	if len(words) == 0 {
 		return nil
 	}
@@ -441,9 +447,9 @@ func anyOf(words []string) any {
 	return out
 }
 
-// addr is the address of an allocation.
+// Addr returns the IP address of an allocation.
 func (p *pods) addr(a *state.Alloc) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return state.PodAddr(p.part.Range, p.part.Node, int(a.Slot)).String()
+	return state.PodAddr(p.subnet.Range, p.subnet.Node, int(a.Slot)).String()
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// describeCondition reports what is wrong with a pod network that is open.
+// describeCondition adds the problems of an open pod network to the node's attributes.
 func describeCondition(n *state.Node, c network.Condition) {
 	if c.Fault != "" {
 		n.Attributes[state.AttrPodsFault] = c.Fault
@@ -25,8 +25,8 @@ func describeCondition(n *state.Node, c network.Condition) {
 	}
 }
 
-// describeTransport reports on the links to other nodes. An isolated node counts as one without a pod network, so it
-// gets no allocations that need one and its allocations leave their services.
+// describeTransport adds the state of the links to other nodes to the node's attributes. An isolated node is treated as
+// having no pod network, so it gets no allocations that need one, and its allocations leave their services.
 func describeTransport(n *state.Node, t network.Transport, routed bool) {
 	n.NetKey = t.Key
 	if routed {
@@ -36,7 +36,8 @@ func describeTransport(n *state.Node, t network.Transport, routed bool) {
 		n.Attributes[state.AttrUnencrypted] = t.Unencrypted
 	}
 	if t.Isolated {
-		n.Attributes[state.AttrNoPods] = "other nodes accept only encrypted traffic from it, but " + t.Unencrypted
+		n.Attributes[state.AttrNoPods] = "other nodes accept only encrypted traffic from this node, but " +
+			t.Unencrypted
 	}
 	if t.PathMTU > 0 {
 		n.Attributes[state.AttrPathMTU] = strconv.Itoa(t.PathMTU)

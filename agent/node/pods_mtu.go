@@ -6,22 +6,22 @@ import (
 	"net/netip"
 )
 
-// mtuOf is the size of packets that the link with an address takes.
+// mtuOf returns the MTU of the interface that has the address ip.
 func mtuOf(ip netip.Addr) (int, error) {
 	if ip.IsLoopback() {
-		return ordinaryMTU, nil
+		return defaultMTU, nil
 	}
 	links, err := net.Interfaces()
 	if err != nil {
 		return 0, fmt.Errorf("list network interfaces: %w", err)
 	}
 	for _, l := range links {
-		addrs, _ := l.Addrs() // a link that is just going away
+		addrs, _ := l.Addrs() // fails if the interface is being removed
 		for _, a := range addrs {
-			if own, err := netip.ParsePrefix(a.String()); err == nil && own.Addr() == ip {
+			if prefix, err := netip.ParsePrefix(a.String()); err == nil && prefix.Addr() == ip {
 				return l.MTU, nil
 			}
 		}
 	}
-	return 0, fmt.Errorf("others reach this agent at %s, which is no address of this machine itself", ip)
+	return 0, fmt.Errorf("the agent's advertised address %s is not assigned to a local interface", ip)
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// finalReportWait bounds the wait for the leader to learn that the tasks have stopped. There may be no leader, because
+// finalReportWait limits the wait for the leader to learn that the tasks have stopped. There may be no leader, because
 // the servers may be shutting down too.
 const finalReportWait = 3 * time.Second
 
@@ -37,7 +37,7 @@ func (c Config) StopTasks(ctx context.Context) (int, error) {
 // ShutdownTimeout returns how long the node's agent may take to stop its tasks.
 func (c Config) ShutdownTimeout() time.Duration { return runtime.ShutdownTimeout(c.shutdownConfig()) }
 
-// shutdownConfig is the part of the runner's configuration that is needed to stop tasks.
+// shutdownConfig returns the part of the runner's configuration that is needed to stop tasks.
 func (c Config) shutdownConfig() runtime.Config {
 	cfg := runtime.DefaultConfig()
 	cfg.NodeID = c.NodeID

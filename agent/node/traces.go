@@ -23,25 +23,27 @@ import (
 	"github.com/drover-io/drover/volumes"
 )
 
-// Trace is something that a node has on its machine, outside its data directory or for the sake of what runs.
+// Trace is a host resource that a node has created, such as a process, mount or network interface, and that
+// uninstalling must clean up.
 type Trace struct {
 	Kind, Name string
-	Runs       bool                        // a task that runs
-	Remove     func(context.Context) error // takes it off the node; no agent may be at work
-	Kept       string                      // why it is not to be removed; Remove then does nothing
+	Runs       bool                        // the resource is a running task
+	Remove     func(context.Context) error // removes the resource; the agent must be stopped
+	Kept       string                      // reason to keep the resource; if set, Remove does nothing
 }
 
-// KindOtherAgent is the kind of a kept Trace whose name is the data directory of another agent, if that is known.
+// KindOtherAgent is the Kind of a kept Trace that represents another agent on the machine. Its Name is that agent's
+// data directory, if known.
 const KindOtherAgent = "other agent"
 
-func keptTrace(kind, name, why string) Trace {
-	return Trace{Kind: kind, Name: name, Kept: why, Remove: func(context.Context) error { return nil }}
+func keptTrace(kind, name, reason string) Trace {
+	return Trace{Kind: kind, Name: name, Kept: reason, Remove: func(context.Context) error { return nil }}
 }
 
-// Traces lists what the node of this data directory has on its machine, in the order in which it is to be removed. It
-// changes nothing, and the agent may be at work. What agents share is left out while the machine has another agent.
+// Traces lists the host resources of this data directory's node in removal order. It changes nothing and may be called
+// while the agent is running. Resources that agents share are omitted if the machine has another agent.
 func (c Config) Traces(ctx context.Context) (all []Trace, release func() error, err error) {
-	s, err := c.survey(ctx)
+	s, err := c.takeInventory(ctx)
 	if err != nil {
 		return nil, func() error { return nil }, err
 	}
@@ -55,21 +57,21 @@ func (c Config) Traces(ctx context.Context) (all []Trace, release func() error, 
 	return slices.Concat(s.own, pods, s.shared, pathTraces(runDir), cgroupRootTraces(s.nodeID)), s.release, nil
 }
 
-// survey is what Drover has on a machine, apart from the pod network.
-type survey struct {
+// inventory lists Drover's resources on a machine, except for the pod network.
+type inventory struct {
 	nodeID      string
 	own, shared []Trace
 	others      []Trace // other agents
 	release     func() error
 }
 
-func (c Config) survey(ctx context.Context) (*survey, error) {
-	s := &survey{nodeID: c.NodeID, release: func() error { return nil }}
-	plain, err := exec.Look(exec.Config{Dir: filepath.Join(c.DataDir, "exec")})
+func (c Config) takeInventory(ctx context.Context) (*inventory, error) {
+	s := &inventory{nodeID: c.NodeID, release: func() error { return nil }}
+	execDriver, err := exec.Look(exec.Config{Dir: filepath.Join(c.DataDir, "exec")})
 	if err != nil {
 		return nil, err
 	}
-	if s.own, err = taskTraces(ctx, plain, "program"); err != nil {
+	if s.own, err = taskTraces(ctx, execDriver, "program"); err != nil {
 		return nil, err
 	}
 	s.addProcesses(c.DataDir, findProcesses())
@@ -97,7 +99,7 @@ func (c Config) survey(ctx context.Context) (*survey, error) {
 	return s, nil
 }
 
-func (s *survey) addContainers(ctx context.Context, inv *containerd.Inventory) error {
+func (s *inventory) addContainers(ctx context.Context, inv *containerd.Inventory) error {
 	s.nodeID = inv.NodeID
 	if inv.Driver != nil {
 		s.release = inv.Driver.Close
@@ -122,7 +124,7 @@ func (s *survey) addContainers(ctx context.Context, inv *containerd.Inventory) e
 	return nil
 }
 
-// taskTraces are the tasks of a driver.
+// taskTraces returns the tasks of a driver.
 func taskTraces(ctx context.Context, d runtime.Driver, kind string) ([]Trace, error) {
 	found, err := d.List(ctx)
 	var out []Trace
@@ -134,16 +136,16 @@ func taskTraces(ctx context.Context, d runtime.Driver, kind string) ([]Trace, er
 	return out, err
 }
 
-// networkTraces are the pod network, and the kernel setting that it needs.
+// networkTraces returns the pod network and the kernel setting that it requires.
 func (c Config) networkTraces() ([]Trace, error) {
-	var part api.PodNetwork
+	var subnet api.PodNetwork
 	text, err := os.ReadFile(filepath.Join(c.DataDir, "client", "network.json"))
 	if err == nil {
-		_ = json.Unmarshal(text, &part) // the network is also found without its range
+		_ = json.Unmarshal(text, &subnet) // the network can be found without its range
 	} else if !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("read which addresses are this node's: %w", err)
+		return nil, fmt.Errorf("read the cached pod subnet: %w", err)
 	}
-	parts, err := network.Traces(part.Range)
+	parts, err := network.Traces(subnet.Range)
 	var out []Trace
 	for _, p := range parts {
 		out = append(out, Trace{Kind: p.Kind, Name: p.Name, Remove: func(context.Context) error { return p.Remove() }})
@@ -151,8 +153,8 @@ func (c Config) networkTraces() ([]Trace, error) {
 	return append(out, forwardingTraces(filepath.Join(c.DataDir, "client"))...), err
 }
 
-// floatingIPs are the addresses that this node may hold. The stored table names the one of an agent that had other
-// configuration files than those that were read here.
+// floatingIPs returns the addresses that this node may hold. It also consults the cached table, in case the agent ran
+// with different configuration files.
 func (c Config) floatingIPs() []netip.Addr {
 	configured, _ := netip.ParseAddr(c.Ingress.Address) // invalid if there is none
 	addrs := []netip.Addr{configured}
@@ -166,7 +168,7 @@ func (c Config) floatingIPs() []netip.Addr {
 	return addrs
 }
 
-// addressTraces are those of the addresses that this machine has.
+// addressTraces returns a Trace for each of the addresses that is configured on this machine.
 func addressTraces(addrs ...netip.Addr) (out []Trace) {
 	for _, addr := range addrs {
 		if addr.IsValid() && network.Holds(addr) {
@@ -177,14 +179,14 @@ func addressTraces(addrs ...netip.Addr) (out []Trace) {
 	return out
 }
 
-// removeTraces cleans the machine after an agent that has no tasks. Images in a host's containerd stay for the next
-// agent.
+// removeTraces cleans up the machine after the last task has stopped. Images in a system containerd are kept for the
+// next agent.
 func (c *Client) removeTraces(ctx context.Context) error {
-	s, err := c.cfg.survey(ctx)
+	s, err := c.cfg.takeInventory(ctx)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = s.release() }() // only connections
+	defer func() { _ = s.release() }() // only closes connections
 	all := s.own
 	if c.hasUnusedNetwork() {
 		pods, err := c.cfg.networkTraces()
@@ -202,26 +204,27 @@ func (c *Client) removeTraces(ctx context.Context) error {
 	if len(s.others) == 0 && os.Geteuid() == 0 {
 		for _, t := range slices.Concat(s.shared, cgroupRootTraces(s.nodeID)) {
 			if t.Kind != "daemon" {
-				_ = t.Remove(ctx) // it fails if an agent has started to use it
+				_ = t.Remove(ctx) // fails if another agent has started to use it
 			}
 		}
 		for _, dir := range []string{podsDir, filepath.Join(runDir, "netns"), runDir} {
-			_ = os.Remove(dir) // the same
+			_ = os.Remove(dir) // fails if another agent has started to use it
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// hasUnusedNetwork reports whether this agent has the machine's pod network, and no stopped agent has pods in it.
+// hasUnusedNetwork reports whether this agent owns the machine's pod network and no stopped agent has pods in it.
 func (c *Client) hasUnusedNetwork() bool {
 	if c.pods == nil {
 		return false
 	}
-	n, err := c.pods.opened()
+	n, err := c.pods.network()
 	return err == nil && !n.HasPodLinks()
 }
 
-// retry calls f until it succeeds, for up to two seconds: the kernel releases what a killed process had a moment later.
+// retry calls f until it succeeds, for up to two seconds. The kernel releases the resources of a killed process with a
+// short delay.
 func retry(ctx context.Context, f func() error) error {
 	err := f()
 	for try := 0; err != nil && try < 100 && pause.For(ctx, 20*time.Millisecond) == nil; try++ {

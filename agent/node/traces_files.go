@@ -16,7 +16,7 @@ import (
 
 const (
 	runDir = "/run/drover"
-	// initGroup is the cgroup of the exec driver's init processes, which all nodes of a machine share.
+	// initGroup is the cgroup of the exec driver's init processes. All nodes on a machine share it.
 	initGroup = "exec-init"
 )
 
@@ -24,24 +24,24 @@ const (
 func mountsIn(path string) ([]*mountinfo.Info, error) {
 	mounts, err := mountinfo.GetMounts(mountinfo.PrefixFilter(path))
 	if err != nil {
-		return nil, fmt.Errorf("look for mounts in %s: %w", path, err)
+		return nil, fmt.Errorf("list mounts in %s: %w", path, err)
 	}
 	slices.Reverse(mounts)
 	return slices.DeleteFunc(mounts, func(m *mountinfo.Info) bool {
 		_, err := os.Lstat(m.Mountpoint)
-		return errors.Is(err, fs.ErrNotExist) // a later mount above it hides it
+		return errors.Is(err, fs.ErrNotExist) // hidden by a later mount on a parent
 	}), nil
 }
 
 func unmount(path string) error {
 	err := unix.Unmount(path, unix.MNT_DETACH)
-	if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOENT) { // it went with its task
+	if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOENT) { // already unmounted with its task
 		return nil
 	}
 	return err
 }
 
-// dataMountTraces are the mounts in a data directory.
+// dataMountTraces returns the mounts in a data directory.
 func dataMountTraces(dataDir string) ([]Trace, error) {
 	dir, err := filepath.EvalSymlinks(dataDir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -65,8 +65,8 @@ func dataMountTraces(dataDir string) ([]Trace, error) {
 	return out, err
 }
 
-// ownMount reports whether an agent makes mounts at a path of its data directory. Operators mount disks near the top,
-// and at volumes.
+// ownMount reports whether a mount at the path rel in the data directory was created by an agent. Operators mount disks
+// near the top of the directory and at volumes.
 func ownMount(rel, fsType string) bool {
 	parts := strings.Split(rel, "/")
 	switch parts[0] {
@@ -78,7 +78,8 @@ func ownMount(rel, fsType string) bool {
 	return false
 }
 
-// pathTraces are those of the paths that exist. Removing one unmounts what is in it, such as network namespaces.
+// pathTraces returns a Trace for each path that exists. Removing the Trace first unmounts everything below the path,
+// such as network namespaces.
 func pathTraces(paths ...string) (out []Trace) {
 	for _, path := range paths {
 		if _, err := os.Lstat(path); err == nil {
@@ -107,15 +108,15 @@ func removeUnmounted(path string) error {
 	return os.RemoveAll(path)
 }
 
-// cgroupRootTraces is the cgroup above those of all nodes, unless another node has a cgroup in it. That node may be in
-// another container, where its processes cannot be seen.
+// cgroupRootTraces returns the parent cgroup of all nodes, unless another node has a cgroup in it. That node may run in
+// another container, where its processes are not visible.
 func cgroupRootTraces(nodeID string) []Trace {
 	roots, _ := filepath.Glob(cgroupMount + "/*/drover") // the patterns are valid
 	if _, err := os.Stat(cgroupMount + "/cgroup.controllers"); err == nil {
 		roots, _ = filepath.Glob(cgroupMount + "/drover")
 	}
 	inUse := func(root string) bool {
-		entries, _ := os.ReadDir(root) // it may be gone
+		entries, _ := os.ReadDir(root) // it may have been removed
 		return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
 			return e.IsDir() && e.Name() != nodeID && e.Name() != initGroup
 		})

@@ -27,12 +27,12 @@ const (
 	roleInit       = "exec-init"
 )
 
-// process is a process of Drover. It is identified without the data directory, which may have been deleted.
+// process is a Drover process. It is identified without reading the data directory, which may have been deleted.
 type process struct {
 	pid     int
 	role    string
 	dataDir string
-	nodeID  string // only of an init process
+	nodeID  string // set only for an init process
 }
 
 // findProcesses lists Drover's processes on this machine.
@@ -57,8 +57,8 @@ func identify(pid int, hasLocks bool) (roles []process) {
 	switch args := nulSeparated(dir + "/cmdline"); {
 	case len(args) < 3:
 	case args[0] == "drover" && args[1] == edge.Command:
-		place, _ := os.Readlink(dir + "/fd/4") // its directory
-		if data, ok := strings.CutSuffix(strings.TrimSuffix(place, " (deleted)"), "/edge"); ok {
+		edgeDir, _ := os.Readlink(dir + "/fd/4") // the edge process's directory
+		if data, ok := strings.CutSuffix(strings.TrimSuffix(edgeDir, " (deleted)"), "/edge"); ok {
 			return []process{{pid: pid, role: roleEdge, dataDir: data}}
 		}
 	case args[0] == "drover" && args[1] == roleInit:
@@ -74,8 +74,9 @@ func identify(pid int, hasLocks bool) (roles []process) {
 	return nil
 }
 
-// trusted reports whether a process can be Drover's. Any user and any container can choose a command line, and a
-// container with its own Drover has another /run.
+// trusted reports whether the process with the given /proc directory can belong to this Drover installation. The
+// command line alone proves nothing, since any user or container can choose it. A container that runs its own Drover
+// has a different /run.
 func trusted(dir string) bool {
 	info, err := os.Stat(dir)
 	if err != nil {
@@ -146,7 +147,7 @@ func (p process) kill(ctx context.Context) error {
 }
 
 // addProcesses adds the processes of a data directory that no driver accounts for, and the other agents.
-func (s *survey) addProcesses(dataDir string, all []process) {
+func (s *inventory) addProcesses(dataDir string, all []process) {
 	recorded := slices.ContainsFunc(s.own, func(t Trace) bool { return t.Runs })
 	for _, p := range all {
 		switch {

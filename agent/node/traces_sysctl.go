@@ -16,30 +16,32 @@ const (
 	// redirectsSysctl is overwritten by the kernel whenever forwarding is switched.
 	redirectsSysctl = "/proc/sys/net/ipv4/conf/all/accept_redirects"
 	bootIDFile      = "/proc/sys/kernel/random/boot_id"
-	// forwardingNote exists if the agent has turned forwarding on. It has the boot ID and the value of redirectsSysctl.
-	forwardingNote = "forwarding"
+	// forwardingMarker is a file that exists if the agent has enabled forwarding. It contains the boot ID and the
+	// previous value of redirectsSysctl.
+	forwardingMarker = "forwarding"
 )
 
 func readValue(path string) string {
-	text, _ := os.ReadFile(path) // "" matches no value that is looked for
+	text, _ := os.ReadFile(path) // "" matches none of the expected values
 	return strings.TrimSpace(string(text))
 }
 
-// noteForwarding records in a directory that IP forwarding is off. The pod network is about to turn it on.
-func noteForwarding(dir string) error {
+// recordForwardingOff writes forwardingMarker to dir if IP forwarding is off. It is called before the pod network
+// enables forwarding.
+func recordForwardingOff(dir string) error {
 	if readValue(forwardSysctl) != "0" {
 		return nil
 	}
-	return os.WriteFile(filepath.Join(dir, forwardingNote),
+	return os.WriteFile(filepath.Join(dir, forwardingMarker),
 		[]byte(readValue(bootIDFile)+" "+readValue(redirectsSysctl)+"\n"), 0o600)
 }
 
-// forwardingTraces is IP forwarding, if the agent has turned it on since the machine booted. A program that started
-// later, such as Docker, found it on and may depend on it.
+// forwardingTraces returns the IP forwarding setting if the agent has enabled it since boot. The setting is kept if a
+// program that started later, such as Docker, may depend on it.
 func forwardingTraces(dir string) []Trace {
 	const kind, name = "sysctl", "net.ipv4.ip_forward"
-	note := filepath.Join(dir, forwardingNote)
-	boot, redirects, ok := strings.Cut(readValue(note), " ")
+	marker := filepath.Join(dir, forwardingMarker)
+	boot, redirects, ok := strings.Cut(readValue(marker), " ")
 	if !ok || boot != readValue(bootIDFile) || readValue(forwardSysctl) != "1" {
 		return nil
 	}
@@ -55,13 +57,13 @@ func forwardingTraces(dir string) []Trace {
 		if err != nil {
 			return err
 		}
-		return os.Remove(note)
+		return os.Remove(marker)
 	}}}
 }
 
 var forwardingOn = regexp.MustCompile(`(?m)^\s*-?net[./]ipv4[./](ip_forward|conf[./]all[./]forwarding)\s*=\s*1\s*$`)
 
-// forwardingConfigured returns a file of sysctl.d(5) that turns forwarding on, "" if there is none.
+// forwardingConfigured returns a sysctl.d(5) file that enables forwarding, or "" if there is none.
 func forwardingConfigured(root string) string {
 	for _, pattern := range []string{"etc/sysctl.conf", "etc/sysctl.d/*.conf", "run/sysctl.d/*.conf",
 		"usr/local/lib/sysctl.d/*.conf", "usr/lib/sysctl.d/*.conf"} {

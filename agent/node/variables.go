@@ -11,16 +11,17 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// budgetLevel is the cluster level from which the leader grants restarts.
+// budgetLevel is the feature level from which the leader grants restarts.
 const budgetLevel = 4
 
-// budgeted reports whether restarts wait for the leader's grant. They do until the node has learned otherwise.
+// budgeted reports whether restarts must wait for the leader's grant. It returns true while the feature level is
+// unknown.
 func (c *Client) budgeted() bool {
 	level := c.clusterLevel()
 	return level == 0 || level >= budgetLevel
 }
 
-// readVariables asks the servers for variables that a task reads.
+// readVariables fetches the variables that a task reads from the servers.
 func (c *Client) readVariables(
 	ctx context.Context, a *state.Alloc, task, path string, below bool,
 ) ([]templates.Variable, error) {

@@ -25,71 +25,73 @@ import (
 )
 
 const (
-	// tendMoment is how long the leader waits for an answer that may be "not yet".
-	tendMoment = time.Second
-	// tendPatience is how long work goes on that no leader asks about any more: the next one takes it over.
-	tendPatience = time.Minute
+	// volumeOpWait is how long a request waits for an operation to finish before it returns the progress so far.
+	volumeOpWait = time.Second
+	// volumeOpExpiry is how long an operation continues without a leader asking about it. This gives a new leader time
+	// to resume it.
+	volumeOpExpiry = time.Minute
 )
 
-var _ apiserver.Volumes = (*nodeVolumes)(nil)
+var _ apiserver.Volumes = (*volumeManager)(nil)
 
-// nodeVolumes does what the leader orders about the volumes on this node, in the background: it outlives the leader.
-type nodeVolumes struct {
+// volumeManager carries out the leader's volume operations on this node. Operations run in the background, so they
+// survive a change of leader.
+type volumeManager struct {
 	store *volumes.Store
 	peers *peers.Peers
 	log   hclog.Logger
-	// adopted is where a container has made a volume of that name; "" where none can
-	adopted func(name string) string
-	// allocDir is the directory of an allocation on this node
+	// namedPath returns the path of the named volume that a container created, or "" if the node runs no containers.
+	namedPath func(name string) string
+	// allocDir returns the directory of an allocation on this node.
 	allocDir func(id string) (string, error)
-	// written lists the volumes that allocations on this node may be writing to
-	written func() []string
-	// changed is called when the volumes that containers have created may have changed
+	// inUse lists the volumes that allocations on this node may be writing to.
+	inUse func() []string
+	// changed is called when the set of named volumes may have changed.
 	changed func()
-	life    context.Context
-	end     context.CancelFunc
+	ctx     context.Context
+	cancel  context.CancelFunc
 
-	mu    sync.Mutex
-	works map[string]*volumeWork // by workKey
-	wg    sync.WaitGroup
+	mu  sync.Mutex
+	ops map[string]*volumeOp // by opKey
+	wg  sync.WaitGroup
 }
 
-// workKey identifies the directory of an order. All named volumes of a node have the same Dir.
-func workKey(o *api.VolumeOrder) string { return o.Name + "\x00" + o.Dir }
+// opKey identifies the directory that an order refers to. All named volumes of a node have the same Dir.
+func opKey(o *api.VolumeOrder) string { return o.Name + "\x00" + o.Dir }
 
-// volumeWork is one order being carried out.
-type volumeWork struct {
-	order api.VolumeOrder
-	over  chan struct{} // closed when result is final
-	late  *time.Timer   // ends it when nobody asks
+// volumeOp is a volume operation in progress.
+type volumeOp struct {
+	order  api.VolumeOrder
+	done   chan struct{} // closed when result is final
+	expiry *time.Timer   // cancels the operation after volumeOpExpiry
 
 	mu     sync.Mutex
 	result api.VolumeWork
 }
 
-func openVolumes(dir string, p *peers.Peers, log hclog.Logger, adopted func(string) string) *nodeVolumes {
-	v := &nodeVolumes{
-		store: volumes.Open(dir), peers: p, log: log.Named("volumes"), adopted: adopted,
-		works: map[string]*volumeWork{}, changed: func() {},
+func openVolumes(dir string, p *peers.Peers, log hclog.Logger, namedPath func(string) string) *volumeManager {
+	v := &volumeManager{
+		store: volumes.Open(dir), peers: p, log: log.Named("volumes"), namedPath: namedPath,
+		ops: map[string]*volumeOp{}, changed: func() {},
 	}
-	v.life, v.end = context.WithCancel(context.Background())
+	v.ctx, v.cancel = context.WithCancel(context.Background())
 	return v
 }
 
-// run lets the work go on until ctx ends.
-func (v *nodeVolumes) run(ctx context.Context) error {
+// run blocks until ctx is canceled, then cancels all operations and waits for them.
+func (v *volumeManager) run(ctx context.Context) error {
 	<-ctx.Done()
-	v.end()
+	v.cancel()
 	v.wg.Wait()
 	return ctx.Err()
 }
 
-// SendVolume writes a directory as an archive. It waits while a writer is running, such as one that the servers
-// forgot when this node was declared lost: the copy would miss its last writes.
-func (v *nodeVolumes) SendVolume(ctx context.Context, dir string, w io.Writer) error {
+// SendVolume writes a volume's directory to w as an archive. It first waits for running writers to stop, since the copy
+// would miss their last writes. The servers may not know of such a writer if this node was declared lost.
+func (v *volumeManager) SendVolume(ctx context.Context, dir string, w io.Writer) error {
 	isHere := func(name string) bool { return filepath.Base(v.store.Path(name)) == dir }
-	for slices.ContainsFunc(v.written(), isHere) {
-		if err := pause.For(ctx, tendMoment); err != nil {
+	for slices.ContainsFunc(v.inUse(), isHere) {
+		if err := pause.For(ctx, volumeOpWait); err != nil {
 			return fmt.Errorf("wait for the volume's writer to stop: %w", err)
 		}
 	}
@@ -100,106 +102,108 @@ func (v *nodeVolumes) SendVolume(ctx context.Context, dir string, w io.Writer) e
 	return err
 }
 
-// TendVolume begins what is ordered, unless it has begun, and says after a moment how far it is.
-func (v *nodeVolumes) TendVolume(ctx context.Context, order *api.VolumeOrder) (*api.VolumeWork, error) {
-	w, err := v.begin(order, panics.FromContext(ctx))
+// TendVolume starts a volume operation unless it is already running, waits briefly, and returns its progress.
+func (v *volumeManager) TendVolume(ctx context.Context, order *api.VolumeOrder) (*api.VolumeWork, error) {
+	op, err := v.startOp(order, panics.FromContext(ctx))
 	if err != nil {
 		return nil, err
 	}
-	moment := time.NewTimer(tendMoment)
-	defer moment.Stop()
+	timer := time.NewTimer(volumeOpWait)
+	defer timer.Stop()
 	select {
-	case <-w.over:
+	case <-op.done:
 		v.mu.Lock()
-		delete(v.works, workKey(order))
+		delete(v.ops, opKey(order))
 		v.mu.Unlock()
-	case <-moment.C:
+	case <-timer.C:
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	result := w.result
+	op.mu.Lock()
+	defer op.mu.Unlock()
+	result := op.result
 	return &result, nil
 }
 
-// begin finds the work on a directory, or begins it. What was ordered before and is still going on ends first.
-func (v *nodeVolumes) begin(order *api.VolumeOrder, recorder *panics.Recorder) (*volumeWork, error) {
+// startOp returns the running operation for order, or starts one. A conflicting operation on the same directory is
+// canceled and finishes first.
+func (v *volumeManager) startOp(order *api.VolumeOrder, recorder *panics.Recorder) (*volumeOp, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.life.Err() != nil {
+	if v.ctx.Err() != nil {
 		return nil, api.NewError(api.CodeUnavailable, "", "the agent is stopping")
 	}
-	w := v.works[workKey(order)]
-	if w != nil && w.order.Remove == order.Remove {
-		w.late.Reset(tendPatience)
-		return w, nil
+	op := v.ops[opKey(order)]
+	if op != nil && op.order.Remove == order.Remove {
+		op.expiry.Reset(volumeOpExpiry)
+		return op, nil
 	}
-	ctx, cancel := context.WithCancel(panics.NewContext(v.life, recorder))
-	before := w
-	if before != nil {
-		before.late.Reset(0)
+	ctx, cancel := context.WithCancel(panics.NewContext(v.ctx, recorder))
+	prev := op
+	if prev != nil {
+		prev.expiry.Reset(0)
 	}
-	w = &volumeWork{order: *order, over: make(chan struct{}), late: time.AfterFunc(tendPatience, cancel)}
-	v.works[workKey(order)] = w
+	op = &volumeOp{order: *order, done: make(chan struct{}), expiry: time.AfterFunc(volumeOpExpiry, cancel)}
+	v.ops[opKey(order)] = op
 	v.wg.Go(func() {
 		defer cancel()
-		defer w.late.Stop()
-		defer close(w.over)
-		if before != nil {
-			<-before.over
+		defer op.expiry.Stop()
+		defer close(op.done)
+		if prev != nil {
+			<-prev.done
 		}
-		v.do(ctx, w)
+		v.runOp(ctx, op)
 	})
-	return w, nil
+	return op, nil
 }
 
-func (v *nodeVolumes) do(ctx context.Context, w *volumeWork) {
+func (v *volumeManager) runOp(ctx context.Context, op *volumeOp) {
 	path, err := "", error(nil)
-	switch o := &w.order; {
+	switch o := &op.order; {
 	case o.Remove && o.Named:
 		err = v.removeNamed(o.Name)
 	case o.Remove:
 		err = v.store.Remove(o.Name, o.Dir)
 	case o.FromAddr != "":
-		err = panics.FromContext(ctx).Do("peer", func() (err error) { // it reads an archive from another node
-			path, err = v.copy(ctx, w)
+		err = panics.FromContext(ctx).Do("peer", func() (err error) { // parses an archive from another node
+			path, err = v.copy(ctx, op)
 			return err
 		})
 	default:
-		path, err = v.store.Make(o.Name, o.Dir, v.adopted(o.Name), volumes.Owner{Mode: o.Mode, UID: o.UID, GID: o.GID})
+		path, err = v.store.Make(o.Name, o.Dir, v.namedPath(o.Name), volumes.Owner{Mode: o.Mode, UID: o.UID,
+			GID: o.GID})
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
+	op.mu.Lock()
+	defer op.mu.Unlock()
 	if err != nil {
-		v.log.Warn("cannot do what is to be done with a volume", "volume", w.order.Name, "remove", w.order.Remove,
-			"from", w.order.FromAddr, "error", err)
-		w.result = api.VolumeWork{Problem: err.Error(), Again: errors.Is(err, volumes.ErrSource)}
+		v.log.Warn("volume operation failed", "volume", op.order.Name, "remove", op.order.Remove,
+			"from", op.order.FromAddr, "error", err)
+		op.result = api.VolumeWork{Problem: err.Error(), Again: errors.Is(err, volumes.ErrSource)}
 		return
 	}
-	v.log.Info("volume tended", "volume", w.order.Name, "path", path, "removed", w.order.Remove)
-	w.result.Done, w.result.Path = true, path
+	v.log.Info("volume operation finished", "volume", op.order.Name, "path", path, "removed", op.order.Remove)
+	op.result.Done, op.result.Path = true, path
 	v.changed()
 	if path != "" {
-		w.result.Capacity = volumes.Capacity(path)
+		op.result.Capacity = volumes.Capacity(path)
 	}
 }
 
 // removeNamed removes a volume that containers have created.
-func (v *nodeVolumes) removeNamed(key string) error {
-	if slices.Contains(v.written(), key) {
+func (v *volumeManager) removeNamed(key string) error {
+	if slices.Contains(v.inUse(), key) {
 		return errors.New("an allocation may still be writing to it")
 	}
-	return os.RemoveAll(v.adopted(key))
+	return os.RemoveAll(v.namedPath(key))
 }
 
 // namedVolumes lists the keys of the volumes that containers have created, for the node's registration.
 func (c *Client) namedVolumes() []string {
-	box, ok := c.drivers["containerd"].(*containerd.Driver)
+	ctr, ok := c.drivers["containerd"].(*containerd.Driver)
 	if !ok {
 		return nil
 	}
-	keys, err := box.NamedVolumes()
+	keys, err := ctr.NamedVolumes()
 	if err != nil {
 		c.log.Warn("cannot list the volumes that containers have created", "error", err)
 		if last := c.current(); last != nil {
@@ -213,16 +217,16 @@ func (c *Client) namedVolumes() []string {
 	return keys
 }
 
-// copy makes a directory of what another node has.
-func (v *nodeVolumes) copy(ctx context.Context, w *volumeWork) (string, error) {
-	from, err := v.peers.To(w.order.FromAddr).ReadVolume(ctx, w.order.FromDir)
+// copy creates a volume from the data on another node.
+func (v *volumeManager) copy(ctx context.Context, op *volumeOp) (string, error) {
+	from, err := v.peers.To(op.order.FromAddr).ReadVolume(ctx, op.order.FromDir)
 	if err != nil {
 		return "", fmt.Errorf("%w: %w", volumes.ErrSource, err)
 	}
-	defer from.Close() // only read
-	return v.store.Receive(w.order.Name, w.order.Dir, from, func(copied, total int64) {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.result.Copied, w.result.Total = copied, total
+	defer from.Close() // read-only
+	return v.store.Receive(op.order.Name, op.order.Dir, from, func(copied, total int64) {
+		op.mu.Lock()
+		defer op.mu.Unlock()
+		op.result.Copied, op.result.Total = copied, total
 	})
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// reportLoop hands what happens to the allocations to the leader. What was not confirmed is sent again.
+// reportLoop sends allocation status updates to the leader and retries them until they are acknowledged.
 func (l *Link) reportLoop(ctx context.Context) error {
 	wait := retryMin
 	for {
@@ -23,7 +23,7 @@ func (l *Link) reportLoop(ctx context.Context) error {
 			return ctx.Err()
 		case <-l.runner.Reports():
 		}
-		if err := l.gather(ctx); err != nil {
+		if err := l.waitForBatch(ctx); err != nil {
 			return err
 		}
 		for {
@@ -32,7 +32,7 @@ func (l *Link) reportLoop(ctx context.Context) error {
 				wait = retryMin
 				break
 			}
-			l.log.Debug("report not taken", "error", err, "retry_in", wait)
+			l.log.Debug("status report failed", "error", err, "retry_in", wait)
 			if err := pause.For(ctx, wait/2+rand.N(wait)); err != nil {
 				return err
 			}
@@ -41,35 +41,35 @@ func (l *Link) reportLoop(ctx context.Context) error {
 	}
 }
 
-// gather lets news wait for more for as long as the servers want it, which those of earlier versions do while they
-// place a lot: while nothing is said but that allocations run, and a report has room.
-func (l *Link) gather(ctx context.Context) error {
-	for began := time.Now(); ; {
+// waitForBatch delays a report for as long as the servers request, provided that canBatch holds. Servers of older
+// versions request a delay while they place many allocations.
+func (l *Link) waitForBatch(ctx context.Context) error {
+	for start := time.Now(); ; {
 		l.mu.Lock()
-		left := l.orders.gather - time.Since(began)
+		left := l.session.batchDelay - time.Since(start)
 		l.mu.Unlock()
 		if left <= 0 {
 			return nil
 		}
-		if _, allocs := l.runner.TakeReport(); !mayWait(allocs) {
+		if _, allocs := l.runner.TakeReport(); !canBatch(allocs) {
 			return nil
 		}
-		again := time.NewTimer(min(left, gatherLook))
+		timer := time.NewTimer(min(left, batchCheckInterval))
 		select {
 		case <-ctx.Done():
 		case <-l.runner.Reports():
-		case <-again.C: // the servers may want it no more
+		case <-timer.C: // the servers may have withdrawn the delay
 		}
-		again.Stop()
+		timer.Stop()
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 	}
 }
 
-// mayWait reports whether news has room for more, and nobody has to do anything about it.
-func mayWait(news []state.AllocReport) bool {
-	return len(news) < runtime.MaxReport && !slices.ContainsFunc(news,
+// canBatch reports whether a report has space for more updates and requires no action from the servers.
+func canBatch(updates []state.AllocReport) bool {
+	return len(updates) < runtime.MaxReport && !slices.ContainsFunc(updates,
 		func(r state.AllocReport) bool { return !r.Calm() })
 }
 
@@ -88,7 +88,7 @@ func (l *Link) report(ctx context.Context) error {
 		_, err := peer.NodeReport(ctx, req)
 		busy = err
 		if errors.Is(err, api.ErrBusy) {
-			return nil // the leader is, whoever is asked
+			return nil // the leader is busy, so trying another server does not help
 		}
 		return err
 	})
@@ -99,6 +99,6 @@ func (l *Link) report(ctx context.Context) error {
 		return fmt.Errorf("report: %w", err)
 	}
 	l.runner.AckReport(seq)
-	l.ended(allocs)
+	l.markFinished(allocs)
 	return nil
 }

@@ -20,7 +20,7 @@ import (
 	"github.com/drover-io/drover/volumes"
 )
 
-// fingerprintTimeout bounds one look at the node's drivers: starting the embedded containerd is part of the first.
+// fingerprintTimeout limits one fingerprint of the drivers. The first one includes starting the embedded containerd.
 const fingerprintTimeout = 10 * time.Second
 
 // cgroupMount is where the cgroup file systems are mounted.
@@ -30,13 +30,13 @@ func (c *Client) runnerConfig() runtime.Config {
 	cfg := runtime.DefaultConfig()
 	cfg.Node = c.current
 	cfg.Devices = c.devices
-	cfg.Probe = c.checkers.probe
+	cfg.Probe = c.prober.probe
 	cfg.Volume = c.volumes.store.Path
 	cfg.Steps = c.steps
 	cfg.Complete = c.complete
 	cfg.Services = c.NetTable
-	cfg.Linger = c.linger
-	cfg.Called = c.called
+	cfg.Linger = c.propagationDelay
+	cfg.Called = c.hasPendingConns
 	cfg.Variables = c.readVariables
 	cfg.Budgeted = c.budgeted
 	cfg.ConfineTemplates = c.cfg.ConfineTemplates
@@ -65,7 +65,7 @@ func (c *Client) runnerConfig() runtime.Config {
 	return cfg
 }
 
-// redact hides secrets in what a driver logs: the name of an image may come from a variable.
+// redact masks secrets in driver logs. An image name, for example, may come from a variable.
 func (c *Client) redact(text string) string {
 	if r := c.redactor.Load(); r != nil {
 		return r.Redact(text)
@@ -73,7 +73,7 @@ func (c *Client) redact(text string) string {
 	return text
 }
 
-// localFiles are the files of this node that containers may name as sources.
+// localFiles returns the policy for local files that containers may use as sources.
 func (c *Client) localFiles() *runtime.LocalFiles {
 	files := &runtime.LocalFiles{Allowed: c.cfg.Drivers.Containers.AllowFiles, DataDir: filepath.Clean(c.cfg.DataDir)}
 	if c.cfg.Drivers.Containers.HostVolumes {
@@ -85,29 +85,29 @@ func (c *Client) localFiles() *runtime.LocalFiles {
 	return files
 }
 
-// steps are what an allocation needs beside its directories.
+// steps returns the setup steps that an allocation needs in addition to its directories.
 func (c *Client) steps(in runtime.StepInput) []runtime.Step {
 	steps := c.volumes.steps(in)
 	if c.pods != nil {
 		steps = append(steps, c.pods.steps(in)...)
 	}
-	if c.hasNames() {
-		steps = append(steps, c.names.steps(in)...)
+	if c.hasDNS() {
+		steps = append(steps, c.edge.steps(in)...)
 	}
 	return steps
 }
 
-// complete adds to a task's specification what the node has made for it.
+// complete adds the node's network and DNS settings to a task's specification.
 func (c *Client) complete(in runtime.StepInput, spec *runtime.TaskSpec) {
 	if c.pods != nil {
 		c.pods.complete(in, spec)
 	}
-	if c.hasNames() {
-		c.names.complete(in, spec)
+	if c.hasDNS() {
+		c.edge.complete(in, spec)
 	}
 }
 
-// openCpusets finds out whether tasks can have cores for themselves here.
+// openCpusets enables core reservation if the node supports it.
 func (c *Client) openCpusets() {
 	if os.Geteuid() != 0 || c.cfg.Simulated != nil { // simulated nodes have no cgroups
 		return
@@ -120,8 +120,7 @@ func (c *Client) openCpusets() {
 	c.cpusets = sets
 }
 
-// devices are what this machine offers: what its configuration names, and what is found on it. A device node that has
-// gone makes its instance unhealthy.
+// devices returns the node's configured and detected devices. An instance whose device file is missing is unhealthy.
 func (c *Client) devices() []runtime.HostDevice {
 	var all []runtime.HostDevice
 	for _, dev := range c.cfg.Client.Devices {
@@ -133,7 +132,7 @@ func (c *Client) devices() []runtime.HostDevice {
 	return runtime.CheckDevices("/", all)
 }
 
-// openDrivers opens what runs tasks on this node. clusterID may be nil if no task will be started.
+// openDrivers opens the node's task drivers. clusterID may be nil if no task will be started.
 func (c *Client) openDrivers(clusterID func() string) error {
 	if c.cfg.Simulated != nil {
 		c.drivers = c.cfg.Simulated
@@ -141,27 +140,28 @@ func (c *Client) openDrivers(clusterID func() string) error {
 	}
 	self, err := os.Executable()
 	if err != nil {
-		return fmt.Errorf("find own binary: %w", err)
+		return fmt.Errorf("find the drover executable: %w", err)
 	}
 	c.drivers = map[string]runtime.Driver{}
-	plain, err := c.cfg.openExec()
+	execDriver, err := c.cfg.openExec()
 	if err != nil {
 		return err
 	}
-	if c.wants(plain.Name()) {
-		c.drivers[plain.Name()] = plain
+	if c.driverEnabled(execDriver.Name()) {
+		c.drivers[execDriver.Name()] = execDriver
 	}
-	if os.Geteuid() != 0 || !c.wants("containerd") {
+	if os.Geteuid() != 0 || !c.driverEnabled("containerd") {
 		return nil // containers need root
 	}
-	box := c.cfg.Drivers.Containers
+	containers := c.cfg.Drivers.Containers
 	ctr, err := containerd.Open(containerd.Config{
 		Address: c.cfg.Drivers.ContainerdAddress, NodeID: c.cfg.NodeID, ClusterID: clusterID,
 		DataDir: c.cfg.DataDir, Volume: volumes.Open(filepath.Join(c.cfg.DataDir, "volumes")).Path,
 		SelfExe: self, RuncPath: c.cfg.Drivers.RuncPath, Logger: redact.Logger(c.log, c.redact),
 		VolumeCreated: c.LookAgain,
-		Policy:        box.Policy(), Pulls: box.Pulls(c.cfg.Drivers.PlainHTTP), Pids: int64(box.PidsLimit),
-		Images: containerd.ImageGC{Enabled: box.GCImages, Delay: box.GCImageDelay,
+		Policy:        containers.Policy(), Pulls: containers.Pulls(c.cfg.Drivers.PlainHTTP),
+		Pids: int64(containers.PidsLimit),
+		Images: containerd.ImageGC{Enabled: containers.GCImages, Delay: containers.GCImageDelay,
 			DiskPercent: c.cfg.Client.GCDiskPercent},
 	})
 	if err != nil {
@@ -179,14 +179,14 @@ func (c Config) openExec() (*exec.Driver, error) {
 	})
 }
 
-// wants reports whether the configuration lets a driver be used.
-func (c *Client) wants(driver string) bool {
+// driverEnabled reports whether the configuration allows a driver.
+func (c *Client) driverEnabled(driver string) bool {
 	enabled := c.cfg.Drivers.Enabled
 	return len(enabled) == 0 || slices.ContainsFunc(enabled,
 		func(name string) bool { return runtime.CanonicalDriver(name) == driver })
 }
 
-// fingerprint says what this node is and what it has to give.
+// fingerprint detects the node's attributes, resources and drivers.
 func (c *Client) fingerprint(ctx context.Context) *state.Node {
 	ctx, cancel := context.WithTimeout(ctx, fingerprintTimeout)
 	defer cancel()
@@ -194,45 +194,47 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 	cfg.DataDir = c.cfg.DataDir
 	cfg.Version = c.cfg.Version
 	cfg.HostIP = c.cfg.HostIP
-	own := c.cfg.Client
-	cfg.MinDynamicPort = own.MinDynamicPort
-	cfg.MaxDynamicPort = own.MaxDynamicPort
-	kept, _ := runtime.ParseCores(own.Reserved.Cores) // Validate has read it
+	clientCfg := c.cfg.Client
+	cfg.MinDynamicPort = clientCfg.MinDynamicPort
+	cfg.MaxDynamicPort = clientCfg.MaxDynamicPort
+	reservedCores, _ := runtime.ParseCores(clientCfg.Reserved.Cores) // checked by Validate
 	if c.cpusets != nil {
 		cfg.Cores = c.cpusets.Cores()
 	}
-	cfg.Reserved = runtime.Reserved{CPU: own.Reserved.CPU, Cores: kept, MemoryMB: own.Reserved.MemoryMB,
-		DiskMB: own.Reserved.DiskMB, Ports: own.Reserved.Ports}
+	cfg.Reserved = runtime.Reserved{CPU: clientCfg.Reserved.CPU, Cores: reservedCores,
+		MemoryMB: clientCfg.Reserved.MemoryMB,
+		DiskMB:   clientCfg.Reserved.DiskMB, Ports: clientCfg.Reserved.Ports}
 	attrs, res, err := runtime.FingerprintHost(cfg)
 	if err != nil {
-		c.log.Error("cannot detect this node's resources; nothing can be placed here", "error", err)
+		c.log.Error("cannot detect this node's resources; no allocations can be placed on it", "error", err)
 		attrs = map[string]string{}
 	}
 	res.Devices = runtime.NodeDevices(c.devices())
 	volumes, missing := runtime.FindVolumes(c.agent.Config().Client.HostVolumes)
-	if text := strings.Join(missing, ", "); text != c.missing {
-		c.missing = text
+	if text := strings.Join(missing, ", "); text != c.missingVolumes {
+		c.missingVolumes = text
 		if text != "" {
-			c.log.Warn("these volumes are not there, and not offered to jobs", "volumes", text)
+			c.log.Warn("host volumes do not exist and are not offered to jobs", "volumes", text)
 		}
 	}
 	node := &state.Node{
-		ID: c.cfg.NodeID, Name: c.cfg.Name, Datacenter: c.cfg.Datacenter, Region: c.cfg.Region, NodePool: own.NodePool,
-		NodeClass: own.NodeClass,
+		ID: c.cfg.NodeID, Name: c.cfg.Name, Datacenter: c.cfg.Datacenter, Region: c.cfg.Region,
+		NodePool:  clientCfg.NodePool,
+		NodeClass: clientCfg.NodeClass,
 		PeerAddr:  c.cfg.PeerAddr, HTTPAddr: c.cfg.HTTPAddr, HostIP: c.cfg.HostIP,
 		Attributes: attrs, Meta: c.agent.Config().Client.Meta, Drivers: map[string]state.DriverInfo{}, Resources: res,
 		HostVolumes: volumes, HostNetworks: c.hostNetworks(), Level: state.MaxLevel,
 		Boot: c.agent.Boot(), BootID: c.cfg.BootID, NamedVolumes: c.namedVolumes(),
 	}
-	if os.Geteuid() != 0 && c.cfg.Simulated == nil && c.wants("containerd") { // openDrivers has left it out
+	if os.Geteuid() != 0 && c.cfg.Simulated == nil && c.driverEnabled("containerd") { // openDrivers skipped it
 		node.Drivers["containerd"] = state.DriverInfo{HealthDescription: containerd.NeedsRoot}
 	}
 	switch {
 	case c.cfg.Simulated != nil:
-		node.MTU = ordinaryMTU
-	case c.pods != nil: // it is opened after the first look
+		node.MTU = defaultMTU
+	case c.pods != nil: // nil during the first fingerprint
 		c.pods.describe(node)
-		c.describeShared(node)
+		c.describeFloatingIP(node)
 	}
 	for name, d := range c.drivers {
 		f := d.Fingerprint(ctx)
@@ -242,7 +244,7 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 	c.describePorts(node)
 	if problem := c.NamesProblem(); problem != "" {
 		node.Attributes[state.AttrNoNames] = problem
-		if fault := c.names.Fault(); fault != "" {
+		if fault := c.edge.Fault(); fault != "" {
 			node.Attributes[state.AttrNamesFault] = fault
 		}
 	}
@@ -252,18 +254,18 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 	return node
 }
 
-// volatile are attributes that change all the time and are worth no registration of their own.
-func volatile() []string { return []string{"unique.storage.bytesfree"} }
+// volatileAttributes returns the attributes that change constantly and do not justify a new registration.
+func volatileAttributes() []string { return []string{"unique.storage.bytesfree"} }
 
-// sameMachine reports whether two fingerprints say the same of what matters.
-func sameMachine(x, y *state.Node) bool {
+// sameFingerprint reports whether two fingerprints are equal, ignoring insignificant changes.
+func sameFingerprint(x, y *state.Node) bool {
 	a, b := *x, *y
 	a.Attributes, b.Attributes = maps.Clone(a.Attributes), maps.Clone(b.Attributes)
-	for _, name := range volatile() {
+	for _, name := range volatileAttributes() {
 		delete(a.Attributes, name)
 		delete(b.Attributes, name)
 	}
-	// Free disk moves with every log line; a change of less than a tenth is none.
+	// Free disk space changes with every log line, so ignore changes of less than 10%.
 	if diff := a.Resources.DiskMB - b.Resources.DiskMB; max(diff, -diff) < max(a.Resources.DiskMB,
 		b.Resources.DiskMB)/10 {
 		a.Resources.DiskMB = b.Resources.DiskMB
@@ -271,7 +273,7 @@ func sameMachine(x, y *state.Node) bool {
 	return reflect.DeepEqual(a, b)
 }
 
-// current is the node as last fingerprinted.
+// current returns the latest fingerprint.
 func (c *Client) current() *state.Node {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -15,31 +15,31 @@ import (
 )
 
 const (
-	// cutOffEvery is how often the time without contact to the servers is checked.
-	cutOffEvery = time.Second
-	// cutOffGrace is how long an agent that has just started may try to reach the servers before it stops anything.
-	cutOffGrace = 3 * time.Second
+	// disconnectCheckInterval is how often the time since the last server contact is checked.
+	disconnectCheckInterval = time.Second
+	// disconnectGrace is how long a newly started agent may try to reach the servers before it stops any allocation.
+	disconnectGrace = 3 * time.Second
 )
 
-// contact is when the node last heard from the servers. It is stored so that stop_on_client_after keeps counting
-// across a restart of the agent. The time is the kernel's uptime, which changes of the wall clock do not affect.
+// contact records when the node last heard from the servers. It is stored so that stop_on_client_after keeps counting
+// across an agent restart. The time is the kernel's uptime, which wall clock changes do not affect.
 //
-// A reboot makes it meaningless and unnecessary: no task survives one, and none starts before a server confirms it.
-// For the same reason the file is not synced.
+// The record is neither valid nor needed after a reboot: no task survives a reboot, and no task starts before a server
+// confirms it. For the same reason the file is not synced.
 type contact struct {
 	BootID string
 	Uptime time.Duration
 }
 
-// kernelUptime includes the time that the machine was suspended.
+// kernelUptime returns the time since boot, including time spent suspended.
 func kernelUptime() time.Duration {
 	var ts unix.Timespec
 	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts) // every supported kernel has this clock
 	return time.Duration(ts.Nano())
 }
 
-// endCutOff stops the allocations whose stop_on_client_after has passed, until ctx ends.
-func (c *Client) endCutOff(ctx context.Context) error {
+// disconnectLoop stops allocations whose stop_on_client_after has elapsed. It runs until ctx is canceled.
+func (c *Client) disconnectLoop(ctx context.Context) error {
 	uptime := kernelUptime
 	if c.cfg.Simulated != nil {
 		uptime = func() time.Duration { return time.Duration(time.Now().UnixNano()) }
@@ -48,21 +48,22 @@ func (c *Client) endCutOff(ctx context.Context) error {
 	started := uptime()
 	last := contact{BootID: c.cfg.BootID, Uptime: started}
 	if err := file.read(); err != nil {
-		c.log.Warn("cannot read the time of the last contact; stop_on_client_after counts from now", "error", err)
+		c.log.Warn("cannot read the time of the last server contact; stop_on_client_after counts from now", "error",
+			err)
 	} else if s := file.stored; s != nil && s.BootID == last.BootID {
 		last.Uptime = min(s.Uptime, started)
 	}
 	var seen time.Time
-	for failed := false; pause.For(ctx, cutOffEvery) == nil; {
-		if heard := c.lastOrders(); !heard.Equal(seen) {
-			seen, last.Uptime = heard, uptime()-time.Since(heard)
+	for failed := false; pause.For(ctx, disconnectCheckInterval) == nil; {
+		if polled := c.lastPollTime(); !polled.Equal(seen) {
+			seen, last.Uptime = polled, uptime()-time.Since(polled)
 		}
 		err := file.update(last, c.runner.NeedsContact())
 		if err != nil && !failed {
 			c.log.Warn("cannot store the time of the last contact with the servers", "error", err)
 		}
 		failed = err != nil
-		if now := uptime(); now-started >= cutOffGrace {
+		if now := uptime(); now-started >= disconnectGrace {
 			c.runner.CutOff(now - last.Uptime)
 		}
 	}
@@ -87,7 +88,8 @@ func (f *contactFile) read() error {
 	return json.Unmarshal(data, f.stored)
 }
 
-// update stores the contact while an allocation needs it. Otherwise there is no file, and the disk is left alone.
+// update stores the contact if an allocation needs it. Otherwise it removes the file, which avoids periodic disk
+// writes.
 func (f *contactFile) update(last contact, needed bool) error {
 	switch {
 	case !needed && f.stored != nil:

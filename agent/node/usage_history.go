@@ -13,10 +13,11 @@ import (
 	"github.com/drover-io/drover/usage"
 )
 
-// history keeps what the tasks and the node itself use. Its series are named "<alloc>/<task>", that of the node "".
+// history records the resource usage of tasks and of the node. A task's series is named "<alloc>/<task>", and the
+// node's series has the empty name.
 type history struct {
 	store *usage.Store
-	at    time.Time // of the last samples
+	at    time.Time // when last was sampled
 	last  map[runtime.TaskID]runtime.Sample
 }
 
@@ -28,11 +29,11 @@ func (c *Client) openHistory() (err error) {
 	return err
 }
 
-// keepHistory measures until ctx ends.
-func (c *Client) keepHistory(ctx context.Context) error {
+// historyLoop samples resource usage until ctx is canceled.
+func (c *Client) historyLoop(ctx context.Context) error {
 	for {
 		if err := c.measure(ctx); err != nil && ctx.Err() == nil {
-			c.log.Warn("cannot keep what tasks use", "error", err)
+			c.log.Warn("cannot record resource usage", "error", err)
 		}
 		if err := pause.For(ctx, usage.Every); err != nil {
 			return err
@@ -48,9 +49,9 @@ func (c *Client) measure(ctx context.Context) error {
 	h, now := &c.history, time.Now()
 	uses := map[string]usage.Use{}
 	for id, s := range samples {
-		before, known := h.last[id]
-		if known && s.CPUNanos >= before.CPUNanos { // less is another run, of which the next sample tells
-			uses[id.AllocID+"/"+id.Task] = useBetween(before, s, now.Sub(h.at))
+		prev, known := h.last[id]
+		if known && s.CPUNanos >= prev.CPUNanos { // a lower value means that the task restarted
+			uses[id.AllocID+"/"+id.Task] = useBetween(prev, s, now.Sub(h.at))
 		}
 	}
 	h.at, h.last = now, samples
@@ -63,10 +64,10 @@ func (c *Client) measure(ctx context.Context) error {
 	return h.store.Add(now, uses)
 }
 
-// useBetween makes rates of two samples.
-func useBetween(a, b runtime.Sample, passed time.Duration) usage.Use {
+// useBetween computes usage rates from two samples.
+func useBetween(a, b runtime.Sample, elapsed time.Duration) usage.Use {
 	rate := func(from, to uint64) uint64 {
-		return uint64(float64(to-min(from, to)) / max(passed.Seconds(), 0.001))
+		return uint64(float64(to-min(from, to)) / max(elapsed.Seconds(), 0.001))
 	}
 	return usage.Use{
 		CPU: rate(a.CPUNanos, b.CPUNanos) / 1e6, Throttled: rate(a.ThrottledNanos, b.ThrottledNanos) / 1e6,
@@ -76,21 +77,22 @@ func useBetween(a, b runtime.Sample, passed time.Duration) usage.Use {
 	}
 }
 
-// History is what the tasks of an allocation have used, or with "" what the node has, which is series "".
+// History returns the usage history of an allocation's tasks. If allocID is empty, it returns the node's history as the
+// series with the empty name.
 func (c *Client) History(allocID string, since time.Time) (*api.UsageHistory, error) {
 	prefix := ""
 	if allocID != "" {
 		prefix = allocID + "/"
 	}
-	kept, err := c.history.store.Read(time.Now(), since, func(name string) bool {
+	stored, err := c.history.store.Read(time.Now(), since, func(name string) bool {
 		return name == "" && prefix == "" || prefix != "" && strings.HasPrefix(name, prefix)
 	})
 	if err != nil {
 		return nil, err
 	}
-	h := &api.UsageHistory{Step: int64(kept.Step.Seconds()), MHz: c.offered().MHzPerCore,
+	h := &api.UsageHistory{Step: int64(stored.Step.Seconds()), MHz: c.capacity().MHzPerCore,
 		Series: map[string][]api.UsagePoint{}}
-	for name, points := range kept.Series {
+	for name, points := range stored.Series {
 		out := make([]api.UsagePoint, 0, len(points))
 		for _, p := range points {
 			m := p.Mean

@@ -8,16 +8,17 @@ import (
 	"github.com/drover-io/drover/runtime/containerd"
 )
 
-// FormerIDs are the node IDs on the labels of what this data directory's drivers run, with how often each was seen.
+// FormerIDs returns the node IDs found in the labels of this data directory's tasks, with the number of occurrences of
+// each.
 func (c Config) FormerIDs(ctx context.Context) (map[string]int, error) {
 	ids := map[string]int{}
 	drivers := c.Simulated
 	if drivers == nil {
-		plain, err := c.openExec()
+		execDriver, err := c.openExec()
 		if err != nil {
 			return nil, err
 		}
-		drivers = map[string]runtime.Driver{plain.Name(): plain}
+		drivers = map[string]runtime.Driver{execDriver.Name(): execDriver}
 		if os.Geteuid() == 0 {
 			found, err := containerd.NodeIDs(ctx, containerd.Config{Address: c.Drivers.ContainerdAddress,
 				DataDir: c.DataDir, Logger: c.Logger})
