@@ -85,8 +85,8 @@ func insideError(err error) error {
 		return nil
 	}
 	for _, mapping := range []struct {
-		is   error
-		code string
+		sentinel error
+		code     string
 	}{
 		{runtime.ErrNoCommand, api.CodeInvalid}, {runtime.ErrBadCommand, api.CodeInvalid},
 		{runtime.ErrBadPath, api.CodeInvalid},
@@ -95,8 +95,8 @@ func insideError(err error) error {
 		{runtime.ErrNotFound, api.CodeNotFound}, {runtime.ErrUnavailable, api.CodeUnavailable},
 		{runtime.ErrNotRetryable, api.CodeInvalid},
 	} {
-		if errors.Is(err, mapping.is) {
-			return api.NewError(mapping.code, "", "%s", strings.TrimSuffix(err.Error(), ": "+mapping.is.Error()))
+		if errors.Is(err, mapping.sentinel) {
+			return api.NewError(mapping.code, "", "%s", strings.TrimSuffix(err.Error(), ": "+mapping.sentinel.Error()))
 		}
 	}
 	return ownerError(err)

@@ -56,7 +56,7 @@ func (p *prober) probe(in runtime.StepInput, def state.GroupCheck) runtime.Probe
 func (p *prober) resolve(in runtime.StepInput, def state.GroupCheck) *checks.Check {
 	hostIP := p.c.cfg.HostIP
 	if in.Alloc.Slot > 0 && p.c.pods != nil && in.Group.ListensInside(def.Task) {
-		hostIP = p.c.pods.addr(in.Alloc)
+		hostIP = p.c.pods.Addr(in.Alloc)
 	} else if !in.Group.UsesHostNetwork() {
 		hostIP = "" // a port number would be that of the agent, a host process or another allocation
 	}

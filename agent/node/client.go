@@ -13,6 +13,8 @@ import (
 
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/agent/metrics"
+	"github.com/drover-io/drover/agent/node/internal/images"
+	"github.com/drover-io/drover/agent/node/internal/netsync"
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
 	apiserver "github.com/drover-io/drover/api/server"
@@ -69,10 +71,10 @@ type Client struct {
 	log           hclog.Logger
 	drivers       map[string]runtime.Driver
 	cpusets       *runtime.Cpusets // nil if the node cannot reserve cores
-	images        *images          // nil if no driver stores images
+	images        *images.Manager  // nil if no driver stores images
 	volumes       *volumeManager
-	pods          *pods        // nil on simulated nodes
-	edge          *edgeManager // nil if the node runs no containers
+	pods          *netsync.Pods // nil on simulated nodes
+	edge          *netsync.Edge // nil if the node runs no containers
 	table         *Table
 	closers       []func() error
 	prober        *prober
@@ -100,7 +102,8 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		return nil, errors.Join(err, c.Close())
 	}
 	c.openCpusets()
-	c.images, c.prober = openImages(c), newProber(c)
+	c.images = c.openImages()
+	c.prober = newProber(c)
 	c.volumes = openVolumes(filepath.Join(cfg.DataDir, "volumes"), cfg.Peers, c.log, c.dockerVolume)
 	c.node = c.fingerprint(ctx)
 	var err error
@@ -118,14 +121,14 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	var setSubnet func(api.PodNetwork)
 	if cfg.Simulated == nil {
 		c.pods = c.openPods()
-		c.pods.describe(c.node)
+		c.pods.Describe(c.node)
 		c.describeFloatingIP(c.node)
-		setSubnet = c.pods.setSubnet
+		setSubnet = c.pods.SetSubnet
 		c.edge = c.openEdge()
 	}
 	var setCertIndex func(uint64)
 	if c.edge != nil {
-		setCertIndex = c.edge.acme.setIndex
+		setCertIndex = c.edge.SetCertIndex
 	}
 	c.Link = NewLink(cfg.Agent, c.runner, LinkConfig{
 		Given: setSubnet, Certificates: setCertIndex, Removed: cfg.Removed,
@@ -157,14 +160,14 @@ func (c *Client) Run(ctx context.Context) error {
 	g.Go(func() error { return c.disconnectLoop(ctx) })
 	g.Go(func() error { return c.historyLoop(ctx) })
 	if c.pods != nil {
-		g.Go(func() error { return c.pods.run(ctx) })
+		g.Go(func() error { return c.pods.Run(ctx) })
 		g.Go(func() error { return c.floatingIPLoop(ctx) })
 	}
 	if c.images != nil {
-		g.Go(func() error { return c.images.run(ctx) })
+		g.Go(func() error { return c.images.Run(ctx) })
 	}
 	if c.edge != nil {
-		g.Go(func() error { return c.edge.run(ctx) })
+		g.Go(func() error { return c.edge.Run(ctx) })
 	}
 	return g.Wait()
 }
@@ -218,7 +221,7 @@ func (c *Client) LookAgain() {
 // Encrypt enables encryption of pod traffic to other nodes. It is called when the cluster becomes secure.
 func (c *Client) Encrypt() {
 	if c.pods != nil {
-		c.pods.reopen()
+		c.pods.Reopen()
 	}
 }
 

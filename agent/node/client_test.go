@@ -47,8 +47,8 @@ func TestCanBatch(t *testing.T) {
 			Tasks: map[string]state.TaskState{"a": {State: state.TaskRunning}, "b": {State: task, Failed: failed}}}
 	}
 	for _, c := range []struct {
-		news []state.AllocReport
-		want bool
+		updates []state.AllocReport
+		want    bool
 	}{
 		{want: true},
 		{[]state.AllocReport{report(state.ClientRunning, state.TaskRunning, false),
@@ -60,8 +60,8 @@ func TestCanBatch(t *testing.T) {
 		{[]state.AllocReport{report(state.ClientRunning, state.TaskRunning, true)}, false},
 		{make([]state.AllocReport, runtime.MaxReport), false},
 	} {
-		if got := canBatch(c.news); got != c.want {
-			t.Errorf("%+v: %t", c.news, got)
+		if got := canBatch(c.updates); got != c.want {
+			t.Errorf("%+v: %t", c.updates, got)
 		}
 	}
 }

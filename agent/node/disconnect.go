@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/atomicfile"
 	"github.com/drover-io/drover/internal/pause"
 )
 
@@ -99,14 +100,12 @@ func (f *contactFile) update(last contact, needed bool) error {
 		return nil
 	}
 	data, err := json.Marshal(last)
-	if err == nil {
-		err = os.WriteFile(f.path+".new", data, 0o600)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		err = os.Rename(f.path+".new", f.path)
+	if err := atomicfile.Write(f.path, data, atomicfile.Options{}); err != nil {
+		return err
 	}
-	if err == nil {
-		f.stored = &last
-	}
-	return err
+	f.stored = &last
+	return nil
 }

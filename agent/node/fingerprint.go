@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/drover-io/drover/agent/node/internal/netsync"
 	"github.com/drover-io/drover/internal/redact"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/artifacts"
@@ -89,10 +90,10 @@ func (c *Client) localFiles() *runtime.LocalFiles {
 func (c *Client) steps(in runtime.StepInput) []runtime.Step {
 	steps := c.volumes.steps(in)
 	if c.pods != nil {
-		steps = append(steps, c.pods.steps(in)...)
+		steps = append(steps, c.pods.Steps(in)...)
 	}
 	if c.hasDNS() {
-		steps = append(steps, c.edge.steps(in)...)
+		steps = append(steps, c.edge.Steps(in)...)
 	}
 	return steps
 }
@@ -100,10 +101,10 @@ func (c *Client) steps(in runtime.StepInput) []runtime.Step {
 // complete adds the node's network and DNS settings to a task's specification.
 func (c *Client) complete(in runtime.StepInput, spec *runtime.TaskSpec) {
 	if c.pods != nil {
-		c.pods.complete(in, spec)
+		c.pods.Complete(in, spec)
 	}
 	if c.hasDNS() {
-		c.edge.complete(in, spec)
+		c.edge.Complete(in, spec)
 	}
 }
 
@@ -231,9 +232,9 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 	}
 	switch {
 	case c.cfg.Simulated != nil:
-		node.MTU = defaultMTU
+		node.MTU = netsync.DefaultMTU
 	case c.pods != nil: // nil during the first fingerprint
-		c.pods.describe(node)
+		c.pods.Describe(node)
 		c.describeFloatingIP(node)
 	}
 	for name, d := range c.drivers {

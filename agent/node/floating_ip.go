@@ -95,7 +95,7 @@ func (h *floatingIPHolder) reconcile(ctx context.Context) error {
 		h.holds, h.releasedAt = false, time.Now()
 		h.c.LookAgain()
 	case !h.holds && assigned && lastSync.After(h.releasedAt):
-		if err := network.Hold(h.addr, h.c.pods.cfg.HostIP); err != nil {
+		if err := network.Hold(h.addr, h.c.pods.HostIP()); err != nil {
 			return err
 		}
 		h.c.log.Info("acquired the floating IP", "address", h.addr)
@@ -114,9 +114,9 @@ func (h *floatingIPHolder) maintain() error {
 			return nil
 		}
 		h.pendingAnnouncements--
-		return network.Hold(h.addr, h.c.pods.cfg.HostIP)
+		return network.Hold(h.addr, h.c.pods.HostIP())
 	}
-	if err := network.Hold(h.addr, h.c.pods.cfg.HostIP); err != nil {
+	if err := network.Hold(h.addr, h.c.pods.HostIP()); err != nil {
 		return err
 	}
 	h.c.log.Warn("restored the floating IP, which another program had removed", "address", h.addr)

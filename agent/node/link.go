@@ -156,7 +156,8 @@ func (l *Link) pollLoop(ctx context.Context) error {
 
 // pollUntilDone registers the node and polls until ctx is canceled or a fatal error occurs.
 func (l *Link) pollUntilDone(ctx context.Context) error {
-	wait, registered := retryMin, false
+	backoff := pause.Backoff{Initial: retryMin, Max: retryMax}
+	registered := false
 	for ctx.Err() == nil {
 		var err error
 		if !registered {
@@ -168,7 +169,7 @@ func (l *Link) pollUntilDone(ctx context.Context) error {
 		}
 		l.setHealth(err)
 		if err == nil {
-			wait = retryMin
+			backoff.Reset()
 			continue
 		}
 		if ctx.Err() != nil {
@@ -177,11 +178,11 @@ func (l *Link) pollUntilDone(ctx context.Context) error {
 		if fatal := l.fatalError(ctx, err); fatal != nil {
 			return fatal
 		}
+		wait := backoff.Next()
 		l.log.Debug("poll failed", "error", err, "retry_in", wait)
 		if pause.For(ctx, wait) != nil {
 			break
 		}
-		wait = min(2*wait, retryMax)
 	}
 	return ctx.Err()
 }
@@ -234,14 +235,14 @@ func (l *Link) register(ctx context.Context) error {
 		return fmt.Errorf("register node: %w", ctx.Err())
 	}
 	l.mu.Lock()
-	history := api.History{Epoch: l.session.epoch, Generation: l.session.restore}
+	seen := api.History{Epoch: l.session.epoch, Generation: l.session.restore}
 	l.mu.Unlock()
 	node := *l.cfg.Node()
 	node.Boot = l.agent.Boot()
 	var resp *api.RegisterResponse
 	err := l.peers.Each(ctx, func(ctx context.Context, peer *api.Client) error {
 		var err error
-		req := &api.RegisterRequest{ClusterID: l.agent.ClusterID(), History: history, Node: &node}
+		req := &api.RegisterRequest{ClusterID: l.agent.ClusterID(), History: seen, Node: &node}
 		resp, err = peer.NodeRegister(ctx, req)
 		return err
 	})

@@ -16,7 +16,7 @@ import (
 
 // reportLoop sends allocation status updates to the leader and retries them until they are acknowledged.
 func (l *Link) reportLoop(ctx context.Context) error {
-	wait := retryMin
+	backoff := pause.Backoff{Initial: retryMin, Max: retryMax}
 	for {
 		select {
 		case <-ctx.Done():
@@ -29,14 +29,14 @@ func (l *Link) reportLoop(ctx context.Context) error {
 		for {
 			err := l.report(ctx)
 			if err == nil {
-				wait = retryMin
+				backoff.Reset()
 				break
 			}
+			wait := backoff.Next()
 			l.log.Debug("status report failed", "error", err, "retry_in", wait)
 			if err := pause.For(ctx, wait/2+rand.N(wait)); err != nil {
 				return err
 			}
-			wait = min(2*wait, retryMax)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -19,6 +20,7 @@ import (
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/checks"
+	"github.com/drover-io/drover/internal/atomicfile"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/network"
 	"github.com/drover-io/drover/state"
@@ -83,17 +85,17 @@ func OpenTable(cfg TableConfig) *Table {
 	return t
 }
 
-func readTable(path string) (k tableFile, err error) {
+func readTable(path string) (cached tableFile, err error) {
 	if path == "" {
-		return k, nil
+		return cached, nil
 	}
 	file, err := os.Open(path)
 	if err != nil {
-		return k, err
+		return cached, err
 	}
 	defer file.Close()
-	err = json.NewDecoder(flate.NewReader(file)).Decode(&k)
-	return k, err
+	err = json.NewDecoder(flate.NewReader(file)).Decode(&cached)
+	return cached, err
 }
 
 // Now returns the current table, or nil if there is none yet.
@@ -288,11 +290,11 @@ func (c *Client) NetTable() *state.NetTable { return c.table.Now() }
 // propagationDelay returns the longest time until every node learns that an allocation has left its services. Servers
 // batch changes for longer in larger clusters.
 func (c *Client) propagationDelay() time.Duration {
-	const least, perNode = 500 * time.Millisecond, 600 * time.Microsecond
+	const minDelay, perNode = 500 * time.Millisecond, 600 * time.Microsecond
 	if t := c.NetTable(); t != nil {
-		return max(least, time.Duration(len(t.Nodes))*perNode)
+		return max(minDelay, time.Duration(len(t.Nodes))*perNode)
 	}
-	return least
+	return minDelay
 }
 
 // hasPendingConns reports whether an allocation has incoming connections that its tasks have not read from yet.
@@ -303,7 +305,7 @@ func (c *Client) hasPendingConns(a *state.Alloc) bool {
 	path, ports := "", []int(nil)
 	for _, p := range a.Ports {
 		if p.AllocIP != "" {
-			path, ports = c.pods.path(a.ID), append(ports, p.To)
+			path, ports = c.pods.NetNS(a.ID), append(ports, p.To)
 		} else if a.Slot == 0 {
 			ports = append(ports, p.HostPort)
 		}
@@ -318,7 +320,7 @@ func (c *Client) hasPendingConns(a *state.Alloc) bool {
 // SetTable applies a new table of nodes and service endpoints.
 func (c *Client) SetTable(t *state.NetTable) {
 	if c.pods != nil {
-		c.pods.setTable(t)
+		c.pods.SetTable(t)
 	}
 	c.runner.ServicesChanged()
 }
@@ -332,14 +334,14 @@ func (t *Table) saveLoop(ctx context.Context) {
 	for wait := saveInterval; ; {
 		done := pause.For(ctx, wait) != nil
 		t.mu.Lock()
-		k := tableFile{t.generation, t.received}
+		cached := tableFile{t.generation, t.received}
 		t.mu.Unlock()
-		if k.Table != last && k.Table != nil {
+		if cached.Table != last && cached.Table != nil {
 			start := time.Now()
-			if err := writeTable(t.cfg.File, k); err != nil {
+			if err := writeTable(t.cfg.File, cached); err != nil {
 				t.cfg.Logger.Warn("cannot cache the service table on disk", "error", err)
 			}
-			last = k.Table
+			last = cached.Table
 			wait = max(saveInterval, saveWaitFactor*time.Since(start))
 		}
 		if done {
@@ -348,18 +350,19 @@ func (t *Table) saveLoop(ctx context.Context) {
 	}
 }
 
-func writeTable(path string, k tableFile) error {
-	file, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*")
+func writeTable(path string, cached tableFile) error {
+	err := atomicfile.WriteFunc(path, atomicfile.Options{Concurrent: true}, func(w io.Writer) error {
+		z, err := flate.NewWriter(w, flate.BestSpeed)
+		if err != nil {
+			return err
+		}
+		if err := json.NewEncoder(z).Encode(cached); err != nil {
+			return err
+		}
+		return z.Close()
+	})
 	if err != nil {
-		return err
-	}
-	defer os.Remove(file.Name()) // where it is not the table by then
-	z, err := flate.NewWriter(file, flate.BestSpeed)
-	if err == nil {
-		err = json.NewEncoder(z).Encode(k)
-	}
-	if err = errors.Join(err, z.Close(), file.Close()); err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
-	return os.Rename(file.Name(), path)
+	return nil
 }

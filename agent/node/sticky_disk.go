@@ -98,9 +98,9 @@ func (v *volumeManager) previousAlloc(ctx context.Context,
 		}
 		last, node = nil, nil
 		for i, a := range all {
-			if a.TaskGroup == in.Alloc.TaskGroup && a.Index == in.Alloc.Index && hasRun(&a) &&
-				a.CreateIndex >= in.Job.CreateIndex && a.CreateIndex < in.Alloc.CreateIndex &&
-				(last == nil || a.CreateIndex > last.CreateIndex) {
+			sameSlot := a.TaskGroup == in.Alloc.TaskGroup && a.Index == in.Alloc.Index
+			earlier := a.CreateIndex >= in.Job.CreateIndex && a.CreateIndex < in.Alloc.CreateIndex
+			if sameSlot && earlier && hasRun(&a) && (last == nil || a.CreateIndex > last.CreateIndex) {
 				last = &all[i]
 			}
 		}
@@ -180,7 +180,14 @@ func isStickyPath(rel string, d fs.DirEntry) bool {
 	if len(parts) < 3 && !d.IsDir() || strings.HasPrefix(parts[0], ".") {
 		return false
 	}
-	return len(parts) == 1 || parts[1] == map[bool]string{true: "data", false: "local"}[parts[0] == "alloc"]
+	switch {
+	case len(parts) == 1:
+		return true
+	case parts[0] == "alloc":
+		return parts[1] == "data"
+	default:
+		return parts[1] == "local"
+	}
 }
 
 // moveStickyData moves the sticky paths from one allocation directory to another. It can resume an interrupted move.

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/drover-io/drover/agent/node/internal/netsync"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/network"
@@ -88,7 +89,7 @@ func (c Config) takeInventory(ctx context.Context) (*inventory, error) {
 	}
 	paths := inv.Paths
 	if s.nodeID != "" {
-		paths = append(paths, filepath.Join(podsDir, s.nodeID))
+		paths = append(paths, filepath.Join(netsync.PodsDir, s.nodeID))
 	}
 	mounts, err := dataMountTraces(c.DataDir)
 	if err != nil {
@@ -207,7 +208,7 @@ func (c *Client) removeTraces(ctx context.Context) error {
 				_ = t.Remove(ctx) // fails if another agent has started to use it
 			}
 		}
-		for _, dir := range []string{podsDir, filepath.Join(runDir, "netns"), runDir} {
+		for _, dir := range []string{netsync.PodsDir, filepath.Join(runDir, "netns"), runDir} {
 			_ = os.Remove(dir) // fails if another agent has started to use it
 		}
 	}
@@ -219,7 +220,7 @@ func (c *Client) hasUnusedNetwork() bool {
 	if c.pods == nil {
 		return false
 	}
-	n, err := c.pods.network()
+	n, err := c.pods.Network()
 	return err == nil && !n.HasPodLinks()
 }
 

@@ -89,8 +89,8 @@ func (v *volumeManager) run(ctx context.Context) error {
 // SendVolume writes a volume's directory to w as an archive. It first waits for running writers to stop, since the copy
 // would miss their last writes. The servers may not know of such a writer if this node was declared lost.
 func (v *volumeManager) SendVolume(ctx context.Context, dir string, w io.Writer) error {
-	isHere := func(name string) bool { return filepath.Base(v.store.Path(name)) == dir }
-	for slices.ContainsFunc(v.inUse(), isHere) {
+	usesDir := func(name string) bool { return filepath.Base(v.store.Path(name)) == dir }
+	for slices.ContainsFunc(v.inUse(), usesDir) {
 		if err := pause.For(ctx, volumeOpWait); err != nil {
 			return fmt.Errorf("wait for the volume's writer to stop: %w", err)
 		}
@@ -158,7 +158,8 @@ func (v *volumeManager) startOp(order *api.VolumeOrder, recorder *panics.Recorde
 }
 
 func (v *volumeManager) runOp(ctx context.Context, op *volumeOp) {
-	path, err := "", error(nil)
+	var path string
+	var err error
 	switch o := &op.order; {
 	case o.Remove && o.Named:
 		err = v.removeNamed(o.Name)

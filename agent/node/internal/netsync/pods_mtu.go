@@ -1,4 +1,4 @@
-package node
+package netsync
 
 import (
 	"fmt"
@@ -9,7 +9,7 @@ import (
 // mtuOf returns the MTU of the interface that has the address ip.
 func mtuOf(ip netip.Addr) (int, error) {
 	if ip.IsLoopback() {
-		return defaultMTU, nil
+		return DefaultMTU, nil
 	}
 	links, err := net.Interfaces()
 	if err != nil {

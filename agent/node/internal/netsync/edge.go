@@ -1,7 +1,6 @@
-package node
+package netsync
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/network/edge"
 	"github.com/drover-io/drover/runtime"
@@ -26,7 +26,7 @@ import (
 const (
 	resolvConf = "/etc/resolv.conf"
 	// AccessLog is the path of the ingress access log, relative to the data directory.
-	accessLog = "edge/access.log"
+	AccessLog = "edge/access.log"
 	// resolverTimeout limits how long a starting allocation waits for the DNS resolver.
 	resolverTimeout = 30 * time.Second
 	// portReleaseTimeout limits how long an allocation waits for the edge process to release a port. It is long enough
@@ -36,9 +36,9 @@ const (
 
 // Edge manages the edge process, which serves DNS and ingress. It keeps the process supplied with the service table,
 // the node's allocations and TLS certificates.
-type edgeManager struct {
+type Edge struct {
 	*edge.Process
-	pods           *pods
+	pods           *Pods
 	log            hclog.Logger
 	certs          *fileCerts
 	acme           *acmeCerts
@@ -51,36 +51,60 @@ type edgeManager struct {
 	freed map[string]bool // IDs of allocations that no longer need their ports
 }
 
-// openEdge prepares the edge process without starting it. It returns nil if this node cannot run containers.
-func (c *Client) openEdge() *edgeManager {
-	if _, ok := c.drivers["containerd"]; !ok || c.pods == nil {
-		return nil
-	}
-	log := c.log.Named("edge")
-	dir := filepath.Join(c.cfg.DataDir, "edge")
-	cfg := edge.Config{
-		Exe: "/proc/self/exe", Dir: dir, ResolvConf: resolvConf, User: edge.User,
-		Access: filepath.Join(c.cfg.DataDir, accessLog), Log: log,
-		Addr: netip.AddrPortFrom(netip.MustParseAddr(state.ResolverAddr), 53), Changed: c.LookAgain,
-	}
-	if ip, err := netip.ParseAddr(c.cfg.HostIP); err == nil && ip.IsLoopback() {
-		cfg.Web = ip // the rest of the agent listens only on loopback too
-	}
-	files := func() []config.Certificate { return c.agent.Config().Ingress.Certificates }
-	n := &edgeManager{pods: c.pods, log: log, Process: edge.New(cfg), freed: map[string]bool{},
-		certs: &fileCerts{log: log, files: files}, lastSync: c.table.Heard,
-		maxConns:       c.cfg.Limits.IngressMaxConnsPerClient,
-		trustedProxies: func() []netip.Prefix { return c.agent.Config().Ingress.Trusted() }}
-	n.certs.reload()
-	n.acme = openACMECerts(filepath.Join(c.cfg.DataDir, "client", "certificates.json"), c.peers, log)
-	c.pods.subscribe(n.update)
-	return n
+// EdgeConfig configures an Edge.
+type EdgeConfig struct {
+	DataDir           string
+	HostIP            string
+	Ingress           func() config.Ingress // returns the current ingress configuration
+	MaxConnsPerClient int
+	LastSync          func() time.Time // returns when a server last confirmed the service table
+	Changed           func()           // called when the process's health changes
+	Peers             *peers.Peers
+	Logger            hclog.Logger
 }
 
+// OpenEdge prepares the edge process without starting it, and subscribes it to changes of pods.
+func OpenEdge(pods *Pods, cfg EdgeConfig) *Edge {
+	process := edge.Config{
+		Exe:        "/proc/self/exe",
+		Dir:        filepath.Join(cfg.DataDir, "edge"),
+		ResolvConf: resolvConf,
+		User:       edge.User,
+		Access:     filepath.Join(cfg.DataDir, AccessLog),
+		Log:        cfg.Logger,
+		Addr:       netip.AddrPortFrom(netip.MustParseAddr(state.ResolverAddr), 53),
+		Changed:    cfg.Changed,
+	}
+	if ip, err := netip.ParseAddr(cfg.HostIP); err == nil && ip.IsLoopback() {
+		process.Web = ip // the rest of the agent listens only on loopback too
+	}
+	certFiles := func() []config.Certificate { return cfg.Ingress().Certificates }
+	e := &Edge{
+		Process:        edge.New(process),
+		pods:           pods,
+		log:            cfg.Logger,
+		certs:          &fileCerts{log: cfg.Logger, files: certFiles},
+		trustedProxies: func() []netip.Prefix { return cfg.Ingress().Trusted() },
+		lastSync:       cfg.LastSync,
+		maxConns:       cfg.MaxConnsPerClient,
+		freed:          map[string]bool{},
+	}
+	e.certs.reload()
+	e.acme = openACMECerts(filepath.Join(cfg.DataDir, "client", "certificates.json"), cfg.Peers, cfg.Logger)
+	pods.subscribe(e.update)
+	return e
+}
+
+// SetCertIndex records the index at which the cluster's ACME certificates last changed. It does not block.
+func (e *Edge) SetCertIndex(index uint64) { e.acme.setIndex(index) }
+
+// CertProblem describes the configured certificates that failed to load. It returns "" if there are none.
+func (e *Edge) CertProblem() string { return e.certs.problem() }
+
 // Run keeps the edge process running and passes it changes to certificates and trusted proxies.
-func (e *edgeManager) run(ctx context.Context) error {
+func (e *Edge) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return e.Run(ctx) })
+	g.Go(func() error { return e.Process.Run(ctx) })
 	g.Go(func() error { return e.acme.run(ctx, e.refresh) })
 	g.Go(func() error {
 		for prev := e.trustedProxies(); ; {
@@ -98,7 +122,7 @@ func (e *edgeManager) run(ctx context.Context) error {
 }
 
 // update adds certificates, ingress settings and ports in use to v and sends it to the edge process.
-func (e *edgeManager) update(v edge.View) {
+func (e *Edge) update(v edge.View) {
 	v.Certs, v.Trust, v.Old = e.certs.pairs(), e.trustedProxies(), e.lastSync().IsZero()
 	v.Ordered = e.acme.current.Load()
 	v.MaxConnsPerClient = e.maxConns
@@ -119,7 +143,7 @@ func (e *edgeManager) update(v edge.View) {
 }
 
 // refresh sends the current view to the edge process.
-func (e *edgeManager) refresh() {
+func (e *Edge) refresh() {
 	e.pods.mu.Lock()
 	defer e.pods.mu.Unlock()
 	if e.pods.table != nil {
@@ -128,7 +152,7 @@ func (e *edgeManager) refresh() {
 }
 
 // subscribe registers a function that is called whenever the view changes, once a service table is available.
-func (p *pods) subscribe(onView func(edge.View)) {
+func (p *Pods) subscribe(onView func(edge.View)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.onView = onView
@@ -136,14 +160,14 @@ func (p *pods) subscribe(onView func(edge.View)) {
 }
 
 // notifyView calls the subscriber after the table or the network has changed. The caller must hold p.mu.
-func (p *pods) notifyView() {
+func (p *Pods) notifyView() {
 	if p.onView != nil && p.table != nil {
 		p.onView(p.view())
 	}
 }
 
 // view returns the service table and local allocations for the edge process. The caller must hold p.mu.
-func (p *pods) view() edge.View {
+func (p *Pods) view() edge.View {
 	v := edge.View{Table: p.table, Direct: p.net == nil, Pods: map[netip.Addr]string{}, Jobs: map[netip.Addr]string{}}
 	for _, a := range p.runner.Assigned() {
 		if a.Slot > 0 && p.subnet.Node > 0 {
@@ -156,7 +180,7 @@ func (p *pods) view() edge.View {
 
 // Steps returns the setup steps that an allocation requires of the edge process. The first waits until the DNS resolver
 // is running and knows the allocation. The second waits until ingress has released the allocation's ports.
-func (e *edgeManager) steps(in runtime.StepInput) []runtime.Step {
+func (e *Edge) Steps(in runtime.StepInput) []runtime.Step {
 	setPortsNeeded := func(needed bool) {
 		e.mu.Lock()
 		e.freed[in.Alloc.ID] = !needed
@@ -195,7 +219,7 @@ func (e *edgeManager) steps(in runtime.StepInput) []runtime.Step {
 
 // Complete points a task at the cluster's DNS resolver. raw_exec tasks are meant to operate on the node itself, so they
 // keep the node's resolv.conf.
-func (e *edgeManager) complete(in runtime.StepInput, spec *runtime.TaskSpec) {
+func (e *Edge) Complete(in runtime.StepInput, spec *runtime.TaskSpec) {
 	t := in.Group.Task(spec.ID.Task)
 	customDNS := len(in.Group.Networks) > 0 && in.Group.Networks[0].DNS != nil // for containers, see Pods.Complete
 	if !e.Answers() || t.Driver == "raw_exec" || customDNS && state.DriverOf(t) != "containerd" {
@@ -207,29 +231,4 @@ func (e *edgeManager) complete(in runtime.StepInput, spec *runtime.TaskSpec) {
 			"error", err)
 	}
 	spec.ResolvConf = edge.ResolvConf(string(hostConf), in.Alloc.Namespace)
-}
-
-// AccessLog opens the node's ingress access log.
-func (c *Client) AccessLog() (*os.File, error) {
-	return os.Open(filepath.Join(c.cfg.DataDir, accessLog))
-}
-
-// hasDNS reports whether this node provides DNS service discovery to its tasks.
-func (c *Client) hasDNS() bool { return c.edge != nil && c.clusterLevel() >= 3 }
-
-// NamesProblem returns why DNS resolution fails on this node, or "" if it works or is not needed.
-func (c *Client) NamesProblem() string {
-	if c.edge == nil {
-		return ""
-	}
-	return c.edge.Problem()
-}
-
-// IngressProblem returns why this node cannot serve some or all ingress traffic, or "" if it can or there are no
-// routes.
-func (c *Client) IngressProblem() string {
-	if c.edge == nil {
-		return c.floatingIPProblem()
-	}
-	return cmp.Or(c.floatingIPProblem(), c.edge.WebProblem(), c.edge.certs.problem())
 }

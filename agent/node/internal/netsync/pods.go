@@ -1,4 +1,4 @@
-package node
+package netsync
 
 import (
 	"cmp"
@@ -17,7 +17,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/network"
 	"github.com/drover-io/drover/network/edge"
@@ -28,7 +27,7 @@ import (
 const (
 	// PodsDir is where the network namespaces of allocations are bind-mounted. Like the namespaces, its contents do not
 	// survive a reboot.
-	podsDir = "/run/drover/pods"
+	PodsDir = "/run/drover/pods"
 	// retryInterval is the delay before retrying to open the pod network.
 	retryInterval = 3 * time.Second
 	// unsupportedRetryInterval replaces retryInterval on a node that has never had a pod network, because the support
@@ -36,12 +35,12 @@ const (
 	unsupportedRetryInterval = 30 * time.Second
 	// DefaultMTU is the standard Ethernet MTU. It is also used for loopback, whose larger MTU does not apply to
 	// external traffic.
-	defaultMTU = 1500
+	DefaultMTU = 1500
 )
 
 // Pods manages the node's pod network, which gives allocations their own IP addresses. The network is opened once the
 // cluster has assigned the node a subnet.
-type pods struct {
+type Pods struct {
 	cfg      network.Config
 	file     string // caches the assigned subnet
 	log      hclog.Logger
@@ -51,6 +50,8 @@ type pods struct {
 	reopenCh chan struct{} // signaled when the cluster becomes secure or changes its settings
 	secured  func() bool
 	disabled bool // the network is unavailable until the agent restarts
+
+	recordForwarding func() error
 
 	mu        sync.Mutex
 	subnet    api.PodNetwork
@@ -64,23 +65,49 @@ type pods struct {
 	onView func(edge.View) // may be nil
 }
 
+// PodsConfig configures Pods.
+type PodsConfig struct {
+	NodeID     string
+	DataDir    string
+	HostIP     string
+	Routed     bool // the underlying network routes pod addresses
+	AgentPorts []int
+	Table      *state.NetTable // initial table; may be nil
+	Runner     *runtime.Runner
+	Secured    func() bool // reports whether traffic between nodes must be encrypted
+	Changed    func()      // triggers a new fingerprint
+	// RecordForwarding is called before the network is opened, which enables IP forwarding.
+	RecordForwarding func() error
+	Logger           hclog.Logger
+}
+
 // OpenPods returns the node's pod network. If the node was assigned a subnet before, it reattaches to the existing
 // network.
-func (c *Client) openPods() *pods {
-	p := &pods{
-		file: filepath.Join(c.cfg.DataDir, "client", "network.json"), log: c.log.Named("network"), runner: c.runner,
-		changed: c.LookAgain, assigned: make(chan api.PodNetwork, 1),
-		reopenCh: make(chan struct{}, 1), secured: c.cfg.Secured,
-		problem: "the cluster has not assigned this node a pod subnet yet", table: c.table.Now(),
+func OpenPods(cfg PodsConfig) *Pods {
+	p := &Pods{
+		file:             filepath.Join(cfg.DataDir, "client", "network.json"),
+		log:              cfg.Logger,
+		runner:           cfg.Runner,
+		changed:          cfg.Changed,
+		assigned:         make(chan api.PodNetwork, 1),
+		reopenCh:         make(chan struct{}, 1),
+		secured:          cfg.Secured,
+		recordForwarding: cfg.RecordForwarding,
+		problem:          "the cluster has not assigned this node a pod subnet yet",
+		table:            cfg.Table,
 	}
-	p.cfg = network.Config{Routed: c.cfg.Network.Transport == config.TransportRouted,
-		Dir: filepath.Join(podsDir, c.cfg.NodeID), Log: p.log, Event: p.emitEvent,
-		AgentPorts: c.agentPorts(), Busy: c.LookAgain}
-	c.closers = append(c.closers, p.close)
+	p.cfg = network.Config{
+		Routed:     cfg.Routed,
+		Dir:        filepath.Join(PodsDir, cfg.NodeID),
+		Log:        p.log,
+		Event:      p.emitEvent,
+		AgentPorts: cfg.AgentPorts,
+		Busy:       cfg.Changed,
+	}
 	p.removeOrphans()
-	ip, err := netip.ParseAddr(c.cfg.HostIP)
+	ip, err := netip.ParseAddr(cfg.HostIP)
 	if ip = ip.Unmap(); err != nil || !ip.Is4() {
-		err = fmt.Errorf("the agent's advertised address %q is not an IPv4 address", c.cfg.HostIP)
+		err = fmt.Errorf("the agent's advertised address %q is not an IPv4 address", cfg.HostIP)
 		p.disabled = true
 	} else {
 		p.cfg.HostIP = ip
@@ -110,7 +137,7 @@ func (c *Client) openPods() *pods {
 }
 
 // removeOrphans removes the network namespaces of allocations whose state files were lost.
-func (p *pods) removeOrphans() {
+func (p *Pods) removeOrphans() {
 	entries, err := os.ReadDir(p.cfg.Dir)
 	if errors.Is(err, os.ErrNotExist) {
 		return
@@ -121,7 +148,7 @@ func (p *pods) removeOrphans() {
 	}
 	for _, e := range entries {
 		if !known[e.Name()] {
-			err = errors.Join(err, network.Remove(p.path(e.Name())))
+			err = errors.Join(err, network.Remove(p.NetNS(e.Name())))
 		}
 	}
 	if err != nil {
@@ -130,7 +157,7 @@ func (p *pods) removeOrphans() {
 }
 
 // checkSupport determines the MTU and checks that the node supports a pod network.
-func (p *pods) checkSupport() (err error) {
+func (p *Pods) checkSupport() (err error) {
 	if p.supported {
 		return nil
 	}
@@ -144,7 +171,7 @@ func (p *pods) checkSupport() (err error) {
 
 // open replaces the current network with one for the given subnet. It holds the lock throughout, so that callers never
 // observe the node without a network.
-func (p *pods) open(subnet api.PodNetwork) {
+func (p *Pods) open(subnet api.PodNetwork) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.net != nil {
@@ -164,8 +191,8 @@ func (p *pods) open(subnet api.PodNetwork) {
 	p.subnet = subnet
 	p.net = n
 	p.problem = problem
-	p.failed = errors.Is(err, network.ErrKernel) ||
-		err != nil && p.saved.Node > 0 && !errors.Is(err, network.ErrClaimed)
+	shouldWork := p.saved.Node > 0 && !errors.Is(err, network.ErrClaimed)
+	p.failed = errors.Is(err, network.ErrKernel) || err != nil && shouldWork
 	if !same {
 		p.notifyView()
 		p.changed()
@@ -173,7 +200,7 @@ func (p *pods) open(subnet api.PodNetwork) {
 }
 
 // connect makes one attempt to open the network. The caller must hold p.mu.
-func (p *pods) connect(subnet api.PodNetwork) (*network.Network, error) {
+func (p *Pods) connect(subnet api.PodNetwork) (*network.Network, error) {
 	if err := p.checkSupport(); err != nil {
 		return nil, err
 	}
@@ -195,7 +222,7 @@ func (p *pods) connect(subnet api.PodNetwork) (*network.Network, error) {
 			cfg.Pods = append(cfg.Pods, podOf(a.Alloc, a.Group))
 		}
 	}
-	if err := recordForwardingOff(filepath.Dir(p.file)); err != nil {
+	if err := p.recordForwarding(); err != nil {
 		p.log.Warn("cannot record that IP forwarding was off; uninstall will leave it on", "error", err)
 	}
 	return network.Open(cfg)
@@ -213,7 +240,7 @@ func podOf(a *state.Alloc, g *state.TaskGroup) network.Pod {
 }
 
 // Close releases the network but leaves it configured in the kernel.
-func (p *pods) close() error {
+func (p *Pods) Close() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.net == nil {
@@ -225,7 +252,7 @@ func (p *pods) close() error {
 }
 
 // SetSubnet passes the subnet that the cluster has assigned to Run, replacing any pending one.
-func (p *pods) setSubnet(subnet api.PodNetwork) {
+func (p *Pods) SetSubnet(subnet api.PodNetwork) {
 	if subnet.Node == 0 || p.disabled {
 		return
 	}
@@ -237,7 +264,7 @@ func (p *pods) setSubnet(subnet api.PodNetwork) {
 }
 
 // Run maintains the network until ctx is canceled. The network stays configured after Run returns.
-func (p *pods) run(ctx context.Context) error {
+func (p *Pods) Run(ctx context.Context) error {
 	for {
 		p.mu.Lock()
 		n := p.net
@@ -259,7 +286,7 @@ func (p *pods) run(ctx context.Context) error {
 
 // waitForChange blocks until the network must be reopened or a failed attempt should be retried, and returns the subnet
 // to use. It returns false if ctx is canceled.
-func (p *pods) waitForChange(ctx context.Context) (subnet api.PodNetwork, ok bool) {
+func (p *Pods) waitForChange(ctx context.Context) (subnet api.PodNetwork, ok bool) {
 	p.mu.Lock()
 	current := p.subnet
 	closed := p.net == nil
@@ -290,7 +317,7 @@ func (p *pods) waitForChange(ctx context.Context) (subnet api.PodNetwork, ok boo
 	}
 }
 
-func (p *pods) saveSubnet(subnet api.PodNetwork) error {
+func (p *Pods) saveSubnet(subnet api.PodNetwork) error {
 	text, err := json.Marshal(subnet)
 	if err != nil {
 		return err
@@ -299,34 +326,29 @@ func (p *pods) saveSubnet(subnet api.PodNetwork) error {
 }
 
 // SetTable applies a new table of nodes and service endpoints.
-func (p *pods) setTable(t *state.NetTable) {
+func (p *Pods) SetTable(t *state.NetTable) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.table = t
 	if p.net != nil {
 		p.net.SetTable(t)
 		if p.net.Outdated(t) {
-			p.reopen()
+			p.Reopen()
 		}
 	}
 	p.notifyView()
 }
 
 // Reopen makes Run reopen the network with the current settings.
-func (p *pods) reopen() {
+func (p *Pods) Reopen() {
 	select {
 	case p.reopenCh <- struct{}{}:
 	default:
 	}
 }
 
-// FreePodRange returns an unused pod address range for a cluster that is created on this node.
-func FreePodRange(cfg config.Network) string {
-	return network.FreeRange(cfg.Transport == config.TransportRouted)
-}
-
 // Describe adds the state of the pod network to a fingerprint.
-func (p *pods) describe(n *state.Node) {
+func (p *Pods) Describe(n *state.Node) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.net != nil {
@@ -345,7 +367,7 @@ func (p *pods) describe(n *state.Node) {
 }
 
 // emitEvent logs a network event and records it on every allocation that has an IP address.
-func (p *pods) emitEvent(kind, message string) {
+func (p *Pods) emitEvent(kind, message string) {
 	p.log.Warn(message)
 	for _, a := range p.runner.Assigned() {
 		if a.Slot > 0 {
@@ -355,7 +377,7 @@ func (p *pods) emitEvent(kind, message string) {
 }
 
 // Steps returns the setup step that creates and removes an allocation's network namespace.
-func (p *pods) steps(in runtime.StepInput) []runtime.Step {
+func (p *Pods) Steps(in runtime.StepInput) []runtime.Step {
 	if !hasNetwork(in) {
 		return nil
 	}
@@ -364,19 +386,19 @@ func (p *pods) steps(in runtime.StepInput) []runtime.Step {
 		Name: "network",
 		Ensure: func(ctx context.Context) error {
 			if in.Alloc.Slot == 0 {
-				return network.MakeAlone(p.path(id))
+				return network.MakeAlone(p.NetNS(id))
 			}
-			n, err := p.network()
+			n, err := p.Network()
 			if err != nil {
 				return err
 			}
 			return n.AddPod(ctx, podOf(in.Alloc, in.Group))
 		},
 		Remove: func(ctx context.Context) error {
-			if n, err := p.network(); err == nil {
+			if n, err := p.Network(); err == nil {
 				return n.RemovePod(ctx, id)
 			}
-			return network.Remove(p.path(id))
+			return network.Remove(p.NetNS(id))
 		},
 	}}
 }
@@ -387,7 +409,8 @@ func hasNetwork(in runtime.StepInput) bool {
 	return in.Alloc.Slot > 0 || isolated
 }
 
-func (p *pods) network() (*network.Network, error) {
+// Network returns the open network, or an error that explains why there is none.
+func (p *Pods) Network() (*network.Network, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.net == nil {
@@ -396,17 +419,21 @@ func (p *pods) network() (*network.Network, error) {
 	return p.net, nil
 }
 
-func (p *pods) path(allocID string) string { return filepath.Join(p.cfg.Dir, allocID) }
+// HostIP returns the node's IPv4 address, which is invalid if the node has none.
+func (p *Pods) HostIP() netip.Addr { return p.cfg.HostIP }
+
+// NetNS returns the path of an allocation's network namespace.
+func (p *Pods) NetNS(allocID string) string { return filepath.Join(p.cfg.Dir, allocID) }
 
 // Complete places a task in its allocation's network namespace. For a container it also applies the group's host name
 // and DNS settings, unless the task's config sets them.
-func (p *pods) complete(in runtime.StepInput, spec *runtime.TaskSpec) {
+func (p *Pods) Complete(in runtime.StepInput, spec *runtime.TaskSpec) {
 	t := in.Group.Task(spec.ID.Task)
 	name := ""
 	if hasNetwork(in) && in.Group.Shares(t) {
-		spec.NetNS, name = p.path(in.Alloc.ID), in.Alloc.ID[:8]
+		spec.NetNS, name = p.NetNS(in.Alloc.ID), in.Alloc.ID[:8]
 		if in.Alloc.Slot > 0 {
-			spec.Address = p.addr(in.Alloc)
+			spec.Address = p.Addr(in.Alloc)
 		}
 	}
 	if state.DriverOf(t) != "containerd" {
@@ -448,7 +475,7 @@ func configList(words []string) any {
 }
 
 // Addr returns the IP address of an allocation.
-func (p *pods) addr(a *state.Alloc) string {
+func (p *Pods) Addr(a *state.Alloc) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return state.PodAddr(p.subnet.Range, p.subnet.Node, int(a.Slot)).String()

@@ -1,4 +1,4 @@
-package node
+package netsync
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/atomicfile"
 	"github.com/drover-io/drover/network/proxy"
 )
 
@@ -54,8 +55,8 @@ func (a *acmeCerts) setIndex(index uint64) {
 	}
 }
 
-// run fetches updated certificates until ctx is canceled. It calls changed after each update.
-func (a *acmeCerts) run(ctx context.Context, changed func()) error {
+// run fetches updated certificates until ctx is canceled. It calls onUpdate after each update.
+func (a *acmeCerts) run(ctx context.Context, onUpdate func()) error {
 	var retry <-chan time.Time
 	for {
 		select {
@@ -74,7 +75,7 @@ func (a *acmeCerts) run(ctx context.Context, changed func()) error {
 			a.log.Warn("cannot cache ACME certificates on disk", "error", err)
 		}
 		a.publish()
-		changed()
+		onUpdate()
 	}
 }
 
@@ -119,8 +120,5 @@ func (a *acmeCerts) save() error {
 	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(a.file+".tmp", text, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(a.file+".tmp", a.file)
+	return atomicfile.Write(a.file, text, atomicfile.Options{})
 }

@@ -1,4 +1,4 @@
-package node
+package images
 
 import (
 	"context"
@@ -11,10 +11,10 @@ import (
 )
 
 // reannounce registers local images that are missing from the cluster's state.
-func (k *images) reannounce(ctx context.Context, held []state.Image, digests []string) error {
-	k.mu.Lock()
-	imports := k.imports
-	k.mu.Unlock()
+func (m *Manager) reannounce(ctx context.Context, held []state.Image, digests []string) error {
+	m.mu.Lock()
+	imports := m.imports
+	m.mu.Unlock()
 	if imports > 0 && len(digests) > 0 {
 		return pause.For(ctx, retryMin)
 	}
@@ -22,9 +22,9 @@ func (k *images) reannounce(ctx context.Context, held []state.Image, digests []s
 		if !slices.Contains(digests, held[i].Digest) {
 			continue
 		}
-		if _, err := k.announceImage(ctx, &held[i], true, api.NewRequestID()); err != nil {
-			k.markDone(held[i].Digest, failureCooldown)
-			k.log.Warn("cannot register an image that is missing from the cluster's state", "digest", held[i].Digest,
+		if _, err := m.announce(ctx, &held[i], true, api.NewRequestID()); err != nil {
+			m.markDone(held[i].Digest, failureCooldown)
+			m.log.Warn("cannot register an image that is missing from the cluster's state", "digest", held[i].Digest,
 				"error", err)
 		}
 	}
@@ -32,14 +32,14 @@ func (k *images) reannounce(ctx context.Context, held []state.Image, digests []s
 }
 
 // announce asks the leader to register an image that this node holds.
-func (k *images) announceImage(
+func (m *Manager) announce(
 	ctx context.Context, img *state.Image, restored bool, requestID string,
 ) (index uint64, err error) {
-	req := &api.ImageAnnounceRequest{NodeID: k.cfg.NodeID, ClusterID: k.agent.ClusterID(), RequestID: requestID,
+	req := &api.ImageAnnounceRequest{NodeID: m.cfg.NodeID, ClusterID: m.cfg.ClusterID(), RequestID: requestID,
 		Image: img, Restored: restored}
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	err = k.peers.Each(ctx, func(ctx context.Context, peer *api.Client) error {
+	err = m.cfg.Peers.Each(ctx, func(ctx context.Context, peer *api.Client) error {
 		resp, err := peer.AnnounceImage(ctx, req)
 		if err == nil {
 			index = resp.Index
@@ -51,21 +51,21 @@ func (k *images) announceImage(
 
 // report sends the servers the list of local images. It lists them again instead of reusing the list from the poll,
 // because an image imported in between would be considered lost and get one replica too many.
-func (k *images) report(ctx context.Context) error {
-	held, err := k.store.HeldImages(ctx)
+func (m *Manager) report(ctx context.Context) error {
+	held, err := m.store.HeldImages(ctx)
 	if err != nil {
 		return err
 	}
-	req := &api.ImageHoldRequest{NodeID: k.cfg.NodeID, ClusterID: k.agent.ClusterID(), Boot: k.agent.Boot()}
+	req := &api.ImageHoldRequest{NodeID: m.cfg.NodeID, ClusterID: m.cfg.ClusterID(), Boot: m.cfg.Boot()}
 	for i := range held {
 		req.Digests = append(req.Digests, held[i].Digest)
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	return k.peers.Each(ctx, func(ctx context.Context, peer *api.Client) error {
+	return m.cfg.Peers.Each(ctx, func(ctx context.Context, peer *api.Client) error {
 		resp, err := peer.HoldImages(ctx, req)
 		if err == nil {
-			k.observeIndex(resp.Index)
+			m.observeIndex(resp.Index)
 		}
 		return err
 	})

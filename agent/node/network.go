@@ -1,0 +1,77 @@
+package node
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+
+	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/agent/node/internal/netsync"
+	"github.com/drover-io/drover/network"
+)
+
+// openPods opens the pod network. It is closed with the client.
+func (c *Client) openPods() *netsync.Pods {
+	pods := netsync.OpenPods(netsync.PodsConfig{
+		NodeID:           c.cfg.NodeID,
+		DataDir:          c.cfg.DataDir,
+		HostIP:           c.cfg.HostIP,
+		Routed:           c.cfg.Network.Transport == config.TransportRouted,
+		AgentPorts:       c.agentPorts(),
+		Table:            c.table.Now(),
+		Runner:           c.runner,
+		Secured:          c.cfg.Secured,
+		Changed:          c.LookAgain,
+		RecordForwarding: func() error { return recordForwardingOff(filepath.Join(c.cfg.DataDir, "client")) },
+		Logger:           c.log.Named("network"),
+	})
+	c.closers = append(c.closers, pods.Close)
+	return pods
+}
+
+// openEdge prepares the edge process without starting it. It returns nil if this node cannot run containers.
+func (c *Client) openEdge() *netsync.Edge {
+	if _, ok := c.drivers["containerd"]; !ok || c.pods == nil {
+		return nil
+	}
+	return netsync.OpenEdge(c.pods, netsync.EdgeConfig{
+		DataDir:           c.cfg.DataDir,
+		HostIP:            c.cfg.HostIP,
+		Ingress:           func() config.Ingress { return c.agent.Config().Ingress },
+		MaxConnsPerClient: c.cfg.Limits.IngressMaxConnsPerClient,
+		LastSync:          c.table.Heard,
+		Changed:           c.LookAgain,
+		Peers:             c.peers,
+		Logger:            c.log.Named("edge"),
+	})
+}
+
+// AccessLog opens the node's ingress access log.
+func (c *Client) AccessLog() (*os.File, error) {
+	return os.Open(filepath.Join(c.cfg.DataDir, netsync.AccessLog))
+}
+
+// hasDNS reports whether this node provides DNS service discovery to its tasks.
+func (c *Client) hasDNS() bool { return c.edge != nil && c.clusterLevel() >= podsLevel }
+
+// NamesProblem returns why DNS resolution fails on this node, or "" if it works or is not needed.
+func (c *Client) NamesProblem() string {
+	if c.edge == nil {
+		return ""
+	}
+	return c.edge.Problem()
+}
+
+// IngressProblem returns why this node cannot serve some or all ingress traffic, or "" if it can or there are no
+// routes.
+func (c *Client) IngressProblem() string {
+	if c.edge == nil {
+		return c.floatingIPProblem()
+	}
+	return cmp.Or(c.floatingIPProblem(), c.edge.WebProblem(), c.edge.CertProblem())
+}
+
+// FreePodRange returns an unused pod address range for a cluster that is created on this node.
+func FreePodRange(cfg config.Network) string {
+	return network.FreeRange(cfg.Transport == config.TransportRouted)
+}
