@@ -15,38 +15,40 @@ import (
 	"time"
 )
 
-// BindAddrs are the addresses, IP:port, to listen on.
+// BindAddrs returns the IP:port addresses to listen on.
 func (c Config) BindAddrs() Addrs {
-	at := func(addr string, port int) string {
+	addrFor := func(addr string, port int) string {
 		if addr == "" {
 			addr = c.BindAddr
 		}
 		return net.JoinHostPort(addr, strconv.Itoa(port))
 	}
-	return Addrs{HTTP: at(c.Addresses.HTTP, c.Ports.HTTP), RPC: at(c.Addresses.RPC, c.Ports.RPC),
-		Serf: at(c.Addresses.Serf, c.Ports.Serf)}
+	return Addrs{HTTP: addrFor(c.Addresses.HTTP, c.Ports.HTTP), RPC: addrFor(c.Addresses.RPC, c.Ports.RPC),
+		Serf: addrFor(c.Addresses.Serf, c.Ports.Serf)}
 }
 
-// ExplainBind names the key behind an error of listening at one of BindAddrs ("http", "rpc" or "serf") when its address
-// is none of this machine: most often the machine has got another one.
+// ExplainBind improves the error from opening a listener ("http", "rpc", "serf" or "nomad"). If the address does not
+// belong to this machine, usually because the machine's IP address has changed, the returned error names the
+// configuration key to fix. Other errors are returned unchanged.
 func (c Config) ExplainBind(listener string, err error) error {
-	// memberlist passes on the text only.
+	// memberlist does not wrap errors, so also compare the text.
 	if !errors.Is(err, syscall.EADDRNOTAVAIL) && !strings.Contains(err.Error(), syscall.EADDRNOTAVAIL.Error()) {
 		return err
 	}
 	key, ip := "bind_addr", c.BindAddr
-	if own := map[string]string{"http": c.Addresses.HTTP, "rpc": c.Addresses.RPC,
-		"serf": c.Addresses.Serf}[listener]; own != "" {
-		key, ip = "addresses."+listener, own
+	if override := map[string]string{"http": c.Addresses.HTTP, "rpc": c.Addresses.RPC,
+		"serf": c.Addresses.Serf}[listener]; override != "" {
+		key, ip = "addresses."+listener, override
 	}
 	if host, _, _ := net.SplitHostPort(c.NomadAddr); listener == "nomad" && host != "" {
 		key, ip = "nomad_addr", host
 	}
-	return fmt.Errorf("%s is not an address of this machine; change %s%s", ip, c.at(key), hereAre())
+	return fmt.Errorf("%s is not an address of this machine; change %s%s", ip, c.describeKey(key), suggestAddrs())
 }
 
-// hereAre lists the addresses of this machine that others may reach: ", for example to 10.0.0.7".
-func hereAre() string {
+// suggestAddrs returns a message suffix that lists this machine's routable addresses, such as ", for example to
+// 10.0.0.7".
+func suggestAddrs() string {
 	addrs, err := net.InterfaceAddrs()
 	if err != nil {
 		return ""
@@ -63,11 +65,12 @@ func hereAre() string {
 	return ", for example to " + strings.Join(ips, " or ")
 }
 
-// BindNomad is the address, IP:port, to answer Nomad's clients at; "" for none. Without an IP it is the API's.
+// BindNomad returns the IP:port of the Nomad-compatible listener, or "" if it is disabled. The IP address defaults to
+// that of the HTTP API.
 func (c Config) BindNomad() string {
 	host, port, err := net.SplitHostPort(c.NomadAddr)
 	if err != nil {
-		return c.NomadAddr // "", or what Validate refuses
+		return c.NomadAddr // empty, or a value that Validate rejects
 	}
 	if api, _, err := net.SplitHostPort(c.BindAddrs().HTTP); err == nil && host == "" {
 		host = api
@@ -75,64 +78,67 @@ func (c Config) BindNomad() string {
 	return net.JoinHostPort(host, port)
 }
 
-// AdvertiseAddrs are the addresses, IP:port, that others reach this agent at. An agent that listens on every address
-// and is not told what to say takes the private address of the interface with the default route.
+// AdvertiseAddrs returns the IP:port addresses at which other agents and clients reach this agent. If the agent listens
+// on all addresses and none is configured, it advertises the private address of the interface with the default route.
 func (c Config) AdvertiseAddrs() (Addrs, error) {
-	shared, _ := netip.ParseAddr(c.Ingress.Address) // invalid if there is none
-	return c.advertise(func() (netip.Addr, error) { return hostAddress(shared) })
+	floating, _ := netip.ParseAddr(c.Ingress.Address) // invalid if there is none
+	return c.advertise(func() (netip.Addr, error) { return hostAddress(floating) })
 }
 
-func (c Config) advertise(own func() (netip.Addr, error)) (Addrs, error) {
+func (c Config) advertise(hostAddr func() (netip.Addr, error)) (Addrs, error) {
 	bind := c.BindAddrs()
 	var errs []error
-	one := func(name, told, bind string) string {
-		addr, err := advertised(told, bind, own)
+	resolveListener := func(name, configured, bind string) string {
+		addr, err := advertised(configured, bind, hostAddr)
 		if err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", c.at("advertise."+name), err))
+			errs = append(errs, fmt.Errorf("%s: %w", c.describeKey("advertise."+name), err))
 		}
 		return addr
 	}
-	a := Addrs{HTTP: one("http", c.Advertise.HTTP, bind.HTTP), RPC: one("rpc", c.Advertise.RPC, bind.RPC),
-		Serf: one("serf", c.Advertise.Serf, bind.Serf)}
+	a := Addrs{HTTP: resolveListener("http", c.Advertise.HTTP, bind.HTTP), RPC: resolveListener("rpc", c.Advertise.RPC,
+		bind.RPC),
+		Serf: resolveListener("serf", c.Advertise.Serf, bind.Serf)}
 	return a, errors.Join(errs...)
 }
 
-// advertised is told, an IP or name with or without a port, or what follows from where the agent listens.
-func advertised(told, bind string, own func() (netip.Addr, error)) (string, error) {
+// advertised returns the IP:port to advertise for one listener. configured is an IP address or host name with an
+// optional port. If it is empty, the result is derived from the bind address.
+func advertised(configured, bind string, hostAddr func() (netip.Addr, error)) (string, error) {
 	host, port, err := net.SplitHostPort(bind)
 	if err != nil {
 		return "", err
 	}
-	if told == "" {
+	if configured == "" {
 		ip, err := netip.ParseAddr(host)
 		if err == nil && ip.IsUnspecified() {
-			ip, err = own()
+			ip, err = hostAddr()
 		}
 		return net.JoinHostPort(ip.String(), port), err
 	}
-	listens, _ := strconv.Atoi(port)
-	if ip, err := netip.ParseAddr(told); err == nil && portBehind(told, ip, listens) {
-		i := strings.LastIndexByte(told, ':')
-		return "", fmt.Errorf("%q needs brackets around the IPv6 address: write \"[%s]%s\"", told, told[:i], told[i:])
+	bindPort, _ := strconv.Atoi(port)
+	if ip, err := netip.ParseAddr(configured); err == nil && endsWithAgentPort(configured, ip, bindPort) {
+		i := strings.LastIndexByte(configured, ':')
+		return "", fmt.Errorf("%q needs brackets around the IPv6 address: write \"[%s]%s\"", configured, configured[:i],
+			configured[i:])
 	}
-	host = told
-	if h, p, err := net.SplitHostPort(told); err == nil {
+	host = configured
+	if h, p, err := net.SplitHostPort(configured); err == nil {
 		host, port = h, p
 	}
 	if n, err := strconv.Atoi(port); err != nil || n < 0 || n > 65535 {
-		return "", fmt.Errorf("%q has a bad port", told)
+		return "", fmt.Errorf("%q has an invalid port", configured)
 	}
 	ip, err := resolve(strings.Trim(host, "[]"))
 	if err == nil && ip.IsUnspecified() {
-		err = fmt.Errorf("%s means every address: name one that others can reach", ip)
+		err = fmt.Errorf("%s is a wildcard address; specify an address that other agents can reach", ip)
 	}
 	return net.JoinHostPort(ip.String(), port), err
 }
 
-// resolve takes an IP, or asks for that of a name.
+// resolve parses an IP address or resolves a host name, preferring IPv4.
 func resolve(host string) (netip.Addr, error) {
 	if strings.Contains(host, "{{") {
-		return netip.Addr{}, fmt.Errorf("templates such as %s are not supported: write the address", host)
+		return netip.Addr{}, fmt.Errorf("templates such as %s are not supported; specify an IP address", host)
 	}
 	if ip, err := netip.ParseAddr(host); err == nil {
 		return ip, nil
@@ -151,8 +157,8 @@ func resolve(host string) (netip.Addr, error) {
 	return ips[0], nil
 }
 
-// hostAddress finds the address of this machine that others most likely reach it at. That is never the floating IP,
-// which an earlier agent may have left on an interface.
+// hostAddress returns the address at which other hosts are most likely to reach this machine. It never returns the
+// floating IP, which a previous agent process may have left on an interface.
 func hostAddress(floating netip.Addr) (netip.Addr, error) {
 	interfaces, err := net.Interfaces()
 	if err != nil {
@@ -163,7 +169,7 @@ func hostAddress(floating netip.Addr) (netip.Addr, error) {
 		if i.Flags&net.FlagUp == 0 || i.Flags&net.FlagLoopback != 0 {
 			continue
 		}
-		addrs, _ := i.Addrs() // an interface that is just going away
+		addrs, _ := i.Addrs() // fails if the interface is being removed
 		for _, a := range addrs {
 			if p, err := netip.ParsePrefix(a.String()); err == nil {
 				found[i.Name] = append(found[i.Name], p.Addr())
@@ -177,8 +183,8 @@ func hostAddress(floating netip.Addr) (netip.Addr, error) {
 	return pickAddress(found, defaultInterface(string(routes)), floating)
 }
 
-// pickAddress takes the one private IPv4 address of the interface with the default route; where there is no such route,
-// the one of all interfaces; where there is no private address, the one public.
+// pickAddress returns the only private IPv4 address of the interface with the default route, or of all interfaces if
+// there is no default route. If there is no private address, it returns the only public one.
 func pickAddress(found map[string][]netip.Addr, defaultName string, floating netip.Addr) (netip.Addr, error) {
 	where := "interface " + defaultName + ", which has the default route,"
 	if defaultName == "" {
@@ -203,18 +209,19 @@ func pickAddress(found map[string][]netip.Addr, defaultName string, floating net
 	if len(private) == 0 {
 		candidates = public
 	}
-	const do = "tell others where to find this agent: advertise { http, rpc, serf }, or listen on one address: " +
+	const hint = "set the addresses to advertise with advertise { http, rpc, serf }, or listen on one address with " +
 		"bind_addr"
 	switch len(candidates) {
 	case 0:
-		return netip.Addr{}, fmt.Errorf("%s has no IPv4 address: %s", where, do)
+		return netip.Addr{}, fmt.Errorf("%s has no IPv4 address; %s", where, hint)
 	case 1:
 		return candidates[0], nil
 	}
-	return netip.Addr{}, fmt.Errorf("%s has several addresses (%v): %s", where, candidates, do)
+	return netip.Addr{}, fmt.Errorf("%s has several addresses (%v); %s", where, candidates, hint)
 }
 
-// defaultInterface reads /proc/net/route: the interface of the default route with the lowest metric; "" without one.
+// defaultInterface parses the contents of /proc/net/route and returns the interface of the default route with the
+// lowest metric, or "" if there is none.
 func defaultInterface(table string) string {
 	name, best := "", math.MaxInt
 	lines := bufio.NewScanner(strings.NewReader(table))

@@ -12,30 +12,30 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Config is what an agent is told. Its names in files, in the environment and as flags, with their meanings, are the
-// table of Keys. Load fills it; Validate checks it. It is passed by value and not changed once an agent is open.
+// Config is an agent's configuration. Keys lists the file key, environment variable and flag of each setting. Load
+// builds a Config and Validate checks it. It is passed by value and is not modified after the agent has opened.
 type Config struct {
-	Name       string // of the node, in lists and in ${node.unique.name}; default the host name
+	Name       string // node name, also ${node.unique.name}; defaults to the host name
 	Datacenter string
 	Region     string
-	DataDir    string // absolute; "" only with Dev, until MakeDataDir has made one
-	BindAddr   string // IP to listen on where Addresses says nothing else
+	DataDir    string // absolute; may be empty with Dev until MakeDataDir is called
+	BindAddr   string // IP address to listen on, unless Addresses overrides it
 	LogLevel   string // trace, debug, info, warn, error
 	LogJSON    bool
-	Dev        bool // one agent that is everything, on the loopback interface, with short raft time-outs
-	Insecure   bool // traffic in the clear on an address that others can reach is accepted
-	Secure     bool // agents know each other, and encrypt what they say; the agent finds out by itself
+	Dev        bool // single-node cluster on loopback, with short Raft timeouts
+	Insecure   bool // allows unencrypted traffic on addresses that other hosts can reach
+	Secure     bool // agents use mutual TLS; detected by the agent, not configured
 
-	// by which the agent becomes a member of a secure cluster when it has no keys yet, and a file with it
+	// JoinToken lets an agent that has no keys yet join a secure cluster. JoinTokenFile is a file that contains it.
 	JoinToken, JoinTokenFile string
 
-	LeaveOnInterrupt bool // SIGINT makes the agent leave the cluster, instead of only ending
-	LeaveOnTerminate bool // the same for SIGTERM
+	LeaveOnInterrupt bool // leave the cluster on SIGINT instead of only exiting
+	LeaveOnTerminate bool // leave the cluster on SIGTERM instead of only exiting
 
-	Addresses Addrs // IPs to listen on; "" means BindAddr
-	Advertise Addrs // IPs or names, with or without port, that others reach this agent at; "" means where it listens
+	Addresses Addrs // IP addresses to listen on; "" means BindAddr
+	Advertise Addrs // IP address or host name with optional port; "" means the bind address
 	Ports     Ports
-	NomadAddr string // IP:port, or :port, to answer Nomad's clients at; "" means not at all
+	NomadAddr string // IP:port or :port of the Nomad-compatible API; "" disables it
 
 	Server    Server
 	Client    Client
@@ -48,18 +48,18 @@ type Config struct {
 	UI        UI
 	TLS       TLS
 
-	block  string            // name of the block that is being read
-	origin map[string]string // by key: where it was set, for error messages
+	block  string            // label of the registry block being decoded
+	origin map[string]string // where each key was set, for error messages
 }
 
-// Addrs are one string for each of the three listeners.
+// Addrs holds an address for each of the three listeners.
 type Addrs struct {
-	HTTP string // the API
-	RPC  string // raft and all that agents say to each other
+	HTTP string // HTTP API
+	RPC  string // Raft and other agent-to-agent requests
 	Serf string // gossip, TCP and UDP
 }
 
-// Ports are the ports of the three listeners. 0, with Dev only, takes a free one.
+// Ports holds the ports of the three listeners. Port 0 selects a free port and is allowed only with Dev.
 type Ports struct {
 	HTTP, RPC, Serf int
 }
@@ -67,57 +67,57 @@ type Ports struct {
 // Server is the server block.
 type Server struct {
 	Enabled         bool
-	BootstrapExpect int    // servers that found a cluster together; 0: join one that exists
-	Encrypt         string // key of the gossip, base64 of 16, 24 or 32 bytes; "" means in the clear
+	BootstrapExpect int    // number of servers that bootstrap the cluster; 0 joins an existing one
+	Encrypt         string // gossip key: 16, 24 or 32 bytes in base64; "" disables encryption
 	RetryJoin       []string
 	RetryInterval   time.Duration
-	RetryMax        int // attempts to join before the agent gives up; 0 means for ever
+	RetryMax        int // maximum number of join attempts; 0 means unlimited
 	RaftTimeout     time.Duration
-	LostAfter       time.Duration // a node that is disconnected for so long is down
-	EvictionHold    time.Duration // how long no work is moved when much of a pool falls silent at once
-	LeaseOnly       bool          // simulations: see Keys and watchkeeper.byLease
-	Algorithm       string        // "binpack" or "spread"; this and the next: until an operator sets them
-	Oversubscribe   bool          // grants tasks their memory_max
-	RejectJobs      bool          // refuses new and changed jobs
+	LostAfter       time.Duration // how long a node may be disconnected before it is marked down
+	EvictionHold    time.Duration // pause in rescheduling when much of a pool becomes unreachable
+	LeaseOnly       bool          // for simulations; see Keys and liveness.byLease
+	Algorithm       string        // initial scheduler algorithm: "binpack" or "spread"
+	Oversubscribe   bool          // initially allow tasks to use memory_max
+	RejectJobs      bool          // initially reject new and updated jobs
 	Preemption      state.PreemptionConfig
 	Snapshots       Snapshots
-	Webhook         string // URL that is told of problems; "" means nobody
+	Webhook         string // URL that receives health alerts; "" disables them
 }
 
-// Snapshots is the snapshots block: what a server saves by itself.
+// Snapshots is the snapshots block, which configures scheduled snapshots.
 type Snapshots struct {
-	Interval  time.Duration // 0 means never
-	Retain    int           // files that are kept
-	Directory string        // absolute; "" means snapshots in the data directory
+	Interval  time.Duration // 0 disables scheduled snapshots
+	Retain    int           // number of snapshots to keep
+	Directory string        // absolute; "" means "snapshots" in the data directory
 }
 
 // Client is the client block.
 type Client struct {
 	Enabled        bool
-	Servers        []string // peer addresses of servers, beside those that gossip knows
+	Servers        []string // peer addresses of servers, in addition to those found by gossip
 	NodeClass      string
 	NodePool       string
 	Meta           map[string]string
 	Reserved       Reserved
-	MinDynamicPort int // first port that tasks get, inclusive
-	MaxDynamicPort int // last, inclusive
+	MinDynamicPort int // inclusive
+	MaxDynamicPort int // inclusive
 	MaxKillTimeout time.Duration
 	Devices        []Device
 	HostVolumes    map[string]state.HostVolume // directories that jobs may mount
-	HostNetworks   map[string]HostNetwork      // that ports may be opened on
-	DetectDevices  bool                        // offer what is found on the machine too
-	GCInterval     time.Duration               // between looks at what nobody needs any more
-	GCDiskPercent  int                         // of the disk's use, above which unused images go at once; 0 means never
-	GCMaxAllocs    int                         // directories of ended allocations that are kept
+	HostNetworks   map[string]HostNetwork      // networks on which ports may be published
+	DetectDevices  bool                        // also offer automatically detected devices
+	GCInterval     time.Duration               // time between garbage collections
+	GCDiskPercent  int                         // disk usage above which unused images are removed; 0 disables this
+	GCMaxAllocs    int                         // number of stopped allocations whose directories are kept
 }
 
-// HostNetwork is a host_network block: it names an address of the machine by its network, its interface or both.
+// HostNetwork is a host_network block. It selects one of the node's addresses by CIDR range, interface or both.
 type HostNetwork struct {
 	CIDR      string
 	Interface string
 }
 
-// Reserved is what the machine keeps from its tasks.
+// Reserved lists the resources that are not offered to tasks.
 type Reserved struct {
 	CPU      int    // MHz
 	Cores    string // such as "0-1": no task runs on these
@@ -128,24 +128,24 @@ type Reserved struct {
 
 // Drivers is the drivers block.
 type Drivers struct {
-	Enabled           []string // empty means all that work on this machine
-	ContainerdAddress string   // socket of the daemon; "" means the host's where one answers, else our own
+	Enabled           []string // empty means all drivers that work on this node
+	ContainerdAddress string   // socket; "" means the system's containerd if running, else the embedded one
 	RuncPath          string   // "" means runc in the daemon's PATH
-	PlainHTTP         []string // registry hosts spoken to without TLS, besides those on loopback
-	ExecIsolation     string   // "namespaces", "none" or "", the best that works
+	PlainHTTP         []string // registries to contact without TLS, in addition to those on loopback
+	ExecIsolation     string   // "namespaces", "none", or "" for the strongest available
 	Containers        Containers
 }
 
-// Transports of a Network.
+// Values of Network.Transport.
 const (
 	TransportOverlay = "overlay"
 	TransportRouted  = "routed"
 )
 
-// Network is the network block: the addresses that allocations and services have.
+// Network is the network block, which configures the pod network.
 type Network struct {
-	Range     string // of a cluster that has none yet; "" means one that this node does not use otherwise
-	Transport string // TransportOverlay, or TransportRouted where the network knows the way to pods by itself
+	Range     string // address range of a new cluster; "" selects one that this node does not use
+	Transport string // TransportOverlay, or TransportRouted if the underlying network routes pod addresses
 }
 
 // Telemetry is the telemetry block.
@@ -153,18 +153,18 @@ type Telemetry struct {
 	PrometheusMetrics bool // serve /v1/metrics?format=prometheus
 }
 
-// TLS is the tls block: a certificate of one's own to answer users with, instead of the cluster's.
+// TLS is the tls block. It sets a certificate that the HTTP API presents to users instead of the cluster's own.
 type TLS struct {
-	CertFile, KeyFile string // PEM; read anew for each connection
+	CertFile, KeyFile string // PEM; read again for each connection
 }
 
 // ACL is the acl block.
 type ACL struct {
-	Enabled bool // refused in an open cluster; secure ones always have access control
+	Enabled bool // rejected in an open cluster; a secure cluster always has ACLs
 }
 
-// Default returns the settings of an agent of a cluster of machines. It is neither server nor client, and has no data
-// directory.
+// Default returns the default configuration for a multi-node cluster. It enables neither the server nor the client and
+// has no data directory.
 func Default() Config {
 	return Config{
 		Datacenter: "dc1",
@@ -190,7 +190,8 @@ func Default() Config {
 	}
 }
 
-// Dev returns the settings of a cluster of one agent that nobody else can reach. MakeDataDir gives it a data directory.
+// Dev returns the configuration of a single-node cluster that listens only on loopback. Call MakeDataDir to give it a
+// data directory.
 func Dev() Config {
 	c := Default()
 	c.Dev, c.BindAddr = true, "127.0.0.1"
@@ -201,26 +202,27 @@ func Dev() Config {
 	return c
 }
 
-// MakeDataDir gives a Dev agent without a data directory one that lasts until remove is called. With a data directory
-// it does nothing.
+// MakeDataDir creates a temporary data directory for a Dev agent that has none, and returns a function that removes it.
+// It does nothing for other configurations.
 func (c *Config) MakeDataDir() (remove func() error, err error) {
 	if c.DataDir != "" || !c.Dev {
 		return func() error { return nil }, nil
 	}
 	dir, err := os.MkdirTemp("", "drover-dev-")
 	if err != nil {
-		return nil, fmt.Errorf("make a data directory: %w", err)
+		return nil, fmt.Errorf("create a data directory: %w", err)
 	}
 	c.DataDir = dir
 	return func() error { return os.RemoveAll(dir) }, nil
 }
 
-// BackupDir is where scheduled snapshots are kept.
+// BackupDir returns the directory for scheduled snapshots.
 func (c Config) BackupDir() string {
 	return cmp.Or(c.Server.Snapshots.Directory, filepath.Join(c.DataDir, "snapshots"))
 }
 
-// EncryptKey is the key of the gossip; nil means in the clear. Validate has checked it.
+// EncryptKey returns the gossip encryption key, or nil if gossip is unencrypted. The configuration must have passed
+// Validate.
 func (c Config) EncryptKey() []byte {
 	key, err := decodeKey(c.Server.Encrypt)
 	if err != nil {
@@ -235,10 +237,12 @@ func decodeKey(text string) ([]byte, error) {
 	}
 	key, err := base64.StdEncoding.DecodeString(text)
 	if err != nil {
-		return nil, fmt.Errorf("is not base64 (%w): make a key with `openssl rand -base64 32`", err)
+		return nil, fmt.Errorf("is not base64 (%w); generate a key with `openssl rand -base64 32`", err)
 	}
 	if !slices.Contains([]int{16, 24, 32}, len(key)) {
-		return nil, fmt.Errorf("holds %d bytes, want 16, 24 or 32: make a key with `openssl rand -base64 32`", len(key))
+		return nil,
+			fmt.Errorf("is %d bytes long but must be 16, 24 or 32; generate a key with `openssl rand -base64 32`",
+				len(key))
 	}
 	return key, nil
 }

@@ -16,13 +16,13 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// load loads files of the given contents, in order.
+// load writes each text to a file and loads the files in order.
 func load(t *testing.T, src Sources, files ...string) (Config, []string, error) {
 	t.Helper()
 	dir := t.TempDir()
 	for i, text := range files {
 		path := filepath.Join(dir, string(rune('a'+i))+".hcl")
-		put(t, path, text)
+		writeFile(t, path, text)
 		src.Files = append(src.Files, path)
 	}
 	src.Host = func() (string, error) { return "cow-1", nil }
@@ -39,7 +39,7 @@ func load(t *testing.T, src Sources, files ...string) (Config, []string, error) 
 	return c, warnings, err
 }
 
-func put(t *testing.T, path, text string) {
+func writeFile(t *testing.T, path, text string) {
 	t.Helper()
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		t.Fatal(err)
@@ -49,7 +49,7 @@ func put(t *testing.T, path, text string) {
 	}
 }
 
-const wholeConfig = `
+const fullConfig = `
 name       = "bull"
 datacenter = "meadow"
 region     = "alps"
@@ -135,7 +135,7 @@ drivers {
 telemetry { prometheus_metrics = false }
 `
 
-func wholeWant() Config {
+func wantFullConfig() Config {
 	c := Default()
 	c.Name = "bull"
 	c.Datacenter = "meadow"
@@ -178,11 +178,11 @@ func wholeWant() Config {
 }
 
 func TestLoadHCL(t *testing.T) {
-	got, warnings, err := load(t, Sources{}, wholeConfig)
+	got, warnings, err := load(t, Sources{}, fullConfig)
 	if err != nil || len(warnings) > 0 {
 		t.Fatal(err, warnings)
 	}
-	if diff := cmp.Diff(wholeWant(), got, cmpopts.IgnoreUnexported(Config{})); diff != "" {
+	if diff := cmp.Diff(wantFullConfig(), got, cmpopts.IgnoreUnexported(Config{})); diff != "" {
 		t.Error(diff)
 	}
 	if err := got.Validate(); err != nil {
@@ -214,8 +214,8 @@ func TestLoadJSON(t *testing.T) {
 	}
 }
 
-// TestFilesAsPeopleSaveThem: names in quotes, as Nomad takes them, in any encoding and with any line ends.
-func TestFilesAsPeopleSaveThem(t *testing.T) {
+// TestFileEncodings checks quoted keys, which Nomad accepts, with different encodings and line endings.
+func TestFileEncodings(t *testing.T) {
 	const text = "name = \"k\u00fche\"\nclient {\n \"enabled\" = true\n meta {\n  \"rack\" = \"1\"\n" +
 		"  \"example.disk\" = <<EOT\nssd\nhdd\nEOT\n }\n reserved {\n  memory = \"1GiB\"\n  cpu = \"1.5ghz\"\n }\n}"
 	wide := []byte{0xff, 0xfe}
@@ -240,20 +240,20 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 		}
 	}
 	if _, _, err := load(t, Sources{}, "\ufeff{\"name\": \"x\"}"); err != nil {
-		t.Errorf("JSON with a mark: %v", err)
+		t.Errorf("JSON with a byte order mark: %v", err)
 	}
 }
 
-func TestWhatOverridesWhat(t *testing.T) {
+func TestPrecedence(t *testing.T) {
 	dir := t.TempDir()
-	put(t, filepath.Join(dir, "20.hcl"), `name = "second"
+	writeFile(t, filepath.Join(dir, "20.hcl"), `name = "second"
 client { meta = { b = "2", c = "2" } }
 server { retry_join = ["2"] }`)
-	put(t, filepath.Join(dir, "10.json"),
+	writeFile(t, filepath.Join(dir, "10.json"),
 		`{"name": "first", "region": "r", "client": {"meta": {"a": "1", "b": "1"}}, "server": {"retry_join": ["1", "1"]}}`)
-	put(t, filepath.Join(dir, "ignored.txt"), `junk`)
-	put(t, filepath.Join(dir, ".hidden.hcl"), `junk`)
-	put(t, filepath.Join(dir, "sub", "deeper.hcl"), `junk`)
+	writeFile(t, filepath.Join(dir, "ignored.txt"), `junk`)
+	writeFile(t, filepath.Join(dir, ".hidden.hcl"), `junk`)
+	writeFile(t, filepath.Join(dir, "sub", "deeper.hcl"), `junk`)
 	src := Sources{Dev: true, Files: []string{dir}}
 	c, _, err := Load(src)
 	if err != nil || c.Name != "second" || c.Region != "r" || !c.Dev || !c.Client.Enabled {
@@ -282,12 +282,12 @@ server { retry_join = ["2"] }`)
 	if diff := cmp.Diff(map[string]string{"a": "1", "b": "2", "c": "4", "d": "x=y"}, c.Client.Meta); diff != "" {
 		t.Error(diff)
 	}
-	if got := c.at("name"); got != "name (--node)" {
+	if got := c.describeKey("name"); got != "name (--node)" {
 		t.Errorf("got %q", got)
 	}
 }
 
-func TestMistakesInFiles(t *testing.T) {
+func TestFileErrors(t *testing.T) {
 	for name, c := range map[string]struct{ text, want string }{
 		"typing": {"server {\n  bootstrap_expct = 3\n}",
 			`a.hcl:2:3: unsupported argument: An argument named "bootstrap_expct" is not expected here. ` +
@@ -328,7 +328,7 @@ func TestMistakesInFiles(t *testing.T) {
 		}
 	}
 	_, _, err := load(t, Sources{}, "nme = 1\nregoin = 2", "log_jsn = true")
-	for _, want := range []string{`"name"`, `"region"`, `"log_json"`} { // all of them, at once
+	for _, want := range []string{`"name"`, `"region"`, `"log_json"`} { // all errors are reported together
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s too", err, want)
 		}
@@ -338,26 +338,26 @@ func TestMistakesInFiles(t *testing.T) {
 	}
 }
 
-func TestBoundOfFileSize(t *testing.T) {
+func TestFileSizeLimit(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "c.hcl")
 	for size, ok := range map[int]bool{maxConfigBytes - 1: true, maxConfigBytes: true, maxConfigBytes + 1: false} {
-		put(t, path, strings.Repeat("\n", size))
+		writeFile(t, path, strings.Repeat("\n", size))
 		if _, err := readConfigFile(path); (err == nil) != ok {
 			t.Errorf("%d bytes: got %v", size, err)
 		}
 	}
 }
 
-func TestIgnoredWithAWarning(t *testing.T) {
+func TestIgnoredKeysWarn(t *testing.T) {
 	_, warnings, err := load(t, Sources{},
 		"ui { enabled = true }\nserver {\n  num_schedulers = 2\n}\ntelemetry { collection_interval = \"1s\" }")
 	if err != nil {
 		t.Fatal(err)
 	}
 	want := []string{
-		"a.hcl:1:6: ui.enabled is ignored: the web UI is always there, at /ui/",
-		"a.hcl:3:3: server.num_schedulers is ignored: Drover has its own settings for this",
-		"a.hcl:5:13: telemetry.collection_interval is ignored: all metrics are at /v1/metrics",
+		"a.hcl:1:6: ui.enabled is ignored: the web UI is always served at /ui/",
+		"a.hcl:3:3: server.num_schedulers is ignored: this setting is specific to Nomad's internals",
+		"a.hcl:5:13: telemetry.collection_interval is ignored: all metrics are served at /v1/metrics",
 	}
 	slices.Sort(warnings)
 	if diff := cmp.Diff(want, warnings); diff != "" {
@@ -365,7 +365,7 @@ func TestIgnoredWithAWarning(t *testing.T) {
 	}
 }
 
-func TestMistakesInEnvironmentAndFlags(t *testing.T) {
+func TestEnvAndFlagErrors(t *testing.T) {
 	env := func(name string) string { return map[string]string{"DROVER_LOG_JSON": "perhaps"}[name] }
 	_, _, err := load(t, Sources{Env: env, Flags: []Flag{{"http-port", "x"}, {"meta", "novalue"}, {"nonsense", ""}}})
 	for _, want := range []string{"environment variable DROVER_LOG_JSON: must be true or false",
@@ -377,12 +377,13 @@ func TestMistakesInEnvironmentAndFlags(t *testing.T) {
 	}
 }
 
-// The table agrees with itself: no name twice, none both known and foreign, every field can be set from text.
+// TestConfigKeys checks that names are unique, that no key is both supported and Nomad-only, and that every field can
+// be set from text.
 func TestConfigKeys(t *testing.T) {
 	seen := map[string]bool{}
 	once := func(kind, name string) {
 		if name != "" && seen[kind+name] {
-			t.Errorf("%s %s twice", kind, name)
+			t.Errorf("duplicate %s %s", kind, name)
 		}
 		seen[kind+name] = true
 	}
@@ -391,7 +392,7 @@ func TestConfigKeys(t *testing.T) {
 		once("env", k.Env)
 		once("flag", k.Flag)
 		if k.Meaning == "" {
-			t.Errorf("%s means nothing", k.Path)
+			t.Errorf("%s has no description", k.Path)
 		}
 		c := Default()
 		text := "1"
@@ -407,14 +408,14 @@ func TestConfigKeys(t *testing.T) {
 			t.Errorf("%s: %v", k.Path, err)
 		}
 	}
-	for _, f := range foreignKeys() {
+	for _, f := range nomadOnlyKeys() {
 		once("path", f.path)
 	}
 }
 
-// No file, however odd, brings the loader down.
+// FuzzLoadConfig checks that no input makes the decoder panic.
 func FuzzLoadConfig(f *testing.F) {
-	f.Add(wholeConfig)
+	f.Add(fullConfig)
 	f.Add(`{"client": {"meta": [{"a": 1}]}, "ports": [{"http": 1}]}`)
 	f.Add(`server { meta = {` + "\n")
 	f.Add(`client { meta { a = "${b}" } }`)
@@ -427,26 +428,26 @@ func FuzzLoadConfig(f *testing.F) {
 }
 
 func TestLabelAndWebhook(t *testing.T) {
-	for _, c := range []struct{ text, label, wrong string }{
-		{"ui {\n label {\n text = \"production\"\n }\n}", "production", ""}, // as Nomad has it
+	for _, c := range []struct{ text, label, wantErr string }{
+		{"ui {\n label {\n text = \"production\"\n }\n}", "production", ""}, // Nomad's syntax
 		{"ui {\n label = \"production\"\n color = \"red\"\n}", "production", ""},
 		{`{"ui": {"label": "production", "color": "gray"}}`, "production", ""},
 		{`server { webhook = "https://hooks.example.com/T1/B2" }`, "", ""},
-		{`server { webhook = "ftp://user:secret@hooks.example.com" }`, "", "server.webhook (a.hcl:1:20): want the URL"},
-		{`ui { color = "#ff0000" }`, "", `want one of , red, yellow`},
-		{`ui { label = "` + strings.Repeat("production", 5) + `" }`, "", "want at most 40 bytes"},
+		{`server { webhook = "ftp://user:secret@hooks.example.com" }`, "", "server.webhook (a.hcl:1:20): must be an HTTP or HTTPS URL"},
+		{`ui { color = "#ff0000" }`, "", `must be one of , red, yellow`},
+		{`ui { label = "` + strings.Repeat("production", 5) + `" }`, "", "must be at most 40 bytes"},
 	} {
 		cfg, _, err := load(t, Sources{Dev: true}, c.text)
 		if err == nil {
 			cfg.DataDir = "/d"
 			err = cfg.Validate()
 		}
-		said := fmt.Sprint(err)
+		message := fmt.Sprint(err)
 		switch {
-		case c.wrong == "" && (err != nil || cfg.UI.Label != c.label):
+		case c.wantErr == "" && (err != nil || cfg.UI.Label != c.label):
 			t.Errorf("%s: label %q, %v", c.text, cfg.UI.Label, err)
-		case c.wrong != "" && (!strings.Contains(said, c.wrong) || strings.Contains(said, "secret")):
-			t.Errorf("%s: %v, want %q", c.text, err, c.wrong)
+		case c.wantErr != "" && (!strings.Contains(message, c.wantErr) || strings.Contains(message, "secret")):
+			t.Errorf("%s: %v, want %q", c.text, err, c.wantErr)
 		}
 	}
 }

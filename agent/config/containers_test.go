@@ -41,7 +41,7 @@ const containerBlock = `
     }
 `
 
-func containersWant() Containers {
+func wantContainers() Containers {
 	return Containers{
 		AllowPrivileged: true, AllowCaps: []string{"net_raw", "CHOWN"}, AllowDevices: []string{"/dev/dri/*"},
 		AllowUnconfined: true,
@@ -55,7 +55,7 @@ func containersWant() Containers {
 	}
 }
 
-// TestContainerBlocks: Nomad's block and ours are the same.
+// TestContainerBlocks checks that Nomad's plugin block and drivers.containerd are equivalent.
 func TestContainerBlocks(t *testing.T) {
 	for name, text := range map[string]string{
 		"ours": "drivers {\n containerd {" + containerBlock + "}\n}\nclient {\n gc_interval = \"2m\"\n " +
@@ -77,7 +77,7 @@ func TestContainerBlocks(t *testing.T) {
 			t.Errorf("%s: %v %v", name, err, warnings)
 			continue
 		}
-		if diff := cmp.Diff(containersWant(), got.Drivers.Containers); diff != "" {
+		if diff := cmp.Diff(wantContainers(), got.Drivers.Containers); diff != "" {
 			t.Errorf("%s: %s", name, diff)
 		}
 		if got.Client.GCInterval != 2*time.Minute || got.Client.GCDiskPercent != 70 || got.Client.GCMaxAllocs != 10 {
@@ -89,26 +89,24 @@ func TestContainerBlocks(t *testing.T) {
 	}
 }
 
-func TestContainerMistakes(t *testing.T) {
+func TestContainerErrors(t *testing.T) {
 	for text, want := range map[string]string{
-		`endpoint = "unix:///var/run/docker.sock"`: "drivers.containerd.endpoint is not " +
-			"supported: containerd runs the containers",
-		`allow_priviledged = true`:        `Did you mean "allow_privileged"?`,
-		`allow_caps = ["net_everything"]`: `drivers.containerd.allow_caps (a.hcl:3:14): "net_everything" is not a capability`,
-		`allow_devices = ["fuse"]`: "allow_devices (a.hcl:3:17): want " +
-			"absolute paths",
-		`pids_limit = -1`: "want 0 to",
-		"gc {\n image_delay = \"1s\"\n}": "gc.image_delay (a.hcl:4:16): want at " +
+		`endpoint = "unix:///var/run/docker.sock"`: "drivers.containerd.endpoint is not supported: containers run on containerd",
+		`allow_priviledged = true`:                 `Did you mean "allow_privileged"?`,
+		`allow_caps = ["net_everything"]`:          `drivers.containerd.allow_caps (a.hcl:3:14): "net_everything" is not a capability`,
+		`allow_devices = ["fuse"]`:                 "allow_devices (a.hcl:3:17): must be absolute paths",
+		`pids_limit = -1`:                          "must be between 0 and",
+		"gc {\n image_delay = \"1s\"\n}": "gc.image_delay (a.hcl:4:16): must be at " +
 			"least 1m0s",
-		"auth {\n config = \"config.json\"\n}": "want an absolute path",
-		"auth {\n helper = \"/bin/x\"\n}": "want the NAME of a program " +
+		"auth {\n config = \"config.json\"\n}": "must be an absolute path",
+		"auth {\n helper = \"/bin/x\"\n}": "must be the NAME of a program " +
 			"docker-credential-NAME",
-		"registry \"https://x\" {}":                                    `registry "https://x": want a host`,
+		"registry \"https://x\" {}":                                    `registry "https://x": must be a host`,
 		"registry \"x\" {\n mirrors = [\"ftp://y\"]\n}":                `"ftp://y": must be a host such as`,
-		"registry \"x\" {\n password = \"y\"\n}":                       "there is no username",
+		"registry \"x\" {\n password = \"y\"\n}":                       "a password requires a username",
 		"registry \"x\" {\n mirors = []\n}":                            `Did you mean "mirrors"?`,
 		"registry {}":                                                  "missing name for registry",
-		"registry \"x\" {\n plain_http = true\n skip_verify = true\n}": "without TLS there is no certificate",
+		"registry \"x\" {\n plain_http = true\n skip_verify = true\n}": "have no effect without TLS",
 	} {
 		c, _, err := load(t, Sources{Dev: true}, "plugin \"docker\" {\n config {\n"+text+"\n}\n}")
 		if err == nil {

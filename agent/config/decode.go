@@ -13,15 +13,15 @@ import (
 	"github.com/hashicorp/hcl/v2/json"
 )
 
-// decoder lays files over a configuration and collects everything that is wrong with them.
+// decoder applies files to a configuration and collects all errors and warnings.
 type decoder struct {
 	cfg      *Config
 	problems []string
 	warnings []string
-	files    map[string][]byte // texts by name, for messages
+	files    map[string][]byte // contents by file name, for error messages
 }
 
-// file decodes one file: JSON when it begins with a brace.
+// file decodes one file. A file that starts with a brace is parsed as JSON.
 func (d *decoder) file(name string, data []byte) {
 	f := hcltext.File{Name: name, What: hcltext.AgentConfig,
 		Help: "Write data_dir = \"…\", server { … } and client { … }."}
@@ -36,7 +36,7 @@ func (d *decoder) file(name string, data []byte) {
 	}
 	body, diags := parse(f, text)
 	if diags.HasErrors() {
-		// One mistake makes the parser stumble on: the first of a file is the one to read. Nothing of it is decoded.
+		// A syntax error causes follow-up errors, so report only the first and skip the file.
 		d.report(diags[:1])
 		return
 	}
@@ -46,8 +46,8 @@ func (d *decoder) file(name string, data []byte) {
 func parse(f hcltext.File, text []byte) (hcl.Body, hcl.Diagnostics) {
 	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
 		file, diags := json.Parse(text, f.Name)
-		if what := hcltext.Kind(text); what != "" {
-			return nil, f.Is(what)
+		if kind := hcltext.Kind(text); kind != "" {
+			return nil, f.Is(kind)
 		}
 		return file.Body, diags
 	}
@@ -55,24 +55,24 @@ func parse(f hcltext.File, text []byte) (hcl.Body, hcl.Diagnostics) {
 	if diags.HasErrors() {
 		return nil, diags
 	}
-	if what := hcltext.KindOf(body); what != "" && what != hcltext.AgentConfig {
-		return nil, f.Is(what)
+	if kind := hcltext.KindOf(body); kind != "" && kind != hcltext.AgentConfig {
+		return nil, f.Is(kind)
 	}
 	return body, nil
 }
 
-// body decodes the contents of the block at path; "" is the file.
+// body decodes the contents of the block at path. The empty path is the top level of the file.
 func (d *decoder) body(body hcl.Body, path string) {
 	content, diags := body.Content(schemaOf(path))
 	d.report(diags)
 	if content == nil {
 		return
 	}
-	seen := map[string]bool{} // JSON gives what may be attribute or block as both
+	seen := map[string]bool{} // in JSON, a name that may be an attribute or a block appears as both
 	for _, name := range slices.Sorted(attributeNames(content.Attributes)) {
 		attr := content.Attributes[name]
 		seen[name] = true
-		if d.foreign(join(path, name), attr.NameRange) {
+		if d.reportNomadOnly(join(path, name), attr.NameRange) {
 			continue
 		}
 		if v, ok := d.value(attr.Expr); ok {
@@ -82,9 +82,9 @@ func (d *decoder) body(body hcl.Body, path string) {
 	for _, block := range content.Blocks {
 		inner := join(path, block.Type)
 		switch {
-		case seen[block.Type] || d.foreign(inner, block.DefRange):
-		case labelledBlocks()[inner] != nil:
-			labelledBlocks()[inner](d, block)
+		case seen[block.Type] || d.reportNomadOnly(inner, block.DefRange):
+		case labeledBlocks()[inner] != nil:
+			labeledBlocks()[inner](d, block)
 		case isMap(inner):
 			d.mapBlock(block.Body, inner)
 		default:
@@ -114,8 +114,8 @@ func attributeNames(attrs hcl.Attributes) func(yield func(string) bool) {
 	}
 }
 
-// value evaluates an expression to a plain value. It is false after an error, and for null, which is as if nothing were
-// there.
+// value evaluates an expression to a Go value. It returns false after an error, and for null, which is treated as
+// unset.
 func (d *decoder) value(e hcl.Expression) (any, bool) {
 	v, diags := e.Value(nil)
 	if diags.HasErrors() {
@@ -124,7 +124,7 @@ func (d *decoder) value(e hcl.Expression) (any, bool) {
 	}
 	plain, err := values.FromHCL(v)
 	if err != nil {
-		d.problem(e.Range(), "this %v", err)
+		d.errorf(e.Range(), "this %v", err)
 	}
 	return plain, plain != nil
 }
@@ -132,30 +132,32 @@ func (d *decoder) value(e hcl.Expression) (any, bool) {
 func (d *decoder) set(path string, v any, at hcl.Range) {
 	for _, k := range Keys() {
 		if k.Path == path {
-			if err := k.set(d.cfg, v, place(at)); err != nil {
-				d.problem(at, "%s %v", k.name(), err)
+			if err := k.set(d.cfg, v, position(at)); err != nil {
+				d.errorf(at, "%s %v", k.name(), err)
 			}
 		}
 	}
 }
 
-// foreign reports whether Nomad has this and Drover has not, and says so.
-func (d *decoder) foreign(path string, at hcl.Range) bool {
-	for _, f := range foreignKeys() {
+// reportNomadOnly reports whether path is a Nomad key that Drover does not support, and records an error or warning if
+// so.
+func (d *decoder) reportNomadOnly(path string, at hcl.Range) bool {
+	for _, f := range nomadOnlyKeys() {
 		if f.path != path {
 			continue
 		}
-		if f.harmless {
-			d.warnings = append(d.warnings, fmt.Sprintf("%s: %s is ignored: %s", place(at), f.path, f.why))
+		if f.ignored {
+			d.warnings = append(d.warnings, fmt.Sprintf("%s: %s is ignored: %s", position(at), f.path, f.reason))
 		} else {
-			d.problem(at, "%s is not supported: %s", f.path, f.why)
+			d.errorf(at, "%s is not supported: %s", f.path, f.reason)
 		}
 		return true
 	}
 	return false
 }
 
-// schemaOf is what the block at path may hold: the keys of the table, and the names that get a message of their own.
+// schemaOf returns the schema of the block at path. It includes the Nomad-only keys, so that they get their own
+// messages.
 func schemaOf(path string) *hcl.BodySchema {
 	s := &hcl.BodySchema{}
 	attribute := func(name string) {
@@ -168,15 +170,15 @@ func schemaOf(path string) *hcl.BodySchema {
 			s.Blocks = append(s.Blocks, hcl.BlockHeaderSchema{Type: name, LabelNames: labels})
 		}
 	}
-	for _, inner := range slices.Sorted(maps.Keys(labelledBlocks())) {
-		if rest, below := under(inner, path); below && !strings.Contains(rest, ".") {
+	for _, inner := range slices.Sorted(maps.Keys(labeledBlocks())) {
+		if rest, below := cutParent(inner, path); below && !strings.Contains(rest, ".") {
 			block(rest, []string{"name"})
 		} else if below {
 			block(rest[:strings.IndexByte(rest, '.')], nil)
 		}
 	}
 	for _, k := range Keys() {
-		switch rest, below := under(k.Path, path); {
+		switch rest, below := cutParent(k.Path, path); {
 		case !below:
 		case strings.Contains(rest, "."):
 			block(rest[:strings.IndexByte(rest, '.')], nil)
@@ -187,8 +189,8 @@ func schemaOf(path string) *hcl.BodySchema {
 			}
 		}
 	}
-	for _, f := range foreignKeys() {
-		if rest, below := under(f.path, path); below && !strings.Contains(rest, ".") {
+	for _, f := range nomadOnlyKeys() {
+		if rest, below := cutParent(f.path, path); below && !strings.Contains(rest, ".") {
 			attribute(rest)
 			block(rest, f.labels)
 		}
@@ -196,8 +198,8 @@ func schemaOf(path string) *hcl.BodySchema {
 	return s
 }
 
-// under is the part of path below parent.
-func under(path, parent string) (string, bool) {
+// cutParent returns path relative to parent and reports whether path is below parent.
+func cutParent(path, parent string) (string, bool) {
 	if parent == "" {
 		return path, true
 	}

@@ -12,10 +12,10 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Device is one device block of the client block: devices that the machine offers beside those found on it.
+// Device is a device block in the client block. It declares devices that the node offers in addition to detected ones.
 type Device struct {
 	Name       string // "vendor/type/name"
-	Shared     bool   // any number of tasks may have an instance at a time
+	Shared     bool   // an instance may be used by several tasks concurrently
 	Paths      []string
 	Attributes map[string]string
 	Env        map[string]string
@@ -28,8 +28,8 @@ type DeviceInstance struct {
 	Paths []string
 }
 
-// labelledBlocks are the blocks that may be there several times, by path, and who decodes them.
-func labelledBlocks() map[string]func(*decoder, *hcl.Block) {
+// labeledBlocks returns the decoder of each repeatable block, by path.
+func labeledBlocks() map[string]func(*decoder, *hcl.Block) {
 	return map[string]func(*decoder, *hcl.Block){
 		"client.device": (*decoder).device, "client.host_volume": (*decoder).hostVolume, "plugin": (*decoder).plugin,
 		"client.host_network":         (*decoder).hostNetwork,
@@ -38,70 +38,70 @@ func labelledBlocks() map[string]func(*decoder, *hcl.Block) {
 	}
 }
 
-// device decodes a device block. The same device in a later file replaces it.
+// device decodes a device block. It replaces an earlier block with the same label.
 func (d *decoder) device(block *hcl.Block) {
 	dev := Device{Name: block.Labels[0]}
-	attrs, blocks := d.inside(block.Body, []string{"shared", "paths", "ids", "attributes", "env"}, "attributes", "env",
+	attrs, blocks := d.content(block.Body, []string{"shared", "paths", "ids", "attributes", "env"}, "attributes", "env",
 		"instance")
 	ids := []string{}
-	d.take(attrs, "shared", &dev.Shared)
-	d.take(attrs, "paths", &dev.Paths)
-	d.take(attrs, "ids", &ids)
-	d.take(attrs, "attributes", &dev.Attributes)
-	d.take(attrs, "env", &dev.Env)
+	d.decodeAttr(attrs, "shared", &dev.Shared)
+	d.decodeAttr(attrs, "paths", &dev.Paths)
+	d.decodeAttr(attrs, "ids", &ids)
+	d.decodeAttr(attrs, "attributes", &dev.Attributes)
+	d.decodeAttr(attrs, "env", &dev.Env)
 	for _, id := range ids {
 		dev.Instances = append(dev.Instances, DeviceInstance{ID: id})
 	}
 	for _, b := range blocks {
 		switch b.Type {
 		case "attributes":
-			d.pairs(b.Body, &dev.Attributes)
+			d.decodeMap(b.Body, &dev.Attributes)
 		case "env":
-			d.pairs(b.Body, &dev.Env)
+			d.decodeMap(b.Body, &dev.Env)
 		case "instance":
 			in := DeviceInstance{ID: b.Labels[0]}
-			attrs, _ := d.inside(b.Body, []string{"paths"})
-			d.take(attrs, "paths", &in.Paths)
+			attrs, _ := d.content(b.Body, []string{"paths"})
+			d.decodeAttr(attrs, "paths", &in.Paths)
 			dev.Instances = append(dev.Instances, in)
 		}
 	}
 	list := slices.DeleteFunc(slices.Clone(d.cfg.Client.Devices), func(o Device) bool { return o.Name == dev.Name })
 	d.cfg.Client.Devices = append(list, dev)
-	d.cfg.origin["client.device."+dev.Name] = place(block.DefRange)
+	d.cfg.origin["client.device."+dev.Name] = position(block.DefRange)
 }
 
-// hostVolume decodes a host_volume block. The same volume in a later file replaces it.
+// hostVolume decodes a host_volume block. It replaces an earlier block with the same label.
 func (d *decoder) hostVolume(block *hcl.Block) {
 	var v state.HostVolume
-	attrs, _ := d.inside(block.Body, []string{"path", "read_only"})
-	d.take(attrs, "path", &v.Path)
-	d.take(attrs, "read_only", &v.ReadOnly)
+	attrs, _ := d.content(block.Body, []string{"path", "read_only"})
+	d.decodeAttr(attrs, "path", &v.Path)
+	d.decodeAttr(attrs, "read_only", &v.ReadOnly)
 	all := maps.Clone(d.cfg.Client.HostVolumes)
 	if all == nil {
 		all = map[string]state.HostVolume{}
 	}
 	all[block.Labels[0]] = v
 	d.cfg.Client.HostVolumes = all
-	d.cfg.origin["client.host_volume."+block.Labels[0]] = place(block.DefRange)
+	d.cfg.origin["client.host_volume."+block.Labels[0]] = position(block.DefRange)
 }
 
-// hostNetwork decodes a host_network block. The same network in a later file replaces it.
+// hostNetwork decodes a host_network block. It replaces an earlier block with the same label.
 func (d *decoder) hostNetwork(block *hcl.Block) {
 	var n HostNetwork
-	attrs, _ := d.inside(block.Body, []string{"cidr", "interface"})
-	d.take(attrs, "cidr", &n.CIDR)
-	d.take(attrs, "interface", &n.Interface)
+	attrs, _ := d.content(block.Body, []string{"cidr", "interface"})
+	d.decodeAttr(attrs, "cidr", &n.CIDR)
+	d.decodeAttr(attrs, "interface", &n.Interface)
 	all := maps.Clone(d.cfg.Client.HostNetworks)
 	if all == nil {
 		all = map[string]HostNetwork{}
 	}
 	all[block.Labels[0]] = n
 	d.cfg.Client.HostNetworks = all
-	d.cfg.origin["client.host_network."+block.Labels[0]] = place(block.DefRange)
+	d.cfg.origin["client.host_network."+block.Labels[0]] = position(block.DefRange)
 }
 
-// inside returns what a block holds; names that it may not have are said.
-func (d *decoder) inside(body hcl.Body, attributes []string, blocks ...string) (hcl.Attributes, hcl.Blocks) {
+// content returns the given attributes and blocks of body, and reports any others as errors.
+func (d *decoder) content(body hcl.Body, attributes []string, blocks ...string) (hcl.Attributes, hcl.Blocks) {
 	s := &hcl.BodySchema{}
 	for _, name := range attributes {
 		s.Attributes = append(s.Attributes, hcl.AttributeSchema{Name: name})
@@ -118,7 +118,7 @@ func (d *decoder) inside(body hcl.Body, attributes []string, blocks ...string) (
 	if content == nil {
 		return nil, nil
 	}
-	// JSON gives what may be attribute or block as both
+	// In JSON, a name that may be an attribute or a block appears as both.
 	blocksLeft := slices.DeleteFunc(content.Blocks, func(b *hcl.Block) bool {
 		_, both := content.Attributes[b.Type]
 		return both
@@ -126,34 +126,34 @@ func (d *decoder) inside(body hcl.Body, attributes []string, blocks ...string) (
 	return content.Attributes, blocksLeft
 }
 
-// take decodes one attribute, if it is there.
-func (d *decoder) take(attrs hcl.Attributes, name string, into any) {
+// decodeAttr decodes an attribute if it is present.
+func (d *decoder) decodeAttr(attrs hcl.Attributes, name string, into any) {
 	attr := attrs[name]
 	if attr == nil {
 		return
 	}
 	if v, ok := d.value(attr.Expr); ok {
 		if err := assign(into, v); err != nil {
-			d.problem(attr.Expr.Range(), "%s %v", name, err)
+			d.errorf(attr.Expr.Range(), "%s %v", name, err)
 		}
 	}
 }
 
-// pairs decodes a map that is written as a block.
-func (d *decoder) pairs(body hcl.Body, into *map[string]string) {
+// decodeMap decodes a map that is written as a block.
+func (d *decoder) decodeMap(body hcl.Body, into *map[string]string) {
 	attrs, diags := body.JustAttributes()
 	d.report(diags)
 	for _, name := range slices.Sorted(attributeNames(attrs)) {
 		if v, ok := d.value(attrs[name].Expr); ok {
 			if err := assign(into, map[string]any{name: v}); err != nil {
-				d.problem(attrs[name].Expr.Range(), "%s %v", name, err)
+				d.errorf(attrs[name].Expr.Range(), "%s %v", name, err)
 			}
 		}
 	}
 }
 
-// HostDevice is the device as the node offers it. Instances without paths of their own, in a device without any, are
-// paths.
+// HostDevice converts the block to the device that the node offers. An instance that has no paths and whose ID starts
+// with /dev/ uses its ID as its path.
 func (c Device) HostDevice() runtime.HostDevice {
 	parts := append(strings.SplitN(c.Name, "/", 3), "", "", "")
 	h := runtime.HostDevice{
@@ -171,40 +171,40 @@ func (c Device) HostDevice() runtime.HostDevice {
 	return h
 }
 
-// devices says what is wrong with the device blocks.
-func (k *checker) devices() {
+// devices validates the device blocks.
+func (v *validator) devices() {
 	var offered []state.NodeDevice
-	for _, dev := range k.c.Client.Devices {
+	for _, dev := range v.c.Client.Devices {
 		path := "client.device." + dev.Name
 		if strings.Count(dev.Name, "/") != 2 {
-			k.fail(path, "want a label \"vendor/type/name\"")
+			v.fail(path, "the label must have the form \"vendor/type/name\"")
 			continue
 		}
 		if len(dev.Instances) == 0 {
-			k.fail(path, "has no instance: write ids = [...], or instance \"ID\" { paths = [...] }")
+			v.fail(path, "has no instances; add ids = [...] or instance \"ID\" { paths = [...] }")
 		}
 		h := dev.HostDevice()
 		offered = append(offered, h.NodeDevice)
 		for _, paths := range append([][]string{h.Paths}, slices.Collect(maps.Values(h.InstPaths))...) {
 			for _, p := range paths {
 				if !strings.HasPrefix(p, "/dev/") || strings.Contains(p, "..") {
-					k.fail(path, "want paths below /dev, not %q", p)
+					v.fail(path, "paths must be below /dev, not %q", p)
 				}
 			}
 		}
 		for name := range dev.Env {
 			if name == "" || strings.ContainsAny(name, "=\x00") {
-				k.fail(path, "%q is not a name of an environment variable", name)
+				v.fail(path, "%q is not a valid environment variable name", name)
 			}
 		}
 	}
-	// The servers' own rules: an agent that they would refuse is told here, with the place.
+	// Apply the servers' validation too, so that the agent fails at startup instead of at registration.
 	n := state.Node{ID: "n", Name: "n", Datacenter: "d", NodePool: "default",
-		Resources: state.NodeResources{Devices: offered}, HostVolumes: k.c.Client.HostVolumes}
+		Resources: state.NodeResources{Devices: offered}, HostVolumes: v.c.Client.HostVolumes}
 	if err := n.Validate(); err != nil {
-		k.errs = append(k.errs, fmt.Errorf("client.%w", err))
+		v.errs = append(v.errs, fmt.Errorf("client.%w", err))
 	}
-	if _, err := runtime.ParseCores(k.c.Client.Reserved.Cores); err != nil {
-		k.fail("client.reserved.cores", "%v", err)
+	if _, err := runtime.ParseCores(v.c.Client.Reserved.Cores); err != nil {
+		v.fail("client.reserved.cores", "%v", err)
 	}
 }

@@ -20,7 +20,7 @@ func TestDeviceBlocks(t *testing.T) {
 	}
 	want := []Device{{Name: "a/b/c", Paths: []string{"/dev/y"}, Instances: []DeviceInstance{{ID: "y"}}}}
 	if diff := cmp.Diff(want, c.Client.Devices); diff != "" {
-		t.Errorf("the later file does not win: %s", diff)
+		t.Errorf("the later file did not override the earlier one: %s", diff)
 	}
 	c, _, err = load(t, Sources{},
 		`{"client": {"device": {"a/b/c": {"ids": ["/dev/x"], "attributes": {"n": 1}, "shared": true}}}}`)
@@ -50,12 +50,12 @@ func TestHostVolumes(t *testing.T) {
 		t.Error(diff)
 	}
 	if next, changed, _ := Reload(Default(), Default(), c); len(next.Client.HostVolumes) != 2 || len(changed) != 1 {
-		t.Errorf("a running agent takes %v and says it changed %v", next.Client.HostVolumes, changed)
+		t.Errorf("Reload returned volumes %v and changed keys %v", next.Client.HostVolumes, changed)
 	}
 }
 
 func TestBadDeviceBlocks(t *testing.T) {
-	for text, want := range map[string]string{ // a semicolon is a new line
+	for text, want := range map[string]string{ // semicolons stand for newlines
 		`device "a/b/c" {; colour = "red";}`:                       `"colour" is not expected here`,
 		`device "a/b/c" {; instance {}; }`:                         `missing id for instance`,
 		`device {}`:                                                `missing name for device`,
@@ -63,14 +63,14 @@ func TestBadDeviceBlocks(t *testing.T) {
 		`device "a/b/c" {; shared = "perhaps";}`:                   `shared must be true or false`,
 		`device "a/b/c" {; env { A = var.x };}`:                    `variables not allowed`,
 		`device "a/b/c" {}`:                                        `client.device.a/b/c (a.hcl:2:1): has no instance`,
-		`device "gpu" {; ids = ["x"];}`:                            `want a label "vendor/type/name"`,
+		`device "gpu" {; ids = ["x"];}`:                            `the label must have the form "vendor/type/name"`,
 		`device "a//c" {; ids = ["x"];}`:                           `a vendor, a type and a name are needed`,
 		`device "a/b/c" {; ids = ["x", "x"];}`:                     `instance "x" is there twice`,
-		`device "a/b/c" {; ids = ["x"]; paths = ["/etc/shadow"];}`: `want paths below /dev, not`,
-		`device "a/b/c" {; ids = ["/dev/../etc/shadow"];}`:         `want paths below /dev, not`,
-		`device "a/b/c" {; ids = ["x"]; env = { "A=B" = "c" };}`:   `is not a name of an environment variable`,
+		`device "a/b/c" {; ids = ["x"]; paths = ["/etc/shadow"];}`: `paths must be below /dev, not`,
+		`device "a/b/c" {; ids = ["/dev/../etc/shadow"];}`:         `paths must be below /dev, not`,
+		`device "a/b/c" {; ids = ["x"]; env = { "A=B" = "c" };}`:   `is not a valid environment variable name`,
 		`host_volume "pg" {}`:                                      `client.host_volume.pg.path: must be an absolute path, is ""`,
-		`host_network "public" {}`:                                 `client.host_network.public (a.hcl:2:1): say which address it is`,
+		`host_network "public" {}`:                                 `client.host_network.public (a.hcl:2:1): must select an address`,
 		`host_network "public" {; cidr = "192.0.2.1";}`:            `cidr "192.0.2.1" is not a network such as`,
 		`host_volume "a/b" {; path = "/srv";}`:                     `client.host_volume.a/b: must not hold '/'`,
 		`reserved {; cores = "all";}`:                              `client.reserved.cores (a.hcl:3:10): "all" is not a list of cores`,
@@ -86,9 +86,9 @@ func TestBadDeviceBlocks(t *testing.T) {
 	}
 }
 
-// TestAccessRules: a file that turns access rules off is as good as one that says nothing of them; one that turns them
-// on is refused, because nobody would be kept out.
-func TestAccessRules(t *testing.T) {
+// TestACLBlock checks that disabling ACLs is the same as omitting the block, and that an open cluster rejects enabling
+// them, because they would protect nothing.
+func TestACLBlock(t *testing.T) {
 	for text, want := range map[string]string{
 		"acl {\n enabled = false\n}": "", "acl {\n}": "",
 		"acl {\n enabled = false\n token_ttl = \"30s\"\n}": "acl.token_ttl is ignored",
@@ -104,11 +104,11 @@ func TestAccessRules(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := c.Validate(); err == nil || !strings.Contains(err.Error(),
-		"acl.enabled (a.hcl:2:12): in an open cluster whoever reaches") {
+		"acl.enabled (a.hcl:2:12): ACLs require a secure cluster") {
 		t.Errorf("got %v", err)
 	}
 	c.Secure = true
 	if strings.Contains(fmt.Sprint(c.Validate()), "acl.enabled") {
-		t.Error("a secure cluster has access control")
+		t.Error("acl.enabled was rejected in a secure cluster")
 	}
 }

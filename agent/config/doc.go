@@ -1,8 +1,8 @@
-// Package config is what an agent is told: by files in HCL or JSON, by the environment and by flags, in this order.
+// Package config loads and validates an agent's configuration. Settings come from HCL or JSON files, the environment
+// and flags, in increasing order of precedence.
 //
-// One table, Keys, names everything that can be set; the command line, the reader of files and the reference page
-// follow it. To add a setting, add its field to Config, its row to the table and, where not every value makes sense,
-// its check to Validate.
+// Keys lists every setting. The command line, the file decoder and the reference page are all derived from it. To add a
+// setting, add a field to Config, a row to Keys and, if some values are invalid, a check to Validate.
 //
-// It refuses: opening what the settings speak of. That is package agent's.
+// The package does not open the listeners or directories that the settings name. Package agent does that.
 package config

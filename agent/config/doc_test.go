@@ -9,19 +9,19 @@ import (
 	"testing"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the pages of docs that are made from tables anew")
+var rewrite = flag.Bool("rewrite", false, "regenerate the reference pages in docs")
 
-// TestConfigurationPage keeps docs/reference/configuration.md equal to the table of keys.
+// TestConfigurationPage checks that docs/reference/configuration.md matches Keys.
 func TestConfigurationPage(t *testing.T) {
 	const path = "../../docs/reference/configuration.md"
 	var b strings.Builder
 	b.WriteString(`# Configuration
 
-An agent reads HCL or JSON files and directories (` + "`--config`" + `, repeatable, later ones win), then the
-environment, then its flags. ` + "`drover config validate`" + ` checks files; ` + "`dist/drover.hcl`" + ` and
-` + "`dist/examples`" + ` are complete ones.
+An agent reads its configuration from HCL or JSON files and directories (` + "`--config`" + `, repeatable), then from
+environment variables, then from flags. Later sources override earlier ones. Check files with
+` + "`drover config validate`" + `. See ` + "`dist/drover.hcl`" + ` and ` + "`dist/examples`" + ` for complete examples.
 
-| key | flag | environment | meaning |
+| key | flag | environment | description |
 |---|---|---|---|
 `)
 	code := func(prefix, s string) string {
@@ -34,11 +34,11 @@ environment, then its flags. ` + "`drover config validate`" + ` checks files; ` 
 		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", code("", k.Path), code("--", k.Flag), code("", k.Env),
 			strings.ReplaceAll(k.Meaning, "|", `\|`))
 	}
-	live := append(liveKeys(), "ingress.certificate")
-	for i := range live {
-		live[i] = code("", live[i])
+	reloadable := append(reloadableKeys(), "ingress.certificate")
+	for i := range reloadable {
+		reloadable[i] = code("", reloadable[i])
 	}
-	fmt.Fprintf(&b, reloadProse, strings.Join(live, ", "))
+	fmt.Fprintf(&b, reloadProse, strings.Join(reloadable, ", "))
 	if *rewrite {
 		if err := os.WriteFile(path, []byte(b.String()), 0o644); err != nil {
 			t.Fatal(err)
@@ -53,11 +53,11 @@ environment, then its flags. ` + "`drover config validate`" + ` checks files; ` 
 	}
 }
 
-// TestLiveKeysExist guards the list of what Reload changes.
-func TestLiveKeysExist(t *testing.T) {
-	for _, path := range liveKeys() {
+// TestReloadableKeysExist checks that every reloadable key is in Keys.
+func TestReloadableKeysExist(t *testing.T) {
+	for _, path := range reloadableKeys() {
 		if !slices.ContainsFunc(Keys(), func(k Key) bool { return k.Path == path }) {
-			t.Errorf("%s is no key", path)
+			t.Errorf("%s is not a key", path)
 		}
 	}
 }
@@ -70,14 +70,16 @@ agent does not detect.
 
 ## Certificates
 
-Each ` + "`ingress { certificate \"NAME\" { cert_file = \"…\" key_file = \"…\" } }`" + ` names two files in PEM, for
-requests from outside. A client gets the first that is for the name that it asks for, else one that the cluster has
-ordered for it, else the first of all. Files
-that change are read again within seconds. Without any, a certificate that nobody trusts encrypts.
+Each ` + "`ingress { certificate \"NAME\" { cert_file = \"…\" key_file = \"…\" } }`" + ` block names a PEM
+certificate and key for ingress traffic. The proxy serves the first configured certificate that matches the requested
+host name. If none matches, it serves the cluster's ACME certificate for that name, and otherwise the first configured
+certificate. Changed files are reloaded within seconds. If there is no certificate at all, the proxy uses a self-signed
+one.
 
 ## Reloading
 
-SIGHUP (` + "`systemctl reload drover`" + `) applies these keys at once: %s.
+SIGHUP (` + "`systemctl reload drover`" + `) applies these keys immediately: %s.
 
-The log names what else has changed and needs a restart of the agent. A wrong file is refused, and the old configuration stays. On a terminal, SIGHUP ends the agent.
+The agent logs any other changed keys, which require a restart. If a file is invalid, the agent rejects it and keeps its
+current configuration. An agent that runs in a terminal exits on SIGHUP.
 `

@@ -9,12 +9,12 @@ import (
 	"github.com/hashicorp/hcl/v2"
 )
 
-// place is file:line:column.
-func place(r hcl.Range) string {
+// position formats the start of a range as file:line:column.
+func position(r hcl.Range) string {
 	return fmt.Sprintf("%s:%d:%d", r.Filename, r.Start.Line, r.Start.Column)
 }
 
-// report takes over the parser's diagnostics.
+// report records the parser's diagnostics.
 func (d *decoder) report(diags hcl.Diagnostics) {
 	for _, diag := range diags {
 		text := diag.Summary
@@ -26,27 +26,28 @@ func (d *decoder) report(diags hcl.Diagnostics) {
 			at = *diag.Subject
 		}
 		if diag.Severity == hcl.DiagWarning {
-			d.warnings = append(d.warnings, place(at)+": "+text)
+			d.warnings = append(d.warnings, position(at)+": "+text)
 			continue
 		}
-		d.problem(at, "%s", lower(text))
+		d.errorf(at, "%s", lowerFirst(text))
 	}
 }
 
-// problem notes what is wrong, with the source line and the place in it.
-func (d *decoder) problem(at hcl.Range, format string, args ...any) {
-	text := place(at) + ": " + fmt.Sprintf(format, args...)
+// errorf records an error with its position and source line.
+func (d *decoder) errorf(at hcl.Range, format string, args ...any) {
+	text := position(at) + ": " + fmt.Sprintf(format, args...)
 	if data := d.files[at.Filename]; len(data) > 0 {
 		if line, ok := sourceLine(data, at.Start.Line); ok {
 			number := fmt.Sprintf("  %d | ", at.Start.Line)
-			text += "\n" + number + line + "\n" + mark(number, line, at)
+			text += "\n" + number + line + "\n" + underline(number, line, at)
 		}
 	}
 	d.problems = append(d.problems, text)
 }
 
-// mark underlines a range in the line above, keeping tabs so that it stands where the eye looks.
-func mark(number, line string, at hcl.Range) string {
+// underline returns a line that marks a range of the source line with carets. It preserves tabs so that the carets
+// align.
+func underline(number, line string, at hcl.Range) string {
 	runes := []rune(line)
 	before := runes[:min(at.Start.Column-1, len(runes))]
 	width := len(runes) - len(before)
@@ -69,17 +70,17 @@ func sourceLine(data []byte, number int) (string, bool) {
 	}
 	line := strings.TrimRight(lines[number-1], "\r")
 	if len(line) > 200 {
-		return "", false // a line of a machine's making
+		return "", false // probably generated, and too long to print
 	}
 	return line, true
 }
 
-func lower(s string) string {
+func lowerFirst(s string) string {
 	_, n := utf8.DecodeRuneInString(s)
 	return strings.ToLower(s[:n]) + s[n:]
 }
 
-// err is all that is wrong; nil when nothing is.
+// err returns all recorded errors as one error, or nil.
 func (d *decoder) err() error {
 	if len(d.problems) == 0 {
 		return nil

@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// TestExamples: every configuration in dist is one that the agent takes, without a warning, and means what its name
-// says.
+// TestExamples checks that every configuration in dist loads without errors or warnings and matches its file name.
 func TestExamples(t *testing.T) {
 	files, err := filepath.Glob("../../dist/examples/*.hcl")
 	if err != nil || len(files) < 4 {
@@ -16,7 +15,7 @@ func TestExamples(t *testing.T) {
 	}
 	for _, path := range append(files, "../../dist/drover.hcl") {
 		c, warnings, err := Load(Sources{Files: []string{path}, Host: func() (string, error) { return "host", nil }})
-		c.Secure = c.JoinTokenFile != "" || path == "../../dist/drover.hcl" // which is for `drover up`
+		c.Secure = c.JoinTokenFile != "" || path == "../../dist/drover.hcl" // meant for `drover up`
 		if err == nil {
 			err = c.Validate()
 		}
@@ -29,17 +28,17 @@ func TestExamples(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !strings.HasPrefix(string(data), "# ") {
-			t.Errorf("%s does not say what it is for", path)
+			t.Errorf("%s does not start with a comment that describes it", path)
 		}
 		switch name := filepath.Base(path); {
 		case strings.Contains(name, "server") &&
 			(!c.Server.Enabled || c.Client.Enabled || c.Server.BootstrapExpect != 3):
-			t.Errorf("%s is no server alone", path)
+			t.Errorf("%s is not a server-only configuration", path)
 		case name == "client.hcl" && (c.Server.Enabled || !c.Client.Enabled || len(c.Server.RetryJoin) != 3):
-			t.Errorf("%s is no client alone", path)
+			t.Errorf("%s is not a client-only configuration", path)
 		case name == "production-server.hcl" && (c.Server.Snapshots.Interval == 0 || c.JoinTokenFile == "" ||
 			!c.LogJSON):
-			t.Errorf("%s lacks what production wants", path)
+			t.Errorf("%s lacks scheduled snapshots, a join token file or JSON logs", path)
 		}
 	}
 }

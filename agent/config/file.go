@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// FileOf writes flags as a configuration file in JSON, for an agent that is started without them.
+// FileOf returns a JSON configuration file that is equivalent to the flags.
 func FileOf(flags []Flag) ([]byte, error) {
 	root := map[string]any{}
 	for _, k := range Keys() {
@@ -36,16 +36,16 @@ func FileOf(flags []Flag) ([]byte, error) {
 		case *[]int:
 			value = *field
 		}
-		at, path := root, strings.Split(k.Path, ".")
+		parent, path := root, strings.Split(k.Path, ".")
 		for _, block := range path[:len(path)-1] {
-			inner, ok := at[block].(map[string]any)
+			inner, ok := parent[block].(map[string]any)
 			if !ok {
 				inner = map[string]any{}
-				at[block] = inner
+				parent[block] = inner
 			}
-			at = inner
+			parent = inner
 		}
-		at[path[len(path)-1]] = value
+		parent[path[len(path)-1]] = value
 	}
 	text, err := json.MarshalIndent(root, "", "  ")
 	return slices.Concat(text, []byte("\n")), err

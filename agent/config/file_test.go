@@ -9,14 +9,15 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
-// TestFileOf: a file made of flags means what the flags do.
+// TestFileOf checks that the generated file yields the same configuration as the flags.
 func TestFileOf(t *testing.T) {
 	var flags []Flag
 	for _, k := range Keys() {
 		if k.Flag == "" {
 			continue
 		}
-		for _, text := range []string{"true", "22", "7s", "10.0.0.1", "a=b"} { // one that fits the key
+		// use the first value that the key accepts
+		for _, text := range []string{"true", "22", "7s", "10.0.0.1", "a=b"} {
 			c := Default()
 			if k.setText(&c, text, "") == nil {
 				flags = append(flags, Flag{k.Flag, text})

@@ -27,8 +27,8 @@ func TestCertificates(t *testing.T) {
 	}
 	err := c.Validate()
 	for _, want := range []string{
-		`ingress.certificate.www (a.hcl:6:3): want cert_file, the absolute path of a file in PEM, not "www.pem"`,
-		`want key_file, the absolute path of a file in PEM, not ""`,
+		`ingress.certificate.www (a.hcl:6:3): cert_file must be the absolute path of a PEM file, not "www.pem"`,
+		`key_file must be the absolute path of a PEM file, not ""`,
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)

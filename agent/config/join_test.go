@@ -18,13 +18,14 @@ func TestJoinAddr(t *testing.T) {
 		"fd06::1:4647":        `write "[fd06::1]:4647"`,
 		"fd06::1:22082":       `write "[fd06::1]:22082"`,
 		"http://10.0.0.1:46/": `is a URL: write "10.0.0.1"`,
-		"http://[fd06::1]/":   `is a URL: write "fd06::1"`, "http://": "is a URL: want addresses such as",
-		" 10.0.0.1\n":      `holds more than an address: write "10.0.0.1"`,
+		"http://[fd06::1]/":   `is a URL: write "fd06::1"`, "http://": "is a URL: expected an address such as",
+		" 10.0.0.1\n":      `contains extra characters: write "10.0.0.1"`,
 		"provider=aws x=y": "cloud auto-join is not supported",
-		"10.0.0.300":       "want addresses such as", "10.0.0.1/24": "want addresses", "10.0.0.1:": "no port",
-		"10.0.0.1:x": "no port", "10.0.0.1:70000": "no port", ":4648": "want addresses", "": "want addresses",
-		" ":       "want addresses",
-		"0.0.0.0": "means every address", "[::]:4648": "means every address", "{{ GetPrivateIP }}": "templates are not",
+		"10.0.0.300":       "expected an address such as", "10.0.0.1/24": "expected an address", "10.0.0.1:": "no port",
+		"10.0.0.1:x": "no port", "10.0.0.1:70000": "no port", ":4648": "expected an address", "": "expected an address",
+		" ":       "expected an address",
+		"0.0.0.0": "is a wildcard address", "[::]:4648": "is a wildcard address",
+		"{{ GetPrivateIP }}": "templates are not",
 	} {
 		got, err := JoinAddr(addr, 4648)
 		if err != nil {

@@ -1,34 +1,36 @@
 package config
 
-// Limits is the limits block: how many connections one client address may have open. 0 means no limit.
+// Limits is the limits block, which limits the open connections per client address. 0 means no limit.
 type Limits struct {
-	HTTPMaxConnsPerClient    int // to the API
-	RPCMaxConnsPerClient     int // to the peer port, before the client has proven that it is a member
-	IngressMaxConnsPerClient int // to each port of the ingress
+	HTTPMaxConnsPerClient    int // to the HTTP API
+	RPCMaxConnsPerClient     int // to the peer port, before the client has authenticated
+	IngressMaxConnsPerClient int // to each ingress port
 }
 
-// defaultLimits leave room for many users behind one NAT address.
+// defaultLimits returns limits that allow for many users behind one NAT address.
 func defaultLimits() Limits {
 	return Limits{HTTPMaxConnsPerClient: 1024, RPCMaxConnsPerClient: 1024, IngressMaxConnsPerClient: 4096}
 }
 
 func limitKeys() []Key {
 	return []Key{
-		{"limits.http_max_conns_per_client", "", "", "API connections from one address (default 1024); 0 for no limit",
+		{"limits.http_max_conns_per_client", "", "",
+			"maximum HTTP API connections per client address (default 1024); 0 means unlimited",
 			func(c *Config) any { return &c.Limits.HTTPMaxConnsPerClient }},
 		{"limits.rpc_max_conns_per_client", "", "",
-			"unauthenticated connections from one address to the port for agents (default 1024); 0 for no limit",
+			"maximum unauthenticated connections to the RPC port per client address (default 1024); 0 means unlimited",
 			func(c *Config) any { return &c.Limits.RPCMaxConnsPerClient }},
 		{"limits.ingress_max_conns_per_client", "", "",
-			"connections to each ingress port from one address that is no trusted proxy (default 4096); 0 for no limit",
+			"maximum connections per ingress port and client address, except trusted proxies (default 4096); 0 means " +
+				"unlimited",
 			func(c *Config) any { return &c.Limits.IngressMaxConnsPerClient }},
 	}
 }
 
-func (k *checker) limits() {
+func (v *validator) limits() {
 	for _, key := range limitKeys() {
-		if n := *key.field(&k.c).(*int); n < 0 {
-			k.fail(key.Path, "want a number of connections, or 0 for no limit, not %d", n)
+		if n := *key.field(&v.c).(*int); n < 0 {
+			v.fail(key.Path, "must be a number of connections, or 0 for no limit, not %d", n)
 		}
 	}
 }

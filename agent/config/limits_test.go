@@ -5,10 +5,10 @@ import (
 	"testing"
 )
 
-func TestNegativeLimitIsRefused(t *testing.T) {
+func TestNegativeLimitIsRejected(t *testing.T) {
 	c := Dev()
 	c.Limits.HTTPMaxConnsPerClient = -1
-	if err := c.Validate(); err == nil || !strings.Contains(err.Error(), "limits.http_max_conns_per_client: want") {
+	if err := c.Validate(); err == nil || !strings.Contains(err.Error(), "limits.http_max_conns_per_client: must be") {
 		t.Errorf("got %v", err)
 	}
 }

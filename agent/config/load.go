@@ -11,29 +11,29 @@ import (
 )
 
 const (
-	maxConfigBytes = 1 << 20 // of one file
-	maxConfigFiles = 100     // of one directory
-	maxConfigDepth = 64      // of nested brackets
+	maxConfigBytes = 1 << 20 // per file
+	maxConfigFiles = 100     // per directory
+	maxConfigDepth = 64      // bracket nesting depth
 )
 
-// Sources say where an agent's configuration comes from. What comes later in this struct overrides what comes before.
+// Sources lists where a configuration comes from. Later fields override earlier ones.
 type Sources struct {
 	Dev bool // start from Dev instead of Default
-	// files, and directories whose *.hcl and *.json are taken in the order of their names
+	// Files lists files and directories. The *.hcl and *.json files of a directory are read in name order.
 	Files []string
-	Env   func(name string) string // os.Getenv; nil means no environment. An empty value is none
-	Flags []Flag                   // in the order of the command line
-	Host  func() (string, error)   // os.Hostname, for the node's name; nil means that
+	Env   func(name string) string // usually os.Getenv; nil disables it; empty values are ignored
+	Flags []Flag                   // in command-line order
+	Host  func() (string, error)   // returns the default node name; nil means os.Hostname
 }
 
-// Flag is one flag that was given. Values of a repeated flag that IsList are joined.
+// Flag is a flag from the command line. Repeated values are joined if the key's IsList is true.
 type Flag struct {
 	Name  string // Key.Flag
 	Value string
 }
 
-// Load reads a configuration. Its error lists everything that is wrong in the files with place and source line. It does
-// not call Validate. The warnings are for the user; they name what was ignored.
+// Load reads a configuration. The error lists every problem in the files with its position and source line. The
+// warnings name ignored settings and should be shown to the user. Load does not call Validate.
 func Load(src Sources) (c Config, warnings []string, err error) {
 	c = Default()
 	if src.Dev {
@@ -62,7 +62,7 @@ func Load(src Sources) (c Config, warnings []string, err error) {
 			src.Host = os.Hostname
 		}
 		if c.Name, err = src.Host(); err != nil {
-			return Config{}, nil, fmt.Errorf("find the host name: %w: set name (--node)", err)
+			return Config{}, nil, fmt.Errorf("get the host name: %w; set name (--node)", err)
 		}
 	}
 	return c, d.warnings, nil
@@ -112,7 +112,7 @@ func (c *Config) readFlags(flags []Flag) error {
 	return errors.Join(errs...)
 }
 
-// configFiles replaces directories by their files.
+// configFiles expands the directories in paths to the configuration files that they contain.
 func configFiles(paths []string) ([]string, error) {
 	var files []string
 	for _, path := range paths {
@@ -133,7 +133,7 @@ func configFiles(paths []string) ([]string, error) {
 				!slices.Contains([]string{".hcl", ".json"}, filepath.Ext(e.Name()))
 		})
 		if len(entries) > maxConfigFiles {
-			return nil, fmt.Errorf("read configuration: %s holds %d files, want at most %d", path, len(entries),
+			return nil, fmt.Errorf("read configuration: %s contains %d files; the limit is %d", path, len(entries),
 				maxConfigFiles)
 		}
 		for _, e := range entries {
@@ -143,7 +143,7 @@ func configFiles(paths []string) ([]string, error) {
 	return files, nil
 }
 
-// readConfigFile reads a file within bounds.
+// readConfigFile reads a file and enforces the size and nesting limits.
 func readConfigFile(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -167,7 +167,7 @@ func readConfigFile(path string) ([]byte, error) {
 			depth--
 		}
 	}
-	if deepest > maxConfigDepth { // the parser would use a stack frame for each
+	if deepest > maxConfigDepth { // the parser recurses on each level
 		return nil, fmt.Errorf("read configuration %s: brackets are nested deeper than %d", path, maxConfigDepth)
 	}
 	return data, nil

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// liveKeys are what a running agent takes over. Everything else is wired in when the agent is opened.
-func liveKeys() []string {
+// reloadableKeys returns the keys that a running agent can reload. All other keys require a restart.
+func reloadableKeys() []string {
 	return []string{
 		"log_level", "leave_on_interrupt", "leave_on_terminate",
 		"server.retry_join", "server.retry_interval", "server.snapshots.interval", "server.snapshots.retain",
@@ -18,35 +18,35 @@ func liveKeys() []string {
 	}
 }
 
-// Reload returns what a running agent goes by after it has read next: now, with the keys that take effect at once. It
-// names those, compared with what counts now, and the ones that need a restart, compared with what the agent was opened
-// with.
-func Reload(now, opened, next Config) (merged Config, changed, restart []string) {
-	merged = now
+// Reload merges a newly loaded configuration, next, into the current one. It returns current with the reloadable
+// settings of next, the reloadable keys that differ from current, and the keys that require a restart because they
+// differ from opened, the configuration at startup.
+func Reload(current, opened, next Config) (merged Config, changed, restart []string) {
+	merged = current
 	for _, k := range Keys() {
 		if strings.Contains(k.Path, ".server_join.") || k.Path == "ui.label.text" ||
 			strings.HasPrefix(k.Path, registryBlock) {
-			continue // other names of the same, and what is compared as a whole
+			continue // aliases, and registries, which are compared below
 		}
-		live := slices.Contains(liveKeys(), k.Path)
+		reloadable := slices.Contains(reloadableKeys(), k.Path)
 		old := opened
-		if live {
-			old = now
+		if reloadable {
+			old = current
 		}
-		switch was, is := reflect.ValueOf(k.field(&old)).Elem(), reflect.ValueOf(k.field(&next)).Elem(); {
-		case reflect.DeepEqual(was.Interface(), is.Interface()) || emptied(was, is):
-		case live:
+		switch oldValue, newValue := reflect.ValueOf(k.field(&old)).Elem(), reflect.ValueOf(k.field(&next)).Elem(); {
+		case reflect.DeepEqual(oldValue.Interface(), newValue.Interface()) || bothEmpty(oldValue, newValue):
+		case reloadable:
 			changed = append(changed, k.Path)
-			reflect.ValueOf(k.field(&merged)).Elem().Set(is)
+			reflect.ValueOf(k.field(&merged)).Elem().Set(newValue)
 		default:
 			restart = append(restart, k.Path)
 		}
 	}
-	if !reflect.DeepEqual(now.Client.HostVolumes, next.Client.HostVolumes) {
+	if !reflect.DeepEqual(current.Client.HostVolumes, next.Client.HostVolumes) {
 		merged.Client.HostVolumes = next.Client.HostVolumes
 		changed = append(changed, "client.host_volume")
 	}
-	if !slices.Equal(now.Ingress.Certificates, next.Ingress.Certificates) {
+	if !slices.Equal(current.Ingress.Certificates, next.Ingress.Certificates) {
 		merged.Ingress.Certificates = next.Ingress.Certificates
 		changed = append(changed, "ingress.certificate")
 	}
@@ -62,8 +62,8 @@ func Reload(now, opened, next Config) (merged Config, changed, restart []string)
 	return merged, changed, restart
 }
 
-// emptied reports whether two lists or maps hold nothing, one of them because it was never there.
-func emptied(a, b reflect.Value) bool {
+// bothEmpty reports whether a and b are empty slices or maps. Unlike reflect.DeepEqual, it treats nil as empty.
+func bothEmpty(a, b reflect.Value) bool {
 	switch a.Kind() {
 	case reflect.Slice, reflect.Map:
 		return a.Len() == 0 && b.Len() == 0

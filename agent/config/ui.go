@@ -4,26 +4,26 @@ import (
 	"net/url"
 )
 
-// UI is the ui block: by what people tell the web UI of this cluster from others.
+// UI is the ui block, which helps users tell this cluster's web UI from those of other clusters.
 type UI struct {
-	Label string // what people call the cluster, such as "production"
-	Color string // of the label, in a word that both themes know; "" means none
+	Label string // such as "production"
+	Color string // name of the label's color; "" means none
 }
 
-// maxLabel bounds the label, which stands beside the cluster's name on every page.
+// maxLabel limits the length of the label, which appears next to the cluster's name on every page.
 const maxLabel = 40
 
-func (k *checker) ui() {
-	if len(k.c.UI.Label) > maxLabel {
-		k.fail("ui.label", "want at most %d bytes", maxLabel)
+func (v *validator) ui() {
+	if len(v.c.UI.Label) > maxLabel {
+		v.fail("ui.label", "must be at most %d bytes", maxLabel)
 	}
-	k.oneOf("ui.color", k.c.UI.Color, "", "red", "yellow", "green", "blue", "purple", "gray")
+	v.oneOf("ui.color", v.c.UI.Color, "", "red", "yellow", "green", "blue", "purple", "gray")
 }
 
-// webhook says what is wrong with the URL, without repeating it: it may hold a secret.
-func (k *checker) webhook() {
-	u, err := url.Parse(k.c.Server.Webhook)
-	if k.c.Server.Webhook != "" && (err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https") {
-		k.fail("server.webhook", "want the URL that a chat or pager gave you, such as https://hooks.example.com/T1/B2")
+// webhook validates the webhook URL. The message omits the URL, because it may contain a secret.
+func (v *validator) webhook() {
+	u, err := url.Parse(v.c.Server.Webhook)
+	if v.c.Server.Webhook != "" && (err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https") {
+		v.fail("server.webhook", "must be an HTTP or HTTPS URL, such as https://hooks.example.com/T1/B2")
 	}
 }

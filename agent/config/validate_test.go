@@ -30,7 +30,7 @@ func TestDefaultsAreValid(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := os.Stat(dev.DataDir); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("%s is left", dev.DataDir)
+		t.Errorf("%s was not removed", dev.DataDir)
 	}
 	c, _, err := load(t, Sources{},
 		"data_dir = \"/d\"\nserver { enabled = true }\nbind_addr = \"10.0.0.1\"\ninsecure = true")
@@ -43,49 +43,49 @@ func TestValidate(t *testing.T) {
 	for name, c := range map[string]struct{ text, want string }{
 		"no mode":       {`server { enabled = false }`, "neither server nor client is enabled"},
 		"no data":       {`data_dir = ""`, "data_dir (a.hcl:1:12): is required"},
-		"relative data": {`data_dir = "data"`, `data_dir (a.hcl:1:12): want an absolute path, not "data"`},
+		"relative data": {`data_dir = "data"`, `data_dir (a.hcl:1:12): must be an absolute path, not "data"`},
 		"root":          {`data_dir = "/x/.."`, "not /"},
-		"level":         {`log_level = "loud"`, "want one of trace, debug"},
-		"port":          {`ports { rpc = 70000 }`, "ports.rpc (a.hcl:1:15): want 1 to 65535, not 70000"},
-		"port 0":        {`ports { rpc = 0 }`, "ports.rpc (a.hcl:1:15): want 1 to 65535, not 0"},
+		"level":         {`log_level = "loud"`, "must be one of trace, debug"},
+		"port":          {`ports { rpc = 70000 }`, "ports.rpc (a.hcl:1:15): must be between 1 and 65535, not 70000"},
+		"port 0":        {`ports { rpc = 0 }`, "ports.rpc (a.hcl:1:15): must be between 1 and 65535, not 0"},
 		"same port":     {`ports { rpc = 4646 }`, "4646 is the same as ports.http"},
-		"bind":          {`bind_addr = "cow"`, `want an IP address of this host, not "cow"`},
+		"bind":          {`bind_addr = "cow"`, `must be an IP address of this host, not "cow"`},
 		"nomad":         {`nomad_addr = "4650"`, `such as ":4650", not "4650"`},
-		"nomad's port":  {`nomad_addr = ":4647"`, "127.0.0.1:4647 is taken by another listener"},
+		"nomad's port":  {`nomad_addr = ":4647"`, "127.0.0.1:4647 is used by another listener"},
 		"nomad, open": {`nomad_addr = "10.0.0.1:4650"`,
 			"nomad_addr (a.hcl:1:14): other hosts can reach 10.0.0.1, and traffic is neither encrypted"},
 		"template": {`bind_addr = "{{ GetPrivateIP }}"`, "templates such as {{ GetPrivateIP }} are not supported"},
 		"open": {`bind_addr = "10.0.0.1"`,
 			"bind_addr (a.hcl:1:13): other hosts can reach 10.0.0.1, and traffic is neither encrypted"},
 		"half open":  {`addresses { http = "10.0.0.1" }`, "(--insecure)"},
-		"advertise":  {`advertise { rpc = "0.0.0.0" }`, "advertise.rpc (a.hcl:1:19): 0.0.0.0 means every address"},
-		"bad port":   {`advertise { rpc = "10.0.0.1:x" }`, "bad port"},
+		"advertise":  {`advertise { rpc = "0.0.0.0" }`, "advertise.rpc (a.hcl:1:19): 0.0.0.0 is a wildcard address"},
+		"bad port":   {`advertise { rpc = "10.0.0.1:x" }`, "invalid port"},
 		"key":        {`server { encrypt = "short" }`, "is not base64"},
-		"key length": {`server { encrypt = "c2hvcnQ=" }`, "holds 5 bytes, want 16, 24 or 32"},
-		"expect":     {`server { bootstrap_expect = -1 }`, "want 0 to 9, not -1"},
-		"no server":  {"server {\n enabled = false\n bootstrap_expect = 3\n}", "this agent is not one"},
+		"key length": {`server { encrypt = "c2hvcnQ=" }`, "is 5 bytes long but must be 16, 24 or 32"},
+		"expect":     {`server { bootstrap_expect = -1 }`, "must be between 0 and 9, not -1"},
+		"no server":  {"server {\n enabled = false\n bootstrap_expect = 3\n}", "applies only to servers"},
 		"algorithm": {"server {\n default_scheduler_config { scheduler_algorithm = \"random\" }\n}",
-			"want one of binpack, spread"},
-		"interval": {`server { retry_interval = "1ms" }`, "want at least 1s"},
+			"must be one of binpack, spread"},
+		"interval": {`server { retry_interval = "1ms" }`, "must be at least 1s"},
 		"cloud":    {`server { retry_join = ["provider=aws tag_key=x"] }`, "cloud auto-join is not supported"},
 		"place":    {"server {\n server_join { retry_join = [\"a b\"] }\n}", "server.retry_join (a.hcl:"},
 		"join":     {`client { servers = ["http://x"] }`, `"http://x": is a URL: write "x"`},
-		"dynamic":  {`client { min_dynamic_port = 40000 }`, "40000 is above max_dynamic_port"},
-		"name":     {`name = "a b"`, "without blanks"},
+		"dynamic":  {`client { min_dynamic_port = 40000 }`, "40000 is greater than max_dynamic_port"},
+		"name":     {`name = "a b"`, "without spaces"},
 		"node": {"name = \"k\u00fche\"\nclient { enabled = true }",
 			`name (a.hcl:1:8): "kühe" may hold the letters a to z, digits`},
 		"pool": {`client { node_pool = "" }`, "must not be empty"},
 		"meta": {"client {\n meta { a = \"" + strings.Repeat("x", maxMetaBytes) + "\" }\n}",
-			"want at most 16384"},
-		"driver":    {`drivers { enabled = ["qemu"] }`, `want one of containerd, exec, not "qemu"`},
-		"isolation": {"drivers {\n exec { isolation = \"jail\" }\n}", "want one of"},
+			"must be at most 16384"},
+		"driver":    {`drivers { enabled = ["qemu"] }`, `must be one of containerd, exec, not "qemu"`},
+		"isolation": {"drivers {\n exec { isolation = \"jail\" }\n}", "must be one of"},
 	} {
 		cfg, _, err := load(t, Sources{}, c.text)
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
-		// What a good one needs, where the case does not set it.
+		// Fill in the required settings that the case does not set.
 		if cfg.origin["data_dir"] == "" {
 			cfg.DataDir = "/d"
 		}
@@ -100,7 +100,7 @@ func TestValidate(t *testing.T) {
 		}
 	}
 	c := Dev()
-	c.Name, c.Server.Encrypt = "x", "c2VjcmV0" // "secret", which no message repeats
+	c.Name, c.Server.Encrypt = "x", "c2VjcmV0" // "secret", which must not appear in the error
 	if err := c.Validate(); err == nil || strings.Contains(err.Error(), "c2VjcmV0") {
 		t.Errorf("got %v", err)
 	}
@@ -123,7 +123,7 @@ func TestWarnings(t *testing.T) {
 
 func TestAdvertise(t *testing.T) {
 	own := func() (netip.Addr, error) { return netip.MustParseAddr("192.168.1.5"), nil }
-	none := func() (netip.Addr, error) { return netip.Addr{}, errors.New("no idea") }
+	none := func() (netip.Addr, error) { return netip.Addr{}, errors.New("no address") }
 	for name, c := range map[string]struct {
 		edit func(*Config)
 		own  func() (netip.Addr, error)
@@ -149,7 +149,7 @@ func TestAdvertise(t *testing.T) {
 			t.Errorf("%s: got %+v, %v, want %+v", name, got, err, c.want)
 		}
 	}
-	if _, err := Default().advertise(none); err == nil || !strings.Contains(err.Error(), "advertise.http: no idea") {
+	if _, err := Default().advertise(none); err == nil || !strings.Contains(err.Error(), "advertise.http: no address") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -200,7 +200,7 @@ func TestPickAddress(t *testing.T) {
 	}
 }
 
-// An agent may restart while its node holds the floating IP.
+// TestFloatingIPIsNotAdvertised covers an agent that restarts while its node holds the floating IP.
 func TestFloatingIPIsNotAdvertised(t *testing.T) {
 	own := netip.MustParseAddr("10.0.0.7")
 	floating := netip.MustParseAddr("10.0.0.100")

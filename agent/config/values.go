@@ -11,22 +11,22 @@ import (
 	"github.com/drover-io/drover/internal/values"
 )
 
-// maxReservedPorts bounds what a range such as "1-65535" unfolds to.
+// maxReservedPorts limits the expansion of ranges such as "1-65535".
 const maxReservedPorts = 65535
 
-// set takes over a plain value (see package values).
+// set assigns a decoded value (see package values) to the key and records its origin.
 func (k Key) set(c *Config, v any, from string) error {
 	if err := assign(k.field(c), v); err != nil {
 		return err
 	}
 	c.origin[k.Path] = from
-	if _, key, ok := strings.Cut(k.Path, ".server_join."); ok { // messages name it by its other key
+	if _, key, ok := strings.Cut(k.Path, ".server_join."); ok { // messages use the canonical key
 		c.origin["server."+key] = from
 	}
 	return nil
 }
 
-// setText takes over a value from the environment or a flag.
+// setText assigns a value from the environment or a flag.
 func (k Key) setText(c *Config, text, from string) error {
 	switch k.field(c).(type) {
 	case *[]string:
@@ -45,7 +45,7 @@ func (k Key) setText(c *Config, text, from string) error {
 	return k.set(c, text, from)
 }
 
-// split cuts a list at commas; blanks around the parts, and empty parts, are nothing.
+// split splits a comma-separated list, trimming spaces and dropping empty elements.
 func split(text string) []string {
 	parts := []string{}
 	for _, p := range strings.Split(text, ",") {
@@ -56,41 +56,41 @@ func split(text string) []string {
 	return parts
 }
 
-// assign converts a plain value to the type of what field points to. Lists replace what was there, maps are
-// laid over it.
+// assign converts a decoded value to the type that field points to and stores it. Lists replace the old value, and maps
+// are merged into it.
 func assign(field, v any) error {
 	switch f := field.(type) {
 	case *string:
-		return keep(f, v, values.Text)
+		return convertInto(f, v, values.Text)
 	case *bool:
-		return keep(f, v, values.Bool)
+		return convertInto(f, v, values.Bool)
 	case *int:
-		return keep(f, v, whole)
+		return convertInto(f, v, parseInt)
 	case *mib:
-		return keep(f, v, amount[mib](values.Memory()))
+		return convertInto(f, v, amount[mib](values.Memory()))
 	case *mhz:
-		return keep(f, v, amount[mhz](values.Frequency()))
+		return convertInto(f, v, amount[mhz](values.Frequency()))
 	case *time.Duration:
-		return keep(f, v, values.Duration)
+		return convertInto(f, v, values.Duration)
 	case *[]string:
-		return keep(f, v, values.List)
+		return convertInto(f, v, values.List)
 	case *[]int:
-		return keep(f, v, ports)
+		return convertInto(f, v, parsePorts)
 	case *map[string]string:
 		m, err := values.Map(v)
 		if err == nil {
-			laid := map[string]string{}
-			maps.Copy(laid, *f)
-			maps.Copy(laid, m)
-			*f = laid
+			merged := map[string]string{}
+			maps.Copy(merged, *f)
+			maps.Copy(merged, m)
+			*f = merged
 		}
 		return err
 	}
 	return fmt.Errorf("cannot be set (%T)", field)
 }
 
-// keep stores what convert makes of v, unless it refuses it.
-func keep[T any](to *T, v any, convert func(any) (T, error)) error {
+// convertInto converts v and stores the result if the conversion succeeds.
+func convertInto[T any](to *T, v any, convert func(any) (T, error)) error {
 	got, err := convert(v)
 	if err == nil {
 		*to = got
@@ -98,7 +98,7 @@ func keep[T any](to *T, v any, convert func(any) (T, error)) error {
 	return err
 }
 
-func whole(v any) (int, error) {
+func parseInt(v any) (int, error) {
 	n, err := values.Whole(v)
 	return int(n), err
 }
@@ -116,8 +116,8 @@ func amount[T mib | mhz](m values.Measure) func(any) (T, error) {
 	}
 }
 
-// ports takes "22,8000-8010" or a list of such.
-func ports(v any) ([]int, error) {
+// parsePorts parses a port list such as "22,8000-8010", or a list of such strings.
+func parsePorts(v any) ([]int, error) {
 	const want = "ports such as \"22,8000-8010\""
 	parts, err := values.List(v)
 	if text, notList := values.Text(v); notList == nil {
