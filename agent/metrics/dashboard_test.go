@@ -14,7 +14,7 @@ import (
 	apiserver "github.com/drover-io/drover/api/server"
 )
 
-// dashboard is what the test looks at of a Grafana dashboard.
+// dashboard holds the parts of a Grafana dashboard that the test checks.
 type dashboard struct {
 	Title, UID string
 	Panels     []struct {
@@ -31,8 +31,8 @@ type dashboard struct {
 	}
 }
 
-// TestDashboard: every panel of dist/grafana has a place and expressions that use only metrics of the table, with their
-// labels, and every metric that dist/prometheus alerts on is on it.
+// TestDashboard checks that every panel in dist/grafana has a valid position and uses only known metrics and labels,
+// and that every metric used by an alert in dist/prometheus is on the dashboard.
 func TestDashboard(t *testing.T) {
 	data, err := os.ReadFile("../../dist/grafana/drover.json")
 	if err != nil {
@@ -48,7 +48,7 @@ func TestDashboard(t *testing.T) {
 	ids, used := map[int]bool{}, map[string]bool{}
 	for _, p := range d.Panels {
 		if g := p.GridPos; ids[p.ID] || g.H < 1 || g.W < 1 || g.X+g.W > 24 || p.Title == "" {
-			t.Errorf("panel %d %q: twice, or at no place: %+v", p.ID, p.Title, g)
+			t.Errorf("panel %d %q has a duplicate ID or an invalid position: %+v", p.ID, p.Title, g)
 		}
 		ids[p.ID] = true
 		if (p.Type == "row") != (len(p.Targets) == 0) {
@@ -71,7 +71,7 @@ func TestDashboard(t *testing.T) {
 		}
 		for _, m := range metrics {
 			if !used[m] {
-				t.Errorf("%s wakes people and is not on the dashboard", m)
+				t.Errorf("%s is used by an alert but is not on the dashboard", m)
 			}
 		}
 	}
@@ -97,13 +97,13 @@ func alerts(t *testing.T) []alert {
 	return file.Groups[0].Rules
 }
 
-// TestCheckExpr: the check finds what is wrong.
+// TestCheckExpr checks that checkExpr detects invalid expressions.
 func TestCheckExpr(t *testing.T) {
 	for _, c := range []struct{ expr, want string }{
 		{`sum by (status) (drover_nodes{job=~"$job"})`, ""},
 		{`sum(drover_nodez)`, "drover_nodez"},
 		{`sum(drover_nodes`, "not closed"},
-		{`sum(drover_nodes))`, "closes nothing"},
+		{`sum(drover_nodes))`, "unmatched"},
 		{`summ(drover_nodes)`, "summ"},
 		{`sum by (result) (drover_nodes)`, "label result"},
 		{`drover_nodes{result="x"}`, "label result"},
@@ -126,8 +126,8 @@ var (
 	counterOnly = []string{"rate", "increase"}
 )
 
-// checkExpr says what is wrong with an expression of Prometheus, as far as the words and brackets of this repository's
-// own go, and which metrics it uses.
+// checkExpr validates a PromQL expression and returns the metrics that it uses. It supports only the subset of PromQL
+// that this repository uses.
 func checkExpr(expr string) (metrics []string, err error) {
 	rows := map[string]apiserver.Metric{}
 	for _, m := range Table() {
@@ -140,13 +140,13 @@ func checkExpr(expr string) (metrics []string, err error) {
 		}
 	}
 	labels := []string{"job", "instance", "le"}
-	var open []string // brackets, and the word before each
-	var asked []string
+	var open []string // open brackets, each with the preceding word
+	var usedLabels []string
 	word := ""
 	for rest := expr; rest != ""; {
 		tok := exprToken.FindString(rest)
 		if tok == "" {
-			return metrics, fmt.Errorf("character %q is not understood", rest[0])
+			return metrics, fmt.Errorf("unexpected character %q", rest[0])
 		}
 		rest = rest[len(tok):]
 		inBraces := len(open) > 0 && strings.HasPrefix(open[len(open)-1], "{")
@@ -156,21 +156,21 @@ func checkExpr(expr string) (metrics []string, err error) {
 			open = append(open, tok+word)
 		case tok == ")" || tok == "}":
 			if len(open) == 0 || (tok == ")") != strings.HasPrefix(open[len(open)-1], "(") {
-				return metrics, fmt.Errorf("%s closes nothing", tok)
+				return metrics, fmt.Errorf("unmatched %s", tok)
 			}
 			open = open[:len(open)-1]
 		case !regexp.MustCompile(`^[a-zA-Z_]`).MatchString(tok):
 		case inBraces || inBy:
-			asked = append(asked, tok)
+			usedLabels = append(usedLabels, tok)
 		case strings.HasPrefix(tok, "go_") || strings.HasPrefix(tok, "process_"):
 		case known:
-			if err := fits(m, open); err != nil {
+			if err := checkUsage(m, open); err != nil {
 				return metrics, err
 			}
 			metrics = append(metrics, m.Name)
 			labels = append(labels, m.Labels...)
 		case !slices.Contains(exprWords, tok):
-			return metrics, fmt.Errorf("%s is neither a metric of the table nor a function", tok)
+			return metrics, fmt.Errorf("%s is neither a known metric nor a function", tok)
 		}
 		if strings.TrimSpace(tok) != "" {
 			word = tok
@@ -179,27 +179,28 @@ func checkExpr(expr string) (metrics []string, err error) {
 	if len(open) > 0 {
 		return metrics, fmt.Errorf("%s is not closed", open[len(open)-1])
 	}
-	for _, l := range asked {
+	for _, l := range usedLabels {
 		if !slices.Contains(labels, l) {
-			return metrics, fmt.Errorf("no metric in it has a label %s", l)
+			return metrics, fmt.Errorf("no metric in the expression has the label %s", l)
 		}
 	}
 	return metrics, nil
 }
 
-// fits says whether what stands around a metric makes sense of its kind: what only rises is read by its rise.
-func fits(m apiserver.Metric, open []string) error {
+// checkUsage checks that the enclosing functions suit the metric's type. For example, a counter requires rate or
+// increase.
+func checkUsage(m apiserver.Metric, open []string) error {
 	within := func(words []string) bool {
 		return slices.ContainsFunc(open, func(o string) bool { return slices.Contains(words, o[1:]) })
 	}
-	alarm := m.Name == "drover_state_divergence_total" // its sum is the alarm
+	alarm := m.Name == "drover_state_divergence_total" // any nonzero total is a problem
 	switch {
 	case m.Kind == apiserver.KindHistogram:
 		return fmt.Errorf("%s is a histogram: use its _bucket, _sum or _count", m.Name)
 	case m.Kind == apiserver.KindCounter && !within(counterOnly) && !alarm:
 		return fmt.Errorf("%s is a counter: use its rate or increase", m.Name)
 	case m.Kind == apiserver.KindGauge && within(counterOnly):
-		return fmt.Errorf("%s is a gauge, it has no rate", m.Name)
+		return fmt.Errorf("%s is a gauge and has no rate", m.Name)
 	}
 	return nil
 }

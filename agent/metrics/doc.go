@@ -1,3 +1,3 @@
-// Package metrics counts what an agent does. Its table names everything that can be counted; to add a metric, add its
-// row there and register it where it is counted. It refuses a name that is not in the table.
+// Package metrics defines an agent's Prometheus metrics. To add a metric, add a row to Table and register it where it
+// is recorded. A name that is not in the table cannot be registered.
 package metrics

@@ -12,9 +12,9 @@ import (
 	apiserver "github.com/drover-io/drover/api/server"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the page of metrics anew")
+var rewrite = flag.Bool("rewrite", false, "regenerate the metrics page")
 
-// TestMetricsPage keeps docs/reference/metrics.md equal to the table of metrics.
+// TestMetricsPage checks that docs/reference/metrics.md matches Table.
 func TestMetricsPage(t *testing.T) {
 	const path = "../../docs/reference/metrics.md"
 	if *rewrite {
@@ -35,9 +35,10 @@ func metricsPage() string {
 	var b strings.Builder
 	b.WriteString(metricsProse)
 	for _, part := range []struct{ on, title string }{
-		{apiserver.OnAgent, "Every agent"}, {apiserver.OnServer, "Servers"}, {apiserver.OnClient, "Clients"},
+		{apiserver.OnAgent, "All agents"}, {apiserver.OnServer, "Servers"}, {apiserver.OnClient, "Clients"},
 	} {
-		fmt.Fprintf(&b, "\n## %s\n\n| metric | type | unit | labels | meaning |\n|---|---|---|---|---|\n", part.title)
+		fmt.Fprintf(&b, "\n## %s\n\n| metric | type | unit | labels | description |\n|---|---|---|---|---|\n",
+			part.title)
 		for _, m := range Table() {
 			if m.On != part.on {
 				continue
@@ -55,20 +56,20 @@ func metricsPage() string {
 	return b.String()
 }
 
-// TestMetricNames holds the table to Prometheus' habits: what reads a name knows what it is.
+// TestMetricNames checks that the metrics follow the Prometheus naming conventions.
 func TestMetricNames(t *testing.T) {
 	name := regexp.MustCompile(`^drover_[a-z][a-z0-9_]*[a-z0-9]$`)
 	seen := map[string]bool{}
 	for _, m := range Table() {
 		switch {
 		case !name.MatchString(m.Name) || seen[m.Name]:
-			t.Errorf("%s: no name, or twice", m.Name)
+			t.Errorf("%s: invalid or duplicate name", m.Name)
 		case !slices.Contains([]string{apiserver.KindCounter, apiserver.KindGauge, apiserver.KindHistogram}, m.Kind):
 			t.Errorf("%s: kind %q", m.Name, m.Kind)
 		case !slices.Contains([]string{apiserver.OnAgent, apiserver.OnServer, apiserver.OnClient}, m.On):
 			t.Errorf("%s: served by %q", m.Name, m.On)
 		case (m.Kind == apiserver.KindCounter) != strings.HasSuffix(m.Name, "_total"):
-			t.Errorf("%s: counters end with _total, and nothing else does", m.Name)
+			t.Errorf("%s: a name must end with _total if and only if it is a counter", m.Name)
 		case m.Unit != "" && !strings.HasSuffix(m.Name, "_"+strings.ToLower(m.Unit)):
 			t.Errorf("%s: its name does not end with its unit, %s", m.Name, m.Unit)
 		case !strings.HasSuffix(m.Help, "."):
@@ -80,7 +81,7 @@ func TestMetricNames(t *testing.T) {
 
 const metricsProse = `# Metrics
 
-Every agent serves these at ` + "`/v1/metrics?format=prometheus`" + `, and as JSON at ` + "`/v1/metrics`" + `, beside
-the usual ones of Go (` + "`go_…`) and the process (`process_…`)" + `.
-[Operating](../operations.md#logs-and-metrics) shows how to scrape them and what to alert on.
+Every agent serves these metrics at ` + "`/v1/metrics?format=prometheus`" + `, and as JSON at ` + "`/v1/metrics`" + `,
+along with the standard metrics of the Go runtime (` + "`go_…`) and the process (`process_…`)" + `.
+[Operating](../operations.md#logs-and-metrics) explains how to scrape them and which to alert on.
 `

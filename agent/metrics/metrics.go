@@ -7,13 +7,13 @@ import (
 	apiserver "github.com/drover-io/drover/api/server"
 )
 
-// Registry is what one agent counts.
+// Registry holds the metrics of one agent.
 type Registry struct {
 	*prometheus.Registry
 	rows []apiserver.Metric
 }
 
-// New returns the registry of an agent of a version.
+// New returns a registry for an agent of the given version.
 func New(version string) *Registry {
 	r := &Registry{Registry: prometheus.NewRegistry(), rows: Table()}
 	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
@@ -23,12 +23,13 @@ func New(version string) *Registry {
 
 func (r *Registry) row(name string) apiserver.Metric { return apiserver.MetricNamed(r.rows, name) }
 
-// Gauge registers a gauge that is read when it is asked for.
+// Gauge registers a gauge whose value is read on each scrape.
 func (r *Registry) Gauge(name string, read func() float64) {
 	r.MustRegister(r.row(name).GaugeFunc(read))
 }
 
-// Counter registers a counter. The values given of its one label begin at 0, so that their first rise is seen.
+// Counter registers a counter. The given values of its single label are initialized to 0, so that their first increase
+// is visible.
 func (r *Registry) Counter(name string, values ...string) *prometheus.CounterVec {
 	c := r.row(name).Counter()
 	for _, v := range values {
@@ -45,32 +46,32 @@ func (r *Registry) Histogram(name string, buckets ...float64) prometheus.Observe
 	return h.WithLabelValues()
 }
 
-// Counts registers a gauge with one label that is read when it is asked for.
+// Counts registers a gauge with one label whose values are read on each scrape.
 func (r *Registry) Counts(name string, read func() map[string]int) {
-	r.MustRegister(countGauge{r.row(name).Desc(), read})
+	r.MustRegister(gaugeCollector{r.row(name).Desc(), read})
 }
 
-// Totals registers a counter with one label that is read when it is asked for.
+// Totals registers a counter with one label whose values are read on each scrape.
 func (r *Registry) Totals(name string, read func() map[string]uint64) {
-	r.MustRegister(totals{r.row(name).Desc(), read})
+	r.MustRegister(counterCollector{r.row(name).Desc(), read})
 }
 
-type totals struct {
+type counterCollector struct {
 	desc *prometheus.Desc
 	read func() map[string]uint64
 }
 
-// Describe says what Collect sends.
-func (t totals) Describe(ch chan<- *prometheus.Desc) { ch <- t.desc }
+// Describe implements prometheus.Collector.
+func (c counterCollector) Describe(ch chan<- *prometheus.Desc) { ch <- c.desc }
 
-// Collect counts.
-func (t totals) Collect(ch chan<- prometheus.Metric) {
-	for label, n := range t.read() {
-		ch <- prometheus.MustNewConstMetric(t.desc, prometheus.CounterValue, float64(n), label)
+// Collect implements prometheus.Collector.
+func (c counterCollector) Collect(ch chan<- prometheus.Metric) {
+	for label, n := range c.read() {
+		ch <- prometheus.MustNewConstMetric(c.desc, prometheus.CounterValue, float64(n), label)
 	}
 }
 
-// Bool is 1 for true and 0 for false.
+// Bool returns 1 for true and 0 for false.
 func Bool(b bool) float64 {
 	if b {
 		return 1
@@ -78,50 +79,50 @@ func Bool(b bool) float64 {
 	return 0
 }
 
-// countGauge is a gauge with one label.
-type countGauge struct {
+// gaugeCollector collects a gauge with one label.
+type gaugeCollector struct {
 	desc *prometheus.Desc
 	read func() map[string]int
 }
 
-// Describe says what Collect sends.
-func (g countGauge) Describe(ch chan<- *prometheus.Desc) { ch <- g.desc }
+// Describe implements prometheus.Collector.
+func (g gaugeCollector) Describe(ch chan<- *prometheus.Desc) { ch <- g.desc }
 
-// Collect counts.
-func (g countGauge) Collect(ch chan<- prometheus.Metric) {
+// Collect implements prometheus.Collector.
+func (g gaugeCollector) Collect(ch chan<- prometheus.Metric) {
 	for label, n := range g.read() {
 		ch <- prometheus.MustNewConstMetric(g.desc, prometheus.GaugeValue, float64(n), label)
 	}
 }
 
-// Requests are what is counted of the requests for one service.
+// Requests holds the ingress request statistics of one service.
 type Requests struct {
 	Namespace, Service string
 	Codes              map[string]uint64
-	Within             map[float64]uint64 // by bound in seconds: all that took no longer
+	Within             map[float64]uint64 // cumulative bucket counts, by upper bound in seconds
 	Count              uint64
 	Seconds            float64
 }
 
-// Requests registers the metrics of requests, which are read when they are asked for.
+// Requests registers the ingress request metrics, which are read on each scrape.
 func (r *Registry) Requests(read func() []Requests) {
-	r.MustRegister(requests{r.row("drover_ingress_requests_total").Desc(),
+	r.MustRegister(requestCollector{r.row("drover_ingress_requests_total").Desc(),
 		r.row("drover_ingress_answer_seconds").Desc(), read})
 }
 
-type requests struct {
+type requestCollector struct {
 	total, seconds *prometheus.Desc
 	read           func() []Requests
 }
 
-// Describe says what Collect sends.
-func (r requests) Describe(ch chan<- *prometheus.Desc) {
+// Describe implements prometheus.Collector.
+func (r requestCollector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- r.total
 	ch <- r.seconds
 }
 
-// Collect counts.
-func (r requests) Collect(ch chan<- prometheus.Metric) {
+// Collect implements prometheus.Collector.
+func (r requestCollector) Collect(ch chan<- prometheus.Metric) {
 	for _, s := range r.read() {
 		for code, n := range s.Codes {
 			ch <- prometheus.MustNewConstMetric(r.total, prometheus.CounterValue, float64(n), s.Namespace, s.Service,
