@@ -23,17 +23,17 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// MaxOutput bounds what is kept of what a service answered, in bytes.
+// MaxOutput limits how many bytes of a probe's output are kept.
 const MaxOutput = 3 << 10
 
-// Check is one check as a node does it.
+// Check is a health check that has been resolved for a node.
 type Check struct {
-	state.ServiceCheck        // with its expressions replaced
-	Service            string // its name
-	Task               string // which it is about; "" is all of the group
-	Addr               string // host:port; none for scripts
-	Problem            string // why it cannot be done
-	Was                string // its status before the agent was started again; "" begins anew
+	state.ServiceCheck        // with its expressions interpolated
+	Service            string // service name
+	Task               string // task that the check applies to; "" means the whole group
+	Addr               string // host:port; empty for script checks
+	Problem            string // why the check cannot run, if it cannot
+	Was                string // status before the agent restarted; "" if there is none
 }
 
 // Dial connects to host:port.
@@ -46,13 +46,13 @@ type Result struct {
 }
 
 // Probe runs a check once, within its timeout, as soon as Enter allows. It needs only Dial, Exec and Enter. It returns
-// false if ctx ended first.
+// false if ctx was canceled first.
 func (h *Host) Probe(ctx context.Context, c *Check) (r Result, ok bool) {
-	leave, err := h.Enter(ctx, c)
+	release, err := h.Enter(ctx, c)
 	if err != nil {
 		return r, false
 	}
-	defer leave()
+	defer release()
 	limited, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	r = h.probe(limited, c)
@@ -60,7 +60,7 @@ func (h *Host) Probe(ctx context.Context, c *Check) (r Result, ok bool) {
 	return r, ctx.Err() == nil
 }
 
-// probe looks once. It ends with ctx.
+// probe runs a check once. The timeout is ctx's deadline.
 func (h *Host) probe(ctx context.Context, c *Check) Result {
 	switch {
 	case c.Problem != "":
@@ -74,25 +74,25 @@ func (h *Host) probe(ctx context.Context, c *Check) Result {
 	case c.Type == state.CheckScript:
 		return h.script(ctx, c)
 	}
-	return critical("there is no check of type %q", c.Type)
+	return critical("unknown check type %q", c.Type)
 }
 
 func critical(format string, args ...any) Result {
 	return Result{Status: state.CheckCritical, Output: fmt.Sprintf(format, args...)}
 }
 
-// failed explains an error, without the address that was asked by a name and a number in it.
+// failed returns a critical result for err. It unwraps dial and URL errors, which would repeat the address.
 func failed(ctx context.Context, c *Check, err error) Result {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return critical("no answer from %s within %s", c.Addr, c.Timeout)
+		return critical("no response from %s within %s", c.Addr, c.Timeout)
 	}
 	var op *net.OpError
 	if errors.As(err, &op) && op.Op == "dial" {
 		err = op.Err
 	}
-	var asked *url.Error
-	if errors.As(err, &asked) {
-		err = asked.Err
+	var urlErr *url.Error
+	if errors.As(err, &urlErr) {
+		err = urlErr.Err
 	}
 	return critical("%s: %v", c.Addr, err)
 }
@@ -102,12 +102,12 @@ func (h *Host) tcp(ctx context.Context, c *Check) Result {
 	if err != nil {
 		return failed(ctx, c, err)
 	}
-	_ = conn.Close() // it answered
+	_ = conn.Close() // only the connection attempt matters
 	return Result{Status: state.CheckPassing, Output: c.Addr + " accepts connections"}
 }
 
-// http asks the service itself, whatever proxies the agent's environment names. It follows no redirect to another
-// server: that there is one is an answer.
+// http sends a request directly to the service, ignoring any proxy in the agent's environment. A redirect to another
+// server is not followed and counts as the response.
 func (h *Host) http(ctx context.Context, c *Check) Result {
 	scheme, method := c.Protocol, c.Method
 	if scheme == "" {
@@ -119,7 +119,7 @@ func (h *Host) http(ctx context.Context, c *Check) Result {
 	req, err := http.NewRequestWithContext(ctx, strings.ToUpper(method),
 		scheme+"://"+c.Addr+"/"+strings.TrimPrefix(c.Path, "/"), strings.NewReader(c.Body))
 	if err != nil {
-		return critical("cannot ask: %v", err)
+		return critical("cannot build the request: %v", err)
 	}
 	req.Header.Set("User-Agent", "drover-check")
 	for name, values := range c.Header {
@@ -144,7 +144,7 @@ func (h *Host) http(ctx context.Context, c *Check) Result {
 		return failed(ctx, c, err)
 	}
 	defer resp.Body.Close()
-	body, _ := io.ReadAll(io.LimitReader(resp.Body, MaxOutput)) // the status is the answer
+	body, _ := io.ReadAll(io.LimitReader(resp.Body, MaxOutput)) // only the status decides the result
 	r := Result{Status: state.CheckCritical, Output: strings.TrimSpace(resp.Status + "\n" + string(body))}
 	switch {
 	case resp.StatusCode >= 200 && resp.StatusCode < 400:
@@ -156,17 +156,17 @@ func (h *Host) http(ctx context.Context, c *Check) Result {
 }
 
 func (c *Check) tls() *tls.Config {
-	//nolint:gosec // the job says so
+	//nolint:gosec // the job sets tls_skip_verify
 	return &tls.Config{ServerName: c.TLSServerName, InsecureSkipVerify: c.TLSSkipVerify}
 }
 
-// grpc speaks the standard health protocol.
+// grpc probes with the standard gRPC health checking protocol.
 func (h *Host) grpc(ctx context.Context, c *Check) Result {
-	secure := insecure.NewCredentials()
+	creds := insecure.NewCredentials()
 	if c.GRPCUseTLS {
-		secure = credentials.NewTLS(c.tls())
+		creds = credentials.NewTLS(c.tls())
 	}
-	conn, err := grpc.NewClient("passthrough:///"+c.Addr, grpc.WithTransportCredentials(secure), grpc.WithNoProxy(),
+	conn, err := grpc.NewClient("passthrough:///"+c.Addr, grpc.WithTransportCredentials(creds), grpc.WithNoProxy(),
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return h.Dial(ctx, c.Addr) }))
 	if err != nil {
 		return failed(ctx, c, err)
@@ -177,9 +177,9 @@ func (h *Host) grpc(ctx context.Context, c *Check) Result {
 	switch status.Code(err) {
 	case codes.OK:
 	case codes.Unimplemented:
-		return critical("%s does not have the service grpc.health.v1.Health", c.Addr)
+		return critical("%s does not implement grpc.health.v1.Health", c.Addr)
 	case codes.NotFound:
-		return critical("%s does not know the health of service %q", c.Addr, c.GRPCService)
+		return critical("%s has no health status for service %q", c.Addr, c.GRPCService)
 	default:
 		return failed(ctx, c, errors.New(status.Convert(err).Message()))
 	}
@@ -190,12 +190,12 @@ func (h *Host) grpc(ctx context.Context, c *Check) Result {
 }
 
 func (h *Host) script(ctx context.Context, c *Check) Result {
-	var out bounded
+	var out limitedBuffer
 	code, err := h.Exec(ctx, c.Task, append([]string{c.Command}, c.Args...), &out)
-	text := strings.TrimSpace(string(out.kept))
+	text := strings.TrimSpace(string(out.data))
 	switch {
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return critical("%s", strings.TrimSpace(fmt.Sprintf("not done within %s\n%s", c.Timeout, text)))
+		return critical("%s", strings.TrimSpace(fmt.Sprintf("timed out after %s\n%s", c.Timeout, text)))
 	case err != nil:
 		return critical("cannot run %s: %v", c.Command, err)
 	case code == 0:
@@ -206,20 +206,20 @@ func (h *Host) script(ctx context.Context, c *Check) Result {
 	return critical("%s", strings.TrimSpace(fmt.Sprintf("exit code %d\n%s", code, text)))
 }
 
-// bounded keeps the beginning of what is written to it.
-type bounded struct {
-	mu   sync.Mutex // both outputs of a program may write at once
-	kept []byte
+// limitedBuffer keeps the first MaxOutput bytes written to it.
+type limitedBuffer struct {
+	mu   sync.Mutex // stdout and stderr may be written concurrently
+	data []byte
 }
 
-func (b *bounded) Write(p []byte) (int, error) {
+func (b *limitedBuffer) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.kept = append(b.kept, p[:min(len(p), MaxOutput-len(b.kept))]...)
+	b.data = append(b.data, p[:min(len(p), MaxOutput-len(b.data))]...)
 	return len(p), nil
 }
 
-// sleep waits, and reports whether ctx goes on.
+// sleep waits for d. It returns false if ctx is canceled first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

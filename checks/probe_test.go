@@ -19,10 +19,10 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// local is a host that reaches nothing but the servers of this test.
-func local(t *testing.T) *Host {
+// loopbackHost returns a Host that connects only to this test's servers.
+func loopbackHost(t *testing.T) *Host {
 	return &Host{Dial: func(ctx context.Context, addr string) (net.Conn, error) {
-		if host, _, _ := net.SplitHostPort(addr); host != "127.0.0.1" { //nolint:errcheck // then it is ""
+		if host, _, _ := net.SplitHostPort(addr); host != "127.0.0.1" { //nolint:errcheck // host is "" on error
 			t.Errorf("a check connects to %s", addr)
 			return nil, net.UnknownNetworkError(addr)
 		}
@@ -32,7 +32,7 @@ func local(t *testing.T) *Host {
 
 func (r Result) String() string { return r.Status + ": " + strings.ReplaceAll(r.Output, "\n", "|") }
 
-func look(t *testing.T, h *Host, c Check) string {
+func probeOnce(t *testing.T, h *Host, c Check) string {
 	t.Helper()
 	if c.Timeout == 0 {
 		c.Timeout = 10 * time.Second
@@ -49,12 +49,12 @@ func look(t *testing.T, h *Host, c Check) string {
 func TestHTTP(t *testing.T) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/ok", func(w http.ResponseWriter, r *http.Request) {
-		body, _ := io.ReadAll(r.Body) //nolint:errcheck // it is compared
+		body, _ := io.ReadAll(r.Body) //nolint:errcheck // the caller compares the body
 		fmt.Fprintf(w, "%s %s %s %s %s\n", r.Method, r.URL, r.Host, r.Header["X-A"], body)
 	})
 	mux.HandleFunc("/status/{code}", func(w http.ResponseWriter, r *http.Request) {
 		code := 0
-		fmt.Sscan(r.PathValue("code"), &code) //nolint:errcheck // the test writes it
+		fmt.Sscan(r.PathValue("code"), &code) //nolint:errcheck // the test controls the path
 		w.WriteHeader(code)
 	})
 	mux.Handle("/near", http.RedirectHandler("/ok", http.StatusFound))
@@ -70,18 +70,19 @@ func TestHTTP(t *testing.T) {
 		"passing: 200 OK|GET /ok?a=b ADDR [] ": {Path: "/ok?a=b"},
 		"passing: 200 OK|PUT /ok web.example [b c] {}": {Path: "ok", Method: "PUT", Body: "{}",
 			Header: map[string][]string{"host": {"web.example"}, "x-a": {"b", "c"}}},
-		"critical: 500 Internal Server Error":       {Path: "/status/500"},
-		"critical: 404 Not Found":                   {Path: "/status/404"},
-		"warning: 429 Too Many Requests":            {Path: "/status/429"},
-		"passing: 200 OK|GET /ok ADDR [] ":          {Path: "/near"},
-		"critical: no answer from ADDR within 50ms": {Path: "/hangs", Timeout: 50 * time.Millisecond},
+		"critical: 500 Internal Server Error":         {Path: "/status/500"},
+		"critical: 404 Not Found":                     {Path: "/status/404"},
+		"warning: 429 Too Many Requests":              {Path: "/status/429"},
+		"passing: 200 OK|GET /ok ADDR [] ":            {Path: "/near"},
+		"critical: no response from ADDR within 50ms": {Path: "/hangs", Timeout: 50 * time.Millisecond},
 	} {
-		got := look(t, local(t), Check{ServiceCheck: as(c, "http"), Addr: plain.Listener.Addr().String()})
+		got := probeOnce(t, loopbackHost(t), Check{ServiceCheck: withType(c, "http"),
+			Addr: plain.Listener.Addr().String()})
 		if got != strings.TrimSpace(want) {
 			t.Errorf("%s: got %q, want %q", c.Path, got, want)
 		}
 	}
-	if got := look(t, local(t), Check{ServiceCheck: as(state.ServiceCheck{Path: "/far"}, "http"),
+	if got := probeOnce(t, loopbackHost(t), Check{ServiceCheck: withType(state.ServiceCheck{Path: "/far"}, "http"),
 		Addr: plain.Listener.Addr().String()}); !strings.HasPrefix(got, "passing: 302 Found") {
 		t.Errorf("a redirect to another server: %q", got)
 	}
@@ -89,14 +90,15 @@ func TestHTTP(t *testing.T) {
 		"passing: 200 OK": {TLSSkipVerify: true}, "critical: ADDR: tls: failed to verify certificate": {},
 	} {
 		c.Path, c.Protocol = "/status/200", "https"
-		got := look(t, local(t), Check{ServiceCheck: as(c, "http"), Addr: secure.Listener.Addr().String()})
+		got := probeOnce(t, loopbackHost(t), Check{ServiceCheck: withType(c, "http"),
+			Addr: secure.Listener.Addr().String()})
 		if !strings.HasPrefix(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }
 
-func as(c state.ServiceCheck, kind string) state.ServiceCheck {
+func withType(c state.ServiceCheck, kind string) state.ServiceCheck {
 	c.Type = kind
 	return c
 }
@@ -107,12 +109,12 @@ func TestTCP(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := Check{ServiceCheck: state.ServiceCheck{Type: state.CheckTCP}, Addr: ln.Addr().String()}
-	if got := look(t, local(t), c); got != "passing: ADDR accepts connections" {
+	if got := probeOnce(t, loopbackHost(t), c); got != "passing: ADDR accepts connections" {
 		t.Errorf("with a server: %q", got)
 	}
 	ln.Close()
-	if got := look(t, local(t), c); got != "critical: ADDR: connect: connection refused" {
-		t.Errorf("without one: %q", got)
+	if got := probeOnce(t, loopbackHost(t), c); got != "critical: ADDR: connect: connection refused" {
+		t.Errorf("without a server: %q", got)
 	}
 }
 
@@ -125,21 +127,21 @@ func TestGRPC(t *testing.T) {
 	healthy.SetServingStatus("busy", grpc_health_v1.HealthCheckResponse_NOT_SERVING)
 	server := grpc.NewServer()
 	grpc_health_v1.RegisterHealthServer(server, healthy)
-	go server.Serve(ln) //nolint:errcheck // it ends with Stop
+	go server.Serve(ln) //nolint:errcheck // returns after Stop
 	defer server.Stop()
 	other, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	go bare.Serve(other) //nolint:errcheck // it ends with Stop
+	go bare.Serve(other) //nolint:errcheck // returns after Stop
 	defer bare.Stop()
 	for _, test := range []struct{ addr, service, want string }{
 		{ln.Addr().String(), "", "passing: SERVING"}, {ln.Addr().String(), "busy", "critical: NOT_SERVING"},
-		{ln.Addr().String(), "x", `critical: ADDR does not know the health of service "x"`},
-		{other.Addr().String(), "", "critical: ADDR does not have the service grpc.health.v1.Health"},
+		{ln.Addr().String(), "x", `critical: ADDR has no health status for service "x"`},
+		{other.Addr().String(), "", "critical: ADDR does not implement grpc.health.v1.Health"},
 	} {
 		c := Check{ServiceCheck: state.ServiceCheck{Type: state.CheckGRPC, GRPCService: test.service}, Addr: test.addr}
-		if got := look(t, local(t), c); got != test.want {
+		if got := probeOnce(t, loopbackHost(t), c); got != test.want {
 			t.Errorf("service %q: got %q, want %q", test.service, got, test.want)
 		}
 	}
@@ -158,7 +160,7 @@ func TestScript(t *testing.T) {
 		}}
 		c := Check{Task: "web", ServiceCheck: state.ServiceCheck{
 			Type: state.CheckScript, Command: "check", Args: []string{"-v"}}}
-		if got := look(t, h, c); got != want {
+		if got := probeOnce(t, h, c); got != want {
 			t.Errorf("exit code %d: got %q, want %q", code, got, want)
 		}
 	}

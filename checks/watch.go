@@ -12,46 +12,50 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Host is what the checks of an allocation need of their node. Its functions may be called from any goroutine.
+// Host holds the functions that an allocation's checks require of their node. They must be safe for concurrent use.
 type Host struct {
 	Dial Dial
-	// Exec runs a command in a task, with its output in out, until it or ctx has ended.
+	// Exec runs a command in a task and writes its output to out, until the command exits or ctx is canceled.
 	Exec func(ctx context.Context, task string, command []string, out io.Writer) (exitCode int, err error)
-	// Runs is how often a task was started, 0 while it does not run. "" means all tasks of the allocation.
+	// Runs returns how many times a task has been started, or 0 while it is not running. "" means all tasks of the
+	// allocation.
 	Runs func(task string) int
-	// Restart restarts a task because it does not work; "" means all.
-	Restart func(task, why string)
-	// Tell is told of every changed status, with that of all checks. was is the status before.
+	// Restart restarts an unhealthy task. "" means all tasks.
+	Restart func(task, reason string)
+	// Tell is called on every status change with the status of all checks, the index of the changed check and its
+	// previous status.
 	Tell func(now []Status, changed int, was string)
-	// Enter waits for its turn to look, so that a node is not busy with nothing but checks, and returns how to end it.
+	// Enter waits for a concurrency slot, which keeps checks from overloading the node, and returns a function that
+	// releases it.
 	Enter func(ctx context.Context, c *Check) (leave func(), err error)
 }
 
-// Status is how a check stands.
+// Status is the current state of a check.
 type Status struct {
 	Check  *Check
 	Status string
-	Output string    // of the newest result
-	Since  time.Time // of the status
-	At     time.Time // of the newest result; zero while there is none
+	Output string    // of the latest probe
+	Since  time.Time // when Status last changed
+	At     time.Time // time of the latest probe; zero before the first
 }
 
-// Watch runs a list of checks on its own, for programs that have no runtime.Runner to do so. The agent does not use it.
+// Watch runs a list of checks periodically, for programs that have no runtime.Runner to do so. The agent does not use
+// it.
 type Watch struct {
 	host    *Host
 	changed chan struct{}
 	cancel  context.CancelFunc
 	done    sync.WaitGroup
 
-	mu    sync.Mutex
-	all   []Status
-	stand []*checkstatus.Tracker
+	mu       sync.Mutex
+	statuses []Status
+	trackers []*checkstatus.Tracker
 }
 
-// notRunning is how long a check waits before it looks again whether its task runs.
-const notRunning = time.Second
+// taskPollInterval is how often a check tests whether its task has started.
+const taskPollInterval = time.Second
 
-// Start begins to check. Nothing is known before the first results.
+// Start starts running the checks in the background.
 func Start(h *Host, list []Check) *Watch {
 	ctx, cancel := context.WithCancel(context.Background())
 	w := &Watch{host: h, changed: make(chan struct{}, 1), cancel: cancel}
@@ -61,8 +65,8 @@ func Start(h *Host, list []Check) *Watch {
 		if c.Was != "" {
 			s.Restore(c.Was, "")
 		}
-		w.stand = append(w.stand, s)
-		w.all = append(w.all, Status{Check: c, Status: s.Status(), Since: time.Now()})
+		w.trackers = append(w.trackers, s)
+		w.statuses = append(w.statuses, Status{Check: c, Status: s.Status(), Since: time.Now()})
 	}
 	for i := range list {
 		w.done.Go(func() { w.run(ctx, i) })
@@ -70,21 +74,22 @@ func Start(h *Host, list []Check) *Watch {
 	return w
 }
 
-// Stop ends the checks and waits for them.
+// Stop stops the checks and waits for them to return.
 func (w *Watch) Stop() {
 	w.cancel()
 	w.done.Wait()
 }
 
-// Changed tells that Passing may answer otherwise. Many changes may come as one.
+// Changed returns a channel that is signaled when the result of Passing may have changed. Signals are coalesced.
 func (w *Watch) Changed() <-chan struct{} { return w.changed }
 
-// Passing reports whether all checks of a task that count pass now, and otherwise what does not; "" means all tasks.
-func (w *Watch) Passing(task string) (ok bool, why string) {
+// Passing reports whether all required checks of a task are passing. If not, it also describes a failing check. ""
+// means all tasks.
+func (w *Watch) Passing(task string) (ok bool, reason string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for i := range w.stand {
-		s, c := w.stand[i], w.all[i].Check
+	for i := range w.trackers {
+		s, c := w.trackers[i], w.statuses[i].Check
 		if (task == "" || c.Task == task) && !checkstatus.Acceptable(&c.ServiceCheck, s.Status()) {
 			return false, strings.TrimSuffix(fmt.Sprintf("check %q is %s: %s", c.Name, s.Status(),
 				firstLine(s.Output())), ": ")
@@ -97,50 +102,50 @@ func (w *Watch) Passing(task string) (ok bool, why string) {
 func (w *Watch) Known() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for i := range w.all {
-		if w.all[i].Status == state.CheckPending {
+	for i := range w.statuses {
+		if w.statuses[i].Status == state.CheckPending {
 			return false
 		}
 	}
 	return true
 }
 
-// List is how all checks stand.
+// List returns the status of all checks.
 func (w *Watch) List() []Status {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return append([]Status(nil), w.all...)
+	return append([]Status(nil), w.statuses...)
 }
 
-// run does one check, over all runs of its task.
+// run runs one check until ctx is canceled, across restarts of its task.
 func (w *Watch) run(ctx context.Context, i int) {
-	c := w.all[i].Check
+	c := w.statuses[i].Check
 	run, started := 0, time.Time{}
 	for {
-		now := w.host.Runs(c.Task)
-		if now == 0 {
-			if !sleep(ctx, notRunning) {
+		currentRun := w.host.Runs(c.Task)
+		if currentRun == 0 {
+			if !sleep(ctx, taskPollInterval) {
 				return
 			}
 			continue
 		}
-		if now != run {
+		if currentRun != run {
 			if run != 0 || c.Was == "" {
-				w.note(i, func(s *checkstatus.Tracker) { *s = *checkstatus.New(&c.ServiceCheck) }, false)
+				w.update(i, func(s *checkstatus.Tracker) { *s = *checkstatus.New(&c.ServiceCheck) }, false)
 			}
-			run, started = now, time.Now()
+			run, started = currentRun, time.Now()
 		}
 		r, ok := w.host.Probe(ctx, c)
 		if !ok {
 			return
 		}
 		if w.host.Runs(c.Task) != run {
-			continue // it was another run that was asked
+			continue // the task restarted during the probe
 		}
 		age := time.Since(started)
 		restart := false
 		next := time.Duration(0)
-		w.note(i, func(s *checkstatus.Tracker) {
+		w.update(i, func(s *checkstatus.Tracker) {
 			restart = s.Observe(r.Status, r.Output, age)
 			next = s.Next()
 		}, true)
@@ -159,26 +164,26 @@ func firstLine(s string) string {
 	return line
 }
 
-// note changes how a check stands, and tells it when its status has changed, or is held from now on.
-func (w *Watch) note(i int, change func(*checkstatus.Tracker), result bool) {
+// update applies change to a check's tracker. It notifies the host if the status has changed or has just become held.
+func (w *Watch) update(i int, change func(*checkstatus.Tracker), probed bool) {
 	w.mu.Lock()
-	s, known := w.stand[i], &w.all[i]
-	was, held := s.Status(), s.Held()
+	s, status := w.trackers[i], &w.statuses[i]
+	prev, held := s.Status(), s.Held()
 	change(s)
-	known.Output = s.Output()
-	if result {
-		known.At = time.Now()
+	status.Output = s.Output()
+	if probed {
+		status.At = time.Now()
 	}
-	if s.Status() != was {
-		known.Status, known.Since = s.Status(), time.Now()
+	if s.Status() != prev {
+		status.Status, status.Since = s.Status(), time.Now()
 	}
-	same := s.Status() == was && (held || !s.Held())
-	all := append([]Status(nil), w.all...)
+	same := s.Status() == prev && (held || !s.Held())
+	all := append([]Status(nil), w.statuses...)
 	w.mu.Unlock()
 	if same {
 		return
 	}
-	w.host.Tell(all, i, was)
+	w.host.Tell(all, i, prev)
 	select {
 	case w.changed <- struct{}{}:
 	default:

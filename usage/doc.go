@@ -1,11 +1,11 @@
-// Package usage keeps what tasks and their node have used, in small files on the node.
+// Package usage stores the resource usage history of tasks and their node in small files on the node.
 //
-// It owns: a Store with samples of every 10 s for at least an hour, and the mean and the highest of every 5 minutes for
-// at least 3 days. A file begins with nothing known and holds frames, each with a checksum; in them series are numbered
-// as they first come, and values are differences from the series' last ones. The oldest files are deleted. Nothing is
-// synced to disk: what a crash tears off the end is cut off by the next Open.
+// A Store keeps 10-second samples for at least an hour, and the mean and maximum of every 5 minutes for at least 3
+// days. Each file is self-contained and consists of checksummed frames. Series are numbered in order of first
+// appearance, and values are stored as deltas from the series' previous values. The oldest files are deleted. Nothing
+// is synced to disk: Open truncates a frame that a crash left incomplete.
 //
-// It refuses: measuring, and deciding who may see what.
+// The package neither measures usage nor checks permissions.
 //
-// A Store's methods may be called from any goroutine.
+// A Store is safe for concurrent use.
 package usage

@@ -13,20 +13,20 @@ import (
 	"time"
 )
 
-// maxFrame bounds a frame that is believed to be one, in bytes.
+// maxFrame is the largest plausible frame size in bytes. A larger size indicates corruption.
 const maxFrame = 16 << 20
 
-var errTorn = errors.New("the frame is not whole")
+var errTorn = errors.New("incomplete or corrupt frame")
 
-// frame is the rows of the series that were there at a time.
+// frame holds one row for each series that existed at a point in time.
 type frame struct {
 	at   time.Time // whole seconds
 	rows map[string][]uint64
 }
 
-// codec turns frames into bytes and back. Both directions keep what the next frame is a difference from.
+// codec encodes and decodes frames. It keeps each series' previous row, against which the next is delta-encoded.
 type codec struct {
-	width  int // values of a row
+	width  int // values per row
 	names  []string
 	number map[string]int
 	last   [][]uint64
@@ -34,37 +34,37 @@ type codec struct {
 
 func newCodec(width int) *codec { return &codec{width: width, number: map[string]int{}} }
 
-// learn numbers a series.
-func (c *codec) learn(name string) {
+// addSeries assigns the next number to a series.
+func (c *codec) addSeries(name string) {
 	c.number[name] = len(c.names)
 	c.names = append(c.names, name)
 	c.last = append(c.last, make([]uint64, c.width))
 }
 
-// encode makes a frame: length and checksum, then the time, the names that are new, and for each series its number as
-// a step from the one before, which values changed, and by how much.
+// encode serializes a frame. The header holds the length and checksum. The body holds the time and the names of new
+// series, and then for each series the delta of its number, a bitmask of the changed values, and their deltas.
 func (c *codec) encode(f frame) []byte {
-	var fresh []string
+	var newNames []string
 	for _, name := range slices.Sorted(maps.Keys(f.rows)) {
 		if _, known := c.number[name]; !known {
-			fresh = append(fresh, name)
-			c.learn(name)
+			newNames = append(newNames, name)
+			c.addSeries(name)
 		}
 	}
 	b := binary.AppendUvarint(make([]byte, 8), uint64(f.at.Unix()))
-	b = binary.AppendUvarint(b, uint64(len(fresh)))
-	for _, name := range fresh {
+	b = binary.AppendUvarint(b, uint64(len(newNames)))
+	for _, name := range newNames {
 		b = binary.AppendUvarint(b, uint64(len(name)))
 		b = append(b, name...)
 	}
-	before := -1
+	prev := -1
 	for n, name := range c.names {
-		row, there := f.rows[name]
-		if !there {
+		row, ok := f.rows[name]
+		if !ok {
 			continue
 		}
-		b = binary.AppendUvarint(b, uint64(n-before))
-		before = n
+		b = binary.AppendUvarint(b, uint64(n-prev))
+		prev = n
 		changed, at := uint64(0), len(b)
 		var values []byte
 		for i, v := range row {
@@ -81,7 +81,8 @@ func (c *codec) encode(f frame) []byte {
 	return b
 }
 
-// decode reads the next frame. io.EOF: there is none; errTorn: what follows is none.
+// decode reads the next frame. It returns io.EOF at the end of the input, and errTorn if the remaining bytes are not a
+// valid frame.
 func (c *codec) decode(r *bytes.Reader) (f frame, err error) {
 	var head [8]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
@@ -98,11 +99,11 @@ func (c *codec) decode(r *bytes.Reader) (f frame, err error) {
 	if _, err := io.ReadFull(r, body); err != nil || crc32.ChecksumIEEE(body) != binary.LittleEndian.Uint32(head[4:]) {
 		return f, errTorn
 	}
-	return c.open(bytes.NewReader(body))
+	return c.decodeBody(bytes.NewReader(body))
 }
 
-// open reads the inside of a frame, whose checksum is right.
-func (c *codec) open(r *bytes.Reader) (f frame, err error) {
+// decodeBody parses the body of a frame whose checksum has been verified.
+func (c *codec) decodeBody(r *bytes.Reader) (f frame, err error) {
 	next := func() (v uint64) {
 		if err == nil {
 			v, err = binary.ReadUvarint(r)
@@ -110,10 +111,10 @@ func (c *codec) open(r *bytes.Reader) (f frame, err error) {
 		return v
 	}
 	f = frame{at: time.Unix(int64(next()), 0), rows: map[string][]uint64{}}
-	for fresh := next(); err == nil && fresh > 0; fresh-- {
+	for newNames := next(); err == nil && newNames > 0; newNames-- {
 		name := make([]byte, min(next(), uint64(r.Len())))
 		if _, err = io.ReadFull(r, name); err == nil {
-			c.learn(string(name))
+			c.addSeries(string(name))
 		}
 	}
 	for n := -1; err == nil && r.Len() > 0; {
@@ -125,9 +126,9 @@ func (c *codec) open(r *bytes.Reader) (f frame, err error) {
 		row := slices.Clone(c.last[n])
 		for i := range row {
 			if changed&(1<<i) != 0 && err == nil {
-				var by int64
-				by, err = binary.ReadVarint(r)
-				row[i] += uint64(by)
+				var delta int64
+				delta, err = binary.ReadVarint(r)
+				row[i] += uint64(delta)
 			}
 		}
 		c.last[n], f.rows[c.names[n]] = row, row
@@ -138,17 +139,18 @@ func (c *codec) open(r *bytes.Reader) (f frame, err error) {
 	return f, nil
 }
 
-// readSegment hands the frames of a file to each. It returns the codec to go on with, and how much of it is whole.
+// readSegment calls each for every frame in a file. It returns the codec for appending to the file and the length of
+// the file's valid prefix.
 func readSegment(path string, width int, each func(frame)) (*codec, int64, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
-		return nil, 0, fmt.Errorf("read the history of usage: %w", err)
+		return nil, 0, fmt.Errorf("read usage history: %w", err)
 	}
 	c, r := newCodec(width), bytes.NewReader(data)
-	for whole := int64(0); ; whole = int64(len(data) - r.Len()) {
+	for validLen := int64(0); ; validLen = int64(len(data) - r.Len()) {
 		f, err := c.decode(r)
 		if err != nil {
-			return c, whole, nil
+			return c, validLen, nil
 		}
 		each(f)
 	}

@@ -29,24 +29,24 @@ func read(t *testing.T, s *usage.Store, now time.Time, ago time.Duration) usage.
 	return h
 }
 
-// sample is what task a used at the n-th sample: it works in every second half hour.
+// sample returns the n-th sample of task a, which is busy every other half hour.
 func sample(n int) usage.Use {
 	return usage.Use{
 		CPU: uint64(100 + 400*(n/180%2)), Memory: uint64(262_144 + 7*n), Processes: 3, NetIn: uint64(n % 7),
 	}
 }
 
-// TestHistorySurvives: an agent that is killed in the middle of a frame, at any time of four days, costs nothing but
-// that frame. The last hour is there sample by sample, the last three days by steps with their highest.
+// TestHistorySurvives checks that crashes in the middle of a frame over four days lose only those frames. The last hour
+// must have every sample, and the last three days every step with its maximum.
 func TestHistorySurvives(t *testing.T) {
-	dir, begin := t.TempDir(), time.Unix(1_800_000_000, 0)
+	dir, start := t.TempDir(), time.Unix(1_800_000_000, 0)
 	s := open(t, dir)
-	now := begin
+	now := start
 	days := 4 * 24 * 360
 	for n := range days {
-		now = begin.Add(time.Duration(n) * usage.Every)
+		now = start.Add(time.Duration(n) * usage.Every)
 		uses := map[string]usage.Use{"a": sample(n), "": {CPU: 1}}
-		if n%1000 > 500 { // one that comes and goes
+		if n%1000 > 500 { // an intermittent series
 			uses["b"] = usage.Use{Memory: uint64(n)}
 		}
 		if err := s.Add(now, uses); err != nil {
@@ -56,7 +56,7 @@ func TestHistorySurvives(t *testing.T) {
 			if err := s.Close(); err != nil {
 				t.Fatal(err)
 			}
-			tear(t, dir)
+			appendPartialFrame(t, dir)
 			s = open(t, dir)
 		}
 	}
@@ -68,8 +68,8 @@ func TestHistorySurvives(t *testing.T) {
 	for i, p := range hour.Series["a"] {
 		n := days - len(hour.Series["a"]) + i
 		want := sample(n)
-		want.Memory = want.Memory / 1000 * 1000 // three figures
-		if p.Mean != want || p.Max != want || !p.Time.Equal(begin.Add(time.Duration(n)*usage.Every)) {
+		want.Memory = want.Memory / 1000 * 1000 // three significant digits
+		if p.Mean != want || p.Max != want || !p.Time.Equal(start.Add(time.Duration(n)*usage.Every)) {
 			t.Fatalf("sample %d is %+v, want %+v", n, p, want)
 		}
 	}
@@ -83,15 +83,15 @@ func TestHistorySurvives(t *testing.T) {
 		}
 	}
 	if got := len(long.Series["b"]); got > 500 || got < 400 {
-		t.Errorf("task b has %d steps: there should be none in which it did not run", got)
+		t.Errorf("task b has %d steps; want none for the periods in which it did not run", got)
 	}
 	if files, _ := os.ReadDir(dir); len(files) > 2+7 {
 		t.Errorf("%d files are kept", len(files))
 	}
 }
 
-// tear adds the beginning of a frame to the newest file, as a crash leaves it.
-func tear(t *testing.T, dir string) {
+// appendPartialFrame appends an incomplete frame to the newest file, as a crash would.
+func appendPartialFrame(t *testing.T, dir string) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "fine-*"))
 	if err != nil || len(files) == 0 {
@@ -107,7 +107,7 @@ func tear(t *testing.T, dir string) {
 	}
 }
 
-// TestHistoryIsSmall: 100 tasks that all change cost what the design allows.
+// TestHistoryIsSmall checks the size on disk of 100 constantly changing series.
 func TestHistoryIsSmall(t *testing.T) {
 	dir, now := t.TempDir(), time.Unix(1_800_000_000, 0)
 	s := open(t, dir)
@@ -141,7 +141,8 @@ func TestHistoryIsSmall(t *testing.T) {
 	}
 }
 
-// TestClockSetBack: a node whose clock is mended goes on, and what it thinks is the future is gone.
+// TestClockSetBack checks that recording continues after the clock is set back, and that samples from the future are
+// dropped.
 func TestClockSetBack(t *testing.T) {
 	s, now := open(t, t.TempDir()), time.Unix(1_800_000_000, 0)
 	defer s.Close()

@@ -1,8 +1,8 @@
-// Package volumes keeps the volumes of a node: directories that outlive allocations, made when an operator says so.
+// Package volumes manages a node's volumes: directories that operators create and that outlive allocations.
 //
-// A volume is one directory, whole or not there. A copy grows beside it under another name and is renamed when it is on
-// disk; the name that no other directory ever has is the caller's, so that a late order never hits another copy. A link
-// by the volume's name says which directory is its own.
+// A volume is a single directory that either exists completely or not at all. A copy is staged under a temporary name
+// and renamed once it is on disk. The caller chooses a directory name that is never reused, so a delayed operation
+// cannot affect another copy. A symbolic link with the volume's name points to its current directory.
 //
-// It refuses: networks, clocks, and to decide which node has a volume. That is the cluster's state.
+// The package uses neither the network nor the clock. The cluster's state decides which node holds a volume.
 package volumes

@@ -15,31 +15,32 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrSource is that of a copy that could not be read to its end: it may be tried again.
-var ErrSource = errors.New("the copy broke off")
+// ErrSource indicates that the source of a copy could not be read to the end. The copy may be retried.
+var ErrSource = errors.New("the copy was interrupted")
 
-// Receive makes a volume of what Send wrote, as it was there but for sockets; where files have nothing but zeros they
-// take no room. progress hears of the bytes written, of how many. A copy that breaks off leaves no volume.
+// Receive creates a volume from the output of Send and returns its path. Everything except sockets is restored, and
+// blocks of zeros are stored sparsely. progress is called with the bytes written and the total. An interrupted copy
+// leaves no volume.
 func (s *Store) Receive(name, dir string, r io.Reader, progress func(copied, total int64)) (string, error) {
 	if err := s.prepare(); err != nil {
 		return "", err
 	}
-	if _, err := os.Lstat(s.data(dir)); err == nil { // whoever asked did not hear of it
+	if _, err := os.Lstat(s.data(dir)); err == nil { // a retry of a copy that already succeeded
 		return s.claim(name, dir)
 	}
-	part, err := s.begin(dir)
+	staging, err := s.stage(dir)
 	if err != nil {
 		return "", err
 	}
-	if err := Unpack(part, r, progress); err != nil {
-		return "", errors.Join(err, os.RemoveAll(part))
+	if err := Unpack(staging, r, progress); err != nil {
+		return "", errors.Join(err, os.RemoveAll(staging))
 	}
-	return s.finish(name, dir)
+	return s.commit(name, dir)
 }
 
-// Unpack fills an empty directory with what Pack wrote. After an error it holds a part.
+// Unpack extracts the output of Pack into an empty directory. After an error the directory may be partly filled.
 func Unpack(dir string, r io.Reader, progress func(copied, total int64)) error {
-	root, err := os.OpenRoot(dir) // no link leads out of it
+	root, err := os.OpenRoot(dir) // keeps links from escaping dir
 	if err != nil {
 		return err
 	}
@@ -50,17 +51,17 @@ func Unpack(dir string, r io.Reader, progress func(copied, total int64)) error {
 	}
 	defer z.Close()
 	in := &receiver{root: root, progress: progress}
-	if err := in.all(tar.NewReader(source{z})); err != nil {
+	if err := in.extractAll(tar.NewReader(source{z})); err != nil {
 		return err
 	}
-	_, err = io.Copy(io.Discard, source{z}) // its checksum is behind the archive's end
+	_, err = io.Copy(io.Discard, source{z}) // verifies the checksum that follows the archive
 	return err
 }
 
-// source marks errors that are the sender's.
+// source wraps read errors in ErrSource.
 type source struct{ r io.Reader }
 
-// Read reads.
+// Read implements io.Reader.
 func (s source) Read(b []byte) (int, error) {
 	n, err := s.r.Read(b)
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -73,10 +74,10 @@ type receiver struct {
 	root          *os.Root
 	progress      func(copied, total int64)
 	copied, total int64
-	dirs          []*tar.Header // which get their times and modes last
+	dirs          []*tar.Header // their metadata is restored last
 }
 
-func (in *receiver) all(tr *tar.Reader) error {
+func (in *receiver) extractAll(tr *tar.Reader) error {
 	for {
 		h, err := tr.Next()
 		if errors.Is(err, io.EOF) {
@@ -85,7 +86,7 @@ func (in *receiver) all(tr *tar.Reader) error {
 		if err != nil {
 			return err
 		}
-		if err := in.entry(h, tr); err != nil {
+		if err := in.extract(h, tr); err != nil {
 			return fmt.Errorf("write %s: %w", h.Name, err)
 		}
 	}
@@ -93,14 +94,14 @@ func (in *receiver) all(tr *tar.Reader) error {
 		return ErrSource
 	}
 	for i := len(in.dirs) - 1; i >= 0; i-- {
-		if err := in.dress(in.dirs[i]); err != nil {
+		if err := in.restoreMetadata(in.dirs[i]); err != nil {
 			return fmt.Errorf("write %s: %w", in.dirs[i].Name, err)
 		}
 	}
 	return nil
 }
 
-func (in *receiver) entry(h *tar.Header, r io.Reader) error {
+func (in *receiver) extract(h *tar.Header, r io.Reader) error {
 	h.Name = path.Clean(h.Name)
 	switch h.Typeflag {
 	case tar.TypeDir:
@@ -118,76 +119,76 @@ func (in *receiver) entry(h *tar.Header, r io.Reader) error {
 		if err := in.root.Symlink(h.Linkname, h.Name); err != nil {
 			return err
 		}
-		return in.own(h)
+		return in.setOwner(h)
 	case tar.TypeReg:
-		if err := in.file(h.Name, h.Size, r); err != nil {
+		if err := in.writeFile(h.Name, h.Size, r); err != nil {
 			return err
 		}
 	default:
-		if err := in.node(h); err != nil {
+		if err := in.makeNode(h); err != nil {
 			return err
 		}
 	}
-	return in.dress(h)
+	return in.restoreMetadata(h)
 }
 
-// file writes a file, without the blocks that hold nothing.
-func (in *receiver) file(name string, size int64, r io.Reader) error {
+// writeFile writes a regular file, leaving holes for blocks of zeros.
+func (in *receiver) writeFile(name string, size int64, r io.Reader) error {
 	f, err := in.root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
-	defer f.Close() // closed below when all went well
+	defer f.Close() // on success, closed below
 	block, zeros := make([]byte, 64<<10), make([]byte, 64<<10)
-	for at := int64(0); at < size; {
-		n, err := io.ReadFull(r, block[:min(int64(len(block)), size-at)])
+	for offset := int64(0); offset < size; {
+		n, err := io.ReadFull(r, block[:min(int64(len(block)), size-offset)])
 		if err != nil {
 			return err
 		}
 		if !bytes.Equal(block[:n], zeros[:n]) {
-			if _, err := f.WriteAt(block[:n], at); err != nil {
+			if _, err := f.WriteAt(block[:n], offset); err != nil {
 				return err
 			}
 		}
-		at += int64(n)
+		offset += int64(n)
 		in.copied += int64(n)
 		in.progress(in.copied, in.total)
 	}
 	return errors.Join(f.Truncate(size), f.Close())
 }
 
-// node makes a pipe or a device.
-func (in *receiver) node(h *tar.Header) error {
+// makeNode creates a named pipe or a device file.
+func (in *receiver) makeNode(h *tar.Header) error {
 	kinds := map[byte]uint32{tar.TypeFifo: unix.S_IFIFO, tar.TypeChar: unix.S_IFCHR, tar.TypeBlock: unix.S_IFBLK}
 	kind, known := kinds[h.Typeflag]
 	if !known {
-		return fmt.Errorf("what is %q", h.Typeflag)
+		return fmt.Errorf("unsupported entry type %q", h.Typeflag)
 	}
 	dir, err := in.root.OpenFile(path.Dir(h.Name), os.O_RDONLY|unix.O_DIRECTORY, 0) // opening a pipe would block
 	if err != nil {
 		return err
 	}
-	defer dir.Close() // only read
+	defer dir.Close() // read-only
 	device := unix.Mkdev(uint32(h.Devmajor), uint32(h.Devminor))
 	return unix.Mknodat(int(dir.Fd()), path.Base(h.Name), kind|0o600, int(device))
 }
 
-// own gives a file its owner. An agent that is not root has only its own.
-func (in *receiver) own(h *tar.Header) error {
+// setOwner sets a file's owner. It does nothing unless the agent runs as root.
+func (in *receiver) setOwner(h *tar.Header) error {
 	if os.Geteuid() != 0 {
 		return nil
 	}
 	return in.root.Lchown(h.Name, h.Uid, h.Gid)
 }
 
-// dress gives a file all that it had beside its content. The owner comes first: changing it takes bits of the mode and
-// capabilities away.
-func (in *receiver) dress(h *tar.Header) error {
-	if err := in.own(h); err != nil {
+// restoreMetadata restores a file's owner, extended attributes, mode and times. The owner is set first, because chown
+// clears the setuid and setgid bits and file capabilities.
+func (in *receiver) restoreMetadata(h *tar.Header) error {
+	if err := in.setOwner(h); err != nil {
 		return err
 	}
 	if h.Typeflag == tar.TypeReg || h.Typeflag == tar.TypeDir {
-		if err := in.attributes(h); err != nil {
+		if err := in.setXattrs(h); err != nil {
 			return err
 		}
 	}
@@ -197,10 +198,10 @@ func (in *receiver) dress(h *tar.Header) error {
 	return in.root.Chtimes(h.Name, h.ModTime, h.ModTime)
 }
 
-func (in *receiver) attributes(h *tar.Header) error {
+func (in *receiver) setXattrs(h *tar.Header) error {
 	for key, value := range h.PAXRecords {
-		name, is := strings.CutPrefix(key, xattrKey)
-		if !is {
+		name, ok := strings.CutPrefix(key, xattrKey)
+		if !ok {
 			continue
 		}
 		f, err := in.root.Open(h.Name)

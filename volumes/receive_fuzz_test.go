@@ -25,8 +25,8 @@ func archiveOf(f *testing.F, entries ...tar.Header) []byte {
 	return out.Bytes()
 }
 
-// harmless reports whether an archive has neither devices nor large sparse files.
-func harmless(archive []byte) bool {
+// safeToUnpack reports whether an archive has neither devices nor large sparse files.
+func safeToUnpack(archive []byte) bool {
 	for r := tar.NewReader(bytes.NewReader(archive)); ; {
 		h, err := r.Next()
 		if err != nil {
@@ -38,7 +38,7 @@ func harmless(archive []byte) bool {
 	}
 }
 
-// FuzzUnpack checks that unpacking any archive ends, and changes nothing outside its directory.
+// FuzzUnpack checks that unpacking any archive terminates and changes nothing outside its directory.
 func FuzzUnpack(f *testing.F) {
 	up := tar.Header{Name: "up", Typeflag: tar.TypeSymlink, Linkname: ".."}
 	f.Add(archiveOf(f, tar.Header{Name: "a", Typeflag: tar.TypeDir, Mode: 0o700}, tar.Header{Name: "a/b", Mode: 0o600}))
@@ -52,7 +52,7 @@ func FuzzUnpack(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Fuzz(func(t *testing.T, archive []byte) {
-		if !harmless(archive) {
+		if !safeToUnpack(archive) {
 			return
 		}
 		outer := t.TempDir()

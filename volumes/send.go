@@ -18,18 +18,19 @@ import (
 )
 
 const (
-	xattrKey = "SCHILY.xattr."    // as tar programs have it
-	totalKey = "DROVER.total"     // bytes of all files, said with the first entry
-	selinux  = "security.selinux" // a label is the node's own
+	xattrKey = "SCHILY.xattr."    // PAX record prefix used by tar programs
+	totalKey = "DROVER.total"     // total size of all files, recorded in the first entry
+	selinux  = "security.selinux" // not copied, because labels are specific to a node
 )
 
-// Send writes a directory, which nobody changes meanwhile, as a compressed tar archive: with owners, modes, times,
-// extended attributes, links of both kinds, pipes and devices. Sockets are left out: their programs make them.
+// Send writes a volume's directory to w as a compressed tar archive. The directory must not change meanwhile. The
+// archive preserves owners, modes, times, extended attributes, hard and symbolic links, named pipes and devices.
+// Sockets are omitted, since programs recreate them.
 func (s *Store) Send(ctx context.Context, dir string, w io.Writer) error {
 	return Pack(ctx, s.data(dir), nil, w)
 }
 
-// Pack is Send for any directory, or for what keep says of it by a path below it; nil is all.
+// Pack is like Send for any directory. If keep is not nil, it selects the entries to include by their relative path.
 func Pack(ctx context.Context, root string, keep func(rel string, d fs.DirEntry) bool, w io.Writer) error {
 	total, err := sizeOf(root, keep)
 	if err != nil {
@@ -40,14 +41,14 @@ func Pack(ctx context.Context, root string, keep func(rel string, d fs.DirEntry)
 		return err
 	}
 	p := &sender{ctx: ctx, root: root, w: tar.NewWriter(z), seen: map[inode]string{}}
-	err = walk(root, keep, func(path string, d fs.DirEntry) error { return p.entry(path, d, total) })
+	err = walk(root, keep, func(path string, d fs.DirEntry) error { return p.writeEntry(path, d, total) })
 	if err != nil {
-		return err // without the archive's end: the reader must see that it is incomplete
+		return err // omit the trailer, so that the reader sees an incomplete archive
 	}
 	return errors.Join(p.w.Close(), z.Close())
 }
 
-// walk visits what is kept of a directory.
+// walk calls visit for root and for each entry that keep selects.
 func walk(root string, keep func(rel string, d fs.DirEntry) bool, visit func(string, fs.DirEntry) error) error {
 	return filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -80,13 +81,13 @@ func sizeOf(root string, keep func(rel string, d fs.DirEntry) bool) (total int64
 type inode struct{ dev, ino uint64 }
 
 type sender struct {
-	ctx  context.Context // ends with Send
+	ctx  context.Context // valid for one call to Pack
 	root string
 	w    *tar.Writer
-	seen map[inode]string // files with several names, by the first
+	seen map[inode]string // first archived name of each hard-linked file
 }
 
-func (p *sender) entry(path string, d fs.DirEntry, total int64) error {
+func (p *sender) writeEntry(path string, d fs.DirEntry, total int64) error {
 	if err := p.ctx.Err(); err != nil {
 		return err
 	}
@@ -107,7 +108,7 @@ func (p *sender) entry(path string, d fs.DirEntry, total int64) error {
 	if err := p.w.WriteHeader(h); err != nil || h.Typeflag != tar.TypeReg {
 		return err
 	}
-	return p.content(path, h.Size)
+	return p.writeContent(path, h.Size)
 }
 
 func (p *sender) header(path string, info fs.FileInfo) (*tar.Header, error) {
@@ -125,9 +126,8 @@ func (p *sender) header(path string, info fs.FileInfo) (*tar.Header, error) {
 	if h.Name, err = filepath.Rel(p.root, path); err != nil {
 		return nil, err
 	}
-	h.Uname = ""
-	h.Gname = ""
-	h.Format = tar.FormatPAX // who has which name differs between nodes
+	h.Uname, h.Gname = "", "" // user and group names differ between nodes
+	h.Format = tar.FormatPAX
 	if h.PAXRecords, err = xattrs(path, info); err != nil {
 		return nil, fmt.Errorf("read the extended attributes of %s: %w", path, err)
 	}
@@ -144,19 +144,19 @@ func (p *sender) header(path string, info fs.FileInfo) (*tar.Header, error) {
 	return h, nil
 }
 
-func (p *sender) content(path string, size int64) error {
+func (p *sender) writeContent(path string, size int64) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
 	}
-	defer f.Close() // only read
+	defer f.Close() // read-only
 	if _, err := io.CopyN(p.w, f, size); err != nil {
 		return fmt.Errorf("read %s: %w", path, err)
 	}
 	return nil
 }
 
-// xattrs are the extended attributes of a file as records of its entry.
+// xattrs returns a file's extended attributes as PAX records.
 func xattrs(path string, info fs.FileInfo) (map[string]string, error) {
 	out := map[string]string{}
 	if info.Mode()&fs.ModeSymlink != 0 {

@@ -10,23 +10,25 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/internal/atomicfile"
 )
 
-// Store is the volumes in one directory.
+// Store manages the volumes in one directory.
 type Store struct{ dir string }
 
-// Owner is whose a new volume is, and who may enter it.
+// Owner is the owner and mode of a new volume.
 type Owner struct {
 	Mode     string // octal; "" means 0755
 	UID, GID int
 }
 
-// Open returns the store in a directory, which need not be there yet.
+// Open returns the store in dir, which does not have to exist yet.
 func Open(dir string) *Store { return &Store{dir} }
 
 func (s *Store) data(dir string) string { return filepath.Join(s.dir, "data", dir) }
 
-// link is the symbolic link to a volume's directory. A name may have the form "namespace/name".
+// link returns the path of the symbolic link to a volume's directory. A name may have the form "namespace/name".
 func (s *Store) link(name string) string {
 	if strings.Contains(name, "/") {
 		return filepath.Join(s.dir, "namespaces", name)
@@ -34,7 +36,7 @@ func (s *Store) link(name string) string {
 	return filepath.Join(s.dir, "names", name)
 }
 
-// Path is the directory of a volume, "" where there is none.
+// Path returns the directory of a volume, or "" if the volume does not exist.
 func (s *Store) Path(name string) string {
 	dir, err := os.Readlink(s.link(name))
 	if err != nil {
@@ -43,7 +45,8 @@ func (s *Store) Path(name string) string {
 	return s.data(filepath.Base(dir))
 }
 
-// Make makes an empty volume, or makes one of a directory that a container has made: it keeps its owner and its data.
+// Make creates an empty volume and returns its path. If adopted is an existing directory that a container created, that
+// directory becomes the volume and keeps its owner and data.
 func (s *Store) Make(name, dir, adopted string, o Owner) (string, error) {
 	if err := s.prepare(); err != nil {
 		return "", err
@@ -63,19 +66,20 @@ func (s *Store) Make(name, dir, adopted string, o Owner) (string, error) {
 			return "", fmt.Errorf("mode %q: %w", o.Mode, err)
 		}
 	}
-	part, err := s.begin(dir)
+	staging, err := s.stage(dir)
 	if err != nil {
 		return "", err
 	}
 	if o.UID != 0 || o.GID != 0 {
-		if err := os.Lchown(part, o.UID, o.GID); err != nil {
+		if err := os.Lchown(staging, o.UID, o.GID); err != nil {
 			return "", err
 		}
 	}
-	if err := unix.Chmod(part, uint32(mode)); err != nil { // os.Chmod has its own bits
+	// os.Chmod encodes the setuid, setgid and sticky bits differently
+	if err := unix.Chmod(staging, uint32(mode)); err != nil {
 		return "", err
 	}
-	return s.finish(name, dir)
+	return s.commit(name, dir)
 }
 
 func (s *Store) prepare() error {
@@ -87,34 +91,34 @@ func (s *Store) prepare() error {
 	return nil
 }
 
-// begin makes the directory in which a copy grows, without what is left of an earlier try.
-func (s *Store) begin(dir string) (part string, err error) {
-	part = s.data("." + dir)
-	if err := os.RemoveAll(part); err != nil {
+// stage creates the staging directory for a volume, removing any left by an earlier attempt.
+func (s *Store) stage(dir string) (staging string, err error) {
+	staging = s.data("." + dir)
+	if err := os.RemoveAll(staging); err != nil {
 		return "", err
 	}
-	return part, os.Mkdir(part, 0o700)
+	return staging, os.Mkdir(staging, 0o700)
 }
 
-// finish has a copy that is whole take its place, once it is on disk.
-func (s *Store) finish(name, dir string) (string, error) {
-	part, err := os.Open(s.data("." + dir))
+// commit syncs the staging directory to disk and moves it into place.
+func (s *Store) commit(name, dir string) (string, error) {
+	staging, err := os.Open(s.data("." + dir))
 	if err != nil {
 		return "", err
 	}
-	defer part.Close() // only read
-	if err := unix.Syncfs(int(part.Fd())); err != nil {
+	defer staging.Close() // read-only
+	if err := unix.Syncfs(int(staging.Fd())); err != nil {
 		return "", fmt.Errorf("sync: %w", err)
 	}
-	if err := os.Rename(part.Name(), s.data(dir)); err != nil {
+	if err := os.Rename(staging.Name(), s.data(dir)); err != nil {
 		return "", err
 	}
 	return s.claim(name, dir)
 }
 
-// claim has a volume's name lead to a directory.
+// claim atomically points a volume's name at dir.
 func (s *Store) claim(name, dir string) (string, error) {
-	next := s.link(name) + "\n" // no volume has such a name
+	next := s.link(name) + "\n" // not a valid volume name
 	if err := os.Remove(next); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
 	}
@@ -132,23 +136,19 @@ func (s *Store) claim(name, dir string) (string, error) {
 	if err := os.Rename(next, s.link(name)); err != nil {
 		return "", err
 	}
-	return s.data(dir), sync(links, filepath.Dir(links), s.dir, filepath.Join(s.dir, "data"))
+	return s.data(dir), syncDirs(links, filepath.Dir(links), s.dir, filepath.Join(s.dir, "data"))
 }
 
-func sync(dirs ...string) error {
+func syncDirs(dirs ...string) error {
 	for _, dir := range dirs {
-		f, err := os.Open(dir)
-		if err != nil {
-			return err
-		}
-		if err := errors.Join(f.Sync(), f.Close()); err != nil {
+		if err := atomicfile.SyncDir(dir); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// Remove removes a directory with all that is in it, whole or not.
+// Remove deletes a volume's directory, including any partial copy.
 func (s *Store) Remove(name, dir string) error {
 	if s.Path(name) == s.data(dir) {
 		if err := os.Remove(s.link(name)); err != nil {
@@ -158,7 +158,7 @@ func (s *Store) Remove(name, dir string) error {
 	return errors.Join(os.RemoveAll(s.data("."+dir)), os.RemoveAll(s.data(dir)))
 }
 
-// Capacity is the size of the file system that a directory is on.
+// Capacity returns the size of the file system that contains path, or 0 if it is unknown.
 func Capacity(path string) int64 {
 	var st unix.Statfs_t
 	if unix.Statfs(path, &st) != nil {

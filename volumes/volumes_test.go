@@ -43,8 +43,8 @@ func fill(t *testing.T, dir string) {
 	check(os.Chtimes(in("deep"), time.Unix(1e9, 5), time.Unix(1e9, 5)))
 }
 
-// look describes all that is in a directory.
-func look(t *testing.T, dir string) string {
+// describeTree returns a listing of a directory tree with each file's metadata.
+func describeTree(t *testing.T, dir string) string {
 	t.Helper()
 	var out strings.Builder
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -79,8 +79,8 @@ func look(t *testing.T, dir string) string {
 	return out.String()
 }
 
-// TestCopyIsWhatItWas: a copy has all that a file is, and takes no more room.
-func TestCopyIsWhatItWas(t *testing.T) {
+// TestCopyPreservesFiles checks that a copy preserves contents and metadata and keeps sparse files sparse.
+func TestCopyPreservesFiles(t *testing.T) {
 	from, to := Open(t.TempDir()), Open(t.TempDir())
 	path, err := from.Make("pg", "pg-1", "", Owner{Mode: "2770"})
 	if err != nil {
@@ -92,27 +92,30 @@ func TestCopyIsWhatItWas(t *testing.T) {
 		t.Fatal(err)
 	}
 	var copied, total int64
-	there, err := to.Receive("pg", "pg-2", bytes.NewReader(sent.Bytes()), func(c, t int64) { copied, total = c, t })
+	copyPath, err := to.Receive("pg", "pg-2", bytes.NewReader(sent.Bytes()), func(c, t int64) { copied, total = c, t })
 	if err != nil {
 		t.Fatal(err)
 	}
-	if was, is := look(t, path), look(t, there); was != is || !strings.Contains(is, "sparse=true") ||
-		!strings.Contains(is, ". dgrwxrwx---") {
-		t.Errorf("it was\n%s\nit is\n%s", was, is)
+	if original, copyTree := describeTree(t, path), describeTree(t, copyPath); original != copyTree ||
+		!strings.Contains(copyTree, "sparse=true") ||
+		!strings.Contains(copyTree, ". dgrwxrwx---") {
+		t.Errorf("original:\n%s\ncopy:\n%s", original, copyTree)
 	}
-	if want := int64(8<<20 + 3 + 8 + 2); copied != want || total != want+8 { // a file with two names is counted twice
+	// the total counts a hard-linked file twice
+	if want := int64(8<<20 + 3 + 8 + 2); copied != want || total != want+8 {
 		t.Errorf("%d of %d bytes, want %d", copied, total, want)
 	}
-	if got := to.Path("pg"); got != there {
-		t.Errorf("the volume is at %q, want %q", got, there)
+	if got := to.Path("pg"); got != copyPath {
+		t.Errorf("the volume is at %q, want %q", got, copyPath)
 	}
 	if err := to.Remove("pg", "pg-2"); err != nil || to.Path("pg") != "" {
 		t.Errorf("removed: %v, still at %q", err, to.Path("pg"))
 	}
 }
 
-// TestBrokenCopyIsNone: wherever a copy breaks off, there is no volume, and the next try succeeds.
-func TestBrokenCopyIsNone(t *testing.T) {
+// TestInterruptedCopyLeavesNoVolume checks that a copy cut off at any point leaves no volume, and that a retry
+// succeeds.
+func TestInterruptedCopyLeavesNoVolume(t *testing.T) {
 	from, to := Open(t.TempDir()), Open(t.TempDir())
 	path, err := from.Make("pg", "pg-1", "", Owner{})
 	if err != nil {
@@ -125,8 +128,8 @@ func TestBrokenCopyIsNone(t *testing.T) {
 	}
 	step := max(1, sent.Len()/40)
 	for cut := 0; cut < sent.Len(); cut += step {
-		part := bytes.NewReader(sent.Bytes()[:cut])
-		_, err := to.Receive("pg", "pg-2", part, func(_, _ int64) {})
+		truncated := bytes.NewReader(sent.Bytes()[:cut])
+		_, err := to.Receive("pg", "pg-2", truncated, func(_, _ int64) {})
 		if !errors.Is(err, ErrSource) && !errors.Is(err, io.ErrUnexpectedEOF) || to.Path("pg") != "" {
 			t.Fatalf("cut after %d of %d bytes: %v, volume at %q", cut, sent.Len(), err, to.Path("pg"))
 		}
@@ -136,20 +139,20 @@ func TestBrokenCopyIsNone(t *testing.T) {
 	}
 }
 
-// TestContainersVolumeIsAdopted: it keeps its data, and orders that come twice change nothing.
-func TestContainersVolumeIsAdopted(t *testing.T) {
+// TestMakeAdoptsContainerVolume checks that an adopted directory keeps its data and that Make is idempotent.
+func TestMakeAdoptsContainerVolume(t *testing.T) {
 	dir := t.TempDir()
 	s := Open(filepath.Join(dir, "volumes"))
-	own := filepath.Join(dir, "data")
-	if err := os.Mkdir(own, 0o700); err != nil {
+	adopted := filepath.Join(dir, "data")
+	if err := os.Mkdir(adopted, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	fill(t, own)
-	was := look(t, own)
+	fill(t, adopted)
+	original := describeTree(t, adopted)
 	for range 2 {
-		path, err := s.Make("data", "data-1", own, Owner{})
-		if err != nil || look(t, path) != was {
-			t.Errorf("%v, it holds\n%s", err, look(t, path))
+		path, err := s.Make("data", "data-1", adopted, Owner{})
+		if err != nil || describeTree(t, path) != original {
+			t.Errorf("error %v, contents:\n%s", err, describeTree(t, path))
 		}
 	}
 }

@@ -2,19 +2,19 @@ package usage
 
 import "time"
 
-// Use is what something uses. Rates are those since the sample before.
+// Use is the resource usage of a task or node. Rates cover the time since the previous sample.
 type Use struct {
 	CPU         uint64 // thousandths of a core
-	Throttled   uint64 // thousandths of the time in which a hard limit held it back
+	Throttled   uint64 // thousandths of the time spent throttled by a hard limit
 	Memory      uint64 // KiB
-	Processes   uint64 // and threads
-	DiskRead    uint64 // bytes a second
-	DiskWritten uint64 // bytes a second
-	NetIn       uint64 // bytes a second
-	NetOut      uint64 // bytes a second
+	Processes   uint64 // includes threads
+	DiskRead    uint64 // bytes per second
+	DiskWritten uint64 // bytes per second
+	NetIn       uint64 // bytes per second
+	NetOut      uint64 // bytes per second
 }
 
-// fields is how many values a Use has.
+// fields is the number of values in a Use.
 const fields = 8
 
 func (u *Use) values() [fields]*uint64 {
@@ -23,7 +23,7 @@ func (u *Use) values() [fields]*uint64 {
 	}
 }
 
-// row is the values of a Use with three significant figures, which nobody can see more of in a chart.
+// row returns the values of u truncated to three significant digits, which is enough for a chart.
 func (u Use) row() []uint64 {
 	out := make([]uint64, 0, fields)
 	for _, v := range u.values() {
@@ -47,15 +47,15 @@ func rounded(v uint64) uint64 {
 	return v / unit * unit
 }
 
-// Point is what a series used in the step that began at a time.
+// Point is the usage of a series during the step that starts at Time.
 type Point struct {
 	Time time.Time
 	Mean Use
 	Max  Use // of the samples in the step
 }
 
-// History is what was used since a time.
+// History is the result of Store.Read.
 type History struct {
 	Step   time.Duration
-	Series map[string][]Point // by name, oldest first; without steps in which the series was not there
+	Series map[string][]Point // by name, oldest first; steps without samples are omitted
 }
