@@ -20,31 +20,31 @@ import (
 	"github.com/drover-io/drover/internal/pinned"
 )
 
-// Authority signs the certificates of a cluster's members.
+// Authority is a cluster's certificate authority (CA). It signs the certificates of the cluster's members.
 type Authority struct {
-	Certificate []byte // DER; it signs itself
+	Certificate []byte // DER, self-signed
 	Key         []byte // PKCS #8
 }
 
-// Identity is who a certificate says somebody is.
+// Identity is the identity that a certificate asserts.
 type Identity struct {
-	NodeID string // "" for a stranger
-	Server bool   // may replicate the cluster's state and give orders
+	NodeID string // "" for an unauthenticated peer
+	Server bool   // may replicate the cluster's state and instruct nodes
 	Key    string // fingerprint of the public key
 }
 
-// Member reports whether the authority has signed for this identity.
+// Member reports whether the identity was certified by the cluster's CA.
 func (i Identity) Member() bool { return i.NodeID != "" }
 
-// The dates of all certificates: they must be there, and nobody looks at them.
-func dawn() time.Time    { return time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC) }
-func forever() time.Time { return time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC) }
+// notBefore and notAfter are the validity period of CA and node certificates. X.509 requires one, but agents ignore it.
+func notBefore() time.Time { return time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC) }
+func notAfter() time.Time  { return time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC) }
 
-// NewAuthority makes the authority of a new cluster.
+// NewAuthority generates the CA of a new cluster.
 func NewAuthority() (*Authority, error) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader) // browsers know no Ed25519
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader) // browsers do not support Ed25519
 	if err != nil {
-		return nil, fmt.Errorf("make the cluster's authority: %w", err)
+		return nil, fmt.Errorf("generate the cluster CA: %w", err)
 	}
 	t, err := template(authorityName)
 	if err != nil {
@@ -53,25 +53,25 @@ func NewAuthority() (*Authority, error) {
 	t.IsCA, t.KeyUsage = true, x509.KeyUsageCertSign
 	cert, err := x509.CreateCertificate(rand.Reader, t, t, key.Public(), key)
 	if err != nil {
-		return nil, fmt.Errorf("make the cluster's authority: %w", err)
+		return nil, fmt.Errorf("generate the cluster CA: %w", err)
 	}
 	encoded, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
-		return nil, fmt.Errorf("make the cluster's authority: %w", err)
+		return nil, fmt.Errorf("generate the cluster CA: %w", err)
 	}
 	return &Authority{Certificate: cert, Key: encoded}, nil
 }
 
-// authorityName is in the certificates of all authorities.
+// authorityName is the common name of every cluster CA.
 const authorityName = pinned.AuthorityName
 
-// IsAuthority reports whether a certificate has the name of a cluster's CA, rather than that of a public or corporate
-// one. It does not say which cluster's.
+// IsAuthority reports whether a certificate has the name of a Drover cluster CA, rather than that of a public or
+// corporate CA. It does not identify the cluster.
 func IsAuthority(c *x509.Certificate) bool { return c.IsCA && c.Subject.CommonName == authorityName }
 
-// Vouch signs for the next authority: who trusts this one trusts that one by it.
+// Vouch cross-signs the certificate of the next CA, so that peers that trust this CA also trust the next.
 func (a *Authority) Vouch(next []byte) ([]byte, error) {
-	fail := func(err error) ([]byte, error) { return nil, fmt.Errorf("sign for the next authority: %w", err) }
+	fail := func(err error) ([]byte, error) { return nil, fmt.Errorf("cross-sign the next CA: %w", err) }
 	signer, err := parseKey(a.Key)
 	if err != nil {
 		return fail(err)
@@ -89,7 +89,7 @@ func (a *Authority) Vouch(next []byte) ([]byte, error) {
 		return nil, err
 	}
 	t.IsCA, t.KeyUsage = true, x509.KeyUsageCertSign
-	// Issuer and subject have the same name. Without key IDs, OpenSSL takes such a certificate for a self-signed one.
+	// Issuer and subject have the same name. Without key IDs, OpenSSL would treat the certificate as self-signed.
 	t.SubjectKeyId, t.AuthorityKeyId = to.SubjectKeyId, root.SubjectKeyId
 	return x509.CreateCertificate(rand.Reader, t, root, to.PublicKey, signer)
 }
@@ -97,36 +97,37 @@ func (a *Authority) Vouch(next []byte) ([]byte, error) {
 func template(name string) (*x509.Certificate, error) {
 	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 120))
 	if err != nil {
-		return nil, fmt.Errorf("make a certificate: %w", err)
+		return nil, fmt.Errorf("generate a certificate serial number: %w", err)
 	}
 	return &x509.Certificate{
-		SerialNumber: serial, Subject: pkix.Name{CommonName: name}, NotBefore: dawn(), NotAfter: forever(),
+		SerialNumber: serial, Subject: pkix.Name{CommonName: name}, NotBefore: notBefore(), NotAfter: notAfter(),
 		BasicConstraintsValid: true,
 	}, nil
 }
 
-// Roles in a certificate's name.
+// Parts of the URI in a node certificate: drover://<role>/<node ID>.
 const (
 	scheme     = "drover"
 	serverRole = "server"
 	nodeRole   = "node"
 )
 
-// Sign certifies that whoever has the private key of public, in DER, is that node.
+// Sign issues a node certificate for a DER-encoded public key.
 func (a *Authority) Sign(public []byte, nodeID string, server bool) ([]byte, error) {
 	key, err := x509.ParsePKIXPublicKey(public)
 	if err != nil {
-		return nil, fmt.Errorf("sign for node %s: its public key: %w", nodeID, err)
+		return nil, fmt.Errorf("sign certificate for node %s: parse public key: %w", nodeID, err)
 	}
 	signer, err := parseKey(a.Key)
 	if err != nil {
-		return nil, fmt.Errorf("sign for node %s: the authority's key: %w", nodeID, err)
+		return nil, fmt.Errorf("sign certificate for node %s: parse CA key: %w", nodeID, err)
 	}
 	root, err := x509.ParseCertificate(a.Certificate)
 	if err != nil {
-		return nil, fmt.Errorf("sign for node %s: the authority's certificate: %w", nodeID, err)
+		return nil, fmt.Errorf("sign certificate for node %s: parse CA certificate: %w", nodeID, err)
 	}
-	// A node chooses its ID, and some clients take the common name of a certificate without host names for one.
+	// The prefix keeps the common name from being a valid host name. A node chooses its own ID, and some clients treat
+	// the common name as a host name if the certificate lists none.
 	t, err := template("Drover node " + nodeID)
 	if err != nil {
 		return nil, err
@@ -140,7 +141,7 @@ func (a *Authority) Sign(public []byte, nodeID string, server bool) ([]byte, err
 	t.URIs = []*url.URL{{Scheme: scheme, Host: role, Path: "/" + nodeID}}
 	cert, err := x509.CreateCertificate(rand.Reader, t, root, key, signer)
 	if err != nil {
-		return nil, fmt.Errorf("sign for node %s: %w", nodeID, err)
+		return nil, fmt.Errorf("sign certificate for node %s: %w", nodeID, err)
 	}
 	return cert, nil
 }
@@ -153,52 +154,52 @@ func parseKey(der []byte) (crypto.Signer, error) {
 	if key, ok := key.(crypto.Signer); ok {
 		return key, nil
 	}
-	return nil, errors.New("it cannot sign")
+	return nil, errors.New("not a signing key")
 }
 
-// Fingerprint names a public key, in DER.
+// Fingerprint returns the hex-encoded SHA-256 hash of a DER-encoded public key.
 func Fingerprint(public []byte) string {
 	sum := sha256.Sum256(public)
 	return hex.EncodeToString(sum[:])
 }
 
-// maxChain bounds how many changes of the authority are followed.
+// maxChain limits how many CA rotations a chain may span.
 const maxChain = 20
 
-// identify reads who has a certificate that one of the authorities signed, or a later one whose certificate leads back
-// to them in the chain. Dates do not count.
+// identify verifies a certificate chain and returns the identity of its leaf. The leaf must be signed by one of the
+// trusted CAs, or by a later CA that the chain links to them. Validity periods are ignored.
 func identify(chain []*x509.Certificate, authorities [][]byte) (Identity, error) {
 	if len(chain) == 0 {
-		return Identity{}, errors.New("there is no certificate")
+		return Identity{}, errors.New("the peer sent no certificate")
 	}
 	var roots []*x509.Certificate
 	for _, der := range authorities {
 		root, err := x509.ParseCertificate(der)
 		if err != nil {
-			return Identity{}, fmt.Errorf("an authority's certificate: %w", err)
+			return Identity{}, fmt.Errorf("parse CA certificate: %w", err)
 		}
 		roots = append(roots, root)
 	}
-	if !leads(chain[0], chain[1:min(len(chain), 2*maxChain)], roots) {
-		return Identity{}, errors.New("its certificate is of another cluster")
+	if !chainsTo(chain[0], chain[1:min(len(chain), 2*maxChain)], roots) {
+		return Identity{}, errors.New("the peer's certificate belongs to another cluster")
 	}
-	return named(chain[0])
+	return identityOf(chain[0])
 }
 
-// leads reports whether one of the roots signed a certificate, or a later authority in whom the links make them trust.
-func leads(cert *x509.Certificate, links, roots []*x509.Certificate) bool {
+// chainsTo reports whether cert was signed by one of the roots, or by a later CA that links connects to them.
+func chainsTo(cert *x509.Certificate, links, roots []*x509.Certificate) bool {
 	signers := roots
 	for range maxChain {
 		for _, s := range signers {
-			if signed(cert, s) {
+			if signedBy(cert, s) {
 				return true
 			}
 		}
-		// Which later authorities do those that are trusted vouch for?
+		// Advance to the CAs that the current signers have cross-signed.
 		var next []*x509.Certificate
 		for _, l := range links {
 			for _, s := range signers {
-				if l.IsCA && !bytes.Equal(l.RawSubjectPublicKeyInfo, s.RawSubjectPublicKeyInfo) && signed(l, s) {
+				if l.IsCA && !bytes.Equal(l.RawSubjectPublicKeyInfo, s.RawSubjectPublicKeyInfo) && signedBy(l, s) {
 					next = append(next, l)
 					break
 				}
@@ -211,19 +212,19 @@ func leads(cert *x509.Certificate, links, roots []*x509.Certificate) bool {
 	return false
 }
 
-func signed(cert, by *x509.Certificate) bool {
+func signedBy(cert, by *x509.Certificate) bool {
 	return by.IsCA && bytes.Equal(by.RawSubject, cert.RawIssuer) && cert.CheckSignatureFrom(by) == nil
 }
 
-func named(leaf *x509.Certificate) (Identity, error) {
+func identityOf(leaf *x509.Certificate) (Identity, error) {
 	if leaf.IsCA || len(leaf.URIs) != 1 || leaf.URIs[0].Scheme != scheme {
-		return Identity{}, errors.New("its certificate names no node")
+		return Identity{}, errors.New("the peer's certificate does not identify a node")
 	}
 	u := leaf.URIs[0]
 	id := Identity{NodeID: strings.TrimPrefix(u.Path, "/"), Server: u.Host == serverRole,
 		Key: Fingerprint(leaf.RawSubjectPublicKeyInfo)}
 	if id.NodeID == "" || !id.Server && u.Host != nodeRole {
-		return Identity{}, errors.New("its certificate names no node")
+		return Identity{}, errors.New("the peer's certificate does not identify a node")
 	}
 	return id, nil
 }

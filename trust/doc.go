@@ -1,11 +1,10 @@
-// Package trust says who belongs to a cluster: the keys of its members, the certificates that its authority signs for
-// them, the invitations by which they come, and the encrypted connections between them.
+// Package trust implements cluster membership: the cluster's certificate authority (CA), its members' keys and
+// certificates, invitation tokens, the file in which an agent stores its keys, and mutual TLS between agents.
 //
-// It owns: certificates, tokens of invitations, the file in which an agent keeps its keys, and TLS.
+// The certificates that agents present to users are conventional ones that browsers accept; see SignWeb. Package
+// trust/acme orders publicly trusted certificates.
 //
-// Certificates for users are ordinary ones, as browsers want them: see SignWeb. Package trust/acme orders those
-// that browsers believe by themselves.
-//
-// It refuses: the state, the network, and the clock. A certificate counts for as long as the state lists its key; dates
-// are not looked at, so that neither a wrong clock nor a machine that was off for a year shuts anybody out.
+// The package does not access the cluster's state, open connections or read the clock. A node certificate is valid as
+// long as the state lists its key. Validity periods are ignored, so neither a wrong clock nor a year of downtime locks
+// a node out.
 package trust

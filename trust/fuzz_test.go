@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// FuzzParseToken checks that an accepted invitation is complete and survives printing, and that no error repeats it.
+// FuzzParseToken checks that an accepted invitation is complete and round-trips, and that errors do not contain the
+// secret.
 func FuzzParseToken(f *testing.F) {
 	invitation, err := NewInvitation([]byte("a public key"))
 	if err != nil {
@@ -19,7 +20,7 @@ func FuzzParseToken(f *testing.F) {
 		got, err := ParseToken(text)
 		if err != nil {
 			if strings.Contains(err.Error(), invitation.Token()[10:30]) {
-				t.Fatalf("the error has the secret: %v", err)
+				t.Fatalf("the error contains the secret: %v", err)
 			}
 			return
 		}
@@ -31,7 +32,7 @@ func FuzzParseToken(f *testing.F) {
 	})
 }
 
-// FuzzParseFounding checks that an accepted token has one spelling and yields an invitation.
+// FuzzParseFounding checks that an accepted token is canonical and yields an invitation.
 func FuzzParseFounding(f *testing.F) {
 	founding, err := NewFounding()
 	if err != nil {

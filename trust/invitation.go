@@ -11,11 +11,11 @@ import (
 	"strings"
 )
 
-// Invitation is what a newcomer is given: by which invitation it comes, that it may, and whom it may believe.
+// Invitation lets a new node join a cluster. It authenticates the node to the cluster and pins the cluster's CA.
 type Invitation struct {
-	ID        string // which names it in lists
+	ID        string // identifies the invitation in lists
 	Secret    []byte
-	Authority []byte // SHA-256 of the public key of the cluster's authority
+	Authority []byte // SHA-256 of the cluster CA's public key
 }
 
 const (
@@ -26,45 +26,45 @@ const (
 	tokenBytes  = idBytes + secretBytes + sha256.Size + sumBytes
 )
 
-// NewInvitation makes an invitation to the cluster of an authority, whose public key is given in DER.
+// NewInvitation generates an invitation to the cluster whose CA has the given DER-encoded public key.
 func NewInvitation(public []byte) (Invitation, error) {
 	random := make([]byte, idBytes+secretBytes)
 	if _, err := rand.Read(random); err != nil {
-		return Invitation{}, fmt.Errorf("make an invitation: %w", err)
+		return Invitation{}, fmt.Errorf("generate an invitation: %w", err)
 	}
 	sum := sha256.Sum256(public)
 	return Invitation{ID: hex.EncodeToString(random[:idBytes]), Secret: random[idBytes:], Authority: sum[:]}, nil
 }
 
-// Token is the invitation as people pass it on.
+// Token encodes the invitation as a join token.
 func (i Invitation) Token() string {
-	id, _ := hex.DecodeString(i.ID) // made by this package
+	id, _ := hex.DecodeString(i.ID) // always valid hex
 	data := append(append(id, i.Secret...), i.Authority...)
 	sum := crc32.ChecksumIEEE(data)
 	return tokenPrefix + base64.RawURLEncoding.EncodeToString(append(data, byte(sum>>8), byte(sum)))
 }
 
-// SecretHash is what the cluster keeps of a secret.
+// SecretHash returns the hash of an invitation secret, which is what the cluster stores.
 func SecretHash(secret []byte) string {
 	sum := sha256.Sum256(secret)
 	return hex.EncodeToString(sum[:])
 }
 
-// ParseToken reads an invitation that somebody was given.
+// ParseToken parses a join token.
 func ParseToken(text string) (Invitation, error) {
-	const next = "copy the whole line that `drover up` or `drover invite` printed"
+	const hint = "copy the whole line that `drover up` or `drover invite` printed"
 	rest, ok := strings.CutPrefix(strings.TrimSpace(text), tokenPrefix)
 	if !ok {
-		return Invitation{}, fmt.Errorf("a token begins with %s: %s", tokenPrefix, next)
+		return Invitation{}, fmt.Errorf("the token must start with %s: %s", tokenPrefix, hint)
 	}
 	data, err := base64.RawURLEncoding.DecodeString(rest)
 	if err != nil || len(data) != tokenBytes {
-		return Invitation{}, errors.New("the token is not complete: " + next)
+		return Invitation{}, errors.New("the token is not complete: " + hint)
 	}
 	body := data[:tokenBytes-sumBytes]
 	sum := data[tokenBytes-sumBytes:]
 	if want := crc32.ChecksumIEEE(body); byte(want>>8) != sum[0] || byte(want) != sum[1] {
-		return Invitation{}, errors.New("the token has a typing error: " + next)
+		return Invitation{}, errors.New("the token has an invalid checksum: " + hint)
 	}
 	return Invitation{ID: hex.EncodeToString(body[:idBytes]), Secret: body[idBytes : idBytes+secretBytes],
 		Authority: body[idBytes+secretBytes:]}, nil

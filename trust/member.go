@@ -14,67 +14,70 @@ import (
 	"path/filepath"
 )
 
-// Member is what an agent needs to speak with the others of its cluster.
+// Member holds the credentials that an agent needs to communicate with the rest of its cluster.
 type Member struct {
 	NodeID      string
-	Server      bool     // as its certificate says
+	Server      bool     // the role in Certificate
 	Key         []byte   // PKCS #8
-	Certificate []byte   // DER; nil before it has joined
-	Authorities [][]byte // DER; whom they signed for belongs to the cluster
-	GossipKeys  [][]byte // the first encrypts
-	Servers     []string `json:",omitempty"` // gossip addresses of some, as they were when it last got keys
+	Certificate []byte   // DER; nil until the node has joined
+	Authorities [][]byte // DER certificates of the trusted CAs
+	GossipKeys  [][]byte // the first is used for encryption
+	Servers     []string `json:",omitempty"` // gossip addresses of some servers, as of the last key update
 
-	Links [][]byte `json:",omitempty"` // the authorities' certificates, each signed by the one before
+	Links [][]byte `json:",omitempty"` // CA certificates, each cross-signed by its predecessor
 	Peers []string `json:",omitempty"` // peer addresses of the same servers
-	Keys  uint64   `json:",omitempty"` // which of the cluster's keyrings these keys are of
+	Keys  uint64   `json:",omitempty"` // version of the cluster keyring that these keys belong to
 	Clear Clear    `json:",omitempty"`
-	// by which it answers users, and what the authority signed for it
+	// The key and certificate that the HTTPS API presents to users.
 	WebKey         []byte `json:",omitempty"` // PKCS #8
 	WebCertificate []byte `json:",omitempty"` // DER
-	Pool           string `json:",omitempty"` // node pool that it has joined
-	// RecoveryCode opens the keys in the cluster's backups. Servers have it.
+	Pool           string `json:",omitempty"` // node pool that the node joined
+	// RecoveryCode decrypts the keys in the cluster's snapshots. Only servers have it.
 	RecoveryCode string `json:",omitempty"`
 
-	// Authority founds the cluster. Servers keep it for when all have lost their log.
+	// Authority is the CA with which the cluster is bootstrapped. Servers keep it in case all of them lose their Raft
+	// log.
 	Authority *Authority `json:",omitempty"`
-	Founding  []byte     `json:",omitempty"` // the secret of those who found the cluster together; see Founding
+	Founding  []byte     `json:",omitempty"` // bootstrap secret of the initial servers; see Founding
 }
 
-// Clear is how far a member still speaks in the clear: an open cluster is being secured.
+// Clear is the extent to which a member still uses plaintext connections while an open cluster is being secured.
 type Clear int
 
 // Values of Clear.
 const (
 	ClearRefused Clear = iota
-	ClearHeard         // others may not know yet that all have their keys
-	ClearSpoken        // others may not have their keys yet
+	ClearHeard         // accepts plaintext: others may not know yet that all nodes have keys
+	ClearSpoken        // also sends plaintext: others may not have keys yet
 )
 
-// File is where an agent keeps its keys, in its data directory.
+// File is the name of the file in the data directory in which an agent stores its keys.
 const File = "trust.json"
 
-// gossipKeyBytes is the longest key that memberlist takes.
+// gossipKeyBytes is the longest key length that memberlist accepts.
 const gossipKeyBytes = 32
 
-// Newcomer is a node that has a key and no certificate yet.
+// Newcomer generates the keys of a node that has not joined yet and has no certificate.
 func Newcomer(nodeID string) (*Member, error) {
 	_, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("make the node's key: %w", err)
+		return nil, fmt.Errorf("generate the node key: %w", err)
 	}
 	m := &Member{NodeID: nodeID}
-	web, bad := ecdsa.GenerateKey(elliptic.P256(), rand.Reader) // browsers know no Ed25519
-	if bad != nil {
-		return nil, fmt.Errorf("make the node's key for users: %w", bad)
+	web, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader) // browsers do not support Ed25519
+	if err != nil {
+		return nil, fmt.Errorf("generate the node's HTTPS key: %w", err)
 	}
-	m.Key, err = x509.MarshalPKCS8PrivateKey(key)
-	if m.WebKey, bad = x509.MarshalPKCS8PrivateKey(web); errors.Join(err, bad) != nil {
-		return nil, fmt.Errorf("make the node's keys: %w", errors.Join(err, bad))
+	if m.Key, err = x509.MarshalPKCS8PrivateKey(key); err != nil {
+		return nil, fmt.Errorf("encode the node key: %w", err)
+	}
+	if m.WebKey, err = x509.MarshalPKCS8PrivateKey(web); err != nil {
+		return nil, fmt.Errorf("encode the node's HTTPS key: %w", err)
 	}
 	return m, nil
 }
 
-// Founder is the first member of a new cluster.
+// Founder generates the credentials of the first server of a new cluster, including the CA.
 func Founder(nodeID string) (*Member, error) {
 	m, err := Newcomer(nodeID)
 	if err != nil {
@@ -98,16 +101,16 @@ func Founder(nodeID string) (*Member, error) {
 	return m, err
 }
 
-// NewGossipKey makes a key by which gossip is encrypted.
+// NewGossipKey generates a gossip encryption key.
 func NewGossipKey() ([]byte, error) {
 	key := make([]byte, gossipKeyBytes)
 	if _, err := rand.Read(key); err != nil {
-		return nil, fmt.Errorf("make the cluster's gossip key: %w", err)
+		return nil, fmt.Errorf("generate the gossip key: %w", err)
 	}
 	return key, nil
 }
 
-// PublicKey is the node's, in DER.
+// PublicKey returns the node's DER-encoded public key.
 func (m *Member) PublicKey() ([]byte, error) {
 	key, err := parseKey(m.Key)
 	if err != nil {
@@ -116,43 +119,43 @@ func (m *Member) PublicKey() ([]byte, error) {
 	return x509.MarshalPKIXPublicKey(key.Public())
 }
 
-// PublicKeyOf is that of an authority, in DER.
+// PublicKeyOf returns the DER-encoded public key of a CA certificate.
 func PublicKeyOf(certificate []byte) ([]byte, error) {
 	cert, err := x509.ParseCertificate(certificate)
 	if err != nil {
-		return nil, fmt.Errorf("read the authority's certificate: %w", err)
+		return nil, fmt.Errorf("parse CA certificate: %w", err)
 	}
 	return cert.RawSubjectPublicKeyInfo, nil
 }
 
-// Has reports whether a data directory is that of a member of a cluster whose agents know each other.
+// Has reports whether a data directory belongs to a member of a secure cluster.
 func Has(dataDir string) bool {
 	_, err := os.Stat(filepath.Join(dataDir, File))
 	return err == nil
 }
 
-// Load reads a member's file; nil when there is none.
+// Load reads the credentials in a data directory. It returns nil if there are none.
 func Load(dataDir string) (*Member, error) {
 	path := filepath.Join(dataDir, File)
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil //nolint:nilnil // not a member is no error
+		return nil, nil //nolint:nilnil // not being a member is not an error
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the node's keys: %w", err)
 	}
 	m := &Member{}
 	if err := json.Unmarshal(data, m); err != nil || len(m.Certificate) == 0 {
-		return nil, fmt.Errorf("%s is damaged: move it away, and join the cluster again with `drover join`", path)
+		return nil, fmt.Errorf("%s is corrupt; move it away and rejoin the cluster with `drover join`", path)
 	}
 	return m, nil
 }
 
-// Encode is the content of a member's file.
+// Encode returns the contents of the member's credentials file.
 func (m *Member) Encode() ([]byte, error) {
 	data, err := json.MarshalIndent(m, "", "  ")
 	if err != nil {
-		return nil, fmt.Errorf("write the node's keys: %w", err)
+		return nil, fmt.Errorf("encode the node's keys: %w", err)
 	}
 	return append(data, '\n'), nil
 }

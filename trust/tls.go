@@ -12,16 +12,17 @@ import (
 	"slices"
 )
 
-// FirstByte begins every TLS connection.
+// FirstByte is the first byte of every TLS connection.
 const FirstByte = 0x16
 
-// Conn is an encrypted connection, and who is at its other end.
+// Conn is a TLS connection together with the peer's identity.
 type Conn struct {
 	*tls.Conn
-	Peer Identity // a stranger's is empty, on connections that were accepted
+	Peer Identity // zero for an unauthenticated peer of an accepted connection
 }
 
-// Accept answers somebody who connects. Strangers are let in as such: whoever is invited is one at first.
+// Accept performs the server side of the handshake. Peers without a valid certificate are accepted with an empty
+// identity, because an invited node has no certificate yet.
 func (m *Member) Accept(ctx context.Context, raw net.Conn) (*Conn, error) {
 	own, err := m.certificate()
 	if err != nil {
@@ -30,10 +31,10 @@ func (m *Member) Accept(ctx context.Context, raw net.Conn) (*Conn, error) {
 	out := &Conn{}
 	out.Conn = tls.Server(raw, &tls.Config{
 		Certificates: []tls.Certificate{own}, MinVersion: tls.VersionTLS13, ClientAuth: tls.RequestClientCert,
-		SessionTicketsDisabled: true, // who was removed must not come back by one
+		SessionTicketsDisabled: true, // a removed node must not be able to resume a session
 		VerifyConnection: func(s tls.ConnectionState) error {
-			if who, err := identify(s.PeerCertificates, m.Authorities); err == nil {
-				out.Peer = who
+			if peer, err := identify(s.PeerCertificates, m.Authorities); err == nil {
+				out.Peer = peer
 			}
 			return nil
 		},
@@ -44,7 +45,7 @@ func (m *Member) Accept(ctx context.Context, raw net.Conn) (*Conn, error) {
 	return out, nil
 }
 
-// Connect speaks to a member at the other end of a connection.
+// Connect performs the client side of the handshake and verifies that the peer is a member of the cluster.
 func (m *Member) Connect(ctx context.Context, raw net.Conn) (*Conn, error) {
 	own, err := m.certificate()
 	if err != nil {
@@ -55,31 +56,31 @@ func (m *Member) Connect(ctx context.Context, raw net.Conn) (*Conn, error) {
 	})
 }
 
-// Connect speaks to a server of the cluster that the invitation is to.
+// Connect performs the client side of the handshake and verifies that the peer is a server of the inviting cluster.
 func (i Invitation) Connect(ctx context.Context, raw net.Conn) (*Conn, error) {
 	return connect(ctx, raw, nil, func(chain []*x509.Certificate) (Identity, error) {
 		for _, c := range chain {
 			if sum := sha256.Sum256(c.RawSubjectPublicKeyInfo); c.IsCA && bytes.Equal(sum[:], i.Authority) {
-				who, err := identify(chain, [][]byte{c.Raw})
-				if err == nil && !who.Server {
-					err = fmt.Errorf("node %s is no server", who.NodeID)
+				peer, err := identify(chain, [][]byte{c.Raw})
+				if err == nil && !peer.Server {
+					err = fmt.Errorf("node %s is not a server", peer.NodeID)
 				}
-				return who, err
+				return peer, err
 			}
 		}
-		return Identity{}, errors.New("it is of another cluster than the token")
+		return Identity{}, errors.New("the token is for another cluster")
 	})
 }
 
 func connect(
-	ctx context.Context, raw net.Conn, own []tls.Certificate, who func([]*x509.Certificate) (Identity, error),
+	ctx context.Context, raw net.Conn, own []tls.Certificate, verify func([]*x509.Certificate) (Identity, error),
 ) (*Conn, error) {
 	out := &Conn{}
 	out.Conn = tls.Client(raw, &tls.Config{
 		Certificates: own, MinVersion: tls.VersionTLS13,
-		InsecureSkipVerify: true, // VerifyConnection does: addresses and dates say nothing of who belongs
+		InsecureSkipVerify: true, // VerifyConnection checks membership, regardless of address and dates
 		VerifyConnection: func(s tls.ConnectionState) (err error) {
-			out.Peer, err = who(s.PeerCertificates)
+			out.Peer, err = verify(s.PeerCertificates)
 			return err
 		},
 	})
@@ -89,7 +90,8 @@ func connect(
 	return out, nil
 }
 
-// certificate is the node's own, with the authorities': a newcomer recognizes these.
+// certificate returns the node's certificate chain. It includes the CA certificates, which a joining node compares with
+// its token.
 func (m *Member) certificate() (tls.Certificate, error) {
 	key, err := parseKey(m.Key)
 	if err != nil {

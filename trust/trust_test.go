@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// member is one that joined the founder's cluster.
-func member(t *testing.T, founder *Member, id string, server bool) *Member {
+// newMember returns a member of the founder's cluster.
+func newMember(t *testing.T, founder *Member, id string, server bool) *Member {
 	t.Helper()
 	m, err := Newcomer(id)
 	if err != nil {
@@ -25,7 +25,7 @@ func member(t *testing.T, founder *Member, id string, server bool) *Member {
 	return m
 }
 
-func founder(t *testing.T, id string) *Member {
+func newFounder(t *testing.T, id string) *Member {
 	t.Helper()
 	m, err := Founder(id)
 	if err != nil {
@@ -34,8 +34,9 @@ func founder(t *testing.T, id string) *Member {
 	return m
 }
 
-// shake connects two ends. It returns whom each found at the other.
-func shake(t *testing.T, server *Member, connect func(context.Context, net.Conn) (*Conn, error)) (client, at Identity,
+// handshake connects a client to a server and returns the identity that each side saw for the other.
+func handshake(t *testing.T, server *Member, connect func(context.Context,
+	net.Conn) (*Conn, error)) (client, serverID Identity,
 	err error) {
 	t.Helper()
 	a, b := net.Pipe()
@@ -48,20 +49,20 @@ func shake(t *testing.T, server *Member, connect func(context.Context, net.Conn)
 			accepted <- Identity{}
 			return
 		}
-		_, _ = c.Read(make([]byte, 1)) // until the other end is done
+		_, _ = c.Read(make([]byte, 1)) // blocks until the client closes
 		accepted <- c.Peer
 	}()
 	c, err := connect(t.Context(), b)
 	if err == nil {
-		at = c.Peer
+		serverID = c.Peer
 	}
 	_ = b.Close()
-	return <-accepted, at, err
+	return <-accepted, serverID, err
 }
 
 func TestConnections(t *testing.T) {
-	a := founder(t, "a")
-	b, other := member(t, a, "b", false), founder(t, "a")
+	a := newFounder(t, "a")
+	b, other := newMember(t, a, "b", false), newFounder(t, "a")
 	public, err := PublicKeyOf(a.Authority.Certificate)
 	if err != nil {
 		t.Fatal(err)
@@ -71,30 +72,30 @@ func TestConnections(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {
-		name          string
-		at            *Member
-		connect       func(context.Context, net.Conn) (*Conn, error)
-		came, answers string // node IDs found
-		err           string
+		name           string
+		serverID       *Member
+		connect        func(context.Context, net.Conn) (*Conn, error)
+		client, server string // node IDs seen by the server and by the client
+		err            string
 	}{
-		{"a node at a server", a, b.Connect, "b", "a", ""},
-		{"a server at a node", b, a.Connect, "a", "b", ""},
-		{"somebody of another cluster", a, other.Connect, "", "", "another cluster"},
+		{"worker to server", a, b.Connect, "b", "a", ""},
+		{"server to worker", b, a.Connect, "a", "b", ""},
+		{"member of another cluster", a, other.Connect, "", "", "another cluster"},
 		{"with an invitation", a, invitation.Connect, "", "a", ""},
-		{"with an invitation at a worker", b, invitation.Connect, "", "", "no server"},
+		{"with an invitation, to a worker", b, invitation.Connect, "", "", "not a server"},
 		{"with an invitation to another cluster", other, invitation.Connect, "", "", "another cluster"},
 	} {
-		came, at, err := shake(t, c.at, c.connect)
+		client, serverID, err := handshake(t, c.serverID, c.connect)
 		if (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(), c.err) {
 			t.Errorf("%s: %v", c.name, err)
 		}
-		if err == nil && (came.NodeID != c.came || at.NodeID != c.answers) {
-			t.Errorf("%s: %+v came, %+v answered", c.name, came, at)
+		if err == nil && (client.NodeID != c.client || serverID.NodeID != c.server) {
+			t.Errorf("%s: the server saw %+v, the client saw %+v", c.name, client, serverID)
 		}
 	}
 }
 
-// TestTokens: a token is read back, and one that was not copied well says so.
+// TestTokens checks that a token round-trips and that a damaged one is rejected with a specific error.
 func TestTokens(t *testing.T) {
 	i, err := NewInvitation([]byte("key"))
 	if err != nil {
@@ -109,8 +110,9 @@ func TestTokens(t *testing.T) {
 	swapped := []byte(token)
 	swapped[10], swapped[11] = 'A', 'B'
 	for text, want := range map[string]string{
-		"": "begins with dj1-", token[4:]: "begins with dj1-", token[:20]: "not complete", token + "A": "not complete",
-		string(swapped): "typing error",
+		"": "must start with dj1-", token[4:]: "must start with dj1-", token[:20]: "not complete",
+		token + "A":     "not complete",
+		string(swapped): "invalid checksum",
 	} {
 		if _, err := ParseToken(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", text, err, want)
@@ -118,11 +120,11 @@ func TestTokens(t *testing.T) {
 	}
 }
 
-// TestAuthoritiesFollow: who slept through changes of the authority recognizes the newest by the links that servers
-// send, and not one in which none of those before trusted.
-func TestAuthoritiesFollow(t *testing.T) {
-	a := founder(t, "a")
-	sleeper, server := member(t, a, "b", false), *a
+// TestCARotation checks that a node that missed several CA rotations trusts the newest CA through the cross-signed
+// certificates that servers send, and does not trust it if the chain is broken.
+func TestCARotation(t *testing.T) {
+	a := newFounder(t, "a")
+	offline, server := newMember(t, a, "b", false), *a
 	for range 3 {
 		next, err := NewAuthority()
 		if err != nil {
@@ -143,11 +145,12 @@ func TestAuthoritiesFollow(t *testing.T) {
 	if server.Certificate, err = server.Authority.Sign(public, "a", true); err != nil {
 		t.Fatal(err)
 	}
-	if came, at, err := shake(t, &server, sleeper.Connect); err != nil || came.NodeID != "b" || at.NodeID != "a" {
-		t.Errorf("%+v, %+v, %v", came, at, err)
+	if client, serverID, err := handshake(t, &server, offline.Connect); err != nil || client.NodeID != "b" ||
+		serverID.NodeID != "a" {
+		t.Errorf("%+v, %+v, %v", client, serverID, err)
 	}
-	server.Links = server.Links[:2] // the first authority vouches for nobody any more
-	if _, _, err := shake(t, &server, sleeper.Connect); err == nil {
-		t.Error("a sleeper believes an authority in whom its own does not trust")
+	server.Links = server.Links[:2] // drop the certificate that the first CA cross-signed
+	if _, _, err := handshake(t, &server, offline.Connect); err == nil {
+		t.Error("the node trusts a CA that does not chain to its own")
 	}
 }

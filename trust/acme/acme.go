@@ -20,14 +20,14 @@ import (
 	"golang.org/x/crypto/acme"
 )
 
-// LetsEncrypt is the directory of the authority that is asked unless somebody names another.
+// LetsEncrypt is the directory URL of the default CA.
 const LetsEncrypt = acme.LetsEncryptURL
 
-// Authority is where to order.
+// Authority identifies an ACME certificate authority (CA).
 type Authority struct {
 	Directory string // URL
-	Email     string // of whom it may write to; "" for nobody
-	CAFile    string // PEM by which its own HTTPS is believed; "" for the machine's
+	Email     string // contact address for the account; optional
+	CAFile    string // PEM roots for verifying the CA's HTTPS server; "" means the system's
 }
 
 // Issued is a certificate with its key.
@@ -36,7 +36,7 @@ type Issued struct {
 	Leaf       *x509.Certificate
 }
 
-// NewAccount makes the key of an account, in DER, and its thumbprint.
+// NewAccount generates an account key and returns it in DER form with its thumbprint.
 func NewAccount() (key []byte, thumbprint string, err error) {
 	private, key, err := newKey()
 	if err != nil {
@@ -49,13 +49,13 @@ func NewAccount() (key []byte, thumbprint string, err error) {
 func newKey() (*ecdsa.PrivateKey, []byte, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make a key: %w", err)
+		return nil, nil, fmt.Errorf("generate a key: %w", err)
 	}
 	der, err := x509.MarshalECPrivateKey(key)
 	return key, der, err
 }
 
-// Session is an account at an authority, for some orders at a time.
+// Session is a connection to a CA with one account. It supports concurrent orders.
 type Session struct {
 	Authority
 	account []byte
@@ -64,10 +64,11 @@ type Session struct {
 	err     error
 }
 
-// Open asks nobody yet: the first order registers the account, and agrees to the authority's terms.
+// Open returns a session without contacting the CA. The first order registers the account and accepts the CA's terms of
+// service.
 func (a Authority) Open(account []byte) *Session { return &Session{Authority: a, account: account} }
 
-// Close ends the connections, once all orders have ended.
+// Close closes the session's connections. It must be called only after all orders have finished.
 func (s *Session) Close() {
 	if s.c != nil {
 		s.c.HTTPClient.CloseIdleConnections()
@@ -78,20 +79,21 @@ func (s *Session) register(ctx context.Context) {
 	if s.c, s.err = s.client(s.account); s.err != nil {
 		return
 	}
-	who := &acme.Account{}
+	account := &acme.Account{}
 	if s.Email != "" {
-		who.Contact = []string{"mailto:" + s.Email}
+		account.Contact = []string{"mailto:" + s.Email}
 	}
-	if _, err := s.c.Register(ctx, who, acme.AcceptTOS); err != nil && !errors.Is(err, acme.ErrAccountAlreadyExists) {
-		s.err = fmt.Errorf("register with %s: %w", s.Directory, plain(err))
+	if _, err := s.c.Register(ctx, account, acme.AcceptTOS); err != nil &&
+		!errors.Is(err, acme.ErrAccountAlreadyExists) {
+		s.err = fmt.Errorf("register with %s: %w", s.Directory, simplifyError(err))
 	}
 }
 
-// Order gets a certificate.
+// Order obtains a certificate for host.
 func (s *Session) Order(ctx context.Context, host string) (*Issued, error) {
-	if s.Directory == LetsEncrypt && !public(host) {
-		return nil, fmt.Errorf("%s is not a public name, so Let's Encrypt is not asked; name your own "+
-			"authority in the servers' configuration: ingress { acme { directory } }", host)
+	if s.Directory == LetsEncrypt && !isPublic(host) {
+		return nil, fmt.Errorf("%s is not a public name, so Let's Encrypt cannot issue a certificate for it; set a "+
+			"private CA in the servers' configuration: ingress { acme { directory } }", host)
 	}
 	s.once.Do(func() { s.register(ctx) })
 	if s.err != nil {
@@ -99,26 +101,26 @@ func (s *Session) Order(ctx context.Context, host string) (*Issued, error) {
 	}
 	order, err := s.c.AuthorizeOrder(ctx, acme.DomainIDs(host))
 	if err != nil {
-		return nil, fmt.Errorf("order from %s: %w", s.Directory, plain(err))
+		return nil, fmt.Errorf("order from %s: %w", s.Directory, simplifyError(err))
 	}
 	for _, url := range order.AuthzURLs {
-		if err := prove(ctx, s.c, url); err != nil {
-			return nil, fmt.Errorf("show that http://%s leads to this cluster: %w", host, plain(err))
+		if err := authorize(ctx, s.c, url); err != nil {
+			return nil, fmt.Errorf("validate that http://%s reaches this cluster: %w", host, simplifyError(err))
 		}
 	}
-	issued, err := collect(ctx, s.c, order, host)
+	issued, err := finalize(ctx, s.c, order, host)
 	if err != nil {
-		return nil, fmt.Errorf("fetch the certificate from %s: %w", s.Directory, plain(err))
+		return nil, fmt.Errorf("fetch the certificate from %s: %w", s.Directory, simplifyError(err))
 	}
 	return issued, nil
 }
 
-// public reports whether somebody can have a name on the internet.
-func public(host string) bool {
+// isPublic reports whether host can be a public DNS name.
+func isPublic(host string) bool {
 	reserved := strings.Fields(`test example invalid localhost local internal lan home.arpa consul nomad
 		example.com example.net example.org`)
 	return strings.Contains(host, ".") &&
-		!slices.ContainsFunc(reserved, func(end string) bool { return strings.HasSuffix("."+host, "."+end) })
+		!slices.ContainsFunc(reserved, func(suffix string) bool { return strings.HasSuffix("."+host, "."+suffix) })
 }
 
 func (a Authority) client(account []byte) (*acme.Client, error) {
@@ -126,41 +128,43 @@ func (a Authority) client(account []byte) (*acme.Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the account's key: %w", err)
 	}
-	how := &tls.Config{MinVersion: tls.VersionTLS12}
+	tlsConfig := &tls.Config{MinVersion: tls.VersionTLS12}
 	if a.CAFile != "" {
 		text, err := os.ReadFile(a.CAFile)
 		if err != nil {
 			return nil, fmt.Errorf("ingress.acme.ca_file: %w", err)
 		}
-		if how.RootCAs = x509.NewCertPool(); !how.RootCAs.AppendCertsFromPEM(text) {
-			return nil, fmt.Errorf("ingress.acme.ca_file: %s has no certificate in PEM", a.CAFile)
+		if tlsConfig.RootCAs = x509.NewCertPool(); !tlsConfig.RootCAs.AppendCertsFromPEM(text) {
+			return nil, fmt.Errorf("ingress.acme.ca_file: %s contains no PEM certificate", a.CAFile)
 		}
 	}
 	return &acme.Client{
-		Key: key, DirectoryURL: a.Directory, UserAgent: "drover", RetryBackoff: again,
-		HTTPClient: &http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: how}},
+		Key: key, DirectoryURL: a.Directory, UserAgent: "drover", RetryBackoff: retryBackoff,
+		HTTPClient: &http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment,
+			TLSClientConfig: tlsConfig}},
 	}, nil
 }
 
-// again repeats a request a few times, as a stale nonce needs it. A rate limit is for people to hear of.
-func again(tries int, _ *http.Request, res *http.Response) time.Duration {
+// retryBackoff retries a request a few times, which a stale nonce requires. A rate limit error is not retried, so that
+// the operator sees it.
+func retryBackoff(tries int, _ *http.Request, res *http.Response) time.Duration {
 	if tries > 5 || res.StatusCode == http.StatusTooManyRequests {
 		return -1
 	}
 	return time.Duration(tries) * 200 * time.Millisecond
 }
 
-// prove has the authority ask the host.
-func prove(ctx context.Context, c *acme.Client, url string) error {
+// authorize completes the HTTP-01 challenge of an authorization.
+func authorize(ctx context.Context, c *acme.Client, url string) error {
 	z, err := c.GetAuthorization(ctx, url)
 	if err != nil || z.Status == acme.StatusValid {
 		return err
 	}
 	i := slices.IndexFunc(z.Challenges, func(c *acme.Challenge) bool { return c.Type == "http-01" })
 	if i < 0 {
-		return errors.New("the authority offers no challenge by HTTP")
+		return errors.New("the CA does not offer an HTTP-01 challenge")
 	}
-	if z.Challenges[i].Status == acme.StatusPending { // else a leader before this one has asked for it
+	if z.Challenges[i].Status == acme.StatusPending { // otherwise a previous leader has already accepted it
 		if _, err := c.Accept(ctx, z.Challenges[i]); err != nil {
 			return err
 		}
@@ -169,8 +173,8 @@ func prove(ctx context.Context, c *acme.Client, url string) error {
 	return err
 }
 
-// collect has a new key signed.
-func collect(ctx context.Context, c *acme.Client, order *acme.Order, host string) (*Issued, error) {
+// finalize generates a key and obtains its certificate for the order.
+func finalize(ctx context.Context, c *acme.Client, order *acme.Order, host string) (*Issued, error) {
 	key, der, err := newKey()
 	if err != nil {
 		return nil, err
@@ -183,8 +187,8 @@ func collect(ctx context.Context, c *acme.Client, order *acme.Order, host string
 		return nil, err
 	}
 	chain, _, err := c.CreateOrderCert(ctx, order.FinalizeURL, request, true)
-	if err != nil { // the library cannot wait where the answer does not name the order again, which it need not
-		if done, bad := c.WaitOrder(ctx, order.URI); bad == nil && done.Status == acme.StatusValid {
+	if err != nil { // The library cannot poll if the response omits the order's URL, which is optional.
+		if done, waitErr := c.WaitOrder(ctx, order.URI); waitErr == nil && done.Status == acme.StatusValid {
 			chain, err = c.FetchCert(ctx, done.CertURL, true)
 		}
 	}
@@ -203,13 +207,13 @@ func collect(ctx context.Context, c *acme.Client, order *acme.Order, host string
 	return out, out.Leaf.VerifyHostname(host)
 }
 
-// plain is what the authority says, without the protocol around it.
-func plain(err error) error {
+// simplifyError reduces an ACME error to the CA's message.
+func simplifyError(err error) error {
 	if z, ok := errors.AsType[*acme.AuthorizationError](err); ok && len(z.Errors) > 0 {
 		err = z.Errors[0]
 	}
-	if said, ok := errors.AsType[*acme.Error](err); ok && said.Detail != "" {
-		return fmt.Errorf("the authority says: %s", said.Detail)
+	if acmeErr, ok := errors.AsType[*acme.Error](err); ok && acmeErr.Detail != "" {
+		return fmt.Errorf("the CA responded: %s", acmeErr.Detail)
 	}
 	return err
 }

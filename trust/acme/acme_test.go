@@ -2,12 +2,12 @@ package acme
 
 import "testing"
 
-func TestPublic(t *testing.T) {
+func TestIsPublic(t *testing.T) {
 	for host, want := range map[string]bool{
 		"shop.example.com": false, "example.org": false, "web": false, "nas.home.arpa": false, "a.test": false,
 		"my-example.com": true, "a.contest": true,
 	} {
-		if public(host) != want {
+		if isPublic(host) != want {
 			t.Errorf("%s: want %v", host, want)
 		}
 	}

@@ -1,7 +1,7 @@
-// Package acme orders a certificate for a host name from an authority such as Let's Encrypt (RFC 8555).
+// Package acme orders a certificate for a host name from a CA such as Let's Encrypt (RFC 8555).
 //
-// It answers no challenge. The answer to one by HTTP is its token and the account's thumbprint, so every node can give
-// it without having heard of the order.
+// It does not serve challenges. The response to an HTTP-01 challenge consists of the challenge's token and the
+// account's thumbprint, so any node can serve it without knowing about the order.
 //
-// It refuses: the state, and to decide when to order.
+// The package neither accesses the cluster's state nor decides when to order.
 package acme

@@ -13,8 +13,8 @@ import (
 	"strings"
 )
 
-// Founding is a secret that several servers are given before there is a cluster. They derive the same keys from it, and
-// so know each other before they ever spoke.
+// Founding is a bootstrap secret that several servers receive before the cluster exists. They derive the same keys from
+// it and can therefore authenticate each other on first contact.
 type Founding struct{ secret []byte }
 
 const (
@@ -22,49 +22,54 @@ const (
 	foundingBytes  = 32
 )
 
-// NewFounding makes a secret.
+// NewFounding generates a bootstrap secret.
 func NewFounding() (Founding, error) {
 	f := Founding{make([]byte, foundingBytes)}
 	if _, err := rand.Read(f.secret); err != nil {
-		return f, fmt.Errorf("make a token to found a cluster: %w", err)
+		return f, fmt.Errorf("generate a bootstrap token: %w", err)
 	}
 	return f, nil
 }
 
-// Token is the secret as it stands in the configuration of servers.
+// Token returns the secret in the form used in the servers' configuration.
 func (f Founding) Token() string {
 	sum := sha256.Sum256(f.secret)
 	return foundingPrefix + base64.RawURLEncoding.EncodeToString(append(f.secret[:foundingBytes:foundingBytes],
 		sum[:sumBytes]...))
 }
 
-// IsFounding reports whether a token is one for servers that found a cluster.
+// IsFounding reports whether token is a bootstrap token.
 func IsFounding(token string) bool {
 	return strings.HasPrefix(strings.TrimSpace(token), foundingPrefix)
 }
 
-// ParseFounding reads such a token.
+// ParseFounding parses a bootstrap token.
 func ParseFounding(text string) (Founding, error) {
 	data, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(strings.TrimSpace(text), foundingPrefix))
 	if err != nil || len(data) != foundingBytes+sumBytes {
-		return Founding{}, errors.New("the token is not complete: copy the whole line of `drover invite --offline`")
+		return Founding{},
+			errors.New("the token is not complete: copy the whole line that `drover invite --offline` printed")
 	}
 	f := Founding{data[:foundingBytes]}
 	if f.Token() != strings.TrimSpace(text) {
-		return Founding{}, errors.New("the token has a typing error: copy the line of `drover invite --offline`")
+		return Founding{},
+			errors.New("the token has an invalid checksum: copy the whole line that `drover invite --offline` printed")
 	}
 	return f, nil
 }
 
-func (f Founding) derive(what string, n int) []byte {
-	key, err := hkdf.Key(sha256.New, f.secret, nil, "drover founding "+what, n)
+// derive returns n key bytes for a purpose. The label and all purpose strings are inputs to key derivation and must not
+// change.
+func (f Founding) derive(purpose string, n int) []byte {
+	key, err := hkdf.Key(sha256.New, f.secret, nil, "drover founding "+purpose, n)
 	if err != nil {
-		panic(err) // the length is one of ours
+		panic(err) // fails only for an invalid length
 	}
 	return key
 }
 
-// Authority is whom the founders trust at first. It vouches for the cluster's own, and signs nothing else afterwards.
+// Authority returns the bootstrap CA, which the initial servers trust. It cross-signs the cluster's permanent CA and
+// signs nothing after that.
 func (f Founding) Authority() (*Authority, error) {
 	key := ed25519.NewKeyFromSeed(f.derive("authority", ed25519.SeedSize))
 	t, err := template(authorityName)
@@ -74,13 +79,14 @@ func (f Founding) Authority() (*Authority, error) {
 	t.IsCA, t.KeyUsage = true, x509.KeyUsageCertSign
 	cert, err := x509.CreateCertificate(rand.Reader, t, t, key.Public(), key)
 	if err != nil {
-		return nil, fmt.Errorf("derive the founders' authority: %w", err)
+		return nil, fmt.Errorf("derive the bootstrap CA: %w", err)
 	}
 	encoded, err := x509.MarshalPKCS8PrivateKey(key)
 	return &Authority{Certificate: cert, Key: encoded}, err
 }
 
-// Invitation is that by which servers, or workers, join what was founded. Workers' tokens do not tell the secret.
+// Invitation derives the invitation with which nodes of the given role join the bootstrapped cluster. A worker's token
+// does not reveal the secret.
 func (f Founding) Invitation(role string) (Invitation, error) {
 	public := ed25519.NewKeyFromSeed(f.derive("authority", ed25519.SeedSize)).Public()
 	der, err := x509.MarshalPKIXPublicKey(public)
@@ -88,11 +94,11 @@ func (f Founding) Invitation(role string) (Invitation, error) {
 		return Invitation{}, fmt.Errorf("derive an invitation: %w", err)
 	}
 	sum := sha256.Sum256(der)
-	both := f.derive("invitation "+role, idBytes+secretBytes)
-	return Invitation{ID: hex.EncodeToString(both[:idBytes]), Secret: both[idBytes:], Authority: sum[:]}, nil
+	derived := f.derive("invitation "+role, idBytes+secretBytes)
+	return Invitation{ID: hex.EncodeToString(derived[:idBytes]), Secret: derived[idBytes:], Authority: sum[:]}, nil
 }
 
-// Found makes a founder of a member that has a key.
+// Found makes m a bootstrap server by giving it a certificate and the derived keys. m must already have a key.
 func (f Founding) Found(m *Member) error {
 	authority, err := f.Authority()
 	if err != nil {
@@ -110,5 +116,5 @@ func (f Founding) Found(m *Member) error {
 	return err
 }
 
-// FoundingOf is the secret by which a member founds a cluster; ok is false for one that does not.
+// FoundingOf returns the bootstrap secret of m and reports whether it has one.
 func FoundingOf(m *Member) (f Founding, ok bool) { return Founding{m.Founding}, len(m.Founding) > 0 }

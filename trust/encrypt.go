@@ -8,36 +8,37 @@ import (
 	"fmt"
 )
 
-// DataKeySize is the size of the keys of Seal, in bytes.
+// DataKeySize is the size in bytes of the keys that Seal and Open take.
 const DataKeySize = 32
 
-// Seal encrypts a text with AES-256-GCM, under a key that is derived from a data key for what the text is called, and a
-// random nonce. Only Open with the same name reads it: a text that was put in the place of another one does not open.
+// Seal encrypts text with AES-256-GCM and a random nonce, using a key derived from dataKey and name. Open requires the
+// same name, so one ciphertext cannot be substituted for another.
 func Seal(dataKey []byte, name string, text []byte) ([]byte, error) {
-	aead, err := sealer(dataKey, name)
+	aead, err := newAEAD(dataKey, name)
 	if err != nil {
-		return nil, fmt.Errorf("seal: %w", err)
+		return nil, fmt.Errorf("encrypt: %w", err)
 	}
 	return aead.Seal(nil, nil, text, nil), nil
 }
 
-// Open decrypts what Seal has made.
+// Open decrypts the output of Seal.
 func Open(dataKey []byte, name string, sealed []byte) ([]byte, error) {
-	aead, err := sealer(dataKey, name)
+	aead, err := newAEAD(dataKey, name)
 	if err != nil {
-		return nil, fmt.Errorf("open what is sealed: %w", err)
+		return nil, fmt.Errorf("decrypt: %w", err)
 	}
 	text, err := aead.Open(nil, nil, sealed, nil)
 	if err != nil {
-		return nil, fmt.Errorf("open what is sealed: another key sealed it, or it was altered: %w", err)
+		return nil, fmt.Errorf("decrypt: the key is wrong or the data was altered: %w", err)
 	}
 	return text, nil
 }
 
-func sealer(dataKey []byte, name string) (cipher.AEAD, error) {
+func newAEAD(dataKey []byte, name string) (cipher.AEAD, error) {
 	if len(dataKey) != DataKeySize {
 		return nil, fmt.Errorf("the key has %d bytes, not %d", len(dataKey), DataKeySize)
 	}
+	// The label is an input to key derivation and must not change.
 	key, err := hkdf.Key(sha256.New, dataKey, nil, "drover seal 1\x00"+name, DataKeySize)
 	if err != nil {
 		return nil, err
