@@ -51,27 +51,33 @@ func newDocsMan(a *cli.App) *cobra.Command {
 	}
 }
 
-// asMarkdown converts the help text of cmd to Markdown, the source format of manual pages. Indented lines become code
-// blocks, and <placeholders> are escaped.
+// markdownEscaper escapes the characters of help texts that are markup in Markdown.
+var markdownEscaper = strings.NewReplacer("<", `\<`, "*", `\*`, "_", `\_`)
+
+// asMarkdown converts a command's help to Markdown, from which the manual pages are generated.
 func asMarkdown(cmd *cobra.Command) {
-	escape := strings.NewReplacer("<", `\<`, "*", `\*`, "_", `\_`)
-	cmd.Use = escape.Replace(cmd.Use)
+	cmd.Use = markdownEscaper.Replace(cmd.Use)
+	cmd.Long = helpMarkdown(cmd.Long)
+}
+
+// helpMarkdown converts a help text to Markdown. Indented lines become code blocks.
+func helpMarkdown(text string) string {
 	var out []string
-	inCodeBlock := false
-	for line := range strings.SplitSeq(cmd.Long, "\n") {
-		if indented := strings.HasPrefix(line, "  "); indented != inCodeBlock {
-			inCodeBlock = indented
+	inBlock := false
+	for line := range strings.SplitSeq(text, "\n") {
+		if indented := strings.HasPrefix(line, "  "); indented != inBlock {
+			inBlock = indented
 			out = append(out, "```")
 		}
-		if !inCodeBlock {
-			line = escape.Replace(line)
+		if !inBlock {
+			line = markdownEscaper.Replace(line)
 		}
 		out = append(out, line)
 	}
-	if inCodeBlock {
+	if inBlock {
 		out = append(out, "```")
 	}
-	cmd.Long = strings.Join(out, "\n")
+	return strings.Join(out, "\n")
 }
 
 // commandView is an entry in the output of `docs tree`.
