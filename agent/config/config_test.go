@@ -434,7 +434,7 @@ func TestLabelAndWebhook(t *testing.T) {
 		{`{"ui": {"label": "production", "color": "gray"}}`, "production", ""},
 		{`server { webhook = "https://hooks.example.com/T1/B2" }`, "", ""},
 		{`server { webhook = "ftp://user:secret@hooks.example.com" }`, "", "server.webhook (a.hcl:1:20): must be an HTTP or HTTPS URL"},
-		{`ui { color = "#ff0000" }`, "", `must be one of , red, yellow`},
+		{`ui { color = "#ff0000" }`, "", `must be one of red, yellow`},
 		{`ui { label = "` + strings.Repeat("production", 5) + `" }`, "", "must be at most 40 bytes"},
 	} {
 		cfg, _, err := load(t, Sources{Dev: true}, c.text)

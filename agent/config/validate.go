@@ -42,7 +42,8 @@ func (v *validator) fail(path, format string, args ...any) {
 
 func (v *validator) oneOf(path, got string, want ...string) {
 	if !slices.Contains(want, got) {
-		v.fail(path, "must be one of %s, not %q", strings.Join(want, ", "), got)
+		named := slices.DeleteFunc(slices.Clone(want), func(value string) bool { return value == "" })
+		v.fail(path, "must be one of %s, not %q", strings.Join(named, ", "), got)
 	}
 }
 
