@@ -1,10 +1,10 @@
-# Drover. `make help` lists the targets; `make demo` and `make test` do all their own set-up on Debian or Ubuntu with Go and make.
+# Drover. `make help` lists the targets; `make demo` and `make test` install what they need on Debian or Ubuntu.
 SHELL       := /bin/bash
 GO          ?= go
 BIN         := bin
 VERSION     ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 LDFLAGS     := -s -w -X main.version=$(VERSION)
-# Without paths in them, what one checkout has compiled serves the next. Everything is compiled in one way, so once: only
+# -trimpath lets checkouts share the build cache. All targets use the same flags, so each package is compiled once. Only
 # the race detector needs cgo.
 export GOFLAGS := -buildvcs=false -trimpath
 export CGO_ENABLED := 0
@@ -15,7 +15,7 @@ export CGO_ENABLED := 0
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-build: ## build bin/drover, one static binary, with the web UI where Node is installed
+build: ## build bin/drover, one static binary, with the web UI if Node.js is installed
 	@bash dist/ui.sh
 	$(GO) build -ldflags '$(LDFLAGS)' -o $(BIN)/drover ./cmd/drover
 
@@ -25,17 +25,17 @@ $(BIN)/hello: $(wildcard examples/hello/*.go)
 deps-test:
 	@WITH_TESTS=1 bash dist/deps.sh
 
-deps: ## install the Debian packages that the demo and the tests need and that are missing
+deps: ## install missing Debian packages that the demo and the tests need
 	@bash dist/deps.sh
 
 demo: deps build $(BIN)/hello ## run a job on three nodes, revert a broken version, kill an agent and a node, reboot it (KEEP=1, DRIVER=exec)
 	@$(GO) build -o $(BIN)/demo ./e2e/demo
 	@KEEP="$(KEEP)" DRIVER="$(DRIVER)" $(BIN)/demo --drover $(BIN)/drover --hello $(BIN)/hello
 
-test: deps-test build $(BIN)/hello ## the whole test suite; names what ran and what was skipped
+test: deps-test build $(BIN)/hello ## run the whole test suite and list what was skipped
 	@DROVER_BIN=$(CURDIR)/$(BIN)/drover HELLO_BIN=$(CURDIR)/$(BIN)/hello bash dist/test.sh
 
-test-ui: ## try the web UI in Chromium, with real agents behind it; pictures of its pages go to bin/ui
+test-ui: ## test the web UI in Chromium against real agents; screenshots go to bin/ui
 	@WITH_UI=1 bash dist/deps.sh
 	@WITH_TESTS=1 UI=required bash dist/ui.sh
 	@$(GO) build -o $(BIN)/ui-cluster ./e2e/ui
@@ -51,28 +51,28 @@ test-arm64: ## run a container job with the arm64 package under qemu
 	@$(MAKE) -s package ARCHS=arm64
 	@bash e2e/vm/arm64.sh $(BIN)/drover_*_arm64.deb
 
-race: ## run everything but e2e with the race detector
+race: ## run all tests except e2e with the race detector
 	CGO_ENABLED=1 $(GO) test -race -timeout 30m $$($(GO) list ./... | grep -v /e2e)
 
-# The tests that are left out repeat one fault many times, which would be most of the race detector's work.
-race-core: deps-test ## the same for the packages with most goroutines of their own
+# The skipped tests repeat one failure many times and would dominate the run time.
+race-core: deps-test ## the same for the most concurrent packages
 	CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 15m \
 	  -skip '^Test(KilledLeaderIsReplacedQuickly|SlowVotesAreNotSplit|KilledAnywhere)$$' \
-	  ./consensus ./gossip ./runtime ./runtime/artifacts ./runtime/fake ./network ./network/edge ./volumes ./usage \
-	  ./agent/peers ./agent/alerts ./checks ./agent/node ./agent/server ./api/server ./network/proxy
+	  ./consensus ./gossip ./runtime ./runtime/internal/... ./runtime/artifacts ./runtime/fake ./network ./network/edge ./volumes ./usage \
+	  ./agent/peers ./agent/alerts ./checks ./agent/node/... ./agent/server/... ./api/server/... ./network/proxy
 
 properties: ## check the scheduler's invariants on CASES (default 10000) random histories each, kill leaders 50 times, soak SEEDS (default 200) in virtual time
 	$(GO) test -timeout 60m ./sched -run 'TestInvariants|TestAnyRollout|TestSearchFindsBestNode|TestRequeueSetMatchesReference|TestSpreadMeetsItsTargets' -rapid.checks=$(or $(CASES),10000)
 	$(GO) test -timeout 60m ./agent/agenttest -run 'TestLeaderKilled|TestLeadersDie' -kills 50
 	$(GO) test -timeout 120m ./agent/agenttest -run 'TestSoak$$' -soak.seeds $(or $(SEEDS),200)
 
-check: ## format, vet, staticcheck, lint limits, import star, documented names, API compatibility, tidy
+check: ## format, vet, staticcheck, lint limits, allowed imports, documented names, API compatibility, tidy
 	@bash dist/check.sh
 
 fuzz: ## run every fuzz target for FUZZTIME (default 10s) each (FUZZ=regexp selects some)
 	@bash dist/fuzz.sh
 
-test-cli: deps-test build $(BIN)/hello ## run every command against 3 servers and 2 clients (STORY=name,…)
+test-cli: deps-test build $(BIN)/hello ## run every command against 3 servers and 2 workers (STORY=name,…)
 	@$(GO) build -o $(BIN)/cli-stories ./e2e/cli
 	@$(BIN)/cli-stories --drover $(BIN)/drover --hello $(BIN)/hello --story "$(STORY)" $(CLI)
 
@@ -90,7 +90,7 @@ package: build ## write Debian packages for amd64 and arm64 into bin
 	  DROVER=$(BIN)/drover bash dist/package.sh $(BIN)/linux-$$arch/drover $$arch $(BIN) || exit 1; \
 	done
 
-drills: deps build $(BIN)/hello ## break a cluster in every way, ten times each, and count what is lost (DRILL=upgrade)
+drills: deps build $(BIN)/hello ## inject each kind of failure ten times and count what is lost (DRILL=upgrade)
 	@$(GO) build -o $(BIN)/drills ./e2e/drills
 	@$(BIN)/drills --drover $(BIN)/drover --hello $(BIN)/hello $(DRILL)
 	$(if $(DRILL),,$(MAKE) test-manual RUN=Procedures)
@@ -104,22 +104,22 @@ soak: deps build ## run random operations and faults on four real nodes, and che
 bench-binary: build
 	@$(GO) build -o $(BIN)/bench ./e2e/bench
 
-bench: deps bench-binary $(BIN)/hello ## measure one agent, the network, and requests from outside (BENCH="--runs 1"; bin/bench --help)
+bench: deps bench-binary $(BIN)/hello ## benchmark one agent, the pod network and ingress (BENCH="--runs 1"; bin/bench --help)
 	@WITH_NGINX=1 bash dist/deps.sh
 	@missed=0; $(BIN)/bench agent $(BENCH) || missed=1; $(BIN)/bench network $(NETWORK) || missed=1; \
 	  $(BIN)/bench ingress $(INGRESS) || missed=1; exit $$missed
 
-bench-ingress: bench-binary ## measure requests from outside beside nginx (INGRESS="--runs 1")
+bench-ingress: bench-binary ## compare ingress with nginx (INGRESS="--runs 1")
 	@WITH_NGINX=1 bash dist/deps.sh
 	@$(BIN)/bench ingress $(INGRESS)
 
-bench-network: deps bench-binary $(BIN)/hello ## measure the network alone (NETWORK="--nodes 3 --runs 1")
+bench-network: deps bench-binary $(BIN)/hello ## benchmark the pod network (NETWORK="--nodes 3 --runs 1")
 	@$(BIN)/bench network $(NETWORK)
 
-bench-services: bench-binary ## measure what 5,000 simulated nodes that follow 10,000 services cost (SERVICES="--nodes 100 --services 200")
+bench-services: bench-binary ## measure the server load of 5,000 simulated nodes and 10,000 services (SERVICES="--nodes 100 --services 200")
 	@$(BIN)/bench services $(SERVICES)
 
-bench-sched: bench-binary ## measure the planner: CPU time for each allocation placed (SCHED="--nodes 1000 --runs 1")
+bench-sched: bench-binary ## measure the scheduler's CPU time per allocation (SCHED="--nodes 1000 --runs 1")
 	@$(BIN)/bench sched $(SCHED)
 
 # Options of bench-c1m: NODES JOBS COUNT SHAPE KILL_LEADER=1, and C1M for further flags.
@@ -129,17 +129,17 @@ C1M_FLAGS = $(if $(NODES),--nodes $(NODES)) $(if $(JOBS),--jobs $(JOBS)) $(if $(
 bench-c1m: bench-binary ## run a million allocations on 5,000 simulated nodes, and check them (NODES= JOBS= COUNT= SHAPE= KILL_LEADER=1)
 	@$(BIN)/bench c1m $(C1M_FLAGS)
 
-bench-blocked: bench-binary ## measure what 10,000 jobs that fit nowhere cost the others (BLOCKED="--nodes 100 --blocked 1000")
+bench-blocked: bench-binary ## measure how 10,000 unplaceable jobs slow down scheduling (BLOCKED="--nodes 100 --blocked 1000")
 	@$(BIN)/bench blocked $(BLOCKED)
 
-bench-ui: bench-binary ## measure what the web UI asks of an agent of a large cluster (TABS="--nodes 100 --jobs 10")
+bench-ui: bench-binary ## measure the load that the web UI puts on a large cluster (TABS="--nodes 100 --jobs 10")
 	@$(BIN)/bench ui $(TABS)
 
-bench-api: bench-binary ## measure registrations and reads a second, with three servers (API="--clients 8 --runs 1")
+bench-api: bench-binary ## measure registrations and reads per second, with three servers (API="--clients 8 --runs 1")
 	@$(BIN)/bench api $(API)
 
 fmt: ## format the Go code
 	gofmt -w $$(git ls-files '*.go')
 
-clean: ## remove what was built
+clean: ## remove build output
 	rm -rf $(BIN)

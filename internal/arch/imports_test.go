@@ -208,7 +208,7 @@ func TestImports(t *testing.T) {
 	}
 }
 
-func TestRootHoldsOnlyWhatIsNamed(t *testing.T) {
+func TestRepositoryRoot(t *testing.T) {
 	allowed := strings.Fields(`README.md ARCHITECTURE.md CONTRIBUTING.md LICENSE Makefile go.mod go.sum
 		cmd agent checks consensus gossip network sched runtime jobspecs state trust volumes ui api internal e2e examples
 		docs dist usage bin .git .gitignore .gitattributes .golangci.yml .editorconfig .ci`)
@@ -218,7 +218,7 @@ func TestRootHoldsOnlyWhatIsNamed(t *testing.T) {
 	}
 	for _, e := range entries {
 		if !slices.Contains(allowed, e.Name()) {
-			t.Errorf("%s stands at the root and is not in the list", e.Name())
+			t.Errorf("unexpected %s in the repository root", e.Name())
 		}
 	}
 }

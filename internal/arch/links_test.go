@@ -19,12 +19,12 @@ var (
 	mdCode    = regexp.MustCompile("`[^`\n]*`")
 )
 
-// TestLinks follows every link of every page: to a file that is there, to a heading that the page has. Addresses of the
-// web are only checked for their form.
+// TestLinks checks that every link in the manual points to an existing file and heading. For web links it checks only
+// the syntax.
 func TestLinks(t *testing.T) {
 	pages := markdown(t)
 	if len(pages) < 10 {
-		t.Fatalf("found %d pages only", len(pages))
+		t.Fatalf("found only %d pages", len(pages))
 	}
 	for name, text := range pages {
 		for _, target := range links(text) {
@@ -40,7 +40,7 @@ func TestLinks(t *testing.T) {
 				at = name
 			}
 			if _, err := os.Stat(filepath.Join(root(t), at)); err != nil {
-				t.Errorf("%s: link %s leads nowhere: there is no %s", name, target, at)
+				t.Errorf("%s: broken link %s: %s does not exist", name, target, at)
 				continue
 			}
 			if anchor != "" && !anchors(pages[at])[anchor] {
@@ -50,18 +50,20 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// TestEveryPageIsListed: the README leads to every other page.
+// TestEveryPageIsListed checks that the README links to every page. The pages of the CLI reference have their own
+// index.
 func TestEveryPageIsListed(t *testing.T) {
 	pages := markdown(t)
 	listed := links(pages["README.md"])
 	for name := range pages {
-		if strings.HasPrefix(name, "docs/") && !slices.Contains(listed, name) {
+		isCommandPage := path.Dir(name) == "docs/reference/cli" && path.Base(name) != "README.md"
+		if strings.HasPrefix(name, "docs/") && !isCommandPage && !slices.Contains(listed, name) {
 			t.Errorf("%s is not in the README's table of pages", name)
 		}
 	}
 }
 
-// TestNamedFilesExist: every Go file that ARCHITECTURE.md names is there.
+// TestNamedFilesExist checks that the Go files named in ARCHITECTURE.md exist.
 func TestNamedFilesExist(t *testing.T) {
 	for _, m := range regexp.MustCompile("`([a-z_/]+\\.go)`").FindAllStringSubmatch(markdown(t)["ARCHITECTURE.md"],
 		-1) {
@@ -83,7 +85,7 @@ func TestAnchors(t *testing.T) {
 	}
 }
 
-// markdown is every page of the repository, by its path.
+// markdown returns the text of every Markdown file in the repository, by path.
 func markdown(t *testing.T) map[string]string {
 	t.Helper()
 	top, pages := root(t), map[string]string{}
@@ -113,7 +115,7 @@ func markdown(t *testing.T) map[string]string {
 	return pages
 }
 
-// links are the targets of a page's links, those in code left out.
+// links returns the targets of a page's links, except those in code.
 func links(text string) []string {
 	text = mdCode.ReplaceAllString(mdFence.ReplaceAllString(text, ""), "`")
 	var all []string
@@ -123,8 +125,8 @@ func links(text string) []string {
 	return all
 }
 
-// anchors are the names of a page's headings, by GitHub's rule: lower case, spaces to dashes, punctuation dropped, a
-// repeated one numbered.
+// anchors returns the anchors of a page's headings by GitHub's rules: lower case, dashes for spaces, no punctuation,
+// and a number after duplicates.
 func anchors(text string) map[string]bool {
 	seen := map[string]bool{}
 	for _, m := range mdHeading.FindAllStringSubmatch(mdFence.ReplaceAllString(text, ""), -1) {
@@ -147,7 +149,7 @@ func anchors(text string) map[string]bool {
 	return seen
 }
 
-// TestSymptomsExist: every message that the troubleshooting page quotes is one that the code has.
+// TestSymptomsExist checks that every message quoted on the troubleshooting page appears in the code.
 func TestSymptomsExist(t *testing.T) {
 	var code strings.Builder
 	err := filepath.WalkDir(root(t), func(at string, d fs.DirEntry, err error) error {
@@ -172,12 +174,12 @@ func TestSymptomsExist(t *testing.T) {
 			for part := range strings.SplitSeq(strings.Trim(m, "`"), "…") {
 				quoted++
 				if part = strings.Trim(part, " ,:"); !strings.Contains(all, part) {
-					t.Errorf("docs/troubleshooting.md: no code says %q", part)
+					t.Errorf("docs/troubleshooting.md: the message %q is not in the code", part)
 				}
 			}
 		}
 	}
 	if quoted < 3 {
-		t.Errorf("found %d quoted messages only", quoted)
+		t.Errorf("found only %d quoted messages", quoted)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// The limits of the house style.
+// Size limits.
 const (
 	maxFileLines  = 500
 	maxFuncLines  = 90
@@ -72,7 +72,7 @@ func TestSizes(t *testing.T) {
 			continue
 		}
 		if n := strings.Count(s.text, "\n"); n > maxFileLines {
-			t.Errorf("%s: %d lines, limit %d: split by noun", s.path, n, maxFileLines)
+			t.Errorf("%s: %d lines, limit %d: split the file by subject", s.path, n, maxFileLines)
 		}
 		for _, d := range s.ast.Decls {
 			fn, ok := d.(*ast.FuncDecl)
@@ -89,7 +89,7 @@ func TestSizes(t *testing.T) {
 	}
 }
 
-// complexity is McCabe's number: one plus the branches. Function literals inside count with their function.
+// complexity returns the cyclomatic complexity of a function, including the function literals in it.
 func complexity(fn *ast.FuncDecl) int {
 	n := 1
 	ast.Inspect(fn, func(node ast.Node) bool {
@@ -169,8 +169,8 @@ func exportedReceiver(fn *ast.FuncDecl) bool {
 	return ok && id.IsExported()
 }
 
-// undocumented reports exported types without a comment of their own, and exported constants and variables for which
-// neither they nor their group has one.
+// undocumented reports exported types without a doc comment, and exported constants and variables for which neither
+// they nor their group has one.
 func undocumented(t *testing.T, path string, d *ast.GenDecl) {
 	t.Helper()
 	for _, spec := range d.Specs {
@@ -192,7 +192,7 @@ func undocumented(t *testing.T, path string, d *ast.GenDecl) {
 func TestForbiddenCalls(t *testing.T) {
 	fset, all := sources(t)
 	pure := []string{"state", "sched"}
-	bubbles := map[string]bool{} // packages whose tests run in bubbles: their helpers sleep in virtual time
+	bubbles := map[string]bool{} // packages whose tests use synctest, where helpers sleep in virtual time
 	for _, s := range all {
 		bubbles[s.dir] = bubbles[s.dir] || s.test && strings.Contains(s.text, "simtime")
 	}
@@ -202,7 +202,7 @@ func TestForbiddenCalls(t *testing.T) {
 			switch x := n.(type) {
 			case *ast.GoStmt:
 				if !s.test {
-					t.Errorf("%s: naked go statement: use a WaitGroup's or an errgroup's Go, which somebody waits on",
+					t.Errorf("%s: go statement: use the Go method of a WaitGroup or errgroup, and wait for it",
 						fset.Position(x.Pos()))
 				}
 			case *ast.SelectorExpr:
@@ -216,12 +216,12 @@ func TestForbiddenCalls(t *testing.T) {
 					return true
 				}
 				if x.Sel.Name == "Sleep" && s.test && !bubble {
-					t.Errorf("%s: time.Sleep in a test outside a synctest bubble: wait for what you mean",
+					t.Errorf("%s: time.Sleep in a test outside a synctest bubble: wait for a condition instead",
 						fset.Position(x.Pos()))
 				}
 				if !s.test && slices.Contains(pure, s.dir) && slices.Contains([]string{"Now", "Since", "Until", "After",
 					"Tick"}, x.Sel.Name) {
-					t.Errorf("%s: time.%s in a pure room: take the time as an argument", fset.Position(x.Pos()),
+					t.Errorf("%s: time.%s in a pure package: take the time as an argument", fset.Position(x.Pos()),
 						x.Sel.Name)
 				}
 			case *ast.FuncDecl:
@@ -266,7 +266,7 @@ func TestPackageVariablesAreNeverChanged(t *testing.T) {
 			}
 			for _, target := range targets {
 				id := rootIdent(target)
-				// An identifier that the parser resolved to a local declaration is not the package's.
+				// An identifier that resolves to a local declaration is not a package variable.
 				if id != nil && vars[s.dir][id.Name] && (id.Obj == nil || packageLevel(id.Obj, s.ast)) {
 					t.Errorf("%s: package variable %s is changed", fset.Position(id.Pos()), id.Name)
 				}

@@ -8,10 +8,10 @@ import (
 	"unicode/utf8"
 )
 
-// maxWidth is how many columns a line of Go may have, a tab being four.
+// maxWidth is the maximum number of columns in a line of Go. A tab counts as four.
 const maxWidth = 120
 
-// TestLinesFit: text between backquotes may be wider, because breaking it would change it.
+// TestLinesFit checks the line width. Raw strings are exempt, because they cannot be wrapped.
 func TestLinesFit(t *testing.T) {
 	fset, all := sources(t)
 	for _, s := range all {
@@ -25,7 +25,7 @@ func TestLinesFit(t *testing.T) {
 	}
 }
 
-// rawLines are the lines of a file on which a raw string stands.
+// rawLines returns the numbers of the lines that contain part of a raw string.
 func rawLines(fset *token.FileSet, file *ast.File) map[int]bool {
 	lines := map[int]bool{}
 	ast.Inspect(file, func(n ast.Node) bool {
