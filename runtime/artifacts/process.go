@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/capped"
+	"github.com/drover-io/drover/internal/subprocess"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -58,22 +59,20 @@ func Get(ctx context.Context, dir string, d runtime.Download) error {
 	}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) } // with what it has started
 	cmd.WaitDelay = killDelay
-	said := capped.Head(maxAnswer)
-	complained := capped.Head(maxAnswer)
-	cmd.Stdout, cmd.Stderr = said, complained
-	in, err := cmd.StdinPipe() // its end is the agent's
-	if err == nil {
-		err = cmd.Start()
+	res, err := subprocess.Run(cmd, subprocess.Options{
+		Stdin:         append(order, '\n'),
+		KeepStdinOpen: true, // the process takes EOF to mean that the agent has died
+		MaxStdout:     maxAnswer,
+		MaxStderr:     maxAnswer,
+	})
+	if res.Started {
+		return outcome(ctx, err, res.Stdout, string(res.Stderr))
 	}
 	if errors.Is(err, syscall.EPERM) {
 		return fmt.Errorf("start the process that downloads: %w: the agent is root, but may not make namespaces; "+
 			"start it with all capabilities, or as another user: %w", err, runtime.ErrNotRetryable)
 	}
-	if err != nil {
-		return fmt.Errorf("start the process that downloads: %w", err)
-	}
-	_, _ = in.Write(append(order, '\n')) // when it has ended it says why
-	return outcome(ctx, cmd.Wait(), said.Bytes(), complained.String())
+	return fmt.Errorf("start the process that downloads: %w", err)
 }
 
 // outcome makes an error of how the process ended.

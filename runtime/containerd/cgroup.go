@@ -78,19 +78,19 @@ func boundsSwap(root string) bool {
 
 // emptyCgroup removes a cgroup with everything below it. A killed process leaves its cgroup only a moment later.
 func emptyCgroup(ctx context.Context, dir string) error {
-	wait := 5 * time.Millisecond
+	backoff := pause.Backoff{Initial: 5 * time.Millisecond}
 	for {
 		busy, err := removeTree(dir)
 		if err != nil || !busy {
 			return err
 		}
+		wait := backoff.Next()
 		if wait > time.Second {
 			return fmt.Errorf("remove cgroup %s: its processes do not exit", dir)
 		}
 		if err := pause.For(ctx, wait); err != nil {
 			return fmt.Errorf("remove cgroup %s: %w", dir, err)
 		}
-		wait *= 2
 	}
 }
 

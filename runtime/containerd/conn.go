@@ -25,6 +25,7 @@ import (
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/drover-io/drover/internal/atomicfile"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -299,9 +300,5 @@ func isAway(err error) bool {
 
 // writeFile replaces a small file whole.
 func writeFile(path, text string) error {
-	tmp := path + ".tmp"
-	if err := os.WriteFile(tmp, []byte(text), 0o600); err != nil {
-		return err
-	}
-	return os.Rename(tmp, path)
+	return atomicfile.Write(path, []byte(text), atomicfile.Options{})
 }

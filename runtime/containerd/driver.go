@@ -19,6 +19,7 @@ import (
 	"github.com/sirupsen/logrus"
 	"golang.org/x/sync/singleflight"
 
+	"github.com/drover-io/drover/internal/keylock"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/exitnote"
@@ -60,15 +61,15 @@ type Driver struct {
 	quiet  *logrus.Entry
 
 	conn  connection
-	tasks keyedLock // one operation at a time per container
+	tasks keylock.Set // one operation at a time per container
 	// Held for reading while a task is created, and for writing while something is removed that a new task could
 	// reuse: an empty parent cgroup, a shim or its socket.
 	creating   sync.RWMutex
 	fetches    singleflight.Group // images being fetched
 	pulls      transferBoard      // how far they are
 	unfinished unfinishedPulls    // what failed pulls have received
-	volumes    keyedLock          // named volumes being made
-	grantLocks keyedLock          // images whose grants are being written
+	volumes    keylock.Set        // named volumes being made
+	grantLocks keylock.Set        // images whose grants are being written
 	init       initBinary
 	// of the network namespace: tasks start together, and one must not take away what the other mounts
 	pinning sync.Mutex
@@ -227,7 +228,7 @@ func isNotFound(err error) bool { return errors.Is(err, runtime.ErrNotFound) }
 // Remove kills what is left of the task and deletes all of it.
 func (d *Driver) Remove(ctx context.Context, id runtime.TaskID) error {
 	name := containerID(id)
-	defer d.tasks.lock(name)()
+	defer d.tasks.Lock(name)()
 	s, ctx, err := d.session(ctx)
 	if err != nil {
 		return err
@@ -280,7 +281,7 @@ func (d *Driver) removeRest(ctx context.Context, s *session, id string) error {
 
 // removeTask kills and deletes. The shim may be just starting, or have gone away; a few attempts tell.
 func removeTask(ctx context.Context, s *session, cc client.Container) error {
-	wait := 20 * time.Millisecond
+	backoff := pause.Backoff{Initial: 20 * time.Millisecond}
 	var err error
 	for range deleteTries {
 		var task client.Task
@@ -296,10 +297,9 @@ func removeTask(ctx context.Context, s *session, cc client.Container) error {
 		if err == nil || errdefs.IsNotFound(err) {
 			return nil
 		}
-		if pauseErr := pause.For(ctx, wait); pauseErr != nil {
+		if pauseErr := backoff.Wait(ctx); pauseErr != nil {
 			return errors.Join(err, pauseErr)
 		}
-		wait *= 2
 	}
 	return err
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"strings"
-	"sync"
 
 	"github.com/drover-io/drover/runtime"
 )
@@ -88,58 +87,4 @@ func readBootID() (string, error) {
 		return "", fmt.Errorf("read boot ID: %w", err)
 	}
 	return strings.TrimSpace(string(b)), nil
-}
-
-// keyedLock is a mutex per name. Names that nobody holds or waits for cost nothing.
-type keyedLock struct {
-	mu   sync.Mutex
-	held map[string]*keyedEntry
-}
-
-type keyedEntry struct {
-	sync.Mutex
-	users int
-}
-
-// lock waits for the name and returns what releases it.
-func (k *keyedLock) lock(name string) (unlock func()) {
-	k.mu.Lock()
-	return k.acquire(name)
-}
-
-// tryLock is like lock, but returns nil if the name is in use.
-func (k *keyedLock) tryLock(name string) (unlock func()) {
-	k.mu.Lock()
-	if k.held[name] != nil {
-		k.mu.Unlock()
-		return nil
-	}
-	return k.acquire(name)
-}
-
-// acquire is called with k.mu held, and releases it.
-func (k *keyedLock) acquire(name string) (unlock func()) {
-	if k.held == nil {
-		k.held = map[string]*keyedEntry{}
-	}
-	e := k.held[name]
-	if e == nil {
-		e = &keyedEntry{}
-		k.held[name] = e
-	}
-	e.users++
-	locked := e.TryLock()
-	k.mu.Unlock()
-	if !locked {
-		e.Lock()
-	}
-	return func() {
-		e.Unlock()
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		e.users--
-		if e.users == 0 {
-			delete(k.held, name)
-		}
-	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/pkg/labels"
 
+	"github.com/drover-io/drover/internal/atomicfile"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
@@ -48,7 +49,7 @@ func (d *Driver) grants(ref string) imageGrants {
 
 // grant records that a tenant may use an image.
 func (d *Driver) grant(ref, tenant, digest string) error {
-	defer d.grantLocks.lock(ref)()
+	defer d.grantLocks.Lock(ref)()
 	g := d.grants(ref)
 	if g != nil && g[tenant] == digest {
 		return nil
@@ -71,19 +72,11 @@ func replaceFile(path string, data []byte) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	f, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), path)
+	return atomicfile.Write(path, data, atomicfile.Options{Sync: true})
 }
 
 func (d *Driver) forgetGrants(ref string) {
-	defer d.grantLocks.lock(ref)()
+	defer d.grantLocks.Lock(ref)()
 	if err := os.Remove(d.grantsFile(ref)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		d.log.Warn("cannot remove the grants of an image", "image", ref, "error", err)
 	}

@@ -95,7 +95,8 @@ func (d *Driver) pull(ctx context.Context, s *session, p *pullState) (client.Ima
 // attempts tries until it works, the error is one that time does not heal, or the attempts are used up. containerd
 // itself tries a request twice and then fails the whole pull.
 func (d *Driver) attempts(ctx context.Context, s *session, p *pullState) (client.Image, error) {
-	wait, before := d.retry.first, int64(0)
+	backoff := pause.Backoff{Initial: d.retry.first, Max: d.retry.max}
+	var before int64
 	for attempt := 1; ; attempt++ {
 		img, err := d.pullVerified(ctx, s, p)
 		if err == nil {
@@ -104,10 +105,11 @@ func (d *Driver) attempts(ctx context.Context, s *session, p *pullState) (client
 		// What is half done goes on where it ended, unless that is what is wrong: containerd appends to a corrupted
 		// download, and some registries cannot go on in the middle.
 		done, _ := p.progress(ctx, s)
-		if damaged(err) || done <= before {
+		startOver := damaged(err) || done <= before
+		if startOver {
 			p.abort(context.WithoutCancel(ctx), s)
 		}
-		p.failed(damaged(err) || done <= before)
+		p.failed(startOver)
 		before = done
 		if cause := permanent(err, p.auth); cause != "" {
 			return nil, fmt.Errorf("pull image %s: %s: %w: %w", p.ref, cause, runtime.ErrNotRetryable, err)
@@ -115,12 +117,11 @@ func (d *Driver) attempts(ctx context.Context, s *session, p *pullState) (client
 		if attempt >= d.retry.attempts || ctx.Err() != nil {
 			return nil, explainPull(err, p.ref, attempt)
 		}
-		rest := max(wait, min(p.takeRetryAfter(), d.retry.longest))
+		rest := max(backoff.Next(), min(p.takeRetryAfter(), d.retry.longest))
 		d.log.Warn("cannot pull image, trying again", "image", p.ref, "attempt", attempt, "wait", rest, "error", err)
 		if err := pause.For(ctx, rest); err != nil {
 			return nil, explainPull(err, p.ref, attempt)
 		}
-		wait = min(2*wait, d.retry.max)
 	}
 }
 

@@ -249,7 +249,7 @@ func (d *Driver) withVolumes(o options) oci.SpecOpts {
 // ensureVolume makes a volume whole or not at all.
 func (d *Driver) ensureVolume(ctx context.Context, c oci.Client, cc *containers.Container, m mountOption) error {
 	dir := d.volumeDir(m.Source)
-	defer d.volumes.lock(m.Source)()
+	defer d.volumes.Lock(m.Source)()
 	if _, err := os.Lstat(dir); err == nil {
 		return nil
 	}

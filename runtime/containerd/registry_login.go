@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/drover-io/drover/internal/capped"
+	"github.com/drover-io/drover/internal/subprocess"
 )
 
 const (
@@ -169,20 +169,20 @@ func askHelper(ctx context.Context, name, registry string) (user, secret string,
 	program := "docker-credential-" + name
 	cmd := exec.CommandContext(ctx, program, "get")
 	cmd.WaitDelay = time.Second
-	out := capped.Head(maxHelperOutput)
-	stderr := capped.Head(maxHelperOutput)
-	cmd.Stdin = strings.NewReader(registry)
-	cmd.Stdout = out
-	cmd.Stderr = stderr
-	if err := cmd.Run(); err != nil {
-		said := bytes.TrimSpace(append(out.Bytes(), stderr.Bytes()...))
+	res, err := subprocess.Run(cmd, subprocess.Options{
+		Stdin:     []byte(registry),
+		MaxStdout: maxHelperOutput,
+		MaxStderr: maxHelperOutput,
+	})
+	if err != nil {
+		said := bytes.TrimSpace(append(res.Stdout, res.Stderr...))
 		if bytes.Contains(said, errNotStored) {
 			return "", "", nil
 		}
 		return "", "", fmt.Errorf("run %s: %w: %.200s", program, err, said)
 	}
 	var reply struct{ Username, Secret string }
-	if err := json.Unmarshal(out.Bytes(), &reply); err != nil {
+	if err := json.Unmarshal(res.Stdout, &reply); err != nil {
 		return "", "", fmt.Errorf("run %s: it does not answer in JSON: %w", program, withoutText(err))
 	}
 	if reply.Username == "<token>" {

@@ -38,7 +38,7 @@ func (d *Driver) Start(ctx context.Context, spec runtime.TaskSpec) (runtime.Star
 		return runtime.Started{}, err
 	}
 	id := containerID(spec.ID)
-	defer d.tasks.lock(id)()
+	defer d.tasks.Lock(id)()
 	s, ctx, err := d.session(ctx)
 	if err != nil {
 		return runtime.Started{}, err
@@ -152,16 +152,15 @@ func (d *Driver) create(ctx context.Context, s *session, id string, spec runtime
 // newTask tries again while the daemon still clears up after an earlier shim that died: to questions it answers already
 // that there is no such task, and refuses a new one of the same name.
 func newTask(ctx context.Context, cc client.Container, logs cio.Creator) (client.Task, error) {
-	wait := 20 * time.Millisecond
+	backoff := pause.Backoff{Initial: 20 * time.Millisecond}
 	for range deleteTries {
 		task, err := cc.NewTask(ctx, logs)
 		if !errdefs.IsAlreadyExists(err) {
 			return task, err
 		}
-		if err := pause.For(ctx, wait); err != nil {
+		if err := backoff.Wait(ctx); err != nil {
 			return nil, err
 		}
-		wait *= 2
 	}
 	return cc.NewTask(ctx, logs)
 }

@@ -191,7 +191,7 @@ func (d *Driver) idsWithFiles(s *session, now time.Time) []string {
 
 // sweepFiles removes what is named after a container, unless the container exists or is being created.
 func (d *Driver) sweepFiles(ctx context.Context, s *session, id string) error {
-	unlock := d.tasks.tryLock(id)
+	unlock := d.tasks.TryLock(id)
 	if unlock == nil {
 		return nil
 	}

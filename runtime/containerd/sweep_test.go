@@ -207,7 +207,7 @@ func (t sweepTest) orphanedFiles() {
 	}
 
 	t.must(t.d.sweep(t.ctx, t.s, time.Now()))
-	unlock := t.d.tasks.lock(id)
+	unlock := t.d.tasks.Lock(id)
 	t.sweep()
 	unlock()
 	for _, path := range paths {

@@ -28,7 +28,7 @@ const (
 
 // Wait blocks until the task has ended. A daemon that goes away meanwhile is waited for.
 func (d *Driver) Wait(ctx context.Context, id runtime.TaskID) (runtime.Exit, error) {
-	wait := reattachFirst
+	backoff := pause.Backoff{Initial: reattachFirst, Max: reattachMax}
 	for {
 		began := time.Now()
 		exit, err := d.waitOnce(ctx, id)
@@ -39,13 +39,12 @@ func (d *Driver) Wait(ctx context.Context, id runtime.TaskID) (runtime.Exit, err
 			return exit, err
 		}
 		if time.Since(began) > reattachMax { // it had worked: begin anew with short pauses
-			wait = reattachFirst
+			backoff.Reset()
 		}
 		d.log.Debug("lost sight of a container, looking again", "container", containerID(id), "error", err)
-		if err := pause.For(ctx, wait); err != nil {
+		if err := backoff.Wait(ctx); err != nil {
 			return runtime.Exit{}, err
 		}
-		wait = min(2*wait, reattachMax)
 	}
 }
 

@@ -8,12 +8,12 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/drover-io/drover/internal/keylock"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
@@ -62,7 +62,7 @@ type Driver struct {
 	boot   string
 	mode   isolation
 	groups cgroups
-	locks  locks
+	locks  keylock.Set // serializes the starts and removals of each task
 	// step, when set by a test, is called with the name of each step of a start before it is done.
 	step func(name string)
 }
@@ -81,7 +81,7 @@ func Open(cfg Config) (*Driver, error) {
 	if cfg.Exe == "" {
 		cfg.Exe = "/proc/self/exe" // stays the program that runs when its file is replaced by an upgrade
 	}
-	d := &Driver{cfg: cfg, log: cfg.Logger, locks: locks{held: map[string]*lock{}}}
+	d := &Driver{cfg: cfg, log: cfg.Logger}
 	if d.log == nil {
 		d.log = hclog.NewNullLogger()
 	}
@@ -105,7 +105,7 @@ func Open(cfg Config) (*Driver, error) {
 // Look makes a driver that only lists what runs: the agent of the directory may be at work.
 func Look(cfg Config) (*Driver, error) {
 	boot, err := bootID()
-	return &Driver{cfg: cfg, boot: boot, log: hclog.NewNullLogger(), locks: locks{held: map[string]*lock{}}}, err
+	return &Driver{cfg: cfg, boot: boot, log: hclog.NewNullLogger()}, err
 }
 
 // Name returns "exec".
@@ -228,37 +228,4 @@ func (d *Driver) names() ([]string, error) {
 		}
 	}
 	return names, nil
-}
-
-// locks serialises starts and removals of one task; others go on.
-type locks struct {
-	mu   sync.Mutex
-	held map[string]*lock
-}
-
-type lock struct {
-	mu    sync.Mutex
-	users int
-}
-
-// lock waits for the task's turn and returns what ends it.
-func (l *locks) lock(name string) (unlock func()) {
-	l.mu.Lock()
-	k := l.held[name]
-	if k == nil {
-		k = &lock{}
-		l.held[name] = k
-	}
-	k.users++
-	l.mu.Unlock()
-	k.mu.Lock()
-	return func() {
-		k.mu.Unlock()
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		k.users--
-		if k.users == 0 {
-			delete(l.held, name)
-		}
-	}
 }

@@ -22,7 +22,7 @@ func (d *Driver) Start(ctx context.Context, spec runtime.TaskSpec) (runtime.Star
 	if err != nil {
 		return runtime.Started{}, fmt.Errorf("start task: %w", err)
 	}
-	defer d.locks.lock(name)()
+	defer d.locks.Lock(name)()
 	if s, ok, err := d.attach(ctx, name); ok || err != nil {
 		return s, err
 	}

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -48,7 +49,7 @@ func (d *Driver) Remove(ctx context.Context, id runtime.TaskID) error {
 	if err != nil {
 		return fmt.Errorf("remove task: %w", err)
 	}
-	defer d.locks.lock(name)()
+	defer d.locks.Lock(name)()
 	if err := d.destroy(ctx, name); err != nil {
 		return fmt.Errorf("remove task %s: %w", name, err)
 	}
@@ -148,15 +149,14 @@ func killMarked(ctx context.Context, entry string) error {
 func until(ctx context.Context, f func() error) error {
 	ctx, cancel := context.WithTimeout(ctx, cleanupTime)
 	defer cancel()
-	for delay := time.Millisecond; ; delay = min(2*delay, 100*time.Millisecond) {
+	backoff := pause.Backoff{Initial: time.Millisecond, Max: 100 * time.Millisecond}
+	for {
 		err := f()
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if backoff.Wait(ctx) != nil {
 			return fmt.Errorf("%w: %w", context.Cause(ctx), err)
-		case <-time.After(delay):
 		}
 	}
 }
