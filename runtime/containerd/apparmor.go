@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"github.com/containerd/containerd/v2/contrib/apparmor"
 
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
 const (
@@ -96,14 +96,14 @@ var errParserInterrupted = errors.New("apparmor_parser did not run to completion
 
 // profileFor returns the profile of a container, "" for none. If AppArmor is enabled but the node cannot load the
 // default profile, the container runs without one, and warning gives the reason.
-func (a *appArmor) profileFor(ctx context.Context, o options) (profile string, warning, err error) {
+func (a *appArmor) profileFor(ctx context.Context, o taskconfig.Options) (profile string, warning, err error) {
 	if name := o.Security.AppArmor; name != "" {
 		if err := a.require(ctx, name); err != nil {
 			return "", nil, fmt.Errorf("config.security_opt: apparmor=%s: %w", name, err)
 		}
 		return name, nil, nil
 	}
-	if o.Security.NoAppArmorAsked || o.exceedsDefaultProfile() {
+	if o.Security.NoAppArmorAsked || o.ExceedsDefaultProfile() {
 		return "", nil, nil
 	}
 	switch err := a.ensureDefault(ctx); {
@@ -116,13 +116,6 @@ func (a *appArmor) profileFor(ctx context.Context, o options) (profile string, w
 	default:
 		return "", err, nil
 	}
-}
-
-// exceedsDefaultProfile reports whether the node has granted the container something that the default profile would
-// take away again: mounts, or access to the node's processes.
-func (o options) exceedsDefaultProfile() bool {
-	return o.Privileged || o.PIDMode == "host" || slices.Contains(o.CapAdd, "CAP_SYS_ADMIN") ||
-		slices.Contains(o.CapAdd, "ALL")
 }
 
 // require checks that a profile which a job names is available.

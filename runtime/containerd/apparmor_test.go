@@ -14,6 +14,7 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
 // workingParser adds the profile on its input to the list of a simulated kernel.
@@ -69,7 +70,7 @@ func TestAppArmorProfileInTheSpecification(t *testing.T) {
 		"parser killed":  {"Y", "kill -9 $$", ``, "", "", "did not run to completion", false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			o, err := decodeOptions(parseConfig(t, `{"image": "x"`+c.config+"}"))
+			o, err := taskconfig.Decode(parseConfig(t, `{"image": "x"`+c.config+"}"))
 			if err != nil {
 				t.Fatal(err)
 			}

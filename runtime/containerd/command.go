@@ -22,6 +22,7 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 )
 
 const (
@@ -53,7 +54,7 @@ func (d *Driver) Exec(ctx context.Context, spec runtime.TaskSpec, cmd runtime.Co
 		return -1, fmt.Errorf("run a command in container %s: %w", name, runtime.ErrNotFound)
 	}
 	if err != nil {
-		return -1, explain(err, "look for container %s", name)
+		return -1, daemonerr.Wrap(err, "look for container %s", name)
 	}
 	c := &command{Command: cmd, ctx: context.WithoutCancel(ctx), name: name, id: "command-" + randomID(),
 		started: make(chan struct{})}
@@ -96,14 +97,14 @@ func (d *Driver) runCommand(ctx context.Context, task client.Task, c *command) (
 	begun := sync.OnceFunc(func() { close(c.started) })
 	defer begun()
 	if c.process, err = task.Exec(begin, c.id, ps, io); err != nil {
-		return -1, explain(err, "make a command in container %s", c.name)
+		return -1, daemonerr.Wrap(err, "make a command in container %s", c.name)
 	}
 	defer c.remove(ctx)
 	watching, unwatch := context.WithCancel(c.ctx)
 	defer unwatch()
 	exits, err := c.process.Wait(watching)
 	if err != nil {
-		return -1, explain(err, "wait for a command in container %s", c.name)
+		return -1, daemonerr.Wrap(err, "wait for a command in container %s", c.name)
 	}
 	if err := c.process.Start(begin); err != nil {
 		if begin.Err() != nil {
@@ -122,7 +123,7 @@ func (d *Driver) runCommand(ctx context.Context, task client.Task, c *command) (
 		code, _, err := st.Result()
 		if err != nil {
 			c.kill(exits)
-			return -1, explain(err, "wait for a command in container %s", c.name)
+			return -1, daemonerr.Wrap(err, "wait for a command in container %s", c.name)
 		}
 		c.drain()
 		return int(code), nil
@@ -139,7 +140,7 @@ func (c *command) processSpec(ctx context.Context, task client.Task) (*specs.Pro
 		err = restoreWithheld(spec)
 	}
 	if err != nil {
-		return nil, explain(err, "read the specification of container %s", c.name)
+		return nil, daemonerr.Wrap(err, "read the specification of container %s", c.name)
 	}
 	p := *spec.Process
 	p.Args = c.Args
@@ -312,7 +313,7 @@ func (c *command) notStarted(err error) (int, error) {
 	case strings.Contains(err.Error(), "not running"), errdefs.IsNotFound(err):
 		return -1, fmt.Errorf("run a command in container %s: %w", c.name, runtime.ErrNotFound)
 	}
-	return -1, explain(err, "start a command in container %s", c.name)
+	return -1, daemonerr.Wrap(err, "start a command in container %s", c.name)
 }
 
 // sweepCommands ends the commands of an agent that was killed.

@@ -17,7 +17,6 @@ import (
 	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/pkg/dialer"
 	"github.com/containerd/containerd/v2/pkg/namespaces"
-	"github.com/containerd/errdefs"
 	"github.com/containerd/log"
 	"github.com/hashicorp/go-hclog"
 	"google.golang.org/grpc"
@@ -263,39 +262,11 @@ func chooseSnapshotter(ctx context.Context, is interface {
 	return "", "", errors.New("containerd has neither the overlayfs nor the native snapshotter")
 }
 
-// explain adds what was done to an error of the daemon, and says when it is only that the daemon is away.
-func explain(err error, format string, args ...any) error {
-	if err == nil {
-		return nil
-	}
-	what := fmt.Sprintf(format, args...)
-	if isAway(err) && !errors.Is(err, runtime.ErrUnavailable) {
-		return fmt.Errorf("%s: %w: %w", what, runtime.ErrUnavailable, err)
-	}
-	return fmt.Errorf("%s: %w", what, err)
-}
-
 func unavailable(err error) error {
 	if err == nil || errors.Is(err, runtime.ErrUnavailable) {
 		return err
 	}
 	return fmt.Errorf("%w: %w", runtime.ErrUnavailable, err)
-}
-
-// isAway reports whether err says that nobody answered. The client does not map refused connections, hence the texts.
-func isAway(err error) bool {
-	if errors.Is(err, runtime.ErrUnavailable) || errdefs.IsUnavailable(err) || errdefs.IsDeadlineExceeded(err) ||
-		errors.Is(err, context.DeadlineExceeded) {
-		return true
-	}
-	text := err.Error()
-	for _, sign := range []string{"connection refused", "transport is closing", "error reading from server",
-		"ttrpc: closed"} {
-		if strings.Contains(text, sign) {
-			return true
-		}
-	}
-	return false
 }
 
 // writeFile replaces a small file whole.

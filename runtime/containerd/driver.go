@@ -23,6 +23,8 @@ import (
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/exitnote"
+	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
 // HostAddress is where a host's own containerd listens.
@@ -65,11 +67,11 @@ type Driver struct {
 	// Held for reading while a task is created, and for writing while something is removed that a new task could
 	// reuse: an empty parent cgroup, a shim or its socket.
 	creating   sync.RWMutex
-	fetches    singleflight.Group // images being fetched
-	pulls      transferBoard      // how far they are
-	unfinished unfinishedPulls    // what failed pulls have received
-	volumes    keylock.Set        // named volumes being made
-	grantLocks keylock.Set        // images whose grants are being written
+	fetches    singleflight.Group     // images being fetched
+	pulls      transferBoard          // how far they are
+	unfinished images.UnfinishedPulls // what failed pulls have received
+	volumes    keylock.Set            // named volumes being made
+	grantLocks keylock.Set            // images whose grants are being written
 	init       initBinary
 	// of the network namespace: tasks start together, and one must not take away what the other mounts
 	pinning sync.Mutex
@@ -177,11 +179,11 @@ func (d *Driver) List(ctx context.Context) ([]runtime.Found, error) {
 	defer cancel()
 	list, err := s.ContainerService().List(ctx, `labels."`+runtime.LabelNode+`"==`+quote(d.cfg.NodeID))
 	if err != nil {
-		return nil, explain(err, "list containers")
+		return nil, daemonerr.Wrap(err, "list containers")
 	}
 	running, err := s.TaskService().List(ctx, &tasks.ListTasksRequest{})
 	if err != nil {
-		return nil, explain(err, "list tasks")
+		return nil, daemonerr.Wrap(err, "list tasks")
 	}
 	procs := map[string]*tasktypes.Process{}
 	for _, p := range running.Tasks {
@@ -245,11 +247,11 @@ func (d *Driver) remove(ctx context.Context, s *session, id string) error {
 		return d.removeRest(ctx, s, id)
 	}
 	if err != nil {
-		return explain(err, "look for container %s", id)
+		return daemonerr.Wrap(err, "look for container %s", id)
 	}
 	defer d.removed.add(allocOf(id))
 	if err := removeTask(ctx, s, cc); err != nil {
-		return explain(err, "delete task of container %s", id)
+		return daemonerr.Wrap(err, "delete task of container %s", id)
 	}
 	if spec, err := cc.Spec(ctx); err == nil && spec.Linux != nil {
 		if err := removeCgroup(ctx, cgroupRoot, spec.Linux.CgroupsPath, &d.creating); err != nil {
@@ -260,7 +262,7 @@ func (d *Driver) remove(ctx context.Context, s *session, id string) error {
 		return err
 	}
 	if err := cc.Delete(ctx, client.WithSnapshotCleanup); err != nil && !errdefs.IsNotFound(err) {
-		return explain(err, "delete container %s", id)
+		return daemonerr.Wrap(err, "delete container %s", id)
 	}
 	return d.removeRest(ctx, s, id)
 }
@@ -268,7 +270,7 @@ func (d *Driver) remove(ctx context.Context, s *session, id string) error {
 // removeRest takes away what has the container's name and is not the container.
 func (d *Driver) removeRest(ctx context.Context, s *session, id string) error {
 	if err := s.SnapshotService(s.snapshotter).Remove(ctx, id); err != nil && !errdefs.IsNotFound(err) {
-		return explain(err, "delete snapshot of container %s", id)
+		return daemonerr.Wrap(err, "delete snapshot of container %s", id)
 	}
 	if err := errors.Join(d.removeFiles(s, id), os.RemoveAll(d.secretsDir(id))); err != nil {
 		return err

@@ -14,6 +14,7 @@ import (
 
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 	"github.com/drover-io/drover/state"
 )
 
@@ -81,7 +82,7 @@ func (d *Driver) askVersion(ctx context.Context) (*session, string, error) {
 		retry := err != nil && s.embedded && try < versionTries && pause.For(ctx, versionRetryDelay) == nil
 		cancel()
 		if !retry {
-			return s, cleanVersion(v.Version), explain(err, "ask containerd at %s for its version", s.address)
+			return s, cleanVersion(v.Version), daemonerr.Wrap(err, "ask containerd at %s for its version", s.address)
 		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 
 	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/content"
-	"github.com/containerd/containerd/v2/core/images"
+	c8dimages "github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/platforms"
 	"github.com/distribution/reference"
@@ -24,6 +24,9 @@ import (
 
 	"github.com/drover-io/drover/internal/sources"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
+	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
 // fileImages begins the names of images that came from files; the rest is the file's hash, so that a file which was
@@ -55,7 +58,7 @@ func (d *Driver) EnsureImage(ctx context.Context, spec runtime.TaskSpec) (string
 // image finds the image on the node, or fetches it: from the cluster's nodes when it was imported into the
 // cluster, from its registry otherwise. A floating tag ("latest", or none) and force_pull ask the registry again when
 // refresh is set.
-func (d *Driver) image(ctx context.Context, s *session, o options, refresh bool) (client.Image, error) {
+func (d *Driver) image(ctx context.Context, s *session, o taskconfig.Options, refresh bool) (client.Image, error) {
 	if path, ok := strings.CutPrefix(o.Image, "file://"); ok {
 		return d.fileImage(ctx, s, path, o.LocalFiles)
 	}
@@ -67,7 +70,8 @@ func (d *Driver) image(ctx context.Context, s *session, o options, refresh bool)
 }
 
 // registryImage finds an image that has a registry's name.
-func (d *Driver) registryImage(ctx context.Context, s *session, o options, refresh bool) (client.Image, error) {
+func (d *Driver) registryImage(ctx context.Context, s *session, o taskconfig.Options,
+	refresh bool) (client.Image, error) {
 	named, err := reference.ParseDockerRef(o.Image)
 	if err != nil {
 		return nil, fmt.Errorf("read image name %q: %w: %w", o.Image, runtime.ErrNotRetryable, err)
@@ -99,15 +103,15 @@ func localImage(ctx context.Context, s *session, name string) (client.Image, err
 		return nil, nil
 	}
 	if err != nil {
-		return nil, explain(err, "look for image %s", name)
+		return nil, daemonerr.Wrap(err, "look for image %s", name)
 	}
 	if ok, err := img.IsUnpacked(ctx, s.snapshotter); err == nil && ok {
 		return img, nil
 	}
 	// Half of it may be missing: somebody stopped a pull, or removed content. Then it is fetched again.
 	if err := img.Unpack(ctx, s.snapshotter); err != nil {
-		if isAway(err) {
-			return nil, explain(err, "unpack image %s", name)
+		if daemonerr.IsUnavailable(err) {
+			return nil, daemonerr.Wrap(err, "unpack image %s", name)
 		}
 		return nil, nil
 	}
@@ -150,35 +154,35 @@ func importFile(ctx context.Context, s *session, path, name string, files *runti
 	defer f.Close()
 	ctx, release, err := s.WithLease(ctx) // else the garbage collector may take what has no name yet
 	if err != nil {
-		return nil, explain(err, "import image file %s", path)
+		return nil, daemonerr.Wrap(err, "import image file %s", path)
 	}
 	defer func() { _ = release(ctx) }() // it expires anyway
-	in := &importStore{Store: s.ContentStore(), prefix: fileRefs + uuid.NewString() + "-"}
+	in := &images.ImportStore{Store: s.ContentStore(), Prefix: fileRefs + uuid.NewString() + "-"}
 	target, err := importIndex(ctx, in, f)
 	if err != nil {
-		in.abort(context.WithoutCancel(ctx))
-		return nil, explain(err, "import image file %s", path)
+		in.AbortAll(context.WithoutCancel(ctx))
+		return nil, daemonerr.Wrap(err, "import image file %s", path)
 	}
-	_, err = s.ImageService().Create(ctx, images.Image{Name: name, Target: target})
+	_, err = s.ImageService().Create(ctx, c8dimages.Image{Name: name, Target: target})
 	if err != nil && !errdefs.IsAlreadyExists(err) {
-		return nil, explain(err, "import image file %s", path)
+		return nil, daemonerr.Wrap(err, "import image file %s", path)
 	}
 	img, err := s.GetImage(ctx, name)
 	if err == nil {
 		err = img.Unpack(ctx, s.snapshotter)
 	}
-	return img, explain(err, "unpack image file %s", path)
+	return img, daemonerr.Wrap(err, "unpack image file %s", path)
 }
 
 // importIndex stores the file's content and returns the one image in it that runs here.
-func importIndex(ctx context.Context, cs *importStore, r io.Reader) (ocispec.Descriptor, error) {
-	index, err := readArchive(ctx, cs, r)
+func importIndex(ctx context.Context, cs *images.ImportStore, r io.Reader) (ocispec.Descriptor, error) {
+	index, err := images.ReadArchive(ctx, cs, r)
 	if err != nil {
 		return index, err
 	}
 	platform := platforms.Default()
-	mark := images.SetChildrenLabels(cs, images.FilterPlatforms(images.ChildrenHandler(cs), platform))
-	if err := images.WalkNotEmpty(ctx, mark, index); err != nil {
+	mark := c8dimages.SetChildrenLabels(cs, c8dimages.FilterPlatforms(c8dimages.ChildrenHandler(cs), platform))
+	if err := c8dimages.WalkNotEmpty(ctx, mark, index); err != nil {
 		return index, noPlatform(err)
 	}
 	found, err := distinctManifests(ctx, cs, index, platform)
@@ -188,7 +192,7 @@ func importIndex(ctx context.Context, cs *importStore, r io.Reader) (ocispec.Des
 	if found > 1 {
 		return index, fmt.Errorf("%w: it holds %d images; save one per file", runtime.ErrNotRetryable, found)
 	}
-	if _, err := images.Manifest(ctx, cs, index, platform); err != nil {
+	if _, err := c8dimages.Manifest(ctx, cs, index, platform); err != nil {
 		return index, noPlatform(err)
 	}
 	return index, nil
@@ -204,13 +208,13 @@ func noPlatform(err error) error {
 // distinctManifests counts the images at the top of an index that would run here.
 func distinctManifests(ctx context.Context, cs content.Provider, index ocispec.Descriptor,
 	m platforms.MatchComparer) (int, error) {
-	children, err := images.Children(ctx, cs, index)
+	children, err := c8dimages.Children(ctx, cs, index)
 	if err != nil {
 		return 0, err
 	}
 	seen := map[string]bool{}
 	for _, c := range children {
-		if images.IsManifestType(c.MediaType) && (c.Platform == nil || m.Match(*c.Platform)) {
+		if c8dimages.IsManifestType(c.MediaType) && (c.Platform == nil || m.Match(*c.Platform)) {
 			seen[c.Digest.String()] = true
 		}
 	}

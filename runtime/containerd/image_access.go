@@ -16,6 +16,7 @@ import (
 
 	"github.com/drover-io/drover/internal/atomicfile"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 	"github.com/drover-io/drover/state"
 )
 
@@ -92,7 +93,7 @@ const (
 )
 
 // taskAccess is access for a task with these options. The image may be nil.
-func (d *Driver) taskAccess(ctx context.Context, img client.Image, o options) cacheAccess {
+func (d *Driver) taskAccess(ctx context.Context, img client.Image, o taskconfig.Options) cacheAccess {
 	if img == nil {
 		return afterPull
 	}

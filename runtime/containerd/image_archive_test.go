@@ -22,6 +22,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
 	"github.com/drover-io/drover/state"
 )
 
@@ -113,7 +114,7 @@ func (w *memWriter) Commit(_ context.Context, size int64, expected digest.Digest
 
 // importInto is an import as far as it goes without a daemon.
 func importInto(ctx context.Context, m *memStore, r io.Reader, name string) ([]state.Image, error) {
-	_, all, err := readImages(ctx, &importStore{Store: m, prefix: "test-"}, r, name)
+	_, all, err := images.ReadImages(ctx, &images.ImportStore{Store: m, Prefix: "test-"}, r, name)
 	return all, err
 }
 
@@ -211,7 +212,7 @@ func TestArchivesThatWouldFillTheMemory(t *testing.T) {
 			entry{name: "manifest.json", data: manifest})
 	}
 	var links []entry
-	for i := range importEntries {
+	for i := range images.MaxArchiveEntries {
 		links = append(links, entry{name: fmt.Sprintf("l%d", i), link: "x", kind: tar.TypeSymlink})
 	}
 	window := []byte{0x28, 0xb5, 0x2f, 0xfd, 0x00, 19 << 3, 0x01, 0x00, 0x00} // a frame that refers 512 MiB back
@@ -225,7 +226,7 @@ func TestArchivesThatWouldFillTheMemory(t *testing.T) {
 			`]}]`), "layers"},
 		"images": {saved(`[` + many(50_000, `{"Config":"c.json","Layers":["l.tar"]}`) + `]`),
 			"1 to 64 images"},
-		"a long manifest": {saved(`[` + strings.Repeat(" ", archiveJSON) + `]`), "at most 4194304"},
+		"a long manifest": {saved(`[` + strings.Repeat(" ", images.MaxArchiveJSON) + `]`), "at most 4194304"},
 		"links": {tarOf(t, append(links, entry{name: "one more", data: "x"})...),
 			"more than 20000 files"},
 		"a sparse file":       {sparse(t, 1<<40), "sparse"},
@@ -296,8 +297,8 @@ func FuzzArchive(f *testing.F) {
 					t.Errorf("the name %q is %+v, %v", n, ref, err)
 				}
 			}
-			tree := newTree(m, img.Missing)
-			if err := tree.check(t.Context(), ocispec.Descriptor{MediaType: img.MediaType,
+			tree := images.NewTree(m, img.Missing)
+			if err := tree.Check(t.Context(), ocispec.Descriptor{MediaType: img.MediaType,
 				Digest: digest.Digest(img.Digest), Size: img.RootSize}); err != nil {
 				t.Errorf("%s is not whole: %v", img.Digest, err)
 			}

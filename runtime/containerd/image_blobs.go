@@ -10,13 +10,15 @@ import (
 	"time"
 
 	"github.com/containerd/containerd/v2/core/content"
-	"github.com/containerd/containerd/v2/core/images"
+	c8dimages "github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/core/leases"
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
 	"github.com/drover-io/drover/state"
 )
 
@@ -94,7 +96,7 @@ func (d *Driver) clusterLabel() string {
 }
 
 // noted reads what imageLabels wrote.
-func noted(img images.Image) (state.Image, error) {
+func noted(img c8dimages.Image) (state.Image, error) {
 	var text strings.Builder
 	for i := 0; ; i++ {
 		part, ok := img.Labels[fmt.Sprintf("%s%d", labelImage, i)]
@@ -121,13 +123,13 @@ func (d *Driver) NoteImage(ctx context.Context, img state.Image) error {
 		return nil
 	}
 	if err != nil {
-		return explain(err, "look for image %s", img.Digest)
+		return daemonerr.Wrap(err, "look for image %s", img.Digest)
 	}
 	if row.Labels, err = d.imageLabels(img); err != nil {
 		return err
 	}
 	_, err = s.ImageService().Update(ctx, row, "labels")
-	return explain(err, "note what image %s is", img.Digest)
+	return daemonerr.Wrap(err, "note what image %s is", img.Digest)
 }
 
 // HeldImages lists the images of this cluster that are whole here.
@@ -139,7 +141,7 @@ func (d *Driver) HeldImages(ctx context.Context) ([]state.Image, error) {
 	d.sweepOnce(ctx, s)
 	rows, err := s.ImageService().List(ctx, `labels."`+labelImported+`"==`+quote(d.clusterLabel()))
 	if err != nil {
-		return nil, explain(err, "list imported images")
+		return nil, daemonerr.Wrap(err, "list imported images")
 	}
 	var out []state.Image
 	for _, row := range rows {
@@ -152,8 +154,8 @@ func (d *Driver) HeldImages(ctx context.Context) ([]state.Image, error) {
 		switch {
 		case err == nil:
 			out = append(out, img)
-		case isAway(err):
-			return nil, explain(err, "look at image %s", img.Digest)
+		case daemonerr.IsUnavailable(err):
+			return nil, daemonerr.Wrap(err, "look at image %s", img.Digest)
 		default:
 			d.log.Warn("an imported image is no longer complete", "image", img.Digest, "error", err)
 		}
@@ -170,8 +172,8 @@ func (d *Driver) partsOf(ctx context.Context, s *session, img state.Image,
 	if ok && time.Now().Before(known.until) {
 		return known.parts, nil
 	}
-	tree := newTree(s.ContentStore(), img.Missing)
-	if err := tree.check(ctx, root); err != nil {
+	tree := images.NewTree(s.ContentStore(), img.Missing)
+	if err := tree.Check(ctx, root); err != nil {
 		return nil, err
 	}
 	d.shelf.mu.Lock()
@@ -179,8 +181,8 @@ func (d *Driver) partsOf(ctx context.Context, s *session, img state.Image,
 	if d.shelf.whole == nil {
 		d.shelf.whole = map[string]wholeImage{}
 	}
-	d.shelf.whole[img.Digest] = wholeImage{parts: tree.parts, until: time.Now().Add(wholeFor)}
-	return tree.parts, nil
+	d.shelf.whole[img.Digest] = wholeImage{parts: tree.Parts, until: time.Now().Add(wholeFor)}
+	return tree.Parts, nil
 }
 
 // forgetWhole has an image be looked at again.
@@ -197,9 +199,9 @@ func (d *Driver) DropImage(ctx context.Context, dgst string) error {
 		return err
 	}
 	d.forgetWhole(dgst)
-	err = s.ImageService().Delete(ctx, importedName(dgst), images.SynchronousDelete())
+	err = s.ImageService().Delete(ctx, importedName(dgst), c8dimages.SynchronousDelete())
 	if err != nil && !errdefs.IsNotFound(err) {
-		return explain(err, "remove image %s", dgst)
+		return daemonerr.Wrap(err, "remove image %s", dgst)
 	}
 	return nil
 }
@@ -228,7 +230,7 @@ func (d *Driver) OpenBlob(ctx context.Context, dgst string) (runtime.Blob, error
 		return nil, fmt.Errorf("open %s: %w", dgst, runtime.ErrNoContent)
 	}
 	if err != nil {
-		return nil, explain(err, "open %s", dgst)
+		return nil, daemonerr.Wrap(err, "open %s", dgst)
 	}
 	return blob{ra}, nil
 }
@@ -255,7 +257,7 @@ func (d *Driver) sweepOnce(ctx context.Context, s *session) {
 
 // sweepImports throws away what imports of an earlier life of this agent left behind.
 func (d *Driver) sweepImports(ctx context.Context, s *session) {
-	mine := importRefs + d.cfg.NodeID + "-"
+	mine := images.ImportRefs + d.cfg.NodeID + "-"
 	left, err := s.ContentStore().ListStatuses(ctx)
 	if err != nil {
 		d.log.Debug("cannot list what imports left behind", "error", err)

@@ -9,9 +9,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/containerd/containerd/v2/core/images"
+	c8dimages "github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
 // ImageGC says when images go that no container uses. The zero value keeps all.
@@ -21,36 +24,24 @@ type ImageGC struct {
 	DiskPercent int           // of the disk's use, above which the longest unused go at once; 0 means never
 }
 
-const (
-	// labelUsed, on an image, is when a container of it was last seen, or its name last asked for.
-	labelUsed = "drover.used"
-	// imageGrace is how long an image that was just asked for stays whatever the disk says: its container is about to
-	// be made.
-	imageGrace = 5 * time.Minute
-	// stampEvery bounds how often an image's use is written down.
-	stampEvery = time.Minute
-	tidyTime   = 5 * time.Minute
-	// leftOver is how long a download lies still before it counts as given up: the next attempt begins anew then.
-	leftOver = 2 * time.Hour
-)
-
 // markUsed remembers that an image was asked for. Without the mark its age counts from its download: that is no reason
 // to fail.
-func (d *Driver) markUsed(ctx context.Context, s *session, img images.Image) {
+func (d *Driver) markUsed(ctx context.Context, s *session, img c8dimages.Image) {
 	now := time.Now()
-	if now.Sub(usedAt(img)) < stampEvery && img.Labels[labelUsed] != "" {
+	if now.Sub(usedAt(img)) < images.StampEvery && img.Labels[images.LabelUsed] != "" {
 		return
 	}
-	mark := images.Image{Name: img.Name, Labels: map[string]string{labelUsed: now.UTC().Format(time.RFC3339)}}
-	if _, err := s.ImageService().Update(ctx, mark, "labels."+labelUsed); err != nil && !errdefs.IsNotFound(err) {
+	mark := c8dimages.Image{Name: img.Name, Labels: map[string]string{images.LabelUsed: now.UTC().Format(time.RFC3339)}}
+	if _, err := s.ImageService().Update(ctx, mark, "labels."+images.LabelUsed); err != nil &&
+		!errdefs.IsNotFound(err) {
 		d.log.Debug("cannot note that an image is used", "image", img.Name, "error", err)
 	}
 }
 
 // usedAt is when an image was last of use, as far as anybody knows.
-func usedAt(img images.Image) time.Time {
+func usedAt(img c8dimages.Image) time.Time {
 	at := img.UpdatedAt
-	if t, err := time.Parse(time.RFC3339, img.Labels[labelUsed]); err == nil && t.After(at) {
+	if t, err := time.Parse(time.RFC3339, img.Labels[images.LabelUsed]); err == nil && t.After(at) {
 		at = t
 	}
 	return at
@@ -62,7 +53,7 @@ func (d *Driver) Tidy(ctx context.Context) error {
 	if !d.cfg.Images.Enabled {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, tidyTime)
+	ctx, cancel := context.WithTimeout(ctx, images.TidyTime)
 	defer cancel()
 	s, ctx, err := d.session(ctx)
 	if err != nil {
@@ -75,16 +66,16 @@ func (d *Driver) Tidy(ctx context.Context) error {
 func (d *Driver) tidyDownloads(ctx context.Context, s *session, now time.Time) error {
 	left, err := s.ContentStore().ListStatuses(ctx)
 	if err != nil {
-		return explain(err, "list downloads")
+		return daemonerr.Wrap(err, "list downloads")
 	}
 	running := d.pulls.busy()
 	var errs []error
 	for _, st := range left {
-		if running[st.Ref] || now.Sub(st.UpdatedAt) < leftOver {
+		if running[st.Ref] || now.Sub(st.UpdatedAt) < images.StaleAfter {
 			continue
 		}
 		if err := s.ContentStore().Abort(ctx, st.Ref); err != nil && !errdefs.IsNotFound(err) {
-			errs = append(errs, explain(err, "remove the download %s", st.Ref))
+			errs = append(errs, daemonerr.Wrap(err, "remove the download %s", st.Ref))
 			continue
 		}
 		d.log.Info("removed an abandoned download", "download", st.Ref, "bytes", st.Offset, "still_for",
@@ -92,14 +83,14 @@ func (d *Driver) tidyDownloads(ctx context.Context, s *session, now time.Time) e
 	}
 	held, err := s.LeasesService().List(ctx)
 	if err != nil {
-		return errors.Join(append(errs, explain(err, "list downloads"))...)
+		return errors.Join(append(errs, daemonerr.Wrap(err, "list downloads"))...)
 	}
 	for _, l := range held { // they keep the parts that were whole
-		if !strings.HasPrefix(l.ID, d.pullLeases()) || running[l.ID] || now.Sub(l.CreatedAt) < leftOver {
+		if !strings.HasPrefix(l.ID, d.pullLeases()) || running[l.ID] || now.Sub(l.CreatedAt) < images.StaleAfter {
 			continue
 		}
 		if err := s.LeasesService().Delete(ctx, l); err != nil && !errdefs.IsNotFound(err) {
-			errs = append(errs, explain(err, "end the lease %s of a download", l.ID))
+			errs = append(errs, daemonerr.Wrap(err, "end the lease %s of a download", l.ID))
 		}
 	}
 	return errors.Join(errs...)
@@ -123,12 +114,12 @@ func (d *Driver) tidyImages(ctx context.Context, s *session, now time.Time, use 
 	for _, img := range idle { // the longest unused first
 		unused := now.Sub(usedAt(img))
 		old := gc.Delay > 0 && unused > gc.Delay
-		if unused < imageGrace || !old && !full {
+		if unused < images.ImageGrace || !old && !full {
 			break // the others were used later still
 		}
-		if err := s.ImageService().Delete(ctx, img.Name, images.SynchronousDelete()); err != nil &&
+		if err := s.ImageService().Delete(ctx, img.Name, c8dimages.SynchronousDelete()); err != nil &&
 			!errdefs.IsNotFound(err) {
-			errs = append(errs, explain(err, "remove image %s", img.Name))
+			errs = append(errs, daemonerr.Wrap(err, "remove image %s", img.Name))
 			continue
 		}
 		d.forgetGrants(img.Name)
@@ -144,20 +135,20 @@ func (d *Driver) tidyImages(ctx context.Context, s *session, now time.Time, use 
 }
 
 // idleImages are those that may go, the longest unused first. Those in use are marked.
-func (d *Driver) idleImages(ctx context.Context, s *session) ([]images.Image, error) {
+func (d *Driver) idleImages(ctx context.Context, s *session) ([]c8dimages.Image, error) {
 	all, err := s.ImageService().List(ctx)
 	if err != nil {
-		return nil, explain(err, "list images")
+		return nil, daemonerr.Wrap(err, "list images")
 	}
 	containers, err := s.ContainerService().List(ctx) // of every agent that shares the daemon
 	if err != nil {
-		return nil, explain(err, "list containers")
+		return nil, daemonerr.Wrap(err, "list containers")
 	}
 	used := map[string]bool{}
 	for _, c := range containers {
 		used[c.Image] = true
 	}
-	var idle []images.Image
+	var idle []c8dimages.Image
 	for _, img := range all {
 		switch _, keep := img.Labels[labelImported]; {
 		case used[img.Name]:
@@ -166,7 +157,7 @@ func (d *Driver) idleImages(ctx context.Context, s *session) ([]images.Image, er
 			idle = append(idle, img)
 		}
 	}
-	slices.SortFunc(idle, func(a, b images.Image) int {
+	slices.SortFunc(idle, func(a, b c8dimages.Image) int {
 		return cmp.Or(usedAt(a).Compare(usedAt(b)), cmp.Compare(a.Name, b.Name))
 	})
 	return idle, nil

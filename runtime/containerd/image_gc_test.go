@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"github.com/containerd/containerd/v2/core/content"
-	"github.com/containerd/containerd/v2/core/images"
+	c8dimages "github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/core/leases"
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
 // TestTidy looks at all images of a daemon, hence one after the other.
@@ -64,13 +66,13 @@ func (f *shelf) pulled(seed string, unused time.Duration) *shop {
 	if _, err := ensure(f.t, f.d, map[string]any{"image": s.name()}); err != nil {
 		f.t.Fatal(err)
 	}
-	f.label(s.name(), labelUsed, f.now.Add(-unused).UTC().Format(time.RFC3339))
+	f.label(s.name(), images.LabelUsed, f.now.Add(-unused).UTC().Format(time.RFC3339))
 	return s
 }
 
 func (f *shelf) label(name, key, value string) {
 	f.t.Helper()
-	if _, err := f.s.ImageService().Update(f.ctx, images.Image{Name: name, Labels: map[string]string{key: value}},
+	if _, err := f.s.ImageService().Update(f.ctx, c8dimages.Image{Name: name, Labels: map[string]string{key: value}},
 		"labels."+key); err != nil {
 		f.t.Fatal(err)
 	}
@@ -216,7 +218,7 @@ func testTidyPulled(t *testing.T, h *host) {
 func testTidyOff(t *testing.T, h *host) {
 	f := openShelf(t, h, ImageGC{Delay: time.Nanosecond, DiskPercent: 1})
 	s := f.pulled("kept", 900*time.Hour)
-	f.label(s.name(), labelUsed, time.Now().Add(-900*time.Hour).UTC().Format(time.RFC3339))
+	f.label(s.name(), images.LabelUsed, time.Now().Add(-900*time.Hour).UTC().Format(time.RFC3339))
 	if err := f.d.Tidy(t.Context()); err != nil || !f.has(s.name()) {
 		t.Errorf("image_gc is off, the image is there: %v, %v", f.has(s.name()), err)
 	}

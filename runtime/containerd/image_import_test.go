@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -27,6 +28,7 @@ import (
 
 	"github.com/drover-io/drover/internal/testing/image"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
 	"github.com/drover-io/drover/state"
 )
 
@@ -193,7 +195,7 @@ func (l *layout) tar(top ...any) []byte {
 	l.files["index.json"] = l.index(top...)
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
-	for _, path := range sortedKeys(l.files) {
+	for _, path := range slices.Sorted(maps.Keys(l.files)) {
 		if err := errors.Join(w.WriteHeader(&tar.Header{Name: path, Mode: 0o644, Size: int64(len(l.files[path])),
 			Typeflag: tar.TypeReg})); err != nil {
 			l.t.Fatal(err)
@@ -396,7 +398,7 @@ func testRefusedArchives(t *testing.T, h *host) {
 	before := contentOf(t, d)
 	huge := func() []byte {
 		l := newLayout(t)
-		big := bytes.Repeat([]byte(" "), maxManifestBytes+1)
+		big := bytes.Repeat([]byte(" "), images.MaxManifestBytes+1)
 		return l.tar(map[string]any{"mediaType": "application/vnd.oci.image.manifest.v1+json", "digest": l.blob(big),
 			"size": len(big)})
 	}()

@@ -10,7 +10,7 @@ import (
 
 	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/content"
-	"github.com/containerd/containerd/v2/core/images"
+	c8dimages "github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/core/leases"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/log"
@@ -21,6 +21,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
+	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 	"github.com/drover-io/drover/state"
 )
 
@@ -84,7 +87,7 @@ func (d *Driver) hasPulled(ctx context.Context, s *session, name string, ref sta
 
 // FetchImage makes an image whole on this node.
 func (d *Driver) FetchImage(ctx context.Context, img *runtime.ClusterImage) error {
-	_, err := d.fetchShared(ctx, img, defaultPullTimeout)
+	_, err := d.fetchShared(ctx, img, taskconfig.DefaultPullTimeout)
 	return err
 }
 
@@ -101,7 +104,7 @@ func (d *Driver) fetchShared(ctx context.Context, img *runtime.ClusterImage, sta
 		}
 		here, err := s.GetImage(ctx, importedName(img.Digest))
 		if err != nil {
-			return nil, explain(err, "look for image %s", img.Digest)
+			return nil, daemonerr.Wrap(err, "look for image %s", img.Digest)
 		}
 		d.imageSource().Stored(img.Digest)
 		if !runsHere(img.Platforms) {
@@ -124,9 +127,9 @@ func nameOf(img *runtime.ClusterImage) string {
 func (d *Driver) fetchTree(ctx context.Context, s *session, img *runtime.ClusterImage, stall time.Duration) error {
 	// The lease has the image's name: another life of this agent finds what this one had fetched.
 	id := fetchRefs + d.cfg.NodeID + "-" + strings.TrimPrefix(img.Digest, "sha256:")
-	if _, err := s.LeasesService().Create(ctx, leases.WithID(id), leases.WithExpiration(leaseFor)); err != nil &&
+	if _, err := s.LeasesService().Create(ctx, leases.WithID(id), leases.WithExpiration(images.LeaseFor)); err != nil &&
 		!errdefs.IsAlreadyExists(err) {
-		return explain(err, "fetch image %s", nameOf(img))
+		return daemonerr.Wrap(err, "fetch image %s", nameOf(img))
 	}
 	ctx = leases.WithLease(ctx, id)
 	f := &runtime.ImageFetch{Source: d.imageSource(), Image: img, Stall: stall, Logger: d.log}
@@ -137,14 +140,14 @@ func (d *Driver) fetchTree(ctx context.Context, s *session, img *runtime.Cluster
 	if err != nil {
 		return err
 	}
-	tree := newTree(s.ContentStore(), img.Missing)
+	tree := images.NewTree(s.ContentStore(), img.Missing)
 	fetch := func(ctx context.Context, desc ocispec.Descriptor) error { return d.fetchBlob(ctx, s, f, way, desc) }
-	if err := tree.walk(ctx, root, 0, fetch); err != nil {
+	if err := tree.Walk(ctx, root, 0, fetch); err != nil {
 		return fmt.Errorf("fetch image %s: %w", nameOf(img), err)
 	}
 	g, leaves := errgroup.WithContext(ctx)
 	g.SetLimit(parallelBlobs)
-	for _, desc := range tree.leaves {
+	for _, desc := range tree.Leaves {
 		g.Go(func() error { return d.fetchBlob(leaves, s, f, way, desc) })
 	}
 	if err := g.Wait(); err != nil {
@@ -157,7 +160,7 @@ func (d *Driver) fetchTree(ctx context.Context, s *session, img *runtime.Cluster
 		d.log.Warn("cannot release the lease of a fetched image; containerd will within a day", "lease", id, "error",
 			err)
 	}
-	d.log.Info("image fetched from other nodes", "image", nameOf(img), "digest", img.Digest, "bytes", tree.size(),
+	d.log.Info("image fetched from other nodes", "image", nameOf(img), "digest", img.Digest, "bytes", tree.Size(),
 		"took", time.Since(began))
 	return nil
 }
@@ -165,10 +168,10 @@ func (d *Driver) fetchTree(ctx context.Context, s *session, img *runtime.Cluster
 // rootOf is what the image's digest names.
 func rootOf(img *runtime.ClusterImage) (ocispec.Descriptor, error) {
 	root := ocispec.Descriptor{MediaType: img.MediaType, Digest: digest.Digest(img.Digest), Size: img.RootSize}
-	if err := checkDescriptor(root); err != nil {
+	if err := images.CheckDescriptor(root); err != nil {
 		return root, err
 	}
-	if !images.IsManifestType(root.MediaType) && !images.IsIndexType(root.MediaType) {
+	if !c8dimages.IsManifestType(root.MediaType) && !c8dimages.IsIndexType(root.MediaType) {
 		return root, fmt.Errorf("fetch image %s: %w: it is a %q", nameOf(img), runtime.ErrBadImage, root.MediaType)
 	}
 	return root, nil
@@ -183,12 +186,12 @@ func (d *Driver) fetchBlob(ctx context.Context, s *session, f *runtime.ImageFetc
 		return nil
 	}
 	if err != nil {
-		return explain(err, "fetch %s", desc.Digest)
+		return daemonerr.Wrap(err, "fetch %s", desc.Digest)
 	}
 	defer w.close()
 	err = f.Blob(ctx, desc.Digest.String(), desc.Size, w)
-	if err != nil && isAway(err) && ctx.Err() == nil {
-		return explain(err, "fetch %s", desc.Digest)
+	if err != nil && daemonerr.IsUnavailable(err) && ctx.Err() == nil {
+		return daemonerr.Wrap(err, "fetch %s", desc.Digest)
 	}
 	return err
 }
@@ -255,7 +258,7 @@ func (c *contentSink) Commit(ctx context.Context) error {
 
 // ResolveImage asks the registry what a task's image is now.
 func (d *Driver) ResolveImage(ctx context.Context, config map[string]any) (string, error) {
-	o, err := decodeOptions(config)
+	o, err := taskconfig.Decode(config)
 	if err != nil {
 		return "", err
 	}

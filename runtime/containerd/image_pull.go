@@ -25,6 +25,9 @@ import (
 
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
+	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
 // retryPolicy says how often and how soon a pull that failed is tried again.
@@ -46,10 +49,11 @@ func defaultRetry() retryPolicy {
 func (d *Driver) pullLeases() string { return "drover-pull-" + d.cfg.NodeID + "-" }
 
 // pullShared fetches an image from its registry, once for all who ask with the same credentials meanwhile.
-func (d *Driver) pullShared(ctx context.Context, s *session, named reference.Named, o options) (client.Image, error) {
+func (d *Driver) pullShared(ctx context.Context, s *session, named reference.Named,
+	o taskconfig.Options) (client.Image, error) {
 	ref := named.String()
 	key := fmt.Sprintf("%s %x", ref, sha256.Sum256([]byte(o.Auth.Username+"\x00"+o.Auth.Password)))
-	if !o.Auth.empty() { // each tenant is granted a private image separately
+	if !o.Auth.Empty() { // each tenant is granted a private image separately
 		key += " " + o.ImageUser.Tenant
 	}
 	return d.share(ctx, key, func(ctx context.Context) (client.Image, error) {
@@ -59,10 +63,10 @@ func (d *Driver) pullShared(ctx context.Context, s *session, named reference.Nam
 		p := newPullState(ref, reference.Domain(named), o, d.cfg.Pulls.stallTimeout())
 		p.lease = d.pullLeases() + fmt.Sprintf("%x", sha256.Sum256([]byte(p.ref)))
 		defer d.pulls.begin(&p.transfer, p.ref)()
-		p.delivery = d.unfinished.take(key)
+		p.Delivery = d.unfinished.Take(key)
 		img, err := d.pull(ctx, s, p)
 		if err != nil && !errors.Is(err, runtime.ErrNotRetryable) {
-			d.unfinished.keep(key, p.delivery)
+			d.unfinished.Put(key, p.Delivery)
 		}
 		if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			return nil, fmt.Errorf("pull image %s: not finished after %s (config.image_pull_timeout): %w", ref, limit,
@@ -75,9 +79,9 @@ func (d *Driver) pullShared(ctx context.Context, s *session, named reference.Nam
 // pull fetches an image under a lease of its own: what has come stays between attempts, and for the next start of the
 // task when this one gives up. Without it containerd's garbage collector may take it in between.
 func (d *Driver) pull(ctx context.Context, s *session, p *pullState) (client.Image, error) {
-	_, err := s.LeasesService().Create(ctx, leases.WithID(p.lease), leases.WithExpiration(leaseFor))
+	_, err := s.LeasesService().Create(ctx, leases.WithID(p.lease), leases.WithExpiration(images.LeaseFor))
 	if err != nil && !errdefs.IsAlreadyExists(err) {
-		return nil, explain(err, "pull image %s", p.ref)
+		return nil, daemonerr.Wrap(err, "pull image %s", p.ref)
 	}
 	img, err := d.attempts(leases.WithLease(ctx, p.lease), s, p)
 	if err == nil || errors.Is(err, runtime.ErrNotRetryable) {
@@ -139,7 +143,7 @@ func explainPull(err error, ref string, attempts int) error {
 const noRegistry = "; `drover image import` brings images that are in no registry"
 
 // permanent names the cause of an error that another attempt would meet again, or "".
-func permanent(err error, auth credentials) string {
+func permanent(err error, auth taskconfig.Credentials) string {
 	var status remoteserrors.ErrUnexpectedStatus
 	code := 0
 	if errors.As(err, &status) {
@@ -172,12 +176,12 @@ func permanent(err error, auth credentials) string {
 type pullState struct {
 	ref      string
 	registry string // the image's
-	auth     credentials
+	auth     taskconfig.Credentials
 	softFail bool
 	stall    time.Duration
 	user     runtime.ImageUser
 
-	*delivery
+	*images.Delivery
 	transfer
 
 	mu         sync.Mutex
@@ -186,9 +190,9 @@ type pullState struct {
 	shaky      map[string]bool // hosts of mirrors that an attempt failed with: they are asked last
 }
 
-func newPullState(ref, registry string, o options, stall time.Duration) *pullState {
+func newPullState(ref, registry string, o taskconfig.Options, stall time.Duration) *pullState {
 	return &pullState{ref: ref, registry: registry, auth: o.Auth, softFail: o.AuthSoftFail, stall: stall,
-		user: o.ImageUser, delivery: &delivery{}}
+		user: o.ImageUser, Delivery: &images.Delivery{}}
 }
 
 // handle is told of each part before it is fetched.

@@ -9,6 +9,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 	"github.com/drover-io/drover/state"
 )
 
@@ -120,7 +121,7 @@ func (b *transferBoard) busy() map[string]bool {
 // PullProgress says how much of a task's image has arrived, while it is being fetched.
 func (d *Driver) PullProgress(ctx context.Context, spec runtime.TaskSpec) (done, total int64, ok bool) {
 	name, _ := spec.Config["image"].(string)
-	name = plainImage(name)
+	name = taskconfig.NormalizeImage(name)
 	var t *transfer
 	if named, err := reference.ParseDockerRef(name); err == nil {
 		t = d.pulls.find(named.String()) // from a registry

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path"
 	"slices"
@@ -15,6 +16,8 @@ import (
 	continuity "github.com/containerd/continuity/fs"
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
 // imageVolume is a directory that the image calls a volume, as it is in the container's root file system.
@@ -38,7 +41,7 @@ func (d *Driver) withImageVolumes(session *session, names map[string]struct{}, r
 		}
 		var volumes []imageVolume
 		find := func(root string) (err error) {
-			volumes, err = makeVolumes(root, sortedKeys(names))
+			volumes, err = makeVolumes(root, slices.Sorted(maps.Keys(names)))
 			return err
 		}
 		// Most are there. Unmounting what is writable would wait until the whole disk is in sync.
@@ -89,7 +92,7 @@ func divide(volumes []imageVolume, mounts []specs.Mount) (free []imageVolume, co
 	for _, v := range volumes {
 		var by specs.Mount
 		for _, m := range mounts {
-			if isOrBelow(v.path, path.Clean(m.Destination)) && len(m.Destination) > len(by.Destination) {
+			if taskconfig.IsOrBelow(v.path, path.Clean(m.Destination)) && len(m.Destination) > len(by.Destination) {
 				by = m
 			}
 		}

@@ -11,6 +11,8 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 )
 
 // runcRoot is where shims keep runc's state, in a directory for each namespace.
@@ -120,7 +122,7 @@ func (inv *Inventory) inspectHost(ctx context.Context, cfg Config, address strin
 	}
 	all, err := s.NamespaceService().List(ctx)
 	if err != nil || !slices.Contains(all, cfg.Namespace) {
-		return explain(err, "list namespaces")
+		return daemonerr.Wrap(err, "list namespaces")
 	}
 	containers, err := containerIDs(ctx, s)
 	if err != nil {

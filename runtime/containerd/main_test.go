@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -464,7 +466,7 @@ func on(t *testing.T, h *host, suite func(t *testing.T, h *host)) {
 
 // cases runs named tests at the same time.
 func cases(t *testing.T, h *host, all map[string]func(t *testing.T, h *host)) {
-	for _, name := range sortedKeys(all) {
+	for _, name := range slices.Sorted(maps.Keys(all)) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			all[name](t, h)

@@ -10,6 +10,8 @@ import (
 	"github.com/containerd/containerd/v2/core/containers"
 	"github.com/containerd/containerd/v2/pkg/oci"
 	"github.com/opencontainers/runtime-spec/specs-go"
+
+	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
 // withJobMounts adds the job's mounts. It comes after all options that change the default ones.
@@ -41,13 +43,11 @@ func takesPlace(asked specs.Mount, at string) bool {
 	switch {
 	case to == at:
 		return true
-	case !below(at, to):
+	case !taskconfig.IsBelow(at, to):
 		return false
 	}
 	// Into what is read-only runc cannot put the file that a mount needs to stand on.
-	return isOrBelow(to, "/dev") || isOrBelow(to, "/sys") || slices.Contains(asked.Options, "ro")
+	return taskconfig.IsOrBelow(to, "/dev") || taskconfig.IsOrBelow(to, "/sys") || slices.Contains(asked.Options, "ro")
 }
-
-func isOrBelow(p, dir string) bool { return p == dir || below(p, dir) }
 
 func depth(m specs.Mount) int { return strings.Count(path.Clean(m.Destination), "/") }

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
 // taskMounts are the task's directories and the cgroup.
@@ -51,32 +52,34 @@ func bind(source, target string, opts ...string) specs.Mount {
 }
 
 // askedMounts are those of volumes and mount, with their sources made and found.
-func (d *Driver) askedMounts(s *session, id string, spec runtime.TaskSpec, o options) ([]specs.Mount, error) {
+func (d *Driver) askedMounts(s *session, id string, spec runtime.TaskSpec,
+	o taskconfig.Options) ([]specs.Mount, error) {
 	list, err := volumeMounts(spec.Volumes)
 	if err != nil {
 		return nil, err
 	}
-	for i, m := range o.allMounts() {
+	for i, m := range o.AllMounts() {
 		made, err := d.askedMount(s, id, i, spec, m)
 		if err != nil {
-			return nil, fmt.Errorf("config.%s: %w", m.key, err)
+			return nil, fmt.Errorf("config.%s: %w", m.Key, err)
 		}
 		list = append(list, made)
 	}
 	return list, nil
 }
 
-func (d *Driver) askedMount(s *session, id string, i int, spec runtime.TaskSpec, m mountOption) (specs.Mount, error) {
+func (d *Driver) askedMount(s *session, id string, i int, spec runtime.TaskSpec,
+	m taskconfig.MountOption) (specs.Mount, error) {
 	access := "rw"
 	if m.ReadOnly {
 		access = "ro"
 	}
 	switch {
-	case m.Type == mountTmpfs:
+	case m.Type == taskconfig.MountTmpfs:
 		return tmpfs(m, access), nil
-	case m.Type == mountVolume:
+	case m.Type == taskconfig.MountVolume:
 		return bind(d.volumeDir(m.Source), m.Target, access, "nodev", "rprivate"), nil
-	case m.ofHost():
+	case m.IsHostPath():
 		if _, err := os.Stat(m.Source); err != nil {
 			return specs.Mount{}, fmt.Errorf("source %s is not on this node; create it first: %w: %w", m.Source,
 				runtime.ErrNotRetryable, err)
@@ -90,7 +93,7 @@ func (d *Driver) askedMount(s *session, id string, i int, spec runtime.TaskSpec,
 	return bind(source, m.Target, access, "nosuid", "nodev", "rprivate"), nil
 }
 
-func tmpfs(m mountOption, access string) specs.Mount {
+func tmpfs(m taskconfig.MountOption, access string) specs.Mount {
 	opts := []string{access, "nosuid", "nodev", "noexec", "mode=" + strconv.FormatUint(uint64(cmp.Or(m.Mode, 0o1777)),
 		8)}
 	if m.Size > 0 {
@@ -102,9 +105,9 @@ func tmpfs(m mountOption, access string) specs.Mount {
 // stage binds a source below the allocation's directory to a place that tasks do not reach, and returns the place.
 // Named by its path, the source could be replaced by a link to anywhere between our look and runc's, by another task of
 // the group.
-func (d *Driver) stage(s *session, id string, i int, dirs runtime.TaskDirs, m mountOption) (string, error) {
+func (d *Driver) stage(s *session, id string, i int, dirs runtime.TaskDirs, m taskconfig.MountOption) (string, error) {
 	taskDir := filepath.Dir(dirs.Local)
-	rel, err := allocPath(filepath.Base(taskDir), m.Source)
+	rel, err := taskconfig.AllocPath(filepath.Base(taskDir), m.Source)
 	if err != nil {
 		return "", fmt.Errorf("%w: %w", runtime.ErrNotRetryable, err)
 	}
@@ -232,14 +235,14 @@ func unmountAll(path string) error {
 
 // withVolumes makes the named volumes that are not there, with what the image has at their targets, as Docker does: a
 // program that is not root finds the directory it owns.
-func (d *Driver) withVolumes(o options) oci.SpecOpts {
+func (d *Driver) withVolumes(o taskconfig.Options) oci.SpecOpts {
 	return func(ctx context.Context, c oci.Client, cc *containers.Container, _ *oci.Spec) error {
-		for _, m := range o.allMounts() {
-			if m.Type != mountVolume {
+		for _, m := range o.AllMounts() {
+			if m.Type != taskconfig.MountVolume {
 				continue
 			}
 			if err := d.ensureVolume(ctx, c, cc, m); err != nil {
-				return fmt.Errorf("config.%s: make volume %s: %w", m.key, m.Source, err)
+				return fmt.Errorf("config.%s: make volume %s: %w", m.Key, m.Source, err)
 			}
 		}
 		return nil
@@ -247,7 +250,8 @@ func (d *Driver) withVolumes(o options) oci.SpecOpts {
 }
 
 // ensureVolume makes a volume whole or not at all.
-func (d *Driver) ensureVolume(ctx context.Context, c oci.Client, cc *containers.Container, m mountOption) error {
+func (d *Driver) ensureVolume(ctx context.Context, c oci.Client, cc *containers.Container,
+	m taskconfig.MountOption) error {
 	dir := d.volumeDir(m.Source)
 	defer d.volumes.Lock(m.Source)()
 	if _, err := os.Lstat(dir); err == nil {

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 	"github.com/drover-io/drover/state"
 )
 
@@ -36,7 +37,7 @@ func (d *Driver) createdVolume(key string) string {
 // that volume.
 func (d *Driver) OwnVolume(key string) string {
 	switch namespace, name := state.SplitVolumeKey(key); {
-	case !volumeName.MatchString(name):
+	case !taskconfig.VolumeName.MatchString(name):
 		return ""
 	case name == key:
 		return filepath.Join(d.volumesDir(), name)
@@ -82,18 +83,18 @@ func subdirectories(dir string) (names []string, err error) {
 }
 
 // keyedVolumes replaces the names of the task's volumes by their keys.
-func (d *Driver) keyedVolumes(o options, spec runtime.TaskSpec) (options, error) {
+func (d *Driver) keyedVolumes(o taskconfig.Options, spec runtime.TaskSpec) (taskconfig.Options, error) {
 	o.Volumes = slices.Clone(o.Volumes)
 	o.Mounts = slices.Clone(o.Mounts)
-	for _, list := range [][]mountOption{o.Volumes, o.Mounts} {
+	for _, list := range [][]taskconfig.MountOption{o.Volumes, o.Mounts} {
 		for i, m := range list {
-			if m.Type != mountVolume {
+			if m.Type != taskconfig.MountVolume {
 				continue
 			}
 			key := spec.VolumeNames.Scope.Key(spec.Namespace, m.Source, true)
 			if d.createdVolume(key) != "" && spec.VolumeNames.Unclaimed(key, !m.ReadOnly) {
 				return o, fmt.Errorf("config.%s: %q is a created volume, so the servers must know that the task "+
-					"mounts it; write its name without variables of the node or of templates: %w", m.key, m.Source,
+					"mounts it; write its name without variables of the node or of templates: %w", m.Key, m.Source,
 					runtime.ErrNotRetryable)
 			}
 			list[i].Source = key

@@ -12,6 +12,7 @@ import (
 
 	"github.com/drover-io/drover/internal/thread"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
 // netNSDir is where network namespaces of agents are pinned. The daemon's runc opens the path, so it must be in the
@@ -52,7 +53,8 @@ func (d *Driver) PinNetNS(ctx context.Context) (string, error) {
 }
 
 // network is the path at which the daemon, process pid, finds the network of a container: "" for its own, or none.
-func (d *Driver) network(ctx context.Context, pid int, spec runtime.TaskSpec, o options) (string, error) {
+func (d *Driver) network(ctx context.Context, pid int, spec runtime.TaskSpec,
+	o taskconfig.Options) (string, error) {
 	switch {
 	case o.NetworkMode == "none":
 		return "", nil

@@ -16,6 +16,8 @@ import (
 
 	"github.com/containerd/containerd/v2/core/remotes"
 	"github.com/containerd/containerd/v2/core/remotes/docker"
+
+	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
 // PullConfig says where images come from. The zero value asks each image's own registry, without a login.
@@ -42,31 +44,11 @@ type Registry struct {
 	SkipVerify   bool   // any certificate will do
 }
 
-const dockerHub = "docker.io"
-
-// CanonicalRegistry is the name that images have for a registry, however its address was written: index.docker.io/v1/
-// is docker.io.
-func CanonicalRegistry(address string) string {
-	host := address
-	if _, rest, ok := strings.Cut(host, "://"); ok {
-		host = rest
-	}
-	host, _, _ = strings.Cut(strings.ToLower(host), "/")
-	switch host {
-	case "index.docker.io", "registry-1.docker.io", "hub.docker.com", "registry.hub.docker.com", "www.docker.io",
-		"dockerhub.io":
-		return dockerHub
-	}
-	return host
-}
-
-func sameRegistry(a, b string) bool { return CanonicalRegistry(a) == CanonicalRegistry(b) }
-
 // registry is what the node knows of a registry.
 func (c PullConfig) registry(host string) Registry {
 	r, ok := c.Registries[host]
 	if !ok {
-		r = c.Registries[CanonicalRegistry(host)]
+		r = c.Registries[taskconfig.CanonicalRegistry(host)]
 	}
 	if slices.Contains(c.PlainHTTP, host) {
 		r.PlainHTTP = true
@@ -74,7 +56,7 @@ func (c PullConfig) registry(host string) Registry {
 	return r
 }
 
-func (c PullConfig) timeout() time.Duration { return cmp.Or(c.Timeout, defaultPullTimeout) }
+func (c PullConfig) timeout() time.Duration { return cmp.Or(c.Timeout, taskconfig.DefaultPullTimeout) }
 
 func (c PullConfig) stallTimeout() time.Duration { return cmp.Or(c.StallTimeout, 2*time.Minute) }
 
@@ -119,7 +101,7 @@ func (d *Driver) registryHost(ctx context.Context, p *pullState, host string, mi
 	if r.PlainHTTP || local && r.CAFile == "" && !r.SkipVerify {
 		h.Scheme = "http"
 	}
-	if host == dockerHub {
+	if host == taskconfig.DockerHub {
 		h.Host = "registry-1.docker.io"
 	}
 	h.Authorizer = docker.NewDockerAuthorizer(docker.WithAuthClient(client),

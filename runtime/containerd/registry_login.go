@@ -7,13 +7,16 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/drover-io/drover/internal/subprocess"
+	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
 const (
@@ -25,15 +28,15 @@ const (
 // login finds the credentials for a registry: the job's for the image's own, the agent's, those of the docker config
 // file, those of the credential helper. None is an answer too.
 func (d *Driver) login(ctx context.Context, p *pullState, host string) (user, secret string, err error) {
-	if !p.auth.empty() && sameRegistry(host, p.registry) {
-		p.usedLogin.Store(true)
+	if !p.auth.Empty() && taskconfig.SameRegistry(host, p.registry) {
+		p.UsedLogin.Store(true)
 		return p.auth.Username, p.auth.Password, nil
 	}
 	c := d.cfg.Pulls
 	if r := c.registry(host); r.Username != "" || r.Password != "" {
 		return r.Username, r.Password, nil
 	}
-	user, secret, err = c.stored(ctx, CanonicalRegistry(host))
+	user, secret, err = c.stored(ctx, taskconfig.CanonicalRegistry(host))
 	if err != nil && p.softFail {
 		d.log.Warn("cannot find credentials, continuing without", "registry", host, "error", err)
 		return "", "", nil
@@ -100,13 +103,13 @@ func fromDockerConfig(ctx context.Context, path, registry string) (user, secret 
 	if err := json.Unmarshal(bytes.TrimPrefix(b, []byte("\ufeff")), &c); err != nil {
 		return "", "", fmt.Errorf("read %s: it is not a docker config file: %w", path, withoutText(err))
 	}
-	for _, key := range sortedKeys(c.CredHelpers) {
-		if sameRegistry(key, registry) {
+	for _, key := range slices.Sorted(maps.Keys(c.CredHelpers)) {
+		if taskconfig.SameRegistry(key, registry) {
 			return askHelper(ctx, c.CredHelpers[key], key)
 		}
 	}
-	for _, key := range sortedKeys(c.Auths) {
-		if !sameRegistry(key, registry) {
+	for _, key := range slices.Sorted(maps.Keys(c.Auths)) {
+		if !taskconfig.SameRegistry(key, registry) {
 			continue
 		}
 		if user, secret, err = c.Auths[key].credentials(); err != nil {
@@ -161,7 +164,7 @@ func askHelper(ctx context.Context, name, registry string) (user, secret string,
 	if !helperName.MatchString(name) {
 		return "", "", fmt.Errorf("%q is not the name of a credential helper", name)
 	}
-	if registry == dockerHub {
+	if registry == taskconfig.DockerHub {
 		registry = "https://index.docker.io/v1/" // the name under which docker login stores it
 	}
 	ctx, cancel := context.WithTimeout(ctx, helperTimeout)

@@ -18,6 +18,7 @@ import (
 	"github.com/containerd/containerd/v2/core/leases"
 
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
 // TestRegistries has registries misbehave in every way that they are known to.
@@ -550,7 +551,8 @@ func testCertificates(t *testing.T, h *host) {
 	for host, want := range map[string]string{"10.0.0.1:5000": "http", "10.0.0.2:5000": "http",
 		"10.0.0.1:5001": "https", "registry.example.com": "https",
 		"docker.io": "https", "localhost:5000": "http", "127.0.0.1:5000": "http"} {
-		got, err := d.registryHost(t.Context(), newPullState("x", host, options{}, time.Minute), host, false)
+		got, err := d.registryHost(t.Context(), newPullState("x", host, taskconfig.Options{}, time.Minute), host,
+			false)
 		if err != nil || got.Scheme != want {
 			t.Errorf("%s is spoken to by %q, %v; want %s", host, got.Scheme, err, want)
 		}

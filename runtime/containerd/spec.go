@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"os"
 	"path"
@@ -22,6 +23,8 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
 const (
@@ -42,7 +45,7 @@ type place struct {
 	cgroup2 bool   // whether the node has cgroup v2
 	files   uint64 // how many files a process of the daemon may open at most
 	pids    int64  // the node's default; 0 means ours
-	policy  Policy
+	policy  taskconfig.Policy
 	mounts  []specs.Mount // that every task has
 	asked   []specs.Mount // that the job wants
 	init    []string      // what runs the task's command; nil means nothing does
@@ -52,7 +55,8 @@ type place struct {
 
 // specOpts translates a task into containerd's options for the OCI specification, in the order in which they must be
 // applied.
-func specOpts(spec runtime.TaskSpec, o options, ic ocispec.ImageConfig, at place) ([]oci.SpecOpts, error) {
+func specOpts(spec runtime.TaskSpec, o taskconfig.Options, ic ocispec.ImageConfig,
+	at place) ([]oci.SpecOpts, error) {
 	args := processArgs(o, ic)
 	if len(args) == 0 {
 		return nil, fmt.Errorf("%w: image %s has no command of its own; set config.command", runtime.ErrNotRetryable,
@@ -94,7 +98,7 @@ func asUser(user string) oci.SpecOpts {
 
 // processArgs follows Docker: command and args together replace the image's Cmd, and an entrypoint of the job drops
 // both of the image's. [""] is none; an empty list leaves the Cmd.
-func processArgs(o options, ic ocispec.ImageConfig) []string {
+func processArgs(o taskconfig.Options, ic ocispec.ImageConfig) []string {
 	entry, cmd := ic.Entrypoint, ic.Cmd
 	switch {
 	case slices.Equal(o.Entrypoint, []string{""}):
@@ -117,7 +121,7 @@ func processArgs(o options, ic ocispec.ImageConfig) []string {
 // withEnv puts the task's environment over the image's.
 func withEnv(env map[string]string) oci.SpecOpts {
 	list := make([]string, 0, len(env))
-	for _, k := range sortedKeys(env) {
+	for _, k := range slices.Sorted(maps.Keys(env)) {
 		list = append(list, k+"="+env[k])
 	}
 	return func(ctx context.Context, c oci.Client, cc *containers.Container, s *oci.Spec) error {
@@ -134,7 +138,7 @@ func withEnv(env map[string]string) oci.SpecOpts {
 	}
 }
 
-func withOOMScore(o options) oci.SpecOpts {
+func withOOMScore(o taskconfig.Options) oci.SpecOpts {
 	score := oomScore
 	if o.HasOOMScore {
 		score = o.OOMScoreAdj
@@ -153,7 +157,7 @@ func giveFiles(spec runtime.TaskSpec) oci.SpecOpts {
 	}
 }
 
-func hostname(o options) string {
+func hostname(o taskconfig.Options) string {
 	if o.Hostname != "" {
 		return o.Hostname
 	}
@@ -164,7 +168,7 @@ func hostname(o options) string {
 	return name
 }
 
-func limitOpts(spec runtime.TaskSpec, o options, at place) []oci.SpecOpts {
+func limitOpts(spec runtime.TaskSpec, o taskconfig.Options, at place) []oci.SpecOpts {
 	pids := int64(defaultPids)
 	for _, n := range []int64{at.pids, spec.Limits.Pids, o.PidsLimit} {
 		if n > 0 {
@@ -195,7 +199,7 @@ func limitOpts(spec runtime.TaskSpec, o options, at place) []oci.SpecOpts {
 		opts = append(opts, oci.WithCgroup(spec.Cgroup))
 	}
 	for _, u := range o.Ulimit {
-		opts = append(opts, oci.WithRlimit(u.spec()))
+		opts = append(opts, oci.WithRlimit(u.Spec()))
 	}
 	if o.ShmSize > 0 {
 		opts = append(opts, oci.WithDevShmSize(max(1, o.ShmSize>>10)))
@@ -242,7 +246,7 @@ func withoutSwap(_ context.Context, _ oci.Client, _ *containers.Container, s *oc
 	return nil
 }
 
-func isolationOpts(spec runtime.TaskSpec, o options, at place) []oci.SpecOpts {
+func isolationOpts(spec runtime.TaskSpec, o taskconfig.Options, at place) []oci.SpecOpts {
 	var opts []oci.SpecOpts
 	switch {
 	case o.NetworkMode == "none": // the namespace is the container's own
@@ -294,8 +298,8 @@ func hostIPC() []specs.Mount {
 }
 
 // rightOpts say what the process may do. The filter of system calls is last: it depends on the capabilities.
-func rightOpts(o options, at place) []oci.SpecOpts {
-	opts := []oci.SpecOpts{oci.WithCapabilities(at.policy.caps(o)), oci.WithNoNewPrivileges}
+func rightOpts(o taskconfig.Options, at place) []oci.SpecOpts {
+	opts := []oci.SpecOpts{oci.WithCapabilities(at.policy.TaskCaps(o)), oci.WithNoNewPrivileges}
 	if o.Security.NewPrivileges || o.Privileged {
 		opts = append(opts, oci.WithNewPrivileges)
 	}
@@ -320,11 +324,11 @@ func rightOpts(o options, at place) []oci.SpecOpts {
 func imageConfig(ctx context.Context, img client.Image) (ocispec.ImageConfig, error) {
 	desc, err := img.Config(ctx)
 	if err != nil {
-		return ocispec.ImageConfig{}, explain(err, "read configuration of image %s", img.Name())
+		return ocispec.ImageConfig{}, daemonerr.Wrap(err, "read configuration of image %s", img.Name())
 	}
 	b, err := content.ReadBlob(ctx, img.ContentStore(), desc)
 	if err != nil {
-		return ocispec.ImageConfig{}, explain(err, "read configuration of image %s", img.Name())
+		return ocispec.ImageConfig{}, daemonerr.Wrap(err, "read configuration of image %s", img.Name())
 	}
 	var parsed ocispec.Image
 	if err := json.Unmarshal(b, &parsed); err != nil {

@@ -8,9 +8,11 @@ import (
 
 	"github.com/containerd/containerd/v2/core/containers"
 	"github.com/containerd/containerd/v2/pkg/oci"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
 func TestReservedInTheSpecification(t *testing.T) {
@@ -19,7 +21,7 @@ func TestReservedInTheSpecification(t *testing.T) {
 		Devices: []runtime.DeviceNode{{Path: "/dev/null", Permissions: "rw"}},
 	}
 	s := &oci.Spec{Linux: &specs.Linux{Resources: &specs.LinuxResources{}}}
-	for _, opt := range limitOpts(spec, options{}, place{swap: true, cgroup2: true}) {
+	for _, opt := range limitOpts(spec, taskconfig.Options{}, place{swap: true, cgroup2: true}) {
 		if err := opt(context.Background(), nil, &containers.Container{}, s); err != nil {
 			t.Fatal(err)
 		}
@@ -89,6 +91,26 @@ func testReserved(t *testing.T, h *host) {
 		_, out := run(t, d, spec)
 		if out += read(t, spec.Stderr); !strings.Contains(out, want) {
 			t.Errorf("given %v: want %q in %q", given, want, out)
+		}
+	}
+}
+
+func TestProcessArgs(t *testing.T) {
+	img := ocispec.ImageConfig{Entrypoint: []string{"E"}, Cmd: []string{"C", "D"}}
+	for want, o := range map[string]taskconfig.Options{
+		"E C D": {},
+		"E x":   {Command: "x"},
+		"E x y": {Command: "x", Args: []string{"y"}},
+		"E y":   {Args: []string{"y"}},
+		"F":     {Entrypoint: []string{"F"}, HasEntrypoint: true},
+		"F y":   {Entrypoint: []string{"F"}, HasEntrypoint: true, Args: []string{"y"}},
+		"z":     {HasEntrypoint: true, Command: "z"},
+		"C D":   {HasEntrypoint: true, Entrypoint: []string{}},
+		"w":     {HasEntrypoint: true, Entrypoint: []string{""}, Args: []string{"w"}},
+		"":      {HasEntrypoint: true, Entrypoint: []string{""}},
+	} {
+		if got := strings.Join(processArgs(o, img), " "); got != want {
+			t.Errorf("%+v: %q, want %q", o, got, want)
 		}
 	}
 }

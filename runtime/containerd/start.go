@@ -22,6 +22,8 @@ import (
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/companion"
+	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
 const (
@@ -74,14 +76,14 @@ func (d *Driver) attach(ctx context.Context, s *session, id string) (runtime.Sta
 	if err == nil {
 		st, err := task.Status(ctx)
 		if err != nil && !errdefs.IsNotFound(err) {
-			return runtime.Started{}, explain(err, "read status of container %s", id)
+			return runtime.Started{}, daemonerr.Wrap(err, "read status of container %s", id)
 		}
 		if err == nil && isRunning(st.Status) {
 			pid := int(task.Pid())
 			return runtime.Started{PID: pid, StartedAt: startedAt(pid), Attached: true}, nil
 		}
 	} else if !errdefs.IsNotFound(err) {
-		return runtime.Started{}, explain(err, "look for container %s", id)
+		return runtime.Started{}, daemonerr.Wrap(err, "look for container %s", id)
 	}
 	return runtime.Started{}, d.remove(ctx, s, id)
 }
@@ -100,13 +102,13 @@ func loadTask(ctx context.Context, s *session, id string) (client.Task, error) {
 }
 
 // create makes container, task and process.
-func (d *Driver) create(ctx context.Context, s *session, id string, spec runtime.TaskSpec, o options,
+func (d *Driver) create(ctx context.Context, s *session, id string, spec runtime.TaskSpec, o taskconfig.Options,
 	img client.Image) (runtime.Started, error) {
 	ic, err := imageConfig(ctx, img)
 	if err != nil {
 		return runtime.Started{}, err
 	}
-	if o, err = d.keyedVolumes(o.ownVolumes(filepath.Dir(spec.Dirs.Local)), spec); err != nil {
+	if o, err = d.keyedVolumes(o.BindExistingVolumes(filepath.Dir(spec.Dirs.Local)), spec); err != nil {
 		return runtime.Started{}, err
 	}
 	at, err := d.place(ctx, s, id, spec, o)
@@ -128,7 +130,7 @@ func (d *Driver) create(ctx context.Context, s *session, id string, spec runtime
 		client.WithRuntime(runtimeName, runcOptions), client.WithContainerLabels(d.labels(spec, o, ic)),
 		client.WithNewSpec(so...))
 	if err != nil {
-		return runtime.Started{}, explain(err, "create container %s", id)
+		return runtime.Started{}, daemonerr.Wrap(err, "create container %s", id)
 	}
 	d.creating.RLock()
 	defer d.creating.RUnlock()
@@ -138,13 +140,13 @@ func (d *Driver) create(ctx context.Context, s *session, id string, spec runtime
 	}
 	task, err := newTask(ctx, cc, streams)
 	if err != nil {
-		return runtime.Started{}, explain(err, "create task of container %s", id)
+		return runtime.Started{}, daemonerr.Wrap(err, "create task of container %s", id)
 	}
 	if err := d.unstage(s, id); err != nil { // the container has its mounts
 		return runtime.Started{}, err
 	}
 	if err := task.Start(ctx); err != nil {
-		return runtime.Started{}, explain(err, "start container %s", id)
+		return runtime.Started{}, daemonerr.Wrap(err, "start container %s", id)
 	}
 	return runtime.Started{PID: int(task.Pid()), StartedAt: time.Now()}, nil
 }
@@ -166,21 +168,22 @@ func newTask(ctx context.Context, cc client.Container, logs cio.Creator) (client
 }
 
 // options reads a task's config block and refuses what this node does not allow.
-func (d *Driver) options(spec runtime.TaskSpec) (options, error) {
-	o, err := decodeOptions(spec.Config)
+func (d *Driver) options(spec runtime.TaskSpec) (taskconfig.Options, error) {
+	o, err := taskconfig.Decode(spec.Config)
 	if err != nil {
 		return o, err
 	}
-	for _, p := range o.checkNetwork(spec.NetNS != "") {
+	for _, p := range o.CheckNetwork(spec.NetNS != "") {
 		return o, fmt.Errorf("%w: %w", runtime.ErrNotRetryable, p)
 	}
 	o.ImageUser, o.LocalFiles = spec.ImageUser, spec.LocalFiles
-	return o, d.cfg.Policy.refuse(o)
+	return o, taskconfig.Policy(d.cfg.Policy).Check(o)
 }
 
 // place finds out what the node and the daemon allow, and makes what the container needs beside its image.
-func (d *Driver) place(ctx context.Context, s *session, id string, spec runtime.TaskSpec, o options) (place, error) {
-	at := place{seccomp: d.runc(ctx).seccomp, policy: d.cfg.Policy, pids: d.cfg.Pids,
+func (d *Driver) place(ctx context.Context, s *session, id string, spec runtime.TaskSpec,
+	o taskconfig.Options) (place, error) {
+	at := place{seccomp: d.runc(ctx).seccomp, policy: taskconfig.Policy(d.cfg.Policy), pids: d.cfg.Pids,
 		swap: boundsSwap(cgroupRoot), cgroup2: cgroups.Mode() == cgroups.Unified}
 	pid, err := peerPID(s.address)
 	if err != nil {
@@ -216,7 +219,7 @@ func (d *Driver) place(ctx context.Context, s *session, id string, spec runtime.
 }
 
 // labels are the job's, under the ones by which the container is found again.
-func (d *Driver) labels(spec runtime.TaskSpec, o options, ic ocispec.ImageConfig) map[string]string {
+func (d *Driver) labels(spec runtime.TaskSpec, o taskconfig.Options, ic ocispec.ImageConfig) map[string]string {
 	l := map[string]string{}
 	maps.Copy(l, o.Labels)
 	if ic.StopSignal != "" {
@@ -235,7 +238,7 @@ func (d *Driver) labels(spec runtime.TaskSpec, o options, ic ocispec.ImageConfig
 }
 
 // explainStart turns runc's words for a program that is not there into ours.
-func explainStart(err error, spec runtime.TaskSpec, o options) error {
+func explainStart(err error, spec runtime.TaskSpec, o taskconfig.Options) error {
 	if errors.Is(err, runtime.ErrNotRetryable) {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
 // testLeftOvers: the agent died at each step of Start.
@@ -70,7 +71,8 @@ func testLeftOvers(t *testing.T, h *host) {
 
 func newContainer(t *testing.T, ctx context.Context, s *session, img client.Image, id string) client.Container {
 	t.Helper()
-	so, err := specOpts(runtime.TaskSpec{}, options{Args: []string{"exit", "0"}}, mustConfig(t, ctx, img),
+	so, err := specOpts(runtime.TaskSpec{}, taskconfig.Options{Args: []string{"exit", "0"}},
+		mustConfig(t, ctx, img),
 		place{files: 1024})
 	if err != nil {
 		t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 	"github.com/containerd/typeurl/v2"
 
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 )
 
 var _ runtime.StatsReader = (*Driver)(nil)
@@ -31,7 +32,7 @@ func (d *Driver) Stats(ctx context.Context, id runtime.TaskID) (runtime.Usage, e
 	name := containerID(id)
 	task, err := loadTask(ctx, s, name)
 	if err != nil && !errdefs.IsNotFound(err) {
-		return runtime.Usage{}, explain(err, "look for container %s", name)
+		return runtime.Usage{}, daemonerr.Wrap(err, "look for container %s", name)
 	}
 	var metric *types.Metric
 	if err == nil {
@@ -41,7 +42,7 @@ func (d *Driver) Stats(ctx context.Context, id runtime.TaskID) (runtime.Usage, e
 		return runtime.Usage{}, fmt.Errorf("read stats of container %s: %w", name, runtime.ErrNotFound)
 	}
 	if err != nil {
-		return runtime.Usage{}, explain(err, "read stats of container %s", name)
+		return runtime.Usage{}, daemonerr.Wrap(err, "read stats of container %s", name)
 	}
 	v, err := typeurl.UnmarshalAny(metric.Data)
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/containerd/log"
 
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 )
 
 const (
@@ -68,7 +69,7 @@ func (d *Driver) sweepLoop(ctx context.Context) {
 		}
 		last = time.Now()
 		// The fingerprint reports a daemon that is unavailable.
-		if err := d.sweep(ctx, s, last); err != nil && ctx.Err() == nil && !isAway(err) {
+		if err := d.sweep(ctx, s, last); err != nil && ctx.Err() == nil && !daemonerr.IsUnavailable(err) {
 			d.log.Warn("cannot clean up after removed containers; retrying later", "error", err)
 		}
 	}
@@ -105,7 +106,7 @@ func containerIDs(ctx context.Context, s *session) ([]string, error) {
 	for i, c := range list {
 		ids[i] = c.ID
 	}
-	return ids, explain(err, "list containers")
+	return ids, daemonerr.Wrap(err, "list containers")
 }
 
 // killOrphans kills shims. If the daemon is still connected to one, it then removes the bundle.
@@ -197,7 +198,7 @@ func (d *Driver) sweepFiles(ctx context.Context, s *session, id string) error {
 	}
 	defer unlock()
 	if _, err := s.ContainerService().Get(ctx, id); !errdefs.IsNotFound(err) {
-		return explain(err, "look for container %s", id)
+		return daemonerr.Wrap(err, "look for container %s", id)
 	}
 	if s.embedded {
 		err := errors.Join(removeBundle(d.bundleDir(s, id)), removeBundle(d.bundleDir(s, "."+id)),

@@ -3,6 +3,7 @@ package containerd
 import (
 	"context"
 	"errors"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -60,7 +61,7 @@ func TestSweep(t *testing.T) {
 			"files without a container":   sweepTest.orphanedFiles,
 			"existing containers survive": sweepTest.existingContainers,
 		}
-		for _, name := range sortedKeys(tests) {
+		for _, name := range slices.Sorted(maps.Keys(tests)) {
 			t.Run(name, func(t *testing.T) {
 				cfg := h.driver(t, "n-sweep").cfg
 				d, err := prepare(cfg)

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
 const (
@@ -29,7 +30,7 @@ func (d *Driver) filesDir(id string) string { return filepath.Join(d.cfg.dir(), 
 
 // etcFiles are the files of /etc by which a process finds names: the node's, and the ones made for this task where it
 // wants others.
-func (d *Driver) etcFiles(id string, spec runtime.TaskSpec, o options) ([]specs.Mount, error) {
+func (d *Driver) etcFiles(id string, spec runtime.TaskSpec, o taskconfig.Options) ([]specs.Mount, error) {
 	made := map[string]string{}
 	if len(o.ExtraHosts) > 0 || o.Hostname != "" || spec.Address != "" {
 		made[hostsFile] = hostsText(readText(hostsFile), spec.Address, o)
@@ -79,7 +80,7 @@ func readText(path string) string {
 
 // hostsText is the node's /etc/hosts with the task's lines. What the node calls itself is left out for a task with an
 // address of its own.
-func hostsText(host, address string, o options) string {
+func hostsText(host, address string, o taskconfig.Options) string {
 	var b strings.Builder
 	if address != "" {
 		b.WriteString("127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n")
@@ -102,7 +103,7 @@ func hostsText(host, address string, o options) string {
 }
 
 // resolvText is the node's resolv.conf with what the task wants replaced.
-func resolvText(host string, dns dnsOption) string {
+func resolvText(host string, dns taskconfig.DNSOption) string {
 	var b strings.Builder
 	for line := range strings.Lines(host) {
 		f := strings.Fields(line)

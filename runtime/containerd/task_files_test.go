@@ -7,6 +7,7 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
 func TestResolvConfOfContainers(t *testing.T) {
@@ -15,17 +16,18 @@ func TestResolvConfOfContainers(t *testing.T) {
 	const ours = "nameserver 169.254.53.53\nsearch prod.drover.internal\n"
 	for _, c := range []struct {
 		what, resolv string
-		dns          dnsOption
+		dns          taskconfig.DNSOption
 		want         string
 	}{
-		{"nothing", "", dnsOption{}, node},
-		{"the node's names of services", ours, dnsOption{}, ours},
-		{"its own domains", ours, dnsOption{Search: []string{"a.example"}},
+		{"nothing", "", taskconfig.DNSOption{}, node},
+		{"the node's names of services", ours, taskconfig.DNSOption{}, ours},
+		{"its own domains", ours, taskconfig.DNSOption{Search: []string{"a.example"}},
 			"nameserver 169.254.53.53\nsearch a.example\n"},
-		{"its own resolvers", ours, dnsOption{Servers: []string{"10.0.0.2"}, Search: []string{}, Options: []string{}},
+		{"its own resolvers", ours, taskconfig.DNSOption{Servers: []string{"10.0.0.2"}, Search: []string{},
+			Options: []string{}},
 			"nameserver 10.0.0.2\n"},
 	} {
-		mounts, err := d.etcFiles("x", runtime.TaskSpec{ResolvConf: c.resolv}, options{DNS: c.dns})
+		mounts, err := d.etcFiles("x", runtime.TaskSpec{ResolvConf: c.resolv}, taskconfig.Options{DNS: c.dns})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -2,24 +2,22 @@ package containerd
 
 import (
 	"fmt"
-	"os"
 	"path"
-	"path/filepath"
-	"slices"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 	"github.com/drover-io/drover/state"
 )
 
 // CheckDestination says what is wrong with the place of a volume in a container.
 func CheckDestination(path string) error {
-	if hasExpression(path) {
+	if taskconfig.HasExpression(path) {
 		return nil
 	}
-	m := mountOption{Type: mountBind, Source: "/volume", Target: inContainer(path)}
-	return m.checkTarget()
+	m := taskconfig.MountOption{Type: taskconfig.MountBind, Source: "/volume", Target: inContainer(path)}
+	return m.CheckTarget()
 }
 
 // inContainer is where a path below the task's directory is seen.
@@ -45,16 +43,4 @@ func volumeMounts(volumes []runtime.VolumeMount) ([]specs.Mount, error) {
 		list = append(list, bind(v.Source, inContainer(v.Destination), access, propagation))
 	}
 	return list, nil
-}
-
-// ownVolumes are the options of a task in whose directory some named volumes are: made by a template, or by a version
-// of Drover to which volumes = ["data:/var/lib"] was a directory of the allocation. Those stay what they are.
-func (o options) ownVolumes(taskDir string) options {
-	o.Volumes = slices.Clone(o.Volumes)
-	for i, m := range o.Volumes {
-		if _, err := os.Lstat(filepath.Join(taskDir, m.Source)); m.Type == mountVolume && err == nil {
-			o.Volumes[i].Type = mountBind
-		}
-	}
-	return o
 }

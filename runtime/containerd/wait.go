@@ -15,6 +15,7 @@ import (
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/exitnote"
+	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 )
 
 const (
@@ -60,18 +61,18 @@ func (d *Driver) waitOnce(ctx context.Context, id runtime.TaskID) (runtime.Exit,
 		return runtime.Exit{}, fmt.Errorf("wait for container %s: %w", name, runtime.ErrNotFound)
 	}
 	if err != nil {
-		return runtime.Exit{}, explain(err, "look for container %s", name)
+		return runtime.Exit{}, daemonerr.Wrap(err, "look for container %s", name)
 	}
 	task, err := cc.Task(ctx, nil)
 	if errdefs.IsNotFound(err) {
 		return d.lost(ctx, s, cc)
 	}
 	if err != nil {
-		return runtime.Exit{}, explain(err, "look for task of container %s", name)
+		return runtime.Exit{}, daemonerr.Wrap(err, "look for task of container %s", name)
 	}
 	ch, err := task.Wait(ctx)
 	if err != nil {
-		return runtime.Exit{}, explain(err, "wait for container %s", name)
+		return runtime.Exit{}, daemonerr.Wrap(err, "wait for container %s", name)
 	}
 	select {
 	case <-ctx.Done():
@@ -79,7 +80,7 @@ func (d *Driver) waitOnce(ctx context.Context, id runtime.TaskID) (runtime.Exit,
 	case st := <-ch:
 		code, at, err := st.Result()
 		if err != nil { // the daemon went away, and the code (255) is the client's invention
-			return runtime.Exit{}, explain(err, "wait for container %s", name)
+			return runtime.Exit{}, daemonerr.Wrap(err, "wait for container %s", name)
 		}
 		exit := exitOf(code, at)
 		exit.OOM = d.killedForMemory(ctx, task)
@@ -92,7 +93,7 @@ func (d *Driver) waitOnce(ctx context.Context, id runtime.TaskID) (runtime.Exit,
 func (d *Driver) lost(ctx context.Context, s *session, cc client.Container) (runtime.Exit, error) {
 	labels, err := cc.Labels(ctx)
 	if err != nil {
-		return runtime.Exit{}, explain(err, "read labels of container %s", cc.ID())
+		return runtime.Exit{}, daemonerr.Wrap(err, "read labels of container %s", cc.ID())
 	}
 	if labels[labelBoot] != d.bootID {
 		return runtime.Exit{}, fmt.Errorf("wait for container %s, which ran before the node was rebooted: %w", cc.ID(),
@@ -168,7 +169,7 @@ func (d *Driver) StopSignal(ctx context.Context, id runtime.TaskID) (syscall.Sig
 		return 0, fmt.Errorf("look for container %s: %w", name, runtime.ErrNotFound)
 	}
 	if err != nil {
-		return 0, explain(err, "look for container %s", name)
+		return 0, daemonerr.Wrap(err, "look for container %s", name)
 	}
 	text := c.Labels[client.StopSignalLabel]
 	if text == "" {
@@ -198,5 +199,5 @@ func (d *Driver) Signal(ctx context.Context, id runtime.TaskID, sig syscall.Sign
 	if errdefs.IsNotFound(err) {
 		return fmt.Errorf("send %s to container %s: %w", sig, name, runtime.ErrNotFound)
 	}
-	return explain(err, "send %s to container %s", sig, name)
+	return daemonerr.Wrap(err, "send %s to container %s", sig, name)
 }

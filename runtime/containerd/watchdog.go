@@ -11,6 +11,7 @@ import (
 
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/procstate"
+	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 )
 
 // The watchdog counts ticks instead of reading a clock, so that time during which the agent itself did not run is not
@@ -114,7 +115,7 @@ func responds(ctx context.Context, address string) bool {
 	}
 	defer cl.Close()
 	_, err = cl.ContainerService().Get(ctx, "drover-probe")
-	return err == nil || errdefs.IsNotFound(err) || ctx.Err() == nil && !isAway(err)
+	return err == nil || errdefs.IsNotFound(err) || ctx.Err() == nil && !daemonerr.IsUnavailable(err)
 }
 
 // isBusy reports whether a daemon is running, is waiting for a CPU or a disk, or has not finished starting. A restart

@@ -1,9 +1,11 @@
-package containerd
+package taskconfig
 
 import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,8 +17,8 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// options is a task's config block.
-type options struct {
+// Options is a task's config block.
+type Options struct {
 	ImageUser  runtime.ImageUser   // of the image
 	LocalFiles *runtime.LocalFiles // that the image may come from
 
@@ -32,18 +34,18 @@ type options struct {
 
 	ForcePull    bool
 	PullTimeout  time.Duration // 0 means the node's
-	Auth         credentials
+	Auth         Credentials
 	AuthSoftFail bool
 	AnyCert      bool // asked for with tls_verify = false; only the node may allow it
 
-	Volumes  []mountOption // of volumes
-	Mounts   []mountOption // of mount and mounts
+	Volumes  []MountOption // of volumes
+	Mounts   []MountOption // of mount and mounts
 	Devices  []deviceOption
 	ShmSize  int64 // bytes; 0 means 64 MiB
 	ReadOnly bool  // the image's files
 
 	ExtraHosts []hostEntry
-	DNS        dnsOption
+	DNS        DNSOption
 
 	Privileged  bool
 	CapAdd      []string // "CAP_NET_RAW", or "ALL"
@@ -73,16 +75,16 @@ type options struct {
 	HasOOMScore   bool
 }
 
-// credentials log in to a registry.
-type credentials struct {
+// Credentials log in to a registry.
+type Credentials struct {
 	Username string
 	Password string
 	Server   string // the registry that they are for; "" means the image's
 }
 
-func (c credentials) empty() bool { return c.Username == "" && c.Password == "" }
+func (c Credentials) Empty() bool { return c.Username == "" && c.Password == "" }
 
-const defaultPullTimeout = 5 * time.Minute
+const DefaultPullTimeout = 5 * time.Minute
 
 // Problem is one thing to say about a config block.
 type Problem = runtime.ConfigProblem
@@ -95,14 +97,14 @@ func CheckConfig(config map[string]any, ports []string, own bool) (problems, war
 	problems = slices.DeleteFunc(problems, func(p Problem) bool { return mayBeFine(p.Option(), config[p.Option()]) })
 	for _, label := range o.Ports {
 		switch {
-		case slices.Contains(ports, label) || hasExpression(label):
+		case slices.Contains(ports, label) || HasExpression(label):
 		case own:
 			warnings = append(warnings, Problem{Key: "ports", Text: noPort(label, ports)})
 		default:
 			problems = append(problems, Problem{Key: "ports", Text: noPort(label, ports)})
 		}
 	}
-	return append(problems, o.checkNetwork(own)...), warnings
+	return append(problems, o.CheckNetwork(own)...), warnings
 }
 
 func noPort(label string, ports []string) string {
@@ -123,7 +125,7 @@ func mayBeFine(key string, v any) bool {
 
 // someValue reports whether v has expressions, and is fine with one of several values in their place.
 func someValue(v any, fine func(any) bool) bool {
-	return hasExpression(v) && slices.ContainsFunc([]string{"1", "1s", "a", "/a", "/a:/b", "true", "host", "127.0.0.1"},
+	return HasExpression(v) && slices.ContainsFunc([]string{"1", "1s", "a", "/a", "/a:/b", "true", "host", "127.0.0.1"},
 		func(value string) bool { return fine(filledIn(v, value)) })
 }
 
@@ -150,22 +152,22 @@ func filledIn(v any, value string) any {
 	return v
 }
 
-// hasExpression reports whether a value holds something that only a node can resolve.
-func hasExpression(v any) bool {
+// HasExpression reports whether a value holds something that only a node can resolve.
+func HasExpression(v any) bool {
 	switch v := v.(type) {
 	case string:
 		return strings.Contains(v, "${")
 	case []any:
-		return slices.ContainsFunc(v, hasExpression)
+		return slices.ContainsFunc(v, HasExpression)
 	case map[string]any:
-		return slices.ContainsFunc(slices.Collect(maps.Values(v)), hasExpression)
+		return slices.ContainsFunc(slices.Collect(maps.Values(v)), HasExpression)
 	}
 	return false
 }
 
-// decodeOptions reads a config block for a start. Everything wrong with it is said at once; nothing of it can be mended
+// Decode reads a config block for a start. Everything wrong with it is said at once; nothing of it can be mended
 // by trying again.
-func decodeOptions(config map[string]any) (options, error) {
+func Decode(config map[string]any) (Options, error) {
 	o, problems, _ := readOptions(config)
 	if len(problems) == 0 {
 		return o, nil
@@ -174,11 +176,11 @@ func decodeOptions(config map[string]any) (options, error) {
 	for i, p := range problems {
 		errs[i] = p
 	}
-	return options{}, fmt.Errorf("%w: %w", runtime.ErrNotRetryable, errors.Join(errs...))
+	return Options{}, fmt.Errorf("%w: %w", runtime.ErrNotRetryable, errors.Join(errs...))
 }
 
 // readOptions reads a config block by the table of options.
-func readOptions(config map[string]any) (o options, problems, warnings []Problem) {
+func readOptions(config map[string]any) (o Options, problems, warnings []Problem) {
 	table := optionTable()
 	for _, key := range sortedKeys(config) {
 		i := slices.IndexFunc(table, func(e optionEntry) bool { return e.key == key })
@@ -244,8 +246,8 @@ func isNothing(v any) bool {
 	return false
 }
 
-// checkNetwork refuses what would change the node's network. own says that the task does not run in there.
-func (o *options) checkNetwork(own bool) (problems []Problem) {
+// CheckNetwork refuses what would change the node's network. own says that the task does not run in there.
+func (o *Options) CheckNetwork(own bool) (problems []Problem) {
 	for _, name := range sortedKeys(o.Sysctl) {
 		if strings.HasPrefix(name, "net.") && !own && o.NetworkMode != "none" {
 			problems = append(problems, Problem{Key: "sysctl", Text: name + " would change the network of the node, " +
@@ -256,7 +258,7 @@ func (o *options) checkNetwork(own bool) (problems []Problem) {
 }
 
 // contradictions are what single keys cannot see.
-func (o *options) contradictions(config map[string]any) []Problem {
+func (o *Options) contradictions(config map[string]any) []Problem {
 	var list []Problem
 	say := func(key, format string, args ...any) {
 		list = append(list, Problem{Key: key, Text: fmt.Sprintf(format, args...)})
@@ -274,9 +276,9 @@ func (o *options) contradictions(config map[string]any) []Problem {
 		say("cpu_cfs_period", "has no effect without cpu_hard_limit = true")
 	}
 	seen := map[string]string{}
-	for _, m := range o.allMounts() {
+	for _, m := range o.AllMounts() {
 		if other := seen[m.Target]; other != "" {
-			say(m.key, "%s and %s are both mounted at %s", other, m.name(), m.Target)
+			say(m.Key, "%s and %s are both mounted at %s", other, m.name(), m.Target)
 		}
 		seen[m.Target] = m.name()
 	}
@@ -284,18 +286,18 @@ func (o *options) contradictions(config map[string]any) []Problem {
 }
 
 // warnings are what is surprising without being wrong.
-func (o *options) warnings() []Problem {
+func (o *Options) warnings() []Problem {
 	var list []Problem
 	say := func(key, format string, args ...any) {
 		list = append(list, Problem{Key: key, Text: fmt.Sprintf(format, args...)})
 	}
 	if named, err := reference.ParseDockerRef(o.Image); err == nil && o.Auth.Server != "" {
-		if registry := reference.Domain(named); !sameRegistry(o.Auth.Server, registry) {
+		if registry := reference.Domain(named); !SameRegistry(o.Auth.Server, registry) {
 			say("auth", "server_address is %q, but the image's registry is %q; the login is sent to the latter",
 				o.Auth.Server, registry)
 		}
 	}
-	if slices.ContainsFunc(o.Mounts, func(m mountOption) bool { return m.Labels }) {
+	if slices.ContainsFunc(o.Mounts, func(m MountOption) bool { return m.Labels }) {
 		say("mount", "volume_options: labels are ignored: volumes have none")
 	}
 	if o.AnyCert {
@@ -317,10 +319,10 @@ func (o *options) warnings() []Problem {
 // an archive's type.
 func imageText(v any) (string, error) {
 	s, err := text(v)
-	return plainImage(s), err
+	return NormalizeImage(s), err
 }
 
-func plainImage(name string) string {
+func NormalizeImage(name string) string {
 	for _, scheme := range []string{"https://", "docker://"} {
 		if rest, ok := strings.CutPrefix(name, scheme); ok {
 			return rest
@@ -341,7 +343,7 @@ func checkImage(name string, missing bool) error {
 		return errors.New("missing; name an image, or an archive of one as file:///path.tar")
 	case name == "":
 		return errors.New("must not be empty")
-	case isFile && !strings.HasPrefix(path, "/") && !hasExpression(path):
+	case isFile && !strings.HasPrefix(path, "/") && !HasExpression(path):
 		return fmt.Errorf("read image name %s: the path must be absolute", name)
 	case isFile:
 		return nil
@@ -353,4 +355,23 @@ func checkImage(name string, missing bool) error {
 		return fmt.Errorf("read image name %q: %w", name, err)
 	}
 	return nil
+}
+
+// ExceedsDefaultProfile reports whether the node has granted the container something that the default profile would
+// take away again: mounts, or access to the node's processes.
+func (o Options) ExceedsDefaultProfile() bool {
+	return o.Privileged || o.PIDMode == "host" || slices.Contains(o.CapAdd, "CAP_SYS_ADMIN") ||
+		slices.Contains(o.CapAdd, "ALL")
+}
+
+// BindExistingVolumes are the options of a task in whose directory some named volumes are: made by a template, or by a
+// version of Drover to which volumes = ["data:/var/lib"] was a directory of the allocation. Those stay what they are.
+func (o Options) BindExistingVolumes(taskDir string) Options {
+	o.Volumes = slices.Clone(o.Volumes)
+	for i, m := range o.Volumes {
+		if _, err := os.Lstat(filepath.Join(taskDir, m.Source)); m.Type == MountVolume && err == nil {
+			o.Volumes[i].Type = MountBind
+		}
+	}
+	return o
 }

@@ -12,10 +12,11 @@ import (
 
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/companion"
+	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
 // streams says where a task's output goes and where its input comes from.
-func (d *Driver) streams(id string, spec runtime.TaskSpec, o options) (cio.Creator, error) {
+func (d *Driver) streams(id string, spec runtime.TaskSpec, o taskconfig.Options) (cio.Creator, error) {
 	cfg := cio.Config{Stdout: spec.Stdout, Stderr: spec.Stderr, Terminal: o.TTY}
 	if o.NoLogs {
 		cfg.Stdout, cfg.Stderr = os.DevNull, os.DevNull

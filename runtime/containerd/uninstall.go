@@ -8,6 +8,8 @@ import (
 	"github.com/containerd/containerd/v2/core/leases"
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 )
 
 // Look opens the driver for who takes Drover off the node: it lists containers beside an agent that may be at work,
@@ -54,7 +56,7 @@ func (d *Driver) Withdraw(ctx context.Context) error {
 	}
 	left, err := s.ContainerService().List(ctx)
 	if err != nil || len(left) > 0 {
-		return explain(err, "list containers")
+		return daemonerr.Wrap(err, "list containers")
 	}
 	return d.removeNamespace(ctx, s)
 }
@@ -64,18 +66,18 @@ func (d *Driver) Withdraw(ctx context.Context) error {
 func (d *Driver) removeNamespace(ctx context.Context, s *session) error {
 	all, err := s.ImageService().List(ctx)
 	if err != nil {
-		return explain(err, "list images")
+		return daemonerr.Wrap(err, "list images")
 	}
 	for _, i := range all {
 		if err := s.ImageService().Delete(ctx, i.Name); err != nil && !errdefs.IsNotFound(err) {
-			return explain(err, "remove image %s", i.Name)
+			return daemonerr.Wrap(err, "remove image %s", i.Name)
 		}
 	}
 	if err := collectAll(ctx, s); err != nil {
 		return err
 	}
 	if err := s.NamespaceService().Delete(ctx, d.cfg.Namespace); err != nil && !errdefs.IsNotFound(err) {
-		return explain(err, "delete the namespace")
+		return daemonerr.Wrap(err, "delete the namespace")
 	}
 	// The daemon removes these empty directories only when it starts.
 	for _, dir := range []string{filepath.Dir(s.address), filepath.Dir(s.root)} {
@@ -88,24 +90,24 @@ func (d *Driver) removeNamespace(ctx context.Context, s *session) error {
 func collectAll(ctx context.Context, s *session) error {
 	downloads, err := s.ContentStore().ListStatuses(ctx)
 	if err != nil {
-		return explain(err, "list downloads")
+		return daemonerr.Wrap(err, "list downloads")
 	}
 	for _, download := range downloads {
 		if err := s.ContentStore().Abort(ctx, download.Ref); err != nil && !errdefs.IsNotFound(err) {
-			return explain(err, "abort download %s", download.Ref)
+			return daemonerr.Wrap(err, "abort download %s", download.Ref)
 		}
 	}
 	// Deleting a lease is the only way to request a collection, so there must be one.
 	if _, err := s.LeasesService().Create(ctx, leases.WithRandomID()); err != nil {
-		return explain(err, "create a lease")
+		return daemonerr.Wrap(err, "create a lease")
 	}
 	held, err := s.LeasesService().List(ctx)
 	if err != nil {
-		return explain(err, "list leases")
+		return daemonerr.Wrap(err, "list leases")
 	}
 	for _, l := range held {
 		if err := s.LeasesService().Delete(ctx, l, leases.SynchronousDelete); err != nil && !errdefs.IsNotFound(err) {
-			return explain(err, "delete lease %s", l.ID)
+			return daemonerr.Wrap(err, "delete lease %s", l.ID)
 		}
 	}
 	return nil

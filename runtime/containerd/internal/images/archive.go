@@ -1,4 +1,4 @@
-package containerd
+package images
 
 import (
 	"archive/tar"
@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"github.com/containerd/containerd/v2/core/content"
-	"github.com/containerd/containerd/v2/core/images"
+	c8dimages "github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/pkg/archive/compression"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/platforms"
@@ -28,10 +28,10 @@ import (
 
 // Limits of archives. containerd's own reader has few of them: a file of some megabytes could make it fill the memory.
 const (
-	// importEntries bounds the files of one archive, links and directories included.
-	importEntries = 20_000
-	// archiveJSON bounds what an archive says of itself, in bytes.
-	archiveJSON = 4 << 20
+	// MaxArchiveEntries bounds the files of one archive, links and directories included.
+	MaxArchiveEntries = 20_000
+	// MaxArchiveJSON bounds what an archive says of itself, in bytes.
+	MaxArchiveJSON = 4 << 20
 	// archiveLayers bounds the layers of one image, of which no file system takes more than 500; archiveNames its
 	// names.
 	archiveLayers, archiveNames = 1000, 1000
@@ -39,8 +39,8 @@ const (
 	archiveWindow = 128 << 20
 )
 
-// readArchive stores everything in an archive, compressed or not, and returns its index.
-func readArchive(ctx context.Context, in *importStore, r io.Reader) (ocispec.Descriptor, error) {
+// ReadArchive stores everything in an archive, compressed or not, and returns its index.
+func ReadArchive(ctx context.Context, in *ImportStore, r io.Reader) (ocispec.Descriptor, error) {
 	plain, err := unzip(r)
 	if err != nil {
 		return ocispec.Descriptor{}, fmt.Errorf("%w: %w", runtime.ErrBadImage, err)
@@ -114,8 +114,8 @@ func (a *archiveReader) store(ctx context.Context, tr *tar.Reader) error {
 		if err != nil {
 			return err
 		}
-		if n >= importEntries {
-			return fmt.Errorf("it has more than %d files", importEntries)
+		if n >= MaxArchiveEntries {
+			return fmt.Errorf("it has more than %d files", MaxArchiveEntries)
 		}
 		if err := a.file(ctx, hdr, tr); err != nil {
 			return fmt.Errorf("read %.200q in it: %w", hdr.Name, err)
@@ -159,8 +159,8 @@ func (a *archiveReader) file(ctx context.Context, hdr *tar.Header, r io.Reader) 
 }
 
 func readJSON(r io.Reader, size int64, into any) error {
-	if size > archiveJSON {
-		return fmt.Errorf("it has %d bytes, at most %d", size, archiveJSON)
+	if size > MaxArchiveJSON {
+		return fmt.Errorf("it has %d bytes, at most %d", size, MaxArchiveJSON)
 	}
 	return json.NewDecoder(r).Decode(into)
 }
@@ -179,10 +179,10 @@ func (a *archiveReader) index(ctx context.Context) (ocispec.Descriptor, error) {
 		top.MediaType = ocispec.MediaTypeImageIndex
 		return top, nil
 	}
-	if len(a.saved) == 0 || len(a.saved) > importImages {
+	if len(a.saved) == 0 || len(a.saved) > maxArchiveImages {
 		return ocispec.Descriptor{},
 			fmt.Errorf("it has neither oci-layout nor a manifest.json with 1 to %d images: unrecognized image format",
-				importImages)
+				maxArchiveImages)
 	}
 	index := ocispec.Index{Versioned: specs.Versioned{SchemaVersion: 2}}
 	for _, s := range a.saved {
@@ -217,7 +217,7 @@ func (a *archiveReader) savedImage(ctx context.Context, s savedImage) ([]ocispec
 	if !ok {
 		return nil, fmt.Errorf("the configuration %.200q of an image is missing", s.Config)
 	}
-	config.MediaType = images.MediaTypeDockerSchema2Config
+	config.MediaType = c8dimages.MediaTypeDockerSchema2Config
 	layers := make([]ocispec.Descriptor, 0, len(s.Layers))
 	for _, name := range s.Layers {
 		l, ok := a.find(name)
@@ -235,7 +235,7 @@ func (a *archiveReader) savedImage(ctx context.Context, s savedImage) ([]ocispec
 		MediaType     string               `json:"mediaType"`
 		Config        ocispec.Descriptor   `json:"config"`
 		Layers        []ocispec.Descriptor `json:"layers"`
-	}{2, images.MediaTypeDockerSchema2Manifest, config, layers}
+	}{2, c8dimages.MediaTypeDockerSchema2Manifest, config, layers}
 	desc, err := a.write(ctx, manifest, manifest.MediaType)
 	if err != nil {
 		return nil, err
@@ -253,7 +253,7 @@ func (a *archiveReader) savedImage(ctx context.Context, s savedImage) ([]ocispec
 			return nil, fmt.Errorf("the name %.200q of an image: %w", tag, err)
 		}
 		d := desc
-		d.Annotations = map[string]string{images.AnnotationImageName: named.String()}
+		d.Annotations = map[string]string{c8dimages.AnnotationImageName: named.String()}
 		all = append(all, d)
 	}
 	return all, nil
@@ -271,9 +271,9 @@ func (a *archiveReader) layerType(ctx context.Context, desc ocispec.Descriptor) 
 		return "", err
 	}
 	if compression.DetectCompression(head) == compression.Uncompressed {
-		return images.MediaTypeDockerSchema2Layer, nil
+		return c8dimages.MediaTypeDockerSchema2Layer, nil
 	}
-	return images.MediaTypeDockerSchema2LayerGzip, nil // whatever unpacks it looks for itself
+	return c8dimages.MediaTypeDockerSchema2LayerGzip, nil // whatever unpacks it looks for itself
 }
 
 // platform is what a configuration says that the image runs on; nil when it says nothing.

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/containerd/containerd/v2/client"
-	"github.com/containerd/containerd/v2/core/images"
+	c8dimages "github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/core/remotes"
 	"github.com/containerd/containerd/v2/pkg/archive/compression"
 	"github.com/containerd/containerd/v2/pkg/labels"
@@ -18,6 +18,8 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
+	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
 // unverifiedImages begins the name that a pulled image has until it is verified. It is not a valid image reference, so
@@ -48,7 +50,7 @@ func (d *Driver) pullVerified(ctx context.Context, s *session, p *pullState) (cl
 	v := &pullProof{ResolverWithOptions: resolver, d: d, s: s, p: p}
 	img, err := s.Pull(ctx, p.ref, client.WithPullUnpack, client.WithPullSnapshotter(s.snapshotter),
 		client.WithMaxConcurrentDownloads(parallelLayers), client.WithResolver(v),
-		client.WithImageHandler(images.HandlerFunc(p.handle)), client.WithImageHandlerWrapper(v.wrap))
+		client.WithImageHandler(c8dimages.HandlerFunc(p.handle)), client.WithImageHandlerWrapper(v.wrap))
 	if err != nil {
 		return nil, err
 	}
@@ -65,9 +67,9 @@ func (d *Driver) pullVerified(ctx context.Context, s *session, p *pullState) (cl
 	if err := d.grant(p.ref, p.recipient(), img.Target().Digest.String()); err != nil {
 		return nil, err
 	}
-	named, err := s.ImageService().Create(ctx, images.Image{Name: p.ref, Target: img.Target()})
+	named, err := s.ImageService().Create(ctx, c8dimages.Image{Name: p.ref, Target: img.Target()})
 	if errdefs.IsAlreadyExists(err) {
-		named, err = s.ImageService().Update(ctx, images.Image{Name: p.ref, Target: img.Target()})
+		named, err = s.ImageService().Update(ctx, c8dimages.Image{Name: p.ref, Target: img.Target()})
 	}
 	if err != nil {
 		return nil, fmt.Errorf("name the image: %v", err) // not wrapped: "not found" is not the registry's response
@@ -77,7 +79,7 @@ func (d *Driver) pullVerified(ctx context.Context, s *session, p *pullState) (cl
 
 // recipient is who may use the pulled image: every tenant, unless the pull took the job's login.
 func (p *pullState) recipient() string {
-	if p.usedLogin.Load() {
+	if p.UsedLogin.Load() {
 		return p.user.Tenant
 	}
 	return everyTenant
@@ -94,7 +96,7 @@ func (v *pullProof) Resolve(ctx context.Context, ref string) (_ string, _ ocispe
 // Fetcher returns a fetcher that records what the registry delivers.
 func (v *pullProof) Fetcher(ctx context.Context, _ string) (remotes.Fetcher, error) {
 	f, err := v.ResolverWithOptions.Fetcher(ctx, v.p.ref)
-	v.fetcher = recordingFetcher{next: f, to: v.p.delivery}
+	v.fetcher = images.RecordingFetcher{Next: f, To: v.p.Delivery}
 	return v.fetcher, err
 }
 
@@ -106,7 +108,7 @@ func (v *pullProof) findUsable(ctx context.Context) error {
 	}
 	all, err := v.s.ListImages(ctx)
 	if err != nil {
-		return explain(err, "list images")
+		return daemonerr.Wrap(err, "list images")
 	}
 	v.layers = map[digest.Digest]bool{}
 	for _, img := range all {
@@ -129,10 +131,10 @@ func (v *pullProof) findUsable(ctx context.Context) error {
 }
 
 // wrap proves each blob before containerd parses or unpacks it.
-func (v *pullProof) wrap(next images.Handler) images.Handler {
-	return images.HandlerFunc(func(ctx context.Context, desc ocispec.Descriptor) ([]ocispec.Descriptor, error) {
+func (v *pullProof) wrap(next c8dimages.Handler) c8dimages.Handler {
+	return c8dimages.HandlerFunc(func(ctx context.Context, desc ocispec.Descriptor) ([]ocispec.Descriptor, error) {
 		if info, err := v.s.ContentStore().Info(ctx, desc.Digest); err == nil {
-			if images.IsLayerType(desc.MediaType) && v.layers[digest.Digest(info.Labels[labels.LabelUncompressed])] {
+			if c8dimages.IsLayerType(desc.MediaType) && v.layers[digest.Digest(info.Labels[labels.LabelUncompressed])] {
 				return next.Handle(ctx, desc)
 			}
 			if err := v.proveBlob(ctx, desc); err != nil {
@@ -149,7 +151,7 @@ func (v *pullProof) wrap(next images.Handler) images.Handler {
 
 // proveBlob downloads a blob that the registry has not delivered yet, and discards it.
 func (v *pullProof) proveBlob(ctx context.Context, desc ocispec.Descriptor) error {
-	if v.usable || v.p.has(desc.Digest) || len(desc.Data) > 0 && digest.FromBytes(desc.Data) == desc.Digest {
+	if v.usable || v.p.Has(desc.Digest) || len(desc.Data) > 0 && digest.FromBytes(desc.Data) == desc.Digest {
 		return nil
 	}
 	body, err := v.fetcher.Fetch(ctx, desc)
@@ -160,7 +162,7 @@ func (v *pullProof) proveBlob(ctx context.Context, desc ocispec.Descriptor) erro
 	if _, err := io.Copy(io.Discard, io.LimitReader(body, desc.Size)); err != nil {
 		return err
 	}
-	if !v.p.has(desc.Digest) {
+	if !v.p.Has(desc.Digest) {
 		return fmt.Errorf("the registry sent other content for %s: %w", desc.Digest, errdefs.ErrFailedPrecondition)
 	}
 	return nil
@@ -174,7 +176,7 @@ func (v *pullProof) proveImage(ctx context.Context, img client.Image) error {
 	if err := v.findUsable(ctx); err != nil || v.usable { // other pulls may have finished meanwhile
 		return err
 	}
-	manifest, err := images.Manifest(ctx, v.s.ContentStore(), img.Target(), platforms.Default())
+	manifest, err := c8dimages.Manifest(ctx, v.s.ContentStore(), img.Target(), platforms.Default())
 	if err != nil {
 		return err
 	}
@@ -186,7 +188,7 @@ func (v *pullProof) proveImage(ctx context.Context, img client.Image) error {
 		return err
 	}
 	layers := slices.DeleteFunc(manifest.Layers,
-		func(d ocispec.Descriptor) bool { return !images.IsLayerType(d.MediaType) })
+		func(d ocispec.Descriptor) bool { return !c8dimages.IsLayerType(d.MediaType) })
 	if len(layers) != len(want) {
 		return fmt.Errorf("its manifest has %d layers, its configuration %d", len(layers), len(want))
 	}
@@ -200,11 +202,11 @@ func (v *pullProof) proveImage(ctx context.Context, img client.Image) error {
 
 // proveLayer verifies that the registry has a layer with the uncompressed digest want, by which snapshots are found.
 func (v *pullProof) proveLayer(ctx context.Context, layer ocispec.Descriptor, want digest.Digest) error {
-	if v.layers[want] || v.p.has(want) {
+	if v.layers[want] || v.p.Has(want) {
 		return nil
 	}
-	if v.p.has(layer.Digest) {
-		if got, err := images.GetDiffID(ctx, v.s.ContentStore(), layer); err == nil && got == want {
+	if v.p.Has(layer.Digest) {
+		if got, err := c8dimages.GetDiffID(ctx, v.s.ContentStore(), layer); err == nil && got == want {
 			return nil
 		}
 	}
@@ -226,6 +228,6 @@ func (v *pullProof) proveLayer(ctx context.Context, layer ocispec.Descriptor, wa
 		return fmt.Errorf("layer %s has other content than the image's configuration says: %w", layer.Digest,
 			errdefs.ErrFailedPrecondition)
 	}
-	v.p.add(want)
+	v.p.Add(want)
 	return nil
 }

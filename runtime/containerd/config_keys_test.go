@@ -1,6 +1,7 @@
 package containerd
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -15,6 +16,7 @@ import (
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/testing/image"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
 // keyCase proves what one key does by what a program in the container sees.
@@ -429,7 +431,7 @@ func TestStagedMountsAreNotEmptied(t *testing.T) {
 		t.Fatal(err)
 	}
 	id := containerID(spec.ID)
-	m := mountOption{Type: mountBind, Source: "local/data", Target: "/x"}
+	m := taskconfig.MountOption{Type: taskconfig.MountBind, Source: "local/data", Target: "/x"}
 	for i := range 2 {
 		if _, err := d.stage(s, id, i, spec.Dirs, m); err != nil {
 			t.Fatal(err)
@@ -449,4 +451,14 @@ func TestStagedMountsAreNotEmptied(t *testing.T) {
 		t.Errorf("files are left: %v", err)
 	}
 	noMounts(t, h)
+}
+
+// parseConfig decodes a task's config block from JSON.
+func parseConfig(t *testing.T, text string) map[string]any {
+	t.Helper()
+	var config map[string]any
+	if err := json.Unmarshal([]byte(text), &config); err != nil {
+		t.Fatal(err)
+	}
+	return config
 }

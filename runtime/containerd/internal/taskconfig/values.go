@@ -1,4 +1,4 @@
-package containerd
+package taskconfig
 
 import (
 	"errors"

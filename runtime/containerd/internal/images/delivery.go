@@ -1,4 +1,4 @@
-package containerd
+package images
 
 import (
 	"context"
@@ -14,46 +14,46 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// delivery is what a registry has sent for one image name and one login, as opposed to what was cached.
-type delivery struct {
-	usedLogin atomic.Bool // the registry has asked for a login, and got that of the job
+// Delivery is what a registry has sent for one image name and one login, as opposed to what was cached.
+type Delivery struct {
+	UsedLogin atomic.Bool // the registry has asked for a login, and got that of the job
 
 	complete sync.Map // set of digests, of blobs and of uncompressed layers, whose bytes have all arrived
 	partial  sync.Map // *blobHash by digest, for downloads that may be resumed
 }
 
-func (d *delivery) has(id digest.Digest) bool {
+func (d *Delivery) Has(id digest.Digest) bool {
 	_, ok := d.complete.Load(id)
 	return ok
 }
 
-func (d *delivery) add(id digest.Digest) { d.complete.Store(id, true) }
+func (d *Delivery) Add(id digest.Digest) { d.complete.Store(id, true) }
 
-// unfinishedPulls keeps the deliveries of failed pulls, so that the next pull does not download their blobs again.
-type unfinishedPulls struct {
+// UnfinishedPulls keeps the deliveries of failed pulls, so that the next pull does not download their blobs again.
+type UnfinishedPulls struct {
 	mu    sync.Mutex
 	byKey map[string]unfinishedPull
 }
 
 type unfinishedPull struct {
-	*delivery
+	*Delivery
 	ended time.Time
 }
 
-// take removes and returns the delivery of a failed pull, or returns an empty one.
-func (u *unfinishedPulls) take(key string) *delivery {
+// Take removes and returns the delivery of a failed pull, or returns an empty one.
+func (u *UnfinishedPulls) Take(key string) *Delivery {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	maps.DeleteFunc(u.byKey, func(_ string, p unfinishedPull) bool { return time.Since(p.ended) > leftOver })
+	maps.DeleteFunc(u.byKey, func(_ string, p unfinishedPull) bool { return time.Since(p.ended) > StaleAfter })
 	p, ok := u.byKey[key]
 	if !ok {
-		return &delivery{}
+		return &Delivery{}
 	}
 	delete(u.byKey, key)
-	return p.delivery
+	return p.Delivery
 }
 
-func (u *unfinishedPulls) keep(key string, d *delivery) {
+func (u *UnfinishedPulls) Put(key string, d *Delivery) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.byKey == nil {
@@ -62,22 +62,22 @@ func (u *unfinishedPulls) keep(key string, d *delivery) {
 	u.byKey[key] = unfinishedPull{d, time.Now()}
 }
 
-// recordingFetcher records in a delivery the blobs that are read in full.
-type recordingFetcher struct {
-	next remotes.Fetcher
-	to   *delivery
+// RecordingFetcher records in a delivery the blobs that are read in full.
+type RecordingFetcher struct {
+	Next remotes.Fetcher
+	To   *Delivery
 }
 
 // Fetch opens a blob.
-func (f recordingFetcher) Fetch(ctx context.Context, desc ocispec.Descriptor) (io.ReadCloser, error) {
+func (f RecordingFetcher) Fetch(ctx context.Context, desc ocispec.Descriptor) (io.ReadCloser, error) {
 	if err := desc.Digest.Validate(); err != nil {
 		return nil, err
 	}
-	body, err := f.next.Fetch(ctx, desc)
+	body, err := f.Next.Fetch(ctx, desc)
 	if err != nil {
 		return nil, err
 	}
-	return &recordingBody{ReadCloser: body, desc: desc, to: f.to}, nil
+	return &recordingBody{ReadCloser: body, desc: desc, to: f.To}, nil
 }
 
 // blobHash is the hash of the first bytes of a blob.
@@ -91,7 +91,7 @@ type blobHash struct {
 type recordingBody struct {
 	io.ReadCloser
 	desc   ocispec.Descriptor
-	to     *delivery
+	to     *Delivery
 	offset int64
 	hash   *blobHash // nil if bytes before offset are unaccounted for
 }
@@ -107,7 +107,7 @@ func (b *recordingBody) Read(p []byte) (int, error) {
 	if h := b.hash; h != nil && start <= h.size && h.size < b.offset {
 		_, _ = h.Write(p[h.size-start : n]) // never fails
 		if h.size = b.offset; h.size == b.desc.Size && h.Verified() {
-			b.to.add(b.desc.Digest)
+			b.to.Add(b.desc.Digest)
 		}
 	}
 	return n, err
@@ -138,3 +138,16 @@ func (b *recordingBody) Close() error {
 	b.hash = nil
 	return b.ReadCloser.Close()
 }
+
+const (
+	// LabelUsed, on an image, is when a container of it was last seen, or its name last asked for.
+	LabelUsed = "drover.used"
+	// ImageGrace is how long an image that was just asked for stays whatever the disk says: its container is about to
+	// be made.
+	ImageGrace = 5 * time.Minute
+	// StampEvery bounds how often an image's use is written down.
+	StampEvery = time.Minute
+	TidyTime   = 5 * time.Minute
+	// StaleAfter is how long a download lies still before it counts as given up: the next attempt begins anew then.
+	StaleAfter = 2 * time.Hour
+)

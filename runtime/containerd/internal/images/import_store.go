@@ -1,4 +1,4 @@
-package containerd
+package images
 
 import (
 	"context"
@@ -15,13 +15,14 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 )
 
-// importStore is the content store as an import sees it: everything is written under names of its own, so that neither
+// ImportStore is the content store as an import sees it: everything is written under names of its own, so that neither
 // another import nor what one that failed left behind gets mixed in.
-type importStore struct {
+type ImportStore struct {
 	content.Store
-	prefix string
+	Prefix string
 
 	mu     sync.Mutex
 	refs   []string
@@ -30,7 +31,7 @@ type importStore struct {
 }
 
 // grow counts what is written.
-func (i *importStore) grow(n int) error {
+func (i *ImportStore) grow(n int) error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	if i.bytes += int64(n); i.bytes > runtime.MaxImageBytes {
@@ -43,7 +44,7 @@ func (i *importStore) grow(n int) error {
 var digestName = regexp.MustCompile(`^(?:blobs/sha256/([0-9a-f]{64})|sha256:([0-9a-f]{64})|([0-9a-f]{64})\.json)$`)
 
 // Writer begins one file of the archive.
-func (i *importStore) Writer(ctx context.Context, opts ...content.WriterOpt) (content.Writer, error) {
+func (i *ImportStore) Writer(ctx context.Context, opts ...content.WriterOpt) (content.Writer, error) {
 	var o content.WriterOpts
 	for _, opt := range opts {
 		if err := opt(&o); err != nil {
@@ -52,15 +53,15 @@ func (i *importStore) Writer(ctx context.Context, opts ...content.WriterOpt) (co
 	}
 	i.mu.Lock()
 	n := len(i.refs)
-	ref := fmt.Sprintf("%s%d", i.prefix, n)
+	ref := fmt.Sprintf("%s%d", i.Prefix, n)
 	i.refs = append(i.refs, ref)
 	i.mu.Unlock()
-	if n >= importEntries {
-		return nil, fmt.Errorf("%w: it has more than %d files", runtime.ErrBadImage, importEntries)
+	if n >= MaxArchiveEntries {
+		return nil, fmt.Errorf("%w: it has more than %d files", runtime.ErrBadImage, MaxArchiveEntries)
 	}
 	w, err := i.Store.Writer(ctx, append(opts, content.WithRef(ref))...)
 	if err != nil {
-		return nil, i.note(err)
+		return nil, i.recordFailure(err)
 	}
 	out := &importWriter{Writer: w, store: i, file: strings.TrimPrefix(o.Ref, "tar-")}
 	if m := digestName.FindStringSubmatch(path.Clean(out.file)); m != nil {
@@ -69,8 +70,8 @@ func (i *importStore) Writer(ctx context.Context, opts ...content.WriterOpt) (co
 	return out, nil
 }
 
-// note remembers a failure of the store.
-func (i *importStore) note(err error) error {
+// recordFailure remembers a failure of the store.
+func (i *ImportStore) recordFailure(err error) error {
 	if err == nil || errdefs.IsAlreadyExists(err) {
 		return err
 	}
@@ -82,21 +83,21 @@ func (i *importStore) note(err error) error {
 	return err
 }
 
-// blame says whose fault an import's failure is.
-func (i *importStore) blame(err error) error {
+// Classify says whose fault an import's failure is.
+func (i *ImportStore) Classify(err error) error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	if i.failed != nil && !errors.Is(i.failed, context.Canceled) {
-		return explain(i.failed, "import image: write its content")
+		return daemonerr.Wrap(i.failed, "import image: write its content")
 	}
-	if isAway(err) {
-		return explain(err, "import image")
+	if daemonerr.IsUnavailable(err) {
+		return daemonerr.Wrap(err, "import image")
 	}
 	return fmt.Errorf("import image: %w", err)
 }
 
-// abort throws away what was half written.
-func (i *importStore) abort(ctx context.Context) {
+// AbortAll throws away what was half written.
+func (i *ImportStore) AbortAll(ctx context.Context) {
 	i.mu.Lock()
 	refs := slices.Clone(i.refs)
 	i.mu.Unlock()
@@ -108,7 +109,7 @@ func (i *importStore) abort(ctx context.Context) {
 // importWriter is one file of an archive.
 type importWriter struct {
 	content.Writer
-	store *importStore
+	store *ImportStore
 	file  string
 	want  digest.Digest // by the file's name
 }
@@ -119,7 +120,7 @@ func (w *importWriter) Write(p []byte) (int, error) {
 		return 0, err
 	}
 	n, err := w.Writer.Write(p)
-	return n, w.store.note(err)
+	return n, w.store.recordFailure(err)
 }
 
 // Commit refuses a file that is not what its name says.
@@ -134,5 +135,5 @@ func (w *importWriter) Commit(ctx context.Context, size int64, expected digest.D
 	if w.want != "" && errdefs.IsFailedPrecondition(err) {
 		return fmt.Errorf("%w: the file %s in it is damaged: its digest does not match", runtime.ErrBadImage, w.file)
 	}
-	return w.store.note(err)
+	return w.store.recordFailure(err)
 }

@@ -1,4 +1,4 @@
-package containerd
+package images
 
 import (
 	"context"
@@ -7,66 +7,67 @@ import (
 	"slices"
 
 	"github.com/containerd/containerd/v2/core/content"
-	"github.com/containerd/containerd/v2/core/images"
+	c8dimages "github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/platforms"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 	"github.com/drover-io/drover/state"
 )
 
 // Limits of what an image may consist of: what registries take, and some.
 const (
-	maxManifestBytes = 4 << 20
+	MaxManifestBytes = 4 << 20
 	maxConfigBytes   = 8 << 20
 	maxImageParts    = 10_000
 	maxIndexDepth    = 4
 )
 
-// imageTree is the content of one image: what its digest names, and what that names in turn.
-type imageTree struct {
+// tree_ is the content of one image: what its digest names, and what that names in turn.
+type tree_ struct {
 	cs      content.Store
 	missing map[digest.Digest]bool // parts that the index names and the cluster does not have
 
-	parts     map[digest.Digest]int64 // bytes
+	Parts     map[digest.Digest]int64 // bytes
 	manifests []ocispec.Descriptor
-	leaves    []ocispec.Descriptor // configurations and layers
+	Leaves    []ocispec.Descriptor // configurations and layers
 }
 
-func newTree(cs content.Store, missing []string) *imageTree {
-	t := &imageTree{cs: cs, missing: map[digest.Digest]bool{}, parts: map[digest.Digest]int64{}}
+func NewTree(cs content.Store, missing []string) *tree_ {
+	t := &tree_{cs: cs, missing: map[digest.Digest]bool{}, Parts: map[digest.Digest]int64{}}
 	for _, d := range missing {
 		t.missing[digest.Digest(d)] = true
 	}
 	return t
 }
 
-// walk visits what names other content, parents first, and collects the rest in leaves. have makes sure that a part is
+// Walk visits what names other content, parents first, and collects the rest in leaves. have makes sure that a part is
 // there.
-func (t *imageTree) walk(ctx context.Context, d ocispec.Descriptor, depth int, have func(context.Context,
+func (t *tree_) Walk(ctx context.Context, d ocispec.Descriptor, depth int, have func(context.Context,
 	ocispec.Descriptor) error) error {
 	if t.missing[d.Digest] {
 		return nil
 	}
-	if _, seen := t.parts[d.Digest]; seen {
+	if _, seen := t.Parts[d.Digest]; seen {
 		return nil
 	}
-	if err := checkDescriptor(d); err != nil {
+	if err := CheckDescriptor(d); err != nil {
 		return err
 	}
-	if depth > maxIndexDepth || len(t.parts) >= maxImageParts {
+	if depth > maxIndexDepth || len(t.Parts) >= maxImageParts {
 		return fmt.Errorf("%w: it nests deeper than %d, or has more than %d parts", runtime.ErrBadImage, maxIndexDepth,
 			maxImageParts)
 	}
-	t.parts[d.Digest] = d.Size
-	parent := images.IsManifestType(d.MediaType) || images.IsIndexType(d.MediaType)
+	t.Parts[d.Digest] = d.Size
+	parent := c8dimages.IsManifestType(d.MediaType) || c8dimages.IsIndexType(d.MediaType)
 	if !parent {
-		t.leaves = append(t.leaves, d)
+		t.Leaves = append(t.Leaves, d)
 		return nil
 	}
-	if images.IsManifestType(d.MediaType) {
+	if c8dimages.IsManifestType(d.MediaType) {
 		t.manifests = append(t.manifests, d)
 	}
 	if err := have(ctx, d); err != nil {
@@ -77,15 +78,15 @@ func (t *imageTree) walk(ctx context.Context, d ocispec.Descriptor, depth int, h
 		return err
 	}
 	for _, c := range children {
-		if err := t.walk(ctx, c, depth+1, have); err != nil {
+		if err := t.Walk(ctx, c, depth+1, have); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// checkDescriptor refuses what could not be asked for safely.
-func checkDescriptor(d ocispec.Descriptor) error {
+// CheckDescriptor refuses what could not be asked for safely.
+func CheckDescriptor(d ocispec.Descriptor) error {
 	if !state.ValidDigest(d.Digest.String()) || d.Size < 0 || d.Size > runtime.MaxImageBytes {
 		return fmt.Errorf("%w: a part of it is named %.100q with %d bytes; only sha256 digests are supported",
 			runtime.ErrBadImage, d.Digest, d.Size)
@@ -95,12 +96,12 @@ func checkDescriptor(d ocispec.Descriptor) error {
 
 // childrenOf reads what a manifest or an index names.
 func childrenOf(ctx context.Context, cs content.Store, d ocispec.Descriptor) ([]ocispec.Descriptor, error) {
-	if err := bounded(ctx, cs, d, maxManifestBytes); err != nil {
+	if err := bounded(ctx, cs, d, MaxManifestBytes); err != nil {
 		return nil, err
 	}
 	d.Data = nil // what it claims to hold is not looked at
-	children, err := images.Children(ctx, cs, d)
-	if err != nil && !isAway(err) && !errdefs.IsNotFound(err) {
+	children, err := c8dimages.Children(ctx, cs, d)
+	if err != nil && !daemonerr.IsUnavailable(err) && !errdefs.IsNotFound(err) {
 		return nil, fmt.Errorf("%w: %w", runtime.ErrBadImage, err)
 	}
 	return children, err
@@ -120,13 +121,13 @@ func bounded(ctx context.Context, cs content.Store, d ocispec.Descriptor, limit 
 	return nil
 }
 
-// check makes sure that all of the image is here.
-func (t *imageTree) check(ctx context.Context, root ocispec.Descriptor) error {
+// Check makes sure that all of the image is here.
+func (t *tree_) Check(ctx context.Context, root ocispec.Descriptor) error {
 	have := func(ctx context.Context, d ocispec.Descriptor) error { return present(ctx, t.cs, d) }
-	if err := t.walk(ctx, root, 0, have); err != nil {
+	if err := t.Walk(ctx, root, 0, have); err != nil {
 		return err
 	}
-	for _, d := range t.leaves {
+	for _, d := range t.Leaves {
 		if err := present(ctx, t.cs, d); err != nil {
 			return err
 		}
@@ -145,17 +146,17 @@ func present(ctx context.Context, cs content.Store, d ocispec.Descriptor) error 
 	return nil
 }
 
-// label makes containerd's garbage collector keep what belongs together.
-func (t *imageTree) label(ctx context.Context, root ocispec.Descriptor) error {
-	children := images.HandlerFunc(func(ctx context.Context, d ocispec.Descriptor) ([]ocispec.Descriptor, error) {
+// Label makes containerd's garbage collector keep what belongs together.
+func (t *tree_) Label(ctx context.Context, root ocispec.Descriptor) error {
+	children := c8dimages.HandlerFunc(func(ctx context.Context, d ocispec.Descriptor) ([]ocispec.Descriptor, error) {
 		all, err := childrenOf(ctx, t.cs, d)
 		return slices.DeleteFunc(all, func(c ocispec.Descriptor) bool { return t.missing[c.Digest] }), err
 	})
-	mark := images.SetChildrenLabels(t.cs, children)
+	mark := c8dimages.SetChildrenLabels(t.cs, children)
 	seen := map[digest.Digest]bool{}
 	var visit func(d ocispec.Descriptor) error
 	visit = func(d ocispec.Descriptor) error {
-		if seen[d.Digest] || !images.IsManifestType(d.MediaType) && !images.IsIndexType(d.MediaType) {
+		if seen[d.Digest] || !c8dimages.IsManifestType(d.MediaType) && !c8dimages.IsIndexType(d.MediaType) {
 			return nil
 		}
 		seen[d.Digest] = true
@@ -168,9 +169,9 @@ func (t *imageTree) label(ctx context.Context, root ocispec.Descriptor) error {
 	return visit(root)
 }
 
-// size is how many bytes the image has in all.
-func (t *imageTree) size() (sum int64) {
-	for _, n := range t.parts {
+// Size is how many bytes the image has in all.
+func (t *tree_) Size() (sum int64) {
+	for _, n := range t.Parts {
 		sum += n
 	}
 	return sum
@@ -178,8 +179,8 @@ func (t *imageTree) size() (sum int64) {
 
 // survey finds the parts of an index that are not here, or not whole: an archive may bring one platform of several. It
 // reports whether what d names is whole.
-func (t *imageTree) survey(ctx context.Context, d ocispec.Descriptor, depth int) (whole bool, err error) {
-	if err := checkDescriptor(d); err != nil {
+func (t *tree_) survey(ctx context.Context, d ocispec.Descriptor, depth int) (whole bool, err error) {
+	if err := CheckDescriptor(d); err != nil {
 		return false, err
 	}
 	if depth > maxIndexDepth || len(t.missing) > maxImageParts {
@@ -188,7 +189,7 @@ func (t *imageTree) survey(ctx context.Context, d ocispec.Descriptor, depth int)
 	if err := present(ctx, t.cs, d); err != nil {
 		return false, ignoreMissing(err)
 	}
-	if !images.IsManifestType(d.MediaType) && !images.IsIndexType(d.MediaType) {
+	if !c8dimages.IsManifestType(d.MediaType) && !c8dimages.IsIndexType(d.MediaType) {
 		return true, nil
 	}
 	children, err := childrenOf(ctx, t.cs, d)
@@ -202,9 +203,9 @@ func (t *imageTree) survey(ctx context.Context, d ocispec.Descriptor, depth int)
 }
 
 // surveyParts is survey of what d names: a manifest is whole with all of it, an index with a part.
-func (t *imageTree) surveyParts(ctx context.Context, d ocispec.Descriptor, children []ocispec.Descriptor,
+func (t *tree_) surveyParts(ctx context.Context, d ocispec.Descriptor, children []ocispec.Descriptor,
 	depth int) (bool, error) {
-	index := images.IsIndexType(d.MediaType)
+	index := c8dimages.IsIndexType(d.MediaType)
 	found := 0
 	for _, c := range children {
 		ok, err := t.survey(ctx, c, depth+1)
@@ -234,9 +235,9 @@ type imageHead struct {
 }
 
 // platformOf is what a manifest's image runs on; "" for what is no image: a signature, a list of what is inside.
-func (t *imageTree) platformOf(ctx context.Context, manifest ocispec.Descriptor) (string, error) {
+func (t *tree_) platformOf(ctx context.Context, manifest ocispec.Descriptor) (string, error) {
 	parts, err := childrenOf(ctx, t.cs, manifest)
-	if err != nil || len(parts) == 0 || !images.IsConfigType(parts[0].MediaType) {
+	if err != nil || len(parts) == 0 || !c8dimages.IsConfigType(parts[0].MediaType) {
 		return "", err
 	}
 	if err := bounded(ctx, t.cs, parts[0], maxConfigBytes); err != nil {
@@ -262,13 +263,13 @@ func (t *imageTree) platformOf(ctx context.Context, manifest ocispec.Descriptor)
 // unpacking.
 func checkLayers(layers []ocispec.Descriptor, want []digest.Digest) error {
 	layers = slices.DeleteFunc(slices.Clone(layers),
-		func(d ocispec.Descriptor) bool { return !images.IsLayerType(d.MediaType) })
+		func(d ocispec.Descriptor) bool { return !c8dimages.IsLayerType(d.MediaType) })
 	if len(layers) != len(want) {
 		return fmt.Errorf("%w: it has %d layers, its configuration names %d", runtime.ErrBadImage, len(layers),
 			len(want))
 	}
 	for i, d := range layers {
-		plain := d.MediaType == images.MediaTypeDockerSchema2Layer || d.MediaType == ocispec.MediaTypeImageLayer
+		plain := d.MediaType == c8dimages.MediaTypeDockerSchema2Layer || d.MediaType == ocispec.MediaTypeImageLayer
 		if plain && d.Digest != want[i] {
 			return fmt.Errorf("%w: layer %d is %s, its configuration says %s", runtime.ErrBadImage, i+1, d.Digest,
 				want[i])

@@ -1,4 +1,4 @@
-package containerd
+package taskconfig
 
 import (
 	goflag "flag"
@@ -67,7 +67,7 @@ func containersPage() string {
 
 // TestContainersPage keeps docs/reference/container-options.md equal to the table of keys.
 func TestContainersPage(t *testing.T) {
-	const path = "../../docs/reference/container-options.md"
+	const path = "../../../../docs/reference/container-options.md"
 	if *rewrite {
 		if err := os.WriteFile(path, []byte(containersPage()), 0o644); err != nil {
 			t.Fatal(err)
@@ -78,7 +78,7 @@ func TestContainersPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	if string(got) != containersPage() {
-		t.Errorf("%s is stale: go test ./runtime/containerd -run ContainersPage -rewrite", path)
+		t.Errorf("%s is stale: go test ./runtime/containerd/internal/taskconfig -run ContainersPage -rewrite", path)
 	}
 }
 
@@ -99,11 +99,11 @@ func TestWhatNodesMustAllow(t *testing.T) {
 		if e.needs == "" {
 			continue
 		}
-		o, err := decodeOptions(parseConfig(t, fmt.Sprintf(`{"image": "x", %q: %s}`, e.key, asks[e.key])))
+		o, err := Decode(parseConfig(t, fmt.Sprintf(`{"image": "x", %q: %s}`, e.key, asks[e.key])))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := (Policy{}).refuse(o); err == nil || !strings.Contains(err.Error(), "config."+e.key+":") ||
+		if err := (Policy{}).Check(o); err == nil || !strings.Contains(err.Error(), "config."+e.key+":") ||
 			!strings.Contains(err.Error(), e.needs) {
 			t.Errorf("%s: %v, want it to name %s", e.key, err, e.needs)
 		}

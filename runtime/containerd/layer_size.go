@@ -6,6 +6,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 )
 
 // labelLayerCounts marks the containers whose writable layer counts towards ephemeral_disk. Those of earlier versions
@@ -24,7 +25,7 @@ func (d *Driver) LayerBytes(ctx context.Context, id runtime.TaskID) (int64, erro
 	if errdefs.IsNotFound(err) {
 		return 0, nil
 	}
-	return size, explain(err, "measure the writable layer of container %s", containerID(id))
+	return size, daemonerr.Wrap(err, "measure the writable layer of container %s", containerID(id))
 }
 
 func layerBytes(ctx context.Context, s *session, id string) (int64, error) {

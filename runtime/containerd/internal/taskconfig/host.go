@@ -1,4 +1,4 @@
-package containerd
+package taskconfig
 
 import (
 	"cmp"
@@ -17,8 +17,8 @@ import (
 // hostEntry is a line of /etc/hosts.
 type hostEntry struct{ Name, Address string }
 
-// dnsOption is what a job wants of resolv.conf; nil keeps the node's.
-type dnsOption struct{ Servers, Search, Options []string }
+// DNSOption is what a job wants of resolv.conf; nil keeps the node's.
+type DNSOption struct{ Servers, Search, Options []string }
 
 // deviceOption is a device of the node.
 type deviceOption struct{ Host, Container, Permissions string }
@@ -49,7 +49,7 @@ var (
 	ownSysctl = regexp.MustCompile(`^(kernel\.(msgmax|msgmnb|msgmni|sem|shmall|shmmax|shmmni|shm_rmid_forced)|fs\.mqueue\.[a-z_]+|net\.[a-zA-Z0-9_.-]+)$`)
 )
 
-func (o *options) readHostname(v any) (err error) {
+func (o *Options) readHostname(v any) (err error) {
 	if o.Hostname, err = text(v); err == nil && o.Hostname != "" && !hostName.MatchString(o.Hostname) {
 		err = fmt.Errorf("%q is not a host name: up to 63 letters, digits, '-' and '.'", o.Hostname)
 	}
@@ -57,7 +57,7 @@ func (o *options) readHostname(v any) (err error) {
 }
 
 // readExtraHosts reads "name:address"; an IPv6 address may hold more colons and stand in brackets.
-func (o *options) readExtraHosts(v any) error {
+func (o *Options) readExtraHosts(v any) error {
 	list, err := texts(v)
 	if err != nil {
 		return err
@@ -79,7 +79,7 @@ func (o *options) readExtraHosts(v any) error {
 	return nil
 }
 
-func (o *options) readDNSServers(v any) (err error) {
+func (o *Options) readDNSServers(v any) (err error) {
 	if o.DNS.Servers, err = texts(v); err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func (o *options) readDNSServers(v any) (err error) {
 }
 
 // readDNSWords reads what becomes words of one line.
-func (o *options) readDNSWords(to *[]string) reader {
+func (o *Options) readDNSWords(to *[]string) reader {
 	return func(v any) (err error) {
 		if *to, err = texts(v); err != nil {
 			return err
@@ -110,7 +110,7 @@ func (o *options) readDNSWords(to *[]string) reader {
 }
 
 // readPortMap takes the labels; the numbers are those that the group's ports lead to. Old clients write a map for each.
-func (o *options) readPortMap(v any) error {
+func (o *Options) readPortMap(v any) error {
 	if list, ok := v.([]any); ok && len(list) != 1 {
 		var errs []error
 		for _, one := range list {
@@ -133,7 +133,7 @@ func (o *options) readPortMap(v any) error {
 	return nil
 }
 
-func (o *options) readNetworkMode(v any) error {
+func (o *Options) readNetworkMode(v any) error {
 	mode, err := text(v)
 	switch {
 	case err != nil:
@@ -149,7 +149,7 @@ func (o *options) readNetworkMode(v any) error {
 }
 
 // readMode reads the mode of a namespace: host, or what is so anyway.
-func (o *options) readMode(to *string, more ...string) reader {
+func (o *Options) readMode(to *string, more ...string) reader {
 	return func(v any) error {
 		mode, err := text(v)
 		if err != nil {
@@ -168,7 +168,7 @@ func (o *options) readMode(to *string, more ...string) reader {
 	}
 }
 
-func (o *options) readDevices(v any) error {
+func (o *Options) readDevices(v any) error {
 	list, err := blocks(v)
 	if err != nil {
 		return err
@@ -218,7 +218,7 @@ func readCaps(to *[]string) reader {
 	}
 }
 
-func (o *options) readSecurity(v any) error {
+func (o *Options) readSecurity(v any) error {
 	list, err := texts(v)
 	if err != nil {
 		return err
@@ -254,7 +254,7 @@ func (o *options) readSecurity(v any) error {
 	return nil
 }
 
-func (o *options) readSysctl(v any) (err error) {
+func (o *Options) readSysctl(v any) (err error) {
 	if o.Sysctl, err = textMap(v); err != nil {
 		return err
 	}
@@ -266,7 +266,7 @@ func (o *options) readSysctl(v any) (err error) {
 	return nil
 }
 
-func (o *options) readUlimit(v any) error {
+func (o *Options) readUlimit(v any) error {
 	m, err := textMap(v)
 	if err != nil {
 		return err
@@ -306,11 +306,11 @@ func parseLimit(s string) (uint64, error) {
 	return n, nil
 }
 
-func (u ulimitOption) spec() *specs.POSIXRlimit {
+func (u ulimitOption) Spec() *specs.POSIXRlimit {
 	return &specs.POSIXRlimit{Type: u.Type, Soft: u.Soft, Hard: u.Hard}
 }
 
-func (o *options) readOOMScore(v any) error {
+func (o *Options) readOOMScore(v any) error {
 	n, err := values.Whole(v)
 	if err == nil && (n < 0 || n > 1000) {
 		err = fmt.Errorf("must be 0 to 1000, not %d", n)
@@ -321,7 +321,7 @@ func (o *options) readOOMScore(v any) error {
 
 // readLogging takes what turns logs off. Log drivers that keep the output on the node are as good as ours, which runs
 // in their place; one that sends it elsewhere would be missed.
-func (o *options) readLogging(v any) error {
+func (o *Options) readLogging(v any) error {
 	var kind, driver string
 	var config map[string]string
 	list, err := blocks(v)
@@ -348,7 +348,7 @@ func (o *options) readLogging(v any) error {
 	return nil
 }
 
-func (o *options) readEntrypoint(v any) error {
+func (o *Options) readEntrypoint(v any) error {
 	o.HasEntrypoint = true
 	if s, ok := v.(string); ok {
 		o.Entrypoint = []string{s}
@@ -360,7 +360,7 @@ func (o *options) readEntrypoint(v any) error {
 }
 
 // readLabels leaves alone what containerd and this driver act upon.
-func (o *options) readLabels(v any) (err error) {
+func (o *Options) readLabels(v any) (err error) {
 	if o.Labels, err = textMap(v); err != nil {
 		return err
 	}
@@ -372,7 +372,7 @@ func (o *options) readLabels(v any) (err error) {
 	return nil
 }
 
-func (o *options) readAuth(v any) error {
+func (o *Options) readAuth(v any) error {
 	var email string
 	verify := true
 	err := oneBlock(map[string]reader{

@@ -10,6 +10,7 @@ import (
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 )
 
 // NodeIDs are the node IDs on the labels of the containers that were made for cfg.DataDir, for an agent that has lost
@@ -40,7 +41,7 @@ func nodeIDsAt(ctx context.Context, cfg Config, address string) ([]string, error
 	ctx = namespaces.WithNamespace(ctx, cfg.Namespace)
 	list, err := c.ContainerService().List(ctx)
 	if err != nil {
-		return nil, explain(err, "list containers")
+		return nil, daemonerr.Wrap(err, "list containers")
 	}
 	var ids []string
 	for _, x := range list {

@@ -1,4 +1,4 @@
-package containerd
+package taskconfig
 
 import (
 	"errors"
@@ -15,14 +15,14 @@ import (
 
 // Types of mounts.
 const (
-	mountBind   = "bind"
-	mountVolume = "volume"
-	mountTmpfs  = "tmpfs"
+	MountBind   = "bind"
+	MountVolume = "volume"
+	MountTmpfs  = "tmpfs"
 )
 
-// mountOption is one entry of volumes, mount or mounts.
-type mountOption struct {
-	key         string // "mount"
+// MountOption is one entry of volumes, mount or mounts.
+type MountOption struct {
+	Key         string // "mount"
 	Type        string
 	Source      string // bind: a path; volume: a name
 	Target      string
@@ -35,25 +35,27 @@ type mountOption struct {
 	Mode        uint32 // tmpfs; 0 means 1777
 }
 
-func (m mountOption) name() string {
+func (m MountOption) name() string {
 	if m.Source == "" {
 		return m.Type
 	}
 	return m.Source
 }
 
-// ofHost reports whether the source is a path of the node.
-func (m mountOption) ofHost() bool { return m.Type == mountBind && strings.HasPrefix(m.Source, "/") }
+// IsHostPath reports whether the source is a path of the node.
+func (m MountOption) IsHostPath() bool {
+	return m.Type == MountBind && strings.HasPrefix(m.Source, "/")
+}
 
-func (o *options) allMounts() []mountOption { return slices.Concat(o.Volumes, o.Mounts) }
+func (o *Options) AllMounts() []MountOption { return slices.Concat(o.Volumes, o.Mounts) }
 
 var (
 	propagations = []string{"private", "rprivate", "slave", "rslave", "shared", "rshared"}
-	volumeName   = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,127}$`)
+	VolumeName   = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,127}$`)
 )
 
-// readVolumes reads "source:target:ro,rslave".
-func (o *options) readVolumes(v any) error {
+// ReadVolumes reads "source:target:ro,rslave".
+func (o *Options) ReadVolumes(v any) error {
 	list, err := texts(v)
 	if err != nil {
 		return err
@@ -73,15 +75,15 @@ func (o *options) readVolumes(v any) error {
 	return errors.Join(errs...)
 }
 
-func parseVolume(entry string) (mountOption, error) {
-	m := mountOption{key: "volumes", Type: mountBind}
+func parseVolume(entry string) (MountOption, error) {
+	m := MountOption{Key: "volumes", Type: MountBind}
 	parts := strings.Split(entry, ":")
 	if len(parts) < 2 || len(parts) > 3 || parts[0] == "" {
 		return m, errors.New("must be source:target or source:target:options")
 	}
 	m.Source, m.Target = parts[0], parts[1]
 	if state.DockerVolume(entry) != "" {
-		m.Type = mountVolume
+		m.Type = MountVolume
 	}
 	if len(parts) == 3 {
 		for _, opt := range strings.Split(parts[2], ",") {
@@ -94,14 +96,14 @@ func parseVolume(entry string) (mountOption, error) {
 }
 
 // set takes an option of an entry of volumes.
-func (m *mountOption) set(opt string) error {
+func (m *MountOption) set(opt string) error {
 	switch {
 	case opt == "ro":
 		m.ReadOnly = true
 	case opt == "rw":
-	case opt == "nocopy" && m.Type == mountVolume:
+	case opt == "nocopy" && m.Type == MountVolume:
 		m.NoCopy = true
-	case m.Type == mountVolume && (opt == "private" || opt == "rprivate"): // as it is anyway
+	case m.Type == MountVolume && (opt == "private" || opt == "rprivate"): // as it is anyway
 	case slices.Contains(propagations, opt):
 		m.Propagation = opt
 	case opt == "z", opt == "Z":
@@ -115,7 +117,7 @@ func (m *mountOption) set(opt string) error {
 }
 
 // readMounts reads the blocks of mount, or the list of mounts.
-func (o *options) readMounts(key string) reader {
+func (o *Options) readMounts(key string) reader {
 	return func(v any) error {
 		list, err := blocks(v)
 		if err != nil {
@@ -136,12 +138,12 @@ func (o *options) readMounts(key string) reader {
 	}
 }
 
-func readMount(key string, block map[string]any) (mountOption, error) {
-	m := mountOption{key: key, Type: mountVolume, MustExist: true}
+func readMount(key string, block map[string]any) (MountOption, error) {
+	m := MountOption{Key: key, Type: MountVolume, MustExist: true}
 	var mode string
 	var labels map[string]string
 	err := readBlock(block, map[string]reader{
-		"type":     into(&m.Type, oneOf(mountBind, mountTmpfs, mountVolume)),
+		"type":     into(&m.Type, oneOf(MountBind, MountTmpfs, MountVolume)),
 		"target":   into(&m.Target, text),
 		"source":   into(&m.Source, text),
 		"readonly": into(&m.ReadOnly, values.Bool),
@@ -190,7 +192,7 @@ func readVolumeDriver(v any) error {
 	switch kind, device = options["type"], options["device"]; {
 	case len(options) == 0:
 		return nil
-	case kind == mountTmpfs:
+	case kind == MountTmpfs:
 		return errors.New("options: for a tmpfs use type = \"tmpfs\"")
 	case strings.HasPrefix(device, "/") && strings.Contains(options["o"], "bind"):
 		return fmt.Errorf("options: for a path of the node use type = \"bind\", source = %q", device)
@@ -210,22 +212,22 @@ func parseMode(s string) (uint32, error) {
 }
 
 // check says what is wrong with a mount wherever it is to be.
-func (m *mountOption) check() error {
-	if err := m.checkTarget(); err != nil {
+func (m *MountOption) check() error {
+	if err := m.CheckTarget(); err != nil {
 		return err
 	}
 	switch {
-	case m.Propagation != "" && m.Type != mountBind:
+	case m.Propagation != "" && m.Type != MountBind:
 		return errors.New("bind_options are for type = \"bind\"")
-	case (m.Size != 0 || m.Mode != 0) && m.Type != mountTmpfs:
+	case (m.Size != 0 || m.Mode != 0) && m.Type != MountTmpfs:
 		return errors.New("tmpfs_options are for type = \"tmpfs\"")
-	case m.NoCopy && m.Type != mountVolume:
+	case m.NoCopy && m.Type != MountVolume:
 		return errors.New("volume_options are for type = \"volume\"")
 	}
 	return m.checkSource()
 }
 
-func (m *mountOption) checkTarget() error {
+func (m *MountOption) CheckTarget() error {
 	if m.Target == "" {
 		return errors.New("target is missing: an absolute path in the container")
 	}
@@ -233,7 +235,7 @@ func (m *mountOption) checkTarget() error {
 		return fmt.Errorf("target %q is not an absolute path", m.Target)
 	}
 	m.Target = path.Clean(m.Target)
-	if m.Target == "/proc" && m.ofHost() && path.Clean(m.Source) == "/proc" {
+	if m.Target == "/proc" && m.IsHostPath() && path.Clean(m.Source) == "/proc" {
 		return nil // the node's processes in place of the container's
 	}
 	for _, taken := range []string{"/", "/proc", "/alloc", "/alloc/logs", "/local", "/secrets"} {
@@ -241,58 +243,58 @@ func (m *mountOption) checkTarget() error {
 			return fmt.Errorf("target %s is reserved", taken)
 		}
 	}
-	if (m.Target == "/dev" || m.Target == "/sys") && !m.ofHost() {
+	if (m.Target == "/dev" || m.Target == "/sys") && !m.IsHostPath() {
 		return fmt.Errorf("target %s is reserved for paths of the node, such as its own %s", m.Target, m.Target)
 	}
 	for _, closed := range []string{"/proc", "/alloc/logs"} {
-		if below(m.Target, closed) {
+		if IsBelow(m.Target, closed) {
 			return fmt.Errorf("target %s: nothing can be mounted below %s", m.Target, closed)
 		}
 	}
 	return nil
 }
 
-func (m *mountOption) checkSource() error {
+func (m *MountOption) checkSource() error {
 	switch m.Type {
-	case mountTmpfs:
+	case MountTmpfs:
 		if m.Source != "" {
 			return errors.New("a tmpfs has no source")
 		}
-	case mountVolume:
+	case MountVolume:
 		if m.Source == "" {
 			return errors.New("source is missing: the name of the volume")
 		}
-		if !volumeName.MatchString(m.Source) {
+		if !VolumeName.MatchString(m.Source) {
 			return fmt.Errorf("source %q is not a volume name (letters, digits, '-', '_' and '.'); for a path use "+
 				"type = \"bind\"", m.Source)
 		}
-	case mountBind:
+	case MountBind:
 		if m.Source == "" {
 			return errors.New("source is missing: a path")
 		}
-		if m.ofHost() {
+		if m.IsHostPath() {
 			m.Source = path.Clean(m.Source)
 			return nil
 		}
 		if m.Propagation != "" && m.Propagation != "private" && m.Propagation != "rprivate" {
 			return fmt.Errorf("propagation %q works only with paths of the node", m.Propagation)
 		}
-		_, err := allocPath("task", m.Source)
+		_, err := AllocPath("task", m.Source)
 		return err
 	}
 	return nil
 }
 
-// allocPath turns a relative source, which is below the task's directory, into a path below the allocation's. Only what
+// AllocPath turns a relative source, which is below the task's directory, into a path below the allocation's. Only what
 // is a task's own may be named: the rest of the directory is the agent's record, and the log files, which the shim
 // opens as root. Nor may the task's directory itself: who can write there could put a link in the place of local/.
-func allocPath(task, source string) (string, error) {
+func AllocPath(task, source string) (string, error) {
 	p := path.Join("/alloc dir", task, source)
 	rel, inside := strings.CutPrefix(p, "/alloc dir/")
 	if !inside {
 		return "", fmt.Errorf("source %q leads out of the allocation's directory", source)
 	}
-	if below(rel, task) || below(rel, "alloc") && !isOrBelow(rel, "alloc/logs") {
+	if IsBelow(rel, task) || IsBelow(rel, "alloc") && !IsOrBelow(rel, "alloc/logs") {
 		return rel, nil
 	}
 	return "", fmt.Errorf("source %q cannot be mounted; use a path below the task's directory, such as local/site, or "+
@@ -302,12 +304,14 @@ func allocPath(task, source string) (string, error) {
 // Sees reports whether the mounts of a config block show a container a file of its task's directory.
 func Sees(config map[string]any, file string) bool {
 	o, _, _ := readOptions(config)
-	return hasExpression(file) || hasExpression(config["volumes"]) ||
-		slices.ContainsFunc(o.allMounts(), func(m mountOption) bool {
+	return HasExpression(file) || HasExpression(config["volumes"]) ||
+		slices.ContainsFunc(o.AllMounts(), func(m MountOption) bool {
 			source := path.Clean(m.Source)
-			return (m.Type == mountBind || m.key == "volumes") && (source == file || below(file, source))
+			return (m.Type == MountBind || m.Key == "volumes") && (source == file || IsBelow(file, source))
 		})
 }
 
-// below reports whether a path lies below a directory.
-func below(p, dir string) bool { return strings.HasPrefix(p, dir+"/") }
+// IsBelow reports whether a path lies below a directory.
+func IsBelow(p, dir string) bool { return strings.HasPrefix(p, dir+"/") }
+
+func IsOrBelow(p, dir string) bool { return p == dir || IsBelow(p, dir) }

@@ -1,4 +1,4 @@
-package containerd
+package taskconfig
 
 import (
 	"encoding/json"
@@ -9,7 +9,6 @@ import (
 	"time"
 
 	gocmp "github.com/google/go-cmp/cmp"
-	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/drover-io/drover/runtime"
 )
@@ -26,65 +25,66 @@ func parseConfig(t *testing.T, text string) map[string]any {
 func TestDecodeOptions(t *testing.T) {
 	for name, c := range map[string]struct {
 		text string
-		want options
+		want Options
 	}{
 		"program": {`"command": "/bin/x", "args": ["-p", 80, true, 12345678.5], "entrypoint": ["a", "b"], "work_dir": "/srv", "hostname": "h",
 			"labels": [{"a": "b", "n": 1}], "init": true`,
-			options{Command: "/bin/x", Args: []string{"-p", "80", "true", "12345678.5"}, Entrypoint: []string{"a", "b"},
+			Options{Command: "/bin/x", Args: []string{"-p", "80", "true", "12345678.5"}, Entrypoint: []string{"a",
+				"b"},
 				HasEntrypoint: true,
 				WorkDir:       "/srv", Hostname: "h", Labels: map[string]string{"a": "b", "n": "1"}, Init: true}},
 		"image": {`"force_pull": true, "image_pull_timeout": "90s", "auth": [{"username": "u", "password": "p", "server_address": "x"}]`,
-			options{ForcePull: true, PullTimeout: 90 * time.Second, Auth: credentials{"u", "p", "x"}}},
+			Options{ForcePull: true, PullTimeout: 90 * time.Second, Auth: Credentials{"u", "p", "x"}}},
 		"volumes": {`"volumes": ["local/a:/a", "/srv/b:/b/:ro,rslave", "../alloc/data/c:/c:rw"]`,
-			options{Volumes: []mountOption{{key: "volumes", Type: "bind", Source: "local/a", Target: "/a"},
-				{key: "volumes", Type: "bind", Source: "/srv/b", Target: "/b", ReadOnly: true, Propagation: "rslave"},
-				{key: "volumes", Type: "bind", Source: "../alloc/data/c", Target: "/c"}}}},
+			Options{Volumes: []MountOption{{Key: "volumes", Type: "bind", Source: "local/a", Target: "/a"},
+				{Key: "volumes", Type: "bind", Source: "/srv/b", Target: "/b", ReadOnly: true, Propagation: "rslave"},
+				{Key: "volumes", Type: "bind", Source: "../alloc/data/c", Target: "/c"}}}},
 		"mounts": {`"mount": [{"type": "tmpfs", "target": "/t", "tmpfs_options": [{"size": "1m", "mode": "0700"}]},
 			{"type": "bind", "source": "local/x", "target": "/x", "readonly": true, "bind_options": {"propagation": "rprivate"}}],
 			"mounts": [{"source": "data", "target": "/v", "volume_options": [{"no_copy": true}]}]`,
-			options{Mounts: []mountOption{{key: "mount", Type: "tmpfs", Target: "/t", Size: 1 << 20, Mode: 0o700,
+			Options{Mounts: []MountOption{{Key: "mount", Type: "tmpfs", Target: "/t", Size: 1 << 20, Mode: 0o700,
 				MustExist: true},
-				{key: "mount", Type: "bind", Source: "local/x", Target: "/x", ReadOnly: true, Propagation: "rprivate",
+				{Key: "mount", Type: "bind", Source: "local/x", Target: "/x", ReadOnly: true, Propagation: "rprivate",
 					MustExist: true},
-				{key: "mounts", Type: "volume", Source: "data", Target: "/v", NoCopy: true, MustExist: true}}}},
+				{Key: "mounts", Type: "volume", Source: "data", Target: "/v", NoCopy: true, MustExist: true}}}},
 		"files": {`"devices": [{"host_path": "/dev/fuse"}], "shm_size": 1048576, "readonly_rootfs": "true"`,
-			options{Devices: []deviceOption{{"/dev/fuse", "/dev/fuse", "rwm"}}, ShmSize: 1 << 20, ReadOnly: true}},
+			Options{Devices: []deviceOption{{"/dev/fuse", "/dev/fuse", "rwm"}}, ShmSize: 1 << 20, ReadOnly: true}},
 		"network": {`"ports": ["http"], "network_mode": "none", "extra_hosts": ["a:10.0.0.1", "b:[::1]", "c=host-gateway"],
 			"dns_servers": ["10.0.0.53"], "dns_search_domains": ["x.y"], "dns_options": ["ndots:1"]`,
-			options{Ports: []string{"http"}, NetworkMode: "none", ExtraHosts: []hostEntry{{"a", "10.0.0.1"},
+			Options{Ports: []string{"http"}, NetworkMode: "none", ExtraHosts: []hostEntry{{"a", "10.0.0.1"},
 				{"b", "::1"}, {"c", "127.0.0.1"}},
-				DNS: dnsOption{[]string{"10.0.0.53"}, []string{"x.y"}, []string{"ndots:1"}}}},
+				DNS: DNSOption{[]string{"10.0.0.53"}, []string{"x.y"}, []string{"ndots:1"}}}},
 		"rights": {`"privileged": true, "cap_add": ["net_raw", "CAP_SYS_TIME"], "cap_drop": ["all"], "group_add": [5000, "disk"],
 			"security_opt": ["no-new-privileges=false", "seccomp=unconfined", "apparmor=mine"], "pid_mode": "host", "ipc_mode": "private",
 			"cgroupns": "private", "userns_mode": "host", "sysctl": [{"kernel.msgmax": 16384}]`,
-			options{Privileged: true, CapAdd: []string{"CAP_NET_RAW", "CAP_SYS_TIME"}, CapDrop: []string{"ALL"},
+			Options{Privileged: true, CapAdd: []string{"CAP_NET_RAW", "CAP_SYS_TIME"}, CapDrop: []string{"ALL"},
 				GroupAdd: []string{"5000", "disk"},
 				Security: securityOption{NewPrivileges: true, AnySyscall: true, AppArmor: "mine"}, PIDMode: "host",
 				CgroupNS: "private",
 				Sysctl:   map[string]string{"kernel.msgmax": "16384"}}},
 		"limits": {`"pids_limit": "7", "cpu_hard_limit": true, "cpu_cfs_period": 50000, "memory_hard_limit": 512, "oom_score_adj": 0,
 			"ulimit": [{"nofile": "1:2", "core": "-1", "nproc": "unlimited"}]`,
-			options{PidsLimit: 7, CPUHardLimit: true, CPUPeriod: 50000, MemoryHardMiB: 512, HasOOMScore: true,
+			Options{PidsLimit: 7, CPUHardLimit: true, CPUPeriod: 50000, MemoryHardMiB: 512, HasOOMScore: true,
 				Ulimit: []ulimitOption{{"RLIMIT_CORE", unlimited, unlimited}, {"RLIMIT_NOFILE", 1, 2},
 					{"RLIMIT_NPROC", unlimited, unlimited}}}},
 		"terminal": {`"tty": true, "interactive": true, "logging": {"type": "none"}`,
-			options{TTY: true, Interactive: true, NoLogs: true}},
+			Options{TTY: true, Interactive: true, NoLogs: true}},
 		"the node's own trees": {`"volumes": ["/:/rootfs:ro", "/sys:/sys:ro", "/dev:/dev", "app.conf:/etc/app.conf:ro"]`,
-			options{Volumes: []mountOption{
-				{key: "volumes", Type: "bind", Source: "/", Target: "/rootfs", ReadOnly: true},
-				{key: "volumes", Type: "bind", Source: "/sys", Target: "/sys", ReadOnly: true},
-				{key: "volumes", Type: "bind", Source: "/dev", Target: "/dev"},
-				{key: "volumes", Type: "bind", Source: "app.conf", Target: "/etc/app.conf", ReadOnly: true}}}},
+			Options{Volumes: []MountOption{
+				{Key: "volumes", Type: "bind", Source: "/", Target: "/rootfs", ReadOnly: true},
+				{Key: "volumes", Type: "bind", Source: "/sys", Target: "/sys", ReadOnly: true},
+				{Key: "volumes", Type: "bind", Source: "/dev", Target: "/dev"},
+				{Key: "volumes", Type: "bind", Source: "app.conf", Target: "/etc/app.conf", ReadOnly: true}}}},
 		"nothing asked": {`"advertise_ipv6_address": false, "network_aliases": [], "storage_opt": {}, "mac_address": "", "logging": [{}]`,
-			options{}},
+			Options{}},
 	} {
-		got, err := decodeOptions(parseConfig(t, `{"image": "nginx", `+c.text+`}`))
+		got, err := Decode(parseConfig(t, `{"image": "nginx", `+c.text+`}`))
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
 		c.want.Image = "nginx"
-		if diff := gocmp.Diff(c.want, got, gocmp.AllowUnexported(mountOption{})); diff != "" {
+		if diff := gocmp.Diff(c.want, got, gocmp.AllowUnexported(MountOption{})); diff != "" {
 			t.Errorf("%s: %s", name, diff)
 		}
 	}
@@ -169,12 +169,12 @@ func TestDecodeOptionsRefuses(t *testing.T) {
 		if !strings.Contains(text, `"image"`) {
 			text = `"image": "nginx", ` + text
 		}
-		_, err := decodeOptions(parseConfig(t, "{"+text+"}"))
+		_, err := Decode(parseConfig(t, "{"+text+"}"))
 		if !errors.Is(err, runtime.ErrNotRetryable) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", text, err, want)
 		}
 	}
-	_, err := decodeOptions(parseConfig(t, `{"image": [3], "args": "x"}`))
+	_, err := Decode(parseConfig(t, `{"image": [3], "args": "x"}`))
 	// all at once
 	for _, want := range []string{"config.image: must be a string, not a list",
 		"config.args: must be a list of strings"} {
@@ -259,23 +259,23 @@ func TestPolicy(t *testing.T) {
 		`"mount": {"type": "bind", "source": "/etc", "target": "/x"}`: "config.mount: this node does not allow the " +
 			"host path /etc",
 	} {
-		o, err := decodeOptions(parseConfig(t, `{"image": "x", `+text+"}"))
+		o, err := Decode(parseConfig(t, `{"image": "x", `+text+"}"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := (Policy{}).refuse(o); !errors.Is(err, runtime.ErrNotRetryable) || !strings.Contains(err.Error(),
+		if err := (Policy{}).Check(o); !errors.Is(err, runtime.ErrNotRetryable) || !strings.Contains(err.Error(),
 			want) {
 			t.Errorf("%s: %v, want %q", text, err, want)
 		}
-		if err := all.refuse(o); err != nil {
+		if err := all.Check(o); err != nil {
 			t.Errorf("%s, all allowed: %v", text, err)
 		}
 	}
-	o, err := decodeOptions(parseConfig(t, `{"image": "x", "devices": [{"host_path": "/dev/../etc/x"}]}`))
+	o, err := Decode(parseConfig(t, `{"image": "x", "devices": [{"host_path": "/dev/../etc/x"}]}`))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if all.refuse(o) == nil {
+	if all.Check(o) == nil {
 		t.Error("a device that leads elsewhere is allowed")
 	}
 }
@@ -293,7 +293,8 @@ func TestCaps(t *testing.T) {
 		{Policy{Caps: []string{"kill", "chown"}}, nil, []string{"CAP_KILL"}, "CHOWN"},
 		{Policy{Caps: []string{"all"}}, []string{"CAP_NET_RAW"}, []string{"ALL"}, "NET_RAW"},
 	} {
-		got := strings.ReplaceAll(strings.Join(c.policy.caps(options{CapAdd: c.add, CapDrop: c.drop}), " "), "CAP_", "")
+		got := strings.ReplaceAll(strings.Join(c.policy.TaskCaps(Options{CapAdd: c.add, CapDrop: c.drop}), " "),
+			"CAP_", "")
 		if got != c.want {
 			t.Errorf("%+v add %v drop %v: %s, want %s", c.policy, c.add, c.drop, got, c.want)
 		}
@@ -329,7 +330,7 @@ func TestImageNames(t *testing.T) {
 		"oci-archive:/srv/app.tar":                 "file:///srv/app.tar",
 		"localhost:5000/app":                       "localhost:5000/app",
 	} {
-		o, err := decodeOptions(map[string]any{"image": text})
+		o, err := Decode(map[string]any{"image": text})
 		if err != nil || o.Image != want {
 			t.Errorf("%s is %q, %v; want %q", text, o.Image, err, want)
 		}
@@ -350,47 +351,27 @@ func FuzzOptions(f *testing.F) {
 			return
 		}
 		CheckConfig(config, nil, false)
-		o, err := decodeOptions(config)
+		o, err := Decode(config)
 		if err != nil {
 			if !errors.Is(err, runtime.ErrNotRetryable) {
 				t.Errorf("%v can be tried again", err)
 			}
 			return
 		}
-		_ = Policy{}.refuse(o)
-		for _, m := range o.allMounts() {
+		_ = Policy{}.Check(o)
+		for _, m := range o.AllMounts() {
 			if !strings.HasPrefix(m.Target, "/") || m.Target == "/" || strings.Contains(m.Target, "/../") {
 				t.Errorf("a mount at %q", m.Target)
 			}
-			if m.Type != mountBind || m.ofHost() {
+			if m.Type != MountBind || m.IsHostPath() {
 				continue
 			}
-			rel, err := allocPath("task", m.Source)
+			rel, err := AllocPath("task", m.Source)
 			if err != nil || !filepath.IsLocal(rel) || strings.HasPrefix(rel, "alloc/logs") || rel == "alloc" {
 				t.Errorf("source %q is %q, %v", m.Source, rel, err)
 			}
 		}
 	})
-}
-
-func TestProcessArgs(t *testing.T) {
-	img := ocispec.ImageConfig{Entrypoint: []string{"E"}, Cmd: []string{"C", "D"}}
-	for want, o := range map[string]options{
-		"E C D": {},
-		"E x":   {Command: "x"},
-		"E x y": {Command: "x", Args: []string{"y"}},
-		"E y":   {Args: []string{"y"}},
-		"F":     {Entrypoint: []string{"F"}, HasEntrypoint: true},
-		"F y":   {Entrypoint: []string{"F"}, HasEntrypoint: true, Args: []string{"y"}},
-		"z":     {HasEntrypoint: true, Command: "z"},
-		"C D":   {HasEntrypoint: true, Entrypoint: []string{}},
-		"w":     {HasEntrypoint: true, Entrypoint: []string{""}, Args: []string{"w"}},
-		"":      {HasEntrypoint: true, Entrypoint: []string{""}},
-	} {
-		if got := strings.Join(processArgs(o, img), " "); got != want {
-			t.Errorf("%+v: %q, want %q", o, got, want)
-		}
-	}
 }
 
 // TestKeysOfDocker: each key that Docker's driver has for Nomad's users works, or is refused or ignored by its name.

@@ -1,0 +1,41 @@
+package daemonerr
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/drover-io/drover/runtime"
+)
+
+// Wrap adds what was done to an error of the daemon, and says when it is only that the daemon is away.
+func Wrap(err error, format string, args ...any) error {
+	if err == nil {
+		return nil
+	}
+	what := fmt.Sprintf(format, args...)
+	if IsUnavailable(err) && !errors.Is(err, runtime.ErrUnavailable) {
+		return fmt.Errorf("%s: %w: %w", what, runtime.ErrUnavailable, err)
+	}
+	return fmt.Errorf("%s: %w", what, err)
+}
+
+// IsUnavailable reports whether err says that nobody answered. The client does not map refused connections, hence the
+// texts.
+func IsUnavailable(err error) bool {
+	if errors.Is(err, runtime.ErrUnavailable) || errdefs.IsUnavailable(err) || errdefs.IsDeadlineExceeded(err) ||
+		errors.Is(err, context.DeadlineExceeded) {
+		return true
+	}
+	text := err.Error()
+	for _, sign := range []string{"connection refused", "transport is closing", "error reading from server",
+		"ttrpc: closed"} {
+		if strings.Contains(text, sign) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,2 @@
+// Package daemonerr classifies the errors of requests to containerd.
+package daemonerr
