@@ -30,7 +30,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// entry is one of an archive; a name with a slash at its end is a directory.
+// entry is one entry of a test archive.
 type entry struct {
 	name, text, link string
 	kind             byte
@@ -91,7 +91,7 @@ func zipped(t *testing.T, names ...string) []byte {
 	return b.Bytes()
 }
 
-// get fetches into a directory of the test as the agent does.
+// get fetches an artifact into a temporary directory, as the agent does.
 func get(t *testing.T, d runtime.Download) (string, error) {
 	t.Helper()
 	if d.Mode == "" {
@@ -107,8 +107,8 @@ func get(t *testing.T, d runtime.Download) (string, error) {
 	return filepath.Join(dir, runtime.Fetched), err
 }
 
-// list is what is at or below a path: names with their permissions, and their text or where they lead to.
-func list(t *testing.T, top string) string {
+// listFiles describes the files at or below a path: each name with its permissions and content, or its link target.
+func listFiles(t *testing.T, top string) string {
 	t.Helper()
 	var all []string
 	err := filepath.WalkDir(top, func(path string, e fs.DirEntry, err error) error {
@@ -142,7 +142,7 @@ func sum(data []byte) string {
 	return hex.EncodeToString(s[:])
 }
 
-// serve serves files on loopback by their paths.
+// serve serves files by path on loopback and returns the base URL.
 func serve(t *testing.T, files map[string][]byte) string {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -174,7 +174,7 @@ func TestFilesAndArchives(t *testing.T) {
 		"app.zip": zipped(t, "a/tool", "a/link -> tool"), "one.zip": zipped(t, "tool"), "conf": []byte("x=1"),
 		"run": []byte("#!/bin/sh"), "log.gz": gzipped(t, []byte("log"))}
 	files["SHA256SUMS"] = fmt.Appendf(nil, "%s  other\n%s *conf\n", sum(nil), sum(files["conf"]))
-	at := serve(t, files) + "/"
+	baseURL := serve(t, files) + "/"
 	const unpacked = "bin/app 755 #!x\nbin/same 755 #!x\ncurrent -> bin/../bin/app"
 	for _, c := range []struct {
 		source, mode string
@@ -195,23 +195,23 @@ func TestFilesAndArchives(t *testing.T) {
 		{source: "log.gz", want: "log 644 log"},
 		{source: "log.gz?archive=false&filename=x", want: "x 644 " + string(files["log.gz"])},
 		{source: "conf", options: map[string]string{"checksum": "sha256:" + sum(files["conf"])}, want: "conf 644 x=1"},
-		{source: "conf?checksum=file:" + at + "SHA256SUMS", want: "conf 644 x=1"},
+		{source: "conf?checksum=file:" + baseURL + "SHA256SUMS", want: "conf 644 x=1"},
 	} {
 		t.Run(c.source+" "+c.mode, func(t *testing.T) {
-			got, err := get(t, runtime.Download{Source: at + c.source, Mode: c.mode, Options: c.options})
+			got, err := get(t, runtime.Download{Source: baseURL + c.source, Mode: c.mode, Options: c.options})
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := list(t, got); got != c.want {
+			if got := listFiles(t, got); got != c.want {
 				t.Errorf("got:\n%s\nwant:\n%s", got, c.want)
 			}
 		})
 	}
 }
 
-func TestWhatIsWrongIsSaid(t *testing.T) {
+func TestErrorMessages(t *testing.T) {
 	file := func(e entry) []byte { return tarball(t, entry{name: "ok", kind: tar.TypeReg}, e) }
-	at := serve(t, map[string][]byte{
+	baseURL := serve(t, map[string][]byte{
 		"dots.tar":     file(entry{name: "../evil", kind: tar.TypeReg}),
 		"absolute.tar": file(entry{name: "/etc/evil", kind: tar.TypeReg}),
 		"link.tar":     file(entry{name: "a/l", link: "../../evil", kind: tar.TypeSymlink}),
@@ -227,40 +227,41 @@ func TestWhatIsWrongIsSaid(t *testing.T) {
 	}) + "/"
 	for _, c := range []struct {
 		source, mode, want string
-		again              bool // trying again may help
+		retryable          bool // the error is retryable
 	}{
-		{source: "dots.tar", want: `"../evil" leads out of the archive`},
-		{source: "absolute.tar", want: `"/etc/evil" leads out of the archive`},
-		{source: "link.tar", want: `link "a/l" leads out of the artifact, to "../../evil"`},
-		{source: "round.tar", want: `link "t" leads out of the artifact, to "p/q/s/../evil"`},
-		{source: "through.tar", want: `"out/evil" leads out of the archive, by a link in it`},
-		{source: "hard.tar", want: `"l" leads out of the archive, to "../evil"`},
-		{source: "device.tar", want: `"null" is neither a file, a directory nor a link`},
-		{source: "link.zip", want: `link "l" leads out of the artifact, to "/etc/passwd"`},
-		{source: "dots.zip", want: `"../evil" leads out of the archive`},
-		{source: "text.tar.gz", again: true, want: "it is cut off or another kind of file"},
-		{source: "cut.tar", again: true, want: "it is cut off or another kind of file"},
-		{source: "two.zip", mode: state.ArtifactFile, want: `it does not hold one file alone, and mode is "file"`},
-		{source: "two.zip//c", want: "there is no c in it"},
-		{source: "conf", mode: state.ArtifactDir, want: `it is a single file, and mode is "dir"`},
-		{source: "gone", again: true, want: "answers 404 Not Found: check the source"},
-		{source: "conf?checksum=sha256:" + sum(nil), again: true, want: "its checksum is sha256:" + sum([]byte("x=1"))},
-		{source: "conf?checksum=file:" + at + "two.zip", again: true, want: "it has no checksum of conf"},
+		{source: "dots.tar", want: `"../evil" points outside the archive`},
+		{source: "absolute.tar", want: `"/etc/evil" points outside the archive`},
+		{source: "link.tar", want: `link "a/l" points outside the artifact, to "../../evil"`},
+		{source: "round.tar", want: `link "t" points outside the artifact, to "p/q/s/../evil"`},
+		{source: "through.tar", want: `"out/evil" points outside the archive through a symlink`},
+		{source: "hard.tar", want: `"l" points outside the archive, to "../evil"`},
+		{source: "device.tar", want: `"null" is not a regular file, directory or link`},
+		{source: "link.zip", want: `link "l" points outside the artifact, to "/etc/passwd"`},
+		{source: "dots.zip", want: `"../evil" points outside the archive`},
+		{source: "text.tar.gz", retryable: true, want: "the archive is truncated or has a different format"},
+		{source: "cut.tar", retryable: true, want: "the archive is truncated or has a different format"},
+		{source: "two.zip", mode: state.ArtifactFile, want: `mode is "file", but the artifact is not a single file`},
+		{source: "two.zip//c", want: "c does not exist in the artifact"},
+		{source: "conf", mode: state.ArtifactDir, want: `the artifact is a single file, but mode is "dir"`},
+		{source: "gone", retryable: true, want: "responded with 404 Not Found: check the source URL"},
+		{source: "conf?checksum=sha256:" + sum(nil), retryable: true, want: "checksum mismatch: got sha256:" +
+			sum([]byte("x=1"))},
+		{source: "conf?checksum=file:" + baseURL + "two.zip", retryable: true, want: "it has no checksum of conf"},
 	} {
 		t.Run(c.source+" "+c.mode, func(t *testing.T) {
-			_, err := get(t, runtime.Download{Source: at + c.source, Mode: c.mode})
+			_, err := get(t, runtime.Download{Source: baseURL + c.source, Mode: c.mode})
 			if err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("got %v, want %s", err, c.want)
 			}
-			if errors.Is(err, runtime.ErrNotRetryable) == c.again {
-				t.Errorf("trying again: want %t, got %v", c.again, err)
+			if errors.Is(err, runtime.ErrNotRetryable) == c.retryable {
+				t.Errorf("want retryable = %t, got %v", c.retryable, err)
 			}
 		})
 	}
 }
 
-// TestHeadersAreForTheSourcesServer has a server send the download elsewhere, as stores of releases do.
-func TestHeadersAreForTheSourcesServer(t *testing.T) {
+// TestHeadersNotSentAfterRedirect redirects a download to another server, as release hosts do.
+func TestHeadersNotSentAfterRedirect(t *testing.T) {
 	var seen []string
 	record := func(w http.ResponseWriter, r *http.Request) {
 		seen = append(seen, r.Header.Get("X-Token"))
@@ -282,12 +283,12 @@ func TestHeadersAreForTheSourcesServer(t *testing.T) {
 	}
 }
 
-// TestDownloadHasNoRights looks at the process while it waits for its server.
-func TestDownloadHasNoRights(t *testing.T) {
+// TestDownloadIsUnprivileged inspects the download process while it waits for its server.
+func TestDownloadIsUnprivileged(t *testing.T) {
 	if os.Geteuid() != 0 {
-		t.Skip("needs root: without, the process has the rights of the agent")
+		t.Skip("needs root: otherwise the process has the agent's privileges")
 	}
-	asked, status := make(chan struct{}), make(chan string, 1)
+	requested, status := make(chan struct{}), make(chan string, 1)
 	s := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		out, err := exec.Command("pgrep", "-P", fmt.Sprint(os.Getpid())).Output()
 		if err != nil {
@@ -299,8 +300,8 @@ func TestDownloadHasNoRights(t *testing.T) {
 				status <- string(text)
 			}
 		}
-		close(asked)
-		<-r.Context().Done() // the download is given up
+		close(requested)
+		<-r.Context().Done() // until the download is canceled
 	}))
 	defer s.Close()
 	dir := t.TempDir()
@@ -314,7 +315,7 @@ func TestDownloadHasNoRights(t *testing.T) {
 		done <- artifacts.Get(ctx, dir, runtime.Download{Source: s.URL + "/x", Mode: state.ArtifactAny})
 	}()
 	select {
-	case <-asked:
+	case <-requested:
 	case err := <-done:
 		t.Fatal(err)
 	}
@@ -330,11 +331,11 @@ func TestDownloadHasNoRights(t *testing.T) {
 	}
 }
 
-// TestDownloadEndsWithTheAgent cuts the process off from whoever started it.
-func TestDownloadEndsWithTheAgent(t *testing.T) {
-	asked := make(chan struct{})
+// TestDownloadExitsWithAgent closes the process's standard input, as the agent's death does.
+func TestDownloadExitsWithAgent(t *testing.T) {
+	requested := make(chan struct{})
 	s := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		close(asked)
+		close(requested)
 		<-r.Context().Done()
 	}))
 	defer s.Close()
@@ -351,7 +352,7 @@ func TestDownloadEndsWithTheAgent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	<-asked
+	<-requested
 	if err := in.Close(); err != nil {
 		t.Fatal(err)
 	}

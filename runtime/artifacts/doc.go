@@ -1,13 +1,11 @@
-// Package artifacts fetches the artifacts of tasks in a process of its own: what comes from strangers is read, unpacked
-// and written by somebody who can do nothing else.
+// Package artifacts downloads task artifacts in a separate, unprivileged process, because their content is untrusted.
 //
-// Get starts the agent's own program again, which calls Main. Where the agent is root, that process is the user nobody
-// without capabilities, in a mount namespace in which all is read-only but the directory of the download. It ends with
-// the context, with the agent, and at a time limit.
+// Get re-executes the agent's binary, which calls Main. If the agent is root, that process runs as the user nobody
+// without capabilities, in a mount namespace where only the download directory is writable. The process is killed when
+// the context is canceled, when the agent exits, or after a timeout.
 //
-// hashicorp/go-getter does the same in one process, and knows the same sources, but makes empty files of the symbolic
-// links in archives and follows those that are there. With os.Root the standard library needs little more for it to be
-// right.
+// hashicorp/go-getter supports the same sources in-process, but it turns symlinks in archives into empty files and
+// follows existing symlinks. With os.Root, the standard library needs little extra code to handle both correctly.
 //
-// It refuses: to know allocations. Package runtime says what to fetch and moves it to its place.
+// The package knows nothing about allocations. Package runtime decides what to fetch and moves the result into place.
 package artifacts

@@ -15,32 +15,32 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// errPermanent marks what would be the same at the next try.
-var errPermanent = errors.New("trying again does not help")
+// errPermanent marks errors that a retry would not fix.
+var errPermanent = errors.New("permanent failure")
 
-// permanent is an error that is errPermanent, and does not say so.
-type permanent struct{ error }
+// permanentError matches errPermanent without adding to the message.
+type permanentError struct{ error }
 
-func (permanent) Is(target error) bool { return target == errPermanent }
+func (permanentError) Is(target error) bool { return target == errPermanent }
 
-func refuse(format string, args ...any) error { return permanent{fmt.Errorf(format, args...)} }
+func permanentf(format string, args ...any) error { return permanentError{fmt.Errorf(format, args...)} }
 
-// Names in the directory of the download, beside runtime.Fetched.
+// Paths in the download directory, next to runtime.Fetched.
 const (
-	scratch = "tmp"
-	tree    = "tmp/tree" // what an archive or a repository holds
+	scratchDir = "tmp"
+	treeDir    = "tmp/tree" // the content of an archive or a repository
 )
 
 // get fetches an artifact into the working directory.
 func get(d runtime.Download) error {
 	s, err := sources.Parse(d.Source, d.Options)
 	if err != nil {
-		return permanent{err}
+		return permanentError{err}
 	}
-	if err := os.Mkdir(scratch, 0o700); err != nil {
+	if err := os.Mkdir(scratchDir, 0o700); err != nil {
 		return err
 	}
-	from := tree
+	from := treeDir
 	switch s.Kind {
 	case sources.Git:
 		err = clone(s, d)
@@ -48,21 +48,21 @@ func get(d runtime.Download) error {
 		from, err = fetchFile(s, d)
 	}
 	if err == nil {
-		err = arrange(s, d.Mode, from)
+		err = moveIntoPlace(s, d.Mode, from)
 	}
 	if err == nil {
-		err = inspect(runtime.Fetched)
+		err = checkEntries(runtime.Fetched)
 	}
-	return hideSecrets(err, s, d)
+	return redactSecrets(err, s, d)
 }
 
-// fetchFile fetches a file, and unpacks it where it is an archive. The result is where it is then.
+// fetchFile fetches a file, unpacks it if it is an archive, and returns the path of the result.
 func fetchFile(s sources.Source, d runtime.Download) (string, error) {
 	name := s.Name
 	if name == "" {
 		name = "index"
 	}
-	to := filepath.Join(scratch, "file")
+	to := filepath.Join(scratchDir, "file")
 	if err := os.Mkdir(to, 0o700); err != nil {
 		return "", err
 	}
@@ -76,23 +76,23 @@ func fetchFile(s sources.Source, d runtime.Download) (string, error) {
 	}
 	if s.Archive == "" {
 		if s.Name == "" && d.Mode != state.ArtifactFile {
-			return "", refuse(`the source ends with no file name; set one with options { filename = "…" }`)
+			return "", permanentf(`the source URL has no file name; set one with options { filename = "…" }`)
 		}
-		return to, os.Chmod(to, modeOf(to))
+		return to, os.Chmod(to, defaultMode(to))
 	}
-	if err := os.Mkdir(tree, 0o755); err != nil {
+	if err := os.Mkdir(treeDir, 0o755); err != nil {
 		return "", err
 	}
-	if err := unpack(to, s.Archive, tree); err != nil {
+	if err := unpack(to, s.Archive, treeDir); err != nil {
 		return "", fmt.Errorf("unpack %s: %w", name, err)
 	}
 	if err := os.Remove(to); err != nil {
 		return "", err
 	}
-	return tree, nil
+	return treeDir, nil
 }
 
-// fetch gets the bytes of a file, or, on this node, of a directory.
+// fetch copies the source to the path to. A local source may be a directory.
 func fetch(s sources.Source, d runtime.Download, to string) (isDir bool, err error) {
 	if s.Kind == sources.HTTP {
 		return false, download(s.URL, d, to)
@@ -109,14 +109,15 @@ func fetch(s sources.Source, d runtime.Download, to string) (isDir bool, err err
 	case info.IsDir() && s.Checksum.IsZero():
 		return true, explainRead(copyDir(to, from))
 	case info.IsDir():
-		return false, refuse("a directory has no checksum")
+		return false, permanentf("cannot verify the checksum of a directory")
 	case !info.Mode().IsRegular():
-		return false, refuse("it is neither a file nor a directory")
+		return false, permanentf("the source is not a regular file or a directory")
 	}
 	return false, save(to, from)
 }
 
-// copyDir copies an open directory. Links that replace its entries meanwhile do not lead out of it.
+// copyDir copies an open directory. It cannot be led outside by entries that are replaced with symlinks during the
+// copy.
 func copyDir(to string, dir *os.File) error {
 	root, err := os.OpenRoot(fmt.Sprintf("/proc/self/fd/%d", dir.Fd()))
 	if err != nil {
@@ -126,31 +127,31 @@ func copyDir(to string, dir *os.File) error {
 	return os.CopyFS(to, root.FS())
 }
 
-// explainLocal says why a path of this node cannot be read.
+// explainLocal converts an error from opening a local path into a message for the user.
 func explainLocal(err error) error {
 	switch {
 	case errors.Is(err, sources.ErrForbidden):
-		return permanent{err}
+		return permanentError{err}
 	case errors.Is(err, fs.ErrNotExist):
-		return refuse("it does not exist on this node")
+		return permanentf("the source does not exist on this node")
 	case errors.Is(err, fs.ErrPermission):
-		return refuse("not everybody on this node may read it")
+		return permanentf("the source is not world-readable on this node")
 	}
 	return err
 }
 
 func explainRead(err error) error {
 	if errors.Is(err, fs.ErrPermission) {
-		return refuse("not everybody on this node may read all of it: %w", err)
+		return permanentf("part of the source is not world-readable on this node: %w", err)
 	}
 	return err
 }
 
-// verify compares a file with its checksum.
+// verify checks a file against the source's checksum, if there is one.
 func verify(s sources.Source, d runtime.Download, file string) error {
 	want := s.Checksum
 	if want.List != "" {
-		list, err := readList(s.URL, want.List, d)
+		list, err := readChecksumList(s.URL, want.List, d)
 		if err == nil {
 			want, err = sources.Find(list, path.Base(s.URL.Path))
 		}
@@ -163,22 +164,23 @@ func verify(s sources.Source, d runtime.Download, file string) error {
 	}
 	sum, err := digest(file, want.New())
 	if err == nil && sum != want.Sum {
-		return fmt.Errorf("its checksum is %s:%s, not %s as the job says: the file has changed, or is another one",
+		return fmt.Errorf("checksum mismatch: got %s:%s, but the job specifies %s; the file has changed or the "+
+			"source is wrong",
 			want.Type, sum, want.Sum)
 	}
 	return err
 }
 
-// arrange makes of what was fetched what the job wants, under its final name.
-func arrange(s sources.Source, mode, from string) error {
+// moveIntoPlace applies the source's subdirectory and the artifact's mode, and renames the result to runtime.Fetched.
+func moveIntoPlace(s sources.Source, mode, from string) error {
 	if s.Sub != "" {
-		inside, err := os.OpenRoot(from)
+		root, err := os.OpenRoot(from)
 		if err != nil {
 			return err
 		}
-		_, err = inside.Stat(s.Sub)
-		if err = errors.Join(err, inside.Close()); err != nil {
-			return refuse("there is no %s in it", s.Sub)
+		_, err = root.Stat(s.Sub)
+		if err = errors.Join(err, root.Close()); err != nil {
+			return permanentf("%s does not exist in the artifact", s.Sub)
 		}
 		if from, err = filepath.EvalSymlinks(filepath.Join(from, s.Sub)); err != nil {
 			return err
@@ -189,7 +191,7 @@ func arrange(s sources.Source, mode, from string) error {
 		return err
 	}
 	if info.IsDir() && mode == state.ArtifactFile {
-		if from, err = only(from); err != nil {
+		if from, err = singleFile(from); err != nil {
 			return err
 		}
 	}
@@ -197,7 +199,7 @@ func arrange(s sources.Source, mode, from string) error {
 	case info.IsDir() || mode == state.ArtifactFile:
 		return os.Rename(from, runtime.Fetched)
 	case mode == state.ArtifactDir:
-		return refuse(`it is a single file, and mode is "dir": remove mode, or write "file"`)
+		return permanentf(`the artifact is a single file, but mode is "dir"; remove mode or set it to "file"`)
 	}
 	if err := os.Mkdir(runtime.Fetched, 0o755); err != nil {
 		return err
@@ -205,21 +207,21 @@ func arrange(s sources.Source, mode, from string) error {
 	return os.Rename(from, filepath.Join(runtime.Fetched, filepath.Base(from)))
 }
 
-// only is the one file in a directory.
-func only(dir string) (string, error) {
+// singleFile returns the path of the only file in dir.
+func singleFile(dir string) (string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return "", err
 	}
 	if len(entries) != 1 || !entries[0].Type().IsRegular() {
-		return "", refuse(`it does not hold one file alone, and mode is "file": remove mode, name the file behind //, or ` +
-			`keep the archive as it is with options { archive = "false" }`)
+		return "", permanentf(`mode is "file", but the artifact is not a single file; remove mode, name the file after //, or ` +
+			`keep the archive packed with options { archive = "false" }`)
 	}
 	return filepath.Join(dir, entries[0].Name()), nil
 }
 
-// inspect refuses links that lead out of what was fetched, and what is neither file, directory nor link.
-func inspect(name string) error {
+// checkEntries rejects special files and symlinks that point outside the artifact.
+func checkEntries(name string) error {
 	info, err := os.Lstat(name)
 	if err != nil {
 		return err
@@ -232,24 +234,24 @@ func inspect(name string) error {
 		return err
 	}
 	defer root.Close()
-	return fs.WalkDir(root.FS(), ".", func(at string, e fs.DirEntry, err error) error {
+	return fs.WalkDir(root.FS(), ".", func(entryPath string, e fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
 		case e.Type()&fs.ModeSymlink != 0:
-			if _, err := root.Stat(at); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				to, _ := root.Readlink(at)
-				return refuse("link %q leads out of the artifact, to %q", at, to)
+			if _, err := root.Stat(entryPath); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				to, _ := root.Readlink(entryPath)
+				return permanentf("link %q points outside the artifact, to %q", entryPath, to)
 			}
 		case !e.IsDir() && !e.Type().IsRegular():
-			return refuse("%q is neither a file, a directory nor a link", at)
+			return permanentf("%q is not a regular file, directory or link", entryPath)
 		}
 		return nil
 	})
 }
 
-// hideSecrets takes what nobody else is to know out of an error.
-func hideSecrets(err error, s sources.Source, d runtime.Download) error {
+// redactSecrets removes credentials, the query string and header values from an error message.
+func redactSecrets(err error, s sources.Source, d runtime.Download) error {
 	if err == nil {
 		return nil
 	}
@@ -271,7 +273,7 @@ func hideSecrets(err error, s sources.Source, d runtime.Download) error {
 		}
 	}
 	if errors.Is(err, errPermanent) {
-		return permanent{errors.New(text)}
+		return permanentError{errors.New(text)}
 	}
 	return errors.New(text)
 }

@@ -17,10 +17,11 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// clone has git fetch a repository, with its submodules.
+// clone clones a Git repository with its submodules.
 func clone(s sources.Source, d runtime.Download) error {
 	if _, err := exec.LookPath("git"); err != nil {
-		return refuse("git is not installed on this node: install it, or fetch the archive that the server offers")
+		return permanentf("git is not installed on this node; install it, or download an archive of the repository " +
+			"instead")
 	}
 	g, err := newGit(s, d)
 	if err != nil {
@@ -33,42 +34,42 @@ func clone(s sources.Source, d runtime.Download) error {
 			args = append(args, "--branch="+s.Ref)
 		}
 	}
-	at := *s.URL
-	if at.Scheme != "ssh" {
-		at.User = nil // it is in the environment, which others cannot read
+	remote := *s.URL
+	if remote.Scheme != "ssh" {
+		remote.User = nil // credentials go in the environment, which other users cannot read
 	}
-	first := g
-	if at.Scheme == "file" {
-		path, err := d.LocalFiles.Resolve(at.Path)
+	cloner := g
+	if remote.Scheme == "file" {
+		path, err := d.LocalFiles.Resolve(remote.Path)
 		if err != nil {
 			return explainLocal(err)
 		}
-		at = url.URL{Scheme: "file", Path: path}
-		first = git{env: append(slices.Clone(g.env), "GIT_ALLOW_PROTOCOL=file")}
+		remote = url.URL{Scheme: "file", Path: path}
+		cloner = git{env: append(slices.Clone(g.env), "GIT_ALLOW_PROTOCOL=file")}
 	}
-	if err := first.run(append(args, "--", at.String(), tree)...); err != nil {
+	if err := cloner.run(append(args, "--", remote.String(), treeDir)...); err != nil {
 		return err
 	}
 	if s.Ref != "" && s.Depth == 0 {
-		if err := g.run("-C", tree, "checkout", "--quiet", s.Ref, "--"); err != nil {
+		if err := g.run("-C", treeDir, "checkout", "--quiet", s.Ref, "--"); err != nil {
 			return err
 		}
 	}
-	if _, err := os.Lstat(filepath.Join(tree, ".gitmodules")); err != nil {
+	if _, err := os.Lstat(filepath.Join(treeDir, ".gitmodules")); err != nil {
 		return nil
 	}
-	return g.run("-C", tree, "submodule", "--quiet", "update", "--init", "--recursive")
+	return g.run("-C", treeDir, "submodule", "--quiet", "update", "--init", "--recursive")
 }
 
 type git struct{ env []string }
 
-// newGit prepares git's environment: what it is to know stands there, and in files of this download.
+// newGit prepares git's environment. All configuration is passed in variables or in files in the download directory.
 func newGit(s sources.Source, d runtime.Download) (git, error) {
-	home, err := filepath.Abs(scratch)
+	home, err := filepath.Abs(scratchDir)
 	if err != nil {
 		return git{}, err
 	}
-	// Who reads a repository on this node need not own it.
+	// Allow cloning a local repository that belongs to another user.
 	err = os.WriteFile(filepath.Join(home, ".gitconfig"), []byte("[safe]\n\tdirectory = *\n"), 0o600)
 	if err != nil {
 		return git{}, err
@@ -77,7 +78,7 @@ func newGit(s sources.Source, d runtime.Download) (git, error) {
 	if s.SSHKey != "" {
 		key, err := base64.StdEncoding.DecodeString(s.SSHKey)
 		if err != nil {
-			return git{}, refuse("sshkey is not in base64: write base64encode(file(\"key\"))")
+			return git{}, permanentf("sshkey is not valid base64; use base64encode(file(\"key\"))")
 		}
 		if err := os.WriteFile(filepath.Join(home, "key"), key, 0o600); err != nil {
 			return git{}, err
@@ -85,15 +86,15 @@ func newGit(s sources.Source, d runtime.Download) (git, error) {
 		ssh += " -o IdentitiesOnly=yes -i " + filepath.Join(home, "key")
 	}
 	env := append(os.Environ(), "HOME="+home, "TMPDIR="+home, "GIT_TERMINAL_PROMPT=0", "GIT_SSH_COMMAND="+ssh,
-		"LC_ALL=C", "GIT_ALLOW_PROTOCOL=http:https:ssh:git") // not file: a submodule could name any path of the node
+		"LC_ALL=C", "GIT_ALLOW_PROTOCOL=http:https:ssh:git") // no file: a submodule could name any path on the node
 	if d.Insecure {
 		env = append(env, "GIT_SSL_NO_VERIFY=1")
 	}
-	return git{env: append(env, headers(s.URL, d)...)}, nil
+	return git{env: append(env, headerEnv(s.URL, d)...)}, nil
 }
 
-// headers are the settings with which git sends headers, and credentials, to the source's server and no other.
-func headers(u *url.URL, d runtime.Download) []string {
+// headerEnv returns the variables that make git send the headers and credentials to the source's server only.
+func headerEnv(u *url.URL, d runtime.Download) []string {
 	if u.Scheme != "https" && u.Scheme != "http" {
 		return nil
 	}
@@ -114,7 +115,7 @@ func headers(u *url.URL, d runtime.Download) []string {
 	return env
 }
 
-// maxGitOutput is how much of the end of git's output an error quotes.
+// maxGitOutput is the number of trailing bytes of git's output that an error quotes.
 const maxGitOutput = 500
 
 func (g git) run(args ...string) error {
@@ -126,18 +127,18 @@ func (g git) run(args ...string) error {
 	if err == nil {
 		return nil
 	}
-	said := strings.TrimSpace(out.String())
+	output := strings.TrimSpace(out.String())
 	if out.Truncated() {
-		said = "… " + strings.ToValidUTF8(said, "")
+		output = "… " + strings.ToValidUTF8(output, "")
 	}
-	if said == "" {
-		said = err.Error()
+	if output == "" {
+		output = err.Error()
 	}
 	switch {
-	case strings.Contains(said, "Host key verification failed"):
-		said += "; add the server's key to /etc/ssh/ssh_known_hosts on the nodes"
-	case strings.Contains(said, "could not read Username"):
-		said += "; give credentials in the source, or in headers"
+	case strings.Contains(output, "Host key verification failed"):
+		output += "; add the server's key to /etc/ssh/ssh_known_hosts on the nodes"
+	case strings.Contains(output, "could not read Username"):
+		output += "; set credentials in the source URL or in headers"
 	}
-	return errors.New("git: " + said)
+	return errors.New("git: " + output)
 }

@@ -14,13 +14,13 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// repository makes one with a tag, and serves it on loopback to those who know its password.
-func repository(t *testing.T) (dir, host string) {
+// newRepository creates a Git repository with a tag, and serves it on loopback with basic authentication.
+func newRepository(t *testing.T) (dir, host string) {
 	t.Helper()
 	if _, err := exec.LookPath("git"); err != nil {
 		t.Skip("needs git:", err)
 	}
-	dir, err := os.MkdirTemp("", "drover-artifact-") // nobody may not pass through that of the test
+	dir, err := os.MkdirTemp("", "drover-artifact-") // the user nobody cannot traverse t.TempDir
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func repository(t *testing.T) (dir, host string) {
 }
 
 func TestGit(t *testing.T) {
-	dir, host := repository(t)
+	dir, host := newRepository(t)
 	for _, c := range []struct {
 		source, mode, want, fails string
 		options                   map[string]string
@@ -63,10 +63,10 @@ func TestGit(t *testing.T) {
 		{source: "git::http://ci:s3cret@" + host + "/site//etc/conf", mode: state.ArtifactFile, want: ". 644 two\n"},
 		{source: "git::http://ci:s3cret@" + host + "/site", options: map[string]string{"ref": "v1", "depth": "1"},
 			want: "etc/conf 644 one\n"},
-		{source: "git::http://" + host + "/site", fails: "give credentials in the source"},
+		{source: "git::http://" + host + "/site", fails: "set credentials in the source URL"},
 		{source: "git::http://ci:wr0ng@" + host + "/site", fails: "git: "},
 		{source: "git::http://ci:s3cret@" + host + "/site?ref=v9", fails: "v9"},
-		{source: "git::file://" + dir + "/site?ref=bad", fails: `link "etc/bad" leads out of the artifact`},
+		{source: "git::file://" + dir + "/site?ref=bad", fails: `link "etc/bad" points outside the artifact`},
 	} {
 		t.Run(strings.NewReplacer(dir, "", host, "").Replace(c.source), func(t *testing.T) {
 			got, err := get(t, runtime.Download{Source: c.source, Mode: c.mode, Options: c.options})
@@ -79,7 +79,7 @@ func TestGit(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := list(t, got); got != c.want {
+			if got := listFiles(t, got); got != c.want {
 				t.Errorf("got %q, want %q", got, c.want)
 			}
 		})

@@ -20,25 +20,28 @@ import (
 )
 
 const (
-	maxBytes = 100 << 30 // of one artifact, packed and unpacked
-	maxList  = 10 << 20  // of a list of checksums
-	stall    = time.Minute
-	hops     = 10 // of redirects
+	maxBytes        = 100 << 30 // per artifact, both packed and unpacked
+	maxChecksumList = 10 << 20  // size of a checksum file
+	stallTimeout    = time.Minute
+	maxRedirects    = 10
 )
 
-// request asks a server. read must be called with the answer's body before stall has passed, and again for each part.
-func request(u *url.URL, d runtime.Download, headers bool, read func(io.Reader) error) error {
+// request sends a GET request and passes the response body to read. It fails if the server sends nothing for
+// stallTimeout.
+func request(u *url.URL, d runtime.Download, sendHeaders bool, read func(io.Reader) error) error {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
-	watch := time.AfterFunc(stall, func() { cancel(fmt.Errorf("the server was silent for %s", stall)) })
-	defer watch.Stop()
+	stallTimer := time.AfterFunc(stallTimeout, func() {
+		cancel(fmt.Errorf("the server sent no data for %s", stallTimeout))
+	})
+	defer stallTimer.Stop()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
 	if err != nil {
 		return err
 	}
 	req.Header.Set("User-Agent", "drover")
 	for name, value := range d.Headers {
-		if headers {
+		if sendHeaders {
 			req.Header.Set(name, value)
 		}
 	}
@@ -48,16 +51,16 @@ func request(u *url.URL, d runtime.Download, headers bool, read func(io.Reader) 
 	client := http.Client{
 		Transport: &http.Transport{
 			Proxy: http.ProxyFromEnvironment, TLSClientConfig: &tls.Config{InsecureSkipVerify: d.Insecure},
-			DisableCompression: true, // a file is wanted as it is
+			DisableCompression: true, // download the file byte for byte
 			ForceAttemptHTTP2:  true,
 		},
 		CheckRedirect: func(next *http.Request, via []*http.Request) error {
-			if len(via) >= hops {
-				return fmt.Errorf("more than %d redirects", hops)
+			if len(via) >= maxRedirects {
+				return fmt.Errorf("more than %d redirects", maxRedirects)
 			}
 			for name := range d.Headers {
 				if next.URL.Host != u.Host || next.URL.Scheme != u.Scheme {
-					next.Header.Del(name) // they are for this server
+					next.Header.Del(name) // the headers are only for the original server
 				}
 			}
 			return nil
@@ -69,31 +72,31 @@ func request(u *url.URL, d runtime.Download, headers bool, read func(io.Reader) 
 	}
 	defer res.Body.Close()
 	if res.StatusCode != http.StatusOK {
-		return answered(res)
+		return statusError(res)
 	}
-	err = read(reader(func(p []byte) (int, error) {
-		watch.Reset(stall)
+	err = read(readerFunc(func(p []byte) (int, error) {
+		stallTimer.Reset(stallTimeout)
 		return res.Body.Read(p)
 	}))
 	return explainHTTP(ctx, err)
 }
 
-type reader func([]byte) (int, error)
+type readerFunc func([]byte) (int, error)
 
-func (r reader) Read(p []byte) (int, error) { return r(p) }
+func (r readerFunc) Read(p []byte) (int, error) { return r(p) }
 
-func answered(res *http.Response) error {
+func statusError(res *http.Response) error {
 	hint := ""
 	switch res.StatusCode {
 	case http.StatusUnauthorized, http.StatusForbidden:
-		hint = ": give credentials in headers { Authorization = … }, or in the source"
+		hint = ": set credentials in headers { Authorization = … } or in the source URL"
 	case http.StatusNotFound, http.StatusGone:
-		hint = ": check the source"
+		hint = ": check the source URL"
 	}
-	return fmt.Errorf("%s answers %s%s", res.Request.URL.Host, res.Status, hint)
+	return fmt.Errorf("%s responded with %s%s", res.Request.URL.Host, res.Status, hint)
 }
 
-// explainHTTP leaves out URLs, which may hold credentials, and says what helps.
+// explainHTTP strips the URL, which may contain credentials, from an error and adds a hint.
 func explainHTTP(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
@@ -101,24 +104,24 @@ func explainHTTP(ctx context.Context, err error) error {
 	if cause := context.Cause(ctx); cause != nil {
 		return cause
 	}
-	if asked, ok := errors.AsType[*url.Error](err); ok {
-		err = asked.Err
+	if urlErr, ok := errors.AsType[*url.Error](err); ok {
+		err = urlErr.Err
 	}
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return fmt.Errorf("%w; install the server's authority on the node, or set insecure = true", err)
+		return fmt.Errorf("%w; install the server's CA certificate on the node, or set insecure = true", err)
 	}
 	if _, ok := errors.AsType[*net.DNSError](err); ok {
-		return fmt.Errorf("%w; check the source, and the node's name servers", err)
+		return fmt.Errorf("%w; check the source URL and the node's DNS servers", err)
 	}
 	return err
 }
 
-// download fetches a file.
+// download saves the content at u to a file.
 func download(u *url.URL, d runtime.Download, to string) error {
 	return request(u, d, true, func(body io.Reader) error { return save(to, body) })
 }
 
-// save writes a file.
+// save copies at most maxBytes to a new file.
 func save(to string, from io.Reader) error {
 	file, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
 	if err != nil {
@@ -126,21 +129,22 @@ func save(to string, from io.Reader) error {
 	}
 	n, err := io.Copy(file, io.LimitReader(from, maxBytes+1))
 	if err == nil && n > maxBytes {
-		err = tooBig()
+		err = tooLargeError()
 	}
 	return errors.Join(err, file.Close())
 }
 
-func tooBig() error { return refuse("it is larger than %d GiB", maxBytes>>30) }
+func tooLargeError() error { return permanentf("the artifact is larger than %d GiB", maxBytes>>30) }
 
-// readList reads a list of checksums. Its server is sent the headers only where it is the file's.
-func readList(file *url.URL, list string, d runtime.Download) (string, error) {
+// readChecksumList fetches a checksum file. The job's headers are sent only if it is on the same server as the
+// artifact.
+func readChecksumList(file *url.URL, list string, d runtime.Download) (string, error) {
 	s, err := sources.Parse(list, nil)
 	if err != nil {
-		return "", permanent{err}
+		return "", permanentError{err}
 	}
 	var text bytes.Buffer
-	read := func(r io.Reader) error { _, err := io.Copy(&text, io.LimitReader(r, maxList)); return err }
+	read := func(r io.Reader) error { _, err := io.Copy(&text, io.LimitReader(r, maxChecksumList)); return err }
 	if s.Kind != sources.File {
 		err = request(s.URL, d, s.URL.Host == file.Host && s.URL.Scheme == file.Scheme, read)
 		return text.String(), err
@@ -154,7 +158,7 @@ func readList(file *url.URL, list string, d runtime.Download) (string, error) {
 	return text.String(), err
 }
 
-// digest is a file's checksum in hexadecimal.
+// digest returns the checksum of a file in hexadecimal.
 func digest(name string, h hash.Hash) (string, error) {
 	f, err := os.Open(name)
 	if err != nil {
@@ -165,8 +169,8 @@ func digest(name string, h hash.Hash) (string, error) {
 	return hex.EncodeToString(h.Sum(nil)), err
 }
 
-// modeOf is what may be done with a file that came without permissions: a program is there to be run.
-func modeOf(name string) os.FileMode {
+// defaultMode returns the mode for a file that came without one. Scripts and ELF binaries are executable.
+func defaultMode(name string) os.FileMode {
 	f, err := os.Open(name)
 	if err != nil {
 		return 0o644

@@ -9,9 +9,9 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// TestLocalSources: however a path of the node is spelled, it is read only where the node allows it.
+// TestLocalSources checks that a host path is read only if the node allows it, however it is spelled.
 func TestLocalSources(t *testing.T) {
-	dir, _ := repository(t)
+	dir, _ := newRepository(t)
 	out, err := exec.Command("sh", "-ec", `cd "$1"; export HOME="$1"; mkdir open data; echo ok >open/a; echo no >data/a
 		ln -s ../data/a open/link; ln -s ../site open/repo
 		git init -q -b main open/outer; cd open/outer; git config user.name n; git config user.email e@example.org
@@ -21,13 +21,13 @@ func TestLocalSources(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	url := serve(t, map[string][]byte{"a": []byte("ok\n")})
-	some := &runtime.LocalFiles{Allowed: []string{dir + "/open"}}
+	restricted := &runtime.LocalFiles{Allowed: []string{dir + "/open"}}
 	all := &runtime.LocalFiles{Allowed: []string{"/"}, DataDir: dir + "/data"}
 	for files, sources := range map[*runtime.LocalFiles][]string{
 		{}: {"file://" + dir + "/open/a", dir + "/open/a", "file::" + dir + "/open", "FILE://localhost" + dir + "/open",
 			"file::http://localhost" + dir + "/open/a", "git::" + dir + "/site", "git::file://" + dir + "/site",
 			"git::file:site", dir + "/missing", url + "/a?checksum=file:" + dir + "/open/a"},
-		some: {dir + "/open/link", dir + "/open/../data/a", dir + "/open/%2e%2e/data", dir + "/opened",
+		restricted: {dir + "/open/link", dir + "/open/../data/a", dir + "/open/%2e%2e/data", dir + "/opened",
 			"git::" + dir + "/open/repo"},
 		all: {dir + "/data", dir + "/data/a", dir, dir + "/open/link", "/proc/self/root" + dir + "/data/a"},
 	} {
@@ -38,14 +38,14 @@ func TestLocalSources(t *testing.T) {
 			}
 		}
 	}
-	if got, err := get(t, runtime.Download{Source: dir + "/open/a", LocalFiles: some}); err != nil ||
-		list(t, got) != "a 644 ok\n" {
+	if got, err := get(t, runtime.Download{Source: dir + "/open/a", LocalFiles: restricted}); err != nil ||
+		listFiles(t, got) != "a 644 ok\n" {
 		t.Errorf("an allowed file: %v", err)
 	}
 	if _, err := get(t, runtime.Download{Source: "git::" + dir + "/site", LocalFiles: all}); err != nil {
 		t.Errorf("an allowed repository: %v", err)
 	}
-	_, err = get(t, runtime.Download{Source: "git::" + dir + "/open/outer", LocalFiles: some})
+	_, err = get(t, runtime.Download{Source: "git::" + dir + "/open/outer", LocalFiles: restricted})
 	if err == nil || !strings.Contains(err.Error(), "transport 'file' not allowed") {
 		t.Errorf("a submodule on the node: %v", err)
 	}

@@ -21,32 +21,32 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// Command is the word by which the agent's program is told to call Main.
+// Command is the subcommand that makes the agent's binary call Main.
 const Command = "artifact-get"
 
 const (
-	enterArg   = "enter" // as root: give up everything, then get
-	getArg     = "get"
-	timeout    = 2 * time.Hour
-	killDelay  = 5 * time.Second
-	maxAnswer  = 64 << 10
-	maxMemory  = 2 << 30
-	rootedAt   = "/var/tmp" // where the directory of the download is for its process
-	exe        = "/proc/self/exe"
-	codeBroken = 125
+	enterArg     = "enter" // first stage as root: drop privileges, then run getArg
+	getArg       = "get"
+	timeout      = 2 * time.Hour
+	killDelay    = 5 * time.Second
+	maxOutput    = 64 << 10
+	maxMemory    = 2 << 30
+	sandboxDir   = "/var/tmp" // where the process sees the download directory
+	exe          = "/proc/self/exe"
+	exitInternal = 125
 )
 
-// answer is what the process says on its standard output.
-type answer struct {
+// result is what the process writes to its standard output.
+type result struct {
 	Error     string `json:",omitempty"`
-	Permanent bool   `json:",omitempty"` // trying again would not help
+	Permanent bool   `json:",omitempty"` // a retry would not help
 }
 
-// Get fetches an artifact into a directory, as runtime.Fetched in it.
+// Get fetches an artifact into dir, under the name runtime.Fetched.
 func Get(ctx context.Context, dir string, d runtime.Download) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("it took longer than %s", timeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("the download timed out after %s", timeout))
 	defer cancel()
-	order, err := json.Marshal(d)
+	input, err := json.Marshal(d)
 	if err != nil {
 		return err
 	}
@@ -57,44 +57,44 @@ func Get(ctx context.Context, dir string, d runtime.Download) error {
 		cmd.Args[2] = enterArg
 		cmd.SysProcAttr.Unshareflags = syscall.CLONE_NEWNS
 	}
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) } // with what it has started
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) } // including its children
 	cmd.WaitDelay = killDelay
 	res, err := subprocess.Run(cmd, subprocess.Options{
-		Stdin:         append(order, '\n'),
+		Stdin:         append(input, '\n'),
 		KeepStdinOpen: true, // the process takes EOF to mean that the agent has died
-		MaxStdout:     maxAnswer,
-		MaxStderr:     maxAnswer,
+		MaxStdout:     maxOutput,
+		MaxStderr:     maxOutput,
 	})
 	if res.Started {
-		return outcome(ctx, err, res.Stdout, string(res.Stderr))
+		return resultError(ctx, err, res.Stdout, string(res.Stderr))
 	}
 	if errors.Is(err, syscall.EPERM) {
-		return fmt.Errorf("start the process that downloads: %w: the agent is root, but may not make namespaces; "+
-			"start it with all capabilities, or as another user: %w", err, runtime.ErrNotRetryable)
+		return fmt.Errorf("start download process: %w: the agent runs as root but cannot create namespaces; start it "+
+			"with all capabilities, or as another user: %w", err, runtime.ErrNotRetryable)
 	}
-	return fmt.Errorf("start the process that downloads: %w", err)
+	return fmt.Errorf("start download process: %w", err)
 }
 
-// outcome makes an error of how the process ended.
-func outcome(ctx context.Context, ended error, said []byte, complained string) error {
+// resultError returns the error that the download process reported or died with.
+func resultError(ctx context.Context, waitErr error, stdout []byte, stderr string) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	var a answer
-	if err := json.Unmarshal(said, &a); err != nil {
-		return fmt.Errorf("the process that downloads has died: %w", errors.Join(ended,
-			errors.New(strings.TrimSpace(complained))))
+	var res result
+	if err := json.Unmarshal(stdout, &res); err != nil {
+		return fmt.Errorf("the download process exited unexpectedly: %w", errors.Join(waitErr,
+			errors.New(strings.TrimSpace(stderr))))
 	}
 	switch {
-	case a.Permanent:
-		return fmt.Errorf("%s: %w", a.Error, runtime.ErrNotRetryable)
-	case a.Error != "":
-		return errors.New(a.Error)
+	case res.Permanent:
+		return fmt.Errorf("%s: %w", res.Error, runtime.ErrNotRetryable)
+	case res.Error != "":
+		return errors.New(res.Error)
 	}
 	return nil
 }
 
-// environment is what downloads need to know of the node.
+// environment returns the agent's environment variables that downloads need.
 func environment() []string {
 	var env []string
 	for _, name := range []string{"PATH", "LANG", "TZ", "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "http_proxy",
@@ -106,75 +106,76 @@ func environment() []string {
 	return env
 }
 
-// Main is the process. args are the words after Command. It returns the exit code.
+// Main runs the download process and returns its exit code. args are the arguments after Command.
 func Main(args []string) int {
 	var err error
 	switch {
 	case len(args) == 1 && args[0] == enterArg:
-		err = enter()
+		err = enterSandbox()
 	case len(args) == 1 && args[0] == getArg:
 		err = serve(os.Stdin)
 	default:
-		fmt.Fprintf(os.Stderr, "drover %s is started by the agent, not by hand\n", Command)
-		return codeBroken
+		fmt.Fprintf(os.Stderr, "drover %s is an internal command that only the agent runs\n", Command)
+		return exitInternal
 	}
-	a := answer{}
+	res := result{}
 	if err != nil {
-		a = answer{Error: err.Error(), Permanent: errors.Is(err, errPermanent)}
+		res = result{Error: err.Error(), Permanent: errors.Is(err, errPermanent)}
 	}
-	if err := json.NewEncoder(os.Stdout).Encode(a); err != nil {
-		return codeBroken
+	if err := json.NewEncoder(os.Stdout).Encode(res); err != nil {
+		return exitInternal
 	}
 	return 0
 }
 
-// enter leaves this process the directory of the download and no rights, and begins anew.
-func enter() error {
-	goruntime.LockOSThread() // new privileges are given up by thread: the same one must begin anew
-	// An agent that the kernel must not kill when memory is short hands that down.
+// enterSandbox makes everything but the download directory read-only, drops privileges and re-executes the binary.
+func enterSandbox() error {
+	goruntime.LockOSThread() // no_new_privs is per thread, so the same thread must call exec
+	// Do not inherit the agent's protection from the OOM killer.
 	if err := os.WriteFile("/proc/self/oom_score_adj", []byte("0"), 0); err != nil {
-		return fmt.Errorf("give up protection: %w", err)
+		return fmt.Errorf("reset OOM score: %w", err)
 	}
-	// From inside, the way to the directory would be closed: only root may pass through the data directory.
-	if err := unix.Mount(".", rootedAt, "", unix.MS_BIND, ""); err != nil {
-		return fmt.Errorf("mount the directory of the download at %s: %w", rootedAt, err)
+	// Only root can traverse the data directory, so the download directory needs another path.
+	if err := unix.Mount(".", sandboxDir, "", unix.MS_BIND, ""); err != nil {
+		return fmt.Errorf("mount download directory at %s: %w", sandboxDir, err)
 	}
 	err := unix.MountSetattr(unix.AT_FDCWD, "/", unix.AT_RECURSIVE, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY |
 		unix.MOUNT_ATTR_NOSUID})
 	if err == nil {
-		err = unix.MountSetattr(unix.AT_FDCWD, rootedAt, 0, &unix.MountAttr{Attr_clr: unix.MOUNT_ATTR_RDONLY})
+		err = unix.MountSetattr(unix.AT_FDCWD, sandboxDir, 0, &unix.MountAttr{Attr_clr: unix.MOUNT_ATTR_RDONLY})
 	}
-	if err != nil && !errors.Is(err, unix.ENOSYS) { // before Linux 5.12 the user's rights alone must do
+	if err != nil && !errors.Is(err, unix.ENOSYS) { // before Linux 5.12, only file permissions protect the node
 		return fmt.Errorf("make other directories read-only: %w", err)
 	}
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
-		return fmt.Errorf("give up new privileges: %w", err)
+		return fmt.Errorf("set no_new_privs: %w", err)
 	}
-	err = errors.Join(os.Chdir(rootedAt), syscall.Setgroups(nil),
+	err = errors.Join(os.Chdir(sandboxDir), syscall.Setgroups(nil),
 		syscall.Setresgid(runtime.DownloadUser, runtime.DownloadUser, runtime.DownloadUser),
 		syscall.Setresuid(runtime.DownloadUser, runtime.DownloadUser, runtime.DownloadUser))
 	if err != nil {
-		return fmt.Errorf("become user %d: %w", runtime.DownloadUser, err)
+		return fmt.Errorf("switch to user %d: %w", runtime.DownloadUser, err)
 	}
-	return fmt.Errorf("begin anew: %w", syscall.Exec(exe, []string{exe, Command, getArg}, os.Environ()))
+	return fmt.Errorf("re-execute download process: %w", syscall.Exec(exe, []string{exe, Command, getArg},
+		os.Environ()))
 }
 
-// serve does what the agent orders, in the working directory, and dies with the agent.
-func serve(orders io.Reader) error {
-	unix.Umask(0o022) // whatever the agent's is
-	// The header of an archive decides how much memory its decompression takes.
+// serve reads the agent's request and downloads into the working directory. It kills the process if the agent exits.
+func serve(stdin io.Reader) error {
+	unix.Umask(0o022) // regardless of the agent's umask
+	// An archive's header determines how much memory decompression takes.
 	if err := capped.Memory(maxMemory); err != nil {
 		return err
 	}
-	in := json.NewDecoder(orders)
+	in := json.NewDecoder(stdin)
 	var d runtime.Download
 	if err := in.Decode(&d); err != nil {
-		return fmt.Errorf("read the order: %w", err)
+		return fmt.Errorf("read download request: %w", err)
 	}
-	var watch sync.WaitGroup // which nobody waits on: it ends with the process
+	var watch sync.WaitGroup // never waited for: the goroutine runs until the process exits
 	watch.Go(func() {
-		_, _ = io.Copy(io.Discard, orders)   // the agent writes no more; this is its end
-		_ = syscall.Kill(0, syscall.SIGKILL) // with what this process has started
+		_, _ = io.Copy(io.Discard, stdin)    // the agent writes nothing more, so EOF means that it exited
+		_ = syscall.Kill(0, syscall.SIGKILL) // including the children of this process
 	})
 	return get(d)
 }

@@ -18,9 +18,9 @@ import (
 	"github.com/ulikunitz/xz"
 )
 
-const maxFiles = 1_000_000 // of an archive
+const maxFiles = 1_000_000 // per archive
 
-// unpack unpacks an archive into a directory. What would lead out of it is refused.
+// unpack extracts an archive into dir. It rejects entries that would escape dir.
 func unpack(file, kind, dir string) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
@@ -36,27 +36,27 @@ func unpack(file, kind, dir string) error {
 		return err
 	}
 	defer f.Close()
-	packing := strings.TrimPrefix(strings.TrimPrefix(kind, "tar"), ".")
-	r, err := decompress(f, packing)
+	compression := strings.TrimPrefix(strings.TrimPrefix(kind, "tar"), ".")
+	r, err := decompress(f, compression)
 	if err != nil {
-		return broken(err)
+		return unreadableArchive(err)
 	}
 	defer r.Close()
 	if strings.HasPrefix(kind, "tar") {
 		return u.tar(r)
 	}
 	name := filepath.Base(file)
-	if len(name) > len(packing)+1 && strings.EqualFold(filepath.Ext(name), "."+packing) {
-		name = name[:len(name)-len(packing)-1]
+	if len(name) > len(compression)+1 && strings.EqualFold(filepath.Ext(name), "."+compression) {
+		name = name[:len(name)-len(compression)-1]
 	}
 	if err := u.file(name, 0o644, time.Time{}, r); err != nil {
 		return err
 	}
-	return os.Chmod(filepath.Join(dir, name), modeOf(filepath.Join(dir, name)))
+	return os.Chmod(filepath.Join(dir, name), defaultMode(filepath.Join(dir, name)))
 }
 
-func decompress(r io.Reader, packing string) (io.ReadCloser, error) {
-	switch packing {
+func decompress(r io.Reader, compression string) (io.ReadCloser, error) {
+	switch compression {
 	case "gz":
 		return gzip.NewReader(r)
 	case "bz2":
@@ -74,9 +74,9 @@ func decompress(r io.Reader, packing string) (io.ReadCloser, error) {
 	return io.NopCloser(r), nil
 }
 
-// broken says what is likely when an archive cannot be read.
-func broken(err error) error {
-	return fmt.Errorf("it cannot be read, it is cut off or another kind of file: %w", err)
+// unreadableArchive wraps a read error with its likely causes.
+func unreadableArchive(err error) error {
+	return fmt.Errorf("the archive is truncated or has a different format: %w", err)
 }
 
 type unpacker struct {
@@ -91,11 +91,11 @@ func (u *unpacker) tar(r io.Reader) error {
 		h, err := tr.Next()
 		switch {
 		case errors.Is(err, io.EOF) && u.files == 0:
-			return errors.New("there is nothing in it")
+			return errors.New("the archive is empty")
 		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil:
-			return broken(err)
+			return unreadableArchive(err)
 		}
 		if err := u.entry(h, tr); err != nil {
 			return err
@@ -117,39 +117,39 @@ func (u *unpacker) entry(h *tar.Header, r io.Reader) error {
 		return u.link(h.Name, func(name string) error {
 			old := filepath.Clean(h.Linkname)
 			if !filepath.IsLocal(old) {
-				return refuse("%.200q leads out of the archive, to %.200q", h.Name, h.Linkname)
+				return permanentf("%.200q points outside the archive, to %.200q", h.Name, h.Linkname)
 			}
 			return u.root.Link(old, name)
 		})
 	}
-	return refuse("%.200q is neither a file, a directory nor a link", h.Name)
+	return permanentf("%.200q is not a regular file, directory or link", h.Name)
 }
 
 func (u *unpacker) zip(file string) error {
 	z, err := zip.OpenReader(file)
 	if err != nil {
-		return broken(err)
+		return unreadableArchive(err)
 	}
 	defer z.Close()
 	for _, f := range z.File {
-		if err := u.zipped(f); err != nil {
+		if err := u.zipEntry(f); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (u *unpacker) zipped(f *zip.File) error {
+func (u *unpacker) zipEntry(f *zip.File) error {
 	mode := f.Mode()
 	if mode.IsDir() {
 		return u.dir(f.Name)
 	}
 	if mode.Type() != 0 && mode.Type() != fs.ModeSymlink {
-		return refuse("%.200q is neither a file, a directory nor a link", f.Name)
+		return permanentf("%.200q is not a regular file, directory or link", f.Name)
 	}
 	r, err := f.Open()
 	if err != nil {
-		return broken(err)
+		return unreadableArchive(err)
 	}
 	defer r.Close()
 	if mode.IsRegular() {
@@ -157,60 +157,60 @@ func (u *unpacker) zipped(f *zip.File) error {
 	}
 	target, err := io.ReadAll(io.LimitReader(r, 4096))
 	if err != nil {
-		return broken(err)
+		return unreadableArchive(err)
 	}
 	return u.link(f.Name, func(name string) error { return u.root.Symlink(string(target), name) })
 }
 
-// enter checks the name of an entry, counts it, and makes the directory that it stands in.
-func (u *unpacker) enter(written string) (name string, err error) {
+// prepareEntry validates and counts an entry, creates its parent directory, and returns its cleaned name.
+func (u *unpacker) prepareEntry(rawName string) (name string, err error) {
 	u.files++
 	if u.files > maxFiles {
-		return "", refuse("there are more than %d files in it", maxFiles)
+		return "", permanentf("the archive has more than %d files", maxFiles)
 	}
-	name = filepath.Clean(written)
+	name = filepath.Clean(rawName)
 	if !filepath.IsLocal(name) {
-		return "", refuse("%.200q leads out of the archive", written)
+		return "", permanentf("%.200q points outside the archive", rawName)
 	}
-	return name, u.within(written, u.root.MkdirAll(filepath.Dir(name), 0o755))
+	return name, u.entryError(rawName, u.root.MkdirAll(filepath.Dir(name), 0o755))
 }
 
-// within explains an error of the root, which refuses ways out of it by links of the archive.
-func (u *unpacker) within(name string, err error) error {
+// entryError adds the entry's name to err. It recognizes os.Root's error for a path that escapes through a symlink.
+func (u *unpacker) entryError(name string, err error) error {
 	if err == nil || errors.Is(err, errPermanent) {
 		return err
 	}
-	var at *fs.PathError
-	if errors.As(err, &at) && strings.Contains(at.Err.Error(), "escapes") {
-		return refuse("%.200q leads out of the archive, by a link in it", name)
+	var pathErr *fs.PathError
+	if errors.As(err, &pathErr) && strings.Contains(pathErr.Err.Error(), "escapes") {
+		return permanentf("%.200q points outside the archive through a symlink", name)
 	}
 	return fmt.Errorf("%.200q: %w", name, err)
 }
 
-func (u *unpacker) dir(written string) error {
-	name, err := u.enter(written)
+func (u *unpacker) dir(rawName string) error {
+	name, err := u.prepareEntry(rawName)
 	if err != nil {
 		return err
 	}
-	return u.within(written, u.root.MkdirAll(name, 0o755))
+	return u.entryError(rawName, u.root.MkdirAll(name, 0o755))
 }
 
-func (u *unpacker) link(written string, make func(name string) error) error {
-	name, err := u.enter(written)
+func (u *unpacker) link(rawName string, create func(name string) error) error {
+	name, err := u.prepareEntry(rawName)
 	if err != nil {
 		return err
 	}
-	err = make(name)
-	if errors.Is(err, fs.ErrExist) { // the last one of a name counts
+	err = create(name)
+	if errors.Is(err, fs.ErrExist) { // the last entry with a name wins
 		if err = u.root.Remove(name); err == nil {
-			err = make(name)
+			err = create(name)
 		}
 	}
-	return u.within(written, err)
+	return u.entryError(rawName, err)
 }
 
-func (u *unpacker) file(written string, mode fs.FileMode, at time.Time, r io.Reader) error {
-	name, err := u.enter(written)
+func (u *unpacker) file(rawName string, mode fs.FileMode, modTime time.Time, r io.Reader) error {
+	name, err := u.prepareEntry(rawName)
 	if err != nil {
 		return err
 	}
@@ -222,20 +222,20 @@ func (u *unpacker) file(written string, mode fs.FileMode, at time.Time, r io.Rea
 		}
 	}
 	if err != nil {
-		return u.within(written, err)
+		return u.entryError(rawName, err)
 	}
 	n, err := io.Copy(f, io.LimitReader(r, maxBytes-u.bytes+1))
-	if _, ours := errors.AsType[*fs.PathError](err); err != nil && !ours {
-		err = broken(err)
+	if _, isWriteErr := errors.AsType[*fs.PathError](err); err != nil && !isWriteErr {
+		err = unreadableArchive(err)
 	}
 	if u.bytes += n; err == nil && u.bytes > maxBytes {
-		err = tooBig()
+		err = tooLargeError()
 	}
 	if err = errors.Join(err, f.Chmod(mode.Perm()), f.Close()); err != nil {
-		return u.within(written, err)
+		return u.entryError(rawName, err)
 	}
-	if at.IsZero() {
+	if modTime.IsZero() {
 		return nil
 	}
-	return u.within(written, u.root.Chtimes(name, at, at))
+	return u.entryError(rawName, u.root.Chtimes(name, modTime, modTime))
 }
