@@ -18,31 +18,31 @@ const OpExec = "Exec"
 
 var _ runtime.Execer = (*Driver)(nil)
 
-// Exec pretends to run a command: one of
+// Exec simulates one of these commands:
 //
-//	echo WORD…      writes its words
-//	complain WORD…  writes them to its standard error
-//	cat             writes what it reads
-//	exit CODE       ends with a code
+//	echo WORD…      writes its arguments to standard output
+//	complain WORD…  writes its arguments to standard error
+//	cat             copies standard input to standard output
+//	exit CODE       exits with the code
 //	env             writes the task's environment
-//	sleep DURATION  takes so long
-//	size            on a terminal, writes each size that it gets, until it reads the end of its input
-//	sh              runs these by their lines, see shell
+//	sleep DURATION  waits for the duration
+//	size            on a terminal, writes each size that it receives, until EOF
+//	sh              runs one of these commands per line; see shell
 //
-// Any other is not found.
+// Any other command is not found.
 func (d *Driver) Exec(ctx context.Context, spec runtime.TaskSpec, cmd runtime.Command) (int, error) {
 	if cmd.Stdin != nil {
 		defer cmd.Stdin.Close()
 	}
-	if err := d.enter(ctx, OpExec, spec.ID); err != nil {
-		return -1, fmt.Errorf("run a command in task %s: %w", spec.ID.Task, err)
+	if err := d.beginOp(ctx, OpExec, spec.ID); err != nil {
+		return -1, fmt.Errorf("run command in task %s: %w", spec.ID.Task, err)
 	}
 	m := d.m
 	m.mu.Lock()
 	t, ok := m.tasks[spec.ID]
 	if !ok || !t.running(time.Now()) {
 		m.mu.Unlock()
-		return -1, fmt.Errorf("run a command in task %s: %w", spec.ID.Task, runtime.ErrNotFound)
+		return -1, fmt.Errorf("run command in task %s: %w", spec.ID.Task, runtime.ErrNotFound)
 	}
 	m.commands++
 	m.mu.Unlock()
@@ -53,17 +53,17 @@ func (d *Driver) Exec(ctx context.Context, spec runtime.TaskSpec, cmd runtime.Co
 	}()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	return pretend(ctx, spec, cmd)
+	return simulate(ctx, spec, cmd)
 }
 
-// Commands counts the commands that run inside tasks now.
+// Commands returns the number of commands that are running inside tasks.
 func (m *Machine) Commands() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.commands
 }
 
-func pretend(ctx context.Context, spec runtime.TaskSpec, cmd runtime.Command) (int, error) {
+func simulate(ctx context.Context, spec runtime.TaskSpec, cmd runtime.Command) (int, error) {
 	words := strings.Join(cmd.Args[1:], " ")
 	switch cmd.Args[0] {
 	case "echo":
@@ -95,14 +95,14 @@ func pretend(ctx context.Context, spec runtime.TaskSpec, cmd runtime.Command) (i
 	case "cat":
 		return copyInput(ctx, cmd)
 	case "size":
-		return tellSizes(ctx, cmd)
+		return printSizes(ctx, cmd)
 	case "sh":
 		return (&shell{spec: spec, cmd: cmd, size: cmd.Size}).run(ctx)
 	}
 	return 127, fmt.Errorf("command %q not found: %w", cmd.Args[0], runtime.ErrNoCommand)
 }
 
-// copyInput ends with its input or with ctx.
+// copyInput copies standard input to standard output until EOF or until ctx is canceled.
 func copyInput(ctx context.Context, cmd runtime.Command) (int, error) {
 	if cmd.Stdin == nil {
 		return 0, nil
@@ -115,8 +115,8 @@ func copyInput(ctx context.Context, cmd runtime.Command) (int, error) {
 	return 0, err
 }
 
-func tellSizes(ctx context.Context, cmd runtime.Command) (int, error) {
-	ended := make(chan struct{})
+func printSizes(ctx context.Context, cmd runtime.Command) (int, error) {
+	eof := make(chan struct{})
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	if cmd.Stdin != nil {
@@ -124,7 +124,7 @@ func tellSizes(ctx context.Context, cmd runtime.Command) (int, error) {
 		wg.Go(func() {
 			for lines := bufio.NewScanner(cmd.Stdin); lines.Scan(); {
 			}
-			close(ended)
+			close(eof)
 		})
 	}
 	for s := cmd.Size; ; {
@@ -136,7 +136,7 @@ func tellSizes(ctx context.Context, cmd runtime.Command) (int, error) {
 		select {
 		case <-ctx.Done():
 			return -1, context.Cause(ctx)
-		case <-ended:
+		case <-eof:
 			return 0, nil
 		case s = <-cmd.Resize:
 		}

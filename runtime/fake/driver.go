@@ -13,7 +13,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Operations that Driver.Fail and Machine.Hook know.
+// Operation names for Driver.Fail and Machine.Hook.
 const (
 	OpStart  = "Start"
 	OpWait   = "Wait"
@@ -26,17 +26,17 @@ const (
 type Driver struct {
 	m *Machine
 
-	mu     sync.Mutex
-	closed bool
-	source runtime.ImageSource
-	faults map[string]*fault
-	moving map[string]fakeMove // images that are being fetched, by digest and name
+	mu      sync.Mutex
+	closed  bool
+	source  runtime.ImageSource
+	faults  map[string]*fault
+	fetches map[string]fetchProgress // progress of image fetches, by digest and name
 }
 
-// fault is an error to come.
+// fault is an injected error.
 type fault struct {
-	err  error
-	left int // < 0: always
+	err       error
+	remaining int // remaining calls to fail; negative means all
 }
 
 var (
@@ -45,24 +45,25 @@ var (
 	_ runtime.Confiner    = (*Driver)(nil)
 )
 
-// New makes a driver on a machine.
+// New returns a driver for a machine.
 func New(m *Machine) *Driver { return &Driver{m: m, faults: map[string]*fault{}} }
 
-// Name is "fake".
+// Name returns "fake".
 func (d *Driver) Name() string { return "fake" }
 
-// InContainer says that tasks see their directories at /alloc, /local and /secrets.
+// InContainer returns true: tasks see their directories at /alloc, /local and /secrets.
 func (d *Driver) InContainer() bool { return true }
 
-// Fingerprint says that the driver works.
+// Fingerprint reports that the driver is healthy.
 func (d *Driver) Fingerprint(context.Context) runtime.Fingerprint {
 	return runtime.Fingerprint{
-		Info:       state.DriverInfo{Detected: true, Healthy: true, HealthDescription: "pretends to run tasks"},
+		Info:       state.DriverInfo{Detected: true, Healthy: true, HealthDescription: "simulates tasks"},
 		Attributes: map[string]string{"driver.fake": "1"},
 	}
 }
 
-// Fail has the next so many calls of an operation fail with err; times < 0 means all, 0 none any more.
+// Fail makes the next times calls of an operation fail with err. A negative times means all calls, and 0 removes the
+// fault.
 func (d *Driver) Fail(op string, err error, times int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -70,22 +71,22 @@ func (d *Driver) Fail(op string, err error, times int) {
 		delete(d.faults, op)
 		return
 	}
-	d.faults[op] = &fault{err: err, left: times}
+	d.faults[op] = &fault{err: err, remaining: times}
 }
 
-// Close makes every later operation of this driver fail, as if its agent had been killed. The machine goes on.
+// Close makes every later operation of this driver fail, as if its agent had been killed. The machine keeps running.
 func (d *Driver) Close() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.closed = true
 }
 
-// enter is the begin of every operation.
-func (d *Driver) enter(ctx context.Context, op string, id runtime.TaskID) error {
+// beginOp runs the hook and returns any injected error. Every operation calls it first.
+func (d *Driver) beginOp(ctx context.Context, op string, id runtime.TaskID) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if err := d.m.hooked(op, id); err != nil {
+	if err := d.m.runHook(op, id); err != nil {
 		return err
 	}
 	d.mu.Lock()
@@ -97,18 +98,18 @@ func (d *Driver) enter(ctx context.Context, op string, id runtime.TaskID) error 
 	if !ok {
 		return nil
 	}
-	if f.left > 0 {
-		f.left--
-		if f.left == 0 {
+	if f.remaining > 0 {
+		f.remaining--
+		if f.remaining == 0 {
 			delete(d.faults, op)
 		}
 	}
 	return f.err
 }
 
-// Start starts a task, or attaches to it when it runs. One that has ended is started anew.
+// Start starts a task, or attaches to it if it is running. A task that has exited is restarted.
 func (d *Driver) Start(ctx context.Context, spec runtime.TaskSpec) (runtime.Started, error) {
-	if err := d.enter(ctx, OpStart, spec.ID); err != nil {
+	if err := d.beginOp(ctx, OpStart, spec.ID); err != nil {
 		return runtime.Started{}, fmt.Errorf("start task %s: %w", spec.ID.Task, err)
 	}
 	s, err := readScript(spec.Config)
@@ -132,7 +133,7 @@ func (d *Driver) Start(ctx context.Context, spec runtime.TaskSpec) (runtime.Star
 			return runtime.Started{}, fmt.Errorf("start task %s: %w", spec.ID.Task, err)
 		}
 	}
-	if err := d.m.hooked("after "+OpStart, spec.ID); err != nil {
+	if err := d.m.runHook("after "+OpStart, spec.ID); err != nil {
 		return runtime.Started{}, err
 	}
 	return started, nil
@@ -145,8 +146,8 @@ func (d *Driver) start(spec runtime.TaskSpec, s script) (runtime.Started, error)
 	if t, ok := m.tasks[spec.ID]; ok && t.running(time.Now()) {
 		return runtime.Started{PID: t.pid, StartedAt: t.started, Attached: true}, nil
 	}
-	if s.startError != "" && (s.startFailures == 0 || m.refused[spec.ID] < s.startFailures) {
-		m.refused[spec.ID]++
+	if s.startError != "" && (s.startFailures == 0 || m.failedStarts[spec.ID] < s.startFailures) {
+		m.failedStarts[spec.ID]++
 		if s.notRetryable {
 			return runtime.Started{}, fmt.Errorf("%s: %w", s.startError, runtime.ErrNotRetryable)
 		}
@@ -156,9 +157,9 @@ func (d *Driver) start(spec runtime.TaskSpec, s script) (runtime.Started, error)
 	return runtime.Started{PID: t.pid, StartedAt: t.started}, nil
 }
 
-// Wait blocks until the task has ended.
+// Wait blocks until the task has exited.
 func (d *Driver) Wait(ctx context.Context, id runtime.TaskID) (runtime.Exit, error) {
-	if err := d.enter(ctx, OpWait, id); err != nil {
+	if err := d.beginOp(ctx, OpWait, id); err != nil {
 		return runtime.Exit{}, fmt.Errorf("wait for task %s: %w", id.Task, err)
 	}
 	d.m.mu.Lock()
@@ -169,29 +170,29 @@ func (d *Driver) Wait(ctx context.Context, id runtime.TaskID) (runtime.Exit, err
 	}
 	for {
 		d.m.mu.Lock()
-		endsAt := t.endsAt
+		exitsAt := t.exitsAt
 		exit := t.exit
-		gone := t.gone
+		removed := t.removed
 		changed := t.changed
 		d.m.mu.Unlock()
-		left := time.Until(endsAt)
+		remaining := time.Until(exitsAt)
 		switch {
-		case !endsAt.IsZero() && left <= 0:
-			return exit, d.m.hooked("after "+OpWait, id)
-		case gone:
+		case !exitsAt.IsZero() && remaining <= 0:
+			return exit, d.m.runHook("after "+OpWait, id)
+		case removed:
 			return runtime.Exit{}, fmt.Errorf("wait for task %s: %w", id.Task, runtime.ErrNotFound)
 		}
-		if err := sleep(ctx, endsAt, left, changed); err != nil {
+		if err := sleep(ctx, exitsAt, remaining, changed); err != nil {
 			return runtime.Exit{}, fmt.Errorf("wait for task %s: %w", id.Task, err)
 		}
 	}
 }
 
-// sleep waits for the task's end, or for something to change.
-func sleep(ctx context.Context, endsAt time.Time, left time.Duration, changed <-chan struct{}) error {
+// sleep waits until the task's exit is due or changed is closed.
+func sleep(ctx context.Context, exitsAt time.Time, remaining time.Duration, changed <-chan struct{}) error {
 	var due <-chan time.Time
-	if !endsAt.IsZero() {
-		timer := time.NewTimer(left)
+	if !exitsAt.IsZero() {
+		timer := time.NewTimer(remaining)
 		defer timer.Stop()
 		due = timer.C
 	}
@@ -204,10 +205,10 @@ func sleep(ctx context.Context, endsAt time.Time, left time.Duration, changed <-
 	return nil
 }
 
-// Signal sends a signal to a running task: SIGKILL ends it at once, others as its script says. SIGHUP, SIGUSR1 and
-// SIGUSR2 are only heard.
+// Signal sends a signal to a running task. SIGKILL stops it immediately. SIGHUP, SIGUSR1 and SIGUSR2 are only delivered
+// to its Program. Other signals stop it as its script specifies.
 func (d *Driver) Signal(ctx context.Context, id runtime.TaskID, sig syscall.Signal) error {
-	if err := d.enter(ctx, OpSignal, id); err != nil {
+	if err := d.beginOp(ctx, OpSignal, id); err != nil {
 		return fmt.Errorf("signal task %s: %w", id.Task, err)
 	}
 	d.m.mu.Lock()
@@ -219,32 +220,32 @@ func (d *Driver) Signal(ctx context.Context, id runtime.TaskID, sig syscall.Sign
 	x := runtime.Exit{Code: 128 + int(sig), Signal: int(sig), OOM: t.script.oom}
 	switch sig {
 	case syscall.SIGKILL:
-		t.endIn(0, x)
+		t.exitIn(0, x)
 	case syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2:
 		if t.program != nil {
 			t.program.Signal(sig)
 		}
 	default:
 		if !t.script.ignoreTerm {
-			t.endIn(t.script.killAfter, x)
+			t.exitIn(t.script.killAfter, x)
 		}
 	}
 	d.m.mu.Unlock()
-	return d.m.hooked("after "+OpSignal, id)
+	return d.m.runHook("after "+OpSignal, id)
 }
 
-// Remove ends and deletes a task.
+// Remove stops and deletes a task.
 func (d *Driver) Remove(ctx context.Context, id runtime.TaskID) error {
-	if err := d.enter(ctx, OpRemove, id); err != nil {
+	if err := d.beginOp(ctx, OpRemove, id); err != nil {
 		return fmt.Errorf("remove task %s: %w", id.Task, err)
 	}
 	d.m.Lose(id)
-	return d.m.hooked("after "+OpRemove, id)
+	return d.m.runHook("after "+OpRemove, id)
 }
 
-// List lists the tasks on the machine.
+// List returns the tasks on the machine.
 func (d *Driver) List(ctx context.Context) ([]runtime.Found, error) {
-	if err := d.enter(ctx, OpList, runtime.TaskID{}); err != nil {
+	if err := d.beginOp(ctx, OpList, runtime.TaskID{}); err != nil {
 		return nil, fmt.Errorf("list tasks: %w", err)
 	}
 	d.m.mu.Lock()
@@ -261,7 +262,7 @@ func (d *Driver) List(ctx context.Context) ([]runtime.Found, error) {
 	return out, nil
 }
 
-// Stats pretends that a task uses a tenth of a core and half of its memory.
+// Stats reports that a task uses a tenth of a core and half of its memory.
 func (d *Driver) Stats(_ context.Context, id runtime.TaskID) (runtime.Usage, error) {
 	d.m.mu.Lock()
 	defer d.m.mu.Unlock()

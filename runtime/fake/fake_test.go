@@ -30,13 +30,13 @@ func TestScripts(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		config map[string]any
-		signal syscall.Signal // after a second
+		signal syscall.Signal // sent after a second
 		want   runtime.Exit
 		after  time.Duration
 	}{
-		{"ends by itself", map[string]any{"run_for": "5s", "exit_code": 3.0}, 0, runtime.Exit{Code: 3},
+		{"exits", map[string]any{"run_for": "5s", "exit_code": 3.0}, 0, runtime.Exit{Code: 3},
 			5 * time.Second},
-		{"ends by a signal of its own", map[string]any{"run_for": "5s", "exit_code": "139", "exit_signal": 11}, 0,
+		{"dies of a signal", map[string]any{"run_for": "5s", "exit_code": "139", "exit_signal": 11}, 0,
 			runtime.Exit{Code: 139, Signal: 11}, 5 * time.Second},
 		{"out of memory", map[string]any{"run_for": "5s", "oom": true}, 0, runtime.Exit{Code: 137, Signal: 9,
 			OOM: true}, 5 * time.Second},
@@ -52,7 +52,7 @@ func TestScripts(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			simtime.Test(t, func(t *testing.T) {
 				d := fake.New(fake.NewMachine())
-				begin := time.Now()
+				start := time.Now()
 				if _, err := d.Start(ctx, spec(c.config)); err != nil {
 					t.Fatal(err)
 				}
@@ -70,15 +70,15 @@ func TestScripts(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if took := time.Since(begin); took != c.after || !x.At.Equal(time.Now()) {
-					t.Errorf("ended after %s at %s, want %s", took, x.At, c.after)
+				if took := time.Since(start); took != c.after || !x.At.Equal(time.Now()) {
+					t.Errorf("exited after %s at %s, want %s", took, x.At, c.after)
 				}
 				x.At = (time.Time{})
 				if x != c.want {
 					t.Errorf("%+v, want %+v", x, c.want)
 				}
 				if err := d.Signal(ctx, id, syscall.SIGTERM); !errors.Is(err, runtime.ErrNotFound) {
-					t.Errorf("signal after the end: %v", err)
+					t.Errorf("signal after exit: %v", err)
 				}
 			})
 		})
@@ -116,7 +116,7 @@ func TestStartErrors(t *testing.T) {
 			t.Errorf("blocked start: %v", err)
 		}
 		if found, err := d.List(ctx); err != nil || len(found) != 1 {
-			t.Errorf("failed starts left something: %v, %v", found, err)
+			t.Errorf("failed starts left tasks: %v, %v", found, err)
 		}
 	})
 }
@@ -160,7 +160,7 @@ func TestMachineOutlivesItsDrivers(t *testing.T) {
 		if err != nil || !again.Attached || again.PID != first.PID || m.Starts(id) != 1 {
 			t.Errorf("%+v, %v, %d starts", again, err, m.Starts(id))
 		}
-		time.Sleep(time.Minute) // it ends while nobody looks
+		time.Sleep(time.Minute) // the task exits while nothing is waiting for it
 		if x, err := two.Wait(ctx, id); err != nil || x.Code != 7 {
 			t.Errorf("missed exit: %+v, %v", x, err)
 		}
@@ -173,7 +173,7 @@ func TestMachineOutlivesItsDrivers(t *testing.T) {
 		var wg sync.WaitGroup
 		wg.Go(func() {
 			if _, err := two.Wait(ctx, id); !errors.Is(err, runtime.ErrNotFound) {
-				t.Errorf("wait over a reboot: %v", err)
+				t.Errorf("wait during a reboot: %v", err)
 			}
 		})
 		synctest.Wait()
@@ -203,9 +203,9 @@ func TestOutput(t *testing.T) {
 	}
 }
 
-// TestManyNodes: runners of many nodes live in one bubble.
+// TestManyNodes runs the runners of many nodes in one synctest bubble.
 func TestManyNodes(t *testing.T) {
-	const nodes, copies = 100, 3
+	const nodes, allocsPerNode = 100, 3
 	simtime.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background())
 		var wg sync.WaitGroup
@@ -223,7 +223,7 @@ func TestManyNodes(t *testing.T) {
 			wg.Go(func() { _ = r.Run(ctx) })
 			machines = append(machines, m)
 			var o runtime.Orders
-			for c := range copies {
+			for c := range allocsPerNode {
 				job := &state.Job{ID: "j", Type: state.JobTypeService, TaskGroups: []state.TaskGroup{{Name: "g",
 					Tasks: []state.Task{{Name: "t", Driver: "fake"}}}}}
 				o.Run = append(o.Run, runtime.Assigned{Job: job, Alloc: &state.Alloc{
@@ -237,8 +237,8 @@ func TestManyNodes(t *testing.T) {
 		for _, m := range machines {
 			running += len(m.Running())
 		}
-		if running != nodes*copies {
-			t.Errorf("%d tasks run, want %d", running, nodes*copies)
+		if running != nodes*allocsPerNode {
+			t.Errorf("%d tasks are running, want %d", running, nodes*allocsPerNode)
 		}
 		cancel()
 		wg.Wait()

@@ -17,23 +17,23 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Operations on images that Driver.Fail and Machine.Hook know.
+// Image operation names for Driver.Fail and Machine.Hook.
 const (
 	OpImport = "ImportImage"
 	OpFetch  = "FetchImage"
-	OpRead   = "ReadBlob" // each read of a part that another machine asked for
-	// OpResolve is asking the imaginary registry what a tag means.
+	OpRead   = "ReadBlob" // each read of a blob that another machine requested
+	// OpResolve is the resolution of a tag by the simulated registry.
 	OpResolve = "ResolveImage"
 )
 
 const (
-	// fakeMedia is the media type of an imaginary image.
+	// fakeMedia is the media type of a simulated image.
 	fakeMedia = "application/vnd.drover.fake.image"
-	// partBytes is how the content of an imaginary image is cut.
-	partBytes = 64 << 10
-	// maxFakeImage bounds an archive.
+	// blobBytes is the size of the blobs that a simulated image is split into.
+	blobBytes = 64 << 10
+	// maxFakeImage limits the size of an archive.
 	maxFakeImage = 64 << 20
-	// fetchStall is how long a fetch goes on without a byte.
+	// fetchStall is how long a fetch may go without data.
 	fetchStall = 5 * time.Minute
 )
 
@@ -44,23 +44,23 @@ var (
 	_ runtime.PullWatcher   = (*Driver)(nil)
 )
 
-// shelf is the images of a machine: an imaginary image is a JSON list of the digests of its parts, and the parts.
-type shelf struct {
-	images map[string]state.Image
-	parts  map[string][]byte
-	begun  map[string][]byte // parts that are not whole yet
-	tags   map[string]string // full name → digest, in the imaginary registry
+// imageStore holds the images of a machine. A simulated image is a JSON list of blob digests, plus those blobs.
+type imageStore struct {
+	images  map[string]state.Image
+	blobs   map[string][]byte
+	partial map[string][]byte // incomplete blobs
+	tags    map[string]string // the simulated registry: digests by full name
 }
 
-// fakePart is one line of an imaginary image's list.
-type fakePart struct {
+// blobRef is one entry of a simulated image's list.
+type blobRef struct {
 	Digest string
 	Size   int64
 }
 
 func digestOf(data []byte) string { return fmt.Sprintf("sha256:%x", sha256.Sum256(data)) }
 
-// UseImages hands in the way to the rest of the cluster.
+// UseImages sets the source through which the driver finds and fetches the cluster's images.
 func (d *Driver) UseImages(src runtime.ImageSource) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -73,9 +73,9 @@ func (d *Driver) imageSource() runtime.ImageSource {
 	return d.source
 }
 
-// ImportImage takes any bytes for an image; a first line "name: app:1" names it.
+// ImportImage accepts any bytes as an image. A first line such as "name: app:1" names it.
 func (d *Driver) ImportImage(ctx context.Context, archive io.Reader, name string) ([]state.Image, error) {
-	if err := d.enter(ctx, OpImport, runtime.TaskID{}); err != nil {
+	if err := d.beginOp(ctx, OpImport, runtime.TaskID{}); err != nil {
 		return nil, err
 	}
 	data, err := io.ReadAll(io.LimitReader(archive, maxFakeImage+1))
@@ -83,20 +83,20 @@ func (d *Driver) ImportImage(ctx context.Context, archive io.Reader, name string
 		return nil, fmt.Errorf("import image: %w: %w", runtime.ErrBadImage, err)
 	}
 	line, _, _ := bytes.Cut(data, []byte("\n"))
-	if own, ok := strings.CutPrefix(string(line), "name: "); ok && name == "" {
-		name = own
+	if embedded, ok := strings.CutPrefix(string(line), "name: "); ok && name == "" {
+		name = embedded
 	}
 	ref, err := state.ParseImage(name)
 	if err != nil || ref.Name == "" || len(data) == 0 || len(data) > maxFakeImage {
-		return nil, fmt.Errorf("import image: %w: give it a name with --name app:1", runtime.ErrBadImage)
+		return nil, fmt.Errorf("import image: %w: set a name with --name app:1", runtime.ErrBadImage)
 	}
-	var list []fakePart
+	var list []blobRef
 	d.m.mu.Lock()
 	defer d.m.mu.Unlock()
-	for chunk := range slices.Chunk(data, partBytes) {
-		p := fakePart{Digest: digestOf(chunk), Size: int64(len(chunk))}
+	for chunk := range slices.Chunk(data, blobBytes) {
+		p := blobRef{Digest: digestOf(chunk), Size: int64(len(chunk))}
 		list = append(list, p)
-		d.m.shelf.parts[p.Digest] = chunk
+		d.m.store.blobs[p.Digest] = chunk
 	}
 	root, err := json.Marshal(list)
 	if err != nil {
@@ -107,23 +107,23 @@ func (d *Driver) ImportImage(ctx context.Context, archive io.Reader, name string
 		Size:      int64(len(root) + len(data)),
 		Platforms: []string{"fake"},
 	}
-	d.m.shelf.parts[img.Digest] = root
-	d.m.shelf.images[img.Digest] = img
+	d.m.store.blobs[img.Digest] = root
+	d.m.store.images[img.Digest] = img
 	return []state.Image{img}, nil
 }
 
-// NoteImage keeps with an image what the cluster says of it.
+// NoteImage stores the cluster's record of an image, if the machine has the image.
 func (d *Driver) NoteImage(_ context.Context, img state.Image) error {
 	d.m.mu.Lock()
 	defer d.m.mu.Unlock()
-	if _, ok := d.m.shelf.images[img.Digest]; ok {
+	if _, ok := d.m.store.images[img.Digest]; ok {
 		img.Holders = nil
-		d.m.shelf.images[img.Digest] = img
+		d.m.store.images[img.Digest] = img
 	}
 	return nil
 }
 
-// HeldImages lists the images that are whole.
+// HeldImages returns the complete images.
 func (d *Driver) HeldImages(ctx context.Context) ([]state.Image, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -131,23 +131,24 @@ func (d *Driver) HeldImages(ctx context.Context) ([]state.Image, error) {
 	d.m.mu.Lock()
 	defer d.m.mu.Unlock()
 	var out []state.Image
-	for _, dgst := range slices.Sorted(maps.Keys(d.m.shelf.images)) {
-		if d.m.shelf.whole(dgst) {
-			out = append(out, d.m.shelf.images[dgst])
+	for _, dgst := range slices.Sorted(maps.Keys(d.m.store.images)) {
+		if d.m.store.isComplete(dgst) {
+			out = append(out, d.m.store.images[dgst])
 		}
 	}
 	return out, nil
 }
 
-func (s *shelf) whole(dgst string) bool {
-	var list []fakePart
-	if err := json.Unmarshal(s.parts[dgst], &list); err != nil {
+func (s *imageStore) isComplete(dgst string) bool {
+	var list []blobRef
+	if err := json.Unmarshal(s.blobs[dgst], &list); err != nil {
 		return false
 	}
-	return !slices.ContainsFunc(list, func(p fakePart) bool { return s.parts[p.Digest] == nil })
+	return !slices.ContainsFunc(list, func(p blobRef) bool { return s.blobs[p.Digest] == nil })
 }
 
-// EnsureImage fetches the image that a task names, when the cluster knows it. Names that it does not know need none.
+// EnsureImage fetches the imported image that a task names. It does nothing if the task names no image or no source is
+// set.
 func (d *Driver) EnsureImage(ctx context.Context, spec runtime.TaskSpec) (string, error) {
 	name, _ := spec.Config["image"].(string)
 	src := d.imageSource()
@@ -158,7 +159,7 @@ func (d *Driver) EnsureImage(ctx context.Context, spec runtime.TaskSpec) (string
 	if err != nil {
 		return "", fmt.Errorf("%w: %w", runtime.ErrNotRetryable, err)
 	}
-	if ref.Digest != "" && d.holds(ref.Digest) {
+	if ref.Digest != "" && d.hasImage(ref.Digest) {
 		return ref.Digest, nil
 	}
 	img, err := src.FindImage(ctx, name)
@@ -171,31 +172,31 @@ func (d *Driver) EnsureImage(ctx context.Context, spec runtime.TaskSpec) (string
 	return img.Digest, d.FetchImage(ctx, img)
 }
 
-func (d *Driver) holds(dgst string) bool {
+func (d *Driver) hasImage(dgst string) bool {
 	d.m.mu.Lock()
 	defer d.m.mu.Unlock()
-	_, known := d.m.shelf.images[dgst]
-	return known && d.m.shelf.whole(dgst)
+	_, known := d.m.store.images[dgst]
+	return known && d.m.store.isComplete(dgst)
 }
 
-// FetchImage makes an image whole on this machine.
+// FetchImage copies an imported image to this machine.
 func (d *Driver) FetchImage(ctx context.Context, img *runtime.ClusterImage) error {
-	if d.holds(img.Digest) {
+	if d.hasImage(img.Digest) {
 		return nil
 	}
-	if err := d.enter(ctx, OpFetch, runtime.TaskID{}); err != nil {
+	if err := d.beginOp(ctx, OpFetch, runtime.TaskID{}); err != nil {
 		return err
 	}
-	defer d.move(img, 0)
+	defer d.recordProgress(img, 0)
 	f := &runtime.ImageFetch{Source: d.imageSource(), Image: img, Stall: fetchStall,
-		Moved: func(n int) { d.move(img, n) }}
+		Moved: func(n int) { d.recordProgress(img, n) }}
 	if err := f.Blob(ctx, img.Digest, img.RootSize, &fakeSink{m: d.m, digest: img.Digest}); err != nil {
 		return err
 	}
 	d.m.mu.Lock()
-	root := d.m.shelf.parts[img.Digest]
+	root := d.m.store.blobs[img.Digest]
 	d.m.mu.Unlock()
-	var list []fakePart
+	var list []blobRef
 	if err := json.Unmarshal(root, &list); err != nil {
 		return fmt.Errorf("fetch image: %w: %w", runtime.ErrBadImage, err)
 	}
@@ -207,65 +208,64 @@ func (d *Driver) FetchImage(ctx context.Context, img *runtime.ClusterImage) erro
 	d.m.mu.Lock()
 	row := img.Image
 	row.Holders = nil
-	d.m.shelf.images[img.Digest] = row
+	d.m.store.images[img.Digest] = row
 	d.m.mu.Unlock()
 	d.imageSource().Stored(img.Digest)
 	return nil
 }
 
-// Publish has the imaginary registry, as this machine sees it, say that a name in full ("docker.io/library/app:1")
-// means a digest.
+// Publish makes this machine's simulated registry resolve a full name ("docker.io/library/app:1") to a digest.
 func (m *Machine) Publish(name, digest string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.shelf.tags == nil {
-		m.shelf.tags = map[string]string{}
+	if m.store.tags == nil {
+		m.store.tags = map[string]string{}
 	}
-	m.shelf.tags[name] = digest
+	m.store.tags[name] = digest
 }
 
-// ResolveImage asks the imaginary registry.
+// ResolveImage queries the simulated registry.
 func (d *Driver) ResolveImage(ctx context.Context, config map[string]any) (string, error) {
 	name, _ := config["image"].(string)
 	ref, err := state.ParseImage(name)
 	if err == nil {
-		err = d.enter(ctx, OpResolve, runtime.TaskID{})
+		err = d.beginOp(ctx, OpResolve, runtime.TaskID{})
 	}
 	if err == nil {
-		err = ctx.Err() // the hook may have taken long
+		err = ctx.Err() // the hook may have blocked
 	}
 	if err != nil {
 		return "", err
 	}
 	d.m.mu.Lock()
 	defer d.m.mu.Unlock()
-	if digest := d.m.shelf.tags[ref.Name]; digest != "" {
+	if digest := d.m.store.tags[ref.Name]; digest != "" {
 		return digest, nil
 	}
-	return "", errors.New("the registry does not have it")
+	return "", errors.New("the image does not exist in the registry")
 }
 
-// fakeMove is how far an image is.
-type fakeMove struct{ done, total int64 }
+// fetchProgress is the progress of an image fetch.
+type fetchProgress struct{ done, total int64 }
 
-// move notes that bytes of an image have come; 0 means that no more will.
-func (d *Driver) move(img *runtime.ClusterImage, n int) {
+// recordProgress records that n bytes of an image have arrived. n == 0 means that the fetch is over.
+func (d *Driver) recordProgress(img *runtime.ClusterImage, n int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.moving == nil {
-		d.moving = map[string]fakeMove{}
+	if d.fetches == nil {
+		d.fetches = map[string]fetchProgress{}
 	}
 	for _, name := range append(slices.Clone(img.Names), img.Digest) {
-		m := d.moving[name]
+		m := d.fetches[name]
 		if n > 0 {
-			d.moving[name] = fakeMove{m.done + int64(n), img.Size}
+			d.fetches[name] = fetchProgress{m.done + int64(n), img.Size}
 		} else {
-			delete(d.moving, name)
+			delete(d.fetches, name)
 		}
 	}
 }
 
-// PullProgress says how much of a task's image has come.
+// PullProgress reports how much of a task's image has been received.
 func (d *Driver) PullProgress(_ context.Context, spec runtime.TaskSpec) (done, total int64, ok bool) {
 	name, _ := spec.Config["image"].(string)
 	ref, err := state.ParseImage(name)
@@ -274,9 +274,9 @@ func (d *Driver) PullProgress(_ context.Context, spec runtime.TaskSpec) (done, t
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	m, ok := d.moving[ref.Digest]
+	m, ok := d.fetches[ref.Digest]
 	if !ok {
-		m, ok = d.moving[ref.Name]
+		m, ok = d.fetches[ref.Name]
 	}
 	return m.done, m.total, ok
 }
@@ -285,119 +285,119 @@ func (d *Driver) PullProgress(_ context.Context, spec runtime.TaskSpec) (done, t
 func (d *Driver) DropImage(_ context.Context, digest string) error {
 	d.m.mu.Lock()
 	defer d.m.mu.Unlock()
-	delete(d.m.shelf.images, digest)
+	delete(d.m.store.images, digest)
 	return nil
 }
 
-// LoseImage makes the machine lose the content of an image, as a disk does.
+// LoseImage deletes the content of an image, simulating disk corruption.
 func (m *Machine) LoseImage(digest string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	delete(m.shelf.parts, digest)
+	delete(m.store.blobs, digest)
 }
 
-// Images are the digests of the images that are whole on the machine.
+// Images returns the digests of the complete images on the machine.
 func (m *Machine) Images() []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var out []string
-	for _, dgst := range slices.Sorted(maps.Keys(m.shelf.images)) {
-		if m.shelf.whole(dgst) {
+	for _, dgst := range slices.Sorted(maps.Keys(m.store.images)) {
+		if m.store.isComplete(dgst) {
 			out = append(out, dgst)
 		}
 	}
 	return out
 }
 
-// Begun is how many bytes of parts there are that are not whole.
+// Begun returns the total size of the partially downloaded blobs.
 func (m *Machine) Begun() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n := 0
-	for _, part := range m.shelf.begun {
+	for _, part := range m.store.partial {
 		n += len(part)
 	}
 	return n
 }
 
-// OpenBlob opens a part of an image.
+// OpenBlob opens a blob of an image.
 func (d *Driver) OpenBlob(ctx context.Context, digest string) (runtime.Blob, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
 	d.m.mu.Lock()
 	defer d.m.mu.Unlock()
-	data, ok := d.m.shelf.parts[digest]
+	data, ok := d.m.store.blobs[digest]
 	if !ok {
 		return nil, fmt.Errorf("open %s: %w", digest, runtime.ErrNoContent)
 	}
 	return fakeBlob{Reader: bytes.NewReader(data), d: d}, nil
 }
 
-// fakeBlob is a part being read by another machine.
+// fakeBlob is a blob that another machine is reading.
 type fakeBlob struct {
 	*bytes.Reader
 	d *Driver
 }
 
-// ReadAt reads, unless the hook says otherwise.
+// ReadAt reads from the blob, unless a hook or fault fails it.
 func (b fakeBlob) ReadAt(p []byte, off int64) (int, error) {
-	if err := b.d.enter(context.Background(), OpRead, runtime.TaskID{}); err != nil {
+	if err := b.d.beginOp(context.Background(), OpRead, runtime.TaskID{}); err != nil {
 		return 0, err
 	}
 	return b.Reader.ReadAt(p, off)
 }
 
-// Size is the part's.
+// Size returns the size of the blob.
 func (b fakeBlob) Size() int64 { return b.Reader.Size() }
 
 // Close does nothing.
 func (fakeBlob) Close() error { return nil }
 
-// fakeSink is a part being fetched.
+// fakeSink receives a blob that is being fetched.
 type fakeSink struct {
 	m      *Machine
 	digest string
 }
 
-// Write appends.
+// Write appends to the partial blob.
 func (s *fakeSink) Write(p []byte) (int, error) {
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()
-	s.m.shelf.begun[s.digest] = append(s.m.shelf.begun[s.digest], p...)
+	s.m.store.partial[s.digest] = append(s.m.store.partial[s.digest], p...)
 	return len(p), nil
 }
 
-// Offset is how much is there.
+// Offset returns the number of bytes received.
 func (s *fakeSink) Offset() (int64, error) {
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()
-	if whole, ok := s.m.shelf.parts[s.digest]; ok {
-		return int64(len(whole)), nil
+	if data, ok := s.m.store.blobs[s.digest]; ok {
+		return int64(len(data)), nil
 	}
-	return int64(len(s.m.shelf.begun[s.digest])), nil
+	return int64(len(s.m.store.partial[s.digest])), nil
 }
 
-// Reset forgets it.
+// Reset discards the partial blob.
 func (s *fakeSink) Reset(context.Context) error {
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()
-	delete(s.m.shelf.begun, s.digest)
+	delete(s.m.store.partial, s.digest)
 	return nil
 }
 
-// Commit checks it.
+// Commit verifies and stores the blob.
 func (s *fakeSink) Commit(context.Context) error {
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()
-	if _, ok := s.m.shelf.parts[s.digest]; ok {
+	if _, ok := s.m.store.blobs[s.digest]; ok {
 		return nil
 	}
-	data := s.m.shelf.begun[s.digest]
+	data := s.m.store.partial[s.digest]
 	if digestOf(data) != s.digest {
 		return fmt.Errorf("%s: %w", s.digest, runtime.ErrBadImage)
 	}
-	delete(s.m.shelf.begun, s.digest)
-	s.m.shelf.parts[s.digest] = data
+	delete(s.m.store.partial, s.digest)
+	s.m.store.blobs[s.digest] = data
 	return nil
 }

@@ -13,51 +13,51 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Machine is an imaginary machine. It keeps what runs on it while drivers, that is agents, come and go.
+// Machine is a simulated machine. Its tasks keep running while drivers, which stand for agents, come and go.
 type Machine struct {
-	mu       sync.Mutex
-	tasks    map[runtime.TaskID]*task
-	starts   map[runtime.TaskID]int // runs, over the machine's whole life
-	refused  map[runtime.TaskID]int // starts that failed by script
-	shelf    shelf
-	pid      int
-	commands int // that run inside tasks
-	hook     func(op string, id runtime.TaskID) error
-	launcher Launcher
+	mu           sync.Mutex
+	tasks        map[runtime.TaskID]*task
+	starts       map[runtime.TaskID]int // runs since the machine was created
+	failedStarts map[runtime.TaskID]int // starts that the script made fail
+	store        imageStore
+	pid          int
+	commands     int // commands running inside tasks
+	hook         func(op string, id runtime.TaskID) error
+	launcher     Launcher
 }
 
-// task is one run on the machine.
+// task is one run of a task on the machine.
 type task struct {
 	id      runtime.TaskID
 	spec    runtime.TaskSpec
 	script  script
 	pid     int
 	started time.Time
-	endsAt  time.Time     // zero: not by itself
-	exit    runtime.Exit  // how it ends at endsAt
-	changed chan struct{} // closed, and replaced, when endsAt changes or the task goes
+	exitsAt time.Time     // zero if the task runs until it is stopped
+	exit    runtime.Exit  // the exit status at exitsAt
+	changed chan struct{} // closed and replaced when exitsAt changes or the task is removed
 	program Program       // nil without a Launcher, and once it is closed
-	gone    bool          // removed, or lost by a reboot
+	removed bool          // removed, or lost in a reboot
 }
 
-// NewMachine makes a machine on which nothing runs.
+// NewMachine returns a machine without tasks.
 func NewMachine() *Machine {
 	return &Machine{
-		tasks: map[runtime.TaskID]*task{}, starts: map[runtime.TaskID]int{}, refused: map[runtime.TaskID]int{},
+		tasks: map[runtime.TaskID]*task{}, starts: map[runtime.TaskID]int{}, failedStarts: map[runtime.TaskID]int{},
 		pid:   1000,
-		shelf: shelf{images: map[string]state.Image{}, parts: map[string][]byte{}, begun: map[string][]byte{}},
+		store: imageStore{images: map[string]state.Image{}, blobs: map[string][]byte{}, partial: map[string][]byte{}},
 	}
 }
 
-// Hook has every operation of every driver on this machine, by name, pass f before it does anything and, with "after "
-// before its name, once it is done. An error of f is the operation's.
+// Hook makes every driver on this machine call f before each operation, with the operation's name, and after it, with
+// the prefix "after ". An error from f fails the operation.
 func (m *Machine) Hook(f func(op string, id runtime.TaskID) error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.hook = f
 }
 
-func (m *Machine) hooked(op string, id runtime.TaskID) error {
+func (m *Machine) runHook(op string, id runtime.TaskID) error {
 	m.mu.Lock()
 	f := m.hook
 	m.mu.Unlock()
@@ -67,7 +67,7 @@ func (m *Machine) hooked(op string, id runtime.TaskID) error {
 	return f(op, id)
 }
 
-// Running lists the tasks that run now.
+// Running returns the tasks that are running.
 func (m *Machine) Running() []runtime.TaskID {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -81,7 +81,7 @@ func (m *Machine) Running() []runtime.TaskID {
 	return out
 }
 
-// Tasks lists the tasks that exist, running or not.
+// Tasks returns all tasks, whether or not they are running.
 func (m *Machine) Tasks() []runtime.TaskID {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -93,7 +93,7 @@ func (m *Machine) Tasks() []runtime.TaskID {
 	return out
 }
 
-// Spec is the specification with which a task that exists was started.
+// Spec returns the spec with which an existing task was started.
 func (m *Machine) Spec(id runtime.TaskID) (runtime.TaskSpec, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -104,33 +104,33 @@ func (m *Machine) Spec(id runtime.TaskID) (runtime.TaskSpec, bool) {
 	return t.spec, true
 }
 
-// Starts counts the runs of a task over the machine's whole life.
+// Starts returns how often a task has been started on the machine.
 func (m *Machine) Starts(id runtime.TaskID) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.starts[id]
 }
 
-// Exit ends a running task now, as if by itself.
+// Exit makes a running task exit now with the given status.
 func (m *Machine) Exit(id runtime.TaskID, x runtime.Exit) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	t, ok := m.tasks[id]
 	if !ok || !t.running(time.Now()) {
-		return fmt.Errorf("end task %s of %s: %w", id.Task, id.AllocID, runtime.ErrNotFound)
+		return fmt.Errorf("exit task %s of %s: %w", id.Task, id.AllocID, runtime.ErrNotFound)
 	}
-	t.endIn(0, x)
+	t.exitIn(0, x)
 	return nil
 }
 
-// Lose makes the machine forget a task: what happens when a daemon restarts while the task ends.
+// Lose makes the machine forget a task, as when a daemon restarts while the task exits.
 func (m *Machine) Lose(id runtime.TaskID) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.lose(id)
 }
 
-// Reboot ends everything that runs. Nothing remembers how.
+// Reboot stops all tasks and forgets them.
 func (m *Machine) Reboot() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -139,7 +139,7 @@ func (m *Machine) Reboot() {
 	}
 }
 
-// Put places a task on the machine as if another agent had started it: for tests of what nobody knows.
+// Put adds a task as if another agent had started it, for tests of unknown tasks.
 func (m *Machine) Put(spec runtime.TaskSpec) error {
 	s, err := readScript(spec.Config)
 	if err != nil {
@@ -148,7 +148,7 @@ func (m *Machine) Put(spec runtime.TaskSpec) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if _, ok := m.tasks[spec.ID]; ok {
-		return errors.New("there is such a task already")
+		return errors.New("the task already exists")
 	}
 	m.start(spec, s)
 	return nil
@@ -156,14 +156,14 @@ func (m *Machine) Put(spec runtime.TaskSpec) error {
 
 func (m *Machine) lose(id runtime.TaskID) {
 	if t, ok := m.tasks[id]; ok {
-		t.gone = true
+		t.removed = true
 		t.closeProgram()
 		t.wake()
 		delete(m.tasks, id)
 	}
 }
 
-// start makes a run. The machine's lock is held.
+// start creates a run. The caller holds m.mu.
 func (m *Machine) start(spec runtime.TaskSpec, s script) *task {
 	m.pid++
 	m.starts[spec.ID]++
@@ -175,10 +175,10 @@ func (m *Machine) start(spec runtime.TaskSpec, s script) *task {
 	switch {
 	case s.failRuns > 0 && m.starts[spec.ID] <= s.failRuns:
 		x = runtime.Exit{Code: 1}
-		t.endIn(s.runFor, x)
+		t.exitIn(s.runFor, x)
 	case s.failRuns > 0:
 	case s.runFor > 0:
-		t.endIn(s.runFor, x)
+		t.exitIn(s.runFor, x)
 	}
 	if m.launcher != nil {
 		t.launch(m.launcher)
@@ -187,16 +187,16 @@ func (m *Machine) start(spec runtime.TaskSpec, s script) *task {
 	return t
 }
 
-func (t *task) running(now time.Time) bool { return t.endsAt.IsZero() || now.Before(t.endsAt) }
+func (t *task) running(now time.Time) bool { return t.exitsAt.IsZero() || now.Before(t.exitsAt) }
 
-// endIn sets when and how the task ends, unless it ends before.
-func (t *task) endIn(d time.Duration, x runtime.Exit) {
+// exitIn schedules the task's exit, unless an earlier exit is already scheduled.
+func (t *task) exitIn(d time.Duration, x runtime.Exit) {
 	t.closeProgram()
 	at := time.Now().Add(d)
-	if !t.endsAt.IsZero() && t.endsAt.Before(at) {
+	if !t.exitsAt.IsZero() && t.exitsAt.Before(at) {
 		return
 	}
-	t.endsAt, t.exit = at, x
+	t.exitsAt, t.exit = at, x
 	t.exit.At = at
 	t.wake()
 }

@@ -6,17 +6,17 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// Program is code of a test that runs as a task, for example to answer its checks. Its methods are called with the
-// machine locked, so they must neither block nor call the machine.
+// Program is test code that runs as a task, for example to respond to its health checks. Its methods are called with
+// the machine locked, so they must neither block nor call the machine.
 type Program interface {
-	// Signal delivers a signal that does not end the task.
+	// Signal delivers a signal that does not stop the task.
 	Signal(syscall.Signal)
-	// Close is called once: when the task is signaled to end, is removed, or is lost in a reboot.
+	// Close is called once: when the task is signaled to stop, is removed, or is lost in a reboot.
 	Close()
 }
 
-// Launcher starts the program of a task, with the machine locked. Without a Program the task ends immediately: with
-// exit code 1 if there is an error, and otherwise with 0.
+// Launcher starts the program of a task, with the machine locked. If it returns no Program, the task exits immediately:
+// with code 1 if there is an error, and otherwise with 0.
 type Launcher func(runtime.TaskSpec) (Program, error)
 
 // Launch makes every task that starts from now on run a program.
@@ -30,9 +30,9 @@ func (t *task) launch(l Launcher) {
 	program, err := l(t.spec)
 	switch {
 	case err != nil:
-		t.endIn(0, runtime.Exit{Code: 1})
+		t.exitIn(0, runtime.Exit{Code: 1})
 	case program == nil:
-		t.endIn(0, runtime.Exit{})
+		t.exitIn(0, runtime.Exit{})
 	default:
 		t.program = program
 	}

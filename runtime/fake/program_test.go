@@ -34,7 +34,7 @@ func TestProgramFollowsItsTask(t *testing.T) {
 	}
 }
 
-func TestTaskWithoutProgramEnds(t *testing.T) {
+func TestTaskWithoutProgramExits(t *testing.T) {
 	spec := runtime.TaskSpec{ID: runtime.TaskID{AllocID: "a", Task: "t"}}
 	for code, result := range []error{nil, errors.New("crash")} {
 		d := New(NewMachine())

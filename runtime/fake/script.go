@@ -11,27 +11,27 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// script is what a task does, read from its config block. Keys that are not listed here are refused.
+// script is the behavior of a task, decoded from its config block. Keys that are not listed here are rejected.
 type script struct {
-	runFor        time.Duration // run_for: "10s"; 0, or no such key, means until it is stopped
-	exitCode      int           // exit_code: when run_for is over
-	exitSignal    int           // exit_signal: as if killed by it, when run_for is over
-	oom           bool          // oom: something of it is killed for memory; itself, when run_for is over
+	runFor        time.Duration // run_for: such as "10s"; 0 or unset means until it is stopped
+	exitCode      int           // exit_code: the exit code after run_for
+	exitSignal    int           // exit_signal: the signal reported to have killed it after run_for
+	oom           bool          // oom: every exit reports an OOM kill, and the task is OOM-killed after run_for
 	startError    string        // start_error: Start fails with this message
 	startFailures int           // start_failures: how many times start_error happens; 0 means always
 	startDelay    time.Duration // start_block_for: Start takes this long
-	notRetryable  bool          // not_retryable: start_error is one that starting again cannot help
-	// fail_runs: the first so many runs end with code 1 at the end of run_for, the others go on for ever
+	notRetryable  bool          // not_retryable: start_error is permanent
+	// fail_runs: this many runs exit with code 1 after run_for, and later runs never exit
 	failRuns   int
-	killAfter  time.Duration // kill_after: from the kill signal to the end
-	ignoreTerm bool          // ignore_term: only SIGKILL ends it
+	killAfter  time.Duration // kill_after: delay from the kill signal to the exit
+	ignoreTerm bool          // ignore_term: only SIGKILL stops it
 	stdout     string        // stdout: appended to the task's log at each start, with a newline
-	stderr     string        // stderr: the same
-	image      string        // image: one that was imported into the cluster; it is fetched, and does nothing
-	command    string        // command: is not run; jobs that were written for the exec driver have it
+	stderr     string        // stderr: like stdout
+	image      string        // image: an imported image, which is fetched but not used
+	command    string        // command: ignored, so that jobs for the exec driver can run
 }
 
-// setters read one key each.
+// setters maps each config key to its decoder.
 var setters = map[string]func(s *script, v any) error{
 	"run_for":         func(s *script, v any) error { return setDuration(&s.runFor, v) },
 	"exit_code":       func(s *script, v any) error { return setInt(&s.exitCode, v) },
@@ -55,7 +55,7 @@ func readScript(config map[string]any) (script, error) {
 	for _, key := range slices.Sorted(maps.Keys(config)) {
 		set, ok := setters[key]
 		if !ok {
-			return s, fmt.Errorf("config key %q is unknown, there are: %s: %w",
+			return s, fmt.Errorf("unknown config key %q; valid keys are %s: %w",
 				key, strings.Join(slices.Sorted(maps.Keys(setters)), ", "), runtime.ErrNotRetryable)
 		}
 		if err := set(&s, config[key]); err != nil {

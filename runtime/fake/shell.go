@@ -11,8 +11,8 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// shell is the pretended command "sh": it runs the others, a line each, and ends with "exit CODE". On a terminal it
-// repeats what is typed, and "stty size" says how large that is.
+// shell simulates "sh": it runs one simulated command per line until "exit CODE". On a terminal it echoes the input,
+// and "stty size" prints the terminal's size.
 type shell struct {
 	spec runtime.TaskSpec
 	cmd  runtime.Command
@@ -25,41 +25,41 @@ func (s *shell) run(ctx context.Context) (int, error) {
 	if s.cmd.Stdin == nil {
 		return 0, nil
 	}
-	over := make(chan struct{})
+	done := make(chan struct{})
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	defer close(over)
-	wg.Go(func() { s.measure(over) })
+	defer close(done)
+	wg.Go(func() { s.trackSize(done) })
 	defer context.AfterFunc(ctx, func() { _ = s.cmd.Stdin.Close() })()
 	in := bufio.NewReader(s.cmd.Stdin)
 	for {
-		s.say("$ ")
-		line, err := s.line(in)
+		s.print("$ ")
+		line, err := s.readLine(in)
 		if ctx.Err() != nil {
 			return -1, context.Cause(ctx)
 		}
 		words := strings.Fields(line)
 		if len(words) == 0 {
 			if err != nil {
-				return 0, nil // its input has ended
+				return 0, nil // EOF
 			}
 			continue
 		}
-		code, err := s.obey(ctx, words)
+		code, err := s.runCommand(ctx, words)
 		if words[0] == "exit" || ctx.Err() != nil {
 			return code, err
 		}
 		if err != nil {
-			s.say(fmt.Sprintf("sh: %s: not found\n", words[0]))
+			s.print(fmt.Sprintf("sh: %s: not found\n", words[0]))
 		}
 	}
 }
 
-// measure notes the terminal's size until over is closed.
-func (s *shell) measure(over <-chan struct{}) {
+// trackSize records the terminal's size until done is closed.
+func (s *shell) trackSize(done <-chan struct{}) {
 	for {
 		select {
-		case <-over:
+		case <-done:
 			return
 		case size, open := <-s.cmd.Resize:
 			if !open {
@@ -72,8 +72,8 @@ func (s *shell) measure(over <-chan struct{}) {
 	}
 }
 
-// line reads a line. Who types on a terminal sees it.
-func (s *shell) line(in io.ByteReader) (string, error) {
+// readLine reads a line, and echoes it on a terminal.
+func (s *shell) readLine(in io.ByteReader) (string, error) {
 	var line []byte
 	for {
 		b, err := in.ReadByte()
@@ -93,41 +93,41 @@ func (s *shell) line(in io.ByteReader) (string, error) {
 	}
 }
 
-func (s *shell) obey(ctx context.Context, words []string) (int, error) {
+func (s *shell) runCommand(ctx context.Context, words []string) (int, error) {
 	if words[0] == "stty" {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.say(fmt.Sprintf("%d %d\n", s.size.Rows, s.size.Columns))
+		s.print(fmt.Sprintf("%d %d\n", s.size.Rows, s.size.Columns))
 		return 0, nil
 	}
-	one := s.cmd
-	one.Args = words
-	one.Stdin = nil
-	one.Resize = nil
-	one.Stdout, one.Stderr = writer(s.say), writer(s.say)
-	return pretend(ctx, s.spec, one)
+	cmd := s.cmd
+	cmd.Args = words
+	cmd.Stdin = nil
+	cmd.Resize = nil
+	cmd.Stdout, cmd.Stderr = writerFunc(s.print), writerFunc(s.print)
+	return simulate(ctx, s.spec, cmd)
 }
 
-// echo is what a terminal shows of what is typed.
+// echo writes typed text back if there is a terminal.
 func (s *shell) echo(text string) {
 	if s.cmd.TTY {
-		s.say(text)
+		s.print(text)
 	}
 }
 
-// say writes as a terminal's driver does, which begins lines at their left.
-func (s *shell) say(text string) {
+// print writes text. On a terminal it converts LF to CRLF, as a terminal driver does.
+func (s *shell) print(text string) {
 	if s.cmd.TTY {
 		text = strings.ReplaceAll(text, "\n", "\r\n")
 	}
-	_, _ = io.WriteString(s.cmd.Stdout, text) // who has gone reads nothing
+	_, _ = io.WriteString(s.cmd.Stdout, text) // the client may have disconnected
 }
 
-// writer is a function as an io.Writer.
-type writer func(text string)
+// writerFunc adapts a function to io.Writer.
+type writerFunc func(text string)
 
-// Write passes text on.
-func (w writer) Write(p []byte) (int, error) {
+// Write calls the function.
+func (w writerFunc) Write(p []byte) (int, error) {
 	w(string(p))
 	return len(p), nil
 }
