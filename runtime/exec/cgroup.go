@@ -21,27 +21,27 @@ import (
 )
 
 const (
-	// defaultPids bounds the processes and threads of a task that sets no limit: enough for any, too few for a fork
-	// bomb.
+	// defaultPids is the default limit on a task's processes and threads. It is enough for ordinary programs and stops
+	// a fork bomb.
 	defaultPids = 4096
-	// starters is what init takes of the bound: with v1 the thread that starts a command is in the group meanwhile.
-	starters  = 1
-	minShares = 2
-	// cpuset is the controller that keeps a group on some cores. With v1 its groups take nobody in before they have
+	// initThreads is added to the limit, because with v1 init's thread is in the cgroup while it starts a command.
+	initThreads = 1
+	minShares   = 2
+	// cpuset is the controller that pins a cgroup to cores. With v1, its cgroups accept no process until they have
 	// cores.
 	cpuset    = "cpuset"
 	maxShares = 262144
 )
 
-// cgroups are the control groups of this node, as files.
+// cgroups manages this node's control groups through the cgroup file system.
 type cgroups struct {
 	version string
-	// roots are the mount points to make a task's directory in: by controller ("memory", "cpu", "cpuacct", "pids",
-	// "cpuset") with v1, one, named "", with v2. Only controllers that work.
+	// roots holds the mount points of the working controllers. With v1 the keys are "memory", "cpu", "cpuacct", "pids"
+	// and "cpuset"; with v2 the only key is "".
 	roots map[string]string
 }
 
-// probeCgroups finds the mounted controllers and tries to make a group.
+// probeCgroups finds the mounted controllers and tests that a cgroup can be created.
 func probeCgroups(log hclog.Logger) cgroups {
 	f, err := os.Open("/proc/self/mountinfo")
 	if err != nil {
@@ -52,20 +52,20 @@ func probeCgroups(log hclog.Logger) cgroups {
 	if g.version == CgroupsNone {
 		return g
 	}
-	err = g.try()
-	if err != nil && g.roots[cpuset] != "" { // containers may be let into the others alone
-		log.Debug("cpusets do not work here", "error", err)
+	err = g.probe()
+	if err != nil && g.roots[cpuset] != "" { // inside a container, only the other controllers may be usable
+		log.Debug("cpusets are not usable on this node", "error", err)
 		delete(g.roots, cpuset)
-		err = g.try()
+		err = g.probe()
 	}
 	if err != nil {
-		log.Debug("cgroups do not work here", "version", g.version, "error", err)
+		log.Debug("cgroups are not usable on this node", "version", g.version, "error", err)
 		return cgroups{version: CgroupsNone}
 	}
 	return g
 }
 
-// mountedCgroups reads /proc/self/mountinfo. A node with both versions has the controllers in v1.
+// mountedCgroups parses /proc/self/mountinfo. On a node with both versions, the controllers are in v1.
 func mountedCgroups(lines *bufio.Scanner) cgroups {
 	v1, v2 := map[string]string{}, ""
 	for lines.Scan() {
@@ -94,22 +94,22 @@ func mountedCgroups(lines *bufio.Scanner) cgroups {
 	return cgroups{version: CgroupsNone}
 }
 
-// try makes a group, sets its limits and removes it.
-func (g cgroups) try() error {
+// probe creates a cgroup, sets its limits and removes it.
+func (g cgroups) probe() error {
 	path := fmt.Sprintf("/drover-probe-%d", os.Getpid())
 	ctx := context.Background()
 	return errors.Join(g.create(ctx, path, runtime.Limits{CPUShares: 1024, MemoryMB: 64, Pids: 64}),
 		g.destroy(ctx, path))
 }
 
-// create makes the group with its limits. One of that name that exists is destroyed first: its counters are another
-// run's.
+// create creates a cgroup with the given limits. An existing one is destroyed first, because its counters belong to an
+// earlier run.
 func (g cgroups) create(ctx context.Context, path string, l runtime.Limits) error {
 	if path == "" {
 		return nil
 	}
 	if filepath.Clean(path) != path || !filepath.IsAbs(path) || path == "/" {
-		return fmt.Errorf("bad cgroup path %q", path)
+		return fmt.Errorf("invalid cgroup path %q", path)
 	}
 	if err := g.destroy(ctx, path); err != nil {
 		return err
@@ -117,17 +117,17 @@ func (g cgroups) create(ctx context.Context, path string, l runtime.Limits) erro
 	for controller, root := range g.roots {
 		dir := filepath.Join(root, path)
 		if err := g.mkdir(root, path, controller == cpuset); err != nil {
-			return fmt.Errorf("make cgroup: %w", err)
+			return fmt.Errorf("create cgroup: %w", err)
 		}
 		if err := g.limit(controller, dir, l); err != nil {
-			return fmt.Errorf("limit cgroup: %w", err)
+			return fmt.Errorf("set cgroup limits: %w", err)
 		}
 	}
 	return nil
 }
 
-// mkdir makes the group's directory and its parents. Another task's end may remove an empty parent meanwhile: try
-// again.
+// mkdir creates a cgroup's directory and its parents. It retries, because the cleanup of another task may remove an
+// empty parent concurrently.
 func (g cgroups) mkdir(root, path string, cores bool) error {
 	var err error
 	for range 10 {
@@ -159,53 +159,54 @@ func (g cgroups) mkdirOnce(root, path string, cores bool) error {
 	return nil
 }
 
-// inheritCores gives a v1 group the cores and the memory nodes of its parent where it has none yet.
+// inheritCores copies the parent's cores and memory nodes to a v1 cpuset that has none yet.
 func inheritCores(dir string) error {
 	for _, name := range []string{"cpuset.cpus", "cpuset.mems"} {
-		own, err := os.ReadFile(filepath.Join(dir, name))
+		current, err := os.ReadFile(filepath.Join(dir, name))
 		if err != nil {
 			return err
 		}
-		if strings.TrimSpace(string(own)) != "" {
-			continue // another task's start may have come as far as this: the rest is still to do
+		if strings.TrimSpace(string(current)) != "" {
+			continue // a concurrent start may have set only this file, so check the next one too
 		}
-		above, err := os.ReadFile(filepath.Join(filepath.Dir(dir), name))
+		parent, err := os.ReadFile(filepath.Join(filepath.Dir(dir), name))
 		if err != nil {
 			return err
 		}
-		if err := write(filepath.Join(dir, name), strings.TrimSpace(string(above))); err != nil {
+		if err := writeKernelFile(filepath.Join(dir, name), strings.TrimSpace(string(parent))); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// delegate lets the children of a v2 group have the controllers. Memory is needed, the others are taken if there.
+// delegate enables the controllers for the children of a v2 cgroup. Only the memory controller is required.
 func delegate(dir string) error {
 	file := filepath.Join(dir, "cgroup.subtree_control")
 	for _, controller := range []string{"memory", "cpu", "pids", cpuset} {
-		if err := write(file, "+"+controller); err != nil && controller == "memory" {
+		if err := writeKernelFile(file, "+"+controller); err != nil && controller == "memory" {
 			return fmt.Errorf("delegate the memory controller: %w", err)
 		}
 	}
 	return nil
 }
 
-// limit writes the limits that a controller keeps.
+// limit writes the limits that belong to a controller.
 func (g cgroups) limit(controller, dir string, l runtime.Limits) error {
 	pids := l.Pids
 	if pids <= 0 {
 		pids = defaultPids
 	}
-	pids += starters
+	pids += initThreads
 	shares := min(max(l.CPUShares, minShares), maxShares)
 	memory := l.MemoryMB << 20
 	set := func(name string, value int64) error {
-		return write(filepath.Join(dir, name), strconv.FormatInt(value, 10))
+		return writeKernelFile(filepath.Join(dir, name), strconv.FormatInt(value, 10))
 	}
 	switch {
 	case g.version == CgroupsV2:
-		// A controller that is not there has no file to write to; memory is, or delegate had failed.
+		// Errors are ignored for optional controllers, whose files may not exist. delegate has verified the memory
+		// controller.
 		_ = set("pids.max", pids)
 		if l.CPUShares > 0 {
 			_ = set("cpu.weight", runtime.CPUWeight(l.CPUShares))
@@ -230,7 +231,7 @@ func (g cgroups) limit(controller, dir string, l runtime.Limits) error {
 		if err := set("memory.limit_in_bytes", memory); err != nil {
 			return err
 		}
-		_ = set("memory.memsw.limit_in_bytes", memory) // only where the kernel counts swap
+		_ = set("memory.memsw.limit_in_bytes", memory) // exists only if the kernel accounts for swap
 		if soft := l.MemorySoftMB << 20; soft > 0 {
 			_ = set("memory.soft_limit_in_bytes", soft)
 		}
@@ -238,81 +239,81 @@ func (g cgroups) limit(controller, dir string, l runtime.Limits) error {
 	return nil
 }
 
-// pin keeps a group on cores; none means all.
+// pin restricts a cgroup to the given cores. An empty list allows all cores.
 func (g cgroups) pin(dir string, cores []int) error {
 	if len(cores) == 0 {
 		return nil
 	}
-	if err := write(filepath.Join(dir, "cpuset.cpus"), runtime.FormatCores(cores)); err != nil {
-		return fmt.Errorf("keep it on cores %s: %w", runtime.FormatCores(cores), err)
+	if err := writeKernelFile(filepath.Join(dir, "cpuset.cpus"), runtime.FormatCores(cores)); err != nil {
+		return fmt.Errorf("pin to cores %s: %w", runtime.FormatCores(cores), err)
 	}
 	return nil
 }
 
-// rootOf is where a controller is mounted; "" if it is not.
+// rootOf returns the mount point of a controller, or "" if it is not mounted.
 func (g cgroups) rootOf(controller string) string { return cmp.Or(g.roots[controller], g.roots[""]) }
 
-// mounts are the places in which a group has a directory, each once: controllers may be mounted together.
+// mounts returns the distinct mount points. Several controllers may share one.
 func (g cgroups) mounts() []string { return slices.Compact(slices.Sorted(maps.Values(g.roots))) }
 
-// initsOf is the group of the init processes, for the group of any task: "/drover/exec-init". What they take is not the
-// tasks', nor the agent's.
-func initsOf(path string) string {
+// initCgroup returns the cgroup of all init processes, "/drover/exec-init", given the cgroup of any task. Their usage
+// is charged to neither the tasks nor the agent.
+func initCgroup(path string) string {
 	top, _, _ := strings.Cut(path[1:], "/")
 	return "/" + top + "/exec-init"
 }
 
-// shelter moves the init process of the task with this group to the others. The end of another task may take their
-// group away meanwhile: try again.
-func (g cgroups) shelter(path string, pid int) error {
+// addInit moves the init process of the task with the given cgroup into the shared init cgroup. It retries, because the
+// cleanup of another task may remove that cgroup concurrently.
+func (g cgroups) addInit(path string, pid int) error {
 	if path == "" {
 		return nil
 	}
 	var err error
 	for range 10 {
 		for controller, root := range g.roots {
-			if err := g.mkdir(root, initsOf(path), controller == cpuset); err != nil {
-				return fmt.Errorf("make cgroup: %w", err)
+			if err := g.mkdir(root, initCgroup(path), controller == cpuset); err != nil {
+				return fmt.Errorf("create cgroup: %w", err)
 			}
 		}
-		if err = g.add(initsOf(path), pid); !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENODEV) {
+		if err = g.add(initCgroup(path), pid); !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENODEV) {
 			return err
 		}
 	}
 	return err
 }
 
-// entrance says how a task's commands get into its group.
-func (g cgroups) entrance(path string) entrance {
+// entry returns how a task's commands join its cgroup.
+func (g cgroups) entry(path string) cgroupEntry {
 	switch {
 	case path == "":
-		return entrance{}
+		return cgroupEntry{}
 	case g.version == CgroupsV2:
-		return entrance{Dir: filepath.Join(g.roots[""], path)}
+		return cgroupEntry{Dir: filepath.Join(g.roots[""], path)}
 	}
-	var e entrance
+	var e cgroupEntry
 	for _, root := range g.mounts() {
 		e.In = append(e.In, filepath.Join(root, path, "tasks"))
-		e.Out = append(e.Out, filepath.Join(root, initsOf(path), "tasks"))
+		e.Out = append(e.Out, filepath.Join(root, initCgroup(path), "tasks"))
 	}
 	return e
 }
 
-// add moves a process into the group.
+// add moves a process into a cgroup.
 func (g cgroups) add(path string, pid int) error {
 	if path == "" {
 		return nil
 	}
 	for _, root := range g.mounts() {
-		if err := write(filepath.Join(root, path, "cgroup.procs"), strconv.Itoa(pid)); err != nil {
+		if err := writeKernelFile(filepath.Join(root, path, "cgroup.procs"), strconv.Itoa(pid)); err != nil {
 			return fmt.Errorf("move process into cgroup: %w", err)
 		}
 	}
 	return nil
 }
 
-// holds reports whether a process is in the group.
-func (g cgroups) holds(path string, pid int) bool {
+// contains reports whether a process is in a cgroup.
+func (g cgroups) contains(path string, pid int) bool {
 	if path == "" || len(g.roots) == 0 {
 		return false
 	}
@@ -330,7 +331,7 @@ func (g cgroups) holds(path string, pid int) bool {
 	return false
 }
 
-// oomKills is how many processes of the group the kernel has killed for memory; 0 when the group is gone.
+// oomKills returns the number of OOM kills in a cgroup, or 0 if it does not exist.
 func (g cgroups) oomKills(path string) int {
 	if path == "" {
 		return 0
@@ -349,7 +350,7 @@ func (g cgroups) oomKills(path string) int {
 	return 0
 }
 
-// destroy kills what is in the group and removes it, with those parents that have become empty.
+// destroy kills the processes in a cgroup and removes it, along with any parents that have become empty.
 func (g cgroups) destroy(ctx context.Context, path string) error {
 	if path == "" {
 		return nil
@@ -360,10 +361,10 @@ func (g cgroups) destroy(ctx context.Context, path string) error {
 			continue
 		}
 		g.halt(path)
-		if err := until(ctx, func() error { return emptyGroup(dir) }); err != nil {
+		if err := retry(ctx, func() error { return removeGroup(dir) }); err != nil {
 			return fmt.Errorf("remove cgroup %s: %w", dir, err)
 		}
-		_ = syscall.Rmdir(filepath.Join(root, initsOf(path))) // only the last task's end can
+		_ = syscall.Rmdir(filepath.Join(root, initCgroup(path))) // succeeds only after the last task
 		for parent := filepath.Dir(dir); len(parent) > len(root); parent = filepath.Dir(parent) {
 			if syscall.Rmdir(parent) != nil {
 				break // in use
@@ -373,37 +374,37 @@ func (g cgroups) destroy(ctx context.Context, path string) error {
 	return nil
 }
 
-// halt forbids the group to fork, so that killing comes to an end, and kills what is in it now.
+// halt forbids a cgroup to fork, so that killing terminates, and kills its current processes.
 func (g cgroups) halt(path string) {
 	if root := g.rootOf("pids"); root != "" && path != "" {
-		_ = write(filepath.Join(root, path, "pids.max"), "0")
+		_ = writeKernelFile(filepath.Join(root, path, "pids.max"), "0")
 		killGroup(filepath.Join(root, path))
 	}
 }
 
-// killGroup kills the processes in a group, and returns them.
+// killGroup kills the processes in a cgroup and returns their PIDs.
 func killGroup(dir string) []int {
-	_ = write(filepath.Join(dir, "cgroup.kill"), "1") // v2, Linux 5.14
+	_ = writeKernelFile(filepath.Join(dir, "cgroup.kill"), "1") // v2, Linux 5.14
 	data, _ := os.ReadFile(filepath.Join(dir, "cgroup.procs"))
 	pids := atois(strings.Fields(string(data)))
 	for _, pid := range pids {
-		if pid > 0 { // 0: a process of a PID namespace that is not ours
+		if pid > 0 { // 0 is a process in another PID namespace
 			_ = syscall.Kill(pid, syscall.SIGKILL)
 		}
 	}
 	return pids
 }
 
-// emptyGroup kills the processes in the group and in those below it, and removes its directory.
-func emptyGroup(dir string) error {
+// removeGroup kills the processes in a cgroup and its descendants, and removes its directory.
+func removeGroup(dir string) error {
 	pids := killGroup(dir)
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	for _, e := range entries {
-		if e.IsDir() { // a task that may write cgroups, systemd for one, has made its own
-			_ = emptyGroup(filepath.Join(dir, e.Name()))
+		if e.IsDir() { // a task that can write cgroups, such as systemd, created its own
+			_ = removeGroup(filepath.Join(dir, e.Name()))
 		}
 	}
 	if err := syscall.Rmdir(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -412,8 +413,8 @@ func emptyGroup(dir string) error {
 	return nil
 }
 
-// write writes to a file of the kernel's. It creates none.
-func write(file, text string) error {
+// writeKernelFile writes to an existing file in /proc or the cgroup file system.
+func writeKernelFile(file, text string) error {
 	f, err := os.OpenFile(file, os.O_WRONLY, 0)
 	if err != nil {
 		return err

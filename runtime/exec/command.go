@@ -28,22 +28,23 @@ type config struct {
 	args    []string
 }
 
-// knownConfig lists the keys of a config block that mean something here.
-func knownConfig() []string { return []string{"args", "command"} }
+// supportedKeys returns the config keys that the driver supports.
+func supportedKeys() []string { return []string{"args", "command"} }
 
-// laterConfig lists keys that Nomad's drivers of this kind know. Ignoring one would change what the user gets.
-func laterConfig() []string {
+// unsupportedKeys returns the other keys of Nomad's exec and raw_exec drivers. They are rejected, because ignoring one
+// would not run what the user specified.
+func unsupportedKeys() []string {
 	return []string{"cap_add", "cap_drop", "cgroup_v1_override", "cgroup_v2_override", "denied_envvars", "ipc_mode",
 		"no_cgroups", "no_pivot_root", "oom_score_adj", "pid_mode", "task_user", "work_dir"}
 }
 
-// CheckConfig says what is wrong with a task's config block, without looking at the node.
+// CheckConfig validates a task's config block without access to a node.
 func CheckConfig(block map[string]any) []runtime.ConfigProblem {
 	_, problems := readConfig(block)
 	return problems
 }
 
-// parseConfig reads a config block for a start. The error is ErrNotRetryable.
+// parseConfig decodes a config block when a task starts. The error wraps ErrNotRetryable.
 func parseConfig(block map[string]any) (config, error) {
 	c, problems := readConfig(block)
 	if len(problems) == 0 {
@@ -58,7 +59,7 @@ func parseConfig(block map[string]any) (config, error) {
 
 func readConfig(block map[string]any) (c config, problems []runtime.ConfigProblem) {
 	missing := true
-	say := func(key, text string) { problems = append(problems, runtime.ConfigProblem{Key: key, Text: text}) }
+	addProblem := func(key, text string) { problems = append(problems, runtime.ConfigProblem{Key: key, Text: text}) }
 	for _, key := range slices.Sorted(maps.Keys(block)) {
 		if block[key] == nil {
 			continue
@@ -70,40 +71,42 @@ func readConfig(block map[string]any) (c config, problems []runtime.ConfigProble
 		case "args":
 			c.args, err = values.List(block[key])
 		default:
-			say(key, unknownKey(key))
-			missing = missing && nearest.Name(key, knownConfig()) != "command"
+			addProblem(key, unknownKey(key))
+			missing = missing && nearest.Name(key, supportedKeys()) != "command"
 		}
 		if err != nil {
-			say(key, err.Error())
+			addProblem(key, err.Error())
 		}
 	}
-	if missing && (block["command"] == nil || block["command"] == c.command && strings.TrimSpace(c.command) == "") {
-		say("command", "missing; name the program to run")
+	isBlank := block["command"] == nil || block["command"] == c.command && strings.TrimSpace(c.command) == ""
+	if missing && isBlank {
+		addProblem("command", "missing; specify the program to run")
 	}
 	if strings.ContainsRune(c.command, 0) {
-		say("command", "holds a zero byte")
+		addProblem("command", "contains a NUL byte")
 	}
 	if i := slices.IndexFunc(c.args, func(s string) bool { return strings.ContainsRune(s, 0) }); i >= 0 {
-		say(fmt.Sprintf("args[%d]", i), "holds a zero byte")
+		addProblem(fmt.Sprintf("args[%d]", i), "contains a NUL byte")
 	}
 	return c, problems
 }
 
 func unknownKey(key string) string {
-	if slices.Contains(laterConfig(), key) {
+	if slices.Contains(unsupportedKeys(), key) {
 		return "not supported by the exec driver yet; remove it"
 	}
 	if key == "image" {
-		return "the exec driver runs programs of the node; for a container write driver = \"docker\""
+		return "the exec driver runs programs installed on the node; to run a container, set driver = \"docker\""
 	}
-	if known := nearest.Name(key, knownConfig()); known != "" {
+	if known := nearest.Name(key, supportedKeys()); known != "" {
 		return fmt.Sprintf("unknown key; did you mean %q?", known)
 	}
-	return "unknown key; the exec driver knows " + strings.Join(knownConfig(), " and ")
+	return "unknown key; the exec driver supports " + strings.Join(supportedKeys(), " and ")
 }
 
-// findCommand finds the program file. A name with a slash is taken from the working directory, or from the task's local
-// directory; one without is looked for in the local directory, the working directory, and then in the PATH of env.
+// findCommand returns the path of a program. A name with a slash is resolved from the working directory, and then from
+// the task's local directory. Other names are searched in the local directory, the working directory and the PATH of
+// env.
 func findCommand(command, dir, local string, env []string) (string, error) {
 	path, _, err := searchCommand(command, dir, local, env)
 	if err != nil {
@@ -112,37 +115,37 @@ func findCommand(command, dir, local string, env []string) (string, error) {
 	return path, nil
 }
 
-// searchCommand is findCommand; unfit says why a file that it found cannot be executed.
-func searchCommand(command, dir, local string, env []string) (path string, unfit, err error) {
-	var places, search []string
+// searchCommand implements findCommand. notExecutable is set if a file was found but cannot be executed.
+func searchCommand(command, dir, local string, env []string) (path string, notExecutable, err error) {
+	var dirs, search []string
 	if filepath.IsAbs(command) {
-		places = []string{""}
+		dirs = []string{""}
 	} else {
 		for _, p := range []string{local, dir} {
 			if p != "" && p != "/" {
-				places = append(places, p)
+				dirs = append(dirs, p)
 			}
 		}
 		if strings.Contains(command, "/") {
-			slices.Reverse(places)
+			slices.Reverse(dirs)
 		} else {
 			search = searchPath(env)
-			places = append(places, search...)
+			dirs = append(dirs, search...)
 		}
 	}
-	for _, place := range places {
-		path := filepath.Join(place, command)
+	for _, base := range dirs {
+		path := filepath.Join(base, command)
 		err := checkExecutable(path)
 		if err == nil {
 			return path, nil, nil
 		}
-		if unfit == nil && !errors.Is(err, fs.ErrNotExist) {
-			unfit = err
+		if notExecutable == nil && !errors.Is(err, fs.ErrNotExist) {
+			notExecutable = err
 		}
 	}
 	switch {
-	case unfit != nil:
-		return "", unfit, fmt.Errorf("command %q: %w", command, unfit)
+	case notExecutable != nil:
+		return "", notExecutable, fmt.Errorf("command %q: %w", command, notExecutable)
 	case filepath.IsAbs(command):
 		return "", nil, fmt.Errorf("command %q does not exist", command)
 	case len(search) > 0:
@@ -171,16 +174,16 @@ func checkExecutable(path string) error {
 	case !info.Mode().IsRegular():
 		return fmt.Errorf("%s is not a regular file", path)
 	case info.Mode()&0o111 == 0:
-		return fmt.Errorf("%s is not executable (mode %s): chmod +x it", path, info.Mode())
+		return fmt.Errorf("%s is not executable (mode %s); run chmod +x on it", path, info.Mode())
 	}
 	if err := unix.Access(path, unix.X_OK); err != nil {
-		return fmt.Errorf("%s may not be executed by this user (mode %s)", path, info.Mode())
+		return fmt.Errorf("%s is not executable by this user (mode %s)", path, info.Mode())
 	}
 	return nil
 }
 
-// lookupUser finds what a task's "user" means: a name or number, or two of them with a colon for the group. nil: the
-// agent's.
+// lookupUser resolves a task's "user", which is a name or ID, optionally followed by a colon and a group. It returns
+// nil for the agent's own user.
 func lookupUser(spec string) (*credential, error) {
 	if spec == "" {
 		return nil, nil
@@ -199,8 +202,8 @@ func lookupUser(spec string) (*credential, error) {
 	return c, nil
 }
 
-// home is the directory that a user calls home; one without an entry in the node's list has "/", as in a container.
-func home(c *credential) string {
+// homeDir returns a user's home directory. As in a container, it is "/" for a user without a passwd entry.
+func homeDir(c *credential) string {
 	uid := os.Geteuid()
 	if c != nil {
 		uid = int(c.UID)
@@ -214,9 +217,9 @@ func home(c *credential) string {
 func parseUser(spec string) (*credential, error) {
 	name, group, hasGroup := strings.Cut(spec, ":")
 	u, err := user.Lookup(name)
-	if _, bad := parseID(name); err != nil && bad == nil { // the library takes numbers that are too large for others
+	if _, idErr := parseID(name); err != nil && idErr == nil { // os/user would map an ID that overflows to another user
 		if u, err = user.LookupId(name); err != nil {
-			u, err = &user.User{Uid: name, Gid: name}, nil // a number that has no entry is good enough
+			u, err = &user.User{Uid: name, Gid: name}, nil // a numeric ID does not need a passwd entry
 		}
 	}
 	if err != nil {

@@ -18,99 +18,99 @@ import (
 )
 
 const (
-	// lingerFor is how long a pipe is listened to that something holds open after the command has ended.
-	lingerFor = 300 * time.Millisecond
-	// maxLate is how much is read after the command has ended: more than a pipe holds.
-	maxLate = 1 << 20
-	// killedWithin is how long init may take to say that a command was killed.
-	killedWithin = 5 * time.Second
-	// codeTaskEnded is the exit code of a command that was killed with its task.
-	codeTaskEnded = 128 + 9
-	// codeMissing and codeUnfit are the exit codes that shells give to a program that is not there, and to one that
-	// cannot be run.
-	codeMissing = 127
-	codeUnfit   = 126
+	// drainIdleTime is how long the pipes of an exited command may be idle before they are closed.
+	drainIdleTime = 300 * time.Millisecond
+	// maxDrainBytes limits how much is read after the command has exited. It is more than a pipe holds.
+	maxDrainBytes = 1 << 20
+	// killTimeout limits how long init may take to report that a command was killed.
+	killTimeout = 5 * time.Second
+	// exitKilledWithTask is the exit code of a command that was killed with its task.
+	exitKilledWithTask = 128 + 9
+	// exitNotFound and exitNotRunnable are the shell's exit codes for a missing and a non-executable program.
+	exitNotFound    = 127
+	exitNotRunnable = 126
 )
 
 var _ runtime.Execer = (*Driver)(nil)
 
-// Exec runs a command inside a task, by way of its init process.
+// Exec runs a command inside a task, through the task's init process.
 func (d *Driver) Exec(ctx context.Context, spec runtime.TaskSpec, cmd runtime.Command) (int, error) {
 	name, err := taskName(spec.ID)
 	if err != nil {
-		return -1, fmt.Errorf("run a command: %w", err)
+		return -1, fmt.Errorf("run command: %w", err)
 	}
 	t, err := d.load(name)
 	if err != nil {
-		return -1, fmt.Errorf("run a command in task %s: %w", name, err)
+		return -1, fmt.Errorf("run command in task %s: %w", name, err)
 	}
-	c, code, err := d.call(name, spec, cmd)
+	req, code, err := d.newExecRequest(name, spec, cmd)
 	if err != nil {
 		return code, err
 	}
 	conn, err := t.dialControl()
 	if err != nil {
-		return -1, fmt.Errorf("run a command in task %s: %w", name, err)
+		return -1, fmt.Errorf("run command in task %s: %w", name, err)
 	}
 	defer conn.Close()
-	s, theirs, err := openStreams(cmd, spec.User != "", c.User)
+	s, childEnds, err := openStreams(cmd, spec.User != "", req.User)
 	if err != nil {
-		return -1, fmt.Errorf("run a command in task %s: %w", name, err)
+		return -1, fmt.Errorf("run command in task %s: %w", name, err)
 	}
 	defer s.close()
-	err = sendCall(conn, c, theirs)
-	for _, f := range theirs {
-		_ = f.Close() // init has its own
+	err = sendRequest(conn, req, childEnds)
+	for _, f := range childEnds {
+		_ = f.Close() // init has received duplicates
 	}
 	if err != nil {
-		return -1, fmt.Errorf("run a command in task %s: %w", name, err)
+		return -1, fmt.Errorf("run command in task %s: %w", name, err)
 	}
-	return s.attend(ctx, conn)
+	return s.run(ctx, conn)
 }
 
-// call is the order that init gets.
-func (d *Driver) call(name string, spec runtime.TaskSpec, cmd runtime.Command) (c call, code int, err error) {
+// newExecRequest builds the request that init receives. On error, code is the exit code to report.
+func (d *Driver) newExecRequest(name string, spec runtime.TaskSpec,
+	cmd runtime.Command) (req execRequest, code int, err error) {
 	var id [8]byte
-	_, _ = rand.Read(id[:]) // never fails, says crypto/rand
-	c = call{Args: cmd.Args, TTY: cmd.TTY, Mark: runtime.CommandMark + spec.Labels[runtime.LabelNode] + "/" +
+	_, _ = rand.Read(id[:]) // crypto/rand.Read never fails
+	req = execRequest{Args: cmd.Args, TTY: cmd.TTY, Mark: runtime.CommandMark + spec.Labels[runtime.LabelNode] + "/" +
 		hex.EncodeToString(id[:])}
-	o, err := d.surroundings(name, spec)
+	base, err := d.baseRequest(name, spec)
 	if err != nil {
-		return c, -1, err
+		return req, -1, err
 	}
-	c.Dir, c.User = o.Dir, o.User
-	c.Env = append(o.Env, c.Mark)
+	req.Dir, req.User = base.Dir, base.User
+	req.Env = append(base.Env, req.Mark)
 	if cmd.TTY && spec.Env["TERM"] == "" {
-		c.Env = append(c.Env, "TERM=xterm")
+		req.Env = append(req.Env, "TERM=xterm")
 	}
-	var unfit error
-	if c.Command, unfit, err = searchCommand(cmd.Args[0], o.Dir, spec.Dirs.Local, o.Env); err == nil {
-		return c, 0, nil
+	var notExecutable error
+	if req.Command, notExecutable, err = searchCommand(cmd.Args[0], base.Dir, spec.Dirs.Local, base.Env); err == nil {
+		return req, 0, nil
 	}
-	if unfit != nil {
-		return c, codeUnfit, fmt.Errorf("%w: %w", err, runtime.ErrBadCommand)
+	if notExecutable != nil {
+		return req, exitNotRunnable, fmt.Errorf("%w: %w", err, runtime.ErrBadCommand)
 	}
-	return c, codeMissing, fmt.Errorf("%w: %w", err, runtime.ErrNoCommand)
+	return req, exitNotFound, fmt.Errorf("%w: %w", err, runtime.ErrNoCommand)
 }
 
-// streams are the agent's ends of a command's streams.
+// streams holds the agent's ends of a command's streams.
 type streams struct {
-	cmd   runtime.Command
-	in    *os.File
-	out   []*os.File // one to read per writer
-	to    []io.Writer
-	tty   *os.File
-	ended atomic.Bool
+	cmd    runtime.Command
+	in     *os.File
+	out    []*os.File // out[i] is copied to to[i]
+	to     []io.Writer
+	tty    *os.File
+	exited atomic.Bool
 }
 
-// openStreams makes pipes or a terminal. theirs are the command's ends.
-func openStreams(cmd runtime.Command, owned bool, user *credential) (s *streams, theirs []*os.File, err error) {
+// openStreams creates pipes or a terminal. childEnds are the command's ends.
+func openStreams(cmd runtime.Command, owned bool, user *credential) (s *streams, childEnds []*os.File, err error) {
 	s = &streams{cmd: cmd}
 	defer func() {
 		if err != nil {
 			s.close()
-			for _, f := range theirs {
-				_ = f.Close() // only made
+			for _, f := range childEnds {
+				_ = f.Close() // never used
 			}
 		}
 	}()
@@ -122,64 +122,64 @@ func openStreams(cmd runtime.Command, owned bool, user *credential) (s *streams,
 		resize(master, cmd.Size)
 		s.tty = master
 		s.in = master
-		theirs = []*os.File{slave}
+		childEnds = []*os.File{slave}
 		s.out, s.to = []*os.File{master}, []io.Writer{cmd.Stdout}
 		if owned && user != nil {
-			err = slave.Chown(int(user.UID), int(user.GID)) // programs open /dev/tty anew
+			err = slave.Chown(int(user.UID), int(user.GID)) // programs reopen /dev/tty
 		}
-		return s, theirs, err
+		return s, childEnds, err
 	}
 	r, w, err := os.Pipe()
 	if err != nil {
-		return s, theirs, err
+		return s, childEnds, err
 	}
-	theirs, s.in = append(theirs, r), w
+	childEnds, s.in = append(childEnds, r), w
 	for _, to := range []io.Writer{cmd.Stdout, cmd.Stderr} {
 		if r, w, err = os.Pipe(); err != nil {
-			return s, theirs, err
+			return s, childEnds, err
 		}
-		theirs = append(theirs, w)
+		childEnds = append(childEnds, w)
 		s.out = append(s.out, r)
 		s.to = append(s.to, to)
 	}
-	return s, theirs, nil
+	return s, childEnds, nil
 }
 
 func (s *streams) close() {
 	for _, f := range append(s.out, s.in) {
 		if f != nil {
-			_ = f.Close() // a terminal's twice
+			_ = f.Close() // a terminal is closed twice
 		}
 	}
 }
 
-// attend copies the streams until the command has ended, or ctx has, which kills it.
-func (s *streams) attend(ctx context.Context, conn *net.UnixConn) (int, error) {
+// run copies the streams until the command has exited. Canceling ctx kills the command.
+func (s *streams) run(ctx context.Context, conn *net.UnixConn) (int, error) {
 	var input, output sync.WaitGroup
 	defer input.Wait()
 	if s.cmd.Stdin != nil {
 		defer s.cmd.Stdin.Close()
-		input.Go(s.feed)
+		input.Go(s.copyIn)
 	} else if s.tty == nil {
-		_ = s.in.Close() // an empty one
+		_ = s.in.Close() // empty input
 	}
-	over := make(chan struct{})
+	done := make(chan struct{})
 	if s.tty != nil && s.cmd.Resize != nil {
-		input.Go(func() { resizes(s.tty, s.cmd.Resize, over) })
+		input.Go(func() { forwardResizes(s.tty, s.cmd.Resize, done) })
 	}
-	defer close(over)
+	defer close(done)
 	for i := range s.out {
 		output.Go(func() { s.copyOut(s.out[i], s.to[i]) })
 	}
 	stop := context.AfterFunc(ctx, func() {
-		_ = conn.CloseWrite() // init kills it
-		_ = conn.SetReadDeadline(time.Now().Add(killedWithin))
+		_ = conn.CloseWrite() // makes init kill the command
+		_ = conn.SetReadDeadline(time.Now().Add(killTimeout))
 	})
 	defer stop()
 	code, err := s.wait(conn)
-	s.ended.Store(true)
+	s.exited.Store(true)
 	for _, f := range s.out {
-		_ = f.SetReadDeadline(time.Now().Add(lingerFor)) // wakes who waits for what does not come any more
+		_ = f.SetReadDeadline(time.Now().Add(drainIdleTime)) // unblocks readers that will get no more data
 	}
 	output.Wait()
 	if ctx.Err() != nil {
@@ -188,55 +188,57 @@ func (s *streams) attend(ctx context.Context, conn *net.UnixConn) (int, error) {
 	return code, err
 }
 
-// wait reads what init says.
+// wait reads init's responses until the command has exited or failed to start.
 func (s *streams) wait(conn *net.UnixConn) (int, error) {
 	lines := bufio.NewReader(conn)
 	for {
 		line, err := lines.ReadBytes('\n')
 		if err != nil {
-			return codeTaskEnded, fmt.Errorf("the task ended, and the command with it: %w", runtime.ErrNotRunning)
+			return exitKilledWithTask, fmt.Errorf("the command was killed because its task exited: %w",
+				runtime.ErrNotRunning)
 		}
-		var a answer
-		if err := json.Unmarshal(line, &a); err != nil {
-			return -1, fmt.Errorf("understand init process: %w", err)
+		var resp execResponse
+		if err := json.Unmarshal(line, &resp); err != nil {
+			return -1, fmt.Errorf("decode response of init process: %w", err)
 		}
 		switch {
-		case a.Missing:
-			return codeMissing, fmt.Errorf("%s: %w", a.Error, runtime.ErrNoCommand)
-		case a.Error != "":
-			return codeUnfit, fmt.Errorf("%s: %w", a.Error, runtime.ErrBadCommand)
-		case a.Ended:
-			return a.Code, nil
+		case resp.Missing:
+			return exitNotFound, fmt.Errorf("%s: %w", resp.Error, runtime.ErrNoCommand)
+		case resp.Error != "":
+			return exitNotRunnable, fmt.Errorf("%s: %w", resp.Error, runtime.ErrBadCommand)
+		case resp.Ended:
+			return resp.Code, nil
 		}
 	}
 }
 
-// feed hands on what the command is to read, and the end of it.
-func (s *streams) feed() {
-	_, _ = io.Copy(s.in, s.cmd.Stdin) // a command that reads no more needs none
+// copyIn forwards the user's input to the command, followed by EOF.
+func (s *streams) copyIn() {
+	_, _ = io.Copy(s.in, s.cmd.Stdin) // an error means that the command no longer reads
 	if s.tty == nil {
-		_ = s.in.Close() // for the command that is the end
+		_ = s.in.Close() // signals EOF
 		return
 	}
-	_, _ = s.tty.Write([]byte{4}) // ^D, which says the same on a terminal
+	_, _ = s.tty.Write([]byte{4}) // ^D is EOF on a terminal
 }
 
-// copyOut hands on what the command writes. Once it has ended, what it left behind and still writes is not waited for.
+// copyOut forwards the command's output. After the command has exited, it does not wait for background processes that
+// keep writing.
 func (s *streams) copyOut(from *os.File, to io.Writer) {
 	buf := make([]byte, 32<<10)
-	for late := 0; late < maxLate; {
+	for drained := 0; drained < maxDrainBytes; {
 		n, err := from.Read(buf)
 		if n > 0 {
 			if _, werr := to.Write(buf[:n]); werr != nil {
-				to = io.Discard // nobody wants it; the command is not to hang
+				to = io.Discard // keep draining so that the command does not block
 			}
 		}
 		if err != nil {
-			return // the end, or nothing has come since the command ended
+			return // EOF, or idle since the command exited
 		}
-		if s.ended.Load() {
-			late += n
-			_ = from.SetReadDeadline(time.Now().Add(lingerFor)) // the time that writing took does not count
+		if s.exited.Load() {
+			drained += n
+			_ = from.SetReadDeadline(time.Now().Add(drainIdleTime)) // time spent writing does not count as idle
 		}
 	}
 }

@@ -15,38 +15,39 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// controlFile is the socket in a task's directory at which its init takes further commands. A command is started by
-// init, so that it has the task's namespaces and limits from the first instant, also where nobody else could enter
-// them. It dies with the connection over which it was ordered.
+// controlFile is the socket in a task's directory on which its init accepts exec requests. Init starts each command, so
+// that the command has the task's namespaces and limits from the start, even where no other process could enter them.
+// The command is killed when its connection closes.
 const controlFile = "control"
 
-// maxCall bounds the order of a command.
-const maxCall = 1 << 20
+// maxRequestBytes limits the size of an execRequest.
+const maxRequestBytes = 1 << 20
 
-// call is the order of a command. The descriptors of its streams come with it: one, a terminal, or three.
-type call struct {
+// execRequest asks init to run a command. It is accompanied by file descriptors: one for a terminal, or three for
+// pipes. Its JSON form must stay compatible with init processes of earlier versions.
+type execRequest struct {
 	Command string
-	Args    []string // with the command as the first
+	Args    []string // including the command name
 	Env     []string
 	Dir     string
 	User    *credential
 	TTY     bool
-	Mark    string // entry of Env by which what came of it is found
+	Mark    string // entry of Env that identifies the command's descendants
 }
 
-// answer is what init says of a command, first that it runs or cannot, then how it ended.
-type answer struct {
-	PID     int    `json:",omitempty"` // as init sees it
+// execResponse reports on a command: first whether it started, and then how it exited.
+type execResponse struct {
+	PID     int    `json:",omitempty"` // in init's PID namespace
 	Error   string `json:",omitempty"`
-	Missing bool   `json:",omitempty"` // there is no such program
+	Missing bool   `json:",omitempty"` // the program does not exist
 	Ended   bool   `json:",omitempty"`
 	Code    int    `json:",omitempty"`
 }
 
-// listenControl makes the socket. Its path may be longer than the name of a socket can be.
+// listenControl creates the control socket. It goes through /proc, because the real path may be too long for a socket.
 func listenControl(dir *os.File) (*os.File, error) {
 	path := controlPath(dir)
-	_ = os.Remove(path) // of an earlier run, if any
+	_ = os.Remove(path) // left by an earlier run, if any
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
 	if err != nil {
 		return nil, fmt.Errorf("listen for commands: %w", err)
@@ -74,14 +75,14 @@ func (t *task) dialControl() (*net.UnixConn, error) {
 	return net.DialUnix("unix", nil, &net.UnixAddr{Name: controlPath(dir), Net: "unix"})
 }
 
-// sendCall sends an order with its descriptors.
-func sendCall(conn *net.UnixConn, c call, files []*os.File) error {
-	data, err := json.Marshal(c)
+// sendRequest sends a request with its file descriptors.
+func sendRequest(conn *net.UnixConn, req execRequest, files []*os.File) error {
+	data, err := json.Marshal(req)
 	if err != nil {
 		return err
 	}
-	if len(data) > maxCall {
-		return fmt.Errorf("the command and its environment have %d bytes; the limit is %d", len(data), maxCall)
+	if len(data) > maxRequestBytes {
+		return fmt.Errorf("the command and its environment have %d bytes; the limit is %d", len(data), maxRequestBytes)
 	}
 	fds := make([]int, len(files))
 	for i, f := range files {
@@ -95,40 +96,41 @@ func sendCall(conn *net.UnixConn, c call, files []*os.File) error {
 	return err
 }
 
-// readCall reads an order. The caller closes the descriptors.
-func readCall(conn *net.UnixConn) (call, []int, error) {
-	var c call
+// readRequest reads a request. The caller closes the file descriptors.
+func readRequest(conn *net.UnixConn) (execRequest, []int, error) {
+	var req execRequest
 	head, oob := make([]byte, 4), make([]byte, 256)
 	n, oobn, _, _, err := conn.ReadMsgUnix(head, oob)
 	if err != nil {
-		return c, nil, err
+		return req, nil, err
 	}
-	fds, err := rights(oob[:oobn])
+	fds, err := parseFDs(oob[:oobn])
 	if err != nil {
-		return c, fds, err
+		return req, fds, err
 	}
 	if _, err := io.ReadFull(conn, head[n:]); err != nil {
-		return c, fds, err
+		return req, fds, err
 	}
 	size := binary.BigEndian.Uint32(head)
-	if size > maxCall {
-		return c, fds, errors.New("the order is too long")
+	if size > maxRequestBytes {
+		return req, fds, errors.New("the exec request is too large")
 	}
 	data := make([]byte, size)
 	if _, err := io.ReadFull(conn, data); err != nil {
-		return c, fds, err
+		return req, fds, err
 	}
-	if err := json.Unmarshal(data, &c); err != nil {
-		return c, fds, err
+	if err := json.Unmarshal(data, &req); err != nil {
+		return req, fds, err
 	}
-	if want := 3; len(fds) != want && !(c.TTY && len(fds) == 1) || len(c.Args) == 0 {
-		return c, fds, errors.New("the order is not whole")
+	hasStreams := len(fds) == 3 || req.TTY && len(fds) == 1
+	if !hasStreams || len(req.Args) == 0 {
+		return req, fds, errors.New("the exec request is incomplete")
 	}
-	return c, fds, nil
+	return req, fds, nil
 }
 
-// rights are the descriptors in a message.
-func rights(oob []byte) ([]int, error) {
+// parseFDs returns the file descriptors in a socket control message.
+func parseFDs(oob []byte) ([]int, error) {
 	messages, err := syscall.ParseSocketControlMessage(oob)
 	if err != nil {
 		return nil, err

@@ -14,40 +14,41 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// maxConns bounds the connections that init serves at a time; the Runner bounds the commands of the whole node below
-// that.
+// maxConns limits the connections that init serves concurrently. The Runner's limit for the whole node is lower.
 const maxConns = 64
 
-// session is a command that init runs by order, from the connection's side and from the main loop's.
-type session struct {
-	call call
+// execSession is one requested command, shared by its connection's goroutine and the main loop.
+type execSession struct {
+	req  execRequest
 	fds  []int
 	conn *net.UnixConn
-	done chan struct{} // closed when it has ended, or could not be started
+	done chan struct{} // closed when the command has exited or failed to start
 
-	// The main loop's until done is closed.
-	pid    int  // 0 until it runs
-	killed bool // because its connection has ended
+	// Owned by the main loop until done is closed.
+	pid    int  // 0 until the command has started
+	killed bool // killed because its connection closed
 }
 
-// commands is what the connections and init's main loop tell each other. Only the main loop starts, reaps and kills.
-type commands struct {
-	calls   chan *session
-	drops   chan *session // their connections have ended
-	running map[int]*session
-	wg      sync.WaitGroup // ends with the process
+// execServer connects the control connections to init's main loop. Only the main loop starts, reaps and kills
+// processes.
+type execServer struct {
+	requests    chan *execSession
+	disconnects chan *execSession // sessions whose connections have closed
+	running     map[int]*execSession
+	wg          sync.WaitGroup // never waited for: the goroutines run until the process exits
 }
 
-// listen takes orders at the control socket.
-func (in *initMain) listen() {
-	in.commands = commands{calls: make(chan *session), drops: make(chan *session), running: map[int]*session{}}
+// listen starts accepting requests on the control socket.
+func (in *initState) listen() {
+	in.server = execServer{requests: make(chan *execSession), disconnects: make(chan *execSession),
+		running: map[int]*execSession{}}
 	f := os.NewFile(controlFD, controlFile)
 	l, err := net.FileListener(f)
-	_ = f.Close() // the listener has its own
+	_ = f.Close() // the listener has a duplicate
 	if err != nil {
-		return // there is none: the task runs without
+		return // the task runs without a control socket
 	}
-	in.commands.wg.Go(func() {
+	in.server.wg.Go(func() {
 		slots := make(chan struct{}, maxConns)
 		for {
 			conn, err := l.Accept()
@@ -55,30 +56,30 @@ func (in *initMain) listen() {
 				return
 			}
 			slots <- struct{}{}
-			in.commands.wg.Go(func() {
+			in.server.wg.Go(func() {
 				defer func() { <-slots }()
-				in.commands.serve(conn.(*net.UnixConn))
+				in.server.serve(conn.(*net.UnixConn))
 			})
 		}
 	})
 }
 
-// serve hands one order to the main loop, and its end.
-func (c *commands) serve(conn *net.UnixConn) {
+// serve passes one request to the main loop, and notifies it when the connection closes.
+func (srv *execServer) serve(conn *net.UnixConn) {
 	defer conn.Close()
-	order, fds, err := readCall(conn)
+	req, fds, err := readRequest(conn)
 	if err != nil {
 		closeAll(fds)
-		tell(conn, answer{Error: err.Error()})
+		respond(conn, execResponse{Error: err.Error()})
 		return
 	}
-	s := &session{call: order, fds: fds, conn: conn, done: make(chan struct{})}
-	c.calls <- s
-	_, _ = io.Copy(io.Discard, conn) // nothing comes but the end
-	c.drops <- s
+	s := &execSession{req: req, fds: fds, conn: conn, done: make(chan struct{})}
+	srv.requests <- s
+	_, _ = io.Copy(io.Discard, conn) // the client sends nothing more, so this waits for EOF
+	srv.disconnects <- s
 	<-s.done
 	if s.killed {
-		_ = runtime.KillMarked(context.Background(), s.call.Mark) // what hangs in the kernel dies later
+		_ = runtime.KillMarked(context.Background(), s.req.Mark) // a process that is blocked in the kernel dies later
 	}
 }
 
@@ -88,66 +89,66 @@ func closeAll(fds []int) {
 	}
 }
 
-// tell says something of a command. When nobody listens any more the connection has ended, which is told elsewhere.
-func tell(conn *net.UnixConn, a answer) {
-	data, _ := json.Marshal(a)
+// respond sends a response. Write errors are ignored, because serve detects a closed connection.
+func respond(conn *net.UnixConn, resp execResponse) {
+	data, _ := json.Marshal(resp)
 	_, _ = conn.Write(append(data, '\n'))
 }
 
-// execute starts a command by order.
-func (in *initMain) execute(s *session) {
+// execute starts a requested command.
+func (in *initState) execute(s *execSession) {
 	defer closeAll(s.fds)
 	files := s.fds
-	if s.call.TTY && len(files) == 1 {
+	if s.req.TTY && len(files) == 1 {
 		files = []int{files[0], files[0], files[0]}
 	}
-	attr := &syscall.ProcAttr{Env: s.call.Env, Dir: s.call.Dir, Sys: &syscall.SysProcAttr{Setsid: true,
-		Setctty: s.call.TTY, Pdeathsig: syscall.SIGKILL}}
+	attr := &syscall.ProcAttr{Env: s.req.Env, Dir: s.req.Dir, Sys: &syscall.SysProcAttr{Setsid: true,
+		Setctty: s.req.TTY, Pdeathsig: syscall.SIGKILL}}
 	for _, fd := range files {
 		attr.Files = append(attr.Files, uintptr(fd))
 	}
-	if u := s.call.User; u != nil {
+	if u := s.req.User; u != nil {
 		attr.Sys.Credential = &syscall.Credential{Uid: u.UID, Gid: u.GID, Groups: u.Groups}
 	}
-	_ = write("/proc/self/oom_score_adj", "0") // what protects this process is not for the command
-	pid, err := in.fork(s.call.Command, s.call.Args, attr)
-	_ = write("/proc/self/oom_score_adj", "-1000")
+	_ = writeKernelFile("/proc/self/oom_score_adj", "0") // the command must not inherit init's OOM protection
+	pid, err := in.fork(s.req.Command, s.req.Args, attr)
+	_ = writeKernelFile("/proc/self/oom_score_adj", "-1000")
 	if err != nil {
-		tell(s.conn, answer{Error: fmt.Sprintf("execute %s: %v", s.call.Command, explain(err)),
+		respond(s.conn, execResponse{Error: fmt.Sprintf("execute %s: %v", s.req.Command, explainExecError(err)),
 			Missing: errors.Is(err, syscall.ENOENT)})
 		close(s.done)
 		return
 	}
 	s.pid = pid
-	in.commands.running[pid] = s
-	tell(s.conn, answer{PID: pid})
+	in.server.running[pid] = s
+	respond(s.conn, execResponse{PID: pid})
 }
 
-// ended tells how a command ended that was started by order.
-func (in *initMain) ended(pid int, ws syscall.WaitStatus) {
-	s := in.commands.running[pid]
+// reportExit sends the exit code of a requested command.
+func (in *initState) reportExit(pid int, ws syscall.WaitStatus) {
+	s := in.server.running[pid]
 	if s == nil {
 		return
 	}
-	delete(in.commands.running, pid)
-	tell(s.conn, answer{Ended: true, Code: codeOf(ws)})
+	delete(in.server.running, pid)
+	respond(s.conn, execResponse{Ended: true, Code: exitCode(ws)})
 	close(s.done)
 }
 
-// codeOf is an exit status as a shell tells it.
-func codeOf(ws syscall.WaitStatus) int {
+// exitCode converts a wait status to an exit code, with 128+n for signal n like a shell.
+func exitCode(ws syscall.WaitStatus) int {
 	if ws.Signaled() {
 		return 128 + int(ws.Signal())
 	}
 	return ws.ExitStatus()
 }
 
-// drop kills a command whose orderer has gone, and what came of it.
-func (in *initMain) drop(s *session) {
-	if s.pid == 0 || in.commands.running[s.pid] == nil {
-		return // it has ended; what it left running in the task is the task's now
+// killSession kills a command whose client has disconnected, and its descendants.
+func (in *initState) killSession(s *execSession) {
+	if s.pid == 0 || in.server.running[s.pid] == nil {
+		return // already exited; its background processes now belong to the task
 	}
-	_ = syscall.Kill(s.pid, syscall.SIGSTOP) // it makes no more children
+	_ = syscall.Kill(s.pid, syscall.SIGSTOP) // prevents it from forking
 	killTree(s.pid)
 	_ = syscall.Kill(s.pid, syscall.SIGKILL)
 	s.killed = true

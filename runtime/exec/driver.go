@@ -23,12 +23,11 @@ const Name = "exec"
 
 // Isolation levels, for Config.Isolation and the attribute "driver.exec.isolation".
 const (
-	// IsolationAuto takes namespaces where they work.
+	// IsolationAuto uses namespaces if they work.
 	IsolationAuto = ""
-	// IsolationNamespaces gives each task its own mount, PID, UTS and IPC namespaces. Open fails where that does not
-	// work.
+	// IsolationNamespaces gives each task its own mount, PID, UTS and IPC namespaces. Open fails if they do not work.
 	IsolationNamespaces = "namespaces"
-	// IsolationNone runs each task as a plain process in its own session.
+	// IsolationNone runs each task as an ordinary process in its own session.
 	IsolationNone = "none"
 )
 
@@ -39,23 +38,25 @@ const (
 	CgroupsNone = "none"
 )
 
-// Config is what the driver needs to know.
+// Config configures the driver.
 type Config struct {
-	// Dir holds one directory of state per task. Made with mode 0700 when missing. Absolute.
+	// Dir is the absolute path under which each task has a state directory. It is created with mode 0700 if it is
+	// missing.
 	Dir string
-	// DataDir is the agent's data directory. A task in namespaces sees nothing below it but its own directories, so
-	// that it reads no other task's secrets, and a task that runs as another user reaches its own. Empty hides nothing.
+	// DataDir is the agent's data directory. A task with namespaces sees only its own directories below it, so it
+	// cannot read other tasks' secrets, and can reach its directories even as another user. If it is empty, nothing is
+	// hidden.
 	DataDir string
-	// Exe is the program that answers "exec-init" by calling InitMain; empty means this program.
+	// Exe is the program that handles "exec-init" by calling InitMain. Empty means the current program.
 	Exe string
 	// Isolation is an Isolation constant.
 	Isolation string
-	// Logger is told of what the driver swallows; nil means nobody is.
+	// Logger receives the errors that the driver does not return. It may be nil.
 	Logger hclog.Logger
 }
 
-// Driver runs tasks as plain programs. It holds no process and no descriptor between calls, so there is nothing to
-// close.
+// Driver runs tasks as native processes. It holds no process or file descriptor between calls, so it has no Close
+// method.
 type Driver struct {
 	cfg    Config
 	log    hclog.Logger
@@ -63,14 +64,14 @@ type Driver struct {
 	mode   isolation
 	groups cgroups
 	locks  keylock.Set // serializes the starts and removals of each task
-	// step, when set by a test, is called with the name of each step of a start before it is done.
-	step func(name string)
+	// stepHook, if set by a test, is called with the name of each step of a start.
+	stepHook func(name string)
 }
 
 var _ runtime.Driver = (*Driver)(nil)
 
-// Open finds out what works on this node (namespaces, cgroups) and clears away what an agent that died in the middle
-// of a Start, or a boot of the machine, left behind in cfg.Dir. Running tasks are not touched.
+// Open detects whether namespaces and cgroups work on this node. It removes the state in cfg.Dir that an interrupted
+// Start or an earlier boot left behind, and does not touch running tasks.
 func Open(cfg Config) (*Driver, error) {
 	if os.Getenv(initMarker) != "" {
 		return nil, errors.New("open exec driver: started as exec-init, but the program does not call exec.InitMain")
@@ -79,7 +80,7 @@ func Open(cfg Config) (*Driver, error) {
 		return nil, fmt.Errorf("open exec driver: state directory %q is not absolute", cfg.Dir)
 	}
 	if cfg.Exe == "" {
-		cfg.Exe = "/proc/self/exe" // stays the program that runs when its file is replaced by an upgrade
+		cfg.Exe = "/proc/self/exe" // still refers to the running binary after an upgrade replaces the file
 	}
 	d := &Driver{cfg: cfg, log: cfg.Logger}
 	if d.log == nil {
@@ -102,7 +103,7 @@ func Open(cfg Config) (*Driver, error) {
 	return d, nil
 }
 
-// Look makes a driver that only lists what runs: the agent of the directory may be at work.
+// Look returns a driver that is only for listing tasks. It is safe to use while an agent is running on the directory.
 func Look(cfg Config) (*Driver, error) {
 	boot, err := bootID()
 	return &Driver{cfg: cfg, boot: boot, log: hclog.NewNullLogger()}, err
@@ -111,7 +112,7 @@ func Look(cfg Config) (*Driver, error) {
 // Name returns "exec".
 func (d *Driver) Name() string { return Name }
 
-// Fingerprint says what Open found.
+// Fingerprint reports what Open detected.
 func (d *Driver) Fingerprint(context.Context) runtime.Fingerprint {
 	return runtime.Fingerprint{
 		Info: state.DriverInfo{Detected: true, Healthy: true, HealthDescription: d.describe()},
@@ -123,16 +124,16 @@ func (d *Driver) Fingerprint(context.Context) runtime.Fingerprint {
 	}
 }
 
-// describe says in one line what a task gets here.
+// describe returns a one-line description of the isolation and limits that tasks get.
 func (d *Driver) describe() string {
-	s := "plain processes"
+	s := "no namespace isolation"
 	if d.mode.namespaces {
-		s = "own namespaces"
+		s = "namespace isolation"
 	}
 	if d.groups.version == CgroupsNone {
 		return s + ", limits are not enforced (no cgroups)"
 	}
-	return s + ", limits by cgroups " + d.groups.version
+	return s + ", limits enforced by cgroups " + d.groups.version
 }
 
 // sweep removes the tasks that never ran and those of earlier boots.
@@ -154,7 +155,7 @@ func (d *Driver) sweep() error {
 	return nil
 }
 
-// List finds every task of this boot that was started, running or not.
+// List returns every task that was started during this boot, whether or not it is still running.
 func (d *Driver) List(ctx context.Context) ([]runtime.Found, error) {
 	names, err := d.names()
 	if err != nil {
@@ -167,7 +168,7 @@ func (d *Driver) List(ctx context.Context) ([]runtime.Found, error) {
 		}
 		t, err := d.load(name)
 		if err != nil || !t.ran() {
-			continue // unreadable, of another boot, or not (yet) started: Start and Remove deal with it by name
+			continue // unreadable, from another boot, or not started; Start and Remove handle it by name
 		}
 		f := runtime.Found{ID: t.rec.ID, Labels: t.rec.Labels}
 		if p := t.process(); p != nil {
@@ -179,7 +180,7 @@ func (d *Driver) List(ctx context.Context) ([]runtime.Found, error) {
 	return found, nil
 }
 
-// Signal sends sig to the task's first process.
+// Signal sends sig to the task's main process.
 func (d *Driver) Signal(_ context.Context, id runtime.TaskID, sig syscall.Signal) error {
 	name, err := taskName(id)
 	if err != nil {
@@ -191,13 +192,13 @@ func (d *Driver) Signal(_ context.Context, id runtime.TaskID, sig syscall.Signal
 	}
 	init := t.process()
 	if init == nil {
-		return fmt.Errorf("signal task %s: it has ended: %w", name, runtime.ErrNotFound)
+		return fmt.Errorf("signal task %s: the task has exited: %w", name, runtime.ErrNotFound)
 	}
 	defer init.close()
-	// Not by way of init: SIGKILL and SIGSTOP cannot be handed on, and killing init would lose the exit code.
+	// Signal the command directly: init cannot forward SIGKILL or SIGSTOP, and killing init would lose the exit code.
 	p := t.command()
 	if p == nil {
-		return fmt.Errorf("signal task %s: its command has ended: %w", name, runtime.ErrNotFound)
+		return fmt.Errorf("signal task %s: its command has exited: %w", name, runtime.ErrNotFound)
 	}
 	defer p.close()
 	if err := p.signal(sig); err != nil {
@@ -209,7 +210,7 @@ func (d *Driver) Signal(_ context.Context, id runtime.TaskID, sig syscall.Signal
 	return nil
 }
 
-// dir is where a task's state is kept.
+// dir returns a task's state directory.
 func (d *Driver) dir(name string) string { return filepath.Join(d.cfg.Dir, name) }
 
 // names lists the task directories.

@@ -16,156 +16,157 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-func TestRunToTheEnd(t *testing.T) {
-	isolated(t, func(b *bench) {
-		spec := b.spec(`echo "$GREETING $0 $1 $HOME"; pwd; ls /proc/self/fd | tr '\n' ' '; echo oops >&2; exit 3`)
+func TestRunToCompletion(t *testing.T) {
+	forEachIsolation(t, func(fx *fixture) {
+		spec := fx.spec(`echo "$GREETING $0 $1 $HOME"; pwd; ls /proc/self/fd | tr '\n' ' '; echo oops >&2; exit 3`)
 		spec.Config["args"] = append(spec.Config["args"].([]any), "zero", 1.5)
 		if err := os.WriteFile(spec.Stdout, []byte("earlier\n"), 0o644); err != nil {
-			b.Fatal(err)
+			fx.Fatal(err)
 		}
 		before := time.Now()
-		started := b.start(spec)
+		started := fx.start(spec)
 		if started.Attached || started.StartedAt.Before(before.Add(-time.Second)) {
-			b.Errorf("got %+v", started)
+			fx.Errorf("got %+v", started)
 		}
-		x := b.wait(spec.ID)
+		x := fx.wait(spec.ID)
 		if x.Code != 3 || x.Signal != 0 || x.Unknown || x.OOM || x.Success() || x.At.Before(started.StartedAt) {
-			b.Errorf("got exit %+v", x)
+			fx.Errorf("got exit %+v", x)
 		}
-		out := strings.Split(b.read("out"), "\n")
-		if out[0] != "earlier" || out[1] != "moo zero 1.5 "+home(nil) || out[2] != filepath.Dir(spec.Dirs.Local) {
-			b.Errorf("got output %q", out)
+		out := strings.Split(fx.read("out"), "\n")
+		if out[0] != "earlier" || out[1] != "moo zero 1.5 "+homeDir(nil) || out[2] != filepath.Dir(spec.Dirs.Local) {
+			fx.Errorf("got output %q", out)
 		}
 		if fds := strings.Fields(out[3]); len(fds) != 4 { // 0, 1, 2 and that of ls
-			b.Errorf("the task has descriptors %v", fds)
+			fx.Errorf("the task has descriptors %v", fds)
 		}
-		if got := b.read("err"); got != "oops\n" {
-			b.Errorf("got errors %q", got)
+		if got := fx.read("err"); got != "oops\n" {
+			fx.Errorf("got stderr %q", got)
 		}
-		if again := b.wait(spec.ID); again != x {
-			b.Errorf("waiting again: got %+v, want %+v", again, x)
+		if again := fx.wait(spec.ID); again != x {
+			fx.Errorf("waiting again: got %+v, want %+v", again, x)
 		}
-		if err := b.driver.Signal(b.ctx(), spec.ID, syscall.SIGTERM); !errors.Is(err, runtime.ErrNotFound) {
-			b.Errorf("signal after the end: got %v", err)
+		if err := fx.driver.Signal(fx.ctx(), spec.ID, syscall.SIGTERM); !errors.Is(err, runtime.ErrNotFound) {
+			fx.Errorf("signal after exit: got %v", err)
 		}
-		found, err := b.driver.List(b.ctx())
+		found, err := fx.driver.List(fx.ctx())
 		if err != nil || len(found) != 1 || found[0].Running || found[0].ID != spec.ID {
-			b.Errorf("list: got %+v, %v", found, err)
+			fx.Errorf("list: got %+v, %v", found, err)
 		}
 	})
 }
 
-func TestStartAgainAfterTheEnd(t *testing.T) {
-	b := newBench(t)
-	spec := b.spec(`echo run; exit 1`)
-	b.start(spec)
-	b.wait(spec.ID)
-	if s, err := b.driver.Start(b.ctx(), spec); err != nil || s.Attached {
+func TestRestartAfterExit(t *testing.T) {
+	fx := newFixture(t)
+	spec := fx.spec(`echo run; exit 1`)
+	fx.start(spec)
+	fx.wait(spec.ID)
+	if s, err := fx.driver.Start(fx.ctx(), spec); err != nil || s.Attached {
 		t.Fatalf("got %+v, %v", s, err)
 	}
-	b.wait(spec.ID)
-	if got, want := b.read("out"), "run\nrun\n"; got != want {
+	fx.wait(spec.ID)
+	if got, want := fx.read("out"), "run\nrun\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
-// The init's own care about broken pipes is not handed down: a task's pipelines end as its author expects.
+// TestBrokenPipesAreNotIgnored checks that a task does not inherit init's handling of SIGPIPE, so that its pipelines
+// work as usual.
 func TestBrokenPipesAreNotIgnored(t *testing.T) {
-	isolated(t, func(b *bench) {
-		spec := b.spec(`grep SigIgn /proc/self/status`)
-		b.start(spec)
-		b.wait(spec.ID)
-		words := strings.Fields(b.read("out"))
+	forEachIsolation(t, func(fx *fixture) {
+		spec := fx.spec(`grep SigIgn /proc/self/status`)
+		fx.start(spec)
+		fx.wait(spec.ID)
+		words := strings.Fields(fx.read("out"))
 		if len(words) != 2 {
-			b.Fatalf("got %q", words)
+			fx.Fatalf("got %q", words)
 		}
 		if mask, err := strconv.ParseUint(words[1], 16, 64); err != nil || mask>>(syscall.SIGPIPE-1)&1 != 0 {
-			b.Errorf("the task ignores SIGPIPE: %q, %v", words, err)
+			fx.Errorf("the task ignores SIGPIPE: %q, %v", words, err)
 		}
 	})
 }
 
 func TestSignals(t *testing.T) {
-	isolated(t, func(b *bench) {
-		spec := b.spec(`trap 'exit 7' TERM; echo ready; while :; do sleep 0.02; done`)
-		b.start(spec)
-		b.printed("ready")
-		if err := b.driver.Signal(b.ctx(), spec.ID, syscall.SIGTERM); err != nil {
-			b.Fatal(err)
+	forEachIsolation(t, func(fx *fixture) {
+		spec := fx.spec(`trap 'exit 7' TERM; echo ready; while :; do sleep 0.02; done`)
+		fx.start(spec)
+		fx.waitForOutput("ready")
+		if err := fx.driver.Signal(fx.ctx(), spec.ID, syscall.SIGTERM); err != nil {
+			fx.Fatal(err)
 		}
-		if x := b.wait(spec.ID); x.Code != 7 || x.Signal != 0 {
-			b.Errorf("SIGTERM: got %+v", x)
+		if x := fx.wait(spec.ID); x.Code != 7 || x.Signal != 0 {
+			fx.Errorf("SIGTERM: got %+v", x)
 		}
-		spec = b.spec(`exec sleep 1000`)
-		b.start(spec)
-		if err := b.driver.Signal(b.ctx(), spec.ID, syscall.SIGKILL); err != nil {
-			b.Fatal(err)
+		spec = fx.spec(`exec sleep 1000`)
+		fx.start(spec)
+		if err := fx.driver.Signal(fx.ctx(), spec.ID, syscall.SIGKILL); err != nil {
+			fx.Fatal(err)
 		}
-		if x := b.wait(spec.ID); x.Code != 137 || x.Signal != 9 || x.Unknown {
-			b.Errorf("SIGKILL: got %+v", x)
+		if x := fx.wait(spec.ID); x.Code != 137 || x.Signal != 9 || x.Unknown {
+			fx.Errorf("SIGKILL: got %+v", x)
 		}
 	})
 }
 
-func TestInitHandsSignalsOn(t *testing.T) {
-	b := newBench(t)
-	spec := b.spec(`trap 'exit 8' TERM; echo ready; while :; do sleep 0.02; done`)
-	b.start(spec)
-	b.printed("ready")
-	if err := syscall.Kill(b.record(spec.ID).PID, syscall.SIGTERM); err != nil { // as a machine that shuts down does
+func TestInitForwardsSignals(t *testing.T) {
+	fx := newFixture(t)
+	spec := fx.spec(`trap 'exit 8' TERM; echo ready; while :; do sleep 0.02; done`)
+	fx.start(spec)
+	fx.waitForOutput("ready")
+	if err := syscall.Kill(fx.record(spec.ID).PID, syscall.SIGTERM); err != nil { // as on system shutdown
 		t.Fatal(err)
 	}
-	if x := b.wait(spec.ID); x.Code != 8 {
+	if x := fx.wait(spec.ID); x.Code != 8 {
 		t.Errorf("got %+v", x)
 	}
 }
 
-func (b *bench) record(id runtime.TaskID) record {
-	b.Helper()
+func (fx *fixture) record(id runtime.TaskID) record {
+	fx.Helper()
 	name, _ := taskName(id)
-	task, err := b.driver.load(name)
+	task, err := fx.driver.load(name)
 	if err != nil {
-		b.Fatal(err)
+		fx.Fatal(err)
 	}
 	return task.rec
 }
 
-func TestAnotherAgentTakesOver(t *testing.T) {
-	isolated(t, func(b *bench) {
-		spec := b.spec(`echo ready; read x < ` + filepath.Join(b.root, "fifo") + `; exit $x`)
-		if err := syscall.Mkfifo(filepath.Join(b.root, "fifo"), 0o600); err != nil {
-			b.Fatal(err)
+func TestReattach(t *testing.T) {
+	forEachIsolation(t, func(fx *fixture) {
+		spec := fx.spec(`echo ready; read x < ` + filepath.Join(fx.root, "fifo") + `; exit $x`)
+		if err := syscall.Mkfifo(filepath.Join(fx.root, "fifo"), 0o600); err != nil {
+			fx.Fatal(err)
 		}
-		first := b.start(spec)
+		first := fx.start(spec)
 		if !alive(first.PID) {
-			b.Errorf("no process %d", first.PID)
+			fx.Errorf("no process %d", first.PID)
 		}
-		b.open()
-		found, err := b.driver.List(b.ctx())
+		fx.open()
+		found, err := fx.driver.List(fx.ctx())
 		if err != nil || len(found) != 1 || !found[0].Running || found[0].PID != first.PID ||
 			found[0].Labels[runtime.LabelTask] != "web" {
-			b.Fatalf("list: got %+v, %v", found, err)
+			fx.Fatalf("list: got %+v, %v", found, err)
 		}
-		second, err := b.driver.Start(b.ctx(), spec)
+		second, err := fx.driver.Start(fx.ctx(), spec)
 		if err != nil || !second.Attached || second.PID != first.PID || second.StartedAt.IsZero() {
-			b.Fatalf("start: got %+v, %v", second, err)
+			fx.Fatalf("start: got %+v, %v", second, err)
 		}
-		if err := os.WriteFile(filepath.Join(b.root, "fifo"), []byte("5\n"), 0); err != nil {
-			b.Fatal(err)
+		if err := os.WriteFile(filepath.Join(fx.root, "fifo"), []byte("5\n"), 0); err != nil {
+			fx.Fatal(err)
 		}
-		if x := b.wait(spec.ID); x.Code != 5 {
-			b.Errorf("got %+v", x)
+		if x := fx.wait(spec.ID); x.Code != 5 {
+			fx.Errorf("got %+v", x)
 		}
 	})
 }
 
-func TestWaitEndsWithItsContext(t *testing.T) {
-	b := newBench(t)
-	spec := b.spec(`exec sleep 1000`)
-	b.start(spec)
+func TestWaitHonorsContext(t *testing.T) {
+	fx := newFixture(t)
+	spec := fx.spec(`exec sleep 1000`)
+	fx.start(spec)
 	for range 2 {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Millisecond)
-		if _, err := b.driver.Wait(ctx, spec.ID); !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := fx.driver.Wait(ctx, spec.ID); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("got %v", err)
 		}
 		cancel()
@@ -173,78 +174,78 @@ func TestWaitEndsWithItsContext(t *testing.T) {
 }
 
 func TestKilledInitIsAnUnknownExit(t *testing.T) {
-	isolated(t, func(b *bench) {
-		spec := b.spec(`exec sleep 1000`)
-		started := b.start(spec)
-		if err := syscall.Kill(b.record(spec.ID).PID, syscall.SIGKILL); err != nil {
-			b.Fatal(err)
+	forEachIsolation(t, func(fx *fixture) {
+		spec := fx.spec(`exec sleep 1000`)
+		started := fx.start(spec)
+		if err := syscall.Kill(fx.record(spec.ID).PID, syscall.SIGKILL); err != nil {
+			fx.Fatal(err)
 		}
-		if x := b.wait(spec.ID); !x.Unknown || x.Success() {
-			b.Errorf("got %+v", x)
+		if x := fx.wait(spec.ID); !x.Unknown || x.Success() {
+			fx.Errorf("got %+v", x)
 		}
-		eventually(b.T, "the command dies with init", func() bool { return !alive(started.PID) })
+		eventually(fx.T, "the command dies with init", func() bool { return !alive(started.PID) })
 	})
 }
 
-// A grandchild in its own session, whose parent has ended, outlives neither the command nor Remove.
+// TestOrphansDie checks that an orphaned grandchild in its own session outlives neither the command nor Remove.
 func TestOrphansDie(t *testing.T) {
 	const orphan = `(setsid sh -c 'echo $$ > orphan.tmp; mv orphan.tmp orphan; exec sleep 1000' &) ; `
-	isolated(t, func(b *bench) {
-		spec := b.spec(orphan + `while [ ! -e orphan ]; do sleep 0.01; done`)
-		b.start(spec)
-		b.wait(spec.ID)
-		if name, _ := taskName(spec.ID); len(marked(marker(name))) > 0 {
-			b.Errorf("the orphan outlives the command")
+	forEachIsolation(t, func(fx *fixture) {
+		spec := fx.spec(orphan + `while [ ! -e orphan ]; do sleep 0.01; done`)
+		fx.start(spec)
+		fx.wait(spec.ID)
+		if name, _ := taskName(spec.ID); len(processesWithEnv(marker(name))) > 0 {
+			fx.Errorf("the orphan outlives the command")
 		}
-		b.remove(spec.ID)
-		_ = os.Remove(filepath.Join(b.root, "web", "orphan"))
+		fx.remove(spec.ID)
+		_ = os.Remove(filepath.Join(fx.root, "web", "orphan"))
 
-		spec = b.spec(orphan + `exec sleep 1000`)
-		b.start(spec)
-		eventually(b.T, "an orphan",
-			func() bool { _, err := os.Stat(filepath.Join(b.root, "web", "orphan")); return err == nil })
-		b.remove(spec.ID) // looks for processes
-		b.remove(spec.ID) // once more is no error
-		_ = os.Remove(filepath.Join(b.root, "web", "orphan"))
+		spec = fx.spec(orphan + `exec sleep 1000`)
+		fx.start(spec)
+		eventually(fx.T, "the orphan exists",
+			func() bool { _, err := os.Stat(filepath.Join(fx.root, "web", "orphan")); return err == nil })
+		fx.remove(spec.ID) // checks for remaining processes
+		fx.remove(spec.ID) // a second removal is not an error
+		_ = os.Remove(filepath.Join(fx.root, "web", "orphan"))
 
-		spec = b.spec(orphan + `exec sleep 1000`)
-		spec.Cgroup = "" // only the mark is left to find it by
-		b.start(spec)
-		eventually(b.T, "an orphan",
-			func() bool { _, err := os.Stat(filepath.Join(b.root, "web", "orphan")); return err == nil })
-		if err := syscall.Kill(b.record(spec.ID).PID, syscall.SIGKILL); err != nil {
-			b.Fatal(err)
+		spec = fx.spec(orphan + `exec sleep 1000`)
+		spec.Cgroup = "" // only the environment marker can identify the orphan
+		fx.start(spec)
+		eventually(fx.T, "the orphan exists",
+			func() bool { _, err := os.Stat(filepath.Join(fx.root, "web", "orphan")); return err == nil })
+		if err := syscall.Kill(fx.record(spec.ID).PID, syscall.SIGKILL); err != nil {
+			fx.Fatal(err)
 		}
-		b.wait(spec.ID)
-		b.remove(spec.ID)
+		fx.wait(spec.ID)
+		fx.remove(spec.ID)
 	})
 }
 
 func TestStateOfAnotherBoot(t *testing.T) {
-	b := newBench(t)
-	spec := b.spec(`exec sleep 1000`)
-	b.start(spec)
-	b.driver.boot = "another"
-	if _, err := b.driver.Wait(b.ctx(), spec.ID); !errors.Is(err, runtime.ErrNotFound) {
+	fx := newFixture(t)
+	spec := fx.spec(`exec sleep 1000`)
+	fx.start(spec)
+	fx.driver.boot = "another"
+	if _, err := fx.driver.Wait(fx.ctx(), spec.ID); !errors.Is(err, runtime.ErrNotFound) {
 		t.Errorf("wait: got %v", err)
 	}
-	if err := b.driver.Signal(b.ctx(), spec.ID, syscall.SIGTERM); !errors.Is(err, runtime.ErrNotFound) {
+	if err := fx.driver.Signal(fx.ctx(), spec.ID, syscall.SIGTERM); !errors.Is(err, runtime.ErrNotFound) {
 		t.Errorf("signal: got %v", err)
 	}
-	if found, err := b.driver.List(b.ctx()); err != nil || len(found) > 0 {
+	if found, err := fx.driver.List(fx.ctx()); err != nil || len(found) > 0 {
 		t.Errorf("list: got %v, %v", found, err)
 	}
-	b.open() // the true boot again: the task is still ours to remove
+	fx.open() // restore the real boot ID, so that cleanup can remove the task
 }
 
 func TestSweepOfOldState(t *testing.T) {
-	b := newBench(t)
+	fx := newFixture(t)
 	for name, data := range map[string]string{
 		"a~old":  `{"PID":1,"BootID":"another"}`,
 		"a~torn": `{"PID":1,"Bo`,
 		"a~none": ``,
 	} {
-		dir := filepath.Join(b.cfg.Dir, name)
+		dir := filepath.Join(fx.cfg.Dir, name)
 		if err := os.Mkdir(dir, 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -252,39 +253,39 @@ func TestSweepOfOldState(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	b.open()
-	if left, err := os.ReadDir(b.cfg.Dir); err != nil || len(left) > 0 {
-		t.Errorf("left: %v, %v", left, err)
+	fx.open()
+	if leftovers, err := os.ReadDir(fx.cfg.Dir); err != nil || len(leftovers) > 0 {
+		t.Errorf("left: %v, %v", leftovers, err)
 	}
 }
 
-func TestNothingThere(t *testing.T) {
-	b := newBench(t)
+func TestUnknownTask(t *testing.T) {
+	fx := newFixture(t)
 	id := runtime.TaskID{AllocID: "a", Task: "b"}
-	if _, err := b.driver.Wait(b.ctx(), id); !errors.Is(err, runtime.ErrNotFound) {
+	if _, err := fx.driver.Wait(fx.ctx(), id); !errors.Is(err, runtime.ErrNotFound) {
 		t.Errorf("wait: got %v", err)
 	}
-	if err := b.driver.Signal(b.ctx(), id, syscall.SIGTERM); !errors.Is(err, runtime.ErrNotFound) {
+	if err := fx.driver.Signal(fx.ctx(), id, syscall.SIGTERM); !errors.Is(err, runtime.ErrNotFound) {
 		t.Errorf("signal: got %v", err)
 	}
-	if err := b.driver.Remove(b.ctx(), id); err != nil {
+	if err := fx.driver.Remove(fx.ctx(), id); err != nil {
 		t.Errorf("remove: got %v", err)
 	}
 	for _, id := range []runtime.TaskID{{}, {AllocID: "a"}, {AllocID: "../a", Task: "b"}, {AllocID: "a~b", Task: "c"}} {
-		if err := b.driver.Remove(b.ctx(), id); err == nil {
+		if err := fx.driver.Remove(fx.ctx(), id); err == nil {
 			t.Errorf("remove %v: want an error", id)
 		}
 	}
 }
 
-// The kernel is asked for a number that it hands to another process: the start time tells them apart.
-func TestAnotherProcessOfThatPID(t *testing.T) {
-	b := newBench(t)
-	spec := b.spec(`exit 0`)
-	b.start(spec)
-	b.wait(spec.ID)
+// TestPIDReuse checks that the start time distinguishes a task's init from another process with the same PID.
+func TestPIDReuse(t *testing.T) {
+	fx := newFixture(t)
+	spec := fx.spec(`exit 0`)
+	fx.start(spec)
+	fx.wait(spec.ID)
 	name, _ := taskName(spec.ID)
-	task, err := b.driver.load(name)
+	task, err := fx.driver.load(name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -294,30 +295,30 @@ func TestAnotherProcessOfThatPID(t *testing.T) {
 	}
 	defer func() { _ = other.Process.Kill(); _ = other.Wait() }()
 	task.rec.PID = other.Process.Pid
-	if err := task.save(durable); err != nil {
+	if err := task.save(writeDurable); err != nil {
 		t.Fatal(err)
 	}
-	if found, err := b.driver.List(b.ctx()); err != nil || found[0].Running {
+	if found, err := fx.driver.List(fx.ctx()); err != nil || found[0].Running {
 		t.Errorf("list: got %+v, %v", found, err)
 	}
-	b.remove(spec.ID)
+	fx.remove(spec.ID)
 	if !alive(other.Process.Pid) {
-		t.Error("a stranger was killed")
+		t.Error("an unrelated process was killed")
 	}
 }
 
 func TestFingerprint(t *testing.T) {
-	b := newBench(t)
-	f := b.driver.Fingerprint(b.ctx())
+	fx := newFixture(t)
+	f := fx.driver.Fingerprint(fx.ctx())
 	if !f.Info.Detected || !f.Info.Healthy || f.Attributes["driver.exec"] != "1" {
 		t.Errorf("got %+v", f)
 	}
 	t.Log(f.Info.HealthDescription)
-	plain := newBench(t, func(c *Config) { c.Isolation = IsolationNone })
-	if got := plain.driver.Fingerprint(b.ctx()).Attributes["driver.exec.isolation"]; got != IsolationNone {
+	plain := newFixture(t, func(c *Config) { c.Isolation = IsolationNone })
+	if got := plain.driver.Fingerprint(fx.ctx()).Attributes["driver.exec.isolation"]; got != IsolationNone {
 		t.Errorf("got %s", got)
 	}
-	if _, err := Open(Config{Dir: b.cfg.Dir, Isolation: "jail"}); err == nil {
+	if _, err := Open(Config{Dir: fx.cfg.Dir, Isolation: "jail"}); err == nil {
 		t.Error("want an error for an unknown isolation")
 	}
 	if _, err := Open(Config{Dir: "relative"}); err == nil {
@@ -325,10 +326,10 @@ func TestFingerprint(t *testing.T) {
 	}
 }
 
-// A program that forgets to call InitMain must not start itself without end.
-func TestProgramThatIsNoInit(t *testing.T) {
+// TestMissingInitMain checks that a program that does not call InitMain does not re-execute itself forever.
+func TestMissingInitMain(t *testing.T) {
 	if _, err := Open(Config{Dir: t.TempDir(), Exe: "/bin/true"}); err == nil || !strings.Contains(err.Error(),
-		"ended early") {
+		"exited early") {
 		t.Errorf("got %v", err)
 	}
 	t.Setenv(initMarker, "1")
@@ -337,26 +338,26 @@ func TestProgramThatIsNoInit(t *testing.T) {
 	}
 }
 
-func TestManyAtOnce(t *testing.T) {
-	b := newBench(t)
-	spec := b.spec(`exit 4`)
+func TestConcurrentTasks(t *testing.T) {
+	fx := newFixture(t)
+	spec := fx.spec(`exit 4`)
 	done := make(chan error)
 	const n = 8
 	for i := range n {
 		s := spec
 		s.ID.Task = "t" + strconv.Itoa(i)
 		if s.Cgroup != "" {
-			s.Cgroup = b.cgroup + "/" + s.ID.Task // parents come and go under the others' feet
+			s.Cgroup = fx.cgroup + "/" + s.ID.Task // parent cgroups are created and removed concurrently
 		}
 		go func() {
-			_, err := b.driver.Start(b.ctx(), s)
+			_, err := fx.driver.Start(fx.ctx(), s)
 			if err == nil {
 				var x runtime.Exit
-				if x, err = b.driver.Wait(b.ctx(), s.ID); err == nil && x.Code != 4 {
+				if x, err = fx.driver.Wait(fx.ctx(), s.ID); err == nil && x.Code != 4 {
 					err = fmt.Errorf("got %+v", x)
 				}
 			}
-			done <- errors.Join(err, b.driver.Remove(b.ctx(), s.ID))
+			done <- errors.Join(err, fx.driver.Remove(fx.ctx(), s.ID))
 		}()
 	}
 	for range n {
@@ -364,5 +365,5 @@ func TestManyAtOnce(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	b.remove(spec.ID)
+	fx.remove(spec.ID)
 }

@@ -9,40 +9,40 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// entrance is how the commands that init starts get into the task's control group, from their first instant. Init
-// itself stays outside: what it needs would be missing in a small task, and the kernel could kill it in its stead.
-type entrance struct {
-	Dir string   `json:",omitempty"` // with cgroup v2: the group
-	In  []string `json:",omitempty"` // with v1: files by which a thread enters
-	Out []string `json:",omitempty"` // and by which it leaves again
+// cgroupEntry describes how the commands that init starts are created inside the task's cgroup. Init itself stays
+// outside, because it would use up a small task's resources and the kernel could OOM-kill it instead of the task.
+type cgroupEntry struct {
+	Dir string   `json:",omitempty"` // v2: the cgroup's directory
+	In  []string `json:",omitempty"` // v1: the files through which a thread joins
+	Out []string `json:",omitempty"` // v1: the files through which it leaves again
 }
 
-// fork starts a command in the task's control group.
-func (in *initMain) fork(command string, args []string, attr *syscall.ProcAttr) (int, error) {
-	if in.entrance.Dir != "" {
-		return in.forkInto(in.entrance.Dir, command, args, attr)
+// fork starts a command in the task's cgroup.
+func (in *initState) fork(command string, args []string, attr *syscall.ProcAttr) (int, error) {
+	if in.cgroup.Dir != "" {
+		return in.forkInto(in.cgroup.Dir, command, args, attr)
 	}
-	// A child begins where the thread is that makes it. This one is locked to the init's work.
-	err := cross(in.entrance.In)
+	// A child inherits the cgroup of the forking thread, to which this goroutine is locked.
+	err := joinCgroups(in.cgroup.In)
 	pid := 0
 	if err == nil {
 		pid, err = syscall.ForkExec(command, args, attr)
 	}
-	_ = cross(in.entrance.Out) // a thread that cannot leave is counted as the task's, no more
+	_ = joinCgroups(in.cgroup.Out) // on failure, the thread is merely charged to the task
 	return pid, err
 }
 
-// cross has the calling thread enter the groups of these files.
-func cross(files []string) error {
+// joinCgroups moves the calling thread into the cgroups of the given files.
+func joinCgroups(files []string) error {
 	for _, file := range files {
-		if err := write(file, "0"); err != nil {
-			return fmt.Errorf("enter cgroup: %v", err) // not wrapped: it says nothing about the command
+		if err := writeKernelFile(file, "0"); err != nil {
+			return fmt.Errorf("enter cgroup: %v", err) // not wrapped: the errno is not about the command
 		}
 	}
 	return nil
 }
 
-func (in *initMain) forkInto(dir, command string, args []string, attr *syscall.ProcAttr) (int, error) {
+func (in *initState) forkInto(dir, command string, args []string, attr *syscall.ProcAttr) (int, error) {
 	fd, err := unix.Open(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return 0, fmt.Errorf("enter cgroup: open %s: %v", dir, err)
@@ -53,8 +53,8 @@ func (in *initMain) forkInto(dir, command string, args []string, attr *syscall.P
 	if !errors.Is(err, syscall.ENOSYS) && !errors.Is(err, syscall.E2BIG) {
 		return pid, err
 	}
-	// Linux before 5.7, or a filter of system calls: then init goes in as well, for good.
-	if err := cross([]string{filepath.Join(dir, "cgroup.procs")}); err != nil {
+	// Before Linux 5.7, or under a seccomp filter, init must join the cgroup permanently.
+	if err := joinCgroups([]string{filepath.Join(dir, "cgroup.procs")}); err != nil {
 		return 0, err
 	}
 	attr.Sys.UseCgroupFD = false

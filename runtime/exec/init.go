@@ -16,133 +16,131 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Exit codes of the init process itself, for those who read process tables; the task's own code is in the exit file.
+// Exit codes of the init process itself. The task's exit code is in the exit file.
 const (
-	codeAborted = 125 // the agent died before it recorded the task, or the task could not be started
-	codeMisused = 2
+	exitAborted = 125 // the agent died before it recorded the task, or the task could not be started
+	exitUsage   = 2
 )
 
-// InitMain is the program `drover exec-init`: the first process of a task. args are the words after "exec-init". It
-// returns the exit code; main must call os.Exit with it at once, and must have started nothing before.
+// InitMain implements `drover exec-init`, the first process of a task. args are the arguments after "exec-init". It
+// returns the exit code. main must call it before starting anything else, and pass the result directly to os.Exit.
 //
-// It is not meant for people: its descriptors 3, 4 and 5 come from the driver.
+// It is not meant to be run by users: the driver provides its file descriptors 3 to 6.
 func InitMain(args []string) int {
 	if os.Getenv(initMarker) == "" || len(args) != 1 {
-		fmt.Fprintln(os.Stderr, "drover exec-init is started by the agent, not by hand")
-		return codeMisused
+		fmt.Fprintln(os.Stderr, "drover exec-init is an internal command that only the agent runs")
+		return exitUsage
 	}
-	// Namespaces are joined by thread, and a parent-death signal is sent when the thread that started the child ends:
-	// this one does everything.
+	// Namespaces are joined per thread, and the parent-death signal is sent when the forking thread exits, so one
+	// thread does everything.
 	goruntime.LockOSThread()
 	closeOnExec()
-	if name, err := unix.BytePtrFromString("drover-init"); err == nil { // in process tables, instead of "exe"
+	if name, err := unix.BytePtrFromString("drover-init"); err == nil { // shown by ps instead of "exe"
 		_ = unix.Prctl(unix.PR_SET_NAME, uintptr(unsafe.Pointer(name)), 0, 0, 0)
 	}
-	in := &initMain{reports: os.NewFile(reportFD, "reports")}
-	// A report to an agent that has died must not end the init. Caught and not ignored: what is ignored stays so in the
-	// task.
+	in := &initState{reports: os.NewFile(reportFD, "reports")}
+	// Reporting to a dead agent must not kill init. SIGPIPE is caught rather than ignored, because the task would
+	// inherit an ignored signal.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
-	in.say(report{})
-	o, err := readOrder()
+	in.sendReport(report{})
+	req, err := readStartRequest()
 	if err != nil {
 		return in.abort("the agent died before it had recorded the task", false)
 	}
-	if err := in.setUp(o); err != nil {
+	if err := in.setUp(req); err != nil {
 		return in.abort(err.Error(), false)
 	}
-	if o.Probe {
-		in.say(report{})
+	if req.Probe {
+		in.sendReport(report{})
 		return 0
 	}
-	return in.run(o)
+	return in.run(req)
 }
 
-// closeOnExec keeps all descriptors but the first three from the command: ours, and any that the agent was started
-// with.
+// closeOnExec keeps the command from inheriting any descriptor but the first three, including those that the agent
+// inherited.
 func closeOnExec() {
-	if unix.CloseRange(orderFD, ^uint(0)>>1, unix.CLOSE_RANGE_CLOEXEC) == nil {
+	if unix.CloseRange(requestFD, ^uint(0)>>1, unix.CLOSE_RANGE_CLOEXEC) == nil {
 		return
 	}
 	entries, _ := os.ReadDir("/proc/self/fd") // Linux before 5.11
 	for _, e := range entries {
-		if fd, err := strconv.Atoi(e.Name()); err == nil && fd >= orderFD {
+		if fd, err := strconv.Atoi(e.Name()); err == nil && fd >= requestFD {
 			unix.CloseOnExec(fd)
 		}
 	}
 }
 
-// initMain is the state of the init process.
-type initMain struct {
-	reports  *os.File
-	command  int // PID of the command
-	entrance entrance
+// initState is the state of the init process.
+type initState struct {
+	reports *os.File
+	command int // PID of the command
+	cgroup  cgroupEntry
 
-	commands commands // further ones
+	server execServer // serves exec requests
 }
 
-func (in *initMain) say(r report) {
+func (in *initState) sendReport(r report) {
 	data, _ := json.Marshal(r)
-	_, _ = in.reports.Write(append(data, '\n')) // the agent may have died: the files say the same
+	_, _ = in.reports.Write(append(data, '\n')) // if the agent has died, the files hold the same information
 }
 
-// abort leaves word that the command never ran.
-func (in *initMain) abort(reason string, permanent bool) int {
-	in.leave(exit{Aborted: true, Reason: reason, At: time.Now().UnixNano()})
-	in.say(report{Error: reason, Permanent: permanent})
-	return codeAborted
+// abort records and reports that the command never ran.
+func (in *initState) abort(reason string, permanent bool) int {
+	in.writeExit(exit{Aborted: true, Reason: reason, At: time.Now().UnixNano()})
+	in.sendReport(report{Error: reason, Permanent: permanent})
+	return exitAborted
 }
 
-// leave writes the exit file, into the blocks that were set aside for it. That fails only when the directory has been
-// removed.
-func (in *initMain) leave(x exit) {
+// writeExit writes the exit file into its preallocated blocks. This fails only if the directory has been removed.
+func (in *initState) writeExit(x exit) {
 	data, _ := json.Marshal(x)
-	_ = writeFileAt(dirFD, exitFile, exitTemp, data, inPlace)
+	_ = writeFileAt(dirFD, exitFile, exitTemp, data, writeInPlace)
 }
 
-// readOrder waits for the order and the go byte. An error means that the agent has died in between.
-func readOrder() (order, error) {
-	var o order
-	r := bufio.NewReader(os.NewFile(orderFD, "orders"))
+// readStartRequest waits for the request and the go byte. An error means that the agent died before sending them.
+func readStartRequest() (startRequest, error) {
+	var req startRequest
+	r := bufio.NewReader(os.NewFile(requestFD, "orders"))
 	line, err := r.ReadBytes('\n')
 	if err != nil {
-		return o, err
+		return req, err
 	}
 	if b, err := r.ReadByte(); err != nil || b != goByte {
-		return o, errors.Join(err, errors.New("no go"))
+		return req, errors.Join(err, errors.New("did not receive the go byte"))
 	}
-	return o, json.Unmarshal(line, &o)
+	return req, json.Unmarshal(line, &req)
 }
 
-// run starts the command, hands signals on to it, reaps whatever dies, and records how the command ended.
-func (in *initMain) run(o order) int {
-	in.entrance = o.Entrance
+// run starts the command, forwards signals to it, reaps children, and records the command's exit status.
+func (in *initState) run(req startRequest) int {
+	in.cgroup = req.Entrance
 	forwarded := make(chan os.Signal, 16)
-	died := make(chan os.Signal, 1) // apart and of length one: no death can be missed for want of room
+	sigchld := make(chan os.Signal, 1) // separate, so that other signals cannot crowd out SIGCHLD
 	signal.Notify(forwarded, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1,
 		syscall.SIGUSR2)
-	signal.Notify(died, syscall.SIGCHLD)
-	if err := in.start(o); err != nil {
-		return in.abort(fmt.Sprintf("execute %s: %v", o.Command, explain(err)), permanent(err))
+	signal.Notify(sigchld, syscall.SIGCHLD)
+	if err := in.start(req); err != nil {
+		return in.abort(fmt.Sprintf("execute %s: %v", req.Command, explainExecError(err)), isPermanent(err))
 	}
 	data, _ := json.Marshal(started{PID: in.command})
-	_ = writeFileAt(dirFD, startedFile, startedFile+".tmp", data, passing)
-	in.say(report{PID: in.command})
-	// When memory is short the kernel shall take the command, not its witness. Only the node's root may ask for
-	// that.
-	_ = write("/proc/self/oom_score_adj", "-1000")
+	_ = writeFileAt(dirFD, startedFile, startedFile+".tmp", data, writeVolatile)
+	in.sendReport(report{PID: in.command})
+	// The OOM killer should kill the command and not init, which records the exit. Only the host's root can set this.
+	_ = writeKernelFile("/proc/self/oom_score_adj", "-1000")
 	in.listen()
 	for {
 		select {
-		case s := <-in.commands.calls:
+		case s := <-in.server.requests:
 			in.execute(s)
-		case s := <-in.commands.drops:
-			in.drop(s)
+		case s := <-in.server.disconnects:
+			in.killSession(s)
 		case s := <-forwarded:
 			_ = syscall.Kill(in.command, s.(syscall.Signal))
-		case <-died:
-			if x, ended := in.reap(); ended {
-				in.leave(x)
-				if !o.Namespaces {
+		case <-sigchld:
+			if x, exited := in.reap(); exited {
+				in.writeExit(x)
+				if !req.Namespaces {
 					in.killOrphans()
 				}
 				return x.Code
@@ -152,21 +150,21 @@ func (in *initMain) run(o order) int {
 }
 
 // start executes the command.
-func (in *initMain) start(o order) error {
+func (in *initState) start(req startRequest) error {
 	attr := &syscall.ProcAttr{
-		Env: o.Env, Dir: o.Dir, Files: []uintptr{0, 1, 2},
+		Env: req.Env, Dir: req.Dir, Files: []uintptr{0, 1, 2},
 		Sys: &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL},
 	}
-	if u := o.User; u != nil {
+	if u := req.User; u != nil {
 		attr.Sys.Credential = &syscall.Credential{Uid: u.UID, Gid: u.GID, Groups: u.Groups}
 	}
-	pid, err := in.fork(o.Command, o.Args, attr)
+	pid, err := in.fork(req.Command, req.Args, attr)
 	in.command = pid
 	return err
 }
 
-// reap takes all dead children off the kernel's table and reports whether the command was among them.
-func (in *initMain) reap() (x exit, ended bool) {
+// reap collects all exited children and reports whether the command was among them.
+func (in *initState) reap() (x exit, exited bool) {
 	for {
 		var ws syscall.WaitStatus
 		pid, err := syscall.Wait4(-1, &ws, syscall.WNOHANG, nil)
@@ -174,23 +172,23 @@ func (in *initMain) reap() (x exit, ended bool) {
 			continue
 		}
 		if err != nil || pid <= 0 {
-			return x, ended
+			return x, exited
 		}
 		if pid != in.command {
-			in.ended(pid, ws)
+			in.reportExit(pid, ws)
 			continue
 		}
-		ended = true
-		x = exit{Code: codeOf(ws), At: time.Now().UnixNano()}
+		exited = true
+		x = exit{Code: exitCode(ws), At: time.Now().UnixNano()}
 		if ws.Signaled() {
 			x.Signal = int(ws.Signal())
 		}
 	}
 }
 
-// killOrphans ends what the command left behind: without a PID namespace the kernel does not. All of it are children of
-// this process, the reaper.
-func (in *initMain) killOrphans() {
+// killOrphans kills the processes that the command left behind, which the kernel does only in a PID namespace. They are
+// all descendants of this process, the subreaper.
+func (in *initState) killOrphans() {
 	for {
 		killTree(os.Getpid())
 		for {
@@ -199,14 +197,14 @@ func (in *initMain) killOrphans() {
 				return
 			}
 			if err == nil {
-				break // one is gone; look again for what it left
+				break // one has exited; check for new orphans
 			}
 		}
 	}
 }
 
-// permanent reports whether executing the same file again would fail the same way.
-func permanent(err error) bool {
+// isPermanent reports whether executing the same file again would fail the same way.
+func isPermanent(err error) bool {
 	for _, e := range []syscall.Errno{syscall.ENOENT, syscall.EACCES, syscall.ENOEXEC, syscall.ENOTDIR, syscall.ELOOP,
 		syscall.E2BIG, syscall.EPERM, syscall.EINVAL, syscall.EISDIR, syscall.ELIBBAD} {
 		if errors.Is(err, e) {
@@ -216,15 +214,15 @@ func permanent(err error) bool {
 	return false
 }
 
-// explain adds to an error of execve(2) what it usually means.
-func explain(err error) string {
+// explainExecError describes the usual cause of an execve(2) error.
+func explainExecError(err error) string {
 	switch {
 	case errors.Is(err, syscall.ENOEXEC):
-		return "not a program for this node, and no \"#!\" in its first line"
+		return "not an executable for this node's platform, and its first line has no \"#!\""
 	case errors.Is(err, syscall.ENOENT):
-		return "it, its interpreter or its loader does not exist, or the working directory does not"
+		return "the program, its interpreter, its loader or the working directory does not exist"
 	case errors.Is(err, syscall.EACCES):
-		return "not executable by the task's user, or a directory on the way is closed to it"
+		return "the task's user cannot execute the file or traverse one of its parent directories"
 	case errors.Is(err, syscall.E2BIG):
 		return "arguments and environment are too long"
 	}

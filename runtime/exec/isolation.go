@@ -11,10 +11,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// isolation is what a task's init process is started with.
+// isolation selects the namespaces in which a task's init process starts.
 type isolation struct {
 	namespaces bool
-	userns     bool // by an unprivileged user: a user namespace around them that maps this user to itself
+	userns     bool // for an unprivileged agent: also a user namespace that maps the user to itself
 }
 
 func (m isolation) name() string {
@@ -24,7 +24,7 @@ func (m isolation) name() string {
 	return IsolationNone
 }
 
-// attributes are those of the init process. It gets its own session and nothing that ends with the agent.
+// attributes returns the process attributes of init, which gets its own session so that it outlives the agent.
 func (m isolation) attributes() *syscall.SysProcAttr {
 	a := &syscall.SysProcAttr{Setsid: true}
 	if m.namespaces {
@@ -34,21 +34,21 @@ func (m isolation) attributes() *syscall.SysProcAttr {
 		a.Cloneflags |= unix.CLONE_NEWUSER
 		a.UidMappings = []syscall.SysProcIDMap{{ContainerID: os.Geteuid(), HostID: os.Geteuid(), Size: 1}}
 		a.GidMappings = []syscall.SysProcIDMap{{ContainerID: os.Getegid(), HostID: os.Getegid(), Size: 1}}
-		// Execution by another user than 0 drops what the new namespace gave; init needs it to mount, and lowers it
-		// again before it starts the command.
+		// A non-root user loses the new namespace's capabilities on exec. Init needs this one to mount, and drops it
+		// before it starts the command.
 		a.AmbientCaps = []uintptr{unix.CAP_SYS_ADMIN}
 	}
 	return a
 }
 
-// probeTimeout bounds one try of probeIsolation. It takes milliseconds, but a slow machine that has just booted must
-// first load the program from its disk.
+// probeTimeout limits one attempt of probeIsolation. An attempt takes milliseconds, but a slow machine that has just
+// booted must first load the binary from disk.
 const probeTimeout = 3 * time.Minute
 
 var errProbeTimeout = errors.New("a test process did not start")
 
-// probeIsolation finds out what works by trying: user 0 may be 0 in a user namespace only, and others may be allowed
-// more than it seems, or less.
+// probeIsolation returns the strongest requested mode that works. It tries each one, because the UID does not tell:
+// root may be confined to a user namespace, and other users may have more or fewer privileges than expected.
 func (d *Driver) probeIsolation(want string, timeout time.Duration) (isolation, error) {
 	modes := []isolation{{namespaces: true}, {namespaces: true, userns: true}}
 	if os.Geteuid() == 0 {
@@ -69,15 +69,16 @@ func (d *Driver) probeIsolation(want string, timeout time.Duration) (isolation, 
 		if err = d.tryIsolation(m, timeout); err == nil {
 			return m, nil
 		}
-		if errors.Is(err, errProbeTimeout) { // says nothing about what works, so a weaker mode is no answer
+		if errors.Is(err, errProbeTimeout) { // a timeout is inconclusive, so do not fall back to a weaker mode
 			break
 		}
-		d.log.Debug("isolation does not work here", "namespaces", m.namespaces, "userns", m.userns, "error", err)
+		d.log.Debug("isolation mode is not usable on this node", "namespaces", m.namespaces, "userns", m.userns,
+			"error", err)
 	}
 	return isolation{}, err
 }
 
-// tryIsolation starts an init process that sets everything up and starts nothing.
+// tryIsolation starts an init process that performs the setup and exits without running a command.
 func (d *Driver) tryIsolation(m isolation, timeout time.Duration) (err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
@@ -100,7 +101,7 @@ func (d *Driver) tryIsolation(m isolation, timeout time.Duration) (err error) {
 	if err := in.ready(ctx); err != nil {
 		return err
 	}
-	if err := in.send(ctx, order{Probe: true, Namespaces: m.namespaces, Hide: d.cfg.DataDir}); err != nil {
+	if err := in.send(ctx, startRequest{Probe: true, Namespaces: m.namespaces, Hide: d.cfg.DataDir}); err != nil {
 		return err
 	}
 	_, err = in.report(ctx)

@@ -10,16 +10,17 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// A machine that is too slow for the probe must not end up running its tasks without isolation.
+// TestSlowProbeDoesNotWeakenIsolation checks that a machine that is too slow for the probe does not run tasks without
+// isolation.
 func TestSlowProbeDoesNotWeakenIsolation(t *testing.T) {
 	d, err := Open(Config{Dir: t.TempDir(), Logger: hclog.NewNullLogger()})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if !d.mode.namespaces {
-		t.Skip("this machine has no isolation to lose")
+		t.Skip("needs namespaces")
 	}
-	// In a PID namespace, the helper is process 1, and slow.
+	// The helper is slow only as PID 1, that is, in a PID namespace.
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

@@ -15,63 +15,64 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// initMarker is in the environment of every init process: a program that does not call InitMain finds it in Open, and
-// does not start itself without end.
+// initMarker is set in the environment of every init process. Open checks it, so that a program that does not call
+// InitMain does not re-execute itself forever.
 const initMarker = "DROVER_EXEC_INIT"
 
-// Descriptors that init starts with, beside 0 (null), 1 and 2 (the log files).
+// File descriptors that init starts with, in addition to 0 (/dev/null) and 1 and 2 (the log files).
 const (
-	// it reads an order, a line of JSON, and then the byte goByte; the end of file means that the agent has died
-	orderFD   = 3
-	reportFD  = 4 // it writes reports, lines of JSON
-	dirFD     = 5 // the task's directory of state
-	controlFD = 6 // it takes further commands at this socket, see wire.go
+	// Init reads a startRequest as one line of JSON, followed by goByte. EOF means that the agent has died.
+	requestFD = 3
+	reportFD  = 4 // init writes reports as lines of JSON
+	dirFD     = 5 // the task's state directory
+	controlFD = 6 // the control socket; see control_protocol.go
 )
 
-// goByte says that the task is recorded: start it.
+// goByte tells init that the task has been recorded and may start.
 const goByte = 'g'
 
-// order is what init is told. It goes through a pipe, not over the command line or the disk: the environment holds
-// secrets.
-type order struct {
-	Probe      bool // set up, report, end
+// startRequest tells init what to run. It is sent through a pipe rather than the command line or a file, because the
+// environment contains secrets.
+type startRequest struct {
+	Probe      bool // only set up, report and exit
 	Command    string
-	Args       []string // with the command as the first
+	Args       []string // including the command name
 	Env        []string
 	Dir        string // working directory
 	NetNS      string
 	Namespaces bool
-	Hide       string // directory under which only those of Keep are seen
+	Hide       string // directory in which only the paths in Keep are visible
 	Keep       []string
 	User       *credential
-	Entrance   entrance
+	Entrance   cgroupEntry
 	Volumes    []runtime.VolumeMount
-	ResolvConf string // file in place of /etc/resolv.conf; "" leaves the node's own
+	ResolvConf string // file to mount at /etc/resolv.conf; "" keeps the node's
 }
 
-// credential is what the command runs as.
+// credential is the user and groups that a command runs as.
 type credential struct {
 	UID, GID uint32
 	Groups   []uint32
 }
 
-// report is what init answers: when it is ready for an order, and when the command runs or cannot.
+// report is init's message to the agent. It is sent when init is ready, and when the command has started or failed to
+// start.
 type report struct {
-	PID       int    `json:",omitempty"` // of the command, as init sees it
+	PID       int    `json:",omitempty"` // of the command, in init's PID namespace
 	Error     string `json:",omitempty"`
-	Permanent bool   `json:",omitempty"` // the error would be the same next time
+	Permanent bool   `json:",omitempty"` // a retry would fail the same way
 }
 
-// initProcess is the agent's end of an init process that it started.
+// initProcess is the agent's handle on an init process that it started.
 type initProcess struct {
 	*process
-	orders  *os.File
-	reports *os.File
-	lines   *bufio.Reader
+	requests *os.File
+	reports  *os.File
+	lines    *bufio.Reader
 }
 
-// startInit starts exe as init process of the task of that name, with the two log files (nil: nothing is kept)
-// and the socket for further commands (nil: there will be none).
+// startInit starts exe as the init process of the named task. A nil stdout or stderr discards that output, and a nil
+// control disables exec requests.
 func startInit(exe, name string, m isolation, env []string, dir, stdout, stderr, control *os.File) (*initProcess,
 	error) {
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
@@ -79,14 +80,14 @@ func startInit(exe, name string, m isolation, env []string, dir, stdout, stderr,
 		return nil, err
 	}
 	defer null.Close()
-	orderR, orderW, err := os.Pipe()
+	requestR, requestW, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
-	defer orderR.Close()
+	defer requestR.Close()
 	reportR, reportW, err := os.Pipe()
 	if err != nil {
-		orderW.Close()
+		requestW.Close()
 		return nil, err
 	}
 	defer reportW.Close()
@@ -102,32 +103,32 @@ func startInit(exe, name string, m isolation, env []string, dir, stdout, stderr,
 	pidfd := -1
 	attr := &syscall.ProcAttr{Env: append(initEnv(), env...), Dir: "/", Sys: m.attributes()}
 	attr.Sys.PidFD = &pidfd
-	for _, f := range []*os.File{null, stdout, stderr, orderR, reportW, dir, control} {
+	for _, f := range []*os.File{null, stdout, stderr, requestR, reportW, dir, control} {
 		attr.Files = append(attr.Files, f.Fd())
 	}
 	pid, err := syscall.ForkExec(exe, []string{"drover", "exec-init", name}, attr)
 	if err == nil && pidfd < 0 {
-		pidfd, err = unix.PidfdOpen(pid, 0) // our own child: it cannot be another process yet
+		pidfd, err = unix.PidfdOpen(pid, 0) // the PID of an unreaped child cannot have been reused
 	}
 	if err != nil {
-		orderW.Close()
+		requestW.Close()
 		reportR.Close()
 		return nil, fmt.Errorf("start init process: %w", err)
 	}
-	return &initProcess{process: newProcess(pid, pidfd), orders: orderW, reports: reportR,
+	return &initProcess{process: newProcess(pid, pidfd), requests: requestW, reports: reportR,
 		lines: bufio.NewReader(reportR)}, nil
 }
 
-// initEnv keeps init small. The command gets the task's environment, nothing of this.
+// initEnv returns the environment that keeps init small. The command does not inherit it.
 func initEnv() []string { return []string{initMarker + "=1", "GOMAXPROCS=1", "GOTRACEBACK=single"} }
 
 func (in *initProcess) close() {
-	in.orders.Close()
+	in.requests.Close()
 	in.reports.Close()
 	in.process.close()
 }
 
-// kill ends init, and with it everything in its PID namespace, and waits for that.
+// kill kills init, and with it everything in its PID namespace, and waits for it to exit.
 func (in *initProcess) kill(ctx context.Context) {
 	_ = in.signal(syscall.SIGKILL)
 	_ = in.wait(ctx)
@@ -139,21 +140,21 @@ func (in *initProcess) ready(ctx context.Context) error {
 	return err
 }
 
-// send gives the order together with the go byte.
-func (in *initProcess) send(ctx context.Context, o order) error {
-	data, err := json.Marshal(o)
+// send sends the start request and the go byte.
+func (in *initProcess) send(ctx context.Context, req startRequest) error {
+	data, err := json.Marshal(req)
 	if err != nil {
 		return err
 	}
-	stop := context.AfterFunc(ctx, func() { _ = in.orders.SetWriteDeadline(time.Unix(1, 0)) })
+	stop := context.AfterFunc(ctx, func() { _ = in.requests.SetWriteDeadline(time.Unix(1, 0)) })
 	defer stop()
-	if _, err := in.orders.Write(append(data, '\n', goByte)); err != nil {
-		return fmt.Errorf("instruct init process: %w", err)
+	if _, err := in.requests.Write(append(data, '\n', goByte)); err != nil {
+		return fmt.Errorf("send request to init process: %w", err)
 	}
 	return nil
 }
 
-// report waits for what init says next.
+// report waits for init's next report.
 func (in *initProcess) report(ctx context.Context) (report, error) {
 	stop := context.AfterFunc(ctx, func() { _ = in.reports.SetReadDeadline(time.Unix(1, 0)) })
 	defer stop()
@@ -162,11 +163,11 @@ func (in *initProcess) report(ctx context.Context) (report, error) {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return report{}, context.Cause(ctx)
 	case err != nil:
-		return report{}, fmt.Errorf("init process ended early: %w", err)
+		return report{}, fmt.Errorf("init process exited early: %w", err)
 	}
 	var r report
 	if err := json.Unmarshal(line, &r); err != nil {
-		return report{}, fmt.Errorf("understand init process: %w", err)
+		return report{}, fmt.Errorf("decode report of init process: %w", err)
 	}
 	switch {
 	case r.Error != "" && r.Permanent:

@@ -17,180 +17,181 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// limited is a bench with cgroups, or the test is skipped.
-func limited(t *testing.T) *bench {
+// newCgroupFixture returns a fixture with cgroups, or skips the test.
+func newCgroupFixture(t *testing.T) *fixture {
 	t.Helper()
-	b := newBench(t)
-	if b.driver.groups.version == CgroupsNone {
+	fx := newFixture(t)
+	if fx.driver.groups.version == CgroupsNone {
 		t.Skip("needs cgroups (root)")
 	}
-	return b
+	return fx
 }
 
-func TestOutOfMemoryIsSaid(t *testing.T) {
-	b := limited(t)
+func TestOOMIsReported(t *testing.T) {
+	fx := newCgroupFixture(t)
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
-	spec := b.spec("")
+	spec := fx.spec("")
 	spec.Config = map[string]any{"command": self}
 	spec.Env[helperEnv] = "eat"
 	spec.Limits.MemoryMB = 64
-	b.start(spec)
-	b.open() // the agent that reads the counter need not be the one that started the task
-	if x := b.wait(spec.ID); !x.OOM || x.Signal != int(syscall.SIGKILL) || x.Unknown {
+	fx.start(spec)
+	fx.open() // the agent that reads the counter need not be the one that started the task
+	if x := fx.wait(spec.ID); !x.OOM || x.Signal != int(syscall.SIGKILL) || x.Unknown {
 		t.Errorf("got %+v", x)
 	}
 
-	spec = b.spec(self + " & wait; echo alive; exit 0") // a child of it
+	spec = fx.spec(self + " & wait; echo alive; exit 0") // a child of the task is OOM-killed
 	spec.Env[helperEnv], spec.Env["ENV"] = "eat", ""
 	spec.Limits.MemoryMB = 64
-	b.start(spec)
-	if x := b.wait(spec.ID); !x.OOM || x.Code != 0 || !x.Success() || x.OutOfMemory() {
+	fx.start(spec)
+	if x := fx.wait(spec.ID); !x.OOM || x.Code != 0 || !x.Success() || x.OutOfMemory() {
 		t.Errorf("child: got %+v", x)
 	}
-	b.printed("alive")
+	fx.waitForOutput("alive")
 
-	spec = b.spec("exec tail /dev/zero") // as quick as it gets, in little room
+	spec = fx.spec("exec tail /dev/zero") // allocates as fast as possible, under a small limit
 	spec.Limits.MemoryMB = 10
-	b.start(spec)
-	if x := b.wait(spec.ID); !x.OutOfMemory() || x.Signal != int(syscall.SIGKILL) || x.Unknown {
+	fx.start(spec)
+	if x := fx.wait(spec.ID); !x.OutOfMemory() || x.Signal != int(syscall.SIGKILL) || x.Unknown {
 		t.Errorf("a small task: got %+v", x)
 	}
 
-	spec = b.spec("exit 0")
-	spec.Limits.MemoryMB = 10 // the least that a job may ask for
-	b.start(spec)
-	if x := b.wait(spec.ID); !x.Success() {
+	spec = fx.spec("exit 0")
+	spec.Limits.MemoryMB = 10 // the minimum that a job may request
+	fx.start(spec)
+	if x := fx.wait(spec.ID); !x.Success() {
 		t.Errorf("a small task that fits: got %+v", x)
 	}
 }
 
 func TestPidsLimit(t *testing.T) {
-	b := limited(t)
-	spec := b.spec(`i=0; while [ $i -lt 60 ]; do sleep 1000 & i=$((i+1)); done; echo all`)
+	fx := newCgroupFixture(t)
+	spec := fx.spec(`i=0; while [ $i -lt 60 ]; do sleep 1000 & i=$((i+1)); done; echo all`)
 	spec.Limits.Pids = 20
-	b.start(spec)
-	if x := b.wait(spec.ID); x.Code == 0 {
-		t.Errorf("got %+v, %q", x, b.read("out"))
+	fx.start(spec)
+	if x := fx.wait(spec.ID); x.Code == 0 {
+		t.Errorf("got %+v, %q", x, fx.read("out"))
 	}
-	if got := b.read("err"); !strings.Contains(got, "fork") {
+	if got := fx.read("err"); !strings.Contains(got, "fork") {
 		t.Errorf("got %q", got)
 	}
 	spec.Limits.Pids = 100
-	b.start(spec)
-	if x := b.wait(spec.ID); x.Code != 0 {
-		t.Errorf("with room: got %+v, %q", x, b.read("err"))
+	fx.start(spec)
+	if x := fx.wait(spec.ID); x.Code != 0 {
+		t.Errorf("with a higher limit: got %+v, %q", x, fx.read("err"))
 	}
 }
 
-// A fork bomb is ended by Remove, also without a PID namespace.
+// TestForkBomb checks that Remove stops a fork bomb, even without a PID namespace.
 func TestForkBomb(t *testing.T) {
-	isolated(t, func(b *bench) {
-		if b.driver.groups.version == CgroupsNone {
-			b.Skip("needs cgroups (root)")
+	forEachIsolation(t, func(fx *fixture) {
+		if fx.driver.groups.version == CgroupsNone {
+			fx.Skip("needs cgroups (root)")
 		}
-		spec := b.spec(`echo ready; f() { f | f & }; while :; do f; done`)
+		spec := fx.spec(`echo ready; f() { f | f & }; while :; do f; done`)
 		spec.Limits.Pids = 50
-		b.start(spec)
-		b.printed("ready")
-		b.remove(spec.ID)
+		fx.start(spec)
+		fx.waitForOutput("ready")
+		fx.remove(spec.ID)
 	})
 }
 
-// Remove halts the group before it walks /proc, which a fork bomb outruns: nothing in it forks or lives on.
+// TestHalt checks that a halted cgroup can neither fork nor keep running. Remove relies on this, because a fork bomb
+// outruns a walk of /proc.
 func TestHalt(t *testing.T) {
-	b := limited(t)
-	spec := b.spec(`exec sleep 1000`)
-	b.start(spec)
-	g := b.driver.groups
-	g.halt(b.cgroup)
-	most, err := os.ReadFile(filepath.Join(g.rootOf("pids"), b.cgroup, "pids.max"))
-	if string(most) != "0\n" {
-		t.Errorf("the group may have %q processes, want 0 (%v)", most, err)
+	fx := newCgroupFixture(t)
+	spec := fx.spec(`exec sleep 1000`)
+	fx.start(spec)
+	g := fx.driver.groups
+	g.halt(fx.cgroup)
+	limit, err := os.ReadFile(filepath.Join(g.rootOf("pids"), fx.cgroup, "pids.max"))
+	if string(limit) != "0\n" {
+		t.Errorf("pids.max is %q, want 0 (%v)", limit, err)
 	}
-	if x, err := b.driver.Wait(b.ctx(), spec.ID); err != nil || x.Code != 128+int(syscall.SIGKILL) {
-		t.Errorf("the task ended with %+v, %v; want it killed", x, err)
+	if x, err := fx.driver.Wait(fx.ctx(), spec.ID); err != nil || x.Code != 128+int(syscall.SIGKILL) {
+		t.Errorf("the task exited with %+v, %v; want it killed", x, err)
 	}
 }
 
 func TestLimitsAreWritten(t *testing.T) {
-	b := limited(t)
-	if b.driver.groups.version != CgroupsV1 {
+	fx := newCgroupFixture(t)
+	if fx.driver.groups.version != CgroupsV1 {
 		t.Skip("needs cgroups v1")
 	}
-	spec := b.spec(`exec sleep 1000`)
+	spec := fx.spec(`exec sleep 1000`)
 	spec.Limits = runtime.Limits{CPUShares: 512, MemoryMB: 32, MemorySoftMB: 16, Pids: 30}
-	started := b.start(spec)
-	g := b.driver.groups
-	if g.holds(b.cgroup, b.record(spec.ID).PID) || !g.holds(b.cgroup, started.PID) {
-		t.Error("the group is not that of the task's command alone")
+	started := fx.start(spec)
+	g := fx.driver.groups
+	if g.contains(fx.cgroup, fx.record(spec.ID).PID) || !g.contains(fx.cgroup, started.PID) {
+		t.Error("the cgroup must contain the task's command and not its init")
 	}
-	if _, out, _, err := b.inside(spec, "", "cat", "/proc/self/cgroup"); strings.Count(out, b.cgroup+"\n") <
+	if _, out, _, err := fx.execIn(spec, "", "cat", "/proc/self/cgroup"); strings.Count(out, fx.cgroup+"\n") <
 		len(g.mounts()) || err != nil {
-		t.Errorf("a command inside the task is in the groups %s, %v", out, err)
+		t.Errorf("a command inside the task is in the cgroups %s, %v", out, err)
 	}
 	for file, want := range map[string]string{"memory/memory.limit_in_bytes": "33554432",
 		"memory/memory.soft_limit_in_bytes": "16777216", "cpu/cpu.shares": "512", "pids/pids.max": "31"} {
 		controller, name := filepath.Split(file)
-		path := filepath.Join(b.driver.groups.roots[filepath.Clean(controller)], b.cgroup, name)
+		path := filepath.Join(fx.driver.groups.roots[filepath.Clean(controller)], fx.cgroup, name)
 		data, err := os.ReadFile(path)
-		if got := strings.TrimSpace(string(data)); err != nil || got != want && !ignored(path, want) {
+		if got := strings.TrimSpace(string(data)); err != nil || got != want && !isIgnored(path, want) {
 			t.Errorf("%s: got %s, want %s (%v)", file, got, want, err)
 		}
 	}
 }
 
-// ignored reports whether the kernel takes a value and forgets it, as newer ones do with soft limits of cgroup v1.
-func ignored(path, value string) bool {
+// isIgnored reports whether the kernel accepts a value but discards it, as newer kernels do with cgroup v1 soft limits.
+func isIgnored(path, value string) bool {
 	err := os.WriteFile(path, []byte(value), 0)
-	data, bad := os.ReadFile(path)
-	return err == nil && bad == nil && strings.TrimSpace(string(data)) != value
+	data, readErr := os.ReadFile(path)
+	return err == nil && readErr == nil && strings.TrimSpace(string(data)) != value
 }
 
-// TestCoresAreKept: a task sees no cores but its own, and those that it is moved to while it runs.
-func TestCoresAreKept(t *testing.T) {
-	b := limited(t)
+// TestCorePinning checks that a task runs only on its own cores, and can be moved to others while it runs.
+func TestCorePinning(t *testing.T) {
+	fx := newCgroupFixture(t)
 	sets, err := runtime.OpenCpusets("/sys/fs/cgroup")
 	if err != nil || len(sets.Cores()) < 2 {
 		t.Skip("needs cpusets and two cores:", err)
 	}
 	first := sets.Cores()[0]
 	last := sets.Cores()[len(sets.Cores())-1]
-	spec := b.spec(`while :; do grep Cpus_allowed_list /proc/self/status; sleep 0.05; done`)
+	spec := fx.spec(`while :; do grep Cpus_allowed_list /proc/self/status; sleep 0.05; done`)
 	spec.Limits.Cores = []int{last}
-	b.start(spec)
-	b.printed("Cpus_allowed_list:\t" + runtime.FormatCores([]int{last}) + "\n")
-	if err := sets.Pin(b.cgroup, []int{first}); err != nil {
+	fx.start(spec)
+	fx.waitForOutput("Cpus_allowed_list:\t" + runtime.FormatCores([]int{last}) + "\n")
+	if err := sets.Pin(fx.cgroup, []int{first}); err != nil {
 		t.Fatal(err)
 	}
-	b.printed("Cpus_allowed_list:\t" + runtime.FormatCores([]int{first}) + "\n")
-	b.remove(spec.ID)
-	if err := sets.Pin(b.cgroup, []int{first}); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("its cpuset is left behind: %v", err)
+	fx.waitForOutput("Cpus_allowed_list:\t" + runtime.FormatCores([]int{first}) + "\n")
+	fx.remove(spec.ID)
+	if err := sets.Pin(fx.cgroup, []int{first}); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("the task's cpuset remains: %v", err)
 	}
 }
 
-// What another run left in a group of the same name is no part of this one.
+// TestOldGroupIsDestroyed checks that the processes of an earlier run in the same cgroup are killed.
 func TestOldGroupIsDestroyed(t *testing.T) {
-	b := limited(t)
-	squatter := osexec.Command("sleep", "1000")
-	if err := squatter.Start(); err != nil {
+	fx := newCgroupFixture(t)
+	old := osexec.Command("sleep", "1000")
+	if err := old.Start(); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.driver.groups.create(b.ctx(), b.cgroup, runtime.Limits{}); err != nil {
+	if err := fx.driver.groups.create(fx.ctx(), fx.cgroup, runtime.Limits{}); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.driver.groups.add(b.cgroup, squatter.Process.Pid); err != nil {
+	if err := fx.driver.groups.add(fx.cgroup, old.Process.Pid); err != nil {
 		t.Fatal(err)
 	}
-	spec := b.spec(`exit 0`)
-	b.start(spec)
-	if err := squatter.Wait(); err == nil {
-		t.Error("the squatter ended well")
+	spec := fx.spec(`exit 0`)
+	fx.start(spec)
+	if err := old.Wait(); err == nil {
+		t.Error("the old process was not killed")
 	}
-	if x := b.wait(spec.ID); !x.Success() {
+	if x := fx.wait(spec.ID); !x.Success() {
 		t.Errorf("got %+v", x)
 	}
 }
@@ -226,7 +227,7 @@ func TestMountedCgroups(t *testing.T) {
 	}
 }
 
-// Version 2 on plain files: what is written where. Its life on a real kernel is TestGroupV2.
+// TestLimitsV2 uses plain files to check which cgroup v2 limits are written. TestGroupV2 uses the real kernel.
 func TestLimitsV2(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{"pids.max", "cpu.weight", "memory.swap.max", "memory.max", "memory.events"} {
@@ -253,7 +254,7 @@ func TestLimitsV2(t *testing.T) {
 	}
 }
 
-// The life of a v2 group, without controllers, on a machine that has the hierarchy mounted.
+// TestGroupV2 tests the life cycle of a v2 cgroup without controllers, on a machine that has the hierarchy mounted.
 func TestGroupV2(t *testing.T) {
 	data, _ := os.ReadFile("/proc/self/mountinfo")
 	root := ""
@@ -268,37 +269,37 @@ func TestGroupV2(t *testing.T) {
 	g := cgroups{version: CgroupsV2, roots: map[string]string{"": root}}
 	path := "/drover-test-v2/a"
 	if err := os.MkdirAll(filepath.Join(root, path, "inner"), 0o755); err != nil {
-		t.Skip("cannot make groups: ", err)
+		t.Skip("cannot create cgroups: ", err)
 	}
-	in := &initMain{entrance: g.entrance(path + "/inner")}
+	in := &initState{cgroup: g.entry(path + "/inner")}
 	pid, err := in.fork("/bin/sleep", []string{"sleep", "1000"}, &syscall.ProcAttr{Sys: &syscall.SysProcAttr{}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !g.holds(path+"/inner", pid) || g.holds(path+"/inner", os.Getpid()) {
-		t.Error("not the command alone is in the group")
+	if !g.contains(path+"/inner", pid) || g.contains(path+"/inner", os.Getpid()) {
+		t.Error("the cgroup must contain the command and not its parent")
 	}
-	ended := make(chan error)
-	go func() { _, err := syscall.Wait4(pid, nil, 0, nil); ended <- err }()
+	exited := make(chan error)
+	go func() { _, err := syscall.Wait4(pid, nil, 0, nil); exited <- err }()
 	if err := g.destroy(context.Background(), path); err != nil {
 		t.Error(err)
 	}
-	<-ended
+	<-exited
 	if _, err := os.Stat(filepath.Join(root, "drover-test-v2")); err == nil {
 		t.Error("the empty parent is left")
 	}
 }
 
-// TestHalfMadeParent: a parent that another task's start has given cores but no memory nodes yet takes processes in all
-// the same.
-func TestHalfMadeParent(t *testing.T) {
-	above := t.TempDir()
-	dir := filepath.Join(above, "half")
+// TestHalfInitializedCpuset checks that inheritCores completes a cpuset that a concurrent start has given cores but no
+// memory nodes yet.
+func TestHalfInitializedCpuset(t *testing.T) {
+	parent := t.TempDir()
+	dir := filepath.Join(parent, "half")
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
 	for path, text := range map[string]string{
-		filepath.Join(above, "cpuset.cpus"): "0-1\n", filepath.Join(above, "cpuset.mems"): "0\n",
+		filepath.Join(parent, "cpuset.cpus"): "0-1\n", filepath.Join(parent, "cpuset.mems"): "0\n",
 		filepath.Join(dir, "cpuset.cpus"): "0-1\n", filepath.Join(dir, "cpuset.mems"): "\n",
 	} {
 		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// helperEnv makes the test binary a program for tests to run.
+// helperEnv makes the test binary run as a helper program.
 const helperEnv = "EXEC_TEST_HELPER"
 
 func TestMain(m *testing.M) {
@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 	case "eat":
 		eatMemory()
 	case "agent":
-		dyingAgent()
+		crashingAgent()
 	}
 	os.Exit(m.Run())
 }
@@ -41,14 +41,14 @@ func eatMemory() {
 		}
 		held = append(held, b)
 		if len(held) > 4096 {
-			fmt.Println("nobody killed me")
+			fmt.Println("not killed")
 			os.Exit(0)
 		}
 	}
 }
 
-// bench is a driver with a directory for its task.
-type bench struct {
+// fixture is a driver with a directory for its task.
+type fixture struct {
 	*testing.T
 	driver *Driver
 	cfg    Config
@@ -56,123 +56,123 @@ type bench struct {
 	cgroup string
 }
 
-func newBench(t *testing.T, edit ...func(*Config)) *bench {
+func newFixture(t *testing.T, edit ...func(*Config)) *fixture {
 	t.Helper()
 	root := t.TempDir()
-	b := &bench{T: t, root: root, cfg: Config{Dir: filepath.Join(root, "exec"), Logger: hclog.NewNullLogger()}}
+	fx := &fixture{T: t, root: root, cfg: Config{Dir: filepath.Join(root, "exec"), Logger: hclog.NewNullLogger()}}
 	for _, f := range edit {
-		f(&b.cfg)
+		f(&fx.cfg)
 	}
-	b.cgroup = fmt.Sprintf("/drover-test-%d/%s", os.Getpid(), filepath.Base(filepath.Dir(root)))
-	b.open()
-	return b
+	fx.cgroup = fmt.Sprintf("/drover-test-%d/%s", os.Getpid(), filepath.Base(filepath.Dir(root)))
+	fx.open()
+	return fx
 }
 
-// isolated runs a test at each isolation that works here.
-func isolated(t *testing.T, f func(b *bench)) {
+// forEachIsolation runs a test at each isolation level that works on this machine.
+func forEachIsolation(t *testing.T, f func(fx *fixture)) {
 	for _, level := range []string{IsolationNamespaces, IsolationNone} {
 		t.Run(level, func(t *testing.T) {
 			if level == IsolationNamespaces {
-				auto := newBench(t)
+				auto := newFixture(t)
 				if !auto.driver.mode.namespaces {
-					t.Skip("namespaces do not work here")
+					t.Skip("needs namespaces")
 				}
 			}
-			f(newBench(t, func(c *Config) { c.Isolation = level }))
+			f(newFixture(t, func(c *Config) { c.Isolation = level }))
 		})
 	}
 }
 
-// open makes a new driver over the same directory, as a new agent does.
-func (b *bench) open() {
-	b.Helper()
+// open creates a new driver for the same directory, as a restarted agent does.
+func (fx *fixture) open() {
+	fx.Helper()
 	var err error
-	if b.driver, err = Open(b.cfg); err != nil {
-		b.Fatal(err)
+	if fx.driver, err = Open(fx.cfg); err != nil {
+		fx.Fatal(err)
 	}
 }
 
-// spec is a task that runs a script with sh.
-func (b *bench) spec(script string) runtime.TaskSpec {
-	b.Helper()
-	id := runtime.TaskID{AllocID: "5d4ad3f6-0000-8000-8000-" + filepath.Base(filepath.Dir(b.root)), Task: "web"}
+// spec returns the spec of a task that runs a script with sh.
+func (fx *fixture) spec(script string) runtime.TaskSpec {
+	fx.Helper()
+	id := runtime.TaskID{AllocID: "5d4ad3f6-0000-8000-8000-" + filepath.Base(filepath.Dir(fx.root)), Task: "web"}
 	if len(id.AllocID) > 100 {
 		id.AllocID = id.AllocID[:100]
 	}
-	taskDir := filepath.Join(b.root, "web")
+	taskDir := filepath.Join(fx.root, "web")
 	s := runtime.TaskSpec{
 		ID: id, Labels: map[string]string{runtime.LabelAlloc: id.AllocID, runtime.LabelTask: id.Task},
 		Config: map[string]any{"command": "sh", "args": []any{"-c", script}},
 		Env:    map[string]string{"GREETING": "moo"},
-		Dirs: runtime.TaskDirs{Alloc: filepath.Join(b.root, "alloc"), Local: filepath.Join(taskDir, "local"),
+		Dirs: runtime.TaskDirs{Alloc: filepath.Join(fx.root, "alloc"), Local: filepath.Join(taskDir, "local"),
 			Secrets: filepath.Join(taskDir, "secrets")},
-		Stdout: filepath.Join(b.root, "out"), Stderr: filepath.Join(b.root, "err"),
+		Stdout: filepath.Join(fx.root, "out"), Stderr: filepath.Join(fx.root, "err"),
 	}
-	if b.driver.groups.version != CgroupsNone {
-		s.Cgroup = b.cgroup
+	if fx.driver.groups.version != CgroupsNone {
+		s.Cgroup = fx.cgroup
 	}
 	for _, dir := range []string{s.Dirs.Alloc, s.Dirs.Local, s.Dirs.Secrets} {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
-			b.Fatal(err)
+			fx.Fatal(err)
 		}
 	}
 	return s
 }
 
-// start starts the task, and removes it when the test ends.
-func (b *bench) start(spec runtime.TaskSpec) runtime.Started {
-	b.Helper()
-	b.Cleanup(func() { b.remove(spec.ID) })
-	started, err := b.driver.Start(b.ctx(), spec)
+// start starts the task, and removes it at the end of the test.
+func (fx *fixture) start(spec runtime.TaskSpec) runtime.Started {
+	fx.Helper()
+	fx.Cleanup(func() { fx.remove(spec.ID) })
+	started, err := fx.driver.Start(fx.ctx(), spec)
 	if err != nil {
-		b.Fatal(err)
+		fx.Fatal(err)
 	}
 	return started
 }
 
-// remove removes the task and looks for what it left.
-func (b *bench) remove(id runtime.TaskID) {
-	b.Helper()
+// remove removes the task and checks that nothing of it remains.
+func (fx *fixture) remove(id runtime.TaskID) {
+	fx.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	if err := b.driver.Remove(ctx, id); err != nil {
-		b.Error(err)
+	if err := fx.driver.Remove(ctx, id); err != nil {
+		fx.Error(err)
 	}
 	name, _ := taskName(id)
-	if _, err := os.Stat(b.driver.dir(name)); err == nil {
-		b.Errorf("%s is left", b.driver.dir(name))
+	if _, err := os.Stat(fx.driver.dir(name)); err == nil {
+		fx.Errorf("%s is left", fx.driver.dir(name))
 	}
-	if pids := marked(marker(name)); len(pids) > 0 {
-		b.Errorf("processes %v are left", pids)
+	if pids := processesWithEnv(marker(name)); len(pids) > 0 {
+		fx.Errorf("processes %v are left", pids)
 	}
-	for _, root := range b.driver.groups.roots {
-		if _, err := os.Stat(filepath.Join(root, filepath.Dir(b.cgroup))); err == nil &&
-			b.driver.groups.version != CgroupsNone {
-			b.Errorf("cgroup %s is left in %s", filepath.Dir(b.cgroup), root)
+	for _, root := range fx.driver.groups.roots {
+		if _, err := os.Stat(filepath.Join(root, filepath.Dir(fx.cgroup))); err == nil &&
+			fx.driver.groups.version != CgroupsNone {
+			fx.Errorf("cgroup %s is left in %s", filepath.Dir(fx.cgroup), root)
 		}
 	}
 }
 
-func (b *bench) wait(id runtime.TaskID) runtime.Exit {
-	b.Helper()
-	x, err := b.driver.Wait(b.ctx(), id)
+func (fx *fixture) wait(id runtime.TaskID) runtime.Exit {
+	fx.Helper()
+	x, err := fx.driver.Wait(fx.ctx(), id)
 	if err != nil {
-		b.Fatal(err)
+		fx.Fatal(err)
 	}
 	return x
 }
 
-func (b *bench) ctx() context.Context {
+func (fx *fixture) ctx() context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-	b.Cleanup(cancel)
+	fx.Cleanup(cancel)
 	return ctx
 }
 
-func (b *bench) read(name string) string {
-	b.Helper()
-	data, err := os.ReadFile(filepath.Join(b.root, name))
+func (fx *fixture) read(name string) string {
+	fx.Helper()
+	data, err := os.ReadFile(filepath.Join(fx.root, name))
 	if err != nil {
-		b.Fatal(err)
+		fx.Fatal(err)
 	}
 	return string(data)
 }
@@ -187,15 +187,15 @@ func eventually(t testing.TB, what string, ok func() bool) {
 		select {
 		case <-tick.C:
 		case <-deadline:
-			t.Fatalf("never: %s", what)
+			t.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }
 
-// printed waits until the task has written text to its standard output.
-func (b *bench) printed(text string) {
-	b.Helper()
-	eventually(b.T, "the task prints "+text, func() bool { return strings.Contains(b.read("out"), text) })
+// waitForOutput waits until the task has written text to its standard output.
+func (fx *fixture) waitForOutput(text string) {
+	fx.Helper()
+	eventually(fx.T, "the task prints "+text, func() bool { return strings.Contains(fx.read("out"), text) })
 }
 
 func alive(pid int) bool {
@@ -211,7 +211,7 @@ func alive(pid int) bool {
 	return true
 }
 
-// as makes the attributes of a command that runs as another user.
-func as(uid uint32) *syscall.SysProcAttr {
+// asUser returns the attributes of a process that runs as another user.
+func asUser(uid uint32) *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uid, Gid: uid}}
 }

@@ -14,23 +14,24 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// process is a handle on a process that stays right when the PID is used again.
+// process is a handle on a process that remains valid if the PID is reused.
 type process struct {
 	pid int
-	// a pidfd, readable once the process has ended; waited for by the runtime's poller, so waiting costs no thread
+	// fd is a pidfd, which becomes readable when the process exits. The runtime's poller waits on it, so waiting needs
+	// no thread.
 	fd *os.File
 }
 
-// openProcess opens the process that has this PID and start time. nil: it has ended (also when nobody has reaped it
-// yet).
+// openProcess opens the process with the given PID and start time. It returns nil if the process has exited, even if it
+// is still a zombie.
 func openProcess(pid int, start uint64) *process {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if err != nil {
 		return nil
 	}
 	p := newProcess(pid, fd)
-	// The descriptor is opened first: if the number names another process now, its start time differs.
-	if st, err := readStat(pid); err != nil || st.start != start || p.ended() {
+	// The pidfd is opened before this check, so a reused PID shows as a different start time.
+	if st, err := readStat(pid); err != nil || st.start != start || p.exited() {
 		p.reap()
 		p.close()
 		return nil
@@ -39,13 +40,13 @@ func openProcess(pid int, start uint64) *process {
 }
 
 func newProcess(pid, fd int) *process {
-	_ = unix.SetNonblock(fd, true) // what makes os.NewFile hand it to the poller
+	_ = unix.SetNonblock(fd, true) // makes os.NewFile register it with the poller
 	return &process{pid: pid, fd: os.NewFile(uintptr(fd), "pidfd "+strconv.Itoa(pid))}
 }
 
 func (p *process) close() { _ = p.fd.Close() }
 
-// wait returns nil when the process has ended, or the context's error.
+// wait blocks until the process has exited or ctx is canceled.
 func (p *process) wait(ctx context.Context) error {
 	stop := context.AfterFunc(ctx, func() { _ = p.fd.SetReadDeadline(time.Unix(1, 0)) })
 	defer stop()
@@ -64,10 +65,9 @@ func (p *process) wait(ctx context.Context) error {
 	return nil
 }
 
-func (p *process) ended() bool { return p.control(readable) }
+func (p *process) exited() bool { return p.control(readable) }
 
-// reap takes the process off the kernel's table if it is a child of this process. Waiting by descriptor cannot take
-// another.
+// reap collects the process if it is an exited child of this one. Waiting on the pidfd cannot reap any other child.
 func (p *process) reap() {
 	p.control(func(fd int) bool {
 		return unix.Waitid(unix.P_PIDFD, fd, nil, unix.WEXITED|unix.WNOHANG, nil) == nil
@@ -101,7 +101,7 @@ func readable(fd int) bool {
 	}
 }
 
-// stat is the part of /proc/PID/stat that matters here.
+// stat holds the relevant fields of /proc/PID/stat.
 type stat struct {
 	parent int
 	start  uint64 // clock ticks since boot
@@ -115,7 +115,7 @@ func readStat(pid int) (stat, error) {
 	return parseStat(string(data))
 }
 
-// parseStat counts fields after the last ')': the program's name stands in parentheses and may hold blanks and
+// parseStat parses /proc/PID/stat. It counts fields from the last ')', because the command name may contain spaces and
 // parentheses.
 func parseStat(s string) (stat, error) {
 	f := strings.Fields(s[strings.LastIndexByte(s, ')')+1:])
@@ -130,7 +130,7 @@ func parseStat(s string) (stat, error) {
 	return stat{parent: parent, start: start}, err
 }
 
-// children lists the direct children of a process, those of all its threads.
+// children returns the direct children of all threads of a process.
 func children(pid int) []int {
 	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid))
 	if len(files) == 0 {
@@ -144,7 +144,7 @@ func children(pid int) []int {
 	return pids
 }
 
-// childrenByParent is children for kernels without that file.
+// childrenByParent implements children for kernels without /proc/PID/task/TID/children.
 func childrenByParent(pid int) []int {
 	var pids []int
 	for _, p := range processes() {
@@ -175,7 +175,7 @@ func processes() []int {
 	return atois(names)
 }
 
-// innerPID is the process's number in its own PID namespace; 0 when it has ended.
+// innerPID returns a process's PID in its own PID namespace, or 0 if it has exited.
 func innerPID(pid int) int {
 	data, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	for line := range strings.Lines(string(data)) {
@@ -189,8 +189,8 @@ func innerPID(pid int) int {
 	return 0
 }
 
-// marked lists the processes whose environment holds entry.
-func marked(entry string) []int {
+// processesWithEnv returns the processes whose environment contains entry.
+func processesWithEnv(entry string) []int {
 	var pids []int
 	for _, pid := range processes() {
 		data, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
@@ -201,13 +201,13 @@ func marked(entry string) []int {
 	return pids
 }
 
-// bootID names this boot of the kernel.
+// bootID returns the kernel's boot ID.
 func bootID() (string, error) {
 	data, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	return strings.TrimSpace(string(data)), err
 }
 
-// atois keeps those fields that are numbers.
+// atois parses the fields that are integers and skips the others.
 func atois(fields []string) []int {
 	var ns []int
 	for _, s := range fields {

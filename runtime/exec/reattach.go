@@ -9,24 +9,25 @@ import (
 	"syscall"
 )
 
-// What an init process carries in its environment beside initMarker, so that it can be found when its directory is
-// lost: the node knows what runs on it, also after somebody has wiped the agent's data.
+// Environment variables of an init process, in addition to initMarker. They let the driver find a running task after
+// its state directory is lost, for example because the agent's data was wiped.
 const (
-	adoptDir    = "DROVER_EXEC_DIR="
-	adoptRecord = "DROVER_EXEC_RECORD="
+	envDirPrefix    = "DROVER_EXEC_DIR="
+	envRecordPrefix = "DROVER_EXEC_RECORD="
 )
 
-// identity is the environment of an init process. It holds no secret: that of the command goes through the pipe.
-func (t *task) identity() ([]string, error) {
+// identityEnv returns the variables that identify the task's init process. They hold no secrets, because the command's
+// environment is sent through the pipe.
+func (t *task) identityEnv() ([]string, error) {
 	data, err := json.Marshal(t.rec)
-	return []string{adoptDir + filepath.Dir(t.dir), adoptRecord + string(data)}, err
+	return []string{envDirPrefix + filepath.Dir(t.dir), envRecordPrefix + string(data)}, err
 }
 
-// adopt writes the records of tasks that run but have none. How such a task ends cannot be known: init has no directory
-// left to write to.
+// adopt restores the records of running tasks that have lost them. The exit status of such a task will be unknown,
+// because the directory that init writes to is gone.
 func (d *Driver) adopt() error {
 	for _, pid := range processes() {
-		t, ok := d.recall(pid)
+		t, ok := d.taskFromEnv(pid)
 		if !ok {
 			continue
 		}
@@ -37,10 +38,10 @@ func (d *Driver) adopt() error {
 		if err := os.MkdirAll(t.dir, 0o700); err != nil {
 			return err
 		}
-		if err := t.save(durable); err != nil {
+		if err := t.save(writeDurable); err != nil {
 			return err
 		}
-		if err := t.recallStarted(); err != nil {
+		if err := t.restoreStarted(); err != nil {
 			return err
 		}
 		d.log.Warn("found a task whose state is lost; its exit code will be unknown", "task", name, "pid", pid)
@@ -48,31 +49,31 @@ func (d *Driver) adopt() error {
 	return nil
 }
 
-// recall reads the record in the environment of one of this driver's init processes.
-func (d *Driver) recall(pid int) (*task, bool) {
-	// Another user's process may call itself what it likes, and would have us kill the cgroup that it names.
+// taskFromEnv reads the record from the environment of a process, if it is one of this driver's init processes.
+func (d *Driver) taskFromEnv(pid int) (*task, bool) {
+	// Another user's process could forge the variables and make the driver kill the cgroup that it names.
 	info, err := os.Stat(fmt.Sprintf("/proc/%d", pid))
 	if err != nil || int(info.Sys().(*syscall.Stat_t).Uid) != os.Geteuid() {
 		return nil, false
 	}
 	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
-	if err != nil || !strings.Contains(string(data), adoptDir+d.cfg.Dir+"\x00") {
+	if err != nil || !strings.Contains(string(data), envDirPrefix+d.cfg.Dir+"\x00") {
 		return nil, false
 	}
 	t := &task{}
 	for _, entry := range strings.Split(string(data), "\x00") {
-		if text, ok := strings.CutPrefix(entry, adoptRecord); ok && json.Unmarshal([]byte(text), &t.rec) != nil {
+		if text, ok := strings.CutPrefix(entry, envRecordPrefix); ok && json.Unmarshal([]byte(text), &t.rec) != nil {
 			return nil, false
 		}
 	}
 	name, err := taskName(t.rec.ID)
-	st, gone := readStat(pid)
-	if err != nil || gone != nil || t.rec.BootID != d.boot {
+	st, statErr := readStat(pid)
+	if err != nil || statErr != nil || t.rec.BootID != d.boot {
 		return nil, false
 	}
-	// A process of root in a container may say so too. Its word on the cgroup counts only if it is where init processes
-	// are, or, as those of earlier versions, in that very group: then it harms itself.
-	if c := t.rec.Cgroup; c == "" || !d.groups.holds(initsOf(c), pid) && !d.groups.holds(c, pid) {
+	// So could a root process in a container. Trust the cgroup only if the process is in the init cgroup or, like the
+	// init of earlier versions, in that cgroup itself, where it can only harm itself.
+	if c := t.rec.Cgroup; c == "" || !d.groups.contains(initCgroup(c), pid) && !d.groups.contains(c, pid) {
 		t.rec.Cgroup = ""
 	}
 	t.dir = d.dir(name)
@@ -81,8 +82,8 @@ func (d *Driver) recall(pid int) (*task, bool) {
 	return t, true
 }
 
-// recallStarted writes the file that init wrote when it started the command: its oldest child.
-func (t *task) recallStarted() error {
+// restoreStarted recreates the started file. The command is init's oldest child.
+func (t *task) restoreStarted() error {
 	var command, oldest = 0, uint64(0)
 	for _, pid := range children(t.rec.PID) {
 		if st, err := readStat(pid); err == nil && (command == 0 || st.start < oldest) {
@@ -90,7 +91,7 @@ func (t *task) recallStarted() error {
 		}
 	}
 	if command == 0 {
-		return nil // about to end, or not yet told to go on
+		return nil // init is about to exit, or has not received the go byte
 	}
 	data, err := json.Marshal(started{PID: innerPID(command)})
 	if err != nil {

@@ -15,41 +15,41 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// Files of a task's directory.
+// Files in a task's state directory.
 const (
 	recordFile  = "state.json"
 	startedFile = "started"
 	exitFile    = "exit"
-	exitTemp    = "exit.tmp" // made and filled with blanks at the start, so that a full disk cannot lose the exit code
+	exitTemp    = "exit.tmp" // preallocated at the start, so that a full disk cannot lose the exit code
 )
 
-// nameSeparator stands between allocation and task in a directory's name. An allocation's ID does not hold it.
+// nameSeparator separates the allocation ID from the task name in a directory name. Allocation IDs do not contain it.
 const nameSeparator = "~"
 
-// record is state.json: how to find the task again.
+// record is the content of state.json, which lets a restarted agent find the task.
 type record struct {
 	ID         runtime.TaskID
 	Labels     map[string]string
 	BootID     string // of the kernel
 	Cgroup     string `json:",omitempty"`
-	Namespaces bool   // the init process is PID 1 of its own namespace, and all die with it
+	Namespaces bool   // init is PID 1 of its own namespace, so all processes die with it
 	PID        int    // of the init process; 0 until there is one
 	StartTime  uint64 // of the init process, clock ticks since boot: field 22 of /proc/PID/stat
 	StartedAt  int64  // the node's wall clock, nanoseconds since the Unix epoch
 }
 
-// started is the file of that name.
+// started is the content of the started file.
 type started struct {
-	PID int // of the command, as init sees it
+	PID int // of the command, in init's PID namespace
 }
 
-// exit is the file of that name.
+// exit is the content of the exit file.
 type exit struct {
 	Code    int
 	Signal  int
 	At      int64  // nanoseconds since the Unix epoch
 	Aborted bool   `json:",omitempty"` // the command was never started
-	Reason  string `json:",omitempty"` // why not
+	Reason  string `json:",omitempty"` // why it was not started
 }
 
 // task is a record with the directory that it was read from.
@@ -58,17 +58,17 @@ type task struct {
 	rec record
 }
 
-// taskName is the directory's name, which also marks the processes of the task.
+// taskName returns the name of a task's state directory, which also marks the task's processes.
 func taskName(id runtime.TaskID) (string, error) {
 	for _, s := range []string{id.AllocID, id.Task} {
 		if s == "" || len(s) > 128 || strings.ContainsAny(s, "/\x00") || strings.Contains(id.AllocID, nameSeparator) {
-			return "", fmt.Errorf("bad task ID %q/%q: %w", id.AllocID, id.Task, runtime.ErrNotRetryable)
+			return "", fmt.Errorf("invalid task ID %q/%q: %w", id.AllocID, id.Task, runtime.ErrNotRetryable)
 		}
 	}
 	return id.AllocID + nameSeparator + id.Task, nil
 }
 
-// load reads a task's record. ErrNotFound: there is none, it is torn (power was cut while it was written), or it is
+// load reads a task's record. It returns ErrNotFound if the record does not exist, was torn by a power failure, or is
 // from another boot.
 func (d *Driver) load(name string) (*task, error) {
 	t := &task{dir: d.dir(name)}
@@ -89,7 +89,7 @@ func (d *Driver) load(name string) (*task, error) {
 }
 
 // save writes the record.
-func (t *task) save(how int) error {
+func (t *task) save(flags int) error {
 	data, err := json.Marshal(t.rec)
 	if err != nil {
 		return err
@@ -99,7 +99,7 @@ func (t *task) save(how int) error {
 		return err
 	}
 	defer dir.Close()
-	return writeFileAt(int(dir.Fd()), recordFile, recordFile+".tmp", data, how)
+	return writeFileAt(int(dir.Fd()), recordFile, recordFile+".tmp", data, flags)
 }
 
 // ran reports whether the command was, or may have been, started.
@@ -111,19 +111,19 @@ func (t *task) ran() bool {
 	return !ok || !x.Aborted
 }
 
-// exit reads the exit file; false when there is none.
+// exit reads the exit file. ok is false if there is none.
 func (t *task) exit() (x exit, ok bool) {
 	data, err := os.ReadFile(filepath.Join(t.dir, exitFile))
 	return x, err == nil && json.Unmarshal(data, &x) == nil
 }
 
-// started reads the file of that name; false when there is none.
+// started reads the started file. ok is false if there is none.
 func (t *task) started() (s started, ok bool) {
 	data, err := os.ReadFile(filepath.Join(t.dir, startedFile))
 	return s, err == nil && json.Unmarshal(data, &s) == nil
 }
 
-// process opens the task's init process; nil when it has ended.
+// process opens the task's init process. It returns nil if init has exited.
 func (t *task) process() *process {
 	if t.rec.PID == 0 {
 		return nil
@@ -131,7 +131,7 @@ func (t *task) process() *process {
 	return openProcess(t.rec.PID, t.rec.StartTime)
 }
 
-// hostPID is the command's PID as the agent sees it; 0 when it has none (any more).
+// hostPID returns the command's PID in the agent's PID namespace, or 0 if the command is not running.
 func (t *task) hostPID() int {
 	s, ok := t.started()
 	if !ok {
@@ -145,7 +145,7 @@ func (t *task) hostPID() int {
 	return 0
 }
 
-// command opens the task's first process; nil when it has ended.
+// command opens the task's main process. It returns nil if the process has exited.
 func (t *task) command() *process {
 	pid := t.hostPID()
 	if pid == 0 {
@@ -156,24 +156,24 @@ func (t *task) command() *process {
 		return nil
 	}
 	p := openProcess(pid, st.start)
-	if p != nil && t.hostPID() != pid { // the number went to another process before it was opened
+	if p != nil && t.hostPID() != pid { // the PID was reused before it was opened
 		p.close()
 		return nil
 	}
 	return p
 }
 
-// How writeFileAt writes.
+// Open flags for writeFileAt.
 const (
-	passing = os.O_TRUNC                // need not survive a power cut
-	durable = os.O_TRUNC | unix.O_DSYNC // must
-	inPlace = unix.O_DSYNC              // must, and the temporary file has its blocks already
+	writeVolatile = os.O_TRUNC                // need not survive a power failure
+	writeDurable  = os.O_TRUNC | unix.O_DSYNC // must survive a power failure
+	writeInPlace  = unix.O_DSYNC              // durable, and the temporary file is preallocated
 )
 
-// writeFileAt replaces the file name in the directory dirfd: write to temp, rename. By descriptor it works in init,
-// whatever has been mounted over the directory's path.
-func writeFileAt(dirfd int, name, temp string, data []byte, how int) error {
-	fd, err := unix.Openat(dirfd, temp, unix.O_WRONLY|unix.O_CREAT|unix.O_CLOEXEC|how, 0o600)
+// writeFileAt atomically replaces name in the directory dirfd by writing temp and renaming it. It uses a descriptor so
+// that it works in init, where the directory's path may be hidden by a mount.
+func writeFileAt(dirfd int, name, temp string, data []byte, flags int) error {
+	fd, err := unix.Openat(dirfd, temp, unix.O_WRONLY|unix.O_CREAT|unix.O_CLOEXEC|flags, 0o600)
 	if err != nil {
 		return fmt.Errorf("open %s: %w", temp, err)
 	}
@@ -185,13 +185,13 @@ func writeFileAt(dirfd int, name, temp string, data []byte, how int) error {
 	if err := unix.Renameat(dirfd, temp, dirfd, name); err != nil {
 		return fmt.Errorf("rename %s: %w", temp, err)
 	}
-	if how&unix.O_DSYNC == 0 {
+	if flags&unix.O_DSYNC == 0 {
 		return nil
 	}
 	return unix.Fsync(dirfd)
 }
 
-// result turns the exit file into what Wait returns.
+// result converts the exit file to the result of Wait.
 func (x exit) result(oom bool) runtime.Exit {
 	return runtime.Exit{Code: x.Code, Signal: x.Signal, OOM: oom, At: time.Unix(0, x.At)}
 }

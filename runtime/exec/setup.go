@@ -10,53 +10,54 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// setUp makes the surroundings of the command, in the init process.
-func (in *initMain) setUp(o order) error {
-	// An agent that the kernel must not kill hands its protection down; the task has no right to it.
+// setUp prepares the command's namespaces and mounts. It runs in the init process.
+func (in *initState) setUp(req startRequest) error {
+	// The task must not inherit the agent's protection from the OOM killer.
 	if adj, _ := os.ReadFile("/proc/self/oom_score_adj"); strings.HasPrefix(string(adj), "-") {
-		_ = write("/proc/self/oom_score_adj", "0")
+		_ = writeKernelFile("/proc/self/oom_score_adj", "0")
 	}
-	if o.NetNS != "" { // first: its path may go through what is mounted over below
-		if err := joinNetwork(o.NetNS); err != nil {
+	if req.NetNS != "" { // first, because the mounts below may hide its path
+		if err := joinNetwork(req.NetNS); err != nil {
 			return err
 		}
 	}
-	if !o.Namespaces {
-		// Orphans of the command become children of this process instead of the node's first.
+	if !req.Namespaces {
+		// Adopt the command's orphans, which would otherwise go to the node's PID 1.
 		if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
-			return fmt.Errorf("become the reaper: %w", err)
+			return fmt.Errorf("become a subreaper: %w", err)
 		}
 		return nil
 	}
-	// Slave, not private: what the host unmounts goes away here too, and is not kept busy.
+	// Slave rather than private, so that the host's unmounts propagate and the task does not keep them busy.
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
 		return fmt.Errorf("detach the mount namespace: %w", err)
 	}
-	for _, v := range o.Volumes { // first: they may come from what is hidden, and lie in what is kept
+	// before hide: a source may be in the hidden directory, and a destination in a kept one
+	for _, v := range req.Volumes {
 		if err := mountVolume(v); err != nil {
 			return err
 		}
 	}
-	if err := mountResolvConf(o.ResolvConf); err != nil {
+	if err := mountResolvConf(req.ResolvConf); err != nil {
 		return err
 	}
-	if o.Hide != "" {
-		if err := hide(o.Hide, o.Keep); err != nil {
+	if req.Hide != "" {
+		if err := hide(req.Hide, req.Keep); err != nil {
 			return err
 		}
 	}
 	if err := unix.Mount("proc", "/proc", "proc", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {
 		return fmt.Errorf("mount /proc: %w", err)
 	}
-	// What init of a user namespace was given to do the above goes no further.
+	// Drop the capability that init in a user namespace was given for the mounts above.
 	if err := unix.Prctl(unix.PR_CAP_AMBIENT, unix.PR_CAP_AMBIENT_CLEAR_ALL, 0, 0, 0); err != nil {
 		return fmt.Errorf("drop capabilities: %w", err)
 	}
 	return nil
 }
 
-// mountResolvConf puts a file in the place of the node's resolv.conf; "" leaves that. On a node without one, programs
-// ask 127.0.0.1.
+// mountResolvConf mounts path over /etc/resolv.conf, unless path is "". If the node has no such file, programs query
+// 127.0.0.1.
 func mountResolvConf(path string) error {
 	if path == "" {
 		return nil
@@ -79,8 +80,8 @@ func joinNetwork(path string) error {
 	return nil
 }
 
-// hide mounts an empty file system over root and puts the directories keep, which lie below it, back in their places.
-// The way to them is open to every user, unlike the hidden one.
+// hide mounts an empty file system over root and bind-mounts the directories in keep, which are below root, back into
+// place. Unlike the hidden directories, their new parents can be traversed by every user.
 func hide(root string, keep []string) error {
 	fds := make([]int, len(keep))
 	for i, dir := range keep {
@@ -102,12 +103,12 @@ func hide(root string, keep []string) error {
 		}
 		from := "/proc/self/fd/" + strconv.Itoa(fds[i])
 		if err := unix.Mount(from, dir, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
-			return fmt.Errorf("keep %s: %w", dir, err)
+			return fmt.Errorf("remount %s: %w", dir, err)
 		}
 	}
 	if err := unix.Mount("", root, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV,
 		""); err != nil {
-		return errors.Join(errors.New("protect the hidden directory"), err)
+		return errors.Join(errors.New("make the hidden directory read-only"), err)
 	}
 	return nil
 }

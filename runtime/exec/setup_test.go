@@ -24,24 +24,25 @@ func TestConfigErrors(t *testing.T) {
 	}{
 		"nothing": {nil, "config.command: missing"},
 		"blank":   {map[string]any{"command": " "}, "config.command: missing"},
-		"typing":  {map[string]any{"comand": "x"}, `config.comand: unknown key; did you mean "command"?`},
-		"stranger": {map[string]any{"command": "x", "flake": "y"},
-			"config.flake: unknown key; the exec driver knows args and command"},
+		"typo":    {map[string]any{"comand": "x"}, `config.comand: unknown key; did you mean "command"?`},
+		"unknown": {map[string]any{"command": "x", "flake": "y"},
+			"config.flake: unknown key; the exec driver supports args and command"},
 		"image": {map[string]any{"command": "x", "image": "y"},
-			`config.image: the exec driver runs programs of the node; for a container write driver = "docker"`},
-		"later": {map[string]any{"command": "x", "cap_add": []any{"net_raw"}},
+			`config.image: the exec driver runs programs installed on the node; to run a container, set driver = "docker"`},
+		"unsupported": {map[string]any{"command": "x", "cap_add": []any{"net_raw"}},
 			"config.cap_add: not supported by the exec driver yet"},
-		"number":     {map[string]any{"command": []any{"x"}}, "config.command: must be a string, not a list"},
-		"args":       {map[string]any{"command": "x", "args": "y"}, `config.args: must be a list of strings, not "y"`},
-		"arg":        {map[string]any{"command": "x", "args": []any{"a", []any{}}}, "number 2 must be a string"},
-		"zero byte":  {map[string]any{"command": "x", "args": []any{"a\x00b"}}, "config.args[0]: holds a zero byte"},
-		"zero bytes": {map[string]any{"command": "\x00"}, "config.command: holds a zero byte"},
+		"number": {map[string]any{"command": []any{"x"}}, "config.command: must be a string, not a list"},
+		"args":   {map[string]any{"command": "x", "args": "y"}, `config.args: must be a list of strings, not "y"`},
+		"arg":    {map[string]any{"command": "x", "args": []any{"a", []any{}}}, "number 2 must be a string"},
+		"NUL in args": {map[string]any{"command": "x", "args": []any{"a\x00b"}},
+			"config.args[0]: contains a NUL byte"},
+		"NUL in command": {map[string]any{"command": "\x00"}, "config.command: contains a NUL byte"},
 	} {
 		_, err := parseConfig(c.block)
 		if err == nil || !errors.Is(err, runtime.ErrNotRetryable) || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %s", name, err, c.want)
 		}
-		if n := len(CheckConfig(c.block)); n != 1 && name != "typing" {
+		if n := len(CheckConfig(c.block)); n != 1 && name != "typo" {
 			t.Errorf("%s: got %d problems", name, n)
 		}
 	}
@@ -82,7 +83,7 @@ func TestFindCommand(t *testing.T) {
 		}
 	}
 	for command, want := range map[string]string{
-		"plain": "plain is not executable (mode -rw-r--r--): chmod +x it",
+		"plain": "plain is not executable (mode -rw-r--r--); run chmod +x on it",
 		"absent": `command "absent" not found in the task's directories or its PATH ` + filepath.Join(dir,
 			"bin"),
 		"./absent":      `command "./absent" not found in the task's directories:`,
@@ -97,62 +98,62 @@ func TestFindCommand(t *testing.T) {
 	}
 }
 
-func TestWhatCannotBeExecuted(t *testing.T) {
-	isolated(t, func(b *bench) {
-		spec := b.spec("")
+func TestExecveErrors(t *testing.T) {
+	forEachIsolation(t, func(fx *fixture) {
+		spec := fx.spec("")
 		for name, c := range map[string]struct{ text, want string }{
-			"no-format":      {"\x7fELF nonsense", "not a program for this node"},
+			"no-format":      {"\x7fELF nonsense", "not an executable for this node's platform"},
 			"no-interpreter": {"#!/no/such/shell\n", "its interpreter"},
 		} {
 			if err := os.WriteFile(filepath.Join(spec.Dirs.Local, name), []byte(c.text), 0o755); err != nil {
-				b.Fatal(err)
+				fx.Fatal(err)
 			}
 			spec.Config = map[string]any{"command": name}
-			_, err := b.driver.Start(b.ctx(), spec)
+			_, err := fx.driver.Start(fx.ctx(), spec)
 			if !errors.Is(err, runtime.ErrNotRetryable) || !strings.Contains(err.Error(), c.want) {
-				b.Errorf("%s: got %v, want %s", name, err, c.want)
+				fx.Errorf("%s: got %v, want %s", name, err, c.want)
 			}
-			b.remove(spec.ID) // looks for what is left; Start had to clear up itself:
-			if left, err := os.ReadDir(b.cfg.Dir); err != nil || len(left) > 0 {
-				b.Errorf("left: %v, %v", left, err)
+			fx.remove(spec.ID) // checks for leftovers, which Start must have cleaned up
+			if leftovers, err := os.ReadDir(fx.cfg.Dir); err != nil || len(leftovers) > 0 {
+				fx.Errorf("left: %v, %v", leftovers, err)
 			}
 		}
 	})
 }
 
 func TestRunAsUser(t *testing.T) {
-	b := newBench(t)
-	spec := b.spec(`echo "$(id -u):$(id -g):$(id -G) $HOME" >> /dev/stdout; exec sleep 1000`)
+	fx := newFixture(t)
+	spec := fx.spec(`echo "$(id -u):$(id -g):$(id -G) $HOME" >> /dev/stdout; exec sleep 1000`)
 	spec.User = "nobody"
 	if os.Geteuid() != 0 {
 		spec.User = "root"
-		if _, err := b.driver.Start(b.ctx(), spec); !errors.Is(err, runtime.ErrNotRetryable) ||
+		if _, err := fx.driver.Start(fx.ctx(), spec); !errors.Is(err, runtime.ErrNotRetryable) ||
 			!strings.Contains(err.Error(), "start the agent as root") {
 			t.Errorf("got %v", err)
 		}
 		return
 	}
-	openPath(t, b.root)
-	b.start(spec)
-	b.printed("65534:65534:65534 /nonexistent\n")
-	if err := b.driver.Signal(b.ctx(), spec.ID, syscall.SIGTERM); err != nil {
+	makeTraversable(t, fx.root)
+	fx.start(spec)
+	fx.waitForOutput("65534:65534:65534 /nonexistent\n")
+	if err := fx.driver.Signal(fx.ctx(), spec.ID, syscall.SIGTERM); err != nil {
 		t.Error(err)
 	}
-	b.wait(spec.ID)
+	fx.wait(spec.ID)
 	spec.User = "1234:5678"
-	b.start(spec)
-	b.printed("1234:5678:5678 /\n") // no entry in the list of users
+	fx.start(spec)
+	fx.waitForOutput("1234:5678:5678 /\n") // no passwd entry
 	for _, user := range []string{"no-such-user", "nobody:no-such-group", "-1", "4294967296"} {
-		b.remove(spec.ID)
+		fx.remove(spec.ID)
 		spec.User = user
-		if _, err := b.driver.Start(b.ctx(), spec); !errors.Is(err, runtime.ErrNotRetryable) {
+		if _, err := fx.driver.Start(fx.ctx(), spec); !errors.Is(err, runtime.ErrNotRetryable) {
 			t.Errorf("%s: got %v", user, err)
 		}
 	}
 }
 
-// openPath lets other users into a test's directory.
-func openPath(t *testing.T, dir string) {
+// makeTraversable lets other users into a test's directory.
+func makeTraversable(t *testing.T, dir string) {
 	t.Helper()
 	for ; dir != os.TempDir() && dir != "/"; dir = filepath.Dir(dir) {
 		if err := os.Chmod(dir, 0o755); err != nil {
@@ -161,22 +162,23 @@ func openPath(t *testing.T, dir string) {
 	}
 }
 
-// Below the agent's data directory a task sees its own directories only, and reaches them as any user.
+// TestDataDirIsHidden checks that a task sees only its own directories in the data directory, and reaches them as any
+// user.
 func TestDataDirIsHidden(t *testing.T) {
 	var data string
-	b := newBench(t, func(c *Config) { data = filepath.Dir(c.Dir); c.DataDir = data })
-	if !b.driver.mode.namespaces {
+	fx := newFixture(t, func(c *Config) { data = filepath.Dir(c.Dir); c.DataDir = data })
+	if !fx.driver.mode.namespaces {
 		t.Skip("needs namespaces")
 	}
 	if err := os.WriteFile(filepath.Join(data, "node.json"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	spec := b.spec(`cd ` + data +
+	spec := fx.spec(`cd ` + data +
 		` && ls; pwd; echo mine > web/local/mine && echo shared > alloc/shared; ls web; touch x 2>/dev/null || echo sealed`)
 	if os.Geteuid() == 0 {
 		spec.User = "nobody"
-		openPath(t, filepath.Dir(data))
-		if err := os.Chmod(data, 0o700); err != nil { // as the agent keeps it
+		makeTraversable(t, filepath.Dir(data))
+		if err := os.Chmod(data, 0o700); err != nil { // the mode that the agent sets
 			t.Fatal(err)
 		}
 		for _, dir := range []string{spec.Dirs.Alloc, spec.Dirs.Local, spec.Dirs.Secrets} {
@@ -185,23 +187,23 @@ func TestDataDirIsHidden(t *testing.T) {
 			}
 		}
 	}
-	b.start(spec)
-	if x := b.wait(spec.ID); !x.Success() {
-		t.Errorf("got %+v, %s", x, b.read("err"))
+	fx.start(spec)
+	if x := fx.wait(spec.ID); !x.Success() {
+		t.Errorf("got %+v, %s", x, fx.read("err"))
 	}
 	want := data + "\nlocal\nsecrets\nsealed\n"
 	if os.Geteuid() != 0 {
 		want = "alloc\nweb\n" + want
 	}
-	if got := b.read("out"); got != want {
-		t.Errorf("got %q, want %q, errors %q", got, want, b.read("err"))
+	if got := fx.read("out"); got != want {
+		t.Errorf("got %q, want %q, errors %q", got, want, fx.read("err"))
 	}
 	if err := os.WriteFile(filepath.Join(data, "tool"), nil, 0o755); err != nil {
 		t.Fatal(err)
 	}
 	spec.Config = map[string]any{"command": filepath.Join(data, "tool")}
-	if _, err := b.driver.Start(b.ctx(), spec); !errors.Is(err, runtime.ErrNotRetryable) ||
-		!strings.Contains(err.Error(), "do not see") {
+	if _, err := fx.driver.Start(fx.ctx(), spec); !errors.Is(err, runtime.ErrNotRetryable) ||
+		!strings.Contains(err.Error(), "hidden from tasks") {
 		t.Errorf("a command in the hidden directory: got %v", err)
 	}
 	for _, file := range []string{"web/local/mine", "alloc/shared", "node.json"} {
@@ -211,40 +213,40 @@ func TestDataDirIsHidden(t *testing.T) {
 	}
 }
 
-// TestSecretsOfAUser: what the agent put into a task's secrets is for the user that the task runs as, and for nobody
-// else.
-func TestSecretsOfAUser(t *testing.T) {
+// TestSecretsOwnership checks that only the task's user can read its secrets.
+func TestSecretsOwnership(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root to run tasks as another user")
 	}
-	b := newBench(t)
-	spec := b.spec(`cat "$1/s" && echo own > "$1/own" && stat -c '%a %u' "$1" "$1/s"`)
+	fx := newFixture(t)
+	spec := fx.spec(`cat "$1/s" && echo own > "$1/own" && stat -c '%a %u' "$1" "$1/s"`)
 	spec.Config["args"] = append(spec.Config["args"].([]any), "sh", spec.Dirs.Secrets)
 	spec.User = "nobody"
-	openPath(t, spec.Dirs.Secrets)
+	makeTraversable(t, spec.Dirs.Secrets)
 	if err := os.WriteFile(filepath.Join(spec.Dirs.Secrets, "s"), []byte("a secret\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	b.start(spec)
-	if x := b.wait(spec.ID); !x.Success() {
-		t.Errorf("got %+v, %s", x, b.read("err"))
+	fx.start(spec)
+	if x := fx.wait(spec.ID); !x.Success() {
+		t.Errorf("got %+v, %s", x, fx.read("err"))
 	}
-	if got, want := b.read("out"), "a secret\n700 65534\n600 65534\n"; got != want {
+	if got, want := fx.read("out"), "a secret\n700 65534\n600 65534\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	other := b.spec(`cat "$1/s"`)
+	other := fx.spec(`cat "$1/s"`)
 	other.ID.Task, other.User = "other", "65533"
 	other.Config["args"] = append(other.Config["args"].([]any), "sh", spec.Dirs.Secrets)
 	other.Dirs.Secrets = t.TempDir()
-	openPath(t, other.Dirs.Secrets)
-	b.start(other)
-	if x := b.wait(other.ID); x.Success() || !strings.Contains(b.read("err"), "ermission denied") {
-		t.Errorf("another user got %+v, %s %s", x, b.read("out"), b.read("err"))
+	makeTraversable(t, other.Dirs.Secrets)
+	fx.start(other)
+	if x := fx.wait(other.ID); x.Success() || !strings.Contains(fx.read("err"), "ermission denied") {
+		t.Errorf("another user got %+v, %s %s", x, fx.read("out"), fx.read("err"))
 	}
 }
 
-func TestWithin(t *testing.T) {
-	got := within("/data", "/data/a/web", "/data/a/alloc", "/data/a/web/local", "", "/data/a/web", "/elsewhere/x",
+func TestOutermostBelow(t *testing.T) {
+	got := outermostBelow("/data", "/data/a/web", "/data/a/alloc", "/data/a/web/local", "", "/data/a/web",
+		"/elsewhere/x",
 		"/data", "/database/y")
 	if diff := cmp.Diff([]string{"/data/a/web", "/data/a/alloc"}, got); diff != "" {
 		t.Error(diff)
@@ -253,43 +255,43 @@ func TestWithin(t *testing.T) {
 
 func TestJoinsNetwork(t *testing.T) {
 	if os.Geteuid() != 0 {
-		t.Skip("needs root to make a network namespace")
+		t.Skip("needs root to create a network namespace")
 	}
-	isolated(t, func(b *bench) {
+	forEachIsolation(t, func(fx *fixture) {
 		other := osexec.Command("sleep", "1000")
 		other.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
 		if err := other.Start(); err != nil {
-			b.Skip("cannot make a network namespace: ", err)
+			fx.Skip("cannot create a network namespace: ", err)
 		}
 		defer func() { _ = other.Process.Kill(); _ = other.Wait() }()
 		path := "/proc/" + strconv.Itoa(other.Process.Pid) + "/ns/net"
 		want, err := os.Readlink(path)
 		if err != nil {
-			b.Fatal(err)
+			fx.Fatal(err)
 		}
-		spec := b.spec(`readlink /proc/self/ns/net`)
+		spec := fx.spec(`readlink /proc/self/ns/net`)
 		spec.NetNS = path
-		b.start(spec)
-		b.wait(spec.ID)
-		if got := strings.TrimSpace(b.read("out")); got != want {
-			b.Errorf("got %s, want %s", got, want)
+		fx.start(spec)
+		fx.wait(spec.ID)
+		if got := strings.TrimSpace(fx.read("out")); got != want {
+			fx.Errorf("got %s, want %s", got, want)
 		}
 		spec.NetNS = "/no/such/netns"
-		if _, err := b.driver.Start(b.ctx(), spec); err == nil || errors.Is(err, runtime.ErrNotRetryable) {
-			b.Errorf("got %v, want an error that may pass", err)
+		if _, err := fx.driver.Start(fx.ctx(), spec); err == nil || errors.Is(err, runtime.ErrNotRetryable) {
+			fx.Errorf("got %v, want a retryable error", err)
 		}
 	})
 }
 
-func TestNamespacesAreItsOwn(t *testing.T) {
-	b := newBench(t)
-	if !b.driver.mode.namespaces {
+func TestNamespaceIsolation(t *testing.T) {
+	fx := newFixture(t)
+	if !fx.driver.mode.namespaces {
 		t.Skip("needs namespaces")
 	}
-	spec := b.spec(`for n in mnt pid uts ipc net; do readlink /proc/self/ns/$n; done; echo $$; ls -d /proc/[0-9]* | wc -l; grep CapAmb /proc/self/status`)
-	b.start(spec)
-	b.wait(spec.ID)
-	out := strings.Split(b.read("out"), "\n")
+	spec := fx.spec(`for n in mnt pid uts ipc net; do readlink /proc/self/ns/$n; done; echo $$; ls -d /proc/[0-9]* | wc -l; grep CapAmb /proc/self/status`)
+	fx.start(spec)
+	fx.wait(spec.ID)
+	out := strings.Split(fx.read("out"), "\n")
 	for i, n := range []string{"mnt", "pid", "uts", "ipc"} {
 		if host, _ := os.Readlink("/proc/self/ns/" + n); host == out[i] || out[i] == "" {
 			t.Errorf("%s: got %q, the host's is %q", n, out[i], host)
@@ -298,19 +300,19 @@ func TestNamespacesAreItsOwn(t *testing.T) {
 	if host, _ := os.Readlink("/proc/self/ns/net"); host != out[4] {
 		t.Errorf("net: got %q, want the host's", out[4])
 	}
-	// init, sh, and what that has just started
+	// init, sh, and the processes that sh has just started
 	if n, err := strconv.Atoi(strings.TrimSpace(out[6])); err != nil || n < 2 || n > 5 {
-		t.Errorf("it sees %d processes, %v", n, err)
+		t.Errorf("the task sees %d processes, %v", n, err)
 	}
 	if got := strings.Fields(out[7]); got[1] != strings.Repeat("0", 16) {
-		t.Errorf("it has capabilities %v", got)
+		t.Errorf("the task has capabilities %v", got)
 	}
 }
 
-// Everything again as a user without rights: with the namespaces that such a user may have, and without any.
+// TestAsNobody reruns all tests as an unprivileged user, with the namespaces that such a user may have and without any.
 func TestAsNobody(t *testing.T) {
 	if os.Geteuid() != 0 {
-		t.Skip("is one already")
+		t.Skip("already running unprivileged")
 	}
 	dir, err := os.MkdirTemp("", "drover-exec")
 	if err != nil {
@@ -333,15 +335,14 @@ func TestAsNobody(t *testing.T) {
 		args = append(args, "-test.short")
 	}
 	again := osexec.Command(program, args...)
-	again.Dir, again.SysProcAttr = dir, as(nobody)
+	again.Dir, again.SysProcAttr = dir, asUser(nobody)
 	again.Env = append(os.Environ(), "TMPDIR="+dir, "HOME="+dir, "GOCOVERDIR="+dir)
 	out, err := again.CombinedOutput()
 	if err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
 	for line := range strings.Lines(string(out)) {
-		if strings.Contains(line, "--- SKIP") || strings.Contains(line, "needs ") ||
-			strings.Contains(line, "do not work") {
+		if strings.Contains(line, "--- SKIP") || strings.Contains(line, "needs ") {
 			t.Log(strings.TrimSpace(line))
 		}
 	}

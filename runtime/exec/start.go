@@ -13,10 +13,10 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// cleanupTime bounds the clearing away of what did not start, when the caller's context is dead already.
-const cleanupTime = 10 * time.Second
+// cleanupTimeout limits the cleanup after a failed start, when the caller's context may already be canceled.
+const cleanupTimeout = 10 * time.Second
 
-// Start starts the task, or finds it running.
+// Start starts the task, or attaches to it if it is already running.
 func (d *Driver) Start(ctx context.Context, spec runtime.TaskSpec) (runtime.Started, error) {
 	name, err := taskName(spec.ID)
 	if err != nil {
@@ -26,30 +26,30 @@ func (d *Driver) Start(ctx context.Context, spec runtime.TaskSpec) (runtime.Star
 	if s, ok, err := d.attach(ctx, name); ok || err != nil {
 		return s, err
 	}
-	o, err := d.order(name, spec)
+	req, err := d.newStartRequest(name, spec)
 	if err != nil {
 		return runtime.Started{}, fmt.Errorf("start task %s: %w", name, err)
 	}
-	if err := d.destroy(ctx, name); err != nil { // an earlier run of the task, which has ended
-		return runtime.Started{}, fmt.Errorf("start task %s: remove its last run: %w", name, err)
+	if err := d.destroy(ctx, name); err != nil { // an earlier run of the task, which has exited
+		return runtime.Started{}, fmt.Errorf("start task %s: remove its previous run: %w", name, err)
 	}
-	if u := o.User; u != nil {
+	if u := req.User; u != nil {
 		if err := runtime.Give(spec, int(u.UID), int(u.GID)); err != nil {
 			return runtime.Started{}, fmt.Errorf("start task %s: %w", name, err)
 		}
 	}
-	s, err := d.launch(ctx, name, spec, o)
+	s, err := d.launch(ctx, name, spec, req)
 	if err != nil {
-		clean, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTime)
+		cleanupCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 		defer cancel()
-		err = errors.Join(err, d.destroy(clean, name))
+		err = errors.Join(err, d.destroy(cleanupCtx, name))
 		return runtime.Started{}, fmt.Errorf("start task %s: %w", name, err)
 	}
 	return s, nil
 }
 
-// attach finds the task running. An init process whose agent died before the go byte ends by itself within moments, and
-// one that got it says so; until either is seen it is not known whether the task runs.
+// attach reports whether the task is running. An init whose agent died before sending the go byte exits within moments,
+// and one that received it writes the started file. attach waits until it sees either.
 func (d *Driver) attach(ctx context.Context, name string) (runtime.Started, bool, error) {
 	t, err := d.load(name)
 	if errors.Is(err, runtime.ErrNotFound) {
@@ -66,12 +66,12 @@ func (d *Driver) attach(ctx context.Context, name string) (runtime.Started, bool
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		_, over := t.exit()
-		if _, ok := t.started(); ok && !over {
+		_, exited := t.exit()
+		if _, ok := t.started(); ok && !exited {
 			return runtime.Started{PID: t.hostPID(), StartedAt: time.Unix(0, t.rec.StartedAt), Attached: true}, true,
 				nil
 		}
-		if p.ended() {
+		if p.exited() {
 			return runtime.Started{}, false, nil
 		}
 		select {
@@ -82,71 +82,72 @@ func (d *Driver) attach(ctx context.Context, name string) (runtime.Started, bool
 	}
 }
 
-// order checks the task's configuration and makes of it what init is told.
-func (d *Driver) order(name string, spec runtime.TaskSpec) (order, error) {
+// newStartRequest validates the task's configuration and builds the request for init.
+func (d *Driver) newStartRequest(name string, spec runtime.TaskSpec) (startRequest, error) {
 	c, err := parseConfig(spec.Config)
 	if err != nil {
-		return order{}, err
+		return startRequest{}, err
 	}
-	o, err := d.surroundings(name, spec)
+	req, err := d.baseRequest(name, spec)
 	if err != nil {
-		return order{}, err
+		return startRequest{}, err
 	}
-	o.Args = append([]string{c.command}, c.args...)
+	req.Args = append([]string{c.command}, c.args...)
 	if d.mode.namespaces && d.cfg.DataDir != "" {
-		o.Hide = d.cfg.DataDir
-		o.Keep = within(d.cfg.DataDir, o.Dir, spec.Dirs.Alloc, spec.Dirs.Local, spec.Dirs.Secrets)
+		req.Hide = d.cfg.DataDir
+		req.Keep = outermostBelow(d.cfg.DataDir, req.Dir, spec.Dirs.Alloc, spec.Dirs.Local, spec.Dirs.Secrets)
 	}
-	if err := d.volumes(&o, spec); err != nil {
-		return order{}, err
+	if err := d.prepareVolumes(&req, spec); err != nil {
+		return startRequest{}, err
 	}
-	if o.Command, err = findCommand(c.command, o.Dir, spec.Dirs.Local, o.Env); err != nil {
-		return order{}, err
+	if req.Command, err = findCommand(c.command, req.Dir, spec.Dirs.Local, req.Env); err != nil {
+		return startRequest{}, err
 	}
-	if o.Hide != "" && below(o.Command, o.Hide) && !slices.ContainsFunc(o.Keep,
-		func(d string) bool { return below(o.Command, d) }) {
-		return order{}, fmt.Errorf("command %q: %s lies in the agent's data directory, which tasks do not see: %w",
-			c.command, o.Command, runtime.ErrNotRetryable)
+	if req.Hide != "" && isBelow(req.Command, req.Hide) && !slices.ContainsFunc(req.Keep,
+		func(d string) bool { return isBelow(req.Command, d) }) {
+		return startRequest{},
+			fmt.Errorf("command %q: %s is in the agent's data directory, which is hidden from tasks: %w",
+				c.command, req.Command, runtime.ErrNotRetryable)
 	}
-	return o, nil
+	return req, nil
 }
 
-// surroundings are what the task's command and every further one have in common.
-func (d *Driver) surroundings(name string, spec runtime.TaskSpec) (order, error) {
+// baseRequest returns the settings that the task's command and exec commands have in common.
+func (d *Driver) baseRequest(name string, spec runtime.TaskSpec) (startRequest, error) {
 	user, err := lookupUser(spec.User)
 	if err != nil {
-		return order{}, err
+		return startRequest{}, err
 	}
-	o := order{Env: environment(name, home(user), spec.Env), User: user, NetNS: spec.NetNS,
+	req := startRequest{Env: environment(name, homeDir(user), spec.Env), User: user, NetNS: spec.NetNS,
 		Namespaces: d.mode.namespaces, Dir: "/"}
 	if spec.Dirs.Local != "" {
-		o.Dir = filepath.Dir(spec.Dirs.Local)
+		req.Dir = filepath.Dir(spec.Dirs.Local)
 	}
-	return o, nil
+	return req, nil
 }
 
-// below reports whether path lies below dir.
-func below(path, dir string) bool { return strings.HasPrefix(path, filepath.Clean(dir)+"/") }
+// isBelow reports whether path is inside dir.
+func isBelow(path, dir string) bool { return strings.HasPrefix(path, filepath.Clean(dir)+"/") }
 
-// within keeps those of dirs that lie below root, without those that lie below another of them.
-func within(root string, dirs ...string) []string {
-	var kept []string
+// outermostBelow returns the dirs that are inside root, except those inside another of them.
+func outermostBelow(root string, dirs ...string) []string {
+	var result []string
 	for _, dir := range dirs {
 		inner := slices.ContainsFunc(dirs, func(other string) bool {
-			return other != "" && below(dir, other) &&
-				below(other, root)
+			return other != "" && isBelow(dir, other) &&
+				isBelow(other, root)
 		})
-		if dir = filepath.Clean(dir); below(dir, root) && !inner && !slices.Contains(kept, dir) {
-			kept = append(kept, dir)
+		if dir = filepath.Clean(dir); isBelow(dir, root) && !inner && !slices.Contains(result, dir) {
+			result = append(result, dir)
 		}
 	}
-	return kept
+	return result
 }
 
-// marker is the entry of a task's environment by which its processes are found when nothing else names them.
+// marker returns the environment entry that identifies a task's processes when nothing else does.
 func marker(name string) string { return "DROVER_EXEC_TASK=" + name }
 
-// environment is the task's, sorted, with a PATH and a HOME if it has none, and the marker.
+// environment returns the task's sorted environment, with the marker and defaults for PATH and HOME.
 func environment(name, home string, env map[string]string) []string {
 	list := []string{marker(name)}
 	if env["PATH"] == "" {
@@ -164,12 +165,12 @@ func environment(name, home string, env map[string]string) []string {
 	return list
 }
 
-// launch does the start. The order of its steps is what makes it safe to die between any two of them: what exists is
-// recorded first (the cgroup by the record without a PID, the process by the one with it), and nothing runs before it
-// is recorded.
-func (d *Driver) launch(ctx context.Context, name string, spec runtime.TaskSpec, o order) (runtime.Started, error) {
+// launch starts the task. The order of the steps makes a crash between any two of them safe: the cgroup is recorded
+// before it is created, the init process is recorded before it may proceed, and nothing runs before that.
+func (d *Driver) launch(ctx context.Context, name string, spec runtime.TaskSpec,
+	req startRequest) (runtime.Started, error) {
 	t := &task{dir: d.dir(name), rec: record{
-		ID: spec.ID, Labels: spec.Labels, BootID: d.boot, Namespaces: o.Namespaces, StartedAt: time.Now().UnixNano(),
+		ID: spec.ID, Labels: spec.Labels, BootID: d.boot, Namespaces: req.Namespaces, StartedAt: time.Now().UnixNano(),
 	}}
 	if d.groups.version != CgroupsNone {
 		t.rec.Cgroup = spec.Cgroup
@@ -177,38 +178,38 @@ func (d *Driver) launch(ctx context.Context, name string, spec runtime.TaskSpec,
 	if err := t.create(); err != nil {
 		return runtime.Started{}, err
 	}
-	if o.Namespaces && spec.ResolvConf != "" {
-		o.ResolvConf = filepath.Join(t.dir, "resolv.conf")
-		if err := os.WriteFile(o.ResolvConf, []byte(spec.ResolvConf), 0o644); err != nil {
+	if req.Namespaces && spec.ResolvConf != "" {
+		req.ResolvConf = filepath.Join(t.dir, "resolv.conf")
+		if err := os.WriteFile(req.ResolvConf, []byte(spec.ResolvConf), 0o644); err != nil {
 			return runtime.Started{}, err
 		}
 	}
-	d.at("created")
+	d.reachStep("created")
 	if err := d.groups.create(ctx, t.rec.Cgroup, spec.Limits); err != nil {
 		return runtime.Started{}, err
 	}
-	d.at("limited")
-	in, err := d.spawn(name, t, spec, o.User)
+	d.reachStep("limited")
+	in, err := d.spawn(name, t, spec, req.User)
 	if err != nil {
 		return runtime.Started{}, err
 	}
 	defer in.close()
-	d.at("spawned")
-	s, err := d.release(ctx, t, in, o)
+	d.reachStep("spawned")
+	s, err := d.release(ctx, t, in, req)
 	if err != nil {
-		clean, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTime)
+		cleanupCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 		defer cancel()
-		in.kill(clean) // before its record is removed
+		in.kill(cleanupCtx) // before its record is removed
 	}
 	return s, err
 }
 
-// create makes the task's directory with a record that has no PID yet.
+// create creates the task's directory with a record that has no PID yet.
 func (t *task) create() error {
 	if err := os.Mkdir(t.dir, 0o700); err != nil {
 		return err
 	}
-	if err := t.save(passing); err != nil {
+	if err := t.save(writeVolatile); err != nil {
 		return err
 	}
 	return os.WriteFile(filepath.Join(t.dir, exitTemp), []byte(strings.Repeat(" ", 512)), 0o600)
@@ -226,18 +227,18 @@ func (d *Driver) spawn(name string, t *task, spec runtime.TaskSpec, user *creden
 		if path == "" {
 			continue
 		}
-		// The program itself appends to the file: nothing of ours that copies, so nothing that dies with the agent.
+		// The program appends to the file directly, so its output does not depend on the agent.
 		if logs[i], err = os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o644); err != nil {
 			return nil, fmt.Errorf("open log file: %w", err)
 		}
 		defer logs[i].Close()
-		if user != nil { // programs open /dev/stdout anew, which needs more than a descriptor
+		if user != nil { // programs reopen /dev/stdout, which requires permission on the file
 			if err := logs[i].Chown(int(user.UID), int(user.GID)); err != nil {
-				return nil, fmt.Errorf("give log file to the task's user: %w", err)
+				return nil, fmt.Errorf("change owner of log file to the task's user: %w", err)
 			}
 		}
 	}
-	env, err := t.identity()
+	env, err := t.identityEnv()
 	if err != nil {
 		return nil, err
 	}
@@ -249,8 +250,8 @@ func (d *Driver) spawn(name string, t *task, spec runtime.TaskSpec, user *creden
 	return startInit(d.cfg.Exe, name, d.mode, env, dir, logs[0], logs[1], control)
 }
 
-// release puts init where it belongs, records it, and tells it to go on.
-func (d *Driver) release(ctx context.Context, t *task, in *initProcess, o order) (runtime.Started, error) {
+// release moves init into its cgroup, records it, and tells it to start the command.
+func (d *Driver) release(ctx context.Context, t *task, in *initProcess, req startRequest) (runtime.Started, error) {
 	if err := in.ready(ctx); err != nil {
 		return runtime.Started{}, err
 	}
@@ -258,35 +259,35 @@ func (d *Driver) release(ctx context.Context, t *task, in *initProcess, o order)
 	if err != nil {
 		return runtime.Started{}, err
 	}
-	if err := d.groups.shelter(t.rec.Cgroup, in.pid); err != nil {
+	if err := d.groups.addInit(t.rec.Cgroup, in.pid); err != nil {
 		return runtime.Started{}, err
 	}
-	o.Entrance = d.groups.entrance(t.rec.Cgroup)
-	d.at("grouped")
+	req.Entrance = d.groups.entry(t.rec.Cgroup)
+	d.reachStep("grouped")
 	t.rec.PID, t.rec.StartTime, t.rec.StartedAt = in.pid, st.start, time.Now().UnixNano()
-	if err := t.save(durable); err != nil {
+	if err := t.save(writeDurable); err != nil {
 		return runtime.Started{}, err
 	}
-	d.at("recorded")
-	if err := in.send(ctx, o); err != nil {
+	d.reachStep("recorded")
+	if err := in.send(ctx, req); err != nil {
 		return runtime.Started{}, err
 	}
-	d.at("released")
+	d.reachStep("released")
 	r, err := in.report(ctx)
 	if err != nil {
 		return runtime.Started{}, err
 	}
 	pid := r.PID
-	if o.Namespaces {
-		pid = t.hostPID() // 0 when it has ended already
+	if req.Namespaces {
+		pid = t.hostPID() // 0 if it has already exited
 	}
-	d.at("reported")
+	d.reachStep("reported")
 	return runtime.Started{PID: pid, StartedAt: time.Unix(0, t.rec.StartedAt)}, nil
 }
 
-// at calls the test's hook.
-func (d *Driver) at(step string) {
-	if d.step != nil {
-		d.step(step)
+// reachStep calls the test hook, if there is one.
+func (d *Driver) reachStep(step string) {
+	if d.stepHook != nil {
+		d.stepHook(step)
 	}
 }

@@ -14,7 +14,7 @@ import (
 
 var _ runtime.StatsReader = (*Driver)(nil)
 
-// Stats reads what the task uses: from its cgroup, or where there are none from its processes.
+// Stats returns the task's resource usage from its cgroup or, without cgroups, from its processes.
 func (d *Driver) Stats(_ context.Context, id runtime.TaskID) (runtime.Usage, error) {
 	name, err := taskName(id)
 	if err != nil {
@@ -26,7 +26,7 @@ func (d *Driver) Stats(_ context.Context, id runtime.TaskID) (runtime.Usage, err
 	}
 	init := t.process()
 	if init == nil {
-		return runtime.Usage{}, fmt.Errorf("read stats of task %s: it has ended: %w", name, runtime.ErrNotFound)
+		return runtime.Usage{}, fmt.Errorf("read stats of task %s: the task has exited: %w", name, runtime.ErrNotFound)
 	}
 	defer init.close()
 	var u runtime.Usage
@@ -39,22 +39,22 @@ func (d *Driver) Stats(_ context.Context, id runtime.TaskID) (runtime.Usage, err
 			return filepath.Join(d.groups.roots[controller], t.rec.Cgroup)
 		})
 	}
-	if own := threads(t.rec.PID); u.Pids > own && d.groups.holds(t.rec.Cgroup, t.rec.PID) {
-		u.Pids -= own // an earlier version started it, with the init process in the task's group
+	if initThreadCount := threads(t.rec.PID); u.Pids > initThreadCount && d.groups.contains(t.rec.Cgroup, t.rec.PID) {
+		u.Pids -= initThreadCount // earlier versions put the init process in the task's cgroup
 	}
 	return u, nil
 }
 
 // threads counts a process's threads.
 func threads(pid int) uint64 {
-	entries, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid)) // gone with the process
+	entries, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid)) // empty if the process has exited
 	return uint64(len(entries))
 }
 
-// processUsage sums up what the descendants of an init process use, for tasks without a cgroup. What has ended is not
-// in it.
+// processUsage sums the usage of an init process's descendants, for tasks without a cgroup. Exited processes are not
+// included.
 func processUsage(init int) runtime.Usage {
-	const tick = uint64(time.Second / 100) // of the interface, on every architecture that Go runs Linux on
+	const tick = uint64(time.Second / 100) // USER_HZ, on every architecture that Go supports on Linux
 	var u runtime.Usage
 	for _, pid := range descendants(init) {
 		data, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
@@ -66,13 +66,14 @@ func processUsage(init int) runtime.Usage {
 		if len(f) < 22 {
 			continue
 		}
-		at := func(field int) uint64 { // as proc(5) counts
+		statField := func(field int) uint64 { // numbered as in proc(5)
 			n, _ := strconv.ParseUint(f[field-3], 10, 64)
 			return n
 		}
-		u.CPUNanos += (at(14) + at(15) + at(16) + at(17)) * tick // with its children that were waited for
-		u.MemoryRSS += at(24) * uint64(os.Getpagesize())
-		u.Pids += at(20)
+		// including reaped children
+		u.CPUNanos += (statField(14) + statField(15) + statField(16) + statField(17)) * tick
+		u.MemoryRSS += statField(24) * uint64(os.Getpagesize())
+		u.Pids += statField(20)
 	}
 	u.MemoryBytes = u.MemoryRSS
 	return u

@@ -10,7 +10,7 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// openTerminal makes a pseudo-terminal. The master can be read with deadlines.
+// openTerminal creates a pseudo-terminal. The master supports read deadlines.
 func openTerminal() (master, slave *os.File, err error) {
 	fd, err := unix.Open("/dev/ptmx", unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 	if err != nil {
@@ -19,7 +19,7 @@ func openTerminal() (master, slave *os.File, err error) {
 	master = os.NewFile(uintptr(fd), "ptmx")
 	defer func() {
 		if err != nil {
-			_ = master.Close() // only made
+			_ = master.Close() // never used
 		}
 	}()
 	n, err := unix.IoctlGetInt(fd, unix.TIOCGPTN)
@@ -30,7 +30,7 @@ func openTerminal() (master, slave *os.File, err error) {
 		return nil, nil, fmt.Errorf("unlock the terminal: %w", err)
 	}
 	name := "/dev/pts/" + strconv.Itoa(n)
-	// Not by os.OpenFile, which makes it non-blocking: the command would get it so.
+	// os.OpenFile would make it non-blocking, which the command would inherit.
 	slaveFD, err := unix.Open(name, unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, nil, fmt.Errorf("open the terminal %s: %w", name, err)
@@ -38,11 +38,11 @@ func openTerminal() (master, slave *os.File, err error) {
 	return master, os.NewFile(uintptr(slaveFD), name), nil
 }
 
-// resizes gives the terminal the sizes that come until over is closed.
-func resizes(tty *os.File, sizes <-chan runtime.TTYSize, over <-chan struct{}) {
+// forwardResizes applies terminal size changes until done is closed.
+func forwardResizes(tty *os.File, sizes <-chan runtime.TTYSize, done <-chan struct{}) {
 	for {
 		select {
-		case <-over:
+		case <-done:
 			return
 		case size, open := <-sizes:
 			if !open {
@@ -58,7 +58,7 @@ func resize(tty *os.File, size runtime.TTYSize) {
 	if err != nil {
 		return // closed
 	}
-	_ = conn.Control(func(fd uintptr) { // a size that does not fit changes nothing
+	_ = conn.Control(func(fd uintptr) { // a failed resize is harmless
 		_ = unix.IoctlSetWinsize(int(fd), unix.TIOCSWINSZ, &unix.Winsize{Row: uint16(size.Rows),
 			Col: uint16(size.Columns)})
 	})

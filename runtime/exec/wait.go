@@ -13,7 +13,7 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// Wait waits for the task's end. It does not matter which agent started it.
+// Wait blocks until the task has exited, even if an earlier agent started it.
 func (d *Driver) Wait(ctx context.Context, id runtime.TaskID) (runtime.Exit, error) {
 	name, err := taskName(id)
 	if err != nil {
@@ -25,7 +25,7 @@ func (d *Driver) Wait(ctx context.Context, id runtime.TaskID) (runtime.Exit, err
 	}
 	if p := t.process(); p != nil {
 		defer p.close()
-		// Not only for the exit file: when init is gone, so is everything that the command left behind.
+		// Wait for init rather than for the exit file, because init exits only after all of the command's descendants.
 		if err := p.wait(ctx); err != nil {
 			return runtime.Exit{}, fmt.Errorf("wait for task %s: %w", name, err)
 		}
@@ -33,17 +33,17 @@ func (d *Driver) Wait(ctx context.Context, id runtime.TaskID) (runtime.Exit, err
 	x, ok := t.exit()
 	switch {
 	case t.rec.PID == 0 || x.Aborted:
-		return runtime.Exit{}, fmt.Errorf("wait for task %s: it was never started: %w", name, runtime.ErrNotFound)
+		return runtime.Exit{}, fmt.Errorf("wait for task %s: the task was never started: %w", name, runtime.ErrNotFound)
 	case ok:
 		return x.result(d.groups.oomKills(t.rec.Cgroup) > 0), nil
 	}
 	if _, err := os.Stat(t.dir); errors.Is(err, fs.ErrNotExist) {
-		return runtime.Exit{}, fmt.Errorf("wait for task %s: it was removed: %w", name, runtime.ErrNotFound)
+		return runtime.Exit{}, fmt.Errorf("wait for task %s: the task was removed: %w", name, runtime.ErrNotFound)
 	}
 	return runtime.Exit{Code: -1, Unknown: true, OOM: d.groups.oomKills(t.rec.Cgroup) > 0, At: time.Now()}, nil
 }
 
-// Remove ends whatever is left of the task and deletes everything of it.
+// Remove kills the task if it is still running and deletes all of its resources.
 func (d *Driver) Remove(ctx context.Context, id runtime.TaskID) error {
 	name, err := taskName(id)
 	if err != nil {
@@ -56,16 +56,17 @@ func (d *Driver) Remove(ctx context.Context, id runtime.TaskID) error {
 	return nil
 }
 
-// destroy is Remove under the task's lock. The record goes last, so that what fails is tried again by name.
+// destroy implements Remove. The caller holds the task's lock. The record is removed last, so that a failed removal can
+// be retried.
 func (d *Driver) destroy(ctx context.Context, name string) error {
 	t, err := d.load(name)
 	switch {
-	case errors.Is(err, runtime.ErrNotFound): // nothing, or nothing of this boot: no process can be left
+	case errors.Is(err, runtime.ErrNotFound): // no record from this boot, so no process can remain
 		return os.RemoveAll(d.dir(name))
 	case err != nil:
 		return err
 	}
-	if !t.rec.Namespaces { // kill walks /proc then, which takes many seconds under a fork bomb
+	if !t.rec.Namespaces { // without namespaces kill walks /proc, which takes many seconds under a fork bomb
 		d.groups.halt(t.rec.Cgroup)
 	}
 	if err := t.kill(ctx, name); err != nil {
@@ -77,7 +78,7 @@ func (d *Driver) destroy(ctx context.Context, name string) error {
 	return os.RemoveAll(t.dir)
 }
 
-// kill ends the init process and all that came of it, as far as that can be told without a cgroup.
+// kill kills the init process and all of its descendants that can be identified without a cgroup.
 func (t *task) kill(ctx context.Context, name string) error {
 	p := t.process()
 	if p != nil {
@@ -89,28 +90,28 @@ func (t *task) kill(ctx context.Context, name string) error {
 			return err
 		}
 		if err := p.wait(ctx); err != nil {
-			return fmt.Errorf("process %d does not exit: %w", t.rec.PID, err)
+			return fmt.Errorf("process %d did not exit: %w", t.rec.PID, err)
 		}
 	}
 	if t.rec.Namespaces {
-		return nil // the kernel has killed all of the namespace before init counts as ended
+		return nil // the kernel kills the whole namespace before init's exit is reported
 	}
 	return killMarked(ctx, marker(name))
 }
 
-// killTree kills all descendants of a process. They are stopped first, until no new one is seen, so that none can run
-// away by making others.
+// killTree kills all descendants of a process. It first stops them until no new one appears, so that none can escape by
+// forking.
 func killTree(pid int) {
 	stopped := map[int]bool{}
 	for range 100 {
-		fresh := false
+		foundNew := false
 		for _, p := range descendants(pid) {
 			if !stopped[p] {
-				stopped[p], fresh = true, true
+				stopped[p], foundNew = true, true
 				_ = syscall.Kill(p, syscall.SIGSTOP)
 			}
 		}
-		if !fresh {
+		if !foundNew {
 			break
 		}
 	}
@@ -119,15 +120,15 @@ func killTree(pid int) {
 	}
 }
 
-// killMarked kills the processes that carry the task's mark until there are none. It finds orphans whose init was
-// killed. One that begins another program shows no environment for a moment, so that it looks three times.
+// killMarked kills the processes whose environment has the task's marker until none remain. This finds orphans whose
+// init was killed. It requires three empty scans, because a process briefly has no environment during exec.
 func killMarked(ctx context.Context, entry string) error {
-	none := 0
-	return until(ctx, func() error {
-		pids := marked(entry)
-		none++
+	emptyScans := 0
+	return retry(ctx, func() error {
+		pids := processesWithEnv(entry)
+		emptyScans++
 		if len(pids) > 0 {
-			none = 0
+			emptyScans = 0
 		}
 		for _, pid := range pids {
 			if st, err := readStat(pid); err == nil {
@@ -137,17 +138,17 @@ func killMarked(ctx context.Context, entry string) error {
 				}
 			}
 		}
-		if none < 3 {
-			return fmt.Errorf("processes %v do not exit", pids)
+		if emptyScans < 3 {
+			return fmt.Errorf("processes %v did not exit", pids)
 		}
 		return nil
 	})
 }
 
-// until tries f, quickly at first, until it succeeds; when the context ends it returns f's error. It gives up after
-// cleanupTime in any case: a process that cannot be killed hangs in the kernel, and the caller will come again.
-func until(ctx context.Context, f func() error) error {
-	ctx, cancel := context.WithTimeout(ctx, cleanupTime)
+// retry calls f with backoff until it succeeds. It returns f's error when ctx is canceled or after cleanupTimeout: a
+// process that cannot be killed is blocked in the kernel, and the caller will try again later.
+func retry(ctx context.Context, f func() error) error {
+	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
 	defer cancel()
 	backoff := pause.Backoff{Initial: time.Millisecond, Max: 100 * time.Millisecond}
 	for {
