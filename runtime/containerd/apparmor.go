@@ -21,13 +21,13 @@ const (
 	defaultProfile = "drover-default"
 	parserTimeout  = time.Minute
 
-	appArmorSwitch = "module/apparmor/parameters/enabled"
-	appArmorFS     = "kernel/security/apparmor"
+	appArmorEnabledFile = "module/apparmor/parameters/enabled"
+	appArmorFS          = "kernel/security/apparmor"
 )
 
 var errNoAppArmor = errors.New("AppArmor is not enabled on this node")
 
-// appArmor manages the node's AppArmor profiles. It caches nothing: a profile can be unloaded at any time.
+// appArmor manages the node's AppArmor profiles. It caches nothing, because a profile can be unloaded at any time.
 type appArmor struct {
 	sys        string // where sysfs is mounted
 	findParser func() (string, error)
@@ -40,12 +40,13 @@ func findParser() (string, error) {
 	if path := findProgram("apparmor_parser"); path != "" {
 		return path, nil
 	}
-	return "", errors.New("apparmor_parser is not installed; install the package apparmor")
+	return "", errors.New("apparmor_parser is not installed; install the apparmor package")
 }
 
 // loaded reports whether the kernel has a profile.
 func (a *appArmor) loaded(profile string) (bool, error) {
-	if on, err := os.ReadFile(filepath.Join(a.sys, appArmorSwitch)); err != nil || !strings.HasPrefix(string(on), "Y") {
+	if on, err := os.ReadFile(filepath.Join(a.sys, appArmorEnabledFile)); err != nil ||
+		!strings.HasPrefix(string(on), "Y") {
 		return false, errNoAppArmor
 	}
 	list, err := os.ReadFile(filepath.Join(a.sys, appArmorFS, "profiles"))
@@ -91,7 +92,7 @@ func (a *appArmor) ensureDefault(ctx context.Context) error {
 	return nil
 }
 
-// errParserInterrupted marks a failure that the next attempt may not have, such as a timeout.
+// errParserInterrupted marks a transient failure, such as a timeout.
 var errParserInterrupted = errors.New("apparmor_parser did not run to completion")
 
 // profileFor returns the profile of a container, "" for none. If AppArmor is enabled but the node cannot load the
@@ -103,7 +104,7 @@ func (a *appArmor) profileFor(ctx context.Context, o taskconfig.Options) (profil
 		}
 		return name, nil, nil
 	}
-	if o.Security.NoAppArmorAsked || o.ExceedsDefaultProfile() {
+	if o.Security.NoAppArmor || o.ExceedsDefaultProfile() {
 		return "", nil, nil
 	}
 	switch err := a.ensureDefault(ctx); {
@@ -118,7 +119,7 @@ func (a *appArmor) profileFor(ctx context.Context, o taskconfig.Options) (profil
 	}
 }
 
-// require checks that a profile which a job names is available.
+// require checks that a profile named by a job is available.
 func (a *appArmor) require(ctx context.Context, profile string) error {
 	var err error
 	if profile == defaultProfile {

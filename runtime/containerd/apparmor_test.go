@@ -20,11 +20,12 @@ import (
 // workingParser adds the profile on its input to the list of a simulated kernel.
 const workingParser = `sed -n 's/^profile \([^ ]*\) .*/\1 (enforce)/p' >>"$(dirname "$0")/` + appArmorFS + `/profiles"`
 
-// simulatedAppArmor has its sysfs in a directory, and a shell script for a parser; "" means that none is installed.
+// simulatedAppArmor returns an appArmor with a directory as its sysfs and a shell script as its parser. An empty script
+// means that no parser is installed.
 func simulatedAppArmor(t *testing.T, enabled, parser string) *appArmor {
 	t.Helper()
 	sys := t.TempDir()
-	for name, text := range map[string]string{appArmorSwitch: enabled + "\n", "parser": "#!/bin/sh\n" + parser,
+	for name, text := range map[string]string{appArmorEnabledFile: enabled + "\n", "parser": "#!/bin/sh\n" + parser,
 		appArmorFS + "/profiles": "mine (enforce)\ndrover-default-2 (enforce)\n"} {
 		path := filepath.Join(sys, name)
 		err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o755))
@@ -40,7 +41,7 @@ func simulatedAppArmor(t *testing.T, enabled, parser string) *appArmor {
 	}}
 }
 
-func TestAppArmorProfileInTheSpecification(t *testing.T) {
+func TestAppArmorProfileInSpec(t *testing.T) {
 	const refuses = "echo Permission denied; exit 243"
 	for name, c := range map[string]struct {
 		enabled, parser, config string
@@ -66,7 +67,7 @@ func TestAppArmorProfileInTheSpecification(t *testing.T) {
 		"no parser":      {"Y", "", ``, "", "is not installed", "", false},
 		"no parser, but required": {"Y", "", `, "security_opt": ["apparmor=drover-default"]`,
 			"", "", "is not installed", true},
-		"kernel refuses": {"Y", refuses, ``, "", "Permission denied", "", false},
+		"kernel rejects": {"Y", refuses, ``, "", "Permission denied", "", false},
 		"parser killed":  {"Y", "kill -9 $$", ``, "", "", "did not run to completion", false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -80,7 +81,8 @@ func TestAppArmorProfileInTheSpecification(t *testing.T) {
 				t.Fatalf("warning %v, error %v; want %q and %q", warning, err, c.warning, c.err)
 			}
 			s := &oci.Spec{Process: &specs.Process{}, Linux: &specs.Linux{}}
-			err = oci.Compose(rightOpts(o, place{appArmor: profile})...)(t.Context(), nil, &containers.Container{}, s)
+			err = oci.Compose(securityOpts(o, nodeEnv{appArmor: profile})...)(t.Context(), nil, &containers.Container{},
+				s)
 			if err != nil || s.Process.ApparmorProfile != c.profile {
 				t.Errorf("profile %q, %v; want %q", s.Process.ApparmorProfile, err, c.profile)
 			}
@@ -115,7 +117,7 @@ func TestAppArmorProfileIsLoadedWhenMissing(t *testing.T) {
 	}
 }
 
-func TestAppArmorInTheFingerprint(t *testing.T) {
+func TestAppArmorFingerprint(t *testing.T) {
 	for _, c := range []struct{ enabled, parser, attribute, description string }{
 		{"Y", workingParser, "true", ""},
 		{"N", "", "false", ""},

@@ -20,25 +20,25 @@ import (
 
 const cgroupRoot = "/sys/fs/cgroup"
 
-// removeCgroup removes a task's cgroup and what is above it and empty, down to but without the top one: runc makes the
-// parents and leaves them behind. With cgroup v1 the same path exists under every controller. Processes still inside
-// are killed. The lock is held while parents go, so that nobody makes a cgroup below one meanwhile.
+// removeCgroup kills the processes in a task's cgroup and removes it. It also removes empty parents except the topmost,
+// because runc creates them and leaves them behind. With cgroup v1 it does so under every controller. The parents lock
+// keeps a new task from creating a cgroup under a parent that is being removed.
 func removeCgroup(ctx context.Context, root, path string, parents sync.Locker) error {
 	parts := strings.Split(strings.Trim(path, "/"), "/")
 	if !strings.HasPrefix(path, "/") || filepath.Clean(path) != path || len(parts) < 2 {
-		return fmt.Errorf("refuse to remove cgroup %q: not created by Drover", path)
+		return fmt.Errorf("refusing to remove cgroup %q: it was not created by Drover", path)
 	}
 	var errs []error
 	for _, mount := range cgroupMounts(root) {
 		dir := filepath.Join(mount, path)
-		if err := emptyCgroup(ctx, dir); err != nil {
+		if err := destroyCgroup(ctx, dir); err != nil {
 			errs = append(errs, err)
 			continue
 		}
 		parents.Lock()
 		for i := len(parts) - 1; i >= 2; i-- {
 			dir = filepath.Dir(dir)
-			if unix.Rmdir(dir) != nil { // somebody else's is in it
+			if unix.Rmdir(dir) != nil { // still used by another task
 				break
 			}
 		}
@@ -47,8 +47,8 @@ func removeCgroup(ctx context.Context, root, path string, parents sync.Locker) e
 	return errors.Join(errs...)
 }
 
-// cgroupMounts are the hierarchies: the root itself with v2, each controller (and the unified one) with v1. Links such
-// as "cpu -> cpu,cpuacct" would only show the same twice.
+// cgroupMounts returns the cgroup hierarchies: the root with v2, and each controller and the unified hierarchy with v1.
+// Symlinks such as "cpu -> cpu,cpuacct" are duplicates and are skipped.
 func cgroupMounts(root string) []string {
 	if _, err := os.Stat(filepath.Join(root, "cgroup.controllers")); err == nil {
 		return []string{root}
@@ -66,8 +66,8 @@ func cgroupMounts(root string) []string {
 	return mounts
 }
 
-// boundsSwap reports whether the kernel counts swap for cgroups. With v2 only groups below the root have the file.
-func boundsSwap(root string) bool {
+// hasSwapLimit reports whether the kernel accounts for swap per cgroup. With v2, the root cgroup lacks the file.
+func hasSwapLimit(root string) bool {
 	for _, pattern := range []string{"memory/memory.memsw.limit_in_bytes", "*/memory.swap.max"} {
 		if found, err := filepath.Glob(filepath.Join(root, pattern)); err == nil && len(found) > 0 {
 			return true
@@ -76,8 +76,8 @@ func boundsSwap(root string) bool {
 	return false
 }
 
-// emptyCgroup removes a cgroup with everything below it. A killed process leaves its cgroup only a moment later.
-func emptyCgroup(ctx context.Context, dir string) error {
+// destroyCgroup removes a cgroup and its descendants. It retries, because a killed process takes a moment to leave.
+func destroyCgroup(ctx context.Context, dir string) error {
 	backoff := pause.Backoff{Initial: 5 * time.Millisecond}
 	for {
 		busy, err := removeTree(dir)
@@ -86,7 +86,7 @@ func emptyCgroup(ctx context.Context, dir string) error {
 		}
 		wait := backoff.Next()
 		if wait > time.Second {
-			return fmt.Errorf("remove cgroup %s: its processes do not exit", dir)
+			return fmt.Errorf("remove cgroup %s: its processes did not exit", dir)
 		}
 		if err := pause.For(ctx, wait); err != nil {
 			return fmt.Errorf("remove cgroup %s: %w", dir, err)
@@ -94,7 +94,7 @@ func emptyCgroup(ctx context.Context, dir string) error {
 	}
 }
 
-// removeTree removes the directories bottom up and kills what holds them.
+// removeTree removes cgroup directories bottom-up, and kills the processes in those that are busy.
 func removeTree(dir string) (busy bool, err error) {
 	var dirs []string
 	err = filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
@@ -130,7 +130,7 @@ func killAll(dir string) {
 	}
 	for _, f := range strings.Fields(string(b)) {
 		if pid, err := strconv.Atoi(f); err == nil && pid > 1 {
-			_ = unix.Kill(pid, unix.SIGKILL) // gone already is as good
+			_ = unix.Kill(pid, unix.SIGKILL) // the process may have exited already
 		}
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// The tests use plain directories: rmdir is all that matters.
+// TestRemoveCgroup uses plain directories, because only rmdir matters.
 func TestRemoveCgroup(t *testing.T) {
 	root := t.TempDir()
 	const alloc = "/drover/node/alloc"
@@ -27,7 +27,7 @@ func TestRemoveCgroup(t *testing.T) {
 		"cpu" + alloc: false, "cpu/drover/node": false, "cpu/drover": true, "unified": true,
 	} {
 		if _, err := os.Stat(filepath.Join(root, dir)); (err == nil) != want {
-			t.Errorf("%s: there %v, want %v", dir, err == nil, want)
+			t.Errorf("%s: exists = %v, want %v", dir, err == nil, want)
 		}
 	}
 }
@@ -44,24 +44,24 @@ func TestRemoveCgroupV2(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(filepath.Join(root, "drover/n")); err == nil {
-		t.Error("it is left")
+		t.Error("the empty parent cgroup still exists")
 	}
 }
 
-func TestBoundsSwap(t *testing.T) {
+func TestHasSwapLimit(t *testing.T) {
 	for file, want := range map[string]bool{
 		"memory/memory.memsw.limit_in_bytes": true, "system.slice/memory.swap.max": true,
 		"memory/memory.limit_in_bytes": false, "system.slice/memory.max": false,
 	} {
 		root := t.TempDir()
-		put(t, filepath.Join(root, file), "")
-		if got := boundsSwap(root); got != want {
+		writeTestFile(t, filepath.Join(root, file), "")
+		if got := hasSwapLimit(root); got != want {
 			t.Errorf("with %s: %v", file, got)
 		}
 	}
 }
 
-func TestRemoveCgroupRefuses(t *testing.T) {
+func TestRemoveCgroupRejectsForeignPaths(t *testing.T) {
 	for _, path := range []string{"", "/", "/drover", "drover/a", "/drover/../a", "/a//b", "system.slice:x:y"} {
 		if removeCgroup(t.Context(), t.TempDir(), path, &sync.Mutex{}) == nil {
 			t.Errorf("%q was removed", path)

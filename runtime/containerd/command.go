@@ -26,15 +26,13 @@ import (
 )
 
 const (
-	// lingerFor is how long streams are listened to that something holds open after the command has ended, and nothing
-	// comes.
-	lingerFor = 300 * time.Millisecond
-	// killedWithin is how long the daemon may take to end a command.
-	killedWithin = 5 * time.Second
-	// codeMissing and codeUnfit are the exit codes that shells give to a program that is not there, and to one that
-	// cannot be run.
-	codeMissing = 127
-	codeUnfit   = 126
+	// drainIdleTime is how long the streams of an exited command may be idle before they are closed.
+	drainIdleTime = 300 * time.Millisecond
+	// killTimeout limits how long the daemon may take to kill a command.
+	killTimeout = 5 * time.Second
+	// exitNotFound and exitNotRunnable are the shell's exit codes for a missing and a non-executable program.
+	exitNotFound    = 127
+	exitNotRunnable = 126
 )
 
 var _ runtime.Execer = (*Driver)(nil)
@@ -51,10 +49,10 @@ func (d *Driver) Exec(ctx context.Context, spec runtime.TaskSpec, cmd runtime.Co
 	}
 	task, err := loadTask(ctx, s, name)
 	if errdefs.IsNotFound(err) {
-		return -1, fmt.Errorf("run a command in container %s: %w", name, runtime.ErrNotFound)
+		return -1, fmt.Errorf("run command in container %s: %w", name, runtime.ErrNotFound)
 	}
 	if err != nil {
-		return -1, daemonerr.Wrap(err, "look for container %s", name)
+		return -1, daemonerr.Wrap(err, "look up container %s", name)
 	}
 	c := &command{Command: cmd, ctx: context.WithoutCancel(ctx), name: name, id: "command-" + randomID(),
 		started: make(chan struct{})}
@@ -64,21 +62,21 @@ func (d *Driver) Exec(ctx context.Context, spec runtime.TaskSpec, cmd runtime.Co
 
 func randomID() string {
 	var b [8]byte
-	_, _ = rand.Read(b[:]) // never fails, says crypto/rand
+	_, _ = rand.Read(b[:]) // crypto/rand.Read never fails
 	return hex.EncodeToString(b[:])
 }
 
-// command is one command on its way.
+// command is a command that is executing in a container.
 type command struct {
 	runtime.Command
-	ctx     context.Context // of calls to the daemon, for what the streams cause; not a request's
-	name    string          // of the container
-	id      string          // of the process in it
-	mark    string
-	process client.Process
-	streams activity
-	started chan struct{} // closed when process runs, or never will
-	ended   sync.Once     // its input
+	ctx         context.Context // for daemon calls that the streams trigger; outlives the request
+	name        string          // container ID
+	id          string          // exec ID
+	mark        string
+	process     client.Process
+	streams     activity
+	started     chan struct{} // closed once the process has started or failed to start
+	inputClosed sync.Once     // guards closing the standard input
 }
 
 func (d *Driver) runCommand(ctx context.Context, task client.Task, c *command) (int, error) {
@@ -90,40 +88,40 @@ func (d *Driver) runCommand(ctx context.Context, task client.Task, c *command) (
 	if err != nil {
 		return -1, err
 	}
-	// A user who goes does not break off the start: what the daemon began would run, and nobody would know when to end
-	// it.
-	begin, cancel := context.WithTimeout(c.ctx, createTimeout)
+	// A disconnecting user must not cancel the start, or the daemon could leave a process running that nothing would
+	// kill.
+	startCtx, cancel := context.WithTimeout(c.ctx, createTimeout)
 	defer cancel()
-	begun := sync.OnceFunc(func() { close(c.started) })
-	defer begun()
-	if c.process, err = task.Exec(begin, c.id, ps, io); err != nil {
-		return -1, daemonerr.Wrap(err, "make a command in container %s", c.name)
+	markStarted := sync.OnceFunc(func() { close(c.started) })
+	defer markStarted()
+	if c.process, err = task.Exec(startCtx, c.id, ps, io); err != nil {
+		return -1, daemonerr.Wrap(err, "create command in container %s", c.name)
 	}
 	defer c.remove(ctx)
-	watching, unwatch := context.WithCancel(c.ctx)
-	defer unwatch()
-	exits, err := c.process.Wait(watching)
+	waitCtx, cancelWait := context.WithCancel(c.ctx)
+	defer cancelWait()
+	exits, err := c.process.Wait(waitCtx)
 	if err != nil {
-		return -1, daemonerr.Wrap(err, "wait for a command in container %s", c.name)
+		return -1, daemonerr.Wrap(err, "wait for command in container %s", c.name)
 	}
-	if err := c.process.Start(begin); err != nil {
-		if begin.Err() != nil {
-			c.kill(exits) // it may have been started since
+	if err := c.process.Start(startCtx); err != nil {
+		if startCtx.Err() != nil {
+			c.kill(exits) // it may have started despite the timeout
 		}
-		return c.notStarted(err)
+		return c.startError(err)
 	}
-	begun()
-	over := make(chan struct{})
+	markStarted()
+	done := make(chan struct{})
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	defer close(over)
-	wg.Go(func() { c.resizes(ctx, over) })
+	defer close(done)
+	wg.Go(func() { c.forwardResizes(ctx, done) })
 	select {
 	case st := <-exits:
 		code, _, err := st.Result()
 		if err != nil {
 			c.kill(exits)
-			return -1, daemonerr.Wrap(err, "wait for a command in container %s", c.name)
+			return -1, daemonerr.Wrap(err, "wait for command in container %s", c.name)
 		}
 		c.drain()
 		return int(code), nil
@@ -133,14 +131,14 @@ func (d *Driver) runCommand(ctx context.Context, task client.Task, c *command) (
 	}
 }
 
-// processSpec is the container's own process with another program.
+// processSpec returns the container's process spec with the command's arguments and terminal settings.
 func (c *command) processSpec(ctx context.Context, task client.Task) (*specs.Process, error) {
 	spec, err := task.Spec(ctx)
 	if err == nil {
 		err = restoreWithheld(spec)
 	}
 	if err != nil {
-		return nil, daemonerr.Wrap(err, "read the specification of container %s", c.name)
+		return nil, daemonerr.Wrap(err, "read spec of container %s", c.name)
 	}
 	p := *spec.Process
 	p.Args = c.Args
@@ -156,17 +154,17 @@ func (c *command) processSpec(ctx context.Context, task client.Task) (*specs.Pro
 	return &p, nil
 }
 
-// fifoDir is where the pipes of commands are. They are of this life of the agent.
+// fifoDir returns the directory for the pipes of commands. It is emptied when the agent restarts.
 func (d *Driver) fifoDir() string { return filepath.Join(d.cfg.dir(), "fifo", slug(d.cfg.NodeID, 64)) }
 
-// io makes the command's streams.
+// io returns the creator of the command's streams.
 func (c *command) io(dir string) (cio.Creator, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make the directory of commands' streams: %w", err)
+		return nil, fmt.Errorf("create directory for command streams: %w", err)
 	}
 	var in io.Reader
 	if c.Stdin != nil || !c.TTY {
-		in = &input{c: c}
+		in = &commandInput{c: c}
 	}
 	opts := []cio.Opt{cio.WithStreams(in, c.streams.watch(c.Stdout), c.streams.watch(c.Stderr)), cio.WithFIFODir(dir)}
 	if c.TTY {
@@ -175,50 +173,51 @@ func (c *command) io(dir string) (cio.Creator, error) {
 	return cio.NewCreator(opts...), nil
 }
 
-// input is what the command reads. Its end must be told to the daemon, whose shim holds the pipe open too.
-type input struct{ c *command }
+// commandInput is the command's standard input. EOF must be reported to the daemon, because the shim also holds the
+// pipe open.
+type commandInput struct{ c *command }
 
-// Read reads what is to be typed.
-func (in *input) Read(p []byte) (n int, err error) {
+// Read reads the user's input and propagates EOF to the command.
+func (in *commandInput) Read(p []byte) (n int, err error) {
 	err = io.EOF
 	if in.c.Stdin != nil {
 		n, err = in.c.Stdin.Read(p)
 	}
 	if err != nil && n == 0 && in.c.TTY && errors.Is(err, io.EOF) {
-		in.c.ended.Do(func() { n, err = copy(p, "\x04"), nil }) // ^D, which says the same on a terminal
+		in.c.inputClosed.Do(func() { n, err = copy(p, "\x04"), nil }) // ^D is EOF on a terminal
 	}
 	if err != nil && !in.c.TTY {
-		in.c.ended.Do(in.c.closeInput)
+		in.c.inputClosed.Do(in.c.closeInput)
 	}
 	return n, err
 }
 
-// closeInput ends the command's input once it runs.
+// closeInput closes the command's standard input once the command has started.
 func (c *command) closeInput() {
 	<-c.started
 	if c.process == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, killedWithin)
+	ctx, cancel := context.WithTimeout(c.ctx, killTimeout)
 	defer cancel()
-	_ = c.process.CloseIO(ctx, client.WithStdinCloser) // it may have ended
+	_ = c.process.CloseIO(ctx, client.WithStdinCloser) // it may have exited
 }
 
-// activity notes when something was last written, so that streams are drained and not waited for without end.
+// activity tracks when output was last written, so that drain does not wait forever.
 type activity struct {
 	last atomic.Int64
 	busy atomic.Int64
 }
 
-type watched struct {
+type activityWriter struct {
 	a *activity
 	w io.Writer
 }
 
-func (a *activity) watch(w io.Writer) io.Writer { return watched{a, w} }
+func (a *activity) watch(w io.Writer) io.Writer { return activityWriter{a, w} }
 
-// Write hands on and notes it. What nobody wants is dropped: the command is not to hang.
-func (w watched) Write(p []byte) (int, error) {
+// Write forwards p and records the time. It ignores errors so that the command never blocks on its output.
+func (w activityWriter) Write(p []byte) (int, error) {
 	w.a.busy.Add(1)
 	defer w.a.busy.Add(-1)
 	_, _ = w.w.Write(p)
@@ -226,13 +225,13 @@ func (w watched) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// quiet reports whether nothing has been written for a while.
-func (a *activity) quiet(d time.Duration) bool {
+// idleFor reports whether nothing has been written for d.
+func (a *activity) idleFor(d time.Duration) bool {
 	return a.busy.Load() == 0 && time.Since(time.Unix(0, a.last.Load())) > d
 }
 
-// drain waits until everything that the command wrote has been handed out. What it left behind in the container may
-// hold its streams open: when nothing comes for a while they are closed.
+// drain waits until all of the command's output has been forwarded. Background processes may keep the streams open, so
+// they are closed after drainIdleTime without output.
 func (c *command) drain() {
 	c.streams.last.Store(time.Now().UnixNano())
 	done := make(chan struct{})
@@ -242,81 +241,81 @@ func (c *command) drain() {
 		c.process.IO().Wait()
 		close(done)
 	})
-	tick := time.NewTicker(lingerFor / 10)
+	tick := time.NewTicker(drainIdleTime / 10)
 	defer tick.Stop()
 	for {
 		select {
 		case <-done:
 			return
 		case <-tick.C:
-			if c.streams.quiet(lingerFor) {
+			if c.streams.idleFor(drainIdleTime) {
 				c.process.IO().Cancel()
-				_ = c.process.IO().Close() // its copies end
+				_ = c.process.IO().Close() // stops the copy goroutines
 				return
 			}
 		}
 	}
 }
 
-// resizes gives the terminal the sizes that come.
-func (c *command) resizes(ctx context.Context, over <-chan struct{}) {
+// forwardResizes applies terminal size changes until done is closed.
+func (c *command) forwardResizes(ctx context.Context, done <-chan struct{}) {
 	if c.Resize == nil || !c.TTY {
 		return
 	}
 	for {
 		select {
-		case <-over:
+		case <-done:
 			return
 		case size, open := <-c.Resize:
 			if !open {
 				return
 			}
-			_ = c.process.Resize(ctx, uint32(size.Columns), uint32(size.Rows)) // it may have ended
+			_ = c.process.Resize(ctx, uint32(size.Columns), uint32(size.Rows)) // it may have exited
 		}
 	}
 }
 
-// kill ends the command and what came of it. exits is closed, or says how the command ended.
+// kill kills the command and its descendants, and waits until exits delivers a status or is closed.
 func (c *command) kill(exits <-chan client.ExitStatus) {
-	ctx, cancel := context.WithTimeout(c.ctx, killedWithin)
+	ctx, cancel := context.WithTimeout(c.ctx, killTimeout)
 	defer cancel()
-	_ = c.process.Kill(ctx, syscall.SIGKILL) // ended already is as good
-	_ = runtime.KillMarked(ctx, c.mark)      // what hangs in the kernel dies later
+	_ = c.process.Kill(ctx, syscall.SIGKILL) // it may have exited already
+	_ = runtime.KillMarked(ctx, c.mark)      // a process that is blocked in the kernel dies later
 	select {
 	case <-exits:
 	case <-ctx.Done():
 	}
 }
 
-// remove deletes what the daemon keeps of the command.
+// remove deletes the daemon's record of the command.
 func (c *command) remove(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	if c.process.IO() != nil {
 		c.process.IO().Cancel()
 	}
-	_, _ = c.process.Delete(ctx, client.WithProcessKill) // what is left goes with the container
+	_, _ = c.process.Delete(ctx, client.WithProcessKill) // on failure, the record is deleted with the container
 }
 
-// notStarted turns runc's words for a program that is not there into ours.
-func (c *command) notStarted(err error) (int, error) {
+// startError translates runc's errors for a missing or non-executable program. The strings it matches are runc's.
+func (c *command) startError(err error) (int, error) {
 	// runc: … unable to start container process: exec: "x": executable file not found in $PATH: unknown
 	_, text, _ := strings.Cut(err.Error(), "unable to start container process: ")
 	switch {
 	case strings.Contains(text, "executable file not found"), strings.Contains(text, "no such file or directory"):
-		return codeMissing, fmt.Errorf("command %q not found in container %s: %w", c.Args[0], c.name,
+		return exitNotFound, fmt.Errorf("command %q not found in container %s: %w", c.Args[0], c.name,
 			runtime.ErrNoCommand)
 	case strings.Contains(text, "permission denied"), strings.Contains(text, "is a directory"),
 		strings.Contains(text, "exec format error"):
-		return codeUnfit, fmt.Errorf("command %q cannot be run in container %s: %w: %w", c.Args[0], c.name,
+		return exitNotRunnable, fmt.Errorf("command %q cannot be run in container %s: %w: %w", c.Args[0], c.name,
 			runtime.ErrBadCommand, err)
 	case strings.Contains(err.Error(), "not running"), errdefs.IsNotFound(err):
-		return -1, fmt.Errorf("run a command in container %s: %w", c.name, runtime.ErrNotFound)
+		return -1, fmt.Errorf("run command in container %s: %w", c.name, runtime.ErrNotFound)
 	}
-	return -1, daemonerr.Wrap(err, "start a command in container %s", c.name)
+	return -1, daemonerr.Wrap(err, "start command in container %s", c.name)
 }
 
-// sweepCommands ends the commands of an agent that was killed.
+// sweepCommands kills the commands that a crashed agent left running.
 func (d *Driver) sweepCommands() {
 	if os.Geteuid() != 0 || d.cfg.DataDir == "" {
 		return
@@ -324,7 +323,7 @@ func (d *Driver) sweepCommands() {
 	if err := os.RemoveAll(d.fifoDir()); err != nil {
 		d.log.Warn("cannot remove the streams of earlier commands", "error", err)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), killedWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
 	defer cancel()
 	if err := runtime.KillMarked(ctx, runtime.CommandMark+d.cfg.NodeID+"/"); err != nil {
 		d.log.Warn("cannot kill a command left by an earlier agent", "error", err)

@@ -15,11 +15,11 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// inside runs a command in a task's container and returns what it wrote.
-func inside(t *testing.T, d *Driver, spec runtime.TaskSpec, stdin string, args ...string) (code int, out, errOut string,
+// execIn runs a command in a task's container and returns its output.
+func execIn(t *testing.T, d *Driver, spec runtime.TaskSpec, stdin string, args ...string) (code int, out, errOut string,
 	err error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	var stdout, stderr safeBuffer
 	code, err = d.Exec(ctx, spec, runtime.Command{Args: args, Stdin: io.NopCloser(strings.NewReader(stdin)),
@@ -32,31 +32,31 @@ func testCommands(t *testing.T, h *host) {
 	spec := h.task(t, d, "sleep")
 	spec.Env = map[string]string{"GREETING": "moo"}
 	start(t, d, spec)
-	if code, out, errOut, err := inside(t, d, spec, "moo", "/bin/probe", "echo", "3"); code != 3 || out != "moo" ||
+	if code, out, errOut, err := execIn(t, d, spec, "moo", "/bin/probe", "echo", "3"); code != 3 || out != "moo" ||
 		errOut != "done\n" || err != nil {
 		t.Errorf("exit code %d, %q, %q, %v", code, out, errOut, err)
 	}
-	if _, out, _, err := inside(t, d, spec, "", "/bin/probe", "env"); !strings.Contains(out, "GREETING=moo\n") ||
+	if _, out, _, err := execIn(t, d, spec, "", "/bin/probe", "env"); !strings.Contains(out, "GREETING=moo\n") ||
 		!strings.Contains(out, "FROM=image\n") || err != nil {
 		t.Errorf("environment %q, %v", out, err)
 	}
 	large := strings.Repeat("x", 1_000_000)
-	if _, out, _, err := inside(t, d, spec, large, "/bin/probe", "echo", "0"); out != large || err != nil {
+	if _, out, _, err := execIn(t, d, spec, large, "/bin/probe", "echo", "0"); out != large || err != nil {
 		t.Errorf("%d bytes of %d, %v", len(out), len(large), err)
 	}
-	if code, _, _, err := inside(t, d, spec, "", "no-such-program"); code != 127 ||
+	if code, _, _, err := execIn(t, d, spec, "", "no-such-program"); code != 127 ||
 		!errors.Is(err, runtime.ErrNoCommand) {
 		t.Errorf("no such program: exit code %d, %v", code, err)
 	}
-	if code, _, _, err := inside(t, d, spec, "", "/etc/hosts"); code != 126 || !errors.Is(err, runtime.ErrBadCommand) {
-		t.Errorf("no program: exit code %d, %v", code, err)
+	if code, _, _, err := execIn(t, d, spec, "", "/etc/hosts"); code != 126 || !errors.Is(err, runtime.ErrBadCommand) {
+		t.Errorf("not executable: exit code %d, %v", code, err)
 	}
-	if _, _, _, err := inside(t, d, runtime.TaskSpec{ID: runtime.TaskID{AllocID: "none", Task: "none"}}, "",
+	if _, _, _, err := execIn(t, d, runtime.TaskSpec{ID: runtime.TaskID{AllocID: "none", Task: "none"}}, "",
 		"true"); !errors.Is(err, runtime.ErrNotFound) {
 		t.Errorf("no such container: %v", err)
 	}
-	if left, _ := filepath.Glob(filepath.Join(d.fifoDir(), "*")); len(left) > 0 {
-		t.Errorf("streams are left: %v", left)
+	if leftovers, _ := filepath.Glob(filepath.Join(d.fifoDir(), "*")); len(leftovers) > 0 {
+		t.Errorf("FIFOs remain: %v", leftovers)
 	}
 }
 
@@ -75,9 +75,13 @@ func testTerminal(t *testing.T, h *host) {
 			t.Errorf("exit code %d, %v", code, err)
 		}
 	})
-	eventually(t, "it has the size", func() bool { return strings.Contains(out.String(), "size 33 77 xterm\r\n") })
+	eventually(t, "the command prints the initial size", func() bool {
+		return strings.Contains(out.String(), "size 33 77 xterm\r\n")
+	})
 	sizes <- runtime.TTYSize{Rows: 11, Columns: 22}
-	eventually(t, "it has the new size", func() bool { return strings.Contains(out.String(), "size 11 22 xterm\r\n") })
+	eventually(t, "the command prints the new size", func() bool {
+		return strings.Contains(out.String(), "size 11 22 xterm\r\n")
+	})
 	if _, err := w.Write([]byte("moo\r")); err != nil {
 		t.Fatal(err)
 	}
@@ -87,8 +91,8 @@ func testTerminal(t *testing.T, h *host) {
 	}
 }
 
-// testAbandonedCommand: a command whose user has gone is killed with all that came of it, and so is that of an agent
-// that was killed.
+// testAbandonedCommand checks that a command and its descendants are killed when its user disconnects or its agent is
+// killed.
 func testAbandonedCommand(t *testing.T, h *host) {
 	d := h.driver(t, "n-abandoned")
 	spec := h.task(t, d, "sleep")
@@ -103,39 +107,39 @@ func testAbandonedCommand(t *testing.T, h *host) {
 		}
 	})
 	mark := runtime.CommandMark + d.cfg.NodeID + "/"
-	eventually(t, "it runs", func() bool { return marked(mark) == 2 })
+	eventually(t, "the command is running", func() bool { return countMarked(mark) == 2 })
 	cancel()
 	wg.Wait()
-	if n := marked(mark); n != 0 {
+	if n := countMarked(mark); n != 0 {
 		t.Errorf("%d processes are left", n)
 	}
-	// also one who goes while it is started
-	for left := time.Duration(0); left < 200*time.Millisecond; left += 50 * time.Millisecond {
-		brief, gone := context.WithTimeout(t.Context(), left)
-		_, err := d.Exec(brief, spec, runtime.Command{Args: []string{"/bin/probe", "hide"}, Stdout: io.Discard,
+	// The user may also disconnect while the command is starting.
+	for timeout := time.Duration(0); timeout < 200*time.Millisecond; timeout += 50 * time.Millisecond {
+		shortCtx, cancelShort := context.WithTimeout(t.Context(), timeout)
+		_, err := d.Exec(shortCtx, spec, runtime.Command{Args: []string{"/bin/probe", "hide"}, Stdout: io.Discard,
 			Stderr: io.Discard})
-		gone()
-		if n := marked(mark); n != 0 || !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("its user left after %s: %d processes are left, %v", left, n, err)
+		cancelShort()
+		if n := countMarked(mark); n != 0 || !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("disconnected after %s: %d processes remain, %v", timeout, n, err)
 		}
 	}
 	wg.Go(func() {
 		_, _ = d.Exec(t.Context(), spec, runtime.Command{Args: []string{"/bin/probe", "hide"}, Stdout: io.Discard,
 			Stderr: io.Discard})
 	})
-	eventually(t, "it runs", func() bool { return marked(mark) == 2 })
-	next := h.driver(t, "n-abandoned") // of the next life of the agent
+	eventually(t, "the command is running", func() bool { return countMarked(mark) == 2 })
+	next := h.driver(t, "n-abandoned") // the restarted agent
 	wg.Wait()
-	if n := marked(mark); n != 0 {
-		t.Errorf("%d processes are left of the earlier agent's command", n)
+	if n := countMarked(mark); n != 0 {
+		t.Errorf("%d processes of the earlier agent's command remain", n)
 	}
 	if found, err := next.List(t.Context()); err != nil || len(found) != 1 || !found[0].Running {
-		t.Errorf("the task has suffered: %+v, %v", found, err)
+		t.Errorf("the task is no longer running: %+v, %v", found, err)
 	}
 }
 
-// marked counts the processes whose environment has an entry that begins with mark.
-func marked(mark string) int {
+// countMarked counts the processes with an environment entry that starts with mark.
+func countMarked(mark string) int {
 	n := 0
 	paths, _ := filepath.Glob("/proc/[0-9]*/environ")
 	for _, p := range paths {
@@ -164,7 +168,7 @@ func testStats(t *testing.T, h *host) {
 	}
 }
 
-// safeBuffer may be read while it is written.
+// safeBuffer is a buffer that is safe for concurrent use.
 type safeBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer

@@ -19,42 +19,43 @@ import (
 	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
-// keyCase proves what one key does by what a program in the container sees.
+// keyCase tests one config key by what a program in the container observes.
 type keyCase struct {
 	config string   // in JSON
-	args   []string // of the probe
-	want   []string // patterns of its output
+	args   []string // arguments of the probe
+	want   []string // patterns that its output must match
 	user   string
 	setup  func(t *testing.T, spec *runtime.TaskSpec)
 	check  func(t *testing.T, spec runtime.TaskSpec)
 }
 
-// flushed is how long after its exit the last that a program printed may take until it is in its file: the shim tells
-// of the exit when it sees it, and copies what was printed beside that.
-const flushed = 5 * time.Second
+// flushTimeout is how long a program's last output may take to reach its log file. The shim reports the exit and copies
+// the output independently.
+const flushTimeout = 5 * time.Second
 
-// generous is a node that allows everything.
-func generous(c *Config) {
+// allowAll configures a node that allows everything.
+func allowAll(c *Config) {
 	c.Policy = Policy{Privileged: true, Caps: []string{"all"}, Devices: []string{"/dev/*"}, Unconfined: true,
 		HostPaths: true}
 }
 
-func TestKeys(t *testing.T) {
-	own(t, func(t *testing.T, h *host) {
-		all := map[string]func(*testing.T, *host){"refused by the node": testRefusedByNode,
+func TestConfigKeys(t *testing.T) {
+	withBuiltInDaemon(t, func(t *testing.T, h *host) {
+		all := map[string]func(*testing.T, *host){"rejected by policy": testRejectedByPolicy,
 			"apparmor profiles": testAppArmorProfiles, "named volumes": testNamedVolumes,
 			"hostile sources": testHostileSources}
-		for _, part := range []map[string]keyCase{fileKeys(), networkKeys(), rightKeys(), limitKeys(), terminalKeys()} {
+		for _, part := range []map[string]keyCase{fileKeys(), networkKeys(), privilegeKeys(), limitKeys(),
+			terminalKeys()} {
 			for name, c := range part {
 				all[name] = func(t *testing.T, h *host) { testKey(t, h, c) }
 			}
 		}
-		cases(t, h, all)
+		runParallel(t, h, all)
 	})
 }
 
 func testKey(t *testing.T, h *host, c keyCase) {
-	d := h.driver(t, "n-keys-"+slug(t.Name(), 40), generous)
+	d := h.driver(t, "n-keys-"+slug(t.Name(), 40), allowAll)
 	spec := h.task(t, d, c.args...)
 	for k, v := range parseConfig(t, "{"+c.config+"}") {
 		spec.Config[k] = v
@@ -65,9 +66,9 @@ func testKey(t *testing.T, h *host, c keyCase) {
 	}
 	exit, out := run(t, d, spec)
 	for _, want := range c.want {
-		for said := regexp.MustCompile(`(?m)` + want); !said.MatchString(out); out = read(t, spec.Stdout) {
-			if time.Since(exit.At) > flushed || pause.For(t.Context(), 10*time.Millisecond) != nil {
-				t.Errorf("lacks %q (%+v): %s; stderr %s", want, exit, out, read(t, spec.Stderr))
+		for pattern := regexp.MustCompile(`(?m)` + want); !pattern.MatchString(out); out = read(t, spec.Stdout) {
+			if time.Since(exit.At) > flushTimeout || pause.For(t.Context(), 10*time.Millisecond) != nil {
+				t.Errorf("output does not match %q (%+v): %s; stderr %s", want, exit, out, read(t, spec.Stderr))
 				break
 			}
 		}
@@ -77,7 +78,7 @@ func testKey(t *testing.T, h *host, c keyCase) {
 	}
 }
 
-func put(t *testing.T, path, text string) {
+func writeTestFile(t *testing.T, path, text string) {
 	t.Helper()
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		t.Fatal(err)
@@ -93,26 +94,26 @@ func fileKeys() map[string]keyCase {
 			args: []string{"cat", "/srv/site/index", "/etc/one", "/proc/mounts"},
 			want: []string{`^hello$`, `^single$`, ` /srv/site \S+ ro`, ` /new \S+ rw`},
 			setup: func(t *testing.T, spec *runtime.TaskSpec) {
-				put(t, filepath.Join(spec.Dirs.Local, "site", "index"), "hello")
-				put(t, filepath.Join(spec.Dirs.Local, "file"), "single")
+				writeTestFile(t, filepath.Join(spec.Dirs.Local, "site", "index"), "hello")
+				writeTestFile(t, filepath.Join(spec.Dirs.Local, "file"), "single")
 			},
 			check: func(t *testing.T, spec runtime.TaskSpec) {
 				if fi, err := os.Stat(filepath.Join(spec.Dirs.Alloc, "data/new")); err != nil ||
 					fi.Mode().Perm() != 0o777 {
-					t.Errorf("a source that was missing: %v, %v", fi, err)
+					t.Errorf("missing source was not created world-writable: %v, %v", fi, err)
 				}
 			}},
-		"volumes of the node": {config: `"volumes": ["/etc/os-release:/os", "/sys:/sys:ro", "/dev:/dev"], "init": true`,
+		"host paths": {config: `"volumes": ["/etc/os-release:/os", "/sys:/sys:ro", "/dev:/dev"], "init": true`,
 			args: []string{"cat", "/os", "/proc/mounts"},
-			want: []string{`^ID=`, `^` + ownMount("/dev"), `^` + ownMount("/sys") + ` ro`}},
-		"processes of the node": {config: `"volumes": ["/proc:/proc"], "init": true`,
+			want: []string{`^ID=`, `^` + hostMount("/dev"), `^` + hostMount("/sys") + ` ro`}},
+		"host /proc": {config: `"volumes": ["/proc:/proc"], "init": true`,
 			args: []string{"cat", "/proc/1/comm", "/proc/mounts"},
 			want: []string{`^` + comm(1) + `$`, ` /proc proc `}},
 		"mount bind": {config: `"mount": [{"type": "bind", "source": "local/in", "target": "/in", "readonly": true}]`,
 			args: []string{"try", "/in/x"},
 			want: []string{"write /in/x .*read-only file system"},
 			setup: func(t *testing.T, spec *runtime.TaskSpec) {
-				put(t, filepath.Join(spec.Dirs.Local, "in", "x"),
+				writeTestFile(t, filepath.Join(spec.Dirs.Local, "in", "x"),
 					"")
 			}},
 		"mount tmpfs": {config: `"mount": [{"type": "tmpfs", "target": "/scratch", "tmpfs_options": [{"size": "1m", "mode": "0750"}]}]`,
@@ -137,11 +138,12 @@ func fileKeys() map[string]keyCase {
 				}
 				spec.Config["image"] = "file://" + path
 			}},
-		"files of a user": {args: []string{"stat", "/secrets", "/secrets/s", "/local", "/alloc", "/alloc/data"},
+		"secrets owned by the user": {args: []string{"stat", "/secrets", "/secrets/s", "/local", "/alloc",
+			"/alloc/data"},
 			user: "nobody",
 			want: []string{`^/secrets 700 65534:65534`, `^/secrets/s 600 65534:65534`, `^/local \d+`},
 			setup: func(t *testing.T, spec *runtime.TaskSpec) {
-				put(t, filepath.Join(spec.Dirs.Secrets, "s"), "x")
+				writeTestFile(t, filepath.Join(spec.Dirs.Secrets, "s"), "x")
 				_ = os.Chmod(filepath.Join(spec.Dirs.Secrets, "s"), 0o600)
 			}},
 		"secrets are writable": {args: []string{"try", "/secrets/own"}, user: "nobody",
@@ -149,14 +151,14 @@ func fileKeys() map[string]keyCase {
 	}
 }
 
-// comm is the name of one of this machine's processes.
+// comm returns a pattern for the name of a host process.
 func comm(pid int) string {
 	name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid))
 	return regexp.QuoteMeta(strings.TrimSpace(string(name)))
 }
 
-// ownMount is the beginning of this machine's line of /proc/mounts for a path.
-func ownMount(path string) string {
+// hostMount returns a pattern for the start of the host's /proc/mounts line for a path.
+func hostMount(path string) string {
 	mounts, _ := os.ReadFile("/proc/mounts")
 	for line := range strings.Lines(string(mounts)) {
 		if f := strings.Fields(line); len(f) > 3 && f[1] == path {
@@ -181,7 +183,7 @@ func networkKeys() map[string]keyCase {
 	}
 }
 
-func rightKeys() map[string]keyCase {
+func privilegeKeys() map[string]keyCase {
 	return map[string]keyCase{
 		"privileged": {config: `"privileged": true`, args: []string{"self"},
 			want: []string{`CapEff: 0000(01ff|003f)f.f{6}`, `NoNewPrivs: 0`, `Seccomp: 0`}},
@@ -195,7 +197,7 @@ func rightKeys() map[string]keyCase {
 			check: func(t *testing.T, spec runtime.TaskSpec) {
 				if out := read(t, spec.Stdout); strings.Contains(out, " /proc/sys ") ||
 					strings.Contains(out, " /proc/kcore ") {
-					t.Errorf("something of /proc is masked: %s", out)
+					t.Errorf("part of /proc is masked: %s", out)
 				}
 			}},
 		"userns_mode": {config: `"userns_mode": "host"`, args: []string{"cat", "/proc/self/uid_map"},
@@ -210,7 +212,7 @@ func rightKeys() map[string]keyCase {
 		"ipc_mode host": {config: `"ipc_mode": "host"`, args: []string{"cat", "/proc/mounts"},
 			want: []string{` /dev/shm tmpfs`}},
 		"uts_mode": {config: `"uts_mode": "host"`, args: []string{"self"},
-			want: []string{`^hostname ` + regexp.QuoteMeta(ownName()) + `$`}},
+			want: []string{`^hostname ` + regexp.QuoteMeta(hostName()) + `$`}},
 		"cgroupns": {config: `"cgroupns": "private"`, args: []string{"cat", "/proc/self/cgroup"},
 			want: []string{`:/$`}},
 		"sysctl": {config: `"sysctl": {"kernel.msgmax": "16384"}`,
@@ -218,7 +220,7 @@ func rightKeys() map[string]keyCase {
 	}
 }
 
-func ownName() string {
+func hostName() string {
 	name, err := os.Hostname()
 	if err != nil {
 		return ""
@@ -226,7 +228,8 @@ func ownName() string {
 	return name
 }
 
-// softLimit is what the kernel makes of one: newer ones ignore those of cgroup v1.
+// softLimit returns the value that the kernel reports after a soft limit is set. Newer kernels ignore it with cgroup
+// v1.
 func softLimit(bytes string) string {
 	group, err := os.MkdirTemp("/sys/fs/cgroup/memory", "soft-limit-")
 	if err != nil {
@@ -235,11 +238,11 @@ func softLimit(bytes string) string {
 	defer os.Remove(group)
 	file := filepath.Join(group, "memory.soft_limit_in_bytes")
 	err = os.WriteFile(file, []byte(bytes), 0)
-	kept, bad := os.ReadFile(file)
-	if err != nil || bad != nil {
+	stored, readErr := os.ReadFile(file)
+	if err != nil || readErr != nil {
 		return bytes
 	}
-	return strings.TrimSpace(string(kept))
+	return strings.TrimSpace(string(stored))
 }
 
 func limitKeys() map[string]keyCase {
@@ -256,7 +259,7 @@ func limitKeys() map[string]keyCase {
 		"cpu_hard_limit": {config: `"cpu_hard_limit": true, "cpu_cfs_period": 50000`, args: []string{"cat", quota},
 			want:  []string{`^25000\b`},
 			setup: func(_ *testing.T, spec *runtime.TaskSpec) { spec.Limits.CPUShares = 512 }},
-		"cpu_hard_limit is felt": {config: `"cpu_hard_limit": true`, args: []string{"burn", "600"},
+		"cpu_hard_limit is enforced": {config: `"cpu_hard_limit": true`, args: []string{"burn", "600"},
 			want:  []string{`^cpu \d{1,2}$|^cpu 1\d\d$`},
 			setup: func(_ *testing.T, spec *runtime.TaskSpec) { spec.Limits.CPUShares = 102 }},
 		"ulimit": {config: `"ulimit": [{"nofile": "100:200", "core": "0"}]`, args: []string{"cat", "/proc/self/limits"},
@@ -264,7 +267,7 @@ func limitKeys() map[string]keyCase {
 		"oom_score_adj": {config: `"oom_score_adj": 555`, args: []string{"self"}, want: []string{`oom_score_adj 555`}},
 		"init": {config: `"init": true`, args: []string{"orphan"},
 			want: []string{`^parent 1 pid \d+ children 1$`, `^reaped$`}},
-		"init of a user": {config: `"init": true, "readonly_rootfs": true`, args: []string{"self"}, user: "nobody",
+		"init as non-root": {config: `"init": true, "readonly_rootfs": true`, args: []string{"self"}, user: "nobody",
 			want: []string{`^uid 65534`}},
 	}
 }
@@ -283,16 +286,16 @@ func terminalKeys() map[string]keyCase {
 		"logging": {config: `"logging": {"type": "none"}`, args: []string{"print", "a", "b"}, check: func(t *testing.T,
 			spec runtime.TaskSpec) {
 			if out := read(t, spec.Stdout) + read(t, spec.Stderr); out != "" {
-				t.Errorf("it is written down: %q", out)
+				t.Errorf("output was logged: %q", out)
 			}
 		}},
 		"tty appends": {config: `"tty": true`, args: []string{"print", "second", ""}, want: []string{`\Afirst\nsecond`},
-			setup: func(t *testing.T, spec *runtime.TaskSpec) { put(t, spec.Stdout, "first\n") }},
+			setup: func(t *testing.T, spec *runtime.TaskSpec) { writeTestFile(t, spec.Stdout, "first\n") }},
 	}
 }
 
-// testRefusedByNode: what a node does not allow does not start there, and says which setting would.
-func testRefusedByNode(t *testing.T, h *host) {
+// testRejectedByPolicy checks that a task does not start if it needs something that the node does not allow.
+func testRejectedByPolicy(t *testing.T, h *host) {
 	d := h.driver(t, "n-strict")
 	for _, config := range []string{`"privileged": true`, `"cap_add": ["sys_admin"]`, `"volumes": ["/etc:/x"]`,
 		`"pid_mode": "host"`,
@@ -308,7 +311,7 @@ func testRefusedByNode(t *testing.T, h *host) {
 	}
 	list, err := d.List(t.Context())
 	if err != nil || len(list) != 0 {
-		t.Errorf("refused starts left %v, %v", list, err)
+		t.Errorf("rejected starts left %v, %v", list, err)
 	}
 	a := h.driver(t, "n-strict").Fingerprint(t.Context()).Attributes
 	if a["driver.docker.privileged.enabled"] != "false" || a["driver.docker.volumes.enabled"] != "false" {
@@ -316,8 +319,8 @@ func testRefusedByNode(t *testing.T, h *host) {
 	}
 }
 
-// testAppArmorProfiles: a profile that is not there is said before anything is made, by what is wrong: the kernel, or
-// the name.
+// testAppArmorProfiles checks that a missing profile fails the start before anything is created, and that the error
+// names the cause.
 func testAppArmorProfiles(t *testing.T, h *host) {
 	d := h.driver(t, "n-apparmor")
 	spec := h.task(t, d, "exit", "0")
@@ -332,11 +335,11 @@ func testAppArmorProfiles(t *testing.T, h *host) {
 		t.Errorf("%v, want %q", err, want)
 	}
 	if list, err := d.List(t.Context()); err != nil || len(list) != 0 {
-		t.Errorf("a refused start left %v, %v", list, err)
+		t.Errorf("a rejected start left %v, %v", list, err)
 	}
 }
 
-// testNamedVolumes: a volume outlives its tasks and begins with what the image has there, owners included.
+// testNamedVolumes checks that a volume outlives its tasks and is initialized from the image.
 func testNamedVolumes(t *testing.T, h *host) {
 	d := h.driver(t, "n-volumes")
 	name := "v-" + slug(t.Name(), 40)
@@ -354,7 +357,7 @@ func testNamedVolumes(t *testing.T, h *host) {
 	if _, out := run(t, d, second); !strings.Contains(out, "kept\n") || !strings.Contains(out, "passwd\n") {
 		t.Errorf("the volume holds %q", out)
 	}
-	host := h.task(t, d, "ls", "/of/host") // the node's own volume needs no permission for host paths
+	host := h.task(t, d, "ls", "/of/host") // a host volume does not need the permission for host paths
 	host.Volumes = []runtime.VolumeMount{{Name: "v", Source: d.volumeDir(name), Destination: "/of/host"},
 		{Name: "v", Source: d.volumeDir(name), Destination: "/ro", ReadOnly: true, Propagation: "host-to-task"}}
 	if _, out := run(t, d, host); !strings.Contains(out, "kept\n") {
@@ -378,11 +381,11 @@ func testNamedVolumes(t *testing.T, h *host) {
 	}
 }
 
-// testHostileSources: a task may put links where a mount of another task, or its own next run, is to begin.
+// testHostileSources checks that a symlink that a task put in place of a mount source is not followed.
 func testHostileSources(t *testing.T, h *host) {
-	d := h.driver(t, "n-hostile", generous)
+	d := h.driver(t, "n-hostile", allowAll)
 	victim := filepath.Join(h.dir, "victim")
-	put(t, filepath.Join(victim, "secret"), "secret")
+	writeTestFile(t, filepath.Join(victim, "secret"), "secret")
 	for _, config := range []string{`"volumes": ["local/link:/x"]`, `"volumes": ["local/link/secret:/x"]`,
 		`"volumes": ["local/link/new:/x"]`,
 		`"mount": [{"type": "bind", "source": "local/link", "target": "/x"}]`, `"volumes": ["../alloc/data/link:/x"]`} {
@@ -415,17 +418,17 @@ func testHostileSources(t *testing.T, h *host) {
 	missing.Config["mount"] = parseConfig(t, `{"m": {"type": "bind", "source": "local/none", "target": "/x"}}`)["m"]
 	if _, err := d.Start(t.Context(), missing); !errors.Is(err, runtime.ErrNotRetryable) ||
 		!strings.Contains(err.Error(), "does not exist") {
-		t.Errorf("a source that is missing: %v", err)
+		t.Errorf("missing source: %v", err)
 	}
 }
 
-// TestStagedMountsAreNotEmptied: removing what a dead agent left staged must not reach into the source.
+// TestStagedMountsAreNotEmptied checks that removing a dead agent's staging mounts does not delete their sources.
 func TestStagedMountsAreNotEmptied(t *testing.T) {
 	needRoot(t)
 	h := embeddedHost(t)
 	d := h.driver(t, "n-staged")
 	spec := h.task(t, d, "exit", "0")
-	put(t, filepath.Join(spec.Dirs.Local, "data", "precious"), "x")
+	writeTestFile(t, filepath.Join(spec.Dirs.Local, "data", "precious"), "x")
 	s, _, err := d.session(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -439,7 +442,7 @@ func TestStagedMountsAreNotEmptied(t *testing.T) {
 	}
 	if err := unix.Mount(filepath.Join(spec.Dirs.Local, "data"), filepath.Join(d.filesDir(id), "m0"), "", unix.MS_BIND,
 		""); err != nil {
-		t.Fatal(err) // twice over
+		t.Fatal(err) // mounted twice
 	}
 	if err := d.Remove(t.Context(), spec.ID); err != nil {
 		t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	_ "github.com/containerd/containerd/api/events" // makes the daemon's events decode
+	_ "github.com/containerd/containerd/api/events" // registers the types of the daemon's events
 	introspection "github.com/containerd/containerd/api/services/introspection/v1"
 	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/pkg/dialer"
@@ -30,22 +30,22 @@ import (
 
 const (
 	dialTimeout   = 3 * time.Second
-	reviveTimeout = 10 * time.Second // others wait meanwhile; who needs longer comes again
-	embeddedName  = "embedded"       // in the file that remembers the choice
+	reviveTimeout = 10 * time.Second // other callers are blocked meanwhile; a slower start is retried
+	embeddedName  = "embedded"       // stored in the choice file
 )
 
-// session is one use of the daemon.
+// session is a client of the daemon, together with the daemon's properties.
 type session struct {
 	*client.Client
 	address     string
 	snapshotter string
-	root        string // where the snapshotter keeps images unpacked
+	root        string // the snapshotter's directory of unpacked images
 	version     string
 	embedded    bool
 }
 
-// connection finds the daemon and keeps one client for it. gRPC reconnects by itself; what is done here is to choose
-// the daemon once, and to start our own again when it is that one and it died.
+// connection finds the daemon and holds one client for it. gRPC reconnects automatically, so connection only selects
+// the daemon once, and restarts the built-in daemon if it has died.
 type connection struct {
 	cfg    Config
 	log    hclog.Logger
@@ -67,12 +67,12 @@ func (c *connection) close() error {
 	return cur.Close()
 }
 
-// session returns the connection to the daemon, and the context for its calls. The daemon may still go away between two
-// calls.
+// session returns the connection to the daemon and the context for calls to it. The daemon can still become unavailable
+// between two calls.
 func (d *Driver) session(ctx context.Context) (*session, context.Context, error) {
 	s, err := d.conn.get(ctx)
-	// The client writes to a logger of its own, on stderr, what comes back as errors anyway.
-	ctx = log.WithLogger(ctx, d.quiet)
+	// By default the client logs to stderr what it also returns as errors.
+	ctx = log.WithLogger(ctx, d.discardLog)
 	return s, namespaces.WithNamespace(ctx, d.cfg.Namespace), err
 }
 
@@ -98,14 +98,15 @@ func (c *connection) get(ctx context.Context) (*session, error) {
 		return nil, err
 	}
 	s.embedded = embedded
-	c.remember(address, embedded)
+	c.saveChoice(address, embedded)
 	c.cur = s
 	c.log.Info("connected to containerd", "address", address, "version", s.version, "embedded", embedded, "snapshotter",
 		s.snapshotter)
 	return s, nil
 }
 
-// revive starts our own daemon again if it died, and has gRPC connect to it at once instead of after its back-off.
+// revive restarts the built-in daemon if it has died, and makes gRPC reconnect immediately instead of after its
+// backoff.
 func (c *connection) revive(ctx context.Context) error {
 	if c.daemon == nil {
 		return nil
@@ -133,25 +134,26 @@ func (c *connection) revive(ctx context.Context) error {
 	}
 }
 
-// choose says which daemon to use, and starts our own when it is that one.
+// choose returns the address of the daemon to use. If that is the built-in daemon, choose starts it.
 func (c *connection) choose(ctx context.Context) (address string, embedded bool, err error) {
 	if c.cfg.Address != "" {
 		return c.cfg.Address, false, nil
 	}
-	switch was := c.remembered(); {
-	case was == embeddedName:
-	case was != "":
-		if !listens(was) {
-			return "", false, fmt.Errorf("connect to containerd at %s, which this node chose earlier; start it, or "+
-				"stop the agent and remove %s to choose again: %w",
-				was, c.choiceFile(), runtime.ErrUnavailable)
+	switch saved := c.savedChoice(); {
+	case saved == embeddedName:
+	case saved != "":
+		if !isListening(saved) {
+			return "", false, fmt.Errorf("connect to containerd at %s, which this node used before; start it, or "+
+				"stop the agent and remove %s to select a daemon again: %w",
+				saved, c.choiceFile(), runtime.ErrUnavailable)
 		}
-		return was, false, nil
-	case listens(HostAddress):
+		return saved, false, nil
+	case isListening(HostAddress):
 		return HostAddress, false, nil
 	}
 	if c.cfg.SelfExe == "" || c.cfg.DataDir == "" {
-		return "", false, fmt.Errorf("find containerd: nothing listens at %s: %w", HostAddress, runtime.ErrUnavailable)
+		return "", false, fmt.Errorf("find containerd: nothing is listening at %s: %w", HostAddress,
+			runtime.ErrUnavailable)
 	}
 	if c.daemon == nil {
 		c.daemon = NewDaemon(DaemonConfig{Exe: c.cfg.SelfExe, Dir: c.cfg.dir(), NoSync: c.cfg.NoSync, Logger: c.log})
@@ -164,7 +166,7 @@ func (c *connection) choose(ctx context.Context) (address string, embedded bool,
 
 func (c *connection) choiceFile() string { return filepath.Join(c.cfg.dir(), "daemon") }
 
-func (c *connection) remembered() string {
+func (c *connection) savedChoice() string {
 	if c.cfg.DataDir == "" {
 		return ""
 	}
@@ -175,7 +177,7 @@ func (c *connection) remembered() string {
 	return strings.TrimSpace(string(b))
 }
 
-func (c *connection) remember(address string, embedded bool) {
+func (c *connection) saveChoice(address string, embedded bool) {
 	if c.cfg.Address != "" || c.cfg.DataDir == "" {
 		return
 	}
@@ -187,13 +189,12 @@ func (c *connection) remember(address string, embedded bool) {
 		err = writeFile(c.choiceFile(), address+"\n")
 	}
 	if err != nil {
-		c.log.Warn("cannot remember which containerd this node uses", "error", err)
+		c.log.Warn("cannot record which containerd this node uses", "error", err)
 	}
 }
 
-// listens reports whether somebody accepts connections at the socket: a file alone may be left over from a daemon that
-// is gone.
-func listens(socket string) bool {
+// isListening reports whether the socket accepts connections. The file alone may be left over from a dead daemon.
+func isListening(socket string) bool {
 	conn, err := net.DialTimeout("unix", socket, time.Second)
 	if err != nil {
 		return false
@@ -220,7 +221,7 @@ func connect(ctx context.Context, address string) (*session, error) {
 	return s, nil
 }
 
-// newClient makes a client that looks for a daemon that went away often enough not to be noticed.
+// newClient returns a client that reconnects quickly after the daemon restarts.
 func newClient(address string) (*client.Client, error) { return dialClient(address, dialTimeout) }
 
 // dialClient is newClient with a timeout for each connection attempt.
@@ -235,13 +236,13 @@ func dialClient(address string, timeout time.Duration) (*client.Client, error) {
 		}),
 	}))
 	if err != nil {
-		return nil, fmt.Errorf("make client for containerd at %s: %w", address, err)
+		return nil, fmt.Errorf("create client for containerd at %s: %w", address, err)
 	}
 	return cl, nil
 }
 
-// chooseSnapshotter takes overlayfs where the daemon could load it, and plain copies where it could not (a data
-// directory that is itself on an overlay). root is its directory.
+// chooseSnapshotter returns the name and directory of the snapshotter to use: overlayfs if the daemon could load it,
+// and otherwise native, as when the data directory is itself on an overlay.
 func chooseSnapshotter(ctx context.Context, is interface {
 	Plugins(ctx context.Context, filters ...string) (*introspection.PluginsResponse, error)
 }) (name, root string, err error) {
@@ -269,7 +270,7 @@ func unavailable(err error) error {
 	return fmt.Errorf("%w: %w", runtime.ErrUnavailable, err)
 }
 
-// writeFile replaces a small file whole.
+// writeFile atomically replaces a small file.
 func writeFile(path, text string) error {
 	return atomicfile.Write(path, []byte(text), atomicfile.Options{})
 }

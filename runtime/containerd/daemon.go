@@ -28,24 +28,24 @@ const (
 	maxDaemonLog = 8 << 20
 )
 
-// DaemonConfig says how to run a daemon of our own.
+// DaemonConfig configures the built-in daemon.
 type DaemonConfig struct {
-	Exe    string // our binary
-	Dir    string // where images, snapshots, the log and the pid file live
-	NoSync bool   // faster, and loses what was done last when the node dies: for tests
+	Exe    string // the Drover binary
+	Dir    string // directory for images, snapshots, the log and the PID file
+	NoSync bool   // for tests: faster, but loses recent changes if the node crashes
 	Logger hclog.Logger
 }
 
-// Daemon is a containerd of our own: our binary, started again in a session of its own. It outlives the agent and is
-// found again by its socket and pid file. Callers run Ensure before they use it.
+// Daemon is the built-in containerd: the Drover binary, re-executed in a new session. It outlives the agent, which
+// finds it again by its socket and PID file. Call Ensure before using it.
 type Daemon struct {
-	cfg   DaemonConfig
-	state string // on a file system that a reboot empties
-	mu    sync.Mutex
-	ready int // the process that answered
+	cfg      DaemonConfig
+	state    string // state directory, on a file system that is emptied at boot
+	mu       sync.Mutex
+	readyPID int // PID of the process that was last seen listening
 }
 
-// NewDaemon describes a daemon; nothing is started.
+// NewDaemon returns a Daemon without starting it.
 func NewDaemon(cfg DaemonConfig) *Daemon {
 	if cfg.Logger == nil {
 		cfg.Logger = hclog.NewNullLogger()
@@ -53,7 +53,8 @@ func NewDaemon(cfg DaemonConfig) *Daemon {
 	return &Daemon{cfg: cfg, state: stateDir(cfg.Dir)}
 }
 
-// stateDir is short whatever the data directory's name is, because a socket's path has at most 107 bytes.
+// stateDir returns the state directory for a data directory. The path is always short, because a socket path is limited
+// to 107 bytes.
 func stateDir(dir string) string {
 	abs, err := filepath.Abs(dir)
 	if err != nil {
@@ -63,21 +64,21 @@ func stateDir(dir string) string {
 	return filepath.Join("/run/drover", hex.EncodeToString(sum[:5]))
 }
 
-// Address is the daemon's socket.
+// Address returns the path of the daemon's socket.
 func (d *Daemon) Address() string { return filepath.Join(d.state, "containerd.sock") }
 
-// ExitsDir is where our shims note how containers ended.
+// ExitsDir returns the directory in which the built-in shims record container exits.
 func (d *Daemon) ExitsDir() string { return exitsDir(d.Address()) }
 
-// exitsDir is beside the socket, so that the driver finds it with nothing but the address.
+// exitsDir returns the exits directory next to a socket, so that the driver can find it from the address alone.
 func exitsDir(address string) string { return filepath.Join(filepath.Dir(address), "exits") }
 
-// LogFile is where the daemon's log goes.
+// LogFile returns the path of the daemon's log.
 func (d *Daemon) LogFile() string { return filepath.Join(d.cfg.Dir, "containerd.log") }
 
 func (d *Daemon) pidFile() string { return filepath.Join(d.cfg.Dir, "containerd.pid") }
 
-// PID is the process of the running daemon, 0 when there is none.
+// PID returns the daemon's process ID, or 0 if it is not running.
 func (d *Daemon) PID() int {
 	b, err := os.ReadFile(d.pidFile())
 	if err != nil {
@@ -98,30 +99,30 @@ func (d *Daemon) PID() int {
 	if err != nil || strconv.FormatUint(start, 10) != f[1] {
 		return 0
 	}
-	if state == 'Z' { // it is our child and died: nobody else reaps it
+	if state == 'Z' { // a zombie child of this process, which must reap it
 		_, _ = syscall.Wait4(pid, nil, syscall.WNOHANG, nil)
 		return 0
 	}
 	return pid
 }
 
-// Ensure returns when the daemon runs and answers. It starts one when there is none. waited is true when it was not
-// there at once.
+// Ensure starts the daemon if it is not running and waits until it responds. waited reports whether the daemon was not
+// ready immediately.
 func (d *Daemon) Ensure(ctx context.Context) (waited bool, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if pid := d.PID(); pid != 0 && (pid == d.ready || listens(d.Address())) {
-		d.ready = pid
+	if pid := d.PID(); pid != 0 && (pid == d.readyPID || isListening(d.Address())) {
+		d.readyPID = pid
 		return false, nil
 	}
 	if err := d.startOnce(ctx); err != nil {
 		return true, fmt.Errorf("start the built-in containerd: %w", err)
 	}
-	return true, d.await(ctx)
+	return true, d.waitReady(ctx)
 }
 
-// startOnce starts the daemon unless it runs. A lock file keeps others who look after the same daemon from doing it
-// too: the second one would wait for ever for the database of the first.
+// startOnce starts the daemon unless it is running. A lock file keeps another process from starting a second daemon,
+// which would wait forever for the first one's database.
 func (d *Daemon) startOnce(ctx context.Context) error {
 	if err := os.MkdirAll(d.cfg.Dir, 0o700); err != nil {
 		return err
@@ -130,7 +131,7 @@ func (d *Daemon) startOnce(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer lock.Close() // and unlock
+	defer lock.Close() // releases the lock
 	for {
 		err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 		if err == nil {
@@ -149,26 +150,26 @@ func (d *Daemon) startOnce(ctx context.Context) error {
 	return d.start()
 }
 
-// await waits until the daemon answers, and reads its log aloud when it died instead.
-func (d *Daemon) await(ctx context.Context) error {
+// waitReady waits until the daemon responds. If the daemon exits instead, the error quotes the last line of its log.
+func (d *Daemon) waitReady(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for {
-		if listens(d.Address()) && answers(ctx, d.Address()) {
+		if isListening(d.Address()) && isResponding(ctx, d.Address()) {
 			return nil
 		}
 		if d.PID() == 0 {
-			return fmt.Errorf("the built-in containerd exited at once; its log %s ends with: %s", d.LogFile(),
+			return fmt.Errorf("the built-in containerd exited during startup; the last line of %s is: %s", d.LogFile(),
 				lastLine(d.LogFile()))
 		}
 		if err := pause.For(ctx, 10*time.Millisecond); err != nil {
-			return fmt.Errorf("the built-in containerd does not answer at %s, see %s: %w", d.Address(), d.LogFile(),
+			return fmt.Errorf("the built-in containerd is not responding at %s, see %s: %w", d.Address(), d.LogFile(),
 				err)
 		}
 	}
 }
 
-func answers(ctx context.Context, address string) bool {
+func isResponding(ctx context.Context, address string) bool {
 	cl, err := newClient(address)
 	if err != nil {
 		return false
@@ -215,7 +216,7 @@ func (d *Daemon) start() error {
 		return errors.Join(err, cmd.Process.Kill(), ignoreState(cmd.Process.Wait()))
 	}
 	d.cfg.Logger.Info("started the built-in containerd", "pid", pid, "address", d.Address(), "log", d.LogFile())
-	return cmd.Process.Release() // PID reaps it, should it die before the agent
+	return cmd.Process.Release() // Daemon.PID reaps it if it exits before the agent
 }
 
 func (d *Daemon) writePID(pid int, boot string) error {
@@ -228,7 +229,8 @@ func (d *Daemon) writePID(pid int, boot string) error {
 
 func ignoreState(_ *os.ProcessState, err error) error { return err }
 
-// environment gives the daemon a PATH that finds our shim first and runc in the usual places.
+// environment returns the daemon's environment, with a PATH that has the built-in shim first and runc's usual
+// directories last.
 func (d *Daemon) environment(from []string, bin string) []string {
 	path := bin
 	env := []string{exitnote.DirEnv + "=" + d.ExitsDir()}
@@ -236,15 +238,16 @@ func (d *Daemon) environment(from []string, bin string) []string {
 		switch key, value, _ := strings.Cut(kv, "="); {
 		case key == "PATH":
 			path += ":" + value
-		case !isAgentsOwn(key):
+		case !isAgentVar(key):
 			env = append(env, kv)
 		}
 	}
 	return append(env, "PATH="+path+":/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
 }
 
-// isAgentsOwn picks the variables that are meant for the agent: its settings and secrets, and what systemd told it.
-func isAgentsOwn(key string) bool {
+// isAgentVar reports whether an environment variable is meant only for the agent: its settings, its secrets, or
+// systemd's.
+func isAgentVar(key string) bool {
 	for _, prefix := range []string{"DROVER_", "NOMAD_", "LISTEN_", "NOTIFY_SOCKET", "WATCHDOG_"} {
 		if strings.HasPrefix(key, prefix) {
 			return true
@@ -253,7 +256,7 @@ func isAgentsOwn(key string) bool {
 	return false
 }
 
-// config is the daemon's whole configuration: the host's in /etc/containerd is another daemon's.
+// config returns the daemon's complete configuration. The file in /etc/containerd belongs to the host's daemon.
 func (d *Daemon) config() string {
 	text := "version = 3\n\n[plugins.'io.containerd.shim.v1.manager']\nsocket_dir = '" + filepath.Join(d.state, "s") +
 		"'\n"
@@ -266,7 +269,7 @@ func (d *Daemon) config() string {
 	return text
 }
 
-// openLog starts the log anew when it has grown.
+// openLog opens the log for appending, after rotating it if it is too large.
 func (d *Daemon) openLog() (*os.File, error) {
 	if fi, err := os.Stat(d.LogFile()); err == nil && fi.Size() > maxDaemonLog {
 		if err := os.Rename(d.LogFile(), d.LogFile()+".1"); err != nil {
@@ -276,7 +279,8 @@ func (d *Daemon) openLog() (*os.File, error) {
 	return os.OpenFile(d.LogFile(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 }
 
-// Stop ends the daemon: for tests and the demo. Its containers run on. An agent that stops does not call it.
+// Stop stops the daemon and leaves its containers running. It is for tests and the demo; a stopping agent does not call
+// it.
 func (d *Daemon) Stop(ctx context.Context) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -289,16 +293,16 @@ func (d *Daemon) Stop(ctx context.Context) error {
 	}
 	for d.PID() != 0 {
 		if err := pause.For(ctx, 10*time.Millisecond); err != nil {
-			return fmt.Errorf("wait for containerd process %d to end: %w", pid, err)
+			return fmt.Errorf("wait for containerd process %d to exit: %w", pid, err)
 		}
 	}
 	return nil
 }
 
-// Purge removes the daemon's state directory, which only a stopped daemon without containers does not need.
+// Purge removes the daemon's state directory. The daemon must be stopped and have no containers.
 func (d *Daemon) Purge() error {
 	if pid := d.PID(); pid != 0 {
-		return fmt.Errorf("remove state of containerd: process %d runs", pid)
+		return fmt.Errorf("remove containerd state: process %d is still running", pid)
 	}
 	return os.RemoveAll(d.state)
 }

@@ -12,24 +12,24 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-func TestDaemonIsFoundAgain(t *testing.T) {
+func TestDaemonIsReused(t *testing.T) {
 	needRoot(t)
 	h := newHost(t)
 	cfg := DaemonConfig{Exe: daemonBinary(t), Dir: filepath.Join(h.dir, "containerd"), NoSync: true}
 	first := NewDaemon(cfg)
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 		defer cancel()
 		if err := errors.Join(first.Stop(ctx), first.Purge()); err != nil {
 			t.Error(err)
 		}
 		if first.PID() != 0 || first.Stop(ctx) != nil {
-			t.Error("it runs after stop, or cannot be stopped twice")
+			t.Error("the daemon is running after Stop, or a second Stop fails")
 		}
 	})
 	var wg sync.WaitGroup
 	daemons := []*Daemon{first, NewDaemon(cfg), NewDaemon(cfg)}
-	for _, d := range daemons { // several at once
+	for _, d := range daemons { // concurrently
 		wg.Go(func() {
 			if _, err := d.Ensure(t.Context()); err != nil {
 				t.Error(err)
@@ -46,14 +46,14 @@ func TestDaemonIsFoundAgain(t *testing.T) {
 		t.Errorf("process %d; daemons: %v", pid, got)
 	}
 	if len(first.Address()) > 90 {
-		t.Errorf("%s leaves no room for the names of other sockets", first.Address())
+		t.Errorf("%s is too long for the paths of the other sockets", first.Address())
 	}
 	if err := first.Purge(); err == nil {
 		t.Error("the state of a running daemon was removed")
 	}
 }
 
-func TestDaemonThatDiesSaysWhy(t *testing.T) {
+func TestDaemonStartupError(t *testing.T) {
 	needRoot(t)
 	dir := t.TempDir()
 	bad := filepath.Join(dir, "bad")
@@ -64,7 +64,7 @@ func TestDaemonThatDiesSaysWhy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.conn.remember("", true)
+	d.conn.saveChoice("", true)
 	_, err = d.List(t.Context())
 	if !errors.Is(err, runtime.ErrUnavailable) || !strings.Contains(err.Error(), "the reason") {
 		t.Errorf("list: %v", err)
@@ -74,8 +74,8 @@ func TestDaemonThatDiesSaysWhy(t *testing.T) {
 	}
 }
 
-// TestChoice: which daemon a node uses does not change by itself.
-func TestChoice(t *testing.T) {
+// TestDaemonChoice checks that a node never switches daemons automatically.
+func TestDaemonChoice(t *testing.T) {
 	dir := t.TempDir()
 	for name, c := range map[string]struct {
 		cfg        Config
@@ -83,9 +83,9 @@ func TestChoice(t *testing.T) {
 		want       string
 		embedded   bool
 	}{
-		"given":              {cfg: Config{Address: "/x.sock"}, want: "/x.sock"},
-		"chosen earlier":     {cfg: Config{DataDir: dir, SelfExe: "/bin/false"}, remembered: "/no/such.sock", want: ""},
-		"nothing to fall to": {cfg: Config{DataDir: dir}, remembered: embeddedName, want: ""},
+		"given":          {cfg: Config{Address: "/x.sock"}, want: "/x.sock"},
+		"chosen earlier": {cfg: Config{DataDir: dir, SelfExe: "/bin/false"}, remembered: "/no/such.sock", want: ""},
+		"no fallback":    {cfg: Config{DataDir: dir}, remembered: embeddedName, want: ""},
 	} {
 		var k connection
 		c.cfg.NodeID = "n"

@@ -27,40 +27,40 @@ import (
 	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
-// HostAddress is where a host's own containerd listens.
+// HostAddress is the default socket of the host's containerd.
 const HostAddress = "/run/containerd/containerd.sock"
 
-// Config says which daemon to use and whose containers they are.
+// Config selects the daemon and identifies the node that owns the containers.
 type Config struct {
-	Address   string        // unix socket of the daemon; "" means the host's where one answers, else our own
+	Address   string        // the daemon's Unix socket; "" means the host's if it is running, else the built-in one
 	Namespace string        // containerd's namespace; "" means "drover"
-	NodeID    string        // only containers with this node label are seen
-	ClusterID func() string // the cluster's ID once it is known; nil, or "" before that
-	DataDir   string        // <data>; the driver keeps <data>/containerd
-	// Volume is where the node has a volume that an operator made, "" where there is none; nil means that none is.
+	NodeID    string        // the driver sees only containers with this node label
+	ClusterID func() string // returns the cluster ID, or "" while it is unknown; may be nil
+	DataDir   string        // the driver's files are in its containerd subdirectory
+	// Volume returns the path of a volume that an operator created on this node, or "" if there is none. It may be nil.
 	Volume func(name string) string
 	// VolumeCreated is called when a container has created a named volume; it may be nil.
 	VolumeCreated func()
-	// our binary, started again as "containerd …" for a daemon of our own; "" means never do that
+	// SelfExe is the Drover binary, which is re-executed as the built-in daemon. "" disables the built-in daemon.
 	SelfExe  string
 	RuncPath string     // "" means runc in the daemon's PATH
-	Policy   Policy     // what jobs may ask for
-	Pulls    PullConfig // where images come from
-	Images   ImageGC    // which of them go when nobody uses them
-	Pids     int64      // processes of a task that says nothing; 0 means 4096
-	NoSync   bool       // our own daemon's database is not synced to disk: for tests only
+	Policy   Policy     // what jobs may request
+	Pulls    PullConfig // registries and credentials
+	Images   ImageGC    // garbage collection of unused images
+	Pids     int64      // default process limit of a task; 0 means 4096
+	NoSync   bool       // for tests: the built-in daemon does not sync its database to disk
 	Logger   hclog.Logger
 }
 
-// Driver runs tasks as containers. Open makes one.
+// Driver runs tasks as containers. Use Open to create one.
 type Driver struct {
-	cfg    Config
-	log    hclog.Logger
-	ctx    context.Context // of image pulls, which are shared by callers; ends with Close
-	cancel context.CancelFunc
-	bootID string
-	retry  retryPolicy
-	quiet  *logrus.Entry
+	cfg        Config
+	log        hclog.Logger
+	ctx        context.Context // for image pulls, which callers share; canceled by Close
+	cancel     context.CancelFunc
+	bootID     string
+	retry      retryPolicy
+	discardLog *logrus.Entry
 
 	conn  connection
 	tasks keylock.Set // one operation at a time per container
@@ -68,16 +68,16 @@ type Driver struct {
 	// reuse: an empty parent cgroup, a shim or its socket.
 	creating   sync.RWMutex
 	fetches    singleflight.Group     // images being fetched
-	pulls      transferBoard          // how far they are
+	pulls      transferSet            // progress of those fetches
 	unfinished images.UnfinishedPulls // what failed pulls have received
-	volumes    keylock.Set            // named volumes being made
+	volumes    keylock.Set            // named volumes being created
 	grantLocks keylock.Set            // images whose grants are being written
 	init       initBinary
-	// of the network namespace: tasks start together, and one must not take away what the other mounts
-	pinning sync.Mutex
-	hashes  hashCache  // of image files
-	shelf   imageShelf // imported images
-	runcs   runcCache
+	// pinning serializes pinning the network namespace, so that one starting task does not remove another's mount.
+	pinning  sync.Mutex
+	hashes   hashCache     // of image files
+	imported importedCache // imported images
+	runcs    runcCache
 
 	appArmor *appArmor
 
@@ -95,10 +95,10 @@ var (
 	_ runtime.OutputCopier = (*Driver)(nil)
 )
 
-// Open makes a driver. It does not connect: the daemon is looked for, or started, at the first use, and again whenever
-// it is away.
+// Open returns a driver without connecting. The daemon is found or started on first use, and again whenever it is
+// unavailable.
 func Open(cfg Config) (*Driver, error) {
-	d, err := prepare(cfg)
+	d, err := newDriver(cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -111,9 +111,9 @@ func Open(cfg Config) (*Driver, error) {
 	return d, nil
 }
 
-func prepare(cfg Config) (*Driver, error) {
+func newDriver(cfg Config) (*Driver, error) {
 	if cfg.NodeID == "" {
-		return nil, errors.New("open containerd driver: no node ID given")
+		return nil, errors.New("open containerd driver: node ID is required")
 	}
 	if cfg.Namespace == "" {
 		cfg.Namespace = "drover"
@@ -129,47 +129,47 @@ func prepare(cfg Config) (*Driver, error) {
 		return nil, err
 	}
 	d := &Driver{cfg: cfg, log: cfg.Logger.Named("containerd"), bootID: boot, retry: defaultRetry(),
-		quiet: quietEntry(), appArmor: hostAppArmor()}
+		discardLog: discardLogger(), appArmor: hostAppArmor()}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
 	d.conn.init(cfg, d.log)
 	return d, nil
 }
 
-// Name is "containerd".
+// Name returns "containerd".
 func (d *Driver) Name() string { return "containerd" }
 
-// InContainer says that tasks see their directories at /alloc, /local and /secrets.
+// InContainer returns true: tasks see their directories at /alloc, /local and /secrets.
 func (d *Driver) InContainer() bool { return true }
 
-// OutputLag is how long after a container's end the shim, which copies its output from pipes, may still write.
+// OutputLag returns how long the shim, which copies output from pipes, may keep writing after a container has exited.
 func (d *Driver) OutputLag() time.Duration { return time.Second }
 
-// Close ends running image pulls and the connection. Containers, and a daemon of our own, run on.
+// Close cancels running image pulls and closes the connection. Containers and the built-in daemon keep running.
 func (d *Driver) Close() error {
 	d.cancel()
 	d.background.Wait()
 	return d.conn.close()
 }
 
-// Daemon is the daemon of our own, or nil while the driver uses another one.
+// Daemon returns the built-in daemon, or nil if the driver uses another one.
 func (d *Driver) Daemon() *Daemon {
 	d.conn.mu.Lock()
 	defer d.conn.mu.Unlock()
 	return d.conn.daemon
 }
 
-func quietEntry() *logrus.Entry {
+func discardLogger() *logrus.Entry {
 	l := logrus.New()
 	l.SetOutput(io.Discard)
 	return logrus.NewEntry(l)
 }
 
-// dir is where the driver keeps its files.
+// dir returns the directory of the driver's files.
 func (c Config) dir() string { return filepath.Join(c.DataDir, "containerd") }
 
 const listTimeout = 30 * time.Second
 
-// List finds the containers with this node's label. Several agents may share one daemon; they do not see each other's.
+// List returns the containers with this node's label. Agents that share a daemon do not see each other's containers.
 func (d *Driver) List(ctx context.Context) ([]runtime.Found, error) {
 	s, ctx, err := d.session(ctx)
 	if err != nil {
@@ -192,7 +192,7 @@ func (d *Driver) List(ctx context.Context) ([]runtime.Found, error) {
 	cluster := d.cfg.ClusterID()
 	found := make([]runtime.Found, 0, len(list))
 	for _, c := range list {
-		if was := c.Labels[runtime.LabelCluster]; cluster != "" && was != "" && was != cluster {
+		if label := c.Labels[runtime.LabelCluster]; cluster != "" && label != "" && label != cluster {
 			continue
 		}
 		f := runtime.Found{
@@ -208,7 +208,7 @@ func (d *Driver) List(ctx context.Context) ([]runtime.Found, error) {
 	return found, nil
 }
 
-// quote makes a value for containerd's filters.
+// quote quotes a value for a containerd filter.
 func quote(s string) string {
 	b := []byte{'"'}
 	for i := range len(s) {
@@ -221,13 +221,13 @@ func quote(s string) string {
 }
 
 const (
-	removeTimeout = time.Minute
-	deleteTries   = 8
+	removeTimeout  = time.Minute
+	deleteAttempts = 8
 )
 
 func isNotFound(err error) bool { return errors.Is(err, runtime.ErrNotFound) }
 
-// Remove kills what is left of the task and deletes all of it.
+// Remove kills the task if it is still running and deletes all of its resources.
 func (d *Driver) Remove(ctx context.Context, id runtime.TaskID) error {
 	name := containerID(id)
 	defer d.tasks.Lock(name)()
@@ -240,14 +240,14 @@ func (d *Driver) Remove(ctx context.Context, id runtime.TaskID) error {
 	return d.remove(ctx, s, name)
 }
 
-// remove takes the container away last: as long as it is there, what was not finished is tried again.
+// remove deletes a container's resources. The container goes last, so that an interrupted removal is retried.
 func (d *Driver) remove(ctx context.Context, s *session, id string) error {
 	cc, err := s.LoadContainer(ctx, id)
-	if errdefs.IsNotFound(err) { // an attempt that ended before the container was made may have left its snapshot
-		return d.removeRest(ctx, s, id)
+	if errdefs.IsNotFound(err) { // a start that failed before creating the container may have left a snapshot
+		return d.removeLeftovers(ctx, s, id)
 	}
 	if err != nil {
-		return daemonerr.Wrap(err, "look for container %s", id)
+		return daemonerr.Wrap(err, "look up container %s", id)
 	}
 	defer d.removed.add(allocOf(id))
 	if err := removeTask(ctx, s, cc); err != nil {
@@ -264,11 +264,11 @@ func (d *Driver) remove(ctx context.Context, s *session, id string) error {
 	if err := cc.Delete(ctx, client.WithSnapshotCleanup); err != nil && !errdefs.IsNotFound(err) {
 		return daemonerr.Wrap(err, "delete container %s", id)
 	}
-	return d.removeRest(ctx, s, id)
+	return d.removeLeftovers(ctx, s, id)
 }
 
-// removeRest takes away what has the container's name and is not the container.
-func (d *Driver) removeRest(ctx context.Context, s *session, id string) error {
+// removeLeftovers deletes the snapshot, files and exit note that are named after a container.
+func (d *Driver) removeLeftovers(ctx context.Context, s *session, id string) error {
 	if err := s.SnapshotService(s.snapshotter).Remove(ctx, id); err != nil && !errdefs.IsNotFound(err) {
 		return daemonerr.Wrap(err, "delete snapshot of container %s", id)
 	}
@@ -281,11 +281,11 @@ func (d *Driver) removeRest(ctx context.Context, s *session, id string) error {
 	return exitnote.Remove(exitsDir(s.address), id)
 }
 
-// removeTask kills and deletes. The shim may be just starting, or have gone away; a few attempts tell.
+// removeTask kills and deletes a container's task. It retries, because the shim may be starting or may have exited.
 func removeTask(ctx context.Context, s *session, cc client.Container) error {
 	backoff := pause.Backoff{Initial: 20 * time.Millisecond}
 	var err error
-	for range deleteTries {
+	for range deleteAttempts {
 		var task client.Task
 		if task, err = cc.Task(ctx, nil); err == nil {
 			_, err = task.Delete(ctx, client.WithProcessKill)

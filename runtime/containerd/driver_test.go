@@ -17,8 +17,8 @@ import (
 )
 
 func TestDriver(t *testing.T) {
-	both(t, func(t *testing.T, h *host) {
-		cases(t, h, map[string]func(*testing.T, *host){
+	withBothDaemons(t, func(t *testing.T, h *host) {
+		runParallel(t, h, map[string]func(*testing.T, *host){
 			"exit codes":          testExitCodes,
 			"output":              testOutput,
 			"signals":             testSignals,
@@ -32,7 +32,7 @@ func TestDriver(t *testing.T) {
 			"remove":              testRemove,
 			"list":                testList,
 			"bad commands":        testBadCommands,
-			"left-overs":          testLeftOvers,
+			"left-overs":          testLeftovers,
 			"two tasks, one shim": testGroup,
 			"concurrent starts":   testConcurrentStarts,
 			"fingerprint":         testFingerprint,
@@ -54,12 +54,12 @@ func testExitCodes(t *testing.T, h *host) {
 			t.Errorf("exit %s: %+v", code, exit)
 		}
 		if again := wait(t, d, spec.ID); again.Code != exit.Code {
-			t.Errorf("waiting again says %+v, before %+v", again, exit)
+			t.Errorf("second Wait returned %+v, first %+v", again, exit)
 		}
 	}
 	_, err := d.Wait(t.Context(), runtime.TaskID{AllocID: "none", Task: "none"})
 	if !errors.Is(err, runtime.ErrNotFound) {
-		t.Errorf("wait for a task that never was: %v", err)
+		t.Errorf("wait for a nonexistent task: %v", err)
 	}
 }
 
@@ -82,11 +82,11 @@ func testSignals(t *testing.T, h *host) {
 	spec := h.task(t, d, "trap")
 	start(t, d, spec)
 	prints := func(text string) {
-		eventually(t, "it prints "+text, func() bool { return strings.Contains(read(t, spec.Stdout), text) })
+		eventually(t, "the task prints "+text, func() bool { return strings.Contains(read(t, spec.Stdout), text) })
 	}
 	prints("ready")
 	if sig, err := d.StopSignal(t.Context(), spec.ID); err != nil || sig != 37 {
-		t.Errorf("the image asks for signal %d, %v; want 37", sig, err)
+		t.Errorf("the image's stop signal is %d, %v; want 37", sig, err)
 	}
 	for _, s := range []syscall.Signal{syscall.SIGHUP, syscall.SIGTERM} {
 		if err := d.Signal(t.Context(), spec.ID, s); err != nil {
@@ -98,7 +98,7 @@ func testSignals(t *testing.T, h *host) {
 		t.Errorf("exit %+v, want code 7", exit)
 	}
 	if err := d.Signal(t.Context(), spec.ID, syscall.SIGTERM); !errors.Is(err, runtime.ErrNotFound) {
-		t.Errorf("signal to an ended task: %v", err)
+		t.Errorf("signal to an exited task: %v", err)
 	}
 	killed := h.task(t, d, "sleep")
 	start(t, d, killed)
@@ -130,7 +130,7 @@ func testPidsLimit(t *testing.T, h *host) {
 	start(t, d, spec)
 	wait(t, d, spec.ID)
 	if out := read(t, spec.Stdout); !strings.HasPrefix(out, "children ") || out == "children 100\n" {
-		t.Errorf("with a limit of 40 it says %q", out)
+		t.Errorf("with a limit of 40 the task printed %q", out)
 	}
 }
 
@@ -148,10 +148,10 @@ func testEnvironment(t *testing.T, h *host) {
 		config map[string]any
 		want   string
 	}{
-		"image's own": {map[string]any{}, `["of" "image"]`},
-		"command":     {map[string]any{"command": "args", "args": []any{"x"}}, `["x"]`},
-		"entrypoint":  {map[string]any{"entrypoint": []any{"/bin/probe", "args"}}, `[]`},
-		"both":        {map[string]any{"entrypoint": "/bin/probe", "command": "args", "args": []any{"y"}}, `["y"]`},
+		"image default": {map[string]any{}, `["of" "image"]`},
+		"command":       {map[string]any{"command": "args", "args": []any{"x"}}, `["x"]`},
+		"entrypoint":    {map[string]any{"entrypoint": []any{"/bin/probe", "args"}}, `[]`},
+		"both":          {map[string]any{"entrypoint": "/bin/probe", "command": "args", "args": []any{"y"}}, `["y"]`},
 	} {
 		spec := h.task(t, d)
 		delete(spec.Config, "args")
@@ -224,16 +224,16 @@ func testIsolation(t *testing.T, h *host) {
 func testAttach(t *testing.T, h *host) {
 	first := h.driver(t, "n-attach")
 	spec := h.task(t, first, "trap")
-	began := start(t, first, spec)
-	second := h.driver(t, "n-attach") // the agent was killed and started again
+	started := start(t, first, spec)
+	second := h.driver(t, "n-attach") // the agent was killed and restarted
 	again := start(t, second, spec)
-	if !again.Attached || again.PID != began.PID || began.PID == 0 {
-		t.Errorf("started %+v, again %+v", began, again)
+	if !again.Attached || again.PID != started.PID || started.PID == 0 {
+		t.Errorf("started %+v, again %+v", started, again)
 	}
-	if diff := again.StartedAt.Sub(began.StartedAt).Abs().Seconds(); diff > 5 {
-		t.Errorf("started at %s, again %s", began.StartedAt, again.StartedAt)
+	if diff := again.StartedAt.Sub(started.StartedAt).Abs().Seconds(); diff > 5 {
+		t.Errorf("started at %s, again %s", started.StartedAt, again.StartedAt)
 	}
-	eventually(t, "it is ready", func() bool { return strings.Contains(read(t, spec.Stdout), "ready") })
+	eventually(t, "the task is ready", func() bool { return strings.Contains(read(t, spec.Stdout), "ready") })
 	if err := second.Signal(t.Context(), spec.ID, syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
@@ -252,13 +252,13 @@ func testRemove(t *testing.T, h *host) {
 	wg.Go(func() {
 		exit, err := d.Wait(ctx, spec.ID)
 		if err != nil && !errors.Is(err, runtime.ErrNotFound) {
-			t.Errorf("wait while it is removed: %v", err)
+			t.Errorf("wait during removal: %v", err)
 		}
 		if err == nil && exit.Success() {
-			t.Errorf("wait while it is removed says success: %+v", exit)
+			t.Errorf("wait during removal reported success: %+v", exit)
 		}
 	})
-	for range 2 { // the second time there is nothing
+	for range 2 { // the second removal is a no-op
 		if err := d.Remove(t.Context(), spec.ID); err != nil {
 			t.Fatal(err)
 		}
@@ -269,7 +269,7 @@ func testRemove(t *testing.T, h *host) {
 	}
 	for _, m := range cgroupMounts(cgroupRoot) {
 		if _, err := os.Stat(filepath.Join(m, filepath.Dir(spec.Cgroup))); err == nil {
-			t.Errorf("cgroup of the alloc is left under %s", m)
+			t.Errorf("the allocation's cgroup remains under %s", m)
 		}
 	}
 }
@@ -277,19 +277,19 @@ func testRemove(t *testing.T, h *host) {
 func testList(t *testing.T, h *host) {
 	d := h.driver(t, "n-list")
 	other := h.driver(t, "n-list-other")
-	runs := h.task(t, d, "sleep")
-	ended := h.task(t, d, "exit", "0")
+	running := h.task(t, d, "sleep")
+	exited := h.task(t, d, "exit", "0")
 	foreign := h.task(t, other, "sleep")
-	st := start(t, d, runs)
+	st := start(t, d, running)
 	start(t, other, foreign)
-	run(t, d, ended)
+	run(t, d, exited)
 	list, err := d.List(t.Context())
 	if err != nil || len(list) != 2 {
 		t.Fatalf("found %d tasks, %v; want the node's two", len(list), err)
 	}
 	for _, f := range list {
-		want := f.ID == runs.ID
-		if f.Running != want || f.ID != runs.ID && f.ID != ended.ID || want && f.PID != st.PID {
+		want := f.ID == running.ID
+		if f.Running != want || f.ID != running.ID && f.ID != exited.ID || want && f.PID != st.PID {
 			t.Errorf("found %+v", f)
 		}
 		l := f.Labels
@@ -307,14 +307,14 @@ func testBadCommands(t *testing.T, h *host) {
 		user   string
 		want   string
 	}{
-		"command not there": {map[string]any{"entrypoint": "nothere"}, "", `command "nothere" not found in image`},
-		"path not there":    {map[string]any{"entrypoint": "/no/such"}, "", `command "/no/such" not found in image`},
+		"command not found": {map[string]any{"entrypoint": "nothere"}, "", `command "nothere" not found in image`},
+		"path not found":    {map[string]any{"entrypoint": "/no/such"}, "", `command "/no/such" not found in image`},
 		"not a program":     {map[string]any{"entrypoint": "/etc/passwd"}, "", "cannot be run"},
-		"user not there":    {map[string]any{}, "ghost", `user "ghost" not found in image`},
+		"user not found":    {map[string]any{}, "ghost", `user "ghost" not found in image`},
 		"image file missing": {map[string]any{"image": "file:///no/such.tar"}, "",
-			"image file /no/such.tar is not on this node"},
+			"image file /no/such.tar does not exist on this node"},
 		"relative file": {map[string]any{"image": "file://x.tar"}, "", "must be absolute"},
-		"bad name":      {map[string]any{"image": "Not A Name"}, "", "read image name"},
+		"bad name":      {map[string]any{"image": "Not A Name"}, "", "invalid image name"},
 	} {
 		spec := h.task(t, d, "exit", "0")
 		spec.User = c.user
@@ -374,7 +374,7 @@ func testFingerprint(t *testing.T, h *host) {
 		t.Fatalf("fingerprint %+v", fp)
 	}
 	embedded := "false"
-	if h.ownShim {
+	if h.builtIn {
 		embedded = "true"
 	}
 	a := fp.Attributes

@@ -14,38 +14,39 @@ import (
 	"github.com/drover-io/drover/runtime/containerd/companion"
 )
 
-// containerd keeps a container's specification in a database on disk. Where environment and arguments may have secrets
-// it gets one without them, and our binary for runc, which puts them back from a file in memory.
+// containerd stores each container's spec in a database on disk. If the environment or arguments may contain secrets,
+// containerd gets a spec without them and the Drover binary as its runc. That wrapper restores them from a file on a
+// tmpfs.
 
-// withheld is the annotation of such a specification: the path of the whole one.
-const withheld = "io.drover.spec"
+// fullSpecAnnotation is the annotation of a stripped spec that holds the path of the full one.
+const fullSpecAnnotation = "io.drover.spec"
 
-// secretsDir is the directory of such a container, in memory.
+// secretsDir returns the tmpfs directory that holds a container's full spec.
 func (d *Driver) secretsDir(id string) string { return stateDir(d.cfg.dir()) + "-" + id }
 
-// withhold is the last option of such a specification.
-func (d *Driver) withhold(id string) oci.SpecOpts {
+// withholdSecrets saves the full spec and strips its arguments and environment. It must be the last spec option.
+func (d *Driver) withholdSecrets(id string) oci.SpecOpts {
 	return func(_ context.Context, _ oci.Client, _ *containers.Container, s *oci.Spec) error {
 		dir := d.secretsDir(id)
 		path := filepath.Join(dir, companion.SpecName)
-		whole, err := json.Marshal(s)
-		err = errors.Join(err, os.MkdirAll(dir, 0o700), os.WriteFile(path, whole, 0o600), d.linkRunc(dir))
+		full, err := json.Marshal(s)
+		err = errors.Join(err, os.MkdirAll(dir, 0o700), os.WriteFile(path, full, 0o600), d.linkRunc(dir))
 		if d.cfg.RuncPath != "" {
 			err = errors.Join(err, os.Symlink(d.cfg.RuncPath, filepath.Join(dir, companion.RealRunc)))
 		}
 		if err != nil {
-			return fmt.Errorf("keep the environment in memory: %w", err)
+			return fmt.Errorf("store environment in memory: %w", err)
 		}
 		s.Process.Args, s.Process.Env = nil, nil
 		if s.Annotations == nil {
 			s.Annotations = map[string]string{}
 		}
-		s.Annotations[withheld] = path
+		s.Annotations[fullSpecAnnotation] = path
 		return nil
 	}
 }
 
-// linkRunc has the shim find our binary. The link is replaced in one step: it may be in use.
+// linkRunc links the runc wrapper to the Drover binary. It replaces the symlink atomically, because it may be in use.
 func (d *Driver) linkRunc(dir string) error {
 	link := filepath.Join(dir, companion.RuncName)
 	if err := errors.Join(os.RemoveAll(link+".new"), os.Symlink(d.cfg.SelfExe, link+".new")); err != nil {
@@ -54,7 +55,7 @@ func (d *Driver) linkRunc(dir string) error {
 	return os.Rename(link+".new", link)
 }
 
-// relinkRunc is for containers of an earlier agent, whose binary may be gone.
+// relinkRunc updates the wrapper symlinks of containers started by an earlier agent, whose binary may no longer exist.
 func (d *Driver) relinkRunc() {
 	dirs, _ := filepath.Glob(d.secretsDir("*")) // the pattern is well formed
 	for _, dir := range dirs {
@@ -64,15 +65,15 @@ func (d *Driver) relinkRunc() {
 	}
 }
 
-// restoreWithheld makes a specification whole again.
+// restoreWithheld replaces a stripped spec with the full one.
 func restoreWithheld(s *oci.Spec) error {
-	path := s.Annotations[withheld]
+	path := s.Annotations[fullSpecAnnotation]
 	if path == "" {
 		return nil
 	}
-	whole, err := os.ReadFile(path)
+	full, err := os.ReadFile(path)
 	if err != nil {
 		return err
 	}
-	return json.Unmarshal(whole, s)
+	return json.Unmarshal(full, s)
 }

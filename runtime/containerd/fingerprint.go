@@ -20,14 +20,14 @@ import (
 
 const (
 	fingerprintTimeout = 10 * time.Second
-	versionTries       = 3
+	versionAttempts    = 3
 	versionRetryDelay  = 200 * time.Millisecond
 )
 
-// NeedsRoot is why an agent that is not root runs no containers.
+// NeedsRoot is the driver's health description on an agent that is not running as root.
 const NeedsRoot = "start the agent as root to run containers"
 
-// Fingerprint says whether containers can run here. Where our own daemon is the one to use, this starts it.
+// Fingerprint reports whether containers can run on this node. It starts the built-in daemon if the node uses it.
 func (d *Driver) Fingerprint(ctx context.Context) runtime.Fingerprint {
 	if os.Geteuid() != 0 {
 		return runtime.Fingerprint{Info: state.DriverInfo{HealthDescription: NeedsRoot}}
@@ -41,7 +41,7 @@ func (d *Driver) Fingerprint(ctx context.Context) runtime.Fingerprint {
 		Attributes: map[string]string{"driver.containerd.runtime": rc.version,
 			"driver.containerd.seccomp": strconv.FormatBool(rc.seccomp)},
 	}
-	s, version, err := d.askVersion(ctx)
+	s, version, err := d.queryVersion(ctx)
 	if err != nil {
 		fp.Info.HealthDescription = err.Error()
 		return fp
@@ -59,7 +59,7 @@ func (d *Driver) Fingerprint(ctx context.Context) runtime.Fingerprint {
 		"driver.containerd.snapshotter": s.snapshotter,
 		"driver.containerd.embedded":    strconv.FormatBool(s.embedded),
 		"driver.docker":                 "1",
-		// As Nomad calls them, so that a job can ask for a node that allows what it needs.
+		// These are Nomad's names, so that a job can be constrained to nodes that allow what it needs.
 		"driver.docker.privileged.enabled": strconv.FormatBool(d.cfg.Policy.Privileged),
 		"driver.docker.volumes.enabled":    strconv.FormatBool(d.cfg.Policy.HostPaths),
 		"driver.docker.version":            dockerVersion(version),
@@ -69,9 +69,9 @@ func (d *Driver) Fingerprint(ctx context.Context) runtime.Fingerprint {
 	return fp
 }
 
-// askVersion asks every time: the daemon may have been upgraded. If the built-in daemon exits during the request, for
-// example because the watchdog restarts it, the request is repeated with its replacement.
-func (d *Driver) askVersion(ctx context.Context) (*session, string, error) {
+// queryVersion returns the daemon's version. It is not cached, because the daemon may have been upgraded. If the
+// built-in daemon exits during the request, for example because the watchdog restarts it, the request is retried.
+func (d *Driver) queryVersion(ctx context.Context) (*session, string, error) {
 	for try := 1; ; try++ {
 		s, ctx, err := d.session(ctx)
 		if err != nil {
@@ -79,10 +79,10 @@ func (d *Driver) askVersion(ctx context.Context) (*session, string, error) {
 		}
 		ctx, cancel := context.WithTimeout(ctx, fingerprintTimeout)
 		v, err := s.Version(ctx)
-		retry := err != nil && s.embedded && try < versionTries && pause.For(ctx, versionRetryDelay) == nil
+		retry := err != nil && s.embedded && try < versionAttempts && pause.For(ctx, versionRetryDelay) == nil
 		cancel()
 		if !retry {
-			return s, cleanVersion(v.Version), daemonerr.Wrap(err, "ask containerd at %s for its version", s.address)
+			return s, cleanVersion(v.Version), daemonerr.Wrap(err, "get version of containerd at %s", s.address)
 		}
 	}
 }
@@ -96,8 +96,8 @@ func cleanVersion(v string) string {
 	return v
 }
 
-// dockerVersion is the release of Docker Engine that came with such a containerd: job files bring constraints on
-// Docker's version, and containerd's numbers would fail all of them.
+// dockerVersion returns the Docker Engine release that shipped with a containerd version. Existing job files have
+// constraints on Docker's version, which containerd's version numbers would fail.
 func dockerVersion(containerd string) string {
 	switch major, rest, _ := strings.Cut(containerd, "."); {
 	case major == "1" && strings.HasPrefix(rest, "7."):
@@ -108,7 +108,7 @@ func dockerVersion(containerd string) string {
 	return "29.0.0"
 }
 
-// runcInfo is what runc says of itself.
+// runcInfo is the parsed output of runc --version.
 type runcInfo struct {
 	version string // "runc 1.1.5"
 	seccomp bool
@@ -117,14 +117,14 @@ type runcInfo struct {
 	installed bool
 }
 
-// runcCache remembers what a program said, until the file changes: a host's packages are upgraded while the agent runs.
+// runcCache caches runcInfo until the binary changes, as when the host's packages are upgraded while the agent runs.
 type runcCache struct {
-	mu    sync.Mutex
-	file  string // path, size and time of change
-	known runcInfo
+	mu   sync.Mutex
+	file string // path, size and modification time
+	info runcInfo
 }
 
-// runc asks the runtime that the daemon would use.
+// runc returns information about the runtime that the daemon would use.
 func (d *Driver) runc(ctx context.Context) runcInfo {
 	d.runcs.mu.Lock()
 	defer d.runcs.mu.Unlock()
@@ -138,7 +138,7 @@ func (d *Driver) runc(ctx context.Context) runcInfo {
 	}
 	file := fmt.Sprint(path, fi.Size(), fi.ModTime())
 	if d.runcs.file == file {
-		return d.runcs.known
+		return d.runcs.info
 	}
 	ctx, cancel := context.WithTimeout(ctx, fingerprintTimeout)
 	defer cancel()
@@ -148,14 +148,14 @@ func (d *Driver) runc(ctx context.Context) runcInfo {
 	}
 	info := parseRunc(string(out))
 	if info.err == nil {
-		d.runcs.file, d.runcs.known = file, info
+		d.runcs.file, d.runcs.info = file, info
 	}
 	info.installed = true
 	return info
 }
 
-// parseRunc reads "runc version 1.1.5+ds1", and a line about libseccomp where it was built in. crun has one line of
-// features.
+// parseRunc parses a line such as "runc version 1.1.5+ds1", and the libseccomp line if there is one. crun lists its
+// features on one line instead.
 func parseRunc(out string) runcInfo {
 	var info runcInfo
 	for line := range strings.Lines(out) {
@@ -180,7 +180,7 @@ func (d *Driver) findRunc() (string, error) {
 	if path := findProgram("runc"); path != "" {
 		return path, nil
 	}
-	return "", errors.New("runc is not installed: install the package runc to run containers")
+	return "", errors.New("runc is not installed: install the runc package to run containers")
 }
 
 // findProgram searches PATH and the system directories, which PATH may lack. It returns "" if there is no such program.

@@ -11,18 +11,19 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// Labels of our own beside the runtime's.
+// Container labels that the driver adds to those of package runtime.
 const (
-	// the kernel's boot ID at creation: a container of an earlier boot did not fail, its node went
+	// labelBoot is the kernel's boot ID at creation. A container from an earlier boot was lost to a reboot and did not
+	// fail.
 	labelBoot = "drover.boot"
-	labelSpec = "drover.spec" // hash of what was asked for, for people who compare
+	labelSpec = "drover.spec" // hash of the task's configuration, for operators to compare
 )
 
 // maxIdentifier is containerd's limit for the name of a container.
 const maxIdentifier = 76
 
-// containerID names the container of a task. The alloc's ID comes first so that a listing groups by alloc. Task names
-// that containerd would refuse, or that are too long, are shortened and told apart by a hash.
+// containerID returns the ID of a task's container. The allocation ID comes first so that listings are grouped by
+// allocation. Task names that are invalid or too long for containerd are shortened and made unique by a hash.
 func containerID(id runtime.TaskID) string {
 	plain := id.AllocID + "-" + id.Task
 	if len(id.AllocID) == 36 && len(plain) <= maxIdentifier && isIdentifier(id.AllocID) && isIdentifier(id.Task) {
@@ -33,7 +34,8 @@ func containerID(id runtime.TaskID) string {
 	return slug(id.AllocID, 36) + "-" + slug(id.Task, 20) + "." + hash
 }
 
-// isIdentifier follows containerd's pkg/identifiers: words of letters and digits with single ". _ -" between them.
+// isIdentifier reports whether s is valid for containerd's pkg/identifiers: alphanumeric words separated by a single
+// ".", "_" or "-".
 func isIdentifier(s string) bool {
 	word := false
 	for _, r := range s {
@@ -53,7 +55,7 @@ func isWordRune(r rune) bool {
 	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9'
 }
 
-// slug keeps the letters and digits of s, at most n, with a dash for each run of others.
+// slug returns at most n bytes of s, with each run of non-alphanumeric characters replaced by a dash.
 func slug(s string, n int) string {
 	words := strings.FieldsFunc(s, func(r rune) bool { return !isWordRune(r) })
 	out := strings.Join(words, "-")
@@ -66,8 +68,8 @@ func slug(s string, n int) string {
 	return out
 }
 
-// specHash tells what was asked for: the configuration, the user and the limits. The environment is left out, because
-// it may hold what changes from start to start.
+// specHash returns a hash of the task's config, user and limits. It omits the environment, which may differ between
+// starts.
 func specHash(spec runtime.TaskSpec) string {
 	b, err := json.Marshal(struct {
 		Config map[string]any

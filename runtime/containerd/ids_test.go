@@ -24,14 +24,14 @@ func TestContainerID(t *testing.T) {
 	} {
 		name := containerID(id)
 		if !valid.MatchString(name) || len(name) > maxIdentifier {
-			t.Errorf("%v: containerd refuses %q (%d)", id, name, len(name))
+			t.Errorf("%v: %q (%d bytes) is not a valid containerd ID", id, name, len(name))
 		}
 		if other, ok := seen[name]; ok {
 			t.Errorf("%v and %v are both %q", id, other, name)
 		}
 		seen[name] = id
 		if name != containerID(id) {
-			t.Errorf("%v: not the same twice", id)
+			t.Errorf("%v: the ID is not deterministic", id)
 		}
 	}
 	if got, want := containerID(runtime.TaskID{AllocID: alloc, Task: "server"}), alloc+"-server"; got != want {
@@ -52,7 +52,7 @@ func TestParseRunc(t *testing.T) {
 		}
 	}
 	if got := parseRunc("nonsense"); got.err == nil {
-		t.Error("nonsense is understood")
+		t.Error("invalid output was parsed without an error")
 	}
 }
 
@@ -64,7 +64,7 @@ func TestExitOf(t *testing.T) {
 		}
 	}
 	if exitOf(0, time.Time{}).At.IsZero() {
-		t.Error("no time")
+		t.Error("the exit has no time")
 	}
 }
 

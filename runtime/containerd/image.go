@@ -29,15 +29,16 @@ import (
 	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
-// fileImages begins the names of images that came from files; the rest is the file's hash, so that a file which was
-// replaced is another image and one that was copied is the same.
-const fileImages = "drover.local/file:sha256-"
+// fileImagePrefix starts the names of images loaded from files. The file's hash follows, so a replaced file is a new
+// image and a copied file is the same image.
+const fileImagePrefix = "drover.local/file:sha256-"
 
-// fileRefs begins the names of what such an import writes: two at a time must not write into each other.
-const fileRefs = "drover-file-"
+// fileRefPrefix starts the ingest refs of a file import. A unique ID follows, so that concurrent imports do not
+// collide.
+const fileRefPrefix = "drover-file-"
 
-// EnsureImage makes the image of a task present and unpacked, and returns its name in containerd. Callers that want the
-// same image at the same time share the work.
+// EnsureImage fetches and unpacks a task's image if necessary, and returns its name in containerd. Concurrent callers
+// that need the same image share the work.
 func (d *Driver) EnsureImage(ctx context.Context, spec runtime.TaskSpec) (string, error) {
 	o, err := d.options(spec)
 	if err != nil {
@@ -55,26 +56,25 @@ func (d *Driver) EnsureImage(ctx context.Context, spec runtime.TaskSpec) (string
 	return img.Name(), nil
 }
 
-// image finds the image on the node, or fetches it: from the cluster's nodes when it was imported into the
-// cluster, from its registry otherwise. A floating tag ("latest", or none) and force_pull ask the registry again when
-// refresh is set.
+// image returns the local image or fetches it: from other nodes if it was imported into the cluster, and otherwise from
+// its registry. If refresh is set, a floating tag ("latest" or none) or force_pull queries the registry again.
 func (d *Driver) image(ctx context.Context, s *session, o taskconfig.Options, refresh bool) (client.Image, error) {
 	if path, ok := strings.CutPrefix(o.Image, "file://"); ok {
 		return d.fileImage(ctx, s, path, o.LocalFiles)
 	}
-	if img, known, err := d.clusterImage(ctx, s, o.Image, cmp.Or(o.PullTimeout, d.cfg.Pulls.timeout())); known ||
-		err != nil {
+	timeout := cmp.Or(o.PullTimeout, d.cfg.Pulls.timeout())
+	if img, known, err := d.clusterImage(ctx, s, o.Image, timeout); known || err != nil {
 		return img, err
 	}
 	return d.registryImage(ctx, s, o, refresh)
 }
 
-// registryImage finds an image that has a registry's name.
+// registryImage returns an image that is named by a registry reference, and pulls it if necessary.
 func (d *Driver) registryImage(ctx context.Context, s *session, o taskconfig.Options,
 	refresh bool) (client.Image, error) {
 	named, err := reference.ParseDockerRef(o.Image)
 	if err != nil {
-		return nil, fmt.Errorf("read image name %q: %w: %w", o.Image, runtime.ErrNotRetryable, err)
+		return nil, fmt.Errorf("invalid image name %q: %w: %w", o.Image, runtime.ErrNotRetryable, err)
 	}
 	ref := named.String()
 	local, err := localImage(ctx, s, ref)
@@ -90,25 +90,25 @@ func (d *Driver) registryImage(ctx context.Context, s *session, o taskconfig.Opt
 	img, err := d.pullShared(ctx, s, named, o)
 	if err != nil && access != afterPull && !o.ForcePull && !errors.Is(err, runtime.ErrNotRetryable) &&
 		ctx.Err() == nil {
-		d.log.Warn("cannot ask the registry for a newer image, using the local one", "image", ref, "error", err)
+		d.log.Warn("cannot check the registry for a newer image, using the local one", "image", ref, "error", err)
 		return local, nil
 	}
 	return img, err
 }
 
-// localImage is the image when it is here and usable, nil when not.
+// localImage returns the unpacked local image, or nil if it is missing or unusable.
 func localImage(ctx context.Context, s *session, name string) (client.Image, error) {
 	img, err := s.GetImage(ctx, name)
 	if errdefs.IsNotFound(err) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, daemonerr.Wrap(err, "look for image %s", name)
+		return nil, daemonerr.Wrap(err, "look up image %s", name)
 	}
 	if ok, err := img.IsUnpacked(ctx, s.snapshotter); err == nil && ok {
 		return img, nil
 	}
-	// Half of it may be missing: somebody stopped a pull, or removed content. Then it is fetched again.
+	// The image may be incomplete after an interrupted pull or removed content. In that case it is fetched again.
 	if err := img.Unpack(ctx, s.snapshotter); err != nil {
 		if daemonerr.IsUnavailable(err) {
 			return nil, daemonerr.Wrap(err, "unpack image %s", name)
@@ -121,43 +121,43 @@ func localImage(ctx context.Context, s *session, name string) (client.Image, err
 func (d *Driver) fileImage(ctx context.Context, s *session, path string, files *runtime.LocalFiles) (client.Image,
 	error) {
 	if !strings.HasPrefix(path, "/") {
-		return nil, fmt.Errorf("read image name file://%s: %w: the path must be absolute", path,
+		return nil, fmt.Errorf("invalid image name file://%s: %w: the path must be absolute", path,
 			runtime.ErrNotRetryable)
 	}
 	sum, err := d.hashes.sum(path, files)
 	if errors.Is(err, sources.ErrForbidden) {
-		return nil, fmt.Errorf("config.image: %w; `drover image import` needs no such setting: %w", err,
+		return nil, fmt.Errorf("config.image: %w; `drover image import` works without this setting: %w", err,
 			runtime.ErrNotRetryable)
 	}
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("image file %s is not on this node: %w", path, runtime.ErrNotRetryable)
+		return nil, fmt.Errorf("image file %s does not exist on this node: %w", path, runtime.ErrNotRetryable)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read image file %s: %w", path, err)
 	}
-	name := fileImages + sum
+	name := fileImagePrefix + sum
 	if img, err := localImage(ctx, s, name); img != nil || err != nil {
 		return img, err
 	}
-	return d.share(ctx, name, func(ctx context.Context) (client.Image, error) {
+	return d.fetchShared(ctx, name, func(ctx context.Context) (client.Image, error) {
 		return importFile(ctx, s, path, name, files)
 	})
 }
 
-// importFile loads a docker archive or an OCI layout, compressed or not. The names inside are not taken over: a file
-// must not decide what a registry's name means on this node.
+// importFile loads a Docker archive or an OCI layout, which may be compressed. It ignores the image names in the file,
+// so that a file cannot redefine a registry reference on this node.
 func importFile(ctx context.Context, s *session, path, name string, files *runtime.LocalFiles) (client.Image, error) {
 	f, err := files.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("read image file: %w", err)
 	}
 	defer f.Close()
-	ctx, release, err := s.WithLease(ctx) // else the garbage collector may take what has no name yet
+	ctx, release, err := s.WithLease(ctx) // protects content that no image references yet from garbage collection
 	if err != nil {
 		return nil, daemonerr.Wrap(err, "import image file %s", path)
 	}
-	defer func() { _ = release(ctx) }() // it expires anyway
-	in := &images.ImportStore{Store: s.ContentStore(), Prefix: fileRefs + uuid.NewString() + "-"}
+	defer func() { _ = release(ctx) }() // on failure, the lease expires
+	in := &images.ImportStore{Store: s.ContentStore(), Prefix: fileRefPrefix + uuid.NewString() + "-"}
 	target, err := importIndex(ctx, in, f)
 	if err != nil {
 		in.AbortAll(context.WithoutCancel(ctx))
@@ -174,7 +174,7 @@ func importFile(ctx context.Context, s *session, path, name string, files *runti
 	return img, daemonerr.Wrap(err, "unpack image file %s", path)
 }
 
-// importIndex stores the file's content and returns the one image in it that runs here.
+// importIndex stores the file's content and returns its index, which must hold exactly one image for this platform.
 func importIndex(ctx context.Context, cs *images.ImportStore, r io.Reader) (ocispec.Descriptor, error) {
 	index, err := images.ReadArchive(ctx, cs, r)
 	if err != nil {
@@ -183,29 +183,30 @@ func importIndex(ctx context.Context, cs *images.ImportStore, r io.Reader) (ocis
 	platform := platforms.Default()
 	mark := c8dimages.SetChildrenLabels(cs, c8dimages.FilterPlatforms(c8dimages.ChildrenHandler(cs), platform))
 	if err := c8dimages.WalkNotEmpty(ctx, mark, index); err != nil {
-		return index, noPlatform(err)
+		return index, wrapNoPlatform(err)
 	}
 	found, err := distinctManifests(ctx, cs, index, platform)
 	if err != nil {
 		return index, err
 	}
 	if found > 1 {
-		return index, fmt.Errorf("%w: it holds %d images; save one per file", runtime.ErrNotRetryable, found)
+		return index, fmt.Errorf("%w: the file contains %d images; save one per file", runtime.ErrNotRetryable, found)
 	}
 	if _, err := c8dimages.Manifest(ctx, cs, index, platform); err != nil {
-		return index, noPlatform(err)
+		return index, wrapNoPlatform(err)
 	}
 	return index, nil
 }
 
-func noPlatform(err error) error {
+func wrapNoPlatform(err error) error {
 	if errdefs.IsNotFound(err) {
-		return fmt.Errorf("%w: it holds no image for %s: %w", runtime.ErrNotRetryable, platforms.DefaultString(), err)
+		return fmt.Errorf("%w: the file contains no image for %s: %w", runtime.ErrNotRetryable,
+			platforms.DefaultString(), err)
 	}
 	return err
 }
 
-// distinctManifests counts the images at the top of an index that would run here.
+// distinctManifests counts the top-level images of an index that match the platform.
 func distinctManifests(ctx context.Context, cs content.Provider, index ocispec.Descriptor,
 	m platforms.MatchComparer) (int, error) {
 	children, err := c8dimages.Children(ctx, cs, index)
@@ -221,8 +222,9 @@ func distinctManifests(ctx context.Context, cs content.Provider, index ocispec.D
 	return len(seen), nil
 }
 
-// share runs fetch once for all who ask for key meanwhile. The work does not end because one of them gives up.
-func (d *Driver) share(ctx context.Context, key string, fetch func(context.Context) (client.Image,
+// fetchShared runs fetch once for all concurrent callers with the same key. A caller that gives up does not cancel
+// it.
+func (d *Driver) fetchShared(ctx context.Context, key string, fetch func(context.Context) (client.Image,
 	error)) (client.Image, error) {
 	ch := d.fetches.DoChan(key, func() (any, error) {
 		ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
@@ -241,10 +243,10 @@ func (d *Driver) share(ctx context.Context, key string, fetch func(context.Conte
 	}
 }
 
-// hashCache remembers the hashes of files that have not changed since.
+// hashCache caches the hashes of files until they change.
 type hashCache struct {
-	mu    sync.Mutex
-	known map[fileState]string
+	mu   sync.Mutex
+	sums map[fileState]string
 }
 
 type fileState struct {
@@ -268,14 +270,14 @@ func (h *hashCache) sum(path string, files *runtime.LocalFiles) (string, error) 
 		return "", err
 	}
 	if !fi.Mode().IsRegular() {
-		return "", fmt.Errorf("%w: it is not a regular file", runtime.ErrNotRetryable)
+		return "", fmt.Errorf("%w: not a regular file", runtime.ErrNotRetryable)
 	}
 	key := fileState{path: path, size: fi.Size(), mtime: fi.ModTime().UnixNano()}
 	if st, ok := fi.Sys().(*syscall.Stat_t); ok {
 		key.inode, key.ctime = st.Ino, st.Ctim.Nano()
 	}
 	h.mu.Lock()
-	sum, ok := h.known[key]
+	sum, ok := h.sums[key]
 	h.mu.Unlock()
 	if ok {
 		return sum, nil
@@ -287,9 +289,9 @@ func (h *hashCache) sum(path string, files *runtime.LocalFiles) (string, error) 
 	sum = hex.EncodeToString(hash.Sum(nil))
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.known == nil || len(h.known) >= maxHashes {
-		h.known = map[fileState]string{}
+	if h.sums == nil || len(h.sums) >= maxHashes {
+		h.sums = map[fileState]string{}
 	}
-	h.known[key] = sum
+	h.sums[key] = sum
 	return sum, nil
 }

@@ -23,8 +23,8 @@ import (
 // everyTenant holds the grant of an image that was pulled without a job's login.
 const everyTenant = "*"
 
-// imageGrants are the tenants that the registry has given an image of some name to, each with the digest that it got.
-// They are nil for an image that this agent has not pulled. Labels cannot hold them: a pull replaces those.
+// imageGrants maps each tenant that the registry has served an image name to, to the digest that it received. It is nil
+// for an image that this agent has not pulled. Grants cannot be stored in labels, because a pull replaces those.
 type imageGrants map[string]string
 
 func (d *Driver) grantsFile(ref string) string {
@@ -64,7 +64,7 @@ func (d *Driver) grant(ref, tenant, digest string) error {
 		err = replaceFile(d.grantsFile(ref), data)
 	}
 	if err != nil {
-		return fmt.Errorf("record who may use image %s: %w", ref, err)
+		return fmt.Errorf("record access to image %s: %w", ref, err)
 	}
 	return nil
 }
@@ -83,16 +83,16 @@ func (d *Driver) forgetGrants(ref string) {
 	}
 }
 
-// cacheAccess is when a tenant may use a cached image.
+// cacheAccess is the condition under which a tenant may use a cached image.
 type cacheAccess int
 
 const (
-	afterPull     cacheAccess = iota // only once the registry has given it to the tenant
+	afterPull     cacheAccess = iota // only after the registry has served it to the tenant
 	ifUnreachable                    // also while the registry cannot be reached
 	always
 )
 
-// taskAccess is access for a task with these options. The image may be nil.
+// taskAccess returns the access of a task with the given options. img may be nil.
 func (d *Driver) taskAccess(ctx context.Context, img client.Image, o taskconfig.Options) cacheAccess {
 	if img == nil {
 		return afterPull
@@ -104,16 +104,16 @@ func (d *Driver) taskAccess(ctx context.Context, img client.Image, o taskconfig.
 	return access
 }
 
-// access decides whether a tenant may use a cached image that has a registry's name.
+// access returns the condition under which a tenant may use a cached image that has a registry reference as its name.
 func (d *Driver) access(ctx context.Context, img client.Image, user runtime.ImageUser) cacheAccess {
 	g := d.grants(img.Name())
 	digest := img.Target().Digest.String()
 	switch {
 	case user.Tenant == "" || user.Inherited || g[user.Tenant] == digest || g[everyTenant] == digest:
 		return always
-	case strings.HasPrefix(img.Name(), fileImages) || strings.HasPrefix(img.Name(), unverifiedImages):
+	case strings.HasPrefix(img.Name(), fileImagePrefix) || strings.HasPrefix(img.Name(), unverifiedImagePrefix):
 		return afterPull
-	case g == nil && !wasPulled(ctx, img): // an operator has imported it, into the cluster or into containerd
+	case g == nil && !wasPulled(ctx, img): // an operator imported it, into the cluster or directly into containerd
 		return always
 	case g == nil && user.Tenant == state.NamespaceDefault:
 		return ifUnreachable

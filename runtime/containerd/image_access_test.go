@@ -13,15 +13,15 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// TestImageAccess: a cached image is used only by tenants that could pull it themselves.
+// TestImageAccess checks that a cached image is used only by tenants that could pull it themselves.
 func TestImageAccess(t *testing.T) {
 	h := embeddedHost(t)
 	t.Run("all", func(t *testing.T) {
-		cases(t, h, map[string]func(*testing.T, *host){
+		runParallel(t, h, map[string]func(*testing.T, *host){
 			"private":        testPrivateImage,
 			"public":         testPublicImage,
 			"before grants":  testImageWithoutGrants,
-			"withheld parts": testWithheldParts,
+			"withheld blobs": testWithheldBlobs,
 			"false layer":    testFalseLayer,
 			"private config": testPrivateConfig,
 			"made public":    testNotMadePublic,
@@ -33,12 +33,12 @@ func TestImageAccess(t *testing.T) {
 }
 
 // privateRegistry serves an image to the user "herder", unless it is down.
-func privateRegistry(t *testing.T) (s *shop, down *atomic.Bool) {
-	issue, guard := tokens("herder", "secret")
+func privateRegistry(t *testing.T) (s *stubRegistry, down *atomic.Bool) {
+	issue, guard := tokenAuth("herder", "secret")
 	realm := httptest.NewServer(issue)
 	t.Cleanup(realm.Close)
 	down = new(atomic.Bool)
-	return openShop(t, large(t, "", 1000), func(next http.Handler) http.Handler {
+	return newStubRegistry(t, randomImage(t, "", 1000), func(next http.Handler) http.Handler {
 		return failingWhile(down, guard(realm.URL)(next))
 	}), down
 }
@@ -76,7 +76,7 @@ func tryImage(t *testing.T, d *Driver, image string, uses ...imageUse) {
 
 func testPrivateImage(t *testing.T, h *host) {
 	s, down := privateRegistry(t)
-	d := pulls(t, h, PullConfig{})
+	d := pullDriver(t, h, PullConfig{})
 	for _, image := range []string{s.name(), s.host + "/t/probe:latest", s.host + "/t/probe@" + s.digest(t)} {
 		down.Store(false)
 		tryImage(t, d, image, imageUse{tenant: "bank/7", password: "secret", works: true},
@@ -91,37 +91,39 @@ func testPrivateImage(t *testing.T, h *host) {
 	spec := h.task(t, d, "exit", "0")
 	spec.Config["image"] = s.name()
 	spec.ImageUser.Tenant = "shop/8"
-	if _, err := d.Start(t.Context(), spec); err == nil || !strings.Contains(err.Error(), "wants a login") {
-		t.Errorf("start without a login: %v", err)
+	if _, err := d.Start(t.Context(), spec); err == nil || !strings.Contains(err.Error(), "requires credentials") {
+		t.Errorf("start without credentials: %v", err)
 	}
 }
 
 func testPublicImage(t *testing.T, h *host) {
 	down := new(atomic.Bool)
-	s := openShop(t, large(t, "", 1000), func(next http.Handler) http.Handler { return failingWhile(down, next) })
-	d := pulls(t, h, PullConfig{})
-	tryImage(t, d, s.name(), imageUse{tenant: "bank/7", password: "never asked for", works: true})
+	s := newStubRegistry(t, randomImage(t, "", 1000), func(next http.Handler) http.Handler {
+		return failingWhile(down, next)
+	})
+	d := pullDriver(t, h, PullConfig{})
+	tryImage(t, d, s.name(), imageUse{tenant: "bank/7", password: "never requested", works: true})
 	down.Store(true)
 	tryImage(t, d, s.name(), imageUse{tenant: "shop/8", works: true})
 }
 
-// testImageWithoutGrants: an agent of an earlier version has pulled the image.
+// testImageWithoutGrants tests an image that an agent of an earlier version pulled.
 func testImageWithoutGrants(t *testing.T, h *host) {
 	s, down := privateRegistry(t)
-	d := pulls(t, h, PullConfig{})
+	d := pullDriver(t, h, PullConfig{})
 	tryImage(t, d, s.name(), imageUse{tenant: "bank/7", password: "secret", works: true})
 	d.forgetGrants(s.name())
 	tryImage(t, d, s.name(), imageUse{tenant: "shop/8"}, imageUse{tenant: "default"})
 	if _, err := d.EnsureImage(t.Context(), runtime.TaskSpec{ImageUser: runtime.ImageUser{Tenant: "default"},
 		Config: map[string]any{"image": s.name(), "image_pull_timeout": "1ns"}}); err == nil {
-		t.Error("a short timeout replaced the login")
+		t.Error("a short timeout bypassed authentication")
 	}
 	down.Store(true)
 	tryImage(t, d, s.name(), imageUse{tenant: "bank/7", inherited: true, works: true}, imageUse{tenant: "shop/8"})
 }
 
 func testAllowedImageFiles(t *testing.T, h *host) {
-	d, dir := pulls(t, h, PullConfig{}), t.TempDir()
+	d, dir := pullDriver(t, h, PullConfig{}), t.TempDir()
 	tar := strings.TrimPrefix(h.image, "file://")
 	if err := os.Symlink(tar, filepath.Join(dir, "link.tar")); err != nil {
 		t.Fatal(err)

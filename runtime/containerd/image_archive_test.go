@@ -26,17 +26,17 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// memStore is a content store in memory, without what imports do not use.
+// memStore is an in-memory content store that implements only what imports use.
 type memStore struct {
 	content.Store
 
-	mu    sync.Mutex
-	blobs map[digest.Digest][]byte
-	begun map[string]bool
+	mu      sync.Mutex
+	blobs   map[digest.Digest][]byte
+	ingests map[string]bool
 }
 
 func newMemStore() *memStore {
-	return &memStore{blobs: map[digest.Digest][]byte{}, begun: map[string]bool{}}
+	return &memStore{blobs: map[digest.Digest][]byte{}, ingests: map[string]bool{}}
 }
 
 func (m *memStore) Info(_ context.Context, d digest.Digest) (content.Info, error) {
@@ -62,7 +62,7 @@ func (m *memStore) ReaderAt(_ context.Context, desc ocispec.Descriptor) (content
 func (m *memStore) Abort(_ context.Context, ref string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	delete(m.begun, ref)
+	delete(m.ingests, ref)
 	return nil
 }
 
@@ -75,7 +75,7 @@ func (m *memStore) Writer(_ context.Context, opts ...content.WriterOpt) (content
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.begun[o.Ref] = true
+	m.ingests[o.Ref] = true
 	return &memWriter{m: m, ref: o.Ref}, nil
 }
 
@@ -100,11 +100,11 @@ func (w *memWriter) Status() (content.Status, error) {
 func (w *memWriter) Commit(_ context.Context, size int64, expected digest.Digest, _ ...content.Opt) error {
 	d := w.Digest()
 	if expected != "" && d != expected || size > 0 && size != int64(w.buf.Len()) {
-		return fmt.Errorf("it is %s: %w", d, errdefs.ErrFailedPrecondition)
+		return fmt.Errorf("digest is %s: %w", d, errdefs.ErrFailedPrecondition)
 	}
 	w.m.mu.Lock()
 	defer w.m.mu.Unlock()
-	delete(w.m.begun, w.ref)
+	delete(w.m.ingests, w.ref)
 	if _, ok := w.m.blobs[d]; ok {
 		return fmt.Errorf("%s: %w", d, errdefs.ErrAlreadyExists)
 	}
@@ -112,7 +112,7 @@ func (w *memWriter) Commit(_ context.Context, size int64, expected digest.Digest
 	return nil
 }
 
-// importInto is an import as far as it goes without a daemon.
+// importInto runs the part of an import that needs no daemon.
 func importInto(ctx context.Context, m *memStore, r io.Reader, name string) ([]state.Image, error) {
 	_, all, err := images.ReadImages(ctx, &images.ImportStore{Store: m, Prefix: "test-"}, r, name)
 	return all, err
@@ -147,7 +147,7 @@ func tarOf(t testing.TB, entries ...entry) []byte {
 	return b.Bytes()
 }
 
-// sparse is an archive whose one file is of so many bytes that are not in it.
+// sparse returns an archive with one sparse file of the given size.
 func sparse(t testing.TB, size int64) []byte {
 	t.Helper()
 	var records string
@@ -160,7 +160,7 @@ func sparse(t testing.TB, size int64) []byte {
 		records += fmt.Sprintf("%d %s\n", n, kv)
 	}
 	b := tarOf(t, entry{name: "x", data: records}, entry{name: "hole", data: "x"})
-	b[156] = 'x' // an extended header now
+	b[156] = 'x' // turn the first entry into an extended header
 	var sum int
 	copy(b[148:156], "        ")
 	for _, c := range b[:512] {
@@ -177,8 +177,7 @@ const (
 
 func savedConfig() string { return fmt.Sprintf(plainConfig, digest.FromString(aLayer)) }
 
-// TestLinksInArchives: layers that several images share are links, symbolic ones of docker and podman, hard ones of
-// other tools.
+// TestLinksInArchives tests shared layers, which Docker and Podman store as symlinks and other tools as hard links.
 func TestLinksInArchives(t *testing.T) {
 	const manifest = `[{"Config":"c.json","RepoTags":["app:1"],"Layers":["abc/layer.tar"]}]`
 	want := ""
@@ -204,8 +203,8 @@ func TestLinksInArchives(t *testing.T) {
 	}
 }
 
-// TestArchivesThatWouldFillTheMemory: small files that say large things are refused before they cost anything.
-func TestArchivesThatWouldFillTheMemory(t *testing.T) {
+// TestArchiveLimits checks that small archives that would use much memory are rejected cheaply.
+func TestArchiveLimits(t *testing.T) {
 	many := func(n int, text string) string { return strings.TrimSuffix(strings.Repeat(text+",", n), ",") }
 	saved := func(manifest string) []byte {
 		return tarOf(t, entry{name: "c.json", data: savedConfig()}, entry{name: "l.tar", data: aLayer},
@@ -215,7 +214,7 @@ func TestArchivesThatWouldFillTheMemory(t *testing.T) {
 	for i := range images.MaxArchiveEntries {
 		links = append(links, entry{name: fmt.Sprintf("l%d", i), link: "x", kind: tar.TypeSymlink})
 	}
-	window := []byte{0x28, 0xb5, 0x2f, 0xfd, 0x00, 19 << 3, 0x01, 0x00, 0x00} // a frame that refers 512 MiB back
+	window := []byte{0x28, 0xb5, 0x2f, 0xfd, 0x00, 19 << 3, 0x01, 0x00, 0x00} // a frame with a 512 MiB window
 	for name, c := range map[string]struct {
 		data []byte
 		want string
@@ -226,7 +225,7 @@ func TestArchivesThatWouldFillTheMemory(t *testing.T) {
 			`]}]`), "layers"},
 		"images": {saved(`[` + many(50_000, `{"Config":"c.json","Layers":["l.tar"]}`) + `]`),
 			"1 to 64 images"},
-		"a long manifest": {saved(`[` + strings.Repeat(" ", images.MaxArchiveJSON) + `]`), "at most 4194304"},
+		"a long manifest": {saved(`[` + strings.Repeat(" ", images.MaxArchiveJSON) + `]`), "the limit is 4194304"},
 		"links": {tarOf(t, append(links, entry{name: "one more", data: "x"})...),
 			"more than 20000 files"},
 		"a sparse file":       {sparse(t, 1<<40), "sparse"},
@@ -256,7 +255,7 @@ func zstdOf(t testing.TB, data []byte) []byte {
 	return w.EncodeAll(data, nil)
 }
 
-// FuzzArchive reads images of anything. What is taken is whole, has good names, and is described by what is stored.
+// FuzzArchive checks that every imported image is complete, has valid names, and matches the stored content.
 func FuzzArchive(f *testing.F) {
 	manifest := `[{"Config":"c.json","RepoTags":["app:1"],"Layers":["l.tar"]}]`
 	save := tarOf(f, entry{name: "c.json", data: savedConfig()}, entry{name: "l.tar", data: aLayer},
@@ -300,12 +299,12 @@ func FuzzArchive(f *testing.F) {
 			tree := images.NewTree(m, img.Missing)
 			if err := tree.Check(t.Context(), ocispec.Descriptor{MediaType: img.MediaType,
 				Digest: digest.Digest(img.Digest), Size: img.RootSize}); err != nil {
-				t.Errorf("%s is not whole: %v", img.Digest, err)
+				t.Errorf("%s is incomplete: %v", img.Digest, err)
 			}
 		}
 		for d, b := range maps.All(m.blobs) {
 			if digest.FromBytes(b) != d {
-				t.Errorf("%s holds something else", d)
+				t.Errorf("the content of %s does not match its digest", d)
 			}
 		}
 	})

@@ -28,61 +28,63 @@ var (
 )
 
 const (
-	// importedImages begins the names, in containerd, of images that came from the cluster. The names by which users
-	// call them are the cluster's business: no archive decides what a registry's name means on this node.
-	importedImages = "drover.local/imported:sha256-"
-	// labelImported marks such an image; its value is the cluster's ID. No garbage collection by age or size may take
-	// it: the cluster says when it goes.
+	// importedImagePrefix starts the containerd names of images that were imported into the cluster. Only the cluster
+	// maps user-facing names to them, so that an archive cannot redefine a registry reference on this node.
+	importedImagePrefix = "drover.local/imported:sha256-"
+	// labelImported marks an imported image, and its value is the cluster ID. Garbage collection by age or disk usage
+	// skips such images, because the cluster decides when to remove them.
 	labelImported = "drover.imported"
-	// labelImage begins the labels that together hold what the cluster said of the image, as JSON: it survives the
-	// agent.
-	labelImage = "drover.image."
-	// maxLabel bounds one of them; containerd takes 4096 bytes with the key.
-	maxLabel = 3500
-	// wholeFor is how long an image that was seen whole is not looked at again.
-	wholeFor = 5 * time.Minute
+	// labelImagePrefix starts the numbered labels that together hold the cluster's record of the image as JSON, so that
+	// the record survives an agent restart.
+	labelImagePrefix = "drover.image."
+	// maxLabelBytes limits the value of one such label. containerd allows 4096 bytes including the key.
+	maxLabelBytes = 3500
+	// completeTTL is how long the result of verifying that an image is complete is cached.
+	completeTTL = 5 * time.Minute
 )
 
-func importedName(dgst string) string { return importedImages + strings.TrimPrefix(dgst, "sha256:") }
-
-// imageShelf is what is known of the imported images on this node.
-type imageShelf struct {
-	mu     sync.Mutex
-	source runtime.ImageSource
-	whole  map[string]wholeImage // by digest
-	swept  sync.Once
+func importedName(dgst string) string {
+	return importedImagePrefix + strings.TrimPrefix(dgst, "sha256:")
 }
 
-// wholeImage is an image that was seen whole.
-type wholeImage struct {
-	parts map[digest.Digest]int64
-	until time.Time
+// importedCache caches what is known about the imported images on this node.
+type importedCache struct {
+	mu       sync.Mutex
+	source   runtime.ImageSource
+	complete map[string]completeImage // by digest
+	swept    sync.Once
 }
 
-// UseImages hands in the way to the rest of the cluster.
+// completeImage holds the blobs of an image that was verified to be complete.
+type completeImage struct {
+	blobs   map[digest.Digest]int64
+	expires time.Time
+}
+
+// UseImages sets the source through which the driver finds and fetches the cluster's images.
 func (d *Driver) UseImages(src runtime.ImageSource) {
-	d.shelf.mu.Lock()
-	defer d.shelf.mu.Unlock()
-	d.shelf.source = src
+	d.imported.mu.Lock()
+	defer d.imported.mu.Unlock()
+	d.imported.source = src
 }
 
 func (d *Driver) imageSource() runtime.ImageSource {
-	d.shelf.mu.Lock()
-	defer d.shelf.mu.Unlock()
-	return d.shelf.source
+	d.imported.mu.Lock()
+	defer d.imported.mu.Unlock()
+	return d.imported.source
 }
 
-// imageLabels are how an image is known again on this node.
+// imageLabels encodes the cluster's record of an image as containerd labels.
 func (d *Driver) imageLabels(img state.Image) (map[string]string, error) {
 	img.Holders = nil
 	text, err := json.Marshal(img)
 	if err != nil {
-		return nil, fmt.Errorf("describe image %s: %w", img.Digest, err)
+		return nil, fmt.Errorf("encode metadata of image %s: %w", img.Digest, err)
 	}
 	labels := map[string]string{labelImported: d.clusterLabel()}
 	for i := 0; len(text) > 0; i++ {
-		n := min(len(text), maxLabel)
-		labels[fmt.Sprintf("%s%d", labelImage, i)] = string(text[:n])
+		n := min(len(text), maxLabelBytes)
+		labels[fmt.Sprintf("%s%d", labelImagePrefix, i)] = string(text[:n])
 		text = text[n:]
 	}
 	return labels, nil
@@ -95,11 +97,11 @@ func (d *Driver) clusterLabel() string {
 	return "-"
 }
 
-// noted reads what imageLabels wrote.
-func noted(img c8dimages.Image) (state.Image, error) {
+// imageFromLabels decodes the record that imageLabels encoded.
+func imageFromLabels(img c8dimages.Image) (state.Image, error) {
 	var text strings.Builder
 	for i := 0; ; i++ {
-		part, ok := img.Labels[fmt.Sprintf("%s%d", labelImage, i)]
+		part, ok := img.Labels[fmt.Sprintf("%s%d", labelImagePrefix, i)]
 		if !ok {
 			break
 		}
@@ -112,7 +114,7 @@ func noted(img c8dimages.Image) (state.Image, error) {
 	return out, nil
 }
 
-// NoteImage keeps with an image what the cluster says of it.
+// NoteImage stores the cluster's record of an image in the labels of the local image, if there is one.
 func (d *Driver) NoteImage(ctx context.Context, img state.Image) error {
 	s, ctx, err := d.session(ctx)
 	if err != nil {
@@ -123,16 +125,16 @@ func (d *Driver) NoteImage(ctx context.Context, img state.Image) error {
 		return nil
 	}
 	if err != nil {
-		return daemonerr.Wrap(err, "look for image %s", img.Digest)
+		return daemonerr.Wrap(err, "look up image %s", img.Digest)
 	}
 	if row.Labels, err = d.imageLabels(img); err != nil {
 		return err
 	}
 	_, err = s.ImageService().Update(ctx, row, "labels")
-	return daemonerr.Wrap(err, "note what image %s is", img.Digest)
+	return daemonerr.Wrap(err, "update labels of image %s", img.Digest)
 }
 
-// HeldImages lists the images of this cluster that are whole here.
+// HeldImages returns the images of this cluster that are complete on this node.
 func (d *Driver) HeldImages(ctx context.Context) ([]state.Image, error) {
 	s, ctx, err := d.session(ctx)
 	if err != nil {
@@ -145,17 +147,17 @@ func (d *Driver) HeldImages(ctx context.Context) ([]state.Image, error) {
 	}
 	var out []state.Image
 	for _, row := range rows {
-		img, err := noted(row)
+		img, err := imageFromLabels(row)
 		if err != nil {
 			d.log.Warn("skipping an imported image", "image", row.Name, "error", err)
 			continue
 		}
-		_, err = d.partsOf(ctx, s, img, row.Target)
+		_, err = d.completeBlobs(ctx, s, img, row.Target)
 		switch {
 		case err == nil:
 			out = append(out, img)
 		case daemonerr.IsUnavailable(err):
-			return nil, daemonerr.Wrap(err, "look at image %s", img.Digest)
+			return nil, daemonerr.Wrap(err, "verify image %s", img.Digest)
 		default:
 			d.log.Warn("an imported image is no longer complete", "image", img.Digest, "error", err)
 		}
@@ -163,42 +165,42 @@ func (d *Driver) HeldImages(ctx context.Context) ([]state.Image, error) {
 	return out, nil
 }
 
-// partsOf are the parts of an image, which must all be here.
-func (d *Driver) partsOf(ctx context.Context, s *session, img state.Image,
+// completeBlobs returns the sizes of an image's blobs by digest. It fails if any blob is missing.
+func (d *Driver) completeBlobs(ctx context.Context, s *session, img state.Image,
 	root ocispec.Descriptor) (map[digest.Digest]int64, error) {
-	d.shelf.mu.Lock()
-	known, ok := d.shelf.whole[img.Digest]
-	d.shelf.mu.Unlock()
-	if ok && time.Now().Before(known.until) {
-		return known.parts, nil
+	d.imported.mu.Lock()
+	cached, ok := d.imported.complete[img.Digest]
+	d.imported.mu.Unlock()
+	if ok && time.Now().Before(cached.expires) {
+		return cached.blobs, nil
 	}
 	tree := images.NewTree(s.ContentStore(), img.Missing)
 	if err := tree.Check(ctx, root); err != nil {
 		return nil, err
 	}
-	d.shelf.mu.Lock()
-	defer d.shelf.mu.Unlock()
-	if d.shelf.whole == nil {
-		d.shelf.whole = map[string]wholeImage{}
+	d.imported.mu.Lock()
+	defer d.imported.mu.Unlock()
+	if d.imported.complete == nil {
+		d.imported.complete = map[string]completeImage{}
 	}
-	d.shelf.whole[img.Digest] = wholeImage{parts: tree.Parts, until: time.Now().Add(wholeFor)}
-	return tree.Parts, nil
+	d.imported.complete[img.Digest] = completeImage{blobs: tree.Blobs, expires: time.Now().Add(completeTTL)}
+	return tree.Blobs, nil
 }
 
-// forgetWhole has an image be looked at again.
-func (d *Driver) forgetWhole(dgst string) {
-	d.shelf.mu.Lock()
-	defer d.shelf.mu.Unlock()
-	delete(d.shelf.whole, dgst)
+// invalidateComplete drops an image from the cache, so that it is verified again.
+func (d *Driver) invalidateComplete(dgst string) {
+	d.imported.mu.Lock()
+	defer d.imported.mu.Unlock()
+	delete(d.imported.complete, dgst)
 }
 
-// DropImage removes an imported image. Containers that were made of it keep their files.
+// DropImage removes an imported image. Containers that were created from it keep their files.
 func (d *Driver) DropImage(ctx context.Context, dgst string) error {
 	s, ctx, err := d.session(ctx)
 	if err != nil {
 		return err
 	}
-	d.forgetWhole(dgst)
+	d.invalidateComplete(dgst)
 	err = s.ImageService().Delete(ctx, importedName(dgst), c8dimages.SynchronousDelete())
 	if err != nil && !errdefs.IsNotFound(err) {
 		return daemonerr.Wrap(err, "remove image %s", dgst)
@@ -206,27 +208,28 @@ func (d *Driver) DropImage(ctx context.Context, dgst string) error {
 	return nil
 }
 
-// OpenBlob opens a part of an imported image. Nothing else of the content store is given away.
+// OpenBlob opens a blob of an imported image. It does not expose any other content of the store.
 func (d *Driver) OpenBlob(ctx context.Context, dgst string) (runtime.Blob, error) {
 	if !state.ValidDigest(dgst) {
-		return nil, fmt.Errorf("open %.100q: it is not a digest: %w", dgst, runtime.ErrNoContent)
+		return nil, fmt.Errorf("open %.100q: invalid digest: %w", dgst, runtime.ErrNoContent)
 	}
 	s, ctx, err := d.session(ctx)
 	if err != nil {
 		return nil, err
 	}
-	owner := d.ownerOf(digest.Digest(dgst))
+	owner := d.imageWithBlob(digest.Digest(dgst))
 	if owner == "" {
-		if _, err := d.HeldImages(ctx); err != nil { // perhaps it came a moment ago, or the agent was started again
+		if _, err := d.HeldImages(ctx); err != nil { // the image may be new, or the agent may have restarted
 			return nil, err
 		}
-		if owner = d.ownerOf(digest.Digest(dgst)); owner == "" {
-			return nil, fmt.Errorf("open %s: no imported image here has it: %w", dgst, runtime.ErrNoContent)
+		if owner = d.imageWithBlob(digest.Digest(dgst)); owner == "" {
+			return nil, fmt.Errorf("open %s: not part of any imported image on this node: %w", dgst,
+				runtime.ErrNoContent)
 		}
 	}
 	ra, err := s.ContentStore().ReaderAt(ctx, ocispec.Descriptor{Digest: digest.Digest(dgst)})
 	if errdefs.IsNotFound(err) {
-		d.forgetWhole(owner)
+		d.invalidateComplete(owner)
 		return nil, fmt.Errorf("open %s: %w", dgst, runtime.ErrNoContent)
 	}
 	if err != nil {
@@ -235,46 +238,46 @@ func (d *Driver) OpenBlob(ctx context.Context, dgst string) (runtime.Blob, error
 	return blob{ra}, nil
 }
 
-// blob is content of containerd's.
+// blob adapts containerd's content reader to runtime.Blob.
 type blob struct{ content.ReaderAt }
 
-// ownerOf is an image that was seen whole and has the part.
-func (d *Driver) ownerOf(part digest.Digest) string {
-	d.shelf.mu.Lock()
-	defer d.shelf.mu.Unlock()
-	for dgst, w := range d.shelf.whole {
-		if _, ok := w.parts[part]; ok {
+// imageWithBlob returns the digest of a cached complete image that contains the blob, or "".
+func (d *Driver) imageWithBlob(id digest.Digest) string {
+	d.imported.mu.Lock()
+	defer d.imported.mu.Unlock()
+	for dgst, w := range d.imported.complete {
+		if _, ok := w.blobs[id]; ok {
 			return dgst
 		}
 	}
 	return ""
 }
 
-// sweepOnce does it before the first import of this life.
+// sweepOnce calls sweepImports once per agent process, before the first import.
 func (d *Driver) sweepOnce(ctx context.Context, s *session) {
-	d.shelf.swept.Do(func() { d.sweepImports(ctx, s) })
+	d.imported.swept.Do(func() { d.sweepImports(ctx, s) })
 }
 
-// sweepImports throws away what imports of an earlier life of this agent left behind.
+// sweepImports removes the partial writes and leases of imports that an earlier agent process did not finish.
 func (d *Driver) sweepImports(ctx context.Context, s *session) {
-	mine := images.ImportRefs + d.cfg.NodeID + "-"
-	left, err := s.ContentStore().ListStatuses(ctx)
+	prefix := importRefPrefix + d.cfg.NodeID + "-"
+	ingests, err := s.ContentStore().ListStatuses(ctx)
 	if err != nil {
-		d.log.Debug("cannot list what imports left behind", "error", err)
+		d.log.Debug("cannot list unfinished imports", "error", err)
 		return
 	}
-	for _, st := range left {
-		if strings.HasPrefix(st.Ref, mine) {
-			_ = s.ContentStore().Abort(ctx, st.Ref) // the next start tries again
+	for _, st := range ingests {
+		if strings.HasPrefix(st.Ref, prefix) {
+			_ = s.ContentStore().Abort(ctx, st.Ref) // on failure, the next agent start retries
 		}
 	}
-	held, err := s.LeasesService().List(ctx)
+	allLeases, err := s.LeasesService().List(ctx)
 	if err != nil {
 		return
 	}
-	for _, l := range held {
-		if strings.HasPrefix(l.ID, mine) {
-			_ = s.LeasesService().Delete(ctx, leases.Lease{ID: l.ID}) // it ends by itself in a day
+	for _, l := range allLeases {
+		if strings.HasPrefix(l.ID, prefix) {
+			_ = s.LeasesService().Delete(ctx, leases.Lease{ID: l.ID}) // on failure, the lease expires within a day
 		}
 	}
 }

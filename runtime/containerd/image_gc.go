@@ -17,43 +17,52 @@ import (
 	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
-// ImageGC says when images go that no container uses. The zero value keeps all.
+// ImageGC configures the garbage collection of unused images. The zero value keeps all images.
 type ImageGC struct {
 	Enabled     bool
-	Delay       time.Duration // since an image was last used; 0 means that age alone removes none
-	DiskPercent int           // of the disk's use, above which the longest unused go at once; 0 means never
+	Delay       time.Duration // time since last use after which an image is removed; 0 disables removal by age
+	DiskPercent int           // disk usage above which the least recently used images are removed; 0 disables it
 }
 
-// markUsed remembers that an image was asked for. Without the mark its age counts from its download: that is no reason
-// to fail.
+const (
+	// labelUsed is the image label with the time when the image was last requested or seen in use by a container.
+	labelUsed = "drover.used"
+	// imageGrace is how long a requested image is kept regardless of disk usage, so that its container can be created.
+	imageGrace = 5 * time.Minute
+	// markUsedInterval limits how often labelUsed is updated.
+	markUsedInterval = time.Minute
+	tidyTimeout      = 5 * time.Minute
+)
+
+// markUsed records that an image is in use. Errors are only logged, because an unmarked image ages from its download.
 func (d *Driver) markUsed(ctx context.Context, s *session, img c8dimages.Image) {
 	now := time.Now()
-	if now.Sub(usedAt(img)) < images.StampEvery && img.Labels[images.LabelUsed] != "" {
+	if now.Sub(usedAt(img)) < markUsedInterval && img.Labels[labelUsed] != "" {
 		return
 	}
-	mark := c8dimages.Image{Name: img.Name, Labels: map[string]string{images.LabelUsed: now.UTC().Format(time.RFC3339)}}
-	if _, err := s.ImageService().Update(ctx, mark, "labels."+images.LabelUsed); err != nil &&
+	mark := c8dimages.Image{Name: img.Name, Labels: map[string]string{labelUsed: now.UTC().Format(time.RFC3339)}}
+	if _, err := s.ImageService().Update(ctx, mark, "labels."+labelUsed); err != nil &&
 		!errdefs.IsNotFound(err) {
-		d.log.Debug("cannot note that an image is used", "image", img.Name, "error", err)
+		d.log.Debug("cannot record that an image is in use", "image", img.Name, "error", err)
 	}
 }
 
-// usedAt is when an image was last of use, as far as anybody knows.
+// usedAt returns the time of an image's last known use.
 func usedAt(img c8dimages.Image) time.Time {
 	at := img.UpdatedAt
-	if t, err := time.Parse(time.RFC3339, img.Labels[images.LabelUsed]); err == nil && t.After(at) {
+	if t, err := time.Parse(time.RFC3339, img.Labels[labelUsed]); err == nil && t.After(at) {
 		at = t
 	}
 	return at
 }
 
-// Tidy removes the images that nobody needs any more, and what is left of downloads. Never an image that a container is
-// made of, one that was just asked for or is being fetched, or one that was imported: no registry has it.
+// Tidy garbage-collects unused images and abandoned downloads. It never removes an image that a container uses, that
+// was just requested or is being fetched, or that was imported and so cannot be pulled again.
 func (d *Driver) Tidy(ctx context.Context) error {
 	if !d.cfg.Images.Enabled {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, images.TidyTime)
+	ctx, cancel := context.WithTimeout(ctx, tidyTimeout)
 	defer cancel()
 	s, ctx, err := d.session(ctx)
 	if err != nil {
@@ -62,41 +71,42 @@ func (d *Driver) Tidy(ctx context.Context) error {
 	return errors.Join(d.tidyImages(ctx, s, time.Now(), diskUse), d.tidyDownloads(ctx, s, time.Now()))
 }
 
-// tidyDownloads throws away what downloads of this and earlier lives left half done.
+// tidyDownloads removes the partial downloads that this or an earlier agent process abandoned.
 func (d *Driver) tidyDownloads(ctx context.Context, s *session, now time.Time) error {
-	left, err := s.ContentStore().ListStatuses(ctx)
+	ingests, err := s.ContentStore().ListStatuses(ctx)
 	if err != nil {
 		return daemonerr.Wrap(err, "list downloads")
 	}
-	running := d.pulls.busy()
+	running := d.pulls.activeRefs()
 	var errs []error
-	for _, st := range left {
+	for _, st := range ingests {
 		if running[st.Ref] || now.Sub(st.UpdatedAt) < images.StaleAfter {
 			continue
 		}
 		if err := s.ContentStore().Abort(ctx, st.Ref); err != nil && !errdefs.IsNotFound(err) {
-			errs = append(errs, daemonerr.Wrap(err, "remove the download %s", st.Ref))
+			errs = append(errs, daemonerr.Wrap(err, "remove download %s", st.Ref))
 			continue
 		}
 		d.log.Info("removed an abandoned download", "download", st.Ref, "bytes", st.Offset, "still_for",
 			now.Sub(st.UpdatedAt).Round(time.Second))
 	}
-	held, err := s.LeasesService().List(ctx)
+	allLeases, err := s.LeasesService().List(ctx)
 	if err != nil {
 		return errors.Join(append(errs, daemonerr.Wrap(err, "list downloads"))...)
 	}
-	for _, l := range held { // they keep the parts that were whole
-		if !strings.HasPrefix(l.ID, d.pullLeases()) || running[l.ID] || now.Sub(l.CreatedAt) < images.StaleAfter {
+	for _, l := range allLeases { // leases retain the blobs that were completed
+		if !strings.HasPrefix(l.ID, d.pullLeasePrefix()) || running[l.ID] || now.Sub(l.CreatedAt) < images.StaleAfter {
 			continue
 		}
 		if err := s.LeasesService().Delete(ctx, l); err != nil && !errdefs.IsNotFound(err) {
-			errs = append(errs, daemonerr.Wrap(err, "end the lease %s of a download", l.ID))
+			errs = append(errs, daemonerr.Wrap(err, "release download lease %s", l.ID))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-func (d *Driver) tidyImages(ctx context.Context, s *session, now time.Time, use func(path string) (int, error)) error {
+func (d *Driver) tidyImages(ctx context.Context, s *session, now time.Time,
+	usage func(path string) (int, error)) error {
 	idle, err := d.idleImages(ctx, s)
 	if err != nil {
 		return err
@@ -104,18 +114,18 @@ func (d *Driver) tidyImages(ctx context.Context, s *session, now time.Time, use 
 	gc := d.cfg.Images
 	full := false
 	if gc.DiskPercent > 0 {
-		percent, err := use(s.root)
+		percent, err := usage(s.root)
 		if err != nil {
-			return fmt.Errorf("look at the disk of images, %s: %w", s.root, err)
+			return fmt.Errorf("get disk usage of image directory %s: %w", s.root, err)
 		}
 		full = percent > gc.DiskPercent
 	}
 	var errs []error
-	for _, img := range idle { // the longest unused first
+	for _, img := range idle { // least recently used first
 		unused := now.Sub(usedAt(img))
 		old := gc.Delay > 0 && unused > gc.Delay
-		if unused < images.ImageGrace || !old && !full {
-			break // the others were used later still
+		if unused < imageGrace || !old && !full {
+			break // the remaining images were used more recently
 		}
 		if err := s.ImageService().Delete(ctx, img.Name, c8dimages.SynchronousDelete()); err != nil &&
 			!errdefs.IsNotFound(err) {
@@ -123,24 +133,24 @@ func (d *Driver) tidyImages(ctx context.Context, s *session, now time.Time, use 
 			continue
 		}
 		d.forgetGrants(img.Name)
-		// Not its name: that may come from a variable of an allocation that is gone.
+		// The name is not logged, because it may contain a secret of an allocation that no longer exists.
 		d.log.Info("removed an unused image", "digest", img.Target.Digest, "unused_for", unused.Round(time.Second),
 			"disk_full", full)
 		if full {
-			percent, err := use(s.root)
+			percent, err := usage(s.root)
 			full = err == nil && percent > gc.DiskPercent
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// idleImages are those that may go, the longest unused first. Those in use are marked.
+// idleImages returns the removable images, least recently used first. It marks the images that are in use.
 func (d *Driver) idleImages(ctx context.Context, s *session) ([]c8dimages.Image, error) {
 	all, err := s.ImageService().List(ctx)
 	if err != nil {
 		return nil, daemonerr.Wrap(err, "list images")
 	}
-	containers, err := s.ContainerService().List(ctx) // of every agent that shares the daemon
+	containers, err := s.ContainerService().List(ctx) // including those of other agents that share the daemon
 	if err != nil {
 		return nil, daemonerr.Wrap(err, "list containers")
 	}
@@ -153,7 +163,7 @@ func (d *Driver) idleImages(ctx context.Context, s *session) ([]c8dimages.Image,
 		switch _, keep := img.Labels[labelImported]; {
 		case used[img.Name]:
 			d.markUsed(ctx, s, img)
-		case !keep && d.pulls.find(img.Name) == nil: // one that is being pulled anew is about to be used
+		case !keep && d.pulls.find(img.Name) == nil: // an image that is being pulled again is about to be used
 			idle = append(idle, img)
 		}
 	}
@@ -163,7 +173,7 @@ func (d *Driver) idleImages(ctx context.Context, s *session) ([]c8dimages.Image,
 	return idle, nil
 }
 
-// diskUse is how full the file system of a path is, as df counts.
+// diskUse returns the usage of the file system that contains path, as df computes it.
 func diskUse(path string) (percent int, err error) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(path, &st); err != nil {

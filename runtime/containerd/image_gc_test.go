@@ -14,25 +14,23 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
-
-	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
-// TestTidy looks at all images of a daemon, hence one after the other.
+// TestTidy runs its cases sequentially, because each one inspects all images of the daemon.
 func TestTidy(t *testing.T) {
-	both(t, func(t *testing.T, h *host) {
+	withBothDaemons(t, func(t *testing.T, h *host) {
 		for name, f := range map[string]func(*testing.T, *host){
 			"by age": testTidyByAge, "by disk use": testTidyByDisk, "in use": testTidyInUse,
-			"being pulled": testTidyPulled, "switched off": testTidyOff,
-			"left-over downloads": testTidyDownloads,
+			"being pulled": testTidyPulled, "disabled": testTidyOff,
+			"abandoned downloads": testTidyDownloads,
 		} {
 			t.Run(name, func(t *testing.T) { f(t, h) })
 		}
 	})
 }
 
-// shelf is a driver that tidies up, and the images that it has.
-type shelf struct {
+// gcFixture is a driver with image garbage collection, on a daemon without images.
+type gcFixture struct {
 	t   *testing.T
 	d   *Driver
 	s   *session
@@ -40,7 +38,7 @@ type shelf struct {
 	now time.Time
 }
 
-func openShelf(t *testing.T, h *host, gc ImageGC) *shelf {
+func newGCFixture(t *testing.T, h *host, gc ImageGC) *gcFixture {
 	t.Helper()
 	d := h.driver(t, "n-"+slug(t.Name(), 40), func(c *Config) { c.Images = gc })
 	s, ctx, err := d.session(t.Context())
@@ -51,26 +49,26 @@ func openShelf(t *testing.T, h *host, gc ImageGC) *shelf {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, img := range all { // of the tests before
+	for _, img := range all { // left by earlier tests
 		if err := s.ImageService().Delete(ctx, img.Name); err != nil {
 			t.Fatal(err)
 		}
 	}
-	return &shelf{t: t, d: d, s: s, ctx: ctx, now: time.Now().Add(1000 * time.Hour)}
+	return &gcFixture{t: t, d: d, s: s, ctx: ctx, now: time.Now().Add(1000 * time.Hour)}
 }
 
-// pulled fetches an image that was last used so long ago.
-func (f *shelf) pulled(seed string, unused time.Duration) *shop {
+// pulled pulls an image and marks it as unused for the given time.
+func (f *gcFixture) pulled(seed string, unused time.Duration) *stubRegistry {
 	f.t.Helper()
-	s := openShop(f.t, large(f.t, seed, 1000), asIs)
+	s := newStubRegistry(f.t, randomImage(f.t, seed, 1000), noFaults)
 	if _, err := ensure(f.t, f.d, map[string]any{"image": s.name()}); err != nil {
 		f.t.Fatal(err)
 	}
-	f.label(s.name(), images.LabelUsed, f.now.Add(-unused).UTC().Format(time.RFC3339))
+	f.label(s.name(), labelUsed, f.now.Add(-unused).UTC().Format(time.RFC3339))
 	return s
 }
 
-func (f *shelf) label(name, key, value string) {
+func (f *gcFixture) label(name, key, value string) {
 	f.t.Helper()
 	if _, err := f.s.ImageService().Update(f.ctx, c8dimages.Image{Name: name, Labels: map[string]string{key: value}},
 		"labels."+key); err != nil {
@@ -78,7 +76,7 @@ func (f *shelf) label(name, key, value string) {
 	}
 }
 
-func (f *shelf) has(name string) bool {
+func (f *gcFixture) has(name string) bool {
 	f.t.Helper()
 	_, err := f.s.ImageService().Get(f.ctx, name)
 	if err != nil && !errdefs.IsNotFound(err) {
@@ -87,12 +85,12 @@ func (f *shelf) has(name string) bool {
 	return err == nil
 }
 
-// tidy removes what may go; each look at the disk gives the next percentage, the last one for ever.
-func (f *shelf) tidy(percent ...int) {
+// tidy runs the garbage collector. Each disk usage query returns the next percentage, and the last one repeats.
+func (f *gcFixture) tidy(percent ...int) {
 	f.t.Helper()
 	use := func(path string) (int, error) {
 		if path != f.s.root || len(percent) == 0 {
-			f.t.Errorf("the disk of %q was looked at", path)
+			f.t.Errorf("unexpected disk usage query for %q", path)
 			return 0, nil
 		}
 		p := percent[0]
@@ -105,7 +103,7 @@ func (f *shelf) tidy(percent ...int) {
 }
 
 func testTidyByAge(t *testing.T, h *host) {
-	f := openShelf(t, h, ImageGC{Enabled: true, Delay: 3 * time.Hour})
+	f := newGCFixture(t, h, ImageGC{Enabled: true, Delay: 3 * time.Hour})
 	old := f.pulled("old", 4*time.Hour)
 	young := f.pulled("young", 2*time.Hour)
 	imported := f.pulled("imported", 900*time.Hour)
@@ -123,15 +121,15 @@ func testTidyByAge(t *testing.T, h *host) {
 		}
 	}
 	if after := snapshotsOf(t, f.ctx, f.s); len(after) >= len(before) {
-		t.Errorf("its files are still unpacked: %v, before %v", after, before)
+		t.Errorf("the image's snapshots remain: %v, before %v", after, before)
 	}
 	if _, err := ensure(t, f.d, map[string]any{"image": old.name()}); err != nil {
-		t.Errorf("it does not come back: %v", err)
+		t.Errorf("cannot pull the image again: %v", err)
 	}
 }
 
 func testTidyByDisk(t *testing.T, h *host) {
-	f := openShelf(t, h, ImageGC{Enabled: true, DiskPercent: 80})
+	f := newGCFixture(t, h, ImageGC{Enabled: true, DiskPercent: 80})
 	oldest := f.pulled("oldest", 3*time.Hour)
 	middle := f.pulled("middle", 2*time.Hour)
 	newest := f.pulled("newest",
@@ -139,7 +137,7 @@ func testTidyByDisk(t *testing.T, h *host) {
 	just := f.pulled("just", time.Minute)
 	f.tidy(80)
 	if !f.has(oldest.name()) {
-		t.Fatal("the disk is not above the limit, and an image is gone")
+		t.Fatal("an image was removed although the disk is not above the limit")
 	}
 	f.tidy(95, 85, 79)
 	if f.has(oldest.name()) || f.has(middle.name()) || !f.has(newest.name()) {
@@ -148,34 +146,34 @@ func testTidyByDisk(t *testing.T, h *host) {
 	}
 	f.tidy(99)
 	if f.has(newest.name()) || !f.has(just.name()) {
-		t.Errorf("on a disk that stays full the newest %v, one that was just asked for %v", f.has(newest.name()),
+		t.Errorf("on a disk that stays full, present: newest %v, just requested %v", f.has(newest.name()),
 			f.has(just.name()))
 	}
 }
 
 func testTidyInUse(t *testing.T, h *host) {
-	f := openShelf(t, h, ImageGC{Enabled: true, Delay: time.Hour, DiskPercent: 1})
-	s := openShop(t, unique(t, h, "used"), asIs)
+	f := newGCFixture(t, h, ImageGC{Enabled: true, Delay: time.Hour, DiskPercent: 1})
+	s := newStubRegistry(t, uniqueImage(t, h, "used"), noFaults)
 	spec := h.task(t, f.d, "sleep")
 	spec.Config["image"] = s.name()
 	start(t, f.d, spec)
 	f.tidy(99)
 	if !f.has(s.name()) {
-		t.Fatal("the image of a container that runs is gone")
+		t.Fatal("the image of a running container was removed")
 	}
 	h.remove(t, f.d, spec.ID)
 	f.tidy(99)
 	if f.has(s.name()) {
-		t.Error("the image of a container that is gone stays")
+		t.Error("the image of a removed container was kept")
 	}
 }
 
-// testTidyPulled: an image that lies unused is pulled anew, for a task that is about to start.
+// testTidyPulled checks that an unused image is kept while it is being pulled again for a task.
 func testTidyPulled(t *testing.T, h *host) {
-	f := openShelf(t, h, ImageGC{Enabled: true, Delay: time.Hour})
+	f := newGCFixture(t, h, ImageGC{Enabled: true, Delay: time.Hour})
 	gate := make(chan struct{})
-	n := &times{}
-	s := openShop(t, large(t, "first", 1000), func(next http.Handler) http.Handler {
+	n := &countdown{}
+	s := newStubRegistry(t, randomImage(t, "first", 1000), func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if isBlob(r) && n.take() {
 				select {
@@ -190,20 +188,20 @@ func testTidyPulled(t *testing.T, h *host) {
 	if _, err := ensure(t, f.d, config); err != nil {
 		t.Fatal(err)
 	}
-	s.stock(t, large(t, "second", 1000))
+	s.publish(t, randomImage(t, "second", 1000))
 	n.mu.Lock()
 	n.left = 1 << 30
 	n.mu.Unlock()
-	asked := len(s.visits("/blobs/"))
+	requested := len(s.requestsTo("/blobs/"))
 	pulled := make(chan error, 1)
 	go func() {
 		_, err := ensure(t, f.d, config)
 		pulled <- err
 	}()
-	eventually(t, "the second image is on its way", func() bool { return len(s.visits("/blobs/")) > asked })
+	eventually(t, "the second image is being pulled", func() bool { return len(s.requestsTo("/blobs/")) > requested })
 	f.tidy()
 	if !f.has(s.name()) {
-		t.Error("an image that is being pulled is gone")
+		t.Error("an image was removed while it was being pulled")
 	}
 	close(gate)
 	if err := <-pulled; err != nil {
@@ -211,23 +209,22 @@ func testTidyPulled(t *testing.T, h *host) {
 	}
 	f.tidy()
 	if f.has(s.name()) {
-		t.Error("it stays for ever")
+		t.Error("the image was kept after the pull")
 	}
 }
 
 func testTidyOff(t *testing.T, h *host) {
-	f := openShelf(t, h, ImageGC{Delay: time.Nanosecond, DiskPercent: 1})
+	f := newGCFixture(t, h, ImageGC{Delay: time.Nanosecond, DiskPercent: 1})
 	s := f.pulled("kept", 900*time.Hour)
-	f.label(s.name(), images.LabelUsed, time.Now().Add(-900*time.Hour).UTC().Format(time.RFC3339))
+	f.label(s.name(), labelUsed, time.Now().Add(-900*time.Hour).UTC().Format(time.RFC3339))
 	if err := f.d.Tidy(t.Context()); err != nil || !f.has(s.name()) {
-		t.Errorf("image_gc is off, the image is there: %v, %v", f.has(s.name()), err)
+		t.Errorf("with image_gc disabled: image present = %v, %v", f.has(s.name()), err)
 	}
 }
 
-// testTidyDownloads: what agents that died were fetching goes when it has lain for a while; what is being fetched
-// stays.
+// testTidyDownloads checks that the downloads of dead agents are removed once they are stale, and active ones are kept.
 func testTidyDownloads(t *testing.T, h *host) {
-	f := openShelf(t, h, ImageGC{Enabled: true})
+	f := newGCFixture(t, h, ImageGC{Enabled: true})
 	cs := f.s.ContentStore()
 	for _, ref := range []string{"layer-sha256:left", "drover-fetch-sha256:running"} {
 		w, err := content.OpenWriter(f.ctx, cs, content.WithRef(ref))
@@ -241,15 +238,15 @@ func testTidyDownloads(t *testing.T, h *host) {
 			t.Fatal(err)
 		}
 	}
-	for _, id := range []string{"left", "running"} { // they keep what was whole
-		if _, err := f.s.LeasesService().Create(f.ctx, leases.WithID(f.d.pullLeases()+id)); err != nil {
+	for _, id := range []string{"left", "running"} { // leases retain the completed blobs
+		if _, err := f.s.LeasesService().Create(f.ctx, leases.WithID(f.d.pullLeasePrefix()+id)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	way := &transfer{lease: f.d.pullLeases() + "running"}
-	way.note(ocispec.Descriptor{Digest: "sha256:running"}, "drover-fetch-sha256:running")
-	end := f.d.pulls.begin(way, "x")
-	left := func() []string {
+	active := &transfer{lease: f.d.pullLeasePrefix() + "running"}
+	active.addBlob(ocispec.Descriptor{Digest: "sha256:running"}, "drover-fetch-sha256:running")
+	end := f.d.pulls.add(active, "x")
+	remaining := func() []string {
 		list, err := cs.ListStatuses(f.ctx)
 		if err != nil {
 			t.Fatal(err)
@@ -258,12 +255,12 @@ func testTidyDownloads(t *testing.T, h *host) {
 		for _, st := range list {
 			refs = append(refs, st.Ref)
 		}
-		held, err := f.s.LeasesService().List(f.ctx)
+		allLeases, err := f.s.LeasesService().List(f.ctx)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, l := range held {
-			if id, ok := strings.CutPrefix(l.ID, f.d.pullLeases()); ok {
+		for _, l := range allLeases {
+			if id, ok := strings.CutPrefix(l.ID, f.d.pullLeasePrefix()); ok {
 				refs = append(refs, "lease "+id)
 			}
 		}
@@ -285,8 +282,8 @@ func testTidyDownloads(t *testing.T, h *host) {
 		if err := f.d.tidyDownloads(f.ctx, f.s, time.Now().Add(c.later)); err != nil {
 			t.Error(err)
 		}
-		if got := left(); !slices.Equal(got, c.want) {
-			t.Errorf("after %s (ended %v): %v, want %v", c.later, c.end, got, c.want)
+		if got := remaining(); !slices.Equal(got, c.want) {
+			t.Errorf("after %s (finished: %v): %v, want %v", c.later, c.end, got, c.want)
 		}
 	}
 	if err := f.d.Tidy(t.Context()); err != nil {

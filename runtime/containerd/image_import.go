@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"time"
 
 	c8dimages "github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/core/leases"
@@ -18,7 +19,15 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// ImportImage reads an archive, as `docker save` or an OCI layout, compressed or not, and keeps the images in it.
+const (
+	// importRefPrefix starts the ingest refs and the lease ID of an import. The node ID and a unique ID follow.
+	importRefPrefix = "drover-import-"
+	// leaseTTL is the time after which containerd releases the leases of an agent that died.
+	leaseTTL = 24 * time.Hour
+)
+
+// ImportImage stores the images in an archive, which is the output of `docker save` or an OCI layout and may be
+// compressed.
 func (d *Driver) ImportImage(ctx context.Context, archive io.Reader, name string) ([]state.Image, error) {
 	s, ctx, err := d.session(ctx)
 	if err != nil {
@@ -27,27 +36,28 @@ func (d *Driver) ImportImage(ctx context.Context, archive io.Reader, name string
 	if name != "" {
 		ref, err := state.ParseImage(name)
 		if err != nil || ref.Name == "" || ref.Digest != "" {
-			return nil, fmt.Errorf("%w: %q cannot be its name; use a name with a tag", runtime.ErrBadImage, name)
+			return nil, fmt.Errorf("%w: invalid image name %q; use a name with a tag", runtime.ErrBadImage, name)
 		}
 		name = ref.Name
 	}
 	d.sweepOnce(ctx, s)
-	id := images.ImportRefs + d.cfg.NodeID + "-" + uuid.NewString()
-	ctx, release, err := s.WithLease(ctx, leases.WithID(id), leases.WithExpiration(images.LeaseFor))
+	id := importRefPrefix + d.cfg.NodeID + "-" + uuid.NewString()
+	ctx, release, err := s.WithLease(ctx, leases.WithID(id), leases.WithExpiration(leaseTTL))
 	if err != nil {
 		return nil, daemonerr.Wrap(err, "import image")
 	}
 	in := &images.ImportStore{Store: s.ContentStore(), Prefix: id + "-"}
 	found, err := d.importArchive(ctx, s, in, archive, name)
-	// What was not kept goes at once: nobody would come back for it.
-	clean, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	// Remove unreferenced content immediately, because an import is never resumed.
+	cleanupCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	if err != nil {
-		in.AbortAll(clean)
+		in.AbortAll(cleanupCtx)
 	}
-	if failed := s.LeasesService().Delete(clean, leases.Lease{ID: id}, leases.SynchronousDelete); failed != nil {
-		d.log.Warn("cannot release the lease of an import; containerd will within a day", "lease", id, "error", failed)
-		_ = release(clean) // without waiting for the garbage collector
+	if releaseErr := s.LeasesService().Delete(cleanupCtx, leases.Lease{ID: id},
+		leases.SynchronousDelete); releaseErr != nil {
+		d.log.Warn("cannot release the lease of an import; it expires within a day", "lease", id, "error", releaseErr)
+		_ = release(cleanupCtx) // without waiting for the garbage collector
 	}
 	if err != nil {
 		return nil, in.Classify(err)
@@ -55,22 +65,23 @@ func (d *Driver) ImportImage(ctx context.Context, archive io.Reader, name string
 	return found, nil
 }
 
-// importArchive stores the content and makes images of it.
+// importArchive stores the archive's content and creates its images.
 func (d *Driver) importArchive(ctx context.Context, s *session, in *images.ImportStore, r io.Reader,
 	name string) ([]state.Image, error) {
 	targets, all, err := images.ReadImages(ctx, in, r, name)
 	if err != nil {
 		return nil, err
 	}
-	var made []string
+	var created []string
 	for i, t := range targets {
-		isNew, err := d.keepNew(ctx, s, all[i], t.Descriptor())
+		isNew, err := d.storeNewImage(ctx, s, all[i], t.Descriptor())
 		if isNew {
-			made = append(made, importedName(all[i].Digest))
+			created = append(created, importedName(all[i].Digest))
 		}
 		if err != nil {
-			for _, fresh := range made { // all of an archive or nothing
-				_ = s.ImageService().Delete(context.WithoutCancel(ctx), fresh) // else it stays until it is removed
+			for _, imageName := range created { // an import is all or nothing
+				// on failure, the image stays until a user removes it
+				_ = s.ImageService().Delete(context.WithoutCancel(ctx), imageName)
 			}
 			return nil, err
 		}
@@ -78,19 +89,19 @@ func (d *Driver) importArchive(ctx context.Context, s *session, in *images.Impor
 	return all, nil
 }
 
-// keepNew keeps an image, and says whether it was not here before.
-func (d *Driver) keepNew(ctx context.Context, s *session, img state.Image, root ocispec.Descriptor) (isNew bool,
+// storeNewImage calls storeImage and reports whether the image is new on this node.
+func (d *Driver) storeNewImage(ctx context.Context, s *session, img state.Image, root ocispec.Descriptor) (isNew bool,
 	err error) {
 	if _, err = s.ImageService().Get(ctx, importedName(img.Digest)); err != nil && !errdefs.IsNotFound(err) {
-		return false, daemonerr.Wrap(err, "look for image %s", img.Digest)
+		return false, daemonerr.Wrap(err, "look up image %s", img.Digest)
 	}
-	return err != nil, d.keep(ctx, s, img, root)
+	return err != nil, d.storeImage(ctx, s, img, root)
 }
 
-// keep makes an image of content that is whole here, and unpacks it when it is made for this node.
-func (d *Driver) keep(ctx context.Context, s *session, img state.Image, root ocispec.Descriptor) error {
+// storeImage creates the image record for content that is complete, and unpacks the image if it can run on this node.
+func (d *Driver) storeImage(ctx context.Context, s *session, img state.Image, root ocispec.Descriptor) error {
 	if err := images.NewTree(s.ContentStore(), img.Missing).Label(ctx, root); err != nil {
-		return daemonerr.Wrap(err, "mark the parts of image %s", img.Digest)
+		return daemonerr.Wrap(err, "label blobs of image %s", img.Digest)
 	}
 	labels, err := d.imageLabels(img)
 	if err != nil {
@@ -102,21 +113,21 @@ func (d *Driver) keep(ctx context.Context, s *session, img state.Image, root oci
 		_, err = s.ImageService().Update(ctx, row)
 	}
 	if err != nil {
-		return daemonerr.Wrap(err, "keep image %s", img.Digest)
+		return daemonerr.Wrap(err, "store image %s", img.Digest)
 	}
 	return d.unpack(ctx, s, img)
 }
 
-// unpack makes an image ready to run, when it is made for this node.
+// unpack unpacks an image if it supports this node's platform.
 func (d *Driver) unpack(ctx context.Context, s *session, img state.Image) error {
-	if !runsHere(img.Platforms) {
+	if !supportsHostPlatform(img.Platforms) {
 		return nil
 	}
-	here, err := s.GetImage(ctx, importedName(img.Digest))
+	local, err := s.GetImage(ctx, importedName(img.Digest))
 	if err != nil {
-		return daemonerr.Wrap(err, "look for image %s", img.Digest)
+		return daemonerr.Wrap(err, "look up image %s", img.Digest)
 	}
-	if err := here.Unpack(ctx, s.snapshotter); err != nil {
+	if err := local.Unpack(ctx, s.snapshotter); err != nil {
 		if daemonerr.IsUnavailable(err) {
 			return daemonerr.Wrap(err, "unpack image %s", img.Digest)
 		}
@@ -125,11 +136,11 @@ func (d *Driver) unpack(ctx context.Context, s *session, img state.Image) error 
 	return nil
 }
 
-// runsHere reports whether one of the platforms is this node's.
-func runsHere(names []string) bool {
-	here := platforms.Default()
+// supportsHostPlatform reports whether one of the platforms matches this node's.
+func supportsHostPlatform(names []string) bool {
+	host := platforms.Default()
 	for _, name := range names {
-		if p, err := platforms.Parse(name); err == nil && here.Match(p) {
+		if p, err := platforms.Parse(name); err == nil && host.Match(p) {
 			return true
 		}
 	}

@@ -32,8 +32,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestNamesAreReadAsByDocker holds our reading of names against the library that the field uses.
-func TestNamesAreReadAsByDocker(t *testing.T) {
+// TestImageNamesMatchDocker compares state.ParseImage with Docker's reference library.
+func TestImageNamesMatchDocker(t *testing.T) {
 	for _, text := range []string{
 		"app", "app:1", "team/app", "docker.io/app", "index.docker.io/a/b:2", "localhost/app", "localhost:5000/app:x",
 		"10.0.0.1/app", "a.b/c/d:e-F_1",
@@ -48,16 +48,17 @@ func TestNamesAreReadAsByDocker(t *testing.T) {
 		}
 		got, err := state.ParseImage(text)
 		if got.Name != want {
-			t.Errorf("%q is %q (%v), the library says %q", text, got.Name, err, want)
+			t.Errorf("%q parses as %q (%v), but the library returns %q", text, got.Name, err, want)
 		}
 	}
 }
 
-// TestImported looks at what is left, hence one after the other.
+// TestImported runs its cases sequentially, because each one checks for leftovers.
 func TestImported(t *testing.T) {
-	own(t, func(t *testing.T, h *host) {
+	withBuiltInDaemon(t, func(t *testing.T, h *host) {
 		for name, f := range map[string]func(*testing.T, *host){
-			"archives": testArchives, "refused archives": testRefusedArchives, "damaged archives": testDamagedArchives,
+			"archives": testArchives, "rejected archives": testRejectedArchives,
+			"damaged archives":  testDamagedArchives,
 			"an imported image": testImportedRuns, "blobs": testBlobs,
 		} {
 			t.Run(name, func(t *testing.T) { f(t, h) })
@@ -65,8 +66,8 @@ func TestImported(t *testing.T) {
 	})
 }
 
-// small makes an image of a few bytes that nothing can run.
-func small(t *testing.T, seed, arch string) v1.Image {
+// smallImage builds a tiny image that cannot run.
+func smallImage(t *testing.T, seed, arch string) v1.Image {
 	t.Helper()
 	prog := filepath.Join(t.TempDir(), "prog")
 	if err := os.WriteFile(prog, []byte("not really a program: "+seed), 0o700); err != nil {
@@ -91,7 +92,7 @@ func small(t *testing.T, seed, arch string) v1.Image {
 	return img
 }
 
-// dockerSave is an archive as docker save wrote it before version 25.
+// dockerSave returns an archive in the format of docker save before version 25.
 func dockerSave(t *testing.T, images map[string]v1.Image) []byte {
 	t.Helper()
 	refs := map[name.Reference]v1.Image{}
@@ -125,7 +126,7 @@ func (l *layout) blob(data []byte) string {
 	return "sha256:" + d
 }
 
-// add stores an image and describes its manifest; without its layers when bare.
+// add stores an image and returns the descriptor of its manifest. If bare is set, it omits the layers.
 func (l *layout) add(img v1.Image, bare bool) map[string]any {
 	l.t.Helper()
 	manifest, err := img.RawManifest()
@@ -174,14 +175,14 @@ func (l *layout) index(manifests ...any) []byte {
 	return data
 }
 
-// nested stores an index and describes it, by a name.
+// nested stores an index and returns its descriptor with the given name.
 func (l *layout) nested(ref string, manifests ...any) map[string]any {
 	data := l.index(manifests...)
-	return named1(map[string]any{"mediaType": "application/vnd.oci.image.index.v1+json", "digest": l.blob(data),
+	return withRefName(map[string]any{"mediaType": "application/vnd.oci.image.index.v1+json", "digest": l.blob(data),
 		"size": len(data)}, ref)
 }
 
-func named1(desc map[string]any, ref string) map[string]any {
+func withRefName(desc map[string]any, ref string) map[string]any {
 	out := map[string]any{}
 	for k, v := range desc {
 		out[k] = v
@@ -234,11 +235,11 @@ func rawDigest(t *testing.T, img v1.Image) string {
 
 func testArchives(t *testing.T, h *host) {
 	d := h.driver(t, "n-archives")
-	own := small(t, "a", "")
-	arm := small(t, "b", "arm64")
-	other := small(t, "c", "")
-	if arch, _ := own.ConfigFile(); arch.Architecture == "arm64" {
-		arm = small(t, "b", "amd64")
+	native := smallImage(t, "a", "")
+	arm := smallImage(t, "b", "arm64")
+	other := smallImage(t, "c", "")
+	if arch, _ := native.ConfigFile(); arch.Architecture == "arm64" {
+		arm = smallImage(t, "b", "amd64")
 	}
 	type want struct {
 		names     []string
@@ -246,99 +247,99 @@ func testArchives(t *testing.T, h *host) {
 		missing   int
 	}
 	const app1, app2, other7 = "docker.io/library/app:1", "docker.io/library/app:2", "quay.io/x/other:7"
-	for what, c := range map[string]struct {
+	for desc, c := range map[string]struct {
 		data []byte
 		name string
 		want []want
 	}{
-		"docker save": {dockerSave(t, map[string]v1.Image{"app:1": own}), "",
+		"docker save": {dockerSave(t, map[string]v1.Image{"app:1": native}), "",
 			[]want{{[]string{app1}, 1, 0}}},
-		"docker save, gzip": {zipped(t, dockerSave(t, map[string]v1.Image{"app:1": own})), "",
+		"docker save, gzip": {zipped(t, dockerSave(t, map[string]v1.Image{"app:1": native})), "",
 			[]want{{[]string{app1}, 1, 0}}},
-		"two names": {dockerSave(t, map[string]v1.Image{"app:1": own, "app:2": own}), "",
+		"two names": {dockerSave(t, map[string]v1.Image{"app:1": native, "app:2": native}), "",
 			[]want{{[]string{app1, app2}, 1, 0}}},
-		"another name": {dockerSave(t, map[string]v1.Image{"app:1": own, "app:2": own}),
+		"another name": {dockerSave(t, map[string]v1.Image{"app:1": native, "app:2": native}),
 			"quay.io/x/other:7", []want{{[]string{other7}, 1, 0}}},
-		"two images": {dockerSave(t, map[string]v1.Image{"app:1": own, "app:2": other}), "",
+		"two images": {dockerSave(t, map[string]v1.Image{"app:1": native, "app:2": other}), "",
 			[]want{{[]string{app1}, 1, 0}, {[]string{app2}, 1, 0}}},
 		"layout": {func() []byte {
 			l := newLayout(t)
-			return l.tar(named1(l.add(own, false),
+			return l.tar(withRefName(l.add(native, false),
 				"app:1"))
 		}(), "", []want{{[]string{app1}, 1, 0}}},
 		"layout, gzip, without a name": {func() []byte {
 			l := newLayout(t)
 			return zipped(t,
-				l.tar(l.add(own, false)))
+				l.tar(l.add(native, false)))
 		}(), "app:1", []want{{[]string{app1}, 1, 0}}},
 		"layout with a bare tag": {func() []byte {
 			l := newLayout(t)
-			return l.tar(named1(l.add(own, false),
+			return l.tar(withRefName(l.add(native, false),
 				"latest"))
 		}(), "app:1", []want{{[]string{app1}, 1, 0}}},
 		"two platforms": {func() []byte {
 			l := newLayout(t)
-			return l.tar(l.nested("app:1", l.add(own, false), l.add(arm, false)))
+			return l.tar(l.nested("app:1", l.add(native, false), l.add(arm, false)))
 		}(), "", []want{{[]string{app1}, 2, 0}}},
 		"two platforms at the top": {func() []byte {
 			l := newLayout(t)
-			return l.tar(l.add(own, false),
+			return l.tar(l.add(native, false),
 				l.add(arm, false))
 		}(), "app:1", []want{{[]string{app1}, 2, 0}}},
 		"one platform of two": {func() []byte {
 			l := newLayout(t)
 			return l.tar(l.nested("app:1",
-				l.add(own, false), l.add(arm, true)))
+				l.add(native, false), l.add(arm, true)))
 		}(), "", []want{{[]string{app1}, 1, 1}}},
-		"only another machine's": {func() []byte {
+		"only another platform": {func() []byte {
 			l := newLayout(t)
-			return l.tar(named1(l.add(arm, false),
+			return l.tar(withRefName(l.add(arm, false),
 				"app:1"))
 		}(), "", []want{{[]string{app1}, 1, 0}}},
-		"names of the layout in full": {func() []byte {
+		"layout with a full name": {func() []byte {
 			l := newLayout(t)
-			return l.tar(named1(l.add(own, false),
+			return l.tar(withRefName(l.add(native, false),
 				other7))
 		}(), "", []want{{[]string{other7}, 1, 0}}},
 		"two layouts with names": {func() []byte {
 			l := newLayout(t)
-			return l.tar(named1(l.add(own, false), "app:1"), named1(l.add(other, false), "app:2"))
+			return l.tar(withRefName(l.add(native, false), "app:1"), withRefName(l.add(other, false), "app:2"))
 		}(), "", []want{{[]string{app1}, 1, 0}, {[]string{app2}, 1, 0}}},
-		"the same image by two entries": {func() []byte {
+		"two entries for one image": {func() []byte {
 			l := newLayout(t)
-			m := l.add(own, false)
-			return l.tar(named1(m, "app:1"), named1(m, "app:2"))
+			m := l.add(native, false)
+			return l.tar(withRefName(m, "app:1"), withRefName(m, "app:2"))
 		}(), "", []want{{[]string{app1, app2}, 1, 0}}},
 	} {
 		got, err := d.ImportImage(t.Context(), bytes.NewReader(c.data), c.name)
 		if err != nil {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: %v", desc, err)
 			continue
 		}
 		slices.SortFunc(got, func(a, b state.Image) int { return strings.Compare(a.Names[0], b.Names[0]) })
 		if len(got) != len(c.want) {
-			t.Errorf("%s: %d images, want %d", what, len(got), len(c.want))
+			t.Errorf("%s: %d images, want %d", desc, len(got), len(c.want))
 			continue
 		}
 		held, err := d.HeldImages(t.Context())
 		if err != nil || len(held) != len(got) {
-			t.Errorf("%s: %d images are held, %v", what, len(held), err)
+			t.Errorf("%s: %d images are held, %v", desc, len(held), err)
 		}
 		for i, img := range got {
 			if w := c.want[i]; !slices.Equal(img.Names, w.names) || len(img.Platforms) != w.platforms ||
 				len(img.Missing) != w.missing || img.Size < 500 || img.RootSize == 0 {
-				t.Errorf("%s: %+v, want %+v", what, img, w)
+				t.Errorf("%s: %+v, want %+v", desc, img, w)
 			}
 			if err := d.DropImage(t.Context(), img.Digest); err != nil {
 				t.Error(err)
 			}
 		}
 	}
-	nothingOfImports(t, d, nil)
+	checkNoImportLeftovers(t, d, nil)
 }
 
-// nothingOfImports checks that imports have left nothing: leases, ingests, images; and no content but what was there.
-func nothingOfImports(t *testing.T, d *Driver, before map[string]bool) {
+// checkNoImportLeftovers checks that imports have left no leases, ingests, images or new content.
+func checkNoImportLeftovers(t *testing.T, d *Driver, before map[string]bool) {
 	t.Helper()
 	s, ctx, err := d.session(t.Context())
 	if err != nil {
@@ -392,9 +393,9 @@ func contentOf(t *testing.T, d *Driver) map[string]bool {
 	return out
 }
 
-func testRefusedArchives(t *testing.T, h *host) {
+func testRejectedArchives(t *testing.T, h *host) {
 	d := h.driver(t, "n-refused")
-	own, other := small(t, "d", ""), small(t, "e", "")
+	native, other := smallImage(t, "d", ""), smallImage(t, "e", "")
 	before := contentOf(t, d)
 	huge := func() []byte {
 		l := newLayout(t)
@@ -402,69 +403,70 @@ func testRefusedArchives(t *testing.T, h *host) {
 		return l.tar(map[string]any{"mediaType": "application/vnd.oci.image.manifest.v1+json", "digest": l.blob(big),
 			"size": len(big)})
 	}()
-	for what, c := range map[string]struct {
+	for desc, c := range map[string]struct {
 		data []byte
 		name string
 		want string
 	}{
 		"nothing": {nil, "app:1", "not a usable image"},
 		"no archive": {[]byte(strings.Repeat("no tar at all", 1000)), "app:1",
-			"not a tar archive; use what `docker save`"},
+			"not a tar archive; use the output of `docker save`"},
 		"no image": {zipped(t, bytes.Repeat([]byte{0}, 4096)), "app:1", "not a usable image"},
-		"no name": {func() []byte { l := newLayout(t); return l.tar(l.add(own, false)) }(), "",
+		"no name": {func() []byte { l := newLayout(t); return l.tar(l.add(native, false)) }(), "",
 			"--name"},
-		"a bad name": {dockerSave(t, map[string]v1.Image{"app:1": own}), "App", "cannot be its name"},
-		"a digest for a name": {dockerSave(t, map[string]v1.Image{"app:1": own}), "sha256:" + strings.Repeat("a",
-			64), "cannot be its name"},
-		"two images for one name": {dockerSave(t, map[string]v1.Image{"app:1": own, "app:2": other}), "app:3",
+		"a bad name": {dockerSave(t, map[string]v1.Image{"app:1": native}), "App", "invalid image name"},
+		"a digest for a name": {dockerSave(t, map[string]v1.Image{"app:1": native}), "sha256:" + strings.Repeat("a",
+			64), "invalid image name"},
+		"two images for one name": {dockerSave(t, map[string]v1.Image{"app:1": native, "app:2": other}), "app:3",
 			"app:1, app:2"},
 		"a layer missing": {func() []byte {
 			l := newLayout(t)
-			return l.tar(named1(l.add(own, true),
+			return l.tar(withRefName(l.add(native, true),
 				"app:1"))
-		}(), "", "parts of it are missing or damaged"},
-		"a manifest too large": {huge, "app:1", "at most"},
-		"digests that climb": {func() []byte {
+		}(), "", "parts of the image are missing or damaged"},
+		"a manifest too large": {huge, "app:1", "the limit is"},
+		"path traversal in a digest": {func() []byte {
 			l := newLayout(t)
 			return l.tar(map[string]any{"mediaType": "application/vnd.oci.image.manifest.v1+json",
 				"digest": "sha256:../../../../etc/passwd", "size": 3})
 		}(), "app:1", "sha256"},
-		"an index of itself by name": {func() []byte { l := newLayout(t); return l.tar() }(), "app:1", "0 images"},
+		"an empty index": {func() []byte { l := newLayout(t); return l.tar() }(), "app:1", "0 images"},
 	} {
 		_, err := d.ImportImage(t.Context(), bytes.NewReader(c.data), c.name)
 		if !errors.Is(err, runtime.ErrBadImage) || !strings.Contains(fmt.Sprint(err), c.want) {
-			t.Errorf("%s: %v, want %q", what, err, c.want)
+			t.Errorf("%s: %v, want %q", desc, err, c.want)
 		}
 	}
-	broken := io.MultiReader(bytes.NewReader(dockerSave(t, map[string]v1.Image{"app:1": own})[:3000]), failingReader{})
+	broken := io.MultiReader(bytes.NewReader(dockerSave(t, map[string]v1.Image{"app:1": native})[:3000]),
+		failingReader{})
 	if _, err := d.ImportImage(t.Context(), broken, ""); err == nil {
-		t.Error("a connection that broke is taken")
+		t.Error("an import from a broken connection succeeded")
 	}
-	gone, cancel := context.WithCancel(t.Context())
+	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := d.ImportImage(gone, bytes.NewReader(dockerSave(t, map[string]v1.Image{"app:1": own})),
+	if _, err := d.ImportImage(canceled, bytes.NewReader(dockerSave(t, map[string]v1.Image{"app:1": native})),
 		""); err == nil {
-		t.Error("a request that was given up is taken")
+		t.Error("a canceled import succeeded")
 	}
-	nothingOfImports(t, d, before)
+	checkNoImportLeftovers(t, d, before)
 }
 
 type failingReader struct{}
 
 func (failingReader) Read([]byte) (int, error) { return 0, errors.New("connection reset") }
 
-// testDamagedArchives cuts archives and flips bits in them: what is taken all the same is the image that it was.
+// testDamagedArchives truncates archives and flips bits in them. Each must be rejected or yield the original image.
 func testDamagedArchives(t *testing.T, h *host) {
 	d := h.driver(t, "n-damaged")
-	img := small(t, "f", "")
+	img := smallImage(t, "f", "")
 	before := contentOf(t, d)
 	random := rand.New(rand.NewPCG(1, 2))
-	for what, whole := range map[string][]byte{
+	for desc, intact := range map[string][]byte{
 		"docker": dockerSave(t, map[string]v1.Image{"app:1": img}),
-		"layout": func() []byte { l := newLayout(t); return l.tar(named1(l.add(img, false), "app:1")) }(),
+		"layout": func() []byte { l := newLayout(t); return l.tar(withRefName(l.add(img, false), "app:1")) }(),
 		"gzip":   zipped(t, dockerSave(t, map[string]v1.Image{"app:1": img})),
 	} {
-		first, err := d.ImportImage(t.Context(), bytes.NewReader(whole), "app:1")
+		first, err := d.ImportImage(t.Context(), bytes.NewReader(intact), "app:1")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -473,18 +475,19 @@ func testDamagedArchives(t *testing.T, h *host) {
 		}
 		refused := 0
 		for range 8 {
-			at := random.IntN(len(whole))
-			cut, flipped := bytes.Clone(whole[:at]), bytes.Clone(whole)
+			at := random.IntN(len(intact))
+			cut, flipped := bytes.Clone(intact[:at]), bytes.Clone(intact)
 			flipped[at] ^= 1 << random.IntN(8)
-			for how, data := range map[string][]byte{"cut": cut, "flipped": flipped} {
+			for damage, data := range map[string][]byte{"cut": cut, "flipped": flipped} {
 				got, err := d.ImportImage(t.Context(), bytes.NewReader(data), "app:1")
 				switch {
 				case errors.Is(err, runtime.ErrBadImage):
 					refused++
 				case err != nil:
-					t.Errorf("%s %s at %d: %v", what, how, at, err)
-				case got[0].Digest != first[0].Digest: // in the padding nothing can be told
-					t.Errorf("%s %s at %d of %d: taken for another image, %s", what, how, at, len(whole), got[0].Digest)
+					t.Errorf("%s %s at %d: %v", desc, damage, at, err)
+				case got[0].Digest != first[0].Digest: // damage to the padding is undetectable and harmless
+					t.Errorf("%s %s at %d of %d: imported as another image, %s", desc, damage, at, len(intact),
+						got[0].Digest)
 				default:
 					if err := d.DropImage(t.Context(), got[0].Digest); err != nil {
 						t.Error(err)
@@ -493,21 +496,21 @@ func testDamagedArchives(t *testing.T, h *host) {
 			}
 		}
 		if refused < 7 {
-			t.Errorf("%s: only %d of 16 damaged archives were refused", what, refused)
+			t.Errorf("%s: only %d of 16 damaged archives were rejected", desc, refused)
 		}
 	}
-	nothingOfImports(t, d, before)
+	checkNoImportLeftovers(t, d, before)
 }
 
 func testImportedRuns(t *testing.T, h *host) {
 	d := h.driver(t, "n-runs")
 	got, err := d.ImportImage(t.Context(),
-		bytes.NewReader(dockerSave(t, map[string]v1.Image{"team/probe:1": unique(t, h, "imported")})), "")
+		bytes.NewReader(dockerSave(t, map[string]v1.Image{"team/probe:1": uniqueImage(t, h, "imported")})), "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = d.DropImage(context.Background(), got[0].Digest) })
-	src := &peers{known: map[string]*runtime.ClusterImage{"team/probe:1": {Image: got[0]}}}
+	src := &fakeCluster{known: map[string]*runtime.ClusterImage{"team/probe:1": {Image: got[0]}}}
 	d.UseImages(src)
 	for _, name := range []string{"team/probe:1", "team/probe:1@" + got[0].Digest} {
 		spec := h.task(t, d, "exit", "6")
@@ -518,27 +521,29 @@ func testImportedRuns(t *testing.T, h *host) {
 	}
 	spec := h.task(t, d, "exit", "0")
 	spec.Config["image"] = "team/probe:1"
-	src.away = true
+	src.unreachable = true
 	if _, err := d.EnsureImage(t.Context(), spec); !errors.Is(err, runtime.ErrUnavailable) {
-		t.Errorf("with nobody to ask what the tag means: %v", err)
+		t.Errorf("with no server to resolve the tag: %v", err)
 	}
-	again := h.driver(t, "n-runs") // the agent was started again
+	again := h.driver(t, "n-runs") // the agent was restarted
 	held, err := again.HeldImages(t.Context())
-	if err != nil || len(held) != 1 || held[0].Digest != got[0].Digest || !slices.Equal(held[0].Names, got[0].Names) {
+	if err != nil || len(held) != 1 || held[0].Digest != got[0].Digest ||
+		!slices.Equal(held[0].Names, got[0].Names) {
 		t.Errorf("after a restart %+v, %v", held, err)
 	}
-	note := got[0]
-	note.Names = nil
-	for i := range 60 { // more than one label holds
-		note.Names = append(note.Names,
+	updated := got[0]
+	updated.Names = nil
+	for i := range 60 { // more than fits in one label
+		updated.Names = append(updated.Names,
 			fmt.Sprintf("registry.example.com/a/very/long/name/of/an/image/that/somebody/has/%02d:%s", i,
 				strings.Repeat("t", 100)))
 	}
-	if err := again.NoteImage(t.Context(), note); err != nil {
+	if err := again.NoteImage(t.Context(), updated); err != nil {
 		t.Fatal(err)
 	}
-	if held, err = d.HeldImages(t.Context()); err != nil || len(held) != 1 || !slices.Equal(held[0].Names, note.Names) {
-		t.Errorf("noted %+v, %v", held, err)
+	if held, err = d.HeldImages(t.Context()); err != nil || len(held) != 1 ||
+		!slices.Equal(held[0].Names, updated.Names) {
+		t.Errorf("after NoteImage: %+v, %v", held, err)
 	}
 }
 
@@ -549,7 +554,7 @@ func testBlobs(t *testing.T, h *host) {
 		t.Fatal(err)
 	}
 	got, err := d.ImportImage(t.Context(),
-		bytes.NewReader(dockerSave(t, map[string]v1.Image{"app:1": small(t, "blobs", "")})), "")
+		bytes.NewReader(dockerSave(t, map[string]v1.Image{"app:1": smallImage(t, "blobs", "")})), "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -568,8 +573,8 @@ func testBlobs(t *testing.T, h *host) {
 		}
 		open[dgst] = true
 	}
-	if len(open) != 3 || !open[got[0].Digest] { // manifest, configuration, layer
-		t.Errorf("given away: %v", open)
+	if len(open) != 3 || !open[got[0].Digest] { // manifest, config, layer
+		t.Errorf("exposed blobs: %v", open)
 	}
 	for _, bad := range []string{"", "../../x", "sha256:../../x", "sha256:" + strings.Repeat("0", 64)} {
 		if _, err := d.OpenBlob(t.Context(), bad); !errors.Is(err, runtime.ErrNoContent) {
@@ -584,30 +589,31 @@ func testBlobs(t *testing.T, h *host) {
 	}
 }
 
-// peers is a cluster of drivers on daemons of their own.
-type peers struct {
-	mu    sync.Mutex
-	known map[string]*runtime.ClusterImage
-	at    map[string]*Driver
-	fault func(holder, digest string, offset int64, r io.ReadCloser) (io.ReadCloser, error)
-	away  bool
-	reads []string
-	done  []string
+// fakeCluster is an image source made of drivers with separate daemons.
+type fakeCluster struct {
+	mu          sync.Mutex
+	known       map[string]*runtime.ClusterImage
+	drivers     map[string]*Driver
+	fault       func(holder, digest string, offset int64, r io.ReadCloser) (io.ReadCloser, error)
+	unreachable bool
+	reads       []string
+	stored      []string
 }
 
-func (p *peers) FindImage(_ context.Context, ref string) (*runtime.ClusterImage, error) {
+func (p *fakeCluster) FindImage(_ context.Context, ref string) (*runtime.ClusterImage, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.away {
-		return nil, errors.New("no server answers")
+	if p.unreachable {
+		return nil, errors.New("no server is reachable")
 	}
 	return p.known[ref], nil
 }
 
-func (p *peers) ReadBlob(ctx context.Context, from runtime.ImageHolder, digest string, offset int64) (io.ReadCloser,
+func (p *fakeCluster) ReadBlob(ctx context.Context, from runtime.ImageHolder, digest string,
+	offset int64) (io.ReadCloser,
 	error) {
 	p.mu.Lock()
-	d := p.at[from.NodeID]
+	d := p.drivers[from.NodeID]
 	p.reads = append(p.reads, fmt.Sprintf("%s %d", from.NodeID, offset))
 	fault := p.fault
 	p.mu.Unlock()
@@ -628,15 +634,14 @@ func (p *peers) ReadBlob(ctx context.Context, from runtime.ImageHolder, digest s
 	return fault(from.NodeID, digest, offset, r)
 }
 
-func (p *peers) Stored(digest string) {
+func (p *fakeCluster) Stored(digest string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.done = append(p.done, digest)
+	p.stored = append(p.stored, digest)
 }
 
-// TestFetchedFromPeers: two machines, each with a daemon of its own; what one lacks comes from the other, past every
-// fault.
-func TestFetchedFromPeers(t *testing.T) {
+// TestFetchFromPeers checks that a node fetches an image from another one despite corrupt, dead and busy peers.
+func TestFetchFromPeers(t *testing.T) {
 	from, to := embeddedHost(t), embeddedHost(t)
 	holder := from.driver(t, "holder")
 	reader := to.driver(t, "reader")
@@ -656,22 +661,22 @@ func TestFetchedFromPeers(t *testing.T) {
 		{NodeID: "dead", Name: "dead"}, {NodeID: "empty", Name: "empty", Up: true},
 	}}
 	cuts := 0
-	var here, of int64
-	src := &peers{known: map[string]*runtime.ClusterImage{"big:1": cluster, got[0].Digest: cluster},
-		at: map[string]*Driver{"holder": holder, "liar": holder, "empty": reader}}
+	var done, total int64
+	src := &fakeCluster{known: map[string]*runtime.ClusterImage{"big:1": cluster, got[0].Digest: cluster},
+		drivers: map[string]*Driver{"holder": holder, "liar": holder, "empty": reader}}
 	src.fault = func(node, _ string, offset int64, r io.ReadCloser) (io.ReadCloser, error) {
 		src.mu.Lock()
 		defer src.mu.Unlock()
 		if offset > 0 {
-			here, of, _ = reader.PullProgress(t.Context(),
+			done, total, _ = reader.PullProgress(t.Context(),
 				runtime.TaskSpec{Config: map[string]any{"image": "big:1@" + got[0].Digest}})
 		}
 		switch {
 		case node == "liar":
-			return flipping{r}, nil
+			return corruptingReader{r}, nil
 		case cuts < 3:
 			cuts++
-			return &cutting{ReadCloser: r, left: 300_000}, nil
+			return &truncatingReader{ReadCloser: r, left: 300_000}, nil
 		case cuts == 3:
 			cuts++
 			return nil, errors.Join(runtime.ErrHolderBusy, r.Close())
@@ -684,14 +689,14 @@ func TestFetchedFromPeers(t *testing.T) {
 	if exit, _ := run(t, reader, spec); exit.Code != 9 {
 		t.Errorf("exit %+v", exit)
 	}
-	if len(src.done) != 1 || src.done[0] != got[0].Digest {
-		t.Errorf("stored %v", src.done)
+	if len(src.stored) != 1 || src.stored[0] != got[0].Digest {
+		t.Errorf("stored %v", src.stored)
 	}
-	if here < 300_000 || here >= of || of != got[0].Size {
-		t.Errorf("in the middle %d of %d bytes were here, the image has %d", here, of, got[0].Size)
+	if done < 300_000 || done >= total || total != got[0].Size {
+		t.Errorf("mid-fetch progress was %d of %d bytes; the image has %d", done, total, got[0].Size)
 	}
 	if _, _, ok := reader.PullProgress(t.Context(), spec); ok {
-		t.Error("a fetch that is done is still under way")
+		t.Error("a finished fetch is still reported as in progress")
 	}
 	held, err := reader.HeldImages(t.Context())
 	if err != nil || len(held) != 1 || held[0].Digest != got[0].Digest {
@@ -699,21 +704,21 @@ func TestFetchedFromPeers(t *testing.T) {
 	}
 	resumed := slices.ContainsFunc(src.reads, func(r string) bool { return !strings.HasSuffix(r, " 0") })
 	if !resumed {
-		t.Errorf("no read went on where another was cut: %v", src.reads)
+		t.Errorf("no interrupted read was resumed: %v", src.reads)
 	}
 	if err := reader.DropImage(t.Context(), got[0].Digest); err != nil {
 		t.Fatal(err)
 	}
-	nothingOfImports(t, reader, nil)
+	checkNoImportLeftovers(t, reader, nil)
 }
 
-// cutting breaks off.
-type cutting struct {
+// truncatingReader fails after a number of bytes.
+type truncatingReader struct {
 	io.ReadCloser
 	left int
 }
 
-func (c *cutting) Read(p []byte) (int, error) {
+func (c *truncatingReader) Read(p []byte) (int, error) {
 	if c.left <= 0 {
 		return 0, errors.New("connection reset by peer")
 	}
@@ -722,10 +727,10 @@ func (c *cutting) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// flipping lies.
-type flipping struct{ io.ReadCloser }
+// corruptingReader flips a bit in each read.
+type corruptingReader struct{ io.ReadCloser }
 
-func (f flipping) Read(p []byte) (int, error) {
+func (f corruptingReader) Read(p []byte) (int, error) {
 	n, err := f.ReadCloser.Read(p)
 	if n > 0 {
 		p[n/2] ^= 4
@@ -733,16 +738,16 @@ func (f flipping) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func TestRawDigestsSurvive(t *testing.T) {
+func TestImportPreservesDigests(t *testing.T) {
 	h := embeddedHost(t)
 	d := h.driver(t, "raw")
-	img := small(t, "raw", "")
+	img := smallImage(t, "raw", "")
 	l := newLayout(t)
-	got, err := d.ImportImage(t.Context(), bytes.NewReader(l.tar(named1(l.add(img, false), "app:1"))), "")
+	got, err := d.ImportImage(t.Context(), bytes.NewReader(l.tar(withRefName(l.add(img, false), "app:1"))), "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if got[0].Digest != rawDigest(t, img) {
-		t.Errorf("imported as %s, the layout calls it %s", got[0].Digest, rawDigest(t, img))
+		t.Errorf("imported as %s, want the layout's digest %s", got[0].Digest, rawDigest(t, img))
 	}
 }

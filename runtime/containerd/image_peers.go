@@ -28,21 +28,22 @@ import (
 )
 
 const (
-	// fetchRefs begins the names of what is being fetched; the digest follows. An agent that died goes on where it was.
-	fetchRefs = "drover-fetch-"
-	// parallelBlobs is how many parts of one image are fetched at a time.
+	// fetchRefPrefix starts the ingest refs of blobs fetched from other nodes. The digest follows, so that a restarted
+	// agent resumes the download.
+	fetchRefPrefix = "drover-fetch-"
+	// parallelBlobs is the number of blobs of one image that are fetched concurrently.
 	parallelBlobs = 3
-	// lookTimeout bounds the question to the cluster what a name means.
-	lookTimeout = 15 * time.Second
+	// lookupTimeout limits the request that resolves an image name in the cluster.
+	lookupTimeout = 15 * time.Second
 )
 
-// clusterImage finds an image that the cluster knows, and fetches it when it is not here. known is false for one that
-// is the registry's business.
+// clusterImage returns an image that was imported into the cluster, and fetches it if necessary. known is false if the
+// image must come from a registry instead.
 func (d *Driver) clusterImage(ctx context.Context, s *session, name string, stall time.Duration) (img client.Image,
 	known bool, err error) {
 	ref, err := state.ParseImage(name)
 	if err != nil {
-		return nil, false, nil // the caller says what is wrong with it
+		return nil, false, nil // the caller reports the invalid name
 	}
 	if ref.Digest != "" {
 		if img, err := localImage(ctx, s, importedName(ref.Digest)); img != nil || err != nil {
@@ -53,13 +54,13 @@ func (d *Driver) clusterImage(ctx context.Context, s *session, name string, stal
 	if src == nil || d.hasPulled(ctx, s, name, ref) {
 		return nil, false, nil
 	}
-	look, cancel := context.WithTimeout(ctx, lookTimeout)
+	lookupCtx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	found, err := src.FindImage(look, name)
+	found, err := src.FindImage(lookupCtx, name)
 	switch {
 	case err != nil && ref.Digest != "":
-		d.log.Warn("cannot ask the cluster for an image, asking its registry", "image", name, "error", err)
-		return nil, false, nil // a digest means the same everywhere
+		d.log.Warn("cannot look up an image in the cluster, trying its registry", "image", name, "error", err)
+		return nil, false, nil // a digest identifies the same image everywhere
 	case err != nil:
 		return nil, true, fmt.Errorf("look up image %s in the cluster: %w: %w", name, runtime.ErrUnavailable, err)
 	case found == nil:
@@ -67,12 +68,12 @@ func (d *Driver) clusterImage(ctx context.Context, s *session, name string, stal
 	}
 	img, err = localImage(ctx, s, importedName(found.Digest))
 	if img == nil && err == nil {
-		img, err = d.fetchShared(ctx, found, stall)
+		img, err = d.fetchFromPeers(ctx, found, stall)
 	}
 	return img, true, err
 }
 
-// hasPulled reports whether an image with a digest has come from its registry already.
+// hasPulled reports whether an image that is named by digest has already been pulled from its registry.
 func (d *Driver) hasPulled(ctx context.Context, s *session, name string, ref state.ImageRef) bool {
 	if ref.Digest == "" || ref.Name == "" {
 		return false
@@ -85,16 +86,16 @@ func (d *Driver) hasPulled(ctx context.Context, s *session, name string, ref sta
 	return err == nil
 }
 
-// FetchImage makes an image whole on this node.
+// FetchImage copies an imported image to this node.
 func (d *Driver) FetchImage(ctx context.Context, img *runtime.ClusterImage) error {
-	_, err := d.fetchShared(ctx, img, taskconfig.DefaultPullTimeout)
+	_, err := d.fetchFromPeers(ctx, img, taskconfig.DefaultPullTimeout)
 	return err
 }
 
-// fetchShared fetches an image from its holders, once for all who want it meanwhile.
-func (d *Driver) fetchShared(ctx context.Context, img *runtime.ClusterImage, stall time.Duration) (client.Image,
+// fetchFromPeers fetches an image from the nodes that hold it. Concurrent callers share the work.
+func (d *Driver) fetchFromPeers(ctx context.Context, img *runtime.ClusterImage, stall time.Duration) (client.Image,
 	error) {
-	return d.share(ctx, "cluster "+img.Digest, func(ctx context.Context) (client.Image, error) {
+	return d.fetchShared(ctx, "cluster "+img.Digest, func(ctx context.Context) (client.Image, error) {
 		s, ctx, err := d.session(ctx)
 		if err != nil {
 			return nil, err
@@ -102,85 +103,86 @@ func (d *Driver) fetchShared(ctx context.Context, img *runtime.ClusterImage, sta
 		if err := d.fetchTree(ctx, s, img, stall); err != nil {
 			return nil, err
 		}
-		here, err := s.GetImage(ctx, importedName(img.Digest))
+		local, err := s.GetImage(ctx, importedName(img.Digest))
 		if err != nil {
-			return nil, daemonerr.Wrap(err, "look for image %s", img.Digest)
+			return nil, daemonerr.Wrap(err, "look up image %s", img.Digest)
 		}
 		d.imageSource().Stored(img.Digest)
-		if !runsHere(img.Platforms) {
-			return here, fmt.Errorf("image %s is made for %s, but this node is %s: %w", nameOf(img),
+		if !supportsHostPlatform(img.Platforms) {
+			return local, fmt.Errorf("image %s is built for %s, but this node is %s: %w", displayName(img),
 				strings.Join(img.Platforms, ", "),
 				platforms.DefaultString(), runtime.ErrNotRetryable)
 		}
-		return here, nil
+		return local, nil
 	})
 }
 
-func nameOf(img *runtime.ClusterImage) string {
+func displayName(img *runtime.ClusterImage) string {
 	if len(img.Names) > 0 {
 		return state.FamiliarImage(img.Names[0])
 	}
 	return state.ShortDigest(img.Digest)
 }
 
-// fetchTree fetches all content of an image and keeps it.
+// fetchTree fetches all blobs of an image and stores the image.
 func (d *Driver) fetchTree(ctx context.Context, s *session, img *runtime.ClusterImage, stall time.Duration) error {
-	// The lease has the image's name: another life of this agent finds what this one had fetched.
-	id := fetchRefs + d.cfg.NodeID + "-" + strings.TrimPrefix(img.Digest, "sha256:")
-	if _, err := s.LeasesService().Create(ctx, leases.WithID(id), leases.WithExpiration(images.LeaseFor)); err != nil &&
+	// The lease is named after the image, so that a restarted agent finds the blobs that were already fetched.
+	id := fetchRefPrefix + d.cfg.NodeID + "-" + strings.TrimPrefix(img.Digest, "sha256:")
+	if _, err := s.LeasesService().Create(ctx, leases.WithID(id), leases.WithExpiration(leaseTTL)); err != nil &&
 		!errdefs.IsAlreadyExists(err) {
-		return daemonerr.Wrap(err, "fetch image %s", nameOf(img))
+		return daemonerr.Wrap(err, "fetch image %s", displayName(img))
 	}
 	ctx = leases.WithLease(ctx, id)
 	f := &runtime.ImageFetch{Source: d.imageSource(), Image: img, Stall: stall, Logger: d.log}
-	way := &transfer{whole: img.Size}
-	defer d.pulls.begin(way, append(slices.Clone(img.Names), img.Digest)...)()
-	began := time.Now()
+	t := &transfer{size: img.Size}
+	defer d.pulls.add(t, append(slices.Clone(img.Names), img.Digest)...)()
+	start := time.Now()
 	root, err := rootOf(img)
 	if err != nil {
 		return err
 	}
 	tree := images.NewTree(s.ContentStore(), img.Missing)
-	fetch := func(ctx context.Context, desc ocispec.Descriptor) error { return d.fetchBlob(ctx, s, f, way, desc) }
+	fetch := func(ctx context.Context, desc ocispec.Descriptor) error { return d.fetchBlob(ctx, s, f, t, desc) }
 	if err := tree.Walk(ctx, root, 0, fetch); err != nil {
-		return fmt.Errorf("fetch image %s: %w", nameOf(img), err)
+		return fmt.Errorf("fetch image %s: %w", displayName(img), err)
 	}
-	g, leaves := errgroup.WithContext(ctx)
+	g, groupCtx := errgroup.WithContext(ctx)
 	g.SetLimit(parallelBlobs)
 	for _, desc := range tree.Leaves {
-		g.Go(func() error { return d.fetchBlob(leaves, s, f, way, desc) })
+		g.Go(func() error { return d.fetchBlob(groupCtx, s, f, t, desc) })
 	}
 	if err := g.Wait(); err != nil {
 		return err
 	}
-	if err := d.keep(ctx, s, img.Image, root); err != nil {
+	if err := d.storeImage(ctx, s, img.Image, root); err != nil {
 		return err
 	}
 	if err := s.LeasesService().Delete(ctx, leases.Lease{ID: id}); err != nil {
-		d.log.Warn("cannot release the lease of a fetched image; containerd will within a day", "lease", id, "error",
+		d.log.Warn("cannot release the lease of a fetched image; it expires within a day", "lease", id, "error",
 			err)
 	}
-	d.log.Info("image fetched from other nodes", "image", nameOf(img), "digest", img.Digest, "bytes", tree.Size(),
-		"took", time.Since(began))
+	d.log.Info("image fetched from other nodes", "image", displayName(img), "digest", img.Digest, "bytes", tree.Size(),
+		"took", time.Since(start))
 	return nil
 }
 
-// rootOf is what the image's digest names.
+// rootOf returns the descriptor of an image's manifest or index.
 func rootOf(img *runtime.ClusterImage) (ocispec.Descriptor, error) {
 	root := ocispec.Descriptor{MediaType: img.MediaType, Digest: digest.Digest(img.Digest), Size: img.RootSize}
 	if err := images.CheckDescriptor(root); err != nil {
 		return root, err
 	}
 	if !c8dimages.IsManifestType(root.MediaType) && !c8dimages.IsIndexType(root.MediaType) {
-		return root, fmt.Errorf("fetch image %s: %w: it is a %q", nameOf(img), runtime.ErrBadImage, root.MediaType)
+		return root, fmt.Errorf("fetch image %s: %w: unsupported media type %q", displayName(img), runtime.ErrBadImage,
+			root.MediaType)
 	}
 	return root, nil
 }
 
-// fetchBlob fetches one part, unless it is here.
-func (d *Driver) fetchBlob(ctx context.Context, s *session, f *runtime.ImageFetch, way *transfer,
+// fetchBlob fetches one blob unless it is already stored.
+func (d *Driver) fetchBlob(ctx context.Context, s *session, f *runtime.ImageFetch, t *transfer,
 	desc ocispec.Descriptor) error {
-	way.note(desc, fetchRef(desc))
+	t.addBlob(desc, fetchRef(desc))
 	w, err := openSink(ctx, s.ContentStore(), desc)
 	if errdefs.IsAlreadyExists(err) {
 		return nil
@@ -196,7 +198,7 @@ func (d *Driver) fetchBlob(ctx context.Context, s *session, f *runtime.ImageFetc
 	return err
 }
 
-// contentSink writes a part into containerd's content store.
+// contentSink writes a blob to containerd's content store.
 type contentSink struct {
 	cs   content.Store
 	desc ocispec.Descriptor
@@ -210,10 +212,10 @@ func openSink(ctx context.Context, cs content.Store, desc ocispec.Descriptor) (*
 
 func (c *contentSink) ref() string { return fetchRef(c.desc) }
 
-// fetchRef is the name under which a part is written.
-func fetchRef(desc ocispec.Descriptor) string { return fetchRefs + desc.Digest.String() }
+// fetchRef returns the ingest ref under which a blob is written.
+func fetchRef(desc ocispec.Descriptor) string { return fetchRefPrefix + desc.Digest.String() }
 
-// open waits while another agent that shares the daemon writes the same.
+// open opens the writer. It blocks while another agent that shares the daemon is writing the same blob.
 func (c *contentSink) open(ctx context.Context) (err error) {
 	c.w, err = content.OpenWriter(ctx, c.cs, content.WithRef(c.ref()),
 		content.WithDescriptor(ocispec.Descriptor{Digest: c.desc.Digest, Size: c.desc.Size}))
@@ -222,20 +224,20 @@ func (c *contentSink) open(ctx context.Context) (err error) {
 
 func (c *contentSink) close() {
 	if c.w != nil {
-		_ = c.w.Close() // what was written stays for the next attempt
+		_ = c.w.Close() // the partial data is kept for the next attempt
 	}
 }
 
-// Write appends to the part.
+// Write appends to the blob.
 func (c *contentSink) Write(p []byte) (int, error) { return c.w.Write(p) }
 
-// Offset is how much of it is here.
+// Offset returns the number of bytes written so far.
 func (c *contentSink) Offset() (int64, error) {
 	st, err := c.w.Status()
 	return st.Offset, err
 }
 
-// Reset throws away what was written.
+// Reset discards the partial data.
 func (c *contentSink) Reset(ctx context.Context) error {
 	c.close()
 	if err := c.cs.Abort(ctx, c.ref()); err != nil && !errdefs.IsNotFound(err) {
@@ -244,7 +246,7 @@ func (c *contentSink) Reset(ctx context.Context) error {
 	return c.open(ctx)
 }
 
-// Commit finishes the part.
+// Commit verifies and stores the blob.
 func (c *contentSink) Commit(ctx context.Context) error {
 	err := c.w.Commit(ctx, c.desc.Size, c.desc.Digest)
 	switch {
@@ -256,7 +258,7 @@ func (c *contentSink) Commit(ctx context.Context) error {
 	return err
 }
 
-// ResolveImage asks the registry what a task's image is now.
+// ResolveImage queries the registry for the current digest of a task's image.
 func (d *Driver) ResolveImage(ctx context.Context, config map[string]any) (string, error) {
 	o, err := taskconfig.Decode(config)
 	if err != nil {
@@ -264,13 +266,13 @@ func (d *Driver) ResolveImage(ctx context.Context, config map[string]any) (strin
 	}
 	named, err := reference.ParseDockerRef(o.Image)
 	if err != nil {
-		return "", fmt.Errorf("read image name %q: %w: %w", o.Image, runtime.ErrNotRetryable, err)
+		return "", fmt.Errorf("invalid image name %q: %w: %w", o.Image, runtime.ErrNotRetryable, err)
 	}
 	p := newPullState(named.String(), reference.Domain(named), o, d.cfg.Pulls.stallTimeout())
-	ctx = log.WithLogger(ctx, d.quiet) // the library's own lines have no place among the agent's
+	ctx = log.WithLogger(ctx, d.discardLog) // keep the library's messages out of the agent's log
 	_, desc, err := d.resolver(ctx, p).Resolve(ctx, p.ref)
 	if err != nil {
-		if cause := permanent(err, o.Auth); cause != "" {
+		if cause := permanentCause(err, o.Auth); cause != "" {
 			return "", errors.New(cause)
 		}
 		return "", err

@@ -30,25 +30,25 @@ import (
 	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
-// retryPolicy says how often and how soon a pull that failed is tried again.
+// retryPolicy controls the retries of a failed pull.
 type retryPolicy struct {
-	attempts int
-	first    time.Duration // doubles each time
-	max      time.Duration
-	longest  time.Duration // that a registry may ask us to wait (Retry-After)
+	attempts      int
+	initial       time.Duration // doubles after each attempt
+	max           time.Duration
+	maxRetryAfter time.Duration // the longest Retry-After that is honored
 }
 
-// parallelLayers is how many layers of an image are fetched at once, as Docker does.
+// parallelLayers is the number of layers of an image that are fetched concurrently, as in Docker.
 const parallelLayers = 3
 
 func defaultRetry() retryPolicy {
-	return retryPolicy{attempts: 8, first: 500 * time.Millisecond, max: 10 * time.Second, longest: time.Minute}
+	return retryPolicy{attempts: 8, initial: 500 * time.Millisecond, max: 10 * time.Second, maxRetryAfter: time.Minute}
 }
 
-// pullLeases begins the names of this node's leases of downloads.
-func (d *Driver) pullLeases() string { return "drover-pull-" + d.cfg.NodeID + "-" }
+// pullLeasePrefix returns the prefix of this node's pull leases.
+func (d *Driver) pullLeasePrefix() string { return "drover-pull-" + d.cfg.NodeID + "-" }
 
-// pullShared fetches an image from its registry, once for all who ask with the same credentials meanwhile.
+// pullShared pulls an image from its registry. Concurrent callers with the same credentials share the work.
 func (d *Driver) pullShared(ctx context.Context, s *session, named reference.Named,
 	o taskconfig.Options) (client.Image, error) {
 	ref := named.String()
@@ -56,94 +56,96 @@ func (d *Driver) pullShared(ctx context.Context, s *session, named reference.Nam
 	if !o.Auth.Empty() { // each tenant is granted a private image separately
 		key += " " + o.ImageUser.Tenant
 	}
-	return d.share(ctx, key, func(ctx context.Context) (client.Image, error) {
+	return d.fetchShared(ctx, key, func(ctx context.Context) (client.Image, error) {
 		limit := cmp.Or(o.PullTimeout, d.cfg.Pulls.timeout())
 		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
 		p := newPullState(ref, reference.Domain(named), o, d.cfg.Pulls.stallTimeout())
-		p.lease = d.pullLeases() + fmt.Sprintf("%x", sha256.Sum256([]byte(p.ref)))
-		defer d.pulls.begin(&p.transfer, p.ref)()
+		p.lease = d.pullLeasePrefix() + fmt.Sprintf("%x", sha256.Sum256([]byte(p.ref)))
+		defer d.pulls.add(&p.transfer, p.ref)()
 		p.Delivery = d.unfinished.Take(key)
 		img, err := d.pull(ctx, s, p)
 		if err != nil && !errors.Is(err, runtime.ErrNotRetryable) {
 			d.unfinished.Put(key, p.Delivery)
 		}
 		if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			return nil, fmt.Errorf("pull image %s: not finished after %s (config.image_pull_timeout): %w", ref, limit,
+			return nil, fmt.Errorf("pull image %s: timed out after %s (config.image_pull_timeout): %w", ref, limit,
 				err)
 		}
 		return img, err
 	})
 }
 
-// pull fetches an image under a lease of its own: what has come stays between attempts, and for the next start of the
-// task when this one gives up. Without it containerd's garbage collector may take it in between.
+// pull pulls an image under a lease, which protects the downloaded blobs from garbage collection between attempts and
+// until the task's next start.
 func (d *Driver) pull(ctx context.Context, s *session, p *pullState) (client.Image, error) {
-	_, err := s.LeasesService().Create(ctx, leases.WithID(p.lease), leases.WithExpiration(images.LeaseFor))
+	_, err := s.LeasesService().Create(ctx, leases.WithID(p.lease), leases.WithExpiration(leaseTTL))
 	if err != nil && !errdefs.IsAlreadyExists(err) {
 		return nil, daemonerr.Wrap(err, "pull image %s", p.ref)
 	}
-	img, err := d.attempts(leases.WithLease(ctx, p.lease), s, p)
+	img, err := d.pullWithRetries(leases.WithLease(ctx, p.lease), s, p)
 	if err == nil || errors.Is(err, runtime.ErrNotRetryable) {
-		clean, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+		cleanupCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 		defer cancel()
-		if failed := s.LeasesService().Delete(clean, leases.Lease{ID: p.lease}); failed != nil &&
-			!errdefs.IsNotFound(failed) {
-			d.log.Warn("cannot release the lease of a download; containerd will within a day", "lease", p.lease,
-				"error", failed)
+		if releaseErr := s.LeasesService().Delete(cleanupCtx, leases.Lease{ID: p.lease}); releaseErr != nil &&
+			!errdefs.IsNotFound(releaseErr) {
+			d.log.Warn("cannot release the lease of a download; it expires within a day", "lease", p.lease,
+				"error", releaseErr)
 		}
 	}
 	return img, err
 }
 
-// attempts tries until it works, the error is one that time does not heal, or the attempts are used up. containerd
-// itself tries a request twice and then fails the whole pull.
-func (d *Driver) attempts(ctx context.Context, s *session, p *pullState) (client.Image, error) {
-	backoff := pause.Backoff{Initial: d.retry.first, Max: d.retry.max}
-	var before int64
+// pullWithRetries pulls until it succeeds, the error is permanent, or no attempts remain. containerd itself tries a
+// request only twice before it fails the whole pull.
+func (d *Driver) pullWithRetries(ctx context.Context, s *session, p *pullState) (client.Image, error) {
+	backoff := pause.Backoff{Initial: d.retry.initial, Max: d.retry.max}
+	var prevDone int64
 	for attempt := 1; ; attempt++ {
 		img, err := d.pullVerified(ctx, s, p)
 		if err == nil {
 			return img, nil
 		}
-		// What is half done goes on where it ended, unless that is what is wrong: containerd appends to a corrupted
-		// download, and some registries cannot go on in the middle.
+		// Partial downloads are resumed unless they may be the problem: containerd appends to a corrupted download, and
+		// some registries do not support resuming.
 		done, _ := p.progress(ctx, s)
-		startOver := damaged(err) || done <= before
+		startOver := isCorrupt(err) || done <= prevDone
 		if startOver {
 			p.abort(context.WithoutCancel(ctx), s)
 		}
-		p.failed(startOver)
-		before = done
-		if cause := permanent(err, p.auth); cause != "" {
+		p.endAttempt(startOver)
+		prevDone = done
+		if cause := permanentCause(err, p.auth); cause != "" {
 			return nil, fmt.Errorf("pull image %s: %s: %w: %w", p.ref, cause, runtime.ErrNotRetryable, err)
 		}
 		if attempt >= d.retry.attempts || ctx.Err() != nil {
-			return nil, explainPull(err, p.ref, attempt)
+			return nil, pullError(err, p.ref, attempt)
 		}
-		rest := max(backoff.Next(), min(p.takeRetryAfter(), d.retry.longest))
-		d.log.Warn("cannot pull image, trying again", "image", p.ref, "attempt", attempt, "wait", rest, "error", err)
-		if err := pause.For(ctx, rest); err != nil {
-			return nil, explainPull(err, p.ref, attempt)
+		delay := max(backoff.Next(), min(p.takeRetryAfter(), d.retry.maxRetryAfter))
+		d.log.Warn("cannot pull image, retrying", "image", p.ref, "attempt", attempt, "wait", delay, "error", err)
+		if err := pause.For(ctx, delay); err != nil {
+			return nil, pullError(err, p.ref, attempt)
 		}
 	}
 }
 
-// damaged reports whether the bytes that arrived were not those of the digest.
-func damaged(err error) bool {
+// isCorrupt reports whether the downloaded bytes did not match their digest.
+func isCorrupt(err error) bool {
 	return errdefs.IsFailedPrecondition(err) || strings.Contains(err.Error(), "unexpected commit digest")
 }
 
-// explainPull leaves ErrUnavailable to the daemon: a registry that does not answer is not the driver's failure.
-func explainPull(err error, ref string, attempts int) error {
-	return fmt.Errorf("pull image %s: tried %d times: %w", ref, attempts, err)
+// pullError wraps the final error of a pull. It does not add ErrUnavailable, which is reserved for the daemon: an
+// unreachable registry is not a driver failure.
+func pullError(err error, ref string, attempts int) error {
+	return fmt.Errorf("pull image %s: failed after %d attempts: %w", ref, attempts, err)
 }
 
-// noRegistry is for those whose image is on their own node only.
-const noRegistry = "; `drover image import` brings images that are in no registry"
+// importHint is for users whose image exists only on their own machine.
+const importHint = "; use `drover image import` for images that are not in a registry"
 
-// permanent names the cause of an error that another attempt would meet again, or "".
-func permanent(err error, auth taskconfig.Credentials) string {
+// permanentCause describes the cause of an error that a retry would not fix, or returns "". The strings it matches are
+// containerd's.
+func permanentCause(err error, auth taskconfig.Credentials) string {
 	var status remoteserrors.ErrUnexpectedStatus
 	code := 0
 	if errors.As(err, &status) {
@@ -159,23 +161,23 @@ func permanent(err error, auth taskconfig.Credentials) string {
 	case errors.As(err, &login):
 		return login.Error()
 	case refused && auth.Username == "":
-		return "the registry wants a login (config.auth, or the node's), or does not have it" + noRegistry
+		return "the image does not exist, or the registry requires credentials (config.auth or the node's)" + importHint
 	case refused:
-		return "the registry refused the login of config.auth"
+		return "the registry rejected the credentials in config.auth"
 	case strings.Contains(text, "no match for platform"):
-		return "it is not made for " + platforms.DefaultString()
+		return "the image is not built for " + platforms.DefaultString()
 	case errdefs.IsNotFound(err):
-		return "the registry does not have it" + noRegistry
+		return "the image does not exist in the registry" + importHint
 	case errdefs.IsInvalidArgument(err):
-		return "the name is not valid"
+		return "the image name is invalid"
 	}
 	return ""
 }
 
-// pullState is one download: what it needs, what it has touched, and what the registry asked for.
+// pullState is the state of one pull across its attempts.
 type pullState struct {
 	ref      string
-	registry string // the image's
+	registry string // the image's registry
 	auth     taskconfig.Credentials
 	softFail bool
 	stall    time.Duration
@@ -186,8 +188,8 @@ type pullState struct {
 
 	mu         sync.Mutex
 	retryAfter time.Duration
-	mirrors    map[string]bool // hosts of mirrors that gave something during this attempt
-	shaky      map[string]bool // hosts of mirrors that an attempt failed with: they are asked last
+	mirrors    map[string]bool // hosts of mirrors that responded during this attempt
+	unreliable map[string]bool // hosts of mirrors that took part in a failed attempt; they are tried last
 }
 
 func newPullState(ref, registry string, o taskconfig.Options, stall time.Duration) *pullState {
@@ -195,18 +197,18 @@ func newPullState(ref, registry string, o taskconfig.Options, stall time.Duratio
 		user: o.ImageUser, Delivery: &images.Delivery{}}
 }
 
-// handle is told of each part before it is fetched.
+// handle records each blob before it is fetched.
 func (p *pullState) handle(ctx context.Context, desc ocispec.Descriptor) ([]ocispec.Descriptor, error) {
-	p.note(desc, remotes.MakeRefKey(ctx, desc))
+	p.addBlob(desc, remotes.MakeRefKey(ctx, desc))
 	return nil, nil
 }
 
-// abort throws away what is half done.
+// abort discards the partial downloads.
 func (p *pullState) abort(ctx context.Context, s *session) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	for _, ref := range p.refs() {
-		// Most are complete and have nothing left over, and an error here shows again at the next attempt.
+		// Most refs are already committed, and a real error recurs in the next attempt.
 		_ = s.ContentStore().Abort(ctx, ref)
 	}
 }
@@ -219,7 +221,7 @@ func (p *pullState) takeRetryAfter() time.Duration {
 	return d
 }
 
-func (p *pullState) noteRetryAfter(resp *http.Response) {
+func (p *pullState) recordRetryAfter(resp *http.Response) {
 	if resp.StatusCode != http.StatusTooManyRequests && resp.StatusCode != http.StatusServiceUnavailable {
 		return
 	}
@@ -229,7 +231,8 @@ func (p *pullState) noteRetryAfter(resp *http.Response) {
 	p.mu.Unlock()
 }
 
-// retryAfter reads what a registry says of when to come back: seconds, or a date. 0 means nothing that makes sense.
+// retryAfter parses a Retry-After header, which holds seconds or a date. It returns 0 if the value is invalid or
+// implausible.
 func retryAfter(text string) time.Duration {
 	const longest = 24 * time.Hour
 	wait := time.Duration(0)
@@ -244,8 +247,8 @@ func retryAfter(text string) time.Duration {
 	return wait
 }
 
-// served notes that a mirror answered.
-func (p *pullState) served(mirror string) {
+// recordMirror records that a mirror responded successfully.
+func (p *pullState) recordMirror(mirror string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.mirrors == nil {
@@ -254,39 +257,39 @@ func (p *pullState) served(mirror string) {
 	p.mirrors[mirror] = true
 }
 
-// failed ends an attempt. When it got nowhere, the mirrors that took part in it come after the registry from now on:
-// one that hangs, or gives wrong bytes, would do so again.
-func (p *pullState) failed(nowhere bool) {
+// endAttempt finishes a failed attempt. If it made no progress, the mirrors that it used are tried after the registry
+// from now on, because a mirror that hangs or serves corrupt data would do so again.
+func (p *pullState) endAttempt(noProgress bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if nowhere {
-		p.shaky = p.mirrors
+	if noProgress {
+		p.unreliable = p.mirrors
 	}
 	p.mirrors = nil
 }
 
-func (p *pullState) isShaky(mirror string) bool {
+func (p *pullState) isUnreliable(mirror string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.shaky[mirror]
+	return p.unreliable[mirror]
 }
 
-// errStalled says that a body gave nothing for too long.
+// errStalled means that a response body delivered no data for too long.
 var errStalled = errors.New("the download stalled")
 
-// watchedTransport gives up on bodies that stall, listens to what registries ask for, and keeps logins from other
+// pullTransport cancels stalled responses, records Retry-After headers, and keeps credentials from reaching other
 // hosts.
-type watchedTransport struct {
+type pullTransport struct {
 	next   http.RoundTripper
 	pull   *pullState
-	mirror string // its host, when it is for one
+	mirror string // the mirror's host, or "" for the registry
 }
 
 // RoundTrip sends one request.
-func (t *watchedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
+func (t *pullTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	ctx, cancel := context.WithCancelCause(req.Context())
 	req = req.WithContext(ctx)
-	if carriesLogin(req) {
+	if leaksCredentials(req) {
 		req.Header = req.Header.Clone()
 		req.Header.Del("Authorization")
 	}
@@ -295,36 +298,36 @@ func (t *watchedTransport) RoundTrip(req *http.Request) (*http.Response, error) 
 		cancel(nil)
 		return nil, err
 	}
-	t.pull.noteRetryAfter(resp)
+	t.pull.recordRetryAfter(resp)
 	if t.mirror != "" && resp.StatusCode < http.StatusMultipleChoices {
-		t.pull.served(t.mirror)
+		t.pull.recordMirror(t.mirror)
 	}
-	resp.Body = &watchedBody{ReadCloser: resp.Body, ctx: ctx, stall: t.pull.stall, cancel: cancel}
+	resp.Body = &stallBody{ReadCloser: resp.Body, ctx: ctx, stall: t.pull.stall, cancel: cancel}
 	return resp, nil
 }
 
-// carriesLogin reports whether a redirected request takes the login of the first host to another one. net/http keeps
-// the header for subdomains and for other ports, where other programs may listen.
-func carriesLogin(req *http.Request) bool {
+// leaksCredentials reports whether a redirected request would send the first host's credentials to another one.
+// net/http keeps the header for subdomains and for other ports, where other programs may be listening.
+func leaksCredentials(req *http.Request) bool {
 	first := req
 	for first.Response != nil {
 		first = first.Response.Request
 	}
 	login := req.Header.Get("Authorization")
-	away := first.URL.Host != req.URL.Host || first.URL.Scheme == "https" && req.URL.Scheme != "https"
-	return away && login != "" && login == first.Header.Get("Authorization")
+	otherOrigin := first.URL.Host != req.URL.Host || first.URL.Scheme == "https" && req.URL.Scheme != "https"
+	return otherOrigin && login != "" && login == first.Header.Get("Authorization")
 }
 
-// watchedBody ends when no byte has come for a while.
-type watchedBody struct {
+// stallBody is a response body that fails if no data arrives for a while.
+type stallBody struct {
 	io.ReadCloser
 	ctx    context.Context
 	stall  time.Duration
 	cancel context.CancelCauseFunc
 }
 
-// Read reads what has come.
-func (b *watchedBody) Read(p []byte) (int, error) {
+// Read reads from the body, and cancels the request if it stalls.
+func (b *stallBody) Read(p []byte) (int, error) {
 	timer := time.AfterFunc(b.stall, func() { b.cancel(errStalled) })
 	defer timer.Stop()
 	n, err := b.ReadCloser.Read(p)
@@ -334,8 +337,8 @@ func (b *watchedBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Close ends the request.
-func (b *watchedBody) Close() error {
+// Close closes the body and releases the request's context.
+func (b *stallBody) Close() error {
 	defer b.cancel(nil)
 	return b.ReadCloser.Close()
 }

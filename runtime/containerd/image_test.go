@@ -27,17 +27,17 @@ import (
 )
 
 func TestImages(t *testing.T) {
-	both(t, func(t *testing.T, h *host) {
-		cases(t, h, map[string]func(*testing.T, *host){
-			"files":           testImageFiles,
-			"registry":        testRegistry,
-			"busy registry":   testBusyRegistry,
-			"cut bodies":      testCutBodies,
-			"corrupted bytes": testCorruptedOnce,
-			"logins":          testLogins,
-			"no registry":     testNoRegistry,
-			"shared pulls":    testSharedPulls,
-			"floating tags":   testFloatingTags,
+	withBothDaemons(t, func(t *testing.T, h *host) {
+		runParallel(t, h, map[string]func(*testing.T, *host){
+			"files":            testImageFiles,
+			"registry":         testRegistry,
+			"busy registry":    testBusyRegistry,
+			"truncated bodies": testTruncatedBodies,
+			"corrupted bytes":  testCorruptedOnce,
+			"logins":           testLogins,
+			"no registry":      testNoRegistry,
+			"shared pulls":     testSharedPulls,
+			"floating tags":    testFloatingTags,
 		})
 	})
 }
@@ -62,7 +62,7 @@ func testImageFiles(t *testing.T, h *host) {
 		t.Fatal(err)
 	}
 	if _, err := s.GetImage(ctx, "docker.io/library/nginx:latest"); err == nil {
-		t.Error("a file decided what a registry's name means")
+		t.Error("a file redefined a registry reference")
 	}
 	copied := filepath.Join(h.dir, "copy.tar")
 	if err := os.WriteFile(copied, []byte(read(t, oci)), 0o600); err != nil {
@@ -80,16 +80,17 @@ func testImageFiles(t *testing.T, h *host) {
 		}
 		spec.Config["image"] = "file://" + path
 		if ref, err := d.EnsureImage(t.Context(), spec); err == nil || !strings.Contains(err.Error(), path) {
-			t.Errorf("%s is taken for image %q, %v", path, ref, err)
+			t.Errorf("%s was accepted as image %q, %v", path, ref, err)
 		}
 	}
 }
 
-// server is a registry that holds the probe's image as t/probe:1, reached through a handler that may misbehave.
-func server(t *testing.T, img v1.Image, wrap func(http.Handler) http.Handler) string {
+// startRegistry starts a registry that serves img as t/probe:1 through wrap, which may inject faults. It returns the
+// host.
+func startRegistry(t *testing.T, img v1.Image, wrap func(http.Handler) http.Handler) string {
 	t.Helper()
 	inner := registry.New(registry.Logger(log.New(io.Discard, "", 0)))
-	// It cannot serve open ranges; without the header it sends all, and containerd skips.
+	// The registry cannot serve open ranges. Without the header it sends everything, and containerd skips ahead.
 	plain := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasSuffix(r.Header.Get("Range"), "-") {
 			r.Header.Del("Range")
@@ -115,10 +116,10 @@ func push(t *testing.T, url string, img v1.Image) {
 	}
 }
 
-func asIs(h http.Handler) http.Handler { return h }
+func noFaults(h http.Handler) http.Handler { return h }
 
-// unique makes an image that no other test has fetched: containerd shares content between images.
-func unique(t *testing.T, h *host, tag string) v1.Image {
+// uniqueImage builds an image that no other test has fetched, because containerd shares content between images.
+func uniqueImage(t *testing.T, h *host, tag string) v1.Image {
 	t.Helper()
 	noise := strings.Repeat(tag+t.Name(), 3000)
 	img, err := image.Build(os.Getenv(probeEnv), image.Config{Files: map[string]string{"/etc/noise": noise}})
@@ -130,14 +131,14 @@ func unique(t *testing.T, h *host, tag string) v1.Image {
 
 func ensure(t *testing.T, d *Driver, config map[string]any) (string, error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	return d.EnsureImage(ctx, runtime.TaskSpec{Config: config})
 }
 
 func testRegistry(t *testing.T, h *host) {
 	d := h.driver(t, "n-registry")
-	host := server(t, unique(t, h, "r"), asIs)
+	host := startRegistry(t, uniqueImage(t, h, "r"), noFaults)
 	spec := h.task(t, d, "exit", "6")
 	spec.Config["image"] = host + "/t/probe:1"
 	if exit, _ := run(t, d, spec); exit.Code != 6 {
@@ -148,7 +149,8 @@ func testRegistry(t *testing.T, h *host) {
 	}
 	for _, missing := range []string{"/t/probe:2", "/t/none:1", "/t/probe@sha256:" + strings.Repeat("0", 64)} {
 		_, err := ensure(t, d, map[string]any{"image": host + missing})
-		if !errors.Is(err, runtime.ErrNotRetryable) || !strings.Contains(err.Error(), "the registry does not have it") {
+		if !errors.Is(err, runtime.ErrNotRetryable) ||
+			!strings.Contains(err.Error(), "the image does not exist in the registry") {
 			t.Errorf("%s: %v", missing, err)
 		}
 	}
@@ -156,8 +158,8 @@ func testRegistry(t *testing.T, h *host) {
 
 func testBusyRegistry(t *testing.T, h *host) {
 	d := h.driver(t, "n-busy")
-	n := &times{left: 5}
-	host := server(t, unique(t, h, "b"), func(next http.Handler) http.Handler {
+	n := &countdown{left: 5}
+	host := startRegistry(t, uniqueImage(t, h, "b"), func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if n.take() {
 				w.WriteHeader(http.StatusServiceUnavailable)
@@ -167,24 +169,25 @@ func testBusyRegistry(t *testing.T, h *host) {
 		})
 	})
 	if _, err := ensure(t, d, map[string]any{"image": host + "/t/probe:1"}); err != nil {
-		t.Errorf("five refusals were too many: %v", err)
+		t.Errorf("the pull failed after five 503 responses: %v", err)
 	}
-	always := server(t, unique(t, h, "a"), func(http.Handler) http.Handler {
+	always := startRegistry(t, uniqueImage(t, h, "a"), func(http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) })
 	})
 	_, err := ensure(t, d, map[string]any{"image": always + "/t/probe:1"})
-	if err == nil || errors.Is(err, runtime.ErrNotRetryable) || !strings.Contains(err.Error(), "tried 4 times") {
+	if err == nil || errors.Is(err, runtime.ErrNotRetryable) ||
+		!strings.Contains(err.Error(), "failed after 4 attempts") {
 		t.Errorf("a registry that is always busy: %v", err)
 	}
 }
 
-func testCutBodies(t *testing.T, h *host) {
+func testTruncatedBodies(t *testing.T, h *host) {
 	d := h.driver(t, "n-cut")
-	n := &times{left: 3}
-	host := server(t, unique(t, h, "c"), func(next http.Handler) http.Handler {
+	n := &countdown{left: 3}
+	host := startRegistry(t, uniqueImage(t, h, "c"), func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if isBlob(r) && n.take() {
-				next.ServeHTTP(&cutter{ResponseWriter: w, left: 40000}, r)
+				next.ServeHTTP(&truncatingWriter{ResponseWriter: w, left: 40000}, r)
 				panic(http.ErrAbortHandler)
 			}
 			next.ServeHTTP(w, r)
@@ -197,11 +200,11 @@ func testCutBodies(t *testing.T, h *host) {
 
 func testCorruptedOnce(t *testing.T, h *host) {
 	d := h.driver(t, "n-corrupt")
-	n := &times{left: 1}
-	host := server(t, unique(t, h, "x"), func(next http.Handler) http.Handler {
+	n := &countdown{left: 1}
+	host := startRegistry(t, uniqueImage(t, h, "x"), func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if isBlob(r) && n.take() {
-				w = &corrupter{ResponseWriter: w}
+				w = &corruptingWriter{ResponseWriter: w}
 			}
 			next.ServeHTTP(w, r)
 		})
@@ -213,10 +216,10 @@ func testCorruptedOnce(t *testing.T, h *host) {
 
 func testLogins(t *testing.T, h *host) {
 	d := h.driver(t, "n-login")
-	var asked atomic.Int64
-	host := server(t, unique(t, h, "l"), func(next http.Handler) http.Handler {
+	var requested atomic.Int64
+	host := startRegistry(t, uniqueImage(t, h, "l"), func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			asked.Add(1)
+			requested.Add(1)
 			if u, p, ok := r.BasicAuth(); !ok || u != "user" || p != "secret" {
 				w.Header().Set("WWW-Authenticate", `Basic realm="test"`)
 				w.WriteHeader(http.StatusUnauthorized)
@@ -227,10 +230,10 @@ func testLogins(t *testing.T, h *host) {
 	})
 	ref := host + "/t/probe:1"
 	for want, auth := range map[string]any{
-		"wants a login":     nil,
-		"refused the login": []any{map[string]any{"username": "user", "password": "wrong"}},
+		"requires credentials":     nil,
+		"rejected the credentials": []any{map[string]any{"username": "user", "password": "wrong"}},
 	} {
-		asked.Store(0)
+		requested.Store(0)
 		config := map[string]any{"image": ref}
 		if auth != nil {
 			config["auth"] = auth
@@ -240,8 +243,8 @@ func testLogins(t *testing.T, h *host) {
 			strings.Contains(err.Error(), "wrong") {
 			t.Errorf("%v, want %q", err, want)
 		}
-		if asked.Load() > 6 {
-			t.Errorf("asked %d times", asked.Load())
+		if requested.Load() > 6 {
+			t.Errorf("the registry received %d requests", requested.Load())
 		}
 	}
 	if _, err := ensure(t, d, map[string]any{"image": ref, "auth": map[string]any{"username": "user",
@@ -265,7 +268,7 @@ func testNoRegistry(t *testing.T, h *host) {
 func testSharedPulls(t *testing.T, h *host) {
 	d := h.driver(t, "n-shared")
 	var blobs atomic.Int64
-	host := server(t, unique(t, h, "s"), func(next http.Handler) http.Handler {
+	host := startRegistry(t, uniqueImage(t, h, "s"), func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if isBlob(r) {
 				blobs.Add(1)
@@ -289,7 +292,7 @@ func testSharedPulls(t *testing.T, h *host) {
 	}
 	giveUp()
 	wg.Wait()
-	if n := blobs.Load(); n > 4 { // configuration and layer, each perhaps asked for twice by containerd
+	if n := blobs.Load(); n > 4 { // config and layer, each of which containerd may request twice
 		t.Errorf("six tasks fetched %d blobs", n)
 	}
 }
@@ -329,11 +332,11 @@ func testFloatingTags(t *testing.T, h *host) {
 		}
 		return img.Target().Digest.String()
 	}
-	first := publish(unique(t, h, "f1"))
+	first := publish(uniqueImage(t, h, "f1"))
 	if got := digest(); got != first {
 		t.Errorf("digest %s, want %s", got, first)
 	}
-	other, err := mutate.Config(unique(t, h, "f2"), v1.Config{Entrypoint: []string{"/bin/probe"}})
+	other, err := mutate.Config(uniqueImage(t, h, "f2"), v1.Config{Entrypoint: []string{"/bin/probe"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -347,17 +350,17 @@ func testFloatingTags(t *testing.T, h *host) {
 	}
 	config["force_pull"] = true
 	if _, err := ensure(t, d, config); err == nil {
-		t.Error("force_pull without a registry worked")
+		t.Error("force_pull succeeded without a registry")
 	}
 }
 
-// times is for handlers that misbehave a given number of times.
-type times struct {
+// countdown lets a handler misbehave a given number of times.
+type countdown struct {
 	mu   sync.Mutex
 	left int
 }
 
-func (n *times) take() bool {
+func (n *countdown) take() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.left--
@@ -368,13 +371,13 @@ func isBlob(r *http.Request) bool {
 	return r.Method == http.MethodGet && strings.Contains(r.URL.Path, "/blobs/")
 }
 
-// cutter lets so many bytes through and then fails.
-type cutter struct {
+// truncatingWriter fails after a number of bytes.
+type truncatingWriter struct {
 	http.ResponseWriter
 	left int
 }
 
-func (c *cutter) Write(p []byte) (int, error) {
+func (c *truncatingWriter) Write(p []byte) (int, error) {
 	if c.left <= 0 {
 		return 0, io.ErrShortWrite
 	}
@@ -386,16 +389,16 @@ func (c *cutter) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// corrupter flips one bit.
-type corrupter struct{ http.ResponseWriter }
+// corruptingWriter flips one bit in each write.
+type corruptingWriter struct{ http.ResponseWriter }
 
-func (c *corrupter) Write(p []byte) (int, error) {
+func (c *corruptingWriter) Write(p []byte) (int, error) {
 	q := bytes.Clone(p)
 	q[len(q)/2] ^= 1
 	return c.ResponseWriter.Write(q)
 }
 
-// BenchmarkHash is what a start costs for a large image file whose hash is known.
+// BenchmarkHash measures the cost of a start for a large image file whose hash is cached.
 func BenchmarkHash(b *testing.B) {
 	path := filepath.Join(b.TempDir(), "file")
 	if err := os.WriteFile(path, make([]byte, 64<<20), 0o600); err != nil {

@@ -13,54 +13,54 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// transfer is an image on its way to this node, from a registry or from other nodes.
+// transfer tracks an image that is being fetched from a registry or from other nodes.
 type transfer struct {
-	lease string // of a download from a registry, in containerd
+	lease string // containerd lease of a registry pull
 
-	partsMu sync.Mutex
-	parts   map[digest.Digest]transferPart // manifests, configuration and layers seen so far
-	whole   int64                          // bytes of the image; 0 means those of all parts
+	blobsMu sync.Mutex
+	blobs   map[digest.Digest]transferBlob // manifests, config and layers seen so far
+	size    int64                          // size of the image; 0 means the sum of its blobs
 }
 
-// transferPart is a part of an image and the name that its download has in containerd.
-type transferPart struct {
+// transferBlob is the size and ingest ref of a blob.
+type transferBlob struct {
 	size int64
 	ref  string
 }
 
-// note remembers a part that is about to be fetched.
-func (t *transfer) note(desc ocispec.Descriptor, ref string) {
-	t.partsMu.Lock()
-	defer t.partsMu.Unlock()
-	if t.parts == nil {
-		t.parts = map[digest.Digest]transferPart{}
+// addBlob records a blob that is about to be fetched.
+func (t *transfer) addBlob(desc ocispec.Descriptor, ref string) {
+	t.blobsMu.Lock()
+	defer t.blobsMu.Unlock()
+	if t.blobs == nil {
+		t.blobs = map[digest.Digest]transferBlob{}
 	}
-	t.parts[desc.Digest] = transferPart{desc.Size, ref}
+	t.blobs[desc.Digest] = transferBlob{desc.Size, ref}
 }
 
-func (t *transfer) seen() map[digest.Digest]transferPart {
-	t.partsMu.Lock()
-	defer t.partsMu.Unlock()
-	out := make(map[digest.Digest]transferPart, len(t.parts))
-	for d, p := range t.parts {
+func (t *transfer) snapshot() map[digest.Digest]transferBlob {
+	t.blobsMu.Lock()
+	defer t.blobsMu.Unlock()
+	out := make(map[digest.Digest]transferBlob, len(t.blobs))
+	for d, p := range t.blobs {
 		out[d] = p
 	}
 	return out
 }
 
-// refs are the names of the downloads.
+// refs returns the ingest refs of the blobs.
 func (t *transfer) refs() []string {
 	var out []string
-	for _, p := range t.seen() {
+	for _, p := range t.snapshot() {
 		out = append(out, p.ref)
 	}
 	return out
 }
 
-// progress counts the bytes that are here and those of the image, as far as is known.
+// progress returns the bytes received and the size of the image, as far as it is known.
 func (t *transfer) progress(ctx context.Context, s *session) (done, total int64) {
 	cs := s.ContentStore()
-	for dgst, p := range t.seen() {
+	for dgst, p := range t.snapshot() {
 		total += p.size
 		if st, err := cs.Status(ctx, p.ref); err == nil {
 			done += min(st.Offset, p.size)
@@ -68,48 +68,48 @@ func (t *transfer) progress(ctx context.Context, s *session) (done, total int64)
 			done += p.size
 		}
 	}
-	return done, max(total, t.whole)
+	return done, max(total, t.size)
 }
 
-// transferBoard knows the images that are on their way, by each of their names.
-type transferBoard struct {
-	mu   sync.Mutex
-	runs map[string]*transfer
+// transferSet holds the transfers in progress, under each name of their images.
+type transferSet struct {
+	mu     sync.Mutex
+	byName map[string]*transfer
 }
 
-// begin lists a transfer until end is called. A later one of the same name takes its place.
-func (b *transferBoard) begin(t *transfer, names ...string) (end func()) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.runs == nil {
-		b.runs = map[string]*transfer{}
+// add registers a transfer until remove is called. A later transfer with the same name replaces it.
+func (s *transferSet) add(t *transfer, names ...string) (remove func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.byName == nil {
+		s.byName = map[string]*transfer{}
 	}
 	for _, name := range names {
-		b.runs[name] = t
+		s.byName[name] = t
 	}
 	return func() {
-		b.mu.Lock()
-		defer b.mu.Unlock()
+		s.mu.Lock()
+		defer s.mu.Unlock()
 		for _, name := range names {
-			if b.runs[name] == t {
-				delete(b.runs, name)
+			if s.byName[name] == t {
+				delete(s.byName, name)
 			}
 		}
 	}
 }
 
-func (b *transferBoard) find(name string) *transfer {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.runs[name]
+func (s *transferSet) find(name string) *transfer {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.byName[name]
 }
 
-// busy are the names in containerd of all downloads that are under way, and of their leases.
-func (b *transferBoard) busy() map[string]bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+// activeRefs returns the ingest refs and lease IDs of all transfers in progress.
+func (s *transferSet) activeRefs() map[string]bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	out := map[string]bool{}
-	for _, t := range b.runs {
+	for _, t := range s.byName {
 		out[t.lease] = true
 		for _, ref := range t.refs() {
 			out[ref] = true
@@ -118,7 +118,7 @@ func (b *transferBoard) busy() map[string]bool {
 	return out
 }
 
-// PullProgress says how much of a task's image has arrived, while it is being fetched.
+// PullProgress reports how much of a task's image has been received. ok is false if it is not being fetched.
 func (d *Driver) PullProgress(ctx context.Context, spec runtime.TaskSpec) (done, total int64, ok bool) {
 	name, _ := spec.Config["image"].(string)
 	name = taskconfig.NormalizeImage(name)

@@ -22,14 +22,14 @@ import (
 	"github.com/drover-io/drover/runtime/containerd/internal/images"
 )
 
-// unverifiedImages begins the name that a pulled image has until it is verified. It is not a valid image reference, so
-// no job can name it.
-const unverifiedImages = "drover unverified "
+// unverifiedImagePrefix starts the name that a pulled image has until it is verified. It is not a valid image
+// reference, so no job can name it.
+const unverifiedImagePrefix = "drover unverified "
 
-// pullProof is the resolver of one attempt to pull. containerd downloads no blob that it has and no layer whose
-// snapshot it has, so a registry could name another tenant's content without having it. pullProof requires that each
-// part either arrives from the registry or belongs to an image that the recipients of the pull may use already.
-type pullProof struct {
+// pullVerifier is the resolver of one pull attempt. containerd does not download blobs that it has or layers whose
+// snapshots it has, so a registry could name another tenant's content without having it. pullVerifier requires that
+// each blob either arrives from the registry or belongs to an image that the recipients of the pull may already use.
+type pullVerifier struct {
 	remotes.ResolverWithOptions
 	d *Driver
 	s *session
@@ -37,7 +37,7 @@ type pullProof struct {
 
 	root    ocispec.Descriptor
 	fetcher remotes.Fetcher
-	usable  bool                   // the recipients may use this very image already
+	usable  bool                   // the recipients may already use this exact image
 	layers  map[digest.Digest]bool // the uncompressed digests of the layers that they may use
 }
 
@@ -45,9 +45,9 @@ type pullProof struct {
 func (d *Driver) pullVerified(ctx context.Context, s *session, p *pullState) (client.Image, error) {
 	resolver, ok := d.resolver(ctx, p).(remotes.ResolverWithOptions)
 	if !ok {
-		return nil, fmt.Errorf("containerd's resolver takes no options: %w", errdefs.ErrNotImplemented)
+		return nil, fmt.Errorf("containerd's resolver does not accept options: %w", errdefs.ErrNotImplemented)
 	}
-	v := &pullProof{ResolverWithOptions: resolver, d: d, s: s, p: p}
+	v := &pullVerifier{ResolverWithOptions: resolver, d: d, s: s, p: p}
 	img, err := s.Pull(ctx, p.ref, client.WithPullUnpack, client.WithPullSnapshotter(s.snapshotter),
 		client.WithMaxConcurrentDownloads(parallelLayers), client.WithResolver(v),
 		client.WithImageHandler(c8dimages.HandlerFunc(p.handle)), client.WithImageHandlerWrapper(v.wrap))
@@ -61,7 +61,7 @@ func (d *Driver) pullVerified(ctx context.Context, s *session, p *pullState) (cl
 			d.log.Warn("cannot remove the temporary name of an image", "name", img.Name(), "error", err)
 		}
 	}()
-	if err := v.proveImage(ctx, img); err != nil {
+	if err := v.verifyImage(ctx, img); err != nil {
 		return nil, err
 	}
 	if err := d.grant(p.ref, p.recipient(), img.Target().Digest.String()); err != nil {
@@ -72,37 +72,37 @@ func (d *Driver) pullVerified(ctx context.Context, s *session, p *pullState) (cl
 		named, err = s.ImageService().Update(ctx, c8dimages.Image{Name: p.ref, Target: img.Target()})
 	}
 	if err != nil {
-		return nil, fmt.Errorf("name the image: %v", err) // not wrapped: "not found" is not the registry's response
+		return nil, fmt.Errorf("tag image: %v", err) // not wrapped: "not found" is not the registry's response
 	}
 	return client.NewImage(s.Client, named), nil
 }
 
-// recipient is who may use the pulled image: every tenant, unless the pull took the job's login.
+// recipient returns the tenant that may use the pulled image: every tenant, unless the pull used the job's credentials.
 func (p *pullState) recipient() string {
-	if p.UsedLogin.Load() {
+	if p.UsedJobCredentials.Load() {
 		return p.user.Tenant
 	}
 	return everyTenant
 }
 
-// Resolve asks the registry for the image's digest, and gives the image a temporary name.
-func (v *pullProof) Resolve(ctx context.Context, ref string) (_ string, _ ocispec.Descriptor, err error) {
+// Resolve queries the registry for the image's digest, and gives the image a temporary name.
+func (v *pullVerifier) Resolve(ctx context.Context, ref string) (_ string, _ ocispec.Descriptor, err error) {
 	if _, v.root, err = v.ResolverWithOptions.Resolve(ctx, ref); err != nil {
 		return "", v.root, err
 	}
-	return unverifiedImages + uuid.NewString(), v.root, v.findUsable(ctx)
+	return unverifiedImagePrefix + uuid.NewString(), v.root, v.findUsable(ctx)
 }
 
 // Fetcher returns a fetcher that records what the registry delivers.
-func (v *pullProof) Fetcher(ctx context.Context, _ string) (remotes.Fetcher, error) {
+func (v *pullVerifier) Fetcher(ctx context.Context, _ string) (remotes.Fetcher, error) {
 	f, err := v.ResolverWithOptions.Fetcher(ctx, v.p.ref)
 	v.fetcher = images.RecordingFetcher{Next: f, To: v.p.Delivery}
 	return v.fetcher, err
 }
 
-// findUsable collects what needs no proof. The digests of other images' blobs do not count: a manifest can list any
-// digest for a layer whose snapshot exists.
-func (v *pullProof) findUsable(ctx context.Context) error {
+// findUsable collects the content that needs no verification. The blob digests of other images do not count, because a
+// manifest can list any digest for a layer whose snapshot exists.
+func (v *pullVerifier) findUsable(ctx context.Context) error {
 	if v.usable = v.p.user.Tenant == ""; v.usable {
 		return nil
 	}
@@ -130,14 +130,14 @@ func (v *pullProof) findUsable(ctx context.Context) error {
 	return nil
 }
 
-// wrap proves each blob before containerd parses or unpacks it.
-func (v *pullProof) wrap(next c8dimages.Handler) c8dimages.Handler {
+// wrap verifies each blob before containerd parses or unpacks it.
+func (v *pullVerifier) wrap(next c8dimages.Handler) c8dimages.Handler {
 	return c8dimages.HandlerFunc(func(ctx context.Context, desc ocispec.Descriptor) ([]ocispec.Descriptor, error) {
 		if info, err := v.s.ContentStore().Info(ctx, desc.Digest); err == nil {
 			if c8dimages.IsLayerType(desc.MediaType) && v.layers[digest.Digest(info.Labels[labels.LabelUncompressed])] {
 				return next.Handle(ctx, desc)
 			}
-			if err := v.proveBlob(ctx, desc); err != nil {
+			if err := v.verifyBlob(ctx, desc); err != nil {
 				return nil, err
 			}
 		}
@@ -145,12 +145,12 @@ func (v *pullProof) wrap(next c8dimages.Handler) c8dimages.Handler {
 		if err != nil {
 			return nil, err
 		}
-		return children, v.proveBlob(ctx, desc) // another pull may have stored it meanwhile
+		return children, v.verifyBlob(ctx, desc) // another pull may have stored it meanwhile
 	})
 }
 
-// proveBlob downloads a blob that the registry has not delivered yet, and discards it.
-func (v *pullProof) proveBlob(ctx context.Context, desc ocispec.Descriptor) error {
+// verifyBlob checks that the registry has a blob, by downloading and discarding it if it has not been delivered yet.
+func (v *pullVerifier) verifyBlob(ctx context.Context, desc ocispec.Descriptor) error {
 	if v.usable || v.p.Has(desc.Digest) || len(desc.Data) > 0 && digest.FromBytes(desc.Data) == desc.Digest {
 		return nil
 	}
@@ -163,13 +163,14 @@ func (v *pullProof) proveBlob(ctx context.Context, desc ocispec.Descriptor) erro
 		return err
 	}
 	if !v.p.Has(desc.Digest) {
-		return fmt.Errorf("the registry sent other content for %s: %w", desc.Digest, errdefs.ErrFailedPrecondition)
+		return fmt.Errorf("the registry sent content that does not match %s: %w", desc.Digest,
+			errdefs.ErrFailedPrecondition)
 	}
 	return nil
 }
 
-// proveImage proves what a container is made of: the configuration, and the layers that it lists.
-func (v *pullProof) proveImage(ctx context.Context, img client.Image) error {
+// verifyImage verifies the content that a container is created from: the config and the layers that it lists.
+func (v *pullVerifier) verifyImage(ctx context.Context, img client.Image) error {
 	if v.usable {
 		return nil
 	}
@@ -180,7 +181,7 @@ func (v *pullProof) proveImage(ctx context.Context, img client.Image) error {
 	if err != nil {
 		return err
 	}
-	if err := v.proveBlob(ctx, manifest.Config); err != nil {
+	if err := v.verifyBlob(ctx, manifest.Config); err != nil {
 		return err
 	}
 	want, err := img.RootFS(ctx)
@@ -190,18 +191,18 @@ func (v *pullProof) proveImage(ctx context.Context, img client.Image) error {
 	layers := slices.DeleteFunc(manifest.Layers,
 		func(d ocispec.Descriptor) bool { return !c8dimages.IsLayerType(d.MediaType) })
 	if len(layers) != len(want) {
-		return fmt.Errorf("its manifest has %d layers, its configuration %d", len(layers), len(want))
+		return fmt.Errorf("the image's manifest has %d layers, but its config lists %d", len(layers), len(want))
 	}
 	for i, layer := range layers {
-		if err := v.proveLayer(ctx, layer, want[i]); err != nil {
+		if err := v.verifyLayer(ctx, layer, want[i]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// proveLayer verifies that the registry has a layer with the uncompressed digest want, by which snapshots are found.
-func (v *pullProof) proveLayer(ctx context.Context, layer ocispec.Descriptor, want digest.Digest) error {
+// verifyLayer checks that the registry has a layer with the uncompressed digest want, by which snapshots are looked up.
+func (v *pullVerifier) verifyLayer(ctx context.Context, layer ocispec.Descriptor, want digest.Digest) error {
 	if v.layers[want] || v.p.Has(want) {
 		return nil
 	}
@@ -225,7 +226,7 @@ func (v *pullProof) proveLayer(ctx context.Context, layer ocispec.Descriptor, wa
 		return err
 	}
 	if got != want {
-		return fmt.Errorf("layer %s has other content than the image's configuration says: %w", layer.Digest,
+		return fmt.Errorf("layer %s does not match the digest in the image's config: %w", layer.Digest,
 			errdefs.ErrFailedPrecondition)
 	}
 	v.p.Add(want)

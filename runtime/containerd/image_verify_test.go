@@ -17,10 +17,10 @@ var (
 	shopAllowed = imageUse{tenant: "shop/8", works: true}
 )
 
-// twoRepositories serves img as t/probe with a login, and as t/open without one except for the requests that withhold
-// selects.
-func twoRepositories(t *testing.T, img v1.Image, withhold func(*http.Request) bool) (s *shop, open string) {
-	s = openShop(t, img, func(next http.Handler) http.Handler {
+// twoRepositories serves img as t/probe with authentication, and as t/open without, except for the requests that
+// withhold selects.
+func twoRepositories(t *testing.T, img v1.Image, withhold func(*http.Request) bool) (s *stubRegistry, open string) {
+	s = newStubRegistry(t, img, func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			rest, isOpen := strings.CutPrefix(r.URL.Path, "/v2/t/open/")
 			_, password, _ := r.BasicAuth()
@@ -55,11 +55,12 @@ func isConfig(t *testing.T, img v1.Image) func(*http.Request) bool {
 	return func(r *http.Request) bool { return strings.HasSuffix(r.URL.Path, config) }
 }
 
-// testWithheldParts: a repository of the same or another registry names a cached private image and lacks a part of it.
-func testWithheldParts(t *testing.T, h *host) {
-	d := pulls(t, h, PullConfig{})
+// testWithheldBlobs tests a repository, in the same or another registry, that names a cached private image but lacks
+// one of its blobs.
+func testWithheldBlobs(t *testing.T, h *host) {
+	d := pullDriver(t, h, PullConfig{})
 	for _, part := range []string{"manifest", "config", "layer"} {
-		img := large(t, part, 1000)
+		img := randomImage(t, part, 1000)
 		withhold := map[string]func(*http.Request) bool{
 			"manifest": func(r *http.Request) bool { return r.Method == http.MethodGet && !isBlob(r) },
 			"config":   isConfig(t, img),
@@ -71,7 +72,7 @@ func testWithheldParts(t *testing.T, h *host) {
 		for _, name := range []string{sameRegistry, otherRegistry} {
 			tryImage(t, d, name, shopRefused, shopRefused, imageUse{tenant: "shop/8", inherited: true})
 		}
-		// The content outlasts the image's name until containerd collects it.
+		// The content outlives the image's name until containerd collects it.
 		s, ctx, err := d.session(t.Context())
 		if err == nil {
 			err = s.ImageService().Delete(ctx, private.name())
@@ -81,16 +82,16 @@ func testWithheldParts(t *testing.T, h *host) {
 		}
 		tryImage(t, d, sameRegistry, shopRefused)
 		tryImage(t, d, private.name(), bankLogin)
-		tryImage(t, d, openShop(t, img, asIs).name(), shopAllowed)
+		tryImage(t, d, newStubRegistry(t, img, noFaults).name(), shopAllowed)
 	}
 }
 
-// testFalseLayer: a registry delivers every blob, but the configuration lists a private layer in place of its own.
+// testFalseLayer tests a registry that delivers every blob, but whose config lists a private layer in place of its own.
 func testFalseLayer(t *testing.T, h *host) {
-	d := pulls(t, h, PullConfig{})
+	d := pullDriver(t, h, PullConfig{})
 	private, _ := privateRegistry(t)
 	tryImage(t, d, private.name(), bankLogin)
-	own := openShop(t, large(t, "own", 1000), asIs)
+	own := newStubRegistry(t, randomImage(t, "own", 1000), noFaults)
 	m := manifestOf(t, own.img)
 	config, err := private.img.RawConfigFile()
 	if err != nil {
@@ -102,65 +103,66 @@ func testFalseLayer(t *testing.T, h *host) {
 		t.Fatal(err)
 	}
 	own.mu.Lock()
-	own.files["/blobs/"+m.Config.Digest.String()] = shopFile{"", config}
-	own.files["/manifests/1"] = shopFile{string(m.MediaType), manifest}
+	own.files["/blobs/"+m.Config.Digest.String()] = stubFile{"", config}
+	own.files["/manifests/1"] = stubFile{string(m.MediaType), manifest}
 	own.files["/manifests/"+digest.FromBytes(manifest).String()] = own.files["/manifests/1"]
 	own.mu.Unlock()
 	tryImage(t, d, own.name(), shopRefused, shopRefused)
 }
 
-// testPrivateConfig: a private image adds only environment variables to a public one.
+// testPrivateConfig tests a private image that only adds environment variables to a public one.
 func testPrivateConfig(t *testing.T, h *host) {
-	d := pulls(t, h, PullConfig{})
-	base := large(t, "", 1000)
+	d := pullDriver(t, h, PullConfig{})
+	base := randomImage(t, "", 1000)
 	img, err := mutate.Config(base, v1.Config{Env: []string{"KEY=canary"}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	private, open := twoRepositories(t, img, isConfig(t, img))
-	tryImage(t, d, openShop(t, base, asIs).name(), shopAllowed)
+	tryImage(t, d, newStubRegistry(t, base, noFaults).name(), shopAllowed)
 	tryImage(t, d, private.name(), bankLogin)
 	tryImage(t, d, open, shopRefused)
-	if got := private.visits(manifestOf(t, base).Layers[0].Digest.String()); len(got) > 0 {
+	if got := private.requestsTo(manifestOf(t, base).Layers[0].Digest.String()); len(got) > 0 {
 		t.Errorf("a public layer was downloaded again: %v", got)
 	}
 }
 
-// testNotMadePublic: the owner of a private image pulls, without a login, a name that only refers to it.
+// testNotMadePublic checks that a private image does not become public when its owner anonymously pulls a name that
+// only refers to it.
 func testNotMadePublic(t *testing.T, h *host) {
-	d := pulls(t, h, PullConfig{})
-	private, open := twoRepositories(t, large(t, "", 1000), isBlob)
+	d := pullDriver(t, h, PullConfig{})
+	private, open := twoRepositories(t, randomImage(t, "", 1000), isBlob)
 	tryImage(t, d, private.name(), bankLogin)
 	tryImage(t, d, open, imageUse{tenant: "bank/7"}, shopRefused)
 }
 
-// testNewerTag: having pulled a tag gives no access to what another tenant pulls under it later.
+// testNewerTag checks that having pulled a tag gives no access to what another tenant later pulls under it.
 func testNewerTag(t *testing.T, h *host) {
-	d := pulls(t, h, PullConfig{})
+	d := pullDriver(t, h, PullConfig{})
 	s, down := privateRegistry(t)
 	tryImage(t, d, s.name(), imageUse{tenant: "shop/8", password: "secret", works: true})
-	s.stock(t, large(t, "newer", 1000))
+	s.publish(t, randomImage(t, "newer", 1000))
 	tryImage(t, d, s.name(), bankLogin)
 	down.Store(true)
 	tryImage(t, d, s.name(), bankLogin, shopRefused)
 }
 
-// testDownloadsOnce: verification costs no second download, also when a pull is interrupted or repeated.
+// testDownloadsOnce checks that verification needs no second download, even if a pull is interrupted or repeated.
 func testDownloadsOnce(t *testing.T, h *host) {
-	d := pulls(t, h, PullConfig{})
-	img, cuts := large(t, "", 3<<20), &times{left: 1}
-	down := &times{}
-	s := openShop(t, img, func(next http.Handler) http.Handler {
+	d := pullDriver(t, h, PullConfig{})
+	img, cuts := randomImage(t, "", 3<<20), &countdown{left: 1}
+	down := &countdown{}
+	s := newStubRegistry(t, img, func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			switch {
 			case isLayer(r, img) && cuts.take():
 				down.mu.Lock()
 				down.left = 1
 				down.mu.Unlock()
-				next.ServeHTTP(&cutter{ResponseWriter: w, left: 2 << 20}, r)
+				next.ServeHTTP(&truncatingWriter{ResponseWriter: w, left: 2 << 20}, r)
 				panic(http.ErrAbortHandler)
 			case isLayer(r, img) && down.take():
-				w.WriteHeader(http.StatusTeapot) // ends the pull
+				w.WriteHeader(http.StatusTeapot) // fails the pull
 			default:
 				next.ServeHTTP(w, r)
 			}
@@ -169,13 +171,13 @@ func testDownloadsOnce(t *testing.T, h *host) {
 	tryImage(t, d, s.name(), shopRefused, shopAllowed)
 	tryImage(t, d, s.host+"/t/probe:latest", shopAllowed, imageUse{tenant: "bank/7", works: true})
 	layers := manifestOf(t, img).Layers
-	visits := s.visits(layers[len(layers)-1].Digest.String())
-	for _, v := range visits[1:] {
-		if v.bytes == "" || strings.HasPrefix(v.bytes, "bytes=0-") {
-			t.Errorf("the layer was downloaded from its start again: %v", visits)
+	requests := s.requestsTo(layers[len(layers)-1].Digest.String())
+	for _, v := range requests[1:] {
+		if v.byteRange == "" || strings.HasPrefix(v.byteRange, "bytes=0-") {
+			t.Errorf("the layer was downloaded from its start again: %v", requests)
 		}
 	}
-	if got := s.visits("GET /v2/t/probe/manifests"); len(got) != 1 {
+	if got := s.requestsTo("GET /v2/t/probe/manifests"); len(got) != 1 {
 		t.Errorf("requests for the manifest: %v", got)
 	}
 }

@@ -20,16 +20,16 @@ import (
 	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
-// imageVolume is a directory that the image calls a volume, as it is in the container's root file system.
+// imageVolume is a directory that the image declares as a VOLUME, as found in the container's root file system.
 type imageVolume struct {
 	path     string
 	uid, gid int
 	mode     uint32
 }
 
-// withImageVolumes makes the image's volumes: its layers need not have them. They live as long as the container's root
-// file system, and in it, so that they hold what the image has there. Where that is read-only they are mounted once
-// more, writable. It comes after all other mounts are known.
+// withImageVolumes creates the image's volumes, which its layers need not contain. They are directories of the
+// container's root file system, so they share its lifetime and hold the image's files. If the root is read-only, they
+// are bind-mounted writable. The option must come after all other mounts.
 func (d *Driver) withImageVolumes(session *session, names map[string]struct{}, readOnly bool) oci.SpecOpts {
 	return func(ctx context.Context, c oci.Client, cc *containers.Container, s *oci.Spec) error {
 		if len(names) == 0 {
@@ -41,29 +41,29 @@ func (d *Driver) withImageVolumes(session *session, names map[string]struct{}, r
 		}
 		var volumes []imageVolume
 		find := func(root string) (err error) {
-			volumes, err = makeVolumes(root, slices.Sorted(maps.Keys(names)))
+			volumes, err = createVolumes(root, slices.Sorted(maps.Keys(names)))
 			return err
 		}
-		// Most are there. Unmounting what is writable would wait until the whole disk is in sync.
+		// Most volumes exist already. Try read-only first, because unmounting a writable mount syncs the whole disk.
 		if err = mount.WithReadonlyTempMount(ctx, mounts, find); errors.Is(err, unix.EROFS) {
 			err = mount.WithTempMount(ctx, mounts, find)
 		}
 		if err != nil {
-			return fmt.Errorf("make the image's volumes: %w", err)
+			return fmt.Errorf("create image volumes: %w", err)
 		}
-		free, covered := divide(volumes, s.Mounts)
+		free, covered := partitionVolumes(volumes, s.Mounts)
 		if readOnly {
-			s.Mounts = append(ontoThemselves(free), s.Mounts...)
+			s.Mounts = append(selfBindMounts(free), s.Mounts...)
 		}
-		return d.makeCovered(session, covered)
+		return d.createCovered(session, covered)
 	}
 }
 
-// makeVolumes makes volumes below a root file system where they are missing.
-func makeVolumes(root string, names []string) ([]imageVolume, error) {
+// createVolumes creates the missing volume directories in a root file system.
+func createVolumes(root string, names []string) ([]imageVolume, error) {
 	var volumes []imageVolume
 	for _, name := range names {
-		dir, err := continuity.RootPath(root, path.Clean("/"+name)) // links of the image do not lead out of it
+		dir, err := continuity.RootPath(root, path.Clean("/"+name)) // resolves the image's symlinks within root
 		if err == nil {
 			err = os.MkdirAll(dir, 0o755)
 		}
@@ -80,15 +80,15 @@ func makeVolumes(root string, names []string) ([]imageVolume, error) {
 	return volumes, nil
 }
 
-// coveredVolume is a volume below another mount.
+// coveredVolume is an image volume below another mount.
 type coveredVolume struct {
 	imageVolume
 	by specs.Mount
 }
 
-// divide tells volumes that other mounts leave alone from those that lie below one. What is mounted at its very path
-// takes a volume's place.
-func divide(volumes []imageVolume, mounts []specs.Mount) (free []imageVolume, covered []coveredVolume) {
+// partitionVolumes separates the volumes that no mount covers from those below a mount. A volume with a mount at
+// exactly its path is replaced by that mount and omitted.
+func partitionVolumes(volumes []imageVolume, mounts []specs.Mount) (free []imageVolume, covered []coveredVolume) {
 	for _, v := range volumes {
 		var by specs.Mount
 		for _, m := range mounts {
@@ -107,20 +107,20 @@ func divide(volumes []imageVolume, mounts []specs.Mount) (free []imageVolume, co
 	return free, covered
 }
 
-// ontoThemselves has volumes be mounts of their own. They come first of all: a source is a path, and what another mount
-// brought could have a link to anywhere there.
-func ontoThemselves(volumes []imageVolume) []specs.Mount {
-	var own []specs.Mount
+// selfBindMounts bind-mounts each volume onto itself. These mounts must come first, because their sources are paths,
+// and an earlier mount could put a symlink to anywhere in their place.
+func selfBindMounts(volumes []imageVolume) []specs.Mount {
+	var mounts []specs.Mount
 	for _, v := range volumes {
 		// Relative sources are below the container's bundle, where the shim mounts the root file system.
-		own = append(own, bind(path.Join("rootfs", v.path), v.path, "rw", "rprivate"))
+		mounts = append(mounts, bind(path.Join("rootfs", v.path), v.path, "rw", "rprivate"))
 	}
-	return own
+	return mounts
 }
 
-// makeCovered makes volumes below mounts of the job in what is mounted there. Docker mounts an empty directory over it
-// instead, and what the program writes there goes with the container, though the job meant to keep it.
-func (d *Driver) makeCovered(s *session, volumes []coveredVolume) error {
+// createCovered creates the volumes that lie below a job's mount inside that mount's source. Docker mounts an empty
+// directory there instead, which loses data that the job meant to keep.
+func (d *Driver) createCovered(s *session, volumes []coveredVolume) error {
 	volumes = slices.DeleteFunc(volumes, func(v coveredVolume) bool {
 		return v.by.Type != "bind" || !slices.Contains(v.by.Options, "rw")
 	})
@@ -133,8 +133,8 @@ func (d *Driver) makeCovered(s *session, volumes []coveredVolume) error {
 	}
 	return inMountNS(pid, func() error {
 		for _, v := range volumes {
-			if err := v.make(); err != nil { // a link, for example; what the program needs of it, it will say itself
-				d.log.Warn("cannot make a volume of the image below a mount", "volume", v.path,
+			if err := v.create(); err != nil { // a symlink, for example; the program reports it if it needs the volume
+				d.log.Warn("cannot create an image volume below a mount", "volume", v.path,
 					"mount", v.by.Destination, "error", err)
 			}
 		}
@@ -142,7 +142,7 @@ func (d *Driver) makeCovered(s *session, volumes []coveredVolume) error {
 	})
 }
 
-func (v coveredVolume) make() error {
+func (v coveredVolume) create() error {
 	rel := strings.TrimPrefix(v.path, v.by.Destination+"/")
 	fd, err := openPath(v.by.Source, rel, false)
 	if err == nil {

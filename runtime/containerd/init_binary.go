@@ -14,21 +14,21 @@ import (
 	"github.com/drover-io/drover/runtime/containerd/companion"
 )
 
-// initBinary knows whether our binary can be the init of a container.
+// initBinary caches whether the Drover binary can be a container's init.
 type initBinary struct {
 	once sync.Once
 	err  error
 }
 
-// initMount is our own binary, bound into the container as its process 1. It must need no loader and no libraries: the
-// image has others, or none.
-func (d *Driver) initMount(asked []specs.Mount) (specs.Mount, error) {
+// initMount returns the mount of the Drover binary as the container's PID 1. The binary must be static, because the
+// image may have a different loader and libraries, or none.
+func (d *Driver) initMount(requested []specs.Mount) (specs.Mount, error) {
 	d.init.once.Do(func() { d.init.err = checkStatic(d.cfg.SelfExe) })
 	if d.init.err != nil {
 		return specs.Mount{}, fmt.Errorf("config.init: %w: %w", runtime.ErrNotRetryable, d.init.err)
 	}
 	at := companion.InitPath
-	if slices.ContainsFunc(asked, func(m specs.Mount) bool { return m.Destination == "/dev" }) {
+	if slices.ContainsFunc(requested, func(m specs.Mount) bool { return m.Destination == "/dev" }) {
 		at = companion.RootInitPath
 	}
 	return bind(d.cfg.SelfExe, at, "ro", "nosuid", "nodev"), nil
@@ -36,14 +36,15 @@ func (d *Driver) initMount(asked []specs.Mount) (specs.Mount, error) {
 
 func checkStatic(path string) error {
 	if path == "" {
-		return errors.New("the agent cannot find its own binary, which would be the init")
+		return errors.New("the agent cannot find its own binary to use as the init")
 	}
 	info, err := os.Stat(path)
 	if err != nil {
 		return err
 	}
 	if info.Mode()&0o001 == 0 {
-		return fmt.Errorf("%s is executable by its owner only; chmod 755 it, so that it can be the init of any user",
+		return fmt.Errorf("%s is not executable by other users; run chmod 755 on it so that any user can run it as "+
+			"the init",
 			path)
 	}
 	f, err := elf.Open(path)

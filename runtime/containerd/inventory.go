@@ -15,44 +15,44 @@ import (
 	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 )
 
-// runcRoot is where shims keep runc's state, in a directory for each namespace.
+// runcRoot is where shims keep runc's state, in one directory per namespace.
 const runcRoot = "/run/containerd/runc"
 
-// Leftover is something that the driver has put on a machine.
+// Leftover is a resource that the driver has created on a machine.
 type Leftover struct {
 	Kind, Name string
 	Runs       bool // it has a running container
-	Shared     bool // all agents of the machine use it
+	Shared     bool // all agents on the machine use it
 	Remove     func(context.Context) error
 }
 
-// Inventory is what the driver of one data directory has on a machine, apart from that directory.
+// Inventory lists the resources that the driver of one data directory has on a machine, outside that directory.
 type Inventory struct {
 	NodeID string     // the configured ID, or else the one on the containers; "" if unknown
 	Driver *Driver    // lists and removes the containers; nil if no daemon has any. The caller closes it.
-	Others bool       // there are containers of other agents
+	Others bool       // other agents have containers
 	Items  []Leftover // to be removed in this order, after the containers
 	Paths  []string   // in /run, to be removed after Items; they may contain mounts
 }
 
-// Inspect takes an inventory. It changes nothing and starts no daemon. It also finds what belongs to a data directory
-// that was deleted, or to a built-in daemon that was killed.
+// Inspect returns the inventory without changing anything or starting a daemon. It also finds the resources of a
+// deleted data directory or a killed built-in daemon.
 func Inspect(ctx context.Context, cfg Config) (*Inventory, error) {
 	cfg.Namespace = cmp.Or(cfg.Namespace, "drover")
 	inv := &Inventory{NodeID: cfg.NodeID}
-	own := NewDaemon(DaemonConfig{Dir: cfg.dir()})
-	address := cmp.Or(cfg.Address, (&connection{cfg: cfg}).remembered())
+	builtIn := NewDaemon(DaemonConfig{Dir: cfg.dir()})
+	address := cmp.Or(cfg.Address, (&connection{cfg: cfg}).savedChoice())
 	var err error
 	switch {
-	case address == embeddedName || address == "" && listens(own.Address()):
-		address = own.Address()
-		err = inv.inspectBuiltIn(ctx, cfg, own)
-	case address != "" || listens(HostAddress):
+	case address == embeddedName || address == "" && isListening(builtIn.Address()):
+		address = builtIn.Address()
+		err = inv.inspectBuiltIn(ctx, cfg, builtIn)
+	case address != "" || isListening(HostAddress):
 		address = cmp.Or(address, HostAddress)
 		err = inv.inspectHost(ctx, cfg, address)
 	}
 	if err == nil {
-		err = inv.inspectShims(cfg.Namespace, own.Address(), address)
+		err = inv.inspectShims(cfg.Namespace, builtIn.Address(), address)
 	}
 	if err != nil {
 		if inv.Driver != nil {
@@ -60,16 +60,16 @@ func Inspect(ctx context.Context, cfg Config) (*Inventory, error) {
 		}
 		return nil, err
 	}
-	inv.inspectFiles(cfg.Namespace, own.state)
+	inv.inspectFiles(cfg.Namespace, builtIn.state)
 	profiles := hostAppArmor()
-	if loaded, _ := profiles.loaded(defaultProfile); loaded { // without AppArmor there is none
+	if loaded, _ := profiles.loaded(defaultProfile); loaded { // false without AppArmor
 		inv.Items = append(inv.Items, Leftover{Kind: "AppArmor profile", Name: defaultProfile, Shared: true,
 			Remove: func(context.Context) error { return profiles.unloadDefault() }})
 	}
 	return inv, nil
 }
 
-// connect opens the driver at a daemon. It takes a missing node ID from the containers.
+// connect opens the driver for a daemon. If the node ID is unknown, it is read from the containers' labels.
 func (inv *Inventory) connect(ctx context.Context, cfg Config, address string) (err error) {
 	if inv.NodeID == "" {
 		ids, err := nodeIDsAt(ctx, cfg, address)
@@ -84,11 +84,11 @@ func (inv *Inventory) connect(ctx context.Context, cfg Config, address string) (
 	return err
 }
 
-func (inv *Inventory) inspectBuiltIn(ctx context.Context, cfg Config, own *Daemon) error {
-	if !listens(own.Address()) {
+func (inv *Inventory) inspectBuiltIn(ctx context.Context, cfg Config, builtIn *Daemon) error {
+	if !isListening(builtIn.Address()) {
 		return nil
 	}
-	pid, err := peerPID(own.Address())
+	pid, err := peerPID(builtIn.Address())
 	if err != nil {
 		return err
 	}
@@ -100,14 +100,14 @@ func (inv *Inventory) inspectBuiltIn(ctx context.Context, cfg Config, own *Daemo
 		inv.Items = append(inv.Items, Leftover{Kind: "daemon", Name: "built-in containerd",
 			Remove: processID{pid, start}.kill})
 	}
-	return inv.connect(ctx, cfg, own.Address())
+	return inv.connect(ctx, cfg, builtIn.Address())
 }
 
 func (inv *Inventory) inspectHost(ctx context.Context, cfg Config, address string) error {
 	item := Leftover{Kind: "daemon", Name: "images of the host's containerd", Shared: true}
-	if !listens(address) {
+	if !isListening(address) {
 		item.Remove = func(context.Context) error {
-			return fmt.Errorf("nothing listens at %s: start containerd; if it is uninstalled, delete %s and "+
+			return fmt.Errorf("nothing is listening at %s: start containerd; if it is uninstalled, delete %s and "+
 				"drivers.containerd.address", address, (&connection{cfg: cfg}).choiceFile())
 		}
 		inv.Items = append(inv.Items, item)
@@ -128,8 +128,8 @@ func (inv *Inventory) inspectHost(ctx context.Context, cfg Config, address strin
 	if err != nil {
 		return err
 	}
-	mine, err := inv.Driver.List(ctx)
-	inv.Others = len(containers) > len(mine)
+	ownTasks, err := inv.Driver.List(ctx)
+	inv.Others = len(containers) > len(ownTasks)
 	item.Remove = inv.Driver.Withdraw
 	inv.Items = append(inv.Items, item)
 	return err
@@ -142,7 +142,8 @@ func (inv *Inventory) inspectShims(namespace, builtIn, used string) error {
 		switch {
 		case s.namespace != namespace || !sameFile(fmt.Sprintf("/proc/%d/root/run", s.pid), "/run"):
 		case s.address == builtIn && inv.Driver == nil:
-			inv.Items = append(inv.Items, Leftover{Kind: "shim", Name: s.container, Runs: s.children, Remove: s.kill})
+			inv.Items = append(inv.Items, Leftover{Kind: "shim", Name: s.container, Runs: s.hasChildren,
+				Remove: s.kill})
 		case s.address != builtIn && s.address != used:
 			inv.Others = true
 		}
@@ -156,9 +157,9 @@ func sameFile(a, b string) bool {
 	return errA == nil && errB == nil && os.SameFile(x, y)
 }
 
-// inspectFiles finds the node's control groups and its files in /run.
+// inspectFiles finds the node's cgroups and its files in /run.
 func (inv *Inventory) inspectFiles(namespace, state string) {
-	inv.Paths, _ = filepath.Glob(state + "*") // with the secrets of containers; the pattern is valid
+	inv.Paths, _ = filepath.Glob(state + "*") // includes the containers' secrets directories; the pattern is valid
 	root := filepath.Join(runcRoot, namespace)
 	if inv.NodeID != "" {
 		group := "/drover/" + inv.NodeID
@@ -185,7 +186,7 @@ func (inv *Inventory) inspectCgroup(group string) {
 		inv.Items = append(inv.Items, Leftover{Kind: "control group", Name: group,
 			Remove: func(ctx context.Context) (err error) {
 				for _, mount := range cgroupMounts(cgroupRoot) {
-					err = errors.Join(err, emptyCgroup(ctx, filepath.Join(mount, group)))
+					err = errors.Join(err, destroyCgroup(ctx, filepath.Join(mount, group)))
 				}
 				return err
 			}})

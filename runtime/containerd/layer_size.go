@@ -15,7 +15,7 @@ const labelLayerCounts = "drover.layer-counts"
 
 var _ runtime.LayerSizer = (*Driver)(nil)
 
-// LayerBytes is the disk space that a container's writable layer takes, without the image.
+// LayerBytes returns the disk usage of a container's writable layer, excluding the image.
 func (d *Driver) LayerBytes(ctx context.Context, id runtime.TaskID) (int64, error) {
 	s, ctx, err := d.session(ctx)
 	if err != nil {

@@ -24,13 +24,13 @@ import (
 	"github.com/drover-io/drover/runtime/containerd/embedded"
 )
 
-// Environment variables by which TestMain hands on what it built.
+// Environment variables in which TestMain passes the paths of the programs that it built.
 const (
 	probeEnv  = "DROVER_TEST_PROBE"
 	daemonEnv = "DROVER_TEST_DAEMON"
 )
 
-// TestMain makes the test binary its own containerd and shim, and builds the program inside the images.
+// TestMain lets the test binary act as containerd and its shim, and builds the program inside the test images.
 func TestMain(m *testing.M) {
 	if handled, code := embedded.Main(os.Args); handled {
 		os.Exit(code)
@@ -43,7 +43,7 @@ func TestMain(m *testing.M) {
 
 func buildAndRun(m *testing.M) int {
 	if os.Geteuid() != 0 {
-		return m.Run() // what needs the programs is skipped
+		return m.Run() // the tests that need the programs are skipped
 	}
 	dir, err := os.MkdirTemp("", "drover-test")
 	if err != nil {
@@ -51,8 +51,8 @@ func buildAndRun(m *testing.M) int {
 	}
 	defer os.RemoveAll(dir)
 	build(dir, "probe", probeEnv)
-	// Static, so that it can be the init of a container, and without the race detector, which makes the start of a
-	// process, of which each container needs several, ten times slower.
+	// The daemon is static, so that it can be a container's init. It is built without the race detector, which makes
+	// each of a container's several process starts ten times slower.
 	build(dir, "daemon", daemonEnv)
 	return m.Run()
 }
@@ -69,7 +69,7 @@ func build(dir, name, env string) {
 	}
 }
 
-// daemonBinary is what runs as our own containerd.
+// daemonBinary returns the program that runs as the built-in containerd.
 func daemonBinary(t *testing.T) string {
 	t.Helper()
 	if bin := os.Getenv(daemonEnv); bin != "" {
@@ -82,20 +82,20 @@ func daemonBinary(t *testing.T) string {
 	return exe
 }
 
-const patience = 30 * time.Second
+const testTimeout = 30 * time.Second
 
 // host is a machine with one containerd. Several drivers (agents) may use it.
 type host struct {
 	dir       string
-	address   string // "" for our own daemon
+	address   string // "" for the built-in daemon
 	cgroupTop string
 	image     string // file:// name of the probe's image
 	built     v1.Image
-	kill      func(t *testing.T) // kill -9 of the daemon
+	kill      func(t *testing.T) // sends SIGKILL to the daemon
 	start     func(t *testing.T)
 	log       hclog.Logger
-	ownShim   bool
-	state     string // our own daemon's
+	builtIn   bool
+	state     string // state directory of the built-in daemon
 }
 
 func needRoot(t *testing.T) {
@@ -108,7 +108,7 @@ func needRoot(t *testing.T) {
 	}
 }
 
-// newHost builds the probe's image. The directory's name is short: sockets live in it.
+// newHost returns a host with the probe's image. Its directory has a short path, because it contains sockets.
 func newHost(t *testing.T) *host {
 	t.Helper()
 	dir, err := os.MkdirTemp("/tmp", "drc")
@@ -119,7 +119,7 @@ func newHost(t *testing.T) *host {
 		if err := os.RemoveAll(dir); err != nil {
 			t.Errorf("something is still mounted: %v", err)
 		}
-		for _, m := range cgroupMounts(cgroupRoot) { // the driver leaves the top one to others
+		for _, m := range cgroupMounts(cgroupRoot) { // the driver does not remove the top cgroup
 			_ = os.Remove(filepath.Join(m, "drover-test-"+filepath.Base(dir)))
 		}
 	})
@@ -146,12 +146,12 @@ func buildProbe(t *testing.T) v1.Image {
 	return img
 }
 
-// embeddedHost has our own daemon, which is the test binary.
+// embeddedHost returns a host with the built-in daemon.
 func embeddedHost(t *testing.T) *host {
 	t.Helper()
 	needRoot(t)
 	h := newHost(t)
-	h.ownShim = true
+	h.builtIn = true
 	d := h.driver(t, "owner")
 	if _, err := d.List(t.Context()); err != nil {
 		t.Fatal(err)
@@ -168,7 +168,7 @@ func embeddedHost(t *testing.T) *host {
 		}
 	}
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 		defer cancel()
 		if err := errors.Join(daemon.Stop(ctx), daemon.Purge()); err != nil {
 			t.Error(err)
@@ -177,13 +177,13 @@ func embeddedHost(t *testing.T) *host {
 	return h
 }
 
-// installedHost has the distribution's containerd, with files of its own.
+// installedHost returns a host that runs the distribution's containerd with private directories.
 func installedHost(t *testing.T) *host {
 	t.Helper()
 	needRoot(t)
 	path, err := exec.LookPath("containerd")
 	if err != nil {
-		t.Skip("needs a containerd of the distribution, which is not installed")
+		t.Skip("needs the distribution's containerd, which is not installed")
 	}
 	h := newHost(t)
 	h.address = filepath.Join(h.dir, "c.sock")
@@ -197,7 +197,7 @@ func installedHost(t *testing.T) *host {
 		"--address", h.address, "--log-level", "warn"}, log: filepath.Join(h.dir, "containerd.log")}
 	h.kill, h.start = p.kill, func(t *testing.T) {
 		p.start(t)
-		eventually(t, "containerd answers", func() bool { return answers(t.Context(), h.address) })
+		eventually(t, "containerd responds", func() bool { return isResponding(t.Context(), h.address) })
 	}
 	h.start(t)
 	t.Cleanup(func() { p.kill(t) })
@@ -233,19 +233,19 @@ func (p *process) kill(t *testing.T) {
 	if err := p.cmd.Process.Kill(); err != nil {
 		t.Error(err)
 	}
-	_ = p.cmd.Wait() // says that it was killed
+	_ = p.cmd.Wait() // reports that it was killed
 }
 
 func killHard(t *testing.T, pid func() int) {
 	t.Helper()
 	p := pid()
 	if p == 0 {
-		t.Fatal("the daemon does not run")
+		t.Fatal("the daemon is not running")
 	}
 	if err := syscall.Kill(p, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	// whoever waits for a task may have started another one
+	// A concurrent Wait may already have started a new daemon.
 	eventually(t, "the daemon is dead", func() bool { return pid() != p })
 }
 
@@ -262,10 +262,10 @@ func (h *host) driver(t *testing.T, node string, change ...func(*Config)) *Drive
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.retry = retryPolicy{attempts: 4, first: 10 * time.Millisecond, max: 20 * time.Millisecond}
-	if h.ownShim { // whatever this machine has installed
+	d.retry = retryPolicy{attempts: 4, initial: 10 * time.Millisecond, max: 20 * time.Millisecond}
+	if h.builtIn { // even if this machine has its own containerd
 		d.conn.daemon = NewDaemon(DaemonConfig{Exe: exe, Dir: cfg.dir(), NoSync: true, Logger: h.log})
-		d.conn.remember("", true)
+		d.conn.saveChoice("", true)
 	}
 	t.Cleanup(func() {
 		if err := d.Close(); err != nil {
@@ -275,7 +275,7 @@ func (h *host) driver(t *testing.T, node string, change ...func(*Config)) *Drive
 	return d
 }
 
-// task describes a task that runs the probe; it is removed when the test ends.
+// task returns the spec of a task that runs the probe. The task is removed at the end of the test.
 func (h *host) task(t *testing.T, d *Driver, args ...string) runtime.TaskSpec {
 	t.Helper()
 	alloc := uuid.NewString()
@@ -307,15 +307,15 @@ func (h *host) task(t *testing.T, d *Driver, args ...string) runtime.TaskSpec {
 
 func (h *host) remove(t *testing.T, d *Driver, id runtime.TaskID) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	if err := d.Remove(ctx, id); err != nil {
 		t.Error(err)
 	}
 }
 
-// leavesNothing checks the machine after all tests of a host.
-func (h *host) leavesNothing(t *testing.T, d *Driver) {
+// checkNoLeftovers checks that the tests of a host have left no containers, snapshots, shims, mounts or cgroups.
+func (h *host) checkNoLeftovers(t *testing.T, d *Driver) {
 	t.Helper()
 	s, ctx, err := d.session(t.Context())
 	if err != nil {
@@ -326,11 +326,11 @@ func (h *host) leavesNothing(t *testing.T, d *Driver) {
 		t.Errorf("%d containers are left, %v", len(list), err)
 	}
 	for _, name := range snapshotsOf(t, ctx, s) {
-		if !strings.HasPrefix(name, "sha256:") { // the image's
+		if !strings.HasPrefix(name, "sha256:") { // those belong to images
 			t.Errorf("snapshot %s is left", name)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, testTimeout)
 	defer cancel()
 	for len(h.processes()) > 1 {
 		if pause.For(ctx, 10*time.Millisecond) != nil {
@@ -359,8 +359,8 @@ func noCgroups(t *testing.T, h *host) {
 	t.Helper()
 	for _, m := range cgroupMounts(cgroupRoot) {
 		top := filepath.Join(m, h.cgroupTop)
-		left, _ := os.ReadDir(top) // not there is best
-		for _, e := range left {
+		leftovers, _ := os.ReadDir(top) // it need not exist
+		for _, e := range leftovers {
 			if e.IsDir() {
 				t.Errorf("cgroup %s is left", filepath.Join(top, e.Name()))
 			}
@@ -382,10 +382,10 @@ func (h *host) processes() []string {
 	return found
 }
 
-// start starts and fails the test on an error.
+// start starts a task and fails the test on error.
 func start(t *testing.T, d *Driver, spec runtime.TaskSpec) runtime.Started {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	st, err := d.Start(ctx, spec)
 	if err != nil {
@@ -396,7 +396,7 @@ func start(t *testing.T, d *Driver, spec runtime.TaskSpec) runtime.Started {
 
 func wait(t *testing.T, d *Driver, id runtime.TaskID) runtime.Exit {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	exit, err := d.Wait(ctx, id)
 	if err != nil {
@@ -405,12 +405,12 @@ func wait(t *testing.T, d *Driver, id runtime.TaskID) runtime.Exit {
 	return exit
 }
 
-// run starts the task, waits, and returns what it printed.
+// run starts a task, waits for it, and returns its exit and output.
 func run(t *testing.T, d *Driver, spec runtime.TaskSpec) (exit runtime.Exit, stdout string) {
 	t.Helper()
 	start(t, d, spec)
 	exit = wait(t, d, spec.ID)
-	// see flushed
+	// See flushTimeout.
 	for stdout = read(t, spec.Stdout); stdout == "" && time.Since(exit.At) < time.Second; stdout = read(t,
 		spec.Stdout) {
 		if pause.For(t.Context(), 10*time.Millisecond) != nil {
@@ -429,13 +429,13 @@ func read(t *testing.T, path string) string {
 	return string(b)
 }
 
-func eventually(t *testing.T, what string, ok func() bool) {
+func eventually(t *testing.T, desc string, ok func() bool) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	for !ok() {
 		if pause.For(ctx, 10*time.Millisecond) != nil {
-			t.Fatalf("not so after %s: %s", patience, what)
+			t.Fatalf("timed out after %s waiting until %s", testTimeout, desc)
 		}
 	}
 }
@@ -448,24 +448,24 @@ func anys(list []string) []any {
 	return out
 }
 
-// both runs a test against our own daemon and the distribution's.
-func both(t *testing.T, suite func(t *testing.T, h *host)) {
-	own(t, suite)
-	t.Run("installed", func(t *testing.T) { on(t, installedHost(t), suite) })
+// withBothDaemons runs a suite against the built-in daemon and the distribution's.
+func withBothDaemons(t *testing.T, suite func(t *testing.T, h *host)) {
+	withBuiltInDaemon(t, suite)
+	t.Run("installed", func(t *testing.T) { runSuite(t, installedHost(t), suite) })
 }
 
-// own runs a test against our own daemon alone, where the distribution's would be asked the same.
-func own(t *testing.T, suite func(t *testing.T, h *host)) {
-	t.Run("embedded", func(t *testing.T) { on(t, embeddedHost(t), suite) })
+// withBuiltInDaemon runs a suite only against the built-in daemon, for behavior that does not depend on the daemon.
+func withBuiltInDaemon(t *testing.T, suite func(t *testing.T, h *host)) {
+	t.Run("embedded", func(t *testing.T) { runSuite(t, embeddedHost(t), suite) })
 }
 
-func on(t *testing.T, h *host, suite func(t *testing.T, h *host)) {
+func runSuite(t *testing.T, h *host, suite func(t *testing.T, h *host)) {
 	t.Run("all", func(t *testing.T) { suite(t, h) })
-	h.leavesNothing(t, h.driver(t, "checker"))
+	h.checkNoLeftovers(t, h.driver(t, "checker"))
 }
 
-// cases runs named tests at the same time.
-func cases(t *testing.T, h *host, all map[string]func(t *testing.T, h *host)) {
+// runParallel runs named subtests in parallel.
+func runParallel(t *testing.T, h *host, all map[string]func(t *testing.T, h *host)) {
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

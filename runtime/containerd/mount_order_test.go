@@ -7,7 +7,7 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 )
 
-func at(paths ...string) []specs.Mount {
+func mountsAt(paths ...string) []specs.Mount {
 	var list []specs.Mount
 	for _, p := range paths {
 		source, options, _ := strings.Cut(p, ":")
@@ -24,11 +24,11 @@ func paths(list []specs.Mount) string {
 	return strings.Join(out, " ")
 }
 
-func TestJobMountsAmongDefaultOnes(t *testing.T) {
-	defaults := at("/proc", "/dev", "/dev/pts", "/dev/shm", "/sys", "/alloc", "/alloc/logs", "/sys/fs/cgroup",
+func TestMergeMounts(t *testing.T) {
+	defaults := mountsAt("/proc", "/dev", "/dev/pts", "/dev/shm", "/sys", "/alloc", "/alloc/logs", "/sys/fs/cgroup",
 		"/etc/hosts")
 	const before = "/proc /dev /sys /alloc /dev/pts /dev/shm /alloc/logs /etc/hosts /sys/fs/cgroup"
-	for _, c := range []struct{ asked, want string }{
+	for _, c := range []struct{ requested, want string }{
 		{"", before},
 		{"/data/deep /data",
 			"/proc /dev /sys /alloc /data /dev/pts /dev/shm /alloc/logs /etc/hosts /data/deep /sys/fs/cgroup"},
@@ -39,8 +39,8 @@ func TestJobMountsAmongDefaultOnes(t *testing.T) {
 		{"/etc:ro", "/proc /dev /sys /alloc /etc /dev/pts /dev/shm /alloc/logs /sys/fs/cgroup"},
 		{"/etc/hosts", "/proc /dev /sys /alloc /dev/pts /dev/shm /alloc/logs /etc/hosts /sys/fs/cgroup"},
 	} {
-		if got := paths(arrange(defaults, at(strings.Fields(c.asked)...))); got != c.want {
-			t.Errorf("%q:\n got %s\nwant %s", c.asked, got, c.want)
+		if got := paths(mergeMounts(defaults, mountsAt(strings.Fields(c.requested)...))); got != c.want {
+			t.Errorf("%q:\n got %s\nwant %s", c.requested, got, c.want)
 		}
 	}
 }

@@ -22,7 +22,7 @@ import (
 	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
-// taskMounts are the task's directories and the cgroup.
+// taskMounts returns the mounts of the task's directories and of its cgroup.
 func taskMounts(dirs runtime.TaskDirs) []specs.Mount {
 	var list []specs.Mount
 	for _, m := range []struct{ source, target string }{
@@ -32,8 +32,8 @@ func taskMounts(dirs runtime.TaskDirs) []specs.Mount {
 			list = append(list, bind(m.source, m.target, "rw", "nosuid", "nodev"))
 		}
 	}
-	// The shim opens the log files by name as the host's root: a task that could put a link in their place would write
-	// anywhere.
+	// The shim opens the log files by name as the host's root, so a task that could replace one with a symlink could
+	// write anywhere.
 	if logs := filepath.Join(dirs.Alloc, "logs"); dirs.Alloc != "" && isDir(logs) {
 		list = append(list, bind(logs, "/alloc/logs", "ro", "nosuid", "nodev", "noexec"))
 	}
@@ -51,24 +51,24 @@ func bind(source, target string, opts ...string) specs.Mount {
 	return specs.Mount{Type: "bind", Source: source, Destination: target, Options: append([]string{"rbind"}, opts...)}
 }
 
-// askedMounts are those of volumes and mount, with their sources made and found.
-func (d *Driver) askedMounts(s *session, id string, spec runtime.TaskSpec,
+// jobMounts returns the mounts that the job requests, after resolving or creating their sources.
+func (d *Driver) jobMounts(s *session, id string, spec runtime.TaskSpec,
 	o taskconfig.Options) ([]specs.Mount, error) {
 	list, err := volumeMounts(spec.Volumes)
 	if err != nil {
 		return nil, err
 	}
 	for i, m := range o.AllMounts() {
-		made, err := d.askedMount(s, id, i, spec, m)
+		resolved, err := d.jobMount(s, id, i, spec, m)
 		if err != nil {
 			return nil, fmt.Errorf("config.%s: %w", m.Key, err)
 		}
-		list = append(list, made)
+		list = append(list, resolved)
 	}
 	return list, nil
 }
 
-func (d *Driver) askedMount(s *session, id string, i int, spec runtime.TaskSpec,
+func (d *Driver) jobMount(s *session, id string, i int, spec runtime.TaskSpec,
 	m taskconfig.MountOption) (specs.Mount, error) {
 	access := "rw"
 	if m.ReadOnly {
@@ -81,7 +81,7 @@ func (d *Driver) askedMount(s *session, id string, i int, spec runtime.TaskSpec,
 		return bind(d.volumeDir(m.Source), m.Target, access, "nodev", "rprivate"), nil
 	case m.IsHostPath():
 		if _, err := os.Stat(m.Source); err != nil {
-			return specs.Mount{}, fmt.Errorf("source %s is not on this node; create it first: %w: %w", m.Source,
+			return specs.Mount{}, fmt.Errorf("source %s does not exist on this node; create it first: %w: %w", m.Source,
 				runtime.ErrNotRetryable, err)
 		}
 		return bind(m.Source, m.Target, access, cmp.Or(m.Propagation, "rprivate")), nil
@@ -102,9 +102,8 @@ func tmpfs(m taskconfig.MountOption, access string) specs.Mount {
 	return specs.Mount{Type: "tmpfs", Source: "tmpfs", Destination: m.Target, Options: opts}
 }
 
-// stage binds a source below the allocation's directory to a place that tasks do not reach, and returns the place.
-// Named by its path, the source could be replaced by a link to anywhere between our look and runc's, by another task of
-// the group.
+// stage bind-mounts a source in the allocation directory to a path that tasks cannot reach, and returns that path.
+// Otherwise another task of the group could replace the source with a symlink between this check and runc's mount.
 func (d *Driver) stage(s *session, id string, i int, dirs runtime.TaskDirs, m taskconfig.MountOption) (string, error) {
 	taskDir := filepath.Dir(dirs.Local)
 	rel, err := taskconfig.AllocPath(filepath.Base(taskDir), m.Source)
@@ -137,14 +136,14 @@ func stageBeneath(root, rel, target string, create bool) error {
 	if err := unix.Fstat(fd, &st); err != nil {
 		return err
 	}
-	if err := makeTarget(target, st.Mode&unix.S_IFMT == unix.S_IFDIR); err != nil {
+	if err := createMountPoint(target, st.Mode&unix.S_IFMT == unix.S_IFDIR); err != nil {
 		return err
 	}
 	return unix.Mount("/proc/self/fd/"+strconv.Itoa(fd), target, "", unix.MS_BIND|unix.MS_REC, "")
 }
 
-// makeTarget makes what the source is bound to.
-func makeTarget(target string, dir bool) error {
+// createMountPoint creates the file or directory to which a source is bound.
+func createMountPoint(target string, dir bool) error {
 	if err := os.MkdirAll(filepath.Dir(target), 0o700); err != nil {
 		return err
 	}
@@ -162,8 +161,8 @@ func makeTarget(target string, dir bool) error {
 	return f.Close()
 }
 
-// openPath opens what is at rel below root and follows no link on the way. Directories that are missing are made where
-// create says so, for everybody to use.
+// openPath opens rel below root without following symlinks. If create is set, missing directories are created
+// world-writable.
 func openPath(root, rel string, create bool) (int, error) {
 	at, err := unix.Open(root, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -181,7 +180,7 @@ func openPath(root, rel string, create bool) (int, error) {
 }
 
 func openPart(at int, part string, create bool) (int, error) {
-	// Without O_NOFOLLOW, which with O_PATH would open a link itself, for the mount to follow.
+	// O_NOFOLLOW is omitted: with O_PATH it would open the symlink itself, which the mount would then follow.
 	how := &unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS}
 	fd, err := unix.Openat2(at, part, how)
 	if !create || !errors.Is(err, unix.ENOENT) {
@@ -193,7 +192,7 @@ func openPart(at int, part string, create bool) (int, error) {
 	if fd, err = unix.Openat2(at, part, how); err != nil {
 		return -1, err
 	}
-	// Against the umask; through /proc because the descriptor is only a path.
+	// Override the umask. This goes through /proc because fchmod rejects an O_PATH descriptor.
 	if err := unix.Chmod("/proc/self/fd/"+strconv.Itoa(fd), 0o777); err != nil {
 		unix.Close(fd)
 		return -1, err
@@ -201,10 +200,10 @@ func openPart(at int, part string, create bool) (int, error) {
 	return fd, nil
 }
 
-// unstage unmounts what was staged: the container has copies of its own.
+// unstage removes the staging mounts. The container has its own copies of them.
 func (d *Driver) unstage(s *session, id string) error {
-	places, err := filepath.Glob(filepath.Join(d.filesDir(id), "m*"))
-	if err != nil || len(places) == 0 {
+	staged, err := filepath.Glob(filepath.Join(d.filesDir(id), "m*"))
+	if err != nil || len(staged) == 0 {
 		return err
 	}
 	pid, err := peerPID(s.address)
@@ -212,7 +211,7 @@ func (d *Driver) unstage(s *session, id string) error {
 		return err
 	}
 	return inMountNS(pid, func() error {
-		for _, p := range places {
+		for _, p := range staged {
 			if err := unmountAll(p); err != nil {
 				return fmt.Errorf("unmount %s: %w", p, err)
 			}
@@ -233,8 +232,8 @@ func unmountAll(path string) error {
 	}
 }
 
-// withVolumes makes the named volumes that are not there, with what the image has at their targets, as Docker does: a
-// program that is not root finds the directory it owns.
+// withVolumes creates missing named volumes and fills them with the image's content at their targets, as Docker does,
+// so that a non-root program finds a directory that it owns.
 func (d *Driver) withVolumes(o taskconfig.Options) oci.SpecOpts {
 	return func(ctx context.Context, c oci.Client, cc *containers.Container, _ *oci.Spec) error {
 		for _, m := range o.AllMounts() {
@@ -242,14 +241,14 @@ func (d *Driver) withVolumes(o taskconfig.Options) oci.SpecOpts {
 				continue
 			}
 			if err := d.ensureVolume(ctx, c, cc, m); err != nil {
-				return fmt.Errorf("config.%s: make volume %s: %w", m.Key, m.Source, err)
+				return fmt.Errorf("config.%s: create volume %s: %w", m.Key, m.Source, err)
 			}
 		}
 		return nil
 	}
 }
 
-// ensureVolume makes a volume whole or not at all.
+// ensureVolume atomically creates a named volume if it does not exist.
 func (d *Driver) ensureVolume(ctx context.Context, c oci.Client, cc *containers.Container,
 	m taskconfig.MountOption) error {
 	dir := d.volumeDir(m.Source)
@@ -264,7 +263,7 @@ func (d *Driver) ensureVolume(ctx context.Context, c oci.Client, cc *containers.
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(tmp) // renamed by then if all went well
+	defer os.RemoveAll(tmp) // a no-op after the rename
 	if err := os.Chmod(tmp, 0o755); err != nil {
 		return err
 	}
@@ -277,7 +276,7 @@ func (d *Driver) ensureVolume(ctx context.Context, c oci.Client, cc *containers.
 			})
 		}
 		if err != nil {
-			return fmt.Errorf("copy %s of the image: %w", m.Target, err)
+			return fmt.Errorf("copy %s from the image: %w", m.Target, err)
 		}
 	}
 	if d.cfg.VolumeCreated != nil {
@@ -286,9 +285,9 @@ func (d *Driver) ensureVolume(ctx context.Context, c oci.Client, cc *containers.
 	return os.Rename(tmp, dir)
 }
 
-// copyInitial copies a directory of an image with owners and modes, when it is there.
+// copyInitial copies a directory of an image with its owners and modes, if it exists.
 func copyInitial(root, target, to string) error {
-	from, err := continuity.RootPath(root, target) // links of the image do not lead out of it
+	from, err := continuity.RootPath(root, target) // resolves the image's symlinks within root
 	if err != nil {
 		return err
 	}

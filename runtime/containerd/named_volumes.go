@@ -18,7 +18,7 @@ const scopedVolumes = ".namespaces"
 
 func (d *Driver) volumesDir() string { return filepath.Join(d.cfg.dir(), "volumes") }
 
-// volumeDir is the directory of the named volume with a key.
+// volumeDir returns the directory of the named volume with the given key.
 func (d *Driver) volumeDir(key string) string {
 	if path := d.createdVolume(key); path != "" {
 		return path
@@ -33,8 +33,8 @@ func (d *Driver) createdVolume(key string) string {
 	return d.cfg.Volume(key)
 }
 
-// OwnVolume is where containers create the volume with a key, see state.VolumeOwner. It is "" if no container can name
-// that volume.
+// OwnVolume returns the directory in which containers create the volume with the given key; see state.VolumeOwner. It
+// returns "" if no container can name that volume.
 func (d *Driver) OwnVolume(key string) string {
 	switch namespace, name := state.SplitVolumeKey(key); {
 	case !taskconfig.VolumeName.MatchString(name):
@@ -82,8 +82,8 @@ func subdirectories(dir string) (names []string, err error) {
 	return names, err
 }
 
-// keyedVolumes replaces the names of the task's volumes by their keys.
-func (d *Driver) keyedVolumes(o taskconfig.Options, spec runtime.TaskSpec) (taskconfig.Options, error) {
+// resolveVolumeKeys replaces the names of the task's volumes with their keys.
+func (d *Driver) resolveVolumeKeys(o taskconfig.Options, spec runtime.TaskSpec) (taskconfig.Options, error) {
 	o.Volumes = slices.Clone(o.Volumes)
 	o.Mounts = slices.Clone(o.Mounts)
 	for _, list := range [][]taskconfig.MountOption{o.Volumes, o.Mounts} {
@@ -94,7 +94,7 @@ func (d *Driver) keyedVolumes(o taskconfig.Options, spec runtime.TaskSpec) (task
 			key := spec.VolumeNames.Scope.Key(spec.Namespace, m.Source, true)
 			if d.createdVolume(key) != "" && spec.VolumeNames.Unclaimed(key, !m.ReadOnly) {
 				return o, fmt.Errorf("config.%s: %q is a created volume, so the servers must know that the task "+
-					"mounts it; write its name without variables of the node or of templates: %w", m.Key, m.Source,
+					"mounts it; specify its name without node or template variables: %w", m.Key, m.Source,
 					runtime.ErrNotRetryable)
 			}
 			list[i].Source = key

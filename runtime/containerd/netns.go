@@ -15,14 +15,13 @@ import (
 	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
-// netNSDir is where network namespaces of agents are pinned. The daemon's runc opens the path, so it must be in the
-// daemon's tree of mounts.
+// netNSDir is where agents pin their network namespaces. The daemon's runc opens the path, so it must be mounted in the
+// daemon's mount namespace.
 const netNSDir = "/run/drover/netns"
 
-// PinNetNS makes the agent's network namespace joinable by path for containers, and returns the path. It is "" when the
-// daemon lives in the same one: then a container that shares its daemon's network shares the agent's. Start does this
-// by itself for tasks without a namespace of their own. It may be called again at any time; a path that led to an
-// earlier namespace is led to this one.
+// PinNetNS bind-mounts the agent's network namespace to a path that containers can join, and returns the path. It
+// returns "" if the daemon is in the same namespace, because containers then inherit it. Start calls it for tasks
+// without their own namespace. It is idempotent, and replaces a pin of an earlier namespace.
 func (d *Driver) PinNetNS(ctx context.Context) (string, error) {
 	s, _, err := d.session(ctx)
 	if err != nil {
@@ -32,51 +31,52 @@ func (d *Driver) PinNetNS(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("find the process of containerd at %s: %w", s.address, err)
 	}
-	own, err := inode("/proc/self/ns/net")
+	agentNS, err := inode("/proc/self/ns/net")
 	if err != nil {
-		return "", fmt.Errorf("read own network namespace: %w", err)
+		return "", fmt.Errorf("read the agent's network namespace: %w", err)
 	}
-	theirs, err := inode(fmt.Sprintf("/proc/%d/ns/net", pid))
+	daemonNS, err := inode(fmt.Sprintf("/proc/%d/ns/net", pid))
 	if err != nil {
 		return "", fmt.Errorf("read network namespace of containerd (process %d): %w", pid, err)
 	}
-	if own == theirs {
+	if agentNS == daemonNS {
 		return "", nil
 	}
 	path := d.netNSPath()
 	d.pinning.Lock()
 	defer d.pinning.Unlock()
-	if err := inMountNS(pid, func() error { return pin(own, path) }); err != nil {
-		return "", fmt.Errorf("pin own network namespace at %s: %w", path, err)
+	if err := inMountNS(pid, func() error { return pin(agentNS, path) }); err != nil {
+		return "", fmt.Errorf("pin the agent's network namespace at %s: %w", path, err)
 	}
 	return path, nil
 }
 
-// network is the path at which the daemon, process pid, finds the network of a container: "" for its own, or none.
-func (d *Driver) network(ctx context.Context, pid int, spec runtime.TaskSpec,
+// taskNetNS returns the path at which the daemon with the given PID finds a container's network namespace. It returns
+// "" for the daemon's own namespace and for network mode "none".
+func (d *Driver) taskNetNS(ctx context.Context, pid int, spec runtime.TaskSpec,
 	o taskconfig.Options) (string, error) {
 	switch {
 	case o.NetworkMode == "none":
 		return "", nil
 	case o.NetworkMode == "bridge" && spec.NetNS == "":
-		return "", fmt.Errorf("config.network_mode: the allocation has no network of its own; register the job "+
+		return "", fmt.Errorf("config.network_mode: the allocation has no network namespace; register the job "+
 			"again: %w",
 			runtime.ErrNotRetryable)
 	case o.NetworkMode == "host" || spec.NetNS == "":
 		return d.PinNetNS(ctx)
 	}
-	own, err := inode("/proc/self/ns/mnt")
+	agentNS, err := inode("/proc/self/ns/mnt")
 	if err != nil {
 		return "", err
 	}
-	theirs, err := inode(fmt.Sprintf("/proc/%d/ns/mnt", pid))
-	if err != nil || own == theirs {
+	daemonNS, err := inode(fmt.Sprintf("/proc/%d/ns/mnt", pid))
+	if err != nil || agentNS == daemonNS {
 		return spec.NetNS, err
 	}
-	return fmt.Sprintf("/proc/%d/root%s", os.Getpid(), spec.NetNS), nil // by the agent's mounts
+	return fmt.Sprintf("/proc/%d/root%s", os.Getpid(), spec.NetNS), nil // through the agent's mount namespace
 }
 
-// UnpinNetNS removes what PinNetNS made. Containers that joined keep their network.
+// UnpinNetNS undoes PinNetNS. Containers that have joined the namespace keep their network.
 func (d *Driver) UnpinNetNS(ctx context.Context) error {
 	s, _, err := d.session(ctx)
 	if err != nil {
@@ -90,16 +90,16 @@ func (d *Driver) UnpinNetNS(ctx context.Context) error {
 	d.pinning.Lock()
 	defer d.pinning.Unlock()
 	if err := inMountNS(pid, func() error { return unpin(path) }); err != nil {
-		return fmt.Errorf("unpin own network namespace at %s: %w", path, err)
+		return fmt.Errorf("unpin the agent's network namespace at %s: %w", path, err)
 	}
 	return nil
 }
 
 func (d *Driver) netNSPath() string { return filepath.Join(netNSDir, slug(d.cfg.NodeID, 64)) }
 
-// pin binds this process's network namespace to the path.
-func pin(own uint64, path string) error {
-	if now, err := inode(path); err == nil && now == own {
+// pin bind-mounts this process's network namespace, whose inode is ino, to path.
+func pin(ino uint64, path string) error {
+	if pinned, err := inode(path); err == nil && pinned == ino {
 		return nil
 	}
 	if err := unpin(path); err != nil {
@@ -118,7 +118,7 @@ func pin(own uint64, path string) error {
 	return unix.Mount("/proc/self/ns/net", path, "", unix.MS_BIND, "")
 }
 
-// unpin unmounts as often as something was mounted there, and removes the file.
+// unpin removes all mounts at path, and then the file.
 func unpin(path string) error {
 	for {
 		err := unix.Unmount(path, unix.MNT_DETACH)
@@ -135,8 +135,8 @@ func unpin(path string) error {
 	return nil
 }
 
-// peerPID asks the kernel who listens at a unix socket. 1 when the listener is in a PID namespace that cannot be seen
-// from here.
+// peerPID returns the PID of the process that listens on a Unix socket, or 1 if that process is in a PID namespace that
+// is not visible from here.
 func peerPID(socket string) (int, error) {
 	conn, err := net.Dial("unix", socket)
 	if err != nil {
@@ -169,19 +169,19 @@ func inode(path string) (uint64, error) {
 	return st.Ino, nil
 }
 
-// inMountNS runs fn where it sees the mounts of another process: an agent started by "ip netns exec", for one, has
-// mounts of its own that a daemon elsewhere does not see.
+// inMountNS runs fn in the mount namespace of another process. An agent that was started by "ip netns exec", for
+// example, has mounts that the daemon does not see.
 func inMountNS(pid int, fn func() error) error {
-	own, err := inode("/proc/thread-self/ns/mnt")
+	current, err := inode("/proc/thread-self/ns/mnt")
 	if err != nil {
 		return err
 	}
 	path := fmt.Sprintf("/proc/%d/ns/mnt", pid)
-	theirs, err := inode(path)
+	target, err := inode(path)
 	if err != nil {
 		return err
 	}
-	if own == theirs {
+	if current == target {
 		return fn()
 	}
 	thread.Own(func() { err = enterMountNS(path, fn) })
@@ -194,7 +194,8 @@ func enterMountNS(path string, fn func() error) error {
 		return err
 	}
 	defer f.Close()
-	if err := unix.Unshare(unix.CLONE_FS); err != nil { // the kernel wants a root directory of the thread's own
+	// setns requires that the thread does not share its root directory
+	if err := unix.Unshare(unix.CLONE_FS); err != nil {
 		return err
 	}
 	if err := unix.Setns(int(f.Fd()), unix.CLONE_NEWNS); err != nil {

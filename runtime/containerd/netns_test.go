@@ -17,10 +17,10 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// agentEnv makes the test binary an agent that starts one task and tells of its own network namespace.
+// agentEnv makes the test binary act as an agent that runs one task and prints its own network namespace.
 const agentEnv = "DROVER_TEST_AGENT"
 
-type agentOrder struct {
+type agentRequest struct {
 	Address string
 	NodeID  string
 	Spec    runtime.TaskSpec
@@ -29,7 +29,7 @@ type agentOrder struct {
 
 func agentMain(path string) int {
 	b, err := os.ReadFile(path)
-	var o agentOrder
+	var o agentRequest
 	if err == nil {
 		err = json.Unmarshal(b, &o)
 	}
@@ -48,8 +48,8 @@ func agentMain(path string) int {
 	return 0
 }
 
-func (o agentOrder) run() error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+func (o agentRequest) run() error {
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	d, err := Open(Config{Address: o.Address, NodeID: o.NodeID})
 	if err != nil {
@@ -76,13 +76,13 @@ func (o agentOrder) run() error {
 	return err
 }
 
-// TestAgentInNetNS: the agent lives in a network namespace, with mounts of its own, and the daemon elsewhere. Its
-// containers must have its network, also when it comes back in another namespace.
+// TestAgentInNetNS runs the agent in different network and mount namespaces than the daemon. Its containers must share
+// its network, even after it restarts in another namespace.
 func TestAgentInNetNS(t *testing.T) {
 	h := embeddedHost(t)
 	d := h.driver(t, "n-netns")
 	if path, err := d.PinNetNS(t.Context()); path != "" || err != nil {
-		t.Fatalf("an agent beside its daemon pins %q, %v", path, err)
+		t.Fatalf("an agent in the daemon's namespace pinned %q, %v", path, err)
 	}
 	s, _, err := d.session(t.Context())
 	if err != nil {
@@ -91,23 +91,23 @@ func TestAgentInNetNS(t *testing.T) {
 	path := d.netNSPath()
 	for _, flags := range []uintptr{unix.CLONE_NEWNET, unix.CLONE_NEWNET | unix.CLONE_NEWNS} {
 		spec := h.task(t, d, "self")
-		own := asAgent(t, h, flags, agentOrder{Address: s.address, NodeID: "n-netns", Spec: spec})
+		own := asAgent(t, h, flags, agentRequest{Address: s.address, NodeID: "n-netns", Spec: spec})
 		out := read(t, spec.Stdout)
 		if !strings.Contains(out, "netns "+own+"\n") {
-			t.Errorf("agent in %s, container says %s", own, out)
+			t.Errorf("the agent is in %s, but the container printed %s", own, out)
 		}
 		if _, err := os.Stat(path); err != nil {
 			t.Errorf("not pinned: %v", err)
 		}
 	}
-	asAgent(t, h, unix.CLONE_NEWNET, agentOrder{Address: s.address, NodeID: "n-netns", Unpin: true})
+	asAgent(t, h, unix.CLONE_NEWNET, agentRequest{Address: s.address, NodeID: "n-netns", Unpin: true})
 	if _, err := os.Stat(path); err == nil {
 		t.Errorf("%s is left", path)
 	}
 }
 
-// asAgent runs the test binary in namespaces of its own and returns its network namespace.
-func asAgent(t *testing.T, h *host, flags uintptr, o agentOrder) string {
+// asAgent runs the test binary in new namespaces and returns its network namespace.
+func asAgent(t *testing.T, h *host, flags uintptr, o agentRequest) string {
 	t.Helper()
 	b, err := json.Marshal(o)
 	if err != nil {

@@ -13,31 +13,31 @@ import (
 	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 )
 
-// NodeIDs are the node IDs on the labels of the containers that were made for cfg.DataDir, for an agent that has lost
-// its own. It starts no daemon: where none answers nothing runs. A daemon of our own whose directory was removed with
-// the rest is asked too, and ended with its containers: without its database it can neither start nor describe
-// anything, and would be in the way of the next.
+// NodeIDs returns the node IDs in the labels of the containers that were created for cfg.DataDir, for an agent that has
+// lost its ID. It does not start a daemon. If a built-in daemon is still running although its directory was removed,
+// NodeIDs queries it and then kills it with its containers: without its database it is useless and would block its
+// successor.
 func NodeIDs(ctx context.Context, cfg Config) ([]string, error) {
 	if cfg.Namespace == "" {
 		cfg.Namespace = "drover"
 	}
 	address := cfg.Address
-	if address == "" && listens(HostAddress) {
+	if address == "" && isListening(HostAddress) {
 		address = HostAddress
 	}
 	if address != "" {
 		return nodeIDsAt(ctx, cfg, address)
 	}
-	return endOrphanedDaemon(ctx, cfg)
+	return killOrphanedDaemon(ctx, cfg)
 }
 
-// nodeIDsAt reads the labels at one daemon.
+// nodeIDsAt reads the node IDs from the daemon at address.
 func nodeIDsAt(ctx context.Context, cfg Config, address string) ([]string, error) {
 	c, err := client.New(address)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = c.Close() }() // only read
+	defer func() { _ = c.Close() }() // nothing was written
 	ctx = namespaces.WithNamespace(ctx, cfg.Namespace)
 	list, err := c.ContainerService().List(ctx)
 	if err != nil {
@@ -45,7 +45,7 @@ func nodeIDsAt(ctx context.Context, cfg Config, address string) ([]string, error
 	}
 	var ids []string
 	for _, x := range list {
-		// Agents may share a daemon: a container is this directory's when its own directories are below it.
+		// Agents may share a daemon. A container belongs to this data directory if it mounts paths below it.
 		if id := x.Labels[runtime.LabelNode]; id != "" && x.Spec != nil && strings.Contains(string(x.Spec.GetValue()),
 			`"`+cfg.DataDir+"/") {
 			ids = append(ids, id)
@@ -54,10 +54,11 @@ func nodeIDsAt(ctx context.Context, cfg Config, address string) ([]string, error
 	return ids, nil
 }
 
-// endOrphanedDaemon ends a daemon of our own that has lost its directory, and everything it ran.
-func endOrphanedDaemon(ctx context.Context, cfg Config) ([]string, error) {
+// killOrphanedDaemon kills a built-in daemon that has lost its directory, with all its containers, and returns their
+// node IDs.
+func killOrphanedDaemon(ctx context.Context, cfg Config) ([]string, error) {
 	d := NewDaemon(DaemonConfig{Dir: cfg.dir(), Logger: cfg.Logger})
-	if d.PID() != 0 || !listens(d.Address()) {
+	if d.PID() != 0 || !isListening(d.Address()) {
 		return nil, nil
 	}
 	pid, err := peerPID(d.Address())
@@ -74,7 +75,7 @@ func endOrphanedDaemon(ctx context.Context, cfg Config) ([]string, error) {
 			continue
 		}
 		seen[id] = true
-		if err := removeAll(ctx, cfg, d.Address(), id); err != nil {
+		if err := removeNodeContainers(ctx, cfg, d.Address(), id); err != nil {
 			return nil, err
 		}
 	}
@@ -91,14 +92,14 @@ func endOrphanedDaemon(ctx context.Context, cfg Config) ([]string, error) {
 	return ids, nil
 }
 
-// removeAll removes every container of a node at a daemon.
-func removeAll(ctx context.Context, cfg Config, address, nodeID string) error {
+// removeNodeContainers removes all containers of a node from the daemon at address.
+func removeNodeContainers(ctx context.Context, cfg Config, address, nodeID string) error {
 	cfg.Address, cfg.NodeID = address, nodeID
 	d, err := Open(cfg)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = d.Close() }() // nothing is kept
+	defer func() { _ = d.Close() }() // there is no state to lose
 	found, err := d.List(ctx)
 	if err != nil {
 		return err

@@ -25,7 +25,7 @@ func readStat(path string) (procStat, error) {
 	if err != nil {
 		return procStat{}, err
 	}
-	// The command's name is in parentheses and may hold any character: count from the last one.
+	// The command name is in parentheses and may contain any character, so count from the last ')'.
 	f := strings.Fields(string(b[strings.LastIndexByte(string(b), ')')+1:]))
 	if len(f) < 20 {
 		return procStat{}, fmt.Errorf("read %s: %d fields", path, len(f))
@@ -37,7 +37,7 @@ func readStat(path string) (procStat, error) {
 		errors.Join(parentErr, threadsErr, startErr)
 }
 
-// processStart reads when a process started, in clock ticks since boot, and its state letter.
+// processStart returns the start time of a process, in clock ticks since boot, and its state letter.
 func processStart(pid int) (start uint64, state byte, err error) {
 	stat, err := readStat(fmt.Sprintf("/proc/%d/stat", pid))
 	return stat.start, stat.state, err
@@ -49,7 +49,7 @@ type processID struct {
 	start uint64
 }
 
-// running is true until the last thread has exited. A process becomes a zombie earlier, with its files still open.
+// running reports whether any thread is alive. A process becomes a zombie earlier, with its files still open.
 func (p processID) running() bool {
 	stat, err := readStat(fmt.Sprintf("/proc/%d/stat", p.pid))
 	return err == nil && stat.start == p.start && (stat.state != 'Z' || stat.threads > 1)

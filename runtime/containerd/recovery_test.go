@@ -16,18 +16,18 @@ import (
 	"github.com/drover-io/drover/runtime/containerd/exitnote"
 )
 
-// TestRecovery kills daemons and shims, so its cases run one after the other.
+// TestRecovery kills daemons and shims, so its cases run sequentially.
 func TestRecovery(t *testing.T) {
-	both(t, func(t *testing.T, h *host) {
+	withBothDaemons(t, func(t *testing.T, h *host) {
 		t.Run("daemon killed while tasks run", func(t *testing.T) { testDaemonKilled(t, h) })
-		t.Run("exits while the daemon is away", func(t *testing.T) { testExitsMissed(t, h) })
-		t.Run("daemon away", func(t *testing.T) { testDaemonAway(t, h) })
+		t.Run("exits while the daemon is down", func(t *testing.T) { testExitsMissed(t, h) })
+		t.Run("daemon down", func(t *testing.T) { testDaemonDown(t, h) })
 		t.Run("shim killed", func(t *testing.T) { testShimKilled(t, h) })
 		t.Run("machine rebooted", func(t *testing.T) { testRebooted(t, h) })
 	})
 }
 
-// testDaemonKilled: the task runs on, its output is whole, and who waits does not notice.
+// testDaemonKilled checks that the task keeps running, its output is complete, and Wait is not interrupted.
 func testDaemonKilled(t *testing.T, h *host) {
 	d := h.driver(t, "n-killed")
 	spec := h.task(t, d, "trap")
@@ -37,12 +37,12 @@ func testDaemonKilled(t *testing.T, h *host) {
 	wg.Go(func() { exit = wait(t, d, spec.ID) })
 	h.kill(t)
 	h.start(t)
-	eventually(t, "the task is signalled through the new daemon", func() bool {
+	eventually(t, "the task is signaled through the new daemon", func() bool {
 		return d.Signal(t.Context(), spec.ID, syscall.SIGHUP) == nil
 	})
-	eventually(t, "it says so", func() bool { return strings.Contains(read(t, spec.Stdout), "hangup") })
+	eventually(t, "the task prints the signal", func() bool { return strings.Contains(read(t, spec.Stdout), "hangup") })
 	var found []runtime.Found
-	eventually(t, "it is listed", func() bool {
+	eventually(t, "the task is listed", func() bool {
 		var err error
 		found, err = d.List(t.Context())
 		return err == nil && len(found) == 1
@@ -62,55 +62,55 @@ func testDaemonKilled(t *testing.T, h *host) {
 	}
 }
 
-// testExitsMissed: containerd 2.x forgets such exits, 1.6 does not. Our own shim notes them. The other task of the
-// alloc runs on.
+// testExitsMissed tests exits while the daemon is down, which containerd 2.x forgets and the built-in shim records. The
+// allocation's other task keeps running.
 func testExitsMissed(t *testing.T, h *host) {
 	d := h.driver(t, "n-missed")
 	gate := func(spec runtime.TaskSpec) string { return filepath.Join(spec.Dirs.Local, "gate") }
-	stays := h.task(t, d, "trap")
-	ends := h.task(t, d, "after", "/local/gate", "9")
-	ends.Group = stays.Group
+	survivor := h.task(t, d, "trap")
+	exiting := h.task(t, d, "after", "/local/gate", "9")
+	exiting.Group = survivor.Group
 	alone := h.task(t, d, "after", "/local/gate", "11")
 	var pids []int
-	for _, spec := range []runtime.TaskSpec{stays, ends, alone} {
+	for _, spec := range []runtime.TaskSpec{survivor, exiting, alone} {
 		pids = append(pids, start(t, d, spec).PID)
 	}
 	h.kill(t)
-	for _, spec := range []runtime.TaskSpec{ends, alone} {
+	for _, spec := range []runtime.TaskSpec{exiting, alone} {
 		if err := os.WriteFile(gate(spec), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for _, pid := range pids[1:] {
-		eventually(t, "the process ended", func() bool {
+		eventually(t, "the process has exited", func() bool {
 			_, state, err := processStart(pid)
 			return err != nil || state == 'Z'
 		})
 	}
 	h.start(t)
-	for spec, want := range map[*runtime.TaskSpec]int{&ends: 9, &alone: 11} {
+	for spec, want := range map[*runtime.TaskSpec]int{&exiting: 9, &alone: 11} {
 		if exit := wait(t, d, spec.ID); exit.Code != want || exit.Unknown || exit.At.IsZero() {
 			t.Errorf("exit %+v, want code %d", exit, want)
 		}
 	}
-	if err := d.Signal(t.Context(), stays.ID, syscall.SIGTERM); err != nil {
-		t.Errorf("the task that stayed: %v", err)
+	if err := d.Signal(t.Context(), survivor.ID, syscall.SIGTERM); err != nil {
+		t.Errorf("signal the surviving task: %v", err)
 	}
-	if exit := wait(t, d, stays.ID); exit.Code != 7 && exit.Signal != int(syscall.SIGTERM) {
-		t.Errorf("exit of the task that stayed %+v", exit)
+	if exit := wait(t, d, survivor.ID); exit.Code != 7 && exit.Signal != int(syscall.SIGTERM) {
+		t.Errorf("exit of the surviving task: %+v", exit)
 	}
 }
 
-// testDaemonAway: a daemon of the host's is not ours to start.
-func testDaemonAway(t *testing.T, h *host) {
+// testDaemonDown checks that the driver restarts the built-in daemon, but not the host's.
+func testDaemonDown(t *testing.T, h *host) {
 	d := h.driver(t, "n-away")
 	spec := h.task(t, d, "sleep")
 	st := start(t, d, spec)
 	h.kill(t)
 	_, err := d.List(t.Context())
-	if h.ownShim {
+	if h.builtIn {
 		if err != nil {
-			t.Errorf("our own daemon was not started again: %v", err)
+			t.Errorf("the built-in daemon was not restarted: %v", err)
 		}
 		return
 	}
@@ -129,20 +129,20 @@ func testDaemonAway(t *testing.T, h *host) {
 		t.Errorf("wait without a daemon: %v", err)
 	}
 	h.start(t)
-	eventually(t, "the driver connects again", func() bool { _, err := d.List(t.Context()); return err == nil })
+	eventually(t, "the driver reconnects", func() bool { _, err := d.List(t.Context()); return err == nil })
 	if again := start(t, d, spec); !again.Attached || again.PID != st.PID {
 		t.Errorf("attached to %+v, want %+v", again, st)
 	}
 }
 
-// testShimKilled: containerd takes the container down, and the code is not the program's.
+// testShimKilled checks that containerd kills the container of a dead shim, and that the exit is a failure.
 func testShimKilled(t *testing.T, h *host) {
 	d := h.driver(t, "n-shim")
 	spec := h.task(t, d, "sleep")
 	st := start(t, d, spec)
 	shim, err := strconv.Atoi(parentOf(t, st.PID))
 	if err != nil || !strings.Contains(strings.Join(h.processes(), "\n"), "-namespace drover") {
-		t.Fatalf("the parent of process %d is no shim: %v", st.PID, h.processes())
+		t.Fatalf("the parent of process %d is not a shim: %v", st.PID, h.processes())
 	}
 	if err := syscall.Kill(shim, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
@@ -160,7 +160,7 @@ func testShimKilled(t *testing.T, h *host) {
 	}
 }
 
-// testRebooted: the container's boot ID is another one, and there is no task.
+// testRebooted tests a container that has another boot ID and no task.
 func testRebooted(t *testing.T, h *host) {
 	d := h.driver(t, "n-boot")
 	spec := h.task(t, d, "exit", "0")
@@ -169,8 +169,8 @@ func testRebooted(t *testing.T, h *host) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if h.ownShim { // its note follows the answer to whoever waits, and deleting the task ends the shim
-		eventually(t, "the shim noted the exit", func() bool {
+	if h.builtIn { // the note is written after Wait returns, and deleting the task stops the shim
+		eventually(t, "the shim has recorded the exit", func() bool {
 			_, ok, err := exitnote.Read(exitsDir(s.address), containerID(spec.ID))
 			return ok && err == nil
 		})
@@ -182,9 +182,9 @@ func testRebooted(t *testing.T, h *host) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if h.ownShim {
+	if h.builtIn {
 		if exit := wait(t, d, spec.ID); exit.Unknown {
-			t.Errorf("the shim noted nothing: %+v", exit)
+			t.Errorf("the shim recorded no exit: %+v", exit)
 		}
 	} else if exit := wait(t, d, spec.ID); !exit.Unknown || exit.Success() {
 		t.Errorf("no task, no note: %+v, want unknown", exit)

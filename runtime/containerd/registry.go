@@ -20,31 +20,31 @@ import (
 	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
-// PullConfig says where images come from. The zero value asks each image's own registry, without a login.
+// PullConfig configures image pulls. The zero value pulls anonymously from each image's own registry.
 type PullConfig struct {
-	Timeout      time.Duration // of a whole download, when the job does not say; 0 means 5 minutes
-	StallTimeout time.Duration // without a byte, after which a download is tried again; 0 means 2 minutes
-	// registry hosts ("10.0.0.1:5000") that are spoken to without TLS, besides loopback
+	Timeout      time.Duration // default timeout of a whole pull; 0 means 5 minutes
+	StallTimeout time.Duration // time without data after which a download is retried; 0 means 2 minutes
+	// PlainHTTP lists the registry hosts ("10.0.0.1:5000"), besides loopback, that are accessed without TLS.
 	PlainHTTP    []string
 	Registries   map[string]Registry // by host: "docker.io", "10.0.0.1:5000"
-	DockerConfig string              // file of credentials as docker login writes it; "" means none
-	// program docker-credential-<Helper> that is asked for registries that nothing else knows
+	DockerConfig string              // credentials file in the format of docker login; "" means none
+	// Helper names the program docker-credential-<Helper>, which is used for registries without other credentials.
 	Helper string
 }
 
-// Registry is what a node knows of one registry.
+// Registry is a node's configuration for one registry.
 type Registry struct {
-	Mirrors []string // asked before it, in this order: a host, or a URL with http:// or a path
-	// the paths of the mirrors' URLs are the roots of their APIs as they are; else /v2 is added to those that lack it
+	Mirrors []string // tried in order before the registry; each is a host, or a URL with a scheme or a path
+	// OverridePath uses the path of each mirror URL as its API root. Otherwise /v2 is appended if it is missing.
 	OverridePath bool
 	PlainHTTP    bool
 	Username     string
 	Password     string
-	CAFile       string // certificates that sign the registry's, beside the system's
-	SkipVerify   bool   // any certificate will do
+	CAFile       string // CA certificates to trust in addition to the system's
+	SkipVerify   bool   // do not verify the registry's certificate
 }
 
-// registry is what the node knows of a registry.
+// registry returns the node's configuration for a registry.
 func (c PullConfig) registry(host string) Registry {
 	r, ok := c.Registries[host]
 	if !ok {
@@ -60,7 +60,7 @@ func (c PullConfig) timeout() time.Duration { return cmp.Or(c.Timeout, taskconfi
 
 func (c PullConfig) stallTimeout() time.Duration { return cmp.Or(c.StallTimeout, 2*time.Minute) }
 
-// resolver asks the registry's mirrors first, then the registry.
+// resolver returns a resolver that tries the registry's mirrors first, and then the registry.
 func (d *Driver) resolver(ctx context.Context, p *pullState) remotes.Resolver {
 	return docker.NewResolver(docker.ResolverOptions{Hosts: func(host string) ([]docker.RegistryHost, error) {
 		var hosts, last []docker.RegistryHost
@@ -69,26 +69,26 @@ func (d *Driver) resolver(ctx context.Context, p *pullState) remotes.Resolver {
 			switch {
 			case err != nil:
 				return nil, fmt.Errorf("mirror %q of registry %s: %w", m, host, err)
-			case p.isShaky(h.Host):
+			case p.isUnreliable(h.Host):
 				last = append(last, h)
 			default:
 				hosts = append(hosts, h)
 			}
 		}
-		own, err := d.registryHost(ctx, p, host, false)
-		return append(append(hosts, own), last...), err
+		origin, err := d.registryHost(ctx, p, host, false)
+		return append(append(hosts, origin), last...), err
 	}})
 }
 
-// registryHost is how to speak to a registry, or to a mirror of one.
+// registryHost returns the connection settings for a registry or a mirror.
 func (d *Driver) registryHost(ctx context.Context, p *pullState, host string, mirror bool) (docker.RegistryHost,
 	error) {
 	r := d.cfg.Pulls.registry(host)
-	watch := &watchedTransport{pull: p}
+	transport := &pullTransport{pull: p}
 	if mirror {
-		watch.mirror = host
+		transport.mirror = host
 	}
-	client, err := watch.client(r)
+	client, err := transport.client(r)
 	if err != nil {
 		return docker.RegistryHost{}, err
 	}
@@ -105,8 +105,8 @@ func (d *Driver) registryHost(ctx context.Context, p *pullState, host string, mi
 		h.Host = "registry-1.docker.io"
 	}
 	h.Authorizer = docker.NewDockerAuthorizer(docker.WithAuthClient(client),
-		docker.WithAuthCreds(func(asks string) (string, string, error) {
-			if asks != h.Host { // where a redirect led to
+		docker.WithAuthCreds(func(authHost string) (string, string, error) {
+			if authHost != h.Host { // the target of a redirect
 				return "", "", nil
 			}
 			return d.login(ctx, p, host)
@@ -114,8 +114,8 @@ func (d *Driver) registryHost(ctx context.Context, p *pullState, host string, mi
 	return h, nil
 }
 
-// mirror is how to speak to a mirror: a host as a registry's, or a URL that says more.
-func (d *Driver) mirror(ctx context.Context, p *pullState, address string, wholePath bool) (docker.RegistryHost,
+// mirror returns the connection settings for a mirror, which is given as a host or a URL.
+func (d *Driver) mirror(ctx context.Context, p *pullState, address string, overridePath bool) (docker.RegistryHost,
 	error) {
 	host, err := ParseMirror(address)
 	if err != nil {
@@ -125,20 +125,21 @@ func (d *Driver) mirror(ctx context.Context, p *pullState, address string, whole
 	if host.Scheme != "" {
 		h.Scheme = host.Scheme
 	}
-	h.Path = apiRoot(host.Path, wholePath)
+	h.Path = apiRoot(host.Path, overridePath)
 	return h, err
 }
 
-// apiRoot is where a registry's API begins, by the path of its URL. As for containerd's hosts.toml, /v2 may be given.
-func apiRoot(path string, whole bool) string {
+// apiRoot returns the root of a registry's API for the path of its URL. As in containerd's hosts.toml, the path may
+// include /v2.
+func apiRoot(path string, override bool) string {
 	path = strings.TrimRight(path, "/")
-	if whole || strings.HasSuffix(path, "/v2") {
+	if override || strings.HasSuffix(path, "/v2") {
 		return path
 	}
 	return path + "/v2"
 }
 
-// ParseMirror reads the address of a mirror; the scheme is "" where none was given.
+// ParseMirror parses the address of a mirror. The scheme is "" if the address has none.
 func ParseMirror(address string) (*url.URL, error) {
 	if !strings.Contains(address, "://") {
 		address = "//" + address
@@ -154,9 +155,9 @@ func ParseMirror(address string) (*url.URL, error) {
 	return u, nil
 }
 
-// client makes a client with time limits for everything but the body, which is watched.
-func (w *watchedTransport) client(r Registry) (*http.Client, error) {
-	t := &http.Transport{
+// client returns an HTTP client with timeouts for everything but the body, which stallBody covers.
+func (t *pullTransport) client(r Registry) (*http.Client, error) {
+	base := &http.Transport{
 		Proxy:                 http.ProxyFromEnvironment,
 		DialContext:           (&net.Dialer{Timeout: 10 * time.Second, KeepAlive: 30 * time.Second}).DialContext,
 		TLSHandshakeTimeout:   10 * time.Second,
@@ -166,7 +167,7 @@ func (w *watchedTransport) client(r Registry) (*http.Client, error) {
 		IdleConnTimeout:       10 * time.Second,
 	}
 	if r.CAFile != "" || r.SkipVerify {
-		t.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: r.SkipVerify}
+		base.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: r.SkipVerify}
 	}
 	if r.CAFile != "" {
 		pem, err := os.ReadFile(r.CAFile)
@@ -178,10 +179,10 @@ func (w *watchedTransport) client(r Registry) (*http.Client, error) {
 			pool = x509.NewCertPool()
 		}
 		if !pool.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("read certificates: %s holds none", r.CAFile)
+			return nil, fmt.Errorf("read certificates: %s contains no PEM certificate", r.CAFile)
 		}
-		t.TLSClientConfig.RootCAs = pool
+		base.TLSClientConfig.RootCAs = pool
 	}
-	w.next = t
-	return &http.Client{Transport: w}, nil
+	t.next = base
+	return &http.Client{Transport: t}, nil
 }

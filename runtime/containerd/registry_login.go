@@ -25,20 +25,20 @@ const (
 	maxDockerConfig = 4 << 20
 )
 
-// login finds the credentials for a registry: the job's for the image's own, the agent's, those of the docker config
-// file, those of the credential helper. None is an answer too.
+// login returns the credentials for a registry. It tries the job's (only for the image's own registry), the agent's
+// configuration, the Docker config file and the credential helper, in that order. Finding none is not an error.
 func (d *Driver) login(ctx context.Context, p *pullState, host string) (user, secret string, err error) {
 	if !p.auth.Empty() && taskconfig.SameRegistry(host, p.registry) {
-		p.UsedLogin.Store(true)
+		p.UsedJobCredentials.Store(true)
 		return p.auth.Username, p.auth.Password, nil
 	}
 	c := d.cfg.Pulls
 	if r := c.registry(host); r.Username != "" || r.Password != "" {
 		return r.Username, r.Password, nil
 	}
-	user, secret, err = c.stored(ctx, taskconfig.CanonicalRegistry(host))
+	user, secret, err = c.storedCredentials(ctx, taskconfig.CanonicalRegistry(host))
 	if err != nil && p.softFail {
-		d.log.Warn("cannot find credentials, continuing without", "registry", host, "error", err)
+		d.log.Warn("cannot find credentials, continuing without them", "registry", host, "error", err)
 		return "", "", nil
 	}
 	if err != nil {
@@ -47,7 +47,7 @@ func (d *Driver) login(ctx context.Context, p *pullState, host string) (user, se
 	return user, secret, nil
 }
 
-// loginError is a failure to find credentials, which another attempt would meet again.
+// loginError is a failure to look up credentials. It is not retried.
 type loginError struct {
 	host string
 	err  error
@@ -58,7 +58,7 @@ func (e *loginError) Error() string {
 }
 func (e *loginError) Unwrap() error { return e.err }
 
-// dockerConfig is what counts of a file that docker login writes.
+// dockerConfig holds the relevant fields of the file that docker login writes.
 type dockerConfig struct {
 	Auths       map[string]dockerAuth `json:"auths"`
 	CredHelpers map[string]string     `json:"credHelpers"`
@@ -72,8 +72,8 @@ type dockerAuth struct {
 	IdentityToken string `json:"identitytoken"`
 }
 
-// stored asks the file, then the helper that is for everything.
-func (c PullConfig) stored(ctx context.Context, registry string) (user, secret string, err error) {
+// storedCredentials looks up credentials in the Docker config file, and then with the default helper.
+func (c PullConfig) storedCredentials(ctx context.Context, registry string) (user, secret string, err error) {
 	if c.DockerConfig != "" {
 		user, secret, err = fromDockerConfig(ctx, c.DockerConfig, registry)
 		if err != nil || user != "" || secret != "" {
@@ -83,10 +83,11 @@ func (c PullConfig) stored(ctx context.Context, registry string) (user, secret s
 	if c.Helper == "" {
 		return "", "", nil
 	}
-	return askHelper(ctx, c.Helper, registry)
+	return runHelper(ctx, c.Helper, registry)
 }
 
-// fromDockerConfig reads the file anew each time: somebody may have logged in meanwhile.
+// fromDockerConfig looks up credentials in a Docker config file. It rereads the file each time, because a user may have
+// logged in since.
 func fromDockerConfig(ctx context.Context, path, registry string) (user, secret string, err error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -101,11 +102,11 @@ func fromDockerConfig(ctx context.Context, path, registry string) (user, secret 
 	}
 	var c dockerConfig
 	if err := json.Unmarshal(bytes.TrimPrefix(b, []byte("\ufeff")), &c); err != nil {
-		return "", "", fmt.Errorf("read %s: it is not a docker config file: %w", path, withoutText(err))
+		return "", "", fmt.Errorf("read %s: not a valid Docker config file: %w", path, redactJSONError(err))
 	}
 	for _, key := range slices.Sorted(maps.Keys(c.CredHelpers)) {
 		if taskconfig.SameRegistry(key, registry) {
-			return askHelper(ctx, c.CredHelpers[key], key)
+			return runHelper(ctx, c.CredHelpers[key], key)
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(c.Auths)) {
@@ -120,16 +121,16 @@ func fromDockerConfig(ctx context.Context, path, registry string) (user, secret 
 		}
 	}
 	if c.CredsStore != "" {
-		return askHelper(ctx, c.CredsStore, registry)
+		return runHelper(ctx, c.CredsStore, registry)
 	}
 	return "", "", nil
 }
 
-// withoutText leaves what a JSON error may quote out of messages: it may be a password.
-func withoutText(err error) error {
+// redactJSONError describes a JSON error without quoting the input, which may contain a password.
+func redactJSONError(err error) error {
 	var syntax *json.SyntaxError
 	if errors.As(err, &syntax) {
-		return fmt.Errorf("wrong at byte %d", syntax.Offset)
+		return fmt.Errorf("syntax error at byte %d", syntax.Offset)
 	}
 	return errors.New("a value has the wrong type")
 }
@@ -137,7 +138,7 @@ func withoutText(err error) error {
 func (a dockerAuth) credentials() (user, secret string, err error) {
 	switch {
 	case a.IdentityToken != "":
-		return "", a.IdentityToken, nil // the authorizer takes a secret without a name for a token
+		return "", a.IdentityToken, nil // the authorizer treats a secret without a user name as a token
 	case a.Auth == "":
 		return a.Username, a.Password, nil
 	}
@@ -154,15 +155,15 @@ func (a dockerAuth) credentials() (user, secret string, err error) {
 
 var (
 	helperName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9._-]*$`)
-	// errNotStored is how helpers of Docker's own say that they know no login.
-	errNotStored = []byte("credentials not found in native keychain")
+	// notStoredMessage is what Docker's helpers print if they have no credentials for a registry.
+	notStoredMessage = []byte("credentials not found in native keychain")
 )
 
-// askHelper speaks the protocol of Docker's credential helpers: the registry on standard input, JSON on standard
+// runHelper runs a Docker credential helper, which reads the registry on standard input and writes JSON to standard
 // output.
-func askHelper(ctx context.Context, name, registry string) (user, secret string, err error) {
+func runHelper(ctx context.Context, name, registry string) (user, secret string, err error) {
 	if !helperName.MatchString(name) {
-		return "", "", fmt.Errorf("%q is not the name of a credential helper", name)
+		return "", "", fmt.Errorf("invalid credential helper name %q", name)
 	}
 	if registry == taskconfig.DockerHub {
 		registry = "https://index.docker.io/v1/" // the name under which docker login stores it
@@ -178,15 +179,15 @@ func askHelper(ctx context.Context, name, registry string) (user, secret string,
 		MaxStderr: maxHelperOutput,
 	})
 	if err != nil {
-		said := bytes.TrimSpace(append(res.Stdout, res.Stderr...))
-		if bytes.Contains(said, errNotStored) {
+		output := bytes.TrimSpace(append(res.Stdout, res.Stderr...))
+		if bytes.Contains(output, notStoredMessage) {
 			return "", "", nil
 		}
-		return "", "", fmt.Errorf("run %s: %w: %.200s", program, err, said)
+		return "", "", fmt.Errorf("run %s: %w: %.200s", program, err, output)
 	}
 	var reply struct{ Username, Secret string }
 	if err := json.Unmarshal(res.Stdout, &reply); err != nil {
-		return "", "", fmt.Errorf("run %s: it does not answer in JSON: %w", program, withoutText(err))
+		return "", "", fmt.Errorf("run %s: the output is not valid JSON: %w", program, redactJSONError(err))
 	}
 	if reply.Username == "<token>" {
 		return "", reply.Secret, nil

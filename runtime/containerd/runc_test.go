@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-// TestOtherRunc puts a script in front of runc that was "built without seccomp" and fails where the test says.
+// TestOtherRunc wraps runc in a script that reports no seccomp support and fails on demand.
 func TestOtherRunc(t *testing.T) {
-	own(t, func(t *testing.T, h *host) {
+	withBuiltInDaemon(t, func(t *testing.T, h *host) {
 		real, err := exec.LookPath("runc")
 		if err != nil {
 			t.Fatal(err)
@@ -38,10 +38,10 @@ func TestOtherRunc(t *testing.T) {
 			}
 			spec := h.task(t, d, "exit", "0")
 			if _, err := d.Start(t.Context(), spec); err == nil {
-				t.Errorf("runc %s fails and the task starts", step)
+				t.Errorf("the task started although runc %s failed", step)
 			}
 			if list, err := d.List(t.Context()); err != nil || len(list) != 0 {
-				t.Errorf("after runc %s failed there are left %v, %v", step, list, err)
+				t.Errorf("leftovers after runc %s failed: %v, %v", step, list, err)
 			}
 			if err := os.Remove(failing + "-" + step); err != nil {
 				t.Fatal(err)
@@ -53,7 +53,7 @@ func TestOtherRunc(t *testing.T) {
 		}
 		spec := h.task(t, d, "self")
 		if _, out := run(t, d, spec); !strings.Contains(out, "Seccomp: 0") {
-			t.Errorf("it says %s", out)
+			t.Errorf("seccomp is enabled: %s", out)
 		}
 		d.cfg.RuncPath = filepath.Join(h.dir, "none")
 		if fp := d.Fingerprint(t.Context()); !fp.Info.Detected || fp.Info.Healthy || fp.Info.HealthDescription == "" {

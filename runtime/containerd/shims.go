@@ -19,11 +19,11 @@ const hostSocketDir = "/run/containerd/s"
 // shimProcess is a running shim. It serves all containers of one allocation.
 type shimProcess struct {
 	processID
-	address   string // of its daemon
-	namespace string
-	container string // the first container that it served, which may be gone
-	ours      bool   // it belongs to this driver's daemon and namespace
-	children  bool   // it has child processes
+	address     string // of its daemon
+	namespace   string
+	container   string // the first container that it served, which may be gone
+	ours        bool   // it belongs to this driver's daemon and namespace
+	hasChildren bool   // it has child processes
 }
 
 // findShims lists the shims on this machine.
@@ -35,8 +35,8 @@ func findShims(address, namespace string) ([]shimProcess, error) {
 	shims, err := listShims()
 	for i, s := range shims {
 		// In another mount namespace, the same path may be the socket of another daemon.
-		its, err := os.Stat(fmt.Sprintf("/proc/%d/root/%s", s.pid, s.address))
-		shims[i].ours = err == nil && os.SameFile(its, socket) && s.namespace == namespace
+		shimSocket, err := os.Stat(fmt.Sprintf("/proc/%d/root/%s", s.pid, s.address))
+		shims[i].ours = err == nil && os.SameFile(shimSocket, socket) && s.namespace == namespace
 	}
 	return shims, err
 }
@@ -68,12 +68,12 @@ func listShims() ([]shimProcess, error) {
 			container: args[4], address: args[6]})
 	}
 	for i := range shims {
-		shims[i].children = parents[shims[i].pid]
+		shims[i].hasChildren = parents[shims[i].pid]
 	}
 	return shims, nil
 }
 
-// allocOf returns the allocation ID with which a container's ID starts.
+// allocOf returns the allocation ID that a container ID starts with.
 func allocOf(container string) string { return container[:min(len(container), 36)] }
 
 // orphans returns the shims that are no longer needed, and the allocations that still have a container or another shim.
@@ -83,7 +83,7 @@ func orphans(shims []shimProcess, containers []string) (orphaned []shimProcess, 
 		inUse[allocOf(id)] = true
 	}
 	for _, s := range shims {
-		if !s.ours || s.children {
+		if !s.ours || s.hasChildren {
 			inUse[allocOf(s.container)] = true
 		}
 	}
@@ -95,7 +95,7 @@ func orphans(shims []shimProcess, containers []string) (orphaned []shimProcess, 
 	return orphaned, inUse
 }
 
-// socketDir is where the shims of a daemon listen.
+// socketDir returns the directory in which the daemon's shims listen.
 func (s *session) socketDir() string {
 	if s.embedded {
 		return filepath.Join(filepath.Dir(s.address), "s")
@@ -103,7 +103,7 @@ func (s *session) socketDir() string {
 	return hostSocketDir
 }
 
-// shimSocket is the path that containerd chooses for the socket of an allocation's shim.
+// shimSocket returns the path that containerd chooses for the socket of an allocation's shim.
 func (s *session) shimSocket(namespace, alloc string) string {
 	return filepath.Join(s.socketDir(), fmt.Sprintf("%x", sha256.Sum256([]byte(filepath.Join(s.address, namespace,
 		alloc)))))

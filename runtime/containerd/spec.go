@@ -29,50 +29,49 @@ import (
 
 const (
 	defaultPids  = 4096
-	oomScore     = 200    // under memory pressure the kernel takes tasks before the agent and the daemons
-	openFiles    = 65536  // soft limit; containerd's 1024 is too few for servers
+	oomScore     = 200    // under memory pressure the kernel kills tasks before the agent and the daemons
+	openFiles    = 65536  // soft limit; containerd's 1024 is too low for servers
 	maxOpenFiles = 524288 // hard limit
 	defaultPath  = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-	// groupAnnotation makes the containers of one alloc share one shim.
+	// groupAnnotation makes the containers of one allocation share a shim.
 	groupAnnotation = "io.containerd.runc.v2.group"
 )
 
-// place is what a container's specification needs to know of the node.
-type place struct {
-	netNS   string // path; "" means the daemon's own
-	seccomp bool   // whether runc can filter system calls
-	swap    bool   // whether the kernel can bound memory and swap together
-	cgroup2 bool   // whether the node has cgroup v2
-	files   uint64 // how many files a process of the daemon may open at most
-	pids    int64  // the node's default; 0 means ours
-	policy  taskconfig.Policy
-	mounts  []specs.Mount // that every task has
-	asked   []specs.Mount // that the job wants
-	init    []string      // what runs the task's command; nil means nothing does
+// nodeEnv holds the properties of the node that a container's spec depends on.
+type nodeEnv struct {
+	netNS     string // path; "" means the daemon's own
+	seccomp   bool   // whether runc can filter system calls
+	swap      bool   // whether the kernel can limit memory and swap together
+	cgroup2   bool   // whether the node has cgroup v2
+	maxFiles  uint64 // the daemon's hard limit on open files
+	pids      int64  // the node's default process limit; 0 means defaultPids
+	policy    taskconfig.Policy
+	mounts    []specs.Mount // mounts that every task has
+	jobMounts []specs.Mount // mounts that the job requests
+	init      []string      // command prefix that runs the init; nil means no init
 
 	appArmor string // profile; "" means none
 }
 
-// specOpts translates a task into containerd's options for the OCI specification, in the order in which they must be
-// applied.
+// specOpts translates a task into containerd's OCI spec options, in the order in which they must be applied.
 func specOpts(spec runtime.TaskSpec, o taskconfig.Options, ic ocispec.ImageConfig,
-	at place) ([]oci.SpecOpts, error) {
+	env nodeEnv) ([]oci.SpecOpts, error) {
 	args := processArgs(o, ic)
 	if len(args) == 0 {
-		return nil, fmt.Errorf("%w: image %s has no command of its own; set config.command", runtime.ErrNotRetryable,
+		return nil, fmt.Errorf("%w: image %s has no default command; set config.command", runtime.ErrNotRetryable,
 			o.Image)
 	}
 	opts := []oci.SpecOpts{
-		oci.WithProcessArgs(append(at.init, args...)...),
+		oci.WithProcessArgs(append(env.init, args...)...),
 		oci.WithEnv(ic.Env),
 		withEnv(spec.Env),
 		oci.WithProcessCwd(cmp.Or(o.WorkDir, path.Join("/", ic.WorkingDir))),
 		asUser(cmp.Or(spec.User, ic.User, "root")),
-		oci.WithoutRunMount, // images keep things there
-		oci.WithMounts(at.mounts),
+		oci.WithoutRunMount, // images have files in /run
+		oci.WithMounts(env.mounts),
 		oci.WithHostname(hostname(o)),
-		oci.WithRlimit(&specs.POSIXRlimit{Type: "RLIMIT_NOFILE", Soft: min(openFiles, at.files),
-			Hard: min(maxOpenFiles, at.files)}),
+		oci.WithRlimit(&specs.POSIXRlimit{Type: "RLIMIT_NOFILE", Soft: min(openFiles, env.maxFiles),
+			Hard: min(maxOpenFiles, env.maxFiles)}),
 		withOOMScore(o),
 	}
 	if len(o.GroupAdd) > 0 {
@@ -81,13 +80,14 @@ func specOpts(spec runtime.TaskSpec, o taskconfig.Options, ic ocispec.ImageConfi
 	if o.ReadOnly {
 		opts = append(opts, oci.WithRootFSReadonly())
 	}
-	opts = append(opts, limitOpts(spec, o, at)...)
-	opts = append(opts, isolationOpts(spec, o, at)...)
-	opts = append(opts, rightOpts(o, at)...)
-	return append(opts, withJobMounts(at.asked), giveFiles(spec)), nil
+	opts = append(opts, limitOpts(spec, o, env)...)
+	opts = append(opts, isolationOpts(spec, o, env)...)
+	opts = append(opts, securityOpts(o, env)...)
+	return append(opts, withJobMounts(env.jobMounts), chownTaskFiles(spec)), nil
 }
 
-// asUser takes "name", "name:group" and their numbers. An image without users has root, as number 0.
+// asUser sets the user from "name" or "name:group", which may be numeric. "root" works even in an image without
+// /etc/passwd.
 func asUser(user string) oci.SpecOpts {
 	name, _, _ := strings.Cut(user, ":")
 	if user == "root" {
@@ -96,8 +96,8 @@ func asUser(user string) oci.SpecOpts {
 	return oci.Compose(oci.WithUser(user), oci.WithAdditionalGIDs(name))
 }
 
-// processArgs follows Docker: command and args together replace the image's Cmd, and an entrypoint of the job drops
-// both of the image's. [""] is none; an empty list leaves the Cmd.
+// processArgs returns the container's arguments by Docker's rules. command and args replace the image's Cmd, and the
+// job's entrypoint replaces both Entrypoint and Cmd. An entrypoint of [""] removes both, and an empty list keeps Cmd.
 func processArgs(o taskconfig.Options, ic ocispec.ImageConfig) []string {
 	entry, cmd := ic.Entrypoint, ic.Cmd
 	switch {
@@ -118,7 +118,7 @@ func processArgs(o taskconfig.Options, ic ocispec.ImageConfig) []string {
 	return append(append([]string(nil), entry...), cmd...)
 }
 
-// withEnv puts the task's environment over the image's.
+// withEnv applies the task's environment on top of the image's.
 func withEnv(env map[string]string) oci.SpecOpts {
 	list := make([]string, 0, len(env))
 	for _, k := range slices.Sorted(maps.Keys(env)) {
@@ -149,9 +149,8 @@ func withOOMScore(o taskconfig.Options) oci.SpecOpts {
 	}
 }
 
-// giveFiles gives the task's own files to the user that it runs as, whom only the image knows by name. Nobody else may
-// look.
-func giveFiles(spec runtime.TaskSpec) oci.SpecOpts {
+// chownTaskFiles makes the task's private files owned by its user, whose ID is known only once the image is read.
+func chownTaskFiles(spec runtime.TaskSpec) oci.SpecOpts {
 	return func(_ context.Context, _ oci.Client, _ *containers.Container, s *oci.Spec) error {
 		return runtime.Give(spec, int(s.Process.User.UID), int(s.Process.User.GID))
 	}
@@ -168,9 +167,9 @@ func hostname(o taskconfig.Options) string {
 	return name
 }
 
-func limitOpts(spec runtime.TaskSpec, o taskconfig.Options, at place) []oci.SpecOpts {
+func limitOpts(spec runtime.TaskSpec, o taskconfig.Options, env nodeEnv) []oci.SpecOpts {
 	pids := int64(defaultPids)
-	for _, n := range []int64{at.pids, spec.Limits.Pids, o.PidsLimit} {
+	for _, n := range []int64{env.pids, spec.Limits.Pids, o.PidsLimit} {
 		if n > 0 {
 			pids = n
 		}
@@ -182,12 +181,12 @@ func limitOpts(spec runtime.TaskSpec, o taskconfig.Options, at place) []oci.Spec
 	if hard := o.MemoryHardMiB; hard > 0 {
 		opts = append(opts, oci.WithMemoryLimit(uint64(hard)<<20), withReservation(spec.Limits.MemoryMB<<20))
 	}
-	if at.swap {
+	if env.swap {
 		opts = append(opts, withoutSwap)
 	}
 	if shares := spec.Limits.CPUShares; shares > 0 {
-		opts = append(opts, oci.WithCPUShares(uint64(max(shares, 2)))) // the kernel's smallest
-		if at.cgroup2 {
+		opts = append(opts, oci.WithCPUShares(uint64(max(shares, 2)))) // the kernel's minimum
+		if env.cgroup2 {
 			opts = append(opts, withWeight(shares))
 		}
 		if o.CPUHardLimit {
@@ -208,11 +207,11 @@ func limitOpts(spec runtime.TaskSpec, o taskconfig.Options, at place) []oci.Spec
 }
 
 const (
-	defaultPeriod = 100_000 // microseconds, the kernel's
-	minQuota      = 1000    // the kernel's
+	defaultPeriod = 100_000 // the kernel's default, in microseconds
+	minQuota      = 1000    // the kernel's minimum
 )
 
-// cpuQuota turns a weight of 1024 per core into time per period.
+// cpuQuota converts CPU shares, at 1024 per core, to a CFS quota and period.
 func cpuQuota(shares, period int64) (int64, uint64) {
 	if period == 0 {
 		period = defaultPeriod
@@ -220,7 +219,7 @@ func cpuQuota(shares, period int64) (int64, uint64) {
 	return max(minQuota, period*shares/1024), uint64(period)
 }
 
-// withReservation is what the kernel tries to leave a task when memory is short. It comes after a memory limit.
+// withReservation sets the memory soft limit. It must come after the option that sets the memory limit.
 func withReservation(bytes int64) oci.SpecOpts {
 	return func(_ context.Context, _ oci.Client, _ *containers.Container, s *oci.Spec) error {
 		if bytes > 0 && s.Linux.Resources.Memory != nil {
@@ -230,7 +229,7 @@ func withReservation(bytes int64) oci.SpecOpts {
 	}
 }
 
-// withWeight says the weight of cgroup v2 itself: runc makes one of the shares by a formula that its versions change.
+// withWeight sets the cgroup v2 CPU weight directly, because runc's conversion from shares differs between versions.
 func withWeight(shares int64) oci.SpecOpts {
 	return func(_ context.Context, _ oci.Client, _ *containers.Container, s *oci.Spec) error {
 		s.Linux.Resources.Unified = map[string]string{"cpu.weight": strconv.FormatInt(runtime.CPUWeight(shares), 10)}
@@ -238,7 +237,7 @@ func withWeight(shares int64) oci.SpecOpts {
 	}
 }
 
-// withoutSwap makes the memory limit one of memory and swap together: a task must not grow into the node's disk.
+// withoutSwap applies the memory limit to memory and swap together, so that a task cannot grow into the node's disk.
 func withoutSwap(_ context.Context, _ oci.Client, _ *containers.Container, s *oci.Spec) error {
 	if m := s.Linux.Resources.Memory; m != nil {
 		m.Swap = m.Limit
@@ -246,16 +245,16 @@ func withoutSwap(_ context.Context, _ oci.Client, _ *containers.Container, s *oc
 	return nil
 }
 
-func isolationOpts(spec runtime.TaskSpec, o taskconfig.Options, at place) []oci.SpecOpts {
+func isolationOpts(spec runtime.TaskSpec, o taskconfig.Options, env nodeEnv) []oci.SpecOpts {
 	var opts []oci.SpecOpts
 	switch {
-	case o.NetworkMode == "none": // the namespace is the container's own
-	case at.netNS != "":
-		opts = append(opts, oci.WithLinuxNamespace(specs.LinuxNamespace{Type: specs.NetworkNamespace, Path: at.netNS}))
+	case o.NetworkMode == "none": // the container gets a new, empty namespace
+	case env.netNS != "":
+		opts = append(opts, oci.WithLinuxNamespace(specs.LinuxNamespace{Type: specs.NetworkNamespace, Path: env.netNS}))
 	default:
 		opts = append(opts, oci.WithHostNamespace(specs.NetworkNamespace))
 	}
-	if o.CgroupNS == "private" || o.CgroupNS == "" && at.cgroup2 {
+	if o.CgroupNS == "private" || o.CgroupNS == "" && env.cgroup2 {
 		opts = append(opts, oci.WithLinuxNamespace(specs.LinuxNamespace{Type: specs.CgroupNamespace}))
 	}
 	if o.PIDMode == "host" {
@@ -286,7 +285,7 @@ func isolationOpts(spec runtime.TaskSpec, o taskconfig.Options, at place) []oci.
 	return opts
 }
 
-// hostIPC are the node's shared memory and message queues.
+// hostIPC returns the mounts of the node's shared memory and message queues.
 func hostIPC() []specs.Mount {
 	var list []specs.Mount
 	for _, path := range []string{"/dev/shm", "/dev/mqueue"} {
@@ -297,9 +296,10 @@ func hostIPC() []specs.Mount {
 	return list
 }
 
-// rightOpts say what the process may do. The filter of system calls is last: it depends on the capabilities.
-func rightOpts(o taskconfig.Options, at place) []oci.SpecOpts {
-	opts := []oci.SpecOpts{oci.WithCapabilities(at.policy.TaskCaps(o)), oci.WithNoNewPrivileges}
+// securityOpts returns the options for the process's privileges. The seccomp profile is last, because it depends on the
+// capabilities.
+func securityOpts(o taskconfig.Options, env nodeEnv) []oci.SpecOpts {
+	opts := []oci.SpecOpts{oci.WithCapabilities(env.policy.TaskCaps(o)), oci.WithNoNewPrivileges}
 	if o.Security.NewPrivileges || o.Privileged {
 		opts = append(opts, oci.WithNewPrivileges)
 	}
@@ -308,19 +308,19 @@ func rightOpts(o taskconfig.Options, at place) []oci.SpecOpts {
 	}
 	if o.Privileged {
 		return append(opts, oci.WithPrivileged, oci.WithHostDevices, oci.WithAllDevicesAllowed,
-			oci.WithApparmorProfile(at.appArmor))
+			oci.WithApparmorProfile(env.appArmor))
 	}
-	if o.Security.AllOfProc {
+	if o.Security.UnmaskProc {
 		opts = append(opts, oci.WithMaskedPaths(nil), oci.WithReadonlyPaths(nil))
 	}
-	opts = append(opts, oci.WithApparmorProfile(at.appArmor))
-	if at.seccomp && !o.Security.AnySyscall {
+	opts = append(opts, oci.WithApparmorProfile(env.appArmor))
+	if env.seccomp && !o.Security.NoSeccomp {
 		opts = append(opts, seccomp.WithDefaultProfile())
 	}
 	return opts
 }
 
-// imageConfig reads the image's own configuration.
+// imageConfig reads the config of an image.
 func imageConfig(ctx context.Context, img client.Image) (ocispec.ImageConfig, error) {
 	desc, err := img.Config(ctx)
 	if err != nil {
@@ -338,8 +338,8 @@ func imageConfig(ctx context.Context, img client.Image) (ocispec.ImageConfig, er
 	return parsed.Config, nil
 }
 
-// reservedOpts are what the plan gave the task by name: cores, devices, and memory that it is sure of beside what it
-// may grow to.
+// reservedOpts returns the options for what the scheduler reserved for the task: cores, devices and a memory soft
+// limit.
 func reservedOpts(spec runtime.TaskSpec) []oci.SpecOpts {
 	var opts []oci.SpecOpts
 	if len(spec.Limits.Cores) > 0 {

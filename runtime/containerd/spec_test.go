@@ -15,13 +15,13 @@ import (
 	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
-func TestReservedInTheSpecification(t *testing.T) {
+func TestReservedResourcesInSpec(t *testing.T) {
 	spec := runtime.TaskSpec{
 		Limits:  runtime.Limits{MemoryMB: 64, MemorySoftMB: 32, Cores: []int{3, 1}, CPUShares: 2048},
 		Devices: []runtime.DeviceNode{{Path: "/dev/null", Permissions: "rw"}},
 	}
 	s := &oci.Spec{Linux: &specs.Linux{Resources: &specs.LinuxResources{}}}
-	for _, opt := range limitOpts(spec, taskconfig.Options{}, place{swap: true, cgroup2: true}) {
+	for _, opt := range limitOpts(spec, taskconfig.Options{}, nodeEnv{swap: true, cgroup2: true}) {
 		if err := opt(context.Background(), nil, &containers.Container{}, s); err != nil {
 			t.Fatal(err)
 		}
@@ -31,7 +31,7 @@ func TestReservedInTheSpecification(t *testing.T) {
 		t.Errorf("cores %q, memory %d and %d", r.CPU.Cpus, *r.Memory.Limit, *r.Memory.Reservation)
 	}
 	if r.Memory.Swap == nil || *r.Memory.Swap != 64<<20 {
-		t.Errorf("memory and swap together are %v, want what memory is", r.Memory.Swap)
+		t.Errorf("the memory+swap limit is %v, want the memory limit", r.Memory.Swap)
 	}
 	if *r.CPU.Shares != 2048 || r.Unified["cpu.weight"] != "200" {
 		t.Errorf("weight %d, with cgroup v2 %q", *r.CPU.Shares, r.Unified["cpu.weight"])
@@ -51,11 +51,11 @@ func TestReservedInTheSpecification(t *testing.T) {
 		}
 	}
 	if err == nil {
-		t.Error("a device that is not there was given")
+		t.Error("a nonexistent device was accepted")
 	}
 }
 
-// testReserved: a container has its own cores and the devices that it was given, and is moved to other cores while it
+// testReserved checks that a container gets its reserved cores and devices, and can be moved to other cores while it
 // runs.
 func testReserved(t *testing.T, h *host) {
 	sets, err := runtime.OpenCpusets("/sys/fs/cgroup")
@@ -81,8 +81,8 @@ func testReserved(t *testing.T, h *host) {
 	if _, err := os.Stat("/dev/fuse"); err != nil {
 		return
 	}
-	// Nothing is mounted by it: whoever may open it cannot read, which the kernel says or, when it looked sooner, Go's
-	// poller.
+	// Nothing is mounted through the device, so a successful open is followed by a read error from the kernel or from
+	// Go's poller.
 	for given, want := range map[bool]string{false: "open /dev/fuse: no such file", true: "read /dev/fuse: "} {
 		spec := h.task(t, d, "cat", "/dev/fuse")
 		if given {

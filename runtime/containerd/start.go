@@ -28,12 +28,12 @@ import (
 
 const (
 	runtimeName    = "io.containerd.runc.v2"
-	createTimeout  = 2 * time.Minute // everything of Start but the image
+	createTimeout  = 2 * time.Minute // for all of Start except fetching the image
 	cleanupTimeout = 30 * time.Second
 )
 
-// Start makes the container and starts it. What an earlier attempt left over is taken away first, unless it runs: then
-// the task is attached to. On an error everything made is taken away again.
+// Start creates and starts the task's container. If the task is already running, Start attaches to it. Otherwise it
+// first removes the leftovers of earlier attempts. On error, it removes everything that it created.
 func (d *Driver) Start(ctx context.Context, spec runtime.TaskSpec) (runtime.Started, error) {
 	o, err := d.options(spec)
 	if err != nil {
@@ -60,7 +60,8 @@ func (d *Driver) Start(ctx context.Context, spec runtime.TaskSpec) (runtime.Star
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 		defer cancel()
 		if cleanup := d.remove(ctx, s, id); cleanup != nil {
-			d.log.Warn("cannot remove a container that did not start; the next start will", "container", id, "error",
+			d.log.Warn("cannot remove a container that failed to start; the next start will retry", "container", id,
+				"error",
 				cleanup)
 		}
 		return runtime.Started{}, err
@@ -68,7 +69,7 @@ func (d *Driver) Start(ctx context.Context, spec runtime.TaskSpec) (runtime.Star
 	return started, nil
 }
 
-// attach finds the task running, or makes sure that nothing of it is left.
+// attach returns the task if it is running, and otherwise removes its leftovers.
 func (d *Driver) attach(ctx context.Context, s *session, id string) (runtime.Started, error) {
 	ctx, cancel := context.WithTimeout(ctx, createTimeout)
 	defer cancel()
@@ -83,7 +84,7 @@ func (d *Driver) attach(ctx context.Context, s *session, id string) (runtime.Sta
 			return runtime.Started{PID: pid, StartedAt: startedAt(pid), Attached: true}, nil
 		}
 	} else if !errdefs.IsNotFound(err) {
-		return runtime.Started{}, daemonerr.Wrap(err, "look for container %s", id)
+		return runtime.Started{}, daemonerr.Wrap(err, "look up container %s", id)
 	}
 	return runtime.Started{}, d.remove(ctx, s, id)
 }
@@ -92,7 +93,8 @@ func isRunning(st client.ProcessStatus) bool {
 	return st == client.Running || st == client.Paused || st == client.Pausing
 }
 
-// loadTask returns an error that errdefs calls not found when the container is gone or has no task.
+// loadTask returns a container's task. The error satisfies errdefs.IsNotFound if the container or its task does not
+// exist.
 func loadTask(ctx context.Context, s *session, id string) (client.Task, error) {
 	cc, err := s.LoadContainer(ctx, id)
 	if err != nil {
@@ -101,28 +103,28 @@ func loadTask(ctx context.Context, s *session, id string) (client.Task, error) {
 	return cc.Task(ctx, nil)
 }
 
-// create makes container, task and process.
+// create creates the container and its task, and starts the process.
 func (d *Driver) create(ctx context.Context, s *session, id string, spec runtime.TaskSpec, o taskconfig.Options,
 	img client.Image) (runtime.Started, error) {
 	ic, err := imageConfig(ctx, img)
 	if err != nil {
 		return runtime.Started{}, err
 	}
-	if o, err = d.keyedVolumes(o.BindExistingVolumes(filepath.Dir(spec.Dirs.Local)), spec); err != nil {
+	if o, err = d.resolveVolumeKeys(o.BindExistingVolumes(filepath.Dir(spec.Dirs.Local)), spec); err != nil {
 		return runtime.Started{}, err
 	}
-	at, err := d.place(ctx, s, id, spec, o)
+	env, err := d.prepareEnv(ctx, s, id, spec, o)
 	if err != nil {
 		return runtime.Started{}, err
 	}
-	so, err := specOpts(spec, o, ic, at)
+	so, err := specOpts(spec, o, ic, env)
 	if err != nil {
 		return runtime.Started{}, err
 	}
 	runcOptions := &runcopts.Options{BinaryName: d.cfg.RuncPath}
 	so = append(so, d.withVolumes(o), d.withImageVolumes(s, ic.Volumes, o.ReadOnly))
 	if spec.Secret {
-		so = append(so, d.withhold(id))
+		so = append(so, d.withholdSecrets(id))
 		runcOptions.BinaryName = filepath.Join(d.secretsDir(id), companion.RuncName)
 	}
 	cc, err := s.NewContainer(ctx, id,
@@ -134,7 +136,7 @@ func (d *Driver) create(ctx context.Context, s *session, id string, spec runtime
 	}
 	d.creating.RLock()
 	defer d.creating.RUnlock()
-	streams, err := d.streams(id, spec, o)
+	streams, err := d.taskIO(id, spec, o)
 	if err != nil {
 		return runtime.Started{}, err
 	}
@@ -142,7 +144,7 @@ func (d *Driver) create(ctx context.Context, s *session, id string, spec runtime
 	if err != nil {
 		return runtime.Started{}, daemonerr.Wrap(err, "create task of container %s", id)
 	}
-	if err := d.unstage(s, id); err != nil { // the container has its mounts
+	if err := d.unstage(s, id); err != nil { // the container now has its own mounts
 		return runtime.Started{}, err
 	}
 	if err := task.Start(ctx); err != nil {
@@ -151,11 +153,11 @@ func (d *Driver) create(ctx context.Context, s *session, id string, spec runtime
 	return runtime.Started{PID: int(task.Pid()), StartedAt: time.Now()}, nil
 }
 
-// newTask tries again while the daemon still clears up after an earlier shim that died: to questions it answers already
-// that there is no such task, and refuses a new one of the same name.
+// newTask creates a container's task. It retries while the daemon is cleaning up after a dead shim, when the daemon
+// reports the old task as not found but rejects a new one with the same name.
 func newTask(ctx context.Context, cc client.Container, logs cio.Creator) (client.Task, error) {
 	backoff := pause.Backoff{Initial: 20 * time.Millisecond}
-	for range deleteTries {
+	for range deleteAttempts {
 		task, err := cc.NewTask(ctx, logs)
 		if !errdefs.IsAlreadyExists(err) {
 			return task, err
@@ -167,7 +169,7 @@ func newTask(ctx context.Context, cc client.Container, logs cio.Creator) (client
 	return cc.NewTask(ctx, logs)
 }
 
-// options reads a task's config block and refuses what this node does not allow.
+// options decodes a task's config block and checks it against the node's policy.
 func (d *Driver) options(spec runtime.TaskSpec) (taskconfig.Options, error) {
 	o, err := taskconfig.Decode(spec.Config)
 	if err != nil {
@@ -180,45 +182,46 @@ func (d *Driver) options(spec runtime.TaskSpec) (taskconfig.Options, error) {
 	return o, taskconfig.Policy(d.cfg.Policy).Check(o)
 }
 
-// place finds out what the node and the daemon allow, and makes what the container needs beside its image.
-func (d *Driver) place(ctx context.Context, s *session, id string, spec runtime.TaskSpec,
-	o taskconfig.Options) (place, error) {
-	at := place{seccomp: d.runc(ctx).seccomp, policy: taskconfig.Policy(d.cfg.Policy), pids: d.cfg.Pids,
-		swap: boundsSwap(cgroupRoot), cgroup2: cgroups.Mode() == cgroups.Unified}
+// prepareEnv determines what the node and the daemon support, and creates the files and mounts that the container needs
+// besides its image.
+func (d *Driver) prepareEnv(ctx context.Context, s *session, id string, spec runtime.TaskSpec,
+	o taskconfig.Options) (nodeEnv, error) {
+	env := nodeEnv{seccomp: d.runc(ctx).seccomp, policy: taskconfig.Policy(d.cfg.Policy), pids: d.cfg.Pids,
+		swap: hasSwapLimit(cgroupRoot), cgroup2: cgroups.Mode() == cgroups.Unified}
 	pid, err := peerPID(s.address)
 	if err != nil {
-		return at, fmt.Errorf("find the process of containerd at %s: %w", s.address, err)
+		return env, fmt.Errorf("find the process of containerd at %s: %w", s.address, err)
 	}
 	var files unix.Rlimit
 	if err := unix.Prlimit(pid, unix.RLIMIT_NOFILE, nil, &files); err != nil {
-		return at, fmt.Errorf("read limits of containerd (process %d): %w", pid, err)
+		return env, fmt.Errorf("read limits of containerd (process %d): %w", pid, err)
 	}
-	at.files = files.Max
-	if at.netNS, err = d.network(ctx, pid, spec, o); err != nil {
-		return at, err
+	env.maxFiles = files.Max
+	if env.netNS, err = d.taskNetNS(ctx, pid, spec, o); err != nil {
+		return env, err
 	}
 	var warning error
-	if at.appArmor, warning, err = d.appArmor.profileFor(ctx, o); err != nil {
-		return at, err
+	if env.appArmor, warning, err = d.appArmor.profileFor(ctx, o); err != nil {
+		return env, err
 	}
 	if warning != nil {
 		d.log.Warn("starting a container without an AppArmor profile", "container", id, "reason", warning)
 	}
 	etc, err := d.etcFiles(id, spec, o)
 	if err != nil {
-		return at, err
+		return env, err
 	}
-	at.mounts = append(taskMounts(spec.Dirs), etc...)
-	if at.asked, err = d.askedMounts(s, id, spec, o); err != nil || !o.Init {
-		return at, err
+	env.mounts = append(taskMounts(spec.Dirs), etc...)
+	if env.jobMounts, err = d.jobMounts(s, id, spec, o); err != nil || !o.Init {
+		return env, err
 	}
-	self, err := d.initMount(at.asked)
-	at.init = []string{self.Destination}
-	at.mounts = append(at.mounts, self)
-	return at, err
+	self, err := d.initMount(env.jobMounts)
+	env.init = []string{self.Destination}
+	env.mounts = append(env.mounts, self)
+	return env, err
 }
 
-// labels are the job's, under the ones by which the container is found again.
+// labels returns the container's labels. The driver's identifying labels override the job's.
 func (d *Driver) labels(spec runtime.TaskSpec, o taskconfig.Options, ic ocispec.ImageConfig) map[string]string {
 	l := map[string]string{}
 	maps.Copy(l, o.Labels)
@@ -237,7 +240,8 @@ func (d *Driver) labels(spec runtime.TaskSpec, o taskconfig.Options, ic ocispec.
 	return l
 }
 
-// explainStart turns runc's words for a program that is not there into ours.
+// explainStart translates errors of runc and containerd that a retry would not fix, such as a missing program or user.
+// The strings it matches are theirs.
 func explainStart(err error, spec runtime.TaskSpec, o taskconfig.Options) error {
 	if errors.Is(err, runtime.ErrNotRetryable) {
 		return err
@@ -251,7 +255,7 @@ func explainStart(err error, spec runtime.TaskSpec, o taskconfig.Options) error 
 			return fmt.Errorf("command %q not found in image %s: %w: %w", m[1], o.Image, runtime.ErrNotRetryable, err)
 		case strings.Contains(reason, "permission denied"), strings.Contains(reason, "is a directory"),
 			strings.Contains(reason, "exec format error"):
-			return fmt.Errorf("command %q of image %s cannot be run (%s): %w: %w", m[1], o.Image, reason,
+			return fmt.Errorf("command %q in image %s cannot be run (%s): %w: %w", m[1], o.Image, reason,
 				runtime.ErrNotRetryable, err)
 		}
 	}
@@ -264,16 +268,16 @@ func explainStart(err error, spec runtime.TaskSpec, o taskconfig.Options) error 
 		return fmt.Errorf("config.devices: %w: %w", runtime.ErrNotRetryable, err)
 	}
 	if strings.Contains(err.Error(), "no users found") || strings.Contains(err.Error(), "no groups found") {
-		whose := fmt.Sprintf("user %q", spec.User)
+		subject := fmt.Sprintf("user %q", spec.User)
 		if spec.User == "" {
-			whose = "the user that the image names is"
+			subject = "the image's default user"
 		}
-		return fmt.Errorf("%s not found in image %s: %w: %w", whose, o.Image, runtime.ErrNotRetryable, err)
+		return fmt.Errorf("%s not found in image %s: %w: %w", subject, o.Image, runtime.ErrNotRetryable, err)
 	}
 	return err
 }
 
-// startedAt reads when a process started from its directory in /proc; zero when it is not there.
+// startedAt returns the start time of a process from /proc, or zero if it does not exist.
 func startedAt(pid int) time.Time {
 	start, _, err := processStart(pid)
 	if err != nil {
@@ -286,7 +290,7 @@ func startedAt(pid int) time.Time {
 	for line := range strings.Lines(string(b)) {
 		var boot int64
 		if _, err := fmt.Sscanf(line, "btime %d", &boot); err == nil {
-			const ticksPerSecond = 100 // of the interface, on every architecture that Go runs Linux on
+			const ticksPerSecond = 100 // USER_HZ, on every architecture that Go supports on Linux
 			return time.Unix(boot, 0).Add(time.Duration(start) * time.Second / ticksPerSecond)
 		}
 	}

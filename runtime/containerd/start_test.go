@@ -14,8 +14,8 @@ import (
 	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
-// testLeftOvers: the agent died at each step of Start.
-func testLeftOvers(t *testing.T, h *host) {
+// testLeftovers starts a task after the agent died at each step of Start.
+func testLeftovers(t *testing.T, h *host) {
 	d := h.driver(t, "n-left")
 	for name, leave := range map[string]func(t *testing.T, ctx context.Context, s *session, img client.Image,
 		id string){
@@ -28,12 +28,12 @@ func testLeftOvers(t *testing.T, h *host) {
 			newContainer(t, ctx, s, img, id)
 		},
 		"task": func(t *testing.T, ctx context.Context, s *session, img client.Image, id string) {
-			if _, err := newContainer(t, ctx, s, img, id).NewTask(ctx, plainFiles("", "")); err != nil {
+			if _, err := newContainer(t, ctx, s, img, id).NewTask(ctx, logFiles("", "")); err != nil {
 				t.Fatal(err)
 			}
 		},
-		"ended task": func(t *testing.T, ctx context.Context, s *session, img client.Image, id string) {
-			task, err := newContainer(t, ctx, s, img, id).NewTask(ctx, plainFiles("", ""))
+		"exited task": func(t *testing.T, ctx context.Context, s *session, img client.Image, id string) {
+			task, err := newContainer(t, ctx, s, img, id).NewTask(ctx, logFiles("", ""))
 			if err == nil {
 				err = task.Start(ctx)
 			}
@@ -63,7 +63,7 @@ func testLeftOvers(t *testing.T, h *host) {
 		st := start(t, d, spec)
 		exit := wait(t, d, spec.ID)
 		if out := read(t, spec.Stdout); st.Attached || exit.Code != 0 || out != "fresh\n" {
-			t.Errorf("after a left-over %s: %+v, %+v, %q", name, st, exit, out)
+			t.Errorf("after a leftover %s: %+v, %+v, %q", name, st, exit, out)
 		}
 		h.remove(t, d, spec.ID)
 	}
@@ -73,7 +73,7 @@ func newContainer(t *testing.T, ctx context.Context, s *session, img client.Imag
 	t.Helper()
 	so, err := specOpts(runtime.TaskSpec{}, taskconfig.Options{Args: []string{"exit", "0"}},
 		mustConfig(t, ctx, img),
-		place{files: 1024})
+		nodeEnv{maxFiles: 1024})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,18 +95,18 @@ func testGroup(t *testing.T, h *host) {
 	t.Cleanup(func() { h.remove(t, d, b.ID) })
 	pa, pb := start(t, d, a).PID, start(t, d, b).PID
 	if x, y := parentOf(t, pa), parentOf(t, pb); x != y {
-		t.Errorf("two tasks of an alloc have shims %s and %s", x, y)
+		t.Errorf("two tasks of an allocation have different shims, %s and %s", x, y)
 	}
 	if err := d.Remove(t.Context(), a.ID); err != nil {
 		t.Fatal(err)
 	}
 	if err := d.Signal(t.Context(), b.ID, syscall.SIGTERM); err != nil {
-		t.Errorf("the second task is gone with the first: %v", err)
+		t.Errorf("the second task was removed with the first: %v", err)
 	}
 	if exit := wait(t, d, b.ID); exit.Code != 7 && exit.Signal != 15 {
 		t.Errorf("exit %+v", exit)
 	}
-	start(t, d, a) // into the shim that the first one's name is on
+	start(t, d, a) // reuses the shim that is named after this task
 	if err := d.Remove(t.Context(), b.ID); err != nil {
 		t.Error(err)
 	}

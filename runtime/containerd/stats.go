@@ -17,11 +17,11 @@ import (
 
 var _ runtime.StatsReader = (*Driver)(nil)
 
-// noLimit is from where on a limit of memory is none: version 1 says the largest number of pages, version 2 the largest
-// number.
+// noLimit is the threshold from which a memory limit means unlimited. cgroup v1 reports the largest page-aligned value,
+// and v2 the largest value.
 const noLimit = math.MaxInt64 &^ 0xFFFF
 
-// Stats reads what a container uses.
+// Stats returns a container's resource usage.
 func (d *Driver) Stats(ctx context.Context, id runtime.TaskID) (runtime.Usage, error) {
 	s, ctx, err := d.session(ctx)
 	if err != nil {
@@ -32,7 +32,7 @@ func (d *Driver) Stats(ctx context.Context, id runtime.TaskID) (runtime.Usage, e
 	name := containerID(id)
 	task, err := loadTask(ctx, s, name)
 	if err != nil && !errdefs.IsNotFound(err) {
-		return runtime.Usage{}, daemonerr.Wrap(err, "look for container %s", name)
+		return runtime.Usage{}, daemonerr.Wrap(err, "look up container %s", name)
 	}
 	var metric *types.Metric
 	if err == nil {
@@ -54,12 +54,12 @@ func (d *Driver) Stats(ctx context.Context, id runtime.TaskID) (runtime.Usage, e
 	case *v2.Metrics:
 		return usageV2(m), nil
 	}
-	return runtime.Usage{}, fmt.Errorf("decode stats of container %s: they are of the unknown kind %T", name, v)
+	return runtime.Usage{}, fmt.Errorf("decode stats of container %s: unknown type %T", name, v)
 }
 
 func usageV1(m *v1.Metrics) runtime.Usage {
 	used := m.GetMemory().GetUsage().GetUsage()
-	return limited(runtime.Usage{
+	return normalizeLimit(runtime.Usage{
 		CPUNanos:         m.GetCPU().GetUsage().GetTotal(),
 		ThrottledPeriods: m.GetCPU().GetThrottling().GetThrottledPeriods(),
 		ThrottledNanos:   m.GetCPU().GetThrottling().GetThrottledTime(),
@@ -73,7 +73,7 @@ func usageV1(m *v1.Metrics) runtime.Usage {
 
 func usageV2(m *v2.Metrics) runtime.Usage {
 	used := m.GetMemory().GetUsage()
-	return limited(runtime.Usage{
+	return normalizeLimit(runtime.Usage{
 		CPUNanos:         m.GetCPU().GetUsageUsec() * 1000,
 		ThrottledPeriods: m.GetCPU().GetNrThrottled(),
 		ThrottledNanos:   m.GetCPU().GetThrottledUsec() * 1000,
@@ -85,7 +85,7 @@ func usageV2(m *v2.Metrics) runtime.Usage {
 	})
 }
 
-func limited(u runtime.Usage) runtime.Usage {
+func normalizeLimit(u runtime.Usage) runtime.Usage {
 	if u.MemoryLimit >= noLimit {
 		u.MemoryLimit = 0
 	}

@@ -19,41 +19,41 @@ import (
 	"github.com/drover-io/drover/internal/testing/image"
 )
 
-// shop is a registry that only gives, with open ranges, and that remembers who asked for what. It holds one image,
+// stubRegistry is a read-only registry that supports open ranges and records its requests. It serves one image,
 // t/probe:1.
-type shop struct {
+type stubRegistry struct {
 	host string
 	img  v1.Image
 
-	mu    sync.Mutex
-	files map[string]shopFile // by path below /v2/t/probe
-	asked []shopVisit
+	mu       sync.Mutex
+	files    map[string]stubFile // by path below /v2/t/probe
+	requests []stubRequest
 }
 
-type shopFile struct {
+type stubFile struct {
 	kind string
 	data []byte
 }
 
-type shopVisit struct {
-	what  string // method and path
-	auth  string
-	bytes string // the Range header
+type stubRequest struct {
+	target    string // method and path
+	auth      string
+	byteRange string // the Range header
 }
 
-// openShop sells img. wrap may misbehave in front of it.
-func openShop(t *testing.T, img v1.Image, wrap func(http.Handler) http.Handler) *shop {
+// newStubRegistry starts a registry that serves img through wrap, which may inject faults.
+func newStubRegistry(t *testing.T, img v1.Image, wrap func(http.Handler) http.Handler) *stubRegistry {
 	t.Helper()
-	s := &shop{files: map[string]shopFile{}}
-	s.stock(t, img)
-	srv := httptest.NewServer(s.noted(wrap(http.HandlerFunc(s.give))))
+	s := &stubRegistry{files: map[string]stubFile{}}
+	s.publish(t, img)
+	srv := httptest.NewServer(s.record(wrap(http.HandlerFunc(s.serve))))
 	t.Cleanup(srv.Close)
 	s.host = strings.TrimPrefix(srv.URL, "http://")
 	return s
 }
 
-// stock puts an image on the shelf, as tag 1.
-func (s *shop) stock(t *testing.T, img v1.Image) {
+// publish stores an image under the tags 1 and latest.
+func (s *stubRegistry) publish(t *testing.T, img v1.Image) {
 	t.Helper()
 	must := func(err error) {
 		t.Helper()
@@ -72,22 +72,22 @@ func (s *shop) stock(t *testing.T, img v1.Image) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.img = img
-	s.files["/manifests/1"] = shopFile{string(kind), manifest}
+	s.files["/manifests/1"] = stubFile{string(kind), manifest}
 	s.files["/manifests/latest"] = s.files["/manifests/1"]
 	s.files[fmt.Sprintf("/manifests/sha256:%x", sha256.Sum256(manifest))] = s.files["/manifests/1"]
-	s.files[fmt.Sprintf("/blobs/sha256:%x", sha256.Sum256(config))] = shopFile{"", config}
+	s.files[fmt.Sprintf("/blobs/sha256:%x", sha256.Sum256(config))] = stubFile{"", config}
 	for _, l := range layers {
 		r, err := l.Compressed()
 		must(err)
 		data, err := io.ReadAll(r)
 		must(err)
-		s.files[fmt.Sprintf("/blobs/sha256:%x", sha256.Sum256(data))] = shopFile{"", data}
+		s.files[fmt.Sprintf("/blobs/sha256:%x", sha256.Sum256(data))] = stubFile{"", data}
 	}
 }
 
-func (s *shop) name() string { return s.host + "/t/probe:1" }
+func (s *stubRegistry) name() string { return s.host + "/t/probe:1" }
 
-func (s *shop) digest(t *testing.T) string {
+func (s *stubRegistry) digest(t *testing.T) string {
 	t.Helper()
 	d, err := s.img.Digest()
 	if err != nil {
@@ -96,7 +96,7 @@ func (s *shop) digest(t *testing.T) string {
 	return d.String()
 }
 
-func (s *shop) give(w http.ResponseWriter, r *http.Request) {
+func (s *stubRegistry) serve(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	f, ok := s.files[strings.TrimPrefix(r.URL.Path, "/v2/t/probe")]
 	s.mu.Unlock()
@@ -113,28 +113,30 @@ func (s *shop) give(w http.ResponseWriter, r *http.Request) {
 	http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(f.data))
 }
 
-func (s *shop) noted(next http.Handler) http.Handler {
+func (s *stubRegistry) record(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.mu.Lock()
-		s.asked = append(s.asked, shopVisit{r.Method + " " + r.URL.Path, r.Header.Get("Authorization"),
+		s.requests = append(s.requests, stubRequest{r.Method + " " + r.URL.Path, r.Header.Get("Authorization"),
 			r.Header.Get("Range")})
 		s.mu.Unlock()
 		next.ServeHTTP(w, r)
 	})
 }
 
-// visits are those whose method and path hold a text.
-func (s *shop) visits(part string) []shopVisit {
+// requestsTo returns the requests whose method and path contain part.
+func (s *stubRegistry) requestsTo(part string) []stubRequest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(s.asked), func(v shopVisit) bool { return !strings.Contains(v.what, part) })
+	return slices.DeleteFunc(slices.Clone(s.requests), func(v stubRequest) bool {
+		return !strings.Contains(v.target, part)
+	})
 }
 
-// large makes an image whose layer is random: it does not shrink, and nobody else has it.
-func large(t *testing.T, seed string, size int) v1.Image {
+// randomImage builds an image with a random layer, which does not compress and which no other test has.
+func randomImage(t *testing.T, seed string, size int) v1.Image {
 	t.Helper()
 	prog := t.TempDir() + "/prog"
-	put(t, prog, "not really a program")
+	writeTestFile(t, prog, "not really a program")
 	noise := make([]byte, size)
 	_, _ = rand.NewChaCha8(sha256.Sum256([]byte(t.Name() + seed))).Read(noise) // never fails
 	img, err := image.Build(prog, image.Config{Files: map[string]string{"/etc/noise": string(noise)}})
@@ -144,11 +146,11 @@ func large(t *testing.T, seed string, size int) v1.Image {
 	return img
 }
 
-// refusing answers so many requests for which which holds with a status.
-func refusing(n *times, status int, which func(*http.Request) bool) func(http.Handler) http.Handler {
+// failWith responds with status to the first n requests that match.
+func failWith(n *countdown, status int, match func(*http.Request) bool) func(http.Handler) http.Handler {
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if which(r) && n.take() {
+			if match(r) && n.take() {
 				w.WriteHeader(status)
 				return
 			}

@@ -60,7 +60,7 @@ func (r *removedAllocs) take() []string {
 }
 
 func (d *Driver) sweepLoop(ctx context.Context) {
-	ctx = log.WithLogger(namespaces.WithNamespace(ctx, d.cfg.Namespace), d.quiet)
+	ctx = log.WithLogger(namespaces.WithNamespace(ctx, d.cfg.Namespace), d.discardLog)
 	var last time.Time
 	for pause.For(ctx, sweepDelay) == nil {
 		s := d.conn.current()
@@ -154,7 +154,7 @@ func (d *Driver) sweepSockets(s *session, now time.Time) error {
 	return errors.Join(errs...)
 }
 
-// olderThan returns the paths that match a pattern and were last modified before a time.
+// olderThan returns the paths that match pattern and were last modified before limit.
 func olderThan(pattern string, limit time.Time) []string {
 	paths, _ := filepath.Glob(pattern) // a malformed pattern matches nothing
 	return slices.DeleteFunc(paths, func(path string) bool {
@@ -163,7 +163,7 @@ func olderThan(pattern string, limit time.Time) []string {
 	})
 }
 
-// bundleDir is where the built-in daemon keeps the OCI bundle of a container.
+// bundleDir returns the directory in which the built-in daemon keeps a container's OCI bundle.
 func (d *Driver) bundleDir(s *session, id string) string {
 	return filepath.Join(filepath.Dir(s.address), "state", "io.containerd.runtime.v2.task", d.cfg.Namespace, id)
 }
@@ -190,7 +190,7 @@ func (d *Driver) idsWithFiles(s *session, now time.Time) []string {
 	return slices.Compact(ids)
 }
 
-// sweepFiles removes what is named after a container, unless the container exists or is being created.
+// sweepFiles removes the files that are named after a container, unless the container exists or is being created.
 func (d *Driver) sweepFiles(ctx context.Context, s *session, id string) error {
 	unlock := d.tasks.TryLock(id)
 	if unlock == nil {
@@ -198,7 +198,7 @@ func (d *Driver) sweepFiles(ctx context.Context, s *session, id string) error {
 	}
 	defer unlock()
 	if _, err := s.ContainerService().Get(ctx, id); !errdefs.IsNotFound(err) {
-		return daemonerr.Wrap(err, "look for container %s", id)
+		return daemonerr.Wrap(err, "look up container %s", id)
 	}
 	if s.embedded {
 		err := errors.Join(removeBundle(d.bundleDir(s, id)), removeBundle(d.bundleDir(s, "."+id)),
@@ -207,7 +207,7 @@ func (d *Driver) sweepFiles(ctx context.Context, s *session, id string) error {
 			return err
 		}
 	}
-	return d.removeRest(ctx, s, id)
+	return d.removeLeftovers(ctx, s, id)
 }
 
 // removeBundle unmounts the root file system of a bundle and removes the bundle. It never descends into the mount.

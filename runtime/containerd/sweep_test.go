@@ -32,7 +32,7 @@ func TestOrphans(t *testing.T) {
 		{"no container", shimProcess{container: a + "-web", ours: true}, []string{b + "-web"}, true},
 		{"exited container", shimProcess{container: a + "-web", ours: true}, []string{a + "-web"}, false},
 		{"other task of the allocation", shimProcess{container: a + "-init", ours: true}, []string{a + "-web"}, false},
-		{"unknown container is running", shimProcess{container: a + "-web", ours: true, children: true}, nil, false},
+		{"unknown container is running", shimProcess{container: a + "-web", ours: true, hasChildren: true}, nil, false},
 		{"other daemon or namespace", shimProcess{container: a + "-web"}, nil, false},
 	} {
 		got, inUse := orphans([]shimProcess{tc.shim}, tc.containers)
@@ -52,7 +52,7 @@ type sweepTest struct {
 }
 
 func TestSweep(t *testing.T) {
-	both(t, func(t *testing.T, h *host) {
+	withBothDaemons(t, func(t *testing.T, h *host) {
 		tests := map[string]func(sweepTest){
 			"removal leaves nothing":      sweepTest.normalRemoval,
 			"interrupted removal":         sweepTest.interruptedRemoval,
@@ -64,7 +64,7 @@ func TestSweep(t *testing.T) {
 		for _, name := range slices.Sorted(maps.Keys(tests)) {
 			t.Run(name, func(t *testing.T) {
 				cfg := h.driver(t, "n-sweep").cfg
-				d, err := prepare(cfg)
+				d, err := newDriver(cfg)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -86,7 +86,7 @@ func (t sweepTest) must(err error) {
 	}
 }
 
-// sweep runs a sweep for which all files are old enough.
+// sweep runs a sweep in which all files count as old enough.
 func (t sweepTest) sweep() {
 	t.Helper()
 	t.must(t.d.sweep(t.ctx, t.s, time.Now().Add(time.Hour)))
@@ -101,8 +101,8 @@ func (t sweepTest) start(spec runtime.TaskSpec) (shim processID, socket string) 
 	shim.start, _, err = processStart(shim.pid)
 	t.must(err)
 	socket = t.s.shimSocket(t.d.cfg.Namespace, spec.Group)
-	if !listens(socket) {
-		t.Fatalf("the shim does not listen at %s", socket)
+	if !isListening(socket) {
+		t.Fatalf("the shim is not listening at %s", socket)
 	}
 	return shim, socket
 }
@@ -217,8 +217,8 @@ func (t sweepTest) orphanedFiles() {
 		}
 	}
 	t.sweep()
-	if left := slices.DeleteFunc(paths, func(path string) bool { return !isPresent(path) }); len(left) > 0 {
-		t.Errorf("left: %v", left)
+	if leftovers := slices.DeleteFunc(paths, func(path string) bool { return !isPresent(path) }); len(leftovers) > 0 {
+		t.Errorf("left: %v", leftovers)
 	}
 	if !isPresent(data) {
 		t.Error("a file below the mount was removed")
@@ -240,7 +240,7 @@ func (t sweepTest) existingContainers() {
 	t.h.remove(t.T, t.d, first.ID)
 
 	t.sweep()
-	if !runningShim.running() || !sharedShim.running() || !listens(runningSocket) || !listens(sharedSocket) {
+	if !runningShim.running() || !sharedShim.running() || !isListening(runningSocket) || !isListening(sharedSocket) {
 		t.Error("a shim that has a container was killed or lost its socket")
 	}
 	if exit := wait(t.T, t.d, second.ID); exit.Code != 5 {

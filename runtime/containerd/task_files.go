@@ -18,39 +18,39 @@ import (
 )
 
 const (
-	resolvConf = "/etc/resolv.conf"
-	hostsFile  = "/etc/hosts"
-	nameFile   = "/etc/hostname"
-	stdinName  = "stdin"
+	resolvConf   = "/etc/resolv.conf"
+	hostsFile    = "/etc/hosts"
+	hostnameFile = "/etc/hostname"
+	stdinName    = "stdin"
 )
 
-// filesDir is where the driver keeps what one container needs of its own: generated files of /etc, staged mounts, the
-// pipe of an open standard input. Tasks do not see it.
+// filesDir returns the directory of a container's generated /etc files, staged mounts and stdin pipe. Tasks cannot see
+// it.
 func (d *Driver) filesDir(id string) string { return filepath.Join(d.cfg.dir(), "tasks", id) }
 
-// etcFiles are the files of /etc by which a process finds names: the node's, and the ones made for this task where it
-// wants others.
+// etcFiles returns the mounts of the name resolution files in /etc: the node's, or generated ones if the task needs
+// different content.
 func (d *Driver) etcFiles(id string, spec runtime.TaskSpec, o taskconfig.Options) ([]specs.Mount, error) {
-	made := map[string]string{}
+	generated := map[string]string{}
 	if len(o.ExtraHosts) > 0 || o.Hostname != "" || spec.Address != "" {
-		made[hostsFile] = hostsText(readText(hostsFile), spec.Address, o)
+		generated[hostsFile] = hostsText(readText(hostsFile), spec.Address, o)
 	}
 	switch {
 	case spec.ResolvConf != "" && o.DNS.Servers == nil:
-		made[resolvConf] = resolvText(spec.ResolvConf, o.DNS)
+		generated[resolvConf] = resolvText(spec.ResolvConf, o.DNS)
 	case o.DNS.Servers != nil || o.DNS.Search != nil || o.DNS.Options != nil:
-		made[resolvConf] = resolvText(readText(resolvConf), o.DNS)
+		generated[resolvConf] = resolvText(readText(resolvConf), o.DNS)
 	}
 	if o.Hostname != "" {
-		made[nameFile] = o.Hostname + "\n"
+		generated[hostnameFile] = o.Hostname + "\n"
 	}
 	var list []specs.Mount
-	for _, path := range []string{resolvConf, hostsFile, nameFile} {
+	for _, path := range []string{resolvConf, hostsFile, hostnameFile} {
 		source := path
-		if text, ok := made[path]; ok {
+		if text, ok := generated[path]; ok {
 			source = filepath.Join(d.filesDir(id), filepath.Base(path))
 			if err := writeTaskFile(source, text); err != nil {
-				return nil, fmt.Errorf("make %s of container %s: %w", path, id, err)
+				return nil, fmt.Errorf("create %s of container %s: %w", path, id, err)
 			}
 		}
 		if fi, err := os.Stat(source); err == nil && fi.Mode().IsRegular() {
@@ -67,7 +67,7 @@ func writeTaskFile(path, text string) error {
 	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
 		return err
 	}
-	return os.Chmod(path, 0o644) // whatever the umask: the task's user reads it
+	return os.Chmod(path, 0o644) // regardless of the umask, so that the task's user can read it
 }
 
 func readText(path string) string {
@@ -78,16 +78,16 @@ func readText(path string) string {
 	return string(b)
 }
 
-// hostsText is the node's /etc/hosts with the task's lines. What the node calls itself is left out for a task with an
-// address of its own.
+// hostsText returns the node's /etc/hosts with the task's entries added. For a task with its own IP address, the node's
+// loopback entries are replaced.
 func hostsText(host, address string, o taskconfig.Options) string {
 	var b strings.Builder
 	if address != "" {
 		b.WriteString("127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n")
 	}
 	for line := range strings.Lines(host) {
-		at, _, _ := strings.Cut(strings.TrimSpace(line), "#")
-		fields := strings.Fields(at)
+		entry, _, _ := strings.Cut(strings.TrimSpace(line), "#")
+		fields := strings.Fields(entry)
 		if address != "" && (len(fields) == 0 || net.ParseIP(fields[0]).IsLoopback()) {
 			continue
 		}
@@ -96,13 +96,13 @@ func hostsText(host, address string, o taskconfig.Options) string {
 	for _, h := range o.ExtraHosts {
 		fmt.Fprintf(&b, "%s\t%s\n", h.Address, h.Name)
 	}
-	if o.Hostname != "" { // programs look up their own name
+	if o.Hostname != "" { // programs resolve their own host name
 		fmt.Fprintf(&b, "%s\t%s\n", cmp.Or(address, "127.0.1.1"), o.Hostname)
 	}
 	return b.String()
 }
 
-// resolvText is the node's resolv.conf with what the task wants replaced.
+// resolvText returns the node's resolv.conf with the task's settings applied.
 func resolvText(host string, dns taskconfig.DNSOption) string {
 	var b strings.Builder
 	for line := range strings.Lines(host) {
@@ -110,9 +110,15 @@ func resolvText(host string, dns taskconfig.DNSOption) string {
 		if len(f) < 2 || strings.HasPrefix(f[0], "#") || strings.HasPrefix(f[0], ";") {
 			continue
 		}
-		replaced := f[0] == "nameserver" && dns.Servers != nil || (f[0] == "search" || f[0] == "domain") &&
-			dns.Search != nil ||
-			f[0] == "options" && dns.Options != nil
+		var replaced bool
+		switch f[0] {
+		case "nameserver":
+			replaced = dns.Servers != nil
+		case "search", "domain":
+			replaced = dns.Search != nil
+		case "options":
+			replaced = dns.Options != nil
+		}
 		if !replaced {
 			b.WriteString(strings.TrimRight(line, "\n") + "\n")
 		}
@@ -129,8 +135,8 @@ func resolvText(host string, dns taskconfig.DNSOption) string {
 	return b.String()
 }
 
-// openStdin makes a pipe that nobody closes, so that a task that reads its standard input waits instead of reading its
-// end.
+// openStdin creates a named pipe that is never closed, so that a task that reads its standard input blocks instead of
+// seeing EOF.
 func (d *Driver) openStdin(id string) (string, error) {
 	path := filepath.Join(d.filesDir(id), stdinName)
 	err := os.MkdirAll(filepath.Dir(path), 0o700)
@@ -138,13 +144,12 @@ func (d *Driver) openStdin(id string) (string, error) {
 		err = unix.Mkfifo(path, 0o600)
 	}
 	if err != nil && !errors.Is(err, fs.ErrExist) {
-		return "", fmt.Errorf("make standard input of container %s: %w", id, err)
+		return "", fmt.Errorf("create standard input of container %s: %w", id, err)
 	}
 	return path, nil
 }
 
-// removeFiles takes the container's own files away. Directories are never removed with what is in them: something may
-// be mounted.
+// removeFiles removes the container's filesDir. It never removes recursively, because something may still be mounted.
 func (d *Driver) removeFiles(s *session, id string) error {
 	dir := d.filesDir(id)
 	entries, err := os.ReadDir(dir)

@@ -15,15 +15,15 @@ func TestResolvConfOfContainers(t *testing.T) {
 	node := readText(resolvConf)
 	const ours = "nameserver 169.254.53.53\nsearch prod.drover.internal\n"
 	for _, c := range []struct {
-		what, resolv string
+		name, resolv string
 		dns          taskconfig.DNSOption
 		want         string
 	}{
 		{"nothing", "", taskconfig.DNSOption{}, node},
-		{"the node's names of services", ours, taskconfig.DNSOption{}, ours},
-		{"its own domains", ours, taskconfig.DNSOption{Search: []string{"a.example"}},
+		{"the cluster's DNS", ours, taskconfig.DNSOption{}, ours},
+		{"custom search domains", ours, taskconfig.DNSOption{Search: []string{"a.example"}},
 			"nameserver 169.254.53.53\nsearch a.example\n"},
-		{"its own resolvers", ours, taskconfig.DNSOption{Servers: []string{"10.0.0.2"}, Search: []string{},
+		{"custom servers", ours, taskconfig.DNSOption{Servers: []string{"10.0.0.2"}, Search: []string{},
 			Options: []string{}},
 			"nameserver 10.0.0.2\n"},
 	} {
@@ -31,12 +31,12 @@ func TestResolvConfOfContainers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got := "" // a node may have none
+		got := "" // a node may have no resolv.conf
 		if i := slices.IndexFunc(mounts, func(m specs.Mount) bool { return m.Destination == resolvConf }); i >= 0 {
 			got = readText(mounts[i].Source)
 		}
 		if got != c.want {
-			t.Errorf("who asks for %s gets %q, want %q", c.what, got, c.want)
+			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 		}
 	}
 }

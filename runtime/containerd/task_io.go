@@ -15,8 +15,8 @@ import (
 	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
-// streams says where a task's output goes and where its input comes from.
-func (d *Driver) streams(id string, spec runtime.TaskSpec, o taskconfig.Options) (cio.Creator, error) {
+// taskIO returns the creator of a task's standard streams.
+func (d *Driver) taskIO(id string, spec runtime.TaskSpec, o taskconfig.Options) (cio.Creator, error) {
 	cfg := cio.Config{Stdout: spec.Stdout, Stderr: spec.Stderr, Terminal: o.TTY}
 	if o.NoLogs {
 		cfg.Stdout, cfg.Stderr = os.DevNull, os.DevNull
@@ -24,9 +24,9 @@ func (d *Driver) streams(id string, spec runtime.TaskSpec, o taskconfig.Options)
 	if o.TTY {
 		if d.cfg.SelfExe == "" {
 			return nil, fmt.Errorf("config.tty: %w: %w", runtime.ErrNotRetryable,
-				errors.New("the agent cannot find its own binary, which copies the terminal's output"))
+				errors.New("the agent cannot find its own binary, which it needs to copy the terminal's output"))
 		}
-		cfg.Stdout = copied(d.cfg.SelfExe, cfg.Stdout)
+		cfg.Stdout = loggerURL(d.cfg.SelfExe, cfg.Stdout)
 		cfg.Stderr = ""
 	}
 	if o.Interactive {
@@ -35,31 +35,31 @@ func (d *Driver) streams(id string, spec runtime.TaskSpec, o taskconfig.Options)
 			return nil, err
 		}
 	}
-	return files(cfg), nil
+	return fileCreator(cfg), nil
 }
 
-// copied names a program that copies: a terminal is not written to a file by the shim itself but through a pipe. One
-// key, because containerd puts several in any order.
-func copied(exe, path string) string {
+// loggerURL returns the binary:// URL of the logger that copies a terminal's output to path, because the shim cannot
+// write it to a file directly. The query has a single key, because containerd passes several in random order.
+func loggerURL(exe, path string) string {
 	u := url.URL{Scheme: "binary", Path: exe, RawQuery: url.Values{companion.CopyArg: {path}}.Encode()}
 	return u.String()
 }
 
-// plainIO hands the shim two files to append to. A path without a scheme is for containerd a pipe, but a regular file
-// that is there already is written to as it is; nothing of ours has to run for that. (file:// would put both streams
-// into one file.)
-type plainIO struct{ cfg cio.Config }
+// fileIO gives the shim two files to append to. containerd treats a path without a scheme as a FIFO, but writes
+// directly to an existing regular file, so no Drover process needs to run. (file:// would put both streams in one
+// file.)
+type fileIO struct{ cfg cio.Config }
 
-func (p plainIO) Config() cio.Config { return p.cfg }
-func (p plainIO) Cancel()            {}
-func (p plainIO) Wait()              {}
-func (p plainIO) Close() error       { return nil }
+func (p fileIO) Config() cio.Config { return p.cfg }
+func (p fileIO) Cancel()            {}
+func (p fileIO) Wait()              {}
+func (p fileIO) Close() error       { return nil }
 
-func plainFiles(stdout, stderr string) cio.Creator {
-	return files(cio.Config{Stdout: stdout, Stderr: stderr})
+func logFiles(stdout, stderr string) cio.Creator {
+	return fileCreator(cio.Config{Stdout: stdout, Stderr: stderr})
 }
 
-func files(cfg cio.Config) cio.Creator {
+func fileCreator(cfg cio.Config) cio.Creator {
 	return func(string) (cio.IO, error) {
 		for _, path := range []string{cfg.Stdout, cfg.Stderr} {
 			if path == "" || strings.Contains(path, "://") {
@@ -73,6 +73,6 @@ func files(cfg cio.Config) cio.Creator {
 				return nil, fmt.Errorf("open log file of task: %w", err)
 			}
 		}
-		return plainIO{cfg}, nil
+		return fileIO{cfg}, nil
 	}
 }

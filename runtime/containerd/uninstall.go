@@ -12,40 +12,41 @@ import (
 	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 )
 
-// Look opens the driver for who takes Drover off the node: it lists containers beside an agent that may be at work,
-// and removes them when there is none. It is nil where no daemon runs that has any: none is started to find nothing.
+// Look opens the driver for uninstalling Drover. It can list containers while an agent is running, and remove them when
+// none is. It returns nil if the node has no running daemon, and never starts one.
 func Look(cfg Config) (*Driver, error) {
 	c := connection{cfg: cfg}
-	var own *Daemon
+	var builtIn *Daemon
 	if cfg.Address == "" {
-		cfg.Address = c.remembered()
+		cfg.Address = c.savedChoice()
 	}
 	switch cfg.Address {
 	case "":
 		return nil, nil
 	case embeddedName:
-		if own = NewDaemon(DaemonConfig{Dir: cfg.dir(), Logger: cfg.Logger}); own.PID() == 0 {
+		if builtIn = NewDaemon(DaemonConfig{Dir: cfg.dir(), Logger: cfg.Logger}); builtIn.PID() == 0 {
 			return nil, nil
 		}
-		cfg.Address = own.Address()
+		cfg.Address = builtIn.Address()
 	}
-	d, err := prepare(cfg)
+	d, err := newDriver(cfg)
 	if err == nil {
-		d.conn.daemon = own
+		d.conn.daemon = builtIn
 	}
 	return d, err
 }
 
-// Withdraw ends a daemon of our own, or removes our images from the host's. Containers of other agents keep theirs.
+// Withdraw stops the built-in daemon, or removes Drover's images from the host's daemon unless other agents still have
+// containers there.
 func (d *Driver) Withdraw(ctx context.Context) error {
 	if err := d.UnpinNetNS(ctx); err != nil {
 		return err
 	}
-	if own := d.Daemon(); own != nil {
-		if err := own.Stop(ctx); err != nil {
+	if builtIn := d.Daemon(); builtIn != nil {
+		if err := builtIn.Stop(ctx); err != nil {
 			return err
 		}
-		return own.Purge()
+		return builtIn.Purge()
 	}
 	s, ctx, err := d.session(ctx)
 	if err != nil {
@@ -54,8 +55,8 @@ func (d *Driver) Withdraw(ctx context.Context) error {
 	if err := d.sweep(ctx, s, time.Now()); err != nil { // the shims and sockets of the removed containers
 		return err
 	}
-	left, err := s.ContainerService().List(ctx)
-	if err != nil || len(left) > 0 {
+	remaining, err := s.ContainerService().List(ctx)
+	if err != nil || len(remaining) > 0 {
 		return daemonerr.Wrap(err, "list containers")
 	}
 	return d.removeNamespace(ctx, s)
@@ -73,7 +74,7 @@ func (d *Driver) removeNamespace(ctx context.Context, s *session) error {
 			return daemonerr.Wrap(err, "remove image %s", i.Name)
 		}
 	}
-	if err := collectAll(ctx, s); err != nil {
+	if err := collectGarbage(ctx, s); err != nil {
 		return err
 	}
 	if err := s.NamespaceService().Delete(ctx, d.cfg.Namespace); err != nil && !errdefs.IsNotFound(err) {
@@ -86,8 +87,8 @@ func (d *Driver) removeNamespace(ctx context.Context, s *session) error {
 	return nil
 }
 
-// collectAll aborts downloads, deletes all leases, and waits for the garbage collector.
-func collectAll(ctx context.Context, s *session) error {
+// collectGarbage aborts downloads, deletes all leases, and waits for the garbage collector.
+func collectGarbage(ctx context.Context, s *session) error {
 	downloads, err := s.ContentStore().ListStatuses(ctx)
 	if err != nil {
 		return daemonerr.Wrap(err, "list downloads")
@@ -101,11 +102,11 @@ func collectAll(ctx context.Context, s *session) error {
 	if _, err := s.LeasesService().Create(ctx, leases.WithRandomID()); err != nil {
 		return daemonerr.Wrap(err, "create a lease")
 	}
-	held, err := s.LeasesService().List(ctx)
+	allLeases, err := s.LeasesService().List(ctx)
 	if err != nil {
 		return daemonerr.Wrap(err, "list leases")
 	}
-	for _, l := range held {
+	for _, l := range allLeases {
 		if err := s.LeasesService().Delete(ctx, l, leases.SynchronousDelete); err != nil && !errdefs.IsNotFound(err) {
 			return daemonerr.Wrap(err, "delete lease %s", l.ID)
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// CheckDestination says what is wrong with the place of a volume in a container.
+// CheckDestination validates the path at which a volume is mounted in a container.
 func CheckDestination(path string) error {
 	if taskconfig.HasExpression(path) {
 		return nil
@@ -20,10 +20,10 @@ func CheckDestination(path string) error {
 	return m.CheckTarget()
 }
 
-// inContainer is where a path below the task's directory is seen.
+// inContainer returns the container path of a path that is relative to the task directory.
 func inContainer(p string) string { return path.Join("/", p) }
 
-// volumeMounts are those of the node's volumes.
+// volumeMounts returns the mounts of the node's volumes.
 func volumeMounts(volumes []runtime.VolumeMount) ([]specs.Mount, error) {
 	var list []specs.Mount
 	for _, v := range volumes {

@@ -8,8 +8,8 @@ import (
 	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
-// TestOwnVolumes: what a name of volumes means depends on whether the task has something of that name.
-func TestOwnVolumes(t *testing.T) {
+// TestBindExistingVolumes checks that a name in volumes means a bind mount only if the task directory has such a path.
+func TestBindExistingVolumes(t *testing.T) {
 	var o taskconfig.Options
 	list := []any{"data:/data:nocopy", "etc:/etc/app", "app.conf:/c", "local:/l", "/srv:/s"}
 	if err := o.ReadVolumes(list); err != nil {

@@ -19,19 +19,19 @@ import (
 )
 
 const (
-	reattachFirst = 50 * time.Millisecond
-	reattachMax   = 2 * time.Second
-	signalTimeout = 30 * time.Second
-	metricTimeout = 5 * time.Second
-	noteTries     = 10 // the daemon may see a container's end before the shim noted it
-	noteWait      = 50 * time.Millisecond
+	reattachInitial  = 50 * time.Millisecond
+	reattachMax      = 2 * time.Second
+	signalTimeout    = 30 * time.Second
+	metricTimeout    = 5 * time.Second
+	exitNoteAttempts = 10 // the daemon may see an exit before the shim has recorded it
+	exitNoteDelay    = 50 * time.Millisecond
 )
 
-// Wait blocks until the task has ended. A daemon that goes away meanwhile is waited for.
+// Wait blocks until the task has exited. If the daemon becomes unavailable, Wait retries until it is back.
 func (d *Driver) Wait(ctx context.Context, id runtime.TaskID) (runtime.Exit, error) {
-	backoff := pause.Backoff{Initial: reattachFirst, Max: reattachMax}
+	backoff := pause.Backoff{Initial: reattachInitial, Max: reattachMax}
 	for {
-		began := time.Now()
+		start := time.Now()
 		exit, err := d.waitOnce(ctx, id)
 		if ctx.Err() != nil {
 			return runtime.Exit{}, ctx.Err()
@@ -39,17 +39,18 @@ func (d *Driver) Wait(ctx context.Context, id runtime.TaskID) (runtime.Exit, err
 		if err == nil || isNotFound(err) {
 			return exit, err
 		}
-		if time.Since(began) > reattachMax { // it had worked: begin anew with short pauses
+		if time.Since(start) > reattachMax { // the connection had worked, so start again with short delays
 			backoff.Reset()
 		}
-		d.log.Debug("lost sight of a container, looking again", "container", containerID(id), "error", err)
+		d.log.Debug("cannot wait for container, retrying", "container", containerID(id), "error", err)
 		if err := backoff.Wait(ctx); err != nil {
 			return runtime.Exit{}, err
 		}
 	}
 }
 
-// waitOnce waits as long as the daemon stays. Every error but ErrNotFound means that the daemon did not say.
+// waitOnce waits until the task exits or the daemon becomes unavailable. Any error but ErrNotFound means that the
+// task's state is unknown.
 func (d *Driver) waitOnce(ctx context.Context, id runtime.TaskID) (runtime.Exit, error) {
 	name := containerID(id)
 	s, ctx, err := d.session(ctx)
@@ -61,14 +62,14 @@ func (d *Driver) waitOnce(ctx context.Context, id runtime.TaskID) (runtime.Exit,
 		return runtime.Exit{}, fmt.Errorf("wait for container %s: %w", name, runtime.ErrNotFound)
 	}
 	if err != nil {
-		return runtime.Exit{}, daemonerr.Wrap(err, "look for container %s", name)
+		return runtime.Exit{}, daemonerr.Wrap(err, "look up container %s", name)
 	}
 	task, err := cc.Task(ctx, nil)
 	if errdefs.IsNotFound(err) {
-		return d.lost(ctx, s, cc)
+		return d.exitWithoutTask(ctx, s, cc)
 	}
 	if err != nil {
-		return runtime.Exit{}, daemonerr.Wrap(err, "look for task of container %s", name)
+		return runtime.Exit{}, daemonerr.Wrap(err, "look up task of container %s", name)
 	}
 	ch, err := task.Wait(ctx)
 	if err != nil {
@@ -79,18 +80,18 @@ func (d *Driver) waitOnce(ctx context.Context, id runtime.TaskID) (runtime.Exit,
 		return runtime.Exit{}, ctx.Err()
 	case st := <-ch:
 		code, at, err := st.Result()
-		if err != nil { // the daemon went away, and the code (255) is the client's invention
+		if err != nil { // the daemon became unavailable, and the client made up the code 255
 			return runtime.Exit{}, daemonerr.Wrap(err, "wait for container %s", name)
 		}
 		exit := exitOf(code, at)
-		exit.OOM = d.killedForMemory(ctx, task)
+		exit.OOM = d.wasOOMKilled(ctx, task)
 		return exit, nil
 	}
 }
 
-// lost says what became of a container without a task: its node was rebooted, or it ended while the daemon was away,
-// which for containerd 2.x means that the code is gone, unless our own shim noted it.
-func (d *Driver) lost(ctx context.Context, s *session, cc client.Container) (runtime.Exit, error) {
+// exitWithoutTask returns the outcome of a container that has no task. Either the node was rebooted, or the container
+// exited while the daemon was down. containerd 2.x then loses the exit code, unless the built-in shim recorded it.
+func (d *Driver) exitWithoutTask(ctx context.Context, s *session, cc client.Container) (runtime.Exit, error) {
 	labels, err := cc.Labels(ctx)
 	if err != nil {
 		return runtime.Exit{}, daemonerr.Wrap(err, "read labels of container %s", cc.ID())
@@ -102,25 +103,25 @@ func (d *Driver) lost(ctx context.Context, s *session, cc client.Container) (run
 	if !s.embedded {
 		return runtime.Exit{Unknown: true, At: time.Now()}, nil
 	}
-	for range noteTries {
+	for range exitNoteAttempts {
 		note, ok, err := exitnote.Read(exitsDir(s.address), cc.ID())
 		if err != nil {
-			d.log.Warn("cannot read how a container ended", "error", err)
+			d.log.Warn("cannot read the exit note of a container", "error", err)
 		}
 		if ok {
 			exit := exitOf(note.Code, note.At)
 			exit.OOM = note.OOM
 			return exit, nil
 		}
-		if err := pause.For(ctx, noteWait); err != nil {
+		if err := pause.For(ctx, exitNoteDelay); err != nil {
 			return runtime.Exit{}, err
 		}
 	}
 	return runtime.Exit{Unknown: true, At: time.Now()}, nil
 }
 
-// exitOf translates a shell's way of telling signals: 128 + n. A process may choose such a code itself; nobody can
-// tell.
+// exitOf converts an exit code, treating 128+n as signal n like a shell. A process that exits with such a code itself
+// is indistinguishable.
 func exitOf(code uint32, at time.Time) runtime.Exit {
 	e := runtime.Exit{Code: int(code), At: at}
 	if at.IsZero() || at.Unix() <= 0 {
@@ -132,13 +133,14 @@ func exitOf(code uint32, at time.Time) runtime.Exit {
 	return e
 }
 
-// killedForMemory reads the task's cgroup, which is there until the task is deleted. Exit code 137 alone says nothing.
-func (d *Driver) killedForMemory(ctx context.Context, task client.Task) bool {
+// wasOOMKilled reports whether the kernel OOM-killed a process of the task. It reads the cgroup, which exists until the
+// task is deleted, because exit code 137 alone is not conclusive.
+func (d *Driver) wasOOMKilled(ctx context.Context, task client.Task) bool {
 	ctx, cancel := context.WithTimeout(ctx, metricTimeout)
 	defer cancel()
 	m, err := task.Metrics(ctx)
 	if err != nil {
-		d.log.Debug("cannot read metrics of an ended container", "container", task.ID(), "error", err)
+		d.log.Debug("cannot read metrics of an exited container", "container", task.ID(), "error", err)
 		return false
 	}
 	v, err := typeurl.UnmarshalAny(m.Data)
@@ -155,7 +157,7 @@ func (d *Driver) killedForMemory(ctx context.Context, task client.Task) bool {
 	return false
 }
 
-// StopSignal is the one that the image asks for. What no kernel knows is as good as none.
+// StopSignal returns the image's STOPSIGNAL, or 0 if it is unset or invalid.
 func (d *Driver) StopSignal(ctx context.Context, id runtime.TaskID) (syscall.Signal, error) {
 	s, ctx, err := d.session(ctx)
 	if err != nil {
@@ -166,10 +168,10 @@ func (d *Driver) StopSignal(ctx context.Context, id runtime.TaskID) (syscall.Sig
 	name := containerID(id)
 	c, err := s.ContainerService().Get(ctx, name)
 	if errdefs.IsNotFound(err) {
-		return 0, fmt.Errorf("look for container %s: %w", name, runtime.ErrNotFound)
+		return 0, fmt.Errorf("look up container %s: %w", name, runtime.ErrNotFound)
 	}
 	if err != nil {
-		return 0, daemonerr.Wrap(err, "look for container %s", name)
+		return 0, daemonerr.Wrap(err, "look up container %s", name)
 	}
 	text := c.Labels[client.StopSignalLabel]
 	if text == "" {
@@ -183,7 +185,7 @@ func (d *Driver) StopSignal(ctx context.Context, id runtime.TaskID) (syscall.Sig
 	return sig, nil
 }
 
-// Signal sends a signal to the first process of the container.
+// Signal sends a signal to the container's main process.
 func (d *Driver) Signal(ctx context.Context, id runtime.TaskID, sig syscall.Signal) error {
 	s, ctx, err := d.session(ctx)
 	if err != nil {

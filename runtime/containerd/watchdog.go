@@ -33,8 +33,8 @@ type watchdog struct {
 	restart func(context.Context, processID) error // kills the daemon and starts a new one
 }
 
-// watchdog finds its process through the PID file in the data directory, which only the built-in daemon has. It does
-// not use the driver's connection, which a hung daemon may block.
+// watchdog returns the driver's watchdog. It finds the process through the PID file in the data directory, which only
+// the built-in daemon has. It does not use the driver's connection, which a hung daemon may block.
 func (d *Driver) watchdog(tick time.Duration) *watchdog {
 	daemon := NewDaemon(DaemonConfig{Dir: d.cfg.dir()})
 	return &watchdog{
@@ -45,7 +45,7 @@ func (d *Driver) watchdog(tick time.Duration) *watchdog {
 			return processID{pid, start}, err == nil
 		},
 		probe: func(ctx context.Context) bool {
-			return responds(namespaces.WithNamespace(ctx, d.cfg.Namespace), daemon.Address())
+			return probeDatabase(namespaces.WithNamespace(ctx, d.cfg.Namespace), daemon.Address())
 		},
 		busy: func(p processID) bool { return isBusy(p.pid, daemon.Address()) },
 		restart: func(ctx context.Context, p processID) error {
@@ -66,12 +66,12 @@ func (w *watchdog) run(ctx context.Context) {
 		if !ok {
 			continue // the next request starts it
 		}
-		began := time.Now()
+		start := time.Now()
 		if !w.hangs(ctx, p) {
 			continue
 		}
 		w.log.Error("the built-in containerd is not responding; restarting it, containers keep running", "pid", p.pid,
-			"for", time.Since(began).Round(time.Second))
+			"for", time.Since(start).Round(time.Second))
 		if err := w.restart(ctx, p); err != nil && ctx.Err() == nil {
 			w.log.Error("cannot restart the built-in containerd", "error", err)
 		}
@@ -104,9 +104,9 @@ func (w *watchdog) hangs(ctx context.Context, p processID) bool {
 	return ctx.Err() == nil
 }
 
-// responds sends a request that reads the daemon's database.
-func responds(ctx context.Context, address string) bool {
-	if !listens(address) {
+// probeDatabase sends a request that reads the daemon's database, and reports whether the daemon responded.
+func probeDatabase(ctx context.Context, address string) bool {
+	if !isListening(address) {
 		return false
 	}
 	cl, err := dialClient(address, busyTicks*time.Second)
@@ -122,5 +122,5 @@ func responds(ctx context.Context, address string) bool {
 // would not help such a daemon.
 func isBusy(pid int, address string) bool {
 	now := procstate.Of(pid)
-	return now.Runnable || !now.Stopped && !listens(address) // it listens once it has reconnected to all shims
+	return now.Runnable || !now.Stopped && !isListening(address) // it listens once it has reconnected to all shims
 }

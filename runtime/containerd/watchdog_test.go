@@ -35,7 +35,7 @@ func TestWatchdogLimits(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			simtime.Test(t, func(t *testing.T) {
-				began := time.Now()
+				start := time.Now()
 				var restarts []time.Duration
 				w := &watchdog{
 					tick: time.Second, log: hclog.NewNullLogger(),
@@ -45,7 +45,7 @@ func TestWatchdogLimits(t *testing.T) {
 					},
 					busy: func(processID) bool { return tc.busy },
 					restart: func(context.Context, processID) error {
-						restarts = append(restarts, time.Since(began))
+						restarts = append(restarts, time.Since(start))
 						return nil
 					},
 				}
@@ -82,12 +82,12 @@ func TestIsBusy(t *testing.T) {
 	defer func() { _ = sleeping.Process.Kill(); _ = sleeping.Wait() }()
 	eventually(t, "a sleeping process is not busy", func() bool { return !isBusy(sleeping.Process.Pid, socket) })
 	if !isBusy(sleeping.Process.Pid, socket+".missing") {
-		t.Error("a daemon that does not listen yet is not counted as starting")
+		t.Error("a daemon that is not listening yet does not count as starting")
 	}
 }
 
 func TestHungDaemonIsRestarted(t *testing.T) {
-	own(t, func(t *testing.T, h *host) {
+	withBuiltInDaemon(t, func(t *testing.T, h *host) {
 		d := h.driver(t, "n-hung")
 		spec := h.task(t, d, "trap")
 		later := h.task(t, d, "exit", "3")

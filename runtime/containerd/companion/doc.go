@@ -1,7 +1,7 @@
-// Package companion holds the small programs that our binary becomes next to a container: Init, process 1 inside where
-// a job asks for one; the copier of a terminal's output to the task's log file, which containerd starts beside the
-// shim; and what stands before runc for a container with secrets in its environment.
+// Package companion contains the helper programs that the Drover binary runs as next to a container: an init for jobs
+// that request one, a logger that containerd starts to copy a terminal's output to the task's log file, and a runc
+// wrapper for containers with secrets in their environment.
 //
-// All are stateless and outlive the agent. Main looks at the arguments and runs one of them; it must come before
-// anything else a program does.
+// All of them are stateless and outlive the agent. Main selects one by the arguments, and must be called before the
+// program does anything else.
 package companion

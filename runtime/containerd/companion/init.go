@@ -12,23 +12,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Exit codes of a command that could not be run, as shells have them.
+// Exit codes for a command that could not be run, following the shell's convention.
 const (
 	exitNotRunnable = 126
 	exitNotFound    = 127
 )
 
-// runInit starts a command, passes signals on to it, reaps everything that dies below, and ends as the command does.
+// runInit starts a command, forwards signals to it, reaps orphaned processes, and returns the command's exit code.
 func runInit(args []string) int {
 	if len(args) == 0 {
 		fmt.Fprintln(os.Stderr, "drover-init: no command")
 		return exitNotFound
 	}
 	signals := make(chan os.Signal, 64)
-	died := make(chan os.Signal, 1) // of length one: no death can be missed for want of room
+	sigchld := make(chan os.Signal, 1) // separate, so that other signals cannot crowd out SIGCHLD
 	signal.Notify(signals)
-	signal.Notify(died, syscall.SIGCHLD)
-	if os.Getpid() != 1 { // in the node's PID namespace; orphans come to us all the same
+	signal.Notify(sigchld, syscall.SIGCHLD)
+	if os.Getpid() != 1 { // in the host's PID namespace, adopt orphans as a subreaper
 		_ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
 	}
 	pid, code, err := startCommand(args)
@@ -39,28 +39,28 @@ func runInit(args []string) int {
 	for {
 		select {
 		case s := <-signals:
-			if pass(s) {
+			if shouldForward(s) {
 				_ = syscall.Kill(pid, s.(syscall.Signal))
 			}
-		case <-died:
-			if code, ended := reap(pid); ended {
+		case <-sigchld:
+			if code, exited := reap(pid); exited {
 				return code
 			}
 		}
 	}
 }
 
-// pass tells the signals for the command from those for us.
-func pass(s os.Signal) bool {
+// shouldForward reports whether a signal is meant for the command.
+func shouldForward(s os.Signal) bool {
 	switch s {
-	// SIGURG is how Go's threads interrupt each other
+	// The Go runtime uses SIGURG for preemption.
 	case syscall.SIGCHLD, syscall.SIGURG, syscall.SIGPIPE, syscall.SIGTTIN, syscall.SIGTTOU:
 		return false
 	}
 	return true
 }
 
-// startCommand starts the command in a process group of its own, in front of the terminal when there is one.
+// startCommand starts the command in a new process group, which is the foreground group if there is a terminal.
 func startCommand(args []string) (pid, code int, err error) {
 	path, err := exec.LookPath(args[0])
 	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
@@ -75,7 +75,7 @@ func startCommand(args []string) (pid, code int, err error) {
 	}
 	pid, err = syscall.ForkExec(path, args, attr)
 	if errors.Is(err, syscall.ENOENT) {
-		return 0, exitNotFound, fmt.Errorf("command %q: it, its interpreter or its loader does not exist in the image",
+		return 0, exitNotFound, fmt.Errorf("command %q, its interpreter or its loader does not exist in the image",
 			args[0])
 	}
 	if err != nil {
@@ -84,8 +84,8 @@ func startCommand(args []string) (pid, code int, err error) {
 	return pid, 0, nil
 }
 
-// reap takes all dead children off the kernel's table and reports whether the command was among them.
-func reap(command int) (code int, ended bool) {
+// reap collects all exited children and reports whether the command was among them.
+func reap(command int) (code int, exited bool) {
 	for {
 		var ws syscall.WaitStatus
 		pid, err := syscall.Wait4(-1, &ws, syscall.WNOHANG, nil)
@@ -93,12 +93,12 @@ func reap(command int) (code int, ended bool) {
 			continue
 		}
 		if err != nil || pid <= 0 {
-			return code, ended
+			return code, exited
 		}
 		if pid != command {
 			continue
 		}
-		ended, code = true, ws.ExitStatus()
+		exited, code = true, ws.ExitStatus()
 		if ws.Signaled() {
 			code = 128 + int(ws.Signal())
 		}

@@ -9,18 +9,18 @@ import (
 	"syscall"
 )
 
-// InitPath is where the init stands inside a container. /dev is the container's own, so the image's files stay as they
-// are.
+// InitPath is the path of the init inside a container. /dev is private to the container, so the image's files are not
+// modified.
 const InitPath = "/dev/drover-init"
 
-// RootInitPath is where it stands when /dev is the node's.
+// RootInitPath is the path of the init if the container mounts the host's /dev.
 const RootInitPath = "/drover-init"
 
-// CopyArg is the first argument of the copier; the second is the file.
+// CopyArg is the first argument of the terminal logger. The second is the log file.
 const CopyArg = "drover-log-copy"
 
-// Main runs one of the programs when the arguments (os.Args) ask for one, and says with which code to exit. handled
-// is false for every other command line.
+// Main runs the helper program that args (os.Args) select and returns its exit code. handled is false if they select
+// none.
 func Main(args []string) (handled bool, code int) {
 	switch {
 	case len(args) == 0:
@@ -35,23 +35,23 @@ func Main(args []string) (handled bool, code int) {
 	return false, 0
 }
 
-// Files that containerd gives a logger, see its documentation of binary:// logs.
+// File descriptors that containerd passes to a binary:// logger.
 const (
 	outputFD = 3
 	readyFD  = 5
 )
 
-// copyLogs appends what a terminal shows to a file until the terminal is closed.
+// copyLogs appends a terminal's output to a file until the terminal is closed.
 func copyLogs(path string) int {
-	// A signal to the group of the daemon is not for us: what the task still says would be lost.
+	// Ignore signals sent to the daemon's process group, or the task's remaining output would be lost.
 	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM)
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|syscall.O_NOFOLLOW, 0)
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "drover: copy a terminal's output:", err)
+		fmt.Fprintln(os.Stderr, "drover: copy terminal output:", err)
 		return 1
 	}
 	ready := os.NewFile(readyFD, "ready")
-	_, _ = ready.Write([]byte{1}) // newer daemons want a byte, older ones only the end
+	_, _ = ready.Write([]byte{1}) // newer daemons expect a byte, older ones only EOF
 	_ = ready.Close()
 	out := os.NewFile(outputFD, "terminal")
 	for {
@@ -59,7 +59,7 @@ func copyLogs(path string) int {
 		if err == nil {
 			return 0
 		}
-		// The disk is full, for instance. The task must not hang on a terminal that nobody reads.
+		// The write failed, for example on a full disk. Keep draining the terminal so that the task does not block.
 		if _, err := io.Copy(io.Discard, io.LimitReader(out, 64<<10)); err != nil {
 			return 1
 		}

@@ -9,15 +9,15 @@ import (
 	"syscall"
 )
 
-// Files in the directory of a container whose specification containerd must not know whole.
+// Files in the directory of a container whose full spec is withheld from containerd.
 const (
-	RuncName = "drover-runc" // link to our binary, which the shim takes for runc
-	RealRunc = "runc"        // link to the real one; without it, that is in PATH
-	SpecName = "config.json" // the whole specification
+	RuncName = "drover-runc" // symlink to the Drover binary, which the shim runs as runc
+	RealRunc = "runc"        // symlink to the real runc; if it is absent, runc is found in PATH
+	SpecName = "config.json" // the full spec
 )
 
-// runRunc becomes runc. Before a container is created it puts the whole specification into the bundle, which is in
-// memory.
+// runRunc executes the real runc. Before a container is created, it copies the full spec into the bundle, which is on a
+// tmpfs.
 func runRunc(args []string) int {
 	dir := filepath.Dir(args[0])
 	runc, err := os.Readlink(filepath.Join(dir, RealRunc))

@@ -13,49 +13,50 @@ import (
 	"github.com/drover-io/drover/runtime/containerd/exitnote"
 )
 
-// noting notes each container's exit in a file before it tells the daemon, which may be away and will then never know.
-type noting struct {
+// exitRecorder writes each container's exit to a file before it publishes the event, which is lost if the daemon is
+// down.
+type exitRecorder struct {
 	shim.Publisher
 	dir string
 
 	mu  sync.Mutex
-	oom map[string]bool // containers of which the kernel killed a process for memory
+	oom map[string]bool // containers in which a process was OOM-killed
 }
 
-// notingExits wraps the shim's way to the daemon, if the daemon said where to note exits.
-func notingExits(p shim.Publisher) shim.Publisher {
+// recordExits wraps the shim's publisher in an exitRecorder if the daemon has set a directory for exit notes.
+func recordExits(p shim.Publisher) shim.Publisher {
 	dir := os.Getenv(exitnote.DirEnv)
 	if dir == "" {
 		return p
 	}
-	return &noting{Publisher: p, dir: dir, oom: map[string]bool{}}
+	return &exitRecorder{Publisher: p, dir: dir, oom: map[string]bool{}}
 }
 
-// Publish notes what it must and passes the event on.
-func (n *noting) Publish(ctx context.Context, topic string, event coreevents.Event) error {
+// Publish records OOM kills and exits, and forwards the event.
+func (r *exitRecorder) Publish(ctx context.Context, topic string, event coreevents.Event) error {
 	switch e := event.(type) {
 	case *events.TaskOOM:
-		n.mu.Lock()
-		n.oom[e.ContainerID] = true
-		n.mu.Unlock()
+		r.mu.Lock()
+		r.oom[e.ContainerID] = true
+		r.mu.Unlock()
 	case *events.TaskExit:
 		if e.ID == e.ContainerID { // not an exec
-			n.note(ctx, e)
+			r.record(ctx, e)
 		}
 	case *events.TaskDelete:
-		n.mu.Lock()
-		delete(n.oom, e.ContainerID)
-		n.mu.Unlock()
+		r.mu.Lock()
+		delete(r.oom, e.ContainerID)
+		r.mu.Unlock()
 	}
-	return n.Publisher.Publish(ctx, topic, event)
+	return r.Publisher.Publish(ctx, topic, event)
 }
 
-func (n *noting) note(ctx context.Context, e *events.TaskExit) {
-	n.mu.Lock()
-	oom := n.oom[e.ContainerID]
-	n.mu.Unlock()
-	err := exitnote.Write(n.dir, e.ContainerID, exitnote.Note{Code: e.ExitStatus, At: e.ExitedAt.AsTime(), OOM: oom})
+func (r *exitRecorder) record(ctx context.Context, e *events.TaskExit) {
+	r.mu.Lock()
+	oom := r.oom[e.ContainerID]
+	r.mu.Unlock()
+	err := exitnote.Write(r.dir, e.ContainerID, exitnote.Note{Code: e.ExitStatus, At: e.ExitedAt.AsTime(), OOM: oom})
 	if err != nil {
-		log.G(ctx).WithError(err).Warn("cannot note how a container ended")
+		log.G(ctx).WithError(err).Warn("cannot record container exit")
 	}
 }

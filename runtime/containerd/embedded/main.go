@@ -21,8 +21,8 @@ import (
 	"github.com/drover-io/drover/runtime/containerd/companion"
 )
 
-// Main runs the daemon, the shim or one of their companions when the arguments (os.Args) ask for one of them, and says
-// with which code to exit. handled is false for every other command line.
+// Main runs the daemon, the shim or a companion program if args (os.Args) select one, and returns its exit code.
+// handled is false for any other command line.
 func Main(args []string) (handled bool, code int) {
 	if len(args) == 0 {
 		return false, 0
@@ -35,10 +35,10 @@ func Main(args []string) (handled bool, code int) {
 		runShim()
 		return true, 0
 	case len(args) > 1 && args[1] == "containerd":
-		if !isOurs(args) {
+		if !isSafeToRun(args) {
 			fmt.Fprintln(os.Stderr,
-				"containerd: the agent starts this by itself; by hand it wants --config, --root, --state and "+
-					"--address, or it would use the host's")
+				"containerd: the agent starts this daemon automatically; to run it manually, set --config, --root, "+
+					"--state and --address so that it does not use the host's directories")
 			return true, 1
 		}
 		if err := command.App().Run(context.Background(), args[1:]); err != nil {
@@ -50,15 +50,16 @@ func Main(args []string) (handled bool, code int) {
 	return false, 0
 }
 
-// isShim looks at the other arguments too: the shim starts itself again through os.Executable, which resolves the link
-// that carries the shim's name.
+// isShim reports whether args are those of a shim. The name is not enough: the shim re-executes itself through
+// os.Executable, which resolves the symlink that has the shim's name.
 func isShim(args []string) bool {
 	return strings.HasPrefix(filepath.Base(args[0]), "containerd-shim-") ||
 		len(args) > 2 && args[1] == "-namespace" && slices.Contains(args, "-id") && slices.Contains(args, "-address")
 }
 
-// isOurs keeps a daemon from being started with containerd's defaults, which are the directories of the host's.
-func isOurs(args []string) bool {
+// isSafeToRun reports whether args override all of containerd's default paths, which belong to the host's daemon, or
+// only request help or the version.
+func isSafeToRun(args []string) bool {
 	if slices.ContainsFunc(args[2:], func(a string) bool { return a == "--version" || a == "--help" }) {
 		return true
 	}
@@ -70,8 +71,8 @@ func isOurs(args []string) bool {
 	return true
 }
 
-// runShim registers the one plugin that a shim needs. The daemon's, which share the registry because they share the
-// binary, go first: the shim would initialise them all, and die of it.
+// runShim runs the shim with the only plugin that it needs. The daemon's plugins share the registry and are removed
+// first, because the shim would initialize them all and crash.
 func runShim() {
 	registry.Reset()
 	registry.Register(&plugin.Registration{
@@ -88,13 +89,13 @@ func newTaskService(ic *plugin.InitContext) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	down, err := ic.GetByID(plugins.InternalPlugin, "shutdown")
+	shutdowns, err := ic.GetByID(plugins.InternalPlugin, "shutdown")
 	if err != nil {
 		return nil, err
 	}
-	removeSocketOnShutdown(down.(shutdown.Service))
-	publisher := deferringTermination(notingExits(pub.(shim.Publisher)), down.(shutdown.Service).Shutdown)
-	return task.NewTaskService(ic.Context, publisher, down.(shutdown.Service))
+	removeSocketOnShutdown(shutdowns.(shutdown.Service))
+	publisher := deferTermination(recordExits(pub.(shim.Publisher)), shutdowns.(shutdown.Service).Shutdown)
+	return task.NewTaskService(ic.Context, publisher, shutdowns.(shutdown.Service))
 }
 
 // listenerFD is the socket that a shim inherits.
@@ -102,9 +103,9 @@ const listenerFD = 3
 
 // removeSocketOnShutdown makes the shim remove its socket. containerd names the socket after the group of containers
 // that share the shim, but on exit removes the one named after the first container, which does not exist.
-func removeSocketOnShutdown(down shutdown.Service) {
+func removeSocketOnShutdown(shutdowns shutdown.Service) {
 	name, _ := unix.Getsockname(listenerFD) // without a socket, the shim fails when it starts to serve
 	if addr, ok := name.(*unix.SockaddrUnix); ok {
-		down.RegisterCallback(func(context.Context) error { return os.RemoveAll(addr.Name) })
+		shutdowns.RegisterCallback(func(context.Context) error { return os.RemoveAll(addr.Name) })
 	}
 }

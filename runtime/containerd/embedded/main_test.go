@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// Only command lines that containerd makes are taken for a shim's: "drover -namespace prod status" is a user's.
+// TestIsShim checks that only containerd's command lines select the shim, and not a user's "drover -namespace prod
+// status".
 func TestIsShim(t *testing.T) {
 	for line, want := range map[string]bool{
 		"/data/bin/containerd-shim-runc-v2 -v":                                   true,
@@ -23,7 +24,7 @@ func TestIsShim(t *testing.T) {
 	}
 }
 
-func TestMainLeavesOtherCommandsAlone(t *testing.T) {
+func TestMainIgnoresOtherCommands(t *testing.T) {
 	for _, line := range []string{"", "drover", "drover agent", "drover job run x"} {
 		if handled, _ := Main(strings.Fields(line)); handled {
 			t.Errorf("%q was handled", line)

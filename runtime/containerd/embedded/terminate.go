@@ -11,10 +11,10 @@ import (
 	"github.com/containerd/containerd/v2/pkg/shim"
 )
 
-// deferring makes a shim that receives SIGTERM exit only after its containers have. Containerd's shim exits at once,
-// and the daemon then kills its containers. An init system sends SIGTERM to all processes at the end of a shutdown, so
-// they would have no time to save their data.
-type deferring struct {
+// gracefulShim makes a shim that receives SIGTERM exit only after its containers have. containerd's shim exits
+// immediately, and the daemon then kills its containers. An init system sends SIGTERM to all processes at the end of a
+// shutdown, so the containers would have no time to save their data.
+type gracefulShim struct {
 	shim.Publisher
 	exit         func()
 	intercepting sync.Once
@@ -24,41 +24,41 @@ type deferring struct {
 	terminated bool
 }
 
-// deferringTermination wraps the shim's publisher, whose events show which containers run. exit ends the shim.
-func deferringTermination(p shim.Publisher, exit func()) shim.Publisher {
-	return &deferring{Publisher: p, exit: exit, running: map[string]bool{}}
+// deferTermination wraps the shim's publisher, whose events show which containers are running. exit stops the shim.
+func deferTermination(p shim.Publisher, exit func()) shim.Publisher {
+	return &gracefulShim{Publisher: p, exit: exit, running: map[string]bool{}}
 }
 
 // intercept takes SIGTERM over from containerd's library for the rest of the process's life. The library registers its
 // handler when the shim starts to serve, and Ignore is the only way to remove it.
-func (d *deferring) intercept() {
+func (g *gracefulShim) intercept() {
 	signal.Ignore(syscall.SIGTERM)
 	signaled, _ := signal.NotifyContext(context.Background(), syscall.SIGTERM)
-	context.AfterFunc(signaled, func() { d.update(func() { d.terminated = true }) })
+	context.AfterFunc(signaled, func() { g.update(func() { g.terminated = true }) })
 }
 
-// Publish tracks the containers and passes the event on.
-func (d *deferring) Publish(ctx context.Context, topic string, event coreevents.Event) error {
+// Publish tracks the running containers and forwards the event.
+func (g *gracefulShim) Publish(ctx context.Context, topic string, event coreevents.Event) error {
 	switch e := event.(type) {
 	case *events.TaskCreate:
-		d.intercepting.Do(d.intercept)
-		d.update(func() { d.running[e.ContainerID] = true })
+		g.intercepting.Do(g.intercept)
+		g.update(func() { g.running[e.ContainerID] = true })
 	case *events.TaskExit:
 		if e.ID == e.ContainerID { // not an exec
-			defer d.update(func() { delete(d.running, e.ContainerID) })
+			defer g.update(func() { delete(g.running, e.ContainerID) })
 		}
 	case *events.TaskDelete:
-		defer d.update(func() { delete(d.running, e.ContainerID) })
+		defer g.update(func() { delete(g.running, e.ContainerID) })
 	}
-	return d.Publisher.Publish(ctx, topic, event)
+	return g.Publisher.Publish(ctx, topic, event)
 }
 
-// update makes a change, and ends the shim if it is terminated and has no running container.
-func (d *deferring) update(change func()) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+// update applies a change, and stops the shim if it has received SIGTERM and no container is running.
+func (g *gracefulShim) update(change func()) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	change()
-	if d.terminated && len(d.running) == 0 {
-		d.exit()
+	if g.terminated && len(g.running) == 0 {
+		g.exit()
 	}
 }

@@ -1,4 +1,4 @@
-// Package exitnote is how our own shim tells the driver that a container ended while the daemon was away: containerd
-// 2.x forgets such an exit. One small file per container, in a directory that a reboot empties. The shim writes, the
-// driver reads and removes.
+// Package exitnote lets the built-in shim tell the driver that a container exited while the daemon was down, which
+// containerd 2.x forgets. There is one small file per container, in a directory that is emptied at boot. The shim
+// writes the files, and the driver reads and removes them.
 package exitnote

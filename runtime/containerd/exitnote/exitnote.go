@@ -10,17 +10,17 @@ import (
 	"time"
 )
 
-// DirEnv names the directory in the environment that the daemon hands down to its shims.
+// DirEnv is the environment variable in which the daemon passes the directory to its shims.
 const DirEnv = "DROVER_EXITS"
 
-// Note says how a container ended.
+// Note records how a container exited.
 type Note struct {
 	Code uint32
 	At   time.Time
-	OOM  bool // the kernel killed one of its processes for memory
+	OOM  bool // one of its processes was OOM-killed
 }
 
-// Write stores the note of a container, whole or not at all.
+// Write atomically stores the note of a container.
 func Write(dir, container string, n Note) error {
 	b, err := json.Marshal(n)
 	if err != nil {
@@ -36,7 +36,7 @@ func Write(dir, container string, n Note) error {
 	return nil
 }
 
-// Read finds the note of a container. ok is false when there is none.
+// Read returns the note of a container. ok is false if there is none.
 func Read(dir, container string) (n Note, ok bool, err error) {
 	b, err := os.ReadFile(filepath.Join(dir, container))
 	if errors.Is(err, fs.ErrNotExist) {

@@ -11,7 +11,8 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// Wrap adds what was done to an error of the daemon, and says when it is only that the daemon is away.
+// Wrap prefixes err with the formatted operation, and adds runtime.ErrUnavailable if the daemon was unreachable. It
+// returns nil if err is nil.
 func Wrap(err error, format string, args ...any) error {
 	if err == nil {
 		return nil
@@ -23,8 +24,8 @@ func Wrap(err error, format string, args ...any) error {
 	return fmt.Errorf("%s: %w", what, err)
 }
 
-// IsUnavailable reports whether err says that nobody answered. The client does not map refused connections, hence the
-// texts.
+// IsUnavailable reports whether err means that the daemon did not respond. The client does not map connection errors to
+// types, so their texts are matched.
 func IsUnavailable(err error) bool {
 	if errors.Is(err, runtime.ErrUnavailable) || errdefs.IsUnavailable(err) || errdefs.IsDeadlineExceeded(err) ||
 		errors.Is(err, context.DeadlineExceeded) {

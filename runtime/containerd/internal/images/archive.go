@@ -26,22 +26,21 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// Limits of archives. containerd's own reader has few of them: a file of some megabytes could make it fill the memory.
+// Limits on archives. containerd's own reader has few, so a file of a few megabytes could make it exhaust memory.
 const (
-	// MaxArchiveEntries bounds the files of one archive, links and directories included.
+	// MaxArchiveEntries limits the entries of one archive, including links and directories.
 	MaxArchiveEntries = 20_000
-	// MaxArchiveJSON bounds what an archive says of itself, in bytes.
+	// MaxArchiveJSON limits the size in bytes of an archive's metadata files.
 	MaxArchiveJSON = 4 << 20
-	// archiveLayers bounds the layers of one image, of which no file system takes more than 500; archiveNames its
-	// names.
-	archiveLayers, archiveNames = 1000, 1000
-	// archiveWindow bounds how far back a zstd archive may refer, which is kept in memory.
-	archiveWindow = 128 << 20
+	// maxLayers and maxNames limit the layers and names of one image. No file system supports more than 500 layers.
+	maxLayers, maxNames = 1000, 1000
+	// maxZstdWindow limits the zstd window, which is held in memory.
+	maxZstdWindow = 128 << 20
 )
 
-// ReadArchive stores everything in an archive, compressed or not, and returns its index.
+// ReadArchive stores the content of an archive, which may be compressed, and returns its index.
 func ReadArchive(ctx context.Context, in *ImportStore, r io.Reader) (ocispec.Descriptor, error) {
-	plain, err := unzip(r)
+	plain, err := decompress(r)
 	if err != nil {
 		return ocispec.Descriptor{}, fmt.Errorf("%w: %w", runtime.ErrBadImage, err)
 	}
@@ -50,7 +49,7 @@ func ReadArchive(ctx context.Context, in *ImportStore, r io.Reader) (ocispec.Des
 	a := &archiveReader{cs: in, files: map[string]ocispec.Descriptor{}, links: map[string]string{}}
 	err = a.store(ctx, tar.NewReader(limited))
 	if err == nil {
-		// What follows the archive's end is read too: a compressed one has its checksum there.
+		// Read past the end of the tar stream, because a compressed archive has its checksum there.
 		_, err = io.Copy(io.Discard, limited)
 	}
 	var top ocispec.Descriptor
@@ -59,15 +58,16 @@ func ReadArchive(ctx context.Context, in *ImportStore, r io.Reader) (ocispec.Des
 	}
 	switch {
 	case limited.N <= 0:
-		return top, fmt.Errorf("%w: it unpacks to more than %d GiB", runtime.ErrBadImage, runtime.MaxImageBytes>>30)
+		return top, fmt.Errorf("%w: the archive unpacks to more than %d GiB", runtime.ErrBadImage,
+			runtime.MaxImageBytes>>30)
 	case err != nil && !errors.Is(err, runtime.ErrBadImage):
 		return top, fmt.Errorf("%w: %w", runtime.ErrBadImage, err)
 	}
 	return top, err
 }
 
-// unzip reads what is inside, by the first bytes.
-func unzip(r io.Reader) (io.ReadCloser, error) {
+// decompress detects the compression of r from its first bytes and returns the uncompressed stream.
+func decompress(r io.Reader) (io.ReadCloser, error) {
 	buf := bufio.NewReaderSize(r, 1<<20)
 	head, err := buf.Peek(10)
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -76,19 +76,19 @@ func unzip(r io.Reader) (io.ReadCloser, error) {
 	if compression.DetectCompression(head) != compression.Zstd {
 		return compression.DecompressStream(buf)
 	}
-	z, err := zstd.NewReader(buf, zstd.WithDecoderMaxWindow(archiveWindow), zstd.WithDecoderConcurrency(1))
+	z, err := zstd.NewReader(buf, zstd.WithDecoderMaxWindow(maxZstdWindow), zstd.WithDecoderConcurrency(1))
 	if err != nil {
 		return nil, err
 	}
 	return z.IOReadCloser(), nil
 }
 
-// archiveReader reads an OCI layout, or what docker save writes.
+// archiveReader reads an OCI layout or the output of docker save.
 type archiveReader struct {
 	cs content.Store
 
-	files  map[string]ocispec.Descriptor // by their path in the archive
-	links  map[string]string             // path → path
+	files  map[string]ocispec.Descriptor // by path in the archive
+	links  map[string]string             // link targets by path
 	layout ocispec.ImageLayout
 	saved  []savedImage
 }
@@ -100,7 +100,7 @@ type savedImage struct {
 	Layers   []string
 }
 
-// store keeps the files of the archive.
+// store stores all files of the archive.
 func (a *archiveReader) store(ctx context.Context, tr *tar.Reader) error {
 	for n := 0; ; n++ {
 		hdr, err := tr.Next()
@@ -108,23 +108,23 @@ func (a *archiveReader) store(ctx context.Context, tr *tar.Reader) error {
 			return nil
 		}
 		if n == 0 && errors.Is(err, tar.ErrHeader) {
-			return errors.New("not a tar archive; use what `docker save`, `podman save` or `skopeo copy … " +
-				"oci-archive:FILE` writes")
+			return errors.New("not a tar archive; use the output of `docker save`, `podman save` or `skopeo copy … " +
+				"oci-archive:FILE`")
 		}
 		if err != nil {
 			return err
 		}
 		if n >= MaxArchiveEntries {
-			return fmt.Errorf("it has more than %d files", MaxArchiveEntries)
+			return fmt.Errorf("the archive has more than %d files", MaxArchiveEntries)
 		}
-		if err := a.file(ctx, hdr, tr); err != nil {
-			return fmt.Errorf("read %.200q in it: %w", hdr.Name, err)
+		if err := a.storeFile(ctx, hdr, tr); err != nil {
+			return fmt.Errorf("read %.200q in the archive: %w", hdr.Name, err)
 		}
 	}
 }
 
-// file stores one of them. Paths are names here and lead nowhere.
-func (a *archiveReader) file(ctx context.Context, hdr *tar.Header, r io.Reader) error {
+// storeFile stores one entry. Its path is only a map key and never touches the file system.
+func (a *archiveReader) storeFile(ctx context.Context, hdr *tar.Header, r io.Reader) error {
 	name := path.Clean(hdr.Name)
 	switch hdr.Typeflag {
 	case tar.TypeSymlink:
@@ -134,13 +134,13 @@ func (a *archiveReader) file(ctx context.Context, hdr *tar.Header, r io.Reader) 
 		a.links[name] = path.Clean(hdr.Linkname)
 		return nil
 	case tar.TypeReg:
-	default: // a directory, say
+	default: // a directory, for example
 		return nil
 	}
 	for key := range hdr.PAXRecords {
 		if strings.HasPrefix(key, "GNU.sparse.") {
-			// of zeros that the archive does not have
-			return errors.New("it is a sparse file, which may be of any size")
+			// Its holes can expand to any size.
+			return errors.New("sparse files are not supported")
 		}
 	}
 	switch name {
@@ -160,28 +160,29 @@ func (a *archiveReader) file(ctx context.Context, hdr *tar.Header, r io.Reader) 
 
 func readJSON(r io.Reader, size int64, into any) error {
 	if size > MaxArchiveJSON {
-		return fmt.Errorf("it has %d bytes, at most %d", size, MaxArchiveJSON)
+		return fmt.Errorf("the file has %d bytes; the limit is %d", size, MaxArchiveJSON)
 	}
 	return json.NewDecoder(r).Decode(into)
 }
 
-// index finds the archive's index, or makes the one that docker save leaves out.
+// index returns the archive's index, or creates one for the output of docker save, which has none.
 func (a *archiveReader) index(ctx context.Context) (ocispec.Descriptor, error) {
 	if v := a.layout.Version; v != "" {
 		top, ok := a.find(ocispec.ImageIndexFile)
 		switch {
 		case v != ocispec.ImageLayoutVersion:
-			return top, fmt.Errorf("it is an OCI layout of version %.20q, only %s is known", v,
+			return top, fmt.Errorf("unsupported OCI layout version %.20q; only %s is supported", v,
 				ocispec.ImageLayoutVersion)
 		case !ok:
-			return top, errors.New("it is an OCI layout without index.json")
+			return top, errors.New("the OCI layout has no index.json")
 		}
 		top.MediaType = ocispec.MediaTypeImageIndex
 		return top, nil
 	}
 	if len(a.saved) == 0 || len(a.saved) > maxArchiveImages {
 		return ocispec.Descriptor{},
-			fmt.Errorf("it has neither oci-layout nor a manifest.json with 1 to %d images: unrecognized image format",
+			fmt.Errorf("unrecognized image format: the archive has neither oci-layout nor a manifest.json with 1 to "+
+				"%d images",
 				maxArchiveImages)
 	}
 	index := ocispec.Index{Versioned: specs.Versioned{SchemaVersion: 2}}
@@ -195,11 +196,11 @@ func (a *archiveReader) index(ctx context.Context) (ocispec.Descriptor, error) {
 	return a.write(ctx, index, ocispec.MediaTypeImageIndex)
 }
 
-// find is a file, or what a link leads to.
+// find returns the descriptor of a file, following one link.
 func (a *archiveReader) find(name string) (ocispec.Descriptor, bool) {
 	name = path.Clean(name)
 	if to, ok := a.links[name]; ok {
-		if _, own := a.files[name]; !own {
+		if _, isFile := a.files[name]; !isFile {
 			name = to
 		}
 	}
@@ -207,22 +208,23 @@ func (a *archiveReader) find(name string) (ocispec.Descriptor, bool) {
 	return f, ok
 }
 
-// savedImage stores the manifest of an image and describes it, once for each of its names.
+// savedImage stores the manifest of an image and returns one descriptor for each of its names.
 func (a *archiveReader) savedImage(ctx context.Context, s savedImage) ([]ocispec.Descriptor, error) {
-	if len(s.Layers) > archiveLayers || len(s.RepoTags) > archiveNames {
-		return nil, fmt.Errorf("an image in it has %d layers and %d names; the limits are %d and %d", len(s.Layers),
-			len(s.RepoTags), archiveLayers, archiveNames)
+	if len(s.Layers) > maxLayers || len(s.RepoTags) > maxNames {
+		return nil, fmt.Errorf("an image in the archive has %d layers and %d names; the limits are %d and %d",
+			len(s.Layers),
+			len(s.RepoTags), maxLayers, maxNames)
 	}
 	config, ok := a.find(s.Config)
 	if !ok {
-		return nil, fmt.Errorf("the configuration %.200q of an image is missing", s.Config)
+		return nil, fmt.Errorf("the image config %.200q is missing", s.Config)
 	}
 	config.MediaType = c8dimages.MediaTypeDockerSchema2Config
 	layers := make([]ocispec.Descriptor, 0, len(s.Layers))
 	for _, name := range s.Layers {
 		l, ok := a.find(name)
 		if !ok {
-			return nil, fmt.Errorf("the layer %.200q of an image is missing", name)
+			return nil, fmt.Errorf("the image layer %.200q is missing", name)
 		}
 		var err error
 		if l.MediaType, err = a.layerType(ctx, l); err != nil {
@@ -250,7 +252,7 @@ func (a *archiveReader) savedImage(ctx context.Context, s savedImage) ([]ocispec
 	for _, tag := range s.RepoTags {
 		named, err := reference.ParseDockerRef(tag)
 		if err != nil {
-			return nil, fmt.Errorf("the name %.200q of an image: %w", tag, err)
+			return nil, fmt.Errorf("invalid image name %.200q: %w", tag, err)
 		}
 		d := desc
 		d.Annotations = map[string]string{c8dimages.AnnotationImageName: named.String()}
@@ -259,7 +261,8 @@ func (a *archiveReader) savedImage(ctx context.Context, s savedImage) ([]ocispec
 	return all, nil
 }
 
-// layerType tells compressed layers from plain ones by their first bytes; nothing in the archive does.
+// layerType returns a layer's media type. The archive does not record compression, so it is detected from the first
+// bytes.
 func (a *archiveReader) layerType(ctx context.Context, desc ocispec.Descriptor) (string, error) {
 	ra, err := a.cs.ReaderAt(ctx, desc)
 	if err != nil {
@@ -273,21 +276,21 @@ func (a *archiveReader) layerType(ctx context.Context, desc ocispec.Descriptor) 
 	if compression.DetectCompression(head) == compression.Uncompressed {
 		return c8dimages.MediaTypeDockerSchema2Layer, nil
 	}
-	return c8dimages.MediaTypeDockerSchema2LayerGzip, nil // whatever unpacks it looks for itself
+	return c8dimages.MediaTypeDockerSchema2LayerGzip, nil // the unpacker detects the actual compression
 }
 
-// platform is what a configuration says that the image runs on; nil when it says nothing.
+// platform returns the platform in an image config, or nil if there is none.
 func (a *archiveReader) platform(ctx context.Context, config ocispec.Descriptor) (*ocispec.Platform, error) {
-	if err := bounded(ctx, a.cs, config, maxConfigBytes); err != nil {
+	if err := checkSize(ctx, a.cs, config, maxConfigBytes); err != nil {
 		return nil, err
 	}
 	text, err := content.ReadBlob(ctx, a.cs, config)
 	if err != nil {
 		return nil, err
 	}
-	var head imageHead
+	var head imageConfig
 	if err := json.Unmarshal(text, &head); err != nil {
-		return nil, fmt.Errorf("its configuration %s cannot be read: %w", config.Digest, err)
+		return nil, fmt.Errorf("invalid image config %s: %w", config.Digest, err)
 	}
 	if head.OS == "" {
 		return nil, nil
@@ -296,9 +299,9 @@ func (a *archiveReader) platform(ctx context.Context, config ocispec.Descriptor)
 	return &p, nil
 }
 
-// write stores what the archive leaves out.
-func (a *archiveReader) write(ctx context.Context, what any, mediaType string) (ocispec.Descriptor, error) {
-	text, err := json.Marshal(what)
+// write stores v as a JSON blob.
+func (a *archiveReader) write(ctx context.Context, v any, mediaType string) (ocispec.Descriptor, error) {
+	text, err := json.Marshal(v)
 	if err != nil {
 		return ocispec.Descriptor{}, err
 	}

@@ -14,19 +14,25 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// Delivery is what a registry has sent for one image name and one login, as opposed to what was cached.
-type Delivery struct {
-	UsedLogin atomic.Bool // the registry has asked for a login, and got that of the job
+// StaleAfter is how long a partial download may be idle before it counts as abandoned and is not resumed.
+const StaleAfter = 2 * time.Hour
 
-	complete sync.Map // set of digests, of blobs and of uncompressed layers, whose bytes have all arrived
+// Delivery records what a registry has actually sent for one image name and set of credentials, as opposed to what was
+// cached.
+type Delivery struct {
+	UsedJobCredentials atomic.Bool // the registry required credentials and received the job's
+
+	complete sync.Map // set of digests of blobs and uncompressed layers that arrived in full
 	partial  sync.Map // *blobHash by digest, for downloads that may be resumed
 }
 
+// Has reports whether the content with the given digest has been delivered in full.
 func (d *Delivery) Has(id digest.Digest) bool {
 	_, ok := d.complete.Load(id)
 	return ok
 }
 
+// Add records that the content with the given digest has been delivered in full.
 func (d *Delivery) Add(id digest.Digest) { d.complete.Store(id, true) }
 
 // UnfinishedPulls keeps the deliveries of failed pulls, so that the next pull does not download their blobs again.
@@ -37,14 +43,14 @@ type UnfinishedPulls struct {
 
 type unfinishedPull struct {
 	*Delivery
-	ended time.Time
+	failedAt time.Time
 }
 
 // Take removes and returns the delivery of a failed pull, or returns an empty one.
 func (u *UnfinishedPulls) Take(key string) *Delivery {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	maps.DeleteFunc(u.byKey, func(_ string, p unfinishedPull) bool { return time.Since(p.ended) > StaleAfter })
+	maps.DeleteFunc(u.byKey, func(_ string, p unfinishedPull) bool { return time.Since(p.failedAt) > StaleAfter })
 	p, ok := u.byKey[key]
 	if !ok {
 		return &Delivery{}
@@ -53,6 +59,7 @@ func (u *UnfinishedPulls) Take(key string) *Delivery {
 	return p.Delivery
 }
 
+// Put saves the delivery of a failed pull.
 func (u *UnfinishedPulls) Put(key string, d *Delivery) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -96,7 +103,7 @@ type recordingBody struct {
 	hash   *blobHash // nil if bytes before offset are unaccounted for
 }
 
-// Read reads and hashes.
+// Read reads from the body and hashes the bytes.
 func (b *recordingBody) Read(p []byte) (int, error) {
 	if b.offset == 0 {
 		b.hash = &blobHash{Verifier: b.desc.Digest.Verifier()}
@@ -130,7 +137,7 @@ func (b *recordingBody) Seek(offset int64, whence int) (int64, error) {
 	return at, nil
 }
 
-// Close keeps the hash of an incomplete download.
+// Close saves the hash of an incomplete download and closes the body.
 func (b *recordingBody) Close() error {
 	if b.hash != nil && b.hash.size > 0 && b.hash.size < b.desc.Size {
 		b.to.partial.Store(b.desc.Digest, b.hash)
@@ -138,16 +145,3 @@ func (b *recordingBody) Close() error {
 	b.hash = nil
 	return b.ReadCloser.Close()
 }
-
-const (
-	// LabelUsed, on an image, is when a container of it was last seen, or its name last asked for.
-	LabelUsed = "drover.used"
-	// ImageGrace is how long an image that was just asked for stays whatever the disk says: its container is about to
-	// be made.
-	ImageGrace = 5 * time.Minute
-	// StampEvery bounds how often an image's use is written down.
-	StampEvery = time.Minute
-	TidyTime   = 5 * time.Minute
-	// StaleAfter is how long a download lies still before it counts as given up: the next attempt begins anew then.
-	StaleAfter = 2 * time.Hour
-)

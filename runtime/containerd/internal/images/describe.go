@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sort"
 	"strings"
-	"time"
 
 	"github.com/containerd/containerd/v2/core/content"
 	c8dimages "github.com/containerd/containerd/v2/core/images"
@@ -18,28 +17,21 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-const (
-	// ImportRefs begins the names of what an import writes, and of its lease. The node's ID and an ID of the import
-	// follow.
-	ImportRefs = "drover-import-"
-	// maxArchiveImages bounds the images of one archive.
-	maxArchiveImages = 64
-	// LeaseFor is when containerd forgets what an agent that died was at.
-	LeaseFor = 24 * time.Hour
-)
+// maxArchiveImages limits the images in one archive.
+const maxArchiveImages = 64
 
-// importTarget is one image of an archive and the names that it has there.
+// importTarget is one image of an archive, with its names.
 type importTarget struct {
 	root  ocispec.Descriptor
 	names []string
 }
 
-// Descriptor is the root without what the archive says beside it.
+// Descriptor returns the root descriptor without annotations or platform.
 func (t importTarget) Descriptor() ocispec.Descriptor {
 	return ocispec.Descriptor{MediaType: t.root.MediaType, Digest: t.root.Digest, Size: t.root.Size}
 }
 
-// ReadImages reads an archive into the store, picks the images to import, and says what each is.
+// ReadImages reads an archive into the store and returns the images to import, with their descriptions.
 func ReadImages(ctx context.Context, in *ImportStore, r io.Reader, name string) (targets []importTarget,
 	all []state.Image, err error) {
 	top, err := ReadArchive(ctx, in, r)
@@ -59,7 +51,7 @@ func ReadImages(ctx context.Context, in *ImportStore, r io.Reader, name string) 
 	return targets, all, nil
 }
 
-// pickImages says which images the archive holds, and their names.
+// pickImages returns the images in the archive's index, with their names.
 func pickImages(ctx context.Context, cs content.Store, top ocispec.Descriptor, name string) ([]importTarget, error) {
 	entries, err := childrenOf(ctx, cs, top)
 	if err != nil {
@@ -68,9 +60,9 @@ func pickImages(ctx context.Context, cs content.Store, top ocispec.Descriptor, n
 	byDigest := map[digest.Digest]*importTarget{}
 	var order []digest.Digest
 	for _, e := range entries {
-		if e.Annotations[c8dimages.AnnotationManifestSubject] != "" || !c8dimages.IsManifestType(e.MediaType) &&
-			!c8dimages.IsIndexType(e.MediaType) {
-			continue // a signature of another entry, say
+		isImage := c8dimages.IsManifestType(e.MediaType) || c8dimages.IsIndexType(e.MediaType)
+		if !isImage || e.Annotations[c8dimages.AnnotationManifestSubject] != "" {
+			continue // for example, the signature of another entry
 		}
 		if err := CheckDescriptor(e); err != nil {
 			return nil, err
@@ -86,7 +78,8 @@ func pickImages(ctx context.Context, cs content.Store, top ocispec.Descriptor, n
 		}
 	}
 	if len(order) == 0 || len(order) > maxArchiveImages {
-		return nil, fmt.Errorf("%w: it has %d images, not 1 to %d", runtime.ErrBadImage, len(order), maxArchiveImages)
+		return nil, fmt.Errorf("%w: the archive has %d images; it must have 1 to %d", runtime.ErrBadImage, len(order),
+			maxArchiveImages)
 	}
 	targets := make([]importTarget, 0, len(order))
 	for _, dgst := range order {
@@ -95,29 +88,30 @@ func pickImages(ctx context.Context, cs content.Store, top ocispec.Descriptor, n
 	return nameTargets(top, targets, name)
 }
 
-// nameTargets gives the images of an archive their names: the one that the user gave, or their own.
+// nameTargets names the images of an archive: with the user's name if there is one, and otherwise with their own.
 func nameTargets(top ocispec.Descriptor, targets []importTarget, name string) ([]importTarget, error) {
-	var named, platformed int
+	var named, withPlatform int
 	for _, t := range targets {
 		if len(t.names) > 0 {
 			named++
 		}
 		if t.root.Platform != nil {
-			platformed++
+			withPlatform++
 		}
 	}
-	if len(targets) > 1 && named == 0 && platformed == len(targets) { // one image for several platforms
+	if len(targets) > 1 && named == 0 && withPlatform == len(targets) { // one image for several platforms
 		targets = []importTarget{{root: top}}
 	}
 	switch {
 	case name != "" && len(targets) > 1:
-		return nil, fmt.Errorf("%w: it holds %d images (%s), too many for one name; omit --name, or save them one by "+
-			"one",
-			runtime.ErrBadImage, len(targets), strings.Join(namesOf(targets), ", "))
+		return nil,
+			fmt.Errorf("%w: the archive contains %d images (%s), too many for one name; omit --name, or save them "+
+				"separately",
+				runtime.ErrBadImage, len(targets), strings.Join(namesOf(targets), ", "))
 	case name != "":
 		targets[0].names = []string{name}
 	case named < len(targets):
-		return nil, fmt.Errorf("%w: it has no name; set one with --name app:1", runtime.ErrBadImage)
+		return nil, fmt.Errorf("%w: the image has no name; set one with --name app:1", runtime.ErrBadImage)
 	}
 	return targets, nil
 }
@@ -136,8 +130,7 @@ func namesOf(targets []importTarget) []string {
 	return out
 }
 
-// entryName is the full name that an archive gives an image; "" when it has none. The standard's annotation is often a
-// bare tag.
+// entryName returns the full name of an index entry, or "" if it has none. The OCI annotation is often only a tag.
 func entryName(e ocispec.Descriptor) string {
 	for _, text := range []string{e.Annotations[c8dimages.AnnotationImageName],
 		e.Annotations[ocispec.AnnotationRefName]} {
@@ -151,18 +144,18 @@ func entryName(e ocispec.Descriptor) string {
 	return ""
 }
 
-// describe looks at all of an image and says what it is.
+// describe validates an image and returns its record for the cluster.
 func describe(ctx context.Context, cs content.Store, t importTarget) (state.Image, error) {
 	tree := NewTree(cs, nil)
-	whole, err := tree.survey(ctx, t.root, 0)
-	if err == nil && whole {
+	complete, err := tree.findMissing(ctx, t.root, 0)
+	if err == nil && complete {
 		err = tree.Check(ctx, t.root)
 	}
 	if err != nil {
 		return state.Image{}, err
 	}
-	if !whole {
-		return state.Image{}, fmt.Errorf("%w: parts of it are missing or damaged; the file may be truncated",
+	if !complete {
+		return state.Image{}, fmt.Errorf("%w: parts of the image are missing or damaged; the file may be truncated",
 			runtime.ErrBadImage)
 	}
 	img := state.Image{
@@ -183,7 +176,7 @@ func describe(ctx context.Context, cs content.Store, t importTarget) (state.Imag
 		}
 	}
 	if img.Platforms = sortedStrings(img.Platforms); len(img.Platforms) == 0 {
-		return img, fmt.Errorf("%w: it has no image that can run", runtime.ErrBadImage)
+		return img, fmt.Errorf("%w: the archive has no runnable image", runtime.ErrBadImage)
 	}
 	if err := (&img).Validate(); err != nil {
 		return img, fmt.Errorf("%w: %w", runtime.ErrBadImage, err)

@@ -18,32 +18,32 @@ import (
 	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
 )
 
-// ImportStore is the content store as an import sees it: everything is written under names of its own, so that neither
-// another import nor what one that failed left behind gets mixed in.
+// ImportStore wraps the content store for one import. It writes under unique refs, so that concurrent imports and the
+// leftovers of failed ones do not interfere.
 type ImportStore struct {
 	content.Store
 	Prefix string
 
 	mu     sync.Mutex
 	refs   []string
-	bytes  int64 // written
-	failed error // the store's, not the archive's
+	bytes  int64 // total written
+	failed error // first error of the store, as opposed to an invalid archive
 }
 
-// grow counts what is written.
+// grow counts n written bytes against the size limit.
 func (i *ImportStore) grow(n int) error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	if i.bytes += int64(n); i.bytes > runtime.MaxImageBytes {
-		return fmt.Errorf("%w: it unpacks to more than %d GiB", runtime.ErrBadImage, runtime.MaxImageBytes>>30)
+		return fmt.Errorf("%w: the archive unpacks to more than %d GiB", runtime.ErrBadImage, runtime.MaxImageBytes>>30)
 	}
 	return nil
 }
 
-// digestName is how archives name a file by its content.
+// digestName matches the file names that archives derive from a digest.
 var digestName = regexp.MustCompile(`^(?:blobs/sha256/([0-9a-f]{64})|sha256:([0-9a-f]{64})|([0-9a-f]{64})\.json)$`)
 
-// Writer begins one file of the archive.
+// Writer returns a writer for one file of the archive.
 func (i *ImportStore) Writer(ctx context.Context, opts ...content.WriterOpt) (content.Writer, error) {
 	var o content.WriterOpts
 	for _, opt := range opts {
@@ -57,7 +57,7 @@ func (i *ImportStore) Writer(ctx context.Context, opts ...content.WriterOpt) (co
 	i.refs = append(i.refs, ref)
 	i.mu.Unlock()
 	if n >= MaxArchiveEntries {
-		return nil, fmt.Errorf("%w: it has more than %d files", runtime.ErrBadImage, MaxArchiveEntries)
+		return nil, fmt.Errorf("%w: the archive has more than %d files", runtime.ErrBadImage, MaxArchiveEntries)
 	}
 	w, err := i.Store.Writer(ctx, append(opts, content.WithRef(ref))...)
 	if err != nil {
@@ -70,7 +70,7 @@ func (i *ImportStore) Writer(ctx context.Context, opts ...content.WriterOpt) (co
 	return out, nil
 }
 
-// recordFailure remembers a failure of the store.
+// recordFailure records the store's first error and returns err.
 func (i *ImportStore) recordFailure(err error) error {
 	if err == nil || errdefs.IsAlreadyExists(err) {
 		return err
@@ -83,12 +83,12 @@ func (i *ImportStore) recordFailure(err error) error {
 	return err
 }
 
-// Classify says whose fault an import's failure is.
+// Classify returns the error to report for a failed import. A failure of the store takes precedence over err.
 func (i *ImportStore) Classify(err error) error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	if i.failed != nil && !errors.Is(i.failed, context.Canceled) {
-		return daemonerr.Wrap(i.failed, "import image: write its content")
+		return daemonerr.Wrap(i.failed, "import image: write content")
 	}
 	if daemonerr.IsUnavailable(err) {
 		return daemonerr.Wrap(err, "import image")
@@ -96,25 +96,25 @@ func (i *ImportStore) Classify(err error) error {
 	return fmt.Errorf("import image: %w", err)
 }
 
-// AbortAll throws away what was half written.
+// AbortAll discards the import's partial writes.
 func (i *ImportStore) AbortAll(ctx context.Context) {
 	i.mu.Lock()
 	refs := slices.Clone(i.refs)
 	i.mu.Unlock()
 	for _, ref := range refs {
-		_ = i.Abort(ctx, ref) // most are complete and have nothing left over
+		_ = i.Abort(ctx, ref) // most refs are already committed
 	}
 }
 
-// importWriter is one file of an archive.
+// importWriter writes one file of an archive.
 type importWriter struct {
 	content.Writer
 	store *ImportStore
 	file  string
-	want  digest.Digest // by the file's name
+	want  digest.Digest // taken from the file name
 }
 
-// Write writes, and remembers when it is the store that cannot.
+// Write writes to the store, enforcing the size limit and recording the store's errors.
 func (w *importWriter) Write(p []byte) (int, error) {
 	if err := w.store.grow(len(p)); err != nil {
 		return 0, err
@@ -123,7 +123,7 @@ func (w *importWriter) Write(p []byte) (int, error) {
 	return n, w.store.recordFailure(err)
 }
 
-// Commit refuses a file that is not what its name says.
+// Commit rejects a file whose content does not match the digest in its name.
 func (w *importWriter) Commit(ctx context.Context, size int64, expected digest.Digest, opts ...content.Opt) error {
 	if expected == "" {
 		expected = w.want
@@ -133,7 +133,8 @@ func (w *importWriter) Commit(ctx context.Context, size int64, expected digest.D
 		return err
 	}
 	if w.want != "" && errdefs.IsFailedPrecondition(err) {
-		return fmt.Errorf("%w: the file %s in it is damaged: its digest does not match", runtime.ErrBadImage, w.file)
+		return fmt.Errorf("%w: the file %s in the archive is damaged: its digest does not match", runtime.ErrBadImage,
+			w.file)
 	}
 	return w.store.recordFailure(err)
 }

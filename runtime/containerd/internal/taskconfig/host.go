@@ -17,46 +17,46 @@ import (
 // hostEntry is a line of /etc/hosts.
 type hostEntry struct{ Name, Address string }
 
-// DNSOption is what a job wants of resolv.conf; nil keeps the node's.
+// DNSOption holds the job's settings for resolv.conf. A nil field keeps the node's value.
 type DNSOption struct{ Servers, Search, Options []string }
 
-// deviceOption is a device of the node.
+// deviceOption is a host device that the container can access.
 type deviceOption struct{ Host, Container, Permissions string }
 
-// ulimitOption is a limit of each process.
+// ulimitOption is a per-process resource limit.
 type ulimitOption struct {
-	Type       string // RLIMIT_NOFILE
+	Type       string // for example, RLIMIT_NOFILE
 	Soft, Hard uint64
 }
 
-// securityOption is what security_opt changes.
+// securityOption holds the settings of security_opt.
 type securityOption struct {
-	NewPrivileges   bool // programs may gain rights, as with setuid
-	AnySyscall      bool
-	AppArmor        string // profile; "" means the default
-	AllOfProc       bool   // nothing of /proc is masked
-	NoAppArmorAsked bool
+	NewPrivileges bool // programs may gain privileges, as with setuid
+	NoSeccomp     bool
+	AppArmor      string // profile; "" means the default
+	UnmaskProc    bool   // no paths of /proc are masked
+	NoAppArmor    bool
 }
 
-// unlimited is what the kernel calls RLIM_INFINITY.
+// unlimited is the kernel's RLIM_INFINITY.
 const unlimited = ^uint64(0)
 
 var (
 	hostName   = regexp.MustCompile(`^[a-zA-Z0-9]([a-zA-Z0-9_.-]{0,61}[a-zA-Z0-9])?$`)
 	permission = regexp.MustCompile(`^[rwm]{1,3}$`)
 	ulimitName = regexp.MustCompile(`^(core|cpu|data|fsize|locks|memlock|msgqueue|nice|nofile|nproc|rss|rtprio|rttime|sigpending|stack|as)$`)
-	// ownSysctl are the settings that belong to a namespace and not to the node.
-	ownSysctl = regexp.MustCompile(`^(kernel\.(msgmax|msgmnb|msgmni|sem|shmall|shmmax|shmmni|shm_rmid_forced)|fs\.mqueue\.[a-z_]+|net\.[a-zA-Z0-9_.-]+)$`)
+	// namespacedSysctl matches the kernel parameters that apply to a namespace rather than to the whole node.
+	namespacedSysctl = regexp.MustCompile(`^(kernel\.(msgmax|msgmnb|msgmni|sem|shmall|shmmax|shmmni|shm_rmid_forced)|fs\.mqueue\.[a-z_]+|net\.[a-zA-Z0-9_.-]+)$`)
 )
 
 func (o *Options) readHostname(v any) (err error) {
 	if o.Hostname, err = text(v); err == nil && o.Hostname != "" && !hostName.MatchString(o.Hostname) {
-		err = fmt.Errorf("%q is not a host name: up to 63 letters, digits, '-' and '.'", o.Hostname)
+		err = fmt.Errorf("%q is not a valid host name: use up to 63 letters, digits, '-' and '.'", o.Hostname)
 	}
 	return err
 }
 
-// readExtraHosts reads "name:address"; an IPv6 address may hold more colons and stand in brackets.
+// readExtraHosts decodes "name:address" entries. An IPv6 address may contain more colons and be enclosed in brackets.
 func (o *Options) readExtraHosts(v any) error {
 	list, err := texts(v)
 	if err != nil {
@@ -65,11 +65,11 @@ func (o *Options) readExtraHosts(v any) error {
 	for _, entry := range list {
 		name, addr, ok := strings.Cut(entry, ":")
 		if !ok {
-			name, addr, ok = strings.Cut(entry, "=") // Docker's other spelling
+			name, addr, ok = strings.Cut(entry, "=") // Docker's alternative syntax
 		}
 		addr = strings.TrimSuffix(strings.TrimPrefix(addr, "["), "]")
 		if addr == "host-gateway" {
-			addr = "127.0.0.1" // the node itself, whose network this is
+			addr = "127.0.0.1" // the node, if the task shares its network
 		}
 		if _, err := netip.ParseAddr(addr); err != nil || !ok || !hostName.MatchString(name) {
 			return fmt.Errorf("%q must be name:address", entry)
@@ -91,7 +91,7 @@ func (o *Options) readDNSServers(v any) (err error) {
 	return nil
 }
 
-// readDNSWords reads what becomes words of one line.
+// readDNSWords decodes a list whose entries become words on one line of resolv.conf.
 func (o *Options) readDNSWords(to *[]string) reader {
 	return func(v any) (err error) {
 		if *to, err = texts(v); err != nil {
@@ -109,12 +109,13 @@ func (o *Options) readDNSWords(to *[]string) reader {
 	}
 }
 
-// readPortMap takes the labels; the numbers are those that the group's ports lead to. Old clients write a map for each.
+// readPortMap decodes the labels of port_map. The numbers are only validated, because they are applied to the group's
+// ports. Old clients send one map per entry.
 func (o *Options) readPortMap(v any) error {
 	if list, ok := v.([]any); ok && len(list) != 1 {
 		var errs []error
-		for _, one := range list {
-			errs = append(errs, o.readPortMap(one))
+		for _, entry := range list {
+			errs = append(errs, o.readPortMap(entry))
 		}
 		return errors.Join(errs...)
 	}
@@ -142,14 +143,14 @@ func (o *Options) readNetworkMode(v any) error {
 		o.NetworkMode = mode
 	case mode == "" || mode == "default":
 	default:
-		return fmt.Errorf("%q is not supported: tasks of a group share a network anyway; remove it, or write "+
+		return fmt.Errorf("%q is not supported: the tasks of a group already share a network; remove the key, or use "+
 			"\"bridge\", \"host\" or \"none\"", mode)
 	}
 	return nil
 }
 
-// readMode reads the mode of a namespace: host, or what is so anyway.
-func (o *Options) readMode(to *string, more ...string) reader {
+// readMode decodes a namespace mode: "host", one of extra, or the default "private".
+func (o *Options) readMode(to *string, extra ...string) reader {
 	return func(v any) error {
 		mode, err := text(v)
 		if err != nil {
@@ -158,11 +159,11 @@ func (o *Options) readMode(to *string, more ...string) reader {
 		switch {
 		case mode == "" || mode == "private":
 			*to = ""
-		case mode == "host" || slices.Contains(more, mode):
+		case mode == "host" || slices.Contains(extra, mode):
 			*to = mode
 		default:
-			return fmt.Errorf("%q is not supported; write %s", mode, quoted(append([]string{"host", "private"},
-				more...)))
+			return fmt.Errorf("%q is not supported; use one of %s", mode, quoted(append([]string{"host", "private"},
+				extra...)))
 		}
 		return nil
 	}
@@ -180,7 +181,7 @@ func (o *Options) readDevices(v any) error {
 			"host_path": into(&d.Host, absolute), "container_path": into(&d.Container, absolute),
 			"cgroup_permissions": func(v any) (err error) {
 				if d.Permissions, err = text(v); err == nil && !permission.MatchString(d.Permissions) {
-					err = fmt.Errorf("must be some of the letters r, w and m, not %q", d.Permissions)
+					err = fmt.Errorf("must be a combination of the letters r, w and m, not %q", d.Permissions)
 				}
 				return err
 			},
@@ -200,7 +201,7 @@ func (o *Options) readDevices(v any) error {
 	return errors.Join(errs...)
 }
 
-// readCaps reads names of capabilities with or without "CAP_", in any case.
+// readCaps decodes capability names, which are case-insensitive and may omit "CAP_".
 func readCaps(to *[]string) reader {
 	return func(v any) error {
 		list, err := texts(v)
@@ -234,20 +235,20 @@ func (o *Options) readSecurity(v any) error {
 		case key == "no-new-privileges" && value == "false":
 			o.Security.NewPrivileges = true
 		case entry == "seccomp=unconfined", entry == "seccomp:unconfined":
-			o.Security.AnySyscall = true
+			o.Security.NoSeccomp = true
 		case key == "seccomp":
 			return fmt.Errorf("%q: custom seccomp profiles are not supported; leave it out for the default profile, "+
 				"or use seccomp=unconfined where the node allows it", entry)
 		case entry == "apparmor=unconfined", entry == "apparmor:unconfined":
-			o.Security.AppArmor, o.Security.NoAppArmorAsked = "", true
+			o.Security.AppArmor, o.Security.NoAppArmor = "", true
 		case key == "apparmor" && value != "":
 			o.Security.AppArmor = value
-			o.Security.NoAppArmorAsked = false
+			o.Security.NoAppArmor = false
 		case entry == "systempaths=unconfined":
-			o.Security.AllOfProc = true
-		case entry == "label=disable", entry == "label:disable": // as it is
+			o.Security.UnmaskProc = true
+		case entry == "label=disable", entry == "label:disable": // SELinux labels are never applied
 		default:
-			return fmt.Errorf("%q is not supported; known are no-new-privileges, seccomp=unconfined, "+
+			return fmt.Errorf("%q is not supported; the supported options are no-new-privileges, seccomp=unconfined, "+
 				"apparmor=PROFILE, systempaths=unconfined", entry)
 		}
 	}
@@ -259,7 +260,7 @@ func (o *Options) readSysctl(v any) (err error) {
 		return err
 	}
 	for _, name := range sortedKeys(o.Sysctl) {
-		if !ownSysctl.MatchString(name) {
+		if !namespacedSysctl.MatchString(name) {
 			return fmt.Errorf("%s applies to the whole node, not to a container; set it on the node", name)
 		}
 	}
@@ -273,7 +274,7 @@ func (o *Options) readUlimit(v any) error {
 	}
 	for _, name := range sortedKeys(m) {
 		if !ulimitName.MatchString(name) {
-			return fmt.Errorf("unknown limit %q; known are those of setrlimit(2), in lower case and without RLIMIT_",
+			return fmt.Errorf("unknown limit %q; use a name from setrlimit(2), in lower case and without RLIMIT_",
 				name)
 		}
 		soft, hard, both := strings.Cut(m[name], ":")
@@ -306,6 +307,7 @@ func parseLimit(s string) (uint64, error) {
 	return n, nil
 }
 
+// Spec returns the limit in the form of the OCI runtime spec.
 func (u ulimitOption) Spec() *specs.POSIXRlimit {
 	return &specs.POSIXRlimit{Type: u.Type, Soft: u.Soft, Hard: u.Hard}
 }
@@ -319,8 +321,8 @@ func (o *Options) readOOMScore(v any) error {
 	return err
 }
 
-// readLogging takes what turns logs off. Log drivers that keep the output on the node are as good as ours, which runs
-// in their place; one that sends it elsewhere would be missed.
+// readLogging decodes the logging block. "none" disables logs. Log drivers that keep output on the node are accepted,
+// because Drover's logging is equivalent. Those that ship it elsewhere are rejected.
 func (o *Options) readLogging(v any) error {
 	var kind, driver string
 	var config map[string]string
@@ -340,10 +342,10 @@ func (o *Options) readLogging(v any) error {
 	case slices.Contains([]string{"json-file", "local", "journald", "k8s-file", "nomad"}, kind):
 		o.Logging = kind
 	case kind == "" && len(config) > 0:
-		o.Logging = "json-file" // Docker's own
+		o.Logging = "json-file" // Docker's default
 	case kind != "":
-		return fmt.Errorf("type %q is not supported; output is kept on the node (see `drover logs`), or with "+
-			"\"none\" not at all", kind)
+		return fmt.Errorf("type %q is not supported; output is stored on the node (see `drover logs`), or discarded "+
+			"with \"none\"", kind)
 	}
 	return nil
 }
@@ -359,7 +361,7 @@ func (o *Options) readEntrypoint(v any) error {
 	return err
 }
 
-// readLabels leaves alone what containerd and this driver act upon.
+// readLabels decodes labels, and rejects the prefixes that containerd and the driver use.
 func (o *Options) readLabels(v any) (err error) {
 	if o.Labels, err = textMap(v); err != nil {
 		return err
@@ -380,6 +382,6 @@ func (o *Options) readAuth(v any) error {
 		"server_address": into(&o.Auth.Server, text), "email": into(&email, text),
 		"tls_verify": into(&verify, values.Bool),
 	})(v)
-	o.AnyCert = !verify
+	o.SkipTLSVerify = !verify
 	return err
 }

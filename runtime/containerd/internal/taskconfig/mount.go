@@ -13,7 +13,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Types of mounts.
+// Mount types.
 const (
 	MountBind   = "bind"
 	MountVolume = "volume"
@@ -22,15 +22,15 @@ const (
 
 // MountOption is one entry of volumes, mount or mounts.
 type MountOption struct {
-	Key         string // "mount"
+	Key         string // the config key that defined the mount
 	Type        string
 	Source      string // bind: a path; volume: a name
 	Target      string
 	ReadOnly    bool
 	Propagation string // "" means rprivate
-	MustExist   bool   // bind: a source that is missing is an error, and not made
+	MustExist   bool   // bind: a missing source is an error instead of being created
 	NoCopy      bool   // volume: not filled from the image
-	Labels      bool   // volume: it was to have labels
+	Labels      bool   // volume: the job specified labels
 	Size        int64  // tmpfs, bytes; 0 means half of the node's memory
 	Mode        uint32 // tmpfs; 0 means 1777
 }
@@ -42,11 +42,12 @@ func (m MountOption) name() string {
 	return m.Source
 }
 
-// IsHostPath reports whether the source is a path of the node.
+// IsHostPath reports whether the source is an absolute path on the node.
 func (m MountOption) IsHostPath() bool {
 	return m.Type == MountBind && strings.HasPrefix(m.Source, "/")
 }
 
+// AllMounts returns the entries of volumes, mount and mounts.
 func (o *Options) AllMounts() []MountOption { return slices.Concat(o.Volumes, o.Mounts) }
 
 var (
@@ -54,7 +55,7 @@ var (
 	VolumeName   = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,127}$`)
 )
 
-// ReadVolumes reads "source:target:ro,rslave".
+// ReadVolumes decodes entries such as "source:target:ro,rslave".
 func (o *Options) ReadVolumes(v any) error {
 	list, err := texts(v)
 	if err != nil {
@@ -62,8 +63,8 @@ func (o *Options) ReadVolumes(v any) error {
 	}
 	var errs []error
 	for i, entry := range list {
-		if someValue(entry, func(v any) bool { _, err := parseVolume(v.(string)); return err == nil }) {
-			continue // a colon may be part of it
+		if validWithSample(entry, func(v any) bool { _, err := parseVolume(v.(string)); return err == nil }) {
+			continue // the expression may resolve to text with a colon
 		}
 		m, err := parseVolume(entry)
 		if err != nil {
@@ -95,7 +96,7 @@ func parseVolume(entry string) (MountOption, error) {
 	return m, m.check()
 }
 
-// set takes an option of an entry of volumes.
+// set applies one option of a volumes entry.
 func (m *MountOption) set(opt string) error {
 	switch {
 	case opt == "ro":
@@ -103,20 +104,20 @@ func (m *MountOption) set(opt string) error {
 	case opt == "rw":
 	case opt == "nocopy" && m.Type == MountVolume:
 		m.NoCopy = true
-	case m.Type == MountVolume && (opt == "private" || opt == "rprivate"): // as it is anyway
+	case m.Type == MountVolume && (opt == "private" || opt == "rprivate"): // the default
 	case slices.Contains(propagations, opt):
 		m.Propagation = opt
 	case opt == "z", opt == "Z":
 		return fmt.Errorf("option %q: SELinux labels are not supported; label the files on the node", opt)
 	case opt == "nocopy":
-		return errors.New("option \"nocopy\" is for named volumes: data:/var/lib")
+		return errors.New("option \"nocopy\" applies only to named volumes, such as data:/var/lib")
 	default:
-		return fmt.Errorf("unknown option %q; known are ro, rw and %s", opt, strings.Join(propagations, ", "))
+		return fmt.Errorf("unknown option %q; valid options are ro, rw and %s", opt, strings.Join(propagations, ", "))
 	}
 	return nil
 }
 
-// readMounts reads the blocks of mount, or the list of mounts.
+// readMounts decodes the mount blocks or the mounts list.
 func (o *Options) readMounts(key string) reader {
 	return func(v any) error {
 		list, err := blocks(v)
@@ -130,7 +131,10 @@ func (o *Options) readMounts(key string) reader {
 				o.Mounts = append(o.Mounts, m)
 				continue
 			}
-			if !someValue(b, func(v any) bool { _, err := readMount(key, v.(map[string]any)); return err == nil }) {
+			if !validWithSample(b, func(v any) bool {
+				_, err := readMount(key, v.(map[string]any))
+				return err == nil
+			}) {
 				errs = append(errs, entryError{i, err})
 			}
 		}
@@ -170,8 +174,8 @@ func readMount(key string, block map[string]any) (MountOption, error) {
 	return m, m.check()
 }
 
-// readVolumeDriver takes Docker's local driver without options, which is what volumes are here. With options it mounts
-// something, which only the node can.
+// readVolumeDriver accepts Docker's local driver without options, which is equivalent to a Drover volume. With options
+// that driver mounts a file system, which must be done on the node instead.
 func readVolumeDriver(v any) error {
 	var name, kind, device string
 	var options map[string]string
@@ -186,7 +190,7 @@ func readVolumeDriver(v any) error {
 		}
 	}
 	if name != "" && name != "local" {
-		return fmt.Errorf("the volume plugin %q is not supported; a volume is a directory of the node. Mount the "+
+		return fmt.Errorf("the volume plugin %q is not supported; a volume is a directory on the node. Mount the "+
 			"storage on the node and use type = \"bind\", source = \"/its/path\"", name)
 	}
 	switch kind, device = options["type"], options["device"]; {
@@ -195,13 +199,13 @@ func readVolumeDriver(v any) error {
 	case kind == MountTmpfs:
 		return errors.New("options: for a tmpfs use type = \"tmpfs\"")
 	case strings.HasPrefix(device, "/") && strings.Contains(options["o"], "bind"):
-		return fmt.Errorf("options: for a path of the node use type = \"bind\", source = %q", device)
+		return fmt.Errorf("options: for a host path use type = \"bind\", source = %q", device)
 	}
-	return fmt.Errorf("options: containers do not mount %s; mount it on the node, in /etc/fstab for example, and use "+
+	return fmt.Errorf("options: containers cannot mount %s; mount it on the node, in /etc/fstab for example, and use "+
 		"type = \"bind\", source = \"/its/path\"", strings.TrimSpace(kind+" "+device))
 }
 
-// parseMode reads the mode of a tmpfs: as Docker's API, decimal, or with a leading 0, octal.
+// parseMode parses the mode of a tmpfs: decimal as in Docker's API, or octal with a leading 0.
 func parseMode(s string) (uint32, error) {
 	n, err := strconv.ParseUint(s, 0, 32)
 	if err != nil || n > 0o7777 {
@@ -211,22 +215,23 @@ func parseMode(s string) (uint32, error) {
 	return uint32(n), nil
 }
 
-// check says what is wrong with a mount wherever it is to be.
+// check validates a mount without access to a node.
 func (m *MountOption) check() error {
 	if err := m.CheckTarget(); err != nil {
 		return err
 	}
 	switch {
 	case m.Propagation != "" && m.Type != MountBind:
-		return errors.New("bind_options are for type = \"bind\"")
+		return errors.New("bind_options requires type = \"bind\"")
 	case (m.Size != 0 || m.Mode != 0) && m.Type != MountTmpfs:
-		return errors.New("tmpfs_options are for type = \"tmpfs\"")
+		return errors.New("tmpfs_options requires type = \"tmpfs\"")
 	case m.NoCopy && m.Type != MountVolume:
-		return errors.New("volume_options are for type = \"volume\"")
+		return errors.New("volume_options requires type = \"volume\"")
 	}
 	return m.checkSource()
 }
 
+// CheckTarget cleans the target path, and rejects one that is relative or reserved.
 func (m *MountOption) CheckTarget() error {
 	if m.Target == "" {
 		return errors.New("target is missing: an absolute path in the container")
@@ -236,19 +241,19 @@ func (m *MountOption) CheckTarget() error {
 	}
 	m.Target = path.Clean(m.Target)
 	if m.Target == "/proc" && m.IsHostPath() && path.Clean(m.Source) == "/proc" {
-		return nil // the node's processes in place of the container's
+		return nil // the host's /proc replaces the container's
 	}
-	for _, taken := range []string{"/", "/proc", "/alloc", "/alloc/logs", "/local", "/secrets"} {
-		if m.Target == taken {
-			return fmt.Errorf("target %s is reserved", taken)
+	for _, reserved := range []string{"/", "/proc", "/alloc", "/alloc/logs", "/local", "/secrets"} {
+		if m.Target == reserved {
+			return fmt.Errorf("target %s is reserved", reserved)
 		}
 	}
 	if (m.Target == "/dev" || m.Target == "/sys") && !m.IsHostPath() {
-		return fmt.Errorf("target %s is reserved for paths of the node, such as its own %s", m.Target, m.Target)
+		return fmt.Errorf("target %s is reserved for host paths, such as the node's %s", m.Target, m.Target)
 	}
-	for _, closed := range []string{"/proc", "/alloc/logs"} {
-		if IsBelow(m.Target, closed) {
-			return fmt.Errorf("target %s: nothing can be mounted below %s", m.Target, closed)
+	for _, dir := range []string{"/proc", "/alloc/logs"} {
+		if IsBelow(m.Target, dir) {
+			return fmt.Errorf("target %s: nothing can be mounted below %s", m.Target, dir)
 		}
 	}
 	return nil
@@ -277,7 +282,7 @@ func (m *MountOption) checkSource() error {
 			return nil
 		}
 		if m.Propagation != "" && m.Propagation != "private" && m.Propagation != "rprivate" {
-			return fmt.Errorf("propagation %q works only with paths of the node", m.Propagation)
+			return fmt.Errorf("propagation %q works only with host paths", m.Propagation)
 		}
 		_, err := AllocPath("task", m.Source)
 		return err
@@ -285,14 +290,15 @@ func (m *MountOption) checkSource() error {
 	return nil
 }
 
-// AllocPath turns a relative source, which is below the task's directory, into a path below the allocation's. Only what
-// is a task's own may be named: the rest of the directory is the agent's record, and the log files, which the shim
-// opens as root. Nor may the task's directory itself: who can write there could put a link in the place of local/.
+// AllocPath converts a source that is relative to the task directory into a path relative to the allocation directory.
+// It allows only paths that belong to the task. The rest of the allocation directory holds the agent's state and the
+// log files, which the shim opens as root. The task directory itself is rejected too, because a task that could write
+// there could replace local/ with a symlink.
 func AllocPath(task, source string) (string, error) {
 	p := path.Join("/alloc dir", task, source)
 	rel, inside := strings.CutPrefix(p, "/alloc dir/")
 	if !inside {
-		return "", fmt.Errorf("source %q leads out of the allocation's directory", source)
+		return "", fmt.Errorf("source %q is outside the allocation directory", source)
 	}
 	if IsBelow(rel, task) || IsBelow(rel, "alloc") && !IsOrBelow(rel, "alloc/logs") {
 		return rel, nil
@@ -301,7 +307,7 @@ func AllocPath(task, source string) (string, error) {
 		"below ../alloc/data/", source)
 }
 
-// Sees reports whether the mounts of a config block show a container a file of its task's directory.
+// Sees reports whether the mounts of a config block expose a file of the task directory to the container.
 func Sees(config map[string]any, file string) bool {
 	o, _, _ := readOptions(config)
 	return HasExpression(file) || HasExpression(config["volumes"]) ||
@@ -311,7 +317,8 @@ func Sees(config map[string]any, file string) bool {
 		})
 }
 
-// IsBelow reports whether a path lies below a directory.
+// IsBelow reports whether p is inside dir.
 func IsBelow(p, dir string) bool { return strings.HasPrefix(p, dir+"/") }
 
+// IsOrBelow reports whether p is dir or is inside it.
 func IsOrBelow(p, dir string) bool { return p == dir || IsBelow(p, dir) }

@@ -17,32 +17,32 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// Options is a task's config block.
+// Options is the decoded config block of a task.
 type Options struct {
-	ImageUser  runtime.ImageUser   // of the image
-	LocalFiles *runtime.LocalFiles // that the image may come from
+	ImageUser  runtime.ImageUser   // the tenant on whose behalf the image is used
+	LocalFiles *runtime.LocalFiles // the host paths from which an image file may be read
 
 	Image       string
 	Command     string
 	Args        []string
-	Entrypoint  []string // overrides the image's when HasEntrypoint
+	Entrypoint  []string // overrides the image's if HasEntrypoint is set
 	WorkDir     string
 	Hostname    string
 	Labels      map[string]string
 	Ports       []string
-	NetworkMode string // "host", "none", "bridge", or "" for what the group has
+	NetworkMode string // "host", "none", "bridge", or "" for the group's mode
 
-	ForcePull    bool
-	PullTimeout  time.Duration // 0 means the node's
-	Auth         Credentials
-	AuthSoftFail bool
-	AnyCert      bool // asked for with tls_verify = false; only the node may allow it
+	ForcePull     bool
+	PullTimeout   time.Duration // 0 means the node's default
+	Auth          Credentials
+	AuthSoftFail  bool
+	SkipTLSVerify bool // tls_verify = false was set, which only the node can allow
 
-	Volumes  []MountOption // of volumes
-	Mounts   []MountOption // of mount and mounts
+	Volumes  []MountOption // from volumes
+	Mounts   []MountOption // from mount and mounts
 	Devices  []deviceOption
 	ShmSize  int64 // bytes; 0 means 64 MiB
-	ReadOnly bool  // the image's files
+	ReadOnly bool  // read-only root file system
 
 	ExtraHosts []hostEntry
 	DNS        DNSOption
@@ -58,101 +58,102 @@ type Options struct {
 	CgroupNS    string // "", "host" or "private"
 	Sysctl      map[string]string
 	Ulimit      []ulimitOption
-	OOMScoreAdj int // when HasOOMScore
+	OOMScoreAdj int // valid if HasOOMScore is set
 
 	PidsLimit     int64
 	CPUHardLimit  bool
 	CPUPeriod     int64 // microseconds; 0 means 100 ms
-	MemoryHardMiB int64 // 0 means that memory is the hard limit
+	MemoryHardMiB int64 // 0 means that resources.memory is the hard limit
 
 	TTY         bool
 	Interactive bool
 	Init        bool
 	NoLogs      bool
-	Logging     string // type of a log driver that is not ours; the output is kept as ever
+	Logging     string // a log driver that is ignored; the output is stored as usual
 
 	HasEntrypoint bool
 	HasOOMScore   bool
 }
 
-// Credentials log in to a registry.
+// Credentials authenticate to a registry.
 type Credentials struct {
 	Username string
 	Password string
-	Server   string // the registry that they are for; "" means the image's
+	Server   string // their registry; "" means the image's
 }
 
+// Empty reports whether neither a user name nor a password is set.
 func (c Credentials) Empty() bool { return c.Username == "" && c.Password == "" }
 
+// DefaultPullTimeout limits an image pull if neither the job nor the node sets a timeout.
 const DefaultPullTimeout = 5 * time.Minute
 
-// Problem is one thing to say about a config block.
+// Problem is an error or a warning about one key of a config block.
 type Problem = runtime.ConfigProblem
 
-// CheckConfig says what is wrong with a config block and what to know about it, without looking at a machine. What
-// holds an expression such as ${meta.size} is only known on a node and passes. ports are the labels of the group's
-// ports, and own says whether the task runs in a network of its allocation's own, where all of them lead.
-func CheckConfig(config map[string]any, ports []string, own bool) (problems, warnings []Problem) {
+// CheckConfig validates a config block without access to a node. Values with an expression such as ${meta.size} pass if
+// they could be valid once it is resolved. ports holds the group's port labels, and ownNetwork reports whether the task
+// runs in its allocation's own network namespace, to which all of those ports are forwarded.
+func CheckConfig(config map[string]any, ports []string, ownNetwork bool) (problems, warnings []Problem) {
 	o, problems, warnings := readOptions(config)
-	problems = slices.DeleteFunc(problems, func(p Problem) bool { return mayBeFine(p.Option(), config[p.Option()]) })
+	problems = slices.DeleteFunc(problems, func(p Problem) bool { return mayBeValid(p.Option(), config[p.Option()]) })
 	for _, label := range o.Ports {
 		switch {
 		case slices.Contains(ports, label) || HasExpression(label):
-		case own:
-			warnings = append(warnings, Problem{Key: "ports", Text: noPort(label, ports)})
+		case ownNetwork:
+			warnings = append(warnings, Problem{Key: "ports", Text: unknownPortMessage(label, ports)})
 		default:
-			problems = append(problems, Problem{Key: "ports", Text: noPort(label, ports)})
+			problems = append(problems, Problem{Key: "ports", Text: unknownPortMessage(label, ports)})
 		}
 	}
-	return append(problems, o.CheckNetwork(own)...), warnings
+	return append(problems, o.CheckNetwork(ownNetwork)...), warnings
 }
 
-func noPort(label string, ports []string) string {
+func unknownPortMessage(label string, ports []string) string {
 	if near := nearest.Name(label, ports); near != "" {
 		return fmt.Sprintf("the group's network has no port %q; did you mean %q?", label, near)
 	}
 	return fmt.Sprintf("the group's network has no port %q; add network { port %q {} } to the group", label, label)
 }
 
-// mayBeFine reports whether a key that is refused as it is written may be accepted on a node, with something else in
-// place of its expressions.
-func mayBeFine(key string, v any) bool {
-	return someValue(v, func(v any) bool {
+// mayBeValid reports whether a key that is invalid as written could be valid once a node resolves its expressions.
+func mayBeValid(key string, v any) bool {
+	return validWithSample(v, func(v any) bool {
 		_, problems, _ := readOptions(map[string]any{key: v})
 		return !slices.ContainsFunc(problems, func(p Problem) bool { return p.Option() == key })
 	})
 }
 
-// someValue reports whether v has expressions, and is fine with one of several values in their place.
-func someValue(v any, fine func(any) bool) bool {
+// validWithSample reports whether v has expressions and is valid with one of several sample values in their place.
+func validWithSample(v any, valid func(any) bool) bool {
 	return HasExpression(v) && slices.ContainsFunc([]string{"1", "1s", "a", "/a", "/a:/b", "true", "host", "127.0.0.1"},
-		func(value string) bool { return fine(filledIn(v, value)) })
+		func(value string) bool { return valid(substitute(v, value)) })
 }
 
 var expression = regexp.MustCompile(`\$\{[^}]*\}`)
 
-// filledIn is v with a value in place of each expression.
-func filledIn(v any, value string) any {
+// substitute returns v with every expression replaced by value.
+func substitute(v any, value string) any {
 	switch v := v.(type) {
 	case string:
 		return expression.ReplaceAllLiteralString(v, value)
 	case []any:
 		all := make([]any, len(v))
 		for i, e := range v {
-			all[i] = filledIn(e, value)
+			all[i] = substitute(e, value)
 		}
 		return all
 	case map[string]any:
 		all := make(map[string]any, len(v))
 		for k, e := range v {
-			all[k] = filledIn(e, value)
+			all[k] = substitute(e, value)
 		}
 		return all
 	}
 	return v
 }
 
-// HasExpression reports whether a value holds something that only a node can resolve.
+// HasExpression reports whether v contains an expression, which only a node can resolve.
 func HasExpression(v any) bool {
 	switch v := v.(type) {
 	case string:
@@ -165,8 +166,7 @@ func HasExpression(v any) bool {
 	return false
 }
 
-// Decode reads a config block for a start. Everything wrong with it is said at once; nothing of it can be mended
-// by trying again.
+// Decode decodes a config block when a task starts. The error lists all problems and is not retryable.
 func Decode(config map[string]any) (Options, error) {
 	o, problems, _ := readOptions(config)
 	if len(problems) == 0 {
@@ -179,7 +179,7 @@ func Decode(config map[string]any) (Options, error) {
 	return Options{}, fmt.Errorf("%w: %w", runtime.ErrNotRetryable, errors.Join(errs...))
 }
 
-// readOptions reads a config block by the table of options.
+// readOptions decodes a config block with the option table.
 func readOptions(config map[string]any) (o Options, problems, warnings []Problem) {
 	table := optionTable()
 	for _, key := range sortedKeys(config) {
@@ -194,41 +194,41 @@ func readOptions(config map[string]any) (o Options, problems, warnings []Problem
 			problems = append(problems, problemsOf(key, err)...)
 		}
 	}
-	// what follows from a problem says nothing new
-	more := slices.DeleteFunc(o.contradictions(config), func(p Problem) bool {
+	// Omit conflicts on keys that already have a problem.
+	conflicts := slices.DeleteFunc(o.conflicts(config), func(p Problem) bool {
 		return slices.ContainsFunc(problems, func(known Problem) bool { return known.Option() == p.Key })
 	})
-	return o, append(problems, more...), append(warnings, o.warnings()...)
+	return o, append(problems, conflicts...), append(warnings, o.warnings()...)
 }
 
-// unknownKey says what becomes of a key that the table does not have.
+// unknownKey returns the problem or warning for a key that is not in the option table.
 func unknownKey(key string, v any, table []optionEntry) (problems, warnings []Problem) {
-	for _, r := range refusedOptions() {
+	for _, r := range unsupportedOptions() {
 		switch {
 		case r.key != key:
 			continue
-		case isNothing(v): // "advertise_ipv6_address = false" asks for what happens anyway
+		case isZeroValue(v): // a zero value, as in advertise_ipv6_address = false, requests the default
 			return nil, nil
 		case r.harmless:
-			return nil, []Problem{{Key: key, Text: "ignored: " + r.why}}
+			return nil, []Problem{{Key: key, Text: "ignored: " + r.reason}}
 		}
-		return []Problem{{Key: key, Text: "not supported: " + r.why}}, nil
+		return []Problem{{Key: key, Text: "not supported: " + r.reason}}, nil
 	}
 	var known, all []string
 	for _, e := range table {
 		known = append(known, e.key)
 	}
 	all = append(all, known...)
-	for _, r := range refusedOptions() {
+	for _, r := range unsupportedOptions() {
 		all = append(all, r.key)
 	}
 	if near := nearest.Name(key, all); near != "" {
 		return []Problem{{Key: key, Text: fmt.Sprintf("unknown key; did you mean %q?", near)}}, nil
 	}
-	return []Problem{{Key: key, Text: "unknown key; known are " + strings.Join(known, ", ")}}, nil
+	return []Problem{{Key: key, Text: "unknown key; valid keys are " + strings.Join(known, ", ")}}, nil
 }
 
-func isNothing(v any) bool {
+func isZeroValue(v any) bool {
 	switch v := v.(type) {
 	case nil:
 		return true
@@ -246,82 +246,85 @@ func isNothing(v any) bool {
 	return false
 }
 
-// CheckNetwork refuses what would change the node's network. own says that the task does not run in there.
-func (o *Options) CheckNetwork(own bool) (problems []Problem) {
+// CheckNetwork rejects sysctls that would change the node's network. ownNetwork reports whether the task runs in its
+// allocation's own network namespace.
+func (o *Options) CheckNetwork(ownNetwork bool) (problems []Problem) {
 	for _, name := range sortedKeys(o.Sysctl) {
-		if strings.HasPrefix(name, "net.") && !own && o.NetworkMode != "none" {
-			problems = append(problems, Problem{Key: "sysctl", Text: name + " would change the network of the node, " +
-				"which the group shares: give the group network { mode = \"bridge\" }"})
+		if strings.HasPrefix(name, "net.") && !ownNetwork && o.NetworkMode != "none" {
+			problems = append(problems, Problem{Key: "sysctl", Text: name + " would change the node's network, which " +
+				"the group shares; add network { mode = \"bridge\" } to the group"})
 		}
 	}
 	return problems
 }
 
-// contradictions are what single keys cannot see.
-func (o *Options) contradictions(config map[string]any) []Problem {
+// conflicts returns the problems that involve several keys.
+func (o *Options) conflicts(config map[string]any) []Problem {
 	var list []Problem
-	say := func(key, format string, args ...any) {
+	add := func(key, format string, args ...any) {
 		list = append(list, Problem{Key: key, Text: fmt.Sprintf(format, args...)})
 	}
 	if err := checkImage(o.Image, config["image"] == nil); err != nil {
-		say("image", "%v", err)
+		add("image", "%v", err)
 	}
 	if o.UTSMode == "host" && o.Hostname != "" {
-		say("hostname", "uts_mode = \"host\" would rename the node; remove one of the two")
+		add("hostname", "uts_mode = \"host\" would rename the node; remove one of the two")
 	}
 	if o.IPCMode == "host" && o.ShmSize != 0 {
-		say("shm_size", "ipc_mode = \"host\" uses the node's /dev/shm; remove one of the two")
+		add("shm_size", "ipc_mode = \"host\" uses the node's /dev/shm; remove one of the two")
 	}
 	if o.CPUPeriod != 0 && !o.CPUHardLimit {
-		say("cpu_cfs_period", "has no effect without cpu_hard_limit = true")
+		add("cpu_cfs_period", "has no effect without cpu_hard_limit = true")
 	}
 	seen := map[string]string{}
 	for _, m := range o.AllMounts() {
 		if other := seen[m.Target]; other != "" {
-			say(m.Key, "%s and %s are both mounted at %s", other, m.name(), m.Target)
+			add(m.Key, "%s and %s are both mounted at %s", other, m.name(), m.Target)
 		}
 		seen[m.Target] = m.name()
 	}
 	return list
 }
 
-// warnings are what is surprising without being wrong.
+// warnings returns warnings for settings that are valid but may not do what the user expects.
 func (o *Options) warnings() []Problem {
 	var list []Problem
-	say := func(key, format string, args ...any) {
+	add := func(key, format string, args ...any) {
 		list = append(list, Problem{Key: key, Text: fmt.Sprintf(format, args...)})
 	}
 	if named, err := reference.ParseDockerRef(o.Image); err == nil && o.Auth.Server != "" {
 		if registry := reference.Domain(named); !SameRegistry(o.Auth.Server, registry) {
-			say("auth", "server_address is %q, but the image's registry is %q; the login is sent to the latter",
+			add("auth", "server_address is %q, but the image's registry is %q; the credentials are sent to the "+
+				"image's registry",
 				o.Auth.Server, registry)
 		}
 	}
 	if slices.ContainsFunc(o.Mounts, func(m MountOption) bool { return m.Labels }) {
-		say("mount", "volume_options: labels are ignored: volumes have none")
+		add("mount", "volume_options: labels are ignored: volumes do not support labels")
 	}
-	if o.AnyCert {
-		say("auth", "tls_verify = false is ignored: whether a registry's certificate is checked is a setting of the "+
-			"node: drivers { containerd { registry \"HOST\" { skip_verify = true } } }")
+	if o.SkipTLSVerify {
+		add("auth", "tls_verify = false is ignored: certificate verification is configured on the node: drivers { "+
+			"containerd { registry \"HOST\" { skip_verify = true } } }")
 	}
 	if o.Logging != "" {
-		say("logging", "type %q is ignored: the output is kept on the node (see `drover logs`); limit it with the "+
+		add("logging", "type %q is ignored: the output is stored on the node (see `drover logs`); limit it with the "+
 			"task's logs { max_files = 10 max_file_size = 10 }", o.Logging)
 	}
 	if o.Interactive && !o.TTY {
-		say("interactive", "standard input stays open but nothing writes to it; use `drover alloc exec` to talk to "+
-			"the task")
+		add("interactive",
+			"standard input stays open but nothing writes to it; use `drover alloc exec` to interact with the task")
 	}
 	return list
 }
 
-// imageText takes the name of an image, also as Nomad's drivers and podman do: with https:// or docker:// before it, or
-// an archive's type.
+// imageText decodes and normalizes an image name.
 func imageText(v any) (string, error) {
 	s, err := text(v)
 	return NormalizeImage(s), err
 }
 
+// NormalizeImage handles the prefixes that Nomad's drivers and Podman accept. It removes https:// and docker://, and
+// replaces an archive type with file://.
 func NormalizeImage(name string) string {
 	for _, scheme := range []string{"https://", "docker://"} {
 		if rest, ok := strings.CutPrefix(name, scheme); ok {
@@ -336,36 +339,37 @@ func NormalizeImage(name string) string {
 	return name
 }
 
-// checkImage says what is wrong with the name of an image.
+// checkImage validates an image name.
 func checkImage(name string, missing bool) error {
 	switch path, isFile := strings.CutPrefix(name, "file://"); {
 	case missing:
-		return errors.New("missing; name an image, or an archive of one as file:///path.tar")
+		return errors.New("missing; specify an image name, or an image archive as file:///path.tar")
 	case name == "":
 		return errors.New("must not be empty")
 	case isFile && !strings.HasPrefix(path, "/") && !HasExpression(path):
-		return fmt.Errorf("read image name %s: the path must be absolute", name)
+		return fmt.Errorf("invalid image name %s: the path must be absolute", name)
 	case isFile:
 		return nil
 	case strings.HasPrefix(name, "http://"):
-		return fmt.Errorf("read image name %s: remove http://; which registries have no TLS is a setting of the node: "+
+		return fmt.Errorf("invalid image name %s: remove http://; registries without TLS are configured on the node: "+
 			"drivers { containerd { registry \"HOST\" { plain_http = true } } }", name)
 	}
 	if _, err := reference.ParseDockerRef(name); err != nil {
-		return fmt.Errorf("read image name %q: %w", name, err)
+		return fmt.Errorf("invalid image name %q: %w", name, err)
 	}
 	return nil
 }
 
-// ExceedsDefaultProfile reports whether the node has granted the container something that the default profile would
-// take away again: mounts, or access to the node's processes.
+// ExceedsDefaultProfile reports whether the container was granted something that the default AppArmor profile would
+// deny: mounting, or access to the node's processes.
 func (o Options) ExceedsDefaultProfile() bool {
 	return o.Privileged || o.PIDMode == "host" || slices.Contains(o.CapAdd, "CAP_SYS_ADMIN") ||
 		slices.Contains(o.CapAdd, "ALL")
 }
 
-// BindExistingVolumes are the options of a task in whose directory some named volumes are: made by a template, or by a
-// version of Drover to which volumes = ["data:/var/lib"] was a directory of the allocation. Those stay what they are.
+// BindExistingVolumes returns o with each named volume that exists as a path in the task directory turned into a bind
+// mount. Such a path was created by a template, or by a Drover version that treated volumes = ["data:/var/lib"] as a
+// directory of the allocation.
 func (o Options) BindExistingVolumes(taskDir string) Options {
 	o.Volumes = slices.Clone(o.Volumes)
 	for i, m := range o.Volumes {

@@ -22,7 +22,7 @@ func parseConfig(t *testing.T, text string) map[string]any {
 	return config
 }
 
-func TestDecodeOptions(t *testing.T) {
+func TestDecode(t *testing.T) {
 	for name, c := range map[string]struct {
 		text string
 		want Options
@@ -59,7 +59,7 @@ func TestDecodeOptions(t *testing.T) {
 			"cgroupns": "private", "userns_mode": "host", "sysctl": [{"kernel.msgmax": 16384}]`,
 			Options{Privileged: true, CapAdd: []string{"CAP_NET_RAW", "CAP_SYS_TIME"}, CapDrop: []string{"ALL"},
 				GroupAdd: []string{"5000", "disk"},
-				Security: securityOption{NewPrivileges: true, AnySyscall: true, AppArmor: "mine"}, PIDMode: "host",
+				Security: securityOption{NewPrivileges: true, NoSeccomp: true, AppArmor: "mine"}, PIDMode: "host",
 				CgroupNS: "private",
 				Sysctl:   map[string]string{"kernel.msgmax": "16384"}}},
 		"limits": {`"pids_limit": "7", "cpu_hard_limit": true, "cpu_cfs_period": 50000, "memory_hard_limit": 512, "oom_score_adj": 0,
@@ -69,13 +69,13 @@ func TestDecodeOptions(t *testing.T) {
 					{"RLIMIT_NPROC", unlimited, unlimited}}}},
 		"terminal": {`"tty": true, "interactive": true, "logging": {"type": "none"}`,
 			Options{TTY: true, Interactive: true, NoLogs: true}},
-		"the node's own trees": {`"volumes": ["/:/rootfs:ro", "/sys:/sys:ro", "/dev:/dev", "app.conf:/etc/app.conf:ro"]`,
+		"host paths": {`"volumes": ["/:/rootfs:ro", "/sys:/sys:ro", "/dev:/dev", "app.conf:/etc/app.conf:ro"]`,
 			Options{Volumes: []MountOption{
 				{Key: "volumes", Type: "bind", Source: "/", Target: "/rootfs", ReadOnly: true},
 				{Key: "volumes", Type: "bind", Source: "/sys", Target: "/sys", ReadOnly: true},
 				{Key: "volumes", Type: "bind", Source: "/dev", Target: "/dev"},
 				{Key: "volumes", Type: "bind", Source: "app.conf", Target: "/etc/app.conf", ReadOnly: true}}}},
-		"nothing asked": {`"advertise_ipv6_address": false, "network_aliases": [], "storage_opt": {}, "mac_address": "", "logging": [{}]`,
+		"zero values of unsupported keys": {`"advertise_ipv6_address": false, "network_aliases": [], "storage_opt": {}, "mac_address": "", "logging": [{}]`,
 			Options{}},
 	} {
 		got, err := Decode(parseConfig(t, `{"image": "nginx", `+c.text+`}`))
@@ -90,42 +90,42 @@ func TestDecodeOptions(t *testing.T) {
 	}
 }
 
-func TestDecodeOptionsRefuses(t *testing.T) {
+func TestDecodeErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		`"image": ""`:                                 "config.image: must not be empty",
-		`"image": "Not A Name"`:                       "config.image: read image name",
+		`"image": "Not A Name"`:                       "config.image: invalid image name",
 		`"image": "file://x.tar"`:                     "must be absolute",
 		`"comand": "y"`:                               `config.comand: unknown key; did you mean "command"?`,
 		`"privilegd": true`:                           `did you mean "privileged"?`,
 		`"network_alias": 1`:                          `did you mean "network_aliases"?`,
-		`"zzzzzz": 1`:                                 "config.zzzzzz: unknown key; known are command, args,",
+		`"zzzzzz": 1`:                                 "config.zzzzzz: unknown key; valid keys are command, args,",
 		`"args": "x"`:                                 `config.args: must be a list of strings, not "x"`,
 		`"args": [[]]`:                                "number 1 must be a string",
 		`"pids_limit": 1.5`:                           "must be a whole number, not 1.5",
 		`"pids_limit": -1`:                            "must be 0 to",
 		`"image_pull_timeout": "soon"`:                `must be a duration such as "30s", not "soon"`,
-		`"network_mode": "container:web"`:             `"container:web" is not supported: tasks of a group share`,
-		`"auth": {"user": "u"}`:                       `unknown key "user"; known are email, password`,
+		`"network_mode": "container:web"`:             `"container:web" is not supported: the tasks of a group already share`,
+		`"auth": {"user": "u"}`:                       `unknown key "user"; valid keys are email, password`,
 		`"auth": []`:                                  "must be one block, not 0",
 		`"work_dir": "srv"`:                           `must be an absolute path, not "srv"`,
 		`"labels": {"drover.node": "x"}`:              "are reserved",
 		`"volumes": ["x"]`:                            `config.volumes[0]: "x": must be source:target`,
-		`"volumes": ["../../x:/x"]`:                   "leads out of the allocation's directory",
+		`"volumes": ["../../x:/x"]`:                   "is outside the allocation directory",
 		`"volumes": ["../x:/x"]`:                      "cannot be mounted",
-		`"volumes": ["..:/x"]`:                        "leads out",
+		`"volumes": ["..:/x"]`:                        "is outside the allocation directory",
 		`"volumes": ["../alloc:/x"]`:                  "cannot be mounted",
 		`"volumes": ["../alloc/logs:/x"]`:             "cannot be mounted",
 		`"volumes": ["../alloc/logs/y:/x"]`:           "cannot be mounted",
 		`"volumes": ["../alloc/data/../logs:/x"]`:     "cannot be mounted",
 		`"volumes": [".:/x"]`:                         "cannot be mounted",
-		`"volumes": ["local:/x:shared"]`:              "works only with paths of the node",
+		`"volumes": ["local:/x:shared"]`:              "works only with host paths",
 		`"volumes": ["local:/x:Z"]`:                   "SELinux",
 		`"volumes": ["local:/x:wr"]`:                  `unknown option "wr"`,
 		`"volumes": ["local:/proc/sys"]`:              "nothing can be mounted below /proc",
 		`"volumes": ["local:/alloc/logs/x"]`:          "nothing can be mounted below /alloc/logs",
 		`"volumes": ["local:/secrets"]`:               "target /secrets is reserved",
 		`"volumes": ["local:/"]`:                      "target / is reserved",
-		`"volumes": ["dev:/dev"]`:                     "target /dev is reserved for paths of the node",
+		`"volumes": ["dev:/dev"]`:                     "target /dev is reserved for host paths",
 		`"volumes": ["/srv:/proc"]`:                   "target /proc is reserved",
 		`"image": "http://registry:5000/x"`:           `plain_http = true`,
 		`"image": "docker-archive:x.tar"`:             "must be absolute",
@@ -135,24 +135,24 @@ func TestDecodeOptionsRefuses(t *testing.T) {
 		`"mount": [{"type": "volume", "target": "/x", "source": "../x"}]`:                                                    "is not a volume name",
 		`"mount": [{"type": "volume", "target": "/x", "source": "v", "volume_options": {"driver_config": {"name": "nfs"}}}]`: `the volume plugin "nfs" is not supported`,
 		`"mount": [{"type": "volume", "target": "/x", "source": "v", "volume_options": {"driver_config": {"name": "local",
-			"options": [{"type": "nfs", "o": "addr=192.0.2.1", "device": ":/media"}]}}}]`: `containers do not mount nfs :/media; mount it on the node`,
+			"options": [{"type": "nfs", "o": "addr=192.0.2.1", "device": ":/media"}]}}}]`: `containers cannot mount nfs :/media; mount it on the node`,
 		`"mount": [{"type": "volume", "target": "/x", "source": "v", "volume_options": {"driver_config": {"options": {"type": "none",
 			"o": "bind", "device": "/srv/x"}}}}]`: `use type = "bind", source = "/srv/x"`,
 		`"mount": [{"type": "tmpfs", "target": "/x", "source": "y"}]`:                                  "a tmpfs has no source",
 		`"mount": [{"type": "tmpfs", "target": "/x", "tmpfs_options": {"mode": "rwx"}}]`:               "must be a mode such as",
-		`"mount": [{"type": "bind", "target": "/x", "source": "local", "tmpfs_options": {"size": 1}}]`: "tmpfs_options are for",
+		`"mount": [{"type": "bind", "target": "/x", "source": "local", "tmpfs_options": {"size": 1}}]`: "tmpfs_options requires",
 		`"mount": [{"tpe": "bind"}]`:                                      `unknown key "tpe"; did you mean "type"?`,
 		`"devices": [{"container_path": "/dev/x"}]`:                       "host_path is missing",
-		`"devices": [{"host_path": "/dev/x", "cgroup_permissions": "x"}]`: "some of the letters r, w and m",
+		`"devices": [{"host_path": "/dev/x", "cgroup_permissions": "x"}]`: "a combination of the letters r, w and m",
 		`"shm_size": "lots"`:                                              `must be a whole number of bytes, not "lots"`,
 		`"extra_hosts": ["x"]`:                                            "must be name:address",
 		`"extra_hosts": ["x:nowhere"]`:                                    "must be name:address",
 		`"dns_servers": ["dns.example"]`:                                  "is not an IP address",
 		`"dns_options": ["a b"]`:                                          "must be a single word",
-		`"hostname": "a b"`:                                               "is not a host name",
+		`"hostname": "a b"`:                                               "is not a valid host name",
 		`"cap_add": ["net_everything"]`:                                   "is not a capability",
 		`"security_opt": ["seccomp=/etc/x.json"]`:                         "custom seccomp profiles are not supported",
-		`"security_opt": ["label=type:x"]`:                                "is not supported; known are",
+		`"security_opt": ["label=type:x"]`:                                "is not supported; the supported options are",
 		`"pid_mode": "container:x"`:                                       `"container:x" is not supported`,
 		`"userns_mode": "auto"`:                                           `must be one of "", "host"`,
 		`"sysctl": {"vm.swappiness": 1}`:                                  "applies to the whole node",
@@ -164,7 +164,7 @@ func TestDecodeOptionsRefuses(t *testing.T) {
 		`"uts_mode": "host", "hostname": "x"`:                             "would rename the node",
 		`"ipc_mode": "host", "shm_size": 1024`:                            "uses the node's /dev/shm",
 		`"runtime": "runsc"`:                                              "config.runtime: not supported: ",
-		`"ipv4_address": "10.0.0.1"`:                                      "share the node's network",
+		`"ipv4_address": "10.0.0.1"`:                                      "container addresses are assigned automatically",
 	} {
 		if !strings.Contains(text, `"image"`) {
 			text = `"image": "nginx", ` + text
@@ -175,7 +175,7 @@ func TestDecodeOptionsRefuses(t *testing.T) {
 		}
 	}
 	_, err := Decode(parseConfig(t, `{"image": [3], "args": "x"}`))
-	// all at once
+	// All problems are reported together.
 	for _, want := range []string{"config.image: must be a string, not a list",
 		"config.args: must be a list of strings"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
@@ -197,12 +197,12 @@ func TestCheckConfig(t *testing.T) {
 			`config.logging: type "syslog" is not supported`},
 		`{"image": "nginx", "port_map": [{"http": 80}]}`: nil,
 		`{"image": "nginx", "sysctl": {"net.core.somaxconn": "1"}}`: {
-			"config.sysctl: net.core.somaxconn would change the network of the node"},
+			"config.sysctl: net.core.somaxconn would change the node's network"},
 		`{"image": "nginx", "sysctl": {"net.core.somaxconn": "1"}, "network_mode": "none"}`: nil,
 		`{"image": "nginx", "port_map": {"htp": "x"}}`:                                      {`config.port_map: htp = "x" must be a port`},
 		`{"image": "nginx", "interactive": true}`:                                           {"warning config.interactive: "},
 		`{"image": "nginx", "logging": {"type": "json-file", "config": [{"max-size": "10m"}]}}`: {
-			`warning config.logging: type "json-file" is ignored: the output is kept on the node`},
+			`warning config.logging: type "json-file" is ignored: the output is stored on the node`},
 		`{"image": "nginx", "logging": {"driver": "journald", "options": {"tag": "x"}}}`: {
 			`warning config.logging: type "journald" is ignored`},
 		`{"image": "nginx", "logging": {"type": "none"}}`:     nil,
@@ -213,7 +213,7 @@ func TestCheckConfig(t *testing.T) {
 		`{"image": "nginx", "mount": [{"target": "/x", "source": "${meta.v}"}]}`: nil,
 		`{"image": "nginx", "mount": [{"target": "/y", "source": "a"}, {"target": "/x", "source": "v_${NOMAD_ALLOC_ID}",
 			"volume_options": {"driver_config": {"options": {"type": "nfs", "device": ":/m", "o": "${env.O}"}}}}]}`: {
-			"config.mount[1]: volume_options: driver_config: options: containers do not mount nfs :/m"},
+			"config.mount[1]: volume_options: driver_config: options: containers cannot mount nfs :/m"},
 		`{"image": "nginx", "volumes": ["/a/${meta.b}:/x:ro", "${meta.c}:/y", "/a/${meta.b}:/z:Z"]}`: {
 			`config.volumes[2]: "/a/${meta.b}:/z:Z": option "Z"`},
 	} {
@@ -241,21 +241,19 @@ func TestPolicy(t *testing.T) {
 	all := Policy{Privileged: true, Caps: []string{"all"}, Devices: []string{"/dev/*"}, Unconfined: true,
 		HostPaths: true}
 	for text, want := range map[string]string{
-		`"privileged": true`: "config.privileged: this node does not allow " +
-			"privileged containers; its agent's configuration would have to say drivers { containerd { " +
-			"allow_privileged = true } }",
+		`"privileged": true`:                      "config.privileged: this node does not allow privileged containers; to allow it, set drivers { containerd { allow_privileged = true } } in the agent's configuration",
 		`"pid_mode": "host"`:                      "config.pid_mode: ",
 		`"ipc_mode": "host"`:                      "config.ipc_mode: ",
 		`"uts_mode": "host"`:                      "config.uts_mode: ",
 		`"cgroupns": "host"`:                      "config.cgroupns: ",
-		`"cap_add": ["net_raw", "chown"]`:         `does not allow net_raw; its agent's configuration would have to say drivers { containerd { allow_caps = [… "net_raw"] } }`,
+		`"cap_add": ["net_raw", "chown"]`:         `does not allow net_raw; to allow it, set drivers { containerd { allow_caps = [… "net_raw"] } }`,
 		`"cap_add": ["all"]`:                      "does not allow all;",
 		`"devices": [{"host_path": "/dev/null"}]`: `config.devices: this node does not allow the device /dev/null`,
 		`"security_opt": ["seccomp=unconfined"]`:  "allow_unconfined = true",
 		`"security_opt": ["apparmor=unconfined"]`: "allow_unconfined = true",
 		`"volumes": ["/etc:/x"]`: "config.volumes: this node does not allow " +
 			"the host path /etc",
-		`"volumes": ["/:/root:ro", "/sys:/sys"]`: "config.volumes: this node does not allow the host path /, /sys; its",
+		`"volumes": ["/:/root:ro", "/sys:/sys"]`: "config.volumes: this node does not allow the host path /, /sys; to allow it",
 		`"mount": {"type": "bind", "source": "/etc", "target": "/x"}`: "config.mount: this node does not allow the " +
 			"host path /etc",
 	} {
@@ -276,7 +274,7 @@ func TestPolicy(t *testing.T) {
 		t.Fatal(err)
 	}
 	if all.Check(o) == nil {
-		t.Error("a device that leads elsewhere is allowed")
+		t.Error("a device path with .. is allowed")
 	}
 }
 
@@ -301,27 +299,27 @@ func TestCaps(t *testing.T) {
 	}
 }
 
-// TestTableIsSound: each example is what it says, no key is there twice, and no refused one is read.
-func TestTableIsSound(t *testing.T) {
+// TestOptionTable checks that every key is documented, has a matching example, and is listed only once.
+func TestOptionTable(t *testing.T) {
 	seen := map[string]bool{}
 	for _, e := range optionTable() {
-		if seen[e.key] || e.meaning == "" || e.takes == "" || e.preset == "" || e.example == "" {
-			t.Errorf("%s is there twice or says nothing", e.key)
+		if seen[e.key] || e.description == "" || e.valueType == "" || e.defaultValue == "" || e.example == "" {
+			t.Errorf("%s is a duplicate or lacks documentation", e.key)
 		}
 		seen[e.key] = true
 		if !strings.HasPrefix(e.example, e.key) {
-			t.Errorf("%s: the example is of something else: %s", e.key, e.example)
+			t.Errorf("%s: the example is for another key: %s", e.key, e.example)
 		}
 	}
-	for _, r := range refusedOptions() {
-		if seen[r.key] || r.why == "" {
-			t.Errorf("%s is refused and read, or refused twice, or without a reason", r.key)
+	for _, r := range unsupportedOptions() {
+		if seen[r.key] || r.reason == "" {
+			t.Errorf("unsupported key %s is a duplicate or has no reason", r.key)
 		}
 		seen[r.key] = true
 	}
 }
 
-// TestImageNames: how drivers of other orchestrators let people write them.
+// TestImageNames checks the image name prefixes that other orchestrators' drivers accept.
 func TestImageNames(t *testing.T) {
 	for text, want := range map[string]string{
 		"https://registry.example:5000/team/app:1": "registry.example:5000/team/app:1",
@@ -354,7 +352,7 @@ func FuzzOptions(f *testing.F) {
 		o, err := Decode(config)
 		if err != nil {
 			if !errors.Is(err, runtime.ErrNotRetryable) {
-				t.Errorf("%v can be tried again", err)
+				t.Errorf("%v is retryable", err)
 			}
 			return
 		}
@@ -374,8 +372,8 @@ func FuzzOptions(f *testing.F) {
 	})
 }
 
-// TestKeysOfDocker: each key that Docker's driver has for Nomad's users works, or is refused or ignored by its name.
-func TestKeysOfDocker(t *testing.T) {
+// TestDockerDriverKeys checks that no key of Nomad's Docker driver is reported as unknown.
+func TestDockerDriverKeys(t *testing.T) {
 	for _, key := range strings.Fields(`image command args entrypoint ports volumes mount labels network_mode hostname
 		work_dir auth force_pull image_pull_timeout privileged cap_add cap_drop readonly_rootfs devices shm_size sysctl
 		ulimit tty init extra_hosts dns_servers dns_search_domains dns_options logging memory_hard_limit cpu_hard_limit
@@ -391,8 +389,9 @@ func TestKeysOfDocker(t *testing.T) {
 	}
 }
 
-// TestCheckConfigOfPods: in a network of its own a container may set it up, and all ports of the group lead there.
-func TestCheckConfigOfPods(t *testing.T) {
+// TestCheckConfigOwnNetwork checks that a task in its own network namespace may set net.* sysctls, and that an unknown
+// port label is then only a warning.
+func TestCheckConfigOwnNetwork(t *testing.T) {
 	config := parseConfig(t, `{"image": "nginx", "ports": ["http"], "sysctl": {"net.core.somaxconn": "1"}}`)
 	problems, warnings := CheckConfig(config, nil, true)
 	if len(problems) != 0 || len(warnings) != 1 || warnings[0].Key != "ports" {

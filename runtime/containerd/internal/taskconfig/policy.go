@@ -12,22 +12,24 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Policy is what a node lets its containers ask for beyond what is harmless.
+// Policy lists the privileged features that a node allows. It has the same fields as containerd.Policy, which is
+// converted to it.
 type Policy struct {
-	Privileged bool     // privileged, and the node's namespaces
+	Privileged bool     // privileged mode and the host's namespaces
 	Caps       []string // capabilities that cap_add may name, in any spelling, or "all"; nil means DefaultCaps
-	Devices    []string // paths of devices, with * for a part of a name
-	Unconfined bool     // security_opt may turn seccomp and AppArmor off
-	HostPaths  bool     // volumes and mounts of absolute paths
+	Devices    []string // device paths; * matches part of a name
+	Unconfined bool     // security_opt may disable seccomp and AppArmor
+	HostPaths  bool     // volumes and mounts of absolute host paths
 }
 
 // allCaps means every capability.
 const allCaps = "ALL"
 
-// DefaultCaps are the capabilities that a container has: Docker's but for NET_RAW, which forges packets.
+// DefaultCaps returns the default capabilities of a container: those of Docker without NET_RAW, which allows forging
+// packets.
 func DefaultCaps() []string { return state.DefaultCapabilities() }
 
-// KnownCap reports whether the kernel knows a capability of that name, in any spelling, or it is "all".
+// KnownCap reports whether name, in any spelling, is a Linux capability or "all".
 func KnownCap(name string) bool {
 	c := capName(name)
 	return c == allCaps || slices.Contains(knownCaps(), c)
@@ -41,7 +43,7 @@ func knownCaps() []string {
 		CAP_SYS_PACCT CAP_SYS_PTRACE CAP_SYS_RAWIO CAP_SYS_RESOURCE CAP_SYS_TIME CAP_SYS_TTY_CONFIG CAP_WAKE_ALARM`)
 }
 
-// capName is the kernel's spelling.
+// capName returns the kernel's spelling of a capability name.
 func capName(s string) string {
 	s = strings.ToUpper(strings.TrimSpace(s))
 	if s == allCaps || strings.HasPrefix(s, "CAP_") {
@@ -58,7 +60,7 @@ func capNames(list []string) []string {
 	return out
 }
 
-// allowed are the capabilities that a container may have here.
+// allowed returns the capabilities that a container may have on this node.
 func (p Policy) allowed() []string {
 	caps := p.Caps
 	if caps == nil {
@@ -71,8 +73,7 @@ func (p Policy) allowed() []string {
 	return names
 }
 
-// TaskCaps are the capabilities of a task: the default ones that the node allows, what is added, without what is
-// dropped.
+// TaskCaps returns the capabilities of a task: the default ones that the node allows, plus cap_add, minus cap_drop.
 func (p Policy) TaskCaps(o Options) []string {
 	allowed := p.allowed()
 	var caps []string
@@ -96,21 +97,21 @@ func (p Policy) TaskCaps(o Options) []string {
 	return slices.Compact(caps)
 }
 
-// Check says what of a task this node does not allow; all of it at once.
+// Check returns an error that lists everything in o that the node does not allow.
 func (p Policy) Check(o Options) error {
 	var errs []error
-	deny := func(key, what, setting string) {
+	deny := func(key, feature, setting string) {
 		errs = append(errs, Problem{Key: key,
-			Text: fmt.Sprintf("this node does not allow %s; its agent's configuration would have to say drivers { "+
-				"containerd { %s } }", what, setting)})
+			Text: fmt.Sprintf("this node does not allow %s; to allow it, set drivers { containerd { %s } } in the "+
+				"agent's configuration", feature, setting)})
 	}
 	if !p.Privileged {
 		for _, m := range []struct {
-			key   string
-			asked bool
+			key       string
+			requested bool
 		}{{"privileged", o.Privileged}, {"pid_mode", o.PIDMode == "host"}, {"ipc_mode", o.IPCMode == "host"},
 			{"uts_mode", o.UTSMode == "host"}, {"cgroupns", o.CgroupNS == "host"}} {
-			if m.asked {
+			if m.requested {
 				deny(m.key, "privileged containers", "allow_privileged = true")
 			}
 		}
@@ -121,7 +122,7 @@ func (p Policy) Check(o Options) error {
 	if missing := p.missingDevices(o); len(missing) > 0 {
 		deny("devices", "the device "+strings.Join(missing, ", "), fmt.Sprintf("allow_devices = [%s]", quoted(missing)))
 	}
-	if s := o.Security; !p.Unconfined && (s.AnySyscall || s.NoAppArmorAsked || s.AllOfProc) {
+	if s := o.Security; !p.Unconfined && (s.NoSeccomp || s.NoAppArmor || s.UnmaskProc) {
 		deny("security_opt", "unconfined containers", "allow_unconfined = true")
 	}
 	if key, paths := o.hostPaths(); !p.HostPaths && len(paths) > 0 {
@@ -136,14 +137,14 @@ func (p Policy) Check(o Options) error {
 func (p Policy) missingDevices(o Options) []string {
 	var missing []string
 	for _, d := range o.Devices {
-		if !slices.ContainsFunc(p.Devices, func(pattern string) bool { return matches(pattern, d.Host) }) {
+		if !slices.ContainsFunc(p.Devices, func(pattern string) bool { return matchDevice(pattern, d.Host) }) {
 			missing = append(missing, d.Host)
 		}
 	}
 	return missing
 }
 
-// hostPaths are the node's own paths that a task asks for, and the key that does so first.
+// hostPaths returns the host paths that a task mounts, and the first key that names one.
 func (o Options) hostPaths() (key string, paths []string) {
 	for _, m := range o.AllMounts() {
 		if m.IsHostPath() {
@@ -167,8 +168,8 @@ func (p Policy) missingCaps(o Options) []string {
 	return missing
 }
 
-// matches compares paths of devices; a device is its own name and not what a link or ".." leads to.
-func matches(pattern, device string) bool {
+// matchDevice reports whether a device path matches a pattern. The path must be clean, and symlinks are not resolved.
+func matchDevice(pattern, device string) bool {
 	ok, err := path.Match(pattern, device)
 	return err == nil && ok && path.Clean(device) == device
 }

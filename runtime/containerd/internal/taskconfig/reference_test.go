@@ -8,44 +8,49 @@ import (
 	"testing"
 )
 
-var rewrite = goflag.Bool("rewrite", false, "write docs/reference/container-options.md anew")
+var rewrite = goflag.Bool("rewrite", false, "regenerate docs/reference/container-options.md")
 
 const containersHead = `# Container options
 
-Keys of the ` + "`config`" + ` block of a task that runs in a container; [containers and images](../containers.md) explains them. Every text may
-hold ` + "`${…}`" + `, which is filled in on the node. Keys with a *node's setting* work only on nodes that
-[allow them](../containers.md#what-a-node-must-allow).
+This page lists the keys of the ` + "`config`" + ` block of a container task. [Containers and images](../containers.md) shows
+how to use them. Any string may contain ` + "`${…}`" + ` expressions, which are resolved on the node. If a key has a
+*node setting*, some or all of its values work only on nodes that enable that setting in the
+` + "`drivers { containerd { … } }`" + ` block of the agent's configuration.
 `
 
 const containersTail = `
-## Refused keys
+## Unsupported keys
 
-These are errors that say what to write instead:
+Nomad's Docker driver has some keys that Drover does not implement. They are accepted without a message if their value
+is empty, zero or false. With any other value, these keys are an error:
 
 %s
-These change nothing, and are a warning:
+These keys are ignored with a warning:
 
-%s`
+%s
+Any other key is an error.
+`
 
-// containersPage is docs/reference/container-options.md, by the tables.
+// containersPage generates docs/reference/container-options.md from the option tables.
 func containersPage() string {
 	var b strings.Builder
 	b.WriteString(containersHead)
 	for _, part := range []struct {
 		title   string
 		entries []optionEntry
-	}{{"The program", programOptions()}, {"The image", imageOptions()}, {"Files and devices", fileOptions()},
-		{"Network and names", networkOptions()},
-		{"Rights", rightOptions()}, {"Limits", limitOptions()}, {"Terminal and output", terminalOptions()}} {
-		fmt.Fprintf(&b, "\n## %s\n\n| key | takes | when not given | meaning | node's setting "+
-			"|\n|---|---|---|---|---|\n", part.title)
+	}{{"Process", programOptions()}, {"Image", imageOptions()}, {"Files and devices", fileOptions()},
+		{"Network and DNS", networkOptions()},
+		{"Privileges", privilegeOptions()}, {"Limits", limitOptions()}, {"Terminal and output", terminalOptions()}} {
+		fmt.Fprintf(&b, "\n## %s\n\n| Key | Type | Default | Description | Node setting |\n|---|---|---|---|---|\n",
+			part.title)
 		for _, e := range part.entries {
-			needs := ""
-			if e.needs != "" {
-				needs = "`" + e.needs + "`"
+			setting := ""
+			if e.nodeSetting != "" {
+				setting = "`" + e.nodeSetting + "`"
 			}
-			fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s |\n", e.key, e.takes, e.preset, strings.ReplaceAll(e.meaning,
-				"|", `\|`), needs)
+			fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s |\n", e.key, e.valueType, e.defaultValue,
+				strings.ReplaceAll(e.description,
+					"|", `\|`), setting)
 		}
 		b.WriteString("\n```hcl\n")
 		for _, e := range part.entries {
@@ -54,18 +59,18 @@ func containersPage() string {
 		b.WriteString("```\n")
 	}
 	var refused, ignored strings.Builder
-	for _, r := range refusedOptions() {
+	for _, r := range unsupportedOptions() {
 		to := &refused
 		if r.harmless {
 			to = &ignored
 		}
-		fmt.Fprintf(to, "- `%s`: %s.\n", r.key, strings.ReplaceAll(r.why, "|", `\|`))
+		fmt.Fprintf(to, "- `%s`: %s.\n", r.key, strings.ReplaceAll(r.reason, "|", `\|`))
 	}
 	fmt.Fprintf(&b, containersTail, refused.String(), ignored.String())
 	return b.String()
 }
 
-// TestContainersPage keeps docs/reference/container-options.md equal to the table of keys.
+// TestContainersPage checks that docs/reference/container-options.md matches the option tables.
 func TestContainersPage(t *testing.T) {
 	const path = "../../../../docs/reference/container-options.md"
 	if *rewrite {
@@ -82,9 +87,9 @@ func TestContainersPage(t *testing.T) {
 	}
 }
 
-// TestWhatNodesMustAllow holds the page's last column against the nodes' policy, both ways.
-func TestWhatNodesMustAllow(t *testing.T) {
-	asks := map[string]string{ // for what a node does not allow by itself
+// TestNodeSettingsMatchPolicy checks that the policy rejects exactly the keys for which the page lists a node setting.
+func TestNodeSettingsMatchPolicy(t *testing.T) {
+	restricted := map[string]string{ // values that the default policy rejects
 		"privileged": `true`, "cap_add": `["net_raw"]`, "devices": `[{"host_path": "/dev/null"}]`,
 		"security_opt": `["seccomp=unconfined"]`,
 		"volumes":      `["/etc:/x"]`, "mount": `[{"type": "bind", "source": "/etc", "target": "/x"}]`,
@@ -92,20 +97,42 @@ func TestWhatNodesMustAllow(t *testing.T) {
 		"uts_mode": `"host"`, "cgroupns": `"host"`,
 	}
 	for _, e := range optionTable() {
-		if (e.needs != "") != (asks[e.key] != "") {
-			t.Errorf("%s needs %q, and this test asks for %q", e.key, e.needs, asks[e.key])
+		if (e.nodeSetting != "") != (restricted[e.key] != "") {
+			t.Errorf("%s has the node setting %q, but this test's restricted value is %q", e.key, e.nodeSetting,
+				restricted[e.key])
 			continue
 		}
-		if e.needs == "" {
+		if e.nodeSetting == "" {
 			continue
 		}
-		o, err := Decode(parseConfig(t, fmt.Sprintf(`{"image": "x", %q: %s}`, e.key, asks[e.key])))
+		o, err := Decode(parseConfig(t, fmt.Sprintf(`{"image": "x", %q: %s}`, e.key, restricted[e.key])))
 		if err != nil {
 			t.Fatal(err)
 		}
 		if err := (Policy{}).Check(o); err == nil || !strings.Contains(err.Error(), "config."+e.key+":") ||
-			!strings.Contains(err.Error(), e.needs) {
-			t.Errorf("%s: %v, want it to name %s", e.key, err, e.needs)
+			!strings.Contains(err.Error(), e.nodeSetting) {
+			t.Errorf("%s: %v, want it to name %s", e.key, err, e.nodeSetting)
+		}
+	}
+}
+
+// TestUnsupportedKeys checks the page's statements about the keys that the driver does not implement.
+func TestUnsupportedKeys(t *testing.T) {
+	for _, u := range unsupportedOptions() {
+		for _, zero := range []any{"", false, 0.0, []any{}, map[string]any{}} {
+			problems, warnings := CheckConfig(map[string]any{"image": "x", u.key: zero}, nil, false)
+			if len(problems) > 0 || len(warnings) > 0 {
+				t.Errorf("%s = %#v: got problems %v and warnings %v, want none", u.key, zero, problems, warnings)
+			}
+		}
+		wantProblems, wantWarnings := 1, 0
+		if u.harmless {
+			wantProblems, wantWarnings = 0, 1
+		}
+		problems, warnings := CheckConfig(map[string]any{"image": "x", u.key: "x"}, nil, false)
+		if len(problems) != wantProblems || len(warnings) != wantWarnings {
+			t.Errorf("%s: got problems %v and warnings %v, want %d and %d", u.key, problems, warnings, wantProblems,
+				wantWarnings)
 		}
 	}
 }

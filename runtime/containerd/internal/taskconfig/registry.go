@@ -2,10 +2,11 @@ package taskconfig
 
 import "strings"
 
+// DockerHub is the canonical name of the default registry.
 const DockerHub = "docker.io"
 
-// CanonicalRegistry is the name that images have for a registry, however its address was written: index.docker.io/v1/
-// is docker.io.
+// CanonicalRegistry returns the registry name that image references use for address. For example, it returns
+// "docker.io" for "index.docker.io/v1/".
 func CanonicalRegistry(address string) string {
 	host := address
 	if _, rest, ok := strings.Cut(host, "://"); ok {
@@ -20,4 +21,5 @@ func CanonicalRegistry(address string) string {
 	return host
 }
 
+// SameRegistry reports whether two addresses name the same registry.
 func SameRegistry(a, b string) bool { return CanonicalRegistry(a) == CanonicalRegistry(b) }

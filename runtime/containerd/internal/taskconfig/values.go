@@ -13,21 +13,21 @@ import (
 	"github.com/drover-io/drover/internal/values"
 )
 
-// reader takes one value of a config block over, or says why not.
+// reader decodes one value of a config block.
 type reader func(v any) error
 
-// into keeps what convert makes of a value.
+// into returns a reader that stores the result of convert in *to.
 func into[T any](to *T, convert func(any) (T, error)) reader {
 	return func(v any) (err error) { *to, err = convert(v); return err }
 }
 
-// maxList and maxText bound what one value of a config block may be. The kernel takes no longer argument than maxText.
+// maxList and maxText limit the size of one value. maxText is the kernel's limit for one argument.
 const (
 	maxList = 1000
 	maxText = 128 << 10
 )
 
-// text takes what can be an argument of a program.
+// text decodes a string that is valid as a program argument.
 func text(v any) (string, error) {
 	s, err := values.Text(v)
 	switch {
@@ -36,7 +36,7 @@ func text(v any) (string, error) {
 	case len(s) > maxText:
 		return "", fmt.Errorf("is longer than %d bytes", maxText)
 	case strings.ContainsRune(s, 0):
-		return "", errors.New("holds a zero byte")
+		return "", errors.New("contains a NUL byte")
 	}
 	return s, nil
 }
@@ -48,13 +48,13 @@ func texts(v any) ([]string, error) {
 	}
 	for i, s := range list {
 		if _, err := text(s); err != nil {
-			return nil, fmt.Errorf("number %d %w", i+1, err)
+			return nil, fmt.Errorf("entry %d %w", i+1, err)
 		}
 	}
 	return list, checkLength(len(list))
 }
 
-// textMap takes a map, or the block that HCL makes of one: a list with one map.
+// textMap decodes a map, or its HCL block form, which is a list with one map.
 func textMap(v any) (map[string]string, error) {
 	if list, ok := v.([]any); ok && len(list) == 1 {
 		v = list[0]
@@ -71,7 +71,7 @@ func textMap(v any) (map[string]string, error) {
 	return m, checkLength(len(m))
 }
 
-// number takes a whole number within bounds.
+// number returns a decoder for integers from low to high.
 func number(low, high int64) func(any) (int64, error) {
 	return func(v any) (int64, error) {
 		n, err := values.Whole(v)
@@ -82,16 +82,16 @@ func number(low, high int64) func(any) (int64, error) {
 	}
 }
 
-// size takes bytes, or text with a unit: 64m, 1.5GiB.
+// size decodes a number of bytes, or a string with a unit such as 64m or 1.5GiB.
 func size(v any) (int64, error) {
 	n, err := values.Bytes().Read(v)
 	if err == nil && n < 0 {
-		err = errors.New("may not be negative")
+		err = errors.New("must not be negative")
 	}
 	return n, err
 }
 
-// oneOf takes a word of a list.
+// oneOf returns a decoder that accepts only the given words.
 func oneOf(words ...string) func(any) (string, error) {
 	return func(v any) (string, error) {
 		s, err := text(v)
@@ -110,7 +110,7 @@ func quoted(words []string) string {
 	return strings.Join(list, ", ")
 }
 
-// absolute takes a path.
+// absolute decodes an absolute path.
 func absolute(v any) (string, error) {
 	s, err := text(v)
 	if err == nil && !strings.HasPrefix(s, "/") {
@@ -119,7 +119,7 @@ func absolute(v any) (string, error) {
 	return s, err
 }
 
-// timeout takes a duration that is not over at once.
+// timeout decodes a positive duration.
 func timeout(v any) (time.Duration, error) {
 	d, err := values.Duration(v)
 	if err == nil && d <= 0 {
@@ -128,13 +128,13 @@ func timeout(v any) (time.Duration, error) {
 	return d, err
 }
 
-// entryError is what is wrong with one entry of a list, or with one of several blocks.
+// entryError is an error in one entry of a list, or in one of several blocks.
 type entryError struct {
 	index int
 	error
 }
 
-// problemsOf takes the error of a key apart: each thing that is wrong is a problem of its own, at its entry.
+// problemsOf splits the error of a key into one problem per cause, with the entry's index in the key.
 func problemsOf(key string, err error) []Problem {
 	if all, ok := err.(interface{ Unwrap() []error }); ok {
 		var list []Problem
@@ -149,7 +149,7 @@ func problemsOf(key string, err error) []Problem {
 	return []Problem{{Key: key, Text: strings.ReplaceAll(err.Error(), "\n", "; ")}}
 }
 
-// readBlock reads the attributes of a block within the config block.
+// readBlock decodes the attributes of a nested block.
 func readBlock(block map[string]any, fields map[string]reader) error {
 	var errs []error
 	for _, key := range sortedKeys(block) {
@@ -169,10 +169,10 @@ func unknownField(key string, known []string) error {
 	if near := nearest.Name(key, known); near != "" {
 		return fmt.Errorf("unknown key %q; did you mean %q?", key, near)
 	}
-	return fmt.Errorf("unknown key %q; known are %s", key, strings.Join(known, ", "))
+	return fmt.Errorf("unknown key %q; valid keys are %s", key, strings.Join(known, ", "))
 }
 
-// oneBlock takes a block that may be there once.
+// oneBlock returns a reader for a block that may appear only once.
 func oneBlock(fields map[string]reader) reader {
 	return func(v any) error {
 		list, err := blocks(v)
@@ -186,7 +186,7 @@ func oneBlock(fields map[string]reader) reader {
 	}
 }
 
-// blocks takes blocks as HCL gives them (a list of objects), and as JSON does (that, or one object).
+// blocks decodes a list of objects, as HCL and JSON produce, or a single object, which JSON also allows.
 func blocks(v any) ([]map[string]any, error) {
 	switch v := v.(type) {
 	case map[string]any:
@@ -196,7 +196,7 @@ func blocks(v any) ([]map[string]any, error) {
 		for i, e := range v {
 			var ok bool
 			if out[i], ok = e.(map[string]any); !ok {
-				return nil, fmt.Errorf("must be blocks; number %d is %s", i+1, values.Show(e))
+				return nil, fmt.Errorf("must be blocks; entry %d is %s", i+1, values.Show(e))
 			}
 		}
 		return out, checkLength(len(v))
@@ -206,7 +206,7 @@ func blocks(v any) ([]map[string]any, error) {
 
 func checkLength(n int) error {
 	if n > maxList {
-		return fmt.Errorf("may have %d entries, not %d", maxList, n)
+		return fmt.Errorf("must have at most %d entries, not %d", maxList, n)
 	}
 	return nil
 }

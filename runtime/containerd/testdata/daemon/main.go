@@ -1,5 +1,5 @@
-// Daemon is our containerd and shim alone: the tests run it where the test binary itself would be slow, under the race
-// detector.
+// Daemon is the built-in containerd and shim without the rest of Drover. The tests use it because the test binary
+// itself is slow under the race detector.
 package main
 
 import (

@@ -1,4 +1,4 @@
-// Probe is the program inside the test images: its first argument says what to do.
+// Probe is the program inside the test images. Its first argument selects what it does.
 package main
 
 import (
@@ -54,7 +54,7 @@ func main() {
 	do(args)
 }
 
-// echo writes what it reads, and ends with the code given.
+// echo copies its input to its output and exits with the given code.
 func echo(a []string) {
 	if _, err := io.Copy(os.Stdout, os.Stdin); err != nil {
 		fail(err)
@@ -89,7 +89,7 @@ func sizes() {
 	}
 }
 
-// hide leaves a child in a session of its own and does not go.
+// hide starts a child in a new session, and ignores SIGTERM and SIGHUP.
 func hide() {
 	cmd := exec.Command("/proc/self/exe", "sleep")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
@@ -120,7 +120,7 @@ func printEnv([]string) {
 	}
 }
 
-// waitFor returns when the file is there.
+// waitFor blocks until the file exists.
 func waitFor(path string) {
 	for {
 		if _, err := os.Stat(path); err == nil {
@@ -154,7 +154,7 @@ func eat(mb int) {
 	fmt.Println("ate", len(all))
 }
 
-// fork starts n children and says how many there were before the first failure.
+// fork starts n children and prints how many started before the first failure.
 func fork(n int) {
 	started := 0
 	for range n {
@@ -218,7 +218,7 @@ func self([]string) {
 	}
 }
 
-// stat says whose the paths are.
+// stat prints the mode, owner and device number of each path.
 func stat(paths []string) {
 	for _, p := range paths {
 		if p == "" {
@@ -233,7 +233,7 @@ func stat(paths []string) {
 	}
 }
 
-// try says whether a file can be made.
+// try prints whether each file can be written.
 func try(paths []string) {
 	for _, path := range paths {
 		err := os.WriteFile(path, []byte("x"), 0o600)
@@ -241,7 +241,7 @@ func try(paths []string) {
 	}
 }
 
-// stdin says whether standard input is at its end or waits.
+// stdin prints whether standard input is at EOF or blocks.
 func stdin() {
 	end := make(chan string, 1)
 	go func() {
@@ -256,7 +256,7 @@ func stdin() {
 	}
 }
 
-// term says which descriptors are a terminal.
+// term prints which descriptors are terminals.
 func term() {
 	for fd := range 3 {
 		_, err := unix.IoctlGetTermios(fd, unix.TCGETS)
@@ -275,9 +275,9 @@ func ls(dir string) {
 	}
 }
 
-// orphan leaves a dead grandchild behind and says whether somebody reaped it.
+// orphan kills an orphaned grandchild and prints whether it was reaped.
 func orphan() {
-	out, err := exec.Command("/proc/self/exe", "fork", "1").Output() // its child sleeps on and is an orphan
+	out, err := exec.Command("/proc/self/exe", "fork", "1").Output() // its child keeps sleeping as an orphan
 	if err != nil {
 		fail(err)
 	}
@@ -301,7 +301,7 @@ func orphan() {
 	}
 }
 
-// burn uses a core for so many milliseconds of wall time and says how much of it there was.
+// burn spins for ms milliseconds of wall time and prints the CPU time that it got.
 func burn(ms int) {
 	began := time.Now()
 	for time.Since(began) < time.Duration(ms)*time.Millisecond {
