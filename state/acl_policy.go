@@ -113,7 +113,7 @@ func (p *ACLPolicy) Validate() error {
 	v := validation{errs: &errs}
 	v.name("name", p.Name)
 	if len(p.Description) > maxTextBytes {
-		v.refuse("description", "must be at most %d bytes, got %d", maxTextBytes, len(p.Description))
+		v.errorf("description", "must be at most %d bytes, got %d", maxTextBytes, len(p.Description))
 	}
 	for field, access := range map[string]string{"node": p.Node, "agent": p.Agent, "operator": p.Operator,
 		"image": p.Image, "volume": p.Volume} {
@@ -151,7 +151,7 @@ func (v validation) namespaceRule(r *NamespaceRule) {
 
 func (v validation) pattern(at, pattern string) {
 	if pattern == "" || len(pattern) > maxPatternBytes {
-		v.refuse(at, "must be 1 to %d bytes long; * matches any text", maxPatternBytes)
+		v.errorf(at, "must be 1 to %d bytes long; * matches any text", maxPatternBytes)
 	}
 }
 
@@ -247,7 +247,7 @@ func (r *ACLRole) Validate() error {
 	v := validation{errs: &errs}
 	v.name("name", r.Name)
 	if len(r.Description) > maxTextBytes {
-		v.refuse("description", "must be at most %d bytes, got %d", maxTextBytes, len(r.Description))
+		v.errorf("description", "must be at most %d bytes, got %d", maxTextBytes, len(r.Description))
 	}
 	v.policyNames(r.Policies)
 	return errors.Join(errs...)

@@ -71,22 +71,22 @@ func (t *ACLToken) Validate() error {
 	v := validation{errs: &errs}
 	v.name("accessor ID", t.AccessorID)
 	if len(t.Name) > maxNameBytes {
-		v.refuse("name", "must be at most %d bytes, got %d", maxNameBytes, len(t.Name))
+		v.errorf("name", "must be at most %d bytes, got %d", maxNameBytes, len(t.Name))
 	}
 	v.oneOf("type", t.Type, TokenClient, TokenManagement, TokenOneTime)
 	switch noGrants := len(t.Policies) == 0 && len(t.Roles) == 0; {
 	case t.Type != TokenClient && !noGrants:
-		v.refuse("policies", "a management token has all permissions and must not have policies or roles")
+		v.errorf("policies", "a management token has all permissions and must not have policies or roles")
 	case t.Type == TokenClient && noGrants:
-		v.refuse("policies", "a client token needs at least one policy or role")
+		v.errorf("policies", "a client token needs at least one policy or role")
 	}
 	v.policyNames(t.Policies)
 	v.policyNames(t.Roles)
 	switch {
 	case t.TTL < 0:
-		v.refuse("ttl", "must not be negative")
+		v.errorf("ttl", "must not be negative")
 	case t.Type == TokenOneTime && (t.TTL == 0 || t.TTL > maxOneTimeTTL):
-		v.refuse("ttl", "must be set and at most %s for a one-time token", maxOneTimeTTL)
+		v.errorf("ttl", "must be set and at most %s for a one-time token", maxOneTimeTTL)
 	}
 	return errors.Join(errs...)
 }

@@ -129,7 +129,7 @@ func (s *Snapshot) NotReady(a *Alloc) string {
 	if reason := s.notRunning(a); reason != "" {
 		return reason
 	}
-	offer := s.offeredBy(a)
+	offer := s.servicesOf(a)
 	if offer.group == nil {
 		return ""
 	}
@@ -186,12 +186,12 @@ func (s *Snapshot) notRunning(a *Alloc) string {
 
 // serviceNotReady returns the reason why a running allocation is not ready for one of its services, or "".
 func serviceNotReady(a *Alloc, g *TaskGroup, service *Service, checks []GroupCheck) string {
-	if reason := tasksNotReady(a, g, g.behind(service, nil)); reason != "" {
+	if reason := tasksNotReady(a, g, g.targetTask(service, nil)); reason != "" {
 		return reason
 	}
 	for i := range checks {
 		c := &checks[i]
-		if !c.of(service) {
+		if !c.belongsTo(service) {
 			continue
 		}
 		switch status, output := c.statusIn(a); status {

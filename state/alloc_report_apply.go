@@ -249,7 +249,7 @@ func truncateTasks(in map[string]TaskState) map[string]TaskState {
 		ts := in[name]
 		ts.State = truncate(ts.State, maxNameBytes)
 		ts.Events = slices.Clone(lastOf(ts.Events, MaxTaskEvents))
-		ts.Checks = boundChecks(ts.Checks)
+		ts.Checks = truncateChecks(ts.Checks)
 		ts.Variables = BoundDependencies(ts.Variables)
 		ts.RestartPending = truncate(ts.RestartPending, maxTextBytes)
 		for i := range ts.Events {

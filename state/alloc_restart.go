@@ -54,7 +54,7 @@ func (s *Snapshot) restarting(o *Offer) bool {
 		return false
 	}
 	for _, c := range o.Group.Checks() {
-		if !c.of(o.Service) {
+		if !c.belongsTo(o.Service) {
 			continue
 		}
 		switch now := c.StateIn(o.TaskStates.withoutTimes(c.Home).Checks); {
@@ -70,7 +70,7 @@ func (s *Snapshot) restarting(o *Offer) bool {
 // tasksRestarting reports whether a task is restarting voluntarily, and whether each task behind the service is either
 // doing so or running.
 func (o *Offer) tasksRestarting() (restarts, up bool) {
-	behind := o.Group.behind(o.Service, nil)
+	behind := o.Group.targetTask(o.Service, nil)
 	for i := range o.Group.Tasks {
 		task := &o.Group.Tasks[i]
 		switch t := o.TaskStates.withoutTimes(task.Name); {

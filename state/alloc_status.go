@@ -101,7 +101,7 @@ func (s *Snapshot) allSlotsFinished(j *Job) bool {
 	for i := range j.TaskGroups {
 		g := &j.TaskGroups[i]
 		finished := s.slotFinishedFunc(j, g)
-		for index := range s.everyIndex(j, g, last) {
+		for index := range s.statusIndexes(j, g, last) {
 			if !finished(last[slot{g.Name, index}]) {
 				return false
 			}

@@ -8,24 +8,24 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// Deployment is a job's version with its roll-out, as users know it by an ID of its own.
+// Deployment is a job version together with its rollout. Users refer to it by its ID.
 type Deployment struct {
 	ID      string
-	Job     *Job // as it was registered
+	Job     *Job // the version as it was registered
 	Rollout *Rollout
-	Current bool // the job is at this version
+	Current bool // this is the job's current version
 }
 
-// DeploymentID derives from the job and its version: a UUID that nothing stores.
+// DeploymentID returns a UUID that is derived from the job and its version. It is not stored.
 func (j *Job) DeploymentID() string {
 	key := fmt.Sprintf("%s\x00%s\x00%d\x00%d", j.Namespace, j.ID, j.CreateIndex, j.Version)
 	id := idKey{xxhash.Sum64String(key), xxhash.Sum64String(key + "\x00")}
-	id.hi = id.hi&^0xf000 | 0x8000 // version 8, of its own making
+	id.hi = id.hi&^0xf000 | 0x8000 // UUID version 8 (custom)
 	id.lo = id.lo&^(3<<62) | 2<<62
 	return id.String()
 }
 
-// Deployments yields the roll-outs that are known of a job, the newest first.
+// Deployments yields the known deployments of a job, newest first.
 func (s *Snapshot) Deployments(j *Job) iter.Seq[*Deployment] {
 	return func(yield func(*Deployment) bool) {
 		for _, v := range s.JobVersions(j.Namespace, j.ID) {
@@ -47,16 +47,16 @@ func (s *Snapshot) Deployments(j *Job) iter.Seq[*Deployment] {
 	}
 }
 
-// DeploymentGroup counts the allocations of one group of a deployment. Those that the job's version took over from an
-// older one, because it asks for the same, are its own.
+// DeploymentGroup counts the allocations of one group of a deployment. Allocations of an older, equivalent version
+// count toward the current deployment.
 func (s *Snapshot) DeploymentGroup(d *Deployment, group string) (c DeploymentCount) {
-	same := map[uint64]bool{}
+	equivalent := map[uint64]bool{}
 	for a := range s.AllocsByJob(d.Job.Namespace, d.Job.ID) {
-		if a.TaskGroup != group || !s.belongs(d, a, same) {
+		if a.TaskGroup != group || !s.inDeployment(d, a, equivalent) {
 			continue
 		}
 		c.Placed++
-		if d.Rollout.onTrial(a) && !a.TerminalDesired() {
+		if d.Rollout.awaitsPromotion(a) && !a.TerminalDesired() {
 			c.Canaries = append(c.Canaries, a.ID)
 		}
 		switch {
@@ -69,32 +69,33 @@ func (s *Snapshot) DeploymentGroup(d *Deployment, group string) (c DeploymentCou
 	return c
 }
 
-// belongs reports whether an allocation counts for a deployment. same remembers which versions ask for its work.
-func (s *Snapshot) belongs(d *Deployment, a *Alloc, same map[uint64]bool) bool {
+// inDeployment reports whether an allocation counts toward a deployment. equivalent caches which job versions are
+// equivalent to the deployment's.
+func (s *Snapshot) inDeployment(d *Deployment, a *Alloc, equivalent map[uint64]bool) bool {
 	if a.JobVersion == d.Job.Version {
 		return true
 	}
 	if !d.Current || a.TerminalDesired() || a.TerminalClient() {
 		return false
 	}
-	mine, known := same[a.JobVersion]
+	matches, known := equivalent[a.JobVersion]
 	if !known {
-		then := s.JobVersion(d.Job.Namespace, d.Job.ID, a.JobVersion)
-		mine = then != nil && s.Equivalent(then, d.Job, a.TaskGroup)
-		same[a.JobVersion] = mine
+		version := s.JobVersion(d.Job.Namespace, d.Job.ID, a.JobVersion)
+		matches = version != nil && s.Equivalent(version, d.Job, a.TaskGroup)
+		equivalent[a.JobVersion] = matches
 	}
-	return mine
+	return matches
 }
 
-// DeploymentCount is how many allocations a deployment has of a group.
+// DeploymentCount holds the allocation counts of one group of a deployment.
 type DeploymentCount struct {
 	Placed    int
 	Healthy   int
 	Unhealthy int
-	Canaries  []string // their IDs
+	Canaries  []string // allocation IDs
 }
 
-// Statuses of a roll-out. Those that end it absorb.
+// Statuses of a rollout. Successful, failed and cancelled are terminal.
 const (
 	RolloutRunning    = "running"
 	RolloutPaused     = "paused" // by a user
@@ -103,42 +104,44 @@ const (
 	RolloutCancelled  = "cancelled" // the job was stopped, or a newer version was registered
 )
 
-// Rollout is how the replacement of a job's allocations by those of its newest version stands. It is all that is stored
-// of a deployment: the rest follows from the job and its allocations. It stays with the version when it has ended.
+// Rollout is the progress of replacing a job's allocations with those of its newest version. It is the only stored part
+// of a deployment; the rest is derived from the job and its allocations. A finished rollout is stored with its version.
 type Rollout struct {
 	Status      string
 	Description string                  `json:",omitempty"`
-	Groups      map[string]GroupRollout // those that are not replaced all at once
-	// Fresh says that nothing of the job ran when the version was registered: there is none to return to.
+	Groups      map[string]GroupRollout // groups that are updated incrementally
+	// Fresh is set if the job was not running when the version was registered, so there is no version to revert to.
 	Fresh       bool   `json:",omitempty"`
 	ModifyIndex uint64 // Raft index of its last change
-	// Worked says that the version ran without a fault when a newer one came, too early for it to have proven itself.
+	// Worked is set if the version was running without failures when a newer one superseded it, before it could become
+	// stable.
 	Worked bool `json:",omitempty"`
 	// Proven is set when all allocations of the version were healthy although the deployment did not succeed: after its
 	// deadline, or just before a newer version was registered. The version is then stable. From level 4 on.
 	Proven bool `json:",omitempty"`
 }
 
-// GroupRollout is a Rollout's part of one task group.
+// GroupRollout is the progress of one task group in a Rollout.
 type GroupRollout struct {
-	Since int64 // cluster time from which the progress deadline counts; 0 while the group waits for others to start
-	Best  int   `json:",omitempty"` // the most slots that were healthy with this version at once: only more is progress
-	// Count is the old count. It is in force until the canaries are promoted, and after a revert.
+	Since int64 // cluster time at which the progress deadline starts; 0 while the group waits for dependencies
+	Best  int   `json:",omitempty"` // peak number of healthy slots; only a new peak counts as progress
+	// Count is the previous version's count. It applies until the canaries are promoted, and after a revert.
 	Count    int  `json:",omitempty"`
-	Canaries int  `json:",omitempty"` // to be placed beside the allocations of an older version
-	Promoted bool `json:",omitempty"` // the canaries have become ordinary allocations
-	Ready    bool `json:",omitempty"` // all canaries are healthy, and a user is awaited
-	// Baseline is the version that runs beside the canaries if no version is stable. From level 4 on.
+	Canaries int  `json:",omitempty"` // number to place alongside the older version's allocations
+	Promoted bool `json:",omitempty"` // the canaries have become regular allocations
+	Ready    bool `json:",omitempty"` // all canaries are healthy and await manual promotion
+	// Baseline is the version that runs alongside the canaries if no version is stable. From level 4 on.
 	Baseline uint64 `json:",omitempty"`
 }
 
-// Ended reports whether the roll-out has come to its end.
+// Ended reports whether the rollout has a terminal status.
 func (r *Rollout) Ended() bool { return r.Status != RolloutRunning && r.Status != RolloutPaused }
 
-// Canarying reports whether canaries run, or are to run, beside an older version that stays as it is.
+// Canarying reports whether the group has canaries that are not yet promoted. The older version keeps running
+// meanwhile.
 func (g GroupRollout) Canarying() bool { return g.Canaries > 0 && !g.Promoted }
 
-// clone is a copy that may be changed.
+// clone returns a deep copy.
 func (r *Rollout) clone() *Rollout {
 	c := *r
 	c.Groups = make(map[string]GroupRollout, len(r.Groups))
@@ -148,10 +151,10 @@ func (r *Rollout) clone() *Rollout {
 	return &c
 }
 
-// RollsOut reports whether allocations of the group are replaced step by step, watched by a roll-out.
+// RollsOut reports whether the group's allocations are replaced incrementally, by a rollout.
 func (g *TaskGroup) RollsOut() bool { return g.Update.HealthCheck != "" && g.Update.MaxParallel > 0 }
 
-// CountInForce is how many allocations a group is to have now: a version that is not promoted takes nothing away.
+// CountInForce returns the current desired count of a group. A new count applies only once the canaries are promoted.
 func (j *Job) CountInForce(g *TaskGroup) int {
 	if j.Rollout != nil {
 		if r := j.Rollout.Groups[g.Name]; r.Canarying() {
@@ -161,14 +164,14 @@ func (j *Job) CountInForce(g *TaskGroup) int {
 	return g.Count
 }
 
-// triedInVain reports whether the roll-out of a version has ended without success: who registers the version again
-// wants another one.
-func (r *Rollout) triedInVain() bool {
+// unsuccessful reports whether the rollout finished without success. Registering the same version again then starts a
+// new rollout.
+func (r *Rollout) unsuccessful() bool {
 	return r != nil && r.Ended() && !r.succeeded()
 }
 
-// beginRollout gives a job that is being registered its roll-out. What changes only in place, or only in number, takes
-// over the one that goes on.
+// beginRollout sets the rollout of a job that is being registered. A version with only in-place or count changes
+// continues the existing rollout.
 func (t *tx) beginRollout(old, j *Job, scales bool) {
 	if t.next.meta.Level < 3 || RunsToEnd(j.Type) || !slices.ContainsFunc(j.TaskGroups, rollsOut) {
 		return
@@ -177,7 +180,7 @@ func (t *tx) beginRollout(old, j *Job, scales bool) {
 	if old == nil || old.Stop {
 		r.Fresh = true
 	} else if old.Rollout == nil {
-		old = t.proveUnwatched(old)
+		old = t.assumeStable(old)
 	}
 	carried := 0
 	for i := range j.TaskGroups {
@@ -185,11 +188,11 @@ func (t *tx) beginRollout(old, j *Job, scales bool) {
 		if !g.RollsOut() {
 			continue
 		}
-		next, goesOn := GroupRollout{Since: t.now}, false
+		next, continues := GroupRollout{Since: t.now}, false
 		if !r.Fresh && old.Group(g.Name) != nil {
-			next, goesOn = t.nextRollout(old, j, g, scales)
+			next, continues = t.nextRollout(old, j, g, scales)
 		}
-		if goesOn {
+		if continues {
 			carried++
 		}
 		r.Groups[g.Name] = next
@@ -205,31 +208,33 @@ func (t *tx) beginRollout(old, j *Job, scales bool) {
 	j.Rollout = r
 }
 
-// nextRollout is the part of a group that the version before has too. goesOn says that it is taken over.
-func (t *tx) nextRollout(old, j *Job, g *TaskGroup, scales bool) (next GroupRollout, goesOn bool) {
+// nextRollout returns the rollout of a group that also exists in the previous version, and whether it continues that
+// version's rollout.
+func (t *tx) nextRollout(old, j *Job, g *TaskGroup, scales bool) (next GroupRollout, continues bool) {
 	before := old.Group(g.Name)
 	next = old.Rollout.Groups[g.Name]
-	goesOn = t.next.Equivalent(old, j, g.Name) &&
-		(scales && old.Rollout.Status == RolloutFailed || old.Rollout.takesOver(next))
-	if !goesOn {
+	continues = t.next.Equivalent(old, j, g.Name) &&
+		(scales && old.Rollout.Status == RolloutFailed || old.Rollout.canContinue(next))
+	if !continues {
 		next = GroupRollout{Since: t.now, Count: old.CountInForce(before)}
 		t.planCanaries(old, j, g, &next)
 	}
-	if scales && before.Count != g.Count || goesOn && old.Rollout.succeeded() {
+	if scales && before.Count != g.Count || continues && old.Rollout.succeeded() {
 		next.Count = g.Count
 	}
-	return next, goesOn
+	return next, continues
 }
 
 func rollsOut(g TaskGroup) bool { return g.RollsOut() }
 
-// takesOver reports whether a version that asks for the same goes on with a group's part of the roll-out. One that has
-// failed starts anew, and so does one that has only succeeded with no allocations.
-func (r *Rollout) takesOver(g GroupRollout) bool {
+// canContinue reports whether an equivalent version continues a group's rollout. A rollout that failed, or that
+// succeeded with no allocations, starts over.
+func (r *Rollout) canContinue(g GroupRollout) bool {
 	return !r.Ended() || r.succeeded() && g.Best > 0
 }
 
-// endRollout notes with a version how its roll-out ended.
+// endRollout gives the job's rollout a terminal status and stores it with the version. The description is stored, so
+// its wording must not change.
 func (t *tx) endRollout(j *Job, status, description string) {
 	if j.Rollout == nil || j.Rollout.Ended() {
 		return
@@ -239,11 +244,11 @@ func (t *tx) endRollout(j *Job, status, description string) {
 	r.Description = description
 	r.ModifyIndex = t.index
 	j.Rollout = r
-	t.keepRollout(j)
+	t.saveRollout(j)
 }
 
-// keepRollout writes a job's roll-out into the row of its version.
-func (t *tx) keepRollout(j *Job) {
+// saveRollout copies a job's rollout to the row of its version.
+func (t *tx) saveRollout(j *Job) {
 	if v := t.next.JobVersion(j.Namespace, j.ID, j.Version); v != nil {
 		c := *v
 		c.Rollout = j.Rollout
@@ -251,9 +256,9 @@ func (t *tx) keepRollout(j *Job) {
 	}
 }
 
-// promoteCanaries makes ordinary allocations of a group's canaries: from then on they are the new ones of their slots.
+// promoteCanaries turns a group's canaries into the regular allocations of their slots.
 func (t *tx) promoteCanaries(j *Job, group string) {
-	current := t.next.runsVersion(j, group) // scaling registers a version, and the canaries stay
+	current := t.next.runsVersion(j, group) // canaries survive scaling, which registers a new version
 	var canaries []*Alloc
 	for a := range t.next.AllocsByJob(j.Namespace, j.ID) {
 		if a.Canary && a.TaskGroup == group && !a.TerminalDesired() &&

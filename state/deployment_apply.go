@@ -6,24 +6,24 @@ import (
 	"strings"
 )
 
-// What a user may do to a roll-out.
+// Actions that a user can perform on a rollout.
 const (
-	RolloutPromote = "promote" // the canaries, once all are healthy
+	RolloutPromote = "promote" // promote the canaries, once all are healthy
 	RolloutPause   = "pause"
 	RolloutResume  = "resume"
 	RolloutFail    = "fail"
-	RolloutHealth  = "health" // say which allocations are healthy, where health_check is manual
+	RolloutHealth  = "health" // set the health of allocations whose health_check is manual
 )
 
-// SteerRollout is a user's word on the roll-out of a job's current version.
+// SteerRollout promotes, pauses, resumes or fails the rollout of a job's current version, or sets allocation health.
 type SteerRollout struct {
 	RequestID  string
 	Namespace  string
 	JobID      string
 	JobVersion uint64
-	Do         string   // a constant above
-	Groups     []string `json:",omitempty"` // to promote; none means all that have canaries
-	Healthy    []string `json:",omitempty"` // allocations
+	Do         string   // one of the actions above
+	Groups     []string `json:",omitempty"` // groups to promote; empty means all that have canaries
+	Healthy    []string `json:",omitempty"` // allocation IDs
 	Unhealthy  []string `json:",omitempty"`
 	Time       int64
 }
@@ -39,28 +39,30 @@ func (c SteerRollout) apply(t *tx) (any, error) {
 	old := t.next.Job(c.Namespace, c.JobID)
 	switch {
 	case old == nil:
-		return nil, fmt.Errorf("%s the roll-out of job %q in namespace %q: %w", c.Do, c.JobID, c.Namespace, ErrNotFound)
+		return nil, fmt.Errorf("%s the deployment of job %q in namespace %q: %w", c.Do, c.JobID, c.Namespace,
+			ErrNotFound)
 	case old.Version != c.JobVersion:
-		return nil, fmt.Errorf("%s the roll-out of version %d of job %q: the job is at version %d: %w",
+		return nil, fmt.Errorf("%s the deployment of version %d of job %q: the job is now at version %d: %w",
 			c.Do, c.JobVersion, c.JobID, old.Version, ErrConflict)
 	case old.Rollout == nil:
-		return nil, fmt.Errorf("%s the roll-out of job %q: it has none: %w", c.Do, c.JobID, ErrConflict)
+		return nil, fmt.Errorf("%s the deployment of job %q: the job has no deployment: %w", c.Do, c.JobID, ErrConflict)
 	case old.Rollout.Ended():
-		return nil, fmt.Errorf("%s the roll-out of version %d of job %q: it is %s already: %w",
+		return nil, fmt.Errorf("%s the deployment of version %d of job %q: its status is already %s: %w",
 			c.Do, c.JobVersion, c.JobID, old.Rollout.Status, ErrConflict)
 	}
 	j := *old
 	j.Rollout = old.Rollout.clone()
 	j.Rollout.ModifyIndex = t.index
-	if err := c.steer(t, &j); err != nil {
+	if err := c.perform(t, &j); err != nil {
 		return nil, err
 	}
 	t.putJob(&j)
 	return Done{Index: t.index}, nil
 }
 
-// steer changes a private copy of the job.
-func (c SteerRollout) steer(t *tx, j *Job) error {
+// perform applies the action to j, which must be a private copy. The descriptions are stored, so their wording must not
+// change.
+func (c SteerRollout) perform(t *tx, j *Job) error {
 	r := j.Rollout
 	switch c.Do {
 	case RolloutPromote:
@@ -69,53 +71,53 @@ func (c SteerRollout) steer(t *tx, j *Job) error {
 		r.Status, r.Description = RolloutPaused, "a user paused it"
 	case RolloutResume:
 		if r.Status != RolloutPaused {
-			return fmt.Errorf("resume the roll-out of job %q: it is not paused: %w", j.ID, ErrConflict)
+			return fmt.Errorf("resume the deployment of job %q: the deployment is not paused: %w", j.ID, ErrConflict)
 		}
 		r.Status, r.Description = RolloutRunning, ""
-		for name, g := range r.Groups { // no deadline ran meanwhile
+		for name, g := range r.Groups { // time spent paused does not count toward the deadline
 			g.Since = t.now
 			r.Groups[name] = g
 		}
 	case RolloutFail:
 		t.endRollout(j, RolloutFailed, "a user failed it")
 	case RolloutHealth:
-		return c.judge(t, j)
+		return c.setHealth(t, j)
 	default:
-		return fmt.Errorf("%q the roll-out of job %q: this is not known: %w",
+		return fmt.Errorf("unknown deployment action %q for job %q: %w",
 			truncate(c.Do, maxNameBytes), j.ID, ErrInvalid)
 	}
 	return nil
 }
 
 func (c SteerRollout) promote(t *tx, j *Job) error {
-	var awaited, missing []string
+	var groups, unhealthy []string
 	for i := range j.TaskGroups {
 		name := j.TaskGroups[i].Name
 		g := j.Rollout.Groups[name]
 		if !g.Canarying() || len(c.Groups) > 0 && !slices.Contains(c.Groups, name) {
 			continue
 		}
-		awaited = append(awaited, name)
+		groups = append(groups, name)
 		if !g.Ready {
-			missing = append(missing, fmt.Sprintf("%d of %d of group %q are healthy", t.healthyCanaries(j, name),
+			unhealthy = append(unhealthy, fmt.Sprintf("%d of %d healthy in group %q", t.healthyCanaries(j, name),
 				g.Canaries, name))
 		}
 	}
 	switch {
-	case len(awaited) == 0:
-		return fmt.Errorf("promote version %d of job %q: it has no canaries to promote: %w",
+	case len(groups) == 0:
+		return fmt.Errorf("promote version %d of job %q: no canaries to promote: %w",
 			j.Version, j.ID, ErrConflict)
-	case len(missing) > 0:
-		return fmt.Errorf("promote version %d of job %q: its canaries are not healthy, %s: %w",
-			j.Version, j.ID, strings.Join(missing, ", "), ErrConflict)
+	case len(unhealthy) > 0:
+		return fmt.Errorf("promote version %d of job %q: not all canaries are healthy (%s): %w",
+			j.Version, j.ID, strings.Join(unhealthy, ", "), ErrConflict)
 	}
-	for _, name := range awaited {
+	for _, name := range groups {
 		t.promoteGroup(j, name)
 	}
 	return nil
 }
 
-// promoteGroup ends the canaries' time in a private copy of a job.
+// promoteGroup promotes the canaries of one group. j must be a private copy.
 func (t *tx) promoteGroup(j *Job, name string) {
 	g := j.Rollout.Groups[name]
 	g.Promoted = true
@@ -128,24 +130,25 @@ func (t *tx) promoteGroup(j *Job, name string) {
 func (t *tx) healthyCanaries(j *Job, group string) (n int) {
 	current := t.next.runsVersion(j, group)
 	for a := range t.next.AllocsByJob(j.Namespace, j.ID) {
-		if j.Rollout.onTrial(a) && a.TaskGroup == group && current(a) && a.Serves() && t.next.Live(a) {
+		if j.Rollout.awaitsPromotion(a) && a.TaskGroup == group && current(a) && a.Serves() && t.next.Live(a) {
 			n++
 		}
 	}
 	return n
 }
 
-// judge takes a user's word for the health of allocations, of groups whose update asks for it.
-func (c SteerRollout) judge(t *tx, j *Job) error {
+// setHealth sets the health of allocations as the user reports it. Their groups must use manual health checks.
+func (c SteerRollout) setHealth(t *tx, j *Job) error {
 	ids := slices.Concat(c.Healthy, c.Unhealthy)
 	for _, id := range ids {
 		a := t.next.Alloc(id)
 		if a == nil || a.Namespace != j.Namespace || a.JobID != j.ID {
-			return fmt.Errorf("judge allocation %q: job %q has none: %w", truncate(id, maxNameBytes), j.ID, ErrNotFound)
+			return fmt.Errorf("set the health of allocation %q of job %q: %w", truncate(id, maxNameBytes), j.ID,
+				ErrNotFound)
 		}
 		if g := j.Group(a.TaskGroup); g == nil || g.Update.HealthCheck != HealthManual {
-			return fmt.Errorf("judge allocation %s: the health of group %q is measured; only with "+
-				"update.health_check = %q a user says it: %w", a.ID, a.TaskGroup, HealthManual, ErrConflict)
+			return fmt.Errorf("set the health of allocation %s: the health of group %q is determined automatically; "+
+				"setting it requires update.health_check = %q: %w", a.ID, a.TaskGroup, HealthManual, ErrConflict)
 		}
 	}
 	for _, id := range ids {
@@ -159,18 +162,18 @@ func (c SteerRollout) judge(t *tx, j *Job) error {
 	return nil
 }
 
-// RolloutChange is the leader's word on a roll-out.
+// RolloutChange is an update of a rollout by the leader.
 type RolloutChange struct {
 	Namespace      string
 	JobID          string
 	JobModifyIndex uint64
-	ModifyIndex    uint64 // of the roll-out as the plan saw it
+	ModifyIndex    uint64 // the rollout's ModifyIndex when the plan was computed
 	Rollout        *Rollout
-	// Revert registers the last stable version again.
+	// Revert rolls the job back by registering its last stable version again.
 	Revert bool `json:",omitempty"`
 }
 
-// needsLevel4 reports whether the change has a field that came with level 4.
+// needsLevel4 reports whether the change uses a field that requires feature level 4.
 func (c RolloutChange) needsLevel4() bool {
 	if c.Rollout == nil {
 		return false
@@ -183,7 +186,8 @@ func (c RolloutChange) needsLevel4() bool {
 	return c.Rollout.Proven
 }
 
-// setRollout writes how a roll-out stands, and reports whether it was still as the plan saw it.
+// setRollout applies a change and reports whether it did. It rejects the change if the job or its rollout was modified
+// after the plan was computed.
 func (t *tx) setRollout(c *RolloutChange) bool {
 	old := t.next.Job(c.Namespace, c.JobID)
 	if old == nil || old.JobModifyIndex != c.JobModifyIndex || old.Rollout == nil || c.Rollout == nil ||
@@ -207,13 +211,14 @@ func (t *tx) setRollout(c *RolloutChange) bool {
 		}
 	}
 	if j.Rollout.Ended() {
-		t.keepRollout(&j)
+		t.saveRollout(&j)
 	}
 	t.putJob(&j)
 	return true
 }
 
-// revert registers the last stable version of a job whose newest one has failed, with the counts that are in force.
+// revert rolls a failed job back to its last stable version, with the counts that currently apply. The reason is
+// stored, so its wording must not change.
 func (t *tx) revert(old *Job) bool {
 	stable := t.next.StableVersion(old, "")
 	if old.Rollout.Status != RolloutFailed || stable == nil {

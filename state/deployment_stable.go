@@ -2,14 +2,15 @@ package state
 
 import "slices"
 
-// StableVersion is the newest version of a job whose allocations were all healthy at some time, with allocations of the
-// group ("" means any). It is placed while a newer version is unproven, and a failed version is reverted to it. If no
-// version qualifies, it is the newest one that was superseded while it ran without a fault, or else nil.
+// StableVersion returns the newest version of a job whose allocations were all healthy at some time and that had
+// allocations of the group ("" means any). The scheduler places it while a newer version is unproven, and a failed
+// version is reverted to it. If no version qualifies, it returns the newest one that was superseded while running
+// without failures, or else nil.
 func (s *Snapshot) StableVersion(j *Job, group string) *Job {
 	var worked *Job
 	for _, v := range s.JobVersions(j.Namespace, j.ID) {
 		if v.CreateIndex != j.CreateIndex {
-			break // of a job that was purged
+			break // older versions belong to a purged job
 		}
 		r := v.Rollout
 		if v.Version == j.Version {
@@ -21,7 +22,7 @@ func (s *Snapshot) StableVersion(j *Job, group string) *Job {
 		if r.succeeded() && r.proves(group) {
 			return v
 		}
-		if worked == nil && r.Worked && v.Version != j.Version && r.isAbout(group) {
+		if worked == nil && r.Worked && v.Version != j.Version && r.covers(group) {
 			worked = v
 		}
 		if r.Fresh {
@@ -31,8 +32,9 @@ func (s *Snapshot) StableVersion(j *Job, group string) *Job {
 	return worked
 }
 
-// FallbackVersion is the version that a group runs wherever the job's current version may not run yet: the stable
-// version or, while canaries wait and no version is stable, the version that was running. It is nil if there is none.
+// FallbackVersion returns the version that a group runs wherever the job's current version may not run yet: the stable
+// version or, while canaries wait and no version is stable, the version that was running. It returns nil if there is
+// none.
 func (s *Snapshot) FallbackVersion(j *Job, group string) *Job {
 	stable := s.StableVersion(j, group)
 	if stable != nil || s.Level() < 4 || j.Rollout == nil || !j.Rollout.Groups[group].Canarying() {
@@ -44,7 +46,7 @@ func (s *Snapshot) FallbackVersion(j *Job, group string) *Job {
 	return nil
 }
 
-// stableVersions are the versions that a job and its groups may fall back to.
+// stableVersions returns the versions that a job and its groups may fall back to.
 func (s *Snapshot) stableVersions(j *Job) (out []uint64) {
 	if j.Rollout == nil {
 		return nil
@@ -67,7 +69,7 @@ func (r *Rollout) succeeded() bool { return r.Status == RolloutSuccessful || r.P
 // Failed reports whether the deployment failed and its version has not become healthy since.
 func (r *Rollout) Failed() bool { return r != nil && r.Status == RolloutFailed && !r.Proven }
 
-// canarying reports whether any group waits for a promotion.
+// canarying reports whether any group is waiting for promotion.
 func (r *Rollout) canarying() bool {
 	for _, g := range r.Groups {
 		if g.Canarying() {
@@ -77,10 +79,10 @@ func (r *Rollout) canarying() bool {
 	return false
 }
 
-// isAbout reports whether a group is part of the roll-out; "" always is.
-func (r *Rollout) isAbout(group string) bool {
-	_, after := r.Groups[group]
-	return after || group == ""
+// covers reports whether a group is part of the rollout. It returns true for "".
+func (r *Rollout) covers(group string) bool {
+	_, ok := r.Groups[group]
+	return ok || group == ""
 }
 
 // proves reports whether a group ("" means any) had a healthy allocation. A count of 0 proves nothing.
@@ -96,9 +98,9 @@ func (r *Rollout) proves(group string) bool {
 	return false
 }
 
-// proveUnwatched takes what runs of a version that had no roll-out for healthy: it was registered before there were
-// any, or is replaced all at once. The version is stable from now on.
-func (t *tx) proveUnwatched(old *Job) *Job {
+// assumeStable marks a version without a rollout as stable, treating its ready allocations as healthy. Such a version
+// predates rollouts or replaces all allocations at the same time.
+func (t *tx) assumeStable(old *Job) *Job {
 	r := &Rollout{Status: RolloutSuccessful, Groups: map[string]GroupRollout{}, ModifyIndex: t.index}
 	for a := range t.next.AllocsByJob(old.Namespace, old.ID) {
 		if a.JobVersion == old.Version && a.Serves() {
@@ -110,21 +112,21 @@ func (t *tx) proveUnwatched(old *Job) *Job {
 	return t.withRollout(old, r)
 }
 
-// withRollout stores a changed roll-out with the job's version, and returns a copy of the job that has it.
+// withRollout stores r with the job's version and returns a copy of the job that has r as its rollout.
 func (t *tx) withRollout(old *Job, r *Rollout) *Job {
 	j := *old
 	j.Rollout = r
-	t.keepRollout(&j)
+	t.saveRollout(&j)
 	return &j
 }
 
-// noteWorked records how far a version has come when a newer one is registered.
-func (t *tx) noteWorked(old *Job) *Job {
+// recordProgress records whether a version had proven itself by the time a newer one is registered.
+func (t *tx) recordProgress(old *Job) *Job {
 	if old == nil || old.Stop || old.Rollout == nil || old.Rollout.succeeded() {
 		return old
 	}
 	if t.next.meta.Level >= 4 {
-		if old.Rollout.canarying() { // only a promotion can make it the version to fall back to
+		if old.Rollout.canarying() { // only promotion can make it a fallback version
 			return old
 		}
 		if r := t.provenRollout(old); r != nil {
@@ -144,7 +146,7 @@ func (t *tx) noteWorked(old *Job) *Job {
 	return old
 }
 
-// provenRollout is the job's roll-out marked as proven if all its allocations are healthy now, and otherwise nil.
+// provenRollout returns the job's rollout marked as proven if all its allocations are currently healthy, or else nil.
 func (t *tx) provenRollout(j *Job) *Rollout {
 	r := j.Rollout.clone()
 	r.Proven = true
@@ -174,17 +176,17 @@ func (t *tx) provenRollout(j *Job) *Rollout {
 	return r
 }
 
-// runsVersion returns a function that reports whether an allocation of a group does the work of a version of its job.
+// runsVersion returns a function that reports whether an allocation of a group runs j or an equivalent version.
 func (s *Snapshot) runsVersion(j *Job, group string) func(*Alloc) bool {
-	same := map[uint64]bool{j.Version: true}
+	equivalent := map[uint64]bool{j.Version: true}
 	return func(a *Alloc) bool {
-		after, known := same[a.JobVersion]
+		matches, known := equivalent[a.JobVersion]
 		if !known {
-			then := s.JobVersion(j.Namespace, j.ID, a.JobVersion)
-			after = then != nil && s.Equivalent(then, j, group)
-			same[a.JobVersion] = after
+			version := s.JobVersion(j.Namespace, j.ID, a.JobVersion)
+			matches = version != nil && s.Equivalent(version, j, group)
+			equivalent[a.JobVersion] = matches
 		}
-		return after
+		return matches
 	}
 }
 
@@ -203,20 +205,21 @@ func (t *tx) planCanaries(old, j *Job, g *TaskGroup, next *GroupRollout) {
 	switch {
 	case from == nil || SameWork(from, j, g.Name):
 	case OnEveryNode(j.Type):
-		next.Canaries = t.trialNodes(j, g)
+		next.Canaries = t.canaryNodes(j, g)
 	default:
 		next.Canaries = min(g.Update.Canary, next.Count)
 	}
 }
 
-// runningVersion is the newest version that allocations of a group run and j would replace, or nil. Canaries of the
-// previous version old do not count.
+// runningVersion returns the newest version that the group's allocations run and that j would replace, or nil. Canaries
+// of the previous version old do not count.
 func (t *tx) runningVersion(old, j *Job, group string) *Job {
-	stays := t.next.runsVersion(j, group)
-	tried := t.next.runsVersion(old, group)
+	runsNew := t.next.runsVersion(j, group)
+	runsOld := t.next.runsVersion(old, group)
 	var versions []uint64
 	for a := range t.next.AllocsByJob(j.Namespace, j.ID) {
-		if a.TaskGroup == group && a.IsToRun() && !a.Canary && !stays(a) && !(old.Rollout.onTrial(a) && tried(a)) {
+		if a.TaskGroup == group && a.IsToRun() && !a.Canary && !runsNew(a) && !(old.Rollout.awaitsPromotion(a) &&
+			runsOld(a)) {
 			versions = append(versions, a.JobVersion)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// Limits of images.
+// Limits for images.
 const (
 	maxImages         = 1000
 	maxImageNames     = 64
@@ -20,27 +20,28 @@ const (
 	maxImageRoot      = 4 << 20
 )
 
-// MaxImageHolders bounds Image.Holders. More copies than that may exist; nobody is sent to them.
+// MaxImageHolders limits Image.Holders. More nodes may have the image, but they are not used as download sources.
 const MaxImageHolders = 64
 
-// MaxImageCopies bounds Image.Copies.
+// MaxImageCopies limits Image.Copies.
 const MaxImageCopies = 16
 
-// Image is what was imported into the cluster: a digest, the names that mean it, and the nodes that have all of its
-// content. The content itself is on the nodes.
+// Image is a container image that was imported into the cluster: its digest, its names, and the nodes that hold all of
+// its content. The content itself is stored on those nodes.
 type Image struct {
-	Digest    string // of the index or the manifest: "sha256:" and 64 hexadecimal digits; the row's key
-	MediaType string // of what the digest names
-	// sorted, in full: "docker.io/library/app:1"; none when newer imports took them all
+	Digest    string // row key; "sha256:" and 64 hexadecimal digits, of the index or manifest
+	MediaType string // media type of the index or manifest
+	// Names are sorted and fully qualified, such as "docker.io/library/app:1". The list is empty if newer imports have
+	// taken all names.
 	Names     []string `json:",omitempty"`
-	RootSize  int64    // bytes of what the digest names itself
-	Size      int64    // bytes of all content
-	Platforms []string `json:",omitempty"` // that it can run on: "linux/amd64"
-	Missing   []string `json:",omitempty"` // digests that the index names and the import did not bring: other platforms
-	Source    string   `json:",omitempty"` // where it came from, for people: the file's name
-	Copies    int      // nodes that should have it whether they run it or not
-	Holders   []string `json:",omitempty"` // sorted IDs of nodes that have all of its content, up and down ones
-	// an operator removed it; the row stays until no holder has the content any more
+	RootSize  int64    // size of the index or manifest in bytes
+	Size      int64    // size of all content in bytes
+	Platforms []string `json:",omitempty"` // supported platforms, such as "linux/amd64"
+	Missing   []string `json:",omitempty"` // digests in the index that were not imported (other platforms)
+	Source    string   `json:",omitempty"` // name of the imported file, for display
+	Copies    int      // number of nodes that should hold it, even if they do not run it
+	Holders   []string `json:",omitempty"` // sorted IDs of nodes that hold all content, including down nodes
+	// Removed is set once the image is deleted. The row remains until all holders have dropped the content.
 	Removed bool `json:",omitempty"`
 
 	CreatedAt   int64 // cluster time of the first import, nanoseconds since the Unix epoch
@@ -48,34 +49,35 @@ type Image struct {
 	ModifyIndex uint64
 }
 
-// ImageRef is the name of an image, read: Name in full with its tag, or Digest, or both.
+// ImageRef is a parsed image reference. It has a fully qualified Name, a Digest, or both.
 type ImageRef struct {
-	Name   string // "docker.io/library/app:1"; "" when the reference was a digest alone
+	Name   string // such as "docker.io/library/app:1"; "" for a bare digest
 	Digest string // "" when the reference has none
 }
 
-// ParseImage reads the name of an image as job files have it: "app", "app:1", "registry:5000/team/app:1@sha256:…",
-// "sha256:…". Names come back as every tool of the field completes them: the registry docker.io, its folder library,
-// the tag latest.
+// ParseImage parses an image reference from a job file: "app", "app:1", "registry:5000/team/app:1@sha256:…" or
+// "sha256:…". Names are normalized with Docker's defaults: the registry docker.io, the path prefix library and the tag
+// latest.
 func ParseImage(ref string) (ImageRef, error) {
 	if ValidDigest(ref) {
 		return ImageRef{Digest: ref}, nil
 	}
 	name, digest, pinned := strings.Cut(ref, "@")
 	if pinned && !ValidDigest(digest) {
-		return ImageRef{}, fmt.Errorf("image %q: %q is not a digest: want sha256: and 64 hexadecimal digits",
-			clipped(ref), clipped(digest))
+		return ImageRef{}, fmt.Errorf("image %q: invalid digest %q: expected sha256: followed by 64 hexadecimal digits",
+			truncateImageName(ref), truncateImageName(digest))
 	}
 	full, err := fullImageName(name)
 	if err != nil {
-		return ImageRef{}, fmt.Errorf("image %q: %w", clipped(ref), err)
+		return ImageRef{}, fmt.Errorf("image %q: %w", truncateImageName(ref), err)
 	}
 	return ImageRef{Name: full, Digest: digest}, nil
 }
 
-func clipped(s string) string { return truncate(s, maxImageNameBytes) }
+func truncateImageName(s string) string { return truncate(s, maxImageNameBytes) }
 
-// ValidDigest reports whether s is "sha256:" and 64 lower-case hexadecimal digits: what may become part of a path.
+// ValidDigest reports whether s is "sha256:" followed by 64 lower-case hexadecimal digits. A valid digest is safe to
+// use in a path.
 func ValidDigest(s string) bool {
 	digits, ok := strings.CutPrefix(s, "sha256:")
 	if !ok || len(digits) != 64 {
@@ -84,10 +86,10 @@ func ValidDigest(s string) bool {
 	return strings.Trim(digits, "0123456789abcdef") == ""
 }
 
-// fullImageName completes a name and checks it.
+// fullImageName validates a name and returns its fully qualified form.
 func fullImageName(name string) (string, error) {
 	if len(name) > maxImageNameBytes {
-		return "", fmt.Errorf("the name has %d bytes, at most %d", len(name), maxImageNameBytes)
+		return "", fmt.Errorf("name is %d bytes long, the limit is %d", len(name), maxImageNameBytes)
 	}
 	host, path := splitHost(name)
 	tag := "latest"
@@ -98,28 +100,35 @@ func fullImageName(name string) (string, error) {
 		path = "library/" + path
 	}
 	for part := range strings.SplitSeq(path, "/") {
-		if !imagePart(part) {
-			return "", errors.New("want a name of lower-case letters, digits, '.', '_' and '-', in parts between " +
-				"'/', and a tag: registry/team/app:1")
+		if !validImageComponent(part) {
+			return "", errors.New("invalid name: expected lower-case letters, digits, '.', '_' and '-' in components " +
+				"separated by '/', and an optional tag, such as registry/team/app:1")
 		}
 	}
-	if len(tag) > maxTagBytes || tag == "" || tag[0] == '.' || tag[0] == '-' || strings.ContainsFunc(tag,
-		func(c rune) bool { return c > 0x7f || !nameByte(byte(c)) }) {
-		return "", fmt.Errorf("%q is not a tag: want letters, digits, '.', '_' and '-', at most %d",
+	if !validImageTag(tag) {
+		return "", fmt.Errorf("invalid tag %q: expected at most %d letters, digits, '.', '_' and '-'",
 			truncate(tag, maxTagBytes), maxTagBytes)
 	}
-	if !imageHost(host) {
-		return "", fmt.Errorf("%q is not a registry's address", host)
+	if !validImageHost(host) {
+		return "", fmt.Errorf("invalid registry address %q", host)
 	}
 	full := host + "/" + path + ":" + tag
 	if len(full) > maxImageNameBytes {
-		return "", fmt.Errorf("with its registry and tag the name has %d bytes, at most %d", len(full),
+		return "", fmt.Errorf("name is %d bytes long including registry and tag, the limit is %d", len(full),
 			maxImageNameBytes)
 	}
 	return full, nil
 }
 
-// splitHost takes off the registry: what stands before the first slash and looks like the name of a machine.
+// validImageTag reports whether tag consists of letters, digits, '.', '_' and '-', and starts with neither '.' nor '-'.
+func validImageTag(tag string) bool {
+	if tag == "" || len(tag) > maxTagBytes || tag[0] == '.' || tag[0] == '-' {
+		return false
+	}
+	return !strings.ContainsFunc(tag, func(c rune) bool { return c > 0x7f || !nameByte(byte(c)) })
+}
+
+// splitHost splits a name into registry and path. The first component is the registry if it looks like a host name.
 func splitHost(name string) (host, path string) {
 	first, rest, ok := strings.Cut(name, "/")
 	if !ok || !strings.ContainsAny(first, ".:") && first != "localhost" && strings.ToLower(first) == first {
@@ -131,8 +140,8 @@ func splitHost(name string) (host, path string) {
 	return first, rest
 }
 
-// imageHost checks a registry's address: a name or an IP, and perhaps a port.
-func imageHost(host string) bool {
+// validImageHost reports whether host is a host name or IP address with an optional port.
+func validImageHost(host string) bool {
 	name, port := host, ""
 	if i := strings.LastIndexByte(host, ':'); i > strings.LastIndexByte(host, ']') {
 		name, port = host[:i], host[i+1:]
@@ -144,20 +153,19 @@ func imageHost(host string) bool {
 		v6, ok = strings.CutSuffix(v6, "]")
 		return ok && v6 != "" && strings.Trim(v6, "0123456789abcdefABCDEF:") == ""
 	}
+	invalid := func(c rune) bool { return c > 0x7f || c == '.' || c == '_' || !nameByte(byte(c)) }
 	for label := range strings.SplitSeq(name, ".") {
 		if label == "" || strings.HasPrefix(label, "-") || strings.HasSuffix(label, "-") ||
-			strings.ContainsFunc(label, func(c rune) bool {
-				return c > 0x7f || c == '.' || c == '_' ||
-					!nameByte(byte(c))
-			}) {
+			strings.ContainsFunc(label, invalid) {
 			return false
 		}
 	}
 	return true
 }
 
-// imagePart checks one part of a name: letters and digits, with '.', '_', '__' or any number of '-' between them.
-func imagePart(part string) bool {
+// validImageComponent reports whether part consists of letters and digits, separated by '.', '_', '__' or any number of
+// '-'.
+func validImageComponent(part string) bool {
 	alnum := func(c byte) bool { return c >= 'a' && c <= 'z' || c >= '0' && c <= '9' }
 	if part == "" || !alnum(part[0]) || !alnum(part[len(part)-1]) {
 		return false
@@ -177,7 +185,7 @@ func imagePart(part string) bool {
 	return true
 }
 
-// FamiliarImage is a name as people write it: without the parts that ParseImage adds.
+// FamiliarImage returns the short form of a name, without the registry and path prefix that ParseImage adds.
 func FamiliarImage(name string) string {
 	if rest, ok := strings.CutPrefix(name, "docker.io/library/"); ok {
 		return rest
@@ -185,14 +193,14 @@ func FamiliarImage(name string) string {
 	return strings.TrimPrefix(name, "docker.io/")
 }
 
-// ShortDigest is a digest as people are shown it.
+// ShortDigest abbreviates a digest for display.
 func ShortDigest(digest string) string {
 	const shown = len("sha256:") + 12
 	return digest[:min(len(digest), shown)]
 }
 
-// TaskImage is the image that a task names, and whether it is one that a cluster or a registry can resolve: no file of
-// a node, no name that is known only when the task starts.
+// TaskImage returns the task's image reference. ok reports whether the cluster or a registry can resolve it, which
+// excludes files on the node and names that are interpolated when the task starts.
 func (t *Task) TaskImage() (ref string, ok bool) {
 	ref, ok = t.Config["image"].(string)
 	if !ok || ref == "" || strings.HasPrefix(ref, "file://") || strings.Contains(ref, "${") {
@@ -201,20 +209,20 @@ func (t *Task) TaskImage() (ref string, ok bool) {
 	return ref, true
 }
 
-// Image returns an image by its digest, also a removed one.
+// Image returns the image with the given digest, even if it is marked as removed.
 func (s *Snapshot) Image(digest string) *Image { return tableOf[Image](s).get(digest) }
 
-// Images yields every image in the order of digests, removed ones too.
+// Images yields all images, including removed ones, ordered by digest.
 func (s *Snapshot) Images() iter.Seq[*Image] { return tableOf[Image](s).all() }
 
-// ImageCount is the number of images, removed ones too.
+// ImageCount returns the number of images, including removed ones.
 func (s *Snapshot) ImageCount() int { return tableOf[Image](s).count() }
 
-// ImagesChangedAt is the index at which an image last changed, or went.
+// ImagesChangedAt returns the index at which an image was last changed or deleted.
 func (s *Snapshot) ImagesChangedAt() uint64 { return changedAt[Image](s) }
 
-// FindImage returns the image that a reference means, nil when the cluster has none: by its digest where it has one,
-// else by its name.
+// FindImage looks up an image by the reference's digest or, if it has none, by its name. It returns nil if the image
+// does not exist or was removed.
 func (s *Snapshot) FindImage(ref ImageRef) *Image {
 	if ref.Digest != "" {
 		if img := s.Image(ref.Digest); img != nil && !img.Removed {
@@ -230,8 +238,8 @@ func (s *Snapshot) FindImage(ref ImageRef) *Image {
 	return nil
 }
 
-// needs reports whether a job names an image, by digest or by a name that means it now.
-func (j *Job) needs(img *Image) bool {
+// usesImage reports whether a job refers to an image by its digest or by one of its current names.
+func (j *Job) usesImage(img *Image) bool {
 	for i := range j.TaskGroups {
 		for k := range j.TaskGroups[i].Tasks {
 			text, ok := j.TaskGroups[i].Tasks[k].TaskImage()
@@ -242,8 +250,9 @@ func (j *Job) needs(img *Image) bool {
 			if err != nil {
 				continue
 			}
-			if ref.Digest != "" && ref.Digest == img.Digest || ref.Digest == "" && slices.Contains(img.Names,
-				ref.Name) {
+			byDigest := ref.Digest != "" && ref.Digest == img.Digest
+			byName := ref.Digest == "" && slices.Contains(img.Names, ref.Name)
+			if byDigest || byName {
 				return true
 			}
 		}
@@ -251,8 +260,8 @@ func (j *Job) needs(img *Image) bool {
 	return false
 }
 
-// ImageUsers names the jobs that need an image: those that are not stopped, and those of which a live copy has a
-// version that does. In order of namespace and ID.
+// ImageUsers returns the jobs that use an image, either in the current version of a job that is not stopped or in the
+// version of a live allocation. They are sorted by namespace and ID.
 func (s *Snapshot) ImageUsers(img *Image) []JobKey {
 	return s.imageUsers(img, func(v, current *Job) bool {
 		return current != nil && !current.Stop &&
@@ -260,14 +269,14 @@ func (s *Snapshot) ImageUsers(img *Image) []JobKey {
 	})
 }
 
-// imageUsers are the jobs of which a version that counts, or that a live copy has, needs the image.
+// imageUsers returns the jobs that use the image in a version that counts accepts or that has a live allocation.
 func (s *Snapshot) imageUsers(img *Image, counts func(v, current *Job) bool) []JobKey {
 	var out []JobKey
 	for v := range s.versions.all() {
-		if !v.needs(img) {
+		if !v.usesImage(img) {
 			continue
 		}
-		if counts(v, s.Job(v.Namespace, v.ID)) || s.versionLives(v) {
+		if counts(v, s.Job(v.Namespace, v.ID)) || s.versionHasLiveAllocs(v) {
 			out = append(out, JobKey{v.Namespace, v.ID})
 		}
 	}
@@ -278,8 +287,8 @@ func (s *Snapshot) imageUsers(img *Image, counts func(v, current *Job) bool) []J
 	return slices.Compact(out)
 }
 
-// versionLives reports whether a live copy has this version of its job.
-func (s *Snapshot) versionLives(v *Job) bool {
+// versionHasLiveAllocs reports whether a live allocation runs the job version v.
+func (s *Snapshot) versionHasLiveAllocs(v *Job) bool {
 	for a := range s.AllocsByJob(v.Namespace, v.ID) {
 		if a.JobVersion == v.Version && s.Live(a) {
 			return true
@@ -288,7 +297,7 @@ func (s *Snapshot) versionLives(v *Job) bool {
 	return false
 }
 
-// LiveHolders are the holders of an image whose machines are up.
+// LiveHolders returns the ready nodes that hold an image.
 func (s *Snapshot) LiveHolders(img *Image) []*Node {
 	var out []*Node
 	for _, id := range img.Holders {
@@ -299,33 +308,33 @@ func (s *Snapshot) LiveHolders(img *Image) []*Node {
 	return out
 }
 
-// Validate checks what an agent says of an image that it imported.
+// Validate checks an image that an agent has imported.
 func (img *Image) Validate() error {
 	if err := img.admissible(); err != nil {
 		return err
 	}
 	if img.RootSize < 0 || img.RootSize > maxImageRoot {
-		return fmt.Errorf("its index or manifest has %d bytes, at most %d", img.RootSize, maxImageRoot)
+		return fmt.Errorf("index or manifest is %d bytes long, the limit is %d", img.RootSize, maxImageRoot)
 	}
 	for _, name := range img.Names {
 		if full, err := fullImageName(name); err != nil || full != name {
-			return fmt.Errorf("name %q is not a full name of an image", clipped(name))
+			return fmt.Errorf("%q is not a fully qualified image name", truncateImageName(name))
 		}
 	}
 	for _, text := range append([]string{img.Source, img.MediaType}, img.Platforms...) {
 		if len(text) > maxTextBytes || strings.ContainsFunc(text, func(c rune) bool { return c < ' ' || c == 0x7f }) {
-			return fmt.Errorf("%q is too long, or holds control characters", truncate(text, maxTextBytes))
+			return fmt.Errorf("%q is too long or contains control characters", truncate(text, maxTextBytes))
 		}
 	}
 	return nil
 }
 
-// inheritedImages are the images that the jobs of a namespace named when the cluster reached level 4. Nodes had not
-// recorded until then which namespace pulled an image, so these jobs keep the use of what is cached. Artifacts
-// from the node's file system are listed too: they needed no permission.
+// inheritedImages lists the images that a namespace's jobs referred to when the cluster reached feature level 4. Below
+// that level nodes do not record which namespace pulled an image, so these jobs may keep using the cached images.
+// Artifacts from the node's file system are listed too, because they required no permission.
 type inheritedImages struct {
 	Namespace   string
-	Images      []string // as the jobs spell them, sorted
+	Images      []string // sorted, as written in the jobs
 	CreateIndex uint64
 	ModifyIndex uint64
 }
@@ -351,7 +360,7 @@ func (t *tx) adoptImages() {
 	}
 }
 
-func (t *tx) forgetInheritedImages(namespace string) {
+func (t *tx) removeInheritedImages(namespace string) {
 	if table := tableOf[inheritedImages](t.next); table.get(namespace) != nil {
 		table.remove(t, namespace)
 	}
@@ -373,13 +382,13 @@ func (g *TaskGroup) inheritableSources() (names []string) {
 
 // ImageScope is what a node needs to decide whether an allocation may use a cached image.
 type ImageScope struct {
-	// NamespaceIndex tells a namespace from an earlier one of the same name.
+	// NamespaceIndex distinguishes a namespace from an earlier one of the same name.
 	NamespaceIndex uint64 `json:",omitempty"`
 	// Inherited are the group's images and local artifacts that its namespace already used before level 4.
 	Inherited []string `json:",omitempty"`
 }
 
-// ImageScope is the scope for the allocations of a group; nil below level 4.
+// ImageScope returns the scope for the allocations of a group, or nil below level 4.
 func (s *Snapshot) ImageScope(j *Job, g *TaskGroup) *ImageScope {
 	if s.meta.Level < ownersLevel {
 		return nil

@@ -5,12 +5,12 @@ import (
 	"slices"
 )
 
-// UpsertImage stores an image that an agent imported. Its names are taken from the images that they meant before; what
-// is left without a name, and is not needed by any job, is removed.
+// UpsertImage stores an image that an agent imported, and moves its names over from other images. An image that is left
+// without a name is removed unless a job uses it.
 type UpsertImage struct {
 	RequestID string `json:",omitempty"`
 	Image     *Image
-	Restored  bool `json:",omitempty"` // from a holder, after the cluster forgot it: takes no names from others
+	Restored  bool `json:",omitempty"` // re-added by a holder after a restore; other images keep their names
 	Time      int64
 }
 
@@ -22,11 +22,12 @@ func (c UpsertImage) info() commandInfo {
 	return s
 }
 
-// RemoveImage takes a name from an image or, with its last name or by its digest, removes it: its holders then drop it.
+// RemoveImage removes a name from an image. Given the last name or a digest, it removes the image itself, and the
+// holders delete its content.
 type RemoveImage struct {
 	RequestID string
 	Ref       ImageRef
-	Force     bool // also when jobs need it
+	Force     bool // remove it even if jobs use it
 	Time      int64
 }
 
@@ -37,7 +38,7 @@ func (c RemoveImage) info() commandInfo {
 	}
 }
 
-// HoldImages says which images a node has whole. It is the node's whole word: of others it is no holder.
+// HoldImages reports the complete list of images that a node holds. The node stops being a holder of all other images.
 type HoldImages struct {
 	NodeID  string
 	Boot    uint64
@@ -49,7 +50,7 @@ func (c HoldImages) info() commandInfo { return commandInfo{kind: "HoldImages", 
 
 func (c UpsertImage) validate() error {
 	if c.Image == nil {
-		return fmt.Errorf("store an image: there is none: %w", ErrInvalid)
+		return fmt.Errorf("store image: image is missing: %w", ErrInvalid)
 	}
 	if err := c.Image.Validate(); err != nil {
 		return fmt.Errorf("store image %s: %w: %w", truncate(c.Image.Digest, maxNameBytes), err, ErrInvalid)
@@ -73,27 +74,28 @@ func imageTable() tableSpec[Image] {
 	}
 }
 
-// KeyImages changes with every image.
+// KeyImages returns the watch key that fires when any image changes.
 func KeyImages() Key { return KeyTopic(TopicImage) }
 
-// admissible reports why the state machine cannot store the image.
+// admissible returns an error if the state machine cannot store the image.
 func (img *Image) admissible() error {
 	if !ValidDigest(img.Digest) {
-		return fmt.Errorf("digest %q: want sha256: and 64 hexadecimal digits", truncate(img.Digest, maxNameBytes))
+		return fmt.Errorf("invalid digest %q: expected sha256: followed by 64 hexadecimal digits",
+			truncate(img.Digest, maxNameBytes))
 	}
 	if img.Size < 0 {
-		return fmt.Errorf("size %d", img.Size)
+		return fmt.Errorf("invalid size %d", img.Size)
 	}
 	for _, list := range [][]string{img.Names, img.Holders} {
 		for _, s := range list {
 			if s == "" || len(s) > maxImageNameBytes {
-				return fmt.Errorf("a name of %d bytes", len(s))
+				return fmt.Errorf("invalid name length of %d bytes", len(s))
 			}
 		}
 	}
 	for _, d := range img.Missing {
 		if !ValidDigest(d) {
-			return fmt.Errorf("missing digest %q", truncate(d, maxNameBytes))
+			return fmt.Errorf("invalid digest %q in the list of missing content", truncate(d, maxNameBytes))
 		}
 	}
 	return checkRanges(
@@ -106,7 +108,7 @@ func (img *Image) admissible() error {
 
 func (c UpsertImage) apply(t *tx) (any, error) {
 	if c.Image == nil {
-		return nil, fmt.Errorf("store an image: there is none: %w", ErrInvalid)
+		return nil, fmt.Errorf("store image: image is missing: %w", ErrInvalid)
 	}
 	if err := c.Image.admissible(); err != nil {
 		return nil, fmt.Errorf("store image %q: %w: %w", truncate(c.Image.Digest, maxNameBytes), err, ErrInvalid)
@@ -125,8 +127,8 @@ func (c UpsertImage) apply(t *tx) (any, error) {
 	old := t.next.Image(img.Digest)
 	switch {
 	case old != nil && c.Restored && old.Removed:
-		return Done{Index: t.index}, nil // the holder is about to be told to drop it
-	case old != nil && c.Restored: // known after all: what the cluster says of it stands
+		return Done{Index: t.index}, nil // the holder will be instructed to delete it
+	case old != nil && c.Restored: // the stored row takes precedence
 		for _, holder := range img.Holders {
 			t.addHolder(t.next.Image(img.Digest), holder)
 		}
@@ -137,11 +139,12 @@ func (c UpsertImage) apply(t *tx) (any, error) {
 		img.CreateIndex = old.CreateIndex
 		img.Holders = append(slices.Clone(old.Holders), img.Holders...)
 	case t.next.ImageCount() >= maxImages:
-		return nil, fmt.Errorf("store image %s: there are %d already; remove some with `drover image remove`: %w",
-			img.Digest, maxImages, ErrLimit)
+		return nil,
+			fmt.Errorf("store image %s: the cluster already has %d images; remove some with `drover image remove`: %w",
+				img.Digest, maxImages, ErrLimit)
 	}
 	if len(img.Names) > maxImageNames {
-		return nil, fmt.Errorf("store image %s: it would have %d names, at most %d: %w",
+		return nil, fmt.Errorf("store image %s: the image would have %d names, the limit is %d: %w",
 			img.Digest, len(img.Names), maxImageNames, ErrLimit)
 	}
 	holders := sortedSet(img.Holders)
@@ -152,7 +155,7 @@ func (c UpsertImage) apply(t *tx) (any, error) {
 	return Done{Index: t.index}, nil
 }
 
-// takeNames takes the image's names from those that have them.
+// takeNames removes the names of img from all other images.
 func (t *tx) takeNames(img *Image) {
 	for _, other := range slices.Collect(t.next.Images()) {
 		taken := func(n string) bool { return slices.Contains(img.Names, n) }
@@ -165,7 +168,7 @@ func (t *tx) takeNames(img *Image) {
 	}
 }
 
-// pruneImages removes images without a name that no kept version of a job needs: nobody could ask for them again.
+// pruneImages removes unnamed images that no stored job version uses, since nothing refers to them any more.
 func (t *tx) pruneImages() {
 	for _, img := range slices.Collect(t.next.Images()) {
 		if len(img.Names) > 0 || img.Removed {
@@ -178,8 +181,8 @@ func (t *tx) pruneImages() {
 	}
 }
 
-// retireImage marks an image as removed. The row goes with its last holder: a node that is away must be told when it
-// returns.
+// retireImage marks an image as removed. The row is deleted with its last holder, so that an offline node learns of the
+// removal when it reconnects.
 func (t *tx) retireImage(old *Image) {
 	img := *old
 	img.Names, img.Removed = nil, true
@@ -191,27 +194,28 @@ func (t *tx) retireImage(old *Image) {
 }
 
 func (c RemoveImage) apply(t *tx) (any, error) {
-	what := truncate(c.Ref.Name+c.Ref.Digest, maxImageNameBytes)
+	ref := truncate(c.Ref.Name+c.Ref.Digest, maxImageNameBytes)
 	img := t.next.FindImage(c.Ref)
 	if img == nil {
-		return nil, fmt.Errorf("remove image %q: %w", what, ErrNotFound)
+		return nil, fmt.Errorf("remove image %q: %w", ref, ErrNotFound)
 	}
-	left := slices.DeleteFunc(slices.Clone(img.Names), func(n string) bool { return n == c.Ref.Name })
+	remaining := slices.DeleteFunc(slices.Clone(img.Names), func(n string) bool { return n == c.Ref.Name })
 	if c.Ref.Digest != "" {
-		left = nil
+		remaining = nil
 	}
-	gone := *img
-	if len(left) > 0 {
-		gone.Names, gone.Digest = []string{c.Ref.Name}, "" // only jobs that go by the name lose something
+	removed := *img
+	if len(remaining) > 0 {
+		removed.Names, removed.Digest = []string{c.Ref.Name}, "" // only jobs that refer to this name are affected
 	}
-	if users := t.next.ImageUsers(&gone); len(users) > 0 && !c.Force {
-		return nil, fmt.Errorf("remove image %q: needed by %w; stop them first, or force it: %w",
-			what, mentionJobs(users...), ErrConflict)
+	if users := t.next.ImageUsers(&removed); len(users) > 0 && !c.Force {
+		return nil,
+			fmt.Errorf("remove image %q: the image is used by %w; stop those jobs first, or force the removal: %w",
+				ref, mentionJobs(users...), ErrConflict)
 	}
-	if len(left) > 0 {
-		kept := *img
-		kept.Names = left
-		t.putImage(&kept)
+	if len(remaining) > 0 {
+		updated := *img
+		updated.Names = remaining
+		t.putImage(&updated)
 	} else {
 		t.retireImage(img)
 	}
@@ -223,20 +227,20 @@ func (c HoldImages) apply(t *tx) (any, error) {
 	n := t.next.Node(c.NodeID)
 	switch {
 	case n == nil:
-		return nil, fmt.Errorf("note the images of node %q: %w", truncate(c.NodeID, maxNameBytes), ErrNotFound)
+		return nil, fmt.Errorf("record the images of node %q: %w", truncate(c.NodeID, maxNameBytes), ErrNotFound)
 	case n.Boot != c.Boot:
-		return nil, fmt.Errorf("note the images of node %s: it is registered with boot counter %d, not %d: %w",
+		return nil, fmt.Errorf("record the images of node %s: the node is registered with boot counter %d, got %d: %w",
 			n.ID, n.Boot, c.Boot, ErrConflict)
 	case len(c.Digests) > maxImages:
-		return nil, fmt.Errorf("note the images of node %s: %d, at most %d: %w",
+		return nil, fmt.Errorf("record the images of node %s: got %d images, the limit is %d: %w",
 			n.ID, len(c.Digests), maxImages, ErrLimit)
 	}
-	t.hold(c.NodeID, c.Digests)
+	t.setHeldImages(c.NodeID, c.Digests)
 	return Done{Index: t.index}, nil
 }
 
-// hold makes a node a holder of these images and of no other.
-func (t *tx) hold(nodeID string, digests []string) {
+// setHeldImages makes a node a holder of exactly the given images.
+func (t *tx) setHeldImages(nodeID string, digests []string) {
 	has := map[string]bool{}
 	for _, d := range digests {
 		has[d] = true
@@ -252,7 +256,7 @@ func (t *tx) hold(nodeID string, digests []string) {
 	}
 }
 
-// addHolder lists a node; where the list is full, in place of one whose machine is down.
+// addHolder adds a node to an image's holders. If the list is full, the node replaces a holder that is down, if any.
 func (t *tx) addHolder(old *Image, nodeID string) {
 	if slices.Contains(old.Holders, nodeID) {
 		return
@@ -289,7 +293,7 @@ func (t *tx) putImage(img *Image) {
 	tableOf[Image](t.next).put(t, img)
 }
 
-// sortedSet is a sorted copy without doubles; nil of nothing.
+// sortedSet returns a sorted copy of list without duplicates, or nil if list is empty.
 func sortedSet(list []string) []string {
 	out := slices.Clone(list)
 	slices.Sort(out)

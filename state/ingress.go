@@ -11,29 +11,29 @@ import (
 	"github.com/drover-io/drover/internal/rule"
 )
 
-// Ingress leads requests from outside to a service, through any node.
+// Ingress routes external traffic that arrives at any node to a service.
 type Ingress struct {
-	Hosts    []string      `json:",omitempty"` // that clients ask for, also *.example.com; none: any
-	Path     string        `json:",omitempty"` // with all below it; of several that fit, the longest; "" is /
+	Hosts    []string      `json:",omitempty"` // host names or wildcards such as *.example.com; empty matches any
+	Path     string        `json:",omitempty"` // path prefix; the longest match wins; "" means /
 	TLS      string        `json:",omitempty"` // TLSOff, TLSAuto, or "" for both http and https
-	Redirect bool          `json:",omitempty"` // from http to https
-	Timeout  time.Duration `json:",omitempty"` // until an answer begins; 0: none
+	Redirect bool          `json:",omitempty"` // redirect HTTP to HTTPS
+	Timeout  time.Duration `json:",omitempty"` // until the response starts; 0 means no timeout
 	Sticky   string        `json:",omitempty"` // StickyCookie or StickyIP
-	Canary   int           `json:",omitempty"` // percent of the requests that canaries get; 0: as many as others
-	Port     int           `json:",omitempty"` // TCP instead of HTTP, at this port of every node
+	Canary   int           `json:",omitempty"` // percentage of requests for canaries; 0 means an equal share
+	Port     int           `json:",omitempty"` // forward TCP from this port of every node, instead of HTTP
 }
 
-// What a service wants of TLS.
+// TLS modes of a service.
 const (
-	TLSOff      = "off"      // it answers at http only
-	TLSAuto     = "auto"     // the cluster orders its certificates
-	TLSResolver = "resolver" // of Traefik's tags: the same, if the servers' configuration has ingress.acme
+	TLSOff      = "off"      // serve HTTP only
+	TLSAuto     = "auto"     // the cluster obtains certificates through ACME
+	TLSResolver = "resolver" // from Traefik tags: like TLSAuto, if the servers configure ingress.acme
 )
 
 const (
 	maxHosts = 100
 	maxPath  = 512
-	// Blocks that name no host, or a part of one, come after all that name it.
+	// Ingress blocks with a wildcard or without a host rank below those with an exact host.
 	anyHostPriority  = 1
 	wildHostPriority = 2
 )
@@ -42,17 +42,17 @@ func (v validation) ingress(at string, in *Ingress) {
 	v.atMost(at+".hosts", len(in.Hosts), maxHosts)
 	for _, host := range in.Hosts[:min(len(in.Hosts), maxHosts)] {
 		if _, err := rule.Host(host); err != nil {
-			v.refuse(at+".hosts", "%v", err)
+			v.errorf(at+".hosts", "%v", err)
 		}
 	}
 	switch {
 	case in.Path == "":
 	case in.Path[0] != '/' || len(in.Path) > maxPath || strings.ContainsAny(in.Path, "`{}?#"):
-		v.refuse(at+".path", "must begin with /, have at most %d bytes and none of ` { } ? #", maxPath)
+		v.errorf(at+".path", "must start with /, be at most %d bytes long and contain none of ` { } ? #", maxPath)
 	}
 	v.ingressTLS(at, in)
 	if in.Timeout < 0 {
-		v.refuse(at+".timeout", "must not be negative, is %s", in.Timeout)
+		v.errorf(at+".timeout", "must not be negative, got %s", in.Timeout)
 	}
 	v.oneOf(at+".sticky", in.Sticky, "", StickyCookie, StickyIP)
 	v.between(at+".canary", in.Canary, 0, 100, "%")
@@ -64,21 +64,22 @@ func (v validation) ingressTLS(at string, in *Ingress) {
 	case "", TLSOff:
 	case TLSAuto:
 		if len(in.Hosts) == 0 {
-			v.refuse(at+".tls", `"auto" orders a certificate for each of hosts: name some`)
+			v.errorf(at+".tls", `"auto" obtains a certificate for each host, so hosts must not be empty`)
 		}
 		if i := slices.IndexFunc(in.Hosts, func(host string) bool { return !Certifiable(host) }); i >= 0 {
-			v.refuse(at+".tls", `"auto" cannot order a certificate for %q: name each host, or a certificate in the `+
-				`configuration of the agents`, truncate(in.Hosts[i], maxNameBytes))
+			v.errorf(at+".tls", `"auto" cannot obtain a certificate for %q; list each host name, or set a certificate in the `+
+				`agent configuration`, truncate(in.Hosts[i], maxNameBytes))
 		}
 	default:
-		v.refuse(at+".tls", `may not be %q; leave it out, or write "auto" or "off"`, truncate(in.TLS, maxNameBytes))
+		v.errorf(at+".tls", `invalid value %q; use "auto" or "off", or omit it`, truncate(in.TLS, maxNameBytes))
 	}
 	if in.Redirect && in.TLS == TLSOff {
-		v.refuse(at+".redirect", "leads to https, which tls = %q turns off", in.TLS)
+		v.errorf(at+".redirect", "cannot redirect to HTTPS when tls = %q", in.TLS)
 	}
 }
 
-// Certifiable reports whether answering at a host proves who has it: not so for *.example.com, and for addresses.
+// Certifiable reports whether an ACME HTTP challenge can prove ownership of host. It cannot for wildcards and IP
+// addresses.
 func Certifiable(host string) bool {
 	const longest = 253
 	_, err := netip.ParseAddr(strings.Trim(host, "[]"))
@@ -87,17 +88,18 @@ func Certifiable(host string) bool {
 
 func (v validation) ingressPort(at string, in *Ingress) {
 	v.between(at, in.Port, 0, 1<<16-1, "")
-	more := len(in.Hosts) > 0 || in.Path+in.TLS+in.Sticky != "" || in.Redirect || in.Timeout != 0 || in.Canary != 0
-	if in.Port != 0 && more {
-		v.refuse(at, "is for TCP, where nothing but a port is known: leave out all others, or port")
+	hasHTTPOptions := len(in.Hosts) > 0 || in.Path+in.TLS+in.Sticky != "" || in.Redirect || in.Timeout != 0 ||
+		in.Canary != 0
+	if in.Port != 0 && hasHTTPOptions {
+		v.errorf(at, "a TCP port cannot be combined with HTTP options; remove either port or the other attributes")
 	}
 	if in.Port == 80 || in.Port == 443 {
-		v.refuse(at, "%d is for HTTP on every node: write hosts or a path instead of a port", in.Port)
+		v.errorf(at, "port %d is reserved for HTTP on every node; set hosts or path instead of port", in.Port)
 	}
 }
 
-// holds are the hosts and paths, or the port, that no other block may have.
-func (in *Ingress) holds() (all []string) {
+// routeKeys returns the host and path combinations, or the TCP port, that the block uses exclusively.
+func (in *Ingress) routeKeys() (all []string) {
 	if in.Port != 0 {
 		return []string{portName(in.Port)}
 	}
@@ -108,36 +110,36 @@ func (in *Ingress) holds() (all []string) {
 		}
 	}
 	if len(in.Hosts) == 0 {
-		all = []string{path + " of all hosts"}
+		all = []string{path + " on all hosts"}
 	}
 	return all
 }
 
-// holds is what the blocks of a job hold.
-func (j *Job) holds() (all []string) {
+// routeKeys returns the route keys of all ingress blocks of the job.
+func (j *Job) routeKeys() (all []string) {
 	for i := range j.TaskGroups {
 		for _, s := range j.TaskGroups[i].AllServices() {
 			if s.Ingress != nil {
-				all = append(all, s.Ingress.holds()...)
+				all = append(all, s.Ingress.routeKeys()...)
 			}
 		}
 	}
 	return all
 }
 
-// heldOnce refuses services that want the requests of another one of the job.
-func (v validation) heldOnce(j *Job) {
-	by := map[string]string{}
+// uniqueRoutes rejects ingress blocks that match the same requests as another block of the job.
+func (v validation) uniqueRoutes(j *Job) {
+	serviceByKey := map[string]string{}
 	check := func(v validation, services []Service) {
 		for i := range services {
 			if services[i].Ingress == nil {
 				continue
 			}
-			for _, held := range services[i].Ingress.holds() {
-				if other, twice := by[held]; twice {
-					v.refuse(fmt.Sprintf("service[%d].ingress", i), "%s leads to service %q already", held, other)
+			for _, key := range services[i].Ingress.routeKeys() {
+				if other, duplicate := serviceByKey[key]; duplicate {
+					v.errorf(fmt.Sprintf("service[%d].ingress", i), "%s is already routed to service %q", key, other)
 				}
-				by[held] = truncate(services[i].Name, maxNameBytes)
+				serviceByKey[key] = truncate(services[i].Name, maxNameBytes)
 			}
 		}
 	}
@@ -152,13 +154,13 @@ func (v validation) heldOnce(j *Job) {
 	}
 }
 
-// routes are what the block comes down to: one for each host, so that their priorities compare.
+// routes converts the block to routes. Each host gets a separate route, so that priorities are comparable.
 func (in *Ingress) routes(since uint64) (out []Route) {
 	if in.Port != 0 {
 		return nil
 	}
 	path := strings.TrimRight(in.Path, "/")
-	below := fmt.Sprintf("(Path(`%s`) || PathPrefix(`%s/`))", path, path)
+	pathRule := fmt.Sprintf("(Path(`%s`) || PathPrefix(`%s/`))", path, path)
 	r := Route{Timeout: in.Timeout, Sticky: in.Sticky, Canary: in.Canary, Since: since}
 	switch in.TLS {
 	case TLSOff:
@@ -184,7 +186,7 @@ func (in *Ingress) routes(since uint64) (out []Route) {
 			priority = wildHostPriority
 		}
 		if path != "" {
-			text += " && " + below
+			text += " && " + pathRule
 		}
 		add(text, priority)
 	}
@@ -193,12 +195,13 @@ func (in *Ingress) routes(since uint64) (out []Route) {
 	case path == "":
 		add("PathPrefix(`/`)", anyHostPriority)
 	default:
-		add(below, anyHostPriority)
+		add(pathRule, anyHostPriority)
 	}
 	return out
 }
 
-// servicesNamed is called for each service of a job, so it copies only those that it returns.
+// servicesNamed returns the job's services with the given name. It is called for each service of a job, so it copies
+// only those that it returns.
 func (j *Job) servicesNamed(name string) (all []Service) {
 	add := func(services []Service, task string) {
 		for i := range services {
@@ -218,8 +221,8 @@ func (j *Job) servicesNamed(name string) (all []Service) {
 	return all
 }
 
-// differing are allocations of a job that have different tags: first those of its newest version, but canaries last.
-func (s *Snapshot) differing(job string, offers []Offer) (all []*Offer) {
+// distinctOffers returns one of the job's offers for each distinct set of tags, newest version first and canaries last.
+func (s *Snapshot) distinctOffers(job string, offers []Offer) (all []*Offer) {
 	var own []*Offer
 	for i := range offers {
 		if offers[i].JobID == job {
@@ -242,9 +245,9 @@ func (s *Snapshot) differing(job string, offers []Offer) (all []*Offer) {
 	return all
 }
 
-// inside is the port at which the allocation itself has what a tag says of a port, which Traefik would ask for at the
-// node; 0 for that of the service.
-func (o *Offer) inside(port int) int {
+// targetPort translates a node port from a Traefik tag to the corresponding port inside the allocation. It returns 0
+// for the service's own port.
+func (o *Offer) targetPort(port int) int {
 	if p := o.Port(); port == 0 || p != nil && (port == p.HostPort || port == p.To) {
 		return 0
 	}
@@ -256,13 +259,13 @@ func (o *Offer) inside(port int) int {
 	return port
 }
 
-// NetPort is a port of every node that leads to a service.
+// NetPort is a TCP port that every node forwards to a service.
 type NetPort struct {
-	Port   int // of the nodes
-	Listen int // Endpoint.Listen of those who answer there
+	Port   int // port on the nodes
+	Listen int // Endpoint.Listen of the backends
 }
 
-// nodePorts are the ports that ingress blocks open for a service, ascending.
+// nodePorts returns the TCP ports that ingress blocks open for a service, in ascending order.
 func (s *Snapshot) nodePorts(offers []Offer) (out []NetPort) {
 	for i := range offers {
 		in := offers[i].Service.Ingress
@@ -278,9 +281,8 @@ func (s *Snapshot) nodePorts(offers []Offer) (out []NetPort) {
 	return out
 }
 
-// pinned are the ports that the job has for itself on its nodes, in the words of Ingress.holds: no block may lead them
-// elsewhere.
-func (j *Job) pinned() (all []string) {
+// staticPortKeys returns the job's static ports in the format of Ingress.routeKeys. No ingress block may use them.
+func (j *Job) staticPortKeys() (all []string) {
 	for i := range j.TaskGroups {
 		for _, p := range j.TaskGroups[i].network().ReservedPorts {
 			if p.HostNetwork == "" {
@@ -291,17 +293,17 @@ func (j *Job) pinned() (all []string) {
 	return all
 }
 
-// closed reports whether somebody who serves lets nobody in from outside.
-func closed(offers []Offer) bool {
+// deniesIngress reports whether the network policy of any of the offers rejects external traffic.
+func deniesIngress(offers []Offer) bool {
 	return slices.ContainsFunc(offers, func(o Offer) bool {
 		c := o.Group.Callers(o.Namespace)
 		return c != nil && !c.Outside
 	})
 }
 
-// open refuses ingress blocks of a group that lets nobody in from outside.
-func (v validation) open(at string, g *TaskGroup) {
+// ingressAllowed rejects an ingress block in a group whose network policy rejects external traffic.
+func (v validation) ingressAllowed(at string, g *TaskGroup) {
 	if from := g.AllowFrom(); len(from) > 0 && !slices.Contains(from, AllowIngress) {
-		v.refuse(at, "network.allow_from lets nobody in from outside: add %q to it", AllowIngress)
+		v.errorf(at, "network.allow_from does not allow ingress traffic; add %q to it", AllowIngress)
 	}
 }

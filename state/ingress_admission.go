@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// AttrAgentPorts is the attribute of a node that lists the ports of its agent, separated by commas.
+// AttrAgentPorts is the node attribute that lists the agent's ports, separated by commas.
 const AttrAgentPorts = "network.agent.ports"
 
 // AttrBusyPorts is the attribute of a node that lists the ingress ports and published ports which it does not redirect
@@ -23,11 +23,11 @@ const (
 	dnsPort, httpPort, httpsPort = 53, 80, 443
 )
 
-// agentPorts are the ports that the node's agent listens on at the node's address.
+// agentPorts returns the ports that the node's agent listens on at the node's address.
 func (n *Node) agentPorts() []int {
 	ports := []int{OverlayPort, EncryptedOverlayPort}
 	texts := strings.Split(n.Attributes[AttrAgentPorts], ",")
-	for _, addr := range []string{n.HTTPAddr, n.PeerAddr} { // all that agents of level 3 report
+	for _, addr := range []string{n.HTTPAddr, n.PeerAddr} { // level 3 agents report only these
 		if _, port, err := net.SplitHostPort(addr); err == nil {
 			texts = append(texts, port)
 		}
@@ -40,7 +40,7 @@ func (n *Node) agentPorts() []int {
 	return ports
 }
 
-// agentPorts are those of all nodes.
+// agentPorts returns the agent ports of all nodes.
 func (s *Snapshot) agentPorts() map[int]bool {
 	all := map[int]bool{OverlayPort: true, EncryptedOverlayPort: true}
 	for n := range s.Nodes() {
@@ -57,18 +57,18 @@ func (s *Snapshot) MayReplace(namespace string, port int) bool {
 	return namespace == NamespaceDefault || in != nil && slices.Contains(in.Ports, port)
 }
 
-// agentPortName reports whether a name is that of a port which the agents keep from a namespace.
-func (s *Snapshot) agentPortName(name, namespace string) bool {
+// isReservedPort reports whether name denotes a port that is reserved for the agents and unavailable to the namespace.
+func (s *Snapshot) isReservedPort(name, namespace string) bool {
 	text, isPort := strings.CutPrefix(name, portPrefix)
 	port, _ := strconv.Atoi(text)
 	return isPort && (s.agentPorts()[port] || port == dnsPort && !s.MayReplace(namespace, port))
 }
 
-// CheckIngress refuses a job that wants a host name or a port that another job or namespace has.
+// CheckIngress returns an error if the job requests a host name or port that belongs to another job or namespace.
 func (s *Snapshot) CheckIngress(j *Job) error {
-	reason := s.heldByJob(j)
+	reason := s.jobConflict(j)
 	if reason == "" && s.meta.Level >= 4 {
-		reason = s.notOwned(j)
+		reason = s.ownershipConflict(j)
 	}
 	if reason != "" {
 		return fmt.Errorf("register job %q: %s: %w", j.ID, reason, ErrConflict)
@@ -76,65 +76,68 @@ func (s *Snapshot) CheckIngress(j *Job) error {
 	return nil
 }
 
-// heldByJob says which host and path, or port, of a job another job has. The submitter may not be allowed to see other
-// namespaces, so they and their jobs are not named.
-func (s *Snapshot) heldByJob(j *Job) string {
-	wanted, own := j.holds(), j.pinned()
-	if len(wanted) == 0 && len(own) == 0 || j.StartsRuns() || j.ParentID != "" {
+// jobConflict describes a route or port of j that another job already uses, or returns "". Other namespaces and their
+// jobs are not named, because the submitter may not be allowed to see them.
+func (s *Snapshot) jobConflict(j *Job) string {
+	wanted, static := j.routeKeys(), j.staticPortKeys()
+	if len(wanted) == 0 && len(static) == 0 || j.StartsRuns() || j.ParentID != "" {
 		return ""
 	}
 	for other := range s.Jobs() {
 		if !j.competes(other) {
 			continue
 		}
-		leads := other.holds()
-		for i, held := range append(leads, other.pinned()...) {
+		routed := other.routeKeys()
+		for i, key := range append(routed, other.staticPortKeys()...) {
 			switch {
-			case !slices.Contains(wanted, held) && (i >= len(leads) || !slices.Contains(own, held)):
+			case !slices.Contains(wanted, key) && (i >= len(routed) || !slices.Contains(static, key)):
 			case other.Namespace == j.Namespace:
-				return fmt.Sprintf("ingress: %s leads to job %q in namespace %q; choose another one, or stop that job",
-					held, other.ID, other.Namespace)
-			case s.lost(j, held): // notOwned decides
-			case i >= len(leads) || !s.lost(other, held):
-				return fmt.Sprintf("ingress: %s leads to a job in another namespace; choose another one", held)
+				return fmt.Sprintf("ingress: %s is already used by job %q in namespace %q; choose another one, or "+
+					"stop that job",
+					key, other.ID, other.Namespace)
+			case s.listedForOthers(j, key): // ownershipConflict handles this case
+			case i >= len(routed) || !s.listedForOthers(other, key):
+				return fmt.Sprintf("ingress: %s is already used by a job in another namespace; choose another one",
+					key)
 			}
 		}
 	}
 	return ""
 }
 
-// competes reports whether other is another job that runs itself.
+// competes reports whether other is a different job that is not stopped and runs allocations itself.
 func (j *Job) competes(other *Job) bool {
 	return !other.Stop && !other.StartsRuns() && (other.Namespace != j.Namespace || other.ID != j.ID)
 }
 
-// lost reports whether what a block of a job holds has been listed for other namespaces.
-func (s *Snapshot) lost(j *Job, held string) bool {
-	name, _, _ := strings.Cut(held, "/")
+// listedForOthers reports whether an operator has assigned the host or port of a route key to other namespaces than the
+// job's.
+func (s *Snapshot) listedForOthers(j *Job, key string) bool {
+	name, _, _ := strings.Cut(key, "/")
 	return name != "" && !(&HostOwners{Listed: s.listed()}).Of(name).Allows(j.Namespace)
 }
 
-// notOwned says which host name or port of a job its namespace may not have. What the running version names already is
-// not refused, so that such a job can still be scaled and updated.
-func (s *Snapshot) notOwned(j *Job) string {
-	want, _ := j.wants()
+// ownershipConflict describes a host name or port of j that its namespace may not use, or returns "". Names that the
+// running version already uses are accepted, so that such a job can still be scaled and updated.
+func (s *Snapshot) ownershipConflict(j *Job) string {
+	want, _ := j.requestedNames()
 	static := j.staticPorts()
 	if len(want) == 0 && len(static) == 0 {
 		return ""
 	}
 	if len(want) > maxClaimed {
-		return fmt.Sprintf("ingress: it names %d hosts and ports, at most %d are allowed", len(want), maxClaimed)
+		return fmt.Sprintf("ingress: the job uses %d hosts and ports, the limit is %d", len(want), maxClaimed)
 	}
 	if old := s.Job(j.Namespace, j.ID); old != nil && !old.Stop {
-		had, _ := old.wants()
-		for name := range had {
+		oldNames, _ := old.requestedNames()
+		for name := range oldNames {
 			delete(want, name)
 		}
-		kept := old.staticPorts()
-		static = slices.DeleteFunc(static, func(port int) bool { return inSortedPorts(kept, port) })
+		oldStatic := old.staticPorts()
+		static = slices.DeleteFunc(static, func(port int) bool { return inSortedPorts(oldStatic, port) })
 	}
 	names := slices.DeleteFunc(sortedKeys(want), func(name string) bool { return !want[name] })
-	if reason := s.portNotFree(j, names, static); reason != "" {
+	if reason := s.portConflict(j, names, static); reason != "" {
 		return reason
 	}
 	for _, port := range static {
@@ -146,11 +149,11 @@ func (s *Snapshot) notOwned(j *Job) string {
 	_, active := s.ownersOf(j.Namespace, names)
 	for _, name := range names {
 		if s.isAPIHost(name) {
-			return fmt.Sprintf("ingress: %s belongs to the cluster's API; choose another host name", name)
+			return fmt.Sprintf("ingress: %s is reserved for the cluster's API; choose another host name", name)
 		}
 		if !active.Of(name).Allows(j.Namespace) {
-			return fmt.Sprintf("ingress: %s belongs to another namespace; choose another one, or have an operator "+
-				"list it for namespace %q with `drover namespace apply`", name, j.Namespace)
+			return fmt.Sprintf("ingress: %s belongs to another namespace; choose another one, or ask an operator to "+
+				"assign it to namespace %q with `drover namespace apply`", name, j.Namespace)
 		}
 	}
 	return ""
@@ -161,8 +164,9 @@ func inSortedPorts(ports []int, port int) bool {
 	return found
 }
 
-// portNotFree says which of the ingress ports among names, or of the static ports, is needed for something else.
-func (s *Snapshot) portNotFree(j *Job, names []string, static []int) string {
+// portConflict describes an ingress port among names, or a static port, that is reserved or in use. It returns "" if
+// there is none.
+func (s *Snapshot) portConflict(j *Job, names []string, static []int) string {
 	var ingress []int
 	for _, name := range names {
 		if text, isPort := strings.CutPrefix(name, portPrefix); isPort {
@@ -173,19 +177,20 @@ func (s *Snapshot) portNotFree(j *Job, names []string, static []int) string {
 	if len(ingress) == 0 && len(static) == 0 {
 		return ""
 	}
-	const listIt = "; choose another port, or have an operator list it for the namespace with `drover namespace apply`"
+	const advice = "; choose another port, or ask an operator to assign it to the namespace with `drover namespace " +
+		"apply`"
 	agents := s.agentPorts()
 	for _, port := range slices.Concat(ingress, static) {
 		switch {
 		case agents[port]:
-			return fmt.Sprintf("port %d belongs to the agents; choose another port", port)
+			return fmt.Sprintf("port %d is reserved for the agents; choose another port", port)
 		case s.MayReplace(j.Namespace, port):
 		case port == dnsPort:
-			return "port 53 belongs to the agents' DNS server" + listIt
+			return "port 53 is reserved for the agents' DNS server" + advice
 		case (port == httpPort || port == httpsPort) && s.othersRoute(j.Namespace):
-			return fmt.Sprintf("static port %d would take the ingress traffic of other namespaces%s", port, listIt)
+			return fmt.Sprintf("static port %d would intercept the ingress traffic of other namespaces%s", port, advice)
 		case (port == httpPort || port == httpsPort) && len(s.APICertificates()) > 0:
-			return fmt.Sprintf("static port %d could answer ACME challenges for the API's host name%s", port, listIt)
+			return fmt.Sprintf("static port %d could intercept ACME challenges for the API's host name%s", port, advice)
 		}
 	}
 	if port := s.usedByOthers(j.Namespace, ingress); port != 0 {
@@ -194,7 +199,7 @@ func (s *Snapshot) portNotFree(j *Job, names []string, static []int) string {
 	return ""
 }
 
-// usedByOthers returns one of the ports that another namespace has as a static or a dynamic port, or 0.
+// usedByOthers returns one of the ports that another namespace uses as a static or dynamic port, or 0.
 func (s *Snapshot) usedByOthers(namespace string, ports []int) int {
 	if len(ports) == 0 {
 		return 0
@@ -231,15 +236,18 @@ func (s *Snapshot) othersRoute(namespace string) bool {
 
 func (j *Job) routesHTTP() (found bool) {
 	j.eachService(func(_ *TaskGroup, def *Service) {
-		if found = found || def.Ingress != nil && def.Ingress.Port == 0; !found && (len(def.Tags) > 0 ||
-			len(def.CanaryTags) > 0) {
+		switch {
+		case found:
+		case def.Ingress != nil && def.Ingress.Port == 0:
+			found = true
+		case len(def.Tags) > 0 || len(def.CanaryTags) > 0:
 			found = readTags(def.Name, def.Tags) != nil || readTags(def.Name, def.CanaryTags) != nil
 		}
 	})
 	return found
 }
 
-// staticPorts are those of all groups in all host networks, ascending.
+// staticPorts returns the static ports of all groups in all host networks, in ascending order.
 func (j *Job) staticPorts() (ports []int) {
 	for i := range j.TaskGroups {
 		for _, p := range j.TaskGroups[i].network().ReservedPorts {
@@ -250,7 +258,8 @@ func (j *Job) staticPorts() (ports []int) {
 	return slices.Compact(ports)
 }
 
-// IngressPorts are the ports that jobs have claimed or operators have listed. They are not given out as dynamic ports.
+// IngressPorts returns the ports that jobs have claimed or operators have assigned. They are excluded from dynamic port
+// allocation.
 func (s *Snapshot) IngressPorts() (ports []Port) {
 	for n := range tableOf[Namespace](s).all() {
 		if n.Ingress != nil {

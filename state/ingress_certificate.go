@@ -8,15 +8,15 @@ import (
 	"time"
 )
 
-// Certificate is a host name for which the cluster orders certificates by ACME. Its times are dates, as those in
-// certificates are: nanoseconds since the Unix epoch.
+// Certificate is a host name for which the cluster orders certificates through ACME. Its times are wall-clock times in
+// nanoseconds since the Unix epoch, not cluster time.
 type Certificate struct {
 	CertificateWish
-	Issued      *IssuedCertificate `json:",omitempty"` // the newest; nil before the first
+	Issued      *IssuedCertificate `json:",omitempty"` // the newest certificate; nil until one is issued
 	Problem     string             `json:",omitempty"` // why the last order failed
-	Failures    int                `json:",omitempty"` // orders in a row
-	Tried       int64              `json:",omitempty"` // when the last one ended
-	Renew       bool               `json:",omitempty"` // somebody wants another one now
+	Failures    int                `json:",omitempty"` // consecutive failed orders
+	Tried       int64              `json:",omitempty"` // when the last order finished
+	Renew       bool               `json:",omitempty"` // a user has requested immediate renewal
 	CreateIndex uint64
 	ModifyIndex uint64
 	// API marks a certificate of the API and the web UI. It has no namespace and no service, and only servers have its
@@ -24,40 +24,40 @@ type Certificate struct {
 	API bool `json:",omitempty"`
 }
 
-// Wanted reports whether the certificate is in use, and so is renewed.
+// Wanted reports whether the certificate is in use and is therefore renewed.
 func (c *Certificate) Wanted() bool { return c.API || c.Service != "" }
 
-// CertificateWish is who wants a certificate.
+// CertificateWish is a service's request for a certificate.
 type CertificateWish struct {
 	Host      string
 	Namespace string
-	Service   string // "" for nobody any more: it is kept until it ends, since authorities issue few for one name
+	Service   string // "" if unused; the certificate is retained until it expires, because CAs limit issuance per name
 }
 
-// IssuedCertificate is what an authority has signed.
+// IssuedCertificate is a certificate that a CA has signed.
 type IssuedCertificate struct {
 	Chain               []byte // PEM
 	Key                 SealedKey
 	Serial, Issuer      string
-	Directory           string // URL of the authority
+	Directory           string // ACME directory URL of the CA
 	NotBefore, NotAfter int64
 }
 
-// SealedKey is a private key, sealed as variables are.
+// SealedKey is a private key, encrypted in the same way as variables.
 type SealedKey struct {
 	Sealed  []byte
-	DataKey string // ID of the DataKey that opens it
+	DataKey string // ID of the DataKey that decrypts it
 }
 
-// ACMEAccount is who the cluster is to authorities: one row, from the first order on.
+// ACMEAccount is the cluster's ACME account. The single row is created with the first order.
 type ACMEAccount struct {
 	Key         SealedKey
-	Thumbprint  string // of the public key: all that a node needs to answer an authority's challenge
+	Thumbprint  string // of the public key; sufficient for a node to respond to a challenge
 	CreateIndex uint64
 	ModifyIndex uint64
 }
 
-// MaxCertificates bounds the host names that certificates are ordered for.
+// MaxCertificates limits the number of host names for which certificates are ordered.
 const MaxCertificates = 5000
 
 func certificateTable() tableSpec[Certificate] {
@@ -77,13 +77,14 @@ func acmeAccountTable() tableSpec[ACMEAccount] {
 	}
 }
 
-// Certificate is that of a host, nil for none.
+// Certificate returns the certificate of a host, or nil.
 func (s *Snapshot) Certificate(host string) *Certificate { return tableOf[Certificate](s).get(host) }
 
-// Certificates yields all in order of their hosts.
+// Certificates yields all certificates, ordered by host.
 func (s *Snapshot) Certificates() iter.Seq[*Certificate] { return tableOf[Certificate](s).all() }
 
-// ACMEAccount is the cluster's; nil for none, and for one that came with a backup without its key.
+// ACMEAccount returns the cluster's ACME account. It returns nil if there is none, or if the account was restored from
+// a backup without its data key.
 func (s *Snapshot) ACMEAccount() *ACMEAccount {
 	if a := tableOf[ACMEAccount](s).get(""); a != nil && s.DataKey(a.Key.DataKey) != nil {
 		return a
@@ -91,7 +92,7 @@ func (s *Snapshot) ACMEAccount() *ACMEAccount {
 	return nil
 }
 
-// CertificatesIndex is the Raft index at which certificates last changed, or a later one; 0 before the first order.
+// CertificatesIndex returns a Raft index at or after the last change to the certificates, or 0 before the first order.
 func (s *Snapshot) CertificatesIndex() uint64 {
 	if tableOf[ACMEAccount](s).count() == 0 {
 		return 0
@@ -99,7 +100,8 @@ func (s *Snapshot) CertificatesIndex() uint64 {
 	return max(changedAt[Certificate](s), changedAt[ACMEAccount](s))
 }
 
-// Usable is what was issued for a host, unless it came with a backup without its key.
+// Usable returns the issued certificate. It returns nil if there is none, or if the certificate was restored from a
+// backup without its data key.
 func (s *Snapshot) Usable(c *Certificate) *IssuedCertificate {
 	if c.Issued == nil || s.DataKey(c.Issued.Key.DataKey) == nil {
 		return nil
@@ -107,26 +109,27 @@ func (s *Snapshot) Usable(c *Certificate) *IssuedCertificate {
 	return c.Issued
 }
 
-// The pause after a failed order grows fourfold: Let's Encrypt allows five failures an hour.
-const firstOrderPause, lastOrderPause = 15 * time.Second, 6 * time.Hour
+// The backoff after a failed order grows fourfold, because Let's Encrypt allows five failures an hour.
+const minOrderBackoff, maxOrderBackoff = 15 * time.Second, 6 * time.Hour
 
-// NextOrder is the date from which on another certificate is to be ordered: after two thirds of its life.
+// NextOrder returns the wall-clock time at which to order the next certificate, normally after two thirds of the
+// current one's lifetime.
 func (s *Snapshot) NextOrder(c *Certificate) int64 {
-	switch after := s.Usable(c); {
+	switch issued := s.Usable(c); {
 	case c.Renew:
 	case c.Failures > 0:
-		return c.Tried + int64(min(firstOrderPause<<(2*min(c.Failures-1, 8)), lastOrderPause))
-	case after != nil: // not at once again, however wrong a clock is
-		return max(after.NotBefore+(after.NotAfter-after.NotBefore)/3*2, c.Tried+int64(time.Minute))
+		return c.Tried + int64(min(minOrderBackoff<<(2*min(c.Failures-1, 8)), maxOrderBackoff))
+	case issued != nil: // wait at least a minute, even if a clock is wrong
+		return max(issued.NotBefore+(issued.NotAfter-issued.NotBefore)/3*2, c.Tried+int64(time.Minute))
 	}
 	return 0
 }
 
-// WantCertificates notes what has changed in who wants certificates.
+// WantCertificates updates the set of hosts that need certificates.
 type WantCertificates struct {
 	Term   uint64
 	Wishes []CertificateWish
-	Forget []string // hosts
+	Forget []string // hosts whose rows are deleted
 	Time   int64
 }
 
@@ -137,7 +140,7 @@ func (c WantCertificates) info() commandInfo {
 func (c WantCertificates) apply(t *tx) (any, error) {
 	all := tableOf[Certificate](t.next)
 	for _, host := range c.Forget {
-		if !t.next.isAPIHost(host) { // it may have been added since the leader decided
+		if !t.next.isAPIHost(host) { // it may have become an API host since the leader proposed this
 			all.remove(t, host)
 		}
 	}
@@ -155,7 +158,7 @@ func (c WantCertificates) apply(t *tx) (any, error) {
 	return Done{Index: t.index}, nil
 }
 
-// NoteOrder notes how an order has ended. One that failed leaves the certificate that there is.
+// NoteOrder records the result of an ACME order. A failed order leaves the existing certificate in place.
 type NoteOrder struct {
 	Term    uint64
 	Host    string
@@ -181,7 +184,7 @@ func (c NoteOrder) apply(t *tx) (any, error) {
 	})
 }
 
-// RenewCertificate has another certificate ordered now.
+// RenewCertificate requests the immediate renewal of a certificate.
 type RenewCertificate struct {
 	RequestID string
 	Host      string
@@ -209,7 +212,7 @@ func (t *tx) changeCertificate(host string, change func(*Certificate)) (any, err
 	return Done{Index: t.index}, nil
 }
 
-// PutACMEAccount stores the cluster's account.
+// PutACMEAccount stores the cluster's ACME account.
 type PutACMEAccount struct {
 	Term    uint64
 	Account ACMEAccount
@@ -254,7 +257,7 @@ func (s *Snapshot) isAPIHost(host string) bool {
 // already, it requests a new certificate.
 type AddAPICertificate struct {
 	RequestID string
-	Host      string // as rule.Host writes it
+	Host      string // normalized by rule.Host
 	Time      int64
 }
 
@@ -276,10 +279,11 @@ func (c AddAPICertificate) apply(t *tx) (any, error) {
 		return RenewCertificate{Host: c.Host}.apply(t)
 	}
 	if len(t.next.APICertificates()) >= maxAPIHosts {
-		return nil, fmt.Errorf("add certificate %s: the API has %d host names: %w", c.Host, maxAPIHosts, ErrLimit)
+		return nil, fmt.Errorf("add certificate %s: the API already has %d host names: %w", c.Host, maxAPIHosts,
+			ErrLimit)
 	}
 	claims := slices.Collect(tableOf[ingressClaim](t.next).all())
-	if slices.ContainsFunc(claims, func(x *ingressClaim) bool { return x.has(c.Host) && t.next.active(x) }) {
+	if slices.ContainsFunc(claims, func(x *ingressClaim) bool { return x.has(c.Host) && t.next.claimActive(x) }) {
 		return nil, fmt.Errorf("add certificate %s: a job uses that host name, see `drover ingress list -A`; "+
 			"choose another name, or remove it from the job: %w", c.Host, ErrConflict)
 	}

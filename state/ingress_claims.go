@@ -7,19 +7,20 @@ import (
 	"github.com/drover-io/drover/internal/rule"
 )
 
-// ingressClaim is the host names and ingress ports that a job holds for its namespace. A name is granted only if it is
-// free or the namespace owns it already, so rows of several namespaces have one name only where it is shared. A stopped
-// job keeps its names until its row is removed, or a job of another namespace is registered with one. From level 4 on.
+// ingressClaim lists the host names and ingress ports that a job holds for its namespace. A name is granted only if it
+// is free or the namespace already owns it, so it appears in several namespaces only if it is shared. A stopped job
+// keeps its names until its row is removed or a job of another namespace registers one of them. From level 4 on.
 type ingressClaim struct {
 	Namespace string
 	JobID     string
-	Names     []string `json:",omitempty"` // ascending; ports as portName writes them
-	// Version is the job's, unless Names still has some of this earlier one, whose allocations may serve.
+	Names     []string `json:",omitempty"` // sorted; ports are formatted by portName
+	// Version is the job's current version, or an earlier one while Names includes names that its allocations may still
+	// serve.
 	Version  uint64
-	PerAlloc bool `json:",omitempty"` // its rules have variables of allocations
+	PerAlloc bool `json:",omitempty"` // the job's rules interpolate per-allocation variables
 
-	// What the job had when the cluster reached level 4.
-	OldNames []string  `json:",omitempty"` // of Names
+	// The names and rules that the job had when the cluster reached level 4.
+	OldNames []string  `json:",omitempty"` // subset of Names
 	OldRules []OldRule `json:",omitempty"`
 
 	CreateIndex uint64
@@ -37,7 +38,7 @@ func (s *Snapshot) ingressClaim(namespace, job string) *ingressClaim {
 	return tableOf[ingressClaim](s).get(rowKey(namespace, job))
 }
 
-// has is false for a nil claim.
+// has reports whether the claim includes name. c may be nil.
 func (c *ingressClaim) has(name string) bool { return c != nil && inSorted(c.Names, name) }
 
 func inSorted(names []string, name string) bool {
@@ -45,19 +46,19 @@ func inSorted(names []string, name string) bool {
 	return found
 }
 
-// hasClaimed reports whether a job holds a name. Below level 4 every job holds all that it names.
+// hasClaimed reports whether a job holds a name. Below level 4 it always returns true.
 func (s *Snapshot) hasClaimed(namespace, job, name string) bool {
 	return s.meta.Level < 4 || s.ingressClaim(namespace, job).has(name)
 }
 
-// active reports whether the claim's job is not stopped.
-func (s *Snapshot) active(c *ingressClaim) bool {
+// claimActive reports whether the claim's job exists and is not stopped.
+func (s *Snapshot) claimActive(c *ingressClaim) bool {
 	j := s.Job(c.Namespace, c.JobID)
 	return j != nil && !j.Stop
 }
 
-// followClaims updates the claim of a job whose row has been written.
-func (t *tx) followClaims(j *Job) {
+// updateJobClaim updates the claim of a job whose row was just written.
+func (t *tx) updateJobClaim(j *Job) {
 	if t.next.meta.Level < 4 || j.Stop {
 		return
 	}
@@ -69,8 +70,8 @@ func (t *tx) followClaims(j *Job) {
 	}
 }
 
-// settleClaims updates the claims that depend on the allocations that this entry has changed.
-func (t *tx) settleClaims() {
+// updateAllocClaims updates the claims that depend on the allocations that this entry has changed.
+func (t *tx) updateAllocClaims() {
 	claims := tableOf[ingressClaim](t.next)
 	if claims.count() == 0 {
 		return
@@ -82,11 +83,11 @@ func (t *tx) settleClaims() {
 		if k := (JobKey{a.Namespace, a.JobID}); k != last {
 			last, key = k, rowKey(k.Namespace, k.ID)
 			c := claims.get(key)
-			if c == nil || !t.next.active(c) || !c.PerAlloc && c.Version == t.next.jobs.get(key).Version {
+			if c == nil || !t.next.claimActive(c) || !c.PerAlloc && c.Version == t.next.jobs.get(key).Version {
 				key = ""
 			}
 		}
-		// Reports come often, and change neither tags nor which version is wanted.
+		// Skip routine status reports, which are frequent and change neither the tags nor the desired version.
 		if key != "" && (a.ClientStatus != ClientRunning || a.TerminalDesired() ||
 			claims.get(key).Version != a.JobVersion) {
 			changed[key] = append(changed[key], a)
@@ -97,9 +98,9 @@ func (t *tx) settleClaims() {
 	}
 }
 
-// claim gives a job that is not stopped the names that it wants and may have, and releases those it no longer needs.
-// changed are allocations whose tags may be new. Only a registration takes names from stopped jobs: otherwise a route
-// could lie in wait for its host's owner to be restarted.
+// claim grants a running job the requested names that it may have, and releases those that it no longer needs. changed
+// lists allocations whose tags may be new. Only a registration takes names from stopped jobs; otherwise a waiting route
+// could hijack a host while its owner is being restarted.
 func (t *tx) claim(j *Job, changed []*Alloc, registers bool) {
 	old := t.next.ingressClaim(j.Namespace, j.ID)
 	row := *cmp.Or(old, &ingressClaim{Namespace: j.Namespace, JobID: j.ID, Version: j.Version})
@@ -107,7 +108,7 @@ func (t *tx) claim(j *Job, changed []*Alloc, registers bool) {
 	if updating && !registers && !row.PerAlloc && len(changed) > 0 {
 		return
 	}
-	want, perAlloc := j.wants()
+	want, perAlloc := j.requestedNames()
 	if perAlloc {
 		if registers || row.Version != j.Version || len(changed) == 0 {
 			changed = slices.Concat(changed, slices.Collect(t.next.AllocsByJob(j.Namespace, j.ID)))
@@ -127,7 +128,7 @@ func (t *tx) claim(j *Job, changed []*Alloc, registers bool) {
 	t.putClaim(&row)
 }
 
-// updating reports whether an earlier version of a job has allocations that are wanted, or may come back.
+// updating reports whether an earlier version of a job still has allocations that should run, or may get some again.
 func (s *Snapshot) updating(j *Job) bool {
 	if j.Rollout != nil && (!j.Rollout.Ended() || j.Rollout.Failed()) {
 		return true
@@ -140,17 +141,17 @@ func (s *Snapshot) updating(j *Job) bool {
 	return false
 }
 
-// grant returns up to room of the wanted names that the job does not hold yet and may have.
-func (t *tx) grant(j *Job, want wantedNames, held *ingressClaim, registers bool, room int) (granted []string) {
+// grant returns up to limit of the requested names that the job does not hold yet and may have.
+func (t *tx) grant(j *Job, want wantedNames, held *ingressClaim, registers bool, limit int) (granted []string) {
 	names := slices.DeleteFunc(sortedKeys(want), held.has)
 	if len(names) == 0 {
 		return nil
 	}
 	all, active := t.next.ownersOf(j.Namespace, names)
 	var taken []string
-	for _, name := range names[:max(0, min(len(names), room))] {
+	for _, name := range names[:max(0, min(len(names), limit))] {
 		switch {
-		case t.next.agentPortName(name, j.Namespace):
+		case t.next.isReservedPort(name, j.Namespace):
 		case all.Of(name).Allows(j.Namespace):
 			granted = append(granted, name)
 		case registers && want[name] && active.Of(name).Allows(j.Namespace):
@@ -165,7 +166,7 @@ func (t *tx) grant(j *Job, want wantedNames, held *ingressClaim, registers bool,
 	return granted
 }
 
-// revoke takes names out of all claims.
+// revoke removes the names for which loses returns true from all claims.
 func (t *tx) revoke(loses func(c *ingressClaim, name string) bool) {
 	for _, c := range slices.Collect(tableOf[ingressClaim](t.next).all()) {
 		if lost := func(name string) bool { return loses(c, name) }; slices.ContainsFunc(c.Names, lost) {
@@ -176,12 +177,14 @@ func (t *tx) revoke(loses func(c *ingressClaim, name string) bool) {
 	}
 }
 
-// putClaim stores a claim if it has changed, and removes one that has nothing in it.
+// putClaim stores a claim if it has changed, or removes it if it is empty.
 func (t *tx) putClaim(row *ingressClaim) {
 	claims := tableOf[ingressClaim](t.next)
 	key := rowKey(row.Namespace, row.JobID)
 	row.OldNames = slices.DeleteFunc(slices.Clone(row.OldNames), func(name string) bool { return !row.has(name) })
-	switch old, empty := claims.get(key), len(row.Names) == 0 && len(row.OldRules) == 0 && !row.PerAlloc; {
+	old := claims.get(key)
+	empty := len(row.Names) == 0 && len(row.OldRules) == 0 && !row.PerAlloc
+	switch {
 	case old == nil && empty, old != nil && sameJSON(row, old):
 		return
 	case empty:
@@ -189,7 +192,7 @@ func (t *tx) putClaim(row *ingressClaim) {
 	default:
 		claims.put(t, row)
 	}
-	t.markJobDirty(key) // the ports of its services follow from the claim
+	t.markJobDirty(key) // the ports of the job's services depend on the claim
 }
 
 func (t *tx) releaseClaims(j *Job) {
@@ -198,15 +201,15 @@ func (t *tx) releaseClaims(j *Job) {
 	}
 }
 
-// followListed brings the claims in line with the lists of the namespaces, after one has changed from was to is.
-func (t *tx) followListed(before, after *NamespaceIngress) {
+// updateListedClaims reviews the claims if a namespace's assigned hosts or ports have changed.
+func (t *tx) updateListedClaims(before, after *NamespaceIngress) {
 	if t.next.meta.Level < 4 || sameJSON(before, after) {
 		return
 	}
 	t.reviewClaims()
 }
 
-// reviewClaims revokes the names that are listed for others, and grants those that have become free.
+// reviewClaims revokes names that are assigned to other namespaces, and grants names that have become free.
 func (t *tx) reviewClaims() {
 	listed := &HostOwners{Listed: t.next.listed()}
 	t.revoke(func(c *ingressClaim, name string) bool { return !listed.Of(name).Allows(c.Namespace) })
@@ -217,17 +220,17 @@ func (t *tx) reviewClaims() {
 	}
 }
 
-// adoptRoutes gives the jobs of a cluster that reaches level 4 what they route today, so that a host which several
-// namespaces use is shared by them. A route that another namespace hides with the same rule gains no host.
+// adoptRoutes creates claims for the existing routes when a cluster reaches level 4. A host that several namespaces use
+// becomes shared. A route that is shadowed by the same rule in another namespace claims no host.
 func (t *tx) adoptRoutes() {
 	s := t.next
 	r := s.Routing(nil, nil)
-	losers := lostHosts(r.List())
+	shadowed := shadowedHosts(r.List())
 	for _, j := range slices.Collect(s.Jobs()) {
 		if j.Stop || !j.hasServices() {
 			continue
 		}
-		want, perAlloc := j.wants()
+		want, perAlloc := j.requestedNames()
 		row := &ingressClaim{Namespace: j.Namespace, JobID: j.ID, Version: j.Version, PerAlloc: perAlloc}
 		var all serviceRoutes
 		for _, name := range j.serviceNames() {
@@ -238,15 +241,15 @@ func (t *tx) adoptRoutes() {
 			if err != nil {
 				continue
 			}
-			want.add(false, parsed.Hosts()...) // also those of allocations and earlier versions
+			want.add(false, parsed.Hosts()...) // includes the hosts of allocations and earlier versions
 			old := (OldRule{route.Rule, route.Priority})
 			if parsed.Exact() == nil {
 				row.OldRules = append(row.OldRules, old)
 			}
 		}
 		row.Names = slices.DeleteFunc(sortedKeys(want), func(name string) bool {
-			return losers[[2]string{j.Namespace, name}] ||
-				name != portName(dnsPort) && s.agentPortName(name, j.Namespace)
+			return shadowed[[2]string{j.Namespace, name}] ||
+				name != portName(dnsPort) && s.isReservedPort(name, j.Namespace)
 		})
 		row.OldNames = row.Names
 		t.putClaim(row)
@@ -254,8 +257,9 @@ func (t *tx) adoptRoutes() {
 	}
 }
 
-// lostHosts is true for a namespace and a host if another namespace hides all of the routes that it has for the host.
-func lostHosts(routes []IngressRoute) map[[2]string]bool {
+// shadowedHosts maps a namespace and a host to true if other namespaces shadow all of that namespace's routes for the
+// host.
+func shadowedHosts(routes []IngressRoute) map[[2]string]bool {
 	lost := map[[2]string]bool{}
 	for i := range routes {
 		r := &routes[i]

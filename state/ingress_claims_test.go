@@ -113,7 +113,7 @@ func TestTagsKnowJobNameAndMeta(t *testing.T) {
 	h.node("n1")
 	j := ruled("bank", "web", "Host(`${NOMAD_JOB_NAME}.${NOMAD_META_DOMAIN}`)", "${NOMAD_META_long}")
 	j.Name = "site"
-	j.Meta = map[string]string{"domain": "job.example", "long": strings.Repeat("a", maxWordBytes+1)}
+	j.Meta = map[string]string{"domain": "job.example", "long": strings.Repeat("a", maxTagValueBytes+1)}
 	group(j).Meta = map[string]string{"domain": "group.example"}
 	a := h.place(h.job(j), 0, "n1", 20000)
 	h.owns("site.group.example", "bank")

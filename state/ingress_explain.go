@@ -8,24 +8,24 @@ import (
 	"github.com/drover-io/drover/internal/rule"
 )
 
-// Owners are the HostOwners of the snapshot.
+// Owners returns the HostOwners of the snapshot.
 func (r *Routing) Owners() *HostOwners { return r.owners() }
 
-// Belongs says who a host name or port belongs to.
+// Belongs returns a sentence that names the owner of a host name or port.
 func (r *Routing) Belongs(name string) string {
 	all := r.owners().Of(name).Namespaces
-	switch i := slices.IndexFunc(all, r.sees); {
+	switch i := slices.IndexFunc(all, r.canSee); {
 	case slices.Contains(all, apiOwner):
-		return name + " belongs to the cluster's API"
+		return name + " is reserved for the cluster's API"
 	case i >= 0:
 		return fmt.Sprintf("%s belongs to namespace %s", name, all[i])
 	case len(all) == 0 && strings.HasPrefix(name, portPrefix):
-		return name + " belongs to the agents"
+		return name + " is reserved for the agents"
 	}
 	return name + " belongs to another namespace"
 }
 
-// explainHosts says which hosts a route does not get.
+// explainHosts annotates a route with the hosts for which it receives no requests.
 func (r *Routing) explainHosts(route *IngressRoute) {
 	owners := r.owners()
 	parsed, err := rule.Parse(route.Route.Rule)
@@ -48,9 +48,9 @@ func (r *Routing) explainHosts(route *IngressRoute) {
 	switch old := slices.Contains(owners.OldRules[route.Namespace], OldRule{route.Route.Rule, route.Route.Priority}); {
 	case len(route.Conflicts) > 0 || !r.othersOwnHosts(route.Namespace):
 	case old && len(owners.OldNames) > 0:
-		route.Notes = []string{"it still applies to the hosts that other namespaces had before the upgrade"}
+		route.Notes = []string{"the route still matches hosts that other namespaces used before the upgrade"}
 	default:
-		route.Notes = []string{"it gets no requests for hosts that belong to other namespaces"}
+		route.Notes = []string{"the route does not match hosts that belong to other namespaces"}
 	}
 }
 
@@ -66,7 +66,7 @@ func (r *Routing) othersOwnHosts(namespace string) bool {
 	return false
 }
 
-// BusyPorts are the ready nodes by the ports that they leave to a host process, such as "22/tcp".
+// BusyPorts maps ports such as "22/tcp" to the ready nodes on which a host process uses them.
 func (s *Snapshot) BusyPorts() map[string][]*Node {
 	busy := map[string][]*Node{}
 	for n := range s.Nodes() {
@@ -79,8 +79,9 @@ func (s *Snapshot) BusyPorts() map[string][]*Node {
 	return busy
 }
 
-// notRedirected names nodes where a host process has a route's TCP port, unless that is one of the service itself.
-func (r *Routing) notRedirected(route *IngressRoute) []string {
+// busyPortNotes returns a note that names the nodes on which a host process, other than the service itself, listens on
+// the route's TCP port.
+func (r *Routing) busyPortNotes(route *IngressRoute) []string {
 	const maxNamed = 3
 	nodes := r.busy()[fmt.Sprintf("%d/tcp", route.TCP)]
 	if len(nodes) == 0 {
@@ -101,10 +102,10 @@ func (r *Routing) notRedirected(route *IngressRoute) []string {
 	if len(names) == 0 {
 		return nil
 	}
-	return []string{"a host process listens on it on " + strings.Join(names, ", ")}
+	return []string{"a host process listens on the port on " + strings.Join(names, ", ")}
 }
 
-// IngressWarnings says which traffic a job asks for and would not get because of other jobs, and which it would take.
+// IngressWarnings returns warnings about traffic that a job would lose to other jobs or take from them.
 func (s *Snapshot) IngressWarnings(j *Job) (out []string) {
 	for _, port := range j.staticPorts() {
 		if (port == httpPort || port == httpsPort) && s.othersRoute(j.Namespace) {
@@ -117,18 +118,18 @@ func (s *Snapshot) IngressWarnings(j *Job) (out []string) {
 	}
 	r := s.Routing(nil, func(namespace string) bool { return namespace == j.Namespace })
 	r.planned = j
-	want, _ := j.wants()
+	want, _ := j.requestedNames()
 	if len(want) > 0 {
 		_, active := s.ownersOf(j.Namespace, sortedKeys(want))
 		for name, explicit := range want {
 			if !active.Of(name).Allows(j.Namespace) || !explicit && !r.owners().Of(name).Allows(j.Namespace) {
-				out = append(out, "ingress: "+r.Belongs(name)+"; the job gets none of its traffic")
+				out = append(out, "ingress: "+r.Belongs(name)+"; the job receives none of its traffic")
 			}
 		}
 	}
 	if j.routesHTTP() {
 		r.lent = s.Lent()
-		r.lent.add(j.Namespace, j.lends(func(def *Service) []string { return def.Tags }))
+		r.lent.add(j.Namespace, j.middlewareTags(func(def *Service) []string { return def.Tags }))
 		out = append(out, r.routeWarnings(j)...)
 		for _, port := range s.TakenWebPorts(j.Namespace) {
 			out = append(out, "ingress: "+port)
@@ -138,7 +139,7 @@ func (s *Snapshot) IngressWarnings(j *Job) (out []string) {
 	return slices.Compact(out)
 }
 
-// routeWarnings leaves out what TaggedRoutes and Unlent say.
+// routeWarnings returns warnings about the job's routes, except those that TaggedRoutes and Unlent report.
 func (r *Routing) routeWarnings(j *Job) (out []string) {
 	share := *j.tagBudget()
 	j.eachService(func(g *TaskGroup, def *Service) {
@@ -149,31 +150,32 @@ func (r *Routing) routeWarnings(j *Job) (out []string) {
 			}
 		}
 		for _, tags := range [][]string{def.Tags, def.CanaryTags} {
-			tags = j.fillTags(g, def, tags)
-			_, said := tagContext{budget: new(share)}.routes(def.Name, tags)
+			tags = j.interpolateTags(g, def, tags)
+			_, reported := tagContext{budget: new(share)}.routes(def.Name, tags)
 			tagged, _ := r.tagContext(j, new(false)).routes(def.Name, tags)
 			for _, route := range tagged {
 				reason := route.Closed()
-				if reason != "" && !slices.Contains(said, refused(reason)) && !strings.HasSuffix(reason, undefined) &&
+				if reason != "" && !slices.Contains(reported, rejectionWarning(reason)) && !strings.HasSuffix(reason,
+					undefinedSuffix) &&
 					!strings.Contains(reason, "${") {
-					out = append(out, fmt.Sprintf("service %q: %s", def.Name, refused(reason)))
+					out = append(out, fmt.Sprintf("service %q: %s", def.Name, rejectionWarning(reason)))
 				}
 			}
 			routes = append(routes, tagged...)
 		}
 		for _, route := range routes {
-			one := IngressRoute{Namespace: j.Namespace, Route: route.Route}
-			r.explainHosts(&one)
-			if len(one.Notes) > 0 && !route.SendsOn() {
-				out = append(out, fmt.Sprintf("service %q: rule %s: %s", def.Name, route.Rule, one.Notes[0]))
+			entry := IngressRoute{Namespace: j.Namespace, Route: route.Route}
+			r.explainHosts(&entry)
+			if len(entry.Notes) > 0 && !route.SendsOn() {
+				out = append(out, fmt.Sprintf("service %q: rule %s: %s", def.Name, route.Rule, entry.Notes[0]))
 			}
 		}
 	})
 	return out
 }
 
-// TakenWebPorts says which of the ports 80 and 443 other namespaces keep from the routes of a namespace, by static
-// ports that no operator has listed for them.
+// TakenWebPorts returns a warning for each of the ports 80 and 443 that a job in another namespace uses as a static
+// port without an operator's assignment. Routes receive no traffic on that job's nodes.
 func (s *Snapshot) TakenWebPorts(namespace string) (out []string) {
 	for other := range s.Jobs() {
 		if other.Stop || other.Namespace == namespace {
@@ -181,8 +183,8 @@ func (s *Snapshot) TakenWebPorts(namespace string) (out []string) {
 		}
 		for _, port := range other.staticPorts() {
 			if (port == httpPort || port == httpsPort) && !s.MayReplace(other.Namespace, port) {
-				out = append(out, fmt.Sprintf("a job of another namespace has static port %d, and gets the requests "+
-					"that arrive at its nodes", port))
+				out = append(out, fmt.Sprintf("a job in another namespace uses static port %d and receives the "+
+					"requests that arrive at its nodes", port))
 			}
 		}
 	}

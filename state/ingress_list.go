@@ -9,20 +9,20 @@ import (
 	"github.com/drover-io/drover/internal/rule"
 )
 
-// IngressRoute is a route with the service that it leads to, as people look at it.
+// IngressRoute is a route with its target service and status, for display.
 type IngressRoute struct {
 	Namespace   string
 	ServiceName string
 	Route       Route
-	TCP         int      `json:",omitempty"` // port of every node that leads there instead of HTTP
-	Serving     int      // allocations that get its requests
-	Why         string   `json:",omitempty"` // it gets no requests, or no allocation does
-	Ignored     []string `json:",omitempty"` // what of the service's tags is ignored; on its first route
-	Conflicts   []string `json:",omitempty"` // which of the traffic that it asks for goes to another namespace
-	Notes       []string `json:",omitempty"` // which hosts or nodes it does not apply to
+	TCP         int      `json:",omitempty"` // for a TCP route, the port on every node
+	Serving     int      // number of ready backends
+	Why         string   `json:",omitempty"` // why the route, or its backends, receive no requests
+	Ignored     []string `json:",omitempty"` // warnings about ignored tags; set on the service's first route
+	Conflicts   []string `json:",omitempty"` // matching traffic that goes to another namespace
+	Notes       []string `json:",omitempty"` // hosts or nodes that the route does not apply to
 }
 
-// Closed says why all of the route's requests are refused; "" if they are not.
+// Closed returns the reason why the route rejects all requests, or "" if it does not.
 func (r *Route) Closed() string {
 	for _, m := range r.Middlewares {
 		if m.Missing != "" {
@@ -32,10 +32,11 @@ func (r *Route) Closed() string {
 	return ""
 }
 
-// IngressRoutes are all routes, by namespace and service. A service whose tags lead nowhere has one without a rule.
+// IngressRoutes returns all routes, sorted by namespace and service. A service whose tags define no valid route is
+// listed with an empty rule.
 func (s *Snapshot) IngressRoutes() (out []IngressRoute) { return s.Routing(s.Lent(), nil).List() }
 
-// List is Snapshot.IngressRoutes. It has the routes of all namespaces, also of those that the reader may not see.
+// List implements Snapshot.IngressRoutes. The result includes namespaces that the caller may not see.
 func (r *Routing) List() (out []IngressRoute) {
 	for row := range r.snap.ServiceNames("*", "") {
 		if r.snap.mayRoute(row) {
@@ -45,11 +46,12 @@ func (r *Routing) List() (out []IngressRoute) {
 	slices.SortStableFunc(out, func(a, b IngressRoute) int {
 		return ServiceKey{a.Namespace, a.ServiceName}.Compare(ServiceKey{b.Namespace, b.ServiceName})
 	})
-	r.hidden(out)
+	r.markShadowed(out)
 	return out
 }
 
-// mayRoute reports whether any version of a service has a block or tags. It spares reading the allocations of others.
+// mayRoute reports whether any version of a service has an ingress block or tags. It avoids reading the allocations of
+// other services.
 func (s *Snapshot) mayRoute(row *ServiceName) bool {
 	routes := func(def Service) bool { return def.Ingress != nil || len(def.Tags) > 0 || len(def.CanaryTags) > 0 }
 	for _, id := range row.Jobs {
@@ -62,13 +64,13 @@ func (s *Snapshot) mayRoute(row *ServiceName) bool {
 	return false
 }
 
-// ServiceRoutes are the routes of one service, given its Offers and the snapshot's Lent. Unlike IngressRoutes, it does
-// not report routes that another service's rule hides.
+// ServiceRoutes returns the routes of one service, given its Offers and the snapshot's Lent. Unlike IngressRoutes, it
+// does not detect routes that another service's rule shadows.
 func (s *Snapshot) ServiceRoutes(row *ServiceName, offers []Offer, lent Lent) (out []IngressRoute) {
 	return s.Routing(lent, nil).ServiceRoutes(row, offers)
 }
 
-// ServiceRoutes is Snapshot.ServiceRoutes.
+// ServiceRoutes implements Snapshot.ServiceRoutes.
 func (r *Routing) ServiceRoutes(row *ServiceName, offers []Offer) (out []IngressRoute) {
 	all := r.routes(row, offers)
 	ready := map[string]*readiness{"": r.snap.readiness(offers)}
@@ -76,24 +78,24 @@ func (r *Routing) ServiceRoutes(row *ServiceName, offers []Offer) (out []Ingress
 		if ready[route.to] == nil {
 			ready[route.to] = r.snap.readiness(r.offersOf(row.Namespace, route.to))
 		}
-		one := IngressRoute{Namespace: row.Namespace, ServiceName: cmp.Or(route.to, row.Name), Route: route.Route,
+		entry := IngressRoute{Namespace: row.Namespace, ServiceName: cmp.Or(route.to, row.Name), Route: route.Route,
 			Serving: ready[route.to].byTag[route.Tags]}
 		switch {
-		case ready[""].closed:
-			one.Why = "network.allow_from lets nobody in from outside"
+		case ready[""].deniesIngress:
+			entry.Why = "network.allow_from does not allow ingress traffic"
 		case route.Tags == noBackend:
-			one.Why = "it only redirects"
-		case one.Serving == 0:
-			one.Why = "no allocation serves"
+			entry.Why = "the route only redirects"
+		case entry.Serving == 0:
+			entry.Why = "no allocation is ready"
 		}
-		one.Why = cmp.Or(route.Closed(), one.Why)
-		r.explainHosts(&one)
-		out = append(out, one)
+		entry.Why = cmp.Or(route.Closed(), entry.Why)
+		r.explainHosts(&entry)
+		out = append(out, entry)
 	}
 	out = append(out, r.tcpRoutes(row, ready[""].byTag[""])...)
 	if len(all.ignored) > 0 && len(out) == 0 {
 		out = append(out, IngressRoute{Namespace: row.Namespace, ServiceName: row.Name,
-			Why: "its tags lead nowhere"})
+			Why: "the service's tags define no valid route"})
 	}
 	if len(all.ignored) > 0 {
 		out[0].Ignored = all.ignored
@@ -103,16 +105,16 @@ func (r *Routing) ServiceRoutes(row *ServiceName, offers []Offer) (out []Ingress
 
 // readiness counts the ready allocations of a service.
 type readiness struct {
-	byTag  map[string]int // "" counts all
-	closed bool
+	byTag         map[string]int // "" counts all
+	deniesIngress bool
 }
 
 func (s *Snapshot) readiness(offers []Offer) *readiness {
-	r := &readiness{byTag: map[string]int{}, closed: closed(offers)}
+	r := &readiness{byTag: map[string]int{}, deniesIngress: deniesIngress(offers)}
 	for i := range offers {
 		if offers[i].Why == "" {
-			for _, tag := range slices.Compact(slices.Sorted(slices.Values(append([]string{""},
-				s.tagsOf(&offers[i])...)))) {
+			tags := append([]string{""}, s.tagsOf(&offers[i])...)
+			for _, tag := range sortedSet(tags) {
 				r.byTag[tag]++
 			}
 		}
@@ -130,21 +132,21 @@ func (r *Routing) tcpRoutes(row *ServiceName, serving int) (out []IngressRoute) 
 			if def.Ingress == nil || def.Ingress.Port == 0 {
 				continue
 			}
-			one := IngressRoute{Namespace: row.Namespace, ServiceName: row.Name, TCP: def.Ingress.Port,
+			entry := IngressRoute{Namespace: row.Namespace, ServiceName: row.Name, TCP: def.Ingress.Port,
 				Serving: serving}
-			if name := portName(one.TCP); !r.snap.hasClaimed(j.Namespace, j.ID, name) {
-				one.Why = r.Belongs(name)
-				one.Conflicts = []string{one.Why}
+			if name := portName(entry.TCP); !r.snap.hasClaimed(j.Namespace, j.ID, name) {
+				entry.Why = r.Belongs(name)
+				entry.Conflicts = []string{entry.Why}
 			}
-			one.Notes = r.notRedirected(&one)
-			out = append(out, one)
+			entry.Notes = r.busyPortNotes(&entry)
+			out = append(out, entry)
 		}
 	}
 	return out
 }
 
-// hidden says of routes whose requests another service gets by the same rule who that is.
-func (r *Routing) hidden(all []IngressRoute) {
+// markShadowed annotates the routes whose requests go to another service with the same rule.
+func (r *Routing) markShadowed(all []IngressRoute) {
 	var order []*IngressRoute
 	for i := range all {
 		if all[i].Route.Rule != "" && len(all[i].Conflicts) == 0 {
@@ -156,7 +158,7 @@ func (r *Routing) hidden(all []IngressRoute) {
 	for _, route := range order {
 		for _, entry := range slices.Compact([]string{"", route.Route.Entry}) {
 			if by := first[entry+" "+route.Route.Rule]; by != nil {
-				r.hide(route, by)
+				r.shadow(route, by)
 			}
 		}
 		if key := route.Route.Entry + " " + route.Route.Rule; first[key] == nil {
@@ -165,30 +167,30 @@ func (r *Routing) hidden(all []IngressRoute) {
 	}
 }
 
-func (r *Routing) hide(route, by *IngressRoute) {
+func (r *Routing) shadow(route, by *IngressRoute) {
 	if by.ServiceName == route.ServiceName && by.Namespace == route.Namespace {
 		return
 	}
-	who, reason := "a service in another namespace", "is older"
-	if r.sees(by.Namespace) {
-		who = fmt.Sprintf("service %s in namespace %s", by.ServiceName, by.Namespace)
+	winner, reason := "a service in another namespace", "is older"
+	if r.canSee(by.Namespace) {
+		winner = fmt.Sprintf("service %s in namespace %s", by.ServiceName, by.Namespace)
 	}
 	if by.Route.Priority > route.Route.Priority {
 		reason = "has a higher priority"
 	}
-	route.Why = who + " has the same rule and " + reason
+	route.Why = winner + " has the same rule and " + reason
 	if by.Namespace != route.Namespace {
 		route.Conflicts = []string{route.Why}
 	}
 }
 
-// SendsOn reports whether the route only sends browsers from http to the https route of the same router.
+// SendsOn reports whether the route only redirects HTTP requests to the HTTPS route of the same router.
 func (r *Route) SendsOn() bool { return r.Priority == lastPriority }
 
-// NamespaceIngress are the host names and ingress TCP ports that an operator has given to a namespace. A name that is
-// listed for several namespaces is shared by them.
+// NamespaceIngress lists the host names and ingress TCP ports that an operator has assigned to a namespace. A name that
+// is assigned to several namespaces is shared by them.
 type NamespaceIngress struct {
-	Hosts []string `json:",omitempty"` // *.example.com stands for all names below example.com
+	Hosts []string `json:",omitempty"` // *.example.com matches subdomains at any depth
 	Ports []int    `json:",omitempty"`
 }
 
@@ -199,9 +201,10 @@ func (v validation) namespaceIngress(in *NamespaceIngress) {
 	v.atMost("ingress.hosts", len(in.Hosts), maxNamespaceNames)
 	for _, host := range in.Hosts[:min(len(in.Hosts), maxNamespaceNames)] {
 		if _, err := rule.Host(truncate(host, maxPath)); err != nil {
-			v.refuse("ingress.hosts", "%v", err)
+			v.errorf("ingress.hosts", "%v", err)
 		} else if strings.ContainsAny(host, ":/") {
-			v.refuse("ingress.hosts", "must have names without a scheme or a port, not %q", truncate(host, maxPath))
+			v.errorf("ingress.hosts", "must contain host names without a scheme or port, got %q",
+				truncate(host, maxPath))
 		}
 	}
 	v.atMost("ingress.ports", len(in.Ports), maxNamespaceNames)

@@ -9,32 +9,32 @@ import (
 )
 
 const (
-	// maxClaimed bounds the host names and ports of one job.
+	// maxClaimed limits the number of host names and ports of one job.
 	maxClaimed = 5000
-	// allocBudget bounds the tags of allocations that one entry reads for one job.
+	// allocBudget limits how much of the allocations' tags one Raft entry parses per job.
 	allocBudget = 128 << 10
 
-	portPrefix = "port " // no host name has a space
+	portPrefix = "port " // stored in claims, so it must not change; host names contain no spaces
 )
 
 func portName(port int) string { return portPrefix + strconv.Itoa(port) }
 
-// wantedNames are the host names, wildcards and ports that a job asks for. The value is true for those that it spells
-// out, and false for the default host of a router, and for what an expression or an allocation's variables come to.
+// wantedNames is the set of host names, wildcards and ports that a job requests. The value is true for explicit names,
+// and false for a router's default host and for names derived from patterns or per-allocation variables.
 type wantedNames map[string]bool
 
-// add leaves out wildcards for a whole registry: one job could otherwise claim all names.
+// add adds names to the set. It skips wildcards for a public suffix, with which one job could claim all names.
 func (w wantedNames) add(explicit bool, names ...string) {
 	for _, name := range names {
-		if name[0] != '*' || !isRegistry(name) {
+		if name[0] != '*' || !isPublicSuffix(name) {
 			w[name] = w[name] || explicit
 		}
 	}
 }
 
-// isRegistry reports whether a wildcard covers a top-level domain, or one like co.uk. The public suffix list would be
-// more exact, but it changes, and all servers must decide alike.
-func isRegistry(wildcard string) bool {
+// isPublicSuffix reports whether a wildcard covers a top-level domain or a suffix like co.uk. The public suffix list
+// would be more accurate, but it changes, and all servers must reach the same result.
+func isPublicSuffix(wildcard string) bool {
 	labels := strings.Split(wildcard, ".")[1:]
 	return len(labels) < 2 || len(labels) == 2 && len(labels[1]) == 2 &&
 		slices.Contains([]string{"ac", "co", "com", "edu", "gov", "ne", "net", "or", "org"}, labels[0])
@@ -57,8 +57,9 @@ func (w wantedNames) addTags(service string, tags []string, b *budget, explicit 
 	}
 }
 
-// wants returns what the job's blocks and tags name. perAlloc reports whether rules have variables of allocations.
-func (j *Job) wants() (w wantedNames, perAlloc bool) {
+// requestedNames returns the names in the job's ingress blocks and tags. perAlloc reports whether any rule interpolates
+// per-allocation variables.
+func (j *Job) requestedNames() (w wantedNames, perAlloc bool) {
 	w = wantedNames{}
 	b := budget(maxServiceBudget)
 	j.eachService(func(g *TaskGroup, def *Service) {
@@ -74,21 +75,21 @@ func (j *Job) wants() (w wantedNames, perAlloc bool) {
 		}
 		for _, tags := range [][]string{def.Tags, def.CanaryTags} {
 			if len(tags) > 0 {
-				tags = j.fillTags(g, def, tags)
+				tags = j.interpolateTags(g, def, tags)
 				w.addTags(def.Name, tags, &b, true)
-				perAlloc = perAlloc || slices.ContainsFunc(tags, variableRule)
+				perAlloc = perAlloc || slices.ContainsFunc(tags, isInterpolatedRule)
 			}
 		}
 	})
 	return w, perAlloc
 }
 
-func variableRule(tag string) bool {
+func isInterpolatedRule(tag string) bool {
 	key, value, _ := strings.Cut(tag, "=")
 	return strings.Contains(value, "${") && strings.HasSuffix(strings.ToLower(strings.TrimSpace(key)), ".rule")
 }
 
-// addAllocs adds the hosts that the rules of some allocations come to.
+// addAllocs adds the hosts in the interpolated rules of the given allocations.
 func (w wantedNames) addAllocs(s *Snapshot, allocs []*Alloc) {
 	b := budget(allocBudget)
 	for _, a := range allocs {
@@ -112,27 +113,27 @@ func (j *Job) eachService(visit func(*TaskGroup, *Service)) {
 	}
 }
 
-// fillTags replaces the variables that are the same for all allocations of a group.
-func (j *Job) fillTags(g *TaskGroup, def *Service, tags []string) []string {
-	words := func(name string) (value string, known bool) {
-		switch prefix, own, _ := strings.Cut(name, "_"); {
+// interpolateTags replaces the variables that are the same for all allocations of a group.
+func (j *Job) interpolateTags(g *TaskGroup, def *Service, tags []string) []string {
+	lookup := func(name string) (value string, known bool) {
+		switch prefix, suffix, _ := strings.Cut(name, "_"); {
 		case prefix != "NOMAD" && prefix != "DROVER":
-		case own == "JOB_ID":
+		case suffix == "JOB_ID":
 			value = j.ID
-		case own == "GROUP_NAME":
+		case suffix == "GROUP_NAME":
 			value = g.Name
-		case own == "NAMESPACE":
+		case suffix == "NAMESPACE":
 			value = j.Namespace
-		case own == "TASK_NAME":
+		case suffix == "TASK_NAME":
 			value = def.TaskName
 		default:
-			return j.word(g, def.TaskName, own)
+			return j.tagVariable(g, def.TaskName, suffix)
 		}
 		return value, value != ""
 	}
 	tags = slices.Clone(tags)
 	for i := range tags {
-		tags[i] = fillIn(tags[i], words)
+		tags[i] = interpolate(tags[i], lookup)
 	}
 	return tags
 }

@@ -8,32 +8,33 @@ import (
 	"github.com/drover-io/drover/internal/rule"
 )
 
-// HostOwners says which namespaces get the requests for a host. It follows from a snapshot and is never changed. With
-// nil, every host is free.
+// HostOwners maps hosts to the namespaces that receive their requests. It is derived from a snapshot and is immutable.
+// A nil HostOwners treats every host as free.
 type HostOwners struct {
-	// Namespaces, ascending, by host name or wildcard. What is listed comes first, then the more specific name.
+	// Listed and Claimed map host names and wildcards to sorted namespaces. Listed takes precedence over Claimed;
+	// within each, the more specific name wins.
 	Listed  map[string][]string `json:",omitempty"`
 	Claimed map[string][]string `json:",omitempty"`
 
-	OldNames map[string]bool      `json:",omitempty"` // those of Claimed that are from before level 4
+	OldNames map[string]bool      `json:",omitempty"` // names in Claimed that predate level 4
 	OldRules map[string][]OldRule `json:",omitempty"` // by namespace
 	Digest   uint64               // 0 if all of the above are empty
 }
 
-// OldRule is a route from before level 4 that matches hosts which it does not name. As long as its rule and priority
-// stay the same, it keeps getting requests for the hosts that other namespaces had then.
+// OldRule is a route from before level 4 that matches hosts without naming them. As long as its rule and priority are
+// unchanged, it keeps receiving requests for the hosts that other namespaces had at that time.
 type OldRule struct {
 	Rule     string
 	Priority int
 }
 
-// HostOwner is who one host belongs to.
+// HostOwner describes the ownership of one host.
 type HostOwner struct {
-	Namespaces []string // none: it is free
+	Namespaces []string // empty if the host is free
 	oldRules   map[string][]OldRule
 }
 
-// Of returns the owner of a host name as rule.Host or rule.RequestHost write it, or of a wildcard.
+// Of returns the owner of a wildcard, or of a host name that was normalized by rule.Host or rule.RequestHost.
 func (o *HostOwners) Of(host string) HostOwner {
 	if o == nil || len(o.Listed) == 0 && len(o.Claimed) == 0 {
 		return HostOwner{}
@@ -68,17 +69,17 @@ func (o HostOwner) Allows(namespace string) bool {
 	return len(o.Namespaces) == 0 || slices.Contains(o.Namespaces, namespace)
 }
 
-// Admits reports whether a route of a namespace may get requests for the host.
+// Admits reports whether a route of a namespace may receive requests for the host.
 func (o HostOwner) Admits(namespace string, r *Route) bool {
 	return o.Allows(namespace) || slices.Contains(o.oldRules[namespace], OldRule{r.Rule, r.Priority})
 }
 
-// HostOwnersIndex is the Raft index at which HostOwners last changed, or a later one.
+// HostOwnersIndex returns a Raft index at or after the last change to HostOwners.
 func (s *Snapshot) HostOwnersIndex() uint64 {
 	return max(changedAt[ingressClaim](s), changedAt[Namespace](s), changedAt[Certificate](s))
 }
 
-// HostOwners returns who all host names and ingress ports belong to.
+// HostOwners returns the owners of all host names and ingress ports.
 func (s *Snapshot) HostOwners() *HostOwners {
 	o := &HostOwners{Listed: s.listed(), Claimed: map[string][]string{}, OldNames: map[string]bool{},
 		OldRules: map[string][]OldRule{}}
@@ -97,21 +98,22 @@ func (s *Snapshot) HostOwners() *HostOwners {
 		o.OldNames = nil
 	}
 	if len(o.Listed) > 0 || len(o.Claimed) > 0 || len(o.OldRules) > 0 {
-		digest := newSum()
+		digest := newHasher()
 		_ = json.NewEncoder(digest).Encode(o) // never fails
 		o.Digest = digest.Sum64()
 	}
 	return o
 }
 
-// addOwner is called in order of the namespaces.
+// addOwner adds namespace to the owners of name. Calls must be ordered by namespace.
 func addOwner(owners map[string][]string, name, namespace string) {
 	if all := owners[name]; len(all) == 0 || all[len(all)-1] != namespace {
 		owners[name] = append(all, namespace)
 	}
 }
 
-// ownersOf is HostOwners as far as it concerns some names. active leaves out the stopped jobs of other namespaces.
+// ownersOf returns the part of HostOwners that concerns the given names. active omits the stopped jobs of other
+// namespaces.
 func (s *Snapshot) ownersOf(namespace string, names []string) (all, active *HostOwners) {
 	listed, concerned := s.listed(), map[string]bool{}
 	all = &HostOwners{Listed: listed, Claimed: map[string][]string{}}
@@ -127,7 +129,7 @@ func (s *Snapshot) ownersOf(namespace string, names []string) (all, active *Host
 				continue
 			}
 			addOwner(all.Claimed, name, c.Namespace)
-			if c.Namespace == namespace || s.active(c) {
+			if c.Namespace == namespace || s.claimActive(c) {
 				addOwner(active.Claimed, name, c.Namespace)
 			}
 		}
@@ -135,7 +137,8 @@ func (s *Snapshot) ownersOf(namespace string, names []string) (all, active *Host
 	return all, active
 }
 
-// listed are the namespaces by what operators have listed for them. The API's host names belong to no namespace.
+// listed maps the hosts and ports that operators have assigned to their namespaces. The API's host names map to
+// apiOwner.
 func (s *Snapshot) listed() map[string][]string {
 	out := map[string][]string{}
 	for n := range tableOf[Namespace](s).all() {
@@ -145,7 +148,7 @@ func (s *Snapshot) listed() map[string][]string {
 		for _, host := range n.Ingress.Hosts {
 			if name, err := rule.Host(host); err == nil {
 				if strings.HasPrefix(name, "*.") {
-					name = "*" + name // at any depth
+					name = "*" + name // match subdomains at any depth
 				}
 				addOwner(out, name, n.Name)
 			}

@@ -6,47 +6,48 @@ import (
 	"time"
 )
 
-// Route leads requests from outside to a service, through any node: what an ingress block and Traefik's tags come down
-// to. It follows from jobs and is never stored.
+// Route forwards external requests that arrive at any node to a service. Routes are derived from ingress blocks and
+// Traefik tags, and are never stored.
 type Route struct {
-	Name        string        // of the router in the tags; "" for an ingress block
-	Rule        string        // which requests, in Traefik's language: see package internal/rule
-	Priority    int           // of the routes whose rules match, the one with the highest gets the request
-	Entry       string        `json:",omitempty"` // EntryHTTP or EntryHTTPS alone; "" is both
-	Tags        string        `json:",omitempty"` // leads only to endpoints that have these; "" is all
-	Port        int           `json:",omitempty"` // instead of the endpoint's own
-	Scheme      string        `json:",omitempty"` // https or h2c, which the endpoint speaks instead of http
-	OwnHost     bool          `json:",omitempty"` // the endpoint is told its own address as host, not the one asked for
-	Sticky      string        `json:",omitempty"` // StickyCookie or StickyIP: a client meets the same endpoint again
-	Cookie      string        `json:",omitempty"` // its name, for StickyCookie
-	Canary      int           `json:",omitempty"` // percent of the requests that canaries get; 0: as many as others
-	Timeout     time.Duration `json:",omitempty"` // until an answer begins; 0: none
-	Middlewares []Middleware  `json:",omitempty"` // in their order
-	Since       uint64        // of routes that are alike, the oldest gets the requests: see Compare
-	Certificate string        `json:",omitempty"` // TLSAuto or TLSResolver: its hosts want one by ACME
+	Name        string        // router name from the tags; "" for an ingress block
+	Rule        string        // request matcher in Traefik's syntax, see package internal/rule
+	Priority    int           // the matching route with the highest priority wins
+	Entry       string        `json:",omitempty"` // EntryHTTP or EntryHTTPS; "" means both
+	Tags        string        `json:",omitempty"` // use only endpoints with these tags; "" means all
+	Port        int           `json:",omitempty"` // overrides the endpoint's port
+	Scheme      string        `json:",omitempty"` // backend protocol, https or h2c; "" means http
+	OwnHost     bool          `json:",omitempty"` // send the backend's address as the Host header
+	Sticky      string        `json:",omitempty"` // session affinity: StickyCookie or StickyIP
+	Cookie      string        `json:",omitempty"` // cookie name for StickyCookie
+	Canary      int           `json:",omitempty"` // percentage of requests for canaries; 0 means an equal share
+	Timeout     time.Duration `json:",omitempty"` // until the response starts; 0 means no timeout
+	Middlewares []Middleware  `json:",omitempty"` // applied in order
+	Since       uint64        // creation index; the oldest of equal routes wins, see Compare
+	Certificate string        `json:",omitempty"` // TLSAuto or TLSResolver to obtain certificates through ACME
 }
 
-// Compare puts the route first that gets a request which several mean. Every node is to choose the same.
+// Compare orders routes by precedence, highest first. The order is deterministic, so that all nodes choose the same
+// route.
 func (r *Route) Compare(o *Route) int {
 	return cmp.Or(cmp.Compare(o.Priority, r.Priority), cmp.Compare(len(o.Rule), len(r.Rule)),
 		cmp.Compare(r.Since, o.Since), strings.Compare(r.Name, o.Name), strings.Compare(r.Rule, o.Rule))
 }
 
-// Entries of a Route.
+// Entry points of a Route.
 const (
 	EntryHTTP  = "http"
 	EntryHTTPS = "https"
 )
 
-// Ways for a client to meet the same endpoint again.
+// Kinds of session affinity.
 const (
 	StickyCookie = "cookie"
 	StickyIP     = "ip"
 )
 
-// Middleware does one thing to requests on their way, or answers them itself. One of its fields is set.
+// Middleware modifies a request or responds to it. Exactly one field is set.
 type Middleware struct {
-	StripPrefix []string        `json:",omitempty"` // the first that the path begins with; told in X-Forwarded-Prefix
+	StripPrefix []string        `json:",omitempty"` // strips the first matching prefix and sets X-Forwarded-Prefix
 	AddPrefix   string          `json:",omitempty"`
 	Redirect    *RouteRedirect  `json:",omitempty"`
 	Headers     *RouteHeaders   `json:",omitempty"`
@@ -54,17 +55,17 @@ type Middleware struct {
 	RateLimit   *RouteRateLimit `json:",omitempty"`
 	Compress    bool            `json:",omitempty"`
 	ReplacePath *RouteReplace   `json:",omitempty"`
-	Allow       []string        `json:",omitempty"` // addresses and networks that clients come from; others get 403
-	Missing     string          `json:",omitempty"` // why there is none: all requests get 500, for it may have been a guard
+	Allow       []string        `json:",omitempty"` // allowed client networks; other clients get 403
+	Missing     string          `json:",omitempty"` // Missing is why the middleware is unavailable. Requests get 500, because it may have restricted access.
 }
 
-// RouteReplace makes another path of one that an expression matches.
+// RouteReplace rewrites paths that match a regular expression.
 type RouteReplace struct {
 	Regex       string
 	Replacement string
 }
 
-// RouteRedirect sends clients elsewhere: to another scheme and port, or to what an expression makes of the address.
+// RouteRedirect redirects clients to another scheme and port, or to a URL that is rewritten by a regular expression.
 type RouteRedirect struct {
 	Scheme      string `json:",omitempty"`
 	Port        int    `json:",omitempty"`
@@ -77,23 +78,23 @@ type RouteRedirect struct {
 type RouteHeaders struct {
 	Request  map[string]string `json:",omitempty"`
 	Response map[string]string `json:",omitempty"`
-	// Preflight answers what browsers ask before they send a request to another site, with the headers of Response.
+	// Preflight enables responding to CORS preflight requests with the headers in Response.
 	Preflight bool `json:",omitempty"`
-	// Origins are expressions: another site that one of them matches may use the answer, which names that site.
+	// Origins are regular expressions for the allowed CORS origins. A matching origin is echoed in the response.
 	Origins []string `json:",omitempty"`
 }
 
-// RouteBasicAuth asks for a name and a password.
+// RouteBasicAuth requires HTTP basic authentication.
 type RouteBasicAuth struct {
-	Users        []string // name:hash, as htpasswd writes them
+	Users        []string // name:hash, in htpasswd format
 	Realm        string   `json:",omitempty"`
-	RemoveHeader bool     `json:",omitempty"` // the endpoint does not see the password
-	HeaderField  string   `json:",omitempty"` // tells the endpoint the name
+	RemoveHeader bool     `json:",omitempty"` // do not forward the credentials to the backend
+	HeaderField  string   `json:",omitempty"` // header that passes the user name to the backend
 }
 
-// RouteRateLimit bounds what one client may ask for.
+// RouteRateLimit limits the request rate of each client.
 type RouteRateLimit struct {
-	Average int           // requests in each period
-	Period  time.Duration // 0 is a second
-	Burst   int           // 0 is 1
+	Average int           // requests per period
+	Period  time.Duration // 0 means one second
+	Burst   int           // 0 means 1
 }

@@ -7,28 +7,29 @@ import (
 	"sync"
 )
 
-// Routing derives the routes of a snapshot. It caches what services have in common, and is for one goroutine.
+// Routing derives the routes of a snapshot and caches data that services share. It is not safe for concurrent use.
 type Routing struct {
 	snap     *Snapshot
 	lent     Lent
-	sees     func(namespace string) bool
+	canSee   func(namespace string) bool
 	owners   func() *HostOwners
 	busy     func() map[string][]*Node
 	backends map[string]backends // by namespace
 	offers   map[ServiceKey][]Offer
-	planned  *Job // takes the place of the stored job of its name
+	planned  *Job // overrides the stored job with the same ID
 }
 
-// Routing takes what Lent returns. Its explanations name only namespaces that sees accepts; nil accepts all.
-func (s *Snapshot) Routing(lent Lent, sees func(namespace string) bool) *Routing {
-	if sees == nil {
-		sees = func(string) bool { return true }
+// Routing returns a Routing for the snapshot, given the result of Lent. Its explanations name only the namespaces that
+// canSee accepts; nil accepts all.
+func (s *Snapshot) Routing(lent Lent, canSee func(namespace string) bool) *Routing {
+	if canSee == nil {
+		canSee = func(string) bool { return true }
 	}
-	return &Routing{snap: s, lent: lent, sees: sees, owners: sync.OnceValue(s.HostOwners),
+	return &Routing{snap: s, lent: lent, canSee: canSee, owners: sync.OnceValue(s.HostOwners),
 		busy: sync.OnceValue(s.BusyPorts), backends: map[string]backends{}, offers: map[ServiceKey][]Offer{}}
 }
 
-// offersOf are the offers of a service that the routers of others name.
+// offersOf returns the offers of a service and caches them, for routers that refer to other services.
 func (r *Routing) offersOf(namespace, service string) []Offer {
 	k := ServiceKey{namespace, service}
 	if _, known := r.offers[k]; !known {
@@ -37,14 +38,14 @@ func (r *Routing) offersOf(namespace, service string) []Offer {
 	return r.offers[k]
 }
 
-// serviceRoutes is what the blocks and tags of a service come to.
+// serviceRoutes holds the routes that a service's ingress blocks and tags define.
 type serviceRoutes struct {
 	routes  []serviceRoute
 	ignored []string
-	refers  bool // a router names another service
+	refers  bool // a router refers to another service
 }
 
-// split returns the routes to the service itself, and those to others.
+// split returns the routes to the service itself, and the routes to other services by name.
 func (s serviceRoutes) split() (own []Route, others map[string][]Route) {
 	if s.refers {
 		others = map[string][]Route{}
@@ -59,7 +60,8 @@ func (s serviceRoutes) split() (own []Route, others map[string][]Route) {
 	return own, others
 }
 
-// routes are those that a service defines: by the blocks of its jobs, and the tags that its allocations have.
+// routes returns the routes that a service defines through the ingress blocks of its jobs and the tags of its
+// allocations.
 func (r *Routing) routes(row *ServiceName, offers []Offer) (out serviceRoutes) {
 	for _, id := range row.Jobs {
 		if j := r.snap.Job(row.Namespace, id); j != nil && !j.Stop {
@@ -73,14 +75,14 @@ func (r *Routing) routes(row *ServiceName, offers []Offer) (out serviceRoutes) {
 	reason := map[target]string{}
 	for i := range out.routes {
 		route := &out.routes[i]
-		k, behind := target{route.to, route.Port}, offers
+		k, targets := target{route.to, route.Port}, offers
 		if _, known := reason[k]; !known {
 			if route.to != "" {
-				behind = r.offersOf(row.Namespace, route.to)
+				targets = r.offersOf(row.Namespace, route.to)
 			}
-			reason[k] = r.snap.unreachable(behind, route.Port)
-			if route.to != "" && closed(behind) {
-				reason[k] = fmt.Sprintf("network.allow_from of service %q lets nobody in from outside", route.to)
+			reason[k] = r.snap.forbiddenPort(targets, route.Port)
+			if route.to != "" && deniesIngress(targets) {
+				reason[k] = fmt.Sprintf("network.allow_from of service %q does not allow ingress traffic", route.to)
 			}
 		}
 		if reason[k] != "" {
@@ -93,14 +95,14 @@ func (r *Routing) routes(row *ServiceName, offers []Offer) (out serviceRoutes) {
 }
 
 func (r *Routing) tagContext(j *Job, refers *bool) tagContext {
-	return tagContext{namespace: j.Namespace, budget: j.tagBudget(), lent: r.lent, redact: !r.sees(NamespaceDefault),
+	return tagContext{namespace: j.Namespace, budget: j.tagBudget(), lent: r.lent, redact: !r.canSee(NamespaceDefault),
 		backend: func(name string) *backend {
 			*refers = true
 			return r.backend(j.Namespace, name)
 		}}
 }
 
-// jobRoutes adds the routes that one job has for a service.
+// jobRoutes adds the routes that one job defines for a service.
 func (r *Routing) jobRoutes(out *serviceRoutes, j *Job, service string, offers []Offer) {
 	var written []string
 	for _, def := range j.servicesNamed(service) {
@@ -119,27 +121,29 @@ func (r *Routing) jobRoutes(out *serviceRoutes, j *Job, service string, offers [
 		routes, ignored := c.routes(service, tags)
 		out.ignored = append(out.ignored, ignored...)
 		for _, route := range routes {
-			if k := [4]string{route.Tags, route.Name, route.Entry, route.shared()}; !seen[k] {
-				route.Since, route.Port, seen[k] = j.CreateIndex, r.portInside(j.Namespace, &route, o), true
+			if k := [4]string{route.Tags, route.Name, route.Entry, route.dedupRule()}; !seen[k] {
+				seen[k] = true
+				route.Since = j.CreateIndex
+				route.Port = r.targetPort(j.Namespace, &route, o)
 				tagged = append(tagged, route)
 			}
 		}
 	}
-	differ := r.snap.differing(j.ID, offers)
-	for _, o := range differ {
+	distinct := r.snap.distinctOffers(j.ID, offers)
+	for _, o := range distinct {
 		add(r.snap.tagsOf(o), o)
 		if c.budget.exhausted() {
 			tagged = closeAll(tagged)
 			break
 		}
 	}
-	if len(differ) == 0 && !strings.Contains(strings.Join(written, ""), "${") {
+	if len(distinct) == 0 && !strings.Contains(strings.Join(written, ""), "${") {
 		add(written, nil)
 	}
 	out.routes = append(out.routes, tagged...)
 }
 
-// earlierRoutes are the routes of ingress blocks that a deployment in progress removes. They stay for as long as
+// earlierRoutes returns the routes of ingress blocks that a running deployment removes. They remain as long as
 // allocations of their version are ready.
 func earlierRoutes(j *Job, offers []Offer, current []serviceRoute) (out []serviceRoute) {
 	if j.Rollout == nil || j.Rollout.Ended() && !j.Rollout.Failed() {
@@ -162,16 +166,18 @@ func earlierRoutes(j *Job, offers []Offer, current []serviceRoute) (out []servic
 	return out
 }
 
-// shared is the rule of a route whose Tags do not tell it apart from those of other allocations, and otherwise "".
-func (r *serviceRoute) shared() string {
+// dedupRule returns the route's rule if its Tags do not distinguish it from the routes of other allocations, or else
+// "".
+func (r *serviceRoute) dedupRule() string {
 	if r.to != "" || r.Tags == noBackend {
 		return r.Rule
 	}
 	return ""
 }
 
-// portInside is Offer.inside for the allocation that a route's port was read from; o, which may be nil, has its tags.
-func (r *Routing) portInside(namespace string, route *serviceRoute, o *Offer) int {
+// targetPort calls Offer.targetPort on an allocation of the route's target service. o is the offer whose tags define
+// the route, or nil.
+func (r *Routing) targetPort(namespace string, route *serviceRoute, o *Offer) int {
 	if route.to != "" {
 		o = nil
 		if offers := r.offersOf(namespace, route.to); len(offers) > 0 {
@@ -181,11 +187,12 @@ func (r *Routing) portInside(namespace string, route *serviceRoute, o *Offer) in
 	if o == nil {
 		return route.Port
 	}
-	return o.inside(route.Port)
+	return o.targetPort(route.Port)
 }
 
-// unreachable says why the ingress may not connect to a port of some allocations, 0 being that of their service.
-func (s *Snapshot) unreachable(offers []Offer, port int) string {
+// forbiddenPort returns the reason why the ingress may not connect to a port of the given allocations, or "". Port 0
+// means the service's port.
+func (s *Snapshot) forbiddenPort(offers []Offer, port int) string {
 	for i := range offers {
 		o, at := &offers[i], port
 		if !o.atNode() {
@@ -198,16 +205,16 @@ func (s *Snapshot) unreachable(offers []Offer, port int) string {
 			continue
 		}
 		if !o.mayUse(at) {
-			return fmt.Sprintf("port %d of the node is not a port of the allocation", at)
+			return fmt.Sprintf("node port %d does not belong to the allocation", at)
 		}
 		if n := s.Node(o.NodeID); n != nil && o.Namespace != NamespaceDefault && slices.Contains(n.agentPorts(), at) {
-			return fmt.Sprintf("port %d of the node belongs to the agent", at)
+			return fmt.Sprintf("node port %d is reserved for the agent", at)
 		}
 	}
 	return ""
 }
 
-// atNode reports whether the offer's endpoint is at the address of its node.
+// atNode reports whether the offer's endpoint uses the address of its node.
 func (o *Offer) atNode() bool {
 	p := o.Port()
 	return o.Slot == 0 || p != nil && p.AllocIP == ""
@@ -217,8 +224,8 @@ func (o *Offer) hasPort(port int) bool {
 	return slices.ContainsFunc(o.Ports, func(p AllocPort) bool { return p.HostPort == port })
 }
 
-// mayUse reports whether a port at the endpoint's address can be the allocation's. An allocation without a task in the
-// node's network must not stand for the agent, a host process or another allocation there.
+// mayUse reports whether a port at the endpoint's address can belong to the allocation. An allocation without a task in
+// the host network must not expose the agent, a host process or another allocation.
 func (o *Offer) mayUse(port int) bool {
 	return !o.atNode() || o.hasPort(port) || o.Group.UsesHostNetwork()
 }

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// TaggedRoutes are the routes that Traefik would make of the tags of a service, and what of the tags is ignored, each
-// in a sentence. A router that leads nowhere is among the latter alone. Middlewares that others define are not known.
+// TaggedRoutes returns the routes that Traefik would derive from a service's tags, and a warning for each ignored tag
+// or invalid router. Middlewares that other services define are not resolved.
 func TaggedRoutes(service string, tags []string) (routes []Route, ignored []string) {
 	all, ignored := tagContext{budget: new(budget(maxServiceBudget))}.routes(service, tags)
 	for _, r := range all {
@@ -19,19 +19,19 @@ func TaggedRoutes(service string, tags []string) (routes []Route, ignored []stri
 	return routes, ignored
 }
 
-// tagContext is what tags are read with, in addition to themselves.
+// tagContext holds the context that is needed to interpret a service's tags.
 type tagContext struct {
 	namespace string
 	budget    *budget
-	lent      Lent                       // nil when it is not known what others define
-	backend   func(name string) *backend // finds another service of the namespace; nil when they are not known
-	redact    bool                       // the reader may not see the namespace default
+	lent      Lent                       // shared middlewares; nil if unknown
+	backend   func(name string) *backend // looks up another service in the namespace; nil if unknown
+	redact    bool                       // the caller may not see the default namespace
 }
 
-// serviceRoute is a route that the blocks or tags of a service define.
+// serviceRoute is a route that a service's ingress block or tags define.
 type serviceRoute struct {
 	Route
-	to string // the service that gets its requests, if that is another one
+	to string // target service; "" for the service itself
 }
 
 func (c tagContext) routes(service string, tags []string) (routes []serviceRoute, ignored []string) {
@@ -44,73 +44,75 @@ func (c tagContext) routes(service string, tags []string) (routes []serviceRoute
 		routes = append(routes, t.router(g)...)
 	}
 	if t.budget.exhausted() {
-		return closeAll(routes), []string{refused(tooLarge)}
+		return closeAll(routes), []string{rejectionWarning(tooLarge)}
 	}
-	t.budget = new(*t.budget) // what follows only finds warnings
+	t.budget = new(*t.budget) // the remaining work only produces warnings
 	for _, name := range sortedKeys(t.middlewares) {
 		if g := t.middlewares[name]; g.used == nil {
 			t.visits = 0
-			t.middleware(g, 0) // it is for the routers of others
+			t.middleware(g, 0) // check it anyway, since other services may use it
 		}
 	}
-	t.leftover()
+	t.warnUnused()
 	return routes, t.ignored
 }
 
-// allRouters are the routers by name, or the one that a service has by being enabled.
-func (t *tagParser) allRouters() (all []*tagged) {
+// allRouters returns the routers sorted by name, or the default router of a service that is enabled and defines none.
+func (t *tagParser) allRouters() (all []*tagObject) {
 	for _, name := range sortedKeys(t.routers) {
 		all = append(all, t.routers[name])
 	}
-	if len(all) == 0 && t.enabled && !t.other {
-		all = append(all, &tagged{name: t.service, tag: t.enable})
+	if len(all) == 0 && t.enabled && !t.hasTCP {
+		all = append(all, &tagObject{name: t.service, tag: t.enable})
 	}
 	return all
 }
 
-func (t *tagParser) ruleOf(g *tagged) string { return cmp.Or(g.get("rule"), "Host(`"+t.service+"`)") }
+func (t *tagParser) ruleOf(g *tagObject) string {
+	return cmp.Or(g.get("rule"), "Host(`"+t.service+"`)")
+}
 
-// lastPriority is that of routes which send browsers on where nobody else wants the request.
+// lastPriority is the priority of the implicit HTTP-to-HTTPS redirects, which apply only if no other route matches.
 const lastPriority = math.MinInt32
 
-// tagParser is what the tags of a service say to Traefik. Its words are in lower case.
+// tagParser parses the Traefik tags of one service. All map keys are in lower case.
 type tagParser struct {
 	service     string
-	enable      string // the tag that says so
+	enable      string // the traefik.enable tag
 	enabled     bool
-	other       bool // there are tags for TCP: no route follows from being enabled alone
-	routers     map[string]*tagged
-	services    map[string]*tagged
-	middlewares map[string]*tagged
+	hasTCP      bool // the service has TCP or UDP tags, so it gets no default router
+	routers     map[string]*tagObject
+	services    map[string]*tagObject
+	middlewares map[string]*tagObject
 	ignored     []string
 
-	unknown []Middleware // close every router: a tag that seems to restrict access is not understood
-	visits  int          // of middlewares, by the router that is being made
+	unknown []Middleware // rejects requests on all routers, because an unknown tag may restrict access
+	visits  int          // middlewares visited for the current router
 	tagContext
 }
 
-// tagged is something with a name and options, such as a router.
-type tagged struct {
+// tagObject is a named router, service or middleware with its options.
+type tagObject struct {
 	name    string // as written
-	tag     string // the first that names it, or the one with its rule
+	tag     string // the tag with its rule, or else the first tag that names it
 	options map[string]string
-	used    map[string]bool // options that were obeyed, or do no harm
+	used    map[string]bool // options that were applied or are harmless
 
 	borrowed bool // a middleware of another namespace
 }
 
-// get is an option's value.
-func (g *tagged) get(option string) string {
-	if g.used == nil {
-		g.used = map[string]bool{}
+// get returns an option's value and marks the option as used.
+func (o *tagObject) get(option string) string {
+	if o.used == nil {
+		o.used = map[string]bool{}
 	}
-	g.used[option] = true
-	return g.options[option]
+	o.used[option] = true
+	return o.options[option]
 }
 
-// list is an option with several values.
-func (g *tagged) list(option string) (all []string) {
-	for value := range strings.SplitSeq(g.get(option), ",") {
+// list returns the values of a comma-separated option.
+func (o *tagObject) list(option string) (all []string) {
+	for value := range strings.SplitSeq(o.get(option), ",") {
 		if value = strings.TrimSpace(value); value != "" {
 			all = append(all, value)
 		}
@@ -118,31 +120,31 @@ func (g *tagged) list(option string) (all []string) {
 	return all
 }
 
-func (g *tagged) yes(option string) bool { return strings.EqualFold(g.get(option), "true") }
+func (o *tagObject) isTrue(option string) bool { return strings.EqualFold(o.get(option), "true") }
 
-// below are the options under a word, by the rest of their names.
-func (g *tagged) below(word string) map[string]string {
+// subOptions returns the options that start with prefix and a dot, keyed by the rest of their names.
+func (o *tagObject) subOptions(prefix string) map[string]string {
 	out := map[string]string{}
-	for _, option := range sortedKeys(g.options) {
-		if rest, ok := strings.CutPrefix(option, word+"."); ok {
-			out[rest] = g.get(option)
+	for _, option := range sortedKeys(o.options) {
+		if rest, ok := strings.CutPrefix(option, prefix+"."); ok {
+			out[rest] = o.get(option)
 		}
 	}
 	return out
 }
 
-// readTags sorts tags by what they are about; nil when Traefik would not look at the service.
+// readTags parses a service's tags. It returns nil if Traefik would ignore the service.
 func readTags(service string, tags []string) *tagParser {
-	t := sortTags(service, tags)
-	if t.enable != "" && !t.enabled || t.enable == "" && len(t.routers) == 0 && !t.other {
+	t := parseTags(service, tags)
+	if t.enable != "" && !t.enabled || t.enable == "" && len(t.routers) == 0 && !t.hasTCP {
 		return nil
 	}
 	return t
 }
 
-func sortTags(service string, tags []string) *tagParser {
-	t := &tagParser{service: service, routers: map[string]*tagged{}, services: map[string]*tagged{},
-		middlewares: map[string]*tagged{}}
+func parseTags(service string, tags []string) *tagParser {
+	t := &tagParser{service: service, routers: map[string]*tagObject{}, services: map[string]*tagObject{},
+		middlewares: map[string]*tagObject{}}
 	for _, tag := range tags {
 		key, value, _ := strings.Cut(tag, "=")
 		words := strings.Split(strings.TrimSpace(key), ".")
@@ -157,7 +159,7 @@ func sortTags(service string, tags []string) *tagParser {
 	return t
 }
 
-// read notes one tag, whose name has the words.
+// read parses one tag. words are the dot-separated parts of its key.
 func (t *tagParser) read(tag string, words []string, value string) {
 	kind := strings.ToLower(words[1])
 	switch {
@@ -166,33 +168,33 @@ func (t *tagParser) read(tag string, words []string, value string) {
 	case kind == "http" && len(words) > 4:
 		t.readHTTP(tag, words[2:], value)
 	case kind == "tcp" || kind == "udp":
-		t.other = true
-		t.ignore(tag, `write ingress { port = 5432 } into the service for TCP`)
+		t.hasTCP = true
+		t.ignore(tag, `for TCP, add ingress { port = 5432 } to the service`)
 	case kind == "frontend" || kind == "backend" || kind == "port" || kind == "protocol":
-		t.readOld(tag, strings.ToLower(strings.Join(words[1:], ".")), value)
+		t.readV1(tag, strings.ToLower(strings.Join(words[1:], ".")), value)
 	default:
 		t.closeIfGuard(tag)
 	}
 }
 
-// readHTTP notes an option: routers, its name, and the words of the option.
+// readHTTP parses a traefik.http tag. words are the object kind, the object name and the parts of the option.
 func (t *tagParser) readHTTP(tag string, words []string, value string) {
-	all := map[string]map[string]*tagged{"routers": t.routers, "services": t.services,
+	all := map[string]map[string]*tagObject{"routers": t.routers, "services": t.services,
 		"middlewares": t.middlewares}[strings.ToLower(words[0])]
 	if all == nil {
 		if !t.closeIfGuard(tag) {
-			t.ignore(tag, "there are routers, services and middlewares")
+			t.ignore(tag, "only routers, services and middlewares are supported")
 		}
 		return
 	}
-	set(all, words[1], strings.ToLower(strings.Join(words[2:], ".")), tag, value)
+	setOption(all, words[1], strings.ToLower(strings.Join(words[2:], ".")), tag, value)
 }
 
-// set notes an option of something with a name.
-func set(all map[string]*tagged, written, option, tag, value string) {
+// setOption sets an option of the named object, which it creates if necessary.
+func setOption(all map[string]*tagObject, written, option, tag, value string) {
 	name := strings.ToLower(written)
 	if all[name] == nil {
-		all[name] = &tagged{name: written, tag: tag, options: map[string]string{}}
+		all[name] = &tagObject{name: written, tag: tag, options: map[string]string{}}
 	}
 	option, _, several := strings.Cut(option, "[")
 	if before := all[name].options[option]; several && before != "" {
@@ -208,22 +210,22 @@ func (t *tagParser) ignore(tag, reason string) {
 	t.ignored = append(t.ignored, fmt.Sprintf("tag %q is ignored: %s", truncate(tag, maxTextBytes), reason))
 }
 
-// router makes the routes of a router. The tag with its rule says which endpoints they lead to, so that they stay the
-// same while allocations with other tags come and go.
-func (t *tagParser) router(g *tagged) []serviceRoute {
+// router returns the routes of a router. The tag with its rule selects the endpoints, so the routes are stable while
+// allocations with other tags start and stop.
+func (t *tagParser) router(g *tagObject) []serviceRoute {
 	r := serviceRoute{Route: Route{Name: g.name, Tags: g.tag, Rule: t.ruleOf(g)}}
 	if !t.budget.spend(2 * (routeCost + len(g.name) + len(g.tag))) {
 		return nil
 	}
 	if _, err := t.budget.parse(r.Rule); err != nil {
-		t.ignore(g.tag, "its rule is wrong: "+err.Error())
+		t.ignore(g.tag, "invalid rule: "+err.Error())
 		return nil
 	}
 	r.Priority, _ = strconv.Atoi(g.get("priority"))
 	r.Priority = cmp.Or(r.Priority, len(r.Rule))
 	r.Middlewares = t.unknownGuards(g)
 	entry, known := t.entry(g)
-	if !known || !t.behind(g, &r) {
+	if !known || !t.resolveBackend(g, &r) {
 		return nil
 	}
 	t.visits = 0
@@ -235,17 +237,17 @@ func (t *tagParser) router(g *tagged) []serviceRoute {
 	if entry != EntryHTTPS {
 		return []serviceRoute{r}
 	}
-	// Traefik's users have its configuration send browsers on from port 80.
-	on := Route{Name: g.name, Tags: g.tag, Rule: r.Rule, Priority: lastPriority, Entry: EntryHTTP,
+	// Traefik installations usually redirect HTTP to HTTPS in their static configuration, so do the same.
+	redirect := Route{Name: g.name, Tags: g.tag, Rule: r.Rule, Priority: lastPriority, Entry: EntryHTTP,
 		Middlewares: []Middleware{{Redirect: &RouteRedirect{Scheme: EntryHTTPS}}}}
-	return []serviceRoute{r, {Route: on}}
+	return []serviceRoute{r, {Route: redirect}}
 }
 
-// entry is where the router listens; false when that is nowhere. Traefik's configuration names entry points: one that
-// is not known may be for a private network, so it does not become a public one here.
-func (t *tagParser) entry(g *tagged) (entry string, known bool) {
-	more := g.below("tls") // who makes certificates is up to the agents' configuration
-	secure := g.yes("tls") || len(more) > 0
+// entry returns the router's entry point. known is false if the router names only unknown entry points. Those may be
+// meant for a private network, so they are never mapped to a public one.
+func (t *tagParser) entry(g *tagObject) (entry string, known bool) {
+	tlsOptions := g.subOptions("tls") // the agent configuration determines the certificate source
+	secure := g.isTrue("tls") || len(tlsOptions) > 0
 	names := g.list("entrypoints")
 	found := map[string]bool{}
 	for _, name := range names {
@@ -255,8 +257,8 @@ func (t *tagParser) entry(g *tagged) (entry string, known bool) {
 		case "websecure", "https", "secure", "webs", "webtls", "ssl", "tls", "443":
 			found[EntryHTTPS] = true
 		default:
-			t.ignored = append(t.ignored, fmt.Sprintf("router %q: the entry point %q is not known; there are web and "+
-				"websecure, ports 80 and 443 of every node", g.name, name))
+			t.ignored = append(t.ignored, fmt.Sprintf("router %q: unknown entry point %q; the entry points are web "+
+				"and websecure (ports 80 and 443 on every node)", g.name, name))
 		}
 	}
 	switch {
@@ -270,15 +272,15 @@ func (t *tagParser) entry(g *tagged) (entry string, known bool) {
 	return "", true
 }
 
-// leftover names the options that nobody asked for. Those that only tune what is here anyway are left out.
-func (t *tagParser) leftover() {
+// warnUnused adds a warning for each unused option, except those that only tune built-in behavior.
+func (t *tagParser) warnUnused() {
 	quiet := []string{"rulesyntax", "observability", "loadbalancer.responseforwarding", "loadbalancer.strategy"}
-	for _, all := range []map[string]*tagged{t.routers, t.services, t.middlewares} {
+	for _, all := range []map[string]*tagObject{t.routers, t.services, t.middlewares} {
 		for _, name := range sortedKeys(all) {
 			for _, option := range sortedKeys(all[name].options) {
 				tunes := func(word string) bool { return strings.HasPrefix(option, word) }
 				if !all[name].used[option] && !slices.ContainsFunc(quiet, tunes) {
-					t.ignored = append(t.ignored, fmt.Sprintf("%s of %q is ignored", option, all[name].name))
+					t.ignored = append(t.ignored, fmt.Sprintf("option %s of %q is ignored", option, all[name].name))
 				}
 			}
 		}

@@ -7,8 +7,9 @@ import (
 	"github.com/drover-io/drover/internal/rule"
 )
 
-// A budget bounds the work of turning tags into routes, and the size of the result, in about bytes. A few tags can
-// otherwise expand without limit: chains name chains, and every router of every allocation repeats what it names.
+// A budget limits the work of converting tags to routes, and the size of the result, in approximate bytes. Without it,
+// a few tags could expand without limit: chains refer to chains, and every router of every allocation repeats its
+// middlewares.
 type budget int
 
 const (
@@ -16,15 +17,15 @@ const (
 	maxJobBudget     = 8 << 20 // shared equally by the services of a job
 
 	routeCost = 128
-	visitCost = 32  // of each name of a middleware
-	stepCost  = 16  // of an instruction of a regular expression
-	classCost = 512 // of a Unicode class in one
+	visitCost = 32  // per middleware reference
+	stepCost  = 16  // per instruction of a regular expression
+	classCost = 512 // per Unicode class in a regular expression
 	errorCost = 2048
 
-	tooLarge = "the tags expand to too many or too large routers and middlewares"
+	tooLarge = "the tags expand beyond the size limit for routers and middlewares"
 )
 
-// tagBudget is the budget of each service of the job.
+// tagBudget returns the budget for each service of the job.
 func (j *Job) tagBudget() *budget {
 	n := 0
 	for i := range j.TaskGroups {
@@ -39,13 +40,13 @@ func (j *Job) tagBudget() *budget {
 
 func (b *budget) exhausted() bool { return *b < 0 }
 
-// spend reports whether the cost was within the budget.
+// spend deducts cost and reports whether the budget covered it.
 func (b *budget) spend(cost int) bool {
 	*b -= budget(cost)
 	return !b.exhausted()
 }
 
-// parse is rule.Parse within the budget.
+// parse calls rule.Parse and charges the budget for it.
 func (b *budget) parse(text string) (*rule.Rule, error) {
 	if !b.spend(len(text) + classCost*rule.Classes(text)) {
 		return nil, errors.New(tooLarge)
@@ -59,8 +60,8 @@ func (b *budget) parse(text string) (*rule.Rule, error) {
 	return r, nil
 }
 
-// regexps checks the regular expressions of a middleware, within the budget.
-func (b *budget) regexps(m *Middleware) error {
+// checkRegexps validates the regular expressions of a middleware and charges the budget for them.
+func (b *budget) checkRegexps(m *Middleware) error {
 	var all []string
 	switch {
 	case m.Redirect != nil:
@@ -83,19 +84,19 @@ func (b *budget) regexps(m *Middleware) error {
 	return nil
 }
 
-// size is the number of bytes in the options; 0 for nil.
-func (g *tagged) size() (n int) {
-	if g == nil {
+// size returns the total size of the options in bytes. o may be nil.
+func (o *tagObject) size() (n int) {
+	if o == nil {
 		return 0
 	}
-	for option, value := range g.options {
+	for option, value := range o.options {
 		n += len(option) + len(value)
 	}
 	return n
 }
 
-// closeAll refuses all requests of routes that were cut short by the budget: a router that was left out may have been
-// the one that guards a path.
+// closeAll makes routes reject all requests. It is used when the budget is exhausted, because an omitted router may
+// have protected a path.
 func closeAll(routes []serviceRoute) []serviceRoute {
 	routes = slices.Clone(routes)
 	for i := range routes {

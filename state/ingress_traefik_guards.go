@@ -8,24 +8,27 @@ import (
 	"github.com/drover-io/drover/state/internal/traefik"
 )
 
-// A tag that restricts access and is not understood closes its route: ignoring it would let everybody in.
+// An unsupported tag that may restrict access makes its route reject all requests. Ignoring it would expose the
+// service.
 
-// closeIfGuard closes all routers of the service if a tag that belongs to none of them seems to restrict access.
+// closeIfGuard makes all routers of the service reject requests if a tag that belongs to none of them may restrict
+// access. It reports whether it did.
 func (t *tagParser) closeIfGuard(tag string) bool {
 	key, _, _ := strings.Cut(tag, "=")
 	key = truncate(strings.TrimSpace(key), maxNameBytes)
 	if !traefik.KeyRestrictsAccess(key) {
 		return false
 	}
-	m := t.missing(fmt.Sprintf("tag %q is not understood and may restrict access", key))
+	m := t.missing(fmt.Sprintf("tag %q is not supported and may restrict access", key))
 	if t.unknown == nil {
 		t.unknown = []Middleware{m}
 	}
 	return true
 }
 
-// unknownGuards closes a router that has such an option.
-func (t *tagParser) unknownGuards(g *tagged) []Middleware {
+// unknownGuards returns middlewares that reject all requests if the router or service has an unsupported option that
+// may restrict access.
+func (t *tagParser) unknownGuards(g *tagObject) []Middleware {
 	out := slices.Clone(t.unknown)
 	for _, option := range sortedKeys(g.options) {
 		if traefik.RouterOptionRestrictsAccess(option, g.options[option]) {
@@ -37,7 +40,7 @@ func (t *tagParser) unknownGuards(g *tagged) []Middleware {
 }
 
 // unknownOption returns an error if a middleware has an option that was not read and that may restrict access.
-func unknownOption(g *tagged, kind string) error {
+func unknownOption(g *tagObject, kind string) error {
 	for _, option := range sortedKeys(g.options) {
 		rest, ours := strings.CutPrefix(option, kind+".")
 		if ours && !g.used[option] && traefik.MiddlewareOptionRestrictsAccess(kind, rest, g.options[option]) {
@@ -47,7 +50,7 @@ func unknownOption(g *tagged, kind string) error {
 	return nil
 }
 
-// redacted returns middlewares without the credentials that they may hold.
+// redacted removes credentials from the middlewares, in place, and returns them.
 func redacted(all []Middleware) []Middleware {
 	const hidden = "<redacted>"
 	for _, m := range all {

@@ -7,17 +7,18 @@ import (
 	"strings"
 )
 
-// noBackend is the Route.Tags of a router that only redirects: no endpoint has this tag.
+// noBackend is the Route.Tags value of a router that only redirects. No endpoint has this tag.
 const noBackend = "noop@internal"
 
-// backend is what a router's service option names.
+// backend is the target of a router's service option.
 type backend struct {
 	service string
-	options *tagged // nil for none
+	options *tagObject // may be nil
 }
 
-// behind has a route lead to the service that the router names, or the only one; false when there is none.
-func (t *tagParser) behind(g *tagged, r *serviceRoute) bool {
+// resolveBackend points a route at the service that the router names, or at the only service. It returns false if the
+// router has no usable target.
+func (t *tagParser) resolveBackend(g *tagObject, r *serviceRoute) bool {
 	written := g.get("service")
 	name, provider, _ := strings.Cut(strings.ToLower(written), "@")
 	closeRoute := func(reason string) {
@@ -28,43 +29,45 @@ func (t *tagParser) behind(g *tagged, r *serviceRoute) bool {
 	case provider == "internal" && name == "noop":
 		r.Tags = noBackend
 	case provider == "internal":
-		t.ignored = append(t.ignored, fmt.Sprintf("router %q leads nowhere: %s is a part of Traefik", g.name, written))
+		t.ignored = append(t.ignored, fmt.Sprintf("router %q is ignored: %s is internal to Traefik", g.name, written))
 		return false
 	case !slices.Contains([]string{"", "nomad", "consulcatalog", "consul", "docker", "swarm"}, provider):
-		closeRoute("has a provider that is not supported")
+		closeRoute("uses an unsupported provider")
 	case name == "" || t.services[name] != nil || strings.EqualFold(name, t.service):
-		return t.balance(g, t.serviceOptions(name), r)
+		return t.applyLoadBalancer(g, t.serviceOptions(name), r)
 	case t.backend != nil:
 		b := t.backend(name)
 		if b == nil {
-			closeRoute("is not in this namespace")
+			closeRoute("does not exist in this namespace")
 			return true
 		}
 		if b.service != t.service {
 			r.to, r.Tags = b.service, ""
 		}
-		return t.balance(g, b.options, r)
+		return t.applyLoadBalancer(g, b.options, r)
 	}
 	return true
 }
 
-// serviceOptions are those of a name, or of the only service in the tags for ""; nil for none.
-func (t *tagParser) serviceOptions(name string) *tagged {
+// serviceOptions returns the options of the named Traefik service, or nil. "" selects the only service in the tags.
+func (t *tagParser) serviceOptions(name string) *tagObject {
 	if name == "" && len(t.services) == 1 {
 		name = sortedKeys(t.services)[0]
 	}
 	return t.services[name]
 }
 
-// balance gives a route the options of a service, which may be nil; false when it leads nowhere.
-func (t *tagParser) balance(g, s *tagged, r *serviceRoute) bool {
+// applyLoadBalancer applies the options of a Traefik service, which may be nil, to a route. It returns false if the
+// route is invalid.
+func (t *tagParser) applyLoadBalancer(g, s *tagObject, r *serviceRoute) bool {
 	if s == nil || !t.budget.spend(s.size()) {
 		return true
 	}
 	const lb = "loadbalancer."
+	unsupported := []string{"weighted", "mirroring", "failover", "middlewares"}
 	for _, option := range sortedKeys(s.options) {
-		if word, _, _ := strings.Cut(option, "."); slices.Contains([]string{"weighted", "mirroring", "failover",
-			"middlewares"}, word) || option == lb+"server.url" || option == lb+"servers" {
+		kind, _, _ := strings.Cut(option, ".")
+		if slices.Contains(unsupported, kind) || option == lb+"server.url" || option == lb+"servers" {
 			s.get(option)
 			r.Middlewares = append(r.Middlewares, t.missing(fmt.Sprintf("service %q: %s is not supported", s.name,
 				truncate(option, maxNameBytes))))
@@ -74,7 +77,7 @@ func (t *tagParser) balance(g, s *tagged, r *serviceRoute) bool {
 	if port := s.get(lb + "server.port"); port != "" {
 		n, err := strconv.Atoi(port)
 		if err != nil || n < 1 || n > 1<<16-1 {
-			t.ignored = append(t.ignored, fmt.Sprintf("router %q leads nowhere: %q is not a port", g.name, port))
+			t.ignored = append(t.ignored, fmt.Sprintf("router %q is ignored: invalid port %q", g.name, port))
 			return false
 		}
 		r.Port = n
@@ -82,23 +85,23 @@ func (t *tagParser) balance(g, s *tagged, r *serviceRoute) bool {
 	if scheme := strings.ToLower(s.get(lb + "server.scheme")); scheme != "http" {
 		r.Scheme = scheme
 	}
-	if cookie := s.below(lb + "sticky"); s.yes(lb+"sticky") || len(cookie) > 0 && cookie["cookie"] != "false" {
+	if cookie := s.subOptions(lb + "sticky"); s.isTrue(lb+"sticky") || len(cookie) > 0 && cookie["cookie"] != "false" {
 		r.Sticky, r.Cookie = StickyCookie, cookie["cookie.name"]
 	}
 	return true
 }
 
-// backends are the services of a namespace by the names that routers know them by, in lower case.
+// backends maps the lower-case names that routers refer to to the services of a namespace.
 type backends map[string]*backend
 
-// add notes the services of a job. A name that tags define takes precedence over that of a service.
+// add adds the services of a job. A name that is defined in tags takes precedence over a service's own name.
 func (b backends) add(j *Job) {
 	j.eachService(func(g *TaskGroup, def *Service) {
-		tags := j.fillTags(g, def, def.Tags)
-		if slices.ContainsFunc(tags, hides) {
+		tags := j.interpolateTags(g, def, def.Tags)
+		if slices.ContainsFunc(tags, isDisableTag) {
 			return
 		}
-		t := sortTags(def.Name, tags)
+		t := parseTags(def.Name, tags)
 		for name, options := range t.services {
 			if old := b[name]; old == nil || old.options == nil || !strings.EqualFold(old.options.name, name) {
 				b[name] = &backend{service: def.Name, options: options}
@@ -110,7 +113,7 @@ func (b backends) add(j *Job) {
 	})
 }
 
-// backend finds a service of a namespace by the name that a router has for it; nil if there is none.
+// backend returns the service that routers in a namespace refer to by name, or nil.
 func (r *Routing) backend(namespace, name string) *backend {
 	if r.backends[namespace] == nil {
 		r.backends[namespace] = backends{}
@@ -132,7 +135,7 @@ func (r *Routing) backend(namespace, name string) *backend {
 		b.options.options[port] = ""
 		for _, o := range r.offersOf(namespace, b.service) {
 			if n := r.snap.Node(o.NodeID); n != nil {
-				b.options.options[port] = fillIn(text, o.words(r.snap, n))
+				b.options.options[port] = interpolate(text, o.tagVariables(r.snap, n))
 				break
 			}
 		}

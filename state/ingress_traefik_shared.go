@@ -7,22 +7,22 @@ import (
 	"strings"
 )
 
-// Lent are the middlewares that services' tags define, by namespace and name. Traefik's users define one in the tags of
-// any service and name it in those of others.
-type Lent map[string]map[string]*tagged
+// Lent holds the shared middlewares, by namespace and name. As in Traefik, a middleware that is defined in the tags of
+// one service can be used by others.
+type Lent map[string]map[string]*tagObject
 
 const (
-	definesMiddleware = "traefik.http.middlewares."
-	maxLent           = 2000 // tags of one job
+	middlewareTagPrefix = "traefik.http.middlewares."
+	maxMiddlewareTags   = 2000 // tags per job
 )
 
-// Lends are the tags by which a job defines middlewares; none for most.
+// Lends returns the tags with which a job defines shared middlewares. Most jobs have none.
 func (s *Snapshot) Lends(k JobKey) []string {
 	j := s.Job(k.Namespace, k.ID)
 	if j == nil || j.Stop {
 		return nil
 	}
-	return j.lends(func(def *Service) []string {
+	return j.middlewareTags(func(def *Service) []string {
 		for _, o := range s.offersOf(j.Namespace, j.ID, def.Name) {
 			return s.tagsOf(&o)
 		}
@@ -30,23 +30,24 @@ func (s *Snapshot) Lends(k JobKey) []string {
 	})
 }
 
-// lends are those tags; filled has what tags refer to in its place.
-func (j *Job) lends(filled func(*Service) []string) (out []string) {
+// middlewareTags returns the job's tags that define middlewares. interpolated returns a service's tags with variables
+// replaced.
+func (j *Job) middlewareTags(interpolated func(*Service) []string) (out []string) {
 	seen := map[string]bool{}
 	for i := range j.TaskGroups {
 		for _, def := range j.TaskGroups[i].AllServices() {
-			if len(out) > maxLent {
-				return out // between services, so that no middleware loses some of its options
+			if len(out) > maxMiddlewareTags {
+				return out // stop between services, so that no middleware is incomplete
 			}
 			tags := def.Tags
-			if !slices.ContainsFunc(tags, lends) || slices.ContainsFunc(tags, hides) {
+			if !slices.ContainsFunc(tags, isMiddlewareTag) || slices.ContainsFunc(tags, isDisableTag) {
 				continue
 			}
 			if strings.Contains(strings.Join(tags, ""), "${") {
-				tags = filled(&def)
+				tags = interpolated(&def)
 			}
 			for _, tag := range tags {
-				if lends(tag) && !seen[tag] {
+				if isMiddlewareTag(tag) && !seen[tag] {
 					out, seen[tag] = append(out, tag), true
 				}
 			}
@@ -55,15 +56,15 @@ func (j *Job) lends(filled func(*Service) []string) (out []string) {
 	return out
 }
 
-func lends(tag string) bool {
-	return len(tag) > len(definesMiddleware) && strings.EqualFold(tag[:len(definesMiddleware)], definesMiddleware)
+func isMiddlewareTag(tag string) bool {
+	return len(tag) > len(middlewareTagPrefix) && strings.EqualFold(tag[:len(middlewareTagPrefix)], middlewareTagPrefix)
 }
 
-func hides(tag string) bool {
+func isDisableTag(tag string) bool {
 	return strings.EqualFold(strings.ReplaceAll(tag, " ", ""), "traefik.enable=false")
 }
 
-// Lent are those of all jobs. Of several with one name, that of the oldest job counts.
+// Lent returns the shared middlewares of all jobs. If several have the same name, the oldest job's wins.
 func (s *Snapshot) Lent() Lent {
 	type lender struct {
 		*Job
@@ -85,27 +86,27 @@ func (s *Snapshot) Lent() Lent {
 
 func (l Lent) add(namespace string, tags []string) {
 	if l[namespace] == nil {
-		l[namespace] = map[string]*tagged{}
+		l[namespace] = map[string]*tagObject{}
 	}
-	for name, g := range sortTags("", tags).middlewares {
+	for name, g := range parseTags("", tags).middlewares {
 		if l[namespace][name] == nil {
 			l[namespace][name] = g
 		}
 	}
 }
 
-// find is a middleware for a service of a namespace, which may use its own and those of the namespace default.
-func (l Lent) find(namespace, name string) *tagged {
+// find returns the named middleware from the given namespace or the default namespace, or nil.
+func (l Lent) find(namespace, name string) *tagObject {
 	for _, space := range []string{namespace, "default"} {
 		if g := l[space][name]; g != nil {
-			// A copy, since others may be reading g.
-			return &tagged{name: g.name, tag: g.tag, options: g.options, borrowed: space != namespace}
+			// Return a copy, because other goroutines may be reading the original.
+			return &tagObject{name: g.name, tag: g.tag, options: g.options, borrowed: space != namespace}
 		}
 	}
 	return nil
 }
 
-// Unlent says which middlewares the tags of a job name and nobody defines.
+// Unlent returns a warning for each undefined middleware that the job's tags refer to.
 func (s *Snapshot) Unlent(j *Job) (out []string) {
 	var lent Lent
 	for i := range j.TaskGroups {
@@ -114,14 +115,15 @@ func (s *Snapshot) Unlent(j *Job) (out []string) {
 			if t == nil {
 				continue
 			}
-			for _, name := range t.names() {
+			for _, name := range t.referencedMiddlewares() {
 				if lent == nil {
 					lent = s.Lent()
-					lent.add(j.Namespace, j.lends(func(def *Service) []string { return def.Tags }))
+					lent.add(j.Namespace, j.middlewareTags(func(def *Service) []string { return def.Tags }))
 				}
 				t.namespace, t.lent = j.Namespace, lent
 				if t.find(name) == nil {
-					out = append(out, fmt.Sprintf("service %q: %s", def.Name, refused(nobodyDefines(name))))
+					out = append(out, fmt.Sprintf("service %q: %s", def.Name,
+						rejectionWarning(undefinedMiddleware(name))))
 				}
 			}
 		}
@@ -130,8 +132,8 @@ func (s *Snapshot) Unlent(j *Job) (out []string) {
 	return slices.Compact(out)
 }
 
-// names are the middlewares that tags refer to, as far as that is known before anything runs.
-func (t *tagParser) names() (out []string) {
+// referencedMiddlewares returns the middleware names that the tags refer to, except interpolated and internal ones.
+func (t *tagParser) referencedMiddlewares() (out []string) {
 	for _, g := range t.routers {
 		out = append(out, g.list("middlewares")...)
 	}

@@ -6,34 +6,35 @@ import (
 	"github.com/drover-io/drover/state/internal/traefik"
 )
 
-// Traefik 1 had one rule for each service, which also said what happens to paths, and options beside it. They come down
-// to a router, a service and middlewares of today, all named after the service.
+// In Traefik 1, each service has one rule, which can also rewrite paths, and a flat list of options. They are
+// translated to a router, a service and middlewares that are all named after the service.
 
-// readOld notes a tag for Traefik 1.
-func (t *tagParser) readOld(tag, option, value string) {
-	kind, now, known := traefik.TranslateV1(option)
+// readV1 parses a Traefik 1 tag.
+func (t *tagParser) readV1(tag, option, value string) {
+	kind, translated, known := traefik.TranslateV1(option)
 	switch {
 	case option == "frontend.rule":
-		t.readOldRule(tag, value)
-	case option == "backend": // a name
+		t.readV1Rule(tag, value)
+	case option == "backend": // only names the backend
 	case kind == "services":
-		set(t.services, t.service, now, tag, value)
+		setOption(t.services, t.service, translated, tag, value)
 	case kind == "routers":
-		set(t.routers, t.service, now, tag, value)
+		setOption(t.routers, t.service, translated, tag, value)
 	case known:
-		t.guard(tag, now, value)
+		t.addV1Middleware(tag, translated, value)
 	case strings.HasPrefix(option, "frontend.auth."):
-		t.guard(tag, strings.TrimPrefix(option, "frontend."), value) // which is not supported, and never left out
+		// unsupported, so the route rejects requests
+		t.addV1Middleware(tag, strings.TrimPrefix(option, "frontend."), value)
 	case !t.closeIfGuard(tag):
-		t.ignore(tag, "it is for Traefik 1")
+		t.ignore(tag, "this Traefik 1 option is not supported")
 	}
 }
 
-// guard gives the service's router a middleware. Who may come is asked first, and prefixes are taken off before others
-// are added.
-func (t *tagParser) guard(tag, option, value string) {
+// addV1Middleware adds a middleware to the service's router. Access checks come first, and prefixes are stripped before
+// others are added.
+func (t *tagParser) addV1Middleware(tag, option, value string) {
 	kind, _, _ := strings.Cut(option, ".")
-	set(t.middlewares, t.service+"-"+kind, option, tag, value)
+	setOption(t.middlewares, t.service+"-"+kind, option, tag, value)
 	var names []string
 	for _, kind := range []string{"ipallowlist", "auth", "basicauth", "redirectscheme", "redirectregex", "stripprefix",
 		"addprefix", "replacepath"} {
@@ -41,11 +42,11 @@ func (t *tagParser) guard(tag, option, value string) {
 			names = append(names, name)
 		}
 	}
-	set(t.routers, t.service, "middlewares", tag, strings.Join(names, ","))
+	setOption(t.routers, t.service, "middlewares", tag, strings.Join(names, ","))
 }
 
-// readOldRule reads Host:a.com,b.com;PathPrefixStrip:/x.
-func (t *tagParser) readOldRule(tag, text string) {
+// readV1Rule parses a rule such as Host:a.com,b.com;PathPrefixStrip:/x.
+func (t *tagParser) readV1Rule(tag, text string) {
 	var matchers []string
 	for part := range strings.SplitSeq(text, ";") {
 		name, values, _ := strings.Cut(strings.TrimSpace(part), ":")
@@ -53,13 +54,13 @@ func (t *tagParser) readOldRule(tag, text string) {
 		values = strings.TrimSpace(values)
 		switch name {
 		case "AddPrefix":
-			t.guard(tag, "addprefix.prefix", values)
+			t.addV1Middleware(tag, "addprefix.prefix", values)
 			continue
 		case "ReplacePath":
-			t.guard(tag, "replacepath.path", values)
+			t.addV1Middleware(tag, "replacepath.path", values)
 			continue
 		case "PathStrip", "PathPrefixStrip":
-			t.guard(tag, "stripprefix.prefixes", values)
+			t.addV1Middleware(tag, "stripprefix.prefixes", values)
 			name = strings.TrimSuffix(name, "Strip")
 		}
 		all := strings.Split(values, ",")
@@ -68,5 +69,5 @@ func (t *tagParser) readOldRule(tag, text string) {
 		}
 		matchers = append(matchers, name+"("+strings.Join(all, ", ")+")")
 	}
-	set(t.routers, t.service, "rule", tag, strings.Join(matchers, " && "))
+	setOption(t.routers, t.service, "rule", tag, strings.Join(matchers, " && "))
 }

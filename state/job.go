@@ -2,7 +2,8 @@ package state
 
 import "time"
 
-// Job types. The type decides what happens when a task ends well: a service is restarted, a batch job is complete.
+// Job types. The type determines what happens when a task exits successfully: a service is restarted, and a batch job
+// is complete.
 const (
 	JobTypeService = "service"
 	JobTypeBatch   = "batch"
@@ -15,8 +16,10 @@ const (
 	JobStatusDead    = "dead"
 )
 
-// Job is what the user wants, at one version. JSON names are those of Nomad's API. Everything that has a default is
-// resolved by package jobspecs before a Job exists; apply fills in nothing but the indexes, Version and SubmitTime.
+// Job is one version of a job specification. JSON names are those of Nomad's API. Package jobspecs resolves all
+// defaults before a Job exists; apply sets only the fields that ClearClusterFields lists.
+//
+// The diff tags of Job and its nested types give the fields' names in a job file, see DiffJobs.
 type Job struct {
 	Namespace   string
 	ID          string
@@ -33,9 +36,9 @@ type Job struct {
 	Meta        map[string]string `json:",omitempty"`
 	TaskGroups  []TaskGroup
 
-	Stop           bool   // the user asked for it to stop; kept until garbage collected or purged
-	Purge          bool   `json:",omitempty"` // the row goes as soon as nothing of it is alive
-	Version        uint64 // 0 for the first registration; raised when the specification changes
+	Stop           bool   // the job was stopped; the row remains until it is garbage collected or purged
+	Purge          bool   `json:",omitempty"` // delete the row as soon as no allocation is live
+	Version        uint64 // starts at 0 and increases when the specification changes
 	SubmitTime     int64  // cluster time of the registration, nanoseconds since the Unix epoch
 	CreateIndex    uint64 // Raft index of the first registration
 	ModifyIndex    uint64 // Raft index of the last change of this row
@@ -44,48 +47,49 @@ type Job struct {
 	Blocked *Blocked `json:",omitempty"` // set by the leader while allocations cannot be placed
 
 	// From level 3 on.
-	Rollout *Rollout `json:",omitempty"` // how the replacement of older versions stands, or ended
-	Reason  string   `json:",omitempty"` // why this version was registered, where it was not simply registered
-	// VersionTag is the name that a user gave this version. It stands in the version's row only.
+	Rollout *Rollout `json:",omitempty"` // progress or result of replacing older versions
+	Reason  string   `json:",omitempty"` // why the version was created, unless by a plain registration
+	// VersionTag is the name that a user gave this version. It is set only in the version's row.
 	VersionTag *VersionTag `json:",omitempty"`
 
 	// From level 3 on: see job_periodic.go.
 	Periodic                 *Periodic         `json:",omitempty"`
 	ParameterizedJob         *ParameterizedJob `json:",omitempty"`
-	ParentID                 string            `json:",omitempty"` // the job that started this one as a run
-	Payload                  string            `json:",omitempty"` // of the dispatch, in base64
+	ParentID                 string            `json:",omitempty"` // the periodic or parameterized job that launched this run
+	Payload                  string            `json:",omitempty"` // dispatch payload in base64
 	DispatchIdempotencyToken string            `json:",omitempty"`
 	Runs                     *Runs             `json:",omitempty"` // set by the cluster
 
-	DependsOn []Dependency `json:",omitempty"` // what all groups wait for before they start
-	// StartIndex is the Raft index at which it was last started; 0 for jobs that waited for nothing then.
+	DependsOn []Dependency `json:",omitempty"` // dependencies of all groups
+	// StartIndex is the Raft index at which the job was last started, or 0 if it had no dependencies then.
 	StartIndex uint64 `json:",omitempty"`
 
-	// From level 3 on: the Stack that it belongs to, until it is purged or another one applies it. Set by the cluster.
+	// Stack names the job's stack, until the job is purged or another stack applies it. Set by the cluster. From level
+	// 3 on.
 	Stack string `json:",omitempty"`
 
-	// KeepFor is how long it is kept once it is over; 0 for DefaultKeepFor; from level 3 on.
+	// KeepFor is how long a finished job is retained; 0 means DefaultKeepFor. From level 3 on.
 	KeepFor time.Duration `json:",omitempty"`
 
-	// SubmittedBy is who registered this version, see By; from level 3 on. Set by the cluster.
+	// SubmittedBy identifies who registered this version, see By. Set by the cluster. From level 3 on.
 	SubmittedBy string `json:",omitempty"`
 }
 
-// Blocked says since when allocations of a job cannot be placed and the first reason. It is written when it changes,
-// not per pass.
+// Blocked records since when, and why, allocations of a job cannot be placed. It is written only when it changes, not
+// on every scheduler pass.
 type Blocked struct {
 	Since  int64          // cluster time, nanoseconds since the Unix epoch
-	Groups map[string]int // task group → allocations that could not be placed
-	Reason string         // the first reason in one sentence; the whole explanation is computed on demand
+	Groups map[string]int // number of unplaced allocations by task group
+	Reason string         // the first reason; the full explanation is computed on demand
 }
 
-// TaskGroup is a set of tasks that live and die together on one node, Count times.
+// TaskGroup is a set of tasks that are placed together on one node, with Count replicas.
 type TaskGroup struct {
 	Name             string
 	Count            int
 	Constraints      []Constraint      `json:",omitempty"`
 	Affinities       []Affinity        `json:",omitempty"`
-	Spreads          []Spread          `json:",omitempty"` // stand before the job's
+	Spreads          []Spread          `json:",omitempty"` // take precedence over the job's
 	Meta             map[string]string `json:",omitempty"`
 	Networks         []Network         `json:",omitempty"` // at most one
 	RestartPolicy    RestartPolicy
@@ -96,37 +100,37 @@ type TaskGroup struct {
 	Volumes          map[string]VolumeRequest `json:",omitempty"` // from level 3 on
 	Migrate          MigrateStrategy          `json:",omitzero"`  // from level 3 on
 	Services         []Service                `json:",omitempty"` // from level 3 on
-	// between the end of its services and the first signal to its tasks; from level 3 on
+	// ShutdownDelay is the time between deregistering the services and signaling the tasks. From level 3 on.
 	ShutdownDelay time.Duration `json:",omitempty"`
-	DependsOn     []Dependency  `json:",omitempty"` // what it waits for before it starts; from level 3 on
-	// after which its node ends an allocation that still runs, which then has failed; 0 for never; from level 3 on
+	DependsOn     []Dependency  `json:",omitempty"` // from level 3 on
+	// MaxRunDuration is how long an allocation may run before its node stops it; 0 means no limit. From level 3 on.
 	MaxRunDuration time.Duration `json:",omitempty"`
 	Disconnect     *Disconnect   `json:",omitempty"` // from level 3 on
-	// allocations of a batch job that run at once; 0 for all; from level 3 on
+	// MaxParallel limits how many allocations of a batch job run concurrently; 0 means no limit. From level 3 on.
 	MaxParallel int `json:",omitempty"`
 }
 
-// Task is one container, or one process.
+// Task is one container or process.
 type Task struct {
 	Name          string
 	Driver        string            // as written in the job: docker, podman, containerd, exec, raw_exec, fake
 	User          string            `json:",omitempty"`
-	Config        map[string]any    `json:",omitempty"` // the driver's; JSON values only
+	Config        map[string]any    `json:",omitempty"` // driver options; JSON values only
 	Env           map[string]string `json:",omitempty"`
 	Meta          map[string]string `json:",omitempty"`
 	Constraints   []Constraint      `json:",omitempty"`
 	Affinities    []Affinity        `json:",omitempty"`
 	Resources     Resources
-	RestartPolicy RestartPolicy // inherited from the group where the task has none
+	RestartPolicy RestartPolicy // inherited from the group by default
 	LogConfig     LogConfig
-	Leader        bool          // its end stops its siblings
+	Leader        bool          // when this task exits, the group's other tasks are stopped
 	KillTimeout   time.Duration // between the kill signal and SIGKILL
 	KillSignal    string        // "" means the driver's default, SIGTERM
 	Templates     []Template    `json:",omitempty"` // from level 3 on
 	VolumeMounts  []VolumeMount `json:",omitempty"` // from level 3 on
 	Services      []Service     `json:",omitempty"` // from level 3 on
 	Lifecycle     *Lifecycle    `json:",omitempty"` // from level 3 on; nil for a main task
-	// between the end of its services and the kill signal; from level 3 on
+	// ShutdownDelay is the time between deregistering the services and sending the kill signal. From level 3 on.
 	ShutdownDelay time.Duration `json:",omitempty"`
 
 	DispatchPayload *DispatchPayload `json:",omitempty"` // from level 3 on
@@ -160,20 +164,22 @@ const (
 	OperandDistinctProperty = "distinct_property" // RTarget is the number allowed per value, "" means 1
 )
 
-// Network is what a group asks of its node's network.
+// Network is the network configuration of a task group.
 type Network struct {
-	// NetworkHost, or from level 3 on NetworkBridge or NetworkNone; "" until Snapshot.ResolveNetworks has set it
+	// Mode is NetworkHost or, from level 3 on, NetworkBridge or NetworkNone. It may be "" before
+	// Snapshot.ResolveNetworks is called.
 	Mode          string
 	ReservedPorts []Port `json:",omitempty"` // ports with a static number
 	DynamicPorts  []Port `json:",omitempty"` // ports that the scheduler picks
 
-	Hostname string     `json:",omitempty"` // of containers in the allocation's own network; from level 3 on
-	DNS      *DNSConfig `json:",omitempty"` // for containers, instead of what names services; from level 3 on
-	// whose allocations reach the group's: SERVICE, NAMESPACE/SERVICE, AllowIngress; none: everybody's; from level 3 on
+	Hostname string     `json:",omitempty"` // for containers in the allocation's network; from level 3 on
+	DNS      *DNSConfig `json:",omitempty"` // replaces service discovery DNS in containers; from level 3 on
+	// AllowFrom is the network policy. Each entry is SERVICE, NAMESPACE/SERVICE or AllowIngress; an empty list allows
+	// all traffic. From level 3 on.
 	AllowFrom []string `json:",omitempty"`
 }
 
-// DNSConfig is what containers find in their resolv.conf.
+// DNSConfig is the content of the containers' resolv.conf.
 type DNSConfig struct {
 	Servers  []string `json:",omitempty"`
 	Searches []string `json:",omitempty"`
@@ -184,24 +190,24 @@ type DNSConfig struct {
 type Port struct {
 	Label string
 	Value int `json:",omitempty"` // the static host port; 0 for a dynamic one
-	To    int `json:",omitempty"` // the port at the allocation's own address; 0 or -1 means the host port
-	// which of the node's addresses it is opened on; "" is the node's own; from level 3 on
+	To    int `json:",omitempty"` // the port inside the allocation; 0 or -1 means the host port
+	// HostNetwork selects the node address to bind; "" means the node's main address. From level 3 on.
 	HostNetwork string `json:",omitempty"`
 }
 
-// Restart modes: what happens when the attempts of an interval are used up.
+// Restart modes, which apply when the attempts of an interval are exhausted.
 const (
-	RestartModeFail  = "fail"  // the task has failed
+	RestartModeFail  = "fail"  // fail the task
 	RestartModeDelay = "delay" // wait for the next interval
 )
 
-// RestartPolicy restarts a task on its own node.
+// RestartPolicy controls how a task is restarted on the same node.
 type RestartPolicy struct {
 	Attempts int           // restarts per Interval
 	Interval time.Duration // ≥ 5s
 	Delay    time.Duration // before each restart, with up to 25 % jitter
 	Mode     string        // RestartModeFail or RestartModeDelay
-	// RenderTemplates has each restart render the task's templates again. From level 3 on.
+	// RenderTemplates renders the task's templates again on each restart. From level 3 on.
 	RenderTemplates bool `json:",omitempty"`
 }
 
@@ -212,45 +218,47 @@ const (
 	DelayFibonacci   = "fibonacci"
 )
 
-// ReschedulePolicy replaces a failed allocation on another node.
+// ReschedulePolicy controls how a failed allocation is replaced on another node.
 type ReschedulePolicy struct {
 	Attempts      int           // per Interval, unless Unlimited
 	Interval      time.Duration // ≥ 15s when Attempts > 0
 	Delay         time.Duration // ≥ 5s
 	DelayFunction string        // DelayConstant, DelayExponential or DelayFibonacci
-	MaxDelay      time.Duration // cap of the growing delay functions
+	MaxDelay      time.Duration // upper limit for the growing delay functions
 	Unlimited     bool
 }
 
-// How the health of an allocation is found out.
+// Ways to determine the health of an allocation.
 const (
-	HealthChecks     = "checks"      // its tasks run and their checks pass
-	HealthTaskStates = "task_states" // its tasks run
-	HealthManual     = "manual"      // a user says so
+	HealthChecks     = "checks"      // its tasks are running and their checks pass
+	HealthTaskStates = "task_states" // its tasks are running
+	HealthManual     = "manual"      // a user sets the health
 )
 
-// UpdateStrategy says how a changed job replaces its allocations.
+// UpdateStrategy controls how allocations are replaced when a job changes.
 type UpdateStrategy struct {
-	MaxParallel int // allocations replaced at a time; 0 means all at once, without a roll-out
+	MaxParallel int // allocations replaced at a time; 0 replaces all of them without a rollout
 
-	// From level 3 on. Where HealthCheck is "" the job was registered before, or is a batch job: what runs counts as
-	// healthy, and nothing has a deadline.
+	// From level 3 on. HealthCheck is "" for batch jobs and jobs registered at a lower level. Their running allocations
+	// count as healthy, and no deadlines apply.
 	HealthCheck     string        `json:",omitempty"` // HealthChecks, HealthTaskStates or HealthManual
-	MinHealthyTime  time.Duration `json:",omitempty"` // for which an allocation must be healthy to count
-	HealthyDeadline time.Duration `json:",omitempty"` // within which an allocation must be healthy, or it is unhealthy
-	// within which one more allocation must be healthy; 0: none may fail
+	MinHealthyTime  time.Duration `json:",omitempty"` // how long an allocation must stay healthy
+	HealthyDeadline time.Duration `json:",omitempty"` // time an allocation has to become healthy
+	// ProgressDeadline is the time within which another allocation must become healthy. With 0, the first unhealthy
+	// allocation fails the deployment.
 	ProgressDeadline time.Duration `json:",omitempty"`
-	// allocations of the new version beside the old ones, before any goes
+	// Canary is the number of new allocations that run alongside the old ones before any is replaced.
 	Canary      int           `json:",omitempty"`
-	AutoPromote bool          `json:",omitempty"` // go on when all canaries are healthy
-	AutoRevert  bool          `json:",omitempty"` // register the last stable version again when the roll-out fails
-	Stagger     time.Duration `json:",omitempty"` // of system jobs: at least so long between nodes
-	// allocations beyond the count that may start before old ones stop, a promise; nil: as many as there is room for
+	AutoPromote bool          `json:",omitempty"` // promote when all canaries are healthy
+	AutoRevert  bool          `json:",omitempty"` // revert to the last stable version on failure
+	Stagger     time.Duration `json:",omitempty"` // minimum time between nodes, for system jobs
+	// MaxSurge is the guaranteed number of extra allocations that may start before old ones stop. nil means as many as
+	// capacity allows.
 	MaxSurge *int `json:",omitempty"`
 }
 
-// MigrateStrategy says how allocations are moved that have to leave their nodes. Without HealthCheck it is MaxParallel
-// 1.
+// MigrateStrategy controls how allocations are moved off a draining node. If HealthCheck is "", they are moved one at a
+// time.
 type MigrateStrategy struct {
 	MaxParallel     int
 	HealthCheck     string        `json:",omitempty"` // HealthChecks or HealthTaskStates
@@ -258,50 +266,49 @@ type MigrateStrategy struct {
 	HealthyDeadline time.Duration `json:",omitempty"`
 }
 
-// DefaultDiskMB is the SizeMB of a group that asks for none. Nobody is held to it: jobs were written before there was a
-// limit.
+// DefaultDiskMB is the default EphemeralDisk.SizeMB. It is not enforced, because existing jobs may predate the limit.
 const DefaultDiskMB = 300
 
-// EphemeralDisk is the disk an allocation's directory may fill.
+// EphemeralDisk configures the disk space of an allocation's directory.
 type EphemeralDisk struct {
 	SizeMB int // MiB
-	// the next allocation gets the data, on the same node where it can be placed there; from level 3 on
+	// Sticky passes the data to a replacement allocation, which prefers the same node. From level 3 on.
 	Sticky  bool `json:",omitempty"`
-	Migrate bool `json:",omitempty"` // also on another node, as a copy; from level 3 on
+	Migrate bool `json:",omitempty"` // also copy the data to another node; from level 3 on
 }
 
-// LogConfig bounds what a task's log files keep.
+// LogConfig limits the size of a task's log files.
 type LogConfig struct {
 	MaxFiles      int
 	MaxFileSizeMB int // MiB per file
 	Disabled      bool
 }
 
-// Affinity is a wish: nodes for which "LTarget Operand RTarget" holds are liked more, or less where the weight is
-// negative.
+// Affinity is a placement preference. Nodes for which "LTarget Operand RTarget" holds score higher, or lower if the
+// weight is negative.
 type Affinity struct {
 	LTarget string
 	RTarget string
-	Operand string // one of the Operand constants but distinct_hosts and distinct_property
+	Operand string // any Operand constant except distinct_hosts and distinct_property
 	Weight  int    // -100..100, not 0
 }
 
-// Constraint is the affinity's condition without its weight.
+// Constraint returns the affinity's condition without its weight.
 func (a *Affinity) Constraint() Constraint {
 	return Constraint{LTarget: a.LTarget, RTarget: a.RTarget, Operand: a.Operand}
 }
 
-// Spread asks for a group's allocations to be spread over the values that nodes have for an attribute: by the targets'
-// percentages, or evenly where there are none.
+// Spread distributes a group's allocations over the values of a node attribute, according to the targets' percentages
+// or, without targets, evenly.
 type Spread struct {
 	Attribute string // such as ${node.datacenter}
-	// 1..100, against the group's other spreads; together they are one score, whatever their sum
+	// Weight is 1..100, relative to the group's other spreads. All spreads together contribute one score.
 	Weight       int
 	SpreadTarget []SpreadTarget `json:",omitempty"`
 }
 
-// SpreadTarget is the part of the allocations that nodes with one value are to have. What the targets leave of 100 %
-// belongs to the values that no target names.
+// SpreadTarget is the desired percentage of allocations on nodes with one attribute value. The remainder goes to the
+// values that no target names.
 type SpreadTarget struct {
 	Value   string
 	Percent int // 0..100, together at most 100
@@ -327,7 +334,7 @@ func (g *TaskGroup) Task(name string) *Task {
 	return nil
 }
 
-// spec is the job without what the cluster adds to it.
+// spec returns a shallow copy of the job without the fields that the cluster sets.
 func (j *Job) spec() *Job {
 	s := *j
 	s.Stop = false
@@ -347,7 +354,7 @@ func (j *Job) spec() *Job {
 	return &s
 }
 
-// SpecEqual reports whether two jobs ask for the same, whatever the cluster has added to them.
+// SpecEqual reports whether two jobs have the same specification, ignoring the fields that the cluster sets.
 func (j *Job) SpecEqual(o *Job) bool { return sameJSON(j.spec(), o.spec()) }
 
 // DriverOf returns the name of the driver that runs a task, which is its key in Node.Drivers.

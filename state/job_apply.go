@@ -9,12 +9,12 @@ import (
 type RegisterJob struct {
 	RequestID      string
 	Job            *Job
-	EnforceIndex   bool // when set the job's JobModifyIndex must equal the field below, 0 for "does not exist"
+	EnforceIndex   bool // require the JobModifyIndex below; 0 means that the job must not exist
 	JobModifyIndex uint64
 	Time           int64
-	// Scales says that it changes counts only: what has failed is not tried again. From level 3 on.
+	// Scales marks a change of counts only, which does not retry a failed rollout. From level 3 on.
 	Scales bool `json:",omitempty"`
-	// Submission is the text that the job was made from. From level 3 on.
+	// Submission is the job's source text. From level 3 on.
 	Submission *Submission `json:",omitempty"`
 }
 
@@ -28,7 +28,7 @@ func (c RegisterJob) info() commandInfo {
 	return s
 }
 
-// RegisterJobResult is the answer to RegisterJob.
+// RegisterJobResult is the result of RegisterJob.
 type RegisterJobResult struct {
 	Namespace      string
 	JobID          string
@@ -37,14 +37,14 @@ type RegisterJobResult struct {
 	Changed        bool // false when the same specification was registered again
 }
 
-// StopJob stops all allocations of a job; with Purge the row goes too once nothing of it is alive.
+// StopJob stops all allocations of a job. With Purge, the job is deleted once no allocation is live.
 type StopJob struct {
 	RequestID string
 	Namespace string
 	JobID     string
 	Purge     bool
 	Time      int64
-	// NoShutdownDelay has tasks get their kill signal at once, also those that wait for it. From level 3 on.
+	// NoShutdownDelay skips shutdown_delay, including delays that are in progress. From level 3 on.
 	NoShutdownDelay bool `json:",omitempty"`
 }
 
@@ -55,12 +55,12 @@ func (c StopJob) info() commandInfo {
 	}
 }
 
-// StopAlloc asks for one allocation to be stopped and placed again.
+// StopAlloc stops one allocation so that it is placed again.
 type StopAlloc struct {
 	RequestID string
 	AllocID   string
 	Time      int64
-	// NoShutdownDelay has tasks get their kill signal at once, also those that wait for it. From level 3 on.
+	// NoShutdownDelay skips shutdown_delay, including a delay that is in progress. From level 3 on.
 	NoShutdownDelay bool `json:",omitempty"`
 }
 
@@ -69,7 +69,7 @@ func (c StopAlloc) info() commandInfo {
 		object: "alloc " + c.AllocID}
 }
 
-// JobKey names a job.
+// JobKey identifies a job.
 type JobKey struct {
 	Namespace string
 	ID        string
@@ -99,7 +99,8 @@ func jobTable() tableSpec[Job] {
 	}
 }
 
-// jobVersionTable has jobs as they were registered. It has no topic: each version was the job's row once.
+// jobVersionTable describes the table of job versions. It has no event topic, because the job table already publishes
+// each version.
 func jobVersionTable() tableSpec[Job] {
 	return tableSpec[Job]{
 		name: "job-versions", key: func(j *Job) string { return versionKey(j.Namespace, j.ID, j.Version) },
@@ -132,12 +133,12 @@ func (j *Job) times() []int64 {
 	return out
 }
 
-// maxVersions is how many versions of a job are kept although nothing refers to them.
+// maxVersions is the number of recent job versions that are retained even if nothing refers to them.
 const maxVersions = 6
 
 func (c RegisterJob) apply(t *tx) (any, error) {
 	if c.Job == nil {
-		return nil, fmt.Errorf("register a job: there is none: %w", ErrInvalid)
+		return nil, fmt.Errorf("register job: job is missing: %w", ErrInvalid)
 	}
 	if err := c.Job.admissible(); err != nil {
 		return nil, fmt.Errorf("register job %q: %w: %w", truncate(c.Job.ID, maxNameBytes), err, ErrInvalid)
@@ -147,34 +148,36 @@ func (c RegisterJob) apply(t *tx) (any, error) {
 		return nil, err
 	}
 	if old != nil && old.Type != c.Job.Type {
-		return nil, fmt.Errorf("register job %q: it is a %s job, not %s; stop it with purge first: %w",
-			old.ID, old.Type, c.Job.Type, ErrConflict)
+		return nil,
+			fmt.Errorf("register job %q: cannot change the type from %s to %s; stop and purge the job first: %w",
+				old.ID, old.Type, c.Job.Type, ErrConflict)
 	}
 	if old != nil {
-		if err := c.Job.startsLike(old); err != nil {
+		if err := c.Job.checkSameKind(old); err != nil {
 			return nil, err
 		}
 	}
-	if err := t.mayChange(c.Job, t.onlyScalesDown(c, old)); err != nil {
+	if err := t.checkChange(c.Job, t.onlyScalesDown(c, old)); err != nil {
 		return nil, err
 	}
 	res := c.register(t, old)
-	t.keepText(res, c.Submission)
+	t.putSubmission(res, c.Submission)
 	return res, nil
 }
 
-// register stores what is new of a job that may be registered.
+// register stores a job that has passed all checks. It creates a version only if needed.
 func (c RegisterJob) register(t *tx, old *Job) RegisterJobResult {
 	switch same := old != nil && old.SpecEqual(c.Job); {
-	case same && old.Rollout.triedInVain() && !c.Scales:
-		return t.tryAgain(old, c.Job)
+	case same && old.Rollout.unsuccessful() && !c.Scales:
+		return t.retryVersion(old, c.Job)
 	case same:
-		return t.startAgain(old)
+		return t.restartJob(old)
 	}
 	return t.registerVersion(old, c.Job, c.Scales)
 }
 
-// registerVersion stores a new version of a job.
+// registerVersion stores a new version of a job. The description of the cancelled rollout is stored, so its wording
+// must not change.
 func (t *tx) registerVersion(old, spec *Job, scales bool) RegisterJobResult {
 	j := *spec
 	j.Stop = false
@@ -186,9 +189,9 @@ func (t *tx) registerVersion(old, spec *Job, scales bool) RegisterJobResult {
 	j.Stack = ""
 	j.SubmittedBy = t.actor
 	j.Version = 0
-	// Versions of a purged job count too: allocations may refer to them.
-	if kept := t.next.JobVersions(j.Namespace, j.ID); len(kept) > 0 {
-		j.Version = kept[0].Version + 1
+	// Continue after the versions of a purged job, because allocations may still refer to them.
+	if versions := t.next.JobVersions(j.Namespace, j.ID); len(versions) > 0 {
+		j.Version = versions[0].Version + 1
 	}
 	j.SubmitTime = t.now
 	j.CreateIndex = t.index
@@ -196,40 +199,42 @@ func (t *tx) registerVersion(old, spec *Job, scales bool) RegisterJobResult {
 	if old != nil {
 		j.CreateIndex, j.Stack = old.CreateIndex, old.Stack
 	}
-	j.StartIndex = t.startOf(old, &j)
-	old = t.noteWorked(old)
-	j.Runs = t.runsOf(old, &j)
+	j.StartIndex = t.startIndex(old, &j)
+	old = t.recordProgress(old)
+	j.Runs = t.nextRuns(old, &j)
 	t.beginRollout(old, &j, scales)
 	if old != nil {
 		before := *old
 		t.endRollout(&before, RolloutCancelled, fmt.Sprintf("version %d was registered", j.Version))
 	}
 	t.putJob(&j)
-	t.wantNamespace(j.Namespace)
+	t.ensureNamespace(j.Namespace)
 	t.next.versions.put(t, &j)
-	t.offer(&j)
-	t.ownDefaultVolumes(&j)
+	t.registerServices(&j)
+	t.claimDefaultVolumes(&j)
 	if old != nil && !old.Stop && !scales {
 		t.updateInPlace(&j)
 	}
 	t.pruneVersions(j.Namespace, j.ID)
-	return registered(&j, true)
+	return registerResult(&j, true)
 }
 
-// mayRegister asks what the cluster as a whole says to a job.
-func (t *tx) mayRegister(j *Job) error { return t.mayChange(j, false) }
+// checkRegister returns an error if the cluster's state or configuration does not allow the job.
+func (t *tx) checkRegister(j *Job) error { return t.checkChange(j, false) }
 
-// mayChange is mayRegister. A job that is older than its namespace's limits may still be scaled down.
-func (t *tx) mayChange(j *Job, scalesDown bool) error {
+// checkChange is like checkRegister, but skips the namespace's limits if scalesDown is set. A job that predates those
+// limits can therefore still be scaled down.
+func (t *tx) checkChange(j *Job, scalesDown bool) error {
 	if c := t.next.meta.Scheduler; c != nil && c.RejectJobRegistration {
-		return fmt.Errorf("register job %q: the scheduler configuration rejects job registrations; "+
-			"an operator may change that with operator scheduler set-config: %w", j.ID, ErrConflict)
+		return fmt.Errorf("register job %q: the scheduler configuration rejects job registrations; an operator can "+
+			"change that with `drover operator scheduler set-config`: %w", j.ID, ErrConflict)
 	}
-	var refused error
+	var namespaceErr error
 	if !scalesDown {
-		refused = t.next.CheckNamespace(j)
+		namespaceErr = t.next.CheckNamespace(j)
 	}
-	if err := errors.Join(refused, t.mayDepend(j), t.checkServices(j), t.next.CheckIngress(j)); err != nil {
+	if err := errors.Join(namespaceErr, t.checkDependencies(j), t.checkServices(j),
+		t.next.CheckIngress(j)); err != nil {
 		return err
 	}
 	return t.checkPool(j)
@@ -241,66 +246,70 @@ func (c RegisterJob) checkIndex(old *Job) error {
 	}
 	switch {
 	case old == nil && c.JobModifyIndex != 0:
-		return fmt.Errorf("register job %q: check index is %d, the job does not exist: %w",
+		return fmt.Errorf("register job %q: check index is %d, but the job does not exist: %w",
 			c.Job.ID, c.JobModifyIndex, ErrIndexMismatch)
 	case old != nil && c.JobModifyIndex != old.JobModifyIndex:
-		return fmt.Errorf("register job %q: check index is %d, the job's modify index %d; plan again: %w",
+		return fmt.Errorf("register job %q: check index is %d, but the job's modify index is %d; run the plan "+
+			"again: %w",
 			c.Job.ID, c.JobModifyIndex, old.JobModifyIndex, ErrIndexMismatch)
 	}
 	return nil
 }
 
-// startAgain answers the registration of what is registered already: only a stopped job changes.
-func (t *tx) startAgain(old *Job) RegisterJobResult {
+// restartJob handles the registration of an unchanged specification. It starts a stopped job and otherwise does
+// nothing.
+func (t *tx) restartJob(old *Job) RegisterJobResult {
 	if !old.Stop {
-		return registered(old, false)
+		return registerResult(old, false)
 	}
 	j := *old
-	j.Stop, j.Purge, j.Runs = false, false, t.runsOf(old, old)
-	j.JobModifyIndex, j.StartIndex = t.index, t.startOf(old, old)
+	j.Stop, j.Purge = false, false
+	j.Runs = t.nextRuns(old, old)
+	j.JobModifyIndex = t.index
+	j.StartIndex = t.startIndex(old, old)
 	t.putJob(&j)
-	return registered(&j, false)
+	return registerResult(&j, false)
 }
 
-func registered(j *Job, changed bool) RegisterJobResult {
+func registerResult(j *Job, changed bool) RegisterJobResult {
 	return RegisterJobResult{
 		Namespace: j.Namespace, JobID: j.ID, Version: j.Version, JobModifyIndex: j.JobModifyIndex, Changed: changed,
 	}
 }
 
-// pruneVersions drops the versions of a job that are neither current, nor referred to by allocations or stacks, nor
-// tagged, nor among the newest of a job that still exists.
+// pruneVersions deletes old versions of a job. It retains the current, recent, stable and tagged versions of an
+// existing job, and any version that an allocation or stack refers to.
 func (t *tx) pruneVersions(namespace, id string) {
-	kept := t.next.JobVersions(namespace, id)
+	versions := t.next.JobVersions(namespace, id)
 	j := t.next.Job(namespace, id)
-	if j != nil && len(kept) <= maxVersions {
+	if j != nil && len(versions) <= maxVersions {
 		return
 	}
 	used := map[uint64]bool{}
-	for _, v := range t.next.keptByStacks(namespace, id) {
+	for _, v := range t.next.versionsInStacks(namespace, id) {
 		used[v] = true
 	}
 	if j != nil {
 		for _, v := range t.next.stableVersions(j) {
 			used[v] = true
 		}
-		for _, v := range kept {
+		for _, v := range versions {
 			used[v.Version] = used[v.Version] || v.VersionTag != nil && v.CreateIndex == j.CreateIndex
 		}
 	}
 	for a := range t.next.AllocsByJob(namespace, id) {
 		used[a.JobVersion] = true
 	}
-	var gone []*Job
-	for i, v := range kept {
+	var pruned []*Job
+	for i, v := range versions {
 		if used[v.Version] || j != nil && (i < maxVersions || v.Version == j.Version) {
 			continue
 		}
 		t.next.versions.remove(t, versionKey(namespace, id, v.Version))
-		t.dropText(v)
-		gone = append(gone, v)
+		t.removeSubmission(v)
+		pruned = append(pruned, v)
 	}
-	t.unoffer(gone)
+	t.deregisterServices(pruned)
 }
 
 func (c StopJob) apply(t *tx) (any, error) {
@@ -309,7 +318,7 @@ func (c StopJob) apply(t *tx) (any, error) {
 		return nil, fmt.Errorf("stop job %q in namespace %q: %w", c.JobID, c.Namespace, ErrNotFound)
 	}
 	if c.NoShutdownDelay {
-		t.rushJob(c.Namespace, c.JobID)
+		t.skipJobShutdownDelay(c.Namespace, c.JobID)
 	}
 	if old.Stop && (old.Purge || !c.Purge) {
 		return Done{Index: t.index}, nil
@@ -333,10 +342,11 @@ func (c StopAlloc) apply(t *tx) (any, error) {
 	case old == nil:
 		return nil, fmt.Errorf("stop allocation %q: %w", c.AllocID, ErrNotFound)
 	case old.TerminalClient():
-		return nil, fmt.Errorf("stop allocation %q: it is %s already: %w", old.ID, old.ClientStatus, ErrConflict)
+		return nil, fmt.Errorf("stop allocation %q: the allocation is already %s: %w", old.ID, old.ClientStatus,
+			ErrConflict)
 	}
 	if c.NoShutdownDelay {
-		old = t.rush(old)
+		old = t.skipShutdownDelay(old)
 	}
 	if old.TerminalDesired() || old.Migrate {
 		return Done{Index: t.index}, nil

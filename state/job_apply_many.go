@@ -6,14 +6,14 @@ import (
 	"strings"
 )
 
-// ApplyJobs registers and stops jobs together: all of them, or none when one cannot be. From level 3 on.
+// ApplyJobs atomically registers and stops several jobs. From level 3 on.
 type ApplyJobs struct {
 	RequestID string
 	Jobs      []AppliedJob
 	Stops     []JobAt
-	Stack     string // that the jobs belong to from now on; "" leaves each where it is
+	Stack     string // stack that the jobs join; "" leaves their membership unchanged
 	Namespace string // of the stack
-	// StackModifyIndex is that of the stack that the caller saw, 0 for none.
+	// StackModifyIndex is the expected ModifyIndex of the stack, or 0 if it must not exist.
 	StackModifyIndex uint64
 	Time             int64
 }
@@ -21,12 +21,12 @@ type ApplyJobs struct {
 // AppliedJob is a job to register.
 type AppliedJob struct {
 	Job            *Job
-	JobModifyIndex uint64 // of the job that the caller saw, 0 for none
-	// Submission is the text that the job was made from.
+	JobModifyIndex uint64 // expected index, or 0 if the job must not exist
+	// Submission is the job's source text.
 	Submission *Submission `json:",omitempty"`
 }
 
-// JobAt is a job as the caller saw it.
+// JobAt identifies a job and its expected JobModifyIndex.
 type JobAt struct {
 	Namespace      string
 	ID             string
@@ -46,18 +46,19 @@ func (c ApplyJobs) validate() error {
 		if err := (RegisterJob{Job: a.Job}).validate(); err != nil {
 			return err
 		}
-		// A row must fit into a record of a snapshot, and the job be registered alone.
+		// Each job must fit into a snapshot record, and into a RegisterJob command.
 		if size := len(marshal(a.Job)); size > MaxCommandBytes {
-			return fmt.Errorf("register job %q: %d bytes, at most %d: %w", a.Job.ID, size, MaxCommandBytes, ErrLimit)
+			return fmt.Errorf("register job %q: the job is %d bytes long, the limit is %d: %w", a.Job.ID, size,
+				MaxCommandBytes, ErrLimit)
 		}
 	}
 	return nil
 }
 
-// whole reports what is wrong with the command itself.
-func (c ApplyJobs) whole() error {
+// admissible returns an error if the command is malformed, regardless of the stored state.
+func (c ApplyJobs) admissible() error {
 	if n := len(c.Jobs) + len(c.Stops); n == 0 || n > maxApplied {
-		return fmt.Errorf("apply %d jobs: together there may be 1 to %d: %w", n, maxApplied, ErrLimit)
+		return fmt.Errorf("apply %d jobs: the number of jobs must be between 1 and %d: %w", n, maxApplied, ErrLimit)
 	}
 	if c.Stack != "" {
 		if err := checkName(c.Stack); err != nil {
@@ -65,13 +66,14 @@ func (c ApplyJobs) whole() error {
 		}
 	}
 	seen := map[JobKey]bool{}
-	once := func(k JobKey) error {
+	checkJob := func(k JobKey) error {
 		switch {
 		case seen[k]:
-			return fmt.Errorf("apply job %q: it is there twice: %w", truncate(k.ID, maxNameBytes), ErrInvalid)
+			return fmt.Errorf("apply job %q: the job is listed more than once: %w", truncate(k.ID, maxNameBytes),
+				ErrInvalid)
 		case c.Stack != "" && k.Namespace != c.Namespace:
-			return fmt.Errorf("apply stack %q: it is in namespace %q, job %q in %q; "+
-				"a stack has one namespace: %w", c.Stack, truncate(c.Namespace, maxNameBytes),
+			return fmt.Errorf("apply stack %q: the stack is in namespace %q, but job %q is in %q; a stack cannot "+
+				"span namespaces: %w", c.Stack, truncate(c.Namespace, maxNameBytes),
 				truncate(k.ID, maxNameBytes), truncate(k.Namespace, maxNameBytes), ErrInvalid)
 		}
 		seen[k] = true
@@ -79,14 +81,14 @@ func (c ApplyJobs) whole() error {
 	}
 	for _, a := range c.Jobs {
 		if a.Job == nil {
-			return fmt.Errorf("register a job: there is none: %w", ErrInvalid)
+			return fmt.Errorf("register job: job is missing: %w", ErrInvalid)
 		}
-		if err := once(JobKey{a.Job.Namespace, a.Job.ID}); err != nil {
+		if err := checkJob(JobKey{a.Job.Namespace, a.Job.ID}); err != nil {
 			return err
 		}
 	}
 	for _, s := range c.Stops {
-		if err := once(JobKey{s.Namespace, s.ID}); err != nil {
+		if err := checkJob(JobKey{s.Namespace, s.ID}); err != nil {
 			return err
 		}
 	}
@@ -94,7 +96,7 @@ func (c ApplyJobs) whole() error {
 }
 
 func (c ApplyJobs) apply(t *tx) (any, error) {
-	if err := c.whole(); err != nil {
+	if err := c.admissible(); err != nil {
 		return nil, err
 	}
 	if err := c.checkIndexes(t.next); err != nil {
@@ -116,7 +118,7 @@ func (c ApplyJobs) apply(t *tx) (any, error) {
 	return Done{Index: t.index}, nil
 }
 
-// registerAll registers the jobs of a stack, "" for none.
+// registerAll registers jobs as members of a stack, or of none if stack is "".
 func (t *tx) registerAll(stack string, jobs []AppliedJob) error {
 	t.incoming = map[JobKey]*Job{}
 	for _, a := range jobs {
@@ -134,7 +136,7 @@ func (t *tx) registerIn(stack string, a AppliedJob) error {
 	spec := a.Job
 	old := t.next.Job(spec.Namespace, spec.ID)
 	if old != nil && stack != "" && old.Stack != "" && old.Stack != stack && !old.Stop {
-		return fmt.Errorf("register job %q: it belongs to stack %q; rename it, or stop it first: %w",
+		return fmt.Errorf("register job %q: the job belongs to stack %q; rename it, or stop it first: %w",
 			old.ID, old.Stack, ErrConflict)
 	}
 	if _, err := (RegisterJob{Job: spec, Submission: a.Submission}).apply(t); err != nil {
@@ -144,10 +146,10 @@ func (t *tx) registerIn(stack string, a AppliedJob) error {
 	return nil
 }
 
-// maxNamed is how many changes an error names.
-const maxNamed = 10
+// maxListedChanges limits the number of changes that an error lists.
+const maxListedChanges = 10
 
-// checkIndexes says what has changed since the caller looked.
+// checkIndexes returns an error that lists what has changed since the caller read the jobs and the stack.
 func (c ApplyJobs) checkIndexes(s *Snapshot) error {
 	var changes []string
 	if c.Stack != "" {
@@ -156,7 +158,7 @@ func (c ApplyJobs) checkIndexes(s *Snapshot) error {
 			at = k.ModifyIndex
 		}
 		if at != c.StackModifyIndex {
-			changes = append(changes, fmt.Sprintf("stack %q was applied by somebody else", c.Stack))
+			changes = append(changes, fmt.Sprintf("stack %q was updated", c.Stack))
 		}
 	}
 	visit := func(k JobKey, seen uint64) {
@@ -173,13 +175,15 @@ func (c ApplyJobs) checkIndexes(s *Snapshot) error {
 	if len(changes) == 0 {
 		return nil
 	}
-	if more := len(changes) - maxNamed; more > 0 {
-		changes = append(changes[:maxNamed], fmt.Sprintf("%d more changes", more))
+	if more := len(changes) - maxListedChanges; more > 0 {
+		changes = append(changes[:maxListedChanges], fmt.Sprintf("%d more changes", more))
 	}
-	return fmt.Errorf("nothing was applied, because meanwhile %s: %w", strings.Join(changes, ", "), ErrIndexMismatch)
+	return fmt.Errorf("nothing was applied because of concurrent changes: %s: %w", strings.Join(changes, ", "),
+		ErrIndexMismatch)
 }
 
-// changeSince says how a job differs from the one that somebody saw at an index, 0 for none; "" if it does not.
+// changeSince describes how a job has changed since the JobModifyIndex seen, which is 0 if the job did not exist. It
+// returns "" if the job is unchanged.
 func (s *Snapshot) changeSince(k JobKey, seen uint64) string {
 	j := s.Job(k.Namespace, k.ID)
 	name := truncate(k.ID, maxNameBytes)
@@ -193,11 +197,11 @@ func (s *Snapshot) changeSince(k JobKey, seen uint64) string {
 	case j.Stop:
 		return fmt.Sprintf("job %q was stopped", name)
 	}
-	return fmt.Sprintf("job %q was changed (it is at version %d)", name, j.Version)
+	return fmt.Sprintf("job %q was changed (now at version %d)", name, j.Version)
 }
 
-// RevertStack brings every job of a stack to the version that it had at a version of the stack, and stops those that
-// did not belong to it then: all of them, or none. From level 3 on.
+// RevertStack atomically reverts all jobs of a stack to an earlier stack version, and stops the jobs that were not part
+// of that version. From level 3 on.
 type RevertStack struct {
 	RequestID string
 	Namespace string
@@ -220,22 +224,25 @@ func (c RevertStack) apply(t *tx) (any, error) {
 		return nil, fmt.Errorf("revert stack %q in namespace %q: %w", name, truncate(c.Namespace, maxNameBytes),
 			ErrNotFound)
 	}
-	then := k.Version(c.Version)
-	if then == nil {
+	target := k.Version(c.Version)
+	if target == nil {
 		return nil, fmt.Errorf("revert stack %q: version %d: %w", name, c.Version, ErrNotFound)
 	}
+	// The reasons are stored with the new versions, so their wording must not change.
 	reason := fmt.Sprintf("stack reverted to version %d", c.Version)
 	wanted := map[string]bool{}
 	var jobs []AppliedJob
-	for _, of := range then.Jobs {
-		wanted[of.ID] = true
-		v := t.next.JobVersion(c.Namespace, of.ID, of.Version)
+	for _, member := range target.Jobs {
+		wanted[member.ID] = true
+		v := t.next.JobVersion(c.Namespace, member.ID, member.Version)
 		if v == nil {
-			return nil, fmt.Errorf("revert stack %q: version %d of job %q: %w", name, of.Version, of.ID, ErrNotFound)
+			return nil, fmt.Errorf("revert stack %q: version %d of job %q: %w", name, member.Version, member.ID,
+				ErrNotFound)
 		}
 		spec := *v
 		spec.Reason = reason
-		jobs = append(jobs, AppliedJob{Job: &spec, Submission: t.next.Submission(c.Namespace, of.ID, of.Version)})
+		jobs = append(jobs, AppliedJob{Job: &spec, Submission: t.next.Submission(c.Namespace, member.ID,
+			member.Version)})
 	}
 	if err := t.registerAll(c.Name, jobs); err != nil {
 		return nil, fmt.Errorf("revert stack %q: %w", name, err)

@@ -9,7 +9,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// GroupCheck is one check of a task group.
+// GroupCheck is one health check of a task group.
 type GroupCheck struct {
 	*ServiceCheck
 	// ID is a hash of what the check probes, and is unique within the group. Timings and thresholds are not part of
@@ -59,8 +59,8 @@ func (c *GroupCheck) hash() string {
 	return strconv.FormatUint(xxhash.Sum64(b), 36)
 }
 
-// of reports whether the check belongs to a service, which is one of its group's AllServices.
-func (c *GroupCheck) of(s *Service) bool {
+// belongsTo reports whether the check belongs to s, which must be an element of its group's AllServices.
+func (c *GroupCheck) belongsTo(s *Service) bool {
 	for i := range s.Checks {
 		if &s.Checks[i] == c.ServiceCheck {
 			return true

@@ -5,11 +5,10 @@ import (
 	"time"
 )
 
-// SameWork reports whether a node would do the same for a group of either version of a job: whether an allocation
-// placed with the one can stand for the other. What only the leader reads does not count (counts, priorities,
-// constraints, reschedule and update policies), nor what a node takes over while tasks run (services with their checks,
-// and how long they may run); everything else that it acts upon or that a task can see does. What is left out here is
-// part of the state machine, see beginRollout.
+// SameWork reports whether an allocation of a group that runs one job version is also valid for the other, without
+// being replaced. It ignores fields that only the leader reads (counts, priorities, constraints, reschedule and update
+// policies) and fields that a node updates in place (services, checks and the maximum run duration). The set of ignored
+// fields is part of the state machine, see beginRollout.
 func SameWork(a, b *Job, group string) bool {
 	if a == b {
 		return true
@@ -25,12 +24,11 @@ type restartFields struct {
 	Group              TaskGroup
 	ParentID, Payload  string `json:",omitempty"`
 
-	Upstreams []Upstream `json:",omitempty"` // which tasks see, though they stand in services
+	Upstreams []Upstream `json:",omitempty"` // part of services, but visible to tasks
 }
 
-// SameWatch reports whether a node watches a group of either version of a job alike: its services with their checks,
-// the times that make an allocation healthy, and how long it may run. Where it does not, running allocations take over
-// the new version in place.
+// SameWatch reports whether a group has the same in-place fields in two job versions: services, checks, health timings
+// and the maximum run duration. If they differ, running allocations are updated in place.
 func SameWatch(a, b *Job, group string) bool {
 	ga, gb := a.Group(group), b.Group(group)
 	return ga != nil && gb != nil && sameJSON(inPlaceFieldsOf(ga), inPlaceFieldsOf(gb))
@@ -73,7 +71,7 @@ func restartFieldsOf(j *Job, g *TaskGroup) restartFields {
 		t.Affinities = nil
 		t.Services = nil
 		t.Resources.Devices = slices.Clone(t.Resources.Devices)
-		for k := range t.Resources.Devices { // its constraints stay: another device may be meant
+		for k := range t.Resources.Devices { // constraints are compared, since they may select another device
 			t.Resources.Devices[k].Affinities = nil
 		}
 		w.Group.Tasks[i] = t
@@ -81,12 +79,11 @@ func restartFieldsOf(j *Job, g *TaskGroup) restartFields {
 	return w
 }
 
-// Never reports whether the policy replaces nothing.
+// Never reports whether the policy disables rescheduling.
 func (p ReschedulePolicy) Never() bool { return p.Attempts == 0 && !p.Unlimited }
 
-// Exhausted reports whether an allocation that has failed is not to be replaced any more: it has used up the attempts
-// of the interval before its end. An allocation remembers a few events only; a policy with more attempts is held to
-// those.
+// Exhausted reports whether a failed allocation has used all attempts in the interval before its failure, and is
+// therefore not replaced. An allocation records at most maxRescheduleEvents events, which caps the number of attempts.
 func (p ReschedulePolicy) Exhausted(a *Alloc) bool {
 	if p.Unlimited {
 		return false

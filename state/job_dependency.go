@@ -8,22 +8,22 @@ import (
 
 // Conditions of a Dependency.
 const (
-	DependsStarted   = "started"   // all allocations have started, though they may not serve yet
-	DependsHealthy   = "healthy"   // all allocations serve
-	DependsCompleted = "completed" // all allocations have ended well
+	DependsStarted   = "started"   // all allocations have started, but may not be ready yet
+	DependsHealthy   = "healthy"   // all allocations are ready
+	DependsCompleted = "completed" // all allocations have finished successfully
 )
 
-// Dependency is work that must be there before a group starts: a job, or one group. From level 3 on.
+// Dependency is a job or group that must meet a condition before a group starts. From level 3 on.
 type Dependency struct {
-	Job       string `json:",omitempty"` // its ID, in the same namespace; "" is the job itself
-	Group     string `json:",omitempty"` // "" means all
-	Condition string // a constant above
+	Job       string `json:",omitempty"` // job ID in the same namespace; "" means the same job
+	Group     string `json:",omitempty"` // "" means all groups
+	Condition string // one of the Depends constants
 }
 
-// maxDependencies bounds the blocks of a job, and of a group.
+// maxDependencies limits the depends_on blocks of a job or group.
 const maxDependencies = 20
 
-// Dependencies are what a group waits for before it starts: its job's dependencies and its own.
+// Dependencies returns the dependencies of a group, including those of its job.
 func (j *Job) Dependencies(g *TaskGroup) []Dependency {
 	if len(j.DependsOn) == 0 {
 		return g.DependsOn
@@ -36,7 +36,7 @@ func (j *Job) hasDependencies() bool {
 		slices.ContainsFunc(j.TaskGroups, func(g TaskGroup) bool { return len(g.DependsOn) > 0 })
 }
 
-// On is the ID of the job that a dependency of j is about.
+// On returns the ID of the job that a dependency of j refers to.
 func (d Dependency) On(j *Job) string {
 	if d.Job == "" {
 		return j.ID
@@ -44,12 +44,12 @@ func (d Dependency) On(j *Job) string {
 	return d.Job
 }
 
-// dependencies checks the blocks of a job, or of a group of it.
+// dependencies checks the depends_on blocks of a job or of one of its groups.
 func (v validation) dependencies(j *Job, all []Dependency) {
 	v.atMost("depends_on", len(all), maxDependencies)
 	for _, d := range all {
 		if !slices.Contains([]string{DependsStarted, DependsHealthy, DependsCompleted}, d.Condition) {
-			v.refuse("depends_on.condition", "must be %q, %q or %q, is %q", DependsStarted, DependsHealthy,
+			v.errorf("depends_on.condition", "must be %q, %q or %q, got %q", DependsStarted, DependsHealthy,
 				DependsCompleted, truncate(d.Condition, maxNameBytes))
 		}
 		v.dependency(j, d)
@@ -59,35 +59,34 @@ func (v validation) dependencies(j *Job, all []Dependency) {
 func (v validation) dependency(j *Job, d Dependency) {
 	switch {
 	case d.Job == "" && d.Group == "":
-		v.refuse("depends_on", "names nothing; set job, or group for a group of the same job")
+		v.errorf("depends_on", "must set job, or group for a group of the same job")
 	case v.group == "" && d.On(j) == j.ID:
-		v.refuse("depends_on", "a job cannot wait for itself; write the block into the group that is to wait")
+		v.errorf("depends_on", "a job cannot depend on itself; move the block into the group that should wait")
 	case d.Job != "" && checkKey(d.Job) != nil:
-		v.refuse("depends_on.job", "%q is not the ID of a job", truncate(d.Job, maxNameBytes))
+		v.errorf("depends_on.job", "%q is not a valid job ID", truncate(d.Job, maxNameBytes))
 	case d.On(j) == j.ID && d.Group == "":
-		v.refuse("depends_on.job", "is the job itself; name the group")
+		v.errorf("depends_on.job", "refers to the job itself; set group")
 	case d.On(j) == j.ID && j.Group(d.Group) == nil:
-		v.refuse("depends_on.group", "the job has no group %q", truncate(d.Group, maxNameBytes))
+		v.errorf("depends_on.group", "the job has no group %q", truncate(d.Group, maxNameBytes))
 	case d.On(j) == j.ID && d.Condition == DependsCompleted && j.Type == JobTypeService:
-		v.refuse("depends_on.condition", "a group of a service never completes; wait until it is %q, or put what "+
-			"runs once into a batch job", DependsHealthy)
+		v.errorf("depends_on.condition",
+			"a group of a service job never completes; use %q, or move the one-off work to a batch job", DependsHealthy)
 	}
 }
 
-// waiter is a group that may wait for others.
-type waiter struct{ job, group string }
+// groupRef identifies a group in the dependency graph of a namespace.
+type groupRef struct{ job, group string }
 
-// dependencyCycle finds a way on which a group of a job waits for itself, by names such as
-// "web.app → db.main → web.app"; "" when there is none. find knows the other jobs of the namespace, nil for
-// one that does not exist.
+// dependencyCycle returns a dependency cycle that is reachable from the job, such as "web.app → db.main → web.app", or
+// "" if there is none. find returns another job of the namespace, or nil if it does not exist.
 func (j *Job) dependencyCycle(find func(id string) *Job) string {
-	if !j.hasDependencies() { // who closes a circle waits for something
+	if !j.hasDependencies() { // a job without dependencies cannot close a cycle
 		return ""
 	}
 	jobs := map[string]*Job{j.ID: j}
-	seen, path := map[waiter]bool{}, []waiter{}
-	var visit func(w waiter) bool
-	visit = func(w waiter) bool {
+	seen, path := map[groupRef]bool{}, []groupRef{}
+	var visit func(w groupRef) bool
+	visit = func(w groupRef) bool {
 		if at := slices.Index(path, w); at >= 0 {
 			path = append(path[at:], w)
 			return true
@@ -110,7 +109,7 @@ func (j *Job) dependencyCycle(find func(id string) *Job) string {
 				jobs[on] = find(on)
 			}
 			for _, next := range d.groups(jobs[on]) {
-				if visit(waiter{on, next}) {
+				if visit(groupRef{on, next}) {
 					return true
 				}
 			}
@@ -119,7 +118,7 @@ func (j *Job) dependencyCycle(find func(id string) *Job) string {
 		return false
 	}
 	for i := range j.TaskGroups {
-		if visit(waiter{j.ID, j.TaskGroups[i].Name}) {
+		if visit(groupRef{j.ID, j.TaskGroups[i].Name}) {
 			var names []string
 			for _, w := range path {
 				names = append(names, truncate(w.job+"."+w.group, maxNameBytes))
@@ -130,7 +129,7 @@ func (j *Job) dependencyCycle(find func(id string) *Job) string {
 	return ""
 }
 
-// groups are the names of those that a dependency on a job is about.
+// groups returns the names of the groups of on that the dependency refers to.
 func (d Dependency) groups(on *Job) (names []string) {
 	if on == nil {
 		return nil
@@ -143,8 +142,8 @@ func (d Dependency) groups(on *Job) (names []string) {
 	return names
 }
 
-// startOf is the StartIndex of a job that takes the place of another: a job that runs is not started again.
-func (t *tx) startOf(old, j *Job) uint64 {
+// startIndex returns the StartIndex of a job that replaces old. A running job keeps its StartIndex.
+func (t *tx) startIndex(old, j *Job) uint64 {
 	switch {
 	case old != nil && !old.Stop:
 		return old.StartIndex
@@ -154,8 +153,8 @@ func (t *tx) startOf(old, j *Job) uint64 {
 	return 0
 }
 
-// mayDepend refuses a job that closes a circle of jobs that wait for each other.
-func (t *tx) mayDepend(j *Job) error {
+// checkDependencies rejects a job that would create a dependency cycle.
+func (t *tx) checkDependencies(j *Job) error {
 	cycle := j.dependencyCycle(func(id string) *Job {
 		if coming := t.incoming[JobKey{j.Namespace, id}]; coming != nil {
 			return coming
@@ -165,37 +164,37 @@ func (t *tx) mayDepend(j *Job) error {
 	if cycle == "" {
 		return nil
 	}
-	return fmt.Errorf("register job %q: depends_on: nothing of %s could ever start, because each waits for the next; "+
-		"remove one of these dependencies: %w", j.ID, cycle, ErrConflict)
+	return fmt.Errorf("register job %q: depends_on: dependency cycle %s; remove one of these dependencies: %w", j.ID,
+		cycle, ErrConflict)
 }
 
-// Dispensable returns those of some jobs that can be removed together: no job that remains depends on them. A stopped
-// job counts as a dependent, because it waits for its dependencies again when it is started. A dependency that is
-// stopped itself satisfies no condition, and is dispensable.
+// Dispensable returns the subset of jobs that can be removed together because no remaining job depends on them. A
+// stopped job counts as a dependent, because it waits for its dependencies again when it is started. A dependency that
+// is itself stopped satisfies no condition and is dispensable.
 func (s *Snapshot) Dispensable(jobs []JobKey) []JobKey {
 	if len(jobs) == 0 {
 		return nil
 	}
-	going := make(map[JobKey]bool, len(jobs))
+	removable := make(map[JobKey]bool, len(jobs))
 	for _, k := range jobs {
-		going[k] = true
+		removable[k] = true
 	}
-	var keepFor func(j *Job)
-	keepFor = func(j *Job) {
+	var retainDependencies func(j *Job)
+	retainDependencies = func(j *Job) {
 		for i := range j.TaskGroups {
 			for _, d := range j.Dependencies(&j.TaskGroups[i]) {
 				k := JobKey{j.Namespace, d.On(j)}
-				if on := s.Job(k.Namespace, k.ID); going[k] && on != nil && !on.Stop {
-					delete(going, k)
-					keepFor(on)
+				if on := s.Job(k.Namespace, k.ID); removable[k] && on != nil && !on.Stop {
+					delete(removable, k)
+					retainDependencies(on)
 				}
 			}
 		}
 	}
 	for j := range s.Jobs() {
-		if !going[JobKey{j.Namespace, j.ID}] && !j.Purge {
-			keepFor(j)
+		if !removable[JobKey{j.Namespace, j.ID}] && !j.Purge {
+			retainDependencies(j)
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(jobs), func(k JobKey) bool { return !going[k] })
+	return slices.DeleteFunc(slices.Clone(jobs), func(k JobKey) bool { return !removable[k] })
 }

@@ -7,28 +7,28 @@ import (
 	"strings"
 )
 
-// LaunchJobs has periodic jobs start the runs that are due. From level 3 on.
+// LaunchJobs starts the runs of periodic jobs that are due. From level 3 on.
 type LaunchJobs struct {
 	Term     uint64
 	Launches []Launch
 	Time     int64
 }
 
-// Launch is one run that is due. It counts for the job that the leader saw only: whoever comes later finds the slot
-// taken. So each is launched once, whatever leaders do.
+// Launch is one run that is due. It applies only if the job's JobModifyIndex and Runs.Until are unchanged, so each run
+// is launched once even across leader changes.
 type Launch struct {
 	Namespace      string
 	JobID          string
 	JobModifyIndex uint64
-	Until          int64 // Runs.Until of the job
-	Slot           int64 // when it is due, in seconds since the Unix epoch
+	Until          int64 // expected Runs.Until of the job
+	Slot           int64 // scheduled time, in seconds since the Unix epoch
 }
 
 func (c LaunchJobs) info() commandInfo {
 	return commandInfo{kind: "LaunchJobs", level: 3, at: c.Time, leader: true, term: c.Term}
 }
 
-// LaunchResult is the answer to LaunchJobs.
+// LaunchResult is the result of LaunchJobs.
 type LaunchResult struct {
 	Started int
 	Skipped int // because an earlier run was active
@@ -44,7 +44,7 @@ func (c LaunchJobs) apply(t *tx) (any, error) {
 		}
 		active := (j.Periodic.ProhibitOverlap || j.Periodic.Overlap != "") && t.next.anyActive(j)
 		if active && !j.Periodic.ProhibitOverlap {
-			continue // it is being replaced
+			continue // the active run is being replaced
 		}
 		active = active || t.next.waitingRuns(j) >= MaxWaitingRuns
 		after := *j
@@ -54,7 +54,7 @@ func (c LaunchJobs) apply(t *tx) (any, error) {
 		switch {
 		case active:
 			out.Skipped++
-		case t.next.Job(j.Namespace, id) == nil: // else a user forced it in that second
+		case t.next.Job(j.Namespace, id) == nil: // otherwise a user forced a run in the same second
 			t.startRun(j, Job{ID: id})
 			out.Started++
 		}
@@ -71,7 +71,7 @@ func (s *Snapshot) anyActive(parent *Job) bool {
 	return false
 }
 
-// waitingRuns counts the runs of a job of which nothing runs yet.
+// waitingRuns counts the pending runs of a job.
 func (s *Snapshot) waitingRuns(parent *Job) int {
 	n := 0
 	for run := range s.RunsOf(parent.Namespace, parent.ID) {
@@ -104,7 +104,7 @@ func (t *tx) startRun(parent *Job, run Job) RegisterJobResult {
 	return t.registerVersion(nil, &j, false)
 }
 
-// DispatchJob starts a run of a parameterized job, or of a periodic one out of turn. The result is the
+// DispatchJob starts a run of a parameterized job, or forces a run of a periodic job. The result is the
 // RegisterJobResult of the run. From level 3 on.
 type DispatchJob struct {
 	RequestID string
@@ -113,9 +113,9 @@ type DispatchJob struct {
 	RunID     string // see DispatchID and PeriodicID
 	Meta      map[string]string
 	Payload   string // in base64
-	// IdempotencyToken answers with the run that was dispatched with the same one, as long as it is kept.
+	// IdempotencyToken deduplicates dispatches. If a stored run has the same token, that run is returned instead.
 	IdempotencyToken string
-	Priority         int // 0 is the job's
+	Priority         int // 0 means the job's priority
 	Time             int64
 }
 
@@ -135,18 +135,18 @@ func (c DispatchJob) apply(t *tx) (any, error) {
 	}
 	run := *j
 	run.Priority = cmp.Or(c.Priority, j.Priority)
-	if err := t.mayRegister(&run); err != nil {
+	if err := t.checkRegister(&run); err != nil {
 		return nil, err
 	}
 	if c.IdempotencyToken != "" {
 		for run := range t.next.RunsOf(c.Namespace, c.JobID) {
 			if run.DispatchIdempotencyToken == c.IdempotencyToken {
-				return registered(run, false), nil
+				return registerResult(run, false), nil
 			}
 		}
 	}
 	if t.next.Job(c.Namespace, c.RunID) != nil {
-		return nil, fmt.Errorf("dispatch job %q: %s has been started already; try again in a second: %w", c.JobID,
+		return nil, fmt.Errorf("dispatch job %q: run %s already exists; try again in a second: %w", c.JobID,
 			c.RunID, ErrConflict)
 	}
 	return t.startRun(j, Job{
@@ -155,7 +155,7 @@ func (c DispatchJob) apply(t *tx) (any, error) {
 	}), nil
 }
 
-// admissible reports why the job does not take the dispatch.
+// admissible returns an error if the job does not accept the dispatch.
 func (c DispatchJob) admissible(j *Job) error {
 	infix := dispatchInfix
 	if j.Periodic != nil {
@@ -163,13 +163,14 @@ func (c DispatchJob) admissible(j *Job) error {
 	}
 	switch {
 	case !j.StartsRuns():
-		return fmt.Errorf("it is neither parameterized nor periodic; `drover job run` runs it: %w", ErrConflict)
+		return fmt.Errorf("the job is neither parameterized nor periodic; run it with `drover job run`: %w",
+			ErrConflict)
 	case j.Stop:
-		return fmt.Errorf("it is stopped; start it first with `drover job start`: %w", ErrConflict)
+		return fmt.Errorf("the job is stopped; start it first with `drover job start`: %w", ErrConflict)
 	case !strings.HasPrefix(c.RunID, j.ID+infix):
-		return fmt.Errorf("a run of it cannot be called %q: %w", truncate(c.RunID, maxNameBytes), ErrInvalid)
+		return fmt.Errorf("invalid run ID %q: %w", truncate(c.RunID, maxNameBytes), ErrInvalid)
 	case j.Periodic != nil && (c.Payload != "" || len(c.Meta) > 0):
-		return fmt.Errorf("it is periodic and takes neither payload nor meta: %w", ErrInvalid)
+		return fmt.Errorf("a periodic job accepts neither a payload nor meta: %w", ErrInvalid)
 	}
 	if err := checkKey(c.RunID); err != nil {
 		return fmt.Errorf("%w: %w", err, ErrInvalid)
@@ -177,12 +178,12 @@ func (c DispatchJob) admissible(j *Job) error {
 	if j.ParameterizedJob == nil {
 		return nil
 	}
-	return j.ParameterizedJob.accepts(c.Meta, c.Payload != "")
+	return j.ParameterizedJob.checkInputs(c.Meta, c.Payload != "")
 }
 
-// runsOf is what to remember of the runs of a job that is registered or started. What was due is due as long as the
-// schedule is the same; a new schedule begins now.
-func (t *tx) runsOf(old, j *Job) *Runs {
+// nextRuns returns the Runs of a job that is being registered or started. An unchanged schedule keeps its position, so
+// overdue runs are still launched. A new schedule starts now.
+func (t *tx) nextRuns(old, j *Job) *Runs {
 	switch {
 	case !j.StartsRuns():
 		return nil
@@ -194,9 +195,9 @@ func (t *tx) runsOf(old, j *Job) *Runs {
 	return &Runs{Until: t.next.Date(t.now) / int64(1e9)}
 }
 
-// startsLike reports why a job cannot become another kind: what one has left behind would stand in the way of the
-// other.
-func (j *Job) startsLike(old *Job) error {
+// checkSameKind returns an error if the job would switch between periodic, parameterized and regular. The runs or
+// allocations of the old kind would conflict with the new one.
+func (j *Job) checkSameKind(old *Job) error {
 	kind := func(j *Job) string {
 		switch {
 		case j.Periodic != nil:
@@ -207,7 +208,8 @@ func (j *Job) startsLike(old *Job) error {
 		return "neither periodic nor parameterized"
 	}
 	if before, after := kind(old), kind(j); before != after {
-		return fmt.Errorf("register job %q: it is %s, the new version %s; stop it with purge first: %w", j.ID, before,
+		return fmt.Errorf("register job %q: the job is %s, but the new version is %s; stop and purge the job first: %w",
+			j.ID, before,
 			after,
 			ErrConflict)
 	}

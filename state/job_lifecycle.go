@@ -8,17 +8,17 @@ import (
 // Hooks of a Lifecycle.
 const (
 	HookPrestart  = "prestart"  // before the main tasks
-	HookPoststart = "poststart" // once all main tasks run
-	HookPoststop  = "poststop"  // after all others have ended, however they did
+	HookPoststart = "poststart" // once all main tasks are running
+	HookPoststop  = "poststop"  // after all other tasks have exited, successfully or not
 )
 
-// Lifecycle says when a task runs that is not a main task of its group.
+// Lifecycle determines when a task runs relative to the main tasks of its group.
 type Lifecycle struct {
 	Hook    string // HookPrestart, HookPoststart or HookPoststop
-	Sidecar bool   `json:",omitempty"` // it runs beside the main tasks, and is stopped after them
+	Sidecar bool   `json:",omitempty"` // runs alongside the main tasks and is stopped after them
 }
 
-// Hook is when the task runs; "" for a main task.
+// Hook returns the task's lifecycle hook, or "" for a main task.
 func (t *Task) Hook() string {
 	if t.Lifecycle == nil {
 		return ""
@@ -26,13 +26,13 @@ func (t *Task) Hook() string {
 	return t.Lifecycle.Hook
 }
 
-// Sidecar reports whether the task runs beside the main tasks.
+// Sidecar reports whether the task runs alongside the main tasks.
 func (t *Task) Sidecar() bool { return t.Lifecycle != nil && t.Lifecycle.Sidecar }
 
 // OneShot reports whether the task runs once, before or after the main tasks, whatever the type of its job.
 func (t *Task) OneShot() bool { return t.Lifecycle != nil && !t.Lifecycle.Sidecar }
 
-// MainTask is the first main task of the group; nil when it has no task.
+// MainTask returns the first main task of the group, or nil.
 func (g *TaskGroup) MainTask() *Task {
 	if i := slices.IndexFunc(g.Tasks, func(t Task) bool { return t.Hook() == "" }); i >= 0 {
 		return &g.Tasks[i]
@@ -47,15 +47,15 @@ func (g *TaskGroup) runsOnce(task string) bool {
 
 // hasLifecycle reports whether the group needs level 3 for the order in which its tasks start and stop.
 func (g *TaskGroup) hasLifecycle() bool {
-	return g.lingers() || slices.ContainsFunc(g.Tasks, func(t Task) bool { return t.Lifecycle != nil })
+	return g.hasShutdownDelay() || slices.ContainsFunc(g.Tasks, func(t Task) bool { return t.Lifecycle != nil })
 }
 
-// maxShutdownDelay keeps a typing error from holding a node's resources for ever.
+// maxShutdownDelay prevents a typo from holding a node's resources indefinitely.
 const maxShutdownDelay = 24 * time.Hour
 
 func (v validation) shutdownDelay(d time.Duration) {
 	if d < 0 || d > maxShutdownDelay {
-		v.refuse("shutdown_delay", "must be 0s to %s, is %s", maxShutdownDelay, d)
+		v.errorf("shutdown_delay", "must be between 0s and %s, got %s", maxShutdownDelay, d)
 	}
 }
 
@@ -66,23 +66,23 @@ func (v validation) lifecycle(t *Task) {
 	}
 	switch {
 	case l.Hook != HookPrestart && l.Hook != HookPoststart && l.Hook != HookPoststop:
-		v.refuse("lifecycle.hook", "must be %q, %q or %q, is %q", HookPrestart, HookPoststart, HookPoststop, l.Hook)
+		v.errorf("lifecycle.hook", "must be %q, %q or %q, got %q", HookPrestart, HookPoststart, HookPoststop, l.Hook)
 	case l.Hook == HookPoststop && l.Sidecar:
-		v.refuse("lifecycle.sidecar", "a %s task has nothing to run beside; leave sidecar out", HookPoststop)
+		v.errorf("lifecycle.sidecar", "a %s task cannot be a sidecar; remove sidecar", HookPoststop)
 	}
 	if t.Leader {
-		v.refuse("leader", "only a main task can be the leader; remove leader or the lifecycle block")
+		v.errorf("leader", "only a main task can be the leader; remove leader or the lifecycle block")
 	}
 	if t.OneShot() && slices.ContainsFunc(t.Services, func(s Service) bool { return len(s.Checks) > 0 }) {
-		v.refuse("service", "a task that runs once cannot be checked; set sidecar = true, or remove its checks")
+		v.errorf("service", "a task that runs once cannot have health checks; set sidecar = true, or remove the checks")
 	}
 }
 
-// rush has the end of an allocation wait for no shutdown_delay, and returns its row. Most have none, and stay as they
-// are.
-func (t *tx) rush(a *Alloc) *Alloc {
+// skipShutdownDelay marks an allocation to stop without its shutdown_delay and returns its row. An allocation without a
+// delay is left unchanged.
+func (t *tx) skipShutdownDelay(a *Alloc) *Alloc {
 	j := t.next.JobVersion(a.Namespace, a.JobID, a.JobVersion)
-	if a.NoShutdownDelay || a.TerminalClient() || j == nil || !j.Group(a.TaskGroup).lingers() {
+	if a.NoShutdownDelay || a.TerminalClient() || j == nil || !j.Group(a.TaskGroup).hasShutdownDelay() {
 		return a
 	}
 	row := *a
@@ -91,13 +91,13 @@ func (t *tx) rush(a *Alloc) *Alloc {
 	return &row
 }
 
-func (t *tx) rushJob(namespace, id string) {
+func (t *tx) skipJobShutdownDelay(namespace, id string) {
 	for _, a := range slices.Collect(t.next.AllocsByJob(namespace, id)) {
-		t.rush(a)
+		t.skipShutdownDelay(a)
 	}
 }
 
-func (g *TaskGroup) lingers() bool {
+func (g *TaskGroup) hasShutdownDelay() bool {
 	return g != nil && (g.ShutdownDelay != 0 || slices.ContainsFunc(g.Tasks, func(t Task) bool {
 		return t.ShutdownDelay != 0
 	}))

@@ -12,7 +12,7 @@ type Outcome struct {
 	StaleVariables []string // see Snapshot.StaleVariables; the slice is shared and must not be modified
 }
 
-// outcomeKey is everything about an allocation and its node that its Outcome depends on.
+// outcomeKey holds all inputs from an allocation and its node that determine its Outcome.
 type outcomeKey struct {
 	group           *AllocGroup
 	tasks           *taskShape
@@ -22,11 +22,11 @@ type outcomeKey struct {
 	nodeLevel       int
 }
 
-// maxOutcomes bounds the results that Outcomes caches.
+// maxOutcomes limits the number of results that Outcomes caches.
 const maxOutcomes = 4096
 
-// Outcomes returns a function that evaluates allocations. Replicas that are in the same state are evaluated once, which
-// makes it suitable for large lists. The function is not safe for concurrent use.
+// Outcomes returns a function that evaluates allocations. Allocations in the same state are evaluated once, which makes
+// it suitable for large lists. The function is not safe for concurrent use.
 func (s *Snapshot) Outcomes() func(*Alloc) Outcome {
 	nodes := map[*AllocNode]*Node{}
 	known := map[outcomeKey]Outcome{}
@@ -59,8 +59,9 @@ func (s *Snapshot) Outcome(a *Alloc) Outcome {
 	return Outcome{NotReady: s.NotReady(a), Healthy: s.Healthy(a), StaleVariables: s.StaleVariables(a)}
 }
 
-// AllocsUnsettled returns how many of a job's allocations a status report has to inspect: those that are wanted or have
-// not stopped yet, except the ones that are healthy, pass their checks and were never restarted. It reads none of them.
+// AllocsUnsettled returns how many of a job's allocations a status report has to inspect: those that should run or have
+// not stopped yet, except the ones that are healthy, pass their checks and were never restarted. It uses a counter and
+// reads no allocations.
 func (s *Snapshot) AllocsUnsettled(k JobKey) int {
 	if o := s.allocs.byJob.get(rowKey(k.Namespace, k.ID)); o != nil {
 		return o.stats.unsettled
@@ -104,14 +105,15 @@ func (t TaskStates) running() (n int) {
 	return n
 }
 
-// CheckRestart reports whether the event begins a restart that a check_restart block caused. Unlike the other signaled
-// restarts, it is a failure of the task.
+// CheckRestart reports whether the event starts a restart that a check_restart block caused. Unlike other signaled
+// restarts, it counts as a task failure. The prefix matches what released agents send, so it must not change.
 func (e TaskEvent) CheckRestart() bool {
 	return e.Type == TaskEventRestartSignaled && strings.HasPrefix(e.Message, `check "`)
 }
 
-// VoluntaryRestart reports whether the event is a restart that a user or a template requested. The event that began it
-// may have been dropped, so this goes by the message: a restart policy always announces its delay.
+// VoluntaryRestart reports whether the event is a restart that a user or a template requested. The event that started
+// it may have been dropped, so this inspects the message: a restart policy always announces its delay. The texts match
+// what released agents send, so they must not change.
 func (e TaskEvent) VoluntaryRestart() bool {
 	return e.Type == TaskEventRestarting && (strings.HasPrefix(e.Message, RestartByUser) ||
 		!strings.HasPrefix(e.Message, "restarting in ") && strings.HasSuffix(e.Message, " changed"))

@@ -12,55 +12,56 @@ import (
 	"github.com/drover-io/drover/internal/cron"
 )
 
-// A periodic or a parameterized job has no allocations of its own: it starts runs. A run is a job like any other, which
-// names its parent and is named after it: NAME/periodic-TIME or NAME/dispatch-TIME-ID.
+// A periodic or parameterized job has no allocations. Instead it launches runs. A run is a regular job that refers to
+// its parent and is named NAME/periodic-TIME or NAME/dispatch-TIME-ID.
 
-// Periodic starts a run whenever a schedule is due.
+// Periodic launches runs on a cron schedule.
 type Periodic struct {
 	Spec            string   `json:",omitempty"` // a cron expression, see package cron
-	Specs           []string `json:",omitempty"` // or several
-	TimeZone        string   // of the IANA database; "" is UTC
-	ProhibitOverlap bool     // leave out a run while an earlier one is active
+	Specs           []string `json:",omitempty"` // several expressions, instead of Spec
+	TimeZone        string   // IANA time zone; "" means UTC
+	ProhibitOverlap bool     // skip a run while an earlier one is active
 	Overlap         string   `json:",omitempty"` // "", or OverlapReplace
 	Enabled         bool
 }
 
-// OverlapReplace has a run that is still active make way for the next.
+// OverlapReplace stops an active run when the next one is due.
 const OverlapReplace = "replace"
 
-// What a ParameterizedJob says of payloads.
+// Payload modes of a ParameterizedJob.
 const (
 	PayloadOptional  = "optional"
 	PayloadRequired  = "required"
 	PayloadForbidden = "forbidden"
 )
 
-// ParameterizedJob says what a dispatch, which starts a run, brings with it.
+// ParameterizedJob defines the inputs that a dispatch may or must provide.
 type ParameterizedJob struct {
 	Payload      string   // one of the Payload constants
 	MetaRequired []string `json:",omitempty"` // keys
 	MetaOptional []string `json:",omitempty"`
 }
 
-// DispatchPayload is where a task finds the payload of the dispatch that it runs for.
+// DispatchPayload configures the file to which a task's dispatch payload is written.
 type DispatchPayload struct {
-	File string // below the task's local directory
+	File string // relative to the task's local directory
 }
 
-// Path is the file's below the task's local directory.
+// Path returns the cleaned path of the file, relative to the task's local directory.
 func (d *DispatchPayload) Path() (string, error) {
 	dir, rest, err := TaskPath("local/" + d.File)
 	if err != nil || dir != "local" {
-		return "", fmt.Errorf("%q is not the path of a file below the task's local directory, such as \"input.json\"",
+		return "", fmt.Errorf("%q is not a file path within the task's local directory, such as \"input.json\"",
 			truncate(d.File, maxNameBytes))
 	}
 	return rest, nil
 }
 
-// Runs is what is remembered of the runs that a job starts.
+// Runs is the launch state of a periodic or parameterized job.
 type Runs struct {
-	Until int64 `json:",omitempty"` // Unix time up to which the schedule was followed
-	// the run of that time was left out: an earlier one was active and may not overlap, or MaxWaitingRuns waited
+	Until int64 `json:",omitempty"` // Unix time up to which the schedule has been processed
+	// Skipped is set if the run at Until was skipped, because overlap is prohibited or MaxWaitingRuns runs were
+	// pending.
 	Skipped bool  `json:",omitempty"`
 	Stopped int64 `json:",omitempty"` // cluster time at which the job was stopped; 0 if it is not
 }
@@ -68,15 +69,15 @@ type Runs struct {
 const (
 	periodicInfix = "/periodic-"
 	dispatchInfix = "/dispatch-"
-	// maxParentBytes leaves room in the names of runs.
+	// maxParentBytes leaves space for the suffix of run IDs.
 	maxParentBytes = maxNameBytes - len("/dispatch-0123456789-01234567")
-	// MaxWaitingRuns bounds the runs of a periodic job that wait for room: later ones are left out.
+	// MaxWaitingRuns limits the pending runs of a periodic job. Further runs are skipped.
 	MaxWaitingRuns = 10
-	// MaxPayloadBytes bounds the payload of a dispatch.
+	// MaxPayloadBytes limits the payload of a dispatch.
 	MaxPayloadBytes = 16 << 10
 )
 
-// StartsRuns reports whether the job has no allocations of its own but starts runs.
+// StartsRuns reports whether the job is periodic or parameterized, and so launches runs instead of allocations.
 func (j *Job) StartsRuns() bool { return j.Periodic != nil || j.ParameterizedJob != nil }
 
 // Dispatched reports whether the job is a run that a dispatch started.
@@ -84,12 +85,13 @@ func (j *Job) Dispatched() bool {
 	return j.ParentID != "" && strings.HasPrefix(j.ID, j.ParentID+dispatchInfix)
 }
 
-// PeriodicID names the run of a periodic job for a time in seconds since the Unix epoch.
+// PeriodicID returns the ID of a periodic job's run at a time in seconds since the Unix epoch.
 func PeriodicID(parent string, at int64) string {
 	return fmt.Sprintf("%s%s%d", parent, periodicInfix, at)
 }
 
-// DispatchID names a run that is dispatched; unique tells it from others of that second. A prefix may be "".
+// DispatchID returns the ID of a dispatched run. unique distinguishes runs within the same second, and prefix may be
+// "".
 func DispatchID(parent, prefix string, at int64, unique string) string {
 	if prefix != "" {
 		prefix += "-"
@@ -97,7 +99,7 @@ func DispatchID(parent, prefix string, at int64, unique string) string {
 	return fmt.Sprintf("%s%s%s%d-%s", parent, dispatchInfix, prefix, at, unique)
 }
 
-// Schedule reads the cron expressions.
+// Schedule parses the cron expressions.
 func (p *Periodic) Schedule() (*cron.Schedule, error) {
 	specs := p.Specs
 	if p.Spec != "" {
@@ -106,7 +108,7 @@ func (p *Periodic) Schedule() (*cron.Schedule, error) {
 	return cron.Parse(specs, p.TimeZone)
 }
 
-// Next lists the next times after one at which the job starts runs, at most n.
+// Next returns up to n launch times after the given time.
 func (j *Job) Next(after time.Time, n int) []time.Time {
 	if j.Periodic == nil || !j.Periodic.Enabled || j.Stop {
 		return nil
@@ -122,7 +124,7 @@ func (j *Job) Next(after time.Time, n int) []time.Time {
 	return out
 }
 
-// RunsOf yields the runs that a job has started and that are kept, oldest first.
+// RunsOf yields the stored runs of a job, oldest first.
 func (s *Snapshot) RunsOf(namespace, id string) iter.Seq[*Job] {
 	return func(yield func(*Job) bool) {
 		for j := range s.JobsByPrefix(namespace, id+"/") {
@@ -133,8 +135,8 @@ func (s *Snapshot) RunsOf(namespace, id string) iter.Seq[*Job] {
 	}
 }
 
-// RunActive reports whether a run has not ended: something of it runs, or will. What runs on a node that does not
-// answer counts until the run is stopped.
+// RunActive reports whether a run has allocations that are running or will run. Allocations on an unreachable node
+// count until the run is stopped.
 func (s *Snapshot) RunActive(run *Job) bool {
 	if s.JobStatus(run) != JobStatusDead {
 		return true
@@ -147,13 +149,13 @@ func (s *Snapshot) RunActive(run *Job) bool {
 	return false
 }
 
-// accepts reports why a dispatch does not bring what the job asks for.
-func (p *ParameterizedJob) accepts(meta map[string]string, payload bool) error {
+// checkInputs returns an error if a dispatch's meta and payload do not match the job's parameters.
+func (p *ParameterizedJob) checkInputs(meta map[string]string, payload bool) error {
 	switch {
 	case payload && p.Payload == PayloadForbidden:
-		return fmt.Errorf("it takes no payload: %w", ErrInvalid)
+		return fmt.Errorf("the job does not accept a payload: %w", ErrInvalid)
 	case !payload && p.Payload == PayloadRequired:
-		return fmt.Errorf("it needs a payload; name a file, or - for the standard input: %w", ErrInvalid)
+		return fmt.Errorf("the job requires a payload; pass a file, or - for standard input: %w", ErrInvalid)
 	}
 	var missing, unknown []string
 	for _, key := range p.MetaRequired {
@@ -172,9 +174,9 @@ func (p *ParameterizedJob) accepts(meta map[string]string, payload bool) error {
 	}
 	switch {
 	case len(missing) > 0:
-		return fmt.Errorf("it needs meta %s: %w", strings.Join(missing, ", "), ErrInvalid)
+		return fmt.Errorf("missing required meta keys: %s: %w", strings.Join(missing, ", "), ErrInvalid)
 	case len(unknown) > 0:
-		return fmt.Errorf("it does not know meta %s; it takes %s: %w", strings.Join(unknown, ", "), known, ErrInvalid)
+		return fmt.Errorf("unknown meta keys: %s (allowed: %s): %w", strings.Join(unknown, ", "), known, ErrInvalid)
 	}
 	return nil
 }
@@ -185,7 +187,7 @@ const (
 	maxKeys      = 100 // meta keys of a parameterized job
 )
 
-// runs checks what a job says of the runs that it starts, or of itself as one.
+// runs checks the periodic, parameterized and dispatch_payload blocks of a job.
 func (v validation) runs(j *Job) {
 	if !j.StartsRuns() {
 		v.payloadFiles(j)
@@ -196,14 +198,15 @@ func (v validation) runs(j *Job) {
 		block = "parameterized"
 	}
 	if !RunsToEnd(j.Type) {
-		v.refuse(block, "only for jobs that end; set type = %q", JobTypeBatch)
+		v.errorf(block, "is only valid for batch and sysbatch jobs; set type = %q", JobTypeBatch)
 	}
 	if j.Periodic != nil && j.ParameterizedJob != nil {
-		v.refuse("parameterized", "not together with periodic: a scheduled run has no one to give it parameters; "+
-			"remove one of the two")
+		v.errorf("parameterized",
+			"cannot be combined with periodic, because a scheduled run receives no parameters; remove one of them")
 	}
 	if len(j.ID) > maxParentBytes {
-		v.refuse("id", "must be at most %d bytes, is %d, because runs are named after it", maxParentBytes, len(j.ID))
+		v.errorf("id", "must be at most %d bytes because run IDs are derived from it, got %d", maxParentBytes,
+			len(j.ID))
 	}
 	if j.Periodic != nil {
 		v.periodic(j.Periodic)
@@ -218,18 +221,19 @@ func (v validation) periodic(p *Periodic) {
 	v.atMost("periodic.crons", len(p.Specs), maxSpecs)
 	switch {
 	case p.Spec == "" && len(p.Specs) == 0:
-		v.refuse("periodic.cron", `there must be one, for example "0 3 * * *", every day at 3:00`)
+		v.errorf("periodic.cron", `is required, for example "0 3 * * *" for every day at 3:00`)
 		return
 	case p.Spec != "" && len(p.Specs) > 0:
-		v.refuse("periodic.crons", "not together with cron; write all into crons")
+		v.errorf("periodic.crons", "cannot be combined with cron; list all expressions in crons")
 	case p.ProhibitOverlap && p.Overlap != "":
-		v.refuse("periodic.overlap", "not together with prohibit_overlap, which leaves the new run out; remove one")
+		v.errorf("periodic.overlap",
+			"cannot be combined with prohibit_overlap, which skips the new run; remove one of them")
 	}
 	if p.Overlap != "" && p.Overlap != OverlapReplace {
-		v.refuse("periodic.overlap", "must be %q, is %q; without it, runs may overlap", OverlapReplace, p.Overlap)
+		v.errorf("periodic.overlap", "must be %q, got %q; omit it to allow overlapping runs", OverlapReplace, p.Overlap)
 	}
 	if _, err := (&Periodic{Spec: "@daily", TimeZone: p.TimeZone}).Schedule(); err != nil {
-		v.refuse("periodic.time_zone", "%v", err)
+		v.errorf("periodic.time_zone", "%v", err)
 		return
 	}
 	field := "periodic.cron"
@@ -238,20 +242,20 @@ func (v validation) periodic(p *Periodic) {
 	}
 	long := func(spec string) bool { return len(spec) > maxSpecBytes }
 	if long(p.Spec) || slices.ContainsFunc(p.Specs, long) {
-		v.refuse(field, "an expression must be at most %d bytes", maxSpecBytes)
+		v.errorf(field, "an expression must be at most %d bytes", maxSpecBytes)
 		return
 	}
 	if len(p.Specs) > maxSpecs {
 		return
 	}
 	if _, err := p.Schedule(); err != nil {
-		v.refuse(field, "%v", err)
+		v.errorf(field, "%v", err)
 	}
 }
 
 func (v validation) parameterized(p *ParameterizedJob) {
 	if p.Payload != PayloadOptional && p.Payload != PayloadRequired && p.Payload != PayloadForbidden {
-		v.refuse("parameterized.payload", "must be %q, %q or %q, is %q", PayloadOptional, PayloadRequired,
+		v.errorf("parameterized.payload", "must be %q, %q or %q, got %q", PayloadOptional, PayloadRequired,
 			PayloadForbidden, p.Payload)
 	}
 	v.atMost("parameterized.meta_required", len(p.MetaRequired), maxKeys)
@@ -259,15 +263,15 @@ func (v validation) parameterized(p *ParameterizedJob) {
 	seen := map[string]bool{}
 	for _, key := range slices.Concat(p.MetaRequired, p.MetaOptional) {
 		if key == "" || strings.ContainsAny(key, "=\x00") {
-			v.refuse("parameterized", "%q is not a name of meta", key)
+			v.errorf("parameterized", "%q is not a valid meta key", key)
 		} else if seen[key] {
-			v.refuse("parameterized", "meta %q is there twice", key)
+			v.errorf("parameterized", "meta key %q is listed more than once", key)
 		}
 		seen[key] = true
 	}
 }
 
-// payloadFiles checks where tasks want the payload of a dispatch.
+// payloadFiles checks the dispatch_payload blocks of all tasks.
 func (v validation) payloadFiles(j *Job) {
 	p := j.ParameterizedJob
 	for i := range j.TaskGroups {
@@ -279,31 +283,33 @@ func (v validation) payloadFiles(j *Job) {
 			v := validation{errs: v.errs, group: j.TaskGroups[i].Name, task: t.Name}
 			switch {
 			case p == nil && j.ParentID == "":
-				v.refuse("dispatch_payload", "only for jobs that are dispatched; add parameterized {} to the job")
+				v.errorf("dispatch_payload",
+					"is only valid for parameterized jobs; add a parameterized block to the job")
 			case p != nil && p.Payload == PayloadForbidden:
-				v.refuse("dispatch_payload", "there is none: parameterized.payload is %q", PayloadForbidden)
+				v.errorf("dispatch_payload", "cannot be used when parameterized.payload is %q", PayloadForbidden)
 			}
 			if _, err := t.DispatchPayload.Path(); err != nil {
-				v.refuse("dispatch_payload.file", "%v", err)
+				v.errorf("dispatch_payload.file", "%v", err)
 			}
 		}
 	}
 }
 
-// validate checks a dispatch before it becomes an entry.
+// validate checks a dispatch before it is proposed.
 func (c DispatchJob) validate() error {
 	var errs []error
 	v := validation{errs: &errs}
 	v.pairs("meta", c.Meta, maxMetaBytes)
 	v.between("priority", c.Priority, 0, 100, "")
 	if data, err := base64.StdEncoding.DecodeString(c.Payload); err != nil {
-		v.refuse("payload", "must be in base64: %v", err)
+		v.errorf("payload", "must be base64-encoded: %v", err)
 	} else if len(data) > MaxPayloadBytes {
-		v.refuse("payload", "must be at most %d bytes, is %d; store it where the task can fetch it, and pass its "+
-			"address as meta", MaxPayloadBytes, len(data))
+		v.errorf("payload",
+			"must be at most %d bytes, got %d; store the data where the task can fetch it, and pass its URL as meta",
+			MaxPayloadBytes, len(data))
 	}
-	if err := checkWideName(c.RunID, notInJob); err != nil {
-		v.refuse("id", "%v", err)
+	if err := checkWideName(c.RunID, forbiddenInJobID); err != nil {
+		v.errorf("id", "%v", err)
 	}
 	if len(errs) > 0 {
 		return fmt.Errorf("dispatch job %q: %w: %w", truncate(c.JobID, maxNameBytes), errors.Join(errs...), ErrInvalid)

@@ -5,12 +5,12 @@ import (
 	"slices"
 )
 
-// RunAgain runs a job again that has finished: what has ended no longer counts. The result is a RegisterJobResult.
+// RunAgain reruns a finished job by replacing its terminal allocations. The result is a RegisterJobResult.
 type RunAgain struct {
 	RequestID      string
 	Namespace      string
 	JobID          string
-	JobModifyIndex uint64 // of the job that the caller saw
+	JobModifyIndex uint64 // expected JobModifyIndex of the job
 	Time           int64
 }
 
@@ -26,28 +26,29 @@ func (c RunAgain) apply(t *tx) (any, error) {
 	case old == nil:
 		return nil, fmt.Errorf("run job %q in namespace %q again: %w", c.JobID, c.Namespace, ErrNotFound)
 	case old.JobModifyIndex != c.JobModifyIndex:
-		return nil, fmt.Errorf("run job %q again: it has changed: %w", c.JobID, ErrIndexMismatch)
+		return nil, fmt.Errorf("run job %q again: the job was modified concurrently: %w", c.JobID, ErrIndexMismatch)
 	}
-	if err := t.mayRegister(old); err != nil {
+	if err := t.checkRegister(old); err != nil {
 		return nil, err
 	}
 	j := *old
 	j.Stop, j.Purge = false, false
 	j.JobModifyIndex = t.index
-	j.Runs = t.runsOf(old, old)
+	j.Runs = t.nextRuns(old, old)
 	if j.hasDependencies() {
 		j.StartIndex = t.index
 	}
 	t.putJob(&j)
-	t.forgetEnded(&j)
-	return registered(&j, false), nil
+	t.releaseTerminalAllocs(&j)
+	return registerResult(&j, false), nil
 }
 
-// forgetEnded has allocations that have ended count no more: others follow them at once.
-func (t *tx) forgetEnded(j *Job) {
-	for _, ended := range slices.Collect(t.next.AllocsByJob(j.Namespace, j.ID)) {
-		if ended.TerminalClient() && !ended.TerminalDesired() {
-			a := *ended
+// releaseTerminalAllocs marks the job's terminal allocations as stopped, so that they are replaced immediately. The
+// description is stored, so its wording must not change.
+func (t *tx) releaseTerminalAllocs(j *Job) {
+	for _, old := range slices.Collect(t.next.AllocsByJob(j.Namespace, j.ID)) {
+		if old.TerminalClient() && !old.TerminalDesired() {
+			a := *old
 			a.DesiredStatus = DesiredStop
 			a.DesiredDescription = "the job runs again"
 			t.putAlloc(&a)
@@ -55,16 +56,16 @@ func (t *tx) forgetEnded(j *Job) {
 	}
 }
 
-// tryAgain registers what a user registers again after its roll-out has failed or was cancelled: as a new version,
-// which waits for no delay that the failures have led to.
-func (t *tx) tryAgain(old, spec *Job) RegisterJobResult {
+// retryVersion registers a specification again after its rollout failed or was cancelled. The new version does not wait
+// for the reschedule delays of earlier failures. The reason is stored, so its wording must not change.
+func (t *tx) retryVersion(old, spec *Job) RegisterJobResult {
 	j := *spec
-	what := "was " + RolloutCancelled
+	outcome := "was " + RolloutCancelled
 	if old.Rollout.Status == RolloutFailed {
-		what = RolloutFailed
+		outcome = RolloutFailed
 	}
-	j.Reason = fmt.Sprintf("version %d %s and is tried again", old.Version, what)
+	j.Reason = fmt.Sprintf("version %d %s and is tried again", old.Version, outcome)
 	result := t.registerVersion(old, &j, false)
-	t.forgetEnded(&j)
+	t.releaseTerminalAllocs(&j)
 	return result
 }

@@ -2,52 +2,52 @@ package state
 
 import "strings"
 
-// AllMemoryMB as a task's MemoryMaxMB lets it grow to what its node has.
+// AllMemoryMB as a task's MemoryMaxMB lets the task use all memory of its node.
 const AllMemoryMB = maxAmount / maxTasks
 
-// Resources is what a task asks for. Its CPU is said in one of three ways: CPU, MilliCores or Cores; the others are 0.
+// Resources is the resource request of a task. Only one of CPU, MilliCores and Cores is set.
 type Resources struct {
 	CPU        int // MHz
-	MilliCores int `json:",omitempty"` // thousandths of a core; what that is in MHz depends on the node
-	Cores      int `json:",omitempty"` // whole cores that the task has for itself
+	MilliCores int `json:",omitempty"` // thousandths of a core; converted to MHz per node
+	Cores      int `json:",omitempty"` // cores reserved exclusively for the task
 	MemoryMB   int // MiB; a hard limit, unless MemoryMaxMB is set
-	// MiB that the task may grow to where the scheduler's configuration allows it
+	// MemoryMaxMB is the hard limit in MiB if the scheduler configuration allows oversubscription.
 	MemoryMaxMB int               `json:",omitempty"`
 	Devices     []RequestedDevice `json:",omitempty"`
 }
 
-// AllocResources is what an allocation holds on its node: the sum over its tasks.
+// AllocResources holds the resources that an allocation reserves on its node, summed over its tasks.
 type AllocResources struct {
 	CPU         int           // MHz
 	MemoryMB    int           // MiB
-	MemoryMaxMB int           `json:",omitempty"` // MiB that its tasks may grow to; 0 where they may not
+	MemoryMaxMB int           `json:",omitempty"` // hard limit in MiB; 0 without oversubscription
 	DiskMB      int           // MiB
-	Cores       []int         `json:",omitempty"` // reserved cores: first those of the first task
+	Cores       []int         `json:",omitempty"` // IDs of reserved cores, in task order
 	Devices     []AllocDevice `json:",omitempty"` // one for each of the group's DeviceRequests
 }
 
-// Same reports whether both name nothing and are alike.
+// Same reports whether both have equal amounts and neither has cores or devices.
 func (r *AllocResources) Same(o *AllocResources) bool {
 	return r.CPU == o.CPU && r.MemoryMB == o.MemoryMB && r.MemoryMaxMB == o.MemoryMaxMB && r.DiskMB == o.DiskMB &&
 		len(r.Cores) == 0 && len(r.Devices) == 0 && len(o.Cores) == 0 && len(o.Devices) == 0
 }
 
-// NodeResources is what a node has to give, reserved parts already taken off.
+// NodeResources holds the allocatable resources of a node, excluding what is reserved for the host.
 type NodeResources struct {
 	CPU int // MHz over all cores
-	// 0 where the node does not say: jobs that count in cores do not fit there
+	// MHzPerCore is 0 if the node does not report it. Jobs that request cores cannot be placed on such a node.
 	MHzPerCore     int          `json:",omitempty"`
 	Cores          []int        `json:",omitempty"` // IDs of the cores that may be reserved, ascending
 	MemoryMB       int          // MiB
 	DiskMB         int          // MiB
 	MinDynamicPort int          // first port of the dynamic range, inclusive
 	MaxDynamicPort int          // last port of the dynamic range, inclusive
-	ReservedPorts  []int        `json:",omitempty"` // host ports that jobs may not have
+	ReservedPorts  []int        `json:",omitempty"` // host ports that jobs may not use
 	Devices        []NodeDevice `json:",omitempty"`
 }
 
-// CPUOn is what the task's CPU comes to on a node, in MHz. It is the one place where cores become MHz: the planner, the
-// referee and the node itself agree by it.
+// CPUOn returns the task's CPU request on a node in MHz. It is the only conversion from cores to MHz, so the scheduler,
+// the plan verifier and the node agree.
 func (r *Resources) CPUOn(n *NodeResources) int {
 	switch {
 	case r.Cores > 0:
@@ -58,7 +58,7 @@ func (r *Resources) CPUOn(n *NodeResources) int {
 	return r.CPU
 }
 
-// CountsCores reports whether what an allocation of the group holds depends on how fast its node's cores are.
+// CountsCores reports whether the group requests CPU in cores, so that its MHz depend on the node.
 func (g *TaskGroup) CountsCores() bool {
 	for i := range g.Tasks {
 		if g.Tasks[i].Resources.Cores > 0 || g.Tasks[i].Resources.MilliCores > 0 {
@@ -68,7 +68,7 @@ func (g *TaskGroup) CountsCores() bool {
 	return false
 }
 
-// CoreCount is how many reserved cores one allocation of the group asks for.
+// CoreCount returns the number of reserved cores that one allocation of the group requests.
 func (g *TaskGroup) CoreCount() int {
 	n := 0
 	for i := range g.Tasks {
@@ -77,8 +77,8 @@ func (g *TaskGroup) CoreCount() int {
 	return n
 }
 
-// ResourcesOn is what one allocation of the group holds on a node, but for the cores and devices, which the plan
-// chooses. MemoryMaxMB is set as the job asks for it; whether it is granted is the scheduler configuration's.
+// ResourcesOn returns the resources that one allocation of the group reserves on a node, except cores and devices,
+// which the plan selects. MemoryMaxMB is as requested, even if the scheduler configuration disables oversubscription.
 func (g *TaskGroup) ResourcesOn(n *NodeResources) AllocResources {
 	r := AllocResources{DiskMB: g.EphemeralDisk.SizeMB}
 	for i := range g.Tasks {
@@ -93,11 +93,11 @@ func (g *TaskGroup) ResourcesOn(n *NodeResources) AllocResources {
 	return r
 }
 
-// Resources is what one allocation of the group holds on any node, or would hold on one with cores of no speed where it
-// counts in cores.
+// Resources returns the node-independent resources of one allocation of the group. CPU that is requested in cores
+// counts as 0 MHz.
 func (g *TaskGroup) Resources() AllocResources { return g.ResourcesOn(&NodeResources{}) }
 
-// TaskCores are the cores of an allocation that belong to one of its tasks.
+// TaskCores returns the cores of an allocation that belong to one of its tasks.
 func (g *TaskGroup) TaskCores(a *AllocResources, task string) []int {
 	from := 0
 	for i := range g.Tasks {
@@ -113,7 +113,7 @@ func (g *TaskGroup) TaskCores(a *AllocResources, task string) []int {
 	return nil
 }
 
-// TaskDevices are the devices of an allocation that belong to one of its tasks.
+// TaskDevices returns the devices of an allocation that belong to one of its tasks.
 func (g *TaskGroup) TaskDevices(a *AllocResources, task string) []AllocDevice {
 	from := 0
 	for i := range g.Tasks {
@@ -129,21 +129,21 @@ func (g *TaskGroup) TaskDevices(a *AllocResources, task string) []AllocDevice {
 	return nil
 }
 
-// RequestedDevice is a number of devices of one kind that a task asks for.
+// RequestedDevice is a task's request for a number of devices of one kind.
 type RequestedDevice struct {
 	Name  string // "type", "vendor/type" or "vendor/type/name"
 	Count int
-	// over ${device.attr.…}, ${device.vendor}, ${device.type}, ${device.model}, ${device.ids}
+	// Targets are ${device.attr.…}, ${device.vendor}, ${device.type}, ${device.model} and ${device.ids}.
 	Constraints []Constraint `json:",omitempty"`
 	Affinities  []Affinity   `json:",omitempty"`
 }
 
-// NodeDevice is a kind of device of a node and its instances, by the node's fingerprint.
+// NodeDevice is a kind of device and its instances, as fingerprinted on a node.
 type NodeDevice struct {
 	Vendor string
 	Type   string
 	Name   string
-	// any number of allocations may hold an instance at a time, such as /dev/kvm
+	// Shared is set if any number of allocations may use an instance concurrently, as with /dev/kvm.
 	Shared     bool              `json:",omitempty"`
 	Attributes map[string]string `json:",omitempty"` // keys without the "device.attr." prefix: "memory" = "11264 MiB"
 	Instances  []DeviceInstance
@@ -151,26 +151,26 @@ type NodeDevice struct {
 
 // DeviceInstance is one device.
 type DeviceInstance struct {
-	ID                string // one of its kind on the node
+	ID                string // unique on the node
 	Healthy           bool
 	HealthDescription string `json:",omitempty"`
 }
 
-// AllocDevice is what an allocation holds for one RequestedDevice.
+// AllocDevice holds the devices that were assigned to an allocation for one RequestedDevice.
 type AllocDevice struct {
 	Vendor string
 	Type   string
 	Name   string
-	IDs    []string // instances, in the order in which they were given
+	IDs    []string // instance IDs, in order of assignment
 }
 
-// ID is "vendor/type/name", as a job file may write it.
+// ID returns "vendor/type/name", as written in a job file.
 func (d *NodeDevice) ID() string { return d.Vendor + "/" + d.Type + "/" + d.Name }
 
-// ID is "vendor/type/name", as a job file may write it.
+// ID returns "vendor/type/name", as written in a job file.
 func (d *AllocDevice) ID() string { return d.Vendor + "/" + d.Type + "/" + d.Name }
 
-// Matches reports whether a device is of the kind that the request names. Its constraints are another matter.
+// Matches reports whether a device matches the request's name. It does not evaluate constraints.
 func (r *RequestedDevice) Matches(d *NodeDevice) bool {
 	switch vendor, rest, more := strings.Cut(r.Name, "/"); {
 	case !more:
@@ -183,7 +183,7 @@ func (r *RequestedDevice) Matches(d *NodeDevice) bool {
 	}
 }
 
-// Device finds a kind of device by the ID of one of its instances, with that instance.
+// Device returns the device instance with the given ID and its kind, or nil.
 func (r *NodeResources) Device(instance string) (*NodeDevice, *DeviceInstance) {
 	for i := range r.Devices {
 		d := &r.Devices[i]
@@ -196,8 +196,8 @@ func (r *NodeResources) Device(instance string) (*NodeDevice, *DeviceInstance) {
 	return nil, nil
 }
 
-// DeviceRequests are the devices that one allocation of the group asks for, in the order of its tasks.
-// PlanRecord.Devices and AllocResources.Devices keep that order.
+// DeviceRequests returns the device requests of the group in task order. PlanRecord.Devices and AllocResources.Devices
+// use the same order.
 func (g *TaskGroup) DeviceRequests() []RequestedDevice {
 	var out []RequestedDevice
 	for i := range g.Tasks {
@@ -206,7 +206,7 @@ func (g *TaskGroup) DeviceRequests() []RequestedDevice {
 	return out
 }
 
-// DeviceCount is how many device instances one allocation of the group asks for.
+// DeviceCount returns the number of device instances that one allocation of the group requests.
 func (g *TaskGroup) DeviceCount() int {
 	n := 0
 	for i := range g.Tasks {

@@ -8,14 +8,14 @@ import (
 )
 
 const (
-	// maxApplied bounds the jobs of one apply, and of one stack.
+	// maxApplied limits the jobs of one ApplyJobs command, and of one stack.
 	maxApplied = 2000
-	// maxStackVersions is how many versions of a stack are kept, with the versions of its jobs.
+	// maxStackVersions is the number of stack versions that are retained, along with their job versions.
 	maxStackVersions = 10
 )
 
-// Stack is a named set of jobs of one namespace that are applied together. It goes with the last of its jobs. From
-// level 3 on.
+// Stack is a named set of jobs in one namespace that are applied together. It is deleted with its last job. From level
+// 3 on.
 type Stack struct {
 	Namespace   string
 	Name        string
@@ -24,12 +24,12 @@ type Stack struct {
 	ModifyIndex uint64
 }
 
-// StackVersion says which jobs a stack had after an apply, and at which versions.
+// StackVersion records the jobs of a stack, and their versions, after an apply.
 type StackVersion struct {
-	Version uint64     // 0 for the first
+	Version uint64     // starts at 0
 	Time    int64      // cluster time of the apply, nanoseconds since the Unix epoch
-	Reason  string     `json:",omitempty"` // where it was not simply applied
-	Jobs    []StackJob // those that were not stopped, in order of their IDs
+	Reason  string     `json:",omitempty"` // why the version was created, unless by a plain apply
+	Jobs    []StackJob // jobs that were not stopped, sorted by ID
 }
 
 // StackJob is a job of a StackVersion.
@@ -52,7 +52,7 @@ func stackTable() tableSpec[Stack] {
 	}
 }
 
-// Stack returns a stack.
+// Stack returns the named stack, or nil.
 func (s *Snapshot) Stack(namespace, name string) *Stack {
 	return tableOf[Stack](s).get(rowKey(namespace, name))
 }
@@ -71,7 +71,7 @@ func (s *Snapshot) StacksByPrefix(namespace, prefix string) iter.Seq[*Stack] {
 	}
 }
 
-// JobsOfStack yields the jobs that belong to a stack, also stopped ones.
+// JobsOfStack yields the jobs that belong to a stack, including stopped ones.
 func (s *Snapshot) JobsOfStack(namespace, name string) iter.Seq[*Job] {
 	return func(yield func(*Job) bool) {
 		for j := range s.JobsByPrefix(namespace, "") {
@@ -82,7 +82,7 @@ func (s *Snapshot) JobsOfStack(namespace, name string) iter.Seq[*Job] {
 	}
 }
 
-// Version is a version of the stack, nil for one that is not kept.
+// Version returns a version of the stack, or nil if it is not stored.
 func (s *Stack) Version(version uint64) *StackVersion {
 	for i := range s.Versions {
 		if s.Versions[i].Version == version {
@@ -92,8 +92,8 @@ func (s *Stack) Version(version uint64) *StackVersion {
 	return nil
 }
 
-// keptByStacks are the versions of a job that a stack can be reverted to.
-func (s *Snapshot) keptByStacks(namespace, id string) (versions []uint64) {
+// versionsInStacks returns the versions of a job that a stack can be reverted to.
+func (s *Snapshot) versionsInStacks(namespace, id string) (versions []uint64) {
 	for k := range s.StacksByPrefix(namespace, "") {
 		for _, v := range k.Versions {
 			at, has := slices.BinarySearchFunc(v.Jobs, id, func(j StackJob, id string) int {
@@ -107,7 +107,7 @@ func (s *Snapshot) keptByStacks(namespace, id string) (versions []uint64) {
 	return versions
 }
 
-// joinStack makes a job that was just registered one of a stack's.
+// joinStack adds a job that was just registered to a stack.
 func (t *tx) joinStack(namespace, id, stack string) {
 	if old := t.next.Job(namespace, id); stack != "" && old.Stack != stack {
 		j := *old
@@ -116,44 +116,45 @@ func (t *tx) joinStack(namespace, id, stack string) {
 	}
 }
 
-// versionStack notes what a stack consists of now, if that has changed.
+// versionStack records a new stack version if the stack's jobs have changed. The reason is stored, so its wording must
+// not change.
 func (t *tx) versionStack(namespace, name, reason string) error {
-	now := StackVersion{Time: t.now, Reason: reason}
+	current := StackVersion{Time: t.now, Reason: reason}
 	for j := range t.next.JobsOfStack(namespace, name) {
 		if !j.Stop {
-			now.Jobs = append(now.Jobs, StackJob{j.ID, j.Version})
+			current.Jobs = append(current.Jobs, StackJob{j.ID, j.Version})
 		}
 	}
-	if len(now.Jobs) > maxApplied {
-		return fmt.Errorf("stack %q would have %d jobs, at most %d; make several stacks of them: %w", name,
-			len(now.Jobs), maxApplied, ErrLimit)
+	if len(current.Jobs) > maxApplied {
+		return fmt.Errorf("stack %q would have %d jobs, the limit is %d; split it into several stacks: %w", name,
+			len(current.Jobs), maxApplied, ErrLimit)
 	}
 	k := Stack{Namespace: namespace, Name: name}
 	if old := t.next.Stack(namespace, name); old != nil {
-		if k = *old; slices.Equal(k.Versions[0].Jobs, now.Jobs) {
+		if k = *old; slices.Equal(k.Versions[0].Jobs, current.Jobs) {
 			return nil
 		}
-		now.Version = k.Versions[0].Version + 1
+		current.Version = k.Versions[0].Version + 1
 	}
-	k.Versions = append([]StackVersion{now}, k.Versions...)
-	var forgotten []StackVersion
+	k.Versions = append([]StackVersion{current}, k.Versions...)
+	var dropped []StackVersion
 	if len(k.Versions) > maxStackVersions {
-		k.Versions, forgotten = k.Versions[:maxStackVersions:maxStackVersions], k.Versions[maxStackVersions:]
+		k.Versions, dropped = k.Versions[:maxStackVersions:maxStackVersions], k.Versions[maxStackVersions:]
 	}
 	tableOf[Stack](t.next).put(t, &k)
-	t.releaseVersions(namespace, forgotten)
+	t.releaseVersions(namespace, dropped)
 	return nil
 }
 
-// leaveStack removes the stack of a job whose row is gone, unless it has others.
-func (t *tx) leaveStack(gone *Job) {
-	k := t.next.Stack(gone.Namespace, gone.Stack)
+// leaveStack deletes the stack of a removed job, unless the stack has other jobs.
+func (t *tx) leaveStack(removed *Job) {
+	k := t.next.Stack(removed.Namespace, removed.Stack)
 	if k == nil {
 		return
 	}
 	for _, v := range k.Versions {
-		for _, of := range v.Jobs {
-			if j := t.next.Job(k.Namespace, of.ID); j != nil && j.Stack == k.Name {
+		for _, member := range v.Jobs {
+			if j := t.next.Job(k.Namespace, member.ID); j != nil && j.Stack == k.Name {
 				return
 			}
 		}
@@ -162,10 +163,10 @@ func (t *tx) leaveStack(gone *Job) {
 	t.releaseVersions(k.Namespace, k.Versions)
 }
 
-// releaseVersions drops the versions of jobs that only these versions of a stack needed.
-func (t *tx) releaseVersions(namespace string, forgotten []StackVersion) {
+// releaseVersions prunes the job versions that only the given stack versions referred to.
+func (t *tx) releaseVersions(namespace string, dropped []StackVersion) {
 	ids := map[string]bool{}
-	for _, v := range forgotten {
+	for _, v := range dropped {
 		for _, j := range v.Jobs {
 			ids[j.ID] = true
 		}

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// What happens to a task when a file that was rendered for it changes.
+// Change modes, which determine what happens to a task when a rendered file changes.
 const (
 	ChangeRestart = "restart"
 	ChangeSignal  = "signal"
@@ -17,22 +17,22 @@ const (
 	ChangeNoop    = "noop"
 )
 
-// Template is a file that the node renders for a task. Its text is EmbeddedTmpl, or in the file SourcePath.
+// Template is a file that the node renders for a task, from EmbeddedTmpl or from the file at SourcePath.
 type Template struct {
 	SourcePath    string              `json:",omitempty"`
 	DestPath      string              // see TaskPath
 	EmbeddedTmpl  string              `json:",omitempty"`
 	ChangeMode    string              // one of the Change constants
-	ChangeSignal  string              `json:",omitempty"` // of ChangeSignal: "SIGHUP"
-	ChangeScript  *TemplateScript     `json:",omitempty"` // of ChangeScript
-	Splay         time.Duration       // longest wait before the task is told
+	ChangeSignal  string              `json:",omitempty"` // signal name, such as "SIGHUP"
+	ChangeScript  *TemplateScript     `json:",omitempty"` // for the script change mode
+	Splay         time.Duration       // maximum random delay before the change is applied
 	Perms         string              // octal: "0644"
 	Uid           *int                `json:",omitempty"` // nil or negative: the task's user
-	Gid           *int                `json:",omitempty"` // the same
+	Gid           *int                `json:",omitempty"` // like Uid
 	LeftDelim     string              `json:",omitempty"`
 	RightDelim    string              `json:",omitempty"`
-	Envvars       bool                `json:",omitempty"` // its lines are variables of the task's environment
-	Once          bool                `json:",omitempty"` // changes are of no interest
+	Envvars       bool                `json:",omitempty"` // load the file as environment variables
+	Once          bool                `json:",omitempty"` // render once and ignore changes
 	ErrMissingKey bool                `json:",omitempty"`
 	Wait          *TemplateQuiescence `json:",omitempty"`
 }
@@ -42,14 +42,14 @@ type TemplateScript struct {
 	Command          string
 	Args             []string `json:",omitempty"`
 	Timeout          time.Duration
-	FailOnError      bool `json:",omitempty"` // the task has failed when the script does
-	RunOnFirstRender bool `json:",omitempty"` // not for changes only
+	FailOnError      bool `json:",omitempty"` // fail the task if the script fails
+	RunOnFirstRender bool `json:",omitempty"` // also run after the first render
 }
 
-// TemplateQuiescence has changes that follow each other count as one.
+// TemplateQuiescence coalesces changes that occur in quick succession.
 type TemplateQuiescence struct {
-	Min time.Duration // without another change
-	Max time.Duration // at most, however many there are; 0 means four times Min
+	Min time.Duration // time to wait for further changes
+	Max time.Duration // maximum total wait; 0 means four times Min
 }
 
 const (
@@ -57,33 +57,33 @@ const (
 	maxPerms     = 0o7777
 )
 
-// taskDirs are the directories of a task, by the variables that hold their paths.
+// taskDirs maps environment variable names, without their prefix, to the task directories that they point to.
 func taskDirs() map[string]string {
 	return map[string]string{"TASK_DIR": "local", "SECRETS_DIR": "secrets", "ALLOC_DIR": "alloc"}
 }
 
-// TaskPath reads the path of a file as job files write it: "local/x", "/secrets/x", "${NOMAD_ALLOC_DIR}/x". dir is
-// local, secrets or alloc, and rest is the path within. Any other path is below the task's own directory, of which a
-// container sees what its job mounts; dir is "" then.
+// TaskPath parses a file path from a job file, such as "local/x", "/secrets/x" or "${NOMAD_ALLOC_DIR}/x". dir is local,
+// secrets or alloc, and rest is the path within it. For any other path dir is "", and rest is relative to the task
+// directory, which a container sees only if its job mounts it.
 func TaskPath(written string) (dir, rest string, err error) {
-	dir, rest, err = taskPlace(written)
+	dir, rest, err = parseTaskPath(written)
 	if err == nil && (rest == "" || strings.HasSuffix(written, "/")) {
-		return "", "", fmt.Errorf("must name a file, %q is a directory", truncate(written, maxNameBytes))
+		return "", "", fmt.Errorf("must be a file, but %q is a directory", truncate(written, maxNameBytes))
 	}
 	return dir, rest, err
 }
 
-// TaskDir is TaskPath for a directory, whose rest may be "": "local/".
+// TaskDir is like TaskPath, but for a directory. rest may be "", as for "local/".
 func TaskDir(written string) (dir, rest string, err error) {
-	dir, rest, err = taskPlace(written)
+	dir, rest, err = parseTaskPath(written)
 	if err == nil && dir == "" && rest == "" {
-		return "", "", fmt.Errorf("must be a directory within the task's, such as local/, not %q",
+		return "", "", fmt.Errorf("must be a subdirectory of the task directory, such as local/, got %q",
 			truncate(written, maxNameBytes))
 	}
 	return dir, rest, err
 }
 
-func taskPlace(written string) (dir, rest string, err error) {
+func parseTaskPath(written string) (dir, rest string, err error) {
 	p := written
 	for name, dir := range taskDirs() {
 		for _, prefix := range []string{"NOMAD_", "DROVER_"} {
@@ -102,19 +102,19 @@ func taskPlace(written string) (dir, rest string, err error) {
 	case written == "":
 		return "", "", errors.New("must not be empty")
 	case strings.HasPrefix(path.Clean(p), ".."):
-		return "", "", fmt.Errorf("must be in the task's directory, such as local/app.conf, not %q",
+		return "", "", fmt.Errorf("must be within the task directory, such as local/app.conf, got %q",
 			truncate(written, maxNameBytes))
 	case strings.ContainsRune(rest, 0):
-		return "", "", errors.New("must not hold a NUL byte")
+		return "", "", errors.New("must not contain a NUL byte")
 	}
 	return dir, rest, nil
 }
 
-// Mode is the file's permissions.
+// Mode returns the file's permission bits.
 func (t *Template) Mode() (uint32, error) {
 	n, err := strconv.ParseUint(t.Perms, 8, 32)
 	if err != nil || n > maxPerms {
-		return 0, fmt.Errorf("must be an octal number such as 0644, is %q", truncate(t.Perms, maxNameBytes))
+		return 0, fmt.Errorf("must be an octal number such as 0644, got %q", truncate(t.Perms, maxNameBytes))
 	}
 	return uint32(n), nil
 }
@@ -127,9 +127,9 @@ func (v validation) templates(all []Template) {
 		dir, rest, err := TaskPath(t.DestPath)
 		switch to := dir + "/" + rest; {
 		case err != nil:
-			v.refuse(at+".destination", "%v", err)
+			v.errorf(at+".destination", "%v", err)
 		case seen[to]:
-			v.refuse(at+".destination", "another template of the task writes %s already", to)
+			v.errorf(at+".destination", "another template of the task already writes to %s", to)
 		default:
 			seen[to] = true
 		}
@@ -140,25 +140,26 @@ func (v validation) templates(all []Template) {
 func (v validation) template(t *Template, at string) {
 	switch {
 	case t.SourcePath != "" && t.EmbeddedTmpl != "":
-		v.refuse(at, "data and source exclude each other")
+		v.errorf(at, "data and source are mutually exclusive")
 	case t.SourcePath == "" && t.EmbeddedTmpl == "":
-		v.refuse(at, "has no text; write data, or source")
+		v.errorf(at, "must set data or source")
 	case t.SourcePath != "":
-		const instead = `for a file beside the job file write data = file("…")`
+		const advice = `for a file next to the job file, use data = file("…")`
 		if dir, _, err := TaskPath(t.SourcePath); err != nil {
-			v.refuse(at+".source", "%v; %s", err, instead)
+			v.errorf(at+".source", "%v; %s", err, advice)
 		} else if dir == "" {
-			v.refuse(at+".source", "must be in local/, secrets/ or alloc/; %s", instead)
+			v.errorf(at+".source", "must be in local/, secrets/ or alloc/; %s", advice)
 		}
 	}
 	if _, err := t.Mode(); err != nil {
-		v.refuse(at+".perms", "%v", err)
+		v.errorf(at+".perms", "%v", err)
 	}
 	if t.Splay < 0 {
-		v.refuse(at+".splay", "must not be negative, is %s", t.Splay)
+		v.errorf(at+".splay", "must not be negative, got %s", t.Splay)
 	}
 	if w := t.Wait; w != nil && (w.Min < 0 || w.Max < 0 || w.Max > 0 && w.Max < w.Min) {
-		v.refuse(at+".wait", "max must be at least min, and neither negative; they are %s and %s", w.Max, w.Min)
+		v.errorf(at+".wait", "max must be at least min and neither may be negative, got max %s and min %s", w.Max,
+			w.Min)
 	}
 	v.change(t, at)
 }
@@ -168,19 +169,20 @@ func (v validation) change(t *Template, at string) {
 	case ChangeRestart, ChangeNoop:
 	case ChangeSignal:
 		if !KnownSignal(t.ChangeSignal) {
-			v.refuse(at+".change_signal", "%q is not a signal; write SIGHUP, SIGUSR1 …", t.ChangeSignal)
+			v.errorf(at+".change_signal", "%q is not a valid signal; use a name such as SIGHUP or SIGUSR1",
+				t.ChangeSignal)
 		}
 		if t.Envvars {
-			v.refuse(at+".change_mode", `a signal changes no environment; with env write "restart" or "noop"`)
+			v.errorf(at+".change_mode", `a signal cannot update the environment; with env, use "restart" or "noop"`)
 		}
 	case ChangeScript:
 		if t.ChangeScript == nil || t.ChangeScript.Command == "" {
-			v.refuse(at+".change_script", `change_mode "script" needs a change_script with a command`)
+			v.errorf(at+".change_script", `change_mode "script" requires a change_script block with a command`)
 		} else if t.ChangeScript.Timeout <= 0 {
-			v.refuse(at+".change_script.timeout", "must be more than 0, is %s", t.ChangeScript.Timeout)
+			v.errorf(at+".change_script.timeout", "must be greater than 0, got %s", t.ChangeScript.Timeout)
 		}
 	default:
-		v.refuse(at+".change_mode", "must be %q, %q, %q or %q, is %q", ChangeRestart, ChangeSignal, ChangeScript,
+		v.errorf(at+".change_mode", "must be %q, %q, %q or %q, got %q", ChangeRestart, ChangeSignal, ChangeScript,
 			ChangeNoop, t.ChangeMode)
 	}
 }

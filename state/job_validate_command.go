@@ -8,17 +8,17 @@ import (
 	"unicode/utf8"
 )
 
-// What this file refuses, every server refuses when it applies the entry: it is part of the state machine, and changing
-// it is a new level. It guards only what apply itself relies on: keys, sums that must not overflow, lists that it
-// walks. Validate says all the rest, more kindly, and may learn new rules with any version, because it runs once, in
-// Encode, before the entry exists.
+// The admissible checks in this file run on every server when an entry is applied. They are part of the state machine,
+// so changing them requires a new feature level. They guard only what apply relies on: keys, sums that must not
+// overflow, and list sizes. Validate covers everything else with better messages. Its rules may change in any release,
+// because it runs once, in Encode, before the entry exists.
 
-// validated commands carry a row that Encode validates.
+// validated is implemented by commands that Encode validates.
 type validated interface{ validate() error }
 
 func (c RegisterJob) validate() error {
 	if c.Job == nil {
-		return fmt.Errorf("register a job: there is none: %w", ErrInvalid)
+		return fmt.Errorf("register job: job is missing: %w", ErrInvalid)
 	}
 	if err := c.Job.Validate(); err != nil {
 		return fmt.Errorf("register job %q: %w: %w", truncate(c.Job.ID, maxNameBytes), err, ErrInvalid)
@@ -28,7 +28,7 @@ func (c RegisterJob) validate() error {
 
 func (c RegisterNode) validate() error {
 	if c.Node == nil {
-		return fmt.Errorf("register a node: there is none: %w", ErrInvalid)
+		return fmt.Errorf("register node: node is missing: %w", ErrInvalid)
 	}
 	if err := c.Node.Validate(); err != nil {
 		return fmt.Errorf("register node %q: %w: %w", truncate(c.Node.ID, maxNameBytes), err, ErrInvalid)
@@ -36,7 +36,7 @@ func (c RegisterNode) validate() error {
 	return nil
 }
 
-// inRange is the frozen check of one number.
+// inRange is a range check that is part of the state machine.
 type inRange struct {
 	field        string
 	n, low, high int
@@ -51,28 +51,28 @@ func checkRanges(ranges ...inRange) error {
 	return nil
 }
 
-// checkKey accepts what can be a part of a key. What letters there are is left to Validate: that changes with the
-// version of Unicode.
+// checkKey accepts names that can be part of a row key. It leaves character classes to Validate, because they change
+// with the Unicode version.
 func checkKey(name string) error {
 	if name == "" || len(name) > maxNameBytes || !utf8.ValidString(name) || strings.Contains(name, "\x00") {
-		return fmt.Errorf("name %q: must be 1 to %d bytes of text", truncate(name, maxNameBytes), maxNameBytes)
+		return fmt.Errorf("name %q: must be 1 to %d bytes of valid UTF-8", truncate(name, maxNameBytes), maxNameBytes)
 	}
 	return nil
 }
 
-// admissible reports why the state machine cannot store the job.
+// admissible returns an error if the state machine cannot store the job.
 func (j *Job) admissible() error {
 	if err := errors.Join(checkName(j.Namespace), checkKey(j.ID)); err != nil {
 		return err
 	}
 	if !knownType(j.Type) {
-		return fmt.Errorf("type %q is not known", truncate(j.Type, maxNameBytes))
+		return fmt.Errorf("unknown job type %q", truncate(j.Type, maxNameBytes))
 	}
 	if err := checkRanges(inRange{"groups", len(j.TaskGroups), 1, maxGroups}); err != nil {
 		return err
 	}
 	if j.StartsRuns() && len(j.ID) > maxParentBytes {
-		return fmt.Errorf("runs of it would have names of more than %d bytes", maxNameBytes)
+		return fmt.Errorf("the IDs of the job's runs would exceed %d bytes", maxNameBytes)
 	}
 	seen := map[string]bool{}
 	for i := range j.TaskGroups {
@@ -81,7 +81,7 @@ func (j *Job) admissible() error {
 			return fmt.Errorf("group %q: %w", truncate(g.Name, maxNameBytes), err)
 		}
 		if seen[g.Name] {
-			return fmt.Errorf("group %q is there twice", g.Name)
+			return fmt.Errorf("group %q is defined more than once", g.Name)
 		}
 		seen[g.Name] = true
 	}
@@ -106,9 +106,9 @@ func (g *TaskGroup) admissible() error {
 				inRange{"cpu", t.Resources.CPU, 0, maxAmount / maxTasks},
 				inRange{"memory", t.Resources.MemoryMB, 0, maxAmount / maxTasks},
 				inRange{"memory_max", t.Resources.MemoryMaxMB, 0, maxAmount / maxTasks},
-				inRange{"thousandths of a core", t.Resources.MilliCores, 0, maxMilliCores},
+				inRange{"millicores", t.Resources.MilliCores, 0, maxMilliCores},
 				inRange{"cores", t.Resources.Cores, 0, maxCores},
-				inRange{"devices", len(t.Resources.Devices), 0, maxAsked},
+				inRange{"devices", len(t.Resources.Devices), 0, maxDeviceRequests},
 			)
 		}
 		for k := 0; k < len(t.Resources.Devices) && err == nil; k++ {
@@ -122,7 +122,7 @@ func (g *TaskGroup) admissible() error {
 	return err
 }
 
-// admissible reports why the state machine cannot store the node.
+// admissible returns an error if the state machine cannot store the node.
 func (n *Node) admissible() error {
 	if err := checkName(n.ID); err != nil {
 		return err

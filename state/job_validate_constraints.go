@@ -13,7 +13,8 @@ import (
 	version "github.com/hashicorp/go-version"
 )
 
-// constraints checks operators and what they compare with. What is interpolated is known on the node only.
+// constraints checks operators and their operands. Interpolated values are not checked, because they depend on the
+// node.
 func (v validation) constraints(cs []Constraint) {
 	v.atMost("constraint", len(cs), maxGroups)
 	for i := range cs[:min(len(cs), maxGroups)] {
@@ -23,14 +24,14 @@ func (v validation) constraints(cs []Constraint) {
 
 func (v validation) constraint(c *Constraint) { v.condition("constraint", c) }
 
-// condition checks what a constraint and an affinity have in common. field is the block that it is written in.
+// condition checks the fields that constraints and affinities share. field is the name of the block.
 func (v validation) condition(field string, c *Constraint) {
 	if len(c.LTarget) > maxMetaBytes || len(c.RTarget) > maxMetaBytes {
-		v.refuse(field, "attribute and value must be at most %d bytes", maxMetaBytes)
+		v.errorf(field, "attribute and value must be at most %d bytes", maxMetaBytes)
 		return
 	}
 	if c.LTarget == "" && c.Operand != OperandDistinctHosts {
-		v.refuse(field, "operator %q needs an attribute", c.Operand)
+		v.errorf(field, "operator %q requires an attribute", c.Operand)
 	}
 	interpolated := strings.Contains(c.RTarget, "${")
 	switch c.Operand {
@@ -38,48 +39,48 @@ func (v validation) condition(field string, c *Constraint) {
 	case OperandIsSet, OperandIsNotSet:
 	case OperandSetContains, OperandSetContainsAny:
 		if c.RTarget == "" {
-			v.refuse(field, "operator %q needs a value", c.Operand)
+			v.errorf(field, "operator %q requires a value", c.Operand)
 		}
 	case OperandRegexp:
 		v.regexp(field, c.RTarget, interpolated)
 	case OperandVersion, OperandSemver:
 		if _, err := version.NewConstraint(c.RTarget); err != nil && !interpolated {
-			v.refuse(field, "%q is not a version constraint, such as \">= 1.2, < 2.0\": %v", c.RTarget, err)
+			v.errorf(field, "%q is not a valid version constraint, such as \">= 1.2, < 2.0\": %v", c.RTarget, err)
 		}
 	case OperandDistinctHosts, OperandDistinctProperty:
 		v.distinct(field, c)
 	default:
-		v.refuse(field, "operator %q is not known", c.Operand)
+		v.errorf(field, "unknown operator %q", c.Operand)
 	}
 }
 
 func (v validation) regexp(field, expr string, interpolated bool) {
 	if len(expr) > maxRegexpBytes {
-		v.refuse(field, "a regular expression must be at most %d bytes, is %d", maxRegexpBytes, len(expr))
+		v.errorf(field, "a regular expression must be at most %d bytes, got %d", maxRegexpBytes, len(expr))
 		return
 	}
 	if _, err := regexp.Compile(expr); err != nil && !interpolated {
-		v.refuse(field, "%q is not a regular expression: %v", expr, err)
+		v.errorf(field, "%q is not a valid regular expression: %v", expr, err)
 	}
 }
 
 func (v validation) distinct(field string, c *Constraint) {
 	if v.task != "" {
-		v.refuse(field, "operator %q belongs to a job or a group, not to a task", c.Operand)
+		v.errorf(field, "operator %q is only valid in a job or group, not in a task", c.Operand)
 	}
 	if c.Operand == OperandDistinctHosts || c.RTarget == "" {
 		return
 	}
 	if n, err := strconv.Atoi(c.RTarget); err != nil || n < 1 {
-		v.refuse(field, "distinct_property needs a number of at least 1, not %q", c.RTarget)
+		v.errorf(field, "distinct_property requires a number of at least 1, got %q", c.RTarget)
 	}
 }
 
-// config accepts what survives JSON, no deeper than maxNesting.
+// config accepts values that can be encoded as JSON and are nested at most maxNesting levels deep.
 func (v validation) config(m map[string]any) {
 	for _, k := range sortedKeys(m) {
 		if problem := checkJSON(m[k], 1); problem != "" {
-			v.refuse("config."+k, "%s", problem)
+			v.errorf("config."+k, "%s", problem)
 		}
 	}
 }
@@ -121,12 +122,12 @@ func checkJSON(value any, depth int) string {
 	return "is not a JSON value"
 }
 
-// maxConditionCost bounds the work of testing all constraints and affinities of a job against one node. A unit is
-// about one step of a regular expression; a usual constraint costs between a hundred and a few thousand.
+// maxConditionCost limits the work of evaluating all constraints and affinities of a job against one node. A unit is
+// about one step of a regular expression; a typical constraint costs between a hundred and a few thousand.
 const maxConditionCost = 10_000_000
 
-// conditionsFit reports whether the job's constraints and affinities stay within maxConditionCost. Each has limits of
-// its own, but a job may have thousands, and the leader tests them while it schedules for all namespaces.
+// conditionsFit reports whether the job's constraints and affinities stay within maxConditionCost. Each is limited
+// individually, but a job may have thousands, and the leader evaluates them while it schedules for all namespaces.
 func (j *Job) conditionsFit() bool {
 	left := maxConditionCost
 	charge := func(times int, constraints []Constraint, affinities []Affinity) {
@@ -153,7 +154,7 @@ func (j *Job) conditionsFit() bool {
 
 func (c *Constraint) cost() int {
 	const (
-		valueSize   = 32 // assumed for a value of the node
+		valueSize   = 32 // assumed size of an interpolated value
 		versionByte = 50 // versions are parsed with regular expressions
 	)
 	size := func(target string) int { return 1 + len(target) + valueSize*strings.Count(target, "${") }
@@ -166,11 +167,11 @@ func (c *Constraint) cost() int {
 	return size(c.LTarget) + size(c.RTarget)
 }
 
-// regexpCost is the cost of compiling a pattern and matching so many bytes.
+// regexpCost returns the cost of compiling a pattern and matching it against the given number of bytes.
 func regexpCost(pattern string, bytes int) int {
 	const (
-		classCost = 20_000  // of a Unicode class
-		foldCost  = 500_000 // of a range beyond ASCII that may ignore case: the parser visits each character
+		classCost = 20_000  // per Unicode class
+		foldCost  = 500_000 // per case-insensitive non-ASCII range; the parser visits each character
 	)
 	cost := classCost * strings.Count(strings.ToLower(pattern), `\p`)
 	wide := strings.Contains(pattern, `\x{`) ||
@@ -178,14 +179,14 @@ func regexpCost(pattern string, bytes int) int {
 	if wide && strings.Contains(pattern, "(?") {
 		cost += foldCost * strings.Count(pattern, "-")
 	}
-	// A value of the node must not turn a pattern that cannot be parsed here into an expensive one.
+	// Assume the worst for a pattern that cannot be parsed here, because interpolation could make it expensive.
 	steps := len(pattern) * (1 + 1000*min(1, strings.Count(pattern, "{")-strings.Count(pattern, "${")))
 	if re, err := syntax.Parse(pattern, syntax.Perl); err == nil {
 		if program, err := syntax.Compile(re.Simplify()); err == nil {
 			steps = len(program.Inst)
 		}
 	} else if !strings.Contains(pattern, "${") {
-		steps = len(pattern) // it is refused anyway
+		steps = len(pattern) // validation rejects it anyway
 	}
 	if strings.Contains(strings.ToLower(pattern), `\p`) {
 		bytes += classCost / 10 // the compiler may copy the class for each step

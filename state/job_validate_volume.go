@@ -7,13 +7,13 @@ import (
 )
 
 const (
-	maxVolumes   = 100  // of a group, and mounts of a task
-	maxOffered   = 1000 // volumes of a node
-	maxPathBytes = 4096
-	maxVolumeMB  = 1 << 40
+	maxVolumes     = 100  // volumes per group, and mounts per task
+	maxHostVolumes = 1000 // host volumes per node
+	maxPathBytes   = 4096
+	maxVolumeMB    = 1 << 40
 )
 
-// MaxNamedVolumes bounds Node.NamedVolumes.
+// MaxNamedVolumes limits Node.NamedVolumes.
 const MaxNamedVolumes = 2000
 
 func accessModes() []string {
@@ -31,29 +31,29 @@ func (v validation) volumes(volumes map[string]VolumeRequest) {
 		field := "volume." + truncate(name, maxNameBytes)
 		v.wideName(field, name, "")
 		if r.Name != name {
-			v.refuse(field+".name", "must be %q, is %q", truncate(name, maxNameBytes), truncate(r.Name, maxNameBytes))
+			v.errorf(field+".name", "must be %q, got %q", truncate(name, maxNameBytes), truncate(r.Name, maxNameBytes))
 		}
 		if r.Type != VolumeTypeHost {
-			v.refuse(field+".type", "must be %q, is %q", VolumeTypeHost, truncate(r.Type, maxNameBytes))
+			v.errorf(field+".type", "must be %q, got %q", VolumeTypeHost, truncate(r.Type, maxNameBytes))
 		}
 		if r.Source == "" {
-			v.refuse(field+".source", "is missing: the name of a host_volume of the nodes")
+			v.errorf(field+".source", "is required; set it to the name of a host volume")
 		} else {
-			v.wideName(field+".source", r.Source, notInTask)
+			v.wideName(field+".source", r.Source, forbiddenInDirName)
 		}
 		if r.Sticky && r.PerAlloc {
-			v.refuse(field+".sticky", "sticky and per_alloc exclude each other; with per_alloc an allocation always "+
-				"has its own volume")
+			v.errorf(field+".sticky", "sticky and per_alloc are mutually exclusive; with per_alloc, each allocation "+
+				"always has its own volume")
 		}
 		switch {
 		case !slices.Contains(accessModes(), r.AccessMode):
-			v.refuse(field+".access_mode", "must be one of %s, is %q", strings.Join(accessModes()[1:], ", "),
+			v.errorf(field+".access_mode", "must be one of %s, got %q", strings.Join(accessModes()[1:], ", "),
 				truncate(r.AccessMode, maxNameBytes))
 		case strings.HasSuffix(r.AccessMode, "-reader-only") && !r.ReadOnly:
-			v.refuse(field+".access_mode", "%s needs read_only = true", r.AccessMode)
+			v.errorf(field+".access_mode", "%s requires read_only = true", r.AccessMode)
 		}
 		if r.AttachmentMode != "" && r.AttachmentMode != "file-system" {
-			v.refuse(field+".attachment_mode", `must be "file-system", is %q`, truncate(r.AttachmentMode, maxNameBytes))
+			v.errorf(field+".attachment_mode", `must be "file-system", got %q`, truncate(r.AttachmentMode, maxNameBytes))
 		}
 	}
 }
@@ -64,61 +64,64 @@ func (v validation) volumeMounts(mounts []VolumeMount, g *TaskGroup) {
 	for _, m := range mounts[:min(len(mounts), maxVolumes)] {
 		field := "volume_mount." + truncate(m.Volume, maxNameBytes)
 		if _, exists := g.Volumes[m.Volume]; !exists && len(g.Volumes) <= maxVolumes {
-			v.refuse(field+".volume", "the group has no volume %q%s", truncate(m.Volume, maxNameBytes),
-				among(sortedKeys(g.Volumes)))
+			v.errorf(field+".volume", "the group has no volume %q%s", truncate(m.Volume, maxNameBytes),
+				volumeHint(sortedKeys(g.Volumes)))
 		}
 		at := path.Clean(m.Destination)
 		switch {
 		case m.Destination == "":
-			v.refuse(field+".destination", "is missing: a path in the task")
+			v.errorf(field+".destination", "is required; set it to a path in the task")
 		case len(m.Destination) > maxPathBytes || strings.Contains(m.Destination, "\x00"):
-			v.refuse(field+".destination", "must be a path of at most %d bytes", maxPathBytes)
+			v.errorf(field+".destination", "must be a path of at most %d bytes", maxPathBytes)
 		case at == "/" || at == "." || at == ".." || strings.HasPrefix(at, "../"):
-			v.refuse(field+".destination", "%q cannot be mounted over; name a directory below it",
+			v.errorf(field+".destination", "cannot mount over %q; use a subdirectory",
 				truncate(m.Destination, maxNameBytes))
 		case seen[at]:
-			v.refuse(field+".destination", "%s is taken by another volume_mount", truncate(at, maxNameBytes))
+			v.errorf(field+".destination", "%s is already used by another volume_mount", truncate(at, maxNameBytes))
 		}
 		seen[at] = true
 		switch m.PropagationMode {
 		case "", PropagationPrivate, PropagationToTask, PropagationBoth:
 		default:
-			v.refuse(field+".propagation_mode", "must be %q, %q or %q, is %q", PropagationPrivate, PropagationToTask,
+			v.errorf(field+".propagation_mode", "must be %q, %q or %q, got %q", PropagationPrivate, PropagationToTask,
 				PropagationBoth, truncate(m.PropagationMode, maxNameBytes))
 		}
 	}
 }
 
-// among lists what there is instead of a name that is not there.
-func among(names []string) string {
+// volumeHint returns the end of the error about an undefined volume. It lists the defined volumes or shows how to add
+// one.
+func volumeHint(names []string) string {
 	if len(names) == 0 {
 		return `; add volume "name" { type = "host", source = "…" } to it`
 	}
-	return "; it has " + truncate(strings.Join(names, ", "), maxTextBytes)
+	return "; defined volumes: " + truncate(strings.Join(names, ", "), maxTextBytes)
 }
 
 func (v validation) hostVolumes(volumes map[string]HostVolume) {
-	v.atMost("host_volume", len(volumes), maxOffered)
+	v.atMost("host_volume", len(volumes), maxHostVolumes)
 	for _, name := range sortedKeys(volumes) {
 		field := "host_volume." + truncate(name, maxNameBytes)
-		v.wideName(field, name, notInTask)
+		v.wideName(field, name, forbiddenInDirName)
 		if p := volumes[name].Path; !path.IsAbs(p) || len(p) > maxPathBytes {
-			v.refuse(field+".path", "must be an absolute path, is %q", truncate(p, maxNameBytes))
+			v.errorf(field+".path", "must be an absolute path, got %q", truncate(p, maxNameBytes))
 		}
 	}
 }
 
-// disk checks what a group's allocations may fill, and that one allocation at a time has what a sticky disk holds.
+// disk checks a group's ephemeral_disk block. The data of a sticky disk can be used by only one allocation at a time.
 func (v validation) disk(g *TaskGroup) {
 	d := &g.EphemeralDisk
 	v.between("ephemeral_disk.size", d.SizeMB, 1, maxAmount, " MiB")
 	switch {
 	case d.Migrate && !d.Sticky:
-		v.refuse("ephemeral_disk.migrate", "needs sticky = true: otherwise replacements start with an empty disk")
+		v.errorf("ephemeral_disk.migrate", "requires sticky = true; otherwise replacements start with an empty disk")
 	case !d.Sticky:
 	case g.Update.Canary > 0:
-		v.refuse("ephemeral_disk.sticky", "a canary would start without the data, which is in use; remove canary")
+		v.errorf("ephemeral_disk.sticky",
+			"cannot be combined with canaries, which would start without the data; remove canary")
 	case g.Update.MaxSurge != nil && *g.Update.MaxSurge > 0:
-		v.refuse("ephemeral_disk.sticky", "the data is in use until the old allocation has stopped; set max_surge = 0")
+		v.errorf("ephemeral_disk.sticky", "cannot be combined with max_surge, because the old allocation uses the "+
+			"data until it stops; set max_surge = 0")
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"unicode"
 )
 
-// MaxSubmissionBytes bounds the text of a job file that is kept with a version, with the values of its variables.
+// MaxSubmissionBytes limits the size of a stored job file, including its input variables.
 const MaxSubmissionBytes = 128 << 10
 
 // Formats of a Submission.
@@ -15,16 +15,16 @@ const (
 	FormatJSON = "json"
 )
 
-// Submission is the text of a job file, with what was given for its variables: what a person reads and changes. Its
-// names are Nomad's.
+// Submission is the source text of a job file with the values of its input variables. Field names are those of Nomad's
+// API.
 type Submission struct {
 	Source        string            // the job file
 	Format        string            // a Format constant
-	Variables     string            `json:",omitempty"` // of files of variables, as one such file
-	VariableFlags map[string]string `json:",omitempty"` // given one by one, as text
+	Variables     string            `json:",omitempty"` // contents of all variable files, merged
+	VariableFlags map[string]string `json:",omitempty"` // variables set individually
 }
 
-// VersionSubmission is the text from which a version of a job was made. It goes with the version. From level 3 on.
+// VersionSubmission is the source of one job version, and is deleted with that version. From level 3 on.
 type VersionSubmission struct {
 	Namespace string
 	JobID     string
@@ -42,7 +42,7 @@ func submissionTable() tableSpec[VersionSubmission] {
 	}
 }
 
-// Submission is the text from which a version of a job was made, nil where none is kept.
+// Submission returns the source of a job version, or nil if none is stored.
 func (s *Snapshot) Submission(namespace, id string, version uint64) *Submission {
 	row := tableOf[VersionSubmission](s).get(versionKey(namespace, id, version))
 	if row == nil {
@@ -51,7 +51,7 @@ func (s *Snapshot) Submission(namespace, id string, version uint64) *Submission 
 	return &row.Submission
 }
 
-// Check says what is wrong with a submission, "" if nothing is.
+// Check returns why the submission is invalid, or "" if it is valid.
 func (s *Submission) Check() string {
 	size := len(s.Source) + len(s.Variables)
 	for name, value := range s.VariableFlags {
@@ -59,23 +59,25 @@ func (s *Submission) Check() string {
 	}
 	switch {
 	case s.Source == "":
-		return "it is empty"
+		return "the source is empty"
 	case s.Format != FormatHCL && s.Format != FormatJSON:
-		return fmt.Sprintf("its format is %q, not %s or %s", truncate(s.Format, maxNameBytes), FormatHCL, FormatJSON)
+		return fmt.Sprintf("the format is %q, expected %s or %s", truncate(s.Format, maxNameBytes), FormatHCL,
+			FormatJSON)
 	case size > MaxSubmissionBytes:
-		return fmt.Sprintf("it has %d bytes, at most %d are kept", size, MaxSubmissionBytes)
+		return fmt.Sprintf("the source is %d bytes long, the limit is %d", size, MaxSubmissionBytes)
 	}
 	return ""
 }
 
-// keepText notes from which text a version was made. One that was registered before takes over the newer text, which
-// may differ in its comments. A text that is not as it should be is not kept: it decides nothing.
-func (t *tx) keepText(of RegisterJobResult, text *Submission) {
+// putSubmission stores the source of a version. It replaces an earlier source, which may differ in its comments. An
+// invalid submission is silently dropped, because it is only informational.
+func (t *tx) putSubmission(result RegisterJobResult, text *Submission) {
 	if text == nil || text.Check() != "" {
 		return
 	}
 	table := tableOf[VersionSubmission](t.next)
-	row := VersionSubmission{Namespace: of.Namespace, JobID: of.JobID, Version: of.Version, Submission: *text}
+	row := VersionSubmission{Namespace: result.Namespace, JobID: result.JobID, Version: result.Version,
+		Submission: *text}
 	if old := table.get(table.key(&row)); old != nil {
 		row.CreateIndex = old.CreateIndex
 		if sameJSON(&old.Submission, text) {
@@ -85,8 +87,8 @@ func (t *tx) keepText(of RegisterJobResult, text *Submission) {
 	table.put(t, &row)
 }
 
-// dropText forgets the text of a version that is gone.
-func (t *tx) dropText(version *Job) {
+// removeSubmission deletes the source of a pruned version.
+func (t *tx) removeSubmission(version *Job) {
 	table := tableOf[VersionSubmission](t.next)
 	key := versionKey(version.Namespace, version.ID, version.Version)
 	if table.get(key) != nil {
@@ -94,14 +96,14 @@ func (t *tx) dropText(version *Job) {
 	}
 }
 
-// VersionTag is a name that a user gave a version of a job: a tagged version is kept. From level 3 on.
+// VersionTag is a user-defined name for a job version. Tagged versions are not pruned. From level 3 on.
 type VersionTag struct {
 	Name        string
 	Description string `json:",omitempty"`
 	TaggedTime  int64  // cluster time, nanoseconds since the Unix epoch
 }
 
-// TagVersion names a version of a job. A version has one tag at most, a new one replaces it.
+// TagVersion tags a job version, replacing its previous tag.
 type TagVersion struct {
 	RequestID   string
 	Namespace   string
@@ -112,7 +114,7 @@ type TagVersion struct {
 	Time        int64
 }
 
-// UntagVersion takes a name from the version that has it.
+// UntagVersion removes a tag from the job version that has it.
 type UntagVersion struct {
 	RequestID string
 	Namespace string
@@ -135,22 +137,22 @@ func (c UntagVersion) info() commandInfo {
 	}
 }
 
-// CheckVersionTag says what is wrong with the name of a tag, "" if nothing is.
+// CheckVersionTag returns why name is not a valid tag name, or "" if it is valid.
 func CheckVersionTag(name string) string {
 	switch {
 	case name == "":
-		return "a tag needs a name"
+		return "the tag name must not be empty"
 	case len(name) > maxNameBytes:
-		return fmt.Sprintf("the name of a tag must be at most %d bytes, is %d", maxNameBytes, len(name))
+		return fmt.Sprintf("the tag name must be at most %d bytes, got %d", maxNameBytes, len(name))
 	case strings.Trim(name, "0123456789") == "":
-		return fmt.Sprintf("%q would be taken for the number of a version", name)
+		return fmt.Sprintf("%q would be mistaken for a version number", name)
 	case strings.ContainsFunc(name, func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsPrint(r) }):
-		return fmt.Sprintf("the name of a tag has no spaces and no control characters, %q does", name)
+		return fmt.Sprintf("the tag name must not contain spaces or control characters, got %q", name)
 	}
 	return ""
 }
 
-// TaggedVersion is the version of a job that has a tag, nil for none.
+// TaggedVersion returns the version of a job that has the tag, or nil.
 func (s *Snapshot) TaggedVersion(j *Job, tag string) *Job {
 	for _, v := range s.JobVersions(j.Namespace, j.ID) {
 		if v.CreateIndex == j.CreateIndex && v.VersionTag != nil && v.VersionTag.Name == tag {
@@ -174,10 +176,12 @@ func (c TagVersion) apply(t *tx) (any, error) {
 		return nil, fmt.Errorf("tag version %d of job %q: %w", c.JobVersion, j.ID, ErrNotFound)
 	}
 	if has := t.next.TaggedVersion(j, c.Name); has != nil && has.Version != v.Version {
-		return nil, fmt.Errorf("tag version %d of job %q: version %d has the tag %q; remove it there first: %w",
-			v.Version, j.ID, has.Version, c.Name, ErrConflict)
+		return nil,
+			fmt.Errorf("tag version %d of job %q: version %d already has the tag %q; remove it from that version "+
+				"first: %w",
+				v.Version, j.ID, has.Version, c.Name, ErrConflict)
 	}
-	t.tag(j, v, &VersionTag{c.Name, truncate(c.Description, maxTextBytes), t.now})
+	t.setVersionTag(j, v, &VersionTag{c.Name, truncate(c.Description, maxTextBytes), t.now})
 	return Done{Index: t.index}, nil
 }
 
@@ -192,13 +196,13 @@ func (c UntagVersion) apply(t *tx) (any, error) {
 		return nil, fmt.Errorf("remove tag %q of job %q: %w",
 			truncate(c.Name, maxNameBytes), j.ID, ErrNotFound)
 	}
-	t.tag(j, v, nil)
+	t.setVersionTag(j, v, nil)
 	t.pruneVersions(j.Namespace, j.ID)
 	return Done{Index: t.index}, nil
 }
 
-// tag gives a version a tag, nil for none. The job's row changes too, so that who watches the job sees it.
-func (t *tx) tag(j, version *Job, tag *VersionTag) {
+// setVersionTag sets or, if tag is nil, clears the tag of a version. It also rewrites the job's row to notify watchers.
+func (t *tx) setVersionTag(j, version *Job, tag *VersionTag) {
 	v := *version
 	v.VersionTag = tag
 	t.next.versions.put(t, &v)

@@ -7,23 +7,23 @@ import (
 	"strings"
 )
 
-// HostVolume is a directory of a node that jobs may mount by its name.
+// HostVolume is a directory on a node that jobs can mount by name.
 type HostVolume struct {
 	Path     string
 	ReadOnly bool `json:",omitempty"` // no job may write to it
-	Shared   bool `json:",omitempty"` // other nodes see the same files: they are on a network file system
-	// Of a Volume, not of the agent's configuration.
+	Shared   bool `json:",omitempty"` // on a network file system that other nodes also mount
+	// Made is set for a Volume, as opposed to a host_volume in the agent's configuration.
 	Made     bool   `json:",omitempty"`
-	MovingTo string `json:",omitempty"` // the node that it is being copied to: nobody may use it
+	MovingTo string `json:",omitempty"` // target node of a move; the volume cannot be used meanwhile
 }
 
 // Types of volumes.
 const (
-	VolumeTypeHost  = "host"  // a directory of its node
-	volumeTypeNamed = "named" // one that a container makes if its node has none; no job file says so
+	VolumeTypeHost  = "host"  // a directory on the node
+	volumeTypeNamed = "named" // a Docker volume, created on first use; not valid in a volume block
 )
 
-// exclusiveWriter is the access mode of a volume to which one allocation writes at a time.
+// exclusiveWriter is the access mode that allows only one writing allocation at a time.
 const exclusiveWriter = "single-node-single-writer"
 
 // VolumeRequest is a volume that a group's tasks can mount.
@@ -32,28 +32,28 @@ type VolumeRequest struct {
 	Type           string // VolumeTypeHost
 	Source         string // the volume's name on the node
 	ReadOnly       bool   `json:",omitempty"`
-	Sticky         bool   `json:",omitempty"` // an allocation stays with it even where nodes share the files
+	Sticky         bool   `json:",omitempty"` // pin the allocation to its node even if the volume is shared
 	PerAlloc       bool   `json:",omitempty"` // allocation 2 mounts Source[2]
-	AccessMode     string `json:",omitempty"` // "multi-node-…": nodes share the files
+	AccessMode     string `json:",omitempty"` // "multi-node-…" means that nodes share the files
 	AttachmentMode string `json:",omitempty"`
 }
 
-// VolumeMount is where a task sees a volume of its group.
+// VolumeMount mounts a volume of the group into a task.
 type VolumeMount struct {
 	Volume          string // name of the VolumeRequest
-	Destination     string // in the task
+	Destination     string // path in the task
 	ReadOnly        bool   `json:",omitempty"`
 	PropagationMode string `json:",omitempty"` // a Propagation constant; "" means private
 }
 
-// What mounts that are made below a volume later are seen by.
+// Propagation modes, for mounts that are later created below a volume.
 const (
-	PropagationPrivate = "private"       // nobody else
-	PropagationToTask  = "host-to-task"  // the task, when the node makes them
-	PropagationBoth    = "bidirectional" // the node too, when the task makes them
+	PropagationPrivate = "private"       // no propagation
+	PropagationToTask  = "host-to-task"  // the task sees the node's mounts
+	PropagationBoth    = "bidirectional" // the node also sees the task's mounts
 )
 
-// SourceOf is the name of the volume that an allocation mounts.
+// SourceOf returns the name of the volume that the allocation with the given index mounts.
 func (v *VolumeRequest) SourceOf(index int) string {
 	if v.PerAlloc && v.Named() {
 		return strings.ReplaceAll(v.Source, indexPlaceholder, strconv.Itoa(index))
@@ -72,14 +72,14 @@ func (g *TaskGroup) Writes(volume string) bool {
 	})
 }
 
-// KeptOn lists the volumes on a node, by name, in which an allocation keeps data that no other node has.
+// KeptOn returns the names of the volumes on a node in which an allocation stores data that no other node has.
 func (g *TaskGroup) KeptOn(n *Node, index int) []string {
 	var out []string
 	for _, name := range sortedKeys(g.Volumes) {
 		v := g.Volumes[name]
-		exists, has := n.HostVolumes[v.SourceOf(index)]
-		shared := exists.Shared || strings.HasPrefix(v.AccessMode, "multi-node-")
-		if has && !exists.ReadOnly && g.Writes(name) && (v.Sticky || !shared) {
+		host, has := n.HostVolumes[v.SourceOf(index)]
+		shared := host.Shared || strings.HasPrefix(v.AccessMode, "multi-node-")
+		if has && !host.ReadOnly && g.Writes(name) && (v.Sticky || !shared) {
 			out = append(out, v.SourceOf(index))
 		}
 	}
@@ -91,12 +91,12 @@ func (g *TaskGroup) KeptOn(n *Node, index int) []string {
 	return out
 }
 
-// VolumeRequests are the volumes that tasks of the group use, those that containers make included.
+// VolumeRequests returns the volumes that the group's tasks use, including Docker volumes.
 func (g *TaskGroup) VolumeRequests() []VolumeRequest {
 	return append(g.declaredVolumes(), g.namedVolumes()...)
 }
 
-// declaredVolumes are the group's volume blocks, each read-only unless a task may write to it.
+// declaredVolumes returns the group's volume blocks, each marked read-only unless a task may write to it.
 func (g *TaskGroup) declaredVolumes() []VolumeRequest {
 	var out []VolumeRequest
 	for _, name := range sortedKeys(g.Volumes) {
@@ -114,8 +114,8 @@ func (j *Job) hasVolumes() bool {
 	})
 }
 
-// namedVolumes lists the volumes that the containers of a group make on their node: those of mount { type = "volume" }
-// and of volumes = ["data:/var/lib"].
+// namedVolumes returns the Docker volumes of the group's containers, from mount { type = "volume" } and volumes =
+// ["data:/var/lib"].
 func (g *TaskGroup) namedVolumes() []VolumeRequest {
 	var out []VolumeRequest
 	add := func(name string, writes bool) {
@@ -145,11 +145,11 @@ func (g *TaskGroup) namedVolumes() []VolumeRequest {
 	return out
 }
 
-// Named reports whether a container makes the volume on a node that has none of its name.
+// Named reports whether the request is for a Docker volume, which is created on first use.
 func (v *VolumeRequest) Named() bool { return v.Type == volumeTypeNamed }
 
-// DockerVolume is the volume that an entry of a container's volumes names, "data:/var/lib"; "" where it begins with a
-// path. A name with a dot is a file of the task, app.conf.
+// DockerVolume returns the volume name in an entry of a container's volumes option, such as "data:/var/lib". It returns
+// "" if the source is a path. A name with a dot, such as app.conf, counts as a path.
 func DockerVolume(entry string) string {
 	name, _, _ := strings.Cut(entry, ":")
 	if strings.Trim(name, "-_abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789") != "" ||
@@ -160,7 +160,7 @@ func DockerVolume(entry string) string {
 	return name
 }
 
-// renders reports whether a template writes a file or a directory of that name into the task's own directory.
+// renders reports whether a template writes a file or directory of that name into the task directory.
 func (t *Task) renders(name string) bool {
 	return slices.ContainsFunc(t.Templates, func(m Template) bool {
 		first, _, _ := strings.Cut(strings.TrimPrefix(m.DestPath, "./"), "/")
@@ -168,5 +168,5 @@ func (t *Task) renders(name string) bool {
 	})
 }
 
-// MountsVolumes reports whether tasks of the group have volumes on their node.
+// MountsVolumes reports whether the group's tasks use any volumes.
 func (g *TaskGroup) MountsVolumes() bool { return len(g.Volumes) > 0 || len(g.namedVolumes()) > 0 }

@@ -8,10 +8,10 @@ import (
 	"strings"
 )
 
-// NamespaceDefault is the namespace of jobs that name none. It is there in every cluster.
+// NamespaceDefault is the namespace of jobs that do not specify one. It exists in every cluster.
 const NamespaceDefault = "default"
 
-// Namespace is a part of the cluster with jobs, services and variables of its own.
+// Namespace isolates a set of jobs, services and variables.
 type Namespace struct {
 	Name        string
 	Description string            `json:",omitempty"`
@@ -19,11 +19,11 @@ type Namespace struct {
 	CreateIndex uint64
 	ModifyIndex uint64
 
-	// What jobs may use that are registered from now on; nil means everything.
+	// Limits for jobs that are registered from now on. nil means no limits.
 	Capabilities          *NamespaceCapabilities `json:",omitempty"`
 	NodePoolConfiguration *NamespaceNodePools    `json:",omitempty"`
 
-	// Ingress lists the host names and TCP ports that an operator has given to it. From level 4 on.
+	// Ingress lists the host names and TCP ports that an operator has assigned to the namespace. From level 4 on.
 	Ingress *NamespaceIngress `json:",omitempty"`
 	// Quota names the quota that its allocations, volumes and variables count against. From level 4 on.
 	Quota string `json:",omitempty"`
@@ -37,7 +37,7 @@ func namespaceTable() tableSpec[Namespace] {
 	}
 }
 
-// Namespace returns a namespace, also the default one.
+// Namespace returns the named namespace, or nil. The default namespace always exists.
 func (s *Snapshot) Namespace(name string) *Namespace {
 	if n := tableOf[Namespace](s).get(name); n != nil || name != NamespaceDefault {
 		return n
@@ -45,7 +45,7 @@ func (s *Snapshot) Namespace(name string) *Namespace {
 	return &Namespace{Name: name}
 }
 
-// Namespaces yields every namespace in order of its name.
+// Namespaces yields all namespaces, ordered by name.
 func (s *Snapshot) Namespaces() iter.Seq[*Namespace] {
 	all := slices.Collect(tableOf[Namespace](s).all())
 	if tableOf[Namespace](s).get(NamespaceDefault) == nil {
@@ -61,7 +61,7 @@ func (n *Namespace) Validate() error {
 	v := validation{errs: &errs}
 	v.name("name", n.Name)
 	if len(n.Description) > maxTextBytes {
-		v.refuse("description", "must be at most %d bytes, is %d", maxTextBytes, len(n.Description))
+		v.errorf("description", "must be at most %d bytes, got %d", maxTextBytes, len(n.Description))
 	}
 	v.pairs("meta", n.Meta, maxMetaBytes)
 	v.namespaceLimits(n)
@@ -69,7 +69,7 @@ func (n *Namespace) Validate() error {
 	return errors.Join(errs...)
 }
 
-// PutNamespace creates a namespace, or replaces what is said of one.
+// PutNamespace creates or replaces a namespace.
 type PutNamespace struct {
 	RequestID string
 	Namespace *Namespace
@@ -89,7 +89,7 @@ func (c PutNamespace) info() commandInfo {
 
 func (c PutNamespace) validate() error {
 	if c.Namespace == nil {
-		return fmt.Errorf("write a namespace: there is none: %w", ErrInvalid)
+		return fmt.Errorf("write namespace: namespace is missing: %w", ErrInvalid)
 	}
 	if err := c.Namespace.Validate(); err != nil {
 		return fmt.Errorf("write namespace %q: %w: %w", truncate(c.Namespace.Name, maxNameBytes), err, ErrInvalid)
@@ -99,15 +99,15 @@ func (c PutNamespace) validate() error {
 
 func (c PutNamespace) apply(t *tx) (any, error) {
 	if c.Namespace == nil || checkName(c.Namespace.Name) != nil {
-		return nil, fmt.Errorf("write a namespace: it has no name: %w", ErrInvalid)
+		return nil, fmt.Errorf("write namespace: name is missing or invalid: %w", ErrInvalid)
 	}
 	t.takeDeleted(c.Namespace.Name)
 	t.changes.dirty = true // jobs that its quota blocked may fit now
-	defer t.followListed(t.next.listedFor(c.Namespace.Name), c.Namespace.Ingress)
+	defer t.updateListedClaims(t.next.listedFor(c.Namespace.Name), c.Namespace.Ingress)
 	return upsert(t, c.Namespace)
 }
 
-// DeleteNamespace removes a namespace in which nothing runs.
+// DeleteNamespace deletes a namespace that has no jobs.
 type DeleteNamespace struct {
 	RequestID string
 	Name      string
@@ -123,12 +123,12 @@ func (c DeleteNamespace) apply(t *tx) (any, error) {
 	name := truncate(c.Name, maxNameBytes)
 	switch {
 	case c.Name == NamespaceDefault:
-		return nil, fmt.Errorf("delete namespace %q: it is there in every cluster: %w", name, ErrConflict)
+		return nil, fmt.Errorf("delete namespace %q: the default namespace cannot be deleted: %w", name, ErrConflict)
 	case t.next.Namespace(c.Name) == nil:
 		return nil, fmt.Errorf("delete namespace %q: %w", name, ErrNotFound)
 	}
 	for j := range t.next.JobsByPrefix(c.Name, "") {
-		return nil, fmt.Errorf("delete namespace %q: %w is in it; purge its jobs first: %w", name,
+		return nil, fmt.Errorf("delete namespace %q: the namespace contains %w; purge its jobs first: %w", name,
 			&jobMention{[]string{j.Namespace}, fmt.Sprintf("job %q", j.ID), "a job"}, ErrConflict)
 	}
 	if err := t.checkNoVariables(c.Name); err != nil {
@@ -137,16 +137,16 @@ func (c DeleteNamespace) apply(t *tx) (any, error) {
 	if err := t.releaseVolumes(c.Name); err != nil {
 		return nil, fmt.Errorf("delete namespace %q: %w", name, err)
 	}
-	t.forgetInheritedImages(c.Name)
-	t.endAccess(t.next.Namespace(c.Name))
-	defer t.followListed(t.next.listedFor(c.Name), nil)
+	t.removeInheritedImages(c.Name)
+	t.revokeNamespaceAccess(t.next.Namespace(c.Name))
+	defer t.updateListedClaims(t.next.listedFor(c.Name), nil)
 	tableOf[Namespace](t.next).remove(t, c.Name)
 	return Done{Index: t.index}, nil
 }
 
-// wantNamespace creates the namespace of a job when nobody has: a job file may name any. A deleted one
-// gets its limits back.
-func (t *tx) wantNamespace(name string) {
+// ensureNamespace creates a namespace if it does not exist, since a job file may name any namespace. A previously
+// deleted namespace gets its limits back.
+func (t *tx) ensureNamespace(name string) {
 	if t.next.meta.Level >= 3 && t.next.Namespace(name) == nil {
 		n := Namespace{Name: name}
 		if deleted := t.takeDeleted(name); deleted != nil {
@@ -157,15 +157,15 @@ func (t *tx) wantNamespace(name string) {
 	}
 }
 
-// adoptNamespaces creates those that jobs of a cluster below level 3 named.
+// adoptNamespaces creates the namespaces of existing jobs when the cluster reaches level 3.
 func (t *tx) adoptNamespaces() {
 	for j := range t.next.Jobs() {
-		t.wantNamespace(j.Namespace)
+		t.ensureNamespace(j.Namespace)
 	}
 }
 
-// deletedNamespace is a deleted namespace that had limits. A job, a variable or a volume creates any other namespace
-// that it names; here that would lift the limits for whoever still has access. From level 4 on.
+// deletedNamespace is the tombstone of a deleted namespace that had limits. Jobs, variables and volumes normally create
+// their namespace implicitly, which here would lift the limits for any user who still has access. From level 4 on.
 type deletedNamespace struct{ Namespace }
 
 func deletedNamespaceTable() tableSpec[deletedNamespace] {
@@ -175,7 +175,7 @@ func deletedNamespaceTable() tableSpec[deletedNamespace] {
 	}
 }
 
-// checkNotDeleted refuses a namespace that only PutNamespace may create again.
+// checkNotDeleted returns an error for a namespace that only PutNamespace may recreate.
 func (s *Snapshot) checkNotDeleted(name string) error {
 	if tableOf[deletedNamespace](s).get(name) == nil {
 		return nil
@@ -184,7 +184,7 @@ func (s *Snapshot) checkNotDeleted(name string) error {
 		name, ErrConflict)
 }
 
-// takeDeleted removes the record of a deleted namespace and returns it, or nil.
+// takeDeleted removes the tombstone of a deleted namespace and returns it, or nil.
 func (t *tx) takeDeleted(name string) *deletedNamespace {
 	n := tableOf[deletedNamespace](t.next).get(name)
 	if n != nil {
@@ -193,22 +193,24 @@ func (t *tx) takeDeleted(name string) *deletedNamespace {
 	return n
 }
 
-// checkNoVariables refuses to leave variables to a later namespace of the same name.
+// checkNoVariables returns an error if the namespace has variables, which a later namespace of the same name would
+// inherit.
 func (t *tx) checkNoVariables(namespace string) error {
 	if t.next.meta.Level < 4 {
 		return nil
 	}
 	for range t.next.Variables(namespace, "") {
-		return fmt.Errorf("it has variables; purge them first, see `drover var list --namespace %s`: %w", namespace,
+		return fmt.Errorf("the namespace has variables; purge them first, see `drover var list --namespace %s`: %w",
+			namespace,
 			ErrConflict)
 	}
 	return nil
 }
 
-// endAccess removes the policies that are limited to a deleted namespace, such as "developer@shop", from tokens,
-// invitations and roles, so that they give no access to a later namespace of the same name. Whatever is left without a
-// policy or role is removed.
-func (t *tx) endAccess(n *Namespace) {
+// revokeNamespaceAccess removes the policies that are scoped to a deleted namespace, such as "developer@shop", from
+// tokens, invitations and roles, so that they grant no access to a later namespace of the same name. Rows that are left
+// without a policy or role are deleted. It also stores the namespace's tombstone.
+func (t *tx) revokeNamespaceAccess(n *Namespace) {
 	if t.next.meta.Level < 4 {
 		return
 	}
@@ -224,7 +226,8 @@ func (t *tx) endAccess(n *Namespace) {
 	dropScoped(t, n.Name, func(x *ACLRole) (*[]string, bool) { return &x.Policies, false })
 }
 
-// dropScoped is endAccess for one table. policies also reports whether the row is of use without any.
+// dropScoped removes the scoped policies from the rows of one table. policies returns a row's policies and whether to
+// keep the row without any.
 func dropScoped[T any](t *tx, namespace string, policies func(*T) (names *[]string, keep bool)) {
 	scoped := func(policy string) bool { return strings.HasSuffix(policy, "@"+namespace) }
 	all := tableOf[T](t.next)

@@ -11,13 +11,13 @@ import (
 // Expressions such as ${meta.x} are evaluated on the node. The checks here therefore accept only what is safe whatever
 // an expression evaluates to.
 
-// maxConfinedPids is the default limit of a container's processes, which a job without host access cannot raise.
+// maxConfinedPids is the default process limit of a container, which a job without host access cannot raise.
 const maxConfinedPids = 4096
 
 var remoteSource = regexp.MustCompile(
 	`^((git|https?)::)?((https?|ssh|git)://|[\w.-]+@[\w.-]+:|[a-zA-Z0-9-]+\.[a-zA-Z0-9.-]+/)`)
 
-// hostAccess lists what a task asks for that reaches beyond its container.
+// hostAccess lists the options of a task that give access to the host.
 func (t *Task) hostAccess() (uses []string) {
 	if DriverOf(t) != "containerd" {
 		return []string{fmt.Sprintf("driver %q", t.Driver)}
@@ -35,7 +35,7 @@ func (t *Task) hostAccess() (uses []string) {
 	return uses
 }
 
-// describeOption names a refused value of a container option.
+// describeOption formats a rejected container option for an error message.
 func describeOption(key string, v any) string {
 	if m, isBlock := v.(map[string]any); isBlock && m["source"] != nil {
 		key, v = key+".source", m["source"]
@@ -65,7 +65,7 @@ func confined(key string, v any) bool {
 	case "pids_limit":
 		n, err := strconv.ParseFloat(text, 64)
 		return err == nil && n <= maxConfinedPids
-	case "ulimit": // both let a process take the CPU from the agent
+	case "ulimit": // both let a process starve the agent of CPU
 		return !strings.Contains(text, "rtprio") && !strings.Contains(text, "nice")
 	}
 	return readsNoHostPath(key, v)
@@ -99,7 +99,7 @@ func inAllocDir(source string) bool {
 		!slices.Contains(strings.Split(source, "/"), "..")
 }
 
-// DefaultCapabilities are the Linux capabilities of a container that asks for none: Docker's without NET_RAW.
+// DefaultCapabilities returns the default Linux capabilities of a container: Docker's without NET_RAW.
 func DefaultCapabilities() []string {
 	return []string{"audit_write", "chown", "dac_override", "fowner", "fsetid", "kill", "mknod", "net_bind_service",
 		"setfcap", "setgid", "setpcap", "setuid", "sys_chroot"}

@@ -10,29 +10,29 @@ import (
 
 // NamespaceCapabilities limits what the jobs of a namespace may use.
 type NamespaceCapabilities struct {
-	EnabledTaskDrivers  []string `json:",omitempty"` // none: every one that is not disabled
+	EnabledTaskDrivers  []string `json:",omitempty"` // empty allows all that are not disabled
 	DisabledTaskDrivers []string `json:",omitempty"`
 
 	// From level 4 on.
-	EnabledNetworkModes  []string   `json:",omitempty"` // none: every one that is not disabled
+	EnabledNetworkModes  []string   `json:",omitempty"` // empty allows all that are not disabled
 	DisabledNetworkModes []string   `json:",omitempty"`
 	StaticPorts          PortRanges `json:",omitzero"`  // for static ports and ingress TCP ports
-	MaxPriority          int        `json:",omitempty"` // 0: any
-	// DisableHostAccess refuses everything that reaches beyond a container, even if the node allows it.
+	MaxPriority          int        `json:",omitempty"` // 0 means no limit
+	// DisableHostAccess rejects all options that give access to the host, even if the node allows them.
 	DisableHostAccess bool `json:",omitempty"`
 }
 
-// NamespaceNodePools limits the node pools of a namespace's jobs. In its lists * stands for any text.
+// NamespaceNodePools limits the node pools of a namespace's jobs. Its lists may contain * wildcards.
 type NamespaceNodePools struct {
-	Default string   `json:",omitempty"` // takes the place of the pool default; always allowed
-	Allowed []string `json:",omitzero"`  // nil: every one that is not denied; empty: Default alone
+	Default string   `json:",omitempty"` // replaces the pool named default; always allowed
+	Allowed []string `json:",omitzero"`  // nil allows all that are not denied; empty allows only Default
 	Denied  []string `json:",omitempty"`
 }
 
-// maxNamespaceNames bounds each list of a namespace.
+// maxNamespaceNames limits the length of each list in a namespace.
 const maxNamespaceNames = 256
 
-// RestrictedCapabilities are the limits for a team that is not trusted with the nodes.
+// RestrictedCapabilities returns the limits for a team that must not have access to the nodes.
 func RestrictedCapabilities() *NamespaceCapabilities {
 	return &NamespaceCapabilities{
 		EnabledTaskDrivers: []string{"docker"}, EnabledNetworkModes: []string{NetworkBridge, NetworkNone},
@@ -68,10 +68,10 @@ func (v validation) namespaceLimits(n *Namespace) {
 	v.poolPatterns("node_pool_config.allowed", p.Allowed)
 	v.poolPatterns("node_pool_config.denied", p.Denied)
 	if p.Allowed != nil && len(p.Denied) > 0 {
-		v.refuse("node_pool_config", "has both allowed and denied; keep one")
+		v.errorf("node_pool_config", "allowed and denied are mutually exclusive")
 	}
 	if matchesPool(p.Denied, PoolOf(p.Default)) {
-		v.refuse("node_pool_config.denied", "has the namespace's default pool %q; name another default",
+		v.errorf("node_pool_config.denied", "includes the namespace's default pool %q; choose another default",
 			PoolOf(p.Default))
 	}
 }
@@ -87,7 +87,7 @@ func (v validation) poolPatterns(field string, patterns []string) {
 	v.atMost(field, len(patterns), maxNamespaceNames)
 	for _, pattern := range patterns {
 		if checkName(strings.ReplaceAll(pattern, "*", "x")) != nil {
-			v.refuse(field, `must have names of node pools, or patterns such as "gpu-*", not %q`,
+			v.errorf(field, `must contain node pool names or patterns such as "gpu-*", got %q`,
 				truncate(pattern, maxNameBytes))
 		}
 	}
@@ -95,12 +95,12 @@ func (v validation) poolPatterns(field string, patterns []string) {
 
 func matchesPool(patterns []string, pool string) bool {
 	return slices.ContainsFunc(patterns, func(pattern string) bool {
-		ok, _ := path.Match(pattern, pool) // what is no pattern matches nothing
+		ok, _ := path.Match(pattern, pool) // a malformed pattern matches nothing
 		return ok
 	})
 }
 
-// PoolFor is the node pool that a job runs in: its own, or the default one of its namespace.
+// PoolFor returns the node pool that a job runs in: its own, or else its namespace's default.
 func (s *Snapshot) PoolFor(j *Job) string {
 	n := s.Namespace(j.Namespace)
 	if n == nil || n.NodePoolConfiguration == nil || PoolOf(j.NodePool) != NodePoolDefault {
@@ -109,21 +109,21 @@ func (s *Snapshot) PoolFor(j *Job) string {
 	return PoolOf(n.NodePoolConfiguration.Default)
 }
 
-// CheckNamespace says what a job uses that its namespace does not allow.
+// CheckNamespace returns an error if a job uses anything that its namespace does not allow.
 func (s *Snapshot) CheckNamespace(j *Job) error {
 	n := tableOf[Namespace](s).get(j.Namespace)
 	if n == nil {
 		return s.checkNotDeleted(j.Namespace)
 	}
-	refused := n.Refuses(j)
-	if len(refused) == 0 {
+	violations := n.Refuses(j)
+	if len(violations) == 0 {
 		return nil
 	}
-	if len(refused) > maxRefusals {
-		refused = append(refused[:maxRefusals], fmt.Sprintf("%d more", len(refused)-maxRefusals))
+	if len(violations) > maxViolations {
+		violations = append(violations[:maxViolations], fmt.Sprintf("%d more", len(violations)-maxViolations))
 	}
 	return fmt.Errorf("job %q: namespace %q does not allow %s; see `drover namespace status %s`: %w",
-		j.ID, n.Name, strings.Join(refused, ", nor "), n.Name, ErrConflict)
+		j.ID, n.Name, strings.Join(violations, ", nor "), n.Name, ErrConflict)
 }
 
 // onlyScalesDown reports whether a command raises no count of a job that is not stopped, and changes nothing else.
@@ -140,49 +140,49 @@ func (t *tx) onlyScalesDown(c RegisterJob, old *Job) bool {
 	return lower.SpecEqual(c.Job)
 }
 
-// maxRefusals bounds what one error lists.
-const maxRefusals = 10
+// maxViolations limits the number of violations that one error lists.
+const maxViolations = 10
 
-// Refuses lists what a job uses that the namespace does not allow.
-func (n *Namespace) Refuses(j *Job) (refused []string) {
+// Refuses lists the features that a job uses and the namespace does not allow.
+func (n *Namespace) Refuses(j *Job) (violations []string) {
 	if pool := PoolOf(j.NodePool); !n.NodePoolConfiguration.allows(pool) {
-		refused = append(refused, fmt.Sprintf("node pool %q", pool))
+		violations = append(violations, fmt.Sprintf("node pool %q", pool))
 	}
 	if c := n.Capabilities; c != nil && c.MaxPriority > 0 && j.Priority > c.MaxPriority {
-		refused = append(refused, fmt.Sprintf("priority %d (the maximum is %d)", j.Priority, c.MaxPriority))
+		violations = append(violations, fmt.Sprintf("priority %d (the maximum is %d)", j.Priority, c.MaxPriority))
 	}
 	for i := range j.TaskGroups {
 		g := &j.TaskGroups[i]
 		for k := range g.Tasks {
-			refused = append(refused, n.refusedOfTask(&g.Tasks[k])...)
+			violations = append(violations, n.taskViolations(&g.Tasks[k])...)
 		}
-		refused = append(refused, n.refusedNetwork(g)...)
+		violations = append(violations, n.networkViolations(g)...)
 	}
-	return refused
+	return violations
 }
 
-func (n *Namespace) refusedOfTask(t *Task) (refused []string) {
+func (n *Namespace) taskViolations(t *Task) (violations []string) {
 	c := n.Capabilities
 	if !c.allows(t) {
 		return []string{fmt.Sprintf("driver %q of task %q", t.Driver, t.Name)}
 	}
 	if c != nil && c.DisableHostAccess {
-		for _, what := range t.hostAccess() {
-			refused = append(refused, fmt.Sprintf("host access by task %q (%s)", t.Name, what))
+		for _, option := range t.hostAccess() {
+			violations = append(violations, fmt.Sprintf("host access by task %q (%s)", t.Name, option))
 		}
 	}
 	if n.Quota != "" && t.growsBeyondResources() {
-		refused = append(refused, fmt.Sprintf("memory_hard_limit of task %q, which its quota does not count "+
+		violations = append(violations, fmt.Sprintf("memory_hard_limit of task %q, which its quota does not count "+
 			"(use resources.memory_max)", t.Name))
 	}
-	return refused
+	return violations
 }
 
 func (p *NamespaceNodePools) allows(pool string) bool {
 	switch {
 	case p == nil, pool == PoolOf(p.Default):
 		return true
-	case pool == NodePoolAll && p.Allowed != nil: // it has the nodes of every pool: no pattern but * means it
+	case pool == NodePoolAll && p.Allowed != nil: // the all pool includes every pool, so only its name or * matches it
 		return slices.Contains(p.Allowed, NodePoolAll) || slices.Contains(p.Allowed, "*")
 	case pool == NodePoolAll:
 		return len(p.Denied) == 0
@@ -192,8 +192,8 @@ func (p *NamespaceNodePools) allows(pool string) bool {
 	return !matchesPool(p.Denied, pool)
 }
 
-// allows takes docker, podman and containerd for one driver. raw_exec can do more than exec: it is disabled with that,
-// and enabled only by its own name.
+// allows reports whether the task's driver is allowed. docker, podman and containerd count as one driver. raw_exec is
+// more privileged than exec, so disabling exec also disables it, but it must be enabled by its own name.
 func (c *NamespaceCapabilities) allows(t *Task) bool {
 	if c == nil {
 		return true
@@ -207,7 +207,8 @@ func (c *NamespaceCapabilities) allows(t *Task) bool {
 	return len(c.EnabledTaskDrivers) == 0 || slices.ContainsFunc(c.EnabledTaskDrivers, names)
 }
 
-// PortRanges are ports and ranges of ports: "443", "8000-8999". Nil has all ports, and an empty list has none.
+// PortRanges is a list of ports and port ranges, such as "443" and "8000-8999". nil includes all ports, and an empty
+// list includes none.
 type PortRanges []string
 
 // Has reports whether a port is in one of the ranges.
@@ -232,7 +233,7 @@ func (v validation) portRanges(field string, ranges PortRanges) {
 	v.atMost(field, len(ranges), maxNamespaceNames)
 	for _, text := range ranges[:min(len(ranges), maxNamespaceNames)] {
 		if _, _, ok := parsePortRange(text); !ok {
-			v.refuse(field, `must have ports or ranges from 1 to 65535, such as "443" or "8000-8999", not %q`,
+			v.errorf(field, `must contain ports or ranges between 1 and 65535, such as "443" or "8000-8999", got %q`,
 				truncate(text, maxNameBytes))
 		}
 	}
@@ -244,7 +245,7 @@ func (v validation) networkModes(field string, modes []string) {
 		// Files written for Nomad may name CNI networks, which no job can use here.
 		cni := strings.HasPrefix(mode, "cni/") && len(mode) <= maxNameBytes
 		if !cni && !slices.Contains([]string{NetworkHost, NetworkBridge, NetworkNone}, mode) {
-			v.refuse(field, `must have "host", "bridge" or "none", not %q`, truncate(mode, maxNameBytes))
+			v.errorf(field, `must contain only "host", "bridge" or "none", got %q`, truncate(mode, maxNameBytes))
 		}
 	}
 }
@@ -260,28 +261,28 @@ func (c *NamespaceCapabilities) allowsNetwork(mode string) bool {
 	return len(c.EnabledNetworkModes) == 0 || slices.Contains(c.EnabledNetworkModes, mode)
 }
 
-// refusedNetwork lists the network modes and ports of a group that a namespace does not allow.
-func (n *Namespace) refusedNetwork(g *TaskGroup) (refused []string) {
+// networkViolations lists the network modes and ports of a group that the namespace does not allow.
+func (n *Namespace) networkViolations(g *TaskGroup) (violations []string) {
 	c := n.Capabilities
 	if c == nil {
 		return nil
 	}
 	for _, mode := range g.NetworkModes() {
 		if !c.allowsNetwork(mode) {
-			refused = append(refused, fmt.Sprintf("network mode %q of group %q", mode, g.Name))
+			violations = append(violations, fmt.Sprintf("network mode %q of group %q", mode, g.Name))
 		}
 	}
 	for _, p := range staticPorts(g) {
 		if !c.StaticPorts.Has(p.Value) {
-			refused = append(refused, fmt.Sprintf("static port %d of group %q", p.Value, g.Name))
+			violations = append(violations, fmt.Sprintf("static port %d of group %q", p.Value, g.Name))
 		}
 	}
 	for _, s := range g.AllServices() {
 		if s.Ingress != nil && s.Ingress.Port != 0 && !n.allowsIngressPort(s.Ingress.Port) {
-			refused = append(refused, fmt.Sprintf("ingress port %d of service %q", s.Ingress.Port, s.Name))
+			violations = append(violations, fmt.Sprintf("ingress port %d of service %q", s.Ingress.Port, s.Name))
 		}
 	}
-	return refused
+	return violations
 }
 
 func (n *Namespace) allowsIngressPort(port int) bool {

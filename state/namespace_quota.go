@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Quota limits the total resources of the namespaces that name it. JSON names are those of Nomad's API. From level 4
-// on.
+// Quota limits the total resources of the namespaces that refer to it. JSON names are those of Nomad's API. From level
+// 4 on.
 type Quota struct {
 	Name        string
 	Description string       `json:",omitempty"`
@@ -28,7 +28,7 @@ type QuotaResources struct {
 	CPU      int `json:",omitempty"` // MHz
 	Cores    int `json:",omitempty"` // reserved cores
 	MemoryMB int `json:",omitempty"`
-	// MemoryMaxMB limits the memory that tasks may grow to. If it is 0, MemoryMB limits that too.
+	// MemoryMaxMB limits the sum of the tasks' hard memory limits. If it is 0, MemoryMB applies instead.
 	MemoryMaxMB int           `json:",omitempty"`
 	DiskMB      int           `json:",omitempty"` // ephemeral disk
 	Allocations int           `json:",omitempty"`
@@ -68,7 +68,7 @@ func quotaTable() tableSpec[Quota] {
 // Quota returns a quota, or nil.
 func (s *Snapshot) Quota(name string) *Quota { return tableOf[Quota](s).get(name) }
 
-// Quotas yields every quota in order of its name.
+// Quotas yields all quotas, ordered by name.
 func (s *Snapshot) Quotas() iter.Seq[*Quota] { return tableOf[Quota](s).all() }
 
 // QuotaOf returns the quota of a namespace, or nil if it has none.
@@ -90,8 +90,8 @@ func (s *Snapshot) QuotaNamespaces(quota string) []string {
 	return names
 }
 
-// QuotaRulesIndex is the Raft index of the last change to the limit that applies to a namespace, or to how allocations
-// count against it.
+// QuotaRulesIndex returns the Raft index of the last change to the limit that applies to a namespace, or to how
+// allocations count against it.
 func (s *Snapshot) QuotaRulesIndex() uint64 {
 	index := max(changedAt[Quota](s), changedAt[Namespace](s), changedAt[NodePool](s))
 	if c := s.meta.Scheduler; c != nil {
@@ -114,10 +114,10 @@ func (q *Quota) Validate() error {
 	v := validation{errs: &errs}
 	v.name("name", q.Name)
 	if len(q.Description) > maxTextBytes {
-		v.refuse("description", "must be at most %d bytes, is %d", maxTextBytes, len(q.Description))
+		v.errorf("description", "must be at most %d bytes, got %d", maxTextBytes, len(q.Description))
 	}
 	if len(q.Limits) != 1 {
-		v.refuse("limit", "must be given exactly once, for the region of this cluster; there are %d", len(q.Limits))
+		v.errorf("limit", "must be set exactly once, for the region of this cluster, got %d", len(q.Limits))
 		return errors.Join(errs...)
 	}
 	if region := q.Limits[0].Region; region != "" {
@@ -130,7 +130,8 @@ func (q *Quota) Validate() error {
 func (v validation) quotaResources(r *QuotaResources) {
 	amount := func(field string, n int) {
 		if n < QuotaNone || n > maxQuotaAmount {
-			v.refuse("region_limit."+field, "must be a positive amount up to %d, 0 for unlimited or -1 for none, is %d",
+			v.errorf("region_limit."+field,
+				"must be a positive amount up to %d, 0 for unlimited or -1 for none, got %d",
 				maxQuotaAmount, n)
 		}
 	}
@@ -143,12 +144,12 @@ func (v validation) quotaResources(r *QuotaResources) {
 	amount("storage.variables", r.Storage.VariablesMB)
 	amount("storage.host_volumes", r.Storage.HostVolumesMB)
 	if r.MemoryMaxMB != 0 && r.MemoryMaxMB < r.MemoryMB {
-		v.refuse("region_limit.memory_max", "must not be less than memory (%d), is %d", r.MemoryMB, r.MemoryMaxMB)
+		v.errorf("region_limit.memory_max", "must not be less than memory (%d), got %d", r.MemoryMB, r.MemoryMaxMB)
 	}
 	v.atMost("region_limit.device", len(r.Devices), maxQuotaDevices)
 	for _, d := range r.Devices[:min(len(r.Devices), maxQuotaDevices)] {
 		if d.Name == "" || len(d.Name) > maxNameBytes || strings.Count(d.Name, "/") > 2 {
-			v.refuse("region_limit.device", `must be named like "gpu", "nvidia/gpu" or "nvidia/gpu/1080ti", not %q`,
+			v.errorf("region_limit.device", `must be named like "gpu", "nvidia/gpu" or "nvidia/gpu/1080ti", got %q`,
 				truncate(d.Name, maxNameBytes))
 		}
 		amount("device.count", d.Count)
@@ -172,7 +173,7 @@ func (c PutQuota) info() commandInfo {
 
 func (c PutQuota) validate() error {
 	if c.Quota == nil {
-		return fmt.Errorf("write a quota: there is none: %w", ErrInvalid)
+		return fmt.Errorf("write quota: quota is missing: %w", ErrInvalid)
 	}
 	if err := c.Quota.Validate(); err != nil {
 		return fmt.Errorf("write quota %q: %w: %w", truncate(c.Quota.Name, maxNameBytes), err, ErrInvalid)
@@ -182,16 +183,17 @@ func (c PutQuota) validate() error {
 
 func (c PutQuota) apply(t *tx) (any, error) {
 	if c.Quota == nil || checkName(c.Quota.Name) != nil {
-		return nil, fmt.Errorf("write a quota: it has no name: %w", ErrInvalid)
+		return nil, fmt.Errorf("write quota: name is missing or invalid: %w", ErrInvalid)
 	}
 	if t.next.Quota(c.Quota.Name) == nil && tableOf[Quota](t.next).count() >= maxQuotas {
-		return nil, fmt.Errorf("write quota %q: there are %d already: %w", c.Quota.Name, maxQuotas, ErrLimit)
+		return nil, fmt.Errorf("write quota %q: the cluster already has %d quotas: %w", c.Quota.Name, maxQuotas,
+			ErrLimit)
 	}
 	t.changes.dirty = true // blocked jobs may fit now
 	return upsert(t, c.Quota)
 }
 
-// DeleteQuota removes a quota that no namespace names.
+// DeleteQuota deletes a quota that no namespace uses.
 type DeleteQuota struct {
 	RequestID string
 	Name      string

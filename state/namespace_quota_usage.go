@@ -17,7 +17,9 @@ type QuotaLine struct {
 }
 
 // Allows reports whether usage may grow by an amount.
-func (l QuotaLine) Allows(more int) bool { return more <= 0 || l.Limit == 0 || l.Used+more <= l.Limit }
+func (l QuotaLine) Allows(amount int) bool {
+	return amount <= 0 || l.Limit == 0 || l.Used+amount <= l.Limit
+}
 
 // Format returns an amount of the resource with its unit.
 func (l QuotaLine) Format(amount int) string {
@@ -25,8 +27,8 @@ func (l QuotaLine) Format(amount int) string {
 }
 
 // Shortage describes a request that the line does not allow.
-func (l QuotaLine) Shortage(more int) string {
-	return fmt.Sprintf("%s: needs %s, %d of %s in use", l.Resource, l.Format(more), l.Used, l.Format(l.Limit))
+func (l QuotaLine) Shortage(amount int) string {
+	return fmt.Sprintf("%s: needs %s, %d of %s in use", l.Resource, l.Format(amount), l.Used, l.Format(l.Limit))
 }
 
 // QuotaUsage has a line for each resource that allocations use. An allocation counts for as long as it holds its
@@ -83,7 +85,7 @@ func (s *Snapshot) QuotaJobs(q *Quota) iter.Seq[JobKey] {
 	}
 }
 
-// AmountOf returns what an allocation with the given resources counts.
+// AmountOf returns how much an allocation with the given resources counts against the quota.
 func (u *QuotaUsage) AmountOf(r *AllocResources) QuotaAmount {
 	amount := QuotaAmount{1, r.CPU, len(r.Cores), r.MemoryMB, max(r.MemoryMB, r.MemoryMaxMB), r.DiskMB}
 	for _, limit := range u.Quota.Resources().Devices {
@@ -138,7 +140,7 @@ func (u *QuotaUsage) Exceeded(amount QuotaAmount) int {
 	return -1
 }
 
-// quotaUsage returns the usage of the quota of the job being judged, or nil if it has none.
+// quotaUsage returns the quota usage for the job being verified, or nil if it has no quota.
 func (v *planVerifier) quotaUsage() *QuotaUsage {
 	q := v.tx.next.QuotaOf(v.job.Namespace)
 	if q == nil {
@@ -169,7 +171,7 @@ func (s *Snapshot) QuotaStorageUsage(q *Quota) []QuotaLine {
 	return []QuotaLine{s.volumeUsage(q), variables}
 }
 
-// unsizedVolumeMB is what a volume counts that requests no capacity.
+// unsizedVolumeMB is the size that is charged for a volume without a requested capacity.
 const unsizedVolumeMB = 1024
 
 func (v *Volume) quotaMB() int { return int(cmp.Or(v.RequestedMB(), unsizedVolumeMB)) }
@@ -202,7 +204,7 @@ func (s *Snapshot) checkVolumeQuota(v *Volume) error {
 // wholeMB rounds bytes up to MiB.
 func wholeMB(bytes int) int { return (bytes + 1<<20 - 1) >> 20 }
 
-// variableBytes is the size of all stored versions of the variables that count against a quota.
+// variableBytes returns the size of all stored versions of the variables that count against a quota.
 func (s *Snapshot) variableBytes(q *Quota) (bytes int) {
 	for _, namespace := range s.QuotaNamespaces(q.Name) {
 		for v := range tableOf[Variable](s).prefixed(rowKey(namespace, "")) {
@@ -219,12 +221,12 @@ func (s *Snapshot) checkVariableQuota(v, dropped *Variable) error {
 	if q == nil || q.Resources().Storage.VariablesMB == 0 {
 		return nil
 	}
-	more := len(v.Path) + len(v.Sealed)
+	growth := len(v.Path) + len(v.Sealed)
 	if dropped != nil {
-		more -= len(dropped.Path) + len(dropped.Sealed)
+		growth -= len(dropped.Path) + len(dropped.Sealed)
 	}
 	limit := max(0, q.Resources().Storage.VariablesMB)
-	if more <= 0 || wholeMB(s.variableBytes(q)+more) <= limit {
+	if growth <= 0 || wholeMB(s.variableBytes(q)+growth) <= limit {
 		return nil
 	}
 	return fmt.Errorf("write variable %q: quota %q allows %d MiB of variables, old versions included; "+

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// NetAliases are the aliases that one job gives a service, and the allocations that they resolve to.
+// NetAliases holds the DNS aliases that one job defines for a service, and the allocations that they resolve to.
 type NetAliases struct {
 	Job     string
 	Names   []string
@@ -13,7 +13,7 @@ type NetAliases struct {
 	Unready []NetPod `json:",omitempty"` // placed and not stopping, but not ready
 }
 
-// aliasSyntax is what Docker accepts as the name of a container.
+// aliasSyntax matches the container names that Docker accepts.
 var aliasSyntax = regexp.MustCompile(`^\w[\w-]{0,62}(\.[\w-]{1,63})*$`)
 
 const maxAliasBytes = 253
@@ -25,7 +25,7 @@ func (v validation) aliases(field string, names []string) {
 	v.atMost(field, len(names), maxTags)
 	for _, name := range names[:min(len(names), maxTags)] {
 		if !IsAlias(name) {
-			v.refuse(field, "%q is not a DNS name: use letters, digits, hyphens and underscores, separated by dots",
+			v.errorf(field, "%q is not a DNS name: use letters, digits, hyphens and underscores, separated by dots",
 				truncate(name, maxNameBytes))
 		}
 	}
@@ -92,7 +92,7 @@ func aliasDigest(k ServiceKey, all []NetAliases) uint64 {
 	if len(all) == 0 {
 		return 0
 	}
-	s := newSum()
+	s := newHasher()
 	s.texts(k.Namespace, k.Name)
 	for _, a := range all {
 		s.texts(a.Job)

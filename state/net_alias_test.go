@@ -43,7 +43,7 @@ func TestServiceAtUnpublishedPort(t *testing.T) {
 	node := &Node{Number: 1, HostIP: "192.0.2.1"}
 	for task, want := range map[string]string{"c": "10.64.2.7 6379 7", "p": "192.0.2.1 6379 0"} {
 		o := Offer{Alloc: &Alloc{Slot: 7}, Group: &g, Service: &Service{PortLabel: "6379", TaskName: task}}
-		ip, port := o.outside(node, "10.64.2.7")
+		ip, port := o.advertisedAddress(node, "10.64.2.7")
 		if got := fmt.Sprint(ip, " ", port, " ", o.endpoint(node).Slot); got != want {
 			t.Errorf("task %s: address, port and slot are %s, want %s", task, got, want)
 		}

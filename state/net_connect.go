@@ -7,42 +7,42 @@ import (
 	"slices"
 )
 
-// Connect says which services the allocations of a group call at addresses of their own. It has the form that job files
-// have for Consul's service mesh; here the kernel leads there, without sidecars.
+// Connect lists the services that a group's tasks reach through localhost. It uses the job file syntax of Consul's
+// service mesh, but the kernel forwards the connections and no sidecar runs.
 type Connect struct {
 	SidecarService *SidecarService `json:",omitempty"`
 }
 
-// SidecarService is what a job file says of the sidecar that there is none of.
+// SidecarService is the sidecar_service block. It only holds the proxy block.
 type SidecarService struct {
 	Proxy *SidecarProxy `json:",omitempty"`
 }
 
-// SidecarProxy has the upstreams.
+// SidecarProxy is the proxy block, which lists the upstreams.
 type SidecarProxy struct {
 	Upstreams []Upstream `json:",omitempty"`
 }
 
-// Upstream is a service that the tasks of an allocation reach at their own localhost.
+// Upstream is a service that the tasks of an allocation reach at a localhost port.
 type Upstream struct {
 	DestinationName      string
-	DestinationNamespace string `json:",omitempty"` // "" is the job's own
-	LocalBindAddress     string `json:",omitempty"` // "" is 127.0.0.1
+	DestinationNamespace string `json:",omitempty"` // "" means the job's namespace
+	LocalBindAddress     string `json:",omitempty"` // "" means 127.0.0.1
 	LocalBindPort        int
 }
 
-// maxUpstreams bounds those of a group.
+// maxUpstreams limits the upstreams of a service.
 const maxUpstreams = 100
 
-// Service is what the upstream leads to, for a job of a namespace.
+// Service returns the destination of the upstream for a job in the given namespace.
 func (u *Upstream) Service(namespace string) ServiceKey {
 	return ServiceKey{cmp.Or(u.DestinationNamespace, namespace), u.DestinationName}
 }
 
-// Address is where tasks reach it.
+// Address returns the local IP address at which tasks reach the upstream.
 func (u *Upstream) Address() string { return cmp.Or(u.LocalBindAddress, "127.0.0.1") }
 
-// Upstreams are those of all services of the group.
+// Upstreams returns the upstreams of all services of the group.
 func (g *TaskGroup) Upstreams() (out []Upstream) {
 	for _, s := range g.AllServices() {
 		out = append(out, s.upstreams()...)
@@ -65,25 +65,26 @@ func (v validation) connect(at string, s *Service, g *TaskGroup) {
 		return
 	}
 	if g.network().Mode != NetworkBridge {
-		v.refuse(at, "tasks that share the node's network have no localhost of their own; write network { mode = %q }",
+		v.errorf(at, "upstreams require a private network namespace; set network { mode = %q }",
 			NetworkBridge)
 	}
 	v.atMost(at, len(upstreams), maxUpstreams)
 	for i := range upstreams[:min(len(upstreams), maxUpstreams)] {
 		u, at := &upstreams[i], fmt.Sprintf("%s[%d]", at, i)
-		v.otherService(at+".destination_name", u.DestinationName)
+		v.serviceReference(at+".destination_name", u.DestinationName)
 		if u.DestinationNamespace != "" {
 			v.name(at+".destination_namespace", u.DestinationNamespace)
 		}
 		if ip, err := netip.ParseAddr(u.Address()); err != nil || !ip.Is4() || !ip.IsLoopback() {
-			v.refuse(at+".local_bind_address", "%q is not an address of localhost, such as 127.0.0.1",
+			v.errorf(at+".local_bind_address", "%q is not an IPv4 loopback address, such as 127.0.0.1",
 				truncate(u.LocalBindAddress, maxNameBytes))
 		}
 		v.between(at+".local_bind_port", u.LocalBindPort, 1, 1<<16-1, "")
 		all := g.Upstreams()
 		first := slices.IndexFunc(all, func(o Upstream) bool { return o.LocalBindPort == u.LocalBindPort })
 		if all[first] != *u {
-			v.refuse(at+".local_bind_port", "port %d leads to %s already", u.LocalBindPort, all[first].DestinationName)
+			v.errorf(at+".local_bind_port", "port %d is already used by upstream %s", u.LocalBindPort,
+				all[first].DestinationName)
 		}
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// SetNetworkDefault sets the network mode of containers whose job names none, and the NetworkSettings. What it leaves
-// empty stays as it is, and so do stored jobs. From level 4 on.
+// SetNetworkDefault sets the default network mode of containers and the NetworkSettings. Empty fields leave their
+// setting unchanged, and stored jobs are not affected. From level 4 on.
 type SetNetworkDefault struct {
 	RequestID  string
 	Mode       string // NetworkBridge or NetworkHost
@@ -25,7 +25,7 @@ func (c SetNetworkDefault) info() commandInfo {
 func (c SetNetworkDefault) apply(t *tx) (any, error) {
 	keepsMode := c.Mode == "" && (c.Encryption != "" || c.MTU != nil)
 	if !keepsMode && c.Mode != NetworkBridge && c.Mode != NetworkHost {
-		return nil, fmt.Errorf("set the default network mode: must be %q or %q, is %q: %w",
+		return nil, fmt.Errorf("set the default network mode: must be %q or %q, got %q: %w",
 			NetworkBridge, NetworkHost, truncate(c.Mode, maxNameBytes), ErrInvalid)
 	}
 	settings, err := t.next.meta.Network.with(c)
@@ -39,8 +39,8 @@ func (c SetNetworkDefault) apply(t *tx) (any, error) {
 	return Done{Index: t.index}, nil
 }
 
-// DefaultNetworkMode is the cluster's setting for containers whose job names no network mode: NetworkBridge in a
-// cluster created at level 4 or later, NetworkHost in an upgraded one, until an operator changes it.
+// DefaultNetworkMode returns the network mode of containers whose job does not specify one. Until an operator changes
+// it, this is NetworkBridge in a cluster created at level 4 or later, and NetworkHost in an upgraded one.
 func (s *Snapshot) DefaultNetworkMode() string {
 	if s.meta.PrivateNetwork {
 		return NetworkBridge
@@ -78,7 +78,7 @@ func (j *Job) HasContainers() bool {
 
 func (t *Task) isContainer() bool { return DriverOf(t) == "containerd" }
 
-// networkMode is the network_mode of a container, or "" if it names none. An expression, which only the node can
+// networkMode returns the network_mode of a container, or "" if it is not set. An expression, which only the node can
 // evaluate, counts as NetworkHost.
 func (t *Task) networkMode() string {
 	if !t.isContainer() {
@@ -117,8 +117,8 @@ func (g *TaskGroup) networkModeOf(t *Task) string {
 	return NetworkBridge
 }
 
-// takesDefault reports whether a task is a container for which neither it nor its group names a network mode.
-func (g *TaskGroup) takesDefault(t *Task) bool {
+// usesDefaultMode reports whether a task is a container for which neither it nor its group sets a network mode.
+func (g *TaskGroup) usesDefaultMode(t *Task) bool {
 	return g.network().Mode == "" && t.isContainer() && t.networkMode() == ""
 }
 
@@ -145,7 +145,7 @@ func (j *Job) HostNetworkWarnings() (warnings []string) {
 	for i := range j.TaskGroups {
 		g := &j.TaskGroups[i]
 		for k := range g.Tasks {
-			if t := &g.Tasks[k]; g.takesDefault(t) && !g.Shares(t) {
+			if t := &g.Tasks[k]; g.usesDefaultMode(t) && !g.Shares(t) {
 				warnings = append(warnings, fmt.Sprintf("group %q, task %q: the container uses the node's network, "+
 					"so every port it listens on is reachable at the node's address; write network { mode = %q } to "+
 					"publish only the declared ports, or mode = %q to keep this", g.Name, t.Name, NetworkBridge,
@@ -183,7 +183,7 @@ func (s *Snapshot) storedOnHost(j *Job, g *TaskGroup) bool {
 		return false
 	}
 	before := read.Group(g.Name)
-	return before != nil && slices.ContainsFunc(before.Tasks, func(t Task) bool { return before.takesDefault(&t) })
+	return before != nil && slices.ContainsFunc(before.Tasks, func(t Task) bool { return before.usesDefaultMode(&t) })
 }
 
 // makePrivate moves the containers that name no mode into the allocation's network. If other tasks need the node's
@@ -193,7 +193,7 @@ func (g *TaskGroup) makePrivate() {
 	mixed := false
 	for i := range g.Tasks {
 		t := &g.Tasks[i]
-		if g.takesDefault(t) {
+		if g.usesDefaultMode(t) {
 			containers = append(containers, t)
 		}
 		mixed = mixed || !t.isContainer() || t.networkMode() == NetworkHost
@@ -225,15 +225,16 @@ func (g *TaskGroup) publishOwnPorts(t *Task) {
 		serves := func(s Service) bool { return s.TaskName == t.Name && s.PortLabel == p.Label }
 		publishes := func(other Task) bool { return other.Publishes(p.Label) }
 		if (all || slices.ContainsFunc(services, serves)) && !slices.ContainsFunc(g.Tasks, publishes) {
-			if list, ok := t.Config["ports"].([]any); ok || t.Config["ports"] == nil { // else the driver refuses it
+			// the driver rejects any other type
+			if list, ok := t.Config["ports"].([]any); ok || t.Config["ports"] == nil {
 				t.Config["ports"] = append(slices.Clip(list), p.Label)
 			}
 		}
 	}
 }
 
-// ListensInside reports whether a port that is given by its number is at the allocation's own address, for a service or
-// a check of a task; "" is the group as a whole.
+// ListensInside reports whether a numeric port of a task's service or check refers to the allocation's own IP address.
+// An empty task means the whole group.
 func (g *TaskGroup) ListensInside(task string) bool {
 	if t := g.Task(task); t != nil {
 		return g.HasAddress() && g.networkModeOf(t) == NetworkBridge

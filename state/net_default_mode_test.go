@@ -81,7 +81,7 @@ func TestResolveNetworks(t *testing.T) {
 			g := &got.TaskGroups[0]
 			var published []string
 			for _, p := range g.ports() {
-				if g.leadsInside(p.Label) {
+				if g.forwardsPort(p.Label) {
 					published = append(published, p.Label)
 				}
 			}

@@ -8,12 +8,12 @@ import (
 	"strings"
 )
 
-// Offer is what one allocation does for a service, whether it serves now or not.
+// Offer is an instance of a service: one allocation that provides it, whether or not it is ready.
 type Offer struct {
 	*Alloc
-	Group   *TaskGroup // in the version that it runs
+	Group   *TaskGroup // from the job version that the allocation runs
 	Service *Service   // of the group, or of one of its tasks
-	Why     string     // the reason why it is not ready for this service; "" when it is
+	Why     string     // why the allocation is not ready for this service; "" if it is ready
 }
 
 // Endpoints returns the allocations that are ready for a service, see Snapshot.Ready.
@@ -27,7 +27,8 @@ func (s *Snapshot) Endpoints(namespace, name string) []Endpoint {
 	return out
 }
 
-// Offers are all allocations that are to serve, or serve still, in order of job, name and age.
+// Offers returns the instances of a service, including starting and stopping ones, ordered by job, allocation name and
+// age.
 func (s *Snapshot) Offers(namespace, name string) []Offer {
 	row := s.ServiceName(namespace, name)
 	if row == nil {
@@ -41,16 +42,16 @@ func (s *Snapshot) Offers(namespace, name string) []Offer {
 }
 
 func (s *Snapshot) offersOf(namespace, job, name string) []Offer {
-	known := map[*AllocGroup]offered{} // allocations that were placed together share it
+	known := map[*AllocGroup]groupServices{} // allocations that were placed together share an AllocGroup
 	var out []Offer
 	for a := range s.AllocsByJob(namespace, job) {
-		of, seen := known[a.AllocGroup]
+		defs, seen := known[a.AllocGroup]
 		if !seen {
-			of = s.offeredBy(a)
-			of.services = slices.DeleteFunc(of.services, func(s Service) bool { return s.Name != name })
-			known[a.AllocGroup] = of
+			defs = s.servicesOf(a)
+			defs.services = slices.DeleteFunc(defs.services, func(s Service) bool { return s.Name != name })
+			known[a.AllocGroup] = defs
 		}
-		out = append(out, s.offers(a, of)...)
+		out = append(out, s.offers(a, defs)...)
 	}
 	slices.SortStableFunc(out, func(a, b Offer) int {
 		return cmp.Or(strings.Compare(a.TaskGroup, b.TaskGroup), cmp.Compare(a.Index, b.Index))
@@ -58,58 +59,58 @@ func (s *Snapshot) offersOf(namespace, job, name string) []Offer {
 	return out
 }
 
-// OffersOf yields what one allocation does for each service of its group.
+// OffersOf yields an allocation's Offer for each service of its group.
 func (s *Snapshot) OffersOf(a *Alloc) iter.Seq[Offer] {
-	return slices.Values(s.offers(a, s.offeredBy(a)))
+	return slices.Values(s.offers(a, s.servicesOf(a)))
 }
 
-// offered is what the allocations of a group are to do.
-type offered struct {
+// groupServices holds the services and checks of one version of a group.
+type groupServices struct {
 	group    *TaskGroup
 	services []Service
 	checks   []GroupCheck
 }
 
-func (s *Snapshot) offeredBy(a *Alloc) (of offered) {
+func (s *Snapshot) servicesOf(a *Alloc) (defs groupServices) {
 	if j := s.JobVersion(a.Namespace, a.JobID, a.JobVersion); j != nil {
-		of.group = j.Group(a.TaskGroup)
+		defs.group = j.Group(a.TaskGroup)
 	}
-	if of.group != nil {
-		of.services, of.checks = of.group.AllServices(), of.group.Checks()
+	if defs.group != nil {
+		defs.services, defs.checks = defs.group.AllServices(), defs.group.Checks()
 	}
-	return of
+	return defs
 }
 
-func (s *Snapshot) offers(a *Alloc, of offered) (out []Offer) {
+func (s *Snapshot) offers(a *Alloc, defs groupServices) (out []Offer) {
 	if a.TerminalClient() || a.TerminalDesired() && !s.nodeMayBeUp(a.NodeID) {
-		return nil // it has ended, or will never serve again
+		return nil // the allocation has stopped or will never be ready again
 	}
-	for i := range of.services {
-		o := Offer{Alloc: a, Group: of.group, Service: &of.services[i]}
+	for i := range defs.services {
+		o := Offer{Alloc: a, Group: defs.group, Service: &defs.services[i]}
 		if o.Why = s.notRunning(a); o.Why == "" {
-			o.Why = serviceNotReady(a, of.group, o.Service, of.checks)
+			o.Why = serviceNotReady(a, defs.group, o.Service, defs.checks)
 		}
 		out = append(out, o)
 	}
 	return out
 }
 
-// Offered reports whether a service is to be found: a job wants to offer it, or allocations still do. Older versions of
-// jobs keep only its number.
+// Offered reports whether a service is discoverable, because a running job defines it or allocations still provide it.
+// Older job versions only keep its number reserved.
 func (s *Snapshot) Offered(row *ServiceName) bool {
-	return s.wanted(row) || len(s.Offers(row.Namespace, row.Name)) > 0
+	return s.serviceDefined(row) || len(s.Offers(row.Namespace, row.Name)) > 0
 }
 
-// wanted reports whether a job that is not stopped offers the service in its current version.
-func (s *Snapshot) wanted(row *ServiceName) bool {
+// serviceDefined reports whether a job that is not stopped defines the service in its current version.
+func (s *Snapshot) serviceDefined(row *ServiceName) bool {
 	return slices.ContainsFunc(row.Jobs, func(id string) bool {
 		j := s.Job(row.Namespace, id)
 		return j != nil && !j.Stop && len(j.servicesNamed(row.Name)) > 0
 	})
 }
 
-// behind is the task that a service, or one of its checks, is about; "" when that is the group as a whole.
-func (g *TaskGroup) behind(s *Service, c *ServiceCheck) string {
+// targetTask returns the task that a service, or one of its checks, refers to, or "" for the whole group.
+func (g *TaskGroup) targetTask(s *Service, c *ServiceCheck) string {
 	switch {
 	case c != nil && c.TaskName != "":
 		return c.TaskName
@@ -121,14 +122,14 @@ func (g *TaskGroup) behind(s *Service, c *ServiceCheck) string {
 	return ""
 }
 
-// CheckHome is the task that a check is about, "" for all of a group, and the one whose state says how it stands. s is
-// one of AllServices.
-func (g *TaskGroup) CheckHome(s *Service, c *ServiceCheck) (about, home string) {
-	about = g.behind(s, c)
-	return about, cmp.Or(about, g.Tasks[0].Name)
+// CheckHome returns the task that a check probes ("" for the whole group) and the task whose state carries its status.
+// s must be an element of AllServices.
+func (g *TaskGroup) CheckHome(s *Service, c *ServiceCheck) (target, home string) {
+	target = g.targetTask(s, c)
+	return target, cmp.Or(target, g.Tasks[0].Name)
 }
 
-// endpoint is where an allocation serves: at its own address, or else at that of its node.
+// endpoint returns the offer's Endpoint, at the allocation's own IP address or else at the node's.
 func (o *Offer) endpoint(n *Node) Endpoint {
 	e := Endpoint{AllocID: o.ID, Index: o.Index, Node: n.Number, Listen: o.Listen(), Weight: o.weight()}
 	_, e.Port = o.Where()
@@ -145,21 +146,21 @@ func (o *Offer) endpoint(n *Node) Endpoint {
 	return e
 }
 
-// weight is the allocation's share; 0 where nobody says one.
+// weight returns the allocation's load balancing weight, or 0 if the service sets none.
 func (o *Offer) weight() int {
 	w := o.Service.Weights
 	if w == nil {
 		return 0
 	}
 	for _, c := range o.Group.Checks() {
-		if status, _ := c.statusIn(o.Alloc); status == CheckWarning && c.of(o.Service) {
+		if status, _ := c.statusIn(o.Alloc); status == CheckWarning && c.belongsTo(o.Service) {
 			return w.Warning
 		}
 	}
 	return w.Passing
 }
 
-// Port is the port of the allocation that its service is at; nil when that is a number or none.
+// Port returns the allocation port that the service refers to, or nil if the service has a numeric port or none.
 func (o *Offer) Port() *AllocPort {
 	i := slices.IndexFunc(o.Ports, func(p AllocPort) bool { return p.Label == o.Service.PortLabel })
 	if i < 0 {
@@ -168,8 +169,7 @@ func (o *Offer) Port() *AllocPort {
 	return &o.Ports[i]
 }
 
-// Listen is the port of the service's own address that leads to the allocation: the one that programs know it by. 0 for
-// a service without a port.
+// Listen returns the port that clients connect to at the service's virtual IP address, or 0 if the service has no port.
 func (o *Offer) Listen() int {
 	const http = 80
 	if o.Service.Listen != 0 {
@@ -188,7 +188,7 @@ func (o *Offer) Listen() int {
 	return http
 }
 
-// Where is the address and port at which the allocation serves everybody outside the pod network.
+// Where returns the IP address and port at which clients outside the pod network reach the allocation.
 func (o *Offer) Where() (ip string, port int) {
 	if p := o.Port(); p != nil {
 		return p.HostIP, p.HostPort

@@ -6,16 +6,17 @@ import (
 	"slices"
 )
 
-// Nodes may share an address from outside, of which one node at a time is the holder.
+// Nodes can share a floating IP, which one of them holds at a time.
 
-// AttrShared is the attribute of a node that names the address that it may hold: ingress.address in its configuration.
+// AttrShared is the node attribute with the floating IP that the node may hold, from ingress.address in its
+// configuration.
 const AttrShared = "network.ingress.address"
 
-// AttrHolder is the attribute of the node that answers at that address.
+// AttrHolder is the attribute of the node that currently holds the floating IP.
 const AttrHolder = "network.ingress.holder"
 
-// YieldAddress is the leader's word that nodes are silent and that another one, which is not, shares their address. It
-// comes long before their allocations are given up: a wrong word costs clients a new connection.
+// YieldAddress moves floating IPs away from unreachable nodes, when a reachable node shares the address. The leader
+// proposes it long before it replaces their allocations, because a false positive only makes clients reconnect.
 type YieldAddress struct {
 	Term    uint64
 	NodeIDs []string
@@ -30,28 +31,29 @@ func (c YieldAddress) apply(t *tx) (any, error) {
 	for _, id := range c.NodeIDs {
 		if old := t.next.Node(id); old != nil {
 			n := *old
-			t.lineUp(&n)
+			t.requeueForFloatingIP(&n)
 			t.putNode(&n)
 		}
 	}
 	return Done{Index: t.index}, nil
 }
 
-// lineUp puts a private copy of a node behind all others that share its address: when it begins to share it, comes back
-// from the dead, or was silent. So no newcomer takes the address from a holder that still answers at it.
-func (t *tx) lineUp(n *Node) {
+// requeueForFloatingIP moves n, a private copy, to the end of the queue for its floating IP. It is called when a node
+// starts sharing the address, comes back up or becomes unreachable, so that a new node never takes the address from a
+// working holder.
+func (t *tx) requeueForFloatingIP(n *Node) {
 	n.SharedIndex = 0
 	if n.Attributes[AttrShared] != "" && t.next.meta.Level >= 3 {
 		n.SharedIndex = t.index
 	}
 }
 
-// Holders are the nodes that hold shared addresses, by their IDs: of those that live, the first in line. An agent that
-// has died leaves the address on its machine, which goes on without it.
+// Holders maps the IDs of the nodes that hold floating IPs to their addresses. The holder is the first live node in the
+// queue. If an agent crashes, the address remains configured on its host, which keeps serving it.
 func (s *Snapshot) Holders() map[string]netip.Addr {
 	first := map[netip.Addr]*Node{}
 	for n := range s.Nodes() {
-		if a := n.shares(); a.IsValid() && (first[a] == nil || n.turn(first[a]) < 0) {
+		if a := n.floatingIP(); a.IsValid() && (first[a] == nil || n.compareFailoverOrder(first[a]) < 0) {
 			first[a] = n
 		}
 	}
@@ -62,29 +64,29 @@ func (s *Snapshot) Holders() map[string]netip.Addr {
 	return out
 }
 
-// Heirs are the live nodes that share an address, its holder first, then in the order in which they would get it.
+// Heirs returns the live nodes that share a floating IP in failover order, starting with the holder.
 func (s *Snapshot) Heirs(a netip.Addr) (all []*Node) {
 	for n := range s.Nodes() {
-		if n.shares() == a {
+		if n.floatingIP() == a {
 			all = append(all, n)
 		}
 	}
-	slices.SortFunc(all, (*Node).turn)
+	slices.SortFunc(all, (*Node).compareFailoverOrder)
 	return all
 }
 
-// shares is the address that a node may hold now; the zero one for none.
-func (n *Node) shares() netip.Addr {
+// floatingIP returns the address that the node is currently eligible to hold, or the zero value.
+func (n *Node) floatingIP() netip.Addr {
 	text, shares := n.Attributes[AttrShared]
 	if !shares || n.Status != NodeStatusReady && n.Status != NodeStatusDisconnected {
 		return netip.Addr{}
 	}
-	a, _ := netip.ParseAddr(text) // the agent has checked it
+	a, _ := netip.ParseAddr(text) // the agent has validated it
 	return a
 }
 
-// turn orders the nodes that share an address by when they lined up for it.
-func (n *Node) turn(o *Node) int {
+// compareFailoverOrder orders the nodes that share a floating IP by their position in its queue.
+func (n *Node) compareFailoverOrder(o *Node) int {
 	return cmp.Or(cmp.Compare(n.SharedIndex, o.SharedIndex), cmp.Compare(n.CreateIndex, o.CreateIndex),
 		cmp.Compare(n.ID, o.ID))
 }

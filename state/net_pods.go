@@ -9,21 +9,21 @@ import (
 // Modes of a Network.
 const (
 	NetworkHost   = "host"   // tasks share the node's network
-	NetworkBridge = "bridge" // the group's tasks share an address of their own
-	NetworkNone   = "none"   // they share a loopback interface, and nothing else
+	NetworkBridge = "bridge" // the group's tasks share a private IP address
+	NetworkNone   = "none"   // the tasks share only a loopback interface
 )
 
-// AttrNoPods is the attribute of a node that says why allocations cannot have addresses of their own there.
+// AttrNoPods is the node attribute that explains why the pod network is unavailable on the node.
 const AttrNoPods = "network.pods.problem"
 
-// AttrNoNames is the attribute of a node that says why names of services, or others, do not resolve there.
+// AttrNoNames is the node attribute that explains why DNS resolution fails on the node.
 const AttrNoNames = "network.names.problem"
 
-// AttrNoIngress is the attribute of a node that says why requests from outside are not answered there, or not all.
+// AttrNoIngress is the node attribute that explains why the node cannot serve some or all ingress traffic.
 const AttrNoIngress = "network.ingress.problem"
 
-// PodRange is where the addresses of allocations and services are from, fixed when the cluster reached level 3; the
-// zero value before.
+// PodRange returns the address range of allocations and services. It is fixed when the cluster reaches level 3, and is
+// the zero value before that.
 func (s *Snapshot) PodRange() netip.Prefix {
 	if s.meta.Level < 3 {
 		return netip.Prefix{}
@@ -31,11 +31,11 @@ func (s *Snapshot) PodRange() netip.Prefix {
 	if s.meta.PodRange == "" {
 		return netip.MustParsePrefix(DefaultPodRange)
 	}
-	p, _ := netip.ParsePrefix(s.meta.PodRange) // apply has read it
+	p, _ := netip.ParsePrefix(s.meta.PodRange) // validated by apply
 	return p
 }
 
-// network is what the group asks of the network; the zero value is the node's own, without ports.
+// network returns the group's network block, or else a zero value, which means host networking without ports.
 func (g *TaskGroup) network() *Network {
 	if len(g.Networks) == 0 {
 		return &Network{}
@@ -43,13 +43,18 @@ func (g *TaskGroup) network() *Network {
 	return &g.Networks[0]
 }
 
-// HasAddress reports whether allocations of the group get an address of their own.
+// HasAddress reports whether allocations of the group get their own IP address.
 func (g *TaskGroup) HasAddress() bool {
-	return g.network().Mode == NetworkBridge || g.network().Mode != NetworkNone && slices.ContainsFunc(g.Tasks,
-		func(t Task) bool { return g.mapsPorts(&t) })
+	switch g.network().Mode {
+	case NetworkBridge:
+		return true
+	case NetworkNone:
+		return false
+	}
+	return slices.ContainsFunc(g.Tasks, func(t Task) bool { return g.mapsPorts(&t) })
 }
 
-// Shares reports whether a task runs in the network of its allocation, instead of the node's.
+// Shares reports whether a task runs in its allocation's network namespace instead of the node's.
 func (g *TaskGroup) Shares(t *Task) bool {
 	switch g.network().Mode {
 	case NetworkBridge, NetworkNone:
@@ -58,8 +63,8 @@ func (g *TaskGroup) Shares(t *Task) bool {
 	return g.mapsPorts(t)
 }
 
-// mapsPorts reports whether a container in the node's network is one as Docker's users write it: it names a port that
-// has another number inside than on the node, or Docker's own network.
+// mapsPorts reports whether a container in a host-mode group expects Docker-style networking: it sets network_mode to
+// bridge, or publishes a port under a different number.
 func (g *TaskGroup) mapsPorts(t *Task) bool {
 	if t.Config["network_mode"] == NetworkBridge && DriverOf(t) == "containerd" {
 		return true
@@ -75,13 +80,13 @@ func (t *Task) Publishes(label string) bool {
 		return false
 	}
 	list, _ := t.Config["ports"].([]any)
-	return slices.Contains(list, any(label)) || mapsTo(t.Config["port_map"], label)
+	return slices.Contains(list, any(label)) || portMapHas(t.Config["port_map"], label)
 }
 
-// mapsTo reports whether a port_map, the older form, has a port. It may be a list of maps.
-func mapsTo(portMap any, label string) bool {
+// portMapHas reports whether a legacy port_map, which may be a list of maps, contains the label.
+func portMapHas(portMap any, label string) bool {
 	if list, ok := portMap.([]any); ok {
-		return slices.ContainsFunc(list, func(m any) bool { return mapsTo(m, label) })
+		return slices.ContainsFunc(list, func(m any) bool { return portMapHas(m, label) })
 	}
 	m, _ := portMap.(map[string]any)
 	_, has := m[label]
@@ -92,13 +97,13 @@ func (g *TaskGroup) ports() []Port {
 	return slices.Concat(g.network().ReservedPorts, g.network().DynamicPorts)
 }
 
-// leadsInside reports whether a port of the node leads to the allocation's own address.
-func (g *TaskGroup) leadsInside(label string) bool {
+// forwardsPort reports whether the host port with the given label is forwarded to the allocation's own IP address.
+func (g *TaskGroup) forwardsPort(label string) bool {
 	return g.network().Mode == NetworkBridge || slices.ContainsFunc(g.Tasks,
 		func(t Task) bool { return g.mapsPorts(&t) && t.Publishes(label) })
 }
 
-// AddressIn is the node's address in a network that ports may be opened on, "" where it has none.
+// AddressIn returns the node's IP address in the named host network, or "" if it has none.
 func (n *Node) AddressIn(network string) string {
 	if network == "" || network == "default" {
 		return n.HostIP
@@ -106,7 +111,7 @@ func (n *Node) AddressIn(network string) string {
 	return n.HostNetworks[network]
 }
 
-// HostNetworks are the networks of a node that the group's ports are opened on, beside its own.
+// HostNetworks returns the non-default host networks that the group's ports are bound to.
 func (g *TaskGroup) HostNetworks() []string {
 	var out []string
 	for _, p := range g.ports() {
@@ -117,7 +122,7 @@ func (g *TaskGroup) HostNetworks() []string {
 	return out
 }
 
-// AddressOf is an allocation's own address, "" when it has none.
+// AddressOf returns an allocation's own IP address, or "" if it has none.
 func (s *Snapshot) AddressOf(a *Alloc) string {
 	n := s.Node(a.NodeID)
 	if a.Slot == 0 || n == nil || n.Number == 0 {
@@ -126,11 +131,11 @@ func (s *Snapshot) AddressOf(a *Alloc) string {
 	return PodAddr(s.PodRange(), n.Number, int(a.Slot)).String()
 }
 
-// HasPods reports whether allocations on the node can have addresses of their own.
+// HasPods reports whether allocations on the node can have their own IP addresses.
 func (n *Node) HasPods() bool { return n.Number > 0 && n.MTU > 0 }
 
-// nextSlot is which address of its node a new allocation gets: the first free one after that given last, so that none
-// is soon another's. 0 means that all are taken.
+// nextSlot returns the address slot for a new allocation on a node, or 0 if all are taken. It picks the first free slot
+// after the most recently assigned one, which delays the reuse of addresses.
 func (s *Snapshot) nextSlot(at *allocIndex[nodeAllocStats]) int {
 	last := 0
 	for a := range s.allocs.backward(at.serials.list) {
@@ -147,8 +152,8 @@ func (s *Snapshot) nextSlot(at *allocIndex[nodeAllocStats]) int {
 	return 0
 }
 
-// connect picks the address that an allocation of the group gets on a node, if it needs one, and gives it its ports.
-func (v *planVerifier) connect(at *planNode, dynamic []int) (slot int, ports []AllocPort, reason string) {
+// assignNetwork assigns ports and, if needed, an address slot to an allocation of the group on a node.
+func (v *planVerifier) assignNetwork(at *planNode, dynamic []int) (slot int, ports []AllocPort, reason string) {
 	for _, name := range v.group.HostNetworks() {
 		if at.row.AddressIn(name) == "" {
 			return 0, nil, fmt.Sprintf("node has no address in host network %q", name)
@@ -167,11 +172,11 @@ func (v *planVerifier) connect(at *planNode, dynamic []int) (slot int, ports []A
 	return slot, assignPorts(v.group, at.row, dynamic, PodAddr(pods, at.row.Number, slot).String()), ""
 }
 
-// FreeAddresses is how many more allocations of a node can have addresses of their own.
+// FreeAddresses returns the number of unused allocation IP addresses on a node.
 func (h Held) FreeAddresses() int { return MaxSlot - h.Slots.TakenBetween(1, MaxSlot) }
 
-// numberNode gives a node its part of the pod network: a number above all others where there is one, so that none is
-// soon another's.
+// numberNode assigns a node its subnet of the pod network. It prefers a number above all assigned ones, which delays
+// the reuse of subnets.
 func (t *tx) numberNode(n *Node) {
 	if t.next.meta.Level < 3 || n.Number > 0 {
 		return
@@ -191,7 +196,7 @@ func (t *tx) numberNode(n *Node) {
 	}
 }
 
-// numberNodes gives the nodes of a cluster that had no pod network their parts of it: none has one yet.
+// numberNodes assigns subnets to all nodes when the pod network is enabled. No node has one yet at that point.
 func (t *tx) numberNodes() {
 	limit := MaxNodeNumber(t.next.PodRange())
 	for i, old := range slices.Collect(t.next.Nodes()) {

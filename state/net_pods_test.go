@@ -94,7 +94,7 @@ func TestDockersHabit(t *testing.T) {
 			Networks: []Network{{Mode: NetworkHost, DynamicPorts: []Port{c.port}}},
 			Tasks:    []Task{{Driver: c.driver, Config: c.config}},
 		}
-		if g.HasAddress() != c.want || g.Shares(&g.Tasks[0]) != c.want || g.leadsInside("http") != c.want {
+		if g.HasAddress() != c.want || g.Shares(&g.Tasks[0]) != c.want || g.forwardsPort("http") != c.want {
 			t.Errorf("%s: got %v, want %v", name, g.HasAddress(), c.want)
 		}
 	}

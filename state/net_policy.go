@@ -5,22 +5,22 @@ import (
 	"strings"
 )
 
-// AllowIngress in Network.AllowFrom is everybody who is no allocation: who asks the nodes' proxy, or their ports.
+// AllowIngress in Network.AllowFrom allows external traffic, through the reverse proxy or published ports.
 const AllowIngress = "ingress"
 
-// maxAllowFrom bounds Network.AllowFrom.
+// maxAllowFrom limits Network.AllowFrom.
 const maxAllowFrom = 100
 
-// Callers are who reaches the allocations of a group, beside the nodes.
+// Callers is a parsed network policy: the sources that may connect to a group, in addition to the nodes.
 type Callers struct {
-	Services []ServiceKey // whose allocations do
+	Services []ServiceKey // services whose allocations are allowed
 	Outside  bool         // AllowIngress
 }
 
-// AllowFrom is what the job file says of who reaches the group; none is everybody.
+// AllowFrom returns the group's network policy as written in the job file. An empty list allows all traffic.
 func (g *TaskGroup) AllowFrom() []string { return g.network().AllowFrom }
 
-// Callers are those that the group lets in; nil is everybody.
+// Callers returns the group's parsed network policy, or nil if it allows all traffic.
 func (g *TaskGroup) Callers(namespace string) *Callers {
 	from := g.AllowFrom()
 	if len(from) == 0 {
@@ -41,11 +41,11 @@ func (g *TaskGroup) Callers(namespace string) *Callers {
 	return c
 }
 
-// allowFrom checks who may call the group.
+// allowFrom checks a group's network policy.
 func (v validation) allowFrom(n *Network) {
 	const field = "network.allow_from"
 	if len(n.AllowFrom) > 0 && n.Mode != NetworkBridge {
-		v.refuse(field, "everybody reaches tasks in the node's network; write mode = %q", NetworkBridge)
+		v.errorf(field, "a network policy requires a private network; set mode = %q", NetworkBridge)
 	}
 	v.atMost(field, len(n.AllowFrom), maxAllowFrom)
 	for _, name := range n.AllowFrom[:min(len(n.AllowFrom), maxAllowFrom)] {
@@ -53,13 +53,13 @@ func (v validation) allowFrom(n *Network) {
 		if !named {
 			service = ns
 		} else if err := checkName(ns); err != nil {
-			v.refuse(field, "%q is no namespace: %v", truncate(ns, maxNameBytes), err)
+			v.errorf(field, "%q is not a valid namespace: %v", truncate(ns, maxNameBytes), err)
 		}
-		v.otherService(field, service)
+		v.serviceReference(field, service)
 	}
 }
 
-// CallersOf are the services whose allocations a job lets in, in any version that is kept.
+// CallersOf returns the services that the network policies in any stored version of a job allow.
 func (s *Snapshot) CallersOf(job JobKey) (out []ServiceKey) {
 	for _, j := range s.JobVersions(job.Namespace, job.ID) {
 		for i := range j.TaskGroups {
@@ -72,13 +72,14 @@ func (s *Snapshot) CallersOf(job JobKey) (out []ServiceKey) {
 	return slices.Compact(out)
 }
 
-// NetPod is an allocation with an address of its own.
+// NetPod identifies an allocation that has its own IP address.
 type NetPod struct {
 	Node int // NetNode.Number
 	Slot int // of the allocation on its node
 }
 
-// Others are the allocations of a service that do not serve at their own addresses, and may call others all the same.
+// Others returns the allocations of a service that have their own IP address but are not among its endpoints. Network
+// policies still allow their outgoing connections.
 func (s *Snapshot) Others(v *NetService) (out []NetPod) {
 	seen := map[NetPod]bool{}
 	for _, e := range v.Endpoints {

@@ -10,10 +10,10 @@ import (
 	"time"
 )
 
-// Service is what a group or a task offers to others at one of its ports, with the checks that say whether it does.
+// Service is a network service that a group or task provides at one of its ports, with its health checks.
 type Service struct {
-	Name        string            // may have expressions that the node replaces
-	Provider    string            // as written: nomad or consul, which both mean the built-in one
+	Name        string            // may contain expressions that the node interpolates
+	Provider    string            // nomad or consul; both select the built-in service discovery
 	PortLabel   string            `json:",omitempty"` // the label of a port of the group, or a number
 	Tags        []string          `json:",omitempty"`
 	CanaryTags  []string          `json:",omitempty"`
@@ -21,25 +21,25 @@ type Service struct {
 	CanaryMeta  map[string]string `json:",omitempty"`
 	AddressMode string            `json:",omitempty"`
 	Address     string            `json:",omitempty"`
-	OnUpdate    string            `json:",omitempty"` // of checks that say nothing else
-	TaskName    string            `json:",omitempty"` // of a group's service: the task that is behind it
+	OnUpdate    string            `json:",omitempty"` // default for the service's checks
+	TaskName    string            `json:",omitempty"` // for a group service, the task that provides it
 	Checks      []ServiceCheck    `json:",omitempty"`
-	Listen      int               `json:",omitempty"` // port of the service's own address; 0: see Offer.Listen
-	Sticky      bool              `json:",omitempty"` // a client meets the same allocation again
-	Weights     *ServiceWeights   `json:",omitempty"` // nil: all allocations get the same share
-	Connect     *Connect          `json:",omitempty"` // nil: its allocations find services by their names alone
-	Ingress     *Ingress          `json:",omitempty"` // nil: nothing but tags leads here from outside
+	Listen      int               `json:",omitempty"` // port at the service's virtual IP; for 0, see Offer.Listen
+	Sticky      bool              `json:",omitempty"` // session affinity by client
+	Weights     *ServiceWeights   `json:",omitempty"` // nil means equal weights
+	Connect     *Connect          `json:",omitempty"` // upstreams, if any
+	Ingress     *Ingress          `json:",omitempty"` // if nil, only Traefik tags can define routes
 	// Aliases resolve to the addresses of the service's allocations, for tasks of the same job. From level 4 on.
 	Aliases []string `json:",omitempty"`
 }
 
-// ServiceWeights is the share of the connections that an allocation gets, beside those of the others.
+// ServiceWeights sets the relative share of connections that an allocation receives.
 type ServiceWeights struct {
 	Passing int // while its checks pass
 	Warning int // while one of them has a warning
 }
 
-// MaxWeight bounds both.
+// MaxWeight limits both fields of ServiceWeights.
 const MaxWeight = 100
 
 // Types of a ServiceCheck.
@@ -50,79 +50,78 @@ const (
 	CheckScript = "script"
 )
 
-// What a ServiceCheck means for the health of its allocation.
+// OnUpdate modes, which determine how a ServiceCheck affects the health of its allocation.
 const (
 	OnUpdateHealthy        = "require_healthy"
-	OnUpdateIgnoreWarnings = "ignore_warnings" // a warning is as good as passing
+	OnUpdateIgnoreWarnings = "ignore_warnings" // a warning counts as passing
 	OnUpdateIgnore         = "ignore"
 )
 
-// ServiceCheck asks again and again whether a service works.
+// ServiceCheck is a periodic health check of a service.
 type ServiceCheck struct {
 	Name          string
 	Type          string              // CheckHTTP, CheckTCP, CheckGRPC or CheckScript
-	Path          string              `json:",omitempty"` // http: and the query
-	Method        string              `json:",omitempty"` // http: "" is GET
+	Path          string              `json:",omitempty"` // http: path and query
+	Method        string              `json:",omitempty"` // http: "" means GET
 	Body          string              `json:",omitempty"` // http
 	Header        map[string][]string `json:",omitempty"` // http
-	Protocol      string              `json:",omitempty"` // http: "" is http
-	PortLabel     string              `json:",omitempty"` // "" is the service's
+	Protocol      string              `json:",omitempty"` // http: "" means http
+	PortLabel     string              `json:",omitempty"` // "" means the service's port
 	AddressMode   string              `json:",omitempty"`
-	Command       string              `json:",omitempty"` // script: exits with 0 for passing, 1 for a warning
+	Command       string              `json:",omitempty"` // script: exit code 0 is passing, 1 is a warning
 	Args          []string            `json:",omitempty"`
-	TaskName      string              `json:",omitempty"` // in which a script runs, and which is restarted
-	GRPCService   string              `json:",omitempty"` // grpc: "" is the server as a whole
+	TaskName      string              `json:",omitempty"` // the task that runs the script and is restarted
+	GRPCService   string              `json:",omitempty"` // grpc: "" checks the whole server
 	GRPCUseTLS    bool                `json:",omitempty"`
 	TLSServerName string              `json:",omitempty"`
 	TLSSkipVerify bool                `json:",omitempty"`
 
 	Interval      time.Duration
 	Timeout       time.Duration
-	InitialStatus string `json:",omitempty"` // until there is a result; "" is CheckPending
+	InitialStatus string `json:",omitempty"` // status before the first result; "" means CheckPending
 	OnUpdate      string `json:",omitempty"`
 	Notes         string `json:",omitempty"`
 
-	// results in a row that it takes to change the status; 0 and 1 are the same
+	// Number of consecutive results that change the status. 0 means 1.
 	SuccessBeforePassing   int `json:",omitempty"`
 	FailuresBeforeCritical int `json:",omitempty"`
-	FailuresBeforeWarning  int `json:",omitempty"` // 0: there is no warning on the way to critical
+	FailuresBeforeWarning  int `json:",omitempty"` // 0 skips the warning status
 
 	CheckRestart *CheckRestart `json:",omitempty"`
 }
 
-// CheckRestart restarts a task whose check goes on failing. It counts as a failure of the task.
+// CheckRestart restarts a task whose check keeps failing. The restart counts as a task failure.
 type CheckRestart struct {
-	Limit          int           // bad results in a row; 0 means never
-	Grace          time.Duration // after a start, in which no result is bad
+	Limit          int           // consecutive failures; 0 disables restarts
+	Grace          time.Duration // time after a start during which failures are ignored
 	IgnoreWarnings bool          `json:",omitempty"`
 }
 
 // Statuses of a check.
 const (
-	CheckPending  = "pending" // there is no result yet
+	CheckPending  = "pending" // no result yet
 	CheckPassing  = "passing"
 	CheckWarning  = "warning"
 	CheckCritical = "critical"
 )
 
-// CheckState is how one check stands, by its node's word. It is reported when the status changes, not with every
-// result.
+// CheckState is the status of one check as its node reports it. It is reported only when the status changes.
 type CheckState struct {
 	Name   string
 	Status string // CheckPending, CheckPassing, CheckWarning or CheckCritical
-	Output string `json:",omitempty"` // of the result that led to it, unless it is passing
-	Since  int64  `json:",omitempty"` // the node's wall clock, nanoseconds; shown, never compared
+	Output string `json:",omitempty"` // output of the probe that changed the status, unless passing
+	Since  int64  `json:",omitempty"` // the node's wall clock in nanoseconds; for display only
 	// ID is GroupCheck.ID, from level 4 on. Without it, a check is identified by its position.
 	ID string `json:",omitempty"`
 	// Restarting is set if the check passed before a voluntary restart and has not passed since. From level 4 on.
 	Restarting bool `json:",omitempty"`
 }
 
-// MaxCheckOutput bounds CheckState.Output in bytes.
+// MaxCheckOutput limits CheckState.Output, in bytes.
 const MaxCheckOutput = 512
 
-// boundChecks copies what a node says of the checks of a task within its bounds.
-func boundChecks(in []CheckState) []CheckState {
+// truncateChecks returns a copy of a task's reported checks, truncated to the limits.
+func truncateChecks(in []CheckState) []CheckState {
 	out := slices.Clone(in[:min(len(in), maxServices*maxChecks)])
 	for i := range out {
 		c := &out[i]
@@ -134,7 +133,7 @@ func boundChecks(in []CheckState) []CheckState {
 	return out
 }
 
-// withoutChecks are the same task states without how their checks stand: a copy, unless there are none.
+// withoutChecks returns a copy of the task states without their check states.
 func withoutChecks(tasks map[string]TaskState) map[string]TaskState {
 	out := maps.Clone(tasks)
 	for name, ts := range out {
@@ -154,16 +153,16 @@ func haveChecks(tasks map[string]TaskState) bool {
 }
 
 const (
-	maxServices    = 20 // of a group or a task
-	maxChecks      = 20 // of a service
+	maxServices    = 20 // per group or task
+	maxChecks      = 20 // per service
 	maxServiceName = 63
 	maxTags        = 100
 	minCheck       = time.Second
 	maxThreshold   = 1000
 )
 
-// AllServices are the services of a group and of its tasks, each with the task that is behind it: "" where a service of
-// the group does not say.
+// AllServices returns the services of a group and its tasks. TaskName is set for task services, and may be "" for group
+// services.
 func (g *TaskGroup) AllServices() []Service {
 	out := slices.Clone(g.Services)
 	for i := range g.Tasks {
@@ -181,7 +180,7 @@ func (j *Job) hasServices() bool {
 	})
 }
 
-// services checks those of a group, or of one of its tasks.
+// services checks the services of a group or of one of its tasks.
 func (v validation) services(services []Service, g *TaskGroup) {
 	v.atMost("service", len(services), maxServices)
 	for i := range services[:min(len(services), maxServices)] {
@@ -199,7 +198,7 @@ func (v validation) services(services []Service, g *TaskGroup) {
 		}
 		if s.Ingress != nil {
 			v.ingress(at+".ingress", s.Ingress)
-			v.open(at+".ingress", g)
+			v.ingressAllowed(at+".ingress", g)
 		}
 		v.atMost(at+".tags", len(s.Tags)+len(s.CanaryTags), maxTags)
 		v.pairs(at+".meta", s.Meta, maxMetaBytes)
@@ -213,10 +212,10 @@ func (v validation) services(services []Service, g *TaskGroup) {
 	}
 }
 
-// serviceName accepts what is a label of a DNS name: that is how others will ask for it.
+// serviceName checks that name is a valid DNS label, since clients look services up through DNS.
 func (v validation) serviceName(field, name string) {
 	if strings.Contains(name, "${") {
-		return // known on the node only
+		return // interpolated on the node
 	}
 	alnum := func(c byte) bool { return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' }
 	ok := name != "" && alnum(name[0]) && alnum(name[len(name)-1])
@@ -224,15 +223,16 @@ func (v validation) serviceName(field, name string) {
 		ok = ok && (alnum(name[i]) || name[i] == '-')
 	}
 	if !ok || len(name) > maxServiceName {
-		v.refuse(field, "%q is not a name for DNS: up to %d letters, digits and hyphens, not at its ends",
+		v.errorf(field, "%q is not a valid DNS label: use up to %d letters, digits and hyphens, and do not start or "+
+			"end with a hyphen",
 			truncate(name, maxNameBytes), maxServiceName)
 	}
 }
 
-// otherService accepts the name of a service that others offer.
-func (v validation) otherService(field, name string) {
+// serviceReference checks a reference to another service.
+func (v validation) serviceReference(field, name string) {
 	if strings.Contains(name, "${") {
-		v.refuse(field, "%q must be known while the file is read", truncate(name, maxNameBytes))
+		v.errorf(field, "%q must not contain runtime interpolation", truncate(name, maxNameBytes))
 	} else {
 		v.serviceName(field, name)
 	}
@@ -240,12 +240,12 @@ func (v validation) otherService(field, name string) {
 
 func (v validation) oneOf(field, word string, words ...string) {
 	if !slices.Contains(words, word) {
-		v.refuse(field, "may not be %q; it may be %s", truncate(word, maxNameBytes),
+		v.errorf(field, "invalid value %q; must be one of %s", truncate(word, maxNameBytes),
 			strings.Join(slices.DeleteFunc(words, func(w string) bool { return w == "" }), ", "))
 	}
 }
 
-// servicePort accepts a label that the group has, and a number.
+// servicePort accepts a port label of the group or a port number.
 func (v validation) servicePort(field, port string, g *TaskGroup) {
 	if n, err := strconv.Atoi(port); port == "" || strings.Contains(port, "${") || err == nil && n > 0 && n < 1<<16 {
 		return
@@ -259,32 +259,33 @@ func (v validation) servicePort(field, port string, g *TaskGroup) {
 	switch {
 	case slices.Contains(labels, port):
 	case len(labels) == 0:
-		v.refuse(field, "the group has no port %q; add network { port %q {} } to it", truncate(port, maxNameBytes),
+		v.errorf(field, "the group has no port %q; add network { port %q {} } to it", truncate(port, maxNameBytes),
 			truncate(port, maxNameBytes))
 	default:
-		v.refuse(field, "the group has no port %q, it has %s", truncate(port, maxNameBytes), strings.Join(labels, ", "))
+		v.errorf(field, "the group has no port %q; defined ports: %s", truncate(port, maxNameBytes),
+			strings.Join(labels, ", "))
 	}
 }
 
 func (v validation) taskOf(field, task string, g *TaskGroup) {
 	if task != "" && g.Task(task) == nil {
-		v.refuse(field, "the group has no task %q", truncate(task, maxNameBytes))
+		v.errorf(field, "the group has no task %q", truncate(task, maxNameBytes))
 	}
 }
 
 func (v validation) check(at string, c *ServiceCheck, s *Service, g *TaskGroup) {
 	if err := checkText(c.Name); err != nil || c.Name == "" {
-		v.refuse(at+".name", "must be a text of up to %d bytes", maxNameBytes)
+		v.errorf(at+".name", "must be 1 to %d bytes of printable text", maxNameBytes)
 	}
 	v.oneOf(at+".type", c.Type, CheckHTTP, CheckTCP, CheckGRPC, CheckScript)
 	v.oneOf(at+".protocol", c.Protocol, "", "http", "https")
 	v.oneOf(at+".initial_status", c.InitialStatus, "", CheckPending, CheckPassing, CheckWarning, CheckCritical)
 	v.oneOf(at+".on_update", c.OnUpdate, "", OnUpdateHealthy, OnUpdateIgnoreWarnings, OnUpdateIgnore)
 	if c.Interval < minCheck {
-		v.refuse(at+".interval", "must be at least %s, is %s", minCheck, c.Interval)
+		v.errorf(at+".interval", "must be at least %s, got %s", minCheck, c.Interval)
 	}
 	if c.Timeout < minCheck {
-		v.refuse(at+".timeout", "must be at least %s, is %s", minCheck, c.Timeout)
+		v.errorf(at+".timeout", "must be at least %s, got %s", minCheck, c.Timeout)
 	}
 	v.between(at+".success_before_passing", c.SuccessBeforePassing, 0, maxThreshold, "")
 	v.between(at+".failures_before_critical", c.FailuresBeforeCritical, 0, maxThreshold, "")
@@ -292,29 +293,29 @@ func (v validation) check(at string, c *ServiceCheck, s *Service, g *TaskGroup) 
 	if r := c.CheckRestart; r != nil {
 		v.between(at+".check_restart.limit", r.Limit, 0, maxThreshold, "")
 		if r.Grace < 0 {
-			v.refuse(at+".check_restart.grace", "must not be negative, is %s", r.Grace)
+			v.errorf(at+".check_restart.grace", "must not be negative, got %s", r.Grace)
 		}
 	}
 	v.taskOf(at+".task", c.TaskName, g)
 	if c.Type == CheckScript {
-		v.script(at, c, s, g)
+		v.scriptCheck(at, c, s, g)
 		return
 	}
 	v.servicePort(at+".port", c.PortLabel, g)
 	if cmp.Or(c.PortLabel, s.PortLabel) == "" {
-		v.refuse(at, "a check of type %s needs a port, its own or the service's", c.Type)
+		v.errorf(at, "a %s check requires a port; set one on the check or the service", c.Type)
 	}
 	if c.Type == CheckHTTP && c.Path == "" {
-		v.refuse(at+".path", `a check of type http needs a path, such as "/"`)
+		v.errorf(at+".path", `an http check requires a path, such as "/"`)
 	}
 }
 
-// script checks what only a script has.
-func (v validation) script(at string, c *ServiceCheck, s *Service, g *TaskGroup) {
+// scriptCheck checks the fields that are specific to script checks.
+func (v validation) scriptCheck(at string, c *ServiceCheck, s *Service, g *TaskGroup) {
 	if c.Command == "" {
-		v.refuse(at+".command", "a check of type script needs a command")
+		v.errorf(at+".command", "a script check requires a command")
 	}
 	if v.task == "" && cmp.Or(c.TaskName, s.TaskName) == "" && len(g.Tasks) > 1 {
-		v.refuse(at+".task", "name the task in which the script runs: the group has several")
+		v.errorf(at+".task", "is required for a script check, because the group has several tasks")
 	}
 }

@@ -10,23 +10,23 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// ServiceName is a name under which jobs offer something. Its number, from which its address follows, stays the same
-// while allocations, versions and jobs come and go. From level 3 on.
+// ServiceName is the stored registration of a service name. Its number, which determines its virtual IP address, is
+// stable across allocations, versions and jobs. From level 3 on.
 type ServiceName struct {
 	Namespace   string
 	Name        string
-	Number      int      // see ServiceAddr; 0 when all were taken
-	Jobs        []string `json:",omitempty"` // IDs of the jobs that offer it in any version that is kept, ascending
-	UnusedSince int64    `json:",omitempty"` // cluster time; set while there are no such jobs
+	Number      int      // see ServiceAddr; 0 if no number was available
+	Jobs        []string `json:",omitempty"` // sorted IDs of the jobs that define it in any stored version
+	UnusedSince int64    `json:",omitempty"` // cluster time; set while Jobs is empty
 	CreateIndex uint64
 	ModifyIndex uint64
 }
 
 const (
-	// MaxServices is how many services have an address: the last /16 of the range, without its first and last.
+	// MaxServices is the number of service addresses: the last /16 of the range, without its first and last address.
 	MaxServices = 1<<16 - 2
-	// serviceKept is how long a number stays taken after the last job that offered its service.
-	serviceKept = int64(time.Hour)
+	// serviceRetention is how long a number stays reserved after the last job that defined its service is removed.
+	serviceRetention = int64(time.Hour)
 )
 
 func serviceTable() tableSpec[ServiceName] {
@@ -37,13 +37,13 @@ func serviceTable() tableSpec[ServiceName] {
 	}
 }
 
-// ServiceName returns a service that jobs offer, or offered within the last hour.
+// ServiceName returns a service that a job defines or recently defined, or nil.
 func (s *Snapshot) ServiceName(namespace, name string) *ServiceName {
 	return tableOf[ServiceName](s).get(rowKey(namespace, name))
 }
 
-// ServiceNames yields the services of a namespace ("*" means all) that jobs offer and whose name starts with prefix, in
-// order of namespace and name.
+// ServiceNames yields the defined services of a namespace ("*" means all) whose name starts with prefix, ordered by
+// namespace and name.
 func (s *Snapshot) ServiceNames(namespace, prefix string) iter.Seq[*ServiceName] {
 	rows := tableOf[ServiceName](s).all()
 	if namespace != "*" {
@@ -58,10 +58,10 @@ func (s *Snapshot) ServiceNames(namespace, prefix string) iter.Seq[*ServiceName]
 	}
 }
 
-// ServiceNamesIndex is the Raft index at which a service last came or went, or a later one: that of the last restore.
+// ServiceNamesIndex returns the Raft index at which a service was last added or removed, or that of a later restore.
 func (s *Snapshot) ServiceNamesIndex() uint64 { return changedAt[ServiceName](s) }
 
-// serviceNames are the names of a job's services, ascending. What only a node can complete is none.
+// serviceNames returns the sorted names of a job's services, except names that the node interpolates.
 func (j *Job) serviceNames() (names []string) {
 	for i := range j.TaskGroups {
 		for _, s := range j.TaskGroups[i].AllServices() {
@@ -74,7 +74,7 @@ func (j *Job) serviceNames() (names []string) {
 	return slices.Compact(names)
 }
 
-// checkServices refuses a job whose services would get no address.
+// checkServices rejects a job whose services would get no address.
 func (t *tx) checkServices(j *Job) error {
 	names, taken := j.serviceNames(), 0
 	if table := tableOf[ServiceName](t.next); len(names) == 0 || table.count()+len(names) <= MaxServices {
@@ -86,19 +86,19 @@ func (t *tx) checkServices(j *Job) error {
 		}
 	}
 	if taken+len(names) > MaxServices {
-		return fmt.Errorf("register job %q: %d services have an address, and there are no more addresses: %w", j.ID,
+		return fmt.Errorf("register job %q: no service addresses are left, %d are in use: %w", j.ID,
 			taken, ErrLimit)
 	}
 	return nil
 }
 
-// expired reports whether the number of a service that nobody offers any more may go to another one.
+// expired reports whether the number of an unused service may be reassigned.
 func (t *tx) expired(s *ServiceName) bool {
-	return len(s.Jobs) == 0 && t.now-s.UnusedSince > serviceKept
+	return len(s.Jobs) == 0 && t.now-s.UnusedSince > serviceRetention
 }
 
-// offer notes that a job offers its services.
-func (t *tx) offer(j *Job) {
+// registerServices records that a job defines its services, and assigns numbers to new ones.
+func (t *tx) registerServices(j *Job) {
 	table := tableOf[ServiceName](t.next)
 	var taken map[int]bool
 	for _, name := range j.serviceNames() {
@@ -120,7 +120,7 @@ func (t *tx) offer(j *Job) {
 	}
 }
 
-// serviceNumbers are the numbers that services have, once those that expired are forgotten.
+// serviceNumbers deletes expired services and returns the numbers that remain in use.
 func (t *tx) serviceNumbers() map[int]bool {
 	table := tableOf[ServiceName](t.next)
 	taken := map[int]bool{}
@@ -138,8 +138,8 @@ func (t *tx) serviceNumbers() map[int]bool {
 	return taken
 }
 
-// freeNumber is the number that the hash of a name asks for, or the next one that is free: a service that comes back
-// after its number expired mostly gets the same one.
+// freeNumber returns the first free number at or after the hash of key, or 0. A service that is recreated after its
+// number expired therefore usually gets the same one.
 func freeNumber(taken map[int]bool, key string) int {
 	first := int(xxhash.Sum64String(key) % MaxServices)
 	for i := range MaxServices {
@@ -150,13 +150,14 @@ func freeNumber(taken map[int]bool, key string) int {
 	return 0
 }
 
-// unoffer takes a job off the services that no version of it offers any more, now that some are gone.
-func (t *tx) unoffer(gone []*Job) {
-	if !slices.ContainsFunc(gone, (*Job).hasServices) {
+// deregisterServices is called with the pruned versions of a job. It removes the job from the services that none of its
+// remaining versions defines.
+func (t *tx) deregisterServices(pruned []*Job) {
+	if !slices.ContainsFunc(pruned, (*Job).hasServices) {
 		return
 	}
-	namespace := gone[0].Namespace
-	id := gone[0].ID
+	namespace := pruned[0].Namespace
+	id := pruned[0].ID
 	offered := map[string]bool{}
 	for _, v := range t.next.JobVersions(namespace, id) {
 		for _, name := range v.serviceNames() {
@@ -164,17 +165,17 @@ func (t *tx) unoffer(gone []*Job) {
 		}
 	}
 	table := tableOf[ServiceName](t.next)
-	var left []ServiceName
+	var updated []ServiceName
 	for row := range table.prefixed(rowKey(namespace, "")) {
 		if at, known := slices.BinarySearch(row.Jobs, id); known && !offered[row.Name] {
 			c := *row
 			if c.Jobs = slices.Delete(slices.Clone(row.Jobs), at, at+1); len(c.Jobs) == 0 {
 				c.Jobs, c.UnusedSince = nil, t.now
 			}
-			left = append(left, c)
+			updated = append(updated, c)
 		}
 	}
-	for i := range left {
-		table.put(t, &left[i])
+	for i := range updated {
+		table.put(t, &updated[i])
 	}
 }

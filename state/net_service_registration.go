@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// ServiceRegistration is one allocation of a service as programs outside look for it. Its names are Nomad's.
+// ServiceRegistration is one instance of a service as external clients discover it. Field names are those of Nomad's
+// API.
 type ServiceRegistration struct {
 	ID          string
 	ServiceName string
@@ -23,12 +24,12 @@ type ServiceRegistration struct {
 	Meta        map[string]string `json:",omitempty"`
 	Address     string
 	Port        int
-	Why         string `json:",omitempty"` // it does not serve; "" when it does
+	Why         string `json:",omitempty"` // why the instance is not ready; "" if it is ready
 	CreateIndex uint64
 	ModifyIndex uint64
 }
 
-// Registration is the offer as programs outside look for it.
+// Registration converts an offer to a ServiceRegistration.
 func (s *Snapshot) Registration(o *Offer) ServiceRegistration {
 	n := s.Node(o.NodeID)
 	if n == nil {
@@ -42,7 +43,7 @@ func (s *Snapshot) Registration(o *Offer) ServiceRegistration {
 		CreateIndex: o.CreateIndex, ModifyIndex: o.ModifyIndex,
 	}
 	r.Tags = append(r.Tags, s.tagsOf(o)...)
-	words, meta := o.words(s, n), o.Service.Meta
+	lookup, meta := o.tagVariables(s, n), o.Service.Meta
 	if o.Canary && len(o.Service.CanaryMeta) > 0 {
 		meta = o.Service.CanaryMeta
 	}
@@ -50,16 +51,16 @@ func (s *Snapshot) Registration(o *Offer) ServiceRegistration {
 		if r.Meta == nil {
 			r.Meta = map[string]string{}
 		}
-		r.Meta[key] = fillIn(value, words)
+		r.Meta[key] = interpolate(value, lookup)
 	}
-	r.Address, r.Port = o.outside(n, s.AddressOf(o.Alloc))
+	r.Address, r.Port = o.advertisedAddress(n, s.AddressOf(o.Alloc))
 	if o.Service.Address != "" {
-		r.Address = fillIn(o.Service.Address, words)
+		r.Address = interpolate(o.Service.Address, lookup)
 	}
 	return r
 }
 
-// tagsOf are the tags of an allocation; those that refer to nothing are the job's own.
+// tagsOf returns the interpolated tags of an offer. The result may share memory with the job and must not be modified.
 func (s *Snapshot) tagsOf(o *Offer) []string {
 	tags := o.Service.Tags
 	if o.Canary && len(o.Service.CanaryTags) > 0 {
@@ -69,16 +70,16 @@ func (s *Snapshot) tagsOf(o *Offer) []string {
 	if n == nil || !slices.ContainsFunc(tags, func(tag string) bool { return strings.Contains(tag, "${") }) {
 		return tags
 	}
-	tags, words := slices.Clone(tags), o.words(s, n)
+	tags, lookup := slices.Clone(tags), o.tagVariables(s, n)
 	for i := range tags {
-		tags[i] = fillIn(tags[i], words)
+		tags[i] = interpolate(tags[i], lookup)
 	}
 	return tags
 }
 
-// outside is where programs look for the allocation that know nothing of the pod network, unless the job has them sent
-// there. own is the allocation's address: a port that is given by its number is not published, and exists only there.
-func (o *Offer) outside(n *Node, own string) (ip string, port int) {
+// advertisedAddress returns the address for clients outside the pod network, unless the service's address_mode selects
+// the allocation's IP address, allocIP. A numeric port is not published, so it is also advertised at allocIP.
+func (o *Offer) advertisedAddress(n *Node, allocIP string) (ip string, port int) {
 	inside := slices.Contains([]string{"alloc", "driver"}, o.Service.AddressMode)
 	if p := o.Port(); p != nil && p.AllocIP != "" && inside {
 		return p.AllocIP, p.To
@@ -86,14 +87,14 @@ func (o *Offer) outside(n *Node, own string) (ip string, port int) {
 	ip, port = o.Where()
 	unpublished := ip == "" && (inside || port != 0 && o.Service.AddressMode != "host")
 	if unpublished && o.Group.ListensInside(o.Service.TaskName) {
-		ip = own
+		ip = allocIP
 	}
 	return cmp.Or(ip, n.HostIP), port
 }
 
-// words answers the expressions that tags may have: what the environment of all of the allocation's tasks says, and
-// what its node says of itself.
-func (o *Offer) words(s *Snapshot, n *Node) func(name string) (string, bool) {
+// tagVariables returns a lookup function for the variables that tags may use: the environment that all of the
+// allocation's tasks share, and the node's attributes.
+func (o *Offer) tagVariables(s *Snapshot, n *Node) func(name string) (string, bool) {
 	variables := o.variables(n)
 	return func(name string) (string, bool) {
 		root, rest, dotted := strings.Cut(name, ".")
@@ -113,22 +114,22 @@ func (o *Offer) words(s *Snapshot, n *Node) func(name string) (string, bool) {
 			return "", false
 		}
 		for _, prefix := range []string{"NOMAD_", "DROVER_"} {
-			if own, ours := strings.CutPrefix(name, prefix); ours {
-				if v, known := variables[own]; known || s.meta.Level < 4 {
+			if suffix, ours := strings.CutPrefix(name, prefix); ours {
+				if v, known := variables[suffix]; known || s.meta.Level < 4 {
 					return v, known
 				}
-				return s.JobVersion(o.Namespace, o.JobID, o.JobVersion).word(o.Group, o.Service.TaskName, own)
+				return s.JobVersion(o.Namespace, o.JobID, o.JobVersion).tagVariable(o.Group, o.Service.TaskName, suffix)
 			}
 		}
 		return "", false
 	}
 }
 
-// maxWordBytes bounds the value of a meta key in a tag, and so how much a tag can grow.
-const maxWordBytes = 256
+// maxTagValueBytes limits the size of a meta value in a tag, and thereby how much a tag can grow.
+const maxTagValueBytes = 256
 
-// word returns JOB_NAME or META_<key> as the environment of a task has it. The job may be nil, and the task "".
-func (j *Job) word(g *TaskGroup, task, name string) (string, bool) {
+// tagVariable returns the value of JOB_NAME or META_<key> in a task's environment. j may be nil, and task may be "".
+func (j *Job) tagVariable(g *TaskGroup, task, name string) (string, bool) {
 	key, isMeta := strings.CutPrefix(name, "META_")
 	switch {
 	case j == nil:
@@ -143,7 +144,7 @@ func (j *Job) word(g *TaskGroup, task, name string) (string, bool) {
 	for _, meta := range []map[string]string{ofTask, g.Meta, j.Meta} {
 		for _, spelling := range []string{key, strings.ToLower(key), strings.ReplaceAll(key, "_", "-")} {
 			if v, known := meta[spelling]; known {
-				return v, len(v) <= maxWordBytes
+				return v, len(v) <= maxTagValueBytes
 			}
 		}
 	}
@@ -172,17 +173,17 @@ func (o *Offer) variables(n *Node) map[string]string {
 	return all
 }
 
-// fillIn replaces the expressions in a text that words answers, and leaves the others.
-func fillIn(text string, words func(string) (string, bool)) string {
+// interpolate replaces the ${...} expressions in text that lookup resolves, and leaves the others unchanged.
+func interpolate(text string, lookup func(string) (string, bool)) string {
 	var out strings.Builder
 	for {
-		before, after, more := strings.Cut(text, "${")
+		before, after, found := strings.Cut(text, "${")
 		name, rest, closed := strings.Cut(after, "}")
 		out.WriteString(before)
-		if !more {
+		if !found {
 			return out.String()
 		}
-		if value, known := words(strings.TrimSpace(name)); closed && known {
+		if value, known := lookup(strings.TrimSpace(name)); closed && known {
 			out.WriteString(value)
 			text = rest
 			continue

@@ -8,7 +8,8 @@ import (
 
 // Encryption modes of the pod network.
 const (
-	// EncryptionPreferred encrypts between nodes that both have WireGuard. A node that has encrypted does not stop.
+	// EncryptionPreferred encrypts traffic between nodes that both have WireGuard. A node that has used encryption
+	// never falls back to plaintext.
 	EncryptionPreferred = "preferred"
 	// EncryptionRequired also blocks the traffic of nodes without WireGuard.
 	EncryptionRequired = "required"
@@ -16,7 +17,7 @@ const (
 	EncryptionOff = "off"
 )
 
-// The bytes that encapsulation adds to a packet between nodes, and the bounds of NetworkSettings.MTU.
+// The bytes that encapsulation adds to a packet between nodes, and the limits of NetworkSettings.MTU.
 const (
 	OverlayOverhead    = 36 // IPv4, UDP and VXLAN-GPE headers
 	EncryptionOverhead = 60 // IPv4, UDP and WireGuard headers, and the authentication tag
@@ -24,7 +25,7 @@ const (
 	MaxPodMTU          = 1<<16 - 1 - EncryptionOverhead
 )
 
-// Attributes by which a node reports on its links to other nodes.
+// Attributes with which a node reports on its links to other nodes.
 const (
 	// AttrUnencrypted is why the node does not encrypt.
 	AttrUnencrypted = "network.encryption.unavailable"
@@ -49,12 +50,12 @@ func (s *Snapshot) NetworkSettings() NetworkSettings { return s.meta.Network }
 // EncryptionMode returns one of the Encryption constants.
 func (s NetworkSettings) EncryptionMode() string { return cmp.Or(s.Encryption, EncryptionPreferred) }
 
-// digest is 0 for the default settings.
+// digest returns a hash of the settings, or 0 for the default settings.
 func (s NetworkSettings) digest() uint64 {
 	if s == (NetworkSettings{}) {
 		return 0
 	}
-	sum := newSum()
+	sum := newHasher()
 	sum.texts(s.Encryption)
 	sum.numbers(s.MTU)
 	return sum.Sum64()
@@ -69,7 +70,7 @@ func (s NetworkSettings) with(c SetNetworkDefault) (NetworkSettings, error) {
 	case EncryptionRequired, EncryptionOff:
 		s.Encryption = c.Encryption
 	default:
-		return s, fmt.Errorf("set the pod network's encryption: must be %q, %q or %q, is %q: %w", EncryptionPreferred,
+		return s, fmt.Errorf("set the pod network's encryption: must be %q, %q or %q, got %q: %w", EncryptionPreferred,
 			EncryptionRequired, EncryptionOff, truncate(c.Encryption, maxNameBytes), ErrInvalid)
 	}
 	if c.MTU == nil {
@@ -77,7 +78,7 @@ func (s NetworkSettings) with(c SetNetworkDefault) (NetworkSettings, error) {
 	}
 	if s.MTU = *c.MTU; s.MTU != 0 && (s.MTU < MinPodMTU || s.MTU > MaxPodMTU) {
 		return s, fmt.Errorf("set the pod network's MTU: must be between %d and %d, or 0 to follow each node's link, "+
-			"is %d: %w", MinPodMTU, MaxPodMTU, s.MTU, ErrInvalid)
+			"got %d: %w", MinPodMTU, MaxPodMTU, s.MTU, ErrInvalid)
 	}
 	return s, nil
 }
@@ -94,9 +95,9 @@ func (s *Snapshot) KeepNetKey(n *Node) *Node {
 	if n.NetKey != "" || old == nil || old.NetKey == "" || s.meta.Network.Encryption == EncryptionOff {
 		return n
 	}
-	kept := *n
-	kept.NetKey = old.NetKey
-	kept.Attributes = map[string]string{AttrUnencrypted: "its agent reports no WireGuard key"}
-	maps.Copy(kept.Attributes, n.Attributes)
-	return &kept
+	updated := *n
+	updated.NetKey = old.NetKey
+	updated.Attributes = map[string]string{AttrUnencrypted: "its agent reports no WireGuard key"}
+	maps.Copy(updated.Attributes, n.Attributes)
+	return &updated
 }

@@ -12,103 +12,105 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// The pod network: every node has a /23 of the cluster's range, and every allocation with an address of its own one of
-// its 510 slots. The last /16 of the range holds the addresses of services.
+// In the pod network, every node has a /23 subnet of the cluster's range, and every allocation with its own IP address
+// uses one of the subnet's 510 slots. The last /16 of the range holds the virtual IP addresses of services.
 const (
 	DefaultPodRange = "10.64.0.0/10"
-	// PodBits are those of an address that say which pod of its node it is.
+	// PodBits is the number of host bits in a node's subnet.
 	PodBits = 9
-	// MaxSlot is the last slot of a node: the first and the last address of its prefix stay free.
+	// MaxSlot is the last slot of a node. The first and last address of its subnet are unused.
 	MaxSlot = 1<<PodBits - 2
-	// ResolverAddr is where each node answers names, at port 53. It is link-local: the same everywhere, no packet to it
-	// leaves the node, and none needs translation. Clouds, Calico and Kubernetes have others of these.
+	// ResolverAddr is the address of each node's DNS server. It is link-local, so it is the same on all nodes, and its
+	// packets never leave the node or need NAT. It differs from the link-local addresses of clouds, Calico and
+	// Kubernetes.
 	ResolverAddr = "169.254.53.53"
 
-	netKeyBytes = 32 // of a Node.NetKey
+	netKeyBytes = 32 // size of a Node.NetKey
 )
 
-// NetTable is what every node knows of the network: which service is where. It follows from a snapshot and is never
-// stored there.
+// NetTable is the service discovery and routing table that every node receives. It is derived from a snapshot and is
+// not stored in it.
 type NetTable struct {
 	Index    uint64       // Raft index of the snapshot
-	Range    netip.Prefix // of the addresses of pods and services
-	Nodes    []NetNode    // by Number; also those that seem dead, since who leaves the table is cut off
-	Services []NetService // by Namespace and Name
-	Digest   uint64       // the same for equal nodes and services; With keeps it
-	// Owners says which namespaces get the requests for a host. Agents of level 3 do not know it.
+	Range    netip.Prefix // address range of pods and services
+	Nodes    []NetNode    // sorted by Number; includes down nodes, because removal cuts a node off
+	Services []NetService // sorted by Namespace and Name
+	Digest   uint64       // hash of Nodes and Services; maintained by With
+	// Owners maps hosts to the namespaces that receive their requests. Level 3 agents ignore it.
 	Owners *HostOwners `json:",omitempty"`
-	// Settings are unknown to agents of level 3, too.
+	// Settings is also ignored by level 3 agents.
 	Settings NetworkSettings `json:",omitzero"`
 }
 
-// NetNode is a node as others reach it.
+// NetNode holds the information that other nodes need to reach a node.
 type NetNode struct {
-	Number int // which /23 of the range is its own
+	Number int // index of its /23 subnet in the range
 	Name   string
 	HostIP netip.Addr
 	MTU    int // of the link that HostIP is on
 	ID     string
-	Holds  netip.Addr `json:",omitzero"`  // the address that it shares with others, while it answers there
-	Key    string     `json:",omitempty"` // by which others encrypt what they send to its pods; "" where they do not
+	Holds  netip.Addr `json:",omitzero"`  // the floating IP, while the node holds it
+	Key    string     `json:",omitempty"` // WireGuard public key; "" if traffic to the node is not encrypted
 }
 
-// NetService is a service and what is behind it now.
+// NetService is a service with its current endpoints and routes.
 type NetService struct {
 	Namespace string
 	Name      string
-	Number    int  // which address of the services is its own
-	Sticky    bool // a client meets the same endpoint again
+	Number    int  // index of its virtual IP address, see ServiceAddr
+	Sticky    bool // session affinity by client
 	Endpoints []Endpoint
-	Routes    []Route `json:",omitempty"` // that lead here from outside
+	Routes    []Route `json:",omitempty"` // ingress routes to the service
 
-	TCP []NetPort `json:",omitempty"` // that lead here, ascending
-	// its allocations that are no endpoints; only of services that a Network.AllowFrom names
+	TCP []NetPort `json:",omitempty"` // ingress TCP ports, ascending
+	// Others lists the allocations that are not endpoints. It is set only for services that a network policy refers to.
 	Others []NetPod `json:",omitempty"`
-	// WithRestarting is Endpoints plus the allocations that a voluntary restart has taken out of service, and nil if
-	// there are none. It gets no traffic. Agents of level 3 do not know it, so it is not part of Digest.
+	// WithRestarting is Endpoints plus the allocations that a voluntary restart has taken out of service, or nil if
+	// there are none. It is not used for traffic. Level 3 agents ignore it, so it is not part of Digest.
 	WithRestarting []Endpoint `json:",omitempty"`
 	// Aliases are not part of Digest either.
 	Aliases []NetAliases `json:",omitempty"`
 }
 
-// Endpoint is one allocation that serves: it runs, its checks pass, and it is not about to stop.
+// Endpoint is a ready allocation: it is running, its checks pass, and it is not about to stop.
 type Endpoint struct {
 	AllocID string
 	Index   int    // of the allocation in its group
 	Node    int    // NetNode.Number
-	Slot    int    // of the allocation on its node; 0: it has no address of its own, and serves at the node's
-	Listen  int    // the port of the service's address that leads here
-	Port    int    // the port at the endpoint's own address
-	Weight  int    `json:",omitempty"` // its share of the connections; 0 is 1
-	Tags    string `json:",omitempty"` // one a line
+	Slot    int    // address slot on its node; 0 if it uses the node's address
+	Listen  int    // port at the service's virtual IP address
+	Port    int    // port at the endpoint's address
+	Weight  int    `json:",omitempty"` // relative share of connections; 0 means 1
+	Tags    string `json:",omitempty"` // separated by newlines
 	Canary  bool   `json:",omitempty"`
 }
 
-// PodPrefix is the part of the range that a node gives its allocations. Numbers begin with 1.
+// PodPrefix returns the subnet of a node. Node numbers start at 1.
 func PodPrefix(pods netip.Prefix, node int) netip.Prefix {
 	return netip.PrefixFrom(offset(pods, node<<PodBits), 32-PodBits)
 }
 
-// PodAddr is the address of an allocation.
+// PodAddr returns the IP address of an allocation.
 func PodAddr(pods netip.Prefix, node, slot int) netip.Addr { return offset(pods, node<<PodBits+slot) }
 
-// ServiceAddr is the address of a service. Numbers begin with 1.
+// ServiceAddr returns the virtual IP address of a service. Service numbers start at 1.
 func ServiceAddr(pods netip.Prefix, number int) netip.Addr {
 	return offset(pods, 1<<(32-pods.Bits())-1<<16+number)
 }
 
-// MaxNodeNumber is how many nodes a range has room for beside its services.
+// MaxNodeNumber returns how many node subnets fit into a range in addition to the service addresses.
 func MaxNodeNumber(pods netip.Prefix) int { return (1<<(32-pods.Bits())-1<<16)>>PodBits - 1 }
 
-// CheckPodRange says what is wrong with a range.
+// CheckPodRange returns an error if pods is not a valid range for the pod network.
 func CheckPodRange(pods netip.Prefix) error {
 	switch {
 	case !pods.Addr().Is4():
 		return fmt.Errorf("the pod network's range %s is not an IPv4 network, such as %s", pods, DefaultPodRange)
 	case pods != pods.Masked():
-		return fmt.Errorf("the pod network's range %s has host bits set: write %s", pods, pods.Masked())
+		return fmt.Errorf("the pod network's range %s has host bits set; use %s", pods, pods.Masked())
 	case pods.Bits() > 15 || pods.Bits() < 8:
-		return fmt.Errorf("the pod network's range %s is a /%d: take a /8 to a /15, such as %s", pods, pods.Bits(),
+		return fmt.Errorf("the pod network's range %s is a /%d; use a size between /8 and /15, such as %s", pods,
+			pods.Bits(),
 			DefaultPodRange)
 	}
 	return nil
@@ -120,54 +122,54 @@ func offset(pods netip.Prefix, by int) netip.Addr {
 	return netip.AddrFrom4(a)
 }
 
-// NetUpdate is what has changed in a NetTable: services and nodes whole, never a part of one.
+// NetUpdate is an incremental update of a NetTable. It replaces whole services and nodes.
 type NetUpdate struct {
-	Index        uint64 // Raft index of the snapshot that it follows from
-	Generation   uint64 // restore generation of that
-	Whole        bool   `json:",omitempty"` // it has everything: forget what you know
+	Index        uint64 // Raft index of the source snapshot
+	Generation   uint64 // restore generation of that snapshot
+	Whole        bool   `json:",omitempty"` // the update replaces the entire table
 	Range        netip.Prefix
-	Nodes        []NetNode    `json:",omitempty"` // by Number
-	Services     []NetService `json:",omitempty"` // by Namespace and Name
-	GoneNodes    []int        `json:",omitempty"` // ascending
-	GoneServices []ServiceKey `json:",omitempty"` // in order
-	Digest       uint64       // of the table with this in it
+	Nodes        []NetNode    `json:",omitempty"` // sorted by Number
+	Services     []NetService `json:",omitempty"` // sorted by Namespace and Name
+	GoneNodes    []int        `json:",omitempty"` // sorted
+	GoneServices []ServiceKey `json:",omitempty"` // sorted
+	Digest       uint64       // NetTable.Digest after the update
 
-	RestartDigest uint64          `json:",omitempty"` // the same for NetTable.RestartDigest
-	Owners        *HostOwners     `json:",omitempty"` // nil: as before
-	Settings      NetworkSettings `json:",omitzero"`  // in every update
+	RestartDigest uint64          `json:",omitempty"` // NetTable.RestartDigest after the update
+	Owners        *HostOwners     `json:",omitempty"` // nil means unchanged
+	Settings      NetworkSettings `json:",omitzero"`  // set in every update
 }
 
-// ServiceKey names a service.
+// ServiceKey identifies a service.
 type ServiceKey struct{ Namespace, Name string }
 
-// Compare orders services as tables have them.
+// Compare orders services by namespace and name.
 func (k ServiceKey) Compare(o ServiceKey) int {
 	return cmp.Or(strings.Compare(k.Namespace, o.Namespace), strings.Compare(k.Name, o.Name))
 }
 
-// Key is the service's name.
+// Key returns the service's namespace and name.
 func (s *NetService) Key() ServiceKey { return ServiceKey{s.Namespace, s.Name} }
 
-// With is the table with what has changed. It is false when the result is not what its server has: then ask for
-// everything. The table itself stays as it is.
+// With returns a new table with the update applied. It returns false if the result does not match the server's digest,
+// in which case the caller must request the whole table.
 func (t *NetTable) With(u *NetUpdate) (*NetTable, bool) {
 	if t == nil || u.Whole {
 		t = &NetTable{}
 	}
 	next := &NetTable{Index: u.Index, Range: u.Range, Digest: t.Digest, Owners: cmp.Or(u.Owners, t.Owners)}
 	next.Settings = u.Settings
-	next.Nodes = merge(t.Nodes, u.Nodes, u.GoneNodes, func(n *NetNode) int { return n.Number }, cmp.Compare, next,
+	next.Nodes = mergeRows(t.Nodes, u.Nodes, u.GoneNodes, func(n *NetNode) int { return n.Number }, cmp.Compare, next,
 		(*NetNode).hash)
-	next.Services = merge(t.Services, u.Services, u.GoneServices, (*NetService).Key, ServiceKey.Compare, next,
+	next.Services = mergeRows(t.Services, u.Services, u.GoneServices, (*NetService).Key, ServiceKey.Compare, next,
 		(*NetService).Digest)
 	return next, next.Digest == u.Digest
 }
 
-// merge puts changed rows in the place of old ones and takes others out, all in order, and keeps the table's digest.
-func merge[R, K any](old, changed []R, gone []K, key func(*R) K, compare func(K, K) int, t *NetTable,
+// mergeRows merges the sorted changed and removed rows into old, and updates the digest of t.
+func mergeRows[R, K any](old, changed []R, removedKeys []K, key func(*R) K, compare func(K, K) int, t *NetTable,
 	hash func(*R) uint64,
 ) []R {
-	if len(changed) == 0 && len(gone) == 0 {
+	if len(changed) == 0 && len(removedKeys) == 0 {
 		return old
 	}
 	out := make([]R, 0, len(old)+len(changed))
@@ -177,7 +179,7 @@ func merge[R, K any](old, changed []R, gone []K, key func(*R) K, compare func(K,
 			t.Digest += hash(&changed[0])
 			out, changed = append(out, changed[0]), changed[1:]
 		}
-		_, removed := slices.BinarySearchFunc(gone, k, compare)
+		_, removed := slices.BinarySearchFunc(removedKeys, k, compare)
 		if replaced := len(changed) > 0 && compare(key(&changed[0]), k) == 0; replaced || removed {
 			t.Digest -= hash(&old[i])
 			continue
@@ -190,7 +192,7 @@ func merge[R, K any](old, changed []R, gone []K, key func(*R) K, compare func(K,
 	return append(out, changed...)
 }
 
-// Without is the table without what runs on some nodes.
+// Without returns the table without the endpoints on the given nodes.
 func (t *NetTable) Without(nodes []int) *NetTable {
 	if len(nodes) == 0 || t == nil {
 		return t
@@ -207,7 +209,7 @@ func (t *NetTable) Without(nodes []int) *NetTable {
 	return &out
 }
 
-// Node is the node of a number; nil when there is none.
+// Node returns the node with the given number, or nil.
 func (t *NetTable) Node(number int) *NetNode {
 	i, found := slices.BinarySearchFunc(t.Nodes, number, func(n NetNode, number int) int { return n.Number - number })
 	if !found {
@@ -216,7 +218,7 @@ func (t *NetTable) Node(number int) *NetNode {
 	return &t.Nodes[i]
 }
 
-// Service is the service of a name; nil when there is none.
+// Service returns the service with the given key, or nil.
 func (t *NetTable) Service(k ServiceKey) *NetService {
 	order := func(s NetService, k ServiceKey) int { return s.Key().Compare(k) }
 	i, found := slices.BinarySearchFunc(t.Services, k, order)
@@ -226,41 +228,41 @@ func (t *NetTable) Service(k ServiceKey) *NetService {
 	return &t.Services[i]
 }
 
-// sum adds up what a row says.
-type sum struct{ xxhash.Digest }
+// hasher computes the digest of a row.
+type hasher struct{ xxhash.Digest }
 
-func newSum() *sum {
-	s := new(sum)
+func newHasher() *hasher {
+	s := new(hasher)
 	s.Reset()
 	return s
 }
 
-func (s *sum) texts(texts ...string) {
-	s.numbers(len(texts))
+func (h *hasher) texts(texts ...string) {
+	h.numbers(len(texts))
 	for _, text := range texts {
-		s.numbers(len(text))
-		_, _ = s.WriteString(text) // never fails
+		h.numbers(len(text))
+		_, _ = h.WriteString(text) // never fails
 	}
 }
 
-func (s *sum) numbers(numbers ...int) {
+func (h *hasher) numbers(numbers ...int) {
 	var b [8]byte
 	for _, n := range numbers {
 		binary.LittleEndian.PutUint64(b[:], uint64(n))
-		_, _ = s.Write(b[:]) // never fails
+		_, _ = h.Write(b[:]) // never fails
 	}
 }
 
 func (n *NetNode) hash() uint64 {
-	s := newSum()
+	s := newHasher()
 	s.texts(n.ID, n.Name, n.HostIP.String(), n.Holds.String(), n.Key)
 	s.numbers(n.Number, n.MTU)
 	return s.Sum64()
 }
 
-// Digest is the same for equal services.
+// Digest returns a hash of the fields that level 3 agents know.
 func (v *NetService) Digest() uint64 {
-	s := newSum()
+	s := newHasher()
 	s.texts(v.Namespace, v.Name)
 	s.numbers(v.Number, len(v.Endpoints))
 	if v.Sticky {
@@ -286,7 +288,7 @@ func (v *NetService) Digest() uint64 {
 	return s.Sum64()
 }
 
-// RestartDigest covers WithRestarting and Aliases, which Digest leaves out. It is 0 if both are empty.
+// RestartDigest returns a hash of WithRestarting and Aliases, which Digest omits. It is 0 if both are empty.
 func (v *NetService) RestartDigest() uint64 {
 	sum := aliasDigest(v.Key(), v.Aliases)
 	if len(v.WithRestarting) > 0 {
@@ -295,8 +297,8 @@ func (v *NetService) RestartDigest() uint64 {
 	return sum
 }
 
-// RestartDigest covers what agents of level 3 do not know, and Digest therefore leaves out: it is the sum of that of
-// all services, and of the digests of Owners and Settings.
+// RestartDigest returns a hash of the fields that Digest omits because level 3 agents ignore them. It is the sum of all
+// services' RestartDigest and the digests of Owners and Settings.
 func (t *NetTable) RestartDigest() (sum uint64) {
 	sum = t.Settings.digest()
 	if t.Owners != nil {
@@ -313,15 +315,15 @@ func (v *NetService) Equal(o *NetService) bool {
 	return v.Digest() == o.Digest() && v.RestartDigest() == o.RestartDigest()
 }
 
-// NetService is a service as every node knows it; ok is false for one that is not to be found. lent is what Lent says.
-// Routes that the tags of other services have to it are left out: see Routing.NetService.
+// NetService returns the NetTable entry of a service, given the result of Lent. ok is false if the service is not
+// discoverable. Routes that other services' tags define for it are omitted, see Routing.NetService.
 func (s *Snapshot) NetService(row *ServiceName, lent Lent) (v NetService, ok bool) {
 	v, _, ok = s.Routing(lent, nil).NetService(row)
 	return v, ok
 }
 
-// NetService is Snapshot.NetService. others are the routes that its tags have to other services of the namespace, by
-// their names. It is nil unless a router names such a service, whether that exists or not.
+// NetService implements Snapshot.NetService. others holds the routes that the service's tags define for other services
+// in the namespace, by name. It is nil unless a router refers to another service, whether or not that exists.
 func (r *Routing) NetService(row *ServiceName) (v NetService, others map[string][]Route, ok bool) {
 	s := r.snap
 	v = NetService{Namespace: row.Namespace, Name: row.Name, Number: row.Number}
@@ -348,13 +350,13 @@ func (r *Routing) NetService(row *ServiceName) (v NetService, others map[string]
 	}
 	v.Aliases = s.netAliases(row, offers)
 	v.TCP = s.nodePorts(offers)
-	if !closed(offers) {
+	if !deniesIngress(offers) {
 		v.Routes, others = r.routes(row, offers).split()
 	}
-	return v, others, row.Number > 0 && (len(offers) > 0 || s.wanted(row))
+	return v, others, row.Number > 0 && (len(offers) > 0 || s.serviceDefined(row))
 }
 
-// NetNode is a node as others reach it; ok is false for one without a part of the pod network's range.
+// NetNode returns the NetTable entry of a node. ok is false if the node is not part of the pod network.
 func (n *Node) NetNode() (v NetNode, ok bool) {
 	ip, err := netip.ParseAddr(n.HostIP)
 	v = NetNode{Number: n.Number, Name: n.Name, HostIP: ip, MTU: n.MTU, ID: n.ID, Key: n.NetKey}

@@ -158,12 +158,12 @@ func (c RegisterNode) apply(t *tx) (any, error) {
 	}
 	n := *c.Node
 	n.Number, n.NamedVolumes = 0, nil
-	t.offerVolumes(&n)
+	t.syncNodeVolumes(&n)
 	old := t.next.Node(n.ID)
 	if old == nil {
 		t.ensurePool(n.NodePool)
 		t.admitNode(&n)
-		t.noteNamedVolumes(&n, c.Node.NamedVolumes)
+		t.recordNamedVolumes(&n, c.Node.NamedVolumes)
 		return RegisterNodeResult{Generation: n.Generation, Boot: n.Boot}, nil
 	}
 	if old.Status != NodeStatusDown && old.PeerAddr != n.PeerAddr && !c.Moved {
@@ -174,7 +174,7 @@ func (c RegisterNode) apply(t *tx) (any, error) {
 	}
 	t.ensurePool(n.NodePool)
 	t.mergeRegistration(old, &n)
-	t.noteNamedVolumes(&n, c.Node.NamedVolumes)
+	t.recordNamedVolumes(&n, c.Node.NamedVolumes)
 	if n.Boot == old.Boot && n.Status == old.Status && sameJSON(&n, old) {
 		return RegisterNodeResult{Generation: old.Generation, Boot: old.Boot}, nil
 	}
@@ -192,7 +192,7 @@ func (t *tx) admitNode(n *Node) {
 	n.StatusUpdatedAt = t.now
 	n.Eligibility = NodeEligible
 	n.Returns, n.Drain = nil, nil
-	t.lineUp(n)
+	t.requeueForFloatingIP(n)
 	t.numberNode(n)
 	n.CreateIndex, n.ModifyIndex = t.index, t.index
 	t.putNode(n)
@@ -215,7 +215,7 @@ func (t *tx) mergeRegistration(old, n *Node) {
 	n.Number = old.Number
 	n.SharedIndex = old.SharedIndex
 	if n.Attributes[AttrShared] != old.Attributes[AttrShared] {
-		t.lineUp(n)
+		t.requeueForFloatingIP(n)
 	}
 	t.numberNode(n)
 	n.CreateIndex = old.CreateIndex
@@ -234,7 +234,7 @@ func (t *tx) setNodeStatus(n *Node, status, description string) bool {
 	if n.Status == NodeStatusDown && status == NodeStatusReady {
 		n.Generation = t.index
 		n.Returns = lastOf(append(n.Returns[:len(n.Returns):len(n.Returns)], t.now), maxReturns)
-		t.lineUp(n)
+		t.requeueForFloatingIP(n)
 	}
 	n.Status = status
 	n.StatusDescription = truncate(description, maxTextBytes)

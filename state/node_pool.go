@@ -91,12 +91,12 @@ func (p *NodePool) Validate() error {
 	v := validation{errs: &errs}
 	v.name("name", p.Name)
 	if len(p.Description) > maxTextBytes {
-		v.refuse("description", "must be at most %d bytes, got %d", maxTextBytes, len(p.Description))
+		v.errorf("description", "must be at most %d bytes, got %d", maxTextBytes, len(p.Description))
 	}
 	v.pairs("meta", p.Meta, maxMetaBytes)
 	if c := p.SchedulerConfiguration; c != nil && c.SchedulerAlgorithm != "" {
 		if err := checkAlgorithm(c.SchedulerAlgorithm); err != nil {
-			v.refuse("scheduler_config.scheduler_algorithm", "%v", err)
+			v.errorf("scheduler_config.scheduler_algorithm", "%v", err)
 		}
 	}
 	return errors.Join(errs...)

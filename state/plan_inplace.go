@@ -61,7 +61,7 @@ func (t *tx) updateAlloc(u AllocUpdate) {
 // withHealthReset returns a copy of an allocation whose node has to measure its health again.
 func (t *tx) withHealthReset(old *Alloc) *Alloc {
 	a := *old
-	if g := t.next.offeredBy(old).group; t.next.meta.Level >= 4 && g != nil && g.Update.HealthCheck == HealthManual {
+	if g := t.next.servicesOf(old).group; t.next.meta.Level >= 4 && g != nil && g.Update.HealthCheck == HealthManual {
 		return &a // only a user could declare it healthy again
 	}
 	if a.Health != HealthUnsaid {

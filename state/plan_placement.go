@@ -19,7 +19,7 @@ func assignPorts(g *TaskGroup, n *Node, dynamic []int, addr string) []AllocPort 
 			to = hostPort
 		}
 		given := AllocPort{Label: p.Label, HostIP: n.AddressIn(p.HostNetwork), HostPort: hostPort, To: to}
-		if addr != "" && g.leadsInside(p.Label) {
+		if addr != "" && g.forwardsPort(p.Label) {
 			given.AllocIP = addr
 		}
 		out = append(out, given)

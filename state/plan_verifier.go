@@ -201,7 +201,7 @@ func (v *planVerifier) verifyPlacement(i, c int, victim *Alloc, g assignment) st
 	}
 	at := v.node(rec.Node[c])
 	n := at.row
-	if reason := cmp.Or(checkNode(n, v.plan.Nodes[rec.Node[c]]), v.checkAlone(k, n, victim)); reason != "" {
+	if reason := cmp.Or(checkNode(n, v.plan.Nodes[rec.Node[c]]), v.checkOnePerNode(k, n, victim)); reason != "" {
 		return reason
 	}
 	evict, reason := v.checkEvictions(rec, c, n)
@@ -250,7 +250,7 @@ func (v *planVerifier) fit(at *planNode, index int, g assignment, evict *evictio
 	if reason = v.checkVolumes(at.row, index, stopping); reason != "" {
 		return got, reason
 	}
-	if got.slot, got.ports, reason = v.connect(at, g.ports); reason != "" {
+	if got.slot, got.ports, reason = v.assignNetwork(at, g.ports); reason != "" {
 		return got, reason
 	}
 	if got.resources, reason = v.resourcesOn(at.row, g); reason != "" {
@@ -278,7 +278,7 @@ func (v *planVerifier) checkSlot(k slot, victim *Alloc, rec *PlanRecord, c int) 
 		a := v.tx.next.allocs.at(serial)
 		switch {
 		case a == victim || a.Canary != rec.Canary:
-		case v.isAwaited(a):
+		case v.mayReconnect(a):
 			if a.ID == beside {
 				old = a
 			}

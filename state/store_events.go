@@ -99,7 +99,7 @@ type eventBuilder struct {
 	prev, next *Snapshot
 	seen       map[rowRef]bool
 	events     []Event
-	offered    map[*AllocGroup]offered
+	offered    map[*AllocGroup]groupServices
 }
 
 func (b *eventBuilder) add(e Event) {
@@ -223,9 +223,9 @@ func (b *eventBuilder) registrations(s *Snapshot, a *Alloc) (out []ServiceRegist
 	offer, known := b.offered[a.AllocGroup]
 	if !known {
 		if b.offered == nil {
-			b.offered = map[*AllocGroup]offered{}
+			b.offered = map[*AllocGroup]groupServices{}
 		}
-		offer = s.offeredBy(a)
+		offer = s.servicesOf(a)
 		b.offered[a.AllocGroup] = offer
 	}
 	if len(offer.services) == 0 {

@@ -29,7 +29,7 @@ func (c CollectGarbage) apply(t *tx) (any, error) {
 	var result CollectGarbageResult
 	jobs := slices.DeleteFunc(slices.Clone(c.Jobs), func(k JobKey) bool {
 		j := t.next.Job(k.Namespace, k.ID)
-		return j == nil || !t.next.jobCollectable(j) || !c.Any && j.keptAt(c.Time)
+		return j == nil || !t.next.jobCollectable(j) || !c.Any && j.retainedAt(c.Time)
 	})
 	if t.next.meta.Level >= 4 { // a dependent may have been registered since the leader checked
 		jobs = t.next.Dispensable(jobs)

@@ -40,7 +40,7 @@ func (t *tx) run(cmd Command) (any, error) {
 		return nil, err
 	}
 	t.storeResult(&info, result)
-	t.settleClaims()
+	t.updateAllocClaims()
 	t.finishPurges()
 	return result, nil
 }
@@ -74,7 +74,7 @@ func (t *tx) admit(info *commandInfo) error {
 
 func (t *tx) putJob(j *Job) {
 	t.next.jobs.put(t, j)
-	t.followClaims(j)
+	t.updateJobClaim(j)
 	t.markJob(rowKey(j.Namespace, j.ID))
 }
 
@@ -135,7 +135,7 @@ func (t *tx) putNode(n *Node) {
 
 func (t *tx) removeNode(n *Node) {
 	t.next.nodes.remove(t, n.ID)
-	t.hold(n.ID, nil)
+	t.setHeldImages(n.ID, nil)
 	t.next.allocs.byNode.byKey.Delete(n.ID)
 	t.next.nodesDirty.retire(n.ID, t.index)
 	t.next.unplanned.nodes.retire(n.ID, t.index)

@@ -173,7 +173,7 @@ func (c PutVariable) apply(t *tx) (any, error) {
 	if dropped != nil {
 		all.remove(t, all.key(dropped))
 	}
-	t.wantNamespace(v.Namespace)
+	t.ensureNamespace(v.Namespace)
 	t.changes.dirty = true // reconcile the jobs that read it
 	return Done{Index: t.index}, nil
 }

@@ -5,26 +5,26 @@ import (
 	"iter"
 )
 
-// Volume is a directory that an agent made for data, on the word of an operator. There is one of its key in the
-// cluster, on one node: while it is copied to another it belongs to the old one. From level 3 on.
+// Volume is a data directory that an agent created at an operator's request. Its key is unique in the cluster, and it
+// is located on one node. During a move it belongs to the source node. From level 3 on.
 type Volume struct {
 	Name        string
-	NodeID      string      `json:",omitempty"` // that has it; "" until it is made
-	Path        string      `json:",omitempty"` // there
-	Capacity    int64       `json:",omitempty"` // bytes of the file system that it is on
-	AccessModes []string    `json:",omitempty"` // that jobs may ask for; empty for any
-	Mode        string      `json:",omitempty"` // of the directory when it is made: "0750"
-	UID         int         `json:",omitempty"` // its owner then
+	NodeID      string      `json:",omitempty"` // node that holds it; "" until it is created
+	Path        string      `json:",omitempty"` // path on that node
+	Capacity    int64       `json:",omitempty"` // size of its file system in bytes
+	AccessModes []string    `json:",omitempty"` // modes that jobs may request; empty allows any
+	Mode        string      `json:",omitempty"` // initial permissions, such as "0750"
+	UID         int         `json:",omitempty"` // initial owner
 	GID         int         `json:",omitempty"`
-	Dir         string      `json:",omitempty"` // that holds it, by a name that no other has
-	Copy        *VolumeCopy `json:",omitempty"` // that is being made: the first, or one on another node
-	Old         []VolumeDir `json:",omitempty"` // what is to be removed
-	Deleted     bool        `json:",omitempty"` // it goes with the last of them
-	Problem     string      `json:",omitempty"` // why the last copy was not made
+	Dir         string      `json:",omitempty"` // unique name of its directory
+	Copy        *VolumeCopy `json:",omitempty"` // creation or move in progress
+	Old         []VolumeDir `json:",omitempty"` // directories that await deletion
+	Deleted     bool        `json:",omitempty"` // the row is deleted once Old is empty
+	Problem     string      `json:",omitempty"` // why the last creation or move failed
 	CreateIndex uint64
 	ModifyIndex uint64
 
-	Namespace string `json:",omitempty"` // that owns it; from level 4 on
+	Namespace string `json:",omitempty"` // owner; from level 4 on
 	// The size that was requested for it, which counts against the namespace's quota; from level 4 on.
 	CapacityMinMB int64 `json:",omitempty"`
 	CapacityMaxMB int64 `json:",omitempty"`
@@ -32,7 +32,7 @@ type Volume struct {
 	Scoped bool `json:",omitempty"`
 }
 
-// Key identifies the volume in the cluster and on its node.
+// Key returns the key that identifies the volume in the cluster and on its node.
 func (v *Volume) Key() string {
 	if v.Scoped {
 		return v.Namespace + "/" + v.Name
@@ -40,22 +40,22 @@ func (v *Volume) Key() string {
 	return v.Name
 }
 
-// RequestedMB is the capacity that the volume counts for: the larger of its two requests.
+// RequestedMB returns the larger of the volume's two capacity requests.
 func (v *Volume) RequestedMB() int64 { return max(v.CapacityMinMB, v.CapacityMaxMB) }
 
-// VolumeDir is a directory of a node that holds a volume, or did.
+// VolumeDir is a directory on a node that holds or held a volume.
 type VolumeDir struct {
 	NodeID string
 	Dir    string
 }
 
-// namedDirPrefix begins the Dir of a volume that containers have created; the ID of its node follows.
+// namedDirPrefix, followed by a node ID, is the Dir of a Docker volume.
 const namedDirPrefix = "named:"
 
-// Named reports whether containers created the directory, so that the volume's key locates it.
+// Named reports whether the directory belongs to a Docker volume, which is located by the volume's key.
 func (d VolumeDir) Named() bool { return d.Dir == namedDirPrefix+d.NodeID }
 
-// VolumeCopy is a directory that is to hold a volume.
+// VolumeCopy is the target directory and progress of a volume's creation or move.
 type VolumeCopy struct {
 	NodeID string
 	Dir    string
@@ -75,33 +75,33 @@ func volumeTable() tableSpec[Volume] {
 	}
 }
 
-// KeyVolumes changes with every volume that operators made.
+// KeyVolumes returns the watch key that fires when any Volume changes.
 func KeyVolumes() Key { return KeyTopic(TopicVolume) }
 
 // Volume returns the created volume with a key, see VolumeKey.
 func (s *Snapshot) Volume(key string) *Volume { return tableOf[Volume](s).get(key) }
 
-// Volumes yields them in order of their keys.
+// Volumes yields all created volumes, ordered by key.
 func (s *Snapshot) Volumes() iter.Seq[*Volume] { return tableOf[Volume](s).all() }
 
-// VolumesIndex is the Raft index at which one last changed, or a later one.
+// VolumesIndex returns a Raft index at or after the last change to a volume.
 func (s *Snapshot) VolumesIndex() uint64 { return max(changedAt[Volume](s), changedAt[VolumeOwner](s)) }
 
-// VolumeUsers are the allocations that hold a volume: until their node confirms that they have stopped, or an
-// operator declares it lost.
+// VolumeUsers returns the allocations that use a volume. An allocation counts until its node confirms that it has
+// stopped, or an operator declares the node lost.
 func (s *Snapshot) VolumeUsers(v *Volume) (users []*Alloc) { return s.VolumeUsersOn(v.Key(), v.NodeID) }
 
-// use finds how an allocation uses a volume of its node.
-func (s *Snapshot) use(a *Alloc, volume string) (r VolumeRequest, uses bool) {
+// volumeUse returns the request through which an allocation uses the volume with the given key.
+func (s *Snapshot) volumeUse(a *Alloc, volume string) (r VolumeRequest, uses bool) {
 	for _, r := range s.volumeRequests(a) {
-		if s.keyOf(a, &r) == volume {
+		if s.volumeKeyOf(a, &r) == volume {
 			return r, true
 		}
 	}
 	return r, false
 }
 
-// HasVolume reports whether a node is known to have a volume, which keeps its row.
+// HasVolume reports whether a node holds a volume, which prevents the node's garbage collection.
 func (s *Snapshot) HasVolume(nodeID string) bool {
 	for v := range s.Volumes() {
 		if v.NodeID == nodeID {
@@ -111,8 +111,8 @@ func (s *Snapshot) HasVolume(nodeID string) bool {
 	return false
 }
 
-// offerVolumes tells a node's row which volumes it has: jobs that wait for one look at nodes that change.
-func (t *tx) offerVolumes(n *Node) {
+// syncNodeVolumes updates the HostVolumes of n from the volume table. Blocked jobs are reevaluated when a node changes.
+func (t *tx) syncNodeVolumes(n *Node) {
 	offered := map[string]HostVolume{}
 	for name, v := range n.HostVolumes {
 		if !v.Made {
@@ -123,11 +123,11 @@ func (t *tx) offerVolumes(n *Node) {
 		if v.NodeID != n.ID {
 			continue
 		}
-		exists := HostVolume{Path: v.Path, Made: true}
+		host := HostVolume{Path: v.Path, Made: true}
 		if v.Copy != nil {
-			exists.MovingTo = t.next.nodeName(v.Copy.NodeID)
+			host.MovingTo = t.next.nodeName(v.Copy.NodeID)
 		}
-		offered[v.Key()] = exists
+		offered[v.Key()] = host
 	}
 	n.HostVolumes = offered
 	if len(offered) == 0 {
@@ -142,7 +142,7 @@ func (s *Snapshot) nodeName(id string) string {
 	return id
 }
 
-// putVolume stores a volume, or removes one of which nothing is left, and tells the nodes that have or had it.
+// putVolume stores a volume, or removes it once its deletion is complete, and updates the given nodes.
 func (t *tx) putVolume(v *Volume, nodes ...string) {
 	if v.Deleted && len(v.Old) == 0 {
 		tableOf[Volume](t.next).remove(t, v.Key())
@@ -153,7 +153,7 @@ func (t *tx) putVolume(v *Volume, nodes ...string) {
 	for _, id := range nodes {
 		if old := t.next.Node(id); old != nil {
 			n := *old
-			t.offerVolumes(&n)
+			t.syncNodeVolumes(&n)
 			if !sameJSON(&n, old) {
 				t.putNode(&n)
 			}
@@ -161,11 +161,11 @@ func (t *tx) putVolume(v *Volume, nodes ...string) {
 	}
 }
 
-// checkVolumeNode says why a node cannot be given a volume.
+// checkVolumeNode returns an error if a node does not exist or is not ready.
 func (t *tx) checkVolumeNode(id string) error {
 	switch n := t.next.Node(id); {
 	case n == nil:
-		return fmt.Errorf("there is no node %q: %w", truncate(id, maxNameBytes), ErrNotFound)
+		return fmt.Errorf("node %q: %w", truncate(id, maxNameBytes), ErrNotFound)
 	case n.Status != NodeStatusReady:
 		return fmt.Errorf("node %s is %s: %w", n.Name, n.Status, ErrConflict)
 	}

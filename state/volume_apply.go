@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// CreateVolume has a node make a volume. Its Copy says which; what is the cluster's is not taken from it.
+// CreateVolume creates a volume on the node that Volume.Copy names. Fields that the cluster sets are ignored.
 type CreateVolume struct {
 	RequestID string
 	Volume    *Volume
@@ -27,7 +27,7 @@ func (c CreateVolume) info() commandInfo {
 	return s
 }
 
-// MoveVolume has a volume that nobody uses copied to another node. To the node that has it ends a move.
+// MoveVolume moves an unused volume to another node. Moving it to its current node cancels a move in progress.
 type MoveVolume struct {
 	RequestID string
 	Name      string // the volume's key
@@ -39,11 +39,11 @@ func (c MoveVolume) info() commandInfo {
 	return commandInfo{kind: "MoveVolume", level: 3, at: c.Time, request: c.RequestID, object: "volume " + c.Name}
 }
 
-// DeleteVolume removes a volume that nobody uses, with its data.
+// DeleteVolume deletes an unused volume and its data.
 type DeleteVolume struct {
 	RequestID string
 	Name      string // the volume's key
-	Force     bool   `json:",omitempty"` // its node is gone for good
+	Force     bool   `json:",omitempty"` // do not wait for its node, which is permanently lost
 	Time      int64
 }
 
@@ -51,17 +51,17 @@ func (c DeleteVolume) info() commandInfo {
 	return commandInfo{kind: "DeleteVolume", level: 3, at: c.Time, request: c.RequestID, object: "volume " + c.Name}
 }
 
-// TendVolume is what the leader heard from a node of one of a volume's directories: how far it is, that it is whole,
-// why it cannot be made, or that it is gone.
+// TendVolume records a node's status report for one of a volume's directories: progress, completion, failure or
+// deletion.
 type TendVolume struct {
 	Term     uint64
 	Name     string // the volume's key
 	Dir      string
 	Copied   int64  `json:",omitempty"`
 	Total    int64  `json:",omitempty"`
-	Path     string `json:",omitempty"` // it is whole, there
+	Path     string `json:",omitempty"` // set when the directory is complete
 	Capacity int64  `json:",omitempty"`
-	Problem  string `json:",omitempty"` // it is given up
+	Problem  string `json:",omitempty"` // set when the operation has failed
 	Gone     bool   `json:",omitempty"`
 	Time     int64
 }
@@ -70,21 +70,21 @@ func (c TendVolume) info() commandInfo {
 	return commandInfo{kind: "TendVolume", level: 3, at: c.Time, leader: true, term: c.Term}
 }
 
-// Validate checks everything about a volume that can be said without a cluster.
+// Validate runs all checks on a volume that do not depend on cluster state.
 func (v *Volume) Validate() error {
 	var errs []error
 	check := validation{errs: &errs}
-	check.wideName("name", v.Name, notInTask)
+	check.wideName("name", v.Name, forbiddenInDirName)
 	check.atMost("capability", len(v.AccessModes), len(accessModes()))
 	for _, mode := range v.AccessModes {
 		if mode == "" || !slices.Contains(accessModes(), mode) || strings.HasPrefix(mode, "multi-node-") {
-			check.refuse("capability.access_mode", "%q is not what a directory of one node can do; use "+
+			check.errorf("capability.access_mode", "%q is not supported for a volume on a single node; use "+
 				"single-node-writer, single-node-single-writer, single-node-multi-writer or single-node-reader-only",
 				truncate(mode, maxNameBytes))
 		}
 	}
 	if mode, err := strconv.ParseUint(v.Mode, 8, 32); v.Mode != "" && (err != nil || mode > 0o7777) {
-		check.refuse("parameters.mode", "must be octal, such as 0750, is %q", truncate(v.Mode, maxNameBytes))
+		check.errorf("parameters.mode", "must be octal, such as 0750, got %q", truncate(v.Mode, maxNameBytes))
 	}
 	check.between("parameters.uid", v.UID, 0, 1<<31-1, "")
 	check.between("parameters.gid", v.GID, 0, 1<<31-1, "")
@@ -93,9 +93,9 @@ func (v *Volume) Validate() error {
 	}
 	switch {
 	case min(v.CapacityMinMB, v.CapacityMaxMB) < 0 || v.RequestedMB() > maxVolumeMB:
-		check.refuse("capacity", "must be between 0 and %d MiB", int64(maxVolumeMB))
+		check.errorf("capacity", "must be between 0 and %d MiB", int64(maxVolumeMB))
 	case v.CapacityMaxMB != 0 && v.CapacityMaxMB < v.CapacityMinMB:
-		check.refuse("capacity_max", "must be at least capacity_min, %d MiB, is %d MiB", v.CapacityMinMB,
+		check.errorf("capacity_max", "must be at least capacity_min (%d MiB), got %d MiB", v.CapacityMinMB,
 			v.CapacityMaxMB)
 	}
 	return errors.Join(errs...)
@@ -103,7 +103,7 @@ func (v *Volume) Validate() error {
 
 func (c CreateVolume) validate() error {
 	if c.Volume == nil {
-		return fmt.Errorf("create a volume: there is none: %w", ErrInvalid)
+		return fmt.Errorf("create volume: volume is missing: %w", ErrInvalid)
 	}
 	if err := c.Volume.Validate(); err != nil {
 		return fmt.Errorf("create volume %q: %w: %w", truncate(c.Volume.Name, maxNameBytes), err, ErrInvalid)
@@ -113,7 +113,7 @@ func (c CreateVolume) validate() error {
 
 func (c CreateVolume) apply(t *tx) (any, error) {
 	if c.Volume == nil || c.Volume.Copy == nil || checkKey(c.Volume.Name) != nil || checkKey(c.Volume.Copy.Dir) != nil {
-		return nil, fmt.Errorf("create a volume: it has no name, or no node: %w", ErrInvalid)
+		return nil, fmt.Errorf("create volume: name or node is missing: %w", ErrInvalid)
 	}
 	fail := func(err error) error { return fmt.Errorf("create volume %q: %w", c.Volume.Name, err) }
 	v := *c.Volume
@@ -134,12 +134,12 @@ func (c CreateVolume) apply(t *tx) (any, error) {
 	v.CreateIndex, v.ModifyIndex = 0, 0
 	if old := t.next.Volume(v.Key()); old != nil {
 		if old.NodeID != "" || old.Copy != nil || old.Deleted {
-			return nil, fail(fmt.Errorf("there is one, on node %s; choose another name, or end it with `drover volume "+
-				"delete`: %w", t.next.nodeName(old.at()), ErrConflict))
+			return nil, fail(fmt.Errorf("the volume already exists on node %s; choose another name, or delete it "+
+				"with `drover volume delete`: %w", t.next.nodeName(old.location()), ErrConflict))
 		}
-		v.Old = old.Old // it could not be made
+		v.Old = old.Old // an earlier attempt to create it failed
 	}
-	if n := t.next.offering(v.Key()); n != nil {
+	if n := t.next.nodeWithHostVolume(v.Key()); n != nil {
 		return nil, fail(fmt.Errorf("node %s has a host_volume of this name in its agent's configuration; choose "+
 			"another name: %w", n.Name, ErrConflict))
 	}
@@ -147,14 +147,14 @@ func (c CreateVolume) apply(t *tx) (any, error) {
 		return nil, fail(err)
 	}
 	if t.next.meta.Level >= ownersLevel {
-		t.wantNamespace(v.Namespace)
-		t.own(v.Key(), v.Namespace)
+		t.ensureNamespace(v.Namespace)
+		t.claimVolume(v.Key(), v.Namespace)
 	}
 	t.putVolume(&v)
 	return Done{Index: t.index}, nil
 }
 
-// scopeVolume gives a new volume the key that its name has in its namespace.
+// scopeVolume sets the namespace and scope of a new volume, which determine its key.
 func (t *tx) scopeVolume(v *Volume) error {
 	if t.next.meta.Level < ownersLevel {
 		return nil
@@ -169,7 +169,7 @@ func (t *tx) scopeVolume(v *Volume) error {
 	return t.next.checkNotDeleted(v.Namespace)
 }
 
-// checkVolumeTarget says why a node cannot be given this volume.
+// checkVolumeTarget returns an error if v cannot be placed on the node.
 func (t *tx) checkVolumeTarget(v *Volume, nodeID string) error {
 	if n := t.next.Node(nodeID); n != nil && v.Scoped && n.Level < ownersLevel {
 		return fmt.Errorf("the agent of node %s is too old for volumes of namespace %q; upgrade it or choose another "+
@@ -178,8 +178,8 @@ func (t *tx) checkVolumeTarget(v *Volume, nodeID string) error {
 	return t.checkVolumeNode(nodeID)
 }
 
-// at is the node that has the volume, or is to have it.
-func (v *Volume) at() string {
+// location returns the ID of the node that holds, will hold or last held the volume.
+func (v *Volume) location() string {
 	switch {
 	case v.NodeID != "":
 		return v.NodeID
@@ -191,7 +191,7 @@ func (v *Volume) at() string {
 	return ""
 }
 
-// idleVolume finds a volume that nobody uses, and returns a copy to change.
+// idleVolume returns a mutable copy of a volume, and an error if the volume is in use.
 func (t *tx) idleVolume(name string) (*Volume, error) {
 	old := t.next.Volume(name)
 	if old == nil || old.Deleted {
@@ -201,13 +201,14 @@ func (t *tx) idleVolume(name string) (*Volume, error) {
 	return &v, t.checkIdle(t.next.VolumeUsers(old))
 }
 
-// checkIdle refuses while one of a volume's users may be running.
+// checkIdle returns an error if any of a volume's users may be running.
 func (t *tx) checkIdle(users []*Alloc) error {
 	for _, a := range users {
 		switch n := t.next.Node(a.NodeID); {
-		case n.Status == NodeStatusDown: // a move is refused for that, and a deletion unless it is forced
+		case n.Status == NodeStatusDown: // the caller rejects a down node, except for a forced deletion
 		case !a.TerminalDesired():
-			return fmt.Errorf("%w: %w", mentionAlloc(a, " uses it; stop it first", ", `drover job stop "+a.JobID+"`"),
+			return fmt.Errorf("%w: %w", mentionAlloc(a, " is using the volume; stop it first",
+				", `drover job stop "+a.JobID+"`"),
 				ErrConflict)
 		case n.Status == NodeStatusReady:
 			return fmt.Errorf("%w is still stopping; try again when it has stopped: %w", mentionAlloc(a, "", ""),
@@ -230,9 +231,9 @@ func (c MoveVolume) apply(t *tx) (any, error) {
 	case checkKey(c.To.Dir) != nil:
 		return nil, fail(ErrInvalid)
 	case v.NodeID == "":
-		return nil, fail(fmt.Errorf("it is not made yet: %w", ErrConflict))
+		return nil, fail(fmt.Errorf("the volume has not been created yet: %w", ErrConflict))
 	case v.NodeID == c.To.NodeID:
-		v.giveUp("")
+		v.abortCopy("")
 		t.putVolume(v, v.NodeID)
 		return Done{Index: t.index}, nil
 	case v.Copy != nil && v.Copy.NodeID == c.To.NodeID:
@@ -242,16 +243,16 @@ func (c MoveVolume) apply(t *tx) (any, error) {
 		return nil, fail(err)
 	}
 	if err := t.checkVolumeNode(v.NodeID); err != nil {
-		return nil, fail(fmt.Errorf("its data cannot be read: %w", err))
+		return nil, fail(fmt.Errorf("cannot read the volume's data: %w", err))
 	}
-	v.giveUp("")
+	v.abortCopy("")
 	v.Copy = &VolumeCopy{NodeID: c.To.NodeID, Dir: c.To.Dir}
 	t.putVolume(v, v.NodeID)
 	return Done{Index: t.index}, nil
 }
 
-// giveUp ends the making of a copy. What there is of it goes.
-func (v *Volume) giveUp(problem string) {
+// abortCopy cancels a creation or move in progress and schedules its directory for deletion.
+func (v *Volume) abortCopy(problem string) {
 	v.Problem = problem
 	if v.Copy != nil {
 		v.Old = append(slices.Clone(v.Old), VolumeDir{v.Copy.NodeID, v.Copy.Dir})
@@ -263,76 +264,78 @@ func (c DeleteVolume) apply(t *tx) (any, error) {
 	name := volumeName(c.Name)
 	fail := func(err error) error { return fmt.Errorf("delete volume %q: %w", truncate(name, maxNameBytes), err) }
 	v, err := t.idleVolume(c.Name)
-	if old := t.next.Volume(c.Name); old != nil && old.Deleted { // with Force it need not wait for its node
-		gone := *old
-		v, err = &gone, nil
+	// Force can complete a deletion that is waiting for its node
+	if old := t.next.Volume(c.Name); old != nil && old.Deleted {
+		deleted := *old
+		v, err = &deleted, nil
 	} else if o := t.next.VolumeOwner(c.Name); old == nil && len(o.Nodes) > 0 {
 		v, err = t.idleNamedVolume(o, c.Force)
 	}
 	if err != nil {
 		return nil, fail(err)
 	}
-	home := v.NodeID
-	if n := t.next.Node(home); n != nil && n.Status != NodeStatusReady && !c.Force {
-		return nil, fail(fmt.Errorf("node %s, which has its data, is %s; bring it back or, if it is gone for good, "+
-			"use --force: %w", n.Name, n.Status, ErrConflict))
+	nodeID := v.NodeID
+	if n := t.next.Node(nodeID); n != nil && n.Status != NodeStatusReady && !c.Force {
+		return nil, fail(fmt.Errorf("node %s holds the volume's data and is %s; bring it back or, if it is "+
+			"permanently lost, use --force: %w", n.Name, n.Status, ErrConflict))
 	}
-	v.giveUp("")
+	v.abortCopy("")
 	v.Deleted = true
-	if home != "" {
-		v.Old = append(slices.Clone(v.Old), VolumeDir{home, v.Dir})
+	if nodeID != "" {
+		v.Old = append(slices.Clone(v.Old), VolumeDir{nodeID, v.Dir})
 	}
 	if c.Force {
-		gone := func(d VolumeDir) bool { return t.checkVolumeNode(d.NodeID) != nil }
-		t.forgetDirs(v, gone)
+		deleted := func(d VolumeDir) bool { return t.checkVolumeNode(d.NodeID) != nil }
+		t.dropOldDirs(v, deleted)
 	}
 	v.NodeID = ""
 	v.Path = ""
 	v.Dir = ""
-	t.putVolume(v, home)
+	t.putVolume(v, nodeID)
 	return Done{Index: t.index}, nil
 }
 
-// idleNamedVolume describes a volume that containers have created as one whose directories are to be removed.
+// idleNamedVolume returns a Volume that lists the directories of a Docker volume for deletion, and an error if the
+// volume is in use.
 func (t *tx) idleNamedVolume(o *VolumeOwner, force bool) (*Volume, error) {
 	v := &Volume{Name: o.Name, Namespace: o.Namespaces()[0], Scoped: o.Key != o.Name}
 	for _, id := range o.Nodes {
 		if t.checkVolumeNode(id) != nil && !force {
-			return nil, fmt.Errorf("node %s, which has data of it, is not ready; bring it back or, if it is gone for "+
-				"good, use --force: %w", t.next.nodeName(id), ErrConflict)
+			return nil, fmt.Errorf("node %s holds data of the volume and is not ready; bring it back or, if it is "+
+				"permanently lost, use --force: %w", t.next.nodeName(id), ErrConflict)
 		}
 		v.Old = append(v.Old, VolumeDir{id, namedDirPrefix + id})
 	}
 	return v, t.checkIdle(t.next.VolumeUsersOn(o.Key, o.Nodes...))
 }
 
-// forgetDirs drops directories from those that are to be removed.
-func (t *tx) forgetDirs(v *Volume, gone func(VolumeDir) bool) {
+// dropOldDirs removes the matching directories from v.Old.
+func (t *tx) dropOldDirs(v *Volume, match func(VolumeDir) bool) {
 	for _, d := range v.Old {
-		if gone(d) && d.Named() {
-			t.announce(v.Key())
+		if match(d) && d.Named() {
+			t.touchVolumeNodes(v.Key())
 			t.dropNamedVolume(v.Key(), d.NodeID)
 		}
 	}
-	v.Old = slices.DeleteFunc(slices.Clone(v.Old), gone)
+	v.Old = slices.DeleteFunc(slices.Clone(v.Old), match)
 }
 
 func (c TendVolume) apply(t *tx) (any, error) {
 	old := t.next.Volume(c.Name)
 	if old == nil {
-		return Done{Index: t.index}, nil // it was deleted meanwhile
+		return Done{Index: t.index}, nil // the volume was deleted in the meantime
 	}
-	v, home := *old, old.NodeID
+	v, nodeID := *old, old.NodeID
 	switch {
 	case c.Gone:
-		t.forgetDirs(&v, func(d VolumeDir) bool { return d.Dir == c.Dir })
-	case v.Copy == nil || v.Copy.Dir != c.Dir: // it is not wanted any more
+		t.dropOldDirs(&v, func(d VolumeDir) bool { return d.Dir == c.Dir })
+	case v.Copy == nil || v.Copy.Dir != c.Dir: // the report is for a cancelled operation
 		return Done{Index: t.index}, nil
 	case c.Problem != "":
-		v.giveUp(truncate(c.Problem, maxTextBytes))
+		v.abortCopy(truncate(c.Problem, maxTextBytes))
 	case c.Path != "":
-		if home != "" {
-			v.Old = append(slices.Clone(v.Old), VolumeDir{home, v.Dir})
+		if nodeID != "" {
+			v.Old = append(slices.Clone(v.Old), VolumeDir{nodeID, v.Dir})
 		}
 		v.NodeID = v.Copy.NodeID
 		v.Dir = v.Copy.Dir
@@ -342,6 +345,6 @@ func (c TendVolume) apply(t *tx) (any, error) {
 	default:
 		v.Copy = &VolumeCopy{NodeID: v.Copy.NodeID, Dir: c.Dir, Copied: c.Copied, Total: c.Total}
 	}
-	t.putVolume(&v, home, v.NodeID)
+	t.putVolume(&v, nodeID, v.NodeID)
 	return Done{Index: t.index}, nil
 }

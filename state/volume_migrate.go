@@ -14,7 +14,7 @@ type volumeCensus struct {
 	patterns map[string][]string
 }
 
-// adoptVolumes gives every volume to the namespaces that use it when the cluster reaches ownersLevel. The keys stay
+// adoptVolumes assigns every volume to the namespaces that use it when the cluster reaches ownersLevel. The keys remain
 // the bare names, so no data moves.
 func (t *tx) adoptVolumes() {
 	c := t.next.takeVolumeCensus()
@@ -76,24 +76,24 @@ func (c *volumeCensus) addGroup(into map[string][]string, j *Job, g *TaskGroup) 
 	}
 	for _, r := range requests {
 		if r.Named() && (r.PerAlloc || r.Dynamic()) {
-			noteUser(c.patterns, r.pattern(), j.Namespace)
+			addVolumeUser(c.patterns, r.pattern(), j.Namespace)
 		}
 		if r.Dynamic() {
 			continue
 		}
 		for _, name := range r.Names(g.Count) {
-			noteUser(into, name, j.Namespace)
+			addVolumeUser(into, name, j.Namespace)
 		}
 		for _, name := range c.offered {
 			if r.PerAlloc && (strings.HasPrefix(name, r.Source+"[") || r.Named() && matchesPattern(r.pattern(), name)) {
-				noteUser(c.past, name, j.Namespace)
+				addVolumeUser(c.past, name, j.Namespace)
 			}
 		}
 	}
 }
 
-func noteUser(users map[string][]string, name, namespace string) {
-	if checkWideName(name, notInTask) == nil && !slices.Contains(users[name], namespace) {
+func addVolumeUser(users map[string][]string, name, namespace string) {
+	if checkWideName(name, forbiddenInDirName) == nil && !slices.Contains(users[name], namespace) {
 		users[name] = append(users[name], namespace)
 	}
 }

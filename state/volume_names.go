@@ -12,14 +12,14 @@ const (
 	anyPlaceholder   = "*"       // a value that only the node knows
 )
 
-// maxIndexedVolumes bounds the names that are listed for one request with per-allocation names.
+// maxIndexedVolumes limits the names that are listed for one request with per-allocation names.
 const maxIndexedVolumes = 1000
 
-// VolumeRequests are the volumes that a group of the job mounts. Unlike TaskGroup.VolumeRequests it interpolates the
-// names of Docker volumes as far as the job determines them.
+// VolumeRequests returns the volumes that a group of the job mounts. Unlike TaskGroup.VolumeRequests, it interpolates
+// the names of Docker volumes as far as the job determines them.
 func (j *Job) VolumeRequests(g *TaskGroup) []VolumeRequest { return j.volumeRequestsOn(g, nil) }
 
-// VolumeRequests are the volumes of a group as the cluster's level defines them.
+// VolumeRequests returns the volumes of a group according to the rules of the cluster's feature level.
 func (s *Snapshot) VolumeRequests(j *Job, g *TaskGroup) []VolumeRequest {
 	if s.meta.Level < ownersLevel {
 		return g.VolumeRequests()
@@ -27,7 +27,7 @@ func (s *Snapshot) VolumeRequests(j *Job, g *TaskGroup) []VolumeRequest {
 	return j.VolumeRequests(g)
 }
 
-// volumeRequestsOn also interpolates the variables of a node, unless n is nil.
+// volumeRequestsOn is like VolumeRequests, but also interpolates the variables of node n unless it is nil.
 func (j *Job) volumeRequestsOn(g *TaskGroup, n *Node) []VolumeRequest {
 	out := g.declaredVolumes()
 	for i := range g.Tasks {
@@ -54,17 +54,17 @@ func (v *VolumeRequest) Names(count int) (names []string) {
 	return names
 }
 
-// pattern matches, with path.Match, every name that a request for a named volume can yield.
+// pattern returns a path.Match pattern for all names that a request for a Docker volume can yield.
 func (v *VolumeRequest) pattern() string {
 	return strings.ReplaceAll(v.Source, indexPlaceholder, "[0-9]*")
 }
 
-// taskVariables interpolates what a node would, as far as the servers know the values.
+// taskVariables interpolates a task's variables as a node would, as far as the servers know the values.
 type taskVariables struct {
 	job   *Job
 	group *TaskGroup
 	task  *Task
-	node  *Node // nil for any
+	node  *Node // nil if the node is unknown
 }
 
 func (x taskVariables) namedVolumes() (out []VolumeRequest) {
@@ -117,7 +117,7 @@ func (x taskVariables) value(name string, withEnv bool) string {
 		return x.expand(v, false)
 	}
 	for _, prefix := range []string{"NOMAD_", "DROVER_"} {
-		if builtin, after := strings.CutPrefix(name, prefix); after {
+		if builtin, ok := strings.CutPrefix(name, prefix); ok {
 			return x.builtin(builtin)
 		}
 	}
@@ -128,7 +128,7 @@ func (x taskVariables) value(name string, withEnv bool) string {
 }
 
 func (x taskVariables) builtin(name string) string {
-	if key, after := strings.CutPrefix(name, "META_"); after {
+	if key, ok := strings.CutPrefix(name, "META_"); ok {
 		return x.meta(key)
 	}
 	if v, known := map[string]string{
@@ -141,7 +141,7 @@ func (x taskVariables) builtin(name string) string {
 	return anyPlaceholder
 }
 
-// meta is the value of a meta key. A dispatch may set any key of a parameterized job.
+// meta returns the value of a meta key. For a parameterized job it is unknown, because a dispatch may set any key.
 func (x taskVariables) meta(key string) string {
 	if x.job.ParameterizedJob != nil {
 		return anyPlaceholder

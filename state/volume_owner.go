@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// ownersLevel is the cluster level from which volumes belong to namespaces.
+// ownersLevel is the feature level from which volumes belong to namespaces.
 const ownersLevel = 4
 
 // VolumeOwner records which namespaces may use a volume of any kind: a created one, a host_volume of agents, or one
@@ -44,7 +44,7 @@ func (o *VolumeOwner) rowKey() string {
 	return rowKey(o.Name, o.Key)
 }
 
-// Namespaces are the owner and those that it shares the volume with.
+// Namespaces returns the owner, followed by the namespaces that the volume is shared with.
 func (o *VolumeOwner) Namespaces() []string {
 	return append([]string{cmp.Or(o.Namespace, NamespaceDefault)}, o.SharedWith...)
 }
@@ -67,7 +67,7 @@ func volumeName(key string) string {
 	return name
 }
 
-// VolumeOwner returns the ownership of the volume with a key, also where no row records it.
+// VolumeOwner returns the ownership of the volume with the given key. Without a stored row, it is derived from the key.
 func (s *Snapshot) VolumeOwner(key string) *VolumeOwner {
 	namespace, name := SplitVolumeKey(key)
 	if o := tableOf[VolumeOwner](s).get(rowKey(name, key)); o != nil {
@@ -104,8 +104,8 @@ type VolumeScope struct {
 	Foreign []string `json:",omitempty"`
 }
 
-// Key is the key of the volume that a name means in the namespace. named is set for a Docker volume. A nil scope is
-// that of an allocation from before level 4, in which every name is its own key.
+// Key returns the key of the volume that a name resolves to in the namespace. named is set for a Docker volume. A nil
+// scope belongs to an allocation from before level 4, for which the name is the key.
 func (v *VolumeScope) Key(namespace, name string, named bool) string {
 	if v == nil {
 		return name
@@ -121,7 +121,7 @@ func (v *VolumeScope) Key(namespace, name string, named bool) string {
 	return namespace + "/" + name
 }
 
-// scopeOf makes the scope of a namespace from the rows of some names.
+// scopeOf builds the scope of a namespace from the given rows.
 func (s *Snapshot) scopeOf(namespace string, rows iter.Seq[*VolumeOwner]) *VolumeScope {
 	v := &VolumeScope{Keys: map[string]string{}}
 	for o := range s.volumePatterns() {
@@ -143,7 +143,7 @@ func (s *Snapshot) scopeOf(namespace string, rows iter.Seq[*VolumeOwner]) *Volum
 	return v
 }
 
-// VolumeScope is the scope for the allocations of a group; nil below level 4.
+// VolumeScope returns the scope for the allocations of a group, or nil below level 4.
 func (s *Snapshot) VolumeScope(j *Job, g *TaskGroup) *VolumeScope {
 	if s.meta.Level < ownersLevel {
 		return nil
@@ -157,7 +157,7 @@ func (s *Snapshot) VolumeScope(j *Job, g *TaskGroup) *VolumeScope {
 	return s.scopeOf(j.Namespace, s.VolumeOwners()) // all names: a template can change what a mount refers to
 }
 
-// VolumeKey is the key of the volume that a name means in a namespace. named is set for a Docker volume.
+// VolumeKey returns the key of the volume that a name resolves to in a namespace. named is set for a Docker volume.
 func (s *Snapshot) VolumeKey(namespace, name string, named bool) string {
 	if s.meta.Level < ownersLevel {
 		return name
@@ -165,8 +165,8 @@ func (s *Snapshot) VolumeKey(namespace, name string, named bool) string {
 	return s.scopeOf(namespace, tableOf[VolumeOwner](s).prefixed(rowKey(name, ""))).Key(namespace, name, named)
 }
 
-// keyOf is the key of the volume that an allocation mounts for a request.
-func (s *Snapshot) keyOf(a *Alloc, r *VolumeRequest) string {
+// volumeKeyOf returns the key of the volume that an allocation mounts for a request.
+func (s *Snapshot) volumeKeyOf(a *Alloc, r *VolumeRequest) string {
 	return s.VolumeKey(a.Namespace, r.SourceOf(a.Index), r.Named())
 }
 
@@ -186,11 +186,11 @@ func (s *Snapshot) needsScope(namespace, key string, r *VolumeRequest) bool {
 }
 
 // OffersHostVolume reports whether an agent's configuration has a host_volume of this name.
-func (s *Snapshot) OffersHostVolume(name string) bool { return s.offering(name) != nil }
+func (s *Snapshot) OffersHostVolume(name string) bool { return s.nodeWithHostVolume(name) != nil }
 
-func (s *Snapshot) offering(name string) *Node {
+func (s *Snapshot) nodeWithHostVolume(name string) *Node {
 	for n := range s.Nodes() {
-		if exists, offers := n.HostVolumes[name]; offers && !exists.Made {
+		if host, offers := n.HostVolumes[name]; offers && !host.Made {
 			return n
 		}
 	}
@@ -206,7 +206,7 @@ func (s *Snapshot) VolumeExists(key string) bool {
 func (s *Snapshot) VolumeUsersOn(key string, nodeIDs ...string) (users []*Alloc) {
 	for _, id := range nodeIDs {
 		for a := range s.AllocsByNode(id) {
-			if _, uses := s.use(a, key); uses && s.mayRun(a) {
+			if _, uses := s.volumeUse(a, key); uses && s.mayRun(a) {
 				users = append(users, a)
 			}
 		}
@@ -214,14 +214,14 @@ func (s *Snapshot) VolumeUsersOn(key string, nodeIDs ...string) (users []*Alloc)
 	return users
 }
 
-// userIn finds an allocation of a namespace that holds a volume, on any node.
-func (s *Snapshot) userIn(namespace, key string) *Alloc {
+// volumeUserIn returns an allocation of a namespace that uses a volume on any node, or nil.
+func (s *Snapshot) volumeUserIn(namespace, key string) *Alloc {
 	for k := range s.JobsOfAllocs() {
 		if k.Namespace != namespace {
 			continue
 		}
 		for a := range s.AllocsByJob(k.Namespace, k.ID) {
-			if _, uses := s.use(a, key); uses && s.mayRun(a) {
+			if _, uses := s.volumeUse(a, key); uses && s.mayRun(a) {
 				return a
 			}
 		}
@@ -250,10 +250,10 @@ func (j *Job) VolumeUses() (uses []VolumeUse) {
 	return uses
 }
 
-// Unowned reports whether a job of another namespace than the default one could claim the volume with this bare name:
-// it has no owner, and the namespace has no volume of that name.
+// Unowned reports whether a job outside the default namespace could claim the volume with this bare name: it has no
+// owner, and the namespace has no volume of that name.
 func (s *Snapshot) Unowned(namespace, name string) bool {
 	key := s.VolumeKey(namespace, name, true)
 	return key != name && s.VolumeOwner(name).Namespace == "" && s.VolumeKey(NamespaceDefault, name, true) == name &&
-		!s.VolumeExists(key) && s.userIn(namespace, key) == nil && len(s.VolumeOwner(key).SharedWith) == 0
+		!s.VolumeExists(key) && s.volumeUserIn(namespace, key) == nil && len(s.VolumeOwner(key).SharedWith) == 0
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// ClaimVolumes gives a namespace the volumes with these bare names, as far as they are still unowned.
+// ClaimVolumes assigns the volumes with the given bare names to a namespace, if they are still unowned.
 type ClaimVolumes struct {
 	Namespace string
 	Names     []string
@@ -19,17 +19,17 @@ func (c ClaimVolumes) info() commandInfo {
 }
 
 func (c ClaimVolumes) apply(t *tx) (any, error) {
-	invalid := func(name string) bool { return checkWideName(name, notInTask) != nil }
+	invalid := func(name string) bool { return checkWideName(name, forbiddenInDirName) != nil }
 	if checkName(c.Namespace) != nil || slices.ContainsFunc(c.Names, invalid) {
-		return nil, fmt.Errorf("claim volumes: a name is not valid: %w", ErrInvalid)
+		return nil, fmt.Errorf("claim volumes: invalid namespace or volume name: %w", ErrInvalid)
 	}
 	if err := t.next.checkNotDeleted(c.Namespace); err != nil {
 		return nil, err
 	}
-	t.wantNamespace(c.Namespace)
+	t.ensureNamespace(c.Namespace)
 	for _, name := range c.Names {
 		if t.next.Unowned(c.Namespace, name) {
-			t.transfer(*t.next.VolumeOwner(name), c.Namespace)
+			t.transferVolume(*t.next.VolumeOwner(name), c.Namespace)
 		}
 	}
 	return Done{Index: t.index}, nil
@@ -51,20 +51,20 @@ func (c ShareVolume) info() commandInfo {
 
 func (c ShareVolume) apply(t *tx) (any, error) {
 	fail := func(err error) error {
-		return fmt.Errorf("change who shares volume %q: %w", truncate(volumeName(c.Key), maxNameBytes), err)
+		return fmt.Errorf("update the sharing of volume %q: %w", truncate(volumeName(c.Key), maxNameBytes), err)
 	}
 	if !t.next.VolumeExists(c.Key) {
 		return nil, fail(ErrNotFound)
 	}
 	o := *t.next.VolumeOwner(c.Key)
 	o.Namespace = cmp.Or(o.Namespace, NamespaceDefault)
-	check := t.mayJoin
+	check := t.checkGrant
 	if c.Revoke {
-		check = t.mayLeave
+		check = t.checkRevoke
 	}
 	for _, namespace := range c.Namespaces {
 		if namespace == o.Namespace {
-			return nil, fail(fmt.Errorf("namespace %q owns it: %w", namespace, ErrInvalid))
+			return nil, fail(fmt.Errorf("namespace %q owns the volume: %w", namespace, ErrInvalid))
 		}
 		if err := check(&o, namespace); err != nil {
 			return nil, fail(err)
@@ -78,11 +78,11 @@ func (c ShareVolume) apply(t *tx) (any, error) {
 		}
 	}
 	t.putOwner(&o)
-	t.announce(o.Key)
+	t.touchVolumeNodes(o.Key)
 	return Done{Index: t.index}, nil
 }
 
-// AssignVolume gives a volume with a bare key to another namespace.
+// AssignVolume transfers a volume with a bare key to another namespace.
 type AssignVolume struct {
 	RequestID string
 	Key       string
@@ -103,33 +103,35 @@ func (c AssignVolume) apply(t *tx) (any, error) {
 		err = ErrNotFound
 	case before == c.Namespace:
 	case o.Key != o.Name:
-		err = fmt.Errorf("it was created in namespace %q and stays there; use `drover volume share`: %w", before,
+		err = fmt.Errorf("the volume was created in namespace %q and cannot be reassigned; use `drover volume "+
+			"share`: %w", before,
 			ErrConflict)
 	default:
-		err = cmp.Or(t.mayJoin(&o, c.Namespace), t.mayLeave(&o, before), t.mayAfford(o.Key, c.Namespace))
+		err = cmp.Or(t.checkGrant(&o, c.Namespace), t.checkRevoke(&o, before), t.checkTransferQuota(o.Key, c.Namespace))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("assign volume %q: %w", truncate(o.Name, maxNameBytes), err)
 	}
-	t.transfer(o, c.Namespace)
+	t.transferVolume(o, c.Namespace)
 	return Done{Index: t.index}, nil
 }
 
-// mayJoin refuses to give a volume to a namespace in which its name already means other data.
-func (t *tx) mayJoin(o *VolumeOwner, namespace string) error {
+// checkGrant returns an error if the namespace does not exist, or if the volume's name already resolves to other data
+// in it.
+func (t *tx) checkGrant(o *VolumeOwner, namespace string) error {
 	if t.next.Namespace(namespace) == nil {
-		return fmt.Errorf("there is no namespace %q: %w", truncate(namespace, maxNameBytes), ErrNotFound)
+		return fmt.Errorf("namespace %q: %w", truncate(namespace, maxNameBytes), ErrNotFound)
 	}
 	key := t.next.VolumeKey(namespace, o.Name, true)
-	if key != o.Key && (t.next.VolumeExists(key) || t.next.userIn(namespace, key) != nil) {
+	if key != o.Key && (t.next.VolumeExists(key) || t.next.volumeUserIn(namespace, key) != nil) {
 		return fmt.Errorf("namespace %q has another volume of this name; stop its jobs and delete it first: %w",
 			namespace, ErrConflict)
 	}
 	return nil
 }
 
-// mayAfford refuses to give a created volume to a namespace whose quota has no capacity left for it.
-func (t *tx) mayAfford(key, namespace string) error {
+// checkTransferQuota returns an error if a created volume would exceed the quota of its new namespace.
+func (t *tx) checkTransferQuota(key, namespace string) error {
 	old := t.next.Volume(key)
 	if old == nil {
 		return nil
@@ -139,16 +141,16 @@ func (t *tx) mayAfford(key, namespace string) error {
 	return t.next.checkVolumeQuota(&v)
 }
 
-// mayLeave refuses to take a volume away from running allocations.
-func (t *tx) mayLeave(o *VolumeOwner, namespace string) error {
-	if a := t.next.userIn(namespace, o.Key); a != nil {
-		return fmt.Errorf("%w of namespace %q uses it; stop it first: %w",
+// checkRevoke returns an error if allocations of the namespace are using the volume.
+func (t *tx) checkRevoke(o *VolumeOwner, namespace string) error {
+	if a := t.next.volumeUserIn(namespace, o.Key); a != nil {
+		return fmt.Errorf("%w in namespace %q is using the volume; stop it first: %w",
 			&jobMention{[]string{namespace}, "allocation " + a.Name, "an allocation"}, namespace, ErrConflict)
 	}
 	return nil
 }
 
-func (t *tx) transfer(o VolumeOwner, namespace string) {
+func (t *tx) transferVolume(o VolumeOwner, namespace string) {
 	t.dropEmptyClaim(namespace, &o)
 	o.Namespace = namespace
 	o.SharedWith = without(o.SharedWith, namespace)
@@ -158,18 +160,20 @@ func (t *tx) transfer(o VolumeOwner, namespace string) {
 		v.Namespace = namespace
 		t.putVolume(&v)
 	}
-	t.announce(o.Key)
+	t.touchVolumeNodes(o.Key)
 }
 
-// dropEmptyClaim removes a namespace from the other row of a name, so that the name means one volume to it.
-func (t *tx) dropEmptyClaim(namespace string, kept *VolumeOwner) {
-	if key := t.next.VolumeKey(namespace, kept.Name, true); key != kept.Key {
-		t.withdraw(t.next.VolumeOwner(key), namespace)
+// dropEmptyClaim removes a namespace from the other row with the same name, so that the name resolves to one volume in
+// that namespace.
+func (t *tx) dropEmptyClaim(namespace string, target *VolumeOwner) {
+	if key := t.next.VolumeKey(namespace, target.Name, true); key != target.Key {
+		t.removeFromOwners(t.next.VolumeOwner(key), namespace)
 	}
 }
 
-// withdraw removes a namespace from a row. The next one that shares the volume becomes its owner.
-func (t *tx) withdraw(old *VolumeOwner, namespace string) {
+// removeFromOwners removes a namespace from a row. If it was the owner, the next namespace that shares the volume takes
+// over.
+func (t *tx) removeFromOwners(old *VolumeOwner, namespace string) {
 	if !old.grants(namespace) {
 		return
 	}
@@ -191,8 +195,9 @@ func (t *tx) removeOwner(o *VolumeOwner) {
 	}
 }
 
-// announce marks the nodes that have a volume as changed, so that the jobs that wait for it are evaluated again.
-func (t *tx) announce(key string) {
+// touchVolumeNodes marks the nodes that have a volume as changed, so that the jobs that wait for it are evaluated
+// again.
+func (t *tx) touchVolumeNodes(key string) {
 	named := t.next.VolumeOwner(key).Nodes
 	for _, old := range slices.Collect(t.next.Nodes()) {
 		if _, offers := old.HostVolumes[key]; offers || slices.Contains(named, old.ID) {
@@ -202,28 +207,29 @@ func (t *tx) announce(key string) {
 	}
 }
 
-// own records that a namespace owns a key that has no owner yet.
-func (t *tx) own(key, namespace string) {
+// claimVolume records that a namespace owns a key that has no owner yet.
+func (t *tx) claimVolume(key, namespace string) {
 	if o := *t.next.VolumeOwner(key); o.CreateIndex == 0 || o.Namespace == "" {
 		o.Namespace = namespace
 		t.putOwner(&o)
 	}
 }
 
-// ownDefaultVolumes records the bare keys that a job of the default namespace uses, so that no other can claim them.
-func (t *tx) ownDefaultVolumes(j *Job) {
+// claimDefaultVolumes records the bare keys that a job in the default namespace uses, so that no other namespace can
+// claim them.
+func (t *tx) claimDefaultVolumes(j *Job) {
 	if t.next.meta.Level < ownersLevel || j.Namespace != NamespaceDefault {
 		return
 	}
 	for _, use := range j.VolumeUses() {
-		if !use.Dynamic && checkWideName(use.Name, notInTask) == nil &&
+		if !use.Dynamic && checkWideName(use.Name, forbiddenInDirName) == nil &&
 			t.next.VolumeKey(j.Namespace, use.Name, use.Named) == use.Name {
-			t.own(use.Name, j.Namespace)
+			t.claimVolume(use.Name, j.Namespace)
 		}
 	}
 }
 
-// releaseKey forgets the ownership of a volume that is gone, unless a job still refers to it.
+// releaseKey deletes the ownership of a deleted volume, unless a job still refers to it.
 func (t *tx) releaseKey(key string) {
 	o := t.next.VolumeOwner(key)
 	if t.next.meta.Level < ownersLevel || t.next.VolumeExists(key) {
@@ -239,8 +245,8 @@ func (t *tx) releaseKey(key string) {
 	t.removeOwner(o)
 }
 
-// noteNamedVolumes records which volumes containers have created on a node.
-func (t *tx) noteNamedVolumes(n *Node, keys []string) {
+// recordNamedVolumes records which Docker volumes exist on a node.
+func (t *tx) recordNamedVolumes(n *Node, keys []string) {
 	if t.next.meta.Level < ownersLevel || n.Level < ownersLevel {
 		return
 	}
@@ -258,7 +264,7 @@ func (t *tx) noteNamedVolumes(n *Node, keys []string) {
 		if o.Namespace == "" {
 			o.Namespace, o.SharedWith = t.next.patternOwners(key)
 		} else {
-			t.wantNamespace(o.Namespace) // a node that was removed has returned with the data of a deleted namespace
+			t.ensureNamespace(o.Namespace) // a removed node may rejoin with the data of a deleted namespace
 		}
 		o.Nodes = sortedSet(append(slices.Clone(o.Nodes), n.ID))
 		t.putOwner(&o)
@@ -275,10 +281,10 @@ func (t *tx) dropNamedVolume(key, nodeID string) {
 
 func validVolumeKey(key string) bool {
 	namespace, name := SplitVolumeKey(key)
-	return checkWideName(name, notInTask) == nil && (key == name || checkName(namespace) == nil)
+	return checkWideName(name, forbiddenInDirName) == nil && (key == name || checkName(namespace) == nil)
 }
 
-// patternOwners are the namespaces whose interpolated volume names from before level 4 match a name.
+// patternOwners returns the namespaces whose interpolated volume names from before level 4 match a name.
 func (s *Snapshot) patternOwners(name string) (owner string, others []string) {
 	var all []string
 	for o := range s.volumePatterns() {
@@ -301,26 +307,26 @@ func firstOwner(namespaces []string) (owner string, others []string) {
 	return owner, without(namespaces, owner)
 }
 
-// releaseVolumes takes a namespace that is being deleted out of all ownerships, so that a new one of the same name
-// inherits nothing. It refuses while the namespace owns data.
+// releaseVolumes removes a namespace that is being deleted from all ownerships, so that a new one of the same name
+// inherits nothing. It fails while the namespace owns data.
 func (t *tx) releaseVolumes(namespace string) error {
 	rows := slices.Collect(tableOf[VolumeOwner](t.next).all())
 	for _, o := range rows {
 		if o.Namespace == namespace && o.Key != "" && t.next.VolumeExists(o.Key) {
-			return fmt.Errorf("volume %q belongs to it; delete the volume first: %w",
+			return fmt.Errorf("the namespace owns volume %q; delete the volume first: %w",
 				o.Name, ErrConflict)
 		}
 	}
 	for _, o := range rows {
-		t.withdraw(o, namespace)
+		t.removeFromOwners(o, namespace)
 	}
 	return nil
 }
 
-// without is a copy of a list without some of its elements; nil if none is left.
-func without(list []string, gone ...string) (out []string) {
+// without returns a copy of list without the given elements, or nil if none remain.
+func without(list []string, exclude ...string) (out []string) {
 	for _, s := range list {
-		if !slices.Contains(gone, s) {
+		if !slices.Contains(exclude, s) {
 			out = append(out, s)
 		}
 	}

@@ -52,7 +52,7 @@ func TestVolumeHasOneHome(t *testing.T) {
 		c.Dir = dir
 		h.must(c)
 	}
-	home := func(want string, old int) {
+	wantHome := func(want string, old int) {
 		t.Helper()
 		v := h.snap().Volume("pg")
 		if v.NodeID != want || len(v.Old) != old {
@@ -68,15 +68,15 @@ func TestVolumeHasOneHome(t *testing.T) {
 	tend("pg-2", TendVolume{Copied: 5, Total: 10})
 	h.must(MoveVolume{Name: "pg", To: VolumeDir{"n3", "pg-3"}})
 	tend("pg-2", TendVolume{Path: "/late"})
-	home("n1", 1)
+	wantHome("n1", 1)
 	h.must(MoveVolume{Name: "pg", To: VolumeDir{"n1", "pg-4"}}) // it is to stay
 	tend("pg-3", TendVolume{Path: "/late"})
-	home("n1", 2)
+	wantHome("n1", 2)
 	tend("pg-2", TendVolume{Gone: true})
 	tend("pg-3", TendVolume{Gone: true})
 	h.must(MoveVolume{Name: "pg", To: VolumeDir{"n2", "pg-5"}})
 	tend("pg-5", TendVolume{Path: "/there"})
-	home("n2", 1)
+	wantHome("n2", 1)
 	h.must(DeleteVolume{Name: "pg"})
 	tend("pg-5", TendVolume{Gone: true})
 	if v := h.snap().Volume("pg"); v == nil || len(v.Old) != 1 {

@@ -12,8 +12,8 @@ func (s *Snapshot) ReceivesVolume(receiver, from, dir string) bool {
 	return false
 }
 
-// ReceivesDisk reports whether a node is starting an allocation that is to get the ephemeral disk of an earlier one on
-// another node.
+// ReceivesDisk reports whether a node is starting an allocation that inherits the ephemeral disk of an earlier
+// allocation on another node.
 func (s *Snapshot) ReceivesDisk(receiver, from, allocID string) bool {
 	old := s.Alloc(allocID)
 	if old == nil || old.NodeID != from {
@@ -27,7 +27,7 @@ func (s *Snapshot) ReceivesDisk(receiver, from, allocID string) bool {
 	return false
 }
 
-// migratesFrom reports whether an allocation follows another one of its job, and its group migrates ephemeral disks.
+// migratesFrom reports whether a is a successor of old in the same slot, and its group migrates ephemeral disks.
 func (s *Snapshot) migratesFrom(a, old *Alloc) bool {
 	j := s.JobVersion(a.Namespace, a.JobID, a.JobVersion)
 	if j == nil || a.TaskGroup != old.TaskGroup || a.Index != old.Index || a.CreateIndex <= old.CreateIndex {
