@@ -13,14 +13,14 @@ import (
 
 // Ingress routes external traffic that arrives at any node to a service.
 type Ingress struct {
-	Hosts    []string      `json:",omitempty"` // host names or wildcards such as *.example.com; empty matches any
-	Path     string        `json:",omitempty"` // path prefix; the longest match wins; "" means /
-	TLS      string        `json:",omitempty"` // TLSOff, TLSAuto, or "" for both http and https
-	Redirect bool          `json:",omitempty"` // redirect HTTP to HTTPS
-	Timeout  time.Duration `json:",omitempty"` // until the response starts; 0 means no timeout
-	Sticky   string        `json:",omitempty"` // StickyCookie or StickyIP
-	Canary   int           `json:",omitempty"` // percentage of requests for canaries; 0 means an equal share
-	Port     int           `json:",omitempty"` // forward TCP from this port of every node, instead of HTTP
+	Hosts    []string      `json:",omitempty"`            // host names or wildcards such as *.example.com; empty matches any
+	Path     string        `json:",omitempty"`            // path prefix; the longest match wins; "" means /
+	TLS      string        `json:",omitempty" diff:"tls"` // TLSOff, TLSAuto, or "" for both http and https
+	Redirect bool          `json:",omitempty"`            // redirect HTTP to HTTPS
+	Timeout  time.Duration `json:",omitempty"`            // until the response starts; 0 means no timeout
+	Sticky   string        `json:",omitempty"`            // StickyCookie or StickyIP
+	Canary   int           `json:",omitempty"`            // percentage of requests for canaries; 0 means an equal share
+	Port     int           `json:",omitempty"`            // forward TCP from this port of every node, instead of HTTP
 }
 
 // TLS modes of a service.

@@ -22,7 +22,7 @@ const (
 // The diff tags of Job and its nested types give the fields' names in a job file, see DiffJobs.
 type Job struct {
 	Namespace   string
-	ID          string
+	ID          string `diff:"id"`
 	Name        string
 	Type        string // a JobType constant
 	Region      string
@@ -30,11 +30,11 @@ type Job struct {
 	NodePool    string
 	Priority    int               // 1..100, higher first
 	AllAtOnce   bool              // place all allocations of a group or none
-	Constraints []Constraint      `json:",omitempty"`
-	Affinities  []Affinity        `json:",omitempty"`
-	Spreads     []Spread          `json:",omitempty"`
+	Constraints []Constraint      `json:",omitempty" diff:"constraint"`
+	Affinities  []Affinity        `json:",omitempty" diff:"affinity"`
+	Spreads     []Spread          `json:",omitempty" diff:"spread"`
 	Meta        map[string]string `json:",omitempty"`
-	TaskGroups  []TaskGroup
+	TaskGroups  []TaskGroup       `diff:"group"`
 
 	Stop           bool   // the job was stopped; the row remains until it is garbage collected or purged
 	Purge          bool   `json:",omitempty"` // delete the row as soon as no allocation is live
@@ -54,9 +54,9 @@ type Job struct {
 
 	// From level 3 on: see job_periodic.go.
 	Periodic                 *Periodic         `json:",omitempty"`
-	ParameterizedJob         *ParameterizedJob `json:",omitempty"`
-	ParentID                 string            `json:",omitempty"` // the periodic or parameterized job that launched this run
-	Payload                  string            `json:",omitempty"` // dispatch payload in base64
+	ParameterizedJob         *ParameterizedJob `json:",omitempty" diff:"parameterized"`
+	ParentID                 string            `json:",omitempty" diff:"parent_id"` // the periodic or parameterized job that launched this run
+	Payload                  string            `json:",omitempty"`                  // dispatch payload in base64
 	DispatchIdempotencyToken string            `json:",omitempty"`
 	Runs                     *Runs             `json:",omitempty"` // set by the cluster
 
@@ -85,21 +85,21 @@ type Blocked struct {
 
 // TaskGroup is a set of tasks that are placed together on one node, with Count replicas.
 type TaskGroup struct {
-	Name             string
+	Name             string `diff:",label"`
 	Count            int
-	Constraints      []Constraint      `json:",omitempty"`
-	Affinities       []Affinity        `json:",omitempty"`
-	Spreads          []Spread          `json:",omitempty"` // take precedence over the job's
+	Constraints      []Constraint      `json:",omitempty" diff:"constraint"`
+	Affinities       []Affinity        `json:",omitempty" diff:"affinity"`
+	Spreads          []Spread          `json:",omitempty" diff:"spread"` // take precedence over the job's
 	Meta             map[string]string `json:",omitempty"`
-	Networks         []Network         `json:",omitempty"` // at most one
-	RestartPolicy    RestartPolicy
-	ReschedulePolicy ReschedulePolicy
+	Networks         []Network         `json:",omitempty" diff:"network,single"` // at most one
+	RestartPolicy    RestartPolicy     `diff:"restart"`
+	ReschedulePolicy ReschedulePolicy  `diff:"reschedule"`
 	Update           UpdateStrategy
 	EphemeralDisk    EphemeralDisk
-	Tasks            []Task
-	Volumes          map[string]VolumeRequest `json:",omitempty"` // from level 3 on
-	Migrate          MigrateStrategy          `json:",omitzero"`  // from level 3 on
-	Services         []Service                `json:",omitempty"` // from level 3 on
+	Tasks            []Task                   `diff:"task"`
+	Volumes          map[string]VolumeRequest `json:",omitempty" diff:"volume"`  // from level 3 on
+	Migrate          MigrateStrategy          `json:",omitzero"`                 // from level 3 on
+	Services         []Service                `json:",omitempty" diff:"service"` // from level 3 on
 	// ShutdownDelay is the time between deregistering the services and signaling the tasks. From level 3 on.
 	ShutdownDelay time.Duration `json:",omitempty"`
 	DependsOn     []Dependency  `json:",omitempty"` // from level 3 on
@@ -112,37 +112,37 @@ type TaskGroup struct {
 
 // Task is one container or process.
 type Task struct {
-	Name          string
+	Name          string            `diff:",label"`
 	Driver        string            // as written in the job: docker, podman, containerd, exec, raw_exec, fake
 	User          string            `json:",omitempty"`
 	Config        map[string]any    `json:",omitempty"` // driver options; JSON values only
 	Env           map[string]string `json:",omitempty"`
 	Meta          map[string]string `json:",omitempty"`
-	Constraints   []Constraint      `json:",omitempty"`
-	Affinities    []Affinity        `json:",omitempty"`
+	Constraints   []Constraint      `json:",omitempty" diff:"constraint"`
+	Affinities    []Affinity        `json:",omitempty" diff:"affinity"`
 	Resources     Resources
-	RestartPolicy RestartPolicy // inherited from the group by default
-	LogConfig     LogConfig
+	RestartPolicy RestartPolicy `diff:"restart"` // inherited from the group by default
+	LogConfig     LogConfig     `diff:"logs"`
 	Leader        bool          // when this task exits, the group's other tasks are stopped
 	KillTimeout   time.Duration // between the kill signal and SIGKILL
 	KillSignal    string        // "" means the driver's default, SIGTERM
-	Templates     []Template    `json:",omitempty"` // from level 3 on
-	VolumeMounts  []VolumeMount `json:",omitempty"` // from level 3 on
-	Services      []Service     `json:",omitempty"` // from level 3 on
-	Lifecycle     *Lifecycle    `json:",omitempty"` // from level 3 on; nil for a main task
+	Templates     []Template    `json:",omitempty" diff:"template"`     // from level 3 on
+	VolumeMounts  []VolumeMount `json:",omitempty" diff:"volume_mount"` // from level 3 on
+	Services      []Service     `json:",omitempty" diff:"service"`      // from level 3 on
+	Lifecycle     *Lifecycle    `json:",omitempty"`                     // from level 3 on; nil for a main task
 	// ShutdownDelay is the time between deregistering the services and sending the kill signal. From level 3 on.
 	ShutdownDelay time.Duration `json:",omitempty"`
 
-	DispatchPayload *DispatchPayload `json:",omitempty"` // from level 3 on
-	Artifacts       []Artifact       `json:",omitempty"` // from level 3 on
+	DispatchPayload *DispatchPayload `json:",omitempty"`                 // from level 3 on
+	Artifacts       []Artifact       `json:",omitempty" diff:"artifact"` // from level 3 on
 }
 
 // Constraint restricts placement to nodes for which "LTarget Operand RTarget" holds. Targets may be interpolated:
 // ${attr.kernel.name}, ${node.datacenter}, ${meta.rack}.
 type Constraint struct {
-	LTarget string
-	RTarget string
-	Operand string // one of the Operand constants
+	LTarget string `diff:"attribute"`
+	RTarget string `diff:"value"`
+	Operand string `diff:"operator"` // one of the Operand constants
 }
 
 // Operands of a Constraint.
@@ -169,11 +169,11 @@ type Network struct {
 	// Mode is NetworkHost or, from level 3 on, NetworkBridge or NetworkNone. It may be "" before
 	// Snapshot.ResolveNetworks is called.
 	Mode          string
-	ReservedPorts []Port `json:",omitempty"` // ports with a static number
-	DynamicPorts  []Port `json:",omitempty"` // ports that the scheduler picks
+	ReservedPorts []Port `json:",omitempty" diff:"port,text=static"`  // ports with a static number
+	DynamicPorts  []Port `json:",omitempty" diff:"port,text=dynamic"` // ports that the scheduler picks
 
-	Hostname string     `json:",omitempty"` // for containers in the allocation's network; from level 3 on
-	DNS      *DNSConfig `json:",omitempty"` // replaces service discovery DNS in containers; from level 3 on
+	Hostname string     `json:",omitempty"`            // for containers in the allocation's network; from level 3 on
+	DNS      *DNSConfig `json:",omitempty" diff:"dns"` // replaces service discovery DNS in containers; from level 3 on
 	// AllowFrom is the network policy. Each entry is SERVICE, NAMESPACE/SERVICE or AllowIngress; an empty list allows
 	// all traffic. From level 3 on.
 	AllowFrom []string `json:",omitempty"`
@@ -188,9 +188,9 @@ type DNSConfig struct {
 
 // Port is one port of a Network.
 type Port struct {
-	Label string
-	Value int `json:",omitempty"` // the static host port; 0 for a dynamic one
-	To    int `json:",omitempty"` // the port inside the allocation; 0 or -1 means the host port
+	Label string `diff:",label"`
+	Value int    `json:",omitempty" diff:"static"` // the static host port; 0 for a dynamic one
+	To    int    `json:",omitempty"`               // the port inside the allocation; 0 or -1 means the host port
 	// HostNetwork selects the node address to bind; "" means the node's main address. From level 3 on.
 	HostNetwork string `json:",omitempty"`
 }
@@ -271,7 +271,7 @@ const DefaultDiskMB = 300
 
 // EphemeralDisk configures the disk space of an allocation's directory.
 type EphemeralDisk struct {
-	SizeMB int // MiB
+	SizeMB int `diff:"size"` // MiB
 	// Sticky passes the data to a replacement allocation, which prefers the same node. From level 3 on.
 	Sticky  bool `json:",omitempty"`
 	Migrate bool `json:",omitempty"` // also copy the data to another node; from level 3 on
@@ -280,16 +280,16 @@ type EphemeralDisk struct {
 // LogConfig limits the size of a task's log files.
 type LogConfig struct {
 	MaxFiles      int
-	MaxFileSizeMB int // MiB per file
+	MaxFileSizeMB int `diff:"max_file_size"` // MiB per file
 	Disabled      bool
 }
 
 // Affinity is a placement preference. Nodes for which "LTarget Operand RTarget" holds score higher, or lower if the
 // weight is negative.
 type Affinity struct {
-	LTarget string
-	RTarget string
-	Operand string // any Operand constant except distinct_hosts and distinct_property
+	LTarget string `diff:"attribute"`
+	RTarget string `diff:"value"`
+	Operand string `diff:"operator"` // any Operand constant except distinct_hosts and distinct_property
 	Weight  int    // -100..100, not 0
 }
 
@@ -301,17 +301,17 @@ func (a *Affinity) Constraint() Constraint {
 // Spread distributes a group's allocations over the values of a node attribute, according to the targets' percentages
 // or, without targets, evenly.
 type Spread struct {
-	Attribute string // such as ${node.datacenter}
+	Attribute string `diff:",label,quoted"` // such as ${node.datacenter}
 	// Weight is 1..100, relative to the group's other spreads. All spreads together contribute one score.
 	Weight       int
-	SpreadTarget []SpreadTarget `json:",omitempty"`
+	SpreadTarget []SpreadTarget `json:",omitempty" diff:"target"`
 }
 
 // SpreadTarget is the desired percentage of allocations on nodes with one attribute value. The remainder goes to the
 // values that no target names.
 type SpreadTarget struct {
-	Value   string
-	Percent int // 0..100, together at most 100
+	Value   string `diff:",label,quoted"`
+	Percent int    // 0..100, together at most 100
 }
 
 // Group returns the group of that name, or nil.
@@ -334,23 +334,30 @@ func (g *TaskGroup) Task(name string) *Task {
 	return nil
 }
 
+// ClearClusterFields resets all fields that the cluster sets, which leaves the job's specification.
+// Snapshot.ResolveNetworks reads Version and CreateIndex of a job that was read from the cluster, so call it first.
+func (j *Job) ClearClusterFields() {
+	j.Stop = false
+	j.Purge = false
+	j.Version = 0
+	j.SubmitTime = 0
+	j.CreateIndex = 0
+	j.ModifyIndex = 0
+	j.JobModifyIndex = 0
+	j.Blocked = nil
+	j.Rollout = nil
+	j.Reason = ""
+	j.VersionTag = nil
+	j.Runs = nil
+	j.StartIndex = 0
+	j.Stack = ""
+	j.SubmittedBy = ""
+}
+
 // spec returns a shallow copy of the job without the fields that the cluster sets.
 func (j *Job) spec() *Job {
 	s := *j
-	s.Stop = false
-	s.Purge = false
-	s.Blocked = nil
-	s.Version, s.SubmitTime = 0, 0
-	s.CreateIndex = 0
-	s.ModifyIndex = 0
-	s.JobModifyIndex = 0
-	s.Rollout = nil
-	s.Reason = ""
-	s.VersionTag = nil
-	s.Runs = nil
-	s.StartIndex = 0
-	s.Stack = ""
-	s.SubmittedBy = ""
+	s.ClearClusterFields()
 	return &s
 }
 

@@ -180,15 +180,9 @@ func (c RegisterJob) register(t *tx, old *Job) RegisterJobResult {
 // must not change.
 func (t *tx) registerVersion(old, spec *Job, scales bool) RegisterJobResult {
 	j := *spec
-	j.Stop = false
-	j.Purge = false
-	j.Blocked = nil
-	j.Rollout = nil
-	j.Reason = truncate(j.Reason, maxTextBytes)
-	j.VersionTag = nil
-	j.Stack = ""
+	j.ClearClusterFields()
+	j.Reason = truncate(spec.Reason, maxTextBytes)
 	j.SubmittedBy = t.actor
-	j.Version = 0
 	// Continue after the versions of a purged job, because allocations may still refer to them.
 	if versions := t.next.JobVersions(j.Namespace, j.ID); len(versions) > 0 {
 		j.Version = versions[0].Version + 1

@@ -17,13 +17,13 @@ const (
 
 // Artifact is a file, an archive or a repository that the node fetches before the task first starts.
 type Artifact struct {
-	GetterSource   string            // see package sources
-	GetterOptions  map[string]string `json:",omitempty"`
-	GetterHeaders  map[string]string `json:",omitempty"` // sent with HTTP requests to the source
-	GetterMode     string            // one of the Artifact constants
-	GetterInsecure bool              `json:",omitempty"` // skip TLS certificate verification
-	RelativeDest   string            // see TaskDir, and TaskPath for ArtifactFile
-	Chown          bool              `json:",omitempty"` // make the task's user the owner
+	GetterSource   string            `diff:"source,label,quoted"` // see package sources
+	GetterOptions  map[string]string `json:",omitempty" diff:"options"`
+	GetterHeaders  map[string]string `json:",omitempty" diff:"headers"`  // sent with HTTP requests to the source
+	GetterMode     string            `diff:"mode"`                       // one of the Artifact constants
+	GetterInsecure bool              `json:",omitempty" diff:"insecure"` // skip TLS certificate verification
+	RelativeDest   string            `diff:"destination"`                // see TaskDir, and TaskPath for ArtifactFile
+	Chown          bool              `json:",omitempty"`                 // make the task's user the owner
 }
 
 const maxArtifacts = 100

@@ -16,21 +16,32 @@ import (
 )
 
 // DiffJobs lists the fields in which two specifications differ, by their paths in a job file. A nil job has no fields.
-// Blocks of a list that have the same label are numbered from the second on: "service.web", "service.web[2]".
+// Blocks with the same label are numbered from the second on: "service.web", "service.web[2]".
+//
+// The paths come from struct tags of the form `diff:"name,option,..."`. name is the field's name in a job file, and
+// defaults to its Go name in snake case. The options are:
+//
+//	label     the field identifies its block within a list, and becomes part of the path
+//	quoted    the label is quoted, because it may contain any character
+//	single    the list has at most one block, which needs no label
+//	text=TEXT an added or removed block of the list is shown as TEXT instead of "present"
+//	unit=UNIT UNIT is appended to the value
 func DiffJobs(before, after *Job) []DiffLine {
-	old, new := flatten(before), flatten(after)
-	both := maps.Clone(old)
-	maps.Copy(both, new)
+	oldFields, newFields := flatten(before), flatten(after)
+	both := maps.Clone(oldFields)
+	maps.Copy(both, newFields)
 	paths := sortedKeys(both)
-	set := slices.DeleteFunc(slices.Clone(paths), func(path string) bool { return !old[path].set && !new[path].set })
+	setPaths := slices.DeleteFunc(slices.Clone(paths), func(path string) bool {
+		return !oldFields[path].set && !newFields[path].set
+	})
 	var out []DiffLine
-	for _, path := range paths {
-		o, n := old[path], new[path]
+	for _, path := range setPaths {
+		o, n := oldFields[path], newFields[path]
 		switch {
-		case o == n || !o.set && !n.set:
-		case o.text == n.text: // 1 and "1"
+		case o == n:
+		case o.text == n.text: // only the types differ, as with 1 and "1"
 			out = append(out, DiffLine{Path: path, Old: o.json, New: n.json})
-		case both[path].optional && anyBelow(set, path): // its fields show the change
+		case both[path].optional && hasChildPath(setPaths, path): // the block's fields show the change
 		default:
 			out = append(out, DiffLine{Path: path, Old: o.text, New: n.text})
 		}
@@ -38,17 +49,62 @@ func DiffJobs(before, after *Job) []DiffLine {
 	return out
 }
 
-// flatJob is the fields of a job by path.
-type flatJob map[string]flatField
-
-// flatField is one field of a job. The zero value is a field that is absent.
-type flatField struct {
-	text     string // as shown
-	json     string // of a value whose type the user chose
-	set      bool   // it means something other than its absence
-	optional bool   // it stands for a block without a label that a job may leave out
+// diffTag is a parsed diff struct tag. DiffJobs describes the syntax.
+type diffTag struct {
+	name, text, unit      string
+	label, quoted, single bool
 }
 
+func parseDiffTag(field reflect.StructField) diffTag {
+	name, options, _ := strings.Cut(field.Tag.Get("diff"), ",")
+	tag := diffTag{name: cmp.Or(name, snakeCase(field.Name)), text: "present"}
+	for option := range strings.SplitSeq(options, ",") {
+		switch key, value, _ := strings.Cut(option, "="); key {
+		case "label":
+			tag.label = true
+		case "quoted":
+			tag.quoted = true
+		case "single":
+			tag.single = true
+		case "text":
+			tag.text = value
+		case "unit":
+			tag.unit = value
+		}
+	}
+	return tag
+}
+
+func snakeCase(name string) string {
+	var b strings.Builder
+	for i, c := range name {
+		if unicode.IsUpper(c) && i > 0 {
+			b.WriteByte('_')
+		}
+		b.WriteRune(unicode.ToLower(c))
+	}
+	return b.String()
+}
+
+// jsonKey returns the key under which a struct field is encoded.
+func jsonKey(field reflect.StructField) string {
+	name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+	return cmp.Or(name, field.Name)
+}
+
+// flatJob holds the fields of a job by path.
+type flatJob map[string]flatField
+
+// flatField is one field of a job. The zero value is an absent field.
+type flatField struct {
+	text     string // the value as displayed
+	json     string // the value as JSON, if its type is user-defined
+	set      bool   // the value is not equivalent to omitting the field
+	optional bool   // the field represents an optional block without a label
+}
+
+// flatten returns the fields of a job's specification. It walks the job's JSON alongside the Go types, so that the diff
+// omits the same fields as the encoding.
 func flatten(j *Job) flatJob {
 	out := flatJob{}
 	if j == nil {
@@ -58,12 +114,12 @@ func flatten(j *Job) flatJob {
 	d := json.NewDecoder(bytes.NewReader(marshal(j.spec())))
 	d.UseNumber()
 	if d.Decode(&tree) == nil {
-		out.object("", reflect.TypeFor[Job](), tree)
+		out.addStruct("", reflect.TypeFor[Job](), tree)
 	}
 	return out
 }
 
-// add stores a field and returns its path, which is numbered if it was taken.
+// add stores a field and returns its path, which gets a position suffix if it is already taken.
 func (f flatJob) add(path string, field flatField) string {
 	free := path
 	for n := 2; ; n++ {
@@ -75,28 +131,27 @@ func (f flatJob) add(path string, field flatField) string {
 	}
 }
 
-// anyBelow reports whether one of the sorted paths is inside a block.
-func anyBelow(paths []string, block string) bool {
+// hasChildPath reports whether one of the sorted paths is inside block.
+func hasChildPath(paths []string, block string) bool {
 	i, _ := slices.BinarySearch(paths, block+".")
 	return i < len(paths) && strings.HasPrefix(paths[i], block+".")
 }
 
-// object adds the JSON of a struct of type t.
-func (f flatJob) object(path string, t reflect.Type, object map[string]any) {
-	if object["MilliCores"] != nil || object["Cores"] != nil { // they stand for the MHz
-		delete(object, "CPU")
+// addStruct adds the decoded JSON of a struct of type t.
+func (f flatJob) addStruct(path string, t reflect.Type, object map[string]any) {
+	if t == reflect.TypeFor[Resources]() && (object["MilliCores"] != nil || object["Cores"] != nil) {
+		delete(object, "CPU") // the request is in cores instead of MHz
 	}
 	for _, field := range reflect.VisibleFields(t) {
-		tag, _, _ := strings.Cut(field.Tag.Get("json"), ",")
-		key := cmp.Or(tag, field.Name)
-		if value := object[key]; value != nil {
-			f.value(join(path, blockName(key)), key, field.Type, value)
+		if value := object[jsonKey(field)]; value != nil {
+			tag := parseDiffTag(field)
+			f.addField(joinPath(path, tag.name), tag, field.Type, value)
 		}
 	}
 }
 
-// value adds the JSON of a struct's field of type t.
-func (f flatJob) value(path, key string, t reflect.Type, value any) {
+// addField adds the decoded JSON of a struct field of type t.
+func (f flatJob) addField(path string, tag diffTag, t reflect.Type, value any) {
 	optional := t.Kind() == reflect.Pointer
 	if optional {
 		t = t.Elem()
@@ -106,168 +161,120 @@ func (f flatJob) value(path, key string, t reflect.Type, value any) {
 	switch {
 	case t.Kind() == reflect.Struct:
 		if optional {
-			f.add(path, flatField{text: "present", set: true, optional: true})
+			f.add(path, flatField{text: tag.text, set: true, optional: true})
 		}
-		f.object(path, t, object)
+		f.addStruct(path, t, object)
 	case t.Kind() == reflect.Map && t.Elem().Kind() == reflect.Struct:
-		for _, label := range sortedKeys(object) {
-			f.element(path, key, t.Elem(), object[label])
+		for _, key := range sortedKeys(object) {
+			f.addBlock(path, tag, t.Elem(), object[key])
 		}
 	case t.Kind() == reflect.Map:
-		f.free(path, object)
+		f.addMap(path, object)
 	case t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Struct:
-		for _, e := range list {
-			f.element(path, key, t.Elem(), e)
+		for _, element := range list {
+			f.addBlock(path, tag, t.Elem(), element)
 		}
 	default:
-		f.scalar(path, key, t, value, optional)
+		f.addScalar(path, tag, t, value, optional)
 	}
 }
 
-// scalar adds a single value, or a list of them. The zero value of an optional one is not the same as its absence.
-func (f flatJob) scalar(path, key string, t reflect.Type, value any, optional bool) {
-	field := flatField{text: compact(value), set: true}
+// addScalar adds a single value or a list of values. An optional field counts as set even if it has the zero value.
+func (f flatJob) addScalar(path string, tag diffTag, t reflect.Type, value any, optional bool) {
+	field := flatField{text: formatValue(value) + tag.unit, set: true}
 	switch string(marshal(value)) {
 	case `""`, "0", "false", "[]":
 		field.set = optional
 	}
 	if n, ok := value.(json.Number); ok && t == reflect.TypeFor[time.Duration]() {
-		ns, _ := n.Int64() // it was encoded from one
+		ns, _ := n.Int64() // it was encoded from an int64
 		field.text = time.Duration(ns).String()
-	}
-	if key == "MilliCores" {
-		field.text += "m"
 	}
 	f.add(path, field)
 }
 
-// element adds a block of a list under its label, so that one that moved is no change.
-func (f flatJob) element(path, key string, t reflect.Type, value any) {
+// addBlock adds one block of a list under its label, so that reordering blocks is not a change.
+func (f flatJob) addBlock(path string, tag diffTag, t reflect.Type, value any) {
 	object, _ := value.(map[string]any)
-	take := func(name string) string {
-		v, exists := object[name]
-		delete(object, name)
-		if !exists {
-			return ""
+	if !tag.single {
+		text := tag.text
+		if t == reflect.TypeFor[Affinity]() {
+			text = "weight " + takeValue(object, "Weight")
 		}
-		return compact(v)
+		path = f.add(joinPath(path, takeLabel(t, object)), flatField{text: text, set: true})
 	}
-	label, says := "", "present"
-	switch key {
-	case "Networks": // at most one
-		f.object(path, t, object)
-		return
-	case "ReservedPorts":
-		label, says = take("Label"), "static"
-	case "DynamicPorts":
-		label, says = take("Label"), "dynamic"
-	case "DependsOn":
-		label = take("Job")
-		if group := take("Group"); group != "" && label == "" {
-			label = "group." + group
-		} else if group != "" {
-			label += "." + group
-		}
-	case "Constraints", "Affinities":
-		label = strconv.Quote(strings.TrimSpace(take("LTarget") + " " + take("Operand") + " " + take("RTarget")))
-		if weight := take("Weight"); weight != "" {
-			says = "weight " + weight
-		}
-	case "Upstreams":
-		label = take("DestinationName")
-	case "Spreads", "SpreadTarget", "Devices", "Templates", "VolumeMounts", "Artifacts": // their labels are no names
-		label = strconv.Quote(take(map[string]string{"Spreads": "Attribute", "SpreadTarget": "Value", "Devices": "Name",
-			"Templates": "DestPath", "VolumeMounts": "Destination", "Artifacts": "GetterSource"}[key]))
-	default:
-		label = take("Name")
-	}
-	f.object(f.add(join(path, label), flatField{text: says, set: true}), t, object)
+	f.addStruct(path, t, object)
 }
 
-// free adds a map whose keys and values are the user's. Each of them counts, also "" and 0.
-func (f flatJob) free(path string, values map[string]any) {
+// takeLabel returns the label of a block of type t, and removes the fields that it consists of from object.
+func takeLabel(t reflect.Type, object map[string]any) string {
+	switch t {
+	case reflect.TypeFor[Constraint](), reflect.TypeFor[Affinity]():
+		parts := []string{takeValue(object, "LTarget"), takeValue(object, "Operand"), takeValue(object, "RTarget")}
+		return strconv.Quote(strings.TrimSpace(strings.Join(parts, " ")))
+	case reflect.TypeFor[Dependency]():
+		job, group := takeValue(object, "Job"), takeValue(object, "Group")
+		if group == "" {
+			return job
+		}
+		return cmp.Or(job, "group") + "." + group
+	}
+	for _, field := range reflect.VisibleFields(t) {
+		tag := parseDiffTag(field)
+		if !tag.label {
+			continue
+		}
+		label := takeValue(object, jsonKey(field))
+		if tag.quoted {
+			return strconv.Quote(label)
+		}
+		return label
+	}
+	return ""
+}
+
+// takeValue removes a key from object and returns its formatted value, or "" if it is absent.
+func takeValue(object map[string]any, key string) string {
+	value, ok := object[key]
+	if !ok {
+		return ""
+	}
+	delete(object, key)
+	return formatValue(value)
+}
+
+// addMap adds a map with user-defined keys and values. Every entry counts as set, including "" and 0.
+func (f flatJob) addMap(path string, values map[string]any) {
 	for _, key := range sortedKeys(values) {
 		value := values[key]
 		if inner, _ := value.(map[string]any); len(inner) > 0 {
-			f.free(join(path, key), inner)
+			f.addMap(joinPath(path, key), inner)
 			continue
 		}
 		encoded := string(marshal(value))
-		f.add(join(path, key), flatField{text: cmp.Or(compact(value), encoded), json: encoded, set: true})
+		f.add(joinPath(path, key), flatField{text: cmp.Or(formatValue(value), encoded), json: encoded, set: true})
 	}
 }
 
-func join(path, name string) string {
+// joinPath appends name to path. Every field repeats the labels above it, so the middle of a very long path is replaced
+// with a hash.
+func joinPath(path, name string) string {
 	if path == "" {
 		return name
 	}
-	const limit, kept = 512, 240 // each field repeats the labels above it
-	if path += "." + name; len(path) <= limit {
+	const limit, edge = 512, 240
+	path += "." + name
+	if len(path) <= limit {
 		return path
 	}
 	sum := sha256.Sum256([]byte(path))
-	return strings.ToValidUTF8(fmt.Sprintf("%s…%x…%s", path[:kept], sum[:8], path[len(path)-kept:]), "")
+	return strings.ToValidUTF8(fmt.Sprintf("%s…%x…%s", path[:edge], sum[:8], path[len(path)-edge:]), "")
 }
 
-func compact(v any) string {
+// formatValue returns a string unchanged, and any other value as JSON.
+func formatValue(v any) string {
 	if s, ok := v.(string); ok {
 		return s
 	}
 	return string(marshal(v))
-}
-
-// blockName is the job file's name of a JSON key.
-func blockName(key string) string {
-	if name := map[string]string{
-		"TaskGroups":       "group",
-		"Constraints":      "constraint",
-		"Affinities":       "affinity",
-		"Tasks":            "task",
-		"Networks":         "network",
-		"ReservedPorts":    "port",
-		"DynamicPorts":     "port",
-		"Value":            "static",
-		"RestartPolicy":    "restart",
-		"ReschedulePolicy": "reschedule",
-		"LogConfig":        "logs",
-		"Spreads":          "spread",
-		"SpreadTarget":     "target",
-		"Devices":          "device",
-		"Volumes":          "volume",
-		"VolumeMounts":     "volume_mount",
-		"Services":         "service",
-		"Checks":           "check",
-		"PortLabel":        "port",
-		"TaskName":         "task",
-		"GRPCService":      "grpc_service",
-		"GRPCUseTLS":       "grpc_use_tls",
-		"TLSServerName":    "tls_server_name",
-		"TLSSkipVerify":    "tls_skip_verify",
-		"MilliCores":       "cpu",
-		"Templates":        "template",
-		"EmbeddedTmpl":     "data",
-		"SourcePath":       "source",
-		"Envvars":          "env",
-		"LeftDelim":        "left_delimiter",
-		"RightDelim":       "right_delimiter",
-		"ErrMissingKey":    "error_on_missing_key",
-		"Artifacts":        "artifact",
-		"GetterMode":       "mode",
-		"GetterOptions":    "options",
-		"GetterHeaders":    "headers",
-		"GetterInsecure":   "insecure",
-		"RelativeDest":     "destination",
-		"CPU":              "cpu", "ID": "id",
-	}[key]; name != "" {
-		return name
-	}
-	key = strings.TrimSuffix(key, "MB")
-	var b strings.Builder
-	for i, c := range key {
-		if unicode.IsUpper(c) && i > 0 {
-			b.WriteByte('_')
-		}
-		b.WriteRune(unicode.ToLower(c))
-	}
-	return b.String()
 }

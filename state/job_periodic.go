@@ -17,8 +17,8 @@ import (
 
 // Periodic launches runs on a cron schedule.
 type Periodic struct {
-	Spec            string   `json:",omitempty"` // a cron expression, see package cron
-	Specs           []string `json:",omitempty"` // several expressions, instead of Spec
+	Spec            string   `json:",omitempty" diff:"cron"`  // a cron expression, see package cron
+	Specs           []string `json:",omitempty" diff:"crons"` // several expressions, instead of Spec
 	TimeZone        string   // IANA time zone; "" means UTC
 	ProhibitOverlap bool     // skip a run while an earlier one is active
 	Overlap         string   `json:",omitempty"` // "", or OverlapReplace

@@ -7,13 +7,13 @@ const AllMemoryMB = maxAmount / maxTasks
 
 // Resources is the resource request of a task. Only one of CPU, MilliCores and Cores is set.
 type Resources struct {
-	CPU        int // MHz
-	MilliCores int `json:",omitempty"` // thousandths of a core; converted to MHz per node
-	Cores      int `json:",omitempty"` // cores reserved exclusively for the task
-	MemoryMB   int // MiB; a hard limit, unless MemoryMaxMB is set
+	CPU        int `diff:"cpu"`                          // MHz
+	MilliCores int `json:",omitempty" diff:"cpu,unit=m"` // thousandths of a core; converted to MHz per node
+	Cores      int `json:",omitempty"`                   // cores reserved exclusively for the task
+	MemoryMB   int `diff:"memory"`                       // MiB; a hard limit, unless MemoryMaxMB is set
 	// MemoryMaxMB is the hard limit in MiB if the scheduler configuration allows oversubscription.
-	MemoryMaxMB int               `json:",omitempty"`
-	Devices     []RequestedDevice `json:",omitempty"`
+	MemoryMaxMB int               `json:",omitempty" diff:"memory_max"`
+	Devices     []RequestedDevice `json:",omitempty" diff:"device"`
 }
 
 // AllocResources holds the resources that an allocation reserves on its node, summed over its tasks.
@@ -131,11 +131,11 @@ func (g *TaskGroup) TaskDevices(a *AllocResources, task string) []AllocDevice {
 
 // RequestedDevice is a task's request for a number of devices of one kind.
 type RequestedDevice struct {
-	Name  string // "type", "vendor/type" or "vendor/type/name"
+	Name  string `diff:",label,quoted"` // "type", "vendor/type" or "vendor/type/name"
 	Count int
 	// Targets are ${device.attr.…}, ${device.vendor}, ${device.type}, ${device.model} and ${device.ids}.
-	Constraints []Constraint `json:",omitempty"`
-	Affinities  []Affinity   `json:",omitempty"`
+	Constraints []Constraint `json:",omitempty" diff:"constraint"`
+	Affinities  []Affinity   `json:",omitempty" diff:"affinity"`
 }
 
 // NodeDevice is a kind of device and its instances, as fingerprinted on a node.

@@ -19,9 +19,9 @@ const (
 
 // Template is a file that the node renders for a task, from EmbeddedTmpl or from the file at SourcePath.
 type Template struct {
-	SourcePath    string              `json:",omitempty"`
-	DestPath      string              // see TaskPath
-	EmbeddedTmpl  string              `json:",omitempty"`
+	SourcePath    string              `json:",omitempty" diff:"source"`
+	DestPath      string              `diff:"destination,label,quoted"` // see TaskPath
+	EmbeddedTmpl  string              `json:",omitempty" diff:"data"`
 	ChangeMode    string              // one of the Change constants
 	ChangeSignal  string              `json:",omitempty"` // signal name, such as "SIGHUP"
 	ChangeScript  *TemplateScript     `json:",omitempty"` // for the script change mode
@@ -29,11 +29,11 @@ type Template struct {
 	Perms         string              // octal: "0644"
 	Uid           *int                `json:",omitempty"` // nil or negative: the task's user
 	Gid           *int                `json:",omitempty"` // like Uid
-	LeftDelim     string              `json:",omitempty"`
-	RightDelim    string              `json:",omitempty"`
-	Envvars       bool                `json:",omitempty"` // load the file as environment variables
-	Once          bool                `json:",omitempty"` // render once and ignore changes
-	ErrMissingKey bool                `json:",omitempty"`
+	LeftDelim     string              `json:",omitempty" diff:"left_delimiter"`
+	RightDelim    string              `json:",omitempty" diff:"right_delimiter"`
+	Envvars       bool                `json:",omitempty" diff:"env"` // load the file as environment variables
+	Once          bool                `json:",omitempty"`            // render once and ignore changes
+	ErrMissingKey bool                `json:",omitempty" diff:"error_on_missing_key"`
 	Wait          *TemplateQuiescence `json:",omitempty"`
 }
 

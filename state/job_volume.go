@@ -28,7 +28,7 @@ const exclusiveWriter = "single-node-single-writer"
 
 // VolumeRequest is a volume that a group's tasks can mount.
 type VolumeRequest struct {
-	Name           string
+	Name           string `diff:",label"`
 	Type           string // VolumeTypeHost
 	Source         string // the volume's name on the node
 	ReadOnly       bool   `json:",omitempty"`
@@ -41,7 +41,7 @@ type VolumeRequest struct {
 // VolumeMount mounts a volume of the group into a task.
 type VolumeMount struct {
 	Volume          string // name of the VolumeRequest
-	Destination     string // path in the task
+	Destination     string `diff:",label,quoted"` // path in the task
 	ReadOnly        bool   `json:",omitempty"`
 	PropagationMode string `json:",omitempty"` // a Propagation constant; "" means private
 }

@@ -25,7 +25,7 @@ type SidecarProxy struct {
 
 // Upstream is a service that the tasks of an allocation reach at a localhost port.
 type Upstream struct {
-	DestinationName      string
+	DestinationName      string `diff:",label"`
 	DestinationNamespace string `json:",omitempty"` // "" means the job's namespace
 	LocalBindAddress     string `json:",omitempty"` // "" means 127.0.0.1
 	LocalBindPort        int
