@@ -12,18 +12,18 @@ import (
 
 // Service is a network service that a group or task provides at one of its ports, with its health checks.
 type Service struct {
-	Name        string            // may contain expressions that the node interpolates
+	Name        string            `diff:",label"` // may contain expressions that the node interpolates
 	Provider    string            // nomad or consul; both select the built-in service discovery
-	PortLabel   string            `json:",omitempty"` // the label of a port of the group, or a number
+	PortLabel   string            `json:",omitempty" diff:"port"` // the label of a port of the group, or a number
 	Tags        []string          `json:",omitempty"`
 	CanaryTags  []string          `json:",omitempty"`
 	Meta        map[string]string `json:",omitempty"`
 	CanaryMeta  map[string]string `json:",omitempty"`
 	AddressMode string            `json:",omitempty"`
 	Address     string            `json:",omitempty"`
-	OnUpdate    string            `json:",omitempty"` // default for the service's checks
-	TaskName    string            `json:",omitempty"` // for a group service, the task that provides it
-	Checks      []ServiceCheck    `json:",omitempty"`
+	OnUpdate    string            `json:",omitempty"`             // default for the service's checks
+	TaskName    string            `json:",omitempty" diff:"task"` // for a group service, the task that provides it
+	Checks      []ServiceCheck    `json:",omitempty" diff:"check"`
 	Listen      int               `json:",omitempty"` // port at the service's virtual IP; for 0, see Offer.Listen
 	Sticky      bool              `json:",omitempty"` // session affinity by client
 	Weights     *ServiceWeights   `json:",omitempty"` // nil means equal weights
@@ -59,22 +59,22 @@ const (
 
 // ServiceCheck is a periodic health check of a service.
 type ServiceCheck struct {
-	Name          string
+	Name          string              `diff:",label"`
 	Type          string              // CheckHTTP, CheckTCP, CheckGRPC or CheckScript
-	Path          string              `json:",omitempty"` // http: path and query
-	Method        string              `json:",omitempty"` // http: "" means GET
-	Body          string              `json:",omitempty"` // http
-	Header        map[string][]string `json:",omitempty"` // http
-	Protocol      string              `json:",omitempty"` // http: "" means http
-	PortLabel     string              `json:",omitempty"` // "" means the service's port
+	Path          string              `json:",omitempty"`             // http: path and query
+	Method        string              `json:",omitempty"`             // http: "" means GET
+	Body          string              `json:",omitempty"`             // http
+	Header        map[string][]string `json:",omitempty"`             // http
+	Protocol      string              `json:",omitempty"`             // http: "" means http
+	PortLabel     string              `json:",omitempty" diff:"port"` // "" means the service's port
 	AddressMode   string              `json:",omitempty"`
 	Command       string              `json:",omitempty"` // script: exit code 0 is passing, 1 is a warning
 	Args          []string            `json:",omitempty"`
-	TaskName      string              `json:",omitempty"` // the task that runs the script and is restarted
-	GRPCService   string              `json:",omitempty"` // grpc: "" checks the whole server
-	GRPCUseTLS    bool                `json:",omitempty"`
-	TLSServerName string              `json:",omitempty"`
-	TLSSkipVerify bool                `json:",omitempty"`
+	TaskName      string              `json:",omitempty" diff:"task"`         // the task that runs the script and is restarted
+	GRPCService   string              `json:",omitempty" diff:"grpc_service"` // grpc: "" checks the whole server
+	GRPCUseTLS    bool                `json:",omitempty" diff:"grpc_use_tls"`
+	TLSServerName string              `json:",omitempty" diff:"tls_server_name"`
+	TLSSkipVerify bool                `json:",omitempty" diff:"tls_skip_verify"`
 
 	Interval      time.Duration
 	Timeout       time.Duration
@@ -303,7 +303,7 @@ func (v validation) check(at string, c *ServiceCheck, s *Service, g *TaskGroup) 
 	}
 	v.servicePort(at+".port", c.PortLabel, g)
 	if cmp.Or(c.PortLabel, s.PortLabel) == "" {
-		v.errorf(at, "a %s check requires a port; set one on the check or the service", c.Type)
+		v.errorf(at, "a check of type %s requires a port on the check or its service", c.Type)
 	}
 	if c.Type == CheckHTTP && c.Path == "" {
 		v.errorf(at+".path", `an http check requires a path, such as "/"`)
