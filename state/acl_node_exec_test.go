@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestNodeExecMigration: policies of level 3 keep exec on the node, and later ones do not get it, also when an old
-// snapshot is restored and the level rises again.
+// TestNodeExecMigration checks that level 3 policies keep the node exec capability and later ones do not get it, even
+// if an old snapshot is restored and the level is raised again.
 func TestNodeExecMigration(t *testing.T) {
 	h := newTestStore(t)
 	h.must(RaiseLevel{Term: h.snap().LeadTerm(), Level: 3})

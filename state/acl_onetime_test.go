@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// TestOneTimeTokens: one is good for one management token, in time, and for nothing else.
+// TestOneTimeTokens checks that a one-time token yields exactly one management token before it expires, and grants
+// nothing else.
 func TestOneTimeTokens(t *testing.T) {
 	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
@@ -36,7 +37,7 @@ func TestOneTimeTokens(t *testing.T) {
 	}
 	for _, ttl := range []time.Duration{0, time.Hour} {
 		if row("e", ttl).Validate() == nil {
-			t.Errorf("one may last %s", ttl)
+			t.Errorf("a one-time token was accepted with a lifetime of %s", ttl)
 		}
 	}
 }

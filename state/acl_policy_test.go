@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// TestTokens: a token keeps its secret and its age when it is changed, and is forgotten once it has expired.
+// TestTokens checks that an updated token keeps its secret and creation time, and that expired tokens are deleted.
 func TestTokens(t *testing.T) {
 	h := newTestStore(t).raise()
 	put := func(id string, ttl time.Duration, at int64) {
@@ -22,20 +22,20 @@ func TestTokens(t *testing.T) {
 		b.Expired(b.Time) {
 		t.Errorf("changed: %+v", b)
 	}
-	h.refuse(PutACLToken{Token: &ACLToken{AccessorID: "c", Type: TokenManagement}}, ErrNotFound)
+	h.mustFail(PutACLToken{Token: &ACLToken{AccessorID: "c", Type: TokenManagement}}, ErrNotFound)
 	put("c", 0, 200+int64(time.Minute))
 	if h.snap().ACLTokenOf("b") != nil || h.snap().ACLTokenOf("a") == nil {
-		t.Error("those that have expired go, and no others")
+		t.Error("want only the expired tokens to be deleted")
 	}
 	before := h.snap().ACLIndex()
 	h.must(DeleteACLToken{AccessorID: "a"})
 	if h.snap().ACLIndex() <= before {
-		t.Error("nobody notices that a token was revoked")
+		t.Error("revoking a token did not notify watchers")
 	}
-	h.refuse(DeleteACLToken{AccessorID: "a"}, ErrNotFound)
+	h.mustFail(DeleteACLToken{AccessorID: "a"}, ErrNotFound)
 }
 
-// TestRevokedStaysRevoked: a backup brings back no right that was taken since.
+// TestRevokedStaysRevoked checks that restoring a backup does not bring back revoked permissions.
 func TestRevokedStaysRevoked(t *testing.T) {
 	h := newTestStore(t).raise()
 	h.must(PutACLPolicy{Policy: &ACLPolicy{Name: "p", Node: AccessWrite}})
@@ -45,11 +45,11 @@ func TestRevokedStaysRevoked(t *testing.T) {
 	h.must(PutACLPolicy{Policy: &ACLPolicy{Name: "p", Node: AccessRead}})
 	s := adopted(t, h.store, readBackup(t, data), 5)
 	if s.ACLTokenOf("a") != nil || s.ACLPolicy("p").Node != AccessRead {
-		t.Error("a restore gave rights back")
+		t.Error("the restore brought back revoked permissions")
 	}
 }
 
-// TestNamespaces: a job makes its namespace, which cannot go before it.
+// TestNamespaces checks that a job creates its namespace, and that a namespace with jobs cannot be deleted.
 func TestNamespaces(t *testing.T) {
 	h := newTestStore(t).raise()
 	j := testJob("web", 1)
@@ -62,9 +62,9 @@ func TestNamespaces(t *testing.T) {
 	if !slices.Equal(names, []string{"default", "shop"}) {
 		t.Errorf("namespaces %q", names)
 	}
-	h.refuse(DeleteNamespace{Name: "shop"}, ErrConflict)
-	h.refuse(DeleteNamespace{Name: "default"}, ErrConflict)
+	h.mustFail(DeleteNamespace{Name: "shop"}, ErrConflict)
+	h.mustFail(DeleteNamespace{Name: "default"}, ErrConflict)
 	h.must(StopJob{Namespace: "shop", JobID: "web", Purge: true})
 	h.must(DeleteNamespace{Name: "shop"})
-	h.refuse(DeleteNamespace{Name: "shop"}, ErrNotFound)
+	h.mustFail(DeleteNamespace{Name: "shop"}, ErrNotFound)
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// TestSessionFollowsItsOwner: a session has its owner's current policies, and does not outlive it.
+// TestSessionFollowsItsOwner checks that a session has its owner's current policies and does not outlive the owner.
 func TestSessionFollowsItsOwner(t *testing.T) {
 	h := newTestStore(t)
 	alice := ACLToken{AccessorID: "alice", SecretHash: "a", Name: "alice", Type: TokenClient,
@@ -16,7 +16,7 @@ func TestSessionFollowsItsOwner(t *testing.T) {
 	link := CreateLoginLink{AccessorID: "link", SecretHash: "l",
 		Owner: TokenOwner{AccessorID: "alice", SecretHash: "a"}}
 	h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
-	h.refuse(link, ErrNotFound)
+	h.mustFail(link, ErrNotFound)
 	h.must(PutACLToken{Token: &alice})
 	start := h.snap().LatestTime()
 	effective := func(hash string, after time.Duration) *ACLToken {
@@ -31,8 +31,8 @@ func TestSessionFollowsItsOwner(t *testing.T) {
 		t.Error("the link does not expire")
 	}
 	h.must(ExchangeACLToken{OneTime: "l", AccessorID: "session", SecretHash: "s", Time: link.Time})
-	h.refuse(ExchangeACLToken{OneTime: "l", AccessorID: "again", SecretHash: "s2", Time: link.Time}, ErrNotFound)
-	h.refuse(PutACLToken{Token: &ACLToken{AccessorID: "session", Type: TokenManagement}}, ErrConflict)
+	h.mustFail(ExchangeACLToken{OneTime: "l", AccessorID: "again", SecretHash: "s2", Time: link.Time}, ErrNotFound)
+	h.mustFail(PutACLToken{Token: &ACLToken{AccessorID: "session", Type: TokenManagement}}, ErrConflict)
 
 	alice.Policies = []string{"monitor"}
 	h.must(PutACLToken{Token: &alice})
@@ -50,7 +50,7 @@ func TestSessionFollowsItsOwner(t *testing.T) {
 	}
 }
 
-// TestSessionsAreLimited: a user cannot fill the table of tokens, and new links do not end sessions.
+// TestSessionsAreLimited checks that a user cannot fill the token table, and that new links do not evict sessions.
 func TestSessionsAreLimited(t *testing.T) {
 	h := newTestStore(t)
 	link := func(id string) CreateLoginLink {

@@ -16,7 +16,7 @@ func testCrash() *CrashTail {
 		Stdout: []string{"begun"}}
 }
 
-// checkCrash fails when a tail is beyond its bounds or could do harm.
+// checkCrash fails the test if a crash tail exceeds its limits or contains unsafe characters.
 func checkCrash(t fataler, c *CrashTail) {
 	lines, size := 0, 0
 	for _, line := range slices.Concat(c.Stderr, c.Stdout) {
@@ -30,7 +30,7 @@ func checkCrash(t fataler, c *CrashTail) {
 		t.Fatalf("%d lines, %d bytes, reason %q", lines, size, c.Reason)
 	}
 	if diff := cmp.Diff(c, c.Bound()); diff != "" {
-		t.Fatalf("bounded again it is another (-once +twice):\n%s", diff)
+		t.Fatalf("truncation is not idempotent (-once +twice):\n%s", diff)
 	}
 }
 
@@ -38,8 +38,8 @@ type fataler interface {
 	Fatalf(format string, args ...any)
 }
 
-// TestCrashTailBounds: whatever a node says, what is stored is small, is text, and stays the same when it is bounded
-// again.
+// TestCrashTailBounds checks that any reported crash tail is stored as short plain text, and that truncation is
+// idempotent.
 func TestCrashTailBounds(t *testing.T) {
 	piece := rapid.OneOf(rapid.String(), rapid.SampledFrom([]string{"\x1b[31m", "\x1b]0;title\a", "\x1b", "\xff\xfe",
 		"\u202e", "<&>", strings.Repeat("long ", 300)}))
@@ -54,11 +54,11 @@ func TestCrashTailBounds(t *testing.T) {
 		before := slices.Clone(in.Stderr)
 		checkCrash(t, in.Bound())
 		if !slices.Equal(before, in.Stderr) {
-			t.Fatal("what was given is altered")
+			t.Fatal("the input was modified")
 		}
 	})
 	if (*CrashTail)(nil).Bound() != nil {
-		t.Error("nothing became something")
+		t.Error("got a crash tail for empty input")
 	}
 }
 
@@ -78,7 +78,7 @@ func TestCrashTailKeepsTheLastLines(t *testing.T) {
 		"few errors":      {numbered(2, 0), numbered(30, 0), numbered(2, 0), numbered(30, 12)},
 		"colours and a title": {[]string{"\x1b[1;31merror\x1b[0m: \x1b]0;x\x07no"}, nil, []string{"error: no"},
 			nil},
-		"an escape without an end": {[]string{"a\x1b[12", "b\x1b]zz", "\x1b\x1b[0mc"}, nil,
+		"an unterminated escape": {[]string{"a\x1b[12", "b\x1b]zz", "\x1b\x1b[0mc"}, nil,
 			[]string{"a\ufffd[12", "b\ufffd]zz", "\ufffdc"}, nil},
 		"a long line": {[]string{long}, nil, []string{strings.Repeat("é", 254) + "…"}, nil},
 	} {
@@ -89,8 +89,8 @@ func TestCrashTailKeepsTheLastLines(t *testing.T) {
 	}
 }
 
-// TestReportedCrashTail: it needs level 2, is bounded when it is applied, stays when the task is started again, and is
-// left out of what a cluster of level 1 is told.
+// TestReportedCrashTail checks that a crash tail requires level 2, is truncated by apply, survives a task restart and
+// is omitted at level 1.
 func TestReportedCrashTail(t *testing.T) {
 	h := newTestStore(t)
 	a := h.place(h.job(testJob("a", 1)), 0, h.node("n1").ID)
@@ -109,10 +109,10 @@ func TestReportedCrashTail(t *testing.T) {
 	if got := levelOf(Report{Nodes: []NodeReport{nr}}); got != 2 {
 		t.Errorf("level %d", got)
 	}
-	h.refuse(Report{Time: 1, Nodes: []NodeReport{nr}}, ErrLevel)
+	h.mustFail(Report{Time: 1, Nodes: []NodeReport{nr}}, ErrLevel)
 	old := nr.AtLevel(1)
 	if got := levelOf(Report{Nodes: []NodeReport{old}}); got != 1 || nr.Allocs[0].Tasks["task-5"].Crash == nil {
-		t.Errorf("level %d, or what was given is altered", got)
+		t.Errorf("wrong level %d, or the input was modified", got)
 	}
 	h.must(Report{Time: 1, Nodes: []NodeReport{old}})
 	if got := h.snap().Alloc(a.ID).TaskStates.Len(); got != 8 {
@@ -135,6 +135,6 @@ func TestReportedCrashTail(t *testing.T) {
 	checkInvariants(t, h.snap())
 	if plain := map[string]TaskState{"x": {State: TaskDead}}; len(WithoutCrashTails(plain)) != 1 ||
 		len(WithoutCrashTails(nil)) != 0 {
-		t.Error("states without tails are to stay")
+		t.Error("task states without crash tails were changed")
 	}
 }

@@ -33,8 +33,8 @@ func TestReportOrder(t *testing.T) {
 		{"newer boot counts from 1", "n1", 2, 1, ClientPending, 1, ClientPending},
 		{"older boot", "n1", 1, 99, ClientFailed, 0, ClientPending},
 		{"ended", "n1", 2, 2, ClientComplete, 1, ClientComplete},
-		{"after the end", "n1", 2, 3, ClientRunning, 0, ClientComplete},
-		{"after the end, next boot", "n1", 3, 1, ClientFailed, 0, ClientComplete},
+		{"after a terminal status", "n1", 2, 3, ClientRunning, 0, ClientComplete},
+		{"after a terminal status, next boot", "n1", 3, 1, ClientFailed, 0, ClientComplete},
 	}
 	for i, step := range steps {
 		got := h.must(Report{Time: int64(100 + i), Nodes: []NodeReport{{
@@ -55,7 +55,7 @@ func TestReportOrder(t *testing.T) {
 	}
 }
 
-func TestReportIsBounded(t *testing.T) {
+func TestReportIsTruncated(t *testing.T) {
 	h := newTestStore(t)
 	a := h.place(h.job(testJob("a", 1)), 0, h.node("n1").ID)
 	tasks := map[string]TaskState{strings.Repeat("n", maxNameBytes+1): {State: TaskDead}}
@@ -85,7 +85,7 @@ func TestReportIsBounded(t *testing.T) {
 	}
 	h.report(a, 2, ClientFailed)
 	if got := h.snap().Alloc(a.ID).TaskStates; got.Len() != maxTasks {
-		t.Errorf("a report without tasks forgot %d of them", maxTasks-got.Len())
+		t.Errorf("a report without tasks dropped %d task states", maxTasks-got.Len())
 	}
 }
 
@@ -111,7 +111,7 @@ func TestCollectGarbage(t *testing.T) {
 	}
 	h.report(next, 1, ClientFailed)
 	if got, want := h.must(all), (CollectGarbageResult{}); got != any(want) {
-		t.Errorf("collected %+v, want nothing: the failed copy is the last word on its slot", got)
+		t.Errorf("collected %+v, want nothing: the failed allocation is the latest in its slot", got)
 	}
 
 	h.must(StopJob{Namespace: "default", JobID: "a"})
@@ -121,7 +121,7 @@ func TestCollectGarbage(t *testing.T) {
 	h.plan(rec)
 	all.Allocs = allocIDs(h.snap())
 	if got, want := h.must(all), (CollectGarbageResult{Allocs: 2, Nodes: 1}); got != any(want) {
-		t.Errorf("collected %+v, want %+v: one copy still runs", got, want)
+		t.Errorf("collected %+v, want %+v: one allocation is still running", got, want)
 	}
 	h.report(running, 1, ClientComplete)
 	all.Allocs = allocIDs(h.snap())
@@ -134,7 +134,7 @@ func TestCollectGarbage(t *testing.T) {
 	}
 }
 
-func TestBatchCopyIsNotRunTwice(t *testing.T) {
+func TestBatchAllocIsNotRunTwice(t *testing.T) {
 	h := newTestStore(t)
 	h.node("n1")
 	j := testJob("a", 1)
@@ -144,15 +144,15 @@ func TestBatchCopyIsNotRunTwice(t *testing.T) {
 	h.report(a, 1, ClientComplete)
 	h.must(CollectGarbage{Term: testTerm, Allocs: []string{a.ID}})
 	if h.snap().Alloc(a.ID) == nil {
-		t.Fatal("the only sign that the copy has run was collected")
+		t.Fatal("the only record of the completed allocation was collected")
 	}
 	h.must(CollectGarbage{Term: testTerm, Allocs: []string{a.ID}, Jobs: []JobKey{{"default", "a"}}})
 	if h.snap().AllocCount() != 0 || h.snap().JobCount() != 0 {
-		t.Error("a dead job and its copies go together")
+		t.Error("a dead job and its allocations were not collected together")
 	}
 }
 
-func TestServiceWithoutCopiesIsKept(t *testing.T) {
+func TestServiceWithoutAllocsIsKept(t *testing.T) {
 	h := newTestStore(t)
 	h.job(testJob("a", 0))
 	h.must(CollectGarbage{Term: testTerm, Jobs: []JobKey{{"default", "a"}}})
@@ -176,9 +176,9 @@ func TestJobStatus(t *testing.T) {
 	batch.TaskGroups[0].ReschedulePolicy = ReschedulePolicy{Attempts: 1, Interval: 3600e9, Delay: 5e9,
 		DelayFunction: DelayConstant}
 	batch = h.job(batch)
-	check("batch", JobStatusPending, "a job without copies")
+	check("batch", JobStatusPending, "a job without allocations")
 	a := h.place(batch, 0, "n1")
-	check("batch", JobStatusRunning, "a job with a live copy")
+	check("batch", JobStatusRunning, "a job with a live allocation")
 	h.report(a, 1, ClientFailed)
 	check("batch", JobStatusPending, "a batch job that failed once of two attempts")
 	rec := record(batch, []int{0}, []int{0})
@@ -195,11 +195,11 @@ func TestJobStatus(t *testing.T) {
 
 	service := h.job(testJob("service", 1))
 	h.report(h.place(service, 0, "n1"), 1, ClientComplete)
-	check("service", JobStatusPending, "a service whose copy has ended")
+	check("service", JobStatusPending, "a service whose allocation has stopped")
 	h.must(StopJob{Namespace: "default", JobID: "service"})
 	check("service", JobStatusDead, "a stopped service")
 	h.job(testJob("zero", 0))
-	check("zero", JobStatusDead, "a job that wants no copies")
+	check("zero", JobStatusDead, "a job with a count of 0")
 }
 
 func TestReads(t *testing.T) {
@@ -249,6 +249,6 @@ func TestReads(t *testing.T) {
 	if s := h.snap(); s.JobCount() != 4 || s.NodeCount() != 3 || s.AllocCount() != 1 ||
 		s.Job("default", "none") != nil ||
 		s.Node("none") != nil || s.Alloc("none") != nil || s.JobVersion("default", "web", 1) != nil {
-		t.Error("counts and absent rows")
+		t.Error("wrong counts, or a lookup of a missing row succeeded")
 	}
 }

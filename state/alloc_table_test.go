@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// fullAlloc is a row with something in every field.
+// fullAlloc returns an allocation with every field set.
 func fullAlloc() *Alloc {
 	return &Alloc{
 		ID: AllocID([16]byte{1}, 0), Index: 1, Name: "a.g[1]",
@@ -32,8 +32,8 @@ func fullAlloc() *Alloc {
 	}
 }
 
-// TestAllocHashSeesEveryField changes each field of a row, however deep, and expects another hash: a field that is
-// added later and forgotten in hash fails here.
+// TestAllocHashSeesEveryField changes each field of an allocation, at any depth, and expects a different hash. It fails
+// if a new field is missing from the hash.
 func TestAllocHashSeesEveryField(t *testing.T) {
 	seen := map[uint64]string{fullAlloc().hash(): "nothing"}
 	var visit func(path string, pick func(*Alloc) reflect.Value)
@@ -49,17 +49,17 @@ func TestAllocHashSeesEveryField(t *testing.T) {
 			visit(path+"[0]", func(a *Alloc) reflect.Value { return pick(a).Index(0) })
 			a := fullAlloc()
 			pick(a).SetZero()
-			note(t, seen, path+" empty", a)
+			recordHash(t, seen, path+" empty", a)
 		default:
 			a := fullAlloc()
 			change(t, path, pick(a))
-			note(t, seen, path, a)
+			recordHash(t, seen, path, a)
 		}
 	}
 	for i := range reflect.TypeFor[Alloc]().NumField() {
 		field := reflect.TypeFor[Alloc]().Field(i)
 		if field.Type == reflect.TypeFor[TaskStates]() {
-			continue // below
+			continue // tested below
 		}
 		visit(field.Name, func(a *Alloc) reflect.Value { return reflect.ValueOf(a).Elem().Field(i) })
 	}
@@ -73,14 +73,14 @@ func TestAllocHashSeesEveryField(t *testing.T) {
 		ts := a.TaskStates.Get("t")
 		edit(&ts)
 		a.TaskStates = MakeTaskStates(map[string]TaskState{"t": ts})
-		note(t, seen, "TaskStates "+name, a)
+		recordHash(t, seen, "TaskStates "+name, a)
 	}
 	a := fullAlloc()
 	a.TaskStates = TaskStates{}
-	note(t, seen, "no TaskStates", a)
+	recordHash(t, seen, "no TaskStates", a)
 }
 
-func note(t *testing.T, seen map[uint64]string, path string, a *Alloc) {
+func recordHash(t *testing.T, seen map[uint64]string, path string, a *Alloc) {
 	h := a.hash()
 	if other, twice := seen[h]; twice {
 		t.Errorf("a change of %s hashes like one of %s", path, other)
@@ -99,7 +99,7 @@ func change(t *testing.T, path string, v reflect.Value) {
 	case reflect.Bool:
 		v.SetBool(!v.Bool())
 	default:
-		t.Errorf("%s is a %s, which this test does not know", path, v.Kind())
+		t.Errorf("%s has unsupported type %s", path, v.Kind())
 	}
 }
 
@@ -111,12 +111,12 @@ func TestParseID(t *testing.T) {
 	}
 	for _, bad := range []string{"", "x", id[:35], id + "0", "G" + id[1:], "A" + id[1:], id[:8] + "0" + id[9:]} {
 		if _, ok := parseID(bad); ok {
-			t.Errorf("%q is taken for an ID", bad)
+			t.Errorf("%q was accepted as an ID", bad)
 		}
 	}
 }
 
-// TestAllocTable compares the table with a plain list of rows, also after it was copied.
+// TestAllocTable compares the table with a plain list of rows, including after it was cloned.
 func TestAllocTable(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		type row struct {
@@ -158,7 +158,7 @@ func TestAllocTable(t *testing.T) {
 				plain[i].value++
 				serial, _ := table.find(plain[i].id)
 				table.put(serial, alloc(plain[i]))
-			case pick == 5: // another lineage, of which nothing stays
+			case pick == 5: // a branch that is discarded
 				dry := table.copy()
 				l := new(branchID)
 				dry.byJob.branch, dry.byNode.branch = l, l
@@ -213,7 +213,7 @@ func TestAllocTable(t *testing.T) {
 				before += a.hash()
 			}
 			if before != sums[i] || listed(old[i]) != lists[i] {
-				t.Fatal("a table that was copied has changed")
+				t.Fatal("the original of a cloned table has changed")
 			}
 		}
 	})
@@ -279,7 +279,7 @@ func compareText(a, b string) int {
 	return 0
 }
 
-// TestAllocHashStaysOnTheStack: it is computed for every row that is put.
+// TestAllocHashStaysOnTheStack checks that the hash, which is computed for every written row, does not allocate.
 func TestAllocHashStaysOnTheStack(t *testing.T) {
 	a := fullAlloc()
 	if n := testing.AllocsPerRun(100, func() { _ = a.hash() }); n != 0 {

@@ -9,13 +9,13 @@ import (
 	"testing"
 )
 
-// TestCopiesInColumns: copies that are alike take a hundred bytes each, come back as they were, and whatever differs
-// between them does.
-func TestCopiesInColumns(t *testing.T) {
+// TestAllocColumns checks that similar allocations take about 100 bytes each in a snapshot, and that they are restored
+// exactly.
+func TestAllocColumns(t *testing.T) {
 	h := runningStore(t, 20, 3000)
 	rng := rand.New(rand.NewPCG(1, 2))
 	checkColumns(t, h.snap(), 150)
-	// Now some of them end, lose a task's state, are to stop, or hold a port.
+	// Now some of them finish, lose a task state, are marked to stop, or get a port.
 	for a := range h.snap().Allocs() {
 		c := *a
 		switch rng.IntN(40) {
@@ -38,7 +38,7 @@ func TestCopiesInColumns(t *testing.T) {
 			c.ReportSeq = 1<<64 - 1
 		case 7:
 			g := *a.AllocGroup
-			c.AllocGroup = &g // the same, said by another
+			c.AllocGroup = &g // an equal value from a separate report
 		case 8:
 			n := *a.AllocNode
 			n.NodeName = "renamed"
@@ -57,7 +57,7 @@ func checkColumns(t *testing.T, s *Snapshot, limit int) {
 	t.Helper()
 	data := saved(t, s)
 	if per := len(data) / s.AllocCount(); per > limit {
-		t.Errorf("%d bytes an allocation, want %d at most", per, limit)
+		t.Errorf("%d bytes per allocation, want at most %d", per, limit)
 	}
 	records, err := CountRecords(bytes.NewReader(data))
 	if err != nil {
@@ -65,7 +65,7 @@ func checkColumns(t *testing.T, s *Snapshot, limit int) {
 	}
 	for _, r := range records {
 		if r.Kind == TableAllocs.String() && r.Count != s.AllocCount() {
-			t.Errorf("the file is said to have %d allocations, want %d", r.Count, s.AllocCount())
+			t.Errorf("the file reports %d allocations, want %d", r.Count, s.AllocCount())
 		}
 	}
 	store := NewStore()
@@ -78,7 +78,7 @@ func checkColumns(t *testing.T, s *Snapshot, limit int) {
 	}
 	for a := range s.Allocs() {
 		if got, want := marshal(back.Alloc(a.ID)), marshal(a); !bytes.Equal(got, want) {
-			t.Fatalf("came back as\n%s\nwas\n%s", got, want)
+			t.Fatalf("restored as\n%s\nwant\n%s", got, want)
 		}
 	}
 	for n := range s.Nodes() {
@@ -88,13 +88,13 @@ func checkColumns(t *testing.T, s *Snapshot, limit int) {
 		}
 	}
 	if again := saved(t, back); !bytes.Equal(data, again) {
-		t.Error("saved again, the file is another one")
+		t.Error("saving again produced a different file")
 	}
 	checkInvariants(t, back)
 }
 
-// TestForgedCopiesAreRefused: columns that cannot be right are refused, whatever their checksum says.
-func TestForgedCopiesAreRefused(t *testing.T) {
+// TestForgedAllocColumnsAreRejected checks that inconsistent columns are rejected even with a valid checksum.
+func TestForgedAllocColumnsAreRejected(t *testing.T) {
 	var records []string
 	at := -1
 	for i, line := range strings.Split(strings.TrimSpace(string(saved(t, runningStore(t, 3, 1000).snap()))), "\n") {
@@ -107,18 +107,18 @@ func TestForgedCopiesAreRefused(t *testing.T) {
 	records = records[:len(records)-1] // without its trailer
 	refused := func(name, says string, records ...string) {
 		t.Helper()
-		err := NewStore().Restore(bytes.NewReader(forged(records...)))
+		err := NewStore().Restore(bytes.NewReader(forgeSnapshot(records...)))
 		if !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), says) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if err := NewStore().Restore(bytes.NewReader(forged(records...))); err != nil {
+	if err := NewStore().Restore(bytes.NewReader(forgeSnapshot(records...))); err != nil {
 		t.Fatal(err)
 	}
 	var good struct{ Row allocColumns }
 	for name, tc := range map[string]struct {
-		spoil func(*allocColumns)
-		says  string
+		corrupt func(*allocColumns)
+		says    string
 	}{
 		"none":              {func(c *allocColumns) { *c = allocColumns{} }, "invalid row count"},
 		"too many":          {func(c *allocColumns) { c.Count = maxColumnRows + 1 }, "invalid row count"},
@@ -135,10 +135,10 @@ func TestForgedCopiesAreRefused(t *testing.T) {
 		if err := json.Unmarshal([]byte(records[at]), &good); err != nil {
 			t.Fatal(err)
 		}
-		tc.spoil(&good.Row)
-		spoilt := append([]string{}, records...)
-		spoilt[at] = string(marshal(outRecord{Kind: recordAllocColumns, Row: &good.Row}))
-		refused(name, tc.says, spoilt...)
+		tc.corrupt(&good.Row)
+		corrupted := append([]string{}, records...)
+		corrupted[at] = string(marshal(outRecord{Kind: recordAllocColumns, Row: &good.Row}))
+		refused(name, tc.says, corrupted...)
 		good.Row = allocColumns{}
 	}
 	refused("twice", "no preceding full row", append(append(append([]string{}, records[:at+1]...), records[at]),

@@ -11,8 +11,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// releasedHashes is what the released version makes of its own log: the hash of every table it has, and of the events
-// it tells.
+// releasedHashes are the hashes that the released version computes from its own log, for each of its tables and for its
+// events.
 var releasedHashes = map[string]string{
 	"meta":         "7c00bbb4db75c338",
 	"jobs":         "46b71f749c1045fb",
@@ -25,9 +25,8 @@ var releasedHashes = map[string]string{
 	"events":       "36024df378681244",
 }
 
-// TestReleasedLog replays the log of a released version. Entries, rows, hashes and events stay as they were, bit for
-// bit: servers of both versions work in one cluster. The files are never written anew; a table that came later is in
-// none of them.
+// TestReleasedLog replays the log of a released version. Entries, rows, hashes and events must be identical, because
+// servers of both versions run in one cluster. The files are never regenerated, so they lack newer tables.
 func TestReleasedLog(t *testing.T) {
 	text, err := os.ReadFile("testdata/released.log")
 	if err != nil {
@@ -57,17 +56,17 @@ func TestReleasedLog(t *testing.T) {
 		checkInvariants(t, s)
 	}
 	batches, _, gap := store.Events(cursor)
-	told, err := json.Marshal(batches)
+	encodedEvents, err := json.Marshal(batches)
 	if err != nil || gap != nil {
 		t.Fatalf("events: %v, gap %+v", err, gap)
 	}
-	if got := fmt.Sprintf("%016x", hashRow(json.RawMessage(told))); got != releasedHashes["events"] {
+	if got := fmt.Sprintf("%016x", hashRow(json.RawMessage(encodedEvents))); got != releasedHashes["events"] {
 		t.Errorf("events hash to %s, want %s", got, releasedHashes["events"])
 	}
 }
 
-// releasedEntry reads an entry, which is JSON or, packed, in hexadecimal digits, and checks that it is still written
-// so.
+// releasedEntry decodes an entry, which is JSON or packed in hexadecimal, and checks that it still encodes to the same
+// bytes.
 func releasedEntry(t *testing.T, line []byte) []byte {
 	t.Helper()
 	data, encode := line, Encode
@@ -96,7 +95,7 @@ func checkHashes(t *testing.T, s *Snapshot) {
 	for _, table := range s.Tables() {
 		want, had := releasedHashes[table.Table.String()]
 		if !had && table.Rows == 0 {
-			continue // it came later
+			continue // the table is newer than the release
 		}
 		if got := fmt.Sprintf("%016x", table.Hash); got != want {
 			t.Errorf("table %s has the hash %s, want %s", table.Table, got, want)

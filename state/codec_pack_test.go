@@ -13,7 +13,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// fill puts anything into a value that JSON can hold.
+// fill sets a value to random data that JSON can represent.
 func fill(t *rapid.T, v reflect.Value, depth int) {
 	switch v.Kind() {
 	case reflect.Bool:
@@ -54,7 +54,7 @@ func fill(t *rapid.T, v reflect.Value, depth int) {
 			}
 		}
 	default:
-		t.Fatalf("a %s is not known here", v.Type())
+		t.Fatalf("unsupported kind %s", v.Type())
 	}
 }
 
@@ -68,8 +68,8 @@ func pack(t testing.TB, codec packCodec, v reflect.Value) []byte {
 	return p.out
 }
 
-// TestPackedIsJSON: whatever a registration says, packed it is what it is as JSON. A row that was read from JSON has
-// the hash of the one that was packed.
+// TestPackedIsJSON checks that the packed and JSON forms of a registration decode to the same command and yield the
+// same row hash.
 func TestPackedIsJSON(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		var c, packed, read RegisterJob
@@ -89,13 +89,13 @@ func TestPackedIsJSON(t *testing.T) {
 		}
 		again := pack(t, registrationCodec(), reflect.ValueOf(packed))
 		if !bytes.Equal(again, data) {
-			rt.Fatal("packed again it has other bytes")
+			rt.Fatal("packing again produced different bytes")
 		}
 	})
 }
 
-// TestPackedHashKnowsEveryField: no two jobs that differ have the same hash.
-func TestPackedHashKnowsEveryField(t *testing.T) {
+// TestPackedHashCoversEveryField checks that different jobs have different hashes.
+func TestPackedHashCoversEveryField(t *testing.T) {
 	seen := map[uint64]string{}
 	rapid.Check(t, func(rt *rapid.T) {
 		var j Job
@@ -134,7 +134,7 @@ func TestEncodeFor(t *testing.T) {
 		large.Job.TaskGroups = append(large.Job.TaskGroups, g)
 	}
 	if data, err := EncodeFor(large, 2); err != nil || isPacked(data) {
-		t.Errorf("a large one is packed, or %v", err)
+		t.Errorf("a large command was packed, or failed: %v", err)
 	}
 	long := c
 	long.Job = testJob("b", 1)
@@ -154,20 +154,20 @@ func TestEncodeFor(t *testing.T) {
 	torn := c
 	torn.RequestID = "\xff"
 	if data, err := EncodeFor(torn, 2); err != nil || isPacked(data) {
-		t.Errorf("what JSON would change is packed, or %v", err)
+		t.Errorf("a value that JSON would alter was packed, or failed: %v", err)
 	}
 	odd := c
 	odd.Job = testJob("b", 1)
 	odd.Job.TaskGroups[0].Tasks[0].Config = map[string]any{"f": func() {}}
 	if _, err := EncodeFor(odd, 2); !errors.Is(err, ErrInvalid) {
-		t.Errorf("what JSON cannot hold: %v", err)
+		t.Errorf("a value that JSON cannot represent: %v", err)
 	}
 	if _, err := EncodeFor(RegisterJob{}, 2); !errors.Is(err, ErrInvalid) {
 		t.Errorf("no job: %v", err)
 	}
 }
 
-// TestPackedRefuses: every beginning of a packed command, and much of what it is not, is refused with the place.
+// TestPackedRefuses checks that truncated and malformed packed commands are rejected with the position of the error.
 func TestPackedRefuses(t *testing.T) {
 	whole, err := EncodeFor(RegisterJob{RequestID: "r", Job: testJob("a", 1), Time: 4}, 2)
 	if err != nil {
@@ -205,14 +205,14 @@ func FuzzDecodePacked(f *testing.F) {
 			return
 		}
 		if _, err := json.Marshal(cmd); err != nil {
-			t.Errorf("it was read and cannot be written: %v", err)
+			t.Errorf("a decoded command cannot be encoded: %v", err)
 		}
 	})
 }
 
-// TestPackedFieldsStay: numbers of fields are in every log. A new field goes to the end of its struct, and to the end
-// of its line here; nothing is moved or taken away.
-func TestPackedFieldsStay(t *testing.T) {
+// TestPackedFieldNumbersAreStable pins the field numbers, which are stored in Raft logs. Add a new field at the end of
+// its struct and of its line here; never move or remove one.
+func TestPackedFieldNumbersAreStable(t *testing.T) {
 	var lines []string
 	known := map[reflect.Type]bool{}
 	var list func(reflect.Type)

@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// drawTasks draws task states as agents report them, few different ones.
+// drawTasks generates task states like those that agents report, with few distinct values.
 func drawTasks(t *rapid.T) map[string]TaskState {
 	out := map[string]TaskState{}
 	for _, name := range rapid.SampledFrom([][]string{nil, {"t"}, {"t", "u"}}).Draw(t, "tasks") {
@@ -35,8 +35,8 @@ func sortedReports(in []AllocReport) []AllocReport {
 	return slices.SortedFunc(slices.Values(in), func(a, b AllocReport) int { return cmp.Compare(a.ID, b.ID) })
 }
 
-// TestPackedReports: a packed report says what the report says, also behind JSON, and applying it leads to the same
-// rows.
+// TestPackedReports checks that a packed report is equivalent to the original, also after a JSON round trip, and
+// produces the same rows.
 func TestPackedReports(tt *testing.T) {
 	rapid.Check(tt, func(t *rapid.T) {
 		h := newTestStore(tt)
@@ -69,17 +69,17 @@ func TestPackedReports(tt *testing.T) {
 		}
 		if diff := cmpdiff.Diff(sortedReports(r.Allocs),
 			sortedReports(read.(Report).Nodes[0].Unpacked().Allocs)); diff != "" {
-			t.Fatalf("(-said +packed and unpacked):\n%s", diff)
+			t.Fatalf("(-original +packed and unpacked):\n%s", diff)
 		}
 		plain, _ := h.snap().With(h.index+1, testTerm, Report{Nodes: []NodeReport{r}, Time: 7})
 		columns, _ := h.snap().With(h.index+1, testTerm, read)
 		if d := plain.Hash().Diff(columns.Hash()); len(d) > 0 {
-			t.Fatalf("applying the packed report leads to other %v", d)
+			t.Fatalf("applying the packed report produced different %v", d)
 		}
 	})
 }
 
-// BenchmarkPacked is a report of 200 copies that run, as a node of a million copies on 5,000 makes it.
+// BenchmarkPacked measures a report of 200 running allocations, as sent by one of 5,000 nodes that run a million.
 func BenchmarkPacked(b *testing.B) {
 	r := NodeReport{NodeID: "n", Boot: 1, Seq: 1}
 	for i := range 200 {
@@ -96,7 +96,7 @@ func BenchmarkPacked(b *testing.B) {
 	}
 }
 
-// TestPackReports: an entry for many nodes says what each of them says.
+// TestPackReports checks that an entry for many nodes preserves each node's report.
 func TestPackReports(tt *testing.T) {
 	rapid.Check(tt, func(t *rapid.T) {
 		h := newTestStore(tt)
@@ -111,13 +111,13 @@ func TestPackReports(tt *testing.T) {
 			a := AllocReport{ID: h.place(j, i, n.NodeID).ID, Status: ClientRunning, Tasks: drawTasks(t)}
 			n.Allocs = append(n.Allocs, a)
 		}
-		said := slices.Clone(nodes)
+		reported := slices.Clone(nodes)
 		for i := range nodes {
 			if rapid.Bool().Draw(t, "packed") {
-				said[i] = nodes[i].Packed()
+				reported[i] = nodes[i].Packed()
 			}
 		}
-		data, err := Encode(PackReports(said, 7))
+		data, err := Encode(PackReports(reported, 7))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -128,12 +128,12 @@ func TestPackReports(tt *testing.T) {
 		plain, _ := h.snap().With(h.index+1, testTerm, Report{Nodes: nodes, Time: 7})
 		columns, result := h.snap().With(h.index+1, testTerm, read)
 		if d := plain.Hash().Diff(columns.Hash()); len(d) > 0 || result.(ReportResult).Applied == 0 {
-			t.Fatalf("applying the packed reports leads to other %v: %+v", d, result)
+			t.Fatalf("applying the packed reports produced different %v: %+v", d, result)
 		}
 	})
 }
 
-// TestRunsAreSmall: what a report of copies that started alike costs in the log.
+// TestRunsAreSmall checks the log size of a report of allocations that started alike.
 func TestRunsAreSmall(t *testing.T) {
 	r := NodeReport{NodeID: AllocID([16]byte{1}, 1), Boot: 1, Seq: 1}
 	const n = 200
@@ -146,17 +146,17 @@ func TestRunsAreSmall(t *testing.T) {
 	}
 	plain, _ := Encode(Report{Nodes: []NodeReport{r}})
 	packed, err := Encode(Report{Nodes: []NodeReport{r.Packed()}})
-	for _, said := range []NodeReport{r, r.Packed()} {
-		if size, real := said.Size(), len(marshal(said)); size < real || size > 2*real {
-			t.Errorf("%d bytes are taken for %d", real, size)
+	for _, reported := range []NodeReport{r, r.Packed()} {
+		if size, real := reported.Size(), len(marshal(reported)); size < real || size > 2*real {
+			t.Errorf("%d bytes were estimated as %d", real, size)
 		}
 	}
 	if err != nil || len(packed) > 30*n {
-		t.Errorf("%d bytes an allocation packed, %d not, %v", len(packed)/n, len(plain)/n, err)
+		t.Errorf("%d bytes per allocation packed, %d unpacked, %v", len(packed)/n, len(plain)/n, err)
 	}
 }
 
-func TestRunsThatAreNotWhole(t *testing.T) {
+func TestIncompleteRuns(t *testing.T) {
 	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
 	a := h.place(h.job(testJob("a", 1)), 0, h.node("n1").ID)
@@ -173,7 +173,7 @@ func TestRunsThatAreNotWhole(t *testing.T) {
 			t.Errorf("%s: encoded", name)
 		}
 		if _, err := h.snap().NewsIn(bad.Nodes[0]); err == nil {
-			t.Errorf("%s: taken for whole", name)
+			t.Errorf("%s: accepted as complete", name)
 		}
 		over := Report{Nodes: []NodeReport{{NodeID: "n1", Boot: 1, Seq: 9}}, Runs: []ReportRun{run}, Time: 9}
 		if _, err := Encode(over); err == nil {
@@ -189,7 +189,7 @@ func TestRunsThatAreNotWhole(t *testing.T) {
 	}
 }
 
-// TestRunsAreBounded: what one node says cannot grow a row beyond its bounds by saying it in columns.
+// TestRunsAreBounded checks that a report in columns cannot grow a row beyond its limits.
 func TestRunsAreBounded(t *testing.T) {
 	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
@@ -216,7 +216,7 @@ func TestRunsAreBounded(t *testing.T) {
 	}
 }
 
-// TestNewsIn leaves out what is known to have ended, in columns or not.
+// TestNewsIn checks that allocations known to be terminal are omitted, whether or not they are in columns.
 func TestNewsIn(t *testing.T) {
 	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
@@ -228,16 +228,17 @@ func TestNewsIn(t *testing.T) {
 	first := r
 	first.Allocs = r.Allocs[:1]
 	h.must(Report{Nodes: []NodeReport{first}})
-	for _, said := range []NodeReport{r, r.Packed()} {
-		got, err := h.snap().NewsIn(said)
+	for _, reported := range []NodeReport{r, r.Packed()} {
+		got, err := h.snap().NewsIn(reported)
 		if err != nil || got.Len() != 2 {
-			t.Errorf("%d of 2 allocations are news, %v", got.Len(), err)
+			t.Errorf("%d of 2 allocations count as changed, %v", got.Len(), err)
 		}
 	}
 }
 
-// TestNoTimeIsNoTime: a time that the columns make 0 is none, as it is once the row was saved and restored.
-func TestNoTimeIsNoTime(t *testing.T) {
+// TestZeroTimeInColumns checks that a time that the columns decode to 0 counts as unset, as it does after a save and
+// restore.
+func TestZeroTimeInColumns(t *testing.T) {
 	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
 	n := h.node("n1")
@@ -253,6 +254,6 @@ func TestNoTimeIsNoTime(t *testing.T) {
 	}
 	if d := h.snap().Hash().Diff(again.Snapshot().Hash()); len(d) > 0 ||
 		h.snap().Alloc(a.ID).TaskStates.Get("t").StartedAt != 0 {
-		t.Errorf("restored are other %v", d)
+		t.Errorf("tables differ after a restore: %v", d)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestColumnarPlans: a plan in columns is the same plan, in fewer bytes.
+// TestColumnarPlans checks that a plan in columns decodes to the same plan and is smaller.
 func TestColumnarPlans(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		column := rapid.SliceOf(rapid.OneOf(rapid.IntRange(-1, 3), rapid.IntRange(0, 10_000)))
@@ -24,7 +24,7 @@ func TestColumnarPlans(t *testing.T) {
 		}
 		packed := c.toColumns()
 		if data, err := EncodeFor(c, 1); err != nil || bytes.Contains(data, []byte("Columns")) || levelOf(packed) != 2 {
-			t.Fatal("level 1 does not know columns")
+			t.Fatal("columns were used at level 1")
 		}
 		data, err := Encode(packed)
 		if err != nil {
@@ -41,7 +41,7 @@ func TestColumnarPlans(t *testing.T) {
 	h := newTestStore(t)
 	h.node("n1")
 	if c := h.planCommand(record(h.job(testJob("a", 1)), []int{0}, []int{0}), "n1"); c.toColumns().Columns != nil {
-		t.Error("n1 is no UUID")
+		t.Error("columns were used although n1 is not a UUID")
 	}
 }
 

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// runningStore has copies that run, on nodes with the IDs that real ones have, each reported in two steps as an agent
-// does.
+// runningStore returns a store with running allocations on nodes with realistic IDs. Each is reported in two steps, as
+// an agent does.
 func runningStore(t testing.TB, nodes, copies int) *testStore {
 	h := newTestStore(t)
 	ids := make([]string, nodes)
@@ -34,7 +34,7 @@ func runningStore(t testing.TB, nodes, copies int) *testStore {
 		h.store.ApplyCommand(h.index, testTerm, cmd)
 	}
 	if got := h.snap().AllocCount(); got != copies {
-		t.Fatalf("%d copies are placed, want %d", got, copies)
+		t.Fatalf("%d allocations are placed, want %d", got, copies)
 	}
 	for _, id := range ids {
 		r := NodeReport{NodeID: id, Boot: 1, Seq: uint64(len(id))}
@@ -63,7 +63,7 @@ func benchSizes(b *testing.B, f func(b *testing.B, copies int)) {
 	}
 }
 
-// BenchmarkSave writes a state of so many running copies.
+// BenchmarkSave measures saving a state with a given number of running allocations.
 func BenchmarkSave(b *testing.B) {
 	benchSizes(b, func(b *testing.B, copies int) {
 		s := runningStore(b, 5000, copies).snap()
@@ -89,7 +89,7 @@ func (c *countingWriter) Write(b []byte) (int, error) {
 
 var _ io.Writer = (*countingWriter)(nil)
 
-// BenchmarkRestore reads it into a store.
+// BenchmarkRestore measures restoring such a state into a store.
 func BenchmarkRestore(b *testing.B) {
 	benchSizes(b, func(b *testing.B, copies int) {
 		data := saved(b, runningStore(b, 5000, copies).snap())

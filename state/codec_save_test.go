@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// grownStore has rows in every table.
+// grownStore returns a store with rows in every table.
 func grownStore(t testing.TB) *testStore {
 	h := newTestStore(t)
 	h.node("n1")
@@ -27,7 +27,7 @@ func grownStore(t testing.TB) *testStore {
 	return h
 }
 
-// populatedStore has rows of level 2 too.
+// populatedStore is like grownStore, but also has level 2 rows.
 func populatedStore(t testing.TB) *testStore {
 	h := grownStore(t).raise()
 	h.must(SetSchedulerConfig{Config: SchedulerConfig{SchedulerAlgorithm: AlgorithmSpread,
@@ -40,7 +40,7 @@ func populatedStore(t testing.TB) *testStore {
 	h.must(RegisterNode{Node: n})
 	j.Spreads = []Spread{{Attribute: "${node.datacenter}", Weight: 50,
 		SpreadTarget: []SpreadTarget{{Value: "dc1", Percent: 10}}}}
-	j.Affinities = []Affinity{like(-7)}
+	j.Affinities = []Affinity{testAffinity(-7)}
 	task(j).Resources.MemoryMaxMB = 512
 	j = h.job(j)
 	c := h.planCommand(record(j, []int{0}, []int{0}), "n3")
@@ -85,7 +85,7 @@ func TestReplayGivesTheSameBytes(t *testing.T) {
 	}
 }
 
-func TestRestoredStoreGoesOn(t *testing.T) {
+func TestRestoredStoreKeepsApplying(t *testing.T) {
 	h := grownStore(t)
 	other := NewStore()
 	if err := other.Restore(bytes.NewReader(saved(t, h.snap()))); err != nil {
@@ -108,7 +108,7 @@ func TestRestoredStoreGoesOn(t *testing.T) {
 	}
 	if r := other.ApplyCommand(h.index+99, testTerm, RegisterJob{Job: testJob("b", 2),
 		RequestID: "r1"}).(RegisterJobResult); !r.Changed {
-		t.Errorf("the result of a request was forgotten: %+v", r)
+		t.Errorf("the result of a request was lost: %+v", r)
 	}
 }
 
@@ -159,12 +159,12 @@ func TestAlteredSnapshotIsRefused(t *testing.T) {
 	refuse("something appended", append(bytes.Clone(data), 'x'))
 	refuse("two files in one", append(bytes.Clone(data), data...))
 	if got := store.Snapshot(); got.ClusterID() != "kept" || got.Index() != 1 {
-		t.Errorf("the old state did not stay: %q at %d", got.ClusterID(), got.Index())
+		t.Errorf("the old state was not preserved: %q at %d", got.ClusterID(), got.Index())
 	}
 }
 
-// forged frames records correctly, with a right trailer, whatever they say.
-func forged(records ...string) []byte {
+// forgeSnapshot frames arbitrary records with a valid trailer.
+func forgeSnapshot(records ...string) []byte {
 	var b bytes.Buffer
 	line := func(data string) {
 		fmt.Fprintf(&b, "%08x %d %s\n", crc32.Checksum([]byte(data), castagnoli()), len(data), data)
@@ -202,7 +202,7 @@ func TestForgedSnapshotIsRefused(t *testing.T) {
 		{"header contradicts meta", []string{header, `{"Kind":"meta","Row":{"Level":1,"Generation":3}}`}, ErrCorrupt,
 			"differ"},
 	} {
-		err := NewStore().Restore(bytes.NewReader(forged(tc.records...)))
+		err := NewStore().Restore(bytes.NewReader(forgeSnapshot(tc.records...)))
 		if !errors.Is(err, tc.target) || !strings.Contains(err.Error(), tc.says) {
 			t.Errorf("%s: %v", tc.name, err)
 		}
@@ -232,10 +232,10 @@ func TestRewriteGeneration(t *testing.T) {
 	}
 	result := store.ApplyCommand(502, 1, Lead{NodeID: "s2"})
 	if s.LeadTerm() != 0 || store.Snapshot().LeadTerm() != 1 {
-		t.Errorf("a leader of a younger term than the backup's cannot lead: %v", result)
+		t.Errorf("a leader with a lower term than the backup's was rejected: %v", result)
 	}
 	if floor := s.DirtyFloor(); floor <= 500 {
-		t.Errorf("dirty floor %d: who has seen the state at 500 would miss the restore", floor)
+		t.Errorf("dirty floor %d: a reader at index 500 would miss the restore", floor)
 	}
 	if err := RewriteGeneration(bytes.NewReader(out.Bytes()), &bytes.Buffer{}, 4); !errors.Is(err, ErrInvalid) {
 		t.Errorf("the same generation again: %v", err)
@@ -263,12 +263,13 @@ func TestSaveReportsAFullDisk(t *testing.T) {
 	}
 }
 
-// FuzzRestore feeds the snapshot reader: it may not panic, and what it accepts saves and restores to the same bytes.
+// FuzzRestore checks that the snapshot reader does not panic, and that accepted input saves and restores to the same
+// bytes.
 func FuzzRestore(f *testing.F) {
 	f.Add(saved(f, grownStore(f).snap()))
 	f.Add(saved(f, NewStore().Snapshot()))
-	f.Add(forged(`{"Kind":"header","Row":{"Format":1}}`))
-	f.Add(forged(`{"Kind":"header","Row":{"Format":1,"Level":1}}`, `{"Kind":"meta","Row":{"Level":1}}`,
+	f.Add(forgeSnapshot(`{"Kind":"header","Row":{"Format":1}}`))
+	f.Add(forgeSnapshot(`{"Kind":"header","Row":{"Format":1,"Level":1}}`, `{"Kind":"meta","Row":{"Level":1}}`,
 		`{"Kind":"nodes","Row":{"ID":"n1"}}`))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		s := NewStore()
@@ -277,7 +278,7 @@ func FuzzRestore(f *testing.F) {
 		}
 		first, again := saved(t, s.Snapshot()), NewStore()
 		if err := again.Restore(bytes.NewReader(first)); err != nil {
-			t.Fatalf("saved what cannot be restored: %v\n%s", err, first)
+			t.Fatalf("the saved snapshot cannot be restored: %v\n%s", err, first)
 		}
 		if second := saved(t, again.Snapshot()); !bytes.Equal(first, second) {
 			t.Fatalf("saved\n%s\nthen\n%s", first, second)

@@ -11,7 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// everyCommand is one of each kind, with every column filled.
+// everyCommand returns one command of each kind, with every column filled.
 func everyCommand() []Command {
 	return []Command{
 		InitCluster{ClusterID: "c", Time: 1},
@@ -117,12 +117,12 @@ func TestDecodeRefuses(t *testing.T) {
 	j := testJob("a", 1)
 	j.TaskGroups[0].Tasks[0].Config["f"] = func() {}
 	if _, err := Encode(RegisterJob{Job: j}); !errors.Is(err, ErrInvalid) {
-		t.Errorf("encode what JSON cannot hold: %v", err)
+		t.Errorf("encode a value that JSON cannot represent: %v", err)
 	}
 }
 
-// TestDecodeTakesEnvelopes: also those that others wrote, in another order.
-func TestDecodeTakesEnvelopes(t *testing.T) {
+// TestDecodeEnvelopeKeyOrder checks that envelopes decode regardless of the order of their keys.
+func TestDecodeEnvelopeKeyOrder(t *testing.T) {
 	for text, want := range map[string]bool{
 		`{"Kind":"Lead","Level":1,"Body":{"NodeID":"s"}}`:               true,
 		`{"Kind":"Lead","Level":1,"Body": {"NodeID":"s"} }`:             true,
@@ -164,8 +164,7 @@ func TestCommandSizeLimit(t *testing.T) {
 	}
 }
 
-// FuzzDecode feeds the log's decoder and the state machine: neither may panic, and what is decoded encodes to what
-// decodes to the same.
+// FuzzDecode checks that the decoder and the state machine do not panic, and that decoded commands round-trip.
 func FuzzDecode(f *testing.F) {
 	for _, cmd := range everyCommand() {
 		data, err := Encode(cmd)
@@ -180,7 +179,7 @@ func FuzzDecode(f *testing.F) {
 		h.store.Apply(h.index+1, testTerm, data)
 		h.store.Apply(h.index+2, testTerm, data)
 		cmd, err := Decode(data)
-		if _, shrunk := cmd.(RegisterNode); !shrunk { // a node may come back smaller than what it holds
+		if _, shrunk := cmd.(RegisterNode); !shrunk { // a node may re-register with less capacity than is allocated
 			checkInvariants(t, h.snap())
 		}
 		if err != nil {
@@ -195,7 +194,7 @@ func FuzzDecode(f *testing.F) {
 		}
 		cmd2, err := Decode(again)
 		if err != nil {
-			t.Fatalf("decode what was encoded: %v", err)
+			t.Fatalf("decode the encoded command: %v", err)
 		}
 		third, err := Encode(cmd2)
 		if err != nil || !bytes.Equal(again, third) {

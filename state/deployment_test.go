@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// rolledJob is a job whose version does something of its own, and is rolled out.
+// rolledJob returns a job with a rolling update strategy and a version-specific task.
 func rolledJob(work string, count int) *Job {
 	j := testJob("a", count)
 	g := group(j)
@@ -18,8 +18,8 @@ func rolledJob(work string, count int) *Job {
 
 func (h *testStore) rolled() *Job { return h.snap().Job("default", "a") }
 
-// steered writes the leader's word on the roll-out of the job.
-func (h *testStore) steered(status string, change func(*GroupRollout)) {
+// setRolloutStatus applies a rollout change as the leader would.
+func (h *testStore) setRolloutStatus(status string, change func(*GroupRollout)) {
 	h.t.Helper()
 	j := h.rolled()
 	r := j.Rollout.clone()
@@ -29,18 +29,18 @@ func (h *testStore) steered(status string, change func(*GroupRollout)) {
 	h.must(ApplyPlan{Term: testTerm, Rollouts: []RolloutChange{{Namespace: "default", JobID: "a",
 		JobModifyIndex: j.JobModifyIndex, ModifyIndex: j.Rollout.ModifyIndex, Rollout: r}}})
 	if got := h.rolled().Rollout.Status; got != status {
-		h.t.Fatalf("the roll-out is %s, want %s", got, status)
+		h.t.Fatalf("the rollout is %s, want %s", got, status)
 	}
 }
 
 func (h *testStore) stable() {
 	h.t.Helper()
-	h.steered(RolloutSuccessful, func(g *GroupRollout) { g.Best = 1 })
+	h.setRolloutStatus(RolloutSuccessful, func(g *GroupRollout) { g.Best = 1 })
 }
 
-// TestRolloutIsTakenOver: the same work goes on with its roll-out, other work begins one, and what has failed starts
-// anew when it is registered again, but not when it is only scaled.
-func TestRolloutIsTakenOver(t *testing.T) {
+// TestRolloutContinuation checks that an equivalent version continues a rollout, a changed one starts a new rollout,
+// and a failed one is retried by registering but not by scaling.
+func TestRolloutContinuation(t *testing.T) {
 	h := newTestStore(t).raise()
 	h.must(RegisterJob{Job: rolledJob("1", 2), Time: 5})
 	if r := h.rolled().Rollout; r.Status != RolloutRunning || !r.Fresh || r.Groups["web"].Since == 0 {
@@ -56,12 +56,12 @@ func TestRolloutIsTakenOver(t *testing.T) {
 	h.must(RegisterJob{Job: next, Time: 7})
 	j := h.rolled()
 	if r := j.Rollout.Groups["web"]; r.Canaries != 1 || r.Count != 3 || j.CountInForce(group(j)) != 3 {
-		t.Errorf("canaries take something away: %+v", r)
+		t.Errorf("canaries changed the count in force: %+v", r)
 	}
 	if v := h.snap().StableVersion(j, "web"); v == nil || v.Version != 1 {
 		t.Errorf("stable is %+v", v)
 	}
-	h.steered(RolloutFailed, func(*GroupRollout) {})
+	h.setRolloutStatus(RolloutFailed, func(*GroupRollout) {})
 	scaled := *j
 	scaled.TaskGroups = append([]TaskGroup(nil), j.TaskGroups...)
 	scaled.TaskGroups[0].Count, scaled.Rollout = 5, nil
@@ -75,7 +75,7 @@ func TestRolloutIsTakenOver(t *testing.T) {
 		t.Errorf("the same file again after a failure: %+v", res)
 	}
 	if r := h.rolled().Rollout; r.Status != RolloutRunning {
-		t.Errorf("it does not start anew: %+v", r)
+		t.Errorf("the rollout did not start over: %+v", r)
 	}
 	h.must(StopJob{Namespace: "default", JobID: "a", Time: 10})
 	if r := h.snap().JobVersion("default", "a", 4).Rollout; r.Status != RolloutCancelled {
@@ -83,11 +83,12 @@ func TestRolloutIsTakenOver(t *testing.T) {
 	}
 	h.must(RegisterJob{Job: rolledJob("3", 1), Time: 11})
 	if j := h.rolled(); !j.Rollout.Fresh || h.snap().StableVersion(j, "") != nil {
-		t.Errorf("after a stop nothing is there to return to: %+v", j.Rollout)
+		t.Errorf("a stopped job must have no version to revert to: %+v", j.Rollout)
 	}
 }
 
-// TestRevert registers the stable version again, with the counts in force, and keeps it however many versions follow.
+// TestRevert checks that a revert registers the stable version with the current counts, and that the stable version is
+// never pruned.
 func TestRevert(t *testing.T) {
 	h := newTestStore(t).raise()
 	h.must(RegisterJob{Job: rolledJob("good", 2)})
@@ -95,7 +96,7 @@ func TestRevert(t *testing.T) {
 	for i := range 12 {
 		h.must(RegisterJob{Job: rolledJob(strings.Repeat("x", i+1), 4)})
 	}
-	h.steered(RolloutFailed, func(*GroupRollout) {})
+	h.setRolloutStatus(RolloutFailed, func(*GroupRollout) {})
 	j := h.rolled()
 	plan := ApplyPlan{Term: testTerm, Rollouts: []RolloutChange{{Namespace: "default", JobID: "a", Revert: true,
 		JobModifyIndex: j.JobModifyIndex, ModifyIndex: j.Rollout.ModifyIndex, Rollout: j.Rollout}}}
@@ -105,20 +106,20 @@ func TestRevert(t *testing.T) {
 		got.Reason != "version 12 failed, version 0 was restored" {
 		t.Errorf("reverted to %v as version %d: %s", task(got).Env, got.Version, got.Reason)
 	}
-	h.must(plan) // it came twice
+	h.must(plan) // a duplicate plan
 	if h.rolled().Version != 13 {
 		t.Error("a late plan reverted again")
 	}
 }
 
-// TestUnwatchedVersionIsProven: what was registered before there were roll-outs is what a new version returns to.
-func TestUnwatchedVersionIsProven(t *testing.T) {
+// TestVersionWithoutRolloutIsStable checks that a version that predates rollouts counts as stable.
+func TestVersionWithoutRolloutIsStable(t *testing.T) {
 	h := newTestStore(t).raise()
 	n := h.node("n1")
 	j := h.job(testJob("a", 1))
 	h.report(h.place(j, 0, n.ID), 1, ClientRunning)
 	if j.Rollout != nil || h.snap().AllocsServing(JobKey{"default", "a"}) != 1 {
-		t.Fatalf("%+v, %d serve", j.Rollout, h.snap().AllocsServing(JobKey{"default", "a"}))
+		t.Fatalf("%+v, %d ready", j.Rollout, h.snap().AllocsServing(JobKey{"default", "a"}))
 	}
 	h.must(RegisterJob{Job: rolledJob("2", 1)})
 	if v := h.snap().StableVersion(h.rolled(), "web"); v == nil || v.Version != 0 {
@@ -126,7 +127,7 @@ func TestUnwatchedVersionIsProven(t *testing.T) {
 	}
 }
 
-// TestJobAtLevel: in a cluster of level 2 the defaults of a job file are left out, and what a user wants is refused.
+// TestJobAtLevel checks that job file defaults are omitted at level 2, and that explicit settings are rejected.
 func TestJobAtLevel(t *testing.T) {
 	h := newTestStore(t).level2()
 	cmd := RegisterJob{Job: rolledJob("1", 1), Scales: true}
@@ -140,17 +141,17 @@ func TestJobAtLevel(t *testing.T) {
 	}
 	h.must(old)
 	if h.rolled().Rollout != nil {
-		t.Error("a roll-out at level 2")
+		t.Error("got a rollout at level 2")
 	}
 	group(cmd.Job).Update.AutoRevert = true
 	if data, err = EncodeFor(cmd, 2); err != nil {
 		t.Fatal(err)
 	}
 	asked, _ := Decode(data)
-	h.refuse(asked, ErrLevel)
+	h.mustFail(asked, ErrLevel)
 	nr := NodeReport{NodeID: "n", Allocs: []AllocReport{{ID: AllocID([16]byte{}, 0), Health: HealthHealthy}}}
 	if nr.needsLevel3() == false || nr.AtLevel(2).needsLevel3() || nr.Packed().AtLevel(2).needsLevel3() {
-		t.Error("a report at level 2 says health")
+		t.Error("a report at level 2 includes health")
 	}
 }
 
@@ -158,36 +159,36 @@ func TestSteerRollout(t *testing.T) {
 	h := newTestStore(t).raise()
 	h.must(RegisterJob{Job: rolledJob("1", 1)})
 	h.stable()
-	steer := func(do string) error {
+	perform := func(do string) error {
 		err, _ := h.try(SteerRollout{Namespace: "default", JobID: "a", JobVersion: h.rolled().Version, Do: do}).(error)
 		return err
 	}
 	for _, do := range []string{RolloutPromote, RolloutPause, RolloutResume, RolloutFail} {
-		if err := steer(do); !errors.Is(err, ErrConflict) {
-			t.Errorf("%s of what is successful: %v", do, err)
+		if err := perform(do); !errors.Is(err, ErrConflict) {
+			t.Errorf("%s of a successful rollout: %v", do, err)
 		}
 	}
 	next := rolledJob("2", 1)
 	group(next).Update.Canary = 1
 	h.must(RegisterJob{Job: next})
-	err := steer(RolloutPromote)
-	if err == nil || !strings.Contains(err.Error(), "0 of 1 of group \"web\" are healthy") {
+	err := perform(RolloutPromote)
+	if err == nil || !strings.Contains(err.Error(), "0 of 1 healthy in group \"web\"") {
 		t.Errorf("promoted without canaries: %v", err)
 	}
-	if err := steer(RolloutResume); !errors.Is(err, ErrConflict) {
-		t.Errorf("resumed what runs: %v", err)
+	if err := perform(RolloutResume); !errors.Is(err, ErrConflict) {
+		t.Errorf("resume a running rollout: %v", err)
 	}
 	for _, do := range []string{RolloutPause, RolloutResume, RolloutFail} {
-		if err := steer(do); err != nil {
+		if err := perform(do); err != nil {
 			t.Error(err)
 		}
 	}
-	if err := steer("dance"); err == nil {
+	if err := perform("dance"); err == nil {
 		t.Error("danced")
 	}
 }
 
-// TestUpdateRules: combinations that make no sense are refused, saying what instead.
+// TestUpdateRules checks that invalid update options are rejected with advice.
 func TestUpdateRules(t *testing.T) {
 	none := 0
 	type (
@@ -196,7 +197,7 @@ func TestUpdateRules(t *testing.T) {
 	)
 	for want, alter := range map[string]func(j *Job, u *U, m *M){
 		"": func(*Job, *U, *M) {},
-		"update.auto_promote: there are no canaries": func(_ *Job, u *U, _ *M) {
+		"update.auto_promote: requires canaries": func(_ *Job, u *U, _ *M) {
 			u.AutoPromote = true
 		},
 		"update.min_healthy_time: must be less than healthy_deadline": func(_ *Job, u *U, _ *M) {
@@ -212,10 +213,10 @@ func TestUpdateRules(t *testing.T) {
 		"migrate.health_check: must be": func(_ *Job, _ *U, m *M) {
 			m.HealthCheck = HealthManual
 		},
-		"update.canary: a batch job is not rolled out": func(j *Job, u *U, m *M) {
+		"update.canary: is not valid for a batch job, which has no deployments": func(j *Job, u *U, m *M) {
 			j.Type, *u, *m = JobTypeBatch, UpdateStrategy{Canary: 1}, MigrateStrategy{}
 		},
-		"migrate: a node that is emptied waits": func(j *Job, u *U, _ *M) {
+		"migrate: is not valid for batch jobs, because a drain waits": func(j *Job, u *U, _ *M) {
 			j.Type, *u = JobTypeBatch, UpdateStrategy{}
 		},
 	} {
@@ -237,7 +238,7 @@ func TestSurge(t *testing.T) {
 		promised bool
 		alone    bool
 	}{
-		{"nothing said", nil, nil, 2, false, false},
+		{"defaults", nil, nil, 2, false, false},
 		{"a promise", map[string]any{"volumes": []any{"data:/data"}}, &one, 1, true, false},
 		{"a volume", map[string]any{"volumes": []any{"data:/data"}}, nil, 0, false, true},
 		{"a file to read", map[string]any{"volumes": []any{"/etc/ssl:/etc/ssl:ro"}}, nil, 2, false, false},

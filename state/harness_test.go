@@ -15,12 +15,12 @@ type testStore struct {
 	t     testing.TB
 	store *Store
 	index uint64
-	log   [][]byte // the entries, as they would stand in the Raft log
+	log   [][]byte // the entries as they would appear in the Raft log
 }
 
 const testTerm = 3
 
-// newTestStore is a cluster with a leader of term testTerm.
+// newTestStore returns a cluster with a leader in term testTerm.
 func newTestStore(t testing.TB) *testStore {
 	h := &testStore{t: t, store: NewStore()}
 	h.must(InitCluster{ClusterID: "herd", Time: 1})
@@ -30,7 +30,7 @@ func newTestStore(t testing.TB) *testStore {
 
 func (h *testStore) snap() *Snapshot { return h.store.Snapshot() }
 
-// try applies a command through its encoded form, or as it is when Encode refuses it.
+// try applies a command in its encoded form, or directly if Encode rejects it.
 func (h *testStore) try(cmd Command) any {
 	h.t.Helper()
 	data, err := Encode(cmd)
@@ -39,7 +39,7 @@ func (h *testStore) try(cmd Command) any {
 		if result, isError := h.store.ApplyCommand(h.index, testTerm, cmd).(error); isError {
 			return errors.Join(err, result)
 		}
-		h.t.Fatalf("encode refuses what apply accepts: %v", err)
+		h.t.Fatalf("Encode rejects a command that apply accepts: %v", err)
 	}
 	h.log = append(h.log, data)
 	return h.store.Apply(h.index, testTerm, data)
@@ -54,8 +54,8 @@ func (h *testStore) must(cmd Command) any {
 	return result
 }
 
-// refuse applies a command that must fail with target and change nothing.
-func (h *testStore) refuse(cmd Command, target error) {
+// mustFail applies a command that must fail with target and change nothing.
+func (h *testStore) mustFail(cmd Command, target error) {
 	h.t.Helper()
 	before := h.snap().Hash()
 	err, _ := h.try(cmd).(error)
@@ -103,18 +103,18 @@ func (h *testStore) planCommand(rec PlanRecord, nodes ...string) ApplyPlan {
 	return c
 }
 
-// place puts one copy on a node and returns it.
+// place places one allocation on a node and returns it.
 func (h *testStore) place(j *Job, index int, nodeID string, ports ...int) *Alloc {
 	h.t.Helper()
 	j = h.snap().Job(j.Namespace, j.ID)
 	cmd := h.planCommand(record(j, []int{index}, []int{0}, ports...), nodeID)
 	if got := h.must(cmd).(PlanResult); got.Placed != 1 {
-		h.t.Fatalf("place copy %d: %+v", index, got)
+		h.t.Fatalf("place allocation %d: %+v", index, got)
 	}
 	return h.snap().Alloc(AllocID(cmd.Seed, 0))
 }
 
-// report lets a node say one thing of one allocation.
+// report applies a node's status report for one allocation.
 func (h *testStore) report(a *Alloc, seq uint64, status string) ReportResult {
 	h.t.Helper()
 	return h.must(Report{Nodes: []NodeReport{{

@@ -14,7 +14,7 @@ func testImage(c string, names ...string) *Image {
 		Platforms: []string{"linux/amd64"}, Copies: 2}
 }
 
-// node2 registers a node whose agent knows level 2.
+// node2 registers a node whose agent supports level 2.
 func (h *testStore) node2(id string) {
 	h.t.Helper()
 	n := testNode(id)
@@ -66,7 +66,7 @@ func TestParseImage(t *testing.T) {
 		"app\x00", "app:1@", "app:-", "ho st.x/app",
 	} {
 		if ref, err := ParseImage(bad); err == nil {
-			t.Errorf("%q is taken for %+v", bad, ref)
+			t.Errorf("%q was parsed as %+v", bad, ref)
 		}
 	}
 	if got := FamiliarImage(app1); got != "app:1" {
@@ -76,7 +76,7 @@ func TestParseImage(t *testing.T) {
 
 func TestImportedImage(t *testing.T) {
 	h := newTestStore(t)
-	h.refuse(UpsertImage{Image: testImage("a", app1)}, ErrLevel)
+	h.mustFail(UpsertImage{Image: testImage("a", app1)}, ErrLevel)
 	h.level2()
 	h.node2("n1")
 	img := testImage("a", app1)
@@ -86,7 +86,7 @@ func TestImportedImage(t *testing.T) {
 	select {
 	case <-w.C():
 	default:
-		t.Error("nobody was woken")
+		t.Error("no watcher was notified")
 	}
 	row := h.snap().FindImage(ImageRef{Name: app1})
 	if row == nil || row.Digest != digestOf("a") || row.CreatedAt != 50 || row.CreateIndex == 0 ||
@@ -110,7 +110,7 @@ func TestImportedImage(t *testing.T) {
 	}
 }
 
-func TestMovedNameLeavesWhatJobsNeed(t *testing.T) {
+func TestRetaggedImageStaysWhileUsed(t *testing.T) {
 	h := newTestStore(t).level2()
 	h.node2("n1")
 	h.must(UpsertImage{Image: testImage("a", app1)})
@@ -121,16 +121,16 @@ func TestMovedNameLeavesWhatJobsNeed(t *testing.T) {
 		t.Errorf("the image that a job needs: %+v", row)
 	}
 	if row := h.snap().FindImage(ImageRef{Name: app1}); row == nil || row.Digest != digestOf("b") {
-		t.Errorf("the name means %+v", row)
+		t.Errorf("the name resolves to %+v", row)
 	}
 	h.must(StopJob{Namespace: "default", JobID: "pinned"})
 	h.must(UpsertImage{Image: testImage("c", "docker.io/library/other:1")})
 	if row := h.snap().Image(digestOf("a")); row == nil || !row.Removed {
-		t.Errorf("nobody needs it, a holder has it: %+v", row)
+		t.Errorf("an unused image with a holder: %+v", row)
 	}
 	held(h, "n1")
 	if row := h.snap().Image(digestOf("a")); row != nil {
-		t.Errorf("no holder has it: %+v", row)
+		t.Errorf("an image without holders: %+v", row)
 	}
 }
 
@@ -141,17 +141,17 @@ func TestRemoveImage(t *testing.T) {
 	h.must(UpsertImage{Image: testImage("a", app1, "docker.io/library/app:2")})
 	held(h, "n1", digestOf("a"))
 	held(h, "n2", digestOf("a"))
-	h.refuse(RemoveImage{Ref: ImageRef{Name: "docker.io/library/none:1"}}, ErrNotFound)
+	h.mustFail(RemoveImage{Ref: ImageRef{Name: "docker.io/library/none:1"}}, ErrNotFound)
 	h.job(withImage(testJob("web", 1), "app:1"))
-	h.refuse(RemoveImage{Ref: ImageRef{Name: app1}}, ErrConflict)
-	h.refuse(RemoveImage{Ref: ImageRef{Digest: digestOf("a")}}, ErrConflict)
-	h.must(RemoveImage{Ref: ImageRef{Name: "docker.io/library/app:2"}}) // the job does not go by it
+	h.mustFail(RemoveImage{Ref: ImageRef{Name: app1}}, ErrConflict)
+	h.mustFail(RemoveImage{Ref: ImageRef{Digest: digestOf("a")}}, ErrConflict)
+	h.must(RemoveImage{Ref: ImageRef{Name: "docker.io/library/app:2"}}) // the job does not use this name
 	if row := h.snap().Image(digestOf("a")); row == nil || row.Removed || !slices.Equal(row.Names, []string{app1}) {
 		t.Fatalf("%+v", row)
 	}
 	err, _ := h.try(RemoveImage{Ref: ImageRef{Name: app1}}).(error)
 	if err == nil || !strings.Contains(err.Error(), `job "web" in namespace "default"`) {
-		t.Errorf("the refusal says %v", err)
+		t.Errorf("unexpected error: %v", err)
 	}
 	h.must(RemoveImage{Ref: ImageRef{Name: app1}, Force: true})
 	row := h.snap().Image(digestOf("a"))
@@ -159,7 +159,7 @@ func TestRemoveImage(t *testing.T) {
 		t.Fatalf("%+v", row)
 	}
 	img := testImage("a", app1)
-	h.must(UpsertImage{Image: img, Restored: true}) // a holder that has not heard yet
+	h.must(UpsertImage{Image: img, Restored: true}) // a holder that has not seen the removal yet
 	if row := h.snap().Image(digestOf("a")); !row.Removed {
 		t.Error("a holder brought a removed image back")
 	}
@@ -167,11 +167,11 @@ func TestRemoveImage(t *testing.T) {
 	h.down("n2")
 	h.must(CollectGarbage{Term: testTerm, Nodes: []string{"n2"}})
 	if h.snap().Node("n2") == nil && h.snap().Image(digestOf("a")) != nil {
-		t.Error("the last holder is gone, the row is not")
+		t.Error("the row outlived its last holder")
 	}
 }
 
-func TestLiveCopiesOfOldVersionsNeedTheirImage(t *testing.T) {
+func TestOldLiveAllocsKeepTheirImage(t *testing.T) {
 	h := newTestStore(t).level2()
 	h.node2("n1")
 	h.must(UpsertImage{Image: testImage("a", app1)})
@@ -179,7 +179,7 @@ func TestLiveCopiesOfOldVersionsNeedTheirImage(t *testing.T) {
 	a := h.place(j, 0, "n1")
 	h.must(UpsertImage{Image: testImage("b", app1)})
 	h.job(withImage(testJob("web", 1), "app:1@"+digestOf("b")))
-	h.refuse(RemoveImage{Ref: ImageRef{Digest: digestOf("a")}}, ErrConflict)
+	h.mustFail(RemoveImage{Ref: ImageRef{Digest: digestOf("a")}}, ErrConflict)
 	h.report(a, 1, ClientComplete)
 	h.must(RemoveImage{Ref: ImageRef{Digest: digestOf("a")}})
 }
@@ -187,13 +187,13 @@ func TestLiveCopiesOfOldVersionsNeedTheirImage(t *testing.T) {
 func TestHolders(t *testing.T) {
 	h := newTestStore(t).level2()
 	h.must(UpsertImage{Image: testImage("a", app1)})
-	h.refuse(HoldImages{NodeID: "none", Boot: 1, Digests: []string{digestOf("a")}}, ErrNotFound)
+	h.mustFail(HoldImages{NodeID: "none", Boot: 1, Digests: []string{digestOf("a")}}, ErrNotFound)
 	h.node2("n0")
-	h.refuse(HoldImages{NodeID: "n0", Boot: 9, Digests: []string{digestOf("a")}}, ErrConflict)
+	h.mustFail(HoldImages{NodeID: "n0", Boot: 9, Digests: []string{digestOf("a")}}, ErrConflict)
 	for i := range MaxImageHolders + 2 {
 		id := fmt.Sprintf("n%d", i)
 		h.node2(id)
-		held(h, id, digestOf("a"), digestOf("f")) // what the cluster does not know is no matter
+		held(h, id, digestOf("a"), digestOf("f")) // unknown digests are ignored
 	}
 	row := h.snap().Image(digestOf("a"))
 	if len(row.Holders) != MaxImageHolders || slices.Contains(row.Holders, "n65") ||
@@ -207,7 +207,7 @@ func TestHolders(t *testing.T) {
 	held(h, "n65", digestOf("a"))
 	if row := h.snap().Image(digestOf("a")); slices.Contains(row.Holders, "n7") || !slices.Contains(row.Holders,
 		"n65") {
-		t.Errorf("a holder that is down keeps its place: %v", row.Holders)
+		t.Errorf("a down holder was not replaced: %v", row.Holders)
 	}
 	data := saved(t, h.snap())
 	other := NewStore()
@@ -228,14 +228,14 @@ func TestRestoredImageTakesNoNames(t *testing.T) {
 	h.must(UpsertImage{Image: testImage("b", app1)})
 	h.must(UpsertImage{Image: testImage("a", app1, "docker.io/library/app:0"), Restored: true})
 	if row := h.snap().FindImage(ImageRef{Name: app1}); row.Digest != digestOf("b") {
-		t.Error("a forgotten image took a name")
+		t.Error("a restored image took a name")
 	}
 	if row := h.snap().FindImage(ImageRef{Name: "docker.io/library/app:0"}); row == nil || row.Digest != digestOf("a") {
 		t.Errorf("%+v", row)
 	}
 }
 
-func TestRestoredImageChangesNothingThatIsKnown(t *testing.T) {
+func TestRestoredImageKeepsStoredRow(t *testing.T) {
 	h := newTestStore(t).level2()
 	h.node2("n1")
 	h.must(UpsertImage{Image: testImage("a", app1)})
@@ -258,7 +258,7 @@ func TestImagesAreBounded(t *testing.T) {
 		}
 		h.index++
 	}
-	h.refuse(UpsertImage{Image: testImage("f", app1)}, ErrLimit)
+	h.mustFail(UpsertImage{Image: testImage("f", app1)}, ErrLimit)
 }
 
 func FuzzParseImage(f *testing.F) {

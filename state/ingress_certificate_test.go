@@ -2,30 +2,31 @@ package state
 
 import "testing"
 
-// TestAPIHostBelongsToNoNamespace: no route gets its requests, whatever the namespace has listed or claimed.
+// TestAPIHostBelongsToNoNamespace checks that no route receives requests for the API's host, regardless of assignments
+// and claims.
 func TestAPIHostBelongsToNoNamespace(t *testing.T) {
 	const host = "drover.example.com"
 	h := newTestStore(t).raise()
-	h.job(hosted("shop", "squatter", host))
-	h.refuse(AddAPICertificate{Host: host}, ErrConflict)
+	h.job(withHosts("shop", "squatter", host))
+	h.mustFail(AddAPICertificate{Host: host}, ErrConflict)
 	h.must(StopJob{Namespace: "shop", JobID: "squatter"})
-	h.job(hosted("shop", "wildcard", "*.example.com"))
+	h.job(withHosts("shop", "wildcard", "*.example.com"))
 	h.list("bank", &NamespaceIngress{Hosts: []string{host}})
 	h.must(WantCertificates{Term: testTerm, Wishes: []CertificateWish{{Host: host, Namespace: "shop", Service: "s"}}})
 	h.must(NoteOrder{Term: testTerm, Host: host, Issued: &IssuedCertificate{Serial: "known to workers"}})
 
 	h.must(AddAPICertificate{Host: host})
 	for _, namespace := range []string{NamespaceDefault, "shop", "bank"} {
-		h.denies(hosted(namespace, "site", "Drover.example.com"), "belongs to the cluster's API")
-		h.denies(ruled(namespace, "site", "Host(`"+host+"`)"), "belongs to the cluster's API")
+		h.wantDenied(withHosts(namespace, "site", "Drover.example.com"), "is reserved for the cluster's API")
+		h.wantDenied(withRule(namespace, "site", "Host(`"+host+"`)"), "is reserved for the cluster's API")
 		if h.snap().HostOwners().Of(host).Admits(namespace, &Route{}) {
 			t.Errorf("routes of namespace %s get its requests", namespace)
 		}
 	}
-	h.denies(withStatic("shop", "proxy", 80), "could answer ACME challenges")
-	h.owns("www.example.com", "shop")
+	h.wantDenied(withStatic("shop", "proxy", 80), "could intercept ACME challenges")
+	h.wantOwners("www.example.com", "shop")
 
-	// The leader may have decided these before the name was added.
+	// The leader may have proposed these before the name was added.
 	h.must(WantCertificates{Term: testTerm, Forget: []string{host},
 		Wishes: []CertificateWish{{Host: host, Namespace: "shop", Service: "s"}}})
 	if c := h.snap().Certificate(host); c == nil || !c.API || c.Namespace != "" || c.Issued != nil || !c.Renew {
@@ -33,10 +34,10 @@ func TestAPIHostBelongsToNoNamespace(t *testing.T) {
 	}
 
 	h.must(RemoveAPICertificate{Host: host})
-	h.refuse(RemoveAPICertificate{Host: host}, ErrNotFound)
-	h.owns(host, "bank")
+	h.mustFail(RemoveAPICertificate{Host: host}, ErrNotFound)
+	h.wantOwners(host, "bank")
 	if c := h.snap().Certificate(host); c != nil {
-		t.Errorf("its key is kept: %+v", c)
+		t.Errorf("the old key was not discarded: %+v", c)
 	}
 }
 

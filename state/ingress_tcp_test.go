@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// A port that an ingress block opens on every node leads to its service. No second job gets it, nor one that another
-// job has for itself, or wants later.
+// TestNodePorts checks that an ingress TCP port is routed to its service, and that it conflicts with other jobs'
+// ingress and static ports.
 func TestNodePorts(t *testing.T) {
 	h := newTestStore(t).raise()
 	opens := func(id string, port int) *Job {
@@ -18,14 +18,14 @@ func TestNodePorts(t *testing.T) {
 	h.place(h.job(opens("db", 5432)), 0, "n1", 20000)
 	v, ok := h.snap().NetService(h.snap().ServiceName("default", "db"), nil)
 	if want := []NetPort{{Port: 5432, Listen: 80}}; !ok || !slices.Equal(v.TCP, want) {
-		t.Errorf("ports %v lead to the service, want %v", v.TCP, want)
+		t.Errorf("ports %v are routed to the service, want %v", v.TCP, want)
 	}
 	own := testJob("own", 600)
 	group(own).Networks = []Network{{Mode: NetworkHost, ReservedPorts: []Port{{Label: "x", Value: 6000}}}}
 	h.job(own)
-	h.refuse(RegisterJob{Job: opens("other", 5432)}, ErrConflict)
-	h.refuse(RegisterJob{Job: opens("other", 6000)}, ErrConflict)
+	h.mustFail(RegisterJob{Job: opens("other", 5432)}, ErrConflict)
+	h.mustFail(RegisterJob{Job: opens("other", 6000)}, ErrConflict)
 	h.job(opens("other", 6001))
 	group(own).Networks[0].ReservedPorts[0].Value = 5432
-	h.refuse(RegisterJob{Job: own}, ErrConflict)
+	h.mustFail(RegisterJob{Job: own}, ErrConflict)
 }

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// leads are the rules that lead to the service "shop" now, each with the endpoints that it leads to.
-func (h *testStore) leads() string {
+// routeTargets returns the current rules of the service "shop", each with its endpoints.
+func (h *testStore) routeTargets() string {
 	v, _ := h.snap().NetService(h.snap().ServiceName("default", "shop"), h.snap().Lent())
 	var out []string
 	for _, r := range v.Routes {
@@ -27,8 +27,8 @@ func (h *testStore) leads() string {
 	return strings.Join(out, "\n")
 }
 
-// TestRoutesFollowTheRows tells how tags lead to the allocations that have them.
-func TestRoutesFollowTheRows(t *testing.T) {
+// TestRoutesFollowAllocs checks that tags route to the allocations that have them.
+func TestRoutesFollowAllocs(t *testing.T) {
 	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
 	h.node("n1")
@@ -40,14 +40,14 @@ func TestRoutesFollowTheRows(t *testing.T) {
 		"traefik.http.services.a.loadbalancer.server.port=${NOMAD_HOST_PORT_da}"}
 	s.Ingress = &Ingress{Hosts: []string{"c.example"}}
 	j = h.job(j)
-	if got, want := h.leads(), "Host(`c.example`)"; got != want {
+	if got, want := h.routeTargets(), "Host(`c.example`)"; got != want {
 		t.Errorf("without allocations: got %s, want %s", got, want)
 	}
 	for i := range 2 {
-		h.says(h.place(j, i, "n1", 20001+i), 1, TaskRunning, "")
+		h.reportCheck(h.place(j, i, "n1", 20001+i), 1, TaskRunning, "")
 	}
 	want := "Host(`c.example`) 20001 20002\nHost(`a.example`) 20001 20002\nHost(`0.b`) 20001\nHost(`1.b`) 20002"
-	if got := h.leads(); got != want {
+	if got := h.routeTargets(); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 	next := served("shop", 3)
@@ -55,14 +55,14 @@ func TestRoutesFollowTheRows(t *testing.T) {
 	next.TaskGroups[0].Services[0].Checks = nil
 	next.TaskGroups[0].Services[0].Tags = []string{"traefik.http.routers.a.rule=Host(`a.example`)",
 		"traefik.http.routers.a.middlewares=x", "traefik.http.middlewares.x.compress=true"}
-	h.says(h.place(h.job(next), 2, "n1", 20003), 1, TaskRunning, "")
+	h.reportCheck(h.place(h.job(next), 2, "n1", 20003), 1, TaskRunning, "")
 	want = "Host(`a.example`) on 20001 20002 20003\nHost(`0.b`) 20001\nHost(`1.b`) 20002"
-	if got := h.leads(); got != want {
-		t.Errorf("in a roll-out the newest version says how: got\n%s\nwant\n%s", got, want)
+	if got := h.routeTargets(); got != want {
+		t.Errorf("during a rollout the newest version must define the route: got\n%s\nwant\n%s", got, want)
 	}
 }
 
-// TestIngressRoutes: the longest path wins, and a host that is named before one that is not.
+// TestIngressRoutes checks that the longest path wins, and that an explicit host takes precedence.
 func TestIngressRoutes(t *testing.T) {
 	for _, c := range []struct {
 		in   Ingress
@@ -87,8 +87,8 @@ func TestIngressRoutes(t *testing.T) {
 	}
 }
 
-// TestHostIsHeldOnce: who wants the requests of another job is refused, and told whose they are.
-func TestHostIsHeldOnce(t *testing.T) {
+// TestRouteConflicts checks that a route of another job is rejected with an error that names that job.
+func TestRouteConflicts(t *testing.T) {
 	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
 	with := func(id string, in Ingress) *Job {
@@ -101,9 +101,9 @@ func TestHostIsHeldOnce(t *testing.T) {
 	h.job(with("site", Ingress{Hosts: []string{"shop.example.com"}}))
 	h.job(with("db", Ingress{Port: 5432}))
 	for what, in := range map[string]Ingress{
-		`ingress: shop.example.com/api leads to job "shop" in namespace "default"`: {
+		`ingress: shop.example.com/api is already used by job "shop" in namespace "default"`: {
 			Hosts: []string{"a.example", "shop.example.com."}, Path: "/api/"},
-		`ingress: port 5432 leads to job "db" in namespace "default"`: {Port: 5432},
+		`ingress: port 5432 is already used by job "db" in namespace "default"`: {Port: 5432},
 	} {
 		other := with("other", in)
 		err, _ := h.try(RegisterJob{Job: other}).(error)
@@ -113,5 +113,6 @@ func TestHostIsHeldOnce(t *testing.T) {
 	}
 	h.must(StopJob{Namespace: "default", JobID: "db"})
 	h.job(with("db2", Ingress{Port: 5432}))
-	h.refuse(RegisterJob{Job: with("db", Ingress{Port: 5432})}, ErrConflict) // it was stopped, and another has it now
+	// the job was stopped, and another one has the host now
+	h.mustFail(RegisterJob{Job: with("db", Ingress{Port: 5432})}, ErrConflict)
 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// chains are tags with nine chains, each of which names the next one twelve times.
+// chains returns tags with nine chains, each of which refers to the next one twelve times.
 func chains(last string) []string {
 	tags := []string{"traefik.http.routers.x.middlewares=m0", "traefik.http.middlewares.m9." + last}
 	for i := range 9 {
@@ -16,7 +16,7 @@ func chains(last string) []string {
 	return tags
 }
 
-// TestTagsExpandWithinBounds: whatever tags expand to, the routes are small, and closed if anything was left out.
+// TestTagsExpandWithinBounds checks that routes stay small for any tags, and reject requests if anything was omitted.
 func TestTagsExpandWithinBounds(t *testing.T) {
 	routers := func(definition string) []string {
 		tags := []string{"traefik.http.middlewares.m." + definition}
@@ -46,13 +46,13 @@ func TestTagsExpandWithinBounds(t *testing.T) {
 				t.Errorf("%s: router %s is open", name, r.Name)
 			}
 		}
-		if _, ignored := TaggedRoutes("shop", tags); !strings.Contains(fmt.Sprint(ignored), "are refused") {
+		if _, ignored := TaggedRoutes("shop", tags); !strings.Contains(fmt.Sprint(ignored), "are rejected") {
 			t.Errorf("%s: the warnings are %.200q", name, ignored)
 		}
 	}
 }
 
-// FuzzTags reads tags, one a line.
+// FuzzTags parses tags, one per line.
 func FuzzTags(f *testing.F) {
 	f.Add(strings.Join(chains("retry.attempts=2"), "\n"))
 	f.Add("traefik.frontend.rule=Host:a.example.com;PathPrefixStrip:/shop\ntraefik.frontend.auth.basic=ann:x")
@@ -65,7 +65,7 @@ func FuzzTags(f *testing.F) {
 		routes, ignored := TaggedRoutes("shop", tags)
 		again, ignoredAgain := TaggedRoutes("shop", tags)
 		if !sameJSON(routes, again) || !sameJSON(ignored, ignoredAgain) {
-			t.Fatalf("two readings differ: %+v and %+v", routes, again)
+			t.Fatalf("parsing twice gave different results: %+v and %+v", routes, again)
 		}
 		names, b := wantedNames{}, budget(maxServiceBudget)
 		names.addTags("shop", tags, &b, true)
@@ -74,7 +74,7 @@ func FuzzTags(f *testing.F) {
 			if b.exhausted() {
 				return
 			} else if err != nil {
-				t.Fatalf("router %q has a rule that nodes cannot read: %v", r.Name, err)
+				t.Fatalf("router %q has a rule that nodes cannot parse: %v", r.Name, err)
 			}
 			for _, host := range parsed.Exact() {
 				if _, claimed := names[host]; !claimed {
@@ -86,7 +86,7 @@ func FuzzTags(f *testing.F) {
 		routes, _ = TaggedRoutes("shop", guarded)
 		for _, r := range routes {
 			if r.Closed() == "" && !r.SendsOn() {
-				t.Errorf("router %q is open beside a guard that is not understood", r.Name)
+				t.Errorf("router %q accepts requests despite an unsupported access restriction", r.Name)
 			}
 		}
 	})

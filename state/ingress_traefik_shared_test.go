@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// TestMiddlewaresOfOthers: a router may name what the tags of other services define, in its own namespace and in
-// default. Until somebody does, its requests are refused, and who registers the job is told.
-func TestMiddlewaresOfOthers(t *testing.T) {
+// TestSharedMiddlewares checks that a router can use middlewares of other services in its own and the default
+// namespace. While a middleware is undefined, requests are rejected and registration warns.
+func TestSharedMiddlewares(t *testing.T) {
 	h := newTestStore(t).raise()
 	tagged := func(namespace, id string, tags ...string) *Job {
 		j := served(id, 1)
@@ -27,19 +27,19 @@ func TestMiddlewaresOfOthers(t *testing.T) {
 	}
 	shop := tagged("prod", "shop", "traefik.http.routers.shop.rule=Host(`a`)",
 		"traefik.http.routers.shop.middlewares=home@file")
-	const missing = `middleware "home@file": the tags of no service say what it does`
+	const missing = `middleware "home@file": not defined in the tags of any service`
 	if got, want := fmt.Sprint(h.snap().Unlent(shop)), `[service "shop": `+missing+
-		"; requests that need it are refused]"; got != want {
+		"; requests that depend on it are rejected]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	h.job(shop)
 	if got := guard("shop"); got != missing {
-		t.Errorf("nobody defines it: got %s", got)
+		t.Errorf("undefined middleware: got %s", got)
 	}
 	const home = "traefik.http.middlewares.home.ipallowlist.sourcerange="
 	h.job(tagged("other", "stranger", home+"0.0.0.0/0"))
 	if got := guard("shop"); got != missing {
-		t.Errorf("only a stranger defines it: got %s", got)
+		t.Errorf("defined only in an unrelated namespace: got %s", got)
 	}
 	h.job(tagged("default", "tools", home+"10.0.0.0/8"))
 	if got := guard("shop"); got != "10.0.0.0/8" {

@@ -8,10 +8,10 @@ import (
 	"testing"
 )
 
-var rewrite = flag.Bool("rewrite", false, "accept what the code does now as what is wanted")
+var rewrite = flag.Bool("rewrite", false, "update the expected results in testdata")
 
-// TestTraefikStories reads tags, each story after an empty line, and compares what becomes of them for the service
-// "shop": routes behind ">", and what is ignored behind "!". -rewrite accepts new answers.
+// TestTraefikStories parses the tag sets in testdata/traefik.txt, which are separated by empty lines, for the service
+// "shop". Lines with ">" are the expected routes and lines with "!" the warnings. -rewrite updates the file.
 func TestTraefikStories(t *testing.T) {
 	const file = "testdata/traefik.txt"
 	text, err := os.ReadFile(file)
@@ -56,6 +56,6 @@ func TestTraefikStories(t *testing.T) {
 			t.Fatal(err)
 		}
 	} else if out.String() != string(text) {
-		t.Errorf("tags are read differently (accept with -rewrite):\n%s", out.String())
+		t.Errorf("results differ (accept with -rewrite):\n%s", out.String())
 	}
 }

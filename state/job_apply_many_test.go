@@ -10,10 +10,9 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestBatchesAreOneByOne: entries that are applied together lead to what they lead to one after the other, whatever
-// fails between them: results, rows, hashes, events with their indexes, and what is dirty and news. Some of them share
-// an index.
-func TestBatchesAreOneByOne(t *testing.T) {
+// TestBatchEqualsSequentialApply checks that applying entries in a batch is equivalent to applying them one by one,
+// even if some fail or share an index. It compares results, rows, hashes, events and change logs.
+func TestBatchEqualsSequentialApply(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		g := &history{T: rt, store: NewStore(), twin: NewStore()}
 		var entries []Entry
@@ -24,7 +23,7 @@ func TestBatchesAreOneByOne(t *testing.T) {
 				rt.Fatal(err)
 			}
 			if g.int("noise", 0, 19) == 0 {
-				data = append(data, '}') // what cannot be decoded
+				data = append(data, '}') // cannot be decoded
 			}
 			if len(entries) == 0 || g.int("shares", 0, 3) > 0 {
 				g.index++
@@ -89,11 +88,11 @@ func sameStores(t rapid.TB, a, b *Store) {
 		}
 		if diff := cmp.Diff(slices.Collect(one.JobsNewsSince(from)),
 			slices.Collect(other.JobsNewsSince(from))); diff != "" {
-			t.Fatalf("jobs news since %d:\n%s", from, diff)
+			t.Fatalf("jobs with unplanned changes since %d:\n%s", from, diff)
 		}
 		if diff := cmp.Diff(slices.Collect(one.NodesNewsSince(from)),
 			slices.Collect(other.NodesNewsSince(from))); diff != "" {
-			t.Fatalf("nodes news since %d:\n%s", from, diff)
+			t.Fatalf("nodes with unplanned changes since %d:\n%s", from, diff)
 		}
 		plans, _ := one.PlansSince(from)
 		others, _ := other.PlansSince(from)
@@ -124,7 +123,7 @@ func eventsOf(s *Store) (out []EventBatch) {
 	}
 }
 
-// TestBatchWakesOnceForAll: whoever waits for any of the entries of a batch sees all of them.
+// TestBatchWakesOnceForAll checks that a watcher of any entry in a batch sees the whole batch.
 func TestBatchWakesOnceForAll(t *testing.T) {
 	h := newTestStore(t)
 	h.node("n1")
@@ -163,25 +162,25 @@ func TestBatchWakesOnceForAll(t *testing.T) {
 		select {
 		case <-w.C():
 		default:
-			t.Errorf("who watches %s was not woken", name)
+			t.Errorf("the watcher of %s was not notified", name)
 		}
 	}
 	select {
 	case <-idle.C():
-		t.Error("who watches what did not change was woken")
+		t.Error("the watcher of an unchanged key was notified")
 	default:
 	}
 	if got := h.snap().Job("default", "b").ModifyIndex; got != entries[1].Index {
 		t.Errorf("job b was changed at %d, want %d", got, entries[1].Index)
 	}
 	if base.Job("default", "b") != nil || base.Index() != entries[0].Index-1 {
-		t.Error("the state before was changed")
+		t.Error("the earlier snapshot was modified")
 	}
 }
 
-// TestSharedEntryIsSeenWhole: what the commands of one index lead to is seen all at once, although one fails and
-// another is large, and so are its events.
-func TestSharedEntryIsSeenWhole(t *testing.T) {
+// TestSharedEntryIsAtomic checks that the commands of one index and their events become visible atomically, even if one
+// fails and another is large.
+func TestSharedEntryIsAtomic(t *testing.T) {
 	h := newTestStore(t)
 	big := CollectGarbage{Term: testTerm, Allocs: make([]string, 100)}
 	index, base := h.index+1, h.snap()
@@ -198,12 +197,12 @@ func TestSharedEntryIsSeenWhole(t *testing.T) {
 	}
 	steps, results := base.applyBatch(entries)
 	if h.snap() != base {
-		t.Fatal("a part of it is seen")
+		t.Fatal("a partial result is visible")
 	}
 	h.store.publish(steps)
 	now := h.snap()
 	if now.Index() != index || now.Job("default", "a") == nil || now.Job("default", "b") == nil {
-		t.Error("something is missing")
+		t.Error("a result is missing")
 	}
 	if _, failed := results[1].(error); !failed || len(results) != len(entries) {
 		t.Errorf("results %v", results)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestArtifactsNeedLevel3: servers of an older version do not know them.
+// TestArtifactsNeedLevel3 checks that artifacts require level 3.
 func TestArtifactsNeedLevel3(t *testing.T) {
 	j := testJob("a", 1)
 	task(j).Artifacts = []Artifact{{GetterSource: "https://e.org/a", GetterMode: ArtifactAny, RelativeDest: "local/"}}
@@ -25,6 +25,6 @@ group.web.task.server.artifact."https://e.org/a".options.archive:  → zip`
 		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), want)
 	}
 	if SameWork(j, changed, "web") {
-		t.Error("a changed artifact is not the same work")
+		t.Error("a changed artifact must replace allocations")
 	}
 }

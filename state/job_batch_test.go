@@ -13,9 +13,9 @@ func TestMaxRunDurationIsValidated(t *testing.T) {
 		limit      time.Duration
 	}{
 		{JobTypeBatch, "", time.Second},
-		{JobTypeBatch, "must be at least 1s, is 3.6µs", 3600},
-		{JobTypeBatch, "must be at least 1s, is -1h0m0s", -time.Hour},
-		{JobTypeService, "only for jobs that end", time.Hour},
+		{JobTypeBatch, "must be at least 1s, got 3.6µs", 3600},
+		{JobTypeBatch, "must be at least 1s, got -1h0m0s", -time.Hour},
+		{JobTypeService, "is only valid for batch and sysbatch jobs", time.Hour},
 	} {
 		j := testJob("a", 1)
 		j.Type, j.TaskGroups[0].MaxRunDuration = c.kind, c.limit
@@ -26,15 +26,16 @@ func TestMaxRunDurationIsValidated(t *testing.T) {
 	}
 }
 
-// TestMaxRunDurationIsNoOtherWork: what has completed is not run again for it, and nodes learn of it.
-func TestMaxRunDurationIsNoOtherWork(t *testing.T) {
+// TestMaxRunDurationUpdatesInPlace checks that changing max_run_duration updates allocations in place and does not
+// rerun completed ones.
+func TestMaxRunDurationUpdatesInPlace(t *testing.T) {
 	a, b := testJob("a", 1), testJob("a", 1)
 	b.TaskGroups[0].MaxRunDuration = time.Hour
 	if !SameWork(a, b, "web") || SameWatch(a, b, "web") {
-		t.Error("a node is to take over another limit while tasks run")
+		t.Error("a changed limit must be applied in place")
 	}
 	if a.needsLevel3() || !b.needsLevel3() {
-		t.Error("servers of level 2 do not know it")
+		t.Error("max_run_duration must require level 3")
 	}
 }
 
@@ -46,10 +47,10 @@ func TestMaxParallelIsValidated(t *testing.T) {
 	}{
 		{JobTypeBatch, "<nil>", 1, false},
 		{JobTypeBatch, "<nil>", maxCount, false},
-		{JobTypeBatch, "must be 1 to 10000, is -1", -1, false},
-		{JobTypeBatch, "all_at_once starts all", 2, true},
-		{JobTypeService, "only for batch jobs", 2, false},
-		{JobTypeSysBatch, "only for batch jobs", 2, false},
+		{JobTypeBatch, "must be between 1 and 10000, got -1", -1, false},
+		{JobTypeBatch, "cannot be combined with all_at_once", 2, true},
+		{JobTypeService, "is only valid for batch jobs", 2, false},
+		{JobTypeSysBatch, "is only valid for batch jobs", 2, false},
 	} {
 		j := testJob("a", 1)
 		j.Type = c.kind
@@ -61,15 +62,15 @@ func TestMaxParallelIsValidated(t *testing.T) {
 	}
 }
 
-// TestMaxParallelIsNoOtherWork: what runs and what has completed stays when the bound changes, and no node is told.
-func TestMaxParallelIsNoOtherWork(t *testing.T) {
+// TestMaxParallelKeepsAllocs checks that changing max_parallel neither replaces nor updates allocations.
+func TestMaxParallelKeepsAllocs(t *testing.T) {
 	a, b := testJob("a", 1), testJob("a", 1)
 	b.TaskGroups[0].MaxParallel = 1
 	if !SameWork(a, b, "web") || !SameWatch(a, b, "web") {
-		t.Error("another bound is other work")
+		t.Error("a changed limit must not affect allocations")
 	}
 	if !b.needsLevel3() {
-		t.Error("servers of level 2 do not know it")
+		t.Error("max_parallel must require level 3")
 	}
 }
 
@@ -80,9 +81,9 @@ func TestKeepForIsValidated(t *testing.T) {
 	}{
 		{JobTypeBatch, "", time.Minute},
 		{JobTypeSysBatch, "", maxKeepFor},
-		{JobTypeBatch, "must be 1m to", time.Second},
-		{JobTypeBatch, "must be 1m to", maxKeepFor + 1},
-		{JobTypeService, "kept until it is stopped", time.Hour},
+		{JobTypeBatch, "must be between 1m and", time.Second},
+		{JobTypeBatch, "must be between 1m and", maxKeepFor + 1},
+		{JobTypeService, "retained until it is stopped", time.Hour},
 	} {
 		j := testJob("a", 1)
 		j.Type, j.KeepFor = c.kind, c.keep
@@ -92,7 +93,8 @@ func TestKeepForIsValidated(t *testing.T) {
 	}
 }
 
-// TestKeptJobIsNotCollected: a job that is to be kept since the leader looked stays, unless an operator wants all gone.
+// TestKeptJobIsNotCollected checks that a job whose retention was extended after the leader chose it is collected only
+// by a forced collection.
 func TestKeptJobIsNotCollected(t *testing.T) {
 	h := newTestStore(t).raise()
 	j := testJob("a", 0)
@@ -101,10 +103,10 @@ func TestKeptJobIsNotCollected(t *testing.T) {
 	at := h.snap().Job("default", "a").SubmitTime
 	collect := CollectGarbage{Term: testTerm, Jobs: []JobKey{{"default", "a"}}, Time: at + int64(time.Minute)}
 	if r := h.must(collect).(CollectGarbageResult); r.Jobs != 0 {
-		t.Error("it is gone before its time")
+		t.Error("the job was collected too early")
 	}
 	collect.Any = true
 	if h.must(collect).(CollectGarbageResult).Jobs != 1 {
-		t.Error("an operator cannot remove it")
+		t.Error("a forced collection did not remove the job")
 	}
 }

@@ -10,7 +10,8 @@ func waitsFor(j *Job, group int, ds ...Dependency) *Job {
 	return j
 }
 
-// TestDependencyCycles: who closes a circle is refused, in whatever order the jobs come, and is told its way.
+// TestDependencyCycles checks that the job that closes a cycle is rejected in any registration order, and that the
+// error shows the cycle.
 func TestDependencyCycles(t *testing.T) {
 	h := newTestStore(t).raise()
 	on := func(job, group string) Dependency {
@@ -19,11 +20,12 @@ func TestDependencyCycles(t *testing.T) {
 	h.must(RegisterJob{Job: waitsFor(testJob("a", 1), 0, on("b", ""))})
 	h.must(RegisterJob{Job: waitsFor(testJob("b", 1), 0, on("c", "web"))})
 	closes := RegisterJob{Job: waitsFor(testJob("c", 1), 0, on("a", ""))}
-	h.refuse(closes, ErrConflict)
+	h.mustFail(closes, ErrConflict)
 	if err, _ := h.try(closes).(error); !strings.Contains(err.Error(), "c.web → a.web → b.web → c.web") {
 		t.Error(err)
 	}
-	h.must(RegisterJob{Job: waitsFor(testJob("c", 1), 0, on("a", "other"))}) // no such group: no circle
+	// the group does not exist, so there is no cycle
+	h.must(RegisterJob{Job: waitsFor(testJob("c", 1), 0, on("a", "other"))})
 	h.must(RegisterJob{Job: testJob("c", 1)})
 
 	two := testJob("d", 1)
@@ -40,12 +42,12 @@ func TestDependencyCycles(t *testing.T) {
 
 func TestDependenciesAreValidated(t *testing.T) {
 	for want, d := range map[string]Dependency{
-		"names nothing":    {Condition: DependsHealthy},
-		"is the job":       {Job: "a", Condition: DependsHealthy},
-		`no group "x"`:     {Group: "x", Condition: DependsHealthy},
-		`must be "started`: {Job: "b", Condition: "there"},
-		"never completes":  {Group: "web", Condition: DependsCompleted},
-		"not the ID":       {Job: "b\x00", Condition: DependsHealthy},
+		"must set job, or group": {Condition: DependsHealthy},
+		"refers to the job":      {Job: "a", Condition: DependsHealthy},
+		`no group "x"`:           {Group: "x", Condition: DependsHealthy},
+		`must be "started`:       {Job: "b", Condition: "there"},
+		"never completes":        {Group: "web", Condition: DependsCompleted},
+		"not a valid job ID":     {Job: "b\x00", Condition: DependsHealthy},
 	} {
 		err := waitsFor(testJob("a", 1), 0, d).Validate()
 		if err == nil || !strings.Contains(err.Error(), "depends_on") || !strings.Contains(err.Error(), want) {
@@ -54,7 +56,7 @@ func TestDependenciesAreValidated(t *testing.T) {
 	}
 	j := testJob("a", 1)
 	j.DependsOn = []Dependency{{Group: "web", Condition: DependsHealthy}}
-	if err := j.Validate(); err == nil || !strings.Contains(err.Error(), "cannot wait for itself") {
+	if err := j.Validate(); err == nil || !strings.Contains(err.Error(), "cannot depend on itself") {
 		t.Error(err)
 	}
 }

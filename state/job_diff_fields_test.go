@@ -78,8 +78,9 @@ func eachChange(path string, v reflect.Value, check func(path string, t reflect.
 	check(path, v.Type())
 }
 
-// TestDiffShowsEveryField covers fields to come, too: it finds them by reflection.
-func TestDiffShowsEveryField(t *testing.T) {
+// TestDiffWithDuplicateLabels changes each field of a job whose lists have two blocks with the same label, and checks
+// how the diff shows it.
+func TestDiffWithDuplicateLabels(t *testing.T) {
 	full := func() *Job {
 		var j Job
 		populate(reflect.ValueOf(&j).Elem())
@@ -93,7 +94,7 @@ func TestDiffShowsEveryField(t *testing.T) {
 	after := full()
 	durations := 0
 	eachChange("Job", reflect.ValueOf(after).Elem(), func(path string, typ reflect.Type) {
-		if before.SpecEqual(after) || strings.HasSuffix(path, ".Resources.CPU") { // cores stand for it
+		if before.SpecEqual(after) || strings.HasSuffix(path, ".Resources.CPU") { // the request is in cores instead
 			return
 		}
 		lines := DiffJobs(before, after)

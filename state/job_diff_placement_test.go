@@ -40,8 +40,9 @@ func TestDiffOfPlacement(t *testing.T) {
 	}
 }
 
-// TestPlacementIsNoWork: what only the leader reads leaves a copy as it is; what it holds does not.
-func TestPlacementIsNoWork(t *testing.T) {
+// TestPlacementFieldsKeepAllocs checks that fields that only the leader reads do not replace allocations, while
+// reserved resources do.
+func TestPlacementFieldsKeepAllocs(t *testing.T) {
 	a, b := testJob("a", 1), testJob("a", 1)
 	task(a).Resources.Devices = []RequestedDevice{{Name: "gpu", Count: 1}}
 	task(b).Resources.Devices = []RequestedDevice{{Name: "gpu", Count: 1,
@@ -51,16 +52,16 @@ func TestPlacementIsNoWork(t *testing.T) {
 	b.Spreads = []Spread{{Attribute: "${node.datacenter}", Weight: 50}}
 	group(b).Spreads = b.Spreads
 	if !SameWork(a, b, "web") {
-		t.Error("affinities and spreads are no work")
+		t.Error("affinities and spreads must not replace allocations")
 	}
 	if a.SpecEqual(b) {
-		t.Error("affinities and spreads are the specification")
+		t.Error("affinities and spreads must be part of the specification")
 	}
 	task(b).Resources.Devices[0].Affinities = nil
 	task(b).Resources.Devices[0].Constraints = []Constraint{{LTarget: "${device.model}", RTarget: "1080",
 		Operand: OperandEqual}}
 	if SameWork(a, b, "web") {
-		t.Error("a copy with another device does other work")
+		t.Error("a different device must replace allocations")
 	}
 	if task(b).Resources.Devices[0].Constraints == nil {
 		t.Error("the job was changed")
@@ -68,6 +69,6 @@ func TestPlacementIsNoWork(t *testing.T) {
 	task(b).Resources = task(a).Resources
 	task(b).Resources.Cores = 1
 	if SameWork(a, b, "web") {
-		t.Error("a copy with cores of its own does other work")
+		t.Error("reserving cores must replace allocations")
 	}
 }

@@ -81,7 +81,7 @@ func TestDiffOfANewJob(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 	if DiffJobs(nil, nil) != nil {
-		t.Error("nothing differs from nothing")
+		t.Error("two nil jobs differ")
 	}
 }
 
@@ -93,11 +93,11 @@ func TestSpecEqual(t *testing.T) {
 	b.Blocked = &Blocked{}
 	b.Meta = map[string]string{}
 	if !a.SpecEqual(b) {
-		t.Error("what the cluster adds is no part of the specification")
+		t.Error("fields that the cluster sets must not be part of the specification")
 	}
 	task(b).Env = map[string]string{"A": "1"}
 	if a.SpecEqual(b) {
-		t.Error("the environment is")
+		t.Error("the environment must be part of the specification")
 	}
 }
 
@@ -110,7 +110,7 @@ func TestGroupResources(t *testing.T) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 	if j.Group("none") != nil || g.Task("none") != nil || g.Task("side") != &g.Tasks[1] {
-		t.Error("groups and tasks by name")
+		t.Error("lookup of groups and tasks by name failed")
 	}
 }
 
@@ -134,6 +134,6 @@ func TestDirtyIndexForgetsOldRemovals(t *testing.T) {
 		t.Errorf("%d since the floor, want %d", n, maxRemovedKeys)
 	}
 	for range d.since(1<<64 - 1) {
-		t.Error("nothing can be later")
+		t.Error("got changes after the latest index")
 	}
 }

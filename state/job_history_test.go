@@ -14,7 +14,7 @@ func (g *history) bool(label string) bool { return rapid.Bool().Draw(g.T, label)
 func (g *history) nodeID() string { return []string{"n1", "n2", "n3"}[g.int("node", 0, 2)] }
 func (g *history) jobID() string  { return []string{"a", "b"}[g.int("job", 0, 1)] }
 
-// requestID is empty, one of a few (so that retries and mistakes happen), or fresh.
+// requestID returns an empty ID, a fresh one, or one from a small set, which causes retries and collisions.
 func (g *history) requestID() string { return []string{"", "r1", "r2", "r3"}[g.int("request", 0, 3)] }
 
 func (g *history) command() Command {
@@ -66,7 +66,7 @@ func (g *history) pool(at int64) Command {
 	}}
 }
 
-// level is the cluster's.
+// level returns the cluster's feature level.
 func (g *history) level() int { return g.store.Snapshot().Level() }
 
 func (g *history) registerJob(at int64) Command {
@@ -86,7 +86,7 @@ func (g *history) registerJob(at int64) Command {
 	return RegisterJob{RequestID: g.requestID(), Job: j, Time: at}
 }
 
-// registerNode never makes a node smaller: one that shrank may hold more than it has.
+// registerNode never shrinks a node, because a shrunk node may be overcommitted.
 func (g *history) registerNode(at int64) Command {
 	n := richNode(g.nodeID()).AtLevel(g.level())
 	n.NodePool = g.poolName()
@@ -150,7 +150,7 @@ func (g *history) plan(at int64) Command {
 	return c
 }
 
-// record plans carelessly: it knows the job, not what is free.
+// record generates a plan record for a job without regard to free resources.
 func (g *history) record(s *Snapshot, nodes int) PlanRecord {
 	rec := PlanRecord{Namespace: "default", JobID: g.jobID(), TaskGroup: "web", Atomic: g.int("atomic", 0, 3) == 0}
 	j := s.Job("default", rec.JobID)
@@ -197,7 +197,7 @@ func (g *history) record(s *Snapshot, nodes int) PlanRecord {
 	return rec
 }
 
-// instances are often what the job asks for.
+// instances returns device instances, which often match the job's request.
 func (g *history) instances(j *Job) []string {
 	var out []string
 	for _, rq := range j.TaskGroups[0].DeviceRequests() {

@@ -2,7 +2,8 @@ package state
 
 import "testing"
 
-// TestWorksWithTasksThatRunOnce: an allocation works although what runs once has ended, or is still to come.
+// TestWorksWithTasksThatRunOnce checks that an allocation counts as working while its one-shot tasks are finished or
+// pending.
 func TestWorksWithTasksThatRunOnce(t *testing.T) {
 	g := &TaskGroup{Tasks: []Task{{Name: "main"}, {Name: "init", Lifecycle: &Lifecycle{Hook: HookPrestart}},
 		{Name: "cleanup", Lifecycle: &Lifecycle{Hook: HookPoststop}}}}

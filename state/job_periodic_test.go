@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// startsRuns is a batch job that starts runs.
+// startsRuns returns a batch job that launches runs.
 func startsRuns(id string, change func(*Job)) *Job {
 	j := testJob(id, 1)
 	j.Type = JobTypeBatch
@@ -27,7 +27,7 @@ func convert(p ParameterizedJob) *Job {
 	})
 }
 
-// launch has a periodic job launched for a slot, as a leader decides that saw it as it is now.
+// launch launches a periodic job for a slot, as a leader with the current state would.
 func (h *testStore) launch(slot int64) (LaunchJobs, LaunchResult) {
 	j := h.snap().Job("default", "backup")
 	cmd := LaunchJobs{Term: testTerm, Launches: []Launch{{
@@ -36,12 +36,12 @@ func (h *testStore) launch(slot int64) (LaunchJobs, LaunchResult) {
 	return cmd, h.must(cmd).(LaunchResult)
 }
 
-// TestEachSlotIsLaunchedOnce: what leaders decide twice, or late, starts nothing.
+// TestEachSlotIsLaunchedOnce checks that duplicate and stale launches start nothing.
 func TestEachSlotIsLaunchedOnce(t *testing.T) {
 	h := newTestStore(t).raise()
 	h.must(RegisterJob{Job: backup(Periodic{}), Time: int64(30 * time.Second)})
 	if got := h.snap().Job("default", "backup").Runs.Until; got != 30 {
-		t.Fatalf("the schedule begins at %d", got)
+		t.Fatalf("the schedule starts at %d", got)
 	}
 	cmd, first := h.launch(60)
 	again := h.must(cmd)
@@ -67,26 +67,27 @@ func TestEachSlotIsLaunchedOnce(t *testing.T) {
 	}
 	h.must(RegisterJob{Job: changed, Time: int64(300 * time.Second)})
 	if got := *h.snap().Job("default", "backup").Runs; got != (Runs{Until: 300}) {
-		t.Errorf("started again it owes nothing from before: %+v", got)
+		t.Errorf("a restarted job must not catch up on missed runs: %+v", got)
 	}
 	if got := len(h.snap().JobVersions("default", "backup")); got != 2 {
-		t.Errorf("%d versions: runs are none", got)
+		t.Errorf("%d versions: runs must not create versions", got)
 	}
 }
 
-// TestScheduleThatStaysOwesItsRuns: another version of the job, one with another schedule, and a late launch.
-func TestScheduleThatStaysOwesItsRuns(t *testing.T) {
+// TestUnchangedScheduleKeepsOverdueRuns checks that a new version with the same schedule still launches overdue runs,
+// while a new schedule starts now.
+func TestUnchangedScheduleKeepsOverdueRuns(t *testing.T) {
 	h := newTestStore(t).raise()
 	h.must(RegisterJob{Job: backup(Periodic{}), Time: int64(30 * time.Second)})
 	next := backup(Periodic{})
 	next.Priority = 60
 	h.must(RegisterJob{Job: next, Time: int64(61 * time.Second)})
 	if got := h.snap().Job("default", "backup").Runs.Until; got != 30 {
-		t.Errorf("the run of 60 is owed, the schedule was followed until %d", got)
+		t.Errorf("the run at 60 is overdue, but the schedule was processed until %d", got)
 	}
 	h.must(RegisterJob{Job: backup(Periodic{ProhibitOverlap: true}), Time: int64(62 * time.Second)})
 	if got := h.snap().Job("default", "backup").Runs.Until; got != 62 {
-		t.Errorf("a new schedule begins now, not at %d", got)
+		t.Errorf("a new schedule must start now, got %d", got)
 	}
 }
 
@@ -112,7 +113,7 @@ func TestOverlap(t *testing.T) {
 		}
 		h.report(a, 1, ClientComplete)
 		if _, got := h.launch(180); got.Started != 1 {
-			t.Errorf("%+v: when the run has ended: %+v", c.p, got)
+			t.Errorf("%+v: after the run has finished: %+v", c.p, got)
 		}
 	}
 }
@@ -138,12 +139,12 @@ func TestDispatch(t *testing.T) {
 		t.Errorf("the same token: %+v", again)
 	}
 	for want, change := range map[string]func(*DispatchJob){
-		"needs meta format": func(c *DispatchJob) { c.Meta = nil },
-		"does not know meta x; it takes form": func(c *DispatchJob) {
+		"missing required meta keys: format": func(c *DispatchJob) { c.Meta = nil },
+		"unknown meta keys: x (allowed: form": func(c *DispatchJob) {
 			c.Meta = map[string]string{"format": "", "x": ""}
 		},
-		"cannot be called": func(c *DispatchJob) { c.RunID = "other/dispatch-1-1" },
-		"started already": func(c *DispatchJob) {
+		"invalid run ID": func(c *DispatchJob) { c.RunID = "other/dispatch-1-1" },
+		"already exists": func(c *DispatchJob) {
 			c.RunID, c.IdempotencyToken = first.JobID, ""
 		},
 	} {
@@ -154,24 +155,24 @@ func TestDispatch(t *testing.T) {
 		}
 	}
 	h.must(StopJob{Namespace: "default", JobID: "convert"})
-	h.refuse(good, ErrConflict)
-	h.refuse(DispatchJob{Namespace: "default", JobID: "none"}, ErrNotFound)
+	h.mustFail(good, ErrConflict)
+	h.mustFail(DispatchJob{Namespace: "default", JobID: "none"}, ErrNotFound)
 	if h.snap().JobStatus(run) != JobStatusPending {
-		t.Error("a run goes on without its parent")
+		t.Error("a run must outlive its parent")
 	}
 }
 
-// TestKindsOfJobsStay: a job that has allocations does not begin to start runs, and the other way round.
-func TestKindsOfJobsStay(t *testing.T) {
+// TestJobKindCannotChange checks that a regular job cannot become periodic or parameterized, and vice versa.
+func TestJobKindCannotChange(t *testing.T) {
 	h := newTestStore(t).raise()
 	plain := startsRuns("backup", func(*Job) {})
 	h.must(RegisterJob{Job: plain})
-	h.refuse(RegisterJob{Job: backup(Periodic{})}, ErrConflict)
+	h.mustFail(RegisterJob{Job: backup(Periodic{})}, ErrConflict)
 	h.must(StopJob{Namespace: "default", JobID: "backup", Purge: true})
 	h.must(RegisterJob{Job: backup(Periodic{})})
-	h.refuse(RegisterJob{Job: plain}, ErrConflict)
+	h.mustFail(RegisterJob{Job: plain}, ErrConflict)
 	old := newTestStore(t)
-	old.refuse(RegisterJob{Job: backup(Periodic{})}, ErrLevel)
+	old.mustFail(RegisterJob{Job: backup(Periodic{})}, ErrLevel)
 	if err := (DispatchJob{RunID: "x", Payload: "?"}).validate(); !errors.Is(err, ErrInvalid) {
 		t.Errorf("got %v", err)
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// BenchmarkApplyRegister applies the registrations of new jobs, as the log has them, to a state with thousands.
+// BenchmarkApplyRegister applies encoded registrations of new jobs to a state with thousands of jobs.
 func BenchmarkApplyRegister(b *testing.B) {
 	h := newTestStore(b)
 	for i := range 5000 {
@@ -23,7 +23,7 @@ func BenchmarkApplyRegister(b *testing.B) {
 	b.ReportAllocs()
 	base, n := h.snap(), 0
 	for b.Loop() {
-		if n%len(entries) == 0 { // not to grow without end
+		if n%len(entries) == 0 { // limit the growth of the state
 			h.store.current.Store(base)
 		}
 		h.index++
@@ -34,7 +34,7 @@ func BenchmarkApplyRegister(b *testing.B) {
 	}
 }
 
-// BenchmarkApplyRegister32 is the same with 32 of them at a time.
+// BenchmarkApplyRegister32 is like BenchmarkApplyRegister, with batches of 32.
 func BenchmarkApplyRegister32(b *testing.B) {
 	h := newTestStore(b)
 	for i := range 5000 {
@@ -53,7 +53,7 @@ func BenchmarkApplyRegister32(b *testing.B) {
 	base, n := h.snap(), 0
 	for b.Loop() {
 		at := n * 32 % len(entries)
-		if at == 0 { // not to grow without end
+		if at == 0 { // limit the growth of the state
 			h.store.current.Store(base)
 		}
 		batch := entries[at : at+32]

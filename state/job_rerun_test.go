@@ -17,13 +17,13 @@ func TestRunAgain(t *testing.T) {
 		NodeID: "n1", Boot: 1, Seq: 2, Allocs: []AllocReport{{ID: two.ID, Status: ClientComplete}},
 	}}})
 	if at := h.snap().JobFinished(j); at != 77 {
-		t.Errorf("finished at %d, want the time of the last end", at)
+		t.Errorf("finished at %d, want the time when the last allocation finished", at)
 	}
 	again := RunAgain{RequestID: "r", Namespace: j.Namespace, JobID: j.ID, JobModifyIndex: j.JobModifyIndex}
-	h.refuse(again, ErrLevel)
+	h.mustFail(again, ErrLevel)
 	h.raise()
-	h.refuse(RunAgain{Namespace: j.Namespace, JobID: "none"}, ErrNotFound)
-	h.refuse(RunAgain{Namespace: j.Namespace, JobID: j.ID, JobModifyIndex: 1}, ErrIndexMismatch)
+	h.mustFail(RunAgain{Namespace: j.Namespace, JobID: "none"}, ErrNotFound)
+	h.mustFail(RunAgain{Namespace: j.Namespace, JobID: j.ID, JobModifyIndex: 1}, ErrIndexMismatch)
 	first := h.must(again).(RegisterJobResult)
 	if first.Changed || first.Version != j.Version || first.JobModifyIndex != h.index {
 		t.Errorf("got %+v at %d", first, h.index)

@@ -9,8 +9,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// applied is an apply of jobs as they stand, with stops.
-func (h *testStore) applied(stack string, jobs []*Job, stops ...string) ApplyJobs {
+// applyCommand returns an ApplyJobs command with the current indexes of the given jobs and stops.
+func (h *testStore) applyCommand(stack string, jobs []*Job, stops ...string) ApplyJobs {
 	c := ApplyJobs{Stack: stack, Namespace: "default"}
 	at := func(id string) uint64 {
 		if j := h.snap().Job("default", id); j != nil {
@@ -30,8 +30,8 @@ func (h *testStore) applied(stack string, jobs []*Job, stops ...string) ApplyJob
 	return c
 }
 
-// standing is how jobs stand: their versions, and whether they are stopped.
-func (h *testStore) standing(ids ...string) string {
+// jobSummary describes the versions of jobs and whether they are stopped.
+func (h *testStore) jobSummary(ids ...string) string {
 	var out []string
 	for _, id := range ids {
 		switch j := h.snap().Job("default", id); {
@@ -46,39 +46,40 @@ func (h *testStore) standing(ids ...string) string {
 	return strings.Join(out, ", ")
 }
 
-// TestApplyJobsIsWhole: one job that cannot be registered keeps all others from being registered and stopped.
-func TestApplyJobsIsWhole(t *testing.T) {
+// TestApplyJobsIsAtomic checks that one invalid job prevents all registrations and stops.
+func TestApplyJobsIsAtomic(t *testing.T) {
 	h := newTestStore(t).raise()
 	h.must(RegisterJob{Job: testJob("old", 1)})
 	lost := testJob("b", 1)
 	lost.NodePool = "nowhere"
-	h.refuse(h.applied("shop", []*Job{testJob("a", 1), lost}, "old"), ErrInvalid)
-	h.refuse(h.applied("", []*Job{testJob("a", 1), testJob("a", 2)}), ErrInvalid)
-	h.refuse(h.applied("", []*Job{testJob("a", 1)}, "a"), ErrInvalid)
-	h.refuse(h.applied("a b", []*Job{testJob("a", 1)}), ErrInvalid)
-	h.refuse(ApplyJobs{}, ErrLimit)
-	h.refuse(ApplyJobs{Jobs: make([]AppliedJob, maxApplied+1)}, ErrLimit)
-	h.refuse(ApplyJobs{Jobs: make([]AppliedJob, 1)}, ErrInvalid)
+	h.mustFail(h.applyCommand("shop", []*Job{testJob("a", 1), lost}, "old"), ErrInvalid)
+	h.mustFail(h.applyCommand("", []*Job{testJob("a", 1), testJob("a", 2)}), ErrInvalid)
+	h.mustFail(h.applyCommand("", []*Job{testJob("a", 1)}, "a"), ErrInvalid)
+	h.mustFail(h.applyCommand("a b", []*Job{testJob("a", 1)}), ErrInvalid)
+	h.mustFail(ApplyJobs{}, ErrLimit)
+	h.mustFail(ApplyJobs{Jobs: make([]AppliedJob, maxApplied+1)}, ErrLimit)
+	h.mustFail(ApplyJobs{Jobs: make([]AppliedJob, 1)}, ErrInvalid)
 	elsewhere := testJob("c", 1)
 	elsewhere.Namespace = "other"
-	h.refuse(h.applied("shop", []*Job{elsewhere}), ErrInvalid)
-	h.must(h.applied("shop", []*Job{testJob("a", 1), testJob("b", 1)}, "old"))
-	if got, want := h.standing("a", "b", "old"), "a 0, b 0, old 0 stopped"; got != want {
+	h.mustFail(h.applyCommand("shop", []*Job{elsewhere}), ErrInvalid)
+	h.must(h.applyCommand("shop", []*Job{testJob("a", 1), testJob("b", 1)}, "old"))
+	if got, want := h.jobSummary("a", "b", "old"), "a 0, b 0, old 0 stopped"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
 
-// TestApplyJobsTellsWhatChanged: of two applies that saw the same, the second learns by name what the first did.
-func TestApplyJobsTellsWhatChanged(t *testing.T) {
+// TestApplyJobsReportsConflicts checks that the second of two concurrent applies fails with a list of the first one's
+// changes.
+func TestApplyJobsReportsConflicts(t *testing.T) {
 	h := newTestStore(t).raise()
 	for _, id := range []string{"changed", "deleted", "stopped", "same"} {
 		h.must(RegisterJob{Job: testJob(id, 1)})
 	}
 	jobs := []*Job{testJob("changed", 2), testJob("deleted", 2), testJob("created", 2), testJob("same", 2)}
-	first := h.applied("shop", jobs, "stopped")
-	second := h.applied("shop", jobs, "stopped")
+	first := h.applyCommand("shop", jobs, "stopped")
+	second := h.applyCommand("shop", jobs, "stopped")
 	h.must(StopJob{Namespace: "default", JobID: "deleted", Purge: true})
-	h.refuse(first, ErrIndexMismatch)
+	h.mustFail(first, ErrIndexMismatch)
 	first.Jobs = append(first.Jobs[:1:1], first.Jobs[2])
 	h.must(first)
 	err, _ := h.try(second).(error)
@@ -86,7 +87,7 @@ func TestApplyJobsTellsWhatChanged(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		`stack "shop" was applied by somebody else`, `job "changed" was changed (it is at version 1)`,
+		`stack "shop" was updated`, `job "changed" was changed (now at version 1)`,
 		`job "deleted" was deleted`, `job "created" was created`, `job "stopped" was stopped`,
 	} {
 		if !strings.Contains(err.Error(), want) {
@@ -94,14 +95,15 @@ func TestApplyJobsTellsWhatChanged(t *testing.T) {
 		}
 	}
 	if strings.Contains(err.Error(), `"same"`) {
-		t.Errorf("nobody changed that: %v", err)
+		t.Errorf("the error names an unchanged job: %v", err)
 	}
-	if got := h.standing("same"); got != "same 0" {
-		t.Errorf("the one that lost has changed something: %s", got)
+	if got := h.jobSummary("same"); got != "same 0" {
+		t.Errorf("the failed apply changed the state: %s", got)
 	}
 }
 
-// TestApplyJobsThatDepend: what counts is how jobs depend on each other after the apply, in whatever order they come.
+// TestApplyJobsThatDepend checks that dependencies are validated against the state after the apply, regardless of job
+// order.
 func TestApplyJobsThatDepend(t *testing.T) {
 	h := newTestStore(t).raise()
 	waits := func(id, on string) *Job {
@@ -109,54 +111,55 @@ func TestApplyJobsThatDepend(t *testing.T) {
 		j.DependsOn = []Dependency{{Job: on, Condition: DependsHealthy}}
 		return j
 	}
-	h.must(h.applied("shop", []*Job{waits("a", "b"), testJob("b", 1)}))
-	h.refuse(h.applied("shop", []*Job{waits("a", "b"), waits("b", "a")}), ErrConflict)
-	h.must(h.applied("shop", []*Job{waits("b", "a"), testJob("a", 1)}))
+	h.must(h.applyCommand("shop", []*Job{waits("a", "b"), testJob("b", 1)}))
+	h.mustFail(h.applyCommand("shop", []*Job{waits("a", "b"), waits("b", "a")}), ErrConflict)
+	h.must(h.applyCommand("shop", []*Job{waits("b", "a"), testJob("a", 1)}))
 	h.must(RevertStack{Namespace: "default", Name: "shop"})
 }
 
-// TestStackOwnsItsJobs: another stack cannot take a job that runs; who updates one job alone leaves it in its stack.
+// TestStackOwnsItsJobs checks that a stack cannot take another stack's running job, and that updating a single job
+// keeps it in its stack.
 func TestStackOwnsItsJobs(t *testing.T) {
 	h := newTestStore(t).raise()
 	h.must(RegisterJob{Job: testJob("a", 1)})
-	h.must(h.applied("shop", []*Job{testJob("a", 1), testJob("b", 1)}))
-	if got := h.standing("a"); got != "a 0" {
-		t.Errorf("joining a stack made a version: %s", got)
+	h.must(h.applyCommand("shop", []*Job{testJob("a", 1), testJob("b", 1)}))
+	if got := h.jobSummary("a"); got != "a 0" {
+		t.Errorf("joining a stack created a version: %s", got)
 	}
-	h.refuse(h.applied("other", []*Job{testJob("c", 1), testJob("b", 2)}), ErrConflict)
+	h.mustFail(h.applyCommand("other", []*Job{testJob("c", 1), testJob("b", 2)}), ErrConflict)
 	h.must(RegisterJob{Job: testJob("b", 3)})
-	h.must(h.applied("", []*Job{testJob("a", 3)}))
+	h.must(h.applyCommand("", []*Job{testJob("a", 3)}))
 	for _, id := range []string{"a", "b"} {
 		if j := h.snap().Job("default", id); j.Stack != "shop" || j.Version != 1 {
 			t.Errorf("job %s: version %d of stack %q", id, j.Version, j.Stack)
 		}
 	}
 	h.must(StopJob{Namespace: "default", JobID: "b"})
-	h.must(h.applied("other", []*Job{testJob("b", 3)}))
-	h.refuse(RevertStack{Namespace: "default", Name: "shop", Version: 0}, ErrConflict)
+	h.must(h.applyCommand("other", []*Job{testJob("b", 3)}))
+	h.mustFail(RevertStack{Namespace: "default", Name: "shop", Version: 0}, ErrConflict)
 }
 
-// TestRevertStack: every job is again what it was, also one that was purged long ago, and what came later is stopped.
+// TestRevertStack checks that a revert restores every job, including purged ones, and stops jobs that were added later.
 func TestRevertStack(t *testing.T) {
 	h := newTestStore(t).raise()
-	h.must(h.applied("shop", []*Job{testJob("a", 1), testJob("b", 1)}))
-	h.must(h.applied("shop", []*Job{testJob("a", 1), testJob("b", 1)}))
+	h.must(h.applyCommand("shop", []*Job{testJob("a", 1), testJob("b", 1)}))
+	h.must(h.applyCommand("shop", []*Job{testJob("a", 1), testJob("b", 1)}))
 	if k := h.snap().Stack("default", "shop"); len(k.Versions) != 1 {
-		t.Errorf("the same again made a version: %+v", k)
+		t.Errorf("an unchanged apply created a version: %+v", k)
 	}
-	h.must(h.applied("shop", []*Job{testJob("a", 2), testJob("c", 1)}, "b"))
+	h.must(h.applyCommand("shop", []*Job{testJob("a", 2), testJob("c", 1)}, "b"))
 	for i := range 2 * maxVersions {
 		h.must(RegisterJob{Job: testJob("a", i+3)})
 	}
 	h.must(StopJob{Namespace: "default", JobID: "b", Purge: true})
-	h.refuse(RevertStack{Namespace: "default", Name: "shop", Version: 7}, ErrNotFound)
-	h.refuse(RevertStack{Namespace: "default", Name: "none"}, ErrNotFound)
+	h.mustFail(RevertStack{Namespace: "default", Name: "shop", Version: 7}, ErrNotFound)
+	h.mustFail(RevertStack{Namespace: "default", Name: "none"}, ErrNotFound)
 	h.must(RevertStack{Namespace: "default", Name: "shop", Version: 0})
-	if got, want := h.standing("a", "b", "c"), "a 14, b 1, c 0 stopped"; got != want {
+	if got, want := h.jobSummary("a", "b", "c"), "a 14, b 1, c 0 stopped"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	if a := h.snap().Job("default", "a"); !a.SpecEqual(testJob("a", 1)) || a.Reason == "" {
-		t.Errorf("not what it was: %+v", a)
+		t.Errorf("the job was not restored: %+v", a)
 	}
 	want := StackVersion{Version: 2, Reason: "reverted to version 0", Jobs: []StackJob{{"a", 14}, {"b", 1}}}
 	got := h.snap().Stack("default", "shop").Versions[0]
@@ -166,11 +169,12 @@ func TestRevertStack(t *testing.T) {
 	}
 }
 
-// TestStackGoesWithItsJobs, and with it the versions that only it needed.
-func TestStackGoesWithItsJobs(t *testing.T) {
+// TestStackIsDeletedWithItsJobs checks that a stack is deleted with its last job, along with the job versions that only
+// it retained.
+func TestStackIsDeletedWithItsJobs(t *testing.T) {
 	h := newTestStore(t).raise()
 	for i := range maxStackVersions + 3 {
-		h.must(h.applied("shop", []*Job{testJob("a", i), testJob("b", 1)}))
+		h.must(h.applyCommand("shop", []*Job{testJob("a", i), testJob("b", 1)}))
 	}
 	if k := h.snap().Stack("default", "shop"); len(k.Versions) != maxStackVersions || k.Versions[0].Version != 12 {
 		t.Errorf("%+v", k)
@@ -184,11 +188,11 @@ func TestStackGoesWithItsJobs(t *testing.T) {
 	}
 	h.must(StopJob{Namespace: "default", JobID: "b", Purge: true})
 	if s := h.snap(); s.Stack("default", "shop") != nil || len(s.JobVersions("default", "a")) > 0 {
-		t.Error("something is left")
+		t.Error("the stack or its job versions remain")
 	}
 }
 
-// TestLargeApply: hundreds of jobs fit into one entry, and what does not is refused.
+// TestLargeApply checks that hundreds of jobs fit into one entry, and that larger applies are rejected.
 func TestLargeApply(t *testing.T) {
 	var c ApplyJobs
 	for i := range maxApplied {

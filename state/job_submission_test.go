@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestSubmissions: the text of a job file is kept with the version that it made, and goes with it.
+// TestSubmissions checks that a job's source is stored with its version and deleted with it.
 func TestSubmissions(t *testing.T) {
 	h := newTestStore(t).raise()
 	register := func(count int, source string) {
@@ -20,7 +20,7 @@ func TestSubmissions(t *testing.T) {
 	}
 	register(1, "one")
 	register(1, "one, with a comment")
-	h.must(RegisterJob{Job: testJob("a", 1)}) // by a program, the same
+	h.must(RegisterJob{Job: testJob("a", 1)}) // the same job without a source
 	if got := kept(0); got != "one, with a comment" {
 		t.Errorf("version 0: %q", got)
 	}
@@ -33,17 +33,17 @@ func TestSubmissions(t *testing.T) {
 		register(10+i, "more")
 	}
 	if kept(0) != "" || kept(3) != "more" {
-		t.Errorf("version 0 is gone, its text is %q; version 3 has %q", kept(0), kept(3))
+		t.Errorf("version 0 was pruned but has source %q; version 3 has %q", kept(0), kept(3))
 	}
 	h.must(StopJob{Namespace: "default", JobID: "a", Purge: true})
 	for _, table := range h.snap().Tables() {
 		if table.Table.String() == "submissions" && table.Rows > 0 {
-			t.Errorf("%d texts outlive their job", table.Rows)
+			t.Errorf("%d submissions outlived their job", table.Rows)
 		}
 	}
 }
 
-// TestSubmissionsOfAStack: what a stack is reverted to brings its text along.
+// TestSubmissionsOfAStack checks that reverting a stack restores the sources of its jobs.
 func TestSubmissionsOfAStack(t *testing.T) {
 	h := newTestStore(t).raise()
 	for i, source := range []string{"first", "second"} {

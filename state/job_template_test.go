@@ -15,13 +15,13 @@ func TestTaskPath(t *testing.T) {
 		"local//a/../b":       "local b",
 		"${NOMAD_TASK_DIR}/a": "local a", "${DROVER_ALLOC_DIR}/a/${NOMAD_ALLOC_INDEX}": "alloc a/${NOMAD_ALLOC_INDEX}",
 		"${env.NOMAD_SECRETS_DIR}/a": "secrets a", `${env["NOMAD_SECRETS_DIR"]}/a`: "secrets a",
-		"": "must not be empty", "local": "must name a file", "local/": "must name a file",
-		"local/a/": "must name a file",
+		"": "must not be empty", "local": "must be a file", "local/": "must be a file",
+		"local/a/": "must be a file",
 		"a":        " a", "/etc/app/x": " etc/app/x", "${NOMAD_TASK_DIR}/../x": " x", "${HOME}/x": " ${HOME}/x",
 		"locals/a":   " locals/a",
-		"../local/a": "must be in the task's directory", "local/../../etc/x": "must be in the task's directory",
-		"${NOMAD_TASK_DIR}/../../x": "must be in the task's directory", "..": "must be in the task's directory",
-		"/": "must name a file", "a/": "must name a file", "local/a\x00": "NUL",
+		"../local/a": "must be within the task directory", "local/../../etc/x": "must be within the task directory",
+		"${NOMAD_TASK_DIR}/../../x": "must be within the task directory", "..": "must be within the task directory",
+		"/": "must be a file", "a/": "must be a file", "local/a\x00": "NUL",
 	} {
 		dir, rest, err := TaskPath(written)
 		got := dir + " " + rest
@@ -34,7 +34,7 @@ func TestTaskPath(t *testing.T) {
 	}
 }
 
-// TestTemplateDiff: a plan names what changes of a template, by its file.
+// TestTemplateDiff checks that the diff identifies a template by its destination.
 func TestTemplateDiff(t *testing.T) {
 	a, b := testJob("a", 1), testJob("a", 1)
 	one, other := testTemplate(), testTemplate()

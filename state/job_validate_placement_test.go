@@ -8,18 +8,20 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func like(weight int) Affinity {
+func testAffinity(weight int) Affinity {
 	return Affinity{LTarget: "${node.class}", Operand: OperandEqual, RTarget: "ssd", Weight: weight}
 }
 
-// placementLimits are upper limits, each tried below, at and above it.
+// TestPlacementLimits tries each upper limit below, at and above its value.
 var placementLimits = []struct {
 	name  string
 	limit int
 	set   func(j *Job, n int)
 }{
-	{"affinities", 100, func(j *Job, n int) { j.Affinities = repeat(n, func(int) Affinity { return like(1) }) }},
-	{"affinity weight", 100, func(j *Job, n int) { group(j).Affinities = []Affinity{like(n)} }},
+	{"affinities", 100, func(j *Job, n int) {
+		j.Affinities = repeat(n, func(int) Affinity { return testAffinity(1) })
+	}},
+	{"affinity weight", 100, func(j *Job, n int) { group(j).Affinities = []Affinity{testAffinity(n)} }},
 	{"spreads", 20, func(j *Job, n int) {
 		j.Spreads = repeat(n, func(i int) Spread {
 			return Spread{Attribute: fmt.Sprint("${meta.", i, "}"),
@@ -59,7 +61,7 @@ var placementLimits = []struct {
 	}},
 	{"device affinities", 100, func(j *Job, n int) {
 		task(j).Resources.Devices = []RequestedDevice{{Name: "gpu", Count: 1,
-			Affinities: repeat(n, func(int) Affinity { return like(1) })}}
+			Affinities: repeat(n, func(int) Affinity { return testAffinity(1) })}}
 	}},
 }
 
@@ -78,7 +80,7 @@ func TestPlacementLimits(t *testing.T) {
 		limit int
 		set   func(j *Job, n int)
 	}{
-		{"affinity weight", -100, func(j *Job, n int) { task(j).Affinities = []Affinity{like(n)} }},
+		{"affinity weight", -100, func(j *Job, n int) { task(j).Affinities = []Affinity{testAffinity(n)} }},
 		{"spread weight", 1, func(j *Job, n int) { j.Spreads = []Spread{{Attribute: "x", Weight: n}} }},
 		{"spread percent", 0, func(j *Job, n int) {
 			j.Spreads = []Spread{{Attribute: "x", Weight: 1, SpreadTarget: []SpreadTarget{{Value: "a", Percent: n}}}}
@@ -109,34 +111,35 @@ func TestValidatePlacement(t *testing.T) {
 		alter func(j *Job)
 		want  string
 	}{
-		{func(j *Job) { j.Affinities = []Affinity{like(0)} },
-			"affinity.weight: must not be 0, which means nothing; from -100 to 100"},
+		{func(j *Job) { j.Affinities = []Affinity{testAffinity(0)} },
+			"affinity.weight: must be between -100 and 100, and not 0"},
 		{func(j *Job) { group(j).Affinities = []Affinity{{Operand: OperandDistinctHosts, Weight: 1}} },
-			`group "web": affinity: operator "distinct_hosts" is a constraint's; a spread block is the wish for it`},
+			`group "web": affinity: operator "distinct_hosts" is only valid in a constraint; use a spread block to express a preference`},
 		{func(j *Job) { task(j).Affinities = []Affinity{{Operand: OperandEqual, Weight: 1}} },
-			inTask + `affinity: operator "=" needs an attribute`},
+			inTask + `affinity: operator "=" requires an attribute`},
 		{func(j *Job) {
 			j.Affinities = []Affinity{{LTarget: "x", Operand: OperandRegexp, RTarget: "(", Weight: 1}}
 		},
-			"affinity: \"(\" is not a regular expression: error parsing regexp: missing closing ): `(`"},
+			"affinity: \"(\" is not a valid regular expression: error parsing regexp: missing closing ): `(`"},
 		{func(j *Job) { j.Spreads = []Spread{{Weight: 1}} },
-			"spread.attribute: must not be empty; such as ${node.datacenter}"},
+			"spread.attribute: must not be empty; for example, use ${node.datacenter}"},
 		{func(j *Job) { group(j).Spreads = []Spread{{Attribute: "x", Weight: 1}, {Attribute: "x", Weight: 1}} },
-			`group "web": spread: attribute "x" is there twice`},
+			`group "web": spread: attribute "x" is defined more than once`},
 		{func(j *Job) {
 			j.Spreads = []Spread{{Attribute: "x", Weight: 1, SpreadTarget: []SpreadTarget{{Value: "a", Percent: 60},
 				{Value: "b", Percent: 41}}}}
-		}, "spread.target.percent: must be at most 100 in all, is 101"},
+		}, "spread.target.percent: must add up to at most 100, got 101"},
 		{func(j *Job) {
 			j.Spreads = []Spread{{Attribute: "x", Weight: 1, SpreadTarget: []SpreadTarget{{Value: "a"}, {Value: "a"},
 				{}}}}
-		}, "spread.target: \"a\" is there twice\nspread.target: a value must be 1 to 16384 bytes, is 0"},
+		}, "spread.target: \"a\" is defined more than once\nspread.target: a value must be 1 to 16384 bytes, got 0"},
 		{func(j *Job) { task(j).Resources.Cores = 2 },
-			inTask + "resources.cores: cores and cpu exclude each other; whole cores are all of their cpu"},
+			inTask + "resources.cores: cores and cpu are mutually exclusive; reserved cores include all of their CPU " +
+				"time"},
 		{func(j *Job) { task(j).Resources.MilliCores = 2 },
-			inTask + "resources.cpu: MHz and thousandths of a core exclude each other"},
+			inTask + "resources.cpu: cannot be set in both MHz and millicores"},
 		{func(j *Job) { task(j).Resources.MemoryMaxMB = 255 },
-			inTask + "resources.memory_max: must be at least the memory of 256 MiB, is 255"},
+			inTask + "resources.memory_max: must be at least memory (256 MiB), got 255"},
 		{gpu(""), inTask + `resources.device: "" ` + kinds},
 		{gpu("nvidia/"), inTask + `resources.device: "nvidia/" ` + kinds},
 		{gpu("a/b/c/d"), inTask + `resources.device: "a/b/c/d" ` + kinds},
@@ -200,14 +203,18 @@ func TestValidateNodePlacement(t *testing.T) {
 	}
 	for want, alter := range map[string]func(n *Node){
 		"": func(n *Node) { *n = *richNode("n1") },
-		`node_pool: "all" is every node; name another pool`: func(n *Node) { n.NodePool = NodePoolAll },
-		"cores: must be ascending from 0, 1 is not":         func(n *Node) { n.Resources.Cores = []int{0, 2, 1} },
-		"cores: must be ascending from 0, -1 is not":        func(n *Node) { n.Resources.Cores = []int{-1} },
-		`device.a/b/c: instance "0" is there twice`: func(n *Node) {
+		`node_pool: "all" is reserved for the pool of all nodes; choose another name`: func(n *Node) { n.NodePool = NodePoolAll },
+		"cores: must be non-negative and in ascending order, got 1": func(n *Node) {
+			n.Resources.Cores = []int{0, 2, 1}
+		},
+		"cores: must be non-negative and in ascending order, got -1": func(n *Node) {
+			n.Resources.Cores = []int{-1}
+		},
+		`device.a/b/c: instance "0" is defined more than once`: func(n *Node) {
 			n.Resources.Devices = append(device(1), device(1)...)
 			n.Resources.Devices[1].Name = "d"
 		},
-		`device.a//c: a vendor, a type and a name are needed, of at most 128 bytes each and without a slash`: func(n *Node) { n.Resources.Devices = device(1); n.Resources.Devices[0].Type = "" },
+		`device.a//c: vendor, type and name are required, and must be at most 128 bytes each without a slash`: func(n *Node) { n.Resources.Devices = device(1); n.Resources.Devices[0].Type = "" },
 	} {
 		n := testNode("n1")
 		alter(n)

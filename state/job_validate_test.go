@@ -127,85 +127,85 @@ func TestLimits(t *testing.T) {
 	}
 }
 
-// validationCases each break one thing and say what the message must be.
+// validationCases each make one field invalid and give the expected message.
 var validationCases = []struct {
 	alter func(j *Job)
 	want  string
 }{
 	{func(j *Job) { j.ID = "" }, "id: must not be empty"},
-	{func(j *Job) { j.ID = "a b" }, "id: must not hold a space"},
-	{func(j *Job) { j.ID = "a\u202eb" }, `id: must not hold '\u202e'`},
-	{func(j *Job) { j.ID = "a\xff" }, "id: must be text in UTF-8"},
+	{func(j *Job) { j.ID = "a b" }, "id: must not contain a space"},
+	{func(j *Job) { j.ID = "a\u202eb" }, `id: must not contain '\u202e'`},
+	{func(j *Job) { j.ID = "a\xff" }, "id: must be valid UTF-8"},
 	{func(j *Job) { j.Namespace = "m\u00fc" },
-		"namespace: may hold the letters a to z, digits, '-', '_' and '.', not '\u00fc'"},
-	{func(j *Job) { group(j).Name = "g " }, `group "g ": name: must not begin or end with a space`},
-	{func(j *Job) { task(j).Name = "a/b" }, `group "web" task "a/b": name: must not hold '/'`},
+		"namespace: must contain only ASCII letters, digits, '-', '_' and '.', got '\u00fc'"},
+	{func(j *Job) { group(j).Name = "g " }, `group "g ": name: must not start or end with a space`},
+	{func(j *Job) { task(j).Name = "a/b" }, `group "web" task "a/b": name: must not contain '/'`},
 	{func(j *Job) { task(j).Name = ".a" },
-		`group "web" task ".a": name: must not begin with a dot, because it names a directory`},
+		`group "web" task ".a": name: must not start with a dot, because it is used as a directory name`},
 	{func(j *Job) { j.ID = ".." }, `id: must not be ".."`},
-	{func(j *Job) { j.Name = "a\nb" }, "name: must not hold control characters"},
+	{func(j *Job) { j.Name = "a\nb" }, "name: must not contain control characters"},
 	{func(j *Job) { j.Name = "" }, "name: must not be empty"},
-	{func(j *Job) { j.Type = "daemon" }, `type: must be "service", "batch", "system" or "sysbatch", is "daemon"`},
-	{func(j *Job) { j.Datacenters = nil }, `datacenters: there must be at least one; "*" means any`},
-	{func(j *Job) { j.Datacenters = []string{"[a"} }, `datacenters: "[a" is not a pattern: syntax error in pattern`},
-	{func(j *Job) { j.Datacenters = []string{""} }, `datacenters: "" is not a name`},
-	{func(j *Job) { j.TaskGroups = nil }, "group: there must be at least one"},
-	{func(j *Job) { j.TaskGroups = append(j.TaskGroups, j.TaskGroups[0]) }, `group: "web" is there twice`},
-	{func(j *Job) { group(j).Tasks = nil }, `group "web": task: there must be at least one`},
-	{func(j *Job) { group(j).Tasks = append(group(j).Tasks, *task(j)) }, `group "web": task: "server" is there twice`},
+	{func(j *Job) { j.Type = "daemon" }, `type: must be "service", "batch", "system" or "sysbatch", got "daemon"`},
+	{func(j *Job) { j.Datacenters = nil }, `datacenters: at least one is required; "*" matches any`},
+	{func(j *Job) { j.Datacenters = []string{"[a"} }, `datacenters: "[a" is not a valid pattern: syntax error in pattern`},
+	{func(j *Job) { j.Datacenters = []string{""} }, `datacenters: "" is not a valid name`},
+	{func(j *Job) { j.TaskGroups = nil }, "group: at least one is required"},
+	{func(j *Job) { j.TaskGroups = append(j.TaskGroups, j.TaskGroups[0]) }, `group: "web" is defined more than once`},
+	{func(j *Job) { group(j).Tasks = nil }, `group "web": task: at least one is required`},
+	{func(j *Job) { group(j).Tasks = append(group(j).Tasks, *task(j)) }, `group "web": task: "server" is defined more than once`},
 	{func(j *Job) { group(j).EphemeralDisk.SizeMB = 100 },
 		`group "web" task "server": logs: 10 files of 10 MiB do not fit into an ephemeral_disk of 100 MiB`},
 	{func(j *Job) { task(j).Resources.MemoryMB = 4 },
-		`group "web" task "server": resources.memory: must be at least 10 MiB, is 4`},
+		`group "web" task "server": resources.memory: must be at least 10 MiB, got 4`},
 	{func(j *Job) { task(j).Resources.CPU = 1 << 40 },
-		`group "web" task "server": resources.cpu: must be at most 53687091 MHz, is 1099511627776`},
+		`group "web" task "server": resources.cpu: must be at most 53687091 MHz, got 1099511627776`},
 	{func(j *Job) { task(j).Name = "alloc" },
-		`group "web" task "alloc": name: must not be "alloc", the directory that the tasks share`},
+		`group "web" task "alloc": name: must not be "alloc", which is the name of the shared directory`},
 	{func(j *Job) { task(j).Driver = "" }, `group "web" task "server": driver: must not be empty`},
-	{func(j *Job) { task(j).User = "a\x00" }, `group "web" task "server": user: must not hold control characters`},
+	{func(j *Job) { task(j).User = "a\x00" }, `group "web" task "server": user: must not contain control characters`},
 	{func(j *Job) { task(j).KillSignal = "TERM" },
-		`group "web" task "server": kill_signal: "TERM" is not a signal; write SIGTERM, SIGINT, SIGUSR1 …`},
+		`group "web" task "server": kill_signal: "TERM" is not a valid signal; use a name such as SIGTERM, SIGINT or SIGUSR1`},
 	{func(j *Job) { task(j).KillSignal = "SIGWHAT" },
-		`group "web" task "server": kill_signal: "SIGWHAT" is not a signal; write SIGTERM, SIGINT, SIGUSR1 …`},
+		`group "web" task "server": kill_signal: "SIGWHAT" is not a valid signal; use a name such as SIGTERM, SIGINT or SIGUSR1`},
 	{func(j *Job) { task(j).Env = map[string]string{"A=B": "c"} },
-		`group "web" task "server": env: "A=B" is not a name`},
+		`group "web" task "server": env: "A=B" is not a valid key`},
 	{func(j *Job) { task(j).Env = map[string]string{"A": "\x00"} },
-		`group "web" task "server": env.A: must not hold a NUL byte`},
+		`group "web" task "server": env.A: must not contain a NUL byte`},
 	{func(j *Job) { task(j).Config["n"] = math.NaN() }, `group "web" task "server": config.n: is not a finite number`},
 	{func(j *Job) { task(j).Config["n"] = []any{map[string]any{"x": struct{}{}}} },
 		`group "web" task "server": config.n: is not a JSON value`},
 	{func(j *Job) { task(j).RestartPolicy.Mode = "never" },
-		`group "web" task "server": restart.mode: must be "fail" or "delay", is "never"`},
-	{func(j *Job) { group(j).RestartPolicy.Delay = -1 }, `group "web": restart.delay: must not be negative, is -1ns`},
+		`group "web" task "server": restart.mode: must be "fail" or "delay", got "never"`},
+	{func(j *Job) { group(j).RestartPolicy.Delay = -1 }, `group "web": restart.delay: must not be negative, got -1ns`},
 	{func(j *Job) { group(j).ReschedulePolicy.Attempts = 1 },
-		`group "web": reschedule: attempts and unlimited exclude each other` + "\n" +
-			`group "web": reschedule.interval: attempts are counted in an interval of at least 15s, such as 1h; it is 0s`},
+		`group "web": reschedule: attempts and unlimited are mutually exclusive` + "\n" +
+			`group "web": reschedule.interval: must be at least 15s when attempts is set, for example 1h, got 0s`},
 	{func(j *Job) { group(j).ReschedulePolicy.DelayFunction = "random" },
-		`group "web": reschedule.delay_function: must be "constant", "exponential" or "fibonacci", is "random"`},
+		`group "web": reschedule.delay_function: must be "constant", "exponential" or "fibonacci", got "random"`},
 	{func(j *Job) { group(j).ReschedulePolicy.MaxDelay = 1 },
-		`group "web": reschedule.max_delay: must be at least the delay of 30s, is 1ns`},
-	{func(j *Job) { withPorts(j, []int{80, 80}, 0) }, `group "web": network.port.sb.static: port 80 is there twice`},
+		`group "web": reschedule.max_delay: must be at least the delay of 30s, got 1ns`},
+	{func(j *Job) { withPorts(j, []int{80, 80}, 0) }, `group "web": network.port.sb.static: port 80 is defined more than once`},
 	{func(j *Job) { withPorts(j, []int{80}, 1); group(j).Networks[0].DynamicPorts[0].Label = "sa" },
-		`group "web": network.port: label "sa" is there twice`},
+		`group "web": network.port: label "sa" is defined more than once`},
 	{func(j *Job) { withPorts(j, nil, 1); group(j).Networks[0].DynamicPorts[0].Value = 5 },
-		`group "web": network.port.da: a dynamic port has no number, it has 5`},
+		`group "web": network.port.da: a dynamic port must not have a number, got 5`},
 	{func(j *Job) { group(j).Networks = []Network{{Mode: "cni/x"}} },
-		`group "web": network.mode: may not be "cni/x"; it may be host, bridge, none`},
+		`group "web": network.mode: invalid value "cni/x"; must be one of host, bridge, none`},
 	{func(j *Job) { j.Constraints = []Constraint{{Operand: OperandEqual}} },
-		`constraint: operator "=" needs an attribute`},
+		`constraint: operator "=" requires an attribute`},
 	{func(j *Job) { j.Constraints = []Constraint{{LTarget: "x", Operand: "like"}} },
-		`constraint: operator "like" is not known`},
+		`constraint: unknown operator "like"`},
 	{func(j *Job) { j.Constraints = []Constraint{{LTarget: "x", Operand: OperandSetContains}} },
-		`constraint: operator "set_contains" needs a value`},
+		`constraint: operator "set_contains" requires a value`},
 	{func(j *Job) { j.Constraints = []Constraint{{LTarget: "x", Operand: OperandRegexp, RTarget: "("}} },
-		"constraint: \"(\" is not a regular expression: error parsing regexp: missing closing ): `(`"},
+		"constraint: \"(\" is not a valid regular expression: error parsing regexp: missing closing ): `(`"},
 	{func(j *Job) {
 		group(j).Constraints = []Constraint{{LTarget: "x", Operand: OperandDistinctProperty, RTarget: "0"}}
-	}, `group "web": constraint: distinct_property needs a number of at least 1, not "0"`},
+	}, `group "web": constraint: distinct_property requires a number of at least 1, got "0"`},
 	{func(j *Job) { task(j).Constraints = []Constraint{{Operand: OperandDistinctHosts}} },
-		`group "web" task "server": constraint: operator "distinct_hosts" belongs to a job or a group, not to a task`},
+		`group "web" task "server": constraint: operator "distinct_hosts" is only valid in a job or group, not in a task`},
 	{func(j *Job) { j.Constraints = []Constraint{{LTarget: "x", Operand: OperandVersion, RTarget: "new"}} },
-		`constraint: "new" is not a version constraint, such as ">= 1.2, < 2.0": malformed constraint: new`},
+		`constraint: "new" is not a valid version constraint, such as ">= 1.2, < 2.0": malformed constraint: new`},
 	{func(j *Job) {
 		j.Constraints = []Constraint{{LTarget: strings.Repeat("x", 1<<15), Operand: OperandEqual}}
 	}, `constraint: attribute and value must be at most 16384 bytes`},
@@ -225,7 +225,7 @@ func TestValidate(t *testing.T) {
 		}
 		var field *FieldError
 		if !errors.As(err, &field) {
-			t.Errorf("%T is no *FieldError", err)
+			t.Errorf("got %T, want *FieldError", err)
 		}
 	}
 }
@@ -265,19 +265,19 @@ func TestValidJobs(t *testing.T) {
 
 func TestValidateNode(t *testing.T) {
 	for want, alter := range map[string]func(n *Node){
-		"":                                   func(*Node) {},
-		"id: must not be empty":              func(n *Node) { n.ID = "" },
-		"cpu: must be at least 0 MHz, is -1": func(n *Node) { n.Resources.CPU = -1 },
-		"max_dynamic_port: must be at least 20000, is 5": func(n *Node) {
+		"":                                    func(*Node) {},
+		"id: must not be empty":               func(n *Node) { n.ID = "" },
+		"cpu: must be at least 0 MHz, got -1": func(n *Node) { n.Resources.CPU = -1 },
+		"max_dynamic_port: must be at least 20000, got 5": func(n *Node) {
 			n.Resources.MaxDynamicPort = 5
 		},
 		"boot: 18446744073709551615 is out of range": func(n *Node) {
 			n.Boot = math.MaxUint64
 		},
-		"http address: must not hold control characters\nregion: must not be \"..\"": func(n *Node) {
+		"http address: must not contain control characters\nregion: must not be \"..\"": func(n *Node) {
 			n.HTTPAddr, n.Region = "\n", ".."
 		},
-		"attributes: attributes, meta and drivers must be at most 262144 bytes in all, are 300053": func(n *Node) {
+		"attributes: attributes, meta and drivers must be at most 262144 bytes in total, got 300053": func(n *Node) {
 			n.Meta = map[string]string{"x": strings.Repeat("y", 300_000)}
 			n.Attributes = nil
 		},

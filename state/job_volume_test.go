@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestKeptOn: what only one node has, and only if it is written to.
+// TestKeptOn checks that only writable volumes that are local to the node are listed.
 func TestKeptOn(t *testing.T) {
 	g := &TaskGroup{
 		Volumes: map[string]VolumeRequest{"a": {Source: "pg"}, "ro": {Source: "pg", ReadOnly: true},

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// TestDeletedNamespaceKeepsItsLimits: whoever still has access cannot create the namespace again without them.
+// TestDeletedNamespaceKeepsItsLimits checks that a user who still has access cannot recreate a deleted namespace
+// without its limits.
 func TestDeletedNamespaceKeepsItsLimits(t *testing.T) {
 	h := newTestStore(t).raise()
 	h.reportVolumes("n1")
@@ -16,7 +17,7 @@ func TestDeletedNamespaceKeepsItsLimits(t *testing.T) {
 	variable := PutVariable{Variable: &Variable{Namespace: "shop", Path: "s", Version: 1, Sealed: []byte("x"),
 		DataKey: "k"}}
 	h.must(variable)
-	h.refuse(DeleteNamespace{Name: "shop"}, ErrConflict)
+	h.mustFail(DeleteNamespace{Name: "shop"}, ErrConflict)
 	h.must(DeleteVariable{Namespace: "shop", Path: "s"})
 	h.must(DeleteNamespace{Name: "shop"})
 
@@ -25,14 +26,14 @@ func TestDeletedNamespaceKeepsItsLimits(t *testing.T) {
 	creators := []Command{RegisterJob{Job: j}, variable, ClaimVolumes{Namespace: "shop", Names: []string{"v"}},
 		CreateVolume{Volume: &Volume{Name: "pg", Namespace: "shop", Copy: &VolumeCopy{NodeID: "n1", Dir: "d"}}}}
 	for _, c := range creators {
-		h.refuse(c, ErrConflict)
+		h.mustFail(c, ErrConflict)
 	}
 	if n := h.snap().Namespace("shop"); n != nil {
-		t.Fatalf("it exists again: %+v", n)
+		t.Fatalf("the namespace was recreated: %+v", n)
 	}
 	h.reportVolumes("n2", "shop/data") // a node returns with its data
 	if n := h.snap().Namespace("shop"); n == nil || n.Capabilities == nil || !n.Capabilities.DisableHostAccess {
-		t.Fatalf("it is back without its limits: %+v", n)
+		t.Fatalf("the namespace was recreated without its limits: %+v", n)
 	}
 
 	limited = &Namespace{Name: "lab", Quota: "lab"}
@@ -44,8 +45,9 @@ func TestDeletedNamespaceKeepsItsLimits(t *testing.T) {
 	h.must(RegisterJob{Job: j}) // it had no limits when it was last deleted
 }
 
-// TestDeletedNamespaceEndsAccess: its team gets no access to a later namespace of the same name.
-func TestDeletedNamespaceEndsAccess(t *testing.T) {
+// TestDeletedNamespaceRevokesAccess checks that a deleted namespace's users get no access to a later namespace of the
+// same name.
+func TestDeletedNamespaceRevokesAccess(t *testing.T) {
 	h := storeWithInvitation(t, Invitation{Role: RoleUser, User: "carol", Uses: 1, TTL: time.Hour,
 		Policies: []string{"developer@shop"}})
 	h.must(PutNamespace{Namespace: &Namespace{Name: "shop"}})
@@ -65,6 +67,6 @@ func TestDeletedNamespaceEndsAccess(t *testing.T) {
 	}
 	h.must(PutNamespace{Namespace: &Namespace{Name: "workshop"}})
 	if h.snap().ACLIndex() <= s.ACLIndex() {
-		t.Error("cached rights outlast a change of the namespaces that policies are limited to")
+		t.Error("cached permissions were not invalidated when a scoped namespace changed")
 	}
 }

@@ -112,7 +112,7 @@ func TestDispatchKeepsMaxPriority(t *testing.T) {
 	j.Type = JobTypeBatch
 	j.ParameterizedJob = &ParameterizedJob{Payload: "optional"}
 	h.job(j)
-	h.refuse(DispatchJob{Namespace: "default", JobID: "a", RunID: "a/dispatch-1-00000001", Priority: 61}, ErrConflict)
+	h.mustFail(DispatchJob{Namespace: "default", JobID: "a", RunID: "a/dispatch-1-00000001", Priority: 61}, ErrConflict)
 	h.must(DispatchJob{Namespace: "default", JobID: "a", RunID: "a/dispatch-1-00000001", Priority: 60})
 }
 
@@ -125,7 +125,7 @@ func TestNamespaceWithoutHostNetworkIsPrivate(t *testing.T) {
 	}
 }
 
-// TestScaleDownBeyondLimits: a job that is older than its namespace's limits can shrink, but not grow or change.
+// TestScaleDownBeyondLimits checks that a job that predates its namespace's limits can shrink, but not grow or change.
 func TestScaleDownBeyondLimits(t *testing.T) {
 	h := newTestStore(t).raise()
 	scaled := func(count, priority int) RegisterJob {
@@ -136,10 +136,10 @@ func TestScaleDownBeyondLimits(t *testing.T) {
 	h.must(RegisterJob{Job: scaled(3, 80).Job})
 	h.must(PutNamespace{Namespace: &Namespace{Name: NamespaceDefault,
 		Capabilities: &NamespaceCapabilities{MaxPriority: 50}}})
-	h.refuse(scaled(4, 80), ErrConflict)
-	h.refuse(scaled(2, 90), ErrConflict)
+	h.mustFail(scaled(4, 80), ErrConflict)
+	h.mustFail(scaled(2, 90), ErrConflict)
 	h.must(scaled(0, 80))
-	h.refuse(scaled(1, 80), ErrConflict)
+	h.mustFail(scaled(1, 80), ErrConflict)
 }
 
 func TestDescribeOption(t *testing.T) {

@@ -22,9 +22,9 @@ func (h *testStore) limit(r QuotaResources, namespaces ...string) {
 func TestQuotaNeedsLevel4(t *testing.T) {
 	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: 3})
-	h.refuse(PutQuota{Quota: testQuota(QuotaResources{})}, ErrLevel)
-	h.refuse(PutNamespace{Namespace: &Namespace{Name: "shop", Quota: "team"}}, ErrLevel)
-	h.refuse(PutNamespace{Namespace: &Namespace{Name: "shop", Capabilities: RestrictedCapabilities()}}, ErrLevel)
+	h.mustFail(PutQuota{Quota: testQuota(QuotaResources{})}, ErrLevel)
+	h.mustFail(PutNamespace{Namespace: &Namespace{Name: "shop", Quota: "team"}}, ErrLevel)
+	h.mustFail(PutNamespace{Namespace: &Namespace{Name: "shop", Capabilities: RestrictedCapabilities()}}, ErrLevel)
 	h.must(PutNamespace{Namespace: &Namespace{Name: "shop", Capabilities: &NamespaceCapabilities{
 		EnabledTaskDrivers: []string{"docker"},
 	}}})
@@ -33,10 +33,10 @@ func TestQuotaNeedsLevel4(t *testing.T) {
 func TestQuotaInUseStays(t *testing.T) {
 	h := newTestStore(t).raise()
 	h.limit(QuotaResources{CPU: 1}, "shop")
-	h.refuse(DeleteQuota{Name: "team"}, ErrConflict)
+	h.mustFail(DeleteQuota{Name: "team"}, ErrConflict)
 	h.must(PutNamespace{Namespace: &Namespace{Name: "shop"}})
 	h.must(DeleteQuota{Name: "team"})
-	h.refuse(DeleteQuota{Name: "team"}, ErrNotFound)
+	h.mustFail(DeleteQuota{Name: "team"}, ErrNotFound)
 }
 
 func TestQuotaValidate(t *testing.T) {
@@ -52,8 +52,8 @@ func TestQuotaValidate(t *testing.T) {
 	}
 }
 
-// TestRefereeKeepsQuota checks plans that ignore a quota which two namespaces share.
-func TestRefereeKeepsQuota(t *testing.T) {
+// TestVerifierEnforcesQuota checks plans that ignore a quota which two namespaces share.
+func TestVerifierEnforcesQuota(t *testing.T) {
 	for reason, r := range map[string]QuotaResources{
 		"allocations: needs 1, 2 of 2 in use":                 {Allocations: 2},
 		"cpu: needs 500 MHz, 1000 of 1499 MHz in use":         {CPU: 1499},
@@ -77,7 +77,7 @@ func TestRefereeKeepsQuota(t *testing.T) {
 			h.place(job("default-2"), 0, "n1") // has no quota
 			first, j := h.place(job("shop"), 0, "n1"), job("default")
 
-			// A record that is dropped whole gives back what it took.
+			// A record that is rejected as a whole releases its quota.
 			c := h.planCommand(record(j, []int{0, 1}, []int{0, 0}), "n1")
 			c.Records = append(c.Records, c.Records[0])
 			c.Records[0].Atomic = true
@@ -105,8 +105,8 @@ func TestVolumeQuota(t *testing.T) {
 	}
 	h.must(create("default", "free", 9000))
 	h.must(create("shop", "a", 1000))
-	h.refuse(create("shop", "b", 1001), ErrConflict)
-	h.refuse(create("shop", "b", 0), ErrConflict) // counts as 1 GiB
+	h.mustFail(create("shop", "b", 1001), ErrConflict)
+	h.mustFail(create("shop", "b", 0), ErrConflict) // counts as 1 GiB
 	h.must(create("shop", "b", 1000))
 }
 
@@ -119,8 +119,8 @@ func TestVariableQuota(t *testing.T) {
 		c.Variable.Sealed = make([]byte, 100_000)
 		return c
 	}
-	for version := range uint64(MaxVariableVersions + 2) { // old versions make way for new ones
+	for version := range uint64(MaxVariableVersions + 2) { // new versions evict old ones
 		h.must(put("a", version+1))
 	}
-	h.refuse(put("b", 1), ErrConflict)
+	h.mustFail(put("b", 1), ErrConflict)
 }

@@ -10,8 +10,8 @@ func TestAliasesFollowAllocations(t *testing.T) {
 	group(j).Networks[0].Mode, group(j).Services[0].Aliases = NetworkBridge, []string{"my_db"}
 	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: 3})
-	h.refuse(RegisterJob{Job: j}, ErrLevel)
-	h.refuse(ApplyJobs{Jobs: []AppliedJob{{Job: j}}}, ErrLevel)
+	h.mustFail(RegisterJob{Job: j}, ErrLevel)
+	h.mustFail(ApplyJobs{Jobs: []AppliedJob{{Job: j}}}, ErrLevel)
 	h.must(RaiseLevel{Term: testTerm, Level: 4})
 	h.must(RegisterNode{Node: podNode("n1")})
 	j = h.job(j)
@@ -33,11 +33,11 @@ func TestAliasesFollowAllocations(t *testing.T) {
 	first := h.place(j, 0, "n1", 20001)
 	h.place(j, 1, "n1", 20002)
 	want("[{shop [my_db] [] [{1 1} {1 2}]}]")
-	h.says(first, 1, TaskRunning, CheckPassing)
+	h.reportCheck(first, 1, TaskRunning, CheckPassing)
 	want("[{shop [my_db] [{1 1}] [{1 2}]}]")
 }
 
-// TestServiceAtUnpublishedPort: a port that is given by its number is at the address of the task's network.
+// TestServiceAtUnpublishedPort checks that a numeric port is advertised at the address of the task's network.
 func TestServiceAtUnpublishedPort(t *testing.T) {
 	g := groupWithMode(NetworkHost, containerTask("c", "network_mode", "bridge"), Task{Name: "p", Driver: "exec"})
 	node := &Node{Number: 1, HostIP: "192.0.2.1"}

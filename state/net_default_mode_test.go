@@ -116,11 +116,11 @@ func TestNetworkDefaultSetting(t *testing.T) {
 	created := newTestStore(t)
 	created.must(RaiseLevel{Term: testTerm, Level: 4, NewCluster: true})
 	want(created, NetworkBridge)
-	created.refuse(SetNetworkDefault{Mode: NetworkNone}, ErrInvalid)
+	created.mustFail(SetNetworkDefault{Mode: NetworkNone}, ErrInvalid)
 
 	upgraded := newTestStore(t)
 	upgraded.must(RaiseLevel{Term: testTerm, Level: 3})
-	upgraded.refuse(SetNetworkDefault{Mode: NetworkBridge}, ErrLevel)
+	upgraded.mustFail(SetNetworkDefault{Mode: NetworkBridge}, ErrLevel)
 	backup := upgraded.store.Snapshot()
 	upgraded.must(RaiseLevel{Term: testTerm, Level: 4, NewCluster: true})
 	want(upgraded, NetworkHost)

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// served is a job whose service is at a dynamic port and has a check.
+// served returns a job whose service has a dynamic port and a check.
 func served(id string, count int) *Job {
 	j := withPorts(testJob(id, count), nil, 1)
 	j.TaskGroups[0].Services = []Service{{Name: "shop", Provider: "nomad", PortLabel: "da", Checks: []ServiceCheck{{
@@ -17,8 +17,8 @@ func served(id string, count int) *Job {
 	return j
 }
 
-// says lets a node tell how the check of an allocation stands.
-func (h *testStore) says(a *Alloc, seq uint64, task, check string) {
+// reportCheck reports the status of an allocation's check.
+func (h *testStore) reportCheck(a *Alloc, seq uint64, task, check string) {
 	h.t.Helper()
 	ts := TaskState{State: task}
 	if check != "" {
@@ -29,8 +29,8 @@ func (h *testStore) says(a *Alloc, seq uint64, task, check string) {
 	}}}}})
 }
 
-// behind is what is behind the service "shop": the ports of those that serve, and why others do not.
-func (h *testStore) behind() string {
+// instances describes the service "shop": the ports of its ready allocations, and why the others are not ready.
+func (h *testStore) instances() string {
 	var out []string
 	for _, o := range h.snap().Offers("default", "shop") {
 		if o.Why != "" {
@@ -43,15 +43,15 @@ func (h *testStore) behind() string {
 	return strings.Join(out, "; ")
 }
 
-// TestEndpointsFollowTheRows tells the life of a service with two allocations.
-func TestEndpointsFollowTheRows(t *testing.T) {
+// TestEndpointLifecycle follows the lifecycle of a service with two allocations.
+func TestEndpointLifecycle(t *testing.T) {
 	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
 	h.node("n1")
 	h.node("n2")
 	j := h.job(served("shop", 2))
 	var a, b *Alloc
-	told := map[string]*ServiceRegistration{}
+	fromEvents := map[string]*ServiceRegistration{}
 	cursor := h.store.EventCursor(0)
 	for _, step := range []struct {
 		what string
@@ -64,41 +64,41 @@ func TestEndpointsFollowTheRows(t *testing.T) {
 			b = h.place(j, 1, "n2", 20002)
 		},
 			"shop.web[0]: it has not started yet; shop.web[1]: it has not started yet"},
-		{"one runs", func() { h.says(a, 1, TaskRunning, "") },
+		{"one runs", func() { h.reportCheck(a, 1, TaskRunning, "") },
 			`shop.web[0]: its check "up" has no result yet; shop.web[1]: it has not started yet`},
-		{"its check passes", func() { h.says(a, 2, TaskRunning, CheckPassing) },
+		{"its check passes", func() { h.reportCheck(a, 2, TaskRunning, CheckPassing) },
 			"shop.web[1]: it has not started yet; 80→20001"},
-		{"both pass", func() { h.says(b, 1, TaskRunning, CheckPassing) }, "80→20001; 80→20002"},
-		{"a warning serves", func() { h.says(b, 2, TaskRunning, CheckWarning) }, "80→20001; 80→20002"},
-		{"a check fails", func() { h.says(b, 3, TaskRunning, CheckCritical) },
+		{"both pass", func() { h.reportCheck(b, 1, TaskRunning, CheckPassing) }, "80→20001; 80→20002"},
+		{"a warning counts as ready", func() { h.reportCheck(b, 2, TaskRunning, CheckWarning) }, "80→20001; 80→20002"},
+		{"a check fails", func() { h.reportCheck(b, 3, TaskRunning, CheckCritical) },
 			`shop.web[1]: its check "up" is critical: no route; 80→20001`},
-		{"the task starts again", func() { h.says(b, 4, TaskPending, CheckPassing) },
+		{"the task starts again", func() { h.reportCheck(b, 4, TaskPending, CheckPassing) },
 			`shop.web[1]: its task "server" is not running; 80→20001`},
-		{"it is well again", func() { h.says(b, 5, TaskRunning, CheckPassing) }, "80→20001; 80→20002"},
+		{"it is well again", func() { h.reportCheck(b, 5, TaskRunning, CheckPassing) }, "80→20001; 80→20002"},
 		{"a node is cut off", func() {
 			h.must(SetNodeStatus{Term: testTerm, Changes: []NodeStatusChange{{NodeID: "n2", Boot: 1,
 				Status: NodeStatusDisconnected}}})
 		}, "80→20001; 80→20002"},
 		{"it is down", func() { h.down("n2") }, "shop.web[1]: its node n2 is down; 80→20001"},
-		{"the other is told to stop, and still runs", func() {
+		{"the other is marked to stop, but still running", func() {
 			rec := record(j, []int{-1}, []int{-1})
 			rec.Stop = []StopRef{stopRef(h.snap().Alloc(a.ID))}
 			h.plan(rec)
 		}, "shop.web[0]: it is about to stop; shop.web[1]: its node n2 is down"},
-		{"it has ended", func() { h.report(a, 9, ClientComplete) }, "shop.web[1]: its node n2 is down"},
+		{"it has stopped", func() { h.report(a, 9, ClientComplete) }, "shop.web[1]: its node n2 is down"},
 	} {
 		step.do()
-		if h.behind() != step.want {
-			t.Errorf("%s: got  %s\nwant %s", step.what, h.behind(), step.want)
+		if h.instances() != step.want {
+			t.Errorf("%s: got  %s\nwant %s", step.what, h.instances(), step.want)
 		}
-		cursor = h.follow(t, cursor, told)
-		if serve := h.snap().Endpoints("default", "shop"); len(told) != len(serve) {
-			t.Errorf("%s: by the events %d serve, want %d", step.what, len(told), len(serve))
+		cursor = h.follow(t, cursor, fromEvents)
+		if serve := h.snap().Endpoints("default", "shop"); len(fromEvents) != len(serve) {
+			t.Errorf("%s: %d endpoints according to the events, want %d", step.what, len(fromEvents), len(serve))
 		}
 	}
 }
 
-// follow has somebody know who serves by the events alone.
+// follow tracks the ready allocations from events alone.
 func (h *testStore) follow(t *testing.T, from EventCursor, told map[string]*ServiceRegistration) EventCursor {
 	t.Helper()
 	batches, next, _ := h.store.Events(from)
@@ -110,7 +110,7 @@ func (h *testStore) follow(t *testing.T, from EventCursor, told map[string]*Serv
 			case e.Type != EventServiceDeregistration:
 				continue
 			case known == nil || e.Payload.Service.AllocID != known.AllocID:
-				t.Errorf("an event says that %s serves no more, which it did not", e.Key)
+				t.Errorf("an event removed endpoint %s, which was never added", e.Key)
 			default:
 				delete(told, e.Key)
 			}
@@ -122,7 +122,7 @@ func (h *testStore) follow(t *testing.T, from EventCursor, told map[string]*Serv
 	return next
 }
 
-// TestListen: others find a service at the port that its program is known by, not at the one that its node had free.
+// TestListen checks that a service listens at the application's port, not at the dynamic host port.
 func TestListen(t *testing.T) {
 	for label, want := range map[string]int{"db": 80, "da": 80, "sa": 8443, "9000": 9000, "": 0} {
 		j := withPorts(testJob("a", 1), []int{8443}, 2)
@@ -137,7 +137,7 @@ func TestListen(t *testing.T) {
 	}
 }
 
-// TestCheckOfSeveralServices: nodes report the checks of a task in the order of the job file, whatever their names.
+// TestCheckOfSeveralServices checks that nodes report a task's checks in job file order, regardless of their names.
 func TestCheckOfSeveralServices(t *testing.T) {
 	j := served("shop", 1)
 	other := j.TaskGroups[0].Services[0]
@@ -157,7 +157,8 @@ func TestCheckOfSeveralServices(t *testing.T) {
 	}
 }
 
-// TestServiceKeepsItsNumber over new versions, other jobs and an hour without any, but not for ever.
+// TestServiceKeepsItsNumber checks that a service's number survives new versions, other jobs and an hour of disuse, and
+// then expires.
 func TestServiceKeepsItsNumber(t *testing.T) {
 	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
@@ -199,7 +200,7 @@ func TestServiceKeepsItsNumber(t *testing.T) {
 	}
 }
 
-// TestServiceNumbersAreUnique even where hashes meet.
+// TestServiceNumbersAreUnique checks that hash collisions yield distinct numbers.
 func TestServiceNumbersAreUnique(t *testing.T) {
 	taken := map[int]bool{}
 	for i := range MaxServices {
@@ -208,11 +209,11 @@ func TestServiceNumbersAreUnique(t *testing.T) {
 			t.Fatalf("service %d has the number %d", i, n)
 		}
 		taken[n] = true
-		if i == 2000 { // the rest would only take time
+		if i == 2000 { // enough to cover collisions
 			break
 		}
 	}
 	if a, b := freeNumber(nil, "x"), freeNumber(nil, "x"); a != b {
-		t.Errorf("one name asks for %d and %d", a, b)
+		t.Errorf("the same name got the numbers %d and %d", a, b)
 	}
 }

@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// A shared address stays with its holder while that lives, also without its agent, and goes to who has lived longest
-// when it dies. Who returns takes nothing back.
-func TestSharedHolder(t *testing.T) {
+// TestFloatingIPHolder checks that a floating IP stays with its holder while the node is up, even without its agent,
+// and fails over to the longest-running node. A returning node does not take it back.
+func TestFloatingIPHolder(t *testing.T) {
 	addr := netip.MustParseAddr("192.0.2.10")
 	h := newTestStore(t).raise()
 	join := func(id string) {
@@ -28,7 +28,7 @@ func TestSharedHolder(t *testing.T) {
 			t.Errorf("holders are %v, want %s", got, id)
 		}
 	}
-	h.must(RegisterNode{Node: podNode("n0")}) // it shares no address
+	h.must(RegisterNode{Node: podNode("n0")}) // this node has no floating IP
 	join("n2")
 	want("n2")
 	join("n1")
@@ -46,14 +46,14 @@ func TestSharedHolder(t *testing.T) {
 	judge("n3", NodeStatusDown)
 	want("n2")
 	now++
-	h.must(YieldAddress{Term: testTerm, Time: now, NodeIDs: []string{"n2"}}) // it is silent, and not judged yet
+	h.must(YieldAddress{Term: testTerm, Time: now, NodeIDs: []string{"n2"}}) // unreachable, but not yet marked down
 	want("n1")
 	join("n2") // it registers again
 	want("n1")
 }
 
-// Nodes begin to share an address when their pod network is up, in any order. An older one that comes later leaves it
-// where it is, even before the holder has said that it answers there: else both would answer for a moment.
+// TestHolderKeepsItsAddress checks that an older node that starts sharing a floating IP later does not take it over,
+// even before the holder has confirmed the address. Otherwise both would briefly serve it.
 func TestHolderKeepsItsAddress(t *testing.T) {
 	h := newTestStore(t).raise()
 	h.must(RegisterNode{Node: podNode("old")})

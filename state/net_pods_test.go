@@ -7,14 +7,14 @@ import (
 	"testing"
 )
 
-// podNode is a machine whose allocations can have addresses of their own.
+// podNode returns a node that supports the pod network.
 func podNode(id string) *Node {
 	n := testNode(id)
 	n.MTU = 1500
 	return n
 }
 
-// bridged has the copies of a job get addresses of their own.
+// bridged puts a job's allocations in bridge mode.
 func bridged(j *Job) *Job {
 	group(j).Networks = []Network{{Mode: NetworkBridge, DynamicPorts: []Port{{Label: "http", To: 80}}}}
 	return j
@@ -28,11 +28,11 @@ func TestAddressesAreReusedLate(t *testing.T) {
 	first := h.place(j, 0, "n2", 20000)
 	want := []AllocPort{{Label: "http", HostIP: "10.0.0.1", HostPort: 20000, AllocIP: "10.64.4.1", To: 80}}
 	if first.Slot != 1 || len(first.Ports) != 1 || first.Ports[0] != want[0] {
-		t.Errorf("the first copy on node 2 has slot %d and ports %+v", first.Slot, first.Ports)
+		t.Errorf("the first allocation on node 2 has slot %d and ports %+v", first.Slot, first.Ports)
 	}
 	h.report(first, 1, ClientFailed)
 	if next := h.place(j, 1, "n2", 20000); next.Slot != 2 {
-		t.Errorf("the address of a copy that just ended is given again: slot %d", next.Slot)
+		t.Errorf("the address of a just stopped allocation was reused: slot %d", next.Slot)
 	}
 	if free := h.snap().HeldOn("n2").FreeAddresses(); free != MaxSlot-1 {
 		t.Errorf("%d addresses are free", free)
@@ -44,7 +44,7 @@ func TestAddressesAreReusedLate(t *testing.T) {
 	}
 	for _, s := range []*Snapshot{h.snap(), restored.Snapshot()} {
 		if slot := s.nextSlot(s.allocs.byNode.get("n2")); slot != 3 {
-			t.Errorf("the next copy gets slot %d", slot)
+			t.Errorf("the next allocation gets slot %d", slot)
 		}
 	}
 }
@@ -70,8 +70,8 @@ func TestNodeWithoutFreeAddresses(t *testing.T) {
 	}
 }
 
-// TestDockersHabit: a container that names a port with another number inside has an address of its own.
-func TestDockersHabit(t *testing.T) {
+// TestPortMappingGetsAddress checks that a container that maps a port to a different number gets its own IP address.
+func TestPortMappingGetsAddress(t *testing.T) {
 	http := Port{Label: "http", To: 80}
 	named := map[string]any{"ports": []any{"http"}}
 	for name, c := range map[string]struct {
@@ -100,14 +100,14 @@ func TestDockersHabit(t *testing.T) {
 	}
 }
 
-func TestNodesGetTheirPartOfTheRange(t *testing.T) {
+func TestNodeSubnets(t *testing.T) {
 	h := newTestStore(t)
 	h.node("old")
 	h.must(RaiseLevel{Term: testTerm, Level: 2})
 	if h.snap().Node("old").Number != 0 || h.snap().PodRange().IsValid() {
 		t.Error("a cluster of level 2 has a pod network")
 	}
-	h.refuse(RaiseLevel{Term: testTerm, Level: 3, PodRange: "10.0.0.0/24"}, ErrInvalid)
+	h.mustFail(RaiseLevel{Term: testTerm, Level: 3, PodRange: "10.0.0.0/24"}, ErrInvalid)
 	h.must(RaiseLevel{Term: testTerm, Level: 3, PodRange: "172.16.0.0/12"})
 	h.must(RaiseLevel{Term: testTerm, Level: 3, PodRange: "10.64.0.0/10"})
 	if got := h.snap().PodRange().String(); got != "172.16.0.0/12" {
@@ -115,7 +115,7 @@ func TestNodesGetTheirPartOfTheRange(t *testing.T) {
 	}
 	for i, id := range []string{"new", "old", "newer"} {
 		n := podNode(id)
-		n.Number = 77 // it is the cluster's to give
+		n.Number = 77 // ignored, because the cluster assigns it
 		h.must(RegisterNode{Node: n})
 		if got, want := h.snap().Node(id).Number, []int{2, 1, 3}[i]; got != want {
 			t.Errorf("node %s has number %d, want %d", id, got, want)
@@ -126,8 +126,8 @@ func TestNodesGetTheirPartOfTheRange(t *testing.T) {
 func TestPodNetworkNeedsLevel3(t *testing.T) {
 	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: 2})
-	h.refuse(RegisterJob{Job: bridged(testJob("a", 1))}, ErrLevel)
-	h.refuse(RegisterNode{Node: podNode("n1")}, ErrLevel)
+	h.mustFail(RegisterJob{Job: bridged(testJob("a", 1))}, ErrLevel)
+	h.mustFail(RegisterNode{Node: podNode("n1")}, ErrLevel)
 	if n := podNode("n1").AtLevel(2); n.MTU != 0 {
 		t.Errorf("a node of level 2 has an MTU of %d", n.MTU)
 	}
@@ -136,7 +136,7 @@ func TestPodNetworkNeedsLevel3(t *testing.T) {
 	group(mapped).Networks = []Network{{Mode: NetworkHost, DynamicPorts: []Port{{Label: "http", To: 80}}}}
 	task(mapped).Driver, task(mapped).Config = "docker", map[string]any{"image": "web", "ports": []any{"http"}}
 	if a := h.place(h.job(mapped), 0, "n1", 20000); a.Slot != 0 || a.Ports[0].AllocIP != "" {
-		t.Errorf("a cluster of level 2 gives addresses: %+v", a)
+		t.Errorf("a cluster at level 2 assigned an address: %+v", a)
 	}
 }
 
@@ -162,12 +162,12 @@ func TestHostNetworks(t *testing.T) {
 func TestNetworkIsValidated(t *testing.T) {
 	port := []Port{{Label: "http"}}
 	for want, n := range map[string]Network{
-		`network.mode: may not be "cni/x"`:             {Mode: "cni/x"},
-		`network.port: nothing reaches a port in mode`: {Mode: NetworkNone, DynamicPorts: port},
-		`network.hostname: "a_b" is not a host name`:   {Mode: NetworkHost, Hostname: "a_b"},
-		`network.dns.servers: "dns" is not an IP`:      {Mode: NetworkHost, DNS: &DNSConfig{Servers: []string{"dns"}}},
-		`network.dns.options: "a b" is not one word`:   {Mode: NetworkHost, DNS: &DNSConfig{Options: []string{"a b"}}},
-		`network.port.http.host_network: may hold the l`: {Mode: NetworkHost,
+		`network.mode: invalid value "cni/x"`:              {Mode: "cni/x"},
+		`network.port: ports are unreachable in mode`:      {Mode: NetworkNone, DynamicPorts: port},
+		`network.hostname: "a_b" is not a valid host name`: {Mode: NetworkHost, Hostname: "a_b"},
+		`network.dns.servers: "dns" is not an IP`:          {Mode: NetworkHost, DNS: &DNSConfig{Servers: []string{"dns"}}},
+		`network.dns.options: "a b" must be a single word`: {Mode: NetworkHost, DNS: &DNSConfig{Options: []string{"a b"}}},
+		`network.port.http.host_network: must contain only ASCII l`: {Mode: NetworkHost,
 			DynamicPorts: []Port{{Label: "http", HostNetwork: "ä"}}},
 	} {
 		j := testJob("a", 1)

@@ -17,7 +17,7 @@ func withCheck(j *Job) *ServiceCheck {
 	return &g.Services[0].Checks[0]
 }
 
-// TestServicesNeedLevel3: servers of an older version would drop them.
+// TestServicesNeedLevel3 checks that services require level 3, because older servers would drop them.
 func TestServicesNeedLevel3(t *testing.T) {
 	of := map[string]func(*Job){
 		"group": func(j *Job) { withCheck(j) },
@@ -38,24 +38,24 @@ func TestServicesNeedLevel3(t *testing.T) {
 func TestValidateChecks(t *testing.T) {
 	for want, change := range map[string]func(*Job, *ServiceCheck){
 		"": func(*Job, *ServiceCheck) {},
-		"service[0].check[0].interval: must be at least 1s, is 10ms": func(_ *Job, c *ServiceCheck) {
+		"service[0].check[0].interval: must be at least 1s, got 10ms": func(_ *Job, c *ServiceCheck) {
 			c.Interval = 10 * time.Millisecond
 		},
-		"service[0].check[0].path: a check of type http needs a path": func(_ *Job, c *ServiceCheck) { c.Path = "" },
-		"service[0].check[0]: a check of type http needs a port": func(j *Job, _ *ServiceCheck) {
+		"service[0].check[0].path: an http check requires a path": func(_ *Job, c *ServiceCheck) { c.Path = "" },
+		"service[0].check[0]: a check of type http requires a port": func(j *Job, _ *ServiceCheck) {
 			j.TaskGroups[0].Services[0].PortLabel = ""
 		},
 		`service[0].check[0].port: the group has no port "x"; add network`: func(_ *Job, c *ServiceCheck) {
 			c.PortLabel = "x"
 		},
-		"service[0].check[0].command: a check of type script needs a command": func(_ *Job, c *ServiceCheck) {
+		"service[0].check[0].command: a script check requires a command": func(_ *Job, c *ServiceCheck) {
 			c.Type = CheckScript
 		},
 		`service[0].check[0].task: the group has no task "x"`: func(_ *Job, c *ServiceCheck) { c.TaskName = "x" },
 		"service[0].check[0].check_restart.limit: must be at least 0": func(_ *Job, c *ServiceCheck) {
 			c.CheckRestart = &CheckRestart{Limit: -1}
 		},
-		`service[0].check[0].type: may not be "udp"; it may be http, tcp`: func(_ *Job, c *ServiceCheck) {
+		`service[0].check[0].type: invalid value "udp"; must be one of http, tcp`: func(_ *Job, c *ServiceCheck) {
 			c.Type = "udp"
 		},
 	} {

@@ -14,7 +14,7 @@ func TestNetworkSettings(t *testing.T) {
 		{}, {Encryption: "on"}, {MTU: new(575)}, {MTU: new(-1)}, {MTU: new(65476)},
 		{Mode: NetworkHost, Encryption: EncryptionOff, MTU: new(1)}, {Mode: "nat", MTU: new(1400)},
 	} {
-		h.refuse(bad, ErrInvalid)
+		h.mustFail(bad, ErrInvalid)
 	}
 	s := h.snap()
 	if got := s.NetworkSettings(); got != (NetworkSettings{EncryptionRequired, 1300}) || !s.meta.PrivateNetwork {

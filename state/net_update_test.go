@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// someTable has some of ten nodes and services, each as one of a few.
-func someTable(r *rand.Rand) *NetUpdate {
+// randomTable returns a table with a random subset of ten nodes and services.
+func randomTable(r *rand.Rand) *NetUpdate {
 	u := &NetUpdate{Whole: true, Range: netip.MustParsePrefix(DefaultPodRange)}
 	for i := range 10 {
 		if r.IntN(3) > 0 {
@@ -22,12 +22,12 @@ func someTable(r *rand.Rand) *NetUpdate {
 	return u
 }
 
-// TestTablesFollowEachOther: whatever changes, what was changed into a table is that table, and its digest says so.
-func TestTablesFollowEachOther(t *testing.T) {
+// TestNetTableUpdates checks that applying an update yields the target table and its digest.
+func TestNetTableUpdates(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
-	have, _ := (*NetTable)(nil).With(someTable(r))
+	have, _ := (*NetTable)(nil).With(randomTable(r))
 	for range 500 {
-		whole := someTable(r)
+		whole := randomTable(r)
 		want, _ := have.With(whole)
 		u := &NetUpdate{Range: whole.Range, Digest: want.Digest}
 		for i := range want.Nodes {
@@ -56,14 +56,15 @@ func TestTablesFollowEachOther(t *testing.T) {
 		}
 		u.Digest++
 		if _, same := have.With(u); same {
-			t.Fatal("another digest is taken for the same")
+			t.Fatal("an update with a wrong digest was accepted")
 		}
 		have = got
 	}
 }
 
-// TestWithoutTheDead: only those leave who run on dead nodes, and what servers said stays as it was.
-func TestWithoutTheDead(t *testing.T) {
+// TestNetTableWithout checks that only endpoints on the given nodes are removed, and that the original table is
+// unchanged.
+func TestNetTableWithout(t *testing.T) {
 	table, _ := (*NetTable)(nil).With(&NetUpdate{Index: 7, Whole: true, Services: []NetService{{
 		Namespace: "default", Name: "web", Number: 1, Endpoints: []Endpoint{{Node: 1}, {Node: 2}}}}})
 	if got := table.Without([]int{1}); len(got.Services[0].Endpoints) != 1 || len(table.Services[0].Endpoints) != 2 {

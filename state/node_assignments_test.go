@@ -7,27 +7,26 @@ import (
 	"pgregory.net/rapid"
 )
 
-// checkOrders: a node is to be told something exactly when one more allocation is to run on it, or one no longer by the
-// leader's word.
+// checkOrders checks that a node's assignments change exactly when the leader adds or stops one of its allocations.
 func checkOrders(t rapid.TB, old, now *Snapshot) {
 	for n := range now.Nodes() {
-		told := false
+		notified := false
 		ended := false
 		stopped := false
 		for a := range now.AllocsByNode(n.ID) {
 			b := old.Alloc(a.ID)
 			ran := b != nil && b.IsToRun()
-			told = told || a.IsToRun() != ran && (a.IsToRun() || a.TerminalDesired())
+			notified = notified || a.IsToRun() != ran && (a.IsToRun() || a.TerminalDesired())
 			ended = ended || ran && !a.IsToRun() && !a.TerminalDesired()
 			stopped = stopped || ran && !a.IsToRun() && a.TerminalDesired()
 		}
 		for a := range old.AllocsByNode(n.ID) {
 			gone := a.IsToRun() && now.Alloc(a.ID) == nil
-			told, stopped = told || gone, stopped || gone
+			notified, stopped = notified || gone, stopped || gone
 		}
 		before, after := old.OrdersOf(n.ID), now.OrdersOf(n.ID)
 		want := Orders{Run: after.Run, At: before.At, Ended: before.Ended, Stopped: before.Stopped}
-		if told {
+		if notified {
 			want.At = now.Index()
 		}
 		if ended {
@@ -42,8 +41,8 @@ func checkOrders(t rapid.TB, old, now *Snapshot) {
 	}
 }
 
-// TestDigest: the order does not matter, what was added and taken away again leaves no trace, and sets of one size
-// differ.
+// TestDigest checks that the digest is order-independent, that removal undoes addition, and that different sets of
+// equal size differ.
 func TestDigest(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		ids := rapid.SliceOfNDistinct(rapid.StringN(1, 8, -1), 2, 20, rapid.ID[string]).Draw(rt, "ids")
@@ -66,8 +65,8 @@ func TestDigest(t *testing.T) {
 	})
 }
 
-// TestOrdersOf: what the leader wants is news for the node, what the node says itself is none, and nothing is forgotten
-// when its last allocation has ended.
+// TestOrdersOf checks that only the leader's changes alter a node's assignments, and that their index survives the
+// node's last allocation.
 func TestOrdersOf(t *testing.T) {
 	h := newTestStore(t)
 	h.node("n1")

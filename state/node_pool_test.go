@@ -17,18 +17,18 @@ func poolNames(s *Snapshot) string {
 
 func TestNodePools(t *testing.T) {
 	h := newTestStore(t)
-	h.refuse(UpsertNodePool{Pool: &NodePool{Name: "gpu"}}, ErrLevel)
+	h.mustFail(UpsertNodePool{Pool: &NodePool{Name: "gpu"}}, ErrLevel)
 	h.raise()
 	if got, want := poolNames(h.snap()), "all default"; got != want {
 		t.Errorf("a new cluster has %q, want %q", got, want)
 	}
 	for _, name := range []string{NodePoolAll, NodePoolDefault} {
-		h.refuse(UpsertNodePool{Pool: &NodePool{Name: name, Description: "mine"}}, ErrConflict)
-		h.refuse(DeleteNodePool{Name: name}, ErrConflict)
+		h.mustFail(UpsertNodePool{Pool: &NodePool{Name: name, Description: "mine"}}, ErrConflict)
+		h.mustFail(DeleteNodePool{Name: name}, ErrConflict)
 	}
-	h.refuse(UpsertNodePool{}, ErrInvalid)
-	h.refuse(UpsertNodePool{Pool: &NodePool{Name: "a b"}}, ErrInvalid)
-	h.refuse(DeleteNodePool{Name: "gpu"}, ErrNotFound)
+	h.mustFail(UpsertNodePool{}, ErrInvalid)
+	h.mustFail(UpsertNodePool{Pool: &NodePool{Name: "a b"}}, ErrInvalid)
+	h.mustFail(DeleteNodePool{Name: "gpu"}, ErrNotFound)
 	h.must(UpsertNodePool{Pool: &NodePool{Name: "gpu", Description: "with GPUs", ModifyIndex: 99}})
 	p := h.snap().NodePool("gpu")
 	if p == nil || p.Description != "with GPUs" || p.CreateIndex != h.index || p.ModifyIndex != h.index {
@@ -54,9 +54,9 @@ func TestUsedNodePoolStays(t *testing.T) {
 	n.NodePool = "edge"
 	h.must(RegisterNode{Node: n})
 	if h.snap().NodePool("edge") == nil {
-		t.Fatal("a node of an unknown pool creates it")
+		t.Fatal("a node in an unknown pool did not create the pool")
 	}
-	h.refuse(DeleteNodePool{Name: "edge"}, ErrConflict)
+	h.mustFail(DeleteNodePool{Name: "edge"}, ErrConflict)
 	j := testJob("a", 1)
 	j.NodePool = "edge"
 	h.job(j)
@@ -71,12 +71,13 @@ func TestUsedNodePoolStays(t *testing.T) {
 	h.must(DeleteNodePool{Name: "edge"})
 	again := testJob("a", 1)
 	again.NodePool = "edge"
-	h.refuse(RegisterJob{Job: again}, ErrInvalid) // it cannot start again in a pool that is gone
+	h.mustFail(RegisterJob{Job: again}, ErrInvalid) // the job cannot restart in a deleted pool
 	again.NodePool = NodePoolAll
 	h.must(RegisterJob{Job: again})
 }
 
-// TestRaisedClusterAdoptsPools: jobs that a level-1 cluster took, in pools that are only names, go on.
+// TestRaisedClusterAdoptsPools checks that jobs registered at level 1, when pools were only names, keep working after
+// the level is raised.
 func TestRaisedClusterAdoptsPools(t *testing.T) {
 	h := newTestStore(t)
 	n, j := testNode("n1"), testJob("a", 1)
@@ -92,20 +93,20 @@ func TestRaisedClusterAdoptsPools(t *testing.T) {
 	}
 	j2 := testJob("b", 1)
 	j2.NodePool = "nowhere"
-	h.refuse(RegisterJob{Job: j2}, ErrInvalid)
+	h.mustFail(RegisterJob{Job: j2}, ErrInvalid)
 }
 
 func TestSchedulerConfig(t *testing.T) {
 	h := newTestStore(t)
 	spread := SchedulerConfig{SchedulerAlgorithm: AlgorithmSpread}
-	h.refuse(SetSchedulerConfig{Config: spread}, ErrLevel)
+	h.mustFail(SetSchedulerConfig{Config: spread}, ErrLevel)
 	h.raise()
 	if h.snap().SchedulerConfig() != nil || h.snap().SchedulerAlgorithm("default", "binpack") != AlgorithmBinPack {
-		t.Error("a new cluster places by its servers' settings")
+		t.Error("a new cluster must use its servers' scheduler settings")
 	}
-	h.refuse(SetSchedulerConfig{}, ErrInvalid)
-	h.refuse(SetSchedulerConfig{Config: SchedulerConfig{SchedulerAlgorithm: "best"}}, ErrInvalid)
-	h.refuse(SetSchedulerConfig{Config: spread, EnforceIndex: true, ModifyIndex: 1}, ErrIndexMismatch)
+	h.mustFail(SetSchedulerConfig{}, ErrInvalid)
+	h.mustFail(SetSchedulerConfig{Config: SchedulerConfig{SchedulerAlgorithm: "best"}}, ErrInvalid)
+	h.mustFail(SetSchedulerConfig{Config: spread, EnforceIndex: true, ModifyIndex: 1}, ErrIndexMismatch)
 	h.must(SetSchedulerConfig{Config: spread, EnforceIndex: true})
 	c := h.snap().SchedulerConfig()
 	if c.CreateIndex != h.index || c.ModifyIndex != h.index || h.snap().SchedulerAlgorithm("default",
@@ -119,14 +120,14 @@ func TestSchedulerConfig(t *testing.T) {
 	h.must(UpsertNodePool{Pool: &NodePool{Name: "big",
 		SchedulerConfiguration: &NodePoolSchedulerConfig{SchedulerAlgorithm: AlgorithmBinPack}}})
 	if got := h.snap().SchedulerAlgorithm("big", "x"); got != AlgorithmBinPack {
-		t.Errorf("pool big is placed by %s", got)
+		t.Errorf("pool big uses the algorithm %s", got)
 	}
 	h.job(testJob("old", 1))
 	spread.RejectJobRegistration = true
 	h.must(SetSchedulerConfig{Config: spread, EnforceIndex: true, ModifyIndex: c.ModifyIndex})
-	h.refuse(RegisterJob{Job: testJob("a", 1)}, ErrConflict)
+	h.mustFail(RegisterJob{Job: testJob("a", 1)}, ErrConflict)
 	h.must(StopJob{Namespace: "default", JobID: "old"})
-	h.refuse(RegisterJob{Job: testJob("old", 1)}, ErrConflict)
+	h.mustFail(RegisterJob{Job: testJob("old", 1)}, ErrConflict)
 }
 
 func TestNodePoolLimits(t *testing.T) {

@@ -47,7 +47,7 @@ func TestPortSetsAgreeWithMaps(t *testing.T) {
 			t.Fatalf("%d taken from %d to %d, want %d", got, lo, hi, want)
 		}
 		if !s.Has(0) || !s.Has(65536) || !s.Has(-5) {
-			t.Fatal("what is no port is not free")
+			t.Fatal("an invalid port is reported as free")
 		}
 	})
 }

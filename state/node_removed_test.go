@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// members is a secure cluster that changes by commands.
+// members is a secure cluster that is modified through commands.
 type members struct {
 	*testing.T
 	snap *Snapshot
 }
 
-// newMembers has the servers s1, s2 and s3, the worker w and the plain invitation "old".
+// newMembers returns a cluster with the servers s1, s2 and s3, the worker w and the plain invitation "old".
 func newMembers(t *testing.T, level int) *members {
 	m := &members{T: t, snap: NewStore().Snapshot()}
 	m.must(Lead{NodeID: "s1"})
@@ -96,7 +96,7 @@ func TestRemovedNodeNeedsNewInvitation(t *testing.T) {
 		t.Errorf("removed at %d, then %+v", expelled, m.snap.Keyring())
 	}
 	if err := m.try(enrolment("w", "old")); !errors.Is(err, ErrNotInvited) {
-		t.Errorf("by the invitation that it came by: %v", err)
+		t.Errorf("join with the original invitation: %v", err)
 	}
 	m.invite("new", RoleAny)
 	m.must(enrolment("w", "new"))

@@ -17,7 +17,7 @@ func TestRegisterNode(t *testing.T) {
 	r := h.must(RegisterNode{Node: in, Time: 50}).(RegisterNodeResult)
 	n := h.snap().Node("n1")
 	if n.Status != NodeStatusReady || n.Eligibility != NodeEligible || n.Returns != nil || n.StatusUpdatedAt != 50 {
-		t.Errorf("what is the cluster's was taken from the agent: %+v", n)
+		t.Errorf("cluster-owned fields were taken from the agent: %+v", n)
 	}
 	if r.Generation != n.Generation || r.Boot != 1 {
 		t.Errorf("result %+v, row %+v", r, n)
@@ -41,8 +41,8 @@ func TestRegisterNode(t *testing.T) {
 		got.Boot != 2 {
 		t.Errorf("agent restarted: %+v", got)
 	}
-	h.refuse(RegisterNode{}, ErrInvalid)
-	h.refuse(RegisterNode{Node: &Node{ID: "../x"}}, ErrInvalid)
+	h.mustFail(RegisterNode{}, ErrInvalid)
+	h.mustFail(RegisterNode{Node: &Node{ID: "../x"}}, ErrInvalid)
 }
 
 func TestNodeComesBack(t *testing.T) {
@@ -72,7 +72,7 @@ func TestNodeComesBack(t *testing.T) {
 	back.Time = 300
 	h.must(back)
 	if got := one.Node("n1").Returns; got[3] != 200 {
-		t.Errorf("a snapshot looked ahead to has changed with the store: %v", got)
+		t.Errorf("a speculative snapshot changed with the store: %v", got)
 	}
 	generation = h.snap().Node("n1").Generation
 	h.must(SetNodeStatus{Term: testTerm, Changes: []NodeStatusChange{{NodeID: "n1", Boot: 1,
@@ -90,7 +90,7 @@ func TestClonedNode(t *testing.T) {
 	clone.Name = "twin"
 	clone.PeerAddr = "elsewhere:4647"
 	clone.Boot = 2
-	h.refuse(RegisterNode{Node: clone}, ErrConflict)
+	h.mustFail(RegisterNode{Node: clone}, ErrConflict)
 	err := h.try(RegisterNode{Node: clone}).(error).Error()
 	for _, want := range []string{"twin", "n1", "elsewhere:4647", "n1:4647"} {
 		if !strings.Contains(err, want) {
@@ -99,7 +99,7 @@ func TestClonedNode(t *testing.T) {
 	}
 	h.must(SetNodeStatus{Term: testTerm, Changes: []NodeStatusChange{{NodeID: "n1", Boot: 1,
 		Status: NodeStatusDisconnected}}})
-	h.refuse(RegisterNode{Node: clone}, ErrConflict) // the other one may be alive
+	h.mustFail(RegisterNode{Node: clone}, ErrConflict) // the other one may be alive
 	h.must(DeclareNodeLost{NodeID: "n1"})
 	if got := h.snap().Node("n1"); got.StatusDescription != "declared lost by an operator" ||
 		got.Status != NodeStatusDown {
@@ -109,7 +109,7 @@ func TestClonedNode(t *testing.T) {
 	if got := h.snap().Node("n1"); got.Name != "twin" || got.PeerAddr != clone.PeerAddr || len(got.Returns) != 1 {
 		t.Errorf("taken over: %+v", got)
 	}
-	h.refuse(DeclareNodeLost{NodeID: "none"}, ErrNotFound)
+	h.mustFail(DeclareNodeLost{NodeID: "none"}, ErrNotFound)
 }
 
 func TestWipedAgentTakesItsNodeBack(t *testing.T) {
@@ -152,7 +152,7 @@ func TestLowLevelAgentIsRefused(t *testing.T) {
 	h := newTestStore(t)
 	n := testNode("n1")
 	n.Level = 0
-	h.refuse(RegisterNode{Node: n}, ErrLevel)
+	h.mustFail(RegisterNode{Node: n}, ErrLevel)
 	if err := h.try(RegisterNode{Node: n}).(error).Error(); !strings.Contains(err, "n1") ||
 		!strings.Contains(err, "upgrade") {
 		t.Errorf("error %q", err)
@@ -162,7 +162,7 @@ func TestLowLevelAgentIsRefused(t *testing.T) {
 func TestSetNodeStatus(t *testing.T) {
 	h := newTestStore(t)
 	h.node("n1")
-	h.refuse(SetNodeStatus{Term: testTerm, Changes: []NodeStatusChange{{NodeID: "n1", Boot: 1, Status: "asleep"}}},
+	h.mustFail(SetNodeStatus{Term: testTerm, Changes: []NodeStatusChange{{NodeID: "n1", Boot: 1, Status: "asleep"}}},
 		ErrInvalid)
 	r := h.must(SetNodeStatus{Term: testTerm, Time: 9, Changes: []NodeStatusChange{
 		{NodeID: "n1", Boot: 2, Status: NodeStatusDown},
@@ -189,8 +189,8 @@ func TestSetEligibility(t *testing.T) {
 	if n := h.snap().Node("n1"); n.Eligibility != NodeIneligible || n.ModifyIndex != index {
 		t.Errorf("row %+v", n)
 	}
-	h.refuse(SetEligibility{NodeID: "n1", Eligibility: "perhaps"}, ErrInvalid)
-	h.refuse(SetEligibility{NodeID: "none", Eligibility: NodeEligible}, ErrNotFound)
+	h.mustFail(SetEligibility{NodeID: "n1", Eligibility: "perhaps"}, ErrInvalid)
+	h.mustFail(SetEligibility{NodeID: "none", Eligibility: NodeEligible}, ErrNotFound)
 }
 
 func TestDerivedStatuses(t *testing.T) {
@@ -216,12 +216,12 @@ func TestDerivedStatuses(t *testing.T) {
 			t.Errorf("node %s: holds %v, want %v", step.status, got, step.holds)
 		}
 		if row.ClientStatus != ClientRunning {
-			t.Errorf("node %s: %s was written over the node's word", step.status, row.ClientStatus)
+			t.Errorf("node %s: the reported status was overwritten with %s", step.status, row.ClientStatus)
 		}
 	}
 	h.report(a, 2, ClientComplete)
 	h.down("n1")
 	if got := h.snap().ClientStatus(h.snap().Alloc(a.ID)); got != ClientComplete {
-		t.Errorf("an ended copy on a lost node is %s", got)
+		t.Errorf("a terminal allocation on a lost node is %s", got)
 	}
 }

@@ -8,30 +8,30 @@ import (
 	"pgregory.net/rapid"
 )
 
-// checkNews fails unless news are among what is dirty, and all is news that is more than a new copy or a node's word
-// that one runs.
-func checkNews(t rapid.TB, old, now *Snapshot, jobs map[JobKey]bool, nodes map[string]bool) {
+// checkUnplanned checks that unplanned changes are a subset of the dirty set, and include every change other than a new
+// allocation or a report that one is running.
+func checkUnplanned(t rapid.TB, old, now *Snapshot, jobs map[JobKey]bool, nodes map[string]bool) {
 	newsJobs, newsNodes := map[JobKey]bool{}, map[string]bool{}
 	for k := range now.JobsNewsSince(old.Index()) {
 		newsJobs[k] = true
 		if !jobs[k] {
-			t.Fatalf("job %v is news and not dirty", k)
+			t.Fatalf("job %v has an unplanned change but is not dirty", k)
 		}
 	}
 	for id := range now.NodesNewsSince(old.Index()) {
 		newsNodes[id] = true
 		if !nodes[id] {
-			t.Fatalf("node %s is news and not dirty", id)
+			t.Fatalf("node %s has an unplanned change but is not dirty", id)
 		}
 	}
 	for key := range rowsDiffer(rowsByKey(old.jobs), rowsByKey(now.jobs)) {
 		if !newsJobs[splitKey(key)] {
-			t.Fatalf("the row of job %q changed and is no news", key)
+			t.Fatalf("job %q changed without an unplanned mark", key)
 		}
 	}
 	for id := range rowsDiffer(rowsByKey(old.nodes), rowsByKey(now.nodes)) {
 		if !newsNodes[id] {
-			t.Fatalf("the row of node %s changed and is no news", id)
+			t.Fatalf("node %s changed without an unplanned mark", id)
 		}
 	}
 	for id := range rowsDiffer(allocsOf(old), allocsOf(now)) {
@@ -47,13 +47,14 @@ func checkNews(t rapid.TB, old, now *Snapshot, jobs map[JobKey]bool, nodes map[s
 		}
 		a := cmp.Or(after, before)
 		if !newsJobs[JobKey{a.Namespace, a.JobID}] || !newsNodes[a.NodeID] {
-			t.Fatalf("allocation %s changed from %+v to %+v and is no news", id, before, after)
+			t.Fatalf("allocation %s changed from %+v to %+v without an unplanned mark", id, before, after)
 		}
 	}
 }
 
-// TestNews: what plans place and what runs is no news, everything else is.
-func TestNews(t *testing.T) {
+// TestUnplannedChanges checks that every change counts as unplanned, except placements and reports that they are
+// running.
+func TestUnplannedChanges(t *testing.T) {
 	h := newTestStore(t)
 	h.node("n1")
 	j := h.job(testJob("a", 3))
@@ -69,7 +70,7 @@ func TestNews(t *testing.T) {
 		t.Helper()
 		jobs, nodes := since()
 		if slices.Contains(jobs, key) != jobNews || slices.Contains(nodes, "n1") != nodeNews {
-			t.Errorf("%s: news are jobs %v and nodes %v", what, jobs, nodes)
+			t.Errorf("%s: unplanned changes of jobs %v and nodes %v", what, jobs, nodes)
 		}
 		if !slices.Contains(slices.Collect(h.snap().JobsDirtySince(h.index-1)), key) {
 			t.Errorf("%s: the job is not dirty", what)
@@ -77,7 +78,7 @@ func TestNews(t *testing.T) {
 	}
 	expect("a job", true, false)
 	a := h.place(j, 0, "n1")
-	expect("a copy", false, false)
+	expect("a placement", false, false)
 	h.report(a, 1, ClientRunning)
 	expect("it runs", false, false)
 	h.report(a, 2, ClientFailed)
@@ -99,6 +100,6 @@ func TestNews(t *testing.T) {
 		h.must(h.planCommand(record(j, []int{1}, []int{0}), "n1"))
 	}
 	if plans, all := h.snap().PlansSince(0); len(plans) != maxPlans || all {
-		t.Errorf("%d plans are remembered, all is %v", len(plans), all)
+		t.Errorf("%d plans are recorded, complete is %v", len(plans), all)
 	}
 }

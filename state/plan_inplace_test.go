@@ -14,8 +14,8 @@ func checkedJob(path string, tags ...string) *Job {
 	return j
 }
 
-// TestChangedCheckWaitsForDeployment: registering a changed check updates no allocation; a plan does, unless the
-// allocation has changed since it was made.
+// TestChangedCheckWaitsForDeployment checks that a changed check is applied by a plan, not by the registration, and
+// only if the allocation is unchanged since the plan.
 func TestChangedCheckWaitsForDeployment(t *testing.T) {
 	h := newTestStore(t).raise()
 	h.node("n1")
@@ -41,8 +41,8 @@ func TestChangedCheckWaitsForDeployment(t *testing.T) {
 	}
 }
 
-// TestInPlace: a version that only adds a tag is taken over by what runs, and its node is told. Its roll-out has
-// succeeded at once. Only another count is nobody's business.
+// TestInPlace checks that a version that only adds a tag updates allocations in place, notifies their node and succeeds
+// immediately. A count change notifies no node.
 func TestInPlace(t *testing.T) {
 	h := newTestStore(t).raise()
 	h.node("n1")
@@ -57,14 +57,14 @@ func TestInPlace(t *testing.T) {
 	}
 	for _, id := range ids {
 		if a := h.snap().Alloc(id); a.JobVersion != 1 || a.Told() != j.JobModifyIndex || a.CreateIndex == a.Told() {
-			t.Errorf("%s is of version %d, told %d", a.Name, a.JobVersion, a.Told())
+			t.Errorf("%s has version %d, assignment index %d", a.Name, a.JobVersion, a.Told())
 		}
 	}
 	if h.snap().Alloc(ids[0]).AllocGroup != h.snap().Alloc(ids[1]).AllocGroup {
-		t.Error("they share nothing any more")
+		t.Error("the allocations no longer share their group data")
 	}
 	if o := h.snap().OrdersOf("n1"); o.At != j.JobModifyIndex || o.Moved != o.At || o.Run.Count != 2 {
-		t.Errorf("the node is not told: %+v", o)
+		t.Errorf("the node was not notified: %+v", o)
 	}
 
 	scaled := checkedJob("/a", "tag")
@@ -73,6 +73,6 @@ func TestInPlace(t *testing.T) {
 	other := rolledJob("2", 3)
 	h.must(RegisterJob{Job: other})
 	if a := h.snap().Alloc(ids[0]); h.rolled().Version != 3 || a.JobVersion != 1 {
-		t.Errorf("it took over version %d", a.JobVersion)
+		t.Errorf("the allocation was updated to version %d", a.JobVersion)
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestNoPlanOvercommits lets careless plans fight over two nodes with cores and devices: whatever they ask for, at no
-// index does a node hold more than it has, or something twice.
+// TestNoPlanOvercommits applies random plans to two nodes with cores and devices, and checks that no node is ever
+// overcommitted and no resource is assigned twice.
 func TestNoPlanOvercommits(t *testing.T) {
 	rich := 0
 	rapid.Check(t, func(rt *rapid.T) {
@@ -43,11 +43,11 @@ func TestNoPlanOvercommits(t *testing.T) {
 		g.finish()
 	})
 	if rich < 100 {
-		t.Errorf("only %d cores and devices were given out: the test has lost its point", rich)
+		t.Errorf("only %d cores and devices were assigned, too few for a meaningful test", rich)
 	}
 }
 
-// richJob asks for a little of everything.
+// richJob returns a job that requests a little of every resource.
 func (g *history) richJob(id string) *Job {
 	j := testJob(id, 4)
 	r := &task(j).Resources

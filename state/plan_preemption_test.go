@@ -5,8 +5,9 @@ import (
 	"testing"
 )
 
-// crowd is a node full of two allocations of job "low", and job "high" of a priority that wants half of it.
-func crowd(t *testing.T, priority int) (h *testStore, low []*Alloc, high *Job) {
+// fullNode returns a store whose node is filled by two allocations of job "low", and a higher-priority job "high" that
+// needs half of it.
+func fullNode(t *testing.T, priority int) (h *testStore, low []*Alloc, high *Job) {
 	h = newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: 3})
 	h.must(SetSchedulerConfig{Config: SchedulerConfig{SchedulerAlgorithm: AlgorithmBinPack,
@@ -27,7 +28,7 @@ func evictRef(a *Alloc) StopRef {
 }
 
 func TestPreemption(t *testing.T) {
-	h, low, high := crowd(t, 60)
+	h, low, high := fullNode(t, 60)
 	rec := record(high, []int{0}, []int{0})
 	rec.Evict = [][]StopRef{{evictRef(low[1])}}
 	c := h.planCommand(rec, "n1")
@@ -39,13 +40,13 @@ func TestPreemption(t *testing.T) {
 	if !slices.Equal(a.After(), []string{victim.ID}) || victim.PreemptedFor() != a.ID ||
 		victim.DesiredStatus != DesiredEvict ||
 		victim.DesiredDescription != "preempted by high.web[0], which has priority 60" {
-		t.Errorf("it is %+v after %+v, its victim %+v", a, a.Preemption, victim)
+		t.Errorf("the allocation is %+v after %+v, its victim %+v", a, a.Preemption, victim)
 	}
 	if held := h.snap().HeldOn("n1"); held.CPU != 6000 {
-		t.Errorf("%d MHz are held until the victim has ended", held.CPU)
+		t.Errorf("%d MHz are held before the victim has stopped", held.CPU)
 	}
 	if got := h.plan(record(h.job(testJob("other", 1)), []int{0}, []int{0}), "n1"); got.Placed != 0 {
-		t.Error("others find room on a node where all is promised")
+		t.Error("an allocation was placed on a fully reserved node")
 	}
 	h.report(victim, 1, ClientComplete)
 	if held := h.snap().HeldOn("n1"); held.CPU != 4000 {
@@ -53,16 +54,18 @@ func TestPreemption(t *testing.T) {
 	}
 }
 
-// TestLatePreemption has a plan that preempts arrive after something has changed: then nothing ends for nothing.
+// TestLatePreemption checks that a stale preempting plan evicts nothing needlessly.
 func TestLatePreemption(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		alter  func(h *testStore, low []*Alloc, c *ApplyPlan)
 		reason string
 	}{
-		{"it has ended", func(h *testStore, low []*Alloc, _ *ApplyPlan) { h.report(low[1], 1, ClientFailed) },
+		{"the victim has stopped", func(h *testStore, low []*Alloc, _ *ApplyPlan) { h.report(low[1], 1, ClientFailed) },
 			"allocation to stop was modified"},
-		{"another has ended", func(h *testStore, low []*Alloc, _ *ApplyPlan) { h.report(low[0], 1, ClientFailed) },
+		{"another allocation has stopped", func(h *testStore, low []*Alloc, _ *ApplyPlan) {
+			h.report(low[0], 1, ClientFailed)
+		},
 			"ID would be preempted unnecessarily"},
 		{"too many", func(_ *testStore, low []*Alloc, c *ApplyPlan) {
 			c.Records[0].Evict[0] = append(c.Records[0].Evict[0], evictRef(low[0]))
@@ -86,7 +89,7 @@ func TestLatePreemption(t *testing.T) {
 		}, "allocation to preempt is named twice"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			h, low, high := crowd(t, 60)
+			h, low, high := fullNode(t, 60)
 			rec := record(high, []int{0}, []int{0})
 			rec.Evict = [][]StopRef{{evictRef(low[1])}}
 			plan := h.planCommand(rec, "n1")
@@ -100,9 +103,9 @@ func TestLatePreemption(t *testing.T) {
 	}
 }
 
-// TestPromisedPorts has a port that two allocations hold for a while: it is taken until both have ended.
-func TestPromisedPorts(t *testing.T) {
-	h, _, _ := crowd(t, 60)
+// TestPreemptedPorts checks that a port that a victim and its preemptor both hold stays taken until both have stopped.
+func TestPreemptedPorts(t *testing.T) {
+	h, _, _ := fullNode(t, 60)
 	low := h.place(h.job(withPorts(testJob("a", 1), []int{8080}, 0)), 0, "n2")
 	j := withPorts(testJob("b", 1), []int{8080}, 0)
 	j.Priority = 70
@@ -114,22 +117,22 @@ func TestPromisedPorts(t *testing.T) {
 	}
 	h.report(low, 1, ClientComplete)
 	if !h.snap().HeldOn("n2").Ports.Has(8080) {
-		t.Error("the port is free when its first holder has ended")
+		t.Error("the port is free after only its first holder has stopped")
 	}
 	h.report(h.snap().Alloc(AllocID(c.Seed, 0)), 2, ClientComplete)
 	if h.snap().HeldOn("n2").Ports.Has(8080) {
-		t.Error("the port is taken when both have ended")
+		t.Error("the port is still taken after both holders have stopped")
 	}
 }
 
 func TestPreemptionSettings(t *testing.T) {
 	h := newTestStore(t)
 	if h.snap().Preemption() != (PreemptionConfig{}) {
-		t.Error("servers of level 1 do not know preemption")
+		t.Error("preemption settings must require level 2")
 	}
 	h.must(RaiseLevel{Term: testTerm, Level: 3})
 	if h.snap().Preemption() != (PreemptionConfig{SystemSchedulerEnabled: true}) {
-		t.Error("system jobs preempt, unless an operator says otherwise")
+		t.Error("system jobs must preempt by default")
 	}
 	set := func(c SchedulerConfig) {
 		c.SchedulerAlgorithm = AlgorithmSpread
@@ -137,9 +140,9 @@ func TestPreemptionSettings(t *testing.T) {
 	}
 	all := PreemptionConfig{true, true, true, true}
 	set(SchedulerConfig{PreemptionConfig: &all})
-	set(SchedulerConfig{RejectJobRegistration: true}) // by a client that does not know it
+	set(SchedulerConfig{RejectJobRegistration: true}) // from a client that does not know about preemption
 	if h.snap().Preemption() != all {
-		t.Errorf("who does not speak of preemption changed it to %+v", h.snap().Preemption())
+		t.Errorf("a command without preemption settings changed them to %+v", h.snap().Preemption())
 	}
 	for _, kind := range []string{JobTypeService, JobTypeBatch, JobTypeSystem, JobTypeSysBatch} {
 		if !all.Allows(kind) || (PreemptionConfig{}).Allows(kind) {

@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestPlacedCopy(t *testing.T) {
+func TestPlacedAlloc(t *testing.T) {
 	h := newTestStore(t)
 	n := h.node("n1")
 	j := h.job(withPorts(testJob("a", 2), []int{8080}, 2))
@@ -39,8 +39,9 @@ func TestPlacedCopy(t *testing.T) {
 	}
 }
 
-// refereeCases each change one thing about a plan that would place copy 1 of job "a" on node n1, beside copy 0.
-var refereeCases = []struct {
+// verifierCases each change one aspect of a plan that would place allocation 1 of job "a" on node n1, next to
+// allocation 0.
+var verifierCases = []struct {
 	name   string
 	alter  func(h *testStore, c *ApplyPlan)
 	reason string
@@ -79,10 +80,10 @@ var refereeCases = []struct {
 	}, "dynamic ports do not match the group"},
 	{"columns differ", func(_ *testStore, c *ApplyPlan) { c.Records[0].Node = nil },
 		"columns of the record differ in length"},
-	{"stops what is unknown", func(_ *testStore, c *ApplyPlan) {
+	{"stops an unknown allocation", func(_ *testStore, c *ApplyPlan) {
 		c.Records[0].Stop = []StopRef{{AllocID: "none", Desired: DesiredStop}}
 	}, "allocation to stop does not exist"},
-	{"stops what was modified", func(h *testStore, c *ApplyPlan) {
+	{"stops a modified allocation", func(h *testStore, c *ApplyPlan) {
 		ref := stopRef(h.firstAlloc())
 		ref.ModifyIndex--
 		c.Records[0].Stop = []StopRef{ref}
@@ -109,9 +110,9 @@ func (h *testStore) firstAlloc() *Alloc {
 	return nil
 }
 
-func TestReferee(t *testing.T) {
+func TestPlanVerifier(t *testing.T) {
 	for _, atomic := range []bool{false, true} {
-		for _, tc := range refereeCases {
+		for _, tc := range verifierCases {
 			t.Run(tc.name, func(t *testing.T) {
 				h := newTestStore(t)
 				h.node("n1")
@@ -151,7 +152,7 @@ func TestReferee(t *testing.T) {
 	}
 }
 
-func TestRefereeKeepsCapacity(t *testing.T) {
+func TestVerifierEnforcesCapacity(t *testing.T) {
 	for name, alter := range map[string]func(*Task, *TaskGroup){
 		"cpu: requires 2000 MHz, 0 of 4000 free":    func(task *Task, _ *TaskGroup) { task.Resources.CPU = 2000 },
 		"memory: requires 2048 MiB, 0 of 4096 free": func(task *Task, _ *TaskGroup) { task.Resources.MemoryMB = 2048 },
@@ -167,17 +168,17 @@ func TestRefereeKeepsCapacity(t *testing.T) {
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("(-want +got):\n%s", diff)
 		}
-		// What is to stop holds until its node says that it has ended.
+		// A stopping allocation holds its resources until its node reports that it has stopped.
 		stop := record(j, []int{-1}, []int{-1})
 		stop.Stop = []StopRef{stopRef(h.firstAlloc())}
 		victim := h.firstAlloc()
 		h.plan(stop)
 		if got := h.plan(record(j, []int{2}, []int{0}), "n1"); got.Placed != 0 {
-			t.Errorf("%s: placed on what a stopping copy holds", name)
+			t.Errorf("%s: placed on resources that a stopping allocation holds", name)
 		}
 		h.report(victim, 1, ClientComplete)
 		if got := h.plan(record(j, []int{2}, []int{0}), "n1"); got.Placed != 1 {
-			t.Errorf("%s: not placed on what was given back: %+v", name, got)
+			t.Errorf("%s: not placed on released resources: %+v", name, got)
 		}
 	}
 }
@@ -196,7 +197,7 @@ func TestShrunkNodeTakesNothing(t *testing.T) {
 	}
 }
 
-func TestRefereeKeepsPortsApart(t *testing.T) {
+func TestVerifierRejectsPortCollisions(t *testing.T) {
 	h := newTestStore(t)
 	h.node("n1")
 	h.node("n2")
@@ -215,7 +216,7 @@ func TestRefereeKeepsPortsApart(t *testing.T) {
 		[]string{"port 20000 is assigned twice"}) {
 		t.Errorf("port twice: %v", got)
 	}
-	// The second copy's ports are its own although the first is dropped.
+	// The second allocation keeps its own ports although the first is rejected.
 	res := h.plan(record(two, []int{5, 1}, []int{0, 0}, 20000, 20001, 20002, 20003), "n1")
 	if res.Placed != 1 || len(res.Dropped) != 1 {
 		t.Fatalf("plan %+v", res)
@@ -250,7 +251,7 @@ func TestStopAndStartGoTogether(t *testing.T) {
 		t.Errorf("links: old %+v, new %+v", old, next)
 	}
 	if !h.snap().Live(next) || h.snap().Live(old) || !h.snap().Holds(old) {
-		t.Error("the slot's live copy is the new one, and the old one still holds its resources")
+		t.Error("want the new allocation live in the slot, and the old one still holding its resources")
 	}
 }
 
@@ -287,7 +288,7 @@ func TestRescheduleHistory(t *testing.T) {
 	}
 }
 
-func TestLostCopyIsStoppedByItsReplacement(t *testing.T) {
+func TestLostAllocIsStoppedByItsReplacement(t *testing.T) {
 	h := newTestStore(t)
 	h.node("n1")
 	h.node("n2")
@@ -298,10 +299,10 @@ func TestLostCopyIsStoppedByItsReplacement(t *testing.T) {
 	h.must(RegisterNode{Node: testNode("n1")})
 	lost = h.snap().Alloc(lost.ID)
 	if h.snap().Live(lost) || lost.NextAllocation != next.ID || next.PreviousAllocation != lost.ID {
-		t.Errorf("two live copies in a slot after the node came back: %+v, %+v", lost, next)
+		t.Errorf("two live allocations in a slot after the node came back: %+v, %+v", lost, next)
 	}
 	if !h.snap().Holds(lost) {
-		t.Error("it holds its resources until its node has ended it")
+		t.Error("the allocation must hold its resources until its node has stopped it")
 	}
 }
 
@@ -336,7 +337,7 @@ func TestAtomicRecord(t *testing.T) {
 		t.Errorf("victim %+v", v)
 	}
 	if got := h.plan(record(j, []int{8, 9}, []int{0, 0}), "n1"); got.Placed != 0 || len(got.Dropped) != 2 {
-		t.Errorf("what a rolled back record took is not counted twice, and what was placed is: %+v", got)
+		t.Errorf("want only the placed resources counted after a rollback, got %+v", got)
 	}
 }
 
@@ -375,7 +376,7 @@ func TestBlocked(t *testing.T) {
 	}
 	set(blocked, j.JobModifyIndex+1)
 	if h.snap().Job("default", "a").Blocked != nil {
-		t.Error("of another version of the job")
+		t.Error("accepted a blocked status for another version of the job")
 	}
 	set(blocked, j.JobModifyIndex)
 	index := h.index

@@ -8,14 +8,14 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// raise brings the herd to the highest level.
+// raise raises the cluster to the highest feature level.
 func (h *testStore) raise() *testStore {
 	h.t.Helper()
 	h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
 	return h
 }
 
-// richNode has four cores of 1000 MHz, two GPUs of which one more is broken, and one device that can be shared.
+// richNode returns a node with four 1000 MHz cores, two healthy GPUs, one unhealthy GPU and one shared device.
 func richNode(id string) *Node {
 	n := testNode(id)
 	n.Resources.MHzPerCore = 1000
@@ -47,7 +47,7 @@ func TestReservedCoresAndDevices(t *testing.T) {
 		alter  func(h *testStore, n *Node)
 		reason string
 	}{
-		{"as asked", []int{1}, []string{"g1", "/dev/kvm"}, nil, ""},
+		{"as requested", []int{1}, []string{"g1", "/dev/kvm"}, nil, ""},
 		{"core held", []int{0}, []string{"g1", "/dev/kvm"}, nil, "core 0 is held by ID"},
 		{"no such core", []int{4}, []string{"g1", "/dev/kvm"}, nil, "core 4 is not reservable on the node"},
 		{"too few cores", nil, []string{"g1", "/dev/kvm"}, nil, "cores do not match the group"},
@@ -76,7 +76,7 @@ func TestReservedCoresAndDevices(t *testing.T) {
 			c.Records[0].Cores = []int{0}
 			c.Records[0].Devices = []string{"g0", "/dev/kvm"}
 			if got := h.must(c).(PlanResult); got.Placed != 1 {
-				t.Fatalf("first copy: %+v", got)
+				t.Fatalf("first allocation: %+v", got)
 			}
 			first := h.firstAlloc()
 			want := AllocResources{CPU: 1000, MemoryMB: 256, DiskMB: 300, Cores: []int{0}, Devices: []AllocDevice{
@@ -106,7 +106,7 @@ func TestReservedCoresAndDevices(t *testing.T) {
 	}
 }
 
-func TestGivenTwiceToOneCopy(t *testing.T) {
+func TestDuplicateAssignmentInOneAlloc(t *testing.T) {
 	h := newTestStore(t).raise()
 	h.must(RegisterNode{Node: richNode("n1")})
 	j := richJob("a", 1)
@@ -127,11 +127,11 @@ func TestGivenTwiceToOneCopy(t *testing.T) {
 		t.Errorf("two models for one request: %v", got)
 	}
 	if got := try([]int{1, 2}, "g0", "g1"); len(got) != 0 {
-		t.Errorf("as asked: %v", got)
+		t.Errorf("as requested: %v", got)
 	}
 }
 
-func TestTasksShareOut(t *testing.T) {
+func TestTaskCoresAndDevices(t *testing.T) {
 	g := &TaskGroup{Tasks: []Task{
 		{Name: "a", Resources: Resources{Cores: 2, Devices: []RequestedDevice{{Name: "gpu", Count: 1}}}},
 		{Name: "b", Resources: Resources{CPU: 100}},
@@ -154,7 +154,7 @@ func TestTasksShareOut(t *testing.T) {
 	}
 }
 
-func TestThousandthsOfACore(t *testing.T) {
+func TestMilliCores(t *testing.T) {
 	for _, tc := range []struct{ milli, perCore, want int }{
 		{500, 2400, 1200}, {1, 1000, 1}, {1, 999, 1}, {333, 1000, 333}, {1500, 2401, 3602}, {500, 0, 0},
 	} {
@@ -179,11 +179,12 @@ func TestThousandthsOfACore(t *testing.T) {
 		t.Errorf("holds %d MHz on the slow node, want %d", got, want)
 	}
 	if got := h.plan(record(j, []int{2}, []int{0}), "n3"); got.Placed != 0 {
-		t.Error("a node that does not say how fast it is took thousandths of a core")
+		t.Error("a millicore request was placed on a node with an unknown core speed")
 	}
 }
 
-// TestMemoryMax: memory_max is granted where the configuration allows it, and never counts against the node.
+// TestMemoryMax checks that memory_max is granted only where the configuration allows it, and never counts against the
+// node.
 func TestMemoryMax(t *testing.T) {
 	h := newTestStore(t).raise()
 	h.node("n1")
@@ -200,7 +201,7 @@ func TestMemoryMax(t *testing.T) {
 	}
 	if got := reasons(h.plan(record(j, []int{2}, []int{0}), "n1")); !slices.Equal(got,
 		[]string{"memory: requires 2048 MiB, 0 of 4096 free"}) {
-		t.Errorf("a third copy: %v", got)
+		t.Errorf("a third allocation: %v", got)
 	}
 	off := false
 	h.must(UpsertNodePool{Pool: &NodePool{Name: "strict",
@@ -210,11 +211,11 @@ func TestMemoryMax(t *testing.T) {
 	h.must(RegisterNode{Node: n2})
 	task(b).Resources = task(j).Resources
 	if got := h.place(h.job(b), 0, "n2").Resources.MemoryMaxMB; got != 0 {
-		t.Errorf("granted %d MiB in a pool that does not", got)
+		t.Errorf("granted %d MiB in a pool that disables oversubscription", got)
 	}
 	if s := h.snap(); s.SchedulerAlgorithm("strict", "x") != AlgorithmSpread || s.SchedulerAlgorithm("default",
 		"x") != AlgorithmSpread {
-		t.Error("a pool that says nothing of the algorithm has the cluster's")
+		t.Error("a pool without an algorithm must inherit the cluster's")
 	}
 }
 

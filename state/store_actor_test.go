@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestActors: who sent a command is in each of its forms, and in none that a cluster below level 3 could not read.
+// TestActors checks that every encoding of a command carries its actor, except below level 3.
 func TestActors(t *testing.T) {
 	job := testJob("a", 1)
 	for _, cmd := range []Command{
@@ -39,11 +39,12 @@ func TestActors(t *testing.T) {
 		}
 	}
 	if _, err := Encode(By{Actor: "alice"}); !errors.Is(err, ErrInvalid) {
-		t.Error("nothing, sent by somebody:", err)
+		t.Error("a nil command with an actor:", err)
 	}
 }
 
-// TestDeeds: what users did is told once, with what came of it, and a version of a job knows who registered it.
+// TestDeeds checks that each user action is recorded once with its result, and that a job version records its
+// submitter.
 func TestDeeds(t *testing.T) {
 	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
@@ -71,6 +72,6 @@ func TestDeeds(t *testing.T) {
 	forged.SubmittedBy = "root"
 	h.must(By{"eve", RegisterJob{Job: forged, Time: 8}})
 	if got := h.snap().Job("default", "b").SubmittedBy; got != "eve" {
-		t.Errorf("a job says that %q submitted it", got)
+		t.Errorf("the job's own SubmittedBy was accepted: %q", got)
 	}
 }

@@ -9,14 +9,14 @@ import (
 	"time"
 )
 
-// Sizes of the benchmark of applying: as in make bench-c1m.
+// Sizes for the apply benchmark, as in make bench-c1m.
 const (
 	benchNodes = 5000
-	benchPlan  = 1000 // copies of a plan, each on a node of its own, as the planner spreads the copies of a job
+	benchPlan  = 1000 // allocations per plan, each on a different node, as the scheduler spreads them
 )
 
-// flood is a million copies being placed, by plans and reports as they stand in the log.
-type flood struct {
+// bulkLoad places a million allocations through encoded plans and reports.
+type bulkLoad struct {
 	b     *testing.B
 	h     *testStore
 	rng   *rand.Rand
@@ -25,8 +25,8 @@ type flood struct {
 	seqs  uint64
 }
 
-func newFlood(b *testing.B) *flood {
-	f := &flood{b: b, h: newTestStore(b), rng: rand.New(rand.NewPCG(1, 2)), fresh: map[string][]string{}}
+func newBulkLoad(b *testing.B) *bulkLoad {
+	f := &bulkLoad{b: b, h: newTestStore(b), rng: rand.New(rand.NewPCG(1, 2)), fresh: map[string][]string{}}
 	f.h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
 	for range benchNodes {
 		n := testNode(idKey{f.rng.Uint64(), f.rng.Uint64()}.String())
@@ -42,7 +42,7 @@ func newFlood(b *testing.B) *flood {
 }
 
 // plan registers a job and returns the entry that places it on the even or on the odd nodes.
-func (f *flood) plan(number int) []byte {
+func (f *bulkLoad) plan(number int) []byte {
 	j := f.h.job(testJob(fmt.Sprintf("job-%04d", number), benchPlan))
 	index := make([]int, benchPlan)
 	node := make([]int, benchPlan)
@@ -61,10 +61,10 @@ func (f *flood) plan(number int) []byte {
 	return data
 }
 
-// reports is the entry in which so many nodes say that what is new on them runs.
-func (f *flood) reports(nodes int) (data []byte, copies int) {
-	var said []NodeReport
-	for i := 0; i < len(f.nodes) && len(said) < nodes; i++ {
+// reports returns an entry in which the given number of nodes report their new allocations as running.
+func (f *bulkLoad) reports(nodes int) (data []byte, copies int) {
+	var reported []NodeReport
+	for i := 0; i < len(f.nodes) && len(reported) < nodes; i++ {
 		id := f.nodes[i]
 		if len(f.fresh[id]) == 0 {
 			continue
@@ -81,24 +81,24 @@ func (f *flood) reports(nodes int) (data []byte, copies int) {
 		}
 		copies += len(r.Allocs)
 		delete(f.fresh, id)
-		said = append(said, r.Packed())
+		reported = append(reported, r.Packed())
 	}
-	data, err := Encode(PackReports(said, int64(f.h.index)))
+	data, err := Encode(PackReports(reported, int64(f.h.index)))
 	if err != nil {
 		f.b.Fatal(err)
 	}
 	return data, copies
 }
 
-// apply applies an entry and returns the processor time that the process took, of the collector too.
-func (f *flood) apply(data []byte) (cpu time.Duration, result any) {
-	before := processorTime()
+// apply applies an entry and returns the CPU time of the process, including garbage collection.
+func (f *bulkLoad) apply(data []byte) (cpu time.Duration, result any) {
+	before := cpuTime()
 	f.h.index++
 	result = f.h.store.Apply(f.h.index, testTerm, data)
-	return processorTime() - before, result
+	return cpuTime() - before, result
 }
 
-func processorTime() time.Duration {
+func cpuTime() time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 		panic(err)
@@ -106,8 +106,8 @@ func processorTime() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// note remembers what a plan placed, to be reported.
-func (f *flood) note(data []byte) {
+// recordPlaced records a plan's allocations for later reports.
+func (f *bulkLoad) recordPlaced(data []byte) {
 	cmd, err := Decode(data)
 	if err != nil {
 		f.b.Fatal(err)
@@ -118,9 +118,9 @@ func (f *flood) note(data []byte) {
 	}
 }
 
-// tally adds up what entries cost.
+// tally sums the cost of entries.
 type tally struct {
-	copies, logged int
+	allocs, logged int
 	cpu            time.Duration
 	mallocs, bytes uint64
 }
@@ -130,27 +130,27 @@ func (t *tally) add(copies int, apply func() time.Duration) {
 	runtime.ReadMemStats(&before)
 	t.cpu += apply()
 	runtime.ReadMemStats(&after)
-	t.copies = t.copies + copies
+	t.allocs = t.allocs + copies
 	t.mallocs = t.mallocs + after.Mallocs - before.Mallocs
 	t.bytes = t.bytes +
 		after.TotalAlloc - before.TotalAlloc
 }
 
 func (t *tally) report(b *testing.B, name string) {
-	n := float64(t.copies)
+	n := float64(t.allocs)
 	b.ReportMetric(float64(t.cpu.Nanoseconds())/n/1000, name+"-cpu-µs/copy")
 	b.ReportMetric(float64(t.mallocs)/n, name+"-mallocs/copy")
 	b.ReportMetric(float64(t.bytes)/n, name+"-B/copy")
 	b.ReportMetric(float64(t.logged)/n, name+"-log-B/copy")
 }
 
-// BenchmarkFlood places copies until there are so many, by plans of 1,000, each job on half of the nodes. After every
-// eight plans the nodes say, fifty in one entry, that theirs run. What is told is of the last eighth: what plans and
-// reports cost beside so many rows, decoding and the collector included, and what a row takes in the heap.
-func BenchmarkFlood(b *testing.B) {
+// BenchmarkBulkLoad places allocations in plans of 1,000, each job on half of the nodes. After every eight plans, the
+// nodes report them as running, fifty nodes per entry. The metrics cover the last eighth: the cost of plans and
+// reports, including decoding and garbage collection, and the heap size per row.
+func BenchmarkBulkLoad(b *testing.B) {
 	benchSizes(b, func(b *testing.B, copies int) {
 		for b.Loop() {
-			f := newFlood(b)
+			f := newBulkLoad(b)
 			heap := heapInUse()
 			var plans, reports tally
 			const round = 8 // plans
@@ -170,9 +170,9 @@ func BenchmarkFlood(b *testing.B) {
 				} else {
 					place()
 				}
-				f.note(data)
+				f.recordPlaced(data)
 				for number%round == round-1 && len(f.fresh) > 0 {
-					f.say(50, last, &reports)
+					f.applyReports(50, last, &reports)
 				}
 			}
 			b.ReportMetric((float64(heapInUse())-float64(heap))/float64(f.h.snap().AllocCount()), "heap-B/row")
@@ -183,8 +183,8 @@ func BenchmarkFlood(b *testing.B) {
 	})
 }
 
-// say applies one entry of reports.
-func (f *flood) say(nodes int, counts bool, t *tally) {
+// applyReports applies one entry of reports.
+func (f *bulkLoad) applyReports(nodes int, counts bool, t *tally) {
 	data, copies := f.reports(nodes)
 	run := func() time.Duration {
 		cpu, result := f.apply(data)

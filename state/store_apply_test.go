@@ -26,12 +26,12 @@ func TestClusterRow(t *testing.T) {
 	}
 	h.must(AllowEvictions{Time: 4})
 	if got := h.snap().EvictionsAllowedAt(); got != 6 {
-		t.Errorf("evictions allowed at %d, want the cluster time 6: it never goes back", got)
+		t.Errorf("evictions allowed at %d, want cluster time 6, which never decreases", got)
 	}
-	h.refuse(AllowEvictions{Time: -1}, ErrInvalid)
-	h.refuse(AllowEvictions{Time: maxTime + 1}, ErrInvalid)
+	h.mustFail(AllowEvictions{Time: -1}, ErrInvalid)
+	h.mustFail(AllowEvictions{Time: maxTime + 1}, ErrInvalid)
 	h.must(RaiseLevel{Term: testTerm, Level: 1})
-	h.refuse(RaiseLevel{Term: testTerm, Level: MaxLevel + 1}, ErrOutgrown)
+	h.mustFail(RaiseLevel{Term: testTerm, Level: MaxLevel + 1}, ErrOutgrown)
 
 	h.index++
 	err, _ := h.store.ApplyCommand(h.index, testTerm-1, Lead{NodeID: "s2"}).(error)
@@ -47,19 +47,19 @@ func TestOnlyTheLeadersTerm(t *testing.T) {
 	h := newTestStore(t)
 	h.node("n1")
 	for _, term := range []uint64{testTerm - 1, testTerm + 1, 0} {
-		h.refuse(RaiseLevel{Term: term, Level: 1}, ErrStaleTerm)
-		h.refuse(SetNodeStatus{Term: term}, ErrStaleTerm)
-		h.refuse(ApplyPlan{Term: term}, ErrStaleTerm)
-		h.refuse(CollectGarbage{Term: term}, ErrStaleTerm)
+		h.mustFail(RaiseLevel{Term: term, Level: 1}, ErrStaleTerm)
+		h.mustFail(SetNodeStatus{Term: term}, ErrStaleTerm)
+		h.mustFail(ApplyPlan{Term: term}, ErrStaleTerm)
+		h.mustFail(CollectGarbage{Term: term}, ErrStaleTerm)
 	}
 	h.must(ApplyPlan{Term: testTerm})
 }
 
 func TestRegisterJob(t *testing.T) {
 	h := newTestStore(t)
-	h.refuse(RegisterJob{}, ErrInvalid)
-	h.refuse(RegisterJob{Job: &Job{ID: "x"}}, ErrInvalid)
-	h.refuse(RegisterJob{Job: testJob("a", 1), EnforceIndex: true, JobModifyIndex: 7}, ErrIndexMismatch)
+	h.mustFail(RegisterJob{}, ErrInvalid)
+	h.mustFail(RegisterJob{Job: &Job{ID: "x"}}, ErrInvalid)
+	h.mustFail(RegisterJob{Job: testJob("a", 1), EnforceIndex: true, JobModifyIndex: 7}, ErrIndexMismatch)
 
 	first := h.must(RegisterJob{Job: testJob("a", 1), EnforceIndex: true, RequestID: "r1",
 		Time: 100}).(RegisterJobResult)
@@ -75,10 +75,10 @@ func TestRegisterJob(t *testing.T) {
 	if again := h.must(RegisterJob{Job: testJob("a", 1), EnforceIndex: true, RequestID: "r1"}); again != any(first) {
 		t.Errorf("retry with the same request ID: %+v, want %+v", again, first)
 	}
-	h.refuse(RegisterJob{Job: testJob("b", 1), RequestID: "r1"}, ErrConflict)
-	h.refuse(RegisterJob{Job: testJob("b", 1), RequestID: strings.Repeat("r", maxNameBytes+1)}, ErrLimit)
-	h.refuse(RegisterJob{Job: testJob("a", 2), EnforceIndex: true}, ErrIndexMismatch)
-	h.refuse(RegisterJob{Job: testJob("a", 2), EnforceIndex: true}, ErrConflict)
+	h.mustFail(RegisterJob{Job: testJob("b", 1), RequestID: "r1"}, ErrConflict)
+	h.mustFail(RegisterJob{Job: testJob("b", 1), RequestID: strings.Repeat("r", maxNameBytes+1)}, ErrLimit)
+	h.mustFail(RegisterJob{Job: testJob("a", 2), EnforceIndex: true}, ErrIndexMismatch)
+	h.mustFail(RegisterJob{Job: testJob("a", 2), EnforceIndex: true}, ErrConflict)
 
 	same := h.must(RegisterJob{Job: testJob("a", 1)}).(RegisterJobResult)
 	if same.Changed || same.JobModifyIndex != first.JobModifyIndex {
@@ -91,7 +91,7 @@ func TestRegisterJob(t *testing.T) {
 	}
 	batch := testJob("a", 2)
 	batch.Type = JobTypeBatch
-	h.refuse(RegisterJob{Job: batch}, ErrConflict)
+	h.mustFail(RegisterJob{Job: batch}, ErrConflict)
 	if v := h.snap().JobVersion("default", "a", 0); v == nil || v.TaskGroups[0].Count != 1 {
 		t.Errorf("version 0 is %+v", v)
 	}
@@ -114,10 +114,10 @@ func TestStoppedJobStartsAgain(t *testing.T) {
 	if r.Changed || r.Version != 0 || r.JobModifyIndex != h.index || h.snap().Job("default", "a").Stop {
 		t.Errorf("registering a stopped job again: %+v", r)
 	}
-	h.refuse(StopJob{Namespace: "default", JobID: "none"}, ErrNotFound)
-	h.refuse(StopJob{Namespace: "other", JobID: "a"}, ErrNotFound)
+	h.mustFail(StopJob{Namespace: "default", JobID: "none"}, ErrNotFound)
+	h.mustFail(StopJob{Namespace: "other", JobID: "a"}, ErrNotFound)
 	if got := h.snap().Alloc(a.ID).DesiredStatus; got != DesiredRun {
-		t.Errorf("StopJob wrote the allocation's desired status %q; that is the leader's", got)
+		t.Errorf("StopJob set the allocation's desired status to %q; only a plan may do that", got)
 	}
 }
 
@@ -152,7 +152,7 @@ func TestPurge(t *testing.T) {
 	h.must(StopJob{Namespace: "default", JobID: "a", Purge: true})
 	j = h.snap().Job("default", "a")
 	if j == nil || h.snap().JobStatus(j) != JobStatusRunning {
-		t.Fatalf("the row must stay while copies run: %+v", j)
+		t.Fatalf("the row must stay while allocations run: %+v", j)
 	}
 	rec := record(j, []int{-1, -1}, []int{-1, -1})
 	rec.Stop = []StopRef{stopRef(h.snap().Alloc(a.ID)), stopRef(h.snap().Alloc(b.ID))}
@@ -161,21 +161,21 @@ func TestPurge(t *testing.T) {
 	}
 	h.report(a, 1, ClientComplete)
 	if h.snap().Job("default", "a") == nil {
-		t.Fatal("the row went while a copy held resources")
+		t.Fatal("the job was deleted while an allocation held resources")
 	}
 	h.report(b, 1, ClientComplete)
 	if h.snap().Job("default", "a") != nil {
-		t.Fatal("the row stayed after the last report")
+		t.Fatal("the job was not deleted after the last report")
 	}
 	if h.snap().JobVersion("default", "a", 0) == nil {
-		t.Error("version 0 went although allocations refer to it")
+		t.Error("version 0 was deleted although allocations refer to it")
 	}
 	if r := h.job(testJob("a", 2)); r.Version != 1 {
 		t.Errorf("registered after a purge at version %d, want 1: 0 is still referred to", r.Version)
 	}
 	h.must(StopJob{Namespace: "default", JobID: "a", Purge: true})
 	if h.snap().Job("default", "a") != nil {
-		t.Error("a job without copies is purged at once")
+		t.Error("a job without allocations must be purged immediately")
 	}
 	h.must(CollectGarbage{Term: testTerm, Allocs: allocIDs(h.snap())})
 	if got := h.snap().JobVersions("default", "a"); len(got) != 0 || h.snap().AllocCount() != 0 {
@@ -183,11 +183,11 @@ func TestPurge(t *testing.T) {
 	}
 }
 
-// TestPurgeLeavesNothing: with a purged job go its allocations and versions, so that one of its name begins anew: it
-// would otherwise take over what the old one has completed.
+// TestPurgeLeavesNothing checks that a purge deletes a job's allocations and versions. A new job of the same name would
+// otherwise inherit the completed work.
 func TestPurgeLeavesNothing(t *testing.T) {
 	for name, purge := range map[string]func(h *testStore, a *Alloc){
-		"one that has ended": func(h *testStore, a *Alloc) {
+		"a terminal allocation": func(h *testStore, a *Alloc) {
 			h.report(a, 1, ClientComplete)
 			h.must(StopJob{Namespace: "default", JobID: "a", Purge: true})
 		},
@@ -216,7 +216,7 @@ func TestPurgeLeavesNothing(t *testing.T) {
 	}
 }
 
-func TestPurgeWaitsForLostCopies(t *testing.T) {
+func TestPurgeWaitsForLostAllocs(t *testing.T) {
 	h := newTestStore(t)
 	n, j := h.node("n1"), h.job(testJob("a", 1))
 	a := h.place(j, 0, n.ID)
@@ -224,13 +224,13 @@ func TestPurgeWaitsForLostCopies(t *testing.T) {
 	h.down("n1")
 	j = h.snap().Job("default", "a")
 	if j == nil {
-		t.Fatal("the row went although the copy would run again if its node came back")
+		t.Fatal("the job was deleted although its allocation could resume when its node reconnects")
 	}
 	rec := record(j, []int{-1}, []int{-1})
 	rec.Stop = []StopRef{stopRef(h.snap().Alloc(a.ID))}
 	h.plan(rec)
 	if h.snap().Job("default", "a") != nil {
-		t.Error("the row stayed")
+		t.Error("the job was not deleted")
 	}
 }
 
@@ -245,13 +245,13 @@ func TestStopAlloc(t *testing.T) {
 		t.Errorf("retry: %+v, want %+v", again, done)
 	}
 	h.report(a, 1, ClientFailed)
-	h.refuse(StopAlloc{AllocID: a.ID}, ErrConflict)
-	h.refuse(StopAlloc{AllocID: "none"}, ErrNotFound)
+	h.mustFail(StopAlloc{AllocID: a.ID}, ErrConflict)
+	h.mustFail(StopAlloc{AllocID: "none"}, ErrNotFound)
 }
 
-// TestStopInAHurry: a node is told again of an allocation that is to wait for its shutdown_delay no longer, and of none
-// that has no such delay.
-func TestStopInAHurry(t *testing.T) {
+// TestStopWithoutShutdownDelay checks that skipping shutdown_delay notifies the node only for allocations that have a
+// delay.
+func TestStopWithoutShutdownDelay(t *testing.T) {
 	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
 	n := h.node("n1")
@@ -263,20 +263,20 @@ func TestStopInAHurry(t *testing.T) {
 		rec := record(j, []int{-1}, []int{-1})
 		rec.Stop = []StopRef{stopRef(h.snap().Alloc(a.ID))}
 		h.plan(rec)
-		told := h.snap().OrdersOf(n.ID).At
+		notifiedAt := h.snap().OrdersOf(n.ID).At
 		h.must(StopAlloc{AllocID: a.ID})
 		h.must(StopJob{Namespace: "default", JobID: "a"})
-		if h.snap().OrdersOf(n.ID).At != told {
-			t.Error("the node is told something although nothing has changed for it")
+		if h.snap().OrdersOf(n.ID).At != notifiedAt {
+			t.Error("the node was notified although nothing changed for it")
 		}
 		h.must(StopJob{Namespace: "default", JobID: "a", NoShutdownDelay: true})
 		again := h.snap().OrdersOf(n.ID).At
-		if h.snap().Alloc(a.ID).NoShutdownDelay != (delay > 0) || (again > told) != (delay > 0) {
-			t.Errorf("with a delay of %s the node is told at %d and again at %d", delay, told, again)
+		if h.snap().Alloc(a.ID).NoShutdownDelay != (delay > 0) || (again > notifiedAt) != (delay > 0) {
+			t.Errorf("with a delay of %s the node was notified at %d and again at %d", delay, notifiedAt, again)
 		}
 		h.must(StopAlloc{AllocID: a.ID, NoShutdownDelay: true})
 		if h.snap().OrdersOf(n.ID).At != again {
-			t.Error("the node is told twice to hurry")
+			t.Error("the node was notified twice to skip the delay")
 		}
 		h.report(a, 1, ClientComplete)
 	}
@@ -295,7 +295,7 @@ func TestRequestsAreBounded(t *testing.T) {
 		t.Errorf("%d results, want %d", got, maxRequests)
 	}
 	if s.requests.get("r9") != nil || s.requests.get("r10") == nil {
-		t.Error("the oldest must go first")
+		t.Error("the oldest request must be deleted first")
 	}
 }
 
@@ -309,7 +309,7 @@ func TestAllocIDs(t *testing.T) {
 		seen[id[:8]] = true
 	}
 	if AllocID([16]byte{1}, 0) == AllocID([16]byte{2}, 0) {
-		t.Error("the seed does not matter")
+		t.Error("different seeds gave the same ID")
 	}
 	same := func(seed [16]byte, n int) bool {
 		again := seed // another array with the same bytes
@@ -320,8 +320,8 @@ func TestAllocIDs(t *testing.T) {
 	}
 }
 
-// TestApplyGuardsItself hands the state machine what Encode would have refused.
-func TestApplyGuardsItself(t *testing.T) {
+// TestApplyRejectsInvalidCommands applies commands that Encode would have rejected.
+func TestApplyRejectsInvalidCommands(t *testing.T) {
 	for name, alter := range map[string]func(j *Job){
 		"namespace":      func(j *Job) { j.Namespace = "a\x00b" },
 		"id":             func(j *Job) { j.ID = "" },
@@ -369,7 +369,8 @@ func TestApplyGuardsItself(t *testing.T) {
 	}
 }
 
-// TestPurgeOfManyAllocations: a job with more allocations than one entry removes stays until enough were collected.
+// TestPurgeOfManyAllocations checks that a job with more allocations than one entry can remove remains until enough are
+// collected.
 func TestPurgeOfManyAllocations(t *testing.T) {
 	h := newTestStore(t).raise()
 	n := testNode("n1")
@@ -394,7 +395,7 @@ func TestPurgeOfManyAllocations(t *testing.T) {
 	h.must(Report{Nodes: []NodeReport{ended}})
 	h.must(StopJob{Namespace: "default", JobID: "a", Purge: true})
 	if h.snap().Job("default", "a") == nil || h.snap().AllocCount() != len(ids) {
-		t.Fatalf("%d allocations are left at once", h.snap().AllocCount())
+		t.Fatalf("%d allocations are left immediately after the purge", h.snap().AllocCount())
 	}
 	h.must(CollectGarbage{Term: testTerm, Allocs: ids[:20]})
 	if h.snap().Job("default", "a") != nil || h.snap().AllocCount() != 0 ||

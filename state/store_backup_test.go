@@ -28,7 +28,7 @@ func readBackup(t testing.TB, data []byte) *Snapshot {
 	return s
 }
 
-// adopted restores a backup as a cluster does: through the file that the log gets.
+// adopted restores a backup as a cluster does, through a Raft snapshot file.
 func adopted(t testing.TB, store *Store, backup *Snapshot, generation uint64) *Snapshot {
 	t.Helper()
 	next, err := store.Snapshot().Adopt(backup, generation)
@@ -41,16 +41,16 @@ func adopted(t testing.TB, store *Store, backup *Snapshot, generation uint64) *S
 	return store.Snapshot()
 }
 
-// TestBackupRestoreBackup: a backup of what was restored from a backup has the same bytes, whatever the log did
-// meanwhile.
+// TestBackupRestoreBackup checks that a backup of a restored backup has the same bytes, regardless of intervening log
+// entries.
 func TestBackupRestoreBackup(t *testing.T) {
 	h := grownStore(t).level2()
 	h.must(InitCluster{ClusterID: "herd", Epoch: "e1"})
 	first := backedUp(t, h.snap())
 	if len(first) == len(saved(t, h.snap())) {
-		t.Error("a backup is what the log's own snapshots are")
+		t.Error("a backup must differ from a Raft snapshot")
 	}
-	// Entries that change no row: they move index, time and term.
+	// These entries change no row. They only advance the index, time and term.
 	h.must(Report{Time: 1 << 40, Nodes: []NodeReport{{NodeID: "n9", Boot: 1, Seq: 1}}})
 	if later := backedUp(t, h.snap()); !bytes.Equal(first, later) {
 		t.Errorf("the backup changed without a change:\n%s\n%s", first, later)
@@ -70,7 +70,7 @@ func TestBackupRestoreBackup(t *testing.T) {
 	}
 }
 
-// TestBackupIsAsNewAsItsNewestRow: also when that is an image.
+// TestBackupIsAsNewAsItsNewestRow checks that a backup's index covers its newest row, even if that is an image.
 func TestBackupIsAsNewAsItsNewestRow(t *testing.T) {
 	h := grownStore(t).level2()
 	h.must(UpsertImage{Image: testImage("a", app1)})
@@ -79,14 +79,14 @@ func TestBackupIsAsNewAsItsNewestRow(t *testing.T) {
 	}
 }
 
-// TestAdoptAnotherCluster: the jobs come, the machines stay who they are, and those of the other cluster are out of
-// reach.
+// TestAdoptAnotherCluster checks that restoring another cluster's backup imports its jobs, keeps the local nodes and
+// marks the foreign nodes as lost.
 func TestAdoptAnotherCluster(t *testing.T) {
 	theirs := grownStore(t)
 	ours := newTestStore(t)
 	ours.must(RaiseLevel{Term: testTerm, Level: 2})
 	ours.node("m1")
-	ours.node("n2") // a machine that was the other cluster's and is ours now
+	ours.node("n2") // a node that has moved from the other cluster to this one
 	ours.must(RegisterJob{Job: testJob("ours", 1)})
 	ours.store.ApplyCommand(ours.index+1, testTerm, InitCluster{ClusterID: "herd", Epoch: "ours"})
 	backup := readBackup(t, backedUp(t, theirs.snap()))
@@ -105,11 +105,11 @@ func TestAdoptAnotherCluster(t *testing.T) {
 	foreign := s.Node("n1")
 	if foreign == nil || foreign.Status != NodeStatusDown || foreign.PeerAddr+foreign.HTTPAddr+foreign.HostIP != "" ||
 		foreign.Eligibility != NodeIneligible || !strings.Contains(foreign.StatusDescription, "another") {
-		t.Errorf("the other cluster's machine: %+v", foreign)
+		t.Errorf("the other cluster's node: %+v", foreign)
 	}
 	for _, id := range []string{"m1", "n2"} {
 		if n := s.Node(id); n == nil || n.Status != NodeStatusReady || n.PeerAddr == "" {
-			t.Errorf("our machine %s: %+v", id, n)
+			t.Errorf("local node %s: %+v", id, n)
 		}
 	}
 	lost, kept := 0, 0
@@ -122,7 +122,7 @@ func TestAdoptAnotherCluster(t *testing.T) {
 		}
 	}
 	if lost != 1 || kept != 1 {
-		t.Errorf("%d copies lost with their machine and %d kept, want one of each", lost, kept)
+		t.Errorf("%d allocations lost with their node and %d kept, want one of each", lost, kept)
 	}
 	checkInvariants(t, s)
 }
@@ -141,11 +141,11 @@ func TestAdoptRefuses(t *testing.T) {
 	}{
 		"a generation that is not new": {backup(func(*metaRow, *Snapshot) {}), 0, ErrInvalid},
 		"a file of a later generation": {backup(func(m *metaRow, _ *Snapshot) { m.Generation = 9 }), 9, ErrInvalid},
-		"a level that nobody has reached": {backup(func(m *metaRow, _ *Snapshot) { m.Level = MaxLevel + 1 }), 10,
+		"an unsupported level": {backup(func(m *metaRow, _ *Snapshot) { m.Level = MaxLevel + 1 }), 10,
 			ErrLevel},
-		"an index that ends the log": {backup(func(_ *metaRow, s *Snapshot) { s.index = 1 << 63 }), 10,
+		"an index that would overflow": {backup(func(_ *metaRow, s *Snapshot) { s.index = 1 << 63 }), 10,
 			ErrCorrupt},
-		"a time that ends all": {backup(func(m *metaRow, _ *Snapshot) { m.LatestTime = maxTime + 1 }), 10,
+		"a time out of range": {backup(func(m *metaRow, _ *Snapshot) { m.LatestTime = maxTime + 1 }), 10,
 			ErrCorrupt},
 	} {
 		if _, err := h.snap().Adopt(tc.backup, tc.generation); !errors.Is(err, tc.want) {
@@ -169,7 +169,8 @@ func TestEpochIsGivenOnce(t *testing.T) {
 	}
 }
 
-// TestGoldenSnapshots: files that earlier versions wrote are read, and written as they are. See also TestReleasedLog.
+// TestGoldenSnapshots checks that snapshots of earlier versions are read and written back unchanged. See also
+// TestReleasedLog.
 func TestGoldenSnapshots(t *testing.T) {
 	files, err := filepath.Glob(filepath.Join("testdata", "snapshot-*.snap"))
 	if err != nil || len(files) < 2 {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// wideStore has n nodes that take anything, and a job of count copies.
+// wideStore returns a store with n very large nodes and a job with count replicas.
 func wideStore(b *testing.B, nodes, count int) (*testStore, *Job) {
 	h := newTestStore(b)
 	for i := range nodes {
@@ -19,8 +19,8 @@ func wideStore(b *testing.B, nodes, count int) (*testStore, *Job) {
 	return h, h.job(testJob("a", count))
 }
 
-// thousand is the plan of copies from to from+999, one per node in turn.
-func thousand(h *testStore, j *Job, from, nodes int) ApplyPlan {
+// planThousand returns a plan for the allocations from to from+999, assigned to nodes round-robin.
+func planThousand(h *testStore, j *Job, from, nodes int) ApplyPlan {
 	index, node := make([]int, 1000), make([]int, 1000)
 	ids := make([]string, nodes)
 	for i := range ids {
@@ -32,10 +32,10 @@ func thousand(h *testStore, j *Job, from, nodes int) ApplyPlan {
 	return h.planCommand(record(j, index, node), ids...)
 }
 
-// BenchmarkApplyPlan1000 decodes and applies a plan of 1,000 copies onto 1,000 nodes.
+// BenchmarkApplyPlan1000 decodes and applies a plan of 1,000 allocations onto 1,000 nodes.
 func BenchmarkApplyPlan1000(b *testing.B) {
 	h, j := wideStore(b, 1000, maxCount)
-	data, err := Encode(thousand(h, j, 0, 1000))
+	data, err := Encode(planThousand(h, j, 0, 1000))
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -54,11 +54,11 @@ func BenchmarkApplyPlan1000(b *testing.B) {
 	b.ReportMetric(float64(b.Elapsed().Microseconds())/float64(b.N)/1000, "µs/copy")
 }
 
-// BenchmarkApplyOneReport is the most frequent entry of a quiet cluster of 10,000 copies.
+// BenchmarkApplyOneReport measures the most frequent entry in an idle cluster of 10,000 allocations.
 func BenchmarkApplyOneReport(b *testing.B) {
 	h, j := wideStore(b, 100, maxCount)
 	for from := 0; from < maxCount; from += 1000 {
-		h.must(thousand(h, j, from, 100))
+		h.must(planThousand(h, j, from, 100))
 	}
 	a := h.firstAlloc()
 	data := make([][]byte, 2)
@@ -78,7 +78,7 @@ func BenchmarkApplyOneReport(b *testing.B) {
 	}
 }
 
-// BenchmarkBytesPerAlloc says what 100,000 copies cost in memory and in a snapshot file.
+// BenchmarkBytesPerAlloc measures the size of 100,000 allocations in memory and in a snapshot file.
 func BenchmarkBytesPerAlloc(b *testing.B) {
 	for b.Loop() {
 		h, _ := wideStore(b, 100, 0)
@@ -88,7 +88,7 @@ func BenchmarkBytesPerAlloc(b *testing.B) {
 		for k := range 10 {
 			j := h.job(testJob(fmt.Sprint("job-", k), maxCount))
 			for from := 0; from < maxCount; from += 1000 {
-				cmd := thousand(h, j, from, 100)
+				cmd := planThousand(h, j, from, 100)
 				cmd.Seed[2] = byte(k)
 				h.index++
 				h.store.ApplyCommand(h.index, testTerm, cmd)

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestDirtyIndexes compares both kinds with a plain map, far beyond where they forget marks.
+// TestDirtyIndexes compares both kinds of index with a plain map, well beyond the point where they discard marks.
 func TestDirtyIndexes(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		plain := map[string]uint64{}
@@ -33,7 +33,7 @@ func TestDirtyIndexes(t *testing.T) {
 				nodes.mark("new", index, len(plain), exists)
 				plain["new"] = index
 				if !slices.Equal(before, slices.Collect(old.since(0))) || oldNodes.changed("new", index-1) {
-					t.Fatal("what was copied has changed")
+					t.Fatal("the original of a cloned index has changed")
 				}
 			default:
 				for i := range rapid.IntRange(1, 900).Draw(t, "changes") {

@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// mirror is what a reader of events believes of the rows.
+// mirror holds the rows as reconstructed from events.
 type mirror struct {
 	rows map[string]any
 	last uint64
@@ -27,7 +27,7 @@ func (m *mirror) take(t rapid.TB, batches []EventBatch) {
 		for _, e := range b.Events {
 			key := e.Topic + "/" + e.Namespace + "/" + e.Key
 			if seen[key] || e.Index != b.Index || e.Type == "" || !slices.Contains(Topics(), e.Topic) {
-				t.Fatalf("event %s %s of %d in batch %d: twice, or not whole", key, e.Type, e.Index, b.Index)
+				t.Fatalf("event %s %s of %d in batch %d is duplicated or incomplete", key, e.Type, e.Index, b.Index)
 			}
 			seen[key] = true
 			switch e.Type {
@@ -56,7 +56,7 @@ func rowOf(p EventPayload) any {
 	return *p.NodePool
 }
 
-// mirrorOf is what a reader of events should believe.
+// mirrorOf returns the expected mirror of a snapshot.
 func mirrorOf(s *Snapshot) map[string]any {
 	rows := map[string]any{}
 	for j := range s.Jobs() {
@@ -72,15 +72,15 @@ func mirrorOf(s *Snapshot) map[string]any {
 		rows["Image//"+i.Digest] = *i
 	}
 	for p := range s.NodePools() {
-		if p.CreateIndex > 0 { // the built-in ones are no rows
+		if p.CreateIndex > 0 { // built-in ones are not stored
 			rows["NodePool//"+p.Name] = *p
 		}
 	}
 	return rows
 }
 
-// TestEventsTellEverything: whoever follows the events knows every row of every table that has a topic.
-func TestEventsTellEverything(t *testing.T) {
+// TestEventsReconstructTables checks that events suffice to reconstruct every table that has a topic.
+func TestEventsReconstructTables(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		g := &history{T: rt, store: NewStore(), twin: NewStore()}
 		m := &mirror{rows: map[string]any{}}
@@ -89,13 +89,13 @@ func TestEventsTellEverything(t *testing.T) {
 		for range rapid.IntRange(1, 60).Draw(rt, "length") {
 			g.apply(g.command())
 			if rapid.Bool().Draw(rt, "look") {
-				continue // several entries at once
+				continue // several entries in one batch
 			}
 			var gap *EventGap
 			var batches []EventBatch
 			batches, cursor, gap = g.store.Events(cursor)
 			if gap != nil {
-				rt.Fatalf("a gap without need: %+v", gap)
+				rt.Fatalf("unexpected gap: %+v", gap)
 			}
 			m.take(rt, batches)
 			maps.DeleteFunc(m.rows, func(k string, _ any) bool { return k[:7] == "Cluster" })
@@ -106,20 +106,20 @@ func TestEventsTellEverything(t *testing.T) {
 	})
 }
 
-// TestEveryTableHasATopic: whoever adds a table without one says here why.
+// TestEveryTableHasATopic requires a reason here for every table without a topic.
 func TestEveryTableHasATopic(t *testing.T) {
 	without := map[string]string{"job-versions": "each version was the job's row once", "requests": "bookkeeping",
 		"stacks": "it changes with its jobs", "services": "they change with their jobs",
-		"submissions": "they come with versions of jobs", "keyring": "nobody may read it",
-		"trusted-nodes": "nodes have one", "removed-nodes": "same", "invitations": "for whoever made one",
-		"acl-policies": "for whoever may read them", "acl-roles": "same", "acl-tokens": "same",
-		"namespaces": "they come with their jobs", "variables": "for whoever may read them",
-		"data-keys": "nobody may read them", "recovery": "same", "acme-account": "same",
+		"submissions": "they come with versions of jobs", "keyring": "secret",
+		"trusted-nodes": "nodes have one", "removed-nodes": "same", "invitations": "visible only to their creator",
+		"acl-policies": "restricted by ACLs", "acl-roles": "same", "acl-tokens": "same",
+		"namespaces": "they come with their jobs", "variables": "restricted by ACLs",
+		"data-keys": "secret", "recovery": "same", "acme-account": "same",
 		"ingress-claims": "they change with their jobs",
 		"volume-owners":  "the nodes that have the volume change with them", "inherited-images": "bookkeeping",
 		"deleted-namespaces": "bookkeeping",
 		"quotas":             "their usage changes with every allocation",
-		"certificates":       "they hold keys; the overview tells of those that fail"}
+		"certificates":       "they hold keys; the overview reports failures"}
 	for _, table := range tables() {
 		if a := table.info(); (a.topic == "") != (without[a.name] != "") {
 			t.Errorf("table %s: topic %q", a.name, a.topic)
@@ -178,7 +178,7 @@ func TestEventTypes(t *testing.T) {
 	}
 }
 
-func TestEventsOfLostAllocationsSayLost(t *testing.T) {
+func TestEventsOfLostAllocs(t *testing.T) {
 	h := newTestStore(t)
 	h.node("n1")
 	a := h.place(h.job(testJob("a", 1)), 0, "n1")
@@ -197,7 +197,7 @@ func TestEventsOfLostAllocationsSayLost(t *testing.T) {
 	}
 }
 
-func TestEventsThatAreGone(t *testing.T) {
+func TestEventGaps(t *testing.T) {
 	h := newTestStore(t)
 	old := h.store.EventCursor(1)
 	for i := range maxEvents + 10 {
@@ -225,24 +225,24 @@ func TestEventsThatAreGone(t *testing.T) {
 	}
 }
 
-// TestEventsOfARestoredStore: no reader of the time before may think that it knows the rows.
+// TestEventsOfARestoredStore checks that readers from before a restore get a gap.
 func TestEventsOfARestoredStore(t *testing.T) {
 	h := grownStore(t)
 	early := saved(t, h.snap())
 	h.must(SetEligibility{NodeID: "n1", Eligibility: NodeIneligible})
 	reader := h.store.EventCursor(0)
-	resumed := h.index + 1 // what the reader would name if it came back
+	resumed := h.index + 1 // the index that the reader would resume from
 	if err := h.store.Restore(bytes.NewReader(early)); err != nil {
 		t.Fatal(err)
 	}
 	_, reader, gap := h.store.Events(reader)
 	if gap == nil || !gap.Replaced {
-		t.Errorf("a reader that stayed: gap %+v, want one", gap)
+		t.Errorf("a connected reader got gap %+v, want one", gap)
 	}
 	if _, _, gap = h.store.Events(h.store.EventCursor(resumed)); gap == nil {
-		t.Error("a reader that came back: no gap")
+		t.Error("a reconnecting reader got no gap")
 	}
-	h.index++ // the restore's own, as raft counts
+	h.index++ // Raft uses one index for the restore
 	h.must(SetEligibility{NodeID: "n1", Eligibility: NodeIneligible})
 	batches, _, gap := h.store.Events(reader)
 	if gap != nil || len(batches) != 1 || batches[0].Index != h.index {
@@ -257,11 +257,11 @@ func TestEventsOfARestoredStore(t *testing.T) {
 	}
 }
 
-// BenchmarkRecordEvents1000 is what the events of a plan of 1,000 copies cost beside applying it.
+// BenchmarkRecordEvents1000 measures the cost of recording the events of a plan with 1,000 allocations.
 func BenchmarkRecordEvents1000(b *testing.B) {
 	h, j := wideStore(b, 1000, maxCount)
 	base := h.snap()
-	done, _ := base.apply(h.index+1, testTerm, thousand(h, j, 0, 1000))
+	done, _ := base.apply(h.index+1, testTerm, planThousand(h, j, 0, 1000))
 	b.ReportAllocs()
 	for b.Loop() {
 		var l eventLog

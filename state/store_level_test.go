@@ -8,13 +8,13 @@ import (
 
 func levelOf(cmd Command) int { return cmd.info().level }
 
-// TestLevelOfFields: a command that sets something of level 2 needs level 2; the same command without it keeps its
-// bytes.
+// TestLevelOfFields checks that a command that sets a level 2 field requires level 2, and that its bytes are unchanged
+// without the field.
 func TestLevelOfFields(t *testing.T) {
 	for name, alter := range map[string]func(j *Job){
-		"affinity":         func(j *Job) { j.Affinities = []Affinity{like(1)} },
-		"group's affinity": func(j *Job) { group(j).Affinities = []Affinity{like(1)} },
-		"task's affinity":  func(j *Job) { task(j).Affinities = []Affinity{like(1)} },
+		"affinity":         func(j *Job) { j.Affinities = []Affinity{testAffinity(1)} },
+		"group's affinity": func(j *Job) { group(j).Affinities = []Affinity{testAffinity(1)} },
+		"task's affinity":  func(j *Job) { task(j).Affinities = []Affinity{testAffinity(1)} },
 		"spread":           func(j *Job) { j.Spreads = []Spread{{Attribute: "x", Weight: 1}} },
 		"group's spread":   func(j *Job) { group(j).Spreads = []Spread{{Attribute: "x", Weight: 1}} },
 		"cores":            func(j *Job) { task(j).Resources = Resources{Cores: 1, MemoryMB: 10} },
@@ -28,7 +28,7 @@ func TestLevelOfFields(t *testing.T) {
 		if got := levelOf(RegisterJob{Job: j}); got != 2 {
 			t.Errorf("a job with %s needs level %d", name, got)
 		}
-		h.refuse(RegisterJob{Job: j}, ErrLevel)
+		h.mustFail(RegisterJob{Job: j}, ErrLevel)
 		h.raise().must(RegisterJob{Job: j})
 	}
 	for _, cmd := range []Command{
@@ -38,7 +38,7 @@ func TestLevelOfFields(t *testing.T) {
 		data, _ := Encode(cmd)
 		for _, word := range []string{"Affinit", "Spread", "Cores", "MemoryMax", "Device", "MHzPerCore"} {
 			if levelOf(cmd) != 1 || bytes.Contains(data, []byte(word)) {
-				t.Errorf("%s of level %d says %q: %s", cmd.info().kind, levelOf(cmd), word, data)
+				t.Errorf("%s at level %d contains %q: %s", cmd.info().kind, levelOf(cmd), word, data)
 			}
 		}
 	}
@@ -55,12 +55,13 @@ func TestLevelIf(t *testing.T) {
 		want int
 	}{{nil, 1}, {[]bool{false, false}, 1}, {[]bool{true}, 2}, {[]bool{true, false}, 2}, {[]bool{false, true}, 3}} {
 		if got := levelIf(c.came...); got != c.want {
-			t.Errorf("a command that sets what came with levels 2 …: %v needs level %d, want %d", c.came, got, c.want)
+			t.Errorf("levelIf(%v) = %d, want %d", c.came, got, c.want)
 		}
 	}
 }
 
-// TestLevel3: older servers refuse templates, and names that are more than letters of ASCII, digits, dots and dashes.
+// TestLevel3 checks that templates, and names with characters other than ASCII letters, digits, dots and dashes,
+// require level 3.
 func TestLevel3(t *testing.T) {
 	for name, alter := range map[string]func(j *Job){
 		"job":   func(j *Job) { j.ID = "team/müller" },
@@ -75,10 +76,10 @@ func TestLevel3(t *testing.T) {
 		j := testJob("a", 1)
 		alter(j)
 		h.must(RaiseLevel{Term: testTerm, Level: 2})
-		h.refuse(RegisterJob{Job: j}, ErrLevel)
+		h.mustFail(RegisterJob{Job: j}, ErrLevel)
 		h.raise().must(RegisterJob{Job: j})
 		if h.snap().Job(j.Namespace, j.ID) == nil {
-			t.Errorf("%s: the job %q is not there", name, j.ID)
+			t.Errorf("%s: job %q was not found", name, j.ID)
 		}
 	}
 }
@@ -86,13 +87,13 @@ func TestLevel3(t *testing.T) {
 func TestNodeAtLevel(t *testing.T) {
 	h := newTestStore(t)
 	n := richNode("n1")
-	h.refuse(RegisterNode{Node: n}, ErrLevel)
+	h.mustFail(RegisterNode{Node: n}, ErrLevel)
 	h.must(RegisterNode{Node: n.AtLevel(1)})
 	if !n.Resources.needsLevel2() || n.AtLevel(2) != n {
 		t.Error("the node itself was changed")
 	}
 	if plain := testNode("n2"); plain.AtLevel(1) != plain {
-		t.Error("a node that says nothing new stays as it is")
+		t.Error("a node without newer fields must be returned unchanged")
 	}
 	h.raise().must(RegisterNode{Node: n})
 	if got := len(h.snap().Node("n1").Resources.Devices); got != 3 {
@@ -100,12 +101,12 @@ func TestNodeAtLevel(t *testing.T) {
 	}
 }
 
-// TestEntryOfAnotherTerm: what a leader decided in one term is not applied when it proposes it in another.
+// TestEntryOfAnotherTerm checks that a command from one term is rejected when it is proposed in another.
 func TestEntryOfAnotherTerm(t *testing.T) {
 	h := newTestStore(t)
 	late := func() any { return h.store.ApplyCommand(h.index+1, testTerm+1, ApplyPlan{Term: testTerm}) }
 	if result, bad := late().(error); bad {
-		t.Errorf("a level-1 cluster applied it and must go on so: %v", result)
+		t.Errorf("a level 1 cluster must still apply the command: %v", result)
 	}
 	h.index++
 	h.raise()

@@ -10,20 +10,20 @@ import (
 	"pgregory.net/rapid"
 )
 
-// checkInvariants holds at every index of every history.
+// checkInvariants checks the invariants that hold at every index of every history.
 func checkInvariants(t rapid.TB, s *Snapshot) {
 	t.Helper()
-	checkRoom(t, s)
+	checkCapacity(t, s)
 	checkHeld(t, s)
 	checkSlots(t, s)
 	checkDerivedTables(t, s)
 	if got, want := s.Hash(), scratchHash(s); got != want {
-		t.Fatalf("running hashes differ from those computed anew in %v", got.Diff(want))
+		t.Fatalf("incremental hashes differ from recomputed ones in %v", got.Diff(want))
 	}
 }
 
-// checkRoom: no node holds more than it has, unless it has shrunk, and no port is held twice.
-func checkRoom(t rapid.TB, s *Snapshot) {
+// checkCapacity checks that no node is overcommitted, unless it has shrunk, and that no port is held twice.
+func checkCapacity(t rapid.TB, s *Snapshot) {
 	for n := range s.Nodes() {
 		var used AllocResources
 		ports, given := map[int]string{}, map[string]string{}
@@ -48,7 +48,7 @@ func checkRoom(t rapid.TB, s *Snapshot) {
 	}
 }
 
-// checkHeld: what is kept beside the rows is what they add up to.
+// checkHeld checks that the cached totals match the rows.
 func checkHeld(t rapid.TB, s *Snapshot) {
 	want := map[string]Held{}
 	over := map[JobKey]int{}
@@ -92,36 +92,37 @@ func checkHeld(t rapid.TB, s *Snapshot) {
 	}
 	for k := range s.JobsOfAllocs() {
 		if got := s.AllocsOver(k); got != over[k] {
-			t.Fatalf("of job %v %d allocations are over, its rows say %d", k, got, over[k])
+			t.Fatalf("job %v: cached count of finished allocations is %d, want %d", k, got, over[k])
 		}
 		if n, again := s.AllocsServing(k), s.AllocsRestarted(k); n != serving[k] || again != restarted[k] {
-			t.Fatalf("of job %v %d allocations serve, %d again; its rows say %d and %d", k, n, again, serving[k],
+			t.Fatalf("job %v: cached counts of ready allocations are %d and %d, want %d and %d", k, n, again,
+				serving[k],
 				restarted[k])
 		}
 	}
 	s.allocs.byNode.byKey.Scan(func(id string, o *allocIndex[nodeAllocStats]) bool {
 		h := o.stats.held
 		if _, some := want[id]; !some && (h.Allocs != 0 || s.Node(id) == nil) {
-			t.Fatalf("of node %s, which holds nothing, is kept %+v", id, h)
+			t.Fatalf("node %s holds nothing, but its cached total is %+v", id, h)
 		}
 		return true
 	})
 	for id, h := range want {
 		got := s.HeldOn(id)
 		if !got.Ports.Covers(h.Ports) || !h.Ports.Covers(got.Ports) {
-			t.Fatalf("ports of node %s: kept are others than its allocations have", id)
+			t.Fatalf("node %s: cached ports differ from those of its allocations", id)
 		}
 		got.Ports = nil
 		h.Ports = nil
 		got.Orders = Orders{Run: got.Orders.Run}
 		if got != h {
-			t.Fatalf("node %s: kept is %+v, its allocations add up to %+v", id, got, h)
+			t.Fatalf("node %s: cached total is %+v, its allocations add up to %+v", id, got, h)
 		}
 	}
 }
 
-// checkReserved: cores and devices are the node's and held once, but for devices that are shared, and as many as the
-// group asks for.
+// checkReserved checks that assigned cores and devices exist on the node, match the group's request and, except for
+// shared devices, are held once.
 func checkReserved(t rapid.TB, n *Node, a *Alloc, given map[string]string) {
 	take := func(what string) {
 		if other := given[what]; other != "" {
@@ -148,14 +149,14 @@ func checkReserved(t rapid.TB, n *Node, a *Alloc, given map[string]string) {
 	}
 }
 
-// checkSlots: at most one live copy per slot, and every allocation's version is there.
+// checkSlots checks that each slot has at most one live allocation, and that every allocation's job version exists.
 func checkSlots(t rapid.TB, s *Snapshot) {
 	live := map[string]string{}
 	for a := range s.Allocs() {
 		key := fmt.Sprint(a.Namespace, "/", a.JobID, "/", a.TaskGroup, "/", a.Index)
 		if s.Live(a) {
 			if live[key] != "" {
-				t.Fatalf("slot %s has the live copies %s and %s", key, live[key], a.ID)
+				t.Fatalf("slot %s has the live allocations %s and %s", key, live[key], a.ID)
 			}
 			live[key] = a.ID
 		}
@@ -203,7 +204,7 @@ func checkDerivedTables(t rapid.TB, s *Snapshot) {
 			t.Fatalf("the current version %d of %s is gone", j.Version, j.ID)
 		}
 		if j.Purge && !s.jobAlive(j) {
-			t.Fatalf("job %s is purged, nothing of it is alive, and it is still there", j.ID)
+			t.Fatalf("job %s is purged and has no live allocations, but still exists", j.ID)
 		}
 	}
 	if s.requests.rows.Len() != s.requestsByAge.Len() {
@@ -237,8 +238,8 @@ func scratchHash(s *Snapshot) Hashes {
 	return h
 }
 
-// checkDirty compares the dirty indexes with the difference of two snapshots. jobs and nodes dirty without a difference
-// are allowed for dropped copies only, which the caller names.
+// checkDirty compares the dirty indexes with the difference of two snapshots. Unchanged jobs and nodes may be dirty
+// only because of rejected allocations, which the caller names.
 func checkDirty(t rapid.TB, old, now *Snapshot, dropped map[JobKey]bool) {
 	jobs, nodes := dropped, map[string]bool{}
 	for id := range rowsDiffer(rowsByKey(old.nodes), rowsByKey(now.nodes)) {
@@ -267,7 +268,7 @@ func checkDirty(t rapid.TB, old, now *Snapshot, dropped map[JobKey]bool) {
 	for id := range now.NodesDirtySince(old.Index()) {
 		gotNodes[id] = true
 	}
-	checkNews(t, old, now, jobs, nodes)
+	checkUnplanned(t, old, now, jobs, nodes)
 	if !maps.Equal(gotJobs, jobs) {
 		t.Fatalf("jobs dirty since %d: %v, want %v", old.Index(), gotJobs, jobs)
 	}
@@ -305,7 +306,7 @@ func rowsDiffer[R any](a, b map[string]*R) map[string]bool {
 	return out
 }
 
-// checkTerminal: what has ended stays as its node said, and desired statuses never go back to run.
+// checkTerminal checks that terminal client statuses never change, and that desired statuses never return to run.
 func checkTerminal(t rapid.TB, old, now *Snapshot) {
 	for a := range old.Allocs() {
 		b := now.Alloc(a.ID)
@@ -316,7 +317,7 @@ func checkTerminal(t rapid.TB, old, now *Snapshot) {
 			t.Fatalf("allocation %s was %s and is %s", a.ID, a.ClientStatus, b.ClientStatus)
 		}
 		if a.TerminalDesired() && b.DesiredStatus != a.DesiredStatus {
-			t.Fatalf("allocation %s was to %s and is to %s", a.ID, a.DesiredStatus, b.DesiredStatus)
+			t.Fatalf("allocation %s had desired status %s and now has %s", a.ID, a.DesiredStatus, b.DesiredStatus)
 		}
 	}
 	if now.LatestTime() < old.LatestTime() {
@@ -347,19 +348,19 @@ func TestRandomHistories(t *testing.T) {
 			checkDirty(rt, old, now, step)
 			checkOrders(rt, old, now)
 		}
-		// Over the whole history what came and went in between is dirty too.
+		// Over the whole history, rows that were created and deleted again are dirty too.
 		for k := range g.store.Snapshot().JobsDirtySince(start.Index()) {
 			delete(dropped, k)
 		}
 		if len(dropped) > 0 {
-			rt.Fatalf("jobs of dropped copies are not dirty: %v", dropped)
+			rt.Fatalf("jobs of dropped allocations are not dirty: %v", dropped)
 		}
 		g.finish()
 	})
 }
 
-// history makes commands that are likely to mean something in the state at hand, and keeps a twin that applies the same
-// log.
+// history generates commands that are likely to be valid in the current state, and applies the same log to a second
+// store.
 type history struct {
 	*rapid.T
 	store, twin *Store
@@ -404,7 +405,7 @@ func (g *history) finish() {
 	checkInvariants(g.T, again.Snapshot())
 }
 
-// dropped are the jobs that a plan's result makes dirty: those of which something exists.
+// dropped returns the existing jobs that a plan's rejections mark dirty.
 func (g *history) dropped(result any) map[JobKey]bool {
 	out := map[JobKey]bool{}
 	r, ok := result.(PlanResult)

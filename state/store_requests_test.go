@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestRequestHashSeesEveryField: two servers that remember other results have other hashes.
+// TestRequestHashSeesEveryField checks that different stored results have different hashes.
 func TestRequestHashSeesEveryField(t *testing.T) {
 	full := func() *requestRow {
 		return &requestRow{ID: "i", Kind: "k", Object: "o", Index: 1, Register: &RegisterJobResult{Namespace: "n",
@@ -27,7 +27,7 @@ func TestRequestHashSeesEveryField(t *testing.T) {
 		case reflect.Bool:
 			v.SetBool(!v.Bool())
 		default:
-			t.Fatalf("%s: this test knows no %s", name, v.Kind())
+			t.Fatalf("%s: unsupported type %s", name, v.Kind())
 		}
 	}
 	for i := range reflect.TypeFor[requestRow]().NumField() {

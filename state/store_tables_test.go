@@ -2,7 +2,7 @@ package state
 
 import "testing"
 
-func TestTablesSayWhatHashSays(t *testing.T) {
+func TestTableStatsMatchHashes(t *testing.T) {
 	s := NewStore()
 	s.ApplyCommand(1, 1, InitCluster{ClusterID: "c", Time: 1})
 	snap := s.Snapshot()

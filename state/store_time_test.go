@@ -8,16 +8,16 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestDates: what was written before a note keeps its date, what is written later bears the new one, and of very many
-// notes those stay that say the most.
+// TestDates checks that a clock offset affects only later writes, and that the most significant offsets survive
+// compaction.
 func TestDates(t *testing.T) {
 	h := newTestStore(t)
-	h.refuse(SetDates{Term: testTerm, Ahead: time.Hour, Time: 10}, ErrLevel)
+	h.mustFail(SetDates{Term: testTerm, Ahead: time.Hour, Time: 10}, ErrLevel)
 	h.raise()
 	register := func(id string, at int64) { h.must(RegisterJob{Job: testJob(id, 0), Time: at}) }
 	register("before", 1000)
-	h.refuse(SetDates{Term: testTerm - 1, Ahead: time.Hour, Time: 2000}, ErrStaleTerm)
-	h.refuse(SetDates{Term: testTerm, Ahead: -time.Hour, Time: 2000}, ErrInvalid)
+	h.mustFail(SetDates{Term: testTerm - 1, Ahead: time.Hour, Time: 2000}, ErrStaleTerm)
+	h.mustFail(SetDates{Term: testTerm, Ahead: -time.Hour, Time: 2000}, ErrInvalid)
 	h.must(SetDates{Term: testTerm, Ahead: time.Hour, Time: 2000})
 	register("after", 3000)
 	h.must(SetDates{Term: testTerm, Ahead: time.Minute, Time: 4000})
@@ -41,7 +41,7 @@ func TestDates(t *testing.T) {
 		h.must(SetDates{Term: testTerm, Ahead: 2*time.Hour + time.Duration(i%2), Time: int64(10_000 + i)})
 	}
 	if n := len(*h.snap().meta.Dates); n > maxClockOffsets {
-		t.Errorf("%d notes are kept", n)
+		t.Errorf("%d clock offsets are stored", n)
 	}
 	for at, want := range map[int64]time.Duration{1000: 0, 3000: time.Hour, 5000: time.Minute, 9000: 2 * time.Hour} {
 		if got := h.snap().Date(at) - at; got != int64(want) {
@@ -50,8 +50,8 @@ func TestDates(t *testing.T) {
 	}
 }
 
-// TestDatesOfABackup: a backup keeps its dates, also where cluster time is another one, and what follows a restore
-// bears the cluster's.
+// TestDatesOfABackup checks that a backup keeps its dates in a cluster with a different cluster time, and that later
+// writes use that cluster's dates.
 func TestDatesOfABackup(t *testing.T) {
 	old := newTestStore(t).raise()
 	old.must(SetDates{Term: testTerm, Ahead: time.Hour, Time: 1000})
@@ -75,9 +75,9 @@ func TestDatesOfABackup(t *testing.T) {
 	}
 }
 
-// TestEndedBeforeTheRestore: what a node says of an allocation that the restored state believes to run tells whether
-// another takes its place at once.
-func TestEndedBeforeTheRestore(t *testing.T) {
+// TestAllocStoppedBeforeRestore checks that a node's report about an allocation that the restored state considers
+// running decides whether it is replaced immediately.
+func TestAllocStoppedBeforeRestore(t *testing.T) {
 	killed := map[string]TaskState{"server": {State: TaskDead, Events: []TaskEvent{{Type: "Killed"}}}}
 	done := map[string]TaskState{"server": {State: TaskDead, Events: []TaskEvent{{Type: "Terminated"}}}}
 	led := map[string]TaskState{"server": done["server"],
@@ -115,7 +115,7 @@ func TestEndedBeforeTheRestore(t *testing.T) {
 	}
 }
 
-// TestEveryTimeBecomesADate: what a table lists as the times of its rows is what readers get as dates.
+// TestEveryTimeBecomesADate checks that all times that a table lists for its rows are converted to dates for readers.
 func TestEveryTimeBecomesADate(t *testing.T) {
 	h := newTestStore(t).raise()
 	h.must(SetDates{Term: testTerm, Ahead: time.Hour, Time: 1000})

@@ -56,7 +56,7 @@ func TestOnlyChangedKeysWake(t *testing.T) {
 		{"ignored report", reportOf(a, 1, 1, ClientFailed), nil},
 		{"placement", h.planCommand(record(j, []int{1}, []int{0}), "n1"), []string{"all", "allocs", "n1's", "a's",
 			"orders of n1"}},
-		{"dropped copy", h.planCommand(full, "n1"), []string{"all"}},
+		{"rejected allocation", h.planCommand(full, "n1"), []string{"all"}},
 		{"dropped record", halfPlan, []string{"all"}},
 		{"level", RaiseLevel{Term: testTerm, Level: 2}, []string{"all", "meta"}},
 		{"pool", UpsertNodePool{Pool: &NodePool{Name: "gpu"}}, []string{"all", "pools", "pool gpu"}},
@@ -93,13 +93,13 @@ func TestWatchOfSeveralKeysFiresOnce(t *testing.T) {
 	w := h.store.Watch(KeyNodes(), KeyNode("n1"), KeyNode("n1"), KeyAll())
 	h.node("n1")
 	if !fired(w) || len(h.store.watches.byKey) != 0 {
-		t.Error("not fired, or not forgotten")
+		t.Error("the watch did not fire, or was not removed")
 	}
 	h.node("n2")
 	none := h.store.Watch()
 	h.node("n3")
 	if fired(none) {
-		t.Error("a watch of nothing fired")
+		t.Error("a watch without keys fired")
 	}
 }
 
@@ -130,13 +130,13 @@ func TestWait(t *testing.T) {
 		}
 		synctest.Wait()
 		for range 18 {
-			h.refuse(StopJob{Namespace: "default", JobID: "none"}, ErrNotFound)
+			h.mustFail(StopJob{Namespace: "default", JobID: "none"}, ErrNotFound)
 		}
 		wg.Wait()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := h.store.Wait(ctx, 99); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("wait for ever: %v", err)
+			t.Errorf("wait without a timeout: %v", err)
 		}
 		if n := len(h.store.watches.byKey); n != 0 {
 			t.Errorf("%d keys are still watched", n)
@@ -144,8 +144,8 @@ func TestWait(t *testing.T) {
 	})
 }
 
-// TestIdleWatchersCostNothing counts what a commit does, not how long it takes: it may not allocate more because of
-// 10,000 watchers whose keys do not change.
+// TestIdleWatchersCostNothing checks that 10,000 watchers of unchanged keys do not increase the memory allocations of a
+// commit.
 func TestIdleWatchersCostNothing(t *testing.T) {
 	h := newTestStore(t)
 	h.node("n1")
@@ -162,8 +162,7 @@ func TestIdleWatchersCostNothing(t *testing.T) {
 	for i := range 10_000 {
 		idle = append(idle, h.store.Watch(KeyAlloc(string(rune('a'+i%26))+"-"+time.Duration(i).String())))
 	}
-	// A handful more or less comes from trees and the ring of events, which grow now and then; the watchers are ten
-	// thousand.
+	// Allow a small difference, because the trees and the event ring grow occasionally.
 	if crowded := testing.AllocsPerRun(100, commit); crowded > alone+10 {
 		t.Errorf("a commit allocates %.0f times with idle watchers, %.0f without", crowded, alone)
 	}
@@ -178,7 +177,8 @@ func TestIdleWatchersCostNothing(t *testing.T) {
 	}
 }
 
-// TestOldSnapshotsStayReadable reads snapshots on other goroutines while the store goes on; the race detector watches.
+// TestOldSnapshotsStayReadable reads snapshots on other goroutines while the store applies entries. It is meant to run
+// with the race detector.
 func TestOldSnapshotsStayReadable(t *testing.T) {
 	h := newTestStore(t)
 	h.node("n1")

@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// TestSealedKeys: a backup gives its keys to its recovery code alone, and its rights only to a cluster that has begun
-// anew.
-func TestSealedKeys(t *testing.T) {
+// TestBackupKeyEncryption checks that a backup's keys require its recovery code, and that its ACLs are restored only
+// into a new cluster.
+func TestBackupKeyEncryption(t *testing.T) {
 	h := storeWithInvitation(t, Invitation{Uses: -1, TTL: time.Hour})
 	key := bytes.Repeat([]byte("7"), 32)
 	h.must(TurnDataKey{ID: "old", Key: key})
@@ -23,7 +23,7 @@ func TestSealedKeys(t *testing.T) {
 	}
 	backup := readBackup(t, data)
 	if backup.RecoveryCode() != "" || backup.DataKey("old") != nil || backup.ACLToken("hash") != nil {
-		t.Fatal("the backup is not sealed")
+		t.Fatal("the backup's keys are not encrypted")
 	}
 	h.must(TurnRecoveryCode{Secret: key[:RecoverySecretSize]})
 	for problem, want := range map[string]error{h.snap().RecoveryCode(): ErrRecoveryCode, code[:20]: ErrInvalid} {
@@ -56,9 +56,9 @@ func TestSealedKeys(t *testing.T) {
 	}
 	if got.NewestDataKey().ID != "own" || string(got.Keyring().Key) != "k2" || got.TrustedNode("a") != nil ||
 		got.ACLPolicy(PolicyAnonymous) != nil || got.RecoveryCode() != other.snap().RecoveryCode() {
-		t.Error("another cluster is not its own any more")
+		t.Error("the other cluster lost its own identity")
 	}
 	if !restore(newTestStore(t).raise()).Secured() {
-		t.Error("servers that lost only their logs do not know their members again")
+		t.Error("servers that lost only their logs did not recover their members")
 	}
 }

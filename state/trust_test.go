@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// storeWithInvitation has keys, a founder, and an invitation.
+// storeWithInvitation returns a store with keys, a bootstrap server and an invitation.
 func storeWithInvitation(t *testing.T, inv Invitation) *testStore {
 	h := newTestStore(t).raise()
-	h.refuse(Invite{Invitation: Invitation{ID: "i", SecretHash: "h", Uses: -1, TTL: time.Hour}}, ErrConflict)
+	h.mustFail(Invite{Invitation: Invitation{ID: "i", SecretHash: "h", Uses: -1, TTL: time.Hour}}, ErrConflict)
 	h.must(FoundTrust{Term: testTerm, Keyring: Keyring{Certificate: []byte("c"), Key: []byte("k")},
 		Founder: TrustedNode{NodeID: "a", Key: "ka", Server: true}})
 	inv.ID, inv.SecretHash = "i", "h"
@@ -18,7 +18,7 @@ func storeWithInvitation(t *testing.T, inv Invitation) *testStore {
 	return h
 }
 
-// TestInvitedRoles: the first machines that join become servers until there are three, unless somebody says otherwise.
+// TestInvitedRoles checks that joining machines become servers until there are three, unless a role is specified.
 func TestInvitedRoles(t *testing.T) {
 	for _, c := range []struct {
 		invited string
@@ -47,9 +47,9 @@ func TestInvitedRoles(t *testing.T) {
 	}
 }
 
-// TestInvitationsEnd: by their number of uses, by time and by an operator's word. A node that asks again, because it
-// lost the answer, does not use one up.
-func TestInvitationsEnd(t *testing.T) {
+// TestInvitationsExpire checks that invitations expire by use count, time and revocation, and that a retried join does
+// not count as a use.
+func TestInvitationsExpire(t *testing.T) {
 	h := storeWithInvitation(t, Invitation{Role: RoleWorker, Uses: 1, TTL: time.Hour})
 	enrol := Enrol{Invitation: "i", SecretHash: "h", NodeID: "b", Key: "kb", Time: 101}
 	refuse := func(reason string, change func(*Enrol)) {
@@ -73,14 +73,14 @@ func TestInvitationsEnd(t *testing.T) {
 	refuse("expired", func(c *Enrol) { c.Time = 201 + int64(time.Hour) })
 	h.must(RevokeInvitation{ID: "j"})
 	refuse("invitation does not exist", func(*Enrol) {})
-	h.refuse(RevokeInvitation{ID: "j"}, ErrNotFound)
+	h.mustFail(RevokeInvitation{ID: "j"}, ErrNotFound)
 }
 
-// TestTrusts: only members count, by their own key and in their own role.
+// TestTrusts checks that only members are trusted, with their own key and role.
 func TestTrusts(t *testing.T) {
 	open := newTestStore(t).raise().snap()
 	if !open.Trusts("anybody", "any key", true) {
-		t.Error("a state without keys has nothing to say")
+		t.Error("a state without keys must give no verdict")
 	}
 	h := storeWithInvitation(t, Invitation{Role: RoleWorker, Uses: -1, TTL: time.Hour})
 	h.must(Enrol{Invitation: "i", SecretHash: "h", NodeID: "b", Key: "kb", Time: 101})
@@ -95,15 +95,15 @@ func TestTrusts(t *testing.T) {
 			t.Errorf("%+v: %v", c, got)
 		}
 	}
-	h.refuse(Expel{NodeID: "a"}, ErrConflict) // the only server
+	h.mustFail(Expel{NodeID: "a"}, ErrConflict) // the only server
 	h.must(Expel{NodeID: "b"})
 	if h.snap().Trusts("b", "kb", false) {
 		t.Error("a removed node is trusted")
 	}
-	h.refuse(Expel{NodeID: "b"}, ErrNotFound)
+	h.mustFail(Expel{NodeID: "b"}, ErrNotFound)
 }
 
-// TestBackupsHaveNoKeys: whoever finds a backup learns no key, and restoring one changes nothing about who belongs.
+// TestBackupsHaveNoKeys checks that a backup contains no keys, and that restoring it does not change the membership.
 func TestBackupsHaveNoKeys(t *testing.T) {
 	h := storeWithInvitation(t, Invitation{Role: RoleWorker, Uses: -1, TTL: time.Hour})
 	h.must(Enrol{Invitation: "i", SecretHash: "h", NodeID: "b", Key: "kb", Time: 101})
@@ -117,13 +117,13 @@ func TestBackupsHaveNoKeys(t *testing.T) {
 	h.must(Enrol{Invitation: "i", SecretHash: "h", NodeID: "c", Key: "kc", Time: 102})
 	s := adopted(t, h.store, readBackup(t, data), 5)
 	if !s.Trusts("a", "ka", true) || s.Trusts("b", "kb", false) || !s.Trusts("c", "kc", false) || s.Keyring() == nil {
-		t.Error("a restore changed who belongs")
+		t.Error("a restore changed the membership")
 	}
 }
 
-// TestKeysTurn: keys are replaced in steps, of which each happens once; the first ones of an open cluster make its
-// nodes members.
-func TestKeysTurn(t *testing.T) {
+// TestKeyRotation checks that each step of a key rotation is applied once, and that the first keys of an open cluster
+// make its nodes members.
+func TestKeyRotation(t *testing.T) {
 	h := newTestStore(t).raise()
 	at := func(secured bool, step, certificate, gossip string) {
 		t.Helper()
@@ -135,35 +135,35 @@ func TestKeysTurn(t *testing.T) {
 	}
 	step := func() { h.must(StepKeys{Term: testTerm, Seen: h.snap().Keyring().ModifyIndex}) }
 	note := NoteKeys{NodeID: "a", Key: "ka", Server: true}
-	h.refuse(note, ErrNotInvited)
-	h.refuse(TurnKeys{Next: KeyTurn{GossipKey: []byte("g")}}, ErrConflict)
+	h.mustFail(note, ErrNotInvited)
+	h.mustFail(TurnKeys{Next: KeyTurn{GossipKey: []byte("g")}}, ErrConflict)
 	h.must(SecureCluster{Keyring: Keyring{Certificate: []byte("c1"), Key: []byte("k1"), GossipKey: []byte("g1")}})
 	h.must(SecureCluster{Keyring: Keyring{Certificate: []byte("cx"), Key: []byte("kx")}})
 	at(false, KeysLearn, "c1", "g1")
 	h.must(note)
-	note.Key = "ka2" // it lost the answer, and its key
+	note.Key = "ka2" // the node lost the response and its key
 	h.must(note)
 	if got := h.snap().TrustedNode("a").Key; got != "ka2" {
-		t.Errorf("key %s, want the one that the node asked with last", got)
+		t.Errorf("key %s, want the one from the node's last request", got)
 	}
 	note.Keys = h.snap().Keyring().ModifyIndex
 	h.must(note)
 	if got := h.snap().WithoutKeys(); len(got) > 0 {
 		t.Errorf("without keys: %v", got)
 	}
-	h.refuse(NoteKeys{NodeID: "a", Key: "stolen"}, ErrNotInvited)
+	h.mustFail(NoteKeys{NodeID: "a", Key: "stolen"}, ErrNotInvited)
 	seen := h.snap().Keyring().ModifyIndex
 	step()
 	at(false, KeysUse, "c1", "g1")
-	h.must(StepKeys{Term: testTerm, Seen: seen}) // of a leader that was slower
+	h.must(StepKeys{Term: testTerm, Seen: seen}) // from a slower leader
 	at(false, KeysUse, "c1", "g1")
 	step()
 	at(true, "", "c1", "g1")
-	h.refuse(NoteKeys{NodeID: "b", Key: "kb"}, ErrNotInvited)
+	h.mustFail(NoteKeys{NodeID: "b", Key: "kb"}, ErrNotInvited)
 
 	next := KeyTurn{Certificate: []byte("c2"), Key: []byte("k2"), GossipKey: []byte("g2"), Link: []byte("l2")}
 	h.must(TurnKeys{Next: next})
-	h.refuse(TurnKeys{Next: next}, ErrConflict)
+	h.mustFail(TurnKeys{Next: next}, ErrConflict)
 	at(true, KeysLearn, "c1", "g1")
 	step()
 	at(true, KeysUse, "c2", "g2")
@@ -181,28 +181,28 @@ func TestKeysTurn(t *testing.T) {
 	step()
 	at(true, "", "c3", "g3")
 	if got := h.snap().Keyring(); len(got.Links) > 0 || len(got.Former) > 0 {
-		t.Errorf("a distrusted authority still counts: %+v", got)
+		t.Errorf("a distrusted CA is still accepted: %+v", got)
 	}
 }
 
-// TestNobodyTakesAnothersPlace: an invitation of workers reaches neither servers nor other pools.
-func TestNobodyTakesAnothersPlace(t *testing.T) {
+// TestWorkerInvitationScope checks that a worker invitation cannot replace a server or join another pool.
+func TestWorkerInvitationScope(t *testing.T) {
 	h := storeWithInvitation(t, Invitation{Role: RoleWorker, Pool: "dmz", Uses: -1, TTL: time.Hour})
 	h.must(Invite{Invitation: Invitation{ID: "any", SecretHash: "h", Uses: -1, TTL: time.Hour}})
 	for _, id := range []string{"b", "c", "d"} {
 		h.must(Enrol{Invitation: "any", SecretHash: "h", NodeID: id, Key: id})
 	}
-	h.refuse(Enrol{Invitation: "i", SecretHash: "h", NodeID: "a", Key: "x"}, ErrNotInvited)
-	h.refuse(Enrol{Invitation: "i", SecretHash: "h", NodeID: "d", Key: "x"}, ErrNotInvited)
-	h.refuse(Enrol{Invitation: "i", SecretHash: "h", NodeID: "e", Key: "x", Pool: "db"}, ErrNotInvited)
+	h.mustFail(Enrol{Invitation: "i", SecretHash: "h", NodeID: "a", Key: "x"}, ErrNotInvited)
+	h.mustFail(Enrol{Invitation: "i", SecretHash: "h", NodeID: "d", Key: "x"}, ErrNotInvited)
+	h.mustFail(Enrol{Invitation: "i", SecretHash: "h", NodeID: "e", Key: "x", Pool: "db"}, ErrNotInvited)
 	h.must(Enrol{Invitation: "any", SecretHash: "h", NodeID: "c", Key: "new"})
 	if !h.snap().MayServe("c") {
 		t.Error("a reinstalled server has become a worker")
 	}
 }
 
-// TestRemovedLeaveNothing: there is no list of those who must stay out.
-func TestRemovedLeaveNothing(t *testing.T) {
+// TestRemovedNodesLeaveNoRows checks that removed nodes do not grow the state.
+func TestRemovedNodesLeaveNoRows(t *testing.T) {
 	h := storeWithInvitation(t, Invitation{Role: RoleWorker, Uses: -1, TTL: time.Hour})
 	before := len(backedUp(t, h.snap()))
 	for i := range 10_000 {

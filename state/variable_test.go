@@ -8,7 +8,7 @@ import (
 
 func storeWithVariables(t *testing.T) *testStore {
 	h := newTestStore(t).raise()
-	h.refuse(putVariable("app/db", 1, nil), ErrInvalid) // nothing has sealed it
+	h.mustFail(putVariable("app/db", 1, nil), ErrInvalid) // the value is not really encrypted
 	h.must(TurnDataKey{ID: "k1", Key: bytes.Repeat([]byte{1}, 32)})
 	return h
 }
@@ -18,13 +18,13 @@ func putVariable(path string, version uint64, seen *uint64) PutVariable {
 		Version: version, DataKey: "k1", Sealed: []byte{byte(version)}}}
 }
 
-// TestVariableVersions: ten are kept, and what a reader saw at an index is found again.
+// TestVariableVersions checks that ten versions are retained, and that a variable can be read as of an earlier index.
 func TestVariableVersions(t *testing.T) {
 	h := storeWithVariables(t)
 	h.must(putVariable("app", 1, new(uint64)))
 	first := h.snap().Variable("default", "app")
-	h.refuse(putVariable("app", 2, new(uint64)), ErrIndexMismatch)
-	h.refuse(putVariable("app", 1, nil), ErrOvertaken)
+	h.mustFail(putVariable("app", 2, new(uint64)), ErrIndexMismatch)
+	h.mustFail(putVariable("app", 1, nil), ErrOvertaken)
 	h.must(putVariable("app", 2, &first.ModifyIndex))
 	for n := uint64(3); n <= 12; n++ {
 		h.must(putVariable("app", n, nil))
@@ -40,13 +40,13 @@ func TestVariableVersions(t *testing.T) {
 		t.Errorf("kept %d", kept)
 	}
 	if at := h.snap().VariableAt("default", "app", first.ModifyIndex); at.Version != 3 {
-		t.Errorf("of what is gone, the oldest is %d", at.Version)
+		t.Errorf("after pruning, the oldest version is %d", at.Version)
 	}
 	h.must(DeleteVariable{Namespace: "default", Path: "app"})
 	if h.snap().Variable("default", "app") != nil || tableOf[Variable](h.snap()).count() != 0 {
-		t.Error("something of it is left")
+		t.Error("versions of the variable remain")
 	}
-	h.refuse(DeleteVariable{Namespace: "default", Path: "app"}, ErrNotFound)
+	h.mustFail(DeleteVariable{Namespace: "default", Path: "app"}, ErrNotFound)
 }
 
 func TestVariableList(t *testing.T) {
@@ -85,14 +85,15 @@ func TestVariablePaths(t *testing.T) {
 	}
 }
 
-// TestDataKeys: the newest seals, of two that follow one the first counts, and no backup has any.
+// TestDataKeys checks that the newest key encrypts, that the first of two concurrent rotations wins, and that backups
+// contain no keys.
 func TestDataKeys(t *testing.T) {
 	h := storeWithVariables(t)
 	h.must(putVariable("app", 1, nil))
 	key := func(n byte) []byte { return bytes.Repeat([]byte{n}, 32) }
 	h.must(TurnDataKey{After: "k1", ID: "k2", Key: key(2)})
 	h.must(TurnDataKey{After: "k1", ID: "k3", Key: key(3)})
-	h.refuse(TurnDataKey{After: "k2", ID: "k1", Key: key(3)}, ErrInvalid)
+	h.mustFail(TurnDataKey{After: "k2", ID: "k1", Key: key(3)}, ErrInvalid)
 	snap := h.snap()
 	if snap.NewestDataKey().ID != "k2" || snap.DataKey("k1") == nil || snap.DataKey("k3") != nil {
 		t.Errorf("the newest is %+v", snap.NewestDataKey())
@@ -111,19 +112,19 @@ func TestDataKeys(t *testing.T) {
 	}
 }
 
-// TestRenewVariables: an allocation reads variables as of its own beginning until it is told otherwise.
+// TestRenewVariables checks that an allocation reads variables as of its creation until they are renewed.
 func TestRenewVariables(t *testing.T) {
 	h := storeWithVariables(t)
 	h.node("n1")
 	j := h.job(testJob("web", 2))
 	ids := []string{h.place(j, 0, "n1").ID, h.place(j, 1, "n1").ID}
-	told := h.snap().OrdersOf("n1").At
+	notifiedAt := h.snap().OrdersOf("n1").At
 	h.must(RenewVariables{Term: testTerm, Allocs: []string{ids[0], "nobody"}})
 	a, b := h.snap().Alloc(ids[0]), h.snap().Alloc(ids[1])
 	if a.ReadsAt() != h.index || b.ReadsAt() != b.CreateIndex {
 		t.Errorf("they read as of %d and %d, at index %d", a.ReadsAt(), b.ReadsAt(), h.index)
 	}
-	if h.snap().OrdersOf("n1").At <= told {
-		t.Error("the node is not told")
+	if h.snap().OrdersOf("n1").At <= notifiedAt {
+		t.Error("the node was not notified")
 	}
 }

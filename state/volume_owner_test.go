@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// mounting is a job of a namespace whose container has these entries in volumes.
+// mounting returns a job whose container has the given entries in volumes.
 func mounting(namespace, id string, volumes ...string) *Job {
 	j := testJob(id, 1)
 	j.Namespace = namespace
@@ -16,7 +16,7 @@ func mounting(namespace, id string, volumes ...string) *Job {
 	return j
 }
 
-// withBlock is a job of a namespace that mounts a volume through a volume block.
+// withBlock returns a job that mounts a volume through a volume block.
 func withBlock(namespace, id, source string) *Job {
 	j := testJob(id, 1)
 	j.Namespace = namespace
@@ -32,7 +32,7 @@ func (h *testStore) reportVolumes(id string, keys ...string) {
 	h.must(RegisterNode{Node: n})
 }
 
-// wantKey checks what a name means to the servers and, through the scope, to a node.
+// wantKey checks the key that a name resolves to, on the servers and, through the scope, on a node.
 func (h *testStore) wantKey(namespace, name, want string) {
 	h.t.Helper()
 	j := mounting(namespace, "any", "x:/x")
@@ -83,12 +83,12 @@ func TestNamespacesHaveTheirOwnVolumes(t *testing.T) {
 	h.must(ClaimVolumes{Namespace: "other", Names: []string{"pg"}})
 	h.wantKey("other", "pg", "other/pg")
 
-	h.refuse(ShareVolume{Key: "bank/pg", Namespaces: []string{"shop"}}, ErrConflict)
-	h.refuse(ShareVolume{Key: "bank/pg", Namespaces: []string{"nowhere"}}, ErrNotFound)
-	h.refuse(AssignVolume{Key: "bank/pg", Namespace: "other"}, ErrConflict)
+	h.mustFail(ShareVolume{Key: "bank/pg", Namespaces: []string{"shop"}}, ErrConflict)
+	h.mustFail(ShareVolume{Key: "bank/pg", Namespaces: []string{"nowhere"}}, ErrNotFound)
+	h.mustFail(AssignVolume{Key: "bank/pg", Namespace: "other"}, ErrConflict)
 	h.must(ShareVolume{Key: "bank/pg", Namespaces: []string{"other"}})
 	h.wantKey("other", "pg", "bank/pg")
-	h.refuse(CreateVolume{Volume: &Volume{Name: "pg", Namespace: "other", Copy: &VolumeCopy{NodeID: "n1", Dir: "d"}}},
+	h.mustFail(CreateVolume{Volume: &Volume{Name: "pg", Namespace: "other", Copy: &VolumeCopy{NodeID: "n1", Dir: "d"}}},
 		ErrConflict)
 	h.must(DeleteNamespace{Name: "other"})
 	h.must(PutNamespace{Namespace: &Namespace{Name: "other"}})
@@ -102,16 +102,17 @@ func TestNamespacesHaveTheirOwnVolumes(t *testing.T) {
 	}
 }
 
-// TestNamespaceWithDataIsNotDeleted: a new namespace of the same name would find the data.
+// TestNamespaceWithDataIsNotDeleted checks that a namespace with volume data cannot be deleted, since a new one of the
+// same name would inherit it.
 func TestNamespaceWithDataIsNotDeleted(t *testing.T) {
 	h := newTestStore(t).raise()
 	h.reportVolumes("n1", "bank/data")
 	h.reportVolumes("n2", "bank/data")
-	h.refuse(DeleteNamespace{Name: "bank"}, ErrConflict)
+	h.mustFail(DeleteNamespace{Name: "bank"}, ErrConflict)
 	h.down("n2")
-	h.refuse(DeleteVolume{Name: "bank/data"}, ErrConflict)
+	h.mustFail(DeleteVolume{Name: "bank/data"}, ErrConflict)
 	h.must(DeleteVolume{Name: "bank/data", Force: true})
-	h.refuse(DeleteNamespace{Name: "bank"}, ErrConflict)
+	h.mustFail(DeleteNamespace{Name: "bank"}, ErrConflict)
 	h.must(TendVolume{Term: h.snap().LeadTerm(), Name: "bank/data", Dir: "named:n1", Gone: true})
 	h.must(DeleteNamespace{Name: "bank"})
 	if left := slices.Collect(h.snap().VolumeOwners()); len(left) > 0 || h.snap().Volume("bank/data") != nil {
@@ -119,8 +120,8 @@ func TestNamespaceWithDataIsNotDeleted(t *testing.T) {
 	}
 }
 
-// TestEveryMountIsChecked: the plan check counts a Docker volume with an interpolated name as a writer, keeps other
-// namespaces from a host volume, and keeps their volumes off an agent that would mix them up.
+// TestEveryMountIsChecked checks that the plan verifier counts a Docker volume with an interpolated name as a writer,
+// denies other namespaces a host volume, and keeps their volumes off agents that cannot isolate them.
 func TestEveryMountIsChecked(t *testing.T) {
 	h := newTestStore(t).raise()
 	for id, level := range map[string]int{"n1": MaxLevel, "old": 3} {
@@ -137,7 +138,7 @@ func TestEveryMountIsChecked(t *testing.T) {
 		node, want string
 	}{
 		{mounting("bank", "first", "pg-${NOMAD_ALLOC_INDEX}:/x"), "n1", ""},
-		{withBlock("bank", "second", "pg-0"), "n1", `volume "pg-0" is written to by first.`},
+		{withBlock("bank", "second", "pg-0"), "n1", `volume "pg-0" is in use by first.`},
 		{mounting("shop", "own", "pg-0:/x"), "n1", ""},
 		{withBlock("shop", "certs", "certs"), "n1", `host volume "certs" is not shared with namespace "shop"`},
 		{mounting("shop", "late", "data:/x"), "old", "the agent is too old"},
@@ -151,7 +152,7 @@ func TestEveryMountIsChecked(t *testing.T) {
 	}
 	h.must(ShareVolume{Key: "certs", Namespaces: []string{"shop"}})
 	h.place(h.snap().Job("shop", "certs"), 0, "n1")
-	h.refuse(ShareVolume{Key: "certs", Namespaces: []string{"shop"}, Revoke: true}, ErrConflict)
+	h.mustFail(ShareVolume{Key: "certs", Namespaces: []string{"shop"}, Revoke: true}, ErrConflict)
 }
 
 func TestVolumesKeepTheirUsersOnUpgrade(t *testing.T) {
@@ -161,8 +162,8 @@ func TestVolumesKeepTheirUsersOnUpgrade(t *testing.T) {
 	n.Name = "m1"
 	n.HostVolumes = map[string]HostVolume{"disk[0]": {Path: "/0"}, "disk[7]": {Path: "/7"}}
 	h.must(RegisterNode{Node: n})
-	h.made("pg", "n1")
-	h.made("unused", "n1")
+	h.createVolume("pg", "n1")
+	h.createVolume("unused", "n1")
 	perAlloc := withBlock("bank", "disks", "disk")
 	group(perAlloc).Volumes["v"] = VolumeRequest{Name: "v", Type: VolumeTypeHost, Source: "disk", PerAlloc: true}
 	for _, j := range []*Job{

@@ -2,23 +2,23 @@ package state
 
 import "testing"
 
-// made creates a volume on a node that is there at once.
-func (h *testStore) made(name, node string) {
+// createVolume creates a volume on a node and completes the creation.
+func (h *testStore) createVolume(name, node string) {
 	h.t.Helper()
 	h.must(CreateVolume{Volume: &Volume{Name: name, Copy: &VolumeCopy{NodeID: node, Dir: name + "-" + node}}})
 	h.must(TendVolume{Term: h.snap().LeadTerm(), Name: name, Dir: name + "-" + node, Path: "/" + name, Capacity: 9})
 }
 
-// TestNodeKeepsItsVolumes: what an agent says of its machine takes no volume away, nor does garbage collection.
+// TestNodeKeepsItsVolumes checks that neither node registration nor garbage collection removes a volume.
 func TestNodeKeepsItsVolumes(t *testing.T) {
 	h := newTestStore(t).raise()
 	n := testNode("n1")
 	n.HostVolumes = map[string]HostVolume{"certs": {Path: "/certs"}, "forged": {Path: "/", Made: true}}
 	h.must(RegisterNode{Node: n})
-	h.made("pg", "n1")
-	h.refuse(CreateVolume{Volume: &Volume{Name: "certs", Copy: &VolumeCopy{NodeID: "n1", Dir: "d"}}}, ErrConflict)
-	h.refuse(CreateVolume{Volume: &Volume{Name: "pg", Copy: &VolumeCopy{NodeID: "n1", Dir: "d"}}}, ErrConflict)
-	h.refuse(CreateVolume{Volume: &Volume{Name: "new", Copy: &VolumeCopy{NodeID: "n2", Dir: "d"}}}, ErrNotFound)
+	h.createVolume("pg", "n1")
+	h.mustFail(CreateVolume{Volume: &Volume{Name: "certs", Copy: &VolumeCopy{NodeID: "n1", Dir: "d"}}}, ErrConflict)
+	h.mustFail(CreateVolume{Volume: &Volume{Name: "pg", Copy: &VolumeCopy{NodeID: "n1", Dir: "d"}}}, ErrConflict)
+	h.mustFail(CreateVolume{Volume: &Volume{Name: "new", Copy: &VolumeCopy{NodeID: "n2", Dir: "d"}}}, ErrNotFound)
 	again := *n
 	again.Boot++
 	h.must(RegisterNode{Node: &again})
@@ -30,23 +30,23 @@ func TestNodeKeepsItsVolumes(t *testing.T) {
 	if h.snap().Node("n1") == nil {
 		t.Fatal("a node with a volume was collected")
 	}
-	h.refuse(DeleteVolume{Name: "pg"}, ErrConflict)
+	h.mustFail(DeleteVolume{Name: "pg"}, ErrConflict)
 	h.must(DeleteVolume{Name: "pg", Force: true})
 	h.must(CollectGarbage{Term: h.snap().LeadTerm(), Nodes: []string{"n1"}})
 	if h.snap().Node("n1") != nil || h.snap().Volume("pg") != nil {
-		t.Error("a volume that was deleted keeps its node")
+		t.Error("a deleted volume prevents the collection of its node")
 	}
 }
 
-// TestVolumeHasOneHome: whatever is said of copies that are not wanted any more, the volume is where it was, and what
-// is left of them is removed.
-func TestVolumeHasOneHome(t *testing.T) {
+// TestCancelledMovesKeepVolume checks that reports about cancelled moves do not relocate a volume, and that their
+// directories are deleted.
+func TestCancelledMovesKeepVolume(t *testing.T) {
 	h := newTestStore(t).raise()
 	for _, id := range []string{"n1", "n2", "n3"} {
 		h.must(RegisterNode{Node: testNode(id)})
 	}
-	h.made("pg", "n1")
-	tend := func(dir string, c TendVolume) {
+	h.createVolume("pg", "n1")
+	report := func(dir string, c TendVolume) {
 		c.Term = h.snap().LeadTerm()
 		c.Name = "pg"
 		c.Dir = dir
@@ -60,42 +60,42 @@ func TestVolumeHasOneHome(t *testing.T) {
 		}
 		for n := range h.snap().Nodes() {
 			if _, has := n.HostVolumes["pg"]; has != (n.ID == want) {
-				t.Errorf("node %s says that it has the volume: %t", n.ID, has)
+				t.Errorf("node %s lists the volume: %t", n.ID, has)
 			}
 		}
 	}
 	h.must(MoveVolume{Name: "pg", To: VolumeDir{"n2", "pg-2"}})
-	tend("pg-2", TendVolume{Copied: 5, Total: 10})
+	report("pg-2", TendVolume{Copied: 5, Total: 10})
 	h.must(MoveVolume{Name: "pg", To: VolumeDir{"n3", "pg-3"}})
-	tend("pg-2", TendVolume{Path: "/late"})
+	report("pg-2", TendVolume{Path: "/late"})
 	wantHome("n1", 1)
-	h.must(MoveVolume{Name: "pg", To: VolumeDir{"n1", "pg-4"}}) // it is to stay
-	tend("pg-3", TendVolume{Path: "/late"})
+	h.must(MoveVolume{Name: "pg", To: VolumeDir{"n1", "pg-4"}}) // cancels the move
+	report("pg-3", TendVolume{Path: "/late"})
 	wantHome("n1", 2)
-	tend("pg-2", TendVolume{Gone: true})
-	tend("pg-3", TendVolume{Gone: true})
+	report("pg-2", TendVolume{Gone: true})
+	report("pg-3", TendVolume{Gone: true})
 	h.must(MoveVolume{Name: "pg", To: VolumeDir{"n2", "pg-5"}})
-	tend("pg-5", TendVolume{Path: "/there"})
+	report("pg-5", TendVolume{Path: "/there"})
 	wantHome("n2", 1)
 	h.must(DeleteVolume{Name: "pg"})
-	tend("pg-5", TendVolume{Gone: true})
+	report("pg-5", TendVolume{Gone: true})
 	if v := h.snap().Volume("pg"); v == nil || len(v.Old) != 1 {
 		t.Errorf("the row is %+v; one directory is left", v)
 	}
-	tend("pg-n1", TendVolume{Gone: true})
+	report("pg-n1", TendVolume{Gone: true})
 	if v := h.snap().Volume("pg"); v != nil {
-		t.Errorf("nothing is left of the volume, but %+v", v)
+		t.Errorf("the volume was deleted, but its row remains: %+v", v)
 	}
 }
 
-// TestClaimSurvivesGarbageCollection: the state machine keeps a claim whatever the leader proposes. Below level 4 it
-// applies the same commands as older servers do.
+// TestClaimSurvivesGarbageCollection checks that the state machine keeps a claim regardless of what the leader
+// proposes, and that it behaves like older servers below level 4.
 func TestClaimSurvivesGarbageCollection(t *testing.T) {
 	for level, kept := range map[int]bool{3: false, 4: true} {
 		h := newTestStore(t)
 		h.must(RaiseLevel{Term: testTerm, Level: level})
 		h.must(RegisterNode{Node: testNode("n1")})
-		h.made("pg", "n1")
+		h.createVolume("pg", "n1")
 		j := testJob("db", 1)
 		group(j).Volumes = map[string]VolumeRequest{"v": {Name: "v", Type: VolumeTypeHost, Source: "pg"}}
 		task(j).VolumeMounts = []VolumeMount{{Volume: "v", Destination: "/v"}}
