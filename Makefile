@@ -94,7 +94,7 @@ drills: deps build $(BIN)/hello ## inject each kind of failure ten times and cou
 	@$(GO) build -o $(BIN)/drills ./e2e/drills
 	@$(BIN)/drills --drover $(BIN)/drover --hello $(BIN)/hello $(DRILL)
 	$(if $(DRILL),,$(MAKE) test-manual RUN=Procedures)
-	$(if $(DRILL),,$(GO) test -count=1 ./agent/agenttest -run TestOneAuthority -foundings 50)
+	$(if $(DRILL),,$(GO) test -count=1 ./agent/agenttest -run TestConcurrentBootstrapCreatesOneCA -foundings 50)
 	$(if $(DRILL),,GOARCH=arm64 $(GO) build -o /dev/null ./cmd/drover) # make package needs it; too slow for make check
 
 soak: deps build ## run random operations and faults on four real nodes, and check invariants (SEED=1 ROUNDS=15)

@@ -13,14 +13,14 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestApplyWhileTheLeaderDies: a leader is killed at every moment of an apply of four jobs that also stops one. Either
-// all of it has happened, or nothing; what was acknowledged has.
-func TestApplyWhileTheLeaderDies(t *testing.T) {
+// TestApplyIsAtomicAcrossLeaderCrash kills the leader at different points of an apply that registers four jobs and
+// stops one. The apply must take effect completely or not at all, and must not be lost once it is acknowledged.
+func TestApplyIsAtomicAcrossLeaderCrash(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 1}, func(t *testing.T, c *Cluster) {
 		via := c.Nodes[3]
 		acked, lost := 0, 0
 		for round := range 12 {
-			before := c.stackOf(via, "shop")
+			before := c.readStack(via, "shop")
 			req := api.ApplyRequest{Stack: "shop", StackModifyIndex: before.ModifyIndex}
 			old := map[string]api.JobListItem{}
 			for _, j := range before.Jobs {
@@ -28,7 +28,7 @@ func TestApplyWhileTheLeaderDies(t *testing.T) {
 			}
 			wanted := map[string]bool{}
 			for i := range 4 {
-				j := Job(fmt.Sprintf("job-%d", (round+i)%5), 0) // one comes, one goes
+				j := Job(fmt.Sprintf("job-%d", (round+i)%5), 0) // each round adds one job and drops one
 				j.Meta = map[string]string{"round": strconv.Itoa(round)}
 				wanted[j.ID] = true
 				req.Jobs = append(req.Jobs, api.ApplyJob{Job: j, JobModifyIndex: old[j.ID].JobModifyIndex})
@@ -39,7 +39,7 @@ func TestApplyWhileTheLeaderDies(t *testing.T) {
 					req.Stops = append(req.Stops, at)
 				}
 			}
-			dies := c.Leader()
+			leader := c.Leader()
 			var err error
 			var wg sync.WaitGroup
 			wg.Go(func() {
@@ -48,10 +48,10 @@ func TestApplyWhileTheLeaderDies(t *testing.T) {
 				_, err = via.API.ApplyJobs(ctx, &req, api.WriteOptions{})
 			})
 			time.Sleep(time.Duration(round) * 300 * time.Microsecond)
-			dies.Crash()
+			leader.Crash()
 			wg.Wait()
 
-			after := c.stackOf(via, "shop")
+			after := c.readStack(via, "shop")
 			rounds := map[string]int{}
 			for _, j := range after.Jobs {
 				if !j.Stop {
@@ -60,23 +60,23 @@ func TestApplyWhileTheLeaderDies(t *testing.T) {
 			}
 			switch done := rounds[strconv.Itoa(round)]; {
 			case len(rounds) > 1 || done != 0 && done != 4:
-				t.Fatalf("round %d: a part of it has happened: jobs by round %v", round, rounds)
+				t.Fatalf("round %d: the apply took effect partially; jobs by round: %v", round, rounds)
 			case err == nil && done == 0:
-				t.Fatalf("round %d: it was acknowledged and is lost", round)
+				t.Fatalf("round %d: the acknowledged apply was lost", round)
 			case err == nil:
 				acked++
 			default:
 				lost++
 			}
-			dies.Restart()
+			leader.Restart()
 			c.WaitReady(time.Minute)
 		}
-		t.Logf("%d were acknowledged, %d were not", acked, lost)
+		t.Logf("%d applies were acknowledged, %d were not", acked, lost)
 	})
 }
 
-// stackOf reads a stack once there is a leader; an empty one stands for none.
-func (c *Cluster) stackOf(via *Node, name string) *api.StackView {
+// readStack waits for a leader and returns the named stack, or an empty stack if it does not exist.
+func (c *Cluster) readStack(via *Node, name string) *api.StackView {
 	c.t.Helper()
 	out := &api.StackView{}
 	c.Eventually(time.Minute, func() error {

@@ -14,14 +14,14 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// every makes servers save their state.
-func every(d time.Duration, retain int) func(int, *config.Config) {
+// snapshotEvery returns a configuration hook that enables scheduled snapshots.
+func snapshotEvery(d time.Duration, retain int) func(int, *config.Config) {
 	return func(_ int, c *config.Config) {
 		c.Server.Snapshots = config.Snapshots{Interval: d, Retain: retain}
 	}
 }
 
-// snapshots asks an agent for its scheduled snapshots.
+// snapshots returns an agent's scheduled snapshots.
 func (c *Cluster) snapshots(n *Node) *api.SnapshotFiles {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
@@ -33,10 +33,11 @@ func (c *Cluster) snapshots(n *Node) *api.SnapshotFiles {
 	return v
 }
 
-// TestScheduledSnapshots: each server saves the state in turn, keeps the newest few and nothing half, writes no file
-// twice when nothing has changed, and goes on after a restart where it was. The files hold what the cluster knew.
+// TestScheduledSnapshots checks that a server saves a snapshot at each interval, retains only the newest ones, leaves
+// no partial files, writes no new file while the state is unchanged, and resumes its schedule after a restart. Each
+// file must contain the state at the time it was saved.
 func TestScheduledSnapshots(t *testing.T) {
-	inBubble(t, Options{Servers: 1, Config: every(10*time.Minute, 3)}, func(t *testing.T, c *Cluster) {
+	inBubble(t, Options{Servers: 1, Config: snapshotEvery(10*time.Minute, 3)}, func(t *testing.T, c *Cluster) {
 		n := c.Nodes[0]
 		c.Eventually(time.Minute, func() error {
 			if v := c.snapshots(n); len(v.Files) != 1 {
@@ -44,8 +45,8 @@ func TestScheduledSnapshots(t *testing.T) {
 			}
 			return nil
 		})
-		stranger := filepath.Join(n.Dir, "snapshots", "mine.snap")
-		if err := os.WriteFile(stranger, []byte("x"), 0o600); err != nil {
+		unknown := filepath.Join(n.Dir, "snapshots", "mine.snap")
+		if err := os.WriteFile(unknown, []byte("x"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
@@ -57,7 +58,7 @@ func TestScheduledSnapshots(t *testing.T) {
 			want := min(i+2, 3)
 			if v := c.snapshots(n); len(v.Files) != want || v.Failures != 0 || v.Interval != 10*time.Minute ||
 				v.Retain != 3 {
-				t.Fatalf("after %d: %+v", i+1, v)
+				t.Fatalf("after %d intervals: %+v", i+1, v)
 			}
 			if i == 2 {
 				n.Stop()
@@ -86,14 +87,14 @@ func TestScheduledSnapshots(t *testing.T) {
 		time.Sleep(time.Hour)
 		after := c.snapshots(n).Files
 		if len(after) != 3 || after[0].Name != newest.Name || after[0].Confirmed <= newest.Confirmed {
-			t.Errorf("nothing has changed for an hour: %+v, before %+v", after[0], newest)
+			t.Errorf("after an idle hour, the newest snapshot is %+v, was %+v", after[0], newest)
 		}
 		if age := time.Now().UnixNano() - after[0].Confirmed; age > int64(11*time.Minute) {
-			t.Errorf("the newest was last looked at %s ago", time.Duration(age))
+			t.Errorf("the newest snapshot was last confirmed %s ago", time.Duration(age))
 		}
 		entries, err := os.ReadDir(filepath.Join(n.Dir, "snapshots"))
 		if err != nil || len(entries) != 4 {
-			t.Errorf("%v, %v: want three snapshots and what is not ours", entries, err)
+			t.Errorf("got %v, %v; want three snapshots and the unrelated file", entries, err)
 		}
 		if got := c.metric(n, "drover_snapshot_files", "", ""); got != 3 {
 			t.Errorf("drover_snapshot_files is %v", got)
@@ -101,44 +102,44 @@ func TestScheduledSnapshots(t *testing.T) {
 	})
 }
 
-// TestEveryServerSavesItsOwn: also those that do not lead; one that is out of touch does not, for its state is of
-// before.
-func TestEveryServerSavesItsOwn(t *testing.T) {
-	inBubble(t, Options{Servers: 3, Config: every(time.Minute, 5)}, func(t *testing.T, c *Cluster) {
+// TestFollowersSaveSnapshots checks that every server saves snapshots, except a partitioned server, whose state is
+// stale.
+func TestFollowersSaveSnapshots(t *testing.T) {
+	inBubble(t, Options{Servers: 3, Config: snapshotEvery(time.Minute, 5)}, func(t *testing.T, c *Cluster) {
 		time.Sleep(90 * time.Second)
 		for _, n := range c.Nodes {
 			if v := c.snapshots(n); len(v.Files) == 0 {
-				t.Errorf("%s has none: %+v", n.Name, v)
+				t.Errorf("%s has no snapshots: %+v", n.Name, v)
 			}
 		}
-		lone := c.Follower()
-		c.Split([]*Node{lone}, c.Others(lone))
+		isolated := c.Follower()
+		c.Split([]*Node{isolated}, c.Others(isolated))
 		time.Sleep(15 * time.Second)
-		before := c.snapshots(lone).Files[0]
+		before := c.snapshots(isolated).Files[0]
 		time.Sleep(5 * time.Minute)
-		if after := c.snapshots(lone).Files[0]; after != before {
-			t.Errorf("a server that is cut off saved what it knew: %+v, before %+v", after, before)
+		if after := c.snapshots(isolated).Files[0]; after != before {
+			t.Errorf("a partitioned server saved a stale snapshot: got %+v, was %+v", after, before)
 		}
 		c.Net.Heal()
 		c.Eventually(5*time.Minute, func() error {
-			if after := c.snapshots(lone).Files[0]; after == before {
-				return fmt.Errorf("still %+v", after)
+			if after := c.snapshots(isolated).Files[0]; after == before {
+				return fmt.Errorf("the newest snapshot is still %+v", after)
 			}
 			return nil
 		})
 	})
 }
 
-// TestFailedSnapshot is said, counted and tried again; nothing else suffers.
+// TestFailedSnapshot checks that a failed snapshot is logged, counted and retried, and does not affect other work.
 func TestFailedSnapshot(t *testing.T) {
 	dir := t.TempDir()
-	inTheWay := filepath.Join(dir, "backups")
-	if err := os.WriteFile(inTheWay, nil, 0o600); err != nil {
+	obstacle := filepath.Join(dir, "backups")
+	if err := os.WriteFile(obstacle, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	cfg := func(_ int, c *config.Config) {
 		c.Server.Snapshots = config.Snapshots{Interval: time.Minute, Retain: 2,
-			Directory: filepath.Join(inTheWay, "drover")}
+			Directory: filepath.Join(obstacle, "drover")}
 	}
 	inBubble(t, Options{Servers: 1, Config: cfg}, func(t *testing.T, c *Cluster) {
 		n := c.Nodes[0]
@@ -149,12 +150,12 @@ func TestFailedSnapshot(t *testing.T) {
 		_, err := n.API.SnapshotFiles(t.Context(), api.AgentRef{})
 		if err == nil || !strings.Contains(string(c.logs.Bytes()), "scheduled snapshot failed") ||
 			!strings.Contains(string(c.logs.Bytes()), "not a directory") {
-			t.Errorf("nobody said what is wrong: %v", err)
+			t.Errorf("the failure was not both returned and logged: %v", err)
 		}
 		if err := c.Run(n, Job("web", 1)); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.Remove(inTheWay); err != nil {
+		if err := os.Remove(obstacle); err != nil {
 			t.Fatal(err)
 		}
 		c.Eventually(2*time.Minute, func() error {

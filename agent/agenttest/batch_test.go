@@ -9,8 +9,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestMaxRunDurationIsNotTriedAgain: what ran for too long is complete, so the job is over.
-func TestMaxRunDurationIsNotTriedAgain(t *testing.T) {
+// TestMaxRunDurationIsNotRescheduled checks that an allocation that exceeds its maximum run duration is complete and is
+// not replaced.
+func TestMaxRunDurationIsNotRescheduled(t *testing.T) {
 	inBubble(t, Options{Servers: 1, Clients: 2}, func(t *testing.T, c *Cluster) {
 		via, job := c.Nodes[0], Job("stuck", 1)
 		job.Type = state.JobTypeBatch
@@ -21,7 +22,7 @@ func TestMaxRunDurationIsNotTriedAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.WaitRunning(via, "stuck", 1, 20*time.Second)
-		over := func() error {
+		checkComplete := func() error {
 			allocs, err := c.Allocs(via, "stuck")
 			if err != nil || len(allocs) != 1 {
 				return fmt.Errorf("%d allocations, want 1 (%v)", len(allocs), err)
@@ -32,7 +33,7 @@ func TestMaxRunDurationIsNotTriedAgain(t *testing.T) {
 			}
 			return nil
 		}
-		c.Eventually(2*time.Minute, over)
-		c.Always(time.Minute, over)
+		c.Eventually(2*time.Minute, checkComplete)
+		c.Always(time.Minute, checkComplete)
 	})
 }

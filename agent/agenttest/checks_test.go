@@ -11,7 +11,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// serve accepts connections on a port of a machine until it is closed.
+// serve listens on a port of a node, and accepts and closes connections until the returned listener is closed.
 func serve(t *testing.T, n *Node, port string) net.Listener {
 	t.Helper()
 	ln, err := n.Host.Listen(t.Context(), ":"+port)
@@ -30,7 +30,8 @@ func serve(t *testing.T, n *Node, port string) net.Listener {
 	return ln
 }
 
-// waitCheck waits until the cluster knows the only check of a job's only allocation to have a status.
+// waitCheck waits until the only health check of a job's only allocation has the given status, and returns the
+// allocation.
 func (c *Cluster) waitCheck(job, status string, limit time.Duration) (a api.AllocListItem) {
 	c.t.Helper()
 	c.Eventually(limit, func() error {
@@ -48,12 +49,12 @@ func (c *Cluster) waitCheck(job, status string, limit time.Duration) (a api.Allo
 	return a
 }
 
-// TestChecks: an allocation is healthy once its check passes. A steady check costs no report, one that goes on failing
-// restarts its task, with what it found in the task's events.
+// TestChecks checks that an allocation becomes healthy once its health check passes, that an unchanged result is not
+// reported again, and that repeated failures restart the task and appear in its events.
 func TestChecks(t *testing.T) {
 	inBubble(t, Options{Servers: 1}, func(t *testing.T, c *Cluster) {
 		n := c.Nodes[0]
-		j := rolled("web", 1, "1")
+		j := rollingJob("web", 1, "1")
 		j.TaskGroups[0].Services = []state.Service{{Name: "web", Provider: "nomad", PortLabel: "8080",
 			Checks: []state.ServiceCheck{{Name: "up", Type: state.CheckTCP, Interval: 10 * time.Second,
 				Timeout: 2 * time.Second, CheckRestart: &state.CheckRestart{Limit: 3, Grace: 20 * time.Second}}}}}
@@ -62,25 +63,25 @@ func TestChecks(t *testing.T) {
 		}
 		time.Sleep(15 * time.Second)
 		if a := c.WaitRunning(n, "web", 1, time.Minute)[0]; a.Health != state.HealthStarting {
-			t.Fatalf("health %s although nobody answers", a.Health)
+			t.Fatalf("health is %s although the port is closed", a.Health)
 		}
 		ln := serve(t, n, "8080")
 		c.waitCheck("web", state.CheckPassing, 15*time.Second)
-		if d := c.ended(n, "web", time.Minute); d.Status != state.RolloutSuccessful {
+		if d := c.waitDeployment(n, "web", time.Minute); d.Status != state.RolloutSuccessful {
 			t.Fatalf("%+v", d)
 		}
 
 		before := c.waitCheck("web", state.CheckPassing, time.Second)
 		time.Sleep(time.Hour)
 		if after := c.waitCheck("web", state.CheckPassing, time.Second); after.ModifyIndex != before.ModifyIndex {
-			t.Errorf("a steady check was reported: index %d, then %d", before.ModifyIndex, after.ModifyIndex)
+			t.Errorf("an unchanged check result was reported: index %d, then %d", before.ModifyIndex, after.ModifyIndex)
 		}
 
 		ln.Close()
 		a := c.waitCheck("web", state.CheckCritical, 15*time.Second)
 		now, err := n.API.AllocationChecks(t.Context(), a.ID)
 		if err != nil || len(now) != 1 || now["1"].Status != state.CheckCritical || now["1"].Output == "" {
-			t.Errorf("the node says %+v, %v", now, err)
+			t.Errorf("the node reports the checks %+v, %v", now, err)
 		}
 		c.Eventually(time.Minute, func() error {
 			allocs, err := c.Allocs(n, "web")
@@ -90,11 +91,11 @@ func TestChecks(t *testing.T) {
 			a = allocs[0]
 			return nil
 		})
-		said := map[string]bool{}
+		eventTypes := map[string]bool{}
 		for _, e := range a.TaskStates["t"].Events {
-			said[e.Type] = true
+			eventTypes[e.Type] = true
 		}
-		if !said[runtime.EventCheckFailing] || !said[runtime.EventRestartSignaled] {
+		if !eventTypes[runtime.EventCheckFailing] || !eventTypes[runtime.EventRestartSignaled] {
 			t.Errorf("events %+v", a.TaskStates["t"].Events)
 		}
 		defer serve(t, n, "8080").Close()

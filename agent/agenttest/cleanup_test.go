@@ -10,8 +10,8 @@ import (
 	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
-// TestFailedTestCleansUp runs failing tests in a child process. They must leave no goroutine behind, and the test after
-// them must run.
+// TestFailedTestCleansUp runs failing tests in a child process. They must not leak goroutines, and the next test must
+// still run.
 func TestFailedTestCleansUp(t *testing.T) {
 	const failEnv = "AGENTTEST_FAIL"
 	if os.Getenv(failEnv) != "" {
@@ -23,7 +23,7 @@ func TestFailedTestCleansUp(t *testing.T) {
 		})
 		t.Run("load", func(t *testing.T) {
 			inBubble(t, Options{Servers: 1}, func(t *testing.T, c *Cluster) {
-				c.load("load", c.Nodes[0])
+				c.startLoad("load", c.Nodes[0])
 				serve(t, c.Nodes[0], "8080")
 				time.Sleep(time.Second)
 				t.Fatal("failed under load")

@@ -16,8 +16,8 @@ import (
 
 const day, year = 24 * time.Hour, 365 * 24 * time.Hour
 
-// expiring makes a token that expires, and returns what tries it at an agent.
-func (c *invited) expiring(ttl time.Duration) (try func(*Node) error) {
+// expiringToken creates a token with the given TTL and returns a function that uses the token in a request to an agent.
+func (c *secureCluster) expiringToken(ttl time.Duration) (try func(*Node) error) {
 	c.t.Helper()
 	token, err := c.Nodes[0].Root().CreateACLToken(c.t.Context(),
 		&api.ACLTokenRequest{Type: state.TokenManagement, ExpirationTTL: ttl})
@@ -36,25 +36,26 @@ func (c *invited) expiring(ttl time.Duration) (try func(*Node) error) {
 	}
 }
 
-// believed is nil when a browser with the node's clock would take the agent's certificate.
-func (n *Node) believed() error {
+// checkWebCertificate returns nil if a browser with the node's clock would accept the agent's certificate.
+func (n *Node) checkWebCertificate() error {
 	m, err := trust.Load(n.Dir)
 	if err == nil && m.WebDue(n.Host.IP(), time.Now().Add(time.Duration(n.Skew.Load()))) {
-		err = fmt.Errorf("%s has no certificate of today", n.Name)
+		err = fmt.Errorf("%s has no currently valid certificate", n.Name)
 	}
 	return err
 }
 
-// TestWrongClocks: a cluster that was founded in 1970 is right once its clock is. A worker whose clock is a year off
-// works, and says so. A leader whose clock is hands over, and no token expires.
-func TestWrongClocks(t *testing.T) {
-	inSecureBubble(t, func(t *testing.T, c *invited) {
-		founder := c.Nodes[0]
+// TestClockSkew checks that a cluster bootstrapped in 1970 recovers once its clock is corrected. A worker whose clock
+// is off by a year keeps working and reports the skew. A leader with such a clock transfers leadership, and no token
+// expires.
+func TestClockSkew(t *testing.T) {
+	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
+		first := c.Nodes[0]
 		worker := c.Nodes[3]
-		try := c.expiring(time.Hour)
+		try := c.expiringToken(time.Hour)
 		time.Sleep(2 * time.Second)
-		founder.Skew.Store(0)
-		c.Eventually(2*time.Minute, founder.believed)
+		first.Skew.Store(0)
+		c.Eventually(2*time.Minute, first.checkWebCertificate)
 
 		worker.Skew.Store(int64(-year))
 		c.joinAll()
@@ -62,32 +63,36 @@ func TestWrongClocks(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.WaitSettled(worker, 4, time.Minute)
-		c.Eventually(time.Minute, func() error { return worker.says("differs from the leader's by 8760h") })
+		c.Eventually(time.Minute, func() error {
+			return worker.checkHealthMessage("differs from the leader's by 8760h")
+		})
 		worker.Skew.Store(int64(2 * year))
-		c.Eventually(2*time.Minute, func() error { return worker.says("differs from the leader's by 17520h") })
+		c.Eventually(2*time.Minute, func() error {
+			return worker.checkHealthMessage("differs from the leader's by 17520h")
+		})
 
 		wrong := c.Leader()
 		wrong.Skew.Store(int64(year))
 		c.Eventually(10*time.Second, func() error {
 			if l := c.Leader(); l == nil || l == wrong {
-				return errors.New("no other server leads")
+				return errors.New("leadership has not moved to another server")
 			}
 			return nil
 		})
 		if err := errors.Join(try(wrong), try(worker), c.Settled(worker, 4)); err != nil {
 			t.Error(err)
 		}
-	}, func(founder *Node) { founder.Skew.Store(int64(time.Minute) - time.Now().UnixNano()) })
+	}, func(first *Node) { first.Skew.Store(int64(time.Minute) - time.Now().UnixNano()) })
 }
 
-// TestLongAway: a worker that no server has answered for 100 days works on and says what it lacks. When all were off
-// for 400 days, the cluster forms again by itself.
-func TestLongAway(t *testing.T) {
-	inSecureBubble(t, func(t *testing.T, c *invited) {
+// TestLongOutage checks that a worker that has not reached a server for 100 days keeps its tasks running and logs a
+// warning. After all nodes were off for another 400 days, the cluster recovers automatically.
+func TestLongOutage(t *testing.T) {
+	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
 		c.joinAll()
 		worker := c.Nodes[3]
 		putPassword(t, worker, "p")
-		if err := c.Run(worker, readsPassword(4)); err != nil {
+		if err := c.Run(worker, passwordJob(4)); err != nil {
 			t.Fatal(err)
 		}
 		c.WaitSettled(worker, 4, time.Minute)
@@ -99,10 +104,10 @@ func TestLongAway(t *testing.T) {
 		worker.Restart()
 		time.Sleep(10 * time.Second)
 		if !bytes.Contains(c.logs.Bytes(), []byte("no server has renewed")) {
-			t.Error("there is no alarm")
+			t.Error("the worker did not warn about the missed renewal")
 		}
 		if got := c.passwords(); got["p"] != 4 {
-			t.Errorf("without servers the tasks have %v", got)
+			t.Errorf("without servers, the tasks have the passwords %v", got)
 		}
 		worker.Crash()
 		for _, n := range c.Nodes {
@@ -111,25 +116,26 @@ func TestLongAway(t *testing.T) {
 		}
 		c.WaitReady(time.Minute)
 		for _, n := range c.Nodes {
-			c.Eventually(time.Minute, n.believed)
+			c.Eventually(time.Minute, n.checkWebCertificate)
 		}
 		c.WaitSettled(worker, 4, time.Minute)
 		if c.Starts() != starts {
-			t.Errorf("%d tasks were started again", c.Starts()-starts)
+			t.Errorf("%d tasks were restarted", c.Starts()-starts)
 		}
 	})
 }
 
-// TestExpiredStaysExpired: the next leader of a quiet cluster does not go on from before a token's end.
-func TestExpiredStaysExpired(t *testing.T) {
-	inSecureBubble(t, func(t *testing.T, c *invited) {
-		n, try := c.Nodes[0], c.expiring(time.Minute)
+// TestExpiredTokenStaysExpired checks that a new leader of an idle cluster does not resume from a time before a token's
+// expiry.
+func TestExpiredTokenStaysExpired(t *testing.T) {
+	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
+		n, try := c.Nodes[0], c.expiringToken(time.Minute)
 		time.Sleep(65 * time.Second)
 		n.Crash()
 		n.Restart()
 		c.WaitReady(time.Minute)
 		if err := try(n); !errors.Is(err, api.ErrForbidden) {
-			t.Errorf("an expired token: %v", err)
+			t.Errorf("request with an expired token: got %v, want forbidden", err)
 		}
 	})
 }

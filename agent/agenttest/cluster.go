@@ -27,17 +27,17 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Options say what cluster to make.
+// Options configures a test cluster.
 type Options struct {
-	Servers int // agents that are servers and run work
-	Clients int // agents that only run work
+	Servers int // number of servers; they also run allocations
+	Clients int // number of workers
 	Seed    uint64
-	Config  func(i int, c *config.Config) // changes an agent's configuration; nil changes nothing
-	Idle    bool                          // nobody is started; the test does, in its own order
-	Net     *simnet.Net                   // nil makes one; two clusters may share one
-	Subnet  string                        // first three numbers of the machines' addresses; default "10.0.0"
-	Drivers []string                      // names under which agents know the fake driver; default "fake"
-	// Membership says how an agent joins a cluster whose agents know each other; nil makes an open one.
+	Config  func(i int, c *config.Config) // optional hook that modifies the configuration of agent i
+	Idle    bool                          // if true, New does not start the agents
+	Net     *simnet.Net                   // network to use, which clusters may share; nil creates one
+	Subnet  string                        // first three octets of the nodes' addresses; default "10.0.0"
+	Drivers []string                      // names under which the fake driver is registered; default "fake"
+	// Membership returns how agent i bootstraps or joins a secure cluster. If Membership is nil, the cluster is open.
 	Membership func(i int) *agent.Membership
 }
 
@@ -53,17 +53,17 @@ type Cluster struct {
 	admin *simnet.Host
 }
 
-// Node is one machine with its agent.
+// Node is a simulated host and the agent that runs on it.
 type Node struct {
 	Name    string
 	Host    *simnet.Host
 	Machine *fake.Machine
 	Dir     string // data directory
 	API     *api.Client
-	BootID  string       // of the machine's kernel
-	Full    atomic.Bool  // its disk is nearly full
-	Skew    atomic.Int64 // nanoseconds by which its wall clock is ahead
-	Pool    string       // node pool in its configuration; "" for none
+	BootID  string       // boot ID of the simulated kernel
+	Full    atomic.Bool  // simulates a nearly full disk
+	Skew    atomic.Int64 // nanoseconds by which the node's wall clock is ahead
+	Pool    string       // configured node pool; "" for the default
 
 	c      *Cluster
 	index  int
@@ -76,7 +76,7 @@ type Node struct {
 	wg     sync.WaitGroup
 }
 
-// New makes the machines and starts every agent. It must be called inside a synctest bubble.
+// New creates a cluster and starts its agents, unless o.Idle is set. It must be called inside a synctest bubble.
 func New(t testing.TB, dir string, o Options) *Cluster {
 	t.Helper()
 	if o.Subnet == "" {
@@ -92,7 +92,7 @@ func New(t testing.TB, dir string, o Options) *Cluster {
 	c.admin = c.Net.Host("10.0.9.9")
 	t.Cleanup(func() {
 		if t.Failed() {
-			c.Close() // the test may have failed before it could defer this
+			c.Close() // the test may have failed before it deferred Close
 			c.dumpLogs()
 		}
 	})
@@ -107,7 +107,7 @@ func New(t testing.TB, dir string, o Options) *Cluster {
 	return c
 }
 
-// Add brings another machine, whose agent is a server or only runs work. It is not started.
+// Add adds a server or a worker to the cluster and returns it. It does not start the agent.
 func (c *Cluster) Add(server bool) *Node {
 	i := len(c.Nodes)
 	n := &Node{
@@ -121,7 +121,7 @@ func (c *Cluster) Add(server bool) *Node {
 	return n
 }
 
-// client asks an agent's user listener, from outside the cluster.
+// client returns an API client that connects to an agent's HTTP listener from outside the cluster.
 func (c *Cluster) client(addr string) *api.Client {
 	cl, err := api.New(api.Config{Addr: "http://" + addr,
 		Dial: func(ctx context.Context, _, a string) (net.Conn, error) {
@@ -133,7 +133,7 @@ func (c *Cluster) client(addr string) *api.Client {
 	return cl
 }
 
-// Root asks the agent as root of its machine does, without a token.
+// Root returns an API client that connects through the agent's local socket as root, and so needs no token.
 func (n *Node) Root() *api.Client {
 	cl, err := api.New(api.Config{Addr: "http://" + n.Host.IP(),
 		Dial: func(ctx context.Context, _, _ string) (net.Conn, error) { return n.Host.DialLocal(ctx) }})
@@ -144,17 +144,17 @@ func (n *Node) Root() *api.Client {
 	return cl
 }
 
-// dumpLogs writes the agents' logs where the one who looks for the fault finds them.
+// dumpLogs writes the agents' logs to a temporary file and logs its path.
 func (c *Cluster) dumpLogs() {
 	path := filepath.Join(os.TempDir(), "agenttest-"+strings.ReplaceAll(c.t.Name(), "/", "-")+".log")
 	if err := os.WriteFile(path, c.logs.Bytes(), 0o600); err != nil {
 		c.t.Log("cannot write the agents' logs:", err)
 		return
 	}
-	c.t.Log("the agents' logs:", path)
+	c.t.Log("agent logs:", path)
 }
 
-// Close stops every agent and the network, and leaves virtual time for memberlist's probes to drain.
+// Close stops all agents and the network, then advances virtual time so that memberlist's pending probes finish.
 func (c *Cluster) Close() {
 	for _, n := range c.Nodes {
 		n.Stop()
@@ -166,10 +166,13 @@ func (c *Cluster) Close() {
 
 func (n *Node) config() config.Config {
 	cfg := config.Default()
-	cfg.Name, cfg.DataDir, cfg.BindAddr, cfg.Insecure = n.Name, n.Dir, n.Host.IP(), true
+	cfg.Name = n.Name
+	cfg.DataDir = n.Dir
+	cfg.BindAddr = n.Host.IP()
+	cfg.Insecure = true
 	cfg.Client.Enabled = true
 	cfg.Client.NodePool = cmp.Or(n.Pool, cfg.Client.NodePool)
-	if n.c.opts.Membership != nil { // it says what the agent is
+	if n.c.opts.Membership != nil { // the membership determines the agent's role
 		cfg.Addresses.HTTP = n.Host.IP()
 		return cfg
 	}
@@ -177,7 +180,7 @@ func (n *Node) config() config.Config {
 		cfg.Server.Enabled = true
 		cfg.Server.BootstrapExpect = n.c.opts.Servers
 	}
-	for _, o := range n.c.Nodes[:n.c.opts.Servers] { // the first ones; later servers are found through them
+	for _, o := range n.c.Nodes[:n.c.opts.Servers] { // servers that are added later are discovered through these
 		cfg.Server.RetryJoin = append(cfg.Server.RetryJoin, o.Host.IP())
 	}
 	if f := n.c.opts.Config; f != nil {
@@ -186,7 +189,8 @@ func (n *Node) config() config.Config {
 	return cfg
 }
 
-// Start starts the agent on its machine's disk and what runs there.
+// Start starts the agent with the node's existing data directory and tasks. It fails the test if the agent cannot
+// start.
 func (n *Node) Start() {
 	n.c.t.Helper()
 	if err := n.TryStart(); err != nil {
@@ -194,7 +198,7 @@ func (n *Node) Start() {
 	}
 }
 
-// TryStart is Start for agents that may refuse.
+// TryStart is like Start, but returns an error instead of failing the test.
 func (n *Node) TryStart() error {
 	log := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: n.Name, Level: hclog.Debug, Output: n.c.logs})
 	n.driver = fake.New(n.Machine)
@@ -205,12 +209,12 @@ func (n *Node) TryStart() error {
 		drivers[name] = n.driver
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	var how *agent.Membership
+	var membership *agent.Membership
 	if f := n.c.opts.Membership; f != nil {
-		how = f(n.index)
+		membership = f(n.index)
 	}
 	a, err := agent.Open(ctx, n.config(), agent.Options{
-		Version: "test", Logger: log, Membership: how, Network: n.Host, BootID: n.BootID,
+		Version: "test", Logger: log, Membership: membership, Network: n.Host, BootID: n.BootID,
 		Drivers: drivers, Writable: n.writable,
 		Clock: func() time.Time { return time.Now().Add(time.Duration(n.Skew.Load())) },
 		Exit: func(code int) {
@@ -240,7 +244,7 @@ func (n *Node) writable() error {
 	return nil
 }
 
-// Stop ends the agent in order; what runs on its machine runs on.
+// Stop shuts the agent down gracefully. The node's tasks keep running.
 func (n *Node) Stop() {
 	n.c.t.Helper()
 	if n.agent == nil {
@@ -255,21 +259,21 @@ func (n *Node) Stop() {
 	n.agent = nil
 }
 
-// Crash kills the agent: its network goes first, so that nothing it does on its way out reaches anybody. The machine
-// refuses connections; what runs on it runs on.
+// Crash kills the agent. It disconnects the host first, so that other nodes see nothing of the shutdown. The host then
+// refuses connections, and its tasks keep running.
 func (n *Node) Crash() {
 	n.c.Net.Kill(n.Host, simnet.Refuse)
 	n.Stop()
 }
 
-// Restart starts a crashed agent again.
+// Restart reconnects the host and starts its agent after Crash or Die.
 func (n *Node) Restart() {
 	n.c.t.Helper()
 	n.c.Net.Restart(n.Host)
 	n.Start()
 }
 
-// Move gives a crashed agent's machine another address.
+// Move assigns a new IP address to a node whose agent has crashed.
 func (n *Node) Move(ip string) {
 	n.c.t.Helper()
 	n.API.Close()
@@ -277,7 +281,7 @@ func (n *Node) Move(ip string) {
 	n.API = n.c.client(ip + ":4646")
 }
 
-// Die pulls the machine's plug: nobody answers at its address and what ran on it is gone.
+// Die simulates a power failure: the host becomes unreachable and all its tasks are lost.
 func (n *Node) Die() {
 	n.c.Net.Kill(n.Host, simnet.Silent)
 	n.Stop()
@@ -293,13 +297,13 @@ func (n *Node) Wipe() {
 	}
 }
 
-// ID is the node's ID.
+// ID returns the node ID. The agent must be running.
 func (n *Node) ID() string { return n.agent.NodeID() }
 
 // Running reports whether the agent was started and has not been stopped.
 func (n *Node) Running() bool { return n.agent != nil }
 
-// Ended returns why the agent ended by itself, if it did.
+// Ended reports whether the agent has exited, and returns its error. It reports each exit only once.
 func (n *Node) Ended() (error, bool) {
 	select {
 	case err := <-n.done:
@@ -309,7 +313,8 @@ func (n *Node) Ended() (error, bool) {
 	}
 }
 
-// Eventually waits in virtual time until check returns nil, and returns how long that took.
+// Eventually polls check in virtual time until it returns nil, and returns the elapsed time. It fails the test once
+// limit has passed.
 func (c *Cluster) Eventually(limit time.Duration, check func() error) time.Duration {
 	c.t.Helper()
 	start := time.Now()
@@ -319,13 +324,13 @@ func (c *Cluster) Eventually(limit time.Duration, check func() error) time.Durat
 			return time.Since(start)
 		}
 		if time.Since(start) > limit {
-			c.t.Fatalf("not within %s: %v", limit, err)
+			c.t.Fatalf("condition not met within %s: %v", limit, err)
 		}
-		time.Sleep(max(50*time.Millisecond, time.Since(start)/40)) // what takes long is not looked at so often
+		time.Sleep(max(50*time.Millisecond, time.Since(start)/40)) // poll less often as the wait gets longer
 	}
 }
 
-// Always checks for a while that something stays true.
+// Always polls check for the duration d, and fails the test if check returns an error.
 func (c *Cluster) Always(d time.Duration, check func() error) {
 	c.t.Helper()
 	for start := time.Now(); time.Since(start) < d; time.Sleep(500 * time.Millisecond) {
@@ -335,7 +340,7 @@ func (c *Cluster) Always(d time.Duration, check func() error) {
 	}
 }
 
-// Leader is the running agent that leads, nil while there is none.
+// Leader returns the node that is the Raft leader, or nil if there is no leader.
 func (c *Cluster) Leader() *Node {
 	for _, n := range c.Nodes {
 		if n.agent != nil && n.agent.IsLeader() {
@@ -345,7 +350,8 @@ func (c *Cluster) Leader() *Node {
 	return nil
 }
 
-// WaitReady waits for a leader and for every running agent's machine to be a ready node.
+// WaitReady waits until the cluster has a leader and every running agent that accepts allocations is a ready node. It
+// returns the elapsed time.
 func (c *Cluster) WaitReady(limit time.Duration) time.Duration {
 	c.t.Helper()
 	return c.Eventually(limit, func() error {
@@ -353,7 +359,7 @@ func (c *Cluster) WaitReady(limit time.Duration) time.Duration {
 		if l == nil {
 			return errors.New("no leader")
 		}
-		nodes, err := c.nodesOf(l)
+		nodes, err := c.listNodes(l)
 		if err != nil {
 			return err
 		}
@@ -366,8 +372,8 @@ func (c *Cluster) WaitReady(limit time.Duration) time.Duration {
 	})
 }
 
-// nodesOf asks an agent for every node, by ID.
-func (c *Cluster) nodesOf(via *Node) (map[string]api.NodeListItem, error) {
+// listNodes queries an agent for all nodes and returns them by ID.
+func (c *Cluster) listNodes(via *Node) (map[string]api.NodeListItem, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	nodes, _, err := via.API.Nodes(ctx, api.QueryOptions{})
@@ -378,9 +384,9 @@ func (c *Cluster) nodesOf(via *Node) (map[string]api.NodeListItem, error) {
 	return out, err
 }
 
-// NodeStatus asks an agent for the status of every node, by name.
+// NodeStatus queries an agent and returns the status of each node by name.
 func (c *Cluster) NodeStatus(via *Node) (map[string]string, error) {
-	nodes, err := c.nodesOf(via)
+	nodes, err := c.listNodes(via)
 	out := map[string]string{}
 	for _, n := range nodes {
 		out[n.Name] = n.Status
@@ -388,20 +394,20 @@ func (c *Cluster) NodeStatus(via *Node) (map[string]string, error) {
 	return out, err
 }
 
-// lockedBuffer collects the agents' logs.
+// lockedBuffer is a buffer that is safe for concurrent use. It collects the agents' logs.
 type lockedBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
 }
 
-// Write appends to the buffer.
+// Write appends p to the buffer.
 func (l *lockedBuffer) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.b.Write(p)
 }
 
-// Bytes is what was written.
+// Bytes returns a copy of the buffer's contents.
 func (l *lockedBuffer) Bytes() []byte {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -32,12 +32,12 @@ func TestThreeServersFormAndRun(t *testing.T) {
 		}
 		c.WaitRunning(c.Nodes[2], "web", 6, 10*time.Second)
 		if got := c.Tasks(); got != 6 {
-			t.Errorf("tasks on the machines: got %d, want 6", got)
+			t.Errorf("running tasks: got %d, want 6", got)
 		}
 	})
 }
 
-func TestLeaderKilledUnderLoadLosesNothing(t *testing.T) {
+func TestLeaderKilledUnderLoadLosesNoWrites(t *testing.T) {
 	inBubble(t, Options{Servers: 3}, func(t *testing.T, c *Cluster) {
 		l := c.Leader()
 		var others []*Node
@@ -78,7 +78,7 @@ func TestLeaderKilledUnderLoadLosesNothing(t *testing.T) {
 	})
 }
 
-func TestAgentKilledRestartsNothing(t *testing.T) {
+func TestAgentCrashRestartsNoTasks(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 1}, func(t *testing.T, c *Cluster) {
 		if err := c.Run(c.Nodes[0], Job("web", 8)); err != nil {
 			t.Fatal(err)
@@ -104,7 +104,7 @@ func TestAgentKilledRestartsNothing(t *testing.T) {
 	})
 }
 
-func TestMachineDiesWorkMoves(t *testing.T) {
+func TestNodeFailureReschedulesAllocations(t *testing.T) {
 	for _, leader := range []bool{false, true} {
 		t.Run(fmt.Sprintf("leader=%v", leader), func(t *testing.T) {
 			inBubble(t, Options{Servers: 3}, func(t *testing.T, c *Cluster) {
@@ -138,25 +138,25 @@ func TestMachineDiesWorkMoves(t *testing.T) {
 						}
 					}
 					if n != 6 {
-						return fmt.Errorf("%d of 6 copies run elsewhere", n)
+						return fmt.Errorf("%d of 6 allocations are running on other nodes", n)
 					}
 					return nil
 				})
-				t.Logf("work runs elsewhere after %s", took)
-				// The machine comes back: what was moved is not run twice.
+				t.Logf("allocations were rescheduled after %s", took)
+				// When the node returns, the rescheduled allocations must not run twice.
 				c.Net.Restart(victim.Host)
 				victim.Start()
 				c.WaitReady(30 * time.Second)
 				time.Sleep(30 * time.Second)
 				if got := c.Tasks(); got != 6 {
-					t.Errorf("tasks on the machines after its return: got %d, want 6", got)
+					t.Errorf("running tasks after the node returned: got %d, want 6", got)
 				}
 			})
 		})
 	}
 }
 
-func TestMostMachinesCutOffMovesNothing(t *testing.T) {
+func TestMajorityPartitionReschedulesNothing(t *testing.T) {
 	for _, tc := range []struct{ servers, cut int }{{3, 2}, {5, 4}} {
 		t.Run(fmt.Sprintf("%d of %d", tc.cut, tc.servers), func(t *testing.T) {
 			inBubble(t, Options{Servers: tc.servers}, func(t *testing.T, c *Cluster) {
@@ -183,13 +183,13 @@ func TestMostMachinesCutOffMovesNothing(t *testing.T) {
 
 func TestMinorityRefusesWritesAndMarksReads(t *testing.T) {
 	inBubble(t, Options{Servers: 3}, func(t *testing.T, c *Cluster) {
-		lone := c.Nodes[0]
+		isolated := c.Nodes[0]
 		for _, n := range c.Nodes[1:] {
 			n.Die()
 		}
 		time.Sleep(10 * time.Second)
 		start := time.Now()
-		err := c.Run(lone, Job("late", 1))
+		err := c.Run(isolated, Job("late", 1))
 		if err == nil {
 			t.Fatal("a minority accepted a write")
 		}
@@ -199,12 +199,13 @@ func TestMinorityRefusesWritesAndMarksReads(t *testing.T) {
 		t.Log(err)
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
-		_, meta, err := lone.API.Jobs(ctx, api.QueryOptions{Stale: true})
+		_, meta, err := isolated.API.Jobs(ctx, api.QueryOptions{Stale: true})
 		if err != nil {
 			t.Fatalf("stale read: %v", err)
 		}
 		if meta.KnownLeader || meta.LastContact < 5*time.Second {
-			t.Errorf("stale read is not marked: known leader %v, last contact %s", meta.KnownLeader, meta.LastContact)
+			t.Errorf("stale read is not marked as stale: known leader %v, last contact %s", meta.KnownLeader,
+				meta.LastContact)
 		}
 	})
 }

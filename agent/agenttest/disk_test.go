@@ -13,20 +13,21 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// diskOf is the directory of an allocation on its machine.
-func (c *Cluster) diskOf(a *api.AllocListItem) string {
+// allocDir returns the directory of an allocation on its node.
+func (c *Cluster) allocDir(a *api.AllocListItem) string {
 	c.t.Helper()
 	for _, n := range c.Nodes {
 		if n.ID() == a.NodeID {
 			return filepath.Join(n.Dir, "client", "allocs", a.ID)
 		}
 	}
-	c.t.Fatalf("no machine %s", a.NodeName)
+	c.t.Fatalf("node %s not found", a.NodeName)
 	return ""
 }
 
-// replaced waits until another allocation runs in the place of one, and returns it with what it says of its disk.
-func (c *Cluster) replaced(via *Node, old *api.AllocListItem) (a *api.AllocListItem, says string) {
+// waitReplaced waits until a replacement for old is running. It returns the replacement and the messages of its
+// ephemeral disk events.
+func (c *Cluster) waitReplaced(via *Node, old *api.AllocListItem) (a *api.AllocListItem, message string) {
 	c.t.Helper()
 	c.Eventually(5*time.Minute, func() error {
 		all, err := c.Allocs(via, old.JobID)
@@ -35,39 +36,40 @@ func (c *Cluster) replaced(via *Node, old *api.AllocListItem) (a *api.AllocListI
 				return nil
 			}
 		}
-		return fmt.Errorf("%s is not replaced: %w", old.ID, err)
+		return fmt.Errorf("%s has not been replaced: %w", old.ID, err)
 	})
 	for _, e := range a.TaskStates["t"].Events {
 		if e.Type == "Ephemeral Disk" {
-			says += e.Message
+			message += e.Message
 		}
 	}
-	return a, says
+	return a, message
 }
 
-// TestStickyDisk: the next allocation has the data, on the same node or, as a copy, on another; where the old node is
-// down it starts without, and says so.
+// TestStickyDisk checks that a replacement gets the data of the previous allocation, on the same node or on another. If
+// the previous node is down, the replacement starts with an empty disk and reports that in an event.
 func TestStickyDisk(t *testing.T) {
-	noWork := func(i int, cfg *config.Config) { cfg.Client.Enabled = i > 0 }
-	inBubble(t, Options{Servers: 1, Clients: 3, Config: noWork}, func(t *testing.T, c *Cluster) {
+	dedicatedServer := func(i int, cfg *config.Config) { cfg.Client.Enabled = i > 0 }
+	inBubble(t, Options{Servers: 1, Clients: 3, Config: dedicatedServer}, func(t *testing.T, c *Cluster) {
 		via := c.Nodes[0]
 		job := Job("db", 1)
 		job.TaskGroups[0].EphemeralDisk = state.EphemeralDisk{SizeMB: 300, Sticky: true, Migrate: true}
-		c.Eventually(time.Minute, func() error { return c.Run(via, job) }) // until the cluster's level is raised
+		c.Eventually(time.Minute, func() error { return c.Run(via, job) }) // retry until the feature level is raised
 		a := &c.WaitRunning(via, "db", 1, time.Minute)[0]
 		files := map[string]string{"alloc/data/rows": "precious", "t/local/cache": "warm", "t/tmp/x": "-"}
 		for name, text := range files {
-			if err := os.WriteFile(filepath.Join(c.diskOf(a), name), []byte(text), 0o600); err != nil {
+			if err := os.WriteFile(filepath.Join(c.allocDir(a), name), []byte(text), 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}
-		has := func(a *api.AllocListItem, says, want string) {
+		wantData := func(a *api.AllocListItem, message, want string) {
 			t.Helper()
-			rows, err := os.ReadFile(filepath.Join(c.diskOf(a), "alloc/data/rows"))
-			cache, _ := os.ReadFile(filepath.Join(c.diskOf(a), "t/local/cache"))
-			_, tmp := os.Lstat(filepath.Join(c.diskOf(a), "t/tmp/x"))
-			if string(rows) != "precious" || string(cache) != "warm" || tmp == nil || !strings.Contains(says, want) {
-				t.Fatalf("%s on %s has %q and %q, %v; it says %q, want %q", a.ID, a.NodeName, rows, cache, err, says,
+			rows, err := os.ReadFile(filepath.Join(c.allocDir(a), "alloc/data/rows"))
+			cache, _ := os.ReadFile(filepath.Join(c.allocDir(a), "t/local/cache"))
+			_, tmp := os.Lstat(filepath.Join(c.allocDir(a), "t/tmp/x"))
+			if string(rows) != "precious" || string(cache) != "warm" || tmp == nil || !strings.Contains(message, want) {
+				t.Fatalf("%s on %s has %q and %q, %v; its event is %q, want %q", a.ID, a.NodeName, rows, cache, err,
+					message,
 					want)
 			}
 		}
@@ -75,8 +77,8 @@ func TestStickyDisk(t *testing.T) {
 		if err := c.Run(via, job); err != nil {
 			t.Fatal(err)
 		}
-		next, says := c.replaced(via, a)
-		has(next, says, "took over the data of allocation "+a.ID[:8])
+		next, message := c.waitReplaced(via, a)
+		wantData(next, message, "took over the data of allocation "+a.ID[:8])
 		if next.NodeID != a.NodeID {
 			t.Errorf("moved from %s to %s", a.NodeName, next.NodeName)
 		}
@@ -84,19 +86,19 @@ func TestStickyDisk(t *testing.T) {
 		if _, err := via.API.DrainNode(t.Context(), next.NodeID, drain, api.WriteOptions{}); err != nil {
 			t.Fatal(err)
 		}
-		away, says := c.replaced(via, next)
-		has(away, says, "copied the data of allocation "+next.ID[:8]+" from node ")
-		if away.NodeID == next.NodeID {
-			t.Errorf("is still on %s", away.NodeName)
+		offline, message := c.waitReplaced(via, next)
+		wantData(offline, message, "copied the data of allocation "+next.ID[:8]+" from node ")
+		if offline.NodeID == next.NodeID {
+			t.Errorf("the allocation is still on %s", offline.NodeName)
 		}
 		for _, n := range c.Nodes[1:] {
-			if n.ID() == away.NodeID {
+			if n.ID() == offline.NodeID {
 				n.Die()
 			}
 		}
-		want := "starts with an empty disk: node " + away.NodeName
-		if fresh, says := c.replaced(via, away); !strings.Contains(says, want) {
-			t.Errorf("%s on %s says %q", fresh.ID, fresh.NodeName, says)
+		want := "starts with an empty disk: node " + offline.NodeName
+		if fresh, message := c.waitReplaced(via, offline); !strings.Contains(message, want) {
+			t.Errorf("%s on %s has the event %q", fresh.ID, fresh.NodeName, message)
 		}
 	})
 }

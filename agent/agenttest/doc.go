@@ -1,6 +1,7 @@
-// Package agenttest runs clusters of whole agents in one test: real raft over boltdb, real memberlist, the real API and
-// runner, on an in-memory network (internal/testing/simnet) and machines of the fake driver, inside a testing/synctest
-// bubble. Minutes of a cluster's life pass in milliseconds, with production time-outs.
+// Package agenttest runs a cluster of complete agents inside a test. The agents use the real Raft library with BoltDB,
+// memberlist, API server and task runner. Only the network (internal/testing/simnet) and the task driver are simulated.
+// The cluster runs in a testing/synctest bubble, so minutes of virtual time pass in milliseconds and the production
+// timeouts apply.
 //
-// Only tests import it. New must be called inside a bubble; Close before it ends.
+// The package is for tests only. Call New inside a bubble, and call Close before the bubble exits.
 package agenttest

@@ -8,9 +8,10 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// TestDiagnosisNeedsNoLeader: root of a worker learns of a skewed clock, and of the two servers that are cut off.
+// TestDiagnosisNeedsNoLeader checks that root on a worker can diagnose clock skew and two unreachable servers while the
+// cluster has no leader.
 func TestDiagnosisNeedsNoLeader(t *testing.T) {
-	inSecureBubble(t, func(t *testing.T, c *invited) {
+	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
 		c.joinAll()
 		worker := c.Nodes[3]
 		diagnose := func() *api.Diagnosis {
@@ -18,7 +19,8 @@ func TestDiagnosisNeedsNoLeader(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			// The simulated network carries gossip's streams apart from TCP. A test in e2e probes that port.
+			// The simulated network carries gossip streams separately from TCP, so this probe cannot succeed. A test in
+			// e2e covers the port.
 			d.Probes = slices.DeleteFunc(d.Probes, func(p api.PortProbe) bool {
 				return p.Purpose == api.PurposeGossip && p.Protocol == "tcp"
 			})
@@ -50,14 +52,14 @@ func TestDiagnosisNeedsNoLeader(t *testing.T) {
 		if !slices.ContainsFunc(d.Findings, func(f api.Finding) bool {
 			return f.Node == c.Nodes[0].Name && f.Message == "the clock is 10s behind that of "+worker.Name
 		}) {
-			t.Errorf("no skew: %+v", d.Findings)
+			t.Errorf("clock skew was not reported: %+v", d.Findings)
 		}
 	})
 }
 
-// TestDiagnosisSkipsRemovedMachine: a machine that was removed a moment ago, which gossip still lists, is not probed.
-func TestDiagnosisSkipsRemovedMachine(t *testing.T) {
-	inSecureBubble(t, func(t *testing.T, c *invited) {
+// TestDiagnosisSkipsRemovedNode checks that a node that was just removed is not probed, although gossip still lists it.
+func TestDiagnosisSkipsRemovedNode(t *testing.T) {
+	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
 		c.joinAll()
 		leader, id := c.Leader(), c.Nodes[3].ID()
 		c.Nodes[3].Die()

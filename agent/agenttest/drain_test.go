@@ -9,30 +9,30 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestDrainOutlivesItsLeader: the leader dies while a node is emptied. The next one goes on, three of four allocations
-// serve at all times, and the node ends empty and ineligible.
-func TestDrainOutlivesItsLeader(t *testing.T) {
+// TestDrainSurvivesLeaderCrash checks that the next leader continues a drain, that three of four allocations stay
+// healthy throughout, and that the node ends up empty and ineligible.
+func TestDrainSurvivesLeaderCrash(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 3}, func(t *testing.T, c *Cluster) {
 		via := c.Nodes[3]
-		job := rolled("web", 4, "1")
+		job := rollingJob("web", 4, "1")
 		if err := c.Run(via, job); err != nil {
 			t.Fatal(err)
 		}
-		if d := c.ended(via, "web", 2*time.Minute); d.Status != state.RolloutSuccessful {
+		if d := c.waitDeployment(via, "web", 2*time.Minute); d.Status != state.RolloutSuccessful {
 			t.Fatalf("%+v", d)
 		}
-		from := c.busiest(via)
+		from := c.allocOnBusiestNode(via)
 		if _, err := via.API.DrainNode(t.Context(), from.NodeID, api.DrainRequest{
 			DrainSpec: &api.DrainSpec{Deadline: time.Hour}}, api.WriteOptions{}); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(3 * time.Second) // what is placed elsewhere does not serve yet
+		time.Sleep(3 * time.Second) // the replacement is not healthy yet
 		dead := c.Leader()
 		dead.Crash()
 		c.Eventually(3*time.Minute, func() error {
 			allocs, err := c.Allocs(via, "web")
 			if err != nil {
-				return err // nobody leads
+				return err // no leader yet
 			}
 			serving := 0
 			for _, a := range allocs {
@@ -41,14 +41,14 @@ func TestDrainOutlivesItsLeader(t *testing.T) {
 				}
 			}
 			if serving < 3 {
-				t.Fatalf("%d allocations serve", serving)
+				t.Fatalf("only %d allocations are healthy", serving)
 			}
 			n, _, err := via.API.Node(t.Context(), from.NodeID, api.QueryOptions{})
 			switch {
 			case err != nil:
 				return err
 			case n.Drain || n.Node.Drain != nil:
-				return fmt.Errorf("node %s is still drained", n.Name)
+				return fmt.Errorf("node %s is still draining", n.Name)
 			case n.Eligibility != state.NodeIneligible || n.Allocs > 0:
 				t.Fatalf("node %s is %s and has %d allocations", n.Name, n.Eligibility, n.Allocs)
 			}
@@ -59,8 +59,9 @@ func TestDrainOutlivesItsLeader(t *testing.T) {
 	})
 }
 
-// busiest is an allocation on the node with most of them, the leader's left out.
-func (c *Cluster) busiest(via *Node) api.AllocListItem {
+// allocOnBusiestNode returns an allocation of the job "web" from the node, other than the leader, that has the most of
+// them.
+func (c *Cluster) allocOnBusiestNode(via *Node) api.AllocListItem {
 	c.t.Helper()
 	allocs, err := c.Allocs(via, "web")
 	if err != nil {

@@ -13,11 +13,12 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// shortGrace makes a disconnected node lost after half a minute instead of five.
+// shortGrace is a configuration hook that marks a disconnected node as lost after 30 seconds instead of five minutes.
 func shortGrace(_ int, c *config.Config) { c.Server.LostAfter = 30 * time.Second }
 
-// TestFalseAlarm: gossip calls a node dead that answers and renews its lease. Nothing happens, not even for a moment.
-func TestFalseAlarm(t *testing.T) {
+// TestGossipFalsePositive checks that a node that responds and renews its lease stays ready throughout, although gossip
+// reports it as failed.
+func TestGossipFalsePositive(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 1}, func(t *testing.T, c *Cluster) {
 		l, victim := c.Leader(), c.Nodes[3]
 		c.Net.Isolate(victim.Host, simnet.Gossip)
@@ -36,12 +37,13 @@ func TestFalseAlarm(t *testing.T) {
 			return nil
 		})
 		if !dead {
-			t.Error("gossip never called the node dead: the test shows nothing")
+			t.Error("test setup: gossip never reported the node as failed")
 		}
 	})
 }
 
-// TestAgentHung: a stopped agent (SIGSTOP) keeps its work, gets no more, and is ready again when it goes on.
+// TestAgentHung checks that a node whose agent is suspended (SIGSTOP) keeps its allocations, receives no new ones, and
+// becomes ready again when the agent resumes.
 func TestAgentHung(t *testing.T) {
 	for _, server := range []bool{false, true} {
 		t.Run(fmt.Sprintf("server=%v", server), func(t *testing.T) {
@@ -64,7 +66,7 @@ func TestAgentHung(t *testing.T) {
 				}
 				for _, a := range c.WaitRunning(via, "late", 5, 20*time.Second) {
 					if a.NodeName == victim.Name {
-						t.Error("a copy was placed on a node whose agent hangs")
+						t.Error("an allocation was placed on a node whose agent is hung")
 					}
 				}
 				time.Sleep(15 * time.Second)
@@ -79,9 +81,9 @@ func TestAgentHung(t *testing.T) {
 	}
 }
 
-// TestRefusedThenLost: the agent died, its machine lives. The node is disconnected, keeps its work for the grace, and
-// is lost after it; when the agent comes back its old work ends.
-func TestRefusedThenLost(t *testing.T) {
+// TestCrashedAgentIsLostAfterGracePeriod checks that a node whose agent has crashed is disconnected, keeps its
+// allocations for the grace period, and is then lost. When the agent returns, it stops the old allocations.
+func TestCrashedAgentIsLostAfterGracePeriod(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 2, Config: shortGrace}, func(t *testing.T, c *Cluster) {
 		victim, via := c.Nodes[4], c.Nodes[3]
 		if err := c.Run(via, Job("web", 10)); err != nil {
@@ -94,24 +96,24 @@ func TestRefusedThenLost(t *testing.T) {
 		c.Always(25*time.Second, func() error {
 			status, err := c.NodeStatus(via)
 			if err == nil && status[victim.Name] != state.NodeStatusDisconnected {
-				err = fmt.Errorf("node is %s within its grace", status[victim.Name])
+				err = fmt.Errorf("node is %s during the grace period", status[victim.Name])
 			}
 			if got := c.Starts(); got != before {
-				err = errors.Join(err, fmt.Errorf("%d tasks were started within the grace", got-before))
+				err = errors.Join(err, fmt.Errorf("%d tasks were started during the grace period", got-before))
 			}
 			return err
 		})
 		c.WaitStatus(via, state.NodeStatusDown, 30*time.Second, victim)
-		c.Eventually(20*time.Second, func() error { return c.runningElsewhere(via, victim, 10) })
+		c.Eventually(20*time.Second, func() error { return c.checkRunningElsewhere(via, victim, 10) })
 		victim.Restart()
 		c.WaitReady(30 * time.Second)
 		c.WaitSettled(via, 10, 20*time.Second)
 	})
 }
 
-// TestSilenceForOneVoter: one server hears nothing of a machine that refuses the others' connections. That is no
-// majority: the machine lives, whether or not the one is the leader.
-func TestSilenceForOneVoter(t *testing.T) {
+// TestUnreachableFromOneVoter checks that a node is not marked down if only one server finds it unreachable while the
+// others find their connections refused. One server is not a quorum, even if it is the leader.
+func TestUnreachableFromOneVoter(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 1}, func(t *testing.T, c *Cluster) {
 		victim, l := c.Nodes[3], c.Leader()
 		c.Split([]*Node{victim}, []*Node{l})
@@ -127,7 +129,8 @@ func TestSilenceForOneVoter(t *testing.T) {
 	})
 }
 
-// TestDeclaredLost: the operator's word moves the work at once, whatever the grace; a node that lives comes back.
+// TestDeclaredLost checks that declaring a node lost reschedules its allocations without waiting for the grace period,
+// and that the node can return.
 func TestDeclaredLost(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 2}, func(t *testing.T, c *Cluster) {
 		victim, via := c.Nodes[4], c.Nodes[3]
@@ -143,16 +146,16 @@ func TestDeclaredLost(t *testing.T) {
 		if _, err := via.API.DeclareNodeLost(ctx, id, api.WriteOptions{}); err != nil {
 			t.Fatal(err)
 		}
-		c.Eventually(5*time.Second, func() error { return c.runningElsewhere(via, victim, 10) })
+		c.Eventually(5*time.Second, func() error { return c.checkRunningElsewhere(via, victim, 10) })
 		victim.Restart()
 		c.WaitReady(30 * time.Second)
 		c.WaitSettled(via, 10, 20*time.Second)
 	})
 }
 
-// TestLeaderMachineDiesClientsStay: the nodes that asked the dead leader for orders find another server before anybody
-// thinks that they are gone.
-func TestLeaderMachineDiesClientsStay(t *testing.T) {
+// TestWorkersStayReadyWhenLeaderDies checks that nodes that were polling the failed leader switch to another server
+// before they are marked as disconnected.
+func TestWorkersStayReadyWhenLeaderDies(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 6}, func(t *testing.T, c *Cluster) {
 		l := c.Leader()
 		via := c.Others(l)[0]
@@ -160,20 +163,20 @@ func TestLeaderMachineDiesClientsStay(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.WaitSettled(via, 18, 20*time.Second)
-		time.Sleep(10 * time.Second) // everybody knows the leader
+		time.Sleep(10 * time.Second) // until every node knows the leader
 		l.Die()
 		c.Always(20*time.Second, func() error {
 			status, err := c.NodeStatus(via)
 			if err != nil {
-				return nil // no leader for a moment
+				return nil // an election is in progress
 			}
 			for _, n := range c.Others(l) {
 				if status[n.Name] != state.NodeStatusReady {
-					return fmt.Errorf("node %s is %s, and nothing is wrong with it", n.Name, status[n.Name])
+					return fmt.Errorf("healthy node %s is %s", n.Name, status[n.Name])
 				}
 			}
 			return nil
 		})
-		c.Eventually(time.Second, func() error { return c.runningElsewhere(via, l, 18) })
+		c.Eventually(time.Second, func() error { return c.checkRunningElsewhere(via, l, 18) })
 	})
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// TestExecFromAnyAgent: a command inside a task of one machine, asked for at the leader, at a follower and at a
-// client-only agent: its input, its exit code and the size of its terminal arrive, and it ends when the agent that was
-// asked is cut off from the machine.
+// TestExecFromAnyAgent runs a command in a task through the leader, a follower and a worker. It checks that input, exit
+// code and terminal size are forwarded, and that the command is terminated when the forwarding agent is partitioned
+// from the task's node.
 func TestExecFromAnyAgent(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 2}, func(t *testing.T, c *Cluster) {
 		leader := c.Leader()
@@ -53,7 +53,7 @@ func TestExecFromAnyAgent(t *testing.T) {
 			}
 			resize := make(chan api.TTYSize, 1)
 			resize <- api.TTYSize{Height: 24, Width: 80}
-			typed := &slowly{after: 2 * time.Second}
+			typed := &slowReader{delay: 2 * time.Second}
 			if code, err := run(api.ExecIO{Stdin: typed, Resize: resize}, "size"); code != 0 || err != nil ||
 				out.String() != "24 rows, 80 columns\n" {
 				t.Errorf("size at the %s: exit code %d, %v, %q", name, code, err, out.String())
@@ -65,19 +65,19 @@ func TestExecFromAnyAgent(t *testing.T) {
 		wg.Go(func() {
 			if _, err := other.API.Exec(ctx, api.ExecRequest{AllocID: alloc.ID, Command: []string{"sleep", "10h"}},
 				api.ExecIO{}); err == nil {
-				t.Error("a command whose connection was cut ended well")
+				t.Error("the command succeeded although its connection was cut")
 			}
 		})
 		running := func(want int) func() error {
 			return func() error {
 				if got := owner.Machine.Commands(); got != want {
-					return fmt.Errorf("%d commands run, want %d", got, want)
+					return fmt.Errorf("%d commands are running, want %d", got, want)
 				}
 				return nil
 			}
 		}
 		c.Eventually(10*time.Second, running(1))
-		c.Always(3*time.Minute, running(1)) // heartbeats keep it
+		c.Always(3*time.Minute, running(1)) // heartbeats keep the session open
 		c.Split([]*Node{other}, []*Node{owner})
 		c.Eventually(4*time.Minute, running(0))
 		hangUp()
@@ -85,10 +85,10 @@ func TestExecFromAnyAgent(t *testing.T) {
 	})
 }
 
-// slowly is input that ends after a while.
-type slowly struct{ after time.Duration }
+// slowReader is a reader that fails after a delay.
+type slowReader struct{ delay time.Duration }
 
-func (s *slowly) Read([]byte) (int, error) {
-	time.Sleep(s.after)
-	return 0, errors.New("that was all")
+func (s *slowReader) Read([]byte) (int, error) {
+	time.Sleep(s.delay)
+	return 0, errors.New("end of input")
 }

@@ -17,10 +17,10 @@ import (
 	"github.com/drover-io/drover/trust"
 )
 
-// TestFoundTogether: servers and workers that were given tokens by their configuration make a secure cluster, and
-// nobody types anything. A server that lost its disk returns with its old configuration; one of other founders is
-// refused.
-func TestFoundTogether(t *testing.T) {
+// TestBootstrapFromJoinTokens checks that servers and workers with join tokens in their configuration form a secure
+// cluster without manual steps. A server that lost its disk rejoins with its old configuration, and a server with
+// another cluster's token is rejected.
+func TestBootstrapFromJoinTokens(t *testing.T) {
 	founding, err := trust.NewFounding()
 	if err != nil {
 		t.Fatal(err)
@@ -34,8 +34,8 @@ func TestFoundTogether(t *testing.T) {
 		t.Fatal(err)
 	}
 	tokens := []string{founding.Token(), founding.Token(), founding.Token(), worker.Token(), other.Token()}
-	give := func(i int, c *config.Config) { c.JoinToken = tokens[i] }
-	inBubble(t, Options{Servers: 3, Clients: 1, Config: give, Idle: true}, func(t *testing.T, c *Cluster) {
+	setToken := func(i int, c *config.Config) { c.JoinToken = tokens[i] }
+	inBubble(t, Options{Servers: 3, Clients: 1, Config: setToken, Idle: true}, func(t *testing.T, c *Cluster) {
 		for _, n := range c.Nodes[:3] {
 			n.Start()
 		}
@@ -46,14 +46,14 @@ func TestFoundTogether(t *testing.T) {
 			return nil
 		})
 		first := c.Leader()
-		first.Crash() // while it founds the cluster: another one goes on
+		first.Crash() // crash during bootstrap; another server must complete it
 		time.Sleep(5 * time.Second)
 		first.Restart()
 		c.Nodes[3].Start()
 		via := c.Nodes[3]
 		c.allowAll()
-		c.Eventually(time.Minute, func() error { return c.secured(via, "") })
-		c.Eventually(time.Minute, func() error { return c.voters(3) })
+		c.Eventually(time.Minute, func() error { return c.checkSecured(via, "") })
+		c.Eventually(time.Minute, func() error { return c.checkVoters(3) })
 		if err := c.Run(via, Job("web", 8)); err != nil {
 			t.Fatal(err)
 		}
@@ -67,14 +67,14 @@ func TestFoundTogether(t *testing.T) {
 		lost.Crash()
 		lost.Wipe()
 		lost.Restart()
-		c.Eventually(3*time.Minute, func() error { return c.voters(3) })
+		c.Eventually(3*time.Minute, func() error { return c.checkVoters(3) })
 		c.WaitStatus(via, state.NodeStatusReady, time.Minute, lost)
 
-		t.Log("somebody comes with another secret")
+		t.Log("a server with another cluster's token tries to join")
 		c.Add(true).Start()
 		time.Sleep(30 * time.Second)
 		if !strings.Contains(string(c.logs.Bytes()), "of another cluster than the token") {
-			t.Error("it is not said why a server with another secret does not get in")
+			t.Error("the logs do not explain why the server with another cluster's token is rejected")
 		}
 		if members, _, err := api.All(t.Context(), via.API.Nodes, api.QueryOptions{}); err != nil || len(members) != 4 {
 			t.Errorf("%d nodes, %v", len(members), err)
@@ -82,11 +82,11 @@ func TestFoundTogether(t *testing.T) {
 	})
 }
 
-var foundings = flag.Int("foundings", 3, "how often three servers start at once")
+var foundings = flag.Int("foundings", 3, "number of concurrent bootstraps in TestConcurrentBootstrapCreatesOneCA")
 
-// TestOneAuthority: servers that start at once end with one authority, also when their first leader dies before or
-// after it has made one.
-func TestOneAuthority(t *testing.T) {
+// TestConcurrentBootstrapCreatesOneCA checks that servers that start concurrently agree on one CA, even if the first
+// leader crashes before or after it creates the CA.
+func TestConcurrentBootstrapCreatesOneCA(t *testing.T) {
 	t.Parallel()
 	for run := range *foundings {
 		founding, err := trust.NewFounding()
@@ -96,12 +96,12 @@ func TestOneAuthority(t *testing.T) {
 		o := Options{Servers: 3, Idle: true, Seed: uint64(run),
 			Config: func(_ int, c *config.Config) { c.JoinToken = founding.Token() }}
 		t.Run(fmt.Sprint(run), func(t *testing.T) {
-			inBubble(t, o, func(t *testing.T, c *Cluster) { foundAtOnce(t, c, run) })
+			inBubble(t, o, func(t *testing.T, c *Cluster) { bootstrapConcurrently(t, c, run) })
 		})
 	}
 }
 
-func foundAtOnce(t *testing.T, c *Cluster, run int) {
+func bootstrapConcurrently(t *testing.T, c *Cluster, run int) {
 	var all errgroup.Group
 	for _, n := range c.Nodes {
 		all.Go(n.TryStart)
@@ -119,7 +119,7 @@ func foundAtOnce(t *testing.T, c *Cluster, run int) {
 		first.Restart()
 	}
 	c.allowAll()
-	c.Eventually(2*time.Minute, func() error { return errors.Join(c.secured(c.Nodes[0], ""), c.voters(3)) })
+	c.Eventually(2*time.Minute, func() error { return errors.Join(c.checkSecured(c.Nodes[0], ""), c.checkVoters(3)) })
 	authorities := map[string]bool{}
 	for _, n := range c.Nodes {
 		m, err := trust.Load(n.Dir)
@@ -129,11 +129,11 @@ func foundAtOnce(t *testing.T, c *Cluster, run int) {
 		authorities[string(m.Authorities[0])] = true
 	}
 	if len(authorities) != 1 {
-		t.Errorf("there are %d authorities", len(authorities))
+		t.Errorf("the servers have %d CAs, want 1", len(authorities))
 	}
 }
 
-// TestEmptyTokenFile: an agent whose token is missing does not start an open cluster instead.
+// TestEmptyTokenFile checks that an agent with an empty token file fails to start instead of creating an open cluster.
 func TestEmptyTokenFile(t *testing.T) {
 	o := Options{Servers: 1, Idle: true, Config: func(_ int, c *config.Config) { c.JoinTokenFile = os.DevNull }}
 	inBubble(t, o, func(t *testing.T, c *Cluster) {

@@ -14,8 +14,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestFullDiskOfTheLeader: no write is refused while a server has room, and none that frees some while no server has.
-func TestFullDiskOfTheLeader(t *testing.T) {
+// TestLeaderDiskFull checks that writes succeed while any server has disk space, and that writes that free space
+// succeed even when all disks are nearly full.
+func TestLeaderDiskFull(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 1}, func(t *testing.T, c *Cluster) {
 		via := c.Nodes[3]
 		if err := c.Run(via, Job("web", 2)); err != nil {
@@ -29,28 +30,29 @@ func TestFullDiskOfTheLeader(t *testing.T) {
 		}
 		second := c.Leader()
 		if second == nil || second == first {
-			t.Fatalf("leadership was not handed over")
+			t.Fatalf("leadership was not transferred")
 		}
 		c.WaitSettled(via, 3, 20*time.Second)
-		c.Eventually(10*time.Second, func() error { return c.saysFull(via, first) })
-		// Nobody wants to write: the leader goes all the same, and not to the one that is full.
+		c.Eventually(10*time.Second, func() error { return c.checkFullDisks(via, first) })
+		// The leader must step down even without a pending write, and must not transfer leadership to the other full
+		// server.
 		second.Full.Store(true)
 		c.Eventually(10*time.Second, func() error {
 			if l := c.Leader(); l == nil || l == first || l == second {
-				return errors.New("a server without room leads")
+				return errors.New("no server with free disk space is the leader")
 			}
 			return nil
 		})
 		third := c.Leader()
 		third.Full.Store(true)
-		c.Eventually(10*time.Second, func() error { return c.saysFull(via, first, second, third) })
+		c.Eventually(10*time.Second, func() error { return c.checkFullDisks(via, first, second, third) })
 		err := c.Run(via, Job("more", 1))
 		if !errors.Is(err, api.ErrUnavailable) {
 			t.Fatalf("register a job while all disks are nearly full: %v", err)
 		}
 		for _, n := range c.Servers() {
 			if !strings.Contains(err.Error(), n.Name) || !strings.Contains(err.Error(), n.Dir) {
-				t.Errorf("the refusal does not name %s and %s: %v", n.Name, n.Dir, err)
+				t.Errorf("the error does not mention %s and %s: %v", n.Name, n.Dir, err)
 			}
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
@@ -65,13 +67,13 @@ func TestFullDiskOfTheLeader(t *testing.T) {
 		first.Full.Store(false)
 		c.Eventually(10*time.Second, func() error { return c.Run(via, Job("more", 1)) })
 		if l := c.Leader(); l != first {
-			t.Errorf("%s leads, want %s, which has room again", l.Name, first.Name)
+			t.Errorf("the leader is %s, want %s, which has disk space again", l.Name, first.Name)
 		}
 	})
 }
 
-// saysFull is nil when an agent knows that exactly these nodes' disks are nearly full.
-func (c *Cluster) saysFull(via *Node, nodes ...*Node) error {
+// checkFullDisks returns nil if the agent reports a nearly full disk for exactly the given nodes.
+func (c *Cluster) checkFullDisks(via *Node, nodes ...*Node) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	resp, err := via.API.AgentMembers(ctx)
@@ -90,7 +92,8 @@ func (c *Cluster) saysFull(via *Node, nodes ...*Node) error {
 	return nil
 }
 
-// TestNodeThatCannotWriteStaysReady: a node whose disk takes no more notes stays in touch.
+// TestNodeThatCannotWriteStaysReady checks that a node stays in contact with the servers when it cannot write its
+// identity file.
 func TestNodeThatCannotWriteStaysReady(t *testing.T) {
 	inBubble(t, Options{Servers: 1, Clients: 1}, func(t *testing.T, c *Cluster) {
 		if err := os.Mkdir(filepath.Join(c.Nodes[1].Dir, "node.json.tmp"), 0o700); err != nil {
@@ -106,7 +109,7 @@ func TestNodeThatCannotWriteStaysReady(t *testing.T) {
 					err = fmt.Errorf("the node is %s", status[c.Nodes[1].Name])
 				}
 				if h := c.Nodes[1].agent.Health().Client; err == nil && !h.OK {
-					err = fmt.Errorf("the node is out of touch: %s", h.Message)
+					err = fmt.Errorf("the node is unhealthy: %s", h.Message)
 				}
 				return err
 			})

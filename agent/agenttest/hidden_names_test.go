@@ -17,8 +17,8 @@ import (
 // secretName is part of every name in the victim's namespace.
 const secretName = "xyzzy"
 
-// tokenFor creates a token with one policy.
-func (c *workers) tokenFor(p *state.ACLPolicy) string {
+// tokenFor stores a policy and returns the secret of a new token that has only that policy.
+func (c *workerCluster) tokenFor(p *state.ACLPolicy) string {
 	if _, err := c.root.PutACLPolicy(c.t.Context(), p, api.WriteOptions{}); err != nil {
 		c.t.Fatal(err)
 	}
@@ -30,7 +30,7 @@ func (c *workers) tokenFor(p *state.ACLPolicy) string {
 }
 
 // runAsRoot registers a job, and waits until count of its allocations are running.
-func (c *workers) runAsRoot(j *state.Job, count int) (running []api.AllocListItem) {
+func (c *workerCluster) runAsRoot(j *state.Job, count int) (running []api.AllocListItem) {
 	c.t.Helper()
 	if _, err := c.root.RegisterJob(c.t.Context(), &api.JobRegisterRequest{Job: j}, api.WriteOptions{}); err != nil {
 		c.t.Fatal(err)
@@ -51,16 +51,16 @@ func (c *workers) runAsRoot(j *state.Job, count int) (running []api.AllocListIte
 	return running
 }
 
-// withPort is a job of a namespace that takes a static port on a node.
+// withPort returns a job that reserves a static port on the given node.
 func withPort(namespace, id string, priority, port int, n *Node) *state.Job {
-	j := on(imageJob(id, 1, "app:1"), n)
+	j := onNode(imageJob(id, 1, "app:1"), n)
 	j.Namespace, j.Priority = namespace, priority
 	j.TaskGroups[0].Networks = []state.Network{{Mode: state.NetworkHost,
 		ReservedPorts: []state.Port{{Label: "http", Value: port}}}}
 	return j
 }
 
-// secretJob is withPort in the victim's namespace, with secretName in everything that has a name.
+// secretJob is like withPort, but returns a job in the victim's namespace with secretName in all its names.
 func secretJob(id string, priority, port int, n *Node) *state.Job {
 	j := withPort(secretName+"-ns", secretName+"-"+id, priority, port, n)
 	g := &j.TaskGroups[0]
@@ -73,15 +73,15 @@ func secretJob(id string, priority, port int, n *Node) *state.Job {
 	return j
 }
 
-// neighbors are the jobs of the namespace shop, which meet those of the victim in every way there is.
+// neighbors describes the jobs of the namespace shop, which interact with the victim's jobs in every possible way.
 type neighbors struct {
-	ids      []string   // to put into paths
-	jobs     []string   // of shop
-	wouldBe  *state.Job // would preempt an allocation of the victim
-	squatter *state.Job // would take a host of the victim
+	ids       []string   // IDs to substitute into route paths
+	jobs      []string   // IDs of the jobs in shop
+	preemptor *state.Job // would preempt an allocation of the victim
+	squatter  *state.Job // would claim one of the victim's ingress hosts
 }
 
-func (c *workers) moveIn() neighbors {
+func (c *workerCluster) createNeighbors() neighbors {
 	ctx, w := c.t.Context(), api.WriteOptions{}
 	c.importImage(c.leader, "app:1", 4, 1000)
 	c.importImage(c.leader, "lib:1", 4, 1000)
@@ -92,11 +92,11 @@ func (c *workers) moveIn() neighbors {
 		c.t.Fatal(err)
 	}
 	out := neighbors{ids: []string{"default", "all", "lib:1", "shop", "pool", "data"},
-		jobs: []string{"low", "web", "blocked", "writer"}, wouldBe: withPort("shop", "high", 70, 8002, c.leader)}
-	note := func(allocs []api.AllocListItem) { out.ids = append(out.ids, allocs[0].ID, allocs[0].NodeID) }
-	note(c.runAsRoot(withPort("shop", "low", 10, 8001, c.victim), 1))
-	note(c.runAsRoot(secretJob("preempts", 90, 8001, c.victim), 1))
-	note(c.runAsRoot(secretJob("small", 10, 8002, c.leader), 1))
+		jobs: []string{"low", "web", "blocked", "writer"}, preemptor: withPort("shop", "high", 70, 8002, c.leader)}
+	addIDs := func(allocs []api.AllocListItem) { out.ids = append(out.ids, allocs[0].ID, allocs[0].NodeID) }
+	addIDs(c.runAsRoot(withPort("shop", "low", 10, 8001, c.victim), 1))
+	addIDs(c.runAsRoot(secretJob("preempts", 90, 8001, c.victim), 1))
+	addIDs(c.runAsRoot(secretJob("small", 10, 8002, c.leader), 1))
 	pooled := secretJob("waits", 50, 8003, c.victim)
 	pooled.NodePool = "pool"
 	if _, err := c.root.PutNodePool(ctx, &state.NodePool{Name: "pool"}, w); err != nil {
@@ -110,7 +110,7 @@ func (c *workers) moveIn() neighbors {
 			Tags: []string{"traefik.enable=true", "traefik.http.routers.r.rule=" + rule}}}
 		return j
 	}
-	note(c.runAsRoot(web("web", "PathPrefix(`/`)"), 1))
+	addIDs(c.runAsRoot(web("web", "PathPrefix(`/`)"), 1))
 	out.squatter = web("high", "Host(`contested.example`)")
 	w.Namespace = secretName + "-ns"
 	if _, err := c.root.PutVariable(ctx, secretName, map[string]string{secretName: "1"}, nil, w); err != nil {
@@ -122,8 +122,9 @@ func (c *workers) moveIn() neighbors {
 	return out
 }
 
-// shareVolume has the victim write to a volume of shop that a job there is waiting for, and gives it one of its own.
-func (c *workers) shareVolume() {
+// shareVolume makes the victim write to a volume of shop that a job in shop is waiting for. It also creates a volume in
+// the victim's namespace.
+func (c *workerCluster) shareVolume() {
 	ctx, w := c.t.Context(), api.WriteOptions{}
 	_, err := c.root.CreateVolume(ctx,
 		api.VolumeCreateRequest{Name: "data", Namespace: "shop", NodeID: c.leader.ID()}, w)
@@ -146,11 +147,11 @@ func (c *workers) shareVolume() {
 	}
 }
 
-// bodies are the requests to the routes that read and take a body. nil skips a route.
+// bodies returns the request bodies for read-only routes that take a body. A nil entry skips the route.
 func (n *neighbors) bodies() map[string][]any {
 	return map[string][]any{
-		"job.plan":       {api.JobPlanRequest{Job: n.wouldBe, Diff: true}, api.JobPlanRequest{Job: n.squatter}},
-		"job.apply.plan": {api.ApplyRequest{Jobs: []api.ApplyJob{{Job: n.wouldBe}}}},
+		"job.plan":       {api.JobPlanRequest{Job: n.preemptor, Diff: true}, api.JobPlanRequest{Job: n.squatter}},
+		"job.apply.plan": {api.ApplyRequest{Jobs: []api.ApplyJob{{Job: n.preemptor}}}},
 		"search.prefix":  {api.SearchRequest{}, api.SearchRequest{Prefix: secretName[:2]}},
 		"search.fuzzy":   {api.FuzzySearchRequest{Text: secretName[:3]}},
 		"room":           {state.RoomAsk{MemoryMB: 1 << 30}},
@@ -158,11 +159,11 @@ func (n *neighbors) bodies() map[string][]any {
 	}
 }
 
-// TestResponsesHideOtherNamespaces calls every route that reads with a token for one namespace, which may also read
-// nodes, images and volumes. No name of another namespace may appear.
+// TestResponsesHideOtherNamespaces calls every read-only route with a token that is limited to one namespace, plus read
+// access to nodes, images and volumes. No response may contain a name from another namespace.
 func TestResponsesHideOtherNamespaces(t *testing.T) {
-	withWorkers(t, func(t *testing.T, c *workers) {
-		n := c.moveIn()
+	withWorkers(t, func(t *testing.T, c *workerCluster) {
+		n := c.createNeighbors()
 		c.denyAnonymous()
 		shop := &state.ACLPolicy{Name: "shop", Node: state.AccessRead, Image: state.AccessRead,
 			Volume: state.AccessRead, Namespaces: state.AllowAll("").Namespaces}
@@ -179,7 +180,7 @@ func TestResponsesHideOtherNamespaces(t *testing.T) {
 				t.Errorf("route %s has no request: add it to bodies", r.Name)
 			}
 			for _, body := range list {
-				for _, path := range c.pathsOf(&r, append(n.ids, n.wouldBe.ID)) {
+				for _, path := range c.routePaths(&r, append(n.ids, n.preemptor.ID)) {
 					c.wantHidden(token, r.Method, path, body)
 				}
 			}
@@ -188,8 +189,8 @@ func TestResponsesHideOtherNamespaces(t *testing.T) {
 	})
 }
 
-// pathsOf are the paths of a route with every ID, and with the parameters that change what is shown.
-func (c *workers) pathsOf(r *api.Route, ids []string) (paths []string) {
+// routePaths returns the paths of a route for each ID and for each query that affects the response.
+func (c *workerCluster) routePaths(r *api.Route, ids []string) (paths []string) {
 	if !strings.Contains(r.Path, "{id}") {
 		ids = []string{""}
 	}
@@ -212,7 +213,7 @@ func (c *workers) pathsOf(r *api.Route, ids []string) (paths []string) {
 	return paths
 }
 
-func (c *workers) send(token, method, path string, body any) (status int, text string) {
+func (c *workerCluster) send(token, method, path string, body any) (status int, text string) {
 	var data []byte
 	if body != nil {
 		data, _ = json.Marshal(body)
@@ -220,17 +221,18 @@ func (c *workers) send(token, method, path string, body any) (status int, text s
 	return c.requestAs(token, c.leader, method, path, bytes.NewReader(data))
 }
 
-func (c *workers) wantHidden(token, method, path string, body any) (status int) {
+func (c *workerCluster) wantHidden(token, method, path string, body any) (status int) {
 	status, text := c.send(token, method, path, body)
-	text = strings.ReplaceAll(text, `"SharedWith":["`+secretName+`-ns"]`, "") // the owner of a volume knows that
+	text = strings.ReplaceAll(text, `"SharedWith":["`+secretName+`-ns"]`, "") // a volume's owner may see who it is shared with
 	if i := strings.Index(text, secretName); i >= 0 {
 		c.t.Errorf("%s %s: …%s…", method, path, text[max(0, i-150):min(len(text), i+60)])
 	}
 	return status
 }
 
-// wantNamesOnlyForRoot checks the writes that describe other jobs, and that there was something to hide.
-func (c *workers) wantNamesOnlyForRoot(shop *state.ACLPolicy, n *neighbors) {
+// wantNamesOnlyForRoot checks the routes that need write access and describe other jobs. It also checks that a token
+// with full access does see the names.
+func (c *workerCluster) wantNamesOnlyForRoot(shop *state.ACLPolicy, n *neighbors) {
 	shop.Name = "admin"
 	shop.Node = state.AccessWrite
 	shop.Image = state.AccessWrite
@@ -247,14 +249,14 @@ func (c *workers) wantNamesOnlyForRoot(shop *state.ACLPolicy, n *neighbors) {
 		{http.MethodGet, "/v1/client/allocations/stats", nil},
 		{http.MethodGet, "/v1/client/allocations/stats?node_id=" + c.victim.ID(), nil},
 		{http.MethodPut, node + "/drain", api.DrainRequest{DrainSpec: &api.DrainSpec{}, DryRun: true}},
-		{http.MethodPut, "/v1/job/high/plan", api.JobPlanRequest{Job: n.wouldBe}},
-		{http.MethodPut, "/v1/jobs/apply/plan", api.ApplyRequest{Jobs: []api.ApplyJob{{Job: n.wouldBe}}}},
+		{http.MethodPut, "/v1/job/high/plan", api.JobPlanRequest{Job: n.preemptor}},
+		{http.MethodPut, "/v1/jobs/apply/plan", api.ApplyRequest{Jobs: []api.ApplyJob{{Job: n.preemptor}}}},
 		{http.MethodDelete, "/v1/node/pool/pool", nil},
 		{http.MethodDelete, "/v1/image/lib:1", nil},
 	} {
 		got := c.wantHidden(token, r.method, r.path, r.body)
 		if want, text := c.send(all, r.method, r.path, r.body); got != want || !strings.Contains(text, secretName) {
-			c.t.Errorf("%s %s: status %d; with all rights %d and %.300s", r.method, r.path, got, want, text)
+			c.t.Errorf("%s %s: status %d; with full access, status %d and %.300s", r.method, r.path, got, want, text)
 		}
 	}
 	for job, want := range map[string]string{
@@ -262,16 +264,17 @@ func (c *workers) wantNamesOnlyForRoot(shop *state.ACLPolicy, n *neighbors) {
 	} {
 		_, text := c.send(token, http.MethodGet, "/v1/job/"+job+"/why?namespace=shop", nil)
 		if !strings.Contains(text, want) {
-			c.t.Errorf("why of job %s lacks %q: %s", job, want, text)
+			c.t.Errorf("the explanation for job %s lacks %q: %s", job, want, text)
 		}
 	}
 }
 
-// TestExecOnNodeNeedsCapability: "write" allows exec into every task but those of raw_exec.
+// TestExecOnNodeNeedsCapability checks that write access allows exec into all tasks except those of the raw_exec
+// driver.
 func TestExecOnNodeNeedsCapability(t *testing.T) {
 	drivers := func(n *Node) { n.c.opts.Drivers = []string{"fake", "exec"} }
-	inSecureBubble(t, func(t *testing.T, in *invited) {
-		c := &workers{invited: in, leader: in.Nodes[0], root: in.Nodes[0].Root()}
+	inSecureBubble(t, func(t *testing.T, in *secureCluster) {
+		c := &workerCluster{secureCluster: in, leader: in.Nodes[0], root: in.Nodes[0].Root()}
 		job := Job("mixed", 1)
 		g := &job.TaskGroups[0]
 		raw := g.Tasks[0]
@@ -282,9 +285,10 @@ func TestExecOnNodeNeedsCapability(t *testing.T) {
 		isolated.Name, isolated.Driver = "isolated", "exec"
 		g.Tasks = append(g.Tasks, raw, isolated)
 		id := c.runAsRoot(job, 1)[0].ID
-		for _, more := range [][]string{nil, {string(api.CapAllocNodeExec)}} {
-			token := c.tokenFor(&state.ACLPolicy{Name: fmt.Sprint("with-", len(more)),
-				Namespaces: []state.NamespaceRule{{Name: "default", Access: state.AccessWrite, Capabilities: more}}})
+		for _, capabilities := range [][]string{nil, {string(api.CapAllocNodeExec)}} {
+			token := c.tokenFor(&state.ACLPolicy{Name: fmt.Sprint("with-", len(capabilities)),
+				Namespaces: []state.NamespaceRule{{Name: "default", Access: state.AccessWrite,
+					Capabilities: capabilities}}})
 			cl, err := api.New(api.Config{Addr: c.leader.API.Addr(), Dial: c.dialAsUser, Token: token})
 			if err != nil {
 				t.Fatal(err)
@@ -293,12 +297,13 @@ func TestExecOnNodeNeedsCapability(t *testing.T) {
 			for _, task := range []string{"t", "isolated", "raw", ""} {
 				_, err := cl.Exec(t.Context(), api.ExecRequest{AllocID: id, Task: task, Command: []string{"true"}},
 					api.ExecIO{})
-				if want := more == nil && (task == "raw" || task == ""); errors.Is(err, api.ErrForbidden) != want {
-					t.Errorf("exec into %q with %v: %v", task, more, err)
+				if want := capabilities == nil && (task == "raw" || task == ""); errors.Is(err,
+					api.ErrForbidden) != want {
+					t.Errorf("exec into %q with %v: %v", task, capabilities, err)
 				}
 				err = cl.UnpackFiles(t.Context(), api.FileRequest{AllocID: id, Task: task}, bytes.NewReader(nil))
-				if errors.Is(err, api.ErrForbidden) != (more == nil) {
-					t.Errorf("upload to %q with %v: %v", task, more, err)
+				if errors.Is(err, api.ErrForbidden) != (capabilities == nil) {
+					t.Errorf("upload to %q with %v: %v", task, capabilities, err)
 				}
 			}
 		}

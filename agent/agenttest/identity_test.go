@@ -14,8 +14,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestWipedNode: a machine whose data directory is lost keeps its ID and its work, also when the work has been moved
-// meanwhile.
+// TestWipedNode checks that a node that loses its data directory keeps its ID and its tasks. It keeps its ID even if
+// its allocations were rescheduled in the meantime.
 func TestWipedNode(t *testing.T) {
 	for _, moved := range []bool{false, true} {
 		t.Run(fmt.Sprintf("moved=%v", moved), func(t *testing.T) {
@@ -26,13 +26,13 @@ func TestWipedNode(t *testing.T) {
 				}
 				c.WaitSettled(via, 10, 20*time.Second)
 				if len(victim.Machine.Running()) == 0 {
-					t.Fatal("nothing runs on the machine: the test shows nothing")
+					t.Fatal("test setup: no task is running on the node")
 				}
 				id, before := victim.ID(), c.Starts()
 				victim.Crash()
 				if moved {
 					c.WaitStatus(via, state.NodeStatusDown, 2*time.Minute, victim)
-					c.Eventually(20*time.Second, func() error { return c.runningElsewhere(via, victim, 10) })
+					c.Eventually(20*time.Second, func() error { return c.checkRunningElsewhere(via, victim, 10) })
 				}
 				victim.Wipe()
 				victim.Restart()
@@ -40,7 +40,7 @@ func TestWipedNode(t *testing.T) {
 				if got := victim.ID(); got != id {
 					t.Errorf("node ID after the wipe: got %s, want %s", got, id)
 				}
-				time.Sleep(5 * time.Second) // what runs is reported anew, pending first
+				time.Sleep(5 * time.Second) // running allocations are reported again, first as pending
 				c.Always(10*time.Second, func() error { return c.Settled(via, 10) })
 				if got := c.Starts(); !moved && got != before {
 					t.Errorf("tasks started: got %d, want %d as before", got, before)
@@ -53,24 +53,24 @@ func TestWipedNode(t *testing.T) {
 	}
 }
 
-// TestWipedServer: a server that lost its log has no vote until it is caught up, whether it has its old ID back or a
-// new one.
+// TestWipedServer checks that a server that lost its Raft log does not vote until it has caught up, whether it recovers
+// its old ID or gets a new one.
 func TestWipedServer(t *testing.T) {
-	for _, copies := range []int{9, 0} { // work is what tells the wiped server its ID
-		t.Run(fmt.Sprintf("copies=%d", copies), func(t *testing.T) {
+	for _, count := range []int{9, 0} { // a wiped server recovers its ID from its running tasks
+		t.Run(fmt.Sprintf("count=%d", count), func(t *testing.T) {
 			inBubble(t, Options{Servers: 3}, func(t *testing.T, c *Cluster) {
 				victim := c.Follower()
 				via := c.Others(victim)[0]
-				if err := c.Run(via, Job("web", copies)); err != nil {
+				if err := c.Run(via, Job("web", count)); err != nil {
 					t.Fatal(err)
 				}
-				c.WaitSettled(via, copies, 20*time.Second)
+				c.WaitSettled(via, count, 20*time.Second)
 				id, before := victim.ID(), c.Starts()
 				victim.Crash()
 				time.Sleep(5 * time.Second)
 				victim.Wipe()
 				victim.Restart()
-				if again := victim.ID() == id; again != (copies > 0) {
+				if again := victim.ID() == id; again != (count > 0) {
 					t.Errorf("the wiped server has its old ID: %v", again)
 				}
 				without := false
@@ -83,7 +83,7 @@ func TestWipedServer(t *testing.T) {
 					return err
 				})
 				if !without {
-					t.Error("the old vote was never taken away")
+					t.Error("the wiped server never lost its vote")
 				}
 				c.WaitVoters(via, time.Minute, c.Nodes...)
 				c.Eventually(30*time.Second, func() error {
@@ -92,11 +92,11 @@ func TestWipedServer(t *testing.T) {
 					}
 					return nil
 				})
-				c.WaitSettled(via, copies, 20*time.Second)
+				c.WaitSettled(via, count, 20*time.Second)
 				if got := c.Starts(); got != before {
 					t.Errorf("tasks started: got %d, want %d as before", got, before)
 				}
-				// The new member counts: without one of the others there is still a majority.
+				// The rejoined server counts toward the quorum, so the cluster survives the loss of another server.
 				via.Die()
 				c.Eventually(10*time.Second, func() error { return c.Run(victim, Job("late", 0)) })
 			})
@@ -104,7 +104,8 @@ func TestWipedServer(t *testing.T) {
 	}
 }
 
-// TestEveryServerWiped: with no log anywhere a new cluster begins; nobody waits for ever.
+// TestEveryServerWiped checks that the servers bootstrap a new cluster, instead of waiting forever, when none has a
+// Raft log.
 func TestEveryServerWiped(t *testing.T) {
 	inBubble(t, Options{Servers: 3}, func(t *testing.T, c *Cluster) {
 		for _, n := range c.Nodes {
@@ -119,8 +120,9 @@ func TestEveryServerWiped(t *testing.T) {
 	})
 }
 
-// TestClonedNode: of two live machines with one node ID the second is refused by name, by gossip and, where it does not
-// gossip, by the registration. The first one's work is untouched, although the second has its records.
+// TestClonedNode checks that the second of two live machines with the same node ID is rejected with a specific error,
+// either by gossip or at registration. The first machine's tasks are unaffected, although the second has a copy of its
+// data directory.
 func TestClonedNode(t *testing.T) {
 	for _, gossips := range []bool{true, false} {
 		t.Run(fmt.Sprintf("gossips=%v", gossips), func(t *testing.T) {
@@ -143,18 +145,19 @@ func TestClonedNode(t *testing.T) {
 				}
 				second.Start()
 				if gossips {
-					// Not at once: it could be the first machine, at another address since a moment ago.
-					c.Eventually(45*time.Second, func() error { return second.endedWith("has this node's ID") })
+					// The rejection takes a while, because the clone could be the first machine after a change of
+					// address.
+					c.Eventually(45*time.Second, func() error { return second.checkExitedWith("has this node's ID") })
 				} else {
 					time.Sleep(10 * time.Second)
 					if err := second.agent.Health().Client; err.OK || !strings.Contains(err.Message, "has this ID") {
-						t.Errorf("health of the second machine: got %+v, want the refusal", *err)
+						t.Errorf("health of the clone: got %+v, want the rejection", *err)
 					}
 				}
 				c.Always(10*time.Second, func() error { return c.Settled(c.Nodes[0], 8) })
 				if n := c.node(c.Nodes[0], first); n.PeerAddr != first.Host.IP()+":4647" ||
 					n.Status != state.NodeStatusReady {
-					t.Errorf("the first machine's node is %s at %s", n.Status, n.PeerAddr)
+					t.Errorf("the original node is %s at %s", n.Status, n.PeerAddr)
 				}
 				if got := c.Starts(); got != before {
 					t.Errorf("tasks started: got %d, want %d as before", got, before)
@@ -164,22 +167,23 @@ func TestClonedNode(t *testing.T) {
 	}
 }
 
-// endedWith says whether the agent ended by itself, with an error that has these words.
-func (n *Node) endedWith(words string) error {
+// checkExitedWith returns nil if the agent has exited with an error that contains substr.
+func (n *Node) checkExitedWith(substr string) error {
 	select {
 	case err := <-n.done:
-		n.done <- err // for whoever asks next
-		if err == nil || !strings.Contains(err.Error(), words) {
-			return fmt.Errorf("agent %s ended with %w, want %q", n.Name, errors.Join(err, errors.ErrUnsupported), words)
+		n.done <- err // keep the error for later calls
+		if err == nil || !strings.Contains(err.Error(), substr) {
+			return fmt.Errorf("agent %s exited with %w, want %q", n.Name, errors.Join(err, errors.ErrUnsupported),
+				substr)
 		}
 		return nil
 	default:
-		return fmt.Errorf("agent %s runs", n.Name)
+		return fmt.Errorf("agent %s is still running", n.Name)
 	}
 }
 
-// TestAgentOfAnotherCluster: an agent that belongs to one cluster and is pointed at another is refused by name, and
-// harms neither.
+// TestAgentOfAnotherCluster checks that an agent that belongs to one cluster and is pointed at another is rejected with
+// a specific error, and affects neither cluster.
 func TestAgentOfAnotherCluster(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -210,7 +214,7 @@ func TestAgentOfAnotherCluster(t *testing.T) {
 			stray.Stop()
 			lost = true
 			stray.Start()
-			ours.Eventually(20*time.Second, func() error { return stray.endedWith("belongs to") })
+			ours.Eventually(20*time.Second, func() error { return stray.checkExitedWith("belongs to") })
 			if got := theirs.Tasks(); got != 4 {
 				t.Errorf("tasks of the other cluster: got %d, want 4", got)
 			}

@@ -18,17 +18,17 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// archive is what the fake driver takes for an image, of some size.
+// archive returns size bytes that the fake driver accepts as an image archive.
 func archive(seed string, size int) *bytes.Reader {
 	text := strings.Repeat(seed+" some content; ", size/len(seed)+1)
 	return bytes.NewReader([]byte(text[:size]))
 }
 
-func (c *Cluster) importImage(via *Node, name string, copies int, size int) *state.Image {
+func (c *Cluster) importImage(via *Node, name string, count int, size int) *state.Image {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	res, err := via.API.ImportImage(ctx, api.ImageImportRequest{Name: name, Source: "test.tar", Copies: copies},
+	res, err := via.API.ImportImage(ctx, api.ImageImportRequest{Name: name, Source: "test.tar", Copies: count},
 		archive(name, size), int64(size))
 	if err != nil {
 		c.t.Fatal("import:", err)
@@ -36,8 +36,8 @@ func (c *Cluster) importImage(via *Node, name string, copies int, size int) *sta
 	return res.Images[0]
 }
 
-// holders waits until the cluster says that these nodes, and no others, hold an image.
-func (c *Cluster) holders(via *Node, ref string, want ...*Node) {
+// waitHolders waits until the cluster reports that exactly the given nodes hold an image.
+func (c *Cluster) waitHolders(via *Node, ref string, want ...*Node) {
 	c.t.Helper()
 	var names []string
 	for _, n := range want {
@@ -68,18 +68,18 @@ func (c *Cluster) holderNames(via *Node, ref string) ([]string, error) {
 	return have, nil
 }
 
-// imageJob is Job with an image.
+// imageJob is like Job, but sets the task's image.
 func imageJob(id string, count int, image string) *state.Job {
 	j := Job(id, count)
 	j.TaskGroups[0].Tasks[0].Config = map[string]any{"image": image}
 	return j
 }
 
-func TestImageReachesEveryCopy(t *testing.T) {
+func TestImageReachesEveryAllocation(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 2}, func(t *testing.T, c *Cluster) {
 		img := c.importImage(c.Nodes[4], "app:1", 1, 500_000)
-		c.holders(c.Nodes[0], "app:1", c.Nodes[4])
-		if err := c.Run(c.Nodes[1], apart(imageJob("web", 5, "app:1"))); err != nil {
+		c.waitHolders(c.Nodes[0], "app:1", c.Nodes[4])
+		if err := c.Run(c.Nodes[1], withDistinctHosts(imageJob("web", 5, "app:1"))); err != nil {
 			t.Fatal(err)
 		}
 		allocs := c.WaitRunning(c.Nodes[2], "web", 5, time.Minute)
@@ -88,9 +88,9 @@ func TestImageReachesEveryCopy(t *testing.T) {
 			used[a.NodeName] = true
 		}
 		if len(used) != 5 {
-			t.Fatalf("copies on %v, want one each", used)
+			t.Fatalf("allocations are on %v, want one on each node", used)
 		}
-		c.holders(c.Nodes[0], "app:1", c.Nodes...)
+		c.waitHolders(c.Nodes[0], "app:1", c.Nodes...)
 		for _, n := range c.Nodes {
 			if got := n.Machine.Images(); !slices.Equal(got, []string{img.Digest}) {
 				t.Errorf("%s has %v", n.Name, got)
@@ -99,13 +99,13 @@ func TestImageReachesEveryCopy(t *testing.T) {
 	})
 }
 
-// apart puts every copy on a machine of its own.
-func apart(j *state.Job) *state.Job {
+// withDistinctHosts adds a distinct_hosts constraint to a job.
+func withDistinctHosts(j *state.Job) *state.Job {
 	j.Constraints = append(j.Constraints, state.Constraint{Operand: state.OperandDistinctHosts, RTarget: "true"})
 	return j
 }
 
-func TestImportMakesCopies(t *testing.T) {
+func TestImportReplicatesImage(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 2}, func(t *testing.T, c *Cluster) {
 		img := c.importImage(c.Nodes[0], "app:1", 3, 200_000)
 		var first []string
@@ -118,39 +118,39 @@ func TestImportMakesCopies(t *testing.T) {
 		c.Always(time.Minute, func() error {
 			now, err := c.holderNames(c.Nodes[1], "app:1")
 			if err == nil && !slices.Equal(now, first) {
-				err = fmt.Errorf("held by %v, before by %v", now, first)
+				err = fmt.Errorf("held by %v, previously by %v", now, first)
 			}
 			return err
 		})
 		victim := c.Nodes[slices.IndexFunc(c.Nodes,
 			func(n *Node) bool { return slices.Contains(first, n.Name) && n != c.Leader() })]
 		victim.Die()
-		c.Eventually(3*time.Minute, func() error { // another takes its place
+		c.Eventually(3*time.Minute, func() error { // another node must replace the failed holder
 			l := c.Leader()
 			if l == nil {
 				return errors.New("no leader")
 			}
 			now, err := c.holderNames(l, img.Digest)
 			if err == nil && len(now) != 4 {
-				err = fmt.Errorf("held by %v, want the dead one and three others", now)
+				err = fmt.Errorf("held by %v, want the failed node and three others", now)
 			}
 			return err
 		})
 	})
 }
 
-func TestHolderKilledWhileItServes(t *testing.T) {
-	for _, how := range []string{"killed", "unplugged"} {
-		t.Run(how, func(t *testing.T) {
+func TestHolderKilledDuringTransfer(t *testing.T) {
+	for _, membership := range []string{"killed", "unplugged"} {
+		t.Run(membership, func(t *testing.T) {
 			inBubble(t, Options{Servers: 3, Clients: 3}, func(t *testing.T, c *Cluster) {
 				source, second := c.Nodes[3], c.Nodes[4]
 				c.importImage(source, "app:1", 1, 2_000_000)
-				if err := c.Run(c.Nodes[0], on(imageJob("seed", 1, "app:1"), second)); err != nil {
+				if err := c.Run(c.Nodes[0], onNode(imageJob("seed", 1, "app:1"), second)); err != nil {
 					t.Fatal(err)
 				}
-				c.holders(c.Nodes[0], "app:1", source, second)
-				// It gives some parts and dies in the middle of the next: the machine that fetches goes on with the
-				// other.
+				c.waitHolders(c.Nodes[0], "app:1", source, second)
+				// The source fails in the middle of a transfer. Nodes that are fetching the image must continue from
+				// the second holder.
 				var reads atomic.Int64
 				died := make(chan struct{})
 				source.Machine.Hook(func(op string, _ runtime.TaskID) error {
@@ -162,7 +162,7 @@ func TestHolderKilledWhileItServes(t *testing.T) {
 						close(died)
 					}
 					if n >= 8 {
-						return errors.New("the disk is gone")
+						return errors.New("disk failure")
 					}
 					return nil
 				})
@@ -173,14 +173,14 @@ func TestHolderKilledWhileItServes(t *testing.T) {
 					return nil
 				}
 				second.Machine.Hook(slow)
-				if err := c.Run(c.Nodes[0], apart(imageJob("web", 6, "app:1"))); err != nil {
+				if err := c.Run(c.Nodes[0], withDistinctHosts(imageJob("web", 6, "app:1"))); err != nil {
 					t.Fatal(err)
 				}
 				select {
 				case <-died:
 				case <-time.After(time.Minute):
 				}
-				if how == "killed" {
+				if membership == "killed" {
 					source.Crash()
 				} else {
 					source.Die()
@@ -188,7 +188,7 @@ func TestHolderKilledWhileItServes(t *testing.T) {
 				c.Eventually(3*time.Minute, func() error {
 					for _, n := range c.Others(source) {
 						if len(n.Machine.Images()) == 0 && len(n.Machine.Tasks()) > 0 {
-							return fmt.Errorf("%s runs without its image", n.Name)
+							return fmt.Errorf("%s has a task but not its image", n.Name)
 						}
 					}
 					allocs, err := c.Allocs(c.Nodes[0], "web")
@@ -198,7 +198,7 @@ func TestHolderKilledWhileItServes(t *testing.T) {
 					running := 0
 					for _, a := range allocs {
 						if a.ClientStatus == state.ClientFailed {
-							t.Fatalf("copy on %s failed: %v", a.NodeName, a.TaskStates)
+							t.Fatalf("allocation on %s failed: %v", a.NodeName, a.TaskStates)
 						}
 						if a.NodeName != source.Name && a.DesiredStatus == state.DesiredRun &&
 							a.ClientStatus == state.ClientRunning {
@@ -206,7 +206,7 @@ func TestHolderKilledWhileItServes(t *testing.T) {
 						}
 					}
 					if running < 5 {
-						return fmt.Errorf("%d copies run elsewhere", running)
+						return fmt.Errorf("%d allocations are running on other nodes", running)
 					}
 					return nil
 				})
@@ -215,13 +215,13 @@ func TestHolderKilledWhileItServes(t *testing.T) {
 	}
 }
 
-// on restricts a job to one node.
-func on(j *state.Job, n *Node) *state.Job {
+// onNode constrains a job to one node.
+func onNode(j *state.Job, n *Node) *state.Job {
 	j.Constraints = []state.Constraint{{LTarget: "${node.unique.name}", Operand: state.OperandEqual, RTarget: n.Name}}
 	return j
 }
 
-func TestFetchGoesOnWhereItWasCut(t *testing.T) {
+func TestInterruptedFetchResumes(t *testing.T) {
 	inBubble(t, Options{Servers: 1, Clients: 2}, func(t *testing.T, c *Cluster) {
 		source, reader := c.Nodes[1], c.Nodes[2]
 		c.importImage(source, "app:1", 1, 1_000_000)
@@ -234,25 +234,25 @@ func TestFetchGoesOnWhereItWasCut(t *testing.T) {
 			}
 			return nil
 		})
-		if err := c.Run(c.Nodes[0], on(imageJob("web", 1, "app:1"), reader)); err != nil {
+		if err := c.Run(c.Nodes[0], onNode(imageJob("web", 1, "app:1"), reader)); err != nil {
 			t.Fatal(err)
 		}
 		c.WaitRunning(c.Nodes[0], "web", 1, 2*time.Minute)
 		if reader.Machine.Begun() != 0 {
-			t.Errorf("%d bytes of parts left", reader.Machine.Begun())
+			t.Errorf("%d bytes of partial downloads remain", reader.Machine.Begun())
 		}
-		if served := served.Load(); served > 60 || served < 10 { // 31 reads of 32 KiB are all of it
-			t.Errorf("%d reads: it began anew", served)
+		if served := served.Load(); served > 60 || served < 10 { // the whole image takes 31 reads of 32 KiB
+			t.Errorf("%d reads: the download was not resumed", served)
 		}
 	})
 }
 
-func TestOnlyHolderComesBack(t *testing.T) {
+func TestFetchWaitsForOnlyHolder(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 2}, func(t *testing.T, c *Cluster) {
 		source, reader := c.Nodes[3], c.Nodes[4]
 		c.importImage(source, "app:1", 1, 300_000)
 		source.Crash()
-		if err := c.Run(c.Nodes[0], on(imageJob("web", 1, "app:1"), reader)); err != nil {
+		if err := c.Run(c.Nodes[0], onNode(imageJob("web", 1, "app:1"), reader)); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(30 * time.Second)
@@ -268,16 +268,16 @@ func TestOnlyHolderComesBack(t *testing.T) {
 func TestRemovedImageIsDroppedEverywhere(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 1}, func(t *testing.T, c *Cluster) {
 		img := c.importImage(c.Nodes[0], "app:1", 4, 100_000)
-		c.holders(c.Nodes[1], "app:1", c.Nodes...)
-		away := c.Nodes[3]
-		away.Crash()
+		c.waitHolders(c.Nodes[1], "app:1", c.Nodes...)
+		offline := c.Nodes[3]
+		offline.Crash()
 		if err := c.Run(c.Nodes[0], imageJob("web", 1, "app:1")); err != nil {
 			t.Fatal(err)
 		}
 		ctx := t.Context()
 		if _, err := c.Nodes[1].API.RemoveImage(ctx, "app:1", false, api.WriteOptions{}); !errors.Is(err,
 			api.ErrConflict) {
-			t.Errorf("an image that a job needs: %v", err)
+			t.Errorf("removing an image that a job uses: got %v, want a conflict", err)
 		}
 		if _, err := c.Nodes[1].API.StopJob(ctx, "web", true, api.WriteOptions{}); err != nil {
 			t.Fatal(err)
@@ -294,20 +294,20 @@ func TestRemovedImageIsDroppedEverywhere(t *testing.T) {
 			}
 			return nil
 		})
-		if got := away.Machine.Images(); !slices.Equal(got, []string{img.Digest}) {
+		if got := offline.Machine.Images(); !slices.Equal(got, []string{img.Digest}) {
 			t.Fatalf("%v", got)
 		}
-		away.Restart()
+		offline.Restart()
 		c.Eventually(time.Minute, func() error {
-			if got := away.Machine.Images(); len(got) > 0 {
-				return fmt.Errorf("%s has %v", away.Name, got)
+			if got := offline.Machine.Images(); len(got) > 0 {
+				return fmt.Errorf("%s has %v", offline.Name, got)
 			}
 			return nil
 		})
 	})
 }
 
-func TestLostContentIsNoticedAndReplaced(t *testing.T) {
+func TestLostImageIsReplicatedAgain(t *testing.T) {
 	inBubble(t, Options{Servers: 3}, func(t *testing.T, c *Cluster) {
 		img := c.importImage(c.Nodes[0], "app:1", 2, 100_000)
 		c.Eventually(time.Minute, func() error {
@@ -324,14 +324,14 @@ func TestLostContentIsNoticedAndReplaced(t *testing.T) {
 				whole += len(n.Machine.Images())
 			}
 			if whole != 2 {
-				return fmt.Errorf("%d machines have it", whole)
+				return fmt.Errorf("%d nodes have the image, want 2", whole)
 			}
 			return nil
 		})
 	})
 }
 
-func TestForgottenImageComesBack(t *testing.T) {
+func TestImageIsAnnouncedAfterRestore(t *testing.T) {
 	inBubble(t, Options{Servers: 3}, func(t *testing.T, c *Cluster) {
 		time.Sleep(5 * time.Second)
 		r, _, err := c.Nodes[0].API.SaveSnapshot(t.Context(), false)
@@ -364,27 +364,27 @@ func TestForgottenImageComesBack(t *testing.T) {
 	})
 }
 
-func TestHolderCutOffIsPassedOver(t *testing.T) {
+func TestUnreachableHolderIsSkipped(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 2}, func(t *testing.T, c *Cluster) {
-		one := c.Nodes[3]
+		unreachable := c.Nodes[3]
 		other := c.Nodes[0]
 		reader := c.Nodes[4]
-		c.importImage(one, "app:1", 1, 400_000)
-		if err := c.Run(c.Nodes[0], on(imageJob("seed", 1, "app:1"), other)); err != nil {
+		c.importImage(unreachable, "app:1", 1, 400_000)
+		if err := c.Run(c.Nodes[0], onNode(imageJob("seed", 1, "app:1"), other)); err != nil {
 			t.Fatal(err)
 		}
-		c.holders(c.Nodes[0], "app:1", one, other)
-		c.Net.Cut(one.Host, reader.Host, simnet.TCP)
-		if err := c.Run(c.Nodes[0], on(imageJob("web", 1, "app:1"), reader)); err != nil {
+		c.waitHolders(c.Nodes[0], "app:1", unreachable, other)
+		c.Net.Cut(unreachable.Host, reader.Host, simnet.TCP)
+		if err := c.Run(c.Nodes[0], onNode(imageJob("web", 1, "app:1"), reader)); err != nil {
 			t.Fatal(err)
 		}
 		c.WaitRunning(c.Nodes[0], "web", 1, 2*time.Minute)
 	})
 }
 
-// TestTagsOfRegistries: what a tag means now is the registry's word, asked by the agent that the user asks, unless the
-// name was imported; a registry that hangs holds nobody up.
-func TestTagsOfRegistries(t *testing.T) {
+// TestResolveImageTags checks that the agent that receives the request resolves a tag at the registry, unless an
+// imported image has that name. A hung registry must not block the request for long.
+func TestResolveImageTags(t *testing.T) {
 	inBubble(t, Options{Servers: 1, Clients: 1}, func(t *testing.T, c *Cluster) {
 		via := c.Nodes[1]
 		first := "sha256:" + strings.Repeat("1", 64)
@@ -393,12 +393,12 @@ func TestTagsOfRegistries(t *testing.T) {
 			t.Helper()
 			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 			defer cancel()
-			began := time.Now()
+			start := time.Now()
 			out, err := via.API.ResolveImages(ctx, []api.ImageQuestion{{Image: "redis:7"}, {Image: "nobody/has:it"}})
 			if err != nil {
 				t.Fatal(err)
 			}
-			return out, time.Since(began)
+			return out, time.Since(start)
 		}
 		for _, digest := range []string{first, second} {
 			via.Machine.Publish("docker.io/library/redis:7", digest)
@@ -410,16 +410,16 @@ func TestTagsOfRegistries(t *testing.T) {
 		}
 		via.Machine.Hook(func(op string, _ runtime.TaskID) error {
 			if op == fake.OpResolve {
-				time.Sleep(8 * time.Second) // in the bubble
+				time.Sleep(8 * time.Second) // virtual time
 			}
 			return nil
 		})
 		if got, took := resolve(); got[0].Digest != "" || got[0].Error == "" || took > 9*time.Second {
-			t.Errorf("of a registry that hangs, after %s: %+v", took, got)
+			t.Errorf("with a hung registry, after %s: %+v", took, got)
 		}
 		img := c.importImage(c.Nodes[0], "redis:7", 1, 1000)
 		if got, took := resolve(); got[0] != (api.ImageAnswer{Image: "redis:7", Digest: img.Digest, Imported: true}) {
-			t.Errorf("of an image that was imported, after %s: %+v, want %s", took, got, img.Digest)
+			t.Errorf("for an imported image, after %s: %+v, want %s", took, got, img.Digest)
 		}
 	})
 }

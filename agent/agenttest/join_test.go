@@ -13,21 +13,21 @@ import (
 	"github.com/drover-io/drover/trust"
 )
 
-// joinAs starts a node with the present token, and returns how long that took and why it retried.
-func (c *invited) joinAs(n *Node, how agent.Membership) (took time.Duration, reasons []string, err error) {
-	how.Token = c.token
-	if how.Servers == nil {
-		how.Servers = []string{"10.0.0.1"}
+// joinAs starts a node with the current invitation token. It returns the elapsed time and the reason for each retry.
+func (c *secureCluster) joinAs(n *Node, membership agent.Membership) (took time.Duration, reasons []string, err error) {
+	membership.Token = c.token
+	if membership.Servers == nil {
+		membership.Servers = []string{"10.0.0.1"}
 	}
-	how.Retrying = func(reason error, _ time.Duration) { reasons = append(reasons, reason.Error()) }
-	c.instead = &how
-	began := time.Now()
+	membership.Retrying = func(reason error, _ time.Duration) { reasons = append(reasons, reason.Error()) }
+	c.nextMembership = &membership
+	start := time.Now()
 	err = n.TryStart()
-	return time.Since(began), reasons, err
+	return time.Since(start), reasons, err
 }
 
 func TestJoinWaitsForASlowServer(t *testing.T) {
-	inSecureBubble(t, func(t *testing.T, c *invited) {
+	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
 		server := c.Nodes[0].Host
 		c.Net.Freeze(server)
 		time.AfterFunc(40*time.Second, func() { c.Net.Thaw(server) })
@@ -38,10 +38,10 @@ func TestJoinWaitsForASlowServer(t *testing.T) {
 }
 
 func TestJoinWaitsForALeader(t *testing.T) {
-	inSecureBubble(t, func(t *testing.T, c *invited) {
+	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
 		c.Nodes[1].Start()
 		c.Nodes[2].Start()
-		c.Eventually(time.Minute, func() error { return c.voters(3) })
+		c.Eventually(time.Minute, func() error { return c.checkVoters(3) })
 		c.Net.Isolate(c.Nodes[1].Host)
 		c.Net.Isolate(c.Nodes[2].Host)
 		time.AfterFunc(2*time.Minute, c.Net.Heal)
@@ -52,7 +52,7 @@ func TestJoinWaitsForALeader(t *testing.T) {
 }
 
 func TestJoinGivesUp(t *testing.T) {
-	inSecureBubble(t, func(t *testing.T, c *invited) {
+	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
 		took, _, err := c.joinAs(c.Nodes[1], agent.Membership{Servers: []string{"10.0.0.4"}})
 		if err == nil || !strings.Contains(err.Error(), "Check the address") || took.Round(time.Minute) != time.Minute {
 			t.Errorf("without a server, after %s: %v", took, err)
@@ -62,7 +62,7 @@ func TestJoinGivesUp(t *testing.T) {
 		}
 		_, reasons, err := c.joinAs(c.Nodes[1], agent.Membership{Role: state.RoleServer})
 		if err == nil || !strings.Contains(err.Error(), "for workers") || len(reasons) > 0 {
-			t.Errorf("a refusal, with the retries %q: %v", reasons, err)
+			t.Errorf("joining with the wrong role, after the retries %q: %v", reasons, err)
 		}
 		c.token = foreignToken(t)
 		_, reasons, err = c.joinAs(c.Nodes[1], agent.Membership{})
@@ -80,9 +80,10 @@ func foreignToken(t *testing.T) string {
 	return i.Token()
 }
 
-// TestJoinIsRepeatedWithAUsedInvitation: the cluster has enrolled the node, which could not store its certificate.
-func TestJoinIsRepeatedWithAUsedInvitation(t *testing.T) {
-	inSecureBubble(t, func(t *testing.T, c *invited) {
+// TestJoinRetryWithUsedInvitation checks that a node can join again with a single-use invitation if it was enrolled but
+// failed to store its certificate.
+func TestJoinRetryWithUsedInvitation(t *testing.T) {
+	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
 		if err := c.invite(api.InvitationRequest{Uses: 1}); err != nil {
 			t.Fatal(err)
 		}

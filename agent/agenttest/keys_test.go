@@ -14,29 +14,29 @@ import (
 	"github.com/drover-io/drover/trust"
 )
 
-// TestKeysRotate: the cluster's keys are replaced three times while a worker is off, and the leader dies at another
-// step each time. The worker comes back by itself with what ran there; after the authority was distrusted it must be
-// invited.
-func TestKeysRotate(t *testing.T) {
+// TestKeyRotation rotates the cluster's keys three times while a worker is offline, and crashes the leader at a
+// different step each time. The worker must rejoin automatically and keep its tasks. After the old CA is distrusted, it
+// needs a new invitation.
+func TestKeyRotation(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		c := newInvited(t)
+		c := newSecureCluster(t)
 		defer c.Close()
 		c.Add(false)
 		for _, n := range c.Nodes[1:] {
 			n.Start()
 			c.WaitReady(time.Minute)
 		}
-		c.Eventually(time.Minute, func() error { return c.voters(3) })
+		c.Eventually(time.Minute, func() error { return c.checkVoters(3) })
 		ctx := context.Background()
-		sleeper := c.Nodes[3]
+		offline := c.Nodes[3]
 		via := c.Nodes[4]
 		if err := c.Run(via, Job("web", 10)); err != nil {
 			t.Fatal(err)
 		}
 		c.WaitSettled(via, 10, time.Minute)
 		before := c.Starts()
-		c.token = "" // who is started again is a member
-		sleeper.Crash()
+		c.token = "" // members restart without an invitation
+		offline.Crash()
 		rotate := func(distrust bool) {
 			t.Helper()
 			c.Eventually(time.Minute, func() error {
@@ -46,59 +46,59 @@ func TestKeysRotate(t *testing.T) {
 		}
 		for _, step := range []string{state.KeysLearn, state.KeysUse, ""} {
 			rotate(false)
-			c.Eventually(3*time.Minute, func() error { return c.secured(via, step) })
+			c.Eventually(3*time.Minute, func() error { return c.checkSecured(via, step) })
 			leader := c.Leader()
 			leader.Crash()
 			time.Sleep(5 * time.Second)
 			leader.Restart()
-			c.Eventually(3*time.Minute, func() error { return c.secured(via, "") })
+			c.Eventually(3*time.Minute, func() error { return c.checkSecured(via, "") })
 		}
-		sleeper.Restart()
-		c.WaitStatus(via, state.NodeStatusReady, time.Minute, sleeper)
-		c.Eventually(time.Minute, func() error { return c.voters(3) })
+		offline.Restart()
+		c.WaitStatus(via, state.NodeStatusReady, time.Minute, offline)
+		c.Eventually(time.Minute, func() error { return c.checkVoters(3) })
 
-		t.Log("the authority's key was stolen")
-		sleeper.Crash()
+		t.Log("the CA is distrusted")
+		offline.Crash()
 		time.Sleep(2 * time.Minute)
 		rotate(true)
-		c.Eventually(3*time.Minute, func() error { return c.secured(via, "") })
-		sleeper.Restart()
+		c.Eventually(3*time.Minute, func() error { return c.checkSecured(via, "") })
+		offline.Restart()
 		time.Sleep(20 * time.Second)
-		if status, err := c.NodeStatus(via); err != nil || status[sleeper.Name] == state.NodeStatusReady {
-			t.Errorf("who was off while the authority was distrusted is back: %v, %v", status, err)
+		if status, err := c.NodeStatus(via); err != nil || status[offline.Name] == state.NodeStatusReady {
+			t.Errorf("a node that was offline while the CA was distrusted has rejoined: %v, %v", status, err)
 		}
-		sleeper.Stop()
+		offline.Stop()
 		c.Eventually(time.Minute, func() error { return c.invite(api.InvitationRequest{Role: state.RoleWorker}) })
-		sleeper.Start()
-		c.WaitStatus(via, state.NodeStatusReady, time.Minute, sleeper)
+		offline.Start()
+		c.WaitStatus(via, state.NodeStatusReady, time.Minute, offline)
 		if got := c.Starts(); got != before {
-			t.Errorf("%d tasks were started again", got-before)
+			t.Errorf("%d tasks were restarted", got-before)
 		}
 
-		t.Log("a worker is removed, and the others hang up on it")
-		ask := c.asNode(sleeper, via)
-		if _, err := ask.Ping(ctx); err != nil {
+		t.Log("a worker is removed, and the other nodes close its connections")
+		peer := c.peerClient(offline, via)
+		if _, err := peer.Ping(ctx); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := c.Leader().API.RemoveNode(ctx, sleeper.ID(), api.WriteOptions{}); err != nil {
+		if _, err := c.Leader().API.RemoveNode(ctx, offline.ID(), api.WriteOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		if took := c.Eventually(10*time.Second, func() error {
-			if _, err := ask.Ping(ctx); err == nil {
-				return errors.New("a worker still answers who was removed")
+			if _, err := peer.Ping(ctx); err == nil {
+				return errors.New("a worker still responds to the removed node")
 			}
 			return nil
 		}); took > 1500*time.Millisecond {
-			t.Errorf("workers heard of it after %s", took)
+			t.Errorf("the worker learned of the removal after %s", took)
 		}
-		// Another gossip key follows.
-		c.Eventually(3*time.Minute, func() error { return c.secured(via, state.KeysLearn) })
-		c.Eventually(3*time.Minute, func() error { return c.secured(via, "") })
+		// The removal triggers a rotation of the gossip key.
+		c.Eventually(3*time.Minute, func() error { return c.checkSecured(via, state.KeysLearn) })
+		c.Eventually(3*time.Minute, func() error { return c.checkSecured(via, "") })
 	})
 }
 
-// asNode asks an agent on its peer port, by another node's keys.
-func (c *Cluster) asNode(from, to *Node) *api.Client {
+// peerClient returns a client for the peer port of node to that authenticates with the keys of node from.
+func (c *Cluster) peerClient(from, to *Node) *api.Client {
 	c.t.Helper()
 	m, err := trust.Load(from.Dir)
 	if err != nil || m == nil {

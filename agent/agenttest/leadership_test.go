@@ -13,9 +13,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// load registers jobs, one after the other, until stop is called, which returns those that were acknowledged and how
-// often a write failed. Reads of what was acknowledged go along.
-func (c *Cluster) load(name string, via ...*Node) (stop func() (acked []string, failed []error)) {
+// startLoad registers jobs one after another until stop is called. stop returns the IDs of the acknowledged jobs and
+// the errors of the failed writes.
+func (c *Cluster) startLoad(name string, via ...*Node) (stop func() (acked []string, failed []error)) {
 	ctx, cancel := context.WithCancel(c.t.Context())
 	var wg sync.WaitGroup
 	var acked []string
@@ -39,8 +39,8 @@ func (c *Cluster) load(name string, via ...*Node) (stop func() (acked []string, 
 	}
 }
 
-// TestLeaderTransfersUnderLoad: leadership moves twenty times; every write succeeds, no node is thought gone, nothing
-// restarts.
+// TestLeaderTransfersUnderLoad transfers leadership twenty times and checks that every write succeeds, all nodes are
+// ready, and no task restarts.
 func TestLeaderTransfersUnderLoad(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 1}, func(t *testing.T, c *Cluster) {
 		if err := c.Run(c.Nodes[0], Job("web", 8)); err != nil {
@@ -48,7 +48,7 @@ func TestLeaderTransfersUnderLoad(t *testing.T) {
 		}
 		c.WaitSettled(c.Nodes[0], 8, 20*time.Second)
 		before := c.Starts()
-		stop := c.load("move", c.Nodes...)
+		stop := c.startLoad("move", c.Nodes...)
 		moved, last := 0, c.Leader()
 		for range 20 {
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -73,7 +73,7 @@ func TestLeaderTransfersUnderLoad(t *testing.T) {
 			t.Errorf("leadership moved %d times, %d writes acknowledged, failed: %v; want 20, many, none", moved,
 				len(acked), errors.Join(failed...))
 		}
-		c.noneLost(c.Nodes[3], acked)
+		c.wantJobsExist(c.Nodes[3], acked)
 		c.WaitReady(10 * time.Second)
 		c.WaitSettled(c.Nodes[0], 8, 10*time.Second)
 		if got := c.Starts(); got != before {
@@ -82,7 +82,7 @@ func TestLeaderTransfersUnderLoad(t *testing.T) {
 	})
 }
 
-// TestRollingRestart: every agent is stopped and started in turn. Nothing that runs notices, and every write succeeds.
+// TestRollingRestart restarts each agent in turn and checks that no task restarts and every write succeeds.
 func TestRollingRestart(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 2}, func(t *testing.T, c *Cluster) {
 		if err := c.Run(c.Nodes[0], Job("web", 10)); err != nil {
@@ -91,7 +91,7 @@ func TestRollingRestart(t *testing.T) {
 		c.WaitSettled(c.Nodes[0], 10, 20*time.Second)
 		before := c.Starts()
 		for _, n := range slices.Clone(c.Nodes) {
-			stop := c.load("roll-"+n.Name, c.Others(n)...)
+			stop := c.startLoad("roll-"+n.Name, c.Others(n)...)
 			n.Stop()
 			time.Sleep(3 * time.Second)
 			n.Start()
@@ -102,7 +102,7 @@ func TestRollingRestart(t *testing.T) {
 				t.Errorf("while %s was restarted %d writes succeeded, failed: %v", n.Name, len(acked),
 					errors.Join(failed...))
 			}
-			c.noneLost(n, acked)
+			c.wantJobsExist(n, acked)
 		}
 		c.WaitSettled(c.Nodes[0], 10, 20*time.Second)
 		if got := c.Starts(); got != before {
@@ -111,8 +111,8 @@ func TestRollingRestart(t *testing.T) {
 	})
 }
 
-// TestElectionChurn: five servers, whose leader dies again and again, up to two of them dead at a time. Nothing
-// acknowledged is lost, the terms' work never overlaps into double copies.
+// TestElectionChurn repeatedly crashes the leader of five servers, with up to two servers down at a time. No
+// acknowledged write may be lost, and successive leaders must not place duplicate allocations.
 func TestElectionChurn(t *testing.T) {
 	inBubble(t, Options{Servers: 5}, func(t *testing.T, c *Cluster) {
 		if err := c.Run(c.Nodes[0], Job("web", 10)); err != nil {
@@ -147,7 +147,7 @@ func TestElectionChurn(t *testing.T) {
 		}
 		down[0].Restart()
 		c.WaitReady(30 * time.Second)
-		c.noneLost(c.Nodes[0], acked)
+		c.wantJobsExist(c.Nodes[0], acked)
 		c.WaitSettled(c.Nodes[0], 10, 20*time.Second)
 		if got := c.Starts(); got != before {
 			t.Errorf("tasks started: got %d, want %d as before", got, before)
@@ -155,8 +155,8 @@ func TestElectionChurn(t *testing.T) {
 	})
 }
 
-// TestBlockingReadAcrossLeaderChange: a read that waits at the leader, at a follower and at an agent without state goes
-// on when the leader dies, answers when there is news, and never with something older.
+// TestBlockingReadAcrossLeaderChange checks that blocking reads through followers and through a worker survive the loss
+// of the leader, return when the job changes, and never return older state.
 func TestBlockingReadAcrossLeaderChange(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 1}, func(t *testing.T, c *Cluster) {
 		if err := c.Run(c.Nodes[0], Job("web", 0)); err != nil {
@@ -192,13 +192,13 @@ func TestBlockingReadAcrossLeaderChange(t *testing.T) {
 		start := time.Now()
 		wg.Wait()
 		if took := time.Since(start); took > 3*time.Second {
-			t.Errorf("the reads answered %s after the change", took)
+			t.Errorf("the reads returned %s after the change", took)
 		}
 	})
 }
 
-// TestRetryAfterLeaderChange: a write that is sent again with its request ID, to another leader, gives its first result
-// and is not done twice.
+// TestRetryAfterLeaderChange checks that a write that is retried at a new leader with the same request ID returns its
+// original result and is not applied twice.
 func TestRetryAfterLeaderChange(t *testing.T) {
 	inBubble(t, Options{Servers: 3}, func(t *testing.T, c *Cluster) {
 		l := c.Leader()
@@ -220,7 +220,8 @@ func TestRetryAfterLeaderChange(t *testing.T) {
 		l.Crash()
 		again := register(2, "a")
 		if again.Version != first.Version || again.JobModifyIndex != first.JobModifyIndex {
-			t.Errorf("the retry answered version %d at %d, the first time %d at %d", again.Version,
+			t.Errorf("the retry returned version %d at index %d, the first request version %d at index %d",
+				again.Version,
 				again.JobModifyIndex, first.Version, first.JobModifyIndex)
 		}
 		job, _, err := via.API.Job(t.Context(), "web", api.QueryOptions{})
@@ -236,8 +237,8 @@ func TestRetryAfterLeaderChange(t *testing.T) {
 	})
 }
 
-// TestLeaderHangs: a leader whose process is stopped is replaced; when it goes on it does not think that the herd has
-// died.
+// TestLeaderHangs checks that a suspended leader is replaced, and does not mark the other nodes as failed when it
+// resumes.
 func TestLeaderHangs(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 3}, func(t *testing.T, c *Cluster) {
 		l := c.Leader()

@@ -14,8 +14,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestLeaseOnly: where servers take the lease for all evidence, a node that neither gossips nor listens is ready for as
-// long as it polls, through whichever server, disconnected when it stops, and ready again when it goes on.
+// TestLeaseOnly checks servers that use only leases for failure detection. A node that neither gossips nor listens is
+// ready while it polls any server, is disconnected when it stops, and is ready again when it resumes.
 func TestLeaseOnly(t *testing.T) {
 	leaseOnly := func(_ int, c *config.Config) { c.Server.LeaseOnly = true }
 	inBubble(t, Options{Servers: 3, Config: leaseOnly}, func(t *testing.T, c *Cluster) {
@@ -27,7 +27,7 @@ func TestLeaseOnly(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer base.Close()
-		sim := &simulated{node: &state.Node{
+		sim := &simulatedNode{node: &state.Node{
 			ID: uuid.NewString(), Name: "simulated", Datacenter: "dc1", NodePool: "default", Region: "global",
 			PeerAddr: "192.0.2.1:4647", HTTPAddr: "192.0.2.1:4646",
 			HostIP: "192.0.2.1", Level: state.MaxLevel, Boot: 1,
@@ -62,14 +62,14 @@ func TestLeaseOnly(t *testing.T) {
 	})
 }
 
-// simulated is a node that speaks the protocol and is nothing else.
-type simulated struct {
+// simulatedNode implements only the register and poll calls of the node protocol.
+type simulatedNode struct {
 	peer  *api.Client
 	node  *state.Node
 	index uint64
 }
 
-func (s *simulated) register(t *testing.T) {
+func (s *simulatedNode) register(t *testing.T) {
 	t.Helper()
 	resp, err := s.peer.NodeRegister(t.Context(), &api.RegisterRequest{Node: s.node})
 	if err != nil {
@@ -78,7 +78,7 @@ func (s *simulated) register(t *testing.T) {
 	s.index = resp.Index
 }
 
-func (s *simulated) poll(t *testing.T) {
+func (s *simulatedNode) poll(t *testing.T) {
 	t.Helper()
 	req := &api.PollRequest{NodeID: s.node.ID, Boot: 1, Index: s.index, Since: s.index, Wait: time.Second}
 	resp, err := s.peer.NodePoll(t.Context(), req, true)

@@ -12,30 +12,30 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// leave asks an agent to leave.
+// leave requests that the agent leave the cluster.
 func (n *Node) leave(force bool) (*api.LeaveResponse, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	return n.API.LeaveAgent(ctx, api.AgentRef{}, force)
 }
 
-// WaitEnded waits until an agent has ended by itself, without an error, and puts it away.
+// WaitEnded waits until an agent has exited without an error, and then releases its resources.
 func (c *Cluster) WaitEnded(n *Node, limit time.Duration) {
 	c.t.Helper()
 	c.Eventually(limit, func() error {
 		err, ended := n.Ended()
 		if !ended {
-			return fmt.Errorf("agent %s still runs", n.Name)
+			return fmt.Errorf("agent %s is still running", n.Name)
 		}
 		if err != nil {
-			c.t.Fatalf("agent %s ended: %v", n.Name, err)
+			c.t.Fatalf("agent %s exited: %v", n.Name, err)
 		}
 		return nil
 	})
 	n.Stop()
 }
 
-// memberStatus is what an agent's gossip says of a node.
+// memberStatus returns the gossip status of the named node, as seen by via.
 func (c *Cluster) memberStatus(via *Node, name string) string {
 	c.t.Helper()
 	for _, m := range via.agent.Members() {
@@ -46,8 +46,8 @@ func (c *Cluster) memberStatus(via *Node, name string) string {
 	return ""
 }
 
-// TestServerLeaves: a follower, then the leader goes. The others go on with fewer voters and nobody waits for an
-// election; whoever has left is not taken in again while it still gossips, and may come back later.
+// TestServerLeaves checks that a follower and then the leader can leave without any write failing. A server that has
+// left is not added back while it is still gossiping, but can rejoin later.
 func TestServerLeaves(t *testing.T) {
 	inBubble(t, Options{Servers: 5, Clients: 1, Config: serversOnly(5)}, func(t *testing.T, c *Cluster) {
 		client := c.Nodes[5]
@@ -56,10 +56,10 @@ func TestServerLeaves(t *testing.T) {
 		}
 		c.WaitSettled(client, 3, 20*time.Second)
 		starts := c.Starts()
-		var gone []*Node
+		var removed []*Node
 		for _, next := range []func() *Node{c.Follower, c.Leader} {
 			n := next()
-			stop := c.load("leave-"+n.Name, client)
+			stop := c.startLoad("leave-"+n.Name, client)
 			resp, err := n.leave(false)
 			if err != nil {
 				t.Fatal(err)
@@ -68,7 +68,7 @@ func TestServerLeaves(t *testing.T) {
 				t.Errorf("%+v", resp)
 			}
 			c.WaitEnded(n, 10*time.Second)
-			gone = append(gone, n)
+			removed = append(removed, n)
 			stay := c.Servers()
 			for i := 0; i < len(stay); {
 				if stay[i].Running() {
@@ -80,7 +80,7 @@ func TestServerLeaves(t *testing.T) {
 			c.WaitVoters(client, 5*time.Second, stay...)
 			c.Eventually(5*time.Second, func() error {
 				if got := c.memberStatus(stay[0], n.Name); got != string(gossip.Left) {
-					return fmt.Errorf("%s is %q to the others", n.Name, got)
+					return fmt.Errorf("the other servers see %s as %q", n.Name, got)
 				}
 				return nil
 			})
@@ -95,16 +95,17 @@ func TestServerLeaves(t *testing.T) {
 				return err
 			})
 		}
-		gone[0].Start()
-		c.WaitVoters(client, time.Minute, append(c.Others(gone[0], gone[1], client), gone[0])...)
+		removed[0].Start()
+		c.WaitVoters(client, time.Minute, append(c.Others(removed[0], removed[1], client), removed[0])...)
 		c.WaitSettled(client, 3, 20*time.Second)
 		if got := c.Starts(); got != starts {
-			t.Errorf("%d tasks were started again", got-starts)
+			t.Errorf("%d tasks were restarted", got-starts)
 		}
 	})
 }
 
-// TestUnsafeLeaveIsRefused: a server that the others need stays, and everything is as before.
+// TestUnsafeLeaveIsRefused checks that a server that is needed for quorum cannot leave, and that the attempt changes
+// nothing.
 func TestUnsafeLeaveIsRefused(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 1, Config: serversOnly(3)}, func(t *testing.T, c *Cluster) {
 		dead := c.Follower()
@@ -118,14 +119,14 @@ func TestUnsafeLeaveIsRefused(t *testing.T) {
 			_, err := n.leave(true)
 			if err == nil || !strings.Contains(err.Error(), "of which 1 answers and 2 must") ||
 				!strings.Contains(err.Error(), "bring back server "+dead.Name) {
-				t.Fatalf("%s left: %v", n.Name, err)
+				t.Fatalf("leave of %s: got %v, want a quorum error", n.Name, err)
 			}
 			if err, ended := n.Ended(); ended {
-				t.Fatalf("agent %s ended: %v", n.Name, err)
+				t.Fatalf("agent %s exited: %v", n.Name, err)
 			}
 		}
 		if c.Leader() != lead {
-			t.Error("leadership moved although nobody left")
+			t.Error("leadership moved although no server left")
 		}
 		c.WaitVoters(c.Nodes[3], time.Second, c.Servers()...)
 		if err := c.Run(c.Nodes[3], Job("on", 1)); err != nil {
@@ -134,9 +135,9 @@ func TestUnsafeLeaveIsRefused(t *testing.T) {
 	})
 }
 
-// TestMachineLeaves: one on which work runs stays, unless forced; then its work runs on and is found again. One without
-// work is down at once, and welcome again.
-func TestMachineLeaves(t *testing.T) {
+// TestWorkerLeaves checks that a worker with allocations leaves only when forced, in which case its tasks keep running
+// and are reattached later. An idle worker is marked down immediately and can rejoin.
+func TestWorkerLeaves(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 2, Config: serversOnly(3)}, func(t *testing.T, c *Cluster) {
 		via := c.Nodes[0]
 		busy := c.Nodes[3]
@@ -153,7 +154,7 @@ func TestMachineLeaves(t *testing.T) {
 		if _, err := busy.leave(false); err == nil ||
 			!strings.Contains(err.Error(), "allocations run on "+busy.Name+": 2") ||
 			!strings.Contains(err.Error(), "--drain") {
-			t.Fatalf("left with work on it: %v", err)
+			t.Fatalf("leave with running allocations: got %v, want a refusal", err)
 		}
 		resp, err := idle.leave(false)
 		if err != nil || !resp.Down || resp.Allocations != 0 {
@@ -174,14 +175,14 @@ func TestMachineLeaves(t *testing.T) {
 		c.WaitEnded(busy, 10*time.Second)
 		time.Sleep(time.Minute)
 		if got := len(busy.Machine.Running()); got != 2 {
-			t.Errorf("%d tasks run on the machine whose agent has left, want 2", got)
+			t.Errorf("%d tasks are running on the node whose agent has left, want 2", got)
 		}
 		idle.Start()
 		busy.Start()
 		c.WaitStatus(via, state.NodeStatusReady, 30*time.Second, idle, busy)
 		c.WaitSettled(via, 2, 30*time.Second)
 		if got := c.Starts(); got != starts {
-			t.Errorf("%d tasks were started again", got-starts)
+			t.Errorf("%d tasks were restarted", got-starts)
 		}
 	})
 }

@@ -8,18 +8,18 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestNodesSayAllOnceTheLevelIsRaised: a node that registers while the cluster cannot store all it says registers again
-// later, by itself; and the cluster has a scheduler configuration by then.
-func TestNodesSayAllOnceTheLevelIsRaised(t *testing.T) {
+// TestNodesReregisterAfterLevelIsRaised checks that a node that registered at a feature level too low to store all its
+// fields registers again automatically. By then, the cluster must have a scheduler configuration.
+func TestNodesReregisterAfterLevelIsRaised(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 1}, func(t *testing.T, c *Cluster) {
 		c.Eventually(10*time.Second, func() error {
 			for _, n := range c.Nodes {
 				row := c.node(c.Nodes[0], n)
 				if row == nil || row.Resources.MHzPerCore == 0 {
-					return fmt.Errorf("node %s does not say how fast its cores are", n.Name)
+					return fmt.Errorf("node %s does not report its CPU frequency", n.Name)
 				}
 				if row.Level != state.MaxLevel {
-					return fmt.Errorf("node %s knows level %d", n.Name, row.Level)
+					return fmt.Errorf("node %s supports feature level %d", n.Name, row.Level)
 				}
 			}
 			return nil

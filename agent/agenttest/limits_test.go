@@ -12,7 +12,7 @@ import (
 	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
-// dialFrom connects from an address to a port of a node, and sends text.
+// dialFrom connects from an address to a port of the first node, and sends text.
 func dialFrom(t *testing.T, c *Cluster, from string, port int, text string) net.Conn {
 	t.Helper()
 	conn, err := c.Net.Host(from).Dial(t.Context(), fmt.Sprint(c.Nodes[0].Host.IP(), ":", port))
@@ -20,12 +20,12 @@ func dialFrom(t *testing.T, c *Cluster, from string, port int, text string) net.
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = conn.Close() })
-	fmt.Fprint(conn, text) // the agent may have closed it
+	fmt.Fprint(conn, text) // the agent may have closed the connection
 	return conn
 }
 
-// statusOf returns the status of the response that arrives within a second, or 0.
-func statusOf(conn net.Conn) int {
+// readStatus returns the status of the response on conn, or 0 if none arrives within a second.
+func readStatus(conn net.Conn) int {
 	_ = conn.SetReadDeadline(time.Now().Add(time.Second))
 	r, err := http.ReadResponse(bufio.NewReader(conn), nil)
 	if err != nil {
@@ -47,11 +47,11 @@ func TestOneClientCannotTakeAllConnections(t *testing.T) {
 		served := 0
 		for range 8 {
 			dialFrom(t, c, "192.0.2.1", 4647, "")
-			if statusOf(dialFrom(t, c, "192.0.2.1", 4646, request)) == http.StatusOK {
+			if readStatus(dialFrom(t, c, "192.0.2.1", 4646, request)) == http.StatusOK {
 				served++
 			}
 		}
-		if other := statusOf(dialFrom(t, c, "192.0.2.2", 4646, request)); served != 5 || other != http.StatusOK {
+		if other := readStatus(dialFrom(t, c, "192.0.2.2", 4646, request)); served != 5 || other != http.StatusOK {
 			t.Errorf("served %d connections, and another client with status %d", served, other)
 		}
 		view, err := c.Nodes[0].API.Metrics(t.Context())
@@ -80,8 +80,8 @@ func TestSlowBodiesOfOneClientDoNotBlockARoute(t *testing.T) {
 			dialFrom(t, c, "192.0.2.1", 4646, head)
 		}
 		time.Sleep(time.Second)
-		if status := statusOf(dialFrom(t, c, "192.0.2.2", 4646, head+"{}")); status != http.StatusBadRequest {
-			t.Errorf("another client got status %d, want that for a missing job", status)
+		if status := readStatus(dialFrom(t, c, "192.0.2.2", 4646, head+"{}")); status != http.StatusBadRequest {
+			t.Errorf("another client got status %d, want 400 for the missing job", status)
 		}
 	})
 }

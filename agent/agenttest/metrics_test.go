@@ -16,8 +16,8 @@ import (
 	apiserver "github.com/drover-io/drover/api/server"
 )
 
-// served is what an agent serves to Prometheus: the kind of each metric and the names of its labels.
-type served struct {
+// scrapeResult holds the kind and the label names of each metric that an agent exposes to Prometheus.
+type scrapeResult struct {
 	kind   map[string]string
 	labels map[string]map[string]bool
 }
@@ -27,7 +27,7 @@ var (
 	labelName = regexp.MustCompile(`([a-zA-Z_]+)="(?:[^"\\]|\\.)*"`)
 )
 
-func (c *Cluster) served(n *Node) served {
+func (c *Cluster) scrape(n *Node) scrapeResult {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
@@ -42,7 +42,7 @@ func (c *Cluster) served(n *Node) served {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	s := served{kind: map[string]string{}, labels: map[string]map[string]bool{}}
+	s := scrapeResult{kind: map[string]string{}, labels: map[string]map[string]bool{}}
 	for line := range strings.Lines(string(text)) {
 		f := strings.Fields(line)
 		if strings.HasPrefix(line, "# TYPE ") {
@@ -68,9 +68,9 @@ func (c *Cluster) served(n *Node) served {
 	return s
 }
 
-// TestMetricsAreThoseOfTheTable: what running agents serve is what docs/reference/metrics.md lists: nothing more,
-// nothing less, with the same kinds and labels, on the agents that it says.
-func TestMetricsAreThoseOfTheTable(t *testing.T) {
+// TestMetricsMatchReference checks that agents expose exactly the metrics in docs/reference/metrics.md, with the
+// documented kinds and labels, on the documented roles.
+func TestMetricsMatchReference(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 1}, func(t *testing.T, c *Cluster) {
 		if err := c.Run(c.Nodes[3], Job("web", 4)); err != nil {
 			t.Fatal(err)
@@ -80,15 +80,15 @@ func TestMetricsAreThoseOfTheTable(t *testing.T) {
 		all := map[string]bool{}
 		for _, m := range metrics.Table() {
 			if strings.HasPrefix(m.Name, "drover_ingress_") || strings.HasPrefix(m.Name, "drover_edge_") {
-				continue // no process answers requests from outside here; package metrics tests them
+				continue // no ingress process runs here; package metrics tests these
 			}
 			rows[m.Name] = m
 		}
 		for _, n := range c.Nodes {
-			if _, err := c.nodesOf(n); err != nil { // all but the leader hand it on
+			if _, err := c.listNodes(n); err != nil { // every agent but the leader forwards this request
 				t.Fatal(err)
 			}
-			have := c.served(n)
+			have := c.scrape(n)
 			for name, kind := range have.kind {
 				row, listed := rows[name]
 				switch {
@@ -98,18 +98,18 @@ func TestMetricsAreThoseOfTheTable(t *testing.T) {
 					t.Errorf("%s serves %s, which the table does not list", n.Name, name)
 					continue
 				case kind != row.Kind:
-					t.Errorf("%s is a %s, the table says %s", name, kind, row.Kind)
+					t.Errorf("%s is a %s, but the table lists it as a %s", name, kind, row.Kind)
 				case row.On == apiserver.OnServer && !n.server:
-					t.Errorf("%s serves %s, which the table has on servers", n.Name, name)
+					t.Errorf("%s serves %s, which the table lists for servers only", n.Name, name)
 				}
 				all[name] = true
 				if got, want := slices.Sorted(maps.Keys(have.labels[name])),
 					slices.Sorted(slices.Values(row.Labels)); !slices.Equal(got, want) {
-					t.Errorf("%s has the labels %v, the table says %v", name, got, want)
+					t.Errorf("%s has the labels %v, but the table lists %v", name, got, want)
 				}
 			}
 			for name, row := range rows {
-				// What counts by route begins with the first request of a kind.
+				// A per-route metric appears only after the first matching request.
 				if _, ok := have.kind[name]; !ok && !slices.Contains(row.Labels, "route") &&
 					(row.On != apiserver.OnServer || n.server) {
 					t.Errorf("%s does not serve %s", n.Name, name)
@@ -118,14 +118,14 @@ func TestMetricsAreThoseOfTheTable(t *testing.T) {
 		}
 		for name := range rows {
 			if !all[name] {
-				t.Errorf("nobody serves %s", name)
+				t.Errorf("no agent serves %s", name)
 			}
 		}
 	})
 }
 
-// TestMetricsMove: the figures say what happened.
-func TestMetricsMove(t *testing.T) {
+// TestMetricValues checks that the metrics reflect the state of the cluster.
+func TestMetricValues(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 1}, func(t *testing.T, c *Cluster) {
 		if err := c.Run(c.Nodes[3], Job("web", 4)); err != nil {
 			t.Fatal(err)
@@ -159,12 +159,12 @@ func TestMetricsMove(t *testing.T) {
 			memory += c.metric(n, "drover_client_memory_allocated_bytes", "", "")
 		}
 		if cpu != 4*20 || memory != 4*32<<20 {
-			t.Errorf("allocated on all machines: %v MHz, %v bytes", cpu, memory)
+			t.Errorf("allocated on all nodes: %v MHz, %v bytes", cpu, memory)
 		}
 	})
 }
 
-// metric reads one figure of an agent, -1 when it does not serve it.
+// metric returns the value of one of an agent's metrics, or -1 if the agent does not expose it.
 func (c *Cluster) metric(n *Node, name, label, value string) float64 {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
@@ -181,13 +181,13 @@ func (c *Cluster) metric(n *Node, name, label, value string) float64 {
 	return -1
 }
 
-// TestPrometheusOff: who does not want it served is asked for nothing; JSON stays.
-func TestPrometheusOff(t *testing.T) {
+// TestPrometheusDisabled checks that disabling the Prometheus format leaves the JSON format available.
+func TestPrometheusDisabled(t *testing.T) {
 	off := func(_ int, c *config.Config) { c.Telemetry.PrometheusMetrics = false }
 	inBubble(t, Options{Servers: 1, Config: off}, func(t *testing.T, c *Cluster) {
 		_, err := c.Nodes[0].API.MetricsOf(t.Context(), api.AgentRef{}, "prometheus")
 		if err == nil || !strings.Contains(err.Error(), "telemetry { prometheus_metrics = true }") {
-			t.Errorf("served all the same: %v", err)
+			t.Errorf("request for the disabled Prometheus format: got %v", err)
 		}
 		if got := c.metric(c.Nodes[0], "drover_raft_leader", "", ""); got != 1 {
 			t.Errorf("as JSON drover_raft_leader is %v", got)

@@ -12,7 +12,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// containerJob parses a job with one container. group and config are further text of those blocks.
+// containerJob returns a job with one container. group and config are inserted into the blocks of those names.
 func containerJob(t *testing.T, id, group, config string) *state.Job {
 	t.Helper()
 	return parsedJob(t, []byte(`job "`+id+`" {
@@ -86,7 +86,7 @@ func (u networkUser) wantMode(id, mode string) {
 	}
 }
 
-// TestFirstJobIsPrivate registers a job as soon as there is a leader, which is before the cluster's level has risen.
+// TestFirstJobIsPrivate registers a job as soon as there is a leader, which is before the feature level is raised.
 func TestFirstJobIsPrivate(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Idle: true}, func(t *testing.T, c *Cluster) {
 		for _, n := range c.Nodes {
@@ -98,7 +98,7 @@ func TestFirstJobIsPrivate(t *testing.T) {
 		u := networkUser{t, c.Leader().API}
 		u.run(containerJob(t, "first", "", ""), true, false, state.NetworkBridge)
 
-		// Simulated nodes have no pod network, and the job must not run on the node's instead.
+		// Simulated nodes have no pod network, and the job must not fall back to the host network.
 		c.WaitReady(time.Minute)
 		if allocs, err := c.Allocs(c.Leader(), "first"); err != nil || len(allocs) > 0 {
 			t.Errorf("allocations: %+v, %v; want none", allocs, err)
@@ -106,7 +106,7 @@ func TestFirstJobIsPrivate(t *testing.T) {
 	})
 }
 
-func TestNetworkDefaultLeavesStoredJobs(t *testing.T) {
+func TestNetworkDefaultDoesNotChangeStoredJobs(t *testing.T) {
 	const port, sysctl = "network {\n port \"http\" {}\n}", `sysctl = { "net.core.somaxconn" = "1024" }`
 	inBubble(t, Options{Servers: 1, Drivers: []string{"containerd"}}, func(t *testing.T, c *Cluster) {
 		ctx, u := t.Context(), networkUser{t, c.Nodes[0].API}
@@ -116,7 +116,7 @@ func TestNetworkDefaultLeavesStoredJobs(t *testing.T) {
 		u.setDefault(state.NetworkHost)
 		u.run(u.inspect("tuned"), false, false, state.NetworkBridge)
 		if err := c.Run(c.Nodes[0], containerJob(t, "other", "", sysctl)); err == nil {
-			t.Error("a container on the node's network may set a net. sysctl")
+			t.Error("a container on the host network was allowed to set a net.* sysctl")
 		}
 		files := []*state.Job{containerJob(t, "bare", "", ""), containerJob(t, "ports", port, "")}
 		for _, file := range files {

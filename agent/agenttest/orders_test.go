@@ -13,30 +13,25 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// only constrains a job to one machine.
-func only(j *state.Job, n *Node) *state.Job {
-	j.Constraints = []state.Constraint{{LTarget: "${node.unique.name}", Operand: state.OperandEqual, RTarget: n.Name}}
-	return j
-}
-
-// TestStoppedBeforeItWasTold: copies that are stopped before their node has learnt of them end all the same, when it
-// asks again: it never had them, and says so. Until then they hold its room.
-func TestStoppedBeforeItWasTold(t *testing.T) {
+// TestAllocStoppedBeforeNodeReceivesIt checks that allocations that are stopped before their node has received them
+// still complete. On its next poll, the node reports that it never ran them. Until then, they count against its
+// capacity.
+func TestAllocStoppedBeforeNodeReceivesIt(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 1}, func(t *testing.T, c *Cluster) {
 		via, node := c.Nodes[0], c.Nodes[3]
-		if err := c.Run(via, only(Job("web", 2), node)); err != nil {
+		if err := c.Run(via, onNode(Job("web", 2), node)); err != nil {
 			t.Fatal(err)
 		}
 		c.WaitSettled(via, 2, 20*time.Second)
 		before := c.Starts()
 		c.Net.Freeze(node.Host)
-		if err := c.Run(via, only(Job("late", 3), node)); err != nil {
+		if err := c.Run(via, onNode(Job("late", 3), node)); err != nil {
 			t.Fatal(err)
 		}
 		var placed []api.AllocListItem
 		c.Eventually(2*time.Second, func() (err error) {
 			if placed, err = c.Allocs(via, "late"); err == nil && len(placed) != 3 {
-				err = fmt.Errorf("%d copies are placed", len(placed))
+				err = fmt.Errorf("%d allocations are placed", len(placed))
 			}
 			return err
 		})
@@ -50,7 +45,8 @@ func TestStoppedBeforeItWasTold(t *testing.T) {
 			allocs, err := c.Allocs(via, "late")
 			for _, a := range allocs {
 				if a.DesiredStatus != state.DesiredStop || a.ClientStatus != state.ClientComplete {
-					err = fmt.Errorf("copy %s is to %s and is %s, want it stopped and complete", a.ID, a.DesiredStatus,
+					err = fmt.Errorf("allocation %s has desired status %s and client status %s, want stop and complete",
+						a.ID, a.DesiredStatus,
 						a.ClientStatus)
 				}
 			}
@@ -58,12 +54,13 @@ func TestStoppedBeforeItWasTold(t *testing.T) {
 		})
 		c.WaitSettled(via, 2, 20*time.Second)
 		if got := c.Starts(); got > before {
-			t.Errorf("%d tasks were started that were stopped before", got-before)
+			t.Errorf("%d tasks of stopped allocations were started", got-before)
 		}
 	})
 }
 
-// TestPurgedJobLeavesNoDirectory: the rows of a purged job go with its last report, and what is on disk soon after.
+// TestPurgedJobLeavesNoDirectory checks that the allocation directories of a purged job are removed soon after the
+// node's final report deletes its rows.
 func TestPurgedJobLeavesNoDirectory(t *testing.T) {
 	inBubble(t, Options{Servers: 1}, func(t *testing.T, c *Cluster) {
 		via := c.Nodes[0]
@@ -72,9 +69,9 @@ func TestPurgedJobLeavesNoDirectory(t *testing.T) {
 		}
 		c.WaitSettled(via, 3, 20*time.Second)
 		dirs := func(want int) error {
-			there, err := filepath.Glob(filepath.Join(via.Dir, "client/allocs/*"))
-			if err == nil && len(there) != want {
-				err = fmt.Errorf("%d directories, want %d", len(there), want)
+			found, err := filepath.Glob(filepath.Join(via.Dir, "client/allocs/*"))
+			if err == nil && len(found) != want {
+				err = fmt.Errorf("%d directories, want %d", len(found), want)
 			}
 			return err
 		}
@@ -88,36 +85,35 @@ func TestPurgedJobLeavesNoDirectory(t *testing.T) {
 	})
 }
 
-// TestStrangersAreAskedAbout: what appears on a machine and nobody knows of is asked about by name, and goes; what runs
-// there runs on.
-func TestStrangersAreAskedAbout(t *testing.T) {
+// TestUnknownTaskIsRemoved checks that a node queries the servers about an unknown task and removes it, while its other
+// tasks keep running.
+func TestUnknownTaskIsRemoved(t *testing.T) {
 	inBubble(t, Options{Servers: 1, Clients: 1}, func(t *testing.T, c *Cluster) {
 		via, node := c.Nodes[0], c.Nodes[1]
-		if err := c.Run(via, only(Job("web", 3), node)); err != nil {
+		if err := c.Run(via, onNode(Job("web", 3), node)); err != nil {
 			t.Fatal(err)
 		}
 		c.WaitSettled(via, 3, 20*time.Second)
 		before := c.Starts()
-		stranger := runtime.TaskID{AllocID: uuid.NewString(), Task: "t"}
-		if err := node.Machine.Put(runtime.TaskSpec{ID: stranger}); err != nil {
+		unknown := runtime.TaskID{AllocID: uuid.NewString(), Task: "t"}
+		if err := node.Machine.Put(runtime.TaskSpec{ID: unknown}); err != nil {
 			t.Fatal(err)
 		}
 		c.Eventually(90*time.Second, func() error {
 			if n := len(node.Machine.Running()); n != 3 {
-				return fmt.Errorf("%d tasks run on the machine, want 3", n)
+				return fmt.Errorf("%d tasks are running on the node, want 3", n)
 			}
 			return nil
 		})
 		c.Always(10*time.Second, func() error { return c.Settled(via, 3) })
 		if got := c.Starts(); got > before {
-			t.Errorf("%d tasks were started again", got-before)
+			t.Errorf("%d tasks were restarted", got-before)
 		}
 	})
 }
 
-// TestNothingToTellKeepsEverything: polls in which nothing is named, for much longer than any of them waits, end and
-// start nothing.
-func TestNothingToTellKeepsEverything(t *testing.T) {
+// TestEmptyPollsChangeNothing checks that a long series of empty poll responses neither stops nor starts a task.
+func TestEmptyPollsChangeNothing(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 1}, func(t *testing.T, c *Cluster) {
 		via := c.Nodes[3]
 		if err := c.Run(via, Job("web", 8)); err != nil {

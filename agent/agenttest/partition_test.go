@@ -11,7 +11,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// jobIDs asks for the jobs that an agent knows of.
+// jobIDs returns the set of job IDs that an agent reports.
 func jobIDs(via *Node) (map[string]bool, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
@@ -23,8 +23,8 @@ func jobIDs(via *Node) (map[string]bool, error) {
 	return have, err
 }
 
-// noneLost fails the test when a job that was acknowledged is not there.
-func (c *Cluster) noneLost(via *Node, acked []string) {
+// wantJobsExist fails the test if an acknowledged job does not exist.
+func (c *Cluster) wantJobsExist(via *Node, acked []string) {
 	c.t.Helper()
 	c.Eventually(10*time.Second, func() error {
 		have, err := jobIDs(via)
@@ -48,7 +48,7 @@ func TestLeaderInTheMinority(t *testing.T) {
 		c.WaitSettled(l, 10, 20*time.Second)
 		c.Split(minority, majority)
 		var acked []string
-		for i := range 12 { // some at once, while the old leader still believes in itself, some when there is a new one
+		for i := range 12 { // some writes arrive before the old leader steps down, some after the election
 			id := fmt.Sprintf("cut-%d", i)
 			if err := c.Run(minority[i%2], Job(id, 0)); err == nil {
 				acked = append(acked, id)
@@ -62,12 +62,12 @@ func TestLeaderInTheMinority(t *testing.T) {
 		if len(acked) < 10 {
 			t.Errorf("writes acknowledged: got %d, want those of the majority at least", len(acked))
 		}
-		// Two of five are silent for a majority: that is more than a third, so nothing moves.
+		// Two of five nodes are unreachable. That is more than a third, so no allocation is rescheduled.
 		time.Sleep(20 * time.Second)
 		before := c.Starts()
 		c.Net.Heal()
 		c.WaitReady(time.Minute)
-		c.noneLost(l, acked)
+		c.wantJobsExist(l, acked)
 		c.WaitSettled(majority[0], 10, 30*time.Second)
 		c.Always(10*time.Second, func() error { return c.Settled(l, 10) })
 		if got := c.Starts(); got != before {
@@ -76,8 +76,9 @@ func TestLeaderInTheMinority(t *testing.T) {
 	})
 }
 
-// TestOneCutOff: one of six is less than a third. Its work moves, and when it is back nothing runs twice.
-func TestOneCutOff(t *testing.T) {
+// TestOneNodePartitioned checks that the allocations of one partitioned node of six, which is less than a third, are
+// rescheduled, and that none runs twice after the node returns.
+func TestOneNodePartitioned(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 3}, func(t *testing.T, c *Cluster) {
 		for _, victim := range []*Node{c.Leader(), c.Nodes[4]} {
 			if victim.agent.IsLeader() {
@@ -90,7 +91,7 @@ func TestOneCutOff(t *testing.T) {
 			generation := c.node(via, victim).Generation
 			c.Split([]*Node{victim}, c.Others(victim))
 			c.WaitStatus(via, state.NodeStatusDown, 20*time.Second, victim)
-			c.Eventually(20*time.Second, func() error { return c.runningElsewhere(via, victim, 12) })
+			c.Eventually(20*time.Second, func() error { return c.checkRunningElsewhere(via, victim, 12) })
 			c.Net.Heal()
 			c.WaitReady(time.Minute)
 			c.WaitSettled(via, 12, 30*time.Second)
@@ -104,20 +105,21 @@ func TestOneCutOff(t *testing.T) {
 	})
 }
 
-// node asks an agent for the row of another one's node.
-func (c *Cluster) node(via, of *Node) *state.Node {
+// node queries via for the stored record of another node.
+func (c *Cluster) node(via, target *Node) *state.Node {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	n, _, err := via.API.Node(ctx, of.ID(), api.QueryOptions{})
+	n, _, err := via.API.Node(ctx, target.ID(), api.QueryOptions{})
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	return n.Node
 }
 
-// runningElsewhere says how many copies are missing that should run on other machines than the victim.
-func (c *Cluster) runningElsewhere(via, victim *Node, count int) error {
+// checkRunningElsewhere returns nil if exactly count allocations of the job "web" are running on nodes other than
+// victim.
+func (c *Cluster) checkRunningElsewhere(via, victim *Node, count int) error {
 	allocs, err := c.Allocs(via, "web")
 	n := 0
 	for _, a := range allocs {
@@ -126,17 +128,18 @@ func (c *Cluster) runningElsewhere(via, victim *Node, count int) error {
 		}
 	}
 	if err == nil && n != count {
-		err = fmt.Errorf("%d of %d copies run elsewhere", n, count)
+		err = fmt.Errorf("%d of %d allocations are running on other nodes", n, count)
 	}
 	return err
 }
 
-// TestHalfTheProtocols: what is cut is only gossip, or only TCP. Either way the machines live and nothing may be moved.
-func TestHalfTheProtocols(t *testing.T) {
+// TestPartitionOfOneProtocol blocks only gossip or only TCP. In both cases the nodes are alive, and no allocation may
+// be rescheduled.
+func TestPartitionOfOneProtocol(t *testing.T) {
 	for _, tc := range []struct {
 		name  string
 		proto simnet.Proto
-		want  string // of the node meanwhile
+		want  string // node status during the partition
 	}{
 		{"gossip", simnet.Gossip, state.NodeStatusReady},
 		{"tcp", simnet.TCP, state.NodeStatusDisconnected},

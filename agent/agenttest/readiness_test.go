@@ -10,8 +10,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestReadyAfterReboot: an allocation whose check passes at the first probe after a reboot is an endpoint again. One
-// that starts slowly is none until its check passes in the new run.
+// TestReadyAfterReboot checks that an allocation whose first probe after a reboot passes becomes an endpoint again. An
+// allocation that starts slowly is not an endpoint until its health check passes in the new run.
 func TestReadyAfterReboot(t *testing.T) {
 	withSite(t, func(t *testing.T, s *site, via *Node) {
 		slow := siteJob("slow", 1, "/")
@@ -31,7 +31,8 @@ func TestReadyAfterReboot(t *testing.T) {
 	})
 }
 
-// TestUnchangedChecksKeepTheirStatus: a new tag, new timings and a removed check in front of it leave a check passing.
+// TestUnchangedChecksKeepTheirStatus checks that a health check keeps passing when a tag is added, its interval
+// changes, and a preceding check is removed.
 func TestUnchangedChecksKeepTheirStatus(t *testing.T) {
 	withSite(t, func(t *testing.T, s *site, via *Node) {
 		j := siteJob("web", 3, "/")
@@ -46,15 +47,15 @@ func TestUnchangedChecksKeepTheirStatus(t *testing.T) {
 		service.Checks[0].Interval = 20 * time.Second
 		s.register(j)
 		s.Always(time.Minute, s.endpoints("web", 3, 3))
-		if d := s.ended(via, "web", time.Second); d.Status != state.RolloutSuccessful {
+		if d := s.waitDeployment(via, "web", time.Second); d.Status != state.RolloutSuccessful {
 			t.Errorf("deployment: %+v", d)
 		}
-		s.want("web", 3, 3)
+		s.wantCounts("web", 3, 3)
 	})
 }
 
-// TestChangedCheckRollsOut: a changed check reaches one allocation at a time, and a bad one is reverted. No task
-// restarts.
+// TestChangedCheckRollsOut checks that a changed health check is applied to one allocation at a time, that a failing
+// check is reverted, and that no task restarts.
 func TestChangedCheckRollsOut(t *testing.T) {
 	withSite(t, func(t *testing.T, s *site, via *Node) {
 		version := func(path string) *state.Job {
@@ -72,7 +73,7 @@ func TestChangedCheckRollsOut(t *testing.T) {
 		}{{"/missing", 2}, {"/other", 3}} {
 			s.register(version(step.path))
 			s.Always(3*time.Minute, s.endpoints("web", 2, 3))
-			d := s.ended(via, "web", time.Second)
+			d := s.waitDeployment(via, "web", time.Second)
 			if d.Status != state.RolloutSuccessful || d.JobVersion != step.version {
 				t.Fatalf("after %s: %+v", step.path, d)
 			}
@@ -83,18 +84,18 @@ func TestChangedCheckRollsOut(t *testing.T) {
 				t.Errorf("%s has version %d, want 3", a.Name, a.JobVersion)
 			}
 		}
-		s.want("web", 3, 3)
+		s.wantCounts("web", 3, 3)
 	})
 }
 
-// TestRestartsShareTheBudget: queued restarts, a changed variable and a drain at the same time never take more than
-// max_parallel allocations of a slowly starting service down.
+// TestRestartsShareTheBudget checks that concurrent queued restarts, a variable change and allocation stops never take
+// down more than max_parallel allocations of a slowly starting service.
 func TestRestartsShareTheBudget(t *testing.T) {
 	withSite(t, func(t *testing.T, s *site, via *Node) {
 		j := withConfig(siteJob("web", 3, "/"), state.ChangeRestart, `{{ with nomadVar "app/web" }}{{ .v }}{{ end }}`)
 		j.TaskGroups[0].Tasks[0].Env["START_DELAY"] = "6s"
 		j.TaskGroups[0].Update.MaxSurge = new(0)
-		s.put("app/web", "one")
+		s.putVariable("app/web", "one")
 		s.deploy(j)
 		queue := func() {
 			for _, a := range s.live("web") {
@@ -105,10 +106,10 @@ func TestRestartsShareTheBudget(t *testing.T) {
 		}
 		queue()
 		time.Sleep(time.Minute)
-		s.want("web", 2, 6)
+		s.wantCounts("web", 2, 6)
 
 		queue()
-		s.put("app/web", "two")
+		s.putVariable("app/web", "two")
 		for _, a := range s.live("web") {
 			if _, err := via.API.StopAllocation(t.Context(), a.ID, api.WriteOptions{}); err != nil {
 				t.Fatal(err)
@@ -117,22 +118,23 @@ func TestRestartsShareTheBudget(t *testing.T) {
 		s.Always(3*time.Minute, s.endpoints("web", 2, 4))
 		s.Eventually(time.Second, s.configured("web", "two", 3))
 		s.locked(func() {
-			if got := s.fewest["web"]; got != 2 {
+			if got := s.minServing["web"]; got != 2 {
 				t.Errorf("the service was down to %d servers, want 2", got)
 			}
 		})
 	})
 }
 
-// TestRestartDeregistersFirst: a task without a check leaves its service for its shutdown_delay before it is stopped.
+// TestRestartDeregistersFirst checks that a task without a health check is removed from its service for shutdown_delay
+// before it is stopped.
 func TestRestartDeregistersFirst(t *testing.T) {
 	withSite(t, func(t *testing.T, s *site, via *Node) {
 		j := withConfig(siteJob("web", 1, "/"), state.ChangeRestart, `{{ with nomadVar "app/web" }}{{ .v }}{{ end }}`)
 		j.TaskGroups[0].Services[0].Checks = nil
 		j.TaskGroups[0].Tasks[0].ShutdownDelay = 10 * time.Second
-		s.put("app/web", "one")
+		s.putVariable("app/web", "one")
 		s.deploy(j)
-		s.put("app/web", "two")
+		s.putVariable("app/web", "two")
 		s.Eventually(2*time.Second, s.endpoints("web", 0, 0))
 		s.Always(9*time.Second, s.configured("web", "one", 1))
 		s.Eventually(5*time.Second, s.configured("web", "two", 1))
@@ -140,48 +142,50 @@ func TestRestartDeregistersFirst(t *testing.T) {
 	})
 }
 
-// TestBadVariableStopsAtTheFirst: a value that breaks a server reaches one, although its check runs less often than
-// min_healthy_time. The corrected value reaches all.
-func TestBadVariableStopsAtTheFirst(t *testing.T) {
+// TestBadVariableReachesOneAllocation checks that a value that breaks the service reaches only one allocation, although
+// the check interval is longer than min_healthy_time. The corrected value reaches all allocations.
+func TestBadVariableReachesOneAllocation(t *testing.T) {
 	for _, mode := range []string{state.ChangeRestart, state.ChangeSignal} {
 		t.Run(mode, func(t *testing.T) {
 			withSite(t, func(t *testing.T, s *site, via *Node) {
-				s.put("app/web", "one")
+				s.putVariable("app/web", "one")
 				s.deploy(withConfig(siteJob("web", 3, "/"), mode, `{{ with nomadVar "app/web" }}{{ .v }}{{ end }}`))
-				s.put("app/web", "bad")
+				s.putVariable("app/web", "bad")
 				time.Sleep(6 * time.Minute)
 				s.Always(time.Second, s.configured("web", "one", 2))
 				s.Always(time.Second, s.endpoints("web", 2, 2))
-				s.put("app/web", "two")
+				s.putVariable("app/web", "two")
 				s.Eventually(2*time.Minute, s.configured("web", "two", 3))
 			})
 		})
 	}
 }
 
-// TestVariablesDuringDeployment: the old version and a canary that waits for promotion both get a changed variable.
+// TestVariablesDuringDeployment checks that a changed variable reaches both the old version and a canary that is
+// waiting for promotion.
 func TestVariablesDuringDeployment(t *testing.T) {
 	withSite(t, func(t *testing.T, s *site, via *Node) {
 		j := withConfig(siteJob("web", 2, "/"), state.ChangeRestart, `{{ with nomadVar "app/web" }}{{ .v }}{{ end }}`)
 		j.TaskGroups[0].Update.Canary = 1
-		s.put("app/web", "one")
+		s.putVariable("app/web", "one")
 		s.deploy(j)
 		j.TaskGroups[0].Tasks[0].Env["WORK"] = "2"
 		s.register(j)
 		s.Eventually(time.Minute, s.configured("web", "one", 3))
-		s.put("app/web", "two")
+		s.putVariable("app/web", "two")
 		s.Eventually(time.Minute, s.configured("web", "two", 3))
 	})
 }
 
-// TestTemplatesFollowWhatTheyRead: a template from a file follows the variable that it reads, a listing follows a new
-// and a purged variable, and a task that waits for a variable starts within a second of its creation.
-func TestTemplatesFollowWhatTheyRead(t *testing.T) {
+// TestTemplatesTrackDependencies checks that a template from a file is rendered again when its variable changes, that a
+// listing reflects created and purged variables, and that a task that is waiting for a variable starts within a second
+// of its creation.
+func TestTemplatesTrackDependencies(t *testing.T) {
 	withSite(t, func(t *testing.T, s *site, via *Node) {
-		s.put("users/a", "")
+		s.putVariable("users/a", "")
 		s.deploy(withConfig(siteJob("list", 1, "/"), state.ChangeRestart,
 			`{{ range nomadVarList "users" }}{{ .Path }};{{ end }}`))
-		s.put("users/b", "")
+		s.putVariable("users/b", "")
 		s.Eventually(5*time.Second, s.configured("list", "users/a;users/b;", 1))
 		if _, err := via.API.DeleteVariable(t.Context(), "users/a", nil, api.WriteOptions{}); err != nil {
 			t.Fatal(err)
@@ -197,15 +201,15 @@ func TestTemplatesFollowWhatTheyRead(t *testing.T) {
 		}}, task.Templates...)
 		s.register(j)
 		time.Sleep(2 * time.Minute)
-		s.put("nomad/jobs/own", "one")
+		s.putVariable("nomad/jobs/own", "one")
 		s.Eventually(time.Second, s.configured("own", "one", 1))
-		s.put("nomad/jobs/own", "two")
+		s.putVariable("nomad/jobs/own", "two")
 		s.Eventually(5*time.Second, s.configured("own", "two", 1))
 	})
 }
 
-// TestServiceChangesReachEveryReader: two jobs on the same nodes both follow a service, but not a short failure of its
-// check.
+// TestServiceChangesReachEveryReader checks that the templates of two jobs on the same nodes both track a service, and
+// ignore a brief failure of its health check.
 func TestServiceChangesReachEveryReader(t *testing.T) {
 	withSite(t, func(t *testing.T, s *site, via *Node) {
 		db := siteJob("db", 1, "/")
@@ -227,19 +231,20 @@ func TestServiceChangesReachEveryReader(t *testing.T) {
 		fail(false)
 		time.Sleep(time.Minute)
 		for _, id := range readers {
-			s.want(id, 3, 3)
+			s.wantCounts(id, 3, 3)
 		}
 		db.TaskGroups[0].Count = 2
 		s.register(db)
 		for _, id := range readers {
 			s.Eventually(time.Minute, s.configured(id, "2", 3))
-			s.want(id, 2, 6)
+			s.wantCounts(id, 2, 6)
 		}
 	})
 }
 
-// TestTemplateOfItsOwnService: slowly starting peers that list each other stop restarting once all are listed.
-func TestTemplateOfItsOwnService(t *testing.T) {
+// TestTemplateListsOwnService checks that slowly starting peers that list each other stop restarting once all are
+// listed.
+func TestTemplateListsOwnService(t *testing.T) {
 	withSite(t, func(t *testing.T, s *site, via *Node) {
 		j := withConfig(siteJob("peer", 3, "/"), state.ChangeRestart,
 			`{{ range nomadService "peer" }}{{ .Port }} {{ end }}`)
@@ -257,8 +262,8 @@ func TestTemplateOfItsOwnService(t *testing.T) {
 	})
 }
 
-// TestOneShotTasksDoNotAffectChecks: a poststart task that is first in its group and is retried leaves the group's
-// check passing, and a poststop task that lacks its variable is skipped.
+// TestOneShotTasksDoNotAffectChecks checks that a failing poststart task that is first in its group does not affect the
+// group's health check, and that a poststop task whose variable is missing is skipped.
 func TestOneShotTasksDoNotAffectChecks(t *testing.T) {
 	withSite(t, func(t *testing.T, s *site, via *Node) {
 		j := siteJob("web", 1, "/")
@@ -294,7 +299,8 @@ func TestOneShotTasksDoNotAffectChecks(t *testing.T) {
 	})
 }
 
-// TestJobsThatListEachOther: a voluntary restart of one restarts neither the other nor, in turn, itself.
+// TestJobsThatListEachOther checks that, of two jobs whose templates list each other, a voluntary restart of one does
+// not trigger a restart loop.
 func TestJobsThatListEachOther(t *testing.T) {
 	withSite(t, func(t *testing.T, s *site, via *Node) {
 		for id, other := range map[string]string{"a": "b", "b": "a"} {
@@ -305,14 +311,14 @@ func TestJobsThatListEachOther(t *testing.T) {
 		}
 		time.Sleep(2 * time.Minute)
 		for _, id := range []string{"a", "b"} {
-			s.want(id, 0, 2)
+			s.wantCounts(id, 0, 2)
 			s.Eventually(time.Second, s.configured(id, "1", 1))
 		}
 	})
 }
 
-// TestInitialStatusIsForTheFirstRun: a restarted allocation is not ready on the strength of initial_status.
-func TestInitialStatusIsForTheFirstRun(t *testing.T) {
+// TestInitialStatusAppliesToFirstRun checks that initial_status does not make a restarted allocation ready.
+func TestInitialStatusAppliesToFirstRun(t *testing.T) {
 	withSite(t, func(t *testing.T, s *site, via *Node) {
 		j := siteJob("web", 3, "/")
 		j.TaskGroups[0].Tasks[0].Env["START_DELAY"] = "8s"
@@ -324,13 +330,13 @@ func TestInitialStatusIsForTheFirstRun(t *testing.T) {
 			}
 		}
 		time.Sleep(time.Minute)
-		s.want("web", 2, 6)
+		s.wantCounts("web", 2, 6)
 	})
 }
 
-// TestStopDuringRestartLeavesTemplates: an allocation that is stopped in the middle of a restart is no longer listed,
-// although that changes no endpoint.
-func TestStopDuringRestartLeavesTemplates(t *testing.T) {
+// TestStopDuringRestartUpdatesTemplates checks that templates stop listing an allocation that is stopped during a
+// restart, although the set of endpoints does not change.
+func TestStopDuringRestartUpdatesTemplates(t *testing.T) {
 	withSite(t, func(t *testing.T, s *site, via *Node) {
 		db := siteJob("db", 2, "/")
 		db.TaskGroups[0].Tasks[0].Env["START_DELAY"] = "20s"
@@ -351,8 +357,8 @@ func TestStopDuringRestartLeavesTemplates(t *testing.T) {
 	})
 }
 
-// TestBudgetOfPartlyReadyAllocations: a second service that fails everywhere does not lift the budget for the first
-// one, neither for a changed variable nor for a deployment.
+// TestBudgetOfPartlyReadyAllocations checks that the disruption budget still protects a service when a second service
+// of the group fails in all allocations, both for a variable change and for a deployment.
 func TestBudgetOfPartlyReadyAllocations(t *testing.T) {
 	withSite(t, func(t *testing.T, s *site, via *Node) {
 		j := withConfig(siteJob("web", 3, "/"), state.ChangeRestart, `{{ with nomadVar "app/web" }}{{ .v }}{{ end }}`)
@@ -362,20 +368,20 @@ func TestBudgetOfPartlyReadyAllocations(t *testing.T) {
 		g.Update.HealthyDeadline = 30 * time.Second
 		g.Migrate.HealthyDeadline = 30 * time.Second
 		g.Services = append(g.Services, siteJob("metrics", 1, "/missing").TaskGroups[0].Services...)
-		s.put("app/web", "one")
+		s.putVariable("app/web", "one")
 		s.register(j)
 		s.Eventually(time.Minute, s.endpoints("web", 3, 3))
-		s.locked(func() { s.fewest["web"] = 3 })
-		s.put("app/web", "two")
+		s.locked(func() { s.minServing["web"] = 3 })
+		s.putVariable("app/web", "two")
 		s.Eventually(2*time.Minute, s.configured("web", "two", 3))
 		s.Eventually(10*time.Second, s.endpoints("web", 3, 3))
-		s.want("web", 2, 6)
+		s.wantCounts("web", 2, 6)
 
 		g.Services, g.Tasks[0].Env["WORK"] = g.Services[:1], "2"
 		s.register(j)
-		if d := s.ended(via, "web", 3*time.Minute); d.Status != state.RolloutSuccessful {
+		if d := s.waitDeployment(via, "web", 3*time.Minute); d.Status != state.RolloutSuccessful {
 			t.Errorf("deployment: %+v", d)
 		}
-		s.want("web", 2, 9)
+		s.wantCounts("web", 2, 9)
 	})
 }

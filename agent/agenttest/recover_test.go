@@ -14,7 +14,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// survey asks a server what recovering from it would mean.
+// survey returns a server's assessment of a recovery from its Raft log.
 func (c *Cluster) survey(n *Node) *api.RecoveryView {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
@@ -34,7 +34,7 @@ func (n *Node) recover(v *api.RecoveryView, force bool) error {
 	return err
 }
 
-// WaitLeader waits for a leader.
+// WaitLeader waits until the cluster has a leader, and returns it.
 func (c *Cluster) WaitLeader(limit time.Duration) *Node {
 	c.t.Helper()
 	var l *Node
@@ -47,18 +47,18 @@ func (c *Cluster) WaitLeader(limit time.Duration) *Node {
 	return l
 }
 
-// TestRecover: two of three servers lose their data. The third one brings the cluster back: no task is started again,
-// the machines come back by themselves, and so do the two once they are started with empty disks.
+// TestRecover recovers a cluster from its third server after the other two lose their data. No task may restart. The
+// workers must reconnect automatically, as must the two servers once they start with empty disks.
 func TestRecover(t *testing.T) {
 	for _, restarted := range []bool{false, true} {
-		t.Run(fmt.Sprintf("survivor started again=%v", restarted), func(t *testing.T) {
+		t.Run(fmt.Sprintf("survivor restarted=%v", restarted), func(t *testing.T) {
 			inBubble(t, Options{Servers: 3, Clients: 2, Config: serversOnly(3)},
-				func(t *testing.T, c *Cluster) { recoverOne(t, c, restarted) })
+				func(t *testing.T, c *Cluster) { testRecover(t, c, restarted) })
 		})
 	}
 }
 
-func recoverOne(t *testing.T, c *Cluster, restarted bool) {
+func testRecover(t *testing.T, c *Cluster, restarted bool) {
 	survivor := c.Follower()
 	if err := survivor.recover(c.survey(survivor), true); err == nil || !strings.Contains(err.Error(), "leader") {
 		t.Fatalf("recovered a cluster that has a leader: %v", err)
@@ -68,7 +68,7 @@ func recoverOne(t *testing.T, c *Cluster, restarted bool) {
 	}
 	c.WaitSettled(c.Nodes[4], 6, 20*time.Second)
 	time.Sleep(15 * time.Second)
-	name, starts := clusterOf(t, c), c.Starts()
+	name, starts := clusterID(t, c), c.Starts()
 	lost := []*Node{}
 	for _, n := range c.Servers() {
 		if n != survivor {
@@ -82,10 +82,10 @@ func recoverOne(t *testing.T, c *Cluster, restarted bool) {
 	}
 	lost[0].Wipe()
 	lost[1].Wipe()
-	lost[0].Restart() // one of the two is back already, with nothing
+	lost[0].Restart() // one of the two is already back, with an empty disk
 	time.Sleep(time.Minute)
 	if c.Leader() != nil {
-		t.Fatal("somebody leads without a majority")
+		t.Fatal("a leader was elected without a quorum")
 	}
 	v := c.survey(survivor)
 	if v.Leader != "" || len(v.Servers) < 3 || len(v.Refusals) != 0 || len(v.Risks) < 2 || v.CommitIndex == 0 ||
@@ -94,16 +94,16 @@ func recoverOne(t *testing.T, c *Cluster, restarted bool) {
 	}
 	if err := survivor.recover(&api.RecoveryView{NodeID: v.NodeID, LastIndex: v.LastIndex - 1, LastTerm: v.LastTerm},
 		true); err == nil {
-		t.Error("recovered what nobody has looked at")
+		t.Error("recovery succeeded with an index that does not match the survey")
 	}
 	if err := survivor.recover(v, false); err != nil {
 		t.Fatal(err)
 	}
 	if l := c.WaitLeader(10 * time.Second); l != survivor {
-		t.Fatalf("%s leads", l.Name)
+		t.Fatalf("the leader is %s, want the survivor", l.Name)
 	}
-	if got := clusterOf(t, c); got != name {
-		t.Errorf("cluster %s is %s now", name, got)
+	if got := clusterID(t, c); got != name {
+		t.Errorf("the cluster ID changed from %s to %s", name, got)
 	}
 	lost[1].Restart()
 	c.WaitReady(time.Minute)
@@ -112,15 +112,15 @@ func recoverOne(t *testing.T, c *Cluster, restarted bool) {
 	c.WaitSettled(c.Nodes[3], 6, time.Minute)
 	c.Always(30*time.Second, func() error { return c.Settled(c.Nodes[3], 6) })
 	if got := c.Starts(); got != starts {
-		t.Errorf("%d tasks were started again", got-starts)
+		t.Errorf("%d tasks were restarted", got-starts)
 	}
-	// The three are a cluster like any other: the survivor may go.
+	// The recovered cluster tolerates the loss of the survivor.
 	survivor.Die()
 	c.Eventually(15*time.Second, func() error { return c.Run(c.Nodes[3], Job("late", 0)) })
 }
 
-// TestRecoverRefuses: a server with an older log, and one beside whom there is a majority, are the wrong ones to
-// recover from.
+// TestRecoverRefuses checks recovery from a server with an outdated log. It is reported as a risk while the server is
+// alone, and refused once a quorum exists.
 func TestRecoverRefuses(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 1, Config: serversOnly(3)}, func(t *testing.T, c *Cluster) {
 		old := c.Follower()
@@ -130,35 +130,34 @@ func TestRecoverRefuses(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		gone, newer := c.Leader(), (*Node)(nil)
+		removed, newer := c.Leader(), (*Node)(nil)
 		for _, n := range c.Servers() {
-			if n != gone && n != old {
+			if n != removed && n != old {
 				newer = n
 			}
 		}
-		gone.Crash()
+		removed.Crash()
 		newer.Crash()
 		old.Restart()
 		time.Sleep(10 * time.Second)
 		c.survey(old)
-		// Alone it cannot be told that there is a newer log: it says so as a risk. Then the other one is back, cut off
-		// by time-outs.
+		// On its own, the server cannot know that a newer log exists, so it reports a risk.
 		if v := c.survey(old); len(v.Refusals) != 0 || len(v.Risks) == 0 {
-			t.Errorf("survey alone: %+v", v)
+			t.Errorf("survey of the lone server: %+v", v)
 		}
 		newer.Restart()
-		c.WaitLeader(30 * time.Second) // two of three are a majority, and elect the one with the newer log
+		c.WaitLeader(30 * time.Second) // two of three are a quorum, and elect the server with the newer log
 		if err := old.recover(c.survey(old), true); err == nil {
-			t.Error("recovered beside a leader")
+			t.Error("recovery succeeded although the cluster has a leader")
 		}
-		gone.Restart()
+		removed.Restart()
 		c.WaitReady(30 * time.Second)
 	})
 }
 
-// TestLeftBehind: the cluster was recovered while two servers were only cut off. When they are back they see that it
-// went on without them, and take no part: nobody follows them, and no task is touched.
-func TestLeftBehind(t *testing.T) {
+// TestStaleServersAfterRecovery recovers a cluster while two servers are only offline. When they return, they must
+// detect the recovery and stay out of the cluster, without affecting any task.
+func TestStaleServersAfterRecovery(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 3, Config: serversOnly(3)}, func(t *testing.T, c *Cluster) {
 		if err := c.Run(c.Nodes[4], Job("web", 6)); err != nil {
 			t.Fatal(err)
@@ -189,21 +188,21 @@ func TestLeftBehind(t *testing.T) {
 		c.Eventually(time.Minute, func() error {
 			for _, n := range lost {
 				if h := n.agent.Health(); h.Server.OK || !strings.Contains(h.Server.Message, "recovered") {
-					return fmt.Errorf("server %s says %q", n.Name, h.Server.Message)
+					return fmt.Errorf("server %s reports %q", n.Name, h.Server.Message)
 				}
 			}
 			return nil
 		})
 		c.Always(time.Minute, func() error {
 			if l := c.Leader(); l != survivor {
-				return errors.New("the survivor does not lead")
+				return errors.New("the survivor is not the leader")
 			}
 			return c.Settled(survivor, 9)
 		})
 		if got := c.Starts(); got != starts {
 			t.Errorf("%d tasks were started", got-starts)
 		}
-		for _, n := range lost { // what they are told to do
+		for _, n := range lost { // follow the advice in the health message
 			n.Stop()
 			if err := os.RemoveAll(filepath.Join(n.Dir, "raft")); err != nil {
 				t.Fatal(err)
@@ -215,12 +214,12 @@ func TestLeftBehind(t *testing.T) {
 	})
 }
 
-// TestEveryAddressChanged: all servers stop and come back at other addresses, then every machine does. The quorum forms
-// by itself and nothing is started again.
+// TestEveryAddressChanged restarts all servers at new addresses, and then all nodes. The quorum must form
+// automatically, and no task may restart.
 func TestEveryAddressChanged(t *testing.T) {
 	for name, config := range map[string]Options{
-		"servers alone":   {Servers: 3, Clients: 2, Config: serversOnly(3)},
-		"servers at work": {Servers: 3, Clients: 2},
+		"dedicated servers":        {Servers: 3, Clients: 2, Config: serversOnly(3)},
+		"servers with allocations": {Servers: 3, Clients: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, config, func(t *testing.T, c *Cluster) {
@@ -244,28 +243,28 @@ func TestEveryAddressChanged(t *testing.T) {
 					took := c.Eventually(time.Minute, func() error {
 						for _, n := range c.Nodes {
 							if n.agent.Self().Client && c.node(c.Leader(), n).PeerAddr != n.Host.IP()+":4647" {
-								return fmt.Errorf("node %s is not known at its address", n.Name)
+								return fmt.Errorf("node %s is not registered at its new address", n.Name)
 							}
 						}
 						return nil
 					})
 					c.WaitReady(time.Minute)
-					t.Log("round", round, "all machines are ready after", took)
+					t.Log("round", round, "all nodes were ready after", took)
 					time.Sleep(5 * time.Second)
 					c.WaitSettled(c.Nodes[4], 8, time.Minute)
 					c.Always(20*time.Second, func() error { return c.Settled(c.Nodes[3], 8) })
 					if got := c.Starts(); got != starts {
-						t.Errorf("round %d: %d tasks were started again", round, got-starts)
+						t.Errorf("round %d: %d tasks were restarted", round, got-starts)
 					}
-					c.configured(c.Servers()...)
+					c.waitRaftAddresses(c.Servers()...)
 				}
 			})
 		})
 	}
 }
 
-// configured checks that the log's configuration has the servers' present addresses.
-func (c *Cluster) configured(servers ...*Node) {
+// waitRaftAddresses waits until the Raft configuration has the servers' current addresses.
+func (c *Cluster) waitRaftAddresses(servers ...*Node) {
 	c.t.Helper()
 	c.Eventually(time.Minute, func() error {
 		var text string
@@ -281,9 +280,9 @@ func (c *Cluster) configured(servers ...*Node) {
 	})
 }
 
-// TestCopyAtAnotherAddressIsRefused: what looks like a machine that moved is a copy while the machine lives where it
-// was.
-func TestCopyAtAnotherAddressIsRefused(t *testing.T) {
+// TestCloneAtAnotherAddressIsRefused checks that a copy of a data directory is not mistaken for a node that has moved
+// while the original host is still up.
+func TestCloneAtAnotherAddressIsRefused(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 1}, func(t *testing.T, c *Cluster) {
 		if err := c.Run(c.Nodes[0], Job("web", 8)); err != nil {
 			t.Fatal(err)
@@ -291,7 +290,7 @@ func TestCopyAtAnotherAddressIsRefused(t *testing.T) {
 		c.WaitSettled(c.Nodes[0], 8, 20*time.Second)
 		original := c.Nodes[3]
 		id := original.ID()
-		original.Crash() // its agent is gone, its machine lives
+		original.Crash() // the agent is down, but its host is up
 		copied := c.Add(false)
 		if err := os.CopyFS(copied.Dir, os.DirFS(original.Dir)); err != nil {
 			t.Fatal(err)
@@ -300,11 +299,11 @@ func TestCopyAtAnotherAddressIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(30 * time.Second)
-		if nodes, err := c.nodesOf(c.Nodes[0]); err != nil || nodes[id].Status == state.NodeStatusReady {
-			t.Errorf("a copy of its data directory took the machine's place: %+v, %v", nodes[id], err)
+		if nodes, err := c.listNodes(c.Nodes[0]); err != nil || nodes[id].Status == state.NodeStatusReady {
+			t.Errorf("a clone replaced the original node: %+v, %v", nodes[id], err)
 		}
 		if got := len(copied.Machine.Running()); got != 0 {
-			t.Errorf("%d tasks run on the copy", got)
+			t.Errorf("%d tasks are running on the clone", got)
 		}
 		copied.Stop()
 	})

@@ -14,11 +14,12 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// TestRefound: a secure cluster begins again from a backup, first on a server that lost its log as all did, then on a
-// new machine. Its worker returns by itself with what it runs, and variables open.
-func TestRefound(t *testing.T) {
-	inSecureBubble(t, func(t *testing.T, c *invited) {
-		worker, job := c.Nodes[3], readsPassword(2)
+// TestBootstrapFromSnapshot recreates a secure cluster from a snapshot, first on an existing server after all servers
+// lost their logs, then on a new machine. The worker must reconnect automatically and keep its tasks, and variables
+// must be readable.
+func TestBootstrapFromSnapshot(t *testing.T) {
+	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
+		worker, job := c.Nodes[3], passwordJob(2)
 		worker.Pool, job.NodePool = "work", "work"
 		c.joinAll()
 		putPassword(t, worker, "p")
@@ -33,20 +34,20 @@ func TestRefound(t *testing.T) {
 		if err := errors.Join(err, os.WriteFile(file, c.backup(worker), 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		back := func() {
+		wantRecovered := func() {
 			t.Helper()
-			c.Eventually(time.Minute, func() error { return worker.hasPassword("p") })
+			c.Eventually(time.Minute, func() error { return worker.checkPassword("p") })
 			c.WaitReady(time.Minute)
 			c.Always(30*time.Second, func() error { return c.Settled(worker, 2) })
 			if h := worker.agent.Health().Client; !h.OK || c.Starts() != starts {
-				t.Errorf("%d tasks were started again; the worker says %q", c.Starts()-starts, h.Message)
+				t.Errorf("%d tasks were restarted; the worker reports %q", c.Starts()-starts, h.Message)
 			}
 		}
 		fresh := c.Add(false)
 		for given, want := range map[string]string{
 			"": "--recovery-code is missing", "dr1-" + strings.Repeat("a", 32): "not that of", code.Code: "answers at",
 		} {
-			c.instead = &agent.Membership{Restore: file, RecoveryCode: given}
+			c.nextMembership = &agent.Membership{Restore: file, RecoveryCode: given}
 			if err := fresh.TryStart(); err == nil || !strings.Contains(err.Error(), want) {
 				t.Fatalf("%v, want %q", err, want)
 			}
@@ -58,24 +59,24 @@ func TestRefound(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		c.instead = &agent.Membership{Restore: file} // a server has kept the code
+		c.nextMembership = &agent.Membership{Restore: file} // a server has the recovery code on disk
 		for _, i := range []int{1, 0, 2} {
 			c.Nodes[i].Restart()
 		}
-		c.Eventually(time.Minute, func() error { return c.voters(3) })
-		back()
+		c.Eventually(time.Minute, func() error { return c.checkVoters(3) })
+		wantRecovered()
 
 		for _, n := range c.Nodes[:3] {
 			n.Die()
 		}
-		c.instead = &agent.Membership{Restore: file, RecoveryCode: code.Code}
+		c.nextMembership = &agent.Membership{Restore: file, RecoveryCode: code.Code}
 		fresh.Start()
-		back()
+		wantRecovered()
 	})
 }
 
-// hasPassword is nil when an agent answers what putPassword has put.
-func (n *Node) hasPassword(want string) error {
+// checkPassword returns nil if the agent returns the given password for the variable that putPassword writes.
+func (n *Node) checkPassword(want string) error {
 	v, _, err := n.API.Variable(n.c.t.Context(), "app/db", nil, api.QueryOptions{})
 	if err == nil && v.Items["password"] != want {
 		err = fmt.Errorf("the password is %q, want %q", v.Items["password"], want)
@@ -83,12 +84,13 @@ func (n *Node) hasPassword(want string) error {
 	return err
 }
 
-// TestVariablesInAnotherCluster: without the recovery code jobs are restored and variables named; with it they open.
+// TestVariablesInAnotherCluster restores a snapshot into another cluster. Without the recovery code, jobs are restored
+// and variables are listed as locked. With the code, the variables are readable.
 func TestVariablesInAnotherCluster(t *testing.T) {
 	inBubble(t, Options{Servers: 1}, func(t *testing.T, c *Cluster) {
 		putPassword(t, c.Nodes[0], "p")
 		code, _, err := c.Nodes[0].API.RecoveryCode(t.Context(), api.QueryOptions{})
-		if err := errors.Join(err, c.Run(c.Nodes[0], readsPassword(1))); err != nil {
+		if err := errors.Join(err, c.Run(c.Nodes[0], passwordJob(1))); err != nil {
 			t.Fatal(err)
 		}
 		data := c.backup(c.Nodes[0])
@@ -97,7 +99,7 @@ func TestVariablesInAnotherCluster(t *testing.T) {
 		other.WaitReady(time.Minute)
 		via := other.Nodes[1]
 		got, err := via.API.RestoreSnapshotWith(t.Context(), bytes.NewReader(data), int64(len(data)), "")
-		if err != nil || len(got.Locked) != 1 || got.Locked[0].Path != "app/db" || via.hasPassword("p") == nil {
+		if err != nil || len(got.Locked) != 1 || got.Locked[0].Path != "app/db" || via.checkPassword("p") == nil {
 			t.Fatalf("%+v, %v", got, err)
 		}
 		got, err = via.API.RestoreSnapshotWith(t.Context(), bytes.NewReader(data), int64(len(data)), code.Code)
@@ -106,7 +108,7 @@ func TestVariablesInAnotherCluster(t *testing.T) {
 		}
 		other.WaitSettled(via, 1, 2*time.Minute)
 		if other.passwords()["p"] != 1 {
-			t.Errorf("the task has %v", other.passwords())
+			t.Errorf("the task has the passwords %v", other.passwords())
 		}
 	})
 }

@@ -2,9 +2,10 @@ package agenttest
 
 import "testing"
 
-// TestReloadInSecureCluster: a member's configuration names no servers and does not accept an open cluster.
+// TestReloadInSecureCluster checks that a member can reload a configuration that lists no servers and does not allow an
+// open cluster.
 func TestReloadInSecureCluster(t *testing.T) {
-	inSecureBubble(t, func(t *testing.T, c *invited) {
+	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
 		c.joinAll()
 		for _, n := range []*Node{c.Nodes[0], c.Nodes[3]} { // a server and a worker
 			cfg := n.config()

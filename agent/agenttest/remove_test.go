@@ -16,7 +16,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// remove removes a machine and waits until no running agent lists it.
+// remove removes a node and waits until no running agent lists it.
 func (c *Cluster) remove(via *Node, id string) {
 	c.t.Helper()
 	ctx := c.t.Context()
@@ -27,22 +27,23 @@ func (c *Cluster) remove(via *Node, id string) {
 	c.Eventually(2*time.Minute, func() error {
 		plan, err := via.API.PlanRemoval(ctx, id)
 		if err != nil || !plan.Removed || plan.Pending != "" {
-			return fmt.Errorf("the removal: %+v: %w", plan, err)
+			return fmt.Errorf("the removal is incomplete: %+v: %w", plan, err)
 		}
 		for _, n := range c.Nodes {
 			if n.Running() && n.ID() != id &&
 				slices.ContainsFunc(n.agent.Members(), func(m api.Member) bool { return m.ID == id }) {
-				return fmt.Errorf("%s lists it as a member", n.Name)
+				return fmt.Errorf("%s still lists the node as a member", n.Name)
 			}
 		}
-		if nodes, err := c.nodesOf(via); err != nil || nodes[id].ID != "" {
-			return fmt.Errorf("it is listed as a node: %w", err)
+		if nodes, err := c.listNodes(via); err != nil || nodes[id].ID != "" {
+			return fmt.Errorf("the node is still listed: %w", err)
 		}
 		return nil
 	})
 }
 
-// wantAdvice waits until health suggests exactly these commands for its problems, and for its warnings about voters.
+// wantAdvice waits until the health overview suggests exactly these commands for its problems and for its warnings
+// about voters.
 func (c *Cluster) wantAdvice(via *Node, problems, warnings string) {
 	c.t.Helper()
 	commands := func(all []state.Problem) string {
@@ -69,28 +70,28 @@ func (c *Cluster) wantAdvice(via *Node, problems, warnings string) {
 	})
 }
 
-// wantRetired waits until an agent has exited without an error because it was removed, and has left no task behind.
-func (c *Cluster) wantRetired(n *Node) {
+// wantExitAfterRemoval waits until a removed agent has exited without an error and has left no task behind.
+func (c *Cluster) wantExitAfterRemoval(n *Node) {
 	c.t.Helper()
 	c.Eventually(time.Minute, func() error {
 		err, ended := n.Ended()
 		if !ended {
-			return errors.New("the agent of a removed machine keeps running")
+			return errors.New("the agent of a removed node is still running")
 		}
 		if err != nil || !n.agent.Removed() || len(n.Machine.Tasks()) > 0 {
-			c.t.Errorf("%s ended: %v; removed: %t; tasks: %v", n.Name, err, n.agent.Removed(), n.Machine.Tasks())
+			c.t.Errorf("%s exited: %v; removed: %t; tasks: %v", n.Name, err, n.agent.Removed(), n.Machine.Tasks())
 		}
 		return nil
 	})
 	n.Stop()
 }
 
-// TestReplaceDeadServer: in either order, exactly one of the machines that join together takes a dead server's place,
-// by an invitation from before its death. The dead one does not come back.
+// TestReplaceDeadServer checks that exactly one of several machines that join concurrently replaces a failed server,
+// whether they join before or after its removal. The invitation predates the failure. The removed server cannot rejoin.
 func TestReplaceDeadServer(t *testing.T) {
 	for _, joinFirst := range []bool{false, true} {
 		t.Run(fmt.Sprint("join first ", joinFirst), func(t *testing.T) {
-			inSecureBubble(t, func(t *testing.T, c *invited) {
+			inSecureBubble(t, func(t *testing.T, c *secureCluster) {
 				token := c.token
 				c.joinAll()
 				via := c.Nodes[0]
@@ -117,17 +118,17 @@ func TestReplaceDeadServer(t *testing.T) {
 				c.remove(via, id)
 				c.wantAdvice(via, "", "")
 				dead.Restart()
-				c.wantRetired(dead)
-				c.Always(time.Minute, func() error { return c.voters(3) })
+				c.wantExitAfterRemoval(dead)
+				c.Always(time.Minute, func() error { return c.checkVoters(3) })
 			})
 		})
 	}
 }
 
-// TestRemoveLeader: the leader hands over, stops its tasks and exits. It joins again by a new invitation. A worker can
-// be made a server.
+// TestRemoveLeader checks that a removed leader transfers leadership, stops its tasks and exits, and can rejoin with a
+// new invitation. It also checks that a worker can be promoted to a server.
 func TestRemoveLeader(t *testing.T) {
-	inSecureBubble(t, func(t *testing.T, c *invited) {
+	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
 		c.joinAll()
 		leader, worker := c.Leader(), c.Nodes[3]
 		via := c.Others(leader)[0]
@@ -136,7 +137,7 @@ func TestRemoveLeader(t *testing.T) {
 		}
 		c.WaitSettled(via, 4, time.Minute)
 		c.remove(worker, leader.ID())
-		c.wantRetired(leader)
+		c.wantExitAfterRemoval(leader)
 		c.WaitSettled(via, 4, time.Minute)
 		c.wantAdvice(via, "", "drover invite")
 
@@ -145,7 +146,7 @@ func TestRemoveLeader(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			c.instead = &agent.Membership{Token: i.Token, Servers: []string{i.Server}, Role: role}
+			c.nextMembership = &agent.Membership{Token: i.Token, Servers: []string{i.Server}, Role: role}
 			n.Start()
 			c.WaitReady(time.Minute)
 		}
@@ -154,13 +155,13 @@ func TestRemoveLeader(t *testing.T) {
 		c.wantAdvice(via, "", "")
 		join(leader, state.RoleAny)
 		c.wantAdvice(via, "", "")
-		c.Always(time.Minute, func() error { return c.voters(3) })
+		c.Always(time.Minute, func() error { return c.checkVoters(3) })
 	})
 }
 
-// TestRemoveKeepsQuorum: while one of three servers is dead, no other may be removed.
+// TestRemoveKeepsQuorum checks that no healthy server can be removed while one of three is down.
 func TestRemoveKeepsQuorum(t *testing.T) {
-	inSecureBubble(t, func(t *testing.T, c *invited) {
+	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
 		c.joinAll()
 		c.Nodes[2].Die()
 		c.wantAdvice(c.Nodes[0], "drover node remove n3", "")
@@ -174,7 +175,8 @@ func TestRemoveKeepsQuorum(t *testing.T) {
 	})
 }
 
-// TestRemoveFromOpenCluster: servers that run no work and workers stay out, although no key keeps them out.
+// TestRemoveFromOpenCluster checks that a removed server or worker cannot rejoin an open cluster, although the cluster
+// has no keys to revoke.
 func TestRemoveFromOpenCluster(t *testing.T) {
 	t.Parallel()
 	simtime.Test(t, func(t *testing.T) {
@@ -194,12 +196,12 @@ func TestRemoveFromOpenCluster(t *testing.T) {
 				t.Fatalf("plan for %s: %+v, %v", n.Name, plan, err)
 			}
 			c.remove(via, n.ID())
-			c.wantRetired(n)
+			c.wantExitAfterRemoval(n)
 			n.Start()
-			c.wantRetired(n)
+			c.wantExitAfterRemoval(n)
 		}
 		c.WaitSettled(via, 2, time.Minute)
-		c.Always(30*time.Second, func() error { return c.voters(2) })
+		c.Always(30*time.Second, func() error { return c.checkVoters(2) })
 		for _, n := range []*Node{c.Nodes[2], c.Nodes[3]} {
 			n.Wipe()
 			n.Start()
@@ -209,16 +211,17 @@ func TestRemoveFromOpenCluster(t *testing.T) {
 	})
 }
 
-// TestVoterWarnings: one server is deliberate, two are a risk, and one that is left of several is a loss.
+// TestVoterWarnings checks that there is no warning for an intentional single server, but there is one for two servers
+// and for the last of several.
 func TestVoterWarnings(t *testing.T) {
-	inSecureBubble(t, func(t *testing.T, c *invited) {
+	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
 		via, second := c.Nodes[0], c.Nodes[1]
 		c.wantAdvice(via, "", "")
 		second.Start()
-		c.Eventually(time.Minute, func() error { return c.voters(2) })
+		c.Eventually(time.Minute, func() error { return c.checkVoters(2) })
 		c.wantAdvice(via, "", "drover invite")
 		c.remove(via, second.ID())
-		c.wantRetired(second)
+		c.wantExitAfterRemoval(second)
 		c.wantAdvice(via, "", "drover invite")
 		if _, err := via.API.SetWantedServers(t.Context(), 1, api.WriteOptions{}); err != nil {
 			t.Fatal(err)
@@ -226,23 +229,23 @@ func TestVoterWarnings(t *testing.T) {
 		c.Nodes[2].Start()
 		c.WaitReady(time.Minute)
 		c.wantAdvice(via, "", "")
-		c.Always(10*time.Second, func() error { return c.voters(1) })
+		c.Always(10*time.Second, func() error { return c.checkVoters(1) })
 	})
 }
 
-// TestRemovalWithoutTombstoneIsCompleted: a removal below level 4 leaves a node that is declared lost and has no key.
-// The leader completes it. A lost node that has its key stays listed.
+// TestRemovalWithoutTombstoneIsCompleted checks that the leader completes a removal made below feature level 4, which
+// leaves a node that is declared lost and has no key. A lost node that has a key stays listed.
 func TestRemovalWithoutTombstoneIsCompleted(t *testing.T) {
 	inBubble(t, Options{Servers: 1, Clients: 2}, func(t *testing.T, c *Cluster) {
 		via := c.Nodes[0]
 		keyless := c.Nodes[1].ID()
 		lost := c.Nodes[2].ID()
-		c.Nodes[1].Die() // it misses its key
+		c.Nodes[1].Die() // this node never receives a key
 		time.Sleep(2 * time.Minute)
 		if _, err := via.API.Secure(t.Context(), api.WriteOptions{}); err != nil {
 			t.Fatal(err)
 		}
-		c.Eventually(5*time.Minute, func() error { return c.secured(via, "") })
+		c.Eventually(5*time.Minute, func() error { return c.checkSecured(via, "") })
 		c.Nodes[2].Die()
 		time.Sleep(2 * time.Minute)
 		for _, id := range []string{keyless, lost} {
@@ -251,7 +254,7 @@ func TestRemovalWithoutTombstoneIsCompleted(t *testing.T) {
 			}
 		}
 		time.Sleep(10 * time.Second)
-		if nodes, err := c.nodesOf(via); err != nil || nodes[keyless].ID != "" || nodes[lost].ID == "" {
+		if nodes, err := c.listNodes(via); err != nil || nodes[keyless].ID != "" || nodes[lost].ID == "" {
 			t.Errorf("want %s listed and %s not: %+v, %v", lost, keyless, nodes, err)
 		}
 	})

@@ -53,8 +53,9 @@ func (n *Node) restore(backup []byte) error {
 	return err
 }
 
-// TestRestoreBackup: after an operator's restore nothing is stopped for a while, although the old state knows nothing
-// of what was placed since; then the machines become what it says. Twice, so that generations are seen to grow.
+// TestRestoreBackup checks that no task is stopped right after a restore, although the restored state lacks the newer
+// allocations, and that the nodes then converge on that state. It restores twice to check that the restore generation
+// increases.
 func TestRestoreBackup(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 1}, func(t *testing.T, c *Cluster) {
 		via := c.Nodes[3]
@@ -62,7 +63,7 @@ func TestRestoreBackup(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.WaitSettled(via, 6, 20*time.Second)
-		time.Sleep(15 * time.Second) // until all are healthy, and nothing changes any more
+		time.Sleep(15 * time.Second) // until all allocations are healthy and the state is stable
 		backup := c.backup(via)
 		seen := uint64(0)
 		for range 2 {
@@ -74,7 +75,8 @@ func TestRestoreBackup(t *testing.T) {
 			c.restore(via, backup)
 			c.Always(3*time.Second, func() error {
 				if got := c.Tasks(); got != 11 {
-					return fmt.Errorf("%d tasks run, want 11: nothing is ended before the nodes have spoken", got)
+					return fmt.Errorf("%d tasks are running, want 11: no task may stop before the nodes have reported",
+						got)
 				}
 				return nil
 			})
@@ -87,13 +89,13 @@ func TestRestoreBackup(t *testing.T) {
 			for _, n := range c.Nodes {
 				got := n.generation(t)
 				if got <= seen || got != c.Nodes[0].generation(t) {
-					t.Errorf("node %s remembers restore generation %d, want the same on all, above %d", n.Name, got,
+					t.Errorf("node %s has restore generation %d, want the same on all nodes and above %d", n.Name, got,
 						seen)
 				}
 			}
 			seen = c.Nodes[0].generation(t)
-			if differ := differing(t, backup, c.backup(via)); len(differ) > 0 {
-				t.Errorf("saved, restored and saved again: %v differ", differ)
+			if differ := diffTables(t, backup, c.backup(via)); len(differ) > 0 {
+				t.Errorf("the tables %v differ after saving, restoring and saving again", differ)
 			}
 			if have, err := jobIDs(via); err != nil || have["late"] {
 				t.Errorf("jobs after the restore: %v, %v", have, err)
@@ -102,8 +104,9 @@ func TestRestoreBackup(t *testing.T) {
 	})
 }
 
-// differing are the tables in which two backups differ, but for what the log did since: times and terms.
-func differing(t *testing.T, a, b []byte) []state.Table {
+// diffTables returns the tables that differ between two snapshots. It ignores the metadata table, whose times and terms
+// always advance.
+func diffTables(t *testing.T, a, b []byte) []state.Table {
 	t.Helper()
 	var hashes [2]state.Hashes
 	for i, data := range [][]byte{a, b} {
@@ -116,9 +119,9 @@ func differing(t *testing.T, a, b []byte) []state.Table {
 	return slices.DeleteFunc(hashes[0].Diff(hashes[1]), func(x state.Table) bool { return x == state.TableMeta })
 }
 
-// TestRestoreRevivesStopped: the backup wants what has ended since: service or batch job, stopped or failed. It is
-// placed again within seconds, once, and what a batch job has completed is not.
-func TestRestoreRevivesStopped(t *testing.T) {
+// TestRestoreReplacesStoppedAllocations checks that service and batch allocations that were stopped after the snapshot
+// are placed again, exactly once and within seconds of the restore.
+func TestRestoreReplacesStoppedAllocations(t *testing.T) {
 	inBubble(t, Options{Servers: 3}, func(t *testing.T, c *Cluster) {
 		via, batch := c.Nodes[0], Job("batch", 3)
 		batch.Type = state.JobTypeBatch
@@ -138,17 +141,18 @@ func TestRestoreRevivesStopped(t *testing.T) {
 			}
 		}
 		c.WaitSettled(via, 3, 20*time.Second)
-		time.Sleep(time.Minute) // the nodes' reports are old news
+		time.Sleep(time.Minute) // until the nodes' reports are no longer recent
 		c.restore(via, backup)
 		c.WaitReady(30 * time.Second)
 		if took := c.WaitSettled(via, 9, 2*time.Minute); took > 5*time.Second {
-			t.Errorf("all allocations of the backup run after %s", took)
+			t.Errorf("the snapshot's allocations were running only after %s", took)
 		}
 		c.Always(10*time.Second, func() error { return c.Settled(via, 9) })
 	})
 }
 
-// TestRestoreIntoAnotherCluster: the new cluster runs the jobs on its own machines, and the old one notices nothing.
+// TestRestoreIntoAnotherCluster checks that the new cluster runs the restored jobs on its own nodes, and that the old
+// cluster is unaffected.
 func TestRestoreIntoAnotherCluster(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -156,11 +160,11 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 		network := simnet.New(simnet.Options{})
 		old := New(t, dir, Options{Servers: 1, Clients: 1, Net: network})
 		defer old.Close()
-		young := New(t, dir, Options{Servers: 3, Net: network, Subnet: "10.1.0"})
-		defer young.Close()
+		target := New(t, dir, Options{Servers: 3, Net: network, Subnet: "10.1.0"})
+		defer target.Close()
 		old.WaitReady(30 * time.Second)
-		young.WaitReady(30 * time.Second)
-		for id, c := range map[string]*Cluster{"web": old, "other": young} {
+		target.WaitReady(30 * time.Second)
+		for id, c := range map[string]*Cluster{"web": old, "other": target} {
 			if err := c.Run(c.Nodes[0], Job(id, 4)); err != nil {
 				t.Fatal(err)
 			}
@@ -176,35 +180,35 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 			t.Fatal(err)
 		}
 		old.WaitSettled(old.Nodes[0], 4, 30*time.Second)
-		name, before := clusterOf(t, young), old.Starts()
-		young.restore(young.Nodes[1], old.backup(old.Nodes[0]))
-		young.WaitReady(30 * time.Second)
-		young.WaitSettled(young.Nodes[0], 4, time.Minute)
-		young.WaitRunning(young.Nodes[2], "web", 4, 10*time.Second)
-		young.Always(time.Minute, func() error {
-			return errors.Join(young.Settled(young.Nodes[0], 4),
+		name, before := clusterID(t, target), old.Starts()
+		target.restore(target.Nodes[1], old.backup(old.Nodes[0]))
+		target.WaitReady(30 * time.Second)
+		target.WaitSettled(target.Nodes[0], 4, time.Minute)
+		target.WaitRunning(target.Nodes[2], "web", 4, 10*time.Second)
+		target.Always(time.Minute, func() error {
+			return errors.Join(target.Settled(target.Nodes[0], 4),
 				old.Settled(old.Nodes[0], 4))
 		})
 		if got := old.Starts(); got != before {
 			t.Errorf("the old cluster started %d tasks", got-before)
 		}
-		if got := clusterOf(t, young); got != name {
-			t.Errorf("the new cluster was %s and is %s", name, got)
+		if got := clusterID(t, target); got != name {
+			t.Errorf("the new cluster's ID changed from %s to %s", name, got)
 		}
-		nodes, err := young.nodesOf(young.Nodes[0])
+		nodes, err := target.listNodes(target.Nodes[0])
 		if err != nil || len(nodes) != 5 || nodes[old.Nodes[1].ID()].Status != state.NodeStatusDown {
 			t.Errorf("nodes: %v, %v", nodes, err)
 		}
-		// Its own agents start again and find themselves at home.
-		young.Nodes[2].Crash()
-		young.Nodes[2].Restart()
-		young.WaitReady(30 * time.Second)
-		young.Always(10*time.Second, func() error { return young.Settled(young.Nodes[0], 4) })
+		// The new cluster's agents can still rejoin after a restart.
+		target.Nodes[2].Crash()
+		target.Nodes[2].Restart()
+		target.WaitReady(30 * time.Second)
+		target.Always(10*time.Second, func() error { return target.Settled(target.Nodes[0], 4) })
 	})
 }
 
-// clusterOf is the cluster's name by its leader's word.
-func clusterOf(t *testing.T, c *Cluster) string {
+// clusterID returns the cluster ID that the leader reports.
+func clusterID(t *testing.T, c *Cluster) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
@@ -215,7 +219,8 @@ func clusterOf(t *testing.T, c *Cluster) string {
 	return self.ClusterID
 }
 
-// TestDamagedBackupIsRefused: a backup cut or changed anywhere is refused by the leader, and nothing moves.
+// TestDamagedBackupIsRefused checks that the leader rejects a snapshot that is truncated or corrupted at any offset,
+// and leaves the state unchanged.
 func TestDamagedBackupIsRefused(t *testing.T) {
 	inBubble(t, Options{Servers: 1}, func(t *testing.T, c *Cluster) {
 		via := c.Nodes[0]
@@ -231,9 +236,9 @@ func TestDamagedBackupIsRefused(t *testing.T) {
 			at := rng.IntN(len(backup))
 			flipped := bytes.Clone(backup)
 			flipped[at] ^= 1 << rng.IntN(8)
-			for what, data := range map[string][]byte{"flipped": flipped, "cut": backup[:at]} {
+			for name, data := range map[string][]byte{"flipped": flipped, "cut": backup[:at]} {
 				if err := via.restore(data); err == nil {
-					t.Fatalf("%s at %d of %d: restored", what, at, len(backup))
+					t.Fatalf("%s at %d of %d: restored", name, at, len(backup))
 				}
 			}
 		}
@@ -241,7 +246,7 @@ func TestDamagedBackupIsRefused(t *testing.T) {
 			t.Error("garbage was restored")
 		}
 		if again := c.backup(via); !bytes.Equal(backup, again) {
-			t.Error("the state moved")
+			t.Error("the state changed")
 		}
 		c.Always(5*time.Second, func() error { return c.Settled(via, 4) })
 		if got := via.agent.Self().Stats["state"]; got["jobs"] != generation["jobs"] || c.Starts() != starts {
@@ -250,24 +255,24 @@ func TestDamagedBackupIsRefused(t *testing.T) {
 	})
 }
 
-// TestBegunAnewUnderTheOldName: all servers lose their logs and found the cluster again. The machines that ran work for
-// it end nothing, for however long, and come back when a backup is restored.
-func TestBegunAnewUnderTheOldName(t *testing.T) {
-	for name, config := range map[string]func(int, *config.Config){"servers work too": nil,
-		"servers only serve": serversOnly(3)} {
+// TestRebootstrapWithSameClusterID bootstraps the cluster again after all servers lose their logs. The nodes must keep
+// their tasks running indefinitely, and reconnect when a snapshot is restored.
+func TestRebootstrapWithSameClusterID(t *testing.T) {
+	for name, config := range map[string]func(int, *config.Config){"servers with allocations": nil,
+		"dedicated servers": serversOnly(3)} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, Options{Servers: 3, Clients: 2, Config: config}, begunAnew)
+			inBubble(t, Options{Servers: 3, Clients: 2, Config: config}, testRebootstrap)
 		})
 	}
 }
 
-func begunAnew(t *testing.T, c *Cluster) {
+func testRebootstrap(t *testing.T, c *Cluster) {
 	if err := c.Run(c.Nodes[0], Job("web", 6)); err != nil {
 		t.Fatal(err)
 	}
 	c.WaitSettled(c.Nodes[0], 6, 20*time.Second)
-	time.Sleep(15 * time.Second) // the nodes write down what they have seen
-	backup, name := c.backup(c.Nodes[0]), clusterOf(t, c)
+	time.Sleep(15 * time.Second) // until the nodes have persisted their last index
+	backup, name := c.backup(c.Nodes[0]), clusterID(t, c)
 	starts := c.Starts()
 	for _, n := range c.Servers() {
 		n.Crash()
@@ -284,10 +289,10 @@ func begunAnew(t *testing.T, c *Cluster) {
 		}
 		return nil
 	})
-	if got := clusterOf(t, c); got != name {
-		t.Fatalf("begun anew as %s, was %s", got, name)
+	if got := clusterID(t, c); got != name {
+		t.Fatalf("the cluster ID is %s after the second bootstrap, was %s", got, name)
 	}
-	// The index goes far beyond what the machines have seen, and one of them is started again in between.
+	// Advance the index far beyond what the nodes have seen, then restart one of them.
 	for i := range 300 {
 		if err := c.Run(c.Leader(), Job("none", i%2)); err != nil {
 			t.Fatal(err)
@@ -297,24 +302,24 @@ func begunAnew(t *testing.T, c *Cluster) {
 	c.Nodes[3].Restart()
 	c.Always(2*time.Minute, func() error {
 		if got := c.Tasks(); got != 6 {
-			return fmt.Errorf("%d tasks run, want 6: the servers know nothing of them", got)
+			return fmt.Errorf("%d tasks are running, want 6, although the servers do not know them", got)
 		}
 		return nil
 	})
 	if h := c.Nodes[4].agent.Health(); h.Client.OK || !strings.Contains(h.Client.Message, "snapshot restore") {
-		t.Errorf("a machine that waits says %+v", h.Client)
+		t.Errorf("a waiting node reports %+v", h.Client)
 	}
 	c.restore(c.Nodes[0], backup)
 	c.WaitStatus(c.Nodes[0], state.NodeStatusReady, time.Minute, c.Nodes[3], c.Nodes[4])
-	time.Sleep(5 * time.Second) // what runs is reported anew, pending first
+	time.Sleep(5 * time.Second) // running allocations are reported again, first as pending
 	c.WaitSettled(c.Nodes[0], 6, time.Minute)
 	c.Always(30*time.Second, func() error { return c.Settled(c.Nodes[0], 6) })
 	if got := c.Starts(); got != starts {
-		t.Errorf("%d tasks were started again", got-starts)
+		t.Errorf("%d tasks were restarted", got-starts)
 	}
 }
 
-// serversOnly is the configuration of a cluster whose first n agents run no work.
+// serversOnly returns a configuration hook under which the first n agents run no allocations.
 func serversOnly(n int) func(i int, c *config.Config) {
 	return func(i int, c *config.Config) {
 		if i < n {
@@ -323,7 +328,7 @@ func serversOnly(n int) func(i int, c *config.Config) {
 	}
 }
 
-// generation is the restore generation that the node's agent has written down.
+// generation returns the restore generation in the agent's identity file.
 func (n *Node) generation(t *testing.T) uint64 {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(n.Dir, "node.json"))

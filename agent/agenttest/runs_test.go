@@ -11,8 +11,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// starting is a batch job that starts runs of two seconds.
-func starting(id string, change func(*state.Job)) *state.Job {
+// parentJob returns a batch job whose runs take two seconds. change makes it periodic or parameterized.
+func parentJob(id string, change func(*state.Job)) *state.Job {
 	j := Job(id, 1)
 	j.Type = state.JobTypeBatch
 	g := &j.TaskGroups[0]
@@ -23,8 +23,8 @@ func starting(id string, change func(*state.Job)) *state.Job {
 	return j
 }
 
-// night starts a cluster of idle agents shortly before Berlin's clocks skip 2:00 to 3:00.
-func (c *Cluster) night() {
+// startBeforeDST starts an idle cluster shortly before clocks in Berlin skip from 2:00 to 3:00.
+func (c *Cluster) startBeforeDST() {
 	time.Sleep(time.Until(time.Date(2000, 3, 26, 0, 57, 0, 0, time.UTC)))
 	for _, n := range c.Nodes {
 		n.Start()
@@ -56,17 +56,18 @@ func (c *Cluster) waitRuns(via *Node, job string, want []string) {
 	})
 }
 
-// TestLeaderKilledDuringLaunches: while clocks change, the leader dies fifty times, each time when a run is due, and
-// with it every tenth time its machine. Each slot is launched once, and each dispatch starts one run.
+// TestLeaderKilledDuringLaunches repeatedly kills the leader just as a periodic run is due, across a daylight saving
+// change. Every tenth time, its host loses power too. Each scheduled run must be launched once, and each dispatch must
+// start one run.
 func TestLeaderKilledDuringLaunches(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 1, Idle: true}, func(t *testing.T, c *Cluster) {
-		c.night()
+		c.startBeforeDST()
 		via := c.Nodes[3]
-		backup := starting("backup", func(j *state.Job) {
+		backup := parentJob("backup", func(j *state.Job) {
 			j.Periodic = &state.Periodic{Specs: []string{"*/6 * * * * * *", "30 2 * * *"}, TimeZone: "Europe/Berlin",
 				Enabled: true}
 		})
-		convert := starting("convert", func(j *state.Job) {
+		convert := parentJob("convert", func(j *state.Job) {
 			j.ParameterizedJob = &state.ParameterizedJob{Payload: state.PayloadOptional}
 		})
 		schedule, err := backup.Periodic.Schedule()
@@ -81,14 +82,14 @@ func TestLeaderKilledDuringLaunches(t *testing.T) {
 		}
 		var dispatched []string
 		for i := range *kills {
-			// from 100 ms before a launch, in steps that a commit takes
+			// Start 100 ms before a launch, and advance by about the duration of a commit in each round.
 			time.Sleep(time.Until(schedule.Next(time.Now()).Add(time.Duration(i%20*10-100) * time.Millisecond)))
 			l := c.Leader()
 			if l == nil {
 				t.Fatalf("round %d: no leader", i)
 			}
 			first := make(chan struct{})
-			go func() { // its answer may be lost
+			go func() { // the response to this request may be lost
 				_, _ = c.dispatch(via, i)
 				close(first)
 			}()
@@ -122,7 +123,7 @@ func TestLeaderKilledDuringLaunches(t *testing.T) {
 	})
 }
 
-// dispatch starts a run of the job convert, with a token of its own for each number.
+// dispatch starts a run of the job "convert", using number as the idempotency token.
 func (c *Cluster) dispatch(via *Node, number int) (run string, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
@@ -134,12 +135,12 @@ func (c *Cluster) dispatch(via *Node, number int) (run string, err error) {
 	return resp.DispatchedJobID, nil
 }
 
-// TestMissedRuns: when all servers were away, the latest run that was missed is made up for, and the others are not.
+// TestMissedRuns checks that only the latest missed run is launched after all servers were down.
 func TestMissedRuns(t *testing.T) {
 	inBubble(t, Options{Servers: 1, Idle: true}, func(t *testing.T, c *Cluster) {
-		c.night()
+		c.startBeforeDST()
 		n := c.Nodes[0]
-		if err := c.Run(n, starting("backup", func(j *state.Job) {
+		if err := c.Run(n, parentJob("backup", func(j *state.Job) {
 			j.Periodic = &state.Periodic{Spec: "0 * * * *", TimeZone: "Europe/Berlin", Enabled: true}
 		})); err != nil {
 			t.Fatal(err)

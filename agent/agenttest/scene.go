@@ -11,8 +11,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Split cuts every link between two sets of machines, for some protocols or for all. Whoever asks from outside reaches
-// both.
+// Split partitions the nodes in a from those in b, for the given protocols or, if there are none, for all. Clients
+// outside the cluster can still reach both sides.
 func (c *Cluster) Split(a, b []*Node, protos ...simnet.Proto) {
 	for _, x := range a {
 		for _, y := range b {
@@ -23,17 +23,17 @@ func (c *Cluster) Split(a, b []*Node, protos ...simnet.Proto) {
 	}
 }
 
-// Others are all nodes but these.
-func (c *Cluster) Others(not ...*Node) []*Node {
-	return slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node) bool { return slices.Contains(not, n) })
+// Others returns all nodes except the given ones.
+func (c *Cluster) Others(excluded ...*Node) []*Node {
+	return slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node) bool { return slices.Contains(excluded, n) })
 }
 
-// Servers are the nodes that are servers, whether they run or not.
+// Servers returns all servers, whether or not they are running.
 func (c *Cluster) Servers() []*Node {
 	return slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node) bool { return !n.server })
 }
 
-// Follower is a running server that does not lead.
+// Follower returns a running server that is not the leader, or nil if there is none.
 func (c *Cluster) Follower() *Node {
 	for _, n := range c.Servers() {
 		if n.agent != nil && !n.agent.IsLeader() {
@@ -43,7 +43,7 @@ func (c *Cluster) Follower() *Node {
 	return nil
 }
 
-// WaitStatus waits until the cluster says this of every one of the nodes, and returns how long that took.
+// WaitStatus waits until all the given nodes have the status, and returns the elapsed time.
 func (c *Cluster) WaitStatus(via *Node, status string, limit time.Duration, nodes ...*Node) time.Duration {
 	c.t.Helper()
 	return c.Eventually(limit, func() error {
@@ -60,8 +60,8 @@ func (c *Cluster) WaitStatus(via *Node, status string, limit time.Duration, node
 	})
 }
 
-// Settled says what is not as it should be when count allocations of all jobs together are wanted: every one runs by
-// the cluster's word and on the machine that it names, no slot has two, and nothing else runs on any machine.
+// Settled returns nil if the cluster has converged on count allocations across all jobs: each is reported as running
+// and runs on its assigned node, no two have the same name, and no node runs any other task.
 func (c *Cluster) Settled(via *Node, count int) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
@@ -69,41 +69,41 @@ func (c *Cluster) Settled(via *Node, count int) error {
 	if err != nil {
 		return err
 	}
-	where, slots := map[string]string{}, map[string]string{}
+	nodeByAlloc, allocByName := map[string]string{}, map[string]string{}
 	for _, a := range allocs {
 		if a.DesiredStatus != state.DesiredRun || a.ClientStatus != state.ClientRunning {
 			continue
 		}
-		if other, twice := slots[a.Name]; twice {
-			return fmt.Errorf("%s runs twice: %s and %s", a.Name, other, a.ID)
+		if other, duplicate := allocByName[a.Name]; duplicate {
+			return fmt.Errorf("%s is running twice: %s and %s", a.Name, other, a.ID)
 		}
-		where[a.ID], slots[a.Name] = a.NodeName, a.ID
+		nodeByAlloc[a.ID], allocByName[a.Name] = a.NodeName, a.ID
 	}
-	if len(where) != count {
-		return fmt.Errorf("%d of %d copies run", len(where), count)
+	if len(nodeByAlloc) != count {
+		return fmt.Errorf("%d of %d allocations are running", len(nodeByAlloc), count)
 	}
 	for _, n := range c.Nodes {
 		for _, id := range n.Machine.Running() {
-			if where[id.AllocID] != n.Name {
-				return fmt.Errorf("machine %s runs %s, which the cluster has on %q", n.Name, id.AllocID,
-					where[id.AllocID])
+			if nodeByAlloc[id.AllocID] != n.Name {
+				return fmt.Errorf("node %s is running %s, which the cluster has assigned to %q", n.Name, id.AllocID,
+					nodeByAlloc[id.AllocID])
 			}
-			delete(where, id.AllocID)
+			delete(nodeByAlloc, id.AllocID)
 		}
 	}
-	if len(where) > 0 {
-		return fmt.Errorf("on no machine: %v", where)
+	if len(nodeByAlloc) > 0 {
+		return fmt.Errorf("allocations are reported as running but have no task: %v", nodeByAlloc)
 	}
 	return nil
 }
 
-// WaitSettled waits until Settled has nothing to say.
+// WaitSettled waits until Settled returns nil, and returns the elapsed time.
 func (c *Cluster) WaitSettled(via *Node, count int, limit time.Duration) time.Duration {
 	c.t.Helper()
 	return c.Eventually(limit, func() error { return c.Settled(via, count) })
 }
 
-// Guard asks how the eviction guard stands over the default pool.
+// Guard returns the status of the eviction guard for the default node pool.
 func (c *Cluster) Guard(via *Node) (api.PoolGuard, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
@@ -119,7 +119,7 @@ func (c *Cluster) Guard(via *Node) (api.PoolGuard, error) {
 	return api.PoolGuard{}, nil
 }
 
-// Voters are the names of the servers that have a vote, by an agent's word.
+// Voters queries an agent and returns the sorted names of the Raft voters.
 func (c *Cluster) Voters(via *Node) ([]string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
@@ -137,7 +137,7 @@ func (c *Cluster) Voters(via *Node) ([]string, error) {
 	return out, nil
 }
 
-// WaitVoters waits until exactly these servers have a vote and the configuration has nobody else.
+// WaitVoters waits until exactly the given servers are Raft voters, and returns the elapsed time.
 func (c *Cluster) WaitVoters(via *Node, limit time.Duration, nodes ...*Node) time.Duration {
 	c.t.Helper()
 	var want []string

@@ -14,64 +14,65 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestSecure: a running open cluster becomes a secure one while jobs are registered. No task is started again, nothing
-// that was acknowledged is lost, and an agent that was away is let in by an invitation only; its tasks run on.
+// TestSecure converts a running open cluster to a secure one while jobs are being registered. No task may restart and
+// no acknowledged write may be lost. An agent that was offline needs an invitation to rejoin, and its tasks keep
+// running.
 func TestSecure(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 3}, func(t *testing.T, c *Cluster) {
 		ctx := context.Background()
 		via := c.Nodes[3]
-		away := c.Nodes[5]
+		offline := c.Nodes[5]
 		if err := c.Run(via, Job("web", 12)); err != nil {
 			t.Fatal(err)
 		}
 		c.WaitSettled(via, 12, 30*time.Second)
-		away.Crash()
-		time.Sleep(2 * time.Minute) // it is not waited for any more
+		offline.Crash()
+		time.Sleep(2 * time.Minute) // until the conversion no longer waits for the node
 		before := c.Starts()
 
-		registered := c.registerUntil(t, via, func() error { return c.secured(via, "") }, func() {
+		registered := c.registerUntil(t, via, func() error { return c.checkSecured(via, "") }, func() {
 			if _, err := via.API.Secure(ctx, api.WriteOptions{}); err != nil {
 				t.Error(err)
 			}
 		})
 		if c.Starts() != before {
-			t.Errorf("%d tasks were started again", c.Starts()-before)
+			t.Errorf("%d tasks were restarted", c.Starts()-before)
 		}
 		for _, id := range registered {
 			if _, _, err := via.API.Job(ctx, id, api.QueryOptions{}); err != nil {
-				t.Errorf("job %s was acknowledged: %v", id, err)
+				t.Errorf("acknowledged job %s: %v", id, err)
 			}
 		}
-		t.Logf("%d jobs were registered meanwhile", len(registered))
+		t.Logf("%d jobs were registered during the conversion", len(registered))
 		for _, n := range c.Nodes[:5] {
 			if !n.agent.Secured() {
 				t.Errorf("%s has no keys", n.Name)
 			}
 		}
 		view, err := via.API.Keys(ctx)
-		if err != nil || len(view.Absent) != 1 || view.Absent[0].Name != away.Name {
+		if err != nil || len(view.Absent) != 1 || view.Absent[0].Name != offline.Name {
 			t.Errorf("%+v, %v", view, err)
 		}
 
-		t.Log("all agents are started again, with the configuration that they had")
+		t.Log("all agents restart with their previous configuration")
 		for _, n := range c.Nodes[:5] {
 			n.Stop()
 			n.Start()
 			time.Sleep(5 * time.Second)
 		}
-		c.Eventually(time.Minute, func() error { return c.voters(3) })
+		c.Eventually(time.Minute, func() error { return c.checkVoters(3) })
 		c.WaitStatus(via, state.NodeStatusReady, time.Minute, c.Nodes[:5]...)
 
-		t.Log("who was away is refused, and comes back by an invitation")
-		away.Restart()
+		t.Log("the offline agent is rejected, and rejoins with an invitation")
+		offline.Restart()
 		time.Sleep(10 * time.Second)
 		if !strings.Contains(string(c.logs.Bytes()), "join it by an invitation: `drover join`") {
-			t.Error("it does not say what to do")
+			t.Error("the logs do not explain how to rejoin")
 		}
-		if status, err := c.NodeStatus(via); err != nil || status[away.Name] == state.NodeStatusReady {
-			t.Errorf("who has no keys is let in: %v, %v", status, err)
+		if status, err := c.NodeStatus(via); err != nil || status[offline.Name] == state.NodeStatusReady {
+			t.Errorf("a node without keys was admitted: %v, %v", status, err)
 		}
-		away.Stop()
+		offline.Stop()
 		invitation, err := via.API.Invite(ctx, &api.InvitationRequest{Role: state.RoleWorker})
 		if err != nil {
 			t.Fatal(err)
@@ -79,16 +80,17 @@ func TestSecure(t *testing.T) {
 		c.opts.Membership = func(int) *agent.Membership {
 			return &agent.Membership{Token: invitation.Token, Servers: []string{c.Nodes[0].Host.IP()}}
 		}
-		away.Start()
-		c.WaitStatus(via, state.NodeStatusReady, time.Minute, away)
+		offline.Start()
+		c.WaitStatus(via, state.NodeStatusReady, time.Minute, offline)
 		if c.Starts() != before {
-			t.Errorf("%d tasks were started again", c.Starts()-before)
+			t.Errorf("%d tasks were restarted", c.Starts()-before)
 		}
 	})
 }
 
-// secured says why the cluster is not what it should be: secure, its keys at rest, and all that are there with them.
-func (c *Cluster) secured(via *Node, step string) error {
+// checkSecured returns nil if the cluster is secure and key rotation is at the given step. The step is "" when no
+// rotation is in progress.
+func (c *Cluster) checkSecured(via *Node, step string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	view, err := via.API.Keys(ctx)
@@ -98,7 +100,7 @@ func (c *Cluster) secured(via *Node, step string) error {
 	return err
 }
 
-func (c *Cluster) voters(want int) error {
+func (c *Cluster) checkVoters(want int) error {
 	leader := c.Leader()
 	if leader == nil {
 		return errors.New("no leader")
@@ -110,13 +112,13 @@ func (c *Cluster) voters(want int) error {
 		}
 	}
 	if voters != want {
-		return fmt.Errorf("%d servers vote", voters)
+		return fmt.Errorf("the cluster has %d voters", voters)
 	}
 	return nil
 }
 
-// registerUntil registers a job every 100 ms, from before begin until done has nothing to say, and returns those that
-// were acknowledged.
+// registerUntil registers a job every 100 ms, from before it calls begin until done returns nil. It returns the IDs of
+// the acknowledged jobs.
 func (c *Cluster) registerUntil(t *testing.T, via *Node, done func() error, begin func()) (acknowledged []string) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -133,13 +135,14 @@ func (c *Cluster) registerUntil(t *testing.T, via *Node, done func() error, begi
 	}()
 	time.Sleep(time.Second)
 	begin()
-	t.Logf("it took %s", c.Eventually(2*time.Minute, done))
+	t.Logf("finished after %s", c.Eventually(2*time.Minute, done))
 	time.Sleep(time.Second)
 	cancel()
 	return <-all
 }
 
-// TestSecureNeedsAllServers: also one that died so lately that gossip does not know.
+// TestSecureNeedsAllServers checks that the conversion is refused while a server is down, even if gossip has not
+// detected the failure yet.
 func TestSecureNeedsAllServers(t *testing.T) {
 	inBubble(t, Options{Servers: 3}, func(t *testing.T, c *Cluster) {
 		time.Sleep(2 * time.Second)
@@ -151,7 +154,8 @@ func TestSecureNeedsAllServers(t *testing.T) {
 	})
 }
 
-// TestSecureByDefault: the only server of a new cluster needs no flag to be a secure one where others can reach it.
+// TestSecureByDefault checks that the only server of a new cluster creates a secure cluster, without any flag, when it
+// listens on a reachable address.
 func TestSecureByDefault(t *testing.T) {
 	o := Options{Servers: 1, Idle: true, Config: func(_ int, c *config.Config) { c.Insecure = false }}
 	inBubble(t, o, func(t *testing.T, c *Cluster) {
@@ -166,7 +170,8 @@ func TestSecureByDefault(t *testing.T) {
 	})
 }
 
-// TestSecureWaitsForTheLastKeys: until an agent has fetched them, it accepts plaintext, and then closes it.
+// TestSecureWaitsForTheLastKeys checks that the conversion is reported as complete only after every agent has fetched
+// its keys and stopped accepting plaintext.
 func TestSecureWaitsForTheLastKeys(t *testing.T) {
 	inBubble(t, Options{Servers: 1, Clients: 3}, func(t *testing.T, c *Cluster) {
 		via := c.Nodes[0]
@@ -174,12 +179,12 @@ func TestSecureWaitsForTheLastKeys(t *testing.T) {
 		if _, err := via.API.Secure(t.Context(), api.WriteOptions{}); err != nil {
 			t.Fatal(err)
 		}
-		for began := time.Now(); ; time.Sleep(5 * time.Millisecond) {
+		for start := time.Now(); ; time.Sleep(5 * time.Millisecond) {
 			view, err := via.API.Keys(t.Context())
 			if err == nil && view.Secured && view.Step == "" && len(view.Waiting) == 0 {
 				break
 			}
-			if time.Since(began) > time.Minute {
+			if time.Since(start) > time.Minute {
 				t.Fatalf("not secure after a minute: %+v, %v", view, err)
 			}
 		}

@@ -15,9 +15,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestAnyOrder: the agents start one after the other, the machines that only run work first. Nothing begins before all
-// servers are there, and then by itself.
-func TestAnyOrder(t *testing.T) {
+// TestStartInAnyOrder starts the agents one at a time in different orders. The cluster must bootstrap automatically
+// once all servers are up, and not before.
+func TestStartInAnyOrder(t *testing.T) {
 	for _, order := range [][]int{{3, 4, 2, 0, 1}, {1, 3, 0, 4, 2}} {
 		t.Run(fmt.Sprint(order), func(t *testing.T) {
 			inBubble(t, Options{Servers: 3, Clients: 2, Idle: true}, func(t *testing.T, c *Cluster) {
@@ -27,7 +27,7 @@ func TestAnyOrder(t *testing.T) {
 						servers++
 					}
 					if l := c.Leader(); l != nil && servers < 3 {
-						t.Fatalf("%s leads with %d of 3 servers", l.Name, servers)
+						t.Fatalf("%s is the leader with only %d of 3 servers", l.Name, servers)
 					}
 					c.Nodes[i].Start()
 					time.Sleep(8 * time.Second)
@@ -39,12 +39,12 @@ func TestAnyOrder(t *testing.T) {
 	}
 }
 
-// TestFourthServer is taken in, gets a vote, and replaces one that dies for good.
+// TestFourthServer checks that a fourth server joins, becomes a voter, and replaces a server that fails permanently.
 func TestFourthServer(t *testing.T) {
 	o := Options{Servers: 3}
 	o.Config = func(i int, c *config.Config) {
 		if i == 3 {
-			c.Server.BootstrapExpect = 0 // it founds nothing
+			c.Server.BootstrapExpect = 0 // joins without bootstrapping
 		}
 	}
 	inBubble(t, o, func(t *testing.T, c *Cluster) {
@@ -55,26 +55,27 @@ func TestFourthServer(t *testing.T) {
 		fourth := c.Add(true)
 		fourth.Start()
 		took := c.WaitVoters(c.Nodes[0], 15*time.Second, c.Nodes...)
-		t.Log("the fourth server votes after", took)
+		t.Log("the fourth server became a voter after", took)
 		c.WaitReady(15 * time.Second)
 		dead := c.Follower()
 		dead.Die()
 		c.Always(25*time.Second, func() error {
 			voters, err := c.Voters(fourth)
 			if err == nil && len(voters) != 4 {
-				err = fmt.Errorf("a server that was dead for a moment was removed: %v", voters)
+				err = fmt.Errorf("a server was removed after only a brief outage: %v", voters)
 			}
 			return err
 		})
 		c.WaitVoters(fourth, time.Minute, c.Others(dead)...)
-		// With three of three the death of one more is survived.
+		// With three healthy voters, the cluster survives another failure.
 		c.Leader().Die()
 		c.Eventually(10*time.Second, func() error { return c.Run(fourth, Job("late", 0)) })
 	})
 }
 
-// TestDeadServerIsExpectedBack: without a replacement nobody is removed, however long it takes.
-func TestDeadServerIsExpectedBack(t *testing.T) {
+// TestDeadServerIsKeptWithoutReplacement checks that a failed server stays a voter for as long as there is no
+// replacement.
+func TestDeadServerIsKeptWithoutReplacement(t *testing.T) {
 	inBubble(t, Options{Servers: 3}, func(t *testing.T, c *Cluster) {
 		dead := c.Follower()
 		dead.Crash()
@@ -89,31 +90,32 @@ func TestDeadServerIsExpectedBack(t *testing.T) {
 	})
 }
 
-// TestServerOutOfTouchAnswersNoPolls: a server that hears of no leader must
-// not go on answering its own node from old state.
-func TestServerOutOfTouchAnswersNoPolls(t *testing.T) {
+// TestPartitionedServerRejectsPolls checks that a server without contact to a leader stops responding to its own node's
+// polls from stale state.
+func TestPartitionedServerRejectsPolls(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 1}, func(t *testing.T, c *Cluster) {
-		lone := c.Follower()
+		isolated := c.Follower()
 		c.Eventually(10*time.Second, func() error {
-			if h := lone.agent.Health(); !h.Client.OK {
+			if h := isolated.agent.Health(); !h.Client.OK {
 				return errors.New(h.Client.Message)
 			}
 			return nil
 		})
-		time.Sleep(5 * time.Second) // it has all that its node has seen: its answers would be taken
-		c.Split([]*Node{lone}, c.Others(lone))
+		// until the server has caught up with its node, which would then accept its responses
+		time.Sleep(5 * time.Second)
+		c.Split([]*Node{isolated}, c.Others(isolated))
 		time.Sleep(5 * time.Second)
 		c.Eventually(20*time.Second, func() error {
-			health := lone.agent.Health()
+			health := isolated.agent.Health()
 			if health.Client == nil || health.Client.OK {
-				return errors.New("the node of a server that hears of no leader thinks itself well")
+				return errors.New("the node of a server without a leader reports itself as healthy")
 			}
 			return nil
 		})
 		c.Net.Heal()
 		c.WaitReady(time.Minute)
 		c.Eventually(15*time.Second, func() error {
-			if h := lone.agent.Health(); !h.Client.OK || !h.Server.OK {
+			if h := isolated.agent.Health(); !h.Client.OK || !h.Server.OK {
 				return fmt.Errorf("health after healing: %+v %+v", *h.Client, *h.Server)
 			}
 			return nil
@@ -121,13 +123,14 @@ func TestServerOutOfTouchAnswersNoPolls(t *testing.T) {
 	})
 }
 
-// TestAnotherServerWithoutGossip: a node whose gossip is cut finds another server when the one that it asks dies.
-func TestAnotherServerWithoutGossip(t *testing.T) {
+// TestServerFailoverWithoutGossip checks that a node whose gossip is blocked switches to another server when the server
+// that it polls fails.
+func TestServerFailoverWithoutGossip(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 1}, func(t *testing.T, c *Cluster) {
 		client := c.Nodes[3]
 		time.Sleep(5 * time.Second)
 		c.Split([]*Node{client}, c.Servers(), simnet.Gossip)
-		time.Sleep(30 * time.Second) // the servers are dead to it
+		time.Sleep(30 * time.Second) // until the node's gossip marks the servers as failed
 		c.Leader().Die()
 		var via *Node
 		c.Eventually(10*time.Second, func() error {
@@ -146,7 +149,7 @@ func TestAnotherServerWithoutGossip(t *testing.T) {
 	})
 }
 
-// removePeer asks an agent to take a server out of the configuration.
+// removePeer requests the removal of a server from the Raft configuration.
 func (c *Cluster) removePeer(via *Node, id string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
@@ -154,8 +157,8 @@ func (c *Cluster) removePeer(via *Node, id string) error {
 	return err
 }
 
-// TestUnsafeRemovalIsRefused: a server without which nothing could be written any more stays, and the refusal says the
-// figures and what to do; nothing has changed then. One that nobody needs goes, dead or alive.
+// TestUnsafeRemovalIsRefused checks that a server that is needed for quorum cannot be removed, and that the error gives
+// the voter counts and a fix. The failed server can be removed.
 func TestUnsafeRemovalIsRefused(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 1, Config: serversOnly(3)}, func(t *testing.T, c *Cluster) {
 		via, dead := c.Nodes[3], c.Follower()
@@ -183,7 +186,7 @@ func TestUnsafeRemovalIsRefused(t *testing.T) {
 		})
 		c.WaitVoters(via, time.Second, c.Servers()...)
 		if err := c.removePeer(via, deadID); err != nil {
-			t.Fatalf("remove the dead one: %v", err)
+			t.Fatalf("remove the failed server: %v", err)
 		}
 		left := c.Servers()
 		left = slices.DeleteFunc(left, func(n *Node) bool { return n == dead })
@@ -194,8 +197,8 @@ func TestUnsafeRemovalIsRefused(t *testing.T) {
 	})
 }
 
-// TestLiveServerMayBeRemoved: as long as the others are a majority an operator's word counts; the server is then taken
-// in anew, for it still gossips.
+// TestLiveServerMayBeRemoved checks that an operator can remove a live server if the others form a quorum. The server
+// is then added back, because it is still gossiping.
 func TestLiveServerMayBeRemoved(t *testing.T) {
 	inBubble(t, Options{Servers: 3}, func(t *testing.T, c *Cluster) {
 		f := c.Follower()

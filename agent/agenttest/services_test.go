@@ -13,17 +13,19 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// offering is a job whose allocations serve under its name once somebody listens at port 8080 of their node.
-func offering(name string, count int) *state.Job {
-	j := rolled(name, count, "1")
+// serviceJob returns a job with a service of the same name. Each allocation becomes ready once port 8080 of its node
+// accepts connections.
+func serviceJob(name string, count int) *state.Job {
+	j := rollingJob(name, count, "1")
 	j.Constraints = append(j.Constraints, state.Constraint{Operand: state.OperandDistinctHosts})
 	j.TaskGroups[0].Services = []state.Service{{Name: name, Provider: "nomad", PortLabel: "8080",
 		Checks: []state.ServiceCheck{{Name: "up", Type: state.CheckTCP, Interval: time.Second, Timeout: time.Second}}}}
 	return j
 }
 
-// serving are the machines behind a service, as a node knows it.
-func serving(n *Node, name string) (names []string) {
+// endpointNodes returns the sorted names of the nodes that have an endpoint of a service, according to n's service
+// table.
+func endpointNodes(n *Node, name string) (names []string) {
 	table := n.agent.NetTable()
 	if table == nil {
 		return nil
@@ -37,8 +39,8 @@ func serving(n *Node, name string) (names []string) {
 	return names
 }
 
-// waitServing waits until nodes know the same of a service.
-func (c *Cluster) waitServing(name string, want []*Node, limit time.Duration, asked ...*Node) time.Duration {
+// waitEndpoints waits until each of the observers sees a service's endpoints on exactly the nodes in want.
+func (c *Cluster) waitEndpoints(name string, want []*Node, limit time.Duration, observers ...*Node) time.Duration {
 	c.t.Helper()
 	var names []string
 	for _, n := range want {
@@ -46,20 +48,20 @@ func (c *Cluster) waitServing(name string, want []*Node, limit time.Duration, as
 	}
 	slices.Sort(names)
 	return c.Eventually(limit, func() error {
-		for _, n := range asked {
-			if got := serving(n, name); !slices.Equal(got, names) {
-				return fmt.Errorf("%s knows %v behind %s, want %v", n.Name, got, name, names)
+		for _, n := range observers {
+			if got := endpointNodes(n, name); !slices.Equal(got, names) {
+				return fmt.Errorf("%s sees the endpoints %v for %s, want %v", n.Name, got, name, names)
 			}
 		}
 		return nil
 	})
 }
 
-// spread is how long it takes from when the leader knows who serves until all nodes do.
-func (c *Cluster) spread(name string, want []*Node) time.Duration {
+// propagationDelay returns the time from when the leader has the wanted number of endpoints until all nodes have it.
+func (c *Cluster) propagationDelay(name string, want []*Node) time.Duration {
 	c.t.Helper()
 	var known time.Time
-	for began := time.Now(); time.Since(began) < 10*time.Second; time.Sleep(time.Millisecond) {
+	for start := time.Now(); time.Since(start) < 10*time.Second; time.Sleep(time.Millisecond) {
 		all, _, err := c.Leader().API.Service(c.t.Context(), name, false, api.QueryOptions{})
 		if err != nil {
 			c.t.Fatal(err)
@@ -67,17 +69,17 @@ func (c *Cluster) spread(name string, want []*Node) time.Duration {
 		if known.IsZero() && len(all) == len(want) {
 			known = time.Now()
 		}
-		if !slices.ContainsFunc(c.Nodes, func(n *Node) bool { return len(serving(n, name)) != len(want) }) {
+		if !slices.ContainsFunc(c.Nodes, func(n *Node) bool { return len(endpointNodes(n, name)) != len(want) }) {
 			return time.Since(known)
 		}
 	}
-	c.t.Fatalf("not all nodes know %d allocations behind %s", len(want), name)
+	c.t.Fatalf("not all nodes see %d endpoints for %s", len(want), name)
 	return 0
 }
 
-// TestServicesEverywhere: every node learns who serves as soon as the cluster knows it, also one that was cut off. When
-// all servers are gone, names go on, and who dies leaves.
-func TestServicesEverywhere(t *testing.T) {
+// TestEndpointsReachEveryNode checks that every node learns of endpoint changes promptly, including a node that was
+// partitioned. When all servers are down, services still resolve, and the endpoints of a failed node are removed.
+func TestEndpointsReachEveryNode(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 4}, func(t *testing.T, c *Cluster) {
 		servers := c.Servers()
 		clients := c.Others(servers...)
@@ -90,7 +92,7 @@ func TestServicesEverywhere(t *testing.T) {
 				ln.Close()
 			}
 		}()
-		job := offering("web", 4)
+		job := serviceJob("web", 4)
 		job.Constraints = append(job.Constraints, state.Constraint{
 			LTarget: "${node.unique.name}", Operand: state.OperandSetContainsAny,
 			RTarget: clients[0].Name + "," + clients[1].Name + "," + clients[2].Name + "," + clients[3].Name,
@@ -98,61 +100,61 @@ func TestServicesEverywhere(t *testing.T) {
 		if err := c.Run(servers[0], job); err != nil {
 			t.Fatal(err)
 		}
-		c.waitServing("web", clients, time.Minute, c.Nodes...)
+		c.waitEndpoints("web", clients, time.Minute, c.Nodes...)
 
-		again := clients[3]
-		again.Crash()
-		c.Net.Restart(again.Host)
-		listeners[again] = serve(t, again, "8080")
-		again.Start()
+		restarted := clients[3]
+		restarted.Crash()
+		c.Net.Restart(restarted.Host)
+		listeners[restarted] = serve(t, restarted, "8080")
+		restarted.Start()
 		c.Always(10*time.Second, func() error {
-			if got := serving(servers[0], "web"); len(got) != 4 {
-				return fmt.Errorf("while an agent was started again only %v served", got)
+			if got := endpointNodes(servers[0], "web"); len(got) != 4 {
+				return fmt.Errorf("during an agent restart, the only endpoints were %v", got)
 			}
 			return nil
 		})
 
-		sick := clients[0]
-		listeners[sick].Close()
-		if took := c.spread("web", clients[1:]); took > 50*time.Millisecond {
-			t.Errorf("all nodes knew of a failing check %s after the leader", took)
+		failing := clients[0]
+		listeners[failing].Close()
+		if took := c.propagationDelay("web", clients[1:]); took > 50*time.Millisecond {
+			t.Errorf("a failing check reached all nodes %s after the leader", took)
 		}
 
-		away := clients[1]
-		c.Split([]*Node{away}, c.Others(away))
-		listeners[sick] = serve(t, sick, "8080")
-		c.waitServing("web", clients, 30*time.Second, c.Others(away)...)
+		offline := clients[1]
+		c.Split([]*Node{offline}, c.Others(offline))
+		listeners[failing] = serve(t, failing, "8080")
+		c.waitEndpoints("web", clients, 30*time.Second, c.Others(offline)...)
 		time.Sleep(30 * time.Second)
 		c.Net.Heal()
-		if took := c.waitServing("web", clients, 10*time.Second, away); took > 2*time.Second {
-			t.Errorf("a node that was cut off knew of a service after %s", took)
+		if took := c.waitEndpoints("web", clients, 10*time.Second, offline); took > 2*time.Second {
+			t.Errorf("a node that was partitioned caught up only after %s", took)
 		}
 
 		for _, n := range servers {
 			n.Die()
 		}
 		c.Always(time.Minute, func() error {
-			if got := serving(away, "web"); len(got) != 4 {
-				return fmt.Errorf("without servers %v serve", got)
+			if got := endpointNodes(offline, "web"); len(got) != 4 {
+				return fmt.Errorf("without servers, the endpoints are %v", got)
 			}
 			return nil
 		})
-		sick.Die()
-		c.waitServing("web", clients[1:], time.Minute, clients[1:]...)
+		failing.Die()
+		c.waitEndpoints("web", clients[1:], time.Minute, clients[1:]...)
 	})
 }
 
-// TestFlappingCheck: an allocation whose check keeps changing stays out of its service until it has worked for a while.
-// Hardly any of the changes are stored.
+// TestFlappingCheck checks that an allocation with a flapping health check stays out of its service until the check has
+// passed for a while, and that few of the changes are stored.
 func TestFlappingCheck(t *testing.T) {
 	inBubble(t, Options{Servers: 1}, func(t *testing.T, c *Cluster) {
 		n := c.Nodes[0]
 		ln := serve(t, n, "8080")
-		if err := c.Run(n, offering("web", 1)); err != nil {
+		if err := c.Run(n, serviceJob("web", 1)); err != nil {
 			t.Fatal(err)
 		}
-		c.waitServing("web", c.Nodes, time.Minute, n)
-		time.Sleep(time.Minute) // its roll-out has ended
+		c.waitEndpoints("web", c.Nodes, time.Minute, n)
+		time.Sleep(time.Minute) // until the deployment has finished
 		stored := map[uint64]bool{c.waitCheck("web", state.CheckPassing, time.Second).ModifyIndex: true}
 		for range 150 {
 			ln.Close()
@@ -170,24 +172,25 @@ func TestFlappingCheck(t *testing.T) {
 		if err != nil || len(all) != 1 || !strings.Contains(all[0].Why, "it changed 3 times within 1m") {
 			t.Errorf("%v, %+v", err, all)
 		}
-		if took := c.waitServing("web", c.Nodes, time.Minute, n); took < 27*time.Second || took > 32*time.Second {
-			t.Errorf("it serves %s after it began to work", took)
+		if took := c.waitEndpoints("web", c.Nodes, time.Minute, n); took < 27*time.Second || took > 32*time.Second {
+			t.Errorf("the endpoint returned %s after the check recovered", took)
 		}
 	})
 }
 
-// TestServiceKeepsItsAddress while its job is stopped, started and removed, leaders change and an old state returns.
+// TestServiceKeepsItsAddress checks that a service's address survives a job restart, a leader change, a purge and a
+// snapshot restore.
 func TestServiceKeepsItsAddress(t *testing.T) {
 	inBubble(t, Options{Servers: 3}, func(t *testing.T, c *Cluster) {
 		run := func() {
 			t.Helper()
-			if err := c.Run(c.Nodes[0], offering("web", 1)); err != nil {
+			if err := c.Run(c.Nodes[0], serviceJob("web", 1)); err != nil {
 				t.Fatal(err)
 			}
 		}
 		run()
 		number, address := 0, ""
-		keeps := func(after string) {
+		wantSameAddress := func(after string) {
 			t.Helper()
 			c.Eventually(time.Minute, func() error {
 				s, err := c.Nodes[0].API.FindService(t.Context(), "web", api.QueryOptions{})
@@ -198,7 +201,7 @@ func TestServiceKeepsItsAddress(t *testing.T) {
 					address = s.Address
 				}
 				if s.Address == "" || s.Address != address {
-					t.Fatalf("after %s the service is at %q, before at %q", after, s.Address, address)
+					t.Fatalf("after %s, the service has the address %q, was %q", after, s.Address, address)
 				}
 				for _, n := range c.Nodes {
 					v := n.agent.NetTable().Service(state.ServiceKey{Namespace: "default", Name: "web"})
@@ -209,7 +212,7 @@ func TestServiceKeepsItsAddress(t *testing.T) {
 						number = v.Number
 					}
 					if v.Number != number {
-						t.Fatalf("after %s, %s has the service at number %d, before at %d", after, n.Name, v.Number,
+						t.Fatalf("after %s, %s has the service number %d, was %d", after, n.Name, v.Number,
 							number)
 					}
 				}
@@ -217,7 +220,7 @@ func TestServiceKeepsItsAddress(t *testing.T) {
 			})
 		}
 		c.WaitRunning(c.Nodes[0], "web", 1, time.Minute)
-		keeps("its beginning")
+		wantSameAddress("registration")
 		backup := c.backup(c.Nodes[0])
 		ctx := t.Context()
 		if _, err := c.Nodes[0].API.StopJob(ctx, "web", false, api.WriteOptions{}); err != nil {
@@ -227,25 +230,25 @@ func TestServiceKeepsItsAddress(t *testing.T) {
 		if _, err := c.Nodes[0].API.StartJob(ctx, "web", api.WriteOptions{}); err != nil {
 			t.Fatal(err)
 		}
-		keeps("a restart of its job")
+		wantSameAddress("a job restart")
 		leader := c.Leader()
 		leader.Crash()
 		c.Eventually(time.Minute, func() error {
 			if now := c.Leader(); now == nil || now == leader {
-				return errors.New("no other server leads")
+				return errors.New("leadership has not moved to another server")
 			}
 			return nil
 		})
 		leader.Restart()
-		keeps("a change of leaders")
+		wantSameAddress("a leader change")
 		if _, err := c.Nodes[0].API.StopJob(ctx, "web", true, api.WriteOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(10 * time.Minute)
 		run()
-		keeps("its job was removed")
+		wantSameAddress("a purge")
 		c.restore(c.Nodes[0], backup)
 		c.WaitReady(30 * time.Second)
-		keeps("a restore")
+		wantSameAddress("a restore")
 	})
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// writerJob is the single writer of the volume pg. It takes 30 s to stop.
+// writerJob returns a job that is the single writer of the volume pg and takes 30 s to stop.
 func writerJob(id string) *state.Job {
 	job := Job(id, 1)
 	g := &job.TaskGroups[0]
@@ -30,11 +30,11 @@ func writerJob(id string) *state.Job {
 func (c *Cluster) purgeOnDownNode(via, home *Node, force bool) (old api.AllocListItem) {
 	c.t.Helper()
 	ctx, w := c.t.Context(), api.WriteOptions{}
-	c.Eventually(time.Minute, func() error { // until the cluster's level is raised
+	c.Eventually(time.Minute, func() error { // retry until the feature level is raised
 		_, err := via.API.CreateVolume(ctx, api.VolumeCreateRequest{Name: "pg", NodeID: home.ID()}, w)
 		return err
 	})
-	c.volume(via, "pg")
+	c.waitVolume(via, "pg")
 	if err := c.Run(via, writerJob("db")); err != nil {
 		c.t.Fatal(err)
 	}
@@ -59,8 +59,9 @@ func (c *Cluster) purgeOnDownNode(via, home *Node, force bool) (old api.AllocLis
 	return old
 }
 
-// TestSingleWriterAfterPurgeOnDownNode: the next writer starts only after the old one has exited. The servers ensure
-// that while they have the claim, and the node does after an operator has released it by mistake.
+// TestSingleWriterAfterPurgeOnDownNode checks that the next writer starts only after the old one has exited. The
+// servers enforce this while they hold the claim, and the node enforces it after an operator has released the claim by
+// mistake.
 func TestSingleWriterAfterPurgeOnDownNode(t *testing.T) {
 	for _, force := range []bool{false, true} {
 		for _, next := range []string{"db", "other"} {
@@ -87,7 +88,8 @@ func TestSingleWriterAfterPurgeOnDownNode(t *testing.T) {
 	}
 }
 
-// TestMoveWaitsForForgottenWriter: the copy has what a writer wrote last, although the servers had forgotten it.
+// TestMoveWaitsForForgottenWriter checks that a moved volume contains the last write of a writer that the servers no
+// longer track.
 func TestMoveWaitsForForgottenWriter(t *testing.T) {
 	inBubble(t, Options{Servers: 1, Clients: 3}, func(t *testing.T, c *Cluster) {
 		via := c.Nodes[0]
@@ -95,7 +97,7 @@ func TestMoveWaitsForForgottenWriter(t *testing.T) {
 		to := c.Nodes[2]
 		c.purgeOnDownNode(via, home, true)
 		c.Net.Heal()
-		log := filepath.Join(c.volume(via, "pg").Path, "log")
+		log := filepath.Join(c.waitVolume(via, "pg").Path, "log")
 		if _, err := via.API.MoveVolume(t.Context(), "pg", to.ID(), api.WriteOptions{}); err != nil {
 			t.Fatal(err)
 		}
@@ -103,10 +105,10 @@ func TestMoveWaitsForForgottenWriter(t *testing.T) {
 		for ; len(home.Machine.Running()) > 0; time.Sleep(time.Second) {
 			last = time.Now().String()
 			if err := os.WriteFile(log, []byte(last), 0o600); err != nil {
-				t.Fatalf("the volume was removed under its writer: %v", err)
+				t.Fatalf("the volume was removed while its writer was running: %v", err)
 			}
 		}
-		v := c.volume(via, "pg")
+		v := c.waitVolume(via, "pg")
 		got, err := os.ReadFile(filepath.Join(v.Path, "log"))
 		if v.NodeID != to.ID() || err != nil || string(got) != last {
 			t.Errorf("the volume is on %s with %q, want %q: %v %s", v.NodeName, got, last, err, v.Problem)

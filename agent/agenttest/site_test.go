@@ -18,16 +18,16 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// site runs the tasks of a cluster as web servers, and observes them from outside. A server listens on the port "http"
-// after START_DELAY. It serves "/" and "/other" unless its file local/config said "bad" at its start or last signal.
+// site runs the tasks of a cluster as web servers and observes them. A server listens on the port "http" after
+// START_DELAY. It serves "/" and "/other", unless its file local/config contained "bad" at its start or last signal.
 type site struct {
 	*Cluster
 	servers sync.WaitGroup
 
-	mu      sync.Mutex
-	running map[*webServer]bool
-	starts  map[string]int // by job
-	fewest  map[string]int // the fewest servers that a job has had since watch was called
+	mu         sync.Mutex
+	running    map[*webServer]bool
+	starts     map[string]int // number of servers started, by job
+	minServing map[string]int // lowest number of working servers since deploy returned, by job
 }
 
 type webServer struct {
@@ -43,7 +43,7 @@ type webServer struct {
 // withSite runs a test on a cluster of three nodes whose tasks are web servers.
 func withSite(t *testing.T, test func(t *testing.T, s *site, via *Node)) {
 	inBubble(t, Options{Servers: 1, Clients: 2}, func(t *testing.T, c *Cluster) {
-		s := &site{Cluster: c, running: map[*webServer]bool{}, starts: map[string]int{}, fewest: map[string]int{}}
+		s := &site{Cluster: c, running: map[*webServer]bool{}, starts: map[string]int{}, minServing: map[string]int{}}
 		for _, n := range c.Nodes {
 			n.Machine.Launch(func(spec runtime.TaskSpec) (fake.Program, error) { return s.launch(n, spec), nil })
 		}
@@ -65,10 +65,10 @@ func (s *site) launch(n *Node, spec runtime.TaskSpec) *webServer {
 		s.running[w] = true
 		s.starts[w.job]++
 	})
-	delay, _ := time.ParseDuration(spec.Env["START_DELAY"]) // none is 0
+	delay, _ := time.ParseDuration(spec.Env["START_DELAY"]) // 0 if unset
 	s.servers.Go(func() {
 		select {
-		case <-time.After(delay + time.Millisecond): // the run before has closed its port by then
+		case <-time.After(delay + time.Millisecond): // by then, the previous run has closed its port
 		case <-ctx.Done():
 			return
 		}
@@ -80,29 +80,29 @@ func (s *site) launch(n *Node, spec runtime.TaskSpec) *webServer {
 		server := &http.Server{Handler: w}
 		defer context.AfterFunc(ctx, func() { server.Close() })()
 		s.locked(func() { w.listening = true })
-		_ = server.Serve(ln) // until it is stopped
+		_ = server.Serve(ln) // returns when the task stops
 	})
 	return w
 }
 
-// locked changes the servers and notes how many each watched job has.
+// locked calls change with s.mu held, and then updates s.minServing.
 func (s *site) locked(change func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	change()
-	for job, fewest := range s.fewest {
+	for job, fewest := range s.minServing {
 		serving := 0
 		for w := range s.running {
 			if w.job == job && w.listening && w.config != "bad" {
 				serving++
 			}
 		}
-		s.fewest[job] = min(fewest, serving)
+		s.minServing[job] = min(fewest, serving)
 	}
 }
 
 func (w *webServer) Signal(syscall.Signal) {
-	text, _ := os.ReadFile(filepath.Join(w.spec.Dirs.Local, "config")) // none is ""
+	text, _ := os.ReadFile(filepath.Join(w.spec.Dirs.Local, "config")) // empty if the file does not exist
 	w.site.locked(func() { w.config = string(text) })
 }
 
@@ -119,9 +119,9 @@ func (w *webServer) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 	})
 }
 
-// siteJob is a service whose check of path runs less often than min_healthy_time.
+// siteJob returns a service job with an HTTP check of path whose interval is longer than min_healthy_time.
 func siteJob(id string, count int, path string) *state.Job {
-	j := rolled(id, count, "1")
+	j := rollingJob(id, count, "1")
 	g := &j.TaskGroups[0]
 	g.Networks = []state.Network{{DynamicPorts: []state.Port{{Label: "http"}}}}
 	g.Services = []state.Service{{Name: id, Provider: "nomad", PortLabel: "http", Checks: []state.ServiceCheck{
@@ -130,7 +130,7 @@ func siteJob(id string, count int, path string) *state.Job {
 	return j
 }
 
-// withConfig gives the job's task the file local/config.
+// withConfig adds a template for the file local/config to the job's task.
 func withConfig(j *state.Job, mode, text string) *state.Job {
 	tpl := state.Template{DestPath: "local/config", EmbeddedTmpl: text, ChangeMode: mode, Perms: "0644"}
 	if mode == state.ChangeSignal {
@@ -140,7 +140,7 @@ func withConfig(j *state.Job, mode, text string) *state.Job {
 	return j
 }
 
-// register registers a job.
+// register registers a job, and fails the test on error.
 func (s *site) register(j *state.Job) {
 	s.t.Helper()
 	if err := s.Run(s.Nodes[0], j); err != nil {
@@ -148,17 +148,17 @@ func (s *site) register(j *state.Job) {
 	}
 }
 
-// deploy registers a job, waits until its deployment has succeeded, and watches it from then on.
+// deploy registers a job, waits until its deployment has succeeded, and starts tracking its lowest number of servers.
 func (s *site) deploy(j *state.Job) {
 	s.t.Helper()
 	s.register(j)
-	if d := s.ended(s.Nodes[0], j.ID, 10*time.Minute); d.Status != state.RolloutSuccessful {
+	if d := s.waitDeployment(s.Nodes[0], j.ID, 10*time.Minute); d.Status != state.RolloutSuccessful {
 		s.t.Fatalf("deployment of %s: %+v", j.ID, d)
 	}
-	s.locked(func() { s.fewest[j.ID] = j.TaskGroups[0].Count })
+	s.locked(func() { s.minServing[j.ID] = j.TaskGroups[0].Count })
 }
 
-func (s *site) put(path, value string) {
+func (s *site) putVariable(path, value string) {
 	s.t.Helper()
 	_, err := s.Nodes[0].API.PutVariable(s.t.Context(), path, map[string]string{"v": value}, nil, api.WriteOptions{})
 	if err != nil {
@@ -166,7 +166,7 @@ func (s *site) put(path, value string) {
 	}
 }
 
-// live returns the allocations of a job that are to run.
+// live returns the allocations of a job whose desired status is run.
 func (s *site) live(job string) (out []api.AllocListItem) {
 	s.t.Helper()
 	all, err := s.Allocs(s.Nodes[0], job)
@@ -181,17 +181,17 @@ func (s *site) live(job string) (out []api.AllocListItem) {
 	return out
 }
 
-// endpoints checks the number of endpoints that the first node has for a service.
+// endpoints returns a check of the number of endpoints that the first node has for a service.
 func (s *site) endpoints(service string, least, most int) func() error {
 	return func() error {
-		if got := len(serving(s.Nodes[0], service)); got < least || got > most {
+		if got := len(endpointNodes(s.Nodes[0], service)); got < least || got > most {
 			return fmt.Errorf("%s has %d endpoints, want %d to %d", service, got, least, most)
 		}
 		return nil
 	}
 }
 
-// configured checks how many running servers of a job have a configuration.
+// configured returns a check of how many running servers of a job have a configuration.
 func (s *site) configured(job, config string, want int) func() error {
 	return func() (err error) {
 		s.locked(func() {
@@ -214,12 +214,12 @@ func (s *site) configured(job, config string, want int) func() error {
 	}
 }
 
-// want checks the fewest servers that a job has had, and how many it has started.
-func (s *site) want(job string, fewest, starts int) {
+// wantCounts checks the lowest number of servers that a job has had, and how many it has started.
+func (s *site) wantCounts(job string, fewest, starts int) {
 	s.t.Helper()
 	var errs []error
 	s.locked(func() {
-		if got := s.fewest[job]; got != fewest {
+		if got := s.minServing[job]; got != fewest {
 			errs = append(errs, fmt.Errorf("%s was down to %d servers, want %d", job, got, fewest))
 		}
 		if got := s.starts[job]; got != starts {

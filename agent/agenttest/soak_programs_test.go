@@ -17,8 +17,8 @@ import (
 	"github.com/drover-io/drover/runtime/fake"
 )
 
-// programs runs the soak test's workload as the tasks of a node's fake driver.
-type programs struct {
+// programRunner runs the soak test's workload as the tasks of a node's fake driver.
+type programRunner struct {
 	node    *Node
 	servers sync.WaitGroup
 
@@ -30,18 +30,18 @@ type programs struct {
 // program is one run of a task.
 type program struct {
 	*workload.Program
-	of       *programs
+	runner   *programRunner
 	process  soak.Process
-	listener net.Listener // nil unless it is a server
+	listener net.Listener // nil unless the program is a server
 }
 
-func runPrograms(n *Node) *programs {
-	all := &programs{node: n}
-	n.Machine.Launch(all.launch)
-	return all
+func runPrograms(n *Node) *programRunner {
+	r := &programRunner{node: n}
+	n.Machine.Launch(r.launch)
+	return r
 }
 
-func (all *programs) launch(spec runtime.TaskSpec) (fake.Program, error) {
+func (r *programRunner) launch(spec runtime.TaskSpec) (fake.Program, error) {
 	mounts := map[string]string{"/alloc": spec.Dirs.Alloc, "/local": spec.Dirs.Local}
 	for _, v := range spec.Volumes {
 		mounts[v.Destination] = v.Source
@@ -50,34 +50,35 @@ func (all *programs) launch(spec runtime.TaskSpec) (fake.Program, error) {
 	if run == nil {
 		return nil, err
 	}
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	all.started++
-	p := &program{Program: run, of: all}
-	p.process = soak.Process{Node: all.node.index, ID: fmt.Sprint(all.node.Name, "/", all.started), Env: spec.Env,
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.started++
+	p := &program{Program: run, runner: r}
+	p.process = soak.Process{Node: r.node.index, ID: fmt.Sprint(r.node.Name, "/", r.started), Env: spec.Env,
 		Transport: p}
-	// A task can start while its agent is being killed. Its host is then down, and it listens when that is back.
+	// A task can start while its agent is being killed. Its host is down then, so the task listens once the host is
+	// back.
 	if err := p.listen(); errors.Is(err, syscall.EADDRINUSE) {
 		return nil, err
 	}
-	all.running = append(all.running, p)
+	r.running = append(r.running, p)
 	return p, nil
 }
 
-func (all *programs) list() (processes []soak.Process) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	for _, p := range all.running {
+func (r *programRunner) list() (processes []soak.Process) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, p := range r.running {
 		processes = append(processes, p.process)
 	}
 	return processes
 }
 
 // listenAgain restores the tasks' listeners: killing an agent closes all listeners of its simulated host.
-func (all *programs) listenAgain() (err error) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	for _, p := range all.running {
+func (r *programRunner) listenAgain() (err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, p := range r.running {
 		err = errors.Join(err, p.listen())
 	}
 	return err
@@ -87,14 +88,14 @@ func (p *program) listen() error {
 	if p.Port() == "" {
 		return nil
 	}
-	ln, err := p.of.node.Host.Listen(context.Background(), ":"+p.Port())
+	ln, err := p.runner.node.Host.Listen(context.Background(), ":"+p.Port())
 	if err != nil {
 		return err
 	}
 	p.listener = ln
-	p.of.servers.Go(func() {
+	p.runner.servers.Go(func() {
 		server := &http.Server{Handler: p}
-		_ = server.Serve(ln) // until the listener is closed
+		_ = server.Serve(ln) // returns when the listener is closed
 		server.Close()
 	})
 	return nil
@@ -107,19 +108,19 @@ func (p *program) Signal(sig syscall.Signal) {
 }
 
 func (p *program) Close() {
-	p.of.mu.Lock()
-	defer p.of.mu.Unlock()
-	p.of.running = slices.DeleteFunc(p.of.running, func(o *program) bool { return o == p })
+	p.runner.mu.Lock()
+	defer p.runner.mu.Unlock()
+	p.runner.running = slices.DeleteFunc(p.runner.running, func(o *program) bool { return o == p })
 	if p.listener != nil {
 		p.listener.Close()
 	}
 }
 
-// RoundTrip calls the program without the network.
+// RoundTrip calls the program directly, bypassing the network.
 func (p *program) RoundTrip(req *http.Request) (*http.Response, error) {
-	p.of.mu.Lock()
-	defer p.of.mu.Unlock()
-	if !slices.Contains(p.of.running, p) {
+	p.runner.mu.Lock()
+	defer p.runner.mu.Unlock()
+	if !slices.Contains(p.runner.running, p) {
 		return nil, syscall.ECONNREFUSED
 	}
 	w := httptest.NewRecorder()

@@ -33,7 +33,7 @@ func TestSoak(t *testing.T) {
 	for i := range *soakSeeds {
 		seed := *soakFirst + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			inSecureBubble(t, func(t *testing.T, c *invited) {
+			inSecureBubble(t, func(t *testing.T, c *secureCluster) {
 				c.joinAll()
 				s := newSoakCluster(c)
 				defer s.close()
@@ -52,14 +52,14 @@ func TestSoak(t *testing.T) {
 
 // soakCluster implements soak.Cluster.
 type soakCluster struct {
-	c        *invited
-	programs []*programs // of each node
+	c        *secureCluster
+	programs []*programRunner // indexed by node
 
-	token   string   // of management: the anonymous policy cannot manage tokens
+	token   string   // management token; the anonymous policy cannot manage tokens
 	clients sync.Map // *api.Client by address
 }
 
-func newSoakCluster(c *invited) *soakCluster {
+func newSoakCluster(c *secureCluster) *soakCluster {
 	admin := &api.ACLTokenRequest{Name: "soak", Type: state.TokenManagement}
 	token, err := c.Leader().Root().CreateACLToken(c.t.Context(), admin)
 	if err != nil {
@@ -96,7 +96,7 @@ func (s *soakCluster) API(node int) *api.Client {
 		created, err := api.New(api.Config{Addr: addr, Token: s.token,
 			Dial: func(ctx context.Context, _, addr string) (net.Conn, error) { return s.c.admin.Dial(ctx, addr) }})
 		if err != nil {
-			panic(err) // the address is that of another client
+			panic(err) // unreachable: the address comes from an existing client
 		}
 		client, _ = s.clients.LoadOrStore(addr, created)
 	}
@@ -168,7 +168,7 @@ func (s *soakCluster) Backends(_ context.Context, node int, of soak.Service, _ i
 				ids = append(ids, e.AllocID)
 			}
 			if len(ids) > 0 && of.Host != "" && len(service.Routes) == 0 {
-				return nil, fmt.Errorf("there is no route for %s", of.Host)
+				return nil, fmt.Errorf("no route for %s", of.Host)
 			}
 		}
 	}
@@ -191,7 +191,7 @@ func (s *soakCluster) Resources(node int) (all []soak.Resource, err error) {
 func (s *soakCluster) Exited(node int) error {
 	n := s.c.Nodes[node]
 	if err, ended := n.Ended(); ended {
-		return fmt.Errorf("the agent of %s has ended: %w", n.Name, err)
+		return fmt.Errorf("the agent of %s has exited: %w", n.Name, err)
 	}
 	select {
 	case code := <-n.exited:
@@ -242,7 +242,7 @@ func (s *soakCluster) Reinstall(ctx context.Context, node int) error {
 		return err
 	}
 	s.c.Nodes[node].Wipe()
-	s.c.instead = &agent.Membership{Token: i.Token, Servers: []string{i.Server}}
+	s.c.nextMembership = &agent.Membership{Token: i.Token, Servers: []string{i.Server}}
 	return s.StartAgent(node)
 }
 

@@ -9,13 +9,14 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestEveryNodeRunsIt: a node that joins runs a system job within a second, and so does one that joins while nobody
-// leads, once somebody does. A new version reaches all of them although the leader dies, one node at a time.
-func TestEveryNodeRunsIt(t *testing.T) {
+// TestSystemJobRunsOnEveryNode checks that a new node runs a system job within a second, and that a node that joins
+// during an election runs it once there is a leader. A new version must reach all nodes, one at a time, although the
+// leader crashes.
+func TestSystemJobRunsOnEveryNode(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 2}, func(t *testing.T, c *Cluster) {
 		via := c.Nodes[3]
-		agent := func(work string) *state.Job {
-			j := rolled("agent", 1, work)
+		agent := func(version string) *state.Job {
+			j := rollingJob("agent", 1, version)
 			j.Type = state.JobTypeSystem
 			j.TaskGroups[0].Migrate = state.MigrateStrategy{}
 			return j
@@ -24,7 +25,7 @@ func TestEveryNodeRunsIt(t *testing.T) {
 			t.Fatal(err)
 		}
 		nodes := len(c.WaitRunning(via, "agent", len(c.Nodes), time.Minute))
-		if d := c.ended(via, "agent", time.Minute); d.Status != state.RolloutSuccessful {
+		if d := c.waitDeployment(via, "agent", time.Minute); d.Status != state.RolloutSuccessful {
 			t.Fatalf("%+v", d)
 		}
 
@@ -36,16 +37,16 @@ func TestEveryNodeRunsIt(t *testing.T) {
 		if err := c.Run(via, agent("2")); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(15 * time.Second) // the first nodes have it
+		time.Sleep(15 * time.Second) // until the first nodes have the new version
 		dead := c.Leader()
-		away := dead.ID()
+		offline := dead.ID()
 		dead.Crash()
 		late := c.Add(false)
 		late.Start()
 		c.Eventually(10*time.Minute, func() error {
 			allocs, err := c.Allocs(via, "agent")
 			if err != nil {
-				return err // nobody leads
+				return err // no leader yet
 			}
 			on, old := map[string]int{}, 0
 			for _, a := range allocs {
@@ -56,12 +57,13 @@ func TestEveryNodeRunsIt(t *testing.T) {
 					t.Fatalf("node %s has %d allocations", a.NodeName, on[a.NodeID])
 				}
 				arrived := a.JobVersion == 1 && a.Health == state.HealthHealthy
-				if a.DesiredStatus == state.DesiredRun && !arrived && a.NodeID != away { // that one returns later
+				// the crashed node returns later
+				if a.DesiredStatus == state.DesiredRun && !arrived && a.NodeID != offline {
 					old++
 				}
 			}
 			if len(on) < nodes {
-				t.Fatalf("%d of %d nodes have an allocation: more than one is without", len(on), nodes+1)
+				t.Fatalf("%d of %d nodes have an allocation: more than one is missing", len(on), nodes+1)
 			}
 			if old > 0 || on[late.ID()] != 1 {
 				return fmt.Errorf("%d of %d are not on the new version, %v", old, len(on), on)
@@ -70,18 +72,18 @@ func TestEveryNodeRunsIt(t *testing.T) {
 		})
 		dead.Restart()
 		c.WaitRunning(via, "agent", nodes+2, time.Minute)
-		if d := c.ended(via, "agent", 5*time.Minute); d.Status != state.RolloutSuccessful {
-			t.Errorf("the roll-out: %+v", d)
+		if d := c.waitDeployment(via, "agent", 5*time.Minute); d.Status != state.RolloutSuccessful {
+			t.Errorf("deployment: %+v", d)
 		}
 	})
 }
 
-// TestStartsAgainOnEveryNode: a system job that is stopped and registered again soon runs on every node, also on one
-// that was cut off again and again.
-func TestStartsAgainOnEveryNode(t *testing.T) {
+// TestSystemJobRestartsOnEveryNode checks that a system job that is stopped and registered again promptly runs on every
+// node, including one that was partitioned repeatedly.
+func TestSystemJobRestartsOnEveryNode(t *testing.T) {
 	inBubble(t, Options{Servers: 1, Clients: 2}, func(t *testing.T, c *Cluster) {
-		via, shaky := c.Nodes[0], c.Nodes[2]
-		job := rolled("agent", 1, "1")
+		via, flaky := c.Nodes[0], c.Nodes[2]
+		job := rollingJob("agent", 1, "1")
 		job.Type = state.JobTypeSystem
 		job.TaskGroups[0].Migrate = state.MigrateStrategy{}
 		if err := c.Run(via, job); err != nil {
@@ -89,10 +91,10 @@ func TestStartsAgainOnEveryNode(t *testing.T) {
 		}
 		c.WaitSettled(via, 3, time.Minute)
 		for range 4 {
-			c.Split([]*Node{shaky}, c.Others(shaky))
-			c.WaitStatus(via, state.NodeStatusDown, time.Minute, shaky)
+			c.Split([]*Node{flaky}, c.Others(flaky))
+			c.WaitStatus(via, state.NodeStatusDown, time.Minute, flaky)
 			c.Net.Heal()
-			c.WaitStatus(via, state.NodeStatusReady, time.Minute, shaky)
+			c.WaitStatus(via, state.NodeStatusReady, time.Minute, flaky)
 		}
 		c.WaitSettled(via, 3, time.Minute)
 		if _, err := via.API.StopJob(t.Context(), "agent", false, api.WriteOptions{}); err != nil {

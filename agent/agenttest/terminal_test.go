@@ -30,8 +30,8 @@ func (c *Cluster) openTerminal(via *Node, alloc string) (*websocket.Conn, error)
 	return conn, err
 }
 
-// terminalSays sends messages, and returns the output, followed by the exit or the error code.
-func (c *Cluster) terminalSays(via *Node, alloc string, messages ...string) (said string) {
+// terminalOutput opens a terminal, sends messages, and returns the output followed by the exit code or error code.
+func (c *Cluster) terminalOutput(via *Node, alloc string, messages ...string) (output string) {
 	c.t.Helper()
 	conn, err := c.openTerminal(via, alloc)
 	if err != nil {
@@ -40,7 +40,8 @@ func (c *Cluster) terminalSays(via *Node, alloc string, messages ...string) (sai
 	defer func() { _ = conn.CloseNow() }()
 	go func() {
 		for _, text := range messages {
-			_ = conn.Write(c.t.Context(), websocket.MessageText, []byte(text)) // the agent may have refused
+			// the agent may have closed the connection
+			_ = conn.Write(c.t.Context(), websocket.MessageText, []byte(text))
 		}
 	}()
 	for {
@@ -48,21 +49,22 @@ func (c *Cluster) terminalSays(via *Node, alloc string, messages ...string) (sai
 		var out api.ExecOutput
 		switch {
 		case err != nil || json.Unmarshal(data, &out) != nil:
-			return said
+			return output
 		case out.Error != nil:
-			said += out.Error.Code
+			output += out.Error.Code
 		case out.Exited:
-			said += fmt.Sprint(" exit ", out.Result.ExitCode)
+			output += fmt.Sprint(" exit ", out.Result.ExitCode)
 		case out.Stdout != nil:
-			said += string(out.Stdout.Data)
+			output += string(out.Stdout.Data)
 		}
 	}
 }
 
 func handshakeWith(token string) string { return fmt.Sprintf(`{"version":1,"auth_token":%q}`, token) }
 
-// terminalScene runs an allocation on every node, and lets nobody in without a token.
-func terminalScene(c *invited) (allocs []api.AllocListItem, token func(policy string) *api.NewACLToken) {
+// setUpTerminalTest runs an allocation on every node and disables anonymous access. It returns the allocations and a
+// function that creates tokens.
+func setUpTerminalTest(c *secureCluster) (allocs []api.AllocListItem, token func(policy string) *api.NewACLToken) {
 	c.joinAll()
 	job := Job("web", 4)
 	job.TaskGroups[0].Constraints = []state.Constraint{{Operand: "distinct_hosts"}}
@@ -86,10 +88,11 @@ func terminalScene(c *invited) (allocs []api.AllocListItem, token func(policy st
 	}
 }
 
-// TestTerminalWithToken: the first message of the websocket authorizes it, at every agent for every node.
+// TestTerminalWithToken checks that the first websocket message authorizes the session, through every agent and for
+// every node.
 func TestTerminalWithToken(t *testing.T) {
-	inSecureBubble(t, func(t *testing.T, c *invited) {
-		allocs, token := terminalScene(c)
+	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
+		allocs, token := setUpTerminalTest(c)
 		developer := token("developer")
 		want := map[string]string{
 			developer.SecretID: "moo exit 0", token("viewer").SecretID: api.CodeForbidden,
@@ -99,7 +102,7 @@ func TestTerminalWithToken(t *testing.T) {
 		for _, via := range c.Nodes {
 			for _, a := range allocs {
 				for secret, want := range want {
-					got := c.terminalSays(via, a.ID, handshakeWith(secret), `{"stdin":{"data":"bW9v","close":true}}`)
+					got := c.terminalOutput(via, a.ID, handshakeWith(secret), `{"stdin":{"data":"bW9v","close":true}}`)
 					if got != want {
 						t.Errorf("through %s to %s with token %q: %q, want %q", via.Name, a.NodeID, secret, got, want)
 					}
@@ -128,46 +131,46 @@ func TestTerminalWithToken(t *testing.T) {
 		time.AfterFunc(time.Minute, func() {
 			_, _ = c.Nodes[0].Root().RevokeACLToken(t.Context(), developer.AccessorID, api.WriteOptions{})
 		})
-		c.terminalSays(c.Nodes[3], allocs[0].ID, handshakeWith(developer.SecretID))
+		c.terminalOutput(c.Nodes[3], allocs[0].ID, handshakeWith(developer.SecretID))
 		if late := time.Since(revoked); late < 0 || late > 2*time.Second {
 			t.Errorf("the terminal was closed %s after its token was revoked", late)
 		}
 	})
 }
 
-// TestTerminalHandshakeLimits: websockets without a token are limited in time, size and number.
+// TestTerminalHandshakeLimits checks that unauthenticated websockets are limited in duration, message size and number.
 func TestTerminalHandshakeLimits(t *testing.T) {
-	inSecureBubble(t, func(t *testing.T, c *invited) {
-		allocs, token := terminalScene(c)
+	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
+		allocs, token := setUpTerminalTest(c)
 		via := c.Nodes[1]
 		alloc := allocs[0].ID
 		secret := token("developer").SecretID
 		const input = `{"stdin":{"close":true}}`
 		for _, first := range []string{input, "[", `{"version":2}`, handshakeWith("a\nb")} {
-			if got := c.terminalSays(via, alloc, first); got != api.CodeInvalid {
+			if got := c.terminalOutput(via, alloc, first); got != api.CodeInvalid {
 				t.Errorf("first message %s: %q", first, got)
 			}
 		}
-		if got := c.terminalSays(via, alloc, handshakeWith(secret)+strings.Repeat(" ", 4096), input); got != "" {
+		if got := c.terminalOutput(via, alloc, handshakeWith(secret)+strings.Repeat(" ", 4096), input); got != "" {
 			t.Errorf("a long first message: %q", got)
 		}
 		time.Sleep(time.Minute)
-		var silent []*websocket.Conn
+		var idle []*websocket.Conn
 		for range 100 {
 			if conn, err := c.openTerminal(via, alloc); err == nil {
-				silent = append(silent, conn)
+				idle = append(idle, conn)
 			}
 		}
 		opened := time.Now()
-		for _, conn := range silent {
-			_, _, _ = conn.Read(t.Context()) // until the agent closes it
+		for _, conn := range idle {
+			_, _, _ = conn.Read(t.Context()) // blocks until the agent closes the connection
 			_ = conn.CloseNow()
 		}
-		if len(silent) != 16 || time.Since(opened) > 10*time.Second {
-			t.Errorf("%d silent websockets stayed open for %s", len(silent), time.Since(opened))
+		if len(idle) != 16 || time.Since(opened) > 10*time.Second {
+			t.Errorf("%d idle websockets stayed open for %s", len(idle), time.Since(opened))
 		}
 		time.Sleep(time.Second)
-		if got := c.terminalSays(via, alloc, handshakeWith(secret), input); got != " exit 0" {
+		if got := c.terminalOutput(via, alloc, handshakeWith(secret), input); got != " exit 0" {
 			t.Errorf("afterwards: %q", got)
 		}
 	})

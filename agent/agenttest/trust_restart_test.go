@@ -10,11 +10,12 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// TestMembersNewerThanTheSnapshot: after a power outage a server has only the state of its last snapshot until there is
-// a leader. Members that joined after that snapshot, the server itself included, wait instead of exiting as removed.
+// TestMembersNewerThanTheSnapshot checks that members that joined after the last Raft snapshot wait, instead of exiting
+// as removed, after a power outage. Until there is a leader, a server has only the state of that snapshot, which may
+// not include the server itself.
 func TestMembersNewerThanTheSnapshot(t *testing.T) {
-	inSecureBubble(t, func(t *testing.T, c *invited) {
-		c.restore(c.Nodes[0], c.backup(c.Nodes[0])) // a Raft snapshot whose only member is the founder
+	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
+		c.restore(c.Nodes[0], c.backup(c.Nodes[0])) // creates a Raft snapshot whose only member is the first server
 		c.joinAll()
 		time.Sleep(time.Minute)
 		for _, n := range c.Nodes {
@@ -35,14 +36,14 @@ func TestMembersNewerThanTheSnapshot(t *testing.T) {
 		c.Nodes[0].Start()
 		c.Nodes[2].Start()
 		c.WaitReady(time.Minute)
-		c.Eventually(time.Minute, func() error { return c.voters(3) })
+		c.Eventually(time.Minute, func() error { return c.checkVoters(3) })
 	})
 }
 
-// TestServerWithoutLogMissesNewKeys: a server that is not in the Raft configuration while the gossip key is replaced,
-// as one that has just joined or lost its log, fetches the new key and becomes a voter.
+// TestServerWithoutLogMissesNewKeys checks that a server that is outside the Raft configuration during a gossip key
+// rotation, because it has just joined or lost its log, fetches the new key and becomes a voter.
 func TestServerWithoutLogMissesNewKeys(t *testing.T) {
-	inSecureBubble(t, func(t *testing.T, c *invited) {
+	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
 		c.joinAll()
 		via, late := c.Nodes[0], c.Nodes[2]
 		id := late.ID()
@@ -56,8 +57,8 @@ func TestServerWithoutLogMissesNewKeys(t *testing.T) {
 			_, err := via.API.RotateKeys(t.Context(), &api.RotateRequest{}, api.WriteOptions{})
 			return err
 		})
-		c.Eventually(3*time.Minute, func() error { return c.secured(via, "") })
+		c.Eventually(3*time.Minute, func() error { return c.checkSecured(via, "") })
 		late.Restart()
-		c.Eventually(time.Minute, func() error { return c.voters(3) })
+		c.Eventually(time.Minute, func() error { return c.checkVoters(3) })
 	})
 }

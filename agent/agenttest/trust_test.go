@@ -19,20 +19,20 @@ import (
 	"github.com/drover-io/drover/trust"
 )
 
-// invited is a cluster whose agents know each other: the first founds it, the others come by an invitation.
-type invited struct {
+// secureCluster is a secure cluster. The first agent bootstraps it, and the others join with an invitation.
+type secureCluster struct {
 	*Cluster
-	token   string
-	role    string
-	instead *agent.Membership // for the next agent, whichever it is
+	token          string
+	role           string
+	nextMembership *agent.Membership // overrides the membership of the next agent that starts
 }
 
-func newInvited(t *testing.T, prepare ...func(founder *Node)) *invited {
-	c := &invited{}
+func newSecureCluster(t *testing.T, prepare ...func(first *Node)) *secureCluster {
+	c := &secureCluster{}
 	c.Cluster = New(t, t.TempDir(), Options{Clients: 4, Idle: true, Membership: func(i int) *agent.Membership {
-		if how := c.instead; how != nil {
-			c.instead = nil
-			return how
+		if membership := c.nextMembership; membership != nil {
+			c.nextMembership = nil
+			return membership
 		}
 		if i == 0 {
 			return &agent.Membership{}
@@ -48,29 +48,29 @@ func newInvited(t *testing.T, prepare ...func(founder *Node)) *invited {
 	return c
 }
 
-// inSecureBubble runs a test with the founder of a secure cluster, and three machines that are invited.
-func inSecureBubble(t *testing.T, f func(t *testing.T, c *invited), prepare ...func(founder *Node)) {
+// inSecureBubble runs a test with a secure cluster of one server, and three invited nodes that have not been started.
+func inSecureBubble(t *testing.T, f func(t *testing.T, c *secureCluster), prepare ...func(first *Node)) {
 	t.Helper()
 	t.Parallel()
 	simtime.Test(t, func(t *testing.T) {
-		c := newInvited(t, prepare...)
+		c := newSecureCluster(t, prepare...)
 		defer c.Close()
 		f(t, c)
 	})
 }
 
-// joinAll has those three join: two servers and a worker.
-func (c *invited) joinAll() {
+// joinAll starts the three invited nodes, which join as two servers and a worker.
+func (c *secureCluster) joinAll() {
 	c.t.Helper()
 	for _, n := range c.Nodes[1:] {
 		n.Start()
 	}
 	c.WaitReady(30 * time.Second)
-	c.Eventually(30*time.Second, func() error { return c.voters(3) })
+	c.Eventually(30*time.Second, func() error { return c.checkVoters(3) })
 	c.token = ""
 }
 
-// allowAll has the first server's root let everybody do everything.
+// allowAll grants full access to anonymous requests.
 func (c *Cluster) allowAll() {
 	root := c.Nodes[0].Root()
 	c.Eventually(30*time.Second, func() error {
@@ -79,8 +79,8 @@ func (c *Cluster) allowAll() {
 	})
 }
 
-// invite makes the invitation by which the next agents come.
-func (c *invited) invite(req api.InvitationRequest) error {
+// invite creates the invitation that subsequent agents join with.
+func (c *secureCluster) invite(req api.InvitationRequest) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	i, err := c.Nodes[0].Root().Invite(ctx, &req)
@@ -90,17 +90,17 @@ func (c *invited) invite(req api.InvitationRequest) error {
 	return err
 }
 
-// TestInvited: one agent founds a cluster, three join by one token. The first two become servers, so that the cluster
-// survives its founder; who is not invited, or was removed, gets nowhere.
-func TestInvited(t *testing.T) {
+// TestJoinByInvitation bootstraps a cluster and joins three agents with one token. The first two become servers, so the
+// cluster survives the loss of the first server. Uninvited and removed nodes are rejected.
+func TestJoinByInvitation(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		c := newInvited(t)
+		c := newSecureCluster(t)
 		defer c.Close()
 		for _, n := range c.Nodes[1:] {
 			n.Start()
 		}
 		c.WaitReady(time.Minute)
-		c.Eventually(time.Minute, func() error { return c.voters(3) })
+		c.Eventually(time.Minute, func() error { return c.checkVoters(3) })
 		if last := c.Nodes[3].agent.Self(); last.Server || !last.Client {
 			t.Errorf("the fourth agent is %+v", last)
 		}
@@ -110,46 +110,46 @@ func TestInvited(t *testing.T) {
 		}
 		c.WaitRunning(c.Nodes[1], "web", 4, time.Minute)
 
-		t.Log("a stranger")
-		stranger := c.Add(false)
+		t.Log("an uninvited node tries to join")
+		unknown := c.Add(false)
 		c.token = strings.Replace(c.token, "dj1-", "", 1)
-		if err := stranger.TryStart(); err == nil || !strings.Contains(err.Error(), "dj1-") {
+		if err := unknown.TryStart(); err == nil || !strings.Contains(err.Error(), "dj1-") {
 			t.Errorf("without a token: %v", err)
 		}
 		if err := c.invite(api.InvitationRequest{Role: state.RoleWorker, Uses: 1}); err != nil {
 			t.Fatal(err)
 		}
 		c.role = state.RoleServer
-		if err := stranger.TryStart(); err == nil || !strings.Contains(err.Error(), "for workers") {
-			t.Errorf("a server by an invitation for workers: %v", err)
+		if err := unknown.TryStart(); err == nil || !strings.Contains(err.Error(), "for workers") {
+			t.Errorf("joining as a server with a worker invitation: %v", err)
 		}
 
 		t.Log("a node is removed")
-		gone := c.Nodes[3]
-		if _, err := c.Nodes[0].API.RemoveNode(ctx, gone.ID(), api.WriteOptions{}); err != nil {
+		removed := c.Nodes[3]
+		if _, err := c.Nodes[0].API.RemoveNode(ctx, removed.ID(), api.WriteOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		c.Eventually(5*time.Second, func() error {
-			_, _, err := gone.API.Nodes(ctx, api.QueryOptions{})
+			_, _, err := removed.API.Nodes(ctx, api.QueryOptions{})
 			if err == nil {
-				return errors.New("a removed node still reads the state")
+				return errors.New("a removed node can still read the state")
 			}
 			return nil
 		})
 
-		t.Log("it comes back by an invitation")
-		gone.Stop()
+		t.Log("the removed node rejoins with an invitation")
+		removed.Stop()
 		c.role = ""
 		if err := c.invite(api.InvitationRequest{Role: state.RoleWorker}); err != nil {
 			t.Fatal(err)
 		}
-		gone.Start()
+		removed.Start()
 		c.Eventually(30*time.Second, func() error {
-			_, _, err := gone.API.Nodes(ctx, api.QueryOptions{})
+			_, _, err := removed.API.Nodes(ctx, api.QueryOptions{})
 			return err
 		})
 
-		t.Log("the founder dies, and comes back")
+		t.Log("the first server crashes and restarts")
 		c.Nodes[0].Crash()
 		c.Eventually(time.Minute, func() error {
 			if c.Leader() == nil {
@@ -158,23 +158,23 @@ func TestInvited(t *testing.T) {
 			return nil
 		})
 		c.Nodes[0].Restart()
-		c.Eventually(time.Minute, func() error { return c.voters(3) })
+		c.Eventually(time.Minute, func() error { return c.checkVoters(3) })
 
-		t.Log("a server is removed; the others go on without its vote")
+		t.Log("a server is removed, and the others continue without its vote")
 		left := c.Nodes[0]
 		c.Eventually(time.Minute, func() error {
 			_, err := left.API.RemoveNode(ctx, c.Nodes[1].ID(), api.WriteOptions{})
 			return err
 		})
 		c.Nodes[1].Stop()
-		c.Eventually(time.Minute, func() error { return c.voters(2) })
-		c.Always(time.Minute, func() error { return c.voters(2) })
+		c.Eventually(time.Minute, func() error { return c.checkVoters(2) })
+		c.Always(time.Minute, func() error { return c.checkVoters(2) })
 	})
 }
 
-// TestOneInvitationOneNode: of twenty who come at once by an invitation for one, one joins.
-func TestOneInvitationOneNode(t *testing.T) {
-	inSecureBubble(t, func(t *testing.T, c *invited) {
+// TestSingleUseInvitation checks that exactly one of twenty nodes that concurrently use a single-use invitation joins.
+func TestSingleUseInvitation(t *testing.T) {
+	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
 		if err := c.invite(api.InvitationRequest{Role: state.RoleWorker, Uses: 1}); err != nil {
 			t.Fatal(err)
 		}
@@ -192,15 +192,15 @@ func TestOneInvitationOneNode(t *testing.T) {
 		}
 		all.Wait()
 		if view, err := c.Nodes[0].API.Keys(t.Context()); err != nil || view.Members != 2 || refused.Load() != 19 {
-			t.Errorf("%d are refused: %+v, %v", refused.Load(), view, err)
+			t.Errorf("%d nodes were rejected: %+v, %v", refused.Load(), view, err)
 		}
 	})
 }
 
-// TestWorkersPlace: a worker has the pool of its invitation and cannot leave it. Removing it names what it could read,
-// and a reinstalled machine joins under its old name.
-func TestWorkersPlace(t *testing.T) {
-	inSecureBubble(t, func(t *testing.T, c *invited) {
+// TestWorkerPoolIsFixedByInvitation checks that a worker gets the node pool of its invitation and cannot change it.
+// Removing the worker lists the variables that it could read, and a reinstalled machine can join under its old name.
+func TestWorkerPoolIsFixedByInvitation(t *testing.T) {
+	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
 		ctx := t.Context()
 		via := c.Nodes[0]
 		worker := c.Nodes[1]
@@ -210,7 +210,7 @@ func TestWorkersPlace(t *testing.T) {
 		worker.Start()
 		putPassword(t, via, "p")
 		_, err := via.API.PutVariable(ctx, "bank", map[string]string{"pin": "1"}, nil, api.WriteOptions{})
-		job := readsPassword(1)
+		job := passwordJob(1)
 		job.NodePool = "dmz"
 		c.WaitReady(time.Minute)
 		if err := errors.Join(err, c.Run(via, job)); err != nil {
@@ -224,17 +224,17 @@ func TestWorkersPlace(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := twin.TryStart(); err == nil || !strings.Contains(err.Error(), "has this node's ID") {
-			t.Errorf("a machine with the ID of a live one: %v", err)
+			t.Errorf("joining with the ID of a live node: %v", err)
 		}
 
 		worker.Stop()
 		worker.Pool = "db"
 		worker.Start()
-		c.Eventually(time.Minute, func() error { return worker.says("cannot move itself") })
+		c.Eventually(time.Minute, func() error { return worker.checkHealthMessage("cannot move itself") })
 
-		gone, err := via.API.RemoveNode(ctx, worker.ID(), api.WriteOptions{})
-		if err != nil || len(gone.Variables) != 1 || gone.Variables[0].Path != "app/db" {
-			t.Errorf("%+v, %v", gone, err)
+		removed, err := via.API.RemoveNode(ctx, worker.ID(), api.WriteOptions{})
+		if err != nil || len(removed.Variables) != 1 || removed.Variables[0].Path != "app/db" {
+			t.Errorf("%+v, %v", removed, err)
 		}
 		worker.Die()
 		worker.Wipe()
@@ -244,10 +244,10 @@ func TestWorkersPlace(t *testing.T) {
 	})
 }
 
-// says is nil when an agent's word on its health has a text.
-func (n *Node) says(text string) error {
-	if said := n.agent.Health().Client.Message; !strings.Contains(said, text) {
-		return fmt.Errorf("%s says %q, want %q", n.Name, said, text)
+// checkHealthMessage returns nil if the agent's client health message contains text.
+func (n *Node) checkHealthMessage(text string) error {
+	if message := n.agent.Health().Client.Message; !strings.Contains(message, text) {
+		return fmt.Errorf("%s reports %q, want %q", n.Name, message, text)
 	}
 	return nil
 }

@@ -7,8 +7,9 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// TestUsageIsRemembered: what a task has used is there through any agent, also when its node was started again.
-func TestUsageIsRemembered(t *testing.T) {
+// TestUsageHistorySurvivesRestart checks that a task's resource usage history is available through another agent, even
+// after the task's agent has restarted.
+func TestUsageHistorySurvivesRestart(t *testing.T) {
 	inBubble(t, Options{Servers: 1, Clients: 1}, func(t *testing.T, c *Cluster) {
 		if err := c.Run(c.Nodes[0], Job("web", 2)); err != nil {
 			t.Fatal(err)

@@ -14,8 +14,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// volume waits until nothing is to be done about a volume.
-func (c *Cluster) volume(via *Node, name string) (v *api.VolumeView) {
+// waitVolume waits until a volume is ready and has no old copies, and returns it.
+func (c *Cluster) waitVolume(via *Node, name string) (v *api.VolumeView) {
 	c.t.Helper()
 	c.Eventually(5*time.Minute, func() (err error) {
 		if v, _, err = via.API.Volume(c.t.Context(), name, api.QueryOptions{}); err != nil {
@@ -29,20 +29,20 @@ func (c *Cluster) volume(via *Node, name string) (v *api.VolumeView) {
 	return v
 }
 
-// TestVolumeMovesWholeOrNot: a volume is moved to and fro while the leader, its node's agent or the new node's die. It
-// is always in one place, whole, and there the job that has waited for it starts.
-func TestVolumeMovesWholeOrNot(t *testing.T) {
+// TestVolumeMoveIsAtomic moves a volume back and forth while the leader, the source agent or the destination agent
+// crashes. The volume must always end up intact on exactly one node, where a job that uses it then starts.
+func TestVolumeMoveIsAtomic(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 2}, func(t *testing.T, c *Cluster) {
 		via, homes := c.Nodes[3], c.Nodes[3:]
 		create := api.VolumeCreateRequest{Name: "pg", NodeID: homes[0].ID()}
-		c.Eventually(time.Minute, func() error { // until the cluster's level is raised
+		c.Eventually(time.Minute, func() error { // retry until the feature level is raised
 			_, err := via.API.CreateVolume(t.Context(), create, api.WriteOptions{RequestID: "once"})
 			return err
 		})
 		if _, err := c.Leader().API.TransferLeadership(t.Context(), "", api.WriteOptions{}); err != nil {
 			t.Fatal(err)
 		}
-		v := c.volume(via, "pg")
+		v := c.waitVolume(via, "pg")
 		data := make([]byte, 3<<20)
 		for i := range data {
 			data[i] = byte(rand.Uint32())
@@ -66,27 +66,28 @@ func TestVolumeMovesWholeOrNot(t *testing.T) {
 				time.Sleep(time.Second)
 				victim.Restart()
 			}
-			if v = c.volume(via, "pg"); v.NodeID == target {
+			if v = c.waitVolume(via, "pg"); v.NodeID == target {
 				moved++
 			}
 			found, err := filepath.Glob(filepath.Join(filepath.Dir(homes[0].Dir), "*", "volumes", "data", "*"))
 			hidden, more := filepath.Glob(filepath.Join(filepath.Dir(homes[0].Dir), "*", "volumes", "data", ".*"))
 			if err = errors.Join(err, more); err != nil || len(found) != 1 || len(hidden) > 0 || found[0] != v.Path {
-				t.Fatalf("round %d: the volume is at %s, there are %q and %q, %v", round, v.Path, found, hidden, err)
+				t.Fatalf("round %d: the volume is at %s, but found %q and %q, %v", round, v.Path, found, hidden, err)
 			}
 			if got, err := os.ReadFile(filepath.Join(v.Path, "data")); err != nil || !bytes.Equal(got, data) {
-				t.Fatalf("round %d: %d bytes of %d are there, %v", round, len(got), len(data), err)
+				t.Fatalf("round %d: read %d of %d bytes, %v", round, len(got), len(data), err)
 			}
 		}
 		if moved < 8 {
 			t.Errorf("moved %d times of 12", moved)
 		}
-		c.startsAt(via, v)
+		c.wantJobOnVolumeNode(via, v)
 	})
 }
 
-// startsAt runs a job that needs a volume.
-func (c *Cluster) startsAt(via *Node, v *api.VolumeView) {
+// wantJobOnVolumeNode runs a job that uses a volume. It checks that the job is placed on the volume's node, and that
+// the volume cannot be moved while it is in use.
+func (c *Cluster) wantJobOnVolumeNode(via *Node, v *api.VolumeView) {
 	c.t.Helper()
 	job := Job("db", 1)
 	job.TaskGroups[0].Volumes = map[string]state.VolumeRequest{"data": {Name: "data", Type: "host", Source: v.Name}}
@@ -99,6 +100,6 @@ func (c *Cluster) startsAt(via *Node, v *api.VolumeView) {
 	}
 	_, err := via.API.MoveVolume(c.t.Context(), v.Name, via.ID(), api.WriteOptions{})
 	if !errors.Is(err, api.ErrConflict) {
-		c.t.Errorf("a volume in use: %v", err)
+		c.t.Errorf("moving a volume in use: got %v, want a conflict", err)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Job is a service of the fake driver whose allocations run until they are stopped.
+// Job returns a service job for the fake driver whose allocations run until they are stopped.
 func Job(id string, count int) *state.Job {
 	return &state.Job{
 		Namespace: "default", ID: id, Name: id, Type: state.JobTypeService, Region: "global",
@@ -42,7 +42,7 @@ func (c *Cluster) Run(via *Node, job *state.Job) error {
 	return err
 }
 
-// Allocs asks an agent for a job's allocations.
+// Allocs queries an agent for the allocations of a job.
 func (c *Cluster) Allocs(via *Node, job string) ([]api.AllocListItem, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
@@ -50,7 +50,7 @@ func (c *Cluster) Allocs(via *Node, job string) ([]api.AllocListItem, error) {
 	return allocs, err
 }
 
-// WaitRunning waits until count allocations of the job run, by the cluster's word, and returns them.
+// WaitRunning waits until the cluster reports exactly count running allocations of the job, and returns them.
 func (c *Cluster) WaitRunning(via *Node, job string, count int, limit time.Duration) []api.AllocListItem {
 	c.t.Helper()
 	var running []api.AllocListItem
@@ -66,14 +66,15 @@ func (c *Cluster) WaitRunning(via *Node, job string, count int, limit time.Durat
 			}
 		}
 		if len(running) != count {
-			return fmt.Errorf("%d of %d allocations of %s run", len(running), count, job)
+			return fmt.Errorf("%d of %d allocations of %s are running", len(running), count, job)
 		}
 		return nil
 	})
 	return running
 }
 
-// Starts counts, over all machines, how often tasks were started: it does not grow when nothing is restarted.
+// Starts returns the total number of starts of the tasks that exist on all nodes. Tests compare it over time to detect
+// restarts.
 func (c *Cluster) Starts() int {
 	total := 0
 	for _, n := range c.Nodes {
@@ -84,7 +85,7 @@ func (c *Cluster) Starts() int {
 	return total
 }
 
-// Tasks counts the tasks that run on the machines.
+// Tasks returns the number of running tasks on all nodes.
 func (c *Cluster) Tasks() int {
 	total := 0
 	for _, n := range c.Nodes {

@@ -21,7 +21,7 @@ import (
 	"github.com/drover-io/drover/trust"
 )
 
-// certifiedHosts are the hosts in a certificate beside loopback.
+// certifiedHosts returns the hosts in a certificate, except for loopback.
 func certifiedHosts(t testing.TB, der []byte) []string {
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
@@ -34,9 +34,9 @@ func certifiedHosts(t testing.TB, der []byte) []string {
 	return hosts
 }
 
-// webHosts asks for an HTTPS certificate with a member's key.
-func (c *workers) webHosts(n *Node) []string {
-	keys := c.keysOf(n)
+// webHosts requests an HTTPS certificate with a member's key, and returns the hosts in it.
+func (c *workerCluster) webHosts(n *Node) []string {
+	keys := c.loadKeys(n)
 	public, _ := keys.PublicKey()
 	web, _ := keys.WebPublicKey()
 	got, err := c.peer(n, c.follower).MemberKeys(c.t.Context(),
@@ -47,13 +47,13 @@ func (c *workers) webHosts(n *Node) []string {
 	return certifiedHosts(c.t, got.WebCertificate)
 }
 
-// TestWorkerCertificateHasOwnHosts: a worker gets no certificate for an address that it merely reports, and cannot
-// register under the name or at the address of another node.
+// TestWorkerCertificateHasOwnHosts checks that a worker gets no certificate for an address that it merely reports, and
+// cannot register with the name or address of another node.
 func TestWorkerCertificateHasOwnHosts(t *testing.T) {
-	withWorkers(t, func(t *testing.T, c *workers) {
+	withWorkers(t, func(t *testing.T, c *workerCluster) {
 		time.Sleep(5 * time.Second)
 		own := []string{c.thief.Name, c.thief.Host.IP()}
-		if got := certifiedHosts(t, c.keysOf(c.thief).WebCertificate); !slices.Equal(got, own) {
+		if got := certifiedHosts(t, c.loadKeys(c.thief).WebCertificate); !slices.Equal(got, own) {
 			t.Errorf("an honest worker is certified for %v, want %v", got, own)
 		}
 		register := func(change func(n *state.Node)) error {
@@ -74,20 +74,21 @@ func TestWorkerCertificateHasOwnHosts(t *testing.T) {
 				t.Errorf("a worker that reports %s is certified for %v, want %v", host, got, own)
 			}
 		}
-		for what, change := range map[string]func(n *state.Node){
+		for name, change := range map[string]func(n *state.Node){
 			"name":    func(n *state.Node) { n.Name = c.victim.Name },
 			"address": func(n *state.Node) { n.PeerAddr = c.victim.Host.IP() + ":4647" },
 		} {
 			if err := register(change); !errors.Is(err, api.ErrConflict) {
-				t.Errorf("a worker takes the %s of another: %v", what, err)
+				t.Errorf("registering with the %s of another node: got %v, want a conflict", name, err)
 			}
 		}
 	})
 }
 
-// TestWorkerJoinsUnderOtherName: the name by which a worker joins is certified only if it is the worker's own.
+// TestWorkerJoinsUnderOtherName checks that the name that a worker joins with is certified only if it belongs to that
+// worker.
 func TestWorkerJoinsUnderOtherName(t *testing.T) {
-	withWorkers(t, func(t *testing.T, c *workers) {
+	withWorkers(t, func(t *testing.T, c *workerCluster) {
 		for _, name := range []string{"N1", c.victim.Name, c.leader.Host.IP(), "bank.example.com"} {
 			if err := c.invite(api.InvitationRequest{Role: state.RoleWorker}); err != nil {
 				t.Fatal(err)
@@ -96,7 +97,7 @@ func TestWorkerJoinsUnderOtherName(t *testing.T) {
 			n.Name = name
 			n.Start()
 			c.Eventually(time.Minute, func() error {
-				if len(c.keysOf(n).WebCertificate) == 0 {
+				if len(c.loadKeys(n).WebCertificate) == 0 {
 					return errors.New("no certificate")
 				}
 				return nil
@@ -108,20 +109,21 @@ func TestWorkerJoinsUnderOtherName(t *testing.T) {
 	})
 }
 
-// TestEnrolWithServersPublicKey: an invitation for workers and a server's public key do not yield the recovery code.
+// TestEnrolWithServersPublicKey checks that a worker invitation and a server's public key are not enough to obtain the
+// recovery code.
 func TestEnrolWithServersPublicKey(t *testing.T) {
-	withWorkers(t, func(t *testing.T, c *workers) {
+	withWorkers(t, func(t *testing.T, c *workerCluster) {
 		if err := c.invite(api.InvitationRequest{Role: state.RoleWorker}); err != nil {
 			t.Fatal(err)
 		}
 		c.Eventually(time.Minute, func() error {
-			if c.keysOf(c.follower).RecoveryCode == "" {
+			if c.loadKeys(c.follower).RecoveryCode == "" {
 				return errors.New("the server has no recovery code")
 			}
 			return nil
 		})
 		invitation, _ := trust.ParseToken(c.token)
-		public, _ := c.keysOf(c.follower).PublicKey()
+		public, _ := c.loadKeys(c.follower).PublicKey()
 		got, err := c.peer(c.thief, c.leader).Enrol(t.Context(), &api.EnrolRequest{
 			Invitation: invitation.ID, Secret: invitation.Secret, NodeID: c.follower.ID(), PublicKey: public})
 		if err == nil && got.RecoveryCode != "" {
@@ -130,9 +132,9 @@ func TestEnrolWithServersPublicKey(t *testing.T) {
 	})
 }
 
-// impersonate replaces an agent by a handler on its peer port that has its key.
-func (c *workers) impersonate(n *Node, h http.HandlerFunc) {
-	keys := c.keysOf(n)
+// impersonate stops an agent and serves h on its peer port with its key.
+func (c *workerCluster) impersonate(n *Node, h http.HandlerFunc) {
+	keys := c.loadKeys(n)
 	n.Stop()
 	l, err := n.Host.Listen(c.t.Context(), n.Host.IP()+":4647")
 	if err != nil {
@@ -162,11 +164,11 @@ func (l keyedListener) Accept() (net.Conn, error) {
 	}
 }
 
-// TestWorkerPosesAsServer: a worker that claims in gossip to be a server of a later history stops no server, and
-// receives no user's token: neither as such, nor with a request for its own allocation.
+// TestWorkerPosesAsServer checks that a worker that claims in gossip to be a server of a later epoch cannot stop any
+// server. It must not receive a user's token, either as a supposed server or with a request for its own allocation.
 func TestWorkerPosesAsServer(t *testing.T) {
-	withWorkers(t, func(t *testing.T, c *workers) {
-		own, ip := c.furnish(c.thief), c.thief.Host.IP()
+	withWorkers(t, func(t *testing.T, c *workerCluster) {
+		own, ip := c.createNodeData(c.thief), c.thief.Host.IP()
 		token, err := c.root.CreateACLToken(t.Context(),
 			&api.ACLTokenRequest{Name: "admin", Policies: []string{"management"}})
 		if err != nil {
@@ -175,7 +177,7 @@ func TestWorkerPosesAsServer(t *testing.T) {
 		tags := gossip.Tags{Name: "posing", ClusterID: c.leader.agent.Self().ClusterID, Server: true,
 			PeerAddr: ip + ":4647", Level: state.MaxLevel, Bootstrapped: true, Epoch: "later", Generation: 99}
 		cfg := gossip.DefaultConfig()
-		cfg.Name, cfg.Tags, cfg.Keys = "posing", tags, gossip.Keys{List: c.keysOf(c.thief).GossipKeys}
+		cfg.Name, cfg.Tags, cfg.Keys = "posing", tags, gossip.Keys{List: c.loadKeys(c.thief).GossipKeys}
 		cfg.BindAddr = ip
 		cfg.BindPort = 4700
 		cfg.AdvertiseAddr = ip
@@ -202,22 +204,22 @@ func TestWorkerPosesAsServer(t *testing.T) {
 		}
 		c.getAs(token.SecretID, c.leader, "/v1/client/allocation/"+own.alloc.ID+"/stats")
 		if len(asked) == 0 {
-			t.Error("the worker was not asked about its allocation")
+			t.Error("the request for the worker's allocation did not reach the worker")
 		}
 		c.Always(time.Minute, func() error {
 			if status, text := c.getAs(token.SecretID, c.victim, "/v1/jobs?stale"); status != http.StatusOK {
 				return errors.New(text)
 			}
-			return c.voters(2)
+			return c.checkVoters(2)
 		})
 	})
 }
 
-// TestTransferWithoutDecision: a node keeps its data while no server responds, and hands it out as before while the
-// servers are of level 3 and lack the route that decides.
-func TestTransferWithoutDecision(t *testing.T) {
-	withWorkers(t, func(t *testing.T, c *workers) {
-		own := c.furnish(c.victim)
+// TestTransferWithoutAuthorization checks that a node refuses to send its data while no server responds. It still sends
+// the data while the servers are at feature level 3, which lacks the route that authorizes transfers.
+func TestTransferWithoutAuthorization(t *testing.T) {
+	withWorkers(t, func(t *testing.T, c *workerCluster) {
+		own := c.createNodeData(c.victim)
 		thief := c.peer(c.thief, c.victim)
 		c.leader.Stop()
 		c.follower.Stop()
@@ -232,17 +234,18 @@ func TestTransferWithoutDecision(t *testing.T) {
 		})
 		archive, err := thief.ReadVolume(t.Context(), own.volume.Dir)
 		if err != nil {
-			t.Fatalf("with servers of level 3: %v", err)
+			t.Fatalf("with servers at feature level 3: %v", err)
 		}
 		_ = archive.Close()
 	})
 }
 
-// TestServerRefusesRelayedRequest: workers of level 3 forward what other workers send them, with their own key.
+// TestServerRefusesRelayedRequest checks that a server rejects a forwarded node protocol request. Workers at feature
+// level 3 forward other workers' requests with their own key.
 func TestServerRefusesRelayedRequest(t *testing.T) {
-	withWorkers(t, func(t *testing.T, c *workers) {
+	withWorkers(t, func(t *testing.T, c *workerCluster) {
 		for via, want := range map[string]string{"": "", c.thief.ID(): api.CodeForbidden} {
-			if code, text := c.steal(c.leader, http.MethodPut, "/v1/node-protocol/network",
+			if code, text := c.requestAsThief(c.leader, http.MethodPut, "/v1/node-protocol/network",
 				api.NetworkRequest{NodeID: c.thief.ID()}, http.Header{api.HeaderForwarded: {via}}); code != want {
 				t.Errorf("forwarded by %q: got %q, want %q: %.200q", via, code, want, text)
 			}
@@ -255,7 +258,7 @@ func (c *Cluster) getAs(token string, at *Node, path string) (status int, text s
 	return c.requestAs(token, at, http.MethodGet, path, nil)
 }
 
-// requestAs sends a user's request to an agent. Of a stream it returns what arrives in a few seconds.
+// requestAs sends a user's request to an agent. For a stream, it returns the data that arrives within a few seconds.
 func (c *Cluster) requestAs(token string, at *Node, method, path string, body io.Reader) (status int, text string) {
 	tr := &http.Transport{DialContext: c.dialAsUser}
 	defer tr.CloseIdleConnections()

@@ -20,32 +20,33 @@ import (
 	"github.com/drover-io/drover/trust"
 )
 
-// workers is a secure cluster of two servers and two workers. The tests use the key of the worker thief.
-type workers struct {
-	*invited
+// workerCluster is a secure cluster of two servers and two workers. The tests use the key of the worker named thief.
+type workerCluster struct {
+	*secureCluster
 	leader, follower, victim, thief *Node
 	root                            *api.Client
 }
 
-func withWorkers(t *testing.T, f func(t *testing.T, c *workers)) {
+func withWorkers(t *testing.T, f func(t *testing.T, c *workerCluster)) {
 	t.Helper()
-	inSecureBubble(t, func(t *testing.T, in *invited) {
-		c := &workers{invited: in, leader: in.Nodes[0], follower: in.Nodes[1], victim: in.Nodes[2], thief: in.Nodes[3]}
+	inSecureBubble(t, func(t *testing.T, in *secureCluster) {
+		c := &workerCluster{secureCluster: in, leader: in.Nodes[0], follower: in.Nodes[1], victim: in.Nodes[2],
+			thief: in.Nodes[3]}
 		c.root = c.leader.Root()
 		c.follower.Start()
 		c.role = state.RoleWorker
 		c.victim.Start()
 		c.thief.Start()
 		c.WaitReady(30 * time.Second)
-		c.Eventually(30*time.Second, func() error { return c.voters(2) })
+		c.Eventually(30*time.Second, func() error { return c.checkVoters(2) })
 		c.token = ""
 		f(t, c)
 	})
 }
 
-// dialAs connects to peer ports with the key in a node's data directory.
-func (c *workers) dialAs(n *Node) func(ctx context.Context, _, addr string) (net.Conn, error) {
-	keys := c.keysOf(n)
+// dialAs returns a dialer that connects to peer ports with the key in a node's data directory.
+func (c *workerCluster) dialAs(n *Node) func(ctx context.Context, _, addr string) (net.Conn, error) {
+	keys := c.loadKeys(n)
 	return func(ctx context.Context, _, addr string) (net.Conn, error) {
 		raw, err := n.Host.Dial(ctx, addr)
 		if err != nil {
@@ -59,7 +60,7 @@ func (c *workers) dialAs(n *Node) func(ctx context.Context, _, addr string) (net
 	}
 }
 
-func (c *workers) keysOf(n *Node) *trust.Member {
+func (c *workerCluster) loadKeys(n *Node) *trust.Member {
 	keys, err := trust.Load(n.Dir)
 	if err != nil {
 		c.t.Fatal(err)
@@ -67,8 +68,8 @@ func (c *workers) keysOf(n *Node) *trust.Member {
 	return keys
 }
 
-// peer is a client of an agent's peer port that has the key of a node.
-func (c *workers) peer(as, at *Node) *api.Client {
+// peer returns a client for the peer port of node at that authenticates as node as.
+func (c *workerCluster) peer(as, at *Node) *api.Client {
 	cl, err := api.New(api.Config{Addr: "http://" + at.Host.IP() + ":4647", NodeID: as.ID(), Dial: c.dialAs(as)})
 	if err != nil {
 		c.t.Fatal(err)
@@ -77,8 +78,10 @@ func (c *workers) peer(as, at *Node) *api.Client {
 	return cl
 }
 
-// steal sends a request with the thief's key, and returns the error code of the response, "" for success.
-func (c *workers) steal(at *Node, method, path string, body any, header http.Header) (code, text string) {
+// requestAsThief sends a request with the thief's key. It returns the response's error code, which is "" on success,
+// and its body.
+func (c *workerCluster) requestAsThief(at *Node, method, path string, body any,
+	header http.Header) (code, text string) {
 	var data []byte
 	if body != nil {
 		data, _ = json.Marshal(body)
@@ -100,25 +103,25 @@ func (c *workers) steal(at *Node, method, path string, body any, header http.Hea
 	return res.Header.Get(api.HeaderError), string(data)
 }
 
-// belongings are what a node has that the thief must not get.
-type belongings struct {
+// nodeData is the data on a node that the thief must not be able to access.
+type nodeData struct {
 	volume *api.VolumeView
 	alloc  api.AllocListItem
 }
 
-// furnish gives a node a volume with a file, and an allocation with a disk that can migrate.
-func (c *workers) furnish(n *Node) (b belongings) {
+// createNodeData creates a volume and an allocation with a migratable disk on a node, and writes a file to each.
+func (c *workerCluster) createNodeData(n *Node) (b nodeData) {
 	name := "of-" + n.Name
 	create := api.VolumeCreateRequest{Name: name, NodeID: n.ID()}
 	if _, err := c.root.CreateVolume(c.t.Context(), create, api.WriteOptions{}); err != nil {
 		c.t.Fatal(err)
 	}
-	b.volume = c.volume(c.leader, name)
-	if err := c.Run(c.leader, migrating(name, n)); err != nil {
+	b.volume = c.waitVolume(c.leader, name)
+	if err := c.Run(c.leader, migratingJob(name, n)); err != nil {
 		c.t.Fatal(err)
 	}
 	b.alloc = c.WaitRunning(c.leader, name, 1, time.Minute)[0]
-	for _, dir := range []string{b.volume.Path, filepath.Join(c.diskOf(&b.alloc), "alloc/data")} {
+	for _, dir := range []string{b.volume.Path, filepath.Join(c.allocDir(&b.alloc), "alloc/data")} {
 		if err := os.WriteFile(filepath.Join(dir, "rows"), []byte("precious"), 0o600); err != nil {
 			c.t.Fatal(err)
 		}
@@ -126,28 +129,29 @@ func (c *workers) furnish(n *Node) (b belongings) {
 	return b
 }
 
-func migrating(id string, n *Node) *state.Job {
-	job := on(Job(id, 1), n)
+func migratingJob(id string, n *Node) *state.Job {
+	job := onNode(Job(id, 1), n)
 	job.TaskGroups[0].EphemeralDisk = state.EphemeralDisk{SizeMB: 300, Sticky: true, Migrate: true}
 	return job
 }
 
-// attack is a request to a peer route, and the error code that a server and another worker must respond with.
+// attack is a request to a peer route, with the error codes expected from a server and from another worker.
 type attack struct {
 	id                 string
 	body               any
 	atServer, atWorker string
 }
 
-// attacks has a request for each peer route, in the name of the victim or for the belongings of the agent asked.
-func (c *workers) attacks(own belongings, img *state.Image) map[string]attack {
+// attacks returns a request for each peer route. Each impersonates the victim or targets the data of the receiving
+// agent.
+func (c *workerCluster) attacks(own nodeData, img *state.Image) map[string]attack {
 	const no, ok = api.CodeForbidden, ""
 	victim := c.victim.ID()
 	node, _, err := c.root.Node(c.t.Context(), victim, api.QueryOptions{})
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	public, _ := c.keysOf(c.victim).PublicKey()
+	public, _ := c.loadKeys(c.victim).PublicKey()
 	refused := func(body any) attack { return attack{body: body, atServer: no, atWorker: no} }
 	return map[string]attack{
 		"node-protocol.ping":         {atServer: ok, atWorker: ok},
@@ -191,11 +195,11 @@ func (c *workers) attacks(own belongings, img *state.Image) map[string]attack {
 // TestPeerRoutesAsWorker calls every peer route with the key of an unrelated worker, also with headers that claim
 // another identity.
 func TestPeerRoutesAsWorker(t *testing.T) {
-	withWorkers(t, func(t *testing.T, c *workers) {
+	withWorkers(t, func(t *testing.T, c *workerCluster) {
 		img := c.importImage(c.leader, "app:1", 4, 1000)
-		c.holders(c.leader, "app:1", c.Nodes...)
+		c.waitHolders(c.leader, "app:1", c.Nodes...)
 		for _, at := range []*Node{c.leader, c.follower, c.victim} {
-			own := c.furnish(at)
+			own := c.createNodeData(at)
 			all := c.attacks(own, img)
 			for _, r := range api.Routes() {
 				if !r.Capability.OfAgents() && !strings.Contains(r.Path, "node-protocol") {
@@ -215,13 +219,13 @@ func TestPeerRoutesAsWorker(t *testing.T) {
 	})
 }
 
-func (c *workers) expect(at *Node, r *api.Route, a attack) {
+func (c *workerCluster) expect(at *Node, r *api.Route, a attack) {
 	want := a.atServer
 	path := strings.Replace(r.Path, "{id}", a.id, 1)
 	if at == c.victim {
 		want = a.atWorker
 	}
-	if code, text := c.steal(at, r.Method, path, a.body, http.Header{}); code != want {
+	if code, text := c.requestAsThief(at, r.Method, path, a.body, http.Header{}); code != want {
 		c.t.Errorf("%s at %s: got %q, want %q: %.200s", r.Name, at.Name, code, want, text)
 	}
 	if want == "" {
@@ -230,17 +234,18 @@ func (c *workers) expect(at *Node, r *api.Route, a attack) {
 	for _, via := range []string{"", c.leader.ID()} {
 		forged := http.Header{api.HeaderNodeID: {c.victim.ID()}, api.HeaderSpeaker: {c.leader.ID()},
 			api.HeaderAllowed: {"true"}, api.HeaderForwarded: {via}}
-		// A follower does not forward what claims to be forwarded.
-		if code, text := c.steal(at, r.Method, path, a.body, forged); code != want && code != api.CodeNotLeader {
+		// A follower does not forward a request that is marked as already forwarded.
+		if code, text := c.requestAsThief(at, r.Method, path, a.body, forged); code != want &&
+			code != api.CodeNotLeader {
 			c.t.Errorf("%s at %s with forged headers: got %q, want %q: %.200s", r.Name, at.Name, code, want, text)
 		}
 	}
 }
 
-// TestUserRoutesAsWorker: the key opens no route to an allocation or an agent of another node.
+// TestUserRoutesAsWorker checks that a worker's key grants no access to the allocations or the agent of another node.
 func TestUserRoutesAsWorker(t *testing.T) {
-	withWorkers(t, func(t *testing.T, c *workers) {
-		own := c.furnish(c.victim)
+	withWorkers(t, func(t *testing.T, c *workerCluster) {
+		own := c.createNodeData(c.victim)
 		c.denyAnonymous()
 		for _, r := range api.Routes() {
 			path := strings.Replace(r.Path, "{id}", own.alloc.ID, 1)
@@ -254,7 +259,7 @@ func TestUserRoutesAsWorker(t *testing.T) {
 				h := http.Header{api.HeaderSpeaker: {c.leader.ID()}, api.HeaderAllowed: {"true"},
 					"Connection": {"Upgrade"}, "Upgrade": {"websocket"}, "Sec-Websocket-Version": {"13"},
 					"Sec-Websocket-Key": {"dGhlIHNhbXBsZSBub25jZQ=="}}
-				if code, text := c.steal(at, r.Method, path, nil, h); code != api.CodeForbidden {
+				if code, text := c.requestAsThief(at, r.Method, path, nil, h); code != api.CodeForbidden {
 					t.Errorf("%s at %s: got %q: %.200s", r.Name, at.Name, code, text)
 				}
 			}
@@ -262,29 +267,30 @@ func TestUserRoutesAsWorker(t *testing.T) {
 	})
 }
 
-func (c *workers) denyAnonymous() {
+func (c *workerCluster) denyAnonymous() {
 	if _, err := c.root.DeleteACLPolicy(c.t.Context(), state.PolicyAnonymous, api.WriteOptions{}); err != nil {
 		c.t.Fatal(err)
 	}
-	time.Sleep(time.Second) // until the follower has applied it
+	time.Sleep(time.Second) // until the follower has applied the deletion
 }
 
-// TestWorkerReceivesOnlyDuringMove: a volume and a disk move between workers, and the permission ends with the move.
+// TestWorkerReceivesOnlyDuringMove checks that a volume and an ephemeral disk can move between workers, and that the
+// permission to read them expires with the move.
 func TestWorkerReceivesOnlyDuringMove(t *testing.T) {
-	withWorkers(t, func(t *testing.T, c *workers) {
-		own, ctx := c.furnish(c.victim), t.Context()
+	withWorkers(t, func(t *testing.T, c *workerCluster) {
+		own, ctx := c.createNodeData(c.victim), t.Context()
 		if _, err := c.root.MoveVolume(ctx, own.volume.Name, c.thief.ID(), api.WriteOptions{}); err != nil {
 			t.Fatal(err)
 		}
-		if err := c.Run(c.leader, migrating(own.alloc.JobID, c.thief)); err != nil {
+		if err := c.Run(c.leader, migratingJob(own.alloc.JobID, c.thief)); err != nil {
 			t.Fatal(err)
 		}
-		moved := c.volume(c.leader, own.volume.Name)
-		next, _ := c.replaced(c.leader, &own.alloc)
+		moved := c.waitVolume(c.leader, own.volume.Name)
+		next, _ := c.waitReplaced(c.leader, &own.alloc)
 		if moved.NodeID != c.thief.ID() || next.NodeID != c.thief.ID() {
 			t.Fatalf("the volume is on %s, the allocation on %s", moved.NodeName, next.NodeName)
 		}
-		for _, dir := range []string{moved.Path, filepath.Join(c.diskOf(next), "alloc/data")} {
+		for _, dir := range []string{moved.Path, filepath.Join(c.allocDir(next), "alloc/data")} {
 			if rows, err := os.ReadFile(filepath.Join(dir, "rows")); string(rows) != "precious" {
 				t.Errorf("%s has %q, %v", dir, rows, err)
 			}
@@ -293,14 +299,15 @@ func TestWorkerReceivesOnlyDuringMove(t *testing.T) {
 			t.Errorf("reading the disk after its migration: %v", err)
 		}
 		if _, err := c.peer(c.victim, c.thief).ReadVolume(ctx, moved.Dir); !errors.Is(err, api.ErrForbidden) {
-			t.Errorf("reading the volume after it has left: %v", err)
+			t.Errorf("reading the volume after its move: %v", err)
 		}
 	})
 }
 
-// TestWorkerAddsNoImage: neither root of a worker nor its key can add an image, and users still import on it.
+// TestWorkerAddsNoImage checks that neither root on a worker nor the worker's key can add an image, and that users can
+// still import images onto the worker.
 func TestWorkerAddsNoImage(t *testing.T) {
-	withWorkers(t, func(t *testing.T, c *workers) {
+	withWorkers(t, func(t *testing.T, c *workerCluster) {
 		ctx := t.Context()
 		img := c.importImage(c.leader, "app:1", 1, 1000)
 		c.denyAnonymous()

@@ -13,16 +13,16 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
 
-// runAlone types a command in an environment without addresses.
-func (h *storyCluster) runAlone(args ...string) typed {
+// runWithoutEnv runs a command with an empty environment, so that it has to discover the local agent.
+func (h *storyCluster) runWithoutEnv(args ...string) cmdResult {
 	var out, errOut lockedBuffer
 	a := h.app(strings.NewReader(""), &out, &errOut)
 	a.Getenv = func(string) string { return "" }
-	return typed{execute(h.t.Context(), a, args), out.String(), errOut.String()}
+	return cmdResult{execute(h.t.Context(), a, args), out.String(), errOut.String()}
 }
 
-// TestWhomCommandsAsk goes from the strongest word to the weakest.
-func TestWhomCommandsAsk(t *testing.T) {
+// TestAddressPrecedence checks the sources of the agent address, from the highest precedence to the lowest.
+func TestAddressPrecedence(t *testing.T) {
 	t.Parallel()
 	h := &storyCluster{t: t}
 	a := h.app(nil, nil, nil)
@@ -30,32 +30,32 @@ func TestWhomCommandsAsk(t *testing.T) {
 	a.Getenv = func(name string) string { return vars[name] }
 	a.Context = cli.SavedContext{Name: "prod", Address: "http://saved"}
 	a.Address = "http://flag"
-	asks := func(url, from string) {
+	wantTarget := func(url, from string) {
 		t.Helper()
 		if got, err := a.ResolveTarget(); err != nil || got.URL != url || got.Source != from {
-			t.Errorf("%+v, %v; want %s of %s", got, err, url, from)
+			t.Errorf("got %+v, %v; want %s from %s", got, err, url, from)
 		}
 	}
-	asks("http://flag", "--address")
+	wantTarget("http://flag", "--address")
 	a.Address = ""
-	asks("http://drover", "DROVER_ADDR")
+	wantTarget("http://drover", "DROVER_ADDR")
 	delete(vars, "DROVER_ADDR")
-	asks("http://nomad", "NOMAD_ADDR")
+	wantTarget("http://nomad", "NOMAD_ADDR")
 	delete(vars, "NOMAD_ADDR")
-	asks("http://saved", `context "prod"`)
+	wantTarget("http://saved", `context "prod"`)
 	a.Context = cli.SavedContext{Name: "prod", Namespace: "shop"}
-	asks(h.nobody(), "the default")
+	wantTarget(h.unusedURL(), "the default")
 	if a.CurrentNamespace() != "old" {
 		t.Error(a.CurrentNamespace())
 	}
 
-	said := func(socket string) func() string { return func() string { return socket } }
-	first, err := a.Announce("http://10.0.0.1:4646", said(""))
+	socketAt := func(socket string) func() string { return func() string { return socket } }
+	first, err := a.Announce("http://10.0.0.1:4646", socketAt(""))
 	if err != nil {
 		t.Fatal(err)
 	}
-	asks("http://10.0.0.1:4646", "the agent of this machine")
-	second, err := a.Announce("http://[fd06::1]:4646", said("/srv/api.sock"))
+	wantTarget("http://10.0.0.1:4646", "the agent of this machine")
+	second, err := a.Announce("http://[fd06::1]:4646", socketAt("/srv/api.sock"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,63 +64,65 @@ func TestWhomCommandsAsk(t *testing.T) {
 			"with --address or DROVER_ADDR\n  http://10.0.0.1:4646\n  http://[fd06::1]:4646") {
 		t.Errorf("two agents: %v", err)
 	}
-	third, err := a.Announce(h.nobody(), said(""))
+	third, err := a.Announce(h.unusedURL(), socketAt(""))
 	if err != nil {
 		t.Fatal(err)
 	}
-	asks(h.nobody(), "the agent of this machine") // the one at the default address is whom commands always asked
+	wantTarget(h.unusedURL(), "the agent of this machine") // the agent at the default address takes precedence
 	for _, stop := range []func() error{third, first} {
 		if err := stop(); err != nil {
 			t.Error(err)
 		}
 	}
-	asks("unix:///srv/api.sock", "the agent of this machine") // where it lets its own user do everything
+	wantTarget("unix:///srv/api.sock", "the agent of this machine") // the socket gives the agent's user full access
 	vars["DROVER_TOKEN"] = "secret"
-	asks("http://[fd06::1]:4646", "the agent of this machine")
+	wantTarget("http://[fd06::1]:4646", "the agent of this machine")
 	if err := second(); err != nil {
 		t.Error(err)
 	}
-	asks(h.nobody(), "the default") // nothing is left of those that ended
+	wantTarget(h.unusedURL(), "the default") // stopped agents leave no announcement behind
 }
 
-// TestRootNeedsNoToken: who has started a cluster with `drover up` uses it at once, and others are told what to do.
+// TestRootNeedsNoToken checks that the user who ran `drover up` can use the cluster immediately, and that a request
+// without a token gets an error that explains how to log in.
 func TestRootNeedsNoToken(t *testing.T) {
 	t.Parallel()
 	h := &storyCluster{t: t, tmp: t.TempDir()}
 	p := freePorts(t)
 	x := h.agentProcess("up", "--bind", "127.0.0.1", "--node", "n1", "--http-port", fmt.Sprint(p.HTTP), "--rpc-port",
 		fmt.Sprint(p.RPC), "--serf-port", fmt.Sprint(p.Serf), "--data-dir", filepath.Join(h.tmp, "data"))
-	x.shows("drover join")
-	if got := h.runAlone("job", "run", "--detach", "testdata/web.hcl"); got.code != 0 {
+	x.waitOutput("drover join")
+	if got := h.runWithoutEnv("job", "run", "--detach", "testdata/web.hcl"); got.code != 0 {
 		t.Errorf("exit %d:\n%s", got.code, got.all())
 	}
-	if got := h.runAlone("job", "status", "--address", "unix://"+filepath.Join(h.tmp, "drover.sock")); got.code != 0 {
-		t.Errorf("by the link: exit %d:\n%s", got.code, got.all())
+	if got := h.runWithoutEnv("job", "status", "--address", "unix://"+filepath.Join(h.tmp,
+		"drover.sock")); got.code != 0 {
+		t.Errorf("through the socket link: exit %d:\n%s", got.code, got.all())
 	}
-	made := h.runAlone("acl", "token", "create", "--policy", "developer", "--json")
-	_, secret, _ := strings.Cut(made.out, `"SecretID": "`)
+	created := h.runWithoutEnv("acl", "token", "create", "--policy", "developer", "--json")
+	_, secret, _ := strings.Cut(created.out, `"SecretID": "`)
 	secret, _, _ = strings.Cut(secret, `"`)
-	if got := h.runAlone("node", "status", "--token", secret); got.code != 0 || !strings.Contains(got.out, "n1") {
-		t.Errorf("a developer looks at nodes: exit %d:\n%s%s", got.code, got.all(), made.all())
+	if got := h.runWithoutEnv("node", "status", "--token", secret); got.code != 0 || !strings.Contains(got.out, "n1") {
+		t.Errorf("node status with a developer token: exit %d:\n%s%s", got.code, got.all(), created.all())
 	}
-	got := h.runAlone("job", "status", "--address", fmt.Sprintf("http://127.0.0.1:%d", p.HTTP))
+	got := h.runWithoutEnv("job", "status", "--address", fmt.Sprintf("http://127.0.0.1:%d", p.HTTP))
 	if got.code != 1 || !strings.Contains(got.all(), "GET /v1/jobs needs list-jobs") ||
 		!strings.Contains(got.all(), "se sudo on a server, or `drover login`") {
 		t.Errorf("without a token: exit %d:\n%s", got.code, got.all())
 	}
-	if code := x.ends(syscall.SIGTERM); code != 0 {
+	if code := x.terminate(syscall.SIGTERM); code != 0 {
 		t.Errorf("exit %d:\n%s", code, x.out.String())
 	}
 }
 
-// TestUnreachableAgentIsNamed: the error says which address was asked, who named it, and what to do about that.
+// TestUnreachableAgentIsNamed checks that the error gives the address, where it was configured, and how to fix it.
 func TestUnreachableAgentIsNamed(t *testing.T) {
 	t.Parallel()
 	h := &storyCluster{t: t, tmp: t.TempDir()}
-	url := h.nobody()
+	url := h.unusedURL()
 	host := strings.TrimPrefix(url, "http://")
 	for _, c := range []struct {
-		name, value string // in the environment
+		name, value string // environment variable
 		flag        string
 		want, next  string
 	}{
@@ -139,14 +141,14 @@ func TestUnreachableAgentIsNamed(t *testing.T) {
 			return ""
 		}
 		code := execute(t.Context(), a, []string{"--address", c.flag, "job", "status"})
-		if said := out.String(); code != 1 || !strings.Contains(said, c.want) || !strings.Contains(said, c.next) {
-			t.Errorf("%s=%s --address=%s: exit %d\n%s", c.name, c.value, c.flag, code, said)
+		if output := out.String(); code != 1 || !strings.Contains(output, c.want) || !strings.Contains(output, c.next) {
+			t.Errorf("%s=%s --address=%s: exit %d\n%s", c.name, c.value, c.flag, code, output)
 		}
 	}
 }
 
-// TestIdleDevAgentLeavesNothing: neither its directory nor, where it had to start one, its containerd. A directory that
-// the user named stays, and so does that of an agent with a job.
+// TestIdleDevAgentLeavesNothing checks that a dev agent without jobs removes its temporary data directory when it
+// exits, and that an agent with a job keeps it.
 func TestIdleDevAgentLeavesNothing(t *testing.T) {
 	tmp := t.TempDir()
 	t.Setenv("TMPDIR", tmp)
@@ -158,32 +160,34 @@ func TestIdleDevAgentLeavesNothing(t *testing.T) {
 		}
 		return dirs
 	}
-	x := h.begin(agentArgs(t)...)
-	x.shows("drover job status hello\n")
+	x := h.startCommand(agentArgs(t)...)
+	x.waitOutput("drover job status hello\n")
 	if len(left()) != 1 {
 		t.Fatalf("directories: %v", left())
 	}
-	if code := x.end(); code != 0 || len(left()) != 0 || !strings.Contains(x.out.String(), "its data is removed") {
+	if code := x.interrupt(); code != 0 || len(left()) != 0 ||
+		!strings.Contains(x.out.String(), "its data is removed") {
 		t.Errorf("exit %d, left %v:\n%s", code, left(), x.out.String())
 	}
 
 	args := agentArgs(t)
-	x = h.begin(args...)
-	x.shows("drover job status hello\n")
+	x = h.startCommand(args...)
+	x.waitOutput("drover job status hello\n")
 	h.wait("a job", func(ctx context.Context) error {
-		if got := h.runAlone("job", "run", "--detach", "testdata/web.hcl"); got.code != 0 {
+		if got := h.runWithoutEnv("job", "run", "--detach", "testdata/web.hcl"); got.code != 0 {
 			return errors.New(got.all())
 		}
 		return nil
 	})
-	if code := x.end(); code != 0 || len(left()) != 1 || !strings.Contains(x.out.String(), "--data-dir "+left()[0]) {
+	if code := x.interrupt(); code != 0 || len(left()) != 1 ||
+		!strings.Contains(x.out.String(), "--data-dir "+left()[0]) {
 		t.Errorf("with a job: exit %d, left %v:\n%s", code, left(), x.out.String())
 	}
 }
 
-// TestUnitLeavesAgentsThatLeft: an agent that left the cluster ends with code 0 (TestLeaveOnTerminate), and the unit
-// must not start it again.
-func TestUnitLeavesAgentsThatLeft(t *testing.T) {
+// TestUnitRestartsOnlyOnFailure checks that the systemd unit does not restart an agent that left the cluster, which
+// exits with code 0 (see TestLeaveOnTerminate).
+func TestUnitRestartsOnlyOnFailure(t *testing.T) {
 	unit, err := os.ReadFile("../../dist/drover.service")
 	if err != nil || !strings.Contains(string(unit), "\nRestart=on-failure\n") {
 		t.Errorf("%v\n%s", err, unit)

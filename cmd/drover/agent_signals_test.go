@@ -16,16 +16,16 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// agentProcess is `drover agent` with a service manager that listens, and whose signals the test sends.
+// agentProcess is a running `drover agent` command with a fake service manager. The test sends its signals.
 type agentProcess struct {
-	*typing
-	signals chan<- os.Signal
-	told    lockedBuffer // what the service manager heard, a line for each message
+	*backgroundCmd
+	signals       chan<- os.Signal
+	notifications lockedBuffer // messages sent to the service manager, one per line
 }
 
 func (h *storyCluster) agentProcess(args ...string) *agentProcess {
 	h.t.Helper()
-	p := &agentProcess{typing: &typing{h: h}}
+	p := &agentProcess{backgroundCmd: &backgroundCmd{h: h}}
 	socket := filepath.Join(h.t.TempDir(), "notify")
 	l, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socket, Net: "unixgram"})
 	if err != nil {
@@ -40,7 +40,7 @@ func (h *storyCluster) agentProcess(args ...string) *agentProcess {
 			if err != nil {
 				return
 			}
-			fmt.Fprintln(&p.told, strings.ReplaceAll(string(b[:n]), "\n", " "))
+			fmt.Fprintln(&p.notifications, strings.ReplaceAll(string(b[:n]), "\n", " "))
 		}
 	})
 	a := h.app(strings.NewReader(""), &p.out, &p.out)
@@ -51,37 +51,37 @@ func (h *storyCluster) agentProcess(args ...string) *agentProcess {
 		}
 		return getenv(name)
 	}
-	took := make(chan chan<- os.Signal, 1)
-	a.Notify = func(c chan<- os.Signal, _ ...os.Signal) { took <- c }
+	registered := make(chan chan<- os.Signal, 1)
+	a.Notify = func(c chan<- os.Signal, _ ...os.Signal) { registered <- c }
 	ctx, cancel := context.WithCancel(h.t.Context())
 	p.cancel = cancel
 	p.wg.Go(func() { p.code = execute(ctx, a, args) })
-	h.t.Cleanup(func() { p.end() })
+	h.t.Cleanup(func() { p.interrupt() })
 	select {
-	case p.signals = <-took:
+	case p.signals = <-registered:
 	case <-time.After(time.Minute):
-		h.t.Fatal("the agent does not listen to signals:\n" + p.out.String())
+		h.t.Fatal("the agent did not install a signal handler:\n" + p.out.String())
 	}
 	return p
 }
 
-// ends sends a signal that ends the agent, as the system does: the command's context ends with it.
-func (p *agentProcess) ends(s os.Signal) int {
+// terminate sends a signal, cancels the command's context as main would, and returns the exit code.
+func (p *agentProcess) terminate(s os.Signal) int {
 	p.signals <- s
-	return p.end()
+	return p.interrupt()
 }
 
-// TestAgentReloads: the service manager hears that the agent serves and each reload; what can change at once does, what
-// cannot is named, and a bad file changes nothing.
+// TestAgentReloads checks that the agent notifies the service manager when it is ready and at each reload. A reload
+// applies the settings that can change at run time and logs those that need a restart. An invalid file changes nothing.
 func TestAgentReloads(t *testing.T) {
 	t.Parallel()
 	h := &storyCluster{t: t, tmp: t.TempDir()}
-	file := func(more string) string { return h.file("agent.hcl", "log_level = \"info\"\nname = \"n1\"\n"+more) }
+	file := func(extra string) string { return h.file("agent.hcl", "log_level = \"info\"\nname = \"n1\"\n"+extra) }
 	p := freePorts(t)
 	x := h.agentProcess("agent", "--dev", "--config", file(""), "--http-port", fmt.Sprint(p.HTTP), "--rpc-port",
 		fmt.Sprint(p.RPC), "--serf-port", fmt.Sprint(p.Serf),
 		"--data-dir", filepath.Join(h.tmp, "data"))
-	h.waitFor(&x.told, "READY=1 STATUS=serving\n")
+	h.waitFor(&x.notifications, "READY=1 STATUS=serving\n")
 	c, err := api.New(api.Config{Addr: fmt.Sprintf("http://127.0.0.1:%d", p.HTTP)})
 	if err != nil {
 		t.Fatal(err)
@@ -89,32 +89,32 @@ func TestAgentReloads(t *testing.T) {
 	defer c.Close()
 	h.api = c
 	if _, err := c.AgentSelf(t.Context()); err != nil {
-		t.Errorf("ready, and does not serve: %v", err)
+		t.Errorf("the agent reported readiness but does not respond: %v", err)
 	}
 	h.ready()
 
 	x.signals <- syscall.SIGHUP
-	x.shows("configuration read anew, nothing has changed")
-	h.waitFor(&x.told, "RELOADING=1 MONOTONIC_USEC=")
+	x.waitOutput("configuration read anew, nothing has changed")
+	h.waitFor(&x.notifications, "RELOADING=1 MONOTONIC_USEC=")
 	if strings.Contains(x.out.String(), "[DEBUG]") {
 		t.Errorf("debug lines at level info:\n%s", x.out.String())
 	}
 
-	file("log_level = \"debug\"\nports { http = 4999 }\n") // log_level twice
+	file("log_level = \"debug\"\nports { http = 4999 }\n") // invalid: sets log_level twice
 	x.signals <- syscall.SIGHUP
-	x.shows("configuration not taken, the old one stays")
+	x.waitOutput("configuration not taken, the old one stays")
 	file("acl { enabled = true }\nclient { meta = { rack = \"r9\" } }\n")
 	x.signals <- syscall.SIGHUP
-	x.shows("in an open cluster whoever reaches")
+	x.waitOutput("in an open cluster whoever reaches")
 
 	h.file("agent.hcl", "log_level = \"debug\"\nname = \"n2\"\nclient {\n meta = { rack = \"r1\" }\n node_class = "+
 		"\"big\"\n}\n")
 	x.signals <- syscall.SIGHUP
-	x.shows("configuration changed: keys=\"log_level, client.meta\"")
-	x.shows("these changes of the configuration need a restart of the agent; what it runs runs on: keys=\"name, " +
+	x.waitOutput("configuration changed: keys=\"log_level, client.meta\"")
+	x.waitOutput("these changes of the configuration need a restart of the agent; what it runs runs on: keys=\"name, " +
 		"client.node_class\"")
-	x.shows("log level changed: from=info to=debug")
-	h.wait("the machine's new meta", func(ctx context.Context) error {
+	x.waitOutput("log level changed: from=info to=debug")
+	h.wait("the node's new metadata", func(ctx context.Context) error {
 		found, err := h.api.FindNode(ctx, "n1", api.QueryOptions{})
 		if err != nil {
 			return err
@@ -125,15 +125,15 @@ func TestAgentReloads(t *testing.T) {
 		return nil
 	})
 	x.signals <- syscall.SIGHUP
-	h.wait("four reloads", func(context.Context) error {
-		if n := strings.Count(x.told.String(), "READY=1"); n != 6 {
-			return fmt.Errorf("the manager heard of %d:\n%s", n, x.told.String())
+	h.wait("five reloads", func(context.Context) error {
+		if n := strings.Count(x.notifications.String(), "READY=1"); n != 6 {
+			return fmt.Errorf("the service manager received %d READY messages:\n%s", n, x.notifications.String())
 		}
 		return nil
 	})
 	if strings.Count(x.out.String(), "configuration changed") != 1 || strings.Count(x.out.String(),
 		"need a restart") != 2 {
-		t.Errorf("what has taken effect is no change the second time, what has not still needs a restart:\n%s",
+		t.Errorf("want an applied change logged once, and a pending restart logged at each reload:\n%s",
 			x.out.String())
 	}
 	view, err := c.Metrics(t.Context())
@@ -146,16 +146,17 @@ func TestAgentReloads(t *testing.T) {
 			t.Errorf("%v: %v, want %v", m.Labels, m.Value, want)
 		}
 	}
-	if code := x.ends(syscall.SIGTERM); code != 0 {
+	if code := x.terminate(syscall.SIGTERM); code != 0 {
 		t.Errorf("exit %d:\n%s", code, x.out.String())
 	}
-	h.waitFor(&x.told, "STOPPING=1")
+	h.waitFor(&x.notifications, "STOPPING=1")
 	if strings.Contains(x.out.String(), "left the cluster") {
-		t.Error("left the cluster unasked")
+		t.Error("the agent left the cluster without leave_on_terminate")
 	}
 }
 
-// TestLeaveOnTerminate: an agent that is told to leaves before it ends, and one that must not says why and only ends.
+// TestLeaveOnTerminate checks that an agent with leave_on_terminate leaves the cluster before it exits. If it cannot
+// leave safely, it logs the reason and just exits.
 func TestLeaveOnTerminate(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
@@ -173,13 +174,13 @@ func TestLeaveOnTerminate(t *testing.T) {
 		h.wait("node n2 "+want, func(ctx context.Context) error {
 			n, err := h.api.FindNode(ctx, "n2", api.QueryOptions{})
 			if err == nil && n.Status != want {
-				err = fmt.Errorf("it is %s", n.Status)
+				err = fmt.Errorf("the node is %s", n.Status)
 			}
 			return err
 		})
 	}
 	status("ready")
-	if code := x.ends(syscall.SIGTERM); code != 0 || !strings.Contains(x.out.String(), "left the cluster") {
+	if code := x.terminate(syscall.SIGTERM); code != 0 || !strings.Contains(x.out.String(), "left the cluster") {
 		t.Errorf("exit %d:\n%s", code, x.out.String())
 	}
 	status("down")
@@ -198,18 +199,18 @@ func TestLeaveOnTerminate(t *testing.T) {
 	h.wait("a leader", func(ctx context.Context) error {
 		me, err := c.AgentSelf(ctx)
 		if err == nil && !me.Leader {
-			err = fmt.Errorf("it does not lead yet")
+			err = fmt.Errorf("the agent is not the leader yet")
 		}
 		return err
 	})
-	if code := alone.ends(syscall.SIGTERM); code != 0 || !strings.Contains(alone.out.String(),
+	if code := alone.terminate(syscall.SIGTERM); code != 0 || !strings.Contains(alone.out.String(),
 		"could not leave the cluster") {
 		t.Errorf("exit %d:\n%s", code, alone.out.String())
 	}
 }
 
-// TestDrainAndLeave: what runs on a machine is placed elsewhere before its agent leaves; one that cannot be emptied in
-// time stays.
+// TestDrainAndLeave checks that a node is drained before its agent leaves, and that the agent stays if the drain misses
+// its deadline.
 func TestDrainAndLeave(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
@@ -224,38 +225,38 @@ func TestDrainAndLeave(t *testing.T) {
 	h.wait("node n2", func(ctx context.Context) error {
 		n, err := h.api.FindNode(ctx, "n2", api.QueryOptions{})
 		if err == nil && n.Status != "ready" {
-			err = fmt.Errorf("it is %s", n.Status)
+			err = fmt.Errorf("the node is %s", n.Status)
 		}
 		return err
 	})
 	h.must("node", "eligibility", "--disable", "n1")
 	h.must("job", "run", "--detach", h.file("web.hcl", jobSpec("web", "service", 3, `stdout = "x"`)))
 	h.must("job", "run", "--detach", h.file("stubborn.hcl", jobSpec("stubborn", "service", 1, `ignore_term = true`)))
-	h.waitCopies("web", 3, "running")
-	h.waitCopies("stubborn", 1, "running")
+	h.waitAllocs("web", 3, "running")
+	h.waitAllocs("stubborn", 1, "running")
 	if y := h.run("agent", "leave", "--node", "n2"); y.code != 1 ||
 		!strings.Contains(y.err, "allocations run on n2: 4") {
-		t.Errorf("left with work: exit %d\n%s", y.code, y.all())
+		t.Errorf("leave with running allocations: exit %d\n%s", y.code, y.all())
 	}
 	h.must("node", "eligibility", "--enable", "n1")
-	// The stubborn one takes 5 s to end: the agent stays.
+	// The stubborn task takes 5 s to stop, so the drain misses its deadline.
 	y := h.run("agent", "leave", "--node", "n2", "--drain", "--deadline", "1s")
 	if y.code != 1 || !strings.Contains(y.err, "it took longer than 1s\n  Left: stubborn.g[0]") {
 		t.Errorf("exit %d\n%s", y.code, y.all())
 	}
 	if n, err := h.api.FindNode(t.Context(), "n2", api.QueryOptions{}); err != nil || n.Drain ||
 		n.SchedulingEligibility != "ineligible" {
-		t.Errorf("the node after the drain that was given up: %+v, %v", n, err)
+		t.Errorf("the node after the canceled drain: %+v, %v", n, err)
 	}
 	y = h.run("agent", "leave", "--node", "n2", "--drain")
 	if y.code != 0 || !strings.Contains(y.err, "Draining node n2") || !strings.Contains(y.err, "left: stubborn.g[0]") ||
 		!strings.Contains(y.out, "Its node is down; it ran no allocations.") {
 		t.Errorf("exit %d\n%s", y.code, y.all())
 	}
-	if code := x.done(); code != 0 {
+	if code := x.wait(); code != 0 {
 		t.Errorf("the agent: exit %d\n%s", code, x.out.String())
 	}
-	h.waitCopies("web", 3, "running")
+	h.waitAllocs("web", 3, "running")
 	allocs, _, err := h.api.JobAllocations(t.Context(), "web", api.QueryOptions{})
 	if err != nil {
 		t.Fatal(err)
@@ -268,5 +269,5 @@ func TestDrainAndLeave(t *testing.T) {
 	if y = h.run("agent", "leave", "--drain"); y.code != 1 || !strings.Contains(y.err, "n1 is the last voter") {
 		t.Errorf("exit %d\n%s", y.code, y.all())
 	}
-	h.waitCopies("web", 3, "running")
+	h.waitAllocs("web", 3, "running")
 }

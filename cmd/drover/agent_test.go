@@ -12,21 +12,21 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
 
-// agentArgs are the flags of an agent on ports that nobody uses.
-func agentArgs(t *testing.T, more ...string) []string {
+// agentArgs returns the command line of a dev agent on free ports.
+func agentArgs(t *testing.T, extra ...string) []string {
 	t.Helper()
 	p := freePorts(t)
 	return append([]string{"agent", "--dev", "-node", "n1", "-http-port", fmt.Sprint(p.HTTP), "-rpc-port",
 		fmt.Sprint(p.RPC),
-		"-serf-port", fmt.Sprint(p.Serf), "--log-level", "warn"}, more...)
+		"-serf-port", fmt.Sprint(p.Serf), "--log-level", "warn"}, extra...)
 }
 
 func TestAgentCommand(t *testing.T) {
 	t.Parallel()
 	h := &storyCluster{t: t, tmp: t.TempDir()}
 	args := agentArgs(t, "--data-dir", filepath.Join(h.tmp, "data"))
-	x := h.begin(args...)
-	x.shows("drover job status hello\n")
+	x := h.startCommand(args...)
+	x.waitOutput("drover job status hello\n")
 	addr := "http://127.0.0.1:" + args[5]
 	c, err := api.New(api.Config{Addr: addr})
 	if err != nil {
@@ -39,22 +39,22 @@ func TestAgentCommand(t *testing.T) {
 		len(node[0].Drivers) != 1 {
 		t.Errorf("nodes %+v, %v", node, err)
 	}
-	screen := x.out.String()
+	banner := x.out.String()
 	for _, want := range []string{"Drover dev\n", "Node  n1  (", "Mode  server and client (development)\n",
 		"API  " + addr + "\n", "Data  " + h.tmp} {
-		if !strings.Contains(screen, want) {
-			t.Errorf("%q is missing on the screen", want)
+		if !strings.Contains(banner, want) {
+			t.Errorf("the startup output lacks %q", want)
 		}
 	}
-	if n := strings.Count(screen, "\n"); n > 24 || t.Failed() {
-		t.Errorf("the screen has %d lines:\n%s", n, screen)
+	if n := strings.Count(banner, "\n"); n > 24 || t.Failed() {
+		t.Errorf("the startup output has %d lines:\n%s", n, banner)
 	}
 
-	if strings.Contains(screen, "DROVER_ADDR") {
-		t.Errorf("commands find the agent without it:\n%s", screen)
+	if strings.Contains(banner, "DROVER_ADDR") {
+		t.Errorf("the startup output mentions DROVER_ADDR, which commands do not need:\n%s", banner)
 	}
-	if found := h.runAlone("node", "status", "-o", "name"); found.code != 0 || len(found.out) != 37 {
-		t.Errorf("a command that nobody told an address: exit %d\n%s", found.code, found.all())
+	if found := h.runWithoutEnv("node", "status", "-o", "name"); found.code != 0 || len(found.out) != 37 {
+		t.Errorf("a command without an address: exit %d\n%s", found.code, found.all())
 	}
 
 	second := h.run(agentArgs(t, "--data-dir", filepath.Join(h.tmp, "data"))...)
@@ -67,17 +67,17 @@ func TestAgentCommand(t *testing.T) {
 		strings.Count(second.err, "listen") != 1 {
 		t.Errorf("a busy port: exit %d\n%s", second.code, second.all())
 	}
-	if code := x.end(); code != 0 || !strings.Contains(x.out.String(), "Agent stopped. Start it again with:") {
+	if code := x.interrupt(); code != 0 || !strings.Contains(x.out.String(), "Agent stopped. Start it again with:") {
 		t.Errorf("exit %d:\n%s", code, x.out.String())
 	}
-	again := h.begin(args...)
-	again.shows("drover job status hello\n")
-	if code := again.end(); code != 0 {
-		t.Errorf("started again: exit %d:\n%s", code, again.out.String())
+	again := h.startCommand(args...)
+	again.waitOutput("drover job status hello\n")
+	if code := again.interrupt(); code != 0 {
+		t.Errorf("after a restart: exit %d:\n%s", code, again.out.String())
 	}
 }
 
-// TestFailedStartLeavesNothing checks that a temporary data directory goes with the agent that did not start.
+// TestFailedStartLeavesNothing checks that an agent that fails to start removes its temporary data directory.
 func TestFailedStartLeavesNothing(t *testing.T) {
 	tmp := t.TempDir()
 	t.Setenv("TMPDIR", tmp)
@@ -95,7 +95,7 @@ func TestCompletion(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
 	h.must("job", "run", "--detach", h.file("web.hcl", jobSpec("web", "service", 1, `stdout = "x"`)))
-	h.waitCopies("web", 1, "running")
+	h.waitAllocs("web", 1, "running")
 	id := h.idOf("web.g[0]")
 	h.must("context", "set", "prod", "--address", "x:1")
 	for _, c := range []struct{ line, want string }{
@@ -165,9 +165,8 @@ func TestSingleDashes(t *testing.T) {
 	}
 }
 
-// TestInterruptedBeforeAnything checks the exit code of a command that was interrupted before it had something to
-// detach from.
-func TestInterruptedBeforeAnything(t *testing.T) {
+// TestInterruptedAtStart checks the exit code of a command that is interrupted before it has anything to detach from.
+func TestInterruptedAtStart(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t)
 	ctx, cancel := context.WithCancel(t.Context())

@@ -12,18 +12,19 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/host"
 )
 
-// aloneApp is an app in an environment without addresses.
-func aloneApp(t *testing.T) (*cli.App, *lockedBuffer) {
+// appWithoutEnv returns an app with an empty environment, and the buffer that receives its output.
+func appWithoutEnv(t *testing.T) (*cli.App, *lockedBuffer) {
 	var out lockedBuffer
 	a := (&storyCluster{t: t, tmp: t.TempDir()}).app(strings.NewReader(""), &out, &out)
 	a.Getenv = func(string) string { return "" }
 	return a, &out
 }
 
-// TestBusyAgentIsAwaited: a command never goes to the agent's TCP port, where root would need a token.
-func TestBusyAgentIsAwaited(t *testing.T) {
+// TestCommandWaitsForBusyAgent checks that a command waits for a slow agent instead of falling back to its TCP port,
+// where root would need a token.
+func TestCommandWaitsForBusyAgent(t *testing.T) {
 	t.Parallel()
-	a, out := aloneApp(t)
+	a, out := appWithoutEnv(t)
 	l, err := net.Listen("unix", "@"+a.AnnouncePrefix+a.FallbackURL) // accepts nothing yet, like a stopped process
 	if err != nil {
 		t.Fatal(err)
@@ -50,9 +51,9 @@ func TestBusyAgentIsAwaited(t *testing.T) {
 	}
 }
 
-func TestStartingAgentIsAwaited(t *testing.T) {
+func TestCommandWaitsForStartingAgent(t *testing.T) {
 	t.Parallel()
-	a, out := aloneApp(t)
+	a, out := appWithoutEnv(t)
 	started := a.AnnounceStart()
 	defer started()
 	found := make(chan cli.Target)
@@ -75,7 +76,7 @@ func TestStoppedAgentIsNamed(t *testing.T) {
 		host.DefaultDataDir + "/trust.json": "is not running: start it with `drover up`",
 		host.EnabledUnit:                    "is not running: start it with `systemctl start drover`",
 	} {
-		a, out := aloneApp(t)
+		a, out := appWithoutEnv(t)
 		if err := a.Machine.WriteFile(file, strings.NewReader("{}"), 0o600); err != nil {
 			t.Fatal(err)
 		}

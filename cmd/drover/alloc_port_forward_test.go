@@ -14,7 +14,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
 
-const portedJob = `job "ported" {
+const jobWithPort = `job "ported" {
   group "g" {
     network {
       port "http" {}
@@ -25,18 +25,19 @@ const portedJob = `job "ported" {
   }
 }`
 
-// TestPortForward: what connects here reaches the port of a copy, both ways, until interrupted.
+// TestPortForward checks that local connections are forwarded to an allocation's port, in both directions, until the
+// command is interrupted.
 func TestPortForward(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
-	h.must("job", "run", "--detach", h.file("ported.hcl", portedJob))
-	h.waitCopies("ported", 1, "running")
+	h.must("job", "run", "--detach", h.file("ported.hcl", jobWithPort))
+	h.waitAllocs("ported", 1, "running")
 	allocs, _, err := h.api.JobAllocations(t.Context(), "ported", api.QueryOptions{})
 	if err != nil || len(allocs) != 1 || len(allocs[0].Ports) != 1 {
 		t.Fatalf("allocations %+v, %v", allocs, err)
 	}
 	p := allocs[0].Ports[0]
-	l, err := net.Listen("tcp", fmt.Sprintf("%s:%d", p.HostIP, p.HostPort)) // in the stead of the fake task
+	l, err := net.Listen("tcp", fmt.Sprintf("%s:%d", p.HostIP, p.HostPort)) // stands in for the fake task
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,8 +50,8 @@ func TestPortForward(t *testing.T) {
 			if err != nil {
 				return
 			}
-			line, _ := bufio.NewReader(conn).ReadString('\n') // the answer shows what came
-			_, _ = fmt.Fprintf(conn, "heard %s", line)
+			line, _ := bufio.NewReader(conn).ReadString('\n') // the response echoes the request
+			_, _ = fmt.Fprintf(conn, "echo %s", line)
 			_ = conn.Close()
 		}
 	})
@@ -64,7 +65,7 @@ func TestPortForward(t *testing.T) {
 		h.waitFor(&out, "Forwarding ")
 		at := regexp.MustCompile(`Forwarding (\S+) to port "http"`).FindStringSubmatch(out.String())
 		if at == nil {
-			t.Fatalf("it says %q", out.String())
+			t.Fatalf("unexpected output %q", out.String())
 		}
 		conn, err := net.Dial("tcp", at[1])
 		if err != nil {
@@ -73,8 +74,8 @@ func TestPortForward(t *testing.T) {
 		if _, err := conn.Write([]byte("hello\n")); err != nil {
 			t.Fatal(err)
 		}
-		if line, err := bufio.NewReader(conn).ReadString('\n'); err != nil || line != "heard hello\n" {
-			t.Errorf("answer %q, %v; the command said %q", line, err, errOut.String())
+		if line, err := bufio.NewReader(conn).ReadString('\n'); err != nil || line != "echo hello\n" {
+			t.Errorf("response %q, %v; standard error %q", line, err, errOut.String())
 		}
 		_ = conn.Close()
 		cancel()

@@ -30,36 +30,35 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	if len(os.Args) > 1 && os.Args[1] == "exec-init" { // the exec driver starts this binary again
+	if len(os.Args) > 1 && os.Args[1] == "exec-init" { // the exec driver re-executes this binary
 		os.Exit(exec.InitMain(os.Args[2:]))
 	}
-	if len(os.Args) > 1 && os.Args[1] == apart.Command { // and the agent to parse a job file
+	if len(os.Args) > 1 && os.Args[1] == apart.Command { // so does the agent, to parse a job file
 		os.Exit(apart.Main(agent.CheckJob))
 	}
 	if len(os.Args) > 1 && os.Args[1] == runtime.TemplateCommand { // and to render templates
 		os.Exit(runtime.TemplateMain())
 	}
-	time.Local = time.UTC // what times look like does not depend on the machine
+	time.Local = time.UTC // makes the output independent of the host's time zone
 	os.Exit(m.Run())
 }
 
-// storyCluster is one agent on loopback ports, whose machine only pretends to run tasks, and somebody who types
-// commands.
+// storyCluster runs commands against a single agent that listens on loopback ports and uses the fake driver.
 type storyCluster struct {
 	t     *testing.T
 	addr  string
-	dir   string // of the agent's data
-	tmp   string // for what commands write
+	dir   string // the agent's data directory
+	tmp   string // directory for files that commands read and write
 	api   *api.Client
-	token string // of management; "" in an open cluster
-	stop  func() // ends the agent
+	token string // management token; "" in an open cluster
+	stop  func() // stops the agent
 
-	free    sync.Once
-	nowhere string // see nobody
+	unusedOnce sync.Once
+	unused     string // set by unusedURL
 }
 
-// newStoryCluster starts the agent of a secure cluster, as `drover up` does; edit changes its configuration. Commands
-// and the API client have a management token.
+// newStoryCluster starts the agent of a secure cluster, as `drover up` does. The edit functions modify its
+// configuration. Commands and the API client use a management token.
 func newStoryCluster(t *testing.T, edit ...func(*config.Config)) *storyCluster {
 	t.Helper()
 	return startStoryCluster(t, &agent.Membership{}, edit)
@@ -71,10 +70,10 @@ func newOpenStoryCluster(t *testing.T, edit ...func(*config.Config)) *storyClust
 	return startStoryCluster(t, nil, edit)
 }
 
-func startStoryCluster(t *testing.T, how *agent.Membership, edit []func(*config.Config)) *storyCluster {
+func startStoryCluster(t *testing.T, membership *agent.Membership, edit []func(*config.Config)) *storyCluster {
 	t.Helper()
 	h := &storyCluster{t: t, dir: filepath.Join(t.TempDir(), "data"), tmp: t.TempDir()}
-	for try := 0; ; try++ { // another program may take a port between the choice and the agent's start
+	for try := 0; ; try++ { // another process may take a port before the agent binds it
 		cfg := config.Dev()
 		cfg.Name = "n1"
 		cfg.DataDir = h.dir
@@ -82,7 +81,7 @@ func startStoryCluster(t *testing.T, how *agent.Membership, edit []func(*config.
 		for _, f := range edit {
 			f(&cfg)
 		}
-		err := h.start(cfg, how)
+		err := h.start(cfg, membership)
 		if err == nil {
 			break
 		}
@@ -90,7 +89,7 @@ func startStoryCluster(t *testing.T, how *agent.Membership, edit []func(*config.
 			t.Fatal(err)
 		}
 	}
-	if how != nil {
+	if membership != nil {
 		h.createToken()
 	}
 	var err error
@@ -101,7 +100,7 @@ func startStoryCluster(t *testing.T, how *agent.Membership, edit []func(*config.
 	return h
 }
 
-// createToken creates the management token as root of the agent's machine.
+// createToken creates the management token through the agent's local socket.
 func (h *storyCluster) createToken() {
 	h.t.Helper()
 	root, err := api.New(api.Config{Addr: "unix://" + filepath.Join(h.dir, "api.sock")})
@@ -118,17 +117,17 @@ func (h *storyCluster) createToken() {
 	})
 }
 
-// start starts the herd's agent.
-func (h *storyCluster) start(cfg config.Config, how *agent.Membership) error {
+// start starts the cluster's agent.
+func (h *storyCluster) start(cfg config.Config, membership *agent.Membership) error {
 	driver := fake.New(fake.NewMachine())
 	drivers := map[string]runtime.Driver{"fake": driver}
-	if len(cfg.Drivers.Enabled) > 0 { // a test that wants real ones
+	if len(cfg.Drivers.Enabled) > 0 { // the test uses real drivers
 		drivers = nil
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	a, err := agent.Open(ctx, cfg, agent.Options{
-		Version: "test", Drivers: drivers, Membership: how, ConfineTemplates: true,
-		Exit: func(code int) { h.t.Errorf("the agent wants to exit with code %d", code) },
+		Version: "test", Drivers: drivers, Membership: membership, ConfineTemplates: true,
+		Exit: func(code int) { h.t.Errorf("the agent tried to exit with code %d", code) },
 	})
 	if err != nil {
 		cancel()
@@ -153,11 +152,10 @@ func (h *storyCluster) start(cfg config.Config, how *agent.Membership) error {
 	return nil
 }
 
-// lastPort is the port that was given out last. Ports come from below those that outgoing connections get, and none
-// comes twice.
+// lastPort counts the ports that freePorts has tried. They are below the ephemeral range, and none is returned twice.
 var lastPort atomic.Int32
 
-// freePorts are three ports that nobody uses at the moment.
+// freePorts returns three ports that are currently unused.
 func freePorts(t *testing.T) config.Ports {
 	t.Helper()
 	var ports [3]int
@@ -182,7 +180,7 @@ func freePorts(t *testing.T) config.Ports {
 	return config.Ports{HTTP: ports[0], RPC: ports[1], Serf: ports[2]}
 }
 
-// ready waits until the node takes work.
+// ready waits until the node can run allocations, and returns h.
 func (h *storyCluster) ready() *storyCluster {
 	h.t.Helper()
 	h.wait("a ready node", func(ctx context.Context) error {
@@ -192,22 +190,22 @@ func (h *storyCluster) ready() *storyCluster {
 		}
 		return err
 	})
-	h.wait("a cluster at its highest level", func(ctx context.Context) error {
+	h.wait("the highest feature level", func(ctx context.Context) error {
 		got, _, err := h.api.SchedulerConfig(ctx, api.QueryOptions{})
 		if err == nil && got.SchedulerConfig.ModifyIndex == 0 {
 			err = errors.New("no scheduler configuration yet")
 		}
 		return err
 	})
-	// it registers again once the level is raised
-	h.wait("all that the node has to say", func(ctx context.Context) error {
+	// The node registers again once the feature level is raised.
+	h.wait("the node's full registration", func(ctx context.Context) error {
 		nodes, _, err := h.api.Nodes(ctx, api.QueryOptions{})
 		if err == nil && (len(nodes) != 1 || nodes[0].Resources.MHzPerCore == 0) {
 			err = fmt.Errorf("nodes: %+v", nodes)
 		}
 		return err
 	})
-	h.wait("a well agent", func(ctx context.Context) error { // the servers know that it is registered before it does
+	h.wait("a healthy agent", func(ctx context.Context) error { // the agent sees its registration after the servers
 		got, err := h.api.AgentHealth(ctx)
 		if err == nil && (got.Server != nil && !got.Server.OK || got.Client != nil && !got.Client.OK) {
 			err = fmt.Errorf("server: %+v, client: %+v", got.Server, got.Client)
@@ -217,19 +215,20 @@ func (h *storyCluster) ready() *storyCluster {
 	return h
 }
 
-// wait waits for longer than the 30 s after which a copy that ended is replaced: after a restore a machine may remember
-// the end of one.
-func (h *storyCluster) wait(what string, check func(context.Context) error) {
+// wait polls check until it returns nil. The timeout exceeds the 30 s delay before a stopped allocation is replaced,
+// because after a restore a node may still report an allocation as stopped.
+func (h *storyCluster) wait(desc string, check func(context.Context) error) {
 	h.t.Helper()
 	if _, err := waitfor.True(h.t.Context(), time.Minute, 5*time.Millisecond, check); err != nil {
-		h.t.Fatalf("%s: %v", what, err)
+		h.t.Fatalf("%s: %v", desc, err)
 	}
 }
 
-// waitCopies waits until so many copies of a job have a client status.
-func (h *storyCluster) waitCopies(job string, n int, status string) {
+// waitAllocs waits until exactly n allocations of a job have a client status. The status "ended" matches every terminal
+// allocation.
+func (h *storyCluster) waitAllocs(job string, n int, status string) {
 	h.t.Helper()
-	h.wait(fmt.Sprintf("%d copies of %s %s", n, job, status), func(ctx context.Context) error {
+	h.wait(fmt.Sprintf("%d allocations of %s with status %s", n, job, status), func(ctx context.Context) error {
 		allocs, _, err := h.api.JobAllocations(ctx, job, api.QueryOptions{})
 		if err != nil {
 			return err
@@ -241,37 +240,37 @@ func (h *storyCluster) waitCopies(job string, n int, status string) {
 			}
 		}
 		if got != n {
-			return fmt.Errorf("%d are", got)
+			return fmt.Errorf("got %d", got)
 		}
 		return nil
 	})
 }
 
-// typed is what came of a command line.
-type typed struct {
+// cmdResult is the exit code and output of a command.
+type cmdResult struct {
 	code     int
 	out, err string
 }
 
-// all is both streams, as a terminal shows them.
-func (x typed) all() string { return x.out + x.err }
+// all returns standard output followed by standard error.
+func (x cmdResult) all() string { return x.out + x.err }
 
-// run types a command line.
-func (h *storyCluster) run(args ...string) typed { return h.runIn(h.t.Context(), "", args...) }
+// run runs a command with empty input.
+func (h *storyCluster) run(args ...string) cmdResult { return h.runIn(h.t.Context(), "", args...) }
 
-func (h *storyCluster) runIn(ctx context.Context, in string, args ...string) typed {
+func (h *storyCluster) runIn(ctx context.Context, in string, args ...string) cmdResult {
 	var out, errOut lockedBuffer
 	code := execute(ctx, h.app(strings.NewReader(in), &out, &errOut), args)
-	return typed{code, out.String(), errOut.String()}
+	return cmdResult{code, out.String(), errOut.String()}
 }
 
-// nobody is a URL of the herd at which nobody listens.
-func (h *storyCluster) nobody() string {
-	h.free.Do(func() { h.nowhere = fmt.Sprintf("http://127.0.0.1:%d", freePorts(h.t).HTTP) })
-	return h.nowhere
+// unusedURL returns a loopback URL on which nothing listens. It returns the same URL on every call.
+func (h *storyCluster) unusedURL() string {
+	h.unusedOnce.Do(func() { h.unused = fmt.Sprintf("http://127.0.0.1:%d", freePorts(h.t).HTTP) })
+	return h.unused
 }
 
-// app asks the herd's agent, in an environment that has nothing else.
+// app returns an app that is connected to the cluster's agent and isolated from the host's environment.
 func (h *storyCluster) app(in io.Reader, out, errOut io.Writer) *cli.App {
 	a := cli.NewApp(in, out, errOut)
 	a.Getenv = func(name string) string {
@@ -283,11 +282,11 @@ func (h *storyCluster) app(in io.Reader, out, errOut io.Writer) *cli.App {
 	a.Machine = host.Machine{Root: filepath.Join(h.tmp, "machine"), Traces: noTraces}
 	a.GatherFacts = healthyMachine
 	a.SocketLink = filepath.Join(h.tmp, "drover.sock")
-	a.AnnouncePrefix, a.FallbackURL = fmt.Sprintf("drover/test/%d/%p/", os.Getpid(), h), h.nobody()
+	a.AnnouncePrefix, a.FallbackURL = fmt.Sprintf("drover/test/%d/%p/", os.Getpid(), h), h.unusedURL()
 	return a
 }
 
-// must runs a command that has to succeed.
+// must runs a command, fails the test unless it succeeds, and returns its standard output.
 func (h *storyCluster) must(args ...string) string {
 	h.t.Helper()
 	x := h.run(args...)
@@ -297,7 +296,7 @@ func (h *storyCluster) must(args ...string) string {
 	return x.out
 }
 
-// file writes a file for a command to read.
+// file writes a temporary file and returns its path.
 func (h *storyCluster) file(name, text string) string {
 	h.t.Helper()
 	path := filepath.Join(h.tmp, name)
@@ -307,7 +306,7 @@ func (h *storyCluster) file(name, text string) string {
 	return path
 }
 
-// lockedBuffer may be read while a command writes.
+// lockedBuffer is a buffer that can be read while a command writes to it.
 type lockedBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -325,7 +324,7 @@ func (b *lockedBuffer) String() string {
 	return b.b.String()
 }
 
-// waitFor waits until a command has printed a text.
+// waitFor waits until b contains text.
 func (h *storyCluster) waitFor(b *lockedBuffer, text string) {
 	h.t.Helper()
 	h.wait("output "+text, func(context.Context) error {

@@ -2,7 +2,7 @@ package main
 
 import "testing"
 
-func TestPipelineSettingMistakes(t *testing.T) {
+func TestPipelineMisconfiguration(t *testing.T) {
 	withRemote(t, func(_ *testing.T, r *remote) {
 		secret := r.admin.env["DROVER_TOKEN"]
 		ci := r.laptop("DROVER_ADDR", "https://10.0.0.1:4646", "DROVER_CACERT", r.caFile)

@@ -58,7 +58,7 @@ func TestPipeline(t *testing.T) {
 		ci.expect("job status", 1, "not wrong", trust.ServerName)
 		r.login("lb", "").must("job status")
 
-		// A context's token and CA go to its servers only.
+		// A context's token and CA are used only for its own servers.
 		l := r.releasedLaptop()
 		l.must("job status")
 		l.must("job status --address https://10.0.0.3:4646")
@@ -79,27 +79,27 @@ func TestFailover(t *testing.T) {
 					t.Fatal(err)
 				}
 				defer fault(r, r.Nodes[0])()
-				l.within(12*time.Second, "node status") // with an election
+				l.within(12*time.Second, "node status") // includes an election
 				time.Sleep(5 * time.Second)
 				for _, other := range []*laptop{released, readOnly, r.admin} {
 					other.within(time.Second, "acl token create --policy viewer")
 				}
 				released.within(100*time.Millisecond, "node status")
 				if last := released.context().LastServer; last == "" || strings.Contains(last, "10.0.0.1") {
-					t.Errorf("the context remembers %q", last)
+					t.Errorf("the context's last server is %q", last)
 				}
 				if last := readOnly.context().LastServer; last != "https://10.0.0.1:4646" {
 					t.Errorf("a read-only context was changed to %q", last)
 				}
 				if x := l.run("node eligibility --self --disable"); x.code == 0 {
-					t.Errorf("--self meant another server: %s", x.out)
+					t.Errorf("--self failed over to another server: %s", x.out)
 				}
 			})
 		})
 	}
 }
 
-// TestLongCommandsFailOver loses the server of commands that follow a job on the worker.
+// TestLongCommandsFailOver checks that commands that follow a job on the worker continue when their server fails.
 func TestLongCommandsFailOver(t *testing.T) {
 	for name, fault := range faults() {
 		t.Run(name, func(t *testing.T) {
@@ -146,8 +146,8 @@ func appendToLog(t *testing.T, n *agenttest.Node, text string) {
 		}
 		return err
 	})
-	f, bad := os.OpenFile(path, os.O_APPEND|os.O_WRONLY, 0)
-	if err = errors.Join(err, bad); err == nil {
+	f, otherErr := os.OpenFile(path, os.O_APPEND|os.O_WRONLY, 0)
+	if err = errors.Join(err, otherErr); err == nil {
 		_, err = f.WriteString(text)
 		err = errors.Join(err, f.Close())
 	}
@@ -183,10 +183,10 @@ func TestContextFollowsReplacedServers(t *testing.T) {
 		r.Nodes[1].Die()
 		r.Nodes[2].Die()
 		time.Sleep(10 * time.Second)
-		began := time.Now()
+		start := time.Now()
 		l.expect("node status", 0, "has no leader", "10.0.0.5")
-		if time.Since(began) > 12*time.Second {
-			t.Errorf("a stale read took %s", time.Since(began))
+		if time.Since(start) > 12*time.Second {
+			t.Errorf("a stale read took %s", time.Since(start))
 		}
 		r.Nodes[4].Die()
 		l.expect("node status", 1, `none of the 4 servers of context "prod"`, "https://10.0.0.5:4646: ")
@@ -250,7 +250,8 @@ func TestLoginTokensExpire(t *testing.T) {
 	})
 }
 
-// TestConcurrentContextUpdates: what commands learn never undoes a change by the user, or brings a context back.
+// TestConcurrentContextUpdates checks that automatic updates of a context never undo a change by the user or recreate a
+// deleted context.
 func TestConcurrentContextUpdates(t *testing.T) {
 	dir := t.TempDir()
 	command := func() *cli.App {
@@ -282,6 +283,6 @@ func TestConcurrentContextUpdates(t *testing.T) {
 	}
 	run("context delete prod")
 	if names, _ := command().ContextNames(); learn("x") == nil || len(names) > 0 {
-		t.Errorf("a deleted context is back: %q", names)
+		t.Errorf("a deleted context was recreated: %q", names)
 	}
 }

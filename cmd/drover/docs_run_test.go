@@ -57,7 +57,7 @@ func TestDocsRun(t *testing.T) {
 	ran := 0
 	for _, page := range docPages(t) {
 		h.must("job", "run", "--detach", hello)
-		h.waitCopies("hello", 1, "running")
+		h.waitAllocs("hello", 1, "running")
 		h.must("alloc", "cp", report, "hello:alloc/data/report.txt")
 		for _, line := range withPlaceholders(page.text) {
 			if whyNot(line) == "" {

@@ -8,7 +8,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
 
-// TestNomadFlags: the flags that users of Nomad type are taken, with a value or without.
+// TestNomadFlags checks that Nomad's flags are accepted, and take a value exactly when they do in Nomad.
 func TestNomadFlags(t *testing.T) {
 	root := newRoot(cli.NewApp(nil, nil, nil))
 	for line, flags := range map[string]string{
@@ -40,10 +40,10 @@ func TestNomadFlags(t *testing.T) {
 		"alloc stop":    "detach no-shutdown-delay verbose",
 		"node status":   "self stats allocs short verbose quiet json t= filter=",
 	} {
-		cmd := named(root, strings.Fields(line))
+		cmd := findCommand(root, strings.Fields(line))
 		all := cli.AllFlags(root, cmd)
 		for _, word := range strings.Fields(flags) {
-			name, value := strings.CutSuffix(word, "=") // -filter= has a value
+			name, value := strings.CutSuffix(word, "=") // a trailing = marks a flag that takes a value
 			f := cmd.Flags().Lookup(name)
 			if f == nil {
 				f = all.Lookup(name)
@@ -58,7 +58,7 @@ func TestNomadFlags(t *testing.T) {
 	}
 }
 
-// TestTwoMeaningsOfJSON: one dash is the format of a job file, as Nomad has it, two are that of the output.
+// TestTwoMeaningsOfJSON checks that -json selects the format of a job file, as in Nomad, and --json the output format.
 func TestTwoMeaningsOfJSON(t *testing.T) {
 	root := newRoot(cli.NewApp(nil, nil, nil))
 	for line, want := range map[string]string{

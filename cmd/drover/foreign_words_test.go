@@ -8,14 +8,15 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
 
-// TestForeignWords: words of other tools are answered with commands that exist, and none of them is a command here.
-func TestForeignWords(t *testing.T) {
+// TestForeignCommands checks that the hints for other tools' commands suggest only commands that exist, and that no
+// hint shadows a Drover command.
+func TestForeignCommands(t *testing.T) {
 	root := newRoot(cli.NewApp(nil, nil, nil))
-	for word, instead := range cli.ForeignCommands() {
+	for word, hint := range cli.ForeignCommands() {
 		if cli.Subcommand(root, word) != nil {
-			t.Errorf("%s is a command: its line can go", word)
+			t.Errorf("%s is a command: remove its hint", word)
 		}
-		for _, m := range regexp.MustCompile("`(?:[^`|]* \\| )?(drover [^`]*)`").FindAllStringSubmatch(instead, -1) {
+		for _, m := range regexp.MustCompile("`(?:[^`|]* \\| )?(drover [^`]*)`").FindAllStringSubmatch(hint, -1) {
 			if err := knownCommand(m[1]); err != nil {
 				t.Errorf("%s: `%s`: %v", word, m[1], err)
 			}

@@ -17,10 +17,10 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// jobSpec is a job file with one task that obeys a script.
+// jobSpec returns a job file with one task of the fake driver. script is the task's configuration.
 func jobSpec(id, kind string, count int, script string) string {
 	update := ""
-	if kind == "service" { // what runs is healthy, and nothing may fail
+	if kind == "service" { // a running allocation is healthy immediately, and any failure fails the deployment
 		update = "update {\n      min_healthy_time  = \"0s\"\n      progress_deadline = \"0s\"\n    }\n" +
 			"    migrate {\n      min_healthy_time = \"0s\"\n    }"
 	}
@@ -47,8 +47,8 @@ func jobSpec(id, kind string, count int, script string) string {
 }`, id, kind, count, update, script)
 }
 
-// typing is a command that runs while the test goes on.
-type typing struct {
+// backgroundCmd is a command that runs concurrently with the test.
+type backgroundCmd struct {
 	h      *storyCluster
 	out    lockedBuffer
 	cancel context.CancelFunc
@@ -56,27 +56,27 @@ type typing struct {
 	wg     sync.WaitGroup
 }
 
-func (h *storyCluster) begin(args ...string) *typing {
-	x := &typing{h: h}
+func (h *storyCluster) startCommand(args ...string) *backgroundCmd {
+	x := &backgroundCmd{h: h}
 	ctx, cancel := context.WithCancel(h.t.Context())
 	x.cancel = cancel
 	x.wg.Go(func() { x.code = execute(ctx, h.app(strings.NewReader(""), &x.out, &x.out), args) })
-	h.t.Cleanup(func() { x.end() })
+	h.t.Cleanup(func() { x.interrupt() })
 	return x
 }
 
-// end interrupts the command, if it still runs, and waits for it.
-func (x *typing) end() int {
+// interrupt cancels the command, if it is still running, and returns its exit code.
+func (x *backgroundCmd) interrupt() int {
 	x.cancel()
-	return x.done()
+	return x.wait()
 }
 
-func (x *typing) done() int {
+func (x *backgroundCmd) wait() int {
 	x.wg.Wait()
 	return x.code
 }
 
-func (x *typing) shows(text string) {
+func (x *backgroundCmd) waitOutput(text string) {
 	x.h.t.Helper()
 	x.h.waitFor(&x.out, text)
 }
@@ -84,41 +84,41 @@ func (x *typing) shows(text string) {
 func TestInterruptingDetaches(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
-	x := h.begin("job", "run", h.file("long.hcl", jobSpec("long", "batch", 1, `run_for = "1h"`)))
-	x.shows("running on n1")
-	if code := x.end(); code != 0 || !strings.Contains(x.out.String(),
+	x := h.startCommand("job", "run", h.file("long.hcl", jobSpec("long", "batch", 1, `run_for = "1h"`)))
+	x.waitOutput("running on n1")
+	if code := x.interrupt(); code != 0 || !strings.Contains(x.out.String(),
 		"Detached. The job keeps running. See: drover job status long") {
 		t.Errorf("exit %d:\n%s", code, x.out.String())
 	}
-	h.waitCopies("long", 1, state.ClientRunning)
+	h.waitAllocs("long", 1, state.ClientRunning)
 
-	x = h.begin("logs", "-f", "long")
-	x.shows("Logs of")
-	if code := x.end(); code != 0 {
+	x = h.startCommand("logs", "-f", "long")
+	x.waitOutput("Logs of")
+	if code := x.interrupt(); code != 0 {
 		t.Errorf("following logs, interrupted: exit %d:\n%s", code, x.out.String())
 	}
 
 	h.must("job", "run", "--detach", h.file("stubborn.hcl", jobSpec("stubborn", "service", 1, `ignore_term = true`)))
-	h.waitCopies("stubborn", 1, state.ClientRunning)
-	x = h.begin("job", "stop", "stubborn")
-	x.shows("Stopping job")
-	x.shows("stopping on n1")
-	if code := x.end(); code != 0 || !strings.Contains(x.out.String(), "Detached.") {
+	h.waitAllocs("stubborn", 1, state.ClientRunning)
+	x = h.startCommand("job", "stop", "stubborn")
+	x.waitOutput("Stopping job")
+	x.waitOutput("stopping on n1")
+	if code := x.interrupt(); code != 0 || !strings.Contains(x.out.String(), "Detached.") {
 		t.Errorf("stopping, interrupted: exit %d:\n%s", code, x.out.String())
 	}
 }
 
-func TestFollowingLogsEndsWithTheTask(t *testing.T) {
+func TestFollowingLogsStopsWhenTaskExits(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
 	h.must("job", "run", "--detach",
 		h.file("short.hcl", jobSpec("short", "batch", 1, "run_for = \"700ms\"\nstdout = \"done soon\"")))
-	h.waitCopies("short", 1, state.ClientRunning)
-	x := h.begin("alloc", "logs", "-f", "short")
-	if code := x.done(); code != 0 || !strings.Contains(x.out.String(), "done soon\n") {
+	h.waitAllocs("short", 1, state.ClientRunning)
+	x := h.startCommand("alloc", "logs", "-f", "short")
+	if code := x.wait(); code != 0 || !strings.Contains(x.out.String(), "done soon\n") {
 		t.Errorf("exit %d:\n%s", code, x.out.String())
 	}
-	h.waitCopies("short", 1, state.ClientComplete)
+	h.waitAllocs("short", 1, state.ClientComplete)
 }
 
 func TestApplyWaits(t *testing.T) {
@@ -130,7 +130,7 @@ func TestApplyWaits(t *testing.T) {
 	}
 }
 
-func TestTheTimeToWaitEnds(t *testing.T) {
+func TestJobRunTimesOut(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
 	x := h.run("job", "run", "-timeout", "3s",
@@ -141,7 +141,7 @@ func TestTheTimeToWaitEnds(t *testing.T) {
 	}
 }
 
-func TestARollOutStopsAtWhatFails(t *testing.T) {
+func TestRolloutStopsAtFirstFailure(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
 	h.must("job", "run", h.file("a.hcl", jobSpec("web", "service", 3, `stdout = "one"`)))
@@ -160,7 +160,7 @@ func TestARollOutStopsAtWhatFails(t *testing.T) {
 	}
 }
 
-func TestARestartIsTold(t *testing.T) {
+func TestJobRunReportsRestarts(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
 	text := strings.Replace(jobSpec("flaky", "service", 1, "fail_runs = 1\nrun_for = \"1ms\""),
@@ -178,9 +178,9 @@ func TestARestartIsTold(t *testing.T) {
 	}
 }
 
-// TestACopyThatItsNodeSuitsNoMore changes a job so that its copies could stay but for a constraint: only the scheduler
-// knows.
-func TestACopyThatItsNodeSuitsNoMore(t *testing.T) {
+// TestNewConstraintExcludesCurrentNode adds a constraint to a job that could otherwise be updated in place. Only the
+// scheduler can tell that the allocation has to move.
+func TestNewConstraintExcludesCurrentNode(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
 	text := jobSpec("web", "service", 1, `stdout = "x"`)
@@ -194,25 +194,25 @@ func TestACopyThatItsNodeSuitsNoMore(t *testing.T) {
 	}
 }
 
-func TestSomebodyElseComesInBetween(t *testing.T) {
+func TestJobChangedWhileFollowing(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
 	slow := `start_block_for = "1h"`
-	x := h.begin("job", "run", h.file("a.hcl", jobSpec("web", "service", 1, slow)))
-	x.shows("placed on n1")
+	x := h.startCommand("job", "run", h.file("a.hcl", jobSpec("web", "service", 1, slow)))
+	x.waitOutput("placed on n1")
 	h.must("job", "run", "--detach", h.file("b.hcl", jobSpec("web", "service", 2, slow)))
-	if code := x.done(); code != 1 || !strings.Contains(x.out.String(), "the job was replaced by version 1") {
+	if code := x.wait(); code != 1 || !strings.Contains(x.out.String(), "the job was replaced by version 1") {
 		t.Errorf("exit %d:\n%s", code, x.out.String())
 	}
-	x = h.begin("job", "run", h.file("b.hcl", jobSpec("web", "service", 2, slow)))
-	x.shows("unchanged")
+	x = h.startCommand("job", "run", h.file("b.hcl", jobSpec("web", "service", 2, slow)))
+	x.waitOutput("unchanged")
 	h.must("job", "stop", "--detach", "web")
-	if code := x.done(); code != 1 || !strings.Contains(x.out.String(), "the job was stopped") {
+	if code := x.wait(); code != 1 || !strings.Contains(x.out.String(), "the job was stopped") {
 		t.Errorf("exit %d:\n%s", code, x.out.String())
 	}
 }
 
-func TestManyCopiesGetNoLineEach(t *testing.T) {
+func TestLargeJobOmitsPerAllocationLines(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
 	text := strings.Replace(jobSpec("many", "service", 30, `stdout = "hi"`), "config {",
@@ -224,8 +224,8 @@ func TestManyCopiesGetNoLineEach(t *testing.T) {
 	}
 }
 
-// TestWithoutALeader asks a server that waits for others: what is read is marked as old, what is written is refused
-// with a reason.
+// TestWithoutALeader runs commands against a server that is waiting for its peers. Reads must be marked as stale, and
+// writes must fail with a reason.
 func TestWithoutALeader(t *testing.T) {
 	t.Parallel()
 	h := newOpenStoryCluster(t, func(c *config.Config) { c.Server.BootstrapExpect = 3 })
@@ -245,9 +245,9 @@ func TestWithoutALeader(t *testing.T) {
 	}
 }
 
-// TestOnATerminal follows a job on a pseudo-terminal: progress is one line that is written over, and is gone at the
-// end.
-func TestOnATerminal(t *testing.T) {
+// TestProgressOnTerminal follows a job on a pseudo-terminal. The progress bar must be redrawn in place and erased at
+// the end.
+func TestProgressOnTerminal(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
 	tty, shown := openTerminal(t)
@@ -263,7 +263,7 @@ func TestOnATerminal(t *testing.T) {
 	}
 	for _, line := range strings.Split(text, "\r\n") {
 		if last := line[strings.LastIndex(line, "\r")+1:]; strings.Contains(last, "[=") {
-			t.Errorf("progress was left standing: %q", line)
+			t.Errorf("the progress bar was not erased: %q", line)
 		}
 	}
 	tty, shown = openTerminal(t)
@@ -275,30 +275,30 @@ func TestOnATerminal(t *testing.T) {
 		t.Error(err)
 	}
 	if text := shown(); !strings.Contains(text, "\033[1;31merror:") {
-		t.Errorf("no colour on a terminal: %q", text)
+		t.Errorf("no color on a terminal: %q", text)
 	}
 }
 
-// openTerminal opens a pseudo-terminal. The function it returns waits until the terminal is closed and says what it
-// showed.
+// openTerminal opens a pseudo-terminal. The returned function waits until the terminal is closed and returns its
+// output.
 func openTerminal(t *testing.T) (tty *os.File, shown func() string) {
 	t.Helper()
 	ptmx, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
-		t.Skip("no pseudo-terminals here:", err)
+		t.Skip("pseudo-terminals are unavailable:", err)
 	}
 	t.Cleanup(func() { _ = ptmx.Close() })
 	var unlock, number int32
-	for _, ask := range []struct {
-		what uintptr
+	for _, ioctl := range []struct {
+		desc uintptr
 		arg  *int32
 	}{{unix.TIOCSPTLCK, &unlock}, {unix.TIOCGPTN, &number}} {
-		if _, _, e := unix.Syscall(unix.SYS_IOCTL, ptmx.Fd(), ask.what, uintptr(unsafe.Pointer(ask.arg))); e != 0 {
-			t.Skip("no pseudo-terminals here:", e)
+		if _, _, e := unix.Syscall(unix.SYS_IOCTL, ptmx.Fd(), ioctl.desc, uintptr(unsafe.Pointer(ioctl.arg))); e != 0 {
+			t.Skip("pseudo-terminals are unavailable:", e)
 		}
 	}
 	if tty, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", number), os.O_RDWR|unix.O_NOCTTY, 0); err != nil {
-		t.Skip("no pseudo-terminals here:", err)
+		t.Skip("pseudo-terminals are unavailable:", err)
 	}
 	var all strings.Builder
 	var wg sync.WaitGroup
@@ -318,13 +318,13 @@ func openTerminal(t *testing.T) (tty *os.File, shown func() string) {
 	}
 }
 
-// TestLeadershipMoves runs three agents: leadership is handed over, and the leader ends while a command follows a job.
+// TestLeadershipMoves runs three agents, transfers leadership, and stops the leader while a command is following a job.
 func TestLeadershipMoves(t *testing.T) {
 	t.Parallel()
 	ports := []config.Ports{freePorts(t), freePorts(t), freePorts(t)}
-	var herds []*storyCluster
+	var clusters []*storyCluster
 	for i := range ports {
-		herds = append(herds, newOpenStoryCluster(t, func(c *config.Config) {
+		clusters = append(clusters, newOpenStoryCluster(t, func(c *config.Config) {
 			c.Name = fmt.Sprintf("n%d", i+1)
 			c.Ports = ports[i]
 			c.Server.BootstrapExpect = 3
@@ -334,7 +334,7 @@ func TestLeadershipMoves(t *testing.T) {
 			c.Server.RetryInterval = time.Second
 		}))
 	}
-	h := herds[0]
+	h := clusters[0]
 	h.wait("three voters and three nodes", func(ctx context.Context) error {
 		conf, _, err := h.api.RaftConfiguration(ctx, api.QueryOptions{})
 		if err != nil {
@@ -355,7 +355,7 @@ func TestLeadershipMoves(t *testing.T) {
 	leader := func() int {
 		self := -1
 		h.wait("a leader", func(ctx context.Context) error {
-			for i, x := range herds {
+			for i, x := range clusters {
 				if me, err := x.api.AgentSelf(ctx); err == nil && me.Leader {
 					self = i
 					return nil
@@ -366,7 +366,7 @@ func TestLeadershipMoves(t *testing.T) {
 		return self
 	}
 	from := leader()
-	to, err := herds[(from+1)%3].api.AgentSelf(t.Context())
+	to, err := clusters[(from+1)%3].api.AgentSelf(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -375,7 +375,7 @@ func TestLeadershipMoves(t *testing.T) {
 		t.Errorf("%q", out)
 	}
 	h.wait("the new leader", func(ctx context.Context) error {
-		if me, err := herds[(from+1)%3].api.AgentSelf(ctx); err != nil || !me.Leader {
+		if me, err := clusters[(from+1)%3].api.AgentSelf(ctx); err != nil || !me.Leader {
 			// On a busy machine another election may follow the transfer.
 			h.runIn(ctx, "", "operator", "raft", "transfer-leadership", "--peer-id", to.NodeID)
 			return fmt.Errorf("%+v, %v", me, err)
@@ -384,15 +384,15 @@ func TestLeadershipMoves(t *testing.T) {
 	})
 
 	number := (from + 2) % 3
-	watcher := herds[number]
-	here := fmt.Sprintf("constraint {\n attribute = \"${node.unique.name}\"\n value = \"n%d\"\n}\ntask \"t\" {",
+	watcher := clusters[number]
+	constraint := fmt.Sprintf("constraint {\n attribute = \"${node.unique.name}\"\n value = \"n%d\"\n}\ntask \"t\" {",
 		number+1)
-	text := strings.Replace(jobSpec("sum", "batch", 2, `run_for = "2s"`), `task "t" {`, here, 1)
-	x := watcher.begin("job", "run", h.file("sum.hcl", text))
-	x.shows("running on")
-	herds[(from+1)%3].stop()
-	if code := x.done(); code != 0 || !strings.Contains(x.out.String(), "All 2 allocations completed") {
-		t.Errorf("the leader ended meanwhile: exit %d:\n%s", code, x.out.String())
+	text := strings.Replace(jobSpec("sum", "batch", 2, `run_for = "2s"`), `task "t" {`, constraint, 1)
+	x := watcher.startCommand("job", "run", h.file("sum.hcl", text))
+	x.waitOutput("running on")
+	clusters[(from+1)%3].stop()
+	if code := x.wait(); code != 0 || !strings.Contains(x.out.String(), "All 2 allocations completed") {
+		t.Errorf("after the leader stopped: exit %d:\n%s", code, x.out.String())
 	}
 	if out := watcher.must("operator", "raft", "remove-peer", to.NodeID); !strings.Contains(out, "Removed server") {
 		t.Errorf("%q", out)

@@ -11,8 +11,8 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/job"
 )
 
-// TestJobRestartWaitsForReady: an allocation whose check does not pass after its restart fails the command, and uses up
-// the budget even if the batch is larger.
+// TestJobRestartWaitsForReady checks that an allocation whose health check does not pass after a restart fails the
+// command, and exhausts the disruption budget even if the batch is larger.
 func TestJobRestartWaitsForReady(t *testing.T) {
 	t.Parallel()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -45,14 +45,15 @@ func TestJobRestartWaitsForReady(t *testing.T) {
 	}
 
 	ln.Close()
-	h.prints("job restart --batch-size 2 --timeout 5s web", 1, "has no result yet", "waiting for the disruption budget")
+	h.wantOutput("job restart --batch-size 2 --timeout 5s web", 1, "has no result yet",
+		"waiting for the disruption budget")
 	allocs, _, err := h.api.JobAllocations(t.Context(), "web", api.QueryOptions{})
 	if err != nil || len(allocs) != 2 || allocs[0].Ready == allocs[1].Ready {
 		t.Errorf("want one of two allocations ready: %+v, %v", allocs, err)
 	}
 }
 
-// TestJobRestartNeedsNoReplacement: the command does not wait for the replacement of an allocation that gets none.
+// TestJobRestartNeedsNoReplacement checks that the command does not wait for a replacement that will never be placed.
 func TestJobRestartNeedsNoReplacement(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
@@ -64,11 +65,11 @@ func TestJobRestartNeedsNoReplacement(t *testing.T) {
 }`))
 	r := &job.Restarter{Client: h.api, Job: api.JobListItem{ID: "web", Namespace: api.DefaultNamespace}}
 	stopped := api.AllocListItem{ID: "stopped", JobID: "web", TaskGroup: "g", CreateIndex: math.MaxUint64}
-	for index, what := range []string{"a rolled-back allocation", "a scaled-down allocation"} {
+	for index, desc := range []string{"a rolled-back allocation", "a scaled-down allocation"} {
 		stopped.Name = fmt.Sprintf("web.g[%d]", index)
 		stopped.Index = index
-		if why, err := r.PendingReplacement(t.Context(), stopped); why != "" || err != nil {
-			t.Errorf("%s: waits because %q, %v", what, why, err)
+		if reason, err := r.PendingReplacement(t.Context(), stopped); reason != "" || err != nil {
+			t.Errorf("%s: still waiting because %q, %v", desc, reason, err)
 		}
 	}
 	h.must("job", "stop", "web")

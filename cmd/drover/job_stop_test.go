@@ -9,7 +9,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestJobStopOnUnreachableNode: the command does not call an allocation stopped that its node has not confirmed.
+// TestJobStopOnUnreachableNode checks that the command does not report an allocation as stopped until its node has
+// confirmed it.
 func TestJobStopOnUnreachableNode(t *testing.T) {
 	t.Parallel()
 	var peer string
@@ -36,9 +37,9 @@ func TestJobStopOnUnreachableNode(t *testing.T) {
     }
   }
 }`))
-	h.waitCopies("db", 1, state.ClientRunning)
+	h.waitAllocs("db", 1, state.ClientRunning)
 	second.stop()
-	h.waitCopies("db", 1, state.ClientUnknown)
+	h.waitAllocs("db", 1, state.ClientUnknown)
 	stop := func(args ...string) string {
 		t.Helper()
 		out := h.must(append([]string{"job", "stop"}, args...)...)
@@ -48,11 +49,11 @@ func TestJobStopOnUnreachableNode(t *testing.T) {
 		return out
 	}
 	if out := stop("db"); !strings.Contains(out, "drover node lost n2") {
-		t.Errorf("the output does not say how to release the volume:\n%s", out)
+		t.Errorf("the output does not explain how to release the volume:\n%s", out)
 	}
 	h.must("node", "lost", "n2")
 	stop("db")
-	h.prints("job wait --for stopped db", 0, "1 allocation on unreachable nodes may still be running")
+	h.wantOutput("job wait --for stopped db", 0, "1 allocation on unreachable nodes may still be running")
 	if out := stop("--purge", "db"); !strings.Contains(out, "The job was deleted") {
 		t.Errorf("the output does not report the deletion:\n%s", out)
 	}

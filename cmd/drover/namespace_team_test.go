@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// TestNamespaceTeam follows tokens for one namespace from a deployment to the deletion of the namespace.
+// TestNamespaceTeam exercises tokens that are limited to one namespace, from a deployment to the deletion of the
+// namespace.
 func TestNamespaceTeam(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
@@ -27,7 +28,7 @@ func TestNamespaceTeam(t *testing.T) {
       config { image = "%s/app:1" }
     }
   }
-}`, strings.TrimPrefix(h.nobody(), "http://"))
+}`, strings.TrimPrefix(h.unusedURL(), "http://"))
 	if err := os.WriteFile(file, []byte(job), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -38,7 +39,7 @@ func TestNamespaceTeam(t *testing.T) {
 		}
 	}
 
-	h.must("job", "run", "--detach", "--token", ci, file) // only the file names the namespace
+	h.must("job", "run", "--detach", "--token", ci, file) // the namespace comes from the job file
 	h.must("job", "stop", "--purge", "--detach", "--namespace", "shop", "web")
 	h.must("var", "put", "--token", alice, "--namespace", "shop", "a", "x=y")
 	refused("may not read", "var", "get", "--token", alice, "--namespace", "shop", "a")

@@ -10,9 +10,10 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// TestRemoveOnItself: a server is removed by a command that uses its own agent. What can move does, what cannot is
-// announced and stopped, and the agent exits in a way that no service manager restarts.
-func TestRemoveOnItself(t *testing.T) {
+// TestRemoveNodeThroughOwnAgent removes a server with a command that connects to that server. Allocations are moved
+// where possible, and the others are listed in the plan and stopped. The agent exits with code 0, so that the service
+// manager does not restart it.
+func TestRemoveNodeThroughOwnAgent(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
 	invited, err := h.api.Invite(t.Context(), &api.InvitationRequest{})
@@ -37,8 +38,8 @@ func TestRemoveOnItself(t *testing.T) {
 		"constraint {\nattribute = \"${node.unique.name}\"\nvalue = \"n2\"\n}\ngroup ", 1)
 	h.must("job", "run", "--detach", h.file("pinned.hcl", pinned))
 	h.must("job", "run", "--detach", h.file("web.hcl", jobSpec("web", "service", 1, `stdout = "x"`)))
-	h.waitCopies("web", 1, "running")
-	h.waitCopies("pinned", 1, "running")
+	h.waitAllocs("web", 1, "running")
+	h.waitAllocs("pinned", 1, "running")
 	h.must("node", "eligibility", "--enable", "n1")
 	h.must("volume", "create", "data", "--node", "n2")
 
@@ -56,9 +57,9 @@ func TestRemoveOnItself(t *testing.T) {
 	if keys, err := h.api.Keys(t.Context()); err != nil || keys.Step != "" || keys.Members != 1 {
 		t.Errorf("the keys after the command: %+v, %v", keys, err)
 	}
-	h.waitCopies("web", 1, "running")
+	h.waitAllocs("web", 1, "running")
 	for _, agent := range []string{"the running agent", "the restarted agent"} {
-		if code := x.done(); code != 0 || !strings.Contains(x.out.String(), "drover uninstall") {
+		if code := x.wait(); code != 0 || !strings.Contains(x.out.String(), "drover uninstall") {
 			t.Errorf("%s: exit %d\n%s", agent, code, x.out.String())
 		}
 		if agent == "the running agent" {

@@ -12,9 +12,9 @@ import (
 	"time"
 )
 
-// TestAClientMadeOfTheDescriptionListsJobs makes a Go client of /v1/openapi.json with oapi-codegen, as a stranger
-// would, builds it and lets it ask a living agent. The generator is a dependency of testdata/openapi alone.
-func TestAClientMadeOfTheDescriptionListsJobs(t *testing.T) {
+// TestGeneratedClientListsJobs generates a Go client from /v1/openapi.json with oapi-codegen, builds it, and runs it
+// against an agent. Only testdata/openapi depends on the generator.
+func TestGeneratedClientListsJobs(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
 	h.must("job", "run", "--detach", "testdata/web.hcl")
@@ -26,7 +26,7 @@ func TestAClientMadeOfTheDescriptionListsJobs(t *testing.T) {
 		t.Fatal(err)
 	}
 	download(t, "http://"+h.addr+"/v1/openapi.json", filepath.Join(dir, "openapi.json"))
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // a new machine fetches the generator first
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // the first run downloads the generator
 	defer cancel()
 	command := func(name string, args ...string) string {
 		t.Helper()

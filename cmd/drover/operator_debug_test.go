@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-func TestABundleIsWholeOrNotThere(t *testing.T) {
+func TestDebugBundleIsWrittenAtomically(t *testing.T) {
 	h := newStoryCluster(t).ready()
 	h.must("job", "run", "--detach", h.file("web.hcl", jobSpec("web", "service", 1, `stdout = "x"`)))
 	path := filepath.Join(h.tmp, "d.tar.gz")
@@ -41,7 +41,7 @@ func TestABundleIsWholeOrNotThere(t *testing.T) {
 		}
 	}
 	if _, err := os.Stat(path + ".part"); !os.IsNotExist(err) {
-		t.Error("the unfinished archive is left:", err)
+		t.Error("the partial archive was not removed:", err)
 	}
 	h.stop()
 	if x := h.run("operator", "debug", "--output", h.tmp); x.code != 1 ||
@@ -50,7 +50,7 @@ func TestABundleIsWholeOrNotThere(t *testing.T) {
 	}
 }
 
-// untar reads an archive whole.
+// untar returns the contents of the files in a gzipped tar archive, by name.
 func untar(t *testing.T, path string) map[string]string {
 	t.Helper()
 	f, err := os.Open(path)

@@ -11,7 +11,8 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// TestScheduledSnapshotIsListedAndRestored: what a server has saved by itself is found with list, and restore takes it.
+// TestScheduledSnapshotIsListedAndRestored checks that `operator snapshot list` shows a scheduled snapshot, and that
+// `operator snapshot restore` accepts it.
 func TestScheduledSnapshotIsListedAndRestored(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t, func(c *config.Config) { c.Server.Snapshots.Interval = time.Hour }).ready()

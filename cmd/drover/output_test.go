@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestWatch lists jobs until it is interrupted while one is registered and stopped.
+// TestWatch runs `job status -w` while a job is registered and stopped, and then interrupts it.
 func TestWatch(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
@@ -31,6 +31,6 @@ func TestWatch(t *testing.T) {
 		t.Errorf("exit %d, %s", code, errOut.String())
 	}
 	if n := strings.Count(out.String(), "Submit Date"); n != 1 {
-		t.Errorf("the header stands there %d times:\n%s", n, out.String())
+		t.Errorf("the header was printed %d times:\n%s", n, out.String())
 	}
 }

@@ -17,7 +17,8 @@ import (
 	"github.com/drover-io/drover/trust"
 )
 
-// healthyMachine replaces the facts that differ between the machines that run the tests. The ports are real.
+// healthyMachine returns the facts of a healthy host, so that tests do not depend on the real one. Only the ports are
+// really checked.
 func healthyMachine(_ context.Context, s preflight.Spec) preflight.Facts {
 	s.PodPorts = nil
 	return preflight.Facts{
@@ -27,8 +28,8 @@ func healthyMachine(_ context.Context, s preflight.Spec) preflight.Facts {
 	}
 }
 
-// takenPort occupies the gossip port, and returns flags and a configuration file for an agent that needs it.
-func takenPort(t *testing.T) (flags []string, file string, port int) {
+// occupyGossipPort listens on a gossip port, and returns flags and a configuration file for an agent that needs it.
+func occupyGossipPort(t *testing.T) (flags []string, file string, port int) {
 	p := freePorts(t)
 	l, err := net.ListenPacket("udp", fmt.Sprintf("127.0.0.1:%d", p.Serf))
 	if err != nil {
@@ -41,16 +42,17 @@ func takenPort(t *testing.T) (flags []string, file string, port int) {
 		"--serf-port", fmt.Sprint(p.Serf)}, file, p.Serf
 }
 
-// TestBusyPortStopsAFirstStart: nothing is created, and no invitation is used.
+// TestBusyPortStopsAFirstStart checks that a busy port fails the first start before any data is created or the
+// invitation is used.
 func TestBusyPortStopsAFirstStart(t *testing.T) {
 	t.Parallel()
 	invitation, err := trust.NewInvitation([]byte("key"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	flags, _, port := takenPort(t)
+	flags, _, port := occupyGossipPort(t)
 	for _, command := range [][]string{{"up"}, {"join", "127.0.0.1:1", "--token", invitation.Token()}} {
-		a, out := aloneApp(t)
+		a, out := appWithoutEnv(t)
 		data := filepath.Join(t.TempDir(), "data")
 		code := execute(t.Context(), a, append(append(command, flags...), "--data-dir", data))
 		want := fmt.Sprintf("Error: port %d/udp (gossip) is already in use by drover.test (PID %d)\n  Stop that "+
@@ -61,11 +63,12 @@ func TestBusyPortStopsAFirstStart(t *testing.T) {
 	}
 }
 
-// TestUpgradeIgnoresItsOwnPorts: a member is never refused, and is warned only while no agent runs.
+// TestUpgradeIgnoresItsOwnPorts checks that a busy port is never an error on an existing member, and is a warning only
+// while its agent is stopped.
 func TestUpgradeIgnoresItsOwnPorts(t *testing.T) {
 	t.Parallel()
-	a, out := aloneApp(t)
-	_, file, _ := takenPort(t)
+	a, out := appWithoutEnv(t)
+	_, file, _ := occupyGossipPort(t)
 	if err := a.Machine.WriteFile(host.ConfigDir+"/ports.hcl", strings.NewReader(file), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -76,18 +79,18 @@ func TestUpgradeIgnoresItsOwnPorts(t *testing.T) {
 	}
 	stop := a.AnnounceStart()
 	if err := daemon.CheckService(t.Context(), a, &agent.Membership{}); err != nil || out.String() != "" {
-		t.Errorf("while the agent runs: %v\n%s", err, out)
+		t.Errorf("while the agent is running: %v\n%s", err, out)
 	}
 	stop()
 	err := daemon.CheckService(t.Context(), a, &agent.Membership{})
 	if err != nil || !strings.Contains(out.String(), "Warning: port") {
-		t.Errorf("while it is stopped: %v\n%s", err, out)
+		t.Errorf("while the agent is stopped: %v\n%s", err, out)
 	}
 }
 
 func TestDoctorWithoutAnAgent(t *testing.T) {
 	t.Parallel()
-	a, out := aloneApp(t)
+	a, out := appWithoutEnv(t)
 	a.GatherFacts = func(ctx context.Context, s preflight.Spec) preflight.Facts {
 		s.Listeners = nil
 		return healthyMachine(ctx, s)

@@ -20,12 +20,13 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// remote is a secure cluster of three servers and a worker in virtual time, for commands on other machines.
+// remote is a secure cluster of three servers and a worker in virtual time, for testing commands that run on other
+// machines.
 type remote struct {
 	*agenttest.Cluster
 	t      *testing.T
-	join   string // the invitation of the next agent
-	via    string // the server that it joins at
+	join   string // invitation token for the next agent
+	via    string // server that the next agent joins through
 	host   *simnet.Host
 	admin  *laptop // has a management token and the CA in its environment
 	caFile string
@@ -58,9 +59,9 @@ func withRemote(t *testing.T, f func(t *testing.T, r *remote)) {
 		}
 		time.Sleep(time.Minute)
 		token, err := root.CreateACLToken(t.Context(), &api.ACLTokenRequest{Name: "admin", Type: state.TokenManagement})
-		info, bad := root.AccessInfo(t.Context())
-		if err != nil || bad != nil || len(info.Addresses) != 3 {
-			t.Fatalf("%v, %v, %+v", err, bad, info)
+		info, otherErr := root.AccessInfo(t.Context())
+		if err != nil || otherErr != nil || len(info.Addresses) != 3 {
+			t.Fatalf("%v, %v, %+v", err, otherErr, info)
 		}
 		r.admin = r.laptop("DROVER_ADDR", strings.Join(info.Addresses, ","), "DROVER_TOKEN", token.SecretID,
 			"DROVER_CACERT", info.CACert)
@@ -92,8 +93,8 @@ func (r *remote) login(address, inviteFlags string) *laptop {
 	return l
 }
 
-// start runs a command line in the background. The names lb and lb-worker reach n2 and the worker.
-func (l *laptop) start(ctx context.Context, line string) (out *lockedBuffer, wait func() typed) {
+// start runs a command line in the background. The host names lb and lb-worker resolve to n2 and to the worker.
+func (l *laptop) start(ctx context.Context, line string) (out *lockedBuffer, wait func() cmdResult) {
 	var errOut lockedBuffer
 	out = &lockedBuffer{}
 	a := cli.NewApp(strings.NewReader(""), out, &errOut)
@@ -109,15 +110,15 @@ func (l *laptop) start(ctx context.Context, line string) (out *lockedBuffer, wai
 		}
 		done <- code
 	}()
-	return out, func() typed { return typed{<-done, out.String(), errOut.String()} }
+	return out, func() cmdResult { return cmdResult{<-done, out.String(), errOut.String()} }
 }
 
-func (l *laptop) run(line string) typed {
+func (l *laptop) run(line string) cmdResult {
 	_, wait := l.start(l.r.t.Context(), line)
 	return wait()
 }
 
-// must runs a command that succeeds without a warning.
+// must runs a command, fails the test unless it succeeds without a warning, and returns its output.
 func (l *laptop) must(line string) string {
 	l.r.t.Helper()
 	x := l.run(line)
@@ -128,7 +129,7 @@ func (l *laptop) must(line string) string {
 }
 
 // expect runs a command, and checks its exit code and parts of its standard error.
-func (l *laptop) expect(line string, code int, parts ...string) typed {
+func (l *laptop) expect(line string, code int, parts ...string) cmdResult {
 	l.r.t.Helper()
 	x := l.run(line)
 	for _, part := range append(parts, "") {
@@ -140,13 +141,13 @@ func (l *laptop) expect(line string, code int, parts ...string) typed {
 	return x
 }
 
-// within runs a command that succeeds in time.
+// within runs a command, and fails the test unless it succeeds within limit.
 func (l *laptop) within(limit time.Duration, line string) {
 	l.r.t.Helper()
-	began := time.Now()
+	start := time.Now()
 	l.must(line)
-	if time.Since(began) > limit {
-		l.r.t.Errorf("drover %s took %s, want at most %s", line, time.Since(began), limit)
+	if time.Since(start) > limit {
+		l.r.t.Errorf("drover %s took %s, want at most %s", line, time.Since(start), limit)
 	}
 }
 
@@ -173,7 +174,7 @@ func (l *laptop) context() (c cli.SavedContext) {
 	return c
 }
 
-// releasedLaptop has a context as the released versions save it.
+// releasedLaptop returns a laptop with a context in the format of the released versions.
 func (r *remote) releasedLaptop() *laptop {
 	l := r.laptop()
 	l.file("drover/current-context", "prod\n")
@@ -183,7 +184,7 @@ func (r *remote) releasedLaptop() *laptop {
 	return l
 }
 
-// faults are the ways to lose a server. heal must be called before the cluster is closed.
+// faults returns the ways in which a server can fail, by name. The caller must call heal before it closes the cluster.
 func faults() map[string]func(r *remote, n *agenttest.Node) (heal func()) {
 	return map[string]func(*remote, *agenttest.Node) func(){
 		"stopped":     func(_ *remote, n *agenttest.Node) func() { n.Stop(); return func() {} },
@@ -192,7 +193,7 @@ func faults() map[string]func(r *remote, n *agenttest.Node) (heal func()) {
 			r.Net.Freeze(n.Host)
 			return func() { r.Net.Thaw(n.Host) }
 		},
-		"cut off": func(r *remote, n *agenttest.Node) func() {
+		"partitioned": func(r *remote, n *agenttest.Node) func() {
 			r.Split([]*agenttest.Node{n}, r.Others(n))
 			return r.Net.Heal
 		},

@@ -9,9 +9,9 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
 
-func TestSpellings(t *testing.T) {
+func TestCommandAliases(t *testing.T) {
 	root := newRoot(cli.NewApp(nil, nil, nil))
-	for typed, want := range map[string]string{
+	for line, want := range map[string]string{
 		"ls": "status", "list": "status", "job list": "job status", "job ls": "job status", "job ps": "job allocs",
 		"node list": "node status", "node ls": "node status", "node rm": "node remove", "alloc list": "alloc status",
 		"server list": "server members", "deployment ls": "deployment list", "volume rm": "volume delete",
@@ -19,9 +19,9 @@ func TestSpellings(t *testing.T) {
 		"acl token rm": "acl token delete", "invite ls": "invite list", "service describe": "service info",
 		"job inspect": "job inspect", "namespace inspect": "namespace inspect", "fs ls": "fs ls", "ps": "ps",
 	} {
-		if cmd, rest, err := root.Find(strings.Fields(typed)); err != nil || len(rest) > 0 ||
+		if cmd, rest, err := root.Find(strings.Fields(line)); err != nil || len(rest) > 0 ||
 			cmd.CommandPath() != "drover "+want {
-			t.Errorf("drover %s is %s %v (%v), want drover %s", typed, cmd.CommandPath(), rest, err, want)
+			t.Errorf("drover %s is %s %v (%v), want drover %s", line, cmd.CommandPath(), rest, err, want)
 		}
 	}
 	for path := range cli.Aliases() {
@@ -36,7 +36,7 @@ func TestSpellings(t *testing.T) {
 	})
 }
 
-// TestJobDelete: delete and its synonyms purge a job, and stop still keeps it.
+// TestJobDelete checks that `job delete` and its aliases purge a job, and that `job stop` keeps it.
 func TestJobDelete(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
@@ -50,7 +50,7 @@ func TestJobDelete(t *testing.T) {
 	}
 }
 
-// TestExecOpensAShell: the search for a shell does not consume the input. The fake driver has sh and no bash.
+// TestExecOpensAShell checks that looking for a shell does not consume the input. The fake driver has sh but not bash.
 func TestExecOpensAShell(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()

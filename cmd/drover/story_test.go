@@ -19,16 +19,16 @@ import (
 	"github.com/drover-io/drover/internal/testing/story"
 )
 
-var rewrite = flag.Bool("rewrite", false, "accept what commands print now as what they should print")
+var rewrite = flag.Bool("rewrite", false, "update the expected output with the current output")
 
-// Stories are files of command lines with what they print. In them
+// TestStories runs the stories in testdata. A story is a file of command lines and their expected output:
 //
-//	$ drover …       is a command line; behind it comes what it prints and, unless it is 0, its exit code
-//	= job N status   waits until N copies of a job have a client status
-//	# …              tells the reader something
+//	$ drover …       runs a command; its output follows, and its exit code unless that is 0
+//	= job N status   waits until N allocations of a job have a client status
+//	# …              is a comment
 //
-// @name in a command line is the ID of the newest allocation of that name, or of a token, @n1 that of the node, $TMP a
-// directory. The cluster is secure unless the first line ends in "Open cluster."
+// In a command line, @name expands to the ID of the node, token or newest allocation with that name, and $TMP to a
+// temporary directory. The cluster is secure unless the first line ends in "Open cluster."
 func TestStories(t *testing.T) {
 	for _, path := range storyFiles(t) {
 		t.Run(strings.TrimSuffix(filepath.Base(path), ".txt"), func(t *testing.T) {
@@ -41,7 +41,7 @@ func TestStories(t *testing.T) {
 			if heading, _, _ := strings.Cut(string(text), "\n"); strings.HasSuffix(heading, "Open cluster.") {
 				start = newOpenStoryCluster
 			}
-			got := start(t).ready().tell(string(text))
+			got := start(t).ready().runStory(string(text))
 			if *rewrite {
 				if err := os.WriteFile(path, []byte(got), 0o600); err != nil {
 					t.Fatal(err)
@@ -49,7 +49,7 @@ func TestStories(t *testing.T) {
 				return
 			}
 			if diff := cmp.Diff(string(text), got); diff != "" {
-				t.Errorf("(-story +now; -rewrite accepts)\n%s", diff)
+				t.Errorf("output differs (-want +got); run with -rewrite to accept it:\n%s", diff)
 			}
 		})
 	}
@@ -64,13 +64,13 @@ func storyFiles(t *testing.T) []string {
 	return files
 }
 
-// tell runs the command lines of a story and returns it with what they print now.
-func (h *storyCluster) tell(text string) string {
+// runStory runs the command lines of a story and returns the story with their current output.
+func (h *storyCluster) runStory(text string) string {
 	h.t.Helper()
 	return story.Tell(text, h)
 }
 
-// Wait waits for copies of a job.
+// Wait handles a story's "= job N status" line.
 func (h *storyCluster) Wait(line string) {
 	h.t.Helper()
 	f := strings.Fields(line)
@@ -81,7 +81,7 @@ func (h *storyCluster) Wait(line string) {
 	if err != nil {
 		h.t.Fatalf("= %s: want = job N status", line)
 	}
-	h.waitCopies(f[0], n, f[2])
+	h.waitAllocs(f[0], n, f[2])
 }
 
 // Type runs one command line of a story.
@@ -99,11 +99,12 @@ func (h *storyCluster) Type(line string) string {
 	return story.Printed(story.Normal(strings.ReplaceAll(out+x.err, h.tmp, "$TMP")), x.code)
 }
 
-var word = regexp.MustCompile(`'[^']*'|\S+`)
+var wordPattern = regexp.MustCompile(`'[^']*'|\S+`)
 
-// words splits a command line as a shell would, as far as stories need it.
+// words splits a command line like a shell, with only the features that stories need. It also returns the contents of a
+// file that is redirected to standard input.
 func (h *storyCluster) words(line string) (args []string, in string) {
-	for _, w := range word.FindAllString(strings.TrimPrefix(line, "drover"), -1) {
+	for _, w := range wordPattern.FindAllString(strings.TrimPrefix(line, "drover"), -1) {
 		w = strings.ReplaceAll(strings.Trim(w, "'"), "$TMP", h.tmp)
 		if name, ok := strings.CutPrefix(w, "@"); ok {
 			w = h.idOf(name)
@@ -150,8 +151,8 @@ func (h *storyCluster) idOf(name string) string {
 	return ""
 }
 
-// provenElsewhere are commands that a story cannot tell, with the test that runs them.
-var provenElsewhere = map[string]string{
+// testedElsewhere maps the commands that cannot succeed in a story to the tests that cover them.
+var testedElsewhere = map[string]string{
 	"drover agent": "TestAgentCommand",
 	"drover operator raft transfer-leadership": "TestLeadershipMoves",
 	"drover operator raft remove-peer":         "TestLeadershipMoves",
@@ -161,15 +162,14 @@ var provenElsewhere = map[string]string{
 	"drover port-forward":                      "TestPortForward",
 }
 
-// TestEveryCommandIsProven walks the tree: every command has an example, a story in which it succeeds, one in which it
-// is used wrongly and, where it answers programs, one with --json. Stories that `make test-cli` tells count too; it
-// wants all there.
-func TestEveryCommandIsProven(t *testing.T) {
+// TestEveryCommandIsCovered checks that every command has an example, a story in which it succeeds, a story in which it
+// is used incorrectly and, if it has the flag, a story with --json. The stories of `make test-cli` count too.
+func TestEveryCommandIsCovered(t *testing.T) {
 	root := newRoot(cli.NewApp(nil, nil, nil))
 	proofs := map[string]*story.Proof{}
 	outside, err := filepath.Glob("../../e2e/cli/testdata/*.txt")
 	if err != nil || len(outside) == 0 {
-		t.Fatalf("no stories of make test-cli: %v", err)
+		t.Fatalf("no stories found for make test-cli: %v", err)
 	}
 	for _, path := range append(storyFiles(t), outside...) {
 		text, err := os.ReadFile(path)
@@ -177,12 +177,12 @@ func TestEveryCommandIsProven(t *testing.T) {
 			t.Fatal(err)
 		}
 		story.Prove(proofs, "drover", string(text),
-			func(words []string) string { return named(root, words).CommandPath() })
+			func(words []string) string { return findCommand(root, words).CommandPath() })
 	}
 	cli.Walk(root, func(cmd *cobra.Command) {
 		name := cmd.CommandPath()
 		if cmd.Example == "" || !strings.Contains(cmd.Example, name) {
-			t.Errorf("%s: no example of it", name)
+			t.Errorf("%s: no example uses the command", name)
 		}
 		if cmd.Short == "" || strings.HasSuffix(cmd.Short, ".") {
 			t.Errorf("%s: short description %q", name, cmd.Short)
@@ -191,22 +191,22 @@ func TestEveryCommandIsProven(t *testing.T) {
 		if p == nil {
 			p = &story.Proof{}
 		}
-		switch elsewhere := provenElsewhere[name] != ""; {
+		switch elsewhere := testedElsewhere[name] != ""; {
 		case !p.Well && !elsewhere:
 			t.Errorf("%s: no story in which it succeeds", name)
 		case !p.Wrong:
-			t.Errorf("%s: no story in which it is used wrongly", name)
+			t.Errorf("%s: no story in which it is used incorrectly", name)
 		case cmd.Flags().Lookup("json") != nil && !p.JSON:
 			t.Errorf("%s: no story with --json", name)
 		}
 	})
 }
 
-// TestTemplatesInHelp: the field that the help of --template names is one of the command's answer, or of the items of a
-// list in it.
+// TestTemplatesInHelp checks that the field in the help of --template exists in the command's response, or in the items
+// of a list in the response.
 func TestTemplatesInHelp(t *testing.T) {
 	root := newRoot(cli.NewApp(nil, nil, nil))
-	within := regexp.MustCompile(`\b(Members|Servers|Pools|Files|Counters)\b`) // lists that stand in an answer
+	nestedList := regexp.MustCompile(`\b(Members|Servers|Pools|Files|Counters)\b`) // lists that are nested in a response
 	for _, path := range storyFiles(t) {
 		text, err := os.ReadFile(path)
 		if err != nil {
@@ -217,10 +217,10 @@ func TestTemplatesInHelp(t *testing.T) {
 			if !story.AsksJSON(args) || !strings.HasPrefix(line.Output, "JSON: ") {
 				continue
 			}
-			cmd := named(root, args[1:])
+			cmd := findCommand(root, args[1:])
 			f := cmd.Flags().Lookup("template")
 			empty := strings.Contains(line.Output, "an empty list") || line.Output == "JSON: \n"
-			if f == nil || empty || within.MatchString(line.Output) {
+			if f == nil || empty || nestedList.MatchString(line.Output) {
 				continue
 			}
 			field := regexp.MustCompile(`\{\{\.(\w+)`).FindStringSubmatch(f.Usage)
@@ -231,8 +231,8 @@ func TestTemplatesInHelp(t *testing.T) {
 	}
 }
 
-// named is the command that a command line names.
-func named(root *cobra.Command, args []string) *cobra.Command {
+// findCommand returns the command that a command line selects.
+func findCommand(root *cobra.Command, args []string) *cobra.Command {
 	cmd := root
 	for _, a := range args {
 		if strings.HasPrefix(a, "-") {

@@ -5,17 +5,18 @@ import (
 	"testing"
 )
 
-// A real agent renders in a child process, with the values of its node.
+// TestTemplateLimitFailsOnlyItsTask checks that a real agent renders templates in a child process, so that exceeding
+// the memory limit fails only one task.
 func TestTemplateLimitFailsOnlyItsTask(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
 	h.must("var", "put", "app", "port=8080")
-	run := func(id, data string) typed {
+	run := func(id, data string) cmdResult {
 		return h.run("job", "run", h.file(id+".hcl", strings.Replace(jobSpec(id, "service", 1, ""), `driver = "fake"`,
 			"driver = \"fake\"\ntemplate {\ndestination = \"local/out\"\ndata = <<T\n"+data+"\nT\n}", 1)))
 	}
 	run("large", `{{ sprig_repeat 100000 "x" | sprig_repeat 100000 }}`)
-	h.waitCopies("large", 1, "failed")
+	h.waitAllocs("large", 1, "failed")
 	if out := h.must("alloc", "status", "large"); !strings.Contains(out, "more than 256 MiB of memory") {
 		t.Errorf("no event names the limit:\n%s", out)
 	}

@@ -26,11 +26,12 @@ import (
 const (
 	// controls sets the title, clears the screen, changes the color, returns the cursor and reverses the text.
 	controls = "\x1b]0;CANARY\a\u009b2J\x1b[35m\r\u202eend"
-	// controlsQuoted is the same in a string of HCL.
+	// controlsQuoted is controls, escaped for an HCL string.
 	controlsQuoted = `\u001b]0;CANARY\u0007\u009b2J\u001b[35m\u000d\u202eend`
 )
 
-// clusterWithControlChars has a job "odd" and a variable "odd" with control characters in their texts.
+// clusterWithControlChars returns a cluster with a job and a variable, both named "odd", that contain control
+// characters.
 func clusterWithControlChars(t *testing.T) *storyCluster {
 	t.Helper()
 	h := newStoryCluster(t).ready()
@@ -41,8 +42,9 @@ func clusterWithControlChars(t *testing.T) *storyCluster {
 	return h
 }
 
-// readOnly is the herd's agent behind a proxy that refuses writes, with control characters in its message.
-func (h *storyCluster) readOnly() string {
+// readOnlyProxy returns the URL of a proxy to the agent that rejects writes with a message that contains control
+// characters.
+func (h *storyCluster) readOnlyProxy() string {
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: h.addr})
 	proxy.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -58,11 +60,11 @@ func (h *storyCluster) readOnly() string {
 	return s.URL
 }
 
-// linesToEscape are command lines of a command that make it print user text.
+// linesToEscape returns command lines that make cmd print user-supplied text.
 func linesToEscape(cmd *cobra.Command, address string) [][]string {
 	words := strings.Fields(cmd.CommandPath())[1:]
 	lines := [][]string{slices.Concat(words, []string{"--" + controls})}
-	// These change the machine, write files, or print a stream of bytes.
+	// These commands modify the host, write files, or print raw bytes.
 	skipped := []string{"ui", "debug", "save", "cp", "port-forward", "logs", "exec"}
 	if cmd.Annotations[cli.AnnotationOffline] != "" || cmd.HasSubCommands() || slices.Contains(skipped, cmd.Name()) {
 		return lines
@@ -83,7 +85,7 @@ func linesToEscape(cmd *cobra.Command, address string) [][]string {
 func TestNoCommandPrintsControlCharacters(t *testing.T) {
 	t.Parallel()
 	h := clusterWithControlChars(t)
-	address := h.readOnly()
+	address := h.readOnlyProxy()
 	var wg sync.WaitGroup
 	var shown lockedBuffer
 	running := make(chan struct{}, 8)
@@ -92,7 +94,7 @@ func TestNoCommandPrintsControlCharacters(t *testing.T) {
 			running <- struct{}{}
 			wg.Go(func() {
 				defer func() { <-running }()
-				ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second) // some follow until interrupted
+				ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second) // some commands run until interrupted
 				defer cancel()
 				text := h.runIn(ctx, "", line...).all()
 				if strings.ContainsFunc(text, termtext.Unsafe) {
@@ -142,8 +144,8 @@ func TestEscapingKeepsValues(t *testing.T) {
 	}
 }
 
-// Only app.out and app.err escape what is written to them.
-func TestCommandsDoNotUseTheStreamsOfTheProcess(t *testing.T) {
+// TestCommandsDoNotWriteToStdio checks that commands write only to the app's streams, which escape control characters.
+func TestCommandsDoNotWriteToStdio(t *testing.T) {
 	files, err := os.ReadDir(".")
 	if err != nil {
 		t.Fatal(err)

@@ -19,14 +19,14 @@ func noTraces(context.Context, config.Config) ([]agent.Trace, func() error, erro
 	return nil, func() error { return nil }, nil
 }
 
-// TestService installs a service on a machine that is a directory, and removes it again with all that Drover has there.
+// TestService installs the service under a temporary root directory, and then uninstalls it with all of Drover's files.
 func TestService(t *testing.T) {
 	root := t.TempDir()
 	data := filepath.Join(root, "data")
-	var told, removed []string
+	var calls, removed []string
 	running := true
 	m := host.Machine{Root: root, Systemctl: func(_ context.Context, args ...string) error {
-		told = append(told, strings.Join(args, " "))
+		calls = append(calls, strings.Join(args, " "))
 		return nil
 	}}
 	m.Traces = func(_ context.Context, cfg config.Config) ([]agent.Trace, func() error, error) {
@@ -40,7 +40,7 @@ func TestService(t *testing.T) {
 		_, release, err := noTraces(t.Context(), cfg)
 		return []agent.Trace{{Kind: "container", Name: "web", Runs: running, Remove: remove}}, release, err
 	}
-	typed := func(in string, args ...string) (string, int) {
+	run := func(in string, args ...string) (string, int) {
 		var out lockedBuffer
 		a := cli.NewApp(strings.NewReader(in), &out, &out)
 		a.Machine = m
@@ -48,23 +48,23 @@ func TestService(t *testing.T) {
 		code := execute(t.Context(), a, args)
 		return out.String(), code
 	}
-	has := func(path string) bool { return m.Exists(path) } // of the machine as it is now
+	exists := func(path string) bool { return m.Exists(path) } // a closure, because m changes below
 	up := []string{"up", "--service", "--data-dir", data, "--node-class", "ssd"}
 
-	if out, code := typed("", up...); code != 1 || !strings.Contains(out, "systemd does not run here") ||
-		has(host.UnitPath) {
+	if out, code := run("", up...); code != 1 || !strings.Contains(out, "systemd does not run here") ||
+		exists(host.UnitPath) {
 		t.Errorf("without systemd: exit code %d\n%s", code, out)
 	}
 	if err := os.MkdirAll(m.Path("/run/systemd/system"), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	m.UID = 1000
-	if out, code := typed("", up...); code != 1 || !strings.Contains(out, "sudo drover up … --service") {
+	if out, code := run("", up...); code != 1 || !strings.Contains(out, "sudo drover up … --service") {
 		t.Errorf("as an ordinary user: exit code %d\n%s", code, out)
 	}
 	m.UID = 0
 
-	// A member already: nobody is to be invited by an agent that does not run here.
+	// Enroll the node first, so that the command does not request an invitation from an agent that is not running.
 	cfg := config.Default()
 	cfg.Name = "n1"
 	cfg.DataDir = data
@@ -72,10 +72,10 @@ func TestService(t *testing.T) {
 	if err := agent.Enrol(t.Context(), cfg, agent.Options{Membership: &agent.Membership{}}); err != nil {
 		t.Fatal(err)
 	}
-	out, code := typed("", up...)
+	out, code := run("", up...)
 	want := []string{"daemon-reload", "enable drover.service", "restart drover.service"}
-	if code != 0 || !slices.Equal(told, want) || !has(host.ExePath) || !has(host.FlagsFile) {
-		t.Errorf("exit code %d, systemd was told %q\n%s", code, told, out)
+	if code != 0 || !slices.Equal(calls, want) || !exists(host.ExePath) || !exists(host.FlagsFile) {
+		t.Errorf("exit code %d, systemctl calls %q\n%s", code, calls, out)
 	}
 	unit, err := os.ReadFile(m.Path(host.UnitPath))
 	if err != nil || !strings.Contains(string(unit), "ExecStart="+host.ExePath+" up --config "+host.ConfigDir+"\n") {
@@ -86,22 +86,23 @@ func TestService(t *testing.T) {
 		t.Errorf("%v\n%s", err, unit)
 	}
 
-	if out, code := typed("", "uninstall", "--dry-run"); code != 0 || !strings.Contains(out, host.UnitPath) {
+	if out, code := run("", "uninstall", "--dry-run"); code != 0 || !strings.Contains(out, host.UnitPath) {
 		t.Errorf("exit code %d\n%s", code, out)
 	}
-	if out, code := typed("y\n", "uninstall"); code != 1 || !strings.Contains(out, "tasks that run here: 1") {
-		t.Errorf("while something runs: exit code %d\n%s", code, out)
+	if out, code := run("y\n", "uninstall"); code != 1 || !strings.Contains(out, "tasks that run here: 1") {
+		t.Errorf("with a running task: exit code %d\n%s", code, out)
 	}
-	if _, code := typed("n\n", "uninstall", "--force"); code != 1 || removed != nil || !has(host.UnitPath) {
+	if _, code := run("n\n", "uninstall", "--force"); code != 1 || removed != nil || !exists(host.UnitPath) {
 		t.Errorf("declined: exit code %d, removed %q", code, removed)
 	}
 	running = false
-	if out, code := typed("", "uninstall", "--yes", "--keep-data"); code != 0 || len(removed) != 1 {
+	if out, code := run("", "uninstall", "--yes", "--keep-data"); code != 0 || len(removed) != 1 {
 		t.Errorf("exit code %d, removed %q\n%s", code, removed, out)
 	}
-	if told[3] != "disable --now drover.service" || has(host.UnitPath) || has(host.ExePath) || has(host.ConfigDir) ||
-		told[4] != "stop drover-shutdown.service" || has(host.ShutdownUnitPath) {
-		t.Errorf("it stays; systemd was told %q", told)
+	if calls[3] != "disable --now drover.service" || exists(host.UnitPath) || exists(host.ExePath) ||
+		exists(host.ConfigDir) ||
+		calls[4] != "stop drover-shutdown.service" || exists(host.ShutdownUnitPath) {
+		t.Errorf("the service was not fully removed; systemctl calls %q", calls)
 	}
 	if _, err := os.Stat(data); err != nil {
 		t.Error("with --keep-data:", err)
@@ -111,11 +112,11 @@ func TestService(t *testing.T) {
 	if err := m.WriteFile(key, strings.NewReader("key"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if out, code := typed("", "uninstall", "--yes", "--data-dir", data); code != 0 || has(key) {
+	if out, code := run("", "uninstall", "--yes", "--data-dir", data); code != 0 || exists(key) {
 		t.Errorf("exit code %d\n%s", code, out)
 	}
 	if _, err := os.Stat(data); !errors.Is(err, os.ErrNotExist) {
-		t.Error("the data directory stays:", err)
+		t.Error("the data directory was not removed:", err)
 	}
 }
 
@@ -127,14 +128,14 @@ func TestUninstallFiles(t *testing.T) {
 	for name, c := range map[string]struct {
 		trace agent.Trace
 		code  int
-		says  string
+		want  string
 		stay  []string
 	}{
 		"alone":   {agent.Trace{Kind: "mount", Name: "x", Kept: "why"}, 0, "Keeping mount x: why", nil},
 		"failure": {stuck, 1, "remove mount /x: busy", own},
 		"another agent": {other("/tmp/dev"), 0, "Keeping other agent /tmp/dev",
 			[]string{host.ExePath, contexts}},
-		"the service is another": {other("/srv/drover"), 0, "Keeping other agent /srv/drover", own},
+		"service of another agent": {other("/srv/drover"), 0, "Keeping other agent /srv/drover", own},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := host.Machine{Root: t.TempDir(), UID: os.Geteuid()}
@@ -154,7 +155,7 @@ func TestUninstallFiles(t *testing.T) {
 			a.Machine = m
 			a.Getenv = func(name string) string { return map[string]string{"HOME": "/root"}[name] }
 			code := execute(t.Context(), a, []string{"uninstall", "--yes", "--data-dir", m.Path("/data")})
-			if code != c.code || !strings.Contains(out.String(), c.says) {
+			if code != c.code || !strings.Contains(out.String(), c.want) {
 				t.Errorf("exit code %d\n%s", code, out.String())
 			}
 			for _, file := range own {

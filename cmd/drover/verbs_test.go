@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// TestJobRestart restarts copies in batches, in place and in their stead.
+// TestJobRestart restarts allocations in batches, both in place and by rescheduling them.
 func TestJobRestart(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
@@ -23,22 +23,22 @@ func TestJobRestart(t *testing.T) {
 		t.Error(out)
 	}
 	if h.idOf("web.g[0]") == before {
-		t.Error("the copy is the same as before")
+		t.Error("the allocation was not replaced")
 	}
 	if x := h.run("job", "restart", "--task", "nothing", "web"); x.code != 1 || !strings.Contains(x.err, "nothing") {
 		t.Errorf("an unknown task: exit %d\n%s", x.code, x.all())
 	}
 	if x := h.runIn(t.Context(), "n\n", "job", "restart", "--batch-wait", "ask", "web"); x.code != 1 ||
 		!strings.Contains(x.err, "Restart the next batch? [y/N]") {
-		t.Errorf("a question answered with no: exit %d\n%s", x.code, x.all())
+		t.Errorf("a declined prompt: exit %d\n%s", x.code, x.all())
 	}
 	if x := h.run("job", "restart", "--group", "nothing", "web"); x.code != 1 ||
 		!strings.Contains(x.err, "no running allocation of job") {
-		t.Errorf("no copy is meant: exit %d\n%s", x.code, x.all())
+		t.Errorf("no matching allocation: exit %d\n%s", x.code, x.all())
 	}
 }
 
-// TestJobWait waits for what another command does meanwhile.
+// TestJobWait checks that `job wait` returns when another command brings the job into the requested state.
 func TestJobWait(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
@@ -61,11 +61,11 @@ func TestJobWait(t *testing.T) {
 	}
 	if x := h.run("job", "wait", "web"); x.code != 1 ||
 		!strings.Contains(x.err, "it is stopped; start it with drover job start web") {
-		t.Errorf("running, of a stopped job: exit %d\n%s", x.code, x.all())
+		t.Errorf("waiting for a stopped job to run: exit %d\n%s", x.code, x.all())
 	}
 	h.must("job", "wait", "--for", "dead", "web")
 	if x := h.run("job", "wait", "--for", "runing", "web"); x.code != 1 ||
 		!strings.Contains(x.err, "did you mean running?") {
-		t.Errorf("a misspelt goal: exit %d\n%s", x.code, x.all())
+		t.Errorf("a misspelled --for value: exit %d\n%s", x.code, x.all())
 	}
 }

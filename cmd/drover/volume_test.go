@@ -9,7 +9,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestVolumeExample runs examples/volumes.nomad.hcl twice: the second allocation finds what the first one wrote.
+// TestVolumeExample runs examples/volumes.nomad.hcl twice, and checks that the second allocation sees the data of the
+// first.
 func TestVolumeExample(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {

@@ -12,8 +12,8 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
 
-// typist is a terminal at which somebody has typed an answer.
-func typist(t *testing.T, answer string) *os.File {
+// terminalWithInput returns a terminal whose pending input is the line answer.
+func terminalWithInput(t *testing.T, answer string) *os.File {
 	t.Helper()
 	screen, path, err := console.NewPty()
 	if err != nil {
@@ -31,15 +31,16 @@ func typist(t *testing.T, answer string) *os.File {
 	return keys
 }
 
-// typeAt runs a command line at a terminal.
-func (h *storyCluster) typeAt(in io.Reader, args ...string) typed {
+// runWithStdin runs a command that reads its standard input from in.
+func (h *storyCluster) runWithStdin(in io.Reader, args ...string) cmdResult {
 	var out, errOut lockedBuffer
 	code := execute(h.t.Context(), h.app(in, &out, &errOut), args)
-	return typed{code, out.String(), errOut.String()}
+	return cmdResult{code, out.String(), errOut.String()}
 }
 
-// TestQuestionsAtATerminal: what cannot be taken back is asked at a terminal. Scripts are in the stories.
-func TestQuestionsAtATerminal(t *testing.T) {
+// TestConfirmationPrompts checks that irreversible commands prompt for confirmation on a terminal. The stories cover
+// non-interactive use.
+func TestConfirmationPrompts(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
 	h.must("job", "run", h.file("api.hcl", jobSpec("api-gateway", "service", 1, `stdout = "x"`)))
@@ -52,7 +53,7 @@ func TestQuestionsAtATerminal(t *testing.T) {
 		{"scale api 0", "y", `There is no job "api". Did you mean "api-gateway"? [y/N]`},
 		{"operator snapshot restore " + backup, "y", "The cluster has jobs. Replace its state with that of"},
 	} {
-		x := h.typeAt(typist(t, c.answer), strings.Fields(c.line)...)
+		x := h.runWithStdin(terminalWithInput(t, c.answer), strings.Fields(c.line)...)
 		if declined := c.answer == "n"; !strings.Contains(x.err, c.question) || declined != (x.code == 1) ||
 			declined && (!strings.Contains(x.err, "canceled") || x.out != "") {
 			t.Errorf("%s, answered %s: exit %d\n%s", c.line, c.answer, x.code, x.all())
@@ -60,22 +61,22 @@ func TestQuestionsAtATerminal(t *testing.T) {
 	}
 }
 
-// TestNameBeforeID: a job whose name is the beginning of an allocation's ID is meant by it.
+// TestNameBeforeID checks that a job name takes precedence over an allocation ID prefix.
 func TestNameBeforeID(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
 	h.must("job", "run", h.file("web.hcl", jobSpec("web", "service", 1, `stdout = "web"`)))
 	name := h.idOf("web.g[0]")[:4]
 	if out := h.must("alloc", "logs", name); !strings.Contains(out, "web") {
-		t.Errorf("the beginning of an ID: %s", out)
+		t.Errorf("by ID prefix: %s", out)
 	}
 	h.must("job", "run", h.file("other.hcl", jobSpec(name, "service", 1, `stdout = "other"`)))
 	if out := h.must("alloc", "logs", name); !strings.Contains(out, "other") {
-		t.Errorf("the name of a job: %s", out)
+		t.Errorf("by job name: %s", out)
 	}
 }
 
-func TestRetyped(t *testing.T) {
+func TestRewriteCommandLine(t *testing.T) {
 	for line, want := range map[string]string{
 		"job stop api":                          "drover job stop api-gateway",
 		"stop -purge -timeout 5s api":           "drover stop --purge --timeout=5s api-gateway",
