@@ -21,11 +21,11 @@ import (
 
 const apiHost = "drover.test"
 
-// TestAPICertificate: servers that run no work order a certificate for the API, in a cluster without ingress routes.
+// TestAPICertificate checks that dedicated servers order a certificate for the API in a cluster without ingress routes.
 func TestAPICertificate(t *testing.T) {
 	t.Parallel()
 	ca := &pebble{dir: t.TempDir()}
-	h := form(t, testbed.Options{Servers: 2, Clients: 1, ServersOnly: true, Driver: testbed.DriverExec,
+	bed := newCluster(t, testbed.Options{Servers: 2, Clients: 1, ServersOnly: true, Driver: testbed.DriverExec,
 		ConfigFor: func(host net.IP) string {
 			return fmt.Sprintf(`ingress {
   acme {
@@ -34,52 +34,53 @@ func TestAPICertificate(t *testing.T) {
   }
 }`, host, ca.file("cert.pem"))
 		}})
-	roots := ca.start(t, h.Wire.HostIP())
-	via := h.Nodes[0]
-	worker := h.Nodes[2]
+	roots := ca.start(t, bed.Wire.HostIP())
+	via := bed.Nodes[0]
+	worker := bed.Nodes[2]
 
-	says(t, command(t, via, 1, "operator", "certificate", "add", apiHost), "the authority says")
-	says(t, command(t, via, 0, "operator", "certificate", "list"), apiHost, "failed")
+	wantOutput(t, command(t, via, 1, "operator", "certificate", "add", apiHost), "the authority says")
+	wantOutput(t, command(t, via, 0, "operator", "certificate", "list"), apiHost, "failed")
 	out, _ := via.Drover(t.Context(), "health")
-	says(t, out, apiHost+": has no certificate", "drover operator certificate add "+apiHost)
+	wantOutput(t, out, apiHost+": has no certificate", "drover operator certificate add "+apiHost)
 
-	ca.names.Store(apiHost+".", h.Nodes[1].IP)
+	ca.names.Store(apiHost+".", bed.Nodes[1].IP)
 	orderForAPI(t, via)
-	first := servedByAPI(t, roots, "", h.Nodes[:2])
+	first := waitServedByAPI(t, roots, "", bed.Nodes[:2])
 	command(t, via, 0, "health")
 	if _, err := apiCertificate(worker, &tls.Config{RootCAs: roots, ServerName: apiHost}); err == nil {
 		t.Error("a worker has the certificate")
 	}
 	eventually(t, 10*time.Second, "port 80 is closed again", func(context.Context) error {
-		if c, err := net.Dial("tcp", net.JoinHostPort(h.Nodes[1].IP.String(), "80")); err == nil {
-			return errors.Join(errors.New("it is open"), c.Close())
+		if c, err := net.Dial("tcp", net.JoinHostPort(bed.Nodes[1].IP.String(), "80")); err == nil {
+			return errors.Join(errors.New("the port is open"), c.Close())
 		}
 		return nil
 	})
-	pinnedClientWorks(t, via)
+	checkPinnedClient(t, via)
 
 	command(t, via, 0, "operator", "raft", "transfer-leadership")
 	orderForAPI(t, via)
-	servedByAPI(t, roots, first, h.Nodes[:2])
+	waitServedByAPI(t, roots, first, bed.Nodes[:2])
 
 	command(t, via, 0, "operator", "certificate", "remove", apiHost)
-	eventually(t, 10*time.Second, "it is no longer served", func(context.Context) error {
+	eventually(t, 10*time.Second, "the certificate is no longer served", func(context.Context) error {
 		if _, err := apiCertificate(via, &tls.Config{RootCAs: roots, ServerName: apiHost}); err == nil {
-			return errors.New("it is")
+			return errors.New("it is still served")
 		}
 		return nil
 	})
 }
 
-// apiBehindIngress: the ingress proxy answers the challenge where it has port 80, and does not get the key.
-func (s *secure) apiBehindIngress(t *testing.T, roots *x509.CertPool) {
+// apiBehindIngress checks that the ingress proxy answers the challenge where it owns port 80, and never gets the API's
+// key.
+func (s *secureScenario) apiBehindIngress(t *testing.T, roots *x509.CertPool) {
 	t.Helper()
-	s.ca.names.Store(apiHost+".", s.h.Nodes[1].IP)
+	s.ca.names.Store(apiHost+".", s.bed.Nodes[1].IP)
 	orderForAPI(t, s.via)
-	servedByAPI(t, roots, "", s.h.Nodes)
-	s.renew(t, "late.test") // when nodes serve this, they have fetched the certificates again
-	s.served(t, roots, "late.test", "")
-	for _, n := range s.h.Nodes {
+	waitServedByAPI(t, roots, "", s.bed.Nodes)
+	s.renew(t, "late.test") // once the nodes serve the renewed certificate, they have fetched all certificates again
+	s.waitServed(t, roots, "late.test", "")
+	for _, n := range s.bed.Nodes {
 		var has api.NodeCertificates
 		text, err := os.ReadFile(filepath.Join(n.Dir, "data", "client", "certificates.json"))
 		if err := errors.Join(err, json.Unmarshal(text, &has)); err != nil {
@@ -91,11 +92,12 @@ func (s *secure) apiBehindIngress(t *testing.T, roots *x509.CertPool) {
 	}
 }
 
-// orderForAPI tries twice: an order from before the name resolved may just be failing.
+// orderForAPI orders the API's certificate. It tries twice, because an order from before the name resolved may still be
+// failing.
 func orderForAPI(t *testing.T, via *testbed.Node) {
 	t.Helper()
 	if _, err := via.Drover(t.Context(), "operator", "certificate", "add", apiHost); err != nil {
-		says(t, command(t, via, 0, "operator", "certificate", "add", apiHost), "has signed it")
+		wantOutput(t, command(t, via, 0, "operator", "certificate", "add", apiHost), "has signed it")
 	}
 }
 
@@ -108,8 +110,8 @@ func apiCertificate(n *testbed.Node, cfg *tls.Config) ([]*x509.Certificate, erro
 	return c.ConnectionState().PeerCertificates, c.Close()
 }
 
-// servedByAPI waits until the servers present one certificate other than old, and returns its serial number.
-func servedByAPI(t *testing.T, roots *x509.CertPool, old string, servers []*testbed.Node) (serial string) {
+// waitServedByAPI waits until the servers present one certificate other than old, and returns its serial number.
+func waitServedByAPI(t *testing.T, roots *x509.CertPool, old string, servers []*testbed.Node) (serial string) {
 	t.Helper()
 	eventually(t, 20*time.Second, "the servers present the certificate", func(context.Context) error {
 		for i, n := range servers {
@@ -128,8 +130,9 @@ func servedByAPI(t *testing.T, roots *x509.CertPool, old string, servers []*test
 	return serial
 }
 
-// pinnedClientWorks: a client that trusts only the cluster's CA is still offered that CA's certificate under the name.
-func pinnedClientWorks(t *testing.T, n *testbed.Node) {
+// checkPinnedClient checks that a client that trusts only the cluster's CA is still offered that CA's certificate for
+// the host name.
+func checkPinnedClient(t *testing.T, n *testbed.Node) {
 	t.Helper()
 	chain, err := apiCertificate(n, &tls.Config{InsecureSkipVerify: true})
 	if err != nil {

@@ -12,16 +12,15 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestOneAgent is about what users and their programs do wrong.
+// TestOneAgent checks how a single agent handles invalid job files and misbehaving tasks.
 func TestOneAgent(t *testing.T) {
 	t.Parallel()
-	n := form(t, testbed.Options{Servers: 1, Driver: testbed.DriverExec}).Nodes[0]
+	n := newCluster(t, testbed.Options{Servers: 1, Driver: testbed.DriverExec}).Nodes[0]
 	t.Run("bad input", func(t *testing.T) { badInput(t, n) })
-	t.Run("tasks that misbehave", func(t *testing.T) { misbehave(t, n) })
+	t.Run("misbehaving tasks", func(t *testing.T) { misbehavingTasks(t, n) })
 }
 
-// badInput hands an agent every kind of wrong job through the real command line: a clear message, an exit code, nothing
-// lost.
+// badInput submits invalid and failing jobs through the CLI, and checks each message and exit code.
 func badInput(t *testing.T, n *testbed.Node) {
 	hello := fmt.Sprintf("command = %q", env.hello)
 	plain := filepath.Join(t.TempDir(), "plain")
@@ -36,36 +35,36 @@ func badInput(t *testing.T, n *testbed.Node) {
 		name string
 		file string
 		code int
-		says []string
+		want []string
 	}{
 		{"malformed", jobFile(t, "job \"x\" {\n  group \"g\" {\n"), 1, []string{":2:13: error", "closing brace"}},
-		{"huge", jobFile(t, "job \"x\" {\n"+strings.Repeat("# a comment that nobody reads\n", 2<<20/30)+"}\n"), 1,
+		{"huge", jobFile(t, "job \"x\" {\n"+strings.Repeat("# a comment that pads the file\n", 2<<20/30)+"}\n"), 1,
 			[]string{"larger than 1048576 bytes"}},
 		{"unknown attribute", jobFile(t, "job \"x\" {\n  group \"g\" {\n    cuont = 3\n  }\n}\n"), 1,
 			[]string{"cuont", "count"}},
 		{"unsupported block", jobFile(t, "job \"x\" {\n  multiregion {\n    strategy {\n    }\n  }\n}\n"), 1,
 			[]string{"multiregion", "not supported"}},
-		{"count 0", work{id: "none", copies: 0}.file(t), 0, []string{"none"}},
-		{"count -1", work{id: "x", copies: -1}.file(t), 1, []string{"count"}},
-		{"count 1000000", work{id: "x", copies: 1000000}.file(t), 1, []string{"count", "10000"}},
-		{"memory no node has", resources("memory = 50000000"), 2, []string{"memory", "cannot be placed"}},
+		{"count 0", helloJob{id: "none", count: 0}.file(t), 0, []string{"none"}},
+		{"count -1", helloJob{id: "x", count: -1}.file(t), 1, []string{"count"}},
+		{"count 1000000", helloJob{id: "x", count: 1000000}.file(t), 1, []string{"count", "10000"}},
+		{"more memory than any node has", resources("memory = 50000000"), 2, []string{"memory", "cannot be placed"}},
 		{"no such file", filepath.Join(t.TempDir(), "no.nomad.hcl"), 1, []string{"no.nomad.hcl"}},
-		{"no such command", work{id: "nocommand", copies: 1, group: never,
+		{"no such command", helloJob{id: "nocommand", count: 1, group: noRetries,
 			config: `command = "/nowhere/at/all"`}.file(t), 1, []string{"/nowhere/at/all"}},
-		{"not executable", work{id: "plain", copies: 1, group: never, config: fmt.Sprintf("command = %q",
+		{"not executable", helloJob{id: "plain", count: 1, group: noRetries, config: fmt.Sprintf("command = %q",
 			plain)}.file(t), 1, []string{plain, "executable"}},
-		{"crash loop", work{
-			id: "crash", copies: 1, config: `command = "/bin/false"`,
+		{"crash loop", helloJob{
+			id: "crash", count: 1, config: `command = "/bin/false"`,
 			group: "restart {\n attempts = 1\n interval = \"10m\"\n delay = \"1s\"\n mode = \"fail\"\n}\nreschedule " +
 				"{\n attempts = 0\n unlimited = false\n}\n",
 		}.file(t), 1, []string{"exit code 1"}},
 	} {
-		t.Run(c.name, func(t *testing.T) { says(t, command(t, n, c.code, "job", "run", c.file), c.says...) })
+		t.Run(c.name, func(t *testing.T) { wantOutput(t, command(t, n, c.code, "job", "run", c.file), c.want...) })
 	}
-	t.Run("nothing of what was refused is stored", func(t *testing.T) {
+	t.Run("rejected jobs are not stored", func(t *testing.T) {
 		out := command(t, n, 0, "job", "status")
 		for _, id := range []string{"none", "crash"} {
-			says(t, out, id)
+			wantOutput(t, out, id)
 		}
 		if got := strings.Count(out, "\n"); got > 8 {
 			t.Errorf("more jobs than were registered:\n%s", out)
@@ -73,35 +72,35 @@ func badInput(t *testing.T, n *testbed.Node) {
 	})
 }
 
-func misbehave(t *testing.T, n *testbed.Node) {
-	t.Run("one that ignores SIGTERM is killed after its kill_timeout", func(t *testing.T) {
+func misbehavingTasks(t *testing.T, n *testbed.Node) {
+	t.Run("a task that ignores SIGTERM is killed after its kill_timeout", func(t *testing.T) {
 		script := `trap "" TERM; while true; do sleep 0.1; done`
-		command(t, n, 0, "job", "run", work{
-			id: "stubborn", copies: 1, config: fmt.Sprintf("command = \"/bin/sh\"\nargs = [\"-c\", %q]",
+		command(t, n, 0, "job", "run", helloJob{
+			id: "stubborn", count: 1, config: fmt.Sprintf("command = \"/bin/sh\"\nargs = [\"-c\", %q]",
 				script), task: `kill_timeout = "1500ms"`,
 		}.file(t))
 		if len(testbed.Named(n.Processes(), "sh")) == 0 {
-			t.Fatal("it does not run")
+			t.Fatal("the task is not running")
 		}
 		start := time.Now()
 		command(t, n, 0, "job", "stop", "stubborn")
-		if took := time.Since(start); took < 1500*time.Millisecond || took > busy*5*time.Second {
-			t.Errorf("stopping took %s, want 1.5 s and a little", took)
+		if took := time.Since(start); took < 1500*time.Millisecond || took > loadFactor*5*time.Second {
+			t.Errorf("stopping took %s, want slightly more than 1.5 s", took)
 		}
 		if left := testbed.Named(n.Processes(), "sh"); len(left) > 0 {
-			t.Errorf("still there: %v", left)
+			t.Errorf("still running: %v", left)
 		}
-		x, err := onlyAlloc(t.Context(), n, "stubborn")
+		a, err := onlyAlloc(t.Context(), n, "stubborn")
 		if err != nil {
 			t.Fatal(err)
 		}
-		says(t, events(x), "kill")
+		wantOutput(t, events(a), "kill")
 	})
-	t.Run("one whose static port another program has fails with the reason", func(t *testing.T) {
+	t.Run("a task whose static port is in use fails with the reason", func(t *testing.T) {
 		if _, err := n.Start("squatter.log", []string{"HELLO_ADDR=:9999"}, env.hello); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, 5*time.Second, "the port is taken", answersAt(fmt.Sprintf("http://%s:9999/", n.IP)))
+		eventually(t, 5*time.Second, "the port is taken", respondsAt(fmt.Sprintf("http://%s:9999/", n.IP)))
 		file := jobFile(t, fmt.Sprintf(`job "port" {
   group "g" {
     %s
@@ -118,18 +117,18 @@ func misbehave(t *testing.T, n *testbed.Node) {
     }
   }
 }
-`, never, env.hello))
-		command(t, n, 0, "job", "run", "--detach", file) // it may run for a moment
-		x := becomes(t, n, "port", state.ClientFailed)
-		logs := command(t, n, 0, "alloc", "logs", "--stderr", x.ID)
-		if said := events(x) + logs; !strings.Contains(said, "9999") || !strings.Contains(said, "in use") {
-			t.Errorf("neither the events nor the log say that port 9999 is in use:\n%s", said)
+`, noRetries, env.hello))
+		command(t, n, 0, "job", "run", "--detach", file) // the task may run briefly
+		a := waitAllocStatus(t, n, "port", state.ClientFailed)
+		logs := command(t, n, 0, "alloc", "logs", "--stderr", a.ID)
+		if output := events(a) + logs; !strings.Contains(output, "9999") || !strings.Contains(output, "in use") {
+			t.Errorf("neither the events nor the log report that port 9999 is in use:\n%s", output)
 		}
 	})
 	t.Run("stopped jobs leave no process", func(t *testing.T) {
 		command(t, n, 0, "job", "stop", "port")
 		if left := testbed.Named(n.Processes(), "sh"); len(left) > 0 {
-			t.Errorf("still there: %v", left)
+			t.Errorf("still running: %v", left)
 		}
 	})
 }

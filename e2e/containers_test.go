@@ -21,79 +21,82 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// allocations of the job that most of the story is about.
-const copies = 6
+// helloCount is the number of allocations of the scenario's main job.
+const helloCount = 6
 
-// story is one herd with containers, and what befalls it.
-type story struct {
-	h      *testbed.Testbed
+// containerScenario is a cluster that runs containers and is subjected to failures.
+type containerScenario struct {
+	bed    *testbed.Testbed
 	image  string
-	before map[*testbed.Node]map[string]bool // what was on the nodes before there was work
+	before map[*testbed.Node]map[string]bool // the nodes' resources before any job ran
 }
 
-// TestHerdOnEmbeddedContainerd tells all that may befall nodes with containers.
-func TestHerdOnEmbeddedContainerd(t *testing.T) {
+// TestEmbeddedContainerd runs every container scenario on the embedded containerd.
+func TestEmbeddedContainerd(t *testing.T) {
 	t.Parallel()
-	s := begin(t, testbed.Options{Servers: 3, Driver: testbed.DriverContainerd})
-	inTurn(t, []chapter{
-		{"containers run and answer", s.run},
-		{"files come from templates", s.templates},
-		{"a missing image and a missing command are said", s.refusals},
-		{"an agent killed finds its containers", s.killAgent},
-		{"an exit without containerd is no success", s.exitUnseen},
-		{"a rebooted node starts the same allocations again", s.reboot},
-		{"a stopped job leaves nothing", s.stop},
-		{"the work of a dead node runs elsewhere", s.death},
+	s := newContainerScenario(t, testbed.Options{Servers: 3, Driver: testbed.DriverContainerd})
+	runSteps(t, []step{
+		{"containers run and respond", s.run},
+		{"templates are rendered", s.templates},
+		{"a missing image and a missing command are reported", s.permanentFailures},
+		{"a killed agent reattaches to its containers", s.killAgent},
+		{"an exit while containerd is down is a failure", s.exitWhileDown},
+		{"a rebooted node restarts the same allocations", s.reboot},
+		{"a stopped job leaves nothing behind", s.stop},
+		{"the allocations of a failed node are rescheduled", s.nodeFailure},
 	})
 }
 
-// TestHerdOnDebiansContainerd has a daemon on each node that the agent did not start. What the driver makes of it is
-// tested in runtime/containerd, with both daemons.
-func TestHerdOnDebiansContainerd(t *testing.T) {
+// TestDebianContainerd uses a containerd on each node that the agent did not start. The driver itself is tested with
+// both daemons in runtime/containerd.
+func TestDebianContainerd(t *testing.T) {
 	t.Parallel()
 	path, err := exec.LookPath("containerd")
 	if err != nil {
 		t.Skip("needs Debian's package containerd:", err)
 	}
-	s := begin(t, testbed.Options{Servers: 1, Clients: 1, Driver: testbed.DriverContainerd, Containerd: path})
-	inTurn(t, []chapter{
-		{"containers run and answer", s.run},
-		{"an exit without containerd is no success", s.exitUnseen},
-		{"a stopped job leaves nothing", s.stop},
+	s := newContainerScenario(t, testbed.Options{Servers: 1, Clients: 1, Driver: testbed.DriverContainerd,
+		Containerd: path})
+	runSteps(t, []step{
+		{"containers run and respond", s.run},
+		{"an exit while containerd is down is a failure", s.exitWhileDown},
+		{"a stopped job leaves nothing behind", s.stop},
 	})
 }
 
-// TestHerdOnTheHostsContainerd lets all nodes share one daemon, as the demo does where the host has one.
-func TestHerdOnTheHostsContainerd(t *testing.T) {
+// TestSharedContainerd lets all nodes share one containerd, as the demo does if the host has one.
+func TestSharedContainerd(t *testing.T) {
 	t.Parallel()
 	path, err := exec.LookPath("containerd")
 	if err != nil {
 		t.Skip("needs Debian's package containerd:", err)
 	}
 	socket := startContainerd(t, path)
-	h := form(t, testbed.Options{Servers: 1, Clients: 1, Driver: testbed.DriverContainerd, HostContainerd: socket})
-	s := &story{h: h, image: filepath.Join(h.Dir, "hello.tar")} // where Destroy looks for images to remove
+	bed := newCluster(t, testbed.Options{Servers: 1, Clients: 1, Driver: testbed.DriverContainerd,
+		HostContainerd: socket})
+	// where Destroy looks for images to remove
+	s := &containerScenario{bed: bed, image: filepath.Join(bed.Dir, "hello.tar")}
 	if err := os.Rename(helloImage(t), s.image); err != nil {
 		t.Fatal(err)
 	}
-	inTurn(t, []chapter{
-		{"containers run and answer", s.run},
-		{"an agent killed finds its containers", s.killAgent},
+	runSteps(t, []step{
+		{"containers run and respond", s.run},
+		{"a killed agent reattaches to its containers", s.killAgent},
 	})
-	if err := h.Destroy(); err != nil {
+	if err := bed.Destroy(); err != nil {
 		t.Fatal(err)
 	}
 	c, err := client.New(socket)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = c.Close() }() // of a test's own daemon
+	defer func() { _ = c.Close() }() // the daemon is discarded with the test
 	if left, err := c.NamespaceService().List(t.Context()); err != nil || len(left) > 0 {
 		t.Errorf("namespaces left in the host's containerd: %v, %v", left, err)
 	}
 }
 
-// startContainerd stands for the host's daemon: one of the test's own, beside that of the host.
+// startContainerd starts a private containerd that plays the role of the host's, and returns its socket.
 func startContainerd(t *testing.T, path string) (socket string) {
 	t.Helper()
 	if !testbed.Inside() || testbed.OuterUID() != 0 {
@@ -129,63 +132,65 @@ func startContainerd(t *testing.T, path string) (socket string) {
 	return socket
 }
 
-func begin(t *testing.T, o testbed.Options) *story {
-	s := &story{h: form(t, o), image: helloImage(t), before: map[*testbed.Node]map[string]bool{}}
-	for _, n := range s.h.Nodes {
-		s.before[n] = traces(n)
+func newContainerScenario(t *testing.T, o testbed.Options) *containerScenario {
+	s := &containerScenario{bed: newCluster(t, o), image: helloImage(t), before: map[*testbed.Node]map[string]bool{}}
+	for _, n := range s.bed.Nodes {
+		s.before[n] = nodeResources(n)
 	}
 	return s
 }
 
-func (s *story) run(t *testing.T) {
-	n := s.h.Nodes[0]
-	file := work{id: "hello", copies: copies, image: s.image, env: map[string]string{"HELLO_TICK": "20ms"}}.file(t)
-	says(t, command(t, n, 0, "job", "run", file), "all 6 allocations are running")
-	for _, n := range s.h.Nodes {
-		eventually(t, 10*time.Second, "every allocation answers", answers("hello", copies, n, nil))
-		if len(hellos(n)) == 0 {
-			t.Errorf("no allocation runs on %s: they are not spread", n.Name)
+func (s *containerScenario) run(t *testing.T) {
+	n := s.bed.Nodes[0]
+	file := helloJob{id: "hello", count: helloCount, image: s.image,
+		env: map[string]string{"HELLO_TICK": "20ms"}}.file(t)
+	wantOutput(t, command(t, n, 0, "job", "run", file), "all 6 allocations are running")
+	for _, n := range s.bed.Nodes {
+		eventually(t, 10*time.Second, "every allocation responds", allocsRespond("hello", helloCount, n, nil))
+		if len(taskProcesses(n)) == 0 {
+			t.Errorf("no allocation is running on %s: the allocations are not spread", n.Name)
 		}
 	}
 }
 
 // templates runs the example whose port and name come from rendered files.
-func (s *story) templates(t *testing.T) {
-	n := s.h.Nodes[0]
+func (s *containerScenario) templates(t *testing.T) {
+	n := s.bed.Nodes[0]
 	command(t, n, 0, "job", "run", "--var", "image=file://"+s.image, "../examples/templates.nomad.hcl")
-	eventually(t, 10*time.Second, "it listens where its template says", answers("templates", 1, n, nil))
-	says(t, command(t, n, 0, "alloc", "fs", "cat", "templates", "server/local/site.json"), `"paths": ["/a", "/b", "/c"]`)
-	says(t, command(t, n, 0, "alloc", "status", "templates"), "rendered secrets/server.env, local/site.json")
+	eventually(t, 10*time.Second, "the task listens on the port from its template", allocsRespond("templates", 1, n,
+		nil))
+	wantOutput(t, command(t, n, 0, "alloc", "fs", "cat", "templates", "server/local/site.json"), `"paths": ["/a", "/b", "/c"]`)
+	wantOutput(t, command(t, n, 0, "alloc", "status", "templates"), "rendered secrets/server.env, local/site.json")
 	command(t, n, 0, "job", "stop", "--purge", "templates")
 }
 
-// refusals are failures that no retry mends: the command ends at once and says why.
-func (s *story) refusals(t *testing.T) {
-	n := s.h.Nodes[0]
-	missing := filepath.Join(s.h.Dir, "nowhere.tar")
-	out := command(t, n, 1, "job", "run", work{id: "noimage", copies: 1, image: missing, group: never}.file(t))
-	says(t, out, "nowhere.tar", "not on this node")
-	out = command(t, n, 1, "job", "run", work{id: "nocommand", copies: 1, image: s.image, group: never,
+// permanentFailures checks that `job run` exits immediately with the reason for failures that a retry cannot fix.
+func (s *containerScenario) permanentFailures(t *testing.T) {
+	n := s.bed.Nodes[0]
+	missing := filepath.Join(s.bed.Dir, "nowhere.tar")
+	out := command(t, n, 1, "job", "run", helloJob{id: "noimage", count: 1, image: missing, group: noRetries}.file(t))
+	wantOutput(t, out, "nowhere.tar", "not on this node")
+	out = command(t, n, 1, "job", "run", helloJob{id: "nocommand", count: 1, image: s.image, group: noRetries,
 		config: `entrypoint = ["/bin/nowhere"]`}.file(t))
-	says(t, out, "/bin/nowhere")
-	// The program says at once what is wrong and ends: the shim copies its output when it is gone already.
-	out = command(t, n, 1, "job", "run", work{id: "nosense", copies: 1, image: s.image, group: never,
+	wantOutput(t, out, "/bin/nowhere")
+	// The program prints an error and exits immediately, so the shim copies its output after it has exited.
+	out = command(t, n, 1, "job", "run", helloJob{id: "nosense", count: 1, image: s.image, group: noRetries,
 		env: map[string]string{"HELLO_TICK": "often"}}.file(t))
-	says(t, out, `Terminated: exit code 1`, `last output of task "t" of nosense.g[0]:`, "stdout  hello version 1",
+	wantOutput(t, out, `Terminated: exit code 1`, `last output of task "t" of nosense.g[0]:`, "stdout  hello version 1",
 		`parse HELLO_TICK "often"`)
 	for _, id := range []string{"noimage", "nocommand", "nosense"} {
 		command(t, n, 0, "job", "stop", "--purge", id)
 	}
 }
 
-func (s *story) killAgent(t *testing.T) {
-	victim, other := s.h.Nodes[1], s.h.Nodes[0]
-	before := hellos(victim)
+func (s *containerScenario) killAgent(t *testing.T) {
+	victim, other := s.bed.Nodes[1], s.bed.Nodes[0]
+	before := taskProcesses(victim)
 	for _, alloc := range before {
 		eventually(t, 5*time.Second, "numbered lines", func(ctx context.Context) error {
 			last, err := lastLine(ctx, other, alloc)
 			if err == nil && last == 0 {
-				err = errors.New("there are none yet")
+				err = errors.New("the log has none yet")
 			}
 			return err
 		})
@@ -193,16 +198,16 @@ func (s *story) killAgent(t *testing.T) {
 	if err := victim.KillAgent(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	wait(t, time.Second) // lines gather meanwhile
-	if now := hellos(victim); !maps.Equal(before, now) {
-		t.Fatalf("with the agent dead: %v, before %v", now, before)
+	sleep(t, time.Second) // the tasks keep logging meanwhile
+	if now := taskProcesses(victim); !maps.Equal(before, now) {
+		t.Fatalf("processes while the agent is down: %v, before: %v", now, before)
 	}
 	if err := victim.StartAgent(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, 20*time.Second, "the agent returns", well(victim))
-	if now := hellos(victim); !maps.Equal(before, now) {
-		t.Fatalf("with the agent back: %v, before %v", now, before)
+	eventually(t, 20*time.Second, "the agent is healthy again", agentHealthy(victim))
+	if now := taskProcesses(victim); !maps.Equal(before, now) {
+		t.Fatalf("processes after the agent's restart: %v, before: %v", now, before)
 	}
 	for _, alloc := range before {
 		last, err := lastLine(t.Context(), other, alloc)
@@ -213,31 +218,31 @@ func (s *story) killAgent(t *testing.T) {
 			t.Errorf("only %d lines in a second", last)
 		}
 	}
-	eventually(t, 10*time.Second, "every allocation answers", answers("hello", copies, other, nil))
-	live, err := running(t.Context(), other, "hello")
+	eventually(t, 10*time.Second, "every allocation responds", allocsRespond("hello", helloCount, other, nil))
+	live, err := runningAllocs(t.Context(), other, "hello")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, x := range live {
-		if x.TaskStates["t"].Restarts != 0 {
-			t.Errorf("allocation %s was restarted:\n%s", x.ID, events(x))
+	for _, a := range live {
+		if a.TaskStates["t"].Restarts != 0 {
+			t.Errorf("allocation %s was restarted:\n%s", a.ID, events(a))
 		}
 	}
 }
 
-// exitUnseen kills a task, and another one's shim, while neither agent nor containerd is there. How the first ended
-// may be known or not; how the second ended nobody can know. Neither is a success.
-func (s *story) exitUnseen(t *testing.T) {
-	victim, other := s.h.Nodes[len(s.h.Nodes)-1], s.h.Nodes[0]
+// exitWhileDown kills one task and another task's shim while both the agent and containerd are down. The first task's
+// exit status may or may not be known, and the second's cannot be. Both must count as failures.
+func (s *containerScenario) exitWhileDown(t *testing.T) {
+	victim, other := s.bed.Nodes[len(s.bed.Nodes)-1], s.bed.Nodes[0]
 	jobs := []string{"task-killed", "shim-killed"}
 	processes := map[string]testbed.Process{}
 	for _, id := range jobs {
-		file := work{id: id, kind: "batch", copies: 1, image: s.image, node: victim.Name, group: never}.file(t)
+		file := helloJob{id: id, kind: "batch", count: 1, image: s.image, node: victim.Name, group: noRetries}.file(t)
 		command(t, other, 0, "job", "run", "--detach", file)
-		x := becomes(t, other, id, state.ClientRunning)
-		processes[id] = helloOf(t, victim, x.ID)
-		eventually(t, 10*time.Second, "its first line is in its log", func(context.Context) error {
-			if out := command(t, other, 0, "alloc", "logs", x.ID); !strings.Contains(out, "hello version 1") {
+		a := waitAllocStatus(t, other, id, state.ClientRunning)
+		processes[id] = taskProcess(t, victim, a.ID)
+		eventually(t, 10*time.Second, "the task's first line is in its log", func(context.Context) error {
+			if out := command(t, other, 0, "alloc", "logs", a.ID); !strings.Contains(out, "hello version 1") {
 				return fmt.Errorf("it wrote %q", out)
 			}
 			return nil
@@ -246,14 +251,14 @@ func (s *story) exitUnseen(t *testing.T) {
 	if err := victim.KillAgent(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if s.h.Containerd == "" {
+	if s.bed.Containerd == "" {
 		s.killDaemon(t, victim)
 	} else if err := victim.KillContainerd(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	shim := parentOf(t, processes["shim-killed"].PID)
 	for _, pid := range []int{processes["task-killed"].PID, shim, processes["shim-killed"].PID} {
-		// a shim takes its task along
+		// Killing a shim may already have killed its task.
 		if err := syscall.Kill(pid, syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
 			t.Fatal(err)
 		}
@@ -261,11 +266,11 @@ func (s *story) exitUnseen(t *testing.T) {
 	if err := victim.StartAgent(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, 20*time.Second, "the agent returns", well(victim))
+	eventually(t, 20*time.Second, "the agent is healthy again", agentHealthy(victim))
 	for _, id := range jobs {
-		x := becomes(t, other, id, state.ClientFailed)
+		a := waitAllocStatus(t, other, id, state.ClientFailed)
 		known := false
-		for _, e := range x.TaskStates["t"].Events {
+		for _, e := range a.TaskStates["t"].Events {
 			if e.Type != "Terminated" {
 				continue
 			}
@@ -278,15 +283,15 @@ func (s *story) exitUnseen(t *testing.T) {
 			}
 		}
 		if !known {
-			t.Errorf("%s: no event says how it ended:\n%s", id, events(x))
+			t.Errorf("%s: no Terminated event:\n%s", id, events(a))
 		}
-		says(t, command(t, other, 0, "alloc", "status", x.ID), `Last failure of task "t"`, "  stdout  hello version 1")
+		wantOutput(t, command(t, other, 0, "alloc", "status", a.ID), `Last failure of task "t"`, "  stdout  hello version 1")
 		command(t, other, 0, "job", "stop", "--purge", id)
 	}
-	eventually(t, 10*time.Second, "every allocation answers", answers("hello", copies, other, nil))
+	eventually(t, 10*time.Second, "every allocation responds", allocsRespond("hello", helloCount, other, nil))
 }
 
-func (s *story) killDaemon(t *testing.T, n *testbed.Node) {
+func (s *containerScenario) killDaemon(t *testing.T, n *testbed.Node) {
 	t.Helper()
 	for _, p := range n.Processes() {
 		if len(p.Args) > 1 && p.Args[1] == "containerd" {
@@ -296,108 +301,109 @@ func (s *story) killDaemon(t *testing.T, n *testbed.Node) {
 			return
 		}
 	}
-	t.Fatal("no containerd runs")
+	t.Fatal("containerd is not running")
 }
 
-// rebooted checks one allocation, as it was before and as it is after the reboot of a node.
-func rebooted(before, after api.AllocListItem, there bool) error {
+// checkRebooted compares an allocation before and after the reboot of a node. onNode is whether it ran on that node.
+func checkRebooted(before, after api.AllocListItem, onNode bool) error {
 	want := 0
-	if there {
+	if onNode {
 		want = 1
 	}
 	switch {
 	case after.ID == "":
-		return fmt.Errorf("allocation %s on %s does not run", before.ID, before.NodeName)
-	case count(after, "Rebooted") != want:
-		return fmt.Errorf("allocation %s on %s has %d events Rebooted, want %d:\n%s", before.ID, before.NodeName,
-			count(after, "Rebooted"), want, events(after))
+		return fmt.Errorf("allocation %s on %s is not running", before.ID, before.NodeName)
+	case countEvents(after, "Rebooted") != want:
+		return fmt.Errorf("allocation %s on %s has %d Rebooted events, want %d:\n%s", before.ID, before.NodeName,
+			countEvents(after, "Rebooted"), want, events(after))
 	case after.TaskStates["t"].Failed || strings.Contains(events(after), "Terminated"):
-		return fmt.Errorf("for allocation %s on %s the reboot was a failure:\n%s", before.ID, before.NodeName,
+		return fmt.Errorf("allocation %s on %s counts the reboot as a failure:\n%s", before.ID, before.NodeName,
 			events(after))
 	}
 	return nil
 }
 
-// reboot ends everything on a node at once and starts it again before anybody has given it up.
-func (s *story) reboot(t *testing.T) {
-	victim, other := s.h.Nodes[1], s.h.Nodes[0]
-	before, err := running(t.Context(), other, "hello")
+// reboot powers a node off and on again before it is marked as down.
+func (s *containerScenario) reboot(t *testing.T) {
+	victim, other := s.bed.Nodes[1], s.bed.Nodes[0]
+	before, err := runningAllocs(t.Context(), other, "hello")
 	if err != nil {
 		t.Fatal(err)
 	}
-	old := hellos(victim)
-	for _, step := range []func() error{victim.PowerOff, victim.Boot, victim.StartAgent} {
-		if err := step(); err != nil {
+	old := taskProcesses(victim)
+	for _, action := range []func() error{victim.PowerOff, victim.Boot, victim.StartAgent} {
+		if err := action(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, 30*time.Second, "the agent returns", well(victim))
-	eventually(t, 20*time.Second, "every allocation answers", answers("hello", copies, other, nil))
-	// An allocation answers before its agent's report of the reboot is in the log.
-	eventually(t, 20*time.Second, "the reboot is one event of the allocations on it, and no failure",
+	eventually(t, 30*time.Second, "the agent is healthy again", agentHealthy(victim))
+	eventually(t, 20*time.Second, "every allocation responds", allocsRespond("hello", helloCount, other, nil))
+	// An allocation responds before its agent's report of the reboot is committed.
+	eventually(t, 20*time.Second, "the node's allocations have one Rebooted event and no failure",
 		func(ctx context.Context) error {
-			after, err := running(ctx, other, "hello")
+			after, err := runningAllocs(ctx, other, "hello")
 			if err != nil {
 				return err
 			}
-			for id, x := range before {
-				if err := rebooted(x, after[id], x.NodeName == victim.Name); err != nil {
+			for id, a := range before {
+				if err := checkRebooted(a, after[id], a.NodeName == victim.Name); err != nil {
 					return err
 				}
 			}
 			return nil
 		})
-	for p := range hellos(victim) {
+	for p := range taskProcesses(victim) {
 		if old[p] != "" {
-			t.Errorf("process %s is of before the reboot", p)
+			t.Errorf("process %s is from before the reboot", p)
 		}
 	}
 }
 
-func (s *story) stop(t *testing.T) {
-	n := s.h.Nodes[0]
-	says(t, command(t, n, 0, "job", "stop", "--purge", "hello"), "and was deleted")
+func (s *containerScenario) stop(t *testing.T) {
+	n := s.bed.Nodes[0]
+	wantOutput(t, command(t, n, 0, "job", "stop", "--purge", "hello"), "and was deleted")
 	eventually(t, 30*time.Second, "nothing is left", nothingLeft(s.before))
 }
 
-func (s *story) death(t *testing.T) {
-	leader, err := s.h.Leader(t.Context())
+func (s *containerScenario) nodeFailure(t *testing.T) {
+	leader, err := s.bed.Leader(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	victim, watcher := s.h.Nodes[2], s.h.Nodes[0]
+	victim, watcher := s.bed.Nodes[2], s.bed.Nodes[0]
 	if leader == victim {
-		victim, watcher = s.h.Nodes[0], s.h.Nodes[2]
+		victim, watcher = s.bed.Nodes[0], s.bed.Nodes[2]
 	}
-	command(t, watcher, 0, "job", "run", work{id: "again", copies: copies, image: s.image}.file(t))
-	if len(hellos(victim)) == 0 {
-		t.Fatalf("no allocation runs on %s", victim.Name)
+	command(t, watcher, 0, "job", "run", helloJob{id: "again", count: helloCount, image: s.image}.file(t))
+	if len(taskProcesses(victim)) == 0 {
+		t.Fatalf("no allocation is running on %s", victim.Name)
 	}
 	if err := victim.Die(); err != nil {
 		t.Fatal(err)
 	}
-	took := eventually(t, 30*time.Second, "its work runs elsewhere", answers("again", copies, watcher, victim))
-	t.Logf("running elsewhere after %.1f s", took.Seconds())
+	took := eventually(t, 30*time.Second, "the allocations are rescheduled", allocsRespond("again", helloCount, watcher,
+		victim))
+	t.Logf("rescheduled after %.1f s", took.Seconds())
 	out := command(t, watcher, 0, "node", "status")
-	says(t, out, victim.Name, "down")
+	wantOutput(t, out, victim.Name, "down")
 	command(t, watcher, 0, "job", "stop", "--purge", "again")
 }
 
-// well is a condition: the agent says that it is well in all its roles.
-func well(n *testbed.Node) func(context.Context) error {
+// agentHealthy returns a condition that holds when the agent reports that it is healthy in all its roles.
+func agentHealthy(n *testbed.Node) func(context.Context) error {
 	return func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 		defer cancel()
-		h, err := n.API.AgentHealth(ctx)
-		if err == nil && (h.Client == nil || !h.Client.OK) {
-			err = fmt.Errorf("the agent of %s is not well yet", n.Name)
+		health, err := n.API.AgentHealth(ctx)
+		if err == nil && (health.Client == nil || !health.Client.OK) {
+			err = fmt.Errorf("the agent on %s is not healthy yet", n.Name)
 		}
 		return err
 	}
 }
 
-// wait lets a while pass in the real world, where a fault must last.
-func wait(t *testing.T, d time.Duration) {
+// sleep waits for d of real time, for faults that must last a while.
+func sleep(t *testing.T, d time.Duration) {
 	t.Helper()
 	timer := time.NewTimer(d)
 	defer timer.Stop()

@@ -12,24 +12,24 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestWritableLayerCounts writes into the root file systems of two containers while their agent is down. The image is
-// larger than the limit, and does not count.
+// TestWritableLayerCounts checks that writable layers count towards the disk limit, by writing to the root file systems
+// of two containers while their agent is down. The image is larger than the limit, and must not count.
 func TestWritableLayerCounts(t *testing.T) {
 	t.Parallel()
-	n := form(t, testbed.Options{Servers: 1, Driver: testbed.DriverContainerd}).Nodes[0]
+	n := newCluster(t, testbed.Options{Servers: 1, Driver: testbed.DriverContainerd}).Nodes[0]
 	image := helloImage(t)
-	limit := never + "\nephemeral_disk { size = 3 }\n"
-	command(t, n, 0, "job", "run", work{id: "limited", copies: 1, image: image, group: limit,
+	limit := noRetries + "\nephemeral_disk { size = 3 }\n"
+	command(t, n, 0, "job", "run", helloJob{id: "limited", count: 1, image: image, group: limit,
 		task: "logs {\nmax_files = 1\nmax_file_size = 1\n}"}.file(t))
-	command(t, n, 0, "job", "run", work{id: "unlimited", copies: 1, image: image}.file(t))
-	says(t, command(t, n, 0, "alloc", "stats", "limited"), "KiB of 3")
-	limited := becomes(t, n, "limited", state.ClientRunning)
-	unlimited := becomes(t, n, "unlimited", state.ClientRunning)
+	command(t, n, 0, "job", "run", helloJob{id: "unlimited", count: 1, image: image}.file(t))
+	wantOutput(t, command(t, n, 0, "alloc", "stats", "limited"), "KiB of 3")
+	limited := waitAllocStatus(t, n, "limited", state.ClientRunning)
+	unlimited := waitAllocStatus(t, n, "unlimited", state.ClientRunning)
 	if err := n.KillAgent(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	for _, id := range []string{limited.ID, unlimited.ID} {
-		file := fmt.Sprintf("/proc/%d/root/filler", helloOf(t, n, id).PID)
+		file := fmt.Sprintf("/proc/%d/root/filler", taskProcess(t, n, id).PID)
 		if err := os.WriteFile(file, make([]byte, 5<<20), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -44,6 +44,6 @@ func TestWritableLayerCounts(t *testing.T) {
 		}
 		return nil
 	})
-	becomes(t, n, "limited", state.ClientFailed)
-	says(t, command(t, n, 0, "alloc", "status", unlimited.ID), "no limit (writable layers: 5")
+	waitAllocStatus(t, n, "limited", state.ClientFailed)
+	wantOutput(t, command(t, n, 0, "alloc", "status", unlimited.ID), "no limit (writable layers: 5")
 }

@@ -1,12 +1,13 @@
-// Package e2e holds the end-to-end tests: real agents from the real binary, real containers, and nodes made of
-// namespaces (see package herd) that are killed, rebooted and filled up. Each test is a story on one herd, told in
-// subtests that build on each other. They need the right to make namespaces, and those with containers need root;
-// what cannot run is skipped by name.
+// Package e2e contains the end-to-end tests. They run real agents and containers on simulated machines (see package
+// testbed), which they kill, reboot and fill up. Each test is a scenario on one cluster, with subtests that build on
+// each other. The tests require permission to create namespaces, and those with containers require root. Tests that
+// cannot run are skipped.
 //
-// Clusters are secure, except that of TestOpenCluster.
+// The clusters are secure, except in TestOpenCluster.
 //
-// Most clusters wait more than they work: their tests are parallel. Those in which no request may fail are not: they
-// have the machine to themselves, as far as the rest of the suite lets them.
+// Most tests spend their time waiting, so they run in parallel. Tests in which no request may fail do not, so that they
+// have the host to themselves as far as possible.
 //
-// DROVER_BIN and HELLO_BIN name the binaries; when they are not set both are built for the run.
+// DROVER_BIN and HELLO_BIN are the paths of the binaries to test. A binary whose variable is not set is built for the
+// run.
 package e2e

@@ -15,16 +15,16 @@ import (
 	"github.com/drover-io/drover/e2e/testbed"
 )
 
-// TestDoctor blocks ports with real firewall rules, between two nodes other than the one that is asked.
+// TestDoctor blocks ports with real firewall rules between two nodes, and runs `drover doctor` against a third.
 func TestDoctor(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("nft"); err != nil {
 		t.Skip("needs nft")
 	}
-	h := form(t, testbed.Options{Servers: 1, Clients: 2, Driver: testbed.DriverExec})
-	via := h.Nodes[0]
-	from := h.Nodes[1]
-	to := h.Nodes[2]
+	bed := newCluster(t, testbed.Options{Servers: 1, Clients: 2, Driver: testbed.DriverExec})
+	via := bed.Nodes[0]
+	from := bed.Nodes[1]
+	to := bed.Nodes[2]
 	sh := func(script string) {
 		t.Helper()
 		if _, err := to.Run(t.Context(), "/bin/sh", "-ec", "PATH=$PATH:/usr/sbin; "+script); err != nil {
@@ -36,7 +36,7 @@ func TestDoctor(t *testing.T) {
 		Probes   []api.PortProbe
 	}
 	// diagnose returns the probes that did not succeed.
-	diagnose := func(ctx context.Context) (bad []string, err error) {
+	diagnose := func(ctx context.Context) (failures []string, err error) {
 		out, exit := via.Drover(ctx, "doctor", "--json")
 		report.Findings, report.Probes = nil, nil
 		if err := json.Unmarshal([]byte(out), &report); err != nil || len(report.Probes) != 3*2*5 {
@@ -44,27 +44,28 @@ func TestDoctor(t *testing.T) {
 		}
 		for _, p := range report.Probes {
 			if p.Status != api.FindingOK {
-				bad = append(bad, fmt.Sprintf("%s %s>%s %s/%s", p.Status, p.From, p.To, p.Purpose, p.Protocol))
+				failures = append(failures, fmt.Sprintf("%s %s>%s %s/%s", p.Status, p.From, p.To, p.Purpose,
+					p.Protocol))
 			}
 		}
-		return bad, nil
+		return failures, nil
 	}
-	expect := func(what string, want ...string) {
+	expect := func(desc string, want ...string) {
 		t.Helper()
-		eventually(t, 30*time.Second, what, func(ctx context.Context) error {
-			bad, err := diagnose(ctx)
-			for i := range bad {
-				bad[i] = strings.Replace(bad[i], api.PurposeWireGuard, api.PurposeOverlay, 1)
+		eventually(t, 30*time.Second, desc, func(ctx context.Context) error {
+			failures, err := diagnose(ctx)
+			for i := range failures {
+				failures[i] = strings.Replace(failures[i], api.PurposeWireGuard, api.PurposeOverlay, 1)
 			}
-			if err == nil && !slices.Equal(bad, want) {
-				err = fmt.Errorf("%q, want %q", bad, want)
+			if err == nil && !slices.Equal(failures, want) {
+				err = fmt.Errorf("%q, want %q", failures, want)
 			}
 			return err
 		})
 	}
 	expect("every port is open")
 
-	// The agent cannot override a rule in prerouting, as it cannot a cloud firewall.
+	// Like a cloud firewall, a rule in prerouting cannot be overridden by the agent.
 	sh(fmt.Sprintf(`nft add table ip host
 		nft add chain ip host early '{ type filter hook prerouting priority 0; }'
 		nft add chain ip host input '{ type filter hook input priority 0; }'
@@ -76,7 +77,7 @@ func TestDoctor(t *testing.T) {
 		return f.Check == "firewall" && f.Node == to.Name
 	})
 	fix := report.Findings[i].Commands
-	says(t, command(t, via, 1, "doctor"), to.Name+": "+from.Name+" cannot reach", "4648/udp (gossip)",
+	wantOutput(t, command(t, via, 1, "doctor"), to.Name+": "+from.Name+" cannot reach", "4648/udp (gossip)",
 		"(table ip host, chain input) blocks 4648/tcp and 4648/udp from "+from.IP.String())
 
 	sh("nft flush chain ip host early\n" + strings.Join(fix, "\n"))

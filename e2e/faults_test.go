@@ -13,7 +13,7 @@ import (
 	"github.com/drover-io/drover/e2e/testbed"
 )
 
-// agentLog is what a node's agent has said.
+// agentLog returns the log of a node's agent.
 func agentLog(t *testing.T, n *testbed.Node) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(n.Dir, "agent.log"))
@@ -23,24 +23,24 @@ func agentLog(t *testing.T, n *testbed.Node) string {
 	return string(text)
 }
 
-// TestDataDirectories is about what an agent finds, or does not find, on its disk.
+// TestDataDirectories checks how an agent handles a data directory that is in use, damaged or copied.
 func TestDataDirectories(t *testing.T) {
 	t.Parallel()
-	h := form(t, testbed.Options{Servers: 1, Clients: 2, Driver: testbed.DriverExec})
-	server := h.Nodes[0]
-	first := h.Nodes[1]
-	second := h.Nodes[2]
-	command(t, server, 0, "job", "run", work{id: "hello", copies: 6}.file(t))
+	bed := newCluster(t, testbed.Options{Servers: 1, Clients: 2, Driver: testbed.DriverExec})
+	server := bed.Nodes[0]
+	first := bed.Nodes[1]
+	second := bed.Nodes[2]
+	command(t, server, 0, "job", "run", helloJob{id: "hello", count: 6}.file(t))
 
 	t.Run("a second agent on one data directory is refused", func(t *testing.T) {
 		out, err := first.Run(t.Context(), env.drover, "up", "--config", filepath.Join(first.Dir, "agent.hcl"))
 		if err == nil {
-			t.Fatal("it ran")
+			t.Fatal("the second agent started")
 		}
-		says(t, out, "in use by the agent with PID", "--data-dir")
-		eventually(t, 5*time.Second, "the first goes on", well(first))
+		wantOutput(t, out, "in use by the agent with PID", "--data-dir")
+		eventually(t, 5*time.Second, "the first agent keeps running", agentHealthy(first))
 	})
-	t.Run("a port that is taken is named", func(t *testing.T) {
+	t.Run("a port conflict is reported", func(t *testing.T) {
 		config := filepath.Join(first.Dir, "other.hcl")
 		text := fmt.Sprintf("data_dir = %q\nbind_addr = %q\ninsecure = true\nclient {\n  enabled = true\n}\n",
 			filepath.Join(first.Dir, "other"), first.IP)
@@ -49,14 +49,14 @@ func TestDataDirectories(t *testing.T) {
 		}
 		out, err := first.Run(t.Context(), env.drover, "agent", "--config", config)
 		if err == nil {
-			t.Fatal("it ran")
+			t.Fatal("the second agent started")
 		}
-		says(t, out, "address already in use", ":464")
+		wantOutput(t, out, "address already in use", ":464")
 	})
-	t.Run("a damaged node file is put aside and work runs on", func(t *testing.T) {
-		before := hellos(first)
+	t.Run("a damaged node file is moved aside and tasks keep running", func(t *testing.T) {
+		before := taskProcesses(first)
 		if len(before) == 0 {
-			t.Fatalf("no allocation runs on %s", first.Name)
+			t.Fatalf("no allocation is running on %s", first.Name)
 		}
 		if err := first.KillAgent(t.Context()); err != nil {
 			t.Fatal(err)
@@ -68,23 +68,23 @@ func TestDataDirectories(t *testing.T) {
 		if err := first.StartAgent(); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, 20*time.Second, "the agent returns", well(first))
-		eventually(t, 10*time.Second, "every allocation answers", answers("hello", 6, server, nil))
-		if now := hellos(first); fmt.Sprint(now) != fmt.Sprint(before) {
+		eventually(t, 20*time.Second, "the agent is healthy again", agentHealthy(first))
+		eventually(t, 10*time.Second, "every allocation responds", allocsRespond("hello", 6, server, nil))
+		if now := taskProcesses(first); fmt.Sprint(now) != fmt.Sprint(before) {
 			t.Errorf("allocations now %v, before %v", now, before)
 		}
-		says(t, agentLog(t, first), "damaged")
+		wantOutput(t, agentLog(t, first), "damaged")
 	})
-	t.Run("a copied data directory is refused by name", func(t *testing.T) {
+	t.Run("a copied data directory is refused", func(t *testing.T) {
 		if err := second.KillAgent(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		own := filepath.Join(second.Dir, "data.own")
-		mine := filepath.Join(second.Dir, "data")
-		if err := os.Rename(mine, own); err != nil {
+		savedDir := filepath.Join(second.Dir, "data.own")
+		dataDir := filepath.Join(second.Dir, "data")
+		if err := os.Rename(dataDir, savedDir); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.Mkdir(mine, 0o700); err != nil {
+		if err := os.Mkdir(dataDir, 0o700); err != nil {
 			t.Fatal(err)
 		}
 		for _, name := range []string{"version", "node-id", "node.json", "trust.json"} {
@@ -92,44 +92,44 @@ func TestDataDirectories(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := os.WriteFile(filepath.Join(mine, name), text, 0o600); err != nil {
+			if err := os.WriteFile(filepath.Join(dataDir, name), text, 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}
-		said := len(agentLog(t, second))
+		logOffset := len(agentLog(t, second))
 		if err := second.StartAgent(); err != nil {
 			t.Fatal(err)
 		}
-		// Gossip refuses it at the door, and its agent ends once a node that moved would have been let in; or the
-		// leader refuses to register it, and its agent says so.
+		// Either gossip rejects the node, and its agent exits after the grace period for a node that has changed its
+		// address, or the leader refuses to register it, and its agent logs that.
 		eventually(t, 45*time.Second, "the second node is refused", func(context.Context) error {
-			text := agentLog(t, second)[said:]
+			text := agentLog(t, second)[logOffset:]
 			byGossip := strings.Contains(text, "another live agent has this node's ID") && !second.AgentAlive()
 			if byLeader := strings.Contains(text, "node "+first.Name) &&
 				strings.Contains(text, "has this ID"); !byGossip && !byLeader {
-				return fmt.Errorf("it says nothing:\n%s", text)
+				return fmt.Errorf("the log reports no conflict:\n%s", text)
 			}
 			return nil
 		})
-		if err := well(second)(t.Context()); err == nil {
-			t.Error("the client of the second node calls itself well")
+		if err := agentHealthy(second)(t.Context()); err == nil {
+			t.Error("the second node reports that it is healthy")
 		}
-		wait(t, time.Second)
-		eventually(t, 5*time.Second, "the original goes on", well(first))
+		sleep(t, time.Second)
+		eventually(t, 5*time.Second, "the original agent keeps running", agentHealthy(first))
 		if second.AgentAlive() {
 			if err := second.KillAgent(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if err := errors.Join(os.RemoveAll(mine), os.Rename(own, mine), second.StartAgent()); err != nil {
+		if err := errors.Join(os.RemoveAll(dataDir), os.Rename(savedDir, dataDir), second.StartAgent()); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, 20*time.Second, "with its own directory it returns", well(second))
-		eventually(t, 20*time.Second, "every allocation answers", answers("hello", 6, server, nil))
+		eventually(t, 20*time.Second, "the agent is healthy with its own directory", agentHealthy(second))
+		eventually(t, 20*time.Second, "every allocation responds", allocsRespond("hello", 6, server, nil))
 	})
 }
 
-// TestDiskFull fills a small disk: that of a server's data directory, or one that its audit log has to itself.
+// TestDiskFull fills a small disk that holds either a server's data directory or only its audit log.
 func TestDiskFull(t *testing.T) {
 	t.Parallel()
 	for _, dir := range []string{"data", "data/audit"} {
@@ -139,7 +139,7 @@ func TestDiskFull(t *testing.T) {
 
 func fillDisk(t *testing.T, dir string) {
 	t.Parallel()
-	h := form(t, testbed.Options{Servers: 1, Driver: testbed.DriverExec, Prepare: func(n *testbed.Node) error {
+	bed := newCluster(t, testbed.Options{Servers: 1, Driver: testbed.DriverExec, Prepare: func(n *testbed.Node) error {
 		data := filepath.Join(n.Dir, dir)
 		if err := os.MkdirAll(data, 0o700); err != nil {
 			return err
@@ -147,11 +147,11 @@ func fillDisk(t *testing.T, dir string) {
 		_, err := n.Run(context.Background(), "mount", "-t", "tmpfs", "-o", "size=48m,mode=700", "tmpfs", data)
 		return err
 	}})
-	n := h.Nodes[0]
-	// An allocation asks for 300 MiB of disk unless it says otherwise.
+	n := bed.Nodes[0]
+	// An allocation reserves 300 MiB of disk by default.
 	small := "ephemeral_disk {\n      size = 5\n    }\n"
 	logs := "logs {\n        max_files = 1\n        max_file_size = 1\n      }\n"
-	command(t, n, 0, "job", "run", work{id: "before", copies: 1, group: small, task: logs}.file(t))
+	command(t, n, 0, "job", "run", helloJob{id: "before", count: 1, group: small, task: logs}.file(t))
 	ballast := n.Path(filepath.Join(n.Dir, dir, "ballast"))
 	f, err := os.Create(ballast)
 	if err != nil {
@@ -167,26 +167,26 @@ func fillDisk(t *testing.T, dir string) {
 	var out string
 	eventually(t, 10*time.Second, "writes are refused", func(ctx context.Context) error {
 		var err error
-		if out, err = n.Drover(ctx, "job", "run", "--detach", work{id: "during"}.file(t)); err == nil {
-			return errors.New("a job was taken")
+		if out, err = n.Drover(ctx, "job", "run", "--detach", helloJob{id: "during"}.file(t)); err == nil {
+			return errors.New("a job was accepted")
 		}
 		return nil
 	})
-	says(t, out, "disk", "full", dir)
-	says(t, command(t, n, 0, "audit"), "before")
-	says(t, command(t, n, 0, "job", "status", "before"), "running")
+	wantOutput(t, out, "disk", "full", dir)
+	wantOutput(t, command(t, n, 0, "audit"), "before")
+	wantOutput(t, command(t, n, 0, "job", "status", "before"), "running")
 	if err := os.Remove(ballast); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, 20*time.Second, "writes are taken again", func(ctx context.Context) error {
-		out, err := n.Drover(ctx, "job", "run", "--detach", work{id: "after"}.file(t))
+	eventually(t, 20*time.Second, "writes are accepted again", func(ctx context.Context) error {
+		out, err := n.Drover(ctx, "job", "run", "--detach", helloJob{id: "after"}.file(t))
 		if err != nil {
 			err = fmt.Errorf("%w: %s", err, out)
 		}
 		return err
 	})
 	if !n.AgentAlive() {
-		t.Error("the agent did not live through it")
+		t.Error("the agent has exited")
 	}
-	command(t, n, 0, "job", "run", work{id: "again", copies: 1, group: small, task: logs}.file(t))
+	command(t, n, 0, "job", "run", helloJob{id: "again", count: 1, group: small, task: logs}.file(t))
 }

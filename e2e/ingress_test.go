@@ -18,13 +18,13 @@ import (
 	"github.com/drover-io/drover/e2e/testbed"
 )
 
-// ingress is about requests from outside: each node leads them to every allocation, also while an agent is killed, and
-// then a whole machine.
-func (s *serving) ingress(t *testing.T) {
+// ingress checks that each node routes external requests to every allocation, also while an agent is killed and after a
+// machine fails.
+func (s *servingScenario) ingress(t *testing.T) {
 	if testbed.OuterUID() != 0 {
 		t.Skip("port 80 needs root")
 	}
-	w := work{id: "site", kind: "system", copies: 1, group: `service {
+	w := helloJob{id: "site", kind: "system", count: 1, group: `service {
       name = "site"
       port = "http"
       ingress {}
@@ -33,24 +33,24 @@ func (s *serving) ingress(t *testing.T) {
 		w.image = image
 	}
 	command(t, s.via, 0, "job", "run", w.file(t))
-	nodes := s.h.Nodes
+	nodes := s.bed.Nodes
 	for _, n := range nodes {
-		met := map[string]bool{}
-		eventually(t, 20*time.Second, "all allocations answer through "+n.Name, func(ctx context.Context) error {
+		seen := map[string]bool{}
+		eventually(t, 20*time.Second, "all allocations respond through "+n.Name, func(ctx context.Context) error {
 			r, err := get(ctx, "http://"+n.IP.String())
 			if err != nil {
 				return err
 			}
-			met[r.Node] = true
-			if len(met) < len(nodes) {
-				return fmt.Errorf("those of %d nodes have answered", len(met))
+			seen[r.Node] = true
+			if len(seen) < len(nodes) {
+				return fmt.Errorf("allocations on %d nodes have responded", len(seen))
 			}
 			return nil
 		})
 	}
 	t.Run("events and a large upload", s.streams)
-	t.Run("a canary gets its share", s.share)
-	stop := s.visit(t, nodes[0], nodes[1])
+	t.Run("a canary gets its share", s.canaryShare)
+	stop := s.startTraffic(t, nodes[0], nodes[1])
 	if err := nodes[1].KillAgent(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -61,15 +61,15 @@ func (s *serving) ingress(t *testing.T) {
 	if err := last.PowerOff(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, 30*time.Second, "the dead machine's allocation is out", func(ctx context.Context) error {
+	eventually(t, 30*time.Second, "the failed node's allocation gets no traffic", func(ctx context.Context) error {
 		for range 20 {
 			if r, err := get(ctx, "http://"+nodes[0].IP.String()); err != nil || r.Node == last.Name {
-				return fmt.Errorf("%s answers, %w", r.Node, err)
+				return fmt.Errorf("%s responds, %w", r.Node, err)
 			}
 		}
 		out, err := s.via.Drover(ctx, "node", "status")
 		if err == nil && !strings.Contains(out, "down") {
-			err = fmt.Errorf("all nodes live:\n%s", out)
+			err = fmt.Errorf("no node is down yet:\n%s", out)
 		}
 		return err
 	})
@@ -80,10 +80,10 @@ func (s *serving) ingress(t *testing.T) {
 	}
 }
 
-// streams are passed on as they come: events one by one, and 1 GiB without being held in memory.
-func (s *serving) streams(t *testing.T) {
-	n := s.h.Nodes[1]
-	ask := func(method string, body io.Reader, accept string) *http.Response {
+// streams checks that the proxy does not buffer: events arrive one by one, and a 1 GiB upload is not held in memory.
+func (s *servingScenario) streams(t *testing.T) {
+	n := s.bed.Nodes[1]
+	request := func(method string, body io.Reader, accept string) *http.Response {
 		t.Helper()
 		req, err := http.NewRequestWithContext(t.Context(), method, "http://"+n.IP.String(), body)
 		if err != nil {
@@ -97,7 +97,7 @@ func (s *serving) streams(t *testing.T) {
 		t.Cleanup(func() { _ = res.Body.Close() })
 		return res
 	}
-	events := bufio.NewScanner(ask(http.MethodGet, nil, "text/event-stream").Body)
+	events := bufio.NewScanner(request(http.MethodGet, nil, "text/event-stream").Body)
 	var first time.Time
 	count := 0
 	for events.Scan() {
@@ -109,40 +109,40 @@ func (s *serving) streams(t *testing.T) {
 		}
 	}
 	if lasted := time.Since(first); count != 3 || lasted < time.Second {
-		t.Errorf("%d events came within %s, want 3 half a second apart", count, lasted)
+		t.Errorf("%d events arrived within %s, want 3 half a second apart", count, lasted)
 	}
 	const size = 1 << 30
 	before := edgeMemory(t, n)
 	var r struct{ Sent int64 }
-	res := ask(http.MethodPost, io.LimitReader(zeros{}, size), "")
+	res := request(http.MethodPost, io.LimitReader(zeros{}, size), "")
 	if err := json.NewDecoder(res.Body).Decode(&r); err != nil || r.Sent != size {
-		t.Errorf("%s: %d bytes came, %v", res.Status, r.Sent, err)
+		t.Errorf("%s: %d bytes arrived, %v", res.Status, r.Sent, err)
 	}
-	if more := edgeMemory(t, n) - before; more > 32<<10 {
-		t.Errorf("an upload of 1 GiB took %d KiB of memory", more)
+	if growth := edgeMemory(t, n) - before; growth > 32<<10 {
+		t.Errorf("an upload of 1 GiB took %d KiB of memory", growth)
 	}
 }
 
-// edgeMemory is the most that the process which answers at a node has had, in KiB.
-func edgeMemory(t *testing.T, n *testbed.Node) (most int) {
+// edgeMemory returns the peak memory of a node's edge process, in KiB.
+func edgeMemory(t *testing.T, n *testbed.Node) (peakKiB int) {
 	t.Helper()
 	for _, p := range n.Processes() {
 		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.PID))
 		if _, peak, found := strings.Cut(string(text), "VmHWM:"); err == nil && found && p.Comm == "drover-edge" {
-			if _, err := fmt.Sscan(peak, &most); err != nil {
+			if _, err := fmt.Sscan(peak, &peakKiB); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
-	if most == 0 {
-		t.Fatal("no process answers requests")
+	if peakKiB == 0 {
+		t.Fatal("the edge process is not running")
 	}
-	return most
+	return peakKiB
 }
 
-// share is about a new version that gets 5 % of the requests, through whichever node they come.
-func (s *serving) share(t *testing.T) {
-	w := work{id: "share", copies: 3, env: map[string]string{"HELLO_VERSION": "1"}, group: `update {
+// canaryShare checks that a canary gets 5% of the requests, regardless of which node receives them.
+func (s *servingScenario) canaryShare(t *testing.T) {
+	w := helloJob{id: "share", count: 3, env: map[string]string{"HELLO_VERSION": "1"}, group: `update {
       canary           = 1
       min_healthy_time = "0s"
     }
@@ -160,9 +160,9 @@ func (s *serving) share(t *testing.T) {
 	command(t, s.via, 0, "job", "run", w.file(t))
 	w.env = map[string]string{"HELLO_VERSION": "2"}
 	command(t, s.via, 0, "job", "run", w.file(t))
-	const asked, each = 10_000, 8
+	const requests, clients = 10_000, 8
 	var canary, failed atomic.Int64
-	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: each}}
+	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: clients}}
 	defer client.CloseIdleConnections()
 	version := func(n *testbed.Node) (string, error) {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+n.IP.String(), nil)
@@ -174,25 +174,25 @@ func (s *serving) share(t *testing.T) {
 		if err != nil {
 			return "", err
 		}
-		defer func() { _ = res.Body.Close() }() // read to its end
+		defer func() { _ = res.Body.Close() }() // nothing to flush
 		var r reply
 		return r.Version, json.NewDecoder(res.Body).Decode(&r)
 	}
-	for _, n := range s.h.Nodes {
-		eventually(t, 20*time.Second, "the canary answers through "+n.Name, func(context.Context) error {
+	for _, n := range s.bed.Nodes {
+		eventually(t, 20*time.Second, "the canary responds through "+n.Name, func(context.Context) error {
 			for range 100 {
 				if v, err := version(n); err != nil || v == "2" {
 					return err
 				}
 			}
-			return errors.New("it does not")
+			return errors.New("no response from the canary")
 		})
 	}
 	var all sync.WaitGroup
-	for i := range each {
+	for i := range clients {
 		all.Go(func() {
-			for k := range asked / each {
-				switch v, err := version(s.h.Nodes[(i+k)%len(s.h.Nodes)]); {
+			for k := range requests / clients {
+				switch v, err := version(s.bed.Nodes[(i+k)%len(s.bed.Nodes)]); {
 				case err != nil:
 					failed.Add(1)
 				case v == "2":
@@ -202,25 +202,26 @@ func (s *serving) share(t *testing.T) {
 		})
 	}
 	all.Wait()
-	t.Logf("of %d requests, the canary got %d; %d failed", asked, canary.Load(), failed.Load())
+	t.Logf("of %d requests, the canary got %d; %d failed", requests, canary.Load(), failed.Load())
 	if got := canary.Load(); got < 435 || got > 565 || failed.Load() > 0 {
-		t.Errorf("the canary got %d of %d requests, want 500 ± 65; %d failed", got, asked, failed.Load())
+		t.Errorf("the canary got %d of %d requests, want 500 ± 65; %d failed", got, requests, failed.Load())
 	}
 	command(t, s.via, 0, "job", "stop", "--purge", "share")
 }
 
-// visit asks nodes for a page until stop is called, which says how often, and reports every failure.
-func (s *serving) visit(t *testing.T, nodes ...*testbed.Node) (stop func() int64) {
+// startTraffic sends requests to nodes and reports every failure, until stop is called. stop returns the number of
+// requests.
+func (s *servingScenario) startTraffic(t *testing.T, nodes ...*testbed.Node) (stop func() int64) {
 	t.Helper()
-	var over atomic.Bool
-	var asked atomic.Int64
+	var done atomic.Bool
+	var requests atomic.Int64
 	var all sync.WaitGroup
 	for i := range 8 {
 		at := nodes[i%len(nodes)]
 		all.Go(func() {
 			c := &http.Client{Timeout: 15 * time.Second, Transport: &http.Transport{DisableKeepAlives: i < 4}}
 			defer c.CloseIdleConnections()
-			for ; !over.Load(); asked.Add(1) {
+			for ; !done.Load(); requests.Add(1) {
 				res, err := c.Get("http://" + at.IP.String())
 				if err != nil {
 					t.Errorf("through %s: %v", at.Name, err)
@@ -228,15 +229,16 @@ func (s *serving) visit(t *testing.T, nodes ...*testbed.Node) (stop func() int64
 				}
 				var r reply
 				err = json.NewDecoder(io.LimitReader(res.Body, 1<<16)).Decode(&r)
-				if _, more := io.Copy(io.Discard, res.Body); err != nil || more != nil || res.Body.Close() != nil {
+				if _, copyErr := io.Copy(io.Discard, res.Body); err != nil || copyErr != nil ||
+					res.Body.Close() != nil {
 					t.Errorf("through %s: %s, %v", at.Name, res.Status, err)
 				}
 			}
 		})
 	}
 	return func() int64 {
-		over.Store(true)
+		done.Store(true)
 		all.Wait()
-		return asked.Load()
+		return requests.Load()
 	}
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/drover-io/drover/trust"
 )
 
-// workerKey does what root of the worker can: use its key at the server's peer port, and its agent's socket.
+// workerKey checks that root on a worker gains no server privileges from the node's key or from its agent's socket.
 func (s *isolation) workerKey(t *testing.T) {
 	var keys struct{ Certificate, Key []byte }
 	text, err := os.ReadFile(s.worker.Path(filepath.Join(s.worker.Dir, "data", trust.File)))
@@ -62,10 +62,10 @@ func (s *isolation) workerKey(t *testing.T) {
 	if err == nil {
 		t.Error("root of a worker has imported an image")
 	}
-	says(t, out, "image:write")
+	wantOutput(t, out, "image:write")
 	command(t, s.server, 0, "job", "run", s.file(t, container{id: "from", job: `type = "batch"`,
 		conf: `args = ["read", "/from"]`}))
-	says(t, command(t, s.server, 0, "alloc", "logs", "from"), "original")
+	wantOutput(t, command(t, s.server, 0, "alloc", "logs", "from"), "original")
 }
 
 func (s *isolation) abuse(t *testing.T) {
@@ -74,7 +74,7 @@ func (s *isolation) abuse(t *testing.T) {
 		`{{ $s := "a" }}{{ range 60 }}{{ $s = print $s $s }}{{ end }}`,
 	} {
 		template := fmt.Sprintf("template {\n destination = \"local/out\"\n data = %q\n}", text)
-		says(t, s.fails(t, container{id: "render", conf: `args = ["print", "done"]`, task: template}), "template")
+		wantOutput(t, s.fails(t, container{id: "render", conf: `args = ["print", "done"]`, task: template}), "template")
 	}
 
 	tags := []string{"routers.deep.rule=Host(`deep.example.org`)", "routers.deep.middlewares=m0"}
@@ -84,14 +84,14 @@ func (s *isolation) abuse(t *testing.T) {
 	}
 	tags = append(tags, "middlewares.m9.retry.attempts=2")
 	out, _ := s.try(t, "job", "plan", s.file(t, container{id: "deep", group: routed("deep", "", tags...)}))
-	says(t, out, "middleware", "refused")
+	wantOutput(t, out, "middleware", "refused")
 
-	// A connection to the ingress outlives a DNS header without a question.
+	// A DNS header without a question must not break an open connection to the ingress.
 	c, err := net.Dial("tcp", net.JoinHostPort(s.server.IP.String(), "80"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = c.Close() }() // of the test
+	defer func() { _ = c.Close() }() // nothing to flush
 	responses := bufio.NewReader(c)
 	for range 2 {
 		fmt.Fprintf(c, "HEAD / HTTP/1.1\r\nHost: %s\r\n\r\n", victimHost)
@@ -106,14 +106,14 @@ func (s *isolation) abuse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = api.Close() }() // of the test
+	defer func() { _ = api.Close() }() // nothing to flush
 	header := io.MultiReader(strings.NewReader("GET /v1/jobs HTTP/1.1\r\nX: "), io.LimitReader(letters{}, 64<<20))
 	if n, err := io.Copy(api, header); err == nil {
 		t.Errorf("the API has read a header of %d bytes", n)
 	}
 }
 
-// letters is an endless text.
+// letters is an endless reader of the letter a.
 type letters struct{}
 
 func (letters) Read(p []byte) (int, error) { return copy(p, strings.Repeat("a", len(p))), nil }
@@ -133,13 +133,13 @@ func (s *isolation) requests(t *testing.T) {
 	for _, path := range []string{"/admin", "//admin", "/x/../admin", "/%61dmin"} {
 		request(path, http.StatusUnauthorized)
 	}
-	request("/staff", http.StatusInternalServerError) // its guard has an option that is not understood
-	says(t, s.tenant(t, 0, "ingress", "list"), "ipstrategy")
+	request("/staff", http.StatusInternalServerError) // its middleware has an unsupported option
+	wantOutput(t, s.tenant(t, 0, "ingress", "list"), "ipstrategy")
 
 	header, body := request("/admin/a%2Fb", http.StatusOK, "Authorization", "Basic dTpw", "Connection", "X-User",
 		"X_User", "forged", "X-Forwarded-Uri", "forged", "X_Forwarded_For", "forged")
-	says(t, body, "path /admin/a%2Fb", "X-User: u")
-	hides(t, body, "forged")
+	wantOutput(t, body, "path /admin/a%2Fb", "X-User: u")
+	wantHidden(t, body, "forged")
 	if got, has := header["Content-Type"]; has {
 		t.Errorf("the ingress added the Content-Type %q", got)
 	}
@@ -162,7 +162,7 @@ namespace "bank" {
 	s.victim(t, 0, "--token", token, "var", "get", "canary/db")
 	s.victim(t, 1, "--token", token, "var", "get", "canary/secret/key")
 
-	text, err := os.ReadFile(work{id: "canary-raw", copies: 1, group: quickly}.file(t))
+	text, err := os.ReadFile(helloJob{id: "canary-raw", count: 1, group: fastUpdate}.file(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -172,7 +172,7 @@ namespace "bank" {
 	if err == nil {
 		t.Error("a token without alloc-node-exec has run a command on the node")
 	}
-	says(t, out, "alloc-node-exec")
+	wantOutput(t, out, "alloc-node-exec")
 	s.victim(t, 0, "job", "stop", "--purge", "canary-raw")
 }
 
@@ -181,9 +181,9 @@ func (s *isolation) output(t *testing.T) {
 	for range 2 {
 		eventually(t, 30*time.Second, "the check has output", func(ctx context.Context) error {
 			out, err := s.server.Drover(ctx, "--namespace", "bank", "--token", viewer, "alloc", "checks", canary)
-			hides(t, out, canary+"-secret")
+			wantHidden(t, out, canary+"-secret")
 			if err == nil && !strings.Contains(out, "connected with [redacted]") {
-				err = fmt.Errorf("it has %s", out)
+				err = fmt.Errorf("the output is %s", out)
 			}
 			return err
 		})
@@ -194,15 +194,15 @@ func (s *isolation) output(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := s.h.WaitReady(t.Context(), time.Minute); err != nil {
+	if _, err := s.bed.WaitReady(t.Context(), time.Minute); err != nil {
 		t.Fatal(err)
 	}
 
-	s.tenant(t, 1, "job", "run", s.file(t, container{id: "odd", job: `type = "batch"`, group: never,
+	s.tenant(t, 1, "job", "run", s.file(t, container{id: "odd", job: `type = "batch"`, group: noRetries,
 		conf: `entrypoint = ["/none\u001b]0;title\u0007"]`}))
 	for _, args := range [][]string{{"health"}, {"job", "status", "odd"}, {"alloc", "status", "odd"}} {
 		out, _ := s.server.Drover(t.Context(), append([]string{"--namespace", "shop"}, args...)...)
-		says(t, out, "title")
-		hides(t, out, "\x1b")
+		wantOutput(t, out, "title")
+		wantHidden(t, out, "\x1b")
 	}
 }

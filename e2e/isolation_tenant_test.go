@@ -23,21 +23,21 @@ func (s *isolation) limits(t *testing.T) {
 		"privileged":          {conf: "privileged = true"},
 		"volumes = /":         {conf: `volumes = ["/:/host"]`},
 		"artifact":            {task: fmt.Sprintf(`artifact { source = "file://%s" }`, data)},
-		"image = file":        {image: "file://" + filepath.Join(s.h.Dir, "original.tar")},
+		"image = file":        {image: "file://" + filepath.Join(s.bed.Dir, "original.tar")},
 	} {
 		c.id = "escape"
-		says(t, s.tenant(t, 1, "job", "run", s.file(t, c)), "does not allow", want)
+		wantOutput(t, s.tenant(t, 1, "job", "run", s.file(t, c)), "does not allow", want)
 	}
-	says(t, s.tenant(t, 1, "job", "run", work{id: "escape", copies: 1}.file(t)), `driver "exec"`)
+	wantOutput(t, s.tenant(t, 1, "job", "run", helloJob{id: "escape", count: 1}.file(t)), `driver "exec"`)
 	for _, args := range [][]string{
 		{"namespace", "apply", "--quota=", "shop"}, {"quota", "delete", "shop"},
 		{"image", "import", s.probeImage(t, "tenant")},
 		{"job", "run", "--namespace", "bank", s.file(t, container{id: "escape"})},
 	} {
-		says(t, s.tenant(t, 1, args...), "needs")
+		wantOutput(t, s.tenant(t, 1, args...), "needs")
 	}
 	// Not even a job of an unrestricted namespace reads the data directory.
-	says(t, command(t, s.server, 1, "job", "run", s.file(t, container{id: "reader", job: `type = "batch"`, group: never,
+	wantOutput(t, command(t, s.server, 1, "job", "run", s.file(t, container{id: "reader", job: `type = "batch"`, group: noRetries,
 		task: fmt.Sprintf(`artifact { source = "file://%s" }`, data)})), "data directory")
 	command(t, s.server, 0, "job", "stop", "--purge", "reader")
 	if info, err := os.Stat(s.server.Path(data)); err != nil || info.Mode().Perm() != 0o700 {
@@ -46,18 +46,19 @@ func (s *isolation) limits(t *testing.T) {
 }
 
 func (s *isolation) volumes(t *testing.T) {
-	says(t, s.tenant(t, 1, "alloc", "exec", "site", "/bin/probe", "read", "/data/file"), "no such file")
+	wantOutput(t, s.tenant(t, 1, "alloc", "exec", "site", "/bin/probe", "read", "/data/file"), "no such file")
 	s.tenant(t, 0, "alloc", "exec", "site", "/bin/probe", "write", "/data/file", "tenant")
 	s.tenant(t, 1, "volume", "delete", "--yes", canary+"-ledger")
 	thief := container{id: "thief", group: ledger, task: mountLedger, conf: `args = ["read", "/ledger/file"]`}
 	s.fails(t, thief)
 	s.fails(t, container{id: "thief", conf: `volumes = ["canary-ledger:/l"]` + "\n" + `args = ["read", "/l/file"]`})
-	says(t, s.tenant(t, 0, "volume", "delete", "--yes", canary+"-ledger"), "Deleted") // the empty one that it has made
+	// deletes the empty volume that the tenant's job created
+	wantOutput(t, s.tenant(t, 0, "volume", "delete", "--yes", canary+"-ledger"), "Deleted")
 
-	says(t, s.tenant(t, 1, "volume", "create", "--capacity", "11GiB", "big"), `quota "shop"`, "host_volumes")
+	wantOutput(t, s.tenant(t, 1, "volume", "create", "--capacity", "11GiB", "big"), `quota "shop"`, "host_volumes")
 	s.tenant(t, 0, "volume", "create", "--capacity", "1GiB", "--node", s.worker.Name, "own")
-	says(t, s.tenant(t, 0, "volume", "list"), "own", "data")
-	says(t, command(t, s.server, 0, "volume", "list", "-A"), "own", "data", canary+"-ledger", "bank", "shop")
+	wantOutput(t, s.tenant(t, 0, "volume", "list"), "own", "data")
+	wantOutput(t, command(t, s.server, 0, "volume", "list", "-A"), "own", "data", canary+"-ledger", "bank", "shop")
 }
 
 func (s *isolation) hosts(t *testing.T) {
@@ -66,8 +67,8 @@ func (s *isolation) hosts(t *testing.T) {
 		routed("grab", "", "routers.grab.rule=Host(`"+strings.ToUpper(victimHost)+"`)", "routers.grab.priority=1000"),
 	} {
 		out := s.tenant(t, 1, "job", "run", s.file(t, container{id: "grab", group: group}))
-		says(t, out, victimHost)
-		hides(t, out, canary)
+		wantOutput(t, out, victimHost)
+		wantHidden(t, out, canary)
 	}
 	s.tenant(t, 0, "job", "run", s.file(t, container{id: "grab",
 		group: routed("grab", "", "routers.grab.rule=HostRegexp(`^b.*`)", "routers.grab.priority=1000")}))
@@ -77,22 +78,22 @@ func (s *isolation) hosts(t *testing.T) {
 
 	// An operator gives the tenant the ports of the API and of a host process.
 	var listener net.Listener
-	if err := testbed.Within(s.server.Network(), func() (err error) {
+	if err := testbed.InNetNS(s.server.NetNS(), func() (err error) {
 		listener, err = net.Listen("tcp", ":2222")
 		return err
 	}); err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = listener.Close() }() // of the test
+	defer func() { _ = listener.Close() }() // may already be closed
 	command(t, s.server, 0, "namespace", "apply", "--ingress-ports", "2222,4646", "shop")
 	port := func(n int) string {
 		return s.file(t, container{id: "port", group: routed("port", fmt.Sprintf("ingress { port = %d }", n))})
 	}
-	says(t, s.tenant(t, 1, "job", "run", port(4646)), "4646")
+	wantOutput(t, s.tenant(t, 1, "job", "run", port(4646)), "4646")
 	s.try(t, "job", "run", port(2222))
 	eventually(t, 20*time.Second, "health names the port", func(ctx context.Context) error {
 		if out, _ := s.server.Drover(ctx, "health"); !strings.Contains(out, "2222") {
-			return fmt.Errorf("it says %s", out)
+			return fmt.Errorf("the output is %s", out)
 		}
 		return nil
 	})
@@ -100,7 +101,7 @@ func (s *isolation) hosts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = c.Close() }() // of the test
+	defer func() { _ = c.Close() }() // nothing to flush
 	defer time.AfterFunc(10*time.Second, func() { _ = listener.Close() }).Stop()
 	if accepted, err := listener.Accept(); err != nil {
 		t.Error("the host process got no connection:", err)
@@ -111,9 +112,9 @@ func (s *isolation) hosts(t *testing.T) {
 }
 
 func (s *isolation) images(t *testing.T) {
-	s.victim(t, 0, "job", "run", s.file(t, container{id: canary + "-private", image: s.privateImage, group: quickly,
+	s.victim(t, 0, "job", "run", s.file(t, container{id: canary + "-private", image: s.privateImage, group: fastUpdate,
 		conf: "auth {\n username = \"bank\"\n password = \"canary\"\n}"}))
-	says(t, s.fails(t, container{id: "cached", image: s.privateImage}), "login")
+	wantOutput(t, s.fails(t, container{id: "cached", image: s.privateImage}), "login")
 }
 
 func (s *isolation) responses(t *testing.T) {
@@ -125,7 +126,7 @@ func (s *isolation) responses(t *testing.T) {
 		"/v1/topology", "/v1/node/" + node.ID, "/v1/node/" + node.ID + "/allocations", "/v1/node/" + node.ID + "/why",
 		"/v1/client/allocations/stats?node_id=" + node.ID, "/v1/jobs?namespace=*",
 	} {
-		hides(t, s.tenant(t, 0, "operator", "api", path), canary)
+		wantHidden(t, s.tenant(t, 0, "operator", "api", path), canary)
 	}
 	for _, args := range [][]string{
 		{"health"}, {"ps", "-A"}, {"volume", "list", "-A"}, {"ingress", "list", "-A"}, {"service", "list", "-A"},
@@ -133,11 +134,11 @@ func (s *isolation) responses(t *testing.T) {
 		{"job", "plan", s.file(t, container{id: "big", count: 30})},
 	} {
 		out, _ := s.try(t, args...)
-		hides(t, out, canary)
-		hides(t, out, "Error")
+		wantHidden(t, out, canary)
+		wantHidden(t, out, "Error")
 	}
 	s.tenant(t, 1, "service", "resolve", canary+".bank")
-	says(t, s.tenant(t, 0, "ingress", "logs"), tenantHost)
+	wantOutput(t, s.tenant(t, 0, "ingress", "logs"), tenantHost)
 }
 
 func (s *isolation) token(t *testing.T, policy string) string {
@@ -148,7 +149,7 @@ func (s *isolation) token(t *testing.T, policy string) string {
 
 // privatePorts runs a container without a network block in a namespace without limits.
 func (s *isolation) privatePorts(t *testing.T) {
-	command(t, s.server, 0, "job", "run", s.file(t, container{id: "db", group: quickly}))
+	command(t, s.server, 0, "job", "run", s.file(t, container{id: "db", group: fastUpdate}))
 	if c, err := net.DialTimeout("tcp", net.JoinHostPort(s.server.IP.String(), "8080"), 5*time.Second); err == nil {
 		t.Error("port 8080 is reachable at the node's address", c.Close())
 	}
@@ -161,17 +162,17 @@ func (s *isolation) quota(t *testing.T) {
 			"name = \"shop\"\nlimit {\n region_limit {\n allocations = %d\n}\n}\n", allocations)))
 	}
 	limit(3) // the job site has one
-	pair := container{id: "pair", count: 2, group: quickly}
+	pair := container{id: "pair", count: 2, group: fastUpdate}
 	s.tenant(t, 0, "job", "run", s.file(t, pair))
 	extra := s.file(t, container{id: "extra"})
-	says(t, s.tenant(t, 1, "job", "plan", extra), `quota "shop"`)
+	wantOutput(t, s.tenant(t, 1, "job", "plan", extra), `quota "shop"`)
 	s.tenant(t, 0, "job", "run", "--detach", extra)
 	pair.env = `VERSION = "2"`
 	s.tenant(t, 0, "job", "run", s.file(t, pair))
-	says(t, s.tenant(t, 0, "job", "why", "extra"), `quota "shop"`, "allocations")
+	wantOutput(t, s.tenant(t, 0, "job", "why", "extra"), `quota "shop"`, "allocations")
 	health, _ := s.try(t, "health")
-	says(t, health, "extra", `quota "shop"`)
-	says(t, s.tenant(t, 0, "quota", "list"), "allocations 3/3")
+	wantOutput(t, health, "extra", `quota "shop"`)
+	wantOutput(t, s.tenant(t, 0, "quota", "list"), "allocations 3/3")
 	limit(20)
 	s.tenant(t, 0, "job", "wait", "extra")
 	s.tenant(t, 0, "job", "stop", "--purge", "pair")
@@ -189,7 +190,7 @@ func (s *isolation) unharmed(t *testing.T) {
 	if err != nil || len(allocs) != 1 || allocs[0].TaskStates[canary].Restarts > 0 {
 		t.Errorf("the victim's allocations: %+v, %v; want one that never restarted", allocs, err)
 	}
-	for _, n := range s.h.Nodes {
+	for _, n := range s.bed.Nodes {
 		if !n.AgentAlive() {
 			t.Errorf("the agent of %s has exited", n.Name)
 		}

@@ -17,28 +17,28 @@ import (
 	"github.com/drover-io/drover/internal/testing/image"
 )
 
-// Everything of the victim has canary in its name or content.
+// Everything that belongs to the victim has "canary" in its name or content.
 const (
 	canary     = "canary"
 	victimHost = "bank.example.com"
 	tenantHost = "shop.example.com"
 )
 
-// isolation is a cluster in which the restricted namespace shop runs beside the victim's namespace bank.
+// isolation is a cluster in which the restricted namespace shop runs alongside the victim's namespace bank.
 type isolation struct {
-	h              *testbed.Testbed
+	bed            *testbed.Testbed
 	server, worker *testbed.Node
-	home           string // of the tenant, who has logged in
-	probe          string // the program
-	privateImage   string // that only the victim has a login for
+	home           string // home directory of the logged-in tenant
+	probe          string // path of the probe program
+	privateImage   string // an image that only the victim has credentials for
 }
 
-// TestIsolation has a restricted tenant and a worker try everything that must not reach another namespace or an agent.
-// The nodes allow host paths and privileged containers, so that only the namespace's limits refuse them.
+// TestIsolation checks that neither a restricted tenant nor a worker can affect another namespace or an agent. The
+// nodes allow host paths and privileged containers, so that only the namespace's limits prevent their use.
 func TestIsolation(t *testing.T) {
 	t.Parallel()
 	s := &isolation{home: t.TempDir()}
-	s.h = form(t, testbed.Options{Servers: 1, Clients: 1, Driver: testbed.DriverContainerd,
+	s.bed = newCluster(t, testbed.Options{Servers: 1, Clients: 1, Driver: testbed.DriverContainerd,
 		ConfigFor: func(host net.IP) string {
 			return fmt.Sprintf(`drivers {
   containerd {
@@ -48,16 +48,16 @@ func TestIsolation(t *testing.T) {
   }
 }`, host)
 		}})
-	s.server, s.worker = s.h.Nodes[0], s.h.Nodes[1]
+	s.server, s.worker = s.bed.Nodes[0], s.bed.Nodes[1]
 	s.prepare(t)
-	for _, c := range []chapter{
+	for _, c := range []step{
 		{"limits refuse access to the node", s.limits},
 		{"volumes belong to a namespace", s.volumes},
 		{"host names and ports belong to a namespace", s.hosts},
 		{"a cached private image needs a login", s.images},
 		{"responses name no job of the victim", s.responses},
 		{"an undeclared port is private", s.privatePorts},
-		{"a quota holds, also during an update", s.quota},
+		{"a quota is enforced during an update", s.quota},
 		{"a worker is not a server", s.workerKey},
 		{"no job or packet stops an agent", s.abuse},
 		{"the ingress forwards what it matched", s.requests},
@@ -65,20 +65,20 @@ func TestIsolation(t *testing.T) {
 		{"secrets and escape sequences are not shown", s.output},
 		{"the victim is unharmed", s.unharmed},
 	} {
-		t.Run(c.name, c.tell)
+		t.Run(c.name, c.run)
 	}
 }
 
 // container describes a job with one group of probes.
 type container struct {
 	id                     string
-	count                  int    // 0 is 1
-	image                  string // "" is the imported probe
-	job, group, task, conf string // further text of the job, the group, the task and its config
+	count                  int    // defaults to 1
+	image                  string // defaults to the imported probe
+	job, group, task, conf string // additional HCL for the job, the group, the task and its config
 	env                    string
 }
 
-// file writes the job file. All containers run on the server, where they could meet.
+// file writes the job file. All containers run on the server, where they could interfere with each other.
 func (s *isolation) file(t *testing.T, c container) string {
 	t.Helper()
 	if c.image == "" {
@@ -114,21 +114,21 @@ func (s *isolation) file(t *testing.T, c container) string {
 `, c.id, c.job, s.server.Name, max(1, c.count), c.group, c.image, c.conf, c.task, c.env))
 }
 
-// Parts of a group.
+// HCL fragments for a group.
 const (
-	quickly  = "update { min_healthy_time = \"100ms\" }\n"
-	httpPort = "network {\n port \"http\" { to = 8080 }\n}\n"
+	fastUpdate = "update { min_healthy_time = \"100ms\" }\n"
+	httpPort   = "network {\n port \"http\" { to = 8080 }\n}\n"
 )
 
-// routed is a group with a service that has an ingress block, or tags.
+// routed returns the HCL of a group's service with an ingress block or with Traefik tags.
 func routed(name, ingress string, tags ...string) string {
 	if len(tags) > 0 {
 		ingress = `tags = ["traefik.enable=true", "traefik.http.` + strings.Join(tags, `", "traefik.http.`) + `"]`
 	}
-	return quickly + httpPort + fmt.Sprintf("service {\n name = %q\n port = \"http\"\n %s\n}\n", name, ingress)
+	return fastUpdate + httpPort + fmt.Sprintf("service {\n name = %q\n port = \"http\"\n %s\n}\n", name, ingress)
 }
 
-// buildProbe returns the path of the program in e2e/probe.
+// buildProbe builds the program in e2e/probe and returns its path.
 func buildProbe(t *testing.T) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "probe")
@@ -140,11 +140,11 @@ func buildProbe(t *testing.T) string {
 	return path
 }
 
-// prepare starts the victim's job, and has the tenant log in and start one.
+// prepare starts the victim's job, logs the tenant in and starts the tenant's job.
 func (s *isolation) prepare(t *testing.T) {
 	s.probe = buildProbe(t)
 	command(t, s.server, 0, "image", "import", s.probeImage(t, "original"))
-	s.privateImage = privateImage(t, s.h, "bank", canary)
+	s.privateImage = privateImage(t, s.bed, "bank", canary)
 
 	command(t, s.server, 0, "namespace", "apply", "bank")
 	s.victim(t, 0, "var", "put", canary+"/db", "password="+canary+"-secret")
@@ -170,7 +170,7 @@ func (s *isolation) prepare(t *testing.T) {
 
 	command(t, s.server, 0, "namespace", "apply", "--restricted", "shop")
 	login := strings.Fields(command(t, s.server, 0, "invite", "--user", "mallory", "--namespace", "shop"))
-	says(t, s.tenant(t, 0, login[1:]...), "developer@shop")
+	wantOutput(t, s.tenant(t, 0, login[1:]...), "developer@shop")
 	s.tenant(t, 0, "job", "run", s.file(t, container{id: "site", conf: `volumes = ["data:/data"]`,
 		group: routed("site", "",
 			"routers.all.rule=Host(`"+tenantHost+"`)",
@@ -184,17 +184,17 @@ func (s *isolation) prepare(t *testing.T) {
 	s.waitFor(t, tenantHost, "site")
 }
 
-// The victim's created volume in a group, and in a task.
+// HCL fragments that use the victim's volume in a group and in a task.
 const (
 	ledger      = "volume \"v\" {\n type = \"host\"\n source = \"canary-ledger\"\n}\n"
 	mountLedger = "volume_mount {\n volume = \"v\"\n destination = \"/ledger\"\n}\n"
 )
 
-// probeImage writes an image of the probe whose file /from has a text.
+// probeImage writes an image of the probe whose file /from contains the given text.
 func (s *isolation) probeImage(t *testing.T, from string) string {
 	t.Helper()
 	img, err := image.Build(s.probe, image.Config{Files: map[string]string{"/from": from}})
-	tar := filepath.Join(s.h.Dir, from+".tar")
+	tar := filepath.Join(s.bed.Dir, from+".tar")
 	if err == nil {
 		err = image.WriteTar(img, tar, "example.test/probe:1")
 	}
@@ -210,7 +210,7 @@ func (s *isolation) victim(t *testing.T, wantCode int, args ...string) string {
 	return command(t, s.server, wantCode, append([]string{"--namespace", "bank"}, args...)...)
 }
 
-// try runs a command with nothing but the tenant's login.
+// try runs a command with only the tenant's credentials.
 func (s *isolation) try(t *testing.T, args ...string) (out string, code int) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -224,7 +224,7 @@ func (s *isolation) try(t *testing.T, args ...string) (out string, code int) {
 	return string(text), cmd.ProcessState.ExitCode()
 }
 
-// tenant is try for a command whose exit code is known.
+// tenant is like try, but checks the exit code.
 func (s *isolation) tenant(t *testing.T, wantCode int, args ...string) string {
 	t.Helper()
 	out, code := s.try(t, args...)
@@ -234,10 +234,10 @@ func (s *isolation) tenant(t *testing.T, wantCode int, args ...string) string {
 	return out
 }
 
-// fails runs a batch job of the tenant that must not succeed, and returns all that the tenant is told.
+// fails runs a batch job of the tenant that must not succeed, and returns all output that the tenant sees.
 func (s *isolation) fails(t *testing.T, c container) string {
 	t.Helper()
-	c.job, c.group = c.job+"\ntype = \"batch\"", c.group+never
+	c.job, c.group = c.job+"\ntype = \"batch\"", c.group+noRetries
 	out, code := s.try(t, "job", "run", s.file(t, c))
 	if code == 0 {
 		t.Errorf("job %s has run:\n%s", c.id, out)
@@ -247,13 +247,13 @@ func (s *isolation) fails(t *testing.T, c container) string {
 	return out + logs
 }
 
-// request asks the ingress of the worker. header has names and values.
+// request sends a request to the worker's ingress. header holds alternating names and values.
 func (s *isolation) request(ctx context.Context, host, path string, header ...string) (*http.Response, string, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+s.worker.IP.String(), nil)
 	if err != nil {
 		return nil, "", err
 	}
-	req.Host, req.URL.Opaque, req.Close = host, "//"+host+path, true // the path is sent as it is
+	req.Host, req.URL.Opaque, req.Close = host, "//"+host+path, true // send the path unmodified
 	for i := 0; i < len(header); i += 2 {
 		req.Header[header[i]] = []string{header[i+1]}
 	}
@@ -261,7 +261,7 @@ func (s *isolation) request(ctx context.Context, host, path string, header ...st
 	if err != nil {
 		return nil, "", err
 	}
-	defer func() { _ = res.Body.Close() }() // read to its end
+	defer func() { _ = res.Body.Close() }() // nothing to flush
 	body, err := io.ReadAll(res.Body)
 	return res, string(body), err
 }
@@ -278,8 +278,8 @@ func (s *isolation) waitFor(t *testing.T, host, job string) {
 	})
 }
 
-// hides fails if a text has a word.
-func hides(t *testing.T, text, word string) {
+// wantHidden fails the test if text contains word.
+func wantHidden(t *testing.T, text, word string) {
 	t.Helper()
 	if strings.Contains(text, word) {
 		t.Errorf("%q is shown in:\n%s", word, text)

@@ -22,7 +22,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// allocations of a job, newest first, asked of one node.
+// allocations returns a job's allocations, newest first, as reported by node n.
 func allocations(ctx context.Context, n *testbed.Node, job string) ([]api.AllocListItem, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
@@ -30,19 +30,19 @@ func allocations(ctx context.Context, n *testbed.Node, job string) ([]api.AllocL
 	return allocs, err
 }
 
-// running are the allocations of a job that are wanted and run, by ID.
-func running(ctx context.Context, n *testbed.Node, job string) (map[string]api.AllocListItem, error) {
+// runningAllocs returns the allocations of a job that should run and are running, by ID.
+func runningAllocs(ctx context.Context, n *testbed.Node, job string) (map[string]api.AllocListItem, error) {
 	allocs, err := allocations(ctx, n, job)
 	out := map[string]api.AllocListItem{}
-	for _, x := range allocs {
-		if x.DesiredStatus == state.DesiredRun && x.ClientStatus == state.ClientRunning {
-			out[x.ID] = x
+	for _, a := range allocs {
+		if a.DesiredStatus == state.DesiredRun && a.ClientStatus == state.ClientRunning {
+			out[a.ID] = a
 		}
 	}
 	return out, err
 }
 
-// onlyAlloc is the one allocation of a job.
+// onlyAlloc returns the only allocation of a job.
 func onlyAlloc(ctx context.Context, n *testbed.Node, job string) (api.AllocListItem, error) {
 	allocs, err := allocations(ctx, n, job)
 	if err == nil && len(allocs) != 1 {
@@ -54,22 +54,22 @@ func onlyAlloc(ctx context.Context, n *testbed.Node, job string) (api.AllocListI
 	return allocs[0], nil
 }
 
-// becomes waits until the one allocation of a job has a status, and returns it.
-func becomes(t *testing.T, n *testbed.Node, job, status string) (x api.AllocListItem) {
+// waitAllocStatus waits until the only allocation of a job has a client status, and returns it.
+func waitAllocStatus(t *testing.T, n *testbed.Node, job, status string) (a api.AllocListItem) {
 	t.Helper()
 	eventually(t, 20*time.Second, job, func(ctx context.Context) (err error) {
-		if x, err = onlyAlloc(ctx, n, job); err == nil && x.ClientStatus != status {
-			err = fmt.Errorf("its allocation is %s, want %s:\n%s", x.ClientStatus, status, events(x))
+		if a, err = onlyAlloc(ctx, n, job); err == nil && a.ClientStatus != status {
+			err = fmt.Errorf("its allocation is %s, want %s:\n%s", a.ClientStatus, status, events(a))
 		}
 		return err
 	})
-	return x
+	return a
 }
 
-// events are what happened to the tasks of an allocation, as text.
-func events(x api.AllocListItem) string {
+// events returns the task events of an allocation as text.
+func events(a api.AllocListItem) string {
 	var out []string
-	for _, t := range x.TaskStates {
+	for _, t := range a.TaskStates {
 		for _, e := range t.Events {
 			out = append(out, fmt.Sprintf("%s: %s", e.Type, e.Message))
 		}
@@ -77,10 +77,10 @@ func events(x api.AllocListItem) string {
 	return strings.Join(out, "\n")
 }
 
-// count is how many events of a type an allocation has.
-func count(x api.AllocListItem, event string) int {
+// countEvents returns the number of an allocation's task events of one type.
+func countEvents(a api.AllocListItem, event string) int {
 	n := 0
-	for _, t := range x.TaskStates {
+	for _, t := range a.TaskStates {
 		for _, e := range t.Events {
 			if e.Type == event {
 				n++
@@ -90,28 +90,28 @@ func count(x api.AllocListItem, event string) int {
 	return n
 }
 
-// answers asks every running allocation over HTTP and fails unless all of a job answer with the allocation that they
-// are.
-func answers(job string, copies int, ask *testbed.Node, not *testbed.Node) func(context.Context) error {
+// allocsRespond returns a condition that holds when a job has count running allocations, none of them on excluded, and
+// each responds over HTTP with its own ID.
+func allocsRespond(job string, count int, via *testbed.Node, excluded *testbed.Node) func(context.Context) error {
 	return func(ctx context.Context) error {
-		live, err := running(ctx, ask, job)
+		live, err := runningAllocs(ctx, via, job)
 		if err != nil {
 			return err
 		}
-		if len(live) != copies {
-			return fmt.Errorf("%d of %d allocations run", len(live), copies)
+		if len(live) != count {
+			return fmt.Errorf("%d of %d allocations are running", len(live), count)
 		}
-		for id, x := range live {
-			if not != nil && x.NodeName == not.Name {
-				return fmt.Errorf("allocation %s runs on %s", id, not.Name)
+		for id, a := range live {
+			if excluded != nil && a.NodeName == excluded.Name {
+				return fmt.Errorf("allocation %s is running on %s", id, excluded.Name)
 			}
-			got, err := get(ctx, fmt.Sprintf("http://%s:%d/", x.Ports[0].HostIP, x.Ports[0].HostPort))
+			got, err := get(ctx, fmt.Sprintf("http://%s:%d/", a.Ports[0].HostIP, a.Ports[0].HostPort))
 			if err != nil {
 				return err
 			}
-			if got.Alloc != id || got.Node != x.NodeName {
-				return fmt.Errorf("the allocation at port %d says it is %s on %s, want %s on %s", x.Ports[0].HostPort,
-					got.Alloc, got.Node, id, x.NodeName)
+			if got.Alloc != id || got.Node != a.NodeName {
+				return fmt.Errorf("the allocation at port %d responds as %s on %s, want %s on %s", a.Ports[0].HostPort,
+					got.Alloc, got.Node, id, a.NodeName)
 			}
 		}
 		return nil
@@ -131,12 +131,12 @@ func get(ctx context.Context, url string) (r reply, err error) {
 	if err != nil {
 		return r, err
 	}
-	defer func() { _ = res.Body.Close() }() // read to its end
+	defer func() { _ = res.Body.Close() }() // nothing to flush
 	return r, json.NewDecoder(io.LimitReader(res.Body, 1<<16)).Decode(&r)
 }
 
-// hellos are the allocations on a node: process, named for ever → its allocation.
-func hellos(n *testbed.Node) map[string]string {
+// taskProcesses returns the allocation ID of each task process on a node, keyed by PID and start time.
+func taskProcesses(n *testbed.Node) map[string]string {
 	out := map[string]string{}
 	for _, p := range testbed.Named(n.Processes(), "hello") {
 		out[fmt.Sprintf("%d started at tick %d", p.PID, p.Start)] = envOf(p.PID, "DROVER_ALLOC_ID")
@@ -144,10 +144,10 @@ func hellos(n *testbed.Node) map[string]string {
 	return out
 }
 
-// helloOf is the process of an allocation on a node.
-func helloOf(t *testing.T, n *testbed.Node, alloc string) (hello testbed.Process) {
+// taskProcess waits for the process of an allocation on a node and returns it.
+func taskProcess(t *testing.T, n *testbed.Node, alloc string) (hello testbed.Process) {
 	t.Helper()
-	// runc says that a task has started before the task's program has taken its process over.
+	// runc reports a task as started before it has executed the task's program.
 	eventually(t, 10*time.Second, "the allocation's program runs", func(context.Context) error {
 		for _, p := range testbed.Named(n.Processes(), "hello") {
 			if envOf(p.PID, "DROVER_ALLOC_ID") == alloc {
@@ -173,7 +173,7 @@ func envOf(pid int, name string) string {
 	return ""
 }
 
-// parentOf is a process's parent.
+// parentOf returns the PID of a process's parent.
 func parentOf(t *testing.T, pid int) int {
 	t.Helper()
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
@@ -193,7 +193,7 @@ func parentOf(t *testing.T, pid int) int {
 	return 0
 }
 
-// lastLine checks that the numbered lines of an allocation's log follow each other from 1, and returns the last.
+// lastLine checks that the numbered lines of an allocation's log are consecutive from 1, and returns the last number.
 func lastLine(ctx context.Context, n *testbed.Node, alloc string) (last int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -201,12 +201,12 @@ func lastLine(ctx context.Context, n *testbed.Node, alloc string) (last int, err
 	if err != nil {
 		return 0, err
 	}
-	defer func() { _ = body.Close() }() // read to its end
+	defer func() { _ = body.Close() }() // nothing to flush
 	in := bufio.NewReader(body)
 	for {
 		text, err := in.ReadString('\n')
 		if errors.Is(err, io.EOF) {
-			return last, nil // a line without its end is still being written
+			return last, nil // a line without a newline is still being written
 		}
 		if err != nil {
 			return last, err
@@ -222,9 +222,9 @@ func lastLine(ctx context.Context, n *testbed.Node, alloc string) (last int, err
 	}
 }
 
-// traces is everything on a node that allocations could leave behind: what a node without work has of it is the
-// baseline.
-func traces(n *testbed.Node) map[string]bool {
+// nodeResources returns the processes, mounts, cgroups and files on a node that allocations could leave behind. The
+// result for a node without allocations is the baseline.
+func nodeResources(n *testbed.Node) map[string]bool {
 	out := map[string]bool{}
 	for _, p := range n.Processes() {
 		name := filepath.Base(p.Args[0])
@@ -234,7 +234,7 @@ func traces(n *testbed.Node) map[string]bool {
 		if name == "drover join" {
 			name = "drover up" // the same agent after a restart
 		}
-		if name != "drover edge" { // starts when there is something to answer, and stays for who comes next
+		if name != "drover edge" { // starts on demand and keeps running for later allocations
 			out["process "+name] = true
 		}
 	}
@@ -253,12 +253,12 @@ func traces(n *testbed.Node) map[string]bool {
 		out[err.Error()] = true
 	}
 	for kind, pattern := range map[string]string{
-		"control group":           "/sys/fs/cgroup/*/drover/" + strings.TrimSpace(string(id)) + "/*",
-		"alloc directory":         filepath.Join(n.Dir, "data/client/allocs/*"),
-		"exec state":              filepath.Join(n.Dir, "data/exec/*"),
-		"container":               n.Path("/run/*/io.containerd.runtime.v2.task/*/*"),
-		"container of our daemon": n.Path("/run/drover/*/state/io.containerd.runtime.v2.task/*/*"),
-		"exit note":               n.Path("/run/drover/*/exits/*"),
+		"cgroup":             "/sys/fs/cgroup/*/drover/" + strings.TrimSpace(string(id)) + "/*",
+		"alloc directory":    filepath.Join(n.Dir, "data/client/allocs/*"),
+		"exec state":         filepath.Join(n.Dir, "data/exec/*"),
+		"container":          n.Path("/run/*/io.containerd.runtime.v2.task/*/*"),
+		"embedded container": n.Path("/run/drover/*/state/io.containerd.runtime.v2.task/*/*"),
+		"exit record":        n.Path("/run/drover/*/exits/*"),
 	} {
 		found, err := filepath.Glob(pattern)
 		if err != nil {
@@ -271,16 +271,16 @@ func traces(n *testbed.Node) map[string]bool {
 	return out
 }
 
-// nothingLeft is a condition: the nodes have no more than they had before there was work. The directory of an
-// allocation that has ended stays for its logs for as long as the cluster remembers it, without secrets. Unpacked
-// images stay in their cache.
+// nothingLeft returns a condition that holds when the nodes have no resources beyond their baseline. The directory of a
+// terminal allocation is kept for its logs, without secrets, while the cluster lists the allocation. Unpacked images
+// stay cached.
 func nothingLeft(before map[*testbed.Node]map[string]bool) func(context.Context) error {
 	return func(ctx context.Context) error {
 		for n, had := range before {
 			var left []string
-			for _, what := range slices.Sorted(maps.Keys(traces(n))) {
-				if !had[what] && !remembered(ctx, n, what) {
-					left = append(left, what)
+			for _, desc := range slices.Sorted(maps.Keys(nodeResources(n))) {
+				if !had[desc] && !isRetainedDir(ctx, n, desc) {
+					left = append(left, desc)
 				}
 			}
 			if len(left) > 0 {
@@ -291,10 +291,9 @@ func nothingLeft(before map[*testbed.Node]map[string]bool) func(context.Context)
 	}
 }
 
-// remembered reports whether a trace is the directory of an allocation that has ended and that the cluster can still
-// show.
-func remembered(ctx context.Context, n *testbed.Node, what string) bool {
-	dir, ok := strings.CutPrefix(what, "alloc directory ")
+// isRetainedDir reports whether a resource is the directory of a terminal allocation that the cluster still lists.
+func isRetainedDir(ctx context.Context, n *testbed.Node, desc string) bool {
+	dir, ok := strings.CutPrefix(desc, "alloc directory ")
 	if !ok {
 		return false
 	}
@@ -302,12 +301,12 @@ func remembered(ctx context.Context, n *testbed.Node, what string) bool {
 	if err != nil || len(secrets) > 0 {
 		return false
 	}
-	x, _, err := n.API.Allocation(ctx, filepath.Base(dir), api.QueryOptions{})
-	return err == nil && (x.ClientStatus == state.ClientComplete || x.ClientStatus == state.ClientFailed)
+	a, _, err := n.API.Allocation(ctx, filepath.Base(dir), api.QueryOptions{})
+	return err == nil && (a.ClientStatus == state.ClientComplete || a.ClientStatus == state.ClientFailed)
 }
 
-// answersAt is a condition: hello answers at an address.
-func answersAt(url string) func(context.Context) error {
+// respondsAt returns a condition that holds when hello responds at a URL.
+func respondsAt(url string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		_, err := get(ctx, url)
 		return err

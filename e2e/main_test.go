@@ -17,18 +17,19 @@ import (
 	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
-// binaries are what the tests run.
-type binaries struct{ drover, hello, refusal string }
+// binaries holds the paths of the programs under test, and the reason if the tests cannot run.
+type binaries struct{ drover, hello, skipReason string }
 
 // env is set once by TestMain, before any test.
 var env binaries
 
-// together is how many clusters there are at a time, however many cores: they wait more than they work.
-const together = "3"
+// parallelism is the number of concurrent clusters. It does not depend on the number of cores, because clusters mostly
+// wait.
+const parallelism = "3"
 
 func TestMain(m *testing.M) {
 	if err := testbed.Main(true); err != nil {
-		env.refusal = err.Error()
+		env.skipReason = err.Error()
 	}
 	os.Exit(run(m))
 }
@@ -43,7 +44,7 @@ func run(m *testing.M) int {
 	env.drover = os.Getenv("DROVER_BIN")
 	env.hello = os.Getenv("HELLO_BIN")
 	for path, pkg := range map[*string]string{&env.drover: "../cmd/drover", &env.hello: "../examples/hello"} {
-		if *path != "" || env.refusal != "" {
+		if *path != "" || env.skipReason != "" {
 			continue
 		}
 		*path = filepath.Join(dir, filepath.Base(pkg))
@@ -54,76 +55,77 @@ func run(m *testing.M) int {
 			return 1
 		}
 	}
-	if err := flag.Set("test.parallel", together); err != nil { // -parallel is read after this, and has the last word
+	if err := flag.Set("test.parallel", parallelism); err != nil { // -parallel is parsed later and overrides this
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
 	return m.Run()
 }
 
-// form makes a cluster and waits until it is whole. The test's end ends it and fails when something of it is left.
-func form(t *testing.T, o testbed.Options) *testbed.Testbed {
+// newCluster creates a cluster and waits until it is ready. The test's cleanup destroys it, and fails if anything is
+// left behind.
+func newCluster(t *testing.T, o testbed.Options) *testbed.Testbed {
 	t.Helper()
 	if !testbed.Inside() {
-		t.Skip("needs the right to make namespaces (root, or user namespaces):", env.refusal)
+		t.Skip("requires permission to create namespaces (root or user namespaces):", env.skipReason)
 	}
 	if o.Driver == testbed.DriverContainerd && testbed.OuterUID() != 0 {
 		t.Skip("containers need root")
 	}
-	dir, err := os.MkdirTemp("", "drover-e2e-") // short: a socket's path has 107 bytes
+	dir, err := os.MkdirTemp("", "drover-e2e-") // short, because a socket path is limited to 107 bytes
 	if err != nil {
 		t.Fatal(err)
 	}
 	o.Dir, o.Drover = dir, env.drover
-	h, err := testbed.New(o)
+	bed, err := testbed.New(o)
 	if err != nil {
 		t.Fatal(errors.Join(err, testbed.RemoveTraces(dir), os.RemoveAll(dir)))
 	}
 	t.Cleanup(func() {
-		for _, n := range h.Nodes { // agents survive them, so nothing else would tell
+		for _, n := range bed.Nodes { // agents recover from panics in handlers, so only the log shows them
 			text, _ := os.ReadFile(filepath.Join(n.Dir, "agent.log"))
 			if _, rest, found := strings.Cut(string(text), "panic in a handler"); found {
 				t.Errorf("%s: panic in a handler%.2000s", n.Name, rest)
 			}
 		}
 		if t.Failed() {
-			showLogs(t, dir)
+			printLogs(t, dir)
 		}
-		if err := h.Destroy(); err != nil {
+		if err := bed.Destroy(); err != nil {
 			t.Error("destroy the cluster:", err)
 		}
-		for _, left := range h.Leftovers() {
+		for _, left := range bed.Leftovers() {
 			t.Error("left behind:", left)
 		}
-		t.Logf("its nodes took %.1f s of processor time", h.Wire.Used().Seconds())
+		t.Logf("the nodes used %.1f s of CPU time", bed.Wire.CPUTime().Seconds())
 		if err := os.RemoveAll(dir); err != nil {
 			t.Error(err)
 		}
 	})
-	if _, err := h.WaitReady(t.Context(), time.Minute); err != nil {
-		t.Fatal("form a cluster:", err)
+	if _, err := bed.WaitReady(t.Context(), time.Minute); err != nil {
+		t.Fatal("wait for the cluster:", err)
 	}
-	return h
+	return bed
 }
 
-// chapter is a part of what is told of one cluster.
-type chapter struct {
+// step is a subtest of a scenario.
+type step struct {
 	name string
-	tell func(*testing.T)
+	run  func(*testing.T)
 }
 
-// inTurn tells the chapters of a story. Each builds on those before it.
-func inTurn(t *testing.T, chapters []chapter) {
+// runSteps runs steps in order and stops at the first failure, because each builds on the previous ones.
+func runSteps(t *testing.T, steps []step) {
 	t.Helper()
-	for _, c := range chapters {
-		if !t.Run(c.name, c.tell) {
+	for _, c := range steps {
+		if !t.Run(c.name, c.run) {
 			t.FailNow()
 		}
 	}
 }
 
-// showLogs quotes what the agents said last.
-func showLogs(t *testing.T, dir string) {
+// printLogs logs the last warnings, errors and client messages of each agent.
+func printLogs(t *testing.T, dir string) {
 	t.Helper()
 	logs, err := filepath.Glob(filepath.Join(dir, "*", "agent.log"))
 	if err != nil {
@@ -141,24 +143,24 @@ func showLogs(t *testing.T, dir string) {
 				lines = append(lines, line)
 			}
 		}
-		t.Logf("the end of what %s warns of:\n%s", path, strings.Join(lines[max(0, len(lines)-15):], ""))
+		t.Logf("last warnings in %s:\n%s", path, strings.Join(lines[max(0, len(lines)-15):], ""))
 	}
 }
 
-// busy is how many times longer things may take than on an idle machine: others may use this one.
-const busy = 4
+// loadFactor scales timeouts to allow for other load on the host.
+const loadFactor = 4
 
-// eventually waits for a condition of the real world. The timeout is an idle machine's.
-func eventually(t *testing.T, timeout time.Duration, what string, check func(context.Context) error) time.Duration {
+// eventually waits until check succeeds and returns how long that took. timeout is the limit for an idle host.
+func eventually(t *testing.T, timeout time.Duration, desc string, check func(context.Context) error) time.Duration {
 	t.Helper()
-	took, err := waitfor.True(t.Context(), busy*timeout, 25*time.Millisecond, check)
+	took, err := waitfor.True(t.Context(), loadFactor*timeout, 25*time.Millisecond, check)
 	if err != nil {
-		t.Fatalf("%s: %v", what, err)
+		t.Fatalf("%s: %v", desc, err)
 	}
 	return took
 }
 
-// command runs the command line against a node and checks its exit code.
+// command runs the CLI against a node, checks the exit code and returns the output.
 func command(t *testing.T, n *testbed.Node, wantCode int, args ...string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -176,17 +178,17 @@ func command(t *testing.T, n *testbed.Node, wantCode int, args ...string) string
 	return out
 }
 
-// says fails unless a text has all the words, in any case.
-func says(t *testing.T, text string, words ...string) {
+// wantOutput fails the test unless text contains all of parts, ignoring case.
+func wantOutput(t *testing.T, text string, parts ...string) {
 	t.Helper()
-	for _, w := range words {
+	for _, w := range parts {
 		if !strings.Contains(strings.ToLower(text), strings.ToLower(w)) {
-			t.Errorf("%q is not said in:\n%s", w, text)
+			t.Errorf("%q is missing in:\n%s", w, text)
 		}
 	}
 }
 
-// jobFile writes a job file beside the cluster's disks.
+// jobFile writes text to a temporary job file and returns its path.
 func jobFile(t *testing.T, text string) string {
 	t.Helper()
 	f, err := os.CreateTemp(t.TempDir(), "*.nomad.hcl")
@@ -202,37 +204,37 @@ func jobFile(t *testing.T, text string) string {
 	return f.Name()
 }
 
-// work describes a job of allocations of hello.
-type work struct {
+// helloJob describes a job that runs hello.
+type helloJob struct {
 	id     string
 	kind   string // "" means service
-	copies int
-	image  string // "" runs the plain program
-	node   string // where all allocations must be; "" for anywhere
-	group  string // further text of the group
-	task   string // further text of the task
-	config string // further text of the task's config; with one, the plain program is not named
+	count  int
+	image  string // "" runs hello as a native process
+	node   string // node that all allocations must run on; "" means any
+	group  string // additional HCL for the group
+	task   string // additional HCL for the task
+	config string // additional HCL for the task's config; without an image, it replaces the command
 	env    map[string]string
 }
 
-func (w work) file(t *testing.T) string {
+func (j helloJob) file(t *testing.T) string {
 	t.Helper()
-	if w.kind == "" {
-		w.kind = "service"
+	if j.kind == "" {
+		j.kind = "service"
 	}
-	driver, config := "exec", w.config
+	driver, config := "exec", j.config
 	switch {
-	case w.image != "":
-		driver, config = "docker", fmt.Sprintf("image = %q\n%s", "file://"+w.image, w.config)
-	case w.config == "":
+	case j.image != "":
+		driver, config = "docker", fmt.Sprintf("image = %q\n%s", "file://"+j.image, j.config)
+	case j.config == "":
 		config = fmt.Sprintf("command = %q", env.hello)
 	}
-	if w.node != "" {
-		w.group += fmt.Sprintf("\nconstraint {\n  attribute = \"${node.unique.name}\"\n  value = %q\n}\n",
-			w.node)
+	if j.node != "" {
+		j.group += fmt.Sprintf("\nconstraint {\n  attribute = \"${node.unique.name}\"\n  value = %q\n}\n",
+			j.node)
 	}
 	vars := ""
-	for k, v := range w.env {
+	for k, v := range j.env {
 		vars += fmt.Sprintf("%s = %q\n", k, v)
 	}
 	return jobFile(t, fmt.Sprintf(`job %q {
@@ -260,11 +262,11 @@ func (w work) file(t *testing.T) string {
     }
   }
 }
-`, w.id, w.kind, w.copies, w.group, driver, config, vars, w.task))
+`, j.id, j.kind, j.count, j.group, driver, config, vars, j.task))
 }
 
-// never is the text of a group whose tasks are started once and placed once.
-const never = `restart {
+// noRetries is the HCL for a group whose tasks are neither restarted nor rescheduled.
+const noRetries = `restart {
       attempts = 0
       mode     = "fail"
     }
@@ -274,7 +276,7 @@ const never = `restart {
     }
     `
 
-// helloImage builds the image of hello.
+// helloImage writes the image of hello and returns its path.
 func helloImage(t *testing.T) string {
 	t.Helper()
 	img, err := image.Build(env.hello, image.Config{})

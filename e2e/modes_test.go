@@ -21,8 +21,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// localhost names the loopback interface as a network that ports may be opened on.
-const localhost = `
+// localhostConfig defines the loopback interface as a host network on which ports can be published.
+const localhostConfig = `
 client {
   host_network "localhost" {
     cidr = "127.0.0.0/8"
@@ -30,12 +30,12 @@ client {
 }
 `
 
-// narrow has the second machine's link take smaller packets than the others', as one inside a tunnel does.
-func narrow(n *testbed.Node) error {
+// lowerMTU gives the second machine a smaller MTU than the others, as if it were behind a tunnel.
+func lowerMTU(n *testbed.Node) error {
 	if n.Name != "m2" {
 		return nil
 	}
-	return testbed.Within(n.Network(), func() error {
+	return testbed.InNetNS(n.NetNS(), func() error {
 		eth, err := netlink.LinkByName("eth0")
 		if err != nil {
 			return err
@@ -44,23 +44,23 @@ func narrow(n *testbed.Node) error {
 	})
 }
 
-// narrowLink sends both ways what only arrives in packets that fit.
-func (s *networked) narrowLink(t *testing.T) {
+// mixedMTU checks that bulk transfers succeed in both directions between nodes with different MTUs.
+func (s *networkScenario) mixedMTU(t *testing.T) {
 	const size = 100 << 20
 	wide, small := s.pods["m1"], s.pods["m2"]
-	for _, way := range [][2]pod{{wide, small}, {small, wide}} {
-		if got, err := send(t.Context(), way[0], way[1], size); err != nil || got != size {
-			t.Errorf("from %s to %s, %d of %d bytes arrive, %v", way[0].NodeName, way[1].NodeName, got, size, err)
+	for _, pair := range [][2]pod{{wide, small}, {small, wide}} {
+		if got, err := send(t.Context(), pair[0], pair[1], size); err != nil || got != size {
+			t.Errorf("from %s to %s, %d of %d bytes arrived, %v", pair[0].NodeName, pair[1].NodeName, got, size, err)
 		}
 	}
 }
 
-// send is how many bytes of those that one allocation sends arrive at another.
+// send sends size bytes from one allocation to another and returns how many arrived.
 func send(ctx context.Context, from, to pod, size int64) (got int64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	var l net.Listener
-	if err := testbed.Within(to.netns, func() (err error) {
+	if err := testbed.InNetNS(to.netns, func() (err error) {
 		l, err = new(net.ListenConfig).Listen(ctx, "tcp4", to.Ports[0].AllocIP+":0")
 		return err
 	}); err != nil {
@@ -73,10 +73,10 @@ func send(ctx context.Context, from, to pod, size int64) (got int64, err error) 
 		if c, err := l.Accept(); err == nil {
 			seen = c.RemoteAddr().(*net.TCPAddr).IP.String()
 			defer context.AfterFunc(ctx, func() { _ = c.Close() })()
-			got, _ = io.Copy(io.Discard, c) // what is missing says enough
+			got, _ = io.Copy(io.Discard, c) // the caller detects a short count
 		}
 	})
-	err = testbed.Within(from.netns, func() error {
+	err = testbed.InNetNS(from.netns, func() error {
 		c, err := new(net.Dialer).DialContext(ctx, "tcp4", l.Addr().String())
 		if err != nil {
 			return err
@@ -99,9 +99,9 @@ type zeros struct{}
 
 func (zeros) Read(b []byte) (int, error) { return len(b), nil }
 
-// modes are an allocation without any network but its own loopback, and one whose port is open on the node's loopback
-// only.
-func (s *networked) modes(t *testing.T) {
+// modes checks an allocation that has only a loopback interface, and one whose port is published only on the node's
+// loopback interface.
+func (s *networkScenario) modes(t *testing.T) {
 	command(t, s.via, 0, "job", "run", "--detach", jobFile(t, fmt.Sprintf(`job "modes" {
   group "alone" {
     network {
@@ -131,17 +131,17 @@ func (s *networked) modes(t *testing.T) {
   }
 }
 `, env.hello)))
-	eventually(t, 15*time.Second, "both run", func(ctx context.Context) error {
-		live, err := running(ctx, s.via, "modes")
+	eventually(t, 15*time.Second, "both allocations run", func(ctx context.Context) error {
+		live, err := runningAllocs(ctx, s.via, "modes")
 		if err == nil && len(live) != 2 {
-			err = fmt.Errorf("%d of 2 run", len(live))
+			err = fmt.Errorf("%d of 2 are running", len(live))
 		}
-		for _, x := range live {
-			n := s.node(x.NodeName)
-			if x.TaskGroup == "alone" {
-				err = errors.Join(err, isAlone(ctx, n.PodNetwork(x.NodeID, x.ID), x.ID, n.IP))
+		for _, a := range live {
+			n := s.node(a.NodeName)
+			if a.TaskGroup == "alone" {
+				err = errors.Join(err, checkIsolated(ctx, n.PodNetNS(a.NodeID, a.ID), a.ID, n.IP))
 			} else {
-				err = errors.Join(err, isLocal(ctx, n, x.ID))
+				err = errors.Join(err, checkLoopbackOnly(ctx, n, a.ID))
 			}
 		}
 		return err
@@ -149,8 +149,8 @@ func (s *networked) modes(t *testing.T) {
 	command(t, s.via, 0, "job", "stop", "--purge", "modes")
 }
 
-func (s *networked) node(name string) *testbed.Node {
-	for _, n := range s.h.Nodes {
+func (s *networkScenario) node(name string) *testbed.Node {
+	for _, n := range s.bed.Nodes {
 		if n.Name == name {
 			return n
 		}
@@ -158,74 +158,75 @@ func (s *networked) node(name string) *testbed.Node {
 	return nil
 }
 
-func isAlone(ctx context.Context, netns, id string, node net.IP) error {
-	if got, err := ask(ctx, netns, "127.0.0.1:8080"); err != nil || got.Alloc != id {
-		return fmt.Errorf("on its own loopback, it answers %+v, %w", got, err)
+func checkIsolated(ctx context.Context, netns, id string, node net.IP) error {
+	if got, err := getFrom(ctx, netns, "127.0.0.1:8080"); err != nil || got.Alloc != id {
+		return fmt.Errorf("on its own loopback, it responds with %+v, %w", got, err)
 	}
-	if _, err := ask(ctx, netns, node.String()+":4646"); !errors.Is(err, syscall.ENETUNREACH) {
-		return fmt.Errorf("it should reach nobody, and asking its node ends with: %w", err)
+	if _, err := getFrom(ctx, netns, node.String()+":4646"); !errors.Is(err, syscall.ENETUNREACH) {
+		return fmt.Errorf("connecting to its node should fail with ENETUNREACH, got: %w", err)
 	}
 	return nil
 }
 
-func isLocal(ctx context.Context, n *testbed.Node, id string) error {
-	if got, err := ask(ctx, n.Network(), "127.0.0.1:8081"); err != nil || got.Alloc != id {
-		return fmt.Errorf("on its node's loopback, it answers %+v, %w", got, err)
+func checkLoopbackOnly(ctx context.Context, n *testbed.Node, id string) error {
+	if got, err := getFrom(ctx, n.NetNS(), "127.0.0.1:8081"); err != nil || got.Alloc != id {
+		return fmt.Errorf("on its node's loopback, it responds with %+v, %w", got, err)
 	}
-	for _, from := range []string{n.Network(), "/proc/self/ns/net"} {
-		if got, err := ask(ctx, from, n.IP.String()+":8081"); !errors.Is(err, syscall.ECONNREFUSED) {
+	for _, from := range []string{n.NetNS(), "/proc/self/ns/net"} {
+		if got, err := getFrom(ctx, from, n.IP.String()+":8081"); !errors.Is(err, syscall.ECONNREFUSED) {
 			return fmt.Errorf("its port is also open at %s: %+v, %w", n.IP, got, err)
 		}
 	}
 	return nil
 }
 
-// habits are job files of people who know Docker's ports.
-func (s *networked) habits(t *testing.T) {
-	if s.h.Driver != testbed.DriverContainerd {
+// dockerPorts checks job files that declare ports the way Docker users do.
+func (s *networkScenario) dockerPorts(t *testing.T) {
+	if s.bed.Driver != testbed.DriverContainerd {
 		t.Skip("needs containers")
 	}
 	run := func(file string) string {
 		return command(t, s.via, 0, "job", "run", "--detach", "--var", "image=file://"+s.image, "testdata/"+file)
 	}
 	run("port-mapping.nomad.hcl")
-	eventually(t, 15*time.Second, "the node's port leads to port 80", answers("demo", 1, s.via, nil))
-	says(t, run("ports-bridge.nomad.hcl"), `warning: config.ports: the group's network has no port "http"`)
-	eventually(t, 15*time.Second, "it runs all the same", func(ctx context.Context) error {
-		live, err := running(ctx, s.via, "demo")
-		for _, x := range live {
-			if x.JobVersion == 1 && x.Address != "" {
+	eventually(t, 15*time.Second, "the node's port is forwarded to port 80", allocsRespond("demo", 1, s.via, nil))
+	wantOutput(t, run("ports-bridge.nomad.hcl"), `warning: config.ports: the group's network has no port "http"`)
+	eventually(t, 15*time.Second, "the job runs despite the warning", func(ctx context.Context) error {
+		live, err := runningAllocs(ctx, s.via, "demo")
+		for _, a := range live {
+			if a.JobVersion == 1 && a.Address != "" {
 				return err
 			}
 		}
-		return errors.Join(err, errors.New("the second version does not run"))
+		return errors.Join(err, errors.New("the second version is not running"))
 	})
 	command(t, s.via, 0, "job", "stop", "--purge", "demo")
 }
 
-// namesWeb asks a node's resolver once for the service. Without containers, there is none.
-func (s *networked) namesWeb(netns string) error {
-	if s.h.Driver != testbed.DriverContainerd {
+// resolveWeb queries a node's resolver once for the service. It does nothing without containers, because no resolver is
+// running then.
+func (s *networkScenario) resolveWeb(netns string) error {
+	if s.bed.Driver != testbed.DriverContainerd {
 		return nil
 	}
-	return testbed.Within(netns, func() error {
+	return testbed.InNetNS(netns, func() error {
 		q := new(dns.Msg).SetQuestion("web.default.drover.internal.", dns.TypeA)
 		a, _, err := (&dns.Client{Timeout: 10 * time.Second}).Exchange(q, state.ResolverAddr+":53")
 		if err == nil && (len(a.Answer) != 1 || !strings.HasPrefix(s.web, a.Answer[0].(*dns.A).A.String()+":")) {
-			err = fmt.Errorf("the service is said to be at %v", a.Answer)
+			err = fmt.Errorf("the service resolves to %v", a.Answer)
 		}
 		return err
 	})
 }
 
-// upgrade ends a node's agent and starts another version.
+// upgrade stops a node's agent and starts it from a copy of the binary, which simulates another version.
 func upgrade(t *testing.T, n *testbed.Node) {
 	t.Helper()
 	from, err := os.Open(env.drover)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = from.Close() }() // only read
+	defer func() { _ = from.Close() }() // opened read-only
 	n.Binary = filepath.Join(n.Dir, "drover")
 	to, err := os.OpenFile(n.Binary, os.O_CREATE|os.O_WRONLY, 0o755)
 	if err == nil {
@@ -234,9 +235,9 @@ func upgrade(t *testing.T, n *testbed.Node) {
 	if err := errors.Join(err, to.Close()); err != nil {
 		t.Fatal(err)
 	}
-	endAgent(t, n, syscall.SIGTERM)
+	stopAgentWith(t, n, syscall.SIGTERM)
 	if err := n.StartAgent(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, 15*time.Second, "the newer agent is there", well(n))
+	eventually(t, 15*time.Second, "the upgraded agent is healthy", agentHealthy(n))
 }

@@ -53,14 +53,14 @@ const webJob = `job "web" {
 }
 `
 
-// networked is a herd whose allocations have addresses of their own.
-type networked struct {
-	h    *testbed.Testbed
+// networkScenario is a cluster whose allocations use the pod network.
+type networkScenario struct {
+	bed  *testbed.Testbed
 	via  *testbed.Node
-	pods map[string]pod // by the name of their node
+	pods map[string]pod // by node name
 	web  string         // the service's address and port
 
-	image string // of hello, where there are containers
+	image string // image of hello, if the cluster runs containers
 }
 
 type pod struct {
@@ -68,47 +68,47 @@ type pod struct {
 	netns string // path of its network namespace
 }
 
-// TestNetwork: allocations have addresses of their own, and answer at their node's published ports.
+// TestNetwork checks allocations that have their own IP addresses and published ports.
 func TestNetwork(t *testing.T) {
-	o := testbed.Options{Servers: 1, Clients: 2, Driver: testbed.DriverExec, Config: localhost, Prepare: narrow}
+	o := testbed.Options{Servers: 1, Clients: 2, Driver: testbed.DriverExec, Config: localhostConfig, Prepare: lowerMTU}
 	job := fmt.Sprintf(webJob, "exec", "command", env.hello)
 	image := ""
 	if testbed.OuterUID() == 0 {
 		image = helloImage(t)
 		o.Driver, job = testbed.DriverContainerd, fmt.Sprintf(webJob, "docker", "image", "file://"+image)
 	}
-	s := &networked{h: form(t, o), image: image}
-	s.via = s.h.Nodes[0]
-	tap := tapEncrypted(t, s.h)
+	s := &networkScenario{bed: newCluster(t, o), image: image}
+	s.via = s.bed.Nodes[0]
+	tap := tapEncrypted(t, s.bed)
 	command(t, s.via, 0, "job", "run", jobFile(t, job))
-	s.look(t)
-	t.Run("a published port answers on its node", s.published)
-	t.Run("allocations reach each other", s.each)
-	t.Run("everybody reaches the service", s.service)
-	t.Run("a node's link takes smaller packets", s.narrowLink)
-	t.Run("no network, and a port for the node alone", s.modes)
-	t.Run("ports as Docker's users write them", s.habits)
-	t.Run("nobody notices a roll-out", s.rollout)
+	s.findPods(t)
+	t.Run("a published port responds on its node", s.published)
+	t.Run("allocations reach each other", s.podToPod)
+	t.Run("all nodes and allocations reach the service", s.service)
+	t.Run("a node has a smaller MTU", s.mixedMTU)
+	t.Run("mode none and a port on loopback", s.modes)
+	t.Run("Docker-style ports", s.dockerPorts)
+	t.Run("no request fails during a rollout", s.rollout)
 	t.Run("another program flushes the rules", s.flushed)
-	t.Run("an agent dies, and another version follows", s.agentDies)
-	t.Run("a node dies, and another program has its port 53", s.nodeDies)
-	t.Run("all of that was encrypted", func(t *testing.T) { onlyEncrypted(t, tap) })
-	t.Run("nothing is left of a job", s.stopped)
+	t.Run("an agent is killed and upgraded", s.agentKilled)
+	t.Run("a node fails and returns with port 53 in use", s.nodeFailure)
+	t.Run("all traffic was encrypted", func(t *testing.T) { wantOnlyEncrypted(t, tap) })
+	t.Run("a stopped job leaves no links", s.stopped)
 }
 
-// look finds the allocations, once all run.
-func (s *networked) look(t *testing.T) {
+// findPods waits until an allocation is running on every node and records them.
+func (s *networkScenario) findPods(t *testing.T) {
 	t.Helper()
 	eventually(t, 20*time.Second, "an allocation on every node", func(ctx context.Context) error {
-		live, err := running(ctx, s.via, "web")
-		if err == nil && len(live) != len(s.h.Nodes) {
-			err = fmt.Errorf("%d of %d run", len(live), len(s.h.Nodes))
+		live, err := runningAllocs(ctx, s.via, "web")
+		if err == nil && len(live) != len(s.bed.Nodes) {
+			err = fmt.Errorf("%d of %d are running", len(live), len(s.bed.Nodes))
 		}
 		s.pods = map[string]pod{}
-		for _, n := range s.h.Nodes {
-			for _, x := range live {
-				if x.NodeName == n.Name {
-					s.pods[n.Name] = pod{x, n.PodNetwork(x.NodeID, x.ID)}
+		for _, n := range s.bed.Nodes {
+			for _, a := range live {
+				if a.NodeName == n.Name {
+					s.pods[n.Name] = pod{a, n.PodNetNS(a.NodeID, a.ID)}
 				}
 			}
 		}
@@ -116,68 +116,70 @@ func (s *networked) look(t *testing.T) {
 	})
 }
 
-func (s *networked) published(t *testing.T) {
-	for _, n := range s.h.Nodes {
+func (s *networkScenario) published(t *testing.T) {
+	for _, n := range s.bed.Nodes {
 		p := s.pods[n.Name]
-		if got, err := ask(t.Context(), p.netns, p.Ports[0].AllocIP+":80"); err != nil || got.Alloc != p.ID {
-			t.Errorf("at its own address on %s, the allocation answers %+v, %v", n.Name, got, err)
+		if got, err := getFrom(t.Context(), p.netns, p.Ports[0].AllocIP+":80"); err != nil || got.Alloc != p.ID {
+			t.Errorf("at its own address on %s, the allocation responds with %+v, %v", n.Name, got, err)
 		}
 		for _, addr := range []string{n.IP.String(), "127.0.0.1"} {
-			if got, err := ask(t.Context(), n.Network(), addr+":8080"); err != nil || got.Alloc != p.ID {
-				t.Errorf("on %s, %s answers %+v, %v, want allocation %s", n.Name, addr, got, err, p.ID)
+			if got, err := getFrom(t.Context(), n.NetNS(), addr+":8080"); err != nil || got.Alloc != p.ID {
+				t.Errorf("on %s, %s responds with %+v, %v, want allocation %s", n.Name, addr, got, err, p.ID)
 			}
 		}
 		if got, err := get(t.Context(), fmt.Sprintf("http://%s:8080/", n.IP)); err != nil || got.Alloc != p.ID {
-			t.Errorf("from outside, %s answers %+v, %v, want allocation %s", n.Name, got, err, p.ID)
+			t.Errorf("from outside, %s responds with %+v, %v, want allocation %s", n.Name, got, err, p.ID)
 		}
 	}
 }
 
-func (s *networked) each(t *testing.T) {
+func (s *networkScenario) podToPod(t *testing.T) {
 	for _, from := range s.pods {
 		for _, to := range s.pods {
-			if got, err := ask(t.Context(), from.netns, to.Ports[0].AllocIP+":80"); err != nil || got.Alloc != to.ID {
-				t.Errorf("from %s, the allocation on %s answers %+v, %v", from.NodeName, to.NodeName, got, err)
+			if got, err := getFrom(t.Context(), from.netns, to.Ports[0].AllocIP+":80"); err != nil ||
+				got.Alloc != to.ID {
+				t.Errorf("from %s, the allocation on %s responds with %+v, %v", from.NodeName, to.NodeName, got, err)
 			}
 		}
 	}
 }
 
-// service has every node and every allocation ask the service's address, where each allocation answers some.
-func (s *networked) service(t *testing.T) {
+// service checks that every node and every allocation reaches all allocations through the service's address.
+func (s *networkScenario) service(t *testing.T) {
 	service, err := s.via.API.FindService(t.Context(), "web", api.QueryOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	s.web = service.Address + ":80"
-	for _, n := range s.h.Nodes {
-		for _, from := range []string{s.pods[n.Name].netns, n.Network()} {
-			eventually(t, 5*time.Second, "all answer for the service", s.meets(from, len(s.pods)))
+	for _, n := range s.bed.Nodes {
+		for _, from := range []string{s.pods[n.Name].netns, n.NetNS()} {
+			eventually(t, 5*time.Second, "all allocations respond for the service", s.reachesAll(from, len(s.pods)))
 		}
 	}
 }
 
-// meets asks the service until so many allocations have answered. None may fail to.
-func (s *networked) meets(from string, allocations int) func(context.Context) error {
+// reachesAll returns a condition that holds when a batch of requests to the service all succeed and reach the given
+// number of allocations.
+func (s *networkScenario) reachesAll(from string, allocations int) func(context.Context) error {
 	return func(ctx context.Context) error {
-		met := map[string]bool{}
+		seen := map[string]bool{}
 		for range 20 * allocations {
-			got, err := ask(ctx, from, s.web)
+			got, err := getFrom(ctx, from, s.web)
 			if err != nil {
 				return err
 			}
-			met[got.Node] = true
+			seen[got.Node] = true
 		}
-		if len(met) != allocations {
-			return fmt.Errorf("only %v answered", slices.Sorted(maps.Keys(met)))
+		if len(seen) != allocations {
+			return fmt.Errorf("only %v responded", slices.Sorted(maps.Keys(seen)))
 		}
 		return nil
 	}
 }
 
-// rollout replaces ten allocations while another one asks their service, over a new connection each time. Not one
-// request may fail: there is no second try.
-func (s *networked) rollout(t *testing.T) {
+// rollout replaces ten allocations while another allocation calls their service over a new connection each time.
+// Requests are not retried, and none may fail.
+func (s *networkScenario) rollout(t *testing.T) {
 	file := func(version int) string {
 		return jobFile(t, fmt.Sprintf(`job "many" {
   group "many" {
@@ -217,23 +219,23 @@ func (s *networked) rollout(t *testing.T) {
 }
 `, env.hello, version))
 	}
-	watched := serving{h: s.h, via: s.via}
+	watched := servingScenario{bed: s.bed, via: s.via}
 	command(t, s.via, 0, "job", "run", "--detach", file(1))
-	watched.healthy(t, "many")
+	watched.waitDeployed(t, "many")
 	service, err := s.via.API.FindService(t.Context(), "many", api.QueryOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.refused(t, "many")
-	from := s.pods[s.h.Nodes[1].Name].netns
+	s.checkPolicyRejects(t, "many")
+	from := s.pods[s.bed.Nodes[1].Name].netns
 	addr := service.Address + ":80"
-	got := steadily(t, 500, func() (string, error) {
-		r, err := ask(t.Context(), from, addr)
+	got := withTraffic(t, 500, func() (string, error) {
+		r, err := getFrom(t.Context(), from, addr)
 		return r.Version, err
 	}, func() {
 		command(t, s.via, 0, "job", "run", "--detach", file(2))
-		watched.healthy(t, "many")
-		eventually(t, 15*time.Second, "the old allocations have ended", func(ctx context.Context) error {
+		watched.waitDeployed(t, "many")
+		eventually(t, 15*time.Second, "the old allocations have stopped", func(ctx context.Context) error {
 			allocs, _, err := s.via.API.JobAllocations(ctx, "many", api.QueryOptions{})
 			for _, a := range allocs {
 				if a.JobVersion == 0 && a.ClientStatus != state.ClientComplete {
@@ -244,23 +246,26 @@ func (s *networked) rollout(t *testing.T) {
 		})
 	})
 	if got["1"] == 0 || got["2"] == 0 {
-		t.Errorf("answers by version: %v", got)
+		t.Errorf("responses by version: %v", got)
 	}
 	command(t, s.via, 0, "job", "stop", "--purge", "many")
 }
 
-// refused has allocations of a job call each other, though only others may call them.
-func (s *networked) refused(t *testing.T, job string) {
+// checkPolicyRejects checks that the allocations of a job cannot call each other, because its network policy allows
+// only another service.
+func (s *networkScenario) checkPolicyRejects(t *testing.T, job string) {
 	t.Helper()
-	live, err := running(t.Context(), s.via, job)
+	live, err := runningAllocs(t.Context(), s.via, job)
 	if err != nil {
 		t.Fatal(err)
 	}
 	all := slices.Collect(maps.Values(live))
 	for i, to := range all {
 		from := all[(i+1)%len(all)]
-		node := s.h.Nodes[slices.IndexFunc(s.h.Nodes, func(n *testbed.Node) bool { return n.Name == from.NodeName })]
-		got, err := ask(t.Context(), node.PodNetwork(from.NodeID, from.ID), to.Address+":80")
+		node := s.bed.Nodes[slices.IndexFunc(s.bed.Nodes, func(n *testbed.Node) bool {
+			return n.Name == from.NodeName
+		})]
+		got, err := getFrom(t.Context(), node.PodNetNS(from.NodeID, from.ID), to.Address+":80")
 		if !errors.Is(err, syscall.ECONNREFUSED) {
 			t.Errorf("%s on %s calls %s on %s, which allows only others: %+v, %v", from.Name, from.NodeName, to.Name,
 				to.NodeName, got, err)
@@ -268,14 +273,15 @@ func (s *networked) refused(t *testing.T, job string) {
 	}
 }
 
-// steadily asks so many times a second while something is done, and counts the answers. Each request has to succeed.
-func steadily(t *testing.T, perSecond int, ask func() (string, error), do func()) map[string]int {
+// withTraffic calls request perSecond times a second while do runs, and counts the responses. Every request must
+// succeed.
+func withTraffic(t *testing.T, perSecond int, request func() (string, error), do func()) map[string]int {
 	t.Helper()
-	answers, done := map[string]int{}, make(chan struct{})
+	responses, done := map[string]int{}, make(chan struct{})
 	var mu sync.Mutex
 	var failed []error
-	var asking sync.WaitGroup
-	asking.Go(func() {
+	var wg sync.WaitGroup
+	wg.Go(func() {
 		tick := time.NewTicker(time.Second / time.Duration(perSecond))
 		defer tick.Stop()
 		for {
@@ -284,83 +290,84 @@ func steadily(t *testing.T, perSecond int, ask func() (string, error), do func()
 				return
 			case <-tick.C:
 			}
-			asking.Go(func() {
-				answer, err := ask()
+			wg.Go(func() {
+				response, err := request()
 				mu.Lock()
 				defer mu.Unlock()
 				if err != nil {
 					failed = append(failed, err)
 					return
 				}
-				answers[answer]++
+				responses[response]++
 			})
 		}
 	})
 	func() {
-		defer asking.Wait()
+		defer wg.Wait()
 		defer close(done)
 		do()
 	}()
-	t.Logf("answers: %v", answers)
+	t.Logf("responses: %v", responses)
 	if len(failed) > 0 {
-		t.Errorf("%d requests failed, the first with: %v", len(failed), failed[0])
+		t.Errorf("%d requests failed; first error: %v", len(failed), failed[0])
 	}
-	return answers
+	return responses
 }
 
-func (s *networked) flushed(t *testing.T) {
-	n := s.h.Nodes[1]
+func (s *networkScenario) flushed(t *testing.T) {
+	n := s.bed.Nodes[1]
 	if _, err := exec.LookPath("nft"); err != nil {
 		t.Skip("needs the nft program")
 	}
-	err := testbed.Within(n.Network(), func() error { return exec.Command("nft", "flush", "ruleset").Run() })
+	err := testbed.InNetNS(n.NetNS(), func() error { return exec.Command("nft", "flush", "ruleset").Run() })
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, 2*time.Second, "the service answers again", s.meets(n.Network(), len(s.pods)))
-	eventually(t, 2*time.Second, "the allocation says who it was", func(ctx context.Context) error {
+	eventually(t, 2*time.Second, "the service responds again", s.reachesAll(n.NetNS(), len(s.pods)))
+	eventually(t, 2*time.Second, "the allocation's status names the program", func(ctx context.Context) error {
 		out, err := s.via.Drover(ctx, "alloc", "status", s.pods[n.Name].ID)
 		if err == nil && !strings.Contains(out, "nft (process ") {
-			err = fmt.Errorf("it says %s", out)
+			err = fmt.Errorf("the output is %s", out)
 		}
 		return err
 	})
 }
 
-// agentDies: neither services nor their names need an agent, and no question is lost while both versions are there.
-func (s *networked) agentDies(t *testing.T) {
-	n := s.h.Nodes[1]
+// agentKilled checks that services and DNS work without an agent, and that no query is lost while the old and new
+// versions overlap.
+func (s *networkScenario) agentKilled(t *testing.T) {
+	n := s.bed.Nodes[1]
 	from := s.pods[n.Name].netns
-	steadily(t, 50, func() (string, error) {
-		r, err := ask(t.Context(), from, s.web)
-		return r.Node, errors.Join(err, s.namesWeb(from))
+	withTraffic(t, 50, func() (string, error) {
+		r, err := getFrom(t.Context(), from, s.web)
+		return r.Node, errors.Join(err, s.resolveWeb(from))
 	}, func() {
 		if err := n.KillAgent(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		for _, from := range []string{n.Network(), from} {
-			if err := s.meets(from, len(s.pods))(t.Context()); err != nil {
+		for _, from := range []string{n.NetNS(), from} {
+			if err := s.reachesAll(from, len(s.pods))(t.Context()); err != nil {
 				t.Errorf("without an agent: %v", err)
 			}
 		}
 		if err := n.StartAgent(); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, 15*time.Second, "the node is back", well(n))
+		eventually(t, 15*time.Second, "the agent is healthy again", agentHealthy(n))
 		upgrade(t, n)
 	})
-	if err := s.meets(n.Network(), len(s.pods))(t.Context()); err != nil {
-		t.Errorf("with the next agent: %v", err)
+	if err := s.reachesAll(n.NetNS(), len(s.pods))(t.Context()); err != nil {
+		t.Errorf("with the upgraded agent: %v", err)
 	}
 }
 
-func (s *networked) nodeDies(t *testing.T) {
-	n := s.h.Nodes[2]
+func (s *networkScenario) nodeFailure(t *testing.T) {
+	n := s.bed.Nodes[2]
 	if err := n.PowerOff(); err != nil {
 		t.Fatal(err)
 	}
 	delete(s.pods, n.Name)
-	eventually(t, 15*time.Second, "the others answer alone", s.meets(s.via.Network(), len(s.pods)))
+	eventually(t, 15*time.Second, "only the remaining allocations respond", s.reachesAll(s.via.NetNS(), len(s.pods)))
 	if err := n.Boot(); err != nil {
 		t.Fatal(err)
 	}
@@ -370,29 +377,29 @@ func (s *networked) nodeDies(t *testing.T) {
 	if err := n.StartAgent(); err != nil {
 		t.Fatal(err)
 	}
-	s.look(t)
-	eventually(t, 15*time.Second, "all answer again", s.meets(s.via.Network(), len(s.pods)))
-	if s.h.Driver != testbed.DriverContainerd {
-		return // nobody would ask for names
+	s.findPods(t)
+	eventually(t, 15*time.Second, "all allocations respond again", s.reachesAll(s.via.NetNS(), len(s.pods)))
+	if s.bed.Driver != testbed.DriverContainerd {
+		return // no resolver runs without containers
 	}
-	eventually(t, 15*time.Second, "the node says who is in the way", func(ctx context.Context) error {
+	eventually(t, 15*time.Second, "the node's status names the program on port 53", func(ctx context.Context) error {
 		out, err := s.via.Drover(ctx, "node", "status", n.Name)
-		said := strings.Join(strings.Fields(out), " ")
-		if err == nil && !(strings.Contains(said, "hello (process ") && strings.Contains(said, "has port 53 of")) {
-			err = fmt.Errorf("it says %s", out)
+		output := strings.Join(strings.Fields(out), " ")
+		if err == nil && !(strings.Contains(output, "hello (process ") && strings.Contains(output, "has port 53 of")) {
+			err = fmt.Errorf("the output is %s", out)
 		}
 		return err
 	})
-	if err := s.namesWeb(s.via.Network()); err != nil {
-		t.Errorf("names on another node: %v", err)
+	if err := s.resolveWeb(s.via.NetNS()); err != nil {
+		t.Errorf("DNS on another node: %v", err)
 	}
 }
 
-func (s *networked) stopped(t *testing.T) {
+func (s *networkScenario) stopped(t *testing.T) {
 	command(t, s.via, 0, "job", "stop", "--purge", "web")
-	for _, n := range s.h.Nodes {
-		eventually(t, 10*time.Second, "its network is gone", func(context.Context) error {
-			return testbed.Within(n.Network(), func() error {
+	for _, n := range s.bed.Nodes {
+		eventually(t, 10*time.Second, "the allocation's link is removed", func(context.Context) error {
+			return testbed.InNetNS(n.NetNS(), func() error {
 				links, err := net.Interfaces()
 				for _, l := range links {
 					if err == nil && strings.HasPrefix(l.Name, "dr") && strings.Contains(l.Name, "-") {
@@ -405,12 +412,12 @@ func (s *networked) stopped(t *testing.T) {
 	}
 }
 
-// ask asks hello at an address, on a new connection from a network namespace.
-func ask(ctx context.Context, path, addr string) (r reply, err error) {
+// getFrom sends a request to hello over a new connection from the network namespace at path.
+func getFrom(ctx context.Context, path, addr string) (r reply, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	var c net.Conn
-	err = testbed.Within(path, func() (err error) {
+	err = testbed.InNetNS(path, func() (err error) {
 		c, err = new(net.Dialer).DialContext(ctx, "tcp4", addr)
 		return err
 	})
@@ -427,6 +434,6 @@ func ask(ctx context.Context, path, addr string) (r reply, err error) {
 	if err != nil {
 		return r, err
 	}
-	defer func() { _ = res.Body.Close() }() // read to its end
+	defer func() { _ = res.Body.Close() }() // nothing to flush
 	return r, json.NewDecoder(io.LimitReader(res.Body, 1<<16)).Decode(&r)
 }

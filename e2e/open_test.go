@@ -14,32 +14,33 @@ import (
 	"github.com/drover-io/drover/e2e/testbed"
 )
 
-// TestOpenCluster is the one test of a cluster without TLS and tokens: it runs a job, refuses an agent of another
-// cluster, and becomes a secure cluster without restarting a task.
+// TestOpenCluster is the only test of a cluster without TLS and tokens. The cluster runs a job, rejects an agent of
+// another cluster, and is secured without restarting a task.
 func TestOpenCluster(t *testing.T) {
 	t.Parallel()
-	s := newApart(t, true)
-	inTurn(t, []chapter{
-		{"an agent of another cluster is refused by name", s.stranger},
-		{"all get keys", s.secure},
+	s := newRecoveryScenario(t, true)
+	runSteps(t, []step{
+		{"an agent of another cluster is rejected", s.foreignAgent},
+		{"the cluster is secured", s.secure},
 	})
 }
 
-// secure: the open cluster becomes a secure one. No container is touched, and agents are let in as they are.
-func (s *apart) secure(t *testing.T) {
-	says(t, command(t, s.workers[0], 0, "operator", "secure"), "the cluster is secure and has 5 members")
-	s.whole(t)
+// secure converts the open cluster to a secure one. No container is restarted, and agents rejoin with their existing
+// configuration.
+func (s *recoveryScenario) secure(t *testing.T) {
+	wantOutput(t, command(t, s.workers[0], 0, "operator", "secure"), "the cluster is secure and has 5 members")
+	s.waitRecovered(t)
 	for _, n := range []*testbed.Node{s.servers[1], s.workers[1]} {
-		endAgent(t, n, syscall.SIGTERM)
+		stopAgentWith(t, n, syscall.SIGTERM)
 		if err := n.StartAgent(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	s.whole(t)
+	s.waitRecovered(t)
 }
 
-// stranger runs an agent of another cluster in place of a server's.
-func (s *apart) stranger(t *testing.T) {
+// foreignAgent runs an agent of another cluster in place of a server's.
+func (s *recoveryScenario) foreignAgent(t *testing.T) {
 	server, second := s.servers[0], s.servers[2]
 	if err := second.KillAgent(t.Context()); err != nil {
 		t.Fatal(err)
@@ -52,7 +53,8 @@ func (s *apart) stranger(t *testing.T) {
 	if err := os.WriteFile(other, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	// Cut off meanwhile: members look for their dead one at this address, and would take a server without a log in.
+	// Disconnect it meanwhile. The members look for their failed peer at this address, and would admit a server with an
+	// empty log.
 	if err := second.CutLink(); err != nil {
 		t.Fatal(err)
 	}
@@ -61,10 +63,10 @@ func (s *apart) stranger(t *testing.T) {
 		t.Fatal(err)
 	}
 	journal := filepath.Join(second.Dir, "stranger.log")
-	eventually(t, 20*time.Second, "another cluster", func(context.Context) error {
+	eventually(t, 20*time.Second, "a separate cluster", func(context.Context) error {
 		text, err := os.ReadFile(journal)
 		if err == nil && !strings.Contains(string(text), "node registered") {
-			err = fmt.Errorf("it has not formed:\n%s", text)
+			err = fmt.Errorf("the cluster has not been created:\n%s", text)
 		}
 		return err
 	})
@@ -79,19 +81,19 @@ func (s *apart) stranger(t *testing.T) {
 	if pid, err = second.Start("stranger.log", nil, env.drover, "agent", "--config", other); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, 20*time.Second, "it says so", func(context.Context) error {
+	eventually(t, 20*time.Second, "the agent logs the conflict", func(context.Context) error {
 		log, err := os.ReadFile(journal)
 		if err == nil && !strings.Contains(string(log), "another cluster") && !strings.Contains(string(log),
 			"belongs to cluster") {
-			err = fmt.Errorf("it says nothing of another cluster:\n%s", log)
+			err = fmt.Errorf("the log does not mention another cluster:\n%s", log)
 		}
 		return err
 	})
 	if out := command(t, server, 0, "server", "members"); strings.Contains(out, "stranger") &&
 		!strings.Contains(out, "refused") {
-		t.Errorf("the stranger is a member:\n%s", out)
+		t.Errorf("the foreign agent is a member:\n%s", out)
 	}
-	eventually(t, 5*time.Second, "the stranger exits", func(context.Context) error {
+	eventually(t, 5*time.Second, "the foreign agent exits", func(context.Context) error {
 		if alive, _, err := second.Status(pid); err != nil || !alive {
 			return err
 		}
@@ -104,5 +106,5 @@ func (s *apart) stranger(t *testing.T) {
 		_, err := second.API.StatusLeader(ctx)
 		return err
 	})
-	s.whole(t)
+	s.waitRecovered(t)
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/drover-io/drover/e2e/testbed"
 )
 
-// TestPods: allocations with addresses of their own, of another range than the usual one, on nodes whose network knows
-// the way to them by itself.
+// TestPods checks the pod network with a custom range and the routed transport, where the underlying network routes to
+// the allocations.
 func TestPods(t *testing.T) {
 	o := testbed.Options{Servers: 1, Clients: 1, Driver: testbed.DriverExec,
 		Config: "network {\n  range     = \"10.128.0.0/10\"\n  transport = \"routed\"\n}\n"}
@@ -28,10 +28,10 @@ func TestPods(t *testing.T) {
 	if testbed.OuterUID() == 0 {
 		o.Driver = testbed.DriverContainerd
 		server = fmt.Sprintf("driver = \"docker\"\n config {\n image = %q\n }", "file://"+helloImage(t))
-		name = "pods" // also programs outside containers find services by their names
+		name = "pods" // native processes resolve service names too
 	}
-	h := form(t, o)
-	via, victim := h.Nodes[0], h.Nodes[1]
+	bed := newCluster(t, o)
+	via, victim := bed.Nodes[0], bed.Nodes[1]
 	command(t, via, 0, "job", "run", jobFile(t, fmt.Sprintf(`job "pods" {
   group "g" {
     count = 2
@@ -72,80 +72,80 @@ func TestPods(t *testing.T) {
   }
 }
 `, server, name)))
-	eventually(t, 20*time.Second, "published ports lead to the allocations", answers("pods", 2, via, nil))
-	before, err := running(t.Context(), via, "pods")
+	eventually(t, 20*time.Second, "published ports reach the allocations", allocsRespond("pods", 2, via, nil))
+	before, err := runningAllocs(t.Context(), via, "pods")
 	if err != nil {
 		t.Fatal(err)
 	}
-	routeTo(t, h, before) // a name may lead to the other node
+	addPodRoutes(t, bed, before) // the name may resolve to the other node
 	eventually(t, 20*time.Second, "tasks of an allocation reach each other", func(ctx context.Context) (err error) {
-		before, err = running(ctx, via, "pods")
-		for _, x := range before {
-			if beside := x.TaskStates["beside"]; x.Address == "" || beside.State != "dead" || beside.Failed {
-				return fmt.Errorf("the allocation at %q on %s:\n%s", x.Address, x.NodeName, events(x))
+		before, err = runningAllocs(ctx, via, "pods")
+		for _, a := range before {
+			if beside := a.TaskStates["beside"]; a.Address == "" || beside.State != "dead" || beside.Failed {
+				return fmt.Errorf("the allocation at %q on %s:\n%s", a.Address, a.NodeName, events(a))
 			}
 		}
 		return err
 	})
 	for _, from := range before {
 		for _, to := range before {
-			n := h.Nodes[slices.IndexFunc(h.Nodes, func(n *testbed.Node) bool { return n.Name == from.NodeName })]
-			got, err := ask(t.Context(), n.PodNetwork(from.NodeID, from.ID), to.Address+":80")
+			n := bed.Nodes[slices.IndexFunc(bed.Nodes, func(n *testbed.Node) bool { return n.Name == from.NodeName })]
+			got, err := getFrom(t.Context(), n.PodNetNS(from.NodeID, from.ID), to.Address+":80")
 			if err != nil || got.Alloc != to.ID {
-				t.Errorf("from %s, the allocation on %s answers %+v, %v", from.NodeName, to.NodeName, got, err)
+				t.Errorf("from %s, the allocation on %s responds with %+v, %v", from.NodeName, to.NodeName, got, err)
 			}
 		}
 	}
-	s := serving{h: h, via: via}
-	s.healthy(t, "pods") // its check passes at the allocations' own addresses
+	s := servingScenario{bed: bed, via: via}
+	s.waitDeployed(t, "pods") // its check passes at the allocations' own addresses
 	s.underLoad(t, "pods", func() {
 		if err := victim.KillAgent(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		wait(t, time.Second)
+		sleep(t, time.Second)
 		if err := victim.StartAgent(); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, 20*time.Second, "the agent returns", well(victim))
-		wait(t, time.Second)
+		eventually(t, 20*time.Second, "the agent is healthy again", agentHealthy(victim))
+		sleep(t, time.Second)
 	})
-	led, load := saveRules(t, victim)
-	for _, step := range []func() error{victim.PowerOff, victim.Boot, load, victim.StartAgent} {
-		if err := step(); err != nil {
+	addrs, load := saveRules(t, victim)
+	for _, action := range []func() error{victim.PowerOff, victim.Boot, load, victim.StartAgent} {
+		if err := action(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, 30*time.Second, "the agent returns", well(victim))
-	eventually(t, 30*time.Second, "a rebooted machine's ports lead to them again", answers("pods", 2, via, nil))
-	after, err := running(t.Context(), via, "pods")
+	eventually(t, 30*time.Second, "the agent is healthy again", agentHealthy(victim))
+	eventually(t, 30*time.Second, "published ports work after a reboot", allocsRespond("pods", 2, via, nil))
+	after, err := runningAllocs(t.Context(), via, "pods")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for id, x := range before {
-		if after[id].Address != x.Address {
-			t.Errorf("the allocation at %s is at %q after the reboot", x.Address, after[id].Address)
+	for id, a := range before {
+		if after[id].Address != a.Address {
+			t.Errorf("the allocation at %s is at %q after the reboot", a.Address, after[id].Address)
 		}
 	}
-	eventually(t, 10*time.Second, "nothing is left of saved rules", func(context.Context) error {
+	eventually(t, 10*time.Second, "the saved rules are replaced", func(context.Context) error {
 		now, err := addressesOf(victim)
-		if err == nil && !slices.Equal(now, led) {
-			err = fmt.Errorf("the rules lead to %v, before the reboot to %v", now, led)
+		if err == nil && !slices.Equal(now, addrs) {
+			err = fmt.Errorf("the rules refer to %v, before the reboot to %v", now, addrs)
 		}
 		return err
 	})
 	command(t, via, 0, "job", "stop", "--purge", "pods")
 }
 
-// routeTo has the router between the machines, which is the test, know where allocations are.
-func routeTo(t *testing.T, h *testbed.Testbed, allocs map[string]api.AllocListItem) {
+// addPodRoutes makes the test's namespace, which is the machines' router, route to the allocations.
+func addPodRoutes(t *testing.T, bed *testbed.Testbed, allocs map[string]api.AllocListItem) {
 	t.Helper()
 	if err := os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0); err != nil {
 		t.Fatal(err)
 	}
-	for _, x := range allocs {
-		addr := net.ParseIP(x.Address).To4()
-		for _, n := range h.Nodes {
-			if n.Name != x.NodeName {
+	for _, a := range allocs {
+		addr := net.ParseIP(a.Address).To4()
+		for _, n := range bed.Nodes {
+			if n.Name != a.NodeName {
 				continue
 			}
 			mask := net.CIDRMask(23, 32)
@@ -157,12 +157,12 @@ func routeTo(t *testing.T, h *testbed.Testbed, allocs map[string]api.AllocListIt
 	}
 }
 
-// addressesOf are the allocations and services that the rules of a node know.
+// addressesOf returns the allocation and service addresses in a node's nftables rules.
 func addressesOf(n *testbed.Node) (addrs []string, err error) {
 	if _, missing := exec.LookPath("nft"); missing != nil {
-		return nil, nil // nothing was saved, either
+		return nil, nil // nothing was saved either
 	}
-	err = testbed.Within(n.Network(), func() error {
+	err = testbed.InNetNS(n.NetNS(), func() error {
 		out, err := exec.Command("nft", "list", "table", "ip", "drover").CombinedOutput()
 		addrs = regexp.MustCompile(`\b10\.[\d.]+`).FindAllString(string(out), -1)
 		return err
@@ -171,27 +171,27 @@ func addressesOf(n *testbed.Node) (addrs []string, err error) {
 	return slices.Compact(addrs), err
 }
 
-// saveRules saves a node's rules as people do, from a time when its allocations had other addresses. load is what the
-// machine does with them when it boots.
-func saveRules(t *testing.T, n *testbed.Node) (led []string, load func() error) {
+// saveRules saves a node's nftables rules as an administrator would, altered as if the allocations had had other
+// addresses. It returns the current addresses, and a function that loads the saved rules as the machine would at boot.
+func saveRules(t *testing.T, n *testbed.Node) (addrs []string, load func() error) {
 	t.Helper()
-	led, err := addressesOf(n)
+	addrs, err := addressesOf(n)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if led == nil {
+	if addrs == nil {
 		return nil, func() error { return nil }
 	}
 	var saved []byte
-	if err := testbed.Within(n.Network(), func() (err error) {
+	if err := testbed.InNetNS(n.NetNS(), func() (err error) {
 		saved, err = exec.Command("nft", "list", "ruleset").Output()
 		return err
 	}); err != nil {
 		t.Fatal(err)
 	}
 	old := regexp.MustCompile(`\b(10\.128\.\d+\.)([1-9]\d?)\b`).ReplaceAll(saved, []byte("${1}2$2"))
-	return led, func() error {
-		return testbed.Within(n.Network(), func() error {
+	return addrs, func() error {
+		return testbed.InNetNS(n.NetNS(), func() error {
 			load := exec.Command("nft", "-f", "-")
 			load.Stdin = bytes.NewReader(old)
 			if out, err := load.CombinedOutput(); err != nil {

@@ -16,41 +16,41 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// outside is the network of the test itself, which is not a node.
+// outside is the test's own network namespace, which is not a node.
 const outside = "/proc/self/ns/net"
 
-// TestPrivateByDefault: only declared ports of containers are reachable from outside.
+// TestPrivateByDefault checks that only the declared ports of containers are reachable from outside.
 func TestPrivateByDefault(t *testing.T) {
-	s := &networked{h: form(t, testbed.Options{Servers: 1, Clients: 1, Driver: testbed.DriverContainerd}),
+	s := &networkScenario{bed: newCluster(t, testbed.Options{Servers: 1, Clients: 1, Driver: testbed.DriverContainerd}),
 		image: "file://" + helloImage(t)}
-	s.via = s.h.Nodes[0]
+	s.via = s.bed.Nodes[0]
 	t.Run("a job for Nomad's Docker driver", s.dockerJob)
 	t.Run("two Compose projects", s.composeProjects)
 }
 
 // deploy runs a job file, waits for its deployment, and returns its allocations by group.
-func (s *networked) deploy(t *testing.T, id, file string) map[string]pod {
+func (s *networkScenario) deploy(t *testing.T, id, file string) map[string]pod {
 	t.Helper()
 	command(t, s.via, 0, "job", "run", file)
-	live, err := running(t.Context(), s.via, id)
+	live, err := runningAllocs(t.Context(), s.via, id)
 	if err != nil {
 		t.Fatal(err)
 	}
 	pods := map[string]pod{}
 	for _, a := range live {
-		pods[a.TaskGroup] = pod{a, s.node(a.NodeName).PodNetwork(a.NodeID, a.ID)}
+		pods[a.TaskGroup] = pod{a, s.node(a.NodeName).PodNetNS(a.NodeID, a.ID)}
 	}
 	return pods
 }
 
-func (s *networked) atNode(p pod, port int) string {
+func (s *networkScenario) atNode(p pod, port int) string {
 	return fmt.Sprintf("%s:%d", s.node(p.NodeName).IP, port)
 }
 
 func wantReply(t *testing.T, from, addr string, p pod) {
 	t.Helper()
 	eventually(t, 15*time.Second, p.Name+" responds at "+addr, func(ctx context.Context) error {
-		got, err := ask(ctx, from, addr)
+		got, err := getFrom(ctx, from, addr)
 		if err == nil && got.Alloc != p.ID {
 			err = fmt.Errorf("allocation %s responds", got.Alloc)
 		}
@@ -60,7 +60,7 @@ func wantReply(t *testing.T, from, addr string, p pod) {
 
 func wantRefused(t *testing.T, addr string) {
 	t.Helper()
-	if got, err := ask(t.Context(), outside, addr); !errors.Is(err, syscall.ECONNREFUSED) {
+	if got, err := getFrom(t.Context(), outside, addr); !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("%s from outside: %+v, %v; want a refused connection", addr, got, err)
 	}
 }
@@ -116,7 +116,7 @@ const dockerJob = `job "docker" {
   }
 }`
 
-func (s *networked) dockerJob(t *testing.T) {
+func (s *networkScenario) dockerJob(t *testing.T) {
 	const check = "check {\n type = \"tcp\"\n interval = \"1s\"\n timeout = \"1s\"\n}"
 	pods := s.deploy(t, "docker", jobFile(t, fmt.Sprintf(dockerJob, s.image, env.hello, check)))
 	db := pods["db"]
@@ -129,7 +129,7 @@ func (s *networked) dockerJob(t *testing.T) {
 		t.Fatalf("ports: %+v", mixed.Ports)
 	}
 	for _, p := range mixed.Ports { // each task reaches the other at its NOMAD_ADDR_label
-		for _, from := range []string{outside, mixed.netns, s.node(mixed.NodeName).Network()} {
+		for _, from := range []string{outside, mixed.netns, s.node(mixed.NodeName).NetNS()} {
 			wantReply(t, from, s.atNode(mixed, p.HostPort), mixed)
 		}
 	}
@@ -151,7 +151,7 @@ services:
     deploy: { update_config: { delay: 1s } }
 `
 
-func (s *networked) composeProjects(t *testing.T) {
+func (s *networkScenario) composeProjects(t *testing.T) {
 	projects := map[string]map[string]pod{}
 	for name, published := range map[string]string{"public": "8088", "local": "127.0.0.1:8089"} {
 		converted := filepath.Join(t.TempDir(), "job.hcl")
@@ -172,13 +172,13 @@ func (s *networked) composeProjects(t *testing.T) {
 	public := projects["public"]["web"]
 	local := projects["local"]["web"]
 	wantReply(t, outside, s.atNode(public, 8088), public)
-	wantReply(t, s.node(local.NodeName).Network(), "127.0.0.1:8089", local)
+	wantReply(t, s.node(local.NodeName).NetNS(), "127.0.0.1:8089", local)
 	wantRefused(t, s.atNode(local, 8089))
 }
 
 func resolvesTo(netns, name, want string) func(context.Context) error {
 	return func(context.Context) error {
-		return testbed.Within(netns, func() error {
+		return testbed.InNetNS(netns, func() error {
 			a, err := dns.Exchange(new(dns.Msg).SetQuestion(name+".", dns.TypeA), state.ResolverAddr+":53")
 			if err == nil && (len(a.Answer) != 1 || !a.Answer[0].(*dns.A).A.Equal(net.ParseIP(want))) {
 				err = fmt.Errorf("the answer is %v, want %s", a.Answer, want)

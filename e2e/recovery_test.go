@@ -18,57 +18,57 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// apart is a cluster whose servers run no work, so that what is done to them is done to them alone.
-type apart struct {
-	h                *testbed.Testbed
+// recoveryScenario is a cluster with dedicated servers, so that faults on the servers do not directly affect any task.
+type recoveryScenario struct {
+	bed              *testbed.Testbed
 	servers, workers []*testbed.Node
-	web              work            // what the workers run: containers, or without root plain processes
-	ran              map[string]bool // its processes
+	web              helloJob        // the workers' job: containers, or native processes without root
+	processes        map[string]bool // the job's original processes
 }
 
-// newApart creates a cluster of three servers and two workers, and runs the job.
-func newApart(t *testing.T, open bool) *apart {
+// newRecoveryScenario creates a cluster of three servers and two workers, and runs the job.
+func newRecoveryScenario(t *testing.T, open bool) *recoveryScenario {
 	t.Helper()
-	s := &apart{web: work{id: "web", copies: 4}}
+	s := &recoveryScenario{web: helloJob{id: "web", count: 4}}
 	driver := testbed.DriverExec
 	if testbed.Inside() && testbed.OuterUID() == 0 {
 		s.web.image = helloImage(t)
 		driver = testbed.DriverContainerd
 	}
-	s.h = form(t, testbed.Options{Servers: 3, Clients: 2, Driver: driver, ServersOnly: true, Open: open})
-	s.servers, s.workers = s.h.Nodes[:3], s.h.Nodes[3:]
+	s.bed = newCluster(t, testbed.Options{Servers: 3, Clients: 2, Driver: driver, ServersOnly: true, Open: open})
+	s.servers, s.workers = s.bed.Nodes[:3], s.bed.Nodes[3:]
 	command(t, s.workers[0], 0, "job", "run", s.web.file(t))
-	settled(t, s.workers[0], "web", 4)
-	if s.ran = started(s.workers); len(s.ran) != 4 {
-		t.Fatalf("processes: %v, want 4", s.ran)
+	waitResponding(t, s.workers[0], "web", 4)
+	if s.processes = processSet(s.workers); len(s.processes) != 4 {
+		t.Fatalf("processes: %v, want 4", s.processes)
 	}
 	return s
 }
 
-// TestServersAreLost: whatever befalls the servers, no container is touched.
-func TestServersAreLost(t *testing.T) {
+// TestServerLoss checks that no failure of the servers disturbs a container.
+func TestServerLoss(t *testing.T) {
 	t.Parallel()
-	s := newApart(t, false)
-	inTurn(t, []chapter{
-		{"all move", s.move},
-		{"a majority is away", s.majorityAway},
-		{"two lose their data", s.recover},
-		{"the new servers go on alone", s.withoutSurvivor},
+	s := newRecoveryScenario(t, false)
+	runSteps(t, []step{
+		{"all servers change their addresses", s.move},
+		{"quorum is lost", s.quorumLost},
+		{"two servers lose their data", s.recover},
+		{"the new servers keep quorum without the survivor", s.withoutSurvivor},
 	})
 }
 
-// whole waits until the cluster is as it was: all nodes ready, and the same processes on them.
-func (s *apart) whole(t *testing.T) {
+// waitRecovered waits until all nodes are ready, and checks that they still run the original processes.
+func (s *recoveryScenario) waitRecovered(t *testing.T) {
 	t.Helper()
-	if _, err := s.h.WaitReady(t.Context(), time.Minute); err != nil {
+	if _, err := s.bed.WaitReady(t.Context(), time.Minute); err != nil {
 		t.Fatal(err)
 	}
-	settled(t, s.workers[1], "web", 4)
-	sameProcesses(t, s.workers, s.ran)
+	waitResponding(t, s.workers[1], "web", 4)
+	sameProcesses(t, s.workers, s.processes)
 }
 
-// started names every process of hello on the nodes for ever: PID and start time.
-func started(nodes []*testbed.Node) map[string]bool {
+// processSet returns the hello processes on the nodes, identified by node, PID and start time.
+func processSet(nodes []*testbed.Node) map[string]bool {
 	out := map[string]bool{}
 	for _, n := range nodes {
 		for _, p := range testbed.Named(n.Processes(), filepath.Base(env.hello)) {
@@ -78,13 +78,13 @@ func started(nodes []*testbed.Node) map[string]bool {
 	return out
 }
 
-// sameProcesses fails when a process that ran is gone or another one runs.
+// sameProcesses fails the test if the processes on the nodes differ from before.
 func sameProcesses(t *testing.T, nodes []*testbed.Node, before map[string]bool) {
 	t.Helper()
-	after := started(nodes)
+	after := processSet(nodes)
 	for p := range before {
 		if !after[p] {
-			t.Errorf("process %s was ended", p)
+			t.Errorf("process %s has exited", p)
 		}
 	}
 	for p := range after {
@@ -94,8 +94,8 @@ func sameProcesses(t *testing.T, nodes []*testbed.Node, before map[string]bool) 
 	}
 }
 
-// written waits until servers have written a file of their data directory.
-func written(t *testing.T, name string, ok func(text string) bool, on ...*testbed.Node) {
+// waitForFile waits until a file in the data directory of each node satisfies ok.
+func waitForFile(t *testing.T, name string, ok func(text string) bool, on ...*testbed.Node) {
 	t.Helper()
 	eventually(t, 40*time.Second, name, func(context.Context) error {
 		for _, n := range on {
@@ -111,31 +111,31 @@ func written(t *testing.T, name string, ok func(text string) bool, on ...*testbe
 	})
 }
 
-func endAgent(t *testing.T, n *testbed.Node, sig syscall.Signal) {
+func stopAgentWith(t *testing.T, n *testbed.Node, sig syscall.Signal) {
 	t.Helper()
 	if err := n.SignalAgent(sig); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := n.AgentEnd(t.Context(), 20*time.Second); err != nil {
+	if _, err := n.WaitAgentExit(t.Context(), 20*time.Second); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// settled waits until the allocations of a job run and answer, and nothing was started beside them.
-func settled(t *testing.T, ask *testbed.Node, job string, copies int) {
+// waitResponding waits until a job has exactly count running allocations and all respond.
+func waitResponding(t *testing.T, via *testbed.Node, job string, count int) {
 	t.Helper()
-	eventually(t, 90*time.Second, "allocations of "+job, answers(job, copies, ask, nil))
+	eventually(t, 90*time.Second, "allocations of "+job, allocsRespond(job, count, via, nil))
 }
 
-// move: all servers stop, get other addresses and start again. The quorum forms by itself, and the nodes that ran on
-// find it.
-func (s *apart) move(t *testing.T) {
-	h := s.h
+// move stops all servers and restarts them with new addresses. They must regain quorum automatically, and the workers
+// must find them.
+func (s *recoveryScenario) move(t *testing.T) {
+	bed := s.bed
 	workers := s.workers
 	servers := s.servers
-	written(t, "members.json", func(text string) bool { return strings.Count(text, ":4648") == 5 }, servers...)
+	waitForFile(t, "members.json", func(text string) bool { return strings.Count(text, ":4648") == 5 }, servers...)
 	for _, n := range servers {
-		endAgent(t, n, syscall.SIGTERM)
+		stopAgentWith(t, n, syscall.SIGTERM)
 	}
 	for _, n := range servers {
 		if err := n.Move(); err != nil {
@@ -148,7 +148,7 @@ func (s *apart) move(t *testing.T) {
 		}
 	}
 	took := eventually(t, time.Minute, "a leader", func(ctx context.Context) error {
-		_, err := h.Leader(ctx)
+		_, err := bed.Leader(ctx)
 		return err
 	})
 	t.Log("a leader after", took)
@@ -164,22 +164,23 @@ func (s *apart) move(t *testing.T) {
 		}
 		return nil
 	})
-	t.Log("every node is in touch after", took)
-	s.whole(t)
-	after := work{id: "after", copies: 1, image: s.web.image}
+	t.Log("every node is connected after", took)
+	s.waitRecovered(t)
+	after := helloJob{id: "after", count: 1, image: s.web.image}
 	command(t, workers[1], 0, "job", "run", after.file(t))
 	command(t, workers[1], 0, "job", "stop", "--purge", after.id)
 }
 
-// majorityAway: of three servers one is left. It reads from its own state, and says so; it refuses writes in time.
-func (s *apart) majorityAway(t *testing.T) {
+// quorumLost stops two of three servers. The third must serve stale reads, mark them as such, and reject writes
+// promptly.
+func (s *recoveryScenario) quorumLost(t *testing.T) {
 	left := s.servers[0]
 	for _, n := range s.servers[1:] {
 		if err := n.KillAgent(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, 10*time.Second, "the leader is missed", func(ctx context.Context) error {
+	eventually(t, 10*time.Second, "the server has no leader", func(ctx context.Context) error {
 		_, meta, err := left.API.Jobs(ctx, api.QueryOptions{Stale: true})
 		if err == nil && meta.KnownLeader {
 			err = errors.New("a leader is known")
@@ -188,22 +189,22 @@ func (s *apart) majorityAway(t *testing.T) {
 	})
 	jobs, meta, err := left.API.Jobs(t.Context(), api.QueryOptions{Stale: true})
 	if err != nil || len(jobs) == 0 || meta.KnownLeader || meta.LastContact <= 0 {
-		t.Errorf("stale read: %d jobs, %+v, %v; want some, no leader, the age of what was read", len(jobs), meta, err)
+		t.Errorf("stale read: %d jobs, %+v, %v; want jobs, no leader and a last contact time", len(jobs), meta, err)
 	}
 	out := command(t, left, 0, "job", "status", "--stale")
-	says(t, out, "web", "the cluster has no leader", "ago")
+	wantOutput(t, out, "web", "the cluster has no leader", "ago")
 	start := time.Now()
-	out = command(t, left, 1, "job", "run", "--detach", work{id: "late"}.file(t))
-	if took := time.Since(start); took > busy*5*time.Second {
-		t.Errorf("the write was refused after %s, want 5 s and a little", took)
+	out = command(t, left, 1, "job", "run", "--detach", helloJob{id: "late"}.file(t))
+	if took := time.Since(start); took > loadFactor*5*time.Second {
+		t.Errorf("the write was rejected after %s, want slightly more than 5 s", took)
 	}
-	says(t, out, "leader", "majority")
-	sameProcesses(t, s.workers, s.ran)
+	wantOutput(t, out, "leader", "majority")
+	sameProcesses(t, s.workers, s.processes)
 	if err := s.servers[1].StartAgent(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, 20*time.Second, "writes are taken again", func(ctx context.Context) error {
-		out, err := left.Drover(ctx, "job", "run", "--detach", work{id: "late"}.file(t))
+	eventually(t, 20*time.Second, "writes are accepted again", func(ctx context.Context) error {
+		out, err := left.Drover(ctx, "job", "run", "--detach", helloJob{id: "late"}.file(t))
 		if err != nil {
 			err = fmt.Errorf("%w: %s", err, out)
 		}
@@ -212,45 +213,45 @@ func (s *apart) majorityAway(t *testing.T) {
 	if err := s.servers[2].StartAgent(); err != nil {
 		t.Fatal(err)
 	}
-	s.whole(t)
+	s.waitRecovered(t)
 }
 
-// recover: two of three servers lose their data. `operator recover` on the third brings the cluster back.
-func (s *apart) recover(t *testing.T) {
-	h, survivor := s.h, s.servers[0]
-	says(t, command(t, survivor, 1, "operator", "recover", "--yes"), "has a leader")
-	written(t, "standing.json", func(text string) bool { return strings.Contains(text, "Commit") }, survivor)
-	for _, n := range h.Nodes[1:3] {
-		endAgent(t, n, syscall.SIGKILL)
+// recover wipes two of three servers and restores the cluster with `operator recover` on the third.
+func (s *recoveryScenario) recover(t *testing.T) {
+	bed, survivor := s.bed, s.servers[0]
+	wantOutput(t, command(t, survivor, 1, "operator", "recover", "--yes"), "has a leader")
+	waitForFile(t, "standing.json", func(text string) bool { return strings.Contains(text, "Commit") }, survivor)
+	for _, n := range bed.Nodes[1:3] {
+		stopAgentWith(t, n, syscall.SIGKILL)
 		if err := os.RemoveAll(filepath.Join(n.Dir, "data")); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := h.Nodes[1].StartAgent(); err != nil { // one of them comes back with nothing
+	if err := bed.Nodes[1].StartAgent(); err != nil { // one of them restarts with an empty data directory
 		t.Fatal(err)
 	}
-	eventually(t, 30*time.Second, "the survivor knows that it is alone", func(ctx context.Context) error {
+	eventually(t, 30*time.Second, "the survivor has no leader", func(ctx context.Context) error {
 		v, err := survivor.API.SurveyRecovery(ctx)
 		if err == nil && v.Leader != "" {
-			err = errors.New("there is a leader at " + v.Leader)
+			err = errors.New("the leader is at " + v.Leader)
 		}
 		return err
 	})
-	says(t, command(t, survivor, 0, "operator", "recover", "--dry-run"), "known committed", "does not answer",
+	wantOutput(t, command(t, survivor, 0, "operator", "recover", "--dry-run"), "known committed", "does not answer",
 		"at risk", "kept:")
-	says(t, command(t, survivor, 1, "operator", "recover"), "at risk", "--yes")
-	says(t, command(t, survivor, 0, "operator", "recover", "--yes"), "at risk", "with server m1 alone")
-	eventually(t, 20*time.Second, "the survivor leads", func(ctx context.Context) error {
-		l, err := h.Leader(ctx)
+	wantOutput(t, command(t, survivor, 1, "operator", "recover"), "at risk", "--yes")
+	wantOutput(t, command(t, survivor, 0, "operator", "recover", "--yes"), "at risk", "with server m1 alone")
+	eventually(t, 20*time.Second, "the survivor is the leader", func(ctx context.Context) error {
+		l, err := bed.Leader(ctx)
 		if err == nil && l != survivor {
-			err = errors.New(l.Name + " leads")
+			err = errors.New(l.Name + " is the leader")
 		}
 		return err
 	})
-	if err := h.Nodes[2].StartAgent(); err != nil {
+	if err := bed.Nodes[2].StartAgent(); err != nil {
 		t.Fatal(err)
 	}
-	took := eventually(t, time.Minute, "three servers vote", func(ctx context.Context) error {
+	took := eventually(t, time.Minute, "three servers are voters", func(ctx context.Context) error {
 		conf, _, err := survivor.API.RaftConfiguration(ctx, api.QueryOptions{})
 		if err != nil {
 			return err
@@ -262,79 +263,79 @@ func (s *apart) recover(t *testing.T) {
 			}
 		}
 		if voters != 3 || len(conf.Servers) != 3 {
-			return fmt.Errorf("%d of %d servers vote", voters, len(conf.Servers))
+			return fmt.Errorf("%d of %d servers are voters", voters, len(conf.Servers))
 		}
 		return nil
 	})
-	t.Log("three servers vote after", took)
-	s.whole(t)
+	t.Log("three servers are voters after", took)
+	s.waitRecovered(t)
 }
 
-// withoutSurvivor: the servers that came after the recovery are a majority by themselves.
-func (s *apart) withoutSurvivor(t *testing.T) {
+// withoutSurvivor checks that the two servers that joined after the recovery form a quorum without the survivor.
+func (s *recoveryScenario) withoutSurvivor(t *testing.T) {
 	if err := s.servers[0].KillAgent(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, 30*time.Second, "the other two go on", func(ctx context.Context) error {
+	eventually(t, 30*time.Second, "the other two servers accept writes", func(ctx context.Context) error {
 		_, err := s.workers[1].API.StopJob(ctx, "web", true, api.WriteOptions{})
 		return err
 	})
 }
 
-// TestRestoreIntoAnotherCluster: a snapshot of one cluster runs the same jobs in another, the first one notices
-// nothing, files are the same byte for byte, and one that was cut or changed is refused.
+// TestRestoreIntoAnotherCluster checks that a snapshot runs the same jobs in another cluster without affecting the
+// first, that a restored snapshot is saved again byte for byte, and that truncated or corrupted snapshots are rejected.
 func TestRestoreIntoAnotherCluster(t *testing.T) {
 	t.Parallel()
-	h := form(t, testbed.Options{Servers: 1, Clients: 1, Driver: testbed.DriverExec})
-	old := h.Nodes
+	bed := newCluster(t, testbed.Options{Servers: 1, Clients: 1, Driver: testbed.DriverExec})
+	old := bed.Nodes
 	const soon = "update {\n      min_healthy_time = \"0s\"\n    }"
-	command(t, old[1], 0, "job", "run", work{id: "web", copies: 3, group: soon}.file(t))
-	command(t, old[1], 0, "job", "run", work{id: "side", copies: 1, group: soon}.file(t))
-	settled(t, old[0], "web", 3)
-	settled(t, old[0], "side", 1)
-	rolledOut(t, old[0], "web", "side")
-	before := started(old)
+	command(t, old[1], 0, "job", "run", helloJob{id: "web", count: 3, group: soon}.file(t))
+	command(t, old[1], 0, "job", "run", helloJob{id: "side", count: 1, group: soon}.file(t))
+	waitResponding(t, old[0], "web", 3)
+	waitResponding(t, old[0], "side", 1)
+	waitDeployed(t, old[0], "web", "side")
+	before := processSet(old)
 	dir := t.TempDir()
 	first := filepath.Join(dir, "1.snap")
 	second := filepath.Join(dir, "2.snap")
 	third := filepath.Join(dir, "3.snap")
 	command(t, old[0], 0, "operator", "snapshot", "save", first)
 	command(t, old[0], 0, "operator", "snapshot", "restore", first)
-	settled(t, old[0], "web", 3)
+	waitResponding(t, old[0], "web", 3)
 	command(t, old[1], 0, "operator", "snapshot", "save", second)
 	sameFile(t, first, second)
 	sameProcesses(t, old, before)
 
-	young, err := h.AddCluster(1, 1)
+	restored, err := bed.AddCluster(1, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := h.WaitReadyAt(t.Context(), time.Minute, young); err != nil {
+	if _, err := bed.WaitNodesReady(t.Context(), time.Minute, restored); err != nil {
 		t.Fatal(err)
 	}
-	says(t, command(t, young[1], 0, "operator", "snapshot", "restore", first), "restored", "own nodes")
-	settled(t, young[0], "web", 3)
-	settled(t, young[1], "side", 1)
-	if got := len(started(young)); got != 4 {
-		t.Errorf("%d processes run in the new cluster, want 4", got)
+	wantOutput(t, command(t, restored[1], 0, "operator", "snapshot", "restore", first), "restored", "own nodes")
+	waitResponding(t, restored[0], "web", 3)
+	waitResponding(t, restored[1], "side", 1)
+	if got := len(processSet(restored)); got != 4 {
+		t.Errorf("%d processes are running in the new cluster, want 4", got)
 	}
 	sameProcesses(t, old, before)
-	rolledOut(t, young[0], "web", "side")
-	command(t, young[0], 0, "operator", "snapshot", "save", third)
-	refuseDamaged(t, young[0], third)
-	settled(t, young[0], "web", 3)
-	settled(t, old[0], "web", 3)
+	waitDeployed(t, restored[0], "web", "side")
+	command(t, restored[0], 0, "operator", "snapshot", "save", third)
+	refuseDamaged(t, restored[0], third)
+	waitResponding(t, restored[0], "web", 3)
+	waitResponding(t, old[0], "web", 3)
 	sameProcesses(t, old, before)
 }
 
-// rolledOut waits until the cluster calls jobs healthy: it has nothing more to note about them then.
-func rolledOut(t *testing.T, ask *testbed.Node, jobs ...string) {
+// waitDeployed waits until the jobs' deployments have succeeded, after which they cause no more writes.
+func waitDeployed(t *testing.T, via *testbed.Node, jobs ...string) {
 	t.Helper()
 	for _, id := range jobs {
-		eventually(t, 30*time.Second, id+" is rolled out", func(ctx context.Context) error {
-			d, _, err := ask.API.JobDeployment(ctx, id, api.QueryOptions{})
+		eventually(t, 30*time.Second, id+" is deployed", func(ctx context.Context) error {
+			d, _, err := via.API.JobDeployment(ctx, id, api.QueryOptions{})
 			if err == nil && d.Status != state.RolloutSuccessful {
-				err = fmt.Errorf("it is %s", d.Status)
+				err = fmt.Errorf("the deployment is %s", d.Status)
 			}
 			return err
 		})
@@ -343,32 +344,32 @@ func rolledOut(t *testing.T, ask *testbed.Node, jobs ...string) {
 
 func sameFile(t *testing.T, a, b string) {
 	t.Helper()
-	x, err := os.ReadFile(a)
+	first, err := os.ReadFile(a)
 	if err != nil {
 		t.Fatal(err)
 	}
-	y, err := os.ReadFile(b)
+	second, err := os.ReadFile(b)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !bytes.Equal(x, y) {
-		t.Errorf("saved, restored and saved again:\n%s\n%s", x, y)
+	if !bytes.Equal(first, second) {
+		t.Errorf("saved, restored and saved again:\n%s\n%s", first, second)
 	}
 }
 
-// refuseDamaged sends a server 1,000 damaged files past the command line, which would not send them.
+// refuseDamaged sends 1,000 damaged snapshots to a server through the API, because the CLI would not send them.
 func refuseDamaged(t *testing.T, n *testbed.Node, path string) {
 	t.Helper()
-	whole, err := os.ReadFile(path)
+	intact, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	rng := rand.New(rand.NewPCG(1, 2))
 	for i := range 1000 {
-		at := rng.IntN(len(whole))
-		data := whole[:at]
+		at := rng.IntN(len(intact))
+		data := intact[:at]
 		if i%2 == 0 {
-			data = bytes.Clone(whole)
+			data = bytes.Clone(intact)
 			data[at] ^= 1 << rng.IntN(8)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)

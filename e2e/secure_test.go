@@ -27,19 +27,19 @@ import (
 	"github.com/drover-io/drover/internal/testing/image"
 )
 
-// secure is a cluster that began with `drover up`.
-type secure struct {
-	h     *testbed.Testbed
+// secureScenario is a cluster created by `drover up`.
+type secureScenario struct {
+	bed   *testbed.Testbed
 	via   *testbed.Node
 	image string
 	ca    *pebble
 }
 
-// TestSecureCluster is about what three machines that joined by an invitation keep secret, rotate, and order.
+// TestSecureCluster checks secrets, CA rotation and ACME certificates on three nodes that joined with a token.
 func TestSecureCluster(t *testing.T) {
 	t.Parallel()
-	s := &secure{ca: &pebble{dir: t.TempDir()}}
-	s.h = form(t, testbed.Options{Servers: 3, Driver: testbed.DriverContainerd,
+	s := &secureScenario{ca: &pebble{dir: t.TempDir()}}
+	s.bed = newCluster(t, testbed.Options{Servers: 3, Driver: testbed.DriverContainerd,
 		ConfigFor: func(host net.IP) string {
 			return fmt.Sprintf(`ingress {
   acme {
@@ -53,28 +53,28 @@ drivers {
   }
 }`, host, s.ca.file("cert.pem"))
 		}})
-	s.via, s.image = s.h.Nodes[0], helloImage(t)
-	inTurn(t, []chapter{
-		{"a secret is on no disk", s.secrets}, {"users keep access when the CA is rotated", s.rotate},
+	s.via, s.image = s.bed.Nodes[0], helloImage(t)
+	runSteps(t, []step{
+		{"a secret is never written to disk", s.secrets}, {"users keep access when the CA is rotated", s.rotate},
 		{"certificates are ordered", s.certificates},
 	})
 }
 
 // rotate replaces the cluster's CA twice. A user who trusts the first one still reaches every agent over HTTPS.
-func (s *secure) rotate(t *testing.T) {
+func (s *secureScenario) rotate(t *testing.T) {
 	for range 2 {
-		says(t, command(t, s.via, 0, "operator", "ca", "rotate"), "replaced the keys of 3 members")
-		for _, n := range s.h.Nodes {
-			says(t, command(t, n, 0, "node", "status"), n.Name)
+		wantOutput(t, command(t, s.via, 0, "operator", "ca", "rotate"), "replaced the keys of 3 members")
+		for _, n := range s.bed.Nodes {
+			wantOutput(t, command(t, n, 0, "node", "status"), n.Name)
 		}
 	}
 }
 
-// secrets has a container use a variable in its environment, its arguments, a file and its registry's login.
-func (s *secure) secrets(t *testing.T) {
+// secrets runs a container that uses a variable in its environment, its arguments, a file and its registry credentials.
+func (s *secureScenario) secrets(t *testing.T) {
 	const canary = "canary-7hq2xw9z"
 	command(t, s.via, 0, "var", "put", "app/db", "user=bob", "password="+canary)
-	w := work{id: "vault", copies: 1, image: "-", node: s.via.Name, task: `secret "db" { path = "app/db" }`,
+	w := helloJob{id: "vault", count: 1, image: "-", node: s.via.Name, task: `secret "db" { path = "app/db" }`,
 		env: map[string]string{"HELLO_VERSION": "${secret.db.password}"}, config: `args = ["${secret.db.password}"]
         auth {
           username = "${secret.db.user}"
@@ -88,30 +88,31 @@ func (s *secure) secrets(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	file := jobFile(t, strings.Replace(string(text), "file://-", privateImage(t, s.h, "bob", canary), 1))
-	said := command(t, s.via, 0, "job", "run", file)
-	eventually(t, 20*time.Second, "the task knows the secret", func(ctx context.Context) error {
+	file := jobFile(t, strings.Replace(string(text), "file://-", privateImage(t, s.bed, "bob", canary), 1))
+	output := command(t, s.via, 0, "job", "run", file)
+	eventually(t, 20*time.Second, "the task has the secret", func(ctx context.Context) error {
 		r, err := get(ctx, "http://"+s.via.IP.String())
 		if err == nil && r.Version != canary {
 			err = fmt.Errorf("it has %q", r.Version)
 		}
 		return err
 	})
-	says(t, command(t, s.via, 1, "alloc", "exec", "vault", "/proc/1/exe"), "version "+canary) // its port is taken
+	// exits with 1 because its port is in use
+	wantOutput(t, command(t, s.via, 1, "alloc", "exec", "vault", "/proc/1/exe"), "version "+canary)
 
-	said += command(t, s.via, 0, "job", "plan", file) + command(t, s.via, 0, "alloc", "status", "--json", "vault") +
+	output += command(t, s.via, 0, "job", "plan", file) + command(t, s.via, 0, "alloc", "status", "--json", "vault") +
 		command(t, s.via, 0, "operator", "api", "/v1/event/stream?index=1&follow=false")
-	if strings.Contains(said, canary) {
-		t.Errorf("commands show the secret:\n%s", said)
+	if strings.Contains(output, canary) {
+		t.Errorf("commands show the secret:\n%s", output)
 	}
-	command(t, s.via, 0, "operator", "snapshot", "save", filepath.Join(s.h.Dir, "backup.snap"))
-	command(t, s.via, 0, "operator", "debug", "--duration", "1s", "--output", s.h.Dir)
-	// From here the machines' disks are seen without what is mounted there. The task prints its version.
-	if found := filesWith(t, s.h.Dir, canary); len(found) != 1 || !strings.Contains(found[0], "t.stdout") {
-		t.Errorf("the secret is in %q, want it in the task's own output alone", found)
+	command(t, s.via, 0, "operator", "snapshot", "save", filepath.Join(s.bed.Dir, "backup.snap"))
+	command(t, s.via, 0, "operator", "debug", "--duration", "1s", "--output", s.bed.Dir)
+	// From here, the machines' disks are visible without their mounts. The task prints the secret as its version.
+	if found := filesWith(t, s.bed.Dir, canary); len(found) != 1 || !strings.Contains(found[0], "t.stdout") {
+		t.Errorf("the secret is in %q, want it only in the task's output", found)
 	}
 	command(t, s.via, 0, "job", "stop", "--purge", "vault")
-	eventually(t, 20*time.Second, "it has left the node's memory", func(context.Context) error {
+	eventually(t, 20*time.Second, "the secret is removed from the node's memory", func(context.Context) error {
 		if found := filesWith(t, s.via.Path("/run/drover"), canary); len(found) > 0 {
 			return fmt.Errorf("it is in %q", found)
 		}
@@ -119,10 +120,10 @@ func (s *secure) secrets(t *testing.T) {
 	})
 }
 
-// privateImage serves the image of hello to who logs in, and returns its name.
-func privateImage(t *testing.T, h *testbed.Testbed, user, password string) string {
+// privateImage serves the image of hello from a registry that requires a login, and returns its reference.
+func privateImage(t *testing.T, bed *testbed.Testbed, user, password string) string {
 	t.Helper()
-	addr := net.JoinHostPort(h.Wire.HostIP().String(), "5000")
+	addr := net.JoinHostPort(bed.Wire.HostIP().String(), "5000")
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
 		t.Fatal(err)
@@ -140,8 +141,8 @@ func privateImage(t *testing.T, h *testbed.Testbed, user, password string) strin
 	srv.Start()
 	t.Cleanup(srv.Close)
 	img, err := image.Build(env.hello, image.Config{})
-	ref, bad := name.ParseReference(addr+"/hello:1", name.Insecure)
-	if err = errors.Join(err, bad); err == nil {
+	ref, otherErr := name.ParseReference(addr+"/hello:1", name.Insecure)
+	if err = errors.Join(err, otherErr); err == nil {
 		err = remote.Write(ref, img, remote.WithAuth(&authn.Basic{Username: user, Password: password}),
 			remote.WithTransport(&http.Transport{}))
 	}
@@ -151,12 +152,12 @@ func privateImage(t *testing.T, h *testbed.Testbed, user, password string) strin
 	return ref.String()
 }
 
-// filesWith are the files below a directory that have a text, also compressed.
+// filesWith returns the files below dir that contain text, also after decompression.
 func filesWith(t *testing.T, dir, text string) (found []string) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if err != nil || !e.Type().IsRegular() {
-			return nil // files come and go
+			return nil // files may disappear during the walk
 		}
 		data, _ := os.ReadFile(path)
 		if z, err := gzip.NewReader(bytes.NewReader(data)); err == nil {

@@ -16,18 +16,12 @@ import (
 	"github.com/drover-io/drover/e2e/testbed"
 )
 
-// sharedAddr is outside of the herd's own network, whose number is not known when agents are configured.
-const sharedAddr = "192.0.2.10"
+// floatingIP is outside the testbed's subnet, whose number is not known when the agents are configured.
+const floatingIP = "192.0.2.10"
 
-// TestSharedAddress: one node answers at the address that nodes share, and another one when it dies or is cut off. The
-// address is never on both.
-func TestSharedAddress(t *testing.T) {
-	h := form(t, testbed.Options{Servers: 1, ServersOnly: true, Clients: 2, Driver: testbed.DriverExec,
-		Config: fmt.Sprintf("ingress {\n  address = %q\n}\n", sharedAddr)})
-	via, clients := h.Nodes[0], h.Nodes[1:]
-	reachShared(t, h)
-	command(t, via, 0, "job", "run", "--detach", jobFile(t, fmt.Sprintf(`job "db" {
-  type = "system"
+// floatingIPJob is a job that the ingress publishes on port 5432. Its arguments are the job type and the path of hello.
+const floatingIPJob = `job "db" {
+  type = %q
   group "db" {
     network {
       mode = "bridge"
@@ -45,129 +39,142 @@ func TestSharedAddress(t *testing.T) {
     }
   }
 }
-`, env.hello)))
-	answers := func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
-		defer cancel()
-		_, err := ask(ctx, "/proc/self/ns/net", sharedAddr+":5432")
-		return err
-	}
-	eventually(t, 20*time.Second, "the shared address answers", answers)
+`
+
+// floatingIPResponds returns nil if floatingIPJob responds at the floating IP.
+func floatingIPResponds(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+	defer cancel()
+	_, err := getFrom(ctx, outside, floatingIP+":5432")
+	return err
+}
+
+// TestFloatingIP checks that one node holds the floating IP, that another takes over when it fails or is disconnected,
+// and that two nodes never hold it at the same time.
+func TestFloatingIP(t *testing.T) {
+	bed := newCluster(t, testbed.Options{Servers: 1, ServersOnly: true, Clients: 2, Driver: testbed.DriverExec,
+		Config: fmt.Sprintf("ingress {\n  address = %q\n}\n", floatingIP)})
+	via, clients := bed.Nodes[0], bed.Nodes[1:]
+	routeFloatingIP(t, bed)
+	command(t, via, 0, "job", "run", "--detach", jobFile(t, fmt.Sprintf(floatingIPJob, "system", env.hello)))
+	eventually(t, 20*time.Second, "the floating IP responds", floatingIPResponds)
 	first := holder(t, clients)
 	if err := first.PowerOff(); err != nil {
 		t.Fatal(err)
 	}
 	other := clients[1-slices.Index(clients, first)]
 	took := eventually(t, 3*time.Second, "another node has the address", func(context.Context) error {
-		if !holds(t, other) {
-			return errors.New("it does not")
+		if !hasFloatingIP(t, other) {
+			return errors.New("it does not have the address yet")
 		}
 		return nil
 	})
-	t.Logf("after its holder died, another node had the address within %s", took)
-	eventually(t, 5*time.Second, "it answers there", answers) // at first, some connections go to the dead allocation
+	t.Logf("after the holder failed, another node had the address within %s", took)
+	// at first, some connections go to the failed allocation
+	eventually(t, 5*time.Second, "the floating IP responds again", floatingIPResponds)
 	second := holder(t, clients)
 	eventually(t, 5*time.Second, "the list names the holder", func(ctx context.Context) error {
 		out, err := via.Drover(ctx, "ingress", "list")
-		if err == nil && !strings.Contains(out, "Address "+sharedAddr+": node "+second.Name) {
+		if err == nil && !strings.Contains(out, "Address "+floatingIP+": node "+second.Name) {
 			err = errors.New(out)
 		}
 		return err
 	})
-	for _, step := range []func() error{first.Boot, first.StartAgent} {
-		if err := step(); err != nil {
+	for _, action := range []func() error{first.Boot, first.StartAgent} {
+		if err := action(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, 20*time.Second, "the node returns", well(first))
+	eventually(t, 20*time.Second, "the node is healthy again", agentHealthy(first))
 	if now := holder(t, clients); now != second {
-		t.Errorf("%s lives, and %s has taken the address", second.Name, now.Name)
+		t.Errorf("%s is healthy, but %s has taken the address", second.Name, now.Name)
 	}
 
 	if err := second.CutLink(); err != nil {
 		t.Fatal(err)
 	}
-	began, given := time.Now(), time.Duration(0)
+	start, released := time.Now(), time.Duration(0)
 	eventually(t, 3*time.Second, "the other node takes the address", func(context.Context) error {
-		if given == 0 && !holds(t, second) {
-			given = time.Since(began)
+		if released == 0 && !hasFloatingIP(t, second) {
+			released = time.Since(start)
 		}
-		if !holds(t, first) {
-			return errors.New("it has not")
+		if !hasFloatingIP(t, first) {
+			return errors.New("it does not have the address yet")
 		}
 		return nil
 	})
-	t.Logf("cut off, the holder gave the address up after %s; another one had it after %s", given, time.Since(began))
-	if given == 0 {
+	t.Logf("the disconnected holder released the address after %s; another node had it after %s", released,
+		time.Since(start))
+	if released == 0 {
 		t.Errorf("%s has the address, and %s, which is cut off, still has it", first.Name, second.Name)
 	}
 	if err := second.HealLink(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, 20*time.Second, "the node is back", well(second))
+	eventually(t, 20*time.Second, "the node is healthy again", agentHealthy(second))
 	if now := holder(t, clients); now != first {
-		t.Errorf("%s lives, and %s has taken the address", first.Name, now.Name)
+		t.Errorf("%s is healthy, but %s has taken the address", first.Name, now.Name)
 	}
 	command(t, via, 0, "job", "stop", "--purge", "db")
 }
 
-// TestSharedAddressOfLeader: another node has the address as soon when its holder also led the cluster.
-func TestSharedAddressOfLeader(t *testing.T) {
-	h := form(t, testbed.Options{Servers: 3, Driver: testbed.DriverExec,
-		Config: fmt.Sprintf("ingress {\n  address = %q\n}\n", sharedAddr)})
+// TestFloatingIPOnLeader checks that failover is just as fast when the holder was also the leader.
+func TestFloatingIPOnLeader(t *testing.T) {
+	bed := newCluster(t, testbed.Options{Servers: 3, Driver: testbed.DriverExec,
+		Config: fmt.Sprintf("ingress {\n  address = %q\n}\n", floatingIP)})
 	var first *testbed.Node
 	eventually(t, 20*time.Second, "a node has the address", func(context.Context) error {
-		for _, n := range h.Nodes {
-			if holds(t, n) {
+		for _, n := range bed.Nodes {
+			if hasFloatingIP(t, n) {
 				first = n
 				return nil
 			}
 		}
-		return errors.New("none has")
+		return errors.New("no node has it")
 	})
-	others := slices.DeleteFunc(slices.Clone(h.Nodes), func(n *testbed.Node) bool { return n == first })
-	eventually(t, 10*time.Second, "it leads", func(ctx context.Context) error {
+	others := slices.DeleteFunc(slices.Clone(bed.Nodes), func(n *testbed.Node) bool { return n == first })
+	eventually(t, 10*time.Second, "the holder is the leader", func(ctx context.Context) error {
 		if self, err := first.API.AgentSelf(ctx); err != nil || self.Leader {
 			return err
 		}
 		_, err := first.Drover(ctx, "operator", "raft", "transfer-leadership", "--peer-id", first.Name)
-		return cmp.Or(err, errors.New("it does not yet"))
+		return cmp.Or(err, errors.New("it is not the leader yet"))
 	})
-	if now := holder(t, h.Nodes); now != first {
-		t.Fatalf("%s lives, and %s has taken the address", first.Name, now.Name)
+	if now := holder(t, bed.Nodes); now != first {
+		t.Fatalf("%s is healthy, but %s has taken the address", first.Name, now.Name)
 	}
 	if err := first.Die(); err != nil {
 		t.Fatal(err)
 	}
 	took := eventually(t, 3*time.Second, "another node has the address", func(context.Context) error {
-		if !holds(t, others[0]) && !holds(t, others[1]) {
-			return errors.New("none has")
+		if !hasFloatingIP(t, others[0]) && !hasFloatingIP(t, others[1]) {
+			return errors.New("no node has it")
 		}
 		return nil
 	})
-	t.Logf("after the leader died, another node had its address within %s", took)
+	t.Logf("after the leader failed, another node had the address within %s", took)
 }
 
-// reachShared has the test find the address on the herd's bridge.
-func reachShared(t *testing.T, h *testbed.Testbed) {
+// routeFloatingIP adds a route to the floating IP through the testbed's bridge.
+func routeFloatingIP(t *testing.T, bed *testbed.Testbed) {
 	t.Helper()
-	routes, err := netlink.RouteGet(h.Nodes[0].IP)
+	routes, err := netlink.RouteGet(bed.Nodes[0].IP)
 	if err != nil {
 		t.Fatal(err)
 	}
-	to := &net.IPNet{IP: net.ParseIP(sharedAddr).To4(), Mask: net.CIDRMask(32, 32)}
+	to := &net.IPNet{IP: net.ParseIP(floatingIP).To4(), Mask: net.CIDRMask(32, 32)}
 	route := &netlink.Route{Dst: to, LinkIndex: routes[0].LinkIndex, Scope: netlink.SCOPE_LINK}
 	if err := netlink.RouteAdd(route); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// holder is the one node that has the address.
+// holder returns the node that has the floating IP, and fails the test unless there is exactly one.
 func holder(t *testing.T, nodes []*testbed.Node) *testbed.Node {
 	t.Helper()
 	var all []*testbed.Node
 	for _, n := range nodes {
-		if n.InitPID() != 0 && holds(t, n) {
+		if n.InitPID() != 0 && hasFloatingIP(t, n) {
 			all = append(all, n)
 		}
 	}
@@ -177,15 +184,15 @@ func holder(t *testing.T, nodes []*testbed.Node) *testbed.Node {
 	return all[0]
 }
 
-func holds(t *testing.T, n *testbed.Node) (yes bool) {
+func hasFloatingIP(t *testing.T, n *testbed.Node) (found bool) {
 	t.Helper()
-	err := testbed.Within(n.Network(), func() error {
+	err := testbed.InNetNS(n.NetNS(), func() error {
 		addrs, err := net.InterfaceAddrs()
-		yes = slices.ContainsFunc(addrs, func(a net.Addr) bool { return a.String() == sharedAddr+"/32" })
+		found = slices.ContainsFunc(addrs, func(a net.Addr) bool { return a.String() == floatingIP+"/32" })
 		return err
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return yes
+	return found
 }

@@ -52,37 +52,37 @@ const databaseJob = `job "db" {
 }
 `
 
-// shutdown is one node with a database that needs two seconds to save.
-type shutdown struct {
+// shutdownScenario is one node with a database that needs two seconds to save its data.
+type shutdownScenario struct {
 	n     *testbed.Node
-	h     *testbed.Testbed
+	bed   *testbed.Testbed
 	alloc api.AllocListItem
 }
 
 func TestShutdown(t *testing.T) {
 	t.Parallel()
-	h := form(t, testbed.Options{Servers: 1, Driver: testbed.DriverContainerd})
+	bed := newCluster(t, testbed.Options{Servers: 1, Driver: testbed.DriverContainerd})
 	img, err := image.Build(buildProbe(t), image.Config{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	tar := filepath.Join(h.Dir, "probe.tar")
+	tar := filepath.Join(bed.Dir, "probe.tar")
 	if err := image.WriteTar(img, tar, "example.test/probe:1"); err != nil {
 		t.Fatal(err)
 	}
-	s := &shutdown{h: h, n: h.Nodes[0]}
+	s := &shutdownScenario{bed: bed, n: bed.Nodes[0]}
 	command(t, s.n, 0, "job", "run", jobFile(t, fmt.Sprintf(databaseJob, tar)))
-	s.alloc = becomes(t, s.n, "db", state.ClientRunning)
-	inTurn(t, []chapter{
+	s.alloc = waitAllocStatus(t, s.n, "db", state.ClientRunning)
+	runSteps(t, []step{
 		{"the agent stops its tasks in order", s.withAgent},
 		{"the command stops tasks that have no agent", s.withoutAgent},
 		{"containers outlive a SIGTERM to their shim", s.terminateAll},
 	})
 }
 
-const orderly = "main interrupt, main saved, sidecar terminated, sidecar saved"
+const orderlyShutdownLog = "main interrupt, main saved, sidecar terminated, sidecar saved"
 
-func (s *shutdown) withAgent(t *testing.T) {
+func (s *shutdownScenario) withAgent(t *testing.T) {
 	s.clearLog(t)
 	done := make(chan error, 1)
 	go func() { done <- s.run(t.Context()) }()
@@ -95,29 +95,30 @@ func (s *shutdown) withAgent(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
-	if code, err := s.n.AgentEnd(t.Context(), time.Minute); code != 0 || err != nil {
+	if code, err := s.n.WaitAgentExit(t.Context(), time.Minute); code != 0 || err != nil {
 		t.Errorf("the agent's exit: %d, %v", code, err)
 	}
-	if got := s.log(); got != orderly {
-		t.Errorf("the tasks logged %q, want %q", got, orderly)
+	if got := s.log(); got != orderlyShutdownLog {
+		t.Errorf("the tasks logged %q, want %q", got, orderlyShutdownLog)
 	}
 	s.reboot(t)
 }
 
-func (s *shutdown) withoutAgent(t *testing.T) {
+func (s *shutdownScenario) withoutAgent(t *testing.T) {
 	s.clearLog(t)
 	s.stopAgent(t)
 	if err := s.run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if got := s.log(); got != orderly {
-		t.Errorf("the tasks logged %q, want %q", got, orderly)
+	if got := s.log(); got != orderlyShutdownLog {
+		t.Errorf("the tasks logged %q, want %q", got, orderlyShutdownLog)
 	}
 	s.reboot(t)
 }
 
-// terminateAll is the last step of an init system that knows nothing of Drover, with containerd outliving the shim.
-func (s *shutdown) terminateAll(t *testing.T) {
+// terminateAll simulates the last step of an init system that is unaware of Drover: SIGTERM to all tasks and shims,
+// while containerd is still running.
+func (s *shutdownScenario) terminateAll(t *testing.T) {
 	s.clearLog(t)
 	s.stopAgent(t)
 	isShim := func(p testbed.Process) bool { return slices.Contains(p.Args, "-namespace") }
@@ -130,24 +131,24 @@ func (s *shutdown) terminateAll(t *testing.T) {
 	}
 	eventually(t, 10*time.Second, "the shim exits", func(context.Context) error {
 		if slices.ContainsFunc(s.n.Processes(), isShim) {
-			return fmt.Errorf("it runs, and the tasks logged %q", s.log())
+			return fmt.Errorf("the shim is running, and the tasks logged %q", s.log())
 		}
 		return nil
 	})
-	says(t, s.log(), "main saved")
+	wantOutput(t, s.log(), "main saved")
 }
 
-func (s *shutdown) run(ctx context.Context) error {
-	_, err := s.n.Run(ctx, s.h.Drover, "agent", "shutdown", "--data-dir", filepath.Join(s.n.Dir, "data"))
+func (s *shutdownScenario) run(ctx context.Context) error {
+	_, err := s.n.Run(ctx, s.bed.Drover, "agent", "shutdown", "--data-dir", filepath.Join(s.n.Dir, "data"))
 	return err
 }
 
-func (s *shutdown) stopAgent(t *testing.T) {
+func (s *shutdownScenario) stopAgent(t *testing.T) {
 	t.Helper()
 	if err := s.n.SignalAgent(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.n.AgentEnd(t.Context(), time.Minute); err != nil {
+	if _, err := s.n.WaitAgentExit(t.Context(), time.Minute); err != nil {
 		t.Fatal(err)
 	}
 	if got := s.log(); got != "" {
@@ -156,30 +157,30 @@ func (s *shutdown) stopAgent(t *testing.T) {
 }
 
 // reboot checks that the same allocation runs again, and that no restart is counted.
-func (s *shutdown) reboot(t *testing.T) {
+func (s *shutdownScenario) reboot(t *testing.T) {
 	t.Helper()
-	for _, step := range []func() error{s.n.PowerOff, s.n.Boot, s.n.StartAgent} {
-		if err := step(); err != nil {
+	for _, action := range []func() error{s.n.PowerOff, s.n.Boot, s.n.StartAgent} {
+		if err := action(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	x := becomes(t, s.n, "db", state.ClientRunning)
-	if x.ID != s.alloc.ID || x.TaskStates["main"].Restarts != 0 {
-		t.Errorf("allocation %s runs in place of %s, or was restarted:\n%s", x.ID, s.alloc.ID, events(x))
+	a := waitAllocStatus(t, s.n, "db", state.ClientRunning)
+	if a.ID != s.alloc.ID || a.TaskStates["main"].Restarts != 0 {
+		t.Errorf("allocation %s runs in place of %s, or was restarted:\n%s", a.ID, s.alloc.ID, events(a))
 	}
 }
 
-func (s *shutdown) logFile() string {
+func (s *shutdownScenario) logFile() string {
 	return filepath.Join(s.n.Dir, "data/client/allocs", s.alloc.ID, "alloc/data/log")
 }
 
-func (s *shutdown) log() string {
-	text, _ := os.ReadFile(s.logFile()) // there is none until a task writes
+func (s *shutdownScenario) log() string {
+	text, _ := os.ReadFile(s.logFile()) // the file does not exist until a task writes to it
 	return strings.ReplaceAll(strings.TrimSpace(string(text)), "\n", ", ")
 }
 
 // clearLog empties the log once both tasks handle signals.
-func (s *shutdown) clearLog(t *testing.T) {
+func (s *shutdownScenario) clearLog(t *testing.T) {
 	t.Helper()
 	eventually(t, 20*time.Second, "both tasks start", func(context.Context) error {
 		if strings.Count(s.log(), "started") != 2 {

@@ -23,162 +23,162 @@ import (
 	"github.com/drover-io/drover/e2e/testbed"
 )
 
-// What keys send.
+// Key codes.
 const (
 	enter = "\r"
 	ctrlC = "\x03"
 	ctrlD = "\x04"
 )
 
-// terminal is a pseudo-terminal on which somebody runs one command.
+// terminal is a pseudo-terminal that runs one command.
 type terminal struct {
 	t      *testing.T
 	master console.Console
-	slave  *os.File // kept open to see how the command leaves it
+	slave  *os.File // kept open to inspect the settings that the command leaves behind
 	cmd    *exec.Cmd
 	before unix.Termios
-	ended  chan struct{}
+	exited chan struct{}
 	reader sync.WaitGroup
 
 	mu    sync.Mutex
 	shown bytes.Buffer
 }
 
-// onTerminal runs the command line against a node on a terminal of a size.
-func onTerminal(t *testing.T, n *testbed.Node, rows, columns uint16, args ...string) *terminal {
+// startInTerminal runs the CLI against a node in a terminal of the given size.
+func startInTerminal(t *testing.T, n *testbed.Node, rows, columns uint16, args ...string) *terminal {
 	t.Helper()
 	master, name, err := console.NewPty()
 	if err != nil {
-		t.Skip("no pseudo-terminals here:", err)
+		t.Skip("pseudo-terminals are not available:", err)
 	}
 	slave, err := os.OpenFile(name, os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	x := &terminal{t: t, master: master, slave: slave, cmd: exec.Command(env.drover, args...),
-		ended: make(chan struct{})}
-	x.resize(rows, columns)
-	x.before = x.settings()
-	x.cmd.Stdin = slave
-	x.cmd.Stdout = slave
-	x.cmd.Stderr = slave
-	x.cmd.Env = slices.Concat(os.Environ(), n.Env(), []string{"TERM=xterm", "NO_COLOR=1"})
-	x.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
-	if err := x.cmd.Start(); err != nil {
+	term := &terminal{t: t, master: master, slave: slave, cmd: exec.Command(env.drover, args...),
+		exited: make(chan struct{})}
+	term.resize(rows, columns)
+	term.before = term.settings()
+	term.cmd.Stdin = slave
+	term.cmd.Stdout = slave
+	term.cmd.Stderr = slave
+	term.cmd.Env = slices.Concat(os.Environ(), n.Env(), []string{"TERM=xterm", "NO_COLOR=1"})
+	term.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
+	if err := term.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	x.reader.Go(x.read)
-	x.reader.Go(func() {
-		_ = x.cmd.Wait() // its exit code is asked for below
-		close(x.ended)
+	term.reader.Go(term.read)
+	term.reader.Go(func() {
+		_ = term.cmd.Wait() // wantExit reads the exit code
+		close(term.exited)
 	})
-	t.Cleanup(x.close)
-	return x
+	t.Cleanup(term.close)
+	return term
 }
 
-func (x *terminal) read() {
+func (term *terminal) read() {
 	buf := make([]byte, 4096)
 	for {
-		n, err := x.master.Read(buf)
-		x.mu.Lock()
-		x.shown.Write(buf[:n])
-		x.mu.Unlock()
+		n, err := term.master.Read(buf)
+		term.mu.Lock()
+		term.shown.Write(buf[:n])
+		term.mu.Unlock()
 		if err != nil {
 			return
 		}
 	}
 }
 
-// close ends what still runs.
-func (x *terminal) close() {
-	_ = x.cmd.Process.Kill() // mostly ended
-	_ = x.slave.Close()
-	<-x.ended
-	_ = x.master.Close()
-	x.reader.Wait()
+// close kills the command if it is still running.
+func (term *terminal) close() {
+	_ = term.cmd.Process.Kill() // usually it has already exited
+	_ = term.slave.Close()
+	<-term.exited
+	_ = term.master.Close()
+	term.reader.Wait()
 }
 
-func (x *terminal) settings() unix.Termios {
-	x.t.Helper()
-	s, err := unix.IoctlGetTermios(int(x.slave.Fd()), unix.TCGETS)
+func (term *terminal) settings() unix.Termios {
+	term.t.Helper()
+	s, err := unix.IoctlGetTermios(int(term.slave.Fd()), unix.TCGETS)
 	if err != nil {
-		x.t.Fatal("ask for the terminal's settings:", err)
+		term.t.Fatal("get the terminal's settings:", err)
 	}
 	return *s
 }
 
-func (x *terminal) resize(rows, columns uint16) {
-	x.t.Helper()
-	if err := x.master.Resize(console.WinSize{Height: rows, Width: columns}); err != nil {
-		x.t.Fatal("resize the terminal:", err)
+func (term *terminal) resize(rows, columns uint16) {
+	term.t.Helper()
+	if err := term.master.Resize(console.WinSize{Height: rows, Width: columns}); err != nil {
+		term.t.Fatal("resize the terminal:", err)
 	}
 }
 
-// typed presses keys.
-func (x *terminal) typed(keys string) {
-	x.t.Helper()
-	if _, err := x.master.Write([]byte(keys)); err != nil {
-		x.t.Fatalf("type %q: %v", keys, err)
+// send types keys.
+func (term *terminal) send(keys string) {
+	term.t.Helper()
+	if _, err := term.master.Write([]byte(keys)); err != nil {
+		term.t.Fatalf("type %q: %v", keys, err)
 	}
 }
 
-func (x *terminal) screen() string {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	return x.shown.String()
+func (term *terminal) screen() string {
+	term.mu.Lock()
+	defer term.mu.Unlock()
+	return term.shown.String()
 }
 
-// shows waits until the terminal has shown a text.
-func (x *terminal) shows(text string) {
-	x.t.Helper()
-	eventually(x.t, 30*time.Second, "the terminal shows "+text, func(context.Context) error {
-		if s := x.screen(); !strings.Contains(s, text) {
+// waitFor waits until the terminal has shown text.
+func (term *terminal) waitFor(text string) {
+	term.t.Helper()
+	eventually(term.t, 30*time.Second, "the terminal shows "+text, func(context.Context) error {
+		if s := term.screen(); !strings.Contains(s, text) {
 			return fmt.Errorf("it shows %q", s)
 		}
 		return nil
 	})
 }
 
-// ends waits for the command's end: with this exit code, and the terminal as it was.
-func (x *terminal) ends(code int) {
-	x.t.Helper()
-	x.awaitEnd()
-	if got := x.cmd.ProcessState.ExitCode(); got != code {
-		x.t.Errorf("exit code %d, want %d; it shows %q", got, code, x.screen())
+// wantExit waits for the command to exit, and checks its exit code and that it has restored the terminal's settings.
+func (term *terminal) wantExit(code int) {
+	term.t.Helper()
+	term.waitExit()
+	if got := term.cmd.ProcessState.ExitCode(); got != code {
+		term.t.Errorf("exit code %d, want %d; it shows %q", got, code, term.screen())
 	}
-	if after := x.settings(); after != x.before {
-		x.t.Errorf("the terminal's settings were %+v, are %+v", x.before, after)
+	if after := term.settings(); after != term.before {
+		term.t.Errorf("the terminal's settings were %+v, are %+v", term.before, after)
 	}
 }
 
-// awaitEnd waits for the command's end, however it ends.
-func (x *terminal) awaitEnd() {
-	x.t.Helper()
+// waitExit waits for the command to exit.
+func (term *terminal) waitExit() {
+	term.t.Helper()
 	select {
-	case <-x.ended:
+	case <-term.exited:
 	case <-time.After(30 * time.Second):
-		x.t.Fatalf("the command goes on; it shows %q", x.screen())
+		term.t.Fatalf("the command is still running; it shows %q", term.screen())
 	}
 }
 
-// TestTerminal runs commands as people do, on a terminal, against a node that the asked agent has to reach itself.
+// TestTerminal runs interactive commands in a terminal, through an agent that must forward them to another node.
 func TestTerminal(t *testing.T) {
 	t.Parallel()
-	hangups := make(chan os.Signal, 1) // under nohup the commands would inherit that they are ignored
+	hangups := make(chan os.Signal, 1) // under nohup, the commands would otherwise inherit the ignored SIGHUP
 	signal.Notify(hangups, syscall.SIGHUP)
 	defer signal.Stop(hangups)
-	h := form(t, testbed.Options{Servers: 1, Clients: 1, Driver: testbed.DriverExec})
-	ask, target := h.Nodes[0], h.Nodes[1]
-	shell := work{id: "shell", copies: 1, node: target.Name, config: `command = "/bin/sh"` + "\n" +
+	bed := newCluster(t, testbed.Options{Servers: 1, Clients: 1, Driver: testbed.DriverExec})
+	via, target := bed.Nodes[0], bed.Nodes[1]
+	shell := helloJob{id: "shell", count: 1, node: target.Name, config: `command = "/bin/sh"` + "\n" +
 		`args = ["-c", "echo begun; exec sleep 100000"]`}
-	command(t, ask, 0, "job", "run", shell.file(t))
-	web := work{id: "web", copies: 1, node: target.Name}
-	command(t, ask, 0, "job", "run", web.file(t))
+	command(t, via, 0, "job", "run", shell.file(t))
+	web := helloJob{id: "web", count: 1, node: target.Name}
+	command(t, via, 0, "job", "run", web.file(t))
 
-	t.Run("a shell inside a task", func(t *testing.T) { shellInside(t, ask) })
-	t.Run("what leaves a command kills it", func(t *testing.T) { leaveInside(t, ask) })
-	t.Run("a forwarded port", func(t *testing.T) { forwardInside(t, ask) })
-	t.Run("what goes on until interrupted", func(t *testing.T) {
+	t.Run("a shell inside a task", func(t *testing.T) { testShell(t, via) })
+	t.Run("detaching kills the remote command", func(t *testing.T) { testDetach(t, via) })
+	t.Run("a forwarded port", func(t *testing.T) { testPortForward(t, via) })
+	t.Run("commands that run until interrupted", func(t *testing.T) {
 		for name, c := range map[string]struct {
 			args  []string
 			shows string
@@ -189,90 +189,93 @@ func TestTerminal(t *testing.T) {
 			"status": {[]string{"job", "status", "-w"}, "shell"},
 		} {
 			t.Run(name, func(t *testing.T) {
-				x := onTerminal(t, ask, 24, 100, c.args...)
-				x.shows(c.shows)
-				x.typed(ctrlC)
-				x.ends(0)
+				term := startInTerminal(t, via, 24, 100, c.args...)
+				term.waitFor(c.shows)
+				term.send(ctrlC)
+				term.wantExit(0)
 			})
 		}
 	})
-	t.Run("a roll-out goes on without its watcher", func(t *testing.T) {
-		slow := work{id: "never", copies: 1,
+	t.Run("a job keeps waiting after its monitor exits", func(t *testing.T) {
+		slow := helloJob{id: "never", count: 1,
 			group: "constraint {\n attribute = \"${node.class}\"\n value = \"none\"\n}\n"}
 		file := slow.file(t)
-		x := onTerminal(t, ask, 24, 100, "job", "run", file)
-		x.shows("cannot be placed")
-		x.ends(2)
-		x = onTerminal(t, ask, 24, 100, "job", "wait", "--for", "running", "never")
-		x.shows("[")
-		x.typed(ctrlC)
-		x.ends(130)
-		says(t, command(t, ask, 0, "job", "status", "never"), "pending")
+		term := startInTerminal(t, via, 24, 100, "job", "run", file)
+		term.waitFor("cannot be placed")
+		term.wantExit(2)
+		term = startInTerminal(t, via, 24, 100, "job", "wait", "--for", "running", "never")
+		term.waitFor("[")
+		term.send(ctrlC)
+		term.wantExit(130)
+		wantOutput(t, command(t, via, 0, "job", "status", "never"), "pending")
 	})
-	t.Run("a question", func(t *testing.T) {
-		x := onTerminal(t, ask, 24, 100, "apply", "--prune", "-f", shell.file(t))
-		x.shows("[y/N]")
-		x.typed("n" + enter)
-		x.ends(1)
-		says(t, command(t, ask, 0, "job", "status", "web"), "running")
+	t.Run("a confirmation prompt", func(t *testing.T) {
+		term := startInTerminal(t, via, 24, 100, "apply", "--prune", "-f", shell.file(t))
+		term.waitFor("[y/N]")
+		term.send("n" + enter)
+		term.wantExit(1)
+		wantOutput(t, command(t, via, 0, "job", "status", "web"), "running")
 	})
 }
 
-// shellInside lives in a shell of a task: sizes, interrupts, the end.
-func shellInside(t *testing.T, ask *testbed.Node) {
-	x := onTerminal(t, ask, 33, 99, "exec", "shell")
-	x.typed("stty size; echo $TERM" + enter)
-	x.shows("33 99\r\nxterm\r\n")
-	x.resize(41, 132)
-	x.typed("until stty size | grep 41; do sleep 0.01; done" + enter)
-	x.shows("41 132\r\n")
-	x.typed("sh -c 'echo up-$((40+2)); exec sleep 1000'" + enter)
-	x.shows("up-42\r\n")
-	x.typed(ctrlC) // for the sleep, neither for the shell nor for our command
-	x.typed("echo back-$((40+3))" + enter)
-	x.shows("back-43\r\n")
-	x.typed("printf '~%s\\n' ok" + enter) // no escape within a line
-	x.shows("~ok\r\n")
-	x.typed("exit 7" + enter)
-	x.ends(7)
+// testShell checks resizing, interrupts and exit codes in a shell inside a task.
+func testShell(t *testing.T, via *testbed.Node) {
+	term := startInTerminal(t, via, 33, 99, "exec", "shell")
+	term.send("stty size; echo $TERM" + enter)
+	term.waitFor("33 99\r\nxterm\r\n")
+	term.resize(41, 132)
+	term.send("until stty size | grep 41; do sleep 0.01; done" + enter)
+	term.waitFor("41 132\r\n")
+	term.send("sh -c 'echo up-$((40+2)); exec sleep 1000'" + enter)
+	term.waitFor("up-42\r\n")
+	term.send(ctrlC) // must reach only sleep, not the shell or the CLI
+	term.send("echo back-$((40+3))" + enter)
+	term.waitFor("back-43\r\n")
+	term.send("printf '~%s\\n' ok" + enter) // the escape character is not special within a line
+	term.waitFor("~ok\r\n")
+	term.send("exit 7" + enter)
+	term.wantExit(7)
 
-	x = onTerminal(t, ask, 24, 80, "exec", "shell", "cat")
-	x.typed("echoed" + enter)
-	x.shows("echoed\r\nechoed\r\n") // by the task's terminal, and by cat
-	x.typed(ctrlD)
-	x.ends(0)
+	term = startInTerminal(t, via, 24, 80, "exec", "shell", "cat")
+	term.send("echoed" + enter)
+	term.waitFor("echoed\r\nechoed\r\n") // echoed by the task's terminal, and by cat
+	term.send(ctrlD)
+	term.wantExit(0)
 
-	x = onTerminal(t, ask, 24, 80, "exec", "shell", "no-such-program")
-	x.shows("not found")
-	x.ends(127)
+	term = startInTerminal(t, via, 24, 80, "exec", "shell", "no-such-program")
+	term.waitFor("not found")
+	term.wantExit(127)
 }
 
-// leaveInside leaves commands in all the ways there are, and looks whether they are gone.
-func leaveInside(t *testing.T, ask *testbed.Node) {
+// testDetach detaches from a remote command in every possible way, and checks that the command is killed.
+func testDetach(t *testing.T, via *testbed.Node) {
 	for name, c := range map[string]struct {
 		flags []string
-		leave func(x *terminal)
+		leave func(term *terminal)
 	}{
-		"the escape":  {nil, func(x *terminal) { x.typed(enter + "~."); x.ends(130) }},
-		"an escape":   {[]string{"-e", "!"}, func(x *terminal) { x.typed(enter + "!."); x.ends(130) }},
-		"no terminal": {[]string{"-t=false"}, func(x *terminal) { x.typed(ctrlC); x.ends(130) }},
-		"ended":       {nil, func(x *terminal) { _ = x.cmd.Process.Signal(syscall.SIGTERM); x.ends(130) }},
-		// its window is closed
-		"hung up": {nil, func(x *terminal) { _ = x.cmd.Process.Signal(syscall.SIGHUP); x.awaitEnd() }},
+		"default escape": {nil, func(term *terminal) { term.send(enter + "~."); term.wantExit(130) }},
+		"custom escape":  {[]string{"-e", "!"}, func(term *terminal) { term.send(enter + "!."); term.wantExit(130) }},
+		"no terminal":    {[]string{"-t=false"}, func(term *terminal) { term.send(ctrlC); term.wantExit(130) }},
+		"SIGTERM": {nil, func(term *terminal) {
+			_ = term.cmd.Process.Signal(syscall.SIGTERM)
+			term.wantExit(130)
+		}},
+		// The terminal's window is closed.
+		"hung up": {nil, func(term *terminal) { _ = term.cmd.Process.Signal(syscall.SIGHUP); term.waitExit() }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			args := append(append([]string{"exec"}, c.flags...), "shell", "sh", "-c", "echo pid-$$; exec sleep 1000")
-			x := onTerminal(t, ask, 24, 80, args...)
-			x.shows("\n") // the line is whole
-			pid := regexp.MustCompile(`pid-(\d+)\r?\n`).FindStringSubmatch(x.screen())
+			term := startInTerminal(t, via, 24, 80, args...)
+			term.waitFor("\n") // wait for the complete line
+			pid := regexp.MustCompile(`pid-(\d+)\r?\n`).FindStringSubmatch(term.screen())
 			if pid == nil {
-				t.Fatalf("it shows %q", x.screen())
+				t.Fatalf("it shows %q", term.screen())
 			}
-			command(t, ask, 0, "exec", "shell", "kill", "-0", pid[1])
-			c.leave(x)
+			command(t, via, 0, "exec", "shell", "kill", "-0", pid[1])
+			c.leave(term)
 			eventually(t, 10*time.Second, "the command is killed", func(ctx context.Context) error {
-				if out, err := ask.Drover(ctx, "exec", "shell", "kill", "-0", pid[1]); err == nil {
-					return errors.New("it lives: " + out)
+				if out, err := via.Drover(ctx, "exec", "shell", "kill", "-0", pid[1]); err == nil {
+					return errors.New("it is still running: " + out)
 				}
 				return nil
 			})
@@ -280,13 +283,13 @@ func leaveInside(t *testing.T, ask *testbed.Node) {
 	}
 }
 
-// forwardInside reaches a port of a task until ctrl-C.
-func forwardInside(t *testing.T, ask *testbed.Node) {
-	x := onTerminal(t, ask, 24, 100, "port-forward", "web", "0:http")
-	x.shows("\n")
-	at := regexp.MustCompile(`Forwarding (\S+) to port "http"`).FindStringSubmatch(x.screen())
+// testPortForward forwards a task's port until Ctrl-C is pressed.
+func testPortForward(t *testing.T, via *testbed.Node) {
+	term := startInTerminal(t, via, 24, 100, "port-forward", "web", "0:http")
+	term.waitFor("\n")
+	at := regexp.MustCompile(`Forwarding (\S+) to port "http"`).FindStringSubmatch(term.screen())
 	if at == nil {
-		t.Fatalf("it shows %q", x.screen())
+		t.Fatalf("it shows %q", term.screen())
 	}
 	get := func(ctx context.Context) error {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+at[1]+"/", nil)
@@ -305,8 +308,8 @@ func forwardInside(t *testing.T, ask *testbed.Node) {
 			t.Fatal("through the forwarded port:", err)
 		}
 	}
-	x.typed(ctrlC)
-	x.ends(0)
+	term.send(ctrlC)
+	term.wantExit(0)
 	if err := get(t.Context()); err == nil {
 		t.Error("the port is still forwarded")
 	}

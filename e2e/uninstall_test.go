@@ -50,7 +50,7 @@ func machineState(ctx context.Context, n *testbed.Node) ([]string, error) {
 	return lines, nil
 }
 
-// usedMachine is a machine whose agent runs a job, and its state before the agent started.
+// usedMachine is a machine whose agent runs a job, with its state from before the agent started.
 type usedMachine struct {
 	*testbed.Node
 	data, nodeID string
@@ -63,7 +63,7 @@ func useMachine(t *testing.T, containerd string) *usedMachine {
 		t.Skip("needs Debian's package nftables:", err)
 	}
 	m := &usedMachine{}
-	form(t, testbed.Options{Servers: 1, Driver: testbed.DriverContainerd, Containerd: containerd,
+	newCluster(t, testbed.Options{Servers: 1, Driver: testbed.DriverContainerd, Containerd: containerd,
 		Prepare: func(n *testbed.Node) (err error) {
 			if out, err := n.Run(t.Context(), "sh", "-ec", prepareMachine); err != nil {
 				return fmt.Errorf("%w: %s", err, out)
@@ -77,7 +77,7 @@ func useMachine(t *testing.T, containerd string) *usedMachine {
 		t.Fatal(err)
 	}
 	m.nodeID = strings.TrimSpace(string(id))
-	command(t, m.Node, 0, "job", "run", work{id: "hello", copies: 1, image: helloImage(t)}.file(t))
+	command(t, m.Node, 0, "job", "run", helloJob{id: "hello", count: 1, image: helloImage(t)}.file(t))
 	return m
 }
 
@@ -129,9 +129,9 @@ func TestUninstallLeavesNothing(t *testing.T) {
 				t.Fatal(err)
 			}
 			if c.killDaemon {
-				(&story{}).killDaemon(t, m.Node)
+				(&containerScenario{}).killDaemon(t, m.Node)
 			}
-			if c.deleteData { // with it goes the record that forwarding was off
+			if c.deleteData { // this also deletes the record that forwarding was off
 				const script = `umount $0/client/allocs/*/*/secrets || :; rm -rf $0
 cd /proc/sys/net/ipv4; echo 0 >ip_forward; echo 0 >conf/all/accept_redirects`
 				if out, err := m.Run(t.Context(), "sh", "-ec", script, m.data); err != nil {
@@ -139,28 +139,28 @@ cd /proc/sys/net/ipv4; echo 0 >ip_forward; echo 0 >conf/all/accept_redirects`
 				}
 			}
 			out, _ := m.uninstall(t, "--yes")
-			says(t, out, "tasks that run here: 1", "drover0", "in other forward", "169.254.53.53")
+			wantOutput(t, out, "tasks that run here: 1", "drover0", "in other forward", "169.254.53.53")
 			if out, err := m.uninstall(t, "--yes", "--force"); err != nil {
 				t.Fatalf("%v\n%s", err, out)
 			}
 			m.wantClean(t)
 			out, _ = m.uninstall(t, "--dry-run")
-			says(t, out, "Drover has nothing on this machine.")
+			wantOutput(t, out, "Drover has nothing on this machine.")
 		})
 	}
 }
 
-func TestUninstallSparesAnotherAgentAndDevAgentCleansUp(t *testing.T) {
+func TestUninstallWithOtherAgents(t *testing.T) {
 	t.Parallel()
 	m := useMachine(t, "")
 	data := m.data
 	m.data = filepath.Join(m.Dir, "unused")
 	out, err := m.uninstall(t, "--yes", "--force")
-	says(t, out, "Keeping other agent "+data)
+	wantOutput(t, out, "Keeping other agent "+data)
 	if err != nil || strings.Contains(out, "drover0") {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	eventually(t, 10*time.Second, "the job still responds", answers("hello", 1, m.Node, nil))
+	eventually(t, 10*time.Second, "the job still responds", allocsRespond("hello", 1, m.Node, nil))
 
 	m.data = data
 	if err := m.KillAgent(t.Context()); err != nil {
@@ -180,7 +180,7 @@ func TestUninstallSparesAnotherAgentAndDevAgentCleansUp(t *testing.T) {
 	if err := m.Signal(pid, syscall.SIGINT); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, 20*time.Second, "it exits", func(context.Context) error {
+	eventually(t, 20*time.Second, "the agent exits", func(context.Context) error {
 		if alive, _, err := m.Status(pid); alive || err != nil {
 			return fmt.Errorf("still running (%v)", err)
 		}

@@ -19,12 +19,12 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// settleFor is what elections, first registrations and memory that is given back take after a start.
-const settleFor = 20 * time.Second
+// warmUp is how long elections, first registrations and the release of memory take after a start.
+const warmUp = 20 * time.Second
 
 func agentFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
-	b.repeated(f)
-	idle := f.Duration("idle", 30*time.Second, "how long idle agents are watched")
+	b.addRunsFlag(f)
+	idle := f.Duration("idle", 30*time.Second, "how long to observe the idle agents")
 	return func(ctx context.Context) error {
 		w, err := testbed.OpenWire()
 		if err != nil {
@@ -35,13 +35,13 @@ func agentFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 	}
 }
 
-// measureAgents starts agents one after the other, each a cluster of its own, and then watches all of them at the same
-// time.
+// measureAgents starts the agents one after another, each as a separate cluster, and then observes them all
+// concurrently.
 func measureAgents(ctx context.Context, b *bench, w *testbed.Wire, idle time.Duration) error {
-	start := b.bound("start", "s", atMost, 1)
-	container := b.figure("container", "s")
-	memory := b.bound("idle-memory", "MB", atMost, 60)
-	cpu := b.bound("idle-cpu", "% of a core", atMost, 1)
+	start := b.newTarget("start", "s", atMost, 1)
+	container := b.newResult("container", "s")
+	memory := b.newTarget("idle-memory", "MB", atMost, 60)
+	cpu := b.newTarget("idle-cpu", "% of a core", atMost, 1)
 	tar := filepath.Join(b.dir, "hello.tar")
 	if img, err := image.Build(b.hello, image.Config{}); err != nil {
 		return err
@@ -50,26 +50,26 @@ func measureAgents(ctx context.Context, b *bench, w *testbed.Wire, idle time.Dur
 	}
 	var pids []int
 	for i := range b.runs {
-		s, err := newSolo(w, b, fmt.Sprintf("m%d", i+1))
+		a, err := newDevAgent(w, b, fmt.Sprintf("m%d", i+1))
 		if err != nil {
 			return err
 		}
-		began := time.Now()
-		if err := s.start(ctx, b.drover); err != nil {
+		begin := time.Now()
+		if err := a.start(ctx, b.drover); err != nil {
 			return err
 		}
-		start.add(time.Since(began).Seconds())
+		start.add(time.Since(begin).Seconds())
 		if testbed.OuterUID() == 0 {
-			if err := s.runOnce(ctx, tar); err != nil { // takes the image in
+			if err := a.runOnce(ctx, tar); err != nil { // imports the image
 				return err
 			}
-			began = time.Now()
-			if err := s.runOnce(ctx, tar); err != nil {
+			begin = time.Now()
+			if err := a.runOnce(ctx, tar); err != nil {
 				return err
 			}
-			container.add(time.Since(began).Seconds())
+			container.add(time.Since(begin).Seconds())
 		}
-		pid, err := s.pid(b.drover)
+		pid, err := a.pid(b.drover)
 		if err != nil {
 			return err
 		}
@@ -79,8 +79,8 @@ func measureAgents(ctx context.Context, b *bench, w *testbed.Wire, idle time.Dur
 		container.add(0)
 		container.name += " (left out: needs root)"
 	}
-	say("watching %d idle agents for %s", len(pids), idle)
-	if err := pause.For(ctx, settleFor); err != nil {
+	logf("observing %d idle agents for %s", len(pids), idle)
+	if err := pause.For(ctx, warmUp); err != nil {
 		return err
 	}
 	before, err := usages(pids)
@@ -109,34 +109,34 @@ func usages(pids []int) (out []gauge.Usage, err error) {
 	return out, nil
 }
 
-// solo is one agent --dev on a machine of its own.
-type solo struct {
+// devAgent is a `drover agent --dev` on a separate machine.
+type devAgent struct {
 	*testbed.Machine
 	api  *api.Client
 	jobs int
 }
 
-func newSolo(w *testbed.Wire, b *bench, name string) (*solo, error) {
+func newDevAgent(w *testbed.Wire, b *bench, name string) (*devAgent, error) {
 	m, err := w.NewMachine(name, filepath.Join(b.dir, name), false)
 	if err != nil {
 		return nil, err
 	}
-	s := &solo{Machine: m}
-	if s.api, err = api.New(api.Config{Addr: fmt.Sprintf("http://%s:4646", m.IP), Retries: -1}); err != nil {
+	a := &devAgent{Machine: m}
+	if a.api, err = api.New(api.Config{Addr: fmt.Sprintf("http://%s:4646", m.IP), Retries: -1}); err != nil {
 		return nil, err
 	}
-	return s, m.Boot()
+	return a, m.Boot()
 }
 
-// start starts the agent and waits until it takes work, in containers too where it can.
-func (s *solo) start(ctx context.Context, drover string) error {
-	_, err := s.Start("agent.log", nil, drover, "agent", "--dev", "--insecure",
-		"--node", s.Name, "--bind", s.IP.String(), "--data-dir", filepath.Join(s.Dir, "data"))
+// start starts the agent and waits until its node is ready and, as root, can run containers.
+func (a *devAgent) start(ctx context.Context, drover string) error {
+	_, err := a.Start("agent.log", nil, drover, "agent", "--dev", "--insecure",
+		"--node", a.Name, "--bind", a.IP.String(), "--data-dir", filepath.Join(a.Dir, "data"))
 	if err != nil {
 		return err
 	}
 	_, err = waitfor.True(ctx, time.Minute, 5*time.Millisecond, func(ctx context.Context) error {
-		nodes, _, err := s.api.Nodes(ctx, api.QueryOptions{})
+		nodes, _, err := a.api.Nodes(ctx, api.QueryOptions{})
 		switch {
 		case err != nil:
 			return err
@@ -148,26 +148,26 @@ func (s *solo) start(ctx context.Context, drover string) error {
 		return nil
 	})
 	if err != nil {
-		log, _ := os.ReadFile(filepath.Join(s.Dir, "agent.log")) // empty when there is none
-		err = fmt.Errorf("start %s: %w; its log ends with %s", s.Name, err, log[max(0, len(log)-2000):])
+		log, _ := os.ReadFile(filepath.Join(a.Dir, "agent.log")) // empty if the log does not exist
+		err = fmt.Errorf("start %s: %w; last lines of its log: %s", a.Name, err, log[max(0, len(log)-2000):])
 	}
 	return err
 }
 
-// pid is the agent's process in this program's numbering.
-func (s *solo) pid(drover string) (int, error) {
-	for _, p := range testbed.Named(s.Processes(), filepath.Base(drover)) {
+// pid returns the agent's PID in this program's PID namespace.
+func (a *devAgent) pid(drover string) (int, error) {
+	for _, p := range testbed.Named(a.Processes(), filepath.Base(drover)) {
 		if len(p.Args) > 1 && p.Args[1] == "agent" {
 			return p.PID, nil
 		}
 	}
-	return 0, fmt.Errorf("no agent runs on %s", s.Name)
+	return 0, fmt.Errorf("no agent is running on %s", a.Name)
 }
 
-// runOnce registers a job of one container and waits until the API says that it runs.
-func (s *solo) runOnce(ctx context.Context, tar string) error {
-	s.jobs++
-	id := fmt.Sprintf("container-%d", s.jobs)
+// runOnce registers a job with one container, waits until the API reports it as running, and stops it.
+func (a *devAgent) runOnce(ctx context.Context, tar string) error {
+	a.jobs++
+	id := fmt.Sprintf("container-%d", a.jobs)
 	job, diags := jobspecs.Parse(jobspecs.Source{Name: id, Data: fmt.Appendf(nil, `job %q {
   group "g" {
     network {
@@ -189,19 +189,19 @@ func (s *solo) runOnce(ctx context.Context, tar string) error {
 	if diags.HasErrors() {
 		return diags
 	}
-	if _, err := s.api.RegisterJob(ctx, &api.JobRegisterRequest{Job: job}, api.WriteOptions{}); err != nil {
+	if _, err := a.api.RegisterJob(ctx, &api.JobRegisterRequest{Job: job}, api.WriteOptions{}); err != nil {
 		return err
 	}
 	_, err := waitfor.True(ctx, time.Minute, 2*time.Millisecond, func(ctx context.Context) error {
-		allocs, _, err := s.api.JobAllocations(ctx, id, api.QueryOptions{})
+		allocs, _, err := a.api.JobAllocations(ctx, id, api.QueryOptions{})
 		if err == nil && (len(allocs) != 1 || allocs[0].ClientStatus != state.ClientRunning) {
-			err = fmt.Errorf("the container of job %s does not run", id)
+			err = fmt.Errorf("the container of job %s is not running", id)
 		}
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	_, err = s.api.StopJob(ctx, id, true, api.WriteOptions{})
+	_, err = a.api.StopJob(ctx, id, true, api.WriteOptions{})
 	return err
 }

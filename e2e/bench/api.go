@@ -14,45 +14,45 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// minRegistrations is what boundClients clients must reach, a second.
+// minRegistrations is the target number of registrations per second with targetClients clients.
 const (
 	minRegistrations = 1200
-	boundClients     = 64
+	targetClients    = 64
 )
 
-// load is clients that do one thing after the other, each at its own server.
-type load struct {
+// apiBench measures clients that each send sequential requests to one server.
+type apiBench struct {
 	*cluster
-	clients int
-	lasts   time.Duration
-	jobs    atomic.Int64 // registered so far
+	clients  int
+	duration time.Duration
+	jobs     atomic.Int64 // number of jobs registered so far
 }
 
 func apiFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
-	b.repeated(f)
-	l := &load{}
-	f.IntVar(&l.clients, "clients", boundClients, "clients that ask at the same time")
-	f.DurationVar(&l.lasts, "for", 10*time.Second, "how long each run lasts")
+	b.addRunsFlag(f)
+	l := &apiBench{}
+	f.IntVar(&l.clients, "clients", targetClients, "number of concurrent clients")
+	f.DurationVar(&l.duration, "for", 10*time.Second, "duration of each run")
 	return func(ctx context.Context) error {
-		if l.clients < 1 || l.lasts < time.Second {
-			return errors.New("--clients wants 1 or more, --for 1s or more")
+		if l.clients < 1 || l.duration < time.Second {
+			return errors.New("--clients must be at least 1, and --for at least 1s")
 		}
-		return b.onCluster(ctx, fleet.Plan{}, func(c *cluster) error {
+		return b.withCluster(ctx, fleet.Plan{}, func(c *cluster) error {
 			l.cluster = c
 			return l.measure(ctx, b)
 		})
 	}
 }
 
-func (l *load) measure(ctx context.Context, b *bench) error {
-	registrations := b.figure("registrations", "1/s")
-	if l.clients == boundClients {
-		registrations.sense = atLeast
-		registrations.bound = minRegistrations
+func (l *apiBench) measure(ctx context.Context, b *bench) error {
+	registrations := b.newResult("registrations", "1/s")
+	if l.clients == targetClients {
+		registrations.direction = atLeast
+		registrations.target = minRegistrations
 	}
-	wrong := b.bound("wrong", "jobs", atMost, 0)
-	reads := b.figure("reads", "1/s")
-	// Jobs of no allocations: what counts is how they get into the state of three servers.
+	wrong := b.newTarget("wrong", "jobs", atMost, 0)
+	reads := b.newResult("reads", "1/s")
+	// The jobs have no allocations, so that only their replication to three servers is measured.
 	register := func(ctx context.Context, c *api.Client) error {
 		job := fleet.Job("api", "plain", int(l.jobs.Add(1)), 0)
 		_, err := c.RegisterJob(ctx, &api.JobRegisterRequest{Job: job}, api.WriteOptions{})
@@ -64,7 +64,7 @@ func (l *load) measure(ctx context.Context, b *bench) error {
 	}
 	for range b.runs {
 		for _, x := range []struct {
-			f  *figure
+			f  *result
 			do func(context.Context, *api.Client) error
 		}{{registrations, register}, {reads, read}} {
 			rate, err := l.run(ctx, x.do)
@@ -77,13 +77,13 @@ func (l *load) measure(ctx context.Context, b *bench) error {
 	return l.check(ctx, wrong)
 }
 
-// run has every client repeat something, and answers how often a second that was done. Nothing may fail.
-func (l *load) run(ctx context.Context, do func(context.Context, *api.Client) error) (rate float64, err error) {
-	until, cancel := context.WithTimeout(ctx, l.lasts)
+// run calls do repeatedly from every client and returns the calls per second. Any failure is an error.
+func (l *apiBench) run(ctx context.Context, do func(context.Context, *api.Client) error) (rate float64, err error) {
+	until, cancel := context.WithTimeout(ctx, l.duration)
 	defer cancel()
 	var done atomic.Int64
 	errs := make([]error, l.clients)
-	began := time.Now()
+	begin := time.Now()
 	var wg sync.WaitGroup
 	for i := range l.clients {
 		wg.Go(func() {
@@ -95,17 +95,17 @@ func (l *load) run(ctx context.Context, do func(context.Context, *api.Client) er
 		})
 	}
 	wg.Wait()
-	return float64(done.Load()) / time.Since(began).Seconds(), errors.Join(errs...)
+	return float64(done.Load()) / time.Since(begin).Seconds(), errors.Join(errs...)
 }
 
-// check counts acknowledged jobs that are not there, or not on every server.
-func (l *load) check(ctx context.Context, wrong *figure) error {
-	views, err := l.servers.WaitQuiet(ctx, time.Minute, time.Second)
+// check counts the acknowledged jobs that are missing, and verifies that all servers have the same state.
+func (l *apiBench) check(ctx context.Context, wrong *result) error {
+	views, err := l.servers.WaitIdle(ctx, time.Minute, time.Second)
 	if err != nil {
 		return err
 	}
 	if differs := fleet.Differences(views); len(differs) > 0 {
-		wrong.broken = fmt.Sprintf("the servers differ in %v", differs)
+		wrong.failure = fmt.Sprintf("the servers differ in %v", differs)
 	}
 	wrong.add(float64(int(l.jobs.Load()) - views[0].Rows(state.TableJobs.String())))
 	return nil

@@ -11,47 +11,48 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// maxGrowth is by how much blocked jobs may make the others dearer. Figures of a shared machine waver.
+// maxGrowth is the factor by which blocked jobs may increase the cost of other jobs. It allows for noise on a shared
+// host.
 const maxGrowth = 1.25
 
-// replaceAfter is when an allocation that failed is replaced.
+// replaceAfter is the delay before a failed allocation is replaced.
 const replaceAfter = 5 * time.Second
 
-// blocked is a cluster in which allocations fail and are replaced all the time.
-type blocked struct {
+// blockedBench measures a cluster in which allocations continuously fail and are replaced.
+type blockedBench struct {
 	*cluster
 	nodes, jobs, count int
-	blocked            int // jobs that fit nowhere
-	rate               int // allocations that fail a second
-	lasts              time.Duration
+	blocked            int // number of jobs that cannot be placed
+	rate               int // allocation failures per second
+	duration           time.Duration
 }
 
 func blockedFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
-	b.repeated(f)
-	m := &blocked{}
-	f.IntVar(&m.nodes, "nodes", 1000, "simulated nodes")
-	f.IntVar(&m.jobs, "jobs", 200, "jobs whose allocations fail and are replaced")
-	f.IntVar(&m.count, "count", 100, "allocations of each of them")
-	f.IntVar(&m.blocked, "blocked", 10_000, "jobs that fit nowhere")
-	f.IntVar(&m.rate, "rate", 500, "allocations that fail a second")
-	f.DurationVar(&m.lasts, "for", 20*time.Second, "how long they fail in each run")
+	b.addRunsFlag(f)
+	m := &blockedBench{}
+	f.IntVar(&m.nodes, "nodes", 1000, "number of simulated nodes")
+	f.IntVar(&m.jobs, "jobs", 200, "number of jobs whose allocations fail and are replaced")
+	f.IntVar(&m.count, "count", 100, "number of allocations per job")
+	f.IntVar(&m.blocked, "blocked", 10_000, "number of jobs that cannot be placed")
+	f.IntVar(&m.rate, "rate", 500, "allocation failures per second")
+	f.DurationVar(&m.duration, "for", 20*time.Second, "duration of each run")
 	return func(ctx context.Context) error {
-		if min(m.nodes, m.jobs, m.count, m.blocked, m.rate) < 1 || m.lasts < time.Second {
-			return errors.New("--nodes, --jobs, --count, --blocked and --rate want 1 or more, --for 1s or more")
+		if min(m.nodes, m.jobs, m.count, m.blocked, m.rate) < 1 || m.duration < time.Second {
+			return errors.New("--nodes, --jobs, --count, --blocked and --rate must be at least 1, and --for at " +
+				"least 1s")
 		}
-		return b.onCluster(ctx, fleet.Plan{Nodes: m.nodes, Copies: m.jobs * m.count}, func(c *cluster) error {
+		return b.withCluster(ctx, fleet.Plan{Nodes: m.nodes, Allocs: m.jobs * m.count}, func(c *cluster) error {
 			m.cluster = c
 			return m.measure(ctx, b)
 		})
 	}
 }
 
-// measure has allocations fail first without and then with blocked jobs, and compares what a replacement costs the
-// servers.
-func (m *blocked) measure(ctx context.Context, b *bench) error {
-	without := b.figure("cpu-without-blocked", "s per 1,000")
-	with := b.figure("cpu-with-blocked", "s per 1,000")
-	growth := b.bound("growth", "×", atMost, maxGrowth)
+// measure compares the servers' CPU time per replacement without and with blocked jobs.
+func (m *blockedBench) measure(ctx context.Context, b *bench) error {
+	without := b.newResult("cpu-without-blocked", "s per 1,000")
+	with := b.newResult("cpu-with-blocked", "s per 1,000")
+	growth := b.newTarget("growth", "×", atMost, maxGrowth)
 	if err := m.submit(ctx, m.jobs, func(i int) *state.Job {
 		j := fleet.Job("churn", "plain", i, m.count)
 		j.TaskGroups[0].ReschedulePolicy = state.ReschedulePolicy{
@@ -61,17 +62,17 @@ func (m *blocked) measure(ctx context.Context, b *bench) error {
 	}); err != nil {
 		return err
 	}
-	if err := m.calm(ctx); err != nil {
+	if err := m.waitIdle(ctx); err != nil {
 		return err
 	}
-	say("a run to warm up: allocations that have ended are kept for a while")
+	logf("warming up, because terminal allocations are retained for a while")
 	if _, err := m.churn(ctx); err != nil {
 		return err
 	}
 	if err := m.repeat(ctx, b.runs, without); err != nil {
 		return err
 	}
-	say("submitting %d jobs that fit nowhere", m.blocked)
+	logf("submitting %d jobs that cannot be placed", m.blocked)
 	if err := m.submit(ctx, m.blocked, func(i int) *state.Job {
 		j := fleet.Job("blocked", "plain", i, 1)
 		j.TaskGroups[0].Tasks[0].Resources.MemoryMB = 10_000_000
@@ -79,7 +80,7 @@ func (m *blocked) measure(ctx context.Context, b *bench) error {
 	}); err != nil {
 		return err
 	}
-	if err := m.calm(ctx); err != nil { // they are not written about again and again
+	if err := m.waitIdle(ctx); err != nil { // blocked jobs must not cause repeated writes
 		return err
 	}
 	if err := m.repeat(ctx, b.runs, with); err != nil {
@@ -89,29 +90,28 @@ func (m *blocked) measure(ctx context.Context, b *bench) error {
 	return nil
 }
 
-// calm waits until the log rests for longer than a replacement waits.
-func (m *blocked) calm(ctx context.Context) error {
-	if _, err := m.servers.WaitQuiet(ctx, 10*time.Minute, replaceAfter+2*time.Second); err != nil {
-		return fmt.Errorf("wait until nothing is written: %w", err)
+// waitIdle waits until the Raft log has been idle for longer than the reschedule delay.
+func (m *blockedBench) waitIdle(ctx context.Context) error {
+	if _, err := m.servers.WaitIdle(ctx, 10*time.Minute, replaceAfter+2*time.Second); err != nil {
+		return fmt.Errorf("wait for writes to stop: %w", err)
 	}
 	return nil
 }
 
-func (m *blocked) repeat(ctx context.Context, runs int, f *figure) error {
+func (m *blockedBench) repeat(ctx context.Context, runs int, r *result) error {
 	for i := range runs {
 		cost, err := m.churn(ctx)
 		if err != nil {
 			return err
 		}
-		f.add(cost)
-		say("%s, run %d of %d: %v %s", f.name, i+1, runs, round(cost), f.unit)
+		r.add(cost)
+		logf("%s, run %d of %d: %v %s", r.name, i+1, runs, round(cost), r.unit)
 	}
 	return nil
 }
 
-// churn has allocations fail for a while, and answers how many seconds of the servers' processors 1,000 replacements
-// took.
-func (m *blocked) churn(ctx context.Context) (cost float64, err error) {
+// churn fails allocations for the duration of a run, and returns the servers' CPU seconds per 1,000 replacements.
+func (m *blockedBench) churn(ctx context.Context) (cost float64, err error) {
 	before, err := m.agents.Counts()
 	if err != nil {
 		return 0, err
@@ -123,7 +123,7 @@ func (m *blocked) churn(ctx context.Context) (cost float64, err error) {
 	const every = 100 * time.Millisecond
 	tick := time.NewTicker(every)
 	defer tick.Stop()
-	for range int(m.lasts / every) {
+	for range int(m.duration / every) {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -133,7 +133,7 @@ func (m *blocked) churn(ctx context.Context) (cost float64, err error) {
 			return 0, err
 		}
 	}
-	if err := m.calm(ctx); err != nil {
+	if err := m.waitIdle(ctx); err != nil {
 		return 0, err
 	}
 	used, err := m.cpu()
@@ -142,7 +142,7 @@ func (m *blocked) churn(ctx context.Context) (cost float64, err error) {
 	}
 	after, err := m.agents.Counts()
 	if err == nil && after.Running == before.Running {
-		err = errors.New("nothing was replaced")
+		err = errors.New("no allocation was replaced")
 	}
 	return (used - cpu).Seconds() * 1000 / float64(after.Running-before.Running), err
 }

@@ -14,32 +14,33 @@ import (
 	"github.com/drover-io/drover/network/nft"
 )
 
-// quiet is how long no kernel may have changed before something is changed: servers gather changes that follow soon.
-const quiet = 300 * time.Millisecond
+// quietPeriod is how long all rules must be unchanged before the next change, because servers batch changes that are
+// close together.
+const quietPeriod = 300 * time.Millisecond
 
-// changes measures how soon no kernel leads to an allocation any more that is ordered to stop.
-func (n *network) changes(ctx context.Context, changes int) error {
-	p50 := n.bound("change-in-every-kernel-p50", "ms", atMost, 10)
-	p99 := n.bound("change-in-every-kernel-p99", "ms", atMost, 50)
+// measureChanges measures how long it takes until no kernel routes to an allocation that was told to stop.
+func (n *networkBench) measureChanges(ctx context.Context, changes int) error {
+	p50 := n.newTarget("change-in-every-kernel-p50", "ms", atMost, 10)
+	p99 := n.newTarget("change-in-every-kernel-p99", "ms", atMost, 50)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	k := &kernels{changed: make([]time.Time, len(n.h.Nodes))}
-	for i, m := range n.h.Nodes {
-		if err := k.watch(ctx, i, m.Machine); err != nil {
+	w := &ruleWatcher{changed: make([]time.Time, len(n.bed.Nodes))}
+	for i, m := range n.bed.Nodes {
+		if err := w.watch(ctx, i, m.Machine); err != nil {
 			return err
 		}
 	}
 	for range n.runs {
 		var took []float64
 		for i := range changes {
-			live, err := n.all(ctx)
+			live, err := n.waitAllocs(ctx)
 			if err != nil {
 				return err
 			}
-			if _, err := waitfor.True(ctx, time.Minute, quiet/10, k.quiet); err != nil {
+			if _, err := waitfor.True(ctx, time.Minute, quietPeriod/10, w.checkQuiet); err != nil {
 				return err
 			}
-			d, err := n.change(ctx, k, live[i%len(live)].ID)
+			d, err := n.change(ctx, w, live[i%len(live)].ID)
 			if err != nil {
 				return err
 			}
@@ -52,27 +53,28 @@ func (n *network) changes(ctx context.Context, changes int) error {
 	return nil
 }
 
-// change stops an allocation. The time begins when a server has the order in its log. That the allocation leaves its
-// service is the next entry there.
-func (n *network) change(ctx context.Context, k *kernels, alloc string) (time.Duration, error) {
-	k.begin()
-	if _, err := n.h.Nodes[0].API.StopAllocation(ctx, alloc, api.WriteOptions{}); err != nil {
+// change stops an allocation and returns the time until every kernel has been updated. The clock starts when the stop
+// is in the Raft log. The next entry removes the allocation from its service.
+func (n *networkBench) change(ctx context.Context, w *ruleWatcher, alloc string) (time.Duration, error) {
+	w.reset()
+	if _, err := n.bed.Nodes[0].API.StopAllocation(ctx, alloc, api.WriteOptions{}); err != nil {
 		return 0, err
 	}
 	ordered := time.Now()
-	_, err := waitfor.True(ctx, time.Minute, time.Millisecond, k.all)
-	return max(0, k.last().Sub(ordered)), err
+	_, err := waitfor.True(ctx, time.Minute, time.Millisecond, w.checkAllChanged)
+	return max(0, w.last().Sub(ordered)), err
 }
 
-// kernels are when the rules of each machine changed first since the last begin; the zero time: not yet.
-type kernels struct {
+// ruleWatcher records when each machine's nftables rules first changed since the last reset. The zero time means not
+// yet.
+type ruleWatcher struct {
 	mu      sync.Mutex
 	changed []time.Time
-	latest  time.Time // change of any
+	latest  time.Time // last change on any machine
 }
 
-func (k *kernels) watch(ctx context.Context, i int, m *testbed.Machine) error {
-	return testbed.Within(m.Network(), func() error {
+func (w *ruleWatcher) watch(ctx context.Context, i int, m *testbed.Machine) error {
+	return testbed.InNetNS(m.NetNS(), func() error {
 		conn, err := nft.Open()
 		if err != nil {
 			return err
@@ -82,49 +84,49 @@ func (k *kernels) watch(ctx context.Context, i int, m *testbed.Machine) error {
 		if err != nil {
 			return err
 		}
-		var watching sync.WaitGroup // which nobody waits on: it ends with ctx
+		var watching sync.WaitGroup // never waited for; the goroutine exits with ctx
 		watching.Go(func() {
 			for range transactions {
-				k.mu.Lock()
-				k.latest = time.Now()
-				if k.changed[i].IsZero() {
-					k.changed[i] = k.latest
+				w.mu.Lock()
+				w.latest = time.Now()
+				if w.changed[i].IsZero() {
+					w.changed[i] = w.latest
 				}
-				k.mu.Unlock()
+				w.mu.Unlock()
 			}
 		})
 		return nil
 	})
 }
 
-func (k *kernels) begin() {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	clear(k.changed)
+func (w *ruleWatcher) reset() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	clear(w.changed)
 }
 
-// quiet is a condition: nothing has changed for a while.
-func (k *kernels) quiet(context.Context) error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if time.Since(k.latest) < quiet {
-		return errors.New("rules still change")
+// checkQuiet returns nil if no rules have changed for quietPeriod.
+func (w *ruleWatcher) checkQuiet(context.Context) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if time.Since(w.latest) < quietPeriod {
+		return errors.New("the rules are still changing")
 	}
 	return nil
 }
 
-// all is a condition: every machine's rules have changed.
-func (k *kernels) all(context.Context) error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if i := slices.IndexFunc(k.changed, time.Time.IsZero); i >= 0 {
+// checkAllChanged returns nil if every machine's rules have changed.
+func (w *ruleWatcher) checkAllChanged(context.Context) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if i := slices.IndexFunc(w.changed, time.Time.IsZero); i >= 0 {
 		return fmt.Errorf("the rules of machine %d have not changed", i+1)
 	}
 	return nil
 }
 
-func (k *kernels) last() time.Time {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return slices.MaxFunc(k.changed, time.Time.Compare)
+func (w *ruleWatcher) last() time.Time {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.MaxFunc(w.changed, time.Time.Compare)
 }

@@ -18,55 +18,55 @@ import (
 )
 
 const (
-	// submitters is how many clients submit jobs at the same time.
+	// submitters is the number of clients that submit jobs concurrently.
 	submitters = 32
-	// lookEvery is how often the progress is looked at.
-	lookEvery = 100 * time.Millisecond
-	// patience is how long nothing may happen before a run is given up.
-	patience = 2 * time.Minute
+	// pollInterval is the time between checks of the progress.
+	pollInterval = 100 * time.Millisecond
+	// stallTimeout is how long a run may make no progress before it fails.
+	stallTimeout = 2 * time.Minute
 )
 
-// cluster is three servers with simulated nodes.
+// cluster consists of three servers and simulated nodes.
 type cluster struct {
 	servers fleet.Servers
 	agents  *fleet.Agents // nil without nodes
 }
 
-// onCluster starts a cluster, has do measure it, and ends it. When that goes wrong it shows how the servers' logs end.
-func (b *bench) onCluster(ctx context.Context, plan fleet.Plan, do func(*cluster) error) (err error) {
+// withCluster starts a cluster, calls do and stops the cluster. On failure it prints the tails of the servers' logs.
+func (b *bench) withCluster(ctx context.Context, plan fleet.Plan, do func(*cluster) error) (err error) {
 	servers, err := fleet.StartServers(ctx, b.drover, b.dir, 3)
 	if err != nil {
 		return err
 	}
 	defer func() {
 		if err != nil {
-			showLogs(b.dir)
+			printLogs(b.dir)
 		}
 		err = errors.Join(err, servers.Close())
 	}()
 	c := &cluster{servers: servers}
 	if plan.Nodes > 0 {
-		began := time.Now()
+		begin := time.Now()
 		c.agents, err = fleet.StartAgents(ctx, servers, plan, time.Minute+time.Duration(plan.Nodes)*50*time.Millisecond)
 		if err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, c.agents.Close()) }()
-		say("%d nodes registered after %.1f s", plan.Nodes, time.Since(began).Seconds())
+		logf("%d nodes registered after %.1f s", plan.Nodes, time.Since(begin).Seconds())
 	}
 	return do(c)
 }
 
-func showLogs(dir string) {
+func printLogs(dir string) {
 	logs, _ := filepath.Glob(filepath.Join(dir, "s*", "agent.log")) // the pattern is well formed
 	for _, log := range logs {
 		if text, err := os.ReadFile(log); err == nil && len(text) > 0 {
-			say("\n%s ends with\n%s", log, text[max(0, len(text)-2000):])
+			logf("\nlast lines of %s:\n%s", log, text[max(0, len(text)-2000):])
 		}
 	}
 }
 
-// submit registers n jobs from several clients that ask the servers in turn.
+// submit registers n jobs concurrently, spread over the servers.
 func (c *cluster) submit(ctx context.Context, n int, job func(int) *state.Job) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(submitters)
@@ -76,10 +76,11 @@ func (c *cluster) submit(ctx context.Context, n int, job func(int) *state.Job) e
 	return g.Wait()
 }
 
-// register stores one job. A write whose outcome is unknown is sent again with its request ID, as every client should.
+// register registers one job. Like any client should, it retries a write with an unknown outcome under the same request
+// ID.
 func (c *cluster) register(ctx context.Context, i int, job *state.Job) error {
 	w := api.WriteOptions{RequestID: api.NewRequestID()}
-	for until := time.Now().Add(patience); ; i++ {
+	for until := time.Now().Add(stallTimeout); ; i++ {
 		_, err := c.servers[i%len(c.servers)].API.RegisterJob(ctx, &api.JobRegisterRequest{Job: job}, w)
 		if err == nil {
 			return nil
@@ -87,28 +88,28 @@ func (c *cluster) register(ctx context.Context, i int, job *state.Job) error {
 		if errors.Is(err, api.ErrInvalid) || ctx.Err() != nil || time.Now().After(until) {
 			return fmt.Errorf("register job %s: %w", job.ID, err)
 		}
-		if err := pause.For(ctx, lookEvery); err != nil {
+		if err := pause.For(ctx, pollInterval); err != nil {
 			return err
 		}
 	}
 }
 
-// settle waits until so many allocations run and nothing is left to do.
-func (c *cluster) settle(ctx context.Context, allocs int) error {
+// waitRunning waits until allocs allocations are running and the servers are idle.
+func (c *cluster) waitRunning(ctx context.Context, allocs int) error {
 	if _, err := waitfor.True(ctx, 10*time.Minute, time.Second, func(context.Context) error {
 		now, err := c.agents.Counts()
 		if err == nil && int(now.Running) < allocs {
-			err = fmt.Errorf("%d of %d allocations run", now.Running, allocs)
+			err = fmt.Errorf("%d of %d allocations are running", now.Running, allocs)
 		}
 		return err
 	}); err != nil {
 		return err
 	}
-	_, err := c.servers.WaitQuiet(ctx, time.Minute, time.Second)
+	_, err := c.servers.WaitIdle(ctx, time.Minute, time.Second)
 	return err
 }
 
-// cpu is the processor time of all servers so far.
+// cpu returns the total CPU time of the servers.
 func (c *cluster) cpu() (sum time.Duration, err error) {
 	for _, s := range c.servers {
 		u, err := s.Usage()

@@ -1,21 +1,22 @@
-// Command bench measures Drover. It has a subcommand for each thing that is measured:
+// Command bench runs Drover's benchmarks. Each is a subcommand:
 //
-//	agent     one agent on a machine of its own: how soon it is ready, what it needs when idle
-//	network   allocations with addresses of their own, beside plain connections
-//	ingress   requests from outside, beside nginx
-//	services  simulated nodes that follow the services
-//	sched     the planner alone, in this process: processor time for each allocation placed
+//	agent     startup time and idle resource usage of a single agent
+//	network   the pod network, compared with direct connections
+//	ingress   the reverse proxy, compared with nginx
+//	services  the cost of simulated nodes that watch the services
+//	sched     the scheduler alone, in this process: CPU time per placement
 //	c1m       a million allocations on five thousand simulated nodes
-//	blocked   what jobs that fit nowhere cost those that do
-//	ui        the web UI's largest questions, and what open tabs cost
-//	api       jobs registered and read, a second
+//	blocked   the overhead of jobs that cannot be placed
+//	ui        the web UI's largest queries, and the cost of open tabs
+//	api       job registrations and reads per second
 //
-// Each prints a line MACHINE {…} that names what it ran on, then one line for each figure,
+// Each prints a MACHINE {…} line that describes the host, then one line per result,
 //
 //	BENCH {"bench":"agent","figure":"start","value":0.42,"unit":"s","bound":1,"sense":"max","holds":true}
 //
-// and ends with a table for people, and exit code 1 when a bound does not hold. A value is the median of the runs.
+// and finally a table. In the JSON, "figure" names the result and "bound" is its target. A value is the median of the
+// runs. The exit code is 1 if a target is missed.
 //
-// Servers are processes of the real binary that sync their logs to a real disk. Where there are many nodes they are
-// simulated (package fleet).
+// The servers are processes of the real binary that sync their logs to a real disk. Large numbers of nodes are
+// simulated (see package fleet).
 package main

@@ -10,40 +10,40 @@ import (
 	"github.com/drover-io/drover/e2e/gauge"
 )
 
-// Senses of a bound.
+// Directions of a target.
 const (
 	atMost  = "max"
 	atLeast = "min"
 )
 
-// figure is what was measured of one thing, in one or more runs.
-type figure struct {
-	name   string
-	unit   string
-	sense  string // atMost, atLeast; "" for information
-	bound  float64
-	values []float64 // of the runs; their median counts
-	broken string    // why it does not hold, whatever the value is
+// result holds the measurements of one quantity over one or more runs.
+type result struct {
+	name      string
+	unit      string
+	direction string // atMost or atLeast; "" if there is no target
+	target    float64
+	values    []float64 // one per run; the median is reported
+	failure   string    // if set, why the result fails regardless of its value
 }
 
-func (f *figure) add(value float64) { f.values = append(f.values, value) }
+func (r *result) add(value float64) { r.values = append(r.values, value) }
 
-func (f *figure) value() float64 { return round(gauge.Median(f.values)) }
+func (r *result) value() float64 { return round(gauge.Median(r.values)) }
 
-func (f *figure) holds() bool {
+func (r *result) meetsTarget() bool {
 	switch {
-	case f.broken != "" || len(f.values) == 0:
+	case r.failure != "" || len(r.values) == 0:
 		return false
-	case f.sense == atMost:
-		return f.value() <= f.bound
-	case f.sense == atLeast:
-		return f.value() >= f.bound
+	case r.direction == atMost:
+		return r.value() <= r.target
+	case r.direction == atLeast:
+		return r.value() >= r.target
 	}
 	return true
 }
 
-// print writes the line for programs.
-func (f *figure) print(w io.Writer, bench string) error {
+// print writes the result as a machine-readable BENCH line.
+func (r *result) print(w io.Writer, bench string) error {
 	line := struct {
 		Bench  string    `json:"bench"`
 		Figure string    `json:"figure"`
@@ -54,13 +54,13 @@ func (f *figure) print(w io.Writer, bench string) error {
 		Holds  *bool     `json:"holds,omitempty"`
 		Values []float64 `json:"values,omitempty"`
 		Broken string    `json:"broken,omitempty"`
-	}{Bench: bench, Figure: f.name, Value: f.value(), Unit: f.unit, Sense: f.sense, Broken: f.broken}
-	holds := f.holds()
-	if f.sense != "" {
-		line.Bound, line.Holds = &f.bound, &holds
+	}{Bench: bench, Figure: r.name, Value: r.value(), Unit: r.unit, Sense: r.direction, Broken: r.failure}
+	holds := r.meetsTarget()
+	if r.direction != "" {
+		line.Bound, line.Holds = &r.target, &holds
 	}
-	if len(f.values) > 1 {
-		for _, v := range f.values {
+	if len(r.values) > 1 {
+		for _, v := range r.values {
 			line.Values = append(line.Values, round(v))
 		}
 	}
@@ -72,39 +72,39 @@ func (f *figure) print(w io.Writer, bench string) error {
 	return err
 }
 
-// verdict says how the figure stands to its bound, "" when it has none.
-func (f *figure) verdict() string {
+// verdict describes the result relative to its target. It returns "" for a valid result without a target.
+func (r *result) verdict() string {
 	want := ""
-	switch f.sense {
+	switch r.direction {
 	case atMost:
-		want = fmt.Sprintf("≤ %v", f.bound)
+		want = fmt.Sprintf("≤ %v", r.target)
 	case atLeast:
-		want = fmt.Sprintf("≥ %v", f.bound)
+		want = fmt.Sprintf("≥ %v", r.target)
 	}
 	switch {
-	case f.broken != "":
-		return "WRONG: " + f.broken
-	case len(f.values) == 0:
+	case r.failure != "":
+		return "WRONG: " + r.failure
+	case len(r.values) == 0:
 		return "NOT MEASURED"
-	case !f.holds():
+	case !r.meetsTarget():
 		return "MISSED: want " + want
 	}
 	return want
 }
 
-// table prints the figures for people, and returns how many do not hold.
-func table(w io.Writer, figures []*figure) (missed int, err error) {
+// printTable prints the results as a table and returns how many miss their target.
+func printTable(w io.Writer, results []*result) (missed int, err error) {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	for _, f := range figures {
-		if !f.holds() {
+	for _, r := range results {
+		if !r.meetsTarget() {
 			missed++
 		}
-		_, _ = fmt.Fprintf(t, "%s\t%v %s\t%s\n", f.name, f.value(), f.unit, f.verdict()) // Flush has the error
+		_, _ = fmt.Fprintf(t, "%s\t%v %s\t%s\n", r.name, r.value(), r.unit, r.verdict()) // Flush returns the error
 	}
 	return missed, t.Flush()
 }
 
-// round keeps three digits behind the point, none of large numbers.
+// round rounds to three decimal places, or to an integer from 1,000 up.
 func round(v float64) float64 {
 	if math.Abs(v) >= 1000 {
 		return math.Round(v)

@@ -6,33 +6,34 @@ import (
 	"testing"
 )
 
-func TestBounds(t *testing.T) {
+func TestTargets(t *testing.T) {
 	for _, c := range []struct {
 		name  string
-		f     figure
+		f     result
 		holds bool
 	}{
-		{"at most, met", figure{sense: atMost, bound: 2, values: []float64{2, 9, 1}}, true},
-		{"at most, broken", figure{sense: atMost, bound: 2, values: []float64{2.1}}, false},
-		{"at least, met", figure{sense: atLeast, bound: 300, values: []float64{300}}, true},
-		{"at least, broken", figure{sense: atLeast, bound: 300, values: []float64{299, 299, 999}}, false},
-		{"for information", figure{values: []float64{1e9}}, true},
-		{"wrong whatever the value is", figure{sense: atMost, bound: 2, values: []float64{1}, broken: "lost"}, false},
-		{"not measured", figure{sense: atMost, bound: 2}, false},
+		{"at most, met", result{direction: atMost, target: 2, values: []float64{2, 9, 1}}, true},
+		{"at most, missed", result{direction: atMost, target: 2, values: []float64{2.1}}, false},
+		{"at least, met", result{direction: atLeast, target: 300, values: []float64{300}}, true},
+		{"at least, missed", result{direction: atLeast, target: 300, values: []float64{299, 299, 999}}, false},
+		{"no target", result{values: []float64{1e9}}, true},
+		{"failed regardless of the value", result{direction: atMost, target: 2, values: []float64{1}, failure: "lost"},
+			false},
+		{"not measured", result{direction: atMost, target: 2}, false},
 	} {
-		if got := c.f.holds(); got != c.holds {
-			t.Errorf("%s: holds is %v", c.name, got)
+		if got := c.f.meetsTarget(); got != c.holds {
+			t.Errorf("%s: meetsTarget() = %v", c.name, got)
 		}
-		if missed, err := table(new(strings.Builder), []*figure{&c.f}); err != nil || (missed == 0) != c.holds {
-			t.Errorf("%s: the table counts %d, %v", c.name, missed, err)
+		if missed, err := printTable(new(strings.Builder), []*result{&c.f}); err != nil || (missed == 0) != c.holds {
+			t.Errorf("%s: printTable() = %d, %v", c.name, missed, err)
 		}
 	}
 }
 
-func TestLine(t *testing.T) {
+func TestBenchLine(t *testing.T) {
 	var out strings.Builder
-	f := figure{name: "wrong", unit: "s", sense: atMost, values: []float64{2, 3, 1}}
-	if err := f.print(&out, "x"); err != nil {
+	r := result{name: "wrong", unit: "s", direction: atMost, values: []float64{2, 3, 1}}
+	if err := r.print(&out, "x"); err != nil {
 		t.Fatal(err)
 	}
 	text, ok := strings.CutPrefix(out.String(), "BENCH ")
@@ -48,8 +49,8 @@ func TestLine(t *testing.T) {
 		}
 	}
 	out.Reset()
-	info := figure{name: "y", values: []float64{1}}
+	info := result{name: "y", values: []float64{1}}
 	if err := info.print(&out, "x"); err != nil || strings.Contains(out.String(), "bound") {
-		t.Errorf("a figure for information: %s, %v", out.String(), err)
+		t.Errorf("result without a target: %s, %v", out.String(), err)
 	}
 }

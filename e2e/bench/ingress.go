@@ -30,15 +30,15 @@ import (
 )
 
 const (
-	pageAt  = "127.0.0.1:8080" // an nginx that both proxies lead to
-	nginxAt = "127.0.0.1:8081"
-	edgeAt  = "127.0.0.1:80"
+	backendAddr = "127.0.0.1:8080" // an nginx that is the backend of both proxies
+	nginxAddr   = "127.0.0.1:8081"
+	edgeAddr    = "127.0.0.1:80"
 )
 
 func ingressFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
-	b.repeated(f)
-	clients := f.Int("clients", 32, "connections that ask without a pause")
-	lasts := f.Duration("for", 5*time.Second, "how long each proxy is asked in a run")
+	b.addRunsFlag(f)
+	clients := f.Int("clients", 32, "number of concurrent connections")
+	duration := f.Duration("for", 5*time.Second, "duration of the load on each proxy in a run")
 	return func(ctx context.Context) (err error) {
 		lo, err := netlink.LinkByName("lo")
 		if err == nil {
@@ -47,61 +47,64 @@ func ingressFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 		if err != nil {
 			return fmt.Errorf("set up loopback: %w", err)
 		}
-		return (&ingress{bench: b, clients: *clients, lasts: *lasts}).measure(ctx)
+		return (&ingressBench{bench: b, clients: *clients, duration: *duration}).measure(ctx)
 	}
 }
 
-// ingress is `drover edge` beside nginx as Debian has it: both lead the same requests to the same page, and note each.
-type ingress struct {
+// ingressBench compares `drover edge` with Debian's nginx. Both forward the same requests to the same backend and write
+// an access log.
+type ingressBench struct {
 	*bench
-	clients int
-	lasts   time.Duration
+	clients  int
+	duration time.Duration
 }
 
-func (i *ingress) measure(ctx context.Context) (err error) {
-	ctx, end := context.WithCancel(ctx)
+func (i *ingressBench) measure(ctx context.Context) (err error) {
+	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	defer running.Wait()
-	defer end()
-	page, err := i.nginx(ctx, &running, "page", pageAt, `return 200 "a page of some bytes\n";`)
+	defer cancel()
+	page, err := i.startNginx(ctx, &running, "page", backendAddr, `return 200 "a page of some bytes\n";`)
 	if err != nil {
 		return err
 	}
-	other, err := i.nginx(ctx, &running, "proxy", nginxAt,
+	nginxPID, err := i.startNginx(ctx, &running, "proxy", nginxAddr,
 		`proxy_pass http://page; proxy_http_version 1.1; proxy_set_header Connection "";`)
 	if err != nil {
 		return err
 	}
-	own, stop, err := i.edge(ctx, &running)
+	edgePID, stop, err := i.startEdge(ctx, &running)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, stop()) }()
-	cost := map[int]*figure{other: i.figure("nginx, processor time a request", "µs"),
-		own: i.figure("ingress, processor time a request", "µs")}
-	rate := map[int]*figure{other: i.figure("nginx, requests", "/s"), own: i.figure("ingress, requests", "/s")}
-	ratio := i.bound("ingress ÷ nginx, processor time a request", "×", atMost, 2.5)
+	cost := map[int]*result{nginxPID: i.newResult("nginx, processor time a request", "µs"),
+		edgePID: i.newResult("ingress, processor time a request", "µs")}
+	rate := map[int]*result{nginxPID: i.newResult("nginx, requests", "/s"), edgePID: i.newResult("ingress, requests",
+		"/s")}
+	ratio := i.newTarget("ingress ÷ nginx, processor time a request", "×", atMost, 2.5)
 	for run := range i.runs {
-		say("run %d of %d", run+1, i.runs)
+		logf("run %d of %d", run+1, i.runs)
 		for _, at := range []struct {
 			pid  int
 			addr string
-		}{{other, nginxAt}, {own, edgeAt}} {
-			n, used, err := i.ask(ctx, at.pid, at.addr)
+		}{{nginxPID, nginxAddr}, {edgePID, edgeAddr}} {
+			n, used, err := i.load(ctx, at.pid, at.addr)
 			if err != nil {
-				return fmt.Errorf("ask %s: %w", at.addr, err)
+				return fmt.Errorf("send requests to %s: %w", at.addr, err)
 			}
 			cost[at.pid].add(float64(used.Microseconds()) / float64(n))
-			rate[at.pid].add(float64(n) / i.lasts.Seconds())
+			rate[at.pid].add(float64(n) / i.duration.Seconds())
 		}
-		ratio.add(cost[own].values[run] / cost[other].values[run])
+		ratio.add(cost[edgePID].values[run] / cost[nginxPID].values[run])
 	}
-	_, err = gauge.ReadUsage(page) // it lives
+	_, err = gauge.ReadUsage(page) // fails if the backend has exited
 	return err
 }
 
-// nginx starts one with a server of its own, which ends with ctx.
-func (i *ingress) nginx(ctx context.Context, running *sync.WaitGroup, name, addr, does string) (pid int, err error) {
+// startNginx starts an nginx with one server block. It is killed when ctx is done.
+func (i *ingressBench) startNginx(ctx context.Context, running *sync.WaitGroup,
+	name, addr, directives string) (pid int, err error) {
 	dir := filepath.Join(i.dir, name)
 	conf := fmt.Sprintf(`daemon off; master_process off; pid nginx.pid; error_log error.log;
 events { worker_connections 4096; }
@@ -112,24 +115,25 @@ http {
   upstream page { server %s; keepalive 64; keepalive_requests 1000000000; }
   server { listen %s; location / { %s } }
 }
-`, pageAt, addr, does)
+`, backendAddr, addr, directives)
 	path := filepath.Join(dir, "nginx.conf")
 	if err := errors.Join(os.Mkdir(dir, 0o755), os.WriteFile(path, []byte(conf), 0o644)); err != nil {
 		return 0, err
 	}
 	cmd := exec.CommandContext(ctx, "nginx", "-p", dir, "-e", "error.log", "-c", path)
 	cmd.Stderr = os.Stderr
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // as the edge: the kernel shares processors among sessions
+	// like the edge, because the kernel shares CPU time between sessions
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
 		return 0, fmt.Errorf("start nginx, which `dist/deps.sh` installs: %w", err)
 	}
 	running.Go(func() { _ = cmd.Wait() })
-	return cmd.Process.Pid, answers(ctx, addr)
+	return cmd.Process.Pid, waitResponding(ctx, addr)
 }
 
-// edge starts the binary's own.
-func (i *ingress) edge(ctx context.Context, running *sync.WaitGroup) (pid int, stop func() error, err error) {
-	to := netip.MustParseAddrPort(pageAt)
+// startEdge starts the edge process of the binary under test.
+func (i *ingressBench) startEdge(ctx context.Context, running *sync.WaitGroup) (pid int, stop func() error, err error) {
+	to := netip.MustParseAddrPort(backendAddr)
 	p := edge.New(edge.Config{Exe: i.drover, Dir: filepath.Join(i.dir, "edge"), ResolvConf: "/etc/resolv.conf",
 		Addr: netip.MustParseAddrPort("127.0.0.1:53"), Web: to.Addr(), Access: filepath.Join(i.dir, "edge.access.log"),
 		Log: hclog.NewNullLogger()})
@@ -139,35 +143,35 @@ func (i *ingress) edge(ctx context.Context, running *sync.WaitGroup) (pid int, s
 		Services: []state.NetService{{Namespace: "default", Name: "web", Number: 1,
 			Endpoints: []state.Endpoint{{AllocID: "a", Node: 1, Port: int(to.Port())}},
 			Routes:    []state.Route{{Rule: "Host(`web.example.com`)"}}}}}})
-	if err := answers(ctx, edgeAt); err != nil {
+	if err := waitResponding(ctx, edgeAddr); err != nil {
 		return 0, nil, errors.Join(err, p.Stop())
 	}
-	pid, err = child("drover-edge")
+	pid, err = childPID("drover-edge")
 	return pid, p.Stop, err
 }
 
-// child finds a process that this one has started by its name.
-func child(name string) (int, error) {
+// childPID returns the PID of the child process with the given name.
+func childPID(name string) (int, error) {
 	lists, err := filepath.Glob("/proc/self/task/*/children")
 	for _, list := range lists {
-		pids, _ := os.ReadFile(list) // a thread that has ended
+		pids, _ := os.ReadFile(list) // empty if the thread has exited
 		for pid := range strings.FieldsSeq(string(pids)) {
 			if comm, _ := os.ReadFile("/proc/" + pid + "/comm"); strings.TrimSpace(string(comm)) == name {
 				return strconv.Atoi(pid)
 			}
 		}
 	}
-	return 0, errors.Join(fmt.Errorf("there is no process %s", name), err)
+	return 0, errors.Join(fmt.Errorf("child process %s not found", name), err)
 }
 
-func answers(ctx context.Context, addr string) error {
+func waitResponding(ctx context.Context, addr string) error {
 	_, err := waitfor.True(ctx, 20*time.Second, 20*time.Millisecond, func(context.Context) error {
-		return once(addr)
+		return getOnce(addr)
 	})
 	return err
 }
 
-func once(addr string) error {
+func getOnce(addr string) error {
 	c, err := net.Dial("tcp", addr)
 	if err != nil {
 		return err
@@ -176,7 +180,7 @@ func once(addr string) error {
 	return get(c, bufio.NewReader(c))
 }
 
-// get asks for the page over a connection that stays open.
+// get requests the page over a keep-alive connection.
 func get(c net.Conn, in *bufio.Reader) error {
 	if _, err := io.WriteString(c, "GET /index.html HTTP/1.1\r\nHost: web.example.com\r\nUser-Agent: bench\r\n"+
 		"Accept: */*\r\n\r\n"); err != nil {
@@ -188,18 +192,18 @@ func get(c net.Conn, in *bufio.Reader) error {
 	}
 	defer r.Body.Close()
 	if _, err = io.Copy(io.Discard, r.Body); err == nil && r.StatusCode != http.StatusOK {
-		err = fmt.Errorf("the answer is %s", r.Status)
+		err = fmt.Errorf("unexpected status %s", r.Status)
 	}
 	return err
 }
 
-// ask asks a proxy from many connections at once, and says what that cost it.
-func (i *ingress) ask(ctx context.Context, pid int, addr string) (n int64, used time.Duration, err error) {
+// load sends requests to a proxy over many concurrent connections. It returns their number and the proxy's CPU time.
+func (i *ingressBench) load(ctx context.Context, pid int, addr string) (n int64, used time.Duration, err error) {
 	before, err := gauge.ReadUsage(pid)
 	if err != nil {
 		return 0, 0, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, i.lasts)
+	ctx, cancel := context.WithTimeout(ctx, i.duration)
 	defer cancel()
 	var done atomic.Int64
 	errs := make([]error, i.clients)

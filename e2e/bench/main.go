@@ -14,73 +14,73 @@ import (
 	"github.com/drover-io/drover/e2e/testbed"
 )
 
-// subcommand is one thing that is measured.
+// subcommand describes one benchmark.
 type subcommand struct {
 	name, about string
 	example     string
-	machines    bool // it makes machines of namespaces
-	// flags declares its own flags, and returns what measures once they are read.
+	machines    bool // whether it needs simulated machines
+	// flags defines the benchmark's flags and returns the function to run after they have been parsed.
 	flags func(*bench, *flag.FlagSet) func(context.Context) error
 }
 
 func subcommands() []subcommand {
 	return []subcommand{
 		{
-			"agent", "one agent on a machine of its own: how soon it is ready, and what it needs when idle",
+			"agent", "the startup time and idle resource usage of a single agent",
 			"--runs 1", true, agentFlags,
 		}, {
-			"network", "allocations with addresses of their own: connections, services, names, beside plain ones",
+			"network", "connections, throughput and DNS on the pod network, compared with direct connections",
 			"--runs 1", true, networkFlags,
 		}, {
-			"sched", "the planner alone: processor time for each allocation placed, and how well it packs",
+			"sched", "the scheduler's CPU time per placement and its bin packing quality",
 			"--nodes 1000 --count 1", false, schedFlags,
 		}, {
-			"c1m", "a million allocations on simulated nodes: how long until all run, and whether all is right",
+			"c1m", "the time to run a million allocations on simulated nodes, and the correctness of the result",
 			"--nodes 500 --jobs 100 --count 200", false, c1mFlags,
 		}, {
-			"ingress", "requests from outside through `drover edge`, beside nginx",
+			"ingress", "the cost of requests through `drover edge`, compared with nginx",
 			"--runs 1 --for 2s", true, ingressFlags,
 		}, {
-			"services", "what 5,000 simulated nodes that follow 10,000 services cost a server",
+			"services", "the load on a server from 5,000 simulated nodes that watch 10,000 services",
 			"--nodes 100 --services 200", false, servicesFlags,
 		}, {
-			"blocked", "what jobs that fit nowhere cost those that do",
+			"blocked", "the overhead that unplaceable jobs add to the scheduling of other jobs",
 			"--nodes 100 --blocked 1000 --for 10s", false, blockedFlags,
 		}, {
-			"ui", "how soon the web UI's largest questions are answered, and what open tabs cost an agent",
+			"ui", "the latency of the web UI's largest queries, and the load on an agent from open tabs",
 			"--nodes 100 --jobs 10 --count 100 --for 5s", false, uiFlags,
 		}, {
-			"api", "jobs registered and read, a second, with three servers",
+			"api", "job registrations and reads per second with three servers",
 			"--clients 8 --runs 1", false, apiFlags,
 		},
 	}
 }
 
-// bench is one run of a subcommand.
+// bench holds the settings and results of one benchmark.
 type bench struct {
-	drover, hello string // binaries
+	drover, hello string // paths of the binaries
 	dir           string // on a real disk; removed at the end
 	runs          int
-	figures       []*figure
+	results       []*result
 }
 
-// figure begins one that is for information.
-func (b *bench) figure(name, unit string) *figure { return b.bound(name, unit, "", 0) }
+// newResult adds a result that has no target.
+func (b *bench) newResult(name, unit string) *result { return b.newTarget(name, unit, "", 0) }
 
-// bound begins one that must hold.
-func (b *bench) bound(name, unit, sense string, bound float64) *figure {
-	f := &figure{name: name, unit: unit, sense: sense, bound: bound}
-	b.figures = append(b.figures, f)
-	return f
+// newTarget adds a result that must meet a target.
+func (b *bench) newTarget(name, unit, direction string, target float64) *result {
+	r := &result{name: name, unit: unit, direction: direction, target: target}
+	b.results = append(b.results, r)
+	return r
 }
 
-// repeated declares the flag of those that measure more than once.
-func (b *bench) repeated(f *flag.FlagSet) {
-	f.IntVar(&b.runs, "runs", 3, "how often each figure is measured; the medians count")
+// addRunsFlag defines --runs, for benchmarks that repeat their measurements.
+func (b *bench) addRunsFlag(f *flag.FlagSet) {
+	f.IntVar(&b.runs, "runs", 3, "number of runs; the median is reported")
 }
 
-// say tells who waits what is done now; what was measured goes to the standard output.
-func say(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args...) }
+// logf prints a progress message to standard error. Results go to standard output.
+func logf(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args...) }
 
 func main() {
 	fleet.Main()
@@ -92,7 +92,7 @@ func main() {
 		return
 	}
 	if err != nil {
-		say("bench failed: %v", err)
+		logf("bench failed: %v", err)
 		os.Exit(1)
 	}
 }
@@ -110,7 +110,7 @@ func run(args []string) error {
 		if len(args) == 0 || strings.HasPrefix(args[0], "-") {
 			return flag.ErrHelp
 		}
-		return fmt.Errorf("there is no subcommand %q", args[0])
+		return fmt.Errorf("unknown subcommand %q", args[0])
 	}
 	return all[i].run(args[1:])
 }
@@ -118,9 +118,9 @@ func run(args []string) error {
 func (s subcommand) run(args []string) error {
 	b := &bench{runs: 1}
 	f := flag.NewFlagSet("bench "+s.name, flag.ContinueOnError)
-	f.StringVar(&b.drover, "drover", "bin/drover", "binary to measure")
-	f.StringVar(&b.hello, "hello", "bin/hello", "program that it runs")
-	f.StringVar(&b.dir, "dir", "/var/tmp", "directory on a real disk, for the data while this runs")
+	f.StringVar(&b.drover, "drover", "bin/drover", "path of the drover binary to measure")
+	f.StringVar(&b.hello, "hello", "bin/hello", "path of the example program that the jobs run")
+	f.StringVar(&b.dir, "dir", "/var/tmp", "directory on a real disk for temporary data")
 	measure := s.flags(b, f)
 	f.Usage = func() {
 		fmt.Fprintf(f.Output(), "Measures %s.\n\nExample: bench %s %s\n\n", s.about, s.name, s.example)
@@ -130,14 +130,14 @@ func (s subcommand) run(args []string) error {
 		return err
 	}
 	if f.NArg() > 0 || b.runs < 1 {
-		return fmt.Errorf("want flags only, and --runs 1 or more: see bench %s --help", s.name)
+		return fmt.Errorf("expected only flags, and --runs of at least 1; see bench %s --help", s.name)
 	}
 	if s.machines {
 		if err := testbed.Main(true); err != nil {
 			return err
 		}
 	}
-	if err := testbed.Absolute(&b.drover, &b.hello, &b.dir); err != nil {
+	if err := testbed.AbsPaths(&b.drover, &b.hello, &b.dir); err != nil {
 		return err
 	}
 	dir, err := os.MkdirTemp(b.dir, "drover-bench-")
@@ -145,7 +145,7 @@ func (s subcommand) run(args []string) error {
 		return err
 	}
 	b.dir = dir
-	ctx, cancel := testbed.Interruptible()
+	ctx, cancel := testbed.SignalContext()
 	defer cancel()
 	err = gauge.PrintMachine(dir)
 	if err == nil {
@@ -154,17 +154,17 @@ func (s subcommand) run(args []string) error {
 	return errors.Join(err, b.report(s.name), os.RemoveAll(dir))
 }
 
-// report prints what was measured, also when something went wrong afterwards.
+// report prints the results. It is also called after a failure, for those measured until then.
 func (b *bench) report(name string) error {
-	for _, f := range b.figures {
-		if err := f.print(os.Stdout, name); err != nil {
+	for _, r := range b.results {
+		if err := r.print(os.Stdout, name); err != nil {
 			return err
 		}
 	}
 	fmt.Println()
-	missed, err := table(os.Stdout, b.figures)
+	missed, err := printTable(os.Stdout, b.results)
 	if missed > 0 {
-		err = errors.Join(err, fmt.Errorf("%d of %d figures are not as they should be", missed, len(b.figures)))
+		err = errors.Join(err, fmt.Errorf("%d of %d results miss their target", missed, len(b.results)))
 	}
 	return err
 }

@@ -28,35 +28,36 @@ import (
 )
 
 func networkFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
-	b.repeated(f)
-	nodes := f.Int("nodes", 10, "machines, each with an allocation")
-	changes := f.Int("changes", 20, "changes of a service in a run")
-	calls := f.Int("calls", 4000, "connections of each kind in a run")
-	size := f.Int("mb", 1000, "megabytes sent between two allocations in a run")
+	b.addRunsFlag(f)
+	nodes := f.Int("nodes", 10, "number of nodes, each with one allocation")
+	changes := f.Int("changes", 20, "number of service changes per run")
+	calls := f.Int("calls", 4000, "number of connections of each kind per run")
+	size := f.Int("mb", 1000, "megabytes to send between two allocations per run")
 	return func(ctx context.Context) (err error) {
-		h, err := testbed.New(testbed.Options{NoWireGuardGo: true, // it would be measured in place of the kernel
+		bed, err := testbed.New(testbed.Options{NoWireGuardGo: true, // measure the kernel, not wireguard-go
 			Dir: b.dir, Drover: b.drover, Servers: 1, Clients: *nodes - 1,
 			Driver: testbed.DriverExec, Open: true})
 		if err != nil {
 			return err
 		}
-		defer func() { err = errors.Join(err, h.Destroy()) }()
-		if _, err := h.WaitReady(ctx, time.Minute); err != nil {
+		defer func() { err = errors.Join(err, bed.Destroy()) }()
+		if _, err := bed.WaitReady(ctx, time.Minute); err != nil {
 			return err
 		}
-		n := &network{bench: b, h: h}
-		if err := n.serve(ctx); err != nil {
+		n := &networkBench{bench: b, bed: bed}
+		if err := n.startService(ctx); err != nil {
 			return err
 		}
-		return errors.Join(n.connections(*calls), n.throughput(int64(*size)<<20), n.names(*calls), n.setUp(),
-			n.binary(), n.changes(ctx, *changes)) // which come last, as they replace the allocations
+		return errors.Join(n.measureConnections(*calls), n.measureThroughput(int64(*size)<<20), n.measureDNS(*calls),
+			n.measurePodSetup(),
+			n.measureBinarySize(), n.measureChanges(ctx, *changes)) // last, because it replaces the allocations
 	}
 }
 
-// network is a cluster with one service that every node has an allocation of.
-type network struct {
+// networkBench measures a cluster with one service that has an allocation on every node.
+type networkBench struct {
 	*bench
-	h    *testbed.Testbed
+	bed  *testbed.Testbed
 	web  string // the service's address
 	pods []netPod
 }
@@ -96,22 +97,22 @@ const webJob = `job "web" {
   }
 }`
 
-// serve runs the service and waits until it has an address and answers.
-func (n *network) serve(ctx context.Context) error {
+// startService runs the service and waits until it has an address and accepts connections.
+func (n *networkBench) startService(ctx context.Context) error {
 	if err := n.register(ctx); err != nil {
 		return err
 	}
-	allocs, err := n.all(ctx)
+	allocs, err := n.waitAllocs(ctx)
 	for _, a := range allocs {
-		i := slices.IndexFunc(n.h.Nodes, func(m *testbed.Node) bool { return m.Name == a.NodeName })
-		m := n.h.Nodes[i].Machine
-		n.pods = append(n.pods, netPod{m, m.PodNetwork(a.NodeID, a.ID), a.Ports[0].AllocIP})
+		i := slices.IndexFunc(n.bed.Nodes, func(m *testbed.Node) bool { return m.Name == a.NodeName })
+		m := n.bed.Nodes[i].Machine
+		n.pods = append(n.pods, netPod{m, m.PodNetNS(a.NodeID, a.ID), a.Ports[0].AllocIP})
 	}
 	if err != nil {
 		return err
 	}
 	_, err = waitfor.True(ctx, time.Minute, 10*time.Millisecond, func(context.Context) error {
-		return testbed.Within(n.pods[0].netns, func() (err error) {
+		return testbed.InNetNS(n.pods[0].netns, func() (err error) {
 			for _, p := range n.pods {
 				_, e := connect(p.addr + ":80")
 				err = errors.Join(err, e)
@@ -122,19 +123,19 @@ func (n *network) serve(ctx context.Context) error {
 	return err
 }
 
-func (n *network) register(ctx context.Context) error {
+func (n *networkBench) register(ctx context.Context) error {
 	text := fmt.Appendf(nil, webJob, n.hello)
 	job, diags := jobspecs.Parse(jobspecs.Source{Name: "web", Data: text}, jobspecs.Inputs{})
 	if diags.HasErrors() {
 		return diags
 	}
-	_, err := n.h.Nodes[0].API.RegisterJob(ctx, &api.JobRegisterRequest{Job: job}, api.WriteOptions{})
+	_, err := n.bed.Nodes[0].API.RegisterJob(ctx, &api.JobRegisterRequest{Job: job}, api.WriteOptions{})
 	return err
 }
 
-// all waits until every node has an allocation that serves, and gives them.
-func (n *network) all(ctx context.Context) (live []api.AllocListItem, err error) {
-	c := n.h.Nodes[0].API
+// waitAllocs waits until every node has a ready allocation, and returns those allocations.
+func (n *networkBench) waitAllocs(ctx context.Context) (live []api.AllocListItem, err error) {
+	c := n.bed.Nodes[0].API
 	_, err = waitfor.True(ctx, time.Minute, 10*time.Millisecond, func(ctx context.Context) error {
 		allocs, _, err := c.JobAllocations(ctx, "web", api.QueryOptions{})
 		if err != nil {
@@ -144,37 +145,39 @@ func (n *network) all(ctx context.Context) (live []api.AllocListItem, err error)
 			return a.ClientStatus != state.ClientRunning || a.DesiredStatus != state.DesiredRun
 		})
 		service, err := c.FindService(ctx, "web", api.QueryOptions{})
-		if err == nil && (len(live) != len(n.h.Nodes) || service.Serving != len(live)) {
-			err = fmt.Errorf("%d of %d allocations run, %d serve", len(live), len(n.h.Nodes), service.Serving)
+		if err == nil && (len(live) != len(n.bed.Nodes) || service.Serving != len(live)) {
+			err = fmt.Errorf("%d of %d allocations are running, %d are ready", len(live), len(n.bed.Nodes),
+				service.Serving)
 		}
 		if err != nil {
 			return err
 		}
 		n.web = service.Address + ":80"
-		return testbed.Within(n.h.Nodes[0].Network(), func() error { _, err := connect(n.web); return err })
+		return testbed.InNetNS(n.bed.Nodes[0].NetNS(), func() error { _, err := connect(n.web); return err })
 	})
 	return live, err
 }
 
-// connect makes a connection, says how long that took, and ends it at once.
+// connect opens a connection, closes it immediately and returns how long it took to open.
 func connect(addr string) (time.Duration, error) {
-	began := time.Now()
+	begin := time.Now()
 	c, err := net.DialTimeout("tcp4", addr, 5*time.Second)
 	if err != nil {
 		return 0, err
 	}
-	took := time.Since(began)
+	took := time.Since(begin)
 	return took, errors.Join(c.(*net.TCPConn).SetLinger(0), c.Close())
 }
 
-// connections compares new connections to a service, which has its allocations on all nodes, with new ones to these.
-func (n *network) connections(calls int) error {
-	direct := n.figure("connection-direct", "µs")
-	service := n.figure("connection-service", "µs")
-	ratio := n.bound("connection-service-to-direct", "×", atMost, 1.05)
+// measureConnections compares the time to connect to the service's address with the time to connect directly to its
+// allocations.
+func (n *networkBench) measureConnections(calls int) error {
+	direct := n.newResult("connection-direct", "µs")
+	service := n.newResult("connection-service", "µs")
+	ratio := n.newTarget("connection-service-to-direct", "×", atMost, 1.05)
 	for range n.runs {
 		var took [2][]float64
-		err := testbed.Within(n.pods[0].netns, func() error {
+		err := testbed.InNetNS(n.pods[0].netns, func() error {
 			for i := range 2 * calls {
 				to := n.web
 				if i%2 == 0 {
@@ -199,33 +202,33 @@ func (n *network) connections(calls int) error {
 	return nil
 }
 
-// throughput compares what goes between two nodes through the overlay with what goes there by plain routes, in turns:
-// the machine may have other things to do now and then.
-func (n *network) throughput(size int64) error {
-	const turns = 5
-	overlay := n.figure("overlay", "MB/s")
-	plain := n.figure("plain-routes", "MB/s")
-	ratio := n.bound("overlay-to-plain-routes", "×", atLeast, 0.85)
+// measureThroughput compares the throughput between two nodes over the overlay and over plain routes. It alternates
+// between the two, so that other load on the host affects both.
+func (n *networkBench) measureThroughput(size int64) error {
+	const rounds = 5
+	overlay := n.newResult("overlay", "MB/s")
+	plain := n.newResult("plain-routes", "MB/s")
+	ratio := n.newTarget("overlay-to-plain-routes", "×", atLeast, 0.85)
 	from, to := n.pods[0], n.pods[1]
 	for range n.runs {
-		var through, past []float64
-		for range turns {
-			rate, err := send(from, to, size/turns)
+		var overlayRates, plainRates []float64
+		for range rounds {
+			rate, err := send(from, to, size/rounds)
 			if err != nil {
 				return err
 			}
-			through = append(through, rate)
-			undo, err := routePlainly(from, to)
+			overlayRates = append(overlayRates, rate)
+			undo, err := addPlainRoutes(from, to)
 			if err != nil {
 				return err
 			}
-			rate, err = send(from, to, size/turns)
+			rate, err = send(from, to, size/rounds)
 			if err := errors.Join(err, undo()); err != nil {
 				return err
 			}
-			past = append(past, rate)
+			plainRates = append(plainRates, rate)
 		}
-		t, p := gauge.Median(through), gauge.Median(past)
+		t, p := gauge.Median(overlayRates), gauge.Median(plainRates)
 		overlay.add(t)
 		plain.add(p)
 		ratio.add(t / p)
@@ -233,12 +236,12 @@ func (n *network) throughput(size int64) error {
 	return nil
 }
 
-// names measures how long the resolver on an allocation's node takes for the name of a service.
-func (n *network) names(calls int) error {
-	took := n.bound("name", "µs", atMost, 100)
+// measureDNS measures how long the resolver on an allocation's node takes to resolve a service name.
+func (n *networkBench) measureDNS(calls int) error {
+	took := n.newTarget("name", "µs", atMost, 100)
 	for range n.runs {
-		var each []float64
-		err := testbed.Within(n.pods[0].netns, func() error {
+		var samples []float64
+		err := testbed.InNetNS(n.pods[0].netns, func() error {
 			c, err := dns.Dial("udp4", state.ResolverAddr+":53")
 			if err != nil {
 				return err
@@ -246,31 +249,31 @@ func (n *network) names(calls int) error {
 			defer func() { _ = c.Close() }()
 			for range calls {
 				q := new(dns.Msg).SetQuestion("web.default.drover.internal.", dns.TypeA)
-				began := time.Now()
+				begin := time.Now()
 				a, _, err := new(dns.Client).ExchangeWithConn(q, c)
 				if err != nil {
 					return err
 				}
 				if len(a.Answer) != 1 {
-					return fmt.Errorf("the service has no name: %s", a)
+					return fmt.Errorf("the service's name does not resolve: %s", a)
 				}
-				each = append(each, float64(time.Since(began))/float64(time.Microsecond))
+				samples = append(samples, float64(time.Since(begin))/float64(time.Microsecond))
 			}
 			return nil
 		})
 		if err != nil {
 			return err
 		}
-		took.add(gauge.Median(each))
+		took.add(gauge.Median(samples))
 	}
 	return nil
 }
 
-// setUp measures how long an allocation waits for its network, on a node that has some already.
-func (n *network) setUp() error {
+// measurePodSetup measures how long it takes to set up an allocation's network on a node that already has others.
+func (n *networkBench) measurePodSetup() error {
 	const pods = 50
-	took := n.bound("pod-network", "ms", atMost, 2)
-	host, _ := netip.AddrFromSlice(n.h.Wire.HostIP().To4())
+	took := n.newTarget("pod-network", "ms", atMost, 2)
+	host, _ := netip.AddrFromSlice(n.bed.Wire.HostIP().To4())
 	net, err := podnet.Open(podnet.Config{
 		Range: netip.MustParsePrefix(state.DefaultPodRange), Number: 1000, HostIP: host, MTU: 1500,
 		Dir: filepath.Join(n.dir, "pods"), Log: hclog.NewNullLogger(), Event: func(string, string) {},
@@ -279,15 +282,15 @@ func (n *network) setUp() error {
 		return err
 	}
 	for range n.runs {
-		var each []float64
+		var samples []float64
 		for i := range pods {
-			began := time.Now()
+			begin := time.Now()
 			if err := net.AddPod(context.Background(), podnet.Pod{AllocID: fmt.Sprint(i), Slot: i + 1}); err != nil {
 				return errors.Join(err, net.Close())
 			}
-			each = append(each, time.Since(began).Seconds()*1000)
+			samples = append(samples, time.Since(begin).Seconds()*1000)
 		}
-		took.add(gauge.Median(each))
+		took.add(gauge.Median(samples))
 		for i := range pods {
 			if err := net.RemovePod(context.Background(), fmt.Sprint(i)); err != nil {
 				return errors.Join(err, net.Close())
@@ -297,8 +300,8 @@ func (n *network) setUp() error {
 	return net.Close()
 }
 
-// routePlainly has two machines send each other's packets of the pods as they are, until undo is called.
-func routePlainly(a, b netPod) (undo func() error, err error) {
+// addPlainRoutes routes the packets between two pods without encapsulation, until undo is called.
+func addPlainRoutes(a, b netPod) (undo func() error, err error) {
 	var undos []func() error
 	undo = func() (err error) {
 		for _, u := range undos {
@@ -306,8 +309,8 @@ func routePlainly(a, b netPod) (undo func() error, err error) {
 		}
 		return err
 	}
-	for _, way := range [][2]netPod{{a, b}, {b, a}} {
-		ns, err := netns.GetFromPath(way[0].machine.Network())
+	for _, pair := range [][2]netPod{{a, b}, {b, a}} {
+		ns, err := netns.GetFromPath(pair[0].machine.NetNS())
 		if err != nil {
 			return nil, errors.Join(err, undo())
 		}
@@ -315,8 +318,8 @@ func routePlainly(a, b netPod) (undo func() error, err error) {
 		if err := errors.Join(err, ns.Close()); err != nil {
 			return nil, errors.Join(err, undo())
 		}
-		route := &netlink.Route{Gw: way[1].machine.IP,
-			Dst: &net.IPNet{IP: net.ParseIP(way[1].addr).To4(), Mask: net.CIDRMask(32, 32)}}
+		route := &netlink.Route{Gw: pair[1].machine.IP,
+			Dst: &net.IPNet{IP: net.ParseIP(pair[1].addr).To4(), Mask: net.CIDRMask(32, 32)}}
 		if err := h.RouteAdd(route); err != nil {
 			return nil, errors.Join(err, undo())
 		}
@@ -325,10 +328,10 @@ func routePlainly(a, b netPod) (undo func() error, err error) {
 	return undo, nil
 }
 
-// send is how many megabytes a second one allocation sends another.
+// send sends size bytes from one allocation to another and returns the throughput in MB/s.
 func send(from, to netPod, size int64) (float64, error) {
 	var l net.Listener
-	err := testbed.Within(to.netns, func() (err error) {
+	err := testbed.InNetNS(to.netns, func() (err error) {
 		l, err = net.Listen("tcp4", to.addr+":0")
 		return err
 	})
@@ -342,8 +345,8 @@ func send(from, to netPod, size int64) (float64, error) {
 			got, _ = io.Copy(io.Discard, c)
 		}
 	})
-	began := time.Now()
-	err = testbed.Within(from.netns, func() error {
+	begin := time.Now()
+	err = testbed.InNetNS(from.netns, func() error {
 		c, err := net.Dial("tcp4", l.Addr().String())
 		if err != nil {
 			return err
@@ -352,13 +355,13 @@ func send(from, to netPod, size int64) (float64, error) {
 		return errors.Join(err, c.Close())
 	})
 	if err != nil {
-		return 0, errors.Join(err, l.Close()) // which ends the sink, too
+		return 0, errors.Join(err, l.Close()) // closing the listener also stops the sink
 	}
 	sink.Wait()
 	if got != size {
 		return 0, errors.Join(fmt.Errorf("%d of %d bytes arrived", got, size), l.Close())
 	}
-	return float64(size) / 1e6 / time.Since(began).Seconds(), l.Close()
+	return float64(size) / 1e6 / time.Since(begin).Seconds(), l.Close()
 }
 
 type zeros struct{}

@@ -18,33 +18,34 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Bounds of plain jobs and those with a constraint, on a fleet of boundNodes.
+// Targets for jobs of the shapes plain and constraint on targetNodes nodes.
 const (
-	boundNodes  = 5000
-	boundSingle = 150 // µs of processor time for each allocation of jobs of one
-	boundLarge  = 8   // the same, of jobs of 100 and more
-	boundFit    = 0.2 // percentage points between how it packs and the best fit for each allocation
+	targetNodes  = 5000
+	targetSingle = 150 // µs of CPU time per allocation, for jobs with one allocation
+	targetLarge  = 8   // the same, for jobs with 100 or more
+	targetFit    = 0.2 // percentage points between the scheduler's packing and an exhaustive best fit
 )
 
-// schedFlags measures the planner as the leader runs it: from the snapshot that the last plan led to, moved forward by
-// what changed. What applies the plans in between is not counted.
+// schedFlags sets up the benchmark of the scheduler, which runs it as the leader does: incrementally, from the snapshot
+// that the previous plan produced. The time to apply the plans is not counted.
 func schedFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
-	b.repeated(f)
-	nodes := f.Int("nodes", boundNodes, "nodes")
-	only := f.String("shape", strings.Join(shapes, ","), "what jobs ask for")
-	counts := f.String("count", "1,100,1000", fmt.Sprintf("allocations of each job; there are %d in all", placements))
+	b.addRunsFlag(f)
+	nodes := f.Int("nodes", targetNodes, "nodes")
+	only := f.String("shape", strings.Join(shapes, ","), "placement rules of the jobs, separated by commas")
+	counts := f.String("count", "1,100,1000",
+		fmt.Sprintf("numbers of allocations per job, separated by commas; each case places %d in total", placements))
 	return func(ctx context.Context) error {
 		if *nodes < 1 {
-			return errors.New("--nodes wants 1 or more")
+			return errors.New("--nodes must be at least 1")
 		}
 		for _, shape := range strings.Split(*only, ",") {
 			if !slices.Contains(shapes, shape) {
-				return fmt.Errorf("there is no shape %q; there are %s", shape, strings.Join(shapes, ", "))
+				return fmt.Errorf("unknown shape %q; choose from %s", shape, strings.Join(shapes, ", "))
 			}
 			for _, text := range strings.Split(*counts, ",") {
 				count, err := strconv.Atoi(text)
 				if err != nil || count < 1 || count > placements {
-					return fmt.Errorf("--count wants numbers from 1 to %d, not %q", placements, text)
+					return fmt.Errorf("--count must list numbers from 1 to %d, got %q", placements, text)
 				}
 				if err := measureRow(ctx, b, *nodes, shape, count); err != nil {
 					return err
@@ -55,21 +56,21 @@ func schedFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 	}
 }
 
-// measureRow measures one shape and size of jobs.
+// measureRow measures jobs of one shape and size.
 func measureRow(ctx context.Context, b *bench, nodes int, shape string, count int) error {
 	name := fmt.Sprintf("%s-%d", shape, count)
-	cpu := b.figure(name, "µs")
+	cpu := b.newResult(name, "µs")
 	simple := shape == "plain" || shape == "constraint"
 	switch {
-	case !simple || nodes != boundNodes:
+	case !simple || nodes != targetNodes:
 	case count == 1:
-		cpu.sense, cpu.bound = atMost, boundSingle
+		cpu.direction, cpu.target = atMost, targetSingle
 	case count >= 100:
-		cpu.sense, cpu.bound = atMost, boundLarge
+		cpu.direction, cpu.target = atMost, targetLarge
 	}
-	var fit *figure
+	var fit *result
 	if simple {
-		fit = b.bound(name+"-packing", "points from best fit", atMost, boundFit)
+		fit = b.newTarget(name+"-packing", "points from best fit", atMost, targetFit)
 	}
 	for range b.runs {
 		if err := ctx.Err(); err != nil {
@@ -81,53 +82,53 @@ func measureRow(ctx context.Context, b *bench, nodes int, shape string, count in
 			fit.add(math.Abs(points))
 		}
 	}
-	say("%s: %v µs for each allocation", name, cpu.value())
+	logf("%s: %v µs per allocation", name, cpu.value())
 	return nil
 }
 
-// measurePlanner places jobs, and answers the processor time and how many percentage points fuller the nodes in use are
-// than after an exhaustive search for the best fit.
+// measurePlanner places jobs. It returns the CPU time, and by how many percentage points the used nodes are fuller than
+// after an exhaustive search for the best fit.
 func measurePlanner(nodes int, shape string, jobs, count int) (cpu time.Duration, points float64) {
-	w := newWorld(nodes)
-	// A term's first look at the fleet is not counted.
-	_, cur, _ := sched.Reconcile(w.store.Snapshot(), sched.NewCursor(sched.Options{}), w.now)
-	best := placesOf(w.store.Snapshot(), nodes)
-	w.submit(shape, jobs, count)
-	runtime.LockOSThread() // its processor time is counted
+	fx := newFixture(nodes)
+	// The first pass over the nodes in a leader's term is not counted.
+	_, cur, _ := sched.Reconcile(fx.store.Snapshot(), sched.NewCursor(sched.Options{}), fx.now)
+	best := binsOf(fx.store.Snapshot(), nodes)
+	fx.submit(shape, jobs, count)
+	runtime.LockOSThread() // the CPU time is measured per thread
 	defer runtime.UnlockOSThread()
-	perByte := collectorCost()
+	perByte := gcCost()
 	var allocated uint64
 	for placed := 0; placed < jobs*count; {
 		before := allocatedBytes()
-		began := processor(unix.CLOCK_THREAD_CPUTIME_ID)
-		cmds, next, _ := sched.Reconcile(w.store.Snapshot(), cur, w.now)
-		cpu += processor(unix.CLOCK_THREAD_CPUTIME_ID) - began
+		begin := cpuTime(unix.CLOCK_THREAD_CPUTIME_ID)
+		cmds, next, _ := sched.Reconcile(fx.store.Snapshot(), cur, fx.now)
+		cpu += cpuTime(unix.CLOCK_THREAD_CPUTIME_ID) - begin
 		allocated += allocatedBytes() - before
 		cur = next
 		if len(cmds) == 0 {
 			panic(fmt.Sprintf("%d of %d allocations were placed", placed, jobs*count))
 		}
-		result := w.apply(cmds[0].(state.ApplyPlan)).(state.PlanResult)
+		result := fx.apply(cmds[0].(state.ApplyPlan)).(state.PlanResult)
 		if len(result.Dropped) > 0 {
-			panic(fmt.Sprintf("an allocation was refused: %+v", result.Dropped[0]))
+			panic(fmt.Sprintf("a placement was rejected: %+v", result.Dropped[0]))
 		}
 		placed += result.Placed
 	}
 	cpu += time.Duration(perByte * float64(allocated))
 	if shape == "plain" || shape == "constraint" {
-		exhaust(best, shape == "constraint", jobs, count)
-		points = packing(placesOf(w.store.Snapshot(), nodes)) - packing(best)
+		exhaustiveFit(best, shape == "constraint", jobs, count)
+		points = packing(binsOf(fx.store.Snapshot(), nodes)) - packing(best)
 	}
 	return cpu, points
 }
 
-// collectorCost is what each byte that is allocated costs the collector: it goes through all that lives each time that
-// as much was allocated.
-func collectorCost() (perByte float64) {
-	runtime.GC() // also ends what is under way
-	before := processor(unix.CLOCK_PROCESS_CPUTIME_ID)
+// gcCost returns the garbage collector's cost per allocated byte, in nanoseconds. The collector scans the live heap
+// each time that the same amount has been allocated.
+func gcCost() (perByte float64) {
+	runtime.GC() // finishes any cycle in progress
+	before := cpuTime(unix.CLOCK_PROCESS_CPUTIME_ID)
 	runtime.GC()
-	used := processor(unix.CLOCK_PROCESS_CPUTIME_ID) - before
+	used := cpuTime(unix.CLOCK_PROCESS_CPUTIME_ID) - before
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return float64(used) / float64(m.HeapAlloc)
@@ -139,11 +140,11 @@ func allocatedBytes() uint64 {
 	return m.TotalAlloc
 }
 
-// processor is the processor time of this process or thread.
-func processor(clock int32) time.Duration {
+// cpuTime returns the CPU time of this process or thread.
+func cpuTime(clock int32) time.Duration {
 	var t unix.Timespec
 	if err := unix.ClockGettime(clock, &t); err != nil {
-		panic(err) // the clocks are Linux's own
+		panic(err) // Linux always has these clocks
 	}
 	return time.Duration(t.Nano())
 }

@@ -6,17 +6,17 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// place is a node for the exhaustive search.
-type place struct {
+// bin is a node in the exhaustive search.
+type bin struct {
 	size           state.NodeResources
 	cpu, memory    int // in use
 	disk           int
 	eligible, used bool
 }
 
-// placesOf reads what is in use on every node.
-func placesOf(snap *state.Snapshot, nodes int) []place {
-	out := make([]place, nodes)
+// binsOf returns the resource usage of every node.
+func binsOf(snap *state.Snapshot, nodes int) []bin {
+	out := make([]bin, nodes)
 	for i := range out {
 		out[i].size = sizes[i%len(sizes)]
 		out[i].eligible = rack(i) < eligibleBelow
@@ -27,61 +27,61 @@ func placesOf(snap *state.Snapshot, nodes int) []place {
 	return out
 }
 
-func (m *place) take(cpu, memory, disk int) {
-	m.cpu = m.cpu + cpu
-	m.memory = m.memory + memory
-	m.disk = m.disk + disk
-	m.used = true
+func (b *bin) take(cpu, memory, disk int) {
+	b.cpu += cpu
+	b.memory += memory
+	b.disk += disk
+	b.used = true
 }
 
-// exhaust places the same jobs as a world by looking at every node for every allocation: best fit, less one count-th
-// for each allocation of the job that is there already. It is the rule of the planner, as plainly as can be.
-func exhaust(places []place, constrained bool, jobs, count int) {
+// exhaustiveFit places the same jobs as fixture.submit by scoring every node for every allocation: best fit, minus a
+// penalty for each allocation of the same job on the node. It is the simplest form of the scheduler's rule.
+func exhaustiveFit(bins []bin, constrained bool, jobs, count int) {
 	for j := range jobs {
-		cpu, memory := ask(j)
-		there := make([]int, len(places))
+		cpu, memory := jobResources(j)
+		sameJob := make([]int, len(bins))
 		for range count {
 			best, score := -1, math.Inf(-1)
-			for i := range places {
-				m := &places[i]
-				if (constrained && !m.eligible) || !m.fits(cpu, memory) {
+			for i := range bins {
+				b := &bins[i]
+				if (constrained && !b.eligible) || !b.fits(cpu, memory) {
 					continue
 				}
-				if s := m.fit(cpu, memory) - float64(there[i]); s > score {
+				if s := b.fit(cpu, memory) - float64(sameJob[i]); s > score {
 					best, score = i, s
 				}
 			}
-			places[best].take(cpu, memory, taskDisk)
-			there[best]++
+			bins[best].take(cpu, memory, taskDisk)
+			sameJob[best]++
 		}
 	}
 }
 
-func (m *place) fits(cpu, memory int) bool {
-	return m.cpu+cpu <= m.size.CPU && m.memory+memory <= m.size.MemoryMB && m.disk+taskDisk <= m.size.DiskMB
+func (b *bin) fits(cpu, memory int) bool {
+	return b.cpu+cpu <= b.size.CPU && b.memory+memory <= b.size.MemoryMB && b.disk+taskDisk <= b.size.DiskMB
 }
 
-// fit is BestFit v3: 1 when cpu and memory are used up together, 0 on an empty node.
-func (m *place) fit(cpu, memory int) float64 {
-	freeCPU := 1 - float64(m.cpu+cpu)/float64(m.size.CPU)
-	freeMemory := 1 - float64(m.memory+memory)/float64(m.size.MemoryMB)
+// fit returns the BestFit v3 score: 1 if CPU and memory are both used up, and 0 on an empty node.
+func (b *bin) fit(cpu, memory int) float64 {
+	freeCPU := 1 - float64(b.cpu+cpu)/float64(b.size.CPU)
+	freeMemory := 1 - float64(b.memory+memory)/float64(b.size.MemoryMB)
 	return (20 - math.Exp(math.Ln10*freeCPU) - math.Exp(math.Ln10*freeMemory)) / 18
 }
 
-// packing is how much of the places in use is used, in percent: the mean of cpu and memory.
-func packing(places []place) float64 {
+// packing returns the utilization of the used nodes in percent, as the mean of CPU and memory.
+func packing(bins []bin) float64 {
 	used := 0
 	cpu := 0
 	memory := 0
 	allCPU := 0
 	allMemory := 0
-	for _, m := range places {
-		if m.used {
-			used = used + 1
-			cpu = cpu + m.cpu
-			memory = memory + m.memory
-			allCPU = allCPU + m.size.CPU
-			allMemory = allMemory + m.size.MemoryMB
+	for _, b := range bins {
+		if b.used {
+			used++
+			cpu += b.cpu
+			memory += b.memory
+			allCPU += b.size.CPU
+			allMemory += b.size.MemoryMB
 		}
 	}
 	if used == 0 {

@@ -12,10 +12,10 @@ const (
 	racks       = 25
 	placements  = 10_000
 	taskDisk    = 10  // MiB
-	maxPartFull = 0.5 // of a node, before the first job comes
+	maxPartFull = 0.5 // fraction of a node that may be in use before the first job
 )
 
-// sizes are the nodes of the fleet, in equal numbers.
+// sizes are the node sizes, which occur in equal numbers.
 var sizes = [...]state.NodeResources{
 	{CPU: 16_000, MemoryMB: 65_536, DiskMB: 500_000},
 	{CPU: 32_000, MemoryMB: 131_072, DiskMB: 500_000},
@@ -23,37 +23,37 @@ var sizes = [...]state.NodeResources{
 	{CPU: 48_000, MemoryMB: 98_304, DiskMB: 1_000_000},
 }
 
-// shapes are what jobs ask for beside resources.
+// shapes are the placement rules that jobs can use.
 var shapes = []string{"plain", "constraint", "distinct_hosts", "affinity", "spread"}
 
-// world is a store and what has been applied to it.
-type world struct {
+// fixture is a state store with the index and time for its next command.
+type fixture struct {
 	store *state.Store
 	index uint64
 	now   int64
 }
 
-// apply applies a command as the log would, and panics when it is refused: a benchmark's input is its own.
-func (w *world) apply(cmd state.Command) any {
-	w.index++
-	result := w.store.ApplyCommand(w.index, 1, cmd)
+// apply applies a command as the Raft log would. It panics if the command is rejected, which is a bug in the benchmark.
+func (fx *fixture) apply(cmd state.Command) any {
+	fx.index++
+	result := fx.store.ApplyCommand(fx.index, 1, cmd)
 	if err, refused := result.(error); refused {
 		panic(fmt.Sprintf("apply %T: %v", cmd, err))
 	}
 	return result
 }
 
-// newWorld makes a cluster of so many nodes, each with up to half of it in use.
-func newWorld(nodes int) *world {
-	w := &world{store: state.NewStore(), now: int64(time.Hour)}
-	w.apply(state.InitCluster{ClusterID: "bench", Time: w.now})
-	w.apply(state.Lead{NodeID: "leader", Time: w.now})
-	w.apply(state.RaiseLevel{Term: 1, Level: state.MaxLevel, Time: w.now})
+// newFixture returns a cluster of the given size in which up to half of each node is in use.
+func newFixture(nodes int) *fixture {
+	fx := &fixture{store: state.NewStore(), now: int64(time.Hour)}
+	fx.apply(state.InitCluster{ClusterID: "bench", Time: fx.now})
+	fx.apply(state.Lead{NodeID: "leader", Time: fx.now})
+	fx.apply(state.RaiseLevel{Term: 1, Level: state.MaxLevel, Time: fx.now})
 	for i := range nodes {
-		w.apply(state.RegisterNode{Time: w.now, Node: node(i)})
+		fx.apply(state.RegisterNode{Time: fx.now, Node: node(i)})
 	}
-	w.fill(nodes)
-	return w
+	fx.fill(nodes)
+	return fx
 }
 
 func nodeID(i int) string { return fmt.Sprintf("00000000-0000-4000-8000-%012d", i) }
@@ -76,35 +76,35 @@ func node(i int) *state.Node {
 	}
 }
 
-// rack gives every rack nodes of every size.
+// rack returns the rack of the i-th node. Every rack has nodes of every size.
 func rack(i int) string { return fmt.Sprintf("r%02d", i/len(sizes)%racks) }
 
-// fill has some allocations run here and there.
-func (w *world) fill(nodes int) {
+// fill places a random number of allocations on each node.
+func (fx *fixture) fill(nodes int) {
 	const cpu, memory = 1000, 4096
 	rng := rand.New(rand.NewPCG(1, uint64(nodes)))
 	var at []int
 	for i := range nodes {
 		r := sizes[i%len(sizes)]
-		most := min(float64(r.CPU)/cpu, float64(r.MemoryMB)/memory) * maxPartFull
-		for range int(rng.Float64() * (most + 1)) {
+		limit := min(float64(r.CPU)/cpu, float64(r.MemoryMB)/memory) * maxPartFull
+		for range int(rng.Float64() * (limit + 1)) {
 			at = append(at, i)
 		}
 	}
-	for from := 0; from < len(at); from += fillJob {
-		w.run(fmt.Sprintf("fill%d", from/fillJob), cpu, memory, at[from:min(from+fillJob, len(at))])
+	for from := 0; from < len(at); from += maxFillCount {
+		fx.run(fmt.Sprintf("fill%d", from/maxFillCount), cpu, memory, at[from:min(from+maxFillCount, len(at))])
 	}
 }
 
-// fillJob is how many allocations a job that was there before has at most.
-const fillJob = 2000
+// maxFillCount is the maximum number of allocations in a job that fill creates.
+const maxFillCount = 2000
 
-// run has allocations of a job run on some nodes, by a plan of its own.
-func (w *world) run(name string, cpu, memory int, at []int) {
-	w.apply(state.RegisterJob{Job: job(name, len(at), cpu, memory), Time: w.now})
-	snap := w.store.Snapshot()
+// run registers a job and places one allocation on each node listed in at, bypassing the scheduler.
+func (fx *fixture) run(name string, cpu, memory int, at []int) {
+	fx.apply(state.RegisterJob{Job: job(name, len(at), cpu, memory), Time: fx.now})
+	snap := fx.store.Snapshot()
 	row := snap.Job("default", name)
-	plan := state.ApplyPlan{Term: 1, Time: w.now, Seed: [16]byte([]byte(fmt.Sprintf("%-16s", name)))}
+	plan := state.ApplyPlan{Term: 1, Time: fx.now, Seed: [16]byte([]byte(fmt.Sprintf("%-16s", name)))}
 	rec := state.PlanRecord{
 		Namespace: row.Namespace, JobID: row.ID, JobModifyIndex: row.JobModifyIndex, TaskGroup: row.ID,
 	}
@@ -114,20 +114,20 @@ func (w *world) run(name string, cpu, memory int, at []int) {
 		rec.Node = append(rec.Node, k)
 	}
 	plan.Records = []state.PlanRecord{rec}
-	if got := w.apply(plan).(state.PlanResult); got.Placed != len(at) {
+	if got := fx.apply(plan).(state.PlanResult); got.Placed != len(at) {
 		panic(fmt.Sprintf("%s: placed %d of %d: %+v", name, got.Placed, len(at), got.Dropped[0]))
 	}
 }
 
-// ask is what the allocations of a job hold.
-func ask(job int) (cpu, memory int) {
+// jobResources returns the resources that each allocation of a job reserves.
+func jobResources(job int) (cpu, memory int) {
 	return [...]int{50, 100, 150, 250}[job%4], [...]int{128, 256, 512, 1024}[job/4%4]
 }
 
 // submit registers jobs of a shape.
-func (w *world) submit(shape string, jobs, count int) {
+func (fx *fixture) submit(shape string, jobs, count int) {
 	for i := range jobs {
-		cpu, memory := ask(i)
+		cpu, memory := jobResources(i)
 		j := job(fmt.Sprintf("job%05d", i), count, cpu, memory)
 		switch shape {
 		case "constraint":
@@ -142,11 +142,11 @@ func (w *world) submit(shape string, jobs, count int) {
 		case "spread":
 			j.Spreads = []state.Spread{{Attribute: "${meta.rack}", Weight: 50}}
 		}
-		w.apply(state.RegisterJob{Job: j, Time: w.now})
+		fx.apply(state.RegisterJob{Job: j, Time: fx.now})
 	}
 }
 
-// eligibleBelow is the first rack that jobs with a constraint may not use: half of them come before it.
+// eligibleBelow is the first rack that jobs with a constraint may not use. About half of the racks sort before it.
 const eligibleBelow = "r13"
 
 func job(name string, count, cpu, memory int) *state.Job {

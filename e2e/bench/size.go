@@ -9,10 +9,10 @@ import (
 	"strings"
 )
 
-// binary measures which part of the binary the network is, with the one library that it brought along. The release has
-// no symbols, so functions count, and all else in the same proportion.
-func (n *network) binary() error {
-	part := n.bound("binary", "MB", atMost, 2)
+// measureBinarySize estimates how much of the binary belongs to the network packages and their DNS library. A release
+// has no symbol table, so it sums the sizes of functions and assumes the same proportion for everything else.
+func (n *networkBench) measureBinarySize() error {
+	part := n.newTarget("binary", "MB", atMost, 2)
 	file, err := os.Stat(n.drover)
 	if err != nil {
 		return err
@@ -21,11 +21,11 @@ func (n *network) binary() error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = program.Close() }() // only read
+	defer func() { _ = program.Close() }() // opened read-only
 	text := program.Section(".text")
 	lines := program.Section(".gopclntab")
 	if text == nil || lines == nil {
-		return errors.New("the binary does not say where its functions are")
+		return errors.New("the binary has no function table")
 	}
 	data, err := lines.Data()
 	if err != nil {

@@ -17,46 +17,46 @@ import (
 )
 
 const (
-	maxOverview = 50 // ms that the overview of a large cluster may take
-	maxTabs     = 5  // percent of a core that boundTabs open tabs may cost the agent that they ask
-	boundTabs   = 20
-	asked       = 20 // times that each question is asked
+	maxOverview  = 50 // target for the overview of a large cluster, in ms
+	maxTabs      = 5  // target for the cost of targetTabs open tabs to their agent, in percent of a core
+	targetTabs   = 20
+	queryRepeats = 20 // number of times that each query is sent
 )
 
-// tabs are open pages of the web UI at one agent.
-type tabs struct {
+// uiBench measures open tabs of the web UI that use one agent.
+type uiBench struct {
 	*cluster
 	tabs, jobs, count, changes int
-	lasts                      time.Duration
+	duration                   time.Duration
 }
 
 func uiFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
-	b.repeated(f)
-	t := &tabs{}
-	nodes := f.Int("nodes", 5000, "simulated nodes")
+	b.addRunsFlag(f)
+	t := &uiBench{}
+	nodes := f.Int("nodes", 5000, "number of simulated nodes")
 	f.IntVar(&t.jobs, "jobs", 100, "jobs")
-	f.IntVar(&t.count, "count", 1000, "allocations of each job")
-	f.IntVar(&t.tabs, "tabs", boundTabs, "open tabs")
-	f.IntVar(&t.changes, "changes", 5, "allocations that fail, a second")
-	f.DurationVar(&t.lasts, "for", 20*time.Second, "how long the agent is watched, without tabs and with them")
+	f.IntVar(&t.count, "count", 1000, "number of allocations per job")
+	f.IntVar(&t.tabs, "tabs", targetTabs, "number of open tabs")
+	f.IntVar(&t.changes, "changes", 5, "allocation failures per second")
+	f.DurationVar(&t.duration, "for", 20*time.Second, "how long to observe the agent, first without and then with tabs")
 	return func(ctx context.Context) error {
-		if min(*nodes, t.jobs, t.count, t.tabs) < 1 || t.lasts < time.Second {
-			return errors.New("--nodes, --jobs, --count and --tabs want 1 or more, --for 1s or more")
+		if min(*nodes, t.jobs, t.count, t.tabs) < 1 || t.duration < time.Second {
+			return errors.New("--nodes, --jobs, --count and --tabs must be at least 1, and --for at least 1s")
 		}
-		plan := fleet.Plan{Nodes: *nodes, Copies: t.jobs * t.count, Health: true}
-		return b.onCluster(ctx, plan, func(c *cluster) error {
+		plan := fleet.Plan{Nodes: *nodes, Allocs: t.jobs * t.count, Health: true}
+		return b.withCluster(ctx, plan, func(c *cluster) error {
 			t.cluster = c
 			return t.measure(ctx, b)
 		})
 	}
 }
 
-func (t *tabs) measure(ctx context.Context, b *bench) error {
+func (t *uiBench) measure(ctx context.Context, b *bench) error {
 	job := func(i int) *state.Job { return fleet.Job("ui", "plain", i, t.count) }
 	if err := t.submit(ctx, t.jobs, job); err != nil {
 		return err
 	}
-	if err := t.settle(ctx, t.jobs*t.count); err != nil {
+	if err := t.waitRunning(ctx, t.jobs*t.count); err != nil {
 		return err
 	}
 	leader, err := t.servers.Leader(ctx)
@@ -64,24 +64,24 @@ func (t *tabs) measure(ctx context.Context, b *bench) error {
 		return err
 	}
 	for _, q := range []struct{ name, path string }{{"overview", "/v1/overview"}, {"topology", "/v1/topology"}} {
-		took := b.bound(q.name, "ms", atMost, maxOverview)
-		size := b.figure(q.name+"-size", "kB")
+		took := b.newTarget(q.name, "ms", atMost, maxOverview)
+		size := b.newResult(q.name+"-size", "kB")
 		if q.name != "overview" {
-			took.sense = ""
+			took.direction = ""
 		}
-		for range asked {
-			began := time.Now()
+		for range queryRepeats {
+			begin := time.Now()
 			n, err := fetch(ctx, leader.API.Addr()+q.path)
 			if err != nil {
 				return err
 			}
-			took.add(float64(time.Since(began).Microseconds()) / 1e3)
+			took.add(float64(time.Since(begin).Microseconds()) / 1e3)
 			size.add(float64(n) / 1e3)
 		}
 	}
-	idle := b.figure("agent-without-tabs", "% of a core")
-	cost := b.bound(fmt.Sprintf("cost-of-%d-tabs", t.tabs), "% of a core", atMost, maxTabs)
-	for range b.runs { // one collection of the heap costs as much as the tabs
+	idle := b.newResult("agent-without-tabs", "% of a core")
+	cost := b.newTarget(fmt.Sprintf("cost-of-%d-tabs", t.tabs), "% of a core", atMost, maxTabs)
+	for range b.runs { // repeat, because one garbage collection costs as much as the tabs
 		alone, err := t.watch(ctx, leader, 0)
 		if err != nil {
 			return err
@@ -96,14 +96,14 @@ func (t *tabs) measure(ctx context.Context, b *bench) error {
 	return nil
 }
 
-// watch is what part of a core an agent needs while so many tabs ask it and some allocations fail.
-func (t *tabs) watch(ctx context.Context, agent *fleet.Server, n int) (percent float64, err error) {
+// watch returns an agent's CPU usage, in percent of a core, while n tabs are open and allocations fail.
+func (t *uiBench) watch(ctx context.Context, agent *fleet.Server, n int) (percent float64, err error) {
 	before, err := agent.Usage()
 	if err != nil {
 		return 0, err
 	}
-	began := time.Now()
-	open, closeAll := context.WithTimeout(ctx, t.lasts)
+	begin := time.Now()
+	open, closeAll := context.WithTimeout(ctx, t.duration)
 	defer closeAll()
 	var g errgroup.Group
 	for i := range n {
@@ -113,16 +113,16 @@ func (t *tabs) watch(ctx context.Context, agent *fleet.Server, n int) (percent f
 		if _, err := t.agents.Fail(t.changes); err != nil {
 			return 0, err
 		}
-		_ = pause.For(open, time.Second) // it ends with the tabs
+		_ = pause.For(open, time.Second) // the loop condition checks the context
 	}
 	if err := g.Wait(); err != nil {
 		return 0, err
 	}
 	after, err := agent.Usage()
-	return 100 * (after.CPU - before.CPU).Seconds() / time.Since(began).Seconds(), err
+	return 100 * (after.CPU - before.CPU).Seconds() / time.Since(begin).Seconds(), err
 }
 
-// tab asks as a page does: it listens for changes, and reads the overview again at most once a second.
+// tab simulates a browser tab: it streams events and reloads the overview at most once per second.
 func tab(ctx context.Context, addr string, after time.Duration) error {
 	var g errgroup.Group
 	g.Go(func() error {
@@ -140,7 +140,7 @@ func tab(ctx context.Context, addr string, after time.Duration) error {
 	return g.Wait()
 }
 
-// fetch reads an answer and returns its size. It is no error when ctx ends first.
+// fetch reads a response and returns its size. It returns no error if ctx is done first.
 func fetch(ctx context.Context, url string) (size int64, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
 	if err != nil {

@@ -19,23 +19,23 @@ import (
 )
 
 const (
-	// patience is how long one request may take: longer than a busy machine needs, and than a user waits.
-	patience = 5 * time.Second
-	// rounds is how often a request tries every address that there is before it gives up.
-	rounds = 3
+	// requestTimeout limits one request. It is longer than a busy host needs, and longer than a user would wait.
+	requestTimeout = 5 * time.Second
+	// maxRounds is how many times a request tries every known address before it fails.
+	maxRounds = 3
 )
 
-// Tally is what became of the requests.
-type Tally struct {
-	Asked    int
-	Refused  int            // addresses that refused a connection, so that the next one was asked
-	Failed   int            // requests that nobody accepted, or that broke after somebody had
-	Why      error          // of the first that failed
-	Versions map[string]int // answers by the version of the program
-	Fewest   int            // addresses that there were at the worst time
+// Stats summarizes the outcome of the requests.
+type Stats struct {
+	Requests int
+	Refused  int            // refused connections, after which the next address was tried
+	Failed   int            // requests that no address accepted, or that failed after connecting
+	FirstErr error          // error of the first failed request
+	Versions map[string]int // number of responses by program version
+	MinAddrs int            // smallest number of healthy addresses seen
 }
 
-// Caller asks the healthy allocations of a job in turn, over a new connection each time.
+// Caller sends requests to the healthy allocations of a job in turn, each over a new connection.
 type Caller struct {
 	client *http.Client
 	cancel context.CancelFunc
@@ -44,16 +44,16 @@ type Caller struct {
 	mu    sync.Mutex
 	addrs []string
 	next  int
-	tally Tally
+	stats Stats
 }
 
-// Start begins to ask that many times a second, once the job has an allocation that serves. An agent tells the
-// addresses: they are watched as a proxy would.
+// Start starts sending perSecond requests per second. The job must already have a healthy allocation. Like a proxy, the
+// Caller watches the addresses through an agent.
 func Start(ctx context.Context, agent *api.Client, job string, perSecond int) (*Caller, error) {
 	ctx, cancel := context.WithCancel(ctx)
-	c := &Caller{cancel: cancel, tally: Tally{Versions: map[string]int{}}}
-	c.client = &http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}
-	index, err := c.learn(ctx, agent, job, 0)
+	c := &Caller{cancel: cancel, stats: Stats{Versions: map[string]int{}}}
+	c.client = &http.Client{Timeout: requestTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
+	index, err := c.refresh(ctx, agent, job, 0)
 	if err == nil && len(c.addrs) == 0 {
 		err = fmt.Errorf("job %s has no healthy allocation", job)
 	}
@@ -61,40 +61,40 @@ func Start(ctx context.Context, agent *api.Client, job string, perSecond int) (*
 		cancel()
 		return nil, err
 	}
-	c.tally.Fewest = len(c.addrs)
+	c.stats.MinAddrs = len(c.addrs)
 	c.wg.Go(func() {
 		for ctx.Err() == nil {
-			if index, err = c.learn(ctx, agent, job, index); err != nil {
-				_ = pause.For(ctx, 50*time.Millisecond) // ctx is looked at next
+			if index, err = c.refresh(ctx, agent, job, index); err != nil {
+				_ = pause.For(ctx, 50*time.Millisecond) // the loop condition checks ctx
 			}
 		}
 	})
-	c.wg.Go(func() { c.knock(ctx, perSecond) })
+	c.wg.Go(func() { c.run(ctx, perSecond) })
 	return c, nil
 }
 
-// learn waits for news of the job's allocations after an index, and notes where to ask.
-func (c *Caller) learn(ctx context.Context, agent *api.Client, job string, after uint64) (uint64, error) {
+// refresh waits for the job's allocations to change after an index, updates the addresses and returns the new index.
+func (c *Caller) refresh(ctx context.Context, agent *api.Client, job string, after uint64) (uint64, error) {
 	allocs, meta, err := agent.JobAllocations(ctx, job, api.QueryOptions{Index: after, Wait: 10 * time.Second})
 	if err != nil {
 		return after, err
 	}
 	var addrs []string
-	for _, x := range allocs {
-		if x.DesiredStatus == state.DesiredRun && x.ClientStatus == state.ClientRunning && len(x.Ports) > 0 &&
-			x.Health == state.HealthHealthy {
-			addrs = append(addrs, net.JoinHostPort(x.Ports[0].HostIP, fmt.Sprint(x.Ports[0].HostPort)))
+	for _, a := range allocs {
+		if a.DesiredStatus == state.DesiredRun && a.ClientStatus == state.ClientRunning && len(a.Ports) > 0 &&
+			a.Health == state.HealthHealthy {
+			addrs = append(addrs, net.JoinHostPort(a.Ports[0].HostIP, fmt.Sprint(a.Ports[0].HostPort)))
 		}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.addrs = addrs
-	c.tally.Fewest = min(c.tally.Fewest, len(addrs))
+	c.stats.MinAddrs = min(c.stats.MinAddrs, len(addrs))
 	return meta.Index, nil
 }
 
-// knock sends requests at a steady rate, whether earlier ones have been answered or not.
-func (c *Caller) knock(ctx context.Context, perSecond int) {
+// run sends requests at a steady rate, whether or not earlier ones have completed.
+func (c *Caller) run(ctx context.Context, perSecond int) {
 	t := time.NewTicker(time.Second / time.Duration(perSecond))
 	defer t.Stop()
 	for {
@@ -102,19 +102,19 @@ func (c *Caller) knock(ctx context.Context, perSecond int) {
 		case <-ctx.Done():
 			return
 		case <-t.C:
-			c.wg.Go(func() { c.ask(context.WithoutCancel(ctx)) }) // what has begun is counted
+			c.wg.Go(func() { c.send(context.WithoutCancel(ctx)) }) // a started request must complete and be counted
 		}
 	}
 }
 
-// ask sends one request, to the next address when one refuses the connection.
-func (c *Caller) ask(ctx context.Context) {
+// send sends one request. If an address refuses the connection, it tries the next one.
+func (c *Caller) send(ctx context.Context) {
 	version := ""
 	refused := 0
-	err := errors.New("there is no address to ask")
+	err := errors.New("no healthy address")
 	for {
-		addr, known := c.address()
-		if refused >= rounds*known {
+		addr, known := c.nextAddress()
+		if refused >= maxRounds*known {
 			break
 		}
 		if version, err = c.get(ctx, addr); !errors.Is(err, syscall.ECONNREFUSED) {
@@ -124,20 +124,20 @@ func (c *Caller) ask(ctx context.Context) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.tally.Asked++
-	c.tally.Refused += refused
+	c.stats.Requests++
+	c.stats.Refused += refused
 	if err == nil {
-		c.tally.Versions[version]++
+		c.stats.Versions[version]++
 		return
 	}
-	c.tally.Failed++
-	if c.tally.Why == nil {
-		c.tally.Why = fmt.Errorf("request %d: %w", c.tally.Asked, err)
+	c.stats.Failed++
+	if c.stats.FirstErr == nil {
+		c.stats.FirstErr = fmt.Errorf("request %d: %w", c.stats.Requests, err)
 	}
 }
 
-// address is whom to ask next, and of how many.
-func (c *Caller) address() (string, int) {
+// nextAddress returns the next address to try and the number of known addresses.
+func (c *Caller) nextAddress() (string, int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.addrs) == 0 {
@@ -156,23 +156,23 @@ func (c *Caller) get(ctx context.Context, addr string) (version string, err erro
 	if err != nil {
 		return "", err
 	}
-	defer func() { _ = res.Body.Close() }() // read to its end
-	var answer struct{ Version string }
-	return answer.Version, json.NewDecoder(io.LimitReader(res.Body, 1<<16)).Decode(&answer)
+	defer func() { _ = res.Body.Close() }() // nothing to flush
+	var body struct{ Version string }
+	return body.Version, json.NewDecoder(io.LimitReader(res.Body, 1<<16)).Decode(&body)
 }
 
-// Tally is the count so far.
-func (c *Caller) Tally() Tally {
+// Stats returns the results so far.
+func (c *Caller) Stats() Stats {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	t := c.tally
+	t := c.stats
 	t.Versions = maps.Clone(t.Versions)
 	return t
 }
 
-// Stop ends the asking, waits for the last answers, and returns the count.
-func (c *Caller) Stop() Tally {
+// Stop stops sending, waits for outstanding requests and returns the results.
+func (c *Caller) Stop() Stats {
 	c.cancel()
 	c.wg.Wait()
-	return c.Tally()
+	return c.Stats()
 }

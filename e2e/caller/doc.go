@@ -1,3 +1,3 @@
-// Package caller asks a service without pause, as its users do, and counts: the witness that nobody notices a roll-out
-// or a drain. Used by the demo and the end-to-end tests.
+// Package caller sends continuous traffic to a service and counts the outcomes. The demo and the end-to-end tests use
+// it to show that clients do not notice a deployment or a drain.
 package caller

@@ -14,23 +14,23 @@ import (
 	"github.com/drover-io/drover/internal/testing/image"
 )
 
-// asides are subcommands for the shell of a story.
-func asides() []string { return []string{"newest", "image", "get", "serve"} }
+// helperCommands returns the subcommands that implement the shell functions of a story.
+func helperCommands() []string { return []string{"newest", "image", "get", "serve"} }
 
-// aside runs one.
-func aside(what string, args []string) error {
+// runHelper runs one of helperCommands.
+func runHelper(name string, args []string) error {
 	switch {
-	case what == "newest" && len(args) == 1:
+	case name == "newest" && len(args) == 1:
 		return newest(os.Stdin, args[0])
-	case what == "image" && len(args) >= 3 && len(args) <= 4:
+	case name == "image" && len(args) >= 3 && len(args) <= 4:
 		return writeImage(args[0], args[1], args[2], append(args[3:], "1")[0])
-	case what == "get" && len(args) == 1:
+	case name == "get" && len(args) == 1:
 		return get(args[0])
-	case what == "serve" && len(args) == 2:
+	case name == "serve" && len(args) == 2:
 		srv := &http.Server{Addr: args[0], Handler: http.FileServer(http.Dir(args[1])), ReadHeaderTimeout: time.Minute}
 		return srv.ListenAndServe()
 	}
-	return fmt.Errorf("%s %q: see e2e/cli/doc.go", what, args)
+	return fmt.Errorf("invalid arguments for %s: %q; see e2e/cli/doc.go", name, args)
 }
 
 // newest prints the ID of the newest allocation with a name, from the output of `alloc status -json`.
@@ -46,13 +46,13 @@ func newest(in io.Reader, name string) error {
 		}
 	}
 	if best == nil {
-		return fmt.Errorf("there is no allocation %s", name)
+		return fmt.Errorf("allocation %s not found", name)
 	}
 	_, err := fmt.Println(best.ID)
 	return err
 }
 
-// writeImage writes an image of a program as docker save does. Versions differ.
+// writeImage writes an image of a program in the format of `docker save`. Each version has a different digest.
 func writeImage(program, ref, path, version string) error {
 	img, err := image.Build(program, image.Config{Env: []string{"PATH=/bin", "HELLO_VERSION=" + version}})
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/drover-io/drover/internal/testing/story"
 )
 
-func TestCallsOfALine(t *testing.T) {
+func TestCommandsInLine(t *testing.T) {
 	commands := []command{{Path: "drover"}, {Path: "drover job"}, {Path: "drover job status"}, {Path: "drover version"},
 		{Path: "drover alloc"}, {Path: "drover alloc logs"}}
 	for line, want := range map[string][]string{
@@ -25,7 +25,7 @@ func TestCallsOfALine(t *testing.T) {
 	} {
 		var got []string
 		for _, c := range story.Calls("drover", line) {
-			got = append(got, named(commands, c))
+			got = append(got, commandPath(commands, c))
 		}
 		if !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %q, want %q", line, got, want)
@@ -33,22 +33,22 @@ func TestCallsOfALine(t *testing.T) {
 	}
 }
 
-func TestACommandWithoutACaseIsMissing(t *testing.T) {
+func TestCoverageGaps(t *testing.T) {
 	commands := []command{{Path: "drover", Holder: true}, {Path: "drover version", JSON: true}, {Path: "drover run"}}
 	proofs := map[string]*story.Proof{}
 	story.Prove(proofs, "drover", "$ drover version\nDrover 1\n\n$ drover version x\nError: no\n[exit 1]\n\n"+
 		"$ drover nope\nError: no\n[exit 127]\n\n$ drover run | tail -1\nError: no\n",
-		func(words []string) string { return named(commands, words) })
+		func(words []string) string { return commandPath(commands, words) })
 	want := []string{"drover version: no story with --json", "drover run: no story in which it succeeds",
 		"drover run: no story in which it is used wrongly"}
-	if got := missing(proofs, commands); !reflect.DeepEqual(got, want) {
+	if got := missingCases(proofs, commands); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
-// TestEveryExampleRuns: a story, or a test of containers and load, names each job file of examples/.
+// TestEveryExampleRuns checks that each job file in examples/ is used by a story or an end-to-end test.
 func TestEveryExampleRuns(t *testing.T) {
-	var told strings.Builder
+	var sources strings.Builder
 	for _, pattern := range []string{"testdata/*.txt", "../*_test.go"} {
 		files, err := filepath.Glob(pattern)
 		if err != nil || len(files) == 0 {
@@ -59,16 +59,16 @@ func TestEveryExampleRuns(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			told.Write(text)
+			sources.Write(text)
 		}
 	}
 	examples, err := filepath.Glob("../../examples/*.nomad.hcl")
 	if err != nil || len(examples) == 0 {
-		t.Fatal("there are no examples", err)
+		t.Fatal("no examples found", err)
 	}
 	for _, file := range examples {
-		if name := "examples/" + filepath.Base(file); !strings.Contains(told.String(), name) {
-			t.Errorf("nothing runs %s", name)
+		if name := "examples/" + filepath.Base(file); !strings.Contains(sources.String(), name) {
+			t.Errorf("no story or test runs %s", name)
 		}
 	}
 }

@@ -22,8 +22,8 @@ type command struct {
 	Holder bool
 }
 
-// unproven lists what the stories do not cover.
-func unproven(ctx context.Context, o options) ([]string, error) {
+// coverageGaps returns the commands and cases that no story covers.
+func coverageGaps(ctx context.Context, o options) ([]string, error) {
 	out, err := exec.CommandContext(ctx, o.drover, "docs", "tree", "--json").Output()
 	if err != nil {
 		return nil, fmt.Errorf("list the commands: %w", err)
@@ -42,13 +42,13 @@ func unproven(ctx context.Context, o options) ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		story.Prove(proofs, "drover", string(text), func(words []string) string { return named(commands, words) })
+		story.Prove(proofs, "drover", string(text), func(words []string) string { return commandPath(commands, words) })
 	}
-	return missing(proofs, commands), nil
+	return missingCases(proofs, commands), nil
 }
 
-// named finds the command that some words name.
-func named(commands []command, words []string) string {
+// commandPath returns the path of the command that words invoke.
+func commandPath(commands []command, words []string) string {
 	path := "drover"
 	for _, w := range words {
 		if strings.HasPrefix(w, "-") {
@@ -62,7 +62,7 @@ func named(commands []command, words []string) string {
 	return path
 }
 
-func missing(proofs map[string]*story.Proof, commands []command) []string {
+func missingCases(proofs map[string]*story.Proof, commands []command) []string {
 	var out []string
 	for _, c := range commands {
 		p := proofs[c.Path]
@@ -82,7 +82,7 @@ func missing(proofs map[string]*story.Proof, commands []command) []string {
 	return out
 }
 
-// difference shows where two texts differ, "" if they do not.
+// difference returns a diff of two texts, or "" if they are equal.
 func difference(want, got string) string {
 	if want == got {
 		return ""

@@ -1,25 +1,26 @@
-// Command cli tells the stories of testdata: command lines with what they print. A shell types them to a real cluster
-// of three servers and two clients. It fails when the output differs, and when a command of the binary has no story in
-// which it succeeds, none in which it is used wrongly or, if it has --json, none with that. `-rewrite` accepts the
-// output; `-story NAME` tells only some stories.
+// Command cli runs the stories in testdata. A story is a transcript of shell commands and their expected output, which
+// is run against a real cluster of three servers and two workers. The program fails if the output differs, or if a
+// drover command lacks a story in which it succeeds, one in which it is used incorrectly or, if it has --json, one with
+// that flag. `-rewrite` accepts the current output, and `-story NAME` runs only the named stories.
 //
-// The shell runs in testdata, with drover first in its PATH. Beside what package story knows:
+// The shell runs in testdata, with drover first in its PATH. In addition to the syntax of package story, these lines
+// are supported:
 //
 //	= web 2 running    waits until two allocations of the job web have that client status
 //	= until COMMAND    waits until a shell command succeeds
 //
 // The shell has these variables: $M1 … $M5 are the addresses of the agents (DROVER_ADDR is $M1), $N1 … $N5 their node
-// IDs, $M1IP and $HOSTIP the IPs of the first node and of the shell, $HELLO the program of examples/hello, and $TMP a
-// directory for the story. It has these functions:
+// IDs, $M1IP and $HOSTIP the IP addresses of the first node and of the shell, $HELLO the path of examples/hello, and
+// $TMP a temporary directory for the story. It has these functions:
 //
-//	alloc NAME                 the ID of the newest allocation of that name, such as web.g[0]
+//	alloc NAME                 prints the ID of the newest allocation of that name, such as web.g[0]
 //	by N                       sorts a table by its N-th column, below the header
-//	image REF FILE [VERSION]   writes an image of hello as docker save does; versions differ
+//	image REF FILE [VERSION]   writes an image of hello like `docker save`; each version has its own digest
 //	get URL                    prints the response of a web server
-//	serve ADDRESS DIR &        is a web server with the files of a directory
+//	serve ADDRESS DIR &        serves the files of a directory over HTTP
 //
 // The cluster is secure, and the shell has its CA certificate and a management token (DROVER_TOKEN). A story whose
-// first line says "Open cluster." gets an open one instead.
+// first line contains "Open cluster." gets an open cluster instead.
 //
 // A story whose first line ends in "Needs root." is skipped without root. After each story, all jobs and imported
 // images are removed.

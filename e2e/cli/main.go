@@ -14,38 +14,38 @@ import (
 	"github.com/drover-io/drover/e2e/testbed"
 )
 
-// options are the command line.
+// options holds the command-line settings.
 type options struct {
 	drover, hello string
-	stories       string // directory
+	stories       string // directory of the stories
 	only          string // names of stories, separated by commas
 	rewrite       bool
 	keepLogs      bool
 }
 
 func main() {
-	if len(os.Args) > 1 && slices.Contains(asides(), os.Args[1]) {
-		if err := aside(os.Args[1], os.Args[2:]); err != nil {
+	if len(os.Args) > 1 && slices.Contains(helperCommands(), os.Args[1]) {
+		if err := runHelper(os.Args[1], os.Args[2:]); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
 		return
 	}
 	var o options
-	flag.StringVar(&o.drover, "drover", "bin/drover", "drover binary to test")
-	flag.StringVar(&o.hello, "hello", "bin/hello", "program that the jobs run")
+	flag.StringVar(&o.drover, "drover", "bin/drover", "path of the drover binary to test")
+	flag.StringVar(&o.hello, "hello", "bin/hello", "path of the example program that the jobs run")
 	flag.StringVar(&o.stories, "stories", "e2e/cli/testdata", "directory of the stories")
-	flag.StringVar(&o.only, "story", "", "tell only these stories (names, separated by commas)")
+	flag.StringVar(&o.only, "story", "", "run only these stories (names, separated by commas)")
 	flag.BoolVar(&o.rewrite, "rewrite", false, "accept the current output")
 	flag.BoolVar(&o.keepLogs, "keep-logs", os.Getenv("KEEP") == "1",
-		"keep the data of the nodes after a failure (KEEP=1)")
-	if len(os.Args) < 2 || os.Args[1] != "herd-hold" {
+		"keep the nodes' data after a failure (KEEP=1)")
+	if len(os.Args) < 2 || os.Args[1] != "testbed-init" {
 		flag.Parse()
 	}
 	namespaces := testbed.Main(true)
-	err := testbed.Absolute(&o.drover, &o.hello, &o.stories)
+	err := testbed.AbsPaths(&o.drover, &o.hello, &o.stories)
 	if err == nil {
-		ctx, cancel := testbed.Interruptible()
+		ctx, cancel := testbed.SignalContext()
 		ctx, timeout := context.WithTimeout(ctx, 40*time.Minute)
 		err = run(ctx, o, namespaces)
 		timeout()
@@ -57,7 +57,7 @@ func main() {
 	}
 }
 
-// run tells the stories, each to its kind of cluster, and checks that every command has one.
+// run runs each story on a secure or an open cluster, and checks that every command is covered.
 func run(ctx context.Context, o options, namespaces error) error {
 	paths, err := storyFiles(o)
 	if err != nil {
@@ -72,85 +72,85 @@ func run(ctx context.Context, o options, namespaces error) error {
 		open := strings.Contains(heading(text), "Open cluster.")
 		byKind[open] = append(byKind[open], path)
 	}
-	began, failed := time.Now(), 0
+	start, failed := time.Now(), 0
 	for _, open := range []bool{false, true} {
 		if len(byKind[open]) == 0 {
 			continue
 		}
-		n, err := onCluster(ctx, o, testbed.Options{Open: open, Loopback: namespaces != nil}, byKind[open])
+		n, err := runOnCluster(ctx, o, testbed.Options{Open: open, Loopback: namespaces != nil}, byKind[open])
 		if err != nil {
 			return err
 		}
 		failed += n
 	}
 	if o.only == "" && !o.rewrite {
-		err = checkProven(ctx, o)
+		err = checkCoverage(ctx, o)
 	}
-	fmt.Printf("Stories took %.0f s.\n%d passed, %d failed\n", time.Since(began).Seconds(), len(paths)-failed, failed)
+	fmt.Printf("Stories took %.0f s.\n%d passed, %d failed\n", time.Since(start).Seconds(), len(paths)-failed, failed)
 	if failed > 0 {
 		err = errors.Join(err, fmt.Errorf("%d stories failed", failed))
 	}
 	return err
 }
 
-// heading is the first line of a story.
+// heading returns the first line of a story.
 func heading(story []byte) string {
 	line, _, _ := strings.Cut(string(story), "\n")
 	return line
 }
 
-// onCluster starts a cluster of a kind, tells stories to it, and counts those that failed.
-func onCluster(ctx context.Context, o options, kind testbed.Options, paths []string) (failed int, err error) {
-	dir, err := os.MkdirTemp("", "drover-cli-") // short: a socket's path has 107 bytes
+// runOnCluster starts a cluster, runs stories on it and returns how many failed.
+func runOnCluster(ctx context.Context, o options, opts testbed.Options, paths []string) (failed int, err error) {
+	dir, err := os.MkdirTemp("", "drover-cli-") // short, because a socket path is limited to 107 bytes
 	if err != nil {
 		return 0, err
 	}
-	began := time.Now()
-	kind.Dir = dir
-	kind.Drover = o.drover
-	kind.Servers = 3
-	kind.Clients = 2
-	kind.Driver = testbed.DriverExec
-	h, err := testbed.New(kind)
+	start := time.Now()
+	opts.Dir = dir
+	opts.Drover = o.drover
+	opts.Servers = 3
+	opts.Clients = 2
+	opts.Driver = testbed.DriverExec
+	bed, err := testbed.New(opts)
 	if err != nil {
 		return 0, errors.Join(err, testbed.RemoveTraces(dir), os.RemoveAll(dir))
 	}
 	defer func() {
-		err = errors.Join(err, h.Destroy())
+		err = errors.Join(err, bed.Destroy())
 		if (err != nil || failed > 0) && o.keepLogs {
-			fmt.Println("the data of the nodes:", dir)
+			fmt.Println("the nodes' data is in", dir)
 			return
 		}
 		err = errors.Join(err, os.RemoveAll(dir))
 	}()
-	if _, err := h.WaitReady(ctx, time.Minute); err != nil {
+	if _, err := bed.WaitReady(ctx, time.Minute); err != nil {
 		return 0, err
 	}
-	what := "A secure"
-	if kind.Open {
-		what = "An open"
+	label := "A secure"
+	if opts.Open {
+		label = "An open"
 	}
-	fmt.Printf("%s cluster of 3 servers and 2 clients is ready after %.1f s.\n", what, time.Since(began).Seconds())
-	return tellAll(ctx, o, h, paths)
+	fmt.Printf("%s cluster of 3 servers and 2 workers is ready after %.1f s.\n", label, time.Since(start).Seconds())
+	return runStories(ctx, o, bed, paths)
 }
 
-// tellAll tells the stories one after another, and counts those that failed.
-func tellAll(ctx context.Context, o options, h *testbed.Testbed, paths []string) (failed int, err error) {
+// runStories runs the stories in sequence and returns how many failed.
+func runStories(ctx context.Context, o options, bed *testbed.Testbed, paths []string) (failed int, err error) {
 	for _, path := range paths {
 		if ctx.Err() != nil {
 			return failed, ctx.Err()
 		}
-		if err := tellOne(ctx, o, h, path); err != nil {
+		if err := runStory(ctx, o, bed, path); err != nil {
 			failed++
-			fmt.Printf("FAIL  %s\n%v\n", name(path), err)
+			fmt.Printf("FAIL  %s\n%v\n", storyName(path), err)
 		}
 	}
 	return failed, nil
 }
 
-// checkProven fails when a command has no story.
-func checkProven(ctx context.Context, o options) error {
-	missing, err := unproven(ctx, o)
+// checkCoverage returns an error if a command lacks a story.
+func checkCoverage(ctx context.Context, o options) error {
+	missing, err := coverageGaps(ctx, o)
 	if err != nil {
 		return err
 	}
@@ -158,49 +158,49 @@ func checkProven(ctx context.Context, o options) error {
 		fmt.Println("FAIL ", m)
 	}
 	if len(missing) > 0 {
-		return fmt.Errorf("%d commands or ways of using them have no story", len(missing))
+		return fmt.Errorf("%d commands or cases have no story", len(missing))
 	}
 	return nil
 }
 
-// tellOne tells one story and compares.
-func tellOne(ctx context.Context, o options, h *testbed.Testbed, path string) error {
+// runStory runs one story and compares or rewrites its output.
+func runStory(ctx context.Context, o options, bed *testbed.Testbed, path string) error {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return err
 	}
-	if strings.HasSuffix(heading(text), "Needs root.") && (h.Loopback || testbed.OuterUID() != 0) {
-		fmt.Printf("skip  %s: containers need root\n", name(path))
+	if strings.HasSuffix(heading(text), "Needs root.") && (bed.Loopback || testbed.OuterUID() != 0) {
+		fmt.Printf("skip  %s: containers require root\n", storyName(path))
 		return nil
 	}
-	began := time.Now()
-	got, err := tell(ctx, o, h, string(text))
+	start := time.Now()
+	got, err := execute(ctx, o, bed, string(text))
 	if err != nil {
-		return fmt.Errorf("%w\nThe story until then:\n%s", err, ending(got))
+		return fmt.Errorf("%w\nOutput so far:\n%s", err, lastLines(got))
 	}
 	if o.rewrite && got != string(text) {
 		if err := os.WriteFile(path, []byte(got), 0o644); err != nil {
 			return err
 		}
-		fmt.Printf("wrote %s, %.1f s\n", name(path), time.Since(began).Seconds())
+		fmt.Printf("wrote %s, %.1f s\n", storyName(path), time.Since(start).Seconds())
 		return nil
 	}
 	if diff := difference(string(text), got); diff != "" {
-		return fmt.Errorf("(- story, + now; -rewrite accepts)\n%s", diff)
+		return fmt.Errorf("(-want +got; use -rewrite to accept)\n%s", diff)
 	}
-	fmt.Printf("ok    %s, %.1f s\n", name(path), time.Since(began).Seconds())
+	fmt.Printf("ok    %s, %.1f s\n", storyName(path), time.Since(start).Seconds())
 	return nil
 }
 
-// ending is the end of a story: where to look when something went wrong.
-func ending(told string) string {
-	lines := strings.Split(strings.TrimRight(told, "\n"), "\n")
+// lastLines returns the end of a story's output, for an error message.
+func lastLines(output string) string {
+	lines := strings.Split(strings.TrimRight(output, "\n"), "\n")
 	return strings.Join(lines[max(0, len(lines)-30):], "\n")
 }
 
-func name(path string) string { return strings.TrimSuffix(filepath.Base(path), ".txt") }
+func storyName(path string) string { return strings.TrimSuffix(filepath.Base(path), ".txt") }
 
-// storyFiles are the stories to tell, sorted by name.
+// storyFiles returns the paths of the selected stories.
 func storyFiles(o options) ([]string, error) {
 	all, err := filepath.Glob(filepath.Join(o.stories, "*.txt"))
 	if err != nil || len(all) == 0 {
@@ -210,5 +210,5 @@ func storyFiles(o options) ([]string, error) {
 	if o.only != "" {
 		names = strings.Split(o.only, ",")
 	}
-	return testbed.Choose("story", all, name, names)
+	return testbed.SelectByName("story", all, storyName, names)
 }

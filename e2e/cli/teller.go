@@ -21,13 +21,13 @@ import (
 )
 
 const (
-	// lineTimeout bounds one command line, generously: it is for commands that hang.
+	// lineTimeout limits one command line. It is generous, because it only catches commands that hang.
 	lineTimeout = 3 * time.Minute
-	// waitTimeout bounds one wait.
+	// waitTimeout limits one wait.
 	waitTimeout = 2 * time.Minute
 )
 
-// prelude is what every command line begins with.
+// prelude defines the shell functions. It is prepended to every command line.
 const prelude = `alloc() { drover alloc status -A -json | "$CLI_STORIES" newest "$1"; }
 image() { "$CLI_STORIES" image "$HELLO" "$@"; }
 get() { "$CLI_STORIES" get "$1"; }
@@ -35,63 +35,63 @@ serve() { exec "$CLI_STORIES" serve "$@"; }
 by() { IFS= read -r head; printf '%s\n' "$head"; sort -k"$1,$1"; }
 `
 
-// teller types command lines in a shell.
-type teller struct {
+// shellRunner runs the command lines of a story in a shell.
+type shellRunner struct {
 	ctx     context.Context
-	o       options
-	h       *testbed.Testbed
+	opts    options
+	bed     *testbed.Testbed
 	tmp     string
 	env     []string
-	version *regexp.Regexp // finds the binary's
-	err     error          // the first thing that went wrong with the telling itself
+	version *regexp.Regexp // matches the binary's version
+	err     error          // first error of the runner itself, as opposed to a command
 }
 
-var _ story.Teller = (*teller)(nil)
+var _ story.Teller = (*shellRunner)(nil)
 
-// tell tells a story, and cleans up the cluster after it.
-func tell(ctx context.Context, o options, h *testbed.Testbed, text string) (string, error) {
+// execute runs a story, cleans up the cluster and returns the transcript.
+func execute(ctx context.Context, o options, bed *testbed.Testbed, text string) (string, error) {
 	tmp, err := os.MkdirTemp("", "drover-story-")
 	if err != nil {
 		return "", err
 	}
-	t := &teller{ctx: ctx, o: o, h: h, tmp: tmp}
-	if err := t.setEnv(); err != nil {
+	r := &shellRunner{ctx: ctx, opts: o, bed: bed, tmp: tmp}
+	if err := r.setEnv(); err != nil {
 		return "", errors.Join(err, os.RemoveAll(tmp))
 	}
-	got := story.Tell(text, t)
-	return got, errors.Join(t.err, t.clear(), os.RemoveAll(tmp))
+	got := story.Tell(text, r)
+	return got, errors.Join(r.err, r.resetCluster(), os.RemoveAll(tmp))
 }
 
-func (t *teller) setEnv() error {
+func (r *shellRunner) setEnv() error {
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	bin := filepath.Join(t.tmp, ".bin")
-	if err := errors.Join(os.Mkdir(bin, 0o755), os.Symlink(t.o.drover, filepath.Join(bin, "drover"))); err != nil {
+	bin := filepath.Join(r.tmp, ".bin")
+	if err := errors.Join(os.Mkdir(bin, 0o755), os.Symlink(r.opts.drover, filepath.Join(bin, "drover"))); err != nil {
 		return err
 	}
-	t.env = []string{
-		"PATH=" + bin + ":" + os.Getenv("PATH"), "HOME=" + t.tmp, "TMP=" + t.tmp, "HELLO=" + t.o.hello, "TERM=xterm",
+	r.env = []string{
+		"PATH=" + bin + ":" + os.Getenv("PATH"), "HOME=" + r.tmp, "TMP=" + r.tmp, "HELLO=" + r.opts.hello, "TERM=xterm",
 		"TZ=UTC", "LC_ALL=C.UTF-8",
 		"CLI_STORIES=" + self,
-		"HOSTIP=" + t.h.Wire.HostIP().String(), "M1IP=" + t.h.Nodes[0].IP.String(),
+		"HOSTIP=" + r.bed.Wire.HostIP().String(), "M1IP=" + r.bed.Nodes[0].IP.String(),
 	}
-	t.env = append(t.env, t.h.Nodes[0].Env()...)
-	nodes, _, err := t.h.Nodes[0].API.Nodes(t.ctx, api.QueryOptions{})
+	r.env = append(r.env, r.bed.Nodes[0].Env()...)
+	nodes, _, err := r.bed.Nodes[0].API.Nodes(r.ctx, api.QueryOptions{})
 	if err != nil {
 		return err
 	}
-	self1, err := t.h.Nodes[0].API.AgentSelf(t.ctx)
+	agentInfo, err := r.bed.Nodes[0].API.AgentSelf(r.ctx)
 	if err != nil {
 		return err
 	}
-	t.version = regexp.MustCompile(`(\s)` + regexp.QuoteMeta(self1.Version) + `\b`)
-	for i, m := range t.h.Nodes {
-		t.env = append(t.env, fmt.Sprintf("M%d=%s", i+1, m.Addr()))
+	r.version = regexp.MustCompile(`(\s)` + regexp.QuoteMeta(agentInfo.Version) + `\b`)
+	for i, m := range r.bed.Nodes {
+		r.env = append(r.env, fmt.Sprintf("M%d=%s", i+1, m.Addr()))
 		for _, n := range nodes {
 			if n.Name == m.Name {
-				t.env = append(t.env, fmt.Sprintf("N%d=%s", i+1, n.ID))
+				r.env = append(r.env, fmt.Sprintf("N%d=%s", i+1, n.ID))
 			}
 		}
 	}
@@ -99,11 +99,11 @@ func (t *teller) setEnv() error {
 }
 
 // shell runs a line, and returns its output and exit code.
-func (t *teller) shell(line string) (string, int) {
-	ctx, cancel := context.WithTimeout(t.ctx, lineTimeout)
+func (r *shellRunner) shell(line string) (string, int) {
+	ctx, cancel := context.WithTimeout(r.ctx, lineTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-c", prelude+line)
-	cmd.Dir, cmd.Env = t.o.stories, t.env
+	cmd.Dir, cmd.Env = r.opts.stories, r.env
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = time.Second
@@ -113,25 +113,25 @@ func (t *teller) shell(line string) (string, int) {
 	var exit *exec.ExitError
 	switch {
 	case ctx.Err() != nil:
-		return out.String() + fmt.Sprintf("[did not end within %s]\n", lineTimeout), -1
+		return out.String() + fmt.Sprintf("[timed out after %s]\n", lineTimeout), -1
 	case err != nil && !errors.As(err, &exit):
-		t.fail(fmt.Errorf("run %q: %w", line, err))
+		r.fail(fmt.Errorf("run %q: %w", line, err))
 	}
 	return out.String(), cmd.ProcessState.ExitCode()
 }
 
-func (t *teller) fail(err error) {
-	if t.err == nil {
-		t.err = err
+func (r *shellRunner) fail(err error) {
+	if r.err == nil {
+		r.err = err
 	}
 }
 
 // Type runs a command line.
-func (t *teller) Type(line string) string {
-	if t.err != nil || t.ctx.Err() != nil {
+func (r *shellRunner) Type(line string) string {
+	if r.err != nil || r.ctx.Err() != nil {
 		return ""
 	}
-	out, code := t.shell(line)
+	out, code := r.shell(line)
 	if code == 0 && story.AsksJSON(strings.Fields(line)) && !strings.ContainsAny(line, "|>") {
 		shape, err := story.Outline(out)
 		if err != nil {
@@ -139,72 +139,72 @@ func (t *teller) Type(line string) string {
 		}
 		out = shape
 	}
-	return story.Printed(t.normal(out), code)
+	return story.Printed(r.normalize(out), code)
 }
 
-// normal replaces what differs from cluster to cluster.
-func (t *teller) normal(text string) string {
-	text = strings.ReplaceAll(strings.ReplaceAll(text, t.tmp, "$TMP"), t.o.hello, "$HELLO")
-	text = strings.ReplaceAll(text, t.h.Wire.HostIP().String(), "HOSTIP")
-	for i, n := range t.h.Nodes {
+// normalize replaces the values that differ between clusters with placeholders.
+func (r *shellRunner) normalize(text string) string {
+	text = strings.ReplaceAll(strings.ReplaceAll(text, r.tmp, "$TMP"), r.opts.hello, "$HELLO")
+	text = strings.ReplaceAll(text, r.bed.Wire.HostIP().String(), "HOSTIP")
+	for i, n := range r.bed.Nodes {
 		text = strings.ReplaceAll(text, n.HostPort(), fmt.Sprintf("M%d", i+1))
-		if !t.h.Loopback {
+		if !r.bed.Loopback {
 			text = strings.ReplaceAll(text, n.IP.String(), fmt.Sprintf("IP%d", i+1))
 		}
 	}
-	return story.Anywhere(t.version.ReplaceAllString(text, "${1}BUILD"))
+	return story.Anywhere(r.version.ReplaceAllString(text, "${1}BUILD"))
 }
 
 // Wait waits for allocations of a job, or until a command succeeds.
-func (t *teller) Wait(line string) {
-	if t.err != nil || t.ctx.Err() != nil {
+func (r *shellRunner) Wait(line string) {
+	if r.err != nil || r.ctx.Err() != nil {
 		return
 	}
-	check := func(context.Context) error { return t.copies(line) }
+	check := func(context.Context) error { return r.checkAllocs(line) }
 	if command, ok := strings.CutPrefix(line, "until "); ok {
 		check = func(context.Context) error {
-			out, code := t.shell(command)
+			out, code := r.shell(command)
 			if code != 0 {
 				return fmt.Errorf("exit %d: %s", code, out)
 			}
 			return nil
 		}
 	}
-	if _, err := waitfor.True(t.ctx, waitTimeout, 50*time.Millisecond, check); err != nil {
-		t.fail(fmt.Errorf("= %s: %w", line, err))
+	if _, err := waitfor.True(r.ctx, waitTimeout, 50*time.Millisecond, check); err != nil {
+		r.fail(fmt.Errorf("= %s: %w", line, err))
 	}
 }
 
-// copies checks "job N status".
-func (t *teller) copies(line string) error {
+// checkAllocs checks a condition of the form "JOB N STATUS".
+func (r *shellRunner) checkAllocs(line string) error {
 	f := strings.Fields(line)
 	if len(f) != 3 {
-		return fmt.Errorf("want = job N status, or = until COMMAND")
+		return fmt.Errorf("expected \"= JOB N STATUS\" or \"= until COMMAND\"")
 	}
 	want, err := strconv.Atoi(f[1])
 	if err != nil {
 		return err
 	}
-	allocs, _, err := t.h.Nodes[0].API.JobAllocations(t.ctx, f[0], api.QueryOptions{})
+	allocs, _, err := r.bed.Nodes[0].API.JobAllocations(r.ctx, f[0], api.QueryOptions{})
 	if err != nil {
 		return err
 	}
 	got := 0
-	for _, x := range allocs {
-		if x.ClientStatus == f[2] && x.DesiredStatus == "run" {
+	for _, a := range allocs {
+		if a.ClientStatus == f[2] && a.DesiredStatus == "run" {
 			got++
 		}
 	}
 	if got != want {
-		return fmt.Errorf("%d are", got)
+		return fmt.Errorf("found %d such allocations", got)
 	}
 	return nil
 }
 
-// clear removes all jobs and images, and enables scheduling on every node.
-func (t *teller) clear() error {
-	c := t.h.Nodes[0].API
-	_, err := waitfor.True(t.ctx, waitTimeout, 50*time.Millisecond, func(ctx context.Context) error {
+// resetCluster removes all jobs and images, and makes every node eligible for scheduling.
+func (r *shellRunner) resetCluster() error {
+	c := r.bed.Nodes[0].API
+	_, err := waitfor.True(r.ctx, waitTimeout, 50*time.Millisecond, func(ctx context.Context) error {
 		jobs, _, err := c.Jobs(ctx, api.QueryOptions{Namespace: api.AllNamespaces})
 		if err != nil {
 			return err
@@ -233,7 +233,7 @@ func (t *teller) clear() error {
 			return err
 		}
 		if len(jobs) > 0 {
-			return fmt.Errorf("%d jobs are left", len(jobs))
+			return fmt.Errorf("%d jobs remain", len(jobs))
 		}
 		return nil
 	})
@@ -243,7 +243,7 @@ func (t *teller) clear() error {
 	return nil
 }
 
-// removeImages removes what was imported.
+// removeImages removes all imported images.
 func removeImages(ctx context.Context, c *api.Client) error {
 	images, _, err := c.Images(ctx, api.QueryOptions{})
 	if err != nil {

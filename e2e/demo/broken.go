@@ -14,48 +14,50 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// perSecond is how many requests the service gets while its new version fails.
-const perSecond = 200
+// requestsPerSecond is the load on the service during the failing deployment.
+const requestsPerSecond = 200
 
-// breakVersion updates the job to a version that crashes: clients must not notice, and the old one must be whole again.
-func (s *story) breakVersion(ctx context.Context) error {
-	via := s.bed.Nodes[0]
+// deployBrokenVersion updates the job to a version that crashes. No client request may fail, and all allocations of the
+// old version must be running afterwards.
+func (d *demo) deployBrokenVersion(ctx context.Context) error {
+	via := d.bed.Nodes[0]
 	if _, err := waitfor.True(ctx, 30*time.Second, 50*time.Millisecond, func(ctx context.Context) error {
-		d, _, err := via.API.JobDeployment(ctx, "hello", api.QueryOptions{})
-		if err == nil && d.Status != state.RolloutSuccessful {
-			err = fmt.Errorf("the first version is %s", d.Status)
+		deployment, _, err := via.API.JobDeployment(ctx, "hello", api.QueryOptions{})
+		if err == nil && deployment.Status != state.RolloutSuccessful {
+			err = fmt.Errorf("the first deployment is %s", deployment.Status)
 		}
 		return err
 	}); err != nil {
 		return err
 	}
-	s.say("All are healthy. Clients send %d requests a second from now on, and the job is updated to a version that "+
-		"crashes.", perSecond)
-	clients, err := caller.Start(ctx, via.API, "hello", perSecond)
+	d.printStep("All allocations are healthy. Updating the job to a version that crashes, while clients send %d "+
+		"requests "+
+		"per second.", requestsPerSecond)
+	clients, err := caller.Start(ctx, via.API, "hello", requestsPerSecond)
 	if err != nil {
 		return err
 	}
 	defer clients.Stop()
-	if err := s.showFailure(ctx, "job", "run", "--var", "crash=2s", s.file); err != nil {
+	if err := d.runFailingCommand(ctx, "job", "run", "--var", "crash=2s", d.file); err != nil {
 		return err
 	}
-	t := clients.Stop()
+	stats := clients.Stop()
 	switch {
-	case t.Failed > 0:
-		return fmt.Errorf("%d of %d requests failed, the first: %w", t.Failed, t.Asked, t.Why)
-	case t.Versions["good"] != t.Asked || t.Asked == 0:
-		return fmt.Errorf("%d requests, answered by these versions: %v", t.Asked, t.Versions)
+	case stats.Failed > 0:
+		return fmt.Errorf("%d of %d requests failed; first error: %w", stats.Failed, stats.Requests, stats.FirstErr)
+	case stats.Versions["good"] != stats.Requests || stats.Requests == 0:
+		return fmt.Errorf("sent %d requests, but got these responses by version: %v", stats.Requests, stats.Versions)
 	}
-	if got, err := s.answers(ctx); err != nil {
-		return fmt.Errorf("%d of %d allocations are back: %w", len(got), allocations, err)
+	if got, err := d.waitResponding(ctx); err != nil {
+		return fmt.Errorf("only %d of %d allocations are running again: %w", len(got), allocations, err)
 	}
-	s.say("The update failed, and the old version is whole again. Of %d requests none failed.", t.Asked)
-	return s.show(ctx, via, "job", "history", "hello")
+	d.printStep("The deployment failed and was rolled back automatically. All %d requests succeeded.", stats.Requests)
+	return d.runCommand(ctx, via, "job", "history", "hello")
 }
 
-// showFailure shows a command that has to exit with 1.
-func (s *story) showFailure(ctx context.Context, args ...string) error {
-	err := s.show(ctx, s.bed.Nodes[0], args...)
+// runFailingCommand is like runCommand for a command that must exit with code 1.
+func (d *demo) runFailingCommand(ctx context.Context, args ...string) error {
+	err := d.runCommand(ctx, d.bed.Nodes[0], args...)
 	var exit *exec.ExitError
 	if !errors.As(err, &exit) || exit.ExitCode() != 1 {
 		return fmt.Errorf("drover %s: want exit code 1, got %w", strings.Join(args, " "), err)

@@ -1,9 +1,9 @@
-// Command demo shows what Drover is for, unattended: a cluster forms, a job runs, a version that crashes is
-// reverted while clients ask, an agent is killed and comes back to its containers, a node dies and its allocations run
-// elsewhere, a node reboots and its service with a health check serves again. Each step prints what happened and how
-// long it took; the exit code is 0 only when all of it did.
+// Command demo is an unattended tour of Drover. It creates a cluster, runs a job, rolls back a crashing version under
+// load, kills an agent that then reattaches to its containers, powers off a node whose allocations are then
+// rescheduled, and reboots a node whose health-checked service then receives traffic again. Each step prints what
+// happened and how long it took. The exit code is 0 only if every step succeeded.
 //
-// Nodes are namespaces of this machine (package herd). As root they run containers, with DRIVER=exec or as another user
-// plain processes. Where the kernel gives no namespaces the agents share the loopback interface, and `drover node lost`
-// declares the death of a node.
+// Nodes are namespaces on this host (see package testbed). They run containers when the demo runs as root, and native
+// processes with DRIVER=exec or as another user. Where namespaces are not available, the agents share the loopback
+// interface and `drover node lost` marks the failed node as lost.
 package main

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -15,7 +16,7 @@ import (
 	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
-func listens(socket string) bool {
+func isListening(socket string) bool {
 	c, err := net.DialTimeout("unix", socket, time.Second)
 	if err != nil {
 		return false
@@ -23,8 +24,8 @@ func listens(socket string) bool {
 	return c.Close() == nil
 }
 
-// hellos are the processes of allocations on a node, by PID and start time.
-func hellos(n *testbed.Node) map[string]bool {
+// taskProcesses returns the set of task processes on a node, identified by PID and start time.
+func taskProcesses(n *testbed.Node) map[string]bool {
 	out := map[string]bool{}
 	for _, p := range testbed.Named(n.Processes(), "hello") {
 		out[fmt.Sprintf("%d (started at tick %d)", p.PID, p.Start)] = true
@@ -41,117 +42,110 @@ func pidsOf(m map[string]bool) string {
 	return strings.Join(out, ", ")
 }
 
-// killAgent kills one agent -9 and starts it again: what it ran must not notice.
-func (s *story) killAgent(ctx context.Context) error {
-	victim := s.bed.Nodes[1]
-	before := hellos(victim)
+// killAgent kills an agent with SIGKILL and restarts it. Its tasks must keep running.
+func (d *demo) killAgent(ctx context.Context) error {
+	victim := d.bed.Nodes[1]
+	before := taskProcesses(victim)
 	if len(before) == 0 {
-		return fmt.Errorf("no allocation runs on %s", victim.Name)
+		return fmt.Errorf("no allocation is running on %s", victim.Name)
 	}
-	s.say("Killing the agent on %s with kill -9. Its allocations have PIDs %s.", victim.Name, pidsOf(before))
+	d.printStep("Killing the agent on %s with kill -9. Its allocations have PIDs %s.", victim.Name, pidsOf(before))
 	if err := victim.KillAgent(ctx); err != nil {
 		return err
 	}
-	if now := hellos(victim); !same(before, now) {
-		return fmt.Errorf("processes on %s: before %v, while the agent is dead %v", victim.Name, before, now)
+	if now := taskProcesses(victim); !maps.Equal(before, now) {
+		return fmt.Errorf("the processes on %s changed while the agent was down: before %v, now %v", victim.Name,
+			before, now)
 	}
 	start := time.Now()
 	if err := victim.StartAgent(); err != nil {
 		return err
 	}
 	if _, err := waitfor.True(ctx, 30*time.Second, 20*time.Millisecond, func(ctx context.Context) error {
-		h, err := victim.API.AgentHealth(ctx)
-		if err == nil && (h.Client == nil || !h.Client.OK) {
-			err = errors.New("the client is not well yet")
+		bed, err := victim.API.AgentHealth(ctx)
+		if err == nil && (bed.Client == nil || !bed.Client.OK) {
+			err = errors.New("the agent is not healthy yet")
 		}
 		return err
 	}); err != nil {
-		return fmt.Errorf("the agent on %s does not come back: %w", victim.Name, err)
+		return fmt.Errorf("the agent on %s did not recover: %w", victim.Name, err)
 	}
 	took := time.Since(start)
-	after := hellos(victim)
-	if !same(before, after) {
-		return fmt.Errorf("processes on %s: before %v, after %v", victim.Name, before, after)
+	after := taskProcesses(victim)
+	if !maps.Equal(before, after) {
+		return fmt.Errorf("the processes on %s changed: before %v, after %v", victim.Name, before, after)
 	}
-	if _, err := s.answers(ctx); err != nil {
+	if _, err := d.waitResponding(ctx); err != nil {
 		return err
 	}
-	s.say("Restarted, the agent took them over again within %.1f s: same PIDs (%s).", took.Seconds(), pidsOf(after))
+	d.printStep("The restarted agent reattached to its allocations in %.1f s. They kept running, with the same PIDs "+
+		"(%s).",
+		took.Seconds(), pidsOf(after))
 	return nil
 }
 
-func same(a, b map[string]bool) bool {
-	if len(a) != len(b) {
-		return false
-	}
-	for k := range a {
-		if !b[k] {
-			return false
-		}
-	}
-	return true
-}
-
-// killNode pulls the plug of one node: its allocations must run elsewhere.
-func (s *story) killNode(ctx context.Context) error {
-	leader, err := s.bed.Leader(ctx)
+// killNode powers off a node. Its allocations must be rescheduled on the other nodes.
+func (d *demo) killNode(ctx context.Context) error {
+	leader, err := d.bed.Leader(ctx)
 	if err != nil {
 		return err
 	}
-	victim := s.bed.Nodes[2]
+	victim := d.bed.Nodes[2]
 	if victim == leader {
-		victim = s.bed.Nodes[0]
+		victim = d.bed.Nodes[0]
 	}
 	var watcher *testbed.Node
-	for _, n := range s.bed.Nodes {
+	for _, n := range d.bed.Nodes {
 		if n != victim {
 			watcher = n
 		}
 	}
-	s.dead = victim
-	lost := len(hellos(victim))
-	if s.names {
-		s.say("Pulling the plug on %s: its link is cut, its agent and %d allocations are killed.", victim.Name, lost)
+	d.failedNode = victim
+	lost := len(taskProcesses(victim))
+	if d.namespaced {
+		d.printStep("Powering off %s: its network link is cut, and its agent and %d allocations are killed.",
+			victim.Name,
+			lost)
 	} else {
-		s.say("Killing the agent and the %d allocations of %s, and declaring it lost.", lost, victim.Name)
+		d.printStep("Killing the agent and the %d allocations on %s, and marking the node as lost.", lost, victim.Name)
 	}
-	clients := s.callWithout(ctx, victim)
+	clients := d.startClients(ctx, victim)
 	defer clients.stop()
 	start := time.Now()
 	if err := victim.Die(); err != nil {
 		return err
 	}
-	if !s.names {
-		if err := s.show(ctx, watcher, "node", "lost", victim.Name); err != nil {
+	if !d.namespaced {
+		if err := d.runCommand(ctx, watcher, "node", "lost", victim.Name); err != nil {
 			return err
 		}
 	}
 	if _, err := waitfor.True(ctx, time.Minute, 50*time.Millisecond, func(ctx context.Context) error {
-		got, err := s.askAll(ctx, watcher.API)
+		got, err := d.getAll(ctx, watcher.API)
 		if err != nil {
 			return err
 		}
 		if len(got) != allocations {
-			return fmt.Errorf("%d of %d allocations answer", len(got), allocations)
+			return fmt.Errorf("%d of %d allocations respond", len(got), allocations)
 		}
 		for _, r := range got {
 			if r.Node == victim.Name {
-				return fmt.Errorf("an allocation answers from the dead node %s", victim.Name)
+				return fmt.Errorf("an allocation responds from the failed node %s", victim.Name)
 			}
 		}
 		return nil
 	}); err != nil {
-		return fmt.Errorf("the allocations of %s run nowhere else: %w", victim.Name, err)
+		return fmt.Errorf("the allocations of %s were not rescheduled: %w", victim.Name, err)
 	}
-	s.say("Replacements are running on the other nodes after %.1f s: all %d allocations answer again.",
+	d.printStep("After %.1f s, replacements are running on the other nodes and all %d allocations respond again.",
 		time.Since(start).Seconds(), allocations)
-	return errors.Join(s.tellCalls(clients), s.show(ctx, watcher, "node", "status"),
-		s.show(ctx, watcher, "job", "status", "hello"))
+	return errors.Join(d.reportClients(clients), d.runCommand(ctx, watcher, "node", "status"),
+		d.runCommand(ctx, watcher, "job", "status", "hello"))
 }
 
-// showLogs prints the end of the agents' logs when something went wrong.
-func (s *story) showLogs() {
-	logs, err := filepath.Glob(filepath.Join(s.dir, "*", "agent.log"))
+// printLogs prints the tail of each agent's log after a failure.
+func (d *demo) printLogs() {
+	logs, err := filepath.Glob(filepath.Join(d.dir, "*", "agent.log"))
 	if err != nil {
 		return
 	}
@@ -161,25 +155,26 @@ func (s *story) showLogs() {
 			continue
 		}
 		lines := strings.Split(strings.TrimSpace(string(text)), "\n")
-		fmt.Printf("\nThe end of %s:\n", path)
+		fmt.Printf("\nLast lines of %s:\n", path)
 		quote(strings.Join(lines[max(0, len(lines)-25):], "\n"))
 	}
 }
 
-// clean stops the job, powers the nodes off and checks that nothing of the demo is left.
-func (s *story) clean() error {
-	if s.bed == nil {
-		return os.RemoveAll(s.dir)
+// cleanUp stops the jobs, powers off the nodes and verifies that the demo has left nothing behind.
+func (d *demo) cleanUp() error {
+	if d.bed == nil {
+		return os.RemoveAll(d.dir)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
-	if up := s.bed.Up(); len(up) > 0 {
-		_, _ = up[0].API.StopJob(ctx, "shop", true, api.WriteOptions{}) // a demo that failed early has none
+	if up := d.bed.RunningNodes(); len(up) > 0 {
+		// the job does not exist if the demo failed early
+		_, _ = up[0].API.StopJob(ctx, "shop", true, api.WriteOptions{})
 		if _, err := up[0].API.StopJob(ctx, "hello", true, api.WriteOptions{}); err == nil {
 			_, err = waitfor.True(ctx, 20*time.Second, 100*time.Millisecond, func(context.Context) error {
 				for _, n := range up {
-					if left := hellos(n); len(left) > 0 {
-						return fmt.Errorf("allocations still run on %s", n.Name)
+					if left := taskProcesses(n); len(left) > 0 {
+						return fmt.Errorf("allocations are still running on %s", n.Name)
 					}
 				}
 				return nil
@@ -189,21 +184,21 @@ func (s *story) clean() error {
 			}
 		}
 	}
-	if err := s.bed.Destroy(); err != nil {
+	if err := d.bed.Destroy(); err != nil {
 		return fmt.Errorf("clean up: %w", err)
 	}
-	// Before the disks go: they say whose the leftovers are. A process that was killed takes a moment to be gone.
+	// Check before removing the disks, which identify the leftovers. A killed process takes a moment to disappear.
 	if _, err := waitfor.True(ctx, 5*time.Second, 20*time.Millisecond, func(context.Context) error {
-		if left := s.bed.Leftovers(); len(left) > 0 {
+		if left := d.bed.Leftovers(); len(left) > 0 {
 			return fmt.Errorf("left behind:\n  %s", strings.Join(left, "\n  "))
 		}
 		return nil
 	}); err != nil {
 		return err
 	}
-	if err := os.RemoveAll(s.dir); err != nil {
+	if err := os.RemoveAll(d.dir); err != nil {
 		return fmt.Errorf("clean up: %w", err)
 	}
-	s.say("Cleaned up: no process, container, mount, cgroup or namespace is left behind.")
+	d.printStep("Cleaned up: no process, container, mount, cgroup or namespace is left behind.")
 	return nil
 }

@@ -13,11 +13,11 @@ import (
 	"github.com/drover-io/drover/e2e/testbed"
 )
 
-// forwardArg is the word by which the demo is told to lead browsers on this machine to a node that it keeps.
+// forwardArg is the subcommand that forwards a local port to a node of a cluster left running by KEEP=1.
 const forwardArg = "forward"
 
-// startForward starts a process that outlives the demo: a port of this machine's loopback leads to a node's API. The
-// demo itself runs in the nodes' network, and its parent in the machine's.
+// startForward starts a process that outlives the demo and forwards a port on the host's loopback interface to a node's
+// API. The demo runs in the nodes' network namespace, and its parent in the host's.
 func startForward(n *testbed.Node) (addr string, pid int, err error) {
 	r, w, err := os.Pipe()
 	if err != nil {
@@ -32,15 +32,15 @@ func startForward(n *testbed.Node) (addr string, pid int, err error) {
 		return "", 0, err
 	}
 	if _, err = fmt.Fscan(r, &addr); err != nil {
-		return "", 0, fmt.Errorf("lead a port of this machine to %s: %w", n.Name, err)
+		return "", 0, fmt.Errorf("forward a local port to %s: %w", n.Name, err)
 	}
 	return addr, cmd.Process.Pid, nil
 }
 
-// forward is that process. It says its address at descriptor 3.
+// forward is the main function of the forwarding process. It writes its listen address to file descriptor 3.
 func forward(network, to string) error {
 	var l net.Listener
-	err := testbed.Within(network, func() (err error) {
+	err := testbed.InNetNS(network, func() (err error) {
 		if l, err = net.Listen("tcp4", "127.0.0.1:4646"); errors.Is(err, syscall.EADDRINUSE) {
 			l, err = net.Listen("tcp4", "127.0.0.1:0")
 		}
@@ -63,24 +63,24 @@ func forward(network, to string) error {
 		if err != nil {
 			return err
 		}
-		serving.Go(func() { pass(c, to) })
+		serving.Go(func() { proxyConn(c, to) })
 	}
 }
 
-// pass carries the bytes of one connection until both sides have ended it.
-func pass(c net.Conn, to string) {
+// proxyConn copies data between c and a new connection to addr until both sides have closed.
+func proxyConn(c net.Conn, addr string) {
 	defer c.Close()
-	n, err := net.Dial("tcp4", to)
+	backend, err := net.Dial("tcp4", addr)
 	if err != nil {
-		return // the browser sees that nobody answers
+		return // the browser sees a closed connection
 	}
-	defer n.Close()
+	defer backend.Close()
 	var back sync.WaitGroup
 	back.Go(func() {
-		_, _ = io.Copy(c, n) // who hangs up ends it
+		_, _ = io.Copy(c, backend) // an error means that one side hung up
 		_ = c.(*net.TCPConn).CloseWrite()
 	})
-	_, _ = io.Copy(n, c)
-	_ = n.(*net.TCPConn).CloseWrite()
+	_, _ = io.Copy(backend, c)
+	_ = backend.(*net.TCPConn).CloseWrite()
 	back.Wait()
 }

@@ -12,90 +12,90 @@ import (
 	"github.com/drover-io/drover/e2e/testbed"
 )
 
-// kept is what the demo remembers of a cluster that it left running.
-type kept struct {
+// clusterRecord describes a cluster that the demo left running.
+type clusterRecord struct {
 	Dir  string
-	PIDs []int // inits of the nodes, or agents
+	PIDs []int // the machines' init processes, or the agents
 }
 
-func keptFile() string {
+func recordFile() string {
 	return filepath.Join(os.TempDir(), fmt.Sprintf("drover-demo-kept-%d.json", testbed.OuterUID()))
 }
 
-// keep leaves the cluster running and says what to try next.
-func (s *story) keep() error {
-	k := kept{Dir: s.dir}
-	if err := s.bed.Keep(); err != nil {
+// leaveRunning leaves the cluster running and prints commands to try next.
+func (d *demo) leaveRunning() error {
+	record := clusterRecord{Dir: d.dir}
+	if err := d.bed.Detach(); err != nil {
 		return err
 	}
-	for _, n := range s.bed.Nodes {
+	for _, n := range d.bed.Nodes {
 		if pid := n.InitPID(); pid != 0 {
-			k.PIDs = append(k.PIDs, pid)
+			record.PIDs = append(record.PIDs, pid)
 		}
 	}
-	n := s.bed.Up()[0]
+	n := d.bed.RunningNodes()[0]
 	ui := n.HostPort()
-	if s.names && testbed.OuterUID() == 0 {
+	if d.namespaced && testbed.OuterUID() == 0 {
 		addr, pid, err := startForward(n)
 		if err != nil {
 			return err
 		}
-		k.PIDs, ui = append(k.PIDs, pid), addr
+		record.PIDs, ui = append(record.PIDs, pid), addr
 	}
-	data, err := json.Marshal(k)
+	data, err := json.Marshal(record)
 	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(keptFile(), data, 0o600); err != nil {
+	if err := os.WriteFile(recordFile(), data, 0o600); err != nil {
 		return err
 	}
 	enter := ""
-	if s.names {
+	if d.namespaced {
 		enter = fmt.Sprintf("nsenter --target %d --net ", n.InitPID())
 		if testbed.OuterUID() != 0 {
 			enter = fmt.Sprintf("nsenter --target %d --user --preserve-credentials --net ", n.InitPID())
 		}
 	}
-	fmt.Printf("\nThe cluster keeps running (KEEP=1). Try:\n")
+	fmt.Printf("\nThe cluster is still running (KEEP=1). Try these commands:\n")
 	for _, cmd := range []string{"node status", "job status hello", "alloc status", "job why hello"} {
-		fmt.Printf("  %s%s --address %s %s\n", enter, s.o.drover, n.Addr(), cmd)
+		fmt.Printf("  %s%s --address %s %s\n", enter, d.opts.drover, n.Addr(), cmd)
 	}
-	where := ""
-	if s.names && testbed.OuterUID() != 0 {
-		where = ", from within the nodes' network"
+	hint := ""
+	if d.namespaced && testbed.OuterUID() != 0 {
+		hint = " (from inside the nodes' network namespace)"
 	}
-	fmt.Printf("Web UI:     http://%s/ui/%s\n", ui, where)
-	fmt.Printf("Agent logs: %s/*/agent.log\nStop it:    bin/demo --stop\n", s.dir)
+	fmt.Printf("Web UI:     http://%s/ui/%s\n", ui, hint)
+	fmt.Printf("Agent logs: %s/*/agent.log\nStop it:    bin/demo --stop\n", d.dir)
 	return nil
 }
 
-// stopKept ends a cluster that an earlier run left running.
-func stopKept() error {
-	data, err := os.ReadFile(keptFile())
+// stopCluster stops a cluster that an earlier run left running.
+func stopCluster() error {
+	data, err := os.ReadFile(recordFile())
 	if errors.Is(err, os.ErrNotExist) {
-		return errors.New("no cluster was kept: start one with `make demo KEEP=1`")
+		return errors.New("no demo cluster is running; start one with `make demo KEEP=1`")
 	}
 	if err != nil {
 		return err
 	}
-	var k kept
-	if err := json.Unmarshal(data, &k); err != nil {
-		return fmt.Errorf("read %s: %w", keptFile(), err)
+	var record clusterRecord
+	if err := json.Unmarshal(data, &record); err != nil {
+		return fmt.Errorf("read %s: %w", recordFile(), err)
 	}
-	if !strings.HasPrefix(filepath.Base(k.Dir), "drover-demo-") {
-		return fmt.Errorf("%s names %s, which is not a demo's directory", keptFile(), k.Dir)
+	if !strings.HasPrefix(filepath.Base(record.Dir), "drover-demo-") {
+		return fmt.Errorf("%s refers to %s, which is not a demo directory", recordFile(), record.Dir)
 	}
-	for _, pid := range k.PIDs {
+	for _, pid := range record.PIDs {
 		if err := syscall.Kill(pid, syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
-			return fmt.Errorf("end the node with init %d: %w", pid, err)
+			return fmt.Errorf("kill the node with init process %d: %w", pid, err)
 		}
 	}
-	if err := testbed.RemoveTraces(k.Dir); err != nil {
+	if err := testbed.RemoveTraces(record.Dir); err != nil {
 		return err
 	}
-	if err := os.RemoveAll(k.Dir); err != nil {
+	if err := os.RemoveAll(record.Dir); err != nil {
 		return err
 	}
 	fmt.Println("The cluster is stopped.")
-	return os.Remove(keptFile())
+	return os.Remove(recordFile())
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/drover-io/drover/e2e/testbed"
 )
 
-// options are the demo's command line and environment.
+// options holds the settings from the command line and the environment.
 type options struct {
 	drover, hello string
 	driver        string
@@ -23,10 +23,10 @@ func main() {
 		fail(forward(os.Args[2], os.Args[3]))
 	}
 	var o options
-	flag.StringVar(&o.drover, "drover", "bin/drover", "binary to show")
-	flag.StringVar(&o.hello, "hello", "bin/hello", "program to run")
+	flag.StringVar(&o.drover, "drover", "bin/drover", "path of the drover binary")
+	flag.StringVar(&o.hello, "hello", "bin/hello", "path of the example program that the jobs run")
 	flag.BoolVar(&o.stop, "stop", false, "stop the cluster that KEEP=1 left running")
-	if len(os.Args) < 2 || os.Args[1] != "herd-hold" {
+	if len(os.Args) < 2 || os.Args[1] != "testbed-init" {
 		flag.Parse()
 	}
 	o.driver = os.Getenv("DRIVER")
@@ -34,7 +34,7 @@ func main() {
 	if o.driver == "" {
 		o.driver = testbed.DriverContainerd
 		if os.Geteuid() != 0 && !testbed.Inside() {
-			fmt.Println("Containers need root: running plain processes instead (DRIVER=exec).")
+			fmt.Println("Containers require root. Running native processes instead (DRIVER=exec).")
 			o.driver = testbed.DriverExec
 			if err := os.Setenv("DRIVER", o.driver); err != nil {
 				fail(err)
@@ -42,18 +42,18 @@ func main() {
 		}
 	}
 	if o.stop {
-		if err := stopKept(); err != nil {
+		if err := stopCluster(); err != nil {
 			fail(err)
 		}
 		return
 	}
 	namespaces := testbed.Main(true)
-	if err := testbed.Absolute(&o.drover, &o.hello); err != nil {
+	if err := testbed.AbsPaths(&o.drover, &o.hello); err != nil {
 		fail(err)
 	}
-	ctx, cancel := testbed.Interruptible()
+	ctx, cancel := testbed.SignalContext()
 	ctx, timeout := context.WithTimeout(ctx, 5*time.Minute)
-	err := tell(ctx, o, namespaces)
+	err := run(ctx, o, namespaces)
 	timeout()
 	cancel()
 	if err != nil {

@@ -18,19 +18,19 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// serviceURL is where programs on every node find the demo's allocations.
+// serviceURL is the URL of the demo's service on every node.
 const serviceURL = "http://hello.default.drover.internal/"
 
-// connectFor is the patience of a client that tries again: a node that died leaves its callers waiting.
-const connectFor = 250 * time.Millisecond
+// connectTimeout is short because connections to a failed node hang, and the client should retry instead.
+const connectTimeout = 250 * time.Millisecond
 
-// hasNames reports whether the nodes have what names of services need.
-func (s *story) hasNames() bool { return s.names && testbed.OuterUID() == 0 }
+// hasDNS reports whether the nodes can provide service DNS, which requires namespaces and root.
+func (d *demo) hasDNS() bool { return d.namespaced && testbed.OuterUID() == 0 }
 
-// within is a client whose connections begin on a node, which also resolves its names.
-func within(n *testbed.Node) *http.Client {
+// clientOn returns an HTTP client that resolves names and connects from inside node n.
+func clientOn(n *testbed.Node) *http.Client {
 	dial := func(ctx context.Context, d *net.Dialer, network, addr string) (c net.Conn, err error) {
-		err = testbed.Within(n.Network(), func() (err error) {
+		err = testbed.InNetNS(n.NetNS(), func() (err error) {
 			c, err = d.DialContext(ctx, network, addr)
 			return err
 		})
@@ -41,12 +41,12 @@ func within(n *testbed.Node) *http.Client {
 	}}
 	return &http.Client{Transport: &http.Transport{DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
-			return dial(ctx, &net.Dialer{Resolver: resolver, Timeout: connectFor}, "tcp4", addr)
+			return dial(ctx, &net.Dialer{Resolver: resolver, Timeout: connectTimeout}, "tcp4", addr)
 		}}}
 }
 
-// askByName asks the service once.
-func askByName(ctx context.Context, c *http.Client) (r reply, err error) {
+// getByName sends one request to the service's DNS name.
+func getByName(ctx context.Context, c *http.Client) (r reply, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, serviceURL, nil)
@@ -57,86 +57,87 @@ func askByName(ctx context.Context, c *http.Client) (r reply, err error) {
 	if err != nil {
 		return r, err
 	}
-	defer func() { _ = res.Body.Close() }() // read to its end
+	defer func() { _ = res.Body.Close() }() // nothing to flush
 	return r, json.NewDecoder(io.LimitReader(res.Body, 1<<16)).Decode(&r)
 }
 
-// findByName has every node ask the service by its name.
-func (s *story) findByName(ctx context.Context) error {
-	if !s.hasNames() {
+// showDNS sends a request to the service's DNS name from every node.
+func (d *demo) showDNS(ctx context.Context) error {
+	if !d.hasDNS() {
 		return nil
 	}
 	var lines strings.Builder
-	for _, n := range s.bed.Up() {
-		c, r := within(n), reply{}
+	for _, n := range d.bed.RunningNodes() {
+		c, r := clientOn(n), reply{}
 		if _, err := waitfor.True(ctx, 20*time.Second, 50*time.Millisecond, func(ctx context.Context) (err error) {
-			r, err = askByName(ctx, c)
+			r, err = getByName(ctx, c)
 			return err
 		}); err != nil {
-			return fmt.Errorf("ask %s on %s: %w", serviceURL, n.Name, err)
+			return fmt.Errorf("get %s from %s: %w", serviceURL, n.Name, err)
 		}
-		fmt.Fprintf(&lines, "on %s: answered by allocation %s on %s\n", n.Name, r.Alloc[:8], r.Node)
+		fmt.Fprintf(&lines, "from %s: response from allocation %s on %s\n", n.Name, r.Alloc[:8], r.Node)
 	}
-	s.say("Every node finds them by one name, %s:", serviceURL)
+	d.printStep("Every node reaches the service by its DNS name, %s:", serviceURL)
 	quote(lines.String())
 	return nil
 }
 
-// callers ask the service by its name from some nodes, again and again.
-type callers struct {
+// dnsClients repeatedly sends requests to the service's DNS name from several nodes.
+type dnsClients struct {
 	from    []*testbed.Node
 	stop    context.CancelFunc
-	ended   sync.WaitGroup
-	results chan waits
+	wg      sync.WaitGroup
+	results chan clientStats
 }
 
-// waits is what became of the questions: how many were answered, and the longest time until one was.
-type waits struct {
-	answered int
-	longest  time.Duration
+// clientStats holds the number of responses that a client received and the longest gap between two of them.
+type clientStats struct {
+	responses  int
+	longestGap time.Duration
 }
 
-// callWithout has all nodes but one ask.
-func (s *story) callWithout(ctx context.Context, victim *testbed.Node) *callers {
-	c := &callers{}
-	if s.hasNames() {
-		c.from = slices.DeleteFunc(s.bed.Up(), func(n *testbed.Node) bool { return n == victim })
+// startClients starts a client on every node except victim.
+func (d *demo) startClients(ctx context.Context, victim *testbed.Node) *dnsClients {
+	c := &dnsClients{}
+	if d.hasDNS() {
+		c.from = slices.DeleteFunc(d.bed.RunningNodes(), func(n *testbed.Node) bool { return n == victim })
 	}
-	c.results = make(chan waits, len(c.from))
+	c.results = make(chan clientStats, len(c.from))
 	ctx, c.stop = context.WithCancel(ctx)
 	for _, n := range c.from {
-		c.ended.Go(func() {
-			var w waits
-			client, last := within(n), time.Now()
+		c.wg.Go(func() {
+			var w clientStats
+			client, last := clientOn(n), time.Now()
 			for pause.For(ctx, 20*time.Millisecond) == nil {
-				if _, err := askByName(ctx, client); err == nil {
-					w.answered++
-					w.longest = max(w.longest, time.Since(last))
+				if _, err := getByName(ctx, client); err == nil {
+					w.responses++
+					w.longestGap = max(w.longestGap, time.Since(last))
 					last = time.Now()
 				}
 			}
-			w.longest = max(w.longest, time.Since(last))
+			w.longestGap = max(w.longestGap, time.Since(last))
 			c.results <- w
 		})
 	}
 	return c
 }
 
-// tellCalls ends the callers and says how they fared.
-func (s *story) tellCalls(c *callers) error {
+// reportClients stops the clients and prints their results.
+func (d *demo) reportClients(c *dnsClients) error {
 	c.stop()
-	c.ended.Wait()
+	c.wg.Wait()
 	close(c.results)
-	var sum waits
+	var sum clientStats
 	for w := range c.results {
-		sum.answered = sum.answered + w.answered
-		sum.longest = max(sum.longest, w.longest)
+		sum.responses += w.responses
+		sum.longestGap = max(sum.longestGap, w.longestGap)
 	}
-	if sum.answered > 0 {
-		s.say("Meanwhile the others asked for them by name: %d answers, never more than %.1f s apart.", sum.answered,
-			sum.longest.Seconds())
+	if sum.responses > 0 {
+		d.printStep("Meanwhile, the other nodes kept calling the service by name: %d responses, at most %.1f s apart.",
+			sum.responses,
+			sum.longestGap.Seconds())
 	} else if len(c.from) > 0 {
-		return fmt.Errorf("%s answered nobody while a node was dead", serviceURL)
+		return fmt.Errorf("%s did not respond while a node was down", serviceURL)
 	}
 	return nil
 }

@@ -9,30 +9,30 @@ import (
 	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
-// pageHost is the host name by which people outside ask for the demo's page.
+// pageHost is the host name of the demo's ingress route.
 const pageHost = "hello.example.com"
 
 // hasIngress reports whether the demo sends requests through the nodes' ingress.
-func (s *story) hasIngress() bool { return s.hasNames() && s.o.driver != "exec" }
+func (d *demo) hasIngress() bool { return d.hasDNS() && d.opts.driver != "exec" }
 
-// openPage asks for the page as people outside do: through every node that is left.
-func (s *story) openPage(ctx context.Context) error {
-	if !s.hasIngress() {
+// showIngress requests the page through the ingress of every remaining node, as an external client does.
+func (d *demo) showIngress(ctx context.Context) error {
+	if !d.hasIngress() {
 		return nil
 	}
 	var lines strings.Builder
-	for _, n := range s.bed.Up() {
+	for _, n := range d.bed.RunningNodes() {
 		var r reply
 		if _, err := waitfor.True(ctx, 20*time.Second, 50*time.Millisecond, func(ctx context.Context) (err error) {
-			r, err = ask(ctx, n.IP.String(), pageHost)
+			r, err = get(ctx, n.IP.String(), pageHost)
 			return err
 		}); err != nil {
-			return fmt.Errorf("ask %s for http://%s/: %w", n.Name, pageHost, err)
+			return fmt.Errorf("send a request to %s for http://%s/: %w", n.Name, pageHost, err)
 		}
-		fmt.Fprintf(&lines, "curl -H 'Host: %s' http://%s/   # answered by allocation %s on %s\n", pageHost, n.IP,
+		fmt.Fprintf(&lines, "curl -H 'Host: %s' http://%s/   # response from allocation %s on %s\n", pageHost, n.IP,
 			r.Alloc[:8], r.Node)
 	}
-	s.say("People outside reach the page through any node:")
+	d.printStep("External clients reach the service through the ingress on any node:")
 	quote(lines.String())
 	return nil
 }

@@ -68,45 +68,46 @@ const shopJob = `job "shop" {
 }
 `
 
-// rebootNode powers the dead node on, runs a service with a health check there, and reboots it: the service must
+// rebootNode powers the failed node on, runs a service with a health check on it, and reboots it. The service must
 // receive traffic again.
-func (s *story) rebootNode(ctx context.Context) error {
-	node, other := s.dead, s.bed.Up()[0]
-	s.say("Powering %s on again, and running a service with a health check there.", node.Name)
+func (d *demo) rebootNode(ctx context.Context) error {
+	node, other := d.failedNode, d.bed.RunningNodes()[0]
+	d.printStep("Powering %s back on and running a service with a health check on it.", node.Name)
 	if err := errors.Join(node.Boot(), node.StartAgent()); err != nil {
 		return err
 	}
-	if _, err := s.bed.WaitReady(ctx, time.Minute); err != nil {
+	if _, err := d.bed.WaitReady(ctx, time.Minute); err != nil {
 		return err
 	}
-	driver, err := s.driverConfig()
+	driver, err := d.driverConfig()
 	if err != nil {
 		return err
 	}
-	file := filepath.Join(s.dir, "shop.nomad.hcl")
+	file := filepath.Join(d.dir, "shop.nomad.hcl")
 	if err := os.WriteFile(file, fmt.Appendf(nil, shopJob, node.Name, shopHost, driver), 0o644); err != nil {
 		return err
 	}
-	if err := s.show(ctx, other, "job", "run", file); err != nil {
+	if err := d.runCommand(ctx, other, "job", "run", file); err != nil {
 		return err
 	}
-	before, err := s.shopServes(ctx, other, 0)
+	before, err := d.waitShopReady(ctx, other, 0)
 	if err != nil {
 		return err
 	}
 
-	s.say("Rebooting %s: its agent and the service's only allocation are killed.", node.Name)
+	d.printStep("Rebooting %s: its agent and the service's only allocation are killed.", node.Name)
 	start := time.Now()
 	if err := errors.Join(node.PowerOff(), node.Boot(), node.StartAgent()); err != nil {
 		return err
 	}
-	after, err := s.shopServes(ctx, other, before.started)
+	after, err := d.waitShopReady(ctx, other, before.started)
 	if err != nil {
 		return fmt.Errorf("after the reboot of %s: %w", node.Name, err)
 	}
-	s.say("After %.1f s the health check passes, and the service is serving again: allocation %s on %s responds.",
+	d.printStep("After %.1f s, the health check passes and the service receives traffic again: allocation %s on %s "+
+		"responds.",
 		time.Since(start).Seconds(), after.Alloc[:8], after.Node)
-	return s.show(ctx, other, "service", "info", "shop")
+	return d.runCommand(ctx, other, "service", "info", "shop")
 }
 
 // shopRun is one run of the service's task.
@@ -115,9 +116,9 @@ type shopRun struct {
 	started int64
 }
 
-// shopServes waits until a run of the task that started after a time is ready and responds. Where nodes have ingress,
-// the request goes through that of another node.
-func (s *story) shopServes(ctx context.Context, via *testbed.Node, after int64) (run shopRun, err error) {
+// waitShopReady waits until a run of the task that started after the given time is ready and responds. If the nodes
+// have an ingress, the request goes through the ingress of via.
+func (d *demo) waitShopReady(ctx context.Context, via *testbed.Node, after int64) (run shopRun, err error) {
 	_, err = waitfor.True(ctx, time.Minute, 50*time.Millisecond, func(ctx context.Context) error {
 		allocs, _, err := via.API.JobAllocations(ctx, "shop", api.QueryOptions{})
 		if err != nil {
@@ -137,10 +138,10 @@ func (s *story) shopServes(ctx context.Context, via *testbed.Node, after int64) 
 			return errors.New("the service has no ready allocation")
 		}
 		addr := fmt.Sprintf("%s:%d", ready[0].Address, ready[0].Port)
-		if s.hasIngress() {
+		if d.hasIngress() {
 			addr = via.IP.String()
 		}
-		if run.reply, err = ask(ctx, addr, shopHost); err == nil && run.Alloc != ready[0].AllocID {
+		if run.reply, err = get(ctx, addr, shopHost); err == nil && run.Alloc != ready[0].AllocID {
 			err = fmt.Errorf("allocation %q responds, want %s", run.Alloc, ready[0].AllocID)
 		}
 		return err

@@ -21,68 +21,69 @@ import (
 
 const allocations = 6
 
-// story is the demo under way.
-type story struct {
-	o     options
-	dir   string
-	bed   *testbed.Testbed
-	began time.Time
-	names bool // nodes are namespaces
-	file  string
-	dead  *testbed.Node // whose plug was pulled
+// demo holds the state of a running demo.
+type demo struct {
+	opts       options
+	dir        string
+	bed        *testbed.Testbed
+	start      time.Time
+	namespaced bool // whether the nodes have their own namespaces
+	file       string
+	failedNode *testbed.Node // the node that was powered off
 }
 
-// tell runs the demo.
-func tell(ctx context.Context, o options, namespaces error) (err error) {
-	s := &story{o: o, began: time.Now(), names: namespaces == nil}
-	if s.dir, err = os.MkdirTemp("", "drover-demo-"); err != nil {
+// run runs the demo. namespaces is the error from creating namespaces, if any.
+func run(ctx context.Context, o options, namespaces error) (err error) {
+	d := &demo{opts: o, start: time.Now(), namespaced: namespaces == nil}
+	if d.dir, err = os.MkdirTemp("", "drover-demo-"); err != nil {
 		return err
 	}
-	s.introduce(namespaces)
+	d.printIntro(namespaces)
 	defer func() {
-		if s.o.keep && err == nil {
-			err = s.keep()
+		if d.opts.keep && err == nil {
+			err = d.leaveRunning()
 			return
 		}
-		err = errors.Join(err, s.clean())
+		err = errors.Join(err, d.cleanUp())
 	}()
-	for _, step := range []func(context.Context) error{s.form, s.runJob, s.breakVersion, s.killAgent,
-		s.killNode, s.openPage, s.rebootNode} {
+	for _, step := range []func(context.Context) error{d.createCluster, d.runJob, d.deployBrokenVersion, d.killAgent,
+		d.killNode, d.showIngress, d.rebootNode} {
 		if err := step(ctx); err != nil {
-			s.showLogs()
+			d.printLogs()
 			return err
 		}
 	}
-	s.say("The cluster healed itself. Start one of your own with: bin/drover agent --dev, or bin/drover up")
+	d.printStep("The cluster recovered from every failure. Start your own with: bin/drover agent --dev, or " +
+		"bin/drover up")
 	return nil
 }
 
-func (s *story) say(format string, args ...any) {
-	fmt.Printf("\n%6.1fs  %s\n", time.Since(s.began).Seconds(), fmt.Sprintf(format, args...))
+func (d *demo) printStep(format string, args ...any) {
+	fmt.Printf("\n%6.1fs  %s\n", time.Since(d.start).Seconds(), fmt.Sprintf(format, args...))
 }
 
-// quote prints what a command answered.
+// quote prints a command's output, indented.
 func quote(text string) {
 	for line := range strings.Lines(strings.TrimRight(text, "\n") + "\n") {
 		fmt.Print("         | ", line)
 	}
 }
 
-func (s *story) introduce(namespaces error) {
-	fmt.Println("Drover demo: run a job on a cluster of three nodes, update it to a version that crashes,")
-	fmt.Println("             kill an agent, then a whole node, and reboot it.")
+func (d *demo) printIntro(namespaces error) {
+	fmt.Println("Drover demo: run a job on a three-node cluster, deploy a version that crashes,")
+	fmt.Println("             kill an agent, power off a node, and reboot it.")
 	switch {
-	case s.names && testbed.OuterUID() == 0:
+	case d.namespaced && testbed.OuterUID() == 0:
 		fmt.Println("Nodes:       three, each in its own network, mount and process namespaces.")
-	case s.names:
+	case d.namespaced:
 		fmt.Println("Nodes:       three, each in its own namespaces, inside a user namespace (you are not root).")
 	default:
 		fmt.Printf("Nodes:       three agents on the loopback interface, because %v.\n", namespaces)
-		fmt.Println("             Their links cannot be cut, so `drover node lost` will declare the dead one.")
+		fmt.Println("             Their links cannot be cut, so `drover node lost` will mark the failed node as lost.")
 	}
 	switch {
-	case s.o.driver == testbed.DriverExec:
-		fmt.Println("Allocations: plain processes (exec driver).")
+	case d.opts.driver == testbed.DriverExec:
+		fmt.Println("Allocations: native processes (exec driver).")
 	case hostContainerd() != "":
 		fmt.Printf("Allocations: containers, run by this host's containerd at %s.\n", hostContainerd())
 	default:
@@ -90,39 +91,40 @@ func (s *story) introduce(namespaces error) {
 	}
 }
 
-// hostContainerd is the socket of the host's daemon, "" when none answers.
+// hostContainerd returns the socket of the host's containerd, or "" if none is listening or EMBEDDED=1 is set.
 func hostContainerd() string {
 	const socket = "/run/containerd/containerd.sock"
 	if info, err := os.Stat(socket); err == nil && info.Mode()&os.ModeSocket != 0 && os.Getenv("EMBEDDED") != "1" &&
-		listens(socket) {
+		isListening(socket) {
 		return socket
 	}
 	return ""
 }
 
-// form starts the cluster.
-func (s *story) form(ctx context.Context) error {
-	s.say("Starting a cluster: `drover up` on the first node, `drover join` with its invitation on the two others.")
-	opts := testbed.Options{Dir: s.dir, Drover: s.o.drover, Servers: 3, Driver: s.o.driver, Loopback: !s.names,
-		Invited: true}
-	if s.o.driver == testbed.DriverContainerd {
+// createCluster starts the cluster.
+func (d *demo) createCluster(ctx context.Context) error {
+	d.printStep("Creating a cluster: `drover up` on the first node, then `drover join` on the other two.")
+	opts := testbed.Options{Dir: d.dir, Drover: d.opts.drover, Servers: 3, Driver: d.opts.driver,
+		Loopback:       !d.namespaced,
+		AllowAnonymous: true}
+	if d.opts.driver == testbed.DriverContainerd {
 		opts.HostContainerd = hostContainerd()
 	}
-	h, err := testbed.New(opts)
+	bed, err := testbed.New(opts)
 	if err != nil {
 		return err
 	}
-	s.bed = h
-	took, err := h.WaitReady(ctx, time.Minute)
+	d.bed = bed
+	took, err := bed.WaitReady(ctx, time.Minute)
 	if err != nil {
-		return fmt.Errorf("form a cluster: %w", err)
+		return fmt.Errorf("create the cluster: %w", err)
 	}
-	s.say("The cluster formed in %.1f s: it has a leader, and three nodes are ready.", took.Seconds())
-	return s.show(ctx, h.Nodes[0], "server", "members")
+	d.printStep("The cluster is up after %.1f s: it has a leader, and all three nodes are ready.", took.Seconds())
+	return d.runCommand(ctx, bed.Nodes[0], "server", "members")
 }
 
-// show runs a command of the command line and prints what it answers.
-func (s *story) show(ctx context.Context, n *testbed.Node, args ...string) error {
+// runCommand runs a CLI command and prints it with its output.
+func (d *demo) runCommand(ctx context.Context, n *testbed.Node, args ...string) error {
 	fmt.Printf("         $ drover %s\n", strings.Join(args, " "))
 	out, err := n.Drover(ctx, args...)
 	quote(out)
@@ -132,31 +134,31 @@ func (s *story) show(ctx context.Context, n *testbed.Node, args ...string) error
 	return nil
 }
 
-// driverConfig is the part of a task that runs hello.
-func (s *story) driverConfig() (string, error) {
+// driverConfig returns the driver settings of a task that runs hello.
+func (d *demo) driverConfig() (string, error) {
 	const text = "driver = %q\n\n      config {\n        %s = %q\n      }"
-	if s.o.driver != testbed.DriverContainerd {
-		return fmt.Sprintf(text, "exec", "command", s.o.hello), nil
+	if d.opts.driver != testbed.DriverContainerd {
+		return fmt.Sprintf(text, "exec", "command", d.opts.hello), nil
 	}
-	tar := filepath.Join(s.dir, "hello.tar")
+	tar := filepath.Join(d.dir, "hello.tar")
 	config := fmt.Sprintf(text, "docker", "image", "file://"+tar)
 	if _, err := os.Stat(tar); err == nil {
 		return config, nil
 	}
-	img, err := image.Build(s.o.hello, image.Config{})
+	img, err := image.Build(d.opts.hello, image.Config{})
 	if err != nil {
 		return "", err
 	}
 	return config, image.WriteTar(img, tar, "example.test/hello:1")
 }
 
-// jobFile is the demo's job.
-func (s *story) jobFile() (string, error) {
-	driver, err := s.driverConfig()
+// jobFile writes the demo's job file and returns its path.
+func (d *demo) jobFile() (string, error) {
+	driver, err := d.driverConfig()
 	if err != nil {
 		return "", err
 	}
-	path := filepath.Join(s.dir, "hello.nomad.hcl")
+	path := filepath.Join(d.dir, "hello.nomad.hcl")
 	return path, os.WriteFile(path, []byte(fmt.Sprintf(`variable "crash" {
   default = "" # never
 }
@@ -169,7 +171,7 @@ job "hello" {
       max_parallel      = 1
       min_healthy_time  = "3s"
       healthy_deadline  = "20s"
-      progress_deadline = "0s" # the first allocation that fails ends a roll-out
+      progress_deadline = "0s" # the first failed allocation fails the deployment
       auto_revert       = true
     }
 
@@ -210,37 +212,37 @@ job "hello" {
 `, allocations, pageHost, driver)), 0o644)
 }
 
-func (s *story) runJob(ctx context.Context) error {
+func (d *demo) runJob(ctx context.Context) error {
 	var err error
-	if s.file, err = s.jobFile(); err != nil {
+	if d.file, err = d.jobFile(); err != nil {
 		return err
 	}
-	s.say("Running a job: %d allocations of examples/hello, a small web server.", allocations)
-	if err := s.show(ctx, s.bed.Nodes[1], "job", "run", s.file); err != nil {
+	d.printStep("Running a job: %d allocations of examples/hello, a small web server.", allocations)
+	if err := d.runCommand(ctx, d.bed.Nodes[1], "job", "run", d.file); err != nil {
 		return err
 	}
-	got, err := s.answers(ctx)
+	got, err := d.waitResponding(ctx)
 	if err != nil {
 		return err
 	}
-	s.say("Every allocation answers over HTTP:")
+	d.printStep("Every allocation responds over HTTP:")
 	var lines []string
 	for id, r := range got {
 		lines = append(lines, fmt.Sprintf("allocation %s on %s\n", id[:8], r.Node))
 	}
 	sort.Strings(lines)
 	quote(strings.Join(lines, ""))
-	return s.findByName(ctx)
+	return d.showDNS(ctx)
 }
 
-// reply is what an allocation of hello says of itself.
+// reply is the response of examples/hello.
 type reply struct {
 	Alloc, Node, Version string
 	PID                  int
 }
 
-// ask asks an allocation over HTTP: at its own address, or through a node, for a host.
-func ask(ctx context.Context, addr, host string) (reply, error) {
+// get sends an HTTP request to addr, which is an allocation's address or, with a host name, a node's ingress.
+func get(ctx context.Context, addr, host string) (reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/", nil)
@@ -252,40 +254,40 @@ func ask(ctx context.Context, addr, host string) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
-	defer func() { _ = res.Body.Close() }() // read to its end
+	defer func() { _ = res.Body.Close() }() // nothing to flush
 	var r reply
 	return r, json.NewDecoder(io.LimitReader(res.Body, 1<<16)).Decode(&r)
 }
 
-// askAll asks every running allocation.
-func (s *story) askAll(ctx context.Context, c *api.Client) (map[string]reply, error) {
+// getAll sends a request to every running allocation and returns the responses by allocation ID.
+func (d *demo) getAll(ctx context.Context, c *api.Client) (map[string]reply, error) {
 	allocs, _, err := c.JobAllocations(ctx, "hello", api.QueryOptions{})
 	if err != nil {
 		return nil, err
 	}
 	out := map[string]reply{}
-	for _, x := range allocs {
-		if x.ClientStatus != "running" || x.DesiredStatus != "run" || len(x.Ports) == 0 {
+	for _, a := range allocs {
+		if a.ClientStatus != "running" || a.DesiredStatus != "run" || len(a.Ports) == 0 {
 			continue
 		}
-		r, err := ask(ctx, fmt.Sprintf("%s:%d", x.Ports[0].HostIP, x.Ports[0].HostPort), "")
+		r, err := get(ctx, fmt.Sprintf("%s:%d", a.Ports[0].HostIP, a.Ports[0].HostPort), "")
 		if err != nil {
-			return out, fmt.Errorf("ask %s on %s: %w", x.Name, x.NodeName, err)
+			return out, fmt.Errorf("send a request to %s on %s: %w", a.Name, a.NodeName, err)
 		}
-		if r.Alloc != x.ID {
-			return out, fmt.Errorf("%s on %s says it is allocation %s, want %s", x.Name, x.NodeName, r.Alloc, x.ID)
+		if r.Alloc != a.ID {
+			return out, fmt.Errorf("%s on %s responds as allocation %s, want %s", a.Name, a.NodeName, r.Alloc, a.ID)
 		}
-		out[x.ID] = r
+		out[a.ID] = r
 	}
 	return out, nil
 }
 
-// answers waits until every allocation answers.
-func (s *story) answers(ctx context.Context) (got map[string]reply, err error) {
+// waitResponding waits until every allocation responds.
+func (d *demo) waitResponding(ctx context.Context) (got map[string]reply, err error) {
 	_, err = waitfor.True(ctx, 20*time.Second, 50*time.Millisecond, func(ctx context.Context) (err error) {
-		got, err = s.askAll(ctx, s.bed.Up()[0].API)
+		got, err = d.getAll(ctx, d.bed.RunningNodes()[0].API)
 		if err == nil && len(got) != allocations {
-			err = fmt.Errorf("%d of %d allocations answer", len(got), allocations)
+			err = fmt.Errorf("%d of %d allocations respond", len(got), allocations)
 		}
 		return err
 	})

@@ -20,65 +20,66 @@ import (
 )
 
 const (
-	crowd   = 20                      // containers on the node whose agent is killed
-	deadFor = 1500 * time.Millisecond // how long an agent stays dead: numbered lines gather meanwhile
+	denseCount    = 20                      // number of containers on the node whose agent is killed
+	agentDowntime = 1500 * time.Millisecond // how long an agent stays down, while its tasks keep logging numbered lines
 )
 
-// The node whose agent or containerd is killed: not always the leader, never always a follower.
-func crowded(r *rig) *testbed.Node { return r.bed.Nodes[1] }
+// denseNode returns the node whose agent or containerd is killed. It may be the leader or a follower.
+func denseNode(r *rig) *testbed.Node { return r.bed.Nodes[1] }
 
 func agentDrills() []drill {
 	return []drill{{
-		name: "agent-kill", driver: testbed.DriverContainerd, servers: 3, lane: 2, each: 3 * time.Second,
-		counts: []string{countMoved, countDoubled, countOrphans, countLogLines}, prepare: crowdOne, run: killAgent,
+		name: "agent-kill", driver: testbed.DriverContainerd, servers: 3, lane: 2, runTime: 3 * time.Second,
+		counts: []string{countMoved, countDoubled, countOrphans, countLogLines}, prepare: startDenseJob, run: killAgent,
 	}, {
-		name: "containerd-kill", driver: testbed.DriverContainerd, servers: 3, lane: 2, each: 3 * time.Second,
-		counts: []string{countMoved, countDoubled, countOrphans, countLogLines}, prepare: crowdOne, run: killContainerd,
+		name: "containerd-kill", driver: testbed.DriverContainerd, servers: 3, lane: 2, runTime: 3 * time.Second,
+		counts: []string{countMoved, countDoubled, countOrphans, countLogLines}, prepare: startDenseJob,
+		run: killContainerd,
 	}}
 }
 
-func crowdOne(ctx context.Context, r *rig) error {
-	return r.start(ctx, work{copies: crowd, node: crowded(r).Name, tick: "50ms"})
+func startDenseJob(ctx context.Context, r *rig) error {
+	return r.start(ctx, workload{count: denseCount, node: denseNode(r).Name, tick: "50ms"})
 }
 
-// killAgent kills the agent of a node with many containers and starts it again. Measured is until the agent is well
-// again.
+// killAgent kills and restarts the agent of a node with many containers. It returns the time until the agent is
+// healthy.
 func killAgent(ctx context.Context, r *rig, _ int) (time.Duration, error) {
-	victim := crowded(r)
-	before, err := r.look(ctx, r.bed.Nodes...)
+	victim := denseNode(r)
+	before, err := r.takeSnapshot(ctx, r.bed.Nodes...)
 	if err != nil {
 		return 0, err
 	}
 	if err := victim.KillAgent(ctx); err != nil {
 		return 0, err
 	}
-	_ = pause.For(ctx, deadFor)
-	if err := r.processesUndisturbed(before); err != nil {
-		return 0, fmt.Errorf("while the agent was dead: %w", err)
+	_ = pause.For(ctx, agentDowntime)
+	if err := r.checkProcessesUnchanged(before); err != nil {
+		return 0, fmt.Errorf("while the agent was down: %w", err)
 	}
 	start := time.Now()
 	if err := victim.StartAgent(); err != nil {
 		return 0, err
 	}
-	if _, err := waitfor.True(ctx, time.Minute, 20*time.Millisecond, wellAgain(victim)); err != nil {
+	if _, err := waitfor.True(ctx, time.Minute, 20*time.Millisecond, agentHealthy(victim)); err != nil {
 		return 0, err
 	}
 	took := time.Since(start)
 	if _, err := r.bed.WaitReady(ctx, time.Minute); err != nil {
 		return 0, err
 	}
-	return took, r.judgeCrowd(ctx, before)
+	return took, r.checkTasksAndLogs(ctx, before)
 }
 
-// killContainerd kills the embedded daemon of a node with many containers. Measured is until a new container runs
-// there.
+// killContainerd kills the embedded containerd of a node with many containers. It returns the time until a new
+// container runs on that node.
 func killContainerd(ctx context.Context, r *rig, run int) (time.Duration, error) {
-	victim := crowded(r)
-	before, err := r.look(ctx, r.bed.Nodes...)
+	victim := denseNode(r)
+	before, err := r.takeSnapshot(ctx, r.bed.Nodes...)
 	if err != nil {
 		return 0, err
 	}
-	daemon, err := daemonOf(victim)
+	daemon, err := containerdProcess(victim)
 	if err != nil {
 		return 0, err
 	}
@@ -87,32 +88,32 @@ func killContainerd(ctx context.Context, r *rig, run int) (time.Duration, error)
 		return 0, err
 	}
 	if err := r.newContainer(ctx, victim, fmt.Sprintf("after-%d", run)); err != nil {
-		return 0, fmt.Errorf("with containerd killed: %w", err)
+		return 0, fmt.Errorf("after killing containerd: %w", err)
 	}
 	took := time.Since(start)
-	again, err := daemonOf(victim)
+	again, err := containerdProcess(victim)
 	if err != nil {
 		return 0, err
 	}
 	if again.PID == daemon.PID && again.Start == daemon.Start {
 		return 0, errors.New("containerd was not killed")
 	}
-	return took, r.judgeCrowd(ctx, before)
+	return took, r.checkTasksAndLogs(ctx, before)
 }
 
-// daemonOf is the node's containerd: our binary in the role of the daemon.
-func daemonOf(n *testbed.Node) (testbed.Process, error) {
+// containerdProcess returns the node's embedded containerd, which is the drover binary run as "drover containerd".
+func containerdProcess(n *testbed.Node) (testbed.Process, error) {
 	for _, p := range n.Processes() {
 		if len(p.Args) > 1 && p.Args[1] == "containerd" {
 			return p, nil
 		}
 	}
-	return testbed.Process{}, fmt.Errorf("no containerd runs on %s", n.Name)
+	return testbed.Process{}, fmt.Errorf("containerd is not running on %s", n.Name)
 }
 
-// newContainer runs one more container on the node and stops it again.
+// newContainer starts and then stops one more container on the node.
 func (r *rig) newContainer(ctx context.Context, on *testbed.Node, id string) error {
-	text, err := r.jobFile(id, work{copies: 1, node: on.Name})
+	text, err := r.jobFile(id, workload{count: 1, node: on.Name})
 	if err != nil {
 		return err
 	}
@@ -122,7 +123,7 @@ func (r *rig) newContainer(ctx context.Context, on *testbed.Node, id string) err
 	if _, err := waitfor.True(ctx, time.Minute, 20*time.Millisecond, func(ctx context.Context) error {
 		allocs, err := allocations(ctx, on, id)
 		if err == nil && len(live(allocs)) != 1 {
-			err = fmt.Errorf("the new container of job %s does not run: %s", id, describe(allocs))
+			err = fmt.Errorf("the new container of job %s is not running: %s", id, describe(allocs))
 		}
 		return err
 	}); err != nil {
@@ -134,22 +135,22 @@ func (r *rig) newContainer(ctx context.Context, on *testbed.Node, id string) err
 	_, err = waitfor.True(ctx, time.Minute, 20*time.Millisecond, func(ctx context.Context) error {
 		allocs, err := allocations(ctx, on, id)
 		if errors.Is(err, api.ErrNotFound) || err == nil && !slices.ContainsFunc(allocs,
-			func(x api.AllocListItem) bool {
-				return x.ClientStatus == state.ClientRunning || x.ClientStatus == state.ClientPending
+			func(a api.AllocListItem) bool {
+				return a.ClientStatus == state.ClientRunning || a.ClientStatus == state.ClientPending
 			}) {
 			return nil
 		}
-		return errors.Join(err, fmt.Errorf("the new container of job %s does not end: %s", id, describe(allocs)))
+		return errors.Join(err, fmt.Errorf("the new container of job %s has not stopped: %s", id, describe(allocs)))
 	})
 	return err
 }
 
-// describe is how allocations stand, for an error.
+// describe returns the statuses and latest events of allocations, for an error message.
 func describe(allocs []api.AllocListItem) string {
 	var out []string
-	for _, x := range allocs {
-		s := fmt.Sprintf("%s on %s wanted %s, is %s", x.ID[:8], x.NodeName, x.DesiredStatus, x.ClientStatus)
-		for _, t := range x.TaskStates {
+	for _, a := range allocs {
+		s := fmt.Sprintf("%s on %s: desired %s, status %s", a.ID[:8], a.NodeName, a.DesiredStatus, a.ClientStatus)
+		for _, t := range a.TaskStates {
 			for _, e := range t.Events[max(0, len(t.Events)-3):] {
 				s += fmt.Sprintf("; %s: %s", e.Type, e.Message)
 			}
@@ -159,27 +160,28 @@ func describe(allocs []api.AllocListItem) string {
 	return strings.Join(out, " | ")
 }
 
-// wellAgain is a condition: the agent says that it is well in all its roles.
-func wellAgain(n *testbed.Node) func(context.Context) error {
+// agentHealthy returns a condition that holds when the agent reports that it is healthy in all its roles.
+func agentHealthy(n *testbed.Node) func(context.Context) error {
 	return func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
 		h, err := n.API.AgentHealth(ctx)
 		if err == nil && (h.Client == nil || !h.Client.OK) {
-			err = fmt.Errorf("the agent of %s is not well yet", n.Name)
+			err = fmt.Errorf("the agent on %s is not healthy yet", n.Name)
 		}
 		return err
 	}
 }
 
-// judgeCrowd compares with before, once everything stands as it should, and reads every log.
-func (r *rig) judgeCrowd(ctx context.Context, before *picture) error {
-	_, wholeErr := waitfor.True(ctx, 20*time.Second, 50*time.Millisecond, r.whole(r.bed.Nodes...))
-	after, err := r.look(ctx, r.bed.Nodes...)
+// checkTasksAndLogs waits for the job to converge, counts the differences from before, and checks every log for lost
+// lines.
+func (r *rig) checkTasksAndLogs(ctx context.Context, before *snapshot) error {
+	_, convergeErr := waitfor.True(ctx, 20*time.Second, 50*time.Millisecond, r.converged(r.bed.Nodes...))
+	after, err := r.takeSnapshot(ctx, r.bed.Nodes...)
 	if err != nil {
-		return errors.Join(wholeErr, err)
+		return errors.Join(convergeErr, err)
 	}
-	r.undisturbed(before, after)
+	r.countDisruptions(before, after)
 	r.tally.extra[countOrphans] += after.orphans
 	r.tally.extra[countDoubled] += after.doubled
 	for id := range before.live {
@@ -192,11 +194,11 @@ func (r *rig) judgeCrowd(ctx context.Context, before *picture) error {
 		}
 		r.tally.extra[countLogLines] += lost
 	}
-	return wholeErr
+	return convergeErr
 }
 
-// linesLost reads the numbered lines of an allocation's log through an agent that does not run it, and counts the
-// numbers that are missing or out of order up to the last one.
+// linesLost reads an allocation's log through an agent that does not run the allocation. It returns how many numbered
+// lines are missing or out of order, and the last number.
 func (r *rig) linesLost(ctx context.Context, allocID string) (lost, last int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
@@ -205,12 +207,12 @@ func (r *rig) linesLost(ctx context.Context, allocID string) (lost, last int, er
 	if err != nil {
 		return 0, 0, err
 	}
-	defer func() { _ = body.Close() }() // read to its end
+	defer func() { _ = body.Close() }() // nothing to flush
 	in := bufio.NewReader(body)
 	for {
 		text, err := in.ReadString('\n')
 		if errors.Is(err, io.EOF) {
-			return lost, last, nil // a last line without its end is still being written
+			return lost, last, nil // a final line without a newline is still being written
 		}
 		if err != nil {
 			return lost, last, err
@@ -221,7 +223,7 @@ func (r *rig) linesLost(ctx context.Context, allocID string) (lost, last int, er
 		}
 		n, err := strconv.Atoi(number)
 		if err != nil {
-			return lost, last, fmt.Errorf("damaged line %q", text)
+			return lost, last, fmt.Errorf("malformed line %q", text)
 		}
 		if n != last+1 {
 			lost += max(1, n-last-1)

@@ -13,93 +13,97 @@ import (
 )
 
 const (
-	// cutFor is how long links stay cut: leases are overdue after 3 s, the probes of every voter agree within 3 s more,
-	// and a guard that let one node go every 10 s would have done so.
-	cutFor = 20 * time.Second
-	// calm is how long everything is watched after it has healed: a new leader judges nobody for three lease periods.
-	calm = 6 * time.Second
+	// partitionDuration is how long links stay cut. Leases are overdue after 3 s, the probes of all voters agree within
+	// 3 s more, and an eviction guard that released one node every 10 s would have done so.
+	partitionDuration = 20 * time.Second
+	// observationPeriod is how long the cluster is watched after it has recovered. A new leader marks no node as down
+	// for three lease periods.
+	observationPeriod = 6 * time.Second
 )
 
-func cutDrills() []drill {
-	base := drill{each: 29 * time.Second, counts: []string{countMoved, countDoubled, countOrphans}, prepare: spread}
+func partitionDrills() []drill {
+	base := drill{runTime: 29 * time.Second, counts: []string{countMoved, countDoubled, countOrphans},
+		prepare: startSpreadJob}
 	three := base
 	five := base
 	clients := base
-	// Servers are cut off: whoever is left has no majority.
+	// In the first two drills, servers are cut off and the remaining one has no quorum.
 	three.name = "cut-2-of-3"
 	three.driver = testbed.DriverContainerd
 	three.servers = 3
 	three.lane = 3
 	three.run = func(ctx context.Context, r *rig, i int) (time.Duration, error) {
-		return cut(ctx, r, i, r.bed.Nodes[i%3])
+		return partition(ctx, r, i, r.bed.Nodes[i%3])
 	}
 	five.name = "cut-4-of-5"
 	five.driver = testbed.DriverExec
 	five.servers = 5
 	five.lane = 4
 	five.run = func(ctx context.Context, r *rig, i int) (time.Duration, error) {
-		return cut(ctx, r, i, r.bed.Nodes[i%5])
+		return partition(ctx, r, i, r.bed.Nodes[i%5])
 	}
-	// The leader stays, and sees almost everybody gone: here only the eviction guard keeps the work where it is.
+	// The leader keeps its quorum and sees almost all nodes as unreachable, so only the eviction guard prevents
+	// rescheduling.
 	clients.name = "cut-4-of-5-clients"
 	clients.driver = testbed.DriverExec
 	clients.servers = 1
 	clients.clients = 4
 	clients.lane = 5
 	clients.run = func(ctx context.Context, r *rig, i int) (time.Duration, error) {
-		return cut(ctx, r, i, r.bed.Nodes[0])
+		return partition(ctx, r, i, r.bed.Nodes[0])
 	}
 	return []drill{three, five, clients}
 }
 
-// cut unplugs every node but one at once, and plugs them in again. Measured is from then until the cluster is whole.
-func cut(ctx context.Context, r *rig, run int, stays *testbed.Node) (time.Duration, error) {
-	before, err := r.look(ctx, r.bed.Nodes...)
+// partition disconnects all nodes but one at the same time and later reconnects them. It returns the time from
+// reconnection until the cluster has recovered.
+func partition(ctx context.Context, r *rig, run int, connected *testbed.Node) (time.Duration, error) {
+	before, err := r.takeSnapshot(ctx, r.bed.Nodes...)
 	if err != nil {
 		return 0, err
 	}
 	for _, n := range r.bed.Nodes {
-		if n == stays {
+		if n == connected {
 			continue
 		}
 		if err := n.CutLink(); err != nil {
 			return 0, err
 		}
 	}
-	_ = pause.For(ctx, cutFor)
-	if err := r.processesUndisturbed(before); err != nil {
+	_ = pause.For(ctx, partitionDuration)
+	if err := r.checkProcessesUnchanged(before); err != nil {
 		r.tally.restarted++
 		return 0, fmt.Errorf("while the links were cut: %w", err)
 	}
 	if r.drill.servers == 1 {
-		if err := r.guarded(ctx, stays); err != nil {
+		if err := r.checkEvictionsPaused(ctx, connected); err != nil {
 			return 0, err
 		}
 	}
 	for _, n := range r.bed.Nodes {
-		if n == stays {
+		if n == connected {
 			continue
 		}
 		if err := n.HealLink(); err != nil {
 			return 0, err
 		}
-		n.API.Close() // connections through the cut wait for their packets to be sent again
+		n.API.Close() // existing connections would wait for retransmissions
 	}
 	healed := time.Now()
-	if _, err := waitfor.True(ctx, time.Minute, 50*time.Millisecond, r.readyAndWhole); err != nil {
+	if _, err := waitfor.True(ctx, time.Minute, 50*time.Millisecond, r.checkRecovered); err != nil {
 		return 0, fmt.Errorf("heal: %w", err)
 	}
 	took := time.Since(healed)
 	if err := r.writeOne(ctx, fmt.Sprintf("healed-%d", run)); err != nil {
 		return 0, fmt.Errorf("write after healing: %w", err)
 	}
-	_ = pause.For(ctx, calm)
-	return took, r.judge(ctx, before)
+	_ = pause.For(ctx, observationPeriod)
+	return took, r.checkTasks(ctx, before)
 }
 
-// writeOne registers a job of no allocations.
+// writeOne registers a job with no allocations and reads it back.
 func (r *rig) writeOne(ctx context.Context, id string) error {
-	text, err := r.jobFile(id, work{})
+	text, err := r.jobFile(id, workload{})
 	if err != nil {
 		return err
 	}
@@ -114,18 +118,18 @@ func (r *rig) writeOne(ctx context.Context, id string) error {
 	return nil
 }
 
-// readyAndWhole is a condition: every node is ready and every allocation runs.
-func (r *rig) readyAndWhole(ctx context.Context) error {
+// checkRecovered returns nil if every node is ready and every allocation is running.
+func (r *rig) checkRecovered(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if _, err := r.bed.WaitReady(ctx, callTimeout); err != nil {
 		return err
 	}
-	return r.whole(r.bed.Nodes...)(ctx)
+	return r.converged(r.bed.Nodes...)(ctx)
 }
 
-// guarded is a condition: the leader knows that the others are silent, and holds.
-func (r *rig) guarded(ctx context.Context, leader *testbed.Node) error {
+// checkEvictionsPaused returns nil if the leader sees all other nodes as unreachable and has paused evictions.
+func (r *rig) checkEvictionsPaused(ctx context.Context, leader *testbed.Node) error {
 	v, err := leader.API.Evictions(ctx)
 	if err != nil {
 		return err
@@ -135,34 +139,34 @@ func (r *rig) guarded(ctx context.Context, leader *testbed.Node) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("the eviction guard does not hold: %+v", v.Pools)
+	return fmt.Errorf("the eviction guard has not paused evictions: %+v", v.Pools)
 }
 
-// judge counts what is not as it was before.
-func (r *rig) judge(ctx context.Context, before *picture) error {
-	_, wholeErr := waitfor.True(ctx, 20*time.Second, 100*time.Millisecond, r.whole(r.bed.Nodes...))
-	after, err := r.look(ctx, r.bed.Nodes...)
+// checkTasks waits for the job to converge and counts the differences from before.
+func (r *rig) checkTasks(ctx context.Context, before *snapshot) error {
+	_, convergeErr := waitfor.True(ctx, 20*time.Second, 100*time.Millisecond, r.converged(r.bed.Nodes...))
+	after, err := r.takeSnapshot(ctx, r.bed.Nodes...)
 	if err != nil {
-		return errors.Join(wholeErr, err)
+		return errors.Join(convergeErr, err)
 	}
-	r.undisturbed(before, after)
+	r.countDisruptions(before, after)
 	r.tally.extra[countOrphans] += after.orphans
 	r.tally.extra[countDoubled] += after.doubled
-	return wholeErr
+	return convergeErr
 }
 
-// statusOf is a node's status by the word of another.
-func statusOf(ctx context.Context, by, n *testbed.Node) (string, error) {
+// nodeStatus returns the status of node n as reported by the agent of via.
+func nodeStatus(ctx context.Context, via, n *testbed.Node) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	nodes, _, err := by.API.Nodes(ctx, api.QueryOptions{})
+	nodes, _, err := via.API.Nodes(ctx, api.QueryOptions{})
 	if err != nil {
 		return "", err
 	}
-	for _, x := range nodes {
-		if x.Name == n.Name {
-			return x.Status, nil
+	for _, a := range nodes {
+		if a.Name == n.Name {
+			return a.Status, nil
 		}
 	}
-	return "", fmt.Errorf("%s does not know %s", by.Name, n.Name)
+	return "", fmt.Errorf("%s does not list node %s", via.Name, n.Name)
 }

@@ -13,17 +13,17 @@ import (
 	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
-func deathDrills() []drill {
+func crashDrills() []drill {
 	base := drill{
 		driver: testbed.DriverContainerd, servers: 3, clients: 2, lane: 1,
-		counts: []string{countOrphans, countDoubled}, prepare: spread,
+		counts: []string{countOrphans, countDoubled}, prepare: startSpreadJob,
 	}
-	any, lead := base, base
-	any.name = "machine-death"
-	any.boundP50 = 10 * time.Second
-	any.bound = 30 * time.Second
-	any.each = 10 * time.Second
-	any.run = func(ctx context.Context, r *rig, i int) (time.Duration, error) {
+	nonLeaderCrash, leaderCrash := base, base
+	nonLeaderCrash.name = "machine-death"
+	nonLeaderCrash.limitP50 = 10 * time.Second
+	nonLeaderCrash.limit = 30 * time.Second
+	nonLeaderCrash.runTime = 10 * time.Second
+	nonLeaderCrash.run = func(ctx context.Context, r *rig, i int) (time.Duration, error) {
 		leader, err := r.bed.Leader(ctx)
 		if err != nil {
 			return 0, err
@@ -32,28 +32,28 @@ func deathDrills() []drill {
 		if victim == leader {
 			victim = r.bed.Nodes[len(r.bed.Nodes)-1-i%r.drill.clients]
 		}
-		return die(ctx, r, victim)
+		return crashNode(ctx, r, victim)
 	}
-	lead.name = "leader-machine-death"
-	lead.bound = 20 * time.Second
-	lead.each = 10 * time.Second
-	lead.run = func(ctx context.Context, r *rig, i int) (time.Duration, error) {
-		leader, err := r.leadWith(ctx, r.bed.Nodes[i%r.drill.servers])
+	leaderCrash.name = "leader-machine-death"
+	leaderCrash.limit = 20 * time.Second
+	leaderCrash.runTime = 10 * time.Second
+	leaderCrash.run = func(ctx context.Context, r *rig, i int) (time.Duration, error) {
+		leader, err := r.transferLeadership(ctx, r.bed.Nodes[i%r.drill.servers])
 		if err != nil {
 			return 0, err
 		}
-		return die(ctx, r, leader)
+		return crashNode(ctx, r, leader)
 	}
-	return []drill{any, lead}
+	return []drill{nonLeaderCrash, leaderCrash}
 }
 
-// spread runs two allocations for each node.
-func spread(ctx context.Context, r *rig) error {
-	return r.start(ctx, work{copies: 2 * len(r.bed.Nodes)})
+// startSpreadJob runs two allocations per node.
+func startSpreadJob(ctx context.Context, r *rig) error {
+	return r.start(ctx, workload{count: 2 * len(r.bed.Nodes)})
 }
 
-// leadWith hands leadership to a server, so that not the same node dies all the time.
-func (r *rig) leadWith(ctx context.Context, n *testbed.Node) (*testbed.Node, error) {
+// transferLeadership makes server n the leader, so that the drills do not always kill the same node.
+func (r *rig) transferLeadership(ctx context.Context, n *testbed.Node) (*testbed.Node, error) {
 	leader, err := r.bed.Leader(ctx)
 	if err != nil || leader == n {
 		return leader, err
@@ -62,8 +62,8 @@ func (r *rig) leadWith(ctx context.Context, n *testbed.Node) (*testbed.Node, err
 	if err != nil {
 		return nil, err
 	}
-	// It may have to be asked for twice: a connection to the leader from before its node rebooted is found broken by
-	// the first.
+	// The request may need a retry: the first attempt can fail on a connection to the leader from before its node
+	// rebooted.
 	if _, err := waitfor.True(ctx, 10*time.Second, 200*time.Millisecond, func(ctx context.Context) error {
 		_, err := n.API.TransferLeadership(ctx, self.NodeID, api.WriteOptions{})
 		return err
@@ -72,7 +72,7 @@ func (r *rig) leadWith(ctx context.Context, n *testbed.Node) (*testbed.Node, err
 	}
 	_, err = waitfor.True(ctx, 10*time.Second, 20*time.Millisecond, func(ctx context.Context) (err error) {
 		if leader, err = r.bed.Leader(ctx); err == nil && leader != n {
-			err = fmt.Errorf("%s leads, not %s", leader.Name, n.Name)
+			err = fmt.Errorf("the leader is %s, want %s", leader.Name, n.Name)
 		}
 		return err
 	})
@@ -83,10 +83,10 @@ func (r *rig) leadWith(ctx context.Context, n *testbed.Node) (*testbed.Node, err
 	return leader, err
 }
 
-// die pulls the plug of a node that runs allocations, measures until as many run elsewhere, boots it again and waits
-// until each allocation runs once.
-func die(ctx context.Context, r *rig, victim *testbed.Node) (time.Duration, error) {
-	if err := r.occupied(ctx, victim); err != nil {
+// crashNode powers off a node that runs allocations and returns the time until they have been replaced on other nodes.
+// It then boots the node and waits until each allocation runs exactly once.
+func crashNode(ctx context.Context, r *rig, victim *testbed.Node) (time.Duration, error) {
+	if err := r.ensureAllocs(ctx, victim); err != nil {
 		return 0, err
 	}
 	var others []*testbed.Node
@@ -95,13 +95,13 @@ func die(ctx context.Context, r *rig, victim *testbed.Node) (time.Duration, erro
 			others = append(others, n)
 		}
 	}
-	dead := len(hellos(victim))
+	dead := len(taskProcesses(victim))
 	start := time.Now()
 	if err := victim.Die(); err != nil {
 		return 0, err
 	}
-	if _, err := waitfor.True(ctx, 3*r.drill.bound, 50*time.Millisecond, r.whole(others...)); err != nil {
-		return 0, fmt.Errorf("%d allocations of %s run nowhere else: %w", dead, victim.Name, err)
+	if _, err := waitfor.True(ctx, 3*r.drill.limit, 50*time.Millisecond, r.converged(others...)); err != nil {
+		return 0, fmt.Errorf("%d allocations of %s were not rescheduled: %w", dead, victim.Name, err)
 	}
 	took := time.Since(start)
 	if err := victim.Boot(); err != nil {
@@ -111,75 +111,75 @@ func die(ctx context.Context, r *rig, victim *testbed.Node) (time.Duration, erro
 		return 0, err
 	}
 	if _, err := r.bed.WaitReady(ctx, time.Minute); err != nil {
-		return 0, fmt.Errorf("%s rebooted: %w", victim.Name, err)
+		return 0, fmt.Errorf("after rebooting %s: %w", victim.Name, err)
 	}
-	return took, r.settled(ctx, 2*time.Second)
+	return took, r.waitStable(ctx, 2*time.Second)
 }
 
-// occupied has a node run allocations: after a reboot it is empty until something moves there.
-func (r *rig) occupied(ctx context.Context, n *testbed.Node) error {
-	if len(hellos(n)) > 0 {
+// ensureAllocs makes sure that a node runs an allocation. A rebooted node is empty until one is placed on it.
+func (r *rig) ensureAllocs(ctx context.Context, n *testbed.Node) error {
+	if len(taskProcesses(n)) > 0 {
 		return nil
 	}
-	// Stop allocations elsewhere until one comes here: the emptiest node is the best place for it.
+	// Stop allocations on other nodes until one is placed here. The scheduler prefers the emptiest node.
 	for range 2 * len(r.bed.Nodes) {
-		p, err := r.look(ctx, r.bed.Nodes...)
+		p, err := r.takeSnapshot(ctx, r.bed.Nodes...)
 		if err != nil {
 			return err
 		}
 		if len(p.live) == 0 {
 			break
 		}
-		r.progress("moving an allocation, so that %s has one", n.Name)
+		r.progress("moving an allocation so that %s has one", n.Name)
 		if err := r.move(ctx, slices.Min(slices.Collect(maps.Keys(p.live)))); err != nil {
 			return fmt.Errorf("move an allocation to %s: %w", n.Name, err)
 		}
-		if len(hellos(n)) > 0 {
+		if len(taskProcesses(n)) > 0 {
 			return nil
 		}
 	}
-	return fmt.Errorf("no allocation comes to %s", n.Name)
+	return fmt.Errorf("no allocation was placed on %s", n.Name)
 }
 
-// move stops an allocation and waits until it has ended. It runs on beside the next one until that is healthy, which
-// would count as doubled.
+// move stops an allocation and waits until it has exited. Until its replacement is healthy both run, which would count
+// as a duplicate.
 func (r *rig) move(ctx context.Context, id string) error {
 	if _, err := r.bed.Nodes[0].API.StopAllocation(ctx, id, api.WriteOptions{}); err != nil {
 		return err
 	}
 	_, err := waitfor.True(ctx, time.Minute, 50*time.Millisecond, func(ctx context.Context) error {
-		p, err := r.look(ctx, r.bed.Nodes...)
+		p, err := r.takeSnapshot(ctx, r.bed.Nodes...)
 		if err != nil {
 			return err
 		}
 		if _, runs := p.live[id]; runs {
-			return fmt.Errorf("allocation %s still runs", id)
+			return fmt.Errorf("allocation %s is still running", id)
 		}
-		return r.whole(r.bed.Nodes...)(ctx)
+		return r.converged(r.bed.Nodes...)(ctx)
 	})
 	return err
 }
 
-// settled waits until every slot has one allocation and nothing else runs, and still does a while later. What is wrong
-// then is counted.
-func (r *rig) settled(ctx context.Context, while time.Duration) error {
-	_, err := waitfor.True(ctx, time.Minute, 100*time.Millisecond, r.whole(r.bed.Nodes...))
+// waitStable waits until every slot has one allocation and nothing else is running, and checks this again after delay.
+// On failure it counts the orphans and duplicates.
+func (r *rig) waitStable(ctx context.Context, delay time.Duration) error {
+	_, err := waitfor.True(ctx, time.Minute, 100*time.Millisecond, r.converged(r.bed.Nodes...))
 	if err == nil {
-		_ = pause.For(ctx, while)
-		// One look may fall between an end and its report.
-		_, err = waitfor.True(ctx, 2*time.Second, 100*time.Millisecond, r.whole(r.bed.Nodes...))
+		_ = pause.For(ctx, delay)
+		// A single snapshot may fall between a task's exit and its status update.
+		_, err = waitfor.True(ctx, 2*time.Second, 100*time.Millisecond, r.converged(r.bed.Nodes...))
 	}
 	if err == nil {
 		return nil
 	}
-	p, lookErr := r.look(ctx, r.bed.Nodes...)
-	if lookErr != nil {
-		return lookErr
+	p, snapshotErr := r.takeSnapshot(ctx, r.bed.Nodes...)
+	if snapshotErr != nil {
+		return snapshotErr
 	}
 	r.tally.extra[countOrphans] += p.orphans
 	r.tally.extra[countDoubled] += p.doubled
-	for _, x := range p.live {
-		r.progress("%s runs as %s on %s, placed at index %d", x.Name, x.ID, x.NodeName, x.CreateIndex)
+	for _, a := range p.live {
+		r.progress("%s is running as %s on %s, placed at index %d", a.Name, a.ID, a.NodeName, a.CreateIndex)
 	}
 	return fmt.Errorf("settle: %w", err)
 }

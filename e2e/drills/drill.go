@@ -13,40 +13,40 @@ import (
 	"github.com/drover-io/drover/e2e/testbed"
 )
 
-// drill is one fault, and how it is made and judged.
+// drill describes a fault, how to inject it and what results are acceptable.
 type drill struct {
 	name             string
 	driver           string
 	servers, clients int
-	lane             int           // drills of one lane follow each other, lanes run at the same time
-	each             time.Duration // about how long a run takes on two cores
-	bound, boundP50  time.Duration // of the seconds measured; 0 means none
-	counts           []string      // the counters beside lost and restarted that apply
-	minAcked         int           // per ten runs, or of the one
-	once             bool          // one run is long enough
-	openCluster      bool          // the cluster is open instead of secure
+	lane             int           // drills in one lane run in sequence; lanes run concurrently
+	runTime          time.Duration // approximate duration of one run on two cores
+	limit, limitP50  time.Duration // limits on the longest and the median measured time; 0 means none
+	counts           []string      // the counters that apply in addition to lost and restarted
+	minAcked         int           // minimum acknowledged operations per ten runs, or in total if once is set
+	once             bool          // run the drill only once
+	openCluster      bool          // use an open cluster instead of a secure one
 	released         string        // commit of the release that the agents start with; each run upgrades one
 
-	prepare func(context.Context, *rig) error                       // once, after the cluster has formed
-	run     func(context.Context, *rig, int) (time.Duration, error) // one fault: what is measured
-	finish  func(context.Context, *rig) error                       // once, after the last run
+	prepare func(context.Context, *rig) error                       // called once, after the cluster is ready
+	run     func(context.Context, *rig, int) (time.Duration, error) // injects the fault and returns the measured time
+	finish  func(context.Context, *rig) error                       // called once, after the last run
 }
 
 // Counters that apply to some drills only.
 const (
-	countMoved    = "moved"          // allocations placed anew although nothing had to be
-	countOrphans  = "orphans"        // processes that the cluster does not know
+	countMoved    = "moved"          // allocations that were rescheduled unnecessarily
+	countOrphans  = "orphans"        // processes that belong to no running allocation
 	countDoubled  = "doubled"        // allocations beyond the first of a slot
-	countLogLines = "log_lines_lost" // numbered lines that a log does not have
+	countLogLines = "log_lines_lost" // numbered lines that are missing from a log
 )
 
-// drills are all of them, in the order in which they run.
+// drills returns all drills in the order in which they run.
 func drills() []drill {
-	return slices.Concat(writeDrills(), agentDrills(), deathDrills(), cutDrills(), frozenDrills(), wipedDrills(),
+	return slices.Concat(writeDrills(), agentDrills(), crashDrills(), partitionDrills(), frozenDrills(), wipedDrills(),
 		upgradeDrills(), serviceDrills(), replaceDrills())
 }
 
-// runs is how often the fault is made.
+// runs returns how many times the fault is injected.
 func (d drill) runs(o options) int {
 	switch {
 	case d.released != "":
@@ -57,17 +57,17 @@ func (d drill) runs(o options) int {
 	return o.runs
 }
 
-func (d drill) setUp() time.Duration { return 15 * time.Second }
+func (d drill) setupTime() time.Duration { return 15 * time.Second }
 
-// tally is what the runs of a drill add up to.
+// tally accumulates the results of a drill's runs.
 type tally struct {
 	acked, lost, restarted int
 	extra                  map[string]int
 	seconds                []float64
 }
 
-// line is what is printed of a drill. The optional counters are those of drill.counts.
-type line struct {
+// report is the JSON line that is printed for a drill. The optional counters are those in drill.counts.
+type report struct {
 	Fault     string  `json:"fault"`
 	Driver    string  `json:"driver"`
 	Runs      int     `json:"runs"`
@@ -85,21 +85,21 @@ type line struct {
 	Breach    string  `json:"breach,omitempty"`
 }
 
-// perform runs a drill on a cluster of its own and prints its line.
-func (d drill) perform(ctx context.Context, o options) error {
+// execute runs a drill on a new cluster and prints its report.
+func (d drill) execute(ctx context.Context, o options) error {
 	r, err := d.open(o)
 	if err != nil {
 		return err
 	}
 	want := d.runs(o)
 	runs, err := d.repeat(ctx, r, want)
-	breaches := d.breaches(r.tally, runs, want)
+	violations := d.violations(r.tally, runs, want)
 	if err != nil {
-		breaches = append(breaches, err.Error())
+		violations = append(violations, err.Error())
 	}
-	d.print(r.tally, runs, breaches)
-	if len(breaches) > 0 {
-		err = errors.New(strings.Join(breaches, "; "))
+	d.print(r.tally, runs, violations)
+	if len(violations) > 0 {
+		err = errors.New(strings.Join(violations, "; "))
 	}
 	return errors.Join(err, r.close(err != nil && o.keepLogs))
 }
@@ -124,10 +124,10 @@ func (d drill) open(o options) (*rig, error) {
 	return r, nil
 }
 
-// repeat forms the cluster and runs the fault. It ends at the first run that could not be made or judged.
+// repeat waits for the cluster and injects the fault want times. It stops at the first run that returns an error.
 func (d drill) repeat(ctx context.Context, r *rig, want int) (runs int, err error) {
 	if _, err := r.bed.WaitReady(ctx, time.Minute); err != nil {
-		return 0, fmt.Errorf("form the cluster: %w", err)
+		return 0, fmt.Errorf("wait for the cluster: %w", err)
 	}
 	r.progress("%d nodes are ready", len(r.bed.Nodes))
 	if err := d.prepare(ctx, r); err != nil {
@@ -138,17 +138,17 @@ func (d drill) repeat(ctx context.Context, r *rig, want int) (runs int, err erro
 		return 0, err
 	}
 	if tap != nil {
-		defer func() { err = errors.Join(err, r.judgeEncryption(tap)) }()
+		defer func() { err = errors.Join(err, r.checkEncryption(tap)) }()
 	}
 	for i := range want {
-		began := time.Now()
+		start := time.Now()
 		took, err := d.run(ctx, r, i)
 		if err != nil {
 			return i, fmt.Errorf("run %d: %w", i+1, err)
 		}
 		r.tally.seconds = append(r.tally.seconds, took.Seconds())
 		r.progress("run %d of %d: %.2f s (the run took %.0f s); %s", i+1, want, took.Seconds(),
-			time.Since(began).Seconds(), r.tally.String())
+			time.Since(start).Seconds(), r.tally.String())
 	}
 	if d.finish == nil {
 		return want, nil
@@ -156,7 +156,7 @@ func (d drill) repeat(ctx context.Context, r *rig, want int) (runs int, err erro
 	return want, d.finish(ctx, r)
 }
 
-// String is the counters that are not zero.
+// String formats the counters, omitting optional ones that are zero.
 func (t tally) String() string {
 	s := fmt.Sprintf("acked %d, lost %d, restarted %d", t.acked, t.lost, t.restarted)
 	for _, name := range []string{countMoved, countOrphans, countDoubled, countLogLines} {
@@ -182,8 +182,8 @@ func (t tally) max() float64 {
 	return slices.Max(t.seconds)
 }
 
-// breaches says what was not kept.
-func (d drill) breaches(t tally, runs, want int) []string {
+// violations returns a description of each requirement that the results do not meet.
+func (d drill) violations(t tally, runs, want int) []string {
 	var out []string
 	zero := func(name string, n int) {
 		if n != 0 {
@@ -195,27 +195,27 @@ func (d drill) breaches(t tally, runs, want int) []string {
 	for _, name := range d.counts {
 		zero(name, t.extra[name])
 	}
-	least := d.minAcked * want / 10
+	minimum := d.minAcked * want / 10
 	if d.once {
-		least = d.minAcked
+		minimum = d.minAcked
 	}
-	if t.acked < least && runs == want {
-		out = append(out, fmt.Sprintf("only %d writes were acknowledged, want %d", t.acked, least))
+	if t.acked < minimum && runs == want {
+		out = append(out, fmt.Sprintf("only %d writes were acknowledged, want %d", t.acked, minimum))
 	}
-	if d.bound > 0 && t.max() > d.bound.Seconds() {
-		out = append(out, fmt.Sprintf("the longest took %.2f s, want ≤ %s", t.max(), d.bound))
+	if d.limit > 0 && t.max() > d.limit.Seconds() {
+		out = append(out, fmt.Sprintf("the slowest run took %.2f s, want ≤ %s", t.max(), d.limit))
 	}
-	if d.boundP50 > 0 && t.p50() > d.boundP50.Seconds() {
-		out = append(out, fmt.Sprintf("the median is %.2f s, want ≤ %s", t.p50(), d.boundP50))
+	if d.limitP50 > 0 && t.p50() > d.limitP50.Seconds() {
+		out = append(out, fmt.Sprintf("the median is %.2f s, want ≤ %s", t.p50(), d.limitP50))
 	}
 	return out
 }
 
-func (d drill) print(t tally, runs int, breaches []string) {
-	l := line{
+func (d drill) print(t tally, runs int, violations []string) {
+	l := report{
 		Fault: d.name, Driver: d.driver, Runs: runs, Acked: t.acked, Lost: t.lost, Restarted: t.restarted,
-		P50: round(t.p50()), Max: round(t.max()), BoundP50: d.boundP50.Seconds(), Bound: d.bound.Seconds(),
-		Breach: strings.Join(breaches, "; "),
+		P50: round(t.p50()), Max: round(t.max()), BoundP50: d.limitP50.Seconds(), Bound: d.limit.Seconds(),
+		Breach: strings.Join(violations, "; "),
 	}
 	for name, field := range map[string]**int{
 		countMoved: &l.Moved, countOrphans: &l.Orphans, countDoubled: &l.Doubled, countLogLines: &l.LogLines,
@@ -227,7 +227,7 @@ func (d drill) print(t tally, runs int, breaches []string) {
 	}
 	text, err := json.Marshal(l)
 	if err != nil {
-		panic(err) // a struct of numbers and strings
+		panic(err) // a struct of numbers and strings always encodes
 	}
 	fmt.Println("DRILL " + string(text))
 }

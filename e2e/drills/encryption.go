@@ -17,13 +17,13 @@ func (d drill) tap(r *rig) (*testbed.Tap, error) {
 	return r.bed.Wire.Tap()
 }
 
-// judgeEncryption fails a drill during which the pod network sent plaintext between machines, and closes the tap.
-func (r *rig) judgeEncryption(tap *testbed.Tap) error {
+// checkEncryption closes the tap and returns an error if the pod network sent plaintext between machines.
+func (r *rig) checkEncryption(tap *testbed.Tap) error {
 	defer tap.Close()
 	encrypted, plaintext, err := tap.Packets()
 	if err == nil && plaintext > 0 {
-		return fmt.Errorf("%d packets of the pod network crossed the wire unencrypted", plaintext)
+		return fmt.Errorf("%d pod network packets crossed the bridge unencrypted", plaintext)
 	}
-	r.progress("%d packets of the pod network crossed the wire, all encrypted", encrypted)
+	r.progress("%d pod network packets crossed the bridge, all encrypted", encrypted)
 	return err
 }

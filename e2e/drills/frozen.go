@@ -13,22 +13,22 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// frozenFor is how long an agent is frozen: long enough to be noticed, far below lost_after.
-const frozenFor = 20 * time.Second
+// freezeDuration is how long an agent is frozen: long enough to be detected, but far below lost_after.
+const freezeDuration = 20 * time.Second
 
 func frozenDrills() []drill {
 	return []drill{{
-		name: "agent-frozen", driver: testbed.DriverContainerd, servers: 3, lane: 2, each: 27 * time.Second,
-		counts: []string{countMoved, countDoubled, countOrphans}, prepare: spread, run: freeze,
+		name: "agent-frozen", driver: testbed.DriverContainerd, servers: 3, lane: 2, runTime: 27 * time.Second,
+		counts: []string{countMoved, countDoubled, countOrphans}, prepare: startSpreadJob, run: freeze,
 	}}
 }
 
-// freeze stops an agent, the leader's in its turn, and lets it go on. Measured is until the cluster calls it ready
-// again.
+// freeze suspends and later resumes an agent. Successive runs cover every node, including the leader. It returns the
+// time until the node is ready again.
 func freeze(ctx context.Context, r *rig, run int) (took time.Duration, err error) {
 	victim := r.bed.Nodes[run%len(r.bed.Nodes)]
-	witness := r.bed.Nodes[(run+1)%len(r.bed.Nodes)]
-	before, err := r.look(ctx, witness)
+	observer := r.bed.Nodes[(run+1)%len(r.bed.Nodes)]
+	before, err := r.takeSnapshot(ctx, observer)
 	if err != nil {
 		return 0, err
 	}
@@ -41,8 +41,8 @@ func freeze(ctx context.Context, r *rig, run int) (took time.Duration, err error
 			err = errors.Join(err, victim.SignalAgent(syscall.SIGCONT))
 		}
 	}()
-	if _, err := waitfor.True(ctx, frozenFor, 100*time.Millisecond, func(ctx context.Context) error {
-		status, err := statusOf(ctx, witness, victim)
+	if _, err := waitfor.True(ctx, freezeDuration, 100*time.Millisecond, func(ctx context.Context) error {
+		status, err := nodeStatus(ctx, observer, victim)
 		if err == nil && status != state.NodeStatusDisconnected {
 			err = fmt.Errorf("%s is frozen and its node is %s, want %s", victim.Name, status,
 				state.NodeStatusDisconnected)
@@ -52,15 +52,15 @@ func freeze(ctx context.Context, r *rig, run int) (took time.Duration, err error
 		return 0, err
 	}
 	r.progress("%s was disconnected %.1f s after it was frozen", victim.Name, time.Since(frozen).Seconds())
-	_ = pause.For(ctx, frozenFor-time.Since(frozen))
+	_ = pause.For(ctx, freezeDuration-time.Since(frozen))
 	if err := victim.SignalAgent(syscall.SIGCONT); err != nil {
 		return 0, err
 	}
 	start := time.Now()
-	if _, err := waitfor.True(ctx, time.Minute, 50*time.Millisecond, r.readyAndWhole); err != nil {
-		return 0, fmt.Errorf("go on: %w", err)
+	if _, err := waitfor.True(ctx, time.Minute, 50*time.Millisecond, r.checkRecovered); err != nil {
+		return 0, fmt.Errorf("after resuming the agent: %w", err)
 	}
 	took = time.Since(start)
-	_ = pause.For(ctx, calm)
-	return took, r.judge(ctx, before)
+	_ = pause.For(ctx, observationPeriod)
+	return took, r.checkTasks(ctx, before)
 }

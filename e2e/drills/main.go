@@ -17,24 +17,24 @@ import (
 	"github.com/drover-io/drover/e2e/testbed"
 )
 
-// options are the command line.
+// options holds the command-line settings.
 type options struct {
 	drover, hello string
 	released      map[string]string // binaries of the releases that the drills need, by commit
 	runs          int
-	only          []string // drills to run, in this order; none means all
-	alone         bool     // one lane: this process runs the drills itself
+	only          []string // names of the drills to run, in order; empty means all
+	alone         bool     // run the drills in this process, as a single lane
 	keepLogs      bool
 }
 
 func main() {
 	var o options
-	flag.StringVar(&o.drover, "drover", "bin/drover", "the binary to drill")
-	flag.StringVar(&o.hello, "hello", "bin/hello", "the program that it runs")
-	flag.IntVar(&o.runs, "runs", runsFromEnv(), "runs of each drill (RUNS)")
+	flag.StringVar(&o.drover, "drover", "bin/drover", "path of the drover binary to test")
+	flag.StringVar(&o.hello, "hello", "bin/hello", "path of the example program that the jobs run")
+	flag.IntVar(&o.runs, "runs", runsFromEnv(), "number of runs of each drill (RUNS)")
 	flag.BoolVar(&o.alone, "alone", false, "run the named drills one after another instead of in lanes")
 	flag.BoolVar(&o.keepLogs, "keep-logs", os.Getenv("KEEP") == "1", "keep the disks when a drill fails (KEEP=1)")
-	if err := testbed.Main(false); err != nil { // a node's init goes no further
+	if err := testbed.Main(false); err != nil { // does not return in a machine's init
 		fmt.Fprintln(os.Stderr, "drills failed:", err)
 		os.Exit(1)
 	}
@@ -53,32 +53,32 @@ func runsFromEnv() int {
 	return 10
 }
 
-// start runs the drills of one lane in this process, or all lanes in processes of their own.
+// start runs a single lane in this process, or each lane in a child process.
 func start(o options) error {
-	chosen, err := testbed.Choose("drill", drills(), func(d drill) string { return d.name }, o.only)
+	chosen, err := testbed.SelectByName("drill", drills(), func(d drill) string { return d.name }, o.only)
 	if err != nil {
 		return err
 	}
 	if len(chosen) == 1 {
 		o.alone = true
 	}
-	ctx, cancel := testbed.Interruptible()
+	ctx, cancel := testbed.SignalContext()
 	defer cancel()
 	if o.released, err = releasedBinaries(ctx, chosen); err != nil {
 		return err
 	}
 	if !o.alone {
-		return inLanes(o, chosen)
+		return runLanes(o, chosen)
 	}
 	if err := testbed.Main(true); err != nil {
-		return fmt.Errorf("drills need root and network namespaces: %w", err)
+		return fmt.Errorf("drills require root and network namespaces: %w", err)
 	}
-	if err := testbed.Absolute(&o.drover, &o.hello); err != nil {
+	if err := testbed.AbsPaths(&o.drover, &o.hello); err != nil {
 		return err
 	}
 	var failed []error
 	for _, d := range chosen {
-		if err := d.perform(ctx, o); err != nil {
+		if err := d.execute(ctx, o); err != nil {
 			failed = append(failed, fmt.Errorf("%s: %w", d.name, err))
 		}
 		if ctx.Err() != nil {
@@ -88,14 +88,14 @@ func start(o options) error {
 	return errors.Join(failed...)
 }
 
-// inLanes runs each lane's drills in a process of its own, at the same time.
-func inLanes(o options, chosen []drill) error {
+// runLanes runs the lanes concurrently, each in a child process.
+func runLanes(o options, chosen []drill) error {
 	lanes := map[int][]string{}
 	length := map[int]time.Duration{}
 	var longest time.Duration
 	for _, d := range chosen {
 		lanes[d.lane] = append(lanes[d.lane], d.name)
-		length[d.lane] += d.setUp() + time.Duration(d.runs(o))*d.each
+		length[d.lane] += d.setupTime() + time.Duration(d.runs(o))*d.runTime
 		longest = max(longest, length[d.lane])
 	}
 	fmt.Fprintf(os.Stderr, "%d drills, %d runs each, in %d lanes: about %.0f minutes\n", len(chosen), o.runs,
@@ -103,10 +103,10 @@ func inLanes(o options, chosen []drill) error {
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	var failed []error
-	began := time.Now()
+	start := time.Now()
 	for lane, names := range lanes {
 		wg.Go(func() {
-			runtime.LockOSThread() // the death signal is the starting thread's
+			runtime.LockOSThread() // Pdeathsig fires when the starting thread exits
 			defer runtime.UnlockOSThread()
 			args := append([]string{"--alone", "--drover", o.drover, "--hello", o.hello, "--runs", strconv.Itoa(o.runs),
 				"--keep-logs=" + strconv.FormatBool(o.keepLogs)}, names...)
@@ -123,9 +123,9 @@ func inLanes(o options, chosen []drill) error {
 		})
 	}
 	interrupts := make(chan os.Signal, 1)
-	signal.Notify(interrupts, os.Interrupt, syscall.SIGTERM) // the lanes get the terminal's too, and clean up
+	signal.Notify(interrupts, os.Interrupt, syscall.SIGTERM) // the lanes get the terminal's signals too, and clean up
 	defer signal.Stop(interrupts)
 	wg.Wait()
-	fmt.Fprintf(os.Stderr, "all drills took %.1f minutes\n", time.Since(began).Minutes())
+	fmt.Fprintf(os.Stderr, "all drills took %.1f minutes\n", time.Since(start).Minutes())
 	return errors.Join(failed...)
 }

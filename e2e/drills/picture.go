@@ -11,56 +11,57 @@ import (
 	"github.com/drover-io/drover/e2e/testbed"
 )
 
-// picture is how the allocations of the job stand at one moment, by the word of the cluster and on the nodes.
-type picture struct {
-	live      map[string]api.AllocListItem // wanted and running
+// snapshot is the state of the job's allocations at one moment, both as the cluster reports it and as found on the
+// nodes.
+type snapshot struct {
+	live      map[string]api.AllocListItem // allocations that should run and are running
 	known     map[string]bool              // every allocation of the job
-	restarts  int                          // of all tasks
-	processes map[string]string            // process, named for ever → its allocation
+	restarts  int                          // total for all tasks
+	processes map[string]string            // allocation IDs by unique process description
 
-	orphans int // processes of no live allocation of their node
+	orphans int // processes that belong to no live allocation on their node
 	doubled int // live allocations of a slot, or processes of an allocation, beyond the first
 	missing int // live allocations without a process
 }
 
-// look takes a picture. The first node that answers is asked; every node that is on is looked at.
-func (r *rig) look(ctx context.Context, nodes ...*testbed.Node) (*picture, error) {
-	errs := []error{errors.New("no agent answers")}
+// takeSnapshot queries the first of nodes that responds, and inspects the processes on every machine that is on.
+func (r *rig) takeSnapshot(ctx context.Context, nodes ...*testbed.Node) (*snapshot, error) {
+	errs := []error{errors.New("no agent responds")}
 	for _, n := range nodes {
 		if n.InitPID() == 0 || !n.AgentAlive() {
 			continue
 		}
 		allocs, err := allocations(ctx, n, jobID)
 		if err == nil {
-			return r.compose(allocs), nil
+			return r.buildSnapshot(allocs), nil
 		}
-		errs = append(errs, fmt.Errorf("ask %s: %w", n.Name, err))
+		errs = append(errs, fmt.Errorf("query %s: %w", n.Name, err))
 	}
 	return nil, errors.Join(errs...)
 }
 
-func (r *rig) compose(allocs []api.AllocListItem) *picture {
-	p := &picture{live: map[string]api.AllocListItem{}, known: map[string]bool{}, processes: map[string]string{}}
+func (r *rig) buildSnapshot(allocs []api.AllocListItem) *snapshot {
+	p := &snapshot{live: map[string]api.AllocListItem{}, known: map[string]bool{}, processes: map[string]string{}}
 	slots := map[string]int{}
-	for _, x := range allocs {
-		p.known[x.ID] = true
-		for _, t := range x.TaskStates {
+	for _, a := range allocs {
+		p.known[a.ID] = true
+		for _, t := range a.TaskStates {
 			p.restarts += t.Restarts
 		}
 	}
-	for _, x := range live(allocs) {
-		p.live[x.ID] = x
-		slots[x.Name]++
-		if slots[x.Name] > 1 {
+	for _, a := range live(allocs) {
+		p.live[a.ID] = a
+		slots[a.Name]++
+		if slots[a.Name] > 1 {
 			p.doubled++
 		}
 	}
 	running := map[string]int{}
 	for _, n := range r.bed.Nodes {
-		for _, q := range hellos(n) {
-			id := allocOf(q.PID)
-			p.processes[fmt.Sprintf("%d started at tick %d on %s", q.PID, q.Start, n.Name)] = id
-			if x, ok := p.live[id]; !ok || x.NodeName != n.Name {
+		for _, proc := range taskProcesses(n) {
+			id := allocOf(proc.PID)
+			p.processes[fmt.Sprintf("%d started at tick %d on %s", proc.PID, proc.Start, n.Name)] = id
+			if a, ok := p.live[id]; !ok || a.NodeName != n.Name {
 				p.orphans++
 				continue
 			}
@@ -78,13 +79,13 @@ func (r *rig) compose(allocs []api.AllocListItem) *picture {
 	return p
 }
 
-// hellos are the allocations that run on a node.
-func hellos(n *testbed.Node) []testbed.Process { return testbed.Named(n.Processes(), "hello") }
+// taskProcesses returns the task processes on a node.
+func taskProcesses(n *testbed.Node) []testbed.Process { return testbed.Named(n.Processes(), "hello") }
 
-// allocOf is the allocation that a process says it is, "" when it is on its way out.
+// allocOf returns the allocation ID from a process's environment, or "" if the process is exiting.
 func allocOf(pid int) string { return envOf(pid, "DROVER_ALLOC_ID") }
 
-// envOf is an environment variable of a process.
+// envOf returns the value of an environment variable of a process.
 func envOf(pid int, name string) string {
 	environ, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
 	if err != nil {
@@ -98,33 +99,33 @@ func envOf(pid int, name string) string {
 	return ""
 }
 
-// undisturbed counts what changed between two pictures although nothing had to: allocations that were placed anew, and
-// processes that did not live on.
-func (r *rig) undisturbed(before, after *picture) {
+// countDisruptions adds the allocations that were rescheduled and the processes that exited between two snapshots to
+// the tally.
+func (r *rig) countDisruptions(before, after *snapshot) {
 	for id := range after.known {
 		if !before.known[id] {
 			r.tally.extra[countMoved]++
 		}
 	}
-	ended := 0
+	exited := 0
 	for name, alloc := range before.processes {
 		if after.processes[name] != alloc {
-			ended++
+			exited++
 		}
 	}
-	r.tally.restarted += max(ended, after.restarts-before.restarts)
+	r.tally.restarted += max(exited, after.restarts-before.restarts)
 }
 
-// processesUndisturbed is the same for a moment at which no agent can be asked.
-func (r *rig) processesUndisturbed(before *picture) error {
-	after := r.compose(nil)
+// checkProcessesUnchanged returns an error if the task processes differ from before. It works while no agent responds.
+func (r *rig) checkProcessesUnchanged(before *snapshot) error {
+	after := r.buildSnapshot(nil)
 	for name, alloc := range before.processes {
 		if after.processes[name] != alloc {
-			return fmt.Errorf("process %s of allocation %s did not live on", name, alloc)
+			return fmt.Errorf("process %s of allocation %s has exited", name, alloc)
 		}
 	}
 	if n := len(after.processes) - len(before.processes); n > 0 {
-		return fmt.Errorf("%d processes more than before", n)
+		return fmt.Errorf("%d more processes are running than before", n)
 	}
 	return nil
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
-// maxAdvice bounds the commands that one replacement may take.
-const maxAdvice = 4
+// maxSuggestions limits the number of commands that one replacement may take.
+const maxSuggestions = 4
 
 // suggestion matches a command at the end of a line that `drover health` prints.
 var suggestion = regexp.MustCompile(`(?m)^  .*: drover (.*)$`)
@@ -22,42 +22,44 @@ var suggestion = regexp.MustCompile(`(?m)^  .*: drover (.*)$`)
 func replaceDrills() []drill {
 	return []drill{{
 		name: "server-replaced", driver: testbed.DriverExec, servers: 3, clients: 1, lane: 3, once: true,
-		each: 2 * time.Minute, counts: []string{countOrphans, countDoubled}, bound: 3 * time.Minute, prepare: spread,
-		run: replaceServers,
+		runTime: 2 * time.Minute, counts: []string{countOrphans, countDoubled}, limit: 3 * time.Minute,
+		prepare: startSpreadJob,
+		run:     replaceServers,
 	}}
 }
 
-// replaceServers replaces the leader by a machine at its address, and then another server by one at a new address.
-// After each, the cluster must survive the loss of a further server. Measured is the longer time from a death until
-// health has nothing to say.
+// replaceServers replaces the leader with a machine at the same address, and then another server with a machine at a
+// new address. After each replacement, the cluster must survive the loss of another server. It returns the longer time
+// from a crash until `drover health` reports no problem.
 func replaceServers(ctx context.Context, r *rig, _ int) (longest time.Duration, err error) {
 	servers := r.bed.Nodes[:r.drill.servers]
-	if _, err := r.leadWith(ctx, servers[0]); err != nil {
+	if _, err := r.transferLeadership(ctx, servers[0]); err != nil {
 		return 0, err
 	}
 	for i, victim := range servers[:2] {
-		began := time.Now()
+		start := time.Now()
 		if err := victim.Die(); err != nil {
 			return 0, err
 		}
 		if err := r.followHealth(ctx, servers[2], victim, i == 1); err != nil {
 			return 0, fmt.Errorf("replace %s: %w", victim.Name, err)
 		}
-		longest = max(longest, time.Since(began))
-		if err := errors.Join(r.allVote(ctx, victim), r.settled(ctx, calm)); err != nil {
+		longest = max(longest, time.Since(start))
+		if err := errors.Join(r.checkVoters(ctx, victim), r.waitStable(ctx, observationPeriod)); err != nil {
 			return 0, fmt.Errorf("after replacing %s: %w", victim.Name, err)
 		}
-		if err := r.survivesLoss(ctx, servers[2], victim); err != nil {
+		if err := r.checkSurvivesLoss(ctx, servers[2], victim); err != nil {
 			return 0, fmt.Errorf("after replacing %s, lose %s: %w", victim.Name, servers[2].Name, err)
 		}
 	}
 	return longest, nil
 }
 
-// followHealth does what `drover health` suggests about the servers, until it exits with 0 and suggests nothing.
+// followHealth runs the commands that `drover health` suggests for the servers, until it exits with 0 and suggests
+// nothing.
 func (r *rig) followHealth(ctx context.Context, via, dead *testbed.Node, newAddress bool) error {
-	for range maxAdvice {
-		command, err := nextAdvice(ctx, via)
+	for range maxSuggestions {
+		command, err := nextSuggestion(ctx, via)
 		if err != nil {
 			return err
 		}
@@ -74,11 +76,11 @@ func (r *rig) followHealth(ctx context.Context, via, dead *testbed.Node, newAddr
 			return waitHealthy(ctx, via)
 		}
 	}
-	return fmt.Errorf("no machine is invited after %d commands", maxAdvice)
+	return fmt.Errorf("no join command was printed after %d commands", maxSuggestions)
 }
 
-// nextAdvice waits for a suggestion about a machine or the servers. Those about jobs only show details.
-func nextAdvice(ctx context.Context, via *testbed.Node) (command string, err error) {
+// nextSuggestion waits for a suggested command about the servers. Suggestions about jobs only display details.
+func nextSuggestion(ctx context.Context, via *testbed.Node) (command string, err error) {
 	_, err = waitfor.True(ctx, time.Minute, 250*time.Millisecond, func(ctx context.Context) error {
 		out, _ := via.Drover(ctx, "health") // exits with 1 while there is a problem
 		for _, block := range strings.Split(out, "\n\n") {
@@ -105,8 +107,8 @@ func waitHealthy(ctx context.Context, via *testbed.Node) error {
 	return err
 }
 
-// allVote checks that the Raft configuration has exactly the drill's servers, as voters.
-func (r *rig) allVote(ctx context.Context, via *testbed.Node) error {
+// checkVoters checks that the Raft configuration has as many servers as the drill, and that all are voters.
+func (r *rig) checkVoters(ctx context.Context, via *testbed.Node) error {
 	conf, _, err := via.API.RaftConfiguration(ctx, api.QueryOptions{})
 	if err != nil {
 		return err
@@ -123,8 +125,9 @@ func (r *rig) allVote(ctx context.Context, via *testbed.Node) error {
 	return nil
 }
 
-// survivesLoss kills a server, so that the quorum depends on the new one, and boots it once its work has moved.
-func (r *rig) survivesLoss(ctx context.Context, victim, via *testbed.Node) error {
+// checkSurvivesLoss kills a server, so that the quorum depends on the new one, and reboots it once its allocations have
+// been rescheduled.
+func (r *rig) checkSurvivesLoss(ctx context.Context, victim, via *testbed.Node) error {
 	if err := victim.Die(); err != nil {
 		return err
 	}
@@ -135,7 +138,7 @@ func (r *rig) survivesLoss(ctx context.Context, victim, via *testbed.Node) error
 		return fmt.Errorf("write: %w", err)
 	}
 	r.tally.acked++
-	if err := r.settled(ctx, 0); err != nil {
+	if err := r.waitStable(ctx, 0); err != nil {
 		return err
 	}
 	if err := victim.Boot(); err != nil {

@@ -19,10 +19,10 @@ import (
 // jobID is the job whose allocations a drill watches.
 const jobID = "drill"
 
-// callTimeout bounds one question to an agent, which may be dead, cut off or frozen.
+// callTimeout limits one request to an agent, which may be down, disconnected or frozen.
 const callTimeout = 2 * time.Second
 
-// rig is a cluster under drill.
+// rig holds the cluster and the results of a running drill.
 type rig struct {
 	drill drill
 	bed   *testbed.Testbed
@@ -30,51 +30,51 @@ type rig struct {
 	dir   string
 	tally tally
 
-	copies int    // of the job that is watched
-	writes writes // of the drills that write
+	allocCount int      // number of allocations of the watched job
+	writes     writeLog // acknowledged writes, for the drills that write
 }
 
-// progress says how the drill goes.
+// progress prints a progress message.
 func (r *rig) progress(format string, args ...any) {
 	fmt.Fprintf(os.Stderr, "%-22s %s\n", r.drill.name, fmt.Sprintf(format, args...))
 }
 
-// close ends the cluster and removes its disks, unless they are kept for somebody to look at.
+// close destroys the cluster and removes its disks, unless keep is set.
 func (r *rig) close(keep bool) error {
 	if err := r.bed.Destroy(); err != nil {
 		return fmt.Errorf("clean up: %w", err)
 	}
 	if keep {
-		r.progress("the disks of the cluster are in %s", r.dir)
+		r.progress("the cluster's disks are in %s", r.dir)
 		return nil
 	}
 	return os.RemoveAll(r.dir)
 }
 
-// work describes the job whose allocations are watched.
-type work struct {
-	copies int
-	node   string // where all allocations must be; "" for anywhere
-	tick   string // how often an allocation prints a numbered line
-	group  string // further text of the group
-	task   string // further text of the task
+// workload describes the job whose allocations are watched.
+type workload struct {
+	count int
+	node  string // node that all allocations must run on; "" means any
+	tick  string // how often an allocation prints a numbered line
+	group string // additional HCL for the group
+	task  string // additional HCL for the task
 }
 
 // start runs the job and waits for its allocations.
-func (r *rig) start(ctx context.Context, w work) error {
+func (r *rig) start(ctx context.Context, w workload) error {
 	text, err := r.jobFile(jobID, w)
 	if err != nil {
 		return err
 	}
-	r.copies = w.copies
-	took := time.Now()
+	r.allocCount = w.count
+	start := time.Now()
 	if err := r.register(ctx, text); err != nil {
 		return err
 	}
-	if _, err := waitfor.True(ctx, 2*time.Minute, 100*time.Millisecond, r.whole(r.bed.Nodes...)); err != nil {
-		return fmt.Errorf("start %d allocations: %w", w.copies, err)
+	if _, err := waitfor.True(ctx, 2*time.Minute, 100*time.Millisecond, r.converged(r.bed.Nodes...)); err != nil {
+		return fmt.Errorf("start %d allocations: %w", w.count, err)
 	}
-	r.progress("%d allocations run after %.1f s", w.copies, time.Since(took).Seconds())
+	r.progress("%d allocations are running after %.1f s", w.count, time.Since(start).Seconds())
 	return nil
 }
 
@@ -87,8 +87,8 @@ func (r *rig) register(ctx context.Context, text string) error {
 	return err
 }
 
-// jobFile is a job of allocations of hello.
-func (r *rig) jobFile(id string, w work) (string, error) {
+// jobFile returns the text of a job that runs hello.
+func (r *rig) jobFile(id string, w workload) (string, error) {
 	driver := "exec"
 	config := fmt.Sprintf("command = %q", r.hello)
 	if r.drill.driver == testbed.DriverContainerd {
@@ -139,10 +139,10 @@ func (r *rig) jobFile(id string, w work) (string, error) {
     }
   }
 }
-`, id, w.copies, constraint, w.group, w.task, driver, config, tick), nil
+`, id, w.count, constraint, w.group, w.task, driver, config, tick), nil
 }
 
-// allocations of a job, asked of one node.
+// allocations returns a job's allocations as reported by node n.
 func allocations(ctx context.Context, n *testbed.Node, id string) ([]api.AllocListItem, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -150,30 +150,30 @@ func allocations(ctx context.Context, n *testbed.Node, id string) ([]api.AllocLi
 	return allocs, err
 }
 
-// live are the allocations that the cluster wants and says are running.
+// live returns the allocations that should run and are reported as running.
 func live(allocs []api.AllocListItem) []api.AllocListItem {
 	var out []api.AllocListItem
-	for _, x := range allocs {
-		if x.DesiredStatus == state.DesiredRun && x.ClientStatus == state.ClientRunning {
-			out = append(out, x)
+	for _, a := range allocs {
+		if a.DesiredStatus == state.DesiredRun && a.ClientStatus == state.ClientRunning {
+			out = append(out, a)
 		}
 	}
 	return out
 }
 
-// whole is a condition: the job has its allocations, by the word of the cluster and on the nodes, each once, and
-// nothing else runs there. The first of the nodes that answers is asked.
-func (r *rig) whole(nodes ...*testbed.Node) func(context.Context) error {
+// converged returns a condition that holds when each of the job's allocations runs exactly once, both as the cluster
+// reports it and on the nodes, and no other task is running. It queries the first of nodes that responds.
+func (r *rig) converged(nodes ...*testbed.Node) func(context.Context) error {
 	return func(ctx context.Context) error {
-		p, err := r.look(ctx, nodes...)
+		p, err := r.takeSnapshot(ctx, nodes...)
 		if err != nil {
 			return err
 		}
 		switch {
-		case len(p.live) != r.copies:
-			return fmt.Errorf("%d of %d allocations run", len(p.live), r.copies)
+		case len(p.live) != r.allocCount:
+			return fmt.Errorf("%d of %d allocations are running", len(p.live), r.allocCount)
 		case p.doubled > 0:
-			return fmt.Errorf("%d allocations run twice", p.doubled)
+			return fmt.Errorf("%d allocations are running twice", p.doubled)
 		case p.orphans > 0:
 			return fmt.Errorf("%d processes belong to no running allocation", p.orphans)
 		case p.missing > 0:

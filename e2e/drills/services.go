@@ -22,37 +22,38 @@ import (
 )
 
 const (
-	// withoutServers is how long nodes are left alone with what they know of services.
-	withoutServers = 10 * time.Minute
+	// outageDuration is how long the nodes must route to services without any server.
+	outageDuration = 10 * time.Minute
 	serviceName    = "web.default.drover.internal."
-	// patience is that of programs: their resolvers ask again after five seconds.
-	patience = 5 * time.Second
-	// enough asks in a row without a failure say that no connection is led to a dead node any more.
-	enough = 60
+	// requestTimeout matches the five seconds after which common resolvers retry a query.
+	requestTimeout = 5 * time.Second
+	// successStreak is the number of consecutive successful requests that shows that no connection is routed to a
+	// failed node any more.
+	successStreak = 60
 )
 
 func serviceDrills() []drill {
-	base := drill{driver: testbed.DriverContainerd, lane: 6, prepare: serve}
-	silence, edge := base, base
-	silence.name = "all-servers-dead"
-	silence.servers = 3
-	silence.clients = 3
-	silence.each = withoutServers + time.Minute
-	silence.once = true
-	silence.bound = 30 * time.Second
-	silence.minAcked, silence.run = 5_000, leaveAlone
+	base := drill{driver: testbed.DriverContainerd, lane: 6, prepare: startService}
+	outage, edge := base, base
+	outage.name = "all-servers-dead"
+	outage.servers = 3
+	outage.clients = 3
+	outage.runTime = outageDuration + time.Minute
+	outage.once = true
+	outage.limit = 30 * time.Second
+	outage.minAcked, outage.run = 5_000, killAllServers
 	edge.name = "edge-kill"
 	edge.servers = 1
 	edge.clients = 1
-	edge.each = 4 * time.Second
-	edge.bound = 5 * time.Second
+	edge.runTime = 4 * time.Second
+	edge.limit = 5 * time.Second
 	edge.run = killEdge
 	edge.minAcked = 300
-	return []drill{silence, edge}
+	return []drill{outage, edge}
 }
 
-// serve runs an allocation of a service on every node, and waits until all nodes reach it by its name.
-func serve(ctx context.Context, r *rig) error {
+// startService runs an allocation of a service on every node, and waits until all nodes reach the service by name.
+func startService(ctx context.Context, r *rig) error {
 	if err := r.register(ctx, fmt.Sprintf(`job "web" {
   type = "system"
   group "web" {
@@ -82,17 +83,17 @@ func serve(ctx context.Context, r *rig) error {
 	return r.waitServing(ctx, len(r.bed.Nodes))
 }
 
-// waitServing waits until the service has so many ready allocations, and all nodes reach it by its name.
+// waitServing waits until the service has want ready allocations and all nodes reach it by name.
 func (r *rig) waitServing(ctx context.Context, want int) error {
 	_, err := waitfor.True(ctx, time.Minute, 100*time.Millisecond, func(ctx context.Context) error {
 		s, err := r.bed.Nodes[0].API.FindService(ctx, "web", api.QueryOptions{})
 		if err == nil && s.Serving != want {
-			err = fmt.Errorf("%d of %d allocations serve", s.Serving, want)
+			err = fmt.Errorf("%d of %d allocations are ready", s.Serving, want)
 		}
 		for _, n := range r.bed.Nodes {
-			for range 5 * want { // each allocation answers some
+			for range 5 * want { // enough requests to reach every allocation
 				if err == nil {
-					err = askService(ctx, n, patience)
+					err = callService(ctx, n, requestTimeout)
 				}
 			}
 		}
@@ -101,11 +102,11 @@ func (r *rig) waitServing(ctx context.Context, want int) error {
 	return err
 }
 
-// askService asks a node's resolver once for the service, and then the service.
-func askService(ctx context.Context, n *testbed.Node, limit time.Duration) error {
+// callService resolves the service's name once on node n and sends a request to the address.
+func callService(ctx context.Context, n *testbed.Node, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	return testbed.Within(n.Network(), func() error {
+	return testbed.InNetNS(n.NetNS(), func() error {
 		a, _, err := new(dns.Client).ExchangeContext(ctx, new(dns.Msg).SetQuestion(serviceName, dns.TypeA),
 			state.ResolverAddr+":53")
 		if err != nil {
@@ -138,89 +139,92 @@ func get(ctx context.Context, c net.Conn) error {
 	return errors.Join(err, res.Body.Close())
 }
 
-// whileAsking does something while nodes ask for the service ten times a second each. What fails is lost.
-func (r *rig) whileAsking(ctx context.Context, nodes []*testbed.Node, do func(context.Context) error) error {
-	asking, stop := context.WithCancel(ctx)
-	var all sync.WaitGroup
+// withTraffic calls do while each of nodes sends ten requests per second to the service. Failed requests count as lost.
+func (r *rig) withTraffic(ctx context.Context, nodes []*testbed.Node, do func(context.Context) error) error {
+	trafficCtx, stop := context.WithCancel(ctx)
+	var wg sync.WaitGroup
 	var mu sync.Mutex
-	acked, lost := 0, 0 // do may count, too
+	acked, lost := 0, 0 // separate from the tally, which do may update
 	for _, n := range nodes {
-		all.Go(func() {
-			for asking.Err() == nil {
-				err := askService(ctx, n, patience)
+		wg.Go(func() {
+			for trafficCtx.Err() == nil {
+				err := callService(ctx, n, requestTimeout)
 				mu.Lock()
 				if err == nil {
 					acked++
-				} else if lost++; lost <= 3 {
-					r.progress("on %s: %v", n.Name, err)
+				} else {
+					lost++
+					if lost <= 3 {
+						r.progress("on %s: %v", n.Name, err)
+					}
 				}
 				mu.Unlock()
-				_ = pause.For(asking, 100*time.Millisecond)
+				_ = pause.For(trafficCtx, 100*time.Millisecond)
 			}
 		})
 	}
-	err := do(asking)
+	err := do(trafficCtx)
 	stop()
-	all.Wait()
-	r.tally.acked = r.tally.acked + acked
-	r.tally.lost = r.tally.lost + lost
+	wg.Wait()
+	r.tally.acked += acked
+	r.tally.lost += lost
 	return err
 }
 
-// leaveAlone kills every server's agent for a while, in which no node may lose anything, and then a node. Measured is
-// how long others are still led there.
-func leaveAlone(ctx context.Context, r *rig, _ int) (time.Duration, error) {
+// killAllServers kills every server's agent and checks for a while that no request fails. It then powers off a node and
+// returns how long other nodes keep routing to it.
+func killAllServers(ctx context.Context, r *rig, _ int) (time.Duration, error) {
 	servers := r.bed.Nodes[:r.drill.servers]
 	clients := r.bed.Nodes[r.drill.servers:]
-	if err := r.whileAsking(ctx, clients, func(ctx context.Context) error {
+	if err := r.withTraffic(ctx, clients, func(ctx context.Context) error {
 		for _, n := range servers {
 			if err := n.KillAgent(ctx); err != nil {
 				return err
 			}
 		}
-		return pause.For(ctx, withoutServers)
+		return pause.For(ctx, outageDuration)
 	}); err != nil {
 		return 0, err
 	}
-	victim, witness := clients[0], clients[1]
+	victim, observer := clients[0], clients[1]
 	if err := victim.Die(); err != nil {
 		return 0, err
 	}
 	died := time.Now()
 	last := died
-	for good := 0; good < enough; good++ {
-		if err := askService(ctx, witness, time.Second); err != nil {
+	for good := 0; good < successStreak; good++ {
+		if err := callService(ctx, observer, time.Second); err != nil {
 			good, last = 0, time.Now()
 		}
 		if time.Since(died) > time.Minute {
-			return 0, fmt.Errorf("%s is dead, and others are led there after a minute", victim.Name)
+			return 0, fmt.Errorf("connections are still routed to %s a minute after it failed", victim.Name)
 		}
 	}
 	return last.Sub(died), nil
 }
 
-// killEdge kills what answers names on a node. Questions wait until another does: none is lost. Measured is until one
-// that was asked at once is answered. Nobody asks during the kill: what the edge has read dies with it, and a
-// program's resolver asks that again.
+// killEdge kills the edge process, which serves DNS on a node. Queries must wait for its replacement instead of
+// failing. It returns the time until a query sent immediately after the kill is answered. No queries are sent during
+// the kill, because those that the edge has already read are lost, and a real resolver would retry them.
 func killEdge(ctx context.Context, r *rig, run int) (took time.Duration, err error) {
 	n := r.bed.Nodes[run%len(r.bed.Nodes)]
 	edges := slices.DeleteFunc(n.Processes(), func(p testbed.Process) bool { return p.Comm != "drover-edge" })
 	if len(edges) != 1 {
-		return 0, fmt.Errorf("%d processes answer names on %s, want 1", len(edges), n.Name)
+		return 0, fmt.Errorf("%d edge processes are running on %s, want 1", len(edges), n.Name)
 	}
 	killed := time.Now()
 	if err := killAndWait(edges[0].PID); err != nil {
 		return 0, fmt.Errorf("kill the edge of %s: %w", n.Name, err)
 	}
-	err = r.whileAsking(ctx, r.bed.Nodes, func(ctx context.Context) error {
-		err := askService(ctx, n, patience)
+	err = r.withTraffic(ctx, r.bed.Nodes, func(ctx context.Context) error {
+		err := callService(ctx, n, requestTimeout)
 		took = time.Since(killed)
 		return errors.Join(err, pause.For(ctx, 2*time.Second))
 	})
 	return took, err
 }
 
-// killAndWait kills another's child, and returns when all its threads have ended.
+// killAndWait kills a process that is not a child of this one, and returns when all its threads have exited.
 func killAndWait(pid int) error {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if err != nil {
@@ -231,9 +235,10 @@ func killAndWait(pid int) error {
 		return err
 	}
 	for {
-		ended, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, int(patience.Milliseconds()))
-		if err == nil && ended == 0 {
-			return fmt.Errorf("process %d still runs %s after SIGKILL", pid, patience)
+		exited, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}},
+			int(requestTimeout.Milliseconds()))
+		if err == nil && exited == 0 {
+			return fmt.Errorf("process %d is still running %s after SIGKILL", pid, requestTimeout)
 		}
 		if !errors.Is(err, unix.EINTR) {
 			return err

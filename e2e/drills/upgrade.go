@@ -16,10 +16,10 @@ import (
 	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
-// upgradeDrills replace the agents of a released version one after another: each run is one agent.
+// upgradeDrills returns the drills that upgrade the agents of a released version, one agent per run.
 func upgradeDrills() []drill {
 	base := drill{
-		driver: testbed.DriverContainerd, servers: 3, clients: 2, lane: 2, each: 2 * time.Second,
+		driver: testbed.DriverContainerd, servers: 3, clients: 2, lane: 2, runTime: 2 * time.Second,
 		counts: []string{countMoved, countDoubled, countOrphans, countLogLines},
 	}
 	open, serving := base, base
@@ -30,37 +30,37 @@ func upgradeDrills() []drill {
 		if err := prepareWrites(ctx, r); err != nil {
 			return err
 		}
-		return r.start(ctx, work{copies: 2 * len(r.bed.Nodes), tick: "50ms"})
+		return r.start(ctx, workload{count: 2 * len(r.bed.Nodes), tick: "50ms"})
 	}
 	open.run = upgrade
 	open.finish = func(ctx context.Context, r *rig) error {
 		if err := secure(ctx, r); err != nil {
 			return fmt.Errorf("operator secure: %w", err)
 		}
-		return upgraded(ctx, r)
+		return checkUpgraded(ctx, r)
 	}
 	serving.name = "upgrade-secure"
 	serving.released = released.Level3
-	serving.each = 10 * time.Second
+	serving.runTime = 10 * time.Second
 	serving.prepare = prepareServing
 	serving.run = upgradeServing
-	serving.finish = upgradedServing
+	serving.finish = checkUpgradedServing
 	return []drill{open, serving}
 }
 
-// upgrade replaces one agent by today's: a client that then asks released servers first, the other client last.
-// Measured is until the agent is well again.
+// upgrade replaces one agent with the current binary and returns the time until it is healthy. One worker goes first,
+// so that it talks to released servers, and the other worker goes last.
 func upgrade(ctx context.Context, r *rig, run int) (time.Duration, error) {
 	order := append([]*testbed.Node{r.bed.Nodes[3]}, append(r.bed.Nodes[:3:3], r.bed.Nodes[4:]...)...)
 	n := order[run]
-	before, err := r.look(ctx, r.bed.Nodes...)
+	before, err := r.takeSnapshot(ctx, r.bed.Nodes...)
 	if err != nil {
 		return 0, err
 	}
 	if err := n.SignalAgent(syscall.SIGTERM); err != nil {
 		return 0, err
 	}
-	if _, err := n.AgentEnd(ctx, 20*time.Second); err != nil {
+	if _, err := n.WaitAgentExit(ctx, 20*time.Second); err != nil {
 		return 0, err
 	}
 	start := time.Now()
@@ -68,23 +68,23 @@ func upgrade(ctx context.Context, r *rig, run int) (time.Duration, error) {
 	if err := n.StartAgent(); err != nil {
 		return 0, err
 	}
-	if _, err := waitfor.True(ctx, time.Minute, 20*time.Millisecond, wellAgain(n)); err != nil {
+	if _, err := waitfor.True(ctx, time.Minute, 20*time.Millisecond, agentHealthy(n)); err != nil {
 		return 0, err
 	}
 	took := time.Since(start)
 	if _, err := r.bed.WaitReady(ctx, time.Minute); err != nil {
 		return 0, err
 	}
-	if err := r.everyLeader(ctx, run); err != nil {
+	if err := r.writeUnderEachLeader(ctx, run); err != nil {
 		return 0, err
 	}
-	return took, r.judgeCrowd(ctx, before)
+	return took, r.checkTasksAndLogs(ctx, before)
 }
 
-// everyLeader has each server lead in turn, and writes through all of them.
-func (r *rig) everyLeader(ctx context.Context, run int) error {
+// writeUnderEachLeader makes each server the leader in turn and writes through every agent.
+func (r *rig) writeUnderEachLeader(ctx context.Context, run int) error {
 	for i, leader := range r.bed.Nodes[:r.drill.servers] {
-		if _, err := r.leadWith(ctx, leader); err != nil {
+		if _, err := r.transferLeadership(ctx, leader); err != nil {
 			return err
 		}
 		for j, through := range r.bed.Nodes {
@@ -93,7 +93,7 @@ func (r *rig) everyLeader(ctx context.Context, run int) error {
 			job.Name = job.ID
 			_, err := through.API.RegisterJob(ctx, &api.JobRegisterRequest{Job: &job}, api.WriteOptions{})
 			if err != nil {
-				return fmt.Errorf("write through %s while %s leads: %w", through.Name, leader.Name, err)
+				return fmt.Errorf("write through %s while %s is the leader: %w", through.Name, leader.Name, err)
 			}
 			r.writes.add(ack{id: job.ID})
 			r.tally.acked++
@@ -102,9 +102,9 @@ func (r *rig) everyLeader(ctx context.Context, run int) error {
 	return nil
 }
 
-// secure makes the upgraded cluster a secure one, while jobs are registered through all agents.
+// secure converts the upgraded cluster to a secure one, while jobs are registered through all agents.
 func secure(ctx context.Context, r *rig) error {
-	before, err := r.look(ctx, r.bed.Nodes...)
+	before, err := r.takeSnapshot(ctx, r.bed.Nodes...)
 	if err != nil {
 		return err
 	}
@@ -117,17 +117,17 @@ func secure(ctx context.Context, r *rig) error {
 	if err != nil || !strings.Contains(out, fmt.Sprintf("secure and has %d members", len(r.bed.Nodes))) {
 		return errors.Join(err, errors.New(out))
 	}
-	r.progress("secured under %d writes", r.writes.count()-r.tally.acked)
+	r.progress("secured the cluster during %d writes", r.writes.count()-r.tally.acked)
 	r.tally.acked = r.writes.count()
-	return r.judgeCrowd(ctx, before)
+	return r.checkTasksAndLogs(ctx, before)
 }
 
-// upgraded checks that today's agents know all that the released ones did: every write, the same rows on each server,
-// and how a task ends that was started before them.
-func upgraded(ctx context.Context, r *rig) error {
+// checkUpgraded checks that the upgraded agents have every write, that all servers have the same rows, and that the
+// exit of a task started by the released version is detected.
+func checkUpgraded(ctx context.Context, r *rig) error {
 	servers := r.bed.Nodes[:r.drill.servers]
 	for _, n := range servers {
-		if err := r.missing(ctx, n, true); err != nil {
+		if err := r.countMissing(ctx, n, true); err != nil {
 			return fmt.Errorf("read from %s: %w", n.Name, err)
 		}
 	}
@@ -149,28 +149,29 @@ func upgraded(ctx context.Context, r *rig) error {
 	}); err != nil {
 		return err
 	}
-	before, err := r.look(ctx, r.bed.Nodes...)
+	before, err := r.takeSnapshot(ctx, r.bed.Nodes...)
 	if err != nil {
 		return err
 	}
-	old := hellos(r.bed.Nodes[r.drill.servers])
+	old := taskProcesses(r.bed.Nodes[r.drill.servers])
 	if len(old) == 0 {
-		return errors.New("no task runs on the first node that was upgraded")
+		return errors.New("no task is running on the first upgraded node")
 	}
 	if err := syscall.Kill(old[0].PID, syscall.SIGKILL); err != nil {
 		return err
 	}
 	_, err = waitfor.True(ctx, time.Minute, 100*time.Millisecond, func(ctx context.Context) error {
-		now, err := r.look(ctx, r.bed.Nodes...)
+		now, err := r.takeSnapshot(ctx, r.bed.Nodes...)
 		if err == nil && now.restarts != before.restarts+1 {
-			err = errors.New("the end of a task that a released agent started is not noticed")
+			err = errors.New("the exit of a task that a released agent started was not detected")
 		}
-		return errors.Join(err, r.whole(r.bed.Nodes...)(ctx))
+		return errors.Join(err, r.converged(r.bed.Nodes...)(ctx))
 	})
 	return err
 }
 
-// releasedBinaries are built once, outside the cluster's network.
+// releasedBinaries builds the releases that the drills need and returns their paths by commit. It must run outside the
+// cluster's network namespace.
 func releasedBinaries(ctx context.Context, chosen []drill) (map[string]string, error) {
 	paths := map[string]string{}
 	for _, d := range chosen {

@@ -46,14 +46,14 @@ func prepareServing(ctx context.Context, r *rig) error {
 	if err := errors.Join(prepareWrites(ctx, r), r.putVersion(ctx, "before")); err != nil {
 		return err
 	}
-	w := work{copies: 2 * len(r.bed.Nodes), tick: "50ms", group: checkedService, task: versionTemplate}
+	w := workload{count: 2 * len(r.bed.Nodes), tick: "50ms", group: checkedService, task: versionTemplate}
 	if err := r.start(ctx, w); err != nil {
 		return err
 	}
 	if out, err := r.bed.Nodes[0].Drover(ctx, "job", "wait", "--for", "healthy", jobID); err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
-	return errors.Join(r.waitServing(ctx, r.copies), prepareTenants(ctx, r), r.atLevel(ctx, 3))
+	return errors.Join(r.waitServing(ctx, r.allocCount), prepareTenants(ctx, r), r.checkLevel(ctx, 3))
 }
 
 func (r *rig) putVersion(ctx context.Context, version string) error {
@@ -63,25 +63,25 @@ func (r *rig) putVersion(ctx context.Context, version string) error {
 	return nil
 }
 
-// atLevel is a condition: the cluster has that level.
-func (r *rig) atLevel(ctx context.Context, want int) error {
+// checkLevel returns an error unless the cluster has the given feature level.
+func (r *rig) checkLevel(ctx context.Context, want int) error {
 	leader, err := r.bed.Leader(ctx)
 	if err != nil {
 		return err
 	}
 	self, err := leader.API.AgentSelf(ctx)
 	if err == nil && self.Stats["state"]["level"] != strconv.Itoa(want) {
-		err = fmt.Errorf("the cluster is at level %q, want %d", self.Stats["state"]["level"], want)
+		err = fmt.Errorf("the cluster is at feature level %q, want %d", self.Stats["state"]["level"], want)
 	}
 	return err
 }
 
-// upgradeServing is upgrade while every node sends requests to the service. No request may fail, and no allocation may
-// leave the service.
+// upgradeServing runs upgrade while every node sends requests to the service. No request may fail, and no allocation
+// may leave the service.
 func upgradeServing(ctx context.Context, r *rig, run int) (took time.Duration, err error) {
 	watching, stop := context.WithCancel(ctx)
 	var wg sync.WaitGroup
-	fewest := r.copies
+	fewest := r.allocCount
 	wg.Go(func() {
 		for i := 0; pause.For(watching, 50*time.Millisecond) == nil; i++ {
 			n := r.bed.Nodes[i%len(r.bed.Nodes)]
@@ -90,73 +90,73 @@ func upgradeServing(ctx context.Context, r *rig, run int) (took time.Duration, e
 			}
 		}
 	})
-	err = r.whileAsking(ctx, r.bed.Nodes, func(ctx context.Context) (err error) {
+	err = r.withTraffic(ctx, r.bed.Nodes, func(ctx context.Context) (err error) {
 		if took, err = upgrade(ctx, r, run); err != nil {
 			return err
 		}
-		before, err := r.look(ctx, r.bed.Nodes...)
+		before, err := r.takeSnapshot(ctx, r.bed.Nodes...)
 		if err != nil {
 			return err
 		}
-		return errors.Join(pause.For(ctx, afterUpgrade), r.judgeCrowd(ctx, before))
+		return errors.Join(pause.For(ctx, afterUpgrade), r.checkTasksAndLogs(ctx, before))
 	})
 	stop()
 	wg.Wait()
-	if err == nil && fewest < r.copies {
-		err = fmt.Errorf("at one moment only %d of %d allocations were ready", fewest, r.copies)
+	if err == nil && fewest < r.allocCount {
+		err = fmt.Errorf("at one moment only %d of %d allocations were ready", fewest, r.allocCount)
 	}
 	return took, err
 }
 
-// upgradedServing checks that the level has risen, and that allocations which the release started get a new value of
-// their variable without a failed request.
-func upgradedServing(ctx context.Context, r *rig) error {
-	if err := r.atLevel(ctx, state.MaxLevel); err != nil {
+// checkUpgradedServing checks that the feature level has risen, and that allocations started by the release get a new
+// value of their variable without a failed request.
+func checkUpgradedServing(ctx context.Context, r *rig) error {
+	if err := r.checkLevel(ctx, state.MaxLevel); err != nil {
 		return err
 	}
-	if err := errors.Join(upgradedTenants(ctx, r), keepsHostNetwork(ctx, r)); err != nil {
+	if err := errors.Join(checkUpgradedTenants(ctx, r), checkKeepsHostNetwork(ctx, r)); err != nil {
 		return err
 	}
-	if err := upgraded(ctx, r); err != nil { // which kills a task
+	if err := checkUpgraded(ctx, r); err != nil { // kills a task
 		return err
 	}
-	if err := r.waitServing(ctx, r.copies); err != nil {
+	if err := r.waitServing(ctx, r.allocCount); err != nil {
 		return err
 	}
-	return r.whileAsking(ctx, r.bed.Nodes, func(ctx context.Context) error {
+	return r.withTraffic(ctx, r.bed.Nodes, func(ctx context.Context) error {
 		if err := r.putVersion(ctx, "after"); err != nil {
 			return err
 		}
 		if _, err := waitfor.True(ctx, 2*time.Minute, 100*time.Millisecond, func(context.Context) error {
 			updated := 0
 			for _, n := range r.bed.Nodes {
-				for _, p := range hellos(n) {
+				for _, p := range taskProcesses(n) {
 					if envOf(p.PID, "HELLO_VERSION") == "after" {
 						updated++
 					}
 				}
 			}
-			if updated != r.copies {
-				return fmt.Errorf("%d of %d tasks have the new value of the variable", updated, r.copies)
+			if updated != r.allocCount {
+				return fmt.Errorf("%d of %d tasks have the new value of the variable", updated, r.allocCount)
 			}
 			return nil
 		}); err != nil {
 			return err
 		}
-		return r.waitServing(ctx, r.copies)
+		return r.waitServing(ctx, r.allocCount)
 	})
 }
 
-// keepsHostNetwork checks that the upgraded cluster has the default network mode of the release, and that changing it
-// neither changes the stored job nor restarts its containers.
-func keepsHostNetwork(ctx context.Context, r *rig) error {
+// checkKeepsHostNetwork checks that the upgraded cluster has the release's default network mode, and that changing the
+// default neither changes the stored job nor restarts its containers.
+func checkKeepsHostNetwork(ctx context.Context, r *rig) error {
 	c := r.bed.Nodes[0].API
-	before, err := r.look(ctx, r.bed.Nodes...)
+	before, err := r.takeSnapshot(ctx, r.bed.Nodes...)
 	if err != nil {
 		return err
 	}
 	if got, _, err := c.NetworkConfig(ctx, api.QueryOptions{}); err != nil || got.DefaultMode != state.NetworkHost {
-		return errors.Join(err, fmt.Errorf("the network configuration is %+v, want the mode host", got))
+		return errors.Join(err, fmt.Errorf("the network configuration is %+v, want default mode host", got))
 	}
 	bridge := api.NetworkConfig{DefaultMode: state.NetworkBridge}
 	if _, err := c.SetNetworkConfig(ctx, bridge, api.WriteOptions{}); err != nil {
@@ -166,12 +166,12 @@ func keepsHostNetwork(ctx context.Context, r *rig) error {
 	if err != nil {
 		return err
 	}
-	again, err := c.RegisterJob(ctx, &api.JobRegisterRequest{Job: job.Job}, api.WriteOptions{})
+	resp, err := c.RegisterJob(ctx, &api.JobRegisterRequest{Job: job.Job}, api.WriteOptions{})
 	if err != nil {
 		return err
 	}
-	if again.Changed || job.TaskGroups[0].HasAddress() {
+	if resp.Changed || job.TaskGroups[0].HasAddress() {
 		return fmt.Errorf("the stored job has changed: its network modes were %v", job.TaskGroups[0].NetworkModes())
 	}
-	return errors.Join(pause.For(ctx, afterUpgrade), r.judgeCrowd(ctx, before))
+	return errors.Join(pause.For(ctx, afterUpgrade), r.checkTasksAndLogs(ctx, before))
 }

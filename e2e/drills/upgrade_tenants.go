@@ -16,10 +16,10 @@ import (
 	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
-// tenantProgram is hello under another name, so that it is not taken for a task of the watched job.
+// tenantProgram is hello under another name, so that it is not mistaken for a task of the watched job.
 const tenantProgram = "tenant"
 
-// tenants are two namespaces that share a named volume and a host, and have a volume of their own each.
+// tenants returns two namespaces that share a named volume and an ingress host. Each also has a private volume.
 func tenants() []string { return []string{"blog", "shop"} }
 
 const tenantJob = `job "site" {
@@ -84,12 +84,12 @@ func prepareTenants(ctx context.Context, r *rig) error {
 			}
 		}
 	}
-	return r.tenantsServe(ctx)
+	return r.waitTenantRoutes(ctx)
 }
 
-// upgradedTenants replaces the tenants' allocations, and checks that the new ones have the files and the routes.
-func upgradedTenants(ctx context.Context, r *rig) error {
-	if err := r.tenantsServe(ctx); err != nil {
+// checkUpgradedTenants replaces the tenants' allocations and checks that the new ones have the same files and routes.
+func checkUpgradedTenants(ctx context.Context, r *rig) error {
+	if err := r.waitTenantRoutes(ctx); err != nil {
 		return err
 	}
 	for _, namespace := range tenants() {
@@ -110,19 +110,19 @@ func upgradedTenants(ctx context.Context, r *rig) error {
 			}
 		}
 	}
-	return r.tenantsServe(ctx)
+	return r.waitTenantRoutes(ctx)
 }
 
 func inContainer(p testbed.Process, path ...string) string {
 	return filepath.Join(append([]string{fmt.Sprintf("/proc/%d/root", p.PID)}, path...)...)
 }
 
-// tenantProcess waits for the task of a namespace, in another allocation than the one named.
-func (r *rig) tenantProcess(ctx context.Context, namespace, not string) (found testbed.Process, err error) {
+// tenantProcess waits for the task of a namespace in an allocation other than exceptAlloc.
+func (r *rig) tenantProcess(ctx context.Context, namespace, exceptAlloc string) (found testbed.Process, err error) {
 	_, err = waitfor.True(ctx, time.Minute, 100*time.Millisecond, func(context.Context) error {
 		all := testbed.Named(r.tenantNode().Processes(), tenantProgram)
 		i := slices.IndexFunc(all, func(p testbed.Process) bool {
-			return envOf(p.PID, "NOMAD_NAMESPACE") == namespace && allocOf(p.PID) != not
+			return envOf(p.PID, "NOMAD_NAMESPACE") == namespace && allocOf(p.PID) != exceptAlloc
 		})
 		if i < 0 {
 			return fmt.Errorf("namespace %s has no new task", namespace)
@@ -133,13 +133,13 @@ func (r *rig) tenantProcess(ctx context.Context, namespace, not string) (found t
 	return found, err
 }
 
-// tenantsServe waits until every node routes the path of each tenant.
-func (r *rig) tenantsServe(ctx context.Context) error {
+// waitTenantRoutes waits until every node routes the path of each tenant.
+func (r *rig) waitTenantRoutes(ctx context.Context) error {
 	_, err := waitfor.True(ctx, time.Minute, 100*time.Millisecond, func(ctx context.Context) error {
 		var errs []error
 		for _, n := range r.bed.Nodes {
 			for _, namespace := range tenants() {
-				errs = append(errs, routes(ctx, n, "/"+namespace))
+				errs = append(errs, checkRoute(ctx, n, "/"+namespace))
 			}
 		}
 		return errors.Join(errs...)
@@ -147,7 +147,7 @@ func (r *rig) tenantsServe(ctx context.Context) error {
 	return err
 }
 
-func routes(ctx context.Context, n *testbed.Node, path string) error {
+func checkRoute(ctx context.Context, n *testbed.Node, path string) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.IP.String()+path, nil)

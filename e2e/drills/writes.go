@@ -16,12 +16,12 @@ import (
 const (
 	writers      = 16
 	acksBefore   = 200 // per run, before the fault
-	acksAfter    = 50  // per run, after it
+	acksAfter    = 50  // per run, after the fault
 	writeTimeout = 6 * time.Second
 )
 
-// writes are the jobs whose registration was acknowledged, of all runs.
-type writes struct {
+// writeLog records the acknowledged job registrations of all runs.
+type writeLog struct {
 	mu   sync.Mutex
 	job  *state.Job
 	acks []ack
@@ -29,25 +29,25 @@ type writes struct {
 
 // ack is one acknowledged write.
 type ack struct {
-	id          string
-	begun, done time.Time
+	id            string
+	started, done time.Time
 }
 
 func writeDrills() []drill {
 	base := drill{
-		driver: testbed.DriverExec, servers: 3, lane: 1, each: 3 * time.Second, bound: 5 * time.Second,
-		boundP50: 2 * time.Second,
-		minAcked: 2000, prepare: prepareWrites, finish: everythingEverywhere,
+		driver: testbed.DriverExec, servers: 3, lane: 1, runTime: 3 * time.Second, limit: 5 * time.Second,
+		limitP50: 2 * time.Second,
+		minAcked: 2000, prepare: prepareWrites, finish: checkAllReplicated,
 	}
 	leader, follower := base, base
 	leader.name, follower.name = "leader-kill", "follower-kill"
 	leader.run = func(ctx context.Context, r *rig, i int) (time.Duration, error) {
-		return killUnderWrites(ctx, r, i, func(lead *testbed.Node) *testbed.Node { return lead })
+		return killUnderWrites(ctx, r, i, func(current *testbed.Node) *testbed.Node { return current })
 	}
 	follower.run = func(ctx context.Context, r *rig, i int) (time.Duration, error) {
-		return killUnderWrites(ctx, r, i, func(lead *testbed.Node) *testbed.Node {
+		return killUnderWrites(ctx, r, i, func(current *testbed.Node) *testbed.Node {
 			for off := range r.bed.Nodes {
-				if n := r.bed.Nodes[(i+off)%len(r.bed.Nodes)]; n != lead {
+				if n := r.bed.Nodes[(i+off)%len(r.bed.Nodes)]; n != current {
 					return n
 				}
 			}
@@ -57,10 +57,10 @@ func writeDrills() []drill {
 	return []drill{leader, follower}
 }
 
-// prepareWrites reads the job that is registered again and again under other names: of no allocations, so that only the
-// log works.
+// prepareWrites parses the job that is registered repeatedly under different names. It has no allocations, so that only
+// the Raft log is exercised.
 func prepareWrites(_ context.Context, r *rig) error {
-	text, err := r.jobFile("w", work{})
+	text, err := r.jobFile("w", workload{})
 	if err != nil {
 		return err
 	}
@@ -72,16 +72,16 @@ func prepareWrites(_ context.Context, r *rig) error {
 	return nil
 }
 
-// killUnderWrites kills one agent -9 while jobs are registered through all of them, and measures the time to the first
-// write that was begun after it and acknowledged.
+// killUnderWrites kills one agent with SIGKILL while jobs are registered through all agents. It returns the time until
+// the first write that started after the kill is acknowledged.
 func killUnderWrites(ctx context.Context, r *rig, run int,
-	choose func(lead *testbed.Node) *testbed.Node) (time.Duration,
+	choose func(current *testbed.Node) *testbed.Node) (time.Duration,
 	error) {
-	lead, err := r.bed.Leader(ctx)
+	current, err := r.bed.Leader(ctx)
 	if err != nil {
 		return 0, err
 	}
-	victim := choose(lead)
+	victim := choose(current)
 	before := r.writes.count()
 	writing, stop := context.WithCancel(ctx)
 	defer stop()
@@ -89,7 +89,7 @@ func killUnderWrites(ctx context.Context, r *rig, run int,
 	for w := range writers {
 		wg.Go(func() { r.write(writing, run, w) })
 	}
-	enough := func(n int) error {
+	waitAcks := func(n int) error {
 		_, err := waitfor.True(ctx, 30*time.Second, 5*time.Millisecond, func(context.Context) error {
 			if got := r.writes.count() - before; got < n {
 				return fmt.Errorf("%d of %d writes are acknowledged", got, n)
@@ -98,7 +98,7 @@ func killUnderWrites(ctx context.Context, r *rig, run int,
 		})
 		return err
 	}
-	err = enough(acksBefore)
+	err = waitAcks(acksBefore)
 	killed := time.Now()
 	if err == nil {
 		err = victim.KillAgent(ctx)
@@ -108,12 +108,12 @@ func killUnderWrites(ctx context.Context, r *rig, run int,
 		took, err = r.writes.firstAfter(ctx, killed)
 	}
 	if err == nil {
-		err = enough(r.writes.count() - before + acksAfter)
+		err = waitAcks(r.writes.count() - before + acksAfter)
 	}
 	stop()
 	wg.Wait()
 	if err != nil {
-		return 0, fmt.Errorf("with %s dead: %w", victim.Name, err)
+		return 0, fmt.Errorf("while %s was down: %w", victim.Name, err)
 	}
 	if err := victim.StartAgent(); err != nil {
 		return 0, err
@@ -122,18 +122,18 @@ func killUnderWrites(ctx context.Context, r *rig, run int,
 		return 0, err
 	}
 	r.tally.acked = r.writes.count()
-	return took, r.missing(ctx, victim, false)
+	return took, r.countMissing(ctx, victim, false)
 }
 
-// write registers jobs until ctx ends, each through the next agent. A write that fails may have happened: it does not
-// count.
+// write registers jobs through each agent in turn until ctx is done. A failed write may or may not have been applied,
+// so it is not recorded.
 func (r *rig) write(ctx context.Context, run, writer int) {
 	for seq := 0; ctx.Err() == nil; seq++ {
 		n := r.bed.Nodes[(writer+seq)%len(r.bed.Nodes)]
 		job := *r.writes.job
 		job.ID = fmt.Sprintf("w-%d-%d-%d", run, writer, seq)
 		job.Name = job.ID
-		a := ack{id: job.ID, begun: time.Now()}
+		a := ack{id: job.ID, started: time.Now()}
 		call, cancel := context.WithTimeout(ctx, writeTimeout)
 		_, err := n.API.RegisterJob(call, &api.JobRegisterRequest{Job: &job}, api.WriteOptions{})
 		cancel()
@@ -144,57 +144,58 @@ func (r *rig) write(ctx context.Context, run, writer int) {
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(10 * time.Millisecond): // a dead agent refuses at once
+		case <-time.After(10 * time.Millisecond): // a stopped agent refuses immediately, so avoid a busy loop
 		}
 	}
 }
 
-func (w *writes) add(a ack) {
+func (w *writeLog) add(a ack) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.acks = append(w.acks, a)
 }
 
-func (w *writes) count() int {
+func (w *writeLog) count() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return len(w.acks)
 }
 
-// firstAfter is how long after t the first write that was begun after t was acknowledged.
-func (w *writes) firstAfter(ctx context.Context, t time.Time) (took time.Duration, err error) {
+// firstAfter returns the time from t until the first acknowledgment of a write that started after t.
+func (w *writeLog) firstAfter(ctx context.Context, t time.Time) (took time.Duration, err error) {
 	_, err = waitfor.True(ctx, 30*time.Second, 5*time.Millisecond, func(context.Context) error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		for _, a := range w.acks {
-			if a.begun.After(t) && (took == 0 || a.done.Sub(t) < took) {
+			if a.started.After(t) && (took == 0 || a.done.Sub(t) < took) {
 				took = a.done.Sub(t)
 			}
 		}
 		if took == 0 {
-			return fmt.Errorf("no write is acknowledged")
+			return fmt.Errorf("no write has been acknowledged")
 		}
 		return nil
 	})
 	return took, err
 }
 
-// everythingEverywhere reads every acknowledged write back from each server's own state.
-func everythingEverywhere(ctx context.Context, r *rig) error {
+// checkAllReplicated reads every acknowledged write back from each server's local state.
+func checkAllReplicated(ctx context.Context, r *rig) error {
 	for _, n := range r.bed.Nodes {
-		if err := r.missing(ctx, n, true); err != nil {
+		if err := r.countMissing(ctx, n, true); err != nil {
 			return fmt.Errorf("read from %s: %w", n.Name, err)
 		}
 	}
 	return nil
 }
 
-// missing counts the acknowledged writes that a node does not have: by its own state when own, else by the leader's.
-func (r *rig) missing(ctx context.Context, n *testbed.Node, own bool) error {
+// countMissing adds the acknowledged writes that node n does not return to the tally. It reads the node's local state
+// if local is set, and the leader's otherwise.
+func (r *rig) countMissing(ctx context.Context, n *testbed.Node, local bool) error {
 	lost := 0
-	// A server's own state may be a moment behind: what is lost stays lost.
+	// A server's local state may lag briefly. Retrying cannot hide a write that is really lost.
 	_, err := waitfor.True(ctx, 20*time.Second, 200*time.Millisecond, func(ctx context.Context) error {
-		have, err := jobs(ctx, n, own)
+		have, err := jobIDs(ctx, n, local)
 		if err != nil {
 			return err
 		}
@@ -204,7 +205,7 @@ func (r *rig) missing(ctx context.Context, n *testbed.Node, own bool) error {
 				lost++
 			}
 		}
-		if lost > 0 && own {
+		if lost > 0 && local {
 			return fmt.Errorf("%d acknowledged writes are missing", lost)
 		}
 		return nil
@@ -213,10 +214,10 @@ func (r *rig) missing(ctx context.Context, n *testbed.Node, own bool) error {
 	return err
 }
 
-// jobs are the IDs of every job.
-func jobs(ctx context.Context, n *testbed.Node, own bool) (map[string]bool, error) {
+// jobIDs returns the set of all job IDs.
+func jobIDs(ctx context.Context, n *testbed.Node, local bool) (map[string]bool, error) {
 	out := map[string]bool{}
-	q := api.QueryOptions{Stale: own, PerPage: 1000}
+	q := api.QueryOptions{Stale: local, PerPage: 1000}
 	for {
 		page, meta, err := n.API.Jobs(ctx, q)
 		if err != nil {

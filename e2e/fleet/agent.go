@@ -16,27 +16,27 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// taskName is the one task of every job's group.
+// taskName is the name of the only task in every job.
 const taskName = "task"
 
-// simulated is a node that talks to the servers as every node does, and has its allocations run without starting
-// anything.
-type simulated struct {
+// simNode is a node that uses the real protocol to talk to the servers, but reports its allocations as running without
+// starting anything.
+type simNode struct {
 	*node.Link
 	identity
 	runner
 }
 
-// newSimulated is the i-th node. Nodes are spread over the servers.
-func newSimulated(o order, i int) (*simulated, error) {
-	s := &simulated{runner: runner{running: map[string]bool{}, reports: make(chan struct{}, 1), health: o.Plan.Health}}
+// newSimNode returns the i-th node. Nodes are spread evenly over the servers.
+func newSimNode(o simConfig, i int) (*simNode, error) {
+	s := &simNode{runner: runner{running: map[string]bool{}, reports: make(chan struct{}, 1), health: o.Plan.Health}}
 	row := o.Plan.Node(i)
 	s.boot = row.Boot
-	spread := spread(o, i)
+	order := serverOrder(o, i)
 	servers := func() []string { // the leader first
 		_, leader := s.Leader()
-		others := slices.DeleteFunc(slices.Clone(spread), func(addr string) bool { return addr == leader })
-		if len(others) == len(spread) {
+		others := slices.DeleteFunc(slices.Clone(order), func(addr string) bool { return addr == leader })
+		if len(others) == len(order) {
 			return others
 		}
 		return append([]string{leader}, others...)
@@ -49,32 +49,32 @@ func newSimulated(o order, i int) (*simulated, error) {
 	}
 	s.Link = node.NewLink(&s.identity, &s.runner, node.LinkConfig{
 		NodeID: row.ID, Node: func() *state.Node { return row },
-		Servers: servers, PollServers: func() []string { return spread }, Peers: p, Logger: hclog.NewNullLogger(),
+		Servers: servers, PollServers: func() []string { return order }, Peers: p, Logger: hclog.NewNullLogger(),
 	})
 	return s, nil
 }
 
-// spread is the order in which the i-th node asks the servers.
-func spread(o order, i int) []string {
+// serverOrder returns the order in which the i-th node tries the servers.
+func serverOrder(o simConfig, i int) []string {
 	at := i % len(o.Servers)
 	return append(slices.Clone(o.Servers[at:]), o.Servers[:at]...)
 }
 
-// identity is what a node knows of the cluster; it lasts as long as the process.
+// identity holds a node's cluster ID and boot counter in memory.
 type identity struct {
 	mu      sync.Mutex
 	cluster string
 	boot    uint64
 }
 
-// ClusterID is "" before the node joined.
+// ClusterID returns the cluster's ID, or "" before the node has joined.
 func (i *identity) ClusterID() string {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	return i.cluster
 }
 
-// JoinCluster remembers the cluster.
+// JoinCluster records the cluster's ID.
 func (i *identity) JoinCluster(id string) error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -82,14 +82,14 @@ func (i *identity) JoinCluster(id string) error {
 	return nil
 }
 
-// Boot counts the node's starts.
+// Boot returns the node's boot counter.
 func (i *identity) Boot() uint64 {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	return i.boot
 }
 
-// AdoptBoot raises the count.
+// AdoptBoot raises the boot counter to at least boot.
 func (i *identity) AdoptBoot(boot uint64) error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -97,45 +97,46 @@ func (i *identity) AdoptBoot(boot uint64) error {
 	return nil
 }
 
-// Remember does nothing: there is no next life.
+// Remember does nothing, because a simulated node never restarts.
 func (i *identity) Remember(uint64, uint64, string) error { return nil }
 
-// runner says that allocations run as soon as they are to, and that they have ended as soon as they are to stop.
+// runner is a node.Runner that reports allocations as running as soon as they are assigned, and as complete as soon as
+// they should stop.
 type runner struct {
 	reports chan struct{}
-	health  bool // what runs is said to be healthy
+	health  bool // report running allocations as healthy
 
-	mu      sync.Mutex
-	running map[string]bool     // allocations on the node; false when they have ended
-	news    []state.AllocReport // that nobody has acknowledged
-	taken   int                 // how much of it the last report has
-	seq     uint64
-	said    int64 // allocations whose running was acknowledged
+	mu       sync.Mutex
+	running  map[string]bool     // allocations on the node; false once they have stopped
+	pending  []state.AllocReport // reports that have not been acknowledged
+	inFlight int                 // number of pending reports in the last batch
+	seq      uint64
+	acked    int64 // number of acknowledged reports of running allocations
 }
 
 var _ node.Runner = (*runner)(nil)
 
-// Found are the allocations on the node.
+// Found returns the IDs of the allocations on the node.
 func (r *runner) Found() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Sorted(maps.Keys(r.running))
 }
 
-// Obey runs, ends and forgets allocations.
+// Obey starts, stops and removes allocations as the servers instruct.
 func (r *runner) Obey(o runtime.Orders) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, as := range o.Run {
-		if _, there := r.running[as.Alloc.ID]; !there {
+		if _, exists := r.running[as.Alloc.ID]; !exists {
 			r.running[as.Alloc.ID] = true
-			r.say(as.Alloc.ID, state.ClientRunning)
+			r.enqueue(as.Alloc.ID, state.ClientRunning)
 		}
 	}
 	for _, id := range o.Stop {
 		if r.running[id] {
 			r.running[id] = false
-			r.say(id, state.ClientComplete)
+			r.enqueue(id, state.ClientComplete)
 		}
 	}
 	for _, id := range o.Gone {
@@ -143,22 +144,22 @@ func (r *runner) Obey(o runtime.Orders) {
 	}
 }
 
-// fail ends one allocation as a task that fails does, if there is one.
+// fail marks one running allocation as failed, and reports whether there was one.
 func (r *runner) fail() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for id, running := range r.running {
 		if running {
 			r.running[id] = false
-			r.say(id, state.ClientFailed)
+			r.enqueue(id, state.ClientFailed)
 			return true
 		}
 	}
 	return false
 }
 
-// say adds to the news. The caller holds mu.
-func (r *runner) say(id, status string) {
+// enqueue adds a pending report. The caller must hold mu.
+func (r *runner) enqueue(id, status string) {
 	now := time.Now().UnixNano()
 	task := state.TaskState{
 		State: state.TaskRunning, Failed: status == state.ClientFailed, StartedAt: now,
@@ -172,43 +173,43 @@ func (r *runner) say(id, status string) {
 	if r.health && status == state.ClientRunning {
 		report.Health = state.HealthHealthy
 	}
-	r.news = append(r.news, report)
+	r.pending = append(r.pending, report)
 	select {
 	case r.reports <- struct{}{}:
 	default:
 	}
 }
 
-// Reports has something in it when there is news.
+// Reports returns a channel that receives a value when reports are pending.
 func (r *runner) Reports() <-chan struct{} { return r.reports }
 
-// TakeReport is the news, as much as a report takes.
-func (r *runner) TakeReport() (seq uint64, news []state.AllocReport) {
+// TakeReport returns the next batch of pending reports.
+func (r *runner) TakeReport() (seq uint64, reports []state.AllocReport) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.news) == 0 {
+	if len(r.pending) == 0 {
 		return 0, nil
 	}
 	r.seq++
-	r.taken = min(len(r.news), runtime.MaxReport)
-	return r.seq, slices.Clone(r.news[:r.taken])
+	r.inFlight = min(len(r.pending), runtime.MaxReport)
+	return r.seq, slices.Clone(r.pending[:r.inFlight])
 }
 
-// AckReport forgets what the last report had.
+// AckReport discards the reports of the last batch.
 func (r *runner) AckReport(seq uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if seq != r.seq {
 		return
 	}
-	for _, a := range r.news[:r.taken] {
+	for _, a := range r.pending[:r.inFlight] {
 		if a.Status == state.ClientRunning {
-			r.said++
+			r.acked++
 		} else {
 			delete(r.running, a.ID)
 		}
 	}
-	if r.news = r.news[r.taken:]; len(r.news) > 0 {
+	if r.pending = r.pending[r.inFlight:]; len(r.pending) > 0 {
 		select {
 		case r.reports <- struct{}{}:
 		default:
@@ -216,13 +217,13 @@ func (r *runner) AckReport(seq uint64) {
 	}
 }
 
-// ReportAll says again what runs: the cluster was restored from a backup.
+// ReportAll reports all running allocations again, after the cluster was restored from a backup.
 func (r *runner) ReportAll() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for id, running := range r.running {
 		if running {
-			r.say(id, state.ClientRunning)
+			r.enqueue(id, state.ClientRunning)
 		}
 	}
 }

@@ -18,26 +18,26 @@ import (
 	"github.com/drover-io/drover/internal/pause"
 )
 
-// agentsArg makes the program the process of the simulated agents.
+// agentsArg is the argument that makes the program run the simulated agents.
 const agentsArg = "simulated-agents"
 
-// order is what the process of the agents is started with, one line on its standard input.
-type order struct {
+// simConfig configures the simulator process. It is the first line on the process's standard input.
+type simConfig struct {
 	Plan    Plan
 	Servers []string // peer addresses
 }
 
-// Counts is how the agents stand.
+// Counts holds the statistics of the simulated agents.
 type Counts struct {
-	Registered int64 // nodes that get orders
-	Running    int64 // allocations whose running was reported and acknowledged so far, each once
+	Registered int64 // nodes that are connected to the servers
+	Running    int64 // allocations that have been reported as running and acknowledged, each counted once
 	Failure    string
 
-	Told      int64 // answers of servers that had news of services
-	ToldBytes int64 // that came with all answers to such questions
+	Updates     int64 // responses that contained service updates
+	UpdateBytes int64 // bytes received in all responses to service watches
 }
 
-// Main is called first by every program that uses the package. In the process of the agents it does not return.
+// Main must be called first by every program that uses the package. It does not return in the simulator process.
 func Main() {
 	if len(os.Args) != 2 || os.Args[1] != agentsArg {
 		return
@@ -49,22 +49,22 @@ func Main() {
 	os.Exit(0)
 }
 
-// Questions that the process of the agents answers with one line of Counts each.
+// Commands for the simulator process. It responds to each with one line of Counts.
 const (
-	askCounts = "counts"
-	askFail   = "fail "  // and a number: so many allocations fail now, spread over the agents
-	askFollow = "follow" // the agents follow the services from now on
+	cmdCounts = "counts"
+	cmdFail   = "fail "  // followed by the number of allocations to fail, spread over the agents
+	cmdWatch  = "follow" // the agents start watching services
 )
 
-// simulate runs the agents until its input ends.
+// simulate runs the agents until in is closed.
 func simulate(in io.Reader, out io.Writer) error {
 	lines := bufio.NewScanner(in)
 	if !lines.Scan() {
-		return fmt.Errorf("no order came: %w", io.ErrUnexpectedEOF)
+		return fmt.Errorf("read the configuration: %w", io.ErrUnexpectedEOF)
 	}
-	var o order
+	var o simConfig
 	if err := json.Unmarshal(lines.Bytes(), &o); err != nil {
-		return fmt.Errorf("read the order: %w", err)
+		return fmt.Errorf("read the configuration: %w", err)
 	}
 	if err := RaiseFileLimit(uint64(3*o.Plan.Nodes) + 64); err != nil {
 		return err
@@ -72,15 +72,15 @@ func simulate(in io.Reader, out io.Writer) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	g, ctx := errgroup.WithContext(ctx)
-	var all crowd
+	var all nodeSet
 	for i := range o.Plan.Nodes {
-		s, err := newSimulated(o, i)
+		s, err := newSimNode(o, i)
 		if err != nil {
 			return err
 		}
 		all.nodes = append(all.nodes, s)
 		g.Go(func() error {
-			// Spread over the first lease period, or their polls would come in bursts for ever.
+			// Stagger the starts over the first lease period, or the polls would stay in bursts.
 			if err := pause.For(ctx, time.Duration(i)*time.Millisecond); err != nil {
 				return err
 			}
@@ -89,12 +89,12 @@ func simulate(in io.Reader, out io.Writer) error {
 	}
 	enc := json.NewEncoder(out)
 	for lines.Scan() {
-		if n, ok := strings.CutPrefix(lines.Text(), askFail); ok {
+		if n, ok := strings.CutPrefix(lines.Text(), cmdFail); ok {
 			all.fail(n)
 		}
-		if lines.Text() == askFollow {
-			if err := all.follow(ctx, o); err != nil {
-				return fmt.Errorf("follow the services: %w", err)
+		if lines.Text() == cmdWatch {
+			if err := all.watchServices(ctx, o); err != nil {
+				return fmt.Errorf("watch the services: %w", err)
 			}
 		}
 		if err := enc.Encode(all.count()); err != nil {
@@ -102,47 +102,47 @@ func simulate(in io.Reader, out io.Writer) error {
 		}
 	}
 	cancel()
-	all.following.Wait()
+	all.watchers.Wait()
 	if err := g.Wait(); !errors.Is(err, context.Canceled) {
 		return err
 	}
 	return nil
 }
 
-// crowd is all nodes, and which of them has its turn.
-type crowd struct {
-	nodes []*simulated
+// nodeSet holds all simulated nodes. next is the node on which an allocation fails next.
+type nodeSet struct {
+	nodes []*simNode
 	next  int
 
-	following sync.WaitGroup
-	told      told
+	watchers sync.WaitGroup
+	stats    watchStats
 }
 
-// count sums up how the nodes stand.
-func (c *crowd) count() (sum Counts) {
-	for _, n := range c.nodes {
+// count returns the statistics of all nodes.
+func (ns *nodeSet) count() (sum Counts) {
+	for _, n := range ns.nodes {
 		if err := n.Health(); err != nil {
 			sum.Failure = err.Error()
 		} else {
 			sum.Registered++
 		}
 		n.runner.mu.Lock()
-		sum.Running += n.said
+		sum.Running += n.acked
 		n.runner.mu.Unlock()
 	}
-	sum.Told, sum.ToldBytes = c.told.answers.Load(), c.told.bytes.Load()
+	sum.Updates, sum.UpdateBytes = ns.stats.updates.Load(), ns.stats.bytes.Load()
 	return sum
 }
 
-// fail ends so many allocations, one of each node in turn, as far as there are any.
-func (c *crowd) fail(number string) {
+// fail fails up to number allocations, taking one from each node in turn.
+func (ns *nodeSet) fail(number string) {
 	n, err := strconv.Atoi(number)
 	if err != nil {
-		return // whoever asked finds that nothing ended
+		return // the caller sees that nothing failed
 	}
-	for idle := 0; n > 0 && idle < len(c.nodes); c.next++ {
+	for idle := 0; n > 0 && idle < len(ns.nodes); ns.next++ {
 		idle++
-		if c.nodes[c.next%len(c.nodes)].fail() {
+		if ns.nodes[ns.next%len(ns.nodes)].fail() {
 			n, idle = n-1, 0
 		}
 	}

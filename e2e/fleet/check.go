@@ -9,38 +9,38 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Verdict is the correctness twin of a rate: what the cluster's own API says of its allocations.
+// Verdict describes the correctness of a cluster's state after a benchmark, as reported by its API.
 type Verdict struct {
-	Live          int // allocations that run, by the cluster's word
-	Lost          int // allocations that are wanted and are not there
-	Doubled       int // allocations that are there more than once, the surplus
-	NotRunning    int // allocations that are there and do not run
-	Overcommitted int // nodes whose allocations hold more than the node has
+	Live          int // allocations reported as running
+	Lost          int // desired allocations that do not exist
+	Doubled       int // surplus allocations: duplicates, and those beyond a job's count
+	NotRunning    int // desired allocations that exist but are not running
+	Overcommitted int // nodes whose allocations reserve more than the node's capacity
 	NotReady      int // nodes that are not ready
 	HashesEqual   bool
-	Differs       []string // tables that the servers disagree about
-	Index         uint64   // at which they were compared
+	Differs       []string // tables that differ between servers
+	Index         uint64   // the index at which the servers were compared
 }
 
-// slot is one allocation of a job.
+// slot identifies an allocation by job and index.
 type slot struct {
 	job   string
 	index int
 }
 
-// Check reads every allocation and every node through the API, and compares what the servers hold. wanted are the jobs
-// with their counts. The servers must be quiet.
+// Check reads every allocation and node through the API and compares the servers' states. wanted maps job IDs to their
+// counts. No writes may be in progress.
 func Check(ctx context.Context, servers Servers, views []*api.StateView, wanted map[string]int) (v Verdict, err error) {
 	leader, err := servers.Leader(ctx)
 	if err != nil {
 		return v, err
 	}
 	live := map[slot]int{}
-	held := map[string]state.AllocResources{}
+	reserved := map[string]state.AllocResources{}
 	err = Pages(func(q api.QueryOptions) ([]api.AllocListItem, api.QueryMeta, error) {
 		return leader.API.Allocations(ctx, q)
 	}, func(a api.AllocListItem) {
-		v.see(a, live, held)
+		v.observe(a, live, reserved)
 	})
 	if err != nil {
 		return v, fmt.Errorf("list the allocations: %w", err)
@@ -48,7 +48,7 @@ func Check(ctx context.Context, servers Servers, views []*api.StateView, wanted 
 	v.count(live, wanted)
 	err = Pages(func(q api.QueryOptions) ([]api.NodeListItem, api.QueryMeta, error) { return leader.API.Nodes(ctx, q) },
 		func(n api.NodeListItem) {
-			if h, r := held[n.ID], n.Resources; h.CPU > r.CPU || h.MemoryMB > r.MemoryMB || h.DiskMB > r.DiskMB {
+			if h, r := reserved[n.ID], n.Resources; h.CPU > r.CPU || h.MemoryMB > r.MemoryMB || h.DiskMB > r.DiskMB {
 				v.Overcommitted++
 			}
 			if n.Status != state.NodeStatusReady {
@@ -62,13 +62,13 @@ func Check(ctx context.Context, servers Servers, views []*api.StateView, wanted 
 	return v, nil
 }
 
-// see adds one allocation to the live ones and to what its node's allocations hold.
-func (v *Verdict) see(a api.AllocListItem, live map[slot]int, held map[string]state.AllocResources) {
+// observe adds an allocation to the live slots and to its node's reserved resources.
+func (v *Verdict) observe(a api.AllocListItem, live map[slot]int, reserved map[string]state.AllocResources) {
 	if a.ClientStatus == state.ClientComplete || a.ClientStatus == state.ClientFailed {
-		return // it holds nothing any more
+		return // a terminal allocation reserves nothing
 	}
-	h := held[a.NodeID]
-	held[a.NodeID] = state.AllocResources{CPU: h.CPU + a.Resources.CPU, MemoryMB: h.MemoryMB + a.Resources.MemoryMB,
+	h := reserved[a.NodeID]
+	reserved[a.NodeID] = state.AllocResources{CPU: h.CPU + a.Resources.CPU, MemoryMB: h.MemoryMB + a.Resources.MemoryMB,
 		DiskMB: h.DiskMB + a.Resources.DiskMB}
 	if a.DesiredStatus != state.DesiredRun {
 		return
@@ -81,7 +81,7 @@ func (v *Verdict) see(a api.AllocListItem, live map[slot]int, held map[string]st
 	}
 }
 
-// count compares the live allocations with those that are wanted.
+// count compares the live allocations with the desired ones.
 func (v *Verdict) count(live map[slot]int, wanted map[string]int) {
 	for job, count := range wanted {
 		for i := range count {
@@ -92,14 +92,14 @@ func (v *Verdict) count(live map[slot]int, wanted map[string]int) {
 	}
 	for at, n := range live {
 		if at.index >= wanted[at.job] {
-			v.Doubled += n // nobody asked for it
+			v.Doubled += n // the slot is not desired at all
 		} else {
 			v.Doubled += n - 1
 		}
 	}
 }
 
-// compare says whether the servers hold the same.
+// compare records whether the servers have the same state.
 func (v *Verdict) compare(views []*api.StateView) {
 	v.Differs = Differences(views)
 	v.HashesEqual = len(views) > 0 && len(v.Differs) == 0
@@ -108,7 +108,7 @@ func (v *Verdict) compare(views []*api.StateView) {
 	}
 }
 
-// Differences names the tables in which servers differ from the first of them, and those servers that are at another
+// Differences returns the tables in which any server differs from the first, and the servers that are at a different
 // index.
 func Differences(views []*api.StateView) (differs []string) {
 	for _, other := range views {
@@ -126,7 +126,7 @@ func Differences(views []*api.StateView) (differs []string) {
 	return differs
 }
 
-// Pages reads a whole list, page by page.
+// Pages reads all pages of a list and calls each for every item.
 func Pages[T any](read func(api.QueryOptions) ([]T, api.QueryMeta, error), each func(T)) error {
 	q := api.QueryOptions{PerPage: api.MaxPage}
 	for {

@@ -1,7 +1,8 @@
-// Package fleet is what benchmarks of many nodes share: servers that are processes of the real binary, with their logs
-// on a real disk, and one process of simulated nodes. A simulated node talks to the servers with the code of every node
-// (node.Link), and has its allocations run without starting anything. It does not gossip and listens nowhere: servers
-// are told so by server.lease_only.
+// Package fleet provides large clusters for benchmarks. The servers are processes of the real binary with their logs on
+// a real disk. All nodes are simulated in one further process. A simulated node talks to the servers with the real code
+// (node.Link) and reports its allocations as running without starting anything. It neither gossips nor listens, so the
+// servers are configured with server.lease_only.
 //
-// A program that uses it calls Main first: the package re-executes the program as the process of the nodes.
+// A program that uses the package must call Main first, because the package re-executes the program as the simulator
+// process.
 package fleet

@@ -10,11 +10,11 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestPlanHasRoom: each half of the racks has room for half of the allocations and half as many again, in nodes that
-// are valid and mixed.
-func TestPlanHasRoom(t *testing.T) {
-	for _, p := range []Plan{{Nodes: 100, Copies: 2000}, {Nodes: 5000, Copies: 1_000_000}, {Nodes: 20, Copies: 7}} {
-		room := [2]int{}
+// TestPlanCapacity checks that the nodes are valid and of mixed sizes, and that each half of the racks has capacity for
+// about 1.5 times half of the allocations.
+func TestPlanCapacity(t *testing.T) {
+	for _, p := range []Plan{{Nodes: 100, Allocs: 2000}, {Nodes: 5000, Allocs: 1_000_000}, {Nodes: 20, Allocs: 7}} {
+		capacity := [2]int{}
 		sizes := map[int]bool{}
 		ids := map[string]bool{}
 		for i := range p.Nodes {
@@ -24,23 +24,23 @@ func TestPlanHasRoom(t *testing.T) {
 			}
 			ids[n.ID] = true
 			sizes[n.Resources.CPU] = true
-			room[i%2] += n.Resources.CPU / copyCPU
+			capacity[i%2] += n.Resources.CPU / allocCPU
 		}
 		if len(ids) != p.Nodes {
 			t.Errorf("%+v: %d IDs of %d nodes", p, len(ids), p.Nodes)
 		}
-		if p.Copies > p.Nodes && len(sizes) < 5 {
+		if p.Allocs > p.Nodes && len(sizes) < 5 {
 			t.Errorf("%+v: nodes of %d sizes, want 5", p, len(sizes))
 		}
-		for half, n := range room {
-			if n < p.Copies*14/20 {
-				t.Errorf("%+v: half %d of the racks has room for %d allocations", p, half, n)
+		for half, n := range capacity {
+			if n < p.Allocs*14/20 {
+				t.Errorf("%+v: half %d of the racks has capacity for %d allocations", p, half, n)
 			}
 		}
 	}
 }
 
-// TestJobsAreValid: every shape is a job that the API takes, with the constraint that it is named for.
+// TestJobsAreValid checks that every shape yields a valid job, and that constraints split the racks in half.
 func TestJobsAreValid(t *testing.T) {
 	for _, shape := range Shapes() {
 		for i := range 2 {
@@ -57,12 +57,12 @@ func TestJobsAreValid(t *testing.T) {
 		t.Errorf("halves of the racks: %s and %s", even, odd)
 	}
 	if CheckShape("round") == nil {
-		t.Error("a shape that there is not was taken")
+		t.Error("an unknown shape was accepted")
 	}
 }
 
-// TestRunnerReports: what is to run is reported once, also when it is ordered again; what fails or is to stop is
-// reported as ended, and forgotten once the servers know.
+// TestRunnerReports checks that an allocation is reported as running once, even if it is assigned again, and that
+// failed and stopped allocations are reported and then removed after the acknowledgment.
 func TestRunnerReports(t *testing.T) {
 	r := &runner{running: map[string]bool{}, reports: make(chan struct{}, 1)}
 	run := func(ids ...string) (o runtime.Orders) {
@@ -73,9 +73,9 @@ func TestRunnerReports(t *testing.T) {
 	}
 	report := func(want ...string) {
 		t.Helper()
-		seq, news := r.TakeReport()
+		seq, reports := r.TakeReport()
 		var got []string
-		for _, a := range news {
+		for _, a := range reports {
 			got = append(got, a.ID+" "+a.Status)
 		}
 		if !slices.Equal(got, want) {
@@ -89,18 +89,18 @@ func TestRunnerReports(t *testing.T) {
 	report()
 	r.Obey(runtime.Orders{Stop: []string{"a", "a"}, Gone: []string{"b"}})
 	if !r.fail() || r.fail() {
-		t.Error("one allocation runs: it fails once")
+		t.Error("the only running allocation must fail exactly once")
 	}
 	if got := r.Found(); !slices.Equal(got, []string{"a", "c"}) {
 		t.Errorf("on the node: %v", got)
 	}
 	report("a complete", "c failed")
-	if got := r.Found(); len(got) != 0 || r.said != 3 {
-		t.Errorf("at the end: %v on the node, %d ran", got, r.said)
+	if got := r.Found(); len(got) != 0 || r.acked != 3 {
+		t.Errorf("at the end: %v on the node, %d ran", got, r.acked)
 	}
 }
 
-// TestVerdictComparesServers: equal tables at one index are equal, and whatever differs is named.
+// TestVerdictComparesServers checks that servers are equal only with the same tables at the same index.
 func TestVerdictComparesServers(t *testing.T) {
 	view := func(index uint64, hash string) *api.StateView {
 		return &api.StateView{NodeID: "n", Index: index, Tables: []api.TableView{{Name: "allocs", Rows: 1, Hash: hash}}}
@@ -123,12 +123,12 @@ func TestVerdictComparesServers(t *testing.T) {
 	}
 }
 
-// TestVerdictCounts: an allocation that is missing is lost, one that is there twice is doubled, one that nobody asked
-// for too, and what has ended holds nothing.
+// TestVerdictCounts checks that missing allocations count as lost, duplicate and undesired ones as doubled, and that
+// terminal ones reserve nothing.
 func TestVerdictCounts(t *testing.T) {
 	var v Verdict
 	live := map[slot]int{}
-	held := map[string]state.AllocResources{}
+	reserved := map[string]state.AllocResources{}
 	item := func(job string, index int, status, desired string) api.AllocListItem {
 		return api.AllocListItem{JobID: job, Index: index, NodeID: "n", ClientStatus: status, DesiredStatus: desired,
 			Resources: state.AllocResources{CPU: 1}}
@@ -138,14 +138,14 @@ func TestVerdictCounts(t *testing.T) {
 		item("j", 1, state.ClientFailed, state.DesiredRun), item("j", 2, state.ClientRunning, state.DesiredStop),
 		item("j", 3, state.ClientRunning, state.DesiredRun), item("other", 0, state.ClientRunning, state.DesiredRun),
 	} {
-		v.see(a, live, held)
+		v.observe(a, live, reserved)
 	}
 	v.count(live, map[string]int{"j": 3})
 	want := Verdict{Live: 3, NotRunning: 1, Lost: 2, Doubled: 3}
 	if v.Live != want.Live || v.NotRunning != want.NotRunning || v.Lost != want.Lost || v.Doubled != want.Doubled {
 		t.Errorf("got %+v, want %+v", v, want)
 	}
-	if held["n"].CPU != 5 {
-		t.Errorf("held on the node: %d, want 5", held["n"].CPU)
+	if reserved["n"].CPU != 5 {
+		t.Errorf("reserved on the node: %d, want 5", reserved["n"].CPU)
 	}
 }

@@ -11,87 +11,87 @@ import (
 	"github.com/drover-io/drover/internal/pause"
 )
 
-// follower asks what is new of services and nodes, as every node does. It keeps what it needs for its next question
-// only: thousands of tables do not fit into one process.
-type follower struct {
-	node  *simulated
+// watcher watches services and nodes as a real node does. It stores only what its next request needs, because thousands
+// of tables do not fit in one process.
+type watcher struct {
+	node  *simNode
 	peers *peers.Peers
-	order []string // of the servers
-	knows api.NetworkRequest
-	told  *told
+	order []string // the order in which it tries the servers
+	req   api.NetworkRequest
+	stats *watchStats
 }
 
-// told is what all followers of a process have heard.
-type told struct{ answers, bytes atomic.Int64 }
+// watchStats counts what all watchers of a process have received.
+type watchStats struct{ updates, bytes atomic.Int64 }
 
-// counted is a connection whose bytes from the other end are counted.
-type counted struct {
+// countingConn is a connection that counts the bytes that it receives.
+type countingConn struct {
 	net.Conn
 	bytes *atomic.Int64
 }
 
-// Read reads.
-func (c counted) Read(b []byte) (int, error) {
+// Read implements io.Reader.
+func (c countingConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	c.bytes.Add(int64(n))
 	return n, err
 }
 
-func newFollower(o order, i int, s *simulated, t *told) (*follower, error) {
-	f := &follower{node: s, order: spread(o, i), told: t}
-	f.knows.NodeID = o.Plan.Node(i).ID
+func newWatcher(o simConfig, i int, s *simNode, t *watchStats) (*watcher, error) {
+	w := &watcher{node: s, order: serverOrder(o, i), stats: t}
+	w.req.NodeID = o.Plan.Node(i).ID
 	var dialer net.Dialer
 	var err error
 	dial := func(ctx context.Context, addr string) (net.Conn, error) {
 		c, err := dialer.DialContext(ctx, "tcp", addr)
-		return counted{c, &t.bytes}, err
+		return countingConn{c, &t.bytes}, err
 	}
-	f.peers, err = peers.New(dial, dial, f.knows.NodeID, func() []string { return f.order })
-	return f, err
+	w.peers, err = peers.New(dial, dial, w.req.NodeID, func() []string { return w.order })
+	return w, err
 }
 
-// run follows until ctx ends. What it knows at first is what another one was told.
-func (f *follower) run(ctx context.Context, knows api.NetworkRequest) {
-	knows.NodeID = f.knows.NodeID
-	f.knows = knows
+// run watches until ctx is done, starting from the position in req that another watcher has reached.
+func (w *watcher) run(ctx context.Context, req api.NetworkRequest) {
+	req.NodeID = w.req.NodeID
+	w.req = req
 	for ctx.Err() == nil {
-		if err := f.ask(ctx); err != nil {
+		if err := w.poll(ctx); err != nil {
 			_ = pause.For(ctx, time.Second)
 		}
 	}
 }
 
-func (f *follower) ask(ctx context.Context) error {
-	period := f.node.Period()
-	f.knows.ClusterID = f.node.ClusterID()
-	f.knows.Wait = api.RenewIn(f.knows.NodeID, period, time.Now())
-	limit := api.PollLimit(f.knows.Wait, period)
-	return f.peers.EachOf(ctx, f.order, limit, func(ctx context.Context, c *api.Client) error {
-		u, err := c.NodeNetwork(ctx, &f.knows)
+func (w *watcher) poll(ctx context.Context) error {
+	period := w.node.Period()
+	w.req.ClusterID = w.node.ClusterID()
+	w.req.Wait = api.RenewIn(w.req.NodeID, period, time.Now())
+	limit := api.PollLimit(w.req.Wait, period)
+	return w.peers.EachOf(ctx, w.order, limit, func(ctx context.Context, c *api.Client) error {
+		u, err := c.NodeNetwork(ctx, &w.req)
 		if err == nil && u != nil {
-			f.knows.Since = u.Index
-			f.knows.Digest = u.Digest
-			f.knows.Generation = u.Generation
-			f.told.answers.Add(1)
+			w.req.Since = u.Index
+			w.req.Digest = u.Digest
+			w.req.Generation = u.Generation
+			w.stats.updates.Add(1)
 		}
 		return err
 	})
 }
 
-// follow has every node follow the services from now on.
-func (c *crowd) follow(ctx context.Context, o order) error {
-	var knows api.NetworkRequest
-	for i, s := range c.nodes {
-		f, err := newFollower(o, i, s, &c.told)
+// watchServices makes every node start watching the services.
+func (ns *nodeSet) watchServices(ctx context.Context, o simConfig) error {
+	var req api.NetworkRequest
+	for i, s := range ns.nodes {
+		w, err := newWatcher(o, i, s, &ns.stats)
 		if err == nil && i == 0 {
-			if err = f.ask(ctx); err == nil {
-				knows = f.knows
+			if err = w.poll(ctx); err == nil {
+				req = w.req
 			}
 		}
 		if err != nil {
 			return err
 		}
-		c.following.Go(func() { f.run(ctx, knows) })
+		ns.watchers.Go(func() { w.run(ctx, req) })
 	}
 	return nil
 }

@@ -9,20 +9,21 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Shapes are the ways in which jobs ask to be placed.
+// Shapes returns the names of the placement rules that jobs can use.
 func Shapes() []string {
 	return []string{"constraint", "plain", "affinity", "spread", "distinct_hosts"}
 }
 
-// CheckShape refuses a shape that there is not.
+// CheckShape returns an error if shape is unknown.
 func CheckShape(shape string) error {
 	if !slices.Contains(Shapes(), shape) {
-		return fmt.Errorf("there is no shape %q; there are %s", shape, strings.Join(Shapes(), ", "))
+		return fmt.Errorf("unknown shape %q; choose from %s", shape, strings.Join(Shapes(), ", "))
 	}
 	return nil
 }
 
-// Job is the i-th job of a name: one group of count allocations, of one task of the fake driver.
+// Job returns the i-th job with the given name prefix. It has one group of count allocations with one task of the fake
+// driver.
 func Job(name, shape string, i, count int) *state.Job {
 	restart := state.RestartPolicy{Attempts: 2, Interval: 30 * time.Minute, Delay: 15 * time.Second,
 		Mode: state.RestartModeFail}
@@ -35,9 +36,9 @@ func Job(name, shape string, i, count int) *state.Job {
 			ReschedulePolicy: state.ReschedulePolicy{Delay: 30 * time.Second, DelayFunction: state.DelayExponential,
 				MaxDelay: time.Hour, Unlimited: true},
 			Update:        state.UpdateStrategy{MaxParallel: 1},
-			EphemeralDisk: state.EphemeralDisk{SizeMB: copyDiskMB},
+			EphemeralDisk: state.EphemeralDisk{SizeMB: allocDiskMB},
 			Tasks: []state.Task{{
-				Name: taskName, Driver: "fake", Resources: state.Resources{CPU: copyCPU, MemoryMB: copyMemoryMB},
+				Name: taskName, Driver: "fake", Resources: state.Resources{CPU: allocCPU, MemoryMB: allocMemoryMB},
 				RestartPolicy: restart, KillTimeout: 5 * time.Second,
 				LogConfig: state.LogConfig{MaxFiles: 2, MaxFileSizeMB: 1},
 			}},

@@ -9,34 +9,34 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Racks is how many values the nodes' attribute ${meta.rack} has: half of them are even.
+// Racks is the number of values of the node attribute ${meta.rack}. It is even, so that the racks split in half.
 const Racks = 20
 
-// What one allocation asks for, see Job.
+// The resources that one allocation reserves. See Job.
 const (
-	copyCPU      = 10 // MHz
-	copyMemoryMB = 10
-	copyDiskMB   = 10
+	allocCPU      = 10 // MHz
+	allocMemoryMB = 10
+	allocDiskMB   = 10
 )
 
-// Plan says what nodes there are.
+// Plan describes the simulated nodes.
 type Plan struct {
 	Nodes  int
-	Copies int // that all nodes together must have room for, and half as many again
-	MTU    int // of their links; 0: allocations can have no addresses of their own
+	Allocs int // the nodes together have capacity for 1.5 times this many allocations
+	MTU    int // MTU of the nodes' links; 0 disables the pod network
 
-	Health bool // nodes say of what runs that it is healthy
+	Health bool // nodes report running allocations as healthy
 }
 
-// Node is the i-th node. Sizes are mixed, half of the room lies in each half of the racks, and the IDs are the same in
-// every run.
+// Node returns the i-th node. Sizes are mixed, each half of the racks has half of the capacity, and the IDs are the
+// same in every run.
 func (p Plan) Node(i int) *state.Node {
 	sum := sha256.Sum256(fmt.Appendf(nil, "simulated node %d", i))
 	rack := i % Racks
-	// Two racks, one of each half, have the same sizes.
-	quarters := []int{2, 3, 4, 5, 6}[rack/2%5] // of the average node
-	room := max(1, (p.Copies*3/2+p.Nodes-1)/p.Nodes*quarters/4)
-	addr := fmt.Sprintf("10.%d.%d.%d", 64+i>>16, i>>8&255, i&255) // nobody listens there, and nobody asks
+	// Each pair of racks, one from each half, has the same node size.
+	quarters := []int{2, 3, 4, 5, 6}[rack/2%5] // size in quarters of the average node
+	capacity := max(1, (p.Allocs*3/2+p.Nodes-1)/p.Nodes*quarters/4)
+	addr := fmt.Sprintf("10.%d.%d.%d", 64+i>>16, i>>8&255, i&255) // never listened on or dialed
 	return &state.Node{
 		ID: uuid.UUID(sum[:16]).String(), Name: fmt.Sprintf("node-%05d", i), Datacenter: "dc1", NodePool: "default",
 		Region:   "global",
@@ -46,7 +46,8 @@ func (p Plan) Node(i int) *state.Node {
 		Meta:    map[string]string{"rack": rackName(rack)},
 		Drivers: map[string]state.DriverInfo{"fake": {Detected: true, Healthy: true}},
 		Resources: state.NodeResources{
-			CPU: room * copyCPU, MemoryMB: room * copyMemoryMB, DiskMB: room * copyDiskMB, MinDynamicPort: 20000,
+			CPU: capacity * allocCPU, MemoryMB: capacity * allocMemoryMB, DiskMB: capacity * allocDiskMB,
+			MinDynamicPort: 20000,
 			MaxDynamicPort: 32000,
 		},
 		Level: state.MaxLevel, Boot: 1, BootID: "simulated", MTU: p.MTU,

@@ -17,7 +17,7 @@ import (
 	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
-// Agents is the process of the simulated agents, seen from the program that started it.
+// Agents controls the simulator process.
 type Agents struct {
 	plan Plan
 	cmd  *exec.Cmd
@@ -44,7 +44,7 @@ func StartAgents(ctx context.Context, servers Servers, plan Plan, limit time.Dur
 	if err := a.cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start the agents: %w", err)
 	}
-	o := order{Plan: plan}
+	o := simConfig{Plan: plan}
 	for _, s := range servers {
 		o.Servers = append(o.Servers, s.Peer)
 	}
@@ -53,57 +53,57 @@ func StartAgents(ctx context.Context, servers Servers, plan Plan, limit time.Dur
 		return nil, errors.Join(err, a.Close())
 	}
 	if _, err := in.Write(append(line, '\n')); err != nil {
-		return nil, errors.Join(fmt.Errorf("tell the agents what to do: %w", err), a.Close())
+		return nil, errors.Join(fmt.Errorf("configure the agents: %w", err), a.Close())
 	}
-	var ended error
+	var exited error
 	if _, err := waitfor.True(ctx, limit, 100*time.Millisecond, func(context.Context) error {
 		c, err := a.Counts()
 		if errors.Is(err, syscall.EPIPE) || errors.Is(err, io.EOF) {
-			ended = err // it has said why
+			exited = err // the process has exited and printed the reason
 			return nil
 		}
 		if err == nil && c.Registered < int64(plan.Nodes) {
-			err = fmt.Errorf("%d of %d agents are registered; what failed last: %s", c.Registered, plan.Nodes,
+			err = fmt.Errorf("%d of %d agents are registered; last error: %s", c.Registered, plan.Nodes,
 				c.Failure)
 		}
 		return err
-	}); err != nil || ended != nil {
-		return nil, errors.Join(fmt.Errorf("register the agents: %w", errors.Join(err, ended)), a.Close())
+	}); err != nil || exited != nil {
+		return nil, errors.Join(fmt.Errorf("register the agents: %w", errors.Join(err, exited)), a.Close())
 	}
 	return a, nil
 }
 
-// Counts is what the agents have seen and done.
-func (a *Agents) Counts() (Counts, error) { return a.ask(askCounts) }
+// Counts returns the agents' statistics.
+func (a *Agents) Counts() (Counts, error) { return a.call(cmdCounts) }
 
-// Fail has so many allocations fail, spread over the agents.
-func (a *Agents) Fail(n int) (Counts, error) { return a.ask(askFail + strconv.Itoa(n)) }
+// Fail fails n allocations, spread over the agents.
+func (a *Agents) Fail(n int) (Counts, error) { return a.call(cmdFail + strconv.Itoa(n)) }
 
-// Follow has every agent ask what is new of services, as nodes with a network do.
-func (a *Agents) Follow() (Counts, error) { return a.ask(askFollow) }
+// WatchServices makes every agent watch the services, as nodes with a pod network do.
+func (a *Agents) WatchServices() (Counts, error) { return a.call(cmdWatch) }
 
-func (a *Agents) ask(question string) (c Counts, err error) {
+func (a *Agents) call(command string) (c Counts, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if _, err := io.WriteString(a.in, question+"\n"); err != nil {
-		return c, fmt.Errorf("ask the agents: %w", err)
+	if _, err := io.WriteString(a.in, command+"\n"); err != nil {
+		return c, fmt.Errorf("send a command to the agents: %w", err)
 	}
 	line, err := a.out.ReadBytes('\n')
 	if err != nil {
-		return c, fmt.Errorf("ask the agents: %w", err)
+		return c, fmt.Errorf("read the agents' response: %w", err)
 	}
 	return c, json.Unmarshal(line, &c)
 }
 
-// Close ends the process.
+// Close stops the simulator process.
 func (a *Agents) Close() error {
 	a.mu.Lock()
-	_ = a.in.Close() // it ends with its input
+	_ = a.in.Close() // the process exits when its input is closed
 	a.mu.Unlock()
-	timer := time.AfterFunc(10*time.Second, func() { _ = a.cmd.Process.Kill() }) // it is waited for below
+	timer := time.AfterFunc(10*time.Second, func() { _ = a.cmd.Process.Kill() }) // Wait reports the result
 	defer timer.Stop()
 	if err := a.cmd.Wait(); err != nil {
-		return fmt.Errorf("end the agents: %w", err)
+		return fmt.Errorf("stop the agents: %w", err)
 	}
 	return nil
 }

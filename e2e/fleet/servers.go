@@ -18,24 +18,24 @@ import (
 	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
-// formTimeout bounds how long servers may take to elect a leader.
-const formTimeout = time.Minute
+// electionTimeout limits how long the servers may take to elect a leader.
+const electionTimeout = time.Minute
 
-// Server is one server: a process of the real binary on the loopback interface.
+// Server is a process of the real binary that runs as a server on the loopback interface.
 type Server struct {
 	Name string
-	Dir  string // its data and its log
+	Dir  string // holds its data and its log
 	API  *api.Client
 	Peer string // address of the peer listener
 
 	drover, config string
-	id             string // node ID, once asked
+	id             string // cached node ID
 
-	wg    sync.WaitGroup
-	mu    sync.Mutex
-	cmd   *exec.Cmd
-	ended chan struct{}
-	spent time.Duration // processor time of its processes that have ended
+	wg      sync.WaitGroup
+	mu      sync.Mutex
+	cmd     *exec.Cmd
+	exited  chan struct{}
+	pastCPU time.Duration // CPU time of its earlier processes
 }
 
 // Servers are the servers of one cluster.
@@ -44,8 +44,9 @@ type Servers []*Server
 // StartServers starts n servers below dir, which must be on a disk, and waits for a leader.
 func StartServers(ctx context.Context, drover, dir string, n int) (Servers, error) {
 	if _, fileSystem := gauge.DiskOf(dir); fileSystem == "tmpfs" || fileSystem == "ramfs" {
-		return nil, fmt.Errorf("%s is in memory (%s): an fsync there means nothing; name a directory on a disk "+
-			"with --dir", dir, fileSystem)
+		return nil,
+			fmt.Errorf("%s is in memory (%s), where fsync does nothing; use --dir to choose a directory on a disk", dir,
+				fileSystem)
 	}
 	ports, err := FreePorts(3 * n)
 	if err != nil {
@@ -66,8 +67,8 @@ func StartServers(ctx context.Context, drover, dir string, n int) (Servers, erro
 		}
 		all = append(all, s)
 	}
-	if _, err := all.WaitLeader(ctx, formTimeout); err != nil {
-		return nil, errors.Join(fmt.Errorf("form a cluster: %w", err), all.Close())
+	if _, err := all.WaitLeader(ctx, electionTimeout); err != nil {
+		return nil, errors.Join(fmt.Errorf("create the cluster: %w", err), all.Close())
 	}
 	return all, nil
 }
@@ -104,13 +105,13 @@ server {
 	return s, err
 }
 
-// FreePorts are TCP ports of the loopback interface that nobody listens on.
+// FreePorts returns n unused TCP ports on the loopback interface.
 func FreePorts(n int) ([]int, error) {
 	var ports []int
-	var held []net.Listener
+	var reserved []net.Listener
 	defer func() {
-		for _, l := range held {
-			_ = l.Close() // it was only to find the port
+		for _, l := range reserved {
+			_ = l.Close() // it only reserved the port
 		}
 	}()
 	for range n {
@@ -118,7 +119,7 @@ func FreePorts(n int) ([]int, error) {
 		if err != nil {
 			return nil, err
 		}
-		held = append(held, l)
+		reserved = append(reserved, l)
 		ports = append(ports, l.Addr().(*net.TCPAddr).Port)
 	}
 	return ports, nil
@@ -136,72 +137,72 @@ func (s *Server) Start() error {
 	if err := cmd.Start(); err != nil {
 		return errors.Join(err, out.Close())
 	}
-	ended := make(chan struct{})
+	exited := make(chan struct{})
 	s.mu.Lock()
-	s.cmd, s.ended = cmd, ended
+	s.cmd, s.exited = cmd, exited
 	s.mu.Unlock()
 	s.wg.Go(func() {
-		defer close(ended)
-		_ = cmd.Wait()  // killed, or its log says why
-		_ = out.Close() // written by the process alone
+		defer close(exited)
+		_ = cmd.Wait()  // it was killed, or its log has the reason
+		_ = out.Close() // only the child wrote to it
 	})
 	return nil
 }
 
-// Kill kills the process -9 and waits until it is gone.
+// Kill sends SIGKILL to the process and waits for it to exit.
 func (s *Server) Kill() error {
 	used, err := s.Usage()
 	if err != nil {
 		return err
 	}
 	s.mu.Lock()
-	cmd, ended := s.cmd, s.ended
+	cmd, exited := s.cmd, s.exited
 	s.mu.Unlock()
 	if err := cmd.Process.Kill(); err != nil {
 		return fmt.Errorf("kill server %s: %w", s.Name, err)
 	}
-	<-ended
+	<-exited
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.spent = used.CPU
+	s.pastCPU = used.CPU
 	return nil
 }
 
-// Alive reports whether the process is there.
+// Alive reports whether the process is running.
 func (s *Server) Alive() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	select {
-	case <-s.ended:
+	case <-s.exited:
 		return false
 	default:
 		return true
 	}
 }
 
-// PID is the present process.
+// PID returns the ID of the current process.
 func (s *Server) PID() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.cmd.Process.Pid
 }
 
-// Usage is what the server has used: the processor time of all its processes, the memory of the present one.
+// Usage returns the CPU time of all the server's processes and the memory of the current one.
 func (s *Server) Usage() (gauge.Usage, error) {
 	u, err := gauge.ReadUsage(s.PID())
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	u.CPU += s.spent
+	u.CPU += s.pastCPU
 	return u, err
 }
 
-// State is what the server itself holds.
+// State returns a summary of the server's local state.
 func (s *Server) State(ctx context.Context) (*api.StateView, error) {
 	v, _, err := s.API.State(ctx, api.QueryOptions{Stale: true})
 	return v, err
 }
 
-// ID is the server's node ID.
+// ID returns the server's node ID.
 func (s *Server) ID(ctx context.Context) (string, error) {
 	if s.id == "" {
 		self, err := s.API.AgentSelf(ctx)
@@ -213,7 +214,7 @@ func (s *Server) ID(ctx context.Context) (string, error) {
 	return s.id, nil
 }
 
-// Close kills every process and waits until they are gone. The data stays.
+// Close kills every process and waits for it to exit. It does not remove the data.
 func (all Servers) Close() error {
 	var errs []error
 	for _, s := range all {
@@ -226,16 +227,16 @@ func (all Servers) Close() error {
 	return errors.Join(errs...)
 }
 
-// Leader is the server that answers as the leader.
+// Leader returns the current leader.
 func (all Servers) Leader(ctx context.Context) (*Server, error) {
 	err := errors.New("no server is running")
 	for _, s := range all {
 		if !s.Alive() {
 			continue
 		}
-		try, cancel := context.WithTimeout(ctx, 2*time.Second)
+		callCtx, cancel := context.WithTimeout(ctx, 2*time.Second)
 		var v *api.StateView
-		v, _, err = s.API.State(try, api.QueryOptions{})
+		v, _, err = s.API.State(callCtx, api.QueryOptions{})
 		cancel()
 		if err != nil {
 			continue
@@ -249,7 +250,7 @@ func (all Servers) Leader(ctx context.Context) (*Server, error) {
 	return nil, fmt.Errorf("find the leader: %w", err)
 }
 
-// WaitLeader waits until one of the servers answers as the leader.
+// WaitLeader waits until the cluster has a leader and returns it.
 func (all Servers) WaitLeader(ctx context.Context, limit time.Duration) (l *Server, err error) {
 	_, err = waitfor.True(ctx, limit, 50*time.Millisecond, func(ctx context.Context) error {
 		l, err = all.Leader(ctx)
@@ -258,26 +259,25 @@ func (all Servers) WaitLeader(ctx context.Context, limit time.Duration) (l *Serv
 	return l, err
 }
 
-// Rows is the largest number of rows of a table that a live server holds: with raft, what is applied anywhere is
-// committed.
+// Rows returns the largest number of rows that any running server has in a table. In Raft, an entry that any server has
+// applied is committed.
 func (all Servers) Rows(ctx context.Context, table string) int {
-	most := 0
+	maxRows := 0
 	for _, s := range all {
 		if !s.Alive() {
 			continue
 		}
-		try, cancel := context.WithTimeout(ctx, 2*time.Second)
-		if v, err := s.State(try); err == nil {
-			most = max(most, v.Rows(table))
+		callCtx, cancel := context.WithTimeout(ctx, 2*time.Second)
+		if v, err := s.State(callCtx); err == nil {
+			maxRows = max(maxRows, v.Rows(table))
 		}
 		cancel()
 	}
-	return most
+	return maxRows
 }
 
-// WaitQuiet waits until every server has applied the same entry and nothing more came for a while; it returns what they
-// hold.
-func (all Servers) WaitQuiet(ctx context.Context, limit, still time.Duration) (views []*api.StateView, err error) {
+// WaitIdle waits until all servers have been at the same index for the duration idle, and returns their states.
+func (all Servers) WaitIdle(ctx context.Context, limit, idle time.Duration) (views []*api.StateView, err error) {
 	var index uint64
 	since := time.Now()
 	_, err = waitfor.True(ctx, limit, 100*time.Millisecond, func(ctx context.Context) error {
@@ -292,8 +292,8 @@ func (all Servers) WaitQuiet(ctx context.Context, limit, still time.Duration) (v
 			}
 			views = append(views, v)
 		}
-		if quiet := time.Since(since); quiet < still {
-			return fmt.Errorf("the servers are at index %d and go on", index)
+		if elapsed := time.Since(since); elapsed < idle {
+			return fmt.Errorf("the servers are at index %d and still applying entries", index)
 		}
 		return nil
 	})

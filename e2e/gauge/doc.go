@@ -1,3 +1,4 @@
-// Package gauge says what a benchmark runs on and what processes use: the line MACHINE {…}, the disk below a directory,
-// the processor time and memory of a process, and the median of several values. It reads /proc and starts nothing.
+// Package gauge reports the hardware that a benchmark runs on and the resource usage of processes: the MACHINE {…}
+// line, the disk that holds a directory, and a process's CPU time and memory. It also computes medians. It reads /proc
+// and starts no processes.
 package gauge

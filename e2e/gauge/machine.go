@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// machineLine is what is printed of this machine.
+// machineLine is the JSON description of the host.
 type machineLine struct {
 	CPU        string  `json:"cpu"`
 	Cores      int     `json:"cores"`
@@ -24,10 +24,10 @@ type machineLine struct {
 	Disk       string  `json:"disk"`
 	FileSystem string  `json:"file_system"`
 	FsyncMS    float64 `json:"fsync_ms"` // median of a 4 KiB append and fsync
-	Load       string  `json:"load"`     // averages of 1, 5 and 15 minutes, before the first bench
+	Load       string  `json:"load"`     // 1, 5 and 15 minute averages, before the first benchmark
 }
 
-// PrintMachine prints the line MACHINE {…}: what a benchmark runs on, with its disk at dir.
+// PrintMachine prints the MACHINE {…} line, which describes the host and the disk that holds dir.
 func PrintMachine(dir string) error {
 	fsync, err := fsyncTime(dir)
 	if err != nil {
@@ -41,9 +41,9 @@ func PrintMachine(dir string) error {
 	text, err := json.Marshal(machineLine{
 		CPU: field("/proc/cpuinfo", "model name"), Cores: runtime.NumCPU(),
 		MemoryGB: round3(float64(uint64(info.Totalram)*uint64(info.Unit)) / 1e9),
-		Kernel:   firstLine("/proc/sys/kernel/osrelease"), OS: strings.Trim(assigned("/etc/os-release", "PRETTY_NAME"),
+		Kernel:   firstLine("/proc/sys/kernel/osrelease"), OS: strings.Trim(envValue("/etc/os-release", "PRETTY_NAME"),
 			`"`),
-		Disk: disk, FileSystem: fileSystem, FsyncMS: round3(fsync.Seconds() * 1e3), Load: load(),
+		Disk: disk, FileSystem: fileSystem, FsyncMS: round3(fsync.Seconds() * 1e3), Load: loadAverages(),
 	})
 	if err != nil {
 		return err
@@ -52,8 +52,8 @@ func PrintMachine(dir string) error {
 	return nil
 }
 
-// load is the machine's load averages: what else ran while something was measured.
-func load() string {
+// loadAverages returns the host's load averages, which show whether other work disturbed a measurement.
+func loadAverages() string {
 	f := strings.Fields(firstLine("/proc/loadavg"))
 	return strings.Join(f[:min(3, len(f))], " ")
 }
@@ -67,13 +67,13 @@ func firstLine(path string) string {
 	return strings.TrimSpace(line)
 }
 
-// field is the value of the first "name : value" line of a file.
-func field(path, name string) string { return lookUp(path, name, ":") }
+// field returns the value of the first "name : value" line of a file.
+func field(path, name string) string { return lookup(path, name, ":") }
 
-// assigned is the value of the first "name=value" line of a file.
-func assigned(path, name string) string { return lookUp(path, name, "=") }
+// envValue returns the value of the first "name=value" line of a file.
+func envValue(path, name string) string { return lookup(path, name, "=") }
 
-func lookUp(path, name, separator string) string {
+func lookup(path, name, separator string) string {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return "unknown"
@@ -86,7 +86,7 @@ func lookUp(path, name, separator string) string {
 	return "unknown"
 }
 
-// DiskOf names the device below a directory and the file system on it.
+// DiskOf returns the device that holds a directory and the type of its file system.
 func DiskOf(dir string) (device, fileSystem string) {
 	var st unix.Stat_t
 	if err := unix.Stat(dir, &st); err != nil {
@@ -111,46 +111,46 @@ func DiskOf(dir string) (device, fileSystem string) {
 	return device, fileSystem
 }
 
-// fsyncTime measures what an acknowledged write costs at the least here.
+// fsyncTime returns the median time of an append and fsync in dir, which is the minimum cost of an acknowledged write.
 func fsyncTime(dir string) (time.Duration, error) {
 	f, err := os.CreateTemp(dir, "fsync-")
 	if err != nil {
 		return 0, err
 	}
 	defer func() {
-		_ = f.Close()           // nobody reads it
+		_ = f.Close()           // the contents are not used
 		_ = os.Remove(f.Name()) // the directory is removed at the end anyway
 	}()
 	block := make([]byte, 4096)
 	var took []time.Duration
 	for range 100 {
-		began := time.Now()
+		start := time.Now()
 		if _, err := f.Write(block); err != nil {
 			return 0, err
 		}
 		if err := f.Sync(); err != nil {
 			return 0, err
 		}
-		took = append(took, time.Since(began))
+		took = append(took, time.Since(start))
 	}
 	slices.Sort(took)
 	return took[len(took)/2], nil
 }
 
-// Usage is what a process has used.
+// Usage is the resource usage of a process.
 type Usage struct {
 	CPU time.Duration // user and system
-	RSS int64         // bytes resident now
+	RSS int64         // current resident set size, in bytes
 }
 
-// ReadUsage reads /proc/PID/stat and statm.
+// ReadUsage reads the usage of a process from /proc/PID/stat.
 func ReadUsage(pid int) (Usage, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return Usage{}, err
 	}
 	text := string(b)
-	f := strings.Fields(text[strings.LastIndexByte(text, ')')+1:]) // the name may hold blanks and brackets
+	f := strings.Fields(text[strings.LastIndexByte(text, ')')+1:]) // the name may contain spaces and parentheses
 	if len(f) < 22 {
 		return Usage{}, fmt.Errorf("read /proc/%d/stat: %d fields", pid, len(f))
 	}
@@ -165,10 +165,10 @@ func ReadUsage(pid int) (Usage, error) {
 		}
 		*x.sum += n
 	}
-	const ticksPerSecond = 100 // of the interface, on every architecture that Go runs Linux on
+	const ticksPerSecond = 100 // USER_HZ, on every Linux architecture that Go supports
 	cpu := time.Duration(ticks) * time.Second / ticksPerSecond
 	return Usage{CPU: cpu, RSS: pages * int64(os.Getpagesize())}, nil
 }
 
-// round3 keeps three digits behind the point.
+// round3 rounds to three decimal places.
 func round3(v float64) float64 { return math.Round(v*1000) / 1000 }

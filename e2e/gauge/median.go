@@ -2,7 +2,8 @@ package gauge
 
 import "slices"
 
-// Median is the value in the middle, the mean of the two in the middle of an even number of them, and 0 of none.
+// Median returns the median of values, or 0 if there are none. For an even number of values it is the mean of the
+// middle two.
 func Median(values []float64) float64 {
 	if len(values) == 0 {
 		return 0

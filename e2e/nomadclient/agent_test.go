@@ -16,9 +16,9 @@ import (
 	"github.com/hashicorp/nomad/api"
 )
 
-// agent starts `drover agent --dev` with a listener for Nomad's clients, secures its cluster, and makes a client with
-// a management token. Unlike `drover up`, such an agent stops its edge process when it exits. Its
-// log is shown if the test fails.
+// agent starts `drover agent --dev` with a listener for Nomad clients, secures its cluster, and returns a client with a
+// management token. Unlike `drover up`, a dev agent stops its edge process when it exits. The agent's log is printed if
+// the test fails.
 func agent(t *testing.T, drover string) *api.Client {
 	t.Helper()
 	dir := t.TempDir()
@@ -41,7 +41,7 @@ func agent(t *testing.T, drover string) *api.Client {
 			t.Error(err)
 		}
 		if err := cmd.Wait(); err != nil {
-			t.Error("the agent ended with", err)
+			t.Error("the agent exited with", err)
 		}
 		if text, err := os.ReadFile(log.Name()); t.Failed() && err == nil {
 			t.Logf("the agent's log:\n%s", text)
@@ -57,7 +57,7 @@ func agent(t *testing.T, drover string) *api.Client {
 	return client
 }
 
-// secure makes the cluster a secure one that requires tokens, and returns a management token.
+// secure converts the cluster to a secure one that requires tokens, and returns a management token.
 func secure(t *testing.T, drover, dataDir string) string {
 	t.Helper()
 	asRoot := func(args ...string) string {
@@ -76,21 +76,21 @@ func secure(t *testing.T, drover, dataDir string) string {
 	return asRoot("acl", "token", "create", "--name", "admin", "--type", "management", "-t", "{{.SecretID}}")
 }
 
-// addressIn reads what the agent prints when it listens.
+// addressIn returns the address of the Nomad listener from the agent's output.
 func addressIn(t *testing.T, out io.Reader) string {
 	t.Helper()
 	lines := bufio.NewScanner(out)
 	for lines.Scan() {
 		if words := strings.Fields(lines.Text()); len(words) > 1 && words[0] == "Nomad" {
-			go func() { _, _ = io.Copy(io.Discard, out) }() // ends with the agent
+			go func() { _, _ = io.Copy(io.Discard, out) }() // exits with the agent
 			return words[1]
 		}
 	}
-	t.Fatal("the agent does not say where it answers Nomad's clients")
+	t.Fatal("the agent did not print the address of its Nomad listener")
 	return ""
 }
 
-// binary is $DROVER_BIN, or built for this test.
+// binary returns $DROVER_BIN, or builds the binary for this test.
 func binary(t *testing.T) string {
 	t.Helper()
 	if path := os.Getenv("DROVER_BIN"); path != "" {
@@ -105,15 +105,15 @@ func binary(t *testing.T) string {
 	return path
 }
 
-// patience bounds every wait for the agent.
-const patience = 30 * time.Second
+// waitTimeout limits every wait for the agent.
+const waitTimeout = 30 * time.Second
 
-// until reads with blocking queries, as programs do, until what is read is right.
+// until repeats a blocking query until its result satisfies done.
 func until[T any](
-	t *testing.T, what string, read func(*api.QueryOptions) (T, *api.QueryMeta, error), right func(T) bool,
+	t *testing.T, what string, read func(*api.QueryOptions) (T, *api.QueryMeta, error), done func(T) bool,
 ) T {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	q := &api.QueryOptions{WaitTime: 5 * time.Second}
 	for {
@@ -121,17 +121,17 @@ func until[T any](
 		if err != nil {
 			t.Fatalf("%s: %v", what, err)
 		}
-		if right(v) {
+		if done(v) {
 			return v
 		}
 		if meta.LastIndex == 0 {
-			t.Fatalf("%s: the answer has no index to wait behind", what)
+			t.Fatalf("%s: the response has no index to wait on", what)
 		}
 		q.WaitIndex = meta.LastIndex
 	}
 }
 
-// must is the answer of a call that must succeed.
+// must returns v, and panics if err is not nil.
 func must[T any](v T, err error) T {
 	if err != nil {
 		panic(fmt.Sprintf("the call failed: %v", err))

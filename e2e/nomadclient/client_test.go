@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/nomad/api/contexts"
 )
 
-// web is a job as a program makes it with the client's helpers.
+// web returns a job built with the client's helper functions.
 func web(count int) *api.Job {
 	const script = "echo hello; echo oops >&2; echo data > $NOMAD_ALLOC_DIR/data/file; exec sleep 600"
 	task := api.NewTask("server", "exec").SetConfig("command", "/bin/sh").SetConfig("args", []string{"-c", script}).
@@ -24,7 +24,7 @@ func web(count int) *api.Job {
 	return api.NewServiceJob("web", "web", "global", 50).AddDatacenter("dc1").AddTaskGroup(group).SetMeta("team", "x")
 }
 
-// TestClient calls a dev agent as programs made for Nomad do.
+// TestClient calls a dev agent as programs written for Nomad do.
 func TestClient(t *testing.T) {
 	drover := binary(t)
 	c := agent(t, drover)
@@ -44,17 +44,17 @@ func TestClient(t *testing.T) {
 		{"deregister", s.deregister},
 	} {
 		if !t.Run(part.name, part.run) {
-			break // the others build on it
+			break // later subtests depend on this one
 		}
 	}
 	s.clean(t)
 }
 
-// session is what the parts of the test share.
+// session holds the state that the subtests share.
 type session struct {
 	*api.Client
-	drover string          // the program
-	alloc  *api.Allocation // of the job web, running
+	drover string          // path of the binary
+	alloc  *api.Allocation // a running allocation of the job web
 }
 
 // ofWeb lists the allocations of the job web.
@@ -64,7 +64,7 @@ func (s *session) ofWeb(q *api.QueryOptions) ([]*api.AllocationListStub, *api.Qu
 
 func (s *session) register(t *testing.T) {
 	job := web(1)
-	job.Canonicalize() // writes every field, as `nomad job run` does
+	job.Canonicalize() // sets every field, as `nomad job run` does
 	res, meta, err := s.Jobs().RegisterOpts(job, &api.RegisterOptions{PolicyOverride: true, PreserveCounts: true,
 		PreserveResources: true, EvalPriority: 60, EnforceIndex: true,
 		Submission: &api.JobSubmission{Source: "job {}", Format: "hcl2"}}, &api.WriteOptions{Region: "global"})
@@ -80,7 +80,7 @@ func (s *session) register(t *testing.T) {
 	if s.alloc, _, err = s.Allocations().Info(allocs[0].ID, nil); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := s.Jobs().Register(web(1), nil); err != nil { // the same without the defaults
+	if _, _, err := s.Jobs().Register(web(1), nil); err != nil { // the same job without the defaults
 		t.Fatal(err)
 	}
 	if _, _, err := s.Jobs().EnforceRegister(web(1), 1, nil); status(err) != 409 {
@@ -97,7 +97,7 @@ func (s *session) plan(t *testing.T) {
 		t.Errorf("two more: got %+v", u)
 	}
 	if d := p.Diff; d.Type != "Edited" || len(d.TaskGroups) != 1 || d.TaskGroups[0].Name != "web" {
-		t.Errorf("two more: got the difference %+v", d)
+		t.Errorf("two more: got the diff %+v", d)
 	} else if f := d.TaskGroups[0].Fields[0]; f.Type != "Edited" || f.Name != "count" || f.Old != "1" || f.New != "3" {
 		t.Errorf("two more: got the field %+v", f)
 	}
@@ -108,7 +108,7 @@ func (s *session) plan(t *testing.T) {
 	}
 	if f := p.FailedTGAllocs["web"]; f == nil || f.NodesEvaluated != 1 || f.NodesFiltered != 1 ||
 		len(f.ConstraintFiltered) != 1 {
-		t.Errorf("a job that fits nowhere: got %+v", f)
+		t.Errorf("a job that cannot be placed: got %+v", f)
 	}
 }
 
@@ -133,7 +133,7 @@ func (s *session) jobs(t *testing.T) {
 	if none, _, err := s.Jobs().List(&api.QueryOptions{Namespace: "other"}); err != nil || len(none) != 0 {
 		t.Errorf("another namespace: got %+v, %v", none, err)
 	}
-	// The command line reads NOMAD_ADDR too.
+	// The CLI also reads NOMAD_ADDR.
 	if out, err := exec.Command(s.drover, "job", "status", "web").CombinedOutput(); err != nil ||
 		!strings.Contains(string(out), s.alloc.ID[:8]) {
 		t.Errorf("drover job status: %v\n%s", err, out)
@@ -228,18 +228,18 @@ func (s *session) nodes(t *testing.T) {
 	}
 	if n, _, err = s.Nodes().Info(n.ID, nil); err != nil || !n.Drain || n.DrainStrategy == nil ||
 		n.DrainStrategy.Deadline.Round(time.Minute) != time.Hour || n.SchedulingEligibility != "ineligible" {
-		t.Errorf("while it is drained: got %+v, %v", n, err)
+		t.Errorf("while draining: got %+v, %v", n, err)
 	}
 	if _, err := s.Nodes().UpdateDrainOpts(n.ID, &api.DrainOptions{MarkEligible: true}, nil); err != nil {
 		t.Fatal(err)
 	}
 	if n, _, err = s.Nodes().Info(n.ID, nil); err != nil || n.Drain || n.DrainStrategy != nil ||
 		n.SchedulingEligibility != "eligible" {
-		t.Errorf("drained no more: got %+v, %v", n, err)
+		t.Errorf("after the drain was canceled: got %+v, %v", n, err)
 	}
 }
 
-// text joins the data of frames until they end.
+// text returns the concatenated data of a stream's frames.
 func text(t *testing.T, frames <-chan *api.StreamFrame, errs <-chan error) string {
 	t.Helper()
 	var b strings.Builder
@@ -258,7 +258,7 @@ func text(t *testing.T, frames <-chan *api.StreamFrame, errs <-chan error) strin
 				t.Fatal(err)
 			}
 			return b.String()
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			t.Fatal("the stream does not end")
 		}
 	}
@@ -313,7 +313,7 @@ func (s *session) files(t *testing.T) {
 		if string(f.Data) != "data\n" {
 			t.Errorf("got %q", f.Data)
 		}
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Error("the file is not streamed")
 	}
 	close(cancel)
@@ -321,7 +321,7 @@ func (s *session) files(t *testing.T) {
 
 func (s *session) exec(t *testing.T) {
 	var out, errs bytes.Buffer
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	command := []string{"/bin/sh", "-c", "cat; echo no >&2; exit 3"}
 	code, err := s.Allocations().Exec(ctx, s.alloc, "server", false, command, strings.NewReader("typed"), &out, &errs,
@@ -386,8 +386,8 @@ func (s *session) deployments(t *testing.T) {
 }
 
 func (s *session) scaleAndRevert(t *testing.T) {
-	why := map[string]any{"by": "a test"}
-	if _, _, err := s.Jobs().Scale("web", "web", new(2), "more", false, why, nil); err != nil {
+	meta := map[string]any{"by": "a test"}
+	if _, _, err := s.Jobs().Scale("web", "web", new(2), "more", false, meta, nil); err != nil {
 		t.Fatal(err)
 	}
 	if _, _, err := s.Jobs().Scale("web", "web", new(2), "no room", true, nil, nil); status(err) != 400 {
@@ -429,7 +429,7 @@ func (s *session) lifecycle(t *testing.T) {
 	if _, err := s.Allocations().Stop(s.alloc, nil); err != nil {
 		t.Error(err)
 	}
-	until(t, "an allocation in its place", s.ofWeb, func(list []*api.AllocationListStub) bool {
+	until(t, "a replacement allocation", s.ofWeb, func(list []*api.AllocationListStub) bool {
 		return slices.ContainsFunc(list, func(a *api.AllocationListStub) bool {
 			return a.ID != s.alloc.ID && a.ClientStatus == api.AllocClientStatusRunning && a.DesiredStatus == "run"
 		})
@@ -437,7 +437,7 @@ func (s *session) lifecycle(t *testing.T) {
 }
 
 func (s *session) events(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	stream, err := s.EventStream().Stream(ctx, map[api.Topic][]string{api.TopicAllocation: {"*"}, api.TopicJob: {"web"},
 		api.TopicNode: {"*"}}, 1, nil)
@@ -466,7 +466,7 @@ func (s *session) events(t *testing.T) {
 	}
 	none := map[api.Topic][]string{api.TopicDeployment: {"*"}}
 	if _, err := s.EventStream().Stream(ctx, none, 0, nil); status(err) != 400 {
-		t.Errorf("events that there are none of: %v, want 400", err)
+		t.Errorf("an unsupported topic: %v, want 400", err)
 	}
 }
 
@@ -475,10 +475,10 @@ func (s *session) agents(t *testing.T) {
 	if err != nil || self.Member.Status != "alive" || self.Stats["client"]["node_id"] != s.alloc.NodeID {
 		t.Errorf("got %+v, %v", self, err)
 	}
-	for want, ask := range map[string]func() (string, error){
+	for want, get := range map[string]func() (string, error){
 		s.alloc.NodeName: s.Agent().NodeName, "dc1": s.Agent().Datacenter, "global": s.Agent().Region,
 	} {
-		if got, err := ask(); err != nil || got != want {
+		if got, err := get(); err != nil || got != want {
 			t.Errorf("got %q, %v, want %q", got, err, want)
 		}
 	}
@@ -495,8 +495,8 @@ func (s *session) agents(t *testing.T) {
 		if len(f.Data) == 0 {
 			t.Errorf("got %+v", f)
 		}
-	case <-time.After(patience):
-		t.Error("no line of the agent's log")
+	case <-time.After(waitTimeout):
+		t.Error("the monitor returned no log line")
 	}
 	close(stop)
 	profile, err := s.Agent().Lookup("goroutine", api.PprofOptions{Debug: 1}, nil)
@@ -539,7 +539,7 @@ func (s *session) operator(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	saved, err := io.ReadAll(r) // which checks the digest
+	saved, err := io.ReadAll(r) // reading verifies the digest
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -580,7 +580,7 @@ func (s *session) pools(t *testing.T) {
 	}
 }
 
-// status is the HTTP status of an error of the client, 0 for others.
+// status returns the HTTP status of a client error, or 0 for other errors.
 func status(err error) int {
 	var e api.UnexpectedResponseError
 	if errors.As(err, &e) {
@@ -593,7 +593,7 @@ func (s *session) errors(t *testing.T) {
 	_, _, err := s.Jobs().Info("no/such job", nil)
 	if status(err) != 404 || !strings.Contains(err.Error(), "there is no job no/such job") ||
 		strings.Contains(err.Error(), "{") {
-		t.Errorf("got %v, want 404 with a sentence", err)
+		t.Errorf("got %v, want 404 with a plain-text message", err)
 	}
 	_, _, err = s.Evaluations().List(nil)
 	if status(err) != 404 || !strings.Contains(err.Error(), "there are no evaluations: watch") {
@@ -611,7 +611,7 @@ func (s *session) deregister(t *testing.T) {
 	}, func(j *api.Job) bool { return *j.Status == "dead" && *j.Stop })
 }
 
-// clean stops and deletes what still runs: tasks outlive their agent.
+// clean purges the remaining job, because tasks outlive their agent.
 func (s *session) clean(t *testing.T) {
 	if _, _, err := s.Jobs().Deregister("web", true, nil); err != nil && status(err) != 404 {
 		t.Error(err)

@@ -1,4 +1,3 @@
-// Package nomadclient calls an agent with Nomad's own Go client, as a program that was written for Nomad does: every
-// call that Drover has a route for. The client is under the MPL, so this is a module of its own, and a test is all that
-// is in it.
+// Package nomadclient tests an agent with Nomad's own Go client, and covers every call that Drover has a route for. The
+// client is licensed under the MPL, so this is a separate module that contains only tests.
 package nomadclient

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/nomad/api"
 )
 
-// greeter is a batch job that greets whom it is told to.
+// greeter returns a batch job that prints a greeting for the name in its payload.
 func greeter(name string) *api.Job {
 	const script = `echo "$NOMAD_META_greeting, $(cat $NOMAD_TASK_DIR/who 2>/dev/null || echo all)"`
 	task := api.NewTask("greet", "exec").SetConfig("command", "/bin/sh").SetConfig("args", []string{"-c", script}).
@@ -16,7 +16,7 @@ func greeter(name string) *api.Job {
 	return job.AddTaskGroup(api.NewTaskGroup("greet", 1).AddTask(task)).SetMeta("greeting", "hello")
 }
 
-// completed waits until the one allocation of a run is complete, and reads what it printed.
+// completed waits until the only allocation of a run is complete, and returns its output.
 func (s *session) completed(t *testing.T, run string) string {
 	t.Helper()
 	list := func(q *api.QueryOptions) ([]*api.AllocationListStub, *api.QueryMeta, error) {
@@ -33,7 +33,7 @@ func (s *session) completed(t *testing.T, run string) string {
 	return strings.TrimSpace(text(t, frames, errs))
 }
 
-// runs starts runs of a parameterized and of a periodic job, and reads them as children of these.
+// runs starts runs of a parameterized job and of a periodic job, and reads them as children of those jobs.
 func (s *session) runs(t *testing.T) {
 	job := greeter("convert")
 	job.ParameterizedJob = &api.ParameterizedJobConfig{Payload: "required", MetaRequired: []string{"greeting"}}
@@ -52,8 +52,8 @@ func (s *session) runs(t *testing.T) {
 	if !strings.HasPrefix(d.DispatchedJobID, "convert/dispatch-first-") || d.JobCreateIndex == 0 {
 		t.Errorf("got %+v", d)
 	}
-	if said := s.completed(t, d.DispatchedJobID); said != "good morning, world" {
-		t.Errorf("the run said %q", said)
+	if out := s.completed(t, d.DispatchedJobID); out != "good morning, world" {
+		t.Errorf("the run printed %q", out)
 	}
 	run, _, err := s.Jobs().Info(d.DispatchedJobID, nil)
 	if err != nil {
@@ -75,8 +75,8 @@ func (s *session) runs(t *testing.T) {
 	if err != nil || len(children) != 1 || children[0].ParentID != "nightly" {
 		t.Fatalf("got the children %+v, %v", children, err)
 	}
-	if said := s.completed(t, children[0].ID); said != "hello, all" {
-		t.Errorf("the run said %q", said)
+	if out := s.completed(t, children[0].ID); out != "hello, all" {
+		t.Errorf("the run printed %q", out)
 	}
 	for _, parent := range []string{"convert", "nightly"} {
 		if sum, _, err := s.Jobs().Summary(parent, nil); err != nil || sum.Children == nil || sum.Children.Dead != 1 {

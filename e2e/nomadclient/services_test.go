@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/nomad/api"
 )
 
-// services finds a service as programs do: in the list of names, then who serves under one.
+// services discovers a service as other programs do, by listing services and then their registrations.
 func (s *session) services(t *testing.T) {
 	job := web(2)
 	job.ID, job.Name = new("shop"), new("shop")
@@ -18,9 +18,9 @@ func (s *session) services(t *testing.T) {
 		Tags: []string{"traefik.enable=true", "public"}}}
 	job.TaskGroups[0].Services[0].Checks = []api.ServiceCheck{{Name: "up", Type: "script", TaskName: "server",
 		Command: "/bin/true", Interval: time.Second, Timeout: time.Second}}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	// As Traefik watches with its provider nomad.
+	// Watch events as Traefik's Nomad provider does.
 	events, err := s.EventStream().Stream(ctx, map[api.Topic][]string{api.TopicService: {"*"}}, 0, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -31,10 +31,10 @@ func (s *session) services(t *testing.T) {
 	get := func(q *api.QueryOptions) ([]*api.ServiceRegistration, *api.QueryMeta, error) {
 		return s.Services().Get("shop", q)
 	}
-	served := until(t, "two allocations that serve", get, func(list []*api.ServiceRegistration) bool {
+	registrations := until(t, "two registrations", get, func(list []*api.ServiceRegistration) bool {
 		return len(list) == 2
 	})
-	for _, r := range served {
+	for _, r := range registrations {
 		a, _, err := s.Allocations().Info(r.AllocID, nil)
 		if err != nil {
 			t.Fatal(err)
@@ -45,12 +45,12 @@ func (s *session) services(t *testing.T) {
 			t.Errorf("got %+v of an allocation at %+v", r, port)
 		}
 	}
-	heard(t, events, "ServiceRegistration", served)
-	own, _, err := s.Allocations().Services(served[0].AllocID, nil)
-	if err != nil || len(own) != 1 || own[0].ID != served[0].ID {
-		t.Errorf("an allocation serves %+v, %v", own, err)
+	waitEvents(t, events, "ServiceRegistration", registrations)
+	own, _, err := s.Allocations().Services(registrations[0].AllocID, nil)
+	if err != nil || len(own) != 1 || own[0].ID != registrations[0].ID {
+		t.Errorf("an allocation's registrations: %+v, %v", own, err)
 	}
-	checks, err := s.Allocations().Checks(served[0].AllocID, nil)
+	checks, err := s.Allocations().Checks(registrations[0].AllocID, nil)
 	if c := checks["1"]; err != nil || len(checks) != 1 || c.Check != "up" || c.Service != "shop" ||
 		c.Status != "success" || time.Since(time.Unix(c.Timestamp, 0)) > time.Minute {
 		t.Errorf("checks: %+v, %v", checks, err)
@@ -60,22 +60,22 @@ func (s *session) services(t *testing.T) {
 		lists[0].Services[0].ServiceName != "shop" || len(lists[0].Services[0].Tags) != 2 {
 		t.Errorf("got %+v, %v", lists, err)
 	}
-	one, _, err := s.Services().Get("shop", &api.QueryOptions{Filter: `AllocID == "` + served[0].AllocID + `"`})
-	if err != nil || len(one) != 1 || one[0].ID != served[0].ID {
+	one, _, err := s.Services().Get("shop", &api.QueryOptions{Filter: `AllocID == "` + registrations[0].AllocID + `"`})
+	if err != nil || len(one) != 1 || one[0].ID != registrations[0].ID {
 		t.Errorf("with a filter: %+v, %v", one, err)
 	}
 	if _, _, err := s.Jobs().Deregister("shop", true, nil); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "nobody who serves", get, func(list []*api.ServiceRegistration) bool { return len(list) == 0 })
-	heard(t, events, "ServiceDeregistration", served)
+	until(t, "no registrations", get, func(list []*api.ServiceRegistration) bool { return len(list) == 0 })
+	waitEvents(t, events, "ServiceDeregistration", registrations)
 }
 
-// heard waits until events of a type have told of every allocation of a service.
-func heard(t *testing.T, events <-chan *api.Events, kind string, served []*api.ServiceRegistration) {
+// waitEvents waits until an event of the given type has arrived for every registration.
+func waitEvents(t *testing.T, events <-chan *api.Events, kind string, registrations []*api.ServiceRegistration) {
 	t.Helper()
 	missing := map[string]bool{}
-	for _, r := range served {
+	for _, r := range registrations {
 		missing[r.ID] = true
 	}
 	for len(missing) > 0 {

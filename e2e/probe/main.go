@@ -45,7 +45,7 @@ func newServer() *http.Server {
 	return &http.Server{Addr: ":8080", Handler: http.HandlerFunc(echo), ReadHeaderTimeout: time.Minute}
 }
 
-// eat uses 256 MiB of memory, and exits successfully if it may.
+// eat allocates 256 MiB of memory. It returns only if the memory limit allows that.
 func eat() error {
 	data := bytes.Repeat([]byte{1}, 256<<20)
 	_, err := fmt.Println("used", len(data), "bytes")

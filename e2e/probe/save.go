@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// save behaves like a database that needs some time to save its data when it is told to stop. It logs its start, every
+// save simulates a database that needs time to save its data when it is signaled to stop. It logs its start, every
 // signal and the end of the save to alloc/data/log, which survives a reboot.
 func save(duration string) error {
 	d, err := time.ParseDuration(duration)

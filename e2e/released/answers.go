@@ -10,7 +10,7 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// StatePath answers with the rows and the hash of every table.
+// StatePath is the API path that returns the row count and hash of every table.
 const StatePath = "/v1/operator/state"
 
 // CredentialsFile is the file with the Credentials in the archive of a secure cluster.
@@ -18,11 +18,11 @@ const CredentialsFile = "credentials.json"
 
 // Credentials give access to the archived cluster, which existed only to write the archive.
 type Credentials struct {
-	Token        string // of management
+	Token        string // a management token
 	RecoveryCode string
 }
 
-// Paths are what the server of a release was asked about its data.
+// Paths returns the API paths whose responses are recorded in a release's archive.
 func Paths(commit string) []string {
 	paths := []string{
 		StatePath, "/v1/operator/scheduler/configuration", "/v1/operator/raft/configuration",
@@ -40,8 +40,8 @@ func Paths(commit string) []string {
 	return paths
 }
 
-// Ask is what an agent answers to a path of the API.
-func Ask(ctx context.Context, c *api.Client, path string) (json.RawMessage, error) {
+// Get returns an agent's response body for an API path.
+func Get(ctx context.Context, c *api.Client, path string) (json.RawMessage, error) {
 	req, err := c.RawRequest(ctx, http.MethodGet, path, nil, nil)
 	if err != nil {
 		return nil, err
@@ -50,7 +50,7 @@ func Ask(ctx context.Context, c *api.Client, path string) (json.RawMessage, erro
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = resp.Body.Close() }() // read to its end
+	defer func() { _ = resp.Body.Close() }() // nothing to flush
 	body, err := io.ReadAll(resp.Body)
 	if err == nil && resp.StatusCode != http.StatusOK {
 		err = fmt.Errorf("%s: %s", resp.Status, body)

@@ -11,11 +11,11 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestUpgradeKeepsHostNetwork: an upgraded cluster, and one restored from the release's backup, keep the default
-// network mode. Changing it restarts no task.
+// TestUpgradeKeepsHostNetwork checks that an upgraded cluster, and one restored from the release's backup, keep their
+// default network mode, and that changing it restarts no task.
 func TestUpgradeKeepsHostNetwork(t *testing.T) {
 	for _, restore := range []bool{false, true} {
-		onSecureArchive(t, restore, func(t *testing.T, c *secureCluster) {
+		withSecureArchive(t, restore, func(t *testing.T, c *secureCluster) {
 			c.reattach()
 			job := agenttest.Job("box", 1)
 			task := &job.TaskGroups[0].Tasks[0]
@@ -34,7 +34,8 @@ func TestUpgradeKeepsHostNetwork(t *testing.T) {
 	}
 }
 
-// switchToBridge changes the default of an upgraded cluster, and registers stored jobs again as they are read back.
+// switchToBridge changes the default network mode of an upgraded cluster, and checks that resubmitting the stored jobs
+// would change nothing.
 func switchToBridge(t *testing.T, c *api.Client, jobs ...string) {
 	t.Helper()
 	ctx := t.Context()

@@ -8,14 +8,14 @@ import (
 	"path/filepath"
 )
 
-// The commits that are released.
+// The commits of released versions.
 const (
-	Level2 = "dc63e9f"  // cluster level 2; knows open clusters only
-	Level3 = "3c37025c" // cluster level 3
+	Level2 = "dc63e9f"  // feature level 2; supports only open clusters
+	Level3 = "3c37025c" // feature level 3
 )
 
-// Binary is the path of a released binary, dir/drover-<commit>, built from git when it is not there. The working
-// directory must be in the repository.
+// Binary returns the path of a released binary, dir/drover-<commit>, and builds it from git if it does not exist. The
+// working directory must be in the repository.
 func Binary(ctx context.Context, dir, commit string) (string, error) {
 	path, err := filepath.Abs(filepath.Join(dir, "drover-"+commit))
 	if err != nil {

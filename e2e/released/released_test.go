@@ -26,8 +26,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// unpack gives a test its own copy of what the released version wrote.
-func unpack(t *testing.T, commit string) (dir string, answers map[string]json.RawMessage) {
+// unpack extracts a release's archive into a temporary directory, and returns the directory and the recorded responses.
+func unpack(t *testing.T, commit string) (dir string, responses map[string]json.RawMessage) {
 	t.Helper()
 	dir = t.TempDir()
 	f, err := os.Open(filepath.Join("testdata", commit+".tar.gz"))
@@ -63,14 +63,14 @@ func unpack(t *testing.T, commit string) (dir string, answers map[string]json.Ra
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := json.Unmarshal(text, &answers); err != nil {
+	if err := json.Unmarshal(text, &responses); err != nil {
 		t.Fatal(err)
 	}
-	return dir, answers
+	return dir, responses
 }
 
-// tables are the rows and hashes that the released server had.
-func tables(t *testing.T, answer json.RawMessage) map[string]string {
+// tables returns the row count and hash of each table in a response from StatePath.
+func tables(t *testing.T, response json.RawMessage) map[string]string {
 	t.Helper()
 	var view struct {
 		Tables []struct {
@@ -78,7 +78,7 @@ func tables(t *testing.T, answer json.RawMessage) map[string]string {
 			Rows       int
 		}
 	}
-	if err := json.Unmarshal(answer, &view); err != nil {
+	if err := json.Unmarshal(response, &view); err != nil {
 		t.Fatal(err)
 	}
 	out := map[string]string{}
@@ -88,7 +88,7 @@ func tables(t *testing.T, answer json.RawMessage) map[string]string {
 	return out
 }
 
-// compareTables leaves out the one that counts terms and restarts.
+// compareTables compares all tables except the meta table, which counts terms and restarts.
 func compareTables(t *testing.T, have, want map[string]string) {
 	t.Helper()
 	for name := range want {
@@ -98,7 +98,7 @@ func compareTables(t *testing.T, have, want map[string]string) {
 	}
 }
 
-// TestBackupOpens: a backup of the released version holds the same rows today, and is saved again as the same bytes.
+// TestBackupOpens checks that a release's backup restores to the same rows and is saved again byte for byte.
 func TestBackupOpens(t *testing.T) {
 	for _, commit := range []string{Level2, Level3} {
 		t.Run(commit, func(t *testing.T) { openBackup(t, commit) })
@@ -106,7 +106,7 @@ func TestBackupOpens(t *testing.T) {
 }
 
 func openBackup(t *testing.T, commit string) {
-	dir, answers := unpack(t, commit)
+	dir, responses := unpack(t, commit)
 	backup, err := os.ReadFile(filepath.Join(dir, "backup.snap"))
 	if err != nil {
 		t.Fatal(err)
@@ -125,18 +125,18 @@ func openBackup(t *testing.T, commit string) {
 	for _, x := range snap.Tables() {
 		have[x.Table.String()] = fmt.Sprintf("%d rows, hash %016x", x.Rows, x.Hash)
 	}
-	compareTables(t, have, tables(t, answers[StatePath]))
-	var again bytes.Buffer
-	if err := store.Snapshot().Save(&again); err != nil {
+	compareTables(t, have, tables(t, responses[StatePath]))
+	var saved bytes.Buffer
+	if err := store.Snapshot().Save(&saved); err != nil {
 		t.Fatal(err)
 	}
-	if !bytes.Equal(again.Bytes(), backup) {
-		t.Error("the backup is saved as other bytes")
+	if !bytes.Equal(saved.Bytes(), backup) {
+		t.Error("the saved backup differs from the original")
 	}
 }
 
-// TestLevelRises: when the cluster of a released version learns of the pod network, its nodes get their parts of it,
-// namespaces keep the use of their images, and nothing else changes.
+// TestLevelRises checks that raising the feature level of a released cluster assigns pod network numbers to its nodes
+// and lets namespaces keep using their images, and changes nothing else.
 func TestLevelRises(t *testing.T) {
 	dir, _ := unpack(t, Level2)
 	backup, err := os.ReadFile(filepath.Join(dir, "backup.snap"))
@@ -155,28 +155,29 @@ func TestLevelRises(t *testing.T) {
 		t.Fatalf("level %d was %d: %v", after.Level(), before.Level(), err)
 	}
 	for i, now := range after.Tables() {
-		was := before.Tables()[i]
-		if now != was && now.Table != state.TableMeta && now.Table != state.TableNodes &&
+		old := before.Tables()[i]
+		if now != old && now.Table != state.TableMeta && now.Table != state.TableNodes &&
 			now.Table.String() != "inherited-images" {
-			t.Errorf("table %s: %+v, was %+v", now.Table, now, was)
+			t.Errorf("table %s: %+v, was %+v", now.Table, now, old)
 		}
 	}
 	for n := range after.Nodes() {
-		was, now := *before.Node(n.ID), *n
-		if was.Number != 0 || now.Number == 0 {
-			t.Errorf("node %s has number %d, had %d", n.Name, now.Number, was.Number)
+		old, now := *before.Node(n.ID), *n
+		if old.Number != 0 || now.Number == 0 {
+			t.Errorf("node %s has number %d, had %d", n.Name, now.Number, old.Number)
 		}
-		now.Number, now.ModifyIndex = 0, was.ModifyIndex
-		if !reflect.DeepEqual(now, was) {
-			t.Errorf("node %s: %+v, was %+v", n.Name, now, was)
+		now.Number, now.ModifyIndex = 0, old.ModifyIndex
+		if !reflect.DeepEqual(now, old) {
+			t.Errorf("node %s: %+v, was %+v", n.Name, now, old)
 		}
 	}
 }
 
-// TestDataDirectoriesOpen: today's agents go on with the data directories of released ones. The server knows all that
-// the released one knew, also what only raft.wal has; the node finds its allocations again and starts none anew.
+// TestDataDirectoriesOpen checks that current agents start from the data directories of released ones. The server has
+// all the old state, including entries that are only in raft.wal, and the node reattaches to its allocations without
+// restarting any.
 func TestDataDirectoriesOpen(t *testing.T) {
-	dir, answers := unpack(t, Level2)
+	dir, responses := unpack(t, Level2)
 	for part, name := range map[string]string{"server": "10.99.0-n1", "client": "10.99.0-n2"} {
 		if err := os.Rename(filepath.Join(dir, part), filepath.Join(dir, name)); err != nil {
 			t.Fatal(err)
@@ -195,12 +196,12 @@ func TestDataDirectoriesOpen(t *testing.T) {
 			if c.Leader() == nil {
 				return errors.New("no leader")
 			}
-			_, err := Ask(t.Context(), server.API, "/v1/jobs")
+			_, err := Get(t.Context(), server.API, "/v1/jobs")
 			return err
 		})
-		compareAnswers(t, server, answers)
+		compareResponses(t, server, responses)
 
-		running := resume(t, client)
+		running := restoreMachine(t, client)
 		if running < 5 {
 			t.Fatalf("%d tasks ran, want processes and containers", running)
 		}
@@ -209,7 +210,7 @@ func TestDataDirectoriesOpen(t *testing.T) {
 		switchToBridge(t, server.API, "box")
 		c.Always(time.Minute, func() error { return c.Settled(server, running) })
 		if got := c.Starts(); got != running {
-			t.Errorf("tasks were started %d times, want %d: what runs is taken over", got, running)
+			t.Errorf("tasks were started %d times, want %d: the agent must reattach to running tasks", got, running)
 		}
 
 		if _, err := client.API.Secure(t.Context(), api.WriteOptions{}); err != nil {
@@ -224,36 +225,36 @@ func TestDataDirectoriesOpen(t *testing.T) {
 		})
 		c.Always(time.Minute, func() error { return c.Settled(server, running) })
 		if got := c.Starts(); got != running {
-			t.Errorf("tasks were started %d times, want %d: a cluster is secured without touching them", got, running)
+			t.Errorf("tasks were started %d times, want %d: securing a cluster must not restart tasks", got, running)
 		}
 	})
 }
 
-// compareAnswers asks today's server what the released one was asked.
-func compareAnswers(t *testing.T, n *agenttest.Node, answers map[string]json.RawMessage) {
+// compareResponses compares the current server's responses with those recorded from the release.
+func compareResponses(t *testing.T, n *agenttest.Node, responses map[string]json.RawMessage) {
 	t.Helper()
-	for _, path := range slices.Sorted(maps.Keys(answers)) {
+	for _, path := range slices.Sorted(maps.Keys(responses)) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-		answer, err := Ask(ctx, n.API, path)
+		response, err := Get(ctx, n.API, path)
 		cancel()
 		if err != nil {
 			t.Errorf("%s: %v", path, err)
 			continue
 		}
 		if path == StatePath {
-			// The node got its part of the pod network when the cluster learned of that, see TestLevelRises.
-			have, want := tables(t, answer), tables(t, answers[path])
+			// Raising the feature level assigned the node its pod network number. See TestLevelRises.
+			have, want := tables(t, response), tables(t, responses[path])
 			delete(want, state.TableNodes.String())
 			compareTables(t, have, want)
 			continue
 		}
 		var want, have any
-		if err := errors.Join(json.Unmarshal(answers[path], &want), json.Unmarshal(answer, &have)); err != nil {
+		if err := errors.Join(json.Unmarshal(responses[path], &want), json.Unmarshal(response, &have)); err != nil {
 			t.Errorf("%s: %v", path, err)
 			continue
 		}
 		if w, ok := want.(map[string]any); ok {
-			delete(w, "Index") // of the answer: starting writes to the log, too
+			delete(w, "Index") // the response's index differs, because starting writes to the log
 		}
 		for _, difference := range missing("", want, have) {
 			if path == "/v1/nodes" && strings.HasPrefix(difference, "[0].ModifyIndex") {
@@ -264,7 +265,7 @@ func compareAnswers(t *testing.T, n *agenttest.Node, answers map[string]json.Raw
 	}
 }
 
-// missing is what an answer lacks or has otherwise. Fields that came later are no difference.
+// missing returns the values of want that are absent or different in have. It ignores fields that only have contains.
 func missing(at string, want, have any) (out []string) {
 	switch w := want.(type) {
 	case map[string]any:
@@ -292,8 +293,9 @@ func missing(at string, want, have any) (out []string) {
 	return out
 }
 
-// resume puts the node's machine back to the moment at which its agent was killed, and says how many tasks run there.
-func resume(t *testing.T, n *agenttest.Node) (tasks int) {
+// restoreMachine restores the node's fake machine to the moment when its agent was killed, and returns the number of
+// running tasks.
+func restoreMachine(t *testing.T, n *agenttest.Node) (tasks int) {
 	t.Helper()
 	read := func(path string, into any) {
 		text, err := os.ReadFile(path)

@@ -24,17 +24,17 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// subnet is that of the archived cluster: its allocations have their node's address.
+// subnet is the subnet of the archived cluster, whose allocations use their node's address.
 const subnet = "10.30.0"
 
-// secureCluster is today's agents on the archive of the secure cluster. None is started.
+// secureCluster is a cluster of current agents on the data of the secure archive.
 type secureCluster struct {
 	*agenttest.Cluster
 	t              *testing.T
 	server, client *agenttest.Node
-	answers        map[string]json.RawMessage
-	allocs         map[string][]api.AllocListItem // as the release knew them, by job
-	listeners      map[string]*http.Server        // in place of the tasks, by allocation ID
+	responses      map[string]json.RawMessage
+	allocs         map[string][]api.AllocListItem // as recorded from the release, by job
+	listeners      map[string]*http.Server        // stand-ins for the tasks, by allocation ID
 }
 
 func credentials(t *testing.T, dir string) (c Credentials) {
@@ -46,9 +46,10 @@ func credentials(t *testing.T, dir string) (c Credentials) {
 	return c
 }
 
-// onSecureArchive runs a test in virtual time. With restore the server has lost its data, and starts from the backup.
-func onSecureArchive(t *testing.T, restore bool, test func(*testing.T, *secureCluster)) {
-	dir, answers := unpack(t, Level3)
+// withSecureArchive starts the server and runs a test in virtual time. If restore is set, the server has lost its data
+// and starts from the backup.
+func withSecureArchive(t *testing.T, restore bool, test func(*testing.T, *secureCluster)) {
+	dir, responses := unpack(t, Level3)
 	access := credentials(t, dir)
 	err := os.Rename(filepath.Join(dir, "client"), filepath.Join(dir, subnet+"-n2"))
 	opts := agenttest.Options{
@@ -69,7 +70,7 @@ func onSecureArchive(t *testing.T, restore bool, test func(*testing.T, *secureCl
 		t.Fatal(err)
 	}
 	simtime.Test(t, func(t *testing.T) {
-		c := &secureCluster{Cluster: agenttest.New(t, dir, opts), t: t, answers: answers,
+		c := &secureCluster{Cluster: agenttest.New(t, dir, opts), t: t, responses: responses,
 			allocs: map[string][]api.AllocListItem{}, listeners: map[string]*http.Server{}}
 		defer c.Close()
 		c.server, c.client = c.Nodes[0], c.Nodes[1]
@@ -82,7 +83,7 @@ func onSecureArchive(t *testing.T, restore bool, test func(*testing.T, *secureCl
 		}
 		for _, job := range []string{"shop", "proxy"} {
 			var allocs []api.AllocListItem
-			if err := json.Unmarshal(answers["/v1/job/"+job+"/allocations"], &allocs); err != nil {
+			if err := json.Unmarshal(responses["/v1/job/"+job+"/allocations"], &allocs); err != nil {
 				t.Fatal(err)
 			}
 			for _, a := range allocs {
@@ -90,10 +91,11 @@ func onSecureArchive(t *testing.T, restore bool, test func(*testing.T, *secureCl
 			}
 			c.allocs[job] = allocs
 		}
-		time.Sleep(time.Until(time.Unix(0, c.allocs["proxy"][0].CreateTime).Add(time.Hour))) // from the year 2000
+		// virtual time starts in the year 2000
+		time.Sleep(time.Until(time.Unix(0, c.allocs["proxy"][0].CreateTime).Add(time.Hour)))
 		c.server.Start()
 		c.Eventually(time.Minute, func() error {
-			_, err := Ask(t.Context(), c.server.API, "/v1/jobs")
+			_, err := Get(t.Context(), c.server.API, "/v1/jobs")
 			return err
 		})
 		test(t, c)
@@ -116,7 +118,7 @@ func (c *secureCluster) listen(a api.AllocListItem) io.Closer {
 	return s
 }
 
-// serving is a condition: the three allocations run, and all receive traffic.
+// serving returns nil if all three allocations are running and ready.
 func (c *secureCluster) serving() error {
 	for job, allocs := range c.allocs {
 		s, err := c.server.API.FindService(c.t.Context(), job, api.QueryOptions{})
@@ -130,10 +132,11 @@ func (c *secureCluster) serving() error {
 	return c.Settled(c.server, 3)
 }
 
-// reattach starts the client's agent while its tasks run. They stay ready throughout, and none is restarted.
+// reattach starts the worker's agent while its tasks are running, and checks that they stay ready and are not
+// restarted.
 func (c *secureCluster) reattach() {
 	c.t.Helper()
-	running := resume(c.t, c.client)
+	running := restoreMachine(c.t, c.client)
 	c.client.Start()
 	c.Always(2*time.Minute, c.serving)
 	if got := c.Starts(); got != running || running != 3 {
@@ -141,7 +144,7 @@ func (c *secureCluster) reattach() {
 	}
 }
 
-// havePassword is a condition: both tasks of shop were started with that password.
+// havePassword returns a condition that holds if both tasks of shop were started with the given password.
 func (c *secureCluster) havePassword(want string) func() error {
 	return func() error {
 		for _, a := range c.allocs["shop"] {
@@ -154,7 +157,7 @@ func (c *secureCluster) havePassword(want string) func() error {
 	}
 }
 
-// upstreamsAre is a condition: the proxy's template lists these allocations.
+// upstreamsAre returns a condition that holds if the proxy's template lists exactly these allocations.
 func (c *secureCluster) upstreamsAre(allocs ...api.AllocListItem) func() error {
 	return func() error {
 		text, err := os.ReadFile(filepath.Join(c.client.Dir, "client", "allocs", c.allocs["proxy"][0].ID, "proxy",
@@ -171,11 +174,11 @@ func (c *secureCluster) upstreamsAre(allocs ...api.AllocListItem) func() error {
 	}
 }
 
-// TestSecureDataDirectoriesOpen: today's agents continue with the keys, tokens, variables and allocations of a secure
-// cluster. The checks and templates of the allocations that the release started keep working.
+// TestSecureDataDirectoriesOpen checks that current agents keep the keys, tokens, variables and allocations of a secure
+// cluster, and that the checks and templates of allocations started by the release keep working.
 func TestSecureDataDirectoriesOpen(t *testing.T) {
-	onSecureArchive(t, false, func(t *testing.T, c *secureCluster) {
-		compareAnswers(t, c.server, c.answers)
+	withSecureArchive(t, false, func(t *testing.T, c *secureCluster) {
+		compareResponses(t, c.server, c.responses)
 		c.reattach()
 		if _, _, err := c.client.API.Jobs(t.Context(), api.QueryOptions{}); !errors.Is(err, api.ErrForbidden) {
 			t.Errorf("a request without a token: %v, want it refused", err)
@@ -203,10 +206,10 @@ func TestSecureDataDirectoriesOpen(t *testing.T) {
 	})
 }
 
-// TestUpgradeWithAReboot: the node's first start with today's agent follows a reboot. Its allocations start again with
-// their secret, and receive traffic.
-func TestUpgradeWithAReboot(t *testing.T) {
-	onSecureArchive(t, false, func(t *testing.T, c *secureCluster) {
+// TestUpgradeWithReboot checks that allocations restart with their secrets and receive traffic when the node's first
+// start with the current agent follows a reboot.
+func TestUpgradeWithReboot(t *testing.T) {
+	withSecureArchive(t, false, func(t *testing.T, c *secureCluster) {
 		secrets, err := filepath.Glob(filepath.Join(c.client.Dir, "client", "allocs", "*", "*", "secrets", "*"))
 		if err != nil || len(secrets) == 0 {
 			t.Fatal("no secrets in the archive", err)
@@ -224,12 +227,13 @@ func TestUpgradeWithAReboot(t *testing.T) {
 	})
 }
 
-// TestSecureBackupRestores: `drover up --restore` with the release's backup and recovery code brings back its tokens
-// and variables, and the node returns with its tasks.
+// TestSecureBackupRestores checks that `drover up --restore` with the release's backup and recovery code restores its
+// tokens and variables, and that the node rejoins with its tasks.
 func TestSecureBackupRestores(t *testing.T) {
-	onSecureArchive(t, true, func(t *testing.T, c *secureCluster) {
+	withSecureArchive(t, true, func(t *testing.T, c *secureCluster) {
 		c.reattach()
-		for version, want := range map[uint64]string{1: "old-password", 2: "new-password"} { // under two keys
+		// encrypted with two different keys
+		for version, want := range map[uint64]string{1: "old-password", 2: "new-password"} {
 			v, _, err := c.server.API.Variable(t.Context(), "mail/smtp", &version, api.QueryOptions{})
 			if err != nil || v.Items["password"] != want {
 				t.Errorf("version %d of the variable: %+v, %v; want %s", version, v, err, want)

@@ -21,7 +21,7 @@ import (
 	"github.com/drover-io/drover/network/nft"
 )
 
-// cluster is a herd as the model sees it.
+// cluster adapts a testbed to the interfaces of the soak model.
 type cluster struct {
 	bed             *testbed.Testbed
 	tap             *testbed.Tap
@@ -85,7 +85,7 @@ func (c *cluster) KillAgent(ctx context.Context, node int) error {
 	if err := n.SignalAgent(syscall.SIGKILL); err != nil {
 		return err
 	}
-	_, err := n.AgentEnd(ctx, time.Minute)
+	_, err := n.WaitAgentExit(ctx, time.Minute)
 	return err
 }
 
@@ -132,10 +132,10 @@ func (c *cluster) Cut(a, b int, cut bool) error {
 	return errors.Join(dropTo(x, y.IP, cut), dropTo(y, x.IP, cut))
 }
 
-// dropTo gives a machine a wrong hardware address for another, or removes it. Packets are then lost without an error,
-// as in a real partition, and the test still reaches both.
+// dropTo adds or removes a wrong neighbor entry for another machine. Packets to that machine are then dropped silently,
+// as in a real partition, while the test can still reach both.
 func dropTo(from *testbed.Node, to net.IP, drop bool) error {
-	return testbed.Within(from.Network(), func() error {
+	return testbed.InNetNS(from.NetNS(), func() error {
 		link, err := netlink.LinkByName("eth0")
 		if err != nil {
 			return err
@@ -169,7 +169,7 @@ func (c *cluster) DamageNetwork(node int, r *rand.Rand) error {
 
 // FlushFirewall deletes all tables, as `nft flush ruleset` does.
 func (c *cluster) FlushFirewall(node int) error {
-	return testbed.Within(c.bed.Nodes[node].Network(), func() error {
+	return testbed.InNetNS(c.bed.Nodes[node].NetNS(), func() error {
 		conn, err := nft.Open()
 		if err != nil {
 			return err

@@ -29,7 +29,8 @@ type process struct {
 	args []string
 }
 
-// processesOn lists a machine's own /proc, which is much shorter than the host's and includes containers.
+// processesOn returns the processes in a machine's own /proc, which is much smaller than the host's and includes
+// containers.
 func processesOn(n *testbed.Node) (all []process) {
 	if n.InitPID() == 0 {
 		return nil
@@ -37,7 +38,7 @@ func processesOn(n *testbed.Node) (all []process) {
 	proc := n.Path("/proc")
 	own, _ := os.Readlink(filepath.Join(proc, "1/ns/pid"))
 	if init, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/pid", n.InitPID())); err != nil || init != own {
-		return nil // it is booting and still sees the host's
+		return nil // the machine is booting and still has the host's /proc
 	}
 	entries, _ := os.ReadDir(proc) // fails if the machine is powered off meanwhile
 	for _, e := range entries {
@@ -52,7 +53,7 @@ func processesOn(n *testbed.Node) (all []process) {
 	return all
 }
 
-// fields reads a list of strings from /proc. That of a process that has exited is empty.
+// fields reads a NUL-separated list from /proc. The list is empty if the process has exited.
 func fields(dir, name string) []string {
 	data, _ := os.ReadFile(filepath.Join(dir, name))
 	return strings.FieldsFunc(string(data), func(r rune) bool { return r == 0 })
@@ -100,7 +101,7 @@ func removeCgroups(n *testbed.Node) error {
 	if err != nil {
 		return err
 	}
-	// The kernel refuses until the killed processes are gone.
+	// Removal fails until the killed processes have exited.
 	_, err = waitfor.True(context.Background(), time.Minute, 20*time.Millisecond, func(context.Context) (err error) {
 		for _, top := range cgroups(nodeID, "") {
 			err = errors.Join(err, removeDirs(top))
@@ -146,7 +147,7 @@ func (c *cluster) Resources(node int) (all []soak.Resource, err error) {
 	for _, p := range processesOn(n) {
 		add("process", false, strings.Join(p.args, " "))
 	}
-	links, linkErr := surplusLinks(n, len(glob(n.PodNetwork(nodeID, "*"))))
+	links, linkErr := surplusLinks(n, len(glob(n.PodNetNS(nodeID, "*"))))
 	sockets, socketErr := staleSockets(n)
 	return slices.Concat(all, links, sockets), errors.Join(err, linkErr, socketErr)
 }
@@ -166,10 +167,10 @@ func staleSockets(n *testbed.Node) (stale []soak.Resource, err error) {
 	return stale, err
 }
 
-// surplusLinks reports a machine that has more links to allocations than it has network namespaces for them. Those are
-// mounts, and are judged as such.
+// surplusLinks reports a machine that has more allocation links than network namespaces. The namespaces are mounts, and
+// are checked with the other mounts.
 func surplusLinks(n *testbed.Node, namespaces int) (surplus []soak.Resource, err error) {
-	err = testbed.Within(n.Network(), func() error {
+	err = testbed.InNetNS(n.NetNS(), func() error {
 		links, err := netlink.LinkList()
 		var names []string
 		for _, l := range links {
@@ -198,10 +199,11 @@ func (c *cluster) Usage(ctx context.Context, node int) (map[string]int, error) {
 		return nil, err
 	}
 	usage := map[string]int{}
-	for what, metric := range map[string]string{"goroutines": "go_goroutines", "file descriptors": "process_open_fds"} {
+	for label, metric := range map[string]string{"goroutines": "go_goroutines",
+		"file descriptors": "process_open_fds"} {
 		_, rest, _ := strings.Cut(string(text), "\n"+metric+" ")
 		value, _, _ := strings.Cut(rest, "\n")
-		if usage[what], err = strconv.Atoi(value); err != nil {
+		if usage[label], err = strconv.Atoi(value); err != nil {
 			return nil, fmt.Errorf("read the metric %s of %s: %w", metric, n.Name, err)
 		}
 	}

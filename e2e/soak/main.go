@@ -14,7 +14,7 @@ import (
 	"github.com/drover-io/drover/internal/testing/image"
 )
 
-// options are the command line.
+// options holds the command-line settings.
 type options struct {
 	soak.Options
 	drover, workload string
@@ -32,11 +32,11 @@ func start() error {
 		return err
 	}
 	var o options
-	flag.StringVar(&o.drover, "drover", "bin/drover", "the binary to test")
-	flag.StringVar(&o.workload, "workload", "bin/workload", "the program that its tasks run")
+	flag.StringVar(&o.drover, "drover", "bin/drover", "path of the drover binary to test")
+	flag.StringVar(&o.workload, "workload", "bin/workload", "path of the program that the tasks run")
 	flag.Uint64Var(&o.Seed, "seed", 1, "selects the operations and faults (SEED)")
 	flag.IntVar(&o.Rounds, "rounds", 15, "number of rounds (ROUNDS)")
-	flag.DurationVar(&o.Settle, "settle", 4*time.Minute, "how long the cluster may take to settle after a round")
+	flag.DurationVar(&o.Settle, "settle", 4*time.Minute, "how long the cluster may take to converge after a round")
 	flag.Parse()
 	if o.Rounds < 1 || flag.NArg() > 0 {
 		return errors.New("usage: soak [--seed N] [--rounds N], with at least one round")
@@ -44,23 +44,23 @@ func start() error {
 	if os.Geteuid() != 0 {
 		return errors.New("the soak test runs containers: run it as root")
 	}
-	if err := errors.Join(testbed.Main(true), testbed.Absolute(&o.drover, &o.workload)); err != nil {
+	if err := errors.Join(testbed.Main(true), testbed.AbsPaths(&o.drover, &o.workload)); err != nil {
 		return err
 	}
-	ctx, cancel := testbed.Interruptible()
+	ctx, cancel := testbed.SignalContext()
 	defer cancel()
 	dir, err := os.MkdirTemp("/var/tmp", "soak-")
 	if err != nil {
 		return err
 	}
-	began := time.Now()
+	begin := time.Now()
 	o.Progress = func(line string) { fmt.Println(line) }
 	fmt.Printf("seed %d, %d rounds, in %s\n", o.Seed, o.Rounds, dir)
 	if err := run(ctx, dir, o); err != nil {
 		return fmt.Errorf("\n%w\n\nThe agents' logs are in %s. To repeat: make soak SEED=%d ROUNDS=%d", err, dir,
 			o.Seed, o.Rounds)
 	}
-	fmt.Printf("seed %d passed %d rounds in %s\n", o.Seed, o.Rounds, time.Since(began).Round(time.Second))
+	fmt.Printf("seed %d passed %d rounds in %s\n", o.Seed, o.Rounds, time.Since(begin).Round(time.Second))
 	return os.RemoveAll(dir)
 }
 
@@ -87,7 +87,7 @@ func run(ctx context.Context, dir string, o options) (err error) {
 	}
 	defer c.tap.Close()
 	if _, err := c.bed.WaitReady(ctx, o.Settle); err != nil {
-		return fmt.Errorf("form the cluster: %w", err)
+		return fmt.Errorf("wait for the cluster: %w", err)
 	}
 	return soak.Run(ctx, c, o.Options)
 }

@@ -24,7 +24,7 @@ import (
 func transportIn(namespace, addr string) *http.Transport {
 	return &http.Transport{DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (conn net.Conn, err error) {
-			err = testbed.Within(namespace, func() error {
+			err = testbed.InNetNS(namespace, func() error {
 				conn, err = (&net.Dialer{Timeout: 5 * time.Second}).DialContext(ctx, "tcp4", addr)
 				return err
 			})
@@ -45,7 +45,7 @@ func (c *cluster) Backends(ctx context.Context, node int, s soak.Service, expect
 			return nil, err
 		}
 		for _, addr := range addrs {
-			t := transportIn(n.Network(), net.JoinHostPort(addr, strconv.Itoa(soak.ServicePort)))
+			t := transportIn(n.NetNS(), net.JoinHostPort(addr, strconv.Itoa(soak.ServicePort)))
 			var ids []string
 			if path == "DNS" {
 				ids = make([]string, 1)
@@ -70,9 +70,9 @@ func (c *cluster) Backends(ctx context.Context, node int, s soak.Service, expect
 	return paths, nil
 }
 
-// resolve asks a node's DNS server for A records.
+// resolve queries a node's DNS server for A records.
 func resolve(ctx context.Context, n *testbed.Node, name string) (addrs []string, err error) {
-	err = testbed.Within(n.Network(), func() error {
+	err = testbed.InNetNS(n.NetNS(), func() error {
 		resp, _, err := new(dns.Client).ExchangeContext(ctx, new(dns.Msg).SetQuestion(name, dns.TypeA),
 			net.JoinHostPort(state.ResolverAddr, "53"))
 		if err != nil {
@@ -88,11 +88,11 @@ func resolve(ctx context.Context, n *testbed.Node, name string) (addrs []string,
 	return addrs, err
 }
 
-// errNoBackend is how a proxy or a load balancer responds for a service without ready allocations.
+// errNoBackend is returned when a proxy or load balancer has no ready allocation for a service.
 var errNoBackend = errors.New("no backend")
 
-// responders returns the allocations that respond behind one address. It sends some requests more than it takes to
-// find the expected number, and gives up after so many that chance cannot explain a missing one.
+// responders returns the allocations that respond behind one address. It sends more requests than needed to find the
+// expected number, and gives up only when chance cannot explain a missing allocation.
 func responders(ctx context.Context, t http.RoundTripper, host string, expected int) (ids []string, err error) {
 	for sent := 0; sent <= 4*expected || len(ids) < expected && sent < 30*expected; sent++ {
 		id, err := responder(ctx, t, host)

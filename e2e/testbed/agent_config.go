@@ -10,11 +10,11 @@ import (
 	"github.com/drover-io/drover/trust"
 )
 
-// configured reports whether the agent takes its role from its configuration file. `drover up` and `drover join` make
-// neither open clusters nor servers that run no work.
-func (n *Node) configured() bool { return n.bed.Open || !n.works() }
+// roleInConfig reports whether the agent takes its role from its configuration file. `drover up` and `drover join` can
+// create neither open clusters nor servers that run no allocations.
+func (n *Node) roleInConfig() bool { return n.bed.Open || !n.runsAllocs() }
 
-// role is the role that the node joins its cluster in.
+// role returns the role in which the node joins its cluster.
 func (n *Node) role() string {
 	if n.Server {
 		return state.RoleServer
@@ -22,15 +22,15 @@ func (n *Node) role() string {
 	return state.RoleWorker
 }
 
-// dataDir is the agent's data directory, by the machine's paths.
+// dataDir returns the agent's data directory, as seen from inside the machine.
 func (n *Node) dataDir() string { return filepath.Join(n.Dir, "data") }
 
-// command is the command that starts the agent. A machine without keys, new or wiped, joins its cluster.
+// command returns the subcommand that starts the agent. A machine without keys, new or wiped, joins its cluster.
 func (n *Node) command() []string {
 	if n.join != nil {
 		return append([]string{"join"}, n.join...)
 	}
-	if n.configured() {
+	if n.roleInConfig() {
 		return []string{"agent"}
 	}
 	if _, err := os.Stat(n.Path(filepath.Join(n.dataDir(), trust.File))); err == nil || !n.cluster.created() {
@@ -39,46 +39,46 @@ func (n *Node) command() []string {
 	args := []string{"join", "--" + n.role(), "--token", n.cluster.invitations[n.role()]}
 	for _, s := range n.cluster.servers() {
 		if s != n {
-			args = append(args, fmt.Sprintf("%s:%d", s.IP, s.base+1))
+			args = append(args, fmt.Sprintf("%s:%d", s.IP, s.basePort+1))
 		}
 	}
 	return args
 }
 
-// config is the agent's configuration file.
+// config returns the contents of the agent's configuration file.
 func (n *Node) config() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "name = %q\ndata_dir = %q\nbind_addr = %q\nlog_level = \"debug\"\n", n.Name, n.dataDir(), n.IP)
-	if n.bed.Open || n.bed.Invited {
-		b.WriteString("insecure = true # the bridge is this machine's own\n")
+	if n.bed.Open || n.bed.AllowAnonymous {
+		b.WriteString("insecure = true # the bridge is private to this host\n")
 	}
 	client := ""
-	if n.configured() {
+	if n.roleInConfig() {
 		b.WriteString(n.roleConfig())
 		var join []string
 		for _, s := range n.cluster.servers() {
-			join = append(join, fmt.Sprintf("\"%s:%d\"", s.IP, s.base+2))
+			join = append(join, fmt.Sprintf("\"%s:%d\"", s.IP, s.basePort+2))
 		}
-		client = fmt.Sprintf("  enabled = %v\n  server_join {\n    retry_join = [%s]\n  }\n", n.works(),
+		client = fmt.Sprintf("  enabled = %v\n  server_join {\n    retry_join = [%s]\n  }\n", n.runsAllocs(),
 			strings.Join(join, ", "))
 	}
 	if n.bed.Loopback {
-		low := 20000 + 1000*(n.base-firstPort)/10
-		fmt.Fprintf(&b, "ports {\n  http = %d\n  rpc  = %d\n  serf = %d\n}\n", n.base, n.base+1, n.base+2)
+		low := 20000 + 1000*(n.basePort-firstPort)/10
+		fmt.Fprintf(&b, "ports {\n  http = %d\n  rpc  = %d\n  serf = %d\n}\n", n.basePort, n.basePort+1, n.basePort+2)
 		client += fmt.Sprintf("  min_dynamic_port = %d\n  max_dynamic_port = %d\n", low, low+999)
 	}
 	fmt.Fprintf(&b, "client {\n%s}\n", client)
 	if n.bed.HostContainerd != "" {
 		fmt.Fprintf(&b, "drivers {\n  containerd {\n    address = %q\n  }\n}\n", n.bed.HostContainerd)
 	}
-	more := n.bed.Config
+	extra := n.bed.Config
 	if n.bed.ConfigFor != nil {
-		more = n.bed.ConfigFor(n.bed.Wire.HostIP())
+		extra = n.bed.ConfigFor(n.bed.Wire.HostIP())
 	}
-	return b.String() + more + "\n"
+	return b.String() + extra + "\n"
 }
 
-// roleConfig is the part of the configuration that makes a server.
+// roleConfig returns the server block of the configuration, or "" for a worker.
 func (n *Node) roleConfig() string {
 	const server = "server {\n  enabled          = true\n  bootstrap_expect = %d\n}\n"
 	switch {

@@ -16,10 +16,10 @@ import (
 	"github.com/drover-io/drover/trust"
 )
 
-// joinWithin bounds each step of creating a secure cluster, on a busy machine.
-const joinWithin = time.Minute
+// joinTimeout limits each step of creating a secure cluster. It allows for a busy host.
+const joinTimeout = time.Minute
 
-// cluster is the nodes of one cluster and, if it is secure, its credentials.
+// cluster holds the nodes of one cluster and, if the cluster is secure, its credentials.
 type cluster struct {
 	nodes []*Node
 
@@ -35,7 +35,8 @@ func (c *cluster) servers() []*Node {
 	return slices.DeleteFunc(slices.Clone(c.nodes), func(n *Node) bool { return !n.Server })
 }
 
-// createCredentials does what root of the first server does after `drover up`: it invites machines and lets users in.
+// createCredentials does what root does on the first server after `drover up`: it creates join tokens for machines and
+// grants users access.
 func (c *cluster) createCredentials() error {
 	first := c.nodes[0]
 	root, err := api.New(api.Config{Addr: "unix://" + first.Path(filepath.Join(first.dataDir(), "api.sock"))})
@@ -44,7 +45,7 @@ func (c *cluster) createCredentials() error {
 	}
 	defer root.Close()
 	invitations := map[string]string{}
-	_, err = waitfor.True(context.Background(), joinWithin, 20*time.Millisecond, func(ctx context.Context) error {
+	_, err = waitfor.True(context.Background(), joinTimeout, 20*time.Millisecond, func(ctx context.Context) error {
 		for _, role := range []string{state.RoleServer, state.RoleWorker} {
 			i, err := root.Invite(ctx, &api.InvitationRequest{Role: role})
 			if err != nil {
@@ -52,7 +53,7 @@ func (c *cluster) createCredentials() error {
 			}
 			invitations[role] = i.Token
 		}
-		if first.bed.Invited {
+		if first.bed.AllowAnonymous {
 			_, err := root.PutACLPolicy(ctx, state.AllowAll(state.PolicyAnonymous), api.WriteOptions{})
 			return err
 		}
@@ -79,10 +80,10 @@ func (c *cluster) createCredentials() error {
 	return errors.Join(errs...)
 }
 
-// waitJoined waits until every agent serves the API and every server votes: a test may kill any of them next.
+// waitJoined waits until every agent serves the API and every server is a voter, so that a test may kill any of them.
 func (c *cluster) waitJoined() error {
 	for _, n := range c.nodes {
-		_, err := waitfor.True(context.Background(), joinWithin, 20*time.Millisecond, func(ctx context.Context) error {
+		_, err := waitfor.True(context.Background(), joinTimeout, 20*time.Millisecond, func(ctx context.Context) error {
 			conf, _, err := n.API.RaftConfiguration(ctx, api.QueryOptions{})
 			if err != nil {
 				return err
@@ -94,7 +95,7 @@ func (c *cluster) waitJoined() error {
 				}
 			}
 			if want := len(c.servers()); voters != want {
-				return fmt.Errorf("%d of %d servers vote", voters, want)
+				return fmt.Errorf("%d of %d servers are voters", voters, want)
 			}
 			return nil
 		})
@@ -114,8 +115,8 @@ func (n *Node) connect() (err error) {
 	return err
 }
 
-// Env is the environment in which the command line uses this node's agent. The credentials are valid at every agent of
-// the node's cluster.
+// Env returns the environment variables that point the CLI at this node's agent. The credentials are valid for every
+// agent of the node's cluster.
 func (n *Node) Env() []string {
 	env := []string{"DROVER_ADDR=" + n.Addr()}
 	if n.cluster.token != "" {
@@ -124,7 +125,8 @@ func (n *Node) Env() []string {
 	return env
 }
 
-// withLog adds the end of the agent's log to an error of a herd that its caller never gets to see.
+// withLog appends the tail of the agent's log to err. It is for errors from New, whose caller never gets a Testbed to
+// read logs from.
 func (n *Node) withLog(err error) error {
 	text, readErr := os.ReadFile(filepath.Join(n.Dir, "agent.log"))
 	return errors.Join(fmt.Errorf("machine %s: %w\n%s", n.Name, err, text[max(0, len(text)-2000):]), readErr)

@@ -11,15 +11,15 @@ import (
 	"syscall"
 )
 
-// What the programs that run herds (demo, drills, bench) share on their command lines.
+// This file holds command-line helpers shared by the programs that use a testbed (demo, drills, bench).
 
-// Interruptible is a context that ends when the user interrupts or somebody ends the process.
-func Interruptible() (context.Context, context.CancelFunc) {
+// SignalContext returns a context that is canceled on SIGINT or SIGTERM.
+func SignalContext() (context.Context, context.CancelFunc) {
 	return signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 }
 
-// Absolute makes paths absolute, since machines do not run where the program was started.
-func Absolute(paths ...*string) error {
+// AbsPaths makes paths absolute in place, because machines do not share the program's working directory.
+func AbsPaths(paths ...*string) error {
 	for _, path := range paths {
 		abs, err := filepath.Abs(*path)
 		if err != nil {
@@ -30,9 +30,9 @@ func Absolute(paths ...*string) error {
 	return nil
 }
 
-// Choose are those of all whose names are given, in the order given; all when none is. Kind is what a member is
-// called in the error.
-func Choose[T any](kind string, all []T, name func(T) string, names []string) ([]T, error) {
+// SelectByName returns the elements of all that have the given names, in the order of names, or all of them if names is
+// empty. The error for an unknown name calls an element kind.
+func SelectByName[T any](kind string, all []T, name func(T) string, names []string) ([]T, error) {
 	if len(names) == 0 {
 		return all, nil
 	}
@@ -44,7 +44,7 @@ func Choose[T any](kind string, all []T, name func(T) string, names []string) ([
 			for _, member := range all {
 				known = append(known, name(member))
 			}
-			return nil, fmt.Errorf("there is no %s %q; there are %s", kind, want, strings.Join(known, ", "))
+			return nil, fmt.Errorf("unknown %s %q; choose from %s", kind, want, strings.Join(known, ", "))
 		}
 		out = append(out, all[i])
 	}

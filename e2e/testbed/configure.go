@@ -31,13 +31,14 @@ func configure(pid int, ip, gateway net.IP) error {
 	if err != nil {
 		return err
 	}
-	if err := h.AddrAdd(eth, &netlink.Addr{IPNet: &net.IPNet{IP: ip, Mask: net.CIDRMask(prefixBits, 32)}}); err != nil {
-		return fmt.Errorf("give %s to eth0: %w", ip, err)
+	if err := h.AddrAdd(eth,
+		&netlink.Addr{IPNet: &net.IPNet{IP: ip, Mask: net.CIDRMask(prefixBits, 32)}}); err != nil {
+		return fmt.Errorf("assign %s to eth0: %w", ip, err)
 	}
 	if err := h.LinkSetUp(eth); err != nil {
 		return err
 	}
-	// A default route, so that an agent finds its own address as it would on a real machine.
+	// Add a default route, so that the agent detects its address as it would on a real machine.
 	return h.RouteAdd(&netlink.Route{LinkIndex: eth.Attrs().Index, Gw: gateway})
 }
 

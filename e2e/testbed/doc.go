@@ -1,11 +1,13 @@
-// Package testbed makes machines on one machine for the demo, the drills and the end-to-end tests: each is a small init
-// process in namespaces of its own (network, mounts, processes; users too when not root) on one bridge, with its own
-// /proc, /run, kernel boot ID and disk directory. Ending the init ends everything on the machine at once, as pulling
-// the plug does; starting it again on the same directory is a reboot.
+// Package testbed simulates a cluster of machines on one host for the demo, the drills and the end-to-end tests. Each
+// machine is a small init process in separate network, mount and PID namespaces (and a user namespace when not run as
+// root), attached to a shared bridge, with its own /proc, /run, kernel boot ID and disk directory. Killing the init
+// process kills everything on the machine immediately, like a power failure. Starting it again on the same directory is
+// a reboot.
 //
-// A herd is a secure cluster unless Options.Open is set. Node.API, Node.Drover and Node.Env carry its CA certificate
-// and a management token.
+// The cluster is secure unless Options.Open is set. Node.API, Node.Drover and Node.Env carry its CA certificate and a
+// management token.
 //
-// A program that uses it calls Main first: the package re-executes the program inside the bridge's own namespace, and
-// as each machine's init. Nothing it makes outlives the program, also when that is killed, unless Keep was called.
+// A program that uses this package must call Main first, because the package re-executes the program inside the
+// bridge's namespace and as each machine's init. Unless Detach was called, nothing that the package creates outlives
+// the program, even if the program is killed.
 package testbed

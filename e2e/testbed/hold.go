@@ -13,17 +13,17 @@ import (
 	"syscall"
 )
 
-// request is one line that a machine's init reads.
+// request is a command for a machine's init, sent as one line of JSON.
 type request struct {
 	Op     string   // start, signal, status, keep
 	Args   []string `json:",omitempty"`
 	Env    []string `json:",omitempty"`
 	Log    string   `json:",omitempty"` // file that the output is appended to
-	PID    int      `json:",omitempty"` // in the machine's own numbering
+	PID    int      `json:",omitempty"` // in the machine's PID namespace
 	Signal int      `json:",omitempty"`
 }
 
-// reply is the line that it answers with.
+// reply is the response of a machine's init to a request.
 type reply struct {
 	PID   int    `json:",omitempty"`
 	Alive bool   `json:",omitempty"`
@@ -31,52 +31,53 @@ type reply struct {
 	Error string `json:",omitempty"`
 }
 
-// keeper is a machine's init: it starts what it is asked to, reaps every orphan, and ends when its owner does.
-type keeper struct {
-	mu    sync.Mutex
-	exits map[int]int // PID → exit code of the processes it reaped
-	owned map[int]bool
-	kept  bool
+// initServer is a machine's init process. It starts processes on request, reaps orphans, and exits when its parent
+// does.
+type initServer struct {
+	mu       sync.Mutex
+	exits    map[int]int // exit codes of reaped processes, by PID
+	owned    map[int]bool
+	detached bool
 }
 
-// hold is the main function of a machine's init.
-func hold() int {
+// runInit is the main function of a machine's init.
+func runInit() int {
 	if err := prepare(os.Args[2:]); err != nil {
 		fmt.Fprintln(os.Stderr, "prepare machine:", err)
 		return 1
 	}
-	k := &keeper{exits: map[int]int{}, owned: map[int]bool{}}
+	s := &initServer{exits: map[int]int{}, owned: map[int]bool{}}
 	children := make(chan os.Signal, 64)
 	signal.Notify(children, syscall.SIGCHLD)
 	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGPIPE)
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for range children {
-			k.reap()
+			s.reap()
 		}
 	})
 	out := json.NewEncoder(os.Stdout)
 	in := bufio.NewScanner(os.Stdin)
 	for in.Scan() {
-		var q request
+		var req request
 		r := reply{}
-		if err := json.Unmarshal(in.Bytes(), &q); err != nil {
+		if err := json.Unmarshal(in.Bytes(), &req); err != nil {
 			r.Error = err.Error()
 		} else {
-			r = k.serve(q)
+			r = s.serve(req)
 		}
-		if err := out.Encode(r); err != nil && !k.kept {
+		if err := out.Encode(r); err != nil && !s.detached {
 			return 1
 		}
 	}
-	if k.kept {
-		select {} // until somebody kills this init, and with it the machine
+	if s.detached {
+		select {} // until the init is killed, and the machine with it
 	}
-	return 0 // the owner is gone: as init of the machine's process namespace this ends everything on it
+	return 0 // the parent has exited; the kernel now kills everything in this PID namespace
 }
 
-// prepare gives the machine its own /proc, /run and boot ID. args: the file that stands for the boot ID, or nothing
-// for a machine that shares the host's mounts and processes.
+// prepare mounts the machine's own /proc, /run and boot ID. args holds the path of the boot ID file, or is empty for a
+// machine that shares the host's mounts and processes.
 func prepare(args []string) error {
 	if len(args) == 0 {
 		return nil
@@ -97,71 +98,71 @@ func prepare(args []string) error {
 	return nil
 }
 
-func (k *keeper) serve(q request) reply {
-	switch q.Op {
+func (s *initServer) serve(req request) reply {
+	switch req.Op {
 	case "start":
-		return k.start(q)
+		return s.start(req)
 	case "signal":
-		if err := syscall.Kill(q.PID, syscall.Signal(q.Signal)); err != nil {
+		if err := syscall.Kill(req.PID, syscall.Signal(req.Signal)); err != nil {
 			return reply{Error: err.Error()}
 		}
 		return reply{}
 	case "status":
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		code, ended := k.exits[q.PID]
-		return reply{PID: q.PID, Alive: k.owned[q.PID] && !ended, Code: code}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		code, exited := s.exits[req.PID]
+		return reply{PID: req.PID, Alive: s.owned[req.PID] && !exited, Code: code}
 	case "keep":
-		k.kept = true
+		s.detached = true
 		return reply{}
 	}
-	return reply{Error: fmt.Sprintf("unknown operation %q", q.Op)}
+	return reply{Error: fmt.Sprintf("unknown operation %q", req.Op)}
 }
 
-func (k *keeper) start(q request) reply {
-	logFile, err := os.OpenFile(q.Log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+func (s *initServer) start(req request) reply {
+	logFile, err := os.OpenFile(req.Log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return reply{Error: err.Error()}
 	}
 	defer closeAll(logFile)
-	cmd := exec.Command(q.Args[0], q.Args[1:]...)
-	cmd.Env = q.Env
+	cmd := exec.Command(req.Args[0], req.Args[1:]...)
+	cmd.Env = req.Env
 	cmd.Stdout = logFile
 	cmd.Stderr = logFile
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	k.mu.Lock() // before the child can be reaped
-	defer k.mu.Unlock()
+	s.mu.Lock() // record the PID before the child can be reaped
+	defer s.mu.Unlock()
 	if err := cmd.Start(); err != nil {
 		return reply{Error: err.Error()}
 	}
 	pid := cmd.Process.Pid
-	k.owned[pid] = true
-	delete(k.exits, pid)
+	s.owned[pid] = true
+	delete(s.exits, pid)
 	return reply{PID: pid}
 }
 
-// reap collects every child that has ended, adopted ones too.
-func (k *keeper) reap() {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+// reap collects every child that has exited, including adopted orphans.
+func (s *initServer) reap() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for {
 		var ws syscall.WaitStatus
 		pid, err := syscall.Wait4(-1, &ws, syscall.WNOHANG, nil)
 		if pid <= 0 || (err != nil && !errors.Is(err, syscall.EINTR)) {
 			return
 		}
-		if !k.owned[pid] {
+		if !s.owned[pid] {
 			continue
 		}
-		k.exits[pid] = ws.ExitStatus()
+		s.exits[pid] = ws.ExitStatus()
 		if ws.Signaled() {
-			k.exits[pid] = 128 + int(ws.Signal())
+			s.exits[pid] = 128 + int(ws.Signal())
 		}
 	}
 }
 
 func closeAll(cs ...io.Closer) {
 	for _, c := range cs {
-		_ = c.Close() // files given up: nothing was promised of them
+		_ = c.Close() // no caller depends on these files being flushed
 	}
 }

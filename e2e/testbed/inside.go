@@ -11,19 +11,19 @@ import (
 )
 
 const (
-	holdArg   = "herd-hold" // argv[1] of a machine's init
-	insideEnv = "DROVER_HERD_INSIDE"
+	initArg   = "testbed-init" // argv[1] of a machine's init
+	insideEnv = "DROVER_TESTBED_INSIDE"
 )
 
-// ErrNoNamespaces says that the kernel does not let this user make namespaces.
+// ErrNoNamespaces is returned when the kernel does not let this user create namespaces.
 var ErrNoNamespaces = errors.New("namespaces are not available")
 
-// Main must be called first by a program that uses the package. It returns at once in the program proper, already
-// inside the bridge's namespace; in the outer program it runs the inner one and exits with its code. wantInside false
-// skips the namespace: for sub-commands that need none.
+// Main must be called first by a program that uses the package. In the outer process it re-executes the program inside
+// the bridge's namespace and exits with the child's exit code. In that child it returns immediately. If wantInside is
+// false, Main creates no namespace; this is for subcommands that need none.
 func Main(wantInside bool) error {
-	if len(os.Args) > 1 && os.Args[1] == holdArg {
-		os.Exit(hold())
+	if len(os.Args) > 1 && os.Args[1] == initArg {
+		os.Exit(runInit())
 	}
 	if !wantInside || os.Getenv(insideEnv) != "" {
 		return nil
@@ -54,9 +54,9 @@ func runInside() (int, error) {
 	}
 	cmd.SysProcAttr = attr
 	interrupts := make(chan os.Signal, 1)
-	signal.Notify(interrupts, os.Interrupt, syscall.SIGTERM) // the inner program gets the terminal's too, and cleans up
+	signal.Notify(interrupts, os.Interrupt, syscall.SIGTERM) // the child gets the terminal's signals too, and cleans up
 	defer signal.Stop(interrupts)
-	runtime.LockOSThread() // the death signal is the starting thread's
+	runtime.LockOSThread() // Pdeathsig fires when the starting thread exits
 	defer runtime.UnlockOSThread()
 	if err := cmd.Start(); err != nil {
 		return 0, fmt.Errorf("%w: start inside a network namespace: %w", ErrNoNamespaces, err)
@@ -69,7 +69,7 @@ func runInside() (int, error) {
 	return 0, err
 }
 
-// OuterUID is the user who started the program, also inside a user namespace.
+// OuterUID returns the UID of the user who started the program, even inside a user namespace.
 func OuterUID() int {
 	var uid int
 	if _, err := fmt.Sscan(os.Getenv(insideEnv), &uid); err != nil {

@@ -8,23 +8,24 @@ import (
 	"syscall"
 )
 
-// localMachine stands for a machine where the kernel gives no namespaces: plain processes of this one.
+// localMachine replaces a machine where namespaces are not available. It runs ordinary processes on the host.
 type localMachine struct {
-	keeper
+	initServer
 	wg sync.WaitGroup
 }
 
 func newLocalMachine() *localMachine {
-	return &localMachine{keeper: keeper{exits: map[int]int{}, owned: map[int]bool{}}}
+	return &localMachine{initServer: initServer{exits: map[int]int{}, owned: map[int]bool{}}}
 }
 
-// serve does what a machine's init does when asked. It reaps only what it started: the program has other children.
-func (l *localMachine) serve(q request) (reply, error) {
-	r := l.keeper.serve(q)
+// serve handles a request like a machine's init. It reaps only the processes that it started, because the program has
+// other children.
+func (l *localMachine) serve(req request) (reply, error) {
+	r := l.initServer.serve(req)
 	if r.Error != "" {
-		return r, fmt.Errorf("%s: %s", q.Op, r.Error)
+		return r, fmt.Errorf("%s: %s", req.Op, r.Error)
 	}
-	if q.Op == "start" {
+	if req.Op == "start" {
 		l.wg.Go(func() {
 			var ws syscall.WaitStatus
 			if _, err := syscall.Wait4(r.PID, &ws, 0, nil); err != nil {
@@ -41,25 +42,25 @@ func (l *localMachine) serve(q request) (reply, error) {
 	return r, nil
 }
 
-// first is the process that has lived longest of those started; 0 when none lives.
-func (l *localMachine) first() int {
+// anyPID returns the PID of a started process that is still running, or 0 if there is none.
+func (l *localMachine) anyPID() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for pid := range l.owned {
-		if _, ended := l.exits[pid]; !ended {
+		if _, exited := l.exits[pid]; !exited {
 			return pid
 		}
 	}
 	return 0
 }
 
-// processes are those that were started, and the tasks whose directories are on the machine's disk.
+// processes returns the started processes and the tasks whose directories are on the machine's disk.
 func (l *localMachine) processes(dir string) []Process {
 	var ps []Process
 	for _, pid := range pids() {
 		l.mu.Lock()
-		_, ended := l.exits[pid]
-		own := l.owned[pid] && !ended
+		_, exited := l.exits[pid]
+		own := l.owned[pid] && !exited
 		l.mu.Unlock()
 		if !own {
 			environ, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))

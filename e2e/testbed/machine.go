@@ -22,26 +22,26 @@ import (
 	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
-// Machine is one machine of a herd. Its methods may be called from one goroutine at a time.
+// Machine is a simulated machine. Its methods are not safe for concurrent use.
 type Machine struct {
 	Name string
 	IP   net.IP
-	Dir  string // its disk: survives a death and a reboot
+	Dir  string // the machine's disk, which survives a crash and a reboot
 
-	number byte // of its link, the last of its first address
+	number byte // number of its link, and last byte of its first address
 	wire   *Wire
-	shared bool          // shares the host's mounts and processes, so that the host's containerd can serve it
-	local  *localMachine // no namespaces at all: processes of this machine on its loopback interface
+	shared bool          // shares the host's mounts and processes, so that it can use the host's containerd
+	local  *localMachine // set if the machine has no namespaces and runs on the host's loopback interface
 
-	mu   sync.Mutex
-	init *exec.Cmd
-	in   io.WriteCloser
-	out  *bufio.Scanner
-	used time.Duration // of processors, until it was last powered off
+	mu      sync.Mutex
+	init    *exec.Cmd
+	in      io.WriteCloser
+	out     *bufio.Scanner
+	cpuTime time.Duration // CPU time used until the last power-off
 }
 
-// NewMachine describes a machine; Boot starts it. shared gives it a network namespace only: the host's containerd can
-// then join its containers to it.
+// NewMachine returns a machine that is powered off; Boot starts it. A shared machine has only a network namespace, so
+// that the host's containerd can attach containers to it.
 func (w *Wire) NewMachine(name, dir string, shared bool) (*Machine, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
@@ -50,14 +50,14 @@ func (w *Wire) NewMachine(name, dir string, shared bool) (*Machine, error) {
 	return &Machine{Name: name, IP: ip, Dir: dir, number: ip.To4()[3], wire: w, shared: shared}, nil
 }
 
-// Boot starts the machine's init with a new boot ID and plugs its network in.
+// Boot starts the machine's init with a new boot ID and attaches the machine to the bridge.
 func (m *Machine) Boot() error {
 	if m.local != nil {
 		return nil
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	args := []string{holdArg}
+	args := []string{initArg}
 	attr := &syscall.SysProcAttr{Setsid: true, Cloneflags: syscall.CLONE_NEWNET}
 	if !m.shared {
 		bootID := filepath.Join(m.Dir, "boot_id")
@@ -84,18 +84,18 @@ func (m *Machine) Boot() error {
 	m.init = cmd
 	m.in = in
 	m.out = bufio.NewScanner(out)
-	if err := m.wire.plug(m, cmd.Process.Pid); err != nil {
-		return fmt.Errorf("plug in machine %s: %w", m.Name, err)
+	if err := m.wire.attach(m, cmd.Process.Pid); err != nil {
+		return fmt.Errorf("attach machine %s to the bridge: %w", m.Name, err)
 	}
 	return nil
 }
 
-// InitPID is the machine's init in the host's numbering, for nsenter; 0 while it is off.
+// InitPID returns the host PID of the machine's init, for nsenter, or 0 while the machine is off.
 func (m *Machine) InitPID() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.local != nil {
-		return m.local.first()
+		return m.local.anyPID()
 	}
 	if m.init == nil {
 		return 0
@@ -103,51 +103,52 @@ func (m *Machine) InitPID() int {
 	return m.init.Process.Pid
 }
 
-// ask sends one request to the machine's init.
-func (m *Machine) ask(q request) (reply, error) {
+// call sends a request to the machine's init and returns the reply.
+func (m *Machine) call(req request) (reply, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.local != nil {
-		return m.local.serve(q)
+		return m.local.serve(req)
 	}
 	if m.init == nil {
 		return reply{}, fmt.Errorf("machine %s is off", m.Name)
 	}
-	line, err := json.Marshal(q)
+	line, err := json.Marshal(req)
 	if err != nil {
 		return reply{}, err
 	}
 	if _, err := m.in.Write(append(line, '\n')); err != nil {
-		return reply{}, fmt.Errorf("ask machine %s: %w", m.Name, err)
+		return reply{}, fmt.Errorf("call init of machine %s: %w", m.Name, err)
 	}
 	if !m.out.Scan() {
-		return reply{}, fmt.Errorf("ask machine %s: its init has ended: %w", m.Name, io.ErrUnexpectedEOF)
+		return reply{}, fmt.Errorf("call init of machine %s: the process has exited: %w", m.Name, io.ErrUnexpectedEOF)
 	}
 	var r reply
 	if err := json.Unmarshal(m.out.Bytes(), &r); err != nil {
 		return reply{}, err
 	}
 	if r.Error != "" {
-		return r, fmt.Errorf("%s on machine %s: %s", q.Op, m.Name, r.Error)
+		return r, fmt.Errorf("%s on machine %s: %s", req.Op, m.Name, r.Error)
 	}
 	return r, nil
 }
 
-// Start runs a program on the machine, its output appended to <Dir>/<log>, and returns its PID in the machine's
-// numbering.
+// Start starts a program on the machine and returns its PID in the machine's PID namespace. The output is appended to
+// <Dir>/<log>.
 func (m *Machine) Start(log string, env []string, args ...string) (int, error) {
-	r, err := m.ask(request{Op: "start", Args: args, Env: append(os.Environ(), env...), Log: filepath.Join(m.Dir, log)})
+	r, err := m.call(request{Op: "start", Args: args, Env: append(os.Environ(), env...), Log: filepath.Join(m.Dir,
+		log)})
 	return r.PID, err
 }
 
-// Run runs a program on the machine, waits for its end and returns its output. An exit code other than 0 is an error.
+// Run runs a program on the machine, waits for it to exit and returns its output. A nonzero exit code is an error.
 func (m *Machine) Run(ctx context.Context, args ...string) (string, error) {
 	out, err := os.CreateTemp(m.Dir, "run-*.log")
 	if err != nil {
 		return "", err
 	}
 	defer closeAll(out)
-	defer func() { _ = os.Remove(out.Name()) }() // on the machine's disk, which goes with it
+	defer func() { _ = os.Remove(out.Name()) }() // otherwise removed with the machine's disk
 	pid, err := m.Start(filepath.Base(out.Name()), nil, args...)
 	if err != nil {
 		return "", err
@@ -157,7 +158,7 @@ func (m *Machine) Run(ctx context.Context, args ...string) (string, error) {
 		alive, c, err := m.Status(pid)
 		code = c
 		if err == nil && alive {
-			err = fmt.Errorf("%s runs on", args[0])
+			err = fmt.Errorf("%s is still running", args[0])
 		}
 		return err
 	})
@@ -172,7 +173,7 @@ func (m *Machine) Run(ctx context.Context, args ...string) (string, error) {
 	return string(text), nil
 }
 
-// Path is a file of the machine as this program sees it. The machine must be on.
+// Path translates a path inside the machine to one that this program can open. The machine must be on.
 func (m *Machine) Path(path string) string {
 	if m.local != nil {
 		return path
@@ -182,42 +183,42 @@ func (m *Machine) Path(path string) string {
 
 // Signal sends a signal to a process of the machine.
 func (m *Machine) Signal(pid int, sig syscall.Signal) error {
-	_, err := m.ask(request{Op: "signal", PID: pid, Signal: int(sig)})
+	_, err := m.call(request{Op: "signal", PID: pid, Signal: int(sig)})
 	return err
 }
 
-// Status says whether a started process is alive, and its exit code when it is not.
+// Status reports whether a started process is alive and, if it is not, its exit code.
 func (m *Machine) Status(pid int) (alive bool, code int, err error) {
-	r, err := m.ask(request{Op: "status", PID: pid})
+	r, err := m.call(request{Op: "status", PID: pid})
 	return r.Alive, r.Code, err
 }
 
-// CutLink unplugs the machine from the bridge; what runs on it runs on.
+// CutLink disconnects the machine from the bridge. Its processes keep running.
 func (m *Machine) CutLink() error { return m.wire.setLink(m, false) }
 
-// HealLink plugs it in again.
+// HealLink reconnects the machine to the bridge.
 func (m *Machine) HealLink() error { return m.wire.setLink(m, true) }
 
-// LimitLink makes the bridge's port of the machine drop larger packets without telling anybody, as a switch does.
-func (m *Machine) LimitLink(mtu int) error {
+// SetPortMTU makes the machine's bridge port silently drop packets larger than mtu, as a switch does.
+func (m *Machine) SetPortMTU(mtu int) error {
 	return netlink.LinkSetMTU(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: linkName(m)}}, mtu)
 }
 
-// Readdress gives a running machine another address; what runs on it runs on.
+// Readdress assigns a new IP address to a running machine. Its processes keep running.
 func (m *Machine) Readdress() error {
 	pid := m.InitPID()
 	if m.local != nil || pid == 0 {
-		return fmt.Errorf("machine %s is off, or has no network of its own", m.Name)
+		return fmt.Errorf("machine %s is off or has no network namespace", m.Name)
 	}
 	ip := m.wire.nextIP()
 	if err := readdress(pid, m.IP, ip, m.wire.HostIP()); err != nil {
-		return fmt.Errorf("give machine %s the address %s: %w", m.Name, ip, err)
+		return fmt.Errorf("assign machine %s the address %s: %w", m.Name, ip, err)
 	}
 	m.IP = ip
 	return nil
 }
 
-// Die cuts the link and then kills everything on the machine: agent, containerd, shims, tasks.
+// Die simulates a crash. It cuts the link and then kills everything on the machine: agent, containerd, shims and tasks.
 func (m *Machine) Die() error {
 	if m.local == nil {
 		if err := m.CutLink(); err != nil {
@@ -230,10 +231,10 @@ func (m *Machine) Die() error {
 // PowerOff kills everything on the machine. Boot starts it again on the same disk.
 func (m *Machine) PowerOff() error {
 	var errs []string
-	var used time.Duration // the kernel counts it for nobody when a process namespace ends
+	var cpuTime time.Duration // the kernel discards the CPU time of processes that die with their PID namespace
 	for _, p := range m.Processes() {
-		used += p.Used
-		if m.shared || m.local != nil { // no process namespace: its network namespace says what is the machine's
+		cpuTime += p.CPUTime
+		if m.shared || m.local != nil { // without a PID namespace, each process must be killed separately
 			if err := syscall.Kill(p.PID, syscall.SIGKILL); err != nil {
 				errs = append(errs, err.Error())
 			}
@@ -248,8 +249,8 @@ func (m *Machine) PowerOff() error {
 		errs = append(errs, err.Error())
 	}
 	closeAll(m.in)
-	_ = m.init.Wait() // killed: its exit status says only that
-	m.used += used + m.init.ProcessState.UserTime() + m.init.ProcessState.SystemTime()
+	_ = m.init.Wait() // it was killed, so the exit status is of no interest
+	m.cpuTime += cpuTime + m.init.ProcessState.UserTime() + m.init.ProcessState.SystemTime()
 	m.init = nil
 	if errs != nil {
 		return fmt.Errorf("power off machine %s: %s", m.Name, strings.Join(errs, "; "))
@@ -257,8 +258,8 @@ func (m *Machine) PowerOff() error {
 	return nil
 }
 
-// keep lets the machine outlive this program.
-func (m *Machine) keep() error {
-	_, err := m.ask(request{Op: "keep"})
+// detach lets the machine outlive this program.
+func (m *Machine) detach() error {
+	_, err := m.call(request{Op: "keep"})
 	return err
 }

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Damage is what a network manager does to the parts of a machine's network that it does not know.
+// Damage is a set of changes that a network manager makes to network configuration that it does not own.
 type Damage int
 
 // Kinds of damage, which can be combined.
@@ -22,9 +22,9 @@ const (
 	AllDamage         = DisableForwarding<<1 - 1
 )
 
-// DamageNetwork acts as a network manager that is restarted. The machine's own link and address remain.
+// DamageNetwork simulates the restart of a network manager. The machine's own link and address are left alone.
 func (n *Node) DamageNetwork(d Damage) error {
-	return Within(n.Network(), func() error {
+	return InNetNS(n.NetNS(), func() error {
 		links, err := netlink.LinkList()
 		err = ignoreRace(err)
 		for _, l := range links {
@@ -39,30 +39,30 @@ func (n *Node) DamageNetwork(d Damage) error {
 
 // apply damages one link.
 func (d Damage) apply(l netlink.Link) (err error) {
-	note := func(e error) { err = errors.Join(err, ignoreRace(e)) }
-	drovers := strings.HasPrefix(l.Attrs().Name, "dr")
+	record := func(e error) { err = errors.Join(err, ignoreRace(e)) }
+	isDroverLink := strings.HasPrefix(l.Attrs().Name, "dr")
 	if d&RemoveAddresses != 0 {
 		addrs, e := netlink.AddrList(l, netlink.FAMILY_V4)
-		note(e)
+		record(e)
 		for _, a := range addrs {
 			if ones, bits := a.Mask.Size(); ones == bits {
-				note(netlink.AddrDel(l, &a))
+				record(netlink.AddrDel(l, &a))
 			}
 		}
 	}
-	if d&RemoveRoutes != 0 && (drovers || l.Attrs().Name == "lo") {
+	if d&RemoveRoutes != 0 && (isDroverLink || l.Attrs().Name == "lo") {
 		routes, e := netlink.RouteList(l, netlink.FAMILY_V4)
-		note(e)
+		record(e)
 		for _, r := range routes {
-			note(netlink.RouteDel(&netlink.Route{LinkIndex: r.LinkIndex, Dst: r.Dst, Scope: r.Scope}))
+			record(netlink.RouteDel(&netlink.Route{LinkIndex: r.LinkIndex, Dst: r.Dst, Scope: r.Scope}))
 		}
 	}
-	if d&LinksDown != 0 && drovers {
-		note(netlink.LinkSetDown(l))
+	if d&LinksDown != 0 && isDroverLink {
+		record(netlink.LinkSetDown(l))
 	}
-	// wireguard-go exits with its link, and no agent can start it again. `make test-vm` deletes the kernel's link.
-	if d&DeleteLinks != 0 && drovers && l.Type() != "tuntap" {
-		note(netlink.LinkDel(l))
+	// wireguard-go exits with its link, and the agent cannot restart it. `make test-vm` deletes the kernel's link.
+	if d&DeleteLinks != 0 && isDroverLink && l.Type() != "tuntap" {
+		record(netlink.LinkDel(l))
 	}
 	return err
 }

@@ -11,19 +11,19 @@ import (
 	"time"
 )
 
-// ticksPerSecond is the same on all that Linux runs on today.
+// ticksPerSecond is USER_HZ, which is the same on all current Linux architectures.
 const ticksPerSecond = 100
 
-// Process is a process of a machine, seen from outside.
+// Process describes a process of a machine, as seen from the host.
 type Process struct {
-	PID   int    // in the numbering of this program
-	Start uint64 // clock ticks since boot: with PID it names a process for ever
-	Comm  string
-	Args  []string
-	Used  time.Duration // of processors, with the children that it has waited for
+	PID     int    // in this program's PID namespace
+	Start   uint64 // clock ticks since boot; with PID, it identifies the process uniquely
+	Comm    string
+	Args    []string
+	CPUTime time.Duration // includes the children that the process has waited for
 }
 
-// Processes lists everything that runs in the machine's network namespace or in that of an allocation, without its
+// Processes returns the processes in the network namespaces of the machine and of its allocations, except the machine's
 // init.
 func (m *Machine) Processes() []Process {
 	if m.local != nil {
@@ -45,7 +45,7 @@ func (m *Machine) Processes() []Process {
 		if pid == init {
 			continue
 		}
-		// A process whose allocation has lost its network is still found by its parents.
+		// A process whose allocation has lost its network namespace is still found through its ancestors.
 		ns, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/net", pid))
 		if err != nil || !networks[ns] && !descends(pid, inside) {
 			continue
@@ -57,14 +57,14 @@ func (m *Machine) Processes() []Process {
 	return ps
 }
 
-// podNetworks returns the network namespaces of the machine's allocations, as links in /proc name them.
+// podNetworks returns the network namespaces of the machine's allocations, in the form of /proc/PID/ns/net links.
 func (m *Machine) podNetworks() map[string]bool {
 	networks := map[string]bool{}
 	id, err := os.ReadFile(m.Path(filepath.Join(m.Dir, "data", "node-id"))) // machines may share /run
 	if err != nil {
 		return networks
 	}
-	paths, _ := filepath.Glob(m.PodNetwork(strings.TrimSpace(string(id)), "*")) // the pattern is valid
+	paths, _ := filepath.Glob(m.PodNetNS(strings.TrimSpace(string(id)), "*")) // the pattern is valid
 	for _, path := range paths {
 		var st syscall.Stat_t
 		if syscall.Stat(path, &st) == nil {
@@ -74,10 +74,10 @@ func (m *Machine) podNetworks() map[string]bool {
 	return networks
 }
 
-// descends reports whether a process has an ancestor that is true in known, and adds what it finds out.
+// descends reports whether a process has an ancestor that is true in known. It caches its results in known.
 func descends(pid int, known map[int]bool) bool {
-	if is, ok := known[pid]; ok {
-		return is
+	if found, ok := known[pid]; ok {
+		return found
 	}
 	known[pid] = false
 	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)) // empty if it has exited
@@ -88,7 +88,7 @@ func descends(pid int, known map[int]bool) bool {
 	return known[pid]
 }
 
-// Named filters processes by their command's base name.
+// Named returns the processes whose command has the given base name.
 func Named(ps []Process, name string) []Process {
 	var out []Process
 	for _, p := range ps {
@@ -120,7 +120,7 @@ func readProcess(pid int) (Process, error) {
 	}
 	text := string(stat)
 	open := strings.IndexByte(text, '(')
-	end := strings.LastIndexByte(text, ')') // the name may hold blanks and brackets
+	end := strings.LastIndexByte(text, ')') // the name may contain spaces and parentheses
 	if open < 0 || end < open {
 		return Process{}, fmt.Errorf("parse /proc/%d/stat", pid)
 	}
@@ -146,5 +146,5 @@ func readProcess(pid int) (Process, error) {
 	}
 	args := strings.Split(strings.TrimRight(string(cmdline), "\x00"), "\x00")
 	return Process{PID: pid, Start: start, Comm: text[open+1 : end], Args: args,
-		Used: time.Duration(ticks) * time.Second / ticksPerSecond}, nil
+		CPUTime: time.Duration(ticks) * time.Second / ticksPerSecond}, nil
 }

@@ -2,8 +2,8 @@ package testbed
 
 import "os"
 
-// Reinstall stands for a new machine in the place of one that is off: it boots with an empty data directory, under the
-// same name, and runs `drover join` with the given arguments.
+// Reinstall simulates replacing a machine that is off. The new machine boots under the same name with an empty data
+// directory, and runs `drover join` with the given arguments.
 func (n *Node) Reinstall(newAddress bool, join ...string) error {
 	if err := os.RemoveAll(n.dataDir()); err != nil {
 		return err

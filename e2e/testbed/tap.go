@@ -13,7 +13,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Tap counts the packets of the pod network that cross a wire. The kernel does the counting, so it misses none.
+// Tap counts the pod network packets that cross a Wire. The kernel counts them, so none are missed.
 type Tap struct {
 	mu      sync.Mutex
 	sockets [2]int // for encrypted packets and for plaintext
@@ -33,12 +33,12 @@ func (w *Wire) Tap() (*Tap, error) {
 	return t, nil
 }
 
-// Packets returns how many WireGuard data packets and how many unencrypted packets have crossed the wire so far.
+// Packets returns the numbers of WireGuard data packets and of unencrypted packets that have crossed the bridge.
 func (t *Tap) Packets() (encrypted, plaintext int, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i, fd := range t.sockets {
-		stats, err := unix.GetsockoptTpacketStats(fd, unix.SOL_PACKET, unix.PACKET_STATISTICS) // resets them
+		stats, err := unix.GetsockoptTpacketStats(fd, unix.SOL_PACKET, unix.PACKET_STATISTICS) // resets the counters
 		if err != nil {
 			return 0, 0, fmt.Errorf("count captured packets: %w", err)
 		}
@@ -50,7 +50,7 @@ func (t *Tap) Packets() (encrypted, plaintext int, err error) {
 // Close stops counting.
 func (t *Tap) Close() {
 	for _, fd := range t.sockets {
-		_ = unix.Close(fd) // only read
+		_ = unix.Close(fd) // nothing was written to it
 	}
 }
 
@@ -60,7 +60,7 @@ const (
 	atUDPPort, atUDPData                                         = 36, 42
 )
 
-// require drops a frame unless a field has a value.
+// require returns instructions that drop a frame unless a field has the given value.
 func require(offset uint32, size int, mask, value uint32) []bpf.Instruction {
 	return append(compare(offset, size, mask, bpf.JumpIf{Cond: bpf.JumpEqual, Val: value, SkipTrue: 1}),
 		bpf.RetConstant{Val: 0})
@@ -77,14 +77,14 @@ func requireUDP(port uint32) []bpf.Instruction {
 	return append(f, require(atUDPPort, 2, 0xffff, port)...)
 }
 
-// encryptedFilter accepts WireGuard's data messages.
+// encryptedFilter returns a filter that accepts WireGuard data messages.
 func encryptedFilter() []bpf.Instruction {
 	const dataMessage = 4
 	f := append(require(atEtherType, 2, 0xffff, unix.ETH_P_IP), requireUDP(state.EncryptedOverlayPort)...)
 	return append(append(f, require(atUDPData, 1, 0xff, dataMessage)...), bpf.RetConstant{Val: 1})
 }
 
-// plaintextFilter accepts VXLAN packets, and packets from or to the pod range that are not encapsulated.
+// plaintextFilter returns a filter that accepts VXLAN packets and unencapsulated packets from or to the pod range.
 func plaintextFilter() []bpf.Instruction {
 	pods := netip.MustParsePrefix(state.DefaultPodRange)
 	inPods := bpf.JumpIf{Cond: bpf.JumpEqual, Val: binary.BigEndian.Uint32(pods.Addr().AsSlice()), SkipFalse: 1}
@@ -95,7 +95,7 @@ func plaintextFilter() []bpf.Instruction {
 	return append(append(f, requireUDP(state.OverlayPort)...), bpf.RetConstant{Val: 1})
 }
 
-// capture opens a socket that gets the frames which a bridge forwards and a filter accepts.
+// capture opens a socket that receives the frames that the bridge forwards and the filter accepts.
 func capture(bridge int, filter []bpf.Instruction) (fd int, err error) {
 	raw, err := bpf.Assemble(filter)
 	if err != nil {
@@ -105,7 +105,7 @@ func capture(bridge int, filter []bpf.Instruction) (fd int, err error) {
 	for i, r := range raw {
 		program[i] = unix.SockFilter{Code: r.Op, Jt: r.Jt, Jf: r.Jf, K: r.K}
 	}
-	// Without a protocol it gets nothing until it is bound.
+	// A socket without a protocol receives nothing until it is bound.
 	if fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, 0); err != nil {
 		return -1, err
 	}

@@ -18,48 +18,49 @@ import (
 	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
-// Drivers of a herd.
+// Values of Options.Driver.
 const (
 	DriverContainerd = "containerd"
 	DriverExec       = "exec"
 )
 
-// Options say what herd to make.
+// Options configures a Testbed.
 type Options struct {
-	Dir     string // disks of the machines and everything else the herd writes
-	Drover  string // the binary
-	Servers int    // machines 1 … Servers are servers that also run work
-	Clients int    // further machines only run work
+	Dir     string // holds the machines' disks and all other files of the testbed
+	Drover  string // path of the drover binary
+	Servers int    // number of servers, which come first and also run allocations
+	Clients int    // number of workers
 	Driver  string // DriverContainerd or DriverExec
 
-	// HostContainerd is the socket of the host's daemon, shared by all machines: they then have their network only.
-	// "" gives each machine a daemon of its own.
+	// HostContainerd is the socket of the host's containerd. If it is set, all machines share that daemon and have only
+	// a network namespace. Otherwise each machine has its own daemon.
 	HostContainerd string
-	// Containerd is a containerd binary to start on each machine before its agent; "" leaves it to the agent to bring
-	// its own.
+	// Containerd is the path of a containerd binary to start on each machine before its agent. If it is empty, the
+	// agent uses its embedded containerd.
 	Containerd string
-	// ServersOnly makes servers that run no work.
+	// ServersOnly makes the servers run no allocations.
 	ServersOnly bool
-	// Loopback makes no machines: the agents share this one's loopback interface, each with ports of its own. For
-	// where the kernel gives no namespaces; a machine's death can then only be declared.
+	// Loopback runs all agents on the host's loopback interface, each with its own ports, instead of on machines. It is
+	// for hosts without namespaces, where a node failure can only be simulated with `drover node lost`.
 	Loopback bool
-	// Open makes an open cluster: no TLS, no tokens. The default is a secure cluster, created by `drover up` and
-	// `drover join`, which the herd's clients use over HTTPS with a management token.
+	// Open creates an open cluster, without TLS or tokens. The default is a secure cluster, created by `drover up` and
+	// `drover join`, which the testbed's API clients use over HTTPS with a management token.
 	Open bool
 	// NoWireGuardGo leaves the pod network unencrypted where the kernel has no WireGuard. By default each machine of a
 	// secure cluster then runs wireguard-go.
 	NoWireGuardGo bool
-	// Invited lets users of a secure cluster in over plain HTTP and without a token, for a browser.
-	Invited bool
-	// Config is further configuration for every agent, in HCL.
+	// AllowAnonymous lets users, such as a browser, access a secure cluster over plain HTTP and without a token.
+	AllowAnonymous bool
+	// Config is additional configuration for every agent, in HCL.
 	Config string
-	// ConfigFor makes that from this program's own address on the bridge, for what the agents are to find there.
+	// ConfigFor, if set, is used instead of Config. It is passed this program's address on the bridge, so that agents
+	// can be pointed at servers that the program runs.
 	ConfigFor func(host net.IP) string
 	// Prepare, when set, is called for each machine after its first boot and before its agent is started.
 	Prepare func(*Node) error
 }
 
-// firstPort is the API's port of the first, and outside Loopback of every, agent.
+// firstPort is the API port of every agent or, with Options.Loopback, the base from which their ports are counted.
 const firstPort = 4646
 
 // Testbed is a cluster of agents, each on its own machine.
@@ -76,109 +77,110 @@ type Node struct {
 	*Machine
 	Server bool
 	API    *api.Client
-	Binary string // of its agent; "" means the herd's
+	Binary string // path of the agent's binary; defaults to Options.Drover
 
-	bed        *Testbed
-	cluster    *cluster
-	base       int // port of the API; peers and gossip have the next two
-	agent      int // PID of the agent on the machine; 0 when none was started
-	containerd int
-	join       []string // arguments of `drover join`, during Reinstall
+	bed           *Testbed
+	cluster       *cluster
+	basePort      int // API port; RPC and gossip use the next two
+	agentPID      int // PID of the agent on the machine; 0 when none was started
+	containerdPID int
+	join          []string // arguments of `drover join`, during Reinstall
 }
 
-// New boots the machines and starts their agents. It does not wait until nodes are ready: see WaitReady.
+// New boots the machines and starts their agents. Use WaitReady to wait until the nodes are ready.
 func New(o Options) (*Testbed, error) {
-	h := &Testbed{Options: o, Wire: &Wire{}, kernelWireGuard: sync.OnceValue(kernelHasWireGuard)}
+	tb := &Testbed{Options: o, Wire: &Wire{}, kernelWireGuard: sync.OnceValue(kernelHasWireGuard)}
 	if !o.Loopback {
 		w, err := OpenWire()
 		if err != nil {
 			return nil, err
 		}
-		h.Wire = w
+		tb.Wire = w
 	}
-	if _, err := h.AddCluster(o.Servers, o.Clients); err != nil {
-		return nil, errors.Join(err, h.Close())
+	if _, err := tb.AddCluster(o.Servers, o.Clients); err != nil {
+		return nil, errors.Join(err, tb.Close())
 	}
-	return h, nil
+	return tb, nil
 }
 
-// AddCluster boots the machines of another cluster on the same wire and starts their agents.
-func (h *Testbed) AddCluster(servers, clients int) ([]*Node, error) {
+// AddCluster boots the machines of another cluster on the same bridge and starts their agents.
+func (tb *Testbed) AddCluster(servers, clients int) ([]*Node, error) {
 	c := &cluster{}
 	for i := range servers + clients {
-		if err := h.addNode(c, i < servers); err != nil {
+		if err := tb.addNode(c, i < servers); err != nil {
 			return nil, err
 		}
 	}
 	for i, n := range c.nodes {
-		if h.Prepare != nil {
-			if err := h.Prepare(n); err != nil {
+		if tb.Prepare != nil {
+			if err := tb.Prepare(n); err != nil {
 				return nil, err
 			}
 		}
 		if err := n.StartAgent(); err != nil {
 			return nil, err
 		}
-		if i == 0 && !h.Open {
+		if i == 0 && !tb.Open {
 			if err := c.createCredentials(); err != nil {
 				return nil, n.withLog(err)
 			}
 		}
 	}
-	if h.Open {
+	if tb.Open {
 		return c.nodes, nil
 	}
 	return c.nodes, c.waitJoined()
 }
 
-func (h *Testbed) addNode(c *cluster, server bool) error {
-	name := fmt.Sprintf("m%d", len(h.Nodes)+1)
-	m, err := h.Wire.NewMachine(name, filepath.Join(h.Dir, name), h.HostContainerd != "")
+func (tb *Testbed) addNode(c *cluster, server bool) error {
+	name := fmt.Sprintf("m%d", len(tb.Nodes)+1)
+	m, err := tb.Wire.NewMachine(name, filepath.Join(tb.Dir, name), tb.HostContainerd != "")
 	if err != nil {
 		return err
 	}
-	n := &Node{Machine: m, Server: server, bed: h, cluster: c, base: firstPort}
-	if h.Loopback {
-		n.base += 10 * (len(h.Nodes) + 1)
+	n := &Node{Machine: m, Server: server, bed: tb, cluster: c, basePort: firstPort}
+	if tb.Loopback {
+		n.basePort += 10 * (len(tb.Nodes) + 1)
 		m.IP, m.local = net.IPv4(127, 0, 0, 1), newLocalMachine()
-		h.Wire.machines = append(h.Wire.machines, m)
+		tb.Wire.machines = append(tb.Wire.machines, m)
 	}
 	if err := n.connect(); err != nil {
 		return err
 	}
-	h.Nodes, c.nodes = append(h.Nodes, n), append(c.nodes, n)
+	tb.Nodes, c.nodes = append(tb.Nodes, n), append(c.nodes, n)
 	return n.Boot()
 }
 
-// Close powers every machine off and removes the bridge. The disks stay.
-func (h *Testbed) Close() error { return h.Wire.Close() }
+// Close powers off every machine and removes the bridge. It does not remove the disks.
+func (tb *Testbed) Close() error { return tb.Wire.Close() }
 
-// Keep lets the herd outlive this program.
-func (h *Testbed) Keep() error {
+// Detach lets the machines outlive this program.
+func (tb *Testbed) Detach() error {
 	var errs []error
-	for _, n := range h.Nodes {
+	for _, n := range tb.Nodes {
 		if n.InitPID() != 0 {
-			errs = append(errs, n.keep())
+			errs = append(errs, n.detach())
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// Addr is where the node's agent answers.
+// Addr returns the URL of the agent's API.
 func (n *Node) Addr() string {
-	if n.bed.Open || n.bed.Invited {
+	if n.bed.Open || n.bed.AllowAnonymous {
 		return "http://" + n.HostPort()
 	}
 	return "https://" + n.HostPort()
 }
 
-// HostPort is the same without the scheme.
-func (n *Node) HostPort() string { return fmt.Sprintf("%s:%d", n.IP, n.base) }
+// HostPort returns the host and port of the agent's API.
+func (n *Node) HostPort() string { return fmt.Sprintf("%s:%d", n.IP, n.basePort) }
 
-// works reports whether the machine runs work.
-func (n *Node) works() bool { return !n.Server || !n.bed.ServersOnly }
+// runsAllocs reports whether the node runs allocations.
+func (n *Node) runsAllocs() bool { return !n.Server || !n.bed.ServersOnly }
 
-// Move gives the machine another address. Its agent must be stopped, and told of the new one by starting it again.
+// Move assigns a new IP address to the machine. The agent must be stopped; it picks up the address when it is
+// restarted.
 func (n *Node) Move() error {
 	if err := n.Readdress(); err != nil {
 		return err
@@ -186,7 +188,7 @@ func (n *Node) Move() error {
 	return n.connect()
 }
 
-// StartAgent starts the machine's agent, and before it wireguard-go and its own containerd where it has them.
+// StartAgent starts the machine's agent. It first starts wireguard-go and containerd if the machine needs them.
 func (n *Node) StartAgent() error {
 	file := filepath.Join(n.Dir, "agent.hcl")
 	if err := os.WriteFile(file, []byte(n.config()), 0o644); err != nil {
@@ -196,25 +198,25 @@ func (n *Node) StartAgent() error {
 		return err
 	}
 	if n.bed.Containerd != "" {
-		if alive, _, err := n.Status(n.containerd); err != nil || n.containerd == 0 || !alive {
+		if alive, _, err := n.Status(n.containerdPID); err != nil || n.containerdPID == 0 || !alive {
 			if err := n.StartContainerd(); err != nil {
 				return err
 			}
 		}
 	}
 	args := slices.Concat([]string{cmp.Or(n.Binary, n.bed.Drover)}, n.command(), []string{"--config", file})
-	pid, err := n.Start("agent.log", []string{"DROVER_ALLOW_FILES=/"}, args...) // tests name images by file://
+	pid, err := n.Start("agent.log", []string{"DROVER_ALLOW_FILES=/"}, args...) // tests refer to images by file:// URLs
 	if err != nil {
 		return err
 	}
-	n.agent = pid
+	n.agentPID = pid
 	return nil
 }
 
-// ContainerdSocket is where the machine's own containerd of Options.Containerd listens, by the machine's paths.
+// ContainerdSocket is the socket of the daemon started for Options.Containerd, as seen from inside the machine.
 const ContainerdSocket = "/run/containerd/containerd.sock"
 
-// StartContainerd starts the machine's own containerd and waits until it takes connections.
+// StartContainerd starts the machine's own containerd and waits until it accepts connections.
 func (n *Node) StartContainerd() error {
 	root := filepath.Join(n.Dir, "containerd")
 	pid, err := n.Start("containerd.log", nil, n.bed.Containerd, "--root", root, "--state", "/run/containerd",
@@ -222,7 +224,7 @@ func (n *Node) StartContainerd() error {
 	if err != nil {
 		return err
 	}
-	n.containerd = pid
+	n.containerdPID = pid
 	_, err = waitfor.True(context.Background(), 30*time.Second, 10*time.Millisecond, func(context.Context) error {
 		c, err := net.Dial("unix", n.Path(ContainerdSocket))
 		if err != nil {
@@ -233,34 +235,34 @@ func (n *Node) StartContainerd() error {
 	return err
 }
 
-// KillContainerd kills the machine's own containerd -9 and waits until its process is gone.
+// KillContainerd sends SIGKILL to the machine's own containerd and waits for it to exit.
 func (n *Node) KillContainerd(ctx context.Context) error {
-	if err := n.Signal(n.containerd, syscall.SIGKILL); err != nil {
+	if err := n.Signal(n.containerdPID, syscall.SIGKILL); err != nil {
 		return err
 	}
-	_, err := n.end(ctx, n.containerd, 5*time.Second)
+	_, err := n.waitExit(ctx, n.containerdPID, 5*time.Second)
 	return err
 }
 
-// SignalAgent sends the agent a signal; a killed agent is started again with StartAgent.
-func (n *Node) SignalAgent(sig syscall.Signal) error { return n.Signal(n.agent, sig) }
+// SignalAgent sends a signal to the agent. Use StartAgent to restart an agent that has exited.
+func (n *Node) SignalAgent(sig syscall.Signal) error { return n.Signal(n.agentPID, sig) }
 
-// AgentAlive reports whether the agent's process is there.
+// AgentAlive reports whether the agent's process is running.
 func (n *Node) AgentAlive() bool {
-	alive, _, err := n.Status(n.agent)
+	alive, _, err := n.Status(n.agentPID)
 	return err == nil && alive
 }
 
-// KillAgent kills the agent -9 and waits until its process is gone.
+// KillAgent sends SIGKILL to the agent and waits for it to exit.
 func (n *Node) KillAgent(ctx context.Context) error {
 	if err := n.SignalAgent(syscall.SIGKILL); err != nil {
 		return err
 	}
-	_, err := n.AgentEnd(ctx, 5*time.Second)
+	_, err := n.WaitAgentExit(ctx, 5*time.Second)
 	return err
 }
 
-// Drover runs the command line on the wire, asking this node's agent, and returns its output.
+// Drover runs the CLI on the host against this node's agent and returns its combined output.
 func (n *Node) Drover(ctx context.Context, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, n.bed.Drover, args...)
 	cmd.Env = append(os.Environ(), n.Env()...)
@@ -268,28 +270,28 @@ func (n *Node) Drover(ctx context.Context, args ...string) (string, error) {
 	return string(out), err
 }
 
-// AgentEnd waits until the agent's process has ended, and returns its exit code.
-func (n *Node) AgentEnd(ctx context.Context, timeout time.Duration) (code int, err error) {
-	return n.end(ctx, n.agent, timeout)
+// WaitAgentExit waits for the agent to exit and returns its exit code.
+func (n *Node) WaitAgentExit(ctx context.Context, timeout time.Duration) (code int, err error) {
+	return n.waitExit(ctx, n.agentPID, timeout)
 }
 
-// end waits until a process that was started on the machine has ended.
-func (n *Node) end(ctx context.Context, pid int, timeout time.Duration) (code int, err error) {
+// waitExit waits for a process that was started on the machine to exit and returns its exit code.
+func (n *Node) waitExit(ctx context.Context, pid int, timeout time.Duration) (code int, err error) {
 	_, err = waitfor.True(ctx, timeout, time.Millisecond, func(context.Context) error {
 		alive, c, err := n.Status(pid)
 		code = c
 		if err == nil && alive {
-			err = fmt.Errorf("process %d of %s is still there", pid, n.Name)
+			err = fmt.Errorf("process %d on %s is still running", pid, n.Name)
 		}
 		return err
 	})
 	return code, err
 }
 
-// Up are the nodes whose machine is on.
-func (h *Testbed) Up() []*Node {
+// RunningNodes returns the nodes whose machine is on and whose agent is running.
+func (tb *Testbed) RunningNodes() []*Node {
 	var up []*Node
-	for _, n := range h.Nodes {
+	for _, n := range tb.Nodes {
 		if n.InitPID() != 0 && n.AgentAlive() {
 			up = append(up, n)
 		}
@@ -297,15 +299,15 @@ func (h *Testbed) Up() []*Node {
 	return up
 }
 
-// WaitReady waits until there is a leader and every machine that is on is a ready node.
-func (h *Testbed) WaitReady(ctx context.Context, timeout time.Duration) (time.Duration, error) {
-	return h.WaitReadyAt(ctx, timeout, h.Nodes)
+// WaitReady waits until the cluster has a leader and every running node is ready. It returns how long that took.
+func (tb *Testbed) WaitReady(ctx context.Context, timeout time.Duration) (time.Duration, error) {
+	return tb.WaitNodesReady(ctx, timeout, tb.Nodes)
 }
 
-// WaitReadyAt is WaitReady for the nodes of one cluster.
-func (h *Testbed) WaitReadyAt(ctx context.Context, timeout time.Duration, of []*Node) (time.Duration, error) {
+// WaitNodesReady is like WaitReady for the given nodes, which must belong to one cluster.
+func (tb *Testbed) WaitNodesReady(ctx context.Context, timeout time.Duration, members []*Node) (time.Duration, error) {
 	return waitfor.True(ctx, timeout, 20*time.Millisecond, func(ctx context.Context) error {
-		up := slices.DeleteFunc(h.Up(), func(n *Node) bool { return !slices.Contains(of, n) })
+		up := slices.DeleteFunc(tb.RunningNodes(), func(n *Node) bool { return !slices.Contains(members, n) })
 		if len(up) == 0 {
 			return errors.New("no agent is running")
 		}
@@ -318,7 +320,7 @@ func (h *Testbed) WaitReadyAt(ctx context.Context, timeout time.Duration, of []*
 			ready[x.Name] = x.Status == "ready"
 		}
 		for _, n := range up {
-			if n.works() && !ready[n.Name] {
+			if n.runsAllocs() && !ready[n.Name] {
 				return fmt.Errorf("node %s is not ready", n.Name)
 			}
 		}
@@ -326,17 +328,17 @@ func (h *Testbed) WaitReadyAt(ctx context.Context, timeout time.Duration, of []*
 	})
 }
 
-// Leader is the node whose agent leads.
-func (h *Testbed) Leader(ctx context.Context) (*Node, error) {
-	for _, n := range h.Up() {
+// Leader returns the node whose agent is the Raft leader.
+func (tb *Testbed) Leader(ctx context.Context) (*Node, error) {
+	for _, n := range tb.RunningNodes() {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		addr, err := n.API.StatusLeader(ctx)
 		cancel()
 		if err != nil || addr == "" {
 			continue
 		}
-		for _, l := range h.Nodes {
-			if addr == fmt.Sprintf("%s:%d", l.IP, l.base+1) && l.AgentAlive() {
+		for _, l := range tb.Nodes {
+			if addr == fmt.Sprintf("%s:%d", l.IP, l.basePort+1) && l.AgentAlive() {
 				return l, nil
 			}
 		}

@@ -17,14 +17,14 @@ import (
 
 func TestMain(m *testing.M) {
 	if err := Main(true); err != nil {
-		fmt.Println("namespaces:", err) // the tests skip by name
+		fmt.Println("namespaces:", err) // tests that need namespaces skip themselves
 	}
 	os.Exit(m.Run())
 }
 
-func TestMachineLivesDiesAndReboots(t *testing.T) {
+func TestMachineLifecycle(t *testing.T) {
 	if !Inside() {
-		t.Skip("needs the right to make network namespaces (root, or user namespaces)")
+		t.Skip("requires permission to create network namespaces (root or user namespaces)")
 	}
 	hello := filepath.Join(t.TempDir(), "hello")
 	build := exec.Command("go", "build", "-o", hello, "../../examples/hello")
@@ -49,14 +49,14 @@ func TestMachineLivesDiesAndReboots(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	answers := func(context.Context) error {
+	dial := func(context.Context) error {
 		c, err := net.DialTimeout("tcp", addr, 200*time.Millisecond)
 		if err != nil {
 			return err
 		}
 		return c.Close()
 	}
-	if _, err := waitfor.True(t.Context(), 30*time.Second, 10*time.Millisecond, answers); err != nil {
+	if _, err := waitfor.True(t.Context(), 30*time.Second, 10*time.Millisecond, dial); err != nil {
 		t.Fatal(err)
 	}
 	if got := len(Named(m.Processes(), "hello")); got != 1 {
@@ -65,13 +65,13 @@ func TestMachineLivesDiesAndReboots(t *testing.T) {
 	if err := m.CutLink(); err != nil {
 		t.Fatal(err)
 	}
-	if err := answers(t.Context()); err == nil {
-		t.Error("answers through a cut link")
+	if err := dial(t.Context()); err == nil {
+		t.Error("connected through a cut link")
 	}
 	if err := m.HealLink(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := waitfor.True(t.Context(), 30*time.Second, 10*time.Millisecond, answers); err != nil {
+	if _, err := waitfor.True(t.Context(), 30*time.Second, 10*time.Millisecond, dial); err != nil {
 		t.Fatal("after healing:", err)
 	}
 	if err := m.Signal(pid, syscall.SIGKILL); err != nil {

@@ -23,26 +23,27 @@ import (
 	"github.com/drover-io/drover/runtime/containerd"
 )
 
-// Destroy powers every machine off and removes what the kernel and a shared containerd keep of them beside their
-// disks: a real machine takes its control groups and mounts along when it dies, one made of namespaces does not.
-func (h *Testbed) Destroy() error {
+// Destroy powers off every machine and removes what the machines leave in the kernel and in a shared containerd. Unlike
+// a real machine, a simulated one does not lose its cgroups and mounts when it is powered off. Destroy does not remove
+// the disks.
+func (tb *Testbed) Destroy() error {
 	var errs []error
-	for _, n := range h.Nodes {
-		errs = append(errs, n.rememberID())
+	for _, n := range tb.Nodes {
+		errs = append(errs, n.saveNodeID())
 	}
-	if h.HostContainerd != "" {
-		errs = append(errs, h.removeContainers())
+	if tb.HostContainerd != "" {
+		errs = append(errs, tb.removeContainers())
 	}
-	errs = append(errs, h.Close(), RemoveTraces(h.Dir))
+	errs = append(errs, tb.Close(), RemoveTraces(tb.Dir))
 	return errors.Join(errs...)
 }
 
 // removeContainers removes the machines' containers from the host's daemon.
-func (h *Testbed) removeContainers() error {
+func (tb *Testbed) removeContainers() error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	for _, id := range nodeIDs(h.Dir) {
-		d, err := containerd.Open(containerd.Config{Address: h.HostContainerd, NodeID: id, DataDir: h.Dir})
+	for _, id := range nodeIDs(tb.Dir) {
+		d, err := containerd.Open(containerd.Config{Address: tb.HostContainerd, NodeID: id, DataDir: tb.Dir})
 		if err != nil {
 			return err
 		}
@@ -59,24 +60,25 @@ func (h *Testbed) removeContainers() error {
 			return err
 		}
 	}
-	return h.removeImages(ctx)
+	return tb.removeImages(ctx)
 }
 
 const (
 	containerdNamespace = "drover"
-	fileImages          = "drover.local/file:sha256-" // what the driver calls the image of a file, before its hash
+	// the driver names an image from a file by this prefix and its hash
+	fileImages = "drover.local/file:sha256-"
 )
 
-// removeImages removes from the host's daemon the images of the herd's archives, and Drover's namespace when it is
-// empty then.
-func (h *Testbed) removeImages(ctx context.Context) error {
-	c, err := client.New(h.HostContainerd)
+// removeImages removes the images of the testbed's archives from the host's daemon, and Drover's namespace if that
+// leaves it empty.
+func (tb *Testbed) removeImages(ctx context.Context) error {
+	c, err := client.New(tb.HostContainerd)
 	if err != nil {
 		return err
 	}
 	defer closeAll(c)
 	ctx = namespaces.WithNamespace(ctx, containerdNamespace)
-	archives, err := filepath.Glob(filepath.Join(h.Dir, "*.tar"))
+	archives, err := filepath.Glob(filepath.Join(tb.Dir, "*.tar"))
 	if err != nil {
 		return err
 	}
@@ -92,27 +94,28 @@ func (h *Testbed) removeImages(ctx context.Context) error {
 		}
 	}
 	err = c.NamespaceService().Delete(ctx, containerdNamespace)
-	if errdefs.IsNotFound(err) || errdefs.IsFailedPrecondition(err) { // somebody else's containers and images are in it
+	if errdefs.IsNotFound(err) || errdefs.IsFailedPrecondition(err) { // the namespace holds other containers or images
 		return nil
 	}
 	return err
 }
 
-// rememberID copies the agent's ID to where it is found when the machine is off: its data directory may be on a mount
-// of its own.
-func (n *Node) rememberID() error {
+// saveNodeID copies the node ID to a file that is readable while the machine is off, because the data directory may be
+// a separate mount.
+func (n *Node) saveNodeID() error {
 	if n.InitPID() == 0 {
 		return nil
 	}
 	id, err := os.ReadFile(n.Path(filepath.Join(n.Dir, "data", "node-id")))
 	if err != nil {
-		return nil // it never had one
+		return nil // the agent never created an ID
 	}
 	seen := filepath.Join(n.Dir, "seen")
 	return errors.Join(os.MkdirAll(seen, 0o755), os.WriteFile(filepath.Join(seen, "node-id"), id, 0o644))
 }
 
-// nodeIDs are the IDs of the agents whose disks are below dir, those of data directories that were put aside too.
+// nodeIDs returns the IDs of the nodes whose disks are below dir, including those in data directories that were moved
+// aside.
 func nodeIDs(dir string) []string {
 	files, err := filepath.Glob(filepath.Join(dir, "*", "*", "node-id"))
 	if err != nil {
@@ -127,14 +130,14 @@ func nodeIDs(dir string) []string {
 	return ids
 }
 
-// RemoveTraces removes the processes, control groups and mounts of the machines whose disks are below dir.
+// RemoveTraces removes the processes, cgroups and mounts of the machines whose disks are below dir.
 func RemoveTraces(dir string) error {
-	for _, p := range traceProcesses(dir) {
+	for _, p := range findProcesses(dir) {
 		if err := syscall.Kill(p.PID, syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
-			return fmt.Errorf("end process %d: %w", p.PID, err)
+			return fmt.Errorf("kill process %d: %w", p.PID, err)
 		}
 	}
-	for _, m := range traceMounts(dir) {
+	for _, m := range findMounts(dir) {
 		if err := syscall.Unmount(m, syscall.MNT_DETACH); err != nil && !errors.Is(err, syscall.EINVAL) &&
 			!errors.Is(err, syscall.ENOENT) {
 			return fmt.Errorf("unmount %s: %w", m, err)
@@ -145,11 +148,11 @@ func RemoveTraces(dir string) error {
 	}
 	deadline := time.Now().Add(10 * time.Second)
 	for {
-		left := traceCgroups(dir)
+		left := findCgroups(dir)
 		for _, c := range left {
-			// The kernel refuses while a killed process is still on its way out.
+			// Removal fails while a killed process is still exiting.
 			if err := os.Remove(c); err != nil && !errors.Is(err, fs.ErrNotExist) && time.Now().After(deadline) {
-				return fmt.Errorf("remove control group %s: %w", c, err)
+				return fmt.Errorf("remove cgroup %s: %w", c, err)
 			}
 		}
 		if len(left) == 0 {
@@ -171,7 +174,7 @@ func removePodNetworks(dir string) error {
 		for _, path := range paths {
 			_ = syscall.Unmount(path, syscall.MNT_DETACH) // if it stays mounted, removing it fails
 			if err := os.Remove(path); err != nil {
-				return fmt.Errorf("remove the network of an allocation: %w", err)
+				return fmt.Errorf("remove an allocation's network namespace: %w", err)
 			}
 		}
 		removeEmpty(filepath.Join(podsDir, id))
@@ -179,7 +182,7 @@ func removePodNetworks(dir string) error {
 	return nil
 }
 
-// removeEmpty removes directories that nothing is in any more.
+// removeEmpty removes the empty directories that match the patterns.
 func removeEmpty(patterns ...string) {
 	for _, p := range patterns {
 		dirs, err := filepath.Glob(p)
@@ -187,28 +190,29 @@ func removeEmpty(patterns ...string) {
 			continue
 		}
 		for _, d := range dirs {
-			_ = os.Remove(d) // another herd's are in it: it stays
+			_ = os.Remove(d) // fails while another testbed uses the directory
 		}
 	}
 }
 
-// Leftovers lists what is still there of the herd, beside its disks.
-func (h *Testbed) Leftovers() []string {
+// Leftovers returns descriptions of the testbed's remaining processes, mounts and cgroups.
+func (tb *Testbed) Leftovers() []string {
 	var out []string
-	for _, p := range traceProcesses(h.Dir) {
+	for _, p := range findProcesses(tb.Dir) {
 		out = append(out, fmt.Sprintf("process %d: %s", p.PID, strings.Join(p.Args, " ")))
 	}
-	for _, m := range traceMounts(h.Dir) {
+	for _, m := range findMounts(tb.Dir) {
 		out = append(out, "mount "+m)
 	}
-	for _, c := range traceCgroups(h.Dir) {
-		out = append(out, "control group "+c)
+	for _, c := range findCgroups(tb.Dir) {
+		out = append(out, "cgroup "+c)
 	}
 	return out
 }
 
-// traceProcesses are the processes, this one left out, whose command line or environment names a file below dir.
-func traceProcesses(dir string) []Process {
+// findProcesses returns the processes, other than this one and its parent, whose command line or environment refers to
+// a file below dir.
+func findProcesses(dir string) []Process {
 	var out []Process
 	for _, pid := range pids() {
 		if pid == os.Getpid() || pid == os.Getppid() {
@@ -232,8 +236,8 @@ func traceProcesses(dir string) []Process {
 	return out
 }
 
-// traceMounts are the mount points below dir, the deepest first.
-func traceMounts(dir string) []string {
+// findMounts returns the mount points below dir, deepest first.
+func findMounts(dir string) []string {
 	data, err := os.ReadFile("/proc/self/mounts")
 	if err != nil {
 		return nil
@@ -248,8 +252,8 @@ func traceMounts(dir string) []string {
 	return out
 }
 
-// traceCgroups are the control groups of the nodes whose disks are below dir, the deepest first.
-func traceCgroups(dir string) []string {
+// findCgroups returns the cgroups of the nodes whose disks are below dir, deepest first.
+func findCgroups(dir string) []string {
 	ids := nodeIDs(dir)
 	var out []string
 	for _, pattern := range []string{"/sys/fs/cgroup/*/drover/*", "/sys/fs/cgroup/drover/*"} {
@@ -265,7 +269,7 @@ func traceCgroups(dir string) []string {
 				if err == nil && d.IsDir() {
 					out = append(out, path)
 				}
-				return nil // a group that has gone meanwhile is what is wanted
+				return nil // a cgroup that has disappeared needs no removal
 			})
 		}
 	}

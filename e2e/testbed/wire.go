@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -12,11 +13,11 @@ import (
 
 const (
 	prefixBits = 24
-	mostWires  = 200 // at once, in one program
+	maxWires   = 200 // open at the same time in one program
 )
 
-// Wire is the bridge that the machines hang on. It lives in the network namespace of the program, beside those of the
-// program's other herds.
+// Wire is the network bridge that connects the machines. It is in the program's network namespace, alongside the
+// bridges of the program's other testbeds.
 type Wire struct {
 	number   byte
 	bridge   netlink.Link
@@ -24,11 +25,11 @@ type Wire struct {
 	last     byte
 }
 
-// HostIP is the program's own address on the bridge.
+// HostIP returns the program's own address on the bridge.
 func (w *Wire) HostIP() net.IP { return net.IPv4(10, 30, w.number, 254) }
 
-// OpenWire makes the bridge. It refuses to touch the host's own network: Main must have put the program into a
-// namespace.
+// OpenWire creates a bridge. To leave the host's network untouched, it fails unless Main has moved the program into a
+// separate namespace.
 func OpenWire() (*Wire, error) {
 	if !Inside() {
 		return nil, fmt.Errorf("%w: the program is not inside its own network namespace", ErrNoNamespaces)
@@ -43,11 +44,11 @@ func OpenWire() (*Wire, error) {
 	w := &Wire{}
 	br, err := w.addBridge()
 	if err != nil {
-		return nil, fmt.Errorf("make bridge: %w", err)
+		return nil, fmt.Errorf("create bridge: %w", err)
 	}
 	addr := &netlink.Addr{IPNet: &net.IPNet{IP: w.HostIP(), Mask: net.CIDRMask(prefixBits, 32)}}
 	if err := netlink.AddrAdd(br, addr); err != nil {
-		return nil, fmt.Errorf("give the bridge its address: %w", err)
+		return nil, fmt.Errorf("assign the bridge's address: %w", err)
 	}
 	if err := netlink.LinkSetUp(br); err != nil {
 		return nil, fmt.Errorf("set up bridge: %w", err)
@@ -56,19 +57,19 @@ func OpenWire() (*Wire, error) {
 	return w, nil
 }
 
-// addBridge makes a bridge with the first number that no other one has: the kernel knows which.
+// addBridge creates a bridge with the lowest unused number.
 func (w *Wire) addBridge() (*netlink.Bridge, error) {
 	for {
-		br := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: fmt.Sprintf("herd%d", w.number)}}
+		br := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: fmt.Sprintf("testbed%d", w.number)}}
 		err := netlink.LinkAdd(br)
-		if !errors.Is(err, fs.ErrExist) || w.number == mostWires {
+		if !errors.Is(err, fs.ErrExist) || w.number == maxWires {
 			return br, err
 		}
 		w.number++
 	}
 }
 
-// Close powers every machine off and removes the bridge. Doing it again does nothing.
+// Close powers off every machine and removes the bridge. It is idempotent.
 func (w *Wire) Close() error {
 	var first error
 	for _, m := range w.machines {
@@ -86,11 +87,11 @@ func (w *Wire) Close() error {
 	return first
 }
 
-// Used is the processor time of everything that ran on the machines, until each was last powered off.
-func (w *Wire) Used() (sum time.Duration) {
+// CPUTime returns the total CPU time that the machines used until each was last powered off.
+func (w *Wire) CPUTime() (sum time.Duration) {
 	for _, m := range w.machines {
 		m.mu.Lock()
-		sum += m.used
+		sum += m.cpuTime
 		m.mu.Unlock()
 	}
 	return sum
@@ -103,31 +104,23 @@ func (w *Wire) nextIP() net.IP {
 
 func linkName(m *Machine) string { return fmt.Sprintf("w%dm%d", m.wire.number, m.number) }
 
-// plug makes the veth pair of a machine: one end on the bridge, the other eth0 inside.
-func (w *Wire) plug(m *Machine, pid int) error {
-	if old, err := netlink.LinkByName(linkName(m)); err == nil { // the last boot's, still being torn down by the kernel
-		_ = netlink.LinkDel(old) // gone already when this fails; LinkAdd below would say so
+// attach creates a machine's veth pair, with one end on the bridge and the other as eth0 inside the machine.
+func (w *Wire) attach(m *Machine, pid int) error {
+	// the kernel is still removing the previous boot's link
+	if old, err := netlink.LinkByName(linkName(m)); err == nil {
+		_ = netlink.LinkDel(old) // if the link remains, LinkAdd reports it
 	}
 	veth := &netlink.Veth{
 		LinkAttrs: netlink.LinkAttrs{Name: linkName(m), MasterIndex: w.bridge.Attrs().Index, Flags: net.FlagUp},
 		PeerName:  "eth0", PeerNamespace: netlink.NsPid(pid),
 	}
 	if err := netlink.LinkAdd(veth); err != nil {
-		return fmt.Errorf("make link: %w", err)
+		return fmt.Errorf("create link: %w", err)
 	}
-	if !contains(w.machines, m) {
+	if !slices.Contains(w.machines, m) {
 		w.machines = append(w.machines, m)
 	}
 	return configure(pid, m.IP, w.HostIP())
-}
-
-func contains(ms []*Machine, m *Machine) bool {
-	for _, x := range ms {
-		if x == m {
-			return true
-		}
-	}
-	return false
 }
 
 func (w *Wire) setLink(m *Machine, up bool) error {

@@ -16,20 +16,20 @@ import (
 )
 
 const (
-	// WireGuardLink is the link that agents encrypt with.
+	// WireGuardLink is the name of the link that encrypts the pod network.
 	WireGuardLink    = "drover1"
 	wireGuardProgram = "wireguard-go"
 	wireGuardSocket  = "/run/wireguard/" + WireGuardLink + ".sock"
 )
 
-// CheckEncryption returns why the herd's machines cannot encrypt the pod network, or nil if they can.
-func (h *Testbed) CheckEncryption() error {
+// CheckEncryption returns an error if the machines cannot encrypt the pod network.
+func (tb *Testbed) CheckEncryption() error {
 	switch {
-	case h.Open || h.Loopback:
-		return errors.New("only secure clusters on machines of their own encrypt")
-	case h.kernelWireGuard():
+	case tb.Open || tb.Loopback:
+		return errors.New("encryption requires a secure cluster on separate machines")
+	case tb.kernelWireGuard():
 		return nil
-	case h.NoWireGuardGo || h.HostContainerd != "": // machines that share /run would share its socket
+	case tb.NoWireGuardGo || tb.HostContainerd != "": // machines that share /run would share the socket of wireguard-go
 		return errors.New("the kernel has no WireGuard")
 	}
 	if _, err := exec.LookPath(wireGuardProgram); err != nil {
@@ -42,18 +42,18 @@ func (h *Testbed) CheckEncryption() error {
 	return tun.Close()
 }
 
-// kernelHasWireGuard creates a link in the program's own network namespace to find out.
+// kernelHasWireGuard reports whether a WireGuard link can be created in the program's network namespace.
 func kernelHasWireGuard() bool {
-	link := &netlink.Wireguard{LinkAttrs: netlink.LinkAttrs{Name: "herd-wg"}}
+	link := &netlink.Wireguard{LinkAttrs: netlink.LinkAttrs{Name: "testbed-wg"}}
 	err := netlink.LinkAdd(link)
 	if err == nil {
-		_ = netlink.LinkDel(link) // it carries nothing, and goes with the namespace
+		_ = netlink.LinkDel(link) // the link is unused, and is removed with the namespace at the latest
 	}
-	return err == nil || errors.Is(err, syscall.EEXIST) // another herd is finding out
+	return err == nil || errors.Is(err, syscall.EEXIST) // another testbed is running the same check
 }
 
-// StartWireGuard starts wireguard-go on the machine, unless it runs or the kernel has WireGuard. Like the kernel's
-// link, it outlives the agent and ends with the machine.
+// StartWireGuard starts wireguard-go on the machine, unless it is running or the kernel has WireGuard. Like the
+// kernel's link, it outlives the agent and stops with the machine.
 func (n *Node) StartWireGuard() error {
 	if n.bed.CheckEncryption() != nil || n.bed.kernelWireGuard() ||
 		len(Named(n.Processes(), wireGuardProgram)) > 0 {
@@ -62,7 +62,7 @@ func (n *Node) StartWireGuard() error {
 	if _, err := n.Start("wireguard.log", nil, wireGuardProgram, "--foreground", WireGuardLink); err != nil {
 		return err
 	}
-	_, err := waitfor.True(context.Background(), joinWithin, 10*time.Millisecond, func(context.Context) error {
+	_, err := waitfor.True(context.Background(), joinTimeout, 10*time.Millisecond, func(context.Context) error {
 		c, err := net.Dial("unix", n.Path(wireGuardSocket))
 		if err != nil {
 			return err
@@ -72,7 +72,8 @@ func (n *Node) StartWireGuard() error {
 	if err != nil {
 		return fmt.Errorf("start %s on %s: %w", wireGuardProgram, n.Name, err)
 	}
-	return Within(n.Network(), func() error { // it notices that with a delay, which the agent's handshakes would miss
+	// wireguard-go notices this late, so do it before the agent's first handshakes
+	return InNetNS(n.NetNS(), func() error {
 		return netlink.LinkSetUp(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: WireGuardLink}})
 	})
 }

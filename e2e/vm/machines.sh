@@ -1,5 +1,5 @@
-# Debian virtual machines under qemu, for the scripts in this directory. They are on a bridge in a network namespace of
-# their own, which has no route to anything else. KVM is used if the host has it; emulation is about ten times slower.
+# Debian virtual machines under qemu, for the scripts in this directory. They are on a bridge in a separate network
+# namespace with no outside route. KVM is used if the host has it; emulation is about ten times slower.
 #
 # The caller sets $work, a directory for disks and logs, and $cache, where the image is kept between runs.
 
@@ -89,18 +89,18 @@ await_boot() {
   local deadline=$((SECONDS + 900)) id
   until id=$(boot_id "$1") && [ "$id" != "$2" ]; do
     if [ $SECONDS -gt $deadline ]; then
-      echo "$1 does not boot; see $work/$1.console" >&2
+      echo "$1 did not boot; see $work/$1.console" >&2
       return 1
     fi
-    remote ssh -O exit "root@$(address "$1")" 2>/dev/null || : # the connection may be of the last boot
+    remote ssh -O exit "root@$(address "$1")" 2>/dev/null || : # the connection may be from the previous boot
     sleep 2
   done
-  on "$1" systemctl is-system-running --wait >/dev/null || : # the checks say which unit has failed
+  on "$1" systemctl is-system-running --wait >/dev/null || : # later checks report which unit has failed
 }
 
 reboot_machine() {
   local id
   id=$(boot_id "$1")
-  on "$1" systemctl reboot || : # the connection may end first
+  on "$1" systemctl reboot || : # the connection may close first
   await_boot "$1" "$id"
 }

@@ -5,7 +5,7 @@ fail() {
   return 1
 }
 
-# want WHAT GOT WANTED compares two texts.
+# want WHAT GOT WANTED compares two strings.
 want() { [ "$2" = "$3" ] || fail "$1: got '$2', want '$3'"; }
 
 # eventually COMMAND... repeats a command until it succeeds, for up to five minutes.
@@ -29,7 +29,7 @@ healthy() { on m1 drover health; }
 nodes_ready() { [ "$(on m1 drover node status | grep -c ' ready')" = "$1" ]; }
 probe_pids() { on "$1" pgrep -x probe; }
 
-# request SERVICE PATH is a command that sends a request from a node to a service, by its DNS name.
+# request SERVICE PATH prints a command that sends a request from a node to the address of a service.
 request() { echo "curl -fsS -m 20 http://$(service_address "$1"):8080/$2"; }
 
 service_address() {

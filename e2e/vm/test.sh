@@ -38,13 +38,13 @@ finish() {
   stop_machines
 }
 
-# step DESCRIPTION FUNCTION runs a function of steps.sh, which ends the test if one of its commands fails.
+# step DESCRIPTION FUNCTION runs a function of steps.sh, and fails the test if one of its commands fails.
 step() {
-  local began=$SECONDS
+  local start=$SECONDS
   printf '%-84s ' "$1"
   echo "=== $1" >>"$work/steps.log"
   "${@:2}" >>"$work/steps.log" 2>&1
-  echo "ok $((SECONDS - began))s"
+  echo "ok $((SECONDS - start))s"
 }
 
 if [ "$(id -u)" != 0 ]; then
@@ -66,12 +66,12 @@ step "a cluster of $released runs a job" install_released
 step "the upgrade keeps its container running" upgrade
 step "the agent logs to the journal, without the invitation" journal
 step "pod traffic is encrypted" encrypted
-step "it is still encrypted after systemctl stop, start and restart; the container runs on" restart_agents
+step "it is still encrypted after systemctl stop, start and restart; the container survives" restart_agents
 step "it is still encrypted after a restart of systemd-networkd and with its link deleted" restart_networkd
 step "cgroup v2 enforces a memory limit" limits
 step "containers are confined by AppArmor" apparmor
 step "a reboot lets a task save for 8 s, and no request to its service fails" reboot_worker
-step "so does a reboot with a stopped agent and Debian's containerd" reboot_server
+step "a reboot with a stopped agent and Debian's containerd also lets a task save" reboot_server
 step "node remove and uninstall leave nothing on m2" uninstall_worker
 step "a new installation joins behind ufw, with the commands that it prints" join_behind_firewall
 step "uninstall leaves nothing on m1" uninstall_server

@@ -1,2 +1,3 @@
-// Command make has the binary of a release, named by its commit, write the data of package released. It needs root.
+// Command make runs a released binary, named by its commit, to write the test data of package released. It requires
+// root.
 package main

@@ -28,16 +28,16 @@ func main() {
 	}
 }
 
-// start builds the binary before it enters the herd's network, which reaches nobody.
+// start builds the binary before entering the testbed's network namespace, which has no external connectivity.
 func start() error {
 	if err := testbed.Main(false); err != nil {
 		return err
 	}
 	if len(os.Args) != 2 || os.Args[1] != released.Level2 && os.Args[1] != released.Level3 {
-		return fmt.Errorf("name the release: %s or %s", released.Level2, released.Level3)
+		return fmt.Errorf("specify the release: %s or %s", released.Level2, released.Level3)
 	}
 	commit := os.Args[1]
-	ctx, cancel := testbed.Interruptible()
+	ctx, cancel := testbed.SignalContext()
 	defer cancel()
 	binary, err := released.Binary(ctx, "bin", commit)
 	if err != nil {
@@ -55,55 +55,55 @@ func run(ctx context.Context, commit, binary string) error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	h, err := testbed.New(testbed.Options{
+	bed, err := testbed.New(testbed.Options{
 		Dir: dir, Drover: binary, Servers: 1, Clients: 1, ServersOnly: true, Driver: testbed.DriverContainerd,
 		Open: commit == released.Level2,
 	})
 	if err != nil {
 		return err
 	}
-	m := maker{ctx: ctx, commit: commit, dir: dir, kept: filepath.Join(dir, "kept"),
-		server: h.Nodes[0], client: h.Nodes[1]}
-	_, err = h.WaitReady(ctx, time.Minute)
+	m := maker{ctx: ctx, commit: commit, dir: dir, staging: filepath.Join(dir, "kept"),
+		server: bed.Nodes[0], client: bed.Nodes[1]}
+	_, err = bed.WaitReady(ctx, time.Minute)
 	if err == nil {
 		err = m.make()
 	}
-	return errors.Join(err, h.Destroy())
+	return errors.Join(err, bed.Destroy())
 }
 
-// maker is a small cluster of released agents.
+// maker drives a small cluster of released agents.
 type maker struct {
 	ctx            context.Context
 	commit         string
-	dir, kept      string // kept becomes the archive
+	dir, staging   string // staging becomes the archive
 	server, client *testbed.Node
 }
 
 func (m *maker) make() error {
-	kept, fill := m.kept, m.fillSecure
+	staging, fill := m.staging, m.fillSecure
 	if m.commit == released.Level2 {
 		fill = m.fill
 	}
-	// As the machine sees it, with the tasks' secrets directories, which are mounts.
+	// Use the machine's view, which includes the tasks' secrets directories. Those are mounts.
 	data := func(n *testbed.Node) string { return n.Path(filepath.Join(n.Dir, "data")) }
 	for _, step := range []func() error{
-		func() error { return os.Mkdir(kept, 0o755) },
+		func() error { return os.Mkdir(staging, 0o755) },
 		fill,
-		func() error { return m.server.KillAgent(m.ctx) }, // within a moment of the last write: it is in raft.wal only
+		func() error { return m.server.KillAgent(m.ctx) }, // right after the last write, which is then only in raft.wal
 		func() error { return m.client.KillAgent(m.ctx) },
-		func() error { return keep(data(m.server), filepath.Join(kept, "server")) },
-		func() error { return keep(data(m.client), filepath.Join(kept, "client")) },
+		func() error { return copyDataDir(data(m.server), filepath.Join(staging, "server")) },
+		func() error { return copyDataDir(data(m.client), filepath.Join(staging, "client")) },
 		m.server.StartAgent,
-		func() error { return m.record(kept) },
+		func() error { return m.record(staging) },
 	} {
 		if err := step(); err != nil {
 			return err
 		}
 	}
-	return pack(kept, filepath.Join(testdata, m.commit+".tar.gz"))
+	return pack(staging, filepath.Join(testdata, m.commit+".tar.gz"))
 }
 
-// drover runs a command line of the released binary; it may end with one of the codes.
+// drover runs a command of the released binary. The given exit codes are not errors.
 func (m *maker) drover(line string, codes ...int) error {
 	fmt.Println("$ drover", line)
 	args := strings.Fields(strings.ReplaceAll(line, "JOBS", filepath.Join(testdata, "jobs")))
@@ -119,7 +119,7 @@ func (m *maker) drover(line string, codes ...int) error {
 	return err
 }
 
-// fill gives the cluster some of everything.
+// fill creates objects of every kind in the cluster.
 func (m *maker) fill() error {
 	hello, err := image.Build("bin/hello", image.Config{})
 	if err != nil {
@@ -150,7 +150,7 @@ func (m *maker) fill() error {
 		}
 	}
 	for _, id := range []string{"halted", "forgotten", "late"} {
-		if err := m.small(id); err != nil {
+		if err := m.runSleepJob(id); err != nil {
 			return err
 		}
 		if id == "late" {
@@ -167,8 +167,8 @@ func (m *maker) fill() error {
 	return nil
 }
 
-// small runs a job of one process.
-func (m *maker) small(id string) error {
+// runSleepJob runs a job with a single process.
+func (m *maker) runSleepJob(id string) error {
 	path := filepath.Join(m.dir, id+".hcl")
 	text := fmt.Sprintf(`job %q {
   group "g" {
@@ -192,38 +192,39 @@ func (m *maker) small(id string) error {
 	return m.drover("job run --detach " + path)
 }
 
-// record writes down what the released server answers from the data, and saves a backup, before it misses the node.
-func (m *maker) record(kept string) error {
-	answers := map[string]json.RawMessage{}
-	ask := func(path string) (err error) {
-		answers[path], err = released.Ask(m.ctx, m.server.API, path)
+// record saves the released server's responses and a backup. It must finish before the server detects that the node is
+// down.
+func (m *maker) record(staging string) error {
+	responses := map[string]json.RawMessage{}
+	fetch := func(path string) (err error) {
+		responses[path], err = released.Get(m.ctx, m.server.API, path)
 		return err
 	}
 	for _, path := range released.Paths(m.commit) {
-		_, err := waitfor.True(m.ctx, time.Minute, time.Millisecond, func(context.Context) error { return ask(path) })
+		_, err := waitfor.True(m.ctx, time.Minute, time.Millisecond, func(context.Context) error { return fetch(path) })
 		if err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}
 	}
-	if err := m.drover("operator snapshot save " + filepath.Join(kept, "backup.snap")); err != nil {
+	if err := m.drover("operator snapshot save " + filepath.Join(staging, "backup.snap")); err != nil {
 		return err
 	}
-	before := string(answers[released.StatePath])
-	if err := ask(released.StatePath); err != nil {
+	before := string(responses[released.StatePath])
+	if err := fetch(released.StatePath); err != nil {
 		return err
 	}
-	if after := string(answers[released.StatePath]); after != before {
-		return fmt.Errorf("the state changed meanwhile, try again:\n%s\n%s", before, after)
+	if after := string(responses[released.StatePath]); after != before {
+		return fmt.Errorf("the state changed while it was recorded; try again:\n%s\n%s", before, after)
 	}
-	text, err := json.MarshalIndent(answers, "", " ")
+	text, err := json.MarshalIndent(responses, "", " ")
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(kept, "answers.json"), text, 0o600)
+	return os.WriteFile(filepath.Join(staging, "answers.json"), text, 0o600)
 }
 
-// keep copies a data directory without what containerd, sockets and tasks leave there.
-func keep(from, to string) error {
+// copyDataDir copies the directories and regular files of a data directory, except those of containerd.
+func copyDataDir(from, to string) error {
 	return filepath.WalkDir(from, func(path string, e fs.DirEntry, err error) error {
 		if err != nil {
 			return err

@@ -10,13 +10,13 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// fillSecure runs services with checks, templates and variables, and keeps the credentials of their cluster.
+// fillSecure runs services with checks, templates and variables, and saves the cluster's credentials.
 func (m *maker) fillSecure() error {
 	program, err := os.ReadFile("bin/hello")
 	if err != nil {
 		return err
 	}
-	hello := filepath.Join(m.dir, "hello") // the archive keeps this path
+	hello := filepath.Join(m.dir, "hello") // this path is stored in the archive
 	if err := os.WriteFile(hello, program, 0o755); err != nil {
 		return err
 	}
@@ -50,5 +50,5 @@ func (m *maker) fillSecure() error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(m.kept, released.CredentialsFile), text, 0o600)
+	return os.WriteFile(filepath.Join(m.staging, released.CredentialsFile), text, 0o600)
 }

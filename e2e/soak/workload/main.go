@@ -34,7 +34,7 @@ func main() {
 		if err != nil {
 			log.Fatal(err)
 		}
-		var serving sync.WaitGroup // ends with the process
+		var serving sync.WaitGroup // never waited for; exits with the process
 		serving.Go(func() { log.Fatal((&http.Server{Handler: p, ReadHeaderTimeout: time.Minute}).Serve(ln)) })
 	}
 	for <-signals == syscall.SIGHUP {

@@ -1,4 +1,4 @@
-# A task that uses more memory than it may.
+# A task that uses more memory than its limit.
 job "greedy" {
   type = "batch"
 
