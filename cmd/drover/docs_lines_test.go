@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/resource"
 	"github.com/drover-io/drover/internal/testing/story"
@@ -195,7 +196,16 @@ func TestDocsFiles(t *testing.T) {
 					t.Errorf("%s: %v\n%s", page.name, err, block)
 				}
 				continue
-			case slices.Contains([]string{"server", "client", "drivers"}, first),
+			case first == "namespace":
+				source := jobspecs.Source{Name: page.name, Data: []byte(block)}
+				capabilities := cli.Names(api.NamespaceCapabilities(), func(c api.Capability) string {
+					return string(c)
+				})
+				if _, diags := jobspecs.ParsePolicy(source, capabilities); diags.HasErrors() {
+					t.Errorf("%s: %v\n%s", page.name, diags, block)
+				}
+				continue
+			case slices.Contains([]string{"server", "client", "drivers", "ingress"}, first),
 				first == "network" && strings.Contains(block, "\n  range "): // of an agent
 				file := filepath.Join(t.TempDir(), "agent.hcl")
 				if err := os.WriteFile(file, []byte(block), 0o600); err != nil {

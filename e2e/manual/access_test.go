@@ -10,8 +10,8 @@ const (
 	pipelineSection = "access.md: A pipeline"
 	curlSection     = "access.md: curl"
 	contextsSection = "access.md: Contexts"
-	tokensSection   = "access.md: Tokens"
-	rotateSection   = "access.md: Rotating the CA"
+	tokensSection   = "acl.md: Tokens"
+	rotateSection   = "access.md: After a CA rotation"
 )
 
 var tokenSecret = regexp.MustCompile(`(?m)^Secret ID *= *(\S+)`)

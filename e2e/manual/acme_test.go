@@ -16,7 +16,7 @@ import (
 
 const (
 	publicSection  = "access.md: A public certificate"
-	ingressSection = "ingress.md: Certificates"
+	ingressSection = "ingress-certificates.md: Automatic certificates"
 )
 
 const pebbleConfig = `{"pebble": {"listenAddress": ":14000", "managementListenAddress": ":15000",

@@ -10,10 +10,8 @@ import (
 
 // prepare creates the state that a page assumes, in addition to the files in testdata/home.
 var prepare = map[string]func(*machine){
-	"api.md": func(m *machine) {
-		m.sh("DROVER_TOKEN=$(drover acl token create --name api --type management -t '{{.SecretID}}')")
-		m.sh("drover var put app/db password=x && drover job run --detach web.nomad.hcl")
-	},
+	"api.md":              runWeb,
+	"api-streams.md":      runWeb,
 	"backup.md":           runHello,
 	"ingress.md":          runShop,
 	"ingress-requests.md": runShop,
@@ -24,6 +22,10 @@ func runHello(m *machine) {
 	m.sh("drover job init && drover job run --detach hello.nomad.hcl")
 	m.shows("drover alloc logs hello", "hello number 1")
 	m.lab.values["8f3c"] = m.sh("drover ps -o name hello")[:8]
+}
+
+func runWeb(m *machine) {
+	m.sh("drover var put app/db password=x && drover job run --detach web.nomad.hcl")
 }
 
 func runShop(m *machine) { m.sh("drover job run -var hello=" + env.bin + "/hello ingress.nomad.hcl") }

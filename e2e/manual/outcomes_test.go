@@ -40,7 +40,8 @@ var outcomes = []outcome{
 	{command: curl + "'http://127.0.0.1:4646/v1/jobs?p", prints: `"ID": ?"web"`},
 	{command: curl + "'http://127.0.0.1:4646/v1/nodes", prints: `"Name":"n3"`},
 	{command: curl + "-G 'http://127.0.0.1:4646/v1/nodes", prints: `"Name":"n3"`},
-	{command: curl + "'http://127.0.0.1:4646/v1/event", prints: `"Topic":"Job"`},
+	{command: "curl --unix-socket /run/drover.sock 'http://localhost/v1/jobs", prints: `"ID": ?"web"`},
+	{command: "curl --unix-socket /run/drover.sock 'http://localhost/v1/event", prints: `"Topic":"Job"`},
 	{command: curl + "-X PUT", then: "drover job list -o name", shows: "^docs$"},
 	{command: curl + "-X DELETE", then: "! drover job status docs"},
 	{command: "curl --cacert drover-ca.pem", prints: `"ID": ?"web"`},
@@ -56,15 +57,19 @@ var outcomes = []outcome{
 	{command: "drover ingress list", prints: `shop\.example\.com`},
 	{command: "drover ingress certificates", prints: `shop\.example\.com.*valid`},
 	{command: "drover ingress test --client", prints: "shop"},
+	{command: "drover ingress test http://example.com/blog", prints: `blog\.blog\[0\]`},
+	{command: "drover service resolve web", prints: `^1\.web `},
+	{command: "drover service why backend", prints: "ops/prometheus"},
 	{command: "drover ingress test https", prints: "/admin"},
 	{command: "drover namespace apply --ingress-hosts '*", then: "drover namespace inspect shop", shows: "5432"},
 
 	// Namespaces and access.
 	{command: "drover namespace apply --restricted", then: "drover quota list", shows: "^shop "},
-	{command: "drover quota status shop", prints: "2000"},
+	{command: "drover quota status shop", prints: "4000 MHz"},
 	{command: "drover invite --user", prints: "drover login "},
 	{command: "drover invite --worker", prints: "drover join "},
 	{command: "drover acl policy apply shop-dev", then: "drover acl policy info shop-dev", shows: `namespace "shop"`},
+	{command: `drover --token "$TOKEN" var get`, code: 1, prints: "permission denied"},
 	{command: "drover acl token create --name=ci", then: "drover acl token list", shows: `\bci\b`},
 
 	// Operations.

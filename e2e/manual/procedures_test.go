@@ -29,7 +29,13 @@ func procedures() []procedure {
 		{"remove-machine", removeMachine, []string{"operations.md: Removing a machine"}},
 		{"drain", manageNodes, []string{"operations.md: Nodes"}},
 		{"release-volumes", releaseVolumes, []string{"storage.md: Volumes on unreachable nodes"}},
-		{"secure-nodes", secureNodes, []string{"security.md: Nodes"}},
+		{"secure-nodes", secureNodes, []string{
+			"security.md: Invitations", "security.md: Revoking a node", "security.md: Rotating the CA",
+		}},
+		{"network-examples", networkExamples, []string{
+			"network.md: Example", "service-discovery.md: Example", "network-policy.md: Example",
+			"ingress.md: Example", "ingress-traefik.md: Example",
+		}},
 		{"encryption", encryption, []string{transportSection, plaintextSection}},
 		{"images", importImages, []string{"containers.md: Images without a registry"}},
 		{"access", access, []string{

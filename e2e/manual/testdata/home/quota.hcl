@@ -1,8 +1,0 @@
-name = "shop"
-
-limit {
-  region_limit {
-    cpu    = 2000
-    memory = 2048
-  }
-}
