@@ -7,7 +7,7 @@ import (
 	"github.com/drover-io/drover/e2e/testbed"
 )
 
-const allServersLostSection = "backup.md: Every server lost its data"
+const allServersLostSection = "disaster-recovery.md: Loss of all servers"
 
 // workload records what a cluster runs and stores before a disaster.
 type workload struct {

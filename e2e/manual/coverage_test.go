@@ -12,6 +12,7 @@ import (
 var notRun = map[string]string{
 	"make":                       "works on the repository; TestDocsTargets of cmd/drover checks the target",
 	"apt ":                       "needs apt and systemd; make test-vm installs and removes the package",
+	"ufw ":                       "needs ufw, which the test machines do not have",
 	"docker save":                "needs Docker; the next line of its page imports the same kind of archive",
 	"systemctl reboot":           "needs systemd; make test-vm reboots a node",
 	"drover agent --dev":         "is no secure cluster; TestAgentCommand of cmd/drover runs it",

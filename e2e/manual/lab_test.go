@@ -104,8 +104,8 @@ func (l *lab) bootAs(name string) *machine {
 
 // The sections that describe how to create a cluster.
 const (
-	inForeground = "first-cluster.md: Three nodes"
-	asService    = "install.md: Begin or join a cluster"
+	inForeground = "first-cluster.md: Create a cluster"
+	asService    = "install.md: Create or join a cluster"
 )
 
 // form creates a cluster of n machines with the commands of the named section. The first three are servers.

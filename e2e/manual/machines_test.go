@@ -62,13 +62,10 @@ func (l *lab) joinAs(name string) *machine {
 }
 
 func replaceServer(l *lab, s section) {
-	m := l.form(inForeground, 2)
-	dead := l.joinAs("m3")
-	l.healthy(m[0], m[1], dead)
-	l.check(dead.Die())
-	m[0].shows("drover node status m3 -t '{{.Status}}'", "down|disconnected")
-	m[0].follow(s...)
-	l.healthy(m[0], m[1], l.joinAs("m3"))
+	m := l.form(asService, 3)
+	l.check(m[2].Die())
+	m[0].shows("drover node status n3 -t '{{.Status}}'", "down|disconnected")
+	l.healthy(m[0], m[1], replace(s, m[0], m[2]))
 }
 
 // removeMachine removes a live worker with each command of the section. A new worker joins before each removal.
@@ -78,7 +75,7 @@ func removeMachine(l *lab, s section) {
 	for _, c := range s {
 		if worker == nil {
 			m[0].sh("drover invite --worker")
-			worker = l.joinAs("m3")
+			worker = l.joinAs("n4")
 			l.healthy(m[0], m[1], m[2], worker)
 		}
 		m[0].follow(c)

@@ -15,6 +15,7 @@ var prepare = map[string]func(*machine){
 	"backup.md":           runHello,
 	"ingress.md":          runShop,
 	"ingress-requests.md": runShop,
+	"logs.md":             runHello,
 	"tasks.md":            runHello,
 }
 

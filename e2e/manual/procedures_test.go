@@ -19,15 +19,17 @@ const quick = "quorum-lost"
 
 func procedures() []procedure {
 	return []procedure{
-		{quick, quorumLost, []string{"backup.md: The majority of the servers is gone for good"}},
+		{quick, quorumLost, []string{"disaster-recovery.md: Permanent loss of quorum"}},
 		{"restore-on-former-servers", restoreOnFormerServers, []string{allServersLostSection}},
 		{"restore-on-new-machines", restoreOnNewMachines, nil},
 		{"restore-in-foreground", restoreInForeground, nil},
 		{"up-and-join", restartInForeground, []string{inForeground}},
 		{"install", install, []string{asService, "install.md: Uninstall"}},
-		{"replace-server", replaceServer, []string{"operations.md: Replacing a dead server"}},
-		{"remove-machine", removeMachine, []string{"operations.md: Removing a machine"}},
-		{"drain", manageNodes, []string{"operations.md: Nodes"}},
+		{"add-machines", addMachines, []string{addNodeSection, addServerSection, rebootSection}},
+		{"open-cluster", openCluster, []string{openSection, secureSection}},
+		{"replace-server", replaceServer, []string{"runbooks.md: Replace a dead server"}},
+		{"remove-machine", removeMachine, []string{"runbooks.md: Remove a node"}},
+		{"drain", manageNodes, []string{"operations.md: Draining a node", "operations.md: Declaring a node lost"}},
 		{"release-volumes", releaseVolumes, []string{"storage.md: Volumes on unreachable nodes"}},
 		{"secure-nodes", secureNodes, []string{
 			"security.md: Invitations", "security.md: Revoking a node", "security.md: Rotating the CA",
