@@ -87,7 +87,8 @@ export async function authenticate(): Promise<string | undefined> {
     await logInWithLink();
   } catch (e) {
     const { code, message } = e as ApiError;
-    loginMessage = `${code === "forbidden" ? message : `the link could not be used: ${message}`}. Run drover ui for a new link.`;
+    const reason = code === "forbidden" ? message : `the link could not be used: ${message}`;
+    loginMessage = `${reason}. Run drover ui for a new link.`;
   }
   try {
     const { data: self } = await read<ACLSelf>("v1/acl/token/self?stale");

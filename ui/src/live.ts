@@ -128,7 +128,8 @@ export function watchCluster() {
   const tabs = new BroadcastChannel(`drover ${apiBase.pathname}`);
   const broadcast = (says: TabMessage["says"]) => tabs.postMessage({ from: tabID, says } satisfies TabMessage);
   let stream: AbortController | undefined;
-  let lastOwnerMessage = Date.now() - ownerTimeout / 2; // last message from another tab; the initial value leaves time for one to arrive
+  // Last message from another tab; the initial value leaves time for one to arrive.
+  let lastOwnerMessage = Date.now() - ownerTimeout / 2;
   const closeStream = () => {
     stream?.abort();
     stream = undefined;

@@ -32,7 +32,8 @@ export const theme = preference("theme"); // "light", "dark", or "" to follow th
 export const density = preference("density"); // "dense", or "" for the default row height
 export const singleKeys = preference("keys"); // "off" disables shortcuts that have no modifier key
 
-const favouriteJobs = preference("pinned"); // one job per line, such as "default/web"; the key is stored in browsers and must not change
+// One job per line, such as "default/web". Browsers have stored the key "pinned", so it must not change.
+const favouriteJobs = preference("pinned");
 
 /** Returns the user's favourite jobs as "namespace/ID". */
 export const favourites = () => favouriteJobs.value.split("\n").filter(Boolean);

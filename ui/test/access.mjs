@@ -68,7 +68,7 @@ describe("a cluster that requires tokens", () => {
     ).SecretID;
     for (const [first, text] of [
       [true, "Logged in as root@ams-01"],
-      [false, "This link was used"],
+      [false, "This login link has already been used"],
     ]) {
       const { context, urls, page } = await newVisitor();
       await page.goto(`${cluster.url}/ui/jobs#login=${once}`);
@@ -137,7 +137,7 @@ describe("a cluster that requires tokens", () => {
     await page.getByRole("link", { name: "Download snapshot" }).click();
     await page
       .getByRole("alert")
-      .getByText(/Failed to download .* (needs|requires) /)
+      .getByText(/Failed to download .* requires /)
       .waitFor();
     await page.goto(`${cluster.url}/ui/allocations/${(await runningAlloc()).ID}/exec`);
     await page.getByText("Permission denied").waitFor();

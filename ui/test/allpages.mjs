@@ -87,7 +87,8 @@ export async function auditPage(tab, name, path, url = cluster.url) {
 }
 
 test("every page is accessible at every screen size", async () => {
-  const pages = Object.entries(await pagePaths(cluster.url)).filter(([name]) => name !== "terminal"); // covered by terminal.mjs
+  // Covered by terminal.mjs.
+  const pages = Object.entries(await pagePaths(cluster.url)).filter(([name]) => name !== "terminal");
   // Use two tabs, because an audit spends most of its time waiting.
   const found = await Promise.all(
     [1, 2].map(async () => {

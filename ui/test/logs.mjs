@@ -41,7 +41,7 @@ test("an unreachable node interrupts only its own logs", async () => {
   await open("jobs/web@default");
   await expectText(`web[${lost.Index}]`, ".logs");
   await cluster.send("stop fra-01");
-  await expectText("node fra-01 does not answer: its part of the logs is missing", ".logs");
+  await expectText("node fra-01 is unreachable: its logs are missing", ".logs");
   const before = await lines();
   await restart(survivor);
   await waitUntil("lines of the others", async () => (await lines()) >= before + 5);

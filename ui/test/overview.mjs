@@ -8,7 +8,7 @@ test("the overview lists problems with their causes", async () => {
   await open("");
   await expectText(/problems?, 3 jobs affected/);
   await expectText("service has no endpoints");
-  await expectText(/Check "alive" fails on/);
+  await expectText(/Check "alive" is failing on/);
   await expectText("3 of 3 allocations cannot be placed");
   await expectText(/Closest fit/);
   await expectText("panic: dial tcp 10.0.4.7:5432: connect: connection refused");

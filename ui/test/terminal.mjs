@@ -17,7 +17,7 @@ describe("the terminal", () => {
     );
   });
 
-  test("a terminal opens in the selected allocation, echoes, follows its window's size and shows the exit code", async () => {
+  test("a terminal opens in the selected allocation, echoes, resizes and shows the exit code", async () => {
     await page.goto(`${cluster.url}/ui/allocations/${alloc.ID}`);
     await page.getByRole("link", { name: "Terminal" }).click();
     const screen = page.frameLocator("iframe").locator(".xterm-rows");

@@ -40,10 +40,12 @@ export function ActivityChart({
       <svg viewBox={`0 0 ${buckets.length * 10} ${height * 1.5 + 2}`} preserveAspectRatio="none" aria-hidden="true">
         {buckets.map((n, i) => {
           const up = barHeight(n, height);
-          const down = barHeight(data.Failures?.[i] ?? 0, height / 2);
+          const failures = data.Failures?.[i] ?? 0;
+          const time = formatTime(start + i * data.Step);
+          const down = barHeight(failures, height / 2);
           const bars = (
             <>
-              <title>{`${formatTime(start + i * data.Step)}: ${formatCount(n)} changes, ${formatCount(data.Failures?.[i] ?? 0)} failures`}</title>
+              <title>{`${time}: ${formatCount(n)} changes, ${formatCount(failures)} failures`}</title>
               <rect class="all" x={i * 10} width="10" y="0" height={height * 1.5 + 2} />
               <rect class="up" x={i * 10 + 1} width="8" y={height - up} height={up} />
               <rect class="down" x={i * 10 + 1} width="8" y={height + 2} height={down} />

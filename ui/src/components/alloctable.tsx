@@ -80,9 +80,9 @@ export function AllocTable({ allocs, on }: { allocs: AllocListItem[]; on: "job" 
   return (
     <table>
       <colgroup>
-        <col style={{ width: on === "job" ? "34%" : "46%" }} />
+        <col style={{ width: on === "job" ? "27%" : "40%" }} />
         <col />
-        {on === "job" && <col style={{ width: "20%" }} />}
+        {on === "job" && <col style={{ width: "15%" }} />}
         <col class="wide" style={{ width: "80px" }} />
         <col class="wide" style={{ width: "68px" }} />
         <col class="wide" style={{ width: "68px" }} />

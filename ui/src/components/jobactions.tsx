@@ -105,6 +105,7 @@ function Dispatch({ job }: { job: JobView }) {
   const flags = entries.map(
     ([name, value]) => ` --meta ${/^[\w.-]+$/.test(value) ? `${name}=${value}` : `'${name}=${value}'`}`,
   );
+  const payloadFile = payload ? " input.txt" : "";
   const ready = required.every((name) => meta[name]) && (config.Payload !== "required" || payload !== "");
   return (
     <Action
@@ -113,7 +114,7 @@ function Dispatch({ job }: { job: JobView }) {
       namespace={job.Namespace}
       title={`Dispatch ${job.Name}?`}
       ready={ready}
-      command={`drover job dispatch${namespaceFlag(job.Namespace)}${flags.join("")} ${job.ID}${payload ? " input.txt" : ""}`}
+      command={`drover job dispatch${namespaceFlag(job.Namespace)}${flags.join("")} ${job.ID}${payloadFile}`}
       run={async () => {
         const bytes = new TextEncoder().encode(payload);
         const run = await write<DispatchAnswer>(jobPath(job, "/dispatch"), {

@@ -118,7 +118,8 @@ export function PagedTable<T>(p: {
       setTop(Math.max(0, Math.min(pages - 2, Math.floor((above - pageSize / 4) / pageSize))));
     };
     onScroll();
-    document.addEventListener("scroll", onScroll, { capture: true, passive: true }); // the page scrolls, or <main> on phones
+    // The page scrolls, or <main> on phones.
+    document.addEventListener("scroll", onScroll, { capture: true, passive: true });
     return () => document.removeEventListener("scroll", onScroll, { capture: true });
   }, [pages]);
   useEffect(() => {

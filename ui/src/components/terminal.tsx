@@ -32,7 +32,8 @@ export function TerminalPanel({ alloc }: { alloc: AllocView }) {
   const denied = useMissingPermission("alloc-exec", alloc.Namespace);
   const canConnect = states[task]?.State === "running" && !denied;
   const args = splitArgs(run.command);
-  const cliCommand = `drover alloc exec -it${tasks.length > 1 ? ` --task ${task}` : ""} ${shortID(alloc.ID)} ${run.command || status.command || "sh"}`;
+  const taskFlag = tasks.length > 1 ? ` --task ${task}` : "";
+  const cliCommand = `drover alloc exec -it${taskFlag} ${shortID(alloc.ID)} ${run.command || status.command || "sh"}`;
   return (
     <section class="panel terminal" aria-label="Terminal">
       <form class="toolbar" onSubmit={start}>

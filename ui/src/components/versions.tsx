@@ -45,7 +45,7 @@ function Version({ job, v, diff }: { job: JobView; v: Job; diff?: DiffLine[] }) 
     <li>
       <details>
         <summary>
-          <b>{v.Version}</b>
+          <b>v{v.Version}</b>
           {tag && <span class="tag">{tag}</span>}
           <span class="grow">{v.Reason || describeChanges(v, diff)}</span>
           <small>
@@ -56,7 +56,7 @@ function Version({ job, v, diff }: { job: JobView; v: Job; diff?: DiffLine[] }) 
                 <Ago at={v.SubmitTime} /> ago
               </>
             )}
-            {v.SubmittedBy && ` by ${v.SubmittedBy}`}
+            {v.SubmittedBy && `, by ${v.SubmittedBy}`}
           </small>
         </summary>
         {diff && diff.length > 0 && <Diff lines={diff} />}
@@ -95,6 +95,7 @@ function Version({ job, v, diff }: { job: JobView; v: Job; diff?: DiffLine[] }) 
 
 function Tag(p: { job: JobView; version: number; path: (tail: string, extra: object) => string }) {
   const [name, setName] = useState("");
+  const flags = `${namespaceFlag(p.job.Namespace)} --name ${name || "…"} --version ${p.version}`;
   return (
     <Action
       label="Tag"
@@ -102,7 +103,7 @@ function Tag(p: { job: JobView; version: number; path: (tail: string, extra: obj
       namespace={p.job.Namespace}
       title={`Tag version ${p.version}`}
       ready={name !== ""}
-      command={`drover job tag apply${namespaceFlag(p.job.Namespace)} --name ${name || "…"} --version ${p.version} ${p.job.ID}`}
+      command={`drover job tag apply${flags} ${p.job.ID}`}
       run={() => write(p.path("/tag", { tag: name }), { Version: p.version })}
     >
       <p>A tagged version is retained for as long as the job exists.</p>

@@ -55,7 +55,8 @@ export function capacitySummary(request: CapacityRequest, r: Room): string {
   const miss = r.NearestMiss;
   const nearest = miss ? ` Closest fit is ${miss.NodeName}: ${miss.Failed?.join("; ")}.` : "";
   if (r.Fit === 0) return `No node has ${formatRequest(request)} free.${nearest}`;
-  const summary = `${pluralize(r.Fit, "allocation")} of ${formatRequest(request)} would fit on ${formatCount(r.NodesFeasible)} of ${pluralize(r.NodesEvaluated, "node")}.`;
+  const nodes = `${formatCount(r.NodesFeasible)} of ${pluralize(r.NodesEvaluated, "node")}`;
+  const summary = `${pluralize(r.Fit, "allocation")} of ${formatRequest(request)} would fit on ${nodes}.`;
   return r.Fit < r.Count ? `Only ${summary}${nearest}` : summary;
 }
 

@@ -235,7 +235,7 @@ function TileGrid({ group: { name, nodes }, grid, jobAllocs, fits, selected, onS
       onClick={click}
       onMouseMove={showTooltip}
       onKeyDown={onKeyDown}
-      aria-label={`${pluralize(nodes.length, "node")} in ${name}. Use the arrow keys to select a node and Enter to open it.`}
+      aria-label={`${pluralize(nodes.length, "node")} in ${name}. Arrow keys select a node, Enter opens it.`}
     />
   );
 }

@@ -123,7 +123,8 @@ function JobEditor({ jobID, initial, discard }: { jobID: string; initial: Draft;
         JobModifyIndex: p.view.JobModifyIndex,
         Submission: { Source: draft.source, Format: format, Variables: draft.variables },
       }).catch(async (e) => {
-        if (toApiError(e).code === "conflict") setPlanned(await makePlan(draft, preserveCounts)); // plan again against the current job
+        // Plan again against the current job.
+        if (toApiError(e).code === "conflict") setPlanned(await makePlan(draft, preserveCounts));
         throw e;
       });
       saveDraft(jobID, null);

@@ -38,7 +38,8 @@ const columns: Column<EventItem>[] = [
     tooltip: (e) => e.Text,
     cell: (e) => {
       const url = subjectURL(e);
-      const message = withCheckDisplayNames(e.Text).replace(/^[0-9a-f]{8} /, ""); // drop the ID prefix, which the link contains
+      // Drop the ID prefix, which the link contains.
+      const message = withCheckDisplayNames(e.Text).replace(/^[0-9a-f]{8} /, "");
       const text = url ? <a href={url}>{message}</a> : message;
       return e.Bad ? <Status state="failed">{text}</Status> : text;
     },
@@ -54,6 +55,8 @@ const columns: Column<EventItem>[] = [
 ];
 
 const timeParam = (name: string) => (Number(getParam(name)) ? new Date(Number(getParam(name))).toISOString() : "");
+
+const formatTimeParam = (name: string) => formatTime(Number(getParam(name)) * 1e6);
 
 export function EventsPage() {
   const [total, setTotal] = useState<number>();
@@ -108,10 +111,7 @@ export function EventsPage() {
             </button>
             {narrowed !== 0 && narrowed !== "" && (
               <button class="btn" onClick={() => ["index", "from", "until"].forEach((name) => setParam(name, ""))}>
-                {index
-                  ? `Index #${index}`
-                  : `From ${formatTime(Number(getParam("from")) * 1e6)} to ${formatTime(Number(getParam("until")) * 1e6)}`}{" "}
-                ✕
+                {index ? `Index #${index}` : `From ${formatTimeParam("from")} to ${formatTimeParam("until")}`} ✕
               </button>
             )}
           </div>

@@ -29,7 +29,8 @@ export function JobPage({ id }: { id: string }) {
   const { data: allocs } = useQuery<AllocListItem[]>(path("/allocations"));
   const { data: deployments } = useQuery<DeploymentView[]>(path("/deployments"));
   if (!job) return error ? <ErrorPanel error={error} /> : null;
-  const problems = jobProblems(overview, name, namespace).filter((p) => p.Kind !== "promote"); // shown in the deployment panel
+  // Shown in the deployment panel.
+  const problems = jobProblems(overview, name, namespace).filter((p) => p.Kind !== "promote");
   const { state, label } = jobStatus(job as never, overview);
   const deployment = deployments?.find((d) => d.JobVersion === job.Version);
   return (
@@ -129,7 +130,7 @@ function Groups({ job }: { job: JobView }) {
             <th scope="col" class="num">
               {batch ? "Running" : "Ready"}
             </th>
-            <th scope="col" class="wide num">
+            <th scope="col" class="wide num" title="Memory per allocation">
               Memory
             </th>
             <th scope="col">

@@ -9,7 +9,7 @@ import type { AllocListItem, JobListItem } from "../types";
 import { pluralize } from "../format";
 import "./jobs.css";
 
-/** Maps each value of the URL's state parameter to the API's Standing values that it selects. */
+/** Maps the values of the URL's state parameter, which bookmarks contain, to the API's Standing values. */
 const states: Record<string, string[]> = {
   trouble: ["unplaced", "failing", "missing", "promote"],
   changing: ["rollout", "starting"],
@@ -211,7 +211,7 @@ async function forEachJob(jobs: JobListItem[], action: (job: JobListItem) => Pro
   const { job, error } = failed[0]!;
   throw new ApiError(
     "partly",
-    `The action failed for ${failed.length} of ${pluralize(jobs.length, "job")}. First error, for ${job.ID}: ${error.message}`,
+    `Failed for ${failed.length} of ${pluralize(jobs.length, "job")}. Job ${job.ID}: ${error.message}`,
     error instanceof ApiError ? error.next : "",
   );
 }

@@ -58,12 +58,13 @@ function clusterSummary(topology: ClusterTopology): string {
   };
   const ready = states.filter((s) => s === "ready").length;
   const largest = topology.Nodes.FreeMB.reduce(
-    (most, free, i) => (states[i] === "ready" ? Math.max(most, free) : most),
+    (max, free, i) => (states[i] === "ready" ? Math.max(max, free) : max),
     0,
   );
   return (
-    `${formatCount(ready)} ready${countIn("down", "down")}${countIn("disconnected", "unreachable")}${countIn("draining", "draining")}` +
-    `${countIn("ineligible", "ineligible")}; ${pluralize(topology.Allocs.Job.length, "allocation")}. Most free memory on one node: ${formatMiB(largest)}.`
+    `${formatCount(ready)} ready${countIn("down", "down")}${countIn("disconnected", "unreachable")}` +
+    `${countIn("draining", "draining")}${countIn("ineligible", "ineligible")}; ` +
+    `${pluralize(topology.Allocs.Job.length, "allocation")}. Most free memory on one node: ${formatMiB(largest)}.`
   );
 }
 
@@ -80,7 +81,8 @@ function jobSummary(topology: ClusterTopology, job: number): string {
     datacenters.add(topology.Nodes.Datacenter[at]!);
   });
   return (
-    `${topology.Jobs[job]!.ID} has ${pluralize(allocs, "allocation")} on ${formatCount(nodes)} of ${pluralize(topology.Nodes.ID.length, "node")}, ` +
+    `${topology.Jobs[job]!.ID} has ${pluralize(allocs, "allocation")} ` +
+    `on ${formatCount(nodes)} of ${pluralize(topology.Nodes.ID.length, "node")}, ` +
     `in ${pluralize(datacenters.size, "datacenter")}.`
   );
 }

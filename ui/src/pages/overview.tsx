@@ -137,7 +137,7 @@ function Capacity({ data }: { data: Overview }) {
         <Summary state={n > 0 ? "complete" : "blocked"}>
           {n > 0 ? (
             <>
-              <b>Tolerates {pluralize(n, "node failure")}.</b> The remaining nodes have enough memory for all
+              <b>Spare capacity for {pluralize(n, "node failure")}.</b> The remaining nodes have enough memory for all
               allocations.
             </>
           ) : (
