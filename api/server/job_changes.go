@@ -104,19 +104,11 @@ func (c *call) register(job *state.Job, req *registerEnvelope) (state.RegisterJo
 	}
 }
 
-// specOf returns a copy of a stored job without the fields that the cluster sets, so that it can be registered again.
+// specOf returns a copy of a job without the fields that the cluster sets, so that it can be registered again.
 func specOf(old *state.Job) *state.Job {
 	j := *old
-	j.Stop = false
-	j.Purge = false
-	j.Blocked = nil
-	j.Rollout = nil
-	j.Reason = ""
-	j.VersionTag = nil
-	j.Runs = nil
-	j.StartIndex = 0
-	j.Stack = ""
-	j.SubmittedBy = ""
+	j.ClearClusterFields()
+	j.Version, j.CreateIndex = old.Version, old.CreateIndex // identify the source version, for ResolveNetworks
 	return &j
 }
 

@@ -144,13 +144,7 @@ func (c *call) parseJob(raw json.RawMessage, id string) (*state.Job, []string, e
 		}
 		return nil, nil, api.NewError(api.CodeInvalid, "", "%s", err)
 	}
-	// Clear the fields that the cluster sets, in case a stored version is being registered again.
-	job.Rollout = nil
-	job.Reason = ""
-	job.VersionTag = nil
-	job.StartIndex = 0
-	job.Stack = ""
-	job.SubmittedBy = ""
+	job = specOf(job) // the request may contain a job that was read from the cluster
 	if id != "" && id != job.ID {
 		return nil, nil, api.NewError(api.CodeInvalid, "", "job %q in the path does not match %q in the request body",
 			id, job.ID)
