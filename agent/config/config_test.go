@@ -300,7 +300,7 @@ func TestFileErrors(t *testing.T) {
 		"duration": {`server { lost_after = "soon" }`, `lost_after must be a duration such as "30s", not "soon"`},
 		"list":     {`server { retry_join = "a" }`, "retry_join must be a list of strings"},
 		"null": {`server { retry_join = [null] }`,
-			"retry_join must be a list of strings; number 1 must be a string, not null"},
+			"retry_join must be a list of strings; element 1 must be a string, not null"},
 		"ports": {"client {\n reserved { reserved_ports = \"80-70\" }\n}",
 			`reserved_ports must be ports such as "22,8000-8010", not "80-70"`},
 		"variable": {`name = var.x`, "a.hcl:1:8: variables not allowed"},
@@ -314,13 +314,13 @@ func TestFileErrors(t *testing.T) {
 		"JSON syntax": {`{"name": }`, "a.hcl:1:10: "},
 		"deep":        {"name = " + strings.Repeat("[", 65), "nested deeper than 64"},
 		"huge":        {"# " + strings.Repeat("x", maxConfigBytes), "larger than"},
-		"binary":      {"\x00\x01\xff", "a.hcl:1:1: this is a binary file, not the configuration of an agent"},
-		"Compose":     {"services:\n  web:\n", "a.hcl:1:1: this is a Compose file, not the configuration of an agent"},
-		"job":         {"job \"x\" {\n}", "a.hcl:1:1: this is a job file, not the configuration"},
+		"binary":      {"\x00\x01\xff", "a.hcl:1:1: this is a binary file, not an agent configuration file"},
+		"Compose":     {"services:\n  web:\n", "a.hcl:1:1: this is a Compose file, not an agent configuration file"},
+		"job":         {"job \"x\" {\n}", "a.hcl:1:1: this is a job file, not an agent configuration"},
 		"Consul":      {`client_addr = "0.0.0.0"`, "a.hcl:1:1: this is a Consul configuration"},
-		"seconds":     {"server { lost_after = 30 }", `lost_after has no unit; write "30s"`},
-		"backslash":   {`data_dir = "C:\data"`, `a.hcl:1:15: invalid escape sequence: A backslash is written twice: "\\d".`},
-		"space":       {"name = <<EOT \nx\nEOT\n", "this does not begin a heredoc: Remove the space after <<EOT."},
+		"seconds":     {"server { lost_after = 30 }", `lost_after has no unit; did you mean "30s"?`},
+		"backslash":   {`data_dir = "C:\data"`, `a.hcl:1:15: invalid escape sequence: To write a literal backslash, double it: "\\d".`},
+		"space":       {"name = <<EOT \nx\nEOT\n", "invalid heredoc marker: Remove the space after <<EOT."},
 	} {
 		_, _, err := load(t, Sources{}, c.text)
 		if err == nil || !strings.Contains(err.Error(), c.want) {

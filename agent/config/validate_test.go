@@ -73,7 +73,7 @@ func TestValidate(t *testing.T) {
 		"dynamic":  {`client { min_dynamic_port = 40000 }`, "40000 is greater than max_dynamic_port"},
 		"name":     {`name = "a b"`, "without spaces"},
 		"node": {"name = \"k\u00fche\"\nclient { enabled = true }",
-			`name (a.hcl:1:8): "kühe" may hold the letters a to z, digits`},
+			`name (a.hcl:1:8): "kühe" must contain only ASCII letters, digits`},
 		"pool": {`client { node_pool = "" }`, "must not be empty"},
 		"meta": {"client {\n meta { a = \"" + strings.Repeat("x", maxMetaBytes) + "\" }\n}",
 			"must be at most 16384"},

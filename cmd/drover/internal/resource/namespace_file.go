@@ -88,7 +88,7 @@ func loadNamespace(ctx context.Context, a *cli.App, c *api.Client, arg string) (
 
 // ParseNamespace parses a namespace specification and returns it with any warnings.
 func ParseNamespace(name string, data []byte) (*state.Namespace, []string, error) {
-	f := hcltext.File{Name: name, What: "a namespace's file",
+	f := hcltext.File{Name: name, What: "a namespace file",
 		Help: "Write name = \"shop\", followed by any other settings."}
 	text, diags := f.Decode(data)
 	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {

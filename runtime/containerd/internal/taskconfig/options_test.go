@@ -100,7 +100,7 @@ func TestDecodeErrors(t *testing.T) {
 		`"network_alias": 1`:                          `did you mean "network_aliases"?`,
 		`"zzzzzz": 1`:                                 "config.zzzzzz: unknown key; valid keys are command, args,",
 		`"args": "x"`:                                 `config.args: must be a list of strings, not "x"`,
-		`"args": [[]]`:                                "number 1 must be a string",
+		`"args": [[]]`:                                "element 1 must be a string",
 		`"pids_limit": 1.5`:                           "must be a whole number, not 1.5",
 		`"pids_limit": -1`:                            "must be 0 to",
 		`"image_pull_timeout": "soon"`:                `must be a duration such as "30s", not "soon"`,
