@@ -164,7 +164,7 @@ func restoreOnNewMachines(l *lab, _ section) {
 	l.values["10.0.0.1"] = first.IP.String()
 
 	wiped.follow(s.blockOf(l.t, "systemctl stop")...)
-	first.refuses("drover up --restore backup.snap --service", "--recovery-code is missing")
+	first.refuses("drover up --restore backup.snap --service", "--recovery-code is required")
 	first.follow(s.blockOf(l.t, "drover up")...)
 	l.values["<node>"] = firstID
 	first.follow(s.blockOf(l.t, "drover node remove")...)

@@ -85,7 +85,7 @@ func TestUncovered(t *testing.T) {
 	for text, want := range map[string]string{
 		"drover job list": "", "export DROVER_TOKEN=x": "", "apt install drover": "", "drover agent-info": "",
 		"drover node remove n2": "add a procedure", "drover join 10.0.0.1": "add a procedure",
-		"ufw allow 4646": "a reason to notRun",
+		"iptables -L": "a reason to notRun",
 	} {
 		got := uncovered(command{page: "new.md", heading: "New", text: text})
 		if !strings.Contains(got, want) || want == "" && got != "" {
