@@ -38,7 +38,7 @@ func TestAPICertificate(t *testing.T) {
 	via := bed.Nodes[0]
 	worker := bed.Nodes[2]
 
-	wantOutput(t, command(t, via, 1, "operator", "certificate", "add", apiHost), "the authority says")
+	wantOutput(t, command(t, via, 1, "operator", "certificate", "add", apiHost), "the CA responded")
 	wantOutput(t, command(t, via, 0, "operator", "certificate", "list"), apiHost, "failed")
 	out, _ := via.Drover(t.Context(), "health")
 	wantOutput(t, out, apiHost+": has no certificate", "drover operator certificate add "+apiHost)
@@ -97,7 +97,7 @@ func (s *secureScenario) apiBehindIngress(t *testing.T, roots *x509.CertPool) {
 func orderForAPI(t *testing.T, via *testbed.Node) {
 	t.Helper()
 	if _, err := via.Drover(t.Context(), "operator", "certificate", "add", apiHost); err != nil {
-		wantOutput(t, command(t, via, 0, "operator", "certificate", "add", apiHost), "has signed it")
+		wantOutput(t, command(t, via, 0, "operator", "certificate", "add", apiHost), "The certificate was issued by")
 	}
 }
 

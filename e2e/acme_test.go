@@ -47,7 +47,7 @@ func (s *secureScenario) certificates(t *testing.T) {
 		}
 		return nil
 	})
-	wantOutput(t, command(t, s.via, 0, "ingress", "certificates"), "valid", "failed", "the authority says")
+	wantOutput(t, command(t, s.via, 0, "ingress", "certificates"), "valid", "failed", "the CA responded")
 
 	command(t, s.via, 0, "operator", "raft", "transfer-leadership")
 	s.ca.names.Store("late.test.", s.bed.Nodes[1].IP)
@@ -81,7 +81,7 @@ func (s *secureScenario) certificates(t *testing.T) {
 func (s *secureScenario) renew(t *testing.T, host string) {
 	t.Helper()
 	if _, err := s.via.Drover(t.Context(), "ingress", "renew", host); err != nil {
-		wantOutput(t, command(t, s.via, 0, "ingress", "renew", host), "has signed it")
+		wantOutput(t, command(t, s.via, 0, "ingress", "renew", host), "The certificate was issued by")
 	}
 }
 

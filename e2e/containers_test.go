@@ -169,7 +169,7 @@ func (s *containerScenario) permanentFailures(t *testing.T) {
 	n := s.bed.Nodes[0]
 	missing := filepath.Join(s.bed.Dir, "nowhere.tar")
 	out := command(t, n, 1, "job", "run", helloJob{id: "noimage", count: 1, image: missing, group: noRetries}.file(t))
-	wantOutput(t, out, "nowhere.tar", "not on this node")
+	wantOutput(t, out, "nowhere.tar", "does not exist on this node")
 	out = command(t, n, 1, "job", "run", helloJob{id: "nocommand", count: 1, image: s.image, group: noRetries,
 		config: `entrypoint = ["/bin/nowhere"]`}.file(t))
 	wantOutput(t, out, "/bin/nowhere")

@@ -73,7 +73,7 @@ func TestDataDirectories(t *testing.T) {
 		if now := taskProcesses(first); fmt.Sprint(now) != fmt.Sprint(before) {
 			t.Errorf("allocations now %v, before %v", now, before)
 		}
-		wantOutput(t, agentLog(t, first), "damaged")
+		wantOutput(t, agentLog(t, first), "the node file was corrupt")
 	})
 	t.Run("a copied data directory is refused", func(t *testing.T) {
 		if err := second.KillAgent(t.Context()); err != nil {

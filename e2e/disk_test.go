@@ -39,7 +39,7 @@ func TestWritableLayerCounts(t *testing.T) {
 	}
 	eventually(t, 45*time.Second, "the allocation fails", func(ctx context.Context) error {
 		out, err := n.Drover(ctx, "alloc", "status", limited.ID)
-		if !strings.Contains(out, "6 MiB of disk (5 MiB in the writable layers of its containers), and may use 3") {
+		if !strings.Contains(out, "6 MiB (5 MiB in the writable layers of its containers) exceeds the limit of 3 MiB") {
 			return fmt.Errorf("%v\n%s", err, out)
 		}
 		return nil

@@ -92,7 +92,7 @@ func (s *encryptionScenario) waitHealth(t *testing.T, ok bool, text string) (out
 func (s *encryptionScenario) connected(t *testing.T) {
 	t.Helper()
 	eventually(t, 30*time.Second, "the allocations reach each other", s.checkReachable)
-	if out := s.waitHealth(t, true, "All is well"); strings.Contains(out, "Warning") {
+	if out := s.waitHealth(t, true, "Cluster is healthy"); strings.Contains(out, "Warning") {
 		t.Error(out)
 	}
 	wantOnlyEncrypted(t, s.tap)
@@ -131,7 +131,7 @@ func (s *encryptionScenario) linkLost(t *testing.T) {
 		return errors.Join(remove(), testbed.InNetNS(n.NetNS(), func() error { return netlink.LinkAdd(other) }))
 	})
 	s.bed.NoWireGuardGo = false
-	s.waitHealth(t, false, "m2: can no longer encrypt")
+	s.waitHealth(t, false, "Node m2 can no longer encrypt")
 	if s.checkReachable(t.Context()) == nil {
 		t.Error("the allocations reach each other without WireGuard")
 	}
@@ -174,7 +174,7 @@ func (s *encryptionScenario) smallMTU(t *testing.T) {
 
 func (s *encryptionScenario) turnedOff(t *testing.T) {
 	command(t, s.via, 0, "operator", "network", "set-config", "--encryption", "off")
-	s.waitHealth(t, true, "Warning: The pod network: traffic is unencrypted on 1 of 1 links")
+	s.waitHealth(t, true, "Warning: Pod network: traffic is unencrypted on 1 of 1 links")
 	eventually(t, 20*time.Second, "plaintext crosses the bridge", func(ctx context.Context) error {
 		reachErr := s.checkReachable(ctx)
 		_, plaintext, err := s.tap.Packets()
@@ -184,7 +184,7 @@ func (s *encryptionScenario) turnedOff(t *testing.T) {
 		return reachErr
 	})
 	command(t, s.via, 0, "operator", "network", "set-config", "--encryption", "required")
-	s.waitHealth(t, true, "All is well")
+	s.waitHealth(t, true, "Cluster is healthy")
 	eventually(t, 30*time.Second, "the allocations reach each other", s.checkReachable)
 	s.tap = tapEncrypted(t, s.bed)
 	eventually(t, 30*time.Second, "the allocations still reach each other", s.checkReachable)

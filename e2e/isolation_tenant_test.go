@@ -34,7 +34,7 @@ func (s *isolation) limits(t *testing.T) {
 		{"image", "import", s.probeImage(t, "tenant")},
 		{"job", "run", "--namespace", "bank", s.file(t, container{id: "escape"})},
 	} {
-		wantOutput(t, s.tenant(t, 1, args...), "needs")
+		wantOutput(t, s.tenant(t, 1, args...), "requires")
 	}
 	// Not even a job of an unrestricted namespace reads the data directory.
 	wantOutput(t, command(t, s.server, 1, "job", "run", s.file(t, container{id: "reader", job: `type = "batch"`, group: noRetries,

@@ -41,11 +41,11 @@ func TestNetworkManager(t *testing.T) {
 			return err
 		}))
 	})
-	healthShows(t, via, n.Name+": has no pod network", "link drover0", "the service has no endpoint")
+	healthShows(t, via, "Node "+n.Name+" has no pod network", "link drover0", "Service db has no endpoints")
 	if err := other.Close(); err != nil {
 		t.Fatal(err)
 	}
-	healthShows(t, via, "All is well")
+	healthShows(t, via, "Cluster is healthy")
 	eventually(t, 15*time.Second, "the floating IP responds after the recovery", floatingIPResponds)
 
 	command(t, via, 0, "job", "stop", "--purge", "db")
@@ -53,15 +53,15 @@ func TestNetworkManager(t *testing.T) {
 	if err := testbed.InNetNS(n.NetNS(), func() error { return netlink.RouteAdd(vpn) }); err != nil {
 		t.Fatal(err)
 	}
-	healthShows(t, via, n.Name+": has a problem with its pod network", "10.100.0.1/32")
+	healthShows(t, via, n.Name+": pod network is degraded", "10.100.0.1/32")
 	if err := errors.Join(n.KillAgent(t.Context()), n.StartAgent()); err != nil {
 		t.Fatal(err)
 	}
-	healthShows(t, via, n.Name+": has no pod network", "10.100.0.1/32")
+	healthShows(t, via, "Node "+n.Name+" has no pod network", "10.100.0.1/32")
 	if err := testbed.InNetNS(n.NetNS(), func() error { return netlink.RouteDel(vpn) }); err != nil {
 		t.Fatal(err)
 	}
-	healthShows(t, via, "All is well")
+	healthShows(t, via, "Cluster is healthy")
 }
 
 // healthShows waits until the output of `drover health` contains all parts.

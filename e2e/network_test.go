@@ -385,7 +385,8 @@ func (s *networkScenario) nodeFailure(t *testing.T) {
 	eventually(t, 15*time.Second, "the node's status names the program on port 53", func(ctx context.Context) error {
 		out, err := s.via.Drover(ctx, "node", "status", n.Name)
 		output := strings.Join(strings.Fields(out), " ")
-		if err == nil && !(strings.Contains(output, "hello (process ") && strings.Contains(output, "has port 53 of")) {
+		if err == nil && !(strings.Contains(output, "hello (process ") &&
+			strings.Contains(output, "is using port 53 of")) {
 			err = fmt.Errorf("the output is %s", out)
 		}
 		return err

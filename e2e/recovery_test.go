@@ -198,7 +198,7 @@ func (s *recoveryScenario) quorumLost(t *testing.T) {
 	if took := time.Since(start); took > loadFactor*5*time.Second {
 		t.Errorf("the write was rejected after %s, want slightly more than 5 s", took)
 	}
-	wantOutput(t, out, "leader", "majority")
+	wantOutput(t, out, "leader", "quorum")
 	sameProcesses(t, s.workers, s.processes)
 	if err := s.servers[1].StartAgent(); err != nil {
 		t.Fatal(err)
@@ -237,10 +237,10 @@ func (s *recoveryScenario) recover(t *testing.T) {
 		}
 		return err
 	})
-	wantOutput(t, command(t, survivor, 0, "operator", "recover", "--dry-run"), "known committed", "does not answer",
+	wantOutput(t, command(t, survivor, 0, "operator", "recover", "--dry-run"), "known committed", "unreachable",
 		"at risk", "kept:")
 	wantOutput(t, command(t, survivor, 1, "operator", "recover"), "at risk", "--yes")
-	wantOutput(t, command(t, survivor, 0, "operator", "recover", "--yes"), "at risk", "with server m1 alone")
+	wantOutput(t, command(t, survivor, 0, "operator", "recover", "--yes"), "at risk", "with m1 as its only server")
 	eventually(t, 20*time.Second, "the survivor is the leader", func(ctx context.Context) error {
 		l, err := bed.Leader(ctx)
 		if err == nil && l != survivor {

@@ -63,7 +63,7 @@ drivers {
 // rotate replaces the cluster's CA twice. A user who trusts the first one still reaches every agent over HTTPS.
 func (s *secureScenario) rotate(t *testing.T) {
 	for range 2 {
-		wantOutput(t, command(t, s.via, 0, "operator", "ca", "rotate"), "replaced the keys of 3 members")
+		wantOutput(t, command(t, s.via, 0, "operator", "ca", "rotate"), "Rotated the keys of 3 members")
 		for _, n := range s.bed.Nodes {
 			wantOutput(t, command(t, n, 0, "node", "status"), n.Name)
 		}

@@ -76,7 +76,7 @@ func (s *servingScenario) rollout(t *testing.T) {
 		wantOutput(t, command(t, s.via, 0, "job", "promote", "rollout"), "All 3 allocations are running")
 		out := command(t, s.via, 1, "job", "run", "--var", s.image, "--var", "version=3", "--var", "crash=100ms", file)
 		wantOutput(t, out, "Version 2 failed", "exit code 1", "last output of task", "out of luck",
-			"3 healthy allocations now: 3 of version 3")
+			"3 healthy allocations (3 of version 3)")
 	})
 	if got.Versions["1"] == 0 || got.Versions["2"] == 0 || got.Versions["3"] > 0 || got.MinAddrs < 3 {
 		t.Errorf("responses by version: %v, minimum of ready allocations: %d", got.Versions, got.MinAddrs)
@@ -120,7 +120,7 @@ func (s *servingScenario) crash(t *testing.T) {
 	got := s.underLoad(t, "crash", func() {
 		wantOutput(t, command(t, s.via, 1, "job", "run", w.file(t)), "Version 1 failed", "exit code 1",
 			"version 0 was restored", "out of luck",
-			"4 healthy allocations now: 4 of version 2")
+			"4 healthy allocations (4 of version 2)")
 	})
 	if got.MinAddrs < 3 || got.Versions["2"] > 0 {
 		t.Errorf("responses by version: %v, minimum of ready allocations: %d of 4", got.Versions, got.MinAddrs)

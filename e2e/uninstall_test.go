@@ -22,7 +22,7 @@ echo 0 >/proc/sys/net/ipv4/ip_forward
 echo 0 >/proc/sys/net/ipv4/conf/all/accept_redirects
 nft 'add table ip other; add chain ip other forward { type filter hook forward priority 0; policy drop; }'`
 
-// describeMachine prints what Drover may change on a machine. A host's containerd keeps files of its own in /run.
+// describeMachine prints what Drover may change on a machine. A host's containerd keeps its own files in /run.
 // The host's mounts there, which other tests add and remove, are listed although the machine's /run hides them.
 const describeMachine = `
 cut -d' ' -f2 /proc/mounts | grep "^$0/\|^/run/drover\|^/run/containerd" |
@@ -139,13 +139,13 @@ cd /proc/sys/net/ipv4; echo 0 >ip_forward; echo 0 >conf/all/accept_redirects`
 				}
 			}
 			out, _ := m.uninstall(t, "--yes")
-			wantOutput(t, out, "tasks that run here: 1", "drover0", "in other forward", "169.254.53.53")
+			wantOutput(t, out, "tasks running on this machine: 1", "drover0", "in other forward", "169.254.53.53")
 			if out, err := m.uninstall(t, "--yes", "--force"); err != nil {
 				t.Fatalf("%v\n%s", err, out)
 			}
 			m.wantClean(t)
 			out, _ = m.uninstall(t, "--dry-run")
-			wantOutput(t, out, "Drover has nothing on this machine.")
+			wantOutput(t, out, "Drover has no resources on this machine.")
 		})
 	}
 }

@@ -18,7 +18,7 @@ import (
 // close together.
 const quietPeriod = 300 * time.Millisecond
 
-// measureChanges measures how long it takes until no kernel routes to an allocation that was told to stop.
+// measureChanges measures how long it takes until no kernel routes to an allocation that is stopping.
 func (n *networkBench) measureChanges(ctx context.Context, changes int) error {
 	p50 := n.newTarget("change-in-every-kernel-p50", "ms", atMost, 10)
 	p99 := n.newTarget("change-in-every-kernel-p99", "ms", atMost, 50)

@@ -85,7 +85,7 @@ func nextSuggestion(ctx context.Context, via *testbed.Node) (command string, err
 		out, _ := via.Drover(ctx, "health") // exits with 1 while there is a problem
 		for _, block := range strings.Split(out, "\n\n") {
 			found := suggestion.FindStringSubmatch(block)
-			servers := strings.Contains(block, "is a server") || strings.HasPrefix(block, "Warning: Servers")
+			servers := strings.HasPrefix(block, "Server ") || strings.HasPrefix(block, "Warning: Servers")
 			if found != nil && servers {
 				command = found[1]
 				return nil

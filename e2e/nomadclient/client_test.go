@@ -591,12 +591,12 @@ func status(err error) int {
 
 func (s *session) errors(t *testing.T) {
 	_, _, err := s.Jobs().Info("no/such job", nil)
-	if status(err) != 404 || !strings.Contains(err.Error(), "there is no job no/such job") ||
+	if status(err) != 404 || !strings.Contains(err.Error(), "job no/such job not found") ||
 		strings.Contains(err.Error(), "{") {
 		t.Errorf("got %v, want 404 with a plain-text message", err)
 	}
 	_, _, err = s.Evaluations().List(nil)
-	if status(err) != 404 || !strings.Contains(err.Error(), "there are no evaluations: watch") {
+	if status(err) != 404 || !strings.Contains(err.Error(), "Drover has no evaluations: watch") {
 		t.Errorf("got %v, want 404 and what to do instead", err)
 	}
 }
