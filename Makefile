@@ -10,7 +10,7 @@ export GOFLAGS := -buildvcs=false -trimpath
 export CGO_ENABLED := 0
 
 .DEFAULT_GOAL := build
-.PHONY: help build deps deps-test demo test test-ui test-vm test-arm64 race race-core test-cli test-manual properties check man package fuzz drills soak bench-binary bench bench-network bench-ingress bench-services bench-sched bench-c1m bench-blocked bench-ui bench-api fmt clean
+.PHONY: help build hello-image deps deps-test demo test test-ui test-vm test-arm64 race race-core test-cli test-manual properties check man package fuzz drills soak bench-binary bench bench-network bench-ingress bench-services bench-sched bench-c1m bench-blocked bench-ui bench-api fmt clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -21,6 +21,9 @@ build: ## build bin/drover, one static binary, with the web UI if Node.js is ins
 
 $(BIN)/hello: $(wildcard examples/hello/*.go)
 	$(GO) build -ldflags '-s -w' -o $@ ./examples/hello
+
+hello-image: $(BIN)/hello ## build the examples' web server as bin/hello, and as the image hello:1 in bin/hello.tar
+	$(GO) run ./examples/mkimage $(BIN)/hello hello:1 $(BIN)/hello.tar
 
 deps-test:
 	@WITH_TESTS=1 bash dist/deps.sh
@@ -77,6 +80,7 @@ test-cli: deps-test build $(BIN)/hello ## run every command against 3 servers an
 	@$(BIN)/cli-stories --drover $(BIN)/drover --hello $(BIN)/hello --story "$(STORY)" $(CLI)
 
 test-manual: deps-test build $(BIN)/hello ## follow every procedure of the manual on secure clusters (RUN=Procedures/install)
+	@WITH_NGINX=1 bash dist/deps.sh
 	DROVER_BIN=$(CURDIR)/$(BIN)/drover HELLO_BIN=$(CURDIR)/$(BIN)/hello \
 	  $(GO) test -count=1 -timeout 20m -parallel 4 ./e2e/manual -run '$(RUN)' -drill
 

@@ -1,13 +1,18 @@
-# A web server whose program its node downloads. The program is examples/hello; put it on any web server, packed for the
-# processors of your nodes, with a list of checksums:
+# A task whose binary the node downloads and verifies before starting it. Build bin/hello (see README.md), pack it under
+# the name of your nodes' CPU architecture (amd64 or arm64), and write a checksum file:
 #
-#   tar czf hello-amd64.tar.gz hello && sha256sum *.tar.gz > SHA256SUMS
-#   drover job run -var releases=https://releases.example.org artifact.nomad.hcl
+#   tar -C ../bin -czf hello-amd64.tar.gz hello
+#   sha256sum hello-*.tar.gz > SHA256SUMS
+#
+# Put both files on a web server that the nodes can reach, and pass the URL of their directory:
+#
+#   drover job run -var releases=<url> artifact.nomad.hcl
+#   drover alloc logs artifact
 
 variable "releases" {
   type        = string
   default     = "https://releases.example.org"
-  description = "URL of the directory with the archives"
+  description = "URL of the directory that contains the archives"
 }
 
 job "artifact" {
@@ -27,7 +32,7 @@ job "artifact" {
         }
       }
 
-      # The list itself, under another name. For a private server: headers { Authorization = "Bearer …" }
+      # A single file, saved under another name. For a private server, add headers { Authorization = "Bearer …" }
       artifact {
         source      = "${var.releases}/SHA256SUMS"
         destination = "local/about/versions.txt"

@@ -1,5 +1,5 @@
-# A job that ends: each allocation counts to three and is complete. One that fails is restarted twice on its node, then
-# once on another.
+# A batch job runs to completion. Each allocation counts to three and exits. A failed task is restarted twice on its
+# node, and then the allocation is rescheduled once on another node.
 #
 #   drover job run batch.nomad.hcl
 #   drover job status batch
@@ -7,11 +7,11 @@
 job "batch" {
   type     = "batch"
   priority = 30    # jobs with a higher priority are placed first
-  keep_for = "24h" # once it is over; then it is removed with its logs
+  keep_for = "24h" # how long the finished job and its logs are kept
 
   group "count" {
     count            = 2
-    max_run_duration = "10m" # an allocation that runs for longer is stopped, and is not tried again
+    max_run_duration = "10m" # an allocation that runs longer is stopped and not retried
 
     restart {
       attempts = 2

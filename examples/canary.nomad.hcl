@@ -1,14 +1,17 @@
-# A new version gets 5 % of the requests until somebody promotes it: change the version, run the job again, look, and then
-# `drover job promote canary`. The program is examples/hello: build its image, and say where it is.
+# A canary release: a new version receives 5% of the requests until you promote it.
+# Requires the image hello:1 (see README.md).
 #
-#   drover job run -var image=file:///srv/hello.tar canary.nomad.hcl
-#   drover job run -var image=file:///srv/hello.tar -var version=2 --detach canary.nomad.hcl
+#   drover job run canary.nomad.hcl
+#   drover job run -var version=2 canary.nomad.hcl
 #
-# For a file:// image, the nodes need drivers { containerd { allow_files = ["/srv"] } }.
+# About one response in twenty now reports version 2. After the promotion, all of them do:
+#
+#   for i in $(seq 100); do curl -s -H 'Host: canary.example.com' http://<node address>/; done | grep -c '"Version":"2"'
+#   drover job promote canary
 
 variable "image" {
   type    = string
-  default = "file:///srv/hello.tar"
+  default = "hello:1"
 }
 
 variable "version" {
@@ -43,8 +46,8 @@ job "canary" {
         ports = ["http"]
       }
       env {
-        HELLO_ADDR = ":8080"
-        VERSION    = var.version
+        HELLO_ADDR    = ":8080"
+        HELLO_VERSION = var.version
       }
     }
   }

@@ -1,7 +1,7 @@
-# A web server whose node asks it every five seconds whether it works. The program is examples/hello: install it on every
-# node, and say where it is.
+# Health checks: an HTTP check, a script check, and a restart after repeated failures.
+# Requires /usr/local/bin/hello on every node (see README.md).
 #
-#   drover job run -var program=/usr/local/bin/hello checks.nomad.hcl
+#   drover job run checks.nomad.hcl
 #   drover alloc checks checked
 
 variable "program" {
@@ -14,7 +14,7 @@ job "checked" {
     count = 2
 
     update {
-      min_healthy_time = "2s" # for so long all checks must pass before the next allocation is replaced
+      min_healthy_time = "2s" # how long all checks must pass before the next allocation is replaced
     }
 
     network {
@@ -27,7 +27,7 @@ job "checked" {
 
       check {
         name     = "answers"
-        type     = "http" # or tcp, grpc
+        type     = "http" # or "tcp" or "grpc"
         path     = "/"
         interval = "5s"
         timeout  = "2s"
@@ -35,7 +35,7 @@ job "checked" {
 
       check {
         name     = "disk"
-        type     = "script" # runs in the task: 0 passes, 1 is a warning, all else critical
+        type     = "script" # runs in the task; exit code 0 is passing, 1 is a warning, any other is critical
         command  = "/bin/sh"
         args     = ["-c", "touch $NOMAD_ALLOC_DIR/data/alive && echo writable"]
         interval = "30s"
@@ -43,8 +43,8 @@ job "checked" {
       }
 
       check_restart {
-        limit = 3     # failures in a row, then the task is restarted
-        grace = "10s" # after a start none counts
+        limit = 3     # consecutive failures after which the task is restarted
+        grace = "10s" # failures are ignored for this long after the task starts
       }
     }
 

@@ -1,25 +1,24 @@
-# A web server as Docker Compose runs it. It becomes a job file by
+# A Docker Compose file, which `drover convert` translates into a job file. Requires the image hello:1 (see README.md).
 #
-#   drover convert compose.yml -o greeter.nomad.hcl
+#   IMAGE=hello:1 drover convert compose.yml -o greeter.nomad.hcl
 #   drover job run greeter.nomad.hcl
-#
-# The program is examples/hello: import its image first, under the name app:1.
+#   drover alloc logs greeter
 name: greeter
 
 services:
   web:
     image: ${IMAGE:-app:1}
     ports:
-      - "8123:8123" # the node's port and the program's are the same: tasks use their node's network
+      - "8123:8123" # becomes a static port on the node
     environment:
       HELLO_ADDR: ":8123"
     configs:
-      - greeting # a template in the job file
+      - greeting # becomes a template
     volumes:
-      - data:/data # a volume of the node: the allocation stays there
+      - data:/data # a named volume, which keeps the allocation on its node
     tmpfs: /scratch:size=1m
     healthcheck:
-      test: curl -f http://localhost:8123/ || exit 1 # the node asks by itself: the image has no curl
+      test: curl -f http://localhost:8123/ || exit 1 # becomes an HTTP check, so the image needs no curl
       interval: 1s
       timeout: 1s
     ulimits:

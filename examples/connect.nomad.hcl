@@ -1,14 +1,14 @@
-# A dashboard that calls its API at its own localhost, as job files for Consul's service mesh have it. There are no
-# sidecars here: the kernel leads to the service. The program is examples/hello, which stands for both: build its image,
-# and say where it is.
+# A job written for Consul Connect: a dashboard reaches its API through an upstream on localhost. Drover forwards the
+# connections in the kernel, without sidecar proxies or mutual TLS. The hello program plays both roles.
+# Requires the image hello:1 (see README.md).
 #
-#   drover job run -var image=file:///srv/hello.tar connect.nomad.hcl
-#
-# For a file:// image, the nodes need drivers { containerd { allow_files = ["/srv"] } }.
+#   drover job run connect.nomad.hcl
+#   drover service info count-dashboard
+#   curl http://<service address>:9002/   # on a node; the response includes the API's response
 
 variable "image" {
   type    = string
-  default = "file:///srv/hello.tar"
+  default = "hello:1"
 }
 
 job "countdash" {

@@ -1,23 +1,25 @@
-# A database: its data is in a volume, outlives the restart of its node, and moves with the volume.
+# A stateful job. Its data is in a volume, which survives restarts of the job and reboots of the node. A shell script
+# takes the place of the database; docs/stateful.md runs PostgreSQL.
 #
-#   drover volume create ledger --node m1
+#   drover volume create ledger --node <node>
 #   drover job run database.nomad.hcl
 #
-# To another node:
+# To move the job and its data to another node:
 #
 #   drover job stop ledger
-#   drover volume move ledger --to m2
+#   drover volume move ledger --to <other node>
 #   drover job start ledger
+#   drover alloc logs ledger   # prints "started 2 times"
 
 job "ledger" {
   group "db" {
     volume "data" {
       type        = "host"
-      source      = "ledger"                    # the job runs where this volume is, and waits while its node is away
-      access_mode = "single-node-single-writer" # no other allocation may write to it
+      source      = "ledger"                    # the job runs on this volume's node, and waits if the node is down
+      access_mode = "single-node-single-writer" # only one allocation at a time can write to the volume
     }
 
-    # With the docker driver: image = "postgres:17" and destination = "/var/lib/postgresql/data".
+    # For PostgreSQL, use the docker driver with image = "postgres:17" and destination = "/var/lib/postgresql/data".
     task "db" {
       driver = "exec"
 

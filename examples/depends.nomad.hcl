@@ -1,8 +1,8 @@
-# A web server that starts once its database answers. The program for both is examples/hello: install it on every node,
-# and say where it is.
+# Start order: a web server that starts only after its database is healthy. The hello program plays both roles.
+# Requires /usr/local/bin/hello on every node (see README.md).
 #
-#   drover job run -var program=/usr/local/bin/hello depends.nomad.hcl
-#   drover job why shop
+#   drover job run --detach depends.nomad.hcl
+#   drover job why shop   # while the web group is waiting, shows what it is waiting for
 
 variable "program" {
   type    = string
@@ -12,8 +12,8 @@ variable "program" {
 job "shop" {
   group "web" {
     depends_on {
-      group     = "db"      # of this job; job = "db" waits for another one, which may be registered later
-      condition = "healthy" # or started; a batch job can be waited for until it has completed
+      group     = "db"      # a group of this job; job = "db" waits for another job, which need not exist yet
+      condition = "healthy" # or "started"; for a batch job, also "completed"
     }
 
     network {
@@ -36,7 +36,7 @@ job "shop" {
 
   group "db" {
     update {
-      min_healthy_time = "2s" # its checks must pass for so long before it counts as healthy
+      min_healthy_time = "2s" # how long the checks must pass before the group counts as healthy
     }
 
     network {

@@ -1,4 +1,4 @@
-# A job that works on what it is given. Each dispatch starts a run: a job of its own, with its payload and meta.
+# A parameterized job. Each dispatch starts a run, which is a child job with its own payload and metadata.
 #
 #   drover job run dispatch.nomad.hcl
 #   echo hello | drover job dispatch --meta lang=en dispatch -
@@ -7,20 +7,20 @@ job "dispatch" {
   type = "batch"
 
   parameterized {
-    payload       = "required" # up to 16 KiB; larger input is better fetched by the task
+    payload       = "required" # at most 16 KiB; have the task download larger input
     meta_required = ["lang"]
     meta_optional = ["style"]
   }
 
   meta {
-    style = "plain" # unless the dispatch says otherwise
+    style = "plain" # the default, which a dispatch can override
   }
 
   task "greet" {
     driver = "exec"
 
     dispatch_payload {
-      file = "input.txt" # below the task's local directory
+      file = "input.txt" # relative to the task's local directory
     }
 
     config {

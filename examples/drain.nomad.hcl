@@ -1,8 +1,9 @@
-# A service that goes on while its nodes are emptied one after the other. The program is examples/hello, see web.nomad.hcl:
+# A service that stays available while its nodes are drained for maintenance.
+# Requires the image hello:1 (see README.md). Without -var image, the job runs /usr/local/bin/hello as a native process.
 #
-#   drover job run -var program=/usr/local/bin/hello drain.nomad.hcl
-#   drover node drain <node>                    moves its allocations; then update the node, reboot it, …
-#   drover node eligibility --enable <node>     it takes new ones again
+#   drover job run -var image=hello:1 drain.nomad.hcl
+#   drover node drain <node>                  # moves the node's allocations; you can then patch or reboot it
+#   drover node eligibility --enable <node>   # allows new allocations on the node again
 
 variable "image" {
   type    = string
@@ -18,14 +19,14 @@ job "drain" {
   group "web" {
     count = 4
 
-    # How allocations leave a node that is drained. Without this block: one at a time.
+    # How allocations move off a draining node. By default they move one at a time.
     migrate {
-      max_parallel     = 2    # how many move at a time, however many nodes are drained
-      min_healthy_time = "2s" # for which a new one must run before the old one stops; default 10s
+      max_parallel     = 2    # allocations moved at a time, across all draining nodes
+      min_healthy_time = "2s" # how long a replacement must be healthy before the old allocation stops; default 10s
     }
 
     update {
-      min_healthy_time = "2s" # the same for new versions: of the two times the longer one applies
+      min_healthy_time = "2s" # the same for updates; a drain uses the longer of the two values
     }
 
     network {
@@ -40,8 +41,8 @@ job "drain" {
         command = var.image == "" ? var.program : null
       }
 
-      # How a task is stopped: it still answers for a moment, while callers learn to go elsewhere. Then it is sent a signal,
-      # on which the program ends its open requests, and SIGKILL if that takes too long.
+      # Graceful shutdown: the task keeps running for shutdown_delay, while clients switch to other allocations. It then
+      # receives kill_signal and finishes its open requests. After kill_timeout it receives SIGKILL.
       shutdown_delay = "500ms"
       kill_signal    = "SIGTERM"
       kill_timeout   = "10s"

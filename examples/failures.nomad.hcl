@@ -1,19 +1,20 @@
-# What happens when a program fails, or its node is away. This program fails at its first start on each node:
+# Failure handling: restarts, rescheduling and disconnected nodes. The task fails the first time it starts in an
+# allocation, and succeeds after a restart.
 #
 #   drover job run failures.nomad.hcl
-#   drover alloc status failures   # restarted 1 time, and why
+#   drover alloc status failures   # shows one restart and its cause
 
 job "failures" {
   group "worker" {
-    # First the same node starts the program again: up to 3 times in 10 minutes, a second later.
+    # A failed task is first restarted on the same node: after 1 second, up to 3 times in 10 minutes.
     restart {
       attempts = 3
       interval = "10m"
       delay    = "1s"
-      mode     = "fail" # then the allocation has failed; "delay" goes on in the next 10 minutes
+      mode     = "fail" # after the last attempt the allocation fails; "delay" retries in the next interval
     }
 
-    # Then another node gets the allocation: after 5 s, 10 s, 20 s, … and at least once in 5 minutes.
+    # A failed allocation is rescheduled on another node after 5 s, 10 s, 20 s and so on, up to 5 minutes.
     reschedule {
       delay          = "5s"
       delay_function = "exponential"
@@ -21,8 +22,8 @@ job "failures" {
       unlimited      = true
     }
 
-    # A node that cannot be reached may be fine: another one stands in for it at once, and for two hours the first may
-    # come back with its allocation. Then the one that has run for longest stays.
+    # An unreachable node may still be running its tasks. A replacement starts immediately on another node. If the first
+    # node reconnects within two hours, the allocation that has been running longest is kept and the other is stopped.
     disconnect {
       lost_after = "2h"
       reconcile  = "longest_running"

@@ -1,14 +1,13 @@
-# A site by its host name: every node answers for it at ports 80 and 443. The program is examples/hello: build its image,
-# and say where it is. `drover ingress test shop.example.com` says who would answer.
+# Routing by host name: the reverse proxy on every node forwards requests for shop.example.com to this service.
+# Requires the image hello:1 (see README.md).
 #
-#   drover job run -var image=file:///srv/hello.tar ingress.nomad.hcl
-#   curl -H 'Host: shop.example.com' http://NODE/
-#
-# For a file:// image, the nodes need drivers { containerd { allow_files = ["/srv"] } }.
+#   drover job run ingress.nomad.hcl
+#   drover ingress test shop.example.com   # shows the matching route and its backends
+#   curl -H 'Host: shop.example.com' http://<node address>/
 
 variable "image" {
   type    = string
-  default = "file:///srv/hello.tar"
+  default = "hello:1"
 }
 
 job "site" {

@@ -1,7 +1,9 @@
-# A tour of the language: variables with rules, locals, functions, dynamic blocks, constraints, and what is filled in on the node.
+# A tour of the job file language: input variables with validation, locals, functions, dynamic blocks, constraints, and
+# values that are interpolated on the node.
 #
 #   drover job validate language.nomad.hcl
 #   DROVER_VAR_environment=prod drover job plan language.nomad.hcl
+#   drover job run language.nomad.hcl
 
 variable "environment" {
   type        = string
@@ -42,7 +44,7 @@ job "language" {
     value     = "linux"
   }
 
-  # one group for each worker
+  # Generates one group for each worker.
   dynamic "group" {
     for_each = var.workers
     iterator = worker

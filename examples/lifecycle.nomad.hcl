@@ -1,5 +1,5 @@
-# A server with helpers: one task prepares its data, one passes on its log while it runs, and one cleans up once everything
-# else has ended, however it did.
+# Task lifecycle hooks. An init task prepares the server's data, a sidecar forwards its log, and a cleanup task runs
+# after all other tasks have exited, whether or not they succeeded.
 #
 #   drover job run lifecycle.nomad.hcl
 #   drover alloc status helped
@@ -12,7 +12,7 @@ variable "delay" {
 
 job "helped" {
   group "web" {
-    shutdown_delay = var.delay # who still uses its services is served for so long before the tasks are told to end
+    shutdown_delay = var.delay # time between deregistering the group's services and stopping its tasks
 
     task "server" {
       driver = "exec"
@@ -32,7 +32,7 @@ job "helped" {
       driver = "exec"
 
       lifecycle {
-        hook = "prestart" # the server waits until it has ended well
+        hook = "prestart" # the server starts after this task has exited successfully
       }
 
       config {
@@ -50,8 +50,8 @@ job "helped" {
       driver = "exec"
 
       lifecycle {
-        hook    = "prestart" # the server waits until it runs and its checks pass
-        sidecar = true       # and it is stopped after the server
+        hook    = "prestart" # the server starts after this task is running and its checks pass
+        sidecar = true       # keeps running, and is stopped after the server
       }
 
       config {

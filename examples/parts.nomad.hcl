@@ -1,8 +1,8 @@
-# Work in parts, of which so many are done at once: each allocation knows its index, and does the part of that number.
-# One that is replaced keeps its index.
+# A parallel batch job. The work is split into 12 parts, and each allocation processes the part that matches its index.
+# A replacement allocation keeps the index.
 #
-#   drover job run parts.nomad.hcl
-#   drover job run -var at_once=6 parts.nomad.hcl   # faster: what runs and what is complete stays
+#   drover job run --detach parts.nomad.hcl
+#   drover job run -var at_once=6 parts.nomad.hcl   # raises the parallelism without repeating any part
 
 variable "at_once" {
   default = 3
@@ -16,7 +16,7 @@ job "parts" {
     max_parallel = var.at_once # in Kubernetes: parallelism
 
     reschedule {
-      attempts = 2 # for each part, however many there are
+      attempts = 2 # counted separately for each part
       interval = "24h"
     }
 

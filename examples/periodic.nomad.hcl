@@ -1,17 +1,19 @@
-# A job on a schedule. Each time it is due it starts a run: a job of its own, listed by `drover job status periodic`.
+# A periodic (cron) job, which here runs every five seconds. Each run is a child job.
 #
 #   drover job run periodic.nomad.hcl
-#   drover job periodic force periodic   # now
+#   drover job periodic force periodic   # starts a run immediately
+#   drover job status periodic           # lists the runs
+#   drover job stop periodic
 
 job "periodic" {
   type = "batch"
 
   periodic {
-    # Usually five fields: minute hour day month weekday. With seven, seconds come first and the year last.
+    # The usual five fields are minute, hour, day, month and weekday. With seven, seconds come first and the year last.
     cron      = "*/5 * * * * * *"
-    time_zone = "Europe/Berlin" # where clocks are changed, no run is lost or started twice
+    time_zone = "Europe/Berlin" # daylight saving time neither skips nor repeats a run
 
-    prohibit_overlap = true # or overlap = "replace": the new run takes the place of one that is still active
+    prohibit_overlap = true # or overlap = "replace", which stops an active run in favor of the new one
   }
 
   task "report" {

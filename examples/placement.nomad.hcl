@@ -1,9 +1,9 @@
-# Where allocations go: requirements (constraint), preferences (affinity, spread) and what each one reserves (resources).
+# Placement: requirements (constraint), preferences (affinity, spread) and reservations (resources).
+# Requires /usr/local/bin/hello on every node (see README.md).
 #
-#   drover job plan placement.nomad.hcl      where they would go, and why not elsewhere
-#   drover job why placement                 the same for a job that runs
-#
-# The program is the one in examples/hello, installed on every node.
+#   drover job plan placement.nomad.hcl   # previews the placement
+#   drover job run placement.nomad.hcl
+#   drover job why placement              # explains the placement of the running job
 
 variable "program" {
   type    = string
@@ -11,23 +11,23 @@ variable "program" {
 }
 
 job "placement" {
-  datacenters = ["dc*"]   # globs: nodes of these datacenters are considered
-  node_pool   = "default" # and of this pool; "all" is every node
+  datacenters = ["dc*"]   # only nodes in these datacenters; wildcards are allowed
+  node_pool   = "default" # only nodes in this pool; "all" includes every node
 
-  # Required: other nodes are not considered.
+  # A constraint is a requirement: nodes that do not satisfy it are excluded.
   constraint {
     attribute = "${attr.kernel.name}"
     value     = "linux"
   }
 
-  # Preferred: among the nodes that fit, those with a local SSD. A negative weight avoids nodes.
+  # An affinity is a preference, here for nodes with an SSD. A negative weight avoids the matching nodes.
   affinity {
     attribute = "${meta.disk}"
     value     = "ssd"
     weight    = 75
   }
 
-  # Two thirds in dc1, the rest in the other datacenters. Without targets all values get equal shares.
+  # Place two thirds of the allocations in dc1 and the rest elsewhere. Without targets, they are spread evenly.
   spread {
     attribute = "${node.datacenter}"
     weight    = 100
@@ -40,7 +40,7 @@ job "placement" {
   group "web" {
     count = 3
 
-    # At most three allocations per node; with "${meta.rack}", per rack, on nodes whose configuration names theirs.
+    # At most three allocations per node; for a limit per rack, use "${meta.rack}" and set it on the nodes.
     constraint {
       distinct_property = "${node.unique.name}"
       value             = 3
@@ -62,17 +62,17 @@ job "placement" {
       }
 
       resources {
-        cpu        = "250m"   # a quarter of a core, whatever the node's cores run at; or MHz: 500, "1.5GHz"
+        cpu        = "250m"   # a quarter of a core at any clock speed; or a frequency: 500 (MHz), "1.5GHz"
         memory     = "64MiB"  # reserved
-        memory_max = "256MiB" # what it may grow to, once an operator has allowed it:
+        memory_max = "256MiB" # the hard limit, if memory oversubscription is enabled:
         #                       drover operator scheduler set-config --memory-oversubscription=true
       }
     }
   }
 
-  # A core of its own, and /dev/net/tun.
+  # A group with a dedicated CPU core and the device /dev/net/tun.
   group "tunnel" {
-    count = 0 # raise it where nodes have such a device: drover node status --verbose <node>
+    count = 0 # increase if a node has the device; see drover node status --verbose <node>
 
     task "client" {
       driver = "exec"

@@ -1,14 +1,20 @@
-# Important work takes the room of less important work when there is none otherwise. System jobs do so by default, other
-# types once an operator lets them:
+# Preemption: when the cluster is full, a job evicts allocations of lower priority. Requires /usr/local/bin/hello on
+# every node (see README.md).
+#
+# System jobs can preempt by default. Enable preemption for service jobs:
 #
 #   drover operator scheduler set-config --preempt-service-scheduler=true
 #
-# Fill the cluster with something that can wait, then see what would end for something that cannot:
+# Fill a cluster of three equal nodes with a low-priority job that reserves 60% of each node's memory. Then preview what
+# a high-priority job would evict:
 #
-#   drover job run -var name=reports -var priority=20 -var count=5 -var memory=3000 preemption.nomad.hcl
-#   drover job plan -var name=shop -var memory=3000 preemption.nomad.hcl
+#   memory=$(($(drover node status -t '{{.Resources.MemoryMB}}' <node>) * 6 / 10))
+#   drover job run -var name=reports -var priority=20 -var count=3 -var memory=$memory preemption.nomad.hcl
+#   drover job plan -var name=shop -var memory=$memory preemption.nomad.hcl
 #
-# The program is the one in examples/hello, installed on every node.
+# Restore the default:
+#
+#   drover operator scheduler set-config --preempt-service-scheduler=false
 
 variable "program" {
   type    = string
@@ -33,12 +39,12 @@ variable "count" {
 variable "memory" {
   type        = number
   default     = 300
-  description = "MiB; more than half of what a node has lets one allocation run there"
+  description = "memory in MiB; with more than half of a node's memory, only one allocation fits on each node"
 }
 
 job "preemption" {
   id       = var.name
-  priority = var.priority # what ends for it has a priority that is at least 10 lower
+  priority = var.priority # can preempt jobs whose priority is at least 10 lower
 
   group "web" {
     count = var.count
@@ -49,7 +55,7 @@ job "preemption" {
 
     task "web" {
       driver       = "exec"
-      kill_timeout = "10s" # what is preempted may end in order; the other one starts after that
+      kill_timeout = "10s" # a preempted task shuts down gracefully before the new allocation starts
 
       config {
         command = var.program

@@ -1,15 +1,16 @@
-# A new version that cannot take the service down. The program is examples/hello, as in web.nomad.hcl:
+# A deployment with a canary and automatic rollback.
+# Requires the image hello:1 (see README.md). Without -var image, the job runs /usr/local/bin/hello as a native process.
 #
-#   drover job run -var program=/usr/local/bin/hello rollout.nomad.hcl
+#   drover job run -var image=hello:1 rollout.nomad.hcl
 #
-# The next version begins with one canary beside the three old allocations. Promote it, and the rest follows:
+# An update starts one canary alongside the three old allocations. Promote it to replace the rest:
 #
-#   drover job run -var program=/usr/local/bin/hello -var version=2 rollout.nomad.hcl
+#   drover job run -var image=hello:1 -var version=2 rollout.nomad.hcl
 #   drover job promote rollout
 #
-# One that crashes is never promoted, and version 2 is there again:
+# If the canary crashes, the deployment fails and the job is rolled back to the previous version:
 #
-#   drover job run -var program=/usr/local/bin/hello -var version=3 -var crash=1s rollout.nomad.hcl
+#   drover job run -var image=hello:1 -var version=3 -var crash=1s rollout.nomad.hcl
 
 variable "image" {
   type    = string
@@ -29,26 +30,26 @@ variable "version" {
 variable "crash" {
   type        = string
   default     = ""
-  description = "the program fails after this time; without one it runs"
+  description = "time after which the program crashes; if empty, it keeps running"
 }
 
 job "rollout" {
   update {
     max_parallel      = 1     # allocations replaced at a time
-    min_healthy_time  = "2s"  # for which a new one must run before it counts; default 10s
-    healthy_deadline  = "20s" # within which it must; default 5m
-    progress_deadline = "0s"  # the first that fails ends the roll-out; default 10m, for which it is tried again
-    auto_revert       = true  # then the last version that worked is registered again
-    canary            = 1     # new allocations beside the old ones, until you promote them
+    min_healthy_time  = "2s"  # how long a new allocation must run to count as healthy; default 10s
+    healthy_deadline  = "20s" # time limit for an allocation to become healthy; default 5m
+    progress_deadline = "0s"  # fail at the first unhealthy allocation; the default is to retry for 10m
+    auto_revert       = true  # roll back to the last stable version if the deployment fails
+    canary            = 1     # new allocations that run alongside the old ones until you promote them
   }
 
   group "web" {
     count = 3
 
-    shutdown_delay = "500ms" # an old one still answers for so long, while callers learn to go elsewhere
+    shutdown_delay = "500ms" # an old allocation keeps serving while clients switch to other allocations
 
     restart {
-      attempts = 0 # a program that ends has failed
+      attempts = 0 # do not restart: the allocation fails as soon as the task exits
       mode     = "fail"
     }
 

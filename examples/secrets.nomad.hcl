@@ -1,11 +1,13 @@
-# A web server with a password that no job file says. Write it first: the task waits for it. The program is
-# examples/hello, see web.nomad.hcl.
+# A web server that reads its password from a cluster variable, so that the job file contains no secret. If the variable
+# does not exist yet, the task waits for it.
+# Requires the image hello:1 (see README.md). Without -var image, the job runs /usr/local/bin/hello as a native process.
 #
-#   drover var put app/db user=bob password=@password.txt
-#   drover job run -var image=file:///srv/hello.tar secrets.nomad.hcl
-#   drover var put app/db user=bob password=@new.txt     # the tasks start over with it, one at a time
+#   head -c 18 /dev/urandom | base64 | drover var put app/db user=bob password=-
+#   drover job run -var image=hello:1 secrets.nomad.hcl
 #
-# For a file:// image, the nodes need drivers { containerd { allow_files = ["/srv"] } }.
+# Changing the variable restarts the tasks with the new value, one at a time:
+#
+#   head -c 18 /dev/urandom | base64 | drover var put app/db user=bob password=-
 
 variable "image" {
   type    = string
@@ -37,7 +39,7 @@ job "secrets" {
         HELLO_ADDR = ":${NOMAD_PORT_http}"
       }
 
-      # The directory is in the node's memory: no disk keeps the password.
+      # The secrets directory is in memory, so the rendered file is not written to disk.
       template {
         destination = "secrets/db.json"
         perms       = "0400"

@@ -1,22 +1,21 @@
-# A web server that finds its database and its cache by their names, db and cache, wherever they run. The program is
-# examples/hello, which stands for all three: build its image, and say where it is.
+# Service discovery and network policy: a web server reaches its database and cache by the DNS names db and cache, on
+# whichever nodes they run. The hello program plays all three roles. Requires the image hello:1 (see README.md).
 #
-#   drover job run -var image=file:///srv/hello.tar shop.nomad.hcl
+#   drover job run shop.nomad.hcl
 #   drover service list
-#   drover service info shop    # where to ask it: it answers with what the others told it
-#
-# For a file:// image, the nodes need drivers { containerd { allow_files = ["/srv"] } }.
+#   drover service info shop
+#   curl http://<service address>/   # on a node; the response includes the responses of db and cache
 
 variable "image" {
   type    = string
-  default = "file:///srv/hello.tar"
+  default = "hello:1"
 }
 
 job "shop" {
   group "db" {
     network {
-      mode       = "bridge" # an address of its own, so any port is free
-      allow_from = ["shop"] # nobody but allocations of this service reaches the database
+      mode       = "bridge" # the allocation gets its own IP address, so ports cannot conflict
+      allow_from = ["shop"] # only allocations of the service "shop" can connect
       port "db" {
         to = 5432
       }
@@ -25,7 +24,7 @@ job "shop" {
       name = "db"
       port = "db"
       check {
-        type     = "tcp" # nobody is sent to a database that does not answer
+        type     = "tcp" # the database receives traffic only while this check passes
         interval = "5s"
         timeout  = "2s"
       }
@@ -74,7 +73,7 @@ job "shop" {
   group "web" {
     network {
       mode = "bridge"
-      port "http" { # also open at a port of its node, for everybody outside
+      port "http" { # also published on a dynamic port of the node, for external clients
         to = 80
       }
     }
@@ -89,7 +88,7 @@ job "shop" {
       }
       env {
         HELLO_ADDR = ":80"
-        HELLO_ASK  = "db:5432 cache:6379" # the port behind a service's name is the one that its program listens on
+        HELLO_ASK  = "db:5432 cache:6379" # with a service name, use the port that the program listens on
       }
       resources {
         cpu    = 50

@@ -1,12 +1,17 @@
-# A cache that is worth keeping: replacements find what the old allocation left in alloc/data and local.
+# A cache on a sticky ephemeral disk: a replacement allocation inherits alloc/data and local from the old one.
 #
-# An update or a restart of the job comes back to the same node, where the data is moved. With migrate it is copied when
-# the node is drained, too. A node that dies takes the data with it: what must not be lost belongs in a volume.
+#   drover job run sticky.nomad.hcl
+#   drover alloc stop cache               # replaces the allocation
+#   drover job wait --for healthy cache
+#   drover alloc logs cache               # prints "started 2 times"
+#
+# The replacement is placed on the same node if possible. With migrate, the data is also copied to another node, for
+# example during a drain. If the node fails, the data is lost, so keep important data in a volume.
 
 job "cache" {
   group "cache" {
     ephemeral_disk {
-      size    = "500MiB" # an allocation that fills more fails, and says so
+      size    = "500MiB" # an allocation that uses more fails
       sticky  = true
       migrate = true
     }

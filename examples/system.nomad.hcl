@@ -1,7 +1,8 @@
-# An agent on every node, as for logs or metrics; nodes that join run it, too. The program is examples/hello: install it
-# on every node, and say where it is.
+# A system job runs one allocation on every node, including nodes that join later. Use it for log or metrics agents.
+# Requires /usr/local/bin/hello on every node (see README.md).
 #
-#   drover job run -var program=/usr/local/bin/hello system.nomad.hcl
+#   drover job run system.nomad.hcl
+#   drover ps on-every-node
 
 variable "program" {
   type    = string
@@ -9,19 +10,19 @@ variable "program" {
 }
 
 job "on-every-node" {
-  type = "system" # sysbatch runs to completion, once on every node
+  type = "system" # a "sysbatch" job runs to completion once on every node
 
-  # Only the nodes that pass run it.
+  # The job runs only on nodes that satisfy its constraints.
   constraint {
     attribute = "${attr.kernel.name}"
     value     = "linux"
   }
 
   update {
-    max_parallel     = 1    # nodes at a time; on each the old allocation stops first
-    min_healthy_time = "2s" # before the next node follows
+    max_parallel     = 1    # nodes updated at a time; on each, the old allocation stops first
+    min_healthy_time = "2s" # how long a new allocation must be healthy before the next node is updated
     auto_revert      = true
-    # canary = 10 # percent of the nodes that try a new version until `drover job promote`
+    # canary = 10 # percentage of nodes that run a new version until `drover job promote`
   }
 
   group "agent" {

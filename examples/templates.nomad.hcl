@@ -1,10 +1,9 @@
-# A web server with files that its node renders: what only the node knows, such as ports and names, goes into its
-# configuration before it starts. The program is examples/hello, see web.nomad.hcl:
+# Templates: the node renders configuration files and environment variables before the task starts, with values that are
+# known only after placement, such as ports and the node's name.
+# Requires the image hello:1 (see README.md). Without -var image, the job runs /usr/local/bin/hello as a native process.
 #
-#   drover job run -var image=file:///srv/hello.tar templates.nomad.hcl
-#   drover alloc fs cat <allocation> server/local/site.json
-#
-# For a file:// image, the nodes need drivers { containerd { allow_files = ["/srv"] } }.
+#   drover job run -var image=hello:1 templates.nomad.hcl
+#   drover alloc fs cat templates server/local/site.json
 
 variable "image" {
   type    = string
@@ -30,8 +29,8 @@ job "templates" {
         command = var.image == "" ? var.program : null
       }
 
-      # Each line is a variable of the task's environment. toJSON quotes values of any kind. When the node's meta
-      # changes, the task starts over with the new values.
+      # With env = true, each line sets an environment variable. toJSON quotes any value safely. When the node's
+      # metadata changes, the task is restarted with the new values.
       template {
         destination = "secrets/server.env"
         env         = true
@@ -42,8 +41,8 @@ job "templates" {
         EOT
       }
 
-      # A file that only the task's user may read. The program would look at it again by itself, so a change needs no
-      # restart. For a signal: change_mode = "signal" and change_signal = "SIGHUP".
+      # A file that only the task's user can read. "noop" suits a program that reloads the file automatically. To send
+      # a signal instead, set change_mode = "signal" and change_signal = "SIGHUP".
       template {
         destination = "local/site.json"
         perms       = "0600"

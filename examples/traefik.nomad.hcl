@@ -1,14 +1,12 @@
-# A site that says by Traefik's tags how it is reached. There is no Traefik: every node reads the tags. The program is
-# examples/hello: build its image, and say where it is.
+# Routing with Traefik tags. The built-in reverse proxy reads the tags, so you do not need to run Traefik.
+# Requires the image hello:1 (see README.md).
 #
-#   drover job run -var image=file:///srv/hello.tar traefik.nomad.hcl
-#   curl -H 'Host: whoami.example.com' http://NODE/whoami
-#
-# For a file:// image, the nodes need drivers { containerd { allow_files = ["/srv"] } }.
+#   drover job run traefik.nomad.hcl
+#   curl -H 'Host: whoami.example.com' http://<node address>/whoami
 
 variable "image" {
   type    = string
-  default = "file:///srv/hello.tar"
+  default = "hello:1"
 }
 
 job "whoami" {

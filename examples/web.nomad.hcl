@@ -1,14 +1,9 @@
-# A small web server on three nodes, on ports that the scheduler picks. The program is examples/hello: build its image, or
-# install it on every node, and say where it is:
+# A web server with three replicas on three different nodes, each on a dynamic port.
+# Requires the image hello:1 (see README.md). Without -var image, the job runs /usr/local/bin/hello as a native process.
 #
-#   drover job run -var image=file:///srv/hello.tar web.nomad.hcl
-#   drover job run -var program=/usr/local/bin/hello web.nomad.hcl
-#
-# A new version, one allocation at a time:
-#
-#   drover job run -var image=file:///srv/hello.tar -var version=2 web.nomad.hcl
-#
-# For a file:// image, the nodes need drivers { containerd { allow_files = ["/srv"] } }.
+#   drover job run -var image=hello:1 web.nomad.hcl
+#   drover alloc status web                                          # shows the address of one allocation
+#   drover job run -var image=hello:1 -var version=2 web.nomad.hcl   # a rolling update, one allocation at a time
 
 variable "image" {
   type    = string
@@ -38,7 +33,7 @@ job "web" {
     count = 3
 
     network {
-      port "http" {} # a free port of the node; ${NOMAD_PORT_http} names it
+      port "http" {} # a dynamic port; the task gets its number as ${NOMAD_PORT_http}
     }
 
     task "server" {

@@ -1,9 +1,12 @@
-// Command hello is the workload of the demo, the drills and the tests: a small static HTTP server that answers with the
-// allocation it is, the node it runs on and its version, or with a few events, and prints numbered lines when asked to.
+// Command hello is the workload of the examples, the demo and the tests. It is a small HTTP server that responds with
+// its allocation, node and version as JSON. Tests match its JSON keys and the lines that it prints.
 //
-//	HELLO_ADDR     address to listen on; default :$DROVER_PORT_http, or :8080
-//	HELLO_VERSION  the version it answers with; default 1
-//	HELLO_NODE     the node that it says it runs on: HELLO_NODE = "${node.unique.name}" in the job
-//	HELLO_CRASH    fail after that long, for example 2s; default never
-//	HELLO_TICK     print "line N" that often, for example 50ms; default never
+// It is configured with environment variables:
+//
+//	HELLO_ADDR     listen address; default :$DROVER_PORT_http, or :8080
+//	HELLO_VERSION  version to report; default 1
+//	HELLO_NODE     node name to report; set it to "${node.unique.name}" in the job
+//	HELLO_ASK      space-separated addresses of other hello servers, whose responses are included in each response
+//	HELLO_CRASH    exit with an error after this time, such as 2s; default never
+//	HELLO_TICK     print "line N" at this interval, such as 50ms; default never
 package main

@@ -16,16 +16,16 @@ import (
 	"time"
 )
 
-// answer is what every request gets.
-type answer struct {
+// response is the JSON body of every response.
+type response struct {
 	Alloc   string
 	Index   string
 	Node    string
 	Version string
 	PID     int
 	Started time.Time
-	Sent    int64          `json:",omitempty"` // bytes that came with the request
-	Asked   map[string]any `json:",omitempty"` // what those of HELLO_ASK answer, or why they do not
+	Sent    int64          `json:",omitempty"` // size of the request body in bytes
+	Asked   map[string]any `json:",omitempty"` // the response or error of each address in HELLO_ASK
 }
 
 func main() {
@@ -37,19 +37,20 @@ func main() {
 func run() error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	defer stop()
-	a := answer{
+	info := response{
 		Alloc: os.Getenv("DROVER_ALLOC_ID"), Index: os.Getenv("DROVER_ALLOC_INDEX"), Node: os.Getenv("HELLO_NODE"),
 		Version: env("HELLO_VERSION", "1"), PID: os.Getpid(), Started: time.Now(),
 	}
 	addr := env("HELLO_ADDR", ":"+env("DROVER_PORT_http", "8080"))
-	fmt.Printf("hello version %s: alloc %s on %s listens on %s\n", a.Version, a.Alloc, a.Node, addr)
+	fmt.Printf("hello version %s: alloc %s on %s listens on %s\n", info.Version, info.Alloc, info.Node, addr)
 
-	var tick, crash time.Duration
-	for name, d := range map[string]*time.Duration{"TICK": &tick, "CRASH": &crash} {
-		var err error
-		if *d, err = duration("HELLO_" + name); err != nil {
-			return err
-		}
+	tick, err := envDuration("HELLO_TICK")
+	if err != nil {
+		return err
+	}
+	crash, err := envDuration("HELLO_CRASH")
+	if err != nil {
+		return err
 	}
 	if crash > 0 {
 		time.AfterFunc(crash, func() { log.Fatalf("out of luck after %s, as HELLO_CRASH says", crash) })
@@ -57,12 +58,12 @@ func run() error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	if tick > 0 {
-		wg.Go(func() { count(ctx, tick) })
+		wg.Go(func() { printLines(ctx, tick) })
 	}
-	srv := &http.Server{Addr: addr, ReadHeaderTimeout: 5 * time.Second, Handler: a}
+	srv := &http.Server{Addr: addr, ReadHeaderTimeout: 5 * time.Second, Handler: info}
 	wg.Go(func() {
 		<-ctx.Done()
-		if err := srv.Shutdown(context.Background()); err != nil { // open requests end first
+		if err := srv.Shutdown(context.Background()); err != nil { // waits for open requests
 			log.Print(err)
 		}
 	})
@@ -74,46 +75,47 @@ func run() error {
 	return nil
 }
 
-// ServeHTTP answers a request, and one for events with three of them, half a second apart.
-func (a answer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+// ServeHTTP responds with resp as JSON. A client that requests server-sent events gets three, half a second apart.
+func (resp response) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Header.Get("Accept") == "text/event-stream" {
 		w.Header().Set("Content-Type", "text/event-stream")
 		for n := 1; n <= 3; n++ {
 			fmt.Fprintf(w, "data: event %d\n\n", n)
 			if err := http.NewResponseController(w).Flush(); err != nil {
-				return // nobody listens any more
+				return // the client has disconnected
 			}
 			time.Sleep(500 * time.Millisecond)
 		}
 		return
 	}
 	var err error
-	if a.Sent, err = io.Copy(io.Discard, r.Body); err != nil {
+	if resp.Sent, err = io.Copy(io.Discard, r.Body); err != nil {
 		log.Print(err)
 	}
-	a.Asked = ask(r.Context(), strings.Fields(os.Getenv("HELLO_ASK")))
+	resp.Asked = queryAll(r.Context(), strings.Fields(os.Getenv("HELLO_ASK")))
 	w.Header().Set("Content-Type", "application/json")
-	if err := json.NewEncoder(w).Encode(a); err != nil {
+	if err := json.NewEncoder(w).Encode(resp); err != nil {
 		log.Print(err)
 	}
 }
 
-// ask asks others, one after another.
-func ask(ctx context.Context, addrs []string) map[string]any {
+// queryAll queries each address in turn, and returns the response or error message of each.
+func queryAll(ctx context.Context, addrs []string) map[string]any {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	asked := map[string]any{}
+	results := map[string]any{}
 	for _, addr := range addrs {
-		if reply, err := askOne(ctx, addr); err != nil {
-			asked[addr] = err.Error()
+		if reply, err := query(ctx, addr); err != nil {
+			results[addr] = err.Error()
 		} else {
-			asked[addr] = reply
+			results[addr] = reply
 		}
 	}
-	return asked
+	return results
 }
 
-func askOne(ctx context.Context, addr string) (reply answer, err error) {
+// query returns the response of the hello server at addr.
+func query(ctx context.Context, addr string) (reply response, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/", nil)
 	if err != nil {
 		return reply, err
@@ -122,12 +124,12 @@ func askOne(ctx context.Context, addr string) (reply answer, err error) {
 	if err != nil {
 		return reply, err
 	}
-	defer func() { _ = res.Body.Close() }() // read to its end
+	defer func() { _ = res.Body.Close() }() // nothing was written, so the error is irrelevant
 	return reply, json.NewDecoder(res.Body).Decode(&reply)
 }
 
-// duration reads a duration from the environment; without one it is 0.
-func duration(name string) (time.Duration, error) {
+// envDuration returns the duration in an environment variable, or 0 if the variable is empty.
+func envDuration(name string) (time.Duration, error) {
 	text := os.Getenv(name)
 	if text == "" {
 		return 0, nil
@@ -139,9 +141,9 @@ func duration(name string) (time.Duration, error) {
 	return d, nil
 }
 
-// count prints numbered lines, so that a reader of the log can tell whether one is missing.
-func count(ctx context.Context, every time.Duration) {
-	t := time.NewTicker(every)
+// printLines prints numbered lines until ctx is done. The numbers let tests detect gaps in a log.
+func printLines(ctx context.Context, interval time.Duration) {
+	t := time.NewTicker(interval)
 	defer t.Stop()
 	for n := 1; ; n++ {
 		select {
@@ -153,6 +155,7 @@ func count(ctx context.Context, every time.Duration) {
 	}
 }
 
+// env returns the value of an environment variable, or def if it is empty.
 func env(name, def string) string {
 	if v := os.Getenv(name); v != "" {
 		return v

@@ -1,13 +1,22 @@
-# A stack: the jobs of this directory are applied together, all or none. The program is examples/hello, as in
-# web.nomad.hcl:
+# A stack is a set of jobs that are applied atomically: either all are registered or none is.
+# Requires /usr/local/bin/hello on every node (see ../README.md). Run these commands in the examples directory:
 #
-#   drover apply -f stack/ --stack shop --prune -var program=/usr/local/bin/hello
+#   drover apply -f stack/ --stack shop --prune --wait
 #   drover stack status shop
-#   drover stack revert shop          # all jobs, to the versions before the last apply
+#
+# Change both jobs, and then roll both back to their versions before that apply:
+#
+#   drover apply -f stack/ --stack shop --prune --wait -var version=2
+#   drover stack revert shop
 
 variable "program" {
   type    = string
   default = "/usr/local/bin/hello"
+}
+
+variable "version" {
+  type    = string
+  default = "1"
 }
 
 job "shop-web" {
@@ -26,7 +35,8 @@ job "shop-web" {
       }
 
       env {
-        HELLO_ADDR = ":${NOMAD_PORT_http}"
+        HELLO_ADDR    = ":${NOMAD_PORT_http}"
+        HELLO_VERSION = var.version
       }
 
       resources {

@@ -1,8 +1,13 @@
-# The second job of the stack: see web.nomad.hcl.
+# The second job of the stack. The commands are in web.nomad.hcl.
 
 variable "program" {
   type    = string
   default = "/usr/local/bin/hello"
+}
+
+variable "version" {
+  type    = string
+  default = "1"
 }
 
 job "shop-worker" {
@@ -19,7 +24,8 @@ job "shop-worker" {
       }
 
       env {
-        HELLO_ADDR = ":${NOMAD_PORT_http}"
+        HELLO_ADDR    = ":${NOMAD_PORT_http}"
+        HELLO_VERSION = var.version
       }
 
       resources {

@@ -126,6 +126,7 @@ var allowedImports = map[string][]string{
 	"internal/keylock":            {},
 	"internal/subprocess":         {},
 	"examples/hello":              {},
+	"examples/mkimage":            {"internal/testing/image"},
 }
 
 // leaves may be imported by every package.
