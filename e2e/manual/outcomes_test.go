@@ -36,6 +36,11 @@ var outcomes = []outcome{
 	{command: "drover context use prod", then: "drover context show", shows: "prod"},
 	{command: "drover context use --none", then: "! drover context show"},
 
+	// The tutorial.
+	{command: "drover job plan web.nomad.hcl", code: 1, prints: "web"},
+	{command: "curl https://www.example.com/private", code: 22, prints: "Access denied"},
+	{command: `curl -H "X-API-Key`, prints: "Access granted"},
+
 	// The API.
 	{command: curl + "'http://127.0.0.1:4646/v1/jobs?p", prints: `"ID": ?"web"`},
 	{command: curl + "'http://127.0.0.1:4646/v1/nodes", prints: `"Name":"n3"`},
@@ -52,10 +57,10 @@ var outcomes = []outcome{
 	{command: "drover image import app.tar --name", then: "drover image list", shows: "team/app:1"},
 	{command: "drover image info", prints: "sha256:"},
 	{command: "drover image remove", then: "! drover image info team/app:1"},
-	{command: "drover volume create pg", then: "drover volume list", shows: `^pg .*\bn1\b`},
-	{command: "drover volume move pg", then: "drover volume list", shows: `^pg .*\b<node>\b`},
+	{command: "drover volume create pg ", then: "drover volume list", shows: `^pg .*\bn1\b`},
+	{command: "drover volume move pg ", then: "drover volume list", shows: `^pg .*\b<node>\b`},
 	{command: "drover ingress list", prints: `shop\.example\.com`},
-	{command: "drover ingress certificates", prints: `shop\.example\.com.*valid`},
+	{command: "drover ingress certificates", prints: `(shop|www)\.example\.com.*valid`},
 	{command: "drover ingress test --client", prints: "shop"},
 	{command: "drover ingress test http://example.com/blog", prints: `blog\.blog\[0\]`},
 	{command: "drover service resolve web", prints: `^1\.web `},

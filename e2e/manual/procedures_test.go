@@ -38,6 +38,9 @@ func procedures() []procedure {
 			"network.md: Example", "service-discovery.md: Example", "network-policy.md: Example",
 			"ingress.md: Example", "ingress-traefik.md: Example",
 		}},
+		{"stateful", stateful, statefulSections},
+		{"tutorial", tutorial, tutorialSections},
+		{"examples", examples, nil},
 		{"encryption", encryption, []string{transportSection, plaintextSection}},
 		{"images", importImages, []string{"containers.md: Images without a registry"}},
 		{"access", access, []string{

@@ -1,0 +1,109 @@
+package manual
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+
+	"github.com/drover-io/drover/internal/testing/image"
+)
+
+const (
+	tutorialCluster  = "tutorial.md: Create the cluster"
+	tutorialJob      = "tutorial.md: Run a job"
+	tutorialHTTPS    = "tutorial.md: Add a host name and HTTPS"
+	tutorialSecret   = "tutorial.md: Add a secret"
+	tutorialUpdate   = "tutorial.md: Update the site"
+	tutorialRollback = "tutorial.md: Roll back"
+	tutorialCleanUp  = "tutorial.md: Clean up"
+)
+
+var tutorialSections = []string{
+	tutorialCluster, tutorialJob, tutorialHTTPS, tutorialSecret, tutorialUpdate, tutorialRollback, tutorialCleanUp,
+}
+
+// tutorial follows tutorial.md, with Pebble in place of Let's Encrypt and the host's nginx in place of the images.
+func tutorial(l *lab, s section) {
+	for _, program := range []string{"pebble", "nginx"} {
+		if _, err := exec.LookPath(program); err != nil {
+			l.t.Skip("needs the package", program)
+		}
+	}
+	members := l.form(tutorialCluster, 3)
+	n1 := members[0]
+	n1.follow(s.find(l.t, "drover node list"))
+	useTestCA(members, "www.example.com")
+	importNginx(n1, "1.28")
+	importNginx(n1, "1.29")
+	n1.writePageFiles("tutorial.md")
+	n1.follow(readSection(l.t, tutorialJob)...)
+
+	const version = "curl https://www.example.com"
+	replaceBlock(n1, "service")
+	n1.follow(readSection(l.t, tutorialHTTPS).find(l.t, "drover job run"))
+	n1.shows(version, "^1.28$")
+	n1.follow(readSection(l.t, tutorialHTTPS)[1:]...)
+	n1.shows("curl -I http://www.example.com", "^Location: https://www.example.com")
+
+	replaceBlock(n1, "task")
+	n1.follow(readSection(l.t, tutorialSecret)...)
+	n1.follow(readSection(l.t, tutorialUpdate)...)
+	n1.shows(version, "^1.29$")
+	n1.follow(readSection(l.t, tutorialRollback)...)
+	n1.shows(version, "^1.28$")
+	n1.shows(`curl -H "X-API-Key: $key" https://www.example.com/private`, "granted")
+	n1.follow(readSection(l.t, tutorialCleanUp)...)
+	n1.shows("drover job list -o name | wc -l", "^0$")
+	l.healthy(members...)
+}
+
+// useTestCA makes the cluster order certificates from Pebble, and curl on the first member trust them. It points host
+// at the second member.
+func useTestCA(members []*machine, host string) {
+	l := members[0].lab
+	ca := l.bootAs("acme")
+	ca.resolve(host, members[1])
+	startPebble(ca)
+	for _, server := range members {
+		server.resolve("acme.test", ca)
+		ca.copyTo(server, "acme.pem")
+		server.sh("echo '" + acmeConfig + "' >/etc/drover.d/acme.hcl && systemctl restart drover")
+	}
+	l.healthy(members...)
+	ca.copyTo(members[0], "root.pem")
+	members[0].resolve(host, members[1])
+	members[0].sh("export CURL_CA_BUNDLE=root.pem")
+}
+
+// importNginx imports a stand-in for the image nginx:tag, whose index page contains the tag.
+func importNginx(m *machine, tag string) {
+	nginx, err := exec.LookPath("nginx")
+	m.lab.check(err)
+	m.importStandIn("nginx:"+tag, image.Config{
+		Entrypoint: []string{nginx, "-e", "stderr", "-g", "daemon off;"},
+		Files: map[string]string{
+			"/etc/nginx/nginx.conf":            "events {} http { access_log off; include conf.d/*.conf; }",
+			"/etc/nginx/conf.d/default.conf":   "server { listen 80; root /usr/share/nginx/html; }",
+			"/usr/share/nginx/html/index.html": tag + "\n",
+			"/var/lib/nginx/.keep":             "",
+		},
+	}, nginx)
+}
+
+// replaceBlock replaces a block of the group in web.nomad.hcl with the block of that type that the tutorial shows.
+func replaceBlock(m *machine, blockType string) {
+	l := m.lab
+	l.t.Helper()
+	page, err := os.ReadFile("../../docs/tutorial.md")
+	l.check(err)
+	block := regexp.MustCompile(`(?ms)^` + blockType + ` .*?^}$`).Find(page)
+	file := filepath.Join(m.Dir, "home", "web.nomad.hcl")
+	job, err := os.ReadFile(file)
+	l.check(err)
+	old := regexp.MustCompile(`(?ms)^    ` + blockType + ` .*?^    }$`)
+	if block == nil || !old.Match(job) {
+		l.t.Fatalf("tutorial.md: no %s block to replace", blockType)
+	}
+	l.check(os.WriteFile(file, old.ReplaceAllLiteral(job, block), 0o600))
+}
