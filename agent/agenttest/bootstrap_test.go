@@ -73,7 +73,7 @@ func TestBootstrapFromJoinTokens(t *testing.T) {
 		t.Log("a server with another cluster's token tries to join")
 		c.Add(true).Start()
 		time.Sleep(30 * time.Second)
-		if !strings.Contains(string(c.logs.Bytes()), "of another cluster than the token") {
+		if !strings.Contains(string(c.logs.Bytes()), "the token is for another cluster") {
 			t.Error("the logs do not explain why the server with another cluster's token is rejected")
 		}
 		if members, _, err := api.All(t.Context(), via.API.Nodes, api.QueryOptions{}); err != nil || len(members) != 4 {

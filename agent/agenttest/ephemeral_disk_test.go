@@ -78,7 +78,7 @@ func TestStickyDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 		next, message := c.waitReplaced(via, a)
-		wantData(next, message, "took over the data of allocation "+a.ID[:8])
+		wantData(next, message, "reused the data of allocation "+a.ID[:8])
 		if next.NodeID != a.NodeID {
 			t.Errorf("moved from %s to %s", a.NodeName, next.NodeName)
 		}
@@ -96,7 +96,7 @@ func TestStickyDisk(t *testing.T) {
 				n.Die()
 			}
 		}
-		want := "starts with an empty disk: node " + offline.NodeName
+		want := "starting with an empty disk: node " + offline.NodeName
 		if fresh, message := c.waitReplaced(via, offline); !strings.Contains(message, want) {
 			t.Errorf("%s on %s has the event %q", fresh.ID, fresh.NodeName, message)
 		}

@@ -404,7 +404,7 @@ func TestResolveImageTags(t *testing.T) {
 			via.Machine.Publish("docker.io/library/redis:7", digest)
 			got, _ := resolve()
 			if got[0] != (api.ImageAnswer{Image: "redis:7", Digest: digest}) || got[1].Digest != "" ||
-				!strings.Contains(got[1].Error, "the registry does not have it") {
+				!strings.Contains(got[1].Error, "the image does not exist in the registry") {
 				t.Errorf("got %+v, want %s", got, digest)
 			}
 		}

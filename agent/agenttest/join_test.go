@@ -54,7 +54,8 @@ func TestJoinWaitsForALeader(t *testing.T) {
 func TestJoinGivesUp(t *testing.T) {
 	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
 		took, _, err := c.joinAs(c.Nodes[1], agent.Membership{Servers: []string{"10.0.0.4"}})
-		if err == nil || !strings.Contains(err.Error(), "Check the address") || took.Round(time.Minute) != time.Minute {
+		if err == nil || !strings.Contains(err.Error(), "Check that the address is correct") ||
+			took.Round(time.Minute) != time.Minute {
 			t.Errorf("without a server, after %s: %v", took, err)
 		}
 		if err := c.invite(api.InvitationRequest{Role: state.RoleWorker}); err != nil {
@@ -97,7 +98,7 @@ func TestJoinRetryWithUsedInvitation(t *testing.T) {
 				t.Error(err)
 			}
 		}})
-		if err == nil || !strings.Contains(err.Error(), "keep the node's keys") {
+		if err == nil || !strings.Contains(err.Error(), "save the node's keys") {
 			t.Fatalf("the first join: %v", err)
 		}
 		if (offset + time.Hour).Abs() > time.Second {

@@ -117,7 +117,8 @@ func TestUnsafeLeaveIsRefused(t *testing.T) {
 				continue
 			}
 			_, err := n.leave(true)
-			if err == nil || !strings.Contains(err.Error(), "of which 1 answers and 2 must") ||
+			if err == nil ||
+				!strings.Contains(err.Error(), "1 of 2 remaining voters would be reachable, but quorum requires 2") ||
 				!strings.Contains(err.Error(), "bring back server "+dead.Name) {
 				t.Fatalf("leave of %s: got %v, want a quorum error", n.Name, err)
 			}
@@ -152,7 +153,7 @@ func TestWorkerLeaves(t *testing.T) {
 		starts := c.Starts()
 
 		if _, err := busy.leave(false); err == nil ||
-			!strings.Contains(err.Error(), "allocations run on "+busy.Name+": 2") ||
+			!strings.Contains(err.Error(), "node "+busy.Name+" has running allocations: 2") ||
 			!strings.Contains(err.Error(), "--drain") {
 			t.Fatalf("leave with running allocations: got %v, want a refusal", err)
 		}

@@ -113,7 +113,7 @@ func TestJobLogs(t *testing.T) {
 		}{
 			{"a task writes a line", func() { writeLogLine(t, node, lost, "one") }, "one"},
 			{"the node's agent stops", node.Stop,
-				"(node " + node.Name + " does not answer: its part of the logs is missing)"},
+				"(node " + node.Name + " is unreachable: its logs are missing)"},
 			{"two tasks write", func() {
 				writeLogLine(t, node, lost, "two")
 				writeLogLine(t, leader, healthy, "three")

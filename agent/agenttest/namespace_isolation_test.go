@@ -260,7 +260,8 @@ func (c *workerCluster) wantNamesOnlyForRoot(shop *state.ACLPolicy, n *neighbors
 		}
 	}
 	for job, want := range map[string]string{
-		"low": "of another namespace, which has priority 90", "writer": "of another namespace, and takes one writer",
+		"low":    "of another namespace, which has priority 90",
+		"writer": "of another namespace and allows only one writer",
 	} {
 		_, text := c.send(token, http.MethodGet, "/v1/job/"+job+"/why?namespace=shop", nil)
 		if !strings.Contains(text, want) {

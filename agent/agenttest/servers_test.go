@@ -174,8 +174,9 @@ func TestUnsafeRemovalIsRefused(t *testing.T) {
 				if err == nil {
 					t.Fatalf("server %s was removed while %s is dead", n.Name, dead.Name)
 				}
-				for _, want := range []string{"without server " + n.Name,
-					"2 with a vote, of which 1 answers and 2 must", "bring back server " + dead.Name,
+				for _, want := range []string{"removing server " + n.Name + " would lose quorum",
+					"1 of 2 remaining voters would be reachable, but quorum requires 2",
+					"bring back server " + dead.Name,
 					"drover operator recover"} {
 					if !strings.Contains(fmt.Sprint(err), want) {
 						return fmt.Errorf("removing %s: %w; want %q", n.Name, err, want)

@@ -169,7 +169,7 @@ func TestFlappingCheck(t *testing.T) {
 			t.Errorf("a check that changed 300 times was stored %d times", len(stored)-1)
 		}
 		all, _, err := n.API.Service(t.Context(), "web", true, api.QueryOptions{})
-		if err != nil || len(all) != 1 || !strings.Contains(all[0].Why, "it changed 3 times within 1m") {
+		if err != nil || len(all) != 1 || !strings.Contains(all[0].Why, "3 changes within 1m") {
 			t.Errorf("%v, %+v", err, all)
 		}
 		if took := c.waitEndpoints("web", c.Nodes, time.Minute, n); took < 27*time.Second || took > 32*time.Second {

@@ -230,7 +230,7 @@ func TestTransferWithoutAuthorization(t *testing.T) {
 			w.Header().Set("Content-Type", "application/json")
 			w.Header().Set(api.HeaderError, api.CodeNoRoute)
 			w.WriteHeader(http.StatusNotFound)
-			_, _ = fmt.Fprintf(w, `{"Code": %q, "Message": "there is no such path"}`, api.CodeNoRoute)
+			_, _ = fmt.Fprintf(w, `{"Code": %q, "Message": "path not found"}`, api.CodeNoRoute)
 		})
 		archive, err := thief.ReadVolume(t.Context(), own.volume.Dir)
 		if err != nil {

@@ -54,13 +54,13 @@ func TestAddressPrecedence(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantTarget("http://10.0.0.1:4646", "the agent of this machine")
+	wantTarget("http://10.0.0.1:4646", "the local agent")
 	second, err := a.Announce("http://[fd06::1]:4646", socketAt("/srv/api.sock"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := a.ResolveTarget(); err == nil ||
-		!strings.Contains(err.Error(), "2 agents run on this machine: name one "+
+		!strings.Contains(err.Error(), "2 agents are running on this machine: select one "+
 			"with --address or DROVER_ADDR\n  http://10.0.0.1:4646\n  http://[fd06::1]:4646") {
 		t.Errorf("two agents: %v", err)
 	}
@@ -68,15 +68,15 @@ func TestAddressPrecedence(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantTarget(h.unusedURL(), "the agent of this machine") // the agent at the default address takes precedence
+	wantTarget(h.unusedURL(), "the local agent") // the agent at the default address takes precedence
 	for _, stop := range []func() error{third, first} {
 		if err := stop(); err != nil {
 			t.Error(err)
 		}
 	}
-	wantTarget("unix:///srv/api.sock", "the agent of this machine") // the socket gives the agent's user full access
+	wantTarget("unix:///srv/api.sock", "the local agent") // the socket gives the agent's user full access
 	vars["DROVER_TOKEN"] = "secret"
-	wantTarget("http://[fd06::1]:4646", "the agent of this machine")
+	wantTarget("http://[fd06::1]:4646", "the local agent")
 	if err := second(); err != nil {
 		t.Error(err)
 	}
@@ -107,7 +107,7 @@ func TestRootNeedsNoToken(t *testing.T) {
 	}
 	got := h.runWithoutEnv("job", "status", "--address", fmt.Sprintf("http://127.0.0.1:%d", p.HTTP))
 	if got.code != 1 || !strings.Contains(got.all(), "GET /v1/jobs needs list-jobs") ||
-		!strings.Contains(got.all(), "se sudo on a server, or `drover login`") {
+		!strings.Contains(got.all(), "se sudo on a server, or run `drover login`") {
 		t.Errorf("without a token: exit %d:\n%s", got.code, got.all())
 	}
 	if code := x.terminate(syscall.SIGTERM); code != 0 {
@@ -126,11 +126,12 @@ func TestUnreachableAgentIsNamed(t *testing.T) {
 		flag        string
 		want, next  string
 	}{
-		{"", "", "", url + " (the default)", "No agent runs here: start one with `drover agent --dev`"},
+		{"", "", "", url + " (the default)",
+			"No agent is running on this machine: start one with `drover agent --dev`"},
 		{"DROVER_ADDR", url, "", url + " (DROVER_ADDR)", "or change DROVER_ADDR"},
 		{"NOMAD_ADDR", host, "", host + " (NOMAD_ADDR)", "or change NOMAD_ADDR"},
-		{"NOMAD_ADDR", host, url, url + " (--address)", "or name another"},
-		{"DROVER_ADDR", "x://y", "", `DROVER_ADDR: parse address "x://y"`, "want http://host:port"},
+		{"NOMAD_ADDR", host, url, url + " (--address)", "or use another address"},
+		{"DROVER_ADDR", "x://y", "", `DROVER_ADDR: parse address "x://y"`, "expected http://host:port"},
 	} {
 		var out lockedBuffer
 		a := h.app(strings.NewReader(""), &out, &out)
@@ -166,7 +167,7 @@ func TestIdleDevAgentLeavesNothing(t *testing.T) {
 		t.Fatalf("directories: %v", left())
 	}
 	if code := x.interrupt(); code != 0 || len(left()) != 0 ||
-		!strings.Contains(x.out.String(), "its data is removed") {
+		!strings.Contains(x.out.String(), "its data was removed") {
 		t.Errorf("exit %d, left %v:\n%s", code, left(), x.out.String())
 	}
 

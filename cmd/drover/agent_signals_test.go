@@ -94,7 +94,7 @@ func TestAgentReloads(t *testing.T) {
 	h.ready()
 
 	x.signals <- syscall.SIGHUP
-	x.waitOutput("configuration read anew, nothing has changed")
+	x.waitOutput("configuration reloaded; nothing changed")
 	h.waitFor(&x.notifications, "RELOADING=1 MONOTONIC_USEC=")
 	if strings.Contains(x.out.String(), "[DEBUG]") {
 		t.Errorf("debug lines at level info:\n%s", x.out.String())
@@ -102,16 +102,17 @@ func TestAgentReloads(t *testing.T) {
 
 	file("log_level = \"debug\"\nports { http = 4999 }\n") // invalid: sets log_level twice
 	x.signals <- syscall.SIGHUP
-	x.waitOutput("configuration not taken, the old one stays")
+	x.waitOutput("configuration reload failed; keeping the current configuration")
 	file("acl { enabled = true }\nclient { meta = { rack = \"r9\" } }\n")
 	x.signals <- syscall.SIGHUP
-	x.waitOutput("in an open cluster whoever reaches")
+	x.waitOutput("ACLs require a secure cluster")
 
 	h.file("agent.hcl", "log_level = \"debug\"\nname = \"n2\"\nclient {\n meta = { rack = \"r1\" }\n node_class = "+
 		"\"big\"\n}\n")
 	x.signals <- syscall.SIGHUP
 	x.waitOutput("configuration changed: keys=\"log_level, client.meta\"")
-	x.waitOutput("these changes of the configuration need a restart of the agent; what it runs runs on: keys=\"name, " +
+	x.waitOutput("some configuration changes require an agent restart; tasks keep running during a restart: " +
+		"keys=\"name, " +
 		"client.node_class\"")
 	x.waitOutput("log level changed: from=info to=debug")
 	h.wait("the node's new metadata", func(ctx context.Context) error {
@@ -132,7 +133,7 @@ func TestAgentReloads(t *testing.T) {
 		return nil
 	})
 	if strings.Count(x.out.String(), "configuration changed") != 1 || strings.Count(x.out.String(),
-		"need a restart") != 2 {
+		"require an agent restart") != 2 {
 		t.Errorf("want an applied change logged once, and a pending restart logged at each reload:\n%s",
 			x.out.String())
 	}
@@ -204,7 +205,7 @@ func TestLeaveOnTerminate(t *testing.T) {
 		return err
 	})
 	if code := alone.terminate(syscall.SIGTERM); code != 0 || !strings.Contains(alone.out.String(),
-		"could not leave the cluster") {
+		"failed to leave the cluster") {
 		t.Errorf("exit %d:\n%s", code, alone.out.String())
 	}
 }
@@ -235,13 +236,13 @@ func TestDrainAndLeave(t *testing.T) {
 	h.waitAllocs("web", 3, "running")
 	h.waitAllocs("stubborn", 1, "running")
 	if y := h.run("agent", "leave", "--node", "n2"); y.code != 1 ||
-		!strings.Contains(y.err, "allocations run on n2: 4") {
+		!strings.Contains(y.err, "node n2 has running allocations: 4") {
 		t.Errorf("leave with running allocations: exit %d\n%s", y.code, y.all())
 	}
 	h.must("node", "eligibility", "--enable", "n1")
 	// The stubborn task takes 5 s to stop, so the drain misses its deadline.
 	y := h.run("agent", "leave", "--node", "n2", "--drain", "--deadline", "1s")
-	if y.code != 1 || !strings.Contains(y.err, "it took longer than 1s\n  Left: stubborn.g[0]") {
+	if y.code != 1 || !strings.Contains(y.err, "timed out after 1s\n  Remaining: stubborn.g[0]") {
 		t.Errorf("exit %d\n%s", y.code, y.all())
 	}
 	if n, err := h.api.FindNode(t.Context(), "n2", api.QueryOptions{}); err != nil || n.Drain ||
@@ -249,8 +250,9 @@ func TestDrainAndLeave(t *testing.T) {
 		t.Errorf("the node after the canceled drain: %+v, %v", n, err)
 	}
 	y = h.run("agent", "leave", "--node", "n2", "--drain")
-	if y.code != 0 || !strings.Contains(y.err, "Draining node n2") || !strings.Contains(y.err, "left: stubborn.g[0]") ||
-		!strings.Contains(y.out, "Its node is down; it ran no allocations.") {
+	if y.code != 0 || !strings.Contains(y.err, "Draining node n2") ||
+		!strings.Contains(y.err, "remaining: stubborn.g[0]") ||
+		!strings.Contains(y.out, "Its node had no allocations and is marked down.") {
 		t.Errorf("exit %d\n%s", y.code, y.all())
 	}
 	if code := x.wait(); code != 0 {

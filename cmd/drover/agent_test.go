@@ -58,7 +58,7 @@ func TestAgentCommand(t *testing.T) {
 	}
 
 	second := h.run(agentArgs(t, "--data-dir", filepath.Join(h.tmp, "data"))...)
-	if second.code != 1 || !strings.Contains(second.err, fmt.Sprintf("it is in use by the agent with PID %d",
+	if second.code != 1 || !strings.Contains(second.err, fmt.Sprintf("the directory is in use by the agent with PID %d",
 		os.Getpid())) {
 		t.Errorf("a second agent on one data directory: exit %d\n%s", second.code, second.all())
 	}
@@ -67,7 +67,7 @@ func TestAgentCommand(t *testing.T) {
 		strings.Count(second.err, "listen") != 1 {
 		t.Errorf("a busy port: exit %d\n%s", second.code, second.all())
 	}
-	if code := x.interrupt(); code != 0 || !strings.Contains(x.out.String(), "Agent stopped. Start it again with:") {
+	if code := x.interrupt(); code != 0 || !strings.Contains(x.out.String(), "Agent stopped. Start it with:") {
 		t.Errorf("exit %d:\n%s", code, x.out.String())
 	}
 	again := h.startCommand(args...)

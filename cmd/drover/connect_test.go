@@ -63,7 +63,7 @@ func TestPipeline(t *testing.T) {
 		l.must("job status")
 		l.must("job status --address https://10.0.0.3:4646")
 		l.expect("job status --address https://10.0.0.4:4646", 1, "unknown authority")
-		l.expect("job status --address https://10.0.0.4:4646 --ca-cert "+r.caFile, 1, "sent no token")
+		l.expect("job status --address https://10.0.0.4:4646 --ca-cert "+r.caFile, 1, "has no token")
 	})
 }
 
@@ -208,7 +208,7 @@ func TestRotationKeepsContexts(t *testing.T) {
 			idle.context().Authority != current || operator.context().Authority != current {
 			t.Errorf("the CA is\n%s\nand an idle context has\n%s", current, idle.context().Authority)
 		}
-		r.admin.expect("node status", 0, "has replaced the CA that DROVER_CACERT names")
+		r.admin.expect("node status", 0, "has rotated the CA in DROVER_CACERT")
 
 		operator.expect("operator ca rotate --distrust", 0, "contexts on other machines")
 		operator.must("node status")

@@ -23,13 +23,13 @@ func TestForeignCommands(t *testing.T) {
 		}
 	}
 	for line, want := range map[string]string{
-		"drain -enable -yes n1":           "`drover node eligibility --disable <node>` keeps new allocations away",
-		"drain n1":                        "`drover node drain <node>` also moves away what runs there",
+		"drain -enable -yes n1":           "`drover node eligibility --disable <node>` stops new placements on a node",
+		"drain n1":                        "`drover node drain <node>` also migrates its allocations",
 		"cordon n1":                       "eligibility --disable",
 		"secret ls":                       "did you mean `drover var`?",
-		"pvc create x":                    "`drover volume create <name>` makes one",
+		"pvc create x":                    "create one with `drover volume create <name>`",
 		"swarm init":                      "`drover up`",
-		"node update --availability x n1": "keeps new allocations away",
+		"node update --availability x n1": "stops new placements on a node",
 		"restart web":                     "did you mean `drover alloc restart` or `drover job restart`?",
 		"members":                         "did you mean `drover server members`?",
 		"get pods":                        "did you mean `drover status`?",

@@ -33,7 +33,7 @@ func TestJobRestart(t *testing.T) {
 		t.Errorf("a declined prompt: exit %d\n%s", x.code, x.all())
 	}
 	if x := h.run("job", "restart", "--group", "nothing", "web"); x.code != 1 ||
-		!strings.Contains(x.err, "no running allocation of job") {
+		!strings.Contains(x.err, `job "web" has no matching running allocations`) {
 		t.Errorf("no matching allocation: exit %d\n%s", x.code, x.all())
 	}
 }
@@ -60,7 +60,7 @@ func TestJobWait(t *testing.T) {
 		t.Errorf("exit %d\n%s", code, out.String())
 	}
 	if x := h.run("job", "wait", "web"); x.code != 1 ||
-		!strings.Contains(x.err, "it is stopped; start it with drover job start web") {
+		!strings.Contains(x.err, "the job is stopped; start it with drover job start web") {
 		t.Errorf("waiting for a stopped job to run: exit %d\n%s", x.code, x.all())
 	}
 	h.must("job", "wait", "--for", "dead", "web")

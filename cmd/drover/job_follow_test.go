@@ -87,7 +87,7 @@ func TestInterruptingDetaches(t *testing.T) {
 	x := h.startCommand("job", "run", h.file("long.hcl", jobSpec("long", "batch", 1, `run_for = "1h"`)))
 	x.waitOutput("running on n1")
 	if code := x.interrupt(); code != 0 || !strings.Contains(x.out.String(),
-		"Detached. The job keeps running. See: drover job status long") {
+		"Detached. The job is still running. See: drover job status long") {
 		t.Errorf("exit %d:\n%s", code, x.out.String())
 	}
 	h.waitAllocs("long", 1, state.ClientRunning)

@@ -75,9 +75,9 @@ func TestChecksThatNeverPass(t *testing.T) {
 	h.wantOutput("job status web", 0, "= 0 of 1\n", "up is critical")
 	h.wantOutput("job why web", 0, reason)
 	h.wantOutput("alloc status web", 0, "= no: "+reason)
-	h.waitOutput("health", 1, "web: its allocation is not ready", "web: the service has no endpoint")
+	h.waitOutput("health", 1, "web: its allocation is not ready", "web: service has no endpoints")
 	h.must("job", "stop", "web")
-	h.waitOutput("health", 0, "All is well")
+	h.waitOutput("health", 0, "Cluster is healthy")
 }
 
 func TestHealthyComesAfterReady(t *testing.T) {
@@ -85,7 +85,7 @@ func TestHealthyComesAfterReady(t *testing.T) {
 	h := newStoryCluster(t).ready()
 	h.wantOutput("job run "+h.webJobFile(scriptCheck(0)+`update { min_healthy_time = "4m" }`, ""), 0)
 	h.wantOutput("job status web", 0, "= 1 of 1\n", "= version 0, running\n")
-	h.wantOutput("health", 0, "All is well")
+	h.wantOutput("health", 0, "Cluster is healthy")
 	h.wantOutput("job wait --for healthy --timeout 2s web", 1, "is not healthy")
 }
 
@@ -115,7 +115,7 @@ func TestStatusShowsTheDeployment(t *testing.T) {
 	h.must("job", "run", h.webJobFile(update, ""))
 	h.must("job", "wait", "--for", "healthy", "web")
 	h.must("job", "run", h.webJobFile(update, `env { V = "2" }`))
-	h.wantOutput("job status web", 0, "= 1 of 1, and 1 canary\n", "wait to be promoted", "drover job promote web")
+	h.wantOutput("job status web", 0, "= 1 of 1, and 1 canary\n", "are waiting for promotion", "drover job promote web")
 	h.must("job", "promote", "web")
 	h.wantOutput("job status web", 0, "= 1 of 1\n", "= version 1, successful\n")
 }
@@ -131,7 +131,7 @@ func TestStatusShowsOldValuesOfVariables(t *testing.T) {
 		data        = "{{ with nomadVar \"app/db\" }}{{ .password }}{{ end }}"
 	}`))
 	h.must("var", "put", "--force", "app/db", "password=new")
-	h.waitOutput("job status web", 0, "Stale Variables", "has an old value of app/db")
+	h.waitOutput("job status web", 0, "Stale Variables", "is using an old value of app/db")
 	h.wantOutput("var get app/db", 0, "Old Value In = web.g[")
 	if got := h.must("var", "get", "--item", "password", "app/db"); got != "new" {
 		t.Errorf("var get --item prints %q", got)

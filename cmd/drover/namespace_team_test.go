@@ -43,7 +43,7 @@ func TestNamespaceTeam(t *testing.T) {
 	h.must("job", "stop", "--purge", "--detach", "--namespace", "shop", "web")
 	h.must("var", "put", "--token", alice, "--namespace", "shop", "a", "x=y")
 	refused("may not read", "var", "get", "--token", alice, "--namespace", "shop", "a")
-	refused("it has variables", "namespace", "delete", "shop")
+	refused("the namespace has variables", "namespace", "delete", "shop")
 	h.must("var", "purge", "--token", alice, "--namespace", "shop", "a")
 
 	h.must("namespace", "delete", "shop")

@@ -24,8 +24,8 @@ func TestRotationNamesSkippedNodes(t *testing.T) {
 		}
 		time.Sleep(2 * time.Minute)
 
-		const skipped = "Replaced the keys of 3 of 4 members. Skipped because they are down: n4.\n"
-		if out := operator.must("operator ca rotate"); !strings.Contains(out, skipped+"Each gets the new keys") {
+		const skipped = "Rotated the keys of 3 of 4 members. Skipped because they are down: n4.\n"
+		if out := operator.must("operator ca rotate"); !strings.Contains(out, skipped+"Each receives the new keys") {
 			t.Error(out)
 		}
 		x := operator.expect("operator ca rotate --distrust", 0, "will have to join again: n4.")

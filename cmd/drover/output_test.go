@@ -19,7 +19,7 @@ func TestWatch(t *testing.T) {
 	wg.Go(func() {
 		code = execute(ctx, h.app(strings.NewReader(""), &out, &errOut), []string{"job", "status", "-w"})
 	})
-	h.waitFor(&out, "No jobs.")
+	h.waitFor(&out, "No jobs found.")
 	h.must("job", "run", "testdata/web.hcl")
 	h.waitFor(&out, "web")
 	h.waitFor(&out, "running")

@@ -104,7 +104,7 @@ func TestDoctorWithoutAnAgent(t *testing.T) {
 			t.Errorf("exit %d, want %d and %q:\n%s", code, wantCode, want, got)
 		}
 	}
-	doctor(0, "the machine has joined no cluster")
+	doctor(0, "this machine has not joined a cluster")
 	if err := a.Machine.WriteFile(host.EnabledUnit, strings.NewReader(""), 0o600); err != nil {
 		t.Fatal(err)
 	}

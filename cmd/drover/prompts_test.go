@@ -47,11 +47,11 @@ func TestConfirmationPrompts(t *testing.T) {
 	backup := h.tmp + "/backup.snap"
 	h.must("operator", "snapshot", "save", backup)
 	for _, c := range []struct{ line, answer, question string }{
-		{"job stop --yes api", "n", `There is no job "api". Did you mean "api-gateway"? [y/N]`},
-		{"node lost n1", "n", "Node n1 still answers. Declare it lost and replace its allocations? [y/N]"},
-		{"operator snapshot restore " + backup, "n", "The cluster has jobs. Replace its state with that of"},
-		{"scale api 0", "y", `There is no job "api". Did you mean "api-gateway"? [y/N]`},
-		{"operator snapshot restore " + backup, "y", "The cluster has jobs. Replace its state with that of"},
+		{"job stop --yes api", "n", `The job "api" does not exist. Did you mean "api-gateway"? [y/N]`},
+		{"node lost n1", "n", "Node n1 is still reachable. Mark it as lost and reschedule its allocations? [y/N]"},
+		{"operator snapshot restore " + backup, "n", "The cluster has jobs. Replace its state with " + backup},
+		{"scale api 0", "y", `The job "api" does not exist. Did you mean "api-gateway"? [y/N]`},
+		{"operator snapshot restore " + backup, "y", "The cluster has jobs. Replace its state with " + backup},
 	} {
 		x := h.runWithStdin(terminalWithInput(t, c.answer), strings.Fields(c.line)...)
 		if declined := c.answer == "n"; !strings.Contains(x.err, c.question) || declined != (x.code == 1) ||

@@ -51,7 +51,7 @@ func TestService(t *testing.T) {
 	exists := func(path string) bool { return m.Exists(path) } // a closure, because m changes below
 	up := []string{"up", "--service", "--data-dir", data, "--node-class", "ssd"}
 
-	if out, code := run("", up...); code != 1 || !strings.Contains(out, "systemd does not run here") ||
+	if out, code := run("", up...); code != 1 || !strings.Contains(out, "systemd is not running on this machine") ||
 		exists(host.UnitPath) {
 		t.Errorf("without systemd: exit code %d\n%s", code, out)
 	}
@@ -89,7 +89,7 @@ func TestService(t *testing.T) {
 	if out, code := run("", "uninstall", "--dry-run"); code != 0 || !strings.Contains(out, host.UnitPath) {
 		t.Errorf("exit code %d\n%s", code, out)
 	}
-	if out, code := run("y\n", "uninstall"); code != 1 || !strings.Contains(out, "tasks that run here: 1") {
+	if out, code := run("y\n", "uninstall"); code != 1 || !strings.Contains(out, "tasks running on this machine: 1") {
 		t.Errorf("with a running task: exit code %d\n%s", code, out)
 	}
 	if _, code := run("n\n", "uninstall", "--force"); code != 1 || removed != nil || !exists(host.UnitPath) {
