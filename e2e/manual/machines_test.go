@@ -152,7 +152,7 @@ func importImages(l *lab, s section) {
 	m[0].follow(s.find(l.t, "drover image import app.tar --name"))
 	m[0].sh("drover job run app.nomad.hcl")
 	m[0].shows("drover logs app", "hello version")
-	m[0].refuses("drover exec app", "the task has no shell")
+	m[0].refuses("drover exec app", "no shell found in the task")
 	m[0].refuses("drover image remove team/app:1", "app")
 	m[0].sh("drover job delete app")
 	m[0].follow(s.runnable()...)

@@ -17,6 +17,9 @@ var prepare = map[string]func(*machine){
 	"ingress-requests.md": runShop,
 	"logs.md":             runHello,
 	"tasks.md":            runHello,
+	"containers.md":       provideNginx,
+	"health-checks.md":    provideNginx,
+	"job-files.md":        provideNginx,
 }
 
 func runHello(m *machine) {

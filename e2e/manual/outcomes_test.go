@@ -33,6 +33,13 @@ var outcomes = []outcome{
 	{command: "drover alloc cp ./conf", then: "drover fs cat hello /local/conf/app.conf", shows: "^workers = 4$"},
 	{command: "drover convert", then: "drover job validate shop.nomad.hcl && cat shop.nomad.hcl", shows: "nginx"},
 	{command: "drover explain job.group.restart", prints: "attempts"},
+	{command: "drover alloc logs greeter", prints: "^hello$"},
+	{command: "drover alloc logs report", prints: "^42 orders"},
+	{command: "drover alloc fs cat proxy", prints: `^listen \d+;`},
+	{command: "drover exec billing", prints: "^correct-horse"},
+	{command: "drover var revert app/db", then: "drover var get --item password app/db", shows: "^correct-horse$"},
+	{command: "drover job plan -var count=4 cache", code: 1, prints: "distinct_hosts"},
+	{command: "drover job plan -var tag=1.28 site", code: 1, prints: `nginx:1\.28`},
 	{command: "drover context use prod", then: "drover context show", shows: "prod"},
 	{command: "drover context use --none", then: "! drover context show"},
 

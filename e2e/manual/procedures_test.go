@@ -42,7 +42,9 @@ func procedures() []procedure {
 		{"tutorial", tutorial, tutorialSections},
 		{"examples", examples, nil},
 		{"encryption", encryption, []string{transportSection, plaintextSection}},
-		{"images", importImages, []string{"containers.md: Images without a registry"}},
+		{"images", importImages, []string{"images.md: Images without a registry"}},
+		{"deployments", deployVersions, deploymentSections()},
+		{"rolling-restart", restartJob, []string{"restarts.md: Restart a job"}},
 		{"access", access, []string{
 			laptopSection, pipelineSection, curlSection, contextsSection, tokensSection, rotateSection,
 		}},

@@ -1,0 +1,9 @@
+job "shop-web" {
+  task "web" {
+    driver = "exec"
+    config {
+      command = "/bin/sleep"
+      args    = ["infinity"]
+    }
+  }
+}

@@ -1,0 +1,9 @@
+job "shop-worker" {
+  task "worker" {
+    driver = "exec"
+    config {
+      command = "/bin/sleep"
+      args    = ["infinity"]
+    }
+  }
+}
