@@ -27,7 +27,7 @@ func install(l *lab, s section) {
 	m[0].shows("drover node status --json n4", `"rack": ?"r7"`)
 	m[0].sh(`echo 'log_level = "debug"' >/etc/drover.d/log.hcl && systemctl reload drover`)
 	m[0].shows("grep 'configuration changed' "+agentLog, "log_level")
-	m[0].sh("! grep 'need a restart' " + agentLog)
+	m[0].sh("! grep 'require an agent restart' " + agentLog)
 	before := worker.sh("cat " + pidFile)
 	worker.sh("cp " + env.bin + "/drover . && ./drover up --service")
 	if worker.sh("cat "+pidFile) == before {
