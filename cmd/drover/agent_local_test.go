@@ -106,7 +106,7 @@ func TestRootNeedsNoToken(t *testing.T) {
 		t.Errorf("node status with a developer token: exit %d:\n%s%s", got.code, got.all(), created.all())
 	}
 	got := h.runWithoutEnv("job", "status", "--address", fmt.Sprintf("http://127.0.0.1:%d", p.HTTP))
-	if got.code != 1 || !strings.Contains(got.all(), "GET /v1/jobs needs list-jobs") ||
+	if got.code != 1 || !strings.Contains(got.all(), "GET /v1/jobs requires list-jobs") ||
 		!strings.Contains(got.all(), "se sudo on a server, or run `drover login`") {
 		t.Errorf("without a token: exit %d:\n%s", got.code, got.all())
 	}

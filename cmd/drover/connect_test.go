@@ -47,7 +47,7 @@ func TestPipeline(t *testing.T) {
 		ci.env["NOMAD_CACERT"] = r.caFile
 		ci.must("job status")
 		ci.env["DROVER_CACERT"] = ci.file("other.der", string(other.Certificate))
-		ci.expect("job status", 1, "in DROVER_CACERT is another cluster's")
+		ci.expect("job status", 1, "in DROVER_CACERT belongs to another cluster")
 		ci.must("job status --ca-cert " + r.caFile)
 		delete(ci.env, "DROVER_CACERT")
 

@@ -149,7 +149,7 @@ func TestRolloutStopsAtFirstFailure(t *testing.T) {
 		jobSpec("web", "service", 3, "start_error = \"no such image\"\nnot_retryable = true")))
 	for _, want := range []string{
 		`Updated job "web" to version 1`, "Version 1 failed after", "no such image",
-		"3 healthy allocations now: 3 of version 0",
+		"The job has 3 healthy allocations (3 of version 0)",
 	} {
 		if !strings.Contains(x.out, want) {
 			t.Errorf("%q is missing", want)
@@ -189,7 +189,7 @@ func TestNewConstraintExcludesCurrentNode(t *testing.T) {
 		"group \"g\" {\nconstraint {\nattribute = \"${attr.kernel.name}\"\nvalue = \"plan9\"\n}", 1)
 	x := h.run("job", "run", h.file("b.hcl", text))
 	if x.code != 2 || !strings.Contains(x.out, `plan9" is not met: the value is "linux"`) ||
-		!strings.Contains(x.out, "Until then, 1 allocation of an older version may keep running.") {
+		!strings.Contains(x.out, "1 allocation of an older version may keep running for now.") {
 		t.Errorf("exit %d:\n%s", x.code, x.all())
 	}
 }

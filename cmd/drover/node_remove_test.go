@@ -45,7 +45,7 @@ func TestRemoveNodeThroughOwnAgent(t *testing.T) {
 
 	plan := h.must("node", "remove", "--dry-run", "n2")
 	for _, want := range []string{"web.g[0] moves to n1", "pinned.g[0] cannot be placed elsewhere",
-		"voters afterwards: 1 of 3", "the only copy of 1 volume", "data (namespace default)"} {
+		"voters afterwards: 1 of 3 desired", "the only copy of 1 volume", "data (namespace default)"} {
 		if !strings.Contains(plan, want) {
 			t.Errorf("the plan lacks %q:\n%s", want, plan)
 		}
