@@ -46,7 +46,7 @@ func TestBootstrapFromSnapshot(t *testing.T) {
 		fresh := c.Add(false)
 		for given, want := range map[string]string{
 			"": "--recovery-code is required", "dr1-" + strings.Repeat("a", 32): "does not match this snapshot",
-			code.Code: "responds at",
+			code.Code: "of this cluster is running at",
 		} {
 			c.nextMembership = &agent.Membership{Restore: file, RecoveryCode: given}
 			if err := fresh.TryStart(); err == nil || !strings.Contains(err.Error(), want) {

@@ -66,7 +66,7 @@ func TestSecure(t *testing.T) {
 		t.Log("the offline agent is rejected, and rejoins with an invitation")
 		offline.Restart()
 		time.Sleep(10 * time.Second)
-		if !strings.Contains(string(c.logs.Bytes()), "join the cluster with an invitation: `drover join`") {
+		if !strings.Contains(string(c.logs.Bytes()), "rejoin with an invitation (`drover join`") {
 			t.Error("the logs do not explain how to rejoin")
 		}
 		if status, err := c.NodeStatus(via); err != nil || status[offline.Name] == state.NodeStatusReady {

@@ -223,7 +223,7 @@ func TestWorkerPoolIsFixedByInvitation(t *testing.T) {
 			os.Remove(filepath.Join(twin.Dir, trust.File))); err != nil {
 			t.Fatal(err)
 		}
-		if err := twin.TryStart(); err == nil || !strings.Contains(err.Error(), "has this node's ID") {
+		if err := twin.TryStart(); err == nil || !strings.Contains(err.Error(), "has the same ID") {
 			t.Errorf("joining with the ID of a live node: %v", err)
 		}
 

@@ -201,13 +201,13 @@ func TestJobChangedWhileFollowing(t *testing.T) {
 	x := h.startCommand("job", "run", h.file("a.hcl", jobSpec("web", "service", 1, slow)))
 	x.waitOutput("placed on n1")
 	h.must("job", "run", "--detach", h.file("b.hcl", jobSpec("web", "service", 2, slow)))
-	if code := x.wait(); code != 1 || !strings.Contains(x.out.String(), "the job was replaced by version 1") {
+	if code := x.wait(); code != 1 || !strings.Contains(x.out.String(), "The job was replaced by version 1") {
 		t.Errorf("exit %d:\n%s", code, x.out.String())
 	}
 	x = h.startCommand("job", "run", h.file("b.hcl", jobSpec("web", "service", 2, slow)))
 	x.waitOutput("unchanged")
 	h.must("job", "stop", "--detach", "web")
-	if code := x.wait(); code != 1 || !strings.Contains(x.out.String(), "the job was stopped") {
+	if code := x.wait(); code != 1 || !strings.Contains(x.out.String(), "The job was stopped") {
 		t.Errorf("exit %d:\n%s", code, x.out.String())
 	}
 }
