@@ -83,5 +83,5 @@ const metricsProse = `# Metrics
 
 Every agent serves these metrics at ` + "`/v1/metrics?format=prometheus`" + `, and as JSON at ` + "`/v1/metrics`" + `,
 along with the standard metrics of the Go runtime (` + "`go_…`) and the process (`process_…`)" + `.
-[Operating](../operations.md#logs-and-metrics) explains how to scrape them and which to alert on.
+[Monitoring](../monitoring.md#prometheus) explains how to scrape them and which to alert on.
 `

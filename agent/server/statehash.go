@@ -52,7 +52,8 @@ func (s *Server) handleDivergence(v hashComparison) {
 	}
 	s.counters.divergence.Inc()
 	if tables, own := v.Differs[s.cfg.NodeID]; own && v.Majority {
-		s.log.Error("this server's state differs from the majority; exiting: wipe its data directory and restart it",
+		s.log.Error("this server's state differs from the majority; exiting: move raft/ out of its data "+
+			"directory and restart it",
 			"tables", fmt.Sprint(tables))
 		s.cfg.Exit(1)
 	}

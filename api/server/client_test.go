@@ -234,7 +234,7 @@ func TestPeerRequests(t *testing.T) {
 			b.NodeID != "s3" || b.Expect != 3 {
 			t.Errorf("bootstrap: %+v, %v", b, err)
 		}
-		if j, err := server.JoinRaft(ctx, &api.JoinRequest{NodeID: "s2"}); err != nil || j.ClusterID != "herd" {
+		if j, err := server.JoinRaft(ctx, &api.JoinRequest{NodeID: "s2"}); err != nil || j.ClusterID != "cluster-1" {
 			t.Errorf("join: %+v, %v", j, err)
 		}
 		if l, err := server.AnnounceLevel(ctx, &api.AnnounceRequest{NodeID: "s2", Level: 1}); err != nil ||

@@ -85,13 +85,13 @@ func runClusterWith(t *testing.T, secure bool, f func(t *testing.T, h *testClust
 	t.Helper()
 	simtime.Test(t, func(t *testing.T) {
 		h := &testCluster{t: t, net: newMemNet(), agents: map[string]*agent{}, leader: "s1", ready: true,
-			cluster: "herd",
+			cluster: "cluster-1",
 			lagging: map[string]bool{}, secure: secure}
 		defer h.close()
 		for _, id := range []string{"s1", "s2", "s3", "c1"} {
 			h.start(id, id[0] == 's', nil)
 		}
-		h.apply(state.InitCluster{ClusterID: "herd", Time: 1})
+		h.apply(state.InitCluster{ClusterID: "cluster-1", Time: 1})
 		h.apply(state.Lead{NodeID: "s1", Time: 2})
 		f(t, h)
 	})
@@ -524,7 +524,7 @@ func (p protocolFake) Register(ctx context.Context, _ Caller, req *api.RegisterR
 	if err != nil {
 		return nil, err
 	}
-	return &api.RegisterResponse{ClusterID: "herd", Generation: v.(state.RegisterNodeResult).Generation,
+	return &api.RegisterResponse{ClusterID: "cluster-1", Generation: v.(state.RegisterNodeResult).Generation,
 		Index: index}, nil
 }
 
@@ -532,7 +532,7 @@ func (p protocolFake) Poll(_ context.Context, caller Caller, req *api.PollReques
 	p.a.mu.Lock()
 	defer p.a.mu.Unlock()
 	p.a.polls++
-	res := &api.PollResponse{ClusterID: "herd", LeaderID: p.a.id, Index: p.a.applied}
+	res := &api.PollResponse{ClusterID: "cluster-1", LeaderID: p.a.id, Index: p.a.applied}
 	for _, held := range req.Held {
 		res.Gone = append(res.Gone, held.ID)
 	}
@@ -564,7 +564,7 @@ func (p protocolFake) Bootstrap(_ context.Context, req *api.BootstrapRequest) (*
 }
 
 func (p protocolFake) Join(context.Context, *api.JoinRequest) (*api.JoinResponse, error) {
-	return &api.JoinResponse{ClusterID: "herd", Level: 1}, nil
+	return &api.JoinResponse{ClusterID: "cluster-1", Level: 1}, nil
 }
 
 func (p protocolFake) Announce(_ context.Context, req *api.AnnounceRequest) (*api.AnnounceResponse, error) {

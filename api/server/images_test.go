@@ -76,7 +76,7 @@ func (f imagesFake) resolve(_ context.Context, images []api.ImageQuestion) []api
 }
 
 func (f imagesFake) ImageOrders(context.Context, *api.ImagePollRequest) (*api.ImagePollResponse, error) {
-	return &api.ImagePollResponse{ClusterID: "herd"}, nil
+	return &api.ImagePollResponse{ClusterID: "cluster-1"}, nil
 }
 
 func (f imagesFake) HoldImages(context.Context, *api.ImageHoldRequest) (*api.WriteResponse, error) {

@@ -12,7 +12,7 @@ import (
 // BenchmarkPoll measures the client and server sides of a poll over TCP that returns immediately.
 func BenchmarkPoll(b *testing.B) {
 	h := &testCluster{t: &testing.T{}, net: newMemNet(), agents: map[string]*agent{}, leader: "s1", ready: true,
-		cluster: "herd", lagging: map[string]bool{}}
+		cluster: "cluster-1", lagging: map[string]bool{}}
 	a := h.start("s1", true, nil)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -31,7 +31,8 @@ func BenchmarkPoll(b *testing.B) {
 	defer c.Close()
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, err := c.NodePoll(b.Context(), &api.PollRequest{NodeID: "n1", ClusterID: "herd", Boot: 1, Index: 1000,
+		if _, err := c.NodePoll(b.Context(), &api.PollRequest{NodeID: "n1", ClusterID: "cluster-1", Boot: 1,
+			Index: 1000,
 			Since: 1000}, true); err != nil {
 			b.Fatal(err)
 		}

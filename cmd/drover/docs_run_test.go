@@ -27,6 +27,7 @@ var notRun = map[string]string{
 	"drover image ":               "make test-cli",
 	"drover alloc port-forward":   "TestPortForward",
 	"drover alloc signal":         "inside.txt",
+	"drover monitor":              "machines.txt of make test-cli",
 	"drover convert":              "convert.txt",
 }
 

@@ -1,4 +1,4 @@
-# As people write it who come from Docker: the node's port leads to port 80 of the container, without a mode.
+# A Docker-style port mapping without a network mode: the node's port forwards to port 80 of the container.
 variable "image" {}
 
 job "demo" {

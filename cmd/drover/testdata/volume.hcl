@@ -1,4 +1,4 @@
-# As Nomad has it.
+# Nomad's volume file format.
 type      = "host"
 name      = "files"
 plugin_id = "mkdir"

@@ -1,4 +1,4 @@
-# Prints what bash offers behind a line, as pressing tab would.
+# Prints the completions that bash offers for a line.
 source /usr/share/bash-completion/bash_completion
 source <(drover completion bash)
 line=$1

@@ -1,4 +1,4 @@
-# Types a line and tab into an interactive zsh, and prints the line that zsh makes of it.
+# Types a line and a tab into an interactive zsh, and prints the completed line.
 zmodload zsh/zpty
 zpty shell zsh -f -i
 zpty -w shell "PS1='ready> '; unsetopt beep; autoload -U compinit; compinit -D -u; source <(drover completion zsh); echo begin"

@@ -1,4 +1,4 @@
-# Copies of an image, each on a machine of its own.
+# Allocations of an image, each on a different node.
 variable "image" {
   type    = string
   default = "app:1"

@@ -1,5 +1,5 @@
-# What the stories change in a media server: the programs are examples/hello, and their nodes have no video card, no
-# tunnels and no films.
+# Overrides for the media server: its programs are examples/hello, and the nodes have no GPU, no
+# tunnel device and no media files.
 services:
   jellyfin:
     image: app:1

@@ -1,4 +1,4 @@
-# What the stories change in a monitoring pair: both programs are examples/hello, which takes its port from here.
+# Overrides for the monitoring stack: both programs are examples/hello, whose port is set here.
 services:
   prometheus:
     image: app:1

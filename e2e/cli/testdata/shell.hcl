@@ -1,4 +1,4 @@
-# A shell that says what signals it hears, and a terminal's worth of other things to look into.
+# A shell that prints the signals it receives, with files and output to inspect.
 job "shell" {
   update {
     max_parallel = 0

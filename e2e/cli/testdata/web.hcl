@@ -1,4 +1,4 @@
-# A small web server, one copy unless told otherwise.
+# A small web server with one replica by default.
 variable "copies" {
   type    = number
   default = 1

@@ -52,7 +52,8 @@ func (o *Options) AllMounts() []MountOption { return slices.Concat(o.Volumes, o.
 
 var (
 	propagations = []string{"private", "rprivate", "slave", "rslave", "shared", "rshared"}
-	VolumeName   = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,127}$`)
+	// VolumeName matches the valid names of named volumes.
+	VolumeName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,127}$`)
 )
 
 // ReadVolumes decodes entries such as "source:target:ro,rslave".

@@ -40,7 +40,7 @@ func programOptions() []optionEntry {
 			func(o *Options) reader { return o.readEntrypoint }},
 		{"work_dir", "path", "the image's WorkingDir", "", "Working directory", `work_dir = "/srv"`,
 			func(o *Options) reader { return into(&o.WorkDir, absolute) }},
-		{"labels", "map", "none", "", "Labels of the container", `labels { team = "herders" }`,
+		{"labels", "map", "none", "", "Labels of the container", `labels { team = "platform" }`,
 			func(o *Options) reader { return o.readLabels }},
 		{"init", "true or false", "false", "", "Run a small init as PID 1, which forwards signals and reaps orphaned processes", `init = true`,
 			func(o *Options) reader { return into(&o.Init, values.Bool) }},
@@ -62,7 +62,7 @@ func imageOptions() []optionEntry {
 		{"auth", "block: username, password, server_address", "the node's credentials", "",
 			"Credentials for the image's registry, used instead of the node's",
 			`auth {
-  username       = "herder"
+  username       = "deploy"
   password       = "${env["REGISTRY_PASSWORD"]}"
   server_address = "registry.example.com"
 }`,
