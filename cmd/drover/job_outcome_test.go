@@ -75,7 +75,7 @@ func TestChecksThatNeverPass(t *testing.T) {
 	h.wantOutput("job status web", 0, "= 0 of 1\n", "up is critical")
 	h.wantOutput("job why web", 0, reason)
 	h.wantOutput("alloc status web", 0, "= no: "+reason)
-	h.waitOutput("health", 1, "web: its allocation is not ready", "web: service has no endpoints")
+	h.waitOutput("health", 1, "web: its allocation is not ready", "Service web has no endpoints")
 	h.must("job", "stop", "web")
 	h.waitOutput("health", 0, "Cluster is healthy")
 }
