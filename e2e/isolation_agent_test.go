@@ -84,7 +84,7 @@ func (s *isolation) abuse(t *testing.T) {
 	}
 	tags = append(tags, "middlewares.m9.retry.attempts=2")
 	out, _ := s.try(t, "job", "plan", s.file(t, container{id: "deep", group: routed("deep", "", tags...)}))
-	wantOutput(t, out, "middleware", "refused")
+	wantOutput(t, out, "middleware", "requests that depend on it are rejected")
 
 	// A DNS header without a question must not break an open connection to the ingress.
 	c, err := net.Dial("tcp", net.JoinHostPort(s.server.IP.String(), "80"))

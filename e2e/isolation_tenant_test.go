@@ -114,7 +114,7 @@ func (s *isolation) hosts(t *testing.T) {
 func (s *isolation) images(t *testing.T) {
 	s.victim(t, 0, "job", "run", s.file(t, container{id: canary + "-private", image: s.privateImage, group: fastUpdate,
 		conf: "auth {\n username = \"bank\"\n password = \"canary\"\n}"}))
-	wantOutput(t, s.fails(t, container{id: "cached", image: s.privateImage}), "login")
+	wantOutput(t, s.fails(t, container{id: "cached", image: s.privateImage}), "the registry requires credentials")
 }
 
 func (s *isolation) responses(t *testing.T) {
