@@ -141,7 +141,7 @@ func TestTemplateFails(t *testing.T) {
 			`{{ mustEnv "X" }}`, "restart"),
 		"map has no entry for key":            strict,
 		"lines must have the form NAME=value": env,
-		"must be in the task's":               template("local/${OWN}/${env.UP}", "x", "restart"),
+		"must be within the task directory":   template("local/${OWN}/${env.UP}", "x", "restart"),
 	} {
 		withHarness(t, func(t *testing.T, h *harness) {
 			as := withTemplates(tpl)

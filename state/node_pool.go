@@ -53,7 +53,7 @@ func PoolOf(name string) string {
 func builtInPool(name string) *NodePool {
 	switch name {
 	case NodePoolDefault:
-		return &NodePool{Name: name, Description: "nodes and jobs that specify no pool"}
+		return &NodePool{Name: name, Description: "nodes and jobs that name no pool"}
 	case NodePoolAll:
 		return &NodePool{Name: name, Description: "every node of the cluster"}
 	}

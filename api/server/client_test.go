@@ -191,7 +191,7 @@ func TestClientWithNonDroverServer(t *testing.T) {
 		wg.Go(func() { _ = hs.Serve(l) })
 		_, _, err := h.clientAt("other:80", api.Config{}).Jobs(t.Context(), api.QueryOptions{})
 		if e := wantCode(t, err, api.CodeInternal); !strings.Contains(e.Message, "404") ||
-			!strings.Contains(e.Next, "drover") {
+			!strings.Contains(e.Next, "Drover agent") {
 			t.Errorf("got %+v", e)
 		}
 		_ = hs.Close()

@@ -77,16 +77,16 @@ func TestDispatchRoutes(t *testing.T) {
 			}
 		}
 		for want, try := range map[string]func() error{
-			"needs a payload": func() error {
+			"requires a payload": func() error {
 				_, err := c.DispatchJob(t.Context(), convert, &api.DispatchRequest{}, api.WriteOptions{})
 				return err
 			},
-			"does not know meta size": func() error {
+			"unknown meta keys: size": func() error {
 				_, err := c.DispatchJob(t.Context(), convert, &api.DispatchRequest{Payload: []byte("x"),
 					Meta: map[string]string{"size": "1"}}, api.WriteOptions{})
 				return err
 			},
-			"at most 16384 bytes, is 16385": func() error {
+			"at most 16384 bytes, got 16385": func() error {
 				_, err := c.DispatchJob(t.Context(), convert, &api.DispatchRequest{Payload: make([]byte, 16385)},
 					api.WriteOptions{})
 				return err

@@ -63,9 +63,9 @@ func TestNamespaceLimits(t *testing.T) {
 
 func TestNamespaceLimitsAreChecked(t *testing.T) {
 	for want, p := range map[string]state.NamespaceNodePools{
-		"keep one":        {Allowed: []string{}, Denied: []string{"gpu"}},
-		"another default": {Denied: []string{"*"}},
-		"patterns":        {Allowed: []string{"gpu[12]"}},
+		"mutually exclusive": {Allowed: []string{}, Denied: []string{"gpu"}},
+		"another default":    {Denied: []string{"*"}},
+		"patterns":           {Allowed: []string{"gpu[12]"}},
 	} {
 		n := state.Namespace{Name: "shop", NodePoolConfiguration: &p}
 		if err := n.Validate(); err == nil || !strings.Contains(err.Error(), want) {

@@ -109,7 +109,7 @@ func TestServiceRoutes(t *testing.T) {
 			t.Errorf("the service is %+v, %v", s, err)
 		}
 		if _, err := c.FindService(t.Context(), "we", api.QueryOptions{}); err == nil ||
-			!strings.Contains(err.Error(), "there is no service we in namespace default") {
+			!strings.Contains(err.Error(), "service we not found in namespace default") {
 			t.Errorf("no service: %v", err)
 		}
 		all, meta, err := c.Service(t.Context(), "web", true, api.QueryOptions{})

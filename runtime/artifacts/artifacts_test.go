@@ -246,7 +246,7 @@ func TestErrorMessages(t *testing.T) {
 		{source: "gone", retryable: true, want: "responded with 404 Not Found: check the source URL"},
 		{source: "conf?checksum=sha256:" + sum(nil), retryable: true, want: "checksum mismatch: got sha256:" +
 			sum([]byte("x=1"))},
-		{source: "conf?checksum=file:" + baseURL + "two.zip", retryable: true, want: "it has no checksum of conf"},
+		{source: "conf?checksum=file:" + baseURL + "two.zip", retryable: true, want: "no checksum found for conf"},
 	} {
 		t.Run(c.source+" "+c.mode, func(t *testing.T) {
 			_, err := get(t, runtime.Download{Source: baseURL + c.source, Mode: c.mode})

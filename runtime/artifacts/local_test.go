@@ -33,7 +33,8 @@ func TestLocalSources(t *testing.T) {
 	} {
 		for _, source := range sources {
 			_, err := get(t, runtime.Download{Source: source, LocalFiles: files})
-			if !errors.Is(err, runtime.ErrNotRetryable) || !strings.Contains(err.Error(), "does not let jobs read") {
+			if !errors.Is(err, runtime.ErrNotRetryable) ||
+				!strings.Contains(err.Error(), "does not allow jobs to read") {
 				t.Errorf("%s with %+v: %v", source, files, err)
 			}
 		}

@@ -140,7 +140,7 @@ func testAllowedImageFiles(t *testing.T, h *host) {
 		"docker-archive:" + tar: {Allowed: []string{"/"}, DataDir: filepath.Dir(tar)},
 	} {
 		_, err := use(image, files)
-		if !errors.Is(err, runtime.ErrNotRetryable) || !strings.Contains(err.Error(), "does not let jobs read") {
+		if !errors.Is(err, runtime.ErrNotRetryable) || !strings.Contains(err.Error(), "does not allow jobs to read") {
 			t.Errorf("%s: %v", image, err)
 		}
 	}

@@ -16,8 +16,8 @@ func TestParsePool(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		"services:\n":    "p:1:1: this is a Compose file, not a node pool's file",
-		"job \"x\" {\n}": "p:1:1: this is a job file, not a node pool's file",
+		"services:\n":    "p:1:1: this is a Compose file, not a node pool file",
+		"job \"x\" {\n}": "p:1:1: this is a job file, not a node pool file",
 	} {
 		if _, err := parsePool("p", []byte(text)); err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("%q: got %v", text, err)
