@@ -33,7 +33,7 @@ func TestConfigErrors(t *testing.T) {
 			"config.cap_add: not supported by the exec driver yet"},
 		"number": {map[string]any{"command": []any{"x"}}, "config.command: must be a string, not a list"},
 		"args":   {map[string]any{"command": "x", "args": "y"}, `config.args: must be a list of strings, not "y"`},
-		"arg":    {map[string]any{"command": "x", "args": []any{"a", []any{}}}, "number 2 must be a string"},
+		"arg":    {map[string]any{"command": "x", "args": []any{"a", []any{}}}, "element 2 must be a string"},
 		"NUL in args": {map[string]any{"command": "x", "args": []any{"a\x00b"}},
 			"config.args[0]: contains a NUL byte"},
 		"NUL in command": {map[string]any{"command": "\x00"}, "config.command: contains a NUL byte"},
