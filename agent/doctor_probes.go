@@ -59,7 +59,7 @@ func (d doctor) probe(ctx context.Context, t probeTarget) (probes []api.PortProb
 		clock, err = d.compareClock(ctx, t)
 	}
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
-		probes[0] = probes[0].With(api.FindingFailed, preflight.Unresponsive)
+		probes[0] = probes[0].With(api.FindingFailed, preflight.DetailUnresponsive)
 		err = errUnresponsive
 	}
 	if err != nil {
@@ -139,9 +139,9 @@ func (d doctor) probeUDP(ctx context.Context, t probeTarget, p api.PortProbe, rp
 	case arrived:
 		return p.With(api.FindingOK, "")
 	case ctx.Err() != nil:
-		return p.With(api.FindingSkipped, preflight.OutOfTime)
+		return p.With(api.FindingSkipped, preflight.DetailOutOfTime)
 	case err == nil, pinged:
-		return p.With(api.FindingFailed, preflight.NoDatagram)
+		return p.With(api.FindingFailed, preflight.DetailNoDatagram)
 	}
 	return p.With(api.FindingSkipped, skipReason(err))
 }

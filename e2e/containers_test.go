@@ -378,7 +378,7 @@ func (s *containerScenario) nodeFailure(t *testing.T) {
 	if len(taskProcesses(victim)) == 0 {
 		t.Fatalf("no allocation is running on %s", victim.Name)
 	}
-	if err := victim.Die(); err != nil {
+	if err := victim.Crash(); err != nil {
 		t.Fatal(err)
 	}
 	took := eventually(t, 30*time.Second, "the allocations are rescheduled", allocsRespond("again", helloCount, watcher,

@@ -143,7 +143,7 @@ func TestFloatingIPOnLeader(t *testing.T) {
 	if now := holder(t, bed.Nodes); now != first {
 		t.Fatalf("%s is healthy, but %s has taken the address", first.Name, now.Name)
 	}
-	if err := first.Die(); err != nil {
+	if err := first.Crash(); err != nil {
 		t.Fatal(err)
 	}
 	took := eventually(t, 3*time.Second, "another node has the address", func(context.Context) error {

@@ -153,7 +153,7 @@ const loadFactor = 4
 // eventually waits until check succeeds and returns how long that took. timeout is the limit for an idle host.
 func eventually(t *testing.T, timeout time.Duration, desc string, check func(context.Context) error) time.Duration {
 	t.Helper()
-	took, err := waitfor.True(t.Context(), loadFactor*timeout, 25*time.Millisecond, check)
+	took, err := waitfor.Poll(t.Context(), loadFactor*timeout, 25*time.Millisecond, check)
 	if err != nil {
 		t.Fatalf("%s: %v", desc, err)
 	}

@@ -16,7 +16,7 @@ import (
 func (f *Field) convert(v any) (any, error) {
 	switch f.Type {
 	case TypeString:
-		s, err := values.Text(v)
+		s, err := values.String(v)
 		if err != nil {
 			return nil, err
 		}
@@ -24,12 +24,12 @@ func (f *Field) convert(v any) (any, error) {
 	case TypeBool:
 		return values.Bool(v)
 	case TypeNumber:
-		return f.checkRange(values.Whole(v))
+		return f.checkRange(values.Int(v))
 	case TypeDuration:
 		d, err := values.Duration(v)
 		return f.checkRange(int64(d), err)
 	case TypeMiB:
-		return f.checkRange(values.Memory().Read(v))
+		return f.checkRange(values.Memory().Parse(v))
 	case TypeMHz:
 		return f.frequency(v)
 	case TypeList:
@@ -38,7 +38,7 @@ func (f *Field) convert(v any) (any, error) {
 		return values.Map(v)
 	case TypeObject:
 		if _, ok := v.(map[string]any); !ok && !empty(v) { // some programs write [] for {}
-			return nil, fmt.Errorf("must be a map, not %s", values.Show(v))
+			return nil, fmt.Errorf("must be a map, not %s", values.Describe(v))
 		}
 	}
 	return values.JSON(v)
@@ -49,7 +49,7 @@ func (f *Field) frequency(v any) (any, error) {
 	if s, ok := v.(string); ok && strings.HasSuffix(s, "m") {
 		return parseMilliCores(s)
 	}
-	n, err := f.checkRange(values.Frequency().Read(v))
+	n, err := f.checkRange(values.Frequency().Parse(v))
 	if err == nil {
 		return n, nil
 	}
@@ -61,7 +61,7 @@ func (f *Field) frequency(v any) (any, error) {
 
 // fractionalCores parses a value such as 0.5, which means half a core in other orchestrators.
 func fractionalCores(v any) (float64, bool) {
-	text, err := values.Text(v)
+	text, err := values.String(v)
 	n, parseErr := strconv.ParseFloat(text, 64)
 	return n, err == nil && parseErr == nil && n >= 0.001 && n < 1000 && n != math.Trunc(n)
 }

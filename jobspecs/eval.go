@@ -319,7 +319,7 @@ func (ev *evaluator) renderTemplate(name string, data []byte, ctx *hcl.EvalConte
 	if err != nil {
 		return failed, err
 	}
-	s, err := values.Text(p)
+	s, err := values.String(p)
 	return cty.StringVal(s), err
 }
 

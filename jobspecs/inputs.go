@@ -50,7 +50,7 @@ func (ev *evaluator) inputs(declared map[string]*declaration, in Inputs) map[str
 		case !ok || name == "":
 			ev.files["-var"] = []byte(kv)
 			g.at.Filename, g.at.Start.Byte = "-var", 0
-			ev.errorf(g.at, "%q is not name=value", values.Short(kv))
+			ev.errorf(g.at, "%q is not name=value", values.Truncate(kv))
 		case declared[name] != nil:
 			g.text = value
 			supplied[name] = g
@@ -81,7 +81,7 @@ func (ev *evaluator) varFile(f Source, declared map[string]*declaration, strict 
 				didYouMean(name, slices.Sorted(maps.Keys(declared))))
 		}
 	}
-	file := hcltext.File{Name: f.Name, What: "a variable file", Help: "Write one name = value per line."}
+	file := hcltext.File{Name: f.Name, Kind: "a variable file", Help: "Write one name = value per line."}
 	data, ok := ev.decodeText(file, f.Data)
 	if !ok {
 		ev.varFileFailed = true
@@ -106,7 +106,7 @@ func (ev *evaluator) varFile(f Source, declared map[string]*declaration, strict 
 	ev.meter.Instrument(body)
 	if kind := hcltext.KindOf(body); len(body.Blocks) > 0 && kind != "" {
 		ev.varFileFailed = true
-		ev.addHCL(file.Is(kind), hcl.Range{})
+		ev.addHCL(file.WrongKind(kind), hcl.Range{})
 		return
 	}
 	for _, b := range body.Blocks {

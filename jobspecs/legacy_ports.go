@@ -77,7 +77,7 @@ func mapPorts(network *node, portMap any) {
 	}
 	to, _ := portMap.(map[string]any)
 	for _, port := range network.all("port") {
-		if n, err := values.Whole(to[port.label]); err == nil && !port.has("to") && n > 0 && n <= 65535 {
+		if n, err := values.Int(to[port.label]); err == nil && !port.has("to") && n > 0 && n <= 65535 {
 			port.attrs["to"] = attr{value: n, at: port.at}
 		}
 	}

@@ -371,11 +371,11 @@ func checkOperand(op, value string) string {
 	switch op {
 	case "distinct_property":
 		if n, err := strconv.Atoi(value); value != "" && (err != nil || n < 1) {
-			return fmt.Sprintf("distinct_property needs a number of at least 1, not %q", values.Short(value))
+			return fmt.Sprintf("distinct_property needs a number of at least 1, not %q", values.Truncate(value))
 		}
 	case "version", "semver":
 		if _, err := version.NewConstraint(value); err != nil {
-			return fmt.Sprintf(`%q is not a version constraint such as ">= 1.2, < 2"`, values.Short(value))
+			return fmt.Sprintf(`%q is not a version constraint such as ">= 1.2, < 2"`, values.Truncate(value))
 		}
 	case "regexp":
 		if len(value) > MaxRegexpPattern {

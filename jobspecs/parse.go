@@ -49,7 +49,7 @@ func Parse(src Source, in Inputs) (*state.Job, Diagnostics) {
 }
 
 func jobFile(name string) hcltext.File {
-	return hcltext.File{Name: name, What: hcltext.JobFile,
+	return hcltext.File{Name: name, Kind: hcltext.JobFile,
 		Help: "Jobs are written in HCL; `drover job init` writes an example."}
 }
 
@@ -69,7 +69,7 @@ func (c *collector) read(f hcltext.File, data []byte, in Inputs) *node {
 	case inHCLForm(v):
 		return c.evaluate(c.bodyOf(v, f.Name), f, in)
 	case v.member("ID") == nil && v.member("Job") == nil && hcltext.Kind(data) != "":
-		c.addHCL(f.Is(hcltext.Kind(data)), hcl.Range{})
+		c.addHCL(f.WrongKind(hcltext.Kind(data)), hcl.Range{})
 		return nil
 	}
 	c.rejectVariables(in)
@@ -239,7 +239,7 @@ func (c *collector) rejectOtherKind(body *hclsyntax.Body, source hcltext.File) b
 	if kind == "" || kind == hcltext.JobFile {
 		return false
 	}
-	c.addHCL(source.Is(kind), hcl.Range{})
+	c.addHCL(source.WrongKind(kind), hcl.Range{})
 	return true
 }
 

@@ -12,7 +12,7 @@ type milliCores int64
 
 // parseMilliCores parses a value such as "500m".
 func parseMilliCores(s string) (any, error) {
-	n, err := values.MilliCores().Read(s)
+	n, err := values.MilliCores().Parse(s)
 	if err == nil && n < 1 {
 		err = errors.New("must be at least 1m")
 	}

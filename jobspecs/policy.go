@@ -20,7 +20,7 @@ import (
 func ParsePolicy(src Source, capabilities []string) (*state.ACLPolicy, Diagnostics) {
 	c := newCollector()
 	r := &policyReader{collector: c, capabilities: capabilities, policy: &state.ACLPolicy{}, lines: map[string]int{}}
-	r.read(hcltext.File{Name: src.Name, What: hcltext.PolicyFile,
+	r.read(hcltext.File{Name: src.Name, Kind: hcltext.PolicyFile,
 		Help: `Policies are written in HCL: namespace "shop" { policy = "read" }`}, src.Data)
 	if c.hasErrors() {
 		return nil, c.diagnostics()
@@ -56,8 +56,8 @@ func (r *policyReader) read(f hcltext.File, data []byte) {
 		r.addHCL(diags, top)
 		body = file.Body
 	} else if parsed := r.parseHCL(f, text); parsed != nil {
-		if kind := hcltext.KindOf(parsed); kind != "" && kind != f.What {
-			r.addHCL(f.Is(kind), top)
+		if kind := hcltext.KindOf(parsed); kind != "" && kind != f.Kind {
+			r.addHCL(f.WrongKind(kind), top)
 			return
 		}
 		body = parsed

@@ -188,7 +188,7 @@ func (r *hclReader) freeForm(f *Field, body *hclsyntax.Body, ctx *hcl.EvalContex
 			continue
 		}
 		if err == nil && f.Type == TypeMap {
-			p, err = values.Text(p)
+			p, err = values.String(p)
 		} else if err == nil {
 			p, err = values.JSON(p)
 		}

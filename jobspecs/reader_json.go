@@ -52,7 +52,7 @@ func (r *jsonReader) job(v *jsonValue) *node {
 func (r *jsonReader) node(s *schema, v *jsonValue, path string) *node {
 	if v.kind != '{' {
 		r.errorf(v.at, "%s must be an object, not %s", cmp.Or(strings.TrimSuffix(path, "."), "a job"),
-			values.Show(v.value()))
+			values.Describe(v.value()))
 		return nil
 	}
 	at := v.at
@@ -140,7 +140,7 @@ func (r *jsonReader) blocks(n *node, s *schema, m member, path string) {
 		return
 	}
 	if m.value.kind != '[' {
-		r.errorf(m.value.at, "%s must be a list, not %s", path, values.Show(m.value.value()))
+		r.errorf(m.value.at, "%s must be a list, not %s", path, values.Describe(m.value.value()))
 		return
 	}
 	for i, e := range m.value.list {
@@ -156,7 +156,7 @@ func (r *jsonReader) blocks(n *node, s *schema, m member, path string) {
 // byLabel reads a member that holds an object of blocks, keyed by label.
 func (r *jsonReader) byLabel(n *node, s *schema, m member, path string) {
 	if m.value.kind != '{' {
-		r.errorf(m.value.at, "%s must be an object, not %s", path, values.Show(m.value.value()))
+		r.errorf(m.value.at, "%s must be an object, not %s", path, values.Describe(m.value.value()))
 		return
 	}
 	for _, e := range m.value.members {

@@ -152,7 +152,7 @@ func (c *collector) headers(check *node) {
 	lists := map[string]any{}
 	for _, name := range slices.Sorted(maps.Keys(written)) {
 		v := written[name]
-		if text, err := values.Text(v); err == nil {
+		if text, err := values.String(v); err == nil {
 			v = []string{text}
 		}
 		list, err := values.List(v)

@@ -26,7 +26,7 @@ func pin(path string) error {
 		return err
 	}
 	var err error
-	thread.Own(func() {
+	thread.RunLocked(func() {
 		if err = unix.Unshare(unix.CLONE_NEWNET); err != nil {
 			return
 		}

@@ -334,7 +334,7 @@ type zeros struct{}
 func (zeros) Read(b []byte) (int, error) { return len(b), nil }
 
 func listenIn(path, addr string) (l net.Listener, err error) {
-	thread.Own(func() {
+	thread.RunLocked(func() {
 		var ns netns.NsHandle
 		if ns, err = netns.GetFromPath(path); err == nil {
 			defer ns.Close()

@@ -62,7 +62,7 @@ func open(t *testing.T, cfg Config) *Network {
 func inNetns(t *testing.T, path string, fn func() error) {
 	t.Helper()
 	var err error
-	thread.Own(func() {
+	thread.RunLocked(func() {
 		var ns netns.NsHandle
 		if ns, err = netns.GetFromPath(path); err == nil {
 			defer ns.Close()

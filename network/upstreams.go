@@ -53,7 +53,7 @@ func (n *Network) writeUpstreamRules(p Pod, ns netns.NsHandle) (err error) {
 		nft.Join(nft.OutBy("eth0"), nft.In(nft.Source, loopback), nft.From(n.cfg.podAddr(p.Slot))),
 	}}
 	changes := append(append([]nft.Change{table.Add()}, dnat.changes()...), snat.changes()...)
-	thread.Own(func() {
+	thread.RunLocked(func() {
 		if err = netns.Set(ns); err != nil {
 			return
 		}

@@ -56,7 +56,7 @@ type netnsBind struct {
 
 // Open implements conn.Bind.
 func (b netnsBind) Open(port uint16) (read []conn.ReceiveFunc, at uint16, err error) {
-	thread.Own(func() {
+	thread.RunLocked(func() {
 		var ns netns.NsHandle
 		if ns, err = netns.GetFromPath(b.ns); err != nil {
 			return

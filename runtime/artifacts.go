@@ -74,7 +74,7 @@ func (t *task) fetchArtifact(ctx context.Context, in envInput, s scope, a *state
 	if err != nil {
 		return err
 	}
-	shown := sources.Hide(d.Source)
+	shown := sources.Redact(d.Source)
 	t.a.saveBestEffort(t.change(nil, newEvent(EventArtifacts, "downloading %s", shown)))
 	dir, err := t.downloadDir()
 	if err != nil {

@@ -118,7 +118,7 @@ func (o *overview) checkVoters() {
 	c.WantedServers = o.snap.WantedServers()
 	p := state.Problem{
 		Kind: state.ProblemVoters, Subject: state.Subject{Type: "cluster", Name: "Servers"},
-		What: fmt.Sprintf("%d of %d wanted voters", c.Voters, c.WantedServers),
+		What: fmt.Sprintf("%d of %d desired voters", c.Voters, c.WantedServers),
 		Why:  fmt.Sprintf("Failure tolerance: %d instead of %d.", (c.Voters-1)/2, (c.WantedServers-1)/2),
 	}
 	if c.Voters == 2 {

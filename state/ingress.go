@@ -41,7 +41,7 @@ const (
 func (v validation) ingress(at string, in *Ingress) {
 	v.atMost(at+".hosts", len(in.Hosts), maxHosts)
 	for _, host := range in.Hosts[:min(len(in.Hosts), maxHosts)] {
-		if _, err := rule.Host(host); err != nil {
+		if _, err := rule.ParseHost(host); err != nil {
 			v.errorf(at+".hosts", "%v", err)
 		}
 	}
@@ -105,7 +105,7 @@ func (in *Ingress) routeKeys() (all []string) {
 	}
 	path := "/" + strings.Trim(in.Path, "/")
 	for _, host := range in.Hosts {
-		if name, err := rule.Host(host); err == nil {
+		if name, err := rule.ParseHost(host); err == nil {
 			all = append(all, name+path)
 		}
 	}

@@ -243,7 +243,7 @@ func (t *tx) adoptRoutes() {
 			}
 			want.add(false, parsed.Hosts()...) // includes the hosts of allocations and earlier versions
 			old := (OldRule{route.Rule, route.Priority})
-			if parsed.Exact() == nil {
+			if parsed.ExactHosts() == nil {
 				row.OldRules = append(row.OldRules, old)
 			}
 		}

@@ -38,7 +38,7 @@ func (r *Routing) explainHosts(route *IngressRoute) {
 			route.Conflicts = append(route.Conflicts, r.Belongs(host))
 		}
 	}
-	exact := parsed.Exact()
+	exact := parsed.ExactHosts()
 	if exact != nil {
 		if !slices.ContainsFunc(exact, func(host string) bool { return !foreign(host) }) && route.Conflicts != nil {
 			route.Why = route.Conflicts[0]

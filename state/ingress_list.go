@@ -200,7 +200,7 @@ func (v validation) namespaceIngress(in *NamespaceIngress) {
 	}
 	v.atMost("ingress.hosts", len(in.Hosts), maxNamespaceNames)
 	for _, host := range in.Hosts[:min(len(in.Hosts), maxNamespaceNames)] {
-		if _, err := rule.Host(truncate(host, maxPath)); err != nil {
+		if _, err := rule.ParseHost(truncate(host, maxPath)); err != nil {
 			v.errorf("ingress.hosts", "%v", err)
 		} else if strings.ContainsAny(host, ":/") {
 			v.errorf("ingress.hosts", "must contain host names without a scheme or port, got %q",

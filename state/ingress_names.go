@@ -68,7 +68,7 @@ func (j *Job) requestedNames() (w wantedNames, perAlloc bool) {
 				w.add(true, portName(in.Port))
 			}
 			for _, host := range in.Hosts {
-				if name, err := rule.Host(host); err == nil {
+				if name, err := rule.ParseHost(host); err == nil {
 					w.add(true, name)
 				}
 			}

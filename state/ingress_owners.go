@@ -42,7 +42,7 @@ func (o *HostOwners) Of(host string) HostOwner {
 	if len(o.Listed) == 0 && o.Claimed[host] != nil {
 		return o.claimed(host)
 	}
-	names := rule.Covering(host)
+	names := rule.CoveringWildcards(host)
 	for _, name := range names {
 		if all := o.Listed[name]; all != nil {
 			return HostOwner{Namespaces: all}
@@ -119,7 +119,7 @@ func (s *Snapshot) ownersOf(namespace string, names []string) (all, active *Host
 	all = &HostOwners{Listed: listed, Claimed: map[string][]string{}}
 	active = &HostOwners{Listed: listed, Claimed: map[string][]string{}}
 	for _, name := range names {
-		for _, covering := range rule.Covering(name) {
+		for _, covering := range rule.CoveringWildcards(name) {
 			concerned[covering] = true
 		}
 	}
@@ -146,7 +146,7 @@ func (s *Snapshot) listed() map[string][]string {
 			continue
 		}
 		for _, host := range n.Ingress.Hosts {
-			if name, err := rule.Host(host); err == nil {
+			if name, err := rule.ParseHost(host); err == nil {
 				if strings.HasPrefix(name, "*.") {
 					name = "*" + name // match subdomains at any depth
 				}

@@ -48,7 +48,7 @@ func (b *budget) spend(cost int) bool {
 
 // parse calls rule.Parse and charges the budget for it.
 func (b *budget) parse(text string) (*rule.Rule, error) {
-	if !b.spend(len(text) + classCost*rule.Classes(text)) {
+	if !b.spend(len(text) + classCost*rule.CountUnicodeClasses(text)) {
 		return nil, errors.New(tooLarge)
 	}
 	r, err := rule.Parse(text)
@@ -72,10 +72,10 @@ func (b *budget) checkRegexps(m *Middleware) error {
 		all = m.Headers.Origins
 	}
 	for _, text := range all {
-		if !b.spend(classCost * rule.Classes(text)) {
+		if !b.spend(classCost * rule.CountUnicodeClasses(text)) {
 			return errors.New(tooLarge)
 		}
-		steps, err := rule.Steps(text)
+		steps, err := rule.ProgramSize(text)
 		b.spend(routeCost + stepCost*steps)
 		if err != nil {
 			return err

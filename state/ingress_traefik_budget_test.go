@@ -76,7 +76,7 @@ func FuzzTags(f *testing.F) {
 			} else if err != nil {
 				t.Fatalf("router %q has a rule that nodes cannot parse: %v", r.Name, err)
 			}
-			for _, host := range parsed.Exact() {
+			for _, host := range parsed.ExactHosts() {
 				if _, claimed := names[host]; !claimed {
 					t.Errorf("router %q has host %q, which the job does not claim", r.Name, host)
 				}

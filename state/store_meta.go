@@ -278,7 +278,7 @@ func (c SetWantedServers) info() commandInfo {
 
 func (c SetWantedServers) apply(t *tx) (any, error) {
 	if c.Count < 1 || c.Count > MaxWantedServers {
-		return nil, fmt.Errorf("set the wanted number of servers: %d is not between 1 and %d: %w", c.Count,
+		return nil, fmt.Errorf("set the desired number of servers: %d is not between 1 and %d: %w", c.Count,
 			MaxWantedServers, ErrInvalid)
 	}
 	if !c.IfUnset || !t.next.WantedServersSet() {

@@ -37,7 +37,7 @@ func TestSoak(t *testing.T) {
 				c.joinAll()
 				s := newSoakCluster(c)
 				defer s.close()
-				o := soak.Options{Seed: seed, Rounds: *soakRounds, Settle: 4 * time.Minute, LongFaults: true}
+				o := soak.Options{Seed: seed, Rounds: *soakRounds, ConvergeTimeout: 4 * time.Minute, LongFaults: true}
 				if testing.Verbose() {
 					o.Progress = func(line string) { t.Log(line) }
 				}
@@ -183,7 +183,7 @@ func (s *soakCluster) Resources(node int) (all []soak.Resource, err error) {
 	}
 	dirs, err := os.ReadDir(filepath.Join(n.Dir, "client", "allocs"))
 	for _, d := range dirs {
-		all = append(all, soak.Resource{Name: "directory " + d.Name(), AllocID: d.Name(), Kept: true})
+		all = append(all, soak.Resource{Name: "directory " + d.Name(), AllocID: d.Name(), UntilGC: true})
 	}
 	return all, err
 }

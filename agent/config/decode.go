@@ -23,7 +23,7 @@ type decoder struct {
 
 // file decodes one file. A file that starts with a brace is parsed as JSON.
 func (d *decoder) file(name string, data []byte) {
-	f := hcltext.File{Name: name, What: hcltext.AgentConfig,
+	f := hcltext.File{Name: name, Kind: hcltext.AgentConfig,
 		Help: "Write data_dir = \"…\", server { … } and client { … }."}
 	text, diags := f.Decode(data)
 	if d.files == nil {
@@ -47,7 +47,7 @@ func parse(f hcltext.File, text []byte) (hcl.Body, hcl.Diagnostics) {
 	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
 		file, diags := json.Parse(text, f.Name)
 		if kind := hcltext.Kind(text); kind != "" {
-			return nil, f.Is(kind)
+			return nil, f.WrongKind(kind)
 		}
 		return file.Body, diags
 	}
@@ -56,7 +56,7 @@ func parse(f hcltext.File, text []byte) (hcl.Body, hcl.Diagnostics) {
 		return nil, diags
 	}
 	if kind := hcltext.KindOf(body); kind != "" && kind != hcltext.AgentConfig {
-		return nil, f.Is(kind)
+		return nil, f.WrongKind(kind)
 	}
 	return body, nil
 }

@@ -61,7 +61,7 @@ func split(text string) []string {
 func assign(field, v any) error {
 	switch f := field.(type) {
 	case *string:
-		return convertInto(f, v, values.Text)
+		return convertInto(f, v, values.String)
 	case *bool:
 		return convertInto(f, v, values.Bool)
 	case *int:
@@ -99,7 +99,7 @@ func convertInto[T any](to *T, v any, convert func(any) (T, error)) error {
 }
 
 func parseInt(v any) (int, error) {
-	n, err := values.Whole(v)
+	n, err := values.Int(v)
 	return int(n), err
 }
 
@@ -111,7 +111,7 @@ type (
 
 func amount[T mib | mhz](m values.Measure) func(any) (T, error) {
 	return func(v any) (T, error) {
-		n, err := m.Read(v)
+		n, err := m.Parse(v)
 		return T(n), err
 	}
 }
@@ -120,11 +120,11 @@ func amount[T mib | mhz](m values.Measure) func(any) (T, error) {
 func parsePorts(v any) ([]int, error) {
 	const want = "ports such as \"22,8000-8010\""
 	parts, err := values.List(v)
-	if text, notList := values.Text(v); notList == nil {
+	if text, notList := values.String(v); notList == nil {
 		parts, err = split(text), nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("must be %s, not %s", want, values.Show(v))
+		return nil, fmt.Errorf("must be %s, not %s", want, values.Describe(v))
 	}
 	list := []int{}
 	for _, part := range parts {

@@ -68,7 +68,7 @@ func listAPICertificates(c *call, snap *state.Snapshot) ([]api.Certificate, erro
 
 // pathHost returns the host name in the path, in canonical form if it is valid.
 func (c *call) pathHost() string {
-	if host, err := rule.Host(c.id()); err == nil {
+	if host, err := rule.ParseHost(c.id()); err == nil {
 		return host
 	}
 	return c.id()

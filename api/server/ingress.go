@@ -266,7 +266,7 @@ func describeNoRoute(all []state.IngressRoute, q *http.Request) string {
 			continue
 		}
 		hosts = append(hosts, r.Hosts()...)
-		if host, err := rule.Host(q.Host); err == nil && slices.Contains(r.Hosts(), host) {
+		if host, err := rule.ParseHost(q.Host); err == nil && slices.Contains(r.Hosts(), host) {
 			same = append(same, all[i].Route.Rule)
 		}
 	}

@@ -125,8 +125,8 @@ func TestDocsOutput(t *testing.T) {
 	}
 	for _, page := range docPages(t) {
 		for _, block := range blocks(page.text, "text") {
-			if !strings.Contains(told.String(), story.Normal(block)) {
-				t.Errorf("%s: no story prints\n%s", page.name, story.Normal(block))
+			if !strings.Contains(told.String(), story.Normalize(block)) {
+				t.Errorf("%s: no story prints\n%s", page.name, story.Normalize(block))
 			}
 		}
 	}

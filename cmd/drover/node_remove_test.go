@@ -26,7 +26,7 @@ func TestRemoveNodeThroughOwnAgent(t *testing.T) {
 		"--http-port", fmt.Sprint(p.HTTP), "--rpc-port", fmt.Sprint(p.RPC), "--serf-port", fmt.Sprint(p.Serf)}
 	x := h.agentProcess(join...)
 	h.wait("node n2 and its vote", func(ctx context.Context) error {
-		if out := h.run("health").out; !strings.Contains(out, "2 of 3 wanted voters") {
+		if out := h.run("health").out; !strings.Contains(out, "2 of 3 desired voters") {
 			return fmt.Errorf("health: %s", out)
 		}
 		_, err := h.api.FindNode(ctx, "n2", api.QueryOptions{})

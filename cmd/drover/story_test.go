@@ -67,7 +67,7 @@ func storyFiles(t *testing.T) []string {
 // runStory runs the command lines of a story and returns the story with their current output.
 func (h *storyCluster) runStory(text string) string {
 	h.t.Helper()
-	return story.Tell(text, h)
+	return story.Run(text, h)
 }
 
 // Wait handles a story's "= job N status" line.
@@ -84,19 +84,19 @@ func (h *storyCluster) Wait(line string) {
 	h.waitAllocs(f[0], n, f[2])
 }
 
-// Type runs one command line of a story.
-func (h *storyCluster) Type(line string) string {
+// Exec runs one command line of a story.
+func (h *storyCluster) Exec(line string) string {
 	h.t.Helper()
 	args, in := h.words(line)
 	x := h.runIn(h.t.Context(), in, args...)
 	out := x.out
-	if x.code == 0 && story.AsksJSON(args) {
+	if x.code == 0 && story.RequestsJSON(args) {
 		var err error
 		if out, err = story.Outline(x.out); err != nil {
 			h.t.Errorf("%s: %v in\n%s", line, err, x.out)
 		}
 	}
-	return story.Printed(story.Normal(strings.ReplaceAll(out+x.err, h.tmp, "$TMP")), x.code)
+	return story.FormatResult(story.Normalize(strings.ReplaceAll(out+x.err, h.tmp, "$TMP")), x.code)
 }
 
 var wordPattern = regexp.MustCompile(`'[^']*'|\S+`)
@@ -166,7 +166,7 @@ var testedElsewhere = map[string]string{
 // is used incorrectly and, if it has the flag, a story with --json. The stories of `make test-cli` count too.
 func TestEveryCommandIsCovered(t *testing.T) {
 	root := newRoot(cli.NewApp(nil, nil, nil))
-	proofs := map[string]*story.Proof{}
+	proofs := map[string]*story.Coverage{}
 	outside, err := filepath.Glob("../../e2e/cli/testdata/*.txt")
 	if err != nil || len(outside) == 0 {
 		t.Fatalf("no stories found for make test-cli: %v", err)
@@ -176,7 +176,7 @@ func TestEveryCommandIsCovered(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		story.Prove(proofs, "drover", string(text),
+		story.AddCoverage(proofs, "drover", string(text),
 			func(words []string) string { return findCommand(root, words).CommandPath() })
 	}
 	cli.Walk(root, func(cmd *cobra.Command) {
@@ -189,12 +189,12 @@ func TestEveryCommandIsCovered(t *testing.T) {
 		}
 		p := proofs[name]
 		if p == nil {
-			p = &story.Proof{}
+			p = &story.Coverage{}
 		}
 		switch elsewhere := testedElsewhere[name] != ""; {
-		case !p.Well && !elsewhere:
+		case !p.Success && !elsewhere:
 			t.Errorf("%s: no story in which it succeeds", name)
-		case !p.Wrong:
+		case !p.Failure:
 			t.Errorf("%s: no story in which it is used incorrectly", name)
 		case cmd.Flags().Lookup("json") != nil && !p.JSON:
 			t.Errorf("%s: no story with --json", name)
@@ -214,7 +214,7 @@ func TestTemplatesInHelp(t *testing.T) {
 		}
 		for _, line := range story.Lines(string(text)) {
 			args := strings.Fields(line.Text)
-			if !story.AsksJSON(args) || !strings.HasPrefix(line.Output, "JSON: ") {
+			if !story.RequestsJSON(args) || !strings.HasPrefix(line.Output, "JSON: ") {
 				continue
 			}
 			cmd := findCommand(root, args[1:])

@@ -26,7 +26,7 @@ func agentFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 	b.addRunsFlag(f)
 	idle := f.Duration("idle", 30*time.Second, "how long to observe the idle agents")
 	return func(ctx context.Context) error {
-		w, err := testbed.OpenWire()
+		w, err := testbed.NewBridge()
 		if err != nil {
 			return err
 		}
@@ -37,7 +37,7 @@ func agentFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 
 // measureAgents starts the agents one after another, each as a separate cluster, and then observes them all
 // concurrently.
-func measureAgents(ctx context.Context, b *bench, w *testbed.Wire, idle time.Duration) error {
+func measureAgents(ctx context.Context, b *bench, w *testbed.Bridge, idle time.Duration) error {
 	start := b.newTarget("start", "s", atMost, 1)
 	container := b.newResult("container", "s")
 	memory := b.newTarget("idle-memory", "MB", atMost, 60)
@@ -116,7 +116,7 @@ type devAgent struct {
 	jobs int
 }
 
-func newDevAgent(w *testbed.Wire, b *bench, name string) (*devAgent, error) {
+func newDevAgent(w *testbed.Bridge, b *bench, name string) (*devAgent, error) {
 	m, err := w.NewMachine(name, filepath.Join(b.dir, name), false)
 	if err != nil {
 		return nil, err
@@ -135,7 +135,7 @@ func (a *devAgent) start(ctx context.Context, drover string) error {
 	if err != nil {
 		return err
 	}
-	_, err = waitfor.True(ctx, time.Minute, 5*time.Millisecond, func(ctx context.Context) error {
+	_, err = waitfor.Poll(ctx, time.Minute, 5*time.Millisecond, func(ctx context.Context) error {
 		nodes, _, err := a.api.Nodes(ctx, api.QueryOptions{})
 		switch {
 		case err != nil:
@@ -192,7 +192,7 @@ func (a *devAgent) runOnce(ctx context.Context, tar string) error {
 	if _, err := a.api.RegisterJob(ctx, &api.JobRegisterRequest{Job: job}, api.WriteOptions{}); err != nil {
 		return err
 	}
-	_, err := waitfor.True(ctx, time.Minute, 2*time.Millisecond, func(ctx context.Context) error {
+	_, err := waitfor.Poll(ctx, time.Minute, 2*time.Millisecond, func(ctx context.Context) error {
 		allocs, _, err := a.api.JobAllocations(ctx, id, api.QueryOptions{})
 		if err == nil && (len(allocs) != 1 || allocs[0].ClientStatus != state.ClientRunning) {
 			err = fmt.Errorf("the container of job %s is not running", id)

@@ -37,7 +37,7 @@ func (n *networkBench) measureChanges(ctx context.Context, changes int) error {
 			if err != nil {
 				return err
 			}
-			if _, err := waitfor.True(ctx, time.Minute, quietPeriod/10, w.checkQuiet); err != nil {
+			if _, err := waitfor.Poll(ctx, time.Minute, quietPeriod/10, w.checkQuiet); err != nil {
 				return err
 			}
 			d, err := n.change(ctx, w, live[i%len(live)].ID)
@@ -61,7 +61,7 @@ func (n *networkBench) change(ctx context.Context, w *ruleWatcher, alloc string)
 		return 0, err
 	}
 	ordered := time.Now()
-	_, err := waitfor.True(ctx, time.Minute, time.Millisecond, w.checkAllChanged)
+	_, err := waitfor.Poll(ctx, time.Minute, time.Millisecond, w.checkAllChanged)
 	return max(0, w.last().Sub(ordered)), err
 }
 

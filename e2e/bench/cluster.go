@@ -96,7 +96,7 @@ func (c *cluster) register(ctx context.Context, i int, job *state.Job) error {
 
 // waitRunning waits until allocs allocations are running and the servers are idle.
 func (c *cluster) waitRunning(ctx context.Context, allocs int) error {
-	if _, err := waitfor.True(ctx, 10*time.Minute, time.Second, func(context.Context) error {
+	if _, err := waitfor.Poll(ctx, 10*time.Minute, time.Second, func(context.Context) error {
 		now, err := c.agents.Counts()
 		if err == nil && int(now.Running) < allocs {
 			err = fmt.Errorf("%d of %d allocations are running", now.Running, allocs)

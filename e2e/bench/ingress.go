@@ -165,7 +165,7 @@ func childPID(name string) (int, error) {
 }
 
 func waitResponding(ctx context.Context, addr string) error {
-	_, err := waitfor.True(ctx, 20*time.Second, 20*time.Millisecond, func(context.Context) error {
+	_, err := waitfor.Poll(ctx, 20*time.Second, 20*time.Millisecond, func(context.Context) error {
 		return getOnce(addr)
 	})
 	return err

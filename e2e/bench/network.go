@@ -111,7 +111,7 @@ func (n *networkBench) startService(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	_, err = waitfor.True(ctx, time.Minute, 10*time.Millisecond, func(context.Context) error {
+	_, err = waitfor.Poll(ctx, time.Minute, 10*time.Millisecond, func(context.Context) error {
 		return testbed.InNetNS(n.pods[0].netns, func() (err error) {
 			for _, p := range n.pods {
 				_, e := connect(p.addr + ":80")
@@ -136,7 +136,7 @@ func (n *networkBench) register(ctx context.Context) error {
 // waitAllocs waits until every node has a ready allocation, and returns those allocations.
 func (n *networkBench) waitAllocs(ctx context.Context) (live []api.AllocListItem, err error) {
 	c := n.bed.Nodes[0].API
-	_, err = waitfor.True(ctx, time.Minute, 10*time.Millisecond, func(ctx context.Context) error {
+	_, err = waitfor.Poll(ctx, time.Minute, 10*time.Millisecond, func(ctx context.Context) error {
 		allocs, _, err := c.JobAllocations(ctx, "web", api.QueryOptions{})
 		if err != nil {
 			return err

@@ -36,13 +36,15 @@ func coverageGaps(ctx context.Context, o options) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	proofs := map[string]*story.Proof{}
+	proofs := map[string]*story.Coverage{}
 	for _, path := range paths {
 		text, err := os.ReadFile(path)
 		if err != nil {
 			return nil, err
 		}
-		story.Prove(proofs, "drover", string(text), func(words []string) string { return commandPath(commands, words) })
+		story.AddCoverage(proofs, "drover", string(text), func(words []string) string {
+			return commandPath(commands, words)
+		})
 	}
 	return missingCases(proofs, commands), nil
 }
@@ -62,17 +64,17 @@ func commandPath(commands []command, words []string) string {
 	return path
 }
 
-func missingCases(proofs map[string]*story.Proof, commands []command) []string {
+func missingCases(proofs map[string]*story.Coverage, commands []command) []string {
 	var out []string
 	for _, c := range commands {
 		p := proofs[c.Path]
 		if p == nil {
-			p = &story.Proof{}
+			p = &story.Coverage{}
 		}
-		if !p.Well && !c.Holder {
+		if !p.Success && !c.Holder {
 			out = append(out, c.Path+": no story in which it succeeds")
 		}
-		if !p.Wrong {
+		if !p.Failure {
 			out = append(out, c.Path+": no story in which it is used wrongly")
 		}
 		if c.JSON && !p.JSON {

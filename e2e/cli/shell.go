@@ -46,7 +46,7 @@ type shellRunner struct {
 	err     error          // first error of the runner itself, as opposed to a command
 }
 
-var _ story.Teller = (*shellRunner)(nil)
+var _ story.Runner = (*shellRunner)(nil)
 
 // execute runs a story, cleans up the cluster and returns the transcript.
 func execute(ctx context.Context, o options, bed *testbed.Testbed, text string) (string, error) {
@@ -58,7 +58,7 @@ func execute(ctx context.Context, o options, bed *testbed.Testbed, text string) 
 	if err := r.setEnv(); err != nil {
 		return "", errors.Join(err, os.RemoveAll(tmp))
 	}
-	got := story.Tell(text, r)
+	got := story.Run(text, r)
 	return got, errors.Join(r.err, r.resetCluster(), os.RemoveAll(tmp))
 }
 
@@ -126,20 +126,20 @@ func (r *shellRunner) fail(err error) {
 	}
 }
 
-// Type runs a command line.
-func (r *shellRunner) Type(line string) string {
+// Exec runs a command line.
+func (r *shellRunner) Exec(line string) string {
 	if r.err != nil || r.ctx.Err() != nil {
 		return ""
 	}
 	out, code := r.shell(line)
-	if code == 0 && story.AsksJSON(strings.Fields(line)) && !strings.ContainsAny(line, "|>") {
+	if code == 0 && story.RequestsJSON(strings.Fields(line)) && !strings.ContainsAny(line, "|>") {
 		shape, err := story.Outline(out)
 		if err != nil {
 			shape = fmt.Sprintf("[no JSON: %v]\n%s", err, out)
 		}
 		out = shape
 	}
-	return story.Printed(r.normalize(out), code)
+	return story.FormatResult(r.normalize(out), code)
 }
 
 // normalize replaces the values that differ between clusters with placeholders.
@@ -152,7 +152,7 @@ func (r *shellRunner) normalize(text string) string {
 			text = strings.ReplaceAll(text, n.IP.String(), fmt.Sprintf("IP%d", i+1))
 		}
 	}
-	return story.Anywhere(r.version.ReplaceAllString(text, "${1}BUILD"))
+	return story.NormalizePortable(r.version.ReplaceAllString(text, "${1}BUILD"))
 }
 
 // Wait waits for allocations of a job, or until a command succeeds.
@@ -170,7 +170,7 @@ func (r *shellRunner) Wait(line string) {
 			return nil
 		}
 	}
-	if _, err := waitfor.True(r.ctx, waitTimeout, 50*time.Millisecond, check); err != nil {
+	if _, err := waitfor.Poll(r.ctx, waitTimeout, 50*time.Millisecond, check); err != nil {
 		r.fail(fmt.Errorf("= %s: %w", line, err))
 	}
 }
@@ -204,7 +204,7 @@ func (r *shellRunner) checkAllocs(line string) error {
 // resetCluster removes all jobs and images, and makes every node eligible for scheduling.
 func (r *shellRunner) resetCluster() error {
 	c := r.bed.Nodes[0].API
-	_, err := waitfor.True(r.ctx, waitTimeout, 50*time.Millisecond, func(ctx context.Context) error {
+	_, err := waitfor.Poll(r.ctx, waitTimeout, 50*time.Millisecond, func(ctx context.Context) error {
 		jobs, _, err := c.Jobs(ctx, api.QueryOptions{Namespace: api.AllNamespaces})
 		if err != nil {
 			return err

@@ -284,7 +284,7 @@ func (d *demo) getAll(ctx context.Context, c *api.Client) (map[string]reply, err
 
 // waitResponding waits until every allocation responds.
 func (d *demo) waitResponding(ctx context.Context) (got map[string]reply, err error) {
-	_, err = waitfor.True(ctx, 20*time.Second, 50*time.Millisecond, func(ctx context.Context) (err error) {
+	_, err = waitfor.Poll(ctx, 20*time.Second, 50*time.Millisecond, func(ctx context.Context) (err error) {
 		got, err = d.getAll(ctx, d.bed.RunningNodes()[0].API)
 		if err == nil && len(got) != allocations {
 			err = fmt.Errorf("%d of %d allocations respond", len(got), allocations)

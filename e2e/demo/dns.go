@@ -69,7 +69,7 @@ func (d *demo) showDNS(ctx context.Context) error {
 	var lines strings.Builder
 	for _, n := range d.bed.RunningNodes() {
 		c, r := clientOn(n), reply{}
-		if _, err := waitfor.True(ctx, 20*time.Second, 50*time.Millisecond, func(ctx context.Context) (err error) {
+		if _, err := waitfor.Poll(ctx, 20*time.Second, 50*time.Millisecond, func(ctx context.Context) (err error) {
 			r, err = getByName(ctx, c)
 			return err
 		}); err != nil {

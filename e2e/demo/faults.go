@@ -61,7 +61,7 @@ func (d *demo) killAgent(ctx context.Context) error {
 	if err := victim.StartAgent(); err != nil {
 		return err
 	}
-	if _, err := waitfor.True(ctx, 30*time.Second, 20*time.Millisecond, func(ctx context.Context) error {
+	if _, err := waitfor.Poll(ctx, 30*time.Second, 20*time.Millisecond, func(ctx context.Context) error {
 		bed, err := victim.API.AgentHealth(ctx)
 		if err == nil && (bed.Client == nil || !bed.Client.OK) {
 			err = errors.New("the agent is not healthy yet")
@@ -112,7 +112,7 @@ func (d *demo) killNode(ctx context.Context) error {
 	clients := d.startClients(ctx, victim)
 	defer clients.stop()
 	start := time.Now()
-	if err := victim.Die(); err != nil {
+	if err := victim.Crash(); err != nil {
 		return err
 	}
 	if !d.namespaced {
@@ -120,7 +120,7 @@ func (d *demo) killNode(ctx context.Context) error {
 			return err
 		}
 	}
-	if _, err := waitfor.True(ctx, time.Minute, 50*time.Millisecond, func(ctx context.Context) error {
+	if _, err := waitfor.Poll(ctx, time.Minute, 50*time.Millisecond, func(ctx context.Context) error {
 		got, err := d.getAll(ctx, watcher.API)
 		if err != nil {
 			return err
@@ -171,7 +171,7 @@ func (d *demo) cleanUp() error {
 		// the job does not exist if the demo failed early
 		_, _ = up[0].API.StopJob(ctx, "shop", true, api.WriteOptions{})
 		if _, err := up[0].API.StopJob(ctx, "hello", true, api.WriteOptions{}); err == nil {
-			_, err = waitfor.True(ctx, 20*time.Second, 100*time.Millisecond, func(context.Context) error {
+			_, err = waitfor.Poll(ctx, 20*time.Second, 100*time.Millisecond, func(context.Context) error {
 				for _, n := range up {
 					if left := taskProcesses(n); len(left) > 0 {
 						return fmt.Errorf("allocations are still running on %s", n.Name)
@@ -188,7 +188,7 @@ func (d *demo) cleanUp() error {
 		return fmt.Errorf("clean up: %w", err)
 	}
 	// Check before removing the disks, which identify the leftovers. A killed process takes a moment to disappear.
-	if _, err := waitfor.True(ctx, 5*time.Second, 20*time.Millisecond, func(context.Context) error {
+	if _, err := waitfor.Poll(ctx, 5*time.Second, 20*time.Millisecond, func(context.Context) error {
 		if left := d.bed.Leftovers(); len(left) > 0 {
 			return fmt.Errorf("left behind:\n  %s", strings.Join(left, "\n  "))
 		}

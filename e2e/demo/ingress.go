@@ -23,7 +23,7 @@ func (d *demo) showIngress(ctx context.Context) error {
 	var lines strings.Builder
 	for _, n := range d.bed.RunningNodes() {
 		var r reply
-		if _, err := waitfor.True(ctx, 20*time.Second, 50*time.Millisecond, func(ctx context.Context) (err error) {
+		if _, err := waitfor.Poll(ctx, 20*time.Second, 50*time.Millisecond, func(ctx context.Context) (err error) {
 			r, err = get(ctx, n.IP.String(), pageHost)
 			return err
 		}); err != nil {

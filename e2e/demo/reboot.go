@@ -119,7 +119,7 @@ type shopRun struct {
 // waitShopReady waits until a run of the task that started after the given time is ready and responds. If the nodes
 // have an ingress, the request goes through the ingress of via.
 func (d *demo) waitShopReady(ctx context.Context, via *testbed.Node, after int64) (run shopRun, err error) {
-	_, err = waitfor.True(ctx, time.Minute, 50*time.Millisecond, func(ctx context.Context) error {
+	_, err = waitfor.Poll(ctx, time.Minute, 50*time.Millisecond, func(ctx context.Context) error {
 		allocs, _, err := via.API.JobAllocations(ctx, "shop", api.QueryOptions{})
 		if err != nil {
 			return err

@@ -21,7 +21,7 @@ const requestsPerSecond = 200
 // old version must be running afterwards.
 func (d *demo) deployBrokenVersion(ctx context.Context) error {
 	via := d.bed.Nodes[0]
-	if _, err := waitfor.True(ctx, 30*time.Second, 50*time.Millisecond, func(ctx context.Context) error {
+	if _, err := waitfor.Poll(ctx, 30*time.Second, 50*time.Millisecond, func(ctx context.Context) error {
 		deployment, _, err := via.API.JobDeployment(ctx, "hello", api.QueryOptions{})
 		if err == nil && deployment.Status != state.RolloutSuccessful {
 			err = fmt.Errorf("the first deployment is %s", deployment.Status)

@@ -61,7 +61,7 @@ func killAgent(ctx context.Context, r *rig, _ int) (time.Duration, error) {
 	if err := victim.StartAgent(); err != nil {
 		return 0, err
 	}
-	if _, err := waitfor.True(ctx, time.Minute, 20*time.Millisecond, agentHealthy(victim)); err != nil {
+	if _, err := waitfor.Poll(ctx, time.Minute, 20*time.Millisecond, agentHealthy(victim)); err != nil {
 		return 0, err
 	}
 	took := time.Since(start)
@@ -120,7 +120,7 @@ func (r *rig) newContainer(ctx context.Context, on *testbed.Node, id string) err
 	if err := r.register(ctx, text); err != nil {
 		return err
 	}
-	if _, err := waitfor.True(ctx, time.Minute, 20*time.Millisecond, func(ctx context.Context) error {
+	if _, err := waitfor.Poll(ctx, time.Minute, 20*time.Millisecond, func(ctx context.Context) error {
 		allocs, err := allocations(ctx, on, id)
 		if err == nil && len(live(allocs)) != 1 {
 			err = fmt.Errorf("the new container of job %s is not running: %s", id, describe(allocs))
@@ -132,7 +132,7 @@ func (r *rig) newContainer(ctx context.Context, on *testbed.Node, id string) err
 	if _, err := on.API.StopJob(ctx, id, true, api.WriteOptions{}); err != nil {
 		return err
 	}
-	_, err = waitfor.True(ctx, time.Minute, 20*time.Millisecond, func(ctx context.Context) error {
+	_, err = waitfor.Poll(ctx, time.Minute, 20*time.Millisecond, func(ctx context.Context) error {
 		allocs, err := allocations(ctx, on, id)
 		if errors.Is(err, api.ErrNotFound) || err == nil && !slices.ContainsFunc(allocs,
 			func(a api.AllocListItem) bool {
@@ -176,7 +176,7 @@ func agentHealthy(n *testbed.Node) func(context.Context) error {
 // checkTasksAndLogs waits for the job to converge, counts the differences from before, and checks every log for lost
 // lines.
 func (r *rig) checkTasksAndLogs(ctx context.Context, before *snapshot) error {
-	_, convergeErr := waitfor.True(ctx, 20*time.Second, 50*time.Millisecond, r.converged(r.bed.Nodes...))
+	_, convergeErr := waitfor.Poll(ctx, 20*time.Second, 50*time.Millisecond, r.converged(r.bed.Nodes...))
 	after, err := r.takeSnapshot(ctx, r.bed.Nodes...)
 	if err != nil {
 		return errors.Join(convergeErr, err)

@@ -64,13 +64,13 @@ func (r *rig) transferLeadership(ctx context.Context, n *testbed.Node) (*testbed
 	}
 	// The request may need a retry: the first attempt can fail on a connection to the leader from before its node
 	// rebooted.
-	if _, err := waitfor.True(ctx, 10*time.Second, 200*time.Millisecond, func(ctx context.Context) error {
+	if _, err := waitfor.Poll(ctx, 10*time.Second, 200*time.Millisecond, func(ctx context.Context) error {
 		_, err := n.API.TransferLeadership(ctx, self.NodeID, api.WriteOptions{})
 		return err
 	}); err != nil {
 		return nil, fmt.Errorf("transfer leadership to %s: %w", n.Name, err)
 	}
-	_, err = waitfor.True(ctx, 10*time.Second, 20*time.Millisecond, func(ctx context.Context) (err error) {
+	_, err = waitfor.Poll(ctx, 10*time.Second, 20*time.Millisecond, func(ctx context.Context) (err error) {
 		if leader, err = r.bed.Leader(ctx); err == nil && leader != n {
 			err = fmt.Errorf("the leader is %s, want %s", leader.Name, n.Name)
 		}
@@ -97,10 +97,10 @@ func crashNode(ctx context.Context, r *rig, victim *testbed.Node) (time.Duration
 	}
 	dead := len(taskProcesses(victim))
 	start := time.Now()
-	if err := victim.Die(); err != nil {
+	if err := victim.Crash(); err != nil {
 		return 0, err
 	}
-	if _, err := waitfor.True(ctx, 3*r.drill.limit, 50*time.Millisecond, r.converged(others...)); err != nil {
+	if _, err := waitfor.Poll(ctx, 3*r.drill.limit, 50*time.Millisecond, r.converged(others...)); err != nil {
 		return 0, fmt.Errorf("%d allocations of %s were not rescheduled: %w", dead, victim.Name, err)
 	}
 	took := time.Since(start)
@@ -147,7 +147,7 @@ func (r *rig) move(ctx context.Context, id string) error {
 	if _, err := r.bed.Nodes[0].API.StopAllocation(ctx, id, api.WriteOptions{}); err != nil {
 		return err
 	}
-	_, err := waitfor.True(ctx, time.Minute, 50*time.Millisecond, func(ctx context.Context) error {
+	_, err := waitfor.Poll(ctx, time.Minute, 50*time.Millisecond, func(ctx context.Context) error {
 		p, err := r.takeSnapshot(ctx, r.bed.Nodes...)
 		if err != nil {
 			return err
@@ -163,11 +163,11 @@ func (r *rig) move(ctx context.Context, id string) error {
 // waitStable waits until every slot has one allocation and nothing else is running, and checks this again after delay.
 // On failure it counts the orphans and duplicates.
 func (r *rig) waitStable(ctx context.Context, delay time.Duration) error {
-	_, err := waitfor.True(ctx, time.Minute, 100*time.Millisecond, r.converged(r.bed.Nodes...))
+	_, err := waitfor.Poll(ctx, time.Minute, 100*time.Millisecond, r.converged(r.bed.Nodes...))
 	if err == nil {
 		_ = pause.For(ctx, delay)
 		// A single snapshot may fall between a task's exit and its status update.
-		_, err = waitfor.True(ctx, 2*time.Second, 100*time.Millisecond, r.converged(r.bed.Nodes...))
+		_, err = waitfor.Poll(ctx, 2*time.Second, 100*time.Millisecond, r.converged(r.bed.Nodes...))
 	}
 	if err == nil {
 		return nil

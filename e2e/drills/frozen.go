@@ -41,7 +41,7 @@ func freeze(ctx context.Context, r *rig, run int) (took time.Duration, err error
 			err = errors.Join(err, victim.SignalAgent(syscall.SIGCONT))
 		}
 	}()
-	if _, err := waitfor.True(ctx, freezeDuration, 100*time.Millisecond, func(ctx context.Context) error {
+	if _, err := waitfor.Poll(ctx, freezeDuration, 100*time.Millisecond, func(ctx context.Context) error {
 		status, err := nodeStatus(ctx, observer, victim)
 		if err == nil && status != state.NodeStatusDisconnected {
 			err = fmt.Errorf("%s is frozen and its node is %s, want %s", victim.Name, status,
@@ -57,7 +57,7 @@ func freeze(ctx context.Context, r *rig, run int) (took time.Duration, err error
 		return 0, err
 	}
 	start := time.Now()
-	if _, err := waitfor.True(ctx, time.Minute, 50*time.Millisecond, r.checkRecovered); err != nil {
+	if _, err := waitfor.Poll(ctx, time.Minute, 50*time.Millisecond, r.checkRecovered); err != nil {
 		return 0, fmt.Errorf("after resuming the agent: %w", err)
 	}
 	took = time.Since(start)

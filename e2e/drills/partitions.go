@@ -90,7 +90,7 @@ func partition(ctx context.Context, r *rig, run int, connected *testbed.Node) (t
 		n.API.Close() // existing connections would wait for retransmissions
 	}
 	healed := time.Now()
-	if _, err := waitfor.True(ctx, time.Minute, 50*time.Millisecond, r.checkRecovered); err != nil {
+	if _, err := waitfor.Poll(ctx, time.Minute, 50*time.Millisecond, r.checkRecovered); err != nil {
 		return 0, fmt.Errorf("heal: %w", err)
 	}
 	took := time.Since(healed)
@@ -144,7 +144,7 @@ func (r *rig) checkEvictionsPaused(ctx context.Context, leader *testbed.Node) er
 
 // checkTasks waits for the job to converge and counts the differences from before.
 func (r *rig) checkTasks(ctx context.Context, before *snapshot) error {
-	_, convergeErr := waitfor.True(ctx, 20*time.Second, 100*time.Millisecond, r.converged(r.bed.Nodes...))
+	_, convergeErr := waitfor.Poll(ctx, 20*time.Second, 100*time.Millisecond, r.converged(r.bed.Nodes...))
 	after, err := r.takeSnapshot(ctx, r.bed.Nodes...)
 	if err != nil {
 		return errors.Join(convergeErr, err)

@@ -38,7 +38,7 @@ func replaceServers(ctx context.Context, r *rig, _ int) (longest time.Duration, 
 	}
 	for i, victim := range servers[:2] {
 		start := time.Now()
-		if err := victim.Die(); err != nil {
+		if err := victim.Crash(); err != nil {
 			return 0, err
 		}
 		if err := r.followHealth(ctx, servers[2], victim, i == 1); err != nil {
@@ -81,7 +81,7 @@ func (r *rig) followHealth(ctx context.Context, via, dead *testbed.Node, newAddr
 
 // nextSuggestion waits for a suggested command about the servers. Suggestions about jobs only display details.
 func nextSuggestion(ctx context.Context, via *testbed.Node) (command string, err error) {
-	_, err = waitfor.True(ctx, time.Minute, 250*time.Millisecond, func(ctx context.Context) error {
+	_, err = waitfor.Poll(ctx, time.Minute, 250*time.Millisecond, func(ctx context.Context) error {
 		out, _ := via.Drover(ctx, "health") // exits with 1 while there is a problem
 		for _, block := range strings.Split(out, "\n\n") {
 			found := suggestion.FindStringSubmatch(block)
@@ -98,7 +98,7 @@ func nextSuggestion(ctx context.Context, via *testbed.Node) (command string, err
 
 // waitHealthy waits until `drover health` exits with 0 and does not warn about the servers.
 func waitHealthy(ctx context.Context, via *testbed.Node) error {
-	_, err := waitfor.True(ctx, 2*time.Minute, 250*time.Millisecond, func(ctx context.Context) error {
+	_, err := waitfor.Poll(ctx, 2*time.Minute, 250*time.Millisecond, func(ctx context.Context) error {
 		if out, err := via.Drover(ctx, "health"); err != nil || strings.Contains(out, "Warning: Servers") {
 			return errors.Join(fmt.Errorf("drover health:\n%s", out), err)
 		}
@@ -128,10 +128,10 @@ func (r *rig) checkVoters(ctx context.Context, via *testbed.Node) error {
 // checkSurvivesLoss kills a server, so that the quorum depends on the new one, and reboots it once its allocations have
 // been rescheduled.
 func (r *rig) checkSurvivesLoss(ctx context.Context, victim, via *testbed.Node) error {
-	if err := victim.Die(); err != nil {
+	if err := victim.Crash(); err != nil {
 		return err
 	}
-	if _, err := waitfor.True(ctx, time.Minute, 100*time.Millisecond, func(ctx context.Context) error {
+	if _, err := waitfor.Poll(ctx, time.Minute, 100*time.Millisecond, func(ctx context.Context) error {
 		_, err := via.API.PutVariable(ctx, "drill", map[string]string{"lost": victim.Name}, nil, api.WriteOptions{})
 		return err
 	}); err != nil {

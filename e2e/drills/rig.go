@@ -71,7 +71,7 @@ func (r *rig) start(ctx context.Context, w workload) error {
 	if err := r.register(ctx, text); err != nil {
 		return err
 	}
-	if _, err := waitfor.True(ctx, 2*time.Minute, 100*time.Millisecond, r.converged(r.bed.Nodes...)); err != nil {
+	if _, err := waitfor.Poll(ctx, 2*time.Minute, 100*time.Millisecond, r.converged(r.bed.Nodes...)); err != nil {
 		return fmt.Errorf("start %d allocations: %w", w.count, err)
 	}
 	r.progress("%d allocations are running after %.1f s", w.count, time.Since(start).Seconds())

@@ -85,7 +85,7 @@ func startService(ctx context.Context, r *rig) error {
 
 // waitServing waits until the service has want ready allocations and all nodes reach it by name.
 func (r *rig) waitServing(ctx context.Context, want int) error {
-	_, err := waitfor.True(ctx, time.Minute, 100*time.Millisecond, func(ctx context.Context) error {
+	_, err := waitfor.Poll(ctx, time.Minute, 100*time.Millisecond, func(ctx context.Context) error {
 		s, err := r.bed.Nodes[0].API.FindService(ctx, "web", api.QueryOptions{})
 		if err == nil && s.Serving != want {
 			err = fmt.Errorf("%d of %d allocations are ready", s.Serving, want)
@@ -187,7 +187,7 @@ func killAllServers(ctx context.Context, r *rig, _ int) (time.Duration, error) {
 		return 0, err
 	}
 	victim, observer := clients[0], clients[1]
-	if err := victim.Die(); err != nil {
+	if err := victim.Crash(); err != nil {
 		return 0, err
 	}
 	died := time.Now()

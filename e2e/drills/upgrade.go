@@ -68,7 +68,7 @@ func upgrade(ctx context.Context, r *rig, run int) (time.Duration, error) {
 	if err := n.StartAgent(); err != nil {
 		return 0, err
 	}
-	if _, err := waitfor.True(ctx, time.Minute, 20*time.Millisecond, agentHealthy(n)); err != nil {
+	if _, err := waitfor.Poll(ctx, time.Minute, 20*time.Millisecond, agentHealthy(n)); err != nil {
 		return 0, err
 	}
 	took := time.Since(start)
@@ -131,7 +131,7 @@ func checkUpgraded(ctx context.Context, r *rig) error {
 			return fmt.Errorf("read from %s: %w", n.Name, err)
 		}
 	}
-	if _, err := waitfor.True(ctx, 20*time.Second, 100*time.Millisecond, func(ctx context.Context) error {
+	if _, err := waitfor.Poll(ctx, 20*time.Second, 100*time.Millisecond, func(ctx context.Context) error {
 		var first *api.StateView
 		for _, n := range servers {
 			v, _, err := n.API.State(ctx, api.QueryOptions{Stale: true})
@@ -160,7 +160,7 @@ func checkUpgraded(ctx context.Context, r *rig) error {
 	if err := syscall.Kill(old[0].PID, syscall.SIGKILL); err != nil {
 		return err
 	}
-	_, err = waitfor.True(ctx, time.Minute, 100*time.Millisecond, func(ctx context.Context) error {
+	_, err = waitfor.Poll(ctx, time.Minute, 100*time.Millisecond, func(ctx context.Context) error {
 		now, err := r.takeSnapshot(ctx, r.bed.Nodes...)
 		if err == nil && now.restarts != before.restarts+1 {
 			err = errors.New("the exit of a task that a released agent started was not detected")

@@ -127,7 +127,7 @@ func checkUpgradedServing(ctx context.Context, r *rig) error {
 		if err := r.putVersion(ctx, "after"); err != nil {
 			return err
 		}
-		if _, err := waitfor.True(ctx, 2*time.Minute, 100*time.Millisecond, func(context.Context) error {
+		if _, err := waitfor.Poll(ctx, 2*time.Minute, 100*time.Millisecond, func(context.Context) error {
 			updated := 0
 			for _, n := range r.bed.Nodes {
 				for _, p := range taskProcesses(n) {

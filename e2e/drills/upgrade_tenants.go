@@ -119,7 +119,7 @@ func inContainer(p testbed.Process, path ...string) string {
 
 // tenantProcess waits for the task of a namespace in an allocation other than exceptAlloc.
 func (r *rig) tenantProcess(ctx context.Context, namespace, exceptAlloc string) (found testbed.Process, err error) {
-	_, err = waitfor.True(ctx, time.Minute, 100*time.Millisecond, func(context.Context) error {
+	_, err = waitfor.Poll(ctx, time.Minute, 100*time.Millisecond, func(context.Context) error {
 		all := testbed.Named(r.tenantNode().Processes(), tenantProgram)
 		i := slices.IndexFunc(all, func(p testbed.Process) bool {
 			return envOf(p.PID, "NOMAD_NAMESPACE") == namespace && allocOf(p.PID) != exceptAlloc
@@ -135,7 +135,7 @@ func (r *rig) tenantProcess(ctx context.Context, namespace, exceptAlloc string) 
 
 // waitTenantRoutes waits until every node routes the path of each tenant.
 func (r *rig) waitTenantRoutes(ctx context.Context) error {
-	_, err := waitfor.True(ctx, time.Minute, 100*time.Millisecond, func(ctx context.Context) error {
+	_, err := waitfor.Poll(ctx, time.Minute, 100*time.Millisecond, func(ctx context.Context) error {
 		var errs []error
 		for _, n := range r.bed.Nodes {
 			for _, namespace := range tenants() {

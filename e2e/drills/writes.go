@@ -90,7 +90,7 @@ func killUnderWrites(ctx context.Context, r *rig, run int,
 		wg.Go(func() { r.write(writing, run, w) })
 	}
 	waitAcks := func(n int) error {
-		_, err := waitfor.True(ctx, 30*time.Second, 5*time.Millisecond, func(context.Context) error {
+		_, err := waitfor.Poll(ctx, 30*time.Second, 5*time.Millisecond, func(context.Context) error {
 			if got := r.writes.count() - before; got < n {
 				return fmt.Errorf("%d of %d writes are acknowledged", got, n)
 			}
@@ -163,7 +163,7 @@ func (w *writeLog) count() int {
 
 // firstAfter returns the time from t until the first acknowledgment of a write that started after t.
 func (w *writeLog) firstAfter(ctx context.Context, t time.Time) (took time.Duration, err error) {
-	_, err = waitfor.True(ctx, 30*time.Second, 5*time.Millisecond, func(context.Context) error {
+	_, err = waitfor.Poll(ctx, 30*time.Second, 5*time.Millisecond, func(context.Context) error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		for _, a := range w.acks {
@@ -194,7 +194,7 @@ func checkAllReplicated(ctx context.Context, r *rig) error {
 func (r *rig) countMissing(ctx context.Context, n *testbed.Node, local bool) error {
 	lost := 0
 	// A server's local state may lag briefly. Retrying cannot hide a write that is really lost.
-	_, err := waitfor.True(ctx, 20*time.Second, 200*time.Millisecond, func(ctx context.Context) error {
+	_, err := waitfor.Poll(ctx, 20*time.Second, 200*time.Millisecond, func(ctx context.Context) error {
 		have, err := jobIDs(ctx, n, local)
 		if err != nil {
 			return err

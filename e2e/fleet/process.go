@@ -56,7 +56,7 @@ func StartAgents(ctx context.Context, servers Servers, plan Plan, limit time.Dur
 		return nil, errors.Join(fmt.Errorf("configure the agents: %w", err), a.Close())
 	}
 	var exited error
-	if _, err := waitfor.True(ctx, limit, 100*time.Millisecond, func(context.Context) error {
+	if _, err := waitfor.Poll(ctx, limit, 100*time.Millisecond, func(context.Context) error {
 		c, err := a.Counts()
 		if errors.Is(err, syscall.EPIPE) || errors.Is(err, io.EOF) {
 			exited = err // the process has exited and printed the reason

@@ -252,7 +252,7 @@ func (all Servers) Leader(ctx context.Context) (*Server, error) {
 
 // WaitLeader waits until the cluster has a leader and returns it.
 func (all Servers) WaitLeader(ctx context.Context, limit time.Duration) (l *Server, err error) {
-	_, err = waitfor.True(ctx, limit, 50*time.Millisecond, func(ctx context.Context) error {
+	_, err = waitfor.Poll(ctx, limit, 50*time.Millisecond, func(ctx context.Context) error {
 		l, err = all.Leader(ctx)
 		return err
 	})
@@ -280,7 +280,7 @@ func (all Servers) Rows(ctx context.Context, table string) int {
 func (all Servers) WaitIdle(ctx context.Context, limit, idle time.Duration) (views []*api.StateView, err error) {
 	var index uint64
 	since := time.Now()
-	_, err = waitfor.True(ctx, limit, 100*time.Millisecond, func(ctx context.Context) error {
+	_, err = waitfor.Poll(ctx, limit, 100*time.Millisecond, func(ctx context.Context) error {
 		views = nil
 		for _, s := range all {
 			v, err := s.State(ctx)

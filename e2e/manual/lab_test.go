@@ -24,7 +24,7 @@ const waitTimeout = 2 * time.Minute
 type lab struct {
 	t        *testing.T
 	dir      string
-	wire     *testbed.Wire
+	wire     *testbed.Bridge
 	machines []*machine
 	values   map[string]string // placeholder values
 	executed map[command]bool
@@ -60,7 +60,7 @@ func newLab(t *testing.T) *lab {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wire, err := testbed.OpenWire()
+	wire, err := testbed.NewBridge()
 	if err != nil {
 		t.Fatal(errors.Join(err, os.Remove(dir)))
 	}
@@ -157,7 +157,7 @@ func (m *machine) shows(script, pattern string) string {
 func (l *lab) eventually(description string, check func() error) {
 	l.t.Helper()
 	var last error
-	if _, err := waitfor.True(l.t.Context(), waitTimeout, 250*time.Millisecond, func(context.Context) error {
+	if _, err := waitfor.Poll(l.t.Context(), waitTimeout, 250*time.Millisecond, func(context.Context) error {
 		last = check()
 		return last
 	}); err != nil {

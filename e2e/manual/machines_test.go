@@ -63,7 +63,7 @@ func (l *lab) joinAs(name string) *machine {
 
 func replaceServer(l *lab, s section) {
 	m := l.form(asService, 3)
-	l.check(m[2].Die())
+	l.check(m[2].Crash())
 	m[0].shows("drover node status n3 -t '{{.Status}}'", "down|disconnected")
 	l.healthy(m[0], m[1], replace(s, m[0], m[2]))
 }
@@ -99,7 +99,7 @@ func manageNodes(l *lab, s section) {
 	l.values["<node>"] = m[3].Name
 	for _, c := range s {
 		if strings.Contains(c.code(), "<node>") {
-			l.check(m[3].Die())
+			l.check(m[3].Crash())
 			m[0].shows("drover node status n4 -t '{{.Status}}'", "down|disconnected")
 		}
 		m[0].follow(c)
@@ -114,7 +114,7 @@ func manageNodes(l *lab, s section) {
 func releaseVolumes(l *lab, s section) {
 	m := l.form(inForeground, 4)
 	m[0].sh("drover volume create pg --node n4 && drover job run pg.nomad.hcl")
-	l.check(m[3].Die())
+	l.check(m[3].Crash())
 	m[0].shows("drover node status n4 -t '{{.Status}}'", "down")
 	m[0].sh("drover job stop --purge pg")
 	m[0].shows("drover volume status pg", `\blost\b`)

@@ -55,7 +55,7 @@ func (m *machine) output(log string, offset int) string {
 
 // wait waits for a process to exit and returns its exit code.
 func (m *machine) wait(pid int) (code int, err error) {
-	_, err = waitfor.True(m.lab.t.Context(), waitTimeout, 10*time.Millisecond, func(context.Context) error {
+	_, err = waitfor.Poll(m.lab.t.Context(), waitTimeout, 10*time.Millisecond, func(context.Context) error {
 		alive, c, err := m.Status(pid)
 		code = c
 		if err == nil && alive {

@@ -67,7 +67,7 @@ func stateful(l *lab, _ section) {
 		admin.follow(readSection(l.t, name)...)
 		intact()
 	}
-	l.check(m[1].Die())
+	l.check(m[1].Crash())
 	admin.shows("drover node status n2 -t '{{.Status}}'", "down")
 	admin.follow(readSection(l.t, postgresRecover)...)
 	intact()

@@ -70,7 +70,7 @@ func stopService() error {
 	if signalService(syscall.SIGTERM) != nil {
 		return nil // it is not running
 	}
-	_, err := waitfor.True(context.Background(), waitTimeout, 20*time.Millisecond, func(context.Context) error {
+	_, err := waitfor.Poll(context.Background(), waitTimeout, 20*time.Millisecond, func(context.Context) error {
 		if signalService(0) == nil {
 			return errors.New("the agent is still running")
 		}

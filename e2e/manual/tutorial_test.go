@@ -34,8 +34,8 @@ func tutorial(l *lab, s section) {
 	n1 := members[0]
 	n1.follow(s.find(l.t, "drover node list"))
 	useTestCA(members, "www.example.com")
-	importNginx(n1, "1.28")
-	importNginx(n1, "1.29")
+	importRealNginx(n1, "1.28")
+	importRealNginx(n1, "1.29")
 	n1.writePageFiles("tutorial.md")
 	n1.follow(readSection(l.t, tutorialJob)...)
 
@@ -76,8 +76,8 @@ func useTestCA(members []*machine, host string) {
 	members[0].sh("export CURL_CA_BUNDLE=root.pem")
 }
 
-// importNginx imports a stand-in for the image nginx:tag, whose index page contains the tag.
-func importNginx(m *machine, tag string) {
+// importRealNginx imports a stand-in for the image nginx:tag, whose index page contains the tag.
+func importRealNginx(m *machine, tag string) {
 	nginx, err := exec.LookPath("nginx")
 	m.lab.check(err)
 	m.importStandIn("nginx:"+tag, image.Config{

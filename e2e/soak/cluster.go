@@ -106,7 +106,7 @@ func (c *cluster) StopTasks(ctx context.Context, node int) error {
 
 func (c *cluster) PowerOff(node int) error {
 	n := c.bed.Nodes[node]
-	if err := n.Die(); err != nil {
+	if err := n.Crash(); err != nil {
 		return err
 	}
 	return removeCgroups(n)

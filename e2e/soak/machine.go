@@ -102,7 +102,7 @@ func removeCgroups(n *testbed.Node) error {
 		return err
 	}
 	// Removal fails until the killed processes have exited.
-	_, err = waitfor.True(context.Background(), time.Minute, 20*time.Millisecond, func(context.Context) (err error) {
+	_, err = waitfor.Poll(context.Background(), time.Minute, 20*time.Millisecond, func(context.Context) (err error) {
 		for _, top := range cgroups(nodeID, "") {
 			err = errors.Join(err, removeDirs(top))
 		}
@@ -134,7 +134,7 @@ func (c *cluster) Resources(node int) (all []soak.Resource, err error) {
 	add := func(kind string, kept bool, names ...string) {
 		for _, name := range names {
 			if id := uuidPattern.FindString(strings.ReplaceAll(name, nodeID, "")); id != "" {
-				all = append(all, soak.Resource{Name: kind + " " + name, AllocID: id, Kept: kept})
+				all = append(all, soak.Resource{Name: kind + " " + name, AllocID: id, UntilGC: kept})
 			}
 		}
 	}

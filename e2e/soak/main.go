@@ -36,7 +36,8 @@ func start() error {
 	flag.StringVar(&o.workload, "workload", "bin/workload", "path of the program that the tasks run")
 	flag.Uint64Var(&o.Seed, "seed", 1, "selects the operations and faults (SEED)")
 	flag.IntVar(&o.Rounds, "rounds", 15, "number of rounds (ROUNDS)")
-	flag.DurationVar(&o.Settle, "settle", 4*time.Minute, "how long the cluster may take to converge after a round")
+	flag.DurationVar(&o.ConvergeTimeout, "settle", 4*time.Minute,
+		"how long the cluster may take to converge after a round")
 	flag.Parse()
 	if o.Rounds < 1 || flag.NArg() > 0 {
 		return errors.New("usage: soak [--seed N] [--rounds N], with at least one round")
@@ -86,7 +87,7 @@ func run(ctx context.Context, dir string, o options) (err error) {
 		return err
 	}
 	defer c.tap.Close()
-	if _, err := c.bed.WaitReady(ctx, o.Settle); err != nil {
+	if _, err := c.bed.WaitReady(ctx, o.ConvergeTimeout); err != nil {
 		return fmt.Errorf("wait for the cluster: %w", err)
 	}
 	return soak.Run(ctx, c, o.Options)

@@ -45,7 +45,7 @@ func (c *cluster) createCredentials() error {
 	}
 	defer root.Close()
 	invitations := map[string]string{}
-	_, err = waitfor.True(context.Background(), joinTimeout, 20*time.Millisecond, func(ctx context.Context) error {
+	_, err = waitfor.Poll(context.Background(), joinTimeout, 20*time.Millisecond, func(ctx context.Context) error {
 		for _, role := range []string{state.RoleServer, state.RoleWorker} {
 			i, err := root.Invite(ctx, &api.InvitationRequest{Role: role})
 			if err != nil {
@@ -83,7 +83,7 @@ func (c *cluster) createCredentials() error {
 // waitJoined waits until every agent serves the API and every server is a voter, so that a test may kill any of them.
 func (c *cluster) waitJoined() error {
 	for _, n := range c.nodes {
-		_, err := waitfor.True(context.Background(), joinTimeout, 20*time.Millisecond, func(ctx context.Context) error {
+		_, err := waitfor.Poll(context.Background(), joinTimeout, 20*time.Millisecond, func(ctx context.Context) error {
 			conf, _, err := n.API.RaftConfiguration(ctx, api.QueryOptions{})
 			if err != nil {
 				return err

@@ -29,7 +29,7 @@ type Machine struct {
 	Dir  string // the machine's disk, which survives a crash and a reboot
 
 	number byte // number of its link, and last byte of its first address
-	wire   *Wire
+	wire   *Bridge
 	shared bool          // shares the host's mounts and processes, so that it can use the host's containerd
 	local  *localMachine // set if the machine has no namespaces and runs on the host's loopback interface
 
@@ -42,7 +42,7 @@ type Machine struct {
 
 // NewMachine returns a machine that is powered off; Boot starts it. A shared machine has only a network namespace, so
 // that the host's containerd can attach containers to it.
-func (w *Wire) NewMachine(name, dir string, shared bool) (*Machine, error) {
+func (w *Bridge) NewMachine(name, dir string, shared bool) (*Machine, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
@@ -154,7 +154,7 @@ func (m *Machine) Run(ctx context.Context, args ...string) (string, error) {
 		return "", err
 	}
 	var code int
-	_, err = waitfor.True(ctx, time.Minute, 5*time.Millisecond, func(context.Context) error {
+	_, err = waitfor.Poll(ctx, time.Minute, 5*time.Millisecond, func(context.Context) error {
 		alive, c, err := m.Status(pid)
 		code = c
 		if err == nil && alive {
@@ -218,8 +218,9 @@ func (m *Machine) Readdress() error {
 	return nil
 }
 
-// Die simulates a crash. It cuts the link and then kills everything on the machine: agent, containerd, shims and tasks.
-func (m *Machine) Die() error {
+// Crash simulates a crash. It cuts the link and then kills everything on the machine: agent, containerd, shims and
+// tasks.
+func (m *Machine) Crash() error {
 	if m.local == nil {
 		if err := m.CutLink(); err != nil {
 			return err

@@ -12,7 +12,7 @@ import (
 
 // InNetNS runs fn in the network namespace at path. Sockets that fn creates belong to that namespace.
 func InNetNS(path string, fn func() error) (err error) {
-	thread.Own(func() {
+	thread.RunLocked(func() {
 		var ns netns.NsHandle
 		if ns, err = netns.GetFromPath(path); err != nil {
 			err = fmt.Errorf("open network namespace %s: %w", path, err)

@@ -21,7 +21,7 @@ type Tap struct {
 }
 
 // Tap starts counting. It assumes the default range of the pod network.
-func (w *Wire) Tap() (*Tap, error) {
+func (w *Bridge) Tap() (*Tap, error) {
 	t := &Tap{sockets: [2]int{-1, -1}}
 	for i, filter := range [][]bpf.Instruction{encryptedFilter(), plaintextFilter()} {
 		var err error

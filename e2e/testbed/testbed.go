@@ -66,7 +66,7 @@ const firstPort = 4646
 // Testbed is a cluster of agents, each on its own machine.
 type Testbed struct {
 	Options
-	Wire  *Wire
+	Wire  *Bridge
 	Nodes []*Node
 
 	kernelWireGuard func() bool
@@ -89,9 +89,9 @@ type Node struct {
 
 // New boots the machines and starts their agents. Use WaitReady to wait until the nodes are ready.
 func New(o Options) (*Testbed, error) {
-	tb := &Testbed{Options: o, Wire: &Wire{}, kernelWireGuard: sync.OnceValue(kernelHasWireGuard)}
+	tb := &Testbed{Options: o, Wire: &Bridge{}, kernelWireGuard: sync.OnceValue(kernelHasWireGuard)}
 	if !o.Loopback {
-		w, err := OpenWire()
+		w, err := NewBridge()
 		if err != nil {
 			return nil, err
 		}
@@ -225,7 +225,7 @@ func (n *Node) StartContainerd() error {
 		return err
 	}
 	n.containerdPID = pid
-	_, err = waitfor.True(context.Background(), 30*time.Second, 10*time.Millisecond, func(context.Context) error {
+	_, err = waitfor.Poll(context.Background(), 30*time.Second, 10*time.Millisecond, func(context.Context) error {
 		c, err := net.Dial("unix", n.Path(ContainerdSocket))
 		if err != nil {
 			return err
@@ -277,7 +277,7 @@ func (n *Node) WaitAgentExit(ctx context.Context, timeout time.Duration) (code i
 
 // waitExit waits for a process that was started on the machine to exit and returns its exit code.
 func (n *Node) waitExit(ctx context.Context, pid int, timeout time.Duration) (code int, err error) {
-	_, err = waitfor.True(ctx, timeout, time.Millisecond, func(context.Context) error {
+	_, err = waitfor.Poll(ctx, timeout, time.Millisecond, func(context.Context) error {
 		alive, c, err := n.Status(pid)
 		code = c
 		if err == nil && alive {
@@ -306,7 +306,7 @@ func (tb *Testbed) WaitReady(ctx context.Context, timeout time.Duration) (time.D
 
 // WaitNodesReady is like WaitReady for the given nodes, which must belong to one cluster.
 func (tb *Testbed) WaitNodesReady(ctx context.Context, timeout time.Duration, members []*Node) (time.Duration, error) {
-	return waitfor.True(ctx, timeout, 20*time.Millisecond, func(ctx context.Context) error {
+	return waitfor.Poll(ctx, timeout, 20*time.Millisecond, func(ctx context.Context) error {
 		up := slices.DeleteFunc(tb.RunningNodes(), func(n *Node) bool { return !slices.Contains(members, n) })
 		if len(up) == 0 {
 			return errors.New("no agent is running")

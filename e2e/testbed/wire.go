@@ -16,9 +16,9 @@ const (
 	maxWires   = 200 // open at the same time in one program
 )
 
-// Wire is the network bridge that connects the machines. It is in the program's network namespace, alongside the
+// Bridge is the network bridge that connects the machines. It is in the program's network namespace, alongside the
 // bridges of the program's other testbeds.
-type Wire struct {
+type Bridge struct {
 	number   byte
 	bridge   netlink.Link
 	machines []*Machine
@@ -26,11 +26,11 @@ type Wire struct {
 }
 
 // HostIP returns the program's own address on the bridge.
-func (w *Wire) HostIP() net.IP { return net.IPv4(10, 30, w.number, 254) }
+func (w *Bridge) HostIP() net.IP { return net.IPv4(10, 30, w.number, 254) }
 
-// OpenWire creates a bridge. To leave the host's network untouched, it fails unless Main has moved the program into a
+// NewBridge creates a bridge. To leave the host's network untouched, it fails unless Main has moved the program into a
 // separate namespace.
-func OpenWire() (*Wire, error) {
+func NewBridge() (*Bridge, error) {
 	if !Inside() {
 		return nil, fmt.Errorf("%w: the program is not inside its own network namespace", ErrNoNamespaces)
 	}
@@ -41,7 +41,7 @@ func OpenWire() (*Wire, error) {
 	if err := netlink.LinkSetUp(lo); err != nil {
 		return nil, fmt.Errorf("set up loopback: %w", err)
 	}
-	w := &Wire{}
+	w := &Bridge{}
 	br, err := w.addBridge()
 	if err != nil {
 		return nil, fmt.Errorf("create bridge: %w", err)
@@ -58,7 +58,7 @@ func OpenWire() (*Wire, error) {
 }
 
 // addBridge creates a bridge with the lowest unused number.
-func (w *Wire) addBridge() (*netlink.Bridge, error) {
+func (w *Bridge) addBridge() (*netlink.Bridge, error) {
 	for {
 		br := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: fmt.Sprintf("testbed%d", w.number)}}
 		err := netlink.LinkAdd(br)
@@ -70,7 +70,7 @@ func (w *Wire) addBridge() (*netlink.Bridge, error) {
 }
 
 // Close powers off every machine and removes the bridge. It is idempotent.
-func (w *Wire) Close() error {
+func (w *Bridge) Close() error {
 	var first error
 	for _, m := range w.machines {
 		if err := m.PowerOff(); err != nil && first == nil {
@@ -88,7 +88,7 @@ func (w *Wire) Close() error {
 }
 
 // CPUTime returns the total CPU time that the machines used until each was last powered off.
-func (w *Wire) CPUTime() (sum time.Duration) {
+func (w *Bridge) CPUTime() (sum time.Duration) {
 	for _, m := range w.machines {
 		m.mu.Lock()
 		sum += m.cpuTime
@@ -97,7 +97,7 @@ func (w *Wire) CPUTime() (sum time.Duration) {
 	return sum
 }
 
-func (w *Wire) nextIP() net.IP {
+func (w *Bridge) nextIP() net.IP {
 	w.last++
 	return net.IPv4(10, 30, w.number, w.last)
 }
@@ -105,7 +105,7 @@ func (w *Wire) nextIP() net.IP {
 func linkName(m *Machine) string { return fmt.Sprintf("w%dm%d", m.wire.number, m.number) }
 
 // attach creates a machine's veth pair, with one end on the bridge and the other as eth0 inside the machine.
-func (w *Wire) attach(m *Machine, pid int) error {
+func (w *Bridge) attach(m *Machine, pid int) error {
 	// the kernel is still removing the previous boot's link
 	if old, err := netlink.LinkByName(linkName(m)); err == nil {
 		_ = netlink.LinkDel(old) // if the link remains, LinkAdd reports it
@@ -123,7 +123,7 @@ func (w *Wire) attach(m *Machine, pid int) error {
 	return configure(pid, m.IP, w.HostIP())
 }
 
-func (w *Wire) setLink(m *Machine, up bool) error {
+func (w *Bridge) setLink(m *Machine, up bool) error {
 	l, err := netlink.LinkByName(linkName(m))
 	if err != nil {
 		return fmt.Errorf("find link of machine %s: %w", m.Name, err)

@@ -62,7 +62,7 @@ func (n *Node) StartWireGuard() error {
 	if _, err := n.Start("wireguard.log", nil, wireGuardProgram, "--foreground", WireGuardLink); err != nil {
 		return err
 	}
-	_, err := waitfor.True(context.Background(), joinTimeout, 10*time.Millisecond, func(context.Context) error {
+	_, err := waitfor.Poll(context.Background(), joinTimeout, 10*time.Millisecond, func(context.Context) error {
 		c, err := net.Dial("unix", n.Path(wireGuardSocket))
 		if err != nil {
 			return err

@@ -120,7 +120,7 @@ func (c *cluster) createCredentials(first *member) (membership *agent.Membership
 		return nil, err
 	}
 	defer root.Close()
-	_, err = waitfor.True(context.Background(), 30*time.Second, 20*time.Millisecond, func(ctx context.Context) error {
+	_, err = waitfor.Poll(context.Background(), 30*time.Second, 20*time.Millisecond, func(ctx context.Context) error {
 		i, err := root.Invite(ctx, &api.InvitationRequest{Role: state.RoleServer})
 		if err != nil {
 			return err
@@ -143,7 +143,7 @@ func (c *cluster) waitReady() error {
 		return err
 	}
 	defer cl.Close()
-	_, err = waitfor.True(context.Background(), 30*time.Second, 20*time.Millisecond, func(ctx context.Context) error {
+	_, err = waitfor.Poll(context.Background(), 30*time.Second, 20*time.Millisecond, func(ctx context.Context) error {
 		nodes, _, err := cl.Nodes(ctx, api.QueryOptions{})
 		if err != nil {
 			return err

@@ -80,7 +80,7 @@ var allowedImports = map[string][]string{
 	"agent/agenttest": {
 		"agent", "agent/config", "agent/metrics", "state", "gossip", "jobspecs", "sched", "runtime", "runtime/fake",
 		"consensus", "api",
-		"api/server", "internal/testing/simnet", "trust", "internal/soak", "internal/soak/workload",
+		"api/server", "internal/simnet", "trust", "internal/soak", "internal/soak/workload",
 	},
 	"cmd/drover": {
 		"agent", "agent/config", "api", "jobspecs", "jobspecs/compose", "jobspecs/apart",
@@ -98,7 +98,7 @@ var allowedImports = map[string][]string{
 	"internal/failover":      {"api"},
 	"internal/inbound":       {"state"},
 
-	"internal/testing/simnet":     {},
+	"internal/simnet":             {},
 	"internal/testing/simtime":    {},
 	"internal/procstate":          {},
 	"internal/arch":               {},
@@ -139,7 +139,7 @@ var leaves = []string{
 }
 
 // testImports may be imported by the tests of every package.
-var testImports = []string{"internal/testing/simnet", "internal/testing/story", "internal/testing/image",
+var testImports = []string{"internal/simnet", "internal/testing/story", "internal/testing/image",
 	"internal/testing/waitfor", "internal/testing/ownnet",
 	"internal/testing/simtime", "runtime/fake",
 	"runtime/containerd/embedded", "state", "agent/agenttest", "network/proxy"}

@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Memory limits this process and its children to the current data size plus extra bytes. The Go runtime terminates a
-// process that exceeds the limit.
-func Memory(extra int) error {
+// LimitMemory limits this process and its children to the current data size plus extra bytes. The Go runtime terminates
+// a process that exceeds the limit.
+func LimitMemory(extra int) error {
 	statm, err := os.ReadFile("/proc/self/statm")
 	if err != nil {
 		return fmt.Errorf("limit memory: %w", err)

@@ -13,7 +13,7 @@ import (
 // File describes a user-written file, for use in diagnostics.
 type File struct {
 	Name string // file name shown in diagnostics
-	What string // expected kind of file, such as "a job file"
+	Kind string // expected kind of file, such as "a job file"
 	Help string // hint shown when the file is of another kind
 }
 
@@ -22,7 +22,7 @@ type File struct {
 // detected.
 func (f File) Decode(data []byte) ([]byte, hcl.Diagnostics) {
 	if actual := binaryKind(data); actual != "" {
-		return nil, f.Is(actual)
+		return nil, f.WrongKind(actual)
 	}
 	text := data
 	if rest, marked := bytes.CutPrefix(data, []byte("\xef\xbb\xbf")); marked {
@@ -31,7 +31,7 @@ func (f File) Decode(data []byte) ([]byte, hcl.Diagnostics) {
 		text = fromUTF16(data[skip:], order)
 	}
 	if i := bytes.IndexByte(text, 0); i >= 0 {
-		return nil, f.Is("a binary file")
+		return nil, f.WrongKind("a binary file")
 	}
 	if i := indexInvalidUTF8(text); i >= 0 {
 		return text, f.errorAt(text, i, "Invalid UTF-8",
@@ -90,17 +90,17 @@ func indexInvalidUTF8(text []byte) int {
 	return -1
 }
 
-// Is returns a diagnostic reporting that the file is of the given kind rather than the expected one.
-func (f File) Is(actual string) hcl.Diagnostics {
+// WrongKind returns a diagnostic reporting that the file is of the given kind rather than the expected one.
+func (f File) WrongKind(actual string) hcl.Diagnostics {
 	help := f.Help
-	if actual == compose && f.What == JobFile {
+	if actual == compose && f.Kind == JobFile {
 		name := f.Name
 		if name == "<stdin>" {
 			name = "compose.yml"
 		}
 		help = "To convert it, run: drover convert " + name + " -o job.nomad.hcl"
 	}
-	return f.errorAt(nil, 0, "This is "+actual+", not "+f.What, help)
+	return f.errorAt(nil, 0, "This is "+actual+", not "+f.Kind, help)
 }
 
 // errorAt returns a single error diagnostic located at a byte offset in text.

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 )
 
-var file = File{Name: "f", What: JobFile, Help: "Write one."}
+var file = File{Name: "f", Kind: JobFile, Help: "Write one."}
 
 // encodeUTF16 returns text encoded as UTF-16.
 func encodeUTF16(order binary.AppendByteOrder, text string) string {

@@ -34,10 +34,10 @@ func (f File) Parse(text []byte) (*hclsyntax.Body, hcl.Diagnostics) {
 		}
 	}
 	if actual := Kind(text); actual != "" {
-		return nil, f.Is(actual)
+		return nil, f.WrongKind(actual)
 	}
 	if strings.HasPrefix(firstLine(text), "{") {
-		return nil, f.Is("JSON with a comment")
+		return nil, f.WrongKind("JSON with a comment")
 	}
 	if i := bytes.Index(text, []byte("\n<<<<<<< ")); i >= 0 {
 		return nil, f.errorAt(text, i+1, "Unresolved merge conflict",

@@ -31,7 +31,7 @@ func ProbeTCP(
 		_ = conn.Close() // nothing was written
 		return p.With(api.FindingOK, "")
 	case ctx.Err() != nil:
-		return p.With(api.FindingSkipped, OutOfTime)
+		return p.With(api.FindingSkipped, DetailOutOfTime)
 	case limited.Err() != nil, errors.Is(err, os.ErrDeadlineExceeded):
 		return p.With(api.FindingFailed, "timed out")
 	case errors.As(err, &errno):
@@ -42,8 +42,8 @@ func ProbeTCP(
 
 // Values of api.PortProbe.Detail. Agents send them to each other and compare them, so they must not change.
 const (
-	OutOfTime    = "the time for probes ran out"
-	Unresponsive = "it accepts connections, but its agent does not respond"
+	DetailOutOfTime    = "the time for probes ran out"
+	DetailUnresponsive = "it accepts connections, but its agent does not respond"
 )
 
 // MergeProbes sorts probes, and keeps the most informative of those that test the same path.
@@ -104,10 +104,10 @@ func groupProbes(probes []api.PortProbe, status string) []*probeGroup {
 
 // noResponse reports whether the probes of g got no response. The details that it compares may come from agents of
 // other versions, so they must not change.
-func noResponse(g *probeGroup) bool { return g.Detail == "timed out" || g.Detail == NoDatagram }
+func noResponse(g *probeGroup) bool { return g.Detail == "timed out" || g.Detail == DetailNoDatagram }
 
-// NoDatagram is the detail of a UDP probe that did not arrive.
-const NoDatagram = "no packet arrived"
+// DetailNoDatagram is the detail of a UDP probe that did not arrive.
+const DetailNoDatagram = "no packet arrived"
 
 func portOf(p api.PortProbe) string {
 	if _, port, err := net.SplitHostPort(p.Addr); err == nil {
@@ -154,7 +154,7 @@ func (g *probeGroup) failure(responds bool) api.Finding {
 	f := finding(NameReachability, api.FindingFailed, "%s cannot reach %s at %s: %s", List(g.from), List(g.ports), host,
 		g.Detail)
 	f.Node = g.To
-	if g.Detail == Unresponsive {
+	if g.Detail == DetailUnresponsive {
 		return withFix(f, "Check the load on "+g.To+" and the log of its agent:", "journalctl -u drover")
 	}
 	fix := fmt.Sprintf("Allow %s in the firewall of %s and in any cloud firewall on the path. `drover doctor` on "+

@@ -19,8 +19,8 @@ type Sample struct {
 	CPU      time.Duration // CPU time used by all threads so far
 }
 
-// Of returns a Sample of the process with the given PID.
-func Of(pid int) (s Sample) {
+// Read returns a Sample of the process with the given PID.
+func Read(pid int) (s Sample) {
 	const state, userTime, systemTime = 0, 11, 12 // see proc_pid_stat(5)
 	if f := statFields(fmt.Sprintf("/proc/%d/stat", pid)); len(f) > systemTime {
 		user, _ := strconv.ParseInt(f[userTime], 10, 64) // the kernel writes numbers

@@ -18,8 +18,8 @@ func TestSamples(t *testing.T) {
 	}
 	waitUntil := func(desc string, cond func(Sample) bool) (s Sample) {
 		t.Helper()
-		if _, err := waitfor.True(t.Context(), time.Minute, 10*time.Millisecond, func(context.Context) error {
-			if s = Of(cmd.Process.Pid); !cond(s) {
+		if _, err := waitfor.Poll(t.Context(), time.Minute, 10*time.Millisecond, func(context.Context) error {
+			if s = Read(cmd.Process.Pid); !cond(s) {
 				return fmt.Errorf("got sample %+v", s)
 			}
 			return nil

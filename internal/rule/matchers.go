@@ -58,7 +58,7 @@ func findMatcher(name string) (matcher, error) {
 func buildHost(values []string, _ *int) (*node, error) {
 	n := &node{}
 	for _, name := range values {
-		name, err := Host(name)
+		name, err := ParseHost(name)
 		if err != nil {
 			return nil, err
 		}
@@ -70,9 +70,9 @@ func buildHost(values []string, _ *int) (*node, error) {
 	return n, requireValues(values)
 }
 
-// Host validates a host name or a wildcard such as *.example.com, and returns it in the form that requests are matched
-// against.
-func Host(text string) (string, error) {
+// ParseHost validates a host name or a wildcard such as *.example.com, and returns it in the form that requests are
+// matched against.
+func ParseHost(text string) (string, error) {
 	name := normalizeHost(text)
 	plain := strings.TrimLeft(name, "*")
 	switch stars := len(name) - len(plain); {

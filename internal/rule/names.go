@@ -9,8 +9,8 @@ import (
 // RequestHost returns the value of a Host header as rules see it: in lower case, without a port or a trailing dot.
 func RequestHost(header string) string { return normalizeHost(header) }
 
-// Exact returns the only host names that the rule can match, or nil if it also matches others.
-func (r *Rule) Exact() []string {
+// ExactHosts returns the only host names that the rule can match, or nil if it also matches others.
+func (r *Rule) ExactHosts() []string {
 	hosts := r.root.requiredHosts()
 	if slices.ContainsFunc(hosts, func(host string) bool { return host[0] == '*' }) {
 		return nil
@@ -29,7 +29,7 @@ func (n *node) patterns() (all []string) {
 			continue
 		}
 		for _, name := range enumerate(re) {
-			if host, err := Host(name); err == nil && name[0] != '.' {
+			if host, err := ParseHost(name); err == nil && name[0] != '.' {
 				all = append(all, host)
 			}
 		}
@@ -127,8 +127,8 @@ func wildcardFor(class *syntax.Regexp) string {
 	return "*"
 }
 
-// Covering returns a name or wildcard, followed by the wildcards that cover it, the most specific first.
-func Covering(name string) []string {
+// CoveringWildcards returns a name or wildcard, followed by the wildcards that cover it, the most specific first.
+func CoveringWildcards(name string) []string {
 	const longest = 253 // of a DNS name; longer suffixes are skipped
 	all := []string{name}
 	rest := strings.TrimLeft(name, "*")

@@ -34,7 +34,7 @@ func TestCovering(t *testing.T) {
 		"**.b.c": "**.b.c **.b.c **.c",
 		"a":      "a",
 	} {
-		if got := strings.Join(Covering(name), " "); got != want {
+		if got := strings.Join(CoveringWildcards(name), " "); got != want {
 			t.Errorf("%s: got %q, want %q", name, got, want)
 		}
 	}

@@ -21,8 +21,9 @@ func Regexp(text string) (*regexp.Regexp, error) {
 	return regexp.Compile(text)
 }
 
-// Steps checks an expression as Regexp does, and returns the approximate number of instructions that it compiles to.
-func Steps(text string) (int, error) {
+// ProgramSize checks an expression as Regexp does, and returns the approximate number of instructions that it compiles
+// to.
+func ProgramSize(text string) (int, error) {
 	budget := maxProgram
 	err := chargeBudget(text, &budget)
 	return maxProgram - budget, err
@@ -41,8 +42,11 @@ func CanReplace(re *regexp.Regexp, text, replacement string) bool {
 	return len(matches) <= maxMatches && size <= maxResult
 }
 
-// Classes counts the Unicode classes in a text, each of which takes as long to parse as hundreds of other bytes.
-func Classes(text string) int { return strings.Count(text, `\p`) + strings.Count(text, `\P`) }
+// CountUnicodeClasses counts the Unicode classes in a text, each of which takes as long to parse as hundreds of other
+// bytes.
+func CountUnicodeClasses(text string) int {
+	return strings.Count(text, `\p`) + strings.Count(text, `\P`)
+}
 
 // The parser visits every code point of a case-insensitive range, which takes milliseconds for a wide one.
 var (
@@ -54,7 +58,7 @@ var (
 func checkParseCost(text string) error {
 	const maxClasses = 50
 	switch {
-	case len(text) > 2*MaxLength || Classes(text) > maxClasses:
+	case len(text) > 2*MaxLength || CountUnicodeClasses(text) > maxClasses:
 		return fmt.Errorf("the regular expressions are too large: they have more than %d steps", maxProgram)
 	case ignoresCase.MatchString(text) && wideRange.MatchString(text):
 		return errors.New("a regular expression that ignores case cannot have a wide range of Unicode characters")

@@ -96,5 +96,5 @@ const ServicePort = 8080
 type Resource struct {
 	Name    string // for messages: "mount /run/…"
 	AllocID string // "" if it has no owner
-	Kept    bool   // may remain after the allocation stops, until it is garbage-collected
+	UntilGC bool   // may remain after the allocation stops, until it is garbage-collected
 }

@@ -33,7 +33,7 @@ func (m *model) eventually(ctx context.Context, check func() error) error {
 		if err == nil {
 			return nil
 		}
-		if time.Since(start) > m.Settle || pause.For(ctx, pollInterval+time.Since(start)/30) != nil {
+		if time.Since(start) > m.ConvergeTimeout || pause.For(ctx, pollInterval+time.Since(start)/30) != nil {
 			return fmt.Errorf("after %s: %w", time.Since(start).Round(time.Second), err)
 		}
 	}

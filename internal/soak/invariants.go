@@ -301,14 +301,14 @@ func nothingLeaked(_ context.Context, m *model, v *view) error {
 		errs = append(errs, err)
 		for _, r := range resources {
 			if slices.ContainsFunc(v.allocs, func(a api.AllocListItem) bool {
-				return a.ID == r.AllocID && a.NodeID == n.id && (r.Kept || active(a))
+				return a.ID == r.AllocID && a.NodeID == n.id && (r.UntilGC || active(a))
 			}) {
 				continue
 			}
-			if _, seen := m.orphaned[r]; r.Kept && !seen {
+			if _, seen := m.orphaned[r]; r.UntilGC && !seen {
 				m.orphaned[r] = time.Now()
 			}
-			if !r.Kept || time.Since(m.orphaned[r]) > gcGracePeriod {
+			if !r.UntilGC || time.Since(m.orphaned[r]) > gcGracePeriod {
 				errs = append(errs, fmt.Errorf("%s has leaked: %s", n.name, r.Name))
 			}
 		}

@@ -20,11 +20,11 @@ const timeLayout = "15:04:05.000"
 
 // Options configure a run.
 type Options struct {
-	Seed       uint64
-	Rounds     int
-	Settle     time.Duration     // how long the cluster may take to converge after the faults are healed
-	LongFaults bool              // some faults last minutes; for virtual time
-	Progress   func(line string) // receives each line of the history; may be nil
+	Seed            uint64
+	Rounds          int
+	ConvergeTimeout time.Duration     // how long the cluster may take to converge after the faults are healed
+	LongFaults      bool              // some faults last minutes; for virtual time
+	Progress        func(line string) // receives each line of the history; may be nil
 }
 
 // model is the state of a run. Operations own the expectations, and faults own the nodes.
@@ -106,7 +106,7 @@ func (m *model) command(f func(context.Context)) {
 
 // setUp creates the namespaces, the secrets, the volume and the jobs.
 func (m *model) setUp(parent context.Context) error {
-	ctx, cancel := context.WithTimeout(parent, m.Settle)
+	ctx, cancel := context.WithTimeout(parent, m.ConvergeTimeout)
 	defer cancel()
 	if err := m.createVolumeAndNamespace(ctx); err != nil {
 		return err
@@ -227,7 +227,7 @@ func (m *model) runPlan(ctx context.Context, p plan) error {
 
 // runOperations starts the jobs that the previous round left stopped, and runs the operations.
 func (m *model) runOperations(ctx context.Context, p plan) error {
-	ctx, cancel := context.WithTimeout(ctx, longFaultLength+m.Settle)
+	ctx, cancel := context.WithTimeout(ctx, longFaultLength+m.ConvergeTimeout)
 	defer cancel()
 	for _, j := range m.jobs {
 		if !j.stopped {

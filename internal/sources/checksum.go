@@ -56,7 +56,7 @@ func parseChecksum(text string) (Checksum, error) {
 	if _, err := hex.DecodeString(sum); err != nil || typeByLength[len(sum)] == "" ||
 		typed && typeByLength[len(sum)] != kind {
 		return Checksum{}, fmt.Errorf("checksum must be sha256:, sha512:, sha1: or md5: followed by the full "+
-			"hexadecimal sum, or file: followed by the URL of a checksum file, not %.200q", Hide(text))
+			"hexadecimal sum, or file: followed by the URL of a checksum file, not %.200q", Redact(text))
 	}
 	return Checksum{Type: typeByLength[len(sum)], Sum: sum}, nil
 }

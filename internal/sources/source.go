@@ -57,9 +57,9 @@ var (
 	interpolation = regexp.MustCompile(`\$\{[^}]*\}`)
 )
 
-// Hide returns source in a form that is safe for logs and events. It removes the user, password and query, which may
+// Redact returns source in a form that is safe for logs and events. It removes the user, password and query, which may
 // contain credentials.
-func Hide(source string) string {
+func Redact(source string) string {
 	source = userInfo.ReplaceAllString(source, "//")
 	if base, query, ok := strings.Cut(source, "?"); ok && query != "" {
 		return base + "?…"
@@ -158,16 +158,16 @@ func parseURL(source string) (Source, error) {
 	}
 	u, err := url.Parse(text)
 	if err != nil {
-		return s, fmt.Errorf("%q is not a URL", Hide(source)) // err would include the credentials
+		return s, fmt.Errorf("%q is not a URL", Redact(source)) // err would include the credentials
 	}
 	kind, ok := map[string]Kind{"http": HTTP, "https": HTTP, "file": File, "ssh": Git, "git": Git}[u.Scheme]
 	switch {
 	case u.Scheme == "":
-		return s, fmt.Errorf("must be a URL, such as https://example.org/app.tar.gz, not %q", Hide(source))
+		return s, fmt.Errorf("must be a URL, such as https://example.org/app.tar.gz, not %q", Redact(source))
 	case !ok:
 		return s, unsupported(u.Scheme + "://")
 	case kind != File && u.Host == "":
-		return s, fmt.Errorf("%q has no host", Hide(source))
+		return s, fmt.Errorf("%q has no host", Redact(source))
 	}
 	before, _, _ := strings.Cut(u.Path, "//")
 	if s.Kind == "" && kind == HTTP && strings.HasSuffix(before, ".git") {

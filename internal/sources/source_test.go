@@ -64,7 +64,7 @@ func TestHide(t *testing.T) {
 		"https://e.org/a":                  "https://e.org/a",
 		"not a URL":                        "not a URL",
 	} {
-		if got := Hide(source); got != want {
+		if got := Redact(source); got != want {
 			t.Errorf("%s: got %s, want %s", source, got, want)
 		}
 	}

@@ -75,7 +75,7 @@ func (p *Pool) attempt(ctx context.Context, namespace string, t Template, s *ses
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel(nil)
-	sample := func() procstate.Sample { return procstate.Of(w.cmd.Process.Pid) }
+	sample := func() procstate.Sample { return procstate.Read(w.cmd.Process.Pid) }
 	wg.Go(func() { cancel(awaitTimeout(ctx, limit, sample)) })
 	cancelKill := context.AfterFunc(ctx, w.kill)
 	m, err := w.exchange(t)

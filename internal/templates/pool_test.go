@@ -249,7 +249,7 @@ func FuzzTemplate(f *testing.F) {
 		if errors.Is(err, ErrWorker) || err != nil && strings.HasPrefix(err.Error(), "rendering failed") {
 			t.Errorf("the worker crashed: %v", err)
 		}
-		if len(got.Text) > MaxOutput || err == nil && len(problems) > 0 && problems[0].Word == "" {
+		if len(got.Text) > MaxOutput || err == nil && len(problems) > 0 && problems[0].Name == "" {
 			t.Errorf("%d bytes from a template with the problems %v", len(got.Text), problems)
 		}
 	})

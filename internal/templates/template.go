@@ -32,7 +32,7 @@ type Template struct {
 // Problem is an error found in a template.
 type Problem struct {
 	Line    int    // 1-based
-	Word    string // the offending identifier, if any
+	Name    string // the offending identifier, if any
 	Message string
 }
 
@@ -56,12 +56,12 @@ func Check(t Template) []Problem {
 	var found []Problem
 	for _, id := range calls[:min(len(calls), maxProblems)] {
 		found = append(found, Problem{
-			Line: 1 + strings.Count(t.Text[:int(id.Pos)], "\n"), Word: id.Ident,
+			Line: 1 + strings.Count(t.Text[:int(id.Pos)], "\n"), Name: id.Ident,
 			Message: id.Ident + " " + unsupported[id.Ident],
 		})
 	}
 	slices.SortFunc(found, func(a, b Problem) int {
-		return cmp.Or(cmp.Compare(a.Line, b.Line), cmp.Compare(a.Word, b.Word))
+		return cmp.Or(cmp.Compare(a.Line, b.Line), cmp.Compare(a.Name, b.Name))
 	})
 	return slices.Compact(found)
 }
@@ -81,7 +81,7 @@ func toProblem(err error, known template.FuncMap) Problem {
 		p.Message = text[len(m[0]):]
 	}
 	if m := undefinedFunc.FindStringSubmatch(p.Message); m != nil {
-		p.Word = m[1]
+		p.Name = m[1]
 		p.Message = fmt.Sprintf("unknown function %s", m[1])
 		if suggestion := nearest.Name(m[1], slices.Sorted(maps.Keys(known))); suggestion != "" {
 			p.Message += ", did you mean " + suggestion + "?"

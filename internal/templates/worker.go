@@ -64,7 +64,7 @@ func confine() error {
 	// Make the OOM killer prefer workers. If this fails, the worker inherits the agent's score, but its memory is still
 	// limited.
 	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0)
-	if err := capped.Memory(maxMemory); err != nil {
+	if err := capped.LimitMemory(maxMemory); err != nil {
 		return err
 	}
 	debug.SetMaxStack(maxStack)

@@ -7,15 +7,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Own runs fn on a dedicated OS thread that exits when fn returns, so that no other goroutine inherits the namespaces
-// that fn entered. It never uses the main thread, which cannot exit and whose namespaces /proc/self reports for the
-// whole process.
-func Own(fn func()) {
+// RunLocked runs fn on a dedicated OS thread that exits when fn returns, so that no other goroutine inherits the
+// namespaces that fn entered. It never uses the main thread, which cannot exit and whose namespaces /proc/self reports
+// for the whole process.
+func RunLocked(fn func()) {
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		runtime.LockOSThread()
 		if unix.Gettid() == unix.Getpid() {
-			Own(fn) // the main thread stays locked, so this call gets another thread
+			RunLocked(fn) // the main thread stays locked, so this call gets another thread
 			runtime.UnlockOSThread()
 			return
 		}

@@ -66,9 +66,9 @@ const maxAmount = 1 << 53
 
 const letters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 
-// Read converts v to base units. It accepts an integer, or a string with a number and a unit suffix. The result is
+// Parse converts v to base units. It accepts an integer, or a string with a number and a unit suffix. The result is
 // rounded up, so that it is never less than requested.
-func (m Measure) Read(v any) (int64, error) {
+func (m Measure) Parse(v any) (int64, error) {
 	s, ok := v.(string)
 	s = strings.TrimSpace(s)
 	digits := strings.TrimRight(s, letters)
@@ -85,7 +85,7 @@ func (m Measure) Read(v any) (int64, error) {
 	}
 	n, ok := parseDecimal(digits)
 	if !ok {
-		return 0, fmt.Errorf("must be a number of %s, or a number with a unit, not %q", m.Unit, Short(s))
+		return 0, fmt.Errorf("must be a number of %s, or a number with a unit, not %q", m.Unit, Truncate(s))
 	}
 	n.Mul(n, big.NewRat(u.num, u.den))
 	ceil := new(big.Int).Add(n.Num(), new(big.Int).Sub(n.Denom(), big.NewInt(1)))
@@ -114,5 +114,5 @@ func (m Measure) lookupUnit(name string) (unit, error) {
 			}
 		}
 	}
-	return unit{}, fmt.Errorf("has unknown unit %q; %s", Short(name), m.hint)
+	return unit{}, fmt.Errorf("has unknown unit %q; %s", Truncate(name), m.hint)
 }

@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// Text converts a string, number or boolean to a string.
-func Text(v any) (string, error) {
+// String converts a string, number or boolean to a string.
+func String(v any) (string, error) {
 	switch v := v.(type) {
 	case string:
 		return v, nil
@@ -24,7 +24,7 @@ func Text(v any) (string, error) {
 	n, ok := toNumber(v)
 	switch {
 	case !ok:
-		return "", fmt.Errorf("must be a string, not %s", Show(v))
+		return "", fmt.Errorf("must be a string, not %s", Describe(v))
 	case !Finite(n):
 		return "", errors.New("is a number that is too large to convert to a string")
 	}
@@ -40,11 +40,11 @@ func Bool(v any) (bool, error) {
 	case false, "false", "0":
 		return false, nil
 	}
-	return false, fmt.Errorf("must be true or false, not %s", Show(v))
+	return false, fmt.Errorf("must be true or false, not %s", Describe(v))
 }
 
-// Whole converts an integer, or a string that contains one, to an int64.
-func Whole(v any) (int64, error) { return toInt(v, "a whole number") }
+// Int converts an integer, or a string that contains one, to an int64.
+func Int(v any) (int64, error) { return toInt(v, "a whole number") }
 
 // toInt is like Whole, with want describing the expected value in errors.
 func toInt(v any, want string) (int64, error) {
@@ -54,7 +54,7 @@ func toInt(v any, want string) (int64, error) {
 		n, ok = f, err == nil && Finite(f)
 	}
 	if !ok || Finite(n) && !n.IsInt() {
-		return 0, fmt.Errorf("must be %s, not %s", want, Show(v))
+		return 0, fmt.Errorf("must be %s, not %s", want, Describe(v))
 	}
 	if i, accuracy := n.Int64(); accuracy == big.Exact {
 		return i, nil
@@ -83,12 +83,12 @@ func Duration(v any) (time.Duration, error) {
 		return d, nil
 	}
 	if _, err := strconv.ParseFloat(strings.TrimSpace(s), 64); err == nil {
-		return 0, fmt.Errorf("has no unit; did you mean %q?", Short(strings.TrimSpace(s))+"s")
+		return 0, fmt.Errorf("has no unit; did you mean %q?", Truncate(strings.TrimSpace(s))+"s")
 	}
 	if suggestion := suggestDuration(s); suggestion != "" {
-		return 0, fmt.Errorf("must be %s, not %q; did you mean %q?", want, Short(s), suggestion)
+		return 0, fmt.Errorf("must be %s, not %q; did you mean %q?", want, Truncate(s), suggestion)
 	}
-	return 0, fmt.Errorf("must be %s, not %q", want, Short(s))
+	return 0, fmt.Errorf("must be %s, not %q", want, Truncate(s))
 }
 
 // suggestDuration converts an informal duration to Go syntax, such as "1d" to "24h" or "5 minutes" to "5m". It returns
@@ -126,11 +126,11 @@ func List(v any) ([]string, error) {
 	case []any:
 		list = v
 	default:
-		return nil, fmt.Errorf("must be a list of strings, not %s", Show(v))
+		return nil, fmt.Errorf("must be a list of strings, not %s", Describe(v))
 	}
 	out := make([]string, len(list))
 	for i, e := range list {
-		s, err := Text(e)
+		s, err := String(e)
 		if err != nil {
 			return nil, fmt.Errorf("must be a list of strings; element %d %w", i+1, err)
 		}
@@ -148,16 +148,16 @@ func Map(v any) (map[string]string, error) {
 	case map[string]any:
 		m = v
 	default:
-		return nil, fmt.Errorf("must be a map of strings, not %s", Show(v))
+		return nil, fmt.Errorf("must be a map of strings, not %s", Describe(v))
 	}
 	out := make(map[string]string, len(m))
 	for _, k := range slices.Sorted(maps.Keys(m)) {
 		if m[k] == nil {
 			continue
 		}
-		s, err := Text(m[k])
+		s, err := String(m[k])
 		if err != nil {
-			return nil, fmt.Errorf("key %q %w", Short(k), err)
+			return nil, fmt.Errorf("key %q %w", Truncate(k), err)
 		}
 		out[k] = s
 	}
@@ -223,7 +223,7 @@ func ParseNumber(s string) (*big.Float, error) {
 	}
 	n, _, err := big.ParseFloat(s, 10, 512, big.ToNearestEven)
 	if err != nil || !Finite(n) {
-		return nil, fmt.Errorf("the number %s is out of range", Short(s))
+		return nil, fmt.Errorf("the number %s is out of range", Truncate(s))
 	}
 	return n, nil
 }
@@ -236,14 +236,14 @@ func Finite(n *big.Float) bool {
 	return n.Sign() == 0 || f != 0 && !math.IsInf(f, 0)
 }
 
-// Show formats a value for an error message. Strings, numbers and booleans are shown literally; other values are
+// Describe formats a value for an error message. Strings, numbers and booleans are shown literally; other values are
 // described by their type.
-func Show(v any) string {
+func Describe(v any) string {
 	switch v := v.(type) {
 	case nil:
 		return "null"
 	case string:
-		return strconv.Quote(Short(v))
+		return strconv.Quote(Truncate(v))
 	case bool:
 		return strconv.FormatBool(v)
 	case []any, []string, []map[string]any:
@@ -252,14 +252,14 @@ func Show(v any) string {
 	if _, ok := toNumber(v); !ok {
 		return "a map"
 	}
-	if s, err := Text(v); err == nil {
-		return Short(s)
+	if s, err := String(v); err == nil {
+		return Truncate(s)
 	}
 	return "a number"
 }
 
-// Short truncates s for use in an error message.
-func Short(s string) string {
+// Truncate truncates s for use in an error message.
+func Truncate(s string) string {
 	const maxRunes = 40
 	if r := []rune(s); len(r) > maxRunes {
 		return string(r[:maxRunes]) + "…"

@@ -37,10 +37,10 @@ func TestText(t *testing.T) {
 		json.Number("1e3"): "1000", nil: wantErr("must be a string, not null"), math.Inf(1): wantErr("too large"),
 		math.NaN(): wantErr("must be a string"),
 	} {
-		check(t, Text, in, want)
+		check(t, String, in, want)
 	}
-	check(t, Text, []any{"a"}, wantErr("must be a string, not a list"))
-	check(t, Text, big.NewFloat(1.5), "1.5")
+	check(t, String, []any{"a"}, wantErr("must be a string, not a list"))
+	check(t, String, big.NewFloat(1.5), "1.5")
 }
 
 func TestBool(t *testing.T) {
@@ -60,7 +60,7 @@ func TestWhole(t *testing.T) {
 		"0x10": wantErr("whole"), "": wantErr(`not ""`),
 		"NaN": wantErr("whole"), "Inf": wantErr("whole"), 1e19: wantErr("too large"), true: wantErr("not true"),
 	} {
-		check(t, Whole, in, want)
+		check(t, Int, in, want)
 	}
 }
 
@@ -112,7 +112,7 @@ func TestMeasures(t *testing.T) {
 		{Frequency(), "500mhz", int64(500)},
 		{MilliCores(), "500m", int64(500)}, {MilliCores(), "0.5m", int64(1)},
 	} {
-		check(t, c.measure.Read, c.in, c.want)
+		check(t, c.measure.Parse, c.in, c.want)
 	}
 }
 

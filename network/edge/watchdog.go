@@ -62,7 +62,7 @@ func (p *Process) runWatchdog(ctx context.Context, ctl *controlConn) {
 			s, seen = stall{}, responses
 			continue
 		}
-		s.add(procstate.Of(ctl.pid))
+		s.add(procstate.Read(ctl.pid))
 		if s.hung() {
 			ctl.hung.Store(true)
 			if err := ctl.signalKill(); err != nil {

@@ -45,7 +45,7 @@ func (o *Ordered) AnswerChallenge(w http.ResponseWriter, req *http.Request) bool
 	if !isChallenge || !challengeToken.MatchString(token) {
 		return false
 	}
-	host, err := rule.Host(req.Host)
+	host, err := rule.ParseHost(req.Host)
 	if err != nil || o.Thumbprints[host] == "" {
 		return false // a service may run its own ACME client
 	}

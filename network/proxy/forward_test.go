@@ -169,7 +169,7 @@ func TestRequestsAreCountedAndLogged(t *testing.T) {
 		}
 	}()
 	var text []byte
-	_, err := waitfor.True(t.Context(), 10*time.Second, time.Millisecond, func(context.Context) error {
+	_, err := waitfor.Poll(t.Context(), 10*time.Second, time.Millisecond, func(context.Context) error {
 		var err error
 		if text, err = os.ReadFile(s.log.Name()); err == nil && strings.Count(string(text), "\n") < 2 {
 			err = io.ErrUnexpectedEOF

@@ -156,7 +156,7 @@ func verify(s sources.Source, d runtime.Download, file string) error {
 			want, err = sources.Find(list, path.Base(s.URL.Path))
 		}
 		if err != nil {
-			return fmt.Errorf("checksum from %s: %w", sources.Hide(want.List), err)
+			return fmt.Errorf("checksum from %s: %w", sources.Redact(want.List), err)
 		}
 	}
 	if want.IsZero() {

@@ -164,7 +164,7 @@ func enterSandbox() error {
 func serve(stdin io.Reader) error {
 	unix.Umask(0o022) // regardless of the agent's umask
 	// An archive's header determines how much memory decompression takes.
-	if err := capped.Memory(maxMemory); err != nil {
+	if err := capped.LimitMemory(maxMemory); err != nil {
 		return err
 	}
 	in := json.NewDecoder(stdin)

@@ -184,7 +184,7 @@ func inMountNS(pid int, fn func() error) error {
 	if current == target {
 		return fn()
 	}
-	thread.Own(func() { err = enterMountNS(path, fn) })
+	thread.RunLocked(func() { err = enterMountNS(path, fn) })
 	return err
 }
 

@@ -121,6 +121,6 @@ func probeDatabase(ctx context.Context, address string) bool {
 // isBusy reports whether a daemon is running, is waiting for a CPU or a disk, or has not finished starting. A restart
 // would not help such a daemon.
 func isBusy(pid int, address string) bool {
-	now := procstate.Of(pid)
+	now := procstate.Read(pid)
 	return now.Runnable || !now.Stopped && !isListening(address) // it listens once it has reconnected to all shims
 }

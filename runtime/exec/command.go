@@ -67,7 +67,7 @@ func readConfig(block map[string]any) (c config, problems []runtime.ConfigProble
 		var err error
 		switch key {
 		case "command":
-			c.command, err = values.Text(block[key])
+			c.command, err = values.String(block[key])
 		case "args":
 			c.args, err = values.List(block[key])
 		default:

@@ -201,7 +201,7 @@ func (m *maker) record(staging string) error {
 		return err
 	}
 	for _, path := range released.Paths(m.commit) {
-		_, err := waitfor.True(m.ctx, time.Minute, time.Millisecond, func(context.Context) error { return fetch(path) })
+		_, err := waitfor.Poll(m.ctx, time.Minute, time.Millisecond, func(context.Context) error { return fetch(path) })
 		if err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}

@@ -46,8 +46,8 @@ func runRules() []rule {
 	}
 }
 
-// Normal normalizes text by replacing the parts that vary between runs.
-func Normal(text string) string {
+// Normalize normalizes text by replacing the parts that vary between runs.
+func Normalize(text string) string {
 	for _, r := range runRules() {
 		text = regexp.MustCompile(r.pattern).ReplaceAllString(text, r.replacement)
 	}
@@ -70,10 +70,10 @@ func hostRules() []rule {
 	}
 }
 
-// Anywhere normalizes text like Normal, and also replaces the parts that vary between hosts and builds. It does not
-// preserve column widths.
-func Anywhere(text string) string {
-	text = Normal(text)
+// NormalizePortable normalizes text like Normal, and also replaces the parts that vary between hosts and builds. It
+// does not preserve column widths.
+func NormalizePortable(text string) string {
+	text = Normalize(text)
 	for _, r := range hostRules() {
 		text = regexp.MustCompile(r.pattern).ReplaceAllString(text, r.replacement)
 	}

@@ -7,16 +7,16 @@ import (
 	"strings"
 )
 
-// Teller is a runner that executes the lines of a story.
-type Teller interface {
-	// Type runs a command line, given without its "$ " prefix, and returns its normalized output and exit code.
-	Type(line string) string
+// Runner is a runner that executes the lines of a story.
+type Runner interface {
+	// Exec runs a command line, given without its "$ " prefix, and returns its normalized output and exit code.
+	Exec(line string) string
 	// Wait blocks until the condition on a line, given without its "= " prefix, is met.
 	Wait(line string)
 }
 
-// Tell runs a story and returns it with the current output of its commands.
-func Tell(text string, t Teller) string {
+// Run runs a story and returns it with the current output of its commands.
+func Run(text string, t Runner) string {
 	var b strings.Builder
 	afterOutput := false // whether the last line written was command output
 	for _, line := range strings.Split(strings.TrimRight(text, "\n"), "\n") {
@@ -26,7 +26,7 @@ func Tell(text string, t Teller) string {
 				b.WriteString("\n")
 			}
 			afterOutput = true
-			b.WriteString(line + "\n" + t.Type(strings.TrimPrefix(line, "$ ")))
+			b.WriteString(line + "\n" + t.Exec(strings.TrimPrefix(line, "$ ")))
 		case strings.HasPrefix(line, "= "):
 			t.Wait(strings.TrimPrefix(line, "= "))
 			if !strings.HasPrefix(lastLine(b.String()), "= ") {
@@ -50,8 +50,8 @@ func lastLine(s string) string {
 	return lines[len(lines)-1]
 }
 
-// Printed formats the output and exit code of a command as they appear in a story.
-func Printed(output string, code int) string {
+// FormatResult formats the output and exit code of a command as they appear in a story.
+func FormatResult(output string, code int) string {
 	if output != "" && !strings.HasSuffix(output, "\n") {
 		output += "\n"
 	}
@@ -87,8 +87,8 @@ func (l Line) Failed() bool {
 	return strings.Contains(l.Output, "[exit ") && l.hasError()
 }
 
-// AsksJSON reports whether args request JSON output. In "-json job.json", the flag describes the input instead.
-func AsksJSON(args []string) bool {
+// RequestsJSON reports whether args request JSON output. In "-json job.json", the flag describes the input instead.
+func RequestsJSON(args []string) bool {
 	for i, a := range args {
 		if a == "-json" && i+1 < len(args) && strings.HasSuffix(args[i+1], ".json") {
 			continue
@@ -112,23 +112,24 @@ func Calls(program, line string) [][]string {
 	return out
 }
 
-// Proof is the story coverage of a command: whether it is shown succeeding (Well), failing (Wrong) and printing JSON.
-type Proof struct{ Well, Wrong, JSON bool }
+// Coverage is the story coverage of a command: whether it is shown succeeding (Well), failing (Wrong) and printing
+// JSON.
+type Coverage struct{ Success, Failure, JSON bool }
 
-// Prove adds the coverage of a story to proofs, by command. path returns the command that the arguments of an
+// AddCoverage adds the coverage of a story to proofs, by command. path returns the command that the arguments of an
 // invocation select.
-func Prove(proofs map[string]*Proof, program, text string, path func(words []string) string) {
+func AddCoverage(proofs map[string]*Coverage, program, text string, path func(words []string) string) {
 	for _, line := range Lines(text) {
 		for _, call := range Calls(program, line.Text) {
 			name := path(call)
 			p := proofs[name]
 			if p == nil {
-				p = &Proof{}
+				p = &Coverage{}
 				proofs[name] = p
 			}
-			p.Well = p.Well || !line.hasError() // a pipe may hide the exit code
-			p.Wrong = p.Wrong || line.Failed()
-			p.JSON = p.JSON || !line.hasError() && AsksJSON(call)
+			p.Success = p.Success || !line.hasError() // a pipe may hide the exit code
+			p.Failure = p.Failure || line.Failed()
+			p.JSON = p.JSON || !line.hasError() && RequestsJSON(call)
 		}
 	}
 }

@@ -8,24 +8,24 @@ import (
 // echo is a Teller that prints each command, except that "fail" fails.
 type echo struct{ waited []string }
 
-func (*echo) Type(line string) string {
+func (*echo) Exec(line string) string {
 	if line == "fail" {
-		return Printed("Error: no", 3)
+		return FormatResult("Error: no", 3)
 	}
-	return Printed(Normal(line), 0)
+	return FormatResult(Normalize(line), 0)
 }
 
 func (e *echo) Wait(line string) { e.waited = append(e.waited, line) }
 
 func TestTellIsIdempotent(t *testing.T) {
 	e := &echo{}
-	got := Tell("# About it.\n$ after 12.3 s\nold output\n= web 1 running\n$ fail\n$ drover job status --json\n", e)
+	got := Run("# About it.\n$ after 12.3 s\nold output\n= web 1 running\n$ fail\n$ drover job status --json\n", e)
 	want := "# About it.\n\n$ after 12.3 s\nafter 0.0 s\n\n= web 1 running\n\n$ fail\nError: no\n[exit 3]\n\n$ " +
 		"drover job status --json\ndrover job status --json\n"
 	if got != want {
 		t.Fatalf("got\n%s\nwant\n%s", got, want)
 	}
-	if again := Tell(got, e); again != got {
+	if again := Run(got, e); again != got {
 		t.Errorf("second run changed the story:\n%s", again)
 	}
 	if got := strings.Join(e.waited, ","); got != "web 1 running,web 1 running" {
@@ -38,7 +38,7 @@ func TestLines(t *testing.T) {
 	if len(lines) != 2 || lines[0].Failed() || !lines[1].Failed() || lines[1].Text != "drover two -o json" {
 		t.Errorf("%+v", lines)
 	}
-	if !AsksJSON(strings.Fields(lines[1].Text)) || AsksJSON(strings.Fields(lines[0].Text)) {
+	if !RequestsJSON(strings.Fields(lines[1].Text)) || RequestsJSON(strings.Fields(lines[0].Text)) {
 		t.Error("want only the second command to request JSON")
 	}
 }
@@ -54,7 +54,7 @@ func TestNormal(t *testing.T) {
 		"Modify Index = 17":                           "Modify Index = N",
 		"score 0.123, 12 %":                           "score N.NNN, N %",
 	} {
-		if got := Normal(text); got != want {
+		if got := Normalize(text); got != want {
 			t.Errorf("%q: got %q, want %q", text, got, want)
 		}
 	}
@@ -72,7 +72,7 @@ func TestAnywhere(t *testing.T) {
 		"  an indented line":                              "  an indented line",
 		"version 2.10, 19999 and 32001 are no ports":      "version 2.10, 19999 and 32001 are no ports",
 	} {
-		if got := Anywhere(text); got != want {
+		if got := NormalizePortable(text); got != want {
 			t.Errorf("%q: got %q, want %q", text, got, want)
 		}
 	}

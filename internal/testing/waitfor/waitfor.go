@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// True calls check every interval until it returns nil, and returns the elapsed time. If the timeout expires or ctx is
+// Poll calls check every interval until it returns nil, and returns the elapsed time. If the timeout expires or ctx is
 // done first, it returns an error that wraps the last error from check.
-func True(ctx context.Context, timeout, interval time.Duration, check func(context.Context) error) (time.Duration,
+func Poll(ctx context.Context, timeout, interval time.Duration, check func(context.Context) error) (time.Duration,
 	error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -157,7 +157,7 @@ func (r fileReader) list(dir, pattern string) ([]string, error) {
 	}
 	parts := strings.Split(filepath.ToSlash(pattern), "/")
 	if _, err := filepath.Match(pattern, ""); err != nil || len(parts) > 16 {
-		return nil, fmt.Errorf("%q is not a valid pattern", values.Short(pattern))
+		return nil, fmt.Errorf("%q is not a valid pattern", values.Truncate(pattern))
 	}
 	var names []string
 	visited := 0

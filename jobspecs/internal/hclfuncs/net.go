@@ -62,7 +62,7 @@ func networkFunctions() map[string]function.Function {
 func networkArgs(args []cty.Value) (*net.IPNet, []*big.Int, error) {
 	_, network, err := net.ParseCIDR(args[0].AsString())
 	if err != nil {
-		return nil, nil, fmt.Errorf("%q is not a network such as 10.0.0.0/8", values.Short(args[0].AsString()))
+		return nil, nil, fmt.Errorf("%q is not a network such as 10.0.0.0/8", values.Truncate(args[0].AsString()))
 	}
 	var numbers []*big.Int
 	for _, a := range args[1:] {

@@ -150,7 +150,7 @@ func badFilter(text string, err error) error {
 		offset = offset*10 + int(digit-'0')
 	}
 	offset = min(offset, len(text))
-	rest := values.Short(text[offset:])
+	rest := values.Truncate(text[offset:])
 	if rest == "" {
 		return api.NewError(api.CodeInvalid, filterHelp, "unexpected end of the filter after %q", text)
 	}

@@ -115,7 +115,7 @@ func (o fmtOptions) format(a *cli.App, path string) (data, out []byte, err error
 	if data, err = a.ReadInput(path, jobspecs.MaxSource); err != nil {
 		return nil, nil, err
 	}
-	f := hcltext.File{Name: path, What: "an HCL file"}
+	f := hcltext.File{Name: path, Kind: "an HCL file"}
 	if path == "-" {
 		f.Name = "<stdin>"
 	}

@@ -72,7 +72,7 @@ func readPool(a *cli.App, path string) (*state.NodePool, error) {
 }
 
 func parsePool(name string, data []byte) (*state.NodePool, error) {
-	f := hcltext.File{Name: name, What: hcltext.PoolFile}
+	f := hcltext.File{Name: name, Kind: hcltext.PoolFile}
 	text, diags := f.Decode(data)
 	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
 		pool := new(state.NodePool)
@@ -85,8 +85,8 @@ func parsePool(name string, data []byte) (*state.NodePool, error) {
 		var body *hclsyntax.Body
 		if body, diags = f.Parse(text); !diags.HasErrors() {
 			diags = gohcl.DecodeBody(body, nil, &file)
-			if kind := hcltext.KindOf(body); kind != "" && kind != f.What {
-				diags = f.Is(kind)
+			if kind := hcltext.KindOf(body); kind != "" && kind != f.Kind {
+				diags = f.WrongKind(kind)
 			}
 		}
 	}

@@ -32,7 +32,7 @@ The certificate is renewed automatically. To renew it now, run the command again
 		Example: "  drover operator certificate add drover.example.com",
 		Args:    cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			host, err := rule.Host(args[0])
+			host, err := rule.ParseHost(args[0])
 			if err != nil {
 				return err
 			}

@@ -79,7 +79,7 @@ automatically.`,
 		Example: "  drover ingress renew shop.example.com",
 		Args:    cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			host, err := rule.Host(args[0])
+			host, err := rule.ParseHost(args[0])
 			if err != nil {
 				return err
 			}

@@ -88,7 +88,7 @@ func loadNamespace(ctx context.Context, a *cli.App, c *api.Client, arg string) (
 
 // ParseNamespace parses a namespace specification and returns it with any warnings.
 func ParseNamespace(name string, data []byte) (*state.Namespace, []string, error) {
-	f := hcltext.File{Name: name, What: "a namespace file",
+	f := hcltext.File{Name: name, Kind: "a namespace file",
 		Help: "Write name = \"shop\", followed by any other settings."}
 	text, diags := f.Decode(data)
 	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
@@ -125,8 +125,8 @@ func decodeFile(f hcltext.File, text []byte, diags hcl.Diagnostics, dst any) hcl
 	if diags.HasErrors() {
 		return diags
 	}
-	if kind := hcltext.KindOf(body); kind != "" && kind != f.What {
-		return f.Is(kind)
+	if kind := hcltext.KindOf(body); kind != "" && kind != f.Kind {
+		return f.WrongKind(kind)
 	}
 	return gohcl.DecodeBody(body, nil, dst)
 }

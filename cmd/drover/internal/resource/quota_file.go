@@ -78,7 +78,7 @@ func validateQuota(q *state.Quota) error {
 
 // ParseQuota parses a quota specification.
 func ParseQuota(name string, data []byte) (*state.Quota, error) {
-	f := hcltext.File{Name: name, What: hcltext.QuotaFile, Help: `Write name = "shop" and a limit block.`}
+	f := hcltext.File{Name: name, Kind: hcltext.QuotaFile, Help: `Write name = "shop" and a limit block.`}
 	text, diags := f.Decode(data)
 	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
 		return parseQuotaJSON(text)
@@ -134,7 +134,7 @@ func quotaSize(attribute *hcl.Attribute) (mb int, diags hcl.Diagnostics) {
 	if mb, err := strconv.Atoi(text); err == nil {
 		return mb, nil
 	}
-	size, err := values.Memory().Read(text)
+	size, err := values.Memory().Parse(text)
 	if err == nil {
 		return int(size), nil
 	}

@@ -54,7 +54,7 @@ func readVolume(a *cli.App, path string) (req *api.VolumeCreateRequest, err erro
 		return nil, fmt.Errorf("read the volume: %w\n  To create a volume without a file: drover volume create data",
 			err)
 	}
-	f := hcltext.File{Name: path, What: hcltext.VolumeFile}
+	f := hcltext.File{Name: path, Kind: hcltext.VolumeFile}
 	text, diags := f.Decode(data)
 	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
 		req = new(api.VolumeCreateRequest)
@@ -163,7 +163,7 @@ func capacityMB(field, size string) (int64, error) {
 	if n, err := strconv.ParseInt(size, 10, 62); err == nil && n >= 0 {
 		return (n + 1<<20 - 1) >> 20, nil
 	}
-	mb, err := values.Memory().Read(size)
+	mb, err := values.Memory().Parse(size)
 	if err != nil {
 		return 0, fmt.Errorf("%s: %w", field, err)
 	}

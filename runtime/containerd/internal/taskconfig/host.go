@@ -313,7 +313,7 @@ func (u ulimitOption) Spec() *specs.POSIXRlimit {
 }
 
 func (o *Options) readOOMScore(v any) error {
-	n, err := values.Whole(v)
+	n, err := values.Int(v)
 	if err == nil && (n < 0 || n > 1000) {
 		err = fmt.Errorf("must be 0 to 1000, not %d", n)
 	}

@@ -29,7 +29,7 @@ const (
 
 // text decodes a string that is valid as a program argument.
 func text(v any) (string, error) {
-	s, err := values.Text(v)
+	s, err := values.String(v)
 	switch {
 	case err != nil:
 		return "", err
@@ -74,7 +74,7 @@ func textMap(v any) (map[string]string, error) {
 // number returns a decoder for integers from low to high.
 func number(low, high int64) func(any) (int64, error) {
 	return func(v any) (int64, error) {
-		n, err := values.Whole(v)
+		n, err := values.Int(v)
 		if err == nil && (n < low || n > high) {
 			err = fmt.Errorf("must be %d to %d, not %d", low, high, n)
 		}
@@ -84,7 +84,7 @@ func number(low, high int64) func(any) (int64, error) {
 
 // size decodes a number of bytes, or a string with a unit such as 64m or 1.5GiB.
 func size(v any) (int64, error) {
-	n, err := values.Bytes().Read(v)
+	n, err := values.Bytes().Parse(v)
 	if err == nil && n < 0 {
 		err = errors.New("must not be negative")
 	}
@@ -96,7 +96,7 @@ func oneOf(words ...string) func(any) (string, error) {
 	return func(v any) (string, error) {
 		s, err := text(v)
 		if err == nil && !slices.Contains(words, s) {
-			err = fmt.Errorf("must be one of %s, not %q", quoted(words), values.Short(s))
+			err = fmt.Errorf("must be one of %s, not %q", quoted(words), values.Truncate(s))
 		}
 		return s, err
 	}
@@ -114,7 +114,7 @@ func quoted(words []string) string {
 func absolute(v any) (string, error) {
 	s, err := text(v)
 	if err == nil && !strings.HasPrefix(s, "/") {
-		err = fmt.Errorf("must be an absolute path, not %q", values.Short(s))
+		err = fmt.Errorf("must be an absolute path, not %q", values.Truncate(s))
 	}
 	return s, err
 }
@@ -196,12 +196,12 @@ func blocks(v any) ([]map[string]any, error) {
 		for i, e := range v {
 			var ok bool
 			if out[i], ok = e.(map[string]any); !ok {
-				return nil, fmt.Errorf("must be blocks; entry %d is %s", i+1, values.Show(e))
+				return nil, fmt.Errorf("must be blocks; entry %d is %s", i+1, values.Describe(e))
 			}
 		}
 		return out, checkLength(len(v))
 	}
-	return nil, fmt.Errorf("must be a block, not %s", values.Show(v))
+	return nil, fmt.Errorf("must be a block, not %s", values.Describe(v))
 }
 
 func checkLength(n int) error {

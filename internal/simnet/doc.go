@@ -27,4 +27,6 @@
 //
 // Latency and packet loss come from a seeded generator. Runs are reproducible only as far as goroutine scheduling
 // allows.
+//
+// The exported API of agent/agenttest refers to these types, so this package cannot move to internal/testing.
 package simnet
