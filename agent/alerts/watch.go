@@ -69,7 +69,23 @@ type problem struct {
 // problemKey returns a key that is stable for the lifetime of a problem.
 func problemKey(p *state.Problem) string {
 	s := &p.Subject
-	return strings.Join([]string{p.Kind, s.Type, s.Namespace, cmp.Or(s.ID, s.Name)}, "/")
+	return strings.Join([]string{p.Kind, s.Type, s.Namespace, cmp.Or(s.ID, stableName(p))}, "/")
+}
+
+// stableName returns the name of a problem's subject in alert keys and labels. Receivers use those to match a resolved
+// alert to one that an older server fired, so the names of cluster-wide subjects must not change.
+func stableName(p *state.Problem) string {
+	if p.Subject.Type == "cluster" {
+		switch p.Kind {
+		case state.ProblemNoLeader:
+			return "The servers"
+		case state.ProblemHeld:
+			return "Much of the cluster"
+		case state.ProblemEncryption, state.ProblemMTU:
+			return "The pod network"
+		}
+	}
+	return p.Subject.Name
 }
 
 // check compares the current problems with the reported ones and sends the notifications that are due.

@@ -136,3 +136,17 @@ func TestFiresAndResolvesOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestKeysOfClusterProblemsIgnoreDisplayName(t *testing.T) {
+	for kind, name := range map[string]string{
+		state.ProblemNoLeader:   "The servers",
+		state.ProblemHeld:       "Much of the cluster",
+		state.ProblemEncryption: "The pod network",
+		state.ProblemMTU:        "The pod network",
+	} {
+		p := state.Problem{Kind: kind, Subject: state.Subject{Type: "cluster", Name: "Cluster"}}
+		if got, want := problemKey(&p), kind+"/cluster//"+name; got != want {
+			t.Errorf("got key %q, want %q", got, want)
+		}
+	}
+}
