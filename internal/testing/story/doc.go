@@ -13,7 +13,7 @@
 //	[exit 127]
 //
 // A line that starts with "$ " is a command. It is followed by the command's output, and by its exit code unless that
-// is 0. A line that starts with "= " waits for a condition, which the Teller interprets. Normal replaces output that
+// is 0. A line that starts with "= " waits for a condition, which the Runner interprets. Normalize replaces output that
 // varies between runs, and Outline reduces JSON output to its structure. A test compares the story with the current
 // output, or updates the story when run with -rewrite.
 //
