@@ -52,7 +52,7 @@ func uniqueMatch[T any](kind, prefix string, truncated bool, items []T, id func(
 	switch len(items) {
 	case 0:
 		return zero, NewError(CodeNotFound, fmt.Sprintf("list them with `drover %s`", list),
-			"no %s begins with %q", kind, prefix)
+			"no %s matches the prefix %q", kind, prefix)
 	case 1:
 		return items[0], nil
 	}
@@ -69,7 +69,7 @@ func uniqueMatch[T any](kind, prefix string, truncated bool, items []T, id func(
 		next = "use the full name" // commands that modify a job do not accept a prefix
 	}
 	return zero, NewError(CodeConflict, next,
-		"more than one %s begins with %q: %s%s", kind, prefix, strings.Join(names, ", "), tail)
+		"more than one %s matches the prefix %q: %s%s", kind, prefix, strings.Join(names, ", "), tail)
 }
 
 // FindACLToken returns the token whose accessor ID equals prefix, or the only one whose accessor ID starts with it.

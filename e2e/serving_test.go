@@ -75,7 +75,7 @@ func (s *servingScenario) rollout(t *testing.T) {
 			"The canaries of version 1 are healthy", "drover job promote rollout")
 		wantOutput(t, command(t, s.via, 0, "job", "promote", "rollout"), "All 3 allocations are running")
 		out := command(t, s.via, 1, "job", "run", "--var", s.image, "--var", "version=3", "--var", "crash=100ms", file)
-		wantOutput(t, out, "Version 2 failed", "exit code 1", "last output of task", "out of luck",
+		wantOutput(t, out, "Version 2 failed", "exit code 1", "last output of task", "simulated crash",
 			"3 healthy allocations (3 of version 3)")
 	})
 	if got.Versions["1"] == 0 || got.Versions["2"] == 0 || got.Versions["3"] > 0 || got.MinAddrs < 3 {
@@ -119,7 +119,7 @@ func (s *servingScenario) crash(t *testing.T) {
 	w.env = map[string]string{"HELLO_CRASH": "500ms", "HELLO_VERSION": "2"}
 	got := s.underLoad(t, "crash", func() {
 		wantOutput(t, command(t, s.via, 1, "job", "run", w.file(t)), "Version 1 failed", "exit code 1",
-			"version 0 was restored", "out of luck",
+			"version 0 was restored", "simulated crash",
 			"4 healthy allocations (4 of version 2)")
 	})
 	if got.MinAddrs < 3 || got.Versions["2"] > 0 {

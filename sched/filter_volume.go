@@ -139,7 +139,8 @@ type noVolume struct{ name string }
 func (noVolume) filter() string           { return filterVolume }
 func (r noVolume) text(*groupSpec) string { return fmt.Sprintf("volume %q is not on the node", r.name) }
 func (r noVolume) remedy(_ *groupSpec, nodes []*candidateNode) (string, int) {
-	return fmt.Sprintf("add host_volume %q to the client block of nodes", r.name), len(nodes)
+	return fmt.Sprintf("run `drover volume create %s`, or add a host_volume block to a node's configuration",
+		r.name), len(nodes)
 }
 
 func (r noVolume) textOn(spec *groupSpec, n *candidateNode) string {

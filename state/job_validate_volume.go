@@ -93,7 +93,7 @@ func (v validation) volumeMounts(mounts []VolumeMount, g *TaskGroup) {
 // one.
 func volumeHint(names []string) string {
 	if len(names) == 0 {
-		return `; add volume "name" { type = "host", source = "…" } to it`
+		return `; add a volume block with type = "host" and a source to the group`
 	}
 	return "; defined volumes: " + truncate(strings.Join(names, ", "), maxTextBytes)
 }

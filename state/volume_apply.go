@@ -207,9 +207,12 @@ func (t *tx) checkIdle(users []*Alloc) error {
 		switch n := t.next.Node(a.NodeID); {
 		case n.Status == NodeStatusDown: // the caller rejects a down node, except for a forced deletion
 		case !a.TerminalDesired():
-			return fmt.Errorf("%w: %w", mentionAlloc(a, " is using the volume; stop it first",
-				", `drover job stop "+a.JobID+"`"),
-				ErrConflict)
+			stop := "drover job stop "
+			if a.Namespace != NamespaceDefault {
+				stop += "--namespace " + a.Namespace + " "
+			}
+			inUse := mentionAlloc(a, " is using the volume; stop it first", " with `"+stop+a.JobID+"`")
+			return fmt.Errorf("%w: %w", inUse, ErrConflict)
 		case n.Status == NodeStatusReady:
 			return fmt.Errorf("%w is still stopping; try again when it has stopped: %w", mentionAlloc(a, "", ""),
 				ErrConflict)

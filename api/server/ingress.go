@@ -279,9 +279,9 @@ func describeNoRoute(all []state.IngressRoute, q *http.Request) string {
 	case len(hosts) == 0:
 		return "no route has a host; add an ingress block to a service to route requests to it"
 	case len(hosts) > limit:
-		return fmt.Sprintf("no route matches this host; known hosts are %s and %d more", strings.Join(hosts[:limit],
+		return fmt.Sprintf("unknown host; known hosts are %s and %d more", strings.Join(hosts[:limit],
 			", "),
 			len(hosts)-limit)
 	}
-	return "no route matches this host; known hosts are " + strings.Join(hosts, ", ")
+	return "unknown host; known hosts are " + strings.Join(hosts, ", ")
 }

@@ -133,12 +133,12 @@ func scaleJob(c *call, req *api.ScaleRequest) (*api.JobRegisterResponse, error) 
 				"job %s is at index %d, not %d", old.ID, old.JobModifyIndex, want)
 		}
 		if old.Stop {
-			return nil, api.NewError(api.CodeConflict, "start it first: `drover job start "+old.ID+"`",
+			return nil, api.NewError(api.CodeConflict, "start it first: "+jobCommand("start", old),
 				"job %s is stopped", old.ID)
 		}
 		if state.OnEveryNode(old.Type) {
 			return nil, api.NewError(api.CodeInvalid,
-				"use constraints to select its nodes, or stop it: `drover job stop "+old.ID+"`",
+				"use constraints to select its nodes, or stop it: "+jobCommand("stop", old),
 				"job %s is a %s job, which runs on every eligible node and has no count", old.ID, old.Type)
 		}
 		i, err := groupOf(old, req.Target["Group"])
@@ -201,16 +201,16 @@ func revertJob(c *call, req *api.RevertRequest) (*api.JobRegisterResponse, error
 	}
 	return c.updateJob(false, func(snap *state.Snapshot, old *state.Job) (*state.Job, error) {
 		if prior := req.EnforcePriorVersion; prior != nil && *prior != old.Version {
-			return nil, api.NewError(api.CodeConflict, "see `drover job history "+old.ID+"`",
+			return nil, api.NewError(api.CodeConflict, "see "+jobCommand("history", old),
 				"job %s is at version %d, not %d", old.ID, old.Version, *prior)
 		}
 		if req.JobVersion == old.Version {
-			return nil, api.NewError(api.CodeConflict, "choose an older version: see `drover job history "+old.ID+"`",
+			return nil, api.NewError(api.CodeConflict, "choose an older version: see "+jobCommand("history", old),
 				"version %d is already the current version of job %s", old.Version, old.ID)
 		}
 		version := snap.JobVersion(old.Namespace, old.ID, req.JobVersion)
 		if version == nil {
-			return nil, api.NewError(api.CodeNotFound, "list the stored versions with `drover job history "+old.ID+"`",
+			return nil, api.NewError(api.CodeNotFound, "list the stored versions with "+jobCommand("history", old),
 				"version %d of job %s not found", req.JobVersion, old.ID)
 		}
 		j := specOf(version)
@@ -242,4 +242,12 @@ func preserveSettings(old, job *state.Job, req *registerEnvelope) {
 			}
 		}
 	}
+}
+
+// jobCommand returns a command to suggest for a job, in backquotes.
+func jobCommand(verb string, j *state.Job) string {
+	if j.Namespace != api.DefaultNamespace {
+		verb += " --namespace " + j.Namespace
+	}
+	return "`drover job " + verb + " " + j.ID + "`"
 }

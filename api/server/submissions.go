@@ -30,7 +30,7 @@ func readSubmission(c *call, snap *state.Snapshot) (*api.JobSubmission, error) {
 	}
 	text := snap.Submission(j.Namespace, j.ID, version)
 	if text == nil {
-		return nil, api.NewError(api.CodeNotFound, "read the job as JSON: `drover job inspect "+j.ID+"`",
+		return nil, api.NewError(api.CodeNotFound, "read the job as JSON: "+jobCommand("inspect", j),
 			"no job file is stored with version %d of job %s", version, j.ID)
 	}
 	return &api.JobSubmission{Version: version, Submission: *text}, nil

@@ -32,7 +32,7 @@ var exampleResults = []exampleResult{
 	{"language", "job plan", 1, "worker-large"},
 	{"placement", "job plan", 1, "web"},
 	{"preemption", "job plan", 1, "priority 20"},
-	{"rollout", "crash=1s", 1, "out of luck"},
+	{"rollout", "crash=1s", 1, "simulated crash"},
 	{"shop", "curl", 0, `"cache:6379":\{"Alloc".*"db:5432":\{"Alloc"`},
 	{"sticky", "alloc logs", 0, "started 2 times"},
 	{"system", "drover ps", 0, `(?s)(running.*){3}`},

@@ -53,7 +53,7 @@ func run() error {
 		return err
 	}
 	if crash > 0 {
-		time.AfterFunc(crash, func() { log.Fatalf("out of luck after %s, as HELLO_CRASH says", crash) })
+		time.AfterFunc(crash, func() { log.Fatalf("simulated crash after %s (HELLO_CRASH)", crash) })
 	}
 	var wg sync.WaitGroup
 	defer wg.Wait()

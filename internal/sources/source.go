@@ -110,7 +110,7 @@ func Parse(source string, opts map[string]string) (Source, error) {
 	for _, name := range slices.Sorted(maps.Keys(merged)) {
 		switch kind := options[name]; {
 		case kind == Git && s.Kind != Git:
-			return s, fmt.Errorf("option %s applies only to git repositories; prefix the source with git::", name)
+			return s, fmt.Errorf("option %s applies only to git repositories; add the prefix git:: to the source", name)
 		case kind != Git && s.Kind == Git && merged[name] != "":
 			return s, fmt.Errorf("option %s does not apply to git repositories; to pin the content, set ref to a "+
 				"commit", name)

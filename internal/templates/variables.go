@@ -97,7 +97,8 @@ func errIfMissing(path string, found bool, err error) error {
 	if err != nil || found {
 		return err
 	}
-	return fmt.Errorf("variable %s %w; create it with `drover var put %s`", path, ErrMissing, path)
+	return fmt.Errorf("variable %s %w; create it in the job's namespace with `drover var put %s`", path, ErrMissing,
+		path)
 }
 
 // variable returns the items of a variable, or nil if it does not exist.

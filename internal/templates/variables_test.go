@@ -56,7 +56,7 @@ func TestVariables(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		`{{ with nomadVar "app" }}{{ end }}`:            "variable app does not exist yet; create it with `drover var put app`",
+		`{{ with nomadVar "app" }}{{ end }}`:            "variable app does not exist yet; create it in the job's namespace with `drover var put app`",
 		`{{ key "no" }}`:                                "does not exist yet",
 		`{{ with secret "kv/data/no" }}{{ end }}`:       "variable kv/no does not exist yet",
 		`{{ with secret "pki/issue" "cn=a" }}{{ end }}`: "Vault writes and parameters are not supported",

@@ -54,7 +54,7 @@ func Normalize(text string) string {
 	return text
 }
 
-// hostRules returns the additional replacements that Anywhere applies, in order.
+// hostRules returns the additional replacements that NormalizePortable applies, in order.
 func hostRules() []rule {
 	return []rule{
 		{`\b\d+(\.\d+)? ([KMGT]i)?B\b`, "N B"}, // sizes of disks, directories and binaries

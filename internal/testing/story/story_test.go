@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// echo is a Teller that prints each command, except that "fail" fails.
+// echo is a Runner that prints each command, except that "fail" fails.
 type echo struct{ waited []string }
 
 func (*echo) Exec(line string) string {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -81,4 +82,13 @@ func RewriteCommandLine(cmd *cobra.Command, old, replacement string) string {
 		words = append(words, humanize.ShellQuote(arg))
 	}
 	return strings.Join(words, " ")
+}
+
+// CommandLine returns a command to suggest for the object id in a namespace. It includes --namespace if the command
+// would otherwise act on an object of the same name in another namespace.
+func (a *App) CommandLine(command, namespace, id string) string {
+	if namespace != cmp.Or(a.Env("NAMESPACE"), a.Context.Namespace, api.DefaultNamespace) {
+		command += " --namespace " + humanize.ShellQuote(namespace)
+	}
+	return "drover " + command + " " + humanize.ShellQuote(id)
 }

@@ -32,8 +32,8 @@ func newJobAllocs(a *cli.App) *cobra.Command {
 				return err
 			}
 			l := alloc.NewList(allocs, verbose, false)
-			l.Empty = fmt.Sprintf("Job %q has no allocations. Run `drover job why %s` to find out why.", found.ID,
-				found.ID)
+			l.Empty = fmt.Sprintf("Job %q has no allocations. Run `%s` to find out why.", found.ID,
+				CommandLine(a, "why", found.Namespace, found.ID))
 			return cli.PrintList(a.Out, s, l)
 		}),
 		ValidArgsFunction: a.CompleteJobs,

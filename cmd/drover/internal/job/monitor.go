@@ -1,7 +1,6 @@
 package job
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -71,11 +70,7 @@ func printAlreadyFinished(a *cli.App, resp *api.JobRegisterResponse) {
 		CommandLine(a, "start --force", resp.Namespace, resp.ID))
 }
 
-// CommandLine returns a command line that applies verb to a job. It includes the namespace if the command would
-// otherwise use a different one.
+// CommandLine returns a command line that applies verb to a job.
 func CommandLine(a *cli.App, verb, namespace, id string) string {
-	if namespace != cmp.Or(a.Env("NAMESPACE"), cmp.Or(a.Context.Namespace, api.DefaultNamespace)) {
-		verb += " --namespace " + humanize.ShellQuote(namespace)
-	}
-	return "drover job " + verb + " " + humanize.ShellQuote(id)
+	return a.CommandLine("job "+verb, namespace, id)
 }

@@ -58,7 +58,7 @@ func (m *versionMonitor) printPaused() {
 	wasPaused := m.paused
 	m.paused = m.replacesOlderVersion() && m.job.Rollout.Status == state.RolloutPaused
 	if m.paused && !wasPaused {
-		_ = m.printf("The deployment is paused. Resume it with: drover deployment resume %s\n", m.id)
+		_ = m.printf("The deployment is paused. Resume it with: %s\n", m.commandLine("deployment resume"))
 	}
 }
 
@@ -156,8 +156,7 @@ func (m *versionMonitor) finishFailedDeployment(ctx context.Context, t groupProg
 	if len(counts) > 0 {
 		summary += " (" + strings.Join(counts, ", ") + ")"
 	}
-	if err := m.printf("The job has %s. See: drover deployment status %s\n",
-		summary, m.id); err != nil {
+	if err := m.printf("The job has %s. See: %s\n", summary, m.commandLine("deployment status")); err != nil {
 		return err
 	}
 	return cli.ExitCode(cli.ExitFailure)
@@ -182,8 +181,7 @@ func (m *versionMonitor) healthyByVersion() (healthy map[uint64]int, total int) 
 // finishCanaries reports that the canaries are healthy and prints the command that promotes them.
 func (m *versionMonitor) finishCanaries() error {
 	return m.printf("The canaries of version %d are healthy after %.1f s. The previous version keeps running until "+
-		"you "+
-		"promote them:\n  drover job promote %s\n", m.version, m.elapsed(), m.id)
+		"you promote them:\n  %s\n", m.version, m.elapsed(), m.commandLine("job promote"))
 }
 
 // upToDate reports whether a deployment of job retains the group's allocations from the older version.

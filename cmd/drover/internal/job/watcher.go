@@ -315,3 +315,8 @@ func (w *jobWatcher) printf(format string, args ...any) error {
 	_, err := fmt.Fprintf(w.app.Out, format, args...)
 	return err
 }
+
+// commandLine returns a command to suggest for the watched job.
+func (w *jobWatcher) commandLine(command string) string {
+	return w.app.CommandLine(command, w.namespace, w.id)
+}

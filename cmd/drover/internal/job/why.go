@@ -54,7 +54,8 @@ func showWhy(ctx context.Context, r *cli.Query, prefix string, s cli.Output) err
 	}
 	return s.Print(r.App.Out, e, func(w io.Writer) error {
 		if found.Stop {
-			_, err := fmt.Fprintf(w, "Job %q is stopped. Start it with: drover job start %s\n", found.ID, found.ID)
+			_, err := fmt.Fprintf(w, "Job %q is stopped. Start it with: %s\n", found.ID, CommandLine(r.App, "start",
+				found.Namespace, found.ID))
 			return err
 		}
 		if startsRuns(&found) {
