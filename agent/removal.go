@@ -75,7 +75,16 @@ func (a *Agent) RemovalAdvice() string {
 // queryRemoved asks the leader which of the given nodes were removed. A server cannot rely on its local state, which
 // stops updating when it is removed from Raft and, during log replay, may contain a removal that was later undone.
 func (a *Agent) queryRemoved(ctx context.Context, ids ...string) (map[string]api.RemovalStatus, error) {
-	others := slices.DeleteFunc(a.serverAddrs(), func(addr string) bool { return addr == a.addrs.peer })
+	addrs := a.serverAddrs()
+	if a.server != nil {
+		// A removed server cannot gossip, and the one that created the cluster has no join address either.
+		for _, peer := range a.server.RaftPeers() {
+			if !slices.Contains(addrs, peer.Address) {
+				addrs = append(addrs, peer.Address)
+			}
+		}
+	}
+	others := slices.DeleteFunc(addrs, func(addr string) bool { return addr == a.addrs.peer })
 	var got *api.RemovedResponse
 	err := a.peers.EachOf(ctx, others, serverQueryTimeout, func(ctx context.Context, peer *api.Client) (err error) {
 		got, err = peer.RemovedNodes(ctx, &api.RemovedRequest{NodeIDs: ids})

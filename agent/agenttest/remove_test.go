@@ -159,6 +159,20 @@ func TestRemoveLeader(t *testing.T) {
 	})
 }
 
+// TestRemoveDeadFirstServer checks that the server that created the cluster learns of its removal after a reboot. It
+// has no join address, and its gossip key has been rotated, so it knows the other servers only from Raft.
+func TestRemoveDeadFirstServer(t *testing.T) {
+	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
+		c.joinAll()
+		first, via := c.Nodes[0], c.Nodes[1]
+		id := first.ID()
+		first.Die()
+		c.remove(via, id)
+		first.Restart()
+		c.wantExitAfterRemoval(first)
+	})
+}
+
 // TestRemoveKeepsQuorum checks that no healthy server can be removed while one of three is down.
 func TestRemoveKeepsQuorum(t *testing.T) {
 	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
