@@ -323,9 +323,9 @@ func (o *overview) explainGroup(p *state.Problem, g *state.GroupExplanation) {
 
 func nodesFit(n int) string {
 	if n == 1 {
-		return "1 node would fit"
+		return "it would then fit on 1 node"
 	}
-	return fmt.Sprintf("%d nodes would fit", n)
+	return fmt.Sprintf("it would then fit on %d nodes", n)
 }
 
 // Standings returns a function that computes the summary status of a job in snap. The result agrees with Overview. The

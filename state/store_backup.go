@@ -159,7 +159,7 @@ func Describe(data []byte) string {
 	case ApplyPlan:
 		text += fmt.Sprintf(", %d groups of allocations", len(c.Records))
 	case Report:
-		text += fmt.Sprintf(" of %d nodes", len(c.Nodes))
+		text += fmt.Sprintf(" (nodes: %d)", len(c.Nodes))
 	case RegisterNode:
 		if c.Node != nil {
 			text += " " + truncate(c.Node.Name, maxNameBytes)

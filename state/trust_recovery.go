@@ -65,8 +65,8 @@ func parseRecoveryCode(code string) ([]byte, error) {
 	text, ok := strings.CutPrefix(strings.ToLower(strings.Join(strings.Fields(code), "")), recoveryPrefix)
 	secret, err := base32.StdEncoding.DecodeString(strings.ToUpper(strings.ReplaceAll(text, "-", "")))
 	if !ok || err != nil || len(secret) != RecoverySecretSize {
-		return nil, fmt.Errorf("a recovery code is %s and four groups of eight letters and digits, as `drover "+
-			"operator recovery-code` prints it: %w", recoveryPrefix, ErrInvalid)
+		return nil, fmt.Errorf("malformed recovery code: expected %s and four groups of eight letters and digits, as "+
+			"printed by `drover operator recovery-code`: %w", recoveryPrefix, ErrInvalid)
 	}
 	return secret, nil
 }

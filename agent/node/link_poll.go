@@ -81,7 +81,7 @@ func (l *Link) applyPoll(req *api.PollRequest, resp *api.PollResponse) (register
 		l.roster.Reset()
 		l.keyring = 0
 		l.log.Warn("the cluster was restored from a snapshot; temporarily not stopping any allocations", "until",
-			l.holdUntil)
+			l.holdUntil.Format(time.RFC3339))
 	}
 	l.leader = leaderHint{id: resp.LeaderID, addr: resp.LeaderAddr}
 	l.setLevel(resp.Level)

@@ -34,7 +34,7 @@ func (c *call) checkVariableAccess(action string) error {
 		return err
 	}
 	if !c.grant.Variable(c.opts.namespace, c.id(), action) {
-		err := api.NewError(api.CodeForbidden, "ask an administrator for a policy with variables { path }",
+		err := api.NewError(api.CodeForbidden, "ask an administrator for a policy that grants access to this path",
 			"permission denied: you may not %s variable %s in namespace %s", action, c.id(), c.opts.namespace)
 		c.audit("variable "+c.opts.namespace+"/"+c.id(), err)
 		return err

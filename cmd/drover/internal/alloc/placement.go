@@ -99,7 +99,7 @@ func WriteReasons(w io.Writer, reasons []state.Reason) {
 // WriteSuggestions prints the scheduler's suggestions for making a placement possible.
 func WriteSuggestions(w io.Writer, all []state.Suggestion) {
 	for _, s := range all {
-		fmt.Fprintf(w, "  try: %s (%s would fit)\n", s.Change, humanize.Plural(s.Nodes, "node"))
+		fmt.Fprintf(w, "  try: %s (it would then fit on %s)\n", s.Change, humanize.Plural(s.Nodes, "node"))
 	}
 }
 

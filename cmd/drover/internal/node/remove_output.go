@@ -61,7 +61,8 @@ func (r *remover) allocationLines(steps []state.DrainStep) []string {
 	case p.Allocations == 0:
 		return nil
 	case !r.shouldDrain():
-		return []string{fmt.Sprintf("Without a drain, the cluster abandons its %s and releases their volume claims. "+
+		return []string{fmt.Sprintf("Without a drain, the cluster replaces the node's %s immediately and releases "+
+			"its volume claims. "+
 			"Power the node off first if it may still write to a shared volume.", humanize.Plural(p.Allocations,
 			"allocation"))}
 	}

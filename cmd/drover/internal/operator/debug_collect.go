@@ -16,8 +16,9 @@ import (
 )
 
 const (
-	// debugConcurrency is the number of agents that are queried concurrently.
-	debugConcurrency = 8
+	// debugConcurrency is the number of agents that are queried concurrently. The agent that forwards the requests
+	// serves only this many profiles at a time.
+	debugConcurrency = 4
 	// maxDebugJobs limits the number of job specifications in a bundle.
 	maxDebugJobs = 500
 )

@@ -1,8 +1,11 @@
 package operator
 
 import (
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/drover-io/drover/api"
 )
 
 func TestSecretsAreRedacted(t *testing.T) {
@@ -25,5 +28,14 @@ func TestSecretsAreRedacted(t *testing.T) {
 	}
 	if strings.Contains(text, "hidden") || strings.Contains(text, "/bin") {
 		t.Errorf("the output contains a secret:\n%s", text)
+	}
+}
+
+func TestDebugStaysWithinProfileLimit(t *testing.T) {
+	routes := api.Routes()
+	route := routes[slices.IndexFunc(routes, func(r api.Route) bool { return r.Name == "agent.pprof" })]
+	if debugConcurrency > route.Concurrency {
+		t.Errorf("%d agents are profiled concurrently, but an agent serves %d requests", debugConcurrency,
+			route.Concurrency)
 	}
 }
