@@ -12,7 +12,7 @@ import (
 // rule replaces output that varies between runs.
 type rule struct{ pattern, replacement string }
 
-// runRules returns the replacements that Normal applies, in order. They preserve column widths.
+// runRules returns the replacements that Normalize applies, in order. They preserve column widths.
 func runRules() []rule {
 	return []rule{
 		// Which steps of a rollout are printed depends on timing.
@@ -33,7 +33,7 @@ func runRules() []rule {
 		{`after \d+\.\d s`, "after 0.0 s"},
 		{`Z  #\d+ +`, "Z  #N  "},
 		{`waiting [0-9.]+s,`, "waiting 0s,"},
-		{`(?i)(index[ :=]+|check-index )\d+`, "${1}N"},
+		{`(?i)(index[ :=]+|modify index is |check-index )\d+`, "${1}N"},
 		{`(?m)^(Level +=) \d+$`, "${1} N"},                          // increases with new releases
 		{`(?s)(\nCommands:\n).*?(\nShortcuts:\n)`, "${1}  …\n${2}"}, // grows with every new command
 		{`\d+ bytes`, "N bytes"},
@@ -66,11 +66,11 @@ func hostRules() []rule {
 		// Column widths depend on addresses and versions.
 		{`(\S) {2,}`, "${1}  "},
 		// The scheduler may place an allocation on any node.
-		{`\b(on |xxxxxxxx  |Node Name  = |closest node: )m\d\b`, "${1}mN"},
+		{`\b(on |xxxxxxxx  |Node Name  = |closest node: |Closest fit(?: for group \S+)?: )m\d\b`, "${1}mN"},
 	}
 }
 
-// NormalizePortable normalizes text like Normal, and also replaces the parts that vary between hosts and builds. It
+// NormalizePortable normalizes text like Normalize, and also replaces the parts that vary between hosts and builds. It
 // does not preserve column widths.
 func NormalizePortable(text string) string {
 	text = Normalize(text)
