@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/pinned"
 	"github.com/drover-io/drover/trust"
 )
@@ -59,6 +60,9 @@ func (a *Agent) URL() string {
 	return "http://" + a.addrs.http
 }
 
+// firstCertificateWait is how long a TLS handshake waits for the agent's first API certificate.
+const firstCertificateWait = 3 * time.Second
+
 // certificate selects the API certificate. It prefers the ACME certificate for the requested name, unless the client
 // trusts the cluster's CA; then the operator's certificate, read from disk each time; and finally the one that the
 // cluster has signed.
@@ -75,6 +79,12 @@ func (a *Agent) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error
 	m := a.peerTLS.keys()
 	if m == nil {
 		return nil, errors.New("the cluster is open and has no certificates: use http")
+	}
+	// The server that creates a cluster accepts invitations shortly before it has fetched its first certificate.
+	ctx, cancel := context.WithTimeout(hello.Context(), firstCertificateWait)
+	defer cancel()
+	for len(m.WebCertificate) == 0 && pause.For(ctx, keyCheckInterval/10) == nil {
+		m = a.peerTLS.keys()
 	}
 	return m.Web()
 }

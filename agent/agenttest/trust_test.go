@@ -2,6 +2,7 @@ package agenttest
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"os"
@@ -250,4 +251,26 @@ func (n *Node) checkHealthMessage(text string) error {
 		return fmt.Errorf("%s reports %q, want %q", n.Name, message, text)
 	}
 	return nil
+}
+
+// TestHandshakeWaitsForFirstCertificate checks that a user can connect to a new cluster whose server has not fetched
+// its API certificate yet.
+func TestHandshakeWaitsForFirstCertificate(t *testing.T) {
+	t.Parallel()
+	simtime.Test(t, func(t *testing.T) {
+		c := New(t, t.TempDir(), Options{Clients: 1, Idle: true, Membership: func(int) *agent.Membership {
+			return &agent.Membership{}
+		}})
+		defer c.Close()
+		first := c.Nodes[0]
+		first.Start()
+		conn, err := c.dialAsUser(t.Context(), "tcp", first.Host.IP()+":4646")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		if err := tls.Client(conn, &tls.Config{InsecureSkipVerify: true}).HandshakeContext(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
 }
