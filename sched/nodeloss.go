@@ -9,7 +9,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Evidence is the liveness of a node as determined from its lease and from probes. See the table in ARCHITECTURE.md.
+// Evidence is the liveness of a node as determined from its lease and from probes. See docs/failure-detection.md.
 type Evidence string
 
 // Kinds of evidence, best first. A node without evidence keeps its status.

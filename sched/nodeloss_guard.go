@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Parameters of the eviction guard, see ARCHITECTURE.md.
+// Parameters of the eviction guard; see docs/failure-detection.md.
 const (
 	guardWindow       = 60 * time.Second // period to which the burst applies
 	guardBurstPercent = 10               // percentage of a pool evicted immediately; at least one node

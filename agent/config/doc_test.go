@@ -34,7 +34,7 @@ environment variables, then from flags. Later sources override earlier ones. Che
 		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", code("", k.Path), code("--", k.Flag), code("", k.Env),
 			strings.ReplaceAll(k.Meaning, "|", `\|`))
 	}
-	reloadable := append(reloadableKeys(), "ingress.certificate")
+	reloadable := append(reloadableKeys(), "client.host_volume", "ingress.certificate")
 	for i := range reloadable {
 		reloadable[i] = code("", reloadable[i])
 	}
