@@ -205,7 +205,7 @@ func TestDocsFiles(t *testing.T) {
 					t.Errorf("%s: %v\n%s", page.name, diags, block)
 				}
 				continue
-			case slices.Contains([]string{"server", "client", "drivers", "ingress"}, first),
+			case slices.Contains([]string{"server", "client", "ui", "drivers", "ingress"}, first),
 				first == "network" && strings.Contains(block, "\n  range "): // of an agent
 				file := filepath.Join(t.TempDir(), "agent.hcl")
 				if err := os.WriteFile(file, []byte(block), 0o600); err != nil {

@@ -14,7 +14,11 @@ var fileBlock = regexp.MustCompile("(?ms)^```(?:hcl|yaml)\n(# ([\\w.-]+\\.\\w+)\
 // several versions of a file, the first is saved.
 func (m *machine) writePageFiles(page string) {
 	m.lab.t.Helper()
-	text, err := os.ReadFile(filepath.Join("../../docs", page))
+	dir := "../../docs"
+	if page == "README.md" {
+		dir = "../.."
+	}
+	text, err := os.ReadFile(filepath.Join(dir, page))
 	m.lab.check(err)
 	for _, block := range slices.Backward(fileBlock.FindAllStringSubmatch(string(text), -1)) {
 		m.lab.check(os.WriteFile(filepath.Join(m.Dir, "home", block[2]), []byte(block[1]), 0o600))
