@@ -18,6 +18,8 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/host"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/runtime"
 )
 
 // uninstallOptions holds the flags of `drover uninstall`.
@@ -111,7 +113,7 @@ func (u *uninstallOptions) run(ctx context.Context, a *cli.App) error {
 
 // find returns the resources to remove.
 func (u *uninstallOptions) find(ctx context.Context, a *cli.App, cfg config.Config) (inv inventory, err error) {
-	traces, release, err := a.Machine.Traces(ctx, cfg)
+	traces, release, err := listTraces(ctx, a.Machine, cfg)
 	if err != nil {
 		return inv, fmt.Errorf("list Drover's resources on this machine: %w", err)
 	}
@@ -207,6 +209,19 @@ func (u *uninstallOptions) remove(ctx context.Context, a *cli.App, cfg config.Co
 		fmt.Fprintln(a.Out, "The package is still installed: apt purge drover")
 	}
 	return nil
+}
+
+// listTraces lists Drover's resources. It retries while a driver is unavailable, because the agent of a node that was
+// just removed stops its containerd when it exits.
+func listTraces(ctx context.Context, m host.Machine, cfg config.Config) ([]agent.Trace, func() error, error) {
+	const attempts = 4
+	backoff := pause.Backoff{Initial: 100 * time.Millisecond}
+	for attempt := 1; ; attempt++ {
+		traces, release, err := m.Traces(ctx, cfg)
+		if !errors.Is(err, runtime.ErrUnavailable) || attempt == attempts || backoff.Wait(ctx) != nil {
+			return traces, release, err
+		}
+	}
 }
 
 // removeTraces removes resources in several passes, because removing one can reveal others: a daemon leaves its shims
