@@ -40,7 +40,7 @@ func TestHealthReportsARouteThatIsNotServed(t *testing.T) {
 	w.node("n1", func(n *state.Node) { n.Attributes = map[string]string{state.AttrBusyPorts: "22/udp"} })
 	w.expect("the host process has UDP only")
 	w.node("n1", func(n *state.Node) { n.Attributes = map[string]string{state.AttrBusyPorts: "22/tcp"} })
-	reports(w, "TCP port 22: a host process listens on it on n1")
+	reports(w, "TCP port 22: a host process listens on the port on n1")
 }
 
 func TestIngressPortsAreNotDynamicPorts(t *testing.T) {
