@@ -19,7 +19,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// docPage is a page that people write; docs/reference is generated.
+// docPage is a hand-written page. The pages in docs/reference are generated.
 type docPage struct{ name, text string }
 
 func docPages(t *testing.T) []docPage {
@@ -42,13 +42,14 @@ func docPages(t *testing.T) []docPage {
 
 var (
 	codeBlock = regexp.MustCompile("(?ms)^ *```(\\w*)\n(.*?)^ *```$")
-	// inlineCommand is a command in running text, perhaps over the end of a line.
+	// inlineCommand matches a command in running text, which may span lines.
 	inlineCommand = regexp.MustCompile("`(drover [a-z-][^`]*)`")
-	// commandEnd is where a command ends: a comment, a pipe, a redirection (not a <placeholder>) or the next command.
+	// commandEnd matches what follows a command: a comment, a pipe, a redirection (not a <placeholder>) or the next
+	// command.
 	commandEnd = regexp.MustCompile(`\s#.*|\s[|&;].*|\s[<>]\s.*|\s2?>.*|;.*`)
 )
 
-// blocks are a page's code blocks in a language.
+// blocks returns a page's code blocks of the given language.
 func blocks(text, language string) []string {
 	var all []string
 	for _, m := range codeBlock.FindAllStringSubmatch(text, -1) {
@@ -59,7 +60,7 @@ func blocks(text, language string) []string {
 	return all
 }
 
-// shellLines are the command lines of a page's shell blocks, those joined that a backslash divides.
+// shellLines returns the command lines of a page's shell blocks, with continuation lines joined.
 func shellLines(text string) []string {
 	var lines []string
 	for _, block := range blocks(text, "sh") {
@@ -72,7 +73,7 @@ func shellLines(text string) []string {
 	return lines
 }
 
-// TestDocsCommandLines: every command of a page, in a block or in running text, exists and has the flags it is given.
+// TestDocsCommandLines checks that every command in the manual exists and accepts its flags.
 func TestDocsCommandLines(t *testing.T) {
 	for _, page := range docPages(t) {
 		for _, m := range codeBlock.FindAllStringSubmatch(page.text, -1) {
@@ -97,7 +98,7 @@ func TestDocsCommandLines(t *testing.T) {
 	}
 }
 
-// knownCommand reads a command line as the shell and drover would, without running it.
+// knownCommand parses a command line without running it.
 func knownCommand(line string) error {
 	words := strings.Fields(line)[1:]
 	root := newRoot(cli.NewApp(nil, nil, nil))
@@ -113,7 +114,7 @@ func knownCommand(line string) error {
 	return cmd.ParseFlags(args)
 }
 
-// TestDocsOutput: what a page shows as output is what a story has, which is what the commands print.
+// TestDocsOutput checks that every text block appears in a story.
 func TestDocsOutput(t *testing.T) {
 	var told strings.Builder
 	for _, path := range storyFiles(t) {
@@ -132,7 +133,7 @@ func TestDocsOutput(t *testing.T) {
 	}
 }
 
-// TestDocsTargets: every `make …` of a page is a target of the Makefile, and every file of dist and examples exists.
+// TestDocsTargets checks that the make targets and the files in dist and examples that the manual names exist.
 func TestDocsTargets(t *testing.T) {
 	makefile, err := os.ReadFile("../../Makefile")
 	if err != nil {
@@ -170,11 +171,10 @@ func checkNamespaceOrQuota(block string) error {
 	return err
 }
 
-// TestDocsFiles: every HCL block of a page is a job file, a part of one, a namespace, a quota or an agent's
-// configuration.
+// TestDocsFiles parses every HCL block of the manual as the kind of file that its first keyword indicates.
 func TestDocsFiles(t *testing.T) {
 	const task = "task \"x\" {\ndriver = \"exec\"\nconfig {\ncommand = \"x\"\n}\n"
-	inJob := map[string]string{ // what stands around a part of a job file
+	inJob := map[string]string{ // the context that makes a fragment a complete job file
 		"job":      "%s",
 		"variable": "%s",
 		"lifecycle": "job \"x\" {\ngroup \"x\" {\n" + task + "}\n" +
@@ -206,7 +206,7 @@ func TestDocsFiles(t *testing.T) {
 				}
 				continue
 			case slices.Contains([]string{"server", "client", "ui", "drivers", "ingress"}, first),
-				first == "network" && strings.Contains(block, "\n  range "): // of an agent
+				first == "network" && strings.Contains(block, "\n  range "): // an agent's network block
 				file := filepath.Join(t.TempDir(), "agent.hcl")
 				if err := os.WriteFile(file, []byte(block), 0o600); err != nil {
 					t.Fatal(err)

@@ -2,11 +2,12 @@ package main
 
 import (
 	"context"
-	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
@@ -28,6 +29,9 @@ var notRun = map[string]string{
 	"drover alloc port-forward":   "TestPortForward",
 	"drover alloc signal":         "inside.txt",
 	"drover monitor":              "machines.txt of make test-cli",
+	"drover agent leave":          "machines.txt",
+	"drover node drain":           "drain.txt",
+	"drover service why":          "services.txt",
 	"drover convert":              "convert.txt",
 }
 
@@ -39,45 +43,37 @@ func TestDocsRun(t *testing.T) {
 		c.Drivers.Enabled = []string{"exec"}
 		c.Drivers.ExecIsolation = "none"
 	}).ready()
-	example := strings.Replace(string(jobspecs.Example()), `group "hello" {`, // what runs is healthy
+	example := strings.Replace(string(jobspecs.Example()), `group "hello" {`, // running allocations are healthy immediately
 		"group \"hello\" {\nupdate {\nmin_healthy_time = \"0s\"\n}", 1)
 	hello := h.file("hello.nomad.hcl", example)
-	h.file("web.nomad.hcl", strings.Replace(example, `job "hello"`, `job "web"`, 1))
-	h.file("shop.hcl", "namespace \"shop\" {\n  policy = \"write\"\n}\n")
-	h.file("quota.hcl", "name = \"shop\"\nlimit {}\n")
-	report := h.file("report.txt", "all is well")
-	h.must("node", "pool", "init", filepath.Join(h.tmp, "pool.nomad.hcl"))
-	if err := os.MkdirAll(filepath.Join(h.tmp, "conf"), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	report := h.file("report.txt", "report")
 	t.Cleanup(func() { // tasks outlive their agent
-		for _, job := range []string{"hello", "web"} {
-			h.runIn(context.Background(), "", "job", "stop", "--purge", job)
-		}
+		h.runIn(context.Background(), "", "job", "stop", "--purge", "hello")
 	})
 	ran := 0
 	for _, page := range docPages(t) {
+		lines := slices.DeleteFunc(withPlaceholders(page.text), isNotRun)
+		if len(lines) == 0 {
+			continue
+		}
 		h.must("job", "run", "--detach", hello)
 		h.waitAllocs("hello", 1, "running")
 		h.must("alloc", "cp", report, "hello:alloc/data/report.txt")
-		for _, line := range withPlaceholders(page.text) {
-			if whyNot(line) == "" {
-				h.typeDocs(page.name, line)
-				ran++
-			}
+		for _, line := range lines {
+			h.runDocCommand(page.name, line)
+			ran++
 		}
 	}
-	if ran < 5 {
-		t.Errorf("ran %d commands only", ran)
+	if ran < 20 {
+		t.Errorf("ran only %d commands", ran)
 	}
 }
 
-// typeDocs runs a command line of a page. One that follows something is interrupted when it has printed something.
-func (h *storyCluster) typeDocs(page, line string) {
+// runDocCommand runs a command line of a page. A command that follows output is interrupted once it has printed some.
+func (h *storyCluster) runDocCommand(page, line string) {
 	h.t.Helper()
-	line, _, _ = strings.Cut(line, " # ")
 	alloc := h.idOf("hello.hello[0]")[:8]
-	typed := strings.NewReplacer("10.0.0.1:4646", h.addr, "8f3c", alloc, "<alloc>", alloc, "<job>", "hello",
+	typed := strings.NewReplacer("<alloc>", alloc, "<job>", "hello",
 		"<node>", "n1", "<file>", "hello.nomad.hcl", "<path>", "alloc/logs/hello.stdout", "<name>",
 		"group.count").Replace(line)
 	args, _ := h.words(strings.TrimSpace(typed))
@@ -86,24 +82,24 @@ func (h *storyCluster) typeDocs(page, line string) {
 			args[i] = filepath.Join(h.tmp, arg)
 		}
 	}
-	ctx, interrupt := context.WithCancel(h.t.Context())
+	ctx, interrupt := context.WithTimeout(h.t.Context(), time.Minute)
 	defer interrupt()
 	var out lockedBuffer
 	follows := regexp.MustCompile(`^drover (alloc|job) .* -[fw] `).MatchString(line + " ")
 	done := make(chan int, 1)
 	go func() { done <- execute(ctx, h.app(strings.NewReader(""), &out, &out), args) }()
 	if follows {
-		h.waitFor(&out, "hello") // all of them speak of the job
+		h.waitFor(&out, "hello") // their output names the job
 		interrupt()
 	}
 	code := <-done
-	changes := strings.HasPrefix(line, "drover job plan") && code == 1 // something would change
+	changes := strings.HasPrefix(line, "drover job plan") && code == 1 // the plan has changes
 	if code != 0 && !changes && !(follows && code == cli.ExitInterrupted) {
 		h.t.Errorf("%s: %s: exit code %d\n%s", page, line, code, out.String())
 	}
 }
 
-// withPlaceholders are the commands in running text that have a <placeholder>.
+// withPlaceholders returns the inline commands that have a <placeholder>.
 func withPlaceholders(text string) []string {
 	var lines []string
 	for _, m := range inlineCommand.FindAllStringSubmatch(text, -1) {
@@ -114,12 +110,11 @@ func withPlaceholders(text string) []string {
 	return lines
 }
 
-// whyNot says why a test cannot run a line of a page.
-func whyNot(line string) string {
-	for begins, why := range notRun {
-		if strings.HasPrefix(line, begins) {
-			return why
+func isNotRun(line string) bool {
+	for prefix := range notRun {
+		if strings.HasPrefix(line, prefix) {
+			return true
 		}
 	}
-	return ""
+	return false
 }

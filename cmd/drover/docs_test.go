@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestManualPages: names in angle brackets, stars and tables reach the pages, which are made from Markdown.
+// TestManualPages checks that angle brackets, asterisks and tables survive the conversion through Markdown.
 func TestManualPages(t *testing.T) {
 	dir := t.TempDir()
 	if code := run(t.Context(), []string{"docs", "man", dir}, nil, io.Discard, io.Discard); code != 0 {
