@@ -30,8 +30,8 @@ describe("the terminal", () => {
     await shows(new RegExp(`search\\.search\\[${alloc.Index}\\]`));
     const size = async () => {
       await type("stty size");
-      await waitUntil("a size", async () => /stty size\s+\d+ \d+\s+\$\s*$/.test(await screen.innerText()));
-      return (await screen.innerText()).match(/\d+ \d+(?=\s+\$\s*$)/)[0];
+      // Read the screen only once: the echo of the command can arrive between two reads.
+      return waitUntil("a size", async () => (await screen.innerText()).match(/stty size\s+(\d+ \d+)\s+\$\s*$/)?.[1]);
     };
     const before = await size();
     await page.setViewportSize({ width: 1000, height: 700 });
