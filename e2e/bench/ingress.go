@@ -78,11 +78,11 @@ func (i *ingressBench) measure(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, stop()) }()
-	cost := map[int]*result{nginxPID: i.newResult("nginx, processor time a request", "µs"),
-		edgePID: i.newResult("ingress, processor time a request", "µs")}
+	cost := map[int]*result{nginxPID: i.newResult("nginx, CPU time per request", "µs"),
+		edgePID: i.newResult("ingress, CPU time per request", "µs")}
 	rate := map[int]*result{nginxPID: i.newResult("nginx, requests", "/s"), edgePID: i.newResult("ingress, requests",
 		"/s")}
-	ratio := i.newTarget("ingress ÷ nginx, processor time a request", "×", atMost, 2.5)
+	ratio := i.newTarget("ingress ÷ nginx, CPU time per request", "×", atMost, 2.5)
 	for run := range i.runs {
 		logf("run %d of %d", run+1, i.runs)
 		for _, at := range []struct {
