@@ -10,7 +10,7 @@ export GOFLAGS := -buildvcs=false -trimpath
 export CGO_ENABLED := 0
 
 .DEFAULT_GOAL := build
-.PHONY: help build hello-image deps deps-test demo test test-ui test-vm test-arm64 race race-core test-cli test-manual properties check man package fuzz drills soak bench-binary bench bench-network bench-ingress bench-services bench-sched bench-c1m bench-blocked bench-ui bench-api fmt clean
+.PHONY: help build hello-image deps deps-test deps-postgres demo test test-ui test-vm test-arm64 race race-core test-cli test-peers test-manual properties check man package fuzz drills soak bench-binary bench bench-network bench-ingress bench-scaling bench-storage bench-services bench-sched bench-c1m bench-blocked bench-ui bench-api fmt clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -28,10 +28,13 @@ hello-image: $(BIN)/hello ## build the examples' web server as bin/hello, and as
 deps-test:
 	@WITH_TESTS=1 bash dist/deps.sh
 
+deps-postgres:
+	@WITH_POSTGRES=1 bash dist/deps.sh
+
 deps: ## install missing Debian packages that the demo and the tests need
 	@bash dist/deps.sh
 
-demo: deps build $(BIN)/hello ## run a job on three nodes, revert a broken version, kill an agent and a node, reboot it (KEEP=1, DRIVER=exec)
+demo: deps-postgres build $(BIN)/hello ## run a job on three nodes, revert a broken version, kill an agent and a database's node, reboot it, scale under load (KEEP=1, DRIVER=exec)
 	@$(GO) build -o $(BIN)/demo ./e2e/demo
 	@KEEP="$(KEEP)" DRIVER="$(DRIVER)" $(BIN)/demo --drover $(BIN)/drover --hello $(BIN)/hello
 
@@ -43,11 +46,14 @@ test-ui: ## test the web UI in Chromium against real agents; screenshots go to b
 	@WITH_TESTS=1 UI=required bash dist/ui.sh
 	@$(GO) build -o $(BIN)/ui-cluster ./e2e/ui
 	@cd ui && node --test --test-reporter=spec test/ui.test.mjs
+	@$(MAKE) -s build
+	@$(GO) build -o $(BIN)/ ./e2e/ui/machine ./e2e/ui/guestbook
+	@$(BIN)/machine --drover $(BIN)/drover --guestbook $(BIN)/guestbook node --test --test-reporter=spec ui/test/journey.mjs
 
-test-vm: ## install the package on two Debian machines under qemu: systemd, WireGuard, upgrade, reboot (SUITE=trixie)
+test-vm: ## install the package on Debian machines under qemu (SECTIONS="cluster shares" SUITE=trixie)
 	@WITH_VM=1 bash dist/deps.sh
 	@$(MAKE) -s package ARCHS=amd64
-	@bash e2e/vm/test.sh $(BIN)/drover_*_amd64.deb
+	@bash e2e/vm/test.sh $(BIN)/drover_*_amd64.deb $(SECTIONS)
 
 test-arm64: ## run a container job with the arm64 package under qemu
 	@WITH_VM=1 bash dist/deps.sh
@@ -79,6 +85,14 @@ test-cli: deps-test build $(BIN)/hello ## run every command against 3 servers an
 	@$(GO) build -o $(BIN)/cli-stories ./e2e/cli
 	@$(BIN)/cli-stories --drover $(BIN)/drover --hello $(BIN)/hello --story "$(STORY)" $(CLI)
 
+PEERS ?= $(BIN)/peers
+
+test-peers: deps-test build ## run Nomad's command line, Traefik, Prometheus, HAProxy and nginx against a secure cluster; installs them (RUN=Nomad/access)
+	@WITH_NGINX=1 WITH_HAPROXY=1 bash dist/deps.sh
+	@bash dist/peers.sh $(abspath $(PEERS))
+	DROVER_BIN=$(CURDIR)/$(BIN)/drover PEERS_BIN=$(abspath $(PEERS))/bin \
+	  $(GO) test -count=1 -timeout 20m -parallel 4 ./e2e/peers -run '$(RUN)'
+
 test-manual: deps-test build $(BIN)/hello ## follow every procedure of the manual on secure clusters (RUN=Procedures/install)
 	@WITH_NGINX=1 bash dist/deps.sh
 	DROVER_BIN=$(CURDIR)/$(BIN)/drover HELLO_BIN=$(CURDIR)/$(BIN)/hello \
@@ -94,11 +108,12 @@ package: build ## write Debian packages for amd64 and arm64 into bin
 	  DROVER=$(BIN)/drover bash dist/package.sh $(BIN)/linux-$$arch/drover $$arch $(BIN) || exit 1; \
 	done
 
-drills: deps build $(BIN)/hello ## inject each kind of failure ten times and count what is lost (DRILL=upgrade)
+drills: deps-postgres build $(BIN)/hello ## inject each kind of failure ten times and count what is lost (DRILL=postgres)
 	@$(GO) build -o $(BIN)/drills ./e2e/drills
 	@$(BIN)/drills --drover $(BIN)/drover --hello $(BIN)/hello $(DRILL)
 	$(if $(DRILL),,$(MAKE) test-manual RUN=Procedures)
 	$(if $(DRILL),,$(GO) test -count=1 ./agent/agenttest -run TestConcurrentBootstrapCreatesOneCA -foundings 50)
+	$(if $(DRILL),,$(GO) test -count=1 -timeout 30m ./volumes/pool -run TestStalls -stalls)
 	$(if $(DRILL),,GOARCH=arm64 $(GO) build -o /dev/null ./cmd/drover) # make package needs it; too slow for make check
 
 soak: deps build ## run random operations and faults on four real nodes, and check invariants (SEED=1 ROUNDS=15)
@@ -108,10 +123,17 @@ soak: deps build ## run random operations and faults on four real nodes, and che
 bench-binary: build
 	@$(GO) build -o $(BIN)/bench ./e2e/bench
 
-bench: deps bench-binary $(BIN)/hello ## benchmark one agent, the pod network and ingress (BENCH="--runs 1"; bin/bench --help)
+bench: deps-postgres bench-binary $(BIN)/hello ## benchmark one agent, the pod network, ingress, autoscaling and storage (BENCH="--runs 1"; bin/bench --help)
 	@WITH_NGINX=1 bash dist/deps.sh
 	@missed=0; $(BIN)/bench agent $(BENCH) || missed=1; $(BIN)/bench network $(NETWORK) || missed=1; \
-	  $(BIN)/bench ingress $(INGRESS) || missed=1; exit $$missed
+	  $(BIN)/bench ingress $(INGRESS) || missed=1; $(BIN)/bench scaling $(SCALING) || missed=1; \
+	  $(BIN)/bench storage $(STORAGE) || missed=1; exit $$missed
+
+bench-storage: deps-postgres bench-binary ## measure PostgreSQL on a pool volume: throughput, a move and a failover (STORAGE="--only move --runs 1")
+	@$(BIN)/bench storage $(STORAGE)
+
+bench-scaling: deps bench-binary $(BIN)/hello ## measure a load step, waking from zero and usage collection (SCALING="--only wake --runs 1")
+	@$(BIN)/bench scaling $(SCALING)
 
 bench-ingress: bench-binary ## compare ingress with nginx (INGRESS="--runs 1")
 	@WITH_NGINX=1 bash dist/deps.sh

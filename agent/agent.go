@@ -18,13 +18,17 @@ import (
 
 	"github.com/drover-io/drover/agent/alerts"
 	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/agent/internal/consulports"
 	"github.com/drover-io/drover/agent/metrics"
 	"github.com/drover-io/drover/agent/node"
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/agent/server"
+	"github.com/drover-io/drover/api/consul"
 	"github.com/drover-io/drover/api/nomad"
 	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/csi"
 	"github.com/drover-io/drover/internal/panics"
+	"github.com/drover-io/drover/network/proxy"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/trust"
 )
@@ -37,6 +41,10 @@ type Options struct {
 	Exit    func(code int) // terminates the process when continuing would do harm; nil means os.Exit
 	// Drivers replaces the task drivers in simulations. nil means containerd and exec, where the host supports them.
 	Drivers map[string]runtime.Driver
+	// Proxy is the ingress of a node whose drivers are replaced. The caller serves it. Optional.
+	Proxy *proxy.Proxy
+	// CSIHost replaces the sockets and mounts of CSI plugins in simulations.
+	CSIHost csi.Host
 	// BootID replaces the kernel's boot ID in simulations.
 	BootID string
 	// Writable replaces the free disk space check in simulations.
@@ -85,6 +93,9 @@ type Agent struct {
 	api     *apiserver.Server
 	server  *server.Server // nil without the server role
 	client  *node.Client   // nil without the client role
+
+	catalog      *consul.Server
+	catalogPorts *consulports.Ports
 
 	leaving sync.Mutex    // held while leaving the cluster, and never released after leaving
 	left    chan struct{} // closed once the agent has left
@@ -135,6 +146,9 @@ func prepare(cfg config.Config, opts Options) (*Agent, error) {
 	}
 	a := &Agent{cfg: cfg, initialCfg: cfg, opts: opts, log: opts.Logger, network: opts.Network,
 		metrics: metrics.New(opts.Version), left: make(chan struct{}), peerTLS: newPeerTLS(nil)}
+	if cfg.Telemetry.NomadMetrics {
+		a.metrics.AddNomadNames()
+	}
 	a.reloads = a.metrics.Counter("drover_config_reloads_total", reloadApplied, reloadRefused)
 	a.panics = panics.NewRecorder(a.log.Error, panics.API, "peer", "gossip")
 	a.metrics.Totals("drover_panics_total", a.panics.Counts)
@@ -168,6 +182,7 @@ func (a *Agent) open(ctx context.Context) error {
 	if err := a.openGossip(); err != nil {
 		return err
 	}
+	a.openCatalog()
 	if a.cfg.Server.Enabled {
 		if a.server, err = server.Open(a.serverConfig()); err != nil {
 			return err
@@ -214,9 +229,10 @@ func (a *Agent) nodeConfig() node.Config {
 		Config: a.cfg, NodeID: id.NodeID, BootID: id.BootID, Version: a.opts.Version,
 		PeerAddr: a.addrs.peer, HTTPAddr: a.addrs.http, HostIP: a.addrs.hostIP,
 		Dial: a.network.Dial, Secured: a.Secured,
-		Index: id.Index, Generation: id.Generation, Epoch: id.Epoch, Simulated: a.opts.Drivers,
+		Index: id.Index, Generation: id.Generation, Epoch: id.Epoch, Simulated: a.opts.Drivers, Proxy: a.opts.Proxy,
 		Servers: a.serverAddrs, PollServers: a.pollAddrs, Members: a.Members, Agent: a.self, Peers: a.peers,
 		Metrics: a.metrics, Logger: a.log, ConfineTemplates: a.opts.ConfineTemplates, Removed: a.checkRemoved,
+		CSIHost: a.opts.CSIHost, Catalog: a.catalogPorts,
 	}
 }
 
@@ -305,8 +321,11 @@ func ignoreClosed(err error) error {
 // after it returns.
 func (a *Agent) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
+	a.catalogPorts.Reconcile(ctx)
+	g.Go(func() error { return a.catalogPorts.Run(ctx) })
+	g.Go(func() error { return a.catalog.Run(ctx) })
 	g.Go(func() error { return a.api.ServePeer(ctx, a.peer.httpListener()) })
-	g.Go(func() error { return a.api.ServeUser(ctx, a.http) })
+	g.Go(func() error { return a.api.ServeUserAndUIVia(ctx, nomad.Listener(a.http), nomad.SharedLayer) })
 	if a.local != nil {
 		g.Go(func() error { return a.api.ServeLocal(ctx, a.local) })
 	}
@@ -327,6 +346,9 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 	if a.client != nil {
 		g.Go(func() error { return a.client.Run(ctx) })
+		if l := a.client.TaskListener(); l != nil {
+			g.Go(func() error { return a.api.ServeTasks(ctx, l, nomad.Layer) })
+		}
 	}
 	err := g.Wait()
 	if errors.Is(err, context.Canceled) || errors.Is(err, errLeft) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/drover-io/drover/agent/alerts"
 	"github.com/drover-io/drover/agent/internal/jobcheck"
+	"github.com/drover-io/drover/agent/internal/prereq"
 	"github.com/drover-io/drover/agent/node"
 	"github.com/drover-io/drover/api"
 	apiserver "github.com/drover-io/drover/api/server"
@@ -28,7 +29,8 @@ var (
 // backend returns the API server's dependencies. Those of roles that this agent does not have are nil.
 func (a *Agent) backend() apiserver.Backend {
 	b := apiserver.Backend{
-		Cluster: a, Jobs: apiserver.JobsFunc(parseJob), ParseFile: parseFile,
+		Cluster: a, Jobs: apiserver.JobsFunc(parseJob), ParseFile: parseFile, ConvertCompose: convertCompose,
+		ParsePolicy: parsePolicy, FormatPolicy: jobspecs.PolicyText,
 		Ping: a.ping, Dial: a.dialPeer, Now: a.clusterNow,
 		Metrics: a.metrics.Registry, Tools: a, Logger: a.log.Named("http"), Limits: a.apiLimits(),
 		NoPrometheus: !a.cfg.Telemetry.PrometheusMetrics, UI: a.uiHandler(), UILabel: a.uiLabel,
@@ -50,13 +52,28 @@ func (a *Agent) backend() apiserver.Backend {
 		b.CheckJob, b.RaisesLevel = jobcheck.CheckResolved, true
 		b.CheckQuorum, b.Responds = s.CheckQuorum, s.Responds
 		b.Seal, b.Unseal = trust.Seal, trust.Open
-		b.Decider = s.Decider()
+		b.Issuer = a.cfg.Server.OIDCIssuer
+		b.Decider, b.ScalingLoad = s.Decider(), s.ScalingLoad
+		b.Decider.Prerequisites = prereq.Check
+		schedulerWarnings := b.Decider.Warnings
+		b.Decider.Warnings = func(snap *state.Snapshot, job *state.Job) []string {
+			return append(schedulerWarnings(snap, job), prereq.CatalogWarnings(snap, job)...)
+		}
+		b.Catalog = s.Catalog
+		b.Wake, b.RenewSingletons = s.Wake, s.RenewSingletons
+		b.CSISnapshots = s.CSISnapshots()
+		b.SyncPool = s.SyncPool
+		b.Advice = s.Advice
 		b.ExplainName = explainName
 		b.Meets = stickyBackend
 	}
 	if a.client != nil {
 		b.Owner, b.Inside, b.Images = a.client, a.client, a.client.Images()
-		b.Volumes = a.client.Volumes()
+		b.Volumes, b.Load = a.client.Volumes(), a.client.Load
+		b.CallCSI = a.client.CallCSI
+		b.NodeLevel = a.client.ClusterLevel
+		b.SendPoolDelta = a.client.SendPoolDelta
+		b.VolumeData = a.client.VolumeData()
 		resolver.Drivers = a.client.Drivers()
 	}
 	b.ResolveImages = resolver.Resolve
@@ -127,6 +144,19 @@ func parseJob(data []byte) (*state.Job, []string, error) {
 	return job, append(warnings, checkWarnings...), nil
 }
 
+// parsePolicy parses the text of an ACL policy.
+func parsePolicy(rules string) (*state.ACLPolicy, error) {
+	var capabilities []string
+	for _, c := range api.NamespaceCapabilities() {
+		capabilities = append(capabilities, string(c))
+	}
+	policy, diags := jobspecs.ParsePolicy(jobspecs.Source{Name: "rules", Data: []byte(rules)}, capabilities)
+	if diags.HasErrors() {
+		return nil, diags
+	}
+	return policy, nil
+}
+
 func (a *Agent) ping() api.PingResponse {
 	return api.PingResponse{NodeID: a.self.id.NodeID, ClusterID: a.self.ClusterID(), Boot: a.self.Boot(),
 		Server: a.server != nil, Date: a.opts.Clock().UnixNano()}
@@ -179,6 +209,9 @@ func (a *Agent) Health() api.AgentHealth {
 	if role, problem := cmp.Or(h.Client, h.Server), a.certificateProblem(); problem != "" && role.Message == "ok" {
 		role.Message = "ok, but " + problem
 	}
+	if role, problem := cmp.Or(h.Client, h.Server), a.catalogPorts.Fault(); problem != "" && role.Message == "ok" {
+		role.Message = "ok, but the Consul catalog is not fully available: " + problem
+	}
 	if a.Removed() {
 		*cmp.Or(h.Client, h.Server) = api.RoleHealth{Message: "this node was removed from its cluster"}
 	}
@@ -216,7 +249,7 @@ func memberView(m gossip.Member, leader string) api.Member {
 		ID: m.Tags.ID, Name: m.Tags.Name, Addr: host, Port: port, Status: status, Server: m.Tags.Server,
 		Leader: m.Tags.ID == leader, Datacenter: m.Tags.Datacenter, Region: m.Tags.Region, ClusterID: m.Tags.ClusterID,
 		Version: m.Tags.Version, PeerAddr: m.Tags.PeerAddr, HTTPAddr: m.Tags.HTTPAddr, Level: m.Tags.Level,
-		Full: m.Tags.Full,
+		Full: m.Tags.Full, ACME: m.Tags.ACME,
 	}
 }
 

@@ -179,7 +179,7 @@ func (j *joiner) enroll(ctx context.Context, addr string) error {
 	}
 	got, err := c.Enrol(ctx, &api.EnrolRequest{
 		Invitation: j.invitation.ID, Secret: j.invitation.Secret, NodeID: j.m.NodeID, Name: j.a.cfg.Name,
-		PublicKey: public, Role: j.membership.Role, ClusterID: j.a.self.ClusterID(), Pool: j.a.requestedPool(),
+		PublicKey: public, Role: j.membership.role(), ClusterID: j.a.self.ClusterID(), Pool: j.a.requestedPool(),
 	})
 	if err != nil {
 		return classifyJoinError(err)

@@ -62,6 +62,9 @@ func (a *Agent) openGossip() error {
 		PeerAddr: a.addrs.peer, HTTPAddr: a.addrs.http, Level: state.MaxLevel, Expect: a.cfg.Server.BootstrapExpect,
 		Bootstrapped: a.cfg.Server.Enabled && a.self.dir.hasLog(), // conservative; corrected once the log is open
 	}
+	if a.cfg.Server.Enabled {
+		cfg.Tags.ACME = a.cfg.ACMEDigest()
+	}
 	g, err := gossip.Open(cfg)
 	if err != nil {
 		return a.cfg.ExplainBind("serf", fmt.Errorf("open gossip: %w", err))
@@ -108,6 +111,7 @@ func (m *members) run(ctx context.Context) error {
 			m.handleChange()
 		case <-diskCheck.C:
 			m.advertiseDiskFull()
+			m.advertiseACME()
 		case <-retry.C:
 			joined, err := m.join(ctx)
 			if err != nil {
@@ -288,6 +292,18 @@ func (m *members) advertiseDiskFull() {
 	}
 	if err != nil {
 		m.log.Warn("cannot advertise this node's disk status", "error", err)
+	}
+}
+
+// advertiseACME advertises a digest of this server's ACME settings, so that servers with different ones are reported.
+func (m *members) advertiseACME() {
+	t, digest := m.gossip.Tags(), m.a.Config().ACMEDigest()
+	if !t.Server || t.ACME == digest {
+		return
+	}
+	t.ACME = digest
+	if err := m.gossip.UpdateTags(t); err != nil {
+		m.log.Warn("cannot advertise this server's ACME settings", "error", err)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/jobspecs/apart"
+	"github.com/drover-io/drover/runtime/containerd"
 	"github.com/drover-io/drover/state"
 )
 
@@ -33,4 +34,25 @@ func parseFile(ctx context.Context, source, variables string) (*state.Job, []api
 			Message: d.Message, Detail: d.Detail})
 	}
 	return result.Job, notes, nil
+}
+
+// convertCompose converts a Compose file submitted through the API.
+func convertCompose(ctx context.Context, req *api.JobConvertRequest) (*api.JobConvertResponse, error) {
+	c, err := apart.Convert(ctx,
+		apart.ComposeRequest{Source: req.Compose, Name: req.Name, DefaultCaps: containerd.DefaultCaps()})
+	if errors.Is(err, apart.ErrTooMuch) {
+		return nil, api.NewError(api.CodeInvalid, "simplify the file, or convert it with `drover convert`",
+			"the agent cannot convert the Compose file: %v", err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if c.Result == nil {
+		return nil, api.NewError(api.CodeInvalid, "", "%s", c.Problem)
+	}
+	out := &api.JobConvertResponse{JobHCL: string(c.Result.Job), AgentConfig: string(c.Result.Agent)}
+	for _, n := range c.Result.Notes {
+		out.Notes = append(out.Notes, api.ConversionNote{At: n.At, Text: n.Text, Commands: n.Run})
+	}
+	return out, nil
 }

@@ -17,6 +17,8 @@ type Membership struct {
 	Token   string   // invitation token; "" creates a new cluster
 	Servers []string // addresses of servers to join, with an optional peer port
 	Role    string   // requested role: state.RoleAny, RoleServer or RoleWorker
+	// ServerOnly makes the agent join as a server, and run no tasks. An agent that is already a worker ignores it.
+	ServerOnly bool
 	// Restore is a snapshot file from which this agent restores a cluster that has lost all its servers.
 	Restore      string
 	RecoveryCode string // decrypts Restore; "" means the code that this agent stored as a server
@@ -29,6 +31,14 @@ type Membership struct {
 	// ClockOffset, if not nil, is called with how far this node's clock is ahead of a server's, before the invitation
 	// is used.
 	ClockOffset func(server string, offset time.Duration)
+}
+
+// role returns the role to request.
+func (m *Membership) role() string {
+	if m.ServerOnly && m.Role == state.RoleAny {
+		return state.RoleServer
+	}
+	return m.Role
 }
 
 // openTrust loads or obtains the agent's keys and derives its roles from them.
@@ -68,7 +78,10 @@ func (a *Agent) applyRoles(m *trust.Member, membership *Membership) error {
 		}
 		return nil
 	}
-	a.cfg.Server.Enabled, a.cfg.Client.Enabled = m.Server, true
+	a.cfg.Server.Enabled, a.cfg.Client.Enabled = m.Server, !m.Server || !membership.ServerOnly
+	if membership.ServerOnly && !m.Server {
+		a.log.Warn("ignoring client { enabled = false }, because this node joined its cluster as a worker")
+	}
 	if a.cfg.Server.BootstrapExpect == 0 && m.Authority != nil && a.neverHadPeers() {
 		a.cfg.Server.BootstrapExpect = 1
 	}

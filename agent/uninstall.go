@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/drover-io/drover/internal/mountsafe"
 	"github.com/hashicorp/go-hclog"
 	"github.com/moby/sys/mountinfo"
 
@@ -114,12 +115,12 @@ func emptyDataDir(path string) error {
 	last := []string{datadir.NodeIDFile, datadir.VersionFile, datadir.LockFile}
 	for _, name := range names {
 		if !slices.Contains(last, name) {
-			err = errors.Join(err, os.RemoveAll(filepath.Join(path, name)))
+			err = errors.Join(err, mountsafe.RemoveAll(filepath.Join(path, name)))
 		}
 	}
 	for _, name := range last {
 		if err == nil {
-			err = os.RemoveAll(filepath.Join(path, name))
+			err = mountsafe.RemoveAll(filepath.Join(path, name))
 		}
 	}
 	return err

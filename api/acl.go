@@ -28,6 +28,8 @@ type ACLTokenView struct {
 	ModifyIndex    uint64
 	// RenewalPeriod is the lifetime that each renewal grants; 0 for a token that cannot be renewed.
 	RenewalPeriod time.Duration `json:",omitempty"`
+	Global        bool          `json:",omitempty"` // as in ACLTokenRequest
+	StoredSecret  string        `json:",omitempty"` // set with ?secret, for a token that was created with StoreSecret
 }
 
 // ACLTokenRequest creates a token or updates its permissions.
@@ -37,9 +39,13 @@ type ACLTokenRequest struct {
 	Policies      []string
 	Roles         []string
 	ExpirationTTL time.Duration // 0 if the token never expires
+
+	Global bool `json:",omitempty"` // has no effect; stored for Nomad's clients
+	// StoreSecret stores the secret in encrypted form, so that callers who can create tokens can read it again.
+	StoreSecret bool `json:",omitempty"`
 }
 
-// NewACLToken is a newly created token. Its secret cannot be retrieved again.
+// NewACLToken is a newly created token. Its secret cannot be retrieved again, unless it is stored.
 type NewACLToken struct {
 	ACLTokenView
 	SecretID string
@@ -64,13 +70,14 @@ func aclRoutes() []Route {
 		{
 			Name: "acl.policy.read", Method: get, Path: "/v1/acl/policy/{id}",
 			Capability: CapACLRead, Where: AtLeader, Stale: true,
-			Response: reflect.TypeFor[ACLPolicyView](), Doc: "read a policy",
+			Query: []string{"rules"}, Response: reflect.TypeFor[ACLPolicyView](),
+			Doc: "read a policy; ?rules adds it as a policy file",
 		},
 		{
 			Name: "acl.policy.put", Method: put, Path: "/v1/acl/policy/{id}",
 			Capability: CapACLWrite, Where: AtLeader, Write: true, Retry: true,
 			Request: reflect.TypeFor[state.ACLPolicy](), Response: reflect.TypeFor[WriteResponse](),
-			Doc: "create or replace a policy",
+			Doc: "create or replace a policy, from its fields or from the policy file in Rules",
 		},
 		{
 			Name: "acl.policy.delete", Method: del, Path: "/v1/acl/policy/{id}",
@@ -119,6 +126,7 @@ func aclTokenRoutes() []Route {
 		{
 			Name: "acl.token.read", Method: get, Path: "/v1/acl/token/{id}",
 			Capability: CapACLRead, Where: AtLeader, Stale: true,
+			Query:    []string{"secret"},
 			Response: reflect.TypeFor[ACLTokenView](), Doc: "read a token by its accessor ID",
 		},
 		{
@@ -220,4 +228,52 @@ func ScopedPolicy(policy, namespace string) string { return policy + "@" + names
 func PolicyScope(name string) string {
 	_, namespace, _ := strings.Cut(name, "@")
 	return namespace
+}
+
+// OneTimeRequest exchanges a token of type state.TokenOneTime.
+type OneTimeRequest struct {
+	OneTimeSecretID string
+}
+
+// LoginLink has the parts of a link that logs its creator in to the web UI.
+type LoginLink struct {
+	OneTimeSecretID string
+	ExpirationTime  time.Time
+	// PublicURL is the address of the servers under a host name that has an ACME certificate; "" if there is none.
+	PublicURL string `json:",omitempty"`
+	// WorkerID is set if the caller is root on a worker. The session is then limited to that node.
+	WorkerID string `json:",omitempty"`
+}
+
+func oneTimeRoutes() []Route {
+	return []Route{{
+		Name: "acl.token.link", Method: put, Path: "/v1/acl/token/onetime",
+		Capability: CapStatus, Where: AtLeader, Write: true, Concurrency: 32, Response: reflect.TypeFor[LoginLink](),
+		Doc: "create a one-time token that logs the caller in to the web UI; requires a token or root",
+	}, {
+		Name: "acl.token.exchange", Method: put, Path: "/v1/acl/token/onetime/exchange",
+		Capability: CapStatus, Where: AtLeader, Write: true,
+		Request: reflect.TypeFor[OneTimeRequest](), Response: reflect.TypeFor[NewACLToken](),
+		Doc: "exchange a one-time token for a session token",
+	}, {
+		Name: "ui.logout", Method: del, Path: "/v1/ui/session",
+		Capability: CapStatus, Where: AtLeader, Write: true, Retry: true, Response: reflect.TypeFor[WriteResponse](),
+		Doc: "delete the caller's token if it is a session token",
+	}}
+}
+
+// CreateLoginLink creates a one-time token that logs the caller in to the web UI.
+func (c *Client) CreateLoginLink(ctx context.Context) (*LoginLink, error) {
+	return writeInto[LoginLink](ctx, c, "acl.token.link", "", WriteOptions{}, nil, nil)
+}
+
+// ExchangeACLToken exchanges a one-time token for a session token.
+func (c *Client) ExchangeACLToken(ctx context.Context, secret string) (*NewACLToken, error) {
+	return writeInto[NewACLToken](ctx, c, "acl.token.exchange", "", WriteOptions{}, nil,
+		OneTimeRequest{OneTimeSecretID: secret})
+}
+
+// EndSession deletes the client's token if it is a session token.
+func (c *Client) EndSession(ctx context.Context, w WriteOptions) (*WriteResponse, error) {
+	return writeInto[WriteResponse](ctx, c, "ui.logout", "", w, nil, nil)
 }

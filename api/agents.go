@@ -101,6 +101,7 @@ type Member struct {
 	HTTPAddr   string
 	Level      int
 	Full       string `json:",omitempty"` // the agent's data directory, set while its disk is nearly full
+	ACME       string `json:",omitempty"` // digest of a server's ACME settings; empty if it has none
 }
 
 // MembersResponse lists the agents known through gossip.

@@ -90,6 +90,9 @@ type AllocListItem struct {
 	NotReady       string   `json:",omitempty"` // the reason why it is not ready
 	Healthy        bool     // it has been ready for min_healthy_time
 	StaleVariables []string `json:",omitempty"` // paths of variables whose new value it has not applied yet
+
+	Resizing    bool   `json:",omitempty"` // its node has yet to apply new amounts of CPU or memory
+	ResizeError string `json:",omitempty"` // why the node cannot apply them
 }
 
 // AllocView is an allocation with its version of the job.

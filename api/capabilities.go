@@ -20,6 +20,13 @@ const (
 	CapVariables      Capability = "variables"  // access depends on the path of each variable
 	// CapAllocNodeExec is needed in addition to CapAllocExec for a raw_exec task.
 	CapAllocNodeExec Capability = "alloc-node-exec"
+
+	CapCSIRegisterPlugin Capability = "csi-register-plugin" // submit a job with a csi_plugin block
+	CapCSIMountVolume    Capability = "csi-mount-volume"    // submit a job that mounts a CSI volume
+	// Nomad's names for CapVolumeRead and CapVolumeWrite in one namespace. They apply to volumes of all types.
+	CapCSIListVolume  Capability = "csi-list-volume"
+	CapCSIReadVolume  Capability = "csi-read-volume"
+	CapCSIWriteVolume Capability = "csi-write-volume"
 )
 
 // Cluster-wide capabilities of users.
@@ -51,7 +58,8 @@ const (
 // controlled by separate rules.
 func NamespaceCapabilities() []Capability {
 	return []Capability{CapListJobs, CapParseJob, CapReadJob, CapSubmitJob, CapScaleJob, CapDispatchJob,
-		CapAllocLifecycle, CapReadLogs, CapReadFS, CapAllocExec, CapAllocNodeExec}
+		CapAllocLifecycle, CapReadLogs, CapReadFS, CapAllocExec, CapAllocNodeExec,
+		CapCSIListVolume, CapCSIReadVolume, CapCSIWriteVolume, CapCSIMountVolume, CapCSIRegisterPlugin}
 }
 
 // InNamespaces reports whether c is granted per namespace.

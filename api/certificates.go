@@ -7,15 +7,17 @@ import (
 
 // Certificate is the ACME certificate status of a host name. Times are nanoseconds since the Unix epoch.
 type Certificate struct {
-	Host      string
-	Namespace string
-	Service   string // the service that uses it; empty if unused or for the API
-	Status    string // a Certificate constant
-	Issuer    string
-	Serial    string
-	NotAfter  int64  // 0 until a certificate is issued
-	NextOrder int64  // 0 if an order is due now or none is planned
-	Problem   string // why the last order failed
+	Host       string
+	Namespace  string
+	Service    string // the service that uses it; empty if unused or for the API
+	Status     string // a Certificate constant
+	Issuer     string
+	Serial     string
+	NotAfter   int64  // 0 until a certificate is issued
+	NextOrder  int64  // 0 if an order is due now or none is planned
+	Problem    string // why the last order failed, or why the certificate is skipped
+	Waiting    string `json:",omitempty"` // the rate limit that postpones the next order until NextOrder
+	AlsoCovers string `json:",omitempty"` // the domain of a wildcard, if the certificate is for that name too
 }
 
 // Values of Certificate.Status.
@@ -24,6 +26,8 @@ const (
 	CertificateValid    = "valid"
 	CertificateFailed   = "failed" // the last order failed; an earlier certificate may still be valid
 	CertificateUnused   = "unused"
+	CertificateWaiting  = "waiting" // an order is due, but a rate limit postpones it
+	CertificateSkipped  = "skipped" // a wildcard that the cluster does not order
 )
 
 // CertificatesRequest requests the certificates that a node's ingress proxy serves.

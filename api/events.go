@@ -87,6 +87,7 @@ type EventItem struct {
 	Key       string // ID or name of the object
 	Namespace string `json:",omitempty"`
 	Text      string // describes the object's new state
+	Summary   string `json:",omitempty"` // a short sentence that says what happened
 	Bad       bool   `json:",omitempty"` // something failed, was lost or cannot be placed
 }
 

@@ -16,6 +16,12 @@ type IngressTest struct {
 	Route       *state.IngressRoute         `json:",omitempty"` // nil if no route matches
 	Allocations []state.ServiceRegistration // the backends that could receive the request
 	Why         string                      `json:",omitempty"` // why no backend would receive it
+
+	EntryPoint string `json:",omitempty"` // the configured entry point that handles the request
+	Restricted bool   `json:",omitempty"` // it accepts only some clients or node addresses, and the test names none
+	Redirect   string `json:",omitempty"` // the entry point to which it redirects the request
+
+	Conditions []string `json:",omitempty"` // what the route's middlewares also require of the request
 }
 
 // IngressAddress is a floating IP, which nodes configure as ingress.address.
@@ -27,10 +33,11 @@ type IngressAddress struct {
 
 // IngressQuestion describes a hypothetical external request for TestIngress.
 type IngressQuestion struct {
-	URL     string   // the scheme defaults to http
+	URL     string   // the scheme is http (the default), https, tcp or udp
 	Method  string   // defaults to GET
 	Headers []string // "Name: value"
 	Client  string   // the client's IP address; empty if unknown
+	Local   string   // the node's IP address at which the request arrives; empty if unknown
 }
 
 // IngressLogsRequest selects the access log lines to read.
@@ -42,6 +49,30 @@ type IngressLogsRequest struct {
 	Follow    bool   // keep streaming new lines
 }
 
+// TraefikConfigListItem names the definitions of a stored Traefik configuration.
+type TraefikConfigListItem struct {
+	Name        string
+	Files       []string
+	Middlewares []string // for HTTP and TCP
+	TLSOptions  []string
+	ModifyIndex uint64
+}
+
+// TraefikConfigRequest is a Traefik dynamic configuration to store.
+type TraefikConfigRequest struct {
+	Files    map[string]string // the text of each file, by a path that ends in .yml, .yaml or .toml
+	Includes map[string]string `json:",omitempty"` // the text of the files that those refer to, by the path as written
+	Force    bool              `json:",omitempty"` // store it even if that closes routes
+}
+
+// TraefikConfigResponse is the result of storing or deleting a Traefik configuration.
+type TraefikConfigResponse struct {
+	WriteResponse
+	Config   *TraefikConfigListItem `json:",omitempty"` // nil after a deletion
+	Warnings []string               `json:",omitempty"` // the parts that are not used or are invalid
+	Closed   []string               `json:",omitempty"` // the routes that now reject all requests
+}
+
 func ingressRoutes() []Route {
 	return []Route{
 		{
@@ -49,6 +80,46 @@ func ingressRoutes() []Route {
 			Capability: CapReadJob, Scope: ScopeFilter, Where: AtLeader, Stale: true, List: true,
 			Response: reflect.TypeFor[[]IngressAddress](),
 			Doc:      "list floating IPs and the nodes that hold them",
+		},
+		{
+			Name: "ingress.config.list", Method: get, Path: "/v1/ingress/configs",
+			Capability: CapOperatorRead, Where: AtLeader, Stale: true, List: true,
+			Response: reflect.TypeFor[[]TraefikConfigListItem](),
+			Doc:      "list the stored Traefik configurations with the names that they define",
+		},
+		{
+			Name: "ingress.config.read", Method: get, Path: "/v1/ingress/config/{id}",
+			Capability: CapOperatorWrite, Where: AtLeader, Stale: true,
+			Response: reflect.TypeFor[state.TraefikConfig](),
+			Doc:      "read a stored Traefik configuration, including its password hashes and keys",
+		},
+		{
+			Name: "ingress.config.put", Method: put, Path: "/v1/ingress/config/{id}",
+			Capability: CapOperatorWrite, Where: AtLeader, Write: true, Retry: true, MaxBody: 4 << 20,
+			Request: reflect.TypeFor[TraefikConfigRequest](), Response: reflect.TypeFor[TraefikConfigResponse](),
+			Doc: "create or replace a Traefik dynamic configuration, whose middlewares and TLS options routes can use",
+		},
+		{
+			Name: "ingress.config.delete", Method: del, Path: "/v1/ingress/config/{id}",
+			Capability: CapOperatorWrite, Where: AtLeader, Write: true, Retry: true, Query: []string{"force"},
+			Response: reflect.TypeFor[TraefikConfigResponse](),
+			Doc:      "delete a stored Traefik configuration; ?force is required if that closes routes",
+		},
+		{
+			Name: "ingress.entrypoint.list", Method: get, Path: "/v1/ingress/entrypoints",
+			Capability: CapOperatorRead, Where: AtLeader, Stale: true, List: true,
+			Response: reflect.TypeFor[[]state.EntryPoint](), Doc: "list the entry points of the ingress",
+		},
+		{
+			Name: "ingress.entrypoint.set", Method: put, Path: "/v1/ingress/entrypoints",
+			Capability: CapOperatorWrite, Where: AtLeader, Write: true, Retry: true,
+			Request: reflect.TypeFor[state.EntryPoint](), Response: reflect.TypeFor[WriteResponse](),
+			Doc: "add or replace an entry point",
+		},
+		{
+			Name: "ingress.entrypoint.delete", Method: del, Path: "/v1/ingress/entrypoints/{id}",
+			Capability: CapOperatorWrite, Where: AtLeader, Write: true, Retry: true,
+			Response: reflect.TypeFor[WriteResponse](), Doc: "delete an entry point",
 		},
 		{
 			Name: "ingress.list", Method: get, Path: "/v1/ingress",
@@ -65,9 +136,25 @@ func ingressRoutes() []Route {
 			Doc:   "stream a node's ingress access log as newline-delimited JSON",
 		},
 		{
+			Name: "ingress.prefix.list", Method: get, Path: "/v1/ingress/prefixes",
+			Capability: CapOperatorRead, Where: AtLeader, Stale: true, List: true,
+			Response: reflect.TypeFor[[]state.TagPrefix](), Doc: "list the tag prefixes of the ingress",
+		},
+		{
+			Name: "ingress.prefix.set", Method: put, Path: "/v1/ingress/prefixes",
+			Capability: CapOperatorWrite, Where: AtLeader, Write: true, Retry: true,
+			Request: reflect.TypeFor[state.TagPrefix](), Response: reflect.TypeFor[WriteResponse](),
+			Doc: "add or replace a tag prefix",
+		},
+		{
+			Name: "ingress.prefix.delete", Method: del, Path: "/v1/ingress/prefixes/{id}",
+			Capability: CapOperatorWrite, Where: AtLeader, Write: true, Retry: true,
+			Response: reflect.TypeFor[WriteResponse](), Doc: "delete a tag prefix",
+		},
+		{
 			Name: "ingress.test", Method: get, Path: "/v1/ingress/test",
 			Capability: CapReadJob, Scope: ScopeFilter, Where: AtLeader, Stale: true,
-			Query:    []string{"url", "method", "header", "client"},
+			Query:    []string{"url", "method", "header", "client", "local"},
 			Response: reflect.TypeFor[IngressTest](),
 			Doc:      "show the route and backends that would receive a request for ?url, or why none would",
 		},
@@ -84,10 +171,67 @@ func (c *Client) IngressAddresses(ctx context.Context, q QueryOptions) ([]Ingres
 	return readInto[[]IngressAddress](ctx, c, "ingress.addresses", "", q, nil)
 }
 
+// EntryPoints returns one page of the ingress's entry points.
+func (c *Client) EntryPoints(ctx context.Context, q QueryOptions) ([]state.EntryPoint, QueryMeta, error) {
+	return readInto[[]state.EntryPoint](ctx, c, "ingress.entrypoint.list", "", q, nil)
+}
+
+// SetEntryPoint adds or replaces an entry point.
+func (c *Client) SetEntryPoint(ctx context.Context, e state.EntryPoint, w WriteOptions) (*WriteResponse, error) {
+	return writeInto[WriteResponse](ctx, c, "ingress.entrypoint.set", "", w, nil, e)
+}
+
+// DeleteEntryPoint deletes an entry point.
+func (c *Client) DeleteEntryPoint(ctx context.Context, name string, w WriteOptions) (*WriteResponse, error) {
+	return writeInto[WriteResponse](ctx, c, "ingress.entrypoint.delete", name, w, nil, nil)
+}
+
+// TagPrefixes returns one page of the ingress's tag prefixes.
+func (c *Client) TagPrefixes(ctx context.Context, q QueryOptions) ([]state.TagPrefix, QueryMeta, error) {
+	return readInto[[]state.TagPrefix](ctx, c, "ingress.prefix.list", "", q, nil)
+}
+
+// SetTagPrefix adds or replaces a tag prefix.
+func (c *Client) SetTagPrefix(ctx context.Context, p state.TagPrefix, w WriteOptions) (*WriteResponse, error) {
+	return writeInto[WriteResponse](ctx, c, "ingress.prefix.set", "", w, nil, p)
+}
+
+// DeleteTagPrefix deletes a tag prefix.
+func (c *Client) DeleteTagPrefix(ctx context.Context, name string, w WriteOptions) (*WriteResponse, error) {
+	return writeInto[WriteResponse](ctx, c, "ingress.prefix.delete", name, w, nil, nil)
+}
+
+// TraefikConfigs returns one page of stored Traefik configurations.
+func (c *Client) TraefikConfigs(ctx context.Context, q QueryOptions) ([]TraefikConfigListItem, QueryMeta, error) {
+	return readInto[[]TraefikConfigListItem](ctx, c, "ingress.config.list", "", q, nil)
+}
+
+// TraefikConfig reads a stored Traefik configuration.
+func (c *Client) TraefikConfig(ctx context.Context, name string, q QueryOptions) (*state.TraefikConfig, QueryMeta,
+	error) {
+	return readInto[*state.TraefikConfig](ctx, c, "ingress.config.read", name, q, nil)
+}
+
+// PutTraefikConfig creates or replaces a Traefik configuration.
+func (c *Client) PutTraefikConfig(ctx context.Context, name string, req *TraefikConfigRequest,
+	w WriteOptions) (*TraefikConfigResponse, error) {
+	return writeInto[TraefikConfigResponse](ctx, c, "ingress.config.put", name, w, nil, req)
+}
+
+// DeleteTraefikConfig deletes a Traefik configuration. Without force, it fails if that would close routes.
+func (c *Client) DeleteTraefikConfig(ctx context.Context, name string, force bool,
+	w WriteOptions) (*TraefikConfigResponse, error) {
+	q := url.Values{}
+	if force {
+		q.Set("force", "true")
+	}
+	return writeInto[TraefikConfigResponse](ctx, c, "ingress.config.delete", name, w, q, nil)
+}
+
 // TestIngress reports how the ingress proxy would route a request.
 func (c *Client) TestIngress(ctx context.Context, req IngressQuestion, q QueryOptions) (IngressTest, QueryMeta, error) {
 	return readInto[IngressTest](ctx, c, "ingress.test", "", q, url.Values{"url": {req.URL}, "method": {req.Method},
-		"header": req.Headers, "client": {req.Client}})
+		"header": req.Headers, "client": {req.Client}, "local": {req.Local}})
 }
 
 // IngressLogs streams a node's access log. With Follow, the stream stays open until ctx is done. The caller must close

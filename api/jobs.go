@@ -10,13 +10,6 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// ScaleRequest changes the count of a task group.
-type ScaleRequest struct {
-	Count          *int              // allocations, 0 or more
-	Target         map[string]string `json:",omitempty"` // {"Group": name}; optional when the job has one group
-	JobModifyIndex uint64            `json:",omitempty"` // must match the stored job's; 0 disables the check
-}
-
 // RevertRequest reverts a job to an older version.
 type RevertRequest struct {
 	JobID               string  `json:",omitempty"` // if set, must match the path
@@ -63,6 +56,10 @@ type JobRegisterRequest struct {
 	PreserveResources bool `json:",omitempty"` // existing tasks keep their CPU and memory
 
 	Submission *state.Submission `json:",omitempty"` // the job's source, stored with the version
+
+	// Stopped stores the job without starting it, and keeps it until it is started or purged. It is refused for a job
+	// that has been started.
+	Stopped bool `json:",omitempty"`
 }
 
 // JobRegisterResponse is the result of registering a job.
@@ -87,6 +84,8 @@ type JobRegisterResponse struct {
 	// schedule or when it is dispatched.
 	Periodic         bool `json:",omitempty"`
 	ParameterizedJob bool `json:",omitempty"`
+	// Override is set if the request has set the count of a group that is scaled automatically.
+	Override *ScalingOverride `json:",omitempty"`
 }
 
 // JobPlanRequest requests a dry run of a job registration.
@@ -127,6 +126,7 @@ type GroupSummary struct {
 	// Progress is set for batch jobs. It does not count allocations that were replaced.
 	Progress *state.Progress `json:",omitempty"`
 	Ready    int             // running allocations whose checks pass, without canaries
+	Sleeping bool            `json:",omitempty"` // the group is scaled to zero until a request arrives
 }
 
 // JobSummary counts the allocations of a job by task group.
@@ -209,6 +209,18 @@ func jobRoutes() []Route {
 			Doc:      "list the stored versions of a job and their differences, newest first",
 		},
 		{
+			Name: "job.scale-status", Method: get, Path: "/v1/job/{id}/scale",
+			Capability: CapReadJob, Scope: ScopeNamespace, Where: AtLeader, Stale: true, Blocking: true,
+			Response: reflect.TypeFor[JobScaleStatus](),
+			Doc:      "read the counts, scaling policies, load and scaling events of a job's task groups",
+		},
+		{
+			Name: "advice", Method: get, Path: "/v1/advice",
+			Capability: CapReadJob, Scope: ScopeFilter, Where: AtLeader, Stale: true, Concurrency: 4,
+			Query: []string{"job"}, Response: reflect.TypeFor[[]TaskAdvice](),
+			Doc: "recommend CPU and memory for tasks from their usage history; ?job=ID selects one job",
+		},
+		{
 			Name: "job.why", Method: get, Path: "/v1/job/{id}/why",
 			Capability: CapReadJob, Scope: ScopeNamespace, Where: AtLeader, Stale: true, Concurrency: 16,
 			Response: reflect.TypeFor[state.Explanation](),
@@ -249,7 +261,7 @@ func jobWriteRoutes() []Route {
 			Name: "job.scale", Method: put, Path: "/v1/job/{id}/scale",
 			Capability: CapScaleJob, Scope: ScopeNamespace, Where: AtLeader, Write: true, Retry: true,
 			Request: reflect.TypeFor[ScaleRequest](), Response: reflect.TypeFor[JobRegisterResponse](),
-			Doc: "change the count of a task group",
+			Doc: "change the count of a task group, or return it to the autoscaler",
 		},
 		{
 			Name: "job.revert", Method: put, Path: "/v1/job/{id}/revert",
@@ -338,17 +350,6 @@ func (c *Client) FindJob(ctx context.Context, prefix string, q QueryOptions) (Jo
 			"job %q exists in several namespaces: %s", prefix, strings.Join(namespaces, ", "))
 	}
 	return uniqueMatch("job", prefix, meta.NextToken != "", items, func(j JobListItem) string { return j.ID })
-}
-
-// ScaleJob changes the count of a task group; group may be "" when the job has one.
-func (c *Client) ScaleJob(
-	ctx context.Context, id, group string, count int, w WriteOptions,
-) (*JobRegisterResponse, error) {
-	req := ScaleRequest{Count: &count}
-	if group != "" {
-		req.Target = map[string]string{"Group": group}
-	}
-	return writeInto[JobRegisterResponse](ctx, c, "job.scale", id, w, nil, req)
 }
 
 // StartJob starts a stopped job again, as it was registered.

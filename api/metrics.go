@@ -62,3 +62,21 @@ func (c *Client) MetricsOf(ctx context.Context, ref AgentRef, format string) (io
 	}
 	return c.open(ctx, apiCall{route: "metrics", query: ref.query(q)})
 }
+
+// Kinds of metrics.
+//
+// Deprecated: Use the constants of the same names in package api/server.
+const (
+	KindCounter   = "counter"
+	KindGauge     = "gauge"
+	KindHistogram = "histogram"
+)
+
+// Roles that serve a metric.
+//
+// Deprecated: Use the constants of the same names in package api/server.
+const (
+	OnAgent  = "agent"
+	OnServer = "server"
+	OnClient = "client"
+)

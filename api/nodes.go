@@ -73,6 +73,35 @@ type NodeView struct {
 	Allocs    int                  // number of allocations that reserve resources
 }
 
+// NodeMetadata is the metadata of a node, which constraints refer to as ${meta.KEY}.
+type NodeMetadata struct {
+	Meta    map[string]string  // the effective values
+	Dynamic map[string]*string // set through the API; nil hides a static key
+	Static  map[string]string  // from the agent's configuration
+}
+
+// NodeMetadataRequest changes the dynamic metadata of a node. Keys that it omits are unchanged.
+type NodeMetadataRequest struct {
+	Meta map[string]*string // nil removes the key
+}
+
+// nodeMetadataRoutes returns the routes of the metadata that an agent stores for its own node.
+func nodeMetadataRoutes() []Route {
+	return []Route{
+		{
+			Name: "client.metadata.read", Method: get, Path: "/v1/client/metadata",
+			Capability: CapNodeRead, Where: AtAgent,
+			Response: reflect.TypeFor[NodeMetadata](), Doc: "read the static and dynamic metadata of a node",
+		},
+		{
+			Name: "client.metadata.apply", Method: put, Path: "/v1/client/metadata",
+			Capability: CapNodeWrite, Where: AtAgent, Retry: true,
+			Request: reflect.TypeFor[NodeMetadataRequest](), Response: reflect.TypeFor[NodeMetadata](),
+			Doc: "set or remove metadata of a node without restarting its agent",
+		},
+	}
+}
+
 func nodeRoutes() []Route {
 	return []Route{
 		{

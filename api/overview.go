@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"net/url"
 	"reflect"
 
 	"github.com/drover-io/drover/state"
@@ -33,12 +34,29 @@ func roomRoutes() []Route {
 			Request: reflect.TypeFor[state.RoomAsk](), Response: reflect.TypeFor[state.Room](),
 			Doc: "report how many allocations of a given size fit, on which nodes, and which resources limit them",
 		},
+		{
+			Name: "rebalance", Method: get, Path: "/v1/rebalance",
+			Capability: CapReadJob, Scope: ScopeFilter, Where: AtLeader, Concurrency: 2, AnyNamespace: true,
+			Query: []string{"job"}, Response: reflect.TypeFor[state.RebalancePlan](),
+			Doc: "list the allocations that would be better placed on another node; stopping one moves it",
+		},
 	}
 }
 
 // Room reports free capacity: how many allocations of the requested size fit now, and on which nodes.
 func (c *Client) Room(ctx context.Context, req *state.RoomAsk) (*state.Room, error) {
 	return callInto[state.Room](ctx, c, apiCall{route: "room", body: req})
+}
+
+// PlanRebalance lists the allocations that would be better placed on another node. If jobID is not empty, it considers
+// only that job. StopAllocation moves an allocation.
+func (c *Client) PlanRebalance(ctx context.Context, jobID string, q QueryOptions) (*state.RebalancePlan, error) {
+	query := url.Values{}
+	if jobID != "" {
+		query.Set("job", jobID)
+	}
+	out, _, err := readInto[*state.RebalancePlan](ctx, c, "rebalance", "", q, query)
+	return out, err
 }
 
 func topologyRoutes() []Route {

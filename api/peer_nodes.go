@@ -91,6 +91,7 @@ type PollResponse struct {
 	Register          bool          // the node is unknown or down: register again
 	NodeStatus        string        // a state.NodeStatus constant
 	NodeName          string        // as registered
+	Ineligible        bool          `json:",omitempty"` // the node is not eligible for scheduling
 	ToRun             state.Digest  // digest of all allocations to run, which the node's must match
 
 	Run   []RunOrder   `json:",omitempty"` // allocations to start or keep, with rows that the node lacks
@@ -165,6 +166,24 @@ func peerNodeRoutes() []Route {
 			Request: reflect.TypeFor[ReportRequest](), Response: reflect.TypeFor[ReportResponse](),
 			Doc: "store the status of a node's allocations",
 		},
+		{
+			Name: "node-protocol.singletons", Method: put, Path: "/v1/node-protocol/singletons", Peer: PeerSelf,
+			Capability: CapNode, Where: AtLeader, Write: true, Retry: true, Concurrency: 10_000,
+			Request: reflect.TypeFor[SingletonRequest](), Response: reflect.TypeFor[SingletonResponse](),
+			Doc: "renew the leases of a node's singletons",
+		},
+		{
+			Name: "node-protocol.wake", Method: put, Path: "/v1/node-protocol/wake", Peer: PeerSelf,
+			Capability: CapNode, Where: AtLeader, Write: true, Retry: true, Concurrency: 10_000,
+			Request: reflect.TypeFor[WakeRequest](), Response: reflect.TypeFor[WakeResponse](),
+			Doc: "wake the sleeping services for which a node's ingress holds requests",
+		},
+		{
+			Name: "node-protocol.load", Method: put, Path: "/v1/node-protocol/load", Peer: PeerServer,
+			Capability: CapServer, Where: Here,
+			Request: reflect.TypeFor[LoadRequest](), Response: reflect.TypeFor[LoadResponse](),
+			Doc: "read the resource, metric and request counters that the autoscaler needs from a node",
+		},
 	}
 }
 
@@ -176,4 +195,27 @@ func (c *Client) NodeRegister(ctx context.Context, req *RegisterRequest) (*Regis
 // NodeReport reports the status of this node's allocations.
 func (c *Client) NodeReport(ctx context.Context, req *ReportRequest) (*ReportResponse, error) {
 	return writeInto[ReportResponse](ctx, c, "node-protocol.report", "", WriteOptions{}, nil, req)
+}
+
+// SingletonRequest names the singleton allocations for which a node needs a lease.
+type SingletonRequest struct {
+	NodeID    string
+	ClusterID string
+	AllocIDs  []string // at most MaxSingletons
+}
+
+// MaxSingletons limits SingletonRequest.AllocIDs.
+const MaxSingletons = 20_000
+
+// SingletonResponse grants leases, which count from when the node sent its request. See state.LeaseKillAfter.
+type SingletonResponse struct {
+	Granted    []string `json:",omitempty"` // the other allocations are fenced or unknown
+	Generation uint64   `json:",omitempty"` // the restore generation, for fencing tokens
+	// ExtendOnly restricts the grant to leases that are still valid when the response arrives.
+	ExtendOnly bool `json:",omitempty"`
+}
+
+// NodeRenewSingletons renews the leases of a node's singletons with the leader.
+func (c *Client) NodeRenewSingletons(ctx context.Context, req *SingletonRequest) (*SingletonResponse, error) {
+	return writeInto[SingletonResponse](ctx, c, "node-protocol.singletons", "", WriteOptions{}, nil, req)
 }

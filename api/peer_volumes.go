@@ -2,8 +2,13 @@ package api
 
 import (
 	"context"
+	"encoding/json"
 	"io"
+	"net/url"
 	"reflect"
+
+	"github.com/drover-io/drover/state"
+	"time"
 )
 
 // VolumeOrder instructs a node to create, copy or remove a volume's directory.
@@ -37,6 +42,8 @@ type DataTransferRequest struct {
 	Receiver  string // ID of the node that wants to read
 	VolumeDir string `json:",omitempty"`
 	AllocID   string `json:",omitempty"` // owner of the ephemeral disk, if VolumeDir is empty
+
+	PoolVolume string `json:",omitempty"` // ID of a pool volume, instead of the other two
 }
 
 // DataTransferResponse is the leader's decision.
@@ -45,6 +52,71 @@ type DataTransferResponse struct{ Allowed bool }
 // CheckTransfer asks the leader whether a node may read a volume or an ephemeral disk of this node.
 func (c *Client) CheckTransfer(ctx context.Context, req *DataTransferRequest) (*DataTransferResponse, error) {
 	return callInto[DataTransferResponse](ctx, c, apiCall{route: "node-protocol.transfer", body: req})
+}
+
+// Values of VolumeDataRequest.Action.
+const (
+	VolumeListSnapshots   = "list"
+	VolumeCreateSnapshot  = "create"
+	VolumeDeleteSnapshot  = "delete"
+	VolumeRestoreSnapshot = "restore"
+)
+
+// VolumeDataRequest identifies data of a volume on a node. A server sends it on behalf of a user.
+type VolumeDataRequest struct {
+	Key        string
+	Dir        string `json:",omitempty"` // of a created volume; without Dir and PoolID, it is a named volume
+	PoolID     string `json:",omitempty"`
+	Generation uint64 `json:",omitempty"` // the node changes the volume only as the primary of this generation
+
+	Action   string `json:",omitempty"` // not used for archives
+	Snapshot string `json:",omitempty"`
+	KeepAs   string `json:",omitempty"` // name of the snapshot to take before the contents are replaced
+	Force    bool   `json:",omitempty"` // see VolumeExportRequest
+}
+
+func (r *VolumeDataRequest) query() url.Values {
+	data, _ := json.Marshal(r) // cannot fail for strings and numbers
+	return url.Values{"volume": {string(data)}}
+}
+
+// NodeVolumeSnapshots performs an action on the snapshots that an agent has of a volume, and returns those that it
+// lists or creates.
+func (c *Client) NodeVolumeSnapshots(ctx context.Context, req *VolumeDataRequest) (*VolumeSnapshots, error) {
+	return callInto[VolumeSnapshots](ctx, c, apiCall{route: "node-protocol.volume.snapshots", body: req})
+}
+
+// NodeExportVolume streams a volume on an agent as a tar archive. The caller must close the reader.
+func (c *Client) NodeExportVolume(ctx context.Context, req *VolumeDataRequest) (io.ReadCloser, error) {
+	return c.open(ctx, apiCall{route: "node-protocol.volume.export", query: req.query()})
+}
+
+// NodeImportVolume replaces the contents of a volume on an agent.
+func (c *Client) NodeImportVolume(ctx context.Context, req *VolumeDataRequest,
+	archive io.Reader) (*VolumeReplaced, error) {
+	return callInto[VolumeReplaced](ctx, c, apiCall{route: "node-protocol.volume.import", query: req.query(),
+		stream: io.NopCloser(archive), length: -1})
+}
+
+// ShareMountRequest asks for what a node needs to mount a network share for one of its allocations.
+type ShareMountRequest struct {
+	NodeID  string
+	AllocID string
+	Key     string // the volume's key
+}
+
+// ShareMount describes a network share with its credentials, which nodes keep in memory only.
+type ShareMount struct {
+	Waiting    string `json:",omitempty"` // why it cannot be mounted yet; the other fields are then unset
+	Volume     state.NetworkVolume
+	OnlyWriter bool `json:",omitempty"` // no other allocation may write while this one does
+
+	Username, Password, Domain string `json:",omitempty"`
+}
+
+// NodeShareMount reads the description of a network share that an allocation of this node uses.
+func (c *Client) NodeShareMount(ctx context.Context, req *ShareMountRequest) (*ShareMount, error) {
+	return callInto[ShareMount](ctx, c, apiCall{route: "node-protocol.share", body: req})
 }
 
 func peerVolumeRoutes() []Route {
@@ -56,16 +128,49 @@ func peerVolumeRoutes() []Route {
 			Doc: "create, copy or remove a volume's directory on a node, and report the progress",
 		},
 		{
+			Name: "node-protocol.csi.call", Method: put, Path: "/v1/node-protocol/csi/call", Peer: PeerServer,
+			Capability: CapServer, Where: Here, Timeout: csiCallTimeout,
+			Request: reflect.TypeFor[CSICall](), Response: reflect.TypeFor[CSIResult](),
+			Doc: "call the controller service of a CSI plugin that runs on a node",
+		},
+		{
 			Name: "node-protocol.volume.data", Method: get, Path: "/v1/node-protocol/volume/{id}", Peer: PeerReceiver,
 			Capability: CapNode, Where: Here, Stream: true, Concurrency: maxBlobReaders,
 			Media: []string{"application/zstd"},
 			Doc:   "read a directory of a volume as a compressed tar archive",
 		},
 		{
+			Name: "node-protocol.volume.snapshots", Method: put, Path: "/v1/node-protocol/volume-snapshots",
+			Peer: PeerServer, Capability: CapServer, Where: Here, Timeout: snapshotTimeout,
+			Request: reflect.TypeFor[VolumeDataRequest](), Response: reflect.TypeFor[VolumeSnapshots](),
+			Doc: "list, take, delete or restore snapshots of a pool volume on a node",
+		},
+		{
+			Name: "node-protocol.volume.export", Method: get, Path: "/v1/node-protocol/volume-archive",
+			Peer: PeerServer, Capability: CapServer, Where: Here, Stream: true, Concurrency: maxVolumeStreams,
+			Query: []string{"volume"}, Media: []string{"application/x-tar"},
+			Doc: "read a volume or a snapshot on a node as a tar archive",
+		},
+		{
+			Name: "node-protocol.volume.import", Method: put, Path: "/v1/node-protocol/volume-archive",
+			Peer: PeerServer, Capability: CapServer, Where: Here, Stream: true, Concurrency: maxVolumeStreams,
+			Query: []string{"volume"}, MaxBody: maxVolumeArchive, Media: []string{"application/json"},
+			Response: reflect.TypeFor[VolumeReplaced](),
+			Doc:      "replace the contents of a volume on a node with a tar archive",
+		},
+		{
 			Name: "node-protocol.disk", Method: get, Path: "/v1/node-protocol/disk/{id}", Peer: PeerReceiver,
 			Capability: CapNode, Where: Here, Stream: true, Concurrency: maxBlobReaders,
 			Media: []string{"application/zstd"},
 			Doc:   "read the ephemeral disk of a stopped allocation as a compressed tar archive",
+		},
+		poolSyncRoute(),
+		poolDeltaRoute(),
+		{
+			Name: "node-protocol.share", Method: put, Path: "/v1/node-protocol/share", Peer: PeerSelf,
+			Capability: CapNode, Where: AtLeader, Retry: true, Concurrency: 1024,
+			Request: reflect.TypeFor[ShareMountRequest](), Response: reflect.TypeFor[ShareMount](),
+			Doc: "read the source and credentials of a network share that an allocation on the node uses",
 		},
 		{
 			Name: "node-protocol.transfer", Method: put, Path: "/v1/node-protocol/transfer", Peer: PeerSelf,
@@ -89,4 +194,46 @@ func (c *Client) ReadVolume(ctx context.Context, dir string) (io.ReadCloser, err
 // ReadDisk streams the ephemeral disk of a stopped allocation from another agent. The caller must close the reader.
 func (c *Client) ReadDisk(ctx context.Context, alloc string) (io.ReadCloser, error) {
 	return c.open(ctx, apiCall{route: "node-protocol.disk", id: alloc})
+}
+
+// csiCallTimeout exceeds the time that a plugin gets for one call.
+const csiCallTimeout = 150 * time.Second
+
+// CSICall is a gRPC call for a CSI controller plugin.
+type CSICall struct {
+	AllocID  string // the allocation that runs the plugin
+	PluginID string
+	Method   string
+	Request  []byte // encoded protocol buffer
+}
+
+// CSIResult is the outcome of a CSICall.
+type CSIResult struct {
+	Response []byte `json:",omitempty"`
+	Code     int    `json:",omitempty"` // gRPC status code
+	Message  string `json:",omitempty"`
+}
+
+// csiError is a CSIResult that reports a failure.
+type csiError struct{ *CSIResult }
+
+// Error returns the plugin's message.
+func (e csiError) Error() string { return e.Message }
+
+// CSIStatus returns the gRPC status.
+func (e csiError) CSIStatus() (code int, msg string) { return e.Code, e.Message }
+
+// CSITransport returns a csi.Transport to a controller plugin on the agent's node.
+func (c *Client) CSITransport(allocID, pluginID string) func(context.Context, string, []byte) ([]byte, error) {
+	return func(ctx context.Context, method string, request []byte) ([]byte, error) {
+		call := &CSICall{AllocID: allocID, PluginID: pluginID, Method: method, Request: request}
+		result, err := callInto[CSIResult](ctx, c, apiCall{route: "node-protocol.csi.call", body: call})
+		switch {
+		case err != nil:
+			return nil, err
+		case result.Code != 0:
+			return nil, csiError{result}
+		}
+		return result.Response, nil
+	}
 }

@@ -15,7 +15,9 @@ const (
 	ContextJobs      = "jobs"
 	ContextNodePools = "node_pools"
 	ContextNodes     = "nodes"
-	ContextTasks     = "tasks" // fuzzy only
+	ContextPlugins   = "plugins" // prefix only, and not part of ContextAll
+	ContextVolumes   = "volumes" // CSI volumes; prefix only, and not part of ContextAll
+	ContextTasks     = "tasks"   // fuzzy only
 )
 
 // SearchRequest searches by prefix.

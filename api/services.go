@@ -27,6 +27,7 @@ type ServiceListItem struct {
 	Missing     int      // number of allocations that should be ready but are not
 	Jobs        []string // jobs that provide the service
 	AllowFrom   []string `json:",omitempty"` // clients allowed by network.allow_from; empty allows all
+	Sleeping    bool     `json:",omitempty"` // it has no ready allocation, because it is scaled to zero
 }
 
 func serviceRoutes() []Route {

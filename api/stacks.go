@@ -38,6 +38,13 @@ type ApplyResponse struct {
 // resources that earlier jobs use.
 type ApplyPlanResponse struct{ Jobs []JobPlanResponse }
 
+// ApplyCheckResponse lists what the cluster lacks for the jobs of an ApplyRequest.
+type ApplyCheckResponse struct {
+	// Errors has one entry per job: the reason why the cluster would reject the job, or "" if it would accept it.
+	Errors        []string
+	Prerequisites []state.Prerequisite // of the accepted jobs
+}
+
 // StackView is a stack with its jobs.
 type StackView struct {
 	Namespace   string
@@ -80,6 +87,13 @@ func stackRoutes() []Route {
 			Doc: "dry-run an apply: show what it would place and stop",
 		},
 		{
+			Name: "job.apply.check", Method: put, Path: "/v1/jobs/apply/check",
+			Capability: CapSubmitJob, Scope: ScopeObject, Where: AtLeader, Retry: true, AnyNamespace: true,
+			MaxBody: state.MaxAppliedBytes, Concurrency: 4,
+			Request: reflect.TypeFor[ApplyRequest](), Response: reflect.TypeFor[ApplyCheckResponse](),
+			Doc: "list the variables, volumes and settings that a set of jobs needs and the cluster lacks",
+		},
+		{
 			Name: "stack.list", Method: get, Path: "/v1/stacks",
 			Capability: CapListJobs, Scope: ScopeFilter, Where: AtLeader, Stale: true, Blocking: true, List: true,
 			Response: reflect.TypeFor[[]StackListItem](),
@@ -108,6 +122,12 @@ func (c *Client) ApplyJobs(ctx context.Context, req *ApplyRequest, w WriteOption
 // PlanApply shows what ApplyJobs would do.
 func (c *Client) PlanApply(ctx context.Context, req *ApplyRequest) (*ApplyPlanResponse, error) {
 	return callInto[ApplyPlanResponse](ctx, c, apiCall{route: "job.apply.plan", namespace: AllNamespaces, body: req})
+}
+
+// CheckApply reports which jobs of a request the cluster would reject, and what the others need that the cluster lacks.
+func (c *Client) CheckApply(ctx context.Context, req *ApplyRequest) (*ApplyCheckResponse, error) {
+	call := apiCall{route: "job.apply.check", namespace: AllNamespaces, body: req}
+	return callInto[ApplyCheckResponse](ctx, c, call)
 }
 
 // Stacks returns one page of stacks.

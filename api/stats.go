@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/url"
 	"reflect"
+	"strings"
 	"time"
 )
 
@@ -163,7 +164,38 @@ func statsRoutes() []Route {
 			Query: []string{"since"},
 			Doc:   "read the CPU, memory and disk usage of a node; ?since=1h adds its history",
 		},
+		{
+			Name: "nodes.stats", Method: get, Path: "/v1/nodes/stats",
+			Capability: CapNodeRead, Where: AtLeader, Stale: true, Concurrency: 16, Query: []string{"nodes"},
+			Response: reflect.TypeFor[[]NodeStats](),
+			Doc:      "read the CPU, memory and disk usage of up to 100 ?nodes",
+		},
+		{
+			Name: "node-protocol.stats", Method: get, Path: "/v1/node-protocol/stats", Peer: PeerServer,
+			Capability: CapServer, Where: Here, Response: reflect.TypeFor[HostStats](),
+			Doc: "read the CPU, memory and disk usage of this node",
+		},
 	}
+}
+
+// MaxStatsNodes limits the nodes in one call of NodesStats.
+const MaxStatsNodes = 100
+
+// NodeStats is the usage of a node, or the reason why it is unknown.
+type NodeStats struct {
+	NodeID string
+	Stats  *HostStats `json:",omitempty"`
+	Error  string     `json:",omitempty"`
+}
+
+// NodesStats reads the usage of several nodes, in the order of their IDs. A node that does not respond has an Error.
+func (c *Client) NodesStats(ctx context.Context, ids []string, q QueryOptions) ([]NodeStats, QueryMeta, error) {
+	return readInto[[]NodeStats](ctx, c, "nodes.stats", "", q, url.Values{"nodes": {strings.Join(ids, ",")}})
+}
+
+// PeerStats reads the usage of the agent's own node. Only servers may call it.
+func (c *Client) PeerStats(ctx context.Context) (*HostStats, error) {
+	return callInto[HostStats](ctx, c, apiCall{route: "node-protocol.stats"})
 }
 
 // AllocationStats reads the resource usage of an allocation.

@@ -31,6 +31,26 @@ type JobParseResponse struct {
 	Warnings []TextNote `json:",omitempty"`
 }
 
+// JobConvertRequest converts a Docker Compose file to a job file. The file must not refer to other files.
+type JobConvertRequest struct {
+	Compose string
+	Name    string // of the job, unless the file sets one
+}
+
+// JobConvertResponse is a job file that was generated from a Compose file.
+type JobConvertResponse struct {
+	JobHCL      string
+	Notes       []ConversionNote `json:",omitempty"`
+	AgentConfig string           `json:",omitempty"` // what the configuration of the job's nodes must contain
+}
+
+// ConversionNote describes a difference between a Compose file and the job file.
+type ConversionNote struct {
+	At       string   // the affected keys, such as "web.build"
+	Text     string   // what differs and what to do about it
+	Commands []string `json:",omitempty"` // suggested commands
+}
+
 // TextNote is a diagnostic for a position in a file.
 type TextNote struct {
 	Text    string // SourceText or VariablesText
@@ -66,6 +86,13 @@ func submissionRoutes() []Route {
 			Request: reflect.TypeFor[JobParseRequest](), Response: reflect.TypeFor[JobParseResponse](),
 			Doc: "convert a job file to JSON; errors include their line and column",
 		},
+		{
+			Name: "job.convert", Method: put, Path: "/v1/jobs/convert",
+			Capability: CapParseJob, Scope: ScopeNamespace,
+			Where: Here, Retry: true, Concurrency: 4, Timeout: parseTimeout, MaxBody: 512 << 10,
+			Request: reflect.TypeFor[JobConvertRequest](), Response: reflect.TypeFor[JobConvertResponse](),
+			Doc: "convert a Docker Compose file to a job file, and list the differences",
+		},
 	}
 }
 
@@ -80,4 +107,9 @@ func (c *Client) JobSubmission(
 // ParseJob converts a job file to JSON.
 func (c *Client) ParseJob(ctx context.Context, req *JobParseRequest, w WriteOptions) (*JobParseResponse, error) {
 	return writeInto[JobParseResponse](ctx, c, "job.parse", "", w, nil, req)
+}
+
+// ConvertJob converts a Docker Compose file to a job file.
+func (c *Client) ConvertJob(ctx context.Context, req *JobConvertRequest, w WriteOptions) (*JobConvertResponse, error) {
+	return writeInto[JobConvertResponse](ctx, c, "job.convert", "", w, nil, req)
 }

@@ -16,6 +16,15 @@ type VariableMetadata struct {
 	ModifyIndex uint64
 	CreateTime  int64
 	ModifyTime  int64
+
+	Lock *VariableLock `json:",omitempty"` // set while the variable is locked
+}
+
+// VariableLock is a lease on a variable. While it is held, a write must have its ID.
+type VariableLock struct {
+	ID        string // returned only to the holder
+	TTL       string // time within which the holder must renew it; default "15s"
+	LockDelay string // how long it still excludes others after it has expired; default "15s"
 }
 
 // Variable is a variable with its items.
@@ -35,22 +44,37 @@ type StaleAllocation struct {
 	NodeName string
 }
 
+// VariableInfo describes the path of a variable without revealing its items. The variable need not exist.
+type VariableInfo struct {
+	Capabilities []string       // those of list, read, write and destroy that the caller has for the path
+	Jobs         []VariableUser `json:",omitempty"` // omitted if the caller may not read jobs
+	JobsHidden   bool           `json:",omitempty"` // the caller may not read jobs
+}
+
+// VariableUser is a job that uses a variable.
+type VariableUser struct {
+	JobID       string
+	Allocations int      // number of live allocations that depend on the variable
+	ChangeModes []string `json:",omitempty"` // how they apply a new value: restart, signal or script
+}
+
 func variableRoutes() []Route {
 	return []Route{
 		{
 			Name: "variable.list", Method: get, Path: "/v1/vars",
-			Capability: CapVariables, Scope: ScopeFilter, Where: AtLeader, List: true,
+			Capability: CapVariables, Scope: ScopeFilter, Where: AtLeader, Blocking: true, List: true,
 			Response: reflect.TypeFor[[]VariableMetadata](), Doc: "list variables, without their items",
 		},
 		{
 			Name: "variable.read", Method: get, Path: "/v1/var/{id}",
-			Capability: CapVariables, Scope: ScopeNamespace, Where: AtLeader, Query: []string{"version"},
+			Capability: CapVariables, Scope: ScopeNamespace, Where: AtLeader, Blocking: true,
+			Query:    []string{"version"},
 			Response: reflect.TypeFor[Variable](), Doc: "read a variable; ?version reads an earlier version",
 		},
 		{
 			Name: "variable.put", Method: put, Path: "/v1/var/{id}",
 			Capability: CapVariables, Scope: ScopeNamespace, Where: AtLeader, Write: true, Retry: true,
-			Query:   []string{"cas"},
+			Query:   []string{"cas", "lock-acquire", "lock-renew", "lock-release"},
 			Request: reflect.TypeFor[Variable](), Response: reflect.TypeFor[Variable](),
 			Doc: "write a variable; ?cas requires a matching ModifyIndex, or 0 for a new variable",
 		},
@@ -67,6 +91,11 @@ func variableRoutes() []Route {
 			Doc:      "list the stored versions of a variable, newest first",
 		},
 		{
+			Name: "variable.info", Method: get, Path: "/v1/vars/info/{id}",
+			Capability: CapVariables, Scope: ScopeNamespace, Where: AtLeader, Response: reflect.TypeFor[VariableInfo](),
+			Doc: "list the caller's capabilities for the path of a variable, and the jobs that a change affects",
+		},
+		{
 			Name: "variable.revert", Method: put, Path: "/v1/vars/revert/{id}",
 			Capability: CapVariables, Scope: ScopeNamespace, Where: AtLeader, Write: true, Retry: true,
 			Query:    []string{"version"},
@@ -77,7 +106,7 @@ func variableRoutes() []Route {
 			Name: "operator.keyring.rotate", Method: put, Path: "/v1/operator/keyring/rotate",
 			Capability: CapOperatorWrite, Where: AtLeader, Write: true, Retry: true,
 			Response: reflect.TypeFor[WriteResponse](),
-			Doc:      "rotate the key that encrypts variables; existing variables stay readable",
+			Doc:      "rotate the keys that encrypt variables and sign workload identities",
 		},
 	}
 }
@@ -124,12 +153,47 @@ func (c *Client) VariableHistory(ctx context.Context, path string, q QueryOption
 	return readInto[[]VariableMetadata](ctx, c, "variable.history", path, q, nil)
 }
 
+// VariableInfo returns the caller's capabilities for a path, and the jobs that use the variable.
+func (c *Client) VariableInfo(ctx context.Context, path string, q QueryOptions) (*VariableInfo, QueryMeta, error) {
+	return readInto[*VariableInfo](ctx, c, "variable.info", path, q, nil)
+}
+
 // RevertVariable writes an earlier version of a variable as a new version. If version is nil, it uses the previous one.
 func (c *Client) RevertVariable(ctx context.Context, path string, version *uint64, w WriteOptions) (*Variable, error) {
 	return writeInto[Variable](ctx, c, "variable.revert", path, w, uintQuery("version", version), nil)
 }
 
-// RotateKeyring rotates the key that encrypts variables.
+// RotateKeyring rotates the keys that encrypt variables and sign workload identities.
 func (c *Client) RotateKeyring(ctx context.Context, w WriteOptions) (*WriteResponse, error) {
 	return writeInto[WriteResponse](ctx, c, "operator.keyring.rotate", "", w, nil, nil)
+}
+
+// VariablesRequest requests variables on behalf of a task.
+type VariablesRequest struct {
+	NodeID  string
+	AllocID string // an allocation on that node
+	Task    string
+	Path    string // variable path
+	Below   bool   // treat Path as a prefix, and return all matches that the task may read
+	// Index is the Raft index as of which to read, if it is later than the allocation's own.
+	Index uint64 `json:",omitempty"`
+	// Version selects a version instead. Level 3 servers ignore it.
+	Version uint64 `json:",omitempty"`
+}
+
+// VariablesResponse holds the variables as of the allocation's read index. Variables that do not exist are omitted.
+type VariablesResponse struct{ Variables []Variable }
+
+func peerVariableRoutes() []Route {
+	return []Route{{
+		Name: "node-protocol.variables", Method: put, Path: "/v1/node-protocol/variables", Peer: PeerSelf,
+		Capability: CapNode, Where: AtLeader, Retry: true, Concurrency: 1024,
+		Request: reflect.TypeFor[VariablesRequest](), Response: reflect.TypeFor[VariablesResponse](),
+		Doc: "read variables on behalf of a task on the node",
+	}}
+}
+
+// NodeVariables reads variables for a task of this node.
+func (c *Client) NodeVariables(ctx context.Context, req *VariablesRequest) (*VariablesResponse, error) {
+	return callInto[VariablesResponse](ctx, c, apiCall{route: "node-protocol.variables", body: req})
 }

@@ -2,9 +2,11 @@ package api
 
 import (
 	"context"
+	"io"
 	"net/url"
 	"reflect"
 	"strconv"
+	"time"
 
 	"github.com/drover-io/drover/state"
 )
@@ -16,6 +18,7 @@ const (
 	VolumeMoving      = "moving"      // it is being copied to another node
 	VolumeUnavailable = "unavailable" // its node is not ready
 	VolumeFailed      = "failed"      // it could not be created
+	VolumeExpanding   = "expanding"   // its plugin is growing it; jobs may use it
 	VolumeDeleting    = "deleting"
 )
 
@@ -24,6 +27,9 @@ const (
 	VolumeTypeCreated = "created" // created through the API; it is on one node and can be moved
 	VolumeTypeHost    = "host"    // a host_volume block in the configuration of agents
 	VolumeTypeNamed   = "named"   // created by containers, on each node where one has run
+	VolumeTypePool    = "pool"    // an image in a node's storage pool, with a capacity, snapshots and replicas
+	VolumeTypeNFS     = "nfs"     // an export of an NFS server
+	VolumeTypeSMB     = "smb"     // a share of an SMB server
 )
 
 // VolumeView is a volume with its node and the allocations that use it.
@@ -38,6 +44,32 @@ type VolumeView struct {
 	NodeNames  []string `json:",omitempty"` // all nodes that have a host or named volume
 	SharedWith []string `json:",omitempty"` // namespaces that may use it in addition to its owner
 	Unclaimed  bool     `json:",omitempty"` // no owner is recorded, so only the default namespace may use it
+
+	Replication *VolumeReplication `json:",omitempty"` // set for a pool volume
+}
+
+// VolumeReplication describes the nodes that have data of a pool volume.
+type VolumeReplication struct {
+	Members   []VolumeMember    // the primary first
+	Verified  int               // number of replicas that a failover could use
+	NodeNames map[string]string // by ID, for all nodes that the volume mentions
+
+	// Loss bounds what would be lost if the primary node died now, and LossText describes it. Lists omit both.
+	Loss     *state.PoolLoss `json:",omitempty"`
+	LossText string          `json:",omitempty"`
+	// FailoverText states whether and when a failover is automatic.
+	FailoverText string
+}
+
+// VolumeMember is a node that has data of a pool volume.
+type VolumeMember struct {
+	NodeID   string
+	NodeName string
+	Role     string // state.PoolPrimary, PoolReplica, PoolRetained or PoolRemoved
+	Status   string // "ready", or what the node is doing or waiting for
+	Usable   bool   `json:",omitempty"` // it is a replica that a failover could use
+	// LossText describes what a failover to this replica would lose. Lists omit it.
+	LossText string `json:",omitempty"`
 }
 
 // VolumeUser is an allocation that uses a volume.
@@ -63,9 +95,109 @@ type VolumeCreateRequest struct {
 	GID         int                `json:",omitempty"`
 
 	Namespace string `json:",omitempty"` // owning namespace; empty for the request's
-	// The larger of the two counts against the namespace's quota. Neither limits what tasks can write.
+	// The larger of the two counts against the namespace's quota. It is the size of a pool volume, and
+	// does not limit a directory.
 	CapacityMinMB int64 `json:",omitempty"`
 	CapacityMaxMB int64 `json:",omitempty"`
+
+	Type string `json:",omitempty"` // a type of volume; empty for one on a node's disk
+	// CSI has the plugin and its settings for the type csi. With an ExternalID, the volume is registered.
+	CSI *CSIVolume `json:",omitempty"`
+	// Policy requires a pool volume. Without it, a volume with a capacity is in a storage pool if its node has one.
+	Policy *state.VolumePolicy `json:",omitempty"`
+
+	// These describe a volume of type nfs or smb, see state.NetworkVolume.
+	Source      string   `json:",omitempty"`
+	Options     []string `json:",omitempty"`
+	Credentials string   `json:",omitempty"`
+}
+
+// DescribesShare reports whether a field is set that applies only to a network share.
+func (r *VolumeCreateRequest) DescribesShare() bool {
+	return r.Source != "" || len(r.Options) > 0 || r.Credentials != ""
+}
+
+// VolumeUpdateRequest changes a pool volume. Fields that are not set keep their values.
+type VolumeUpdateRequest struct {
+	CapacityMB          int64                     `json:",omitempty"` // a volume can only grow
+	Replicas            *int                      `json:",omitempty"`
+	ReplicationInterval *time.Duration            `json:",omitempty"`
+	FailoverAfter       *time.Duration            `json:",omitempty"`
+	Snapshots           *[]state.SnapshotSchedule `json:",omitempty"` // replaces all schedules
+}
+
+// ApplyTo returns a policy with the changes of the request.
+func (r *VolumeUpdateRequest) ApplyTo(p state.VolumePolicy) state.VolumePolicy {
+	if r.Replicas != nil {
+		p.Replicas = *r.Replicas
+	}
+	if r.ReplicationInterval != nil {
+		p.ReplicationInterval = *r.ReplicationInterval
+	}
+	if r.FailoverAfter != nil {
+		p.FailoverAfter = r.FailoverAfter
+	}
+	if r.Snapshots != nil {
+		p.Snapshots = *r.Snapshots
+	}
+	return p
+}
+
+// ChangesPolicy reports whether the request sets anything but the capacity.
+func (r *VolumeUpdateRequest) ChangesPolicy() bool {
+	return *r != VolumeUpdateRequest{CapacityMB: r.CapacityMB}
+}
+
+// VolumeFailoverRequest makes a replica the primary of a pool volume. The writes that it lacks are lost.
+type VolumeFailoverRequest struct {
+	NodeID string `json:",omitempty"` // empty for the newest replica
+	// Generation, if set, must be the volume's. It prevents a second failover if another one came first.
+	Generation uint64 `json:",omitempty"`
+}
+
+// Values of VolumeSnapshot.Kind.
+const (
+	SnapshotManual    = "manual"    // taken on request, or before a restore or an import
+	SnapshotScheduled = "scheduled" // taken and deleted by a schedule
+	SnapshotLost      = "lost"      // the state of a former primary, with the writes that a failover lost
+)
+
+// VolumeSnapshot is the state of a pool volume at one time.
+type VolumeSnapshot struct {
+	ID        string
+	Name      string
+	Kind      string   // a Snapshot constant
+	Schedule  string   `json:",omitempty"` // the schedule that took it
+	Time      int64    // by the clock of the node that took it
+	UsedBytes int64    // used space of the file system; snapshots share unchanged blocks
+	NodeIDs   []string `json:",omitempty"` // the nodes that have it, the primary first
+	NodeNames []string `json:",omitempty"`
+}
+
+// VolumeSnapshots lists the snapshots of a volume.
+type VolumeSnapshots struct {
+	Snapshots []VolumeSnapshot // newest first
+	Warnings  []string         `json:",omitempty"` // one for each node whose snapshots could not be listed
+}
+
+// VolumeSnapshotRequest names a snapshot.
+type VolumeSnapshotRequest struct {
+	Name   string `json:",omitempty"` // a new snapshot is named after the time by default
+	NodeID string `json:",omitempty"` // selects among different snapshots with the same name
+}
+
+// VolumeReplaced is the result of a restore or an import.
+type VolumeReplaced struct {
+	Previous string `json:",omitempty"` // the snapshot that has the volume's former contents
+	Entries  int64  `json:",omitempty"` // number of imported files, directories and links
+	Bytes    int64  `json:",omitempty"` // their size, without holes
+}
+
+// VolumeExportRequest selects what to export.
+type VolumeExportRequest struct {
+	Snapshot string // of a pool volume; empty for the current state
+	NodeID   string // read from this replica, or from this node of a named volume
+	Force    bool   // export a directory although tasks may be changing it
 }
 
 // VolumeMoveRequest specifies the node to move a volume to. Specifying its current node cancels a move.
@@ -80,13 +212,15 @@ type VolumeShareRequest struct {
 // VolumeAssignRequest names the new owner of a volume.
 type VolumeAssignRequest struct{ Namespace string }
 
-func volumeRoutes() []Route {
+func volumeRoutes() []Route { return append(volumeRowRoutes(), volumeDataRoutes()...) }
+
+func volumeRowRoutes() []Route {
 	return []Route{
 		{
 			Name: "volume.list", Method: get, Path: "/v1/volumes",
 			Capability: CapVolumeRead, Scope: ScopeFilter, Where: AtLeader, Stale: true, Blocking: true, List: true,
-			Response: reflect.TypeFor[[]VolumeView](),
-			Doc:      "list volumes of all kinds, in all namespaces unless one is given",
+			Query: []string{"type", "plugin_id", "node_id"}, Response: reflect.TypeFor[[]VolumeView](),
+			Doc: "list volumes of all kinds, in all namespaces unless one is given; ?type=csi selects Nomad's format",
 		},
 		{
 			Name: "volume.create", Method: put, Path: "/v1/volumes",
@@ -109,7 +243,25 @@ func volumeRoutes() []Route {
 			Name: "volume.move", Method: put, Path: "/v1/volume/{id}/move",
 			Capability: CapVolumeWrite, Scope: ScopeObject, Where: AtLeader, Write: true, Retry: true,
 			Request: reflect.TypeFor[VolumeMoveRequest](), Response: reflect.TypeFor[WriteResponse](),
-			Doc: "move an unused volume to another node",
+			Doc: "move a volume to another node; a directory must be unused",
+		},
+		{
+			Name: "volume.update", Method: put, Path: "/v1/volume/{id}/update",
+			Capability: CapVolumeWrite, Scope: ScopeObject, Where: AtLeader, Write: true, Retry: true,
+			Request: reflect.TypeFor[VolumeUpdateRequest](), Response: reflect.TypeFor[WriteResponse](),
+			Doc: "grow a pool volume, or change its replicas, failover or snapshot schedules",
+		},
+		{
+			Name: "volume.convert", Method: put, Path: "/v1/volume/{id}/convert",
+			Capability: CapVolumeWrite, Scope: ScopeObject, Where: AtLeader, Write: true, Retry: true,
+			Request: reflect.TypeFor[VolumeUpdateRequest](), Response: reflect.TypeFor[WriteResponse](),
+			Doc: "convert an unused directory to a pool volume",
+		},
+		{
+			Name: "volume.failover", Method: put, Path: "/v1/volume/{id}/failover",
+			Capability: CapVolumeWrite, Scope: ScopeObject, Where: AtLeader, Write: true, Retry: true,
+			Request: reflect.TypeFor[VolumeFailoverRequest](), Response: reflect.TypeFor[WriteResponse](),
+			Doc: "make a replica the primary; replication is asynchronous, so the latest writes are lost",
 		},
 		{
 			Name: "volume.share", Method: put, Path: "/v1/volume/{id}/share",
@@ -122,6 +274,60 @@ func volumeRoutes() []Route {
 			Capability: CapVolumeWrite, Scope: ScopeObject, Where: AtLeader, Write: true, Retry: true,
 			Request: reflect.TypeFor[VolumeAssignRequest](), Response: reflect.TypeFor[WriteResponse](),
 			Doc: "transfer a volume to another namespace",
+		},
+	}
+}
+
+const (
+	// maxVolumeArchive limits the size of an imported archive, in bytes.
+	maxVolumeArchive = 1 << 46
+	// snapshotTimeout limits taking or deleting a snapshot, and restoreTimeout a restore, which may copy from another
+	// node.
+	snapshotTimeout, restoreTimeout = 10 * time.Minute, 48 * time.Hour
+	// maxVolumeStreams limits the concurrent exports, and the concurrent imports, of an agent.
+	maxVolumeStreams = 16
+)
+
+// volumeDataRoutes returns the routes that the leader authorizes and passes on to the nodes that have the data.
+func volumeDataRoutes() []Route {
+	return []Route{
+		{
+			Name: "volume.snapshot.list", Method: get, Path: "/v1/volume/{id}/snapshots",
+			Capability: CapVolumeRead, Scope: ScopeFilter, Where: AtLeader,
+			Response: reflect.TypeFor[VolumeSnapshots](),
+			Doc:      "list the snapshots of a pool volume on all of its nodes",
+		},
+		{
+			Name: "volume.snapshot.create", Method: put, Path: "/v1/volume/{id}/snapshots",
+			Capability: CapVolumeWrite, Scope: ScopeObject, Where: AtLeader, Timeout: snapshotTimeout,
+			Request: reflect.TypeFor[VolumeSnapshotRequest](), Response: reflect.TypeFor[VolumeSnapshot](),
+			Doc: "take a snapshot of a pool volume",
+		},
+		{
+			Name: "volume.snapshot.delete", Method: del, Path: "/v1/volume/{id}/snapshots",
+			Capability: CapVolumeWrite, Scope: ScopeObject, Where: AtLeader, Timeout: snapshotTimeout,
+			Query: []string{"snapshot", "node"}, Response: reflect.TypeFor[VolumeSnapshot](),
+			Doc: "delete a snapshot of a pool volume",
+		},
+		{
+			Name: "volume.restore", Method: put, Path: "/v1/volume/{id}/restore",
+			Capability: CapVolumeWrite, Scope: ScopeObject, Where: AtLeader, Timeout: restoreTimeout,
+			Request: reflect.TypeFor[VolumeSnapshotRequest](), Response: reflect.TypeFor[VolumeReplaced](),
+			Doc: "restore an unused pool volume from a snapshot, after taking a snapshot of its current state",
+		},
+		{
+			Name: "volume.export", Method: get, Path: "/v1/volume/{id}/export",
+			Capability: CapVolumeRead, Scope: ScopeFilter, Where: AtLeader, Stream: true, Concurrency: maxVolumeStreams,
+			Query: []string{"snapshot", "node", "force"}, Media: []string{"application/x-tar"},
+			Doc: "read a volume or a snapshot as a tar archive; also requires read-fs",
+		},
+		{
+			Name: "volume.import", Method: put, Path: "/v1/volume/{id}/import",
+			Capability: CapVolumeWrite, Scope: ScopeObject, Where: AtLeader, Stream: true,
+			Concurrency: maxVolumeStreams,
+			MaxBody:     maxVolumeArchive, Media: []string{"application/json"},
+			Response: reflect.TypeFor[VolumeReplaced](),
+			Doc:      "replace the contents of an unused volume with a tar archive; also requires alloc-exec",
 		},
 	}
 }
@@ -161,4 +367,64 @@ func (c *Client) ShareVolume(ctx context.Context, name string, req VolumeShareRe
 // AssignVolume transfers a volume to another namespace.
 func (c *Client) AssignVolume(ctx context.Context, name, namespace string, w WriteOptions) (*WriteResponse, error) {
 	return writeInto[WriteResponse](ctx, c, "volume.assign", name, w, nil, VolumeAssignRequest{Namespace: namespace})
+}
+
+// UpdateVolume changes the capacity or the policy of a pool volume.
+func (c *Client) UpdateVolume(ctx context.Context, name string, req VolumeUpdateRequest,
+	w WriteOptions) (*WriteResponse, error) {
+	return writeInto[WriteResponse](ctx, c, "volume.update", name, w, nil, req)
+}
+
+// ConvertVolume starts converting a directory to a pool volume.
+func (c *Client) ConvertVolume(ctx context.Context, name string, req VolumeUpdateRequest,
+	w WriteOptions) (*WriteResponse, error) {
+	return writeInto[WriteResponse](ctx, c, "volume.convert", name, w, nil, req)
+}
+
+// FailoverVolume makes a replica the primary of a pool volume.
+func (c *Client) FailoverVolume(ctx context.Context, name string, req VolumeFailoverRequest,
+	w WriteOptions) (*WriteResponse, error) {
+	return writeInto[WriteResponse](ctx, c, "volume.failover", name, w, nil, req)
+}
+
+// VolumeSnapshots lists the snapshots of a pool volume.
+func (c *Client) VolumeSnapshots(ctx context.Context, name string, q QueryOptions) (*VolumeSnapshots, error) {
+	return callInto[VolumeSnapshots](ctx, c, apiCall{route: "volume.snapshot.list", id: name, namespace: q.Namespace})
+}
+
+// CreateVolumeSnapshot takes a snapshot of a pool volume. If snapshot is empty, it is named after the time.
+func (c *Client) CreateVolumeSnapshot(ctx context.Context, name, snapshot string,
+	w WriteOptions) (*VolumeSnapshot, error) {
+	return callInto[VolumeSnapshot](ctx, c, apiCall{route: "volume.snapshot.create", id: name, namespace: w.Namespace,
+		body: VolumeSnapshotRequest{Name: snapshot}})
+}
+
+// DeleteVolumeSnapshot deletes a snapshot of a pool volume from the nodes that have it.
+func (c *Client) DeleteVolumeSnapshot(ctx context.Context, name string, req VolumeSnapshotRequest,
+	w WriteOptions) (*VolumeSnapshot, error) {
+	return callInto[VolumeSnapshot](ctx, c, apiCall{route: "volume.snapshot.delete", id: name, namespace: w.Namespace,
+		query: url.Values{"snapshot": {req.Name}, "node": {req.NodeID}}})
+}
+
+// RestoreVolume replaces the contents of an unused pool volume with a snapshot.
+func (c *Client) RestoreVolume(ctx context.Context, name string, req VolumeSnapshotRequest,
+	w WriteOptions) (*VolumeReplaced, error) {
+	return callInto[VolumeReplaced](ctx, c, apiCall{route: "volume.restore", id: name, namespace: w.Namespace,
+		body: req})
+}
+
+// ExportVolume streams a volume as a tar archive, which is complete only if reading it ends with io.EOF. The caller
+// must close the reader.
+func (c *Client) ExportVolume(ctx context.Context, name string, req VolumeExportRequest,
+	q QueryOptions) (io.ReadCloser, error) {
+	query := url.Values{"snapshot": {req.Snapshot}, "node": {req.NodeID}, "force": {strconv.FormatBool(req.Force)}}
+	return c.open(ctx, apiCall{route: "volume.export", id: name, namespace: q.Namespace, query: query})
+}
+
+// ImportVolume replaces the contents of an unused volume with a tar archive, which may be compressed with gzip or zstd.
+// If it fails, the volume does not change.
+func (c *Client) ImportVolume(ctx context.Context, name string, archive io.Reader,
+	w WriteOptions) (*VolumeReplaced, error) {
+	return callInto[VolumeReplaced](ctx, c, apiCall{route: "volume.import", id: name, namespace: w.Namespace,
+		stream: io.NopCloser(archive), length: -1})
 }

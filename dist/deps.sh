@@ -1,10 +1,14 @@
 #!/usr/bin/env bash
-# Installs missing Debian packages. runc is always needed. WITH_TESTS=1 adds the test dependencies, such as containerd 1.6
-# (tested in addition to the embedded one), WITH_UI=1 a browser and Node, WITH_NGINX=1 nginx for bench-ingress, and
-# WITH_VM=1 the tools for virtual machines. Installs nothing unless it runs as root.
+# Installs missing Debian packages. runc, xfsprogs and e2fsprogs are always needed.
+# WITH_TESTS=1 adds the test dependencies, such as containerd 1.6 (tested in addition to the embedded one), WITH_UI=1 a
+# browser and Node, WITH_NGINX=1 nginx for bench-ingress and test-peers, WITH_HAPROXY=1 HAProxy for test-peers,
+# WITH_POSTGRES=1 PostgreSQL for the demo, the drills and bench-storage, and WITH_VM=1 the tools for virtual machines.
+# Installs nothing unless it runs as root.
 set -eu
 missing=()
 command -v runc >/dev/null || missing+=(runc)
+command -v mkfs.xfs >/dev/null || missing+=(xfsprogs) # for storage pools
+command -v mkfs.ext4 >/dev/null || missing+=(e2fsprogs)
 if [ "${WITH_TESTS:-}" = 1 ]; then
   command -v containerd >/dev/null || missing+=(containerd)
   command -v curl >/dev/null || missing+=(curl) # used by the manual's examples
@@ -20,11 +24,18 @@ if [ "${WITH_TESTS:-}" = 1 ]; then
 fi
 if [ "${WITH_UI:-}" = 1 ]; then
   command -v chromium >/dev/null || missing+=(chromium)
+  command -v pebble >/dev/null || missing+=(pebble)
   command -v node >/dev/null || missing+=(nodejs)
   command -v npm >/dev/null || missing+=(npm)
 fi
 if [ "${WITH_NGINX:-}" = 1 ]; then
   command -v nginx >/dev/null || missing+=(nginx-light) # the benchmark's baseline
+fi
+if [ "${WITH_HAPROXY:-}" = 1 ]; then
+  command -v haproxy >/dev/null || missing+=(haproxy)
+fi
+if [ "${WITH_POSTGRES:-}" = 1 ]; then
+  compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || missing+=(postgresql)
 fi
 if [ "${WITH_VM:-}" = 1 ]; then
   for tool in mmdebstrap:mmdebstrap qemu-system-x86_64:qemu-system-x86 qemu-system-aarch64:qemu-system-arm \
@@ -45,9 +56,17 @@ echo "installing ${missing[*]}"
 export DEBIAN_FRONTEND=noninteractive
 apt-get update -qq >/dev/null
 # The tests and the benchmarks start their own daemons, so prevent apt from starting the system services.
+temporary=()
+trap 'rm -f "${temporary[@]}"' EXIT
 if [ ! -e /usr/sbin/policy-rc.d ]; then
+  temporary+=(/usr/sbin/policy-rc.d)
   printf '#!/bin/sh\nexit 101\n' >/usr/sbin/policy-rc.d
   chmod +x /usr/sbin/policy-rc.d
-  trap 'rm -f /usr/sbin/policy-rc.d' EXIT
+fi
+# PostgreSQL's package would also create a database that starts at every boot.
+if [[ " ${missing[*]} " = *" postgresql "* ]]; then
+  temporary+=(/etc/postgresql-common/createcluster.d/drover-deps.conf)
+  mkdir -p /etc/postgresql-common/createcluster.d
+  echo 'create_main_cluster = false' >/etc/postgresql-common/createcluster.d/drover-deps.conf
 fi
 apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null

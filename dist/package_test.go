@@ -171,3 +171,17 @@ func TestUnitSettings(t *testing.T) {
 		}
 	}
 }
+
+// TestUnitSharesMounts checks that the agent and its containerd stay in the host's mount namespace. In one of their
+// own, a restarted agent would not see the volumes that it or a CSI plugin had mounted.
+func TestUnitSharesMounts(t *testing.T) {
+	for line := range strings.Lines(Unit()) {
+		for _, prefix := range []string{"Private", "Protect", "MountFlags", "ReadOnly", "ReadWrite", "Inaccessible",
+			"Bind",
+			"TemporaryFileSystem", "DynamicUser"} {
+			if strings.HasPrefix(line, prefix) {
+				t.Errorf("%s gives the service its own mount namespace", strings.TrimSpace(line))
+			}
+		}
+	}
+}

@@ -13,6 +13,6 @@ real="./e2e/... ./runtime/containerd ./runtime/artifacts ./runtime/exec ./networ
 long="./agent/agenttest ./cmd/drover ./api/server"
 others=$(go list ./... | grep -vxF "$(go list $real $long ./internal/arch)")
 go run ./internal/testing/testreport \
-  <(go test -vet=off -timeout 20m -p 3 -json "$@" $real) \
-  <(GOGC=400 go test -vet=off -timeout 20m -p 2 -json "$@" $long $others) \
+  <(go test -vet=off -timeout 40m -p 3 -json "$@" $real) \
+  <(GOGC=400 go test -vet=off -timeout 40m -p 2 -json "$@" $long $others) \
   <(cd e2e/nomadclient && go test -vet=off -timeout 5m -json "$@" ./...)

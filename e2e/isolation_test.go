@@ -178,7 +178,7 @@ func (s *isolation) prepare(t *testing.T) {
 			"middlewares.auth.basicauth.users=u:{SHA}UWuXg/ylF+7L0dBk2i0WUxCxl1k=",
 			"middlewares.auth.basicauth.headerField=X-User",
 			"routers.staff.rule=Host(`"+tenantHost+"`) && PathPrefix(`/staff`)", "routers.staff.middlewares=office",
-			"middlewares.office.ipallowlist.sourcerange=0.0.0.0/0", "middlewares.office.ipallowlist.ipstrategy.depth=2",
+			"middlewares.office.ipallowlist.sourcerange=0.0.0.0/0", "middlewares.office.ipallowlist.ipstrategy.deep=2",
 			"routers.greedy.rule=PathPrefix(`/`)", "routers.greedy.priority=1")}))
 	s.waitFor(t, victimHost, canary)
 	s.waitFor(t, tenantHost, "site")

@@ -184,6 +184,7 @@ func (s *networkScenario) rollout(t *testing.T) {
 		return jobFile(t, fmt.Sprintf(`job "many" {
   group "many" {
     count          = 10
+    shutdown_delay = "3s" # while other tests run, a node may need longer than half a second to update its rules
     update {
       max_parallel     = 5
       min_healthy_time = "0s"

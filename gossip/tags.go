@@ -33,6 +33,7 @@ type Tags struct {
 	Generation   uint64 `json:"g,omitempty"` // restore generation of a server's state
 	Left         bool   `json:"x,omitempty"` // is leaving gracefully; set by Leave
 	Full         string `json:"f,omitempty"` // path of the data directory while its disk is nearly full
+	ACME         string `json:"a,omitempty"` // digest of a server's ACME settings
 }
 
 // encode returns the tags as JSON. If they are too long, the error names the longest field.

@@ -91,13 +91,13 @@ func nomadFieldSamples() []fieldSample {
 			identity { aud = ["x"] }
 			action "x" { command = "y" }
 			schedule {}
-			csi_plugin { id = "x" }
 			scaling "cpu" { max = 3 }`},
 		{"T", "resources { %s }", `
 			cpu = 200
 			cores = 2
 			memory = 64
 			memory_max = 900
+			resize = "restart"
 			secrets = 5
 			device "nvidia/gpu" {}
 			device "gpu" { count = 2 }

@@ -110,7 +110,8 @@ func (b *builder) nest(m map[string]any, k *node, at fieldPath) {
 		path = fieldPath{group: k.label}
 	case "task":
 		path = fieldPath{group: at.group, task: k.label}
-	case "service", "template", "artifact", "service.check", "service.connect.sidecar_service.proxy.upstreams":
+	case "service", "template", "artifact", "volume.snapshot", "service.check",
+		"service.connect.sidecar_service.proxy.upstreams":
 		siblings, _ := m[key].([]any)
 		path = at.join(fmt.Sprintf("%s[%d]", k.Name(), len(siblings)))
 	case "network.port":
@@ -118,7 +119,7 @@ func (b *builder) nest(m map[string]any, k *node, at fieldPath) {
 		if k.has("static") {
 			key = k.JSON[1]
 		}
-	case "volume":
+	case "volume", "action", "task.scaling":
 		path = path.join(k.label)
 	case "volume_mount":
 		path = path.join(k.str("volume"))

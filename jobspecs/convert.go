@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/values"
+	"github.com/drover-io/drover/state"
 )
 
 // convert converts a plain value (see package values) to the field's type: string, int64, bool, []string,
@@ -20,6 +21,7 @@ func (f *Field) convert(v any) (any, error) {
 		if err != nil {
 			return nil, err
 		}
+		s = f.canonical(s)
 		return s, f.checkAllowed(s)
 	case TypeBool:
 		return values.Bool(v)
@@ -42,6 +44,48 @@ func (f *Field) convert(v any) (any, error) {
 		}
 	}
 	return values.JSON(v)
+}
+
+// canonical returns the standard spelling of a value that Nomad reads without regard to case.
+func (f *Field) canonical(s string) string {
+	switch f.Path {
+	case "service.check.type", "service.check.protocol":
+		return strings.ToLower(s)
+	case "task.kill_signal", "template.change_signal":
+		if name := "SIG" + strings.TrimPrefix(strings.ToUpper(s), "SIG"); state.KnownSignal(name) {
+			return name
+		}
+	}
+	return s
+}
+
+// meansUnset reports whether a plain value is equivalent to omitting the attribute. Input variables often have such
+// values.
+func (f *Field) meansUnset(v any) bool {
+	switch f.Path {
+	case "job.priority", "network.port.static", "resources.cores":
+		n, err := values.Int(v)
+		return err == nil && n == 0
+	case "job.datacenters":
+		return empty(v)
+	case "service.check.protocol":
+		return v == "" || v == "tcp"
+	}
+	return v == "" && f.Words != nil && !f.Required && f.Path != "job.type"
+}
+
+// clamp returns the nearest valid value for a number that Nomad accepts but that is outside the field's range.
+func (f *Field) clamp(v any) (nearest int64, clamped bool) {
+	n, err := values.Int(v)
+	switch {
+	case err != nil:
+	case f.Path == "restart.attempts" && n < 0:
+		return 0, true
+	case strings.HasPrefix(f.Path, "service.weights.") && n >= 0:
+		nearest = min(max(n, *f.Min), *f.Max)
+		return nearest, nearest != n
+	}
+	return 0, false
 }
 
 // frequency parses a CPU amount in MHz or millicores.
@@ -76,11 +120,10 @@ func (f *Field) checkAllowed(s string) error {
 		return nil
 	}
 	if slices.ContainsFunc(f.Later, matches) {
-		advice := validValues(f.Words)
 		if f.Note != "" {
-			advice += ": " + f.Note
+			return fmt.Errorf("%q is not supported: %s", s, f.Note)
 		}
-		return fmt.Errorf("%q is not supported yet; %s", s, advice)
+		return fmt.Errorf("%q is not supported yet; %s", s, validValues(f.Words))
 	}
 	if s == "" {
 		return fmt.Errorf("may not be empty; %s", validValues(f.Words))

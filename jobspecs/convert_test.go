@@ -98,7 +98,7 @@ func TestConversions(t *testing.T) {
 		cpu(`"2cores"`): "unknown unit", cpu("0.5"): `whole number of MHz, not 0.5; for 0.5 cores write "500m"`,
 		cpu(`"1.5"`):             `write "1500m"`,
 		`kill_timeout = "1m30s"`: 90 * time.Second, `kill_timeout = 1000000000`: time.Second, `kill_timeout = 0`: time.Duration(0),
-		`kill_timeout = 30`:  `kill_timeout has no unit; did you mean "30s"?`,
+		`kill_timeout = 30`:  30 * time.Nanosecond,
 		`kill_timeout = "5"`: `did you mean "5s"?`, `kill_timeout = "-5s"`: "negative", `kill_timeout = "soon"`: "must be a duration",
 		`kill_timeout = 1.5`: "must be a duration", `kill_timeout = "99999999h"`: "must be a duration", `kill_timeout = {}`: "not a map",
 		`leader = true`: true, `leader = "true"`: true, `leader = 1`: "true or false", `leader = "yes"`: "true or false",
@@ -144,16 +144,15 @@ func TestConversions(t *testing.T) {
 // TestCounts checks that invalid numbers are reported at their position.
 func TestCounts(t *testing.T) {
 	for text, want := range map[string]string{
-		"group \"g\" {\ncount = -1\n}":                        "j:3:9: count may not be negative",
-		"group \"g\" {\ncount = 1000000000000\n}":             "j:3:9: count may be at most 10000",
-		"group \"g\" {\ncount = 1e40\n}":                      "j:3:9: count is too large",
-		"group \"g\" {\ncount = 0.5\n}":                       "j:3:9: count must be a whole number, not 0.5",
-		"group \"g\" {\ncount = \"x\"\n}":                     "j:3:9: count must be a whole number, not \"x\"",
-		"group \"g\" {\ncount = \"5 apples\"\n}":              "j:3:9: count must be a whole number, not \"5 apples\"",
-		"priority = 0":                                        "j:2:12: priority must be at least 1",
-		"priority = 101":                                      "j:2:12: priority may be at most 100",
-		"group \"g\" {\nvolume \"v\" {\ntype = \"csi\"\n}\n}": "j:4:8: type \"csi\" is not supported yet",
-		"datacenters = \"dc1\"":                               "j:2:15: datacenters must be a list of strings",
+		"group \"g\" {\ncount = -1\n}":            "j:3:9: count may not be negative",
+		"group \"g\" {\ncount = 1000000000000\n}": "j:3:9: count may be at most 10000",
+		"group \"g\" {\ncount = 1e40\n}":          "j:3:9: count is too large",
+		"group \"g\" {\ncount = 0.5\n}":           "j:3:9: count must be a whole number, not 0.5",
+		"group \"g\" {\ncount = \"x\"\n}":         "j:3:9: count must be a whole number, not \"x\"",
+		"group \"g\" {\ncount = \"5 apples\"\n}":  "j:3:9: count must be a whole number, not \"5 apples\"",
+		"priority = -1":                           "j:2:12: priority must be at least 1",
+		"priority = 101":                          "j:2:12: priority may be at most 100",
+		"datacenters = \"dc1\"":                   "j:2:15: datacenters must be a list of strings",
 		"group \"g\" {\nrestart {\ninterval = \"1s\"\n}\n" +
 			"task \"x\" {\ndriver = \"exec\"\n}\n}": "j:4:12: restart.interval: must be at least 5s",
 	} {

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
@@ -28,6 +29,8 @@ type evaluator struct {
 	declared      map[string][]string // declared names under "var" and "local"
 	invalid       map[string]struct{} // references such as "var.x" and "local.x" whose value has an error
 	varFileFailed bool                // a variable file could not be read
+	freeText      bool                // the expression is a value of env or meta, where any text is valid
+	current       hcl.Range           // the expression that is being evaluated
 }
 
 // runtimeRoots matches the root names whose values only the node knows, including NOMAD_… and DROVER_….
@@ -50,6 +53,7 @@ func (ev *evaluator) eval(expr hclsyntax.Expression, ctx *hcl.EvalContext) (cty.
 	if !ok {
 		return cty.NilVal, false
 	}
+	ev.current = at
 	v, diags := expr.Value(ctx)
 	if ev.meter.Exhausted() || !ev.meter.ChargeValue(v) {
 		return ev.failExhausted(at)
@@ -114,6 +118,10 @@ func (ev *evaluator) withRuntime(expr hclsyntax.Expression, traversals []hcl.Tra
 			continue
 		}
 		at := t.SourceRange()
+		if strings.HasPrefix(root, "${") { // renamed in an earlier evaluation
+			placeholders[root] = &placeholder{text: root}
+			continue
+		}
 		if !ev.allowPlaceholder(expr, t, ctx) {
 			ok = false
 			continue
@@ -123,8 +131,8 @@ func (ev *evaluator) withRuntime(expr hclsyntax.Expression, traversals []hcl.Tra
 		}
 		text := "${" + string(ev.files[at.Filename][at.Start.Byte:at.End.Byte]) + "}"
 		if !placeholders[root].put(t[1:], text) {
-			ev.errorf(at, "%s is used both as a value and as a group of values", text)
-			ok = false
+			rename(expr, at, text)
+			placeholders[text] = &placeholder{text: text}
 		}
 	}
 	if len(placeholders) == 0 || !ok {
@@ -138,43 +146,74 @@ func (ev *evaluator) withRuntime(expr hclsyntax.Expression, traversals []hcl.Tra
 	return child, true
 }
 
+// rename replaces the reference at a range with a single name. An expression needs this to refer to both a.b and a.b.c,
+// because a.b cannot be a string and an object at the same time.
+func rename(expr hclsyntax.Expression, at hcl.Range, name string) {
+	hclsyntax.VisitAll(expr, func(n hclsyntax.Node) hcl.Diagnostics {
+		if e, ok := hclfuncs.Unwrap(n).(*hclsyntax.ScopeTraversalExpr); ok && e.Traversal.SourceRange() == at {
+			e.Traversal = hcl.Traversal{hcl.TraverseRoot{Name: name, SrcRange: at}}
+		}
+		return nil
+	})
+}
+
 // allowPlaceholder reports whether an unknown name can be left for the node to interpolate. It adds an error if not,
 // and a warning if the name looks like a typo.
 func (ev *evaluator) allowPlaceholder(expr hclsyntax.Expression, t hcl.Traversal, ctx *hcl.EvalContext) bool {
 	root, at := t.RootName(), t.SourceRange()
 	use := usageOf(expr, at)
 	runtime := runtimeRoots.MatchString(root)
-	if !runtime {
-		if near := nearest.Name(root, rootNames(ctx)); near != "" && (len(t) > 1 || use == usedBare) {
-			ev.errorf(at, "unknown name %q; did you mean %q?", root, near)
-			return false
-		}
+	near := ""
+	if !runtime && (len(t) > 1 || use == usedBare) {
+		near = nearest.Name(root, rootNames(ctx))
 	}
+	asText := use == usedInTemplate || use == usedBare && ev.freeText && (near == "" || len(t) == 1)
 	switch {
+	case near != "" && (!asText || len(t) > 1 && slices.Contains(ev.declared[near], stepName(t[1]))):
+		ev.errorf(at, "unknown name %q; did you mean %q?", root, near)
+		return false
+	case use == usedInComparison && runtime:
+		ev.warnf(at, "%s is known only on the node, so the text \"${%[1]s}\" is compared instead of its value",
+			traversalText(t))
 	case use == usedAsOperand && runtime:
 		ev.errorf(at, "%s is known only on the node; it cannot be evaluated when the job file is parsed",
 			traversalText(t))
 		return false
 	case runtime:
-	case use != usedInTemplate:
+	case !asText:
 		ev.errorf(at, "unknown name %q; strings must be quoted", root)
 		return false
-	case len(t) > 1 || !shellName.MatchString(root):
-		if !ev.warned[root] {
-			ev.warned[root] = true
-			ev.warnf(at, "unknown name %q; it is left as text", root)
-		}
+	default:
+		ev.warnLeftAsText(t, use, near)
 	}
 	return true
+}
+
+// warnLeftAsText warns about an unknown name, unless it looks like a shell variable. near is a similar name, or "".
+func (ev *evaluator) warnLeftAsText(t hcl.Traversal, use usage, near string) {
+	root, at := t.RootName(), t.SourceRange()
+	switch {
+	case use == usedBare:
+		ev.warnf(at, "unknown name %q, so the value is the text \"${%s}\"; strings must be quoted", root,
+			traversalText(t))
+	case ev.warned[root], len(t) == 1 && shellName.MatchString(root):
+	case near != "":
+		ev.warned[root] = true
+		ev.warnf(at, "unknown name %q is left as text; did you mean %q?", root, near)
+	default:
+		ev.warned[root] = true
+		ev.warnf(at, "unknown name %q; it is left as text", root)
+	}
 }
 
 // usage is the way in which an expression uses a name.
 type usage int
 
 const (
-	usedBare       usage = iota // foo = name, [name], f(name)
-	usedInTemplate              // "…${name}…"
-	usedAsOperand               // name == 1, name ? a : b, name[x], [for x in name : x]
+	usedBare         usage = iota // foo = name, [name], f(name)
+	usedInTemplate                // "…${name}…"
+	usedAsOperand                 // name + 1, name ? a : b, name[x], [for x in name : x]
+	usedInComparison              // name == "a"
 )
 
 // usageOf returns how expr uses the traversal at the given range.
@@ -196,6 +235,9 @@ func usageOf(expr hclsyntax.Expression, at hcl.Range) usage {
 			raise(usedInTemplate, e.Wrapped)
 		case *hclsyntax.BinaryOpExpr:
 			raise(usedAsOperand, e.LHS, e.RHS)
+			if e.Op == hclsyntax.OpEqual || e.Op == hclsyntax.OpNotEqual {
+				raise(usedInComparison, e.LHS, e.RHS)
+			}
 		case *hclsyntax.UnaryOpExpr:
 			raise(usedAsOperand, e.Val)
 		case *hclsyntax.ConditionalExpr:

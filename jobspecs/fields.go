@@ -217,6 +217,8 @@ func buildSchema() *schema {
 				"resources": 'R', "resources.device": 'D'}[f.Path]; ok {
 				scopes[letter] = s
 			}
+		} else if f.Type == TypeObject {
+			byPath[f.Path] = newSchema(f) // the rows below an object only document its keys
 		}
 		for _, p := range parents {
 			p.add(f, s)

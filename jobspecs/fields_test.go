@@ -69,15 +69,24 @@ func TestJSONNames(t *testing.T) {
 // TestFieldsCoverState checks that every field of state.Job and its nested structs has a supported row, and that every
 // supported row has a field.
 func TestFieldsCoverState(t *testing.T) {
-	normalized := []string{"service.check_restart", "scaling", "secret", // normalized into other fields
+	normalized := []string{"service.check_restart", "scaling.type", "secret", // normalized into other fields
+		"service.check.expose", "service.connect.sidecar_service.proxy.expose",
+		"service.connect.sidecar_service.proxy.local_service_port",
+		"service.connect.native", "service.connect.sidecar_service.proxy.transparent_proxy",
 		"group.stop_after_client_disconnect", "group.max_client_disconnect", "group.prevent_reschedule_on_lost"}
 	var visit func(s *schema, ty reflect.Type)
 	visit = func(s *schema, ty reflect.Type) {
 		for ty.Kind() != reflect.Struct {
 			ty = ty.Elem()
 		}
+		byJSONName := map[string]reflect.StructField{}
 		for i := range ty.NumField() {
 			name := ty.Field(i).Name
+			if tag, _, _ := strings.Cut(ty.Field(i).Tag.Get("json"), ","); s.members[name] == (jsonMember{}) &&
+				tag != "" {
+				name = tag
+			}
+			byJSONName[name] = ty.Field(i)
 			entry := s.members[name]
 			if name != s.LabelKey && (entry.attr == nil || entry.attr.Status != Works) &&
 				(entry.block == nil || entry.block.Status != Works) {
@@ -85,7 +94,7 @@ func TestFieldsCoverState(t *testing.T) {
 			}
 		}
 		for name, entry := range s.members {
-			field, found := ty.FieldByName(name)
+			field, found := byJSONName[name]
 			switch {
 			case entry.attr != nil && slices.Contains(normalized, entry.attr.Path):
 			case entry.attr != nil && entry.attr.Status == Works && entry.attr.JSON[0] == name && !found:

@@ -7,9 +7,12 @@ import (
 	"encoding/base64"
 	"encoding/pem"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"golang.org/x/crypto/bcrypt"
 )
@@ -193,6 +196,34 @@ func TestFunctionErrors(t *testing.T) {
 	} {
 		if _, ds := metaOf(expr, Inputs{}); !strings.Contains(strings.ToLower(ds.Error()), strings.ToLower(want)) {
 			t.Errorf("%s: got %q, want %q in it", expr, ds.Error(), want)
+		}
+	}
+}
+
+// TestFilesInWorkingDirectory checks that relative paths fall back to the working directory.
+func TestFilesInWorkingDirectory(t *testing.T) {
+	work := t.TempDir()
+	base := filepath.Join(work, "site")
+	if err := os.CopyFS(work, fstest.MapFS{
+		"site/index.html": {Data: []byte("index")}, "site/both": {Data: []byte("near")}, "both": {Data: []byte("far")},
+	}); err != nil {
+		t.Fatal(err)
+	}
+	for _, tc := range []struct {
+		expr, want string
+		warnings   int
+	}{
+		{`file("index.html")`, "index", 0},
+		{`file("site/index.html")`, "index", 0},
+		{`fileexists("site/index.html")`, "true", 0},
+		{`abspath("site/index.html")`, filepath.Join(base, "index.html"), 0},
+		{`join(",", fileset(".", "site/*.html"))`, "site/index.html", 0},
+		{`file("both")`, "near", 1},
+	} {
+		text := "job \"j\" {\nmeta { v = " + tc.expr + " }\ntask \"t\" { driver = \"exec\" }\n}"
+		j, diags := Parse(Source{Data: []byte(text)}, Inputs{BaseDir: base, WorkDir: work})
+		if j == nil || j.Meta["v"] != tc.want || len(diags) != tc.warnings {
+			t.Errorf("%s: got %+v and %v, want %q and %d warnings", tc.expr, j, diags, tc.want, tc.warnings)
 		}
 	}
 }

@@ -22,6 +22,32 @@ type inputValue struct {
 	json *jsonValue           // from a JSON variable file
 }
 
+// rejects reports whether a value for a variable that the file does not declare is an error.
+func (in Inputs) rejects(name string) bool { return in.Strict && !slices.Contains(in.Shared, name) }
+
+// InputVariables returns the names of the input variables that a job file declares. It returns nil for a file that
+// cannot be parsed.
+func InputVariables(src Source) (names []string) {
+	c, f := newCollector(), jobFile(src.Name)
+	data, ok := c.decodeText(f, src.Data)
+	if !ok {
+		return nil
+	}
+	var body *hclsyntax.Body
+	if !isJSON(data) {
+		body = c.parseHCL(f, data)
+	} else if v := c.parseJSONText(f.Name, data); v != nil && inHCLForm(v) {
+		body = c.bodyOf(v, f.Name)
+	}
+	if body == nil {
+		return nil
+	}
+	for _, d := range c.splitFile(body, f).variables {
+		names = append(names, d.name)
+	}
+	return names
+}
+
 // cutVar splits name=value.
 func cutVar(s string) (name, value string, ok bool) {
 	name, value, ok = strings.Cut(s, "=")
@@ -40,7 +66,7 @@ func (ev *evaluator) inputs(declared map[string]*declaration, in Inputs) map[str
 		}
 	}
 	for _, f := range in.VarFiles {
-		ev.varFile(f, declared, in.Strict, supplied)
+		ev.varFile(f, declared, in, supplied)
 	}
 	for _, kv := range in.Vars {
 		name, value, ok := cutVar(kv)
@@ -54,7 +80,7 @@ func (ev *evaluator) inputs(declared map[string]*declaration, in Inputs) map[str
 		case declared[name] != nil:
 			g.text = value
 			supplied[name] = g
-		case in.Strict: // point at the name, not the value
+		case in.rejects(name): // point at the name, not the value
 			g.at.Start.Byte = strings.Index(kv, name)
 			g.at.End.Byte = g.at.Start.Byte + len(name)
 			ev.errorf(g.at, "the file declares no variable %q%s", name,
@@ -72,11 +98,11 @@ func (ev *evaluator) fromText(file, text string, from int) *inputValue {
 }
 
 // varFile reads a variable file into supplied.
-func (ev *evaluator) varFile(f Source, declared map[string]*declaration, strict bool, supplied map[string]*inputValue) {
+func (ev *evaluator) varFile(f Source, declared map[string]*declaration, in Inputs, supplied map[string]*inputValue) {
 	set := func(name string, at hcl.Range, g *inputValue) {
 		if declared[name] != nil {
 			supplied[name] = g
-		} else if strict {
+		} else if in.rejects(name) {
 			ev.errorf(at, "the job file declares no variable %q%s", name,
 				didYouMean(name, slices.Sorted(maps.Keys(declared))))
 		}

@@ -28,22 +28,31 @@ func (c *collector) normalize(job *node) {
 		job.attrs["name"] = attr{value: job.label, at: job.at}
 	}
 	c.wrapTasks(job)
+	c.dropIneffectiveInJob(job)
 	c.placement(job)
 	groups := job.all("group")
 	for _, g := range groups {
+		c.javaTasks(g)
 		c.legacyPorts(g)
+		c.cniMode(g)
+		c.dropMountOptions(g)
+		c.warnUnprivilegedPlugins(g)
+		c.containerOptions(g)
 		dropDefaultHostNetwork(g)
 		defaultToHostMode(g)
 		c.legacyDisconnect(g)
-		c.scaling(g)
+		c.scaling(job, g)
 		inherit(g, job)
+		c.dropIneffective(job, g)
 		c.migrateDisk(g)
 		c.placement(g)
 		for _, t := range g.all("task") {
 			inherit(t, g)
 			c.placement(t)
+			c.taskScaling(job, t)
 			c.secretFiles(t, job, g)
 			c.templates(t)
+			c.normalizeIdentities(t)
 		}
 		g.drop("secret")
 	}
@@ -72,6 +81,7 @@ func (c *collector) normalize(job *node) {
 		}
 	}
 	c.checkCounts(job, groups)
+	c.warnEndlessRestarts(groups)
 }
 
 // wrapTasks wraps each task that is directly in the job in a group of the same name.
@@ -83,21 +93,6 @@ func (c *collector) wrapTasks(job *node) {
 		g.children = []*node{t}
 		c.adopt(job, g)
 	}
-}
-
-// scaling uses scaling.min as the count of a group that sets none, and removes the scaling block.
-func (c *collector) scaling(g *node) {
-	s := g.child("scaling")
-	if s == nil {
-		return
-	}
-	if s.has("min") && !g.has("count") {
-		g.attrs["count"] = s.attrs["min"]
-	}
-	if c.handwritten {
-		c.warnf(s.at, "scaling is ignored: Drover has no autoscaler; change the count with `drover job scale`")
-	}
-	g.drop("scaling")
 }
 
 // migrateDisk makes ephemeral_disk.migrate imply sticky. A group that starts new allocations alongside the old ones
@@ -136,6 +131,9 @@ func (c *collector) checkCounts(job *node, groups []*node) {
 		}
 		for _, t := range tasks {
 			c.checkRequired(t)
+			for _, a := range t.all("action") {
+				c.checkRequired(a)
+			}
 		}
 	}
 }
@@ -272,7 +270,7 @@ func (c *collector) conditions(n *node) {
 
 // shorthands returns the operators that can be written as an attribute that holds the value.
 func shorthands() []string {
-	return []string{"regexp", "version", "semver", "set_contains", "set_contains_any"}
+	return []string{"regexp", "version", "semver", "set_contains", "set_contains_all", "set_contains_any"}
 }
 
 // condition normalizes a constraint or affinity and reports whether to keep it. An invalid one is kept, to avoid
@@ -289,9 +287,12 @@ func (c *collector) condition(k, parent *node) bool {
 			used = append(used, name)
 		}
 	}
-	if len(used) > 1 || len(used) == 1 && k.has("operator") {
+	if len(used) > 1 {
 		c.errorf(k.attrs[used[0]].at, "%s is already an operator; use one operator per %s", used[0], k.Name())
 		return true
+	}
+	if len(used) == 1 && k.has("operator") && k.str("operator") != used[0] {
+		c.warnf(k.attrs["operator"].at, "operator is ignored: %s is already an operator", used[0])
 	}
 	if len(used) == 1 && !c.expandShorthand(k, used[0]) {
 		return false
@@ -318,8 +319,8 @@ func (c *collector) expandShorthand(k *node, name string) bool {
 	case "distinct_property":
 		target = "attribute"
 	}
-	if k.has(target) {
-		c.errorf(a.at, "%s already sets the %s; remove the %s", name, target, target)
+	if k.has(target) && k.attrs[target].value != a.value {
+		c.warnf(k.attrs[target].at, "%s is ignored: %s already sets it", target, name)
 	}
 	k.attrs["operator"] = attr{value: name, at: a.at}
 	k.attrs[target] = a

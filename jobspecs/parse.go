@@ -27,9 +27,14 @@ type Inputs struct {
 	// env function also reads it, and fails if it is nil.
 	Env []string
 	// Strict makes a value for an undeclared variable in VarFiles or Vars an error. Otherwise it is ignored.
-	Strict  bool
+	Strict bool
+	// Shared lists variables that other files of the same set declare. Strict accepts values for them.
+	Shared  []string
 	BaseDir string // base of relative paths in file functions; empty disables those functions
 	Check   Check  // optional additional validation, such as that of task drivers
+	// WorkDir, if set, is the base of relative paths that do not exist below BaseDir. Job files written for Nomad name
+	// their files relative to the working directory.
+	WorkDir string
 }
 
 // Check performs additional validation of a job. Its findings are reported at the source positions of the fields that
@@ -123,9 +128,8 @@ func (c *collector) finish(n *node) (*state.Job, Diagnostics) {
 
 // rejectVariables reports an error for each -var, because the API's JSON format has no input variables.
 func (c *collector) rejectVariables(in Inputs) {
-	if in.Strict {
-		for _, v := range in.Vars {
-			name, _, _ := cutVar(v)
+	for _, v := range in.Vars {
+		if name, _, _ := cutVar(v); in.rejects(name) {
 			file := "-var " + name
 			c.files[file] = []byte(v)
 			c.errorf(hcl.Range{Filename: file, End: hcl.Pos{Byte: len(v)}}, "a job in JSON has no variables")
@@ -143,7 +147,8 @@ func (c *collector) evaluate(body *hclsyntax.Body, source hcltext.File, in Input
 		invalid:  map[string]struct{}{},
 		declared: map[string][]string{}}
 	ev.meter.Instrument(body)
-	funcs := hclfuncs.All(hclfuncs.Config{Env: in.Env, BaseDir: in.BaseDir, Render: ev.renderTemplate})
+	funcs := hclfuncs.All(hclfuncs.Config{Env: in.Env, BaseDir: in.BaseDir, WorkDir: in.WorkDir,
+		Render: ev.renderTemplate, Warn: func(text string) { c.warnf(ev.current, "%s", text) }})
 	ev.base = &hcl.EvalContext{Functions: funcs}
 	ev.variables(f.variables, in)
 	ev.evalLocals(f.locals)

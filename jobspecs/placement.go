@@ -24,9 +24,6 @@ func (c *collector) placement(n *node) {
 	c.conditions(n)
 	for _, s := range n.all("spread") {
 		c.checkRequired(s)
-		for _, t := range s.all("target") {
-			c.checkRequired(t)
-		}
 	}
 	r := n.child("resources")
 	if r == nil {

@@ -141,7 +141,7 @@ func (r *policyReader) area(b *hcl.Block) {
 	}
 	r.warnf(b.DefRange, "%s has no effect: %s", b.Type, map[string]string{
 		"quota":     `all users can read the quotas of their namespaces; operator { policy = "write" } can change them`,
-		"plugin":    "volume plugins are not supported",
+		"plugin":    "whoever may read volumes may also read plugins",
 		"node_pool": `node pools are covered by the node block: node { policy = "write" }`,
 	}[b.Type])
 }
@@ -208,10 +208,9 @@ func (r *policyReader) checkCapability(name string, at hcl.Range) bool {
 // nomadOnlyReason explains why a Nomad capability has no effect in Drover. It returns "" for other names.
 func nomadOnlyReason(word string) string {
 	for _, entry := range [][2]string{
-		{"csi-", "CSI volumes are not supported"},
 		{"host-volume-", `policy = "read" or "write" covers the volumes of the namespace`},
 		{"sentinel-override", "Sentinel is not supported"},
-		{"list-scaling-policies", "Drover has no autoscaler"}, {"read-scaling-policy", "Drover has no autoscaler"},
+		{"list-scaling-policies", "read-job already covers it"}, {"read-scaling-policy", "read-job already covers it"},
 		{"read-job-scaling", "read-job already covers it"},
 		{"submit-recommendation", "recommendations are not supported"},
 	} {

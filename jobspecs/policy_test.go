@@ -97,7 +97,7 @@ func TestNomadPolicies(t *testing.T) {
 	p, diags := ParsePolicy(Source{Name: "p", Data: []byte(`
 namespace "*" {
   policy       = "read"
-  capabilities = ["csi-read-volume", "alloc-node-exec", "read-job"]
+  capabilities = ["host-volume-read", "alloc-node-exec", "read-job"]
 }
 host_volume "*" {
   policy = "write"

@@ -3,6 +3,7 @@ package jobspecs
 import (
 	"cmp"
 	"fmt"
+	"math/big"
 	"slices"
 
 	"github.com/drover-io/drover/internal/values"
@@ -20,7 +21,11 @@ type hclReader struct {
 // block reads one block.
 func (r *hclReader) block(s *schema, label string, at hcl.Range, body *hclsyntax.Body, ctx *hcl.EvalContext) *node {
 	n := newNode(s, label, at)
-	for _, a := range sortedAttributes(body) {
+	attrs := sortedAttributes(body)
+	if i := slices.Index(attrs, body.Attributes["cores"]); i > 0 { // the meaning of cpu = 0 depends on it
+		attrs[0], attrs[i] = attrs[i], attrs[0]
+	}
+	for _, a := range attrs {
 		r.attribute(n, a, ctx)
 	}
 	for _, b := range body.Blocks {
@@ -75,18 +80,45 @@ func (r *hclReader) set(n *node, f *Field, expr hclsyntax.Expression, ctx *hcl.E
 		return
 	}
 	p, err := values.FromHCL(v)
-	if p == nil && err == nil {
+	if err == nil && (p == nil || f.meansUnset(p) || replacedByCores(n, f, p)) {
 		delete(n.attrs, f.Name())
 		return
 	}
 	if err == nil {
-		p, err = f.convert(p)
+		p, err = f.convert(r.adjust(f, p, at))
 	}
 	if err != nil {
 		r.errorf(at, "%s %v", f.Name(), err)
 		return
 	}
 	n.attrs[f.Name()] = attr{value: p, at: at}
+}
+
+// replacedByCores reports whether v is cpu = 0 in a block that sets cores.
+func replacedByCores(n *node, f *Field, v any) bool {
+	if f.Path != "resources.cpu" || !n.has("cores") {
+		return false
+	}
+	amount, err := values.Int(v)
+	return err == nil && amount == 0
+}
+
+// adjust replaces a value that Nomad accepts but the field does not with its equivalent, and warns about it.
+func (r *hclReader) adjust(f *Field, v any, at hcl.Range) any {
+	if n, ok := v.(*big.Float); ok && f.Type == TypeDuration {
+		return r.nanoseconds(n, at, f.Name())
+	}
+	return r.clamped(f, v, at)
+}
+
+// clamped returns v, or with a warning the nearest valid value if the field is clamped to its range.
+func (c *collector) clamped(f *Field, v any, at hcl.Range) any {
+	n, clamped := f.clamp(v)
+	if !clamped {
+		return v
+	}
+	c.warnf(at, "%s is out of range; %d is used instead", f.Path, n)
+	return n
 }
 
 // child reads one block within n.
@@ -100,12 +132,17 @@ func (r *hclReader) child(n *node, b *hclsyntax.Block, ctx *hcl.EvalContext) {
 	}
 	at := b.DefRange()
 	s, f := n.blocks[b.Type], n.schema.attrs[b.Type]
+	if b.Type == "reserved_ports" && n.Path == "network" { // Nomad's name for a static port
+		s = n.blocks["port"]
+	}
 	switch {
 	case s != nil:
 		if r.unsupported(&s.Field, at) {
 			return
 		}
-		if label, ok := r.label(s, b); ok {
+		if s.Path == "identity" {
+			r.identity(n, s, b, ctx)
+		} else if label, ok := r.label(s, b); ok {
 			r.adopt(n, r.block(s, label, at, b.Body, ctx))
 		} else {
 			n.incomplete = true
@@ -128,6 +165,9 @@ func (r *hclReader) child(n *node, b *hclsyntax.Block, ctx *hcl.EvalContext) {
 // label checks the labels of a block against its schema.
 func (r *hclReader) label(s *schema, b *hclsyntax.Block) (string, bool) {
 	switch {
+	case b.Type == "scaling" && (s.Type == TypeLabelled) != (len(b.Labels) > 0): // groups and tasks both have one
+		r.errorf(b.TypeRange, `write scaling { … } in a group to scale its count, and scaling "cpu" { … } or `+
+			`scaling "mem" { … } in a task to resize it`)
 	case s.Type != TypeLabelled && len(b.Labels) > 0:
 		r.errorf(b.LabelRanges[0], "%s takes no label", b.Type)
 	case s.Type == TypeLabelled && len(b.Labels) == 0:
@@ -178,7 +218,9 @@ func (r *hclReader) freeForm(f *Field, body *hclsyntax.Body, ctx *hcl.EvalContex
 	m, ok := map[string]any{}, true
 	var bad []string // types of invalid blocks
 	for _, a := range sortedAttributes(body) {
+		r.freeText = f.Type == TypeMap
 		v, evaluated := r.eval(a.Expr, ctx)
+		r.freeText = false
 		if !evaluated {
 			ok = false
 			continue

@@ -69,8 +69,7 @@ func (r *jsonReader) node(s *schema, v *jsonValue, path string) *node {
 			r.errorf(m.value.at, "%s%s must be a non-empty string", path, m.name)
 		case !ok && m.name == s.LabelKey:
 		case !ok:
-			r.errorf(m.nameAt, "unknown name %s%s%s", path, m.name, didYouMean(m.name,
-				slices.Sorted(maps.Keys(s.members))))
+			r.unknown(s, m, path)
 		case m.value.null():
 		case entry.block != nil:
 			r.blocks(n, entry.block, m, path+m.name)
@@ -81,6 +80,25 @@ func (r *jsonReader) node(s *schema, v *jsonValue, path string) *node {
 		}
 	}
 	return n
+}
+
+// unknown reports a member that the schema does not have. Programs write every field that they know, so one that is
+// unset is ignored: it comes from a newer release of Nomad. It gets a warning if it may be a misspelling.
+func (r *jsonReader) unknown(s *schema, m member, path string) {
+	hint := didYouMean(m.name, slices.Sorted(maps.Keys(s.members)))
+	switch {
+	case r.handwritten || !isUnset(m.value):
+		r.errorf(m.nameAt, "unknown name %s%s%s", path, m.name, hint)
+	case hint != "" && !m.value.null():
+		r.warnf(m.nameAt, "unknown name %s%s is ignored%s", path, m.name, hint)
+	}
+}
+
+// isUnset reports whether a value is zero, or is an object of such values.
+func isUnset(v *jsonValue) bool {
+	return isZero(v) || v.kind == '{' && !slices.ContainsFunc(v.members, func(m member) bool {
+		return !isUnset(m.value)
+	})
 }
 
 // ignored reports whether to skip a member because its field is unsupported. It adds a diagnostic unless isNoOp reports
@@ -94,7 +112,7 @@ func (r *jsonReader) attribute(n *node, f *Field, m member, path string) {
 	if r.ignored(f, m, func() bool { return isNoOpValue(f, m.value) }) {
 		return
 	}
-	if f.Words != nil && m.value.plain == "" || f.Path == "network.port.static" && isZero(m.value) {
+	if f.Words != nil && m.value.plain == "" || f.meansUnset(m.value.value()) {
 		return // programs write these values for unset
 	}
 	if f.JSONOnly() && f.Type == TypeFree {
@@ -106,7 +124,7 @@ func (r *jsonReader) attribute(n *node, f *Field, m member, path string) {
 	if n, ok := value.(*big.Float); ok && f.Type == TypeDuration {
 		value = r.nanoseconds(n, m.value.at, path)
 	}
-	got, err := f.convert(value)
+	got, err := f.convert(r.clamped(f, value, m.value.at))
 	if err != nil {
 		r.errorf(m.value.at, "%s %v", path, err)
 	}
@@ -115,13 +133,13 @@ func (r *jsonReader) attribute(n *node, f *Field, m member, path string) {
 
 // nanoseconds converts a number of nanoseconds to a duration string. Any number is valid, but a handwritten file gets a
 // warning if seconds were probably intended.
-func (r *jsonReader) nanoseconds(n *big.Float, at hcl.Range, path string) any {
+func (c *collector) nanoseconds(n *big.Float, at hcl.Range, path string) any {
 	ns, accuracy := n.Int64()
 	if accuracy != big.Exact {
 		return n
 	}
-	if _, err := values.Duration(ns); err != nil && r.handwritten {
-		r.warnf(at, "%s is in nanoseconds; for seconds write \"%ds\"", path, ns)
+	if _, err := values.Duration(ns); err != nil && c.handwritten {
+		c.warnf(at, "%s is in nanoseconds; for seconds write \"%ds\"", path, ns)
 	}
 	return time.Duration(ns).String()
 }
@@ -129,6 +147,10 @@ func (r *jsonReader) nanoseconds(n *big.Float, at hcl.Range, path string) any {
 // blocks reads the member that holds one block, or a list of them.
 func (r *jsonReader) blocks(n *node, s *schema, m member, path string) {
 	if r.ignored(&s.Field, m, func() bool { return isNoOpBlock(s, m.value) }) {
+		return
+	}
+	if s.Path == "identity" {
+		r.identities(n, s, m, path)
 		return
 	}
 	if s.Type == TypeBlock && !s.List {

@@ -33,7 +33,7 @@ func (c *collector) services(job *node, groups []*node) {
 func (c *collector) service(s, job *node, group, task string) {
 	if s.str("provider") == "consul" && c.handwritten {
 		c.warnf(s.attrs["provider"].at,
-			"Consul is not supported: the service is registered in Drover's own service discovery")
+			"the service is registered in Drover's own service discovery, which also serves Consul's catalog API")
 	}
 	base := strings.Trim(job.str("id")+"-"+group+"-"+task, "-")
 	names := serviceNameReplacer(job, group, task, base)
@@ -43,6 +43,7 @@ func (c *collector) service(s, job *node, group, task string) {
 		name.value = names.Replace(text)
 		s.attrs["name"] = name
 	}
+	c.bypassSidecar(s, job.labelled("group", group).child("network"))
 	c.connect(s, names)
 	c.traefik(s)
 	defaultAttrs(s, false)
@@ -127,13 +128,21 @@ func (c *collector) connect(s *node, names *strings.Replacer) {
 	}
 	for _, u := range upstreams {
 		c.checkRequired(u)
+		if u.str("local_bind_address") == "0.0.0.0" {
+			c.ignore(u, "local_bind_address", "the upstream listens on 127.0.0.1, for the tasks of the group only")
+		}
 		name := u.attrs["destination_name"]
 		if u.str("destination_name") != "" {
 			name.value = names.Replace(u.str("destination_name"))
 			u.attrs["destination_name"] = name
 		}
 	}
-	if sidecar != nil && c.handwritten {
+	if sidecar != nil && sidecar.child("proxy") != nil {
+		delete(sidecar.child("proxy").attrs, "transparent_proxy")
+	}
+	native := connect.attrs["native"].value == true
+	delete(connect.attrs, "native")
+	if (sidecar != nil || native) && c.handwritten {
 		c.warnf(connect.at, "service.connect: Drover has no service mesh: upstreams connect directly to their "+
 			"services, and traffic is not encrypted")
 	}

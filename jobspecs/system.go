@@ -6,7 +6,7 @@ import (
 )
 
 // stagger converts update.stagger. In a system job, each allocation must be healthy for at least that long before the
-// next is replaced, and default deadlines are extended to match. Other job types ignore it.
+// next is replaced, and default or shorter deadlines are extended to match. Other job types ignore it.
 func stagger(g *node, system bool) {
 	u := g.child("update")
 	if u == nil {
@@ -26,8 +26,9 @@ func stagger(g *node, system bool) {
 		n, _ := v.(int64)
 		return n
 	}
+	tooShort := pause >= value("healthy_deadline") && value("min_healthy_time") < value("healthy_deadline")
 	for _, name := range []string{"healthy_deadline", "progress_deadline"} {
-		if !u.has(name) {
+		if !u.has(name) || tooShort && value(name) > 0 {
 			u.attrs[name] = attr{value: value(name) + pause, at: a.at}
 		}
 	}

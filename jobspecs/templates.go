@@ -31,7 +31,11 @@ func (c *collector) templates(task *node) {
 		}
 		for _, p := range templates.Check(templates.Template{Text: text, Left: t.str("left_delimiter"),
 			Right: t.str("right_delimiter")}) {
-			c.extraErrorf(c.locateInTemplate(data.at, p.Line, p.Name), "line %d of the template: %s", p.Line, p.Message)
+			report := c.extraErrorf
+			if p.Warning {
+				report = c.warnf
+			}
+			report(c.locateInTemplate(data.at, p.Line, p.Name), "line %d of the template: %s", p.Line, p.Message)
 		}
 		for _, m := range nodeValue.FindAllStringSubmatchIndex(text, MaxDiagnostics) {
 			name := text[m[2]:m[3]]

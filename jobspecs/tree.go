@@ -46,6 +46,19 @@ func (n *node) child(name string) *node {
 	return nil
 }
 
+// labelled returns the nested block with the given name and label, or nil. n may be nil.
+func (n *node) labelled(name, label string) *node {
+	if n == nil {
+		return nil
+	}
+	for _, k := range n.all(name) {
+		if k.label == label {
+			return k
+		}
+	}
+	return nil
+}
+
 // all returns the nested blocks with the given name, in order.
 func (n *node) all(name string) []*node {
 	var children []*node
@@ -80,17 +93,24 @@ func (n *node) has(name string) bool {
 	return ok
 }
 
-// adopt adds a nested block to n. It rejects a duplicate of a single block or of a label.
+// adopt adds a nested block to n. It rejects a duplicate of a single block or of a label, except
+// where Nomad accepts one.
 func (c *collector) adopt(n, child *node) {
-	for _, k := range n.children {
+	for i, k := range n.children {
 		if k.Name() != child.Name() || child.Type == TypeBlocks || child.Path == "resources.device" ||
 			k.label != child.label {
 			continue
 		}
-		if child.Type == TypeBlock {
+		switch {
+		case child.Path == "network":
+			c.mergeNetwork(n, child)
+		case child.Path == "volume":
+			c.warnf(child.at, "%s replaces the one on line %d", child.title(), c.line(k.at))
+			n.children[i] = child
+		case child.Type == TypeBlock:
 			c.errorf(child.at, "%s may be written only once in %s; the first is on line %d", child.Name(), n.title(),
 				c.line(k.at))
-		} else {
+		default:
 			c.errorf(child.at, "duplicate %s; the first is on line %d", child.title(), c.line(k.at))
 		}
 		return

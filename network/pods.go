@@ -28,7 +28,9 @@ var (
 )
 
 // podLink returns the name of the host end of a pod's link.
-func (c Config) podLink(slot int) string { return fmt.Sprintf("dr%d-%d", c.Number, slot) }
+func (c Config) podLink(slot int) string { return fmt.Sprintf("%s%d", c.podLinkPrefix(), slot) }
+
+func (c Config) podLinkPrefix() string { return fmt.Sprintf("dr%d-", c.Number) }
 
 var podLinkName = regexp.MustCompile(`^dr\d+-\d+$`)
 

@@ -64,6 +64,12 @@ func (c Config) chains() []chainSpec {
 		nft.Join(nft.OutBy("lo"), nft.In(nft.Destination, c.Range), tcp, nft.Reset),
 		nft.Join(nft.OutBy("lo"), nft.In(nft.Destination, c.Range), nft.Unreachable),
 	}
+	// The addresses of an invalid segment are not translated. Its receiver, or the rules above, would respond with a
+	// reset that ends the healthy connection to which it belongs.
+	invalid := []nft.Rule{
+		nft.Join(nft.In(nft.Source, c.Range), tcp, nft.Invalid, nft.Drop),
+		nft.Join(nft.In(nft.Destination, c.Range), tcp, nft.Invalid, nft.Drop),
+	}
 	dnat := []nft.Rule{nft.Join(tcp, nft.NotTo(setHostTCP), nft.Ask("services")),
 		nft.Join(udp, nft.NotTo(setHostUDP), nft.Ask("services"))}
 	return []chainSpec{
@@ -81,6 +87,8 @@ func (c Config) chains() []chainSpec {
 			nft.Join(dnsQuery, nft.NoTrack),
 			nft.Join(dnsResponse, nft.NoTrack),
 		}},
+		{nft.Chain{Name: "drop-invalid", Kind: "filter", Hook: unix.NF_INET_PRE_ROUTING, Priority: -150}, invalid},
+		{nft.Chain{Name: "drop-invalid-own", Kind: "filter", Hook: unix.NF_INET_LOCAL_OUT, Priority: -150}, invalid},
 		{nft.Chain{Name: "lead", Kind: "nat", Hook: unix.NF_INET_PRE_ROUTING, Priority: -100},
 			// The kernel responds to pings to the node's address in the range (see probePath).
 			append([]nft.Rule{nft.Join(ping, nft.In(nft.Destination, netip.PrefixFrom(self, 32)), nft.Lead(c.HostIP))},
@@ -133,17 +141,20 @@ func (c Config) snatRules() []nft.Rule {
 	}
 }
 
-// confineOutgoing drops packets for other nodes' pods that would leave outside the tunnels, as they do by the default
-// route when another program has deleted the pod network's routes.
+// confineOutgoing drops packets for pods that would leave by the default route, as they do when another program has
+// deleted the pod network's routes: those for this node's pods, and those for other nodes' pods outside the tunnels.
 func (c Config) confineOutgoing() []nft.Rule {
-	if !c.confined() {
-		return nil
-	}
 	subnet := state.PodPrefix(c.Range, c.Number)
+	rules := []nft.Rule{
+		nft.Join(nft.In(nft.Destination, subnet), nft.NotOutBy("lo"), nft.NotOutByPrefix(c.podLinkPrefix()), nft.Drop),
+	}
+	if !c.confined() {
+		return rules
+	}
 	toRemotePods := nft.Join(nft.In(nft.Source, subnet), nft.In(nft.Destination, c.Range), nft.NotIn(nft.Destination,
 		subnet))
-	return []nft.Rule{nft.Join(toRemotePods,
-		nft.NotOutBy("lo"), nft.NotOutBy(overlayLink), nft.NotOutBy(c.wireguardName()), nft.Drop)}
+	return append(rules, nft.Join(toRemotePods,
+		nft.NotOutBy("lo"), nft.NotOutBy(overlayLink), nft.NotOutBy(c.wireguardName()), nft.Drop))
 }
 
 // confineIncoming drops packets of other nodes' pods that arrive outside the tunnels.

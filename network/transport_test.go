@@ -111,6 +111,39 @@ func addPods(t *testing.T, all []*machine) {
 	}
 }
 
+// TestPacketsForOwnPodsStayOnNode checks that a request from the node to one of its pods, as the ingress sends it, does
+// not leave by the default route after another program has deleted the pod network's routes.
+func TestPacketsForOwnPodsStayOnNode(t *testing.T) {
+	all := lan(t, 1500, 1500)
+	encrypt(t, all)
+	addPods(t, all)
+	const text = "a request for the pod"
+	m, seen := all[0], tap(t, text)
+	m.in(t, func() error {
+		routes, err := netlink.RouteList(nil, netlink.FAMILY_V4)
+		for _, r := range routes {
+			if r.Dst != nil && prefixToIPNet(m.cfg.Range).Contains(r.Dst.IP) {
+				err = errors.Join(err, netlink.RouteDel(&netlink.Route{LinkIndex: r.LinkIndex, Dst: r.Dst,
+					Scope: r.Scope}))
+			}
+		}
+		if err = errors.Join(err, netlink.RouteReplace(&netlink.Route{Gw: all[1].cfg.HostIP.AsSlice()})); err != nil {
+			return err
+		}
+		c, err := net.DialUDP("udp4", nil, &net.UDPAddr{IP: m.cfg.podAddr(1).AsSlice(), Port: 7000})
+		if err != nil {
+			return err
+		}
+		if _, err := c.Write([]byte(text)); !errors.Is(err, os.ErrPermission) {
+			t.Errorf("write: got %v, want the packet to be dropped", err)
+		}
+		return c.Close()
+	})
+	if seen() {
+		t.Error("the packet left the node")
+	}
+}
+
 func TestNoFallbackToPlaintext(t *testing.T) {
 	all := lan(t, 1500, 1500)
 	table, m := encrypt(t, all), all[1]

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/drover-io/drover/internal/keylock"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/redact"
 	"github.com/drover-io/drover/state"
@@ -54,7 +55,8 @@ type alloc struct {
 
 	disk          atomic.Pointer[DiskUsage] // latest measurement
 	secrets       secretValues
-	recordChanged broadcast // notified when the record changes
+	recordChanged broadcast   // notified when the record changes
+	volumeLocks   keylock.Set // serializes the tasks' mounts, by volume key
 
 	saveMu       sync.Mutex // serializes record changes; acquired before mu
 	mu           sync.Mutex
@@ -64,6 +66,7 @@ type alloc struct {
 	tasks        map[string]*task       // set while the task goroutines run
 	probeOutputs map[string]probeOutput // by check ID
 	logIndexes   map[string]*logIndex
+	volumePaths  map[string]string // see mountedVolumes
 }
 
 func newAlloc(r *Runner, id string) *alloc {
@@ -86,6 +89,7 @@ func (a *alloc) restore(rec *record) {
 		a.log.Warn("cannot load redaction values; crash reports may show variables that were read before the restart",
 			"error", err)
 	}
+	a.loadTokens()
 	if rec != nil && rec.Stop != "" {
 		a.setDesired(desiredStop)
 	}
@@ -176,6 +180,7 @@ func (a *alloc) run(ctx context.Context) {
 			return
 		}
 	case !rec.Ended:
+		a.r.leases.hold(a)
 		if rec.Final == "" && !(a.awaitPredecessors(ctx) && a.runTasks(ctx)) {
 			return
 		}
@@ -363,6 +368,7 @@ func (a *alloc) markDirty() {
 	a.r.mu.Unlock()
 	a.r.signalReport()
 	a.recordChanged.notify()
+	a.notifyPluginHost()
 	a.wake()
 }
 

@@ -54,6 +54,8 @@ type record struct {
 
 	Volumes *state.VolumeScope `json:",omitempty"` // see Assigned
 	Images  *state.ImageScope  `json:",omitempty"`
+
+	Generation uint64 `json:",omitempty"` // restore generation of a singleton's fencing token
 }
 
 // fault is the event type and message with which the node fails an allocation that the leader has not stopped.
@@ -69,6 +71,13 @@ type taskRecord struct {
 	Why    string        `json:",omitempty"` // reason why the task failed
 	State  state.TaskState
 
+	OOMKills int `json:",omitempty"` // runs in which the kernel killed a process for lack of memory
+
+	APISocket bool `json:",omitempty"` // the current run was started with an API socket
+
+	SizeIndex   uint64 `json:",omitempty"` // the AllocSize.Index that the limits of the current run are from
+	ResizeError string `json:",omitempty"` // why the current run does not have the assigned size
+
 	Rendered []string `json:",omitempty"` // digest of each template's file, in job order
 	Changed  []int    `json:",omitempty"` // changed templates that the task has not been notified of
 	Fetched  int      `json:",omitempty"` // number of artifacts that are installed, in job order
@@ -78,7 +87,7 @@ type taskRecord struct {
 
 	// Voluntary restarts, see restart.go.
 	TemplateRestart   string         `json:",omitempty"` // why a template is waiting for a grant
-	Requested         restartRequest `json:",omitzero"`  // a user's restart that is waiting for a grant
+	Requested         restartRequest `json:",omitzero"`  // a restart that is waiting for a grant
 	Restart           string         `json:",omitempty"` // the reason for the restart in progress
 	NoShutdownDelay   bool           `json:",omitempty"` // of the restart in progress
 	VoluntaryRestarts int            `json:",omitempty"`
@@ -106,9 +115,15 @@ func newRecord(as Assigned, bootID string) *record {
 
 // assign copies the allocation and job into the record and initializes the state of new tasks.
 func (r *record) assign(as Assigned) {
+	r.Tasks = maps.Clone(r.Tasks)
+	if r.Alloc != nil && sizeIndex(r.Alloc) != sizeIndex(as.Alloc) {
+		for name := range r.Tasks {
+			r.setTask(name, func(t *taskRecord) { t.ResizeError = "" })
+		}
+	}
 	r.Alloc = assignedRow(as.Alloc)
 	r.Job = trimJob(as.Job, as.Alloc.TaskGroup)
-	r.Tasks = maps.Clone(r.Tasks)
+	r.applySizes()
 	for _, t := range r.group().Tasks {
 		if _, ok := r.Tasks[t.Name]; !ok {
 			r.Tasks[t.Name] = taskRecord{Phase: phasePending, State: state.TaskState{

@@ -26,6 +26,7 @@ func (a *alloc) runTasks(ctx context.Context) bool {
 	a.handleNodeShutdown()
 	h := newHealthTracker(a)
 	limit := &timeLimit{a: a, tasks: tasks}
+	sizes := &resizer{a: a, tasks: tasks}
 	h.update()
 	a.applyDirectives(tasks, h.passes)
 	var wg sync.WaitGroup
@@ -60,7 +61,10 @@ func (a *alloc) runTasks(ctx context.Context) bool {
 		case <-h.external.changed():
 		case <-h.timer.C:
 		case <-limit.due():
+		case <-sizes.retry:
+			sizes.retry = nil
 		}
+		sizes.apply(ctx)
 		a.handleNodeShutdown()
 		limit.enforce()
 		h.checks.sync()
@@ -184,6 +188,9 @@ func (a *alloc) cleanup(ctx context.Context) bool {
 			return false
 		}
 	}
+	if !a.unmountVolumes(ctx) {
+		return false
+	}
 	for _, s := range slices.Backward(a.steps(rec)) {
 		if s.Remove == nil {
 			continue
@@ -214,6 +221,9 @@ func (a *alloc) stopOrphans(ctx context.Context) bool {
 		if !ok {
 			return false
 		}
+	}
+	if !a.unmountVolumes(ctx) {
+		return false
 	}
 	if a.desiredState() == desiredRemove {
 		return true
@@ -261,9 +271,10 @@ func (a *alloc) stopDriverOrphans(ctx context.Context, inv *inventory) error {
 
 // destroy removes the directory of a finished allocation and drops the allocation from the Runner.
 func (a *alloc) destroy(ctx context.Context) {
-	ok := a.retry(ctx, "cannot remove the allocation's directory", func(context.Context) error {
-		return safefs.RemoveTree(a.dir)
-	})
+	ok := a.unmountVolumes(ctx) && a.retry(ctx, "cannot remove the allocation's directory",
+		func(context.Context) error {
+			return safefs.RemoveTree(a.dir)
+		})
 	if ok {
 		a.r.forget(a)
 	}
@@ -282,11 +293,11 @@ func (a *alloc) activeTasks(name string) ([]*task, error) {
 	a.mu.Unlock()
 	switch {
 	case !active || a.desiredState() != desiredRun:
-		return nil, errors.New("the allocation is not running")
+		return nil, fmt.Errorf("the allocation is not running: %w", ErrNotRunning)
 	case len(tasks) == 0:
 		return nil, fmt.Errorf("the allocation has no task %q: %w", name, ErrNotFound)
 	case name != "" && tasks[0].record().Phase == phasePending && tasks[0].gate.blockedBy() != "":
-		return nil, fmt.Errorf("task %q is not running: %s", name, tasks[0].gate.blockedBy())
+		return nil, fmt.Errorf("task %q is not running: %s: %w", name, tasks[0].gate.blockedBy(), ErrNotRunning)
 	}
 	return tasks, nil
 }

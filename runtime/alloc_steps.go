@@ -74,6 +74,7 @@ func (a *alloc) steps(rec *record) []Step {
 	steps := []Step{a.dirStep(rec)}
 	if rec.Job != nil {
 		steps = append(steps, payloadSteps(a.dir, rec.Job, rec.group().Tasks)...)
+		steps = append(steps, a.fenceTokenSteps(rec)...)
 	}
 	if a.r.cfg.Steps != nil && rec.Job != nil {
 		steps = append(steps, a.r.cfg.Steps(a.stepInput(rec))...)

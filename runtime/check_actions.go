@@ -11,7 +11,7 @@ import (
 // ExecCheck runs a script check's command in a task until it exits or ctx is canceled, and returns the exit code. Both
 // stdout and stderr are written to out.
 func (r *Runner) ExecCheck(ctx context.Context, allocID, task string, command []string, out io.Writer) (int, error) {
-	a, t, err := r.runningTask(allocID, task)
+	_, t, err := r.runningTask(allocID, task)
 	if err != nil {
 		return -1, err
 	}
@@ -20,7 +20,7 @@ func (r *Runner) ExecCheck(ctx context.Context, allocID, task string, command []
 		return -1, fmt.Errorf("the %s driver cannot run commands in a task: %w", t.driver.driver.Name(),
 			ErrNotRetryable)
 	}
-	spec, err := a.spec(t.name)
+	spec, err := t.commandSpec()
 	if err != nil {
 		return -1, err
 	}

@@ -110,6 +110,7 @@ func (m *checkMonitor) reconfigure(rec *record) {
 
 func (m *checkMonitor) activate(rec *record, def state.GroupCheck, run runID) {
 	c := &activeCheck{GroupCheck: def, run: run, startedAt: time.Now(), tracker: checkstatus.New(def.ServiceCheck)}
+	c.tracker.SetGroup(rec.group())
 	c.restarts = rec.voluntaryRestarts(def.Task)
 	c.probe = m.a.r.cfg.Probe(m.a.stepInput(rec), def)
 	if result, ok := rec.resultOf(m.a.r.cfg.BootID, &def); ok { // the agent has restarted, the task has not

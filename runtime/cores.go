@@ -119,7 +119,7 @@ func (a *alloc) limits(rec *record, t *state.Task) Limits {
 	if nodeMB := node.Resources.MemoryMB; nodeMB > 0 {
 		maxMB = min(maxMB, nodeMB)
 	}
-	granted := rec.Alloc != nil && rec.Alloc.Resources.MemoryMaxMB > 0
+	granted := rec.Alloc != nil && (rec.Alloc.Resources.MemoryMaxMB > 0 || rec.Alloc.Size != nil) // see applySizes
 	if granted && maxMB > t.Resources.MemoryMB {
 		l.MemoryMB, l.MemorySoftMB = int64(maxMB), int64(t.Resources.MemoryMB)
 	}

@@ -63,7 +63,7 @@ func (a *alloc) devices(rec *record, task string) ([]DeviceNode, map[string]stri
 	}
 	for kind, list := range ids {
 		for _, prefix := range envPrefixes {
-			env[prefix+"DEVICE_"+strings.ToUpper(sanitizeEnvName(kind))] = strings.Join(list, ",")
+			env[prefix+"DEVICE_"+strings.ToUpper(state.EnvName(kind))] = strings.Join(list, ",")
 		}
 	}
 	return nodes, env, nil

@@ -1,8 +1,9 @@
 // Package runtime runs the allocations that the leader has assigned to one node.
 //
 // The Runner has one goroutine per allocation. It manages allocation directories and records, restart policies, checks
-// and health, task states and events, the task environment and interpolation, templates, and log files. The package
-// also fingerprints the host and defines Driver, which runtime/containerd, runtime/exec and runtime/fake implement.
+// and health, task states and events, the task environment and interpolation, templates, the tokens and API sockets of
+// tasks, and log files. The package also fingerprints the host and defines Driver, which runtime/containerd,
+// runtime/exec and runtime/fake implement.
 //
 // The package does not decide what runs: the agent passes the leader's orders to Runner.Obey, and unknown allocations
 // are listed by Runner.Found for the leader to decide. It does not talk to the servers, and it has no database. Its
@@ -18,6 +19,9 @@
 //     the task in which it was measured.
 //   - Terminal states are final. A finished allocation never restarts. It is reported as terminal only when nothing but
 //     its directory remains, and the directory stays until the leader orders its removal.
+//   - A task starts only after its volumes are mounted (see VolumeBackend), and they are unmounted only after all tasks
+//     of the allocation have exited.
+//   - No process of a singleton starts without a valid lease, and a Watchdog kills them all once it expires.
 //   - A task that is not running when the Runner is opened, for example after a reboot, restarts only after the leader
 //     has confirmed its allocation, which may have been rescheduled in the meantime.
 //

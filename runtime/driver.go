@@ -84,6 +84,13 @@ type StatsReader interface {
 	Stats(ctx context.Context, id TaskID) (Usage, error)
 }
 
+// Resizer is implemented by drivers that can change the limits of a running task.
+type Resizer interface {
+	// Resize gives a running task the CPU and memory limits of spec. It changes nothing if CheckMemoryLimit fails for
+	// the new limit, and returns ErrNotFound if the task is not running.
+	Resize(ctx context.Context, spec TaskSpec) error
+}
+
 // LayerSizer is implemented by drivers whose tasks can write outside the allocation's directory.
 type LayerSizer interface {
 	// LayerBytes returns the disk space that the task's writable layer occupies, or 0 if it has none.
@@ -103,6 +110,8 @@ type Usage struct {
 	ThrottledNanos   uint64 // total time throttled
 
 	DiskRead, DiskWritten uint64 // bytes since the task started; 0 if unavailable
+
+	SystemNanos uint64 // the part of CPUNanos that was spent in the kernel; 0 if unavailable
 }
 
 // TaskID identifies one task of one allocation.
@@ -172,8 +181,10 @@ type TaskSpec struct {
 	Devices    []DeviceNode // host devices to expose in the container
 	Volumes    []VolumeMount
 	KillSignal syscall.Signal
-	Files      []TaskFile // rendered templates and artifacts; drivers pass them to Give
-	Secret     bool       // Env and Config contain template output and must not be written to disk
+	// PoolVolumes are the mount points of the pool volumes that the task may write to. Drivers pass them to Give.
+	PoolVolumes []string
+	Files       []TaskFile // rendered templates and artifacts; drivers pass them to Give
+	Secret      bool       // Env and Config contain template output and must not be written to disk
 
 	Namespace   string // the job's namespace
 	VolumeNames VolumeNames

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/drover-io/drover/state"
 )
@@ -26,6 +27,10 @@ type envInput struct {
 	spec        TaskSpec
 	inContainer bool              // the task sees its directories at /alloc, /local and /secrets
 	base        map[string]string // inherited from the host
+	generation  uint64            // see record.Generation
+
+	tokens    map[string]string // variables of workload identities, without prefixes
+	apiSocket bool              // the task has an API socket
 
 	devices map[string]string // device variables, with full names
 
@@ -36,12 +41,18 @@ type envInput struct {
 func (in envInput) environment() (map[string]string, error) {
 	env := map[string]string{}
 	maps.Copy(env, in.base)
-	for name, v := range in.builtin() {
-		for _, prefix := range envPrefixes {
-			env[prefix+name] = v
-		}
+	builtin, err := in.builtin()
+	if err != nil {
+		return nil, err
+	}
+	addPrefixed(env, builtin)
+	if in.alloc.Whole() && in.alloc.Singleton {
+		env["DROVER_FENCE_TOKEN"] = state.FenceToken(in.generation, in.alloc)
 	}
 	maps.Copy(env, in.devices)
+	if p := in.task.CSIPlugin; p != nil {
+		env["CSI_ENDPOINT"] = "unix://" + filepath.Join(p.MountDir, "csi.sock")
+	}
 	first := newScope(in.node, env)
 	for name, v := range in.rendered {
 		if strings.HasPrefix(name, state.SecretPrefix) {
@@ -50,6 +61,7 @@ func (in envInput) environment() (map[string]string, error) {
 	}
 	own := make(map[string]string, len(in.task.Env))
 	x := first.expansion()
+	x.keepUndefined = true
 	for _, name := range slices.Sorted(maps.Keys(in.task.Env)) {
 		key, err := x.replace(name, false)
 		if err != nil {
@@ -85,31 +97,56 @@ func (in envInput) buildSpec() (TaskSpec, error) {
 		}
 	}
 	maps.DeleteFunc(env, func(name, _ string) bool { return strings.HasPrefix(name, state.SecretPrefix) })
-	spec.Env, spec.Secret = env, len(in.rendered) > 0
+	spec.Env, spec.Secret = env, len(in.rendered)+len(in.tokens) > 0
 	return spec, nil
 }
 
-// builtin returns the variables that every task gets, without prefixes.
-func (in envInput) builtin() map[string]string {
-	a := in.alloc
-	env := map[string]string{
-		"ALLOC_ID":       a.ID,
-		"SHORT_ALLOC_ID": a.ID[:min(8, len(a.ID))],
-		"ALLOC_NAME":     a.Name,
-		"ALLOC_INDEX":    strconv.Itoa(a.Index),
-		"TASK_NAME":      in.task.Name,
-		"GROUP_NAME":     a.TaskGroup,
-		"JOB_ID":         in.job.ID,
-		"JOB_NAME":       in.job.Name,
-		"NAMESPACE":      a.Namespace,
-		"REGION":         in.node.Region,
-		"DC":             in.node.Datacenter,
-		"CPU_LIMIT":      strconv.Itoa(in.task.Resources.CPUOn(&in.node.Resources)),
-		"MEMORY_LIMIT":   strconv.Itoa(in.task.Resources.MemoryMB),
-		"ALLOC_DIR":      in.spec.Dirs.Alloc,
-		"TASK_DIR":       in.spec.Dirs.Local,
-		"SECRETS_DIR":    in.spec.Dirs.Secrets,
+// addPrefixed adds built-in variables to an environment, under each prefix.
+func addPrefixed(env, builtin map[string]string) {
+	for name, v := range builtin {
+		for _, prefix := range envPrefixes {
+			env[prefix+name] = v
+		}
 	}
+}
+
+// BuiltinVariables returns the sorted names of the built-in environment variables that a task can get in an allocation,
+// with the prefix NOMAD_.
+func BuiltinVariables(j *state.Job, g *state.TaskGroup, t *state.Task, a *state.Alloc) (names []string) {
+	in := envInput{alloc: a, job: j, group: g, task: t, node: &state.Node{}, spec: TaskSpec{Cgroup: "/"}}
+	env, _ := in.builtin() // the names are complete even if a value is too large
+	env["UNIX_ADDR"] = ""
+	for i := range t.Identities {
+		if w := &t.Identities[i]; w.Env {
+			env[w.EnvName()] = ""
+		}
+	}
+	if t.Resources.MemoryMaxMB > 0 {
+		env["MEMORY_MAX_LIMIT"] = ""
+	}
+	if t.Resources.Cores > 0 {
+		env["CPU_CORES"] = ""
+	}
+	for _, name := range slices.Sorted(maps.Keys(env)) {
+		names = append(names, envPrefixes[0]+name)
+	}
+	return names
+}
+
+// builtin returns the variables that every task gets, without prefixes.
+func (in envInput) builtin() (map[string]string, error) {
+	a := in.alloc
+	env := a.Variables(in.node)
+	maps.Copy(env, map[string]string{
+		"TASK_NAME":    in.task.Name,
+		"JOB_ID":       in.job.ID,
+		"JOB_NAME":     in.job.Name,
+		"CPU_LIMIT":    strconv.Itoa(in.task.Resources.CPUOn(&in.node.Resources)),
+		"MEMORY_LIMIT": strconv.Itoa(in.task.Resources.MemoryMB),
+		"ALLOC_DIR":    in.spec.Dirs.Alloc,
+		"TASK_DIR":     in.spec.Dirs.Local,
+		"SECRETS_DIR":  in.spec.Dirs.Secrets,
+	})
 	if in.job.ParentID != "" {
 		env["JOB_PARENT_ID"] = in.job.ParentID
 	}
@@ -127,37 +164,19 @@ func (in envInput) builtin() map[string]string {
 	if in.spec.Cgroup != "" {
 		env["PARENT_CGROUP"] = filepath.Dir(in.spec.Cgroup)
 	}
-	in.addNetwork(env)
-	in.addMeta(env)
-	return env
+	if in.apiSocket {
+		env["UNIX_ADDR"] = "unix://" + filepath.Join(env["SECRETS_DIR"], apiSocketName)
+	}
+	in.addUpstreams(env)
+	err := in.addMeta(env)
+	maps.Copy(env, in.tokens)
+	return env, err
 }
 
-// addNetwork adds the variables for the allocation's ports and upstreams.
-func (in envInput) addNetwork(env map[string]string) {
-	for _, p := range in.alloc.Ports {
-		to := p.To
-		if to <= 0 {
-			to = p.HostPort
-		}
-		inner := p.AllocIP
-		if inner == "" {
-			inner = p.HostIP
-		}
-		label := sanitizeEnvName(p.Label)
-		host := strconv.Itoa(p.HostPort)
-		bind := strconv.Itoa(to)
-		env["IP_"+label] = p.HostIP
-		env["HOST_IP_"+label] = p.HostIP
-		env["ALLOC_IP_"+label] = inner
-		env["PORT_"+label] = bind
-		env["HOST_PORT_"+label] = host
-		env["ALLOC_PORT_"+label] = bind
-		env["ADDR_"+label] = net.JoinHostPort(p.HostIP, host)
-		env["HOST_ADDR_"+label] = net.JoinHostPort(p.HostIP, host)
-		env["ALLOC_ADDR_"+label] = net.JoinHostPort(inner, bind)
-	}
+// addUpstreams adds the variables for the allocation's upstreams.
+func (in envInput) addUpstreams(env map[string]string) {
 	for _, u := range in.group.Upstreams() {
-		name := sanitizeEnvName(u.DestinationName)
+		name := state.EnvName(u.DestinationName)
 		port := strconv.Itoa(u.LocalBindPort)
 		env["UPSTREAM_IP_"+name] = u.Address()
 		env["UPSTREAM_PORT_"+name] = port
@@ -165,34 +184,24 @@ func (in envInput) addNetwork(env map[string]string) {
 	}
 }
 
-// addMeta adds the meta of the job, group and task, where the innermost wins. Each key is set with its dots and in a
-// shell-safe form, and both also in upper case. A key's exact name takes precedence over a name derived from another
-// key.
-func (in envInput) addMeta(env map[string]string) {
-	all := map[string]string{}
-	maps.Copy(all, in.job.Meta)
-	maps.Copy(all, in.group.Meta)
-	maps.Copy(all, in.task.Meta)
-	keys := slices.Sorted(maps.Keys(all))
-	for _, change := range []func(string) string{strings.ToUpper, strings.Clone} {
-		for _, key := range keys {
-			env["META_"+change(sanitizeEnvName(key))] = all[key]
-		}
-		for _, key := range keys {
-			env["META_"+change(sanitizeEnvNameExcept(key, '.'))] = all[key]
+// addMeta adds the meta of the job, group and task. Its values may refer to the node and to the variables in env.
+func (in envInput) addMeta(env map[string]string) (err error) {
+	x := sync.OnceValue(func() *expansion {
+		prefixed := map[string]string{}
+		addPrefixed(prefixed, env)
+		x := newScope(in.node, prefixed).expansion()
+		x.keepUndefined = true
+		return x
+	})
+	meta := in.job.MetaVariables(in.group, in.task)
+	for name, v := range meta {
+		if err == nil && strings.Contains(v, "${") {
+			meta[name], err = x().replace(v, false)
 		}
 	}
-}
-
-// sanitizeEnvName replaces each character that is invalid in a shell variable name with an underscore.
-func sanitizeEnvName(s string) string { return sanitizeEnvNameExcept(s, '_') }
-
-// sanitizeEnvNameExcept is like sanitizeEnvName but allows one additional character.
-func sanitizeEnvNameExcept(s string, allowed rune) string {
-	return strings.Map(func(r rune) rune {
-		if r == '_' || r == allowed || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' {
-			return r
-		}
-		return '_'
-	}, s)
+	maps.Copy(env, meta)
+	if err != nil {
+		return fmt.Errorf("meta: %w", err)
+	}
+	return nil
 }

@@ -23,6 +23,8 @@ const (
 	EventDownloading      = state.TaskEventDownloading
 	EventDriverFailure    = state.TaskEventDriverFailure
 	EventStarted          = state.TaskEventStarted
+	EventResized          = state.TaskEventResized
+	EventResizeFailure    = state.TaskEventResizeFailure
 	EventReattached       = state.TaskEventReattached
 	EventRebooted         = state.TaskEventRebooted
 	EventNodeShutdown     = state.TaskEventNodeShutdown
@@ -39,12 +41,17 @@ const (
 	EventSiblingFailed    = state.TaskEventSiblingFailed
 	EventWaiting          = state.TaskEventWaiting
 	EventWaitingForLeader = state.TaskEventWaitingForLeader
-	EventUnhealthy        = state.TaskEventUnhealthy
-	EventCheckFailing     = state.TaskEventCheckFailing
-	EventCheckPassing     = state.TaskEventCheckPassing
-	EventDisk             = state.TaskEventDisk
-	EventDiskExceeded     = state.TaskEventDiskExceeded
-	EventCutOff           = state.TaskEventCutOff
+	EventWaitingForVolume = state.TaskEventWaitingForVolume
+
+	// EventIdentity reports a token that cannot be renewed, or an API socket that cannot be opened.
+	EventIdentity     = "Identity"
+	EventUnhealthy    = state.TaskEventUnhealthy
+	EventCheckFailing = state.TaskEventCheckFailing
+	EventCheckPassing = state.TaskEventCheckPassing
+	EventDisk         = state.TaskEventDisk
+	EventDiskExceeded = state.TaskEventDiskExceeded
+	EventCutOff       = state.TaskEventCutOff
+	EventLeaseLapsed  = state.TaskEventLeaseLapsed
 )
 
 // newEvent returns a task event with the current time.

@@ -80,7 +80,7 @@ func (r *Runner) Exec(allocID, task string, cmd Command) (func(context.Context, 
 			return -1, fmt.Errorf("%d commands are running in the tasks of this node: %w", MaxCommands, ErrBusy)
 		}
 		defer r.commands.release()
-		spec, err := a.spec(t.name)
+		spec, err := t.commandSpec()
 		if err != nil {
 			return -1, err
 		}
@@ -94,6 +94,14 @@ func (r *Runner) Exec(allocID, task string, cmd Command) (func(context.Context, 
 		a.log.Info("running a command in a task", "task", t.name, "program", cmd.Args[0], "tty", cmd.TTY)
 		return driver.Exec(ctx, spec, streams)
 	}, nil
+}
+
+// commandSpec returns the specification for a command inside the task, or an error if none may start.
+func (t *task) commandSpec() (TaskSpec, error) {
+	if err := t.a.checkLease(); err != nil {
+		return TaskSpec{}, fmt.Errorf("%w: %w", ErrNotRunning, err)
+	}
+	return t.a.spec(t.name)
 }
 
 type discard struct{}

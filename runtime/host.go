@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/drover-io/drover/runtime/internal/host"
 	"github.com/drover-io/drover/state"
 )
@@ -76,6 +78,8 @@ func FingerprintHost(cfg HostConfig) (map[string]string, state.NodeResources, er
 	res.CPU = max(0, res.CPU-cfg.Reserved.CPU-reservedCores*info.MHzPerCore)
 	res.MemoryMB = max(0, res.MemoryMB-cfg.Reserved.MemoryMB)
 	res.DiskMB = max(0, res.DiskMB-cfg.Reserved.DiskMB)
+	info.Attributes["cpu.usablecompute"] = strconv.Itoa(res.CPU)
+	info.Attributes["cpu.reservablecores"] = strconv.Itoa(len(res.Cores))
 	return info.Attributes, res, nil
 }
 
@@ -97,4 +101,13 @@ type HostUse struct {
 func MeasureHost(ctx context.Context, root, dir string, pid int) (HostUse, error) {
 	usage, err := host.Measure(ctx, root, dir, pid)
 	return HostUse(usage), err
+}
+
+// PunctualThread resets the timer slack of the calling thread to the Linux default of 50 µs. It does nothing if the
+// kernel refuses.
+//
+// Deprecated: The agent no longer changes the timer slack of its threads.
+func PunctualThread() {
+	const defaultSlackNanos = 50_000
+	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, defaultSlackNanos, 0, 0, 0)
 }

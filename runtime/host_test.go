@@ -40,12 +40,15 @@ func TestFingerprintOfAnotherRoot(t *testing.T) {
 			"etc/os-release":          "PRETTY_NAME=\"Debian\"\nID=debian\nVERSION_ID=\"12\"\n",
 			"sys/fs/cgroup/memory/x":  "",
 			"sys/fs/cgroup/unified/x": "",
+
+			"sys/devices/system/node/node0/cpulist": "0-1\n",
 		}, map[string]string{
 			"cpu.numcores": "2", "cpu.frequency": "1995", "cpu.totalcompute": "3990",
 			"cpu.modelname":     "Imaginary CPU @ 2.00GHz",
 			"memory.totalbytes": "4294967296", "os.name": "debian", "os.version": "12", "os.cgroups.version": "1",
 			"cpu.arch": goruntime.GOARCH, "kernel.name": "linux", "drover.version": "1.2.3", "nomad.version": "1.10.0",
 			"unique.hostname": "box", "unique.network.ip-address": "10.1.2.3",
+			"numa.node.count": "1", "numa.node0.cores": "0-1", "cpu.usablecompute": "3990", "cpu.reservablecores": "0",
 		}, 3990},
 		{"base frequency wins, cgroup v2", map[string]string{
 			"proc/cpuinfo": cpuinfo, "proc/meminfo": "MemTotal: 4194304 kB\n",

@@ -29,6 +29,8 @@ func newScope(node *state.Node, env map[string]string) scope {
 		"node.region":      node.Region,
 		"node.pool":        node.NodePool,
 		"node.class":       node.NodeClass,
+
+		"attr." + state.AttrDockerBridge: node.HostIP,
 	}
 	for k, v := range node.Attributes {
 		s["attr."+k] = v
@@ -74,6 +76,9 @@ type expansion struct {
 	scope
 	left       int
 	hasSecrets func() bool
+
+	keepUndefined bool // undefined variables are left as text, as Nomad does in env and meta
+	keys          bool // the keys of maps are interpolated too
 }
 
 func (s scope) expansion() *expansion {
@@ -81,27 +86,52 @@ func (s scope) expansion() *expansion {
 }
 
 // replace interpolates one string. A bare name resolves to the environment variable, if that is set. In a script it is
-// left to the shell instead, which handles spaces and quotes correctly.
+// left to the shell instead, which handles spaces and quotes correctly, unless single quotes hide it from the shell.
 func (x *expansion) replace(in string, script bool) (string, error) {
 	if !strings.Contains(in, "${") {
 		return in, nil
 	}
-	var failed error
-	out := expression.ReplaceAllStringFunc(in, func(m string) string {
-		if failed != nil {
-			return m
-		}
-		v, err := x.value(m, script)
+	var out strings.Builder
+	var quote byte
+	end := 0
+	for _, at := range expression.FindAllStringIndex(in, -1) {
+		before, m := in[end:at[0]], in[at[0]:at[1]]
+		quote, end = openQuote(quote, before), at[1]
+		hidden := script && quote == '\''
+		v, err := x.value(m, script && !hidden)
 		if x.left -= len(v); err == nil && x.left < 0 {
 			err = fmt.Errorf("interpolation produces more than %d MiB: %w", maxExpanded>>20, ErrNotRetryable)
 		}
-		failed = err
 		if err != nil {
-			return m
+			return in, err
 		}
-		return v
-	})
-	return out, failed
+		if hidden {
+			v = strings.ReplaceAll(v, "'", `'\''`)
+		}
+		out.WriteString(before + v)
+	}
+	return out.String() + in[end:], nil
+}
+
+// openQuote returns the quote that is open after a part of a shell script, given the one that is open before it. 0
+// means none.
+func openQuote(quote byte, text string) byte {
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; {
+		case c == '\\' && quote != '\'':
+			i++
+		case c == quote:
+			quote = 0
+		case quote != 0:
+		case c == '\'' || c == '"':
+			quote = c
+		case c == '#' && (i == 0 || text[i-1] <= ' '): // a comment may contain an apostrophe
+			for i < len(text) && text[i] != '\n' {
+				i++
+			}
+		}
+	}
+	return quote
 }
 
 // value returns the replacement for one expression.
@@ -119,7 +149,7 @@ func (x *expansion) value(m string, script bool) (string, error) {
 			return v, nil
 		}
 		if secret && !escaped && x.hasSecrets() {
-			return m, x.unresolved("env." + name)
+			return m, x.missingSecret(name)
 		}
 		return m, nil
 	}
@@ -128,6 +158,9 @@ func (x *expansion) value(m string, script bool) (string, error) {
 	}
 	if v, ok := x.lookup(name); ok {
 		return v, nil
+	}
+	if x.keepUndefined {
+		return m, nil
 	}
 	return m, x.unresolved(name)
 }
@@ -146,7 +179,7 @@ func (s scope) hasSecrets() bool {
 func (s scope) lookup(name string) (string, bool) {
 	v, ok := s[name]
 	if !ok && isBuiltinEnv(name) {
-		v, ok = s[sanitizeEnvName(name)]
+		v, ok = s[state.EnvName(name)]
 	}
 	return v, ok
 }
@@ -161,10 +194,18 @@ func (s scope) unresolved(name string) error {
 // expandConfig replaces the expressions in a task's config block.
 func (s scope) expandConfig(config map[string]any) (map[string]any, error) {
 	program := []string{"entrypoint", "command", "args"}
-	script := slices.ContainsFunc(program, func(key string) bool { return hasScript(config[key]) })
+	var words []string
+	for _, key := range program {
+		words = append(words, wordsOf(config[key])...)
+	}
 	out, x := make(map[string]any, len(config)), s.expansion()
 	for _, k := range slices.Sorted(maps.Keys(config)) {
-		v, err := x.replaceAll(config[k], script && slices.Contains(program, k))
+		script := ""
+		if slices.Contains(program, k) {
+			script = scriptIn(words)
+		}
+		x.keys = k == "labels" // other keys select options, which the servers have checked
+		v, err := x.replaceAll(config[k], script)
 		if err != nil {
 			return nil, fmt.Errorf("config.%s%w", k, err)
 		}
@@ -176,26 +217,53 @@ func (s scope) expandConfig(config map[string]any) (map[string]any, error) {
 // scriptFlag matches the shell flags that introduce a script, such as -c and -ec.
 var scriptFlag = regexp.MustCompile(`^-[a-z]*c$`)
 
-// hasScript reports whether an argument list passes a script to a shell.
-func hasScript(words any) bool {
-	list, _ := values.List(words)
-	return slices.ContainsFunc(list, scriptFlag.MatchString)
+// shellName matches the path of a shell.
+var shellName = regexp.MustCompile(`(^|/)(a|ba|da|k|z)?sh$`)
+
+// wordsOf returns a string or a list of strings as a list.
+func wordsOf(v any) []string {
+	if word, ok := v.(string); ok {
+		return []string{word}
+	}
+	list, _ := values.List(v)
+	return list
 }
 
-// expandAll interpolates all strings in a JSON value. Errors are prefixed with location.
+// scriptIn returns the script that a command line passes to a shell, or "". Other programs have a flag -c too. If the
+// image's entrypoint is the program, an argument of several words is taken for a script.
+func scriptIn(words []string) string {
+	flag := slices.IndexFunc(words, scriptFlag.MatchString)
+	if flag < 0 {
+		return ""
+	}
+	at := slices.IndexFunc(words[flag:], func(w string) bool { return !strings.HasPrefix(w, "-") })
+	if at < 0 {
+		return ""
+	}
+	script := words[flag+at]
+	if slices.ContainsFunc(words[:flag], shellName.MatchString) || flag == 0 && strings.ContainsAny(script, " \n") {
+		return script
+	}
+	return ""
+}
+
+// expandAll interpolates all strings and keys in a JSON value. Errors are prefixed with location.
 func (s scope) expandAll(v any, location string) (any, error) {
-	out, err := s.expansion().replaceAll(v, hasScript(v))
+	x := s.expansion()
+	x.keys = true
+	out, err := x.replaceAll(v, scriptIn(wordsOf(v)))
 	if err != nil {
 		return nil, fmt.Errorf("%s%w", location, err)
 	}
 	return out, nil
 }
 
-// replaceAll interpolates v recursively. Its errors start with the location within v, such as ".args[1]: ".
-func (x *expansion) replaceAll(v any, script bool) (any, error) {
+// replaceAll interpolates v recursively. A string that equals script is a shell script. Errors start with the
+// location within v, such as ".args[1]: ".
+func (x *expansion) replaceAll(v any, script string) (any, error) {
 	switch v := v.(type) {
 	case string:
-		out, err := x.replace(v, script)
+		out, err := x.replace(v, v == script)
 		if err != nil {
 			return nil, fmt.Errorf(": %w", err)
 		}
@@ -214,7 +282,7 @@ func (x *expansion) replaceAll(v any, script bool) (any, error) {
 	return v, nil
 }
 
-func replaceList[T any](x *expansion, in []T, script bool) (any, error) {
+func replaceList[T any](x *expansion, in []T, script string) (any, error) {
 	out := make([]T, len(in))
 	for i, e := range in {
 		v, err := x.replaceAll(any(e), script)
@@ -226,14 +294,20 @@ func replaceList[T any](x *expansion, in []T, script bool) (any, error) {
 	return out, nil
 }
 
-func replaceMap[T any](x *expansion, in map[string]T, script bool) (any, error) {
+func replaceMap[T any](x *expansion, in map[string]T, script string) (any, error) {
 	out := make(map[string]T, len(in))
 	for _, k := range slices.Sorted(maps.Keys(in)) {
 		v, err := x.replaceAll(any(in[k]), script)
 		if err != nil {
 			return nil, fmt.Errorf(".%s%w", k, err)
 		}
-		out[k], _ = v.(T)
+		key := k
+		if x.keys {
+			if key, err = x.replace(k, false); err != nil {
+				return nil, fmt.Errorf(".%s: %w", k, err)
+			}
+		}
+		out[key], _ = v.(T)
 	}
 	return out, nil
 }

@@ -1,6 +1,7 @@
 package runtime_test
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -212,7 +213,8 @@ func TestRestartOfTasksInOrder(t *testing.T) {
 		}
 		for task, want := range map[string]string{"cleanup": "waiting for all other tasks to exit",
 			"init": "has already finished"} {
-			if err := h.runner.RestartAlloc(t.Context(), allocID, task); !strings.Contains(fmt.Sprint(err), want) {
+			err := h.runner.RestartAlloc(t.Context(), allocID, task)
+			if !errors.Is(err, runtime.ErrNotRunning) || !strings.Contains(fmt.Sprint(err), want) {
 				t.Errorf("restart of %s: %v, want %q", task, err, want)
 			}
 		}

@@ -24,13 +24,18 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// redactFile stores the secret values across agent restarts. It is either on an in-memory file system or encrypted.
-const redactFile = redactName + "/" + secretsName + "/values"
+const (
+	// privateDir holds the secrets that outlive the agent. It is an in-memory file system, or its files are encrypted.
+	privateDir = redactName + "/" + secretsName
+	// redactFile stores the secret values in privateDir.
+	redactFile = "values"
+)
 
 // secretValues holds the values of all variables that an allocation has read, including old values that a task may
 // still have. They are redacted from the node's reports and logs.
 type secretValues struct {
 	set    redact.Set
+	tokens tokenStore
 	saveMu sync.Mutex
 	lost   bool // the saved values were lost, as after a reboot
 }
@@ -62,13 +67,18 @@ func (r *renderer) reloadSecrets(ctx context.Context, i int) {
 
 // save stores the values in the allocation's directory.
 func (s *secretValues) save(dir string, inMemory bool) error {
+	return s.savePrivate(dir, redactFile, func() any { return s.set.Texts() }, inMemory)
+}
+
+// savePrivate writes a file in the allocation's privateDir. It gets the content once it is the only writer.
+func (s *secretValues) savePrivate(dir, name string, content func() any, inMemory bool) error {
 	s.saveMu.Lock()
 	defer s.saveMu.Unlock()
-	path := filepath.Join(dir, redactFile)
+	path := filepath.Join(dir, privateDir, name)
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	data, err := json.Marshal(s.set.Texts())
+	data, err := json.Marshal(content())
 	if err != nil {
 		return err
 	}
@@ -83,16 +93,22 @@ func (s *secretValues) save(dir string, inMemory bool) error {
 	return atomicfile.Write(path, data, atomicfile.Options{})
 }
 
+// readPrivate reads a file that savePrivate wrote.
+func readPrivate(dir, name string, inMemory bool) ([]byte, error) {
+	data, err := os.ReadFile(filepath.Join(dir, privateDir, name))
+	if err != nil || inMemory {
+		return data, err
+	}
+	return decrypt(data)
+}
+
 // load restores the values that a previous agent process saved, if any.
 func (s *secretValues) load(dir string, inMemory bool) error {
-	data, err := os.ReadFile(filepath.Join(dir, redactFile))
+	data, err := readPrivate(dir, redactFile, inMemory)
 	if errors.Is(err, fs.ErrNotExist) {
 		_, err = os.Stat(filepath.Join(dir, redactName))
 		s.lost = err == nil
 		return nil
-	}
-	if err == nil && !inMemory {
-		data, err = decrypt(data)
 	}
 	var texts []string
 	if err == nil {
@@ -103,7 +119,7 @@ func (s *secretValues) load(dir string, inMemory bool) error {
 	return err
 }
 
-func (s *secretValues) hide(text string) string { return s.set.Hide(text) }
+func (s *secretValues) hide(text string) string { return s.set.Hide(s.tokens.hide(text)) }
 
 // Redact replaces the values of the variables that any allocation on the node has read. It is for the logs of drivers.
 func (r *Runner) Redact(text string) string {

@@ -228,6 +228,10 @@ func (a *alloc) taskStates(rec *record) map[string]state.TaskState {
 		s.Variables = tr.dependencies()
 		s.RestartPending = tr.pendingRestart()
 		s.Restarting = tr.Restart != ""
+		s.SizeIndex = sizeIndex(rec.Alloc)
+		if rec.needsResize(name) {
+			s.SizeIndex, s.ResizeError = tr.SizeIndex, tr.ResizeError
+		}
 		if spec := rec.task(name); spec != nil {
 			s.AppliedIndex = rec.appliedIndex(spec)
 		}

@@ -1,8 +1,11 @@
 package runtime
 
 import (
+	"cmp"
 	"context"
+	"encoding/binary"
 	"fmt"
+	"hash/fnv"
 	"slices"
 	"time"
 
@@ -25,11 +28,14 @@ type RestartOptions struct {
 	NoShutdownDelay bool
 }
 
-// restartRequest is a user's restart that is waiting for the leader's grant.
+// restartRequest is a restart that is waiting for the leader's grant: a user's, or one for a renewed token.
 type restartRequest struct {
-	Until           int64 // expiry; Unix nanoseconds by the node's clock
-	NoShutdownDelay bool  `json:",omitempty"`
+	Until           int64  // expiry; Unix nanoseconds by the node's clock
+	NoShutdownDelay bool   `json:",omitempty"`
+	Reason          string `json:",omitempty"` // set for a renewed token, whose restart begins at Until at the latest
 }
+
+func (q restartRequest) reason() string { return cmp.Or(q.Reason, state.RestartByUser) }
 
 func (q restartRequest) valid() bool { return time.Now().UnixNano() < q.Until }
 
@@ -62,14 +68,17 @@ func (a *alloc) restart(ctx context.Context, name string, o RestartOptions) erro
 		return err
 	}
 	if name != "" && tasks[0].record().Phase == phaseDead {
-		return fmt.Errorf("task %q has already finished", name)
+		return fmt.Errorf("task %q has already finished: %w", name, ErrNotRunning)
 	}
 	queue := o.Queue > 0 && a.r.budgeted()
 	a.saveBestEffort(func(rec *record) {
 		for _, t := range tasks {
 			rec.setTask(t.name, func(tr *taskRecord) {
 				if queue && tr.Phase == phaseRunning && tr.Restart == "" {
-					tr.Requested = restartRequest{time.Now().Add(o.Queue).UnixNano(), o.NoShutdownDelay}
+					if tr.Requested.Reason == "" {
+						tr.Requested.Until = time.Now().Add(o.Queue).UnixNano()
+					}
+					tr.Requested.NoShutdownDelay = o.NoShutdownDelay
 				} else {
 					tr.beginRestart(state.RestartByUser, o.NoShutdownDelay)
 				}
@@ -123,8 +132,8 @@ func (tr *taskRecord) beginRestart(reason string, noDelay bool) {
 func (r *record) grantRestarts() {
 	for name, t := range r.Tasks {
 		r.setTask(name, func(tr *taskRecord) {
-			if t.Requested.valid() {
-				tr.beginRestart(state.RestartByUser, t.Requested.NoShutdownDelay)
+			if t.Requested.valid() || t.Requested.Reason != "" {
+				tr.beginRestart(t.Requested.reason(), t.Requested.NoShutdownDelay)
 			}
 			tr.Requested = restartRequest{}
 		})
@@ -139,7 +148,7 @@ func (tr *taskRecord) pendingRestart() string {
 	case tr.TemplateRestart != "":
 		return tr.TemplateRestart
 	case tr.Requested.valid():
-		return state.RestartByUser
+		return tr.Requested.reason()
 	}
 	return ""
 }
@@ -154,7 +163,7 @@ func (t *task) handleRestart(ctx context.Context, result <-chan waitResult) {
 	if !tr.NoShutdownDelay && tr.LeftAt == 0 {
 		t.awaitDeregistration()
 	}
-	if !t.awaitStopOrder() {
+	if !t.awaitStopOrder() || !t.awaitShutdownOrder() {
 		return // the task was killed, or the agent is stopping
 	}
 	if x, ok := t.shutDown(ctx, result, reason, tr.NoShutdownDelay); ok {
@@ -222,4 +231,81 @@ func (r *Runner) isAcked(a *alloc) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return !r.outbox.isDirty(a)
+}
+
+// restartWindow counts the restarts in the current interval of a restart policy.
+type restartWindow struct {
+	Since int64 `json:",omitempty"` // start of the interval; Unix nanoseconds by the node's clock
+	Count int   `json:",omitempty"` // restarts in the interval
+}
+
+// restartDecision is the result of applying a restart policy to a task that has exited.
+type restartDecision struct {
+	restart bool
+	delay   time.Duration // wait before the restart
+	reason  string
+	window  restartWindow // new state for the caller to record
+}
+
+// decideRestart decides whether a task that exited is restarted. It is deterministic, because the jitter derives from
+// the task ID and the run. The prefix "restarting in " must stay: state.TaskEvent.VoluntaryRestart matches it.
+func decideRestart(p state.RestartPolicy, w restartWindow, now time.Time, id TaskID, run int) restartDecision {
+	since := time.Unix(0, w.Since)
+	if w.Since == 0 || now.Before(since) || now.Sub(since) >= p.Interval { // Before: the clock was set back
+		w = restartWindow{Since: now.UnixNano()}
+		since = now
+	}
+	delay := p.Delay + jitter(p.Delay, id, run)
+	if w.Count < p.Attempts {
+		w.Count++
+		return restartDecision{restart: true, delay: delay, window: w,
+			reason: fmt.Sprintf("restarting in %s (restart %d of %d within %s)", formatDuration(delay), w.Count,
+				p.Attempts,
+				formatDuration(p.Interval))}
+	}
+	if p.Mode == state.RestartModeDelay {
+		next := since.Add(p.Interval)
+		return restartDecision{restart: true, delay: next.Sub(now) + delay,
+			window: restartWindow{Since: next.UnixNano(),
+				Count: 1},
+			reason: fmt.Sprintf("restarting in %s, in the next interval; all %d restarts within %s are exhausted",
+				formatDuration(next.Sub(now)+delay), p.Attempts, formatDuration(p.Interval))}
+	}
+	if p.Attempts == 0 {
+		return restartDecision{window: w, reason: `the restart policy allows no restarts (attempts = 0, mode = "fail")`}
+	}
+	return restartDecision{window: w,
+		reason: fmt.Sprintf(`all %d restarts within %s are exhausted and mode is "fail"`, p.Attempts, formatDuration(p.Interval))}
+}
+
+// jitter returns up to a quarter of d, so that allocations that fail together do not restart together. The result is
+// the same for the same run of the same task.
+func jitter(d time.Duration, id TaskID, run int) time.Duration {
+	if d < 4 {
+		return 0
+	}
+	h := fnv.New64a()
+	fmt.Fprintf(h, "%s/%s/%d", id.AllocID, id.Task, run)
+	sum := binary.BigEndian.Uint64(h.Sum(nil))
+	return time.Duration(sum % uint64(d/4+1))
+}
+
+// formatDuration formats a duration without needless digits.
+func formatDuration(d time.Duration) string {
+	if d > time.Second {
+		d = d.Round(100 * time.Millisecond)
+	}
+	s := d.String()
+	for _, cut := range []string{"m0s", "h0m"} {
+		if len(s) > len(cut) && s[len(s)-len(cut):] == cut {
+			s = s[:len(s)-len(cut)+1]
+		}
+	}
+	return s
+}
+
+// retryDelay returns the delay before retry n, counted from 0, of an operation that no restart policy governs. It
+// starts at 1 s and doubles up to 30 s.
+func retryDelay(n int) time.Duration {
+	return min(time.Second<<min(n, 5), 30*time.Second)
 }

@@ -16,6 +16,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/internal/templates"
+	"github.com/drover-io/drover/runtime/internal/cgroup"
+	"github.com/drover-io/drover/runtime/internal/taskapi"
 	"github.com/drover-io/drover/state"
 )
 
@@ -48,6 +50,10 @@ type Config struct {
 	Weigh func(cgroup string, shares int64) error
 	// Volume returns the path of a volume that an operator created on this node, or "". It may be nil.
 	Volume func(name string) string
+	// VolumeBackends mount the volumes that are not plain directories, by volume type.
+	VolumeBackends map[string]VolumeBackend
+	// Plugins supports the tasks that are CSI plugins. If it is nil, such tasks cannot start.
+	Plugins PluginHost
 	// Devices returns the devices that tasks can use. It may be nil.
 	Devices func() []HostDevice
 
@@ -65,6 +71,11 @@ type Config struct {
 	// Variables reads a cluster variable for a task as of the allocation's VariablesIndex. With below, it reads all
 	// variables that have path as a prefix. ErrUnavailable causes a retry. If it is nil, there are no variables.
 	Variables func(ctx context.Context, a *state.Alloc, task, path string, below bool) ([]templates.Variable, error)
+	// SignIdentity returns a new token for the named workload identity of a task. Every error causes a retry. If it is
+	// nil, tasks with identities fail.
+	SignIdentity func(ctx context.Context, allocID, task, name string) (token string, err error)
+	// TaskAPI gives each task the socket secrets/api.sock. The caller must serve Runner.TaskListener.
+	TaskAPI bool
 	// Budgeted reports whether the leader grants restarts within a disruption budget; nil means that it does not, and
 	// that tasks restart without waiting.
 	Budgeted func() bool
@@ -74,6 +85,11 @@ type Config struct {
 	// Called reports whether an allocation has connections that its tasks have not accepted yet, and that would be
 	// refused if the tasks stopped. It may be nil.
 	Called func(*state.Alloc) bool
+
+	// Watchdog enforces the leases of singletons, and RenewLeases asks the leader to renew them. If either is nil,
+	// singletons do not start.
+	Watchdog    Watchdog
+	RenewLeases func(ctx context.Context, allocIDs []string) (LeaseGrant, error)
 
 	// ConfineTemplates renders templates in child processes with hard limits, see TemplateCommand. Without it they are
 	// rendered in this process, whose memory a hostile template can exhaust.
@@ -146,9 +162,12 @@ type Runner struct {
 
 	shuttingDown atomic.Bool // see Shutdown
 
+	taskAPI   *taskapi.Listener // nil without Config.TaskAPI
+	leases    *leaseHolder
 	pins      corePins
 	commands  limiter // user commands that are running inside tasks
 	taskMeter meter[TaskID]
+	sampler   cgroup.Sampler
 }
 
 // Open reads the allocation directories and lists the drivers' tasks. It starts and stops nothing.
@@ -174,6 +193,9 @@ func Open(cfg Config) (*Runner, error) {
 	if r.values == nil {
 		r.values = r.node
 	}
+	if cfg.TaskAPI {
+		r.taskAPI = taskapi.NewListener()
+	}
 	if err := os.MkdirAll(r.allocsDir(), 0o711); err != nil {
 		return nil, fmt.Errorf("open runner: %w", err)
 	}
@@ -196,6 +218,8 @@ func Open(cfg Config) (*Runner, error) {
 			r.outbox.add(a)
 		}
 	}
+	r.adoptVolumeUses()
+	r.leases = openLeases(r)
 	for name, d := range cfg.Drivers {
 		r.drivers[name] = &inventory{driver: d, tasks: map[TaskID]Found{}}
 	}
@@ -207,11 +231,13 @@ func Open(cfg Config) (*Runner, error) {
 // Run manages the allocations until ctx is canceled and all its goroutines have returned. The tasks keep running.
 func (r *Runner) Run(ctx context.Context) error {
 	defer r.templates.Close()
+	defer r.sampler.Close()
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { r.trimLogsLoop(ctx) })
 	wg.Go(func() { r.enforceDiskLimits(ctx) })
 	wg.Go(func() { r.tidyLoop(ctx) })
+	wg.Go(func() { r.leases.run(ctx) })
 	list := time.NewTicker(r.cfg.ListEvery)
 	defer list.Stop()
 	r.pinTasks()

@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -136,4 +138,21 @@ func hasSecretArtifacts(t *state.Task) bool {
 		dir, _, err := a.Place(a.RelativeDest)
 		return err == nil && dir == secretsName
 	})
+}
+
+// missingSecret returns the error for a ${secret.LABEL.ITEM} that is not in the scope.
+func (s scope) missingSecret(name string) error {
+	label, item, _ := strings.Cut(strings.TrimPrefix(name, state.SecretPrefix), ".")
+	var items []string
+	for _, known := range slices.Sorted(maps.Keys(s)) {
+		if after, ok := strings.CutPrefix(known, "env."+state.SecretPrefix+label+"."); ok {
+			items = append(items, after)
+		}
+	}
+	if len(items) == 0 {
+		return fmt.Errorf("${%s}: the task has no secret block %q: %w", name, label, ErrNotRetryable)
+	}
+	return fmt.Errorf("${%s}: the variable of secret %q has no item %q, only %s; add it with `drover var put`: %w",
+		name,
+		label, item, strings.Join(items, ", "), ErrNotRetryable)
 }

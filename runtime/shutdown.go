@@ -49,7 +49,9 @@ func (r *Runner) Shutdown(ctx context.Context) error {
 				a.skipShutdownDelay()
 				r.mu.Unlock()
 			}
-			running = append(running, a.possiblyRunningTasks()...)
+			for _, name := range a.possiblyRunningTasks() {
+				running = append(running, fmt.Sprintf("%s of allocation %.8s", name, a.id))
+			}
 		}
 		if len(running) == 0 {
 			return nil
@@ -80,14 +82,17 @@ func (r *Runner) AwaitReported(ctx context.Context) {
 // ShutdownTimeout returns how long Shutdown may take for the allocations that are recorded in cfg.Dir.
 func ShutdownTimeout(cfg Config) time.Duration {
 	dir := filepath.Join(cfg.Dir, "allocs")
-	entries, _ := os.ReadDir(dir) // a node that has never had an allocation has no such directory
-	var limit time.Duration
+	entries, _ := os.ReadDir(dir)    // a node that has never had an allocation has no such directory
+	var limit, plugins time.Duration // plugins stop after the other tasks
 	for _, e := range entries {
 		if rec, err := readRecord(filepath.Join(dir, e.Name())); err == nil {
 			limit = max(limit, rec.shutdownTime(cfg.MaxKillTimeout))
+			if rec.runsNodePlugin() {
+				plugins = max(plugins, shutdownUnmountTimeout+rec.shutdownTime(cfg.MaxKillTimeout))
+			}
 		}
 	}
-	return limit + shutdownSlack
+	return limit + plugins + shutdownSlack
 }
 
 // StopTasks is Shutdown for a node whose agent is not running. It needs only the drivers and the directories in cfg,
@@ -169,7 +174,7 @@ func (r *record) shutdownTime(maxKillTimeout time.Duration) time.Duration {
 	return min(delay, maxShutdownDelay) + kill
 }
 
-// possiblyRunningTasks describes the allocation's tasks that have a process, or may have one.
+// possiblyRunningTasks returns the names of the allocation's tasks that have a process, or may have one.
 func (a *alloc) possiblyRunningTasks() (names []string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -180,10 +185,23 @@ func (a *alloc) possiblyRunningTasks() (names []string) {
 		t := a.tasks[name]
 		starting := tr.Phase == phaseStarting && (t == nil || !t.stateKnown.Load() || t.launching.Load())
 		if tr.Phase == phaseRunning || starting {
-			names = append(names, fmt.Sprintf("%s of allocation %.8s", name, a.id))
+			names = append(names, name)
 		}
 	}
 	return names
+}
+
+// awaitShutdownOrder waits until no task that stops before this one may have a process, including one that is still
+// starting. It returns false if the task was killed or the agent is stopping.
+func (t *task) awaitShutdownOrder() bool {
+	rec := t.a.record()
+	stopsFirst := func(name string) bool { return stopRank(rec.task(name)) < stopRank(rec.task(t.name)) }
+	for t.a.r.shuttingDown.Load() && slices.ContainsFunc(t.a.possiblyRunningTasks(), stopsFirst) {
+		if pause.For(t.killCtx, shutdownPoll) != nil {
+			return false
+		}
+	}
+	return true
 }
 
 // handleNodeShutdown begins to stop the running tasks once the node is shutting down.

@@ -108,6 +108,19 @@ func TestShutdownWaitsForAStartingTask(t *testing.T) {
 	})
 }
 
+func TestShutdownStopsASidecarAfterAStartingTask(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		proxy := hookTask("prestart", "proxy", nil)
+		proxy.Lifecycle.Sidecar = true
+		var d opLog
+		h.machine.Hook(d.record)
+		h.run(service(proxy, quickRestartTask("main", conf{"start_block_for": "4s"})))
+		h.sleep(time.Second)
+		h.shutdown(3 * time.Second)
+		d.want(t, "+proxy +main -main -proxy")
+	})
+}
+
 // TestShutdownDuringAStop checks that the task is not signaled again and the poststop task runs after the reboot.
 func TestShutdownDuringAStop(t *testing.T) {
 	withHarness(t, func(t *testing.T, h *harness) {

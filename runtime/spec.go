@@ -27,6 +27,9 @@ func (a *alloc) baseSpec(rec *record, name string) (TaskSpec, error) {
 		err = in.readTemplates(a.dir)
 	}
 	if err == nil {
+		err = in.addIdentityFiles(a.dir)
+	}
+	if err == nil {
 		err = in.addChownArtifacts(a.dir, rec.Tasks[name].State.StartedAt != 0)
 	}
 	if err != nil {
@@ -65,15 +68,16 @@ func (a *alloc) envInput(rec *record, name string) (envInput, error) {
 			Local:   filepath.Join(a.dir, name, localName),
 			Secrets: filepath.Join(a.dir, name, secretsName),
 		},
-		Stdout:     filepath.Join(a.dir, logPath(name, Stdout)),
-		Stderr:     filepath.Join(a.dir, logPath(name, Stderr)),
-		Group:      a.id,
-		Limits:     a.limits(rec, t),
-		Devices:    nodes,
-		Volumes:    volumes,
-		KillSignal: sig,
+		Stdout:      filepath.Join(a.dir, logPath(name, Stdout)),
+		Stderr:      filepath.Join(a.dir, logPath(name, Stderr)),
+		Group:       a.id,
+		Limits:      a.limits(rec, t),
+		Devices:     nodes,
+		Volumes:     volumes,
+		PoolVolumes: a.writablePoolVolumes(rec, t),
+		KillSignal:  sig,
 
-		Namespace: rec.Alloc.Namespace, VolumeNames: rec.volumeNames(), ImageUser: rec.imageUser(t),
+		Namespace: rec.Alloc.Namespace, VolumeNames: a.volumeNames(rec), ImageUser: rec.imageUser(t),
 	}
 	if a.r.cfg.Cgroup != "" {
 		s.Cgroup = filepath.Join(a.r.cfg.Cgroup, a.id, name)
@@ -82,6 +86,8 @@ func (a *alloc) envInput(rec *record, name string) (envInput, error) {
 		s.Stdout, s.Stderr = os.DevNull, os.DevNull
 	}
 	in := envInput{alloc: rec.Alloc, job: rec.Job, group: rec.group(), task: t, node: node, spec: s, devices: deviceEnv}
+	in.generation = rec.Generation
+	in.tokens, in.apiSocket = a.identityEnv(t), rec.Tasks[name].APISocket
 	driver, _ := a.r.cfg.Drivers[CanonicalDriver(t.Driver)].(Confiner)
 	if in.inContainer = driver != nil && driver.InContainer(); !in.inContainer {
 		in.base = maps.Clone(a.r.cfg.HostEnv)

@@ -105,7 +105,7 @@ func TestInterpolationOfConfig(t *testing.T) {
 
 // TestVariablesInConfig checks that a bare name resolves to the task's environment, except in a shell script.
 func TestVariablesInConfig(t *testing.T) {
-	env := map[string]string{"TAG": "v2", "TOKEN": `a"b $c`, "NOMAD_TASK_DIR": "/local"}
+	env := map[string]string{"TAG": "v2", "NAME": "o'n", "TOKEN": `a"b $c`, "NOMAD_TASK_DIR": "/local"}
 	for _, c := range []struct{ in, want map[string]any }{
 		{map[string]any{"image": "app:${TAG}", "args": []any{"--token=${TOKEN}", "${HOME}"}},
 			map[string]any{"image": "app:v2", "args": []any{`--token=a"b $c`, "${HOME}"}}},
@@ -113,6 +113,15 @@ func TestVariablesInConfig(t *testing.T) {
 			map[string]any{"image": "app:v2", "args": []any{"-c", `echo "${TOKEN}" /local`}}},
 		{map[string]any{"entrypoint": []any{"/bin/sh", "-ec"}, "command": "echo ${TOKEN}", "hostname": "${TAG}"},
 			map[string]any{"entrypoint": []any{"/bin/sh", "-ec"}, "command": "echo ${TOKEN}", "hostname": "v2"}},
+		{map[string]any{"command": "nginx", "args": []any{"-c", "/etc/${TAG}.conf"}},
+			map[string]any{"command": "nginx", "args": []any{"-c", "/etc/v2.conf"}}},
+		{map[string]any{"args": []any{"-c", "${TAG}"}}, map[string]any{"args": []any{"-c", "v2"}}},
+		{map[string]any{"command": "bash", "args": []any{"-c", "${TAG}", "${TOKEN}"}},
+			map[string]any{"command": "bash", "args": []any{"-c", "${TAG}", `a"b $c`}}},
+		{map[string]any{"command": "sh", "args": []any{"-c", "# don't\n" + `echo "'${TAG}'" '${TAG} ${NAME}' \'${TAG}`}},
+			map[string]any{"command": "sh", "args": []any{"-c", "# don't\n" + `echo "'${TAG}'" 'v2 o'\''n' \'${TAG}`}}},
+		{map[string]any{"labels": map[string]any{"a.${TAG}": "${TAG}"}, "mount": map[string]any{"${TAG}": "x"}},
+			map[string]any{"labels": map[string]any{"a.v2": "v2"}, "mount": map[string]any{"${TAG}": "x"}}},
 	} {
 		got, err := runtime.ExpandConfig(env, c.in)
 		if diff := cmp.Diff(c.want, got); diff != "" || err != nil {
@@ -124,12 +133,14 @@ func TestVariablesInConfig(t *testing.T) {
 func TestEnvironment(t *testing.T) {
 	withHarness(t, func(t *testing.T, h *harness) {
 		a := task("a", conf{"stdout": "${NOMAD_ADDR_http} ${GREETING} ${env[\"GREETING\"]}"})
-		a.Env = map[string]string{"GREETING": "from ${node.unique.name}", "FOR_SHELL": "${HOME}"}
+		a.Env = map[string]string{"GREETING": "from ${node.unique.name}", "FOR_SHELL": "${HOME}",
+			"UNDEFINED": "${NOMAD_PORT_none} ${meta.none} ${NOMAD_META_where}"}
 		a.Meta = map[string]string{"color": "red", "with-dash": "x", "app.name": "dotted", "app_port": "own",
 			"app.port": "made", "Team": "capital"}
 		a.Resources = state.Resources{CPU: 500, MemoryMB: 256}
 		as := service(a)
-		as.Job.Meta = map[string]string{"color": "blue", "team": "t1"}
+		as.Job.Meta = map[string]string{"color": "blue", "team": "t1",
+			"where": "${node.datacenter}-${NOMAD_ALLOC_INDEX}"}
 		as.Job.TaskGroups[1].Meta = map[string]string{"team": "t2"}
 		as.Alloc.Ports = []state.AllocPort{
 			{Label: "http", HostIP: "10.0.0.5", HostPort: 21000, To: 8080},
@@ -165,6 +176,9 @@ func TestEnvironment(t *testing.T) {
 		}
 		if spec.Env["GREETING"] != "from n1" || spec.Env["FOR_SHELL"] != "${HOME}" {
 			t.Errorf("env block: %q %q", spec.Env["GREETING"], spec.Env["FOR_SHELL"])
+		}
+		if got := spec.Env["UNDEFINED"]; got != "${NOMAD_PORT_none} ${meta.none} dc1-2" {
+			t.Errorf("undefined variables and interpolated meta: %q", got)
 		}
 		if _, ok := spec.Env["PATH"]; ok {
 			t.Error("the agent's PATH leaked into a container")

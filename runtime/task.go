@@ -1,15 +1,17 @@
 package runtime
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
 
+	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/templates"
+	"github.com/drover-io/drover/runtime/internal/taskapi"
 	"github.com/drover-io/drover/state"
 )
 
@@ -36,10 +38,12 @@ type task struct {
 	firstRetryAt      time.Time     // time of the first of those failures
 	stateKnown        atomic.Bool   // the task's actual state has been determined since the agent started
 
-	launching atomic.Bool // the driver is starting the task
+	launching atomic.Bool     // the driver is starting the task
+	lapsed    <-chan struct{} // closed once the lease of the current run lapses; nil unless it is a singleton
 
 	variables variableReader
 	services  serviceReader
+	socket    *taskapi.Socket // nil unless the task API is served
 }
 
 func newTask(ctx context.Context, a *alloc, name string, driver *inventory) *task {
@@ -57,7 +61,11 @@ func newTask(ctx context.Context, a *alloc, name string, driver *inventory) *tas
 func (t *task) run(ctx context.Context) {
 	defer close(t.done)
 	defer t.cancel(nil)
+	defer t.closeSocket()
 	t.reattach(ctx)
+	if t.record().Phase == phaseRunning {
+		t.openSocket() // the socket of the previous agent process refuses connections
+	}
 	for ctx.Err() == nil {
 		switch t.record().Phase {
 		case phasePending:
@@ -103,6 +111,7 @@ func (t *task) reattach(ctx context.Context) {
 		t.markStateKnown()
 		return
 	}
+	t.inheritLease()
 	queryCtx := t.killCtx
 	if tr.Phase == phaseStarting {
 		queryCtx = ctx // the task may be running, so query even if it was killed, to stop it gracefully
@@ -156,10 +165,13 @@ func (t *task) prepare(ctx context.Context) {
 	if tr.Runs == 0 {
 		events = append(events, newEvent(EventSetup, "preparing directories, image and limits"))
 	}
+	size := sizeIndex(t.a.record().Alloc) // if the run gets a later size, it is resized once more
 	err := t.a.saveOrFail(t.killCtx, t.change(func(tr *taskRecord) {
 		tr.Phase = phaseStarting
+		tr.SizeIndex, tr.ResizeError = size, ""
 		tr.DueAt = 0
 		tr.Runs++
+		tr.APISocket = t.a.r.taskAPI != nil
 		tr.LeftAt = 0
 		tr.Requested = restartRequest{}
 		tr.TemplateRestart = ""
@@ -170,8 +182,8 @@ func (t *task) prepare(ctx context.Context) {
 	}
 }
 
-// awaitStart waits for the restart delay, the lifecycle order and the leader's confirmation, or until the task is
-// killed. It returns false if ctx is canceled.
+// awaitStart waits for the restart delay, the lifecycle order, a lease and the leader's confirmation, or until the task
+// is killed. It returns false if ctx is canceled.
 func (t *task) awaitStart(ctx context.Context) bool {
 	wait := time.Until(time.Unix(0, t.record().DueAt))
 	if p := t.policy(); wait > p.Interval+2*p.Delay {
@@ -182,6 +194,8 @@ func (t *task) awaitStart(ctx context.Context) bool {
 	}
 	if !t.a.r.shuttingDown.Load() {
 		t.awaitGate()
+		t.awaitLease()
+		t.awaitGate() // the tasks that this one depends on stop when a lease lapses
 	}
 	if t.a.r.shuttingDown.Load() {
 		<-t.killCtx.Done()
@@ -241,6 +255,8 @@ func (t *task) start(ctx context.Context) {
 		t.a.r.pinTasks()      // the shared cores may have changed since the specification was built
 		t.a.updateCPUWeight() // the driver may have recreated the cgroup
 	case t.killCtx.Err() != nil: // the agent is stopping, or the next iteration handles the kill
+	case t.leaseLapsed():
+		t.persist(ctx, func(tr *taskRecord) { tr.Phase = phasePending })
 	case errors.Is(err, ErrUnavailable):
 		t.retryStart(ctx, kind, t.a.redact(err), index)
 	default:
@@ -254,7 +270,7 @@ func (t *task) retryStart(ctx context.Context, kind string, err error, index uin
 	e := newEvent(kind, "%v; retrying", err)
 	missing := errors.Is(err, templates.ErrMissing)
 	if missing {
-		e = newEvent(state.TaskEventMissing, "%s", strings.TrimSuffix(err.Error(), ": "+ErrUnavailable.Error()))
+		e = newEvent(state.TaskEventMissing, "%v", err)
 	}
 	delay, retry := t.startRetryDelay()
 	if !retry {
@@ -271,6 +287,9 @@ func (t *task) retryStart(ctx context.Context, kind string, err error, index uin
 
 // launch sets up the task and starts it with its driver. With an error, it also returns the event type to report.
 func (t *task) launch(ctx context.Context) (Started, string, error) {
+	if !t.bindLease() {
+		return Started{}, "", errNoLease
+	}
 	if t.driver == nil {
 		d := t.a.record().task(t.name).Driver
 		return Started{}, EventDriverFailure, fmt.Errorf("driver %q is not available on this node (available: %s): %w",
@@ -279,23 +298,33 @@ func (t *task) launch(ctx context.Context) (Started, string, error) {
 	if err := t.a.ensure(ctx, t.name); err != nil {
 		return Started{}, EventSetupFailure, err
 	}
+	t.openSocket()
+	if kind, err := t.a.mountVolumes(ctx, t.name); err != nil {
+		return Started{}, kind, err
+	}
 	if err := t.fetchArtifacts(ctx); err != nil {
 		return Started{}, EventArtifactFailure, err
+	}
+	if kind, err := t.prepareIdentities(ctx); err != nil {
+		return Started{}, kind, err
 	}
 	if err := t.prepareFiles(ctx); err != nil {
 		return Started{}, EventTemplate, err
 	}
 	spec, err := t.a.spec(t.name)
 	if err != nil {
-		return Started{}, EventSetupFailure, err
+		return Started{}, EventSetupFailure, withoutErrorClass(err)
 	}
-	if err := makeLogs(t.a.dir, spec); err != nil {
+	if err := errs.First(makeLogs(t.a.dir, spec), t.preparePlugin(&spec)); err != nil {
 		return Started{}, EventSetupFailure, err
 	}
 	if p, ok := t.driver.driver.(ImagePuller); ok {
 		if err := t.pullImage(ctx, p, spec); err != nil {
 			return Started{}, EventDriverFailure, err
 		}
+	}
+	if kind, err := t.mountShares(ctx, &spec); err != nil {
+		return Started{}, kind, err
 	}
 	if t.a.record().group().CoreCount() > 0 {
 		t.a.r.pinTasks() // move other tasks off the reserved cores first
@@ -305,6 +334,9 @@ func (t *task) launch(ctx context.Context) (Started, string, error) {
 		return Started{}, "", t.killCtx.Err()
 	}
 	t.a.logIndex(t.name).add(logMark{At: time.Now().UnixNano(), Sizes: t.a.logSizes(t.name), Run: t.record().Runs})
+	if t.leaseLapsed() {
+		return Started{}, "", errNoLease
+	}
 	started, err := t.driver.driver.Start(ctx, spec)
 	if err != nil {
 		t.launching.Store(false) // now, because a retry waits first
@@ -369,8 +401,13 @@ func (t *task) recordExit(ctx context.Context, x Exit, kill *killReason, restart
 		x.At = startedAt
 	}
 	exited := exitEvent(x)
+	killedAt := t.a.record().memoryAtKill(t.name, x)
 	finish := func(tr *taskRecord) {
 		tr.State.FinishedAt = exited.Time
+		tr.State.OOMMemoryMB = cmp.Or(killedAt, tr.State.OOMMemoryMB)
+		if x.OOM {
+			tr.OOMKills++
+		}
 		if tr.State.StartedAt == 0 { // the agent died before it recorded the start
 			tr.State.StartedAt = exited.Time
 		}
@@ -393,6 +430,8 @@ func (t *task) recordExit(ctx context.Context, x Exit, kill *killReason, restart
 			markPending(tr)
 			tr.State.Restarts++
 		}, exited, newEvent(EventRestarting, "%s", restartReason))
+	case t.leaseLapsed():
+		t.persist(ctx, markPending, exited, newEvent(EventLeaseLapsed, "%s", leaseLapsedReason))
 	case x.Success() && !t.a.record().restartsOnSuccess(t.name):
 		t.persist(ctx, markDead, exited)
 	case x.Success():

@@ -1,9 +1,14 @@
 package runtime
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"sync"
+	"syscall"
 	"time"
 
+	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
 
@@ -26,6 +31,9 @@ func (t *task) shutDown(ctx context.Context, result <-chan waitResult, reason *k
 			return w.exitOrUnknown(), ctx.Err() == nil
 		}
 		events = nil
+	}
+	if w, ok := t.awaitConsumers(ctx, result); ok {
+		return w.exitOrUnknown(), ctx.Err() == nil
 	}
 	if ctx.Err() != nil {
 		return Exit{}, false
@@ -102,4 +110,218 @@ func (r *record) remainingShutdownDelay(task string, group, own time.Duration, n
 	}
 	until := time.Unix(0, max(first+int64(group), left)).Add(own)
 	return min(until.Sub(now), group+own) // capped in case the clock was set back
+}
+
+// killGrace is how long the kernel and the driver get to stop a task after SIGKILL.
+const killGrace = 5 * time.Second
+
+// killReason is the cause with which a task's context is canceled when it is killed. The first reason wins.
+type killReason struct {
+	kind    string // type of the event that reports the reason; "" for no event
+	message string
+}
+
+func (k *killReason) Error() string { return k.message }
+
+// killed returns why the task was killed, or nil.
+func (t *task) killed() *killReason {
+	var k *killReason
+	if errors.As(context.Cause(t.killCtx), &k) {
+		return k
+	}
+	return nil
+}
+
+// markDead records the kill of a task that is not running.
+func (t *task) markDead(ctx context.Context, reason *killReason) {
+	var events []state.TaskEvent
+	if reason.kind != "" {
+		events = append(events, newEvent(reason.kind, "%s", reason.message))
+	}
+	t.persist(ctx, func(tr *taskRecord) { tr.Phase = phaseDead }, append(events, newEvent(EventKilled,
+		"killed before it started: %s", reason.message))...)
+}
+
+// waitResult is the result of Driver.Wait.
+type waitResult struct {
+	exit Exit
+	err  error
+}
+
+// watch waits until the task exits or must stop, and records the outcome.
+func (t *task) watch(ctx context.Context) {
+	if t.driver == nil {
+		t.a.setLastError("the driver of task %q is no longer available on this node", t.name)
+		<-t.killCtx.Done()
+		if reason := t.killed(); reason != nil {
+			t.markDead(ctx, reason)
+		}
+		return
+	}
+	wctx, cancel := context.WithCancel(ctx)
+	watchCtx, stopWatchers := context.WithCancel(wctx)
+	result := make(chan waitResult, 1)
+	requests := make(chan stopRequest, 2)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer cancel()
+	wg.Go(func() {
+		x, err := t.driver.driver.Wait(wctx, t.id)
+		result <- waitResult{exit: x, err: err}
+	})
+	if t.record().Restart == "" {
+		wg.Go(func() { t.watchTemplates(watchCtx, requests) })
+		wg.Go(func() { t.forwardUnhealthy(watchCtx, requests) })
+		wg.Go(func() { t.watchIdentities(watchCtx) })
+	}
+	defer stopWatchers()
+	for {
+		changed := t.a.recordChanged.wait()
+		if t.record().Restart != "" && t.killCtx.Err() == nil {
+			stopWatchers()
+			t.handleRestart(ctx, result)
+			return
+		}
+		select {
+		case <-changed:
+			continue
+		case w := <-result:
+			t.handleWaitResult(ctx, w)
+		case <-t.killCtx.Done():
+			stopWatchers()
+			if reason := t.killed(); reason != nil {
+				t.stop(ctx, result, reason)
+			}
+		case <-t.lapsed:
+			stopWatchers()
+			t.stopForLease(ctx, result)
+		case req := <-requests:
+			stopWatchers()
+			t.handleStopRequest(ctx, result, req)
+		}
+		return
+	}
+}
+
+// handleWaitResult records a task that has exited on its own. If the driver failed, it records nothing, and the caller
+// watches the task again.
+func (t *task) handleWaitResult(ctx context.Context, w waitResult) {
+	if w.err == nil || errors.Is(w.err, ErrNotFound) {
+		t.recordExit(ctx, w.exitOrUnknown(), nil, t.record().Restart)
+	} else if ctx.Err() == nil {
+		t.a.log.Warn("cannot wait for task, retrying", "task", t.name, "error", w.err)
+		_ = pause.For(ctx, retryDelay(0))
+	}
+}
+
+// exitOrUnknown returns the exit, or an unknown exit if the driver no longer has the task.
+func (w waitResult) exitOrUnknown() Exit {
+	if w.err != nil {
+		return Exit{Unknown: true, At: time.Now()}
+	}
+	return w.exit
+}
+
+// exitAfterKill returns the exit of a task that was sent SIGKILL. It clears OOM, because an earlier OOM kill did not
+// cause this exit.
+func (w waitResult) exitAfterKill() Exit {
+	x := w.exitOrUnknown()
+	x.OOM = false
+	return x
+}
+
+// terminate sends the task its kill signal, then SIGKILL after the kill timeout, and finally removes the task if it is
+// still running. It returns false if ctx is canceled first, in which case the next agent process continues.
+func (t *task) terminate(ctx context.Context, result <-chan waitResult, reason string, events ...state.TaskEvent) (Exit,
+	bool) {
+	sig, timeout := t.killSettings()
+	if sig == 0 {
+		query := func() (err error) {
+			sig, err = t.driver.stopSignal(ctx, t.id)
+			return err
+		}
+		if w, ok := t.retryWhileUnavailable(ctx, result, query); ok || ctx.Err() != nil {
+			return w.exitOrUnknown(), ctx.Err() == nil
+		}
+		sig = cmp.Or(sig, syscall.SIGTERM)
+	}
+	t.a.saveBestEffort(t.change(nil, append(events, newEvent(EventKilling, "sent %s, SIGKILL follows after %s: %s",
+		signalName(sig),
+		formatDuration(timeout), reason))...))
+	if w, ok := t.signal(ctx, sig, result); ok {
+		return w.exitOrUnknown(), ctx.Err() == nil
+	}
+	if w, ok := awaitExit(ctx, result, timeout); ok {
+		return w.exitOrUnknown(), ctx.Err() == nil
+	}
+	if ctx.Err() != nil {
+		return Exit{}, false
+	}
+	if w, ok := t.signal(ctx, syscall.SIGKILL, result); ok {
+		return w.exitAfterKill(), ctx.Err() == nil
+	}
+	if w, ok := awaitExit(ctx, result, killGrace); ok {
+		return w.exitAfterKill(), ctx.Err() == nil
+	}
+	if !t.remove(ctx) {
+		return Exit{}, false
+	}
+	if w, ok := awaitExit(ctx, result, killGrace); ok {
+		return w.exitAfterKill(), ctx.Err() == nil
+	}
+	return Exit{Unknown: true, At: time.Now()}, ctx.Err() == nil
+}
+
+// killSettings returns the task's kill signal and timeout. The signal is 0 if the job does not set one.
+func (t *task) killSettings() (syscall.Signal, time.Duration) {
+	spec := t.a.record().task(t.name)
+	if spec == nil {
+		return 0, orphanKillTimeout
+	}
+	sig, err := parseKillSignal(spec.KillSignal)
+	if err != nil {
+		sig = syscall.SIGTERM // the job was updated after the task started
+	}
+	if spec.KillSignal == "" {
+		sig = 0
+	}
+	return sig, max(0, min(spec.KillTimeout, t.a.r.cfg.MaxKillTimeout))
+}
+
+// signal sends a signal, retrying as described for retryWhileUnavailable.
+func (t *task) signal(ctx context.Context, sig syscall.Signal, result <-chan waitResult) (waitResult, bool) {
+	return t.retryWhileUnavailable(ctx, result, func() error { return t.driver.driver.Signal(ctx, t.id, sig) })
+}
+
+// retryWhileUnavailable repeats a step of stopping the task while the driver is unavailable, so that a daemon restart
+// does not prevent a graceful stop. If Wait returns in the meantime, it returns that result and true.
+func (t *task) retryWhileUnavailable(ctx context.Context, result <-chan waitResult,
+	fn func() error) (waitResult, bool) {
+	for attempt := 0; ; attempt++ {
+		err := fn()
+		if err == nil || errors.Is(err, ErrNotFound) || ctx.Err() != nil {
+			return waitResult{}, false
+		}
+		t.a.log.Warn("cannot signal task", "task", t.name, "error", err)
+		if !errors.Is(err, ErrUnavailable) {
+			return waitResult{}, false
+		}
+		t.a.setLastError("cannot stop task %q, retrying: %v", t.name, err)
+		if w, ok := awaitExit(ctx, result, retryDelay(attempt)); ok {
+			return w, true
+		}
+	}
+}
+
+// awaitExit waits up to d for the result of Wait.
+func awaitExit(ctx context.Context, result <-chan waitResult, d time.Duration) (waitResult, bool) {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case w := <-result:
+		return w, true
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+	return waitResult{}, false
 }

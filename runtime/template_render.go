@@ -92,7 +92,17 @@ func (r *renderer) render(ctx context.Context, i int) (out rendering, err error)
 			err = fmt.Errorf("%w: %w", err, ErrNotRetryable)
 		}
 	}
-	return out, err
+	return out, withoutErrorClass(err)
+}
+
+// withoutErrorClass removes the texts of ErrUnavailable and ErrNotRetryable from the message of an error. They tell the
+// runner what to do next, and would mislead the author of a template.
+func withoutErrorClass(err error) error {
+	if err == nil {
+		return nil
+	}
+	classes := strings.NewReplacer(": "+ErrUnavailable.Error(), "", ": "+ErrNotRetryable.Error(), "")
+	return redactedError{err, classes.Replace(err.Error())}
 }
 
 // read implements the template functions that read data, and records the dependencies in out. It resolves task-specific
@@ -114,6 +124,8 @@ func (r *renderer) read(ctx context.Context, t *state.Template, out *rendering, 
 		return r.readFile(args[0])
 	case "variable", "variables":
 		return r.readVariables(ctx, out, variableQuery{path: args[0], prefix: function == "variables"})
+	case "variableVersion": // a version never changes, so it is no dependency
+		return r.readVariables(ctx, &rendering{}, variableQuery{path: templates.WithVersion(args[0], args[1])})
 	}
 	if isServiceFunction(function) {
 		out.readsServices = true
@@ -124,7 +136,7 @@ func (r *renderer) read(ctx context.Context, t *state.Template, out *rendering, 
 	return r.a.r.values.Read(ctx, r.rec.Alloc, function, args...)
 }
 
-// readVariables returns all variables with a prefix, or the items of one variable, or nil if it does not exist.
+// readVariables returns all variables with a prefix, or one variable, or nil if it does not exist.
 func (r *renderer) readVariables(ctx context.Context, out *rendering, q variableQuery) (any, error) {
 	found, err := r.t.variables.read(ctx, r.rec.Alloc, q)
 	if err != nil {
@@ -139,7 +151,7 @@ func (r *renderer) readVariables(ctx context.Context, out *rendering, q variable
 	case len(found) == 0:
 		return nil, nil
 	}
-	return found[0].Items, nil
+	return &found[0], nil
 }
 
 func (r *renderer) readFile(written string) (string, error) {
@@ -178,8 +190,9 @@ func (tr taskRecord) digests(n int) []string {
 func (t *task) prepareFiles(ctx context.Context) error {
 	r, err := t.renderer()
 	if err != nil || len(r.task.Templates) == 0 {
-		return err
+		return withoutErrorClass(err)
 	}
+	t.awaitOwnServices(ctx, r)
 	t.variables.useLatest(r.rec)
 	tr, index := t.record(), r.rec.Alloc.VariablesIndex
 	digests := tr.digests(len(r.files))

@@ -1,18 +1,18 @@
 package runtime
 
 import (
-	"cmp"
+	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
+	"time"
 
-	"github.com/cespare/xxhash/v2"
-
+	"github.com/drover-io/drover/internal/templates"
+	"github.com/drover-io/drover/runtime/internal/catalog"
 	"github.com/drover-io/drover/state"
 )
 
-// ServiceInstance is a ready instance of a service, as templates see it.
+// ServiceInstance is an instance of a service, as a custom Values can return it to templates.
 type ServiceInstance struct {
 	ID, Name, Namespace string
 	Address             string
@@ -22,7 +22,7 @@ type ServiceInstance struct {
 	AllocID             string
 }
 
-// ServiceEntry is an element of the service list that templates see.
+// ServiceEntry is an element of a service list, as a custom Values can return it to templates.
 type ServiceEntry struct {
 	Name string
 	Tags []string
@@ -33,11 +33,18 @@ type serviceReader struct {
 	table func() *state.NetTable
 	// digest of each service when it was read; the zero key is the whole list
 	seen map[state.ServiceKey]uint64
-	own  map[state.ServiceKey][]ServiceInstance // each service when it last included the allocation itself
+	own  map[healthyQuery][]templates.Instance // the result of each query when it last included the allocation itself
+}
+
+// healthyQuery identifies the healthy instances of a service.
+type healthyQuery struct {
+	name     string
+	warnings bool // including those with the status warning
 }
 
 func isServiceFunction(function string) bool {
-	return strings.HasSuffix(strings.ToLower(strings.TrimSuffix(function, "s")), "service")
+	return slices.Contains(
+		[]string{"service", "services", "nomadService", "nomadServices", "node", "nodes", "datacenters"}, function)
 }
 
 func (s *serviceReader) current() *state.NetTable {
@@ -55,42 +62,70 @@ func (s *serviceReader) read(a *state.Alloc, function string, args []string, res
 	if table == nil {
 		return nil, fmt.Errorf("this node has not received the service table yet: %w", ErrUnavailable)
 	}
-	if function == "services" || function == "nomadServices" {
-		s.markRead(table, state.ServiceKey{})
-		return serviceEntries(table, a.Namespace, restarting), nil
+	c := catalog.Catalog{Table: table, Namespace: a.Namespace, NodeID: a.NodeID, Restarting: restarting}
+	if function == "service" || function == "nomadService" {
+		return s.instances(c, a.ID, function, args)
 	}
-	count, key := 0, ""
-	if len(args) == 3 {
-		var err error
-		if count, err = strconv.Atoi(args[0]); err != nil || count < 1 {
-			return nil, fmt.Errorf("%s %s: expected a count, a key and a service name", function,
-				strings.Join(args, " "))
+	s.markRead(table, state.ServiceKey{})
+	switch query := strings.Join(args, ""); function {
+	case "node":
+		if n, ok := c.Node(query); ok {
+			return n, nil
 		}
-		key, args = args[1], args[2:]
+		return nil, nil
+	case "nodes":
+		return c.Nodes(query), nil
+	case "datacenters":
+		return c.Datacenters(), nil
+	default:
+		return c.Services(query), nil
 	}
-	if len(args) != 1 {
-		return nil, fmt.Errorf("%s takes a service name, or a count, a key and a service name", function)
+}
+
+func (s *serviceReader) instances(c catalog.Catalog, allocID, function string, args []string) (any, error) {
+	q, err := templates.ParseServiceQuery(function, args)
+	if err == nil {
+		q, err = c.Resolve(q)
 	}
-	name, _, _ := strings.Cut(args[0], "|") // ignore the health filter; only passing instances are listed
-	name, _, _ = strings.Cut(name, "@")
-	tag, tagged := "", false
-	if i := strings.LastIndexByte(name, '.'); i >= 0 {
-		tag = name[:i]
-		name = name[i+1:]
-		tagged = true
+	if err != nil {
+		return nil, err
 	}
-	k := state.ServiceKey{Namespace: a.Namespace, Name: name}
-	s.markRead(table, k)
-	all := s.withOwn(a.ID, k, serviceInstances(table, k, restarting))
-	if tagged {
-		all = slices.DeleteFunc(all, func(i ServiceInstance) bool { return !slices.Contains(i.Tags, tag) })
+	s.markRead(c.Table, state.ServiceKey{Namespace: c.Namespace, Name: q.Name})
+	all := slices.DeleteFunc(c.Instances(q.Name), func(i templates.Instance) bool { return !q.AcceptsStatus(i.Status) })
+	if q.AcceptsStatus(templates.Passing) && !q.AcceptsStatus(templates.Critical) {
+		all = s.withOwn(allocID, healthyQuery{q.Name, q.AcceptsStatus(templates.Warning)}, all)
 	}
-	if count > 0 {
-		weight := func(i ServiceInstance) uint64 { return xxhash.Sum64String(key + "\x00" + i.ID) }
-		slices.SortFunc(all, func(a, b ServiceInstance) int { return cmp.Compare(weight(b), weight(a)) })
-		all = all[:min(count, len(all))]
+	all = slices.DeleteFunc(all, func(i templates.Instance) bool { return !q.Matches(i) })
+	return q.Arrange(all), nil
+}
+
+// ownServicesWait is how long a starting task waits for its allocation to appear in the service table.
+const ownServicesWait = 2 * time.Second
+
+// awaitOwnServices waits until the service table is as recent as the allocation, which reaches the node separately.
+// Otherwise a template that lists a service of its own group would miss it, and restart the task soon after.
+func (t *task) awaitOwnServices(ctx context.Context, r *renderer) {
+	readsOwn := slices.ContainsFunc(r.rec.group().Services, func(v state.Service) bool {
+		return slices.ContainsFunc(r.task.Templates, func(tpl state.Template) bool {
+			return strings.Contains(tpl.EmbeddedTmpl, v.Name) && strings.Contains(tpl.EmbeddedTmpl, "ervice ")
+		})
+	})
+	if !readsOwn {
+		return
 	}
-	return all, nil
+	ctx, cancel := context.WithTimeout(ctx, ownServicesWait)
+	defer cancel()
+	for {
+		changed := t.a.r.servicesChanged.wait()
+		if table := t.services.current(); table == nil || table.Index >= r.rec.Alloc.CreateIndex {
+			return
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // markRead records that a service was read. The first digest stays, so that a change between two reads is not missed.
@@ -105,22 +140,22 @@ func (s *serviceReader) markRead(t *state.NetTable, k state.ServiceKey) {
 
 // withOwn keeps an allocation in its own view of a service once it has been listed there. Otherwise a crash or a
 // failing check would change a template that lists its own service, and cause a further restart.
-func (s *serviceReader) withOwn(allocID string, k state.ServiceKey, all []ServiceInstance) []ServiceInstance {
-	isOwn := func(i ServiceInstance) bool { return i.AllocID == allocID }
+func (s *serviceReader) withOwn(allocID string, query healthyQuery, all []templates.Instance) []templates.Instance {
+	isOwn := func(i templates.Instance) bool { return i.AllocID == allocID }
 	if slices.ContainsFunc(all, isOwn) {
 		if s.own == nil {
-			s.own = map[state.ServiceKey][]ServiceInstance{}
+			s.own = map[healthyQuery][]templates.Instance{}
 		}
-		s.own[k] = slices.Clone(all)
+		s.own[query] = slices.Clone(all)
 		return all
 	}
 	// Each own instance goes back behind the instances that preceded it, so that the order does not change either.
 	pos := 0
-	for _, before := range s.own[k] {
+	for _, before := range s.own[query] {
 		if isOwn(before) {
 			all = slices.Insert(all, pos, before)
 			pos++
-		} else if i := slices.IndexFunc(all, func(i ServiceInstance) bool { return i.ID == before.ID }); i >= 0 {
+		} else if i := slices.IndexFunc(all, func(i templates.Instance) bool { return i.ID == before.ID }); i >= 0 {
 			pos = i + 1
 		}
 	}
@@ -150,60 +185,6 @@ func (s *serviceReader) changed() bool {
 		}
 	}
 	return false
-}
-
-func endpointsOf(v *state.NetService, restarting bool) []state.Endpoint {
-	if restarting && len(v.WithRestarting) > 0 {
-		return v.WithRestarting
-	}
-	return v.Endpoints
-}
-
-func serviceInstances(t *state.NetTable, k state.ServiceKey, restarting bool) []ServiceInstance {
-	all := []ServiceInstance{}
-	v := t.Service(k)
-	if v == nil {
-		return all
-	}
-	for _, e := range endpointsOf(v, restarting) {
-		n := t.Node(e.Node)
-		if n == nil {
-			continue
-		}
-		i := ServiceInstance{
-			ID: e.AllocID + "-" + strconv.Itoa(e.Port), Name: v.Name, Namespace: v.Namespace, AllocID: e.AllocID,
-			Address: n.HostIP.String(), Port: e.Port, Tags: tagsOf(&e), Node: n.Name, NodeAddress: n.HostIP.String(),
-		}
-		if e.Slot > 0 {
-			i.Address = state.PodAddr(t.Range, e.Node, e.Slot).String()
-		}
-		all = append(all, i)
-	}
-	return all
-}
-
-func tagsOf(e *state.Endpoint) []string {
-	if e.Tags == "" {
-		return []string{}
-	}
-	return strings.Split(e.Tags, "\n")
-}
-
-func serviceEntries(t *state.NetTable, namespace string, restarting bool) []ServiceEntry {
-	all := []ServiceEntry{}
-	for _, v := range t.Services {
-		if v.Namespace != namespace {
-			continue
-		}
-		entry := ServiceEntry{Name: v.Name, Tags: []string{}}
-		for _, e := range endpointsOf(&v, restarting) {
-			entry.Tags = append(entry.Tags, tagsOf(&e)...)
-		}
-		slices.Sort(entry.Tags)
-		entry.Tags = slices.Compact(entry.Tags)
-		all = append(all, entry)
-	}
-	return all
 }
 
 // ServicesChanged makes every task check whether a service that its templates read has changed.

@@ -40,8 +40,8 @@ func (in envInput) resolvePath(s scope, written string,
 	if err == nil {
 		for _, d := range [][2]string{{in.spec.Dirs.Local, localName}, {in.spec.Dirs.Secrets, secretsName},
 			{in.spec.Dirs.Alloc, sharedName}} { // tasks outside containers use host paths
-			if below, ok := strings.CutPrefix(expanded, d[0]+"/"); ok {
-				expanded = d[1] + "/" + below
+			if below, ok := strings.CutPrefix(expanded, d[0]); ok && d[0] != "" && (below == "" || below[0] == '/') {
+				expanded = d[1] + below
 				break
 			}
 		}
@@ -211,10 +211,16 @@ func writeAll(fd int, text []byte) error {
 	return nil
 }
 
-// Give changes the owner of a task's secrets (see GiveSecrets) and of spec.Files to the task's user.
+// Give changes the owner of a task's secrets (see GiveSecrets), of spec.Files and of new pool volumes to the task's
+// user.
 func Give(spec TaskSpec, uid, gid int) error {
 	if err := GiveSecrets(spec.Dirs.Secrets, uid, gid); err != nil || unix.Geteuid() != 0 {
 		return err
+	}
+	for _, root := range spec.PoolVolumes {
+		if err := giveNewVolume(root, uid, gid); err != nil {
+			return fmt.Errorf("change the owner of a new volume to user %d: %w", uid, err)
+		}
 	}
 	for _, f := range spec.Files {
 		if err := f.chown(uid, gid); err != nil {

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/runtime/internal/cgroup"
+	"github.com/drover-io/drover/state"
 )
 
 const (
@@ -142,6 +144,28 @@ func (r *Runner) Running() []string {
 	return ids
 }
 
+// TaskStatus describes a task on this node. The values that it points to must not be modified.
+type TaskStatus struct {
+	Alloc    *state.Alloc // as the leader assigned it
+	Job      *state.Job
+	Task     *state.Task // has the task's current size
+	State    state.TaskState
+	OOMKills int // runs in which the kernel killed a process for lack of memory
+}
+
+// TaskStatuses returns the tasks of all allocations on this node, including those that have finished.
+func (r *Runner) TaskStatuses() (all []TaskStatus) {
+	for _, a := range r.recordedAllocs() {
+		rec := a.record()
+		tasks := rec.group().Tasks
+		for i := range tasks {
+			tr := rec.Tasks[tasks[i].Name]
+			all = append(all, TaskStatus{rec.Alloc, rec.Job, &tasks[i], tr.State, tr.OOMKills})
+		}
+	}
+	return all
+}
+
 // Sample is a reading of a task's resource counters.
 type Sample struct {
 	Usage
@@ -151,8 +175,14 @@ type Sample struct {
 // Samples returns the counters of all running tasks. It is called often, so it reads cgroup files where possible:
 // querying containerd takes a hundred times as long.
 func (r *Runner) Samples(ctx context.Context) (map[TaskID]Sample, error) {
+	defer r.sampler.CloseUnused()
+	return r.SamplesOf(ctx, r.Running())
+}
+
+// SamplesOf is like Samples for the given allocations. It skips those that are not on this node.
+func (r *Runner) SamplesOf(ctx context.Context, allocIDs []string) (map[TaskID]Sample, error) {
 	all := map[TaskID]Sample{}
-	for _, id := range r.Running() {
+	for _, id := range allocIDs {
 		a, err := r.alloc(id)
 		if errors.Is(err, ErrNotFound) {
 			continue
@@ -178,18 +208,11 @@ func (r *Runner) cgroupSample(path string, net bool) (s Sample, found bool) {
 	if r.cfg.Cgroups == "" || r.cfg.Cgroup == "" {
 		return s, false
 	}
-	at := func(controller string) string { return filepath.Join(r.cfg.Cgroups, controller, path) }
-	_, err := os.Stat(filepath.Join(r.cfg.Cgroups, "cgroup.controllers"))
-	v2, first := err == nil, "memory"
-	if v2 {
-		first = ""
-	}
-	processes, err := os.ReadFile(filepath.Join(at(first), "cgroup.procs"))
-	pid, _, _ := strings.Cut(string(processes), "\n")
-	if err != nil || pid == "" {
+	u, pid := r.sampler.Sample(r.cfg.Cgroups, path)
+	if pid == "" {
 		return s, false // the cgroup is missing, or the driver runs the processes elsewhere
 	}
-	s.Usage = CgroupUsage(v2, at)
+	s.Usage = Usage(u)
 	if net {
 		s.NetIn, s.NetOut = netBytes(pid)
 	}
@@ -218,8 +241,7 @@ func netBytes(pid string) (in, out uint64) {
 	if theirs, err2 := os.Readlink("/proc/" + pid + "/ns/net"); err != nil || err2 != nil || theirs == own {
 		return 0, 0
 	}
-	data, _ := os.ReadFile("/proc/" + pid + "/net/dev") // removed when the task exits
-	for line := range strings.Lines(string(data)) {
+	for line := range strings.Lines(cgroup.ReadFile("/proc/" + pid + "/net/dev")) {
 		name, counts, isInterface := strings.Cut(line, ":")
 		f := strings.Fields(counts)
 		if !isInterface || strings.TrimSpace(name) == "lo" || len(f) < 9 {

@@ -1,11 +1,14 @@
 package runtime
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 
 	"github.com/moby/sys/mountinfo"
+	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/state"
 )
@@ -82,6 +85,9 @@ func (a *alloc) volumes(rec *record, t *state.Task) ([]VolumeMount, error) {
 				volume, exists = state.HostVolume{Path: path}, true
 			}
 		}
+		if rec.Volumes.Type(key) != "" { // the path is known whenever the task is about to start
+			volume, exists = state.HostVolume{Path: a.mountedVolumes()[key]}, true
+		}
 		if !exists {
 			return nil, fmt.Errorf("volume %q is no longer on this node: see `drover volume status %s`, or "+
 				"host_volume in the agent's configuration", name, name)
@@ -94,11 +100,49 @@ func (a *alloc) volumes(rec *record, t *state.Task) ([]VolumeMount, error) {
 	return out, nil
 }
 
+// writablePoolVolumes returns the mount points of the pool volumes that a task may write to.
+func (a *alloc) writablePoolVolumes(rec *record, t *state.Task) (paths []string) {
+	uses, mounted := rec.volumeUses(), a.mountedVolumes()
+	if len(uses) == 0 {
+		return nil
+	}
+	writer := *t
+	writer.VolumeMounts = slices.DeleteFunc(slices.Clone(t.VolumeMounts), func(m state.VolumeMount) bool {
+		return m.ReadOnly
+	})
+	for _, key := range rec.taskVolumeKeys(&writer) {
+		use := uses[key]
+		if use.Type == state.VolumeTypePool && !use.Request.ReadOnly && use.Request.At == "" && mounted[key] != "" {
+			paths = append(paths, mounted[key])
+		}
+	}
+	return paths
+}
+
+// giveNewVolume changes the owner of a volume's root directory, if it is empty and has the default owner and mode.
+func giveNewVolume(root string, uid, gid int) error {
+	dir, err := os.Open(root)
+	if err != nil {
+		return err
+	}
+	defer dir.Close() // read-only
+	var st unix.Stat_t
+	if err := unix.Fstat(int(dir.Fd()), &st); err != nil || st.Uid != 0 || st.Gid != 0 || st.Mode&0o7777 != 0o755 {
+		return err
+	}
+	if _, err := dir.Readdirnames(1); !errors.Is(err, io.EOF) {
+		return err
+	}
+	return dir.Chown(uid, gid)
+}
+
 // VolumeNames maps the names of Docker volumes in a task's config to the keys that identify them on the node.
 type VolumeNames struct {
 	Scope *state.VolumeScope // nil means that every name is its own key
 	// Claimed has the keys of the volumes that the servers know the allocation uses. The value is true if it may write.
 	Claimed map[string]bool
+	// Mounted has the mount points of the volumes that a VolumeBackend has mounted for the allocation, by key.
+	Mounted map[string]string
 }
 
 // Unclaimed reports whether a mount would go unnoticed by the servers, which decide who may write to a created volume
@@ -126,8 +170,8 @@ func (r *record) volumeRequests() (known []state.VolumeRequest) {
 	return known
 }
 
-func (r *record) volumeNames() VolumeNames {
-	names := VolumeNames{Scope: r.Volumes}
+func (a *alloc) volumeNames(r *record) VolumeNames {
+	names := VolumeNames{Scope: r.Volumes, Mounted: a.mountedVolumes()}
 	for _, v := range r.volumeRequests() {
 		if names.Claimed == nil {
 			names.Claimed = map[string]bool{}

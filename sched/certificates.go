@@ -1,36 +1,133 @@
 package sched
 
 import (
+	"cmp"
+	"fmt"
+	"iter"
 	"maps"
 	"slices"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/drover-io/drover/internal/rule"
 	"github.com/drover-io/drover/state"
 )
 
+// failureMemory is how long an unused certificate's failures are remembered, so that running a job again does not reset
+// the backoff.
+const failureMemory = 7 * 24 * time.Hour
+
+// CertificateOptions holds the leader's ACME settings.
+type CertificateOptions struct {
+	Resolvers  bool     // Traefik's certresolver tags count as requests
+	DNS        bool     // a DNS provider is configured
+	DNSDomains []string // the domains that the provider manages; empty means all
+	Wildcards  []string // wildcards that the operator has listed
+}
+
+// UsesDNS reports whether a name is validated with a DNS-01 challenge.
+func (o CertificateOptions) UsesDNS(name string) bool {
+	return o.DNS && (len(o.DNSDomains) == 0 ||
+		slices.ContainsFunc(o.DNSDomains, func(domain string) bool { return strings.HasSuffix("."+name, "."+domain) }))
+}
+
 // CertificateWishes returns the command that updates the set of hosts that need certificates to match the routes in
-// table. If resolvers is set, Traefik's certresolver tags count as requests. left is the number of hosts omitted
-// because of state.MaxCertificates.
+// table. It ignores wildcards, as feature level 3 requires. If resolvers is set, Traefik's certresolver tags count as
+// requests. left is the number of hosts omitted because of state.MaxCertificates.
 func CertificateWishes(
 	snap *state.Snapshot, table *state.NetTable, resolvers bool, date int64,
 ) (cmd state.WantCertificates, left int) {
-	wanted := wantedHosts(table, resolvers)
+	return reconcileCertificates(snap, wantedHosts(table, resolvers), date)
+}
+
+// Wishes is like CertificateWishes, but includes wildcards, and omits the hosts that they cover.
+func (o CertificateOptions) Wishes(
+	snap *state.Snapshot, table *state.NetTable, date int64,
+) (cmd state.WantCertificates, left int) {
+	if snap.Level() < 4 {
+		return CertificateWishes(snap, table, o.Resolvers, date)
+	}
+	wanted := wantedHosts(table, o.Resolvers)
+	wildcards := o.wantedWildcards(snap, table)
+	for w := range certificateRequests(table, o.Resolvers) {
+		if first, known := wanted[w.Host]; known && first.Namespace != w.Namespace && holdsCertificate(snap, w) {
+			wanted[w.Host] = w
+		}
+	}
+	for host, w := range wildcards {
+		base := strings.TrimPrefix(host, "*.")
+		_, requested := wanted[base]
+		reserved := snap.Certificate(base) != nil && snap.Certificate(base).API
+		w.Base = w.Skipped == "" && !reserved &&
+			(w.Service == state.ServiceConfigured || requested && table.Owners.Of(base).Allows(w.Namespace))
+		wildcards[host] = w
+	}
+	if nodesServeWildcards(snap) {
+		maps.DeleteFunc(wanted, func(host string, _ state.CertificateWish) bool {
+			_, parent, _ := strings.Cut(host, ".")
+			return covers(snap, wildcards["*."+parent], host, date) || covers(snap, wildcards["*."+host], host, date)
+		})
+	}
+	maps.Copy(wanted, wildcards)
+	return reconcileCertificates(snap, wanted, date)
+}
+
+// holdsCertificate reports whether the certificate for a request is already listed in the request's namespace. It stays
+// there if another namespace requests the same name.
+func holdsCertificate(snap *state.Snapshot, w state.CertificateWish) bool {
+	c := snap.Certificate(w.Host)
+	return c != nil && c.Namespace == w.Namespace
+}
+
+// nodesServeWildcards reports whether all running nodes can serve a wildcard certificate for the hosts that it covers.
+func nodesServeWildcards(snap *state.Snapshot) bool {
+	for n := range snap.Nodes() {
+		if n.Level < 4 && n.Status != state.NodeStatusDown {
+			return false
+		}
+	}
+	return true
+}
+
+// covers reports whether a wildcard's certificate replaces that of a host. A host that has its own certificate keeps it
+// until the wildcard's is issued.
+func covers(snap *state.Snapshot, w state.CertificateWish, host string, date int64) bool {
+	isBase := w.Host == "*."+host
+	if w.Host == "" || w.Skipped != "" || isBase && !w.Base {
+		return false
+	}
+	shared := validCertificate(snap, w.Host, date)
+	return shared != nil && (shared.Base || !isBase) || validCertificate(snap, host, date) == nil
+}
+
+func validCertificate(snap *state.Snapshot, host string, date int64) *state.IssuedCertificate {
+	if c := snap.Certificate(host); c != nil && snap.Usable(c) != nil && c.Issued.NotAfter >= date {
+		return c.Issued
+	}
+	return nil
+}
+
+// reconcileCertificates returns the command that makes the certificates match wanted, which it modifies.
+func reconcileCertificates(
+	snap *state.Snapshot, wanted map[string]state.CertificateWish, date int64,
+) (cmd state.WantCertificates, left int) {
 	remaining := state.MaxCertificates
 	for c := range snap.Certificates() {
 		w, stillWanted := wanted[c.Host]
 		delete(wanted, c.Host)
-		if c.API {
+		switch {
+		case c.API:
+			continue
+		case stillWanted || validCertificate(snap, c.Host, date) != nil:
+			remaining--
+		case !remembered(c, date):
+			cmd.Forget = append(cmd.Forget, c.Host)
 			continue
 		}
 		if !stillWanted {
-			if issued := snap.Usable(c); issued == nil || issued.NotAfter < date {
-				cmd.Forget = append(cmd.Forget, c.Host)
-				continue
-			}
 			w = state.CertificateWish{Host: c.Host, Namespace: c.Namespace}
 		}
-		remaining--
 		if w != c.CertificateWish {
 			cmd.Wishes = append(cmd.Wishes, w)
 		}
@@ -42,68 +139,272 @@ func CertificateWishes(
 	return cmd, len(wanted) - remaining
 }
 
-func wantedHosts(table *state.NetTable, resolvers bool) map[string]state.CertificateWish {
-	wanted := map[string]state.CertificateWish{}
-	for i := range table.Services {
-		s := &table.Services[i]
-		for _, r := range s.Routes {
-			if r.Certificate == "" || r.Certificate == state.TLSResolver && !resolvers {
-				continue
-			}
-			parsed, err := rule.Parse(r.Rule)
-			if err != nil {
-				continue // already reported when the job was registered
-			}
-			for _, host := range parsed.Hosts() {
-				if _, known := wanted[host]; !known && state.Certifiable(host) &&
-					table.Owners.Of(host).Allows(s.Namespace) {
-					wanted[host] = state.CertificateWish{Host: host, Namespace: s.Namespace, Service: s.Name}
+// remembered reports whether the row of an unused name without a certificate is kept for its record of orders.
+func remembered(c *state.Certificate, date int64) bool {
+	return c.Orders.Matters(date) || len(c.Orders.Leftovers()) > 0 ||
+		c.Failures > 0 && date < c.Tried+int64(failureMemory)
+}
+
+// requestedNames returns the names for which a route requests certificates, including those that cannot have one.
+func requestedNames(r *state.Route, resolvers bool) []string {
+	if r.Certificate == "" || r.Certificate == state.TLSResolver && !resolvers {
+		return nil
+	}
+	parsed, err := r.ParseRule()
+	if err != nil {
+		return nil // already reported when the job was registered
+	}
+	return append(parsed.Hosts(), r.Domains...)
+}
+
+// certificateRequests yields the requests of all services for names that their namespaces may use.
+func certificateRequests(table *state.NetTable, resolvers bool) iter.Seq[state.CertificateWish] {
+	return func(yield func(state.CertificateWish) bool) {
+		for i := range table.Services {
+			s := &table.Services[i]
+			for k := range s.Routes {
+				for _, host := range requestedNames(&s.Routes[k], resolvers) {
+					if table.Owners.Of(host).Allows(s.Namespace) &&
+						!yield(state.CertificateWish{Host: host, Namespace: s.Namespace, Service: s.Name}) {
+						return
+					}
 				}
 			}
+		}
+	}
+}
+
+func wantedHosts(table *state.NetTable, resolvers bool) map[string]state.CertificateWish {
+	wanted := map[string]state.CertificateWish{}
+	for w := range certificateRequests(table, resolvers) {
+		if _, known := wanted[w.Host]; !known && state.Certifiable(w.Host) {
+			wanted[w.Host] = w
 		}
 	}
 	return wanted
 }
 
-// DueCertificates returns the hosts whose certificates should be ordered now, those with the fewest failures first. A
-// certificate from a CA other than directory is replaced, because users often start with a staging CA that browsers do
-// not trust.
-func DueCertificates(snap *state.Snapshot, directory string, date int64) (hosts []string) {
-	for c := range snap.Certificates() {
-		moved := c.Failures == 0 && c.Issued != nil && c.Issued.Directory != directory
-		if c.Wanted() && (moved || snap.NextOrder(c) <= date) {
-			hosts = append(hosts, c.Host)
+// wantedWildcards returns the wildcards that the operator or a service requests.
+func (o CertificateOptions) wantedWildcards(snap *state.Snapshot,
+	table *state.NetTable) map[string]state.CertificateWish {
+	wanted := map[string]state.CertificateWish{}
+	for _, host := range o.Wildcards {
+		wanted[host] = state.CertificateWish{Host: host, Namespace: state.NamespaceDefault,
+			Service: state.ServiceConfigured}
+	}
+	skipReason := o.wildcardChecker(table.Owners)
+	for w := range certificateRequests(table, o.Resolvers) {
+		first, known := wanted[w.Host]
+		if !state.CertifiableWildcard(w.Host) || first.Service == state.ServiceConfigured ||
+			first.Namespace == w.Namespace {
+			continue
+		}
+		w.Skipped = skipReason(w.Host, w.Namespace)
+		if same := (first.Skipped == "") == (w.Skipped == ""); !known || !same && w.Skipped == "" ||
+			same && holdsCertificate(snap, w) {
+			wanted[w.Host] = w
 		}
 	}
-	slices.SortStableFunc(hosts, func(a, b string) int {
-		return snap.Certificate(a).Failures - snap.Certificate(b).Failures
+	return wanted
+}
+
+// wildcardChecker returns a function that returns why a namespace gets no certificate for a wildcard, or "".
+func (o CertificateOptions) wildcardChecker(owners *state.HostOwners) func(wildcard, namespace string) string {
+	covered := sync.OnceValue(func() map[string][]string { // owned names by the wildcard that covers them
+		all := map[string][]string{}
+		if owners == nil {
+			return all
+		}
+		for _, names := range []map[string][]string{owners.Listed, owners.Claimed} {
+			for name := range names {
+				_, parent, _ := strings.Cut(name, ".")
+				all["*."+parent] = append(all["*."+parent], name)
+			}
+		}
+		return all
 	})
+	return func(wildcard, namespace string) string {
+		foreign := func(name string) bool { return !owners.Of(name).Allows(namespace) }
+		switch {
+		case !o.DNS:
+			return "a wildcard needs a DNS provider; set ingress { acme { dns { provider } } } on the servers"
+		case !o.UsesDNS(wildcard):
+			return "a wildcard needs a DNS provider; add its domain to ingress.acme.dns.domains on the servers"
+		case foreign(wildcard) || slices.ContainsFunc(covered()[wildcard], foreign):
+			return "it covers a name of another namespace or of the API; an operator can add it to " +
+				"ingress.acme.dns.wildcards on the servers"
+		}
+		return ""
+	}
+}
+
+// Warnings returns a warning for each name of a job that gets no certificate although the job requests one.
+func (o CertificateOptions) Warnings(snap *state.Snapshot, job *state.Job) (out []string) {
+	names := jobCertificateNames(job)
+	if len(names) == 0 {
+		return nil
+	}
+	owners := snap.HostOwners()
+	skipReason := o.wildcardChecker(owners)
+	for _, name := range names {
+		switch {
+		case !state.CertifiableWildcard(name):
+			if !owners.Of(name).Allows(job.Namespace) {
+				out = append(out, fmt.Sprintf("ingress: %s gets no certificate: it belongs to another namespace", name))
+			}
+		case !slices.Contains(o.Wildcards, name) && skipReason(name, job.Namespace) != "":
+			out = append(out, fmt.Sprintf("ingress: %s gets no certificate: %s", name, skipReason(name, job.Namespace)))
+		}
+	}
+	return out
+}
+
+// jobCertificateNames returns the wildcards and the tls.domains for which a job requests certificates.
+func jobCertificateNames(job *state.Job) (names []string) {
+	addWildcards := func(hosts []string) {
+		for _, host := range hosts {
+			if name, _ := rule.ParseHost(host); state.CertifiableWildcard(name) {
+				names = append(names, name)
+			}
+		}
+	}
+	hasResolver := func(tag string) bool { return strings.Contains(strings.ToLower(tag), ".tls.certresolver") }
+	// TaggedRoutes would omit the routers on the cluster's own entry points.
+	namesEntryPoint := func(tag string) bool { return strings.Contains(strings.ToLower(tag), ".entrypoints") }
+	for i := range job.TaskGroups {
+		for _, s := range job.TaskGroups[i].AllServices() {
+			if s.Ingress != nil && s.Ingress.TLS == state.TLSAuto {
+				addWildcards(s.Ingress.Hosts)
+			}
+			if !slices.ContainsFunc(s.Tags, hasResolver) {
+				continue
+			}
+			routes, _ := state.TaggedRoutes(s.Name, slices.DeleteFunc(slices.Clone(s.Tags), namesEntryPoint))
+			for k := range routes {
+				addWildcards(requestedNames(&routes[k], true))
+				names = append(names, routes[k].Domains...)
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// DueCertificates returns the hosts whose certificates should be ordered now. The namespaces with the fewest recent
+// orders come first, so that one cannot use up the cluster's limit; then renewals, then the hosts with the fewest
+// failures. A certificate from a CA other than directory is replaced, because users often start with a staging CA that
+// browsers do not trust.
+func DueCertificates(snap *state.Snapshot, directory string, date int64) (hosts []string) {
+	var due []*state.Certificate
+	recent := map[string]int{}
+	for c := range snap.Certificates() {
+		if date < c.Tried+int64(time.Hour) {
+			recent[c.Namespace]++
+		}
+		moved := c.Failures == 0 && c.Issued != nil && c.Issued.Directory != directory
+		if c.Wanted() && c.Skipped == "" && (moved || snap.NextOrder(c) <= date) &&
+			snap.OrderHold(c, directory).Until <= date {
+			due = append(due, c)
+		}
+	}
+	rank := func(c *state.Certificate) int {
+		if c.Issued != nil {
+			return 0
+		}
+		return 1
+	}
+	slices.SortStableFunc(due, func(a, b *state.Certificate) int {
+		return cmp.Or(recent[a.Namespace]-recent[b.Namespace], rank(a)-rank(b), a.Failures-b.Failures)
+	})
+	for _, c := range due {
+		hosts = append(hosts, c.Host)
+	}
 	return hosts
 }
 
-// checkCertificates reports the hosts whose last certificate order failed.
+// checkCertificates reports failed and postponed orders, and wildcards that get no certificate.
 func (o *overview) checkCertificates() {
+	o.checkACMESettings()
+	var waiting []*state.Certificate
 	for c := range o.snap.Certificates() {
-		if c.Problem == "" || !c.Wanted() || !o.visible(c.Namespace) {
+		if !o.visible(c.Namespace) && c.Service != state.ServiceConfigured {
 			continue
 		}
-		p := state.Problem{
-			Kind:    state.ProblemCertificate,
-			Subject: state.Subject{Type: "certificate", ID: c.Host, Name: c.Host, Namespace: c.Namespace},
-			What:    "has no certificate", Why: c.Problem,
-			Suggestions: []state.Suggested{{Text: "Make sure that the name resolves to a node that is reachable on " +
-				"port 80, then retry",
-				Command: "drover ingress renew --namespace " + c.Namespace + " " + c.Host}},
+		p := state.Problem{Kind: state.ProblemCertificate,
+			Subject: state.Subject{Type: "certificate", ID: c.Host, Name: c.Host, Namespace: c.Namespace}}
+		switch next := o.snap.NextAttempt(c, o.out.Now); {
+		case c.Skipped != "":
+			p.What, p.Why = "gets no certificate", "No order is placed, because "+c.Skipped+"."
+			o.warn(p)
+		case c.Wanted() && c.Problem != "":
+			o.add(o.failedOrder(p, c, next))
+		case c.Wanted() && next.Reason != "" && validCertificate(o.snap, c.Host, o.out.Now) == nil:
+			waiting = append(waiting, c)
+		case len(c.Orders.Leftovers()) > 0 && !c.Orders.InProgress(o.out.Now):
+			p.What = "a TXT record of its DNS-01 challenge could not be removed"
+			p.Why = "The leader retries for a week, and logs the reason. The record is " +
+				c.Orders.Leftovers()[0].Name
+			o.warn(p)
 		}
-		if c.API {
-			p.Suggestions = []state.Suggested{{Text: "Make sure that the name resolves to the servers and port 80 is " +
-				"reachable, then retry",
-				Command: "drover operator certificate add " + c.Host}}
+	}
+	if len(waiting) > 0 {
+		o.add(state.Problem{Kind: state.ProblemCertificate, Subject: state.Subject{Type: "cluster", Name: "Cluster"},
+			What:        fmt.Sprintf("hosts without a certificate wait for a rate limit: %d", len(waiting)),
+			Why:         describeAttempt(o.snap.NextAttempt(waiting[0], o.out.Now)),
+			Suggestions: []state.Suggested{{Text: "List the hosts", Command: "drover ingress certificates -A"}}})
+	}
+}
+
+// failedOrder completes the problem of a certificate whose last order failed.
+func (o *overview) failedOrder(p state.Problem, c *state.Certificate, next state.Hold) state.Problem {
+	p.What, p.Why = "has no certificate", strings.TrimSuffix(c.Problem, ".")+". "+describeAttempt(next)
+	if issued := o.snap.Usable(c); issued != nil {
+		p.What = "certificate cannot be renewed and expires on " +
+			time.Unix(0, issued.NotAfter).UTC().Format(time.DateOnly)
+	}
+	fix := state.Suggested{Text: "Make sure that the name resolves to a node that is reachable on port 80, then retry",
+		Command: "drover ingress renew --namespace " + c.Namespace + " " + c.Host}
+	if c.API {
+		fix = state.Suggested{Command: "drover operator certificate add " + c.Host,
+			Text: "Make sure that the name resolves to the servers and port 80 is reachable, then retry"}
+	}
+	if !strings.Contains(c.Problem, "http://"+c.Host) { // not an HTTP-01 failure
+		fix.Text = "Correct the cause, then retry"
+	}
+	if state.CertifiableWildcard(c.Host) {
+		fix.Command = strings.TrimSuffix(fix.Command, c.Host) + "'" + c.Host + "'"
+	}
+	if next.Reason == "" {
+		p.Suggestions = []state.Suggested{fix}
+	}
+	return p
+}
+
+func describeAttempt(next state.Hold) string {
+	at := time.Unix(0, next.Until).UTC().Format("2006-01-02 15:04:05 MST")
+	switch {
+	case next.Until == 0:
+		return "A new order is in progress."
+	case next.Reason != "":
+		return "The next attempt is at " + at + ", because " + next.Reason + "."
+	}
+	return "The next attempt is at " + at + "."
+}
+
+// checkACMESettings reports the servers whose ACME settings differ from the leader's.
+func (o *overview) checkACMESettings() {
+	servers := o.out.Cluster.Servers
+	leader := slices.IndexFunc(servers, func(s state.ServerHealth) bool { return s.Leader })
+	if leader < 0 || o.snap.Level() < 4 {
+		return
+	}
+	for _, s := range servers {
+		if s.Alive && s.ACME != servers[leader].ACME {
+			o.warn(state.Problem{Kind: state.ProblemCertificate,
+				Subject: state.Subject{Type: "server", ID: s.ID, Name: s.Name},
+				What:    "server's ACME settings differ from those of the leader, " + servers[leader].Name,
+				Why: "Certificates are ordered with the settings of the current leader. Give all servers the same " +
+					"ingress.acme block, and reload them."})
 		}
-		if issued := o.snap.Usable(c); issued != nil {
-			p.What = "certificate cannot be renewed and expires on " +
-				time.Unix(0, issued.NotAfter).UTC().Format(time.DateOnly)
-		}
-		o.add(p)
 	}
 }

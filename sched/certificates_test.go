@@ -2,6 +2,7 @@ package sched
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -61,5 +62,147 @@ func TestCertificateLifecycle(t *testing.T) {
 	due(91*day, "ca")
 	if w.snap().Certificate(host) != nil {
 		t.Error("an expired certificate was kept")
+	}
+}
+
+func certificateRoute(namespace, host string, domains ...string) state.NetService {
+	return state.NetService{Namespace: namespace, Name: "web",
+		Routes: []state.Route{{Rule: "Host(`" + host + "`)", Certificate: state.TLSResolver, Domains: domains}}}
+}
+
+// wantCertificates updates the certificates and compares the wanted ones with want.
+func (w *world) wantCertificates(o CertificateOptions, table *state.NetTable, date time.Duration, want string) {
+	w.t.Helper()
+	cmd, _ := o.Wishes(w.snap(), table, int64(date))
+	cmd.Term = w.snap().LeadTerm()
+	w.must(cmd)
+	if again, _ := o.Wishes(w.snap(), table, int64(date)); len(again.Wishes)+len(again.Forget) > 0 {
+		w.t.Errorf("the command is not idempotent: %+v", again)
+	}
+	var got []string
+	for c := range w.snap().Certificates() {
+		if c.Skipped != "" {
+			got = append(got, "("+c.Host+")")
+		} else if c.Service != "" {
+			got = append(got, strings.Join(c.Names(), "+"))
+		}
+	}
+	if strings.Join(got, " ") != want {
+		w.t.Errorf("got the certificates %q, want %q", got, want)
+	}
+}
+
+func TestWildcardCertificates(t *testing.T) {
+	shop := []state.NetService{certificateRoute("shop", "a.x.test", "x.test", "*.x.test"),
+		certificateRoute("shop", "b.x.test"), certificateRoute("shop", "deep.b.x.test")}
+	const separate = "(*.x.test) a.x.test b.x.test deep.b.x.test x.test"
+	dns := CertificateOptions{Resolvers: true, DNS: true}
+	for name, c := range map[string]struct {
+		options CertificateOptions
+		owners  map[string][]string
+		want    string
+	}{
+		"one order":   {dns, nil, "*.x.test+x.test deep.b.x.test"},
+		"no provider": {CertificateOptions{Resolvers: true}, nil, separate},
+		"other domains": {CertificateOptions{Resolvers: true, DNS: true, DNSDomains: []string{"ax.test"}}, nil,
+			separate},
+		"foreign host":   {dns, map[string][]string{"bank.x.test": {"bank"}}, separate},
+		"foreign base":   {dns, map[string][]string{"x.test": {"bank"}}, "*.x.test deep.b.x.test"},
+		"foreign depth":  {dns, map[string][]string{"a.bank.x.test": {"bank"}}, "*.x.test+x.test deep.b.x.test"},
+		"foreign domain": {dns, map[string][]string{"**.x.test": {"bank"}, "a.x.test": {"shop"}}, "a.x.test x.test"},
+		"configured": {CertificateOptions{Resolvers: true, DNS: true, Wildcards: []string{"*.x.test", "*.y.test"}},
+			map[string][]string{"bank.x.test": {"bank"}}, "*.x.test+x.test *.y.test+y.test deep.b.x.test"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, Options{})
+			w.wantCertificates(c.options, &state.NetTable{Services: shop, Owners: &state.HostOwners{Claimed: c.owners}},
+				0, c.want)
+			skipped := strings.HasPrefix(c.want, "(")
+			health := Overview(w.snap(), state.ClusterHealth{Leader: "a"}, func(string) bool { return true }, 0)
+			if due := DueCertificates(w.snap(), "ca", 0); skipped && slices.Contains(due, "*.x.test") ||
+				skipped != (len(health.Warnings) == 1) {
+				t.Errorf("due: %q, warnings: %+v", due, health.Warnings)
+			}
+		})
+	}
+}
+
+func TestHostKeepsCertificateUntilWildcardIsIssued(t *testing.T) {
+	w, o := newWorld(t, Options{}), CertificateOptions{Resolvers: true, DNS: true}
+	w.must(state.TurnDataKey{ID: "k", Key: make([]byte, 32)})
+	issue := func(host string) {
+		w.must(state.NoteOrder{Term: w.snap().LeadTerm(), Host: host, Issued: &state.IssuedCertificate{
+			Directory: "ca", NotAfter: int64(90 * time.Hour), Key: state.SealedKey{DataKey: "k"}}})
+	}
+	table := &state.NetTable{Services: []state.NetService{certificateRoute("shop", "a.x.test")}}
+	w.wantCertificates(o, table, 0, "a.x.test")
+	issue("a.x.test")
+	table.Services = append(table.Services, certificateRoute("shop", "*.x.test"))
+	w.wantCertificates(o, table, 0, "*.x.test a.x.test")
+	issue("*.x.test")
+	w.wantCertificates(o, table, 0, "*.x.test")
+	table.Services = append(table.Services, certificateRoute("shop", "x.test"))
+	w.wantCertificates(o, table, 0, "*.x.test+x.test")
+	if due := DueCertificates(w.snap(), "ca", 0); !slices.Equal(due, []string{"*.x.test"}) {
+		t.Errorf("after the domain was added, %q are due", due)
+	}
+}
+
+// TestRedeploymentsDoNotResetLimits stops and starts a job, and requests a renewal, every minute for an hour.
+func TestRedeploymentsDoNotResetLimits(t *testing.T) {
+	w, o := newWorld(t, Options{}), CertificateOptions{Resolvers: true}
+	table := &state.NetTable{Services: []state.NetService{certificateRoute("shop", "x.test")}}
+	term, orders := w.snap().LeadTerm(), 0
+	for date := 10 * time.Hour; date < 11*time.Hour; date += time.Minute {
+		w.wantCertificates(o, &state.NetTable{}, date, "")
+		w.wantCertificates(o, table, date, "x.test")
+		w.must(state.RenewCertificate{Host: "x.test"})
+		for _, host := range DueCertificates(w.snap(), "ca", int64(date)) {
+			orders++
+			w.must(state.StartOrders{Term: term, Hosts: []string{host}, Budget: state.OrderBudget{Directory: "ca"},
+				Date: int64(date)})
+			w.must(state.NoteOrder{Term: term, Host: host, Problem: "no", Date: int64(date)})
+		}
+	}
+	if orders != 5 {
+		t.Errorf("%d orders failed within an hour, want 5", orders)
+	}
+	w.wantCertificates(o, &state.NetTable{}, 8*24*time.Hour, "")
+	if w.snap().Certificate("x.test") != nil {
+		t.Error("the failures are never forgotten")
+	}
+}
+
+func TestCertificateWarnings(t *testing.T) {
+	w := newWorld(t, Options{})
+	job := &state.Job{Namespace: "shop", TaskGroups: []state.TaskGroup{{Services: []state.Service{
+		{Name: "a", Ingress: &state.Ingress{Hosts: []string{"*.y.test", "y.test"}, TLS: state.TLSAuto}},
+		{Name: "b", Tags: []string{"traefik.http.routers.b.tls.certresolver=le",
+			"traefik.http.routers.b.tls.domains[0].main=*.x.test"}}}}}}
+	got := CertificateOptions{}.Warnings(w.snap(), job)
+	if len(got) != 2 || !strings.Contains(got[0], "*.x.test gets no certificate: a wildcard needs a DNS provider") {
+		t.Errorf("without a provider: %q", got)
+	}
+	if got := (CertificateOptions{DNS: true}).Warnings(w.snap(), job); len(got) > 0 {
+		t.Errorf("with a provider: %q", got)
+	}
+	cluster := state.ClusterHealth{Leader: "a", Servers: []state.ServerHealth{{Name: "a", Alive: true, Leader: true,
+		ACME: "1"}, {Name: "b", Alive: true, ACME: "1"}, {Name: "c", Alive: true}}}
+	warnings := Overview(w.snap(), cluster, func(string) bool { return true }, 0).Warnings
+	if len(warnings) != 1 || warnings[0].Subject.Name != "c" {
+		t.Errorf("with different settings: %+v", warnings)
+	}
+}
+
+func TestCertificateStaysInItsNamespace(t *testing.T) {
+	w, o := newWorld(t, Options{}), CertificateOptions{Resolvers: true, DNS: true}
+	table := &state.NetTable{Services: []state.NetService{certificateRoute("shop", "y.test", "*.x.test")}}
+	w.wantCertificates(o, table, 0, "*.x.test y.test")
+	table.Services = slices.Insert(table.Services, 0, certificateRoute("bank", "y.test", "*.x.test"))
+	w.wantCertificates(o, table, 0, "*.x.test y.test")
+	for c := range w.snap().Certificates() {
+		if c.Namespace != "shop" {
+			t.Errorf("%s has moved to namespace %s", c.Host, c.Namespace)
+		}
 	}
 }

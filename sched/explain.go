@@ -79,6 +79,10 @@ func (fr *filterResults) closestFit(spec *groupSpec) int {
 	for pos, rs := range fr.reasons {
 		switch {
 		case len(rs) == 0:
+		case best >= 0 && hopeless(rs...) != hopeless(fr.reasons[best]...):
+			if !hopeless(rs...) {
+				best = pos
+			}
 		case best < 0 || len(rs) < len(fr.reasons[best]):
 			best = pos
 		case len(rs) == len(fr.reasons[best]) &&
@@ -146,6 +150,9 @@ func (g *groupOutcome) blockedReason() string {
 	if len(g.unmet) > 0 {
 		return fmt.Sprintf("group %q %s", g.spec.group.Name, g.unmet[0].summary)
 	}
+	if held := g.blockedHolds(); len(held) > 0 && len(g.unplaced) == 0 {
+		return fmt.Sprintf("group %q %s", g.spec.group.Name, held[0].reason)
+	}
 	s := g.searchToExplain()
 	spec, results := s.spec, s.runFilters()
 	switch {
@@ -156,7 +163,7 @@ func (g *groupOutcome) blockedReason() string {
 	}
 	first := results.reasons[results.closestFit(spec)][0]
 	for _, r := range results.order { // prefer the sole reason of the most nodes
-		if len(results.soleReason[r]) > len(results.soleReason[first]) {
+		if !hopeless(r) && len(results.soleReason[r]) > len(results.soleReason[first]) {
 			first = r
 		}
 	}
@@ -247,6 +254,7 @@ func (p *pass) explainGroup(out *outcome, g *groupOutcome) state.GroupExplanatio
 	for _, h := range g.unmet {
 		e.Waits = append(e.Waits, h.String())
 	}
+	e.Waits = append(e.Waits, g.heldReasons()...)
 	if e.Queued = g.batchLimit.queued; e.Queued > 0 {
 		e.Waits = append(e.Waits, g.queueReason())
 	}

@@ -138,7 +138,7 @@ func (s *search) rank(e *state.AllocExplanation, results *filterResults, chosen 
 		e.Chosen.Failed = results.describeNode(s.spec, chosen)
 		e.Notes = append(e.Notes, "the allocation could not be placed on this node now")
 	case e.Chosen.Rank > 1:
-		note := fmt.Sprintf("node %s now scores higher, but running allocations are not rebalanced", best)
+		note := fmt.Sprintf("node %s now scores higher, but only `drover rebalance` moves running allocations", best)
 		e.Notes = append(e.Notes, note)
 	}
 }
@@ -148,10 +148,7 @@ func (s *search) nodeScore(pos int) state.NodeScore {
 	n := s.fleet.nodes[pos].node
 	out := state.NodeScore{NodeID: n.ID, NodeName: n.Name}
 	for _, sc := range s.scorers {
-		score := sc.score(s, pos)
-		if ps, ok := sc.(peerScorer); ok {
-			score += ps.sharedScore(s, s.peersOf(pos))
-		}
+		score := s.scoreOf(sc, pos)
 		out.Scores = append(out.Scores, state.Score{Name: sc.name(s), Score: round(score), Detail: sc.detail(s, pos)})
 		out.Score += round(score)
 	}

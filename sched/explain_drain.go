@@ -101,6 +101,7 @@ func (d *drainPlanner) searchFor(a *state.Alloc) *search {
 	}
 	if job := d.snap.JobVersion(a.Namespace, a.JobID, a.JobVersion); job != nil && job.Group(a.TaskGroup) != nil {
 		s = d.searchForGroup(job, a.TaskGroup, func(*state.Alloc) bool { return true })
+		s.layout.ledger().predicts = true
 	}
 	d.searches[k] = s
 	return s
@@ -114,7 +115,8 @@ func (c Cursor) EndDrains(snap *state.Snapshot, now int64) []state.Command {
 	}
 	var empty []string
 	for _, pos := range c.fleet.draining {
-		if n := snap.Node(c.fleet.nodes[pos].node.ID); n != nil && snap.Emptied(n) {
+		if n := snap.Node(c.fleet.nodes[pos].node.ID); n != nil && snap.Emptied(n) &&
+			!newVolumePlanner(snap, now).HoldsDrain(n) {
 			empty = append(empty, n.ID)
 		}
 	}

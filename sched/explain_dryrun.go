@@ -3,7 +3,9 @@ package sched
 import (
 	"cmp"
 	"fmt"
+	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/drover-io/drover/state"
 )
@@ -90,6 +92,9 @@ func (p *pass) planGroup(out *outcome, g *groupOutcome, view *state.PlanView) st
 		TaskGroup: g.spec.group.Name,
 		Ignore:    g.keep + g.finished + g.delayed + len(g.awaitingStop), Unplaced: len(g.unplaced),
 	}
+	if s := out.diff.job.Scaled[gp.TaskGroup]; s.Count != s.Declared {
+		gp.Scaling = fmt.Sprintf("%d (scaled; the job file has %d)", s.Count, s.Declared)
+	}
 	inPlace, later := g.inPlaceAndLater()
 	gp.Replace, gp.InPlace = len(later)+len(g.stopFirst), inPlace
 	for _, s := range out.diff.stops {
@@ -128,15 +133,17 @@ func (p *pass) planGroup(out *outcome, g *groupOutcome, view *state.PlanView) st
 	for _, h := range g.unmet {
 		gp.Held, gp.Waits = len(g.slots), append(gp.Waits, h.String())
 	}
+	gp.Held, gp.Waits = gp.Held+len(g.held), append(gp.Waits, g.heldReasons()...)
 	if g.batchLimit.queued > 0 {
 		gp.Held, gp.Waits = g.batchLimit.queued, append(gp.Waits, g.queueReason())
 	}
 	if gp.Replace > 0 || g.rollout.Canarying() {
 		gp.Rollout = g.describeStrategy()
-	} else if inPlace > 0 {
+	} else if inPlace > 0 && g.resized() == 0 {
 		gp.Rollout = fmt.Sprintf("Updates health checks in place, %d at a time. No task is restarted.",
 			g.spec.group.Update.MaxParallel)
 	}
+	gp.Resizing = g.describeResizing(out.diff)
 	for _, r := range later {
 		view.Later = append(view.Later, p.stopped(r.alongside, r.description))
 	}
@@ -147,12 +154,66 @@ func (p *pass) planGroup(out *outcome, g *groupOutcome, view *state.PlanView) st
 func (g *groupOutcome) inPlaceAndLater() (inPlace int, later []request) {
 	updated := map[*state.Alloc]bool{}
 	for _, rep := range g.replacements {
-		if rep.inPlace {
+		if rep.inPlace || rep.resizes {
 			updated[rep.old] = true
 		}
 	}
 	return len(updated), slices.DeleteFunc(slices.Clone(g.deferred), func(r request) bool {
 		return updated[r.alongside]
+	})
+}
+
+// resized returns the number of allocations that are resized in place, now or later.
+func (g *groupOutcome) resized() (n int) {
+	for i := range g.replacements {
+		if g.replacements[i].resizes {
+			n++
+		}
+	}
+	return n
+}
+
+// describeResizing returns sentences on how the group's allocations get new amounts of CPU and memory.
+func (g *groupOutcome) describeResizing(d *jobDiff) (notes []string) {
+	switch n := g.resized(); {
+	case n > 0 && g.gradual:
+		notes = append(notes, fmt.Sprintf("Resizes %d in place, %d at a time. No task is restarted.", n,
+			max(1, g.spec.group.Update.MaxParallel)))
+	case n > 0:
+		notes = append(notes, fmt.Sprintf("Resizes %d in place. No task is restarted.", n))
+	}
+	if slices.ContainsFunc(g.replacements, func(m replacement) bool { return m.resizable && !m.resizes }) {
+		notes = append(notes,
+			"Replaces the allocations that cannot be resized on their nodes, for lack of capacity or "+
+				"quota or because the agent is too old.")
+	}
+	declared := d.job.Group(g.spec.group.Name)
+	for i := range declared.Tasks {
+		t := &declared.Tasks[i]
+		if reason := d.job.RestartsToResize(declared, t); reason != "" && g.changesSize(d, t) {
+			notes = append(notes, fmt.Sprintf("Task %q is not resized in place, because %s.", t.Name, reason))
+		}
+		for _, p := range t.ScalingPolicies {
+			has, unit := t.Resources.Amount(p.Type)
+			if n, _ := d.job.ScaledAmount(declared.Name, t, p.Type); n != has {
+				notes = append(notes, fmt.Sprintf("Task %q gets %d %s (scaled; the job file has %d).", t.Name, n, unit,
+					has))
+			}
+		}
+	}
+	return notes
+}
+
+// changesSize reports whether a live allocation's version declares other amounts of CPU or memory for a task.
+func (g *groupOutcome) changesSize(d *jobDiff, t *state.Task) bool {
+	return slices.ContainsFunc(d.live, func(a *state.Alloc) bool {
+		v := d.snap.JobVersion(a.Namespace, a.JobID, a.JobVersion)
+		if a.TaskGroup != g.spec.group.Name || v == nil || v.Group(a.TaskGroup).Task(t.Name) == nil {
+			return false
+		}
+		r, want := &v.Group(a.TaskGroup).Task(t.Name).Resources, &t.Resources
+		return r.CPU != want.CPU || r.MilliCores != want.MilliCores || r.MemoryMB != want.MemoryMB ||
+			r.MemoryMaxMB != want.MemoryMaxMB
 	})
 }
 
@@ -185,4 +246,88 @@ func countStop(groups []state.GroupPlan, name string) []state.GroupPlan {
 		}
 	}
 	return append(groups, state.GroupPlan{TaskGroup: name, Stop: 1})
+}
+
+// Shortfall describes what nodes lack for a group regardless of their free resources.
+type Shortfall struct {
+	// Nodes are the nodes that lack the least. They all lack what the other fields list.
+	Nodes        []*state.Node
+	NodePool     bool
+	Datacenter   bool
+	Drivers      []string
+	Constraints  []state.Constraint
+	HostNetworks []string
+	Volumes      []string
+}
+
+// cost estimates the effort of removing the shortfall. A property of the machine, such as its architecture or host
+// name, outweighs everything that an operator can configure.
+func (s *Shortfall) cost() int {
+	const fixedProperty = 100
+	n := len(s.Drivers) + len(s.Constraints) + len(s.HostNetworks) + len(s.Volumes)
+	for _, c := range s.Constraints {
+		if strings.Contains(c.LTarget, "${attr.") || strings.Contains(c.LTarget, "${node.unique.") {
+			n += fixedProperty
+		}
+	}
+	for _, lacks := range []bool{s.NodePool, s.Datacenter} {
+		if lacks {
+			n++
+		}
+	}
+	return n
+}
+
+// Shortfalls returns the shortfall of each group of a job, which need not be registered. Nodes that are down are
+// ignored.
+func Shortfalls(snap *state.Snapshot, job *state.Job) []Shortfall {
+	out := make([]Shortfall, len(job.TaskGroups))
+	for i := range job.TaskGroups {
+		spec := newGroupSpec(job, &job.TaskGroups[i]).withVolumes(snap)
+		var nodes []*state.Node
+		for n := range snap.Nodes() {
+			if n.Status == state.NodeStatusDown || n.Removed() {
+				continue
+			}
+			switch s := spec.shortfallOn(n); {
+			case nodes == nil || s.cost() < out[i].cost():
+				out[i], nodes = s, []*state.Node{n}
+			case reflect.DeepEqual(s, out[i]):
+				nodes = append(nodes, n)
+			}
+		}
+		slices.SortFunc(nodes, func(a, b *state.Node) int { return cmp.Compare(a.Name, b.Name) })
+		out[i].Nodes = nodes
+	}
+	return out
+}
+
+// shortfallOn returns what one node lacks for the group.
+func (spec *groupSpec) shortfallOn(node *state.Node) (s Shortfall) {
+	n := &candidateNode{freeNode: freeNode{fleetNode: &fleetNode{node: node}}}
+	for _, f := range []filter{
+		poolFilter{}, datacenterFilter{}, driverFilter{}, constraintFilter{}, uniqueFilter{}, hostNetworkFilter{},
+	} {
+		for _, r := range f.rejects(spec, n) {
+			switch r := r.(type) {
+			case otherPool:
+				s.NodePool = true
+			case otherDatacenter:
+				s.Datacenter = true
+			case badDriver:
+				s.Drivers = append(s.Drivers, r.name)
+			case failedConstraint:
+				s.Constraints = append(s.Constraints, r.Constraint)
+			case noHostNetwork:
+				s.HostNetworks = append(s.HostNetworks, r.name)
+			}
+		}
+	}
+	for i := range spec.volumes {
+		v := &spec.volumes[i]
+		if _, missing := volumeReason(spec, v, n).(noVolume); missing && !v.PerAlloc {
+			s.Volumes = append(s.Volumes, v.Source)
+		}
+	}
+	return s
 }

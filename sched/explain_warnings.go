@@ -1,10 +1,15 @@
 package sched
 
 import (
+	"encoding/json"
 	"fmt"
+	"maps"
+	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/drover-io/drover/sched/internal/constraint"
+	"github.com/drover-io/drover/sched/internal/storage"
 	"github.com/drover-io/drover/state"
 )
 
@@ -34,8 +39,8 @@ func Warnings(snap *state.Snapshot, job *state.Job) []string {
 		}
 	}
 	return slices.Concat(out, dependencyWarnings(snap, job), snap.Unlent(job), quotaWarnings(snap, job),
-		snap.IngressWarnings(job),
-		unknownTargetWarnings(snap, unknown))
+		snap.IngressWarnings(job), singletonWarnings(job), storage.Warnings(snap, job),
+		unknownTargetWarnings(snap, unknown), unsetVariableWarnings(snap, job), identityWarnings(snap, job))
 }
 
 // unknownTargetWarnings returns a warning for each affinity or spread target that no node has.
@@ -57,3 +62,39 @@ func unknownTargetWarnings(snap *state.Snapshot, targets map[string]bool) []stri
 	slices.Sort(out)
 	return out
 }
+
+// nodeMeta matches a reference to a node's metadata.
+var nodeMeta = regexp.MustCompile(`\$\{(meta\.[\w.-]+)\}`)
+
+// unsetVariableWarnings returns a warning for each key of node metadata that the job's meta, tasks or services refer to
+// and that no node has.
+func unsetVariableWarnings(snap *state.Snapshot, job *state.Job) (out []string) {
+	texts := []any{job.Meta}
+	for i := range job.TaskGroups {
+		g := &job.TaskGroups[i]
+		texts = append(texts, g.Meta, g.Networks, g.AllServices())
+		for k := range g.Tasks {
+			t := &g.Tasks[k]
+			texts = append(texts, t.Env, t.Meta, t.Config, t.Artifacts)
+		}
+	}
+	encoded, _ := json.Marshal(texts) // a job is always valid JSON
+	unset := map[string]bool{}
+	for _, m := range nodeMeta.FindAllSubmatch(encoded, maxUnsetVariables) {
+		unset[string(m[1])] = true
+	}
+	for n := range snap.Nodes() {
+		if len(unset) == 0 {
+			break
+		}
+		maps.DeleteFunc(unset, func(name string, _ bool) bool { _, has := n.Variable(name); return has })
+	}
+	for _, name := range slices.Sorted(maps.Keys(unset)) {
+		out = append(out, fmt.Sprintf("no node has ${%s}, so it cannot be interpolated; start the agents with "+
+			"--meta %s=VALUE", name, strings.TrimPrefix(name, "meta.")))
+	}
+	return out
+}
+
+// maxUnsetVariables limits the references that unsetVariableWarnings checks.
+const maxUnsetVariables = 1000

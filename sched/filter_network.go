@@ -80,7 +80,26 @@ func (hostNetworkFilter) rejects(spec *groupSpec, n *candidateNode) (out []reaso
 			out = append(out, noHostNetwork{name})
 		}
 	}
+	for i, p := range spec.repeatedPorts {
+		addr := n.node.AddressIn(p.HostNetwork)
+		collides := func(q state.Port) bool { return q.Value == p.Value && n.node.AddressIn(q.HostNetwork) == addr }
+		if addr != "" && slices.ContainsFunc(spec.repeatedPorts[:i], collides) {
+			out = append(out, sameAddress{p.Value})
+		}
+	}
 	return out
+}
+
+// sameAddress rejects a node on which two host networks with the same static port have the same address.
+type sameAddress struct{ port int }
+
+func (sameAddress) filter() string { return filterNetwork }
+func (r sameAddress) text(*groupSpec) string {
+	return fmt.Sprintf("the host networks that use port %d have the same address on the node", r.port)
+}
+func (r sameAddress) remedy(spec *groupSpec, nodes []*candidateNode) (string, int) {
+	return fmt.Sprintf("give the host networks different addresses, or use port %d only once in group %s", r.port,
+		spec.group.Name), len(nodes)
 }
 
 type noHostNetwork struct{ name string }

@@ -14,6 +14,7 @@ type groupSpec struct {
 	group            *state.TaskGroup
 	res              resources // per allocation; CPU is invalid if cpuPerNode is set
 	cpuPerNode       bool      // CPU is given in cores, so the MHz depend on the node
+	scaled           bool      // vertical scaling has changed the amounts in group
 	cores            int       // reserved cores per allocation
 	devices          []deviceSpec
 	hardwareBytes    int                 // upper bound on plan bytes for an allocation's cores and devices
@@ -30,18 +31,21 @@ type groupSpec struct {
 	volumeSnap       *state.Snapshot // resolves volume names; may be nil
 	needsAddress     bool            // each allocation needs its own IP address
 	networks         []string        // host networks that its ports use
+	repeatedPorts    []state.Port    // static ports that share their number with another
 	affinities       *affinities
 	spreads          []*spread
 }
 
-// newGroupSpec compiles the requirements of a group.
+// newGroupSpec compiles the requirements of a group, with the amounts that vertical scaling has set.
 func newGroupSpec(job *state.Job, g *state.TaskGroup) *groupSpec {
+	g = job.ScaledGroup(g)
 	held := g.Resources()
 	a := &groupSpec{
 		job: job, group: g, res: allocResources(&held), cpuPerNode: g.CountsCores(), cores: g.CoreCount(),
 		devices: newDeviceSpecs(g), limits: distinctLimits(job, g), spreads: spreadsOf(job, g),
 		exclusive: g.Alone() || job.Type == state.JobTypeSystem,
 	}
+	a.scaled = g.ScalesTasks() && g != job.Group(g.Name)
 	a.jobDistinctHosts = slices.ContainsFunc(a.limits, func(l *distinctLimit) bool { return l.hosts && l.scope == "" })
 	a.hardwareBytes = coreBytes * a.cores
 	for i := range a.devices {
@@ -49,11 +53,13 @@ func newGroupSpec(job *state.Job, g *state.TaskGroup) *groupSpec {
 	}
 	if len(g.Networks) > 0 {
 		for _, p := range g.Networks[0].ReservedPorts {
-			a.staticPorts = append(a.staticPorts, p.Value)
+			if !slices.Contains(a.staticPorts, p.Value) {
+				a.staticPorts = append(a.staticPorts, p.Value)
+			}
 		}
 		a.dynamicPorts = len(g.Networks[0].DynamicPorts)
 	}
-	a.needsAddress, a.networks = g.HasAddress(), g.HostNetworks()
+	a.needsAddress, a.networks, a.repeatedPorts = g.HasAddress(), g.HostNetworks(), g.RepeatedPorts()
 	a.addChecks(job.Constraints)
 	a.addChecks(g.Constraints)
 	affinityLists := [][]state.Affinity{job.Affinities, g.Affinities}

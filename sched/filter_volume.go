@@ -16,10 +16,22 @@ import (
 type volumeFilter struct{}
 
 func (volumeFilter) rejects(spec *groupSpec, n *candidateNode) (out []reason) {
+	// An agent below level 4 would give a canary the disk of the allocation that is still running.
+	if g := spec.group; g.EphemeralDisk.Sticky && g.Update.Canary > 0 && n.node.Level < 4 {
+		out = append(out, volumeConflict{state.VolumeTrouble{
+			Text: "the agent is too old for canaries with a sticky disk", Remedy: "upgrade the agent"}})
+	}
+	if n.node.Level < 4 && spec.group.MountsInlineShares() {
+		out = append(out, volumeConflict{state.VolumeTrouble{
+			Text: "the agent is too old to mount network shares", Remedy: "upgrade the agent"}})
+	}
 	for i := range spec.volumes {
 		if r := volumeReason(spec, &spec.volumes[i], n); r != nil {
 			out = append(out, r)
 		}
+	}
+	if r := newVolumesReason(spec, n); r != nil {
+		out = append(out, r)
 	}
 	if n.layout == nil || n.slot == 0 {
 		return out
@@ -32,6 +44,13 @@ func (volumeFilter) rejects(spec *groupSpec, n *candidateNode) (out []reason) {
 
 // volumeReason returns why a node cannot provide a volume, or nil if it can.
 func volumeReason(spec *groupSpec, v *state.VolumeRequest, n *candidateNode) reason {
+	if why, pooled := poolReason(spec, v, n); pooled {
+		return why
+	}
+	return unpooledReason(spec, v, n)
+}
+
+func unpooledReason(spec *groupSpec, v *state.VolumeRequest, n *candidateNode) reason {
 	if p := n.layout; p != nil && p.snap != nil && (n.slot > 0 || !v.PerAlloc) {
 		k := state.JobKey{Namespace: spec.job.Namespace, ID: spec.job.ID}
 		if conflict := p.snap.VolumeTrouble(n.node, k, spec.group.Name, max(0, n.slot-1), v,
@@ -41,6 +60,9 @@ func volumeReason(spec *groupSpec, v *state.VolumeRequest, n *candidateNode) rea
 		if conflict := p.writerConflict(k.Namespace, volumeKey(spec, v, n), v, n); conflict != nil {
 			return volumeConflict{*conflict}
 		}
+	}
+	if remote := remoteVolume(spec, v, n); remote != nil {
+		return n.layout.claimConflict(spec.job.Namespace, remote, v, n)
 	}
 	name := v.SourceOf(max(0, n.slot-1))
 	volume, has := n.node.HostVolumes[volumeKey(spec, v, n)]
@@ -91,12 +113,55 @@ func (jl *jobLayout) writerConflict(namespace, name string, v *state.VolumeReque
 	return jl.snap.WriterTrouble(namespace, name, v.SingleWriter(), writers, n.stopped...)
 }
 
-// writerJobs returns the jobs that write to the shared volumes considered during placement. When such a job stops, the
-// volume may become free without a change on any node that the waiting job can use.
+// remoteVolume returns the volume that a request refers to if it is not on a node, and otherwise nil.
+func remoteVolume(spec *groupSpec, r *state.VolumeRequest, n *candidateNode) *state.Volume {
+	if spec.volumeSnap == nil {
+		return nil
+	}
+	if v := spec.volumeSnap.Volume(volumeKey(spec, r, n)); v != nil && v.Remote() {
+		return v
+	}
+	return nil
+}
+
+// claimConflict returns the conflict, if any, with a claim on a remote volume on any node. jl may be nil.
+func (jl *jobLayout) claimConflict(namespace string, v *state.Volume, r *state.VolumeRequest, n *candidateNode) reason {
+	if jl == nil || jl.snap == nil || r.PerAlloc && n.slot == 0 {
+		return nil
+	}
+	claims, known := jl.claims[v.Key()]
+	if !known {
+		if jl.claims == nil {
+			jl.claims = map[string][]state.VolumeClaim{}
+		}
+		claims = jl.snap.VolumeClaims(v)
+		jl.claims[v.Key()] = claims
+	}
+	if conflict := jl.snap.ClaimTrouble(n.node, namespace, v, r, claims, n.stopped...); conflict != nil {
+		return volumeConflict{*conflict}
+	}
+	return nil
+}
+
+// volumesKey returns the pseudo job key under which jobs wait for a change to any volume. No quota has its name.
+func volumesKey() state.JobKey { return state.JobKey{ID: "/volumes"} }
+
+// usesVolumes reports whether a group of the job requests a volume.
+func (o *outcome) usesVolumes() bool {
+	return slices.ContainsFunc(o.groups, func(g groupOutcome) bool { return len(g.spec.volumes) > 0 })
+}
+
+// writerJobs returns the jobs that hold the shared and remote volumes considered during placement. When such a job
+// stops, the volume may become free without a change on any node that the waiting job can use.
 func (jl *jobLayout) writerJobs() (jobs []state.JobKey) {
 	for _, writers := range jl.writers {
 		for _, w := range writers {
 			jobs = append(jobs, jobOf(w.Alloc))
+		}
+	}
+	for _, claims := range jl.claims {
+		for _, c := range claims {
+			jobs = append(jobs, jobOf(c.Alloc))
 		}
 	}
 	slices.SortFunc(jobs, compareKeys)

@@ -229,7 +229,7 @@ func (c *collector) collectOrphans(k state.JobKey) {
 }
 
 func (c *collector) collectAlloc(a *state.Alloc) {
-	if !c.full() && !c.snap.ClaimsVolume(a) {
+	if !c.full() && !c.snap.HoldsClaim(a) {
 		c.out.Allocs = append(c.out.Allocs, a.ID)
 	}
 }

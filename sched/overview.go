@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/drover-io/drover/sched/csivolumes"
 	"github.com/drover-io/drover/state"
 )
 
@@ -65,10 +66,16 @@ func Overview(
 	o.checkNodes()
 	o.checkTransport()
 	o.checkJobs()
+	o.checkPoolVolumes()
 	o.checkRoutes()
 	o.checkCertificates()
-	order := []string{state.ProblemNoLeader, state.ProblemHeld, state.ProblemUnplaced, state.ProblemFailing,
-		state.ProblemService, state.ProblemRollout, state.ProblemStop, state.ProblemVariable, state.ProblemPromote,
+	o.checkCatalog()
+	o.out.Problems = append(o.out.Problems, csivolumes.Problems(snap, visible)...)
+	order := []string{state.ProblemNoLeader, state.ProblemHeld, state.ProblemVolume, state.ProblemPlugin,
+		state.ProblemUnplaced,
+		state.ProblemFailing,
+		state.ProblemService, state.ProblemRollout, state.ProblemResize, state.ProblemStop, state.ProblemVariable,
+		state.ProblemPromote,
 		state.ProblemCertificate, state.ProblemServer, state.ProblemNode, state.ProblemDriver,
 		state.ProblemEncryption, state.ProblemNetwork, state.ProblemMTU, state.ProblemDNS}
 	slices.SortStableFunc(o.out.Problems, func(a, b state.Problem) int {
@@ -102,8 +109,7 @@ func (o *overview) checkServers() {
 		o.add(state.Problem{
 			Kind: state.ProblemNoLeader, Subject: state.Subject{Type: "cluster", Name: "Cluster"},
 			What: "no leader is elected",
-			Why: fmt.Sprintf("Running workloads are not affected, but no changes can be made. A quorum of %d of %d "+
-				"servers must be reachable.",
+			Why: fmt.Sprintf("%s A quorum of %d of %d servers must be reachable.", o.effectOfNoLeader(),
 				c.Voters/2+1, c.Voters),
 			Suggestions: []state.Suggested{{Text: "See which servers are reachable", Command: "drover server members"}},
 		})
@@ -229,6 +235,7 @@ func (o *overview) checkJobs() {
 			o.out.Jobs++
 			o.checkRollout(j)
 			o.checkVariables(j)
+			o.checkResizes(j)
 		}
 	}
 	maps.DeleteFunc(namespaces, func(_ string, seen bool) bool { return !seen })
@@ -370,7 +377,7 @@ func (counts *jobCounts) jobStatus(j *state.Job, byRollout state.Standing, lates
 		return byRollout
 	case counts.wanted > counts.ready && !unhealthy:
 		return state.StandingStarting
-	case counts.ready > 0:
+	case counts.ready > 0, j.HasSleepingGroup():
 		return state.StandingRunning
 	}
 	return state.StandingComplete

@@ -81,7 +81,8 @@ func (c *classifier) ready(a *state.Alloc) bool {
 // starting reports whether an unready allocation is within the grace period of its first start or of a voluntary
 // restart. No grace period follows a failure.
 func (c *classifier) starting(a *state.Alloc) bool {
-	if a.Health == state.HealthUnhealthy || a.WaitsForVariable() || c.replacesFailure(a) {
+	if a.Health == state.HealthUnhealthy || a.WaitsForVariable() || a.WaitsForVolume() || a.WaitsForIdentity() ||
+		c.replacesFailure(a) {
 		return false
 	}
 	since := max(a.CreateTime, a.DesiredTime, a.RestartTime)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/internal/nodeattr"
 	"github.com/drover-io/drover/state"
 )
 
@@ -16,6 +17,7 @@ import (
 func (o *overview) checkReadyNode(n *state.Node) {
 	o.checkPodNetwork(n)
 	o.checkDNS(n)
+	o.checkShares(n)
 	o.checkDrivers(n)
 }
 
@@ -69,6 +71,17 @@ func (o *overview) markUnreachable(allocs []*state.Alloc) {
 	}
 }
 
+// checkShares reports a node whose mounted network shares do not work.
+func (o *overview) checkShares(n *state.Node) {
+	if failure := n.Attributes[state.AttrShareProblem]; failure != "" {
+		o.add(state.Problem{
+			Kind: state.ProblemVolume, Subject: nodeSubject(n), What: "a network share is unavailable",
+			Why:         toSentence(failure) + " Tasks that access it wait until the server responds.",
+			Suggestions: []state.Suggested{{Text: "List the volumes and their users", Command: "drover volume list"}},
+		})
+	}
+}
+
 // checkDNS reports a node whose DNS server does not resolve service names.
 func (o *overview) checkDNS(n *state.Node) {
 	if failure := n.Attributes[state.AttrNamesFault]; failure != "" {
@@ -78,6 +91,31 @@ func (o *overview) checkDNS(n *state.Node) {
 			Suggestions: []state.Suggested{{Text: "View the node", Command: "drover node status " + n.Name}},
 		})
 	}
+}
+
+// checkCatalog warns about the nodes that cannot open a port of the Consul-compatible catalog. It is not a problem,
+// because the program that has the port is usually Consul.
+func (o *overview) checkCatalog() {
+	var nodes []*state.Node
+	for n := range o.snap.Nodes() {
+		if n.Attributes[nodeattr.CatalogFault] != "" && n.Status != state.NodeStatusDown {
+			nodes = append(nodes, n)
+		}
+	}
+	if len(nodes) == 0 {
+		return
+	}
+	n := slices.MinFunc(nodes, func(a, b *state.Node) int { return strings.Compare(a.Name, b.Name) })
+	p := state.Problem{
+		Kind: state.ProblemDNS, Subject: nodeSubject(n), What: "Consul catalog is not fully available",
+		Why: toSentence(n.Attributes[nodeattr.CatalogFault]) + " Free the port, or set enabled = false in the " +
+			"consul_catalog block of the agent's configuration.",
+		Suggestions: []state.Suggested{{Text: "View the node", Command: "drover node status " + n.Name}},
+	}
+	if len(nodes) > 1 {
+		p.Why += fmt.Sprintf(" Other affected nodes: %d.", len(nodes)-1)
+	}
+	o.warn(p)
 }
 
 // checkDrivers reports a node that has an unhealthy driver that is installed or in use, or that has no healthy driver.
@@ -217,4 +255,118 @@ func (o *overview) nodeIDsByName() map[string]map[string]bool {
 		add(s.ID, s.Name)
 	}
 	return named
+}
+
+// topologyBuilder builds the columns of a state.Topology.
+type topologyBuilder struct {
+	*state.Topology
+	classifier
+	interned map[string]int
+	jobs     map[state.JobKey]int
+}
+
+// Topology returns all nodes and the allocations that hold resources on them.
+func Topology(snap *state.Snapshot, now int64) *state.Topology {
+	t := topologyBuilder{
+		Topology: &state.Topology{Index: snap.Index()}, classifier: newClassifier(snap, now),
+		interned: map[string]int{}, jobs: map[state.JobKey]int{},
+	}
+	t.reserve(snap.NodeCount(), snap.AllocCount())
+	for n := range snap.PresentNodes() {
+		t.addNode(n, snap.HeldOn(n.ID), t.addAllocs(n))
+	}
+	return t.Topology
+}
+
+// reserve preallocates the columns, because growing them would copy the data several times.
+func (t *topologyBuilder) reserve(nodes, allocs int) {
+	n, a := &t.Nodes, &t.Allocs
+	n.ID = make([]string, 0, nodes)
+	n.Name = make([]string, 0, nodes)
+	for _, c := range []*[]int{&n.Datacenter, &n.Pool, &n.Class, &n.State, &n.CPU, &n.FreeCPU, &n.MemoryMB, &n.FreeMB,
+		&n.Allocs} {
+		*c = make([]int, 0, nodes)
+	}
+	for _, c := range []*[]int{&a.Job, &a.State, &a.MemoryMB} {
+		*c = make([]int, 0, allocs)
+	}
+	t.Words, t.Jobs = []string{}, []state.JobRef{}
+}
+
+func (t *topologyBuilder) addNode(n *state.Node, held state.Held, allocs int) {
+	if n.Status == state.NodeStatusDown {
+		held = state.Held{}
+	}
+	c, r := &t.Nodes, &n.Resources
+	c.ID, c.Name = append(c.ID, n.ID), append(c.Name, n.Name)
+	c.Datacenter = append(c.Datacenter, t.intern(n.Datacenter))
+	c.Pool, c.Class = append(c.Pool, t.intern(state.PoolOf(n.NodePool))), append(c.Class, t.intern(n.NodeClass))
+	c.State = append(c.State, t.intern(n.Stands()))
+	c.CPU, c.FreeCPU = append(c.CPU, r.CPU), append(c.FreeCPU, r.CPU-held.CPU)
+	c.MemoryMB, c.FreeMB = append(c.MemoryMB, r.MemoryMB), append(c.FreeMB, r.MemoryMB-held.MemoryMB)
+	c.Allocs = append(c.Allocs, allocs)
+}
+
+// addAllocs adds the allocations that hold resources on a node, and returns their number.
+func (t *topologyBuilder) addAllocs(n *state.Node) (count int) {
+	if n.Status == state.NodeStatusDown {
+		return 0
+	}
+	c := &t.Allocs
+	for a := range t.snap.AllocsByNode(n.ID) {
+		if a.TerminalClient() {
+			continue
+		}
+		count++
+		key := jobOf(a)
+		job, known := t.jobs[key]
+		if !known {
+			job = len(t.Jobs)
+			t.jobs[key] = job
+			t.Jobs = append(t.Jobs, state.JobRef(key))
+		}
+		c.Job = append(c.Job, job)
+		c.MemoryMB = append(c.MemoryMB, a.Resources.MemoryMB)
+		c.State = append(c.State, t.intern(t.stateOf(a, n)))
+	}
+	return count
+}
+
+// intern returns the index of w in the string table, and adds w if necessary.
+func (t *topologyBuilder) intern(w string) int {
+	at, known := t.interned[w]
+	if !known {
+		at = len(t.Words)
+		t.interned[w], t.Words = at, append(t.Words, w)
+	}
+	return at
+}
+
+// stateOf returns the displayed state of an allocation.
+func (t *topologyBuilder) stateOf(a *state.Alloc, n *state.Node) string {
+	if a.TerminalDesired() {
+		return state.AllocIsStopping
+	}
+	status := a.ClientStatus
+	if n.Status == state.NodeStatusDisconnected {
+		status = state.ClientUnknown
+	}
+	switch t.condition(a, status) {
+	case condReady:
+		return state.AllocIsRunning
+	case condStarting:
+		return state.AllocIsStarting
+	case condUnreachable:
+		return state.AllocIsSilent
+	}
+	return state.AllocIsFailing
+}
+
+// effectOfNoLeader describes what the lack of a leader means for the workloads.
+func (o *overview) effectOfNoLeader() string {
+	for range o.snap.LeasedAllocs() {
+		return fmt.Sprintf("Singletons are stopped within %s, and start again once there is a leader. Other workloads "+
+			"keep running, but no changes can be made.", state.LeaseKillAfter)
+	}
+	return "Running workloads are not affected, but no changes can be made."
 }

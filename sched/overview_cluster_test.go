@@ -33,6 +33,15 @@ func TestHealthReportsOnlyUnexpectedNetworkFailures(t *testing.T) {
 	w.expect("port 53 is taken", "dns: n1 DNS server is not resolving service names")
 }
 
+func TestHealthNamesTheServerOfAnUnavailableShare(t *testing.T) {
+	w := healthWorld{newWorld(t, Options{}), t}
+	w.node("n1", reporting(1500, state.AttrShareProblem, "NFS server nas: no response"))
+	o := w.expect("the server is silent", "volume: n1 a network share is unavailable")
+	if len(o.Problems) == 1 && !strings.HasPrefix(o.Problems[0].Why, "NFS server nas: no response.") {
+		t.Errorf("the reason is %q", o.Problems[0].Why)
+	}
+}
+
 func TestAllocationsWithoutTheirPodNetworkGetNoTraffic(t *testing.T) {
 	const notReady = "failing: web its allocation is not ready"
 	bridge := func(j *state.Job) { j.TaskGroups[0].Networks = []state.Network{{Mode: state.NetworkBridge}} }

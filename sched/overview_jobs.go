@@ -2,6 +2,7 @@ package sched
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/drover-io/drover/state"
@@ -42,6 +43,7 @@ type groupAllocs struct {
 	stopping int   // allocations that are stopping and not overdue
 	replaced bool  // an allocation was recently stopped while the job kept running
 	changed  int64 // cluster time at which an allocation last stopped
+	woken    int64 // see wokenAt
 }
 
 // checkJob counts the allocations of a job and reports its problems.
@@ -118,7 +120,7 @@ func (o *overview) allocsByGroup(j *state.Job, counts *jobCounts) map[string]*gr
 	for a := range o.snap.AllocsByJob(j.Namespace, j.ID) {
 		g := groups[a.TaskGroup]
 		if g == nil {
-			g = &groupAllocs{}
+			g = &groupAllocs{woken: wokenAt(j, a.TaskGroup)}
 			groups[a.TaskGroup] = g
 		}
 		switch {
@@ -147,9 +149,10 @@ func (o *overview) isDesired(j *state.Job, a *state.Alloc) bool {
 func (o *overview) countStopped(a *state.Alloc, g *groupAllocs, counts *jobCounts) {
 	at := max(a.DesiredTime, a.ClientModifyTime)
 	g.changed = max(g.changed, at)
-	g.replaced = g.replaced || a.DesiredDescription != jobWasStopped && !a.Canary && o.within(at, startGrace)
+	g.replaced = g.replaced || a.DesiredDescription != jobWasStopped && !a.Canary && o.within(at, startGrace) &&
+		a.DesiredTime >= g.woken
 	switch {
-	case !o.snap.Holds(a):
+	case !o.snap.Holds(a), a.Fenced:
 	case o.cannotStop(a):
 		counts.stuck = append(counts.stuck, a)
 	default:
@@ -170,10 +173,22 @@ func (g *groupAllocs) add(a *state.Alloc) {
 	}
 }
 
+// wokenAt returns the cluster time at which a group was scaled up from zero, if that was its last change, or else 0.
+// Such a group is starting, not down.
+func wokenAt(j *state.Job, group string) int64 {
+	events := j.Scaled[group].Events
+	i := slices.IndexFunc(events, func(e state.ScalingEvent) bool { return e.Resize == nil })
+	if i >= 0 && events[i].From == 0 {
+		return events[i].Time
+	}
+	return 0
+}
+
 // countGroup adds one group to counts.
 func (o *overview) countGroup(j *state.Job, g *state.TaskGroup, allocs *groupAllocs, counts *jobCounts) {
 	placed := 0
 	before := *counts
+	allocs.changed = max(allocs.changed, wokenAt(j, g.Name))
 	restarted := false
 	for _, slot := range allocs.slots {
 		if slot.newest != nil {
@@ -251,6 +266,10 @@ func (o *overview) countMissing(j *state.Job, g *state.TaskGroup, allocs *groupA
 	}
 	missing := j.CountInForce(g) - placed
 	counts.wanted += missing
+	if g.Ordered && placed > 0 { // they wait for a lower index, which is reported if it has a problem
+		counts.slots[condStarting] += max(0, missing-unplaced)
+		return
+	}
 	if n := missing - unplaced - allocs.stopping; n > 0 && !o.within(since, startGrace) {
 		counts.absent += n
 		counts.since = earlier(counts.since, since)
@@ -293,4 +312,34 @@ func (o *overview) allCurrent(j *state.Job) bool {
 	outdated := func(a *state.Alloc) bool { return a.IsToRun() && !d.runsVersion(a, j) }
 	allocs := slices.Collect(o.snap.AllocsByJob(j.Namespace, j.ID))
 	return counts.ready == counts.wanted && !slices.ContainsFunc(allocs, outdated)
+}
+
+// checkResizes reports the allocations of a job that their nodes cannot resize or are slow to resize.
+func (o *overview) checkResizes(j *state.Job) {
+	if o.snap.AllocsUnsettled(keyOf(j)) == 0 {
+		return
+	}
+	p := state.Problem{Kind: state.ProblemResize, Subject: subjectOf(j)}
+	for a := range o.snap.AllocsByJob(j.Namespace, j.ID) {
+		if !a.Resizing() || !a.IsToRun() || o.status(a) != state.ClientRunning ||
+			a.ResizeError() == "" && o.within(a.DesiredTime, startGrace) {
+			continue
+		}
+		p.Count++
+		p.Since, p.AllocID = earlier(p.Since, a.DesiredTime), a.ID
+		p.Why = fmt.Sprintf("Allocation %s on %s: %s", a.Name, a.NodeName,
+			toSentence(cmp.Or(a.ResizeError(), "the node has not reported the new limits")))
+		p.Suggestions = []state.Suggested{{
+			Text:    "Raise the resources in the job file, or restart the allocation to apply them",
+			Command: allocCommand("restart", a),
+		}}
+	}
+	if p.Count == 0 {
+		return
+	}
+	p.What = "an allocation is not resized"
+	if p.Count > 1 {
+		p.What = fmt.Sprintf("%d allocations are not resized", p.Count)
+	}
+	o.add(p)
 }

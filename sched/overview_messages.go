@@ -110,7 +110,8 @@ func stalledTask(a *state.Alloc, tasks map[string]state.TaskState) (reason strin
 		}
 		e := t.Events[n-1]
 		text := fmt.Sprintf("Task %q on %s: %s", name, a.NodeName, toSentence(e.Message))
-		if t.Failed || e.Type == state.TaskEventMissing {
+		if t.Failed || e.Type == state.TaskEventMissing || e.Type == state.TaskEventWaitingForVolume ||
+			e.Type == state.TaskEventWaitingForIdentity {
 			return text
 		}
 		if e.Time >= at {

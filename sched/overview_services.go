@@ -15,13 +15,15 @@ import (
 // process.
 func (o *overview) checkRoutes() {
 	taken := map[string][]string{}
-	reported, web := map[state.Subject]bool{}, false
+	reported, web, named := map[state.Subject]bool{}, false, false
 	for _, r := range o.snap.Routing(o.sharedMiddlewares(), o.visible).List() {
 		subject := state.Subject{Type: "service", ID: r.ServiceName, Name: r.ServiceName, Namespace: r.Namespace}
 		if reported[subject] || !o.visible(r.Namespace) || r.Route.SendsOn() {
 			continue
 		}
 		web = web || r.Route.Rule != ""
+		entryPoint, _ := r.Route.EntryPoint()
+		named = named || entryPoint != "" && r.Serving > 0
 		route := "TCP port " + strconv.Itoa(r.TCP)
 		reasons := r.Conflicts
 		if r.TCP != 0 {
@@ -43,20 +45,25 @@ func (o *overview) checkRoutes() {
 		}
 	}
 	if web {
-		o.checkNodeIngress()
+		o.checkNodeIngress(named)
 	}
 	o.checkPublishedPorts(o.snap.BusyPorts())
 }
 
-// checkNodeIngress reports nodes that cannot serve routes, unless an allocation on the node uses the ingress ports.
-func (o *overview) checkNodeIngress() {
+// checkNodeIngress reports nodes that cannot serve routes, unless an allocation on the node uses the ingress ports
+// and there are no others. named is set if a route needs an agent of level 4.
+func (o *overview) checkNodeIngress(named bool) {
 	replaces := func(p state.AllocPort) bool { return p.HostPort == 80 || p.HostPort == 443 }
 	for n := range o.snap.Nodes() {
 		reason := n.Attributes[state.AttrNoIngress]
+		if named && n.Level < 4 {
+			reason = "its agent is too old for TCP routers and configured entry points; upgrade it"
+		}
 		if reason == "" || n.Status != state.NodeStatusReady {
 			continue
 		}
-		if !slices.ContainsFunc(slices.Collect(o.snap.AllocsByNode(n.ID)), func(a *state.Alloc) bool {
+		hasOtherPorts := len(o.snap.IngressConfig().Ports()) > 0
+		if hasOtherPorts || !slices.ContainsFunc(slices.Collect(o.snap.AllocsByNode(n.ID)), func(a *state.Alloc) bool {
 			return !a.TerminalClient() && slices.ContainsFunc(a.Ports, replaces)
 		}) {
 			o.add(state.Problem{
@@ -94,6 +101,16 @@ func (o *overview) checkPublishedPorts(busy map[string][]*state.Node) {
 
 // checkServices reports the services and routes of a job that have no endpoints.
 func (o *overview) checkServices(j *state.Job, counts *jobCounts) {
+	if why := o.snap.UnregisteredService(j); why != "" {
+		o.add(state.Problem{
+			Kind: state.ProblemService, Since: j.SubmitTime, What: "a service is not registered", Why: why,
+			Subject: state.Subject{Type: "job", ID: j.ID, Name: j.Name, Namespace: j.Namespace},
+			Suggestions: []state.Suggested{{
+				Text: "View the job's service names", Command: "drover job inspect " + j.ID +
+					namespaceFlag(j.Namespace),
+			}},
+		})
+	}
 	for i := range j.TaskGroups {
 		g := &j.TaskGroups[i]
 		down := slices.Contains(counts.down, g)

@@ -25,9 +25,17 @@ func TestHealthReportsARouteThatIsNotServed(t *testing.T) {
 			t.Errorf("got %q, want %q", o.Problems[0].Why, reason)
 		}
 	}
-	reports(with(nil, "traefik.http.routers.a.tls.options=clientcerts"), "tls.options=clientcerts is not supported")
+	reports(with(nil, "traefik.http.routers.a.tls.options=clientcerts"), `tls.options "clientcerts": not defined`)
 
-	w := with(&state.Ingress{Hosts: []string{"bank.example.com"}})
+	w := with(nil, "traefik.http.routers.a.entrypoints=lan")
+	reports(w, "drover ingress entrypoint set lan --port 80,443 --allow private")
+	w.must(state.ConfigureIngress{EntryPoint: &state.EntryPoint{Name: "lan", Ports: []int{443}}})
+	w.node("n1", func(n *state.Node) { n.Level = state.MaxLevel })
+	w.expect("the entry point exists")
+	w.node("n1", func(n *state.Node) { n.Level = 3 })
+	w.expect("the agent does not know entry points", "service: n1 ingress is not serving all routes")
+
+	w = with(&state.Ingress{Hosts: []string{"bank.example.com"}})
 	w.expect("no other namespace owns the host")
 	w.node("n1", func(n *state.Node) { n.Attributes = map[string]string{state.AttrNoIngress: "nginx has port 80"} })
 	w.expect("a host process has port 80", "service: n1 ingress is not serving all routes")

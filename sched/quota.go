@@ -172,6 +172,29 @@ func (q *jobQuota) add(spec *groupSpec, n *state.Node, delta int) {
 	}
 }
 
+// allowsResize reports whether the quota allows the growth of an allocation.
+func (q *jobQuota) allowsResize(a *state.Alloc, r *state.Resize) bool {
+	if q == nil {
+		return true
+	}
+	u := q.usage()
+	for i, more := range u.Growth(a, r) {
+		line := u.Lines[i]
+		line.Used += amountAt(q.extra, i) + amountAt(q.ledger.total, i)
+		if !line.Allows(more) {
+			return false
+		}
+	}
+	return true
+}
+
+// addResize counts the growth of an allocation.
+func (q *jobQuota) addResize(a *state.Alloc, r *state.Resize) {
+	if q != nil {
+		q.usage().Add(q.usage().Growth(a, r), 1)
+	}
+}
+
 // reserve sets aside the quota that a replacement needs in addition to that of its predecessor.
 func (q *jobQuota) reserve(spec *groupSpec, n *state.Node, replaced *state.Alloc) {
 	if q == nil {

@@ -57,6 +57,7 @@ type pass struct {
 	brief       bool           // omit the expensive parts of explanations
 
 	quotas map[string]*quotaLedger // by name, created on demand
+	pools  poolLedger
 }
 
 // run plans the jobs in order until the plan is full, and records in requeue which jobs to evaluate again. It reports
@@ -132,7 +133,7 @@ func (p *pass) prepare(d *jobDiff) outcome {
 	}
 	out := outcome{diff: d, layout: newJobLayout(p.capacity.fleet, specs), complete: true}
 	out.layout.pinToData(p.snap, d.job)
-	out.layout.quota = p.quotaOf(d.job)
+	out.layout.quota, out.layout.pools = p.quotaOf(d.job), &p.pools
 	algorithm := p.algorithmFor(d.job)
 	for _, gd := range d.groups {
 		out.layout.addSystemSlots(gd)
@@ -152,6 +153,13 @@ func (p *pass) algorithmFor(job *state.Job) Algorithm {
 
 // placeGroup places a group's requests, and reports whether all of them fit into the plan.
 func (p *pass) placeGroup(out *outcome, g *groupOutcome) bool {
+	if !p.resizeAll(out, g) {
+		return false
+	}
+	p.holdSingletons(out, g)
+	if g.spec.group.Ordered {
+		return p.placeInOrder(out, g) && p.preempt(out, g) && p.replace(out, g)
+	}
 	byBatch := func(a, b request) int { return cmp.Compare(g.batchOf(&a), g.batchOf(&b)) }
 	if !slices.IsSortedFunc(g.requests, byBatch) { // usually all requests are in one batch
 		slices.SortStableFunc(g.requests, byBatch)
@@ -281,6 +289,7 @@ func (g *groupOutcome) undo(r placement) {
 	s.deallocate(r.spec, r.pos, r.reserved)
 	s.layout.add(name, r.pos, -1)
 	s.layout.quota.add(r.spec, s.fleet.nodes[r.pos].node, -1)
+	s.layout.countVolumes(r.spec, r.index, s.fleet.nodes[r.pos].node.ID, -1)
 	if r.stop != nil && r.kind != requestMissing {
 		s.layout.add(name, s.fleet.position(r.stop.NodeID), 1)
 	}
@@ -292,6 +301,8 @@ func (g *groupOutcome) undo(r placement) {
 func (p *pass) handleUnplaced(out *outcome, g *groupOutcome, left []request) {
 	for _, r := range left {
 		switch {
+		case r.kind == requestMissing && out.diff.awaitsMove(r.spec, r.index, true):
+			g.awaitingStop = append(g.awaitingStop, r)
 		case r.kind == requestMissing && r.stopping != nil && g.canWaitFor(r.spec, r.stopping, p.salt):
 			g.awaitingStop = append(g.awaitingStop, r)
 		case r.canary && p.freeQuotaForCanary(out, g, r):
@@ -338,7 +349,7 @@ func (p *pass) updateBlocked(out *outcome) {
 	counts := map[string]int{}
 	for i := range out.groups {
 		g := &out.groups[i]
-		if n := len(g.unplaced); n > 0 || len(g.unmet) > 0 {
+		if n := len(g.unplaced) + len(g.blockedHolds()); n > 0 || len(g.unmet) > 0 {
 			counts[g.spec.group.Name] = n // 0 if the group is waiting for a dependency
 			if first == nil {
 				first = g
@@ -353,7 +364,7 @@ func (p *pass) updateBlocked(out *outcome) {
 		return
 	}
 	sameCounts := old != nil && maps.Equal(counts, old.Groups)
-	if sameCounts && (len(first.unmet) == 0 || old.Reason == first.blockedReason()) {
+	if sameCounts && (len(first.unmet)+len(first.blockedHolds()) == 0 || old.Reason == first.blockedReason()) {
 		return
 	}
 	blocked := &state.Blocked{Since: p.now, Groups: counts, Reason: first.blockedReason()}

@@ -21,7 +21,7 @@ type budget struct {
 // countsAsAvailable reports whether an allocation makes its slot available: it is healthy, or it is the slot's first
 // allocation and has been ready since it started. A replacement or a changed allocation must become healthy first.
 func (s *slot) countsAsAvailable(d *jobDiff, a *state.Alloc) bool {
-	if d.healthy(a) {
+	if d.healthy(a) || a.Resizing() && a.Serves() && d.available(a) { // a resize interrupts nothing
 		return true
 	}
 	first := !s.hadStop && s.terminal == nil && !slices.ContainsFunc(s.live, func(b *state.Alloc) bool {
@@ -119,7 +119,7 @@ func (g *groupDiff) disrupt(d *jobDiff, s *slot, a *state.Alloc) {
 // first, and how many slots may be unavailable.
 func (g *groupDiff) limits(rep *replacement) (surge int, strictSurge bool, maxUnavailable int) {
 	group := rep.to.group
-	if g.system == nil {
+	if g.system == nil && !rep.old.Singleton && !g.spec.group.Ordered {
 		surge, strictSurge = group.Surge()
 	}
 	maxUnavailable = group.Update.MaxParallel

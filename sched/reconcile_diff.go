@@ -21,10 +21,14 @@ type jobDiff struct {
 	due             int64                 // next time-based evaluation; 0 for never
 	equivalentCache map[versionPair]bool  // cache: two versions have the same tasks and checks
 	sameTasksCache  map[versionPair]bool  // cache: two versions have the same tasks
+	resizableCache  map[versionPair]bool  // cache: two versions differ only in what can be resized in place
 	unreachable     map[*state.Alloc]bool // allocations on unreachable nodes; they may be running
 	rollout         *state.RolloutChange  // nil if the rollout is unchanged
 	deferred        bool                  // the rest is deferred until the rollout change is applied
+	awaitsVolumes   bool                  // allocations wait for their volumes to move
 	awaitsDrain     bool                  // system allocations wait for their node to be drained
+
+	orderedSurplus map[*state.Alloc]bool // surplus allocations of ordered groups, see stopInOrder
 
 	surplusCache  []*state.Alloc // see pass.surplus
 	surplusCached bool
@@ -103,14 +107,16 @@ func (r *request) reschedules() bool { return r.event != (state.RescheduleEvent{
 // replacement describes an allocation that must be replaced or updated in place.
 type replacement struct {
 	*slot
-	old      *state.Alloc
-	to       *groupSpec
-	reason   string
-	outdated bool // its tasks or checks have changed
-	migrates bool // it must leave its node
-	inPlace  bool // only its checks have changed, so it is updated in place
-	advances bool // it advances the rollout to another slot
-	request  request
+	old       *state.Alloc
+	to        *groupSpec
+	reason    string
+	outdated  bool // its tasks or checks have changed
+	migrates  bool // it must leave its node
+	inPlace   bool // only its checks have changed, so it is updated in place
+	resizable bool // its tasks need only another size, which they get in place if their node has the capacity
+	resizes   bool // it is resized in place, now or later
+	advances  bool // it advances the rollout to another slot
+	request   request
 }
 
 // slot holds the allocations of one index of a group.
@@ -122,6 +128,8 @@ type slot struct {
 	stopping *state.Alloc   // newest such allocation that is still stopping on a reachable node
 
 	canary, terminalCanary *state.Alloc
+
+	exclusive []*state.Alloc // may be running, in a group that is or was a singleton
 
 	disconnected []*state.Alloc // on unreachable nodes and expected back, per the disconnect block
 	awaited      *state.Alloc   // the disconnected allocation that gets a temporary replacement
@@ -152,6 +160,7 @@ func diffJob(snap *state.Snapshot, job *state.Job, evac evacuations, now int64) 
 		if g == nil {
 			d.stopSurplus(a)
 		} else if s := g.slotOf(a); s != nil {
+			g.noteExclusive(d, s, a)
 			if !g.handleDisconnected(d, s, a) {
 				s.add(d, a)
 			}
@@ -161,6 +170,7 @@ func diffJob(snap *state.Snapshot, job *state.Job, evac evacuations, now int64) 
 			d.stopSurplus(a)
 		}
 	}
+	d.stopInOrder()
 	for _, g := range d.groups {
 		g.excludeFullNodes(d)
 		g.enforceDrainDeadlines(d)
@@ -196,7 +206,7 @@ func (d *jobDiff) newGroup(group *state.TaskGroup) *groupDiff {
 		return g
 	}
 	if v := d.snap.FallbackVersion(d.job, group.Name); v != nil && !d.equivalent(v, d.job, group.Name) {
-		g.stable = newGroupSpec(v, v.Group(group.Name)).withVolumes(d.snap)
+		g.stable = newGroupSpec(v, d.job.ScaledGroup(v.Group(group.Name))).withVolumes(d.snap)
 	}
 	return g
 }
@@ -222,6 +232,7 @@ func (d *jobDiff) stopSurplus(a *state.Alloc) {
 	case d.job.Group(a.TaskGroup) == nil:
 		reason = fmt.Sprintf("group %s was removed from the job", a.TaskGroup)
 	}
+	d.noteOrderedSurplus(a)
 	d.stops = append(d.stops, stop{a, reason})
 }
 
@@ -377,15 +388,26 @@ func (g *groupDiff) targetSpec(d *jobDiff, s *slot) *groupSpec {
 	return g.spec
 }
 
-// migrationReason returns why an allocation must leave its node, or "" if it may stay. to is the slot's target version.
+// migrationReason returns why an allocation cannot stay as it is even if it runs the slot's target version to, or "".
 func (d *jobDiff) migrationReason(a *state.Alloc, to *groupSpec) string {
+	reason := d.moveReason(a, to)
+	if reason == "" && d.missesScaledSize(a, to) {
+		return "resized by vertical scaling"
+	}
+	return reason
+}
+
+// moveReason returns why an allocation must leave its node, or "" if it may stay.
+func (d *jobDiff) moveReason(a *state.Alloc, to *groupSpec) string {
 	if a.Migrate {
 		return "migrated at a user's request"
 	}
 	if len(d.evacuations.overflow) > 0 && d.evacuations.overflow[a.ID] {
 		return "no longer fits on its node"
 	}
-	if d.evacuations.drains[a.NodeID] != nil && d.job.Type != state.JobTypeBatch { // batch allocations may finish
+	// Batch allocations may finish, and the move of a volume stops its allocations.
+	if drain := d.evacuations.drains[a.NodeID]; drain != nil && d.job.Type != state.JobTypeBatch &&
+		!d.keepsPlugin(a, drain) && !d.awaitsMove(to, a.Index, false) {
 		return "its node is draining"
 	}
 	if (a.JobVersion != to.job.Version || a.InPlace > 0) && d.runsVersion(a, to.job) { // placed with another version

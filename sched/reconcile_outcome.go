@@ -12,8 +12,8 @@ func (o *outcome) requeueEntry(changed bool) requeueEntry {
 		due: o.diff.due, unplaced: o.blockedGroups(), awaited: o.dependencies(),
 		system: !o.diff.job.Stop && state.OnEveryNode(o.diff.job.Type),
 	}
-	if len(entry.unplaced) > 0 {
-		entry.awaited = append(entry.awaited, o.layout.writerJobs()...)
+	if (len(entry.unplaced) > 0 || entry.system || o.diff.awaitsVolumes) && o.usesVolumes() {
+		entry.awaited = append(append(entry.awaited, volumesKey()), o.layout.writerJobs()...)
 	}
 	if q := o.layout.quota; q != nil && o.blocked() {
 		entry.awaited = append(entry.awaited, quotaKey(q.quota))
@@ -38,10 +38,12 @@ type groupOutcome struct {
 	search       *search
 	stableSearch *search // search for the stable version
 	placed       []placement
-	stopFirst    []request // the old allocation stops now; the new one is placed later
-	awaitingStop []request // waiting for the resources of a stopping allocation
-	unplaced     []request // no node is feasible
-	updated      int       // number of in-place updates
+	stopFirst    []request     // the old allocation stops now; the new one is placed later
+	awaitingStop []request     // waiting for the resources of a stopping allocation
+	unplaced     []request     // no node is feasible
+	held         []heldRequest // waiting for a singleton to stop, or for a lower index
+	updated      int           // number of in-place updates
+	gradual      bool          // resizes in place are waiting for the budget
 }
 
 // blockedGroups returns the groups that are waiting for capacity, with one entry for each version.
@@ -96,7 +98,7 @@ func (o *outcome) converges() bool {
 	}
 	for i := range o.groups {
 		g := &o.groups[i]
-		if g.updated > 0 {
+		if g.updated > 0 || len(g.held) > 0 {
 			return false
 		}
 		if len(g.deferred) > 0 || len(g.stopFirst) > 0 || len(g.awaitingStop) > 0 || len(g.unplaced) > 0 ||
@@ -116,7 +118,8 @@ func (o *outcome) rolloutWait() (waiting bool, minHealthy int) {
 	busy := !o.complete || o.diff.rollout != nil
 	for i := range o.groups {
 		g := &o.groups[i]
-		busy = busy || len(g.deferred)+g.surge+len(g.replacements) > 0 || g.hasNewVersion() || g.rollout.Canarying() ||
+		busy = busy || len(g.deferred)+len(g.held)+g.surge+len(g.replacements) > 0 || g.hasNewVersion() ||
+			g.rollout.Canarying() ||
 			g.inRollout && g.spec.group.Update.ProgressDeadline == 0
 		if g.inRollout {
 			minHealthy += len(g.slots)

@@ -276,9 +276,9 @@ func (b *planBuilder) evict(rec *state.PlanRecord, allocs []*state.Alloc) {
 	b.allocs += len(allocs)
 }
 
-// update changes an allocation to another version of its job in place.
-func (b *planBuilder) update(a *state.Alloc, to *state.Job) {
-	change := state.AllocUpdate{AllocID: a.ID, ModifyIndex: a.ModifyIndex, JobVersion: to.Version}
+// update changes an allocation to another version of its job in place, and resizes it if resize is set.
+func (b *planBuilder) update(a *state.Alloc, to *state.Job, resize bool) {
+	change := state.AllocUpdate{AllocID: a.ID, ModifyIndex: a.ModifyIndex, JobVersion: to.Version, Resize: resize}
 	b.plan.Updates = append(b.plan.Updates, change)
 	b.allocs++
 	b.bytes += stopCost(a, "")

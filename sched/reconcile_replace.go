@@ -1,5 +1,11 @@
 package sched
 
+import (
+	"slices"
+
+	"github.com/drover-io/drover/state"
+)
+
 // replace starts to replace outdated and migrating allocations, as far as the group's budget allows. It reports whether
 // the changes fit into the plan.
 func (p *pass) replace(out *outcome, g *groupOutcome) (complete bool) {
@@ -12,6 +18,9 @@ func (p *pass) replace(out *outcome, g *groupOutcome) (complete bool) {
 	full := map[*groupSpec]bool{} // versions for which no node has capacity
 	for i := range g.replacements {
 		rep := &g.replacements[i]
+		if rep.resizes {
+			continue
+		}
 		if rep.advances && !g.mayAdvance(rep.needsBudget(out.diff, rep.old)) {
 			g.deferred = append(g.deferred, rep.request)
 			continue
@@ -56,7 +65,7 @@ func (p *pass) updateInPlace(out *outcome, g *groupOutcome, rep *replacement, li
 	g.disrupt(out.diff, rep.slot, rep.old)
 	g.markInFlight(rep)
 	g.updated++
-	p.builder.update(rep.old, rep.to.job)
+	p.builder.update(rep.old, rep.to.job, false)
 }
 
 // placeSurge places a replacement alongside the old allocation, which stops once the replacement is healthy. It reports
@@ -152,4 +161,91 @@ func (g *groupOutcome) searchFor(spec *groupSpec) *search {
 		g.stableSearch = g.search.newSearch(spec, g.search.layout, g.search.algorithm)
 	}
 	return g.stableSearch
+}
+
+// resizable reports whether an allocation can stay on its node and change to a version by being resized.
+func (d *jobDiff) resizable(a *state.Alloc, to *groupSpec) bool {
+	k := versionPair{a.JobVersion, to.job.Version, a.TaskGroup}
+	resizable, known := d.resizableCache[k]
+	if !known {
+		version := d.snap.JobVersion(d.job.Namespace, d.job.ID, a.JobVersion)
+		resizable = d.snap.Level() >= 4 && version != nil && state.Resizable(version, to.job, a.TaskGroup)
+		if d.resizableCache == nil {
+			d.resizableCache = map[versionPair]bool{}
+		}
+		d.resizableCache[k] = resizable
+	}
+	if !resizable {
+		return false
+	}
+	n := d.snap.Node(a.NodeID)
+	return n != nil && to.admits(n) && d.moveReason(a, to) == ""
+}
+
+// missesScaledSize reports whether an allocation runs a version but lacks the size that vertical scaling gives it.
+func (d *jobDiff) missesScaledSize(a *state.Alloc, to *groupSpec) bool {
+	if a.Size == nil && !to.scaled || !d.runsVersion(a, to.job) {
+		return false
+	}
+	if a.Size == nil {
+		return true
+	}
+	n := d.snap.Node(a.NodeID)
+	if n == nil || n.Level < 4 {
+		return false
+	}
+	// memory_max is not compared: toggling oversubscription does not affect running allocations.
+	return !slices.EqualFunc(a.Size.Tasks, to.group.Tasks, func(has state.TaskSize, t state.Task) bool {
+		return has.MemoryMB == t.Resources.MemoryMB && has.CPU == t.Resources.CPUOn(&n.Resources)
+	})
+}
+
+// resizeAll resizes the allocations that can be resized on their nodes, and leaves the others to be replaced. It
+// reports whether the changes fit into the plan.
+func (p *pass) resizeAll(out *outcome, g *groupOutcome) (complete bool) {
+	for i := range g.replacements {
+		rep := &g.replacements[i]
+		if !rep.resizable {
+			continue
+		}
+		if p.builder.admit(rep.to, []request{rep.request}) == 0 {
+			return false
+		}
+		if rep.resizes = p.resize(out, g, rep); !rep.resizes && g.isImmediate(out.diff, rep) {
+			g.requests = append(g.requests, rep.immediateRequest())
+		}
+	}
+	g.replacements = slices.DeleteFunc(g.replacements, func(m replacement) bool {
+		return m.resizable && !m.resizes && g.isImmediate(out.diff, &m)
+	})
+	return true
+}
+
+// resize resizes an allocation in place, or defers that. It returns false if the allocation must be replaced instead. A
+// resize that can disrupt the allocation is subject to the budget, and any other happens at once.
+func (p *pass) resize(out *outcome, g *groupOutcome, rep *replacement) bool {
+	d, a := out.diff, rep.old
+	r, pos := p.snap.ResizeOf(a, d.job, rep.to.job), p.capacity.fleet.position(a.NodeID)
+	if r == nil || pos < 0 {
+		return false
+	}
+	more, free := minus(allocResources(&r.Resources), allocResources(&a.Resources)), p.capacity.free[pos].available
+	if more.CPU > max(0, free.CPU) || more.MemoryMB > max(0, free.MemoryMB) || !out.layout.quota.allowsResize(a, r) {
+		return false
+	}
+	if r.Disruptive && !g.isImmediate(d, rep) {
+		_, _, limit := g.limits(rep)
+		if rep.advances && !g.mayAdvance(rep.needsBudget(d, a)) || !g.mayStop(d, rep.slot, a, limit) {
+			g.deferred = append(g.deferred, rep.request)
+			g.gradual = true
+			return true
+		}
+		g.disrupt(d, rep.slot, a)
+		g.markInFlight(rep)
+	}
+	p.capacity.addFree(pos, minus(resources{}, more))
+	out.layout.quota.addResize(a, r)
+	g.updated++
+	p.builder.update(a, rep.to.job, true)
+	return true
 }

@@ -5,6 +5,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/drover-io/drover/sched/autoscale"
 	"github.com/drover-io/drover/sched/internal/constraint"
 	"github.com/drover-io/drover/state"
 )
@@ -15,8 +16,13 @@ const cutOffGrace = 45 * time.Second
 
 // handleDisconnected applies the group's disconnect block to an allocation on an unreachable node, and reports whether
 // it did. Otherwise the default applies: the allocation is kept while the node is disconnected, and lost once the node
-// is down.
+// is down. Only an allocation that is autoscale.Stranded is stopped at once.
 func (g *groupDiff) handleDisconnected(d *jobDiff, s *slot, a *state.Alloc) bool {
+	if autoscale.Stranded(d.snap, g.spec.group, a) {
+		d.stops = append(d.stops, stop{a, "its node became unreachable before it started"})
+		s.hadStop = true
+		return true
+	}
 	rule, n := g.spec.group.Disconnect, d.snap.Node(a.NodeID)
 	if rule == nil || n == nil || g.system != nil {
 		return false

@@ -9,6 +9,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
+// resizeGrace is how long a node may retry a resize before the deployment fails.
+const resizeGrace = 15 * time.Second
+
 // advanceRollout updates a job's rollout: its progress, promotion, success or failure. It reports whether the remaining
 // work must wait for the next pass, which sees the result.
 func (d *jobDiff) advanceRollout() (wait bool) {
@@ -171,6 +174,7 @@ type groupProgress struct {
 
 	failed          *state.Alloc // an allocation that is unhealthy or has failed
 	restarted       *state.Alloc // an allocation whose tasks have restarted
+	unresized       *state.Alloc // an allocation that its node cannot resize
 	nonCanaryFailed bool         // an allocation other than a canary is unhealthy or has failed
 }
 
@@ -206,6 +210,8 @@ func (p *groupProgress) observe(d *jobDiff, a *state.Alloc) bool {
 	case d.healthy(a):
 		p.since = max(p.since, a.ClientModifyTime)
 		return true
+	case a.ResizeError() != "":
+		p.unresized = a
 	case a.Health == state.HealthUnhealthy:
 		p.failed, p.nonCanaryFailed = a, true
 	case a.TaskStates.Restarts() > 0:
@@ -283,6 +289,13 @@ func (g *groupDiff) awaitsPromotion(d *jobDiff, s *slot, a *state.Alloc, to *gro
 // failureReason returns why an unfinished group has failed. If it has not, failureReason returns "" and schedules an
 // evaluation for the progress deadline.
 func (g *groupDiff) failureReason(d *jobDiff, progress *groupProgress, deadline time.Duration) string {
+	if a := progress.unresized; a != nil {
+		giveUp := a.DesiredTime + int64(resizeGrace)
+		if d.now >= giveUp {
+			return fmt.Sprintf("%s: %s", a.Name, a.ResizeError())
+		}
+		d.due = earlier(d.due, giveUp)
+	}
 	due := g.rollout.Since + int64(deadline)
 	switch {
 	case deadline == 0 && progress.failed != nil:
@@ -334,6 +347,9 @@ func (g *groupDiff) describeStrategy() string {
 	case surge > 0:
 		return fmt.Sprintf("Replaces %d at a time, new before old. Minimum available: %d (%d if the cluster is full).",
 			u.MaxParallel, count, minAvailable)
+	case g.spec.group.Ordered:
+		return fmt.Sprintf("Replaces 1 at a time from the highest index, old before new. Minimum available: %d.",
+			minAvailable)
 	case g.spec.group.KeepsData():
 		return fmt.Sprintf("Replaces %d at a time, old before new because the group stores data on its node. Minimum "+
 			"available: %d.",

@@ -50,6 +50,7 @@ func (g *groupDiff) addReplacement(d *jobDiff, s *slot, old *state.Alloc, to *gr
 		rep.reason = replacedBy(to.job)
 	}
 	rep.inPlace = rep.outdated && !rep.migrates && d.sameTasks(old, to.job)
+	rep.resizable = !rep.inPlace && !d.failedWith(s, to.job) && d.resizable(old, to)
 	rep.advances = g.rollingIn(s) && rep.outdated && !g.isInFlight(d, s)
 	rep.request = request{index: s.index, spec: to, kind: requestSurge, alongside: old, description: rep.reason}
 	if rep.inPlace || !d.failedWith(s, to.job) || g.reschedule(d, &rep.request, s.terminal) {
@@ -72,6 +73,9 @@ func (g *groupDiff) sortReplacements(d *jobDiff) {
 		}
 		return 2
 	}
+	if g.spec.group.Ordered {
+		slices.Reverse(g.replacements)
+	}
 	slices.SortStableFunc(g.replacements, func(a, b replacement) int { return cmp.Compare(urgency(&a), urgency(&b)) })
 }
 
@@ -79,18 +83,22 @@ func (g *groupDiff) sortReplacements(d *jobDiff) {
 // batch jobs and to groups that replace all allocations at the same time.
 func (g *groupDiff) replaceImmediately(d *jobDiff) {
 	g.replacements = slices.DeleteFunc(g.replacements, func(m replacement) bool {
-		if m.inPlace {
-			return false
-		}
-		immediate := state.RunsToEnd(d.job.Type) || m.outdated && g.spec.group.Update.MaxParallel == 0 &&
-			!m.to.exclusive
+		immediate := !m.inPlace && !m.resizable && g.isImmediate(d, &m)
 		if immediate {
-			g.requests = append(g.requests, request{
-				index: m.index, spec: m.to, kind: requestOutdated, stop: m.old, description: m.reason,
-			})
+			g.requests = append(g.requests, m.immediateRequest())
 		}
 		return immediate
 	})
+}
+
+// isImmediate reports whether a replacement is exempt from the disruption budget.
+func (g *groupDiff) isImmediate(d *jobDiff, m *replacement) bool {
+	return state.RunsToEnd(d.job.Type) || m.outdated && g.spec.group.Update.MaxParallel == 0 && !m.to.exclusive
+}
+
+// immediateRequest returns the request that stops the old allocation in the same step.
+func (m *replacement) immediateRequest() request {
+	return request{index: m.index, spec: m.to, kind: requestOutdated, stop: m.old, description: m.reason}
 }
 
 // enforceDrainDeadlines stops the allocations on nodes whose drain deadline has passed.
@@ -105,6 +113,9 @@ func (g *groupDiff) enforceDrainDeadlines(d *jobDiff) {
 		}
 		if drain.Deadline > d.now {
 			d.due = earlier(d.due, drain.Deadline)
+			return false
+		}
+		if d.keepsPlugin(a, drain) {
 			return false
 		}
 		d.stops = append(d.stops, stop{a, "the drain deadline of its node has passed"})

@@ -183,12 +183,24 @@ func (d *jobDiff) drainStopReason(a *state.Alloc, drain *state.Drain) string {
 		return ""
 	}
 	for other := range d.snap.AllocsByNode(a.NodeID) {
-		if other.JobType != state.JobTypeSystem && !other.TerminalClient() {
+		if other.JobType != state.JobTypeSystem && !other.TerminalClient() && d.snap.AllocPlugins(other) == nil {
 			d.awaitsDrain = true
 			return ""
 		}
 	}
+	if d.keepsPlugin(a, drain) {
+		return ""
+	}
 	return "its node is draining"
+}
+
+// keepsPlugin reports whether an allocation on a draining node must keep running because it is a CSI plugin that has
+// yet to unmount or detach a volume there. Only the unmount outlasts the deadline, since another controller can detach.
+func (d *jobDiff) keepsPlugin(a *state.Alloc, drain *state.Drain) bool {
+	overdue := drain.Deadline != 0 && drain.Deadline <= d.now
+	keep := d.snap.PluginUser(a) != nil || !overdue && d.snap.DetachesVolume(a)
+	d.awaitsDrain = d.awaitsDrain || keep
+	return keep
 }
 
 // excludeFullNodes removes the empty slots of nodes without capacity from the group's slots.

@@ -12,14 +12,15 @@ import (
 // whenever it is feasible.
 const stickyWeight = 16
 
-// diskHolders returns the allocations that last wrote to a group's sticky disks, by index.
+// diskHolders returns the allocations that last wrote to a group's sticky disks, by index. A canary's disk counts
+// only once it is promoted.
 func diskHolders(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) map[int]*state.Alloc {
 	if !g.EphemeralDisk.Sticky {
 		return nil
 	}
 	holders := map[int]*state.Alloc{}
 	for a := range snap.AllocsByJob(job.Namespace, job.ID) {
-		if a.TaskGroup != g.Name || a.CreateIndex < job.CreateIndex || !hasStarted(a) {
+		if a.TaskGroup != g.Name || a.CreateIndex < job.CreateIndex || !hasStarted(a) || a.Canary {
 			continue
 		}
 		if last := holders[a.Index]; last == nil || newer(a, last) {

@@ -141,9 +141,11 @@ type jobLayout struct {
 	data   map[string]map[int]dataLocation // location of volume data, by group and index
 	system map[string]*systemSlots         // slots of the groups that run on every node
 	disks  map[string]map[int]string       // node with the sticky disk, by group and index
+	pools  *poolLedger                     // see ledger
 	quota  *jobQuota                       // nil if the job has no quota
 
 	writers map[string][]state.VolumeWriter // cache of the writers of shared volumes, by name
+	claims  map[string][]state.VolumeClaim  // cache of the claims on remote volumes, by key
 }
 
 // valueKey identifies a set of counts by attribute value.

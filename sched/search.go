@@ -290,6 +290,7 @@ func (s *search) allocate(pos int, salt uint64) *reservations {
 	got := s.capacity.allocate(s.spec, pos, salt+uint64(pos))
 	s.layout.add(s.spec.group.Name, pos, 1)
 	s.layout.quota.add(s.spec, s.fleet.nodes[pos].node, 1)
+	s.layout.countVolumes(s.spec, max(0, s.slot-1), s.fleet.nodes[pos].node.ID, 1)
 	if !s.scanned {
 		return got
 	}

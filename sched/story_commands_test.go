@@ -217,6 +217,8 @@ func (s *story) setResources(r *state.Resources, k, v string) bool {
 		r.CPU, r.Cores = 0, number(s.t, v)
 	case "mem":
 		r.MemoryMB = number(s.t, v)
+	case "resize":
+		r.Resize = v
 	case "mem_max":
 		r.MemoryMaxMB = number(s.t, v)
 	case "device":

@@ -9,6 +9,7 @@ import (
 // volume creates, moves or deletes a volume as an operator, or reports a node's result to the leader:
 //
 //	volume create pg a single-node-writer | move pg b | delete pg [force] | there pg | fails pg | gone pg
+//	volume nfs media [MODE...]
 func (s *story) volume(args []string) []string {
 	w, name := s.w, args[1]
 	dir := fmt.Sprintf("%s-%d", name, w.index)
@@ -25,6 +26,10 @@ func (s *story) volume(args []string) []string {
 		if args[3] != "" {
 			v.AccessModes = []string{args[3]}
 		}
+		cmd = state.CreateVolume{Volume: v, Time: w.now}
+	case "nfs":
+		v := &state.Volume{Name: name, AccessModes: args[2 : len(args)-1],
+			Network: &state.NetworkVolume{Type: state.VolumeTypeNFS, Source: "nas:/" + name}}
 		cmd = state.CreateVolume{Volume: v, Time: w.now}
 	case "move":
 		cmd = state.MoveVolume{Name: name, To: state.VolumeDir{NodeID: args[2], Dir: dir}, Time: w.now}

@@ -24,6 +24,37 @@ type ACLPolicy struct {
 	// ExplicitNodeExec is set on every policy stored from level 4 on; see WithNodeExec. The API omits it.
 	ExplicitNodeExec bool             `json:",omitempty"`
 	HostVolumes      []HostVolumeRule `json:",omitempty"` // from level 4 on
+	// Rules is the policy file that the other fields were parsed from, if the writer sent one. From level 4 on.
+	Rules string `json:",omitempty"`
+	// JobACL attaches the policy to the workload identities of tasks. From level 4 on.
+	JobACL *JobACL `json:",omitempty"`
+}
+
+// JobACL selects the tasks that a policy applies to. Each empty field matches everything within the previous one.
+type JobACL struct {
+	Namespace string
+	JobID     string `json:",omitempty"` // also matches the runs of a periodic or parameterized job
+	Group     string `json:",omitempty"`
+	Task      string `json:",omitempty"`
+}
+
+// Covers reports whether j selects a task. j may be nil, which selects none.
+func (j *JobACL) Covers(task JobACL) bool {
+	return j != nil && j.Namespace == task.Namespace && (j.JobID == "" || j.JobID == task.JobID) &&
+		(j.Group == "" || j.Group == task.Group) && (j.Task == "" || j.Task == task.Task)
+}
+
+func (v validation) jobACL(j *JobACL) {
+	v.name("JobACL.Namespace", j.Namespace)
+	if j.JobID == "" && j.Group != "" {
+		v.errorf("JobACL.Group", "requires a job")
+	}
+	if j.Group == "" && j.Task != "" {
+		v.errorf("JobACL.Task", "requires a group")
+	}
+	if n := len(j.JobID) + len(j.Group) + len(j.Task); n > maxTextBytes {
+		v.errorf("JobACL", "the names must be at most %d bytes in total, got %d", maxTextBytes, n)
+	}
 }
 
 // HostVolumeRule controls how the jobs that a token submits may mount volumes of any kind.
@@ -83,6 +114,7 @@ const (
 	maxNamespaceRules   = 1000
 	maxRuleCapabilities = 100
 	maxVariableRules    = 1000
+	maxRulesBytes       = 256 << 10
 	maxPatternBytes     = 256
 	maxPoliciesPerToken = 100
 )
@@ -115,9 +147,15 @@ func (p *ACLPolicy) Validate() error {
 	if len(p.Description) > maxTextBytes {
 		v.errorf("description", "must be at most %d bytes, got %d", maxTextBytes, len(p.Description))
 	}
+	if len(p.Rules) > maxRulesBytes {
+		v.errorf("rules", "must be at most %d bytes, got %d", maxRulesBytes, len(p.Rules))
+	}
 	for field, access := range map[string]string{"node": p.Node, "agent": p.Agent, "operator": p.Operator,
 		"image": p.Image, "volume": p.Volume} {
 		v.oneOf(field+".policy", access, "", AccessRead, AccessWrite, AccessDeny)
+	}
+	if p.JobACL != nil {
+		v.jobACL(p.JobACL)
 	}
 	v.atMost("host_volume", len(p.HostVolumes), maxNamespaceRules)
 	for _, r := range p.HostVolumes[:min(len(p.HostVolumes), maxNamespaceRules)] {
@@ -169,7 +207,7 @@ func (c PutACLPolicy) info() commandInfo {
 		if c.Policy.ExplicitNodeExec {
 			s.level = nodeExecLevel
 		}
-		if len(c.Policy.HostVolumes) > 0 {
+		if len(c.Policy.HostVolumes) > 0 || c.Policy.Rules != "" || c.Policy.JobACL != nil {
 			s.level = ownersLevel
 		}
 	}

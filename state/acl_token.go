@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// ACLToken identifies a caller and lists its permissions. Only a hash of the secret is stored.
+// ACLToken identifies a caller and lists its permissions. Requests are authenticated by the hash of its secret.
 type ACLToken struct {
 	AccessorID  string // public identifier
 	SecretHash  string
@@ -24,6 +24,12 @@ type ACLToken struct {
 	Owner       *TokenOwner `json:",omitempty"` // set for login links and sessions; from level 4 on
 	// Period is the lifetime that each renewal grants; 0 for a token that cannot be renewed. From level 4 on.
 	Period time.Duration `json:",omitempty"`
+	// Global has no effect, because a cluster is one region. Nomad's clients read it back. From level 4 on.
+	Global bool `json:",omitempty"`
+	// Sealed is the encrypted secret of a token whose creator needs to read it again, and DataKey is the ID of the key
+	// that decrypts it. From level 4 on.
+	Sealed  []byte `json:",omitempty"`
+	DataKey string `json:",omitempty"`
 }
 
 // Token types.
@@ -94,7 +100,7 @@ func (t *ACLToken) Validate() error {
 // PutACLToken creates or updates a token. Creating a token also deletes the expired ones.
 type PutACLToken struct {
 	RequestID string
-	Token     *ACLToken // an update ignores SecretHash, Time, TTL and Period
+	Token     *ACLToken // an update changes only Name, Type, Policies and Roles
 	Time      int64
 }
 
@@ -102,7 +108,7 @@ func (c PutACLToken) info() commandInfo {
 	s := commandInfo{kind: "PutACLToken", level: 3, at: c.Time, request: c.RequestID}
 	if c.Token != nil {
 		s.object = "token " + c.Token.AccessorID
-		if c.Token.Period != 0 {
+		if c.Token.Period != 0 || c.Token.Global || c.Token.Sealed != nil {
 			s.level = RenewalLevel
 		}
 	}
@@ -137,6 +143,8 @@ func (c PutACLToken) apply(t *tx) (any, error) {
 		row.TTL = old.TTL
 		row.CreateIndex = old.CreateIndex
 		row.Period = old.Period
+		row.Global = old.Global
+		row.Sealed, row.DataKey = old.Sealed, old.DataKey
 		all.put(t, &row)
 		return Done{Index: t.index}, nil
 	}

@@ -1,5 +1,13 @@
 package state
 
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"math"
+
+	"github.com/tidwall/btree"
+)
+
 // Desired statuses of an allocation. The leader sets them.
 const (
 	DesiredRun   = "run"
@@ -14,7 +22,7 @@ const (
 	ClientRunning  = "running"
 	ClientComplete = "complete"
 	ClientFailed   = "failed"
-	ClientLost     = "lost"    // derived: a live allocation on a node that is down
+	ClientLost     = "lost"    // derived: a live allocation on a node that is down, or a fenced one
 	ClientUnknown  = "unknown" // derived: a live allocation on a node that is disconnected
 )
 
@@ -38,6 +46,8 @@ type Alloc struct {
 	// Slot selects the allocation's IP address in its node's pod prefix, see PodAddr. It is 0 if the allocation has no
 	// address. From level 3 on.
 	Slot uint16 `json:",omitempty"`
+	// Fenced is set by the leader once the lease of a singleton has expired, see Snapshot.Fenced. From level 4 on.
+	Fenced bool `json:",omitempty"`
 
 	ClientStatus      string
 	ClientDescription string     `json:",omitempty"`
@@ -80,6 +90,10 @@ type AllocGroup struct {
 	// VariablesIndex is the Raft index as of which the allocation reads variables; 0 means its CreateIndex. From level
 	// 3 on. From level 4 on, the leader also raises it to permit pending restarts, see RenewVariables.
 	VariablesIndex uint64 `json:",omitempty"`
+	// Size is set if the allocation was resized in place or vertical scaling determines its size. From level 4 on.
+	Size *AllocSize `json:",omitempty"`
+	// Singleton is set if the allocation runs only while its node holds a lease for it. From level 4 on.
+	Singleton bool `json:",omitempty"`
 }
 
 // ReadsAt returns the Raft index as of which the allocation reads variables.
@@ -147,6 +161,12 @@ type TaskState struct {
 	RestartPending string `json:",omitempty"`
 	// Restarting is set from the moment that a voluntary restart deregisters the task until it runs again.
 	Restarting bool `json:",omitempty"`
+	// SizeIndex is the AllocSize.Index that the task's limits correspond to.
+	SizeIndex uint64 `json:",omitempty"`
+	// ResizeError is why the running task does not have the limits of the latest resize.
+	ResizeError string `json:",omitempty"`
+	// OOMMemoryMB is the memory that the task had reserved when it was last killed for lack of memory.
+	OOMMemoryMB int `json:",omitempty"`
 }
 
 // MaxTaskEvents limits the length of TaskState.Events.
@@ -171,3 +191,106 @@ func (a *Alloc) TerminalClient() bool {
 
 // TerminalDesired reports whether the leader has marked the allocation for stopping.
 func (a *Alloc) TerminalDesired() bool { return a.DesiredStatus != DesiredRun }
+
+// AllocID returns the ID of the allocation at position n in the plan with the given seed. Entries that only stop an
+// allocation count as positions too. The ID is a version 8 UUID (RFC 9562 §5.8) and is known before the plan is
+// applied. Its first eight digits are a counter; the rest is the same for all allocations of the plan.
+func AllocID(seed [16]byte, n int) string { return firstID(seed).plus(n).String() }
+
+func firstID(seed [16]byte) idKey {
+	id := sha256.Sum256(seed[:])
+	id[6] = id[6]&0x0f | 0x80
+	id[8] = id[8]&0x3f | 0x80
+	return idKey{binary.BigEndian.Uint64(id[:]), binary.BigEndian.Uint64(id[8:])}
+}
+
+// idRun is a run of IDs whose prefixes and serials are both consecutive, typically the allocations of one plan.
+type idRun struct {
+	first  idKey
+	count  int
+	serial uint64
+}
+
+// idRuns maps allocation IDs to serials. The prefix of an ID, its first eight digits, is unique in the table.
+type idRuns struct {
+	byPrefix *btree.Map[uint32, idRun] // keyed by the prefix of the run's first ID
+}
+
+func newIDRuns() idRuns { return idRuns{btree.NewMap[uint32, idRun](treeDegree)} }
+
+func (x idRuns) clone() idRuns { return idRuns{x.byPrefix.Copy()} }
+
+// prefix returns the first eight digits of the ID.
+func (id idKey) prefix() uint32 { return uint32(id.hi >> 32) }
+
+// plus returns the ID that is n positions later in a run.
+func (id idKey) plus(n int) idKey { return idKey{id.hi + uint64(n)<<32, id.lo} }
+
+// floor returns the last run that starts at or before prefix, or an empty run if there is none.
+func (x idRuns) floor(prefix uint32) (run idRun) {
+	x.byPrefix.Descend(prefix, func(_ uint32, r idRun) bool {
+		run = r
+		return false
+	})
+	return run
+}
+
+// find returns the run that contains id and the offset of id in it. ok is false if no run contains it.
+func (x idRuns) find(id idKey) (run idRun, at int, ok bool) {
+	run = x.floor(id.prefix())
+	at = int(id.prefix() - run.first.prefix())
+	return run, at, at < run.count && run.first.plus(at) == id
+}
+
+// serial returns the serial of id, or 0 if the ID is unknown.
+func (x idRuns) serial(id idKey) uint64 {
+	if run, at, ok := x.find(id); ok {
+		return run.serial + uint64(at)
+	}
+	return 0
+}
+
+// isFree reports whether the prefixes of count consecutive IDs, starting at first, are all unused.
+func (x idRuns) isFree(first idKey, count int) bool {
+	if count > math.MaxUint32-int(first.prefix()) {
+		return false
+	}
+	run := x.floor(first.prefix() + uint32(count) - 1)
+	return int(run.first.prefix())+run.count <= int(first.prefix())
+}
+
+// add inserts an ID, which must be free.
+func (x idRuns) add(id idKey, serial uint64) {
+	run := x.floor(id.prefix())
+	if run.count == 0 || !run.precedes(id, serial) {
+		run = idRun{first: id, serial: serial}
+	}
+	run.count++
+	x.byPrefix.Set(run.first.prefix(), run)
+}
+
+// precedes reports whether id and serial continue the run.
+func (r idRun) precedes(id idKey, serial uint64) bool {
+	return r.first.plus(r.count) == id && r.first.prefix() < id.prefix() && r.serial+uint64(r.count) == serial
+}
+
+// remove deletes an ID and returns its serial, or 0 if the ID is unknown.
+func (x idRuns) remove(id idKey) (serial uint64) {
+	run, at, ok := x.find(id)
+	if !ok {
+		return 0
+	}
+	serial = run.serial + uint64(at)
+	before := run
+	after := idRun{first: run.first.plus(at + 1), count: run.count - at - 1, serial: serial + 1}
+	before.count = at
+	if at == 0 {
+		x.byPrefix.Delete(run.first.prefix())
+	} else {
+		x.byPrefix.Set(before.first.prefix(), before)
+	}
+	if after.count > 0 {
+		x.byPrefix.Set(after.first.prefix(), after)
+	}
+	return serial
+}

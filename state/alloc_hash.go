@@ -47,6 +47,9 @@ func (a *Alloc) hash() uint64 {
 	if a.Slot > 0 {
 		b = hashNumber(b, -int64(a.Slot))
 	}
+	if a.Fenced {
+		b = hashText(b, "fenced")
+	}
 	if a.DesiredTime != 0 || a.RestartTime != 0 {
 		b = hashText(hashNumber(b, a.DesiredTime, a.RestartTime), "times")
 	}
@@ -77,11 +80,26 @@ func hashGroup(b []byte, g *AllocGroup) []byte {
 	if g.Canary {
 		b = hashFlag(b, true)
 	}
+	if g.Singleton {
+		b = hashText(b, "singleton")
+	}
 	if g.InPlace > 0 {
 		b = hashNumber(b, int64(g.InPlace))
 	}
 	if g.VariablesIndex > 0 {
 		b = hashText(hashNumber(b, int64(g.VariablesIndex)), "variables")
+	}
+	if g.Size != nil {
+		b = hashNumber(hashText(b, "size"), int64(g.Size.Index))
+		b = hashSizes(hashSizes(b, g.Size.Tasks), g.Size.Held)
+	}
+	return b
+}
+
+func hashSizes(b []byte, sizes []TaskSize) []byte {
+	b = hashNumber(b, int64(len(sizes)))
+	for _, s := range sizes {
+		b = hashNumber(hashText(b, s.Task), int64(s.CPU), int64(s.MemoryMB), int64(s.MemoryMaxMB))
 	}
 	return b
 }

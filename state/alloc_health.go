@@ -157,9 +157,9 @@ func (s *Snapshot) ReadyServices(a *Alloc) (names []string) {
 
 // Healthy reports whether an allocation has been ready without interruption for its group's min_healthy_time. Its node
 // measures that time, and leaves out the checks that update.health_check and on_update exclude. Where health is not
-// measured, a ready allocation is healthy.
+// measured, a ready allocation is healthy. An allocation is not healthy while it is being resized.
 func (s *Snapshot) Healthy(a *Alloc) bool {
-	if !a.Serves() || !s.nodeMayBeUp(a.NodeID) || s.Updating(a) {
+	if !a.Serves() || !s.nodeMayBeUp(a.NodeID) || s.Updating(a) || a.Resizing() {
 		return false
 	}
 	return a.Health == HealthHealthy || s.Ready(a)

@@ -307,6 +307,9 @@ func tasksNeedLevel4(tasks map[string]TaskState) bool {
 		if len(ts.Variables) > 0 || ts.AppliedIndex > 0 || ts.RestartPending != "" || ts.Restarting {
 			return true
 		}
+		if ts.SizeIndex > 0 || ts.ResizeError != "" || ts.OOMMemoryMB != 0 {
+			return true
+		}
 		if slices.ContainsFunc(ts.Checks, func(c CheckState) bool { return c.ID != "" || c.Restarting }) {
 			return true
 		}
@@ -335,6 +338,7 @@ func tasksWithoutLevel4(tasks map[string]TaskState) map[string]TaskState {
 		ts.AppliedIndex = 0
 		ts.RestartPending = ""
 		ts.Restarting = false
+		ts.SizeIndex, ts.ResizeError, ts.OOMMemoryMB = 0, "", 0
 		ts.Checks = slices.Clone(ts.Checks)
 		for i := range ts.Checks {
 			ts.Checks[i].ID, ts.Checks[i].Restarting = "", false

@@ -158,6 +158,7 @@ func (t *tx) applyReportedState(nr *NodeReport, id idKey, s reportedState) bool 
 		// This text is stored and hashed, so it must not change.
 		a.DesiredDescription = "had ended before the cluster's state was restored"
 	}
+	t.finishResize(&a)
 	t.replaceAlloc(serial, old, &a)
 	return true
 }
@@ -252,6 +253,7 @@ func truncateTasks(in map[string]TaskState) map[string]TaskState {
 		ts.Checks = truncateChecks(ts.Checks)
 		ts.Variables = BoundDependencies(ts.Variables)
 		ts.RestartPending = truncate(ts.RestartPending, maxTextBytes)
+		ts.ResizeError = truncate(ts.ResizeError, maxTextBytes)
 		for i := range ts.Events {
 			ts.Events[i].Type = truncate(ts.Events[i].Type, maxNameBytes)
 			ts.Events[i].Message = truncate(ts.Events[i].Message, maxTextBytes)

@@ -1,5 +1,7 @@
 package state
 
+import "slices"
+
 // nodeMayBeUp reports whether the node exists and is not down, so that its allocations may still be running.
 func (s *Snapshot) nodeMayBeUp(id string) bool {
 	n := s.nodes.get(id)
@@ -7,7 +9,7 @@ func (s *Snapshot) nodeMayBeUp(id string) bool {
 }
 
 // ClientStatus returns the status to display for an allocation: the reported status, or ClientLost or ClientUnknown if
-// its node is down or disconnected.
+// its node is down or disconnected. A fenced allocation is lost until its node reports that it has stopped.
 func (s *Snapshot) ClientStatus(a *Alloc) string {
 	if a.TerminalClient() {
 		return a.ClientStatus
@@ -20,7 +22,7 @@ func (a *Alloc) statusOn(n *Node) string {
 	switch {
 	case a.TerminalClient():
 		return a.ClientStatus
-	case n == nil || n.Status == NodeStatusDown:
+	case n == nil || n.Status == NodeStatusDown || a.Fenced:
 		return ClientLost
 	case n.Status == NodeStatusDisconnected:
 		return ClientUnknown
@@ -80,7 +82,7 @@ func (s *Snapshot) latestBySlot(namespace, id string) map[slot]*Alloc {
 
 // JobStatus returns the status to display for a job. A job is running while an allocation is live. It is dead if it is
 // stopped, needs no allocations, or all its allocations have finished permanently. Otherwise it is pending. A periodic
-// or parameterized job is running until it is stopped.
+// or parameterized job is running until it is stopped, and so is a job that sleeps.
 func (s *Snapshot) JobStatus(j *Job) string {
 	if j.StartsRuns() && !j.Stop {
 		return JobStatusRunning
@@ -90,10 +92,15 @@ func (s *Snapshot) JobStatus(j *Job) string {
 			return JobStatusRunning
 		}
 	}
-	if j.Stop || s.allSlotsFinished(j) {
+	switch {
+	case j.Stop:
 		return JobStatusDead
+	case !s.allSlotsFinished(j):
+		return JobStatusPending
+	case j.HasSleepingGroup():
+		return JobStatusRunning
 	}
-	return JobStatusPending
+	return JobStatusDead
 }
 
 func (s *Snapshot) allSlotsFinished(j *Job) bool {
@@ -151,4 +158,99 @@ func finishedPermanently(j *Job, g *TaskGroup, a *Alloc) bool {
 		return true
 	}
 	return g.ReschedulePolicy.Exhausted(a)
+}
+
+// Sleeps reports whether a group of the job is scaled to zero until a request arrives.
+func (j *Job) Sleeps(g *TaskGroup) bool {
+	return !j.Stop && g.Scaling.ScalesToZero() && g.Scaling.Max > 0 && j.CountInForce(g) == 0
+}
+
+// HasSleepingGroup reports whether any group of the job sleeps.
+func (j *Job) HasSleepingGroup() bool {
+	return slices.ContainsFunc(j.TaskGroups, func(g TaskGroup) bool { return j.Sleeps(&g) })
+}
+
+// RestartByUser is the TaskState.RestartPending of a restart that a user has requested. Agents report this text and
+// servers compare it, so it must not change.
+const RestartByUser = "restart requested by a user"
+
+// RestartPending returns the reason for a restart that is waiting for the group's disruption budget, or "". A
+// template's reason takes precedence over RestartByUser.
+func (a *Alloc) RestartPending() (reason string) {
+	a.TaskStates.any(func(t *TaskState) bool {
+		if t.RestartPending != "" {
+			reason = t.RestartPending
+		}
+		return reason != "" && reason != RestartByUser
+	})
+	return reason
+}
+
+// Updating reports whether an allocation is being restarted voluntarily, or holds a grant from the leader that it has
+// not finished applying. It may still be ready, but the disruption budget counts it as unavailable.
+func (s *Snapshot) Updating(a *Alloc) bool {
+	if a.TaskStates.any(func(t *TaskState) bool { return t.Restarting }) {
+		return true
+	}
+	return a.VariablesIndex > 0 && s.reportsReads(a) &&
+		a.TaskStates.any(func(t *TaskState) bool { return t.AppliedIndex != a.VariablesIndex })
+}
+
+// reportsReads reports whether the allocation's task states carry the fields of level 4.
+func (s *Snapshot) reportsReads(a *Alloc) bool {
+	if s.Level() < 4 {
+		return false
+	}
+	n := s.Node(a.NodeID)
+	return n != nil && n.Level >= 4
+}
+
+// RestartsPending returns the number of a job's allocations that have a RestartPending. It does not scan them.
+func (s *Snapshot) RestartsPending(k JobKey) int {
+	if o := s.allocs.byJob.get(rowKey(k.Namespace, k.ID)); o != nil {
+		return o.stats.pending
+	}
+	return 0
+}
+
+// restarting reports whether only a voluntary restart keeps an allocation from being ready for a service. It returns
+// false once the allocation's healthy_deadline has passed.
+func (s *Snapshot) restarting(o *Offer) bool {
+	if !o.IsToRun() || !s.nodeMayBeUp(o.NodeID) || o.Health == HealthUnhealthy {
+		return false
+	}
+	restarts, up := o.tasksRestarting()
+	if !up {
+		return false
+	}
+	for _, c := range o.Group.Checks() {
+		if !c.belongsTo(o.Service) {
+			continue
+		}
+		switch now := c.StateIn(o.TaskStates.withoutTimes(c.Home).Checks); {
+		case now != nil && now.Restarting:
+			restarts = true
+		case now == nil || now.Status != CheckPassing && now.Status != CheckWarning:
+			return false
+		}
+	}
+	return restarts
+}
+
+// tasksRestarting reports whether a task is restarting voluntarily, and whether each task behind the service is either
+// doing so or running.
+func (o *Offer) tasksRestarting() (restarts, up bool) {
+	behind := o.Group.targetTask(o.Service, nil)
+	for i := range o.Group.Tasks {
+		task := &o.Group.Tasks[i]
+		switch t := o.TaskStates.withoutTimes(task.Name); {
+		case t == nil:
+			return false, false
+		case t.Restarting:
+			restarts = true
+		case t.State != TaskRunning && (task.Name == behind || behind == "" && task.Hook() == ""):
+			return false, false
+		}
+	}
+	return restarts, true
 }

@@ -19,6 +19,7 @@ type allocTable struct {
 	ids    idRuns
 	byJob  allocIndexes[jobAllocStats]  // by rowKey
 	byNode allocIndexes[nodeAllocStats] // a node's entry outlives its allocations
+	leased *btree.Set[uint64]           // see Alloc.Leased
 }
 
 // jobAllocStats holds running counts of a job's allocations.
@@ -43,13 +44,14 @@ func newAllocTable() *allocTable {
 	return &allocTable{
 		rows: btree.NewMap[uint64, entry[Alloc]](treeDegree), ids: newIDRuns(),
 		byJob: newAllocIndexes[jobAllocStats](), byNode: newAllocIndexes[nodeAllocStats](),
+		leased: new(btree.Set[uint64]),
 	}
 }
 
 func (t *allocTable) info() tableInfo {
 	return tableInfo{name: "allocs", topic: TopicAllocation, commands: []commandKind{
 		{name: ApplyPlan{}.info().kind, decode: decodePlan},
-		command[Report](), command[StopAlloc](), command[CollectGarbage](),
+		command[Report](), command[StopAlloc](), command[FenceAllocs](), command[CollectGarbage](),
 	}}
 }
 
@@ -59,6 +61,7 @@ func (t *allocTable) copy() *allocTable {
 	c := *t
 	c.rows, c.ids = t.rows.Copy(), t.ids.clone()
 	c.byJob, c.byNode = t.byJob.clone(), t.byNode.clone()
+	c.leased = t.leased.Copy()
 	return &c
 }
 
@@ -115,6 +118,7 @@ func (t *allocTable) put(serial uint64, a *Alloc) {
 	h := a.hash()
 	old, _ := t.rows.Set(serial, entry[Alloc]{row: a, hash: h})
 	t.hashes += h - old.hash
+	t.indexLease(serial, a)
 }
 
 func (t *allocTable) remove(a *Alloc) {
@@ -125,6 +129,7 @@ func (t *allocTable) remove(a *Alloc) {
 	}
 	old, _ := t.rows.Delete(serial)
 	t.hashes -= old.hash
+	t.leased.Delete(serial)
 	t.byNode.remove(a.NodeID, serial)
 	if key := rowKey(a.Namespace, a.JobID); len(t.byJob.remove(key, serial).serials.list) == 0 {
 		t.byJob.byKey.Delete(key)
@@ -244,4 +249,130 @@ func parseID(s string) (id idKey, ok bool) {
 		digits++
 	}
 	return id, true
+}
+
+// branchID identifies a linear sequence of snapshots. Within a branch, a later snapshot may append to the backing array
+// of a list that an earlier one still reads. A dry run starts a new branch.
+type branchID struct{ _ byte }
+
+// txnID identifies the snapshot that may modify a value in place. Cloning a snapshot gives both the original and the
+// clone a new txnID.
+type txnID struct{ _ byte }
+
+// appendList is an append-only list. Snapshots on the same branch share its backing array.
+type appendList[E any] struct {
+	branch *branchID
+	list   []E
+}
+
+// with returns the list with e appended. It copies the list first if it belongs to another branch.
+func (t appendList[E]) with(l *branchID, e E) appendList[E] {
+	if t.branch != l {
+		t = appendList[E]{l, slices.Clone(t.list)}
+	}
+	t.list = append(t.list, e)
+	return t
+}
+
+// allocIndex lists the allocations of one job or one node, together with statistics of type S about them.
+type allocIndex[S any] struct {
+	txn      *txnID
+	serials  appendList[uint64] // ascending
+	ownsList bool               // serials is private to this transaction
+	stats    S
+}
+
+// allocIndexes holds the allocIndex of every job, or of every node, that has allocations.
+type allocIndexes[S any] struct {
+	branch *branchID
+	txn    *txnID
+	byKey  *btree.Map[string, *allocIndex[S]]
+}
+
+func newAllocIndexes[S any]() allocIndexes[S] {
+	return allocIndexes[S]{branch: new(branchID), txn: new(txnID),
+		byKey: btree.NewMap[string, *allocIndex[S]](treeDegree)}
+}
+
+// clone returns a copy that may be written while x is read.
+func (x *allocIndexes[S]) clone() allocIndexes[S] {
+	x.txn = new(txnID)
+	return allocIndexes[S]{branch: x.branch, txn: new(txnID), byKey: x.byKey.Copy()}
+}
+
+// get returns the index for key, or nil if there is none. The result is read-only.
+func (x *allocIndexes[S]) get(key string) *allocIndex[S] {
+	o, _ := x.byKey.Get(key)
+	return o
+}
+
+// edit returns a writable index for key, creating it if needed. It stays writable until the snapshot is cloned.
+func (x *allocIndexes[S]) edit(key string) *allocIndex[S] {
+	old := x.get(key)
+	if old != nil && old.txn == x.txn {
+		return old
+	}
+	o := &allocIndex[S]{txn: x.txn}
+	if old == nil {
+		key = strings.Clone(key)
+	} else {
+		*o = *old
+		o.txn, o.ownsList = x.txn, false
+	}
+	x.byKey.Set(key, o)
+	return o
+}
+
+func (x *allocIndexes[S]) add(o *allocIndex[S], serial uint64) {
+	o.serials = o.serials.with(x.branch, serial)
+}
+
+// remove deletes a serial from the index for key and returns that index.
+func (x *allocIndexes[S]) remove(key string, serial uint64) *allocIndex[S] {
+	o := x.edit(key)
+	if !o.ownsList {
+		o.serials = appendList[uint64]{x.branch, slices.Clone(o.serials.list)}
+		o.ownsList = true
+	}
+	if i, found := slices.BinarySearch(o.serials.list, serial); found {
+		o.serials.list = slices.Delete(o.serials.list, i, i+1)
+	}
+	return o
+}
+
+// serialsOf returns the serials of the allocations indexed under key.
+func (x *allocIndexes[S]) serialsOf(key string) []uint64 {
+	if o := x.get(key); o != nil {
+		return o.serials.list
+	}
+	return nil
+}
+
+// groupKey identifies a task group.
+type groupKey struct {
+	job   JobKey
+	group string
+}
+
+// activeAllocs maps each allocation index of a group to the serials of its non-terminal allocations, oldest first.
+type activeAllocs map[int][]uint64
+
+// activeAllocsOf returns the non-terminal allocations of a group. The result is cached for the duration of the plan.
+func (v *planVerifier) activeAllocsOf(job JobKey, group string) activeAllocs {
+	k := groupKey{job, group}
+	if w := v.groups[k]; w != nil {
+		return w
+	}
+	w := activeAllocs{}
+	for _, serial := range v.tx.next.allocs.byJob.serialsOf(rowKey(job.Namespace, job.ID)) {
+		if a := v.tx.next.allocs.at(serial); a.TaskGroup == group && !a.TerminalClient() && !a.TerminalDesired() {
+			w[a.Index] = append(w[a.Index], serial)
+		}
+	}
+	v.groups[k] = w
+	return w
+}
+
+func (w activeAllocs) drop(index int, serial uint64) {
+	w[index] = slices.DeleteFunc(w[index], func(s uint64) bool { return s == serial })
 }

@@ -17,7 +17,8 @@ func fullAlloc() *Alloc {
 			Priority: 1, Resources: AllocResources{
 				CPU: 1, MemoryMB: 2, MemoryMaxMB: 3, DiskMB: 4, Cores: []int{1},
 				Devices: []AllocDevice{{Vendor: "v", Type: "t", Name: "n", IDs: []string{"i"}}},
-			}},
+			},
+			Size: &AllocSize{Index: 1, Tasks: []TaskSize{{Task: "t"}}, Held: []TaskSize{{Task: "t"}}}},
 		AllocNode:     &AllocNode{NodeID: "n1", NodeName: "m1"},
 		Ports:         []AllocPort{{Label: "l", HostIP: "h", HostPort: 1, AllocIP: "a", To: 2}},
 		DesiredStatus: "run", DesiredDescription: "d", Migrate: true, NoShutdownDelay: true,

@@ -207,3 +207,47 @@ func (s *shapeCache) intern(tasks map[string]TaskState, times int) *taskShape {
 	s.byKey[shape.key] = shape
 	return shape
 }
+
+// Values of TaskEvent.Type. They are shown to users, stored in allocations and compared by the state machine, so they
+// must not change.
+const (
+	TaskEventReceived           = "Received"
+	TaskEventSetup              = "Task Setup"
+	TaskEventSetupFailure       = "Setup Failure"
+	TaskEventTemplate           = "Template"
+	TaskEventArtifacts          = "Downloading Artifacts"
+	TaskEventArtifactFailure    = "Failed Artifact Download"
+	TaskEventDownloading        = "Downloading Image"
+	TaskEventDriverFailure      = "Driver Failure"
+	TaskEventStarted            = "Started"
+	TaskEventReattached         = "Re-attached"
+	TaskEventRebooted           = "Rebooted"
+	TaskEventNodeShutdown       = "Node Shutdown"
+	TaskEventTerminated         = "Terminated"
+	TaskEventRestarting         = "Restarting"
+	TaskEventNotRestarting      = "Not Restarting"
+	TaskEventRestartSignaled    = "Restart Signaled"
+	TaskEventSignaling          = "Signaling"
+	TaskEventKilling            = "Killing"
+	TaskEventKilled             = "Killed"
+	TaskEventLeaderDead         = "Leader Task Dead"
+	TaskEventMainDead           = "Main Tasks Dead"
+	TaskEventTimedOut           = "Timed Out"
+	TaskEventSiblingFailed      = "Sibling Task Failed"
+	TaskEventWaiting            = "Waiting"
+	TaskEventWaitingForLeader   = "Waiting for Leader"
+	TaskEventWaitingForVolume   = "Waiting for Volume"
+	TaskEventWaitingForIdentity = "Waiting for Identity"
+	TaskEventUnhealthy          = "Alloc Unhealthy"
+	TaskEventCheckFailing       = "Check Failing"
+	TaskEventCheckPassing       = "Check Passing"
+	TaskEventDisk               = "Ephemeral Disk"
+	TaskEventDiskExceeded       = "Disk Resources Exceeded"
+	TaskEventResized            = "Resized"
+	TaskEventResizeFailure      = "Resize Failure"
+	TaskEventCutOff             = "Disconnected"
+	TaskEventLeaseLapsed        = "Lease Lapsed"
+
+	// TaskEventMissing is the type of the event of a task that is waiting for a variable.
+	TaskEventMissing = "Missing Variable"
+)

@@ -27,7 +27,7 @@ func (s *Snapshot) HeldOn(nodeID string) Held {
 }
 
 // updateAllocStats updates the job and node statistics when row replaces old. Either may be nil. An allocation's
-// resources and node never change. A node's statistics, including its Orders, remain after its last allocation is
+// node never changes. A node's statistics, including its Orders, remain after its last allocation is
 // removed.
 func (s *Snapshot) updateAllocStats(old, row *Alloc) {
 	a := row
@@ -90,6 +90,10 @@ func (h Held) afterChange(index uint64, old, row *Alloc) Held {
 		h = h.with(row, 1)
 	case held && !holds:
 		h = h.with(old, -1)
+	case held && old.AllocGroup != row.AllocGroup: // it may have been resized
+		h.CPU += row.Resources.CPU - old.Resources.CPU
+		h.MemoryMB += row.Resources.MemoryMB - old.Resources.MemoryMB
+		h.MaxMB += row.Resources.MemoryMaxMB - old.Resources.MemoryMaxMB
 	}
 	h.Orders = h.Orders.afterChange(index, old, row)
 	return h

@@ -80,7 +80,7 @@ func sameOutsideColumns(a, b *Alloc) bool {
 	return sameShape && sameGroup(a.AllocGroup, b.AllocGroup) && a.Health == b.Health &&
 		a.DesiredStatus == b.DesiredStatus && a.DesiredDescription == b.DesiredDescription && a.Migrate == b.Migrate &&
 		a.NoShutdownDelay == b.NoShutdownDelay && a.DesiredTime == b.DesiredTime && a.RestartTime == b.RestartTime &&
-		a.ClientStatus == b.ClientStatus && a.ClientDescription == b.ClientDescription
+		a.ClientStatus == b.ClientStatus && a.ClientDescription == b.ClientDescription && a.Fenced == b.Fenced
 }
 
 // sameGroup reports whether two AllocGroups without reserved cores or devices are equal.

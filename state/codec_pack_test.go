@@ -36,6 +36,9 @@ func fill(t *rapid.T, v reflect.Value, depth int) {
 		if depth <= 1 || rapid.Bool().Draw(t, "there") {
 			v.Set(reflect.New(v.Type().Elem()))
 			fill(t, v.Elem(), depth)
+			if v.Elem().Kind() == reflect.Slice && v.Elem().IsNil() {
+				v.SetZero() // both are null in JSON
+			}
 		}
 	case reflect.Slice:
 		if n := rapid.IntRange(-1, 2).Draw(t, "elements"); n >= 0 {
@@ -240,13 +243,13 @@ func TestPackedFieldNumbersAreStable(t *testing.T) {
 	}
 }
 
-const packedFields = `RegisterJob: RequestID Job EnforceIndex JobModifyIndex Time Scales Submission
-Job: Namespace ID Name Type Region Datacenters NodePool Priority AllAtOnce Constraints Affinities Spreads Meta TaskGroups Stop Purge Version SubmitTime CreateIndex ModifyIndex JobModifyIndex Blocked Rollout Reason VersionTag Periodic ParameterizedJob ParentID Payload DispatchIdempotencyToken Runs DependsOn StartIndex Stack KeepFor SubmittedBy
+const packedFields = `RegisterJob: RequestID Job EnforceIndex JobModifyIndex Time Scales Submission ScaleMessage Stopped
+Job: Namespace ID Name Type Region Datacenters NodePool Priority AllAtOnce Constraints Affinities Spreads Meta TaskGroups Stop Purge Version SubmitTime CreateIndex ModifyIndex JobModifyIndex Blocked Rollout Reason VersionTag Periodic ParameterizedJob ParentID Payload DispatchIdempotencyToken Runs DependsOn StartIndex Stack KeepFor SubmittedBy Scaled
 Constraint: LTarget RTarget Operand
 Affinity: LTarget RTarget Operand Weight
 Spread: Attribute Weight SpreadTarget
 SpreadTarget: Value Percent
-TaskGroup: Name Count Constraints Affinities Spreads Meta Networks RestartPolicy ReschedulePolicy Update EphemeralDisk Tasks Volumes Migrate Services ShutdownDelay DependsOn MaxRunDuration Disconnect MaxParallel
+TaskGroup: Name Count Constraints Affinities Spreads Meta Networks RestartPolicy ReschedulePolicy Update EphemeralDisk Tasks Volumes Migrate Services ShutdownDelay DependsOn MaxRunDuration Disconnect MaxParallel Scaling Singleton Ordered
 Network: Mode ReservedPorts DynamicPorts Hostname DNS AllowFrom
 Port: Label Value To HostNetwork
 DNSConfig: Servers Searches Options
@@ -254,8 +257,8 @@ RestartPolicy: Attempts Interval Delay Mode RenderTemplates
 ReschedulePolicy: Attempts Interval Delay DelayFunction MaxDelay Unlimited
 UpdateStrategy: MaxParallel HealthCheck MinHealthyTime HealthyDeadline ProgressDeadline Canary AutoPromote AutoRevert Stagger MaxSurge
 EphemeralDisk: SizeMB Sticky Migrate
-Task: Name Driver User Config Env Meta Constraints Affinities Resources RestartPolicy LogConfig Leader KillTimeout KillSignal Templates VolumeMounts Services Lifecycle ShutdownDelay DispatchPayload Artifacts
-Resources: CPU MilliCores Cores MemoryMB MemoryMaxMB Devices
+Task: Name Driver User Config Env Meta Constraints Affinities Resources RestartPolicy LogConfig Leader KillTimeout KillSignal Templates VolumeMounts Services Lifecycle ShutdownDelay DispatchPayload Artifacts Actions ScalingPolicies CSIPlugin Identities
+Resources: CPU MilliCores Cores MemoryMB MemoryMaxMB Devices Resize
 RequestedDevice: Name Count Constraints Affinities
 LogConfig: MaxFiles MaxFileSizeMB Disabled
 Template: SourcePath DestPath EmbeddedTmpl ChangeMode ChangeSignal ChangeScript Splay Perms Uid Gid LeftDelim RightDelim Envvars Once ErrMissingKey Wait
@@ -274,10 +277,19 @@ Ingress: Hosts Path TLS Redirect Timeout Sticky Canary Port
 Lifecycle: Hook Sidecar
 DispatchPayload: File
 Artifact: GetterSource GetterOptions GetterHeaders GetterMode GetterInsecure RelativeDest Chown
-VolumeRequest: Name Type Source ReadOnly Sticky PerAlloc AccessMode AttachmentMode
+Action: Name Command Args
+TaskScaling: Type Min Max Enabled
+CSIPluginConfig: ID Type MountDir StagePublishBaseDir HealthTimeout
+WorkloadIdentity: Name Audience Env File Filepath TTL ChangeMode ChangeSignal
+VolumeRequest: Name Type Source ReadOnly Sticky PerAlloc AccessMode AttachmentMode MountOptions CapacityMB Replicas ReplicationInterval FailoverAfter Snapshots At
+CSIMountOptions: FSType MountFlags
+SnapshotSchedule: Every Cron Keep
 MigrateStrategy: MaxParallel HealthCheck MinHealthyTime HealthyDeadline
 Dependency: Job Group Condition
 Disconnect: LostAfter StopOnClientAfter Replace Reconcile
+Scaling: Min Max Enabled Policy
+ScalingPolicy: CPU Memory MilliRequests Latency Metrics Cooldown Idle
+ScalingMetric: Name PortLabel Path Labels MilliTarget
 Blocked: Since Groups Reason
 Rollout: Status Description Groups Fresh ModifyIndex Worked Proven
 GroupRollout: Since Best Count Canaries Promoted Ready Baseline
@@ -285,6 +297,11 @@ VersionTag: Name Description TaggedTime
 Periodic: Spec Specs TimeZone ProhibitOverlap Overlap Enabled
 ParameterizedJob: Payload MetaRequired MetaOptional
 Runs: Until Skipped Stopped
+GroupScale: Declared Count Override Events Tasks
+ScalingOverride: Count Ceiling Since
+ScalingEvent: Time Index From To By Actor Message Resize
+TaskResize: Task Resource From To Unit
+TaskScale: Task Resource Declared Amount Unit Time
 Submission: Source Format Variables VariableFlags`
 
 func BenchmarkPack(b *testing.B) {

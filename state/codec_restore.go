@@ -341,6 +341,7 @@ func (l *allocLoader) put(a *Alloc) bool {
 	h := a.hash()
 	t.rows.Load(t.last, entry[Alloc]{row: a, hash: h})
 	t.hashes += h
+	t.indexLease(t.last, a)
 	l.addID(id, t.last)
 	if l.job == nil || l.group != a.AllocGroup {
 		l.job = t.byJob.edit(rowKey(a.Namespace, a.JobID))

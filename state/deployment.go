@@ -11,7 +11,7 @@ import (
 // Deployment is a job version together with its rollout. Users refer to it by its ID.
 type Deployment struct {
 	ID      string
-	Job     *Job // the version as it was registered
+	Job     *Job // the version as it was registered; the current one has the current counts
 	Rollout *Rollout
 	Current bool // this is the job's current version
 }
@@ -35,6 +35,10 @@ func (s *Snapshot) Deployments(j *Job) iter.Seq[*Deployment] {
 			d := &Deployment{Job: v, Rollout: v.Rollout}
 			if v.Version == j.Version {
 				d.Rollout, d.Current = j.Rollout, true
+				if j.Scaled != nil {
+					d.Job = new(*v)
+					d.Job.TaskGroups, d.Job.Scaled = j.TaskGroups, j.Scaled
+				}
 			}
 			if d.Rollout == nil {
 				continue
@@ -267,4 +271,28 @@ func (t *tx) promoteCanaries(j *Job, group string) {
 		}
 	}
 	t.changeInPlace(canaries, func(g *AllocGroup) { g.Canary = false })
+}
+
+// wakeForVersion returns old with one allocation in each sleeping group, so that the new version j is deployed like
+// that of any other service. Otherwise its deployment would succeed without running anything.
+func (t *tx) wakeForVersion(old, j *Job, scales bool) *Job {
+	if old == nil || old.Purge || scales || !old.HasScaling() {
+		return old
+	}
+	woken := *old
+	woken.TaskGroups = slices.Clone(old.TaskGroups)
+	for i := range woken.TaskGroups {
+		before := &woken.TaskGroups[i]
+		g, s := j.Group(before.Name), old.Scaled[before.Name]
+		if g == nil || before.Count > 0 || !before.Scaling.ScalesToZero() || g.MaxCount() == 0 {
+			continue
+		}
+		if g.Count == 0 && (s.Declared > 0 || !g.Scaling.ScalesToZero()) {
+			continue // the new version requests a count of 0
+		}
+		before.Count = 1
+		t.recordScale(&woken, g.Name, s, ScalingEvent{From: 0, To: 1, By: ScaledByJob,
+			Message: fmt.Sprintf("version %d was registered", j.Version)})
+	}
+	return &woken
 }

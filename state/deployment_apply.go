@@ -228,7 +228,7 @@ func (t *tx) revert(old *Job) bool {
 	j.TaskGroups = slices.Clone(stable.TaskGroups)
 	for i := range j.TaskGroups {
 		g := &j.TaskGroups[i]
-		if r, rolled := old.Rollout.Groups[g.Name]; rolled {
+		if r, rolled := old.Rollout.Groups[g.Name]; rolled && g.Scaling == nil { // see keepCounts
 			g.Count = r.Count
 		}
 	}

@@ -122,8 +122,11 @@ func (t *tx) withRollout(old *Job, r *Rollout) *Job {
 
 // recordProgress records whether a version had proven itself by the time a newer one is registered.
 func (t *tx) recordProgress(old *Job) *Job {
-	if old == nil || old.Stop || old.Rollout == nil || old.Rollout.succeeded() {
+	if old == nil || old.Stop || old.Rollout == nil {
 		return old
+	}
+	if old.Rollout.succeeded() {
+		return t.proveScaledGroups(old)
 	}
 	if t.next.meta.Level >= 4 {
 		if old.Rollout.canarying() { // only promotion can make it a fallback version
@@ -137,7 +140,7 @@ func (t *tx) recordProgress(old *Job) *Job {
 		return old
 	}
 	for a := range t.next.AllocsByJob(old.Namespace, old.ID) {
-		if a.JobVersion == old.Version && a.Works(old.Group(a.TaskGroup)) {
+		if a.JobVersion == old.Version && !a.Resizing() && a.Works(old.Group(a.TaskGroup)) {
 			r := old.Rollout.clone()
 			r.Worked = true
 			return t.withRollout(old, r)
@@ -159,7 +162,7 @@ func (t *tx) provenRollout(j *Job) *Rollout {
 		}
 		for a := range t.next.AllocsByJob(j.Namespace, j.ID) {
 			if a.TaskGroup == name && !a.Canary && a.Serves() && t.next.Live(a) && t.next.WantsSlot(j, a) &&
-				current(a) {
+				current(a) && !a.Resizing() {
 				healthy[a.Index] = true
 			}
 		}
@@ -204,6 +207,7 @@ func (t *tx) planCanaries(old, j *Job, g *TaskGroup, next *GroupRollout) {
 	}
 	switch {
 	case from == nil || SameWork(from, j, g.Name):
+	case t.next.meta.Level >= 4 && Resizable(from, j, g.Name):
 	case OnEveryNode(j.Type):
 		next.Canaries = t.canaryNodes(j, g)
 	default:

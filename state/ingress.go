@@ -66,7 +66,10 @@ func (v validation) ingressTLS(at string, in *Ingress) {
 		if len(in.Hosts) == 0 {
 			v.errorf(at+".tls", `"auto" obtains a certificate for each host, so hosts must not be empty`)
 		}
-		if i := slices.IndexFunc(in.Hosts, func(host string) bool { return !Certifiable(host) }); i >= 0 {
+		if i := slices.IndexFunc(in.Hosts, func(host string) bool {
+			name, _ := rule.ParseHost(host)
+			return !Certifiable(host) && !CertifiableWildcard(name)
+		}); i >= 0 {
 			v.errorf(at+".tls", `"auto" cannot obtain a certificate for %q; list each host name, or set a certificate in the `+
 				`agent configuration`, truncate(in.Hosts[i], maxNameBytes))
 		}

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/drover-io/drover/internal/entrypoint"
 )
 
 // AttrAgentPorts is the node attribute that lists the agent's ports, separated by commas.
@@ -120,7 +122,7 @@ func (s *Snapshot) listedForOthers(j *Job, key string) bool {
 // ownershipConflict describes a host name or port of j that its namespace may not use, or returns "". Names that the
 // running version already uses are accepted, so that such a job can still be scaled and updated.
 func (s *Snapshot) ownershipConflict(j *Job) string {
-	want, _ := j.requestedNames()
+	want, _ := j.requestedNames(s.tagRules())
 	static := j.staticPorts()
 	if len(want) == 0 && len(static) == 0 {
 		return ""
@@ -129,7 +131,7 @@ func (s *Snapshot) ownershipConflict(j *Job) string {
 		return fmt.Sprintf("ingress: the job uses %d hosts and ports, the limit is %d", len(want), maxClaimed)
 	}
 	if old := s.Job(j.Namespace, j.ID); old != nil && !old.Stop {
-		oldNames, _ := old.requestedNames()
+		oldNames, _ := old.requestedNames(s.tagRules())
 		for name := range oldNames {
 			delete(want, name)
 		}
@@ -184,6 +186,9 @@ func (s *Snapshot) portConflict(j *Job, names []string, static []int) string {
 		switch {
 		case agents[port]:
 			return fmt.Sprintf("port %d is reserved for the agents; choose another port", port)
+		case !entrypoint.IsWebPort(port) && s.meta.Ingress.WithPort(port) != nil:
+			return fmt.Sprintf("port %d belongs to the ingress entry point %s; choose another port", port,
+				s.meta.Ingress.WithPort(port)[0].Name)
 		case s.MayReplace(j.Namespace, port):
 		case port == dnsPort:
 			return "port 53 is reserved for the agents' DNS server" + advice
@@ -227,21 +232,24 @@ func (s *Snapshot) usedByOthers(namespace string, ports []int) int {
 // othersRoute reports whether a job of another namespace has HTTP routes.
 func (s *Snapshot) othersRoute(namespace string) bool {
 	for other := range s.Jobs() {
-		if other.Namespace != namespace && !other.Stop && other.routesHTTP() {
+		if other.Namespace != namespace && !other.Stop && s.usesProxy(other) {
 			return true
 		}
 	}
 	return false
 }
 
-func (j *Job) routesHTTP() (found bool) {
+// usesProxy reports whether a job has routes that the reverse proxy serves.
+func (s *Snapshot) usesProxy(j *Job) (found bool) {
+	c := s.tagRules()
+	c.budget = j.tagBudget()
 	j.eachService(func(_ *TaskGroup, def *Service) {
 		switch {
 		case found:
 		case def.Ingress != nil && def.Ingress.Port == 0:
 			found = true
 		case len(def.Tags) > 0 || len(def.CanaryTags) > 0:
-			found = readTags(def.Name, def.Tags) != nil || readTags(def.Name, def.CanaryTags) != nil
+			found = c.parsers(def.Name, def.Tags) != nil || c.parsers(def.Name, def.CanaryTags) != nil
 		}
 	})
 	return found
@@ -258,9 +266,12 @@ func (j *Job) staticPorts() (ports []int) {
 	return slices.Compact(ports)
 }
 
-// IngressPorts returns the ports that jobs have claimed or operators have assigned. They are excluded from dynamic port
-// allocation.
+// IngressPorts returns the ports of entry points, and those that jobs have claimed or operators have assigned. They are
+// excluded from dynamic port allocation.
 func (s *Snapshot) IngressPorts() (ports []Port) {
+	for _, port := range s.meta.Ingress.Ports() {
+		ports = append(ports, Port{Value: port})
+	}
 	for n := range tableOf[Namespace](s).all() {
 		if n.Ingress != nil {
 			for _, port := range n.Ingress.Ports {

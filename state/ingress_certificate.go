@@ -5,7 +5,11 @@ import (
 	"iter"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
+
+	"github.com/drover-io/drover/internal/rule"
+	"github.com/drover-io/drover/state/internal/orders"
 )
 
 // Certificate is a host name for which the cluster orders certificates through ACME. Its times are wall-clock times in
@@ -22,6 +26,8 @@ type Certificate struct {
 	// API marks a certificate of the API and the web UI. It has no namespace and no service, and only servers have its
 	// key. From level 4 on.
 	API bool `json:",omitempty"`
+	// Orders records the recent orders. From level 4 on.
+	Orders *OrderHistory `json:",omitempty"`
 }
 
 // Wanted reports whether the certificate is in use and is therefore renewed.
@@ -32,6 +38,53 @@ type CertificateWish struct {
 	Host      string
 	Namespace string
 	Service   string // "" if unused; the certificate is retained until it expires, because CAs limit issuance per name
+	// Base makes the certificate of a wildcard cover the wildcard's domain too. From level 4 on.
+	Base bool `json:",omitempty"`
+	// Skipped is the reason why no certificate is ordered for a wildcard. From level 4 on.
+	Skipped string `json:",omitempty"`
+}
+
+// ServiceConfigured is the CertificateWish.Service of a wildcard that is listed in the servers' configuration.
+const ServiceConfigured = "(configuration)"
+
+// Names returns the names that the certificate should cover.
+func (w CertificateWish) Names() []string {
+	if w.Base {
+		return []string{w.Host, strings.TrimPrefix(w.Host, "*.")}
+	}
+	return []string{w.Host}
+}
+
+// CertifiableWildcard reports whether a normalized host is a wildcard for which a CA can issue a certificate.
+func CertifiableWildcard(host string) bool {
+	domain, isWildcard := strings.CutPrefix(host, "*.")
+	return isWildcard && isDNSName(domain) && !isPublicSuffix(host)
+}
+
+func isDNSName(host string) bool { return Certifiable(host) && apiHostName.MatchString(host) }
+
+// certificateDomains returns the names in a router's tls.domains options.
+func (t *tagParser) certificateDomains(g *tagObject) (names []string) {
+	for _, option := range sortedKeys(g.options) {
+		if !strings.HasPrefix(option, "tls.domains") {
+			continue
+		}
+		for _, text := range g.list(option) {
+			switch name, _ := rule.ParseHost(text); {
+			case strings.Contains(text, "${"): // not yet interpolated
+			case len(names) == maxHosts:
+				t.ignored = append(t.ignored, fmt.Sprintf("router %q: only the first %d names in tls.domains get "+
+					"certificates", g.name, maxHosts))
+				return names
+			case !isDNSName(name) && !CertifiableWildcard(name):
+				t.ignored = append(t.ignored, fmt.Sprintf("router %q: %q in tls.domains gets no certificate; use a "+
+					"name such as example.com or *.example.com", g.name, truncate(text, maxNameBytes)))
+			case !slices.Contains(names, name):
+				names = append(names, name)
+			}
+		}
+	}
+	return names
 }
 
 // IssuedCertificate is a certificate that a CA has signed.
@@ -41,6 +94,7 @@ type IssuedCertificate struct {
 	Serial, Issuer      string
 	Directory           string // ACME directory URL of the CA
 	NotBefore, NotAfter int64
+	Base                bool `json:",omitempty"` // see CertificateWish.Base
 }
 
 // SealedKey is a private key, encrypted in the same way as variables.
@@ -55,6 +109,7 @@ type ACMEAccount struct {
 	Thumbprint  string // of the public key; sufficient for a node to respond to a challenge
 	CreateIndex uint64
 	ModifyIndex uint64
+	Budget      OrderBudget `json:",omitzero"` // from level 4 on
 }
 
 // MaxCertificates limits the number of host names for which certificates are ordered.
@@ -65,7 +120,8 @@ func certificateTable() tableSpec[Certificate] {
 		name: "certificates", key: func(c *Certificate) string { return c.Host },
 		indexes: func(c *Certificate) (*uint64, *uint64) { return &c.CreateIndex, &c.ModifyIndex },
 		commands: []commandKind{command[WantCertificates](), command[NoteOrder](), command[RenewCertificate](),
-			command[AddAPICertificate](), command[RemoveAPICertificate]()},
+			command[AddAPICertificate](), command[RemoveAPICertificate](), command[StartOrders](),
+			command[SetChallengeRecords]()},
 	}
 }
 
@@ -109,20 +165,108 @@ func (s *Snapshot) Usable(c *Certificate) *IssuedCertificate {
 	return c.Issued
 }
 
-// The backoff after a failed order grows fourfold, because Let's Encrypt allows five failures an hour.
-const minOrderBackoff, maxOrderBackoff = 15 * time.Second, 6 * time.Hour
-
 // NextOrder returns the wall-clock time at which to order the next certificate, normally after two thirds of the
-// current one's lifetime.
+// current one's lifetime. OrderHold may postpone the order further.
 func (s *Snapshot) NextOrder(c *Certificate) int64 {
 	switch issued := s.Usable(c); {
 	case c.Renew:
 	case c.Failures > 0:
-		return c.Tried + int64(min(minOrderBackoff<<(2*min(c.Failures-1, 8)), maxOrderBackoff))
-	case issued != nil: // wait at least a minute, even if a clock is wrong
+		return c.Tried + int64(orders.Backoff(c.Failures))
+	case issued != nil && (issued.Base || !c.Base): // wait at least a minute, even if a clock is wrong
 		return max(issued.NotBefore+(issued.NotAfter-issued.NotBefore)/3*2, c.Tried+int64(time.Minute))
 	}
 	return 0
+}
+
+// The types that keep orders within a CA's rate limits.
+type (
+	// OrderHistory records the recent orders for one certificate.
+	OrderHistory = orders.History
+	// OrderBudget limits the rate of the account's orders.
+	OrderBudget = orders.Budget
+	// Hold postpones an order.
+	Hold = orders.Hold
+	// ChallengeRecord is a TXT record of a DNS-01 challenge.
+	ChallengeRecord = orders.Record
+)
+
+// OrderBudget returns the budget of the cluster's ACME account.
+func (s *Snapshot) OrderBudget() OrderBudget {
+	if a := s.ACMEAccount(); a != nil {
+		return a.Budget
+	}
+	return OrderBudget{}
+}
+
+// OrderHold returns the time before which the limits of a CA forbid an order for the certificate, with the reason.
+func (s *Snapshot) OrderHold(c *Certificate, directory string) Hold {
+	var lifetime time.Duration
+	if c.Issued != nil {
+		lifetime = time.Duration(c.Issued.NotAfter - c.Issued.NotBefore)
+	}
+	return c.Orders.Hold(directory, lifetime).Later(s.OrderBudget().Hold(directory))
+}
+
+// NextAttempt returns when the next order can start at the CA that was used last, or 0 if one is due or in progress.
+// The result has a reason if a limit postpones the order.
+func (s *Snapshot) NextAttempt(c *Certificate, date int64) Hold {
+	next, hold := Hold{Until: s.NextOrder(c)}, s.OrderHold(c, s.OrderBudget().Directory)
+	switch {
+	case c.Orders.InProgress(date):
+		return Hold{}
+	case hold.Until > date:
+		return next.Later(hold)
+	}
+	return next
+}
+
+// StartOrders records that the leader is about to order certificates, so that the orders count against the CA's limits
+// even if the leader fails.
+type StartOrders struct {
+	Term   uint64
+	Hosts  []string
+	Budget OrderBudget // after these orders
+	Date   int64
+	Time   int64
+}
+
+func (c StartOrders) info() commandInfo {
+	return commandInfo{kind: "StartOrders", level: 4, at: c.Time, leader: true, term: c.Term}
+}
+
+func (c StartOrders) apply(t *tx) (any, error) {
+	t.changeOrderBudget(func(b *OrderBudget) { *b = c.Budget })
+	for _, host := range c.Hosts {
+		// This fails only for an API certificate that has just been removed.
+		_, _ = t.changeCertificate(host, func(row *Certificate) {
+			row.Orders = row.Orders.Start(c.Budget.Directory, c.Date)
+		})
+	}
+	return Done{Index: t.index}, nil
+}
+
+func (t *tx) changeOrderBudget(change func(*OrderBudget)) {
+	if old := t.next.ACMEAccount(); old != nil {
+		row := *old
+		change(&row.Budget)
+		tableOf[ACMEAccount](t.next).put(t, &row)
+	}
+}
+
+// SetChallengeRecords stores the TXT records that may exist for a certificate, so that any leader can remove them.
+type SetChallengeRecords struct {
+	Term    uint64
+	Host    string
+	Records []ChallengeRecord
+	Time    int64
+}
+
+func (c SetChallengeRecords) info() commandInfo {
+	return commandInfo{kind: "SetChallengeRecords", level: 4, at: c.Time, leader: true, term: c.Term}
+}
+
+func (c SetChallengeRecords) apply(t *tx) (any, error) {
+	return t.changeCertificate(c.Host, func(row *Certificate) { row.Orders = row.Orders.WithRecords(c.Records) })
 }
 
 // WantCertificates updates the set of hosts that need certificates.
@@ -134,7 +278,9 @@ type WantCertificates struct {
 }
 
 func (c WantCertificates) info() commandInfo {
-	return commandInfo{kind: "WantCertificates", level: 3, at: c.Time, leader: true, term: c.Term}
+	wildcards := slices.ContainsFunc(c.Wishes, func(w CertificateWish) bool { return w.Base || w.Skipped != "" })
+	return commandInfo{kind: "WantCertificates", level: levelIf(true, true, wildcards), at: c.Time, leader: true,
+		term: c.Term}
 }
 
 func (c WantCertificates) apply(t *tx) (any, error) {
@@ -166,14 +312,24 @@ type NoteOrder struct {
 	Problem string             `json:",omitempty"`
 	Date    int64
 	Time    int64
+
+	// The remaining fields require level 4.
+	Unvalidated bool  `json:",omitempty"` // the order failed before the CA was asked to validate a name
+	RetryAfter  int64 `json:",omitempty"` // the CA has asked for no new order before this date
+	Account     bool  `json:",omitempty"` // RetryAfter applies to all certificates
 }
 
 func (c NoteOrder) info() commandInfo {
-	return commandInfo{kind: "NoteOrder", level: 3, at: c.Time, leader: true, term: c.Term}
+	limits := c.Unvalidated || c.RetryAfter != 0 || c.Account || c.Issued != nil && c.Issued.Base
+	return commandInfo{kind: "NoteOrder", level: levelIf(true, true, limits), at: c.Time, leader: true, term: c.Term}
 }
 
 func (c NoteOrder) apply(t *tx) (any, error) {
+	if c.Account {
+		t.changeOrderBudget(func(b *OrderBudget) { b.RetryAfter = max(b.RetryAfter, c.RetryAfter) })
+	}
 	return t.changeCertificate(c.Host, func(row *Certificate) {
+		row.Orders = row.Orders.Finish(c.Date, c.Issued != nil, !c.Unvalidated, c.RetryAfter)
 		row.Problem = truncate(c.Problem, maxTextBytes)
 		row.Tried = c.Date
 		row.Renew = false
@@ -267,7 +423,7 @@ func (c AddAPICertificate) info() commandInfo {
 }
 
 func (c AddAPICertificate) validate() error {
-	if !apiHostName.MatchString(c.Host) || !Certifiable(c.Host) {
+	if !isDNSName(c.Host) {
 		return fmt.Errorf("add a certificate: %q is not a DNS name such as drover.example.com: %w",
 			truncate(c.Host, maxNameBytes), ErrInvalid)
 	}
@@ -288,8 +444,11 @@ func (c AddAPICertificate) apply(t *tx) (any, error) {
 			"choose another name, or remove it from the job: %w", c.Host, ErrConflict)
 	}
 	// This discards an ingress certificate for the name, because workers have its key.
-	tableOf[Certificate](t.next).put(t, &Certificate{CertificateWish: CertificateWish{Host: c.Host}, Renew: true,
-		API: true})
+	row := &Certificate{CertificateWish: CertificateWish{Host: c.Host}, Renew: true, API: true}
+	if old := t.next.Certificate(c.Host); old != nil {
+		row.Orders = old.Orders
+	}
+	tableOf[Certificate](t.next).put(t, row)
 	t.changes.keys = true
 	t.reviewClaims()
 	return Done{Index: t.index}, nil

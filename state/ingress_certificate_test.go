@@ -1,6 +1,10 @@
 package state
 
-import "testing"
+import (
+	"slices"
+	"strings"
+	"testing"
+)
 
 // TestAPIHostBelongsToNoNamespace checks that no route receives requests for the API's host, regardless of assignments
 // and claims.
@@ -46,5 +50,27 @@ func TestAPIHostIsADNSName(t *testing.T) {
 		if (AddAPICertificate{Host: host}).validate() == nil {
 			t.Errorf("%q is accepted", host)
 		}
+	}
+}
+
+func TestCertificateDomains(t *testing.T) {
+	const router = "traefik.http.routers.a."
+	tags := []string{router + "rule=Host(`a.example.com`)", router + "tls.domains[0].main=Example.com",
+		router + "tls.domains[0].sans=*.example.com, example.com", router + "tls.domains[1].main=*.com",
+		router + "tls.domains[1].sans[0]=b.example.org", router + "tls.domains[1].sans[1]=a b"}
+	without, _ := TaggedRoutes("web", tags)
+	with, ignored := TaggedRoutes("web", append(tags, router+"tls.certresolver=le"))
+	if want := []string{"example.com", "*.example.com", "b.example.org"}; !slices.Equal(with[0].Domains, want) ||
+		without[0].Domains != nil {
+		t.Errorf("got %q, and without a resolver %q", with[0].Domains, without[0].Domains)
+	}
+	if len(ignored) != 2 || !strings.Contains(ignored[0], `"*.com" in tls.domains gets no certificate`) {
+		t.Errorf("warnings: %q", ignored)
+	}
+	changed := slices.Clone(with)
+	changed[0].Domains = nil
+	a, b := &NetService{Routes: with}, &NetService{Routes: changed}
+	if a.Digest() != b.Digest() || a.Equal(b) {
+		t.Error("the domains must be compared, but not be part of the digest that nodes check")
 	}
 }

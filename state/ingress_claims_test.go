@@ -114,7 +114,7 @@ func TestTagsKnowJobNameAndMeta(t *testing.T) {
 	h.node("n1")
 	j := withRule("bank", "web", "Host(`${NOMAD_JOB_NAME}.${NOMAD_META_DOMAIN}`)", "${NOMAD_META_long}")
 	j.Name = "site"
-	j.Meta = map[string]string{"domain": "job.example", "long": strings.Repeat("a", maxTagValueBytes+1)}
+	j.Meta = map[string]string{"domain": "job.example", "long": strings.Repeat("a", MaxServiceValueBytes+1)}
 	group(j).Meta = map[string]string{"domain": "group.example"}
 	a := h.place(h.job(j), 0, "n1", 20000)
 	h.wantOwners("site.group.example", "bank")
@@ -324,14 +324,14 @@ func TestServiceCannotExposeNodePorts(t *testing.T) {
 func TestBorrowedMiddlewares(t *testing.T) {
 	h := newTestStore(t).raise()
 	h.job(site("default", "tools", "traefik.http.middlewares.auth.basicauth.users=ann:secret",
-		"traefik.http.middlewares.sso.forwardauth.address=http://sso"))
+		"traefik.http.middlewares.sso.plugin.oidc.provider=http://sso"))
 	j := h.job(withRule("shop", "web", "Host(`a.example.com`)", "traefik.http.routers.r.middlewares=auth,sso"))
 	seen := h.snap().Routing(h.snap().Lent(), func(namespace string) bool { return namespace == "shop" }).List()
 	if bytes.Contains(marshal(seen), []byte("secret")) ||
 		!bytes.Contains(marshal(h.snap().IngressRoutes()), []byte("secret")) {
 		t.Errorf("shop sees %s", marshal(seen))
 	}
-	if got := fmt.Sprint(h.snap().IngressWarnings(j)); !strings.Contains(got, "forwardauth is not supported") {
+	if got := fmt.Sprint(h.snap().IngressWarnings(j)); !strings.Contains(got, "plugin is not supported") {
 		t.Errorf("warnings: %s", got)
 	}
 }

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/drover-io/drover/internal/rule"
 )
 
 // Owners returns the HostOwners of the snapshot.
@@ -28,7 +26,7 @@ func (r *Routing) Belongs(name string) string {
 // explainHosts annotates a route with the hosts for which it receives no requests.
 func (r *Routing) explainHosts(route *IngressRoute) {
 	owners := r.owners()
-	parsed, err := rule.Parse(route.Route.Rule)
+	parsed, err := route.Route.ParseRule()
 	if owners.Digest == 0 || err != nil {
 		return
 	}
@@ -37,6 +35,13 @@ func (r *Routing) explainHosts(route *IngressRoute) {
 		if foreign(host) {
 			route.Conflicts = append(route.Conflicts, r.Belongs(host))
 		}
+	}
+	if ports := exclusivePorts(r.rules.config, &route.Route, parsed); ports != nil {
+		for _, port := range slices.DeleteFunc(ports, func(port string) bool { return !foreign(port) }) {
+			route.Conflicts = append(route.Conflicts, r.Belongs(port))
+			route.Why = route.Conflicts[0]
+		}
+		return
 	}
 	exact := parsed.ExactHosts()
 	if exact != nil {
@@ -118,7 +123,7 @@ func (s *Snapshot) IngressWarnings(j *Job) (out []string) {
 	}
 	r := s.Routing(nil, func(namespace string) bool { return namespace == j.Namespace })
 	r.planned = j
-	want, _ := j.requestedNames()
+	want, _ := j.requestedNames(r.rules)
 	if len(want) > 0 {
 		_, active := s.ownersOf(j.Namespace, sortedKeys(want))
 		for name, explicit := range want {
@@ -127,9 +132,12 @@ func (s *Snapshot) IngressWarnings(j *Job) (out []string) {
 			}
 		}
 	}
-	if j.routesHTTP() {
+	for _, m := range s.MissingEntryPoints(j) {
+		out = append(out, m.String())
+	}
+	if s.usesProxy(j) {
 		r.lent = s.Lent()
-		r.lent.add(j.Namespace, j.middlewareTags(func(def *Service) []string { return def.Tags }))
+		r.lent.add(j.Namespace, j.middlewareTags(s.meta.Ingress, func(def *Service) []string { return def.Tags }))
 		out = append(out, r.routeWarnings(j)...)
 		for _, port := range s.TakenWebPorts(j.Namespace) {
 			out = append(out, "ingress: "+port)
@@ -153,10 +161,10 @@ func (r *Routing) routeWarnings(j *Job) (out []string) {
 			tags = j.interpolateTags(g, def, tags)
 			_, reported := tagContext{budget: new(share)}.routes(def.Name, tags)
 			tagged, _ := r.tagContext(j, new(false)).routes(def.Name, tags)
+			tagged = slices.DeleteFunc(tagged, func(route serviceRoute) bool { return route.command != "" })
 			for _, route := range tagged {
 				reason := route.Closed()
-				if reason != "" && !slices.Contains(reported, rejectionWarning(reason)) && !strings.HasSuffix(reason,
-					undefinedSuffix) &&
+				if reason != "" && !slices.Contains(reported, rejectionWarning(reason)) && !isUndefined(reason) &&
 					!strings.Contains(reason, "${") {
 					out = append(out, fmt.Sprintf("service %q: %s", def.Name, rejectionWarning(reason)))
 				}

@@ -20,6 +20,7 @@ type IngressRoute struct {
 	Ignored     []string `json:",omitempty"` // warnings about ignored tags; set on the service's first route
 	Conflicts   []string `json:",omitempty"` // matching traffic that goes to another namespace
 	Notes       []string `json:",omitempty"` // hosts or nodes that the route does not apply to
+	Sleeping    bool     `json:",omitempty"` // the service is scaled to zero, and a request wakes it
 }
 
 // Closed returns the reason why the route rejects all requests, or "" if it does not.
@@ -56,7 +57,7 @@ func (s *Snapshot) mayRoute(row *ServiceName) bool {
 	routes := func(def Service) bool { return def.Ingress != nil || len(def.Tags) > 0 || len(def.CanaryTags) > 0 }
 	for _, id := range row.Jobs {
 		for _, v := range s.JobVersions(row.Namespace, id) {
-			if slices.ContainsFunc(v.servicesNamed(row.Name), routes) {
+			if slices.ContainsFunc(v.servicesNamed(row.Name), routes) || v.interpolatesNames() {
 				return true
 			}
 		}
@@ -80,15 +81,24 @@ func (r *Routing) ServiceRoutes(row *ServiceName, offers []Offer) (out []Ingress
 		}
 		entry := IngressRoute{Namespace: row.Namespace, ServiceName: cmp.Or(route.to, row.Name), Route: route.Route,
 			Serving: ready[route.to].byTag[route.Tags]}
+		for i := 0; route.Except != nil && i < len(offers); i++ {
+			if o := &offers[i]; o.Why == "" && route.Excludes(strings.Join(r.snap.tagsOf(o), "\n")) {
+				entry.Serving--
+			}
+		}
 		switch {
+		case route.unserved != "":
+			entry.Serving = 0
 		case ready[""].deniesIngress:
 			entry.Why = "network.allow_from does not allow ingress traffic"
 		case route.Tags == noBackend:
 			entry.Why = "the route only redirects"
+		case entry.Serving == 0 && r.snap.ServiceSleeps(ServiceKey{row.Namespace, entry.ServiceName}):
+			entry.Sleeping = true
 		case entry.Serving == 0:
 			entry.Why = "no allocation is ready"
 		}
-		entry.Why = cmp.Or(route.Closed(), entry.Why)
+		entry.Why = cmp.Or(route.unserved, route.Closed(), entry.Why)
 		r.explainHosts(&entry)
 		out = append(out, entry)
 	}
@@ -128,7 +138,7 @@ func (r *Routing) tcpRoutes(row *ServiceName, serving int) (out []IngressRoute) 
 		if j == nil || j.Stop {
 			continue
 		}
-		for _, def := range j.servicesNamed(row.Name) {
+		for _, def := range j.servicesNamed(j.writtenName(row.Name, r.offersOf(row.Namespace, row.Name))) {
 			if def.Ingress == nil || def.Ingress.Port == 0 {
 				continue
 			}
@@ -156,7 +166,7 @@ func (r *Routing) markShadowed(all []IngressRoute) {
 	slices.SortStableFunc(order, func(a, b *IngressRoute) int { return a.Route.Compare(&b.Route) })
 	first := map[string]*IngressRoute{}
 	for _, route := range order {
-		for _, entry := range slices.Compact([]string{"", route.Route.Entry}) {
+		for _, entry := range route.Route.coveringEntries() {
 			if by := first[entry+" "+route.Route.Rule]; by != nil {
 				r.shadow(route, by)
 			}

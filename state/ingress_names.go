@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/rule"
+	"github.com/drover-io/drover/state/internal/fabio"
 )
 
 const (
@@ -41,27 +42,32 @@ func isPublicSuffix(wildcard string) bool {
 }
 
 // addTags adds the hosts of the routers in the tags of a service.
-func (w wantedNames) addTags(service string, tags []string, b *budget, explicit bool) {
-	t := readTags(service, tags)
-	if t == nil {
-		return
-	}
-	for _, g := range t.allRouters() {
-		if _, known := t.entry(g); !known {
-			continue
+func (w wantedNames) addTags(c tagContext, service string, tags []string, explicit bool) {
+	for _, t := range c.parsers(service, tags) {
+		for _, g := range t.allRouters() {
+			if len(t.placement(g).served) == 0 {
+				continue
+			}
+			if r, err := c.budget.parse(t.ruleOf(g)); err == nil {
+				w.add(explicit && g.get("rule") != "", r.Hosts()...)
+				w.add(false, r.Patterns()...)
+			}
 		}
-		if r, err := b.parse(t.ruleOf(g)); err == nil {
-			w.add(explicit && g.get("rule") != "", r.Hosts()...)
-			w.add(false, r.Patterns()...)
+		for _, r := range t.streamRoutes() {
+			if parsed, err := r.ParseRule(); err == nil && r.unserved == "" {
+				w.add(explicit, parsed.Hosts()...)
+				w.add(false, parsed.Patterns()...)
+				w.add(false, exclusivePorts(c.config, &r.Route, parsed)...)
+			}
 		}
 	}
 }
 
 // requestedNames returns the names in the job's ingress blocks and tags. perAlloc reports whether any rule interpolates
 // per-allocation variables.
-func (j *Job) requestedNames() (w wantedNames, perAlloc bool) {
+func (j *Job) requestedNames(c tagContext) (w wantedNames, perAlloc bool) {
 	w = wantedNames{}
-	b := budget(maxServiceBudget)
+	c.budget = new(budget(maxServiceBudget))
 	j.eachService(func(g *TaskGroup, def *Service) {
 		if in := def.Ingress; in != nil {
 			if in.Port != 0 {
@@ -76,8 +82,8 @@ func (j *Job) requestedNames() (w wantedNames, perAlloc bool) {
 		for _, tags := range [][]string{def.Tags, def.CanaryTags} {
 			if len(tags) > 0 {
 				tags = j.interpolateTags(g, def, tags)
-				w.addTags(def.Name, tags, &b, true)
-				perAlloc = perAlloc || slices.ContainsFunc(tags, isInterpolatedRule)
+				w.addTags(c, def.Name, tags, true)
+				perAlloc = perAlloc || slices.ContainsFunc(tags, isInterpolatedRule) || isInterpolated(def.Name)
 			}
 		}
 	})
@@ -86,12 +92,15 @@ func (j *Job) requestedNames() (w wantedNames, perAlloc bool) {
 
 func isInterpolatedRule(tag string) bool {
 	key, value, _ := strings.Cut(tag, "=")
-	return strings.Contains(value, "${") && strings.HasSuffix(strings.ToLower(strings.TrimSpace(key)), ".rule")
+	return fabio.IsTag(tag) && strings.Contains(tag, "${") ||
+		strings.Contains(value, "${") && strings.HasSuffix(strings.ToLower(strings.TrimSpace(key)), ".rule")
 }
 
 // addAllocs adds the hosts in the interpolated rules of the given allocations.
 func (w wantedNames) addAllocs(s *Snapshot, allocs []*Alloc) {
 	b := budget(allocBudget)
+	c := s.tagRules()
+	c.budget = &b
 	for _, a := range allocs {
 		if a.TerminalDesired() {
 			continue
@@ -100,14 +109,18 @@ func (w wantedNames) addAllocs(s *Snapshot, allocs []*Alloc) {
 			if !b.spend(visitCost + len(strings.Join(slices.Concat(o.Service.Tags, o.Service.CanaryTags), ""))) {
 				return
 			}
-			w.addTags(o.Service.Name, s.tagsOf(&o), &b, false)
+			w.addTags(c, o.Service.Name, s.tagsOf(&o), false)
 		}
 	}
 }
 
+// eachService visits the job's services. Their names are interpolated as far as the job determines them.
 func (j *Job) eachService(visit func(*TaskGroup, *Service)) {
 	for i := range j.TaskGroups {
 		for _, def := range j.TaskGroups[i].AllServices() {
+			if isInterpolated(def.Name) {
+				def.Name = interpolate(def.Name, j.ServiceVariables(&j.TaskGroups[i], def.TaskName, nil, nil))
+			}
 			visit(&j.TaskGroups[i], &def)
 		}
 	}
@@ -115,22 +128,7 @@ func (j *Job) eachService(visit func(*TaskGroup, *Service)) {
 
 // interpolateTags replaces the variables that are the same for all allocations of a group.
 func (j *Job) interpolateTags(g *TaskGroup, def *Service, tags []string) []string {
-	lookup := func(name string) (value string, known bool) {
-		switch prefix, suffix, _ := strings.Cut(name, "_"); {
-		case prefix != "NOMAD" && prefix != "DROVER":
-		case suffix == "JOB_ID":
-			value = j.ID
-		case suffix == "GROUP_NAME":
-			value = g.Name
-		case suffix == "NAMESPACE":
-			value = j.Namespace
-		case suffix == "TASK_NAME":
-			value = def.TaskName
-		default:
-			return j.tagVariable(g, def.TaskName, suffix)
-		}
-		return value, value != ""
-	}
+	lookup := j.ServiceVariables(g, def.TaskName, nil, nil)
 	tags = slices.Clone(tags)
 	for i := range tags {
 		tags[i] = interpolate(tags[i], lookup)

@@ -2,8 +2,15 @@ package state
 
 import (
 	"cmp"
+	"encoding/json"
+	"reflect"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/drover-io/drover/state/internal/traefik"
 )
 
 // Route forwards external requests that arrive at any node to a service. Routes are derived from ingress blocks and
@@ -12,7 +19,7 @@ type Route struct {
 	Name        string        // router name from the tags; "" for an ingress block
 	Rule        string        // request matcher in Traefik's syntax, see package internal/rule
 	Priority    int           // the matching route with the highest priority wins
-	Entry       string        `json:",omitempty"` // EntryHTTP or EntryHTTPS; "" means both
+	Entry       string        `json:",omitempty"` // EntryHTTP, EntryHTTPS, "" for both, or see EntryPoint
 	Tags        string        `json:",omitempty"` // use only endpoints with these tags; "" means all
 	Port        int           `json:",omitempty"` // overrides the endpoint's port
 	Scheme      string        `json:",omitempty"` // backend protocol, https or h2c; "" means http
@@ -23,7 +30,17 @@ type Route struct {
 	Timeout     time.Duration `json:",omitempty"` // until the response starts; 0 means no timeout
 	Middlewares []Middleware  `json:",omitempty"` // applied in order
 	Since       uint64        // creation index; the oldest of equal routes wins, see Compare
+	Domains     []string      `json:"-"`          // further names for certificates; known only to the servers
 	Certificate string        `json:",omitempty"` // TLSAuto or TLSResolver to obtain certificates through ACME
+
+	// Except identifies endpoints that have Tags but must not be used, see Excludes. Level 3 agents ignore it.
+	Except []uint64 `json:",omitempty"`
+}
+
+// Excludes reports whether the route must not use an endpoint, because the endpoint's own tags, given one per line,
+// protect it better than the route does.
+func (r *Route) Excludes(tags string) bool {
+	return len(r.Except) > 0 && slices.Contains(r.Except, xxhash.Sum64String(tags))
 }
 
 // Compare orders routes by precedence, highest first. The order is deterministic, so that all nodes choose the same
@@ -45,7 +62,10 @@ const (
 	StickyIP     = "ip"
 )
 
-// Middleware modifies a request or responds to it. Exactly one field is set.
+// Middleware modifies a request or responds to it. One field selects its kind.
+//
+// A level 3 agent rejects all requests on a route with a kind that it does not know. A newer kind that does not
+// restrict access therefore also has an empty Headers, which makes such an agent skip it.
 type Middleware struct {
 	StripPrefix []string        `json:",omitempty"` // strips the first matching prefix and sets X-Forwarded-Prefix
 	AddPrefix   string          `json:",omitempty"`
@@ -57,7 +77,125 @@ type Middleware struct {
 	ReplacePath *RouteReplace   `json:",omitempty"`
 	Allow       []string        `json:",omitempty"` // allowed client networks; other clients get 403
 	Missing     string          `json:",omitempty"` // Missing is why the middleware is unavailable. Requests get 500, because it may have restricted access.
+
+	// Level 3 agents do not know the following fields.
+	RejectStatus     int                  `json:",omitempty"` // replaces 403 for Allow and AllowForwarded
+	AllowForwarded   *RouteAllowForwarded `json:",omitempty"`
+	AllowHosts       *RouteAllowHosts     `json:",omitempty"`
+	ForwardAuth      *RouteForwardAuth    `json:",omitempty"`
+	Errors           *RouteErrors         `json:",omitempty"`
+	Buffering        *RouteBuffering      `json:",omitempty"`
+	InFlight         *RouteInFlight       `json:",omitempty"`
+	Retry            *RouteRetry          `json:",omitempty"`
+	StripPrefixRegex []string             `json:",omitempty"`
+	PassClientCert   *RoutePassClientCert `json:",omitempty"`
+	GRPCWeb          *RouteGRPCWeb        `json:",omitempty"`
+	TLS              *RouteTLS            `json:",omitempty"` // precedes the router's middlewares
 }
+
+// Target returns the server that the middleware sends requests to, or nil.
+func (m *Middleware) Target() *RouteTarget {
+	switch {
+	case m.ForwardAuth != nil:
+		return &m.ForwardAuth.Target
+	case m.Errors != nil:
+		return &m.Errors.Target
+	}
+	return nil
+}
+
+// TLSOptions returns the requirements on the route's TLS connections, or nil.
+func (r *Route) TLSOptions() *RouteTLS {
+	for i := range r.Middlewares {
+		if options := r.Middlewares[i].TLS; options != nil {
+			return options
+		}
+	}
+	return nil
+}
+
+// level3Routes returns the routes as a level 3 agent decodes them.
+func level3Routes(routes []Route) []Route {
+	routes = slices.Clone(routes)
+	for i := range routes {
+		r := &routes[i]
+		r.Middlewares, r.Except = slices.Clone(r.Middlewares), nil
+		for k := range r.Middlewares {
+			r.Middlewares[k] = r.Middlewares[k].level3()
+		}
+	}
+	return routes
+}
+
+func (m *Middleware) level3() Middleware {
+	old := Middleware{StripPrefix: m.StripPrefix, AddPrefix: m.AddPrefix, Redirect: m.Redirect, Headers: m.Headers,
+		BasicAuth: m.BasicAuth, RateLimit: m.RateLimit, Compress: m.Compress, ReplacePath: m.ReplacePath,
+		Allow: m.Allow, Missing: m.Missing}
+	if l := m.RateLimit; l != nil && l.Source != nil {
+		old.RateLimit = &RouteRateLimit{Average: l.Average, Period: l.Period, Burst: l.Burst}
+	}
+	return old
+}
+
+// level4MiddlewaresDigest returns a hash of the parts of routes that level3Routes changes, or 0 if there are none.
+func (v *NetService) level4MiddlewaresDigest() (sum uint64) {
+	for i := range v.Routes {
+		if except := v.Routes[i].Except; len(except) > 0 {
+			s := newHasher()
+			s.texts(v.Namespace, v.Name)
+			s.numbers(i)
+			_ = json.NewEncoder(s).Encode(except) // never fails
+			sum += s.Sum64()
+		}
+		for k := range v.Routes[i].Middlewares {
+			if m := &v.Routes[i].Middlewares[k]; !reflect.DeepEqual(*m, m.level3()) {
+				s := newHasher()
+				s.texts(v.Namespace, v.Name)
+				s.numbers(i, k)
+				_ = json.NewEncoder(s).Encode(m) // never fails
+				sum += s.Sum64()
+			}
+		}
+	}
+	return sum
+}
+
+// The settings of middlewares.
+type (
+	// RouteAllowForwarded admits only requests whose forwarded client address is in one of its networks.
+	RouteAllowForwarded = traefik.AllowForwarded
+	// RouteAllowHosts admits only requests for its hosts.
+	RouteAllowHosts = traefik.AllowHosts
+	// RouteBuffering limits the size of bodies.
+	RouteBuffering = traefik.Buffering
+	// RouteClientTLS configures the TLS connections to a RouteTarget.
+	RouteClientTLS = traefik.ClientTLS
+	// RouteErrors replaces error responses with a page from another server.
+	RouteErrors = traefik.Errors
+	// RouteForwardAuth lets an authentication server decide on each request.
+	RouteForwardAuth = traefik.ForwardAuth
+	// RouteGRPCWeb translates gRPC-Web calls to gRPC.
+	RouteGRPCWeb = traefik.GRPCWeb
+	// RouteInFlight limits concurrent requests.
+	RouteInFlight = traefik.InFlight
+	// RouteIPStrategy selects the client's address from X-Forwarded-For.
+	RouteIPStrategy = traefik.IPStrategy
+	// RoutePassClientCert describes the client's certificate to the backend.
+	RoutePassClientCert = traefik.PassClientCert
+	// RouteRetry repeats a request that no backend has received.
+	RouteRetry = traefik.Retry
+	// RouteSource defines which requests share a limit.
+	RouteSource = traefik.Source
+	// RouteStatusRange is a range of HTTP statuses.
+	RouteStatusRange = traefik.StatusRange
+	// RouteTarget is a server that a middleware sends requests to.
+	RouteTarget = traefik.Target
+	// RouteTLS holds requirements on the TLS connection of a request.
+	RouteTLS = traefik.TLSOptions
+)
+
+// DefaultTLSOptions is the name of the stored TLS options that apply to routes which name none.
+const DefaultTLSOptions = traefik.DefaultTLSOptions
 
 // RouteReplace rewrites paths that match a regular expression.
 type RouteReplace struct {
@@ -97,4 +235,5 @@ type RouteRateLimit struct {
 	Average int           // requests per period
 	Period  time.Duration // 0 means one second
 	Burst   int           // 0 means 1
+	Source  *RouteSource  `json:",omitempty"` // nil means each client; level 3 agents ignore it
 }

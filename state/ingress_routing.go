@@ -1,10 +1,14 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/cespare/xxhash/v2"
 )
 
 // Routing derives the routes of a snapshot and caches data that services share. It is not safe for concurrent use.
@@ -16,17 +20,21 @@ type Routing struct {
 	busy     func() map[string][]*Node
 	backends map[string]backends // by namespace
 	offers   map[ServiceKey][]Offer
+	display  bool // the routes are shown to a user, and must not contain the secrets of a TraefikConfig
 	planned  *Job // overrides the stored job with the same ID
+	rules    tagContext
 }
 
 // Routing returns a Routing for the snapshot, given the result of Lent. Its explanations name only the namespaces that
 // canSee accepts; nil accepts all.
 func (s *Snapshot) Routing(lent Lent, canSee func(namespace string) bool) *Routing {
+	display := canSee != nil
 	if canSee == nil {
 		canSee = func(string) bool { return true }
 	}
 	return &Routing{snap: s, lent: lent, canSee: canSee, owners: sync.OnceValue(s.HostOwners),
-		busy: sync.OnceValue(s.BusyPorts), backends: map[string]backends{}, offers: map[ServiceKey][]Offer{}}
+		busy: sync.OnceValue(s.BusyPorts), backends: map[string]backends{}, offers: map[ServiceKey][]Offer{},
+		rules: s.tagRules(), display: display}
 }
 
 // offersOf returns the offers of a service and caches them, for routers that refer to other services.
@@ -51,9 +59,11 @@ func (s serviceRoutes) split() (own []Route, others map[string][]Route) {
 		others = map[string][]Route{}
 	}
 	for _, r := range s.routes {
-		if r.to == "" {
+		switch {
+		case r.unserved != "":
+		case r.to == "":
 			own = append(own, r.Route)
-		} else {
+		default:
 			others[r.to] = append(others[r.to], r.Route)
 		}
 	}
@@ -89,6 +99,7 @@ func (r *Routing) routes(row *ServiceName, offers []Offer) (out serviceRoutes) {
 			route.Middlewares = append([]Middleware{{Missing: reason[k]}}, route.Middlewares...)
 		}
 	}
+	r.addDefaultTLS(out.routes)
 	slices.Sort(out.ignored)
 	out.ignored = slices.Compact(out.ignored)
 	return out
@@ -96,6 +107,11 @@ func (r *Routing) routes(row *ServiceName, offers []Offer) (out serviceRoutes) {
 
 func (r *Routing) tagContext(j *Job, refers *bool) tagContext {
 	return tagContext{namespace: j.Namespace, budget: j.tagBudget(), lent: r.lent, redact: !r.canSee(NamespaceDefault),
+		config: r.rules.config, level3: r.rules.level3, routing: r,
+		portFree: func(port int) bool {
+			return r.snap.portUser(port) == "" && r.rules.config.WithPort(port) == nil &&
+				!inSortedPorts(j.staticPorts(), port)
+		},
 		backend: func(name string) *backend {
 			*refers = true
 			return r.backend(j.Namespace, name)
@@ -105,42 +121,112 @@ func (r *Routing) tagContext(j *Job, refers *bool) tagContext {
 // jobRoutes adds the routes that one job defines for a service.
 func (r *Routing) jobRoutes(out *serviceRoutes, j *Job, service string, offers []Offer) {
 	var written []string
-	for _, def := range j.servicesNamed(service) {
+	var blocks []serviceRoute
+	for _, def := range j.servicesNamed(j.writtenName(service, offers)) {
 		written = append(written, def.Tags...)
 		if def.Ingress != nil {
 			for _, route := range def.Ingress.routes(j.CreateIndex) {
-				out.routes = append(out.routes, serviceRoute{Route: route})
+				blocks = append(blocks, serviceRoute{Route: route})
 			}
 		}
 	}
-	out.routes = append(out.routes, earlierRoutes(j, offers, out.routes)...)
-	var tagged []serviceRoute
+	blocks = append(blocks, earlierRoutes(j, offers, slices.Concat(out.routes, blocks))...)
+	out.routes = append(out.routes, placeBlocks(r.rules.config, blocks)...)
 	c := r.tagContext(j, &out.refers)
-	seen := map[[4]string]bool{}
+	var variants []tagVariant
 	add := func(tags []string, o *Offer) {
 		routes, ignored := c.routes(service, tags)
 		out.ignored = append(out.ignored, ignored...)
-		for _, route := range routes {
-			if k := [4]string{route.Tags, route.Name, route.Entry, route.dedupRule()}; !seen[k] {
-				seen[k] = true
-				route.Since = j.CreateIndex
-				route.Port = r.targetPort(j.Namespace, &route, o)
-				tagged = append(tagged, route)
-			}
+		for i := range routes {
+			routes[i].Since = j.CreateIndex
+			routes[i].Port = r.targetPort(j.Namespace, &routes[i], o)
+			routes[i].canary = o != nil && o.Canary
 		}
+		variants = append(variants, tagVariant{tags, routes})
 	}
 	distinct := r.snap.distinctOffers(j.ID, offers)
 	for _, o := range distinct {
 		add(r.snap.tagsOf(o), o)
 		if c.budget.exhausted() {
-			tagged = closeAll(tagged)
-			break
+			out.routes = append(out.routes, closeAll(mergeVariants(r.rules.config, variants))...)
+			return
 		}
 	}
 	if len(distinct) == 0 && !strings.Contains(strings.Join(written, ""), "${") {
 		add(written, nil)
+	} else if len(distinct) == 0 {
+		add(j.onDemandTags(service), nil)
 	}
-	out.routes = append(out.routes, tagged...)
+	out.routes = append(out.routes, mergeVariants(r.rules.config, variants)...)
+}
+
+// tagVariant holds a set of tags that some allocations of a service have, and the routes that it defines.
+type tagVariant struct {
+	tags   []string
+	routes []serviceRoute
+}
+
+// mergeVariants returns the routes of all variants. Of several definitions of a router, it keeps the first, unless a
+// later one has more access checks and is not a canary's. No route reaches an allocation whose own tags protect it
+// better.
+func mergeVariants(config *IngressConfig, variants []tagVariant) (out []serviceRoute) {
+	seen := map[[4]string]int{}
+	for _, v := range variants {
+		for _, route := range v.routes {
+			k := [4]string{route.Tags, route.Name, route.Entry, route.dedupRule()}
+			if i, known := seen[k]; !known {
+				seen[k], out = len(out), append(out, route)
+			} else if route.checks.exceeds(out[i].checks) && !route.canary && route.Closed() == "" {
+				out[i] = route
+			}
+		}
+	}
+	if len(variants) < 2 {
+		return out
+	}
+	excludeProtected(config, out, variants)
+	// Among equal routes the first wins, which should be one that reaches all allocations.
+	rank := func(r *serviceRoute) int {
+		if r.canary {
+			return 2
+		}
+		return min(len(r.Except), 1)
+	}
+	slices.SortStableFunc(out, func(a, b serviceRoute) int { return cmp.Compare(rank(&a), rank(&b)) })
+	return out
+}
+
+// excludeProtected sets the Except field of routes.
+func excludeProtected(config *IngressConfig, routes []serviceRoute, variants []tagVariant) {
+	byTag := map[string][]*serviceRoute{}
+	for i := range routes {
+		if r := &routes[i]; !r.SendsOn() && r.Tags != "" {
+			byTag[r.Tags] = append(byTag[r.Tags], r)
+		}
+	}
+	for _, v := range variants {
+		own := map[string][]*serviceRoute{}
+		for i := range v.routes {
+			if r := &v.routes[i]; !r.SendsOn() {
+				own[r.Tags] = append(own[r.Tags], r)
+			}
+		}
+		sum := xxhash.Sum64String(strings.Join(v.tags, "\n"))
+		for _, tag := range sortedSet(v.tags) {
+			for _, r := range byTag[tag] {
+				if !slices.ContainsFunc(own[tag], func(o *serviceRoute) bool { return o.asOpenAs(config, r) }) {
+					r.Except = append(r.Except, sum)
+				}
+			}
+		}
+	}
+}
+
+// asOpenAs reports whether a route admits at least the kinds of clients that another definition of its router does.
+func (r *serviceRoute) asOpenAs(config *IngressConfig, o *serviceRoute) bool {
+	name, _ := r.EntryPoint()
+	other, _ := o.EntryPoint()
+	return !r.checks.exceeds(o.checks) && (name == other || !isPrivate(config, &r.Route))
 }
 
 // earlierRoutes returns the routes of ingress blocks that a running deployment removes. They remain as long as
@@ -233,4 +319,39 @@ func (o *Offer) mayUse(port int) bool {
 // UsesHostNetwork reports whether any task of the group runs in the node's network.
 func (g *TaskGroup) UsesHostNetwork() bool {
 	return slices.ContainsFunc(g.Tasks, func(t Task) bool { return !g.Shares(&t) })
+}
+
+// onDemandTags returns the tags that define the routes of a service while its groups that scale to zero have no
+// allocations, interpolated as far as the job determines them.
+func (j *Job) onDemandTags(service string) (tags []string) {
+	j.eachService(func(g *TaskGroup, def *Service) {
+		if def.Name == service && g.Scaling.ScalesToZero() && j.SleepObstacle(g) == "" {
+			tags = append(tags, j.interpolateTags(g, def, def.Tags)...)
+		}
+	})
+	return tags
+}
+
+// perAllocRouteTag matches a Traefik tag with a variable that only an allocation or its node defines.
+var perAllocRouteTag = regexp.MustCompile(`^[\w-]+\.(http|tcp|udp)\..*\$\{(NOMAD_|node\.|attr\.|meta\.)`)
+
+// SleepObstacle returns why a group must keep running although it scales to zero, or "": the ingress could not wake it,
+// or does not see all of its traffic.
+func (j *Job) SleepObstacle(g *TaskGroup) string {
+	if c := g.Callers(j.Namespace); c != nil && !c.Outside {
+		return "network.allow_from does not allow ingress traffic"
+	}
+	for _, def := range g.AllServices() {
+		tags := j.interpolateTags(g, &def, def.Tags)
+		routed := def.Ingress != nil ||
+			slices.ContainsFunc(tags, func(tag string) bool { return strings.Contains(tag, ".routers.") })
+		switch {
+		case def.Ingress != nil && def.Ingress.Port != 0:
+			return fmt.Sprintf("connections to ingress port %d bypass the proxy; use a TCP router instead",
+				def.Ingress.Port)
+		case routed && isInterpolated(def.Name), slices.ContainsFunc(tags, perAllocRouteTag.MatchString):
+			return fmt.Sprintf("the routes of service %q use variables of an allocation or a node", def.Name)
+		}
+	}
+	return ""
 }

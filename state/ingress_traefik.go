@@ -3,18 +3,26 @@ package state
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/drover-io/drover/internal/entrypoint"
+	"github.com/drover-io/drover/state/internal/fabio"
+	"github.com/drover-io/drover/state/internal/traefik"
 )
 
 // TaggedRoutes returns the routes that Traefik would derive from a service's tags, and a warning for each ignored tag
-// or invalid router. Middlewares that other services define are not resolved.
+// or invalid router. Middlewares that other services define are not resolved, and only the built-in entry points
+// exist.
 func TaggedRoutes(service string, tags []string) (routes []Route, ignored []string) {
 	all, ignored := tagContext{budget: new(budget(maxServiceBudget))}.routes(service, tags)
 	for _, r := range all {
-		routes = append(routes, r.Route)
+		if r.unserved == "" {
+			routes = append(routes, r.Route)
+		}
 	}
 	return routes, ignored
 }
@@ -25,24 +33,86 @@ type tagContext struct {
 	budget    *budget
 	lent      Lent                       // shared middlewares; nil if unknown
 	backend   func(name string) *backend // looks up another service in the namespace; nil if unknown
+	routing   *Routing                   // resolves the targets of middlewares; nil if unknown
 	redact    bool                       // the caller may not see the default namespace
+
+	config   *entrypoint.Config
+	level3   bool                // only what level 3 reads: no TCP, UDP or Fabio routes
+	portFree func(port int) bool // whether a new entry point can use a port; nil if the cluster is unknown
 }
 
 // serviceRoute is a route that a service's ingress block or tags define.
 type serviceRoute struct {
 	Route
 	to string // target service; "" for the service itself
+
+	unserved string // why the route is not served on its entry point, in which case nodes do not receive it
+	command  string // adds the route's entry point, if that is missing
+
+	checks  accessChecks // of the router, also if it is not served
+	unnamed bool         // the router names no entry point
+	canary  bool         // a canary's tags define the route
 }
 
 func (c tagContext) routes(service string, tags []string) (routes []serviceRoute, ignored []string) {
-	t := readTags(service, tags)
-	if t == nil {
-		return nil, nil
+	guarded := func(r serviceRoute) bool {
+		return !fabio.IsTag(r.Tags) && len(r.Middlewares) > 0 && r.IsHTTP() && !r.SendsOn() && r.unserved == ""
 	}
-	t.tagContext = c
+	for _, t := range c.parsers(service, tags) {
+		if t.fabioTag != "" && !t.hasTCP && slices.ContainsFunc(routes, guarded) {
+			t.ignore(t.fabioTag, "its route could bypass the middlewares of the service's Traefik routers")
+			ignored = append(ignored, t.ignored...)
+			continue
+		}
+		found, warnings := t.allRoutes()
+		for i := range found {
+			if r := &found[i]; r.Tags != noBackend && r.Tags != "" {
+				r.Tags = cmp.Or(t.fabioTag, t.set.Original[r.Tags], r.Tags)
+			}
+		}
+		routes, ignored = append(routes, found...), append(ignored, warnings...)
+	}
+	if c.budget.exhausted() {
+		return closeAll(routes), []string{rejectionWarning(tooLarge)}
+	}
+	return routes, ignored
+}
+
+// parsers returns a parser for the tags of each prefix that enables the service, and then one for each Fabio tag.
+func (c tagContext) parsers(service string, tags []string) (all []*tagParser) {
+	for _, set := range c.config.Split(tags) {
+		if t := readTags(service, set.Tags); t != nil {
+			t.tagContext, t.set = c, set
+			all = append(all, t)
+		}
+	}
+	for _, tag := range tags {
+		if c.level3 || !fabio.IsTag(tag) {
+			continue
+		}
+		route := fabio.Translate("fabio", tag)
+		if !c.budget.spend(routeCost + len(tag) + len(strings.Join(route.Tags, ""))) {
+			break
+		}
+		t := parseTags(service, route.Tags)
+		t.tagContext, t.fabioTag = c, tag
+		for _, reason := range route.Ignored {
+			t.ignored = append(t.ignored, fmt.Sprintf("tag %q: %s", truncate(tag, maxTextBytes), reason))
+		}
+		if route.Closed != "" {
+			t.unknown = []Middleware{t.missing(fmt.Sprintf("tag %q: %s", truncate(tag, maxNameBytes), route.Closed))}
+		}
+		all = append(all, t)
+	}
+	return all
+}
+
+// allRoutes returns the routes of all routers, and the warnings about the tags.
+func (t *tagParser) allRoutes() (routes []serviceRoute, ignored []string) {
 	for _, g := range t.allRouters() {
 		routes = append(routes, t.router(g)...)
 	}
+	routes = append(t.extendChecks(separateSchemes(routes)), t.streamRoutes()...)
 	if t.budget.exhausted() {
 		return closeAll(routes), []string{rejectionWarning(tooLarge)}
 	}
@@ -69,7 +139,7 @@ func (t *tagParser) allRouters() (all []*tagObject) {
 }
 
 func (t *tagParser) ruleOf(g *tagObject) string {
-	return cmp.Or(g.get("rule"), "Host(`"+t.service+"`)")
+	return cmp.Or(g.get("rule"), t.set.Prefix.Rule(t.service))
 }
 
 // lastPriority is the priority of the implicit HTTP-to-HTTPS redirects, which apply only if no other route matches.
@@ -86,6 +156,11 @@ type tagParser struct {
 	middlewares map[string]*tagObject
 	ignored     []string
 
+	streams  map[string]map[string]*tagObject // TCP and UDP objects, by section such as "tcp.routers"
+	badTCP   string                           // an unknown TCP tag that may restrict access
+	set      entrypoint.TagSet                // the source of the tags, unless that is fabioTag
+	fabioTag string
+
 	unknown []Middleware // rejects requests on all routers, because an unknown tag may restrict access
 	visits  int          // middlewares visited for the current router
 	tagContext
@@ -99,6 +174,7 @@ type tagObject struct {
 	used    map[string]bool // options that were applied or are harmless
 
 	borrowed bool // a middleware of another namespace
+	stored   bool // defined in a TraefikConfig
 }
 
 // get returns an option's value and marks the option as used.
@@ -145,7 +221,7 @@ func readTags(service string, tags []string) *tagParser {
 func parseTags(service string, tags []string) *tagParser {
 	t := &tagParser{service: service, routers: map[string]*tagObject{}, services: map[string]*tagObject{},
 		middlewares: map[string]*tagObject{}}
-	for _, tag := range tags {
+	for _, tag := range traefik.WithoutLeftovers(tags) {
 		key, value, _ := strings.Cut(tag, "=")
 		words := strings.Split(strings.TrimSpace(key), ".")
 		if !strings.EqualFold(words[0], "traefik") || len(words) < 2 {
@@ -169,7 +245,7 @@ func (t *tagParser) read(tag string, words []string, value string) {
 		t.readHTTP(tag, words[2:], value)
 	case kind == "tcp" || kind == "udp":
 		t.hasTCP = true
-		t.ignore(tag, `for TCP, add ingress { port = 5432 } to the service`)
+		t.readStream(tag, words[1:], value)
 	case kind == "frontend" || kind == "backend" || kind == "port" || kind == "protocol":
 		t.readV1(tag, strings.ToLower(strings.Join(words[1:], ".")), value)
 	default:
@@ -224,58 +300,25 @@ func (t *tagParser) router(g *tagObject) []serviceRoute {
 	r.Priority, _ = strconv.Atoi(g.get("priority"))
 	r.Priority = cmp.Or(r.Priority, len(r.Rule))
 	r.Middlewares = t.unknownGuards(g)
-	entry, known := t.entry(g)
-	if !known || !t.resolveBackend(g, &r) {
+	p := t.placement(g)
+	if len(p.served) == 0 && t.level3 || !t.resolveBackend(g, &r) {
 		return nil
 	}
 	t.visits = 0
 	r.Middlewares = append(r.Middlewares, t.chain(g.list("middlewares"), 0)...)
 	if g.get("tls.certresolver") != "" {
-		r.Certificate = TLSResolver
+		r.Certificate, r.Domains = TLSResolver, t.certificateDomains(g)
 	}
-	r.Entry = entry
-	if entry != EntryHTTPS {
-		return []serviceRoute{r}
-	}
-	// Traefik installations usually redirect HTTP to HTTPS in their static configuration, so do the same.
-	redirect := Route{Name: g.name, Tags: g.tag, Rule: r.Rule, Priority: lastPriority, Entry: EntryHTTP,
-		Middlewares: []Middleware{{Redirect: &RouteRedirect{Scheme: EntryHTTPS}}}}
-	return []serviceRoute{r, {Route: redirect}}
-}
-
-// entry returns the router's entry point. known is false if the router names only unknown entry points. Those may be
-// meant for a private network, so they are never mapped to a public one.
-func (t *tagParser) entry(g *tagObject) (entry string, known bool) {
-	tlsOptions := g.subOptions("tls") // the agent configuration determines the certificate source
-	secure := g.isTrue("tls") || len(tlsOptions) > 0
-	names := g.list("entrypoints")
-	found := map[string]bool{}
-	for _, name := range names {
-		switch strings.NewReplacer("-", "", "_", "").Replace(strings.ToLower(name)) {
-		case "web", "http", "insecure", "webinsecure", "80":
-			found[EntryHTTP] = true
-		case "websecure", "https", "secure", "webs", "webtls", "ssl", "tls", "443":
-			found[EntryHTTPS] = true
-		default:
-			t.ignored = append(t.ignored, fmt.Sprintf("router %q: unknown entry point %q; the entry points are web "+
-				"and websecure (ports 80 and 443 on every node)", g.name, name))
-		}
-	}
-	switch {
-	case len(names) > 0 && len(found) == 0:
-		return "", false
-	case secure || len(found) == 1 && found[EntryHTTPS]:
-		return EntryHTTPS, true
-	case len(found) == 1:
-		return EntryHTTP, true
-	}
-	return "", true
+	r.checks, r.unnamed = checksOf(r.Middlewares), !p.named
+	return t.placeHTTP(g, r, p)
 }
 
 // warnUnused adds a warning for each unused option, except those that only tune built-in behavior.
 func (t *tagParser) warnUnused() {
-	quiet := []string{"rulesyntax", "observability", "loadbalancer.responseforwarding", "loadbalancer.strategy"}
-	for _, all := range []map[string]*tagObject{t.routers, t.services, t.middlewares} {
+	quiet := []string{"rulesyntax", "observability", "loadbalancer.responseforwarding", "loadbalancer.strategy",
+		"loadbalancer.terminationdelay"}
+	for _, all := range slices.AppendSeq([]map[string]*tagObject{t.routers, t.services, t.middlewares},
+		maps.Values(t.streams)) {
 		for _, name := range sortedKeys(all) {
 			for _, option := range sortedKeys(all[name].options) {
 				tunes := func(word string) bool { return strings.HasPrefix(option, word) }
@@ -287,4 +330,70 @@ func (t *tagParser) warnUnused() {
 	}
 	slices.Sort(t.ignored)
 	t.ignored = slices.Compact(t.ignored)
+}
+
+// In Traefik 1, each service has one rule, which can also rewrite paths, and a flat list of options. They are
+// translated to a router, a service and middlewares that are all named after the service.
+
+// readV1 parses a Traefik 1 tag.
+func (t *tagParser) readV1(tag, option, value string) {
+	kind, translated, known := traefik.TranslateV1(option)
+	switch {
+	case option == "frontend.rule":
+		t.readV1Rule(tag, value)
+	case option == "backend": // only names the backend
+	case kind == "services":
+		setOption(t.services, t.service, translated, tag, value)
+	case kind == "routers":
+		setOption(t.routers, t.service, translated, tag, value)
+	case known:
+		t.addV1Middleware(tag, translated, value)
+	case strings.HasPrefix(option, "frontend.auth."):
+		// unsupported, so the route rejects requests
+		t.addV1Middleware(tag, strings.TrimPrefix(option, "frontend."), value)
+	case !t.closeIfGuard(tag):
+		t.ignore(tag, "this Traefik 1 option is not supported")
+	}
+}
+
+// addV1Middleware adds a middleware to the service's router. Access checks come first, and prefixes are stripped before
+// others are added.
+func (t *tagParser) addV1Middleware(tag, option, value string) {
+	kind, _, _ := strings.Cut(option, ".")
+	setOption(t.middlewares, t.service+"-"+kind, option, tag, value)
+	var names []string
+	for _, kind := range []string{"ipallowlist", "auth", "basicauth", "redirectscheme", "redirectregex", "stripprefix",
+		"addprefix", "replacepath"} {
+		if name := t.service + "-" + kind; t.middlewares[strings.ToLower(name)] != nil {
+			names = append(names, name)
+		}
+	}
+	setOption(t.routers, t.service, "middlewares", tag, strings.Join(names, ","))
+}
+
+// readV1Rule parses a rule such as Host:a.com,b.com;PathPrefixStrip:/x.
+func (t *tagParser) readV1Rule(tag, text string) {
+	var matchers []string
+	for part := range strings.SplitSeq(text, ";") {
+		name, values, _ := strings.Cut(strings.TrimSpace(part), ":")
+		name = strings.TrimSpace(name)
+		values = strings.TrimSpace(values)
+		switch name {
+		case "AddPrefix":
+			t.addV1Middleware(tag, "addprefix.prefix", values)
+			continue
+		case "ReplacePath":
+			t.addV1Middleware(tag, "replacepath.path", values)
+			continue
+		case "PathStrip", "PathPrefixStrip":
+			t.addV1Middleware(tag, "stripprefix.prefixes", values)
+			name = strings.TrimSuffix(name, "Strip")
+		}
+		all := strings.Split(values, ",")
+		for i := range all {
+			all[i] = "`" + strings.TrimSpace(all[i]) + "`"
+		}
+		matchers = append(matchers, name+"("+strings.Join(all, ", ")+")")
+	}
+	setOption(t.routers, t.service, "rule", tag, strings.Join(matchers, " && "))
 }

@@ -68,8 +68,11 @@ func FuzzTags(f *testing.F) {
 			t.Fatalf("parsing twice gave different results: %+v and %+v", routes, again)
 		}
 		names, b := wantedNames{}, budget(maxServiceBudget)
-		names.addTags("shop", tags, &b, true)
+		names.addTags(tagContext{budget: &b}, "shop", tags, true)
 		for _, r := range routes {
+			if !r.IsHTTP() {
+				continue
+			}
 			parsed, err := b.parse(r.Rule)
 			if b.exhausted() {
 				return

@@ -3,13 +3,14 @@ package state
 import (
 	"cmp"
 	"fmt"
-	"net/netip"
 	"net/textproto"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/drover-io/drover/state/internal/traefik"
 )
 
 const (
@@ -36,11 +37,9 @@ func (t *tagParser) chain(names []string, depth int) (out []Middleware) {
 			return append(out, t.missing(fmt.Sprintf("middleware %q: chains are nested too deeply", written)))
 		case strings.HasPrefix(strings.ToLower(written), "redirect-") && strings.HasSuffix(written, "@internal"):
 			out = append(out, Middleware{Redirect: &RouteRedirect{Scheme: EntryHTTPS, Permanent: true}})
-		case g == nil && t.lent == nil:
-			out = append(out, Middleware{Missing: undefinedMiddleware(written)})
 		case g == nil:
-			out = append(out, t.missing(undefinedMiddleware(written)))
-		case t.redact && g.borrowed:
+			out = append(out, t.undefined(undefinedMiddleware(written)))
+		case t.redact && g.borrowed, g.stored && t.routing != nil && t.routing.display:
 			out = append(out, redacted(t.middleware(g, depth))...)
 		default:
 			out = append(out, t.middleware(g, depth)...)
@@ -49,19 +48,43 @@ func (t *tagParser) chain(names []string, depth int) (out []Middleware) {
 	return out
 }
 
-// find returns the named middleware from the service's own tags or from the shared ones, or nil.
+// find returns the named middleware, or nil. For the provider "file", a stored configuration takes precedence over the
+// service's own tags and the shared ones. For any other provider it comes last.
 func (t *tagParser) find(written string) *tagObject {
-	name, _, _ := strings.Cut(strings.ToLower(written), "@") // ignore the provider suffix
-	if g := t.middlewares[name]; g != nil {
-		return g
+	name, provider, _ := strings.Cut(strings.ToLower(written), "@")
+	stored := t.lent.stored(storedMiddlewares, name)
+	if stored != nil && provider == "file" {
+		return stored
 	}
-	return t.lent.find(t.namespace, name)
+	return cmp.Or(t.middlewares[name], t.lent.find(t.namespace, name), stored)
 }
 
-const undefinedSuffix = "not defined in the tags of any service"
+// chained returns the names in a chain. In a stored configuration, names without a provider refer to stored
+// middlewares.
+func (o *tagObject) chained() []string {
+	names := o.list("chain.middlewares")
+	for i, name := range names {
+		if o.stored && !strings.Contains(name, "@") {
+			names[i] += "@file"
+		}
+	}
+	return names
+}
+
+const (
+	notInTags = "not defined in the tags of any service"
+	notStored = "not defined; store the Traefik file that defines it with `" + IngressConfigCommand + "`"
+)
 
 func undefinedMiddleware(name string) string {
-	return fmt.Sprintf("middleware %q: %s", name, undefinedSuffix)
+	if strings.HasSuffix(strings.ToLower(name), "@file") {
+		return fmt.Sprintf("middleware %q: %s", name, notStored)
+	}
+	return fmt.Sprintf("middleware %q: %s", name, notInTags)
+}
+
+func isUndefined(reason string) bool {
+	return strings.HasSuffix(reason, notInTags) || strings.HasSuffix(reason, notStored)
 }
 
 func rejectionWarning(reason string) string {
@@ -73,6 +96,14 @@ func (t *tagParser) missing(reason string) Middleware {
 	return Middleware{Missing: reason}
 }
 
+// undefined is like missing for a name that was not found. It warns only if the cluster's definitions are known.
+func (t *tagParser) undefined(reason string) Middleware {
+	if t.lent == nil {
+		return Middleware{Missing: reason}
+	}
+	return t.missing(reason)
+}
+
 // middleware builds the middlewares of one name. There are several if the tags mix kinds under that name.
 func (t *tagParser) middleware(g *tagObject, depth int) (out []Middleware) {
 	kinds := map[string]bool{}
@@ -80,15 +111,22 @@ func (t *tagParser) middleware(g *tagObject, depth int) (out []Middleware) {
 		kind, _, _ := strings.Cut(option, ".")
 		kinds[kind] = true
 	}
+	if len(kinds) == 0 {
+		return []Middleware{t.missing(fmt.Sprintf("middleware %q has no options", g.name))}
+	}
 	builders := middlewareKinds()
-	harmless := []string{"retry", "circuitbreaker", "buffering", "inflightreq", "errors", "contenttype", "grpcweb"}
+	harmless := []string{"circuitbreaker", "contenttype"}
 	for _, kind := range sortedKeys(kinds) {
 		if kind == "chain" && g.get("chain.middlewares") != "" {
-			out = append(out, t.chain(g.list("chain.middlewares"), depth+1)...)
+			out = append(out, t.chain(g.chained(), depth+1)...)
 			continue
 		}
 		if slices.Contains(harmless, kind) {
 			continue // warnUnused reports its options
+		}
+		if slices.Contains([]string{"buffering", "errors", "grpcweb", "inflightreq", "retry"}, kind) {
+			out = append(out, t.optional(g, kind)...)
+			continue
 		}
 		build, known := builders[kind]
 		if !known {
@@ -97,23 +135,78 @@ func (t *tagParser) middleware(g *tagObject, depth int) (out []Middleware) {
 			continue
 		}
 		m, err := build(g)
-		if err == nil {
-			err = unknownOption(g, kind)
-		}
-		if err == nil {
-			err = t.budget.checkRegexps(&m)
-		}
-		if err != nil {
-			g.subOptions(kind)
-			m = t.missing(fmt.Sprintf("middleware %q: %s: %v", g.name, kind, err))
-		}
-		if kind == "headers" && g.isTrue("headers.sslredirect") { // a Traefik 2 option
-			out = append(out, Middleware{Redirect: &RouteRedirect{Scheme: EntryHTTPS,
-				Permanent: !g.isTrue("headers.ssltemporaryredirect")}})
-		}
-		out = append(out, m)
+		out = append(out, t.checked(g, kind, m, err)...)
 	}
 	return out
+}
+
+// checked returns a middleware that was built, preceded by those that its options imply. If it is invalid, the result
+// rejects all requests.
+func (t *tagParser) checked(g *tagObject, kind string, m Middleware, err error) (out []Middleware) {
+	if kind == "headers" {
+		out = impliedByHeaders(g)
+	}
+	if err == nil {
+		err = unknownOption(g, kind)
+	}
+	if err == nil {
+		err = t.budget.checkRegexps(&m)
+	}
+	if err != nil {
+		g.subOptions(kind)
+		reason := fmt.Sprintf("middleware %q: %s: %v", g.name, kind, err)
+		if t.lent == nil && strings.Contains(g.options[kind+".address"], "${") {
+			return []Middleware{{Missing: reason}} // it may be valid after interpolation
+		}
+		return append(out, t.missing(reason))
+	}
+	if target := m.Target(); target != nil {
+		// The middleware stays in the route, which is derived again when its target changes.
+		if err := t.resolveURL(g, target); err != nil {
+			out = append(out, t.missing(fmt.Sprintf("middleware %q: %s: %v", g.name, kind, err)))
+		}
+	}
+	return append(out, m)
+}
+
+// optional builds a middleware that does not restrict access. An invalid one is skipped with a warning.
+func (t *tagParser) optional(g *tagObject, kind string) []Middleware {
+	m, o := Middleware{Headers: &RouteHeaders{}}, g.reader(kind)
+	var unavailable error
+	switch kind {
+	case "buffering":
+		m.Buffering = traefik.ParseBuffering(o)
+	case "grpcweb":
+		m.GRPCWeb = &RouteGRPCWeb{Origins: o.List("alloworigins")}
+	case "inflightreq":
+		m.InFlight = traefik.ParseInFlight(o)
+	case "retry":
+		m.Retry = traefik.ParseRetry(o)
+	case "errors":
+		var service string
+		m.Errors, service = traefik.ParseErrors(o)
+		if o.Err == nil {
+			unavailable = t.resolveErrors(g, m.Errors, service)
+		}
+	}
+	if o.Err != nil || unavailable != nil {
+		t.ignored = append(t.ignored,
+			fmt.Sprintf("middleware %q is ignored: %s: %v", g.name, kind, cmp.Or(o.Err, unavailable)))
+	}
+	if o.Err != nil {
+		g.subOptions(kind)
+		return nil
+	}
+	if unavailable != nil {
+		m.Errors.Statuses = nil // it stays in the route, which is derived again when its target changes
+	}
+	return []Middleware{m}
+}
+
+// reader returns a reader of the options of one kind of middleware.
+func (o *tagObject) reader(kind string) *traefik.Options {
+	o.get(kind) // an empty block
+	return &traefik.Options{Prefix: kind + ".", Get: o.get, Sub: o.subOptions}
 }
 
 func middlewareKinds() map[string]func(*tagObject) (Middleware, error) {
@@ -134,6 +227,20 @@ func middlewareKinds() map[string]func(*tagObject) (Middleware, error) {
 		"chain": func(*tagObject) (Middleware, error) {
 			return Middleware{}, requireOption(false, "middlewares")
 		},
+		"stripprefixregex": func(g *tagObject) (Middleware, error) {
+			all := g.reader("stripprefixregex").List("regex")
+			return Middleware{StripPrefixRegex: all}, requireOption(len(all) > 0, "regex")
+		},
+		"forwardauth": func(g *tagObject) (Middleware, error) {
+			o := g.reader("forwardauth")
+			a := traefik.ParseForwardAuth(o)
+			return Middleware{ForwardAuth: a}, o.Err
+		},
+		"passtlsclientcert": func(g *tagObject) (Middleware, error) {
+			o := g.reader("passtlsclientcert")
+			p := traefik.ParsePassClientCert(o)
+			return Middleware{PassClientCert: p}, o.Err
+		},
 		"redirectscheme":   redirectScheme,
 		"redirectregex":    redirectRegex,
 		"replacepath":      replacePath,
@@ -141,8 +248,8 @@ func middlewareKinds() map[string]func(*tagObject) (Middleware, error) {
 		"basicauth":        basicAuth,
 		"ratelimit":        rateLimit,
 		"headers":          headersMiddleware,
-		"ipallowlist":      allowListMiddleware,
-		"ipwhitelist":      allowListMiddleware,
+		"ipallowlist":      func(g *tagObject) (Middleware, error) { return allowList(g.reader("ipallowlist")) },
+		"ipwhitelist":      func(g *tagObject) (Middleware, error) { return allowList(g.reader("ipwhitelist")) },
 	}
 }
 
@@ -183,7 +290,19 @@ func replacePath(g *tagObject) (Middleware, error) {
 func basicAuth(g *tagObject) (Middleware, error) {
 	a := &RouteBasicAuth{Users: g.list("basicauth.users"), Realm: g.get("basicauth.realm"),
 		RemoveHeader: g.isTrue("basicauth.removeheader"), HeaderField: g.get("basicauth.headerfield")}
-	return Middleware{BasicAuth: a}, requireOption(len(a.Users) > 0, "users (user files are not supported)")
+	for _, entry := range a.Users {
+		name, hash, _ := strings.Cut(entry, ":")
+		known := func(prefix string) bool { return strings.HasPrefix(hash, prefix) }
+		if g.stored && !slices.ContainsFunc([]string{"$2", "$apr1$", "$5$", "$6$", "{SHA}"}, known) {
+			if hash == "" {
+				name = "" // the entry may be a password
+			}
+			return Middleware{}, fmt.Errorf("the password of user %q is not an htpasswd hash",
+				truncate(name, maxNameBytes))
+		}
+	}
+	return Middleware{BasicAuth: a}, requireOption(len(a.Users) > 0,
+		"users (only `drover ingress config put` reads a usersfile)")
 }
 
 func rateLimit(g *tagObject) (m Middleware, err error) {
@@ -197,20 +316,49 @@ func rateLimit(g *tagObject) (m Middleware, err error) {
 	var notNumber error
 	r.Average, notNumber = strconv.Atoi(cmp.Or(g.get("ratelimit.average"), "0"))
 	r.Burst, _ = strconv.Atoi(g.get("ratelimit.burst"))
-	return Middleware{RateLimit: r}, cmp.Or(err,
+	o := g.reader("ratelimit")
+	r.Source = traefik.ParseSource(o)
+	return Middleware{RateLimit: r}, cmp.Or(err, o.Err,
 		requireOption(notNumber == nil && r.Average >= 0 && r.Burst >= 0 && r.Period >= 0, "average of 0 or more"))
 }
 
-func allowListMiddleware(g *tagObject) (Middleware, error) {
-	all := append(g.list("ipallowlist.sourcerange"), g.list("ipwhitelist.sourcerange")...)
-	for i, text := range all {
-		if ip, err := netip.ParseAddr(text); err == nil {
-			all[i] = netip.PrefixFrom(ip, ip.BitLen()).String()
-		} else if _, err := netip.ParsePrefix(text); err != nil {
-			return Middleware{}, fmt.Errorf("%q is not an IP address or CIDR range", text)
+func allowList(o *traefik.Options) (Middleware, error) {
+	m := Middleware{Allow: o.Networks("sourcerange")}
+	o.Require(len(m.Allow) > 0, "sourcerange")
+	if m.RejectStatus = int(o.Int("rejectstatuscode", 0, 599)); m.RejectStatus > 0 && m.RejectStatus < 200 {
+		o.Failf("rejectstatuscode must be an HTTP status such as 404")
+	}
+	if s := traefik.ParseIPStrategy(o, "ipstrategy"); s != nil {
+		m.AllowForwarded, m.Allow = &RouteAllowForwarded{Networks: m.Allow, Strategy: *s}, nil
+	}
+	return m, o.Err
+}
+
+// impliedByHeaders returns the middlewares for the options of a headers middleware that reject or redirect requests.
+func impliedByHeaders(g *tagObject) (out []Middleware) {
+	o := g.reader("headers")
+	hosts := &RouteAllowHosts{Hosts: o.List("allowedhosts"), Headers: o.List("hostsproxyheaders")}
+	// The ssl options are those of Traefik 2.
+	permanent, temporary := g.isTrue("headers.sslredirect"), g.isTrue("headers.ssltemporaryredirect")
+	host, force := o.Text("sslhost"), g.isTrue("headers.sslforcehost")
+	if g.isTrue("headers.isdevelopment") {
+		return nil
+	}
+	if len(hosts.Hosts) > 0 {
+		out = append(out, Middleware{AllowHosts: hosts})
+	}
+	if !permanent && !temporary {
+		return out
+	}
+	r := &RouteRedirect{Scheme: EntryHTTPS, Permanent: !temporary}
+	if host != "" {
+		r.Scheme, r.Regex = "", "^http://[^/]*"
+		r.Replacement = "https://" + strings.ReplaceAll(host, "$", "$$")
+		if force {
+			r.Regex = "^https?://[^/]*"
 		}
 	}
-	return Middleware{Allow: all}, requireOption(len(all) > 0, "sourcerange")
+	return append(out, Middleware{Redirect: r})
 }
 
 // headersMiddleware converts Traefik's named header options to plain headers.
@@ -224,6 +372,7 @@ func headersMiddleware(g *tagObject) (Middleware, error) {
 		"accesscontrolallowcredentials": "Access-Control-Allow-Credentials",
 		"contentsecuritypolicy":         "Content-Security-Policy", "referrerpolicy": "Referrer-Policy",
 		"permissionspolicy": "Permissions-Policy", "featurepolicy": "Feature-Policy",
+		"contentsecuritypolicyreportonly": "Content-Security-Policy-Report-Only", "publickey": "Public-Key-Pins",
 		"customframeoptionsvalue": "X-Frame-Options", "custombrowserxssvalue": "X-XSS-Protection",
 	} {
 		if value := g.get("headers." + option); value != "" {
@@ -239,18 +388,20 @@ func headersMiddleware(g *tagObject) (Middleware, error) {
 			h.Response[header[0]] = header[1]
 		}
 	}
-	if seconds := g.get("headers.stsseconds"); seconds != "" && seconds != "0" {
+	subdomains, preload := g.isTrue("headers.stsincludesubdomains"), g.isTrue("headers.stspreload")
+	if seconds := g.get("headers.stsseconds"); seconds != "" && seconds != "0" && !g.isTrue("headers.isdevelopment") {
 		value := "max-age=" + seconds
-		if g.isTrue("headers.stsincludesubdomains") {
+		if subdomains {
 			value += "; includeSubDomains"
 		}
-		if g.isTrue("headers.stspreload") {
+		if preload {
 			value += "; preload"
 		}
 		h.Response["Strict-Transport-Security"] = value
 	}
-	for _, as := range []string{"addvaryheader", "forcestsheader", "sslproxyheaders", "sslhost", "sslforcehost"} {
-		g.get("headers." + as) // accepted without a warning; the proxy already behaves this way
+	for _, as := range []string{"addvaryheader", "forcestsheader", "sslproxyheaders", "customrequestheaders",
+		"customresponseheaders"} {
+		g.get("headers." + as) // an empty block, or an option that the proxy always follows
 		g.subOptions("headers." + as)
 	}
 	addOrigins(g, h)
@@ -268,7 +419,7 @@ func addOrigins(g *tagObject, h *RouteHeaders) {
 	for _, site := range sites {
 		h.Origins = append(h.Origins, "^"+regexp.QuoteMeta(site)+"$")
 	}
-	h.Origins = append(h.Origins, g.list(list+"regex")...)
+	h.Origins = append(h.Origins, g.reader("headers").List("accesscontrolalloworiginlistregex")...)
 	h.Preflight = h.Preflight || len(h.Origins) > 0
 }
 

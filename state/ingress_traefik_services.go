@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/drover-io/drover/internal/entrypoint"
 )
 
 // noBackend is the Route.Tags value of a router that only redirects. No endpoint has this tag.
@@ -95,9 +97,9 @@ func (t *tagParser) applyLoadBalancer(g, s *tagObject, r *serviceRoute) bool {
 type backends map[string]*backend
 
 // add adds the services of a job. A name that is defined in tags takes precedence over a service's own name.
-func (b backends) add(j *Job) {
+func (b backends) add(j *Job, config *entrypoint.Config) {
 	j.eachService(func(g *TaskGroup, def *Service) {
-		tags := j.interpolateTags(g, def, def.Tags)
+		tags := enabledTags(config, j.interpolateTags(g, def, def.Tags))
 		if slices.ContainsFunc(tags, isDisableTag) {
 			return
 		}
@@ -113,16 +115,30 @@ func (b backends) add(j *Job) {
 	})
 }
 
+// enabledTags returns the tags of all prefixes that do not disable the service, rewritten to the default prefix. If
+// there are none, it returns the tags unchanged.
+func enabledTags(config *entrypoint.Config, tags []string) (out []string) {
+	for _, set := range config.Split(tags) {
+		if !slices.ContainsFunc(set.Tags, isDisableTag) {
+			out = append(out, set.Tags...)
+		}
+	}
+	if out == nil {
+		return tags
+	}
+	return out
+}
+
 // backend returns the service that routers in a namespace refer to by name, or nil.
 func (r *Routing) backend(namespace, name string) *backend {
 	if r.backends[namespace] == nil {
 		r.backends[namespace] = backends{}
 		if r.planned != nil {
-			r.backends[namespace].add(r.planned)
+			r.backends[namespace].add(r.planned, r.rules.config)
 		}
 		for j := range r.snap.JobsByPrefix(namespace, "") {
 			if !j.Stop && (r.planned == nil || j.ID != r.planned.ID) {
-				r.backends[namespace].add(j)
+				r.backends[namespace].add(j, r.rules.config)
 			}
 		}
 	}

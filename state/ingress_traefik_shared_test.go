@@ -27,7 +27,8 @@ func TestSharedMiddlewares(t *testing.T) {
 	}
 	shop := tagged("prod", "shop", "traefik.http.routers.shop.rule=Host(`a`)",
 		"traefik.http.routers.shop.middlewares=home@file")
-	const missing = `middleware "home@file": not defined in the tags of any service`
+	const missing = `middleware "home@file": not defined; store the Traefik file that defines it with ` +
+		"`drover ingress config put FILE`"
 	if got, want := fmt.Sprint(h.snap().Unlent(shop)), `[service "shop": `+missing+
 		"; requests that depend on it are rejected]"; got != want {
 		t.Errorf("got %s, want %s", got, want)

@@ -73,6 +73,10 @@ type Job struct {
 
 	// SubmittedBy identifies who registered this version, see By. Set by the cluster. From level 3 on.
 	SubmittedBy string `json:",omitempty"`
+
+	// Scaled records, by group, how counts have changed. Set by the cluster, and only in the job's row. From level 4
+	// on.
+	Scaled map[string]GroupScale `json:",omitempty"`
 }
 
 // Blocked records since when, and why, allocations of a job cannot be placed. It is written only when it changes, not
@@ -107,7 +111,12 @@ type TaskGroup struct {
 	MaxRunDuration time.Duration `json:",omitempty"`
 	Disconnect     *Disconnect   `json:",omitempty"` // from level 3 on
 	// MaxParallel limits how many allocations of a batch job run concurrently; 0 means no limit. From level 3 on.
-	MaxParallel int `json:",omitempty"`
+	MaxParallel int      `json:",omitempty"`
+	Scaling     *Scaling `json:",omitempty"` // from level 4 on
+	// Singleton guarantees that at most one allocation of each index runs at any time. From level 4 on.
+	Singleton bool `json:",omitempty"`
+	// Ordered starts allocations by ascending index, and stops and updates them in reverse. From level 4 on.
+	Ordered bool `json:",omitempty"`
 }
 
 // Task is one container or process.
@@ -133,8 +142,19 @@ type Task struct {
 	// ShutdownDelay is the time between deregistering the services and sending the kill signal. From level 3 on.
 	ShutdownDelay time.Duration `json:",omitempty"`
 
-	DispatchPayload *DispatchPayload `json:",omitempty"`                 // from level 3 on
-	Artifacts       []Artifact       `json:",omitempty" diff:"artifact"` // from level 3 on
+	DispatchPayload *DispatchPayload   `json:",omitempty"`                                  // from level 3 on
+	Artifacts       []Artifact         `json:",omitempty" diff:"artifact"`                  // from level 3 on
+	Actions         []Action           `json:",omitempty" diff:"action"`                    // from level 4 on
+	ScalingPolicies []TaskScaling      `json:",omitempty" diff:"scaling"`                   // from level 4 on
+	CSIPlugin       *CSIPluginConfig   `json:"CSIPluginConfig,omitempty" diff:"csi_plugin"` // from level 4 on
+	Identities      []WorkloadIdentity `json:",omitempty" diff:"identity"`                  // from level 4 on
+}
+
+// Action is a named command that users run in a task on demand. Only clients read it: they run it with exec.
+type Action struct {
+	Name    string `diff:",label"`
+	Command string
+	Args    []string `json:",omitempty"`
 }
 
 // Constraint restricts placement to nodes for which "LTarget Operand RTarget" holds. Targets may be interpolated:
@@ -352,6 +372,8 @@ func (j *Job) ClearClusterFields() {
 	j.StartIndex = 0
 	j.Stack = ""
 	j.SubmittedBy = ""
+	j.restoreDeclaredCounts()
+	j.Scaled = nil
 }
 
 // spec returns a shallow copy of the job without the fields that the cluster sets.

@@ -3,6 +3,7 @@ package state
 import (
 	"errors"
 	"fmt"
+	"slices"
 )
 
 // RegisterJob stores a new version of a job, or restarts a stopped one. The result is a RegisterJobResult.
@@ -16,13 +17,18 @@ type RegisterJob struct {
 	Scales bool `json:",omitempty"`
 	// Submission is the job's source text. From level 3 on.
 	Submission *Submission `json:",omitempty"`
+	// ScaleMessage is the user's explanation of a change that Scales marks. From level 4 on.
+	ScaleMessage string `json:",omitempty"`
+	// Stopped stores the job without starting it; see Job.NeverStarted. From level 4 on.
+	Stopped bool `json:",omitempty"`
 }
 
 func (c RegisterJob) info() commandInfo {
 	s := commandInfo{kind: "RegisterJob", level: 1, at: c.Time, request: c.RequestID}
 	if c.Job != nil {
 		s.level = levelIf(c.Job.needsLevel2(), c.Job.needsLevel3() || c.Job.hasWideNames() || c.Job.usesTemplates() ||
-			c.Job.hasVolumes() || c.Scales || c.Submission != nil, c.Job.hasAliases())
+			c.Job.hasVolumes() || c.Scales || c.Submission != nil,
+			c.Job.needsLevel4() || c.ScaleMessage != "" || c.Stopped)
 		s.object = "job " + c.Job.Namespace + "/" + c.Job.ID
 	}
 	return s
@@ -82,7 +88,7 @@ func jobTable() tableSpec[Job] {
 		commands: []commandKind{
 			command[RegisterJob](), command[StopJob](), command[RunAgain](), command[SteerRollout](),
 			command[TagVersion](), command[UntagVersion](),
-			command[LaunchJobs](), command[DispatchJob](),
+			command[LaunchJobs](), command[DispatchJob](), command[ScaleGroup](), command[ScaleTask](),
 		},
 		topic: TopicJob, payload: func(j *Job) EventPayload { return EventPayload{Job: j} },
 		eventType: func(before, after *Job) string {
@@ -130,6 +136,9 @@ func (j *Job) times() []int64 {
 	if j.Runs != nil {
 		out = append(out, j.Runs.Stopped)
 	}
+	for _, name := range sortedKeys(j.Scaled) {
+		out = append(out, j.Scaled[name].times()...)
+	}
 	return out
 }
 
@@ -152,6 +161,10 @@ func (c RegisterJob) apply(t *tx) (any, error) {
 			fmt.Errorf("register job %q: cannot change the type from %s to %s; stop and purge the job first: %w",
 				old.ID, old.Type, c.Job.Type, ErrConflict)
 	}
+	if c.Stopped && old != nil && !old.NeverStarted() {
+		return nil, fmt.Errorf("register job %q as stopped: the job exists and has been started or purged: %w", old.ID,
+			ErrConflict)
+	}
 	if old != nil {
 		if err := c.Job.checkSameKind(old); err != nil {
 			return nil, err
@@ -160,6 +173,12 @@ func (c RegisterJob) apply(t *tx) (any, error) {
 	if err := t.checkChange(c.Job, t.onlyScalesDown(c, old)); err != nil {
 		return nil, err
 	}
+	if !c.Scales {
+		if err := t.configureVolumes(old, c.Job); err != nil {
+			return nil, err
+		}
+	}
+	t.scaleMessage = c.ScaleMessage
 	res := c.register(t, old)
 	t.putSubmission(res, c.Submission)
 	return res, nil
@@ -168,17 +187,42 @@ func (c RegisterJob) apply(t *tx) (any, error) {
 // register stores a job that has passed all checks. It creates a version only if needed.
 func (c RegisterJob) register(t *tx, old *Job) RegisterJobResult {
 	switch same := old != nil && old.SpecEqual(c.Job); {
+	case same && c.Stopped:
+		return registerResult(old, false)
+	case c.Stopped:
+		return t.registerStopped(old, c.Job)
 	case same && old.Rollout.unsuccessful() && !c.Scales:
 		return t.retryVersion(old, c.Job)
-	case same:
+	case same && old.Reason != reasonRegisteredStopped: // otherwise the first start needs a version with a rollout
 		return t.restartJob(old)
 	}
 	return t.registerVersion(old, c.Job, c.Scales)
 }
 
-// registerVersion stores a new version of a job. The description of the cancelled rollout is stored, so its wording
-// must not change.
-func (t *tx) registerVersion(old, spec *Job, scales bool) RegisterJobResult {
+// reasonRegisteredStopped is the Reason of a version that was stored without being started. It is stored and compared,
+// so its wording must not change.
+const reasonRegisteredStopped = "registered as stopped"
+
+// NeverStarted reports whether the job was registered as stopped, and has not been started or purged since. Such a job
+// is not garbage collected.
+func (j *Job) NeverStarted() bool { return j.Stop && !j.Purge && j.Reason == reasonRegisteredStopped }
+
+// registerStopped stores a stopped version of a job. It has no rollout and claims no host names.
+func (t *tx) registerStopped(old, spec *Job) RegisterJobResult {
+	j := t.newVersion(old, spec)
+	j.Stop, j.Reason = true, reasonRegisteredStopped
+	j.Runs = t.nextRuns(nil, &j)
+	t.putJob(&j)
+	t.ensureNamespace(j.Namespace)
+	t.next.versions.put(t, &j)
+	t.registerServices(&j)
+	t.claimDefaultVolumes(&j)
+	t.pruneVersions(j.Namespace, j.ID)
+	return registerResult(&j, true)
+}
+
+// newVersion returns spec as the version that follows old, which may be nil.
+func (t *tx) newVersion(old, spec *Job) Job {
 	j := *spec
 	j.ClearClusterFields()
 	j.Reason = truncate(spec.Reason, maxTextBytes)
@@ -193,9 +237,19 @@ func (t *tx) registerVersion(old, spec *Job, scales bool) RegisterJobResult {
 	if old != nil {
 		j.CreateIndex, j.Stack = old.CreateIndex, old.Stack
 	}
+	return j
+}
+
+// registerVersion stores a new version of a job. The description of the cancelled rollout is stored, so its wording
+// must not change.
+func (t *tx) registerVersion(old, spec *Job, scales bool) RegisterJobResult {
+	j := t.newVersion(old, spec)
 	j.StartIndex = t.startIndex(old, &j)
 	old = t.recordProgress(old)
 	j.Runs = t.nextRuns(old, &j)
+	declared := j.TaskGroups
+	old = t.wakeForVersion(old, &j, scales)
+	t.keepCounts(old, &j, scales)
 	t.beginRollout(old, &j, scales)
 	if old != nil {
 		before := *old
@@ -203,7 +257,12 @@ func (t *tx) registerVersion(old, spec *Job, scales bool) RegisterJobResult {
 	}
 	t.putJob(&j)
 	t.ensureNamespace(j.Namespace)
-	t.next.versions.put(t, &j)
+	version := &j
+	if j.Scaled != nil {
+		version = new(j)
+		version.TaskGroups, version.Scaled = declared, nil
+	}
+	t.next.versions.put(t, version)
 	t.registerServices(&j)
 	t.claimDefaultVolumes(&j)
 	if old != nil && !old.Stop && !scales {
@@ -228,7 +287,7 @@ func (t *tx) checkChange(j *Job, scalesDown bool) error {
 		namespaceErr = t.next.CheckNamespace(j)
 	}
 	if err := errors.Join(namespaceErr, t.checkDependencies(j), t.checkServices(j),
-		t.next.CheckIngress(j)); err != nil {
+		t.next.CheckIngress(j), t.next.CheckCSIPlugins(j)); err != nil {
 		return err
 	}
 	return t.checkPool(j)
@@ -257,6 +316,10 @@ func (t *tx) restartJob(old *Job) RegisterJobResult {
 		return registerResult(old, false)
 	}
 	j := *old
+	if old.Purge { // the job starts over
+		j.restoreDeclaredCounts()
+		j.Scaled = nil
+	}
 	j.Stop, j.Purge = false, false
 	j.Runs = t.nextRuns(old, old)
 	j.JobModifyIndex = t.index
@@ -349,4 +412,69 @@ func (c StopAlloc) apply(t *tx) (any, error) {
 	a.Migrate = true
 	t.putAlloc(&a)
 	return Done{Index: t.index}, nil
+}
+
+// RunAgain reruns a finished job by replacing its terminal allocations. The result is a RegisterJobResult.
+type RunAgain struct {
+	RequestID      string
+	Namespace      string
+	JobID          string
+	JobModifyIndex uint64 // expected JobModifyIndex of the job
+	Time           int64
+}
+
+func (c RunAgain) info() commandInfo {
+	return commandInfo{
+		kind: "RunAgain", level: 3, at: c.Time, request: c.RequestID, object: "job " + c.Namespace + "/" + c.JobID,
+	}
+}
+
+func (c RunAgain) apply(t *tx) (any, error) {
+	old := t.next.Job(c.Namespace, c.JobID)
+	switch {
+	case old == nil:
+		return nil, fmt.Errorf("run job %q in namespace %q again: %w", c.JobID, c.Namespace, ErrNotFound)
+	case old.JobModifyIndex != c.JobModifyIndex:
+		return nil, fmt.Errorf("run job %q again: the job was modified concurrently: %w", c.JobID, ErrIndexMismatch)
+	}
+	if err := t.checkRegister(old); err != nil {
+		return nil, err
+	}
+	j := *old
+	j.Stop, j.Purge = false, false
+	j.JobModifyIndex = t.index
+	j.Runs = t.nextRuns(old, old)
+	if j.hasDependencies() {
+		j.StartIndex = t.index
+	}
+	t.putJob(&j)
+	t.releaseTerminalAllocs(&j)
+	return registerResult(&j, false), nil
+}
+
+// releaseTerminalAllocs marks the job's terminal allocations as stopped, so that they are replaced immediately. The
+// description is stored, so its wording must not change.
+func (t *tx) releaseTerminalAllocs(j *Job) {
+	for _, old := range slices.Collect(t.next.AllocsByJob(j.Namespace, j.ID)) {
+		if old.TerminalClient() && !old.TerminalDesired() {
+			a := *old
+			a.DesiredStatus = DesiredStop
+			a.DesiredDescription = "the job runs again"
+			t.putAlloc(&a)
+		}
+	}
+}
+
+// retryVersion registers a specification again after its rollout failed or was cancelled. The new version does not wait
+// for the reschedule delays of earlier failures. The reason is stored, so its wording must not change.
+func (t *tx) retryVersion(old, spec *Job) RegisterJobResult {
+	j := *spec
+	outcome := "was " + RolloutCancelled
+	if old.Rollout.Status == RolloutFailed {
+		outcome = RolloutFailed
+	}
+	j.Reason = fmt.Sprintf("version %d %s and is tried again", old.Version, outcome)
+	result := t.registerVersion(old, &j, false)
+	t.releaseTerminalAllocs(&j)
+	return result
 }

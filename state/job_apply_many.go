@@ -34,9 +34,9 @@ type JobAt struct {
 }
 
 func (c ApplyJobs) info() commandInfo {
-	aliases := slices.ContainsFunc(c.Jobs, func(a AppliedJob) bool { return a.Job.hasAliases() })
+	level4 := slices.ContainsFunc(c.Jobs, func(a AppliedJob) bool { return a.Job.needsLevel4() })
 	return commandInfo{
-		kind: "ApplyJobs", level: levelIf(true, true, aliases), at: c.Time, request: c.RequestID,
+		kind: "ApplyJobs", level: levelIf(true, true, level4), at: c.Time, request: c.RequestID,
 		object: fmt.Sprintf("%d jobs of stack %q", len(c.Jobs)+len(c.Stops), truncate(c.Stack, maxNameBytes)),
 	}
 }

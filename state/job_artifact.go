@@ -3,6 +3,7 @@ package state
 import (
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 
 	"github.com/drover-io/drover/internal/sources"
@@ -31,6 +32,9 @@ const maxArtifacts = 100
 // Place parses the artifact's destination, like TaskPath or TaskDir depending on the mode.
 func (a *Artifact) Place(written string) (dir, rest string, err error) {
 	if a.GetterMode != ArtifactFile {
+		if written != "" && (path.Clean(written) == "." || path.Clean(written) == "/") {
+			return "", "", nil // the task directory itself
+		}
 		return TaskDir(written)
 	}
 	if dir, rest, err = TaskPath(written); err != nil {

@@ -88,8 +88,10 @@ func (j *Job) Kept() time.Duration { return cmp.Or(j.KeepFor, DefaultKeepFor) }
 
 // Stays reports whether the job is retained until it is stopped, even without running allocations. A service with a
 // count of 0 may be scaled up again, and a system job also applies to future nodes. Runs of a periodic or parameterized
-// job are not retained.
-func (j *Job) Stays() bool { return !j.Stop && j.Type != JobTypeBatch && j.ParentID == "" }
+// job are not retained. A job that awaits its first start is retained until it is purged.
+func (j *Job) Stays() bool {
+	return !j.Stop && j.Type != JobTypeBatch && j.ParentID == "" || j.NeverStarted()
+}
 
 // retainedAt reports whether it is too early to remove the job, which may have been registered again since the leader
 // decided to remove it.

@@ -2,19 +2,66 @@ package state
 
 import (
 	"slices"
+	"strings"
 	"time"
 )
 
 // SameWork reports whether an allocation of a group that runs one job version is also valid for the other, without
 // being replaced. It ignores fields that only the leader reads (counts, priorities, constraints, reschedule and update
-// policies) and fields that a node updates in place (services, checks and the maximum run duration). The set of ignored
-// fields is part of the state machine, see beginRollout.
+// policies), actions, and fields that a node updates in place (services, checks and the maximum run duration). The set
+// of ignored fields is part of the state machine, see beginRollout.
 func SameWork(a, b *Job, group string) bool {
 	if a == b {
 		return true
 	}
 	ga, gb := a.Group(group), b.Group(group)
 	return ga != nil && gb != nil && sameJSON(restartFieldsOf(a, ga), restartFieldsOf(b, gb))
+}
+
+// Resizable reports whether an allocation of a group can change from one job version to another in place, although its
+// tasks may reserve other amounts of CPU and memory.
+func Resizable(from, to *Job, group string) bool {
+	before, after := from.Group(group), to.Group(group)
+	if before == nil || after == nil || len(before.Tasks) != len(after.Tasks) {
+		return false
+	}
+	resized := restartFieldsOf(from, before)
+	for i := range after.Tasks {
+		r, want := &resized.Group.Tasks[i].Resources, &after.Tasks[i].Resources
+		if r.CPU == want.CPU && r.MilliCores == want.MilliCores && r.MemoryMB == want.MemoryMB &&
+			r.MemoryMaxMB == want.MemoryMaxMB {
+			continue
+		}
+		if to.RestartsToResize(after, &after.Tasks[i]) != "" {
+			return false
+		}
+		r.CPU, r.MilliCores = want.CPU, want.MilliCores
+		r.MemoryMB, r.MemoryMaxMB = want.MemoryMB, want.MemoryMaxMB
+	}
+	return sameJSON(resized, restartFieldsOf(to, after))
+}
+
+// RestartsToResize returns why a task of the job cannot be resized while it runs, or "". The result is part of the
+// state machine.
+func (j *Job) RestartsToResize(g *TaskGroup, t *Task) string {
+	if t.Resources.Resize == ResizeRestart {
+		return `it sets resize = "restart"`
+	}
+	// Metadata and group services are interpolated for the task too.
+	text := string(marshal([]any{t, j.Meta, g.Meta, g.Services}))
+	for _, prefix := range []string{"NOMAD_", "DROVER_"} {
+		for _, name := range []string{"MEMORY_LIMIT", "MEMORY_MAX_LIMIT", "CPU_LIMIT"} {
+			if strings.Contains(text, prefix+name) {
+				return "it uses " + prefix + name
+			}
+		}
+	}
+	if t.Resources.Resize == "" && slices.ContainsFunc(t.Templates, func(t Template) bool {
+		return t.SourcePath != ""
+	}) {
+		return "the source file of a template may use its limits"
+	}
+	return ""
 }
 
 // restartFields holds the fields of a job whose change replaces the allocations of a group.
@@ -54,6 +101,8 @@ func inPlaceFieldsOf(g *TaskGroup) inPlaceFields {
 func restartFieldsOf(j *Job, g *TaskGroup) restartFields {
 	w := restartFields{j.Name, j.Type, j.Region, j.Meta, *g, j.ParentID, j.Payload, g.Upstreams()}
 	w.Group.Count = 0
+	w.Group.Scaling = nil
+	w.Group.Volumes = withoutPoolSettings(g.Volumes)
 	w.Group.Constraints = nil
 	w.Group.Affinities = nil
 	w.Group.Spreads = nil
@@ -61,6 +110,7 @@ func restartFieldsOf(j *Job, g *TaskGroup) restartFields {
 	w.Group.MaxRunDuration = 0
 	w.Group.Disconnect = nil
 	w.Group.MaxParallel = 0
+	w.Group.Ordered = false
 	w.Group.ReschedulePolicy = ReschedulePolicy{}
 	w.Group.Update = UpdateStrategy{}
 	w.Group.Migrate = MigrateStrategy{}
@@ -70,6 +120,9 @@ func restartFieldsOf(j *Job, g *TaskGroup) restartFields {
 		t.Constraints = nil
 		t.Affinities = nil
 		t.Services = nil
+		t.Actions = nil
+		t.ScalingPolicies = nil
+		t.Resources.Resize = ""
 		t.Resources.Devices = slices.Clone(t.Resources.Devices)
 		for k := range t.Resources.Devices { // constraints are compared, since they may select another device
 			t.Resources.Devices[k].Affinities = nil

@@ -26,6 +26,7 @@ import (
 //	single    the list has at most one block, which needs no label
 //	text=TEXT an added or removed block of the list is shown as TEXT instead of "present"
 //	unit=UNIT UNIT is appended to the value
+//	milli     the value is in thousandths
 func DiffJobs(before, after *Job) []DiffLine {
 	oldFields, newFields := flatten(before), flatten(after)
 	both := maps.Clone(oldFields)
@@ -53,6 +54,7 @@ func DiffJobs(before, after *Job) []DiffLine {
 type diffTag struct {
 	name, text, unit      string
 	label, quoted, single bool
+	milli                 bool
 }
 
 func parseDiffTag(field reflect.StructField) diffTag {
@@ -66,6 +68,8 @@ func parseDiffTag(field reflect.StructField) diffTag {
 			tag.quoted = true
 		case "single":
 			tag.single = true
+		case "milli":
+			tag.milli = true
 		case "text":
 			tag.text = value
 		case "unit":
@@ -189,6 +193,9 @@ func (f flatJob) addScalar(path string, tag diffTag, t reflect.Type, value any, 
 	if n, ok := value.(json.Number); ok && t == reflect.TypeFor[time.Duration]() {
 		ns, _ := n.Int64() // it was encoded from an int64
 		field.text = time.Duration(ns).String()
+	} else if ok && tag.milli {
+		thousandths, _ := n.Int64()
+		field.text = FormatMilli(thousandths)
 	}
 	f.add(path, field)
 }

@@ -94,12 +94,16 @@ func (t *tx) startRun(parent *Job, run Job) RegisterJobResult {
 	if run.Priority > 0 {
 		j.Priority = run.Priority
 	}
-	if len(run.Meta) > 0 {
-		j.Meta = maps.Clone(parent.Meta)
-		if j.Meta == nil {
-			j.Meta = map[string]string{}
+	meta := map[string]string{}
+	if p := parent.ParameterizedJob; p != nil && t.next.meta.Level >= 4 {
+		for _, key := range p.MetaOptional {
+			meta[key] = "" // an omitted key can still be interpolated
 		}
-		maps.Copy(j.Meta, run.Meta)
+	}
+	if len(meta)+len(run.Meta) > 0 {
+		maps.Copy(meta, parent.Meta)
+		maps.Copy(meta, run.Meta)
+		j.Meta = meta
 	}
 	return t.registerVersion(nil, &j, false)
 }

@@ -70,8 +70,8 @@ func (v validation) lifecycle(t *Task) {
 	case l.Hook == HookPoststop && l.Sidecar:
 		v.errorf("lifecycle.sidecar", "a %s task cannot be a sidecar; remove sidecar", HookPoststop)
 	}
-	if t.Leader {
-		v.errorf("leader", "only a main task can be the leader; remove leader or the lifecycle block")
+	if t.Leader && l.Hook == HookPoststop {
+		v.errorf("leader", "a %s task cannot be the leader; remove leader", HookPoststop)
 	}
 	if t.OneShot() && slices.ContainsFunc(t.Services, func(s Service) bool { return len(s.Checks) > 0 }) {
 		v.errorf("service", "a task that runs once cannot have health checks; set sidecar = true, or remove the checks")

@@ -75,7 +75,7 @@ func (a *Alloc) unsettled() bool {
 		return !a.TerminalDesired() || !a.TerminalClient()
 	}
 	failing := func(c CheckState) bool { return c.Status != CheckPassing && c.Status != CheckWarning }
-	return a.Canary || len(a.RescheduleEvents) > 0 || a.TaskStates.any(func(t *TaskState) bool {
+	return a.Canary || a.Resizing() || len(a.RescheduleEvents) > 0 || a.TaskStates.any(func(t *TaskState) bool {
 		return t.Restarts > 0 || t.Restarting || t.Failed || t.State == TaskPending && t.StartedAt != 0 ||
 			slices.ContainsFunc(t.Checks, failing)
 	})

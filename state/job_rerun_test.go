@@ -39,3 +39,46 @@ func TestRunAgain(t *testing.T) {
 		t.Errorf("the retry got %+v, want what the first try got", second)
 	}
 }
+
+func TestRegisterStopped(t *testing.T) {
+	h := newTestStore(t)
+	h.node("n1")
+	register := RegisterJob{Job: testJob("web", 2), Stopped: true}
+	h.mustFail(register, ErrLevel)
+	h.raise()
+	stored := func() *Job { return h.snap().Job(NamespaceDefault, "web") }
+	collect := CollectGarbage{Term: h.snap().LeadTerm(), Jobs: []JobKey{{NamespaceDefault, "web"}}, Any: true}
+
+	first := h.must(register).(RegisterJobResult)
+	if j := stored(); !j.NeverStarted() || j.Rollout != nil || h.snap().JobStatus(j) != JobStatusDead {
+		t.Fatalf("got %+v, want a stopped job without a rollout", j)
+	}
+	if again := h.must(register).(RegisterJobResult); again.Changed || again.JobModifyIndex != first.JobModifyIndex {
+		t.Errorf("a repeat returned %+v, want no change", again)
+	}
+	register.Job = testJob("web", 3)
+	h.must(register)
+	h.must(StopJob{Namespace: NamespaceDefault, JobID: "web"})
+	h.must(collect)
+	if j := stored(); j == nil || !j.NeverStarted() || j.Version != 1 || j.TaskGroups[0].Count != 3 {
+		t.Fatalf("got %+v, want version 1 to be updated, stopped and retained", j)
+	}
+
+	h.must(RegisterJob{Job: testJob("web", 3)})
+	if j := stored(); j.Stop || j.Version != 2 || j.Reason != "" || j.TaskGroups[0].Count != 3 {
+		t.Fatalf("got %+v, want it to run as version 2", j)
+	}
+	h.mustFail(register, ErrConflict)
+	h.must(StopJob{Namespace: NamespaceDefault, JobID: "web"})
+	h.mustFail(register, ErrConflict)
+	h.must(collect)
+	if j := stored(); j != nil {
+		t.Errorf("got %+v, want a job that has been started and stopped to be collected", j)
+	}
+
+	h.must(register)
+	h.must(StopJob{Namespace: NamespaceDefault, JobID: "web", Purge: true})
+	if j := stored(); j != nil {
+		t.Errorf("got %+v, want the job to be purged", j)
+	}
+}

@@ -137,6 +137,10 @@ func (v validation) systemJob(j *Job) {
 			validation{errs: v.errs, group: g.Name, task: t.Name}.noNodeSelection(j.Type, nil, t.Affinities, nil)
 		}
 		for _, name := range sortedKeys(g.Volumes) {
+			if g.Volumes[name].CapacityMB != 0 {
+				v.errorf("volume."+truncate(name, maxNameBytes)+".capacity",
+					"is not valid for a %s job, because a pool volume is on one node; use a host_volume", j.Type)
+			}
 			if g.Volumes[name].PerAlloc {
 				v.errorf("volume."+truncate(name, maxNameBytes)+".per_alloc",
 					"is not valid for a %s job, whose allocations each use their node's volume; remove it", j.Type)

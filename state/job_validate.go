@@ -20,7 +20,8 @@ const (
 	maxTasks          = 20
 	maxCount          = 10_000
 	maxPorts          = 100
-	maxEnvBytes       = 32 << 10
+	maxActions        = 100
+	maxEnvBytes       = 128 << 10
 	maxMetaBytes      = 16 << 10
 	maxRegexpBytes    = 256
 	maxNesting        = 64
@@ -179,6 +180,8 @@ const (
 	forbiddenInJobID     = " "
 	forbiddenInGroupName = ""
 	forbiddenInDirName   = `/\`
+	forbiddenInVolume    = keySlash
+	forbiddenInAction    = " \"'"
 )
 
 // hasWideNames reports whether a name needs level 3.
@@ -261,6 +264,9 @@ func (j *Job) Validate() error {
 		v.dependencies(j, g.DependsOn)
 		v.maxRunDuration(j.Type, g.MaxRunDuration)
 		v.maxParallel(j, g)
+		v.singleton(j, g)
+		v.ordered(j, g)
+		v.scaling(j, g)
 	}
 	if cycle := j.dependencyCycle(func(string) *Job { return nil }); cycle != "" {
 		v.errorf("depends_on", "dependency cycle %s; none of these groups could start", cycle)
@@ -312,6 +318,9 @@ func (n *Node) Validate() error {
 	v.between("cpu", r.CPU, 0, maxAmount, " MHz")
 	v.between("memory", r.MemoryMB, 0, maxAmount, " MiB")
 	v.between("disk", r.DiskMB, 0, maxAmount, " MiB")
+	if r.PoolMB < 0 || r.PoolMB > maxVolumeMB {
+		v.errorf("pool", "must be between 0 and %d MiB, got %d", int64(maxVolumeMB), r.PoolMB)
+	}
 	v.between("min_dynamic_port", r.MinDynamicPort, 0, 65535, "")
 	v.between("max_dynamic_port", r.MaxDynamicPort, r.MinDynamicPort, 65535, "")
 	v.atMost("reserved_ports", len(r.ReservedPorts), 65535)
@@ -328,6 +337,7 @@ func (n *Node) Validate() error {
 	v.nodeCores(&r)
 	v.nodeDevices(r.Devices)
 	v.hostVolumes(n.HostVolumes)
+	v.csiPluginInfos(n.CSIPlugins)
 	v.atMost("named volume", len(n.NamedVolumes), MaxNamedVolumes)
 	sortErrors(errs)
 	return errors.Join(errs...)

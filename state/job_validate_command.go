@@ -99,6 +99,9 @@ func (g *TaskGroup) admissible() error {
 		inRange{"networks", len(g.Networks), 0, 1},
 		inRange{"ports", len(staticPorts(g)) + len(dynamicPorts(g)), 0, maxPorts},
 	)
+	if s := g.Scaling; s != nil && err == nil {
+		err = checkRanges(inRange{"scaling.max", s.Max, 0, maxCount}, inRange{"scaling.min", s.Min, 0, s.Max})
+	}
 	for i := 0; i < len(g.Tasks) && err == nil; i++ {
 		t := &g.Tasks[i]
 		if err = checkKey(t.Name); err == nil {

@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"maps"
+	"math"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -31,7 +32,7 @@ func (v validation) taskGroup(g *TaskGroup) {
 	v.pairs("meta", g.Meta, maxMetaBytes)
 	v.networks(g.Networks)
 	v.volumes(g.Volumes)
-	v.restart(&g.RestartPolicy)
+	v.groupRestart(&g.RestartPolicy)
 	v.reschedule(&g.ReschedulePolicy)
 	v.disk(g)
 	v.disconnect(g.Disconnect)
@@ -76,16 +77,17 @@ func (v validation) networks(networks []Network) {
 		if ports > maxPorts {
 			return
 		}
-		labels, static := map[string]bool{}, map[int]bool{}
+		labels, static := map[string]bool{}, map[Port]bool{}
 		for _, p := range slices.Concat(n.ReservedPorts, n.DynamicPorts) {
 			v.port(p, labels)
 		}
 		for _, p := range n.ReservedPorts {
 			v.between("network.port."+p.Label+".static", p.Value, 1, 65535, "")
-			if static[p.Value] {
+			bound := Port{Value: p.Value, HostNetwork: cmp.Or(p.HostNetwork, "default")}
+			if static[bound] {
 				v.errorf("network.port."+p.Label+".static", "port %d is defined more than once", p.Value)
 			}
-			static[p.Value] = true
+			static[bound] = true
 		}
 		for _, p := range n.DynamicPorts {
 			if p.Value != 0 {
@@ -102,14 +104,18 @@ func (v validation) port(p Port, labels map[string]bool) {
 	}
 	labels[p.Label] = true
 	v.between("network.port."+p.Label+".to", p.To, -1, 65535, "")
-	if p.HostNetwork != "" {
+	if isInterpolated(p.HostNetwork) {
+		if err := checkText(p.HostNetwork); err != nil {
+			v.errorf("network.port."+p.Label+".host_network", "%v", err)
+		}
+	} else if p.HostNetwork != "" {
 		v.name("network.port."+p.Label+".host_network", p.HostNetwork)
 	}
 }
 
 // dns checks the host name and resolv.conf settings of containers.
 func (v validation) dns(n *Network) {
-	if n.Hostname != "" && !validDNSName(n.Hostname) {
+	if n.Hostname != "" && !validDNSName(interpolate(n.Hostname, anyValue)) {
 		v.errorf("network.hostname", "%q is not a valid host name", truncate(n.Hostname, maxNameBytes))
 	}
 	if n.DNS == nil {
@@ -117,7 +123,7 @@ func (v validation) dns(n *Network) {
 	}
 	v.atMost("network.dns.servers", len(n.DNS.Servers), maxNameservers)
 	for _, s := range n.DNS.Servers {
-		if _, err := netip.ParseAddr(s); err != nil {
+		if _, err := netip.ParseAddr(s); err != nil && (!isInterpolated(s) || checkText(s) != nil) {
 			v.errorf("network.dns.servers", "%q is not an IP address", truncate(s, maxNameBytes))
 		}
 	}
@@ -130,6 +136,9 @@ func (v validation) dns(n *Network) {
 		}
 	}
 }
+
+// anyValue is a lookup function for validation, where the value of a variable is not known yet.
+func anyValue(string) (string, bool) { return "x", true }
 
 // validDNSName reports whether name consists of valid DNS labels separated by dots.
 func validDNSName(name string) bool {
@@ -147,12 +156,22 @@ func (v validation) restart(p *RestartPolicy) {
 	if p.Mode != RestartModeFail && p.Mode != RestartModeDelay {
 		v.errorf("restart.mode", "must be %q or %q, got %q", RestartModeFail, RestartModeDelay, p.Mode)
 	}
-	v.between("restart.attempts", p.Attempts, 0, maxCount, "")
+	v.between("restart.attempts", p.Attempts, 0, math.MaxInt32, "")
+	if p.Interval < 0 {
+		v.errorf("restart.interval", "must not be negative, got %s", p.Interval)
+	}
+	if p.Delay < 0 {
+		v.errorf("restart.delay", "must not be negative, got %s", p.Delay)
+	}
+}
+
+// groupRestart adds the rules that, as in Nomad, apply to a group's restart block but not to a task's.
+func (v validation) groupRestart(p *RestartPolicy) {
+	v.restart(p)
 	switch {
+	case p.Interval < 0:
 	case p.Interval < minInterval:
 		v.errorf("restart.interval", "must be at least %s, got %s", minInterval, p.Interval)
-	case p.Delay < 0:
-		v.errorf("restart.delay", "must not be negative, got %s", p.Delay)
 	case p.Attempts > 0 && p.Delay > p.Interval/time.Duration(p.Attempts):
 		v.errorf("restart", "%d attempts with a delay of %s do not fit into an interval of %s",
 			p.Attempts, p.Delay, p.Interval)
@@ -203,6 +222,7 @@ func (v validation) checkTask(t *Task, g *TaskGroup) {
 	v.constraints(t.Constraints)
 	v.affinities(t.Affinities)
 	v.resources(&t.Resources)
+	v.taskScaling(t)
 	v.restart(&t.RestartPolicy)
 	v.logs(&t.LogConfig, g.EphemeralDisk.SizeMB)
 	v.artifacts(t.Artifacts)
@@ -210,12 +230,34 @@ func (v validation) checkTask(t *Task, g *TaskGroup) {
 	v.volumeMounts(t.VolumeMounts, g)
 	v.services(t.Services, g)
 	v.lifecycle(t)
+	v.actions(t.Actions)
+	v.csiPlugin(t)
+	v.identities(t.Identities)
 	v.shutdownDelay(t.ShutdownDelay)
 	if t.KillTimeout < 0 {
 		v.errorf("kill_timeout", "must not be negative, got %s", t.KillTimeout)
 	}
 	if t.KillSignal != "" && !KnownSignal(t.KillSignal) {
 		v.errorf("kill_signal", "%q is not a valid signal; use a name such as SIGTERM, SIGINT or SIGUSR1", t.KillSignal)
+	}
+}
+
+func (v validation) actions(all []Action) {
+	v.atMost("action", len(all), maxActions)
+	seen := map[string]bool{}
+	for _, a := range all[:min(len(all), maxActions)] {
+		at := "action." + truncate(a.Name, maxNameBytes)
+		v.wideName(at, a.Name, forbiddenInAction)
+		if seen[a.Name] {
+			v.errorf(at, "is defined more than once")
+		}
+		seen[a.Name] = true
+		if a.Command == "" {
+			v.errorf(at+".command", "is required; set it to the program to run")
+		}
+		if strings.Contains(a.Command+strings.Join(a.Args, ""), "\x00") {
+			v.errorf(at, "command and args must not contain a NUL byte")
+		}
 	}
 }
 

@@ -44,7 +44,7 @@ func TestLimits(t *testing.T) {
 		{"group name", 128, func(j *Job, n int) { group(j).Name = strings.Repeat("x", n) }},
 		{"task name", 128, func(j *Job, n int) { task(j).Name = strings.Repeat("x", n) }},
 		{"name", 128, func(j *Job, n int) { j.Name = strings.Repeat("x", n) }},
-		{"env", 32 << 10, func(j *Job, n int) { task(j).Env = map[string]string{"KEY": strings.Repeat("x", n-3)} }},
+		{"env", 128 << 10, func(j *Job, n int) { task(j).Env = map[string]string{"KEY": strings.Repeat("x", n-3)} }},
 		{"job meta", 16 << 10, func(j *Job, n int) { j.Meta = map[string]string{"KEY": strings.Repeat("x", n-3)} }},
 		{"group meta", 16 << 10, func(j *Job, n int) {
 			group(j).Meta = map[string]string{"KEY": strings.Repeat("x",
@@ -84,7 +84,7 @@ func TestLimits(t *testing.T) {
 				MaxFileSizeMB: n}
 		}},
 		{"restart attempts × delay", 120, func(j *Job, n int) {
-			task(j).RestartPolicy = RestartPolicy{Attempts: n, Interval: 30 * time.Minute, Delay: 15 * time.Second,
+			group(j).RestartPolicy = RestartPolicy{Attempts: n, Interval: 30 * time.Minute, Delay: 15 * time.Second,
 				Mode: RestartModeFail}
 		}},
 	} {
@@ -107,7 +107,7 @@ func TestLimits(t *testing.T) {
 		{"count", 0, func(j *Job, n int) { group(j).Count = n }},
 		{"static port", 1, func(j *Job, n int) { withPorts(j, []int{n}, 0) }},
 		{"restart interval", 5e9, func(j *Job, n int) {
-			task(j).RestartPolicy = RestartPolicy{Interval: time.Duration(n), Mode: RestartModeDelay}
+			group(j).RestartPolicy = RestartPolicy{Interval: time.Duration(n), Mode: RestartModeDelay}
 		}},
 		{"reschedule delay", 5e9, func(j *Job, n int) { group(j).ReschedulePolicy.Delay = time.Duration(n) }},
 		{"reschedule interval", 15e9, func(j *Job, n int) {

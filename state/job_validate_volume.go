@@ -4,6 +4,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/drover-io/drover/state/internal/poolvolume"
 )
 
 const (
@@ -18,7 +20,7 @@ const MaxNamedVolumes = 2000
 
 func accessModes() []string {
 	return []string{"", "single-node-reader-only", "single-node-writer", exclusiveWriter,
-		"single-node-multi-writer", "multi-node-reader-only", "multi-node-multi-writer"}
+		"single-node-multi-writer", "multi-node-reader-only", multiNodeSingleWriter, multiNodeMultiWriter}
 }
 
 func (v validation) volumes(volumes map[string]VolumeRequest) {
@@ -33,14 +35,15 @@ func (v validation) volumes(volumes map[string]VolumeRequest) {
 		if r.Name != name {
 			v.errorf(field+".name", "must be %q, got %q", truncate(name, maxNameBytes), truncate(r.Name, maxNameBytes))
 		}
-		if r.Type != VolumeTypeHost {
-			v.errorf(field+".type", "must be %q, got %q", VolumeTypeHost, truncate(r.Type, maxNameBytes))
+		if !slices.Contains([]string{VolumeTypeHost, VolumeTypeCSI, VolumeTypeNFS, VolumeTypeSMB}, r.Type) {
+			v.errorf(field+".type", "must be host, csi, nfs or smb, got %q", truncate(r.Type, maxNameBytes))
 		}
 		if r.Source == "" {
 			v.errorf(field+".source", "is required; set it to the name of a host volume")
 		} else {
-			v.wideName(field+".source", r.Source, forbiddenInDirName)
+			v.wideName(field+".source", r.Source, forbiddenInVolume)
 		}
+		v.poolRequest(field, &r)
 		if r.Sticky && r.PerAlloc {
 			v.errorf(field+".sticky", "sticky and per_alloc are mutually exclusive; with per_alloc, each allocation "+
 				"always has its own volume")
@@ -55,7 +58,42 @@ func (v validation) volumes(volumes map[string]VolumeRequest) {
 		if r.AttachmentMode != "" && r.AttachmentMode != "file-system" {
 			v.errorf(field+".attachment_mode", `must be "file-system", got %q`, truncate(r.AttachmentMode, maxNameBytes))
 		}
+		v.mountOptions(field+".mount_options", r.MountOptions)
 	}
+}
+
+// poolRequest checks the attributes of a volume block that apply to pool volumes.
+func (v validation) poolRequest(field string, r *VolumeRequest) {
+	switch {
+	case r.At != "" && r.At != VolumeAtLatest:
+		v.errorf(field+".at", "must be %q, got %q", VolumeAtLatest, truncate(r.At, maxNameBytes))
+	case r.At != "" && r.ConfiguresPool():
+		v.errorf(field+".at", "mounts a read-only snapshot; set capacity, replicas and snapshot schedules in the job "+
+			"that writes to the volume")
+	case r.ConfiguresPool() && r.Type != VolumeTypeHost:
+		v.errorf(field+".type", "capacity, replicas and snapshot schedules require type = %q, got %q", VolumeTypeHost,
+			truncate(r.Type, maxNameBytes))
+	case r.CapacityMB != 0 && strings.HasPrefix(r.AccessMode, "multi-node-"):
+		v.errorf(field+".access_mode",
+			"a volume with a capacity is mounted on one node at a time; use a single-node mode")
+	}
+	if r.CapacityMB != 0 {
+		v.poolCapacity(field+".capacity", r.CapacityMB)
+	}
+	v.poolPolicy(field+".", new(r.Policy()))
+}
+
+// minPoolMB is the smallest capacity of a pool volume. A smaller ext4 file system is mostly metadata.
+const minPoolMB = 16
+
+func (v validation) poolCapacity(field string, mb int64) {
+	if mb < minPoolMB || mb > maxVolumeMB {
+		v.errorf(field, "must be between %d and %d MiB, got %d MiB", minPoolMB, int64(maxVolumeMB), mb)
+	}
+}
+
+func (v validation) poolPolicy(prefix string, p *VolumePolicy) {
+	poolvolume.Check(p, func(field, format string, args ...any) { v.errorf(prefix+field, format, args...) })
 }
 
 func (v validation) volumeMounts(mounts []VolumeMount, g *TaskGroup) {
@@ -100,10 +138,10 @@ func volumeHint(names []string) string {
 
 func (v validation) hostVolumes(volumes map[string]HostVolume) {
 	v.atMost("host_volume", len(volumes), maxHostVolumes)
-	for _, name := range sortedKeys(volumes) {
-		field := "host_volume." + truncate(name, maxNameBytes)
-		v.wideName(field, name, forbiddenInDirName)
-		if p := volumes[name].Path; !path.IsAbs(p) || len(p) > maxPathBytes {
+	for _, key := range sortedKeys(volumes) {
+		field := "host_volume." + truncate(volumeName(key), maxNameBytes)
+		v.wideName(field, key, "/") // a node must not offer a volume under the key of a namespace
+		if p := volumes[key].Path; !path.IsAbs(p) || len(p) > maxPathBytes {
 			v.errorf(field+".path", "must be an absolute path, got %q", truncate(p, maxNameBytes))
 		}
 	}
@@ -117,9 +155,6 @@ func (v validation) disk(g *TaskGroup) {
 	case d.Migrate && !d.Sticky:
 		v.errorf("ephemeral_disk.migrate", "requires sticky = true; otherwise replacements start with an empty disk")
 	case !d.Sticky:
-	case g.Update.Canary > 0:
-		v.errorf("ephemeral_disk.sticky",
-			"cannot be combined with canaries, which would start without the data; remove canary")
 	case g.Update.MaxSurge != nil && *g.Update.MaxSurge > 0:
 		v.errorf("ephemeral_disk.sticky", "cannot be combined with max_surge, because the old allocation uses the "+
 			"data until it stops; set max_surge = 0")

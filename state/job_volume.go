@@ -2,9 +2,11 @@ package state
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // HostVolume is a directory on a node that jobs can mount by name.
@@ -21,21 +23,44 @@ type HostVolume struct {
 const (
 	VolumeTypeHost  = "host"  // a directory on the node
 	volumeTypeNamed = "named" // a Docker volume, created on first use; not valid in a volume block
+
+	VolumeTypeCreated = "created" // a directory that an agent created on request
+	VolumeTypePool    = "pool"    // a file system image in a node's storage pool
+	VolumeTypeNFS     = "nfs"     // an export of an NFS server
+	VolumeTypeSMB     = "smb"     // a share of an SMB server
+	VolumeTypeCSI     = "csi"     // a volume of a CSI plugin
 )
 
 // exclusiveWriter is the access mode that allows only one writing allocation at a time.
 const exclusiveWriter = "single-node-single-writer"
 
+// Access modes for volumes that several nodes mount at once.
+const (
+	multiNodeSingleWriter = "multi-node-single-writer" // from level 4 on
+	multiNodeMultiWriter  = "multi-node-multi-writer"
+)
+
 // VolumeRequest is a volume that a group's tasks can mount.
 type VolumeRequest struct {
 	Name           string `diff:",label"`
-	Type           string // VolumeTypeHost
+	Type           string // host, csi, nfs or smb; any volume of that name satisfies it
 	Source         string // the volume's name on the node
 	ReadOnly       bool   `json:",omitempty"`
 	Sticky         bool   `json:",omitempty"` // pin the allocation to its node even if the volume is shared
 	PerAlloc       bool   `json:",omitempty"` // allocation 2 mounts Source[2]
 	AccessMode     string `json:",omitempty"` // "multi-node-…" means that nodes share the files
 	AttachmentMode string `json:",omitempty"`
+
+	MountOptions *CSIMountOptions `json:",omitempty"` // from level 4 on
+
+	// The remaining fields apply to pool volumes, see VolumePolicy. From level 4 on.
+	CapacityMB          int64          `json:",omitempty" diff:"capacity,unit= MiB"` // creates or grows the volume
+	Replicas            int            `json:",omitempty"`
+	ReplicationInterval time.Duration  `json:",omitempty"`
+	FailoverAfter       *time.Duration `json:",omitempty"`
+	// Snapshots is a pointer so that the struct stays comparable.
+	Snapshots *[]SnapshotSchedule `json:",omitempty" diff:"snapshot"`
+	At        string              `json:",omitempty"` // VolumeAtLatest mounts a read-only snapshot
 }
 
 // VolumeMount mounts a volume of the group into a task.
@@ -67,7 +92,7 @@ func (v *VolumeRequest) SourceOf(index int) string {
 // Writes reports whether a task of the group may write to one of its volumes.
 func (g *TaskGroup) Writes(volume string) bool {
 	writes := func(m VolumeMount) bool { return m.Volume == volume && !m.ReadOnly }
-	return !g.Volumes[volume].ReadOnly && slices.ContainsFunc(g.Tasks, func(t Task) bool {
+	return !g.Volumes[volume].ReadOnly && g.Volumes[volume].At == "" && slices.ContainsFunc(g.Tasks, func(t Task) bool {
 		return slices.ContainsFunc(t.VolumeMounts, writes)
 	})
 }
@@ -77,7 +102,7 @@ func (g *TaskGroup) KeptOn(n *Node, index int) []string {
 	var out []string
 	for _, name := range sortedKeys(g.Volumes) {
 		v := g.Volumes[name]
-		host, has := n.HostVolumes[v.SourceOf(index)]
+		host, has := n.HostVolumes[BareVolumeKey(v.SourceOf(index))]
 		shared := host.Shared || strings.HasPrefix(v.AccessMode, "multi-node-")
 		if has && !host.ReadOnly && g.Writes(name) && (v.Sticky || !shared) {
 			out = append(out, v.SourceOf(index))
@@ -135,7 +160,7 @@ func (g *TaskGroup) namedVolumes() []VolumeRequest {
 		}
 		for _, key := range []string{"mount", "mounts"} {
 			for _, m := range configList(t.Config[key]) {
-				if m, _ := m.(map[string]any); m["type"] == nil || m["type"] == "volume" {
+				if m, _ := m.(map[string]any); (m["type"] == nil || m["type"] == "volume") && !isInlineShare(m) {
 					name, _ := m["source"].(string)
 					add(name, fmt.Sprint(m["readonly"]) != "true")
 				}
@@ -170,3 +195,39 @@ func (t *Task) renders(name string) bool {
 
 // MountsVolumes reports whether the group's tasks use any volumes.
 func (g *TaskGroup) MountsVolumes() bool { return len(g.Volumes) > 0 || len(g.namedVolumes()) > 0 }
+
+// Policy returns the policy that the request states.
+func (v *VolumeRequest) Policy() VolumePolicy {
+	p := VolumePolicy{Replicas: v.Replicas, ReplicationInterval: v.ReplicationInterval, FailoverAfter: v.FailoverAfter}
+	if v.Snapshots != nil {
+		p.Snapshots = *v.Snapshots
+	}
+	return p
+}
+
+// ConfiguresPool reports whether the request states a capacity or a policy.
+func (v *VolumeRequest) ConfiguresPool() bool { return v.withoutPoolSettings() != *v }
+
+// withoutPoolSettings returns the request without the fields that change a volume and leave its allocations running.
+func (v *VolumeRequest) withoutPoolSettings() VolumeRequest {
+	r := *v
+	r.CapacityMB, r.Replicas, r.ReplicationInterval = 0, 0, 0
+	r.FailoverAfter, r.Snapshots = nil, nil
+	return r
+}
+
+// withoutPoolSettings applies VolumeRequest.withoutPoolSettings to a group's volumes.
+func withoutPoolSettings(volumes map[string]VolumeRequest) map[string]VolumeRequest {
+	volumes = maps.Clone(volumes)
+	for name, r := range volumes {
+		volumes[name] = r.withoutPoolSettings()
+	}
+	return volumes
+}
+
+// mayMountVolumes is like MountsVolumes, but is also true if interpolation could yield the name of a volume.
+func (g *TaskGroup) mayMountVolumes() bool {
+	return len(g.Volumes) > 0 || slices.ContainsFunc(g.Tasks, func(t Task) bool {
+		return t.Config["volumes"] != nil || t.Config["mount"] != nil || t.Config["mounts"] != nil
+	})
+}

@@ -29,6 +29,9 @@ func (t *Task) hostAccess() (uses []string) {
 			}
 		}
 	}
+	if t.CSIPlugin != nil {
+		uses = append(uses, "csi_plugin")
+	}
 	if slices.ContainsFunc(t.Artifacts, func(a Artifact) bool { return !remoteSource.MatchString(a.GetterSource) }) {
 		uses = append(uses, "an artifact that may come from the node's file system")
 	}
@@ -37,6 +40,9 @@ func (t *Task) hostAccess() (uses []string) {
 
 // describeOption formats a rejected container option for an error message.
 func describeOption(key string, v any) string {
+	if isInlineShare(v) { // its options may contain a password
+		return key + ".volume_options.driver_config"
+	}
 	if m, isBlock := v.(map[string]any); isBlock && m["source"] != nil {
 		key, v = key+".source", m["source"]
 	}
@@ -84,7 +90,7 @@ func readsNoHostPath(key string, v any) bool {
 	case "mount", "mounts":
 		m, isBlock := v.(map[string]any)
 		source, _ := m["source"].(string)
-		return isBlock && inAllocDir(source)
+		return isBlock && inAllocDir(source) && !isInlineShare(m)
 	}
 	return true
 }

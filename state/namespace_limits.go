@@ -157,6 +157,7 @@ func (n *Namespace) Refuses(j *Job) (violations []string) {
 			violations = append(violations, n.taskViolations(&g.Tasks[k])...)
 		}
 		violations = append(violations, n.networkViolations(g)...)
+		violations = append(violations, n.mountFlagViolations(g)...)
 	}
 	return violations
 }

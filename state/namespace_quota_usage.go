@@ -174,15 +174,22 @@ func (s *Snapshot) QuotaStorageUsage(q *Quota) []QuotaLine {
 // unsizedVolumeMB is the size that is charged for a volume without a requested capacity.
 const unsizedVolumeMB = 1024
 
-func (v *Volume) quotaMB() int { return int(cmp.Or(v.RequestedMB(), unsizedVolumeMB)) }
+// QuotaMB returns what the volume counts against a quota. A pool volume counts once more for each replica.
+func (v *Volume) QuotaMB() int {
+	if p := v.Pool; p != nil {
+		return int(p.CapacityMB) * (1 + p.Policy.Replicas)
+	}
+	return int(cmp.Or(v.RequestedMB(), unsizedVolumeMB))
+}
 
 // volumeUsage adds up the capacity of the volumes that count against a quota.
 func (s *Snapshot) volumeUsage(q *Quota) QuotaLine {
 	line := QuotaLine{Resource: "host_volumes", Unit: "MiB", Limit: q.Resources().Storage.HostVolumesMB}
 	namespaces := s.QuotaNamespaces(q.Name)
 	for v := range s.Volumes() {
-		if slices.Contains(namespaces, v.Namespace) && (v.NodeID != "" || v.Copy != nil) {
-			line.Used += v.quotaMB()
+		if slices.Contains(namespaces, v.Namespace) && (v.NodeID != "" || v.Copy != nil ||
+			v.CSI != nil && v.CSI.Step != CSIStepFailed) {
+			line.Used += v.QuotaMB()
 		}
 	}
 	return line
@@ -194,9 +201,9 @@ func (s *Snapshot) checkVolumeQuota(v *Volume) error {
 	if q == nil {
 		return nil
 	}
-	if line := s.volumeUsage(q); !line.Allows(v.quotaMB()) {
+	if line := s.volumeUsage(q); !line.Allows(v.QuotaMB()) {
 		return fmt.Errorf("quota %q is exhausted: %s; request less with --capacity, or delete a volume: %w",
-			q.Name, line.Shortage(v.quotaMB()), ErrConflict)
+			q.Name, line.Shortage(v.QuotaMB()), ErrConflict)
 	}
 	return nil
 }

@@ -14,6 +14,8 @@ type Offer struct {
 	Group   *TaskGroup // from the job version that the allocation runs
 	Service *Service   // of the group, or of one of its tasks
 	Why     string     // why the allocation is not ready for this service; "" if it is ready
+
+	written string // the service's name before interpolation
 }
 
 // Endpoints returns the allocations that are ready for a service, see Snapshot.Ready.
@@ -41,6 +43,7 @@ func (s *Snapshot) Offers(namespace, name string) []Offer {
 	return out
 }
 
+// offersOf returns a job's instances of a service. name may also be the service's name before interpolation.
 func (s *Snapshot) offersOf(namespace, job, name string) []Offer {
 	known := map[*AllocGroup]groupServices{} // allocations that were placed together share an AllocGroup
 	var out []Offer
@@ -48,10 +51,16 @@ func (s *Snapshot) offersOf(namespace, job, name string) []Offer {
 		defs, seen := known[a.AllocGroup]
 		if !seen {
 			defs = s.servicesOf(a)
-			defs.services = slices.DeleteFunc(defs.services, func(s Service) bool { return s.Name != name })
+			defs.services = slices.DeleteFunc(defs.services, func(s Service) bool {
+				return s.Name != name && !isInterpolated(s.Name)
+			})
 			known[a.AllocGroup] = defs
 		}
-		out = append(out, s.offers(a, defs)...)
+		for _, o := range s.offers(a, defs) {
+			if o.Service.Name == name || o.written == name {
+				out = append(out, o)
+			}
+		}
 	}
 	slices.SortStableFunc(out, func(a, b Offer) int {
 		return cmp.Or(strings.Compare(a.TaskGroup, b.TaskGroup), cmp.Compare(a.Index, b.Index))
@@ -72,10 +81,7 @@ type groupServices struct {
 }
 
 func (s *Snapshot) servicesOf(a *Alloc) (defs groupServices) {
-	if j := s.JobVersion(a.Namespace, a.JobID, a.JobVersion); j != nil {
-		defs.group = j.Group(a.TaskGroup)
-	}
-	if defs.group != nil {
+	if defs.group = s.groupOf(a); defs.group != nil {
 		defs.services, defs.checks = defs.group.AllServices(), defs.group.Checks()
 	}
 	return defs
@@ -86,13 +92,41 @@ func (s *Snapshot) offers(a *Alloc, defs groupServices) (out []Offer) {
 		return nil // the allocation has stopped or will never be ready again
 	}
 	for i := range defs.services {
-		o := Offer{Alloc: a, Group: defs.group, Service: &defs.services[i]}
+		o := Offer{Alloc: a, Group: defs.group, Service: &defs.services[i], written: defs.services[i].Name}
+		s.interpolateOffer(&o)
 		if o.Why = s.notRunning(a); o.Why == "" {
 			o.Why = serviceNotReady(a, defs.group, o.Service, defs.checks)
 		}
 		out = append(out, o)
 	}
 	return out
+}
+
+func isInterpolated(text string) bool { return strings.Contains(text, "${") }
+
+// interpolateOffer interpolates the name and the port of an offer's service. From level 4 on.
+func (s *Snapshot) interpolateOffer(o *Offer) {
+	if s.meta.Level < 4 || !isInterpolated(o.Service.Name) && !isInterpolated(o.Service.PortLabel) {
+		return
+	}
+	if n := s.Node(o.NodeID); n != nil {
+		own, lookup := *o.Service, o.tagVariables(s, n)
+		own.Name, own.PortLabel = interpolate(own.Name, lookup), interpolate(own.PortLabel, lookup)
+		o.Service = &own
+	}
+}
+
+// writtenName returns the name under which the job defines a service with the given instances.
+func (j *Job) writtenName(name string, offers []Offer) string {
+	written := name
+	for i := range offers {
+		if o := &offers[i]; o.JobID == j.ID && o.JobVersion == j.Version {
+			return o.written
+		} else if o.JobID == j.ID && isInterpolated(o.written) && len(j.servicesNamed(written)) == 0 {
+			written = o.written
+		}
+	}
+	return written
 }
 
 // Offered reports whether a service is discoverable, because a running job defines it or allocations still provide it.
@@ -195,4 +229,36 @@ func (o *Offer) Where() (ip string, port int) {
 	}
 	port, _ = strconv.Atoi(o.Service.PortLabel)
 	return "", port
+}
+
+// JobGroup is a task group with its job.
+type JobGroup struct {
+	Job   *Job
+	Group *TaskGroup
+}
+
+// OnDemandGroups returns the groups that scale to zero and provide a service, whether or not they are sleeping.
+func (s *Snapshot) OnDemandGroups(k ServiceKey) (out []JobGroup) {
+	row := s.ServiceName(k.Namespace, k.Name)
+	if row == nil {
+		return nil
+	}
+	for _, id := range row.Jobs {
+		j := s.Job(k.Namespace, id)
+		if j == nil || j.Stop {
+			continue
+		}
+		for i := range j.TaskGroups {
+			if g := &j.TaskGroups[i]; g.Scaling.ScalesToZero() && g.Scaling.Max > 0 &&
+				slices.ContainsFunc(g.AllServices(), func(def Service) bool { return def.Name == k.Name }) {
+				out = append(out, JobGroup{j, g})
+			}
+		}
+	}
+	return out
+}
+
+// ServiceSleeps reports whether a sleeping group provides the service.
+func (s *Snapshot) ServiceSleeps(k ServiceKey) bool {
+	return slices.ContainsFunc(s.OnDemandGroups(k), func(o JobGroup) bool { return o.Job.Sleeps(o.Group) })
 }

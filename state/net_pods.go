@@ -22,6 +22,14 @@ const AttrNoNames = "network.names.problem"
 // AttrNoIngress is the node attribute that explains why the node cannot serve some or all ingress traffic.
 const AttrNoIngress = "network.ingress.problem"
 
+// IsBridgeAddress reports whether addr is the default address of Docker's or Nomad's bridge, at which their containers
+// reach the node.
+func IsBridgeAddress(addr string) bool { return addr == "172.17.0.1" || addr == "172.26.64.1" }
+
+// IsConsulDNSAddress reports whether containers conventionally reach Consul's DNS server on their node at addr: a
+// bridge address, or the link-local address of a dummy interface.
+func IsConsulDNSAddress(addr string) bool { return IsBridgeAddress(addr) || addr == "169.254.1.1" }
+
 // PodRange returns the address range of allocations and services. It is fixed when the cluster reaches level 3, and is
 // the zero value before that.
 func (s *Snapshot) PodRange() netip.Prefix {
@@ -103,8 +111,12 @@ func (g *TaskGroup) forwardsPort(label string) bool {
 		func(t Task) bool { return g.mapsPorts(&t) && t.Publishes(label) })
 }
 
-// AddressIn returns the node's IP address in the named host network, or "" if it has none.
+// AddressIn returns the node's IP address in the named host network, or "" if it has none. The name may contain node
+// variables.
 func (n *Node) AddressIn(network string) string {
+	if isInterpolated(network) {
+		network = interpolate(network, n.Variable)
+	}
 	if network == "" || network == "default" {
 		return n.HostIP
 	}

@@ -12,7 +12,7 @@ import (
 
 // Service is a network service that a group or task provides at one of its ports, with its health checks.
 type Service struct {
-	Name        string            `diff:",label"` // may contain expressions that the node interpolates
+	Name        string            `diff:",label"` // may contain expressions, which are interpolated per allocation
 	Provider    string            // nomad or consul; both select the built-in service discovery
 	PortLabel   string            `json:",omitempty" diff:"port"` // the label of a port of the group, or a number
 	Tags        []string          `json:",omitempty"`
@@ -153,10 +153,10 @@ func haveChecks(tasks map[string]TaskState) bool {
 }
 
 const (
-	maxServices    = 20 // per group or task
+	maxServices    = 50 // per group or task
 	maxChecks      = 20 // per service
 	maxServiceName = 63
-	maxTags        = 100
+	maxTags        = 500
 	minCheck       = time.Second
 	maxThreshold   = 1000
 )
@@ -215,7 +215,7 @@ func (v validation) services(services []Service, g *TaskGroup) {
 // serviceName checks that name is a valid DNS label, since clients look services up through DNS.
 func (v validation) serviceName(field, name string) {
 	if strings.Contains(name, "${") {
-		return // interpolated on the node
+		return // see isServiceName
 	}
 	alnum := func(c byte) bool { return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' }
 	ok := name != "" && alnum(name[0]) && alnum(name[len(name)-1])

@@ -61,7 +61,7 @@ func (s *Snapshot) ServiceNames(namespace, prefix string) iter.Seq[*ServiceName]
 // ServiceNamesIndex returns the Raft index at which a service was last added or removed, or that of a later restore.
 func (s *Snapshot) ServiceNamesIndex() uint64 { return changedAt[ServiceName](s) }
 
-// serviceNames returns the sorted names of a job's services, except names that the node interpolates.
+// serviceNames returns the sorted names of a job's services, except interpolated ones.
 func (j *Job) serviceNames() (names []string) {
 	for i := range j.TaskGroups {
 		for _, s := range j.TaskGroups[i].AllServices() {
@@ -98,10 +98,12 @@ func (t *tx) expired(s *ServiceName) bool {
 }
 
 // registerServices records that a job defines its services, and assigns numbers to new ones.
-func (t *tx) registerServices(j *Job) {
+func (t *tx) registerServices(j *Job) { t.registerNames(j, j.serviceNames()) }
+
+func (t *tx) registerNames(j *Job, names []string) {
 	table := tableOf[ServiceName](t.next)
 	var taken map[int]bool
-	for _, name := range j.serviceNames() {
+	for _, name := range names {
 		row := ServiceName{Namespace: j.Namespace, Name: name}
 		if old := table.get(rowKey(j.Namespace, name)); old != nil {
 			row = *old
@@ -156,9 +158,16 @@ func (t *tx) deregisterServices(pruned []*Job) {
 	if !slices.ContainsFunc(pruned, (*Job).hasServices) {
 		return
 	}
-	namespace := pruned[0].Namespace
-	id := pruned[0].ID
+	k := JobKey{pruned[0].Namespace, pruned[0].ID}
+	t.releaseNames(k.Namespace, k.ID, t.next.interpolatedNames(k))
+}
+
+// releaseNames removes a job from the services that none of its versions defines, except those in keep.
+func (t *tx) releaseNames(namespace, id string, keep []string) {
 	offered := map[string]bool{}
+	for _, name := range keep {
+		offered[name] = true
+	}
 	for _, v := range t.next.JobVersions(namespace, id) {
 		for _, name := range v.serviceNames() {
 			offered[name] = true
@@ -178,4 +187,125 @@ func (t *tx) deregisterServices(pruned []*Job) {
 	for i := range updated {
 		table.put(t, &updated[i])
 	}
+}
+
+// maxInterpolatedNames limits the service names that the allocations of one job get through interpolation.
+const maxInterpolatedNames = 500
+
+// isServiceName reports whether the result of an interpolation can be registered. Unlike a name in a job file, it may
+// contain dots and underscores, as the names of nodes do.
+func isServiceName(name string) bool {
+	return len(name) <= maxServiceName && validDNSName(strings.ReplaceAll(name, "_", "x"))
+}
+
+// interpolatesNames reports whether a service of the group has an interpolated name. g may be nil.
+func (g *TaskGroup) interpolatesNames() bool {
+	has := func(s Service) bool { return isInterpolated(s.Name) }
+	return g != nil && (slices.ContainsFunc(g.Services, has) ||
+		slices.ContainsFunc(g.Tasks, func(t Task) bool { return slices.ContainsFunc(t.Services, has) }))
+}
+
+func (j *Job) interpolatesNames() bool {
+	return slices.ContainsFunc(j.TaskGroups, func(g TaskGroup) bool { return g.interpolatesNames() })
+}
+
+// interpolatedOffers yields the instances of a job's services with interpolated names, oldest first. It includes
+// allocations on unreachable nodes, so that the result depends on no node's status.
+func (s *Snapshot) interpolatedOffers(k JobKey) iter.Seq[Offer] {
+	return func(yield func(Offer) bool) {
+		if s.meta.Level < 4 || !slices.ContainsFunc(s.JobVersions(k.Namespace, k.ID), (*Job).interpolatesNames) {
+			return
+		}
+		for a := range s.AllocsByJob(k.Namespace, k.ID) {
+			g := s.groupOf(a)
+			if a.TerminalClient() || !g.interpolatesNames() {
+				continue
+			}
+			for _, def := range g.AllServices() {
+				o := Offer{Alloc: a, Group: g, Service: &def, written: def.Name}
+				s.interpolateOffer(&o)
+				if isInterpolated(o.written) && !yield(o) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// groupOf returns an allocation's group in the job version that it runs, or nil.
+func (s *Snapshot) groupOf(a *Alloc) *TaskGroup {
+	if j := s.JobVersion(a.Namespace, a.JobID, a.JobVersion); j != nil {
+		return j.Group(a.TaskGroup)
+	}
+	return nil
+}
+
+// interpolatedNames returns the valid service names that a job's allocations get through interpolation.
+func (s *Snapshot) interpolatedNames(k JobKey) []string {
+	names := map[string]bool{}
+	for o := range s.interpolatedOffers(k) {
+		if len(names) == maxInterpolatedNames {
+			break
+		}
+		if isServiceName(o.Service.Name) {
+			names[o.Service.Name] = true
+		}
+	}
+	return sortedKeys(names)
+}
+
+// UnregisteredService explains why an allocation of the job has a service whose interpolated name is not registered. It
+// returns "" if there is none.
+func (s *Snapshot) UnregisteredService(j *Job) (why string) {
+	for o := range s.interpolatedOffers(JobKey{j.Namespace, j.ID}) {
+		name := o.Service.Name
+		switch row := s.ServiceName(j.Namespace, name); {
+		case o.TerminalDesired():
+		case !isServiceName(name):
+			return fmt.Sprintf("On node %s, the name %q becomes %q. A name has up to %d letters, digits, hyphens, "+
+				"underscores and dots.", o.NodeName, truncate(o.written, maxNameBytes), truncate(name, maxNameBytes),
+				maxServiceName)
+		case row == nil || !inSorted(row.Jobs, j.ID):
+			return fmt.Sprintf("The name %q exceeds the limit of %d interpolated service names per job.", name,
+				maxInterpolatedNames)
+		}
+	}
+	return ""
+}
+
+// updateInterpolatedNames registers the interpolated service names of the given allocations, and releases those that no
+// allocation of their jobs has any more. It ignores the allocations for which skip returns true.
+func (t *tx) updateInterpolatedNames(allocs iter.Seq[*Alloc], skip func(*Alloc) bool) {
+	if t.next.meta.Level < 4 {
+		return
+	}
+	var last *AllocGroup
+	var jobs map[string]*Job
+	for a := range allocs {
+		if a.AllocGroup == last || skip != nil && skip(a) {
+			continue
+		}
+		last = a.AllocGroup
+		// An update in place may have removed the last interpolated name.
+		if j := t.next.JobVersion(a.Namespace, a.JobID, a.JobVersion); j != nil &&
+			(a.InPlace == t.index || j.Group(a.TaskGroup).interpolatesNames()) {
+			if jobs == nil {
+				jobs = map[string]*Job{}
+			}
+			jobs[rowKey(j.Namespace, j.ID)] = j
+		}
+	}
+	for _, key := range sortedKeys(jobs) {
+		j := jobs[key]
+		names := t.next.interpolatedNames(JobKey{j.Namespace, j.ID})
+		t.releaseNames(j.Namespace, j.ID, names)
+		t.registerNames(j, names)
+	}
+}
+
+// updateChangedNames calls updateInterpolatedNames for the allocations that this entry has placed, updated or ended.
+func (t *tx) updateChangedNames() {
+	t.updateInterpolatedNames(slices.Values(t.changes.allocs), func(a *Alloc) bool {
+		return a.CreateIndex != t.index && a.InPlace != t.index && !a.TerminalClient()
+	})
 }

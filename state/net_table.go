@@ -40,6 +40,8 @@ type NetTable struct {
 	Owners *HostOwners `json:",omitempty"`
 	// Settings is also ignored by level 3 agents.
 	Settings NetworkSettings `json:",omitzero"`
+	// Ingress holds the entry points. Level 3 agents ignore it, and the routes on those entry points too.
+	Ingress *IngressConfig `json:",omitempty"`
 }
 
 // NetNode holds the information that other nodes need to reach a node.
@@ -51,6 +53,8 @@ type NetNode struct {
 	ID     string
 	Holds  netip.Addr `json:",omitzero"`  // the floating IP, while the node holds it
 	Key    string     `json:",omitempty"` // WireGuard public key; "" if traffic to the node is not encrypted
+	// Datacenter is for templates. Level 3 agents ignore it, so it is not part of Digest.
+	Datacenter string `json:",omitempty"`
 }
 
 // NetService is a service with its current endpoints and routes.
@@ -70,6 +74,12 @@ type NetService struct {
 	WithRestarting []Endpoint `json:",omitempty"`
 	// Aliases are not part of Digest either.
 	Aliases []NetAliases `json:",omitempty"`
+	// Catalog is what only templates need. It is nil without instances or from a level 3 server, and not part of
+	// Digest.
+	Catalog *NetCatalog `json:",omitempty"`
+	// OnDemand is set if a group that scales to zero provides the service, whether or not it is sleeping. The ingress
+	// then holds the requests that no endpoint accepts. It is not part of Digest.
+	OnDemand bool `json:",omitempty"`
 }
 
 // Endpoint is a ready allocation: it is running, its checks pass, and it is not about to stop.
@@ -83,6 +93,9 @@ type Endpoint struct {
 	Weight  int    `json:",omitempty"` // relative share of connections; 0 means 1
 	Tags    string `json:",omitempty"` // separated by newlines
 	Canary  bool   `json:",omitempty"`
+
+	Details  int `json:",omitempty"` // index into NetCatalog.Details
+	HostPort int `json:",omitempty"` // the published port if Slot is set, or that of InstanceDetails.Address
 }
 
 // PodPrefix returns the subnet of a node. Node numbers start at 1.
@@ -137,6 +150,7 @@ type NetUpdate struct {
 	RestartDigest uint64          `json:",omitempty"` // NetTable.RestartDigest after the update
 	Owners        *HostOwners     `json:",omitempty"` // nil means unchanged
 	Settings      NetworkSettings `json:",omitzero"`  // set in every update
+	Ingress       *IngressConfig  `json:",omitempty"` // set in every update
 }
 
 // ServiceKey identifies a service.
@@ -157,7 +171,7 @@ func (t *NetTable) With(u *NetUpdate) (*NetTable, bool) {
 		t = &NetTable{}
 	}
 	next := &NetTable{Index: u.Index, Range: u.Range, Digest: t.Digest, Owners: cmp.Or(u.Owners, t.Owners)}
-	next.Settings = u.Settings
+	next.Settings, next.Ingress = u.Settings, u.Ingress
 	next.Nodes = mergeRows(t.Nodes, u.Nodes, u.GoneNodes, func(n *NetNode) int { return n.Number }, cmp.Compare, next,
 		(*NetNode).hash)
 	next.Services = mergeRows(t.Services, u.Services, u.GoneServices, (*NetService).Key, ServiceKey.Compare, next,
@@ -204,6 +218,10 @@ func (t *NetTable) Without(nodes []int) *NetTable {
 		dead := func(e Endpoint) bool { return slices.Contains(nodes, e.Node) }
 		if slices.ContainsFunc(v.Endpoints, dead) {
 			v.Endpoints = slices.DeleteFunc(slices.Clone(v.Endpoints), dead)
+		}
+		if c := v.Catalog; c != nil && slices.ContainsFunc(c.Unready, dead) {
+			unready := slices.DeleteFunc(slices.Clone(c.Unready), dead)
+			v.Catalog = &NetCatalog{Details: c.Details, Unready: unready, Digest: c.Digest - uint64(len(unready)) - 1}
 		}
 	}
 	return &out
@@ -283,14 +301,20 @@ func (v *NetService) Digest() uint64 {
 		s.numbers(p.Node, p.Slot)
 	}
 	if len(v.Routes) > 0 {
-		_ = json.NewEncoder(s).Encode(v.Routes) // never fails
+		_ = json.NewEncoder(s).Encode(level3Routes(v.Routes)) // never fails
 	}
 	return s.Sum64()
 }
 
-// RestartDigest returns a hash of WithRestarting and Aliases, which Digest omits. It is 0 if both are empty.
+// RestartDigest returns a hash of the fields that Digest omits. It is 0 if they are empty.
 func (v *NetService) RestartDigest() uint64 {
-	sum := aliasDigest(v.Key(), v.Aliases)
+	sum := aliasDigest(v.Key(), v.Aliases) + v.level4MiddlewaresDigest()
+	if v.Catalog != nil {
+		sum += v.Catalog.Digest
+	}
+	if v.OnDemand {
+		sum += xxhash.Sum64String("on demand\x00" + v.Namespace + "\x00" + v.Name)
+	}
 	if len(v.WithRestarting) > 0 {
 		sum += (&NetService{Namespace: v.Namespace, Name: v.Name, Endpoints: v.WithRestarting}).Digest()
 	}
@@ -298,21 +322,27 @@ func (v *NetService) RestartDigest() uint64 {
 }
 
 // RestartDigest returns a hash of the fields that Digest omits because level 3 agents ignore them. It is the sum of all
-// services' RestartDigest and the digests of Owners and Settings.
+// services' RestartDigest and the digests of Owners, Settings, Ingress and the nodes' datacenters.
 func (t *NetTable) RestartDigest() (sum uint64) {
-	sum = t.Settings.digest()
+	sum = t.Settings.digest() + ingressDigest(t.Ingress)
 	if t.Owners != nil {
 		sum += t.Owners.Digest
 	}
 	for i := range t.Services {
 		sum += t.Services[i].RestartDigest()
 	}
+	for i := range t.Nodes {
+		if n := &t.Nodes[i]; n.Datacenter != "" {
+			sum += xxhash.Sum64String(n.Datacenter) * uint64(2*n.Number+1)
+		}
+	}
 	return sum
 }
 
 // Equal reports whether two services are the same in every respect.
 func (v *NetService) Equal(o *NetService) bool {
-	return v.Digest() == o.Digest() && v.RestartDigest() == o.RestartDigest()
+	return v.Digest() == o.Digest() && v.RestartDigest() == o.RestartDigest() &&
+		slices.EqualFunc(v.Routes, o.Routes, func(a, b Route) bool { return slices.Equal(a.Domains, b.Domains) })
 }
 
 // NetService returns the NetTable entry of a service, given the result of Lent. ok is false if the service is not
@@ -328,16 +358,22 @@ func (r *Routing) NetService(row *ServiceName) (v NetService, others map[string]
 	s := r.snap
 	v = NetService{Namespace: row.Namespace, Name: row.Name, Number: row.Number}
 	offers := s.Offers(row.Namespace, row.Name)
+	catalog := catalogBuilder{snap: s}
 	for i := range offers {
 		o := &offers[i]
 		v.Sticky = v.Sticky || o.Service.Sticky
 		ready := o.Why == ""
-		if !ready && !s.restarting(o) {
+		listed := ready || s.restarting(o)
+		if !listed && !s.registered(o) {
 			continue
 		}
 		e := o.endpoint(s.Node(o.NodeID))
 		e.Tags = strings.Join(s.tagsOf(o), "\n")
 		e.Canary = o.Canary
+		catalog.add(o, &e)
+		if !listed {
+			continue
+		}
 		if !ready && v.WithRestarting == nil {
 			v.WithRestarting = slices.Clone(v.Endpoints)
 		}
@@ -348,8 +384,10 @@ func (r *Routing) NetService(row *ServiceName) (v NetService, others map[string]
 			v.WithRestarting = append(v.WithRestarting, e)
 		}
 	}
+	v.Catalog = catalog.finish(v.Key())
 	v.Aliases = s.netAliases(row, offers)
 	v.TCP = s.nodePorts(offers)
+	v.OnDemand = len(s.OnDemandGroups(v.Key())) > 0
 	if !deniesIngress(offers) {
 		v.Routes, others = r.routes(row, offers).split()
 	}
@@ -360,5 +398,6 @@ func (r *Routing) NetService(row *ServiceName) (v NetService, others map[string]
 func (n *Node) NetNode() (v NetNode, ok bool) {
 	ip, err := netip.ParseAddr(n.HostIP)
 	v = NetNode{Number: n.Number, Name: n.Name, HostIP: ip, MTU: n.MTU, ID: n.ID, Key: n.NetKey}
+	v.Datacenter = n.Datacenter
 	return v, n.Number > 0 && err == nil && !n.Removed()
 }

@@ -52,7 +52,7 @@ type Node struct {
 	CreateIndex uint64
 	ModifyIndex uint64
 
-	HostVolumes map[string]HostVolume `json:",omitempty"` // volumes that jobs may mount, by name; from level 3 on
+	HostVolumes map[string]HostVolume `json:",omitempty"` // volumes that jobs may mount, by key; from level 3 on
 	// Drain is set while the node is draining. From level 3 on.
 	Drain *Drain `json:"DrainStrategy,omitempty"`
 	// Number selects the node's part of the pod network, see PodPrefix. The cluster assigns it. From level 3 on.
@@ -69,6 +69,8 @@ type Node struct {
 	// NamedVolumes lists the keys of the volumes that containers have created. It is set only in registrations, see
 	// VolumeOwner. From level 4 on.
 	NamedVolumes []string `json:",omitempty"`
+	// CSIPlugins describes the plugin tasks that run on the node, ordered by plugin ID. From level 4 on.
+	CSIPlugins []CSIPluginInfo `json:",omitempty"`
 }
 
 // Drain configures a node drain. Allocations migrate according to their group's MigrateStrategy.

@@ -12,7 +12,8 @@ type RegisterNode struct {
 
 func (c RegisterNode) info() commandInfo {
 	level := levelIf(c.Moved || c.Node != nil && c.Node.Resources.needsLevel2(),
-		c.Node != nil && c.Node.needsLevel3(), c.Node != nil && len(c.Node.NamedVolumes) > 0)
+		c.Node != nil && c.Node.needsLevel3(),
+		c.Node != nil && (len(c.Node.NamedVolumes)+len(c.Node.CSIPlugins) > 0 || c.Node.Resources.PoolMB != 0))
 	return commandInfo{kind: "RegisterNode", level: level, at: c.Time}
 }
 
@@ -179,6 +180,7 @@ func (c RegisterNode) apply(t *tx) (any, error) {
 		return RegisterNodeResult{Generation: old.Generation, Boot: old.Boot}, nil
 	}
 	t.putNode(&n)
+	t.updateInterpolatedNames(t.next.AllocsByNode(n.ID), nil)
 	return RegisterNodeResult{Generation: n.Generation, Boot: n.Boot}, nil
 }
 

@@ -1,6 +1,9 @@
 package state
 
-import "math/bits"
+import (
+	"math/bits"
+	"slices"
+)
 
 const (
 	portPages    = 16   // enough pages for all 65536 ports
@@ -136,4 +139,27 @@ func isStatic(static []Port, port int) bool {
 		}
 	}
 	return false
+}
+
+// RepeatedPorts returns the static ports of the group whose number another one has too, on a different host network.
+func (g *TaskGroup) RepeatedPorts() (out []Port) {
+	all := staticPorts(g)
+	for i, p := range all {
+		if isStatic(all[:i], p.Value) || isStatic(all[i+1:], p.Value) {
+			out = append(out, p)
+		}
+	}
+	return out
+}
+
+// networkNeedsLevel4 reports whether a group of the job interpolates its network block or repeats a static port.
+func (j *Job) networkNeedsLevel4() bool {
+	return j != nil && slices.ContainsFunc(j.TaskGroups, func(g TaskGroup) bool {
+		n := g.network()
+		texts := append(g.HostNetworks(), n.Hostname)
+		if n.DNS != nil {
+			texts = append(texts, n.DNS.Servers...)
+		}
+		return slices.ContainsFunc(texts, isInterpolated) || len(g.RepeatedPorts()) > 0
+	})
 }

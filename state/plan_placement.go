@@ -71,7 +71,7 @@ func (v *planVerifier) newAlloc(id idKey, k slot, at *planNode, resources AllocR
 	addr int) *Alloc {
 	return &Alloc{
 		ID:            id.String(),
-		AllocGroup:    v.allocGroup(resources),
+		AllocGroup:    v.allocGroup(at.row, resources),
 		AllocNode:     at.allocNode(),
 		Index:         k.index,
 		Name:          CopyName(v.job.ID, v.group.Name, k.index),
@@ -94,7 +94,7 @@ func initialHealth(g *TaskGroup, n *Node) Health {
 }
 
 // allocGroup returns the AllocGroup for a new allocation, reusing that of the previous one if possible.
-func (v *planVerifier) allocGroup(resources AllocResources) *AllocGroup {
+func (v *planVerifier) allocGroup(n *Node, resources AllocResources) *AllocGroup {
 	if g := v.lastGroup; g != nil && len(resources.Cores) == 0 && len(resources.Devices) == 0 &&
 		g.Resources.Same(&resources) {
 		return g
@@ -102,6 +102,10 @@ func (v *planVerifier) allocGroup(resources AllocResources) *AllocGroup {
 	g := &AllocGroup{
 		Namespace: v.job.Namespace, JobID: v.job.ID, JobVersion: v.spec.Version, JobType: v.job.Type,
 		TaskGroup: v.group.Name, Priority: v.spec.Priority, Resources: resources, Canary: v.canary,
+		Singleton: v.group.Singleton,
+	}
+	if v.scaled {
+		g.Size = &AllocSize{Tasks: v.group.SizesOn(&n.Resources, resources.MemoryMaxMB > 0)}
 	}
 	v.lastGroup = g
 	return g
@@ -138,6 +142,10 @@ func (v *planVerifier) commit(id idKey, a *Alloc, at *planNode, rec *PlanRecord,
 	if v.quota != nil {
 		v.quota.Add(v.quota.AmountOf(&a.Resources), 1)
 	}
+	if v.group.ScalesTasks() { // the planner may have assumed an earlier size
+		v.tx.markUnplanned(a)
+	}
+	v.markOrderedVolumes(a)
 	v.result.Placed++
 }
 

@@ -4,12 +4,12 @@ import "strings"
 
 // Surge returns how many allocations beyond its count the group may start before old ones stop. If guaranteed is true,
 // an old allocation never stops first. By default the surge is the update's max_parallel, capacity permitting, and 0 if
-// two allocations would share data.
+// two allocations would share data or an identity.
 func (g *TaskGroup) Surge() (limit int, guaranteed bool) {
 	switch u := &g.Update; {
 	case u.MaxSurge != nil:
 		return *u.MaxSurge, *u.MaxSurge > 0
-	case g.KeepsData(), g.MaxParallel > 0:
+	case g.KeepsData(), g.MaxParallel > 0, g.Singleton, g.Ordered:
 		return 0, false
 	default:
 		return u.MaxParallel, false
@@ -21,7 +21,7 @@ func (g *TaskGroup) Alone() bool {
 	if limit := g.Update.MaxSurge; limit != nil {
 		return *limit == 0
 	}
-	return g.KeepsData() || g.MaxParallel > 0
+	return g.KeepsData() || g.MaxParallel > 0 || g.Singleton || g.Ordered
 }
 
 // KeepsData reports whether the group's allocations write persistent data to their node.
@@ -30,7 +30,7 @@ func (g *TaskGroup) KeepsData() bool {
 		return true
 	}
 	for _, v := range g.Volumes {
-		if !v.ReadOnly {
+		if !v.ReadOnly && v.At == "" {
 			return true
 		}
 	}

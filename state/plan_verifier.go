@@ -27,8 +27,10 @@ type planVerifier struct {
 	offset    int // position of its first allocation in the plan
 	job       *Job
 	spec      *Job                       // the job version being placed
-	group     *TaskGroup                 // the group in spec
+	group     *TaskGroup                 // the group in spec, with the sizes that vertical scaling has set
+	scaled    bool                       // those sizes differ from the declared ones
 	canary    bool                       // the record places canaries
+	singleton bool                       // see involvesSingleton
 	volumes   []VolumeRequest            // the group's volumes
 	slots     int                        // maximum number of allocations, or of canaries
 	jobIndex  *allocIndex[jobAllocStats] // the job's allocation index
@@ -38,6 +40,7 @@ type planVerifier struct {
 	lastGroup *AllocGroup                // AllocGroup of the previous placement
 
 	writers map[string][]VolumeWriter // writers of the shared volumes looked up so far
+	claims  map[*Volume][]VolumeClaim // likewise for remote volumes
 }
 
 func newPlanVerifier(t *tx, plan *ApplyPlan) *planVerifier {
@@ -100,6 +103,8 @@ func (v *planVerifier) openPlacement(rec *PlanRecord, placed int) string {
 	}
 	v.active = v.activeAllocsOf(JobKey{rec.Namespace, rec.JobID}, rec.TaskGroup)
 	v.volumes, v.writers, v.quota = v.tx.next.VolumeRequests(v.job, v.group), nil, v.quotaUsage()
+	v.claims = nil
+	v.singleton = v.involvesSingleton()
 	return columnWidthsOf(v.group).check(rec, placed)
 }
 
@@ -118,6 +123,9 @@ func (v *planVerifier) openVersion(rec *PlanRecord) string {
 		}
 		v.group = v.spec.Group(rec.TaskGroup)
 	}
+	declared := v.group
+	v.group = v.job.ScaledGroup(declared)
+	v.scaled = v.group != declared
 	v.canary = rec.Canary
 	if v.canary {
 		v.slots = 0
@@ -201,7 +209,7 @@ func (v *planVerifier) verifyPlacement(i, c int, victim *Alloc, g assignment) st
 	}
 	at := v.node(rec.Node[c])
 	n := at.row
-	if reason := cmp.Or(checkNode(n, v.plan.Nodes[rec.Node[c]]), v.checkOnePerNode(k, n, victim)); reason != "" {
+	if reason := v.checkTarget(k, n, v.plan.Nodes[rec.Node[c]], victim); reason != "" {
 		return reason
 	}
 	evict, reason := v.checkEvictions(rec, c, n)
@@ -232,9 +240,18 @@ func (v *planVerifier) verifyPlacement(i, c int, victim *Alloc, g assignment) st
 	if prev != nil {
 		a.PreviousAllocation = prev.ID
 	}
+	v.createVolumes(a)
 	v.preempt(a, evict)
 	v.commit(id, a, at, rec, c, victim, prev, superseded)
 	return ""
+}
+
+// checkTarget verifies that a node may run a new allocation of a slot, regardless of its capacity.
+func (v *planVerifier) checkTarget(k slot, n *Node, ref NodeRef, victim *Alloc) string {
+	if reason := cmp.Or(checkNode(n, ref), v.checkOnePerNode(k, n, victim)); reason != "" {
+		return reason
+	}
+	return v.checkSingleton(k, n)
 }
 
 // fitResult holds the resources assigned to an allocation on its node.
@@ -374,7 +391,10 @@ func (v *planVerifier) checkPorts(n *Node, taken *PortSet, given []AllocPort, dy
 		if slices.Contains(resources.ReservedPorts, p.HostPort) {
 			return fmt.Sprintf("port %d is reserved on the node", p.HostPort)
 		}
-		if slices.ContainsFunc(given[:i], func(q AllocPort) bool { return q.HostPort == p.HostPort }) {
+		// Static ports come first. Two of them may have the same number on different addresses.
+		repeats := v.tx.next.meta.Level >= 4 && i < len(given)-len(dynamic)
+		collides := func(q AllocPort) bool { return q.HostPort == p.HostPort && (!repeats || q.HostIP == p.HostIP) }
+		if slices.ContainsFunc(given[:i], collides) {
 			return fmt.Sprintf("port %d is assigned twice", p.HostPort)
 		}
 	}

@@ -48,6 +48,9 @@ func (v *planVerifier) resourcesOn(n *Node, g assignment) (request AllocResource
 	if n.Resources.MHzPerCore <= 0 && v.group.CountsCores() {
 		return request, "cpu: requires cores, but the node does not report their speed"
 	}
+	if v.scaled && n.Level < 4 {
+		return request, "the node's agent is too old for vertical scaling"
+	}
 	request = v.group.ResourcesOn(&n.Resources)
 	if !v.tx.next.MemoryOversubscription(PoolOf(v.job.NodePool)) {
 		request.MemoryMaxMB = 0

@@ -49,3 +49,67 @@ func decodeAs[C Command](body []byte) (Command, error) {
 	}
 	return c, nil
 }
+
+// By wraps a command with the name of its sender for display: a token's name and accessor ID prefix, "root@node" or
+// "anonymous". Commands that the cluster issues automatically have no actor. From level 3 on.
+type By struct {
+	Actor string
+	Command
+}
+
+func (c By) apply(t *tx) (any, error) {
+	if c.Actor != PolicyAnonymous { // not worth storing in a row
+		t.actor = truncate(c.Actor, maxNameBytes)
+	}
+	return c.Command.apply(t)
+}
+
+// Actor returns the display name of the token's holder. A session acts as the token that owns it.
+func (t *ACLToken) Actor() string {
+	id := t.AccessorID
+	if t.Owner != nil && t.Owner.AccessorID != "" {
+		id = t.Owner.AccessorID
+	}
+	id = id[:min(8, len(id))]
+	if t.Name == "" {
+		return "token " + id
+	}
+	return t.Name + " (" + id + ")"
+}
+
+// splitActor unwraps a By. The actor is "" for any other command.
+func splitActor(cmd Command) (actor string, bare Command) {
+	if by, ok := cmd.(By); ok {
+		return by.Actor, by.Command
+	}
+	return "", cmd
+}
+
+// withActor wraps a command in a By, unless actor is empty.
+func withActor(actor string, bare Command) Command {
+	if actor == "" {
+		return bare
+	}
+	return By{Actor: actor, Command: bare}
+}
+
+// Deed is the audit record of a user's command. It is the same on every server.
+type Deed struct {
+	Index  uint64
+	Time   int64 // wall-clock time, nanoseconds since the Unix epoch
+	Actor  string
+	Kind   string // kind of the command
+	Object string // "job default/web"
+	Err    error  // set if the command failed
+}
+
+// auditRecord returns the audit record of a command. It returns nil for a retry and for a command without an actor.
+func (t *tx) auditRecord(cmd Command, err error) *Deed {
+	actor, bare := splitActor(cmd)
+	if actor == "" || t.isRetry {
+		return nil
+	}
+	info := bare.info()
+	return &Deed{Index: t.index, Time: t.next.Date(t.next.meta.LatestTime), Actor: truncate(actor, maxNameBytes),
+		Kind: info.kind, Object: truncate(info.object, maxTextBytes), Err: err}
+}

@@ -114,7 +114,7 @@ func TestEveryTableHasATopic(t *testing.T) {
 		"trusted-nodes": "nodes have one", "removed-nodes": "same", "invitations": "visible only to their creator",
 		"acl-policies": "restricted by ACLs", "acl-roles": "same", "acl-tokens": "same",
 		"namespaces": "they come with their jobs", "variables": "restricted by ACLs",
-		"data-keys": "secret", "recovery": "same", "acme-account": "same",
+		"data-keys": "secret", "traefik-configs": "same", "recovery": "same", "acme-account": "same",
 		"ingress-claims": "they change with their jobs",
 		"volume-owners":  "the nodes that have the volume change with them", "inherited-images": "bookkeeping",
 		"deleted-namespaces": "bookkeeping",

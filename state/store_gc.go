@@ -93,11 +93,11 @@ func (t *tx) collectAllocs(ids []string) int {
 	return removed
 }
 
-// allocNeeded reports whether an allocation must be kept: it is running, may run again, claims a volume, or is the
+// allocNeeded reports whether an allocation must be kept: it is running, may run again, holds a claim, or is the
 // latest in a slot that the job still needs. Without the latest row, a completed batch allocation would run again.
 func (t *tx) allocNeeded(a *Alloc, last map[slot]*Alloc) bool {
 	if !a.TerminalClient() && (a.DesiredStatus == DesiredRun || t.next.nodeMayBeUp(a.NodeID)) ||
-		t.next.ClaimsVolume(a) {
+		t.next.HoldsClaim(a) {
 		return true
 	}
 	if a.DesiredStatus != DesiredRun || last[slot{a.TaskGroup, a.Index}] != a {

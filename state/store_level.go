@@ -2,6 +2,7 @@ package state
 
 import (
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -44,6 +45,22 @@ func groupNeedsLevel3(g TaskGroup) bool {
 	return g.hasLifecycle() || g.hasArtifacts() || g.EphemeralDisk.Sticky || g.MaxRunDuration != 0 ||
 		g.Disconnect != nil || g.MaxParallel != 0 || g.network().needsLevel3() || g.Migrate != MigrateStrategy{} ||
 		g.Update != UpdateStrategy{MaxParallel: g.Update.MaxParallel}
+}
+
+func (j *Job) needsLevel4() bool {
+	return j != nil && (j.hasAliases() || j.networkNeedsLevel4() || j.HasScaling() || j.HasResizing() ||
+		slices.ContainsFunc(j.TaskGroups, groupNeedsLevel4) || j.usesCSI())
+}
+
+func groupNeedsLevel4(g TaskGroup) bool {
+	for _, v := range g.Volumes {
+		if strings.Contains(v.Source, "/") || v.ConfiguresPool() || v.At != "" ||
+			v.Type == VolumeTypeNFS || v.Type == VolumeTypeSMB || v.AccessMode == multiNodeSingleWriter {
+			return true
+		}
+	}
+	return g.EphemeralDisk.Sticky && g.Update.Canary > 0 || g.MountsInlineShares() || g.Singleton || g.Ordered ||
+		g.HasIdentities() || slices.ContainsFunc(g.Tasks, func(t Task) bool { return len(t.Actions) > 0 })
 }
 
 func (n *Network) needsLevel3() bool {
@@ -100,9 +117,14 @@ func (n *Node) needsLevel3() bool {
 // AtLevel returns the node without the fields that a cluster at the given level cannot store. The leader registers
 // newer agents in this form, and they register again once the level is raised.
 func (n *Node) AtLevel(level int) *Node {
-	if level < ownersLevel && len(n.NamedVolumes) > 0 {
+	if level < csiLevel && len(n.CSIPlugins) > 0 {
 		old := *n
-		old.NamedVolumes = nil
+		old.CSIPlugins = nil
+		return old.AtLevel(level)
+	}
+	if level < ownersLevel && (len(n.NamedVolumes) > 0 || n.Resources.PoolMB != 0) {
+		old := *n
+		old.NamedVolumes, old.Resources.PoolMB = nil, 0
 		return old.AtLevel(level)
 	}
 	if level >= 3 || !n.needsLevel3() && (level == 2 || !n.Resources.needsLevel2()) {

@@ -25,13 +25,14 @@ type metaRow struct {
 	PrivateNetwork     bool             `json:",omitempty"` // see Snapshot.DefaultNetworkMode; from level 4 on
 	WantedServers      int              `json:",omitempty"` // 0 is DefaultWantedServers; from level 4 on
 	Network            NetworkSettings  `json:",omitzero"`  // from level 4 on
+	Ingress            *IngressConfig   `json:",omitempty"` // from level 4 on
 }
 
 func (m *metaRow) info() tableInfo {
 	return tableInfo{name: "meta", topic: TopicCluster, commands: []commandKind{
 		command[InitCluster](), command[Lead](), command[RaiseLevel](), command[AllowEvictions](),
 		command[SetSchedulerConfig](), command[SetDates](), command[NoteTime](), command[SetNetworkDefault](),
-		command[SetWantedServers](),
+		command[SetWantedServers](), command[ConfigureIngress](),
 	}}
 }
 
@@ -240,6 +241,7 @@ func (t *tx) migrate(before, level int) {
 	}
 	if before < 4 && level >= 4 {
 		t.migrateNodeExec()
+		t.updateInterpolatedNames(t.next.Allocs(), nil)
 		t.adoptRoutes()
 		t.adoptVolumes()
 		t.adoptImages()

@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"sort"
 	"time"
@@ -102,6 +103,7 @@ func (s *Snapshot) DatedJob(j *Job) *Job {
 	}
 	d := *j
 	d.SubmitTime = s.Date(j.SubmitTime)
+	d.Scaled = s.datedScales(j.Scaled)
 	if j.Blocked != nil {
 		b := *j.Blocked
 		b.Since = s.Date(b.Since)
@@ -214,3 +216,24 @@ func (c NoteTime) info() commandInfo {
 }
 
 func (c NoteTime) apply(t *tx) (any, error) { return Done{Index: t.index}, nil }
+
+// datedScales returns a copy of Job.Scaled with its timestamps converted by Date.
+func (s *Snapshot) datedScales(scaled map[string]GroupScale) map[string]GroupScale {
+	out := maps.Clone(scaled)
+	for name, g := range out {
+		g.Events = slices.Clone(g.Events)
+		for i := range g.Events {
+			g.Events[i].Time = s.Date(g.Events[i].Time)
+		}
+		g.Tasks = slices.Clone(g.Tasks)
+		for i := range g.Tasks {
+			g.Tasks[i].Time = s.Date(g.Tasks[i].Time)
+		}
+		if g.Override != nil {
+			g.Override = new(*g.Override)
+			g.Override.Since = s.Date(g.Override.Since)
+		}
+		out[name] = g
+	}
+	return out
+}

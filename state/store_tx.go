@@ -17,6 +17,8 @@ type tx struct {
 	incoming map[JobKey]*Job // jobs that this entry registers together; they shadow the stored ones
 	actor    string          // see By
 	isRetry  bool            // the command was already applied, see lookupResult
+
+	scaleMessage string // see RegisterJob
 }
 
 // maxTime, in the year 2116, prevents a faulty clock from permanently corrupting cluster time.
@@ -40,6 +42,7 @@ func (t *tx) run(cmd Command) (any, error) {
 		return nil, err
 	}
 	t.storeResult(&info, result)
+	t.updateChangedNames()
 	t.updateAllocClaims()
 	t.finishPurges()
 	return result, nil
@@ -198,14 +201,14 @@ func (t *tx) finishPurges() {
 // garbage collects some first.
 const maxPurgedAllocs = 2000
 
-// removePurgedAllocs deletes the allocations of a purged job, except those that claim a volume. That releases the job's
+// removePurgedAllocs deletes the allocations of a purged job, except those that hold a claim. That releases the job's
 // versions, so a later job with the same name starts fresh. It returns false, and deletes nothing, if there are too
 // many.
 func (t *tx) removePurgedAllocs(j *Job) bool {
 	if t.next.meta.Level < 3 {
 		return true
 	}
-	rows := slices.DeleteFunc(slices.Collect(t.next.AllocsByJob(j.Namespace, j.ID)), t.next.ClaimsVolume)
+	rows := slices.DeleteFunc(slices.Collect(t.next.AllocsByJob(j.Namespace, j.ID)), t.next.HoldsClaim)
 	if len(rows) > maxPurgedAllocs {
 		return false
 	}

@@ -199,7 +199,13 @@ func (s *Snapshot) Inherit(backup *Snapshot) {
 		return
 	}
 	newest := s.NewestDataKey()
-	inherit[DataKey](s, backup)
+	for k := range tableOf[DataKey](backup).all() {
+		if s.DataKey(k.ID) == nil {
+			key := *k
+			key.SigningKey = nil // whoever trusts the tokens of the other cluster must not accept those of this one
+			tableOf[DataKey](s).insert(&key)
+		}
+	}
 	if newest != nil && newest != s.NewestDataKey() { // the other cluster must not be able to decrypt future variables
 		own := *newest
 		own.CreateIndex, own.ModifyIndex = s.index+1, s.index+1

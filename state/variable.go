@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"strings"
+	"time"
 )
 
 // Variable is one version of a cluster variable. Its value is encrypted, and servers decrypt it only for authorized
@@ -19,6 +20,8 @@ type Variable struct {
 	ModifyTime  int64  // cluster time of this version
 	CreateIndex uint64
 	ModifyIndex uint64
+
+	Lock *VariableLock `json:",omitempty"` // only that of the newest version counts; from level 4 on
 }
 
 // Limits on variables.
@@ -36,9 +39,15 @@ var ErrOvertaken = fmt.Errorf("modified concurrently (%w)", ErrConflict)
 func variableTable() tableSpec[Variable] {
 	return tableSpec[Variable]{
 		name: "variables", key: func(v *Variable) string { return versionKey(v.Namespace, v.Path, v.Version) },
-		indexes:  func(v *Variable) (*uint64, *uint64) { return &v.CreateIndex, &v.ModifyIndex },
-		commands: []commandKind{command[PutVariable](), command[DeleteVariable](), command[RenewVariables]()},
-		times:    func(v *Variable) []int64 { return []int64{v.CreateTime, v.ModifyTime} },
+		indexes: func(v *Variable) (*uint64, *uint64) { return &v.CreateIndex, &v.ModifyIndex },
+		commands: []commandKind{command[PutVariable](), command[DeleteVariable](), command[RenewVariables](),
+			command[RenewVariableLock]()},
+		times: func(v *Variable) []int64 {
+			if v.Lock != nil {
+				return []int64{v.CreateTime, v.ModifyTime, v.Lock.Time}
+			}
+			return []int64{v.CreateTime, v.ModifyTime}
+		},
 	}
 }
 
@@ -124,12 +133,18 @@ type PutVariable struct {
 	Variable   *Variable // its Raft indexes and timestamps are ignored
 	CheckIndex *uint64   `json:",omitempty"` // required ModifyIndex; 0 if it must not exist, nil for any
 	Time       int64
+	// LockID is the ID of the lock that the writer holds. The lock is released unless Variable has it too. From level 4
+	// on.
+	LockID string `json:",omitempty"`
 }
 
 func (c PutVariable) info() commandInfo {
 	s := commandInfo{kind: "PutVariable", level: 3, at: c.Time, request: c.RequestID}
 	if c.Variable != nil {
 		s.object = "variable " + c.Variable.Path
+		if c.Variable.Lock != nil || c.LockID != "" {
+			s.level = 4
+		}
 	}
 	return s
 }
@@ -155,6 +170,9 @@ func (c PutVariable) apply(t *tx) (any, error) {
 		v.CreateIndex = old.CreateIndex
 		v.CreateTime = old.CreateTime
 		last = old.Version
+	}
+	if err := c.applyLock(old, &v, t.now); err != nil {
+		return nil, err
 	}
 	switch err := old.checkIndex(v.Path, c.CheckIndex); {
 	case err != nil:
@@ -219,6 +237,9 @@ func (c DeleteVariable) apply(t *tx) (any, error) {
 	if err := newest.checkIndex(c.Path, c.CheckIndex); err != nil {
 		return nil, err
 	}
+	if err := newest.CheckLock(c.Path, "", t.now); err != nil {
+		return nil, err
+	}
 	all := tableOf[Variable](t.next)
 	for n := newest.Version; n > 0 && n+MaxVariableVersions > newest.Version; n-- {
 		if key := versionKey(c.Namespace, c.Path, n); all.get(key) != nil {
@@ -226,6 +247,76 @@ func (c DeleteVariable) apply(t *tx) (any, error) {
 		}
 	}
 	t.changes.dirty = true
+	return Done{Index: t.index}, nil
+}
+
+// VariableLock is a lease on a variable. While it is held, only its holder can write the variable.
+type VariableLock struct {
+	ID    string        // known only to the holder
+	TTL   time.Duration // the holder must renew the lock within this time
+	Delay time.Duration // how long an expired lock still excludes others, so that its holder can stop working
+	Time  int64         // cluster time of the acquisition or the last renewal
+}
+
+// HeldLock returns the lock that excludes other writers at the given cluster time, or nil. v may be nil.
+func (v *Variable) HeldLock(now int64) *VariableLock {
+	if v == nil || v.Lock == nil || v.Lock.Time+int64(v.Lock.TTL+v.Lock.Delay) <= now {
+		return nil
+	}
+	return v.Lock
+}
+
+// CheckLock returns ErrConflict unless id is the ID of the held lock, or "" if none is held. v may be nil.
+func (v *Variable) CheckLock(path, id string, now int64) error {
+	switch held := v.HeldLock(now); {
+	case held == nil && id != "":
+		return fmt.Errorf("variable %q: the lock was released or has expired: %w", path, ErrConflict)
+	case held != nil && held.ID != id:
+		return fmt.Errorf("variable %q: another client holds its lock: %w", path, ErrConflict)
+	}
+	return nil
+}
+
+// applyLock checks that the writer may replace old, and starts the lease of a newly acquired lock.
+func (c PutVariable) applyLock(old, next *Variable, now int64) error {
+	if err := old.CheckLock(next.Path, c.LockID, now); err != nil || next.Lock == nil {
+		return err
+	}
+	if c.LockID != "" {
+		next.Lock = old.Lock
+		return nil
+	}
+	lock := *next.Lock
+	lock.Time = now
+	next.Lock = &lock
+	return nil
+}
+
+// RenewVariableLock restarts the TTL of a lock. The variable's ModifyIndex stays the same, so that a renewal neither
+// wakes its readers nor fails a check-and-set.
+type RenewVariableLock struct {
+	Namespace, Path string
+	LockID          string
+	Time            int64
+}
+
+func (c RenewVariableLock) info() commandInfo {
+	return commandInfo{kind: "RenewVariableLock", level: 4, at: c.Time, object: "variable " + c.Path}
+}
+
+func (c RenewVariableLock) apply(t *tx) (any, error) {
+	old := t.next.Variable(c.Namespace, c.Path)
+	if err := old.CheckLock(c.Path, c.LockID, t.now); err != nil {
+		return nil, err
+	}
+	held := old.HeldLock(t.now)
+	if held == nil || held.Time+int64(held.TTL) <= t.now {
+		return nil, fmt.Errorf("variable %q: the lock has expired: %w", c.Path, ErrConflict)
+	}
+	v, lock := *old, *held
+	lock.Time = t.now
+	v.Lock = &lock
+	tableOf[Variable](t.next).insert(&v)
 	return Done{Index: t.index}, nil
 }
 
@@ -260,6 +351,10 @@ type DataKey struct {
 	Time        int64 // creation time, in cluster time
 	CreateIndex uint64
 	ModifyIndex uint64
+
+	// SigningKey signs workload identities: an RSA private key in PKCS #8. It is removed once no valid token needs it.
+	// From level 4 on.
+	SigningKey []byte `json:",omitempty"`
 }
 
 // maxDataKeys limits the number of key rotations.
@@ -269,7 +364,7 @@ func dataKeyTable() tableSpec[DataKey] {
 	return tableSpec[DataKey]{
 		name: "data-keys", key: func(k *DataKey) string { return k.ID },
 		indexes:  func(k *DataKey) (*uint64, *uint64) { return &k.CreateIndex, &k.ModifyIndex },
-		commands: []commandKind{command[TurnDataKey]()},
+		commands: []commandKind{command[TurnDataKey](), command[RetireSigningKeys]()},
 		times:    func(k *DataKey) []int64 { return []int64{k.Time} },
 	}
 }
@@ -294,10 +389,16 @@ type TurnDataKey struct {
 	ID        string
 	Key       []byte
 	Time      int64
+
+	SigningKey []byte `json:",omitempty"` // from level 4 on
 }
 
 func (c TurnDataKey) info() commandInfo {
-	return commandInfo{kind: "TurnDataKey", level: 3, at: c.Time, request: c.RequestID, object: "the data key"}
+	s := commandInfo{kind: "TurnDataKey", level: 3, at: c.Time, request: c.RequestID, object: "the data key"}
+	if len(c.SigningKey) > 0 {
+		s.level = IdentityLevel
+	}
+	return s
 }
 
 func (c TurnDataKey) apply(t *tx) (any, error) {
@@ -314,7 +415,7 @@ func (c TurnDataKey) apply(t *tx) (any, error) {
 	case all.count() >= maxDataKeys:
 		return nil, fmt.Errorf("rotate the data key: the cluster already has %d keys: %w", maxDataKeys, ErrLimit)
 	}
-	all.put(t, &DataKey{ID: c.ID, Key: c.Key, Time: t.now})
+	all.put(t, &DataKey{ID: c.ID, Key: c.Key, Time: t.now, SigningKey: c.SigningKey})
 	t.ensureRecovery(c.Key)
 	return Done{Index: t.index}, nil
 }

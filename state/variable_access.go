@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"maps"
 	"path"
 	"slices"
@@ -21,10 +22,13 @@ func (j *Job) ReadsVariable(g *TaskGroup, t *Task, name string) bool {
 }
 
 func (j *Job) readableVariables(g *TaskGroup, t *Task) []variablePattern {
-	patterns, own := j.templateVariables(g, t), JobVariables
-	for _, part := range []string{"", j.ID, g.Name, t.Name} {
-		own = strings.TrimSuffix(own+"/"+part, "/")
-		patterns = append(patterns, variablePattern{path: own, exact: true})
+	patterns := append(j.templateVariables(g, t), variablePattern{path: JobVariables, exact: true})
+	for _, job := range slices.Compact([]string{j.ID, cmp.Or(j.ParentID, j.ID)}) {
+		own := JobVariables
+		for _, part := range []string{job, g.Name, t.Name} {
+			own += "/" + part
+			patterns = append(patterns, variablePattern{path: own, exact: true})
+		}
 	}
 	return patterns
 }
@@ -42,6 +46,9 @@ func (s *Snapshot) VariablesOn(nodeID string) []*Variable {
 		if j == nil || j.Group(a.TaskGroup) == nil {
 			continue
 		}
+		for _, v := range s.shareCredentials(a) {
+			read[v] = true
+		}
 		g := j.Group(a.TaskGroup)
 		for i := range g.Tasks {
 			s.eachVariable(j.Namespace, j.readableVariables(g, &g.Tasks[i]), func(v *Variable) { read[v] = true })
@@ -54,15 +61,54 @@ func (s *Snapshot) VariablesOn(nodeID string) []*Variable {
 type variablePattern struct {
 	path  string
 	exact bool // if false, paths below it match too
+	// partial is set if path ends within a segment that a template completes, as in printf "app-%s".
+	partial bool
+}
+
+// below returns the prefix of the paths that match in addition to n.path, unless n is exact.
+func (n variablePattern) below() string {
+	if n.partial {
+		return n.path
+	}
+	return n.path + "/"
 }
 
 func (n variablePattern) matches(path string) bool {
-	return n.path == path || !n.exact && strings.HasPrefix(path, n.path+"/")
+	return n.path == path || !n.exact && strings.HasPrefix(path, n.below())
+}
+
+// StaticEnv returns the environment variables of a task whose values follow from the job alone.
+func (j *Job) StaticEnv(g *TaskGroup, t *Task) map[string]string {
+	builtin := map[string]string{
+		"JOB_ID": j.ID, "JOB_NAME": j.Name, "JOB_PARENT_ID": j.ParentID, "GROUP_NAME": g.Name, "TASK_NAME": t.Name,
+		"NAMESPACE": j.Namespace,
+	}
+	if len(j.Datacenters) == 1 && !strings.Contains(j.Datacenters[0], "*") {
+		builtin["DC"] = j.Datacenters[0]
+	}
+	for _, meta := range []map[string]string{j.Meta, g.Meta, t.Meta} {
+		for key, value := range meta {
+			builtin["META_"+key] = value
+		}
+	}
+	env := map[string]string{}
+	for name, value := range builtin {
+		if !strings.Contains(value, "${") {
+			env["NOMAD_"+name], env["DROVER_"+name] = value, value
+		}
+	}
+	own := map[string]string{}
+	for name, value := range t.Env {
+		own[name] = interpolate(value, func(name string) (string, bool) { v, ok := env[name]; return v, ok })
+	}
+	maps.Copy(env, own)
+	maps.DeleteFunc(env, func(_, value string) bool { return strings.Contains(value, "${") })
+	return env
 }
 
 // templateVariables returns patterns for the variables that a task's templates may read. The candidates are all quoted
-// strings in the templates and the values of meta and env, which templates can read. Strings that are not valid paths
-// are skipped.
+// strings in the templates, the values of meta and env, which templates can read, and the names of the job and its
+// parts, as far as those strings refer to them.
 func (j *Job) templateVariables(g *TaskGroup, t *Task) (patterns []variablePattern) {
 	if len(t.Templates) == 0 {
 		return nil
@@ -75,19 +121,77 @@ func (j *Job) templateVariables(g *TaskGroup, t *Task) (patterns []variablePatte
 	for _, values := range []map[string]string{j.Meta, g.Meta, t.Meta, t.Env} {
 		candidates = slices.AppendSeq(candidates, maps.Values(values))
 	}
+	starts, continued := j.pathStarts(g, t, candidates)
 	for _, candidate := range candidates {
-		candidate, _, _ = strings.Cut(candidate, "@") // strip a namespace
-		candidate, _, _ = strings.Cut(candidate, "%") // strip a printf verb
-		if candidate = strings.Trim(candidate, "/"); CheckVariablePath(candidate) != nil {
-			continue
+		patterns = appendPatterns(patterns, candidate)
+	}
+	for _, start := range starts {
+		patterns = appendPatterns(patterns, start)
+		for _, separator := range continued {
+			patterns = appendPatterns(patterns, start+string(separator))
 		}
-		patterns = append(patterns, variablePattern{path: candidate})
-		if dir := path.Dir(candidate); dir != "." { // key "app/db/password" is an item of app/db
-			patterns = append(patterns, variablePattern{path: dir, exact: true})
+	}
+	return patterns
+}
+
+// nameSeparators are the characters that join the parts of one path segment.
+const nameSeparators = "-_."
+
+// pathStarts returns the values that candidates read from the environment, any of which may start a path. It also
+// returns the separators with which a candidate such as "%s-prod/db" continues the segment after such a value.
+func (j *Job) pathStarts(g *TaskGroup, t *Task, candidates []string) (starts []string, continued string) {
+	names := map[string][]string{
+		"JOB_ID": {j.ID}, "JOB_NAME": {j.Name}, "JOB_PARENT_ID": {j.ParentID}, "GROUP_NAME": {g.Name},
+		"TASK_NAME": {t.Name}, "NAMESPACE": {j.Namespace}, "DC": j.Datacenters, "REGION": {j.Region},
+	}
+	var readsOwn bool
+	for _, candidate := range candidates {
+		name, rest, _ := strings.Cut(strings.TrimPrefix(candidate, "${"), "}")
+		if after, ok := strings.CutPrefix(name, "%"); ok && after != "" {
+			rest = after[1:]
 		}
-		if short := strings.Replace(candidate, "/data/", "/", 1); short != candidate { // a Vault KV version 2 path
-			patterns = append(patterns, variablePattern{path: short})
+		if rest = cmp.Or(rest, name); rest != "" && strings.Contains(nameSeparators, rest[:1]) &&
+			!strings.Contains(continued, rest[:1]) {
+			continued += rest[:1]
 		}
+		_, own := t.Env[name]
+		name = strings.TrimPrefix(strings.TrimPrefix(name, "NOMAD_"), "DROVER_")
+		readsOwn = readsOwn || own || strings.HasPrefix(name, "META_")
+		starts = append(starts, names[name]...)
+		delete(names, name)
+	}
+	if readsOwn && continued != "" {
+		for _, values := range []map[string]string{j.Meta, g.Meta, t.Meta, t.Env} {
+			starts = slices.AppendSeq(starts, maps.Values(values))
+		}
+	}
+	return starts, continued
+}
+
+// appendPatterns appends the patterns for the paths that start with a string, up to its first printf verb or
+// interpolation. It appends none if that is not a valid path.
+func appendPatterns(patterns []variablePattern, candidate string) []variablePattern {
+	candidate, _, _ = strings.Cut(candidate, "@") // strip a namespace or datacenter
+	candidate, _, _ = strings.Cut(candidate, "?")
+	literal, _, _ := strings.Cut(candidate, "%")
+	literal, _, _ = strings.Cut(literal, "${")
+	name := strings.Trim(literal, "/")
+	if name == "" || CheckVariablePath(name) != nil {
+		return patterns
+	}
+	partial := !strings.HasSuffix(literal, "/") &&
+		(literal != candidate || strings.Contains(nameSeparators, name[len(name)-1:]))
+	names := []string{name}
+	for _, segment := range []string{"/data/", "/metadata/"} { // Vault's KV version 2
+		if strings.Contains(name+"/", segment) {
+			names = append(names, strings.TrimSuffix(strings.Replace(name+"/", segment, "/", 1), "/"))
+		}
+	}
+	for _, name := range names {
+		patterns = append(patterns, variablePattern{path: name, partial: partial})
+	}
+	if dir := path.Dir(name); dir != "." { // key "app/db/password" is an item of app/db
+		patterns = append(patterns, variablePattern{path: dir, exact: true})
 	}
 	return patterns
 }
@@ -111,16 +215,24 @@ func (s *Snapshot) eachVariable(namespace string, patterns []variablePattern, vi
 		if n.exact {
 			continue
 		}
-		for v := range s.Variables(namespace, n.path+"/") {
+		for v := range s.Variables(namespace, n.below()) {
 			visit(v)
 		}
 	}
 }
 
 // WaitsForVariable reports whether a task is waiting for a variable that does not exist yet.
-func (a *Alloc) WaitsForVariable() bool {
+func (a *Alloc) WaitsForVariable() bool { return a.lastEventIs(TaskEventMissing) }
+
+// WaitsForVolume reports whether a task is waiting for a volume that its node could not mount yet.
+func (a *Alloc) WaitsForVolume() bool { return a.lastEventIs(TaskEventWaitingForVolume) }
+
+// WaitsForIdentity reports whether a task is waiting for a server to sign its workload identity.
+func (a *Alloc) WaitsForIdentity() bool { return a.lastEventIs(TaskEventWaitingForIdentity) }
+
+func (a *Alloc) lastEventIs(eventType string) bool {
 	for _, t := range a.TaskStates.Map() {
-		if n := len(t.Events); n > 0 && t.Events[n-1].Type == TaskEventMissing {
+		if n := len(t.Events); n > 0 && t.Events[n-1].Type == eventType {
 			return true
 		}
 	}

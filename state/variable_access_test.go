@@ -45,3 +45,30 @@ func TestReadsVariable(t *testing.T) {
 		}
 	}
 }
+
+// TestComputedVariablePaths checks that a task may read the paths that its templates build, and not their neighbors.
+func TestComputedVariablePaths(t *testing.T) {
+	for _, c := range []struct{ text, allowed, refused string }{
+		{`printf "%s/db" (env "NOMAD_JOB_NAME")`, "shop/db", "shopping/db"},
+		{`printf "%s-prod/db" (env "NOMAD_JOB_ID")`, "shop-prod/db", "other-prod/db"},
+		{`print (env "NOMAD_TASK_NAME") "_x"`, "app_x", "shop/x"},
+		{`printf "team-%s/db" (env "NOMAD_ALLOC_INDEX")`, "team-1/db", "teams/db"},
+		{`print "team-" (env "NOMAD_ALLOC_INDEX")`, "team-1", "teams"},
+		{`printf "kv/data/%s/db" (env "meta.rack")`, "kv/r1/db", "kv2/r1/db"},
+		{`printf "%s/db" (env "NOMAD_DC")`, "east/db", "west/db"},
+		{`printf "%s-db" (env "NOMAD_META_stage")`, "test-db", "prod-db"},
+		{`secret (env "OWN")`, "vault/shop", "other/shop"},
+		{`secrets "kv/metadata/app/"`, "kv/app/one", "kv/other"},
+		{`secret "kv/data/app?version=1"`, "kv/app", "kv/apple"},
+		{`env "HOME"`, "nomad/jobs/parent/web", "parent/x"},
+	} {
+		j := &Job{ID: "shop", Name: "shop", ParentID: "parent", Datacenters: []string{"east"},
+			Meta: map[string]string{"stage": "test"}}
+		g := &TaskGroup{Name: "web"}
+		task := &Task{Name: "app", Env: map[string]string{"OWN": "vault/data/${NOMAD_JOB_NAME}"},
+			Templates: []Template{{EmbeddedTmpl: "{{ " + c.text + " }}"}}}
+		if !j.ReadsVariable(g, task, c.allowed) || j.ReadsVariable(g, task, c.refused) {
+			t.Errorf("%s: want access to %s and not to %s", c.text, c.allowed, c.refused)
+		}
+	}
+}

@@ -33,7 +33,7 @@ type GroupExplanation struct {
 
 	// Left lists the allocations of a system job that remain on nodes that get no new ones. Wanted does not count them.
 	Left []string `json:",omitempty"`
-	// Waits lists the unmet dependencies that hold allocations back, as sentences.
+	// Waits lists what holds allocations back, such as unmet dependencies, as sentences.
 	Waits []string `json:",omitempty"`
 	// Queued counts the allocations that are waiting because of the group's limit on concurrent allocations.
 	Queued int `json:",omitempty"`
@@ -116,6 +116,10 @@ type GroupPlan struct {
 	Waits []string `json:",omitempty"`
 
 	Preempt int `json:",omitempty"` // allocations of other jobs that are preempted
+	// Scaling explains a count that differs from the one in the job file.
+	Scaling string `json:",omitempty"`
+	// Resizing explains how new amounts of CPU and memory take effect, and those that vertical scaling has set.
+	Resizing []string `json:",omitempty"`
 }
 
 // PlannedCopy is one allocation that would be placed or stopped.
@@ -242,4 +246,26 @@ type NodeFit struct {
 	More      int      // additional allocations that would fit, regardless of the group's count
 	LimitedBy string   `json:",omitempty"` // the limiting filter, such as "memory"
 	Failed    []string `json:",omitempty"` // why no further allocation fits
+}
+
+// Kinds of Prerequisite, in the order in which an operator provides them.
+const (
+	PrerequisiteNodePool      = "node pool"
+	PrerequisiteDatacenter    = "datacenter"
+	PrerequisiteNodeAttribute = "node attribute"
+	PrerequisiteNodeSetting   = "node setting"
+	PrerequisiteSetting       = "cluster setting"
+	PrerequisiteVolume        = "volume"
+	PrerequisiteVariable      = "variable"
+	PrerequisiteEntryPoint    = "entry point"
+	PrerequisiteMiddleware    = "middleware"
+)
+
+// Prerequisite is something that jobs need and the cluster lacks. It is computed on demand and never stored.
+type Prerequisite struct {
+	Kind    string   // a Prerequisite constant
+	Summary string   // what is missing and how to provide it, in sentences
+	Command string   `json:",omitempty"` // a command that provides it; words in capitals are placeholders
+	Config  string   `json:",omitempty"` // agent configuration that provides it
+	Jobs    []JobKey // the jobs that need it
 }

@@ -41,6 +41,8 @@ type ServerHealth struct {
 	Full     string `json:",omitempty"` // the data directory, if its disk is nearly full
 	// GossipAddr is where a new agent of an open cluster joins it.
 	GossipAddr string `json:",omitempty"`
+	// ACME is a digest of the server's ACME settings. It is empty if there are none.
+	ACME string `json:",omitempty"`
 }
 
 // NodeCounts counts nodes.
@@ -99,11 +101,16 @@ const (
 	ProblemService     = "service"     // a service has no endpoint, or a route or port is not served
 	ProblemStop        = "stop"        // allocations were stopped but are still running
 	ProblemVariable    = "variable"    // a changed variable is not reaching allocations
+	ProblemScaling     = "scaling"     // the autoscaler cannot follow a group's load
+	ProblemResize      = "resize"      // running tasks do not get their new CPU or memory limits
+	ProblemPlugin      = "plugin"      // a CSI plugin is unhealthy or is not running
 	ProblemDriver      = "driver"      // a node's task driver is unhealthy
 	ProblemEncryption  = "encryption"  // traffic between allocations is unencrypted, or blocked because it would be
 	ProblemMTU         = "mtu"         // a path between nodes drops full-size packets
 	ProblemNetwork     = "network"     // a node's pod network has failed, entirely or in part
-	ProblemDNS         = "dns"         // a node's DNS server does not resolve service names
+	// a volume is unavailable, full or short of replicas, or its storage has failed
+	ProblemVolume = "volume"
+	ProblemDNS    = "dns" // a node's DNS server does not resolve service names
 )
 
 // Problem describes something that needs an operator's attention.
@@ -121,7 +128,7 @@ type Problem struct {
 
 // Subject identifies the object that has a problem.
 type Subject struct {
-	Type      string // "job", "service", "node", "server", "certificate" or "cluster"
+	Type      string // "job", "service", "node", "server", "certificate", "volume" or "cluster"
 	ID        string
 	Name      string
 	Namespace string `json:",omitempty"`
@@ -140,3 +147,98 @@ type NameMeaning struct {
 	Places    []string // addresses with ports, as returned for an SRV query
 	Namespace string   `json:"-"` // the service's namespace
 }
+
+// ScalingLoad is the autoscaler's view of a group. It exists only in the leader's memory.
+type ScalingLoad struct {
+	Measured int            // allocations with current measurements
+	Targets  []TargetStatus `json:",omitempty"` // the targets that have measurements
+	Wanted   int            // the count that the load calls for, regardless of bounds; 0 if it is unknown
+	// Waiting explains why the count differs from Wanted, if that is expected and temporary.
+	Waiting  string           `json:",omitempty"`
+	Problems []ScalingProblem `json:",omitempty"`
+	// Sleep describes whether and when a group that scales to zero goes to sleep.
+	Sleep string `json:",omitempty"`
+}
+
+// TargetStatus compares one target of a ScalingPolicy with its measurement.
+type TargetStatus struct {
+	Name   string  // cpu, memory, requests, latency or the name of a metric
+	Unit   string  `json:",omitempty"` // "%", "/s", "ms" or none
+	Value  float64 // average per allocation; for latency, the percentage of responses that were slower than the target
+	Target float64
+	Text   string // such as "CPU 91%, target 60%"
+}
+
+// ScalingProblem is a reason why the autoscaler cannot follow a group's load.
+type ScalingProblem struct {
+	Kind string // a ScalingProblem constant
+	What string
+	Why  string
+}
+
+// Kinds of a ScalingProblem.
+const (
+	ScalingAtMax      = "max"        // the load needs more allocations than the policy allows
+	ScalingOverridden = "override"   // the load needs more allocations than a user has set
+	ScalingQuota      = "quota"      // the namespace's quota or limits allow no more allocations
+	ScalingUnmeasured = "unmeasured" // a metric or a node's measurements are unavailable
+)
+
+// Topology lists all nodes and their allocations in columns, which is compact enough to draw thousands of nodes.
+type Topology struct {
+	Index  uint64         // Raft index of the underlying snapshot
+	Words  []string       // string table for datacenters, pools, classes and states
+	Jobs   []JobRef       // the jobs that have allocations
+	Nodes  TopologyNodes  // entry i of each column describes node i, in ID order
+	Allocs TopologyAllocs // entry i of each column describes allocation i, grouped by node
+}
+
+// TopologyNodes holds the node columns of a Topology.
+type TopologyNodes struct {
+	ID         []string
+	Name       []string
+	Datacenter []int // index into Words
+	Pool       []int // index into Words
+	Class      []int // index into Words
+	State      []int // index into Words; see Node.Stands
+	CPU        []int // MHz available to jobs
+	FreeCPU    []int
+	MemoryMB   []int // available to jobs
+	FreeMB     []int
+	Allocs     []int // number of entries in TopologyAllocs that belong to the node
+}
+
+// TopologyAllocs holds the allocation columns of a Topology.
+type TopologyAllocs struct {
+	Job      []int // index into Jobs
+	State    []int // index into Words; an AllocIs constant
+	MemoryMB []int // reserved memory
+}
+
+// Display states of a node that is ready but accepts no new allocations.
+const (
+	NodeIsDraining   = "draining"
+	NodeIsIneligible = "ineligible"
+)
+
+// Stands returns the node's display state: a NodeStatus or NodeIs constant.
+func (n *Node) Stands() string {
+	switch {
+	case n.Status != NodeStatusReady:
+		return n.Status
+	case n.Drain != nil:
+		return NodeIsDraining
+	case n.Eligibility != NodeEligible:
+		return NodeIsIneligible
+	}
+	return n.Status
+}
+
+// Display states of an allocation.
+const (
+	AllocIsRunning  = "running"
+	AllocIsStarting = "starting"
+	AllocIsFailing  = "failing" // failed, crash looping or unhealthy
+	AllocIsSilent   = "silent"  // its node is unreachable
+	AllocIsStopping = "stopping"
+)

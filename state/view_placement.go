@@ -94,3 +94,36 @@ func Standings() []Standing {
 
 // Rank returns the position of s in Standings, for sorting.
 func (s Standing) Rank() int { return slices.Index(Standings(), s) }
+
+// RebalancePlan lists the allocations that would be better placed on another node. It is computed on demand and never
+// stored.
+type RebalancePlan struct {
+	Moves   []RebalanceMove
+	Skipped []RebalanceSkip // groups that were not considered
+	// BinPacked is set if a group is placed by bin packing, which does not even out the load of nodes.
+	BinPacked bool `json:",omitempty"`
+	Truncated bool `json:",omitempty"` // more moves may follow after these
+}
+
+// RebalanceMove is the move of one allocation.
+type RebalanceMove struct {
+	AllocID   string
+	Name      string
+	Namespace string
+	JobID     string
+	TaskGroup string
+	Index     int
+	FromID    string
+	FromName  string
+	ToID      string // the node that would get the replacement now
+	ToName    string
+	Reason    string // what improves
+}
+
+// RebalanceSkip is a group whose allocations are not moved.
+type RebalanceSkip struct {
+	Namespace string
+	JobID     string
+	TaskGroup string
+	Reason    string
+}

@@ -30,14 +30,37 @@ type Volume struct {
 	CapacityMaxMB int64 `json:",omitempty"`
 	// Scoped is set if its key includes the namespace, see VolumeOwner; from level 4 on.
 	Scoped bool `json:",omitempty"`
+	// Ordered is set once an ordered group has used it, see Snapshot.StartedBefore; from level 4 on.
+	Ordered bool `json:",omitempty"`
+
+	// At most one of these is set, see Type; from level 4 on.
+	Pool    *PoolVolume    `json:",omitempty"`
+	Network *NetworkVolume `json:",omitempty"`
+	CSI     *CSIVolume     `json:",omitempty"`
 }
+
+// Type returns the VolumeType constant for the storage that backs the volume.
+func (v *Volume) Type() string {
+	switch {
+	case v.Pool != nil:
+		return VolumeTypePool
+	case v.Network != nil:
+		return v.Network.Type
+	case v.CSI != nil:
+		return VolumeTypeCSI
+	}
+	return VolumeTypeCreated
+}
+
+// Remote reports whether the volume's data is outside the cluster's nodes.
+func (v *Volume) Remote() bool { return v.Network != nil || v.CSI != nil }
 
 // Key returns the key that identifies the volume in the cluster and on its node.
 func (v *Volume) Key() string {
 	if v.Scoped {
-		return v.Namespace + "/" + v.Name
+		return scopedVolumeKey(v.Namespace, v.Name)
 	}
-	return v.Name
+	return BareVolumeKey(v.Name)
 }
 
 // RequestedMB returns the larger of the volume's two capacity requests.
@@ -69,8 +92,13 @@ func volumeTable() tableSpec[Volume] {
 		indexes: func(v *Volume) (*uint64, *uint64) { return &v.CreateIndex, &v.ModifyIndex },
 		commands: []commandKind{
 			command[CreateVolume](), command[MoveVolume](), command[DeleteVolume](), command[TendVolume](),
+			command[UpdateVolume](), command[ConvertVolume](), command[FailoverVolume](),
+			command[ChangePoolVolumes](), command[ReportPoolVolumes](),
+			command[PutCSIVolume](), command[DeleteCSIVolume](), command[FinishCSIStep](), command[NoteCSISnapshot](),
+			command[ClaimCSIVolume](), command[AdvanceCSIClaim](), command[DetachCSIVolume](),
 		},
-		topic: TopicVolume, payload: func(v *Volume) EventPayload { return EventPayload{Volume: v} },
+		topic: TopicVolume, payload: func(v *Volume) EventPayload { return EventPayload{Volume: v.redacted()} },
+		eventType: volumeEventType, times: poolTimes,
 		filterKeys: func(v *Volume) []string { return []string{v.NodeID} },
 	}
 }
@@ -89,7 +117,12 @@ func (s *Snapshot) VolumesIndex() uint64 { return max(changedAt[Volume](s), chan
 
 // VolumeUsers returns the allocations that use a volume. An allocation counts until its node confirms that it has
 // stopped, or an operator declares the node lost.
-func (s *Snapshot) VolumeUsers(v *Volume) (users []*Alloc) { return s.VolumeUsersOn(v.Key(), v.NodeID) }
+func (s *Snapshot) VolumeUsers(v *Volume) (users []*Alloc) {
+	if v.Remote() {
+		return s.remoteUsers(v)
+	}
+	return s.VolumeUsersOn(v.Key(), v.NodeID)
+}
 
 // volumeUse returns the request through which an allocation uses the volume with the given key.
 func (s *Snapshot) volumeUse(a *Alloc, volume string) (r VolumeRequest, uses bool) {
@@ -104,7 +137,7 @@ func (s *Snapshot) volumeUse(a *Alloc, volume string) (r VolumeRequest, uses boo
 // HasVolume reports whether a node holds a volume, which prevents the node's garbage collection.
 func (s *Snapshot) HasVolume(nodeID string) bool {
 	for v := range s.Volumes() {
-		if v.NodeID == nodeID {
+		if v.NodeID == nodeID || v.Pool != nil && v.Pool.Member(nodeID) != nil && v.Pool.Member(nodeID).HasData() {
 			return true
 		}
 	}
@@ -120,7 +153,7 @@ func (t *tx) syncNodeVolumes(n *Node) {
 		}
 	}
 	for v := range t.next.Volumes() {
-		if v.NodeID != n.ID {
+		if v.NodeID != n.ID || v.Pool != nil {
 			continue
 		}
 		host := HostVolume{Path: v.Path, Made: true}
@@ -144,7 +177,7 @@ func (s *Snapshot) nodeName(id string) string {
 
 // putVolume stores a volume, or removes it once its deletion is complete, and updates the given nodes.
 func (t *tx) putVolume(v *Volume, nodes ...string) {
-	if v.Deleted && len(v.Old) == 0 {
+	if v.Deleted && len(v.Old) == 0 && (v.Pool == nil || len(v.Pool.Members) == 0) {
 		tableOf[Volume](t.next).remove(t, v.Key())
 		t.releaseKey(v.Key())
 	} else {
@@ -170,4 +203,26 @@ func (t *tx) checkVolumeNode(id string) error {
 		return fmt.Errorf("node %s is %s: %w", n.Name, n.Status, ErrConflict)
 	}
 	return nil
+}
+
+// volumeEventType distinguishes the changes of a pool volume's primary from other changes of a volume.
+func volumeEventType(before, after *Volume) string {
+	switch {
+	case after == nil:
+		return EventVolumeDeleted
+	case before == nil || before.Pool == nil || after.Pool == nil || !before.Pool.Created ||
+		before.Pool.Generation == after.Pool.Generation:
+		return EventVolumeUpserted
+	case before.Pool.LastFailover != after.Pool.LastFailover:
+		return EventVolumeFailover
+	}
+	return EventVolumeMoved
+}
+
+// poolTimes returns the cluster times in a volume.
+func poolTimes(v *Volume) []int64 {
+	if v.Pool == nil || v.Pool.Primary() == nil {
+		return nil
+	}
+	return []int64{v.Pool.Primary().MissingSince}
 }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/drover-io/drover/state/internal/poolvolume"
 )
 
 // CreateVolume creates a volume on the node that Volume.Copy names. Fields that the cluster sets are ignored.
@@ -20,7 +22,8 @@ func (c CreateVolume) info() commandInfo {
 	s := commandInfo{kind: "CreateVolume", level: 3, at: c.Time, request: c.RequestID}
 	if c.Volume != nil {
 		s.object = "volume " + c.Volume.Name
-		if c.Volume.Namespace != "" || c.Volume.RequestedMB() != 0 {
+		if c.Volume.Pool != nil || c.Volume.Network != nil || c.Volume.Namespace != "" || c.Volume.RequestedMB() != 0 ||
+			strings.Contains(c.Volume.Name, "/") {
 			s.level = 4
 		}
 	}
@@ -74,10 +77,14 @@ func (c TendVolume) info() commandInfo {
 func (v *Volume) Validate() error {
 	var errs []error
 	check := validation{errs: &errs}
-	check.wideName("name", v.Name, forbiddenInDirName)
+	check.wideName("name", v.Name, forbiddenInVolume)
 	check.atMost("capability", len(v.AccessModes), len(accessModes()))
 	for _, mode := range v.AccessModes {
-		if mode == "" || !slices.Contains(accessModes(), mode) || strings.HasPrefix(mode, "multi-node-") {
+		switch known := mode != "" && slices.Contains(accessModes(), mode); {
+		case v.Remote() && !known:
+			check.errorf("capability.access_mode", "must be one of %s, got %q", strings.Join(accessModes()[1:], ", "),
+				truncate(mode, maxNameBytes))
+		case !v.Remote() && (!known || strings.HasPrefix(mode, "multi-node-")):
 			check.errorf("capability.access_mode", "%q is not supported for a volume on a single node; use "+
 				"single-node-writer, single-node-single-writer, single-node-multi-writer or single-node-reader-only",
 				truncate(mode, maxNameBytes))
@@ -86,10 +93,15 @@ func (v *Volume) Validate() error {
 	if mode, err := strconv.ParseUint(v.Mode, 8, 32); v.Mode != "" && (err != nil || mode > 0o7777) {
 		check.errorf("parameters.mode", "must be octal, such as 0750, got %q", truncate(v.Mode, maxNameBytes))
 	}
+	check.networkVolume(v)
 	check.between("parameters.uid", v.UID, 0, 1<<31-1, "")
 	check.between("parameters.gid", v.GID, 0, 1<<31-1, "")
 	if v.Namespace != "" {
 		check.name("namespace", v.Namespace)
+	}
+	if p := v.Pool; p != nil {
+		check.poolCapacity("capacity", p.CapacityMB)
+		check.poolPolicy("", &p.Policy)
 	}
 	switch {
 	case min(v.CapacityMinMB, v.CapacityMaxMB) < 0 || v.RequestedMB() > maxVolumeMB:
@@ -112,6 +124,13 @@ func (c CreateVolume) validate() error {
 }
 
 func (c CreateVolume) apply(t *tx) (any, error) {
+	if c.Volume != nil && c.Volume.Network != nil {
+		return t.createNetworkVolume(c.Volume)
+	}
+	return c.createOnNode(t)
+}
+
+func (c CreateVolume) createOnNode(t *tx) (any, error) {
 	if c.Volume == nil || c.Volume.Copy == nil || checkKey(c.Volume.Name) != nil || checkKey(c.Volume.Copy.Dir) != nil {
 		return nil, fmt.Errorf("create volume: name or node is missing: %w", ErrInvalid)
 	}
@@ -133,6 +152,9 @@ func (c CreateVolume) apply(t *tx) (any, error) {
 	v.Copy = &VolumeCopy{NodeID: c.Volume.Copy.NodeID, Dir: c.Volume.Copy.Dir}
 	v.CreateIndex, v.ModifyIndex = 0, 0
 	if old := t.next.Volume(v.Key()); old != nil {
+		if old.Remote() {
+			return nil, fail(t.checkRemoteKey(v.Key()))
+		}
 		if old.NodeID != "" || old.Copy != nil || old.Deleted {
 			return nil, fail(fmt.Errorf("the volume already exists on node %s; choose another name, or delete it "+
 				"with `drover volume delete`: %w", t.next.nodeName(old.location()), ErrConflict))
@@ -142,6 +164,11 @@ func (c CreateVolume) apply(t *tx) (any, error) {
 	if n := t.next.nodeWithHostVolume(v.Key()); n != nil {
 		return nil, fail(fmt.Errorf("node %s has a host_volume of this name in its agent's configuration; choose "+
 			"another name: %w", n.Name, ErrConflict))
+	}
+	if v.Pool != nil {
+		if err := t.initPoolVolume(&v); err != nil {
+			return nil, fail(err)
+		}
 	}
 	if err := t.next.checkVolumeQuota(&v); err != nil {
 		return nil, fail(err)
@@ -165,7 +192,7 @@ func (t *tx) scopeVolume(v *Volume) error {
 		return fmt.Errorf("namespace %q shares a volume of this name with %q; choose another name: %w", owner,
 			v.Namespace, ErrConflict)
 	}
-	v.Scoped = key != v.Name
+	v.Scoped = key != BareVolumeKey(v.Name)
 	return t.next.checkNotDeleted(v.Namespace)
 }
 
@@ -174,6 +201,9 @@ func (t *tx) checkVolumeTarget(v *Volume, nodeID string) error {
 	if n := t.next.Node(nodeID); n != nil && v.Scoped && n.Level < ownersLevel {
 		return fmt.Errorf("the agent of node %s is too old for volumes of namespace %q; upgrade it or choose another "+
 			"node: %w", n.Name, v.Namespace, ErrConflict)
+	} else if n != nil && strings.Contains(v.Name, "/") && n.Level < ownersLevel {
+		return fmt.Errorf("the agent of node %s is too old for a volume name with a slash; upgrade it or choose "+
+			"another node: %w", n.Name, ErrConflict)
 	}
 	return t.checkVolumeNode(nodeID)
 }
@@ -227,8 +257,13 @@ func (t *tx) checkIdle(users []*Alloc) error {
 func (c MoveVolume) apply(t *tx) (any, error) {
 	name := volumeName(c.Name)
 	fail := func(err error) error { return fmt.Errorf("move volume %q: %w", truncate(name, maxNameBytes), err) }
+	if v := t.next.Volume(c.Name); v != nil && v.Pool != nil {
+		return t.changePoolVolume(c.Name, fail, func(v *Volume) error { return t.movePoolVolume(v, c.To.NodeID) })
+	}
 	v, err := t.idleVolume(c.Name)
 	switch {
+	case v != nil && v.Remote():
+		return nil, fail(fmt.Errorf("its data is not on a node, and jobs can use it on any node: %w", ErrConflict))
 	case err != nil:
 		return nil, fail(err)
 	case checkKey(c.To.Dir) != nil:
@@ -266,6 +301,15 @@ func (v *Volume) abortCopy(problem string) {
 func (c DeleteVolume) apply(t *tx) (any, error) {
 	name := volumeName(c.Name)
 	fail := func(err error) error { return fmt.Errorf("delete volume %q: %w", truncate(name, maxNameBytes), err) }
+	if v := t.next.Volume(c.Name); v != nil && v.CSI != nil {
+		return DeleteCSIVolume{Key: c.Name, ID: v.CSI.ID}.apply(t)
+	}
+	if v := t.next.Volume(c.Name); v != nil && v.Pool != nil {
+		if err := t.deletePoolVolume(v, c.Force); err != nil {
+			return nil, fail(err)
+		}
+		return Done{Index: t.index}, nil
+	}
 	v, err := t.idleVolume(c.Name)
 	// Force can complete a deletion that is waiting for its node
 	if old := t.next.Volume(c.Name); old != nil && old.Deleted {
@@ -273,6 +317,9 @@ func (c DeleteVolume) apply(t *tx) (any, error) {
 		v, err = &deleted, nil
 	} else if o := t.next.VolumeOwner(c.Name); old == nil && len(o.Nodes) > 0 {
 		v, err = t.idleNamedVolume(o, c.Force)
+	}
+	if err == nil && !c.Force {
+		err = t.checkUnclaimed(v)
 	}
 	if err != nil {
 		return nil, fail(err)
@@ -301,7 +348,7 @@ func (c DeleteVolume) apply(t *tx) (any, error) {
 // idleNamedVolume returns a Volume that lists the directories of a Docker volume for deletion, and an error if the
 // volume is in use.
 func (t *tx) idleNamedVolume(o *VolumeOwner, force bool) (*Volume, error) {
-	v := &Volume{Name: o.Name, Namespace: o.Namespaces()[0], Scoped: o.Key != o.Name}
+	v := &Volume{Name: o.Name, Namespace: o.Namespaces()[0], Scoped: !o.Bare()}
 	for _, id := range o.Nodes {
 		if t.checkVolumeNode(id) != nil && !force {
 			return nil, fmt.Errorf("node %s holds data of the volume and is not ready; bring it back or, if it is "+
@@ -350,4 +397,36 @@ func (c TendVolume) apply(t *tx) (any, error) {
 	}
 	t.putVolume(&v, nodeID, v.NodeID)
 	return Done{Index: t.index}, nil
+}
+
+// deletePoolVolume tells all members to delete their data.
+func (t *tx) deletePoolVolume(old *Volume, force bool) error {
+	if err := t.checkIdle(t.next.VolumeUsersOn(old.Key(), memberNodes(old.Pool)...)); err != nil {
+		return err
+	}
+	if n := t.next.Node(old.NodeID); n != nil && n.Status != NodeStatusReady && !force {
+		return fmt.Errorf("node %s holds the volume's data and is %s; bring it back or, if it is permanently lost, "+
+			"use --force: %w", n.Name, n.Status, ErrConflict)
+	}
+	v := editPool(old)
+	poolvolume.EndMove(v.Pool, "the volume was deleted", t.poolStep())
+	for _, id := range memberNodes(v.Pool) {
+		poolvolume.Assign(v.Pool, id, PoolRemoved, t.poolStep())
+	}
+	v.Deleted = true
+	v.dropDirectory()
+	if force {
+		poolvolume.Forget(v.Pool, func(m PoolMember) bool { return t.checkVolumeNode(m.NodeID) != nil })
+		t.dropOldDirs(v, func(d VolumeDir) bool { return t.checkVolumeNode(d.NodeID) != nil })
+	}
+	t.putPoolVolume(v)
+	return nil
+}
+
+// dropDirectory schedules the deletion of the directory that a pool volume is converted from, if any.
+func (v *Volume) dropDirectory() {
+	if v.Dir != "" {
+		v.Old = append(slices.Clone(v.Old), VolumeDir{v.NodeID, v.Dir})
+		v.Dir, v.Path, v.Capacity = "", "", 0
+	}
 }

@@ -15,12 +15,16 @@ func (n *Node) declaredLost() bool {
 }
 
 // mayRun reports whether the allocation may still be running. A node that is down may only be partitioned, so that
-// lasts until the node confirms the stop or an operator declares it lost. Below claimsLevel it equals Holds.
+// lasts until the node confirms the stop or an operator declares it lost. A singleton may run until it is fenced.
+// Below claimsLevel it equals Holds.
 func (s *Snapshot) mayRun(a *Alloc) bool {
 	if a.TerminalClient() || s.meta.Level < claimsLevel {
 		return s.Holds(a)
 	}
 	n := s.Node(a.NodeID)
+	if a.Singleton {
+		return n != nil && !a.Fenced
+	}
 	return n != nil && !n.declaredLost()
 }
 
@@ -42,7 +46,9 @@ func (s *Snapshot) volumeRequests(a *Alloc) []VolumeRequest {
 }
 
 // SingleWriter reports whether the request is for write access that excludes all other writers.
-func (r *VolumeRequest) SingleWriter() bool { return !r.ReadOnly && r.AccessMode == exclusiveWriter }
+func (r *VolumeRequest) SingleWriter() bool {
+	return !r.ReadOnly && (r.AccessMode == exclusiveWriter || r.AccessMode == multiNodeSingleWriter)
+}
 
 // VolumeWriter is an allocation that may be writing to a volume.
 type VolumeWriter struct {
@@ -145,6 +151,17 @@ func (s *Snapshot) VolumeTrouble(n *Node, k JobKey, group string, index int, r *
 		return conflict
 	}
 	v := s.Volume(key)
+	if v != nil && v.Pool != nil {
+		if trouble := s.poolTrouble(n, v, r); trouble != nil || r.At != "" {
+			return trouble
+		}
+	} else if r.At != "" {
+		return &VolumeTrouble{fmt.Sprintf("volume %q is not a pool volume, so it has no snapshots", name),
+			"create it with a capacity, convert it with `drover volume convert`, or remove `at`"}
+	}
+	if v != nil && v.Remote() {
+		return s.remoteTrouble(n, v, r, stopping)
+	}
 	if v == nil || v.Deleted {
 		v = &Volume{NodeID: n.ID}
 	}
@@ -156,16 +173,22 @@ func (s *Snapshot) VolumeTrouble(n *Node, k JobKey, group string, index int, r *
 		return s.volumeElsewhere(v)
 	}
 	mode := r.accessMode(v)
+	if conflict := modeTrouble(v, name, mode, r); conflict != nil || r.ReadOnly {
+		return conflict
+	}
+	return s.writerConflict(n, key, mode == exclusiveWriter || r.SingleWriter(), k, slot{group, index}, stopping)
+}
+
+// modeTrouble returns why a volume does not permit a request with the given access mode, or nil.
+func modeTrouble(v *Volume, name, mode string, r *VolumeRequest) *VolumeTrouble {
 	switch {
 	case mode != "" && len(v.AccessModes) > 0 && !slices.Contains(v.AccessModes, mode):
 		return &VolumeTrouble{fmt.Sprintf("volume %q does not allow %s", name, mode),
 			"set access_mode to " + strings.Join(v.AccessModes, " or ")}
 	case strings.HasSuffix(mode, "-reader-only") && !r.ReadOnly:
 		return &VolumeTrouble{fmt.Sprintf("volume %q is read-only", name), "set read_only = true"}
-	case r.ReadOnly:
-		return nil
 	}
-	return s.writerConflict(n, key, mode == exclusiveWriter, k, slot{group, index}, stopping)
+	return nil
 }
 
 // scopeConflict returns why a node cannot mount the volume that a name resolves to in a namespace, or nil.
@@ -174,9 +197,9 @@ func (s *Snapshot) scopeConflict(n *Node, namespace, key string, r *VolumeReques
 		return nil
 	}
 	name, v := volumeName(key), s.Volume(key)
-	host, offered := n.HostVolumes[name]
+	host, offered := n.HostVolumes[BareVolumeKey(name)]
 	switch {
-	case v == nil && key != name && offered && !host.Made && !r.Named():
+	case v == nil && key != BareVolumeKey(name) && offered && !host.Made && !r.Named():
 		return &VolumeTrouble{fmt.Sprintf("host volume %q is not shared with namespace %q", name, namespace),
 			fmt.Sprintf("ask its owner to run: drover volume share %s --with %s", name, namespace)}
 	case v != nil && slices.Contains(v.Old, VolumeDir{n.ID, namedDirPrefix + n.ID}):
@@ -192,6 +215,9 @@ func (s *Snapshot) scopeConflict(n *Node, namespace, key string, r *VolumeReques
 func (s *Snapshot) writerConflict(n *Node, name string, exclusive bool, k JobKey, own slot,
 	stopping []*Alloc) *VolumeTrouble {
 	_, offered := n.HostVolumes[name] // otherwise it is a Docker volume, which has no access mode
+	if v := s.Volume(name); v != nil && v.Pool != nil {
+		offered = true
+	}
 	switch {
 	case s.meta.Level >= claimsLevel && offered:
 		return s.WriterTrouble(k.Namespace, name, exclusive, s.localWriters(n.ID, name), stopping...)
@@ -252,8 +278,11 @@ func (v *planVerifier) checkVolumes(n *Node, index int, stopping []*Alloc) strin
 		if conflict := v.checkShared(n, index, &v.volumes[i], stopping); conflict != nil {
 			return conflict.Text
 		}
+		if conflict := v.checkClaims(n, index, &v.volumes[i], stopping); conflict != nil {
+			return conflict.Text
+		}
 	}
-	return ""
+	return v.checkNewVolumes(n, index)
 }
 
 // checkShared looks for writers of a shared volume on other nodes.
@@ -274,4 +303,170 @@ func (v *planVerifier) checkShared(n *Node, index int, request *VolumeRequest, s
 		v.writers[name] = writers
 	}
 	return s.WriterTrouble(v.job.Namespace, name, request.SingleWriter(), writers, stopping...)
+}
+
+// VolumeClaim is the use of a remote volume by an allocation that may be running. Claims are derived from the
+// allocations, so an allocation on an unreachable node keeps its claim.
+type VolumeClaim struct {
+	Alloc  *Alloc
+	Writes bool
+	Mode   string // the effective access mode, see RemoteAccessMode
+}
+
+// OneNode reports whether the claim excludes claims on other nodes.
+func (c VolumeClaim) OneNode() bool { return strings.HasPrefix(c.Mode, "single-node-") }
+
+// OneWriter reports whether the claim excludes other writers.
+func (c VolumeClaim) OneWriter() bool {
+	return c.Writes && slices.Contains([]string{"single-node-writer", exclusiveWriter, multiNodeSingleWriter}, c.Mode)
+}
+
+func (c VolumeClaim) restricts() bool { return c.OneNode() || c.OneWriter() }
+
+// RemoteAccessMode returns the access mode with which a request uses a remote volume. If the job sets none, it is the
+// volume's first mode that permits the request. A volume that lists no modes is shared without restrictions.
+func (r *VolumeRequest) RemoteAccessMode(v *Volume) string {
+	if r.AccessMode != "" {
+		return r.AccessMode
+	}
+	for _, mode := range v.AccessModes {
+		if r.ReadOnly || !strings.HasSuffix(mode, "-reader-only") {
+			return mode
+		}
+	}
+	if len(v.AccessModes) > 0 {
+		return v.AccessModes[0]
+	}
+	return multiNodeMultiWriter
+}
+
+// ClaimsOf returns the claims of an allocation on a remote volume, one for each of its requests.
+func (s *Snapshot) ClaimsOf(a *Alloc, v *Volume) []VolumeClaim {
+	return s.appendClaims(nil, a, v, v.Key(), s.volumeRequests(a))
+}
+
+func (s *Snapshot) appendClaims(to []VolumeClaim, a *Alloc, v *Volume, key string, from []VolumeRequest) []VolumeClaim {
+	for i := range from {
+		if r := &from[i]; r.SourceOf(a.Index) == v.Name && s.volumeKeyOf(a, r) == key && s.claims(a, v) {
+			to = append(to, VolumeClaim{Alloc: a, Writes: !r.ReadOnly, Mode: r.RemoteAccessMode(v)})
+		}
+	}
+	return to
+}
+
+// claims reports whether an allocation that requests a remote volume may still be using it.
+func (s *Snapshot) claims(a *Alloc, v *Volume) bool { return s.mayRun(a) && !s.csiReleased(a, v) }
+
+// VolumeClaims lists the claims on a remote volume, beginning with those that exclude others. It scans every job, so
+// callers should cache the result.
+func (s *Snapshot) VolumeClaims(v *Volume) []VolumeClaim { return s.claimsByKey(v, v.Key()) }
+
+func (s *Snapshot) claimsByKey(v *Volume, key string) []VolumeClaim {
+	type groupVersion struct {
+		version uint64
+		group   string
+	}
+	mounts := func(j *Job) bool {
+		return slices.ContainsFunc(j.TaskGroups, func(g TaskGroup) bool { return g.mayMountVolumes() })
+	}
+	var claims []VolumeClaim
+	for k := range s.JobsOfAllocs() {
+		if !slices.ContainsFunc(s.JobVersions(k.Namespace, k.ID), mounts) {
+			continue
+		}
+		requests := map[groupVersion][]VolumeRequest{}
+		for a := range s.AllocsByJob(k.Namespace, k.ID) {
+			at := groupVersion{a.JobVersion, a.TaskGroup}
+			if _, known := requests[at]; !known {
+				requests[at] = s.volumeRequests(a)
+			}
+			claims = s.appendClaims(claims, a, v, key, requests[at])
+		}
+	}
+	unrestricted := func(c VolumeClaim) bool { return !c.restricts() }
+	return append(slices.DeleteFunc(slices.Clone(claims), unrestricted),
+		slices.DeleteFunc(claims, VolumeClaim.restricts)...)
+}
+
+// remoteUsers returns the allocations that have a claim on a remote volume.
+func (s *Snapshot) remoteUsers(v *Volume) (users []*Alloc) {
+	seen := map[*Alloc]bool{}
+	for _, c := range s.VolumeClaims(v) {
+		if !seen[c.Alloc] {
+			seen[c.Alloc] = true
+			users = append(users, c.Alloc)
+		}
+	}
+	return users
+}
+
+// remoteTrouble returns why a node cannot mount a remote volume, regardless of its other users, or nil.
+func (s *Snapshot) remoteTrouble(n *Node, v *Volume, r *VolumeRequest, stopping []*Alloc) *VolumeTrouble {
+	if v.Deleted {
+		return &VolumeTrouble{fmt.Sprintf("volume %q is being deleted", v.Name), "wait for the deletion to finish"}
+	}
+	if n.Level < remoteLevel {
+		return &VolumeTrouble{fmt.Sprintf("the agent is too old to mount volume %q", v.Name), "upgrade the agent"}
+	}
+	if conflict := modeTrouble(v, v.Name, r.RemoteAccessMode(v), r); conflict != nil {
+		return conflict
+	}
+	if v.CSI != nil {
+		return s.csiTrouble(n, v, stopping)
+	}
+	return networkTrouble(n, v)
+}
+
+// ClaimTrouble returns the conflict between a request of an allocation on a node and the existing claims on a remote
+// volume, or nil. claims is the result of VolumeClaims. Allocations in stopping are treated as stopped. The text names
+// only allocations in the given namespace.
+func (s *Snapshot) ClaimTrouble(n *Node, namespace string, v *Volume, r *VolumeRequest, claims []VolumeClaim,
+	stopping ...*Alloc) *VolumeTrouble {
+	own := VolumeClaim{Writes: !r.ReadOnly, Mode: r.RemoteAccessMode(v)}
+	restricts := own.restricts()
+	for _, c := range claims {
+		switch {
+		case !restricts && !c.restricts():
+			return nil
+		case containsAlloc(stopping, c.Alloc):
+		case own.Writes && c.Writes && (own.OneWriter() || c.OneWriter()):
+			return s.withCSIRemedy(s.describeWriter(namespace, v.Name, c.Alloc), v, c.Alloc)
+		case c.Alloc.NodeID != n.ID && (own.OneNode() || c.OneNode()):
+			return s.withCSIRemedy(s.describeOtherNode(namespace, v.Name, c.Alloc), v, c.Alloc)
+		}
+	}
+	return nil
+}
+
+func (s *Snapshot) describeOtherNode(namespace, volume string, a *Alloc) *VolumeTrouble {
+	user, n := a.nameFor(namespace), s.Node(a.NodeID)
+	text := fmt.Sprintf("volume %q can be used on only one node at a time, and %s", volume, user)
+	switch {
+	case n.Status != NodeStatusReady:
+		return &VolumeTrouble{fmt.Sprintf("%s may still be running on node %s, which is %s", text, n.Name, n.Status),
+			releaseAdvice(n)}
+	case a.TerminalDesired():
+		return &VolumeTrouble{text + " is stopping on node " + n.Name, "wait until " + user + " has stopped"}
+	}
+	return &VolumeTrouble{text + " uses it on node " + n.Name,
+		"stop that allocation, or use a multi-node access_mode in both jobs"}
+}
+
+// checkClaims checks a request for a remote volume against the claims on all nodes.
+func (v *planVerifier) checkClaims(n *Node, index int, r *VolumeRequest, stopping []*Alloc) *VolumeTrouble {
+	s := v.tx.next
+	vol := s.Volume(s.VolumeKey(v.job.Namespace, r.SourceOf(index), r.Named()))
+	if vol == nil || !vol.Remote() {
+		return nil
+	}
+	// Only a restricting claim conflicts with allocations placed by the same record, so others can use the cache.
+	claims, known := v.claims[vol]
+	if own := (VolumeClaim{Writes: !r.ReadOnly, Mode: r.RemoteAccessMode(vol)}); !known || own.restricts() {
+		claims = s.VolumeClaims(vol)
+		if v.claims == nil {
+			v.claims = map[*Volume][]VolumeClaim{}
+		}
+		v.claims[vol] = claims
+	}
+	return s.ClaimTrouble(n, v.job.Namespace, vol, r, claims, stopping...)
 }

@@ -32,7 +32,7 @@ func (j *Job) volumeRequestsOn(g *TaskGroup, n *Node) []VolumeRequest {
 	out := g.declaredVolumes()
 	for i := range g.Tasks {
 		if t := &g.Tasks[i]; len(t.Config) > 0 && DriverOf(t) == "containerd" {
-			out = append(out, taskVariables{j, g, t, n}.namedVolumes()...)
+			out = append(out, taskVariables{job: j, group: g, task: t, node: n}.namedVolumes()...)
 		}
 	}
 	return out
@@ -65,6 +65,8 @@ type taskVariables struct {
 	group *TaskGroup
 	task  *Task
 	node  *Node // nil if the node is unknown
+
+	inMeta bool // a meta value is being interpolated, which cannot refer to another
 }
 
 func (x taskVariables) namedVolumes() (out []VolumeRequest) {
@@ -86,7 +88,7 @@ func (x taskVariables) namedVolumes() (out []VolumeRequest) {
 		name, _ := m["source"].(string)
 		kind, name = x.expand(kind, true), x.expand(name, true)
 		isVolume := kind == "" || kind == "volume" || strings.Contains(kind, anyPlaceholder)
-		if isVolume && name != "" && !strings.Contains(name, "/") {
+		if isVolume && name != "" && !strings.Contains(name, "/") && !isInlineShare(m) {
 			add(name, fmt.Sprint(m["readonly"]) != "true")
 		}
 	}
@@ -129,7 +131,11 @@ func (x taskVariables) value(name string, withEnv bool) string {
 
 func (x taskVariables) builtin(name string) string {
 	if key, ok := strings.CutPrefix(name, "META_"); ok {
-		return x.meta(key)
+		if x.inMeta {
+			return anyPlaceholder
+		}
+		x.inMeta = true
+		return x.expand(x.meta(key), false)
 	}
 	if v, known := map[string]string{
 		"ALLOC_INDEX": indexPlaceholder, "TASK_NAME": x.task.Name, "GROUP_NAME": x.group.Name, "JOB_ID": x.job.ID,

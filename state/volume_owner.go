@@ -16,7 +16,7 @@ const ownersLevel = 4
 //
 // Jobs refer to a volume by name; the cluster and the nodes identify it by a key. The key is "namespace/name", or the
 // bare name for a host_volume, a volume from before level 4, and a volume of the default namespace. A bare key that has
-// no owner is available to the default namespace only.
+// no owner is available to the default namespace only. A slash in a name is a backslash in its key.
 type VolumeOwner struct {
 	Name       string
 	Key        string   `json:",omitempty"` // "" if Name is a pattern: an interpolated name from before level 4
@@ -54,12 +54,36 @@ func (o *VolumeOwner) grants(namespace string) bool {
 	return o.Namespace == namespace || slices.Contains(o.SharedWith, namespace)
 }
 
-// SplitVolumeKey returns the parts of a key. namespace is "" for a bare key.
+// keySlash stands for a slash of the name in a key. Without it, the volume "shop/uploads" would have the key of the
+// volume "uploads" of the namespace "shop". No valid name contains it.
+const keySlash = `\`
+
+// BareVolumeKey returns the key without a namespace for a volume name.
+func BareVolumeKey(name string) string { return strings.ReplaceAll(name, "/", keySlash) }
+
+func scopedVolumeKey(namespace, name string) string { return namespace + "/" + BareVolumeKey(name) }
+
+// SplitVolumeKey returns the namespace and the volume name of a key. namespace is "" for a bare key.
 func SplitVolumeKey(key string) (namespace, name string) {
-	if namespace, name, both := strings.Cut(key, "/"); both {
-		return namespace, name
+	namespace, name, both := strings.Cut(key, "/")
+	if !both {
+		namespace, name = "", key
 	}
-	return "", key
+	return namespace, strings.ReplaceAll(name, keySlash, "/")
+}
+
+// Bare reports whether the volume's key has no namespace.
+func (o *VolumeOwner) Bare() bool { return o.Key == BareVolumeKey(o.Name) }
+
+// HostVolumesByKey converts the host volumes of an agent's configuration to the form of Node.HostVolumes.
+func HostVolumesByKey(byName map[string]HostVolume) (byKey map[string]HostVolume) {
+	for name, v := range byName {
+		if byKey == nil {
+			byKey = map[string]HostVolume{}
+		}
+		byKey[BareVolumeKey(name)] = v
+	}
+	return byKey
 }
 
 func volumeName(key string) string {
@@ -102,6 +126,16 @@ type VolumeScope struct {
 	// Patterns of Docker volume names from before level 4: those that the namespace uses, and those of others.
 	Own     []string `json:",omitempty"`
 	Foreign []string `json:",omitempty"`
+	// Types has the type of each volume that a node must mount before a task can use it, by key.
+	Types map[string]string `json:",omitempty"`
+}
+
+// Type returns the type of a volume that a node must mount before a task can use it, or "" for a plain directory.
+func (v *VolumeScope) Type(key string) string {
+	if v == nil {
+		return ""
+	}
+	return v.Types[key]
 }
 
 // Key returns the key of the volume that a name resolves to in the namespace. named is set for a Docker volume. A nil
@@ -116,9 +150,9 @@ func (v *VolumeScope) Key(namespace, name string, named bool) string {
 	matches := func(pattern string) bool { return named && matchesPattern(pattern, name) }
 	if slices.ContainsFunc(v.Own, matches) ||
 		namespace == NamespaceDefault && !slices.ContainsFunc(v.Foreign, matches) {
-		return name
+		return BareVolumeKey(name)
 	}
-	return namespace + "/" + name
+	return scopedVolumeKey(namespace, name)
 }
 
 // scopeOf builds the scope of a namespace from the given rows.
@@ -136,8 +170,8 @@ func (s *Snapshot) scopeOf(namespace string, rows iter.Seq[*VolumeOwner]) *Volum
 		switch {
 		case o.grants(namespace):
 			v.Keys[o.Name] = o.Key
-		case !known && o.Key == o.Name && o.Namespace != "" && (namespace == NamespaceDefault || len(v.Own) > 0):
-			v.Keys[o.Name] = namespace + "/" + o.Name
+		case !known && o.Bare() && o.Namespace != "" && (namespace == NamespaceDefault || len(v.Own) > 0):
+			v.Keys[o.Name] = scopedVolumeKey(namespace, o.Name)
 		}
 	}
 	return v
@@ -148,13 +182,20 @@ func (s *Snapshot) VolumeScope(j *Job, g *TaskGroup) *VolumeScope {
 	if s.meta.Level < ownersLevel {
 		return nil
 	}
-	mounts := func(t Task) bool {
-		return t.Config["volumes"] != nil || t.Config["mount"] != nil || t.Config["mounts"] != nil
-	}
-	if len(g.Volumes) == 0 && !slices.ContainsFunc(g.Tasks, mounts) {
+	if !g.mayMountVolumes() {
 		return &VolumeScope{}
 	}
-	return s.scopeOf(j.Namespace, s.VolumeOwners()) // all names: a template can change what a mount refers to
+	scope := s.scopeOf(j.Namespace, s.VolumeOwners()) // all names: a template can change what a mount refers to
+	for v := range s.Volumes() {
+		if v.Type() == VolumeTypeCreated || scope.Key(j.Namespace, v.Name, false) != v.Key() {
+			continue
+		}
+		if scope.Types == nil {
+			scope.Types = map[string]string{}
+		}
+		scope.Types[v.Key()] = v.Type()
+	}
+	return scope
 }
 
 // VolumeKey returns the key of the volume that a name resolves to in a namespace. named is set for a Docker volume.
@@ -178,19 +219,19 @@ func (s *Snapshot) needsScope(namespace, key string, r *VolumeRequest) bool {
 	}
 	for o := range tableOf[VolumeOwner](s).all() {
 		foreign := o.Namespace != "" && !o.grants(namespace)
-		if foreign && (o.Key == "" || o.Key == o.Name && matchesPattern(r.pattern(), o.Name)) {
+		if foreign && (o.Key == "" || o.Bare() && matchesPattern(r.pattern(), o.Name)) {
 			return true
 		}
 	}
 	return key != volumeName(key)
 }
 
-// OffersHostVolume reports whether an agent's configuration has a host_volume of this name.
-func (s *Snapshot) OffersHostVolume(name string) bool { return s.nodeWithHostVolume(name) != nil }
+// OffersHostVolume reports whether an agent's configuration has a host_volume with this key.
+func (s *Snapshot) OffersHostVolume(key string) bool { return s.nodeWithHostVolume(key) != nil }
 
-func (s *Snapshot) nodeWithHostVolume(name string) *Node {
+func (s *Snapshot) nodeWithHostVolume(key string) *Node {
 	for n := range s.Nodes() {
-		if host, offers := n.HostVolumes[name]; offers && !host.Made {
+		if host, offers := n.HostVolumes[key]; offers && !host.Made {
 			return n
 		}
 	}
@@ -242,7 +283,7 @@ func (j *Job) VolumeUses() (uses []VolumeUse) {
 	for i := range j.TaskGroups {
 		g := &j.TaskGroups[i]
 		for _, r := range j.VolumeRequests(g) {
-			for _, name := range r.Names(g.Count) {
+			for _, name := range r.Names(g.MaxCount()) {
 				uses = append(uses, VolumeUse{Name: name, Named: r.Named(), Dynamic: r.Dynamic(), ReadOnly: r.ReadOnly})
 			}
 		}
@@ -253,7 +294,7 @@ func (j *Job) VolumeUses() (uses []VolumeUse) {
 // Unowned reports whether a job outside the default namespace could claim the volume with this bare name: it has no
 // owner, and the namespace has no volume of that name.
 func (s *Snapshot) Unowned(namespace, name string) bool {
-	key := s.VolumeKey(namespace, name, true)
-	return key != name && s.VolumeOwner(name).Namespace == "" && s.VolumeKey(NamespaceDefault, name, true) == name &&
+	key, bare := s.VolumeKey(namespace, name, true), BareVolumeKey(name)
+	return key != bare && s.VolumeOwner(bare).Namespace == "" && s.VolumeKey(NamespaceDefault, name, true) == bare &&
 		!s.VolumeExists(key) && s.volumeUserIn(namespace, key) == nil && len(s.VolumeOwner(key).SharedWith) == 0
 }

@@ -19,7 +19,7 @@ func (c ClaimVolumes) info() commandInfo {
 }
 
 func (c ClaimVolumes) apply(t *tx) (any, error) {
-	invalid := func(name string) bool { return checkWideName(name, forbiddenInDirName) != nil }
+	invalid := func(name string) bool { return checkWideName(name, forbiddenInVolume) != nil }
 	if checkName(c.Namespace) != nil || slices.ContainsFunc(c.Names, invalid) {
 		return nil, fmt.Errorf("claim volumes: invalid namespace or volume name: %w", ErrInvalid)
 	}
@@ -29,7 +29,7 @@ func (c ClaimVolumes) apply(t *tx) (any, error) {
 	t.ensureNamespace(c.Namespace)
 	for _, name := range c.Names {
 		if t.next.Unowned(c.Namespace, name) {
-			t.transferVolume(*t.next.VolumeOwner(name), c.Namespace)
+			t.transferVolume(*t.next.VolumeOwner(BareVolumeKey(name)), c.Namespace)
 		}
 	}
 	return Done{Index: t.index}, nil
@@ -102,7 +102,7 @@ func (c AssignVolume) apply(t *tx) (any, error) {
 	case !t.next.VolumeExists(c.Key):
 		err = ErrNotFound
 	case before == c.Namespace:
-	case o.Key != o.Name:
+	case !o.Bare():
 		err = fmt.Errorf("the volume was created in namespace %q and cannot be reassigned; use `drover volume "+
 			"share`: %w", before,
 			ErrConflict)
@@ -222,9 +222,10 @@ func (t *tx) claimDefaultVolumes(j *Job) {
 		return
 	}
 	for _, use := range j.VolumeUses() {
-		if !use.Dynamic && checkWideName(use.Name, forbiddenInDirName) == nil &&
-			t.next.VolumeKey(j.Namespace, use.Name, use.Named) == use.Name {
-			t.claimVolume(use.Name, j.Namespace)
+		bare := BareVolumeKey(use.Name)
+		if !use.Dynamic && checkWideName(use.Name, forbiddenInVolume) == nil &&
+			t.next.VolumeKey(j.Namespace, use.Name, use.Named) == bare {
+			t.claimVolume(bare, j.Namespace)
 		}
 	}
 }

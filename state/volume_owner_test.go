@@ -102,6 +102,41 @@ func TestNamespacesHaveTheirOwnVolumes(t *testing.T) {
 	}
 }
 
+// TestSlashInVolumeName checks that the name "shop/uploads" never resolves to the volume "uploads" of namespace shop.
+func TestSlashInVolumeName(t *testing.T) {
+	const name, bare = "shop/uploads", `shop\uploads`
+	h := newTestStore(t).raise()
+	n := testNode("n1")
+	n.Level, n.HostVolumes = MaxLevel, HostVolumesByKey(map[string]HostVolume{name: {Path: "/srv/uploads"}})
+	h.must(RegisterNode{Node: n})
+	h.must(CreateVolume{Volume: &Volume{Name: "uploads", Namespace: "shop", Copy: &VolumeCopy{NodeID: "n1", Dir: "d"}}})
+	h.wantKey("shop", "uploads", "shop/uploads")
+	h.wantKey(NamespaceDefault, name, bare)
+	h.wantKey("bank", name, "bank/"+bare)
+	if namespace, got := SplitVolumeKey("bank/" + bare); namespace != "bank" || got != name {
+		t.Errorf("the key is split into %q and %q", namespace, got)
+	}
+
+	h.must(ClaimVolumes{Namespace: "bank", Names: []string{name}})
+	h.wantKey("bank", name, bare)
+	h.wantKey(NamespaceDefault, name, "default/"+bare)
+	h.wantKey("shop", "uploads", "shop/uploads")
+	h.must(AssignVolume{Key: bare, Namespace: "shop"})
+	h.wantKey("shop", name, bare)
+
+	if got := (RegisterJob{Job: withBlock("shop", "web", name)}).info().level; got != 4 {
+		t.Errorf("the job requires level %d, want 4", got)
+	}
+	if withBlock("bank", "web", bare).Validate() == nil {
+		t.Error("a job can use a key as a name")
+	}
+	n = testNode("n2")
+	n.HostVolumes = map[string]HostVolume{"shop/uploads": {Path: "/srv"}}
+	if n.Validate() == nil {
+		t.Error("a node can offer a volume under the key of a namespace")
+	}
+}
+
 // TestNamespaceWithDataIsNotDeleted checks that a namespace with volume data cannot be deleted, since a new one of the
 // same name would inherit it.
 func TestNamespaceWithDataIsNotDeleted(t *testing.T) {

@@ -4,5 +4,7 @@
 // and renamed once it is on disk. The caller chooses a directory name that is never reused, so a delayed operation
 // cannot affect another copy. A symbolic link with the volume's name points to its current directory.
 //
+// Export and Import exchange a directory's contents with users as standard tar archives.
+//
 // The package uses neither the network nor the clock. The cluster's state decides which node holds a volume.
 package volumes

@@ -6,13 +6,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/internal/errs"
 )
 
 // ErrSource indicates that the source of a copy could not be read to the end. The copy may be retried.
@@ -50,7 +54,7 @@ func Unpack(dir string, r io.Reader, progress func(copied, total int64)) error {
 		return err
 	}
 	defer z.Close()
-	in := &receiver{root: root, progress: progress}
+	in := &receiver{root: root, progress: progress, canceled: func() error { return nil }}
 	if err := in.extractAll(tar.NewReader(source{z})); err != nil {
 		return err
 	}
@@ -73,7 +77,11 @@ func (s source) Read(b []byte) (int, error) {
 type receiver struct {
 	root          *os.Root
 	progress      func(copied, total int64)
+	canceled      func() error
+	limits        *importLimits // nil for an archive from another node
 	copied, total int64
+	entries       int
+	buffer        []byte
 	dirs          []*tar.Header // their metadata is restored last
 }
 
@@ -86,16 +94,23 @@ func (in *receiver) extractAll(tr *tar.Reader) error {
 		if err != nil {
 			return err
 		}
+		if h.Typeflag == tar.TypeXGlobalHeader {
+			continue
+		}
+		in.entries++
 		if err := in.extract(h, tr); err != nil {
-			return fmt.Errorf("write %s: %w", h.Name, err)
+			return fmt.Errorf("write %.300q: %w", h.Name, err)
 		}
 	}
-	if len(in.dirs) == 0 {
+	switch {
+	case in.entries == 0 && in.limits != nil:
+		return errors.New("it is empty")
+	case in.entries == 0:
 		return ErrSource
 	}
-	for i := len(in.dirs) - 1; i >= 0; i-- {
-		if err := in.restoreMetadata(in.dirs[i]); err != nil {
-			return fmt.Errorf("write %s: %w", in.dirs[i].Name, err)
+	for _, h := range slices.Backward(in.dirs) {
+		if err := in.restoreMetadata(h); err != nil {
+			return fmt.Errorf("write %.300q: %w", h.Name, err)
 		}
 	}
 	return nil
@@ -103,33 +118,66 @@ func (in *receiver) extractAll(tr *tar.Reader) error {
 
 func (in *receiver) extract(h *tar.Header, r io.Reader) error {
 	h.Name = path.Clean(h.Name)
-	switch h.Typeflag {
-	case tar.TypeDir:
+	if err := in.canceled(); err != nil {
+		return err
+	}
+	if in.limits != nil {
+		if err := in.limits.checkEntry(h); err != nil {
+			return err
+		}
+	}
+	err := in.create(h, r)
+	// Other programs may omit a file's directories, or append a later version of a file. r has not been read yet.
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		if err = in.root.MkdirAll(path.Dir(h.Name), 0o755); err == nil {
+			err = in.create(h, r)
+		}
+	case errors.Is(err, fs.ErrExist):
+		err = in.replace(h, r)
+	}
+	switch {
+	case err != nil, h.Typeflag == tar.TypeLink:
+		return err
+	case h.Typeflag == tar.TypeDir:
 		if total, err := strconv.ParseInt(h.PAXRecords[totalKey], 10, 64); err == nil {
 			in.total = total
 		}
 		in.dirs = append(in.dirs, h)
-		if h.Name == "." {
-			return nil
-		}
+		return nil
+	}
+	return in.restoreMetadata(h)
+}
+
+func (in *receiver) create(h *tar.Header, r io.Reader) error {
+	switch h.Typeflag {
+	case tar.TypeDir:
 		return in.root.Mkdir(h.Name, 0o700)
 	case tar.TypeLink:
 		return in.root.Link(path.Clean(h.Linkname), h.Name)
 	case tar.TypeSymlink:
-		if err := in.root.Symlink(h.Linkname, h.Name); err != nil {
-			return err
-		}
-		return in.setOwner(h)
-	case tar.TypeReg:
-		if err := in.writeFile(h.Name, h.Size, r); err != nil {
-			return err
-		}
-	default:
-		if err := in.makeNode(h); err != nil {
-			return err
-		}
+		return in.root.Symlink(h.Linkname, h.Name)
+	case tar.TypeReg, tar.TypeGNUSparse:
+		return in.writeFile(h.Name, h.Size, r)
 	}
-	return in.restoreMetadata(h)
+	return in.makeNode(h)
+}
+
+// replace creates an entry whose name exists. Directories are kept.
+func (in *receiver) replace(h *tar.Header, r io.Reader) error {
+	old, err := in.root.Lstat(h.Name)
+	switch {
+	case err != nil:
+		return err
+	case old.IsDir() != (h.Typeflag == tar.TypeDir):
+		return errors.New("the archive has both a directory and a file of this name")
+	case old.IsDir(), h.Typeflag == tar.TypeLink && path.Clean(h.Linkname) == h.Name:
+		return nil
+	}
+	if err := in.root.Remove(h.Name); err != nil {
+		return err
+	}
+	return in.create(h, r)
 }
 
 // writeFile writes a regular file, leaving holes for blocks of zeros.
@@ -139,22 +187,47 @@ func (in *receiver) writeFile(name string, size int64, r io.Reader) error {
 		return err
 	}
 	defer f.Close() // on success, closed below
-	block, zeros := make([]byte, 64<<10), make([]byte, 64<<10)
+	if in.buffer == nil {
+		in.buffer = make([]byte, 256<<10)
+	}
 	for offset := int64(0); offset < size; {
-		n, err := io.ReadFull(r, block[:min(int64(len(block)), size-offset)])
-		if err != nil {
+		n, err := io.ReadFull(r, in.buffer[:min(int64(len(in.buffer)), size-offset)])
+		if err := errs.First(err, in.canceled()); err != nil {
 			return err
 		}
-		if !bytes.Equal(block[:n], zeros[:n]) {
-			if _, err := f.WriteAt(block[:n], offset); err != nil {
-				return err
-			}
+		if err := in.writeData(f, in.buffer[:n], offset); err != nil {
+			return err
 		}
 		offset += int64(n)
 		in.copied += int64(n)
 		in.progress(in.copied, in.total)
 	}
 	return errors.Join(f.Truncate(size), f.Close())
+}
+
+// writeData writes the blocks of data that are not all zeros.
+func (in *receiver) writeData(f *os.File, data []byte, offset int64) error {
+	var zeros [4096]byte
+	for start := 0; start < len(data); {
+		end := start
+		for end < len(data) {
+			block := data[end:min(end+len(zeros), len(data))]
+			if bytes.Equal(block, zeros[:len(block)]) {
+				break
+			}
+			end += len(block)
+		}
+		if in.limits != nil {
+			if err := in.limits.add(end - start); err != nil {
+				return err
+			}
+		}
+		if _, err := f.WriteAt(data[start:end], offset+int64(start)); err != nil {
+			return err
+		}
+		start = end + len(zeros)
+	}
+	return nil
 }
 
 // makeNode creates a named pipe or a device file.
@@ -164,13 +237,20 @@ func (in *receiver) makeNode(h *tar.Header) error {
 	if !known {
 		return fmt.Errorf("unsupported entry type %q", h.Typeflag)
 	}
-	dir, err := in.root.OpenFile(path.Dir(h.Name), os.O_RDONLY|unix.O_DIRECTORY, 0) // opening a pipe would block
+	device := unix.Mkdev(uint32(h.Devmajor), uint32(h.Devminor))
+	return in.inParent(h.Name, func(dir int, base string) error {
+		return unix.Mknodat(dir, base, kind|0o600, int(device))
+	})
+}
+
+// inParent calls do with a descriptor of the directory that contains name.
+func (in *receiver) inParent(name string, do func(dir int, base string) error) error {
+	dir, err := in.root.OpenFile(path.Dir(name), os.O_RDONLY|unix.O_DIRECTORY, 0) // opening a pipe would block
 	if err != nil {
 		return err
 	}
 	defer dir.Close() // read-only
-	device := unix.Mkdev(uint32(h.Devmajor), uint32(h.Devminor))
-	return unix.Mknodat(int(dir.Fd()), path.Base(h.Name), kind|0o600, int(device))
+	return do(int(dir.Fd()), path.Base(name))
 }
 
 // setOwner sets a file's owner. It does nothing unless the agent runs as root.
@@ -187,7 +267,13 @@ func (in *receiver) restoreMetadata(h *tar.Header) error {
 	if err := in.setOwner(h); err != nil {
 		return err
 	}
-	if h.Typeflag == tar.TypeReg || h.Typeflag == tar.TypeDir {
+	switch h.Typeflag {
+	case tar.TypeSymlink:
+		at := unix.Timespec{Sec: h.ModTime.Unix(), Nsec: int64(h.ModTime.Nanosecond())}
+		return in.inParent(h.Name, func(dir int, base string) error {
+			return unix.UtimesNanoAt(dir, base, []unix.Timespec{at, at}, unix.AT_SYMLINK_NOFOLLOW)
+		})
+	case tar.TypeReg, tar.TypeGNUSparse, tar.TypeDir:
 		if err := in.setXattrs(h); err != nil {
 			return err
 		}
@@ -201,16 +287,16 @@ func (in *receiver) restoreMetadata(h *tar.Header) error {
 func (in *receiver) setXattrs(h *tar.Header) error {
 	for key, value := range h.PAXRecords {
 		name, ok := strings.CutPrefix(key, xattrKey)
-		if !ok {
+		if !ok || name == selinux {
 			continue
 		}
-		f, err := in.root.Open(h.Name)
+		f, err := in.root.OpenFile(h.Name, os.O_RDONLY|unix.O_NONBLOCK, 0) // a link may lead to a pipe by now
 		if err != nil {
 			return err
 		}
 		err = unix.Fsetxattr(int(f.Fd()), name, []byte(value), 0)
 		if err = errors.Join(err, f.Close()); err != nil {
-			return fmt.Errorf("extended attribute %s: %w", name, err)
+			return fmt.Errorf("extended attribute %.100q: %w", name, err)
 		}
 	}
 	return nil

@@ -62,6 +62,7 @@ func FuzzUnpack(f *testing.F) {
 			t.Fatal("cannot prepare the directory")
 		}
 		_ = Unpack(dir, bytes.NewReader(z.EncodeAll(archive, nil)), func(int64, int64) {})
+		_, _ = Import(t.Context(), dir, bytes.NewReader(archive), Limits{Bytes: 16 << 20})
 		_ = filepath.WalkDir(dir, func(path string, d fs.DirEntry, _ error) error { // so that it can be removed
 			if d != nil && d.IsDir() {
 				_ = os.Chmod(path, 0o700)

@@ -8,10 +8,12 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
+	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sys/unix"
@@ -32,90 +34,126 @@ func (s *Store) Send(ctx context.Context, dir string, w io.Writer) error {
 
 // Pack is like Send for any directory. If keep is not nil, it selects the entries to include by their relative path.
 func Pack(ctx context.Context, root string, keep func(rel string, d fs.DirEntry) bool, w io.Writer) error {
-	total, err := sizeOf(root, keep)
-	if err != nil {
-		return err
-	}
 	z, err := zstd.NewWriter(w, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1))
 	if err != nil {
 		return err
 	}
-	p := &sender{ctx: ctx, root: root, w: tar.NewWriter(z), seen: map[inode]string{}}
-	err = walk(root, keep, func(path string, d fs.DirEntry) error { return p.writeEntry(path, d, total) })
-	if err != nil {
-		return err // omit the trailer, so that the reader sees an incomplete archive
-	}
-	return errors.Join(p.w.Close(), z.Close())
-}
-
-// walk calls visit for root and for each entry that keep selects.
-func walk(root string, keep func(rel string, d fs.DirEntry) bool, visit func(string, fs.DirEntry) error) error {
-	return filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		if rel := strings.TrimPrefix(path, root+"/"); path != root && keep != nil && !keep(rel, d) {
-			if d.IsDir() {
-				return fs.SkipDir
-			}
-			return nil
-		}
-		return visit(path, d)
-	})
-}
-
-func sizeOf(root string, keep func(rel string, d fs.DirEntry) bool) (total int64, err error) {
-	err = walk(root, keep, func(_ string, d fs.DirEntry) error {
-		if !d.Type().IsRegular() {
-			return nil
-		}
-		info, err := d.Info()
-		if err == nil {
-			total += info.Size()
-		}
+	if err := (&sender{keep: keep, withTotal: true}).send(ctx, root, z); err != nil {
 		return err
-	})
-	return total, err
+	}
+	return z.Close()
 }
 
 type inode struct{ dev, ino uint64 }
 
+// sender writes one directory as a tar archive.
 type sender struct {
-	ctx  context.Context // valid for one call to Pack
-	root string
-	w    *tar.Writer
-	seen map[inode]string // first archived name of each hard-linked file
+	keep      func(rel string, d fs.DirEntry) bool // nil keeps everything
+	withTotal bool                                 // record the total size in the first entry
+	sparse    bool                                 // omit the holes of files
+	fromDisk  bool                                 // bypass the page cache
+
+	root  *os.Root // keeps a task that replaces files with links from exposing the node's files
+	out   *headerWriter
+	w     *tar.Writer
+	total int64
+	seen  map[inode]string // first archived name of each hard-linked file
 }
 
-func (p *sender) writeEntry(path string, d fs.DirEntry, total int64) error {
-	if err := p.ctx.Err(); err != nil {
+// send writes the archive. After an error it omits the trailer, so that the reader sees an incomplete archive.
+func (p *sender) send(ctx context.Context, dir string, w io.Writer) (err error) {
+	if p.root, err = os.OpenRoot(dir); err != nil {
 		return err
 	}
-	info, err := d.Info()
+	defer p.root.Close()
+	p.out, p.seen = &headerWriter{w: w}, map[inode]string{}
+	p.w = tar.NewWriter(p.out)
+	if p.withTotal {
+		if err := p.walk(ctx, ".", p.addToTotal); err != nil {
+			return err
+		}
+	}
+	if err := p.walk(ctx, ".", p.writeEntry); err != nil {
+		return err
+	}
+	return p.w.Close()
+}
+
+// walk calls visit for name and for the entries below it that p.keep selects, in lexical order.
+func (p *sender) walk(ctx context.Context, name string, visit func(string, fs.FileInfo) error) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	info, err := p.root.Lstat(name)
 	if err != nil {
 		return err
 	}
+	if name != "." && p.keep != nil && !p.keep(name, fs.FileInfoToDirEntry(info)) {
+		return nil
+	}
+	if err := visit(name, info); err != nil || !info.IsDir() {
+		return err
+	}
+	dir, err := p.root.OpenFile(name, os.O_RDONLY|unix.O_DIRECTORY, 0)
+	if err != nil {
+		return err
+	}
+	names, err := dir.Readdirnames(-1)
+	if err := errors.Join(err, dir.Close()); err != nil {
+		return err
+	}
+	slices.Sort(names)
+	for _, child := range names {
+		if err := p.walk(ctx, path.Join(name, child), visit); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *sender) addToTotal(_ string, info fs.FileInfo) error {
+	if info.Mode().IsRegular() {
+		p.total += info.Size()
+	}
+	return nil
+}
+
+func (p *sender) writeEntry(name string, info fs.FileInfo) error {
 	if info.Mode()&fs.ModeSocket != 0 {
 		return nil
 	}
-	h, err := p.header(path, info)
+	h, err := p.header(name, info)
 	if err != nil {
 		return err
 	}
-	if path == p.root {
-		h.PAXRecords[totalKey] = strconv.FormatInt(total, 10)
+	if h.Typeflag != tar.TypeReg && h.Typeflag != tar.TypeDir {
+		return p.w.WriteHeader(h)
 	}
-	if err := p.w.WriteHeader(h); err != nil || h.Typeflag != tar.TypeReg {
+	f, err := p.root.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0) // it may have become a pipe
+	if err != nil {
 		return err
 	}
-	return p.writeContent(path, h.Size)
+	defer f.Close() // read-only
+	if opened, err := f.Stat(); err != nil || !os.SameFile(info, opened) {
+		return errors.Join(err, fmt.Errorf("%s was replaced while it was being read", name))
+	}
+	if h.PAXRecords, err = xattrs(f); err != nil {
+		return fmt.Errorf("read the extended attributes of %s: %w", name, err)
+	}
+	if name == "." && p.withTotal {
+		h.PAXRecords[totalKey] = strconv.FormatInt(p.total, 10)
+	}
+	if err := p.writeContent(h, f); err != nil {
+		return fmt.Errorf("read %s: %w", name, err)
+	}
+	return nil
 }
 
-func (p *sender) header(path string, info fs.FileInfo) (*tar.Header, error) {
+func (p *sender) header(name string, info fs.FileInfo) (*tar.Header, error) {
 	link := ""
 	if info.Mode()&fs.ModeSymlink != 0 {
 		var err error
-		if link, err = os.Readlink(path); err != nil {
+		if link, err = p.root.Readlink(name); err != nil {
 			return nil, err
 		}
 	}
@@ -123,14 +161,9 @@ func (p *sender) header(path string, info fs.FileInfo) (*tar.Header, error) {
 	if err != nil {
 		return nil, err
 	}
-	if h.Name, err = filepath.Rel(p.root, path); err != nil {
-		return nil, err
-	}
+	h.Name, h.Format = name, tar.FormatPAX
 	h.Uname, h.Gname = "", "" // user and group names differ between nodes
-	h.Format = tar.FormatPAX
-	if h.PAXRecords, err = xattrs(path, info); err != nil {
-		return nil, fmt.Errorf("read the extended attributes of %s: %w", path, err)
-	}
+	h.AccessTime, h.ChangeTime = time.Time{}, time.Time{}
 	if st, ok := info.Sys().(*syscall.Stat_t); ok && st.Nlink > 1 && !info.IsDir() {
 		id := inode{uint64(st.Dev), st.Ino}
 		if first := p.seen[id]; first != "" {
@@ -144,30 +177,39 @@ func (p *sender) header(path string, info fs.FileInfo) (*tar.Header, error) {
 	return h, nil
 }
 
-func (p *sender) writeContent(path string, size int64) error {
-	f, err := os.Open(path)
-	if err != nil {
+// writeContent writes the header and the content of a regular file or a directory.
+func (p *sender) writeContent(h *tar.Header, f *os.File) error {
+	if p.sparse && h.Size > 0 {
+		if data := dataExtents(f, h.Size); len(data) != 1 || data[0].length != h.Size {
+			return p.writeSparse(h, f, data)
+		}
+	}
+	if p.fromDisk {
+		_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) // only a hint
+	}
+	if err := p.w.WriteHeader(h); err != nil {
 		return err
 	}
-	defer f.Close() // read-only
-	if _, err := io.CopyN(p.w, f, size); err != nil {
-		return fmt.Errorf("read %s: %w", path, err)
+	return p.copyExtent(f, extent{0, h.Size})
+}
+
+func (p *sender) copyExtent(f *os.File, e extent) error {
+	if e.length == 0 {
+		return nil
 	}
-	return nil
+	_, err := io.CopyN(p.w, io.NewSectionReader(f, e.offset, e.length), e.length)
+	return err
 }
 
 // xattrs returns a file's extended attributes as PAX records.
-func xattrs(path string, info fs.FileInfo) (map[string]string, error) {
+func xattrs(f *os.File) (map[string]string, error) {
 	out := map[string]string{}
-	if info.Mode()&fs.ModeSymlink != 0 {
+	n, err := unix.Flistxattr(int(f.Fd()), nil)
+	if errors.Is(err, unix.ENOTSUP) || err == nil && n == 0 {
 		return out, nil
 	}
 	names := make([]byte, 64<<10)
-	n, err := unix.Llistxattr(path, names)
-	if errors.Is(err, unix.ENOTSUP) {
-		return out, nil
-	}
-	if err != nil {
+	if n, err = unix.Flistxattr(int(f.Fd()), names); err != nil {
 		return nil, err
 	}
 	value := make([]byte, 64<<10)
@@ -175,7 +217,7 @@ func xattrs(path string, info fs.FileInfo) (map[string]string, error) {
 		if name == "" || name == selinux {
 			continue
 		}
-		size, err := unix.Lgetxattr(path, name, value)
+		size, err := unix.Fgetxattr(int(f.Fd()), name, value)
 		if err != nil {
 			return nil, err
 		}

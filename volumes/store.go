@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -12,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/atomicfile"
+	"github.com/drover-io/drover/internal/mountsafe"
 )
 
 // Store manages the volumes in one directory.
@@ -59,27 +61,28 @@ func (s *Store) Make(name, dir, adopted string, o Owner) (string, error) {
 	} else if adopted != "" && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
 	}
-	mode := uint64(0o755)
-	if o.Mode != "" {
-		var err error
-		if mode, err = strconv.ParseUint(o.Mode, 8, 32); err != nil {
-			return "", fmt.Errorf("mode %q: %w", o.Mode, err)
-		}
-	}
 	staging, err := s.stage(dir)
 	if err != nil {
 		return "", err
 	}
-	if o.UID != 0 || o.GID != 0 {
-		if err := os.Lchown(staging, o.UID, o.GID); err != nil {
-			return "", err
-		}
-	}
-	// os.Chmod encodes the setuid, setgid and sticky bits differently
-	if err := unix.Chmod(staging, uint32(mode)); err != nil {
+	if err := o.Apply(staging); err != nil {
 		return "", err
 	}
 	return s.commit(name, dir)
+}
+
+// Apply gives a directory the owner and the mode.
+func (o Owner) Apply(dir string) error {
+	mode, err := strconv.ParseUint(cmp.Or(o.Mode, "0755"), 8, 32)
+	if err != nil {
+		return fmt.Errorf("mode %q: %w", o.Mode, err)
+	}
+	if o.UID != 0 || o.GID != 0 {
+		if err := os.Lchown(dir, o.UID, o.GID); err != nil {
+			return err
+		}
+	}
+	return unix.Chmod(dir, uint32(mode)) // os.Chmod encodes the setuid, setgid and sticky bits differently
 }
 
 func (s *Store) prepare() error {
@@ -94,7 +97,7 @@ func (s *Store) prepare() error {
 // stage creates the staging directory for a volume, removing any left by an earlier attempt.
 func (s *Store) stage(dir string) (staging string, err error) {
 	staging = s.data("." + dir)
-	if err := os.RemoveAll(staging); err != nil {
+	if err := mountsafe.RemoveAll(staging); err != nil {
 		return "", err
 	}
 	return staging, os.Mkdir(staging, 0o700)
@@ -102,15 +105,11 @@ func (s *Store) stage(dir string) (staging string, err error) {
 
 // commit syncs the staging directory to disk and moves it into place.
 func (s *Store) commit(name, dir string) (string, error) {
-	staging, err := os.Open(s.data("." + dir))
-	if err != nil {
+	staging := s.data("." + dir)
+	if err := syncFS(staging); err != nil {
 		return "", err
 	}
-	defer staging.Close() // read-only
-	if err := unix.Syncfs(int(staging.Fd())); err != nil {
-		return "", fmt.Errorf("sync: %w", err)
-	}
-	if err := os.Rename(staging.Name(), s.data(dir)); err != nil {
+	if err := os.Rename(staging, s.data(dir)); err != nil {
 		return "", err
 	}
 	return s.claim(name, dir)
@@ -155,7 +154,46 @@ func (s *Store) Remove(name, dir string) error {
 			return err
 		}
 	}
-	return errors.Join(os.RemoveAll(s.data("."+dir)), os.RemoveAll(s.data(dir)))
+	return errors.Join(mountsafe.RemoveAll(s.data("."+dir)), mountsafe.RemoveAll(s.data(dir)))
+}
+
+// ErrNotEmpty is the error of Fill for a volume that has data.
+var ErrNotEmpty = errors.New("the volume is not empty")
+
+// Fill gives an empty volume the contents that fill writes into a directory, all at once. If fill fails, the volume
+// does not change. The volume must not be mounted, and calls for one volume must not overlap.
+func (s *Store) Fill(dir string, fill func(staging string) error) error {
+	var old unix.Stat_t
+	if err := unix.Stat(s.data(dir), &old); err != nil {
+		return err
+	}
+	if entries, err := os.ReadDir(s.data(dir)); err != nil || len(entries) > 0 {
+		return cmp.Or(err, ErrNotEmpty)
+	}
+	staging, err := s.stage(dir)
+	if err != nil {
+		return err
+	}
+	err = errors.Join(os.Lchown(staging, int(old.Uid), int(old.Gid)), unix.Chmod(staging, old.Mode&0o7777))
+	if err == nil {
+		err = fill(staging)
+	}
+	if err == nil {
+		err = syncFS(staging)
+	}
+	if err == nil { // a deleted volume must not return
+		_, err = os.Stat(s.data(dir))
+	}
+	if err == nil { // unlike os.Rename, this replaces a directory, but only an empty one
+		err = unix.Rename(staging, s.data(dir))
+	}
+	if errors.Is(err, unix.ENOTEMPTY) {
+		err = ErrNotEmpty
+	}
+	if err != nil {
+		return errors.Join(err, mountsafe.RemoveAll(staging))
+	}
+	return syncDirs(filepath.Dir(staging))
 }
 
 // Capacity returns the size of the file system that contains path, or 0 if it is unknown.

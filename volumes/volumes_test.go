@@ -58,7 +58,17 @@ func describeTree(t *testing.T, dir string) string {
 		rel, _ := filepath.Rel(dir, path)
 		st := info.Sys().(*syscall.Stat_t)
 		link, _ := os.Readlink(path)
-		attrs, err := xattrs(path, info)
+		var attrs map[string]string
+		if info.Mode().IsRegular() || info.IsDir() {
+			f, err := os.Open(path)
+			if err != nil {
+				return err
+			}
+			defer f.Close()
+			if attrs, err = xattrs(f); err != nil {
+				return err
+			}
+		}
 		fmt.Fprintf(&out, "%s %v %d:%d %s %v", rel, info.Mode(), st.Uid, st.Gid, link, attrs)
 		if info.Mode().IsRegular() || rel == "deep" {
 			fmt.Fprintf(&out, " %d %d", st.Nlink, info.ModTime().UnixNano())

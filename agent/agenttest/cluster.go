@@ -22,6 +22,7 @@ import (
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/simnet"
+	"github.com/drover-io/drover/internal/testing/csiplugin"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
 	"github.com/drover-io/drover/state"
@@ -37,6 +38,7 @@ type Options struct {
 	Net     *simnet.Net                   // network to use, which clusters may share; nil creates one
 	Subnet  string                        // first three octets of the nodes' addresses; default "10.0.0"
 	Drivers []string                      // names under which the fake driver is registered; default "fake"
+	Ingress bool                          // every node serves a reverse proxy on port 80, which outlives its agent
 	// Membership returns how agent i bootstraps or joins a secure cluster. If Membership is nil, the cluster is open.
 	Membership func(i int) *agent.Membership
 }
@@ -45,6 +47,8 @@ type Options struct {
 type Cluster struct {
 	Net   *simnet.Net
 	Nodes []*Node
+	// Storage is the storage system of the CSI plugin that tasks with a csi_plugin block run.
+	Storage *csiplugin.Storage
 
 	t     testing.TB
 	dir   string
@@ -58,22 +62,24 @@ type Node struct {
 	Name    string
 	Host    *simnet.Host
 	Machine *fake.Machine
-	Dir     string // data directory
+	CSI     *csiplugin.Machine // the sockets and mounts of CSI plugins
+	Dir     string             // data directory
 	API     *api.Client
 	BootID  string       // boot ID of the simulated kernel
 	Full    atomic.Bool  // simulates a nearly full disk
 	Skew    atomic.Int64 // nanoseconds by which the node's wall clock is ahead
 	Pool    string       // configured node pool; "" for the default
 
-	c      *Cluster
-	index  int
-	server bool
-	agent  *agent.Agent
-	driver *fake.Driver
-	cancel context.CancelFunc
-	done   chan error
-	exited chan int
-	wg     sync.WaitGroup
+	c       *Cluster
+	index   int
+	server  bool
+	agent   *agent.Agent
+	driver  *fake.Driver
+	ingress *ingress // nil unless Options.Ingress is set
+	cancel  context.CancelFunc
+	done    chan error
+	exited  chan int
+	wg      sync.WaitGroup
 }
 
 // New creates a cluster and starts its agents, unless o.Idle is set. It must be called inside a synctest bubble.
@@ -85,7 +91,7 @@ func New(t testing.TB, dir string, o Options) *Cluster {
 	if o.Drivers == nil {
 		o.Drivers = []string{"fake"}
 	}
-	c := &Cluster{t: t, dir: dir, opts: o, logs: &lockedBuffer{}, Net: o.Net}
+	c := &Cluster{t: t, dir: dir, opts: o, logs: &lockedBuffer{}, Net: o.Net, Storage: csiplugin.NewMemory()}
 	if c.Net == nil {
 		c.Net = simnet.New(simnet.Options{Seed: o.Seed})
 	}
@@ -117,6 +123,8 @@ func (c *Cluster) Add(server bool) *Node {
 		BootID: uuid.NewString(),
 	}
 	n.API = c.client(fmt.Sprintf("%s:4646", n.Host.IP()))
+	n.CSI = c.Storage.NewMachine(n.Name)
+	n.Machine.LaunchPlugins(n.launchPlugin)
 	c.Nodes = append(c.Nodes, n)
 	return n
 }
@@ -158,7 +166,9 @@ func (c *Cluster) dumpLogs() {
 func (c *Cluster) Close() {
 	for _, n := range c.Nodes {
 		n.Stop()
+		n.stopIngress()
 		n.API.Close()
+		n.CSI.Reboot() // ends calls that a fault delays
 	}
 	c.Net.Close()
 	time.Sleep(2 * time.Minute)
@@ -215,7 +225,7 @@ func (n *Node) TryStart() error {
 	}
 	a, err := agent.Open(ctx, n.config(), agent.Options{
 		Version: "test", Logger: log, Membership: membership, Network: n.Host, BootID: n.BootID,
-		Drivers: drivers, Writable: n.writable,
+		Drivers: drivers, Writable: n.writable, Proxy: n.startIngress(), CSIHost: n.CSI,
 		Clock: func() time.Time { return time.Now().Add(time.Duration(n.Skew.Load())) },
 		Exit: func(code int) {
 			select {
@@ -264,6 +274,7 @@ func (n *Node) Stop() {
 func (n *Node) Crash() {
 	n.c.Net.Kill(n.Host, simnet.Refuse)
 	n.Stop()
+	n.stopIngress() // its socket is closed with the host's
 }
 
 // Restart reconnects the host and starts its agent after Crash or Die.
@@ -285,7 +296,9 @@ func (n *Node) Move(ip string) {
 func (n *Node) Die() {
 	n.c.Net.Kill(n.Host, simnet.Silent)
 	n.Stop()
+	n.stopIngress()
 	n.Machine.Reboot()
+	n.CSI.Reboot()
 	n.BootID = uuid.NewString()
 }
 

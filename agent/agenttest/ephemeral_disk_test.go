@@ -102,3 +102,39 @@ func TestStickyDisk(t *testing.T) {
 		}
 	})
 }
+
+// TestStickyDiskWithCanary checks that a canary leaves the data to the running allocation, and that a canary that was
+// never promoted does not pass on its own disk.
+func TestStickyDiskWithCanary(t *testing.T) {
+	inBubble(t, Options{Servers: 1, Clients: 1}, func(t *testing.T, c *Cluster) {
+		via := c.Nodes[0]
+		job := Job("db", 1)
+		g := &job.TaskGroups[0]
+		g.EphemeralDisk.Sticky = true
+		g.Update = state.UpdateStrategy{MaxParallel: 1, Canary: 1, HealthCheck: state.HealthTaskStates,
+			HealthyDeadline: time.Minute}
+		c.Eventually(time.Minute, func() error { return c.Run(via, job) }) // retry until the feature level is raised
+		old := &c.WaitRunning(via, "db", 1, time.Minute)[0]
+		rows := func(a *api.AllocListItem) string { return filepath.Join(c.allocDir(a), "alloc/data/rows") }
+		if err := os.WriteFile(rows(old), []byte("precious"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		release := func(version string, after *api.AllocListItem) (*api.AllocListItem, string) {
+			g.Tasks[0].Env = map[string]string{"V": version}
+			if err := c.Run(via, job); err != nil {
+				t.Fatal(err)
+			}
+			return c.waitReplaced(via, after)
+		}
+		canary, message := release("2", old)
+		if data, err := os.ReadFile(rows(old)); string(data) != "precious" || !canary.Canary ||
+			!strings.Contains(message, "starting with an empty disk: a canary") {
+			t.Fatalf("the old allocation has %q, %v; the canary's event is %q", data, err, message)
+		}
+		g.Update.Canary = 0
+		next, message := release("3", canary)
+		if data, err := os.ReadFile(rows(next)); string(data) != "precious" {
+			t.Errorf("the replacement has %q, %v; its event is %q", data, err, message)
+		}
+	})
+}

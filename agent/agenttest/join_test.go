@@ -37,6 +37,24 @@ func TestJoinWaitsForASlowServer(t *testing.T) {
 	})
 }
 
+// TestJoinAsDedicatedServer checks that a server without a client joins although the cluster has enough servers.
+func TestJoinAsDedicatedServer(t *testing.T) {
+	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
+		c.Nodes[1].Start()
+		c.Nodes[2].Start()
+		c.Eventually(time.Minute, func() error { return c.checkVoters(3) })
+		if _, _, err := c.joinAs(c.Nodes[3], agent.Membership{ServerOnly: true}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		nodes, err := c.listNodes(c.Nodes[0])
+		if self := c.Nodes[3].agent.Self(); !self.Server || self.Client || len(nodes) != 3 || err != nil {
+			t.Errorf("server %t, client %t, %d nodes, %v; want a server and 3 nodes", self.Server, self.Client,
+				len(nodes), err)
+		}
+	})
+}
+
 func TestJoinWaitsForALeader(t *testing.T) {
 	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
 		c.Nodes[1].Start()

@@ -92,7 +92,11 @@ func TestRollingRestart(t *testing.T) {
 		before := c.Starts()
 		for _, n := range slices.Clone(c.Nodes) {
 			stop := c.startLoad("roll-"+n.Name, c.Others(n)...)
+			start := time.Now()
 			n.Stop()
+			if took := time.Since(start); took > 3*time.Second {
+				t.Errorf("%s took %s to stop", n.Name, took)
+			}
 			time.Sleep(3 * time.Second)
 			n.Start()
 			c.WaitReady(30 * time.Second)

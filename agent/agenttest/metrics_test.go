@@ -109,8 +109,9 @@ func TestMetricsMatchReference(t *testing.T) {
 				}
 			}
 			for name, row := range rows {
-				// A per-route metric appears only after the first matching request.
+				// A per-route metric appears only after the first matching request, and those of jobs on some agents.
 				if _, ok := have.kind[name]; !ok && !slices.Contains(row.Labels, "route") &&
+					!slices.Contains(row.Labels, "job_id") &&
 					(row.On != apiserver.OnServer || n.server) {
 					t.Errorf("%s does not serve %s", n.Name, name)
 				}

@@ -150,12 +150,21 @@ func (c *workerCluster) shareVolume() {
 // bodies returns the request bodies for read-only routes that take a body. A nil entry skips the route.
 func (n *neighbors) bodies() map[string][]any {
 	return map[string][]any{
-		"job.plan":       {api.JobPlanRequest{Job: n.preemptor, Diff: true}, api.JobPlanRequest{Job: n.squatter}},
-		"job.apply.plan": {api.ApplyRequest{Jobs: []api.ApplyJob{{Job: n.preemptor}}}},
-		"search.prefix":  {api.SearchRequest{}, api.SearchRequest{Prefix: secretName[:2]}},
-		"search.fuzzy":   {api.FuzzySearchRequest{Text: secretName[:3]}},
-		"room":           {state.RoomAsk{MemoryMB: 1 << 30}},
-		"job.parse":      nil, "image.resolve": nil, "agent.leave": nil,
+		"job.plan":        {api.JobPlanRequest{Job: n.preemptor, Diff: true}, api.JobPlanRequest{Job: n.squatter}},
+		"job.apply.plan":  {api.ApplyRequest{Jobs: []api.ApplyJob{{Job: n.preemptor}}}},
+		"job.apply.check": {api.ApplyRequest{Jobs: []api.ApplyJob{{Job: n.preemptor}, {Job: n.squatter}}}},
+		"search.prefix":   {api.SearchRequest{}, api.SearchRequest{Prefix: secretName[:2]}},
+		"search.fuzzy":    {api.FuzzySearchRequest{Text: secretName[:3]}},
+		"room":            {state.RoomAsk{MemoryMB: 1 << 30}},
+
+		"volume.snapshot.create": {api.VolumeSnapshotRequest{}},
+		"volume.restore":         {api.VolumeSnapshotRequest{Name: "daily"}},
+		"csi.volume.register": {api.CSIVolumes{Volumes: []api.CSIVolume{{ID: "data", PluginID: "ebs",
+			ExternalID: "v"}}}},
+		"csi.volume.create":   {api.CSIVolumes{Volumes: []api.CSIVolume{{ID: "data", PluginID: "ebs"}}}},
+		"csi.snapshot.create": {api.CSISnapshotList{Snapshots: []api.CSISnapshot{{SourceVolumeID: "data"}}}},
+
+		"job.parse": nil, "job.convert": nil, "image.resolve": nil, "agent.leave": nil, "client.metadata.apply": nil,
 	}
 }
 
@@ -223,7 +232,11 @@ func (c *workerCluster) send(token, method, path string, body any) (status int, 
 
 func (c *workerCluster) wantHidden(token, method, path string, body any) (status int) {
 	status, text := c.send(token, method, path, body)
-	text = strings.ReplaceAll(text, `"SharedWith":["`+secretName+`-ns"]`, "") // a volume's owner may see who it is shared with
+	// A volume's owner may see who it is shared with, and whose permission it needs to change the volume.
+	text = strings.ReplaceAll(text, `"SharedWith":["`+secretName+`-ns"]`, "")
+	if strings.HasPrefix(path, "/v1/volume/data/restore") {
+		text = strings.ReplaceAll(text, `volume:write in namespace \"`+secretName+`-ns\"`, "")
+	}
 	if i := strings.Index(text, secretName); i >= 0 {
 		c.t.Errorf("%s %s: …%s…", method, path, text[max(0, i-150):min(len(text), i+60)])
 	}

@@ -217,7 +217,7 @@ func TestServiceChangesReachEveryReader(t *testing.T) {
 		s.deploy(db)
 		readers := []string{"first", "second"}
 		for _, id := range readers {
-			s.deploy(withConfig(siteJob(id, 3, "/"), state.ChangeRestart, `{{ len (nomadService "db") }}`))
+			s.deploy(withConfig(siteJob(id, 3, "/"), state.ChangeRestart, `{{ len (service "db") }}`))
 		}
 		fail := func(failing bool) {
 			s.locked(func() {
@@ -247,7 +247,7 @@ func TestServiceChangesReachEveryReader(t *testing.T) {
 func TestTemplateListsOwnService(t *testing.T) {
 	withSite(t, func(t *testing.T, s *site, via *Node) {
 		j := withConfig(siteJob("peer", 3, "/"), state.ChangeRestart,
-			`{{ range nomadService "peer" }}{{ .Port }} {{ end }}`)
+			`{{ range service "peer" }}{{ .Port }} {{ end }}`)
 		j.TaskGroups[0].Tasks[0].Env["START_DELAY"] = "15s"
 		s.register(j)
 		time.Sleep(5 * time.Minute)
@@ -304,7 +304,7 @@ func TestOneShotTasksDoNotAffectChecks(t *testing.T) {
 func TestJobsThatListEachOther(t *testing.T) {
 	withSite(t, func(t *testing.T, s *site, via *Node) {
 		for id, other := range map[string]string{"a": "b", "b": "a"} {
-			j := withConfig(siteJob(id, 1, "/"), state.ChangeRestart, `{{ len (nomadService "`+other+`") }}`)
+			j := withConfig(siteJob(id, 1, "/"), state.ChangeRestart, `{{ len (service "`+other+`") }}`)
 			j.TaskGroups[0].Tasks[0].Env["START_DELAY"] = "10s"
 			j.TaskGroups[0].Services[0].Checks[0].Interval = time.Second
 			s.register(j)
@@ -341,7 +341,7 @@ func TestStopDuringRestartUpdatesTemplates(t *testing.T) {
 		db := siteJob("db", 2, "/")
 		db.TaskGroups[0].Tasks[0].Env["START_DELAY"] = "20s"
 		s.deploy(db)
-		s.deploy(withConfig(siteJob("app", 1, "/"), state.ChangeRestart, `{{ len (nomadService "db") }}`))
+		s.deploy(withConfig(siteJob("app", 1, "/"), state.ChangeRestart, `{{ len (service "db") }}`))
 		for _, a := range s.live("db") {
 			if a.Index != 1 {
 				continue

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 
@@ -33,6 +34,8 @@ type program struct {
 	runner   *programRunner
 	process  soak.Process
 	listener net.Listener // nil unless the program is a server
+
+	csiVolume string // the path of a simulated mount, which has no files
 }
 
 func runPrograms(n *Node) *programRunner {
@@ -54,6 +57,9 @@ func (r *programRunner) launch(spec runtime.TaskSpec) (fake.Program, error) {
 	defer r.mu.Unlock()
 	r.started++
 	p := &program{Program: run, runner: r}
+	if spec.Env["NOMAD_JOB_ID"] == "journal" {
+		p.csiVolume = mounts["/data"]
+	}
 	p.process = soak.Process{Node: r.node.index, ID: fmt.Sprint(r.node.Name, "/", r.started), Env: spec.Env,
 		Transport: p}
 	// A task can start while its agent is being killed. Its host is down then, so the task listens once the host is
@@ -124,6 +130,24 @@ func (p *program) RoundTrip(req *http.Request) (*http.Response, error) {
 		return nil, syscall.ECONNREFUSED
 	}
 	w := httptest.NewRecorder()
-	p.ServeHTTP(w, req)
+	if p.csiVolume != "" && strings.HasPrefix(req.URL.Path, "/records") {
+		p.serveRecords(w, req)
+	} else {
+		p.ServeHTTP(w, req)
+	}
 	return w.Result(), nil
+}
+
+// serveRecords keeps the workload's records in a simulated CSI volume.
+func (p *program) serveRecords(w http.ResponseWriter, req *http.Request) {
+	machine := p.runner.node.CSI
+	data, err := machine.Read(p.csiVolume)
+	if record, stores := strings.CutPrefix(req.URL.Path, "/records/"); stores && err == nil {
+		data, err = "", machine.Write(p.csiVolume, data+record+"\n")
+	}
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	fmt.Fprint(w, data)
 }

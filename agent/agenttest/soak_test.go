@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,6 +18,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/soak"
+	"github.com/drover-io/drover/internal/testing/csiplugin"
 	"github.com/drover-io/drover/state"
 )
 
@@ -45,7 +47,7 @@ func TestSoak(t *testing.T) {
 					t.Errorf("%v\nrepeat: go test ./agent/agenttest -run TestSoak -soak.seeds 1 -soak.seed %d "+
 						"-soak.rounds %d", err, seed, o.Rounds)
 				}
-			})
+			}, func(first *Node) { first.c.opts.Ingress = true })
 		})
 	}
 }
@@ -102,6 +104,14 @@ func (s *soakCluster) API(node int) *api.Client {
 	}
 	return client.(*api.Client)
 }
+
+func (s *soakCluster) Ingress(node int) http.RoundTripper { return s.c.Nodes[node].Ingress() }
+
+func (s *soakCluster) Catalog(node int) http.RoundTripper {
+	return catalogTransport(s.c.Nodes[node].Host, s.c.Nodes[node])
+}
+
+func (s *soakCluster) CSIPlugin() (string, *csiplugin.Storage) { return `driver = "fake"`, s.c.Storage }
 
 func (s *soakCluster) Driver(bool) string { return `driver = "fake"` }
 
@@ -170,9 +180,31 @@ func (s *soakCluster) Backends(_ context.Context, node int, of soak.Service, _ i
 			if len(ids) > 0 && of.Host != "" && len(service.Routes) == 0 {
 				return nil, fmt.Errorf("no route for %s", of.Host)
 			}
+			if len(ids) > 0 && of.Host != "" && !hasStoredMiddlewares(service) {
+				return nil, fmt.Errorf("the routes for %s lack their stored middlewares", of.Host)
+			}
+			for _, name := range []string{soak.OpenEntryPoint, soak.ClosedEntryPoint} {
+				e := table.Ingress.Find(name)
+				restricted := func(r state.Route) bool { return r.Entry == name+"/"+state.EntryAnyHTTP }
+				if len(ids) > 0 && of.Host != "" && (e == nil || len(e.Allow) == 0 ||
+					!slices.ContainsFunc(service.Routes, restricted)) {
+					return nil, fmt.Errorf("no restricted route for %s on entry point %s", of.Host, name)
+				}
+			}
 		}
 	}
 	return map[string][]string{"service table": ids}, nil
+}
+
+func hasStoredMiddlewares(s *state.NetService) bool {
+	found := 0
+	for _, r := range s.Routes {
+		if (r.Name == soak.OpenMiddleware || r.Name == soak.ClosedMiddleware) && r.Closed() == "" &&
+			len(r.Middlewares) > 0 && len(r.Middlewares[0].Allow) > 0 {
+			found++
+		}
+	}
+	return found == 2
 }
 
 // Resources returns tasks and directories. A leaked goroutine fails the test when its bubble ends.
@@ -181,6 +213,7 @@ func (s *soakCluster) Resources(node int) (all []soak.Resource, err error) {
 	for _, id := range n.Machine.Tasks() {
 		all = append(all, soak.Resource{Name: fmt.Sprintf("task %v", id), AllocID: id.AllocID})
 	}
+	all = append(all, csiMounts(n)...)
 	dirs, err := os.ReadDir(filepath.Join(n.Dir, "client", "allocs"))
 	for _, d := range dirs {
 		all = append(all, soak.Resource{Name: "directory " + d.Name(), AllocID: d.Name(), UntilGC: true})
@@ -254,4 +287,24 @@ func (s *soakCluster) Cut(a, b int, cut bool) error {
 		s.c.Net.Mend(x, y)
 	}
 	return nil
+}
+
+// csiMounts assigns the CSI mounts of a node to the tasks that use them. A task accounts for its target and for one
+// staging mount. Any other mount has no owner.
+func csiMounts(n *Node) (all []soak.Resource) {
+	owners, staging := map[string]string{}, ""
+	for _, id := range n.Machine.Running() {
+		if spec, _ := n.Machine.Spec(id); spec.Env["NOMAD_JOB_ID"] == "journal" {
+			owners[spec.Volumes[0].Source], staging = id.AllocID, id.AllocID
+		}
+	}
+	mounts, _ := n.CSI.Mounts("")
+	for _, m := range mounts {
+		owner, isTarget := owners[m.Path]
+		if !isTarget {
+			owner, staging = staging, ""
+		}
+		all = append(all, soak.Resource{Name: "mount " + m.Path, AllocID: owner})
+	}
+	return all
 }

@@ -68,6 +68,7 @@ func (c *secureCluster) joinAll() {
 	}
 	c.WaitReady(30 * time.Second)
 	c.Eventually(30*time.Second, func() error { return c.checkVoters(3) })
+	time.Sleep(time.Second) // a follower rejects the votes of a server whose promotion it has not received yet
 	c.token = ""
 }
 

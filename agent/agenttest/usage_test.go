@@ -42,3 +42,31 @@ func TestUsageHistorySurvivesRestart(t *testing.T) {
 		}
 	})
 }
+
+// TestUsageHistoryAfterCrash checks that an agent that is killed and restarted loses at most one step of history.
+func TestUsageHistoryAfterCrash(t *testing.T) {
+	inBubble(t, Options{Servers: 1}, func(t *testing.T, c *Cluster) {
+		n := c.Nodes[0]
+		if err := c.Run(n, Job("web", 1)); err != nil {
+			t.Fatal(err)
+		}
+		alloc := c.WaitRunning(n, "web", 1, time.Minute)[0]
+		time.Sleep(65 * time.Second)
+		n.Crash()
+		n.Restart()
+		time.Sleep(time.Minute)
+		stats, err := n.API.AllocationStatsSince(t.Context(), alloc.ID, time.Hour)
+		if err != nil {
+			t.Fatal(err)
+		}
+		points := stats.History.Series["t"]
+		if len(points) < 10 {
+			t.Fatalf("got %d steps, want at least 10", len(points))
+		}
+		for i := 1; i < len(points); i++ {
+			if missing := points[i].Time - points[i-1].Time - stats.History.Step; missing > 10 {
+				t.Errorf("%d s are missing before step %d", missing, i)
+			}
+		}
+	})
+}

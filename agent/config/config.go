@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/drover-io/drover/internal/mountsafe"
 	"github.com/drover-io/drover/state"
 )
 
@@ -48,6 +49,8 @@ type Config struct {
 	UI        UI
 	TLS       TLS
 
+	ConsulCatalog ConsulCatalog
+
 	block  string            // label of the registry block being decoded
 	origin map[string]string // where each key was set, for error messages
 }
@@ -82,6 +85,7 @@ type Server struct {
 	Preemption      state.PreemptionConfig
 	Snapshots       Snapshots
 	Webhook         string // URL that receives health alerts; "" disables them
+	OIDCIssuer      string // the iss claim of workload identities; "" omits it and disables discovery
 }
 
 // Snapshots is the snapshots block, which configures scheduled snapshots.
@@ -109,6 +113,22 @@ type Client struct {
 	GCInterval     time.Duration               // time between garbage collections
 	GCDiskPercent  int                         // disk usage above which unused images are removed; 0 disables this
 	GCMaxAllocs    int                         // number of stopped allocations whose directories are kept
+	StoragePool    StoragePool
+}
+
+// StoragePool is the storage_pool block, which configures where a node keeps its pool volumes.
+type StoragePool struct {
+	Path            string // "" for the data directory
+	SizeMB          int    // 0 derives the size from the free space
+	ReplicationRate int    // MiB per second; 0 for no limit
+}
+
+// ClientDisabled reports whether client.enabled is set to false, as opposed to being omitted.
+func (c Config) ClientDisabled() bool { return !c.Client.Enabled && c.origin["client.enabled"] != "" }
+
+// StoragePoolDir returns the directory of the node's storage pool.
+func (c Config) StoragePoolDir() string {
+	return filepath.Join(cmp.Or(c.Client.StoragePool.Path, c.DataDir), "pool")
 }
 
 // HostNetwork is a host_network block. It selects one of the node's addresses by CIDR range, interface or both.
@@ -151,6 +171,7 @@ type Network struct {
 // Telemetry is the telemetry block.
 type Telemetry struct {
 	PrometheusMetrics bool // serve /v1/metrics?format=prometheus
+	NomadMetrics      bool // also serve metrics under Nomad's names
 }
 
 // TLS is the tls block. It sets a certificate that the HTTP API presents to users instead of the cluster's own.
@@ -181,12 +202,15 @@ func Default() Config {
 			NodePool: "default", MinDynamicPort: 20000, MaxDynamicPort: 32000, MaxKillTimeout: 30 * time.Second,
 			DetectDevices: true,
 			GCInterval:    time.Minute, GCDiskPercent: 80, GCMaxAllocs: 50,
+			StoragePool: StoragePool{ReplicationRate: 100},
 		},
 		Drivers:   Drivers{Containers: defaultContainers()},
 		Telemetry: Telemetry{PrometheusMetrics: true},
 		Network:   Network{Transport: TransportOverlay},
 		Limits:    defaultLimits(),
 		origin:    map[string]string{},
+
+		ConsulCatalog: ConsulCatalog{Enabled: true, HTTPPort: 8500, DNSPort: 8600},
 	}
 }
 
@@ -213,7 +237,7 @@ func (c *Config) MakeDataDir() (remove func() error, err error) {
 		return nil, fmt.Errorf("create a data directory: %w", err)
 	}
 	c.DataDir = dir
-	return func() error { return os.RemoveAll(dir) }, nil
+	return func() error { return mountsafe.RemoveAll(dir) }, nil
 }
 
 // BackupDir returns the directory for scheduled snapshots.

@@ -132,7 +132,10 @@ drivers {
   containerd { address = "/run/c.sock" }
   exec { isolation = "none" }
 }
-telemetry { prometheus_metrics = false }
+telemetry {
+  prometheus_metrics = false
+  nomad_metrics      = true
+}
 `
 
 func wantFullConfig() Config {
@@ -170,10 +173,11 @@ func wantFullConfig() Config {
 				Instances: []DeviceInstance{{ID: "GPU-1", Paths: []string{"/dev/nvidia0"}}, {ID: "/dev/nvidia1"}}},
 		},
 		GCInterval: time.Minute, GCDiskPercent: 80, GCMaxAllocs: 50,
+		StoragePool: StoragePool{ReplicationRate: 100},
 	}
 	c.Drivers = Drivers{Enabled: []string{"exec"}, ContainerdAddress: "/run/c.sock", ExecIsolation: "none",
 		Containers: defaultContainers()}
-	c.Telemetry.PrometheusMetrics = false
+	c.Telemetry = Telemetry{NomadMetrics: true}
 	return c
 }
 

@@ -200,7 +200,12 @@ func (v *validator) devices() {
 	}
 	// Apply the servers' validation too, so that the agent fails at startup instead of at registration.
 	n := state.Node{ID: "n", Name: "n", Datacenter: "d", NodePool: "default",
-		Resources: state.NodeResources{Devices: offered}, HostVolumes: v.c.Client.HostVolumes}
+		Resources: state.NodeResources{Devices: offered}, HostVolumes: state.HostVolumesByKey(v.c.Client.HostVolumes)}
+	for name := range v.c.Client.HostVolumes {
+		if strings.Contains(name, `\`) {
+			v.fail("client.host_volume."+name, "the name must not contain a backslash")
+		}
+	}
 	if err := n.Validate(); err != nil {
 		v.errs = append(v.errs, fmt.Errorf("client.%w", err))
 	}

@@ -72,7 +72,7 @@ func TestBadDeviceBlocks(t *testing.T) {
 		`host_volume "pg" {}`:                                      `client.host_volume.pg.path: must be an absolute path, got ""`,
 		`host_network "public" {}`:                                 `client.host_network.public (a.hcl:2:1): must select an address`,
 		`host_network "public" {; cidr = "192.0.2.1";}`:            `cidr "192.0.2.1" is not a network such as`,
-		`host_volume "a/b" {; path = "/srv";}`:                     `client.host_volume.a/b: must not contain '/'`,
+		`host_volume "a\\b" {; path = "/srv";}`:                    `the name must not contain a backslash`,
 		`reserved {; cores = "all";}`:                              `client.reserved.cores (a.hcl:3:10): "all" is not a list of cores`,
 	} {
 		text = strings.ReplaceAll(text, ";", "\n")

@@ -2,10 +2,8 @@ package config
 
 import (
 	"net/netip"
-	"net/url"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/hashicorp/hcl/v2"
 )
@@ -17,28 +15,7 @@ type Ingress struct {
 	// TrustedProxies lists the addresses and CIDR ranges of load balancers that may report a client's IP address.
 	TrustedProxies []string
 	ACME           ACME
-}
-
-// ACME is the acme block. It selects the CA from which the leader orders certificates.
-type ACME struct {
-	Email     string
-	Directory string // URL; "" means Let's Encrypt
-	CAFile    string
-}
-
-// acme validates the acme block.
-func (v *validator) acme() {
-	c := v.c.Ingress.ACME
-	if u, err := url.Parse(c.Directory); c.Directory != "" && (err != nil || u.Scheme != "https" || u.Host == "") {
-		v.fail("ingress.acme.directory", "must be a URL such as https://ca.example.com/acme/directory, not %q",
-			c.Directory)
-	}
-	if c.Email != "" && (strings.Count(c.Email, "@") != 1 || strings.ContainsAny(c.Email, " ,<:")) {
-		v.fail("ingress.acme.email", "must be a single email address such as ops@example.com, not %q", c.Email)
-	}
-	if c.CAFile != "" && !filepath.IsAbs(c.CAFile) {
-		v.fail("ingress.acme.ca_file", "must be the absolute path of a PEM file, not %q", c.CAFile)
-	}
+	ACMEDNS        ACMEDNS // the dns block inside the acme block
 }
 
 // Certificate is a certificate block. It names two PEM files, which are reloaded when they change.
@@ -65,8 +42,10 @@ func (d *decoder) certificate(block *hcl.Block) {
 }
 
 // Trusted returns TrustedProxies as prefixes.
-func (i Ingress) Trusted() (all []netip.Prefix) {
-	for _, text := range i.TrustedProxies {
+func (i Ingress) Trusted() (all []netip.Prefix) { return parsePrefixes(i.TrustedProxies) }
+
+func parsePrefixes(texts []string) (all []netip.Prefix) {
+	for _, text := range texts {
 		if p, err := parseAddrOrPrefix(text); err == nil { // checked by Validate
 			all = append(all, p)
 		}

@@ -32,8 +32,8 @@ func (k Key) name() string { return k.Path[strings.LastIndexByte(k.Path, '.')+1:
 // Keys returns all configuration settings, with their names in files, in the environment and as flags.
 func Keys() []Key {
 	var keys []Key
-	for _, part := range [][]Key{agentKeys(), networkKeys(), limitKeys(), serverKeys(), clientKeys(), driverKeys(),
-		containerKeys()} {
+	for _, part := range [][]Key{agentKeys(), networkKeys(), consulCatalogKeys(), acmeKeys(), limitKeys(), serverKeys(),
+		clientKeys(), driverKeys(), containerKeys()} {
 		keys = append(keys, part...)
 	}
 	return keys
@@ -78,6 +78,8 @@ func agentKeys() []Key {
 			func(c *Config) any { return &c.UI.Color }},
 		{"telemetry.prometheus_metrics", "", "", "serve /v1/metrics?format=prometheus; JSON is always served",
 			func(c *Config) any { return &c.Telemetry.PrometheusMetrics }},
+		{"telemetry.nomad_metrics", "", "", "also serve metrics with Nomad's names and labels (default false)",
+			func(c *Config) any { return &c.Telemetry.NomadMetrics }},
 	}
 }
 
@@ -109,13 +111,6 @@ func networkKeys() []Key {
 		{"ingress.trusted_proxies", "", "",
 			"addresses and CIDR ranges of load balancers whose X-Forwarded headers and PROXY protocol are trusted",
 			func(c *Config) any { return &c.Ingress.TrustedProxies }},
-		{"ingress.acme.email", "", "", "contact email address for the ACME account; set it on all servers",
-			func(c *Config) any { return &c.Ingress.ACME.Email }},
-		{"ingress.acme.directory", "", "", "ACME directory URL (default: Let's Encrypt); set it on all servers",
-			func(c *Config) any { return &c.Ingress.ACME.Directory }},
-		{"ingress.acme.ca_file", "", "",
-			"PEM CA certificate for verifying a private ACME server; set it on all servers",
-			func(c *Config) any { return &c.Ingress.ACME.CAFile }},
 		{"network.range", "", "",
 			"IPv4 range (/8 to /15) for allocations and services in a new cluster (default: an unused range)",
 			func(c *Config) any { return &c.Network.Range }},
@@ -163,6 +158,9 @@ func serverKeys() []Key {
 		{"server.webhook", "DROVER_WEBHOOK", "",
 			"URL to notify when a problem in `drover health` appears or is resolved; set it on all servers",
 			func(c *Config) any { return &c.Server.Webhook }},
+		{"server.oidc_issuer", "", "",
+			"URL of the API, as the issuer of workload identities; enables OIDC discovery; set it on all servers",
+			func(c *Config) any { return &c.Server.OIDCIssuer }},
 		{"server.snapshots.interval", "", "",
 			"time between scheduled snapshots of the cluster's state, such as \"1h\" (default 0: disabled)",
 			func(c *Config) any { return &c.Server.Snapshots.Interval }},
@@ -233,6 +231,15 @@ func clientKeys() []Key {
 			func(c *Config) any { return &c.Client.GCDiskPercent }},
 		{"client.gc_max_allocs", "", "", "number of stopped allocations whose directories are kept",
 			func(c *Config) any { return &c.Client.GCMaxAllocs }},
+		{"client.storage_pool.path", "", "",
+			"existing directory in which to keep pool volumes, instead of the data directory",
+			func(c *Config) any { return &c.Client.StoragePool.Path }},
+		{"client.storage_pool.size", "", "",
+			"disk space that the storage pool may use, in MiB or with a unit; 0 derives it from the free space",
+			func(c *Config) any { return (*mib)(&c.Client.StoragePool.SizeMB) }},
+		{"client.storage_pool.replication_rate", "", "",
+			"data that the node may send to replicas per second, in MiB or with a unit; 0 removes the limit",
+			func(c *Config) any { return (*mib)(&c.Client.StoragePool.ReplicationRate) }},
 	}
 }
 

@@ -30,7 +30,8 @@ func rejectedKeys() []nomadOnlyKey {
 		{path: "tls.verify_server_hostname", reason: encrypted},
 		{path: "tls.verify_https_client", reason: "clients authenticate with ACL tokens; remove it"},
 		{path: "vault", reason: "Vault is not supported; remove the block"},
-		{path: "consul", reason: "agents discover each other through gossip, without Consul; remove the block"},
+		{path: "consul", reason: "agents discover each other through gossip, without Consul; remove the block, and " +
+			"see consul_catalog for programs that read Consul's catalog"},
 		{path: "plugin_dir", reason: "drivers are built in; remove it"},
 		{path: "audit", reason: "servers always keep an audit log (see `drover audit`); remove the block"},
 		{path: "keyring", labels: nameLabel,

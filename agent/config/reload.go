@@ -8,14 +8,17 @@ import (
 
 // reloadableKeys returns the keys that a running agent can reload. All other keys require a restart.
 func reloadableKeys() []string {
-	return []string{
+	keys := []string{
 		"log_level", "leave_on_interrupt", "leave_on_terminate",
 		"server.retry_join", "server.retry_interval", "server.snapshots.interval", "server.snapshots.retain",
 		"server.snapshots.directory",
-		"client.meta", "ingress.trusted_proxies",
-		"ingress.acme.email", "ingress.acme.directory", "ingress.acme.ca_file",
-		"server.webhook", "ui.label", "ui.color", "tls.cert_file", "tls.key_file",
+		"client.meta", "client.storage_pool.replication_rate", "ingress.trusted_proxies",
+		"server.webhook", "ui.label", "ui.color", "tls.cert_file", "tls.key_file", "consul_catalog.allow_cidrs",
 	}
+	for _, k := range acmeKeys() {
+		keys = append(keys, k.Path)
+	}
+	return keys
 }
 
 // Reload merges a newly loaded configuration, next, into the current one. It returns current with the reloadable

@@ -60,7 +60,10 @@ func (v *validator) atLeast(path string, got, low time.Duration) {
 }
 
 // Validate returns all errors in the configuration. It resolves the host names that are to be advertised.
-func (c Config) Validate() error {
+func (c Config) Validate() error { return c.validate(true) }
+
+// validate implements Validate. Unless local is set, it skips the checks whose result depends on this machine.
+func (c Config) validate(local bool) error {
 	v := &validator{c: c}
 	if !c.Server.Enabled && !c.Client.Enabled {
 		v.errs = append(v.errs, errors.New("neither server nor client is enabled: use --server, --client or --dev"))
@@ -70,13 +73,16 @@ func (c Config) Validate() error {
 	v.oneOf("log_level", strings.ToLower(c.LogLevel), "trace", "debug", "info", "warn", "error")
 	v.ports()
 	if v.addresses() { // skip checks that would only repeat an address error
-		if _, err := c.AdvertiseAddrs(); err != nil {
-			v.errs = append(v.errs, err)
+		if local {
+			if _, err := c.AdvertiseAddrs(); err != nil {
+				v.errs = append(v.errs, err)
+			}
 		}
 		v.exposure()
 	}
 	v.network()
 	v.ingress()
+	v.consulCatalog()
 	v.limits()
 	v.server()
 	v.client()
@@ -89,6 +95,7 @@ func (c Config) Validate() error {
 	}
 	v.ui()
 	v.webhook()
+	v.issuer()
 	v.acme()
 	if (v.c.TLS.CertFile == "") != (v.c.TLS.KeyFile == "") {
 		v.fail("tls", "cert_file and key_file must be set together")
@@ -326,6 +333,7 @@ func (v *validator) client() {
 	v.atLeast("client.gc_interval", c.GCInterval, time.Second)
 	v.between("client.gc_disk_usage_threshold", c.GCDiskPercent, 0, 100)
 	v.between("client.gc_max_allocs", c.GCMaxAllocs, 1, 100_000)
+	v.storagePool(c.StoragePool)
 	size := 0
 	for _, key := range slices.Sorted(maps.Keys(c.Meta)) {
 		size += len(key) + len(c.Meta[key])
@@ -337,6 +345,16 @@ func (v *validator) client() {
 		v.fail("client.meta", "is %d bytes in total but must be at most %d", size, maxMetaBytes)
 	}
 	v.joinAddrs("client.servers", c.Servers, v.c.Ports.RPC)
+}
+
+func (v *validator) storagePool(p StoragePool) {
+	if p.Path != "" && !filepath.IsAbs(p.Path) {
+		v.fail("client.storage_pool.path", "must be an absolute path, got %q", p.Path)
+	}
+	if p.SizeMB != 0 {
+		v.between("client.storage_pool.size", p.SizeMB, 512, 1<<30)
+	}
+	v.between("client.storage_pool.replication_rate", p.ReplicationRate, 0, 1<<20)
 }
 
 // joinAddrs validates addresses of other agents. port is the default for addresses that have none.

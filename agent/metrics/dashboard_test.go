@@ -42,7 +42,7 @@ func TestDashboard(t *testing.T) {
 	if err := json.Unmarshal(data, &d); err != nil {
 		t.Fatal(err)
 	}
-	if d.Title == "" || d.UID == "" || len(d.Panels) < 10 || len(d.Templating.List) != 2 {
+	if d.Title == "" || d.UID == "" || len(d.Panels) < 10 || len(d.Templating.List) != 4 {
 		t.Fatalf("dashboard %q with %d panels", d.Title, len(d.Panels))
 	}
 	ids, used := map[int]bool{}, map[string]bool{}

@@ -14,32 +14,46 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "regenerate the metrics page")
 
-// TestMetricsPage checks that docs/reference/metrics.md matches Table.
+// TestMetricsPage checks that the pages in docs/reference match Table and NomadTable.
 func TestMetricsPage(t *testing.T) {
-	const path = "../../docs/reference/metrics.md"
-	if *rewrite {
-		if err := os.WriteFile(path, []byte(metricsPage()), 0o644); err != nil {
+	for path, want := range map[string]string{
+		"../../docs/reference/metrics.md":       metricsPage(metricsProse, Table()),
+		"../../docs/reference/nomad-metrics.md": metricsPage(nomadProse, withoutCommonLabels(NomadTable())),
+	} {
+		if *rewrite {
+			if err := os.WriteFile(path, []byte(want), 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
+		got, err := os.ReadFile(path)
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	got, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if string(got) != metricsPage() {
-		t.Errorf("%s is stale: go test ./agent/metrics -run MetricsPage -rewrite", path)
+		if string(got) != want {
+			t.Errorf("%s is stale: go test ./agent/metrics -run MetricsPage -rewrite", path)
+		}
 	}
 }
 
-func metricsPage() string {
+// withoutCommonLabels removes the labels that nomadProse lists.
+func withoutCommonLabels(rows []apiserver.Metric) []apiserver.Metric {
+	common := nomadNodeLabels("parent_id", "periodic_id", "dispatch_id")
+	for i := range rows {
+		rows[i].Labels = slices.DeleteFunc(slices.Clone(rows[i].Labels),
+			func(l string) bool { return slices.Contains(common, l) })
+	}
+	return rows
+}
+
+func metricsPage(prose string, rows []apiserver.Metric) string {
 	var b strings.Builder
-	b.WriteString(metricsProse)
+	b.WriteString(prose)
 	for _, part := range []struct{ on, title string }{
 		{apiserver.OnAgent, "All agents"}, {apiserver.OnServer, "Servers"}, {apiserver.OnClient, "Clients"},
 	} {
 		fmt.Fprintf(&b, "\n## %s\n\n| metric | type | unit | labels | description |\n|---|---|---|---|---|\n",
 			part.title)
-		for _, m := range Table() {
+		for _, m := range rows {
 			if m.On != part.on {
 				continue
 			}
@@ -74,6 +88,11 @@ func TestMetricNames(t *testing.T) {
 			t.Errorf("%s: its name does not end with its unit, %s", m.Name, m.Unit)
 		case !strings.HasSuffix(m.Help, "."):
 			t.Errorf("%s: help %q: want a sentence", m.Name, m.Help)
+		case slices.Contains(m.Labels, "job") || slices.Contains(m.Labels, "instance"):
+			t.Errorf("%s: Prometheus renames the labels job and instance", m.Name)
+		case (slices.Contains(m.Labels, "job_id") || slices.Contains(m.Labels, "service")) &&
+			!slices.Contains(m.Labels, "namespace"):
+			t.Errorf("%s: without the label namespace, every caller sees its series", m.Name)
 		}
 		seen[m.Name] = true
 	}
@@ -84,4 +103,13 @@ const metricsProse = `# Metrics
 Every agent serves these metrics at ` + "`/v1/metrics?format=prometheus`" + `, and as JSON at ` + "`/v1/metrics`" + `,
 along with the standard metrics of the Go runtime (` + "`go_…`) and the process (`process_…`)" + `.
 [Monitoring](../monitoring.md#prometheus) explains how to scrape them and which to alert on.
+[Job metrics](../job-metrics.md) explains those of tasks, groups and hosts; only the leader serves those of groups.
 `
+
+const nomadProse = "# Nomad's metrics\n\n" +
+	"With `telemetry { nomad_metrics = true }`, agents serve these in addition to [their own](metrics.md). Of the\n" +
+	"servers, only the leader does. [Job metrics](../job-metrics.md#nomads-dashboards-and-alerts) lists the " +
+	"differences.\n\n" +
+	"Every series has the label `host`. The series of a client that do not describe a task also have `datacenter`,\n" +
+	"`node_id`, `node_class`, `node_pool`, `node_status` and `node_scheduling_eligibility`. Those of a launched job\n" +
+	"have `parent_id`, and `periodic_id` or `dispatch_id`.\n"

@@ -11,6 +11,8 @@ import (
 type Registry struct {
 	*prometheus.Registry
 	rows []apiserver.Metric
+	// nomadHost is the value of Nomad's host label. It is "" unless AddNomadNames was called.
+	nomadHost string
 }
 
 // New returns a registry for an agent of the given version.

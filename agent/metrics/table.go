@@ -7,7 +7,10 @@ import apiserver "github.com/drover-io/drover/api/server"
 func Table() []apiserver.Metric {
 	list := append(agentMetrics(), serverMetrics()...)
 	list = append(list, leaderMetrics()...)
+	list = append(list, describe(groupSeries(), apiserver.OnServer, groupLabels())...)
 	list = append(list, clientMetrics()...)
+	list = append(list, describe(hostSeries(), apiserver.OnClient, nil)...)
+	list = append(list, describe(taskSeries(), apiserver.OnClient, taskLabels())...)
 	return append(list, apiserver.Metrics()...)
 }
 
@@ -89,6 +92,15 @@ func leaderMetrics() []apiserver.Metric {
 			Help: "Terms in which this server was the leader since its agent started."},
 		{Name: "drover_eviction_guard_holding", Kind: apiserver.KindGauge, On: apiserver.OnServer,
 			Help: "Node pools in which the eviction guard has paused rescheduling; always 0 on followers."},
+		{Name: "drover_pool_volumes", Kind: apiserver.KindGauge, Labels: []string{"status"}, On: apiserver.OnServer,
+			Help: "Pool volumes by status: healthy, degraded (a replica is missing or lags) or unavailable."},
+		{Name: "drover_pool_volume_max_loss_seconds", Kind: apiserver.KindGauge, Unit: "seconds",
+			On:   apiserver.OnServer,
+			Help: "Longest period of writes that a failover of any replicated volume would lose now; 0 on followers."},
+		{Name: "drover_pool_volume_changes_total", Kind: apiserver.KindCounter, Labels: []string{"operation"},
+			On: apiserver.OnServer,
+			Help: "This leader's decisions about pool volumes by operation, such as switch (a completed move) or " +
+				"failover (an automatic one)."},
 		{Name: "drover_sched_pass_seconds", Kind: apiserver.KindHistogram, Unit: "seconds", On: apiserver.OnServer,
 			Help: "Duration of a scheduling pass on the leader, including the commit. Idle passes are included."},
 		{Name: "drover_sched_copies_placed_total", Kind: apiserver.KindCounter, On: apiserver.OnServer,
@@ -118,6 +130,20 @@ func clientMetrics() []apiserver.Metric {
 			Help: "Memory that this node offers to tasks, excluding reserved memory."},
 		{Name: "drover_client_memory_allocated_bytes", Kind: apiserver.KindGauge, Unit: "bytes", On: apiserver.OnClient,
 			Help: "Memory allocated to allocations with running tasks."},
+		{Name: "drover_pool_capacity_bytes", Kind: apiserver.KindGauge, Unit: "bytes", On: apiserver.OnClient,
+			Help: "Sum of the capacities of the volumes that this node's storage pool can hold."},
+		{Name: "drover_pool_size_bytes", Kind: apiserver.KindGauge, Unit: "bytes", On: apiserver.OnClient,
+			Help: "Current size of the storage pool, or 0 until it has a volume."},
+		{Name: "drover_pool_free_bytes", Kind: apiserver.KindGauge, Unit: "bytes", On: apiserver.OnClient,
+			Help: "Free space in the storage pool."},
+		{Name: "drover_pool_replica_age_seconds", Kind: apiserver.KindGauge, Unit: "seconds", On: apiserver.OnClient,
+			Help: "Age of the oldest replica on this node that has been updated since the agent started."},
+		{Name: "drover_pool_replication_bytes_total", Kind: apiserver.KindCounter,
+			Labels: []string{"direction"}, On: apiserver.OnClient,
+			Help: "Bytes of compressed replication traffic by direction: sent or received."},
+		{Name: "drover_pool_events_total", Kind: apiserver.KindCounter, Labels: []string{"event"},
+			On:   apiserver.OnClient,
+			Help: "Events in the storage pool: transfer_failed, or snapshot_reclaimed to free space."},
 		{Name: "drover_edge_panics_total", Kind: apiserver.KindCounter, Labels: []string{"handler"},
 			On: apiserver.OnClient,
 			Help: "Recovered panics in the edge process by handler: dns, ingress or edge. `edge/edge.log` has the " +

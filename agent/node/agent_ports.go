@@ -29,4 +29,7 @@ func (c *Client) describePorts(n *state.Node) {
 		texts = append(texts, strconv.Itoa(port))
 	}
 	n.Attributes[state.AttrAgentPorts] = strings.Join(texts, ",")
+	if c.cfg.Catalog != nil { // its ports are not reserved, because jobs could use them before it existed
+		c.cfg.Catalog.Describe(n.Attributes)
+	}
 }

@@ -24,13 +24,13 @@ func (c *Client) Owns(allocID string) bool { return slices.Contains(c.runner.Fou
 
 // Restart restarts one task of an allocation, or all of its tasks if task is empty.
 func (c *Client) Restart(ctx context.Context, allocID, task string) error {
-	return ownerError(c.runner.RestartAlloc(ctx, allocID, task))
+	return insideError(c.runner.RestartAlloc(ctx, allocID, task))
 }
 
 // RestartWith is like Restart but applies the options of the request.
 func (c *Client) RestartWith(ctx context.Context, allocID string, req api.RestartRequest, noShutdownDelay bool) error {
 	o := runtime.RestartOptions{Queue: req.Queue, NoShutdownDelay: noShutdownDelay}
-	return ownerError(c.runner.Restart(ctx, allocID, req.TaskName, o))
+	return insideError(c.runner.Restart(ctx, allocID, req.TaskName, o))
 }
 
 // Logs streams a task's output to emit in chunks.

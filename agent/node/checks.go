@@ -54,17 +54,22 @@ func (p *prober) probe(in runtime.StepInput, def state.GroupCheck) runtime.Probe
 
 // resolve completes a check with the values that only its node knows.
 func (p *prober) resolve(in runtime.StepInput, def state.GroupCheck) *checks.Check {
-	hostIP := p.c.cfg.HostIP
-	if in.Alloc.Slot > 0 && p.c.pods != nil && in.Group.ListensInside(def.Task) {
-		hostIP = p.c.pods.Addr(in.Alloc)
-	} else if !in.Group.UsesHostNetwork() {
-		hostIP = "" // a port number would be that of the agent, a host process or another allocation
-	}
 	c := &checks.Check{ServiceCheck: *def.ServiceCheck, Service: def.Service, Task: def.Task}
-	if err := expandCheck(in, c, def, hostIP); err != nil {
+	if err := expandCheck(in, c, def, p.c.probeIP(in.Alloc, in.Group, def.Task)); err != nil {
 		c.Problem = strings.TrimSuffix(err.Error(), ": "+runtime.ErrNotRetryable.Error())
 	}
 	return c
+}
+
+// probeIP returns the IP address at which a task listens on a port that is given as a number, or "" if it has none.
+func (c *Client) probeIP(a *state.Alloc, g *state.TaskGroup, task string) string {
+	switch {
+	case a.Slot > 0 && c.pods != nil && g.ListensInside(task):
+		return c.pods.Addr(a)
+	case g.UsesHostNetwork():
+		return c.cfg.HostIP
+	}
+	return "" // a port number would be that of the agent, a host process or another allocation
 }
 
 // acquire waits for a free concurrency slot and returns a function that releases it.

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"os"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -15,10 +16,16 @@ import (
 	"github.com/drover-io/drover/agent/metrics"
 	"github.com/drover-io/drover/agent/node/internal/images"
 	"github.com/drover-io/drover/agent/node/internal/netsync"
+	"github.com/drover-io/drover/agent/node/internal/poolvol"
+	"github.com/drover-io/drover/agent/node/internal/shares"
+	"github.com/drover-io/drover/agent/node/internal/voldata"
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
 	apiserver "github.com/drover-io/drover/api/server"
 	"github.com/drover-io/drover/checks"
+	"github.com/drover-io/drover/csi"
+	"github.com/drover-io/drover/csi/manager"
+	"github.com/drover-io/drover/network/proxy"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd"
 	"github.com/drover-io/drover/state"
@@ -51,9 +58,12 @@ type Config struct {
 	Epoch              string                    // of the same state
 	Secured            func() bool               // reports whether agents authenticate each other
 	Simulated          map[string]runtime.Driver // replaces the real drivers in simulations
+	Proxy              *proxy.Proxy              // replaces the edge in simulations; may be nil
+	CSIHost            csi.Host                  // replaces the sockets and mounts of CSI plugins in simulations
 	Servers            func() []string           // returns the servers' peer addresses in order of preference
 	PollServers        func() []string           // returns the same addresses in polling order
 	Members            func() []api.Member       // returns the gossip members
+	Catalog            CatalogPorts              // may be nil
 	Agent              Agent
 	Peers              *peers.Peers
 	Metrics            *metrics.Registry
@@ -73,19 +83,31 @@ type Client struct {
 	cpusets       *runtime.Cpusets // nil if the node cannot reserve cores
 	images        *images.Manager  // nil if no driver stores images
 	volumes       *volumeManager
+	pool          *poolvol.Manager
+	volumeData    *voldata.Manager
 	pods          *netsync.Pods // nil on simulated nodes
 	edge          *netsync.Edge // nil if the node runs no containers
 	table         *Table
+	csi           *manager.Manager
 	closers       []func() error
 	prober        *prober
+	watchdog      runtime.Watchdog // nil if the node cannot run singletons
+	noWatchdog    error            // why it is nil
 	runner        *runtime.Runner
 	history       history
+	opened        time.Time
 	refingerprint chan struct{} // signals fingerprintLoop to run now
+
+	volumeBackends map[string]runtime.VolumeBackend // by volume type
+
+	shares *shares.Backend
 
 	missingVolumes string // host volumes that the last fingerprint did not find
 
 	mu   sync.Mutex
 	node *state.Node // latest fingerprint
+
+	metadata dynamicMetadata
 
 	floatingIPErr atomic.Value // a string; see floatingIPProblem
 
@@ -96,27 +118,42 @@ type Client struct {
 func Open(ctx context.Context, cfg Config) (*Client, error) {
 	c := &Client{
 		cfg: cfg, agent: cfg.Agent, peers: cfg.Peers, log: cfg.Logger.Named("client"),
-		refingerprint: make(chan struct{}, 1),
+		refingerprint: make(chan struct{}, 1), opened: time.Now(),
 	}
 	if err := c.openDrivers(c.agent.ClusterID); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	c.openCpusets()
+	c.loadMetadata()
+	c.watchdog, c.noWatchdog = c.openWatchdog(ctx)
 	c.images = c.openImages()
 	c.prober = newProber(c)
 	c.volumes = openVolumes(filepath.Join(cfg.DataDir, "volumes"), cfg.Peers, c.log, c.dockerVolume)
+	if err := c.openCSI(); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	if err := c.openPool(ctx); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	if err := c.openShares(); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
 	c.node = c.fingerprint(ctx)
 	var err error
 	if c.runner, err = runtime.Open(c.runnerConfig()); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	c.redactor.Store(c.runner)
+	c.csi.Attach(ctx, c.runner)
+	c.node.CSIPlugins = c.csi.Plugins()
 	if err := c.openHistory(); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	c.volumes.allocDir = c.runner.AllocDir
 	c.volumes.inUse = c.runner.WrittenVolumes
 	c.volumes.changed = c.LookAgain
+	c.volumeData = &voldata.Manager{Pools: c.pool, Store: c.volumes.store, NamedPath: c.dockerVolume,
+		InUse: c.runner.WrittenVolumes, Log: c.volumes.log}
 	c.openTable()
 	var setSubnet func(api.PodNetwork)
 	if cfg.Simulated == nil {
@@ -155,8 +192,12 @@ func (c *Client) Run(ctx context.Context) error {
 	g.Go(func() error { return c.runner.Run(ctx) })
 	g.Go(func() error { return c.Link.Run(ctx) })
 	g.Go(func() error { return c.table.Run(ctx) })
+	g.Go(func() error { return c.csi.Run(ctx) })
 	g.Go(func() error { return c.fingerprintLoop(ctx) })
 	g.Go(func() error { return c.volumes.run(ctx) })
+	g.Go(func() error { return c.pool.Run(ctx) })
+	g.Go(func() error { return c.volumeData.Run(ctx) })
+	g.Go(func() error { return c.shares.Run(ctx) })
 	g.Go(func() error { return c.disconnectLoop(ctx) })
 	g.Go(func() error { return c.historyLoop(ctx) })
 	if c.pods != nil {
@@ -168,6 +209,9 @@ func (c *Client) Run(ctx context.Context) error {
 	}
 	if c.edge != nil {
 		g.Go(func() error { return c.edge.Run(ctx) })
+	}
+	if in := c.ingress(); in != nil {
+		g.Go(func() error { return c.wakeLoop(ctx, in) })
 	}
 	return g.Wait()
 }
@@ -255,16 +299,17 @@ func (c *Client) Vacate(ctx context.Context) (vacant bool, err error) {
 			return false, err
 		}
 	}
+	err = c.pool.Shutdown(ctx)
 	if c.cfg.Simulated != nil {
-		return true, nil
+		return true, err
 	}
 	if c.edge != nil {
-		err = c.edge.Stop()
+		err = errors.Join(err, c.edge.Stop())
 	}
 	if ctr, ok := c.drivers["containerd"].(*containerd.Driver); ok && ctr.Daemon() != nil {
 		err = errors.Join(err, ctr.Daemon().Stop(ctx))
 	}
-	return true, errors.Join(err, c.removeTraces(ctx))
+	return true, errors.Join(err, os.RemoveAll(c.cfg.leasesDir()), c.removeTraces(ctx))
 }
 
 // Drivers returns the node's task drivers by name.
@@ -272,6 +317,9 @@ func (c *Client) Drivers() map[string]runtime.Driver { return c.drivers }
 
 // Volumes returns the manager of the volumes that operators have created on this node.
 func (c *Client) Volumes() apiserver.Volumes { return c.volumes }
+
+// VolumeData returns the manager of the snapshots and archives of this node's volumes.
+func (c *Client) VolumeData() apiserver.VolumeData { return c.volumeData }
 
 // dockerVolume returns the path at which a container would create the named volume.
 func (c *Client) dockerVolume(name string) string {

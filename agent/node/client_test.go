@@ -65,3 +65,15 @@ func TestCanBatch(t *testing.T) {
 		}
 	}
 }
+
+func TestCompatibilityAttributes(t *testing.T) {
+	for _, mtu := range []int{0, 1500} {
+		n := &state.Node{Name: "n1", Datacenter: "dc1", MTU: mtu, Attributes: map[string]string{}}
+		describeCompatibility(n)
+		_, bridge := n.Attributes["plugins.cni.version.bridge"]
+		if a := n.Attributes; bridge != (mtu > 0) || a["consul.version"] != "1.20.0" ||
+			a["consul.datacenter"] != "dc1" {
+			t.Errorf("with an MTU of %d: %v", mtu, a)
+		}
+	}
+}

@@ -9,10 +9,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/drover-io/drover/internal/atomicfile"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/runtime/watchdog"
 )
 
 const (
@@ -32,16 +31,9 @@ type contact struct {
 	Uptime time.Duration
 }
 
-// kernelUptime returns the time since boot, including time spent suspended.
-func kernelUptime() time.Duration {
-	var ts unix.Timespec
-	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts) // every supported kernel has this clock
-	return time.Duration(ts.Nano())
-}
-
 // disconnectLoop stops allocations whose stop_on_client_after has elapsed. It runs until ctx is canceled.
 func (c *Client) disconnectLoop(ctx context.Context) error {
-	uptime := kernelUptime
+	uptime := watchdog.Now
 	if c.cfg.Simulated != nil {
 		uptime = func() time.Duration { return time.Duration(time.Now().UnixNano()) }
 	}

@@ -33,13 +33,17 @@ func (c *Client) runnerConfig() runtime.Config {
 	cfg.Devices = c.devices
 	cfg.Probe = c.prober.probe
 	cfg.Volume = c.volumes.store.Path
+	cfg.VolumeBackends = c.volumeBackends
 	cfg.Steps = c.steps
+	cfg.Plugins = c.csi
 	cfg.Complete = c.complete
 	cfg.Services = c.NetTable
 	cfg.Linger = c.propagationDelay
 	cfg.Called = c.hasPendingConns
 	cfg.Variables = c.readVariables
+	cfg.SignIdentity = c.signIdentity
 	cfg.Budgeted = c.budgeted
+	cfg.Watchdog, cfg.RenewLeases = c.watchdog, c.renewSingletons
 	cfg.ConfineTemplates = c.cfg.ConfineTemplates
 	if c.cpusets != nil {
 		cfg.Pin = c.cpusets.Pin
@@ -54,6 +58,7 @@ func (c *Client) runnerConfig() runtime.Config {
 	cfg.TidyEvery = c.cfg.Client.GCInterval
 	if c.cfg.Simulated == nil { // simulated nodes have no processes
 		cfg.Download, cfg.LocalFiles = artifacts.Get, c.localFiles()
+		cfg.TaskAPI = true
 	}
 	if os.Geteuid() == 0 {
 		cfg.Cgroup = "/drover/" + c.cfg.NodeID
@@ -88,7 +93,7 @@ func (c *Client) localFiles() *runtime.LocalFiles {
 
 // steps returns the setup steps that an allocation needs in addition to its directories.
 func (c *Client) steps(in runtime.StepInput) []runtime.Step {
-	steps := c.volumes.steps(in)
+	steps := append(c.volumes.steps(in), c.catalogSteps(in.Alloc)...)
 	if c.pods != nil {
 		steps = append(steps, c.pods.Steps(in)...)
 	}
@@ -223,10 +228,11 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 		NodePool:  clientCfg.NodePool,
 		NodeClass: clientCfg.NodeClass,
 		PeerAddr:  c.cfg.PeerAddr, HTTPAddr: c.cfg.HTTPAddr, HostIP: c.cfg.HostIP,
-		Attributes: attrs, Meta: c.agent.Config().Client.Meta, Drivers: map[string]state.DriverInfo{}, Resources: res,
-		HostVolumes: volumes, HostNetworks: c.hostNetworks(), Level: state.MaxLevel,
+		Attributes: attrs, Meta: c.Metadata().Meta, Drivers: map[string]state.DriverInfo{}, Resources: res,
+		HostVolumes: state.HostVolumesByKey(volumes), HostNetworks: c.hostNetworks(), Level: state.MaxLevel,
 		Boot: c.agent.Boot(), BootID: c.cfg.BootID, NamedVolumes: c.namedVolumes(),
 	}
+	c.describeShares(node)
 	if os.Geteuid() != 0 && c.cfg.Simulated == nil && c.driverEnabled("containerd") { // openDrivers skipped it
 		node.Drivers["containerd"] = state.DriverInfo{HealthDescription: containerd.NeedsRoot}
 	}
@@ -242,7 +248,11 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 		node.Drivers[name] = f.Info
 		maps.Copy(node.Attributes, f.Attributes)
 	}
+	node.CSIPlugins = c.csi.Plugins()
 	c.describePorts(node)
+	c.pool.Describe(ctx, node)
+	c.describeFencing(node)
+	describeCompatibility(node)
 	if problem := c.NamesProblem(); problem != "" {
 		node.Attributes[state.AttrNoNames] = problem
 		if fault := c.edge.Fault(); fault != "" {
@@ -253,6 +263,22 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 		node.Attributes[state.AttrNoIngress] = problem
 	}
 	return node
+}
+
+// describeCompatibility adds the attributes with which job files require Nomad, or a program that Drover stands in for:
+// Consul for service discovery, Vault for key-value secrets, and the CNI plugins for bridge networks.
+func describeCompatibility(n *state.Node) {
+	maps.Copy(n.Attributes, map[string]string{
+		"nomad.service_discovery": "true", "unique.advertise.address": n.HTTPAddr,
+		"consul.version": "1.20.0", "consul.datacenter": n.Datacenter, "unique.consul.name": n.Name,
+		"vault.version": "1.18.0", "vault.accessible": "true",
+	})
+	if n.MTU > 0 { // the node has a pod network
+		n.Attributes["nomad.bridge.hairpin_mode"] = "true" // an allocation can connect to its own published ports
+		for _, plugin := range []string{"bridge", "firewall", "host-local", "loopback", "portmap"} {
+			n.Attributes["plugins.cni.version."+plugin] = "v1.6.0"
+		}
+	}
 }
 
 // volatileAttributes returns the attributes that change constantly and do not justify a new registration.
@@ -270,6 +296,9 @@ func sameFingerprint(x, y *state.Node) bool {
 	if diff := a.Resources.DiskMB - b.Resources.DiskMB; max(diff, -diff) < max(a.Resources.DiskMB,
 		b.Resources.DiskMB)/10 {
 		a.Resources.DiskMB = b.Resources.DiskMB
+	}
+	if diff := a.Resources.PoolMB - b.Resources.PoolMB; max(diff, -diff) < a.Resources.PoolMB/20 { // follows it
+		a.Resources.PoolMB = b.Resources.PoolMB
 	}
 	return reflect.DeepEqual(a, b)
 }

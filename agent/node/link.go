@@ -115,6 +115,7 @@ type session struct {
 	restore    uint64        // restore generation of index
 	epoch      string        // cluster epoch of index
 	level      int           // the cluster's feature level at registration
+	ineligible bool          // the node is not eligible for scheduling
 	first      bool          // no poll has succeeded since startup, so the leader must serve the next
 }
 
@@ -323,6 +324,13 @@ func (l *Link) sumResources(ids []string) (sum state.AllocResources) {
 		}
 	}
 	return sum
+}
+
+// ineligible reports whether the node was ineligible for scheduling at its last poll.
+func (l *Link) ineligible() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.session.ineligible
 }
 
 // Period returns how often the node renews its lease.

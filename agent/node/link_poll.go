@@ -93,6 +93,7 @@ func (l *Link) applyPoll(req *api.PollRequest, resp *api.PollResponse) (register
 	l.session.index = resp.Index
 	l.session.restore = resp.RestoreGeneration
 	l.session.first = false
+	l.session.ineligible = resp.Ineligible
 	if resp.Epoch != "" {
 		l.session.epoch = resp.Epoch
 	}

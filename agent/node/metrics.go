@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"time"
 
@@ -26,11 +27,28 @@ func (c *Client) registerGauges(m *metrics.Registry) {
 	m.Gauge("drover_client_memory_offered_bytes", func() float64 { return float64(c.capacity().MemoryMB) * (1 << 20) })
 	m.Gauge("drover_client_memory_allocated_bytes",
 		func() float64 { return float64(c.allocated().MemoryMB) * (1 << 20) })
+	m.Client(c.cfg.DataDir, c.metricsNode)
+	c.pool.RegisterMetrics(m)
 	if c.edge != nil {
 		m.Requests(func() []metrics.Requests { return requestMetrics(c.edge.Counts()) })
 		m.Totals("drover_edge_panics_total", c.edge.Panics)
 		m.Totals("drover_edge_connections_rejected_total", c.edge.RejectedConns)
 	}
+}
+
+// sampleTimeout limits how long a scrape waits for drivers, so that it ends before Prometheus gives up.
+const sampleTimeout = 3 * time.Second
+
+// metricsNode returns the current state of the node and its tasks.
+func (c *Client) metricsNode() metrics.Node {
+	ctx, cancel := context.WithTimeout(context.Background(), sampleTimeout)
+	defer cancel()
+	samples, err := c.runner.SamplesOf(ctx, c.runner.Running())
+	if err != nil {
+		c.log.Warn("the metrics omit the resource usage of some tasks", "error", err)
+	}
+	return metrics.Node{Node: c.current(), Polled: !c.lastPollTime().IsZero(), Ineligible: c.ineligible(),
+		Tasks: c.runner.TaskStatuses(), Samples: samples}
 }
 
 // requestMetrics converts the edge process's request counts to Prometheus form.

@@ -322,6 +322,11 @@ func (c *Client) SetTable(t *state.NetTable) {
 	if c.pods != nil {
 		c.pods.SetTable(t)
 	}
+	if p := c.cfg.Proxy; p != nil {
+		if err := p.Set(t); err != nil {
+			c.log.Warn("the ingress is not working properly on this node", "reason", err)
+		}
+	}
 	c.runner.ServicesChanged()
 }
 

@@ -39,6 +39,7 @@ func (c *Client) openEdge() *netsync.Edge {
 		HostIP:            c.cfg.HostIP,
 		Ingress:           func() config.Ingress { return c.agent.Config().Ingress },
 		MaxConnsPerClient: c.cfg.Limits.IngressMaxConnsPerClient,
+		Agent:             c.localAgent,
 		LastSync:          c.table.Heard,
 		Changed:           c.LookAgain,
 		Peers:             c.peers,

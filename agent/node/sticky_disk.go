@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/mountsafe"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/volumes"
@@ -47,6 +48,9 @@ func (v *volumeManager) steps(in runtime.StepInput) []runtime.Step {
 // inherit moves or copies the previous allocation's data. It returns a task event message that describes the outcome,
 // or "" if there is no previous allocation.
 func (v *volumeManager) inherit(ctx context.Context, in runtime.StepInput) (string, error) {
+	if in.Alloc.Canary {
+		return "starting with an empty disk: a canary runs alongside the allocation that has the data", nil
+	}
 	prev, from, err := v.previousAlloc(ctx, in)
 	if err != nil {
 		return "", fmt.Errorf("find the previous allocation: %w: %w", runtime.ErrUnavailable, err)
@@ -82,8 +86,8 @@ func (v *volumeManager) inherit(ctx context.Context, in runtime.StepInput) (stri
 	return fmt.Sprintf("copied %s from node %s", data, prev.NodeName), nil
 }
 
-// previousAlloc queries the servers for the most recent earlier allocation with the same index that has run. It also
-// returns that allocation's node, if it is another node and still exists.
+// previousAlloc queries the servers for the most recent earlier allocation with the same index that has run, except
+// for canaries that were not promoted. It also returns that allocation's node, if it is another node and still exists.
 func (v *volumeManager) previousAlloc(ctx context.Context,
 	in runtime.StepInput) (last *api.AllocListItem, node *api.NodeView,
 	err error) {
@@ -100,7 +104,7 @@ func (v *volumeManager) previousAlloc(ctx context.Context,
 		for i, a := range all {
 			sameSlot := a.TaskGroup == in.Alloc.TaskGroup && a.Index == in.Alloc.Index
 			earlier := a.CreateIndex >= in.Job.CreateIndex && a.CreateIndex < in.Alloc.CreateIndex
-			if sameSlot && earlier && hasRun(&a) && (last == nil || a.CreateIndex > last.CreateIndex) {
+			if sameSlot && earlier && hasRun(&a) && !a.Canary && (last == nil || a.CreateIndex > last.CreateIndex) {
 				last = &all[i]
 			}
 		}
@@ -127,7 +131,7 @@ func hasRun(a *api.AllocListItem) bool {
 // fetch copies the data from another node.
 func (v *volumeManager) fetch(ctx context.Context, addr, prev string, in runtime.StepInput) error {
 	staging := filepath.Join(in.Dir, copyDir)
-	if err := os.RemoveAll(staging); err != nil {
+	if err := mountsafe.RemoveAll(staging); err != nil {
 		return err
 	}
 	if err := os.Mkdir(staging, 0o700); err != nil {
@@ -141,7 +145,7 @@ func (v *volumeManager) fetch(ctx context.Context, addr, prev string, in runtime
 	if err := volumes.Unpack(staging, from, func(int64, int64) {}); err != nil {
 		return err
 	}
-	return errors.Join(moveStickyData(staging, in.Dir), os.RemoveAll(staging))
+	return errors.Join(moveStickyData(staging, in.Dir), mountsafe.RemoveAll(staging))
 }
 
 // claimData returns the directory that holds the data of a stopped allocation. That is the allocation's own directory,
@@ -210,7 +214,7 @@ func moveStickyData(from, to string) error {
 				continue
 			}
 			into := filepath.Join(to, rel)
-			if err := os.RemoveAll(into); err != nil { // newly created, or left by a partial copy
+			if err := mountsafe.RemoveAll(into); err != nil { // newly created, or left by a partial copy
 				return err
 			}
 			if err := os.Rename(filepath.Join(from, rel), into); err != nil {

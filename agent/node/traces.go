@@ -96,7 +96,7 @@ func (c Config) takeInventory(ctx context.Context) (*inventory, error) {
 		return nil, errors.Join(err, s.release())
 	}
 	s.shared = append(s.shared, addressTraces(netip.MustParseAddr(state.ResolverAddr))...)
-	s.own = slices.Concat(s.own, addressTraces(c.floatingIPs()...), mounts, pathTraces(paths...))
+	s.own = slices.Concat(s.own, addressTraces(c.floatingIPs()...), mounts, c.poolTraces(), pathTraces(paths...))
 	return s, nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/internal/mountsafe"
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 )
@@ -28,6 +29,9 @@ func mountsIn(path string) ([]*mountinfo.Info, error) {
 	}
 	slices.Reverse(mounts)
 	return slices.DeleteFunc(mounts, func(m *mountinfo.Info) bool {
+		if slices.Contains([]string{"nfs", "nfs4", "cifs", "smb3"}, m.FSType) {
+			return false // its server may not respond
+		}
 		_, err := os.Lstat(m.Mountpoint)
 		return errors.Is(err, fs.ErrNotExist) // hidden by a later mount on a parent
 	}), nil
@@ -50,12 +54,16 @@ func dataMountTraces(dataDir string) ([]Trace, error) {
 	if err != nil {
 		return nil, err
 	}
+	table, err := mountinfo.GetMounts(nil)
+	if err != nil {
+		return nil, fmt.Errorf("list mounts: %w", err)
+	}
 	mounts, err := mountsIn(dir)
 	var out []Trace
 	for _, m := range mounts {
 		switch rel, below := strings.CutPrefix(m.Mountpoint, dir+"/"); {
-		case !below:
-		case ownMount(rel, m.FSType):
+		case !below, strings.HasPrefix(rel, "pool/"): // see poolTraces
+		case ownMount(rel, m.FSType), mountsafe.IsSelfBind(m, table):
 			out = append(out, Trace{Kind: "mount", Name: m.Mountpoint,
 				Remove: func(context.Context) error { return unmount(m.Mountpoint) }})
 		default:
@@ -105,7 +113,7 @@ func removeUnmounted(path string) error {
 	if len(mounts) > 0 {
 		return fmt.Errorf("%s is still mounted", mounts[0].Mountpoint)
 	}
-	return os.RemoveAll(path)
+	return mountsafe.RemoveAll(path)
 }
 
 // cgroupRootTraces returns the parent cgroup of all nodes, unless another node has a cgroup in it. That node may run in

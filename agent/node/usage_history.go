@@ -106,3 +106,53 @@ func (c *Client) History(allocID string, since time.Time) (*api.UsageHistory, er
 	}
 	return h, nil
 }
+
+// summaryPeriod is the part of the history that advice is based on.
+const summaryPeriod = 72 * time.Hour
+
+// summarizeHistory summarizes the usage history of the tasks of the given allocations.
+func (c *Client) summarizeHistory(allocIDs []string) ([]api.UsageSummary, error) {
+	if len(allocIDs) == 0 {
+		return nil, nil
+	}
+	requested := map[string]bool{}
+	for _, id := range allocIDs {
+		requested[id] = true
+	}
+	wanted := func(name string) bool {
+		id, _, isTask := strings.Cut(name, "/")
+		return isTask && requested[id]
+	}
+	now := time.Now()
+	steps, err := c.history.store.Read(now, now.Add(-summaryPeriod), wanted)
+	if err != nil {
+		return nil, err
+	}
+	latest, err := c.history.store.Read(now, now.Add(-usage.Step), wanted) // includes the step that is not complete
+	if err != nil {
+		return nil, err
+	}
+	var out []api.UsageSummary
+	for name, points := range steps.Series {
+		s := api.UsageSummary{Length: time.Duration(len(points)) * steps.Step, CPU: map[uint64]int{}}
+		s.AllocID, s.Task, _ = strings.Cut(name, "/")
+		s.Age = max(0, now.Sub(points[len(points)-1].Time)-steps.Step)
+		for _, p := range points {
+			s.CPU[twoDigits(p.Mean.CPU)]++
+		}
+		for _, p := range append(points, latest.Series[name]...) {
+			s.PeakMemory = max(s.PeakMemory, p.Max.Memory)
+		}
+		out = append(out, s)
+	}
+	return out, nil
+}
+
+// twoDigits rounds up to two significant digits.
+func twoDigits(n uint64) uint64 {
+	unit := uint64(1)
+	for n/unit >= 100 {
+		unit *= 10
+	}
+	return (n + unit - 1) / unit * unit
+}

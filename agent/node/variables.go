@@ -25,10 +25,12 @@ func (c *Client) budgeted() bool {
 func (c *Client) readVariables(
 	ctx context.Context, a *state.Alloc, task, path string, below bool,
 ) ([]templates.Variable, error) {
+	path, version := templates.SplitVersion(path)
 	var resp *api.VariablesResponse
 	err := c.peers.Each(ctx, func(ctx context.Context, peer *api.Client) (err error) {
 		resp, err = peer.NodeVariables(ctx, &api.VariablesRequest{
 			NodeID: c.cfg.NodeID, AllocID: a.ID, Task: task, Path: path, Below: below, Index: a.ReadsAt(),
+			Version: version,
 		})
 		return err
 	})
@@ -40,7 +42,13 @@ func (c *Client) readVariables(
 	}
 	all := make([]templates.Variable, len(resp.Variables))
 	for i, v := range resp.Variables {
-		all[i] = templates.Variable{Path: v.Path, Namespace: v.Namespace, Items: v.Items, Index: v.ModifyIndex}
+		all[i] = templates.Variable{
+			Path: v.Path, Namespace: v.Namespace, Items: v.Items, Index: v.ModifyIndex,
+			Version: v.Version, CreateIndex: v.CreateIndex, CreateTime: v.CreateTime, ModifyTime: v.ModifyTime,
+		}
+		if version != 0 && v.Version != version {
+			return nil, fmt.Errorf("the server must be upgraded to read an earlier version: %w", runtime.ErrUnavailable)
+		}
 	}
 	return all, nil
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -17,6 +16,7 @@ import (
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
 	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/internal/mountsafe"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime/containerd"
@@ -195,7 +195,7 @@ func (v *volumeManager) removeNamed(key string) error {
 	if slices.Contains(v.inUse(), key) {
 		return errors.New("an allocation may still be writing to it")
 	}
-	return os.RemoveAll(v.namedPath(key))
+	return mountsafe.RemoveAll(v.namedPath(key))
 }
 
 // namedVolumes lists the keys of the volumes that containers have created, for the node's registration.

@@ -21,6 +21,7 @@ func assignments(snap *state.Snapshot, req *api.PollRequest) *api.PollResponse {
 		return resp
 	}
 	resp.NodeStatus, resp.NodeName, resp.ToRun = node.Status, node.Name, snap.OrdersOf(node.ID).Run
+	resp.Ineligible = node.Eligibility != state.NodeEligible
 	switch {
 	case req.Since == 0:
 		fullAssignments(snap, req, resp)

@@ -4,11 +4,12 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state"
@@ -21,8 +22,10 @@ const (
 	certificateCheckInterval = 15 * time.Second
 	// Nodes must learn of a host before the CA sends them its challenge.
 	propagationDelay, propagationPerNode = 2 * time.Second, 2 * time.Millisecond
-	orderTimeout                         = 2 * time.Minute
 	maxConcurrentOrders                  = 8
+	defaultMaxOrders                     = 300 // in three hours, as at Let's Encrypt
+	// The removal of a challenge's DNS record is retried every cleanupInterval, for at most cleanupPeriod.
+	cleanupInterval, cleanupPeriod = 5 * time.Minute, 7 * 24 * time.Hour
 	// accountName is the name to which the encrypted ACME account key is bound. It is not a valid host name, and it
 	// must not change, or stored keys could not be decrypted.
 	accountName = "acme account"
@@ -31,9 +34,14 @@ const (
 // manageCertificates orders the certificates that routes need until ctx is canceled. All progress is in the state, so a
 // new leader continues where the old one stopped.
 func (t *term) manageCertificates(ctx context.Context) error {
+	var nextCleanup time.Time
 	for {
 		if err := pause.For(ctx, manageInterval); err != nil {
 			return err
+		}
+		if time.Now().After(nextCleanup) {
+			t.removeLeftovers(ctx)
+			nextCleanup = time.Now().Add(cleanupInterval)
 		}
 		keyringWatch := t.s.store.Watch(state.KeyKeyring())
 		table, changed := t.s.net.Current()
@@ -52,9 +60,10 @@ func (t *term) manageCertificates(ctx context.Context) error {
 
 // orderDue records which hosts need certificates and orders a batch of those that are due.
 func (t *term) orderDue(ctx context.Context, table *state.NetTable) error {
-	cfg := t.s.agent.Config().Ingress.ACME
+	cfg := t.s.agent.Config().Ingress
+	options := certificateOptions(cfg)
 	date := t.s.cfg.Clock().UnixNano()
-	wanted, skipped := sched.CertificateWishes(t.s.store.Snapshot(), table, cfg != config.ACME{}, date)
+	wanted, skipped := options.Wishes(t.s.store.Snapshot(), table, date)
 	if skipped > 0 {
 		t.warnOnce("certificates", "the certificate limit is reached; some hosts get no certificate", "hosts", skipped,
 			"limit", state.MaxCertificates)
@@ -65,7 +74,7 @@ func (t *term) orderDue(ctx context.Context, table *state.NetTable) error {
 			return err
 		}
 	}
-	ca := acme.Authority{Directory: cmp.Or(cfg.Directory, acme.LetsEncrypt), Email: cfg.Email, CAFile: cfg.CAFile}
+	ca := t.s.authority(cfg.ACME)
 	due := sched.DueCertificates(t.s.store.Snapshot(), ca.Directory, date)
 	if len(due) == 0 {
 		return nil
@@ -81,13 +90,37 @@ func (t *term) orderDue(ctx context.Context, table *state.NetTable) error {
 	if err := pause.For(ctx, propagationDelay+time.Duration(len(table.Nodes))*propagationPerNode); err != nil {
 		return err
 	}
+	if due, err = t.startOrders(ctx, due, ca.Directory, cmp.Or(cfg.ACME.MaxOrders, defaultMaxOrders)); err != nil {
+		return err
+	}
 	session := ca.Open(account)
 	defer session.Close()
 	var all errgroup.Group
 	for _, host := range due {
-		all.Go(func() error { return t.order(ctx, session, host) })
+		var provider *acme.DNS
+		if options.UsesDNS(host) && t.s.store.Snapshot().Level() >= 4 {
+			provider = t.s.dnsProvider(cfg)
+		}
+		all.Go(func() error { return t.order(ctx, session, host, provider) })
 	}
 	return all.Wait()
+}
+
+// startOrders records orders for as many of the hosts as the limit allows, and returns those hosts.
+func (t *term) startOrders(ctx context.Context, hosts []string, directory string, limit int) ([]string, error) {
+	snap := t.s.store.Snapshot()
+	if snap.Level() < 4 {
+		return hosts, nil
+	}
+	start := state.StartOrders{Term: t.number, Budget: snap.OrderBudget(), Date: t.s.cfg.Clock().UnixNano(),
+		Time: t.clock.Now()}
+	for _, host := range hosts {
+		if budget, ok := start.Budget.Take(directory, limit, start.Date); ok {
+			start.Budget, start.Hosts = budget, append(start.Hosts, host)
+		}
+	}
+	_, _, err := t.s.commit(ctx, start)
+	return start.Hosts, err
 }
 
 // announceAPIOrders marks the API certificates among those about to be ordered. Servers serve challenges on port 80
@@ -103,16 +136,29 @@ func (t *term) announceAPIOrders(ctx context.Context, hosts []string) error {
 	return nil
 }
 
-// order orders one certificate and commits the result.
-func (t *term) order(ctx context.Context, session *acme.Session, host string) error {
+// order orders one certificate and commits the result. provider is nil for an HTTP-01 challenge.
+func (t *term) order(ctx context.Context, session *acme.Session, host string, provider *acme.DNS) error {
+	row := t.s.store.Snapshot().Certificate(host)
+	if row == nil {
+		return nil
+	}
 	result := state.NoteOrder{Term: t.number, Host: host}
-	limited, cancel := context.WithTimeout(ctx, orderTimeout)
-	defer cancel()
-	switch got, err := session.Order(limited, host); {
+	got, err := session.Obtain(ctx, acme.Request{Names: row.Names(), DNS: provider,
+		Track: func(ctx context.Context, records []acme.Record) error { return t.trackRecords(ctx, host, records) }})
+	if provider != nil {
+		t.removeRecords(ctx, host, provider)
+	}
+	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case err != nil:
 		result.Problem = err.Error()
+		if failure, ok := errors.AsType[*acme.Error](err); ok && t.s.store.Snapshot().Level() >= 4 {
+			result.Unvalidated, result.Account = !failure.Validated, failure.Account
+			if failure.RetryAfter > 0 {
+				result.RetryAfter = t.s.cfg.Clock().Add(failure.RetryAfter).UnixNano()
+			}
+		}
 		t.log.Warn("certificate order failed", "host", host, "error", err)
 	default:
 		key, err := t.encryptKey(ctx, host, got.Key)
@@ -122,13 +168,72 @@ func (t *term) order(ctx context.Context, session *acme.Session, host string) er
 		result.Issued = &state.IssuedCertificate{
 			Chain: got.Chain, Key: key, Serial: got.Leaf.SerialNumber.Text(16), Issuer: got.Leaf.Issuer.CommonName,
 			Directory: session.Directory, NotBefore: got.Leaf.NotBefore.UnixNano(),
-			NotAfter: got.Leaf.NotAfter.UnixNano(),
+			NotAfter: got.Leaf.NotAfter.UnixNano(), Base: row.Base,
 		}
 		t.log.Info("certificate issued", "host", host, "until", got.Leaf.NotAfter.Format(time.DateOnly))
 	}
 	result.Date, result.Time = t.s.cfg.Clock().UnixNano(), t.clock.Now()
-	_, _, err := t.s.commit(ctx, result)
+	_, _, err = t.s.commit(ctx, result)
 	return err
+}
+
+// trackRecords adds the DNS records of an order to those that must be removed.
+func (t *term) trackRecords(ctx context.Context, host string, records []acme.Record) error {
+	cmd := state.SetChallengeRecords{Term: t.number, Host: host, Time: t.clock.Now()}
+	if row := t.s.store.Snapshot().Certificate(host); row != nil {
+		cmd.Records = slices.Clone(row.Orders.Leftovers())
+	}
+	for _, r := range records {
+		if !slices.Contains(cmd.Records, state.ChallengeRecord(r)) {
+			cmd.Records = append(cmd.Records, state.ChallengeRecord(r))
+		}
+	}
+	_, _, err := t.s.commit(ctx, cmd)
+	return err
+}
+
+// removeLeftovers removes the DNS records that failed removals and previous leaders have left.
+func (t *term) removeLeftovers(ctx context.Context) {
+	cfg := t.s.agent.Config().Ingress
+	ctx, cancel := context.WithTimeout(ctx, time.Minute) // orders are waiting
+	defer cancel()
+	var all errgroup.Group
+	all.SetLimit(maxConcurrentOrders)
+	for c := range t.s.store.Snapshot().Certificates() {
+		if len(c.Orders.Leftovers()) > 0 {
+			all.Go(func() error {
+				t.removeRecords(ctx, c.Host, t.s.dnsProvider(cfg))
+				return nil
+			})
+		}
+	}
+	_ = all.Wait() // failures are logged
+}
+
+// removeRecords removes a certificate's DNS records. Those that cannot be removed stay in the state.
+func (t *term) removeRecords(ctx context.Context, host string, provider *acme.DNS) {
+	row := t.s.store.Snapshot().Certificate(host)
+	if row == nil || len(row.Orders.Leftovers()) == 0 || ctx.Err() != nil {
+		return
+	}
+	now := t.s.cfg.Clock().UnixNano()
+	giveUp := !row.Orders.InProgress(now) && now > row.Tried+int64(cleanupPeriod)
+	cmd := state.SetChallengeRecords{Term: t.number, Host: host}
+	for _, r := range row.Orders.Leftovers() {
+		if err := provider.Remove(ctx, acme.Record(r)); err != nil {
+			t.log.Warn("cannot remove the TXT record of a challenge", "name", r.Name, "retry", !giveUp, "error", err)
+			if !giveUp {
+				cmd.Records = append(cmd.Records, r)
+			}
+		}
+	}
+	if len(cmd.Records) == len(row.Orders.Leftovers()) {
+		return
+	}
+	cmd.Time = t.clock.Now()
+	if _, _, err := t.s.commit(ctx, cmd); err != nil && ctx.Err() == nil {
+		t.log.Warn("cannot record the removal of TXT records", "host", host, "error", err)
+	}
 }
 
 // account returns the cluster's ACME account key, creating it on first use.

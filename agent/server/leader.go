@@ -12,27 +12,34 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/drover-io/drover/agent/server/internal/fencing"
 	"github.com/drover-io/drover/agent/server/internal/liveness"
+	"github.com/drover-io/drover/agent/server/internal/pools"
 	"github.com/drover-io/drover/state"
 )
 
 // term holds the leader's state for one Raft term. It is published once the term's Lead entry is applied, and discarded
 // when the term ends.
 type term struct {
-	number        uint64
-	s             *Server
-	log           hclog.Logger
-	clock         *clusterClock
-	leases        *liveness.Leases
-	detector      *liveness.FailureDetector
-	scheduler     *scheduler
-	reports       chan reportCall
-	pendingAllocs atomic.Int64 // allocations in uncommitted reports
-	levels        *featureLevels
-	transferMu    sync.Mutex    // held during a leadership transfer for lack of disk space
-	warned        sync.Map      // keys already logged by warnOnce
-	done          chan struct{} // closed when the term's goroutines have exited
-	expiry        struct {      // next token or invitation expiry, cached by index; see recordTime
+	number           uint64
+	s                *Server
+	log              hclog.Logger
+	clock            *clusterClock
+	leases           *liveness.Leases
+	fencing          *fencing.Table
+	detector         *liveness.FailureDetector
+	scheduler        *scheduler
+	pools            *pools.Tracker
+	reports          chan reportCall
+	pendingAllocs    atomic.Int64 // allocations in uncommitted reports
+	levels           *featureLevels
+	scalingLoads     atomic.Pointer[scalingLoads]
+	verticalProblems atomic.Pointer[[]state.Problem]
+	waking           chan struct{} // has an element while a wake is being committed
+	transferMu       sync.Mutex    // held during a leadership transfer for lack of disk space
+	warned           sync.Map      // keys already logged by warnOnce
+	done             chan struct{} // closed when the term's goroutines have exited
+	expiry           struct {      // next token or invitation expiry, cached by index; see recordTime
 		index uint64
 		at    int64
 	}
@@ -46,8 +53,8 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 	t := &term{
 		number: number, s: s, log: s.log.Named("leader").With("term", number),
 		clock: clock, leases: liveness.NewLeases(time.Now()), reports: make(chan reportCall, 1024),
-		levels: newFeatureLevels(),
-		done:   make(chan struct{}),
+		levels: newFeatureLevels(), waking: make(chan struct{}, 1),
+		done: make(chan struct{}), pools: pools.NewTracker(),
 	}
 	t.detector = liveness.NewFailureDetector(liveness.DetectorConfig{
 		Leases: t.leases, Snapshot: s.store.Snapshot, Now: clock.Now, Dead: s.members.Dead, Probe: s.probeNodes,
@@ -64,6 +71,7 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 	}
 	// All earlier entries are applied now, and may contain newer timestamps.
 	clock.advance(s.store.Snapshot().LatestTime())
+	t.fencing = fencing.NewTable(time.Now())
 	if err := t.syncDates(ctx); err != nil {
 		return fmt.Errorf("start term %d: %w", number, err)
 	}
@@ -76,11 +84,16 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return t.schedule(ctx) })
+	g.Go(func() error { return t.autoscale(ctx) })
+	g.Go(func() error { return t.scaleVertically(ctx) })
 	g.Go(func() error { return t.detector.Run(ctx) })
+	g.Go(func() error { return t.fenceSingletons(ctx) })
 	g.Go(func() error { return t.watchFloatingIPs(ctx, snap.LeadNode()) })
 	g.Go(func() error { return t.batchReports(ctx) })
 	g.Go(func() error { return t.manageServers(ctx) })
 	g.Go(func() error { return t.manageVolumes(ctx) })
+	g.Go(func() error { return t.storePoolReports(ctx) })
+	g.Go(func() error { return t.manageCSIVolumes(ctx) })
 	g.Go(func() error { return t.manageCertificates(ctx) })
 	err := g.Wait()
 	t.log.Info("cluster leadership lost", "reason", err)

@@ -28,6 +28,7 @@ type counters struct {
 	placed         prometheus.Counter
 	stopped        prometheus.Counter
 	refused        prometheus.Counter
+	poolChanges    *prometheus.CounterVec
 }
 
 func newCounters(m *metrics.Registry) counters {
@@ -42,6 +43,7 @@ func newCounters(m *metrics.Registry) counters {
 		placed:         counter("drover_sched_copies_placed_total"),
 		stopped:        counter("drover_sched_copies_stopped_total"),
 		refused:        counter("drover_sched_refused_total"),
+		poolChanges:    m.Counter("drover_pool_volume_changes_total", state.PoolSwitch, state.PoolFailOver),
 	}
 }
 
@@ -70,6 +72,7 @@ func (c *counters) observePlan(r state.PlanResult) {
 // registerGauges registers the metrics that are computed at scrape time.
 func (s *Server) registerGauges(m *metrics.Registry) {
 	s.registerRaftGauges(m)
+	s.registerPoolGauges(m)
 	registerBackupGauges(m, s.backups)
 	snapshot := s.store.Snapshot
 	m.Gauge("drover_state_level", func() float64 { return float64(snapshot().Level()) })
@@ -78,6 +81,7 @@ func (s *Server) registerGauges(m *metrics.Registry) {
 	m.Gauge("drover_jobs_blocked", func() float64 { return float64(blockedJobs(snapshot())) })
 	m.Counts("drover_allocations", func() map[string]int { return allocsByStatus(snapshot()) })
 	m.Counts("drover_nodes", func() map[string]int { return nodesByStatus(snapshot()) })
+	m.Leader(s.leaderMetrics)
 	m.Gauge("drover_eviction_guard_holding", func() float64 {
 		n := 0
 		for _, p := range s.evictionsView().Pools {
@@ -87,6 +91,30 @@ func (s *Server) registerGauges(m *metrics.Registry) {
 		}
 		return float64(n)
 	})
+}
+
+// silentAfter is the time without a response after which the leader's metrics count a server as failed.
+const silentAfter = 10 * time.Second
+
+// leaderMetrics returns what only the leader reports. The snapshot is nil on other servers.
+func (s *Server) leaderMetrics() (snap *state.Snapshot, counts metrics.Raft) {
+	if !s.Leads() {
+		return nil, counts
+	}
+	for _, p := range s.raft.Peers() {
+		responds := p.Leader || p.LastContact < silentAfter
+		counts.Servers++
+		if responds {
+			counts.Responding++
+		}
+		if p.Voter {
+			counts.Voters++
+		}
+		if p.Voter && responds {
+			counts.RespondingVoters++
+		}
+	}
+	return s.store.Snapshot(), counts
 }
 
 func (s *Server) registerRaftGauges(m *metrics.Registry) {

@@ -8,6 +8,7 @@ import (
 	"github.com/drover-io/drover/agent/server/internal/nettable"
 	"github.com/drover-io/drover/api"
 	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
 
@@ -42,6 +43,10 @@ func (s *Server) Network(ctx context.Context, _ apiserver.Caller, req *api.Netwo
 	if err := errors.Join(s.checkCluster(req.ClusterID, "node "+req.NodeID), s.checkLeaderContact()); err != nil {
 		return nil, err
 	}
+	if leader, _ := s.raft.Leader(); leader != "" && leader != s.cfg.NodeID && !s.Replicating() {
+		return nil, api.NewError(api.CodeUnavailable, "try another server",
+			"this server has not caught up with the leader since it started")
+	}
 	until := time.Now().Add(min(max(0, req.Wait), api.MaxPollWait))
 	for waited := false; ; waited = true {
 		encode, changed, nodes := s.net.Poll(req)
@@ -61,3 +66,48 @@ func (s *Server) Network(ctx context.Context, _ apiserver.Caller, req *api.Netwo
 
 // netIdleFactor limits the CPU time of syncNetTable, which sleeps this many times as long as each update took.
 const netIdleFactor = 9
+
+// Catalog returns the changes to the Consul-compatible catalog that an agent lacks, waiting up to req.Wait for one.
+func (s *Server) Catalog(ctx context.Context, req *api.CatalogRequest) (*api.CatalogUpdate, error) {
+	if err := errors.Join(s.checkCluster(req.ClusterID, "node "+req.NodeID), s.checkLeaderContact()); err != nil {
+		return nil, err
+	}
+	behind := api.NewError(api.CodeUnavailable, "try another server", "this server has not caught up with the leader")
+	if !s.hasCurrentState(req.Index == 0) {
+		return nil, behind // an incomplete catalog would make proxies drop routes
+	}
+	until := time.Now().Add(min(max(0, req.Wait), api.MaxPollWait))
+	for waiting := true; ; {
+		w := s.store.Watch(state.KeyIndex()) // KeyAll does not fire for policies and tokens
+		c := s.catalog.Build(s.store.Snapshot, s.members.AliveServers())
+		if c.Behind(req) && !waiting {
+			w.Stop()
+			return nil, behind
+		} else if !c.Behind(req) && (c.Differs(req) || !waiting) {
+			w.Stop()
+			return c.Diff(req.Hashes), nil
+		}
+		snap := s.store.Snapshot()
+		var err error
+		if c.Reflects(snap) {
+			waiting, err = waitFor(ctx, req.Closing, w.C(), time.Until(until))
+		}
+		w.Stop()
+		if err == nil && waiting {
+			err = pause.For(ctx, nettable.BatchDelay(snap.NodeCount()))
+		}
+		if err != nil {
+			return nil, err
+		}
+		waiting = waiting && time.Now().Before(until)
+	}
+}
+
+// hasCurrentState reports whether this server leads or follows a leader. If strict is set, a follower must also have
+// applied every entry that it knows to be committed.
+func (s *Server) hasCurrentState(strict bool) bool {
+	if leader, _ := s.raft.Leader(); leader == "" || leader == s.cfg.NodeID {
+		return s.Leads()
+	}
+	return s.Replicating() && (!strict || s.raft.CommitIndex() <= s.raft.AppliedIndex())
+}

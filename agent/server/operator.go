@@ -28,6 +28,11 @@ func (s *Server) Leads() bool { return s.term.Load() != nil }
 // Leader returns the leader's node ID and peer address, or "" if no leader is known.
 func (s *Server) Leader() (id, peerAddr string) { return s.raft.Leader() }
 
+// Replicating reports whether this server has received the log from a leader, or has led, since it started. After an
+// outage, Raft resumes heartbeats at once but replication only after a backoff of up to 10 seconds, so LastContact does
+// not show that the server's state is outdated.
+func (s *Server) Replicating() bool { return s.raft.CommitIndex() > 0 }
+
 // LastContact returns the time since this server last heard from the leader.
 func (s *Server) LastContact() time.Duration { return s.raft.LastContact() }
 

@@ -59,6 +59,9 @@ type scheduler struct {
 	rejectedPasses int           // consecutive passes whose plans the plan verifier rejected entirely
 	backoff        pause.Backoff // delays after such passes
 
+	nextPoolScan  int64  // cluster time before which the pool volumes are not scanned again
+	poolScanNodes uint64 // index of the nodes at the last scan
+
 	lastLossInputs lossInputs // inputs of the last node loss check
 	lastLossCheck  int64      // cluster time of that check
 	lossWake       int64      // cluster time by which to check again; 0 for never
@@ -98,6 +101,9 @@ func (sc *scheduler) nextDelay() time.Duration {
 // trackProgress updates rejectedPasses from the results of a pass.
 func (sc *scheduler) trackProgress(results []any) {
 	for _, r := range results {
+		if c, ok := r.(state.ChangePoolVolumesResult); ok && c.Rejected != "" {
+			continue
+		}
 		if r == any(state.CollectGarbageResult{}) || r == any(state.LaunchResult{}) {
 			continue
 		}
@@ -120,6 +126,7 @@ func (sc *scheduler) steps() []step {
 	return []step{
 		{"handle node loss", sc.nodeLoss},
 		{"launch periodic jobs", sc.launch},
+		{"tend pool volumes", sc.tendPoolVolumes},
 		{"reconcile jobs", sc.reconcile},
 		{"renew variables", sc.renewVariables},
 		{"complete drains", sc.endDrains},
@@ -178,7 +185,11 @@ func (sc *scheduler) collect(snap *state.Snapshot, now int64) (cmds []state.Comm
 	if now >= sc.nextGC {
 		start := time.Now()
 		cmds, wake = sched.Garbage(snap, now)
-		sc.nextGC = now + int64(gcDelay(time.Since(start), len(cmds) > 0 && wake == now))
+		more := len(cmds) > 0 && wake == now
+		if ids := snap.UnusedSigningKeys(now); len(ids) > 0 {
+			cmds = append(cmds, state.RetireSigningKeys{Term: snap.LeadTerm(), IDs: ids, Time: now})
+		}
+		sc.nextGC = now + int64(gcDelay(time.Since(start), more))
 	}
 	return cmds, sc.nextGC
 }
@@ -260,6 +271,9 @@ func (t *term) commitAll(ctx context.Context, cmds []state.Command) ([]any, erro
 		if r, ok := value.(state.PlanResult); ok {
 			t.recordPlan(r)
 		}
+		if r, ok := value.(state.ChangePoolVolumesResult); ok {
+			t.recordPoolChange(cmd.(state.ChangePoolVolumes), r)
+		}
 	}
 	return results, nil
 }
@@ -283,9 +297,10 @@ func (s *Server) Decider() apiserver.Decider {
 	opts := s.schedOptions()
 	return apiserver.Decider{
 		Plan: opts.DryRun, Explain: sched.Explain, ExplainAlloc: opts.ExplainAlloc, ExplainNode: sched.ExplainNode,
-		Warnings: sched.Warnings, Overview: sched.Overview, Standings: sched.Standings,
+		Warnings: s.jobWarnings, Overview: s.overview, Standings: sched.Standings,
 		Garbage: sched.GarbageNow, Guard: s.evictionsView,
+		PlacePoolVolume: sched.PlacePoolVolume, LiveVolume: s.liveVolume,
 		PlaceVolume: sched.PlaceVolume, PlanApply: opts.DryRunAll,
-		Topology: sched.Topology, Room: sched.Room, PlanDrain: opts.PlanDrain,
+		Topology: sched.Topology, Room: sched.Room, PlanDrain: opts.PlanDrain, PlanRebalance: opts.PlanRebalance,
 	}
 }

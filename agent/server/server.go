@@ -21,6 +21,7 @@ import (
 	"github.com/drover-io/drover/agent/metrics"
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/agent/server/internal/backup"
+	"github.com/drover-io/drover/agent/server/internal/catalog"
 	"github.com/drover-io/drover/agent/server/internal/liveness"
 	"github.com/drover-io/drover/agent/server/internal/nettable"
 	"github.com/drover-io/drover/api"
@@ -99,6 +100,7 @@ type Server struct {
 	window     *window
 	responding chan struct{} // semaphore for building poll responses
 	net        *nettable.Table
+	catalog    catalog.Builder
 	term       atomic.Pointer[term] // nil unless this server is the leader
 
 	commitRecord atomic.Pointer[commitRecord] // latest record since the agent started

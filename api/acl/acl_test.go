@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
@@ -35,8 +34,11 @@ func TestAllows(t *testing.T) {
 		{"submit implies scale", rights(namespacePolicy("a", "", "submit-job")), []api.Capability{api.CapScaleJob,
 			api.CapParseJob},
 			[]api.Capability{api.CapReadJob}, "a"},
-		{"write", rights(namespacePolicy("*", "write")), api.NamespaceCapabilities(),
-			[]api.Capability{api.CapVariables}, "a"},
+		{"write", rights(namespacePolicy("*", "write")), slices.DeleteFunc(api.NamespaceCapabilities(),
+			func(c api.Capability) bool { return c == api.CapCSIRegisterPlugin }),
+			[]api.Capability{api.CapVariables, api.CapCSIRegisterPlugin}, "a"},
+		{"Nomad's name for reading volumes", rights(namespacePolicy("a", "", "csi-read-volume")),
+			[]api.Capability{api.CapVolumeRead}, []api.Capability{api.CapVolumeWrite, api.CapCSIMountVolume}, "a"},
 		{"only the most specific pattern applies", rights(namespacePolicy("*", "write"), namespacePolicy("team-*",
 			"read"), namespacePolicy("t*", "write")),
 			[]api.Capability{api.CapReadJob}, []api.Capability{api.CapSubmitJob}, "team-a"},
@@ -158,7 +160,7 @@ func TestMatches(t *testing.T) {
 
 func TestCheck(t *testing.T) {
 	for capability, next := range map[string]string{
-		"submit-jobs": "submit-job", "csi-read-volume": "volume {", "read-job-scaling": "read-job",
+		"submit-jobs": "submit-job", "host-volume-read": "volume {", "read-job-scaling": "read-job",
 		"everything": "valid capabilities are",
 	} {
 		err := Check(namespacePolicy("a", "", capability))
@@ -210,18 +212,14 @@ func TestBook(t *testing.T) {
 	if book.Of(before, all[3]).Allows(api.CapSubmitJob, "team-7") {
 		t.Error("a role applies before it is created")
 	}
-	best := time.Hour
-	for range 5 {
-		start := time.Now()
-		for i, token := range all {
-			if !book.Of(snap, token).Allows(api.CapSubmitJob, "team-7") ||
-				book.Of(snap, token).Allows(api.CapSubmitJob, "team-8") != (i%policies == 8) {
-				t.Fatal(token)
-			}
+	for i, token := range all {
+		rights := book.Of(snap, token)
+		if !rights.Allows(api.CapSubmitJob, "team-7") ||
+			rights.Allows(api.CapSubmitJob, "team-8") != (i%policies == 8) {
+			t.Fatal(token)
 		}
-		best = min(best, time.Since(start)/(2*tokens))
-	}
-	if best > 5*time.Microsecond {
-		t.Errorf("a lookup takes %s", best)
+		if book.Of(snap, token) != rights {
+			t.Fatalf("the rights of %s are compiled on every lookup", token.AccessorID)
+		}
 	}
 }

@@ -28,7 +28,7 @@ func BuiltIn() []*state.ACLPolicy {
 		{
 			Name: "deployer", Description: "runs jobs, without exec or file access to tasks; for CI pipelines",
 			Namespaces: allNamespaces(read, api.CapSubmitJob, api.CapDispatchJob, api.CapAllocLifecycle,
-				api.CapReadLogs),
+				api.CapReadLogs, api.CapCSIMountVolume),
 			Node: read, Image: write, Volume: read,
 		},
 		{

@@ -14,6 +14,9 @@ type Book struct {
 	rights map[string]*Rights
 }
 
+// maxCached limits the cache, because tasks come and go without a change to the ACLs.
+const maxCached = 200_000
+
 // Of returns the rights of a token.
 func (b *Book) Of(snap *state.Snapshot, t *state.ACLToken) *Rights {
 	if t.Type == state.TokenManagement {
@@ -34,7 +37,7 @@ func (b *Book) Anonymous(snap *state.Snapshot) *Rights {
 func (b *Book) get(snap *state.Snapshot, key string, policies iter.Seq[*state.ACLPolicy]) *Rights {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if at := snap.ACLIndex(); at != b.index || b.rights == nil {
+	if at := snap.ACLIndex(); at != b.index || b.rights == nil || len(b.rights) > maxCached {
 		b.index, b.rights = at, map[string]*Rights{}
 	}
 	r := b.rights[key]

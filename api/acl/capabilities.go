@@ -33,7 +33,7 @@ func areas(p *state.ACLPolicy) []area {
 func capabilitiesByAccess() map[string][]api.Capability {
 	read := []api.Capability{api.CapListJobs, api.CapParseJob, api.CapReadJob, api.CapVolumeRead}
 	write := slices.DeleteFunc(api.NamespaceCapabilities(),
-		func(c api.Capability) bool { return c == api.CapAllocNodeExec })
+		func(c api.Capability) bool { return c == api.CapAllocNodeExec || c == api.CapCSIRegisterPlugin })
 	return map[string][]api.Capability{
 		state.AccessRead:  read,
 		state.AccessScale: append(slices.Clone(read), api.CapScaleJob),
@@ -65,7 +65,7 @@ func Check(p *state.ACLPolicy) error {
 // nomadEquivalent returns the replacement for a capability that only Nomad has, or "".
 func nomadEquivalent(capability string) string {
 	switch {
-	case strings.HasPrefix(capability, "csi-"), strings.HasPrefix(capability, "host-volume-"):
+	case strings.HasPrefix(capability, "host-volume-"):
 		return `policy = "read" or "write", or volume { policy = "read" } outside the namespace`
 	case capability == "read-job-scaling", capability == "read-scaling-policy", capability == "list-scaling-policies":
 		return string(api.CapReadJob)

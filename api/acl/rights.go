@@ -16,6 +16,7 @@ type Rights struct {
 	cluster    capabilities
 	namespaces []namespaceRights      // one per pattern, most specific first
 	mounts     []state.HostVolumeRule // one per pattern, most specific first
+	implicit   implicitRights
 }
 
 type capabilities map[api.Capability]bool
@@ -46,7 +47,7 @@ func (r *Rights) Allows(c api.Capability, namespace string) bool {
 	if !r.all && isVolumeCapability(c) {
 		return r.volumesIn(c, namespace)
 	}
-	if r.all || c == api.CapStatus || r.cluster[c] {
+	if r.all || c == api.CapStatus || r.cluster[c] || c == api.CapVariables && r.implicitIn(namespace) {
 		return true
 	}
 	n := r.forNamespace(namespace)
@@ -55,7 +56,8 @@ func (r *Rights) Allows(c api.Capability, namespace string) bool {
 
 // Somewhere reports whether r grants c in at least one possible namespace.
 func (r *Rights) Somewhere(c api.Capability) bool {
-	return r.Allows(c, "") || slices.ContainsFunc(r.namespaces, func(n namespaceRights) bool { return n.allows(c) })
+	return r.Allows(c, "") || r.Allows(c, r.implicit.namespace) ||
+		slices.ContainsFunc(r.namespaces, func(n namespaceRights) bool { return n.allows(c) })
 }
 
 // Everywhere reports whether r grants c in every possible namespace.
@@ -75,7 +77,7 @@ func (r *Rights) Everywhere(c api.Capability) bool {
 
 // Variable reports whether r allows an operation on a variable. op is one of the capabilities of state.VariableRule.
 func (r *Rights) Variable(namespace, path, op string) bool {
-	if r.all {
+	if r.all || r.implicitVariable(namespace, path, op) {
 		return true
 	}
 	n := r.forNamespace(namespace)
@@ -221,6 +223,12 @@ func (r *Rights) add(rule *state.NamespaceRule) {
 	}
 	if n.granted[api.CapSubmitJob] {
 		n.granted[api.CapScaleJob], n.granted[api.CapParseJob] = true, true
+	}
+	if n.granted[api.CapCSIListVolume] || n.granted[api.CapCSIReadVolume] || n.granted[api.CapCSIWriteVolume] {
+		n.granted[api.CapVolumeRead] = true
+	}
+	if n.granted[api.CapCSIWriteVolume] {
+		n.granted[api.CapVolumeWrite] = true
 	}
 	for _, v := range rule.Variables {
 		n.addVariable(&v)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/internal/evaluation"
 	"github.com/drover-io/drover/state"
 )
 
@@ -27,6 +28,28 @@ type alloc struct {
 	RescheduleTracker  struct{ Events []rescheduleEvent }
 	ModifyTime         int64
 	NetworkStatus      *networkStatus `json:",omitempty"`
+	Metrics            struct{}       // Nomad's command line requires it; `drover alloc why` explains a placement
+	EvalID             string         `json:",omitempty"` // set in single reads, like DeploymentID
+	DeploymentID       string         `json:",omitempty"`
+	DeploymentStatus   *allocHealth   `json:",omitempty"`
+}
+
+// allocHealth is the health of an allocation. Healthy is nil until it is known.
+type allocHealth struct {
+	Healthy *bool
+	Canary  bool
+}
+
+func allocHealthOf(a *api.AllocListItem) *allocHealth {
+	switch {
+	case a.Health == state.HealthUnhealthy:
+		return &allocHealth{Healthy: new(false), Canary: a.Canary}
+	case a.Health == state.HealthHealthy:
+		return &allocHealth{Healthy: new(true), Canary: a.Canary}
+	case a.Health != state.HealthUnsaid || a.Canary:
+		return &allocHealth{Canary: a.Canary}
+	}
+	return nil
 }
 
 // resources holds the resources of a task, an allocation or a node.
@@ -105,9 +128,16 @@ func allocOf(a allocSource) alloc {
 	if a.Job == nil { // lists have only these job fields
 		a.Job = &state.Job{ID: a.JobID, Name: a.JobID, Namespace: a.Namespace, Type: a.JobType, Version: a.JobVersion}
 	}
-	out := alloc{allocSource: a, Job: job{Job: a.Job}, Resources: resourcesOf(a.Resources),
+	out := alloc{allocSource: a, Job: storedJob(a.Job), Resources: resourcesOf(a.Resources),
 		TaskResources: map[string]resources{}, AllocatedResources: allocatedOf(&a.AllocListItem),
 		TaskStates: map[string]taskState{}, ModifyTime: max(a.CreateTime, a.ModifyTime, a.ClientModifyTime)}
+	out.DeploymentStatus = allocHealthOf(&a.AllocListItem)
+	if j := a.Job; j.JobModifyIndex > 0 {
+		out.EvalID = evaluation.ID(j.Namespace, j.ID, evaluation.Register, j.JobModifyIndex)
+	}
+	if a.Job.Rollout != nil {
+		out.DeploymentID = a.Job.DeploymentID()
+	}
 	if a.Address != "" {
 		out.NetworkStatus = &networkStatus{"eth0", a.Address}
 	}

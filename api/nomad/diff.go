@@ -1,6 +1,8 @@
 package nomad
 
 import (
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/drover-io/drover/state"
@@ -23,9 +25,23 @@ type jobDiff struct {
 }
 
 type groupDiff struct {
-	Type   string
-	Name   string
-	Fields []fieldDiff
+	Type    string
+	Name    string
+	Fields  []fieldDiff
+	Updates map[string]int `json:",omitempty"` // in a plan, the number of allocations by kind of change
+}
+
+// annotate adds the planned changes of a group, which is listed even if its fields are unchanged.
+func (d *jobDiff) annotate(group string, u updates) {
+	i := slices.IndexFunc(d.TaskGroups, func(g groupDiff) bool { return g.Name == group })
+	if i < 0 {
+		i = len(d.TaskGroups)
+		d.TaskGroups = append(d.TaskGroups, groupDiff{Type: diffNone, Name: group})
+	}
+	counts := map[string]int{"ignore": u.Ignore, "create": u.Place, "destroy": u.Stop,
+		"in-place update": u.InPlaceUpdate, "create/destroy update": u.DestructiveUpdate}
+	maps.DeleteFunc(counts, func(_ string, n int) bool { return n == 0 })
+	d.TaskGroups[i].Updates = counts
 }
 
 // fieldDiff is one changed field, named by its path in a job file.

@@ -3,8 +3,6 @@ package nomad
 import (
 	"encoding/json"
 	"fmt"
-
-	"github.com/drover-io/drover/state"
 )
 
 // events is a line of the event stream. Gaps and the final error are passed through unchanged.
@@ -28,16 +26,20 @@ type event struct {
 
 // eventsOf translates the payloads of a line.
 func eventsOf(line []byte) (any, error) {
-	translators := map[string]translator{
-		"Allocation": translate(allocOf),
-		"Job":        translate(func(j *state.Job) job { return job{Job: j} }),
-		"Node":       translate(nodeOf),
-	}
 	var out events
 	if err := json.Unmarshal(line, &out); err != nil {
 		return nil, err
 	}
-	for _, e := range out.Events {
+	return out, translatePayloads(out.Events)
+}
+
+func translatePayloads(all []event) error {
+	translators := map[string]translator{
+		"Allocation": translate(allocOf),
+		"Job":        translate(storedJob),
+		"Node":       translate(nodeOf),
+	}
+	for _, e := range all {
 		for kind, row := range e.Payload {
 			convert, ok := translators[kind]
 			if !ok {
@@ -45,10 +47,10 @@ func eventsOf(line []byte) (any, error) {
 			}
 			translated, err := convert.json(row)
 			if err != nil {
-				return nil, fmt.Errorf("%s %s: %w", kind, e.Key, err)
+				return fmt.Errorf("%s %s: %w", kind, e.Key, err)
 			}
 			e.Payload[kind] = translated
 		}
 	}
-	return out, nil
+	return nil
 }

@@ -1,6 +1,9 @@
 package nomad
 
 import (
+	"net/http"
+	"net/url"
+	"regexp"
 	"strings"
 	"time"
 
@@ -16,7 +19,7 @@ type job struct {
 	ParentID          string
 	Dispatched        bool
 	Periodic          *periodic
-	Stable            bool // always false
+	Stable            bool // all allocations of this version were healthy at some time
 }
 
 // periodic is a schedule with the SpecType field that Nomad requires.
@@ -36,19 +39,13 @@ func parsedOf(r api.JobParseResponse) job { return storedJob(r.Job) }
 
 func storedJob(j *state.Job) job {
 	out := job{Job: j, ParentID: j.ParentID, Dispatched: j.Dispatched()}
+	if r := j.Rollout; r != nil {
+		out.Stable = r.Status == state.RolloutSuccessful || r.Proven
+	}
 	if j.Periodic != nil {
 		out.Periodic = &periodic{j.Periodic, "cron"}
 	}
 	return out
-}
-
-// registration translates the response to a job update. EvalID is empty because there is no evaluation to wait for.
-func registration(r api.JobRegisterResponse) any {
-	return struct {
-		api.JobRegisterResponse
-		EvalID   string
-		Warnings string
-	}{r, "", strings.Join(r.Warnings, "\n")}
 }
 
 func versionsOf(v api.JobVersionsResponse) any {
@@ -97,7 +94,8 @@ type plan struct {
 	NextPeriodicLaunch time.Time
 }
 
-func planOf(p api.JobPlanResponse) plan {
+// planOf translates the plan of a job. stopped is set if the stored job is stopped.
+func planOf(id string, p api.JobPlanResponse, stopped bool) plan {
 	out := plan{JobModifyIndex: p.JobModifyIndex, Warnings: strings.Join(p.Warnings, "\n")}
 	if len(p.NextRuns) > 0 {
 		out.NextPeriodicLaunch = time.Unix(0, p.NextRuns[0]).UTC()
@@ -106,9 +104,8 @@ func planOf(p api.JobPlanResponse) plan {
 	var names []string
 	for _, g := range p.Groups {
 		names = append(names, g.TaskGroup)
-		out.Annotations.DesiredTGUpdates[g.TaskGroup] = updates{Ignore: g.Ignore, Place: g.Place, Stop: g.Stop,
-			InPlaceUpdate:     g.InPlace,
-			DestructiveUpdate: g.Replace, Preemptions: g.Preempt}
+		out.Annotations.DesiredTGUpdates[g.TaskGroup] = updates{Ignore: g.Ignore, Place: g.Place + g.Unplaced + g.Held,
+			Stop: g.Stop, InPlaceUpdate: g.InPlace, DestructiveUpdate: g.Replace, Preemptions: g.Preempt}
 	}
 	for _, c := range p.Preemptions {
 		out.Annotations.PreemptedAllocs = append(out.Annotations.PreemptedAllocs, preempted{
@@ -116,17 +113,28 @@ func planOf(p api.JobPlanResponse) plan {
 			TaskGroup: c.TaskGroup, NodeID: c.NodeID, NodeName: c.NodeName,
 		})
 	}
-	out.Diff = diffOf("", p.Diff, names)
+	if stopped {
+		p.Diff = append(p.Diff, state.DiffLine{Path: "Stop", Old: "true", New: "false"})
+	}
+	out.Diff = diffOf(id, p.Diff, names)
 	if p.JobModifyIndex == 0 {
 		out.Diff.Type = diffAdded
 	}
-	if p.Explanation == nil {
-		return out
+	for _, name := range names {
+		out.Diff.annotate(name, out.Annotations.DesiredTGUpdates[name])
 	}
-	out.FailedTGAllocs = map[string]failure{}
-	for _, g := range p.Explanation.Groups {
+	if p.Explanation != nil {
+		out.FailedTGAllocs = failuresOf(p.Explanation.Groups)
+	}
+	return out
+}
+
+// failuresOf returns the placement failures by group.
+func failuresOf(groups []state.GroupExplanation) map[string]failure {
+	out := map[string]failure{}
+	for _, g := range groups {
 		if g.Unplaced > 0 {
-			out.FailedTGAllocs[g.TaskGroup] = failureOf(g)
+			out[g.TaskGroup] = failureOf(g)
 		}
 	}
 	return out
@@ -139,7 +147,8 @@ type failure struct {
 	NodesExhausted     int
 	ConstraintFiltered map[string]int // node count by reason
 	DimensionExhausted map[string]int
-	CoalescedFailures  int // failures in addition to the first
+	QuotaExhausted     []string `json:",omitempty"`
+	CoalescedFailures  int      // failures in addition to the first
 }
 
 func failureOf(g state.GroupExplanation) failure {
@@ -148,12 +157,33 @@ func failureOf(g state.GroupExplanation) failure {
 	for _, r := range g.Reasons {
 		switch r.Filter {
 		case "memory", "cpu", "cores", "device", "disk", "port":
-			f.DimensionExhausted[r.Detail] += r.Nodes
+			f.DimensionExhausted[r.Filter+": "+r.Detail] += r.Nodes
 			f.NodesExhausted += r.Nodes
+		case "quota":
+			f.QuotaExhausted = append(f.QuotaExhausted, r.Detail)
 		default:
 			f.ConstraintFiltered[r.Detail] += r.Nodes
 			f.NodesFiltered += r.Nodes
 		}
 	}
 	return f
+}
+
+// translateJobFilter rewrites the filter of a job list. Nomad evaluates it on whole jobs, where Periodic and
+// ParameterizedJob are blocks. In Drover's lists they are booleans.
+func translateJobFilter(_ http.Header, q url.Values) {
+	if !strings.Contains(q.Get("filter"), "nil") {
+		return
+	}
+	pattern := regexp.MustCompile("`[^`]*`|" + `"(?:[^"\\]|\\.)*"|\b(Periodic|ParameterizedJob)\s+is\s+(not\s+)?nil\b`)
+	q.Set("filter", pattern.ReplaceAllStringFunc(q.Get("filter"), func(text string) string {
+		switch match := pattern.FindStringSubmatch(text); {
+		case match[1] == "": // a string literal
+			return text
+		case match[2] == "":
+			return match[1] + " == false"
+		default:
+			return match[1] + " == true"
+		}
+	}))
 }

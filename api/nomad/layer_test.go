@@ -22,6 +22,7 @@ func TestRouteMatching(t *testing.T) {
 		"/v1/node/n1/allocations": "node.allocations", "/v1/job/a%2Fb/summary": "job.summary",
 		"/v1/job/a%2Fb": "job.read", "/v1/job/a/b": "job.read", "/v1/job/a/b/versions": "job.versions",
 		"/v1/job/": "", "/v1/node/a/b": "", "/v1/nodes": "node.list", "/v1/nodes/": "",
+		"/v1/var/a/b": "variable.read",
 	} {
 		r := httptest.NewRequest(http.MethodGet, path, nil)
 		got := ""
@@ -101,16 +102,53 @@ func TestResponses(t *testing.T) {
 	}
 }
 
+// TestDeploymentOnLaggingServer checks that a stale read finds a deployment that only the leader has applied, and that
+// it needs no leader otherwise.
+func TestDeploymentOnLaggingServer(t *testing.T) {
+	h := Layer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		id, stale := strings.TrimPrefix(r.URL.Path, "/v1/deployment/"), r.URL.Query().Has("stale")
+		switch {
+		case id == "old" && stale:
+			w.Header().Set("X-Nomad-Index", "7")
+		case id == "new" && !stale:
+			w.Header().Set("X-Nomad-Index", "8")
+		default:
+			w.Header().Set(api.HeaderError, api.CodeNotFound)
+			w.WriteHeader(http.StatusNotFound)
+			_, _ = io.WriteString(w, `{"Code": "not_found", "Message": "deployment not found"}`)
+			return
+		}
+		_, _ = io.WriteString(w, `{"Status": "running"}`)
+	}))
+	for _, c := range []struct {
+		id          string
+		status      int
+		body, index string
+	}{
+		{"old", 200, `"Status":"running"`, "7"},
+		{"new", 200, `"Status":"running"`, "8"},
+		{"none", 404, "deployment not found", ""},
+	} {
+		w := httptest.NewRecorder()
+		h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/v1/deployment/"+c.id+"?stale=&wait=2000ms", nil))
+		if w.Code != c.status || !strings.Contains(w.Body.String(), c.body) ||
+			w.Header().Get("X-Nomad-Index") != c.index ||
+			(w.Header().Get(api.HeaderError) == "") != (c.status == http.StatusOK) {
+			t.Errorf("%s: %d %q with headers %v", c.id, w.Code, w.Body, w.Header())
+		}
+	}
+}
+
 // TestUnsupportedEndpoints checks that an explanation is returned only for endpoints that exist in Nomad.
 func TestUnsupportedEndpoints(t *testing.T) {
 	for _, c := range []struct{ path, code, want string }{
-		{"/v1/evaluation/x", api.CodeNoRoute, "no evaluations"},
-		{"/v1/job/team%2Fweb/deployment", api.CodeNotFound, "no deployments"}, // parsed as the job team/web/deployment
-		{"/v1/job/web/deployment", api.CodeMethod, "no deployments"},
+		{"/v1/evaluations", api.CodeMethod, "deleting evaluations"},
+		{"/v1/job/web/services", api.CodeNotFound, "listing services"}, // parsed as the job web/services
+		{"/v1/job/services", api.CodeNotFound, ""},
 		{"/v1/job/team%2Fservices", api.CodeNotFound, ""},
 		{"/v1/job/web/deployment", api.CodeNoLeader, ""},
 		{"/v1/system/gc", api.CodeNoLeader, ""},
-		{"/v1/strange", api.CodeNoRoute, ""},
+		{"/v1/strange", api.CodeNoRoute, "/v1/strange"},
 	} {
 		if got := unsupportedReason(c.path, c.code); !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%s, %s: got %q, want %q", c.path, c.code, got, c.want)
@@ -158,5 +196,22 @@ func TestEventPassthrough(t *testing.T) {
 	if err != nil || json.Unmarshal(got, &out) != nil ||
 		!strings.Contains(string(out.Events[0].Payload["Job"]), "ParentID") {
 		t.Errorf("%s became %s, %v", line, got, err)
+	}
+}
+
+// TestListsAreComplete checks that pages are joined, unless the client pages itself.
+func TestListsAreComplete(t *testing.T) {
+	h := Layer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		pages := map[string][2]string{"": {"[1,2]\n", "a"}, "a": {"[]\n", "b"}, "b": {"[3]\n", ""}}
+		page := pages[r.URL.Query().Get("next_token")]
+		w.Header().Set(api.HeaderNextToken, page[1])
+		_, _ = io.WriteString(w, page[0])
+	}))
+	for path, want := range map[string]string{"/v1/vars": "[1,2,3] ", "/v1/vars?per_page=2": "[1,2] a"} {
+		w := httptest.NewRecorder()
+		h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil))
+		if got := strings.TrimSpace(w.Body.String()) + " " + w.Header().Get(api.HeaderNextToken); got != want {
+			t.Errorf("%s: got %q, want %q", path, got, want)
+		}
 	}
 }

@@ -138,3 +138,18 @@ func hostStatsOf(s api.HostStats) hostStats {
 	out.Memory.Free = free
 	return out
 }
+
+// applyNodeMetadata changes the metadata of a node, which Nomad's clients name in the body.
+func applyNodeMetadata(x *exchange) (any, error) {
+	req, err := decodeObject(x)
+	if err != nil {
+		return nil, err
+	}
+	if id := req.text("NodeID"); id != "" {
+		x.query.Set("node_id", id)
+	}
+	delete(req, req.key("NodeID"))
+	var out api.NodeMetadata
+	err = x.call("client.metadata.apply", "", x.query, req, &out)
+	return out, err
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"strings"
 
 	"github.com/drover-io/drover/api"
 )
@@ -86,7 +87,12 @@ func (w *responseWriter) finish() {
 	}
 	data, contentType := w.buf.Bytes(), "application/json"
 	if w.failed() {
-		data = w.plainError(data)
+		var e api.Error
+		if json.Unmarshal(data, &e) == nil {
+			var text string
+			w.status, text = plainError(w.path, &e)
+			data = []byte(text)
+		}
 		contentType = "text/plain; charset=utf-8"
 	} else {
 		var err error
@@ -114,14 +120,19 @@ func (t translator) json(data []byte) ([]byte, error) {
 	return data, nil
 }
 
-// plainError converts a JSON error to plain text, because Nomad's clients display the body verbatim.
-func (w *responseWriter) plainError(data []byte) []byte {
-	var e api.Error
-	if json.Unmarshal(data, &e) != nil {
-		return data
+// plainError returns the status and the text of an error, because Nomad's clients display the body verbatim.
+func plainError(path string, e *api.Error) (status int, text string) {
+	if reason := unsupportedReason(path, e.Code); reason != "" {
+		e = notSupported("%s", reason)
 	}
-	if reason := unsupportedReason(w.path, e.Code); reason != "" {
-		return []byte(reason)
+	status, text = e.Status(), e.Error()
+	switch e.Code {
+	case codeNotSupported:
+		status = http.StatusNotImplemented
+	case codeLocked:
+		status = http.StatusLocked
+	case api.CodeForbidden: // clients recognize this prefix, and then try requests that need fewer capabilities
+		text = "Permission denied: " + strings.TrimPrefix(text, "permission denied: ")
 	}
-	return []byte(e.Error())
+	return status, text
 }

@@ -103,6 +103,10 @@ const replaceToken = "ask an administrator for a new `drover login` command (`dr
 
 // badToken returns the error for an invalid token. An expired token stays in the state until the next token is created.
 func (c *call) badToken() *api.Error {
+	if err := c.grant.identityErr; err != nil {
+		return api.NewError(api.CodeForbidden, "use the current token of a running task's default identity",
+			"the workload identity is not valid: %s", err)
+	}
 	snap := c.s.b.State.Snapshot()
 	t := snap.ACLToken(HashSecret(c.caller.Token))
 	if t == nil || t.TTL == 0 {

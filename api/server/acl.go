@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -39,7 +40,7 @@ func aclHandlers() handlers {
 
 func policyView(p *state.ACLPolicy) api.ACLPolicyView {
 	v := api.ACLPolicyView{ACLPolicy: *p.WithNodeExec(), BuiltIn: isBuiltIn(p.Name)}
-	v.ExplicitNodeExec = false
+	v.ExplicitNodeExec, v.Rules = false, ""
 	return v
 }
 
@@ -57,11 +58,42 @@ func listPolicies(c *call, snap *state.Snapshot) ([]api.ACLPolicyView, error) {
 
 func readPolicy(c *call, snap *state.Snapshot) (*api.ACLPolicyView, error) {
 	p := acl.Policy(snap, c.id())
+	if p == nil && c.id() == acl.PolicyCatalog {
+		p = acl.DefaultCatalogPolicy()
+	}
 	if p == nil {
 		return nil, errPolicyNotFound(snap, c.id())
 	}
 	v := policyView(p)
-	return &v, nil
+	query := parser{values: c.query}
+	if query.flag("rules") && c.s.b.FormatPolicy != nil {
+		v.Rules = cmp.Or(p.Rules, c.s.b.FormatPolicy(&v.ACLPolicy))
+	}
+	return &v, query.err
+}
+
+// parseRules returns the policy that the file in p.Rules describes, or p if it has none.
+func (c *call) parseRules(p *state.ACLPolicy) (*state.ACLPolicy, error) {
+	if p.Rules == "" {
+		return p, nil
+	}
+	if c.s.b.ParsePolicy == nil {
+		return nil, api.NewError(api.CodeUnavailable, "send the policy's fields", "this agent does not parse policies")
+	}
+	if len(p.Namespaces)+len(p.HostVolumes) > 0 || p.Node+p.Agent+p.Operator+p.Image+p.Volume != "" {
+		return nil, api.NewError(api.CodeInvalid, "send only one of them",
+			"policy %q has both Rules and the fields that Rules would set", p.Name)
+	}
+	parsed, err := c.s.b.ParsePolicy(p.Rules)
+	if err != nil {
+		return nil, api.NewError(api.CodeInvalid, "", "policy %q: %s", p.Name, err)
+	}
+	parsed.Name, parsed.Description, parsed.Rules = p.Name, p.Description, ""
+	parsed.JobACL = p.JobACL
+	if c.s.b.State.Snapshot().Level() >= 4 {
+		parsed.Rules = p.Rules
+	}
+	return parsed, nil
 }
 
 func errPolicyNotFound(snap *state.Snapshot, name string) *api.Error {
@@ -71,6 +103,10 @@ func errPolicyNotFound(snap *state.Snapshot, name string) *api.Error {
 	} else if namespace != "" {
 		return api.NewError(api.CodeNotFound, "at feature level 4 or higher, "+strings.Join(acl.Scopable(), ", ")+
 			" can be limited to a namespace", "policy %.100q not found", name)
+	}
+	if name == acl.PolicyCatalog {
+		return api.NewError(api.CodeNotFound, "store it with `drover acl policy apply` first",
+			"policy %s is not stored; its default applies only to the Consul catalog", name)
 	}
 	var names []string
 	for p := range snap.ACLPolicies() {
@@ -111,6 +147,13 @@ func putPolicy(c *call, p *state.ACLPolicy) (*api.WriteResponse, error) {
 		return nil, api.NewError(api.CodeInvalid, "", "policy %s in the path does not match %s in the request body",
 			c.id(), p.Name)
 	}
+	if p.JobACL != nil && *p.JobACL == (state.JobACL{}) { // Nomad's clients send this for none
+		p.JobACL = nil
+	}
+	p, err := c.parseRules(p)
+	if err != nil {
+		return nil, err
+	}
 	if err := p.Validate(); err != nil {
 		return nil, api.NewError(api.CodeInvalid, "", "policy %q: %s", p.Name, err)
 	}
@@ -121,6 +164,10 @@ func putPolicy(c *call, p *state.ACLPolicy) (*api.WriteResponse, error) {
 		return nil, err
 	}
 	p.ExplicitNodeExec = false // determined by the feature level
+	if p.Name == acl.PolicyCatalog && p.Rules == "" && c.s.b.FormatPolicy != nil &&
+		c.s.b.State.Snapshot().Level() >= 4 {
+		p.Rules = cmp.Or(c.s.b.FormatPolicy(p), "\n") // see acl.CatalogNamespaces
+	}
 	return c.commit(state.PutACLPolicy{RequestID: c.requestID, Policy: p, Time: c.s.b.Now()})
 }
 
@@ -168,7 +215,7 @@ func tokenView(snap *state.Snapshot, t *state.ACLToken) api.ACLTokenView {
 	v := api.ACLTokenView{
 		AccessorID: t.AccessorID, Name: t.Name, Type: t.Type, Policies: t.Policies, Roles: t.Roles,
 		CreateTime: time.Unix(0, snap.Date(t.Time)).UTC(), CreateIndex: t.CreateIndex, ModifyIndex: t.ModifyIndex,
-		RenewalPeriod: t.Period,
+		RenewalPeriod: t.Period, Global: t.Global,
 	}
 	if t.TTL > 0 {
 		end := v.CreateTime.Add(t.TTL)
@@ -198,7 +245,31 @@ func readToken(c *call, snap *state.Snapshot) (*api.ACLTokenView, error) {
 			"token %s not found", c.id())
 	}
 	v := tokenView(snap, t)
-	return &v, nil
+	query := parser{values: c.query}
+	// A caller who can create tokens gains no permission from the secret of another one.
+	if key := snap.DataKey(t.DataKey); query.flag("secret") && key != nil && c.grant.Allows(api.CapACLWrite, "") {
+		secret, err := c.s.b.Unseal(key.Key, secretContext(t), t.Sealed)
+		if err != nil {
+			return nil, fmt.Errorf("read the secret of token %s: %w", t.AccessorID, err)
+		}
+		c.audit("token "+t.AccessorID, nil)
+		v.StoredSecret = string(secret)
+	}
+	return &v, query.err
+}
+
+// secretContext returns the name that binds an encrypted secret to its token. Stored tokens depend on this format.
+func secretContext(t *state.ACLToken) string { return "token " + t.AccessorID }
+
+// storeSecret adds the encrypted secret to a new token.
+func (c *call) storeSecret(t *state.ACLToken, secret string) error {
+	key, err := c.dataKey()
+	if err != nil {
+		return err
+	}
+	t.DataKey = key.ID
+	t.Sealed, err = c.s.b.Seal(key.Key, secretContext(t), []byte(secret))
+	return err
 }
 
 // tokenRow validates req and returns the token that it describes.
@@ -224,7 +295,12 @@ func createToken(c *call, req *api.ACLTokenRequest) (*api.NewACLToken, error) {
 	if err != nil {
 		return nil, err
 	}
-	row.SecretHash = HashSecret(secret)
+	row.SecretHash, row.Global = HashSecret(secret), req.Global
+	if req.StoreSecret {
+		if err := c.storeSecret(row, secret); err != nil {
+			return nil, err
+		}
+	}
 	if _, err := c.commit(state.PutACLToken{RequestID: c.requestID, Token: row, Time: c.s.b.Now()}); err != nil {
 		return nil, err
 	}
@@ -254,6 +330,9 @@ func aclSelf(c *call, snap *state.Snapshot) (*api.ACLSelf, error) {
 	if g.token != nil {
 		out.ACLTokenView = tokenView(snap, g.token)
 	}
+	if g.workload != nil {
+		out.ACLTokenView = workloadView(snap, g.workload)
+	}
 	all := slices.Sorted(maps.Keys(userCapabilities()))
 	for _, capability := range all {
 		if !capability.OfAgents() && g.Allows(capability, c.opts.namespace) {
@@ -280,4 +359,111 @@ func newUUID() string {
 	_, _ = rand.Read(b[:]) // documented never to fail
 	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
 	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
+}
+
+func oneTimeHandlers() handlers {
+	return handlers{
+		"acl.token.link":     respond(createLoginLink),
+		"acl.token.exchange": withBody(exchangeToken),
+		"ui.logout":          respond(endSession),
+	}
+}
+
+// linkOwner returns the identity that a login link created by the caller logs in as.
+func (c *call) linkOwner() (state.TokenOwner, error) {
+	const login = "use sudo on a node, set DROVER_TOKEN, or run `drover login`"
+	var err error
+	switch t := c.grant.token; {
+	case c.grant.open:
+		return state.TokenOwner{}, api.NewError(api.CodeInvalid, "",
+			"this cluster is open, so its web UI does not require a login")
+	case c.grant.invalidToken:
+		err = api.NewError(api.CodeForbidden, login, "the token is unknown, revoked or expired")
+	case c.grant.workload != nil:
+		err = api.NewError(api.CodeForbidden, login, "a workload identity cannot create a login link")
+	case t != nil && t.Owner != nil: // otherwise a session could extend itself indefinitely
+		err = api.NewError(api.CodeForbidden, login, "a web UI session cannot create a login link")
+	case t != nil:
+		return state.TokenOwner{AccessorID: t.AccessorID, SecretHash: t.SecretHash}, nil
+	case c.caller.Speaker != "":
+		return state.TokenOwner{NodeID: c.caller.Speaker}, nil
+	default:
+		err = api.NewError(api.CodeForbidden, login, "the request has no token")
+	}
+	c.audit(c.r.URL.Path, err)
+	return state.TokenOwner{}, err
+}
+
+func createLoginLink(c *call) (*api.LoginLink, error) {
+	owner, err := c.linkOwner()
+	if err != nil {
+		return nil, err
+	}
+	snap := c.s.b.State.Snapshot()
+	out := &api.LoginLink{OneTimeSecretID: newUUID(), PublicURL: c.publicURL(snap)}
+	cmd := state.CreateLoginLink{RequestID: c.requestID, AccessorID: newUUID(),
+		SecretHash: HashSecret(out.OneTimeSecretID), Owner: owner, Time: c.s.b.Now()}
+	if owner.NodeID != "" {
+		cmd.Name, out.WorkerID = c.actor(), c.grant.node
+	}
+	if _, err := c.commit(cmd); err != nil {
+		return nil, err
+	}
+	snap = c.s.b.State.Snapshot()
+	link := snap.EffectiveToken(snap.ACLToken(cmd.SecretHash), c.clusterNow(snap))
+	if link == nil {
+		return nil, api.NewError(api.CodeForbidden, "log in again", "your token was revoked or has expired")
+	}
+	out.ExpirationTime = *tokenView(snap, link).ExpirationTime
+	return out, nil
+}
+
+// publicURL returns the URL of the API for its first host name with a valid certificate, or "" if there is none.
+func (c *call) publicURL(snap *state.Snapshot) string {
+	_, port, err := net.SplitHostPort(c.s.self().HTTPAddr)
+	if err != nil {
+		return ""
+	}
+	for _, row := range snap.APICertificates() {
+		if issued := snap.Usable(row); issued != nil && time.Now().UnixNano() < issued.NotAfter {
+			return "https://" + net.JoinHostPort(row.Host, port)
+		}
+	}
+	return ""
+}
+
+// exchangeToken exchanges the secret of a login link for a session. The route requires no token, so an invalid secret
+// must not cause a write to the Raft log.
+func exchangeToken(c *call, req *api.OneTimeRequest) (*api.NewACLToken, error) {
+	hash := HashSecret(req.OneTimeSecretID)
+	secret := newUUID()
+	snap := c.s.b.State.Snapshot()
+	link := snap.EffectiveToken(snap.ACLToken(hash), c.clusterNow(snap))
+	invalid := api.NewError(api.CodeForbidden, "run `drover ui` for a new link",
+		"this login link has already been used or has expired")
+	if link == nil || link.Type != state.TokenOneTime {
+		c.audit("", invalid)
+		return nil, invalid
+	}
+	c.grant.token = link // the audit log names the user who logs in
+	if _, err := c.commit(state.ExchangeACLToken{RequestID: c.requestID, OneTime: hash, AccessorID: newUUID(),
+		SecretHash: HashSecret(secret), Time: c.s.b.Now()}); err != nil {
+		return nil, err
+	}
+	snap = c.s.b.State.Snapshot()
+	session := snap.EffectiveToken(snap.ACLToken(HashSecret(secret)), c.clusterNow(snap))
+	if session == nil {
+		return nil, invalid
+	}
+	return &api.NewACLToken{SecretID: secret, ACLTokenView: tokenView(snap, session)}, nil
+}
+
+// endSession deletes the caller's token if it is a UI session. Other tokens are not deleted, because a user who pasted
+// a token into the UI still needs it after logging out.
+func endSession(c *call) (*api.WriteResponse, error) {
+	t := c.grant.token
+	if t == nil || t.Owner == nil {
+		return &api.WriteResponse{RequestID: c.requestID}, nil
+	}
+	return c.commit(state.DeleteACLToken{RequestID: c.requestID, AccessorID: t.AccessorID, Time: c.s.b.Now()})
 }

@@ -60,6 +60,8 @@ func (c *call) actor() string {
 	switch {
 	case c.grant.token != nil:
 		return c.grant.token.Actor()
+	case c.grant.workload != nil:
+		return c.grant.workload.Name()
 	case speaker == "":
 		return state.PolicyAnonymous
 	}

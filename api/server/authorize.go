@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/acl"
+	"github.com/drover-io/drover/identity"
 	"github.com/drover-io/drover/state"
 )
 
@@ -21,11 +23,16 @@ type grant struct {
 	node         string          // node whose own resources the caller may also access; "" for none
 	open         bool            // the cluster has no access control
 	invalidToken bool            // the caller sent an invalid token
+
+	workload    *identity.Workload // the task whose identity the caller sent
+	identityErr error              // why that identity is invalid
 }
 
 // grantOf returns the permissions of a caller.
 func (s *Server) grantOf(snap *state.Snapshot, caller Caller) grant {
 	switch {
+	case identity.IsToken(caller.Token):
+		return s.workloadGrant(snap, caller.Token)
 	case !s.b.Secure() && snap.ACLPolicy(state.PolicyAnonymous) == nil:
 		return grant{Rights: acl.Everything(), open: true}
 	case caller.Speaker != "" && s.isServerNode(snap, caller.Speaker):
@@ -86,7 +93,7 @@ func (s *Server) authorize(c *call, t target, last attempt, try int) (target, er
 		return t, nil
 	case s.b.State != nil:
 		return s.authorizeOnServer(c, t, last, try)
-	case !s.b.Secure(), c.rt.Capability == api.CapStatus:
+	case !c.needsAuthorization(), c.rt.Capability == api.CapStatus:
 		return t, nil
 	// images belong to the whole cluster
 	case t.local && c.caller.Speaker != "" && c.rt.Capability != api.CapImageWrite:
@@ -94,6 +101,10 @@ func (s *Server) authorize(c *call, t target, last attempt, try int) (target, er
 	}
 	return s.anyServer(last, try), nil
 }
+
+// needsAuthorization reports whether a server must authorize the request. A task is held to its permissions even in an
+// open cluster, because its socket reaches an API that its network may not.
+func (c *call) needsAuthorization() bool { return c.s.b.Secure() || identity.IsToken(c.caller.Token) }
 
 // authorizeOnServer implements authorize for an agent with the server role.
 func (s *Server) authorizeOnServer(c *call, t target, last attempt, try int) (target, error) {
@@ -125,6 +136,9 @@ func (s *Server) authorizeOnServer(c *call, t target, last attempt, try int) (ta
 func (c *call) checkAccess(snap *state.Snapshot) error {
 	g, need := &c.grant, c.rt.Capability
 	if g.All() || c.isPublic() || g.node != "" && c.isOwnNode(snap) {
+		return nil
+	}
+	if c.readsOwnServices() {
 		return nil
 	}
 	namespace := c.opts.namespace
@@ -238,6 +252,9 @@ func (c *call) isOwnNode(snap *state.Snapshot) bool {
 
 // canSee reports whether the response may include objects of the namespace.
 func (c *call) canSee(namespace string) bool {
+	if c.readsServices() {
+		return c.grant.Services(namespace)
+	}
 	return c.grant.Allows(c.itemCapability(), namespace)
 }
 
@@ -271,6 +288,10 @@ func (c *call) permissionDenied(need api.Capability, namespace string) *api.Erro
 	}
 	next := "you are authenticated as " + c.grant.name()
 	switch {
+	case c.grant.workload != nil:
+		return api.NewError(api.CodeForbidden, "attach a policy to its job with `drover acl policy apply --job`",
+			"permission denied: %s %s requires %s%s, which %s lacks", c.rt.Method, c.rt.Path, need, where,
+			c.grant.workload.Name())
 	case c.grant.node != "":
 		next = "root on a worker can only manage that node: use sudo on a server, or `drover login`"
 	case c.grant.token == nil:
@@ -318,4 +339,69 @@ func (s *Server) refuseStaleACL(c *call) error {
 	}
 	return api.NewError(api.CodeNoLeader, "use sudo on this server, or use another server",
 		"%s: this server cannot verify that your token is still valid", s.noLeader())
+}
+
+// revocationInterval is how often the permissions of long-running requests are checked again.
+const revocationInterval = 400 * time.Millisecond
+
+// revocableRequests tracks the long-running requests whose permissions can be revoked.
+type revocableRequests struct {
+	mu        sync.Mutex
+	lastCheck time.Time
+	active    map[*call]authorization
+}
+
+type authorization struct {
+	grant
+	aclIndex uint64 // ACL index at which the request was authorized
+}
+
+func (r *revocableRequests) add(c *call, aclIndex uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.active == nil {
+		r.active = map[*call]authorization{}
+	}
+	r.active[c] = authorization{c.grant, aclIndex}
+}
+
+func (r *revocableRequests) remove(c *call) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.active, c)
+}
+
+// stillValid reports whether the credential is certainly valid, given that no ACL has changed. now is cluster time.
+func (g *grant) stillValid(snap *state.Snapshot, now int64) bool {
+	if g.workload != nil {
+		return g.workload.Check(snap, time.Now()) == nil
+	}
+	return g.token == nil || g.token.Owner == nil && !g.token.Expired(now)
+}
+
+// cancelRevoked cancels the requests whose token has become invalid or whose permissions have changed.
+func (s *Server) cancelRevoked() {
+	r := &s.revocable
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if s.b.State == nil || time.Since(r.lastCheck) < revocationInterval {
+		return
+	}
+	r.lastCheck = time.Now()
+	snap := s.b.State.Snapshot()
+	now, aclIndex := s.clusterTime(snap), snap.ACLIndex() // also keeps the follower clock current for later requests
+	for c, auth := range r.active {
+		if aclIndex == auth.aclIndex && auth.stillValid(snap, now) {
+			continue
+		}
+		if current := s.grantOf(snap, c.caller); current.invalidToken ||
+			!reflect.DeepEqual(current.Rights, auth.Rights) {
+			c.revoke(api.NewError(api.CodeForbidden, "log in again, or retry the request",
+				"your token was revoked or has expired, or your permissions have changed"))
+			delete(r.active, c)
+			continue
+		}
+		auth.aclIndex = aclIndex
+		r.active[c] = auth
+	}
 }

@@ -39,6 +39,9 @@ type Backend struct {
 	Images   Images         // agents that store images
 	Volumes  Volumes        // agents that run allocations
 
+	VolumeData   VolumeData   // agents that run allocations
+	CSISnapshots CSISnapshots // servers only, optional
+
 	ImageNodes ImageProtocol // servers only: requests from agents that store images
 	// Seal encrypts text with a data key and binds it to name. Unseal decrypts it. Servers only.
 	Seal, Unseal func(dataKey []byte, name string, text []byte) ([]byte, error)
@@ -55,6 +58,13 @@ type Backend struct {
 	// agent, optional.
 	ParseFile func(ctx context.Context, source, variables string) (*state.Job, []api.TextNote, error)
 
+	// ConvertCompose converts a Compose file to a job file. Every agent, optional.
+	ConvertCompose func(ctx context.Context, req *api.JobConvertRequest) (*api.JobConvertResponse, error)
+
+	// ParsePolicy parses an ACL policy file, and FormatPolicy writes one. Servers only, optional.
+	ParsePolicy  func(rules string) (*state.ACLPolicy, error)
+	FormatPolicy func(p *state.ACLPolicy) string
+
 	// CheckJob validates the driver configuration of a job whose network modes are resolved. Servers only, optional.
 	CheckJob func(job *state.Job) (warnings []string, err error)
 	// RaisesLevel specifies that the leader automatically raises the feature level of a new cluster, which sets the
@@ -69,6 +79,10 @@ type Backend struct {
 	// Secure reports whether the cluster requires authentication. If so, users without a token get the "anonymous"
 	// policy, and workers leave authorization to the servers.
 	Secure func() bool
+	// Issuer is the iss claim of workload identities, and the base URL of their discovery. Servers only, optional.
+	Issuer string
+	// NodeLevel returns the cluster's feature level as this node knows it, or 0. Agents that call ServeTasks.
+	NodeLevel func() int
 	// CustomCertificate reports whether the agent presents the certificate of its tls block. nil means no.
 	CustomCertificate func() bool
 
@@ -89,6 +103,9 @@ type Backend struct {
 
 	// DialServer is like Dial, but fails unless the peer authenticates as a server. nil means Dial.
 	DialServer func(ctx context.Context, addr string) (net.Conn, error)
+	// SendPoolDelta writes the blocks of a pool volume that a replica lacks. It is nil if the agent runs no
+	// allocations.
+	SendPoolDelta func(ctx context.Context, id string, req *api.PoolDeltaRequest, w io.Writer) error
 	// CheckTransfer asks the leader whether another node may read a volume or an ephemeral disk on this node. Agents
 	// that run allocations; nil denies every worker.
 	CheckTransfer func(ctx context.Context, req *api.DataTransferRequest) (allowed bool, err error)
@@ -96,6 +113,23 @@ type Backend struct {
 	CheckQuorum func(ctx context.Context, nodeID string) error
 	// Responds reports whether the agent of a node responds at a peer address. Servers only, optional.
 	Responds func(ctx context.Context, nodeID, addr string) bool
+	// ScalingLoad returns the autoscaler's view of a group, or nil if this server is not the leader. Servers only,
+	// optional.
+	ScalingLoad func(namespace, jobID, group string) *state.ScalingLoad
+	// SyncPool records a node's pool volumes on the leader, and waits for its assignments. Servers only, optional.
+	SyncPool func(ctx context.Context, req *api.PoolSyncRequest) (*api.PoolSyncResponse, error)
+	// RenewSingletons renews the leases of a node's singletons on the leader. Servers only, optional.
+	RenewSingletons func(ctx context.Context, req *api.SingletonRequest) (*api.SingletonResponse, error)
+	// Wake wakes sleeping services on the leader. Servers only, optional.
+	Wake func(ctx context.Context, req *api.WakeRequest) (*api.WakeResponse, error)
+	// Catalog waits for changes to the Consul-compatible catalog. Servers only, optional.
+	Catalog func(ctx context.Context, req *api.CatalogRequest) (*api.CatalogUpdate, error)
+	// Advice recommends resources for the tasks of jobs. Servers only, optional.
+	Advice func(ctx context.Context, snap *state.Snapshot, jobs []*state.Job) []api.TaskAdvice
+	// CallCSI calls a CSI controller plugin on this node. Agents that run allocations, optional.
+	CallCSI func(ctx context.Context, req *api.CSICall) *api.CSIResult
+	// Load returns the counters that the autoscaler requests. Agents that run allocations, optional.
+	Load func(ctx context.Context, req *api.LoadRequest) (*api.LoadResponse, error)
 	// OwnRemoval returns the status of this agent's removal from the cluster. Every agent, optional.
 	OwnRemoval func() api.RemovalStatus
 }
@@ -220,6 +254,10 @@ type Decider struct {
 	Plan func(snap *state.Snapshot, job *state.Job, now int64) *state.PlanView
 	// PlanApply returns what an apply would do, with one view per job, or the error that would reject it.
 	PlanApply func(snap *state.Snapshot, cmd state.ApplyJobs, now int64) ([]*state.PlanView, error)
+	// Prerequisites returns what a set of jobs needs that the cluster lacks. itemNames returns the names of a
+	// variable's items, or nil if the caller may not read them. Prerequisites is optional.
+	Prerequisites func(snap *state.Snapshot, jobs []*state.Job,
+		itemNames func(*state.Variable) []string) []state.Prerequisite
 	// Explain returns why a job's allocations can or cannot be placed, or nil if the job does not exist.
 	Explain func(snap *state.Snapshot, namespace, jobID string, now int64) *state.Explanation
 	// ExplainAlloc returns why an allocation was placed on its node, or nil if the allocation does not exist.
@@ -236,6 +274,8 @@ type Decider struct {
 	Room func(snap *state.Snapshot, send *state.RoomAsk, now int64) *state.Room
 	// PlanDrain returns what a drain would do to a node's allocations, or nil if the node does not exist.
 	PlanDrain func(snap *state.Snapshot, nodeID string, how state.Drain, now int64) *state.DrainPlan
+	// PlanRebalance returns the allocations of the selected jobs that would be better placed. It is optional.
+	PlanRebalance func(snap *state.Snapshot, selected func(*state.Job) bool, now int64) *state.RebalancePlan
 	// Standings returns a function that computes the summary status of a job.
 	Standings func(snap *state.Snapshot, now int64) func(j *state.Job) state.Standing
 	// Warnings returns the settings of a job that the cluster cannot satisfy.
@@ -244,6 +284,12 @@ type Decider struct {
 	Garbage func(snap *state.Snapshot, now int64) []state.Command
 	// PlaceVolume chooses the node of a new volume.
 	PlaceVolume func(snap *state.Snapshot, pool string, cs []state.Constraint, now int64) (*state.Node, error)
+	// PlacePoolVolume chooses the primary node of a new pool volume. It is optional.
+	PlacePoolVolume func(snap *state.Snapshot, pool string, cs []state.Constraint, capacityMB, now int64) (*state.Node,
+		error)
+	// LiveVolume returns a volume with the reports that the leader has not stored, because they change no decision. It
+	// is optional.
+	LiveVolume func(v *state.Volume) *state.Volume
 	// Guard returns the state of the eviction guard. It is only used on the leader.
 	Guard func() api.EvictionsView
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/server/internal/fields"
 	"github.com/drover-io/drover/internal/nearest"
+	"github.com/drover-io/drover/state"
 )
 
 // call holds the state of one request.
@@ -33,6 +34,9 @@ type call struct {
 	releaseUpload func()                  // releases the slot taken by awaitUpload; nil if none is held
 	revoke        context.CancelCauseFunc // cancels the request
 	early         *earlySocket            // nil unless the token arrives as the first WebSocket message
+
+	plugins   map[string]*state.CSIPlugin // see csiPlugins
+	pluginsOf *state.Snapshot
 
 	requestID string // set for writes
 	index     uint64 // index of the state that was read, or of the write

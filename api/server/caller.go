@@ -48,6 +48,11 @@ type Local interface {
 	Rooted() bool
 }
 
+// contextConn is a connection that passes values to the middleware layer that handles its requests.
+type contextConn interface {
+	ConnContext(ctx context.Context) context.Context
+}
+
 type rootedKey struct{}
 
 // localCaller identifies callers on the agent's Unix socket. Root does not need a token there, but may send one.
@@ -104,9 +109,11 @@ func withPeerIdentity(ctx context.Context, c net.Conn) context.Context {
 	switch c := c.(type) {
 	case Identified:
 		id, server := c.Who()
-		return context.WithValue(ctx, identityKey{}, identity{id, server})
+		return context.WithValue(ctx, identityKey{}, peerInfo{id, server})
 	case Local:
 		return context.WithValue(ctx, rootedKey{}, c.Rooted())
+	case contextConn:
+		return c.ConnContext(ctx)
 	}
 	return ctx
 }

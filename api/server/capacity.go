@@ -7,7 +7,8 @@ import (
 
 func capacityHandlers() handlers {
 	return handlers{
-		"room": withBody(queryCapacity),
+		"room":      withBody(queryCapacity),
+		"rebalance": respond(planRebalance),
 	}
 }
 
@@ -21,6 +22,23 @@ func queryCapacity(c *call, query *state.RoomAsk) (*state.Room, error) {
 	}
 	c.index = snap.Index()
 	return c.s.b.Decider.Room(snap, query, c.clusterNow(snap)), nil
+}
+
+func planRebalance(c *call) (*state.RebalancePlan, error) {
+	snap, err := c.snapshot(nil)
+	if err != nil {
+		return nil, err
+	}
+	if c.s.b.Decider.PlanRebalance == nil {
+		return nil, api.NewError(api.CodeNotFound, "", "this server does not rebalance allocations")
+	}
+	c.index = snap.Index()
+	id := c.query.Get("job")
+	selected := func(j *state.Job) bool {
+		inNamespace := c.opts.namespace == api.AllNamespaces || c.opts.namespace == j.Namespace
+		return inNamespace && c.canSee(j.Namespace) && (id == "" || id == j.ID)
+	}
+	return c.s.b.Decider.PlanRebalance(snap, selected, c.clusterNow(snap)), nil
 }
 
 // maxCapacityCount limits the allocations in a capacity query, which are placed one by one to find what is missing.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/rule"
@@ -23,16 +24,24 @@ func certificateHandlers() handlers {
 
 func listCertificates(c *call, snap *state.Snapshot) ([]api.Certificate, error) {
 	rows := filtered(snap.Certificates(), func(r *state.Certificate) bool {
-		return (c.opts.namespace == api.AllNamespaces || c.opts.namespace == r.Namespace) && c.canSee(r.Namespace) &&
-			!r.API && strings.HasPrefix(r.Host, c.opts.prefix)
+		inNamespace := (c.opts.namespace == api.AllNamespaces || c.opts.namespace == r.Namespace) &&
+			c.canSee(r.Namespace)
+		// An unused row without a certificate only records failed orders.
+		return (inNamespace || r.Service == state.ServiceConfigured) && !r.API && (r.Wanted() || r.Issued != nil) &&
+			strings.HasPrefix(r.Host, c.opts.prefix)
 	})
 	return page(c, rows, func(r *state.Certificate) string { return r.Host },
 		func(r *state.Certificate) api.Certificate { return certificateView(snap, r) })
 }
 
 func certificateView(snap *state.Snapshot, r *state.Certificate) api.Certificate {
+	now := time.Now().UnixNano()
+	next := snap.NextAttempt(r, now)
 	v := api.Certificate{Host: r.Host, Namespace: r.Namespace, Service: r.Service, Status: api.CertificateValid,
-		NextOrder: snap.NextOrder(r), Problem: r.Problem}
+		NextOrder: next.Until, Problem: r.Problem, Waiting: next.Reason}
+	if r.Base {
+		v.AlsoCovers = r.Names()[1]
+	}
 	if issued := snap.Usable(r); issued != nil {
 		v.Issuer = issued.Issuer
 		v.Serial = issued.Serial
@@ -40,11 +49,16 @@ func certificateView(snap *state.Snapshot, r *state.Certificate) api.Certificate
 	}
 	switch {
 	case !r.Wanted():
-		v.Status, v.NextOrder = api.CertificateUnused, 0
+		v.Status, v.NextOrder, v.Waiting = api.CertificateUnused, 0, ""
+	case r.Skipped != "":
+		v.Status, v.Problem = api.CertificateSkipped, r.Skipped
+		v.NextOrder, v.Waiting = 0, ""
 	case v.NextOrder == 0:
 		v.Status = api.CertificateOrdering
 	case r.Failures > 0:
 		v.Status = api.CertificateFailed
+	case v.Waiting != "" && snap.NextOrder(r) <= now:
+		v.Status = api.CertificateWaiting
 	}
 	return v
 }
@@ -54,6 +68,9 @@ func renewCertificate(c *call) (*api.WriteResponse, error) {
 	if r == nil || r.Namespace != c.opts.namespace || r.Service == "" {
 		return nil, api.NewError(api.CodeNotFound, "list them with `drover ingress certificates`",
 			"no service in namespace %s requests a certificate for %s", c.opts.namespace, c.id())
+	}
+	if r.Skipped != "" {
+		return nil, api.NewError(api.CodeConflict, "", "%s gets no certificate: %s", r.Host, r.Skipped)
 	}
 	return c.commit(state.RenewCertificate{RequestID: c.requestID, Host: r.Host, Time: c.s.b.Now()})
 }

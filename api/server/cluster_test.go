@@ -110,7 +110,25 @@ func (h *testCluster) start(id string, server bool, change func(*Backend)) *agen
 	b.Images = imagesFake{a}
 	b.ResolveImages = imagesFake{a}.resolve
 	b.Volumes, b.ParseFile = volumesFake{}, fakeParseFile
+	b.ConvertCompose = fakeConvertCompose
+	b.SendPoolDelta = volumesFake{}.sendPoolDelta
+	b.SyncPool = func(context.Context, *api.PoolSyncRequest) (*api.PoolSyncResponse, error) {
+		return &api.PoolSyncResponse{}, nil
+	}
+	b.CallCSI = func(context.Context, *api.CSICall) *api.CSIResult { return &api.CSIResult{} }
+	b.CSISnapshots = csiSnapshotsFake{}
+	b.VolumeData = volumeDataFake{}
 	b.Doctor = doctorFake{}
+	b.Wake = func(context.Context, *api.WakeRequest) (*api.WakeResponse, error) { return &api.WakeResponse{}, nil }
+	b.Catalog = func(context.Context, *api.CatalogRequest) (*api.CatalogUpdate, error) {
+		return &api.CatalogUpdate{}, nil
+	}
+	b.RenewSingletons = func(context.Context, *api.SingletonRequest) (*api.SingletonResponse, error) {
+		return &api.SingletonResponse{}, nil
+	}
+	b.Load = func(context.Context, *api.LoadRequest) (*api.LoadResponse, error) {
+		return &api.LoadResponse{Boot: 1}, nil
+	}
 	if server {
 		b.ImageNodes = imagesFake{a}
 		a.store = state.NewStore()
@@ -123,6 +141,7 @@ func (h *testCluster) start(id string, server bool, change func(*Backend)) *agen
 		b.Trust = trustFake{}
 		b.Audit = &auditFake{}
 		b.Seal, b.Unseal = fakeSeal, fakeUnseal
+		b.Issuer = "https://drover.example.com"
 		b.ExplainName = func(_ *state.Snapshot, _, name string) []state.NameMeaning {
 			if name != "web" {
 				return nil
@@ -130,11 +149,18 @@ func (h *testCluster) start(id string, server bool, change func(*Backend)) *agen
 			return []state.NameMeaning{{Name: name, Namespace: "default", Addresses: []string{"10.127.0.1"},
 				Places: []string{"10.127.0.1:80"}}}
 		}
+		b.Advice = func(context.Context, *state.Snapshot, []*state.Job) []api.TaskAdvice { return []api.TaskAdvice{} }
 		b.Decider = Decider{
 			Plan: fakePlan, Explain: fakeExplain, ExplainAlloc: fakeExplainAlloc, ExplainNode: fakeExplainNode,
 			Overview: fakeOverview, Topology: fakeTopology, Room: fakeRoom, PlanDrain: fakePlanDrain,
 			Standings: fakeStandings,
 			PlanApply: fakePlanApply, Garbage: fakeGarbage,
+			PlanRebalance: func(*state.Snapshot, func(*state.Job) bool, int64) *state.RebalancePlan {
+				return &state.RebalancePlan{}
+			},
+			Prerequisites: func(*state.Snapshot, []*state.Job, func(*state.Variable) []string) []state.Prerequisite {
+				return nil
+			},
 			Warnings: func(*state.Snapshot, *state.Job) []string { return nil },
 			PlaceVolume: func(snap *state.Snapshot, _ string, _ []state.Constraint, _ int64) (*state.Node, error) {
 				for n := range snap.Nodes() {
@@ -293,8 +319,13 @@ func (h *testCluster) place(jobID, nodeID string) *state.Alloc {
 
 func (h *testCluster) placeJob(job *state.Job, nodeID string) *state.Alloc {
 	h.t.Helper()
-	jobID := job.ID
-	h.must(state.RegisterNode{Node: testNode(nodeID)})
+	return h.placeOn(job, testNode(nodeID))
+}
+
+func (h *testCluster) placeOn(job *state.Job, node *state.Node) *state.Alloc {
+	h.t.Helper()
+	jobID, nodeID := job.ID, node.ID
+	h.must(state.RegisterNode{Node: node})
 	h.must(state.RegisterJob{Job: job})
 	snap := h.agents["s1"].store.Snapshot()
 	cmd := state.ApplyPlan{
@@ -479,6 +510,10 @@ func (a *agent) Owns(allocID string) bool {
 	al := a.h.agents["s1"].store.Snapshot().Alloc(allocID)
 	return al != nil && al.NodeID == a.id
 }
+
+func (a *agent) Metadata() *api.NodeMetadata { return &api.NodeMetadata{} }
+
+func (a *agent) ApplyMetadata(map[string]*string) error { return nil }
 
 func (a *agent) Restart(_ context.Context, allocID, task string) error {
 	if task == "panic" {

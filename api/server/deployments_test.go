@@ -6,13 +6,22 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/internal/evaluation"
 	"github.com/drover-io/drover/state"
 )
 
 func (fixtureSets) Deployments() map[string]fixture {
 	id := func(m *matrix) string { return m.h.startCanaryDeployment().DeploymentID() }
 	deploymentID := func(m *matrix) string { return m.h.startCanaryDeployment().ID }
+	evalID := func(m *matrix) string {
+		j := m.h.startCanaryDeployment()
+		return evaluation.ID(j.Namespace, j.ID, evaluation.Register, j.JobModifyIndex)
+	}
 	return map[string]fixture{
+		"evaluation.read":        {id: evalID, unknown: api.CodeNotFound},
+		"evaluation.allocations": {id: evalID, unknown: api.CodeNotFound},
+		"job.evaluations":        {id: deploymentID, unknown: api.CodeNotFound},
+
 		"deployment.read":        {id: id, unknown: api.CodeNotFound},
 		"deployment.allocations": {id: id, unknown: api.CodeNotFound},
 		"job.deployments":        {id: deploymentID, unknown: api.CodeNotFound},

@@ -31,6 +31,12 @@ type attempt struct {
 // dispatch serves a request locally or forwards it to an agent that can serve it. While no such agent is available, it
 // retries for up to Limits.LeaderWait, which also limits the total duration of a write.
 func (s *Server) dispatch(c *call) error {
+	if c.rt.Name == "node-protocol.pool" || c.rt.Name == "node-protocol.csi.mount" {
+		// These long polls would delay a stopping agent, also one that only forwards them.
+		ctx, cancel := c.untilShutdown()
+		defer cancel()
+		c.ctx = ctx
+	}
 	var deadline time.Time
 	var last attempt
 	sent := false
@@ -74,7 +80,9 @@ func (s *Server) allowedTarget(c *call, last attempt, try int) (target, error) {
 
 // relays reports whether this agent forwards an already forwarded request. In a secure cluster, nodes accept requests
 // for their resources only from servers.
-func (s *Server) relays(c *call, t target) bool { return s.b.Secure() && t.final && !c.caller.Allowed }
+func (s *Server) relays(c *call, t target) bool {
+	return c.needsAuthorization() && t.final && !c.caller.Allowed
+}
 
 // attempt tries one target.
 func (s *Server) attempt(c *call, t target) attempt {

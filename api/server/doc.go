@@ -11,9 +11,9 @@
 //
 // Only servers authorize requests (see authorize.go). Workers forward a request together with its credentials.
 //
-// There are three listeners. On the user listener, callers send a token. On the agent's Unix socket, root needs no
-// token. On the peer listener, the caller is an agent that sends its node ID and has checked the requests that it
-// forwards.
+// There are four listeners. On the user listener, callers send an ACL token or a workload identity, and on the sockets
+// of tasks they must. On the agent's Unix socket, root needs no token. On the peer listener, the caller is an agent
+// that sends its node ID and has checked the requests that it forwards.
 //
 // A Server is safe for concurrent use. As in net/http, each request is handled in its own goroutine.
 package server

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/server/internal/eventtext"
 	"github.com/drover-io/drover/state"
 )
 
@@ -65,7 +66,8 @@ func listEvents(c *call, snap *state.Snapshot) ([]api.EventItem, error) {
 	key := func(e *pastEvent) string { return fmt.Sprintf("%020d/%06d", e.Index, e.position) }
 	return page(c, events, key, func(e *pastEvent) api.EventItem {
 		return api.EventItem{Index: e.Index, Time: snap.Date(e.time), Topic: e.Topic, Type: e.Type, Key: e.Key,
-			Namespace: e.Namespace, Text: api.EventWords(e.Event), Bad: isFailure(e.Event)}
+			Namespace: e.Namespace, Text: api.EventWords(e.Event), Summary: eventtext.Sentence(e.Event),
+			Bad: isFailure(e.Event)}
 	})
 }
 

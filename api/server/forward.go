@@ -24,6 +24,8 @@ const (
 	maxIdleHops = 256
 	// leaderCheckInterval is how often a server checks for requests that are waiting on a former leader.
 	leaderCheckInterval = 100 * time.Millisecond
+	// optionalTargetWait is how long a request waits for a target that it does not depend on.
+	optionalTargetWait = 2 * time.Second
 )
 
 // errLeaderMoved cancels a request that is waiting on a former leader, which may have died without closing the
@@ -110,7 +112,7 @@ func (s *Server) watchLeader(done <-chan struct{}) {
 
 // hop forwards the request to another agent and copies its response to the client.
 func (s *Server) hop(c *call, t target) attempt {
-	bounded, end := s.hopContext(c)
+	bounded, end := s.hopContext(c, t)
 	defer end()
 	ctx, cancel := context.WithCancelCause(bounded)
 	defer cancel(nil)
@@ -154,6 +156,8 @@ func (c *call) passResponse(res *http.Response, t target) attempt {
 		c.passUpgrade(res)
 	case res.StatusCode == http.StatusOK && c.filtersStats() && c.r.Method != http.MethodHead:
 		return c.outcome(c.passStats(res.Body))
+	case res.StatusCode == http.StatusOK && c.filtersMetrics() && c.r.Method != http.MethodHead:
+		return c.outcome(c.passMetrics(res.Body))
 	default:
 		c.copyResponse(res)
 	}
@@ -176,9 +180,12 @@ func (c *call) rejectedAttempt(h http.Header, t target) (a attempt, ok bool) {
 
 // hopContext returns the context of a hop. Workers cannot detect a dead leader, so they time out a write early enough
 // for a second attempt.
-func (s *Server) hopContext(c *call) (ctx context.Context, cancel context.CancelFunc) {
+func (s *Server) hopContext(c *call, t target) (ctx context.Context, cancel context.CancelFunc) {
 	if s.b.State == nil && c.rt.Write && c.repeatable() {
 		return context.WithTimeout(c.ctx, s.b.Limits.LeaderWait/2)
+	}
+	if t.optional {
+		return context.WithTimeout(c.ctx, optionalTargetWait)
 	}
 	return c.ctx, func() {}
 }
@@ -277,4 +284,38 @@ func (c *call) copyResponse(res *http.Response) {
 	if _, err := io.Copy(to, res.Body); err != nil {
 		panic(http.ErrAbortHandler) // the response is incomplete
 	}
+}
+
+// relayedBody is the body of an outgoing request. The transport may read it even after the response has arrived.
+type relayedBody struct {
+	r       io.Reader
+	stopped atomic.Bool
+	mu      sync.Mutex
+	err     error
+}
+
+// Read implements io.Reader.
+func (b *relayedBody) Read(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.stopped.Load() {
+		return 0, io.ErrClosedPipe
+	}
+	n, err := b.r.Read(p)
+	if err != nil && !errors.Is(err, io.EOF) && !b.stopped.Load() {
+		b.err = err
+	}
+	return n, err
+}
+
+// stop ends the transport's reads, and returns the error that one of them got before. If source is not nil, it is
+// closed to interrupt a read.
+func (b *relayedBody) stop(source io.Closer) error {
+	b.stopped.Store(true)
+	if source != nil {
+		_ = source.Close() // read-only
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.err
 }

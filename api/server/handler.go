@@ -39,8 +39,11 @@ func routes() ([]route, error) {
 		nodeHandlers(),
 		nodePoolHandlers(),
 		deploymentHandlers(),
+		evaluationHandlers(),
 		imageHandlers(),
 		volumeHandlers(),
+		csiHandlers(),
+		volumeDataHandlers(),
 		eventHandlers(),
 		searchHandlers(),
 		fileHandlers(),
@@ -69,6 +72,7 @@ func routes() ([]route, error) {
 		quotaHandlers(),
 		auditHandlers(),
 		oneTimeHandlers(),
+		identityHandlers(),
 		variableHandlers(),
 	} {
 		maps.Copy(all, group)

@@ -12,6 +12,7 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/identity"
 	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/internal/panics"
 )
@@ -87,7 +88,7 @@ func (c *call) handshake() error {
 		return api.NewError(api.CodeInvalid, `send {"version": 1, "auth_token": "<token>"}`,
 			"the first message is not a handshake")
 	}
-	if first.Token != "" {
+	if first.Token != "" && !identity.IsToken(c.caller.Token) { // a task cannot drop its identity; see ServeTasks
 		c.caller.Token, c.caller.Speaker = first.Token, ""
 	}
 	return nil

@@ -41,7 +41,7 @@ func setWithNomadAlias(h http.Header, name, value string) {
 func (c *call) forwardHeaders(t target) http.Header {
 	h := http.Header{}
 	for _, key := range []string{"Content-Type", "Accept", "Accept-Encoding", "If-None-Match", api.HeaderWantDigest,
-		api.HeaderRecovery} {
+		api.HeaderRecovery, api.HeaderCSISecrets} {
 		if v := c.r.Header.Get(key); v != "" {
 			h.Set(key, v)
 		}
@@ -49,6 +49,11 @@ func (c *call) forwardHeaders(t target) http.Header {
 	if c.filtersStats() { // this server reads the response
 		h.Del("Accept-Encoding")
 		h.Del("If-None-Match")
+	}
+	if c.filtersMetrics() {
+		for _, key := range []string{"Accept", "Accept-Encoding", "If-None-Match"} {
+			h.Del(key)
+		}
 	}
 	if c.rt.Upgrade && c.early == nil {
 		for _, key := range upgradeHeaders() {

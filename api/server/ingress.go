@@ -2,7 +2,9 @@ package server
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -11,8 +13,10 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/server/internal/routetest"
 	"github.com/drover-io/drover/internal/inbound"
 	"github.com/drover-io/drover/internal/rule"
+	"github.com/drover-io/drover/internal/traefikfile"
 	"github.com/drover-io/drover/state"
 )
 
@@ -28,6 +32,26 @@ func ingressHandlers() handlers {
 		"ingress.list":      read(listIngress, watchJobs),
 		"ingress.logs":      readIngressLogs,
 		"ingress.test":      read(testIngress, nil),
+
+		"ingress.entrypoint.list": read(listEntryPoints, nil),
+		"ingress.entrypoint.set": withBody(func(c *call, e *state.EntryPoint) (*api.WriteResponse, error) {
+			return c.configureIngress(state.ConfigureIngress{EntryPoint: e})
+		}),
+		"ingress.entrypoint.delete": respond(func(c *call) (*api.WriteResponse, error) {
+			return c.configureIngress(state.ConfigureIngress{EntryPoint: &state.EntryPoint{Name: c.id()}, Delete: true})
+		}),
+		"ingress.prefix.list": read(listTagPrefixes, nil),
+		"ingress.prefix.set": withBody(func(c *call, p *state.TagPrefix) (*api.WriteResponse, error) {
+			return c.configureIngress(state.ConfigureIngress{Prefix: p})
+		}),
+		"ingress.prefix.delete": respond(func(c *call) (*api.WriteResponse, error) {
+			return c.configureIngress(state.ConfigureIngress{Prefix: &state.TagPrefix{Name: c.id()}, Delete: true})
+		}),
+
+		"ingress.config.list":   read(listTraefikConfigs, nil),
+		"ingress.config.read":   read(readTraefikConfig, nil),
+		"ingress.config.put":    withBody(putTraefikConfig),
+		"ingress.config.delete": respond(deleteTraefikConfig),
 	}
 }
 
@@ -45,6 +69,38 @@ func listIngress(c *call, snap *state.Snapshot) ([]state.IngressRoute, error) {
 	}
 	return page(c, slices.Values(rows), func(r *state.IngressRoute) string { return keys[r] },
 		func(r *state.IngressRoute) state.IngressRoute { return *r })
+}
+
+func (c *call) configureIngress(cmd state.ConfigureIngress) (*api.WriteResponse, error) {
+	if err := c.awaitDefaults(); err != nil {
+		return nil, err
+	}
+	cmd.RequestID, cmd.Time = c.requestID, c.s.b.Now()
+	return c.commit(cmd)
+}
+
+// listEntryPoints lists the entry points. Default is set for all that serve the routers that name none.
+func listEntryPoints(c *call, snap *state.Snapshot) ([]state.EntryPoint, error) {
+	all := snap.IngressConfig().All()
+	for _, e := range snap.IngressConfig().Defaults() {
+		all[slices.IndexFunc(all, func(listed state.EntryPoint) bool { return listed.Name == e.Name })].Default = true
+	}
+	return pageByName(c, all, func(e *state.EntryPoint) string { return e.Name })
+}
+
+func listTagPrefixes(c *call, snap *state.Snapshot) ([]state.TagPrefix, error) {
+	return pageByName(c, snap.IngressConfig().TagPrefixes(), func(p *state.TagPrefix) string { return p.Name })
+}
+
+func pageByName[T any](c *call, all []T, name func(*T) string) ([]T, error) {
+	var rows []*T
+	for i := range all {
+		if strings.HasPrefix(name(&all[i]), c.opts.prefix) {
+			rows = append(rows, &all[i])
+		}
+	}
+	slices.SortFunc(rows, func(a, b *T) int { return cmp.Compare(name(a), name(b)) })
+	return page(c, slices.Values(rows), name, func(row *T) T { return *row })
 }
 
 // listAddresses lists the floating IPs. A node is shown as the holder only after it has reported that it serves the
@@ -70,65 +126,66 @@ func testIngress(c *call, snap *state.Snapshot) (out api.IngressTest, err error)
 	if err != nil {
 		return out, err
 	}
+	local, _ := netip.ParseAddr(q.URL.Hostname()) // invalid for a name
+	if text := c.query.Get("local"); text != "" {
+		if local, err = netip.ParseAddr(text); err != nil {
+			return out, api.NewError(api.CodeInvalid, "",
+				"invalid parameter local=%q: expected an IP address such as 192.0.2.7", text)
+		}
+	}
 	out.URL = q.URL.String()
 	out.Allocations = []state.ServiceRegistration{}
 	if out.Why = rejection(inbound.NormalizeURL(q.URL)); out.Why != "" {
 		return out, nil
 	}
 	inbound.CleanHeaders(q.Header, false)
-	c.findRoute(snap, &out, q)
+	c.findRoute(snap, &out, q, local)
 	return out, nil
 }
 
-// findRoute sets the route that matches q in out, or the reason why none does.
-func (c *call) findRoute(snap *state.Snapshot, out *api.IngressTest, q *http.Request) {
+// findRoute sets the route that matches q in out, or the reason why none does. local may be invalid.
+func (c *call) findRoute(snap *state.Snapshot, out *api.IngressTest, q *http.Request, local netip.Addr) {
 	routing := snap.Routing(snap.Lent(), c.canSee)
-	host := rule.RequestHost(q.Host)
-	all, owner := routing.List(), routing.Owners().Of(host)
-	slices.SortStableFunc(all, func(a, b state.IngressRoute) int { return a.Route.Compare(&b.Route) })
-	for i := range all {
-		route := &all[i]
-		if r, err := rule.Parse(route.Route.Rule); err != nil || !r.Match(q) {
-			continue
-		}
-		admitted := owner.Admits(route.Namespace, &route.Route)
-		routed := admitted && (route.Route.Entry == "" || route.Route.Entry == q.URL.Scheme)
-		switch visible := c.canSee(route.Namespace); {
-		case routed && visible:
-			out.Route = route
-			if out.Why = guardIngress(all, owner, &route.Route, q); out.Why == "" {
-				out.Why = findBackends(snap, out, q)
-				c.selectStickyBackend(snap, out, q)
-			}
-			return
-		case routed:
-			out.Why = "the request matches a route in another namespace"
-			return
-		case visible && admitted:
-			out.Why = fmt.Sprintf("service %s accepts only %s requests", route.ServiceName, route.Route.Entry)
-		case visible:
-			out.Why = fmt.Sprintf("the rule of service %s matches, but %s", route.ServiceName, routing.Belongs(host))
+	all := routing.List()
+	test := routetest.New(snap.IngressConfig(), all, routing.Owners(), q, local)
+	found := test.Find(q)
+	switch {
+	case found.On == nil:
+		why := test.Explain(q, c.canSee, routing.Belongs)
+		all = slices.DeleteFunc(all, func(r state.IngressRoute) bool { return !c.canSee(r.Namespace) })
+		out.Why = cmp.Or(why, describeNoRoute(all, q))
+		return
+	case found.Redirect != nil:
+		out.Redirect = found.Redirect.Name
+	case !c.canSee(found.Route.Namespace):
+		out.Why = "the request matches a route in another namespace"
+		return
+	default:
+		out.Route = found.Route
+		if out.Why = guardIngress(test, &found.Route.Route, q); out.Why == "" {
+			out.Conditions = routetest.Conditions(&found.Route.Route)
+			out.Why = findBackends(snap, out, q)
+			c.selectStickyBackend(snap, out, q)
 		}
 	}
-	all = slices.DeleteFunc(all, func(r state.IngressRoute) bool { return !c.canSee(r.Namespace) })
-	out.Why = cmp.Or(out.Why, describeNoRoute(all, q))
+	if e := found.On; !e.BuiltIn {
+		out.EntryPoint = e.Name
+		out.Restricted = len(e.Allow) > 0 && q.RemoteAddr == "" || len(e.Addresses) > 0 && !local.IsValid()
+	}
 }
 
-// guardIngress returns why the proxy rejects a request that matches a route, or "". all is sorted by precedence.
-func guardIngress(all []state.IngressRoute, owner state.HostOwner, matched *state.Route,
-	q *http.Request) (reason string) {
+// guardIngress returns why the proxy rejects a request that matches a route, or "".
+func guardIngress(test *routetest.Test, matched *state.Route, q *http.Request) (reason string) {
+	if !matched.IsHTTP() {
+		return ""
+	}
 	guard, err := inbound.NewGuard(matched)
 	if err != nil {
 		return "a middleware " + err.Error()
 	}
 	return rejection(guard.Check(q, func(q *http.Request) *state.Route {
-		for i := range all {
-			route := &all[i].Route
-			r, err := rule.Parse(route.Rule)
-			if err == nil && (route.Entry == "" || route.Entry == q.URL.Scheme) && r.Match(q) &&
-				owner.Admits(all[i].Namespace, route) {
-				return route
-			}
+		if found := test.FindHTTP(q); found.Route != nil {
+			return &found.Route.Route
 		}
 		return nil
 	}))
@@ -159,7 +216,8 @@ func parseTestRequest(c *call) (*http.Request, error) {
 		text = "http://" + text
 	}
 	u, err := url.Parse(text)
-	if err != nil || u.Host == "" || u.Scheme != state.EntryHTTP && u.Scheme != state.EntryHTTPS {
+	schemes := []string{state.EntryHTTP, state.EntryHTTPS, state.EntryTCP, state.EntryUDP}
+	if err != nil || u.Host == "" || !slices.Contains(schemes, u.Scheme) {
 		return nil, api.NewError(api.CodeInvalid, "",
 			"invalid parameter url=%q: expected a URL such as https://www.example.com/shop", c.query.Get("url"))
 	}
@@ -191,37 +249,25 @@ func parseTestRequest(c *call) (*http.Request, error) {
 // findBackends sets the backends of the matched route in out. If there are none, it returns the reason.
 func findBackends(snap *state.Snapshot, out *api.IngressTest, q *http.Request) (reason string) {
 	r := out.Route
-	for _, m := range r.Route.Middlewares {
-		if m.Missing != "" {
-			return m.Missing
-		}
-		from, err := netip.ParseAddrPort(q.RemoteAddr)
-		if err == nil && len(m.Allow) > 0 && !containsIP(m.Allow, from.Addr()) {
-			return "clients from " + from.Addr().String() + " are not allowed"
-		}
+	if reason = routetest.Rejection(&r.Route, q); reason != "" {
+		return reason
 	}
 	reason = "the service has no allocations"
 	for _, o := range snap.Offers(r.Namespace, r.ServiceName) {
 		reg := snap.Registration(&o)
 		switch {
 		case r.Route.Tags != "" && !slices.Contains(reg.Tags, r.Route.Tags):
+		case r.Route.Excludes(strings.Join(reg.Tags, "\n")):
 		case o.Why == "":
 			out.Allocations = append(out.Allocations, reg)
 		default:
 			reason = "no allocation is healthy; " + o.Name + ": " + o.Why
 		}
 	}
-	if len(out.Allocations) > 0 {
+	if len(out.Allocations) > 0 || r.Sleeping {
 		return ""
 	}
 	return reason
-}
-
-func containsIP(networks []string, ip netip.Addr) bool {
-	return slices.ContainsFunc(networks, func(text string) bool {
-		n, err := netip.ParsePrefix(text) // package state built it from the service tags
-		return err == nil && n.Contains(ip.Unmap())
-	})
 }
 
 // readIngressLogs streams the access log of this node.
@@ -261,7 +307,7 @@ func readIngressLogs(c *call) error {
 func describeNoRoute(all []state.IngressRoute, q *http.Request) string {
 	var same, hosts []string
 	for i := range all {
-		r, err := rule.Parse(all[i].Route.Rule)
+		r, err := all[i].Route.ParseRule()
 		if err != nil {
 			continue
 		}
@@ -284,4 +330,105 @@ func describeNoRoute(all []state.IngressRoute, q *http.Request) string {
 			len(hosts)-limit)
 	}
 	return "unknown host; known hosts are " + strings.Join(hosts, ", ")
+}
+
+func traefikConfigItem(c *state.TraefikConfig) api.TraefikConfigListItem {
+	names := func(all ...state.TraefikDefinitions) []string {
+		out := []string{}
+		for _, definitions := range all {
+			out = slices.AppendSeq(out, maps.Keys(definitions))
+		}
+		slices.Sort(out)
+		return slices.Compact(out)
+	}
+	return api.TraefikConfigListItem{Name: c.Name, Files: slices.Sorted(maps.Keys(c.Files)),
+		Middlewares: names(c.Middlewares, c.TCPMiddlewares), TLSOptions: names(c.TLSOptions),
+		ModifyIndex: c.ModifyIndex}
+}
+
+func listTraefikConfigs(c *call, snap *state.Snapshot) ([]api.TraefikConfigListItem, error) {
+	rows := filtered(snap.TraefikConfigs(), func(r *state.TraefikConfig) bool {
+		return strings.HasPrefix(r.Name, c.opts.prefix)
+	})
+	return page(c, rows, func(r *state.TraefikConfig) string { return r.Name }, traefikConfigItem)
+}
+
+func errTraefikConfigNotFound(name string) error {
+	return api.NewError(api.CodeNotFound, "list them with `drover ingress config list`",
+		"Traefik configuration %.128s not found", name)
+}
+
+func readTraefikConfig(c *call, snap *state.Snapshot) (*state.TraefikConfig, error) {
+	config := snap.TraefikConfig(c.id())
+	if config == nil {
+		return nil, errTraefikConfigNotFound(c.id())
+	}
+	c.audit("Traefik configuration "+config.Name, nil)
+	return config, nil
+}
+
+func putTraefikConfig(c *call, req *api.TraefikConfigRequest) (*api.TraefikConfigResponse, error) {
+	config, warnings, err := traefikfile.Parse(req.Files, func(_, path string) (string, error) {
+		if text, included := req.Includes[path]; included {
+			return text, nil
+		}
+		return "", errors.New("the request does not include that file")
+	})
+	if err != nil {
+		return nil, api.NewError(api.CodeInvalid, "", "%v", err)
+	}
+	config.Name = c.id()
+	out, err := c.changeTraefikConfig(config, req.Force,
+		state.PutTraefikConfig{RequestID: c.requestID, Config: *config, Time: c.s.b.Now()})
+	if err != nil {
+		return nil, err
+	}
+	out.Config, out.Warnings = new(traefikConfigItem(config)), append(warnings, out.Warnings...)
+	return out, nil
+}
+
+func deleteTraefikConfig(c *call) (*api.TraefikConfigResponse, error) {
+	p := parser{values: c.query}
+	force := p.flag("force")
+	if p.err != nil {
+		return nil, p.err
+	}
+	out, err := c.changeTraefikConfig(nil, force,
+		state.DeleteTraefikConfig{RequestID: c.requestID, Name: c.id(), Time: c.s.b.Now()})
+	if errors.Is(err, state.ErrNotFound) {
+		return nil, errTraefikConfigNotFound(c.id())
+	}
+	return out, err
+}
+
+// changeTraefikConfig commits a command that replaces a configuration with next, which is nil for a deletion. Without
+// force, it refuses to close routes.
+func (c *call) changeTraefikConfig(next *state.TraefikConfig, force bool,
+	cmd state.Command) (*api.TraefikConfigResponse,
+	error) {
+	const maxNamed = 20
+	effect := c.s.b.State.Snapshot().PlanTraefikConfig(c.id(), next)
+	out := &api.TraefikConfigResponse{Warnings: effect.Warnings}
+	for _, r := range effect.Closed {
+		text := "a route in another namespace"
+		if c.canSee(r.Namespace) {
+			text = fmt.Sprintf("%s of service %s in namespace %s: %s", r.Route.Rule, r.ServiceName, r.Namespace,
+				r.Route.Closed())
+		}
+		out.Closed = append(out.Closed, text)
+	}
+	if out.Closed = slices.Compact(out.Closed); len(out.Closed) > maxNamed {
+		out.Closed = append(out.Closed[:maxNamed], fmt.Sprintf("and %d more", len(out.Closed)-maxNamed))
+	}
+	if len(out.Closed) > 0 && !force {
+		return nil, api.NewError(api.CodeConflict, "change the jobs first, or repeat the command with --force",
+			"the change to Traefik configuration %s would close these routes:\n  %s", c.id(),
+			strings.Join(out.Closed, "\n  "))
+	}
+	done, err := c.commit(cmd)
+	if err != nil {
+		return nil, err
+	}
+	out.WriteResponse = *done
+	return out, nil
 }

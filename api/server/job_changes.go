@@ -4,11 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
+	"strconv"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/api/server/internal/fields"
-	"github.com/drover-io/drover/internal/nearest"
+	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/state"
 )
 
@@ -16,9 +15,9 @@ import (
 const maxUpdateAttempts = 4
 
 // updateJob applies edit to the stored job and registers the result. The command carries the index of the job that was
-// read, so a concurrent update is never overwritten. scales specifies that only counts change.
+// read, so a concurrent update is never overwritten. scale is the request if only counts change.
 func (c *call) updateJob(
-	scales bool, edit func(snap *state.Snapshot, old *state.Job) (*state.Job, error),
+	scale *api.ScaleRequest, edit func(snap *state.Snapshot, old *state.Job) (*state.Job, error),
 ) (*api.JobRegisterResponse, error) {
 	for try := 1; ; try++ {
 		snap := c.s.b.State.Snapshot()
@@ -39,10 +38,14 @@ func (c *call) updateJob(
 		if err := job.Validate(); err != nil {
 			return nil, api.NewError(api.CodeInvalid, "", "%s", err)
 		}
-		res, err := propose[state.RegisterJobResult](c, state.RegisterJob{
+		cmd := state.RegisterJob{
 			RequestID: c.requestID, Job: job, EnforceIndex: true, JobModifyIndex: old.JobModifyIndex, Time: c.s.b.Now(),
-			Scales: scales, Submission: snap.Submission(job.Namespace, job.ID, job.Version),
-		})
+			Scales: scale != nil, Submission: snap.Submission(job.Namespace, job.ID, job.Version),
+		}
+		if scale != nil && snap.Level() >= 4 {
+			cmd.ScaleMessage = scale.Message
+		}
+		res, err := propose[state.RegisterJobResult](c, cmd)
 		if errors.Is(err, state.ErrIndexMismatch) && try < maxUpdateAttempts {
 			continue
 		}
@@ -78,7 +81,7 @@ func (c *call) register(job *state.Job, req *registerEnvelope) (state.RegisterJo
 	for try := 1; ; try++ {
 		cmd := state.RegisterJob{
 			RequestID: c.requestID, Job: job, EnforceIndex: req.EnforceIndex, JobModifyIndex: req.JobModifyIndex,
-			Time: c.s.b.Now(), Submission: req.Submission,
+			Time: c.s.b.Now(), Submission: req.Submission, Stopped: req.Stopped,
 		}
 		if req.PreserveCounts || req.PreserveResources {
 			snap := c.s.b.State.Snapshot()
@@ -112,65 +115,6 @@ func specOf(old *state.Job) *state.Job {
 	return &j
 }
 
-func scaleJob(c *call, req *api.ScaleRequest) (*api.JobRegisterResponse, error) {
-	if req.Count == nil {
-		return nil, api.NewError(api.CodeInvalid, `send {"Count": 3, "Target": {"Group": "name"}}`,
-			"Count is required")
-	}
-	for key, name := range req.Target {
-		switch {
-		case key == "Job" && name != c.id():
-			return nil, api.NewError(api.CodeInvalid, "", "job %q in the path does not match Target.Job %q", c.id(),
-				name)
-		case key != "Job" && key != "Group":
-			return nil, api.NewError(api.CodeInvalid, "specify the task group in Target.Group",
-				"Target has no field %q", key)
-		}
-	}
-	return c.updateJob(true, func(_ *state.Snapshot, old *state.Job) (*state.Job, error) {
-		if want := req.JobModifyIndex; want != 0 && want != old.JobModifyIndex {
-			return nil, api.NewError(api.CodeConflict, "read the job again and retry with the new index",
-				"job %s is at index %d, not %d", old.ID, old.JobModifyIndex, want)
-		}
-		if old.Stop {
-			return nil, api.NewError(api.CodeConflict, "start it first: "+jobCommand("start", old),
-				"job %s is stopped", old.ID)
-		}
-		if state.OnEveryNode(old.Type) {
-			return nil, api.NewError(api.CodeInvalid,
-				"use constraints to select its nodes, or stop it: "+jobCommand("stop", old),
-				"job %s is a %s job, which runs on every eligible node and has no count", old.ID, old.Type)
-		}
-		i, err := groupOf(old, req.Target["Group"])
-		if err != nil {
-			return nil, err
-		}
-		j := specOf(old)
-		j.TaskGroups = slices.Clone(old.TaskGroups)
-		j.TaskGroups[i].Count = *req.Count
-		oldGroup := &old.TaskGroups[i]
-		j.Reason = fmt.Sprintf("group %q scaled from %d to %d", oldGroup.Name, oldGroup.Count, *req.Count)
-		return j, nil
-	})
-}
-
-// groupOf returns the index of the named task group, or of the job's only group if name is "".
-func groupOf(j *state.Job, name string) (int, error) {
-	var names []string
-	for i, g := range j.TaskGroups {
-		if g.Name == name || name == "" && len(j.TaskGroups) == 1 {
-			return i, nil
-		}
-		names = append(names, g.Name)
-	}
-	if name == "" {
-		return 0, api.NewError(api.CodeInvalid, "specify one of them",
-			"job %s has %d task groups: %s", j.ID, len(names), strings.Join(names, ", "))
-	}
-	return 0, api.NewError(api.CodeInvalid, fields.DidYouMean(nearest.Name(name, names)),
-		"job %s has no task group %q; it has %s", j.ID, name, strings.Join(names, ", "))
-}
-
 func startJob(c *call) (*api.JobRegisterResponse, error) {
 	p := parser{values: c.query}
 	force := p.flag("force")
@@ -179,7 +123,7 @@ func startJob(c *call) (*api.JobRegisterResponse, error) {
 	}
 	snap := c.s.b.State.Snapshot()
 	if old := snap.Job(c.opts.namespace, c.id()); force && old != nil && snap.JobFinished(old) != 0 {
-		if err := c.checkMounts(old); err != nil {
+		if err := errs.First(c.checkMounts(old), c.checkCSI(old)); err != nil {
 			return nil, err
 		}
 		res, err := propose[state.RegisterJobResult](c, state.RunAgain{
@@ -191,7 +135,7 @@ func startJob(c *call) (*api.JobRegisterResponse, error) {
 		}
 		return c.registerResponse(res), nil
 	}
-	return c.updateJob(false, func(_ *state.Snapshot, old *state.Job) (*state.Job, error) { return specOf(old), nil })
+	return c.updateJob(nil, func(_ *state.Snapshot, old *state.Job) (*state.Job, error) { return specOf(old), nil })
 }
 
 func revertJob(c *call, req *api.RevertRequest) (*api.JobRegisterResponse, error) {
@@ -199,7 +143,7 @@ func revertJob(c *call, req *api.RevertRequest) (*api.JobRegisterResponse, error
 		return nil, api.NewError(api.CodeInvalid, "", "job %q in the path does not match %q in the request body",
 			c.id(), req.JobID)
 	}
-	return c.updateJob(false, func(snap *state.Snapshot, old *state.Job) (*state.Job, error) {
+	return c.updateJob(nil, func(snap *state.Snapshot, old *state.Job) (*state.Job, error) {
 		if prior := req.EnforcePriorVersion; prior != nil && *prior != old.Version {
 			return nil, api.NewError(api.CodeConflict, "see "+jobCommand("history", old),
 				"job %s is at version %d, not %d", old.ID, old.Version, *prior)
@@ -228,7 +172,7 @@ func preserveSettings(old, job *state.Job, req *registerEnvelope) {
 			continue
 		}
 		if req.PreserveCounts {
-			g.Count = oldGroup.Count
+			g.Count = old.PreservedCount(g)
 		}
 		if !req.PreserveResources {
 			continue
@@ -250,4 +194,57 @@ func jobCommand(verb string, j *state.Job) string {
 		verb += " --namespace " + j.Namespace
 	}
 	return "`drover job " + verb + " " + j.ID + "`"
+}
+
+func versionTagHandlers() handlers {
+	return handlers{
+		"job.tag":   withBody(tagVersion),
+		"job.untag": respond(untagVersion),
+	}
+}
+
+func tagVersion(c *call, req *api.TagRequest) (*api.WriteResponse, error) {
+	tag := c.query.Get("tag")
+	if problem := state.CheckVersionTag(tag); problem != "" {
+		return nil, api.NewError(api.CodeInvalid, "choose a name such as stable", "%s", problem)
+	}
+	j, err := c.job(c.s.b.State.Snapshot())
+	if err != nil {
+		return nil, err
+	}
+	cmd := state.TagVersion{
+		RequestID: c.requestID, Namespace: j.Namespace, JobID: j.ID, JobVersion: j.Version, Name: tag,
+		Description: req.Description, Time: c.s.b.Now(),
+	}
+	if req.Version != nil && (*req.Version != 0 || !req.Latest) {
+		cmd.JobVersion = *req.Version
+	}
+	return c.commit(cmd)
+}
+
+func untagVersion(c *call) (*api.WriteResponse, error) {
+	return c.commit(state.UntagVersion{
+		RequestID: c.requestID, Namespace: c.opts.namespace, JobID: c.id(), Name: c.query.Get("tag"), Time: c.s.b.Now(),
+	})
+}
+
+// diffBase returns the version selected by ?diff_version or ?diff_tag, or nil to compare each version with its
+// predecessor.
+func (c *call) diffBase(versions []*state.Job) (*state.Job, error) {
+	tag := c.query.Get("diff_tag")
+	number := c.query.Get("diff_version")
+	if tag == "" && number == "" {
+		return nil, nil
+	}
+	n, err := strconv.ParseUint(number, 10, 64)
+	if number != "" && err != nil {
+		return nil, api.NewError(api.CodeInvalid, "use diff_tag for a tag", "diff_version %q is not a number", number)
+	}
+	for _, v := range versions {
+		if number != "" && v.Version == n || tag != "" && v.VersionTag != nil && v.VersionTag.Name == tag {
+			return v, nil
+		}
+	}
+	return nil, api.NewError(api.CodeNotFound, "list the stored versions with `drover job history "+c.id()+"`",
+		"job %s has no version %s", c.id(), tag+number)
 }

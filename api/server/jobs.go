@@ -5,26 +5,31 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"net/http"
+	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/state"
 )
 
 func jobHandlers() handlers {
 	return handlers{
-		"job.list":        read(listJobs, watchJobs),
-		"job.statuses":    read(listStatuses, watchJobs),
-		"job.read":        readCachedObject(readJob, watchJob),
-		"job.summary":     read(readSummary, watchJob),
-		"job.allocations": read(listJobAllocs, watchJob),
-		"job.versions":    read(readJobVersions, watchJob),
-		"job.why":         read(explainJob, nil),
-		"job.plan":        withBody(planJob),
-		"job.register":    withBody(registerJob),
-		"job.stop":        respond(stopJob),
-		"job.start":       respond(startJob),
-		"job.scale":       withBody(scaleJob),
-		"job.revert":      withBody(revertJob),
+		"job.list":         read(listJobs, watchJobs),
+		"job.statuses":     read(listStatuses, watchJobs),
+		"job.read":         readCachedObject(readJob, watchJob),
+		"job.summary":      read(readSummary, watchJob),
+		"job.allocations":  read(listJobAllocs, watchJob),
+		"job.versions":     read(readJobVersions, watchJob),
+		"job.why":          read(explainJob, nil),
+		"job.plan":         withBody(planJob),
+		"job.register":     withBody(registerJob),
+		"job.stop":         respond(stopJob),
+		"job.start":        respond(startJob),
+		"job.scale":        withBody(scaleJob),
+		"job.scale-status": read(readScaleStatus, watchJob),
+		"advice":           respond(readAdvice),
+		"job.revert":       withBody(revertJob),
 	}
 }
 
@@ -99,6 +104,7 @@ type registerEnvelope struct {
 	PreserveResources bool
 
 	Submission *state.Submission
+	Stopped    bool
 }
 
 func registerJob(c *call, req *registerEnvelope) (*api.JobRegisterResponse, error) {
@@ -156,15 +162,17 @@ func (c *call) parseJob(raw json.RawMessage, id string) (*state.Job, []string, e
 	if err := c.checkNamespace(job.Namespace); err != nil {
 		return nil, nil, err
 	}
-	if err := c.checkMounts(job); err != nil {
+	if err := errs.First(c.checkMounts(job), c.checkCSI(job)); err != nil {
 		return nil, nil, err
 	}
 	if own := c.s.self().Region; job.Region != "" && job.Region != own && job.Region != "global" {
-		return nil, nil, api.NewError(api.CodeInvalid, "register the job with an agent in that region",
+		return nil, nil, api.NewError(api.CodeInvalid,
+			"register the job with an agent in that region, or remove region from the job",
 			"this agent is in region %q, but the job is for region %q", own, job.Region)
 	}
 	job.NodePool = c.s.b.State.Snapshot().PoolFor(job)
-	return c.resolveNetworks(job, warnings)
+	job, warnings = c.dropIdentities(job, warnings)
+	return c.resolveNetworks(job, append(warnings, dropScaling(c.s.b.State.Snapshot(), job)...))
 }
 
 func stopJob(c *call) (*api.WriteResponse, error) {
@@ -203,7 +211,7 @@ func planJob(c *call, req *planEnvelope) (*api.JobPlanResponse, error) {
 	if err != nil {
 		return nil, err
 	}
-	view := c.s.b.Decider.Plan(snap, job, c.s.b.Now())
+	view := c.s.b.Decider.Plan(c.withClaims(snap, job), job, c.s.b.Now())
 	if view == nil {
 		return nil, fmt.Errorf("plan job %s: the scheduler returned no plan", job.ID)
 	}
@@ -300,6 +308,58 @@ func readSummary(c *call, snap *state.Snapshot) (*api.JobSummary, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := summarize(snap, j)
+	s := Summarize(snap, j)
 	return &s, nil
+}
+
+const jobPath = "/v1/job/"
+
+// variablePaths returns the URL prefixes that are followed by a variable's path, longest first.
+func variablePaths() []string {
+	return []string{"/v1/vars/history/", "/v1/vars/revert/", "/v1/vars/info/", "/v1/var/"}
+}
+
+// jobSuffixes returns the path suffixes that can follow a job ID, such as "/plan".
+func jobSuffixes(routes []route) []string {
+	var suffixes []string
+	for _, r := range routes {
+		if tail, ok := strings.CutPrefix(r.Path, jobPath+"{id}"); ok && tail != "" {
+			suffixes = append(suffixes, tail)
+		}
+	}
+	return suffixes
+}
+
+// escapeNames lets a URL contain a job ID or variable path with unescaped slashes, as users type it:
+// /v1/job/team/web/plan or /v1/var/app/db.
+func escapeNames(r *http.Request, suffixes []string) *http.Request {
+	id, ok := strings.CutPrefix(r.URL.EscapedPath(), jobPath)
+	if !ok {
+		for _, prefix := range variablePaths() {
+			if path, found := strings.CutPrefix(r.URL.EscapedPath(), prefix); found {
+				return withEscapedID(r, prefix, path, "")
+			}
+		}
+		return r
+	}
+	rest := ""
+	for _, tail := range suffixes {
+		if cut, ends := strings.CutSuffix(id, tail); ends {
+			id, rest = cut, tail
+			break
+		}
+	}
+	return withEscapedID(r, jobPath, id, rest)
+}
+
+// withEscapedID returns a copy of r in whose path the slashes of id are escaped.
+func withEscapedID(r *http.Request, prefix, id, rest string) *http.Request {
+	if !strings.Contains(id, "/") || strings.HasSuffix(id, "/") {
+		return r
+	}
+	u := *r.URL
+	u.RawPath = prefix + strings.ReplaceAll(id, "/", "%2F") + rest
+	clone := r.WithContext(r.Context())
+	clone.URL = &u
+	return clone
 }

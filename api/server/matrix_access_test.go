@@ -34,13 +34,18 @@ func expected(r *api.Route, token string) access {
 	switch {
 	case token == "developer" && (r.Name == "variable.read" || r.Name == "variable.delete"):
 		return denied
+	case token == "viewer" && r.Name == "volume.export": // it also needs read-fs
+		return denied
 	case r.Name == "acl.token.renew" && (token == "expired" || token == "revoked" || token == "unknown"):
 		return denied
 	case r.Capability == api.CapStatus && r.Name != "acl.self", slices.Contains(may[token], r.Capability):
 		return allowed
 	case r.Name == "acl.self" && (token == "" || token == "elsewhere" || len(may[token]) > 0):
 		return allowed
-	case token == "elsewhere" && strings.HasPrefix(r.Name, "volume."):
+	case token == "elsewhere" && strings.HasPrefix(r.Name, "csi.") &&
+		(r.Request != nil || !strings.HasPrefix(r.Name, "csi.volume.")):
+		return allowed // for volumes in its namespace
+	case token == "elsewhere" && strings.HasPrefix(strings.TrimPrefix(r.Name, "csi."), "volume."):
 		return map[bool]access{true: hidden, false: allowed}[strings.Contains(r.Path, "{id}")]
 	case token != "elsewhere" || !slices.Contains(api.NamespaceCapabilities(), r.Capability),
 		r.Scope == api.ScopeNamespace:

@@ -110,6 +110,7 @@ func newMatrix(h *testCluster) *matrix {
 	h.must(state.RegisterNode{Node: testNode("n1")})
 	h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
 	h.must(state.UpsertNodePool{Pool: &state.NodePool{Name: "gpu"}})
+	h.must(state.PutTraefikConfig{Config: state.TraefikConfig{Name: "a.yml"}})
 	m.alloc = h.place("web", "c1").ID
 	h.importTestImage()
 	var b bytes.Buffer

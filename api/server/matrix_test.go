@@ -24,6 +24,7 @@ type fixture struct {
 	unknown string                 // error code for an ID that does not exist
 	anyID   string                 // why an ID that does not exist is accepted
 	query   string
+	prepare func(m *matrix) // sets up what the query refers to
 	body    func(m *matrix) any
 	upgrade bool   // send the WebSocket upgrade headers
 	as      string // node ID of the caller, on the peer port
@@ -76,6 +77,8 @@ func commonFixtures() map[string]fixture {
 			body: func(*matrix) any { return api.EligibilityRequest{Eligibility: "ineligible"} }},
 		"node.drain": {id: nodeID, unknown: api.CodeNotFound,
 			body: func(*matrix) any { return api.DrainRequest{DrainSpec: &api.DrainSpec{Deadline: time.Hour}} }},
+		"client.metadata.apply": {
+			body: func(*matrix) any { return api.NodeMetadataRequest{Meta: map[string]*string{"rack": nil}} }},
 		"node.lost":  {id: nodeID, unknown: api.CodeNotFound},
 		"room":       {body: func(*matrix) any { return state.RoomAsk{MemoryMB: 64} }},
 		"node.why":   {id: nodeID, unknown: api.CodeNotFound},
@@ -121,7 +124,20 @@ func commonFixtures() map[string]fixture {
 		"agent.leave":       {body: func(*matrix) any { return api.LeaveRequest{Force: true} }},
 		"search.prefix":     {body: func(*matrix) any { return api.SearchRequest{Prefix: "w"} }},
 		"search.fuzzy":      {body: func(*matrix) any { return api.FuzzySearchRequest{Text: "eb"} }},
+		"advice":            {},
+		"job.scale-status":  {id: jobID, unknown: api.CodeNotFound},
 		"job.summary":       {id: jobID, unknown: api.CodeNotFound},
+
+		"ingress.entrypoint.set": {body: func(*matrix) any { return state.EntryPoint{Name: "lan", Ports: []int{81}} }},
+		"ingress.prefix.set":     {body: func(*matrix) any { return state.TagPrefix{Name: "lb"} }},
+		"ingress.entrypoint.delete": {unknown: api.CodeNotFound, id: func(m *matrix) string {
+			m.h.must(state.ConfigureIngress{EntryPoint: &state.EntryPoint{Name: "vpn", Ports: []int{82}}})
+			return "vpn"
+		}},
+		"ingress.prefix.delete": {unknown: api.CodeNotFound, id: func(m *matrix) string {
+			m.h.must(state.ConfigureIngress{Prefix: &state.TagPrefix{Name: "vpn"}})
+			return "vpn"
+		}},
 
 		"operator.network.set": {body: func(*matrix) any { return api.NetworkConfig{DefaultMode: "host"} }},
 		"operator.scheduler.set": {body: func(*matrix) any {
@@ -145,6 +161,7 @@ func commonFixtures() map[string]fixture {
 			body: func(*matrix) any { return api.ImageAnnounceRequest{NodeID: "n1", Image: testImage()} }},
 		"node-protocol.images.import": {as: "s1", id: func(*matrix) string { return "n1" },
 			anyID: "no import is in progress on an unknown node"},
+		"node-protocol.share": {as: "c1", body: shareMountRequest},
 		"node-protocol.transfer": {as: "n1",
 			body: func(*matrix) any { return api.DataTransferRequest{NodeID: "n1", Receiver: "n2", VolumeDir: "pg"} }},
 		"node-protocol.register": {as: "n9",
@@ -152,7 +169,16 @@ func commonFixtures() map[string]fixture {
 		"node-protocol.poll": {as: "n1", body: func(*matrix) any { return api.PollRequest{NodeID: "n1"} }},
 		"node-protocol.report": {as: "n1",
 			body: func(*matrix) any { return map[string]any{"Report": map[string]any{"NodeID": "n1"}} }},
+		"node-protocol.catalog": {as: "n1", body: func(*matrix) any { return api.CatalogRequest{NodeID: "n1"} }},
+		"node-protocol.catalog.token": {as: "n1",
+			body: func(*matrix) any { return api.CatalogTokenRequest{NodeID: "n1"} }},
 		"node-protocol.network": {as: "n1", body: func(*matrix) any { return api.NetworkRequest{NodeID: "n1"} }},
+		"node-protocol.pool":    {as: "n1", body: func(*matrix) any { return api.PoolSyncRequest{NodeID: "n1"} }},
+		"node-protocol.wake":    {as: "n1", body: func(*matrix) any { return api.WakeRequest{NodeID: "n1"} }},
+		"node-protocol.load":    {as: "s1", body: func(*matrix) any { return api.LoadRequest{} }},
+		"node-protocol.stats":   {as: "s1"},
+		"node-protocol.singletons": {as: "n1",
+			body: func(*matrix) any { return api.SingletonRequest{NodeID: "n1"} }},
 		"node-protocol.leases": {as: "s2",
 			body: func(*matrix) any { return api.LeasesRequest{ServerID: "s2"} }},
 		"node-protocol.probe": {as: "s1",
@@ -169,6 +195,9 @@ func commonFixtures() map[string]fixture {
 
 // request builds the request that a fixture describes.
 func (m *matrix) request(r *api.Route, f fixture) (path string, body []byte, header http.Header) {
+	if f.prepare != nil {
+		f.prepare(m)
+	}
 	path = r.Path
 	if f.id != nil {
 		path = strings.Replace(path, "{id}", url.PathEscape(f.id(m)), 1)
@@ -229,7 +258,7 @@ func TestNodeCannotImpersonateAnother(t *testing.T) {
 	runMatrix(t, func(t *testing.T, m *matrix, r *api.Route, fx fixture) {
 		switch r.Name {
 		case "node-protocol.register", "node-protocol.poll", "node-protocol.report", "node-protocol.leases",
-			"node-protocol.network",
+			"node-protocol.network", "node-protocol.catalog", "node-protocol.catalog.token",
 			"node-protocol.bootstrap", "node-protocol.join", "node-protocol.level":
 		default:
 			return

@@ -2,13 +2,19 @@ package server
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
+	"io"
+	"maps"
 	"net/http"
 	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	dto "github.com/prometheus/client_model/go"
+	"github.com/prometheus/common/expfmt"
+	"github.com/prometheus/common/model"
 
 	"github.com/drover-io/drover/api"
 )
@@ -28,7 +34,6 @@ type metrics struct {
 	panics   prometheus.Counter
 
 	slowReaders prometheus.Counter
-	prom        http.Handler
 }
 
 func newMetrics(reg *prometheus.Registry, s *Server) (*metrics, error) {
@@ -36,7 +41,7 @@ func newMetrics(reg *prometheus.Registry, s *Server) (*metrics, error) {
 		reg = prometheus.NewRegistry()
 	}
 	row := func(name string) Metric { return MetricNamed(Metrics(), name) }
-	m := &metrics{registry: reg, prom: promhttp.HandlerFor(reg, promhttp.HandlerOpts{})}
+	m := &metrics{registry: reg}
 	m.requests = row("drover_http_requests_total").Counter()
 	m.seconds = row("drover_http_request_seconds").Histogram(.001, .005, .025, .1, .5, 1, 5, 30)
 	m.hops = row("drover_http_forwarded_total").Counter()
@@ -69,7 +74,7 @@ func readMetrics(c *call) error {
 				"set telemetry { prometheus_metrics = true } and restart the agent, or read the metrics as JSON",
 				"this agent does not serve metrics in the Prometheus format")
 		}
-		c.s.metrics.prom.ServeHTTP(c.w, c.r)
+		c.replyPrometheus(c.s.metrics.registry)
 		return nil
 	}
 	view, err := gather(c.s.metrics.registry)
@@ -77,7 +82,75 @@ func readMetrics(c *call) error {
 		return err
 	}
 	view.Timestamp = time.Now().UTC().Format(time.RFC3339)
+	return c.replyMetrics(view)
+}
+
+// labelNamespace marks a series as belonging to a namespace. Only callers who may read its jobs get the series.
+const labelNamespace = "namespace"
+
+// filtersMetrics reports whether the caller may see only some of the metrics. A worker does not know the caller's
+// permissions, so the server that forwards the request filters the response.
+func (c *call) filtersMetrics() bool {
+	return c.rt.Name == "metrics" && !c.grant.Everywhere(api.CapReadJob)
+}
+
+// hidesSeries reports whether a series with the given value of labelNamespace is hidden from the caller.
+func (c *call) hidesSeries(namespace string) bool { return namespace != "" && !c.canSee(namespace) }
+
+// replyMetrics responds with the part of view that the caller may see.
+func (c *call) replyMetrics(view *api.MetricsView) error {
+	hidden := func(v api.MetricValue) bool { return c.hidesSeries(v.Labels[labelNamespace]) }
+	view.Gauges = slices.DeleteFunc(view.Gauges, hidden)
+	view.Counters = slices.DeleteFunc(view.Counters, hidden)
+	view.Samples = slices.DeleteFunc(view.Samples,
+		func(s api.MetricSample) bool { return c.hidesSeries(s.Labels[labelNamespace]) })
 	return c.reply(view)
+}
+
+// replyPrometheus responds with the metrics that the caller may see, in the Prometheus format that it accepts.
+func (c *call) replyPrometheus(all prometheus.Gatherer) {
+	hidden := func(m *dto.Metric) bool {
+		return slices.ContainsFunc(m.GetLabel(), func(l *dto.LabelPair) bool {
+			return l.GetName() == labelNamespace && c.hidesSeries(l.GetValue())
+		})
+	}
+	visible := prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
+		families, err := all.Gather()
+		for _, f := range families {
+			f.Metric = slices.DeleteFunc(f.Metric, hidden)
+		}
+		return slices.DeleteFunc(families, func(f *dto.MetricFamily) bool { return len(f.Metric) == 0 }), err
+	})
+	promhttp.HandlerFor(visible, promhttp.HandlerOpts{}).ServeHTTP(c.w, c.r)
+}
+
+// maxMetricsBytes limits the size of the metrics that a server reads from another agent.
+const maxMetricsBytes = 64 << 20
+
+// passMetrics responds with the part of another agent's metrics that the caller may see.
+func (c *call) passMetrics(body io.ReadCloser) error {
+	unreadable := func(err error) error {
+		return api.NewError(api.CodeUnavailable, "try again", "cannot read the metrics of the agent: %s", err)
+	}
+	body = http.MaxBytesReader(nil, body, maxMetricsBytes)
+	if c.query.Get("format") != "prometheus" {
+		view := new(api.MetricsView)
+		if err := json.NewDecoder(body).Decode(view); err != nil {
+			return unreadable(err)
+		}
+		return c.replyMetrics(view)
+	}
+	text := expfmt.NewTextParser(model.UTF8Validation)
+	byName, err := text.TextToMetricFamilies(body)
+	if err != nil {
+		return unreadable(err)
+	}
+	c.replyPrometheus(prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
+		return slices.SortedFunc(maps.Values(byName), func(a, b *dto.MetricFamily) int {
+			return cmp.Compare(a.GetName(), b.GetName())
+		}), nil
+	}))
+	return nil
 }
 
 // gather converts the metrics to JSON, without gauges and counters that JSON cannot express (NaN, infinities).

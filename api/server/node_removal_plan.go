@@ -135,6 +135,7 @@ func (c *call) volumesOnlyOn(snap *state.Snapshot, nodeID string) (shown []api.R
 	shown = []api.RemovalVolume{}
 	for _, e := range volumeEntries(snap, "") {
 		onNode := slices.Contains(e.nodes, nodeID) || e.row != nil && e.row.NodeID == nodeID
+		onNode = onNode || e.row != nil && snap.LastImageOn(e.row, nodeID)
 		if onNode && e.kind == api.VolumeTypeHost {
 			v := snap.Node(nodeID).HostVolumes[e.owner.Key]
 			onNode = !v.Shared && !v.ReadOnly

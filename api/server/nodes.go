@@ -9,6 +9,9 @@ import (
 
 func nodeHandlers() handlers {
 	return handlers{
+		"client.metadata.read":  respond(readNodeMetadata),
+		"client.metadata.apply": withBody(applyNodeMetadata),
+
 		"node.list":        read(listNodes, watchNodes),
 		"node.read":        read(readNode, watchNode),
 		"node.allocations": read(listNodeAllocs, watchNode),
@@ -122,4 +125,43 @@ func explainNode(c *call, snap *state.Snapshot) (*state.NodeExplanation, error) 
 	}
 	c.redactNodeExplanation(e)
 	return e, nil
+}
+
+// MetadataOwner is an Owner whose node metadata can be changed while it runs.
+type MetadataOwner interface {
+	// Metadata returns the node's metadata.
+	Metadata() *api.NodeMetadata
+	// ApplyMetadata sets the given keys, and removes those whose value is nil.
+	ApplyMetadata(changes map[string]*string) error
+}
+
+func (c *call) metadataOwner() (MetadataOwner, error) {
+	owner, ok := c.s.b.Owner.(MetadataOwner)
+	if !ok {
+		return nil, api.NewError(api.CodeUnavailable, "select a node with node_id=",
+			"this agent does not run allocations")
+	}
+	return owner, nil
+}
+
+func readNodeMetadata(c *call) (*api.NodeMetadata, error) {
+	owner, err := c.metadataOwner()
+	if err != nil {
+		return nil, err
+	}
+	return owner.Metadata(), nil
+}
+
+func applyNodeMetadata(c *call, req *api.NodeMetadataRequest) (*api.NodeMetadata, error) {
+	owner, err := c.metadataOwner()
+	if err != nil {
+		return nil, err
+	}
+	if len(req.Meta) == 0 {
+		return nil, api.NewError(api.CodeInvalid, `send {"Meta": {"rack": "r1"}}`, "Meta is required")
+	}
+	if err := owner.ApplyMetadata(req.Meta); err != nil {
+		return nil, err
+	}
+	return owner.Metadata(), nil
 }

@@ -50,7 +50,6 @@ func nomadFields() []nomadOption {
 		{"job.register", "PolicyOverride", nil}, // there are no Sentinel policies
 		{"job.plan", "PolicyOverride", nil},
 		{"job.scale", "PolicyOverride", nil},
-		{"job.scale", "Message", nil},
 		{"job.scale", "Meta", nil},
 		{"job.scale", "Error", rejectIfSet("failed scaling attempts are not recorded",
 			"send only changes to the count")},

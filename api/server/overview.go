@@ -99,7 +99,7 @@ func (s *Server) clusterHealth() state.ClusterHealth {
 			continue
 		}
 		server := state.ServerHealth{ID: m.ID, Name: m.Name, Alive: m.Status == api.MemberAlive, Voter: voters[m.ID],
-			Leader: m.Leader, HTTPAddr: m.HTTPAddr, Full: m.Full,
+			Leader: m.Leader, HTTPAddr: m.HTTPAddr, Full: m.Full, ACME: m.ACME,
 			GossipAddr: net.JoinHostPort(m.Addr, strconv.Itoa(m.Port))}
 		if server.Alive && server.Voter {
 			alive++

@@ -9,10 +9,14 @@ import (
 
 func peerNodeHandlers() handlers {
 	return handlers{
-		"node-protocol.register": withPeerBody(protoRegister),
-		"node-protocol.poll":     protoPoll,
-		"node-protocol.report":   withPeerBody(protoReport),
-		"node-protocol.network":  protoNetwork,
+		"node-protocol.register":   withPeerBody(protoRegister),
+		"node-protocol.poll":       protoPoll,
+		"node-protocol.report":     withPeerBody(protoReport),
+		"node-protocol.pool":       withPeerBody(protoSyncPool),
+		"node-protocol.singletons": withPeerBody(protoSingletons),
+		"node-protocol.wake":       withPeerBody(protoWake),
+		"node-protocol.load":       withPeerBody(protoLoad),
+		"node-protocol.network":    protoNetwork,
 	}
 }
 
@@ -30,6 +34,17 @@ func (c *call) checkSender(nodeID string) error {
 
 func protoRegister(c *call, req *api.RegisterRequest) (*api.RegisterResponse, error) {
 	return c.s.b.Nodes.Register(c.ctx, c.caller, req)
+}
+
+func protoSingletons(c *call, req *api.SingletonRequest) (*api.SingletonResponse, error) {
+	if c.s.b.RenewSingletons == nil {
+		return nil, api.NewError(api.CodeUnavailable, "", "this agent does not grant leases")
+	}
+	if len(req.AllocIDs) > api.MaxSingletons {
+		return nil, api.NewError(api.CodeInvalid, "", "the request has %d allocations, the limit is %d",
+			len(req.AllocIDs), api.MaxSingletons)
+	}
+	return c.s.b.RenewSingletons(c.ctx, req)
 }
 
 func protoPoll(c *call) error {
@@ -78,4 +93,15 @@ func (c *call) send(media string, data []byte) {
 
 func protoReport(c *call, req *api.ReportRequest) (*api.ReportResponse, error) {
 	return c.s.b.Nodes.Report(c.ctx, c.caller, req)
+}
+
+func protoSyncPool(c *call, req *api.PoolSyncRequest) (*api.PoolSyncResponse, error) {
+	if c.s.b.SyncPool == nil {
+		return nil, api.NewError(api.CodeUnavailable, "", "this agent does not manage storage pools")
+	}
+	if len(req.Volumes) > api.MaxPoolVolumes {
+		return nil, api.NewError(api.CodeInvalid, "", "the request has %d volumes, the limit is %d", len(req.Volumes),
+			api.MaxPoolVolumes)
+	}
+	return c.s.b.SyncPool(c.ctx, req)
 }

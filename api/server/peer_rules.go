@@ -36,7 +36,15 @@ func senderOf(body any) string {
 		return req.NodeID
 	case *api.ReportRequest:
 		return req.Report.NodeID
+	case *api.SingletonRequest:
+		return req.NodeID
+	case *api.WakeRequest:
+		return req.NodeID
 	case *api.NetworkRequest:
+		return req.NodeID
+	case *api.CatalogRequest:
+		return req.NodeID
+	case *api.CatalogTokenRequest:
 		return req.NodeID
 	case *api.ImagePollRequest:
 		return req.NodeID
@@ -48,9 +56,24 @@ func senderOf(body any) string {
 		return req.NodeID
 	case *api.VariablesRequest:
 		return req.NodeID
+	case *api.IdentityRequest:
+		return req.NodeID
 	case *api.ProbeMeRequest:
 		return req.NodeID
 	case *api.DatagramRequest:
+		return req.NodeID
+	}
+	return volumeSenderOf(body)
+}
+
+// volumeSenderOf is the part of senderOf for the routes about volumes.
+func volumeSenderOf(body any) string {
+	switch req := body.(type) {
+	case *api.PoolSyncRequest:
+		return req.NodeID
+	case *api.ShareMountRequest:
+		return req.NodeID
+	case *api.CSIMountRequest:
 		return req.NodeID
 	case *api.DataTransferRequest:
 		return req.NodeID
@@ -78,6 +101,8 @@ func (c *call) checkReceiver() error {
 	switch c.rt.Name {
 	case "node-protocol.volume.data":
 		req.VolumeDir = c.id()
+	case "node-protocol.pool.delta":
+		req.PoolVolume = c.id()
 	case "node-protocol.disk":
 		req.AllocID = c.id()
 	}
@@ -97,6 +122,10 @@ func (c *call) checkReceiver() error {
 // checkTransfer runs on the leader and makes the decision for checkReceiver.
 func checkTransfer(c *call, req *api.DataTransferRequest) (*api.DataTransferResponse, error) {
 	snap := c.s.b.State.Snapshot()
+	if req.PoolVolume != "" {
+		return &api.DataTransferResponse{Allowed: snap.ReceivesPoolVolume(req.Receiver, req.NodeID, req.PoolVolume)},
+			nil
+	}
 	if req.VolumeDir != "" {
 		return &api.DataTransferResponse{Allowed: snap.ReceivesVolume(req.Receiver, req.NodeID, req.VolumeDir)}, nil
 	}

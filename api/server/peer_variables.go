@@ -19,7 +19,8 @@ func protoVariables(c *call, req *api.VariablesRequest) (*api.VariablesResponse,
 	}
 	canRead := taskCanRead(snap, a, req.Task)
 	if !req.Below && !canRead(req.Path) {
-		return nil, api.NewError(api.CodeForbidden, "write the variable's path in the template as a quoted string",
+		return nil, api.NewError(api.CodeForbidden,
+			"write the variable's path, or its first segments, as a quoted string in the template's data or in meta",
 			"no template of task %s references the variable %s", req.Task, req.Path)
 	}
 	resp, size := &api.VariablesResponse{}, 0
@@ -28,6 +29,11 @@ func protoVariables(c *call, req *api.VariablesRequest) (*api.VariablesResponse,
 			continue
 		}
 		v = snap.VariableAt(a.Namespace, v.Path, max(a.ReadsAt(), req.Index))
+		if req.Version != 0 {
+			if v = variableVersion(snap, v, req.Version); v == nil {
+				continue
+			}
+		}
 		if size += len(v.Sealed); size > maxVariablesResponse {
 			return nil, api.NewError(api.CodeInvalid, "read fewer variables at a time",
 				"the variables under %q exceed %d MiB", req.Path, maxVariablesResponse>>20)
@@ -42,6 +48,16 @@ func protoVariables(c *call, req *api.VariablesRequest) (*api.VariablesResponse,
 		}
 	}
 	return resp, nil
+}
+
+// variableVersion returns another version of a variable, or nil if it is not retained.
+func variableVersion(snap *state.Snapshot, of *state.Variable, version uint64) *state.Variable {
+	for v := range snap.VariableVersions(of.Namespace, of.Path) {
+		if v.Version == version {
+			return v
+		}
+	}
+	return nil
 }
 
 // taskCanRead returns a function that reports whether a task of an allocation may read a variable.

@@ -49,6 +49,8 @@ func searchContexts() []searchContext {
 		{api.ContextNodePools, api.CapNodeRead, prefixPools, nil},
 		{api.ContextNodes, api.CapNodeRead, prefixNodes, fuzzyNodes},
 		{api.ContextTasks, api.CapReadJob, nil, fuzzyTasks},
+		{api.ContextPlugins, api.CapVolumeRead, prefixPlugins, nil},
+		{api.ContextVolumes, api.CapVolumeRead, prefixCSIVolumes, nil},
 	}
 }
 
@@ -64,7 +66,8 @@ func (c *call) selectContexts(name string, supports func(searchContext) bool) ([
 		if name == x.name && !c.grant.Somewhere(x.capability) {
 			return nil, c.permissionDenied(x.capability, "")
 		}
-		if (name == "" || name == api.ContextAll || name == x.name) && c.grant.Somewhere(x.capability) {
+		inAll := (name == "" || name == api.ContextAll) && x.capability != api.CapVolumeRead
+		if (inAll || name == x.name) && c.grant.Somewhere(x.capability) {
 			out = append(out, x)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/acl"
+	"github.com/drover-io/drover/identity"
 	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
@@ -38,6 +39,10 @@ type Server struct {
 	watchers             gate
 	userConns, peerConns gate
 	localConns           gate
+	tasks                http.Handler
+	taskConns            gate
+	signing              identity.Keys
+	firstSigningKey      chan struct{} // capacity 1; held while the cluster's first signing key is created
 	handshakes           handshakes
 	uploads              limit.Queue[upload]
 	limitedLog           limit.Log            // rate-limits log entries that clients can trigger
@@ -70,6 +75,7 @@ func New(b Backend) (*Server, error) {
 	}
 	s := &Server{b: b, log: b.Logger.Named("api"), cache: newResponseCache(), codec: newCodecLimiter()}
 	s.shutdownCtx, s.shutdown = context.WithCancel(context.Background())
+	s.firstSigningKey = make(chan struct{}, 1)
 	s.self = sync.OnceValue(b.Cluster.Self)
 	var err error
 	if s.metrics, err = newMetrics(b.Metrics, s); err != nil {
@@ -95,6 +101,7 @@ func New(b Backend) (*Server, error) {
 	origins.SetDenyHandler(http.HandlerFunc(denyOrigin))
 	s.user = origins.Handler(s.lazyMux(routes, userCaller(userCapabilities())))
 	s.userWithUI = s.withUI(s.user)
+	s.tasks = s.lazyMux(routes, userCaller(userCapabilities()))
 	s.peer = s.lazyMux(routes, peerCaller(peerCapabilities()))
 	s.local = s.lazyMux(routes, localCaller(userCapabilities(), func() string { return s.self().NodeID }))
 	return s, nil
@@ -127,6 +134,11 @@ func (s *Server) ServeUser(ctx context.Context, l net.Listener) error {
 // ServeUserVia is like ServeUser, but wraps the handler in the middleware layer.
 func (s *Server) ServeUserVia(ctx context.Context, l net.Listener, layer func(http.Handler) http.Handler) error {
 	return s.serve(ctx, s.limitUsers(l), layer(s.user), &s.userConns)
+}
+
+// ServeUserAndUIVia is like ServeUserVia, but also serves the web UI.
+func (s *Server) ServeUserAndUIVia(ctx context.Context, l net.Listener, layer func(http.Handler) http.Handler) error {
+	return s.serve(ctx, s.limitUsers(l), s.withUI(layer(s.user)), &s.userConns)
 }
 
 // ServePeer serves other agents until ctx is done, then waits for running requests to finish.
@@ -208,12 +220,14 @@ func (s *Server) mux(routes []route, identify func(*http.Request) Caller) http.H
 		}
 	}
 	m := http.NewServeMux()
-	pools := http.NewServeMux()
+	pools, csi := http.NewServeMux(), http.NewServeMux()
 	suffixes := jobSuffixes(routes)
 	for path, methods := range byPath {
 		m := m
 		if strings.HasPrefix(path, nodePoolPaths) {
 			m = pools
+		} else if strings.HasPrefix(path, csiVolumePaths) {
+			m = csi
 		}
 		m.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
 			rt := methods[r.Method]
@@ -224,7 +238,7 @@ func (s *Server) mux(routes []route, identify func(*http.Request) Caller) http.H
 			s.handle(w, r, rt, gates[rt.Name], identify(r))
 		})
 	}
-	for _, m := range []*http.ServeMux{m, pools} {
+	for _, m := range []*http.ServeMux{m, pools, csi} {
 		m.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 			// Released clients match the start of this message to detect an older agent, so it must not change.
 			writeError(w, api.NewError(api.CodeNoRoute, "GET /v1/openapi.json describes all paths",
@@ -234,6 +248,10 @@ func (s *Server) mux(routes []route, identify func(*http.Request) Caller) http.H
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.URL.Path, nodePoolPaths) {
 			pools.ServeHTTP(w, r)
+			return
+		}
+		if isCSIVolumePath(m, r) {
+			csi.ServeHTTP(w, r)
 			return
 		}
 		m.ServeHTTP(w, escapeNames(r, suffixes))

@@ -19,6 +19,9 @@ func serviceHandlers() handlers {
 		"service.read":   read(readService, watchService),
 		"alloc.services": read(allocServices, watchAlloc),
 		"name.read":      read(readName, nil),
+
+		"node-protocol.catalog":       withPeerBody(protoCatalog),
+		"node-protocol.catalog.token": withPeerBody(protoCatalogToken),
 	}
 }
 
@@ -61,6 +64,7 @@ func serviceItem(snap *state.Snapshot, s *state.ServiceName) api.ServiceListItem
 			item.Ports = append(item.Ports, port)
 		}
 	}
+	item.Sleeping = item.Serving == 0 && snap.ServiceSleeps(state.ServiceKey{Namespace: s.Namespace, Name: s.Name})
 	item.Missing = item.Allocations - item.Serving
 	slices.Sort(item.Tags)
 	slices.Sort(item.Ports)
@@ -165,4 +169,25 @@ func watchService(c *call) watchFor {
 			return snap.ServiceNamesIndex() > since || row != nil && slices.ContainsFunc(row.Jobs, changed)
 		},
 	}
+}
+
+func protoCatalog(c *call, req *api.CatalogRequest) (*api.CatalogUpdate, error) {
+	if c.s.b.Catalog == nil {
+		return nil, api.NewError(api.CodeUnavailable, "", "this agent does not provide the catalog")
+	}
+	req.Closing = c.s.shutdownCtx.Done()
+	return c.s.b.Catalog(c.ctx, req)
+}
+
+// protoCatalogToken resolves the token of a catalog client. An open cluster has no valid tokens.
+func protoCatalogToken(c *call, req *api.CatalogTokenRequest) (*api.CatalogGrant, error) {
+	if _, _, known := c.s.b.Cluster.Leader(); !known { // it may not have applied its log
+		return nil, api.NewError(api.CodeNoLeader, "try another server", "%s", c.s.noLeader())
+	}
+	snap := c.s.b.State.Snapshot()
+	g := c.s.grantOf(snap, Caller{Token: req.Token})
+	if req.Token == "" || g.open || g.invalidToken {
+		return &api.CatalogGrant{}, nil
+	}
+	return &api.CatalogGrant{Namespaces: g.ServiceNamespaces(snap)}, nil
 }

@@ -15,11 +15,19 @@ import (
 
 // Services returns the fixtures of the service routes.
 func (fixtureSets) Services() map[string]fixture {
+	config := func(*matrix) string { return "a.yml" }
 	return map[string]fixture{
-		"service.read":   {id: func(*matrix) string { return "web" }, anyID: "an unknown service has no instances"},
-		"alloc.services": {id: allocID, unknown: api.CodeNotFound},
-		"name.read":      {id: func(*matrix) string { return "web" }, unknown: api.CodeNotFound},
-		"ingress.test":   {query: "url=http://web/"},
+		"service.read": {id: func(*matrix) string {
+			return "web"
+		}, anyID: "an unknown service has no instances"},
+		"alloc.services":        {id: allocID, unknown: api.CodeNotFound},
+		"name.read":             {id: func(*matrix) string { return "web" }, unknown: api.CodeNotFound},
+		"ingress.config.read":   {id: config, unknown: api.CodeNotFound},
+		"ingress.config.delete": {id: config, unknown: api.CodeNotFound},
+		"ingress.config.put": {id: config, anyID: "it creates the configuration", body: func(*matrix) any {
+			return api.TraefikConfigRequest{Files: map[string]string{"a.yml": "http: {}"}}
+		}},
+		"ingress.test": {query: "url=http://web/"},
 	}
 }
 

@@ -4,21 +4,25 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/state"
 )
 
 func stackHandlers() handlers {
 	return handlers{
-		"job.apply":      withBody(applyJobs),
-		"job.apply.plan": withBody(planApply),
-		"stack.list":     read(listStacks, watchJobs),
-		"stack.read":     read(readStack, watchJobs),
-		"stack.revert":   withBody(revertStack),
+		"job.apply":       withBody(applyJobs),
+		"job.apply.plan":  withBody(planApply),
+		"job.apply.check": withBody(checkApply),
+		"stack.list":      read(listStacks, watchJobs),
+		"stack.read":      read(readStack, watchJobs),
+		"stack.revert":    withBody(revertStack),
 	}
 }
 
@@ -178,6 +182,9 @@ func planApply(c *call, req *applyEnvelope) (*api.ApplyPlanResponse, error) {
 	}
 	snap := c.s.b.State.Snapshot()
 	c.index = snap.Index()
+	for _, a := range cmd.Jobs {
+		snap = c.withClaims(snap, a.Job)
+	}
 	views, err := c.s.b.Decider.PlanApply(snap, cmd, cmd.Time)
 	if err != nil {
 		return nil, applyError(err)
@@ -189,6 +196,57 @@ func planApply(c *call, req *applyEnvelope) (*api.ApplyPlanResponse, error) {
 			Pins: notes[i].pins, NextRuns: nextRuns(cmd.Jobs[i].Job)})
 	}
 	return out, nil
+}
+
+// checkApply registers the jobs one by one in a private snapshot, so that a rejected job does not hide the others.
+func checkApply(c *call, req *applyEnvelope) (*api.ApplyCheckResponse, error) {
+	c.awaitLevel(3)
+	snap := c.s.b.State.Snapshot()
+	c.index = snap.Index()
+	out := &api.ApplyCheckResponse{Errors: make([]string, len(req.Jobs)), Prerequisites: []state.Prerequisite{}}
+	var accepted []*state.Job
+	next := snap
+	for i, a := range req.Jobs {
+		job, _, err := c.parseJob(a.Job, "")
+		if errors.Is(err, api.ErrForbidden) {
+			return nil, err
+		}
+		if err != nil {
+			out.Errors[i] = err.Error()
+			continue
+		}
+		with, result := next.With(next.Index()+1, next.LeadTerm(), state.RegisterJob{Job: job, Time: c.s.b.Now()})
+		if err, rejected := result.(error); rejected {
+			out.Errors[i] = trimErrorKind(err)
+			if pool := state.PoolOf(job.NodePool); snap.NodePool(pool) == nil { // configuring a node creates the pool
+				out.Errors[i] = fmt.Sprintf("node pool %q does not exist until a node is configured to be in it", pool)
+				accepted = append(accepted, job)
+			}
+			continue
+		}
+		next, accepted = with, append(accepted, job)
+	}
+	if c.s.b.Decider.Prerequisites == nil {
+		return nil, api.NewError(api.CodeNotFound, "", "this server does not check prerequisites")
+	}
+	for _, job := range accepted {
+		snap = c.withClaims(snap, job)
+	}
+	itemNames := func(v *state.Variable) []string { return c.readableItemNames(snap, v) }
+	out.Prerequisites = append(out.Prerequisites, c.s.b.Decider.Prerequisites(snap, accepted, itemNames)...)
+	return out, nil
+}
+
+// readableItemNames returns the sorted names of a variable's items, or nil if the caller cannot read the variable.
+func (c *call) readableItemNames(snap *state.Snapshot, v *state.Variable) []string {
+	if !c.grant.Variable(v.Namespace, v.Path, state.VariableRead) {
+		return nil
+	}
+	plain, err := c.s.decryptVariable(snap, v)
+	if err != nil { // drover health reports variables that cannot be decrypted
+		return nil
+	}
+	return slices.Sorted(maps.Keys(plain.Items))
 }
 
 func stackKeyOf(k *state.Stack) string { return k.Namespace + "\x00" + k.Name }
@@ -246,7 +304,8 @@ func revertStack(c *call, req *api.StackRevertRequest) (*api.ApplyResponse, erro
 			"version %d of stack %s not found", req.Version, k.Name)
 	}
 	for _, j := range version.Jobs {
-		if err := c.checkMounts(c.s.b.State.Snapshot().JobVersion(k.Namespace, j.ID, j.Version)); err != nil {
+		job := c.s.b.State.Snapshot().JobVersion(k.Namespace, j.ID, j.Version)
+		if err := errs.First(c.checkMounts(job), c.checkCSI(job)); err != nil {
 			return nil, err
 		}
 	}

@@ -20,9 +20,10 @@ func (fixtureSets) Stacks() map[string]fixture {
 		return "shop"
 	}
 	return map[string]fixture{
-		"job.apply":      {body: apply},
-		"job.apply.plan": {body: apply},
-		"stack.read":     {id: shop, unknown: api.CodeNotFound},
+		"job.apply":       {body: apply},
+		"job.apply.plan":  {body: apply},
+		"job.apply.check": {body: apply},
+		"stack.read":      {id: shop, unknown: api.CodeNotFound},
 		"stack.revert": {id: shop, unknown: api.CodeNotFound,
 			body: func(*matrix) any { return api.StackRevertRequest{} }},
 	}

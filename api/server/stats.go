@@ -1,9 +1,15 @@
 package server
 
 import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/panics"
+	"github.com/drover-io/drover/state"
 )
 
 func statsHandlers() handlers {
@@ -12,6 +18,8 @@ func statsHandlers() handlers {
 		"alloc.stats":              respond(allocStats),
 		"client.allocations.stats": respond(machineStats),
 		"client.stats":             respond(hostStats),
+		"node-protocol.stats":      respond(hostStats),
+		"nodes.stats":              read(nodesStats, nil),
 	}
 }
 
@@ -49,6 +57,50 @@ func machineStats(c *call) (*api.MachineStats, error) {
 		c.redactStats(stats)
 	}
 	return stats, err
+}
+
+// nodeStatsTimeout is how long a node has to report its usage.
+const nodeStatsTimeout = 3 * time.Second
+
+// nodesStats reads the usage of the requested nodes concurrently.
+func nodesStats(c *call, snap *state.Snapshot) ([]api.NodeStats, error) {
+	ids := strings.FieldsFunc(c.query.Get("nodes"), func(r rune) bool { return r == ',' })
+	if len(ids) > api.MaxStatsNodes {
+		return nil, api.NewError(api.CodeInvalid, "send several requests", "the request has %d nodes, the limit is %d",
+			len(ids), api.MaxStatsNodes)
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, nodeStatsTimeout)
+	defer cancel()
+	out := make([]api.NodeStats, len(ids))
+	var wg sync.WaitGroup
+	for i, id := range ids {
+		out[i].NodeID = id
+		wg.Go(func() {
+			err := panics.FromContext(ctx).Do(panics.API, func() (err error) {
+				out[i].Stats, err = c.s.nodeStats(ctx, snap.Node(id))
+				return err
+			})
+			if err != nil {
+				out[i].Error = err.Error()
+			}
+		})
+	}
+	wg.Wait()
+	return out, nil
+}
+
+func (s *Server) nodeStats(ctx context.Context, n *state.Node) (*api.HostStats, error) {
+	if n == nil {
+		return nil, errors.New("the node does not exist")
+	}
+	if n.Status == state.NodeStatusDown {
+		return nil, errors.New("the node is down")
+	}
+	client, err := s.nodes.At("http://" + n.PeerAddr)
+	if err != nil {
+		return nil, err
+	}
+	return client.PeerStats(ctx)
 }
 
 func signalAlloc(c *call, req *api.SignalRequest) (*api.WriteResponse, error) {

@@ -12,6 +12,7 @@ func submissionHandlers() handlers {
 	return handlers{
 		"job.submission": read(readSubmission, watchJob),
 		"job.parse":      withBody(parseJobFile),
+		"job.convert":    withBody(convertCompose),
 	}
 }
 
@@ -73,6 +74,14 @@ func parseJobFile(c *call, req *api.JobParseRequest) (*api.JobParseResponse, err
 	extra, err := c.resolveJobImages(job, cmp.Or(req.Pin, api.PinOff))
 	out.Warnings = append(out.Warnings, extra...)
 	return out, err
+}
+
+func convertCompose(c *call, req *api.JobConvertRequest) (*api.JobConvertResponse, error) {
+	if c.s.b.ConvertCompose == nil {
+		return nil, api.NewError(api.CodeUnavailable, "run `drover convert`",
+			"this agent does not convert Compose files")
+	}
+	return c.s.b.ConvertCompose(c.ctx, req)
 }
 
 // jobFileError returns the API error for a job file with errors.

@@ -18,12 +18,17 @@ func (fixtureSets) Submissions() map[string]fixture {
 			m.h.must(state.RegisterJob{Job: testJob("web", 7), Submission: testText("job {}")})
 			return "web"
 		}, unknown: api.CodeNotFound},
-		"job.parse": {body: func(*matrix) any { return api.JobParseRequest{JobHCL: "job web"} }},
+		"job.parse":   {body: func(*matrix) any { return api.JobParseRequest{JobHCL: "job web"} }},
+		"job.convert": {body: func(*matrix) any { return api.JobConvertRequest{Compose: "services:", Name: "web"} }},
 	}
 }
 
 func testText(source string) *state.Submission {
 	return &state.Submission{Source: source, Format: state.FormatHCL}
+}
+
+func fakeConvertCompose(_ context.Context, req *api.JobConvertRequest) (*api.JobConvertResponse, error) {
+	return &api.JobConvertResponse{JobHCL: "job " + req.Name}, nil
 }
 
 // fakeParseFile parses "job NAME".

@@ -15,11 +15,16 @@ type target struct {
 	id    string // node ID of the target; "" if unknown
 	final bool   // no other agent can serve the request
 	err   error  // the request has already failed, for example because the allocation does not exist
+	// optional is set if another agent can serve the request when the target is slow.
+	optional bool
 }
 
 // target returns the next destination of a request after the last attempt. try counts from 0.
 func (s *Server) target(c *call, last attempt, try int) target {
 	server := s.b.State != nil
+	if t, ok := s.preferredLeader(c, try); ok {
+		return t
+	}
 	switch {
 	case c.rt.Where == api.Here:
 		return target{local: true}
@@ -39,6 +44,31 @@ func (s *Server) target(c *call, last attempt, try int) target {
 		return target{local: true}
 	}
 	return s.leader(last, try)
+}
+
+// preferredLeader returns the leader as the first target of a stale read of the overview, because only the leader knows
+// the autoscaler's problems. If it does not respond in time, any server serves the request.
+func (s *Server) preferredLeader(c *call, try int) (t target, ok bool) {
+	if c.rt.Name != "overview" || !c.opts.stale || try > 0 || c.forwarded() {
+		return t, false
+	}
+	if s.b.State != nil && !hasScaling(s.b.State.Snapshot()) {
+		return t, false
+	}
+	id, addr, known := s.b.Cluster.Leader()
+	return target{addr: addr, id: id, optional: true}, known && id != s.self().NodeID
+}
+
+// hasScaling reports whether any job is scaled horizontally or vertically.
+func hasScaling(snap *state.Snapshot) bool {
+	hasPolicy := func(t state.Task) bool { return len(t.ScalingPolicies) > 0 }
+	scales := func(g state.TaskGroup) bool { return g.Scaling.Automatic() || slices.ContainsFunc(g.Tasks, hasPolicy) }
+	for j := range snap.Jobs() {
+		if !j.Stop && slices.ContainsFunc(j.TaskGroups, scales) {
+			return true
+		}
+	}
+	return false
 }
 
 // leader returns the presumed leader.

@@ -2,6 +2,7 @@ package server
 
 import (
 	"net/http"
+	"slices"
 	"testing"
 	"time"
 
@@ -43,5 +44,24 @@ func TestTopologyIsThrottled(t *testing.T) {
 		read("?stale", 4)
 		change()
 		read("?stale", 5)
+	})
+}
+
+func TestNodesStats(t *testing.T) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
+		h.place("web", "c1")
+		c := h.client("s2")
+		got, _, err := c.NodesStats(t.Context(), []string{"c1", "unknown"}, api.QueryOptions{})
+		if err != nil || len(got) != 2 {
+			t.Fatalf("%+v, %v", got, err)
+		}
+		if got[0].NodeID != "c1" || got[0].Stats == nil || got[0].Error != "" {
+			t.Errorf("a ready node: %+v", got[0])
+		}
+		if got[1].Stats != nil || got[1].Error != "the node does not exist" {
+			t.Errorf("an unknown node: %+v", got[1])
+		}
+		_, _, err = c.NodesStats(t.Context(), slices.Repeat([]string{"c1"}, api.MaxStatsNodes+1), api.QueryOptions{})
+		wantCode(t, err, api.CodeInvalid)
 	})
 }

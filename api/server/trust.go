@@ -35,8 +35,8 @@ type Identified interface {
 	Who() (nodeID string, server bool)
 }
 
-// identity is the authenticated peer of a connection between agents.
-type identity struct {
+// peerInfo is the authenticated peer of a connection between agents.
+type peerInfo struct {
 	nodeID string
 	server bool
 }
@@ -45,8 +45,8 @@ type identityKey struct{}
 
 // peerIdentity returns the authenticated sender of a request. known is false in an open cluster, where agents are
 // trusted without authentication.
-func peerIdentity(r *http.Request) (peer identity, known bool) {
-	peer, known = r.Context().Value(identityKey{}).(identity)
+func peerIdentity(r *http.Request) (peer peerInfo, known bool) {
+	peer, known = r.Context().Value(identityKey{}).(peerInfo)
 	return peer, known
 }
 

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/server/internal/varusers"
+	"github.com/drover-io/drover/state"
 )
 
 func uiHandlers() handlers {
@@ -40,4 +42,25 @@ func (s *Server) withUI(next http.Handler) http.Handler {
 			s.b.UI.ServeHTTP(w, r)
 		}
 	})
+}
+
+// variableInfo tells a client what it may offer for a variable, and what a change would affect.
+func variableInfo(c *call, snap *state.Snapshot) (*api.VariableInfo, error) {
+	if err := state.CheckVariablePath(c.id()); err != nil {
+		return nil, err
+	}
+	if c.opts.namespace == api.AllNamespaces {
+		return nil, api.NewError(api.CodeInvalid, "name one namespace", "a variable belongs to a single namespace")
+	}
+	out := &api.VariableInfo{Capabilities: []string{}, JobsHidden: !c.grant.Allows(api.CapReadJob, c.opts.namespace)}
+	for _, action := range []string{state.VariableList, state.VariableRead, state.VariableWrite,
+		state.VariableDestroy} {
+		if c.grant.Variable(c.opts.namespace, c.id(), action) {
+			out.Capabilities = append(out.Capabilities, action)
+		}
+	}
+	if !out.JobsHidden {
+		out.Jobs = varusers.Find(snap, c.opts.namespace, c.id())
+	}
+	return out, nil
 }

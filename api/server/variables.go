@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
@@ -17,15 +18,40 @@ import (
 
 func variableHandlers() handlers {
 	return handlers{
-		"variable.list":           read(listVariables, nil),
-		"variable.read":           read(readVariable, nil),
+		"variable.list":           read(listVariables, watchVariables),
+		"variable.read":           read(readVariable, watchVariable),
 		"variable.put":            withBody(putVariable),
 		"variable.delete":         respond(deleteVariable),
 		"variable.history":        read(variableHistory, nil),
+		"variable.info":           read(variableInfo, nil),
 		"variable.revert":         respond(revertVariable),
 		"operator.keyring.rotate": respond(rotateKeyring),
 		"node-protocol.variables": withPeerBody(protoVariables),
 	}
+}
+
+// watchVariables waits for a change to any variable. Variables have no watch key of their own.
+func watchVariables(*call) watchFor {
+	return watchFor{
+		keys:    []state.Key{state.KeyAll()},
+		changed: func(snap *state.Snapshot, since uint64) bool { return snap.VariablesIndex() > since },
+	}
+}
+
+// watchVariable waits for a change to the variable in the path.
+func watchVariable(c *call) watchFor {
+	watch := watchVariables(c)
+	if !c.grant.Variable(c.opts.namespace, c.id(), state.VariableRead) { // fail without revealing when it changes
+		watch.changed = func(*state.Snapshot, uint64) bool { return true }
+		return watch
+	}
+	watch.changed = func(snap *state.Snapshot, since uint64) bool {
+		if v := snap.Variable(c.opts.namespace, c.id()); v != nil {
+			return v.ModifyIndex > since
+		}
+		return snap.VariablesIndex() > since
+	}
+	return watch
 }
 
 // checkVariableAccess returns an error if the caller may not perform action on the variable in the path.
@@ -55,7 +81,11 @@ func listVariables(c *call, snap *state.Snapshot) ([]api.VariableMetadata, error
 		return c.grant.Variable(v.Namespace, v.Path, state.VariableList)
 	})
 	return page(c, rows, func(v *state.Variable) string { return v.Namespace + "\x00" + v.Path },
-		func(v *state.Variable) api.VariableMetadata { return variableView(snap, v) })
+		func(v *state.Variable) api.VariableMetadata {
+			view := variableView(snap, v)
+			view.Lock = c.lockView(snap, v, "")
+			return view
+		})
 }
 
 func errVariableNotFound(namespace, path string) *api.Error {
@@ -94,10 +124,14 @@ func readVariable(c *call, snap *state.Snapshot) (*api.Variable, error) {
 	}
 	c.audit("variable "+v.Namespace+"/"+v.Path, nil)
 	out, err := c.s.decryptVariable(snap, v)
-	if err == nil && v == snap.Variable(v.Namespace, v.Path) && c.grant.Allows(api.CapReadJob, v.Namespace) {
+	if err != nil || v != snap.Variable(v.Namespace, v.Path) {
+		return out, err
+	}
+	out.Lock = c.lockView(snap, v, "")
+	if c.grant.Allows(api.CapReadJob, v.Namespace) {
 		out.StaleAllocations = staleAllocs(snap, v)
 	}
-	return out, err
+	return out, nil
 }
 
 func variableHistory(c *call, snap *state.Snapshot) ([]api.VariableMetadata, error) {
@@ -138,7 +172,93 @@ func putVariable(c *call, v *api.Variable) (*api.Variable, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.writeVariable(v.Items, checkIndex)
+	w := variableWrite{items: v.Items, checkIndex: checkIndex}
+	if v.Lock != nil {
+		w.lockID = v.Lock.ID
+	}
+	return c.writeOrLock(w, cmp.Or(v.Lock, &api.VariableLock{}))
+}
+
+// writeOrLock performs the lock operation in the query, or else a plain write that keeps the caller's lock.
+func (c *call) writeOrLock(w variableWrite, lock *api.VariableLock) (*api.Variable, error) {
+	p := parser{values: c.query}
+	acquire, renew, release := p.flag("lock-acquire"), p.flag("lock-renew"), p.flag("lock-release")
+	switch {
+	case p.err != nil:
+		return nil, p.err
+	case acquire && (renew || release) || renew && release:
+		return nil, api.NewError(api.CodeInvalid, "use one of them",
+			"the parameters lock-acquire, lock-renew and lock-release are mutually exclusive")
+	case acquire:
+		return c.acquireLock(w, lock)
+	case (renew || release) && w.lockID == "":
+		return nil, api.NewError(api.CodeInvalid, "send the Lock that lock-acquire returned", "Lock.ID is required")
+	case renew:
+		return c.renewLock(w.lockID)
+	case release:
+		w.items, w.keepItems = nil, true
+	case w.lockID != "":
+		w.lock = &state.VariableLock{ID: w.lockID}
+	}
+	return c.writeVariable(w)
+}
+
+// Limits on the TTL and the delay of a lock.
+const (
+	minLockTime     = time.Second
+	defaultLockTime = 15 * time.Second
+	maxLockTime     = 24 * time.Hour
+)
+
+func lockTime(field, text string) (time.Duration, error) {
+	d, err := time.ParseDuration(cmp.Or(text, "0"))
+	if err != nil || d != 0 && d < minLockTime || d > maxLockTime {
+		return 0, api.NewError(api.CodeInvalid, "", "Lock.%s must be a duration between %s and %s, got %.40q", field,
+			minLockTime, maxLockTime, text)
+	}
+	return cmp.Or(d, defaultLockTime), nil
+}
+
+// acquireLock locks a variable, and creates it if necessary. A request without items keeps the stored ones.
+func (c *call) acquireLock(w variableWrite, req *api.VariableLock) (_ *api.Variable, err error) {
+	w.lock = &state.VariableLock{ID: newUUID()}
+	w.lockID, w.keepItems = "", len(w.items) == 0
+	if w.lock.TTL, err = lockTime("TTL", req.TTL); err != nil {
+		return nil, err
+	}
+	if w.lock.Delay, err = lockTime("LockDelay", req.LockDelay); err != nil {
+		return nil, err
+	}
+	snap := c.s.b.State.Snapshot()
+	if _, retried := snap.Answered(c.requestID); !retried { // contenders poll, and need no log entry to be refused
+		if err := snap.Variable(c.opts.namespace, c.id()).CheckLock(c.id(), "", c.clusterNow(snap)); err != nil {
+			return nil, err
+		}
+	}
+	return c.writeVariable(w)
+}
+
+func (c *call) renewLock(id string) (*api.Variable, error) {
+	_, err := c.commit(state.RenewVariableLock{Namespace: c.opts.namespace, Path: c.id(), LockID: id,
+		Time: c.s.b.Now()})
+	if err != nil {
+		return nil, err
+	}
+	return c.writtenVariable(nil, id), nil
+}
+
+// lockView describes the lock of a variable, or returns nil if none is held. The ID is shown to a caller who already
+// has it, and to a management token, which may need to break the lock.
+func (c *call) lockView(snap *state.Snapshot, v *state.Variable, knownID string) *api.VariableLock {
+	lock := v.HeldLock(c.clusterNow(snap))
+	if lock == nil {
+		return nil
+	}
+	view := &api.VariableLock{TTL: lock.TTL.String(), LockDelay: lock.Delay.String()}
+	if lock.ID == knownID || c.grant.All() {
+		view.ID = lock.ID
+	}
+	return view
 }
 
 func deleteVariable(c *call) (*api.WriteResponse, error) {
@@ -175,7 +295,7 @@ func revertVariable(c *call) (*api.Variable, error) {
 	if err != nil {
 		return nil, err
 	}
-	out, err := c.writeVariable(old.Items, &newest.ModifyIndex)
+	out, err := c.writeVariable(variableWrite{items: old.Items, checkIndex: &newest.ModifyIndex})
 	if err == nil && !c.grant.Variable(v.Namespace, v.Path, state.VariableRead) {
 		out.Items = map[string]string{}
 	}
@@ -204,47 +324,82 @@ func checkItems(path string, items map[string]string) error {
 // maxEncryptAttempts limits how often a variable is encrypted again after losing to a concurrent write.
 const maxEncryptAttempts = 20
 
-// writeVariable writes the next version of a variable, unless its items are unchanged.
-func (c *call) writeVariable(items map[string]string, checkIndex *uint64) (*api.Variable, error) {
-	if err := checkItems(c.id(), items); err != nil {
+// variableWrite is a change to the variable in the request's path.
+type variableWrite struct {
+	items      map[string]string
+	keepItems  bool // write the stored items again, to change only the lock
+	checkIndex *uint64
+	lockID     string              // the lock that the caller holds
+	lock       *state.VariableLock // the lock after the write
+}
+
+// writeVariable writes the next version of a variable, unless nothing would change.
+func (c *call) writeVariable(w variableWrite) (*api.Variable, error) {
+	if !w.keepItems {
+		if err := checkItems(c.id(), w.items); err != nil {
+			return nil, err
+		}
+	}
+	for try := 0; ; try++ {
+		out, err := c.tryWriteVariable(w)
+		if !errors.Is(err, state.ErrOvertaken) || try == maxEncryptAttempts {
+			return out, err
+		}
+	}
+}
+
+func (c *call) tryWriteVariable(w variableWrite) (*api.Variable, error) {
+	key, err := c.dataKey()
+	if err != nil {
 		return nil, err
+	}
+	snap := c.s.b.State.Snapshot()
+	next := &state.Variable{Namespace: c.opts.namespace, Path: c.id(), Version: 1, DataKey: key.ID, Lock: w.lock}
+	items := map[string]string{}
+	maps.Copy(items, w.items)
+	if old := snap.Variable(next.Namespace, next.Path); old != nil {
+		next.Version = old.Version + 1
+		current, err := c.s.decryptVariable(snap, old)
+		switch {
+		case w.keepItems && err != nil:
+			return nil, err
+		case w.keepItems:
+			items = current.Items
+		case err == nil && w.lock == nil && old.Lock == nil && maps.Equal(current.Items, items) &&
+			(w.checkIndex == nil || *w.checkIndex == old.ModifyIndex):
+			return current, nil
+		}
 	}
 	text, err := json.Marshal(items)
 	if err != nil {
 		return nil, err
 	}
-	for try := 0; ; try++ {
-		key, err := c.dataKey()
-		if err != nil {
-			return nil, err
-		}
-		snap := c.s.b.State.Snapshot()
-		next := &state.Variable{Namespace: c.opts.namespace, Path: c.id(), Version: 1, DataKey: key.ID}
-		if old := snap.Variable(next.Namespace, next.Path); old != nil {
-			next.Version = old.Version + 1
-			current, err := c.s.decryptVariable(snap, old)
-			if err == nil && maps.Equal(current.Items, items) && (checkIndex == nil || *checkIndex == old.ModifyIndex) {
-				return current, nil
-			}
-		}
-		if next.Sealed, err = c.s.b.Seal(key.Key, encryptionContext(next), text); err != nil {
-			return nil, err
-		}
-		_, err = c.commit(state.PutVariable{RequestID: c.requestID, Variable: next, CheckIndex: checkIndex,
-			Time: c.s.b.Now()})
-		if errors.Is(err, state.ErrOvertaken) && try < maxEncryptAttempts {
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		snap = c.s.b.State.Snapshot()
-		out := &api.Variable{Items: items}
-		if v := snap.VariableAt(next.Namespace, next.Path, c.index); v != nil { // unless it has already been purged
-			out.VariableMetadata = variableView(snap, v)
-		}
-		return out, nil
+	if next.Sealed, err = c.s.b.Seal(key.Key, encryptionContext(next), text); err != nil {
+		return nil, err
 	}
+	_, err = c.commit(state.PutVariable{RequestID: c.requestID, Variable: next, CheckIndex: w.checkIndex,
+		Time: c.s.b.Now(), LockID: w.lockID})
+	if err != nil {
+		return nil, err
+	}
+	if w.keepItems && !c.grant.Variable(next.Namespace, next.Path, state.VariableRead) {
+		items = map[string]string{}
+	}
+	return c.writtenVariable(items, cmp.Or(w.lock, &state.VariableLock{}).ID), nil
+}
+
+// writtenVariable returns the response to a write that was committed at c.index.
+func (c *call) writtenVariable(items map[string]string, lockID string) *api.Variable {
+	snap := c.s.b.State.Snapshot()
+	out := &api.Variable{Items: items}
+	if v := snap.VariableAt(c.opts.namespace, c.id(), c.index); v != nil { // unless it has already been purged
+		if v.Lock != nil && lockID != "" && v.ModifyIndex == c.index { // a retry gets the first attempt's lock
+			lockID = v.Lock.ID
+		}
+		out.VariableMetadata = variableView(snap, v)
+		out.Lock = c.lockView(snap, v, lockID)
+	}
+	return out
 }
 
 // encryptionContext returns the name that binds a ciphertext to one version of one variable, so that it cannot be
@@ -255,13 +410,20 @@ func encryptionContext(v *state.Variable) string {
 
 // decryptVariable decrypts one version of a variable.
 func (s *Server) decryptVariable(snap *state.Snapshot, v *state.Variable) (*api.Variable, error) {
+	return DecryptVariable(snap, v, s.b.Unseal)
+}
+
+// DecryptVariable decrypts one version of a variable with the given Backend.Unseal. It does not check permissions.
+func DecryptVariable(
+	snap *state.Snapshot, v *state.Variable, unseal func(key []byte, name string, sealed []byte) ([]byte, error),
+) (*api.Variable, error) {
 	key := snap.DataKey(v.DataKey)
 	if key == nil {
 		return nil, api.NewError(api.CodeConflict,
 			"write the variable again, or restore the snapshot with --recovery-code",
 			"variable %s was restored from another cluster's snapshot without its encryption key", v.Path)
 	}
-	text, err := s.b.Unseal(key.Key, encryptionContext(v), v.Sealed)
+	text, err := unseal(key.Key, encryptionContext(v), v.Sealed)
 	if err != nil {
 		return nil, fmt.Errorf("read variable %s: %w", v.Path, err)
 	}
@@ -278,7 +440,7 @@ func (c *call) dataKey() (*state.DataKey, error) {
 	if key := c.s.b.State.Snapshot().NewestDataKey(); key != nil {
 		return key, nil
 	}
-	if err := c.rotateDataKey("", ""); err != nil {
+	if err := c.rotateDataKey("", "", nil); err != nil {
 		return nil, err
 	}
 	if key := c.s.b.State.Snapshot().NewestDataKey(); key != nil {
@@ -287,21 +449,17 @@ func (c *call) dataKey() (*state.DataKey, error) {
 	return nil, errors.New("the cluster has no data key, although one was just created")
 }
 
-// rotateDataKey creates the key that succeeds the key with the ID after.
-func (c *call) rotateDataKey(requestID, after string) error {
+// rotateDataKey creates the key that succeeds the key with the ID after. signingKey may be nil.
+func (c *call) rotateDataKey(requestID, after string, signingKey []byte) error {
 	random := make([]byte, 40)
 	_, _ = rand.Read(random) // documented never to fail
 	_, err := c.commit(state.TurnDataKey{RequestID: requestID, After: after, ID: hex.EncodeToString(random[:8]),
-		Key: random[8:], Time: c.s.b.Now()})
+		Key: random[8:], Time: c.s.b.Now(), SigningKey: signingKey})
 	return err
 }
 
 func rotateKeyring(c *call) (*api.WriteResponse, error) {
-	after := ""
-	if key := c.s.b.State.Snapshot().NewestDataKey(); key != nil {
-		after = key.ID
-	}
-	if err := c.rotateDataKey(c.requestID, after); err != nil {
+	if err := c.rotateKeys(c.requestID); err != nil {
 		return nil, err
 	}
 	return &api.WriteResponse{Index: c.index, RequestID: c.requestID}, nil

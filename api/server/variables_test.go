@@ -3,6 +3,7 @@ package server
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -51,6 +52,7 @@ func (fixtureSets) Variables() map[string]fixture {
 			body: func(*matrix) any { return api.Variable{Items: map[string]string{"a": "b"}} }},
 		"variable.delete":         {id: db, unknown: api.CodeNotFound},
 		"variable.history":        {id: db, unknown: api.CodeNotFound},
+		"variable.info":           {id: db, anyID: "a path need not exist"},
 		"variable.revert":         {id: db, unknown: api.CodeNotFound},
 		"operator.keyring.rotate": {id: db},
 		"node-protocol.variables": {as: "c1", body: func(m *matrix) any {
@@ -161,6 +163,18 @@ func TestVariablesOfTasks(t *testing.T) {
 		h.must(state.Report{Nodes: []state.NodeReport{{NodeID: "c1", Boot: 1, Seq: 1,
 			Allocs: []state.AllocReport{{ID: a.ID, Status: state.ClientComplete}}}}})
 		_, err = send("c1", "nomad/jobs/web", false)
+		wantCode(t, err, api.CodeForbidden)
+	})
+}
+
+func TestVariableInfo(t *testing.T) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
+		info, _, err := h.as("s1", "developer").VariableInfo(t.Context(), "new/path", api.QueryOptions{})
+		if err != nil || !slices.Contains(info.Capabilities, state.VariableWrite) ||
+			slices.Contains(info.Capabilities, state.VariableRead) || len(info.Jobs) > 0 || info.JobsHidden {
+			t.Errorf("developer: %+v, %v", info, err)
+		}
+		_, _, err = h.as("s1", "viewer").VariableInfo(t.Context(), "new/path", api.QueryOptions{})
 		wantCode(t, err, api.CodeForbidden)
 	})
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// summarize counts the allocations of a job.
-func summarize(snap *state.Snapshot, j *state.Job) api.JobSummary {
+// Summarize counts the allocations of a job by task group.
+func Summarize(snap *state.Snapshot, j *state.Job) api.JobSummary {
 	groups := map[string]api.GroupSummary{}
 	progress := snap.Progress(j)
 	for i := range j.TaskGroups {
@@ -23,6 +23,7 @@ func summarize(snap *state.Snapshot, j *state.Job) api.JobSummary {
 		if !j.Stop && !j.StartsRuns() {
 			g.Wanted = snap.Wanted(j, &j.TaskGroups[i])
 		}
+		g.Sleeping = j.Sleeps(&j.TaskGroups[i])
 		groups[j.TaskGroups[i].Name] = g
 	}
 	outcome := snap.Outcomes()
@@ -79,7 +80,7 @@ func jobListItem(snap *state.Snapshot, j *state.Job, standing state.Standing) ap
 	return api.JobListItem{
 		ID: j.ID, Name: j.Name, Namespace: j.Namespace, Type: j.Type, Priority: j.Priority, Datacenters: j.Datacenters,
 		NodePool: j.NodePool, Stop: j.Stop, Status: snap.JobStatus(j), StatusDescription: statusDescription(j),
-		JobSummary: summarize(snap, j), Version: j.Version, SubmitTime: snap.Date(j.SubmitTime),
+		JobSummary: Summarize(snap, j), Version: j.Version, SubmitTime: snap.Date(j.SubmitTime),
 		CreateIndex: j.CreateIndex, ModifyIndex: j.ModifyIndex, JobModifyIndex: j.JobModifyIndex, Meta: j.Meta,
 		ParentID: j.ParentID, Periodic: j.Periodic != nil, ParameterizedJob: j.ParameterizedJob != nil,
 		Stack: j.Stack, Standing: standing,
@@ -88,7 +89,7 @@ func jobListItem(snap *state.Snapshot, j *state.Job, standing state.Standing) ap
 
 func jobView(snap *state.Snapshot, j *state.Job) *api.JobView {
 	return &api.JobView{Job: snap.DatedJob(j), Status: snap.JobStatus(j), StatusDescription: statusDescription(j),
-		JobSummary: summarize(snap, j), NextRuns: nextRuns(j),
+		JobSummary: Summarize(snap, j), NextRuns: nextRuns(j),
 		HasSubmission: snap.Submission(j.Namespace, j.ID, j.Version) != nil}
 }
 
@@ -106,6 +107,9 @@ func allocListItem(snap *state.Snapshot, a *state.Alloc) api.AllocListItem {
 		CreateIndex: a.CreateIndex, ModifyIndex: a.ModifyIndex, Health: a.Health, Canary: a.Canary,
 		Address: snap.AddressOf(a),
 		Ready:   o.NotReady == "", NotReady: o.NotReady, Healthy: o.Healthy, StaleVariables: o.StaleVariables,
+	}
+	if a.IsToRun() {
+		item.Resizing, item.ResizeError = a.Resizing(), a.ResizeError()
 	}
 	if p := a.Preemption; p != nil {
 		item.PreemptedAllocations = p.PreemptedAllocations
@@ -147,14 +151,13 @@ func taskResources(snap *state.Snapshot, a *state.Alloc) map[string]state.AllocR
 	}
 	g := j.Group(a.TaskGroup)
 	out := make(map[string]state.AllocResources, len(g.Tasks))
-	for i := range g.Tasks {
-		t := &g.Tasks[i]
-		r := state.AllocResources{CPU: t.Resources.CPUOn(&n.Resources), MemoryMB: t.Resources.MemoryMB,
-			Cores: g.TaskCores(&a.Resources, t.Name), Devices: g.TaskDevices(&a.Resources, t.Name)}
-		if a.Resources.MemoryMaxMB > 0 { // memory oversubscription was granted
-			r.MemoryMaxMB = t.Resources.MemoryMaxMB
-		}
-		out[t.Name] = r
+	sizes := a.Sizes(g, &n.Resources)
+	if a.Resizing() {
+		sizes = a.Size.Held
+	}
+	for _, s := range sizes {
+		out[s.Task] = state.AllocResources{CPU: s.CPU, MemoryMB: s.MemoryMB, MemoryMaxMB: s.MemoryMaxMB,
+			Cores: g.TaskCores(&a.Resources, s.Task), Devices: g.TaskDevices(&a.Resources, s.Task)}
 	}
 	return out
 }

@@ -1,10 +1,13 @@
 package server
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/netshare"
 	"github.com/drover-io/drover/state"
 )
 
@@ -35,7 +38,7 @@ func (c *call) writableVolume(snap *state.Snapshot) (*volumeEntry, error) {
 		return nil, err
 	}
 	owner := e.owner.Namespaces()[0]
-	if e.owner.Key != e.owner.Name && !c.query.Has("namespace") && owner != api.DefaultNamespace &&
+	if !e.owner.Bare() && !c.query.Has("namespace") && owner != api.DefaultNamespace &&
 		// the caller may have meant a deleted volume in the default namespace
 		c.grant.Allows(api.CapVolumeWrite, api.DefaultNamespace) {
 		return nil, api.NewError(api.CodeNotFound, "for the volume in namespace "+owner+", add --namespace "+owner,
@@ -105,16 +108,33 @@ func (c *call) checkMounts(job *state.Job) error {
 // claimVolumes assigns the unowned volumes that a job uses to the job's namespace, if the caller may claim them. The
 // returned notes describe what happened to each volume.
 func (c *call) claimVolumes(job *state.Job) (notes []string, err error) {
-	snap := c.s.b.State.Snapshot()
+	names, notes := c.claimableVolumes(c.s.b.State.Snapshot(), job)
+	if len(names) > 0 {
+		_, err = propose[any](c, state.ClaimVolumes{Namespace: job.Namespace, Names: names, Time: c.s.b.Now()})
+	}
+	return notes, err
+}
+
+// withClaims returns a private snapshot in which a job has the volumes that submitting it would claim.
+func (c *call) withClaims(snap *state.Snapshot, job *state.Job) *state.Snapshot {
+	if names, _ := c.claimableVolumes(snap, job); len(names) > 0 {
+		snap, _ = snap.With(snap.Index()+1, snap.LeadTerm(), // a rejected claim changes nothing
+			state.ClaimVolumes{Namespace: job.Namespace, Names: names, Time: c.s.b.Now()})
+	}
+	return snap
+}
+
+// claimableVolumes returns the names of the volumes that claimVolumes would claim, and its notes.
+func (c *call) claimableVolumes(snap *state.Snapshot, job *state.Job) (names, notes []string) {
 	if snap.Level() < ownersLevel {
 		return nil, nil
 	}
-	var names []string
 	for _, use := range job.VolumeUses() {
-		exists := func() bool { return snap.VolumeExists(use.Name) }
+		key := state.BareVolumeKey(use.Name)
+		exists := func() bool { return snap.VolumeExists(key) }
 		switch {
 		case use.Dynamic || slices.Contains(names, use.Name) || !snap.Unowned(job.Namespace, use.Name):
-		case use.Named && len(snap.VolumeOwner(use.Name).Nodes) == 0 && snap.Volume(use.Name) == nil:
+		case use.Named && len(snap.VolumeOwner(key).Nodes) == 0 && snap.Volume(key) == nil:
 		case c.canClaim(snap, job.Namespace, use):
 			names = append(names, use.Name)
 			if exists() {
@@ -126,24 +146,22 @@ func (c *call) claimVolumes(job *state.Job) (notes []string, err error) {
 				"operator can run: drover volume assign %[1]s --to %s", use.Name, job.Namespace))
 		}
 	}
-	if len(names) > 0 {
-		_, err = propose[any](c, state.ClaimVolumes{Namespace: job.Namespace, Names: names, Time: c.s.b.Now()})
-	}
-	return slices.Compact(notes), err
+	return names, slices.Compact(notes)
 }
 
 // canClaim reports whether the caller may assign an unowned volume to a namespace by submitting a job. Data that
 // predates volume ownership can be claimed only if a single namespace could have written it. Otherwise an operator must
 // assign it.
 func (c *call) canClaim(snap *state.Snapshot, namespace string, use state.VolumeUse) bool {
-	if o := snap.VolumeOwner(use.Name); len(o.Nodes) > 0 {
+	key := state.BareVolumeKey(use.Name)
+	if o := snap.VolumeOwner(key); len(o.Nodes) > 0 {
 		return c.grant.ManagesVolumes() && onlyNamespaceBefore(snap, namespace, o.CreateIndex)
 	}
-	if v := snap.Volume(use.Name); v != nil { // it last changed when the feature level was raised, or later
+	if v := snap.Volume(key); v != nil { // it last changed when the feature level was raised, or later
 		return c.grant.ManagesVolumes() && onlyNamespaceBefore(snap, namespace, v.ModifyIndex)
 	}
 	_, granted := c.grant.Mount(use)
-	return c.grant.ManagesVolumes() || granted && snap.OffersHostVolume(use.Name)
+	return c.grant.ManagesVolumes() || granted && snap.OffersHostVolume(key)
 }
 
 // onlyNamespaceBefore reports whether a namespace is the only one, apart from the default one and restricted ones,
@@ -156,4 +174,148 @@ func onlyNamespaceBefore(snap *state.Snapshot, namespace string, index uint64) b
 		}
 	}
 	return slices.Equal(found, []string{namespace})
+}
+
+// checkDataAccess returns an error unless the caller may read a volume's files, or write them. That takes the same
+// capability as for the files of a task that mounts it.
+func (c *call) checkDataAccess(e *volumeEntry, write bool) error {
+	need := api.CapReadFS
+	if write {
+		need = api.CapAllocExec
+	}
+	var err *api.Error
+	mounts, _ := c.grant.Mount(state.VolumeUse{Name: e.owner.Name, ReadOnly: !write})
+	has := func(namespace string) bool {
+		return c.grant.Allows(need, namespace) && c.grant.Allows(c.rt.Capability, namespace)
+	}
+	switch {
+	case e.kind == api.VolumeTypeHost, e.row != nil && e.row.Remote():
+		return api.NewError(api.CodeConflict, "use the tools of the system that stores it, or mount it in a batch job",
+			"volume %s has the type %s, which cannot be exported or imported", c.id(), e.kind)
+	case e.owner.Namespace == "" && !c.grant.ManagesVolumes():
+		err = api.NewError(api.CodeForbidden, "ask an operator to run `drover volume assign`",
+			"volume %s has no owner yet", c.id())
+	case !slices.ContainsFunc(e.owner.Namespaces(), has):
+		err = c.permissionDenied(need, e.owner.Namespaces()[0])
+	case !mounts:
+		err = api.NewError(api.CodeForbidden, "you are authenticated as "+c.grant.name(),
+			"a host_volume rule of your policies forbids this access to volume %s", c.id())
+	default:
+		return nil
+	}
+	c.audit(c.r.URL.Path, err)
+	return err
+}
+
+// checkUnused returns an error that names an allocation which uses the volume.
+func (c *call) checkUnused(snap *state.Snapshot, key, nodeID, alternative string) error {
+	if users := snap.VolumeUsersOn(key, nodeID); len(users) > 0 {
+		a := users[0]
+		stop := "drover job stop "
+		if a.Namespace != api.DefaultNamespace {
+			stop += "--namespace " + a.Namespace + " "
+		}
+		switch {
+		case !c.canSeeAlloc(a):
+			return api.NewError(api.CodeConflict, "stop its job first"+alternative, "an allocation is using volume %s",
+				c.id())
+		case a.TerminalDesired():
+			return api.NewError(api.CodeConflict, "try again when it has stopped",
+				"allocation %s (%.8s) is still stopping and uses volume %s", a.Name, a.ID, c.id())
+		}
+		return api.NewError(api.CodeConflict, "stop it first with `"+stop+a.JobID+"`"+alternative,
+			"allocation %s (%.8s) is using volume %s", a.Name, a.ID, c.id())
+	}
+	return nil
+}
+
+// auditVolume records an operation on a volume's data, which is not in the Raft log.
+func (c *call) auditVolume(key, snapshot string, err error) {
+	if snapshot != "" {
+		key += fmt.Sprintf(" snapshot %.200s", snapshot)
+	}
+	c.audit("volume "+key, err)
+}
+
+// createNetworkVolume requires the right to manage nodes, because they will connect to the server as root, and the
+// right to read the credentials, because they will be sent to it.
+func createNetworkVolume(c *call, snap *state.Snapshot, req *api.VolumeCreateRequest,
+	v *state.Volume) (*api.WriteResponse, error) {
+	denied := ""
+	switch {
+	case !c.grant.Allows(api.CapNodeWrite, ""):
+		denied = fmt.Sprintf("a network share is mounted by the nodes as root, so creating one requires %s",
+			api.CapNodeWrite)
+	case req.Credentials != "" && !c.grant.Variable(v.Namespace, req.Credentials, state.VariableRead):
+		denied = fmt.Sprintf("you may not read variable %.200q in namespace %s", req.Credentials, v.Namespace)
+	}
+	if denied != "" {
+		err := api.NewError(api.CodeForbidden, "you are authenticated as "+c.grant.name(), "permission denied: %s",
+			denied)
+		c.audit(c.r.URL.Path, err)
+		return nil, err
+	}
+	v.Network = &state.NetworkVolume{Type: req.Type, Source: req.Source, Options: req.Options,
+		Credentials: req.Credentials, CredentialsNamespace: v.Namespace}
+	err := v.Validate()
+	if req.NodeID != "" || req.NodePool != "" || len(req.Constraints) > 0 || req.Policy != nil {
+		err = errors.New("a network share is not on a node, so it has no node, constraints, replicas or snapshots")
+	}
+	if err == nil && snap.Level() >= ownersLevel {
+		_, err = c.s.shareLogin(snap, v.Network)
+	}
+	if err != nil {
+		return nil, api.NewError(api.CodeInvalid, "", "volume %q: %s", req.Name, err)
+	}
+	return c.commit(state.CreateVolume{RequestID: c.requestID, Volume: v, Time: c.s.b.Now()})
+}
+
+// shareLogin returns the credentials of a network share. Items of its variable take precedence over its options.
+func (s *Server) shareLogin(snap *state.Snapshot, n *state.NetworkVolume) (netshare.Login, error) {
+	share, err := n.Share()
+	if err != nil || n.Credentials == "" {
+		return share.Login, err
+	}
+	fail := func(err error) (netshare.Login, error) {
+		return netshare.Login{}, fmt.Errorf("credentials in variable %.200q of namespace %s: %w", n.Credentials,
+			n.CredentialsNamespace, err)
+	}
+	v := snap.Variable(n.CredentialsNamespace, n.Credentials)
+	if v == nil {
+		return fail(errors.New("the variable does not exist; create it with `drover var put`"))
+	}
+	plain, err := s.decryptVariable(snap, v)
+	if err != nil {
+		return fail(err)
+	}
+	login := netshare.Login{Username: cmp.Or(plain.Items["username"], share.Login.Username),
+		Password: plain.Items["password"], Domain: cmp.Or(plain.Items["domain"], share.Login.Domain)}
+	if _, has := plain.Items["password"]; !has || login.Username == "" {
+		return fail(errors.New("the variable needs the items username and password"))
+	}
+	if err := login.Validate(); err != nil {
+		return fail(err)
+	}
+	return login, nil
+}
+
+// protoShareMount describes a network share to the node of an allocation that has a claim on it.
+func protoShareMount(c *call, req *api.ShareMountRequest) (*api.ShareMount, error) {
+	snap := c.s.b.State.Snapshot()
+	var claims []state.VolumeClaim
+	a, v := snap.Alloc(req.AllocID), snap.Volume(req.Key)
+	if a != nil && a.NodeID == req.NodeID && v != nil && v.Network != nil {
+		claims = snap.ClaimsOf(a, v)
+	}
+	if len(claims) == 0 {
+		return nil, api.NewError(api.CodeForbidden, "", "allocation %.64s does not use a share %.200q on node %s",
+			req.AllocID, req.Key, req.NodeID)
+	}
+	login, err := c.s.shareLogin(snap, v.Network)
+	if err != nil {
+		return &api.ShareMount{Waiting: err.Error()}, nil
+	}
+	exclusive := func(c state.VolumeClaim) bool { return c.OneWriter() || c.Writes && c.OneNode() }
+	return &api.ShareMount{Volume: *v.Network, OnlyWriter: slices.ContainsFunc(claims, exclusive),
+		Username: login.Username, Password: login.Password, Domain: login.Domain}, nil
 }

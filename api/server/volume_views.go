@@ -2,9 +2,11 @@ package server
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
@@ -25,7 +27,7 @@ func (e *volumeEntry) pageKey() string {
 // volumeEntries returns all volumes whose names have the prefix, sorted by name and namespace.
 func volumeEntries(snap *state.Snapshot, prefix string) (all []*volumeEntry) {
 	for v := range snap.Volumes() {
-		kind := api.VolumeTypeCreated
+		kind := v.Type()
 		if slices.ContainsFunc(v.Old, state.VolumeDir.Named) {
 			kind = api.VolumeTypeNamed
 		}
@@ -107,7 +109,14 @@ func (c *call) volumeView(snap *state.Snapshot, e *volumeEntry) api.VolumeView {
 	view.SharedWith = e.owner.SharedWith
 	view.Allocations = []api.VolumeUser{}
 	view.Unclaimed = e.owner.Namespace == ""
-	for _, a := range snap.VolumeUsersOn(e.owner.Key, nodes...) {
+	if describe := volumeKinds()[e.kind].describe; describe != nil {
+		describe(c, snap, &view)
+	}
+	users := snap.VolumeUsersOn(e.owner.Key, nodes...)
+	if e.row != nil && e.row.Remote() {
+		users = snap.VolumeUsers(e.row)
+	}
+	for _, a := range users {
 		if c.canSeeAlloc(a) {
 			view.Allocations = append(view.Allocations, api.VolumeUser{
 				ID: a.ID, Name: a.Name, Namespace: a.Namespace, JobID: a.JobID, ClientStatus: snap.ClientStatus(a),
@@ -131,6 +140,7 @@ func createdView(snap *state.Snapshot, v *state.Volume) api.VolumeView {
 	switch {
 	case v.Deleted:
 		view.Status = api.VolumeDeleting
+	case v.Remote():
 	case v.NodeID == "" && v.Copy == nil:
 		view.Status = api.VolumeFailed
 	case v.NodeID == "":
@@ -143,6 +153,141 @@ func createdView(snap *state.Snapshot, v *state.Volume) api.VolumeView {
 		view.Status = api.VolumeUnavailable
 	}
 	return view
+}
+
+func describePoolVolume(c *call, snap *state.Snapshot, view *api.VolumeView) {
+	if live := c.s.b.Decider.LiveVolume; live != nil && !c.rt.List {
+		view.Pool = live(snap.Volume(view.Key())).Pool
+	}
+	p := view.Pool
+	r := &api.VolumeReplication{NodeNames: poolNodeNames(snap, p), Members: []api.VolumeMember{},
+		FailoverText: failoverText(snap, view.Volume)}
+	view.Replication, view.Status = r, poolStatus(snap, view.Volume)
+	if primary := p.Primary(); primary != nil {
+		view.NodeName = r.NodeNames[primary.NodeID]
+	}
+	if p.Move != nil {
+		view.MovingTo = r.NodeNames[p.Move.To]
+	}
+	date := max(time.Now().UnixNano(), snap.Date(c.s.clusterTime(snap)))
+	for i := range p.Members {
+		m := &p.Members[i]
+		member := api.VolumeMember{NodeID: m.NodeID, NodeName: r.NodeNames[m.NodeID], Role: m.Role,
+			Status: memberStatus(snap, p, m), Usable: m.Role == state.PoolReplica && m.Verified() &&
+				isReady(snap, m.NodeID)}
+		if member.Usable {
+			r.Verified++
+		}
+		if member.Usable && !c.rt.List { // lists are cached, and the loss grows with time
+			only := *view.Volume
+			only.Pool = p.Clone()
+			only.Pool.Members = slices.DeleteFunc(only.Pool.Members,
+				func(o state.PoolMember) bool { return o.Role != state.PoolPrimary && o.NodeID != m.NodeID })
+			member.LossText = lossText(snap.PoolLoss(&only, date))
+		}
+		r.Members = append(r.Members, member)
+	}
+	roles := []string{state.PoolPrimary, state.PoolReplica, state.PoolRetained, state.PoolRemoved}
+	slices.SortFunc(r.Members, func(a, b api.VolumeMember) int {
+		return cmp.Or(slices.Index(roles, a.Role)-slices.Index(roles, b.Role), strings.Compare(a.NodeName, b.NodeName))
+	})
+	if !c.rt.List && p.Created && !view.Deleted {
+		r.Loss = new(snap.PoolLoss(view.Volume, date))
+		r.LossText = lossText(*r.Loss)
+	}
+}
+
+func isReady(snap *state.Snapshot, nodeID string) bool {
+	n := snap.Node(nodeID)
+	return n != nil && n.Status == state.NodeStatusReady
+}
+
+// poolNodeNames returns the names of the nodes that a volume mentions. A removed node is named by its ID.
+func poolNodeNames(snap *state.Snapshot, p *state.PoolVolume) map[string]string {
+	var ids []string
+	for _, m := range p.Members {
+		ids = append(ids, m.NodeID)
+	}
+	if p.LastMove != nil {
+		ids = append(ids, p.LastMove.From, p.LastMove.To)
+	}
+	if p.LastFailover != nil {
+		ids = append(ids, p.LastFailover.From, p.LastFailover.To)
+	}
+	names := map[string]string{}
+	for _, id := range ids {
+		names[id] = cmp.Or(snap.Node(id), &state.Node{Name: id}).Name
+	}
+	return names
+}
+
+func poolStatus(snap *state.Snapshot, v *state.Volume) string {
+	switch primary := v.Pool.Primary(); {
+	case v.Deleted || primary == nil:
+		return api.VolumeDeleting
+	case !v.Pool.Created && primary.Status.Problem != "":
+		return api.VolumeFailed
+	case !v.Pool.Created:
+		return api.VolumePending
+	case !isReady(snap, primary.NodeID) || !primary.Verified():
+		return api.VolumeUnavailable
+	case v.Pool.Move != nil:
+		return api.VolumeMoving
+	}
+	return api.VolumeReady
+}
+
+func memberStatus(snap *state.Snapshot, p *state.PoolVolume, m *state.PoolMember) string {
+	switch s := &m.Status; {
+	case !isReady(snap, m.NodeID):
+		return "node is " + cmp.Or(snap.Node(m.NodeID), &state.Node{Status: "removed"}).Status
+	case s.Missing:
+		return "its data is missing"
+	case s.Conflict:
+		return "has newer data than the cluster knows of"
+	case s.Problem != "":
+		return "failing: " + s.Problem
+	case m.Role == state.PoolRemoved:
+		return "deleting its data"
+	case m.Role == state.PoolRetained:
+		return "keeps snapshots that the primary lacks"
+	case m.KeepAs != "":
+		return "saving its data as snapshot " + m.KeepAs
+	case !p.Created:
+		return "creating"
+	case !m.Verified() && s.Total > 0:
+		return fmt.Sprintf("syncing, %d%%", 100*s.Copied/s.Total)
+	case !m.Verified():
+		return "syncing"
+	case m.Lagging:
+		return "lagging"
+	}
+	return api.VolumeReady
+}
+
+// lossText describes a loss, rounded up.
+func lossText(loss state.PoolLoss) string {
+	switch {
+	case loss.Replica == "":
+		return "everything: no replica is ready"
+	case loss.Since == 0:
+		return "unknown: the age of the replica is not known"
+	}
+	return fmt.Sprintf("at most %s of writes", (loss.AtMost + time.Second).Truncate(time.Second))
+}
+
+func failoverText(snap *state.Snapshot, v *state.Volume) string {
+	if v.Pool.Policy.Replicas == 0 {
+		return "none without replicas"
+	}
+	for _, a := range snap.VolumeUsers(v) {
+		if j := snap.JobVersion(a.Namespace, a.JobID, a.JobVersion); j != nil {
+			if g := j.Group(a.TaskGroup); g != nil && !g.Singleton {
+				return "manual, because a group that uses the volume is not a singleton"
+			}
+		}
+	}
+	return fmt.Sprintf("automatic after %s for a singleton group, otherwise manual", v.Pool.Policy.Wait())
 }
 
 // nodeLocalView describes a volume that has a separate directory on each of its nodes.

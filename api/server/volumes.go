@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
@@ -24,9 +25,29 @@ type Volumes interface {
 	SendDisk(ctx context.Context, alloc string, w io.Writer) error
 }
 
+// volumeKind holds the parts of the volume routes that depend on a volume's type. Every function is optional.
+type volumeKind struct {
+	// create completes v from the request, validates it and commits it. The caller is authorized.
+	create func(c *call, snap *state.Snapshot, req *api.VolumeCreateRequest,
+		v *state.Volume) (*api.WriteResponse, error)
+	// describe completes a view and removes its secrets. view.Volume is a shallow copy of the row.
+	describe func(c *call, snap *state.Snapshot, view *api.VolumeView)
+}
+
+// volumeKinds returns the kinds by type.
+func volumeKinds() map[string]volumeKind {
+	return map[string]volumeKind{
+		api.VolumeTypeCreated: {create: createDirectory},
+		state.VolumeTypeCSI:   {create: createCSIVolume, describe: describeCSIVolume},
+		api.VolumeTypeNFS:     {create: createNetworkVolume},
+		api.VolumeTypeSMB:     {create: createNetworkVolume},
+		api.VolumeTypePool:    {create: createPoolVolume, describe: describePoolVolume},
+	}
+}
+
 func volumeHandlers() handlers {
 	return handlers{
-		"volume.list":   read(listVolumes, watchVolumes),
+		"volume.list":   listVolumesByType(read(listVolumes, watchVolumes)),
 		"volume.create": withBody(createVolume),
 		"volume.read":   read(readVolume, watchVolumes),
 		"volume.delete": respond(deleteVolume),
@@ -34,9 +55,16 @@ func volumeHandlers() handlers {
 		"volume.share":  withBody(shareVolume),
 		"volume.assign": withBody(assignVolume),
 
+		"volume.update":   withBody(updateVolume),
+		"volume.convert":  withBody(convertVolume),
+		"volume.failover": withBody(failoverVolume),
+
 		"node-protocol.volume":      withPeerBody(reconcileVolume),
+		"node-protocol.csi.call":    withPeerBody(relayCSICall),
 		"node-protocol.volume.data": func(c *call) error { return c.sendArchive(Volumes.SendVolume) },
 		"node-protocol.disk":        func(c *call) error { return c.sendArchive(Volumes.SendDisk) },
+		"node-protocol.pool.delta":  sendPoolDelta,
+		"node-protocol.share":       withPeerBody(protoShareMount),
 		"node-protocol.transfer":    withPeerBody(checkTransfer),
 	}
 }
@@ -75,7 +103,7 @@ func (c *call) newDir(namespace, volume string) string {
 	if len(volume) > 100 {
 		return id
 	}
-	return volume + "-" + id
+	return strings.ReplaceAll(volume, "/", "-") + "-" + id
 }
 
 func createVolume(c *call, req *api.VolumeCreateRequest) (*api.WriteResponse, error) {
@@ -97,6 +125,155 @@ func createVolume(c *call, req *api.VolumeCreateRequest) (*api.WriteResponse, er
 	} else { // this feature level cannot store the capacity, and has no quota to count it against
 		v.CapacityMinMB, v.CapacityMaxMB = 0, 0
 	}
+	create := volumeKinds()[cmp.Or(req.Type, localVolumeType(snap, req, v))].create
+	if create == nil {
+		return nil, api.NewError(api.CodeInvalid, "see `drover volume create --help`",
+			"volume %q: cannot create a volume of type %.50q", req.Name, req.Type)
+	}
+	if req.Policy != nil && req.Type != "" && req.Type != api.VolumeTypePool {
+		return nil, api.NewError(api.CodeInvalid, "",
+			"volume %q: only pool volumes have replicas and snapshot schedules", req.Name)
+	}
+	if req.DescribesShare() && req.Type != api.VolumeTypeNFS && req.Type != api.VolumeTypeSMB {
+		return nil, api.NewError(api.CodeInvalid, "", "volume %q: Source, Options and Credentials require the type "+
+			"nfs or smb", req.Name)
+	}
+	return create(c, snap, req, v)
+}
+
+// localVolumeType returns the type of a new volume whose request names none.
+func localVolumeType(snap *state.Snapshot, req *api.VolumeCreateRequest, v *state.Volume) string {
+	switch {
+	case req.Policy != nil:
+		return api.VolumeTypePool
+	case v.RequestedMB() == 0, hasNamedVolume(snap, v): // a directory adopts the data
+		return api.VolumeTypeCreated
+	}
+	for n := range snap.PresentNodes() {
+		selected := req.NodeID == n.ID || req.NodeID == "" && slices.Contains([]string{"", "all", n.NodePool},
+			req.NodePool)
+		if selected && n.Resources.PoolMB > 0 {
+			return api.VolumeTypePool
+		}
+	}
+	return api.VolumeTypeCreated
+}
+
+// hasNamedVolume reports whether containers have created a volume with the name of a new one.
+func hasNamedVolume(snap *state.Snapshot, v *state.Volume) bool {
+	return len(snap.VolumeOwner(snap.VolumeKey(v.Namespace, v.Name, true)).Nodes) > 0
+}
+
+func createPoolVolume(c *call, snap *state.Snapshot, req *api.VolumeCreateRequest,
+	v *state.Volume) (*api.WriteResponse, error) {
+	capacity := max(req.CapacityMinMB, req.CapacityMaxMB)
+	switch err := v.Validate(); {
+	case err != nil:
+		return nil, api.NewError(api.CodeInvalid, "", "volume %q: %s", req.Name, err)
+	case capacity == 0:
+		return nil, api.NewError(api.CodeInvalid, "add a capacity, such as --capacity 10GiB",
+			"volume %q: replicas and snapshots require a pool volume, which needs a capacity", req.Name)
+	case hasNamedVolume(snap, v):
+		return nil, api.NewError(api.CodeConflict, "to keep the data, create the volume without a capacity on the "+
+			"node that has it, and then run `drover volume convert`",
+			"containers have already created volume %q", req.Name)
+	}
+	now, node := c.s.b.Now(), req.NodeID
+	if node == "" {
+		n, err := c.s.b.Decider.PlacePoolVolume(snap, req.NodePool, req.Constraints, capacity, now)
+		if err != nil {
+			return nil, api.NewError(api.CodeConflict, "", "cannot create volume %q: %s", req.Name, err)
+		}
+		node = n.ID
+	}
+	v.CapacityMinMB, v.CapacityMaxMB = 0, 0
+	v.Pool = &state.PoolVolume{ID: newUUID(), CapacityMB: capacity, Policy: *cmp.Or(req.Policy, &state.VolumePolicy{})}
+	v.Copy = &state.VolumeCopy{NodeID: node, Dir: v.Pool.ID}
+	return c.commit(state.CreateVolume{RequestID: c.requestID, Volume: v, Time: now})
+}
+
+// requirePool returns an error unless a volume is a pool volume. feature names what the caller wants.
+func (c *call) requirePool(e *volumeEntry, feature string) error {
+	switch {
+	case e.kind == api.VolumeTypePool:
+		return nil
+	case e.kind == api.VolumeTypeCreated:
+		return api.NewError(api.CodeConflict, "convert it with `drover volume convert "+c.id()+" --capacity SIZE`",
+			"volume %s is a directory, and only pool volumes support %s", c.id(), feature)
+	}
+	return api.NewError(api.CodeConflict, "", "volume %s has the type %s, and only pool volumes support %s", c.id(),
+		e.kind, feature)
+}
+
+// writablePoolVolume returns the pool volume in the path, if the caller may change it for all namespaces that use it.
+func (c *call) writablePoolVolume(snap *state.Snapshot, feature string) (*state.Volume, error) {
+	e, err := c.writableVolume(snap)
+	if err == nil {
+		err = c.checkVolumeWrite(snap, e.owner.SharedWith...)
+	}
+	if err == nil {
+		err = c.requirePool(e, feature)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return e.row, nil
+}
+
+func updateVolume(c *call, req *api.VolumeUpdateRequest) (*api.WriteResponse, error) {
+	if v, err := csiRow(c.writableVolume(c.s.b.State.Snapshot())); err == nil && !req.ChangesPolicy() {
+		return c.expandCSIVolume(v, req.CapacityMB)
+	}
+	v, err := c.writablePoolVolume(c.s.b.State.Snapshot(), "these settings")
+	if err != nil {
+		return nil, err
+	}
+	cmd := state.UpdateVolume{RequestID: c.requestID, Name: v.Key(), CapacityMB: req.CapacityMB, Time: c.s.b.Now()}
+	if req.ChangesPolicy() {
+		cmd.Policy = new(req.ApplyTo(v.Pool.Policy))
+	}
+	return c.commit(cmd)
+}
+
+func convertVolume(c *call, req *api.VolumeUpdateRequest) (*api.WriteResponse, error) {
+	e, err := c.writableVolume(c.s.b.State.Snapshot())
+	switch {
+	case err != nil:
+		return nil, err
+	case e.kind == api.VolumeTypeHost:
+		return nil, errConfiguredVolume(c.id())
+	case e.row == nil:
+		return nil, errNamedVolume(c.id(), "converted")
+	case req.CapacityMB == 0 && e.row.RequestedMB() == 0 && e.kind == api.VolumeTypeCreated:
+		return nil, api.NewError(api.CodeInvalid, "add a capacity, such as --capacity 10GiB",
+			"volume %s has no capacity, which a pool volume needs", c.id())
+	}
+	return c.commit(state.ConvertVolume{RequestID: c.requestID, Name: e.owner.Key, ID: newUUID(),
+		CapacityMB: cmp.Or(req.CapacityMB, e.row.RequestedMB()), Policy: req.ApplyTo(state.VolumePolicy{}),
+		Time: c.s.b.Now()})
+}
+
+func failoverVolume(c *call, req *api.VolumeFailoverRequest) (*api.WriteResponse, error) {
+	snap := c.s.b.State.Snapshot()
+	v, err := c.writablePoolVolume(snap, "failover")
+	if err != nil {
+		return nil, err
+	}
+	if _, retry := snap.Answered(c.requestID); !retry && req.Generation != 0 && req.Generation != v.Pool.Generation {
+		return nil, api.NewError(api.CodeConflict, "see `drover volume status "+c.id()+"`",
+			"the primary node of volume %s has changed in the meantime", c.id())
+	}
+	return c.commit(state.FailoverVolume{RequestID: c.requestID, Name: v.Key(), NodeID: req.NodeID, Time: c.s.b.Now()})
+}
+
+func errNamedVolume(volume, verb string) *api.Error {
+	return api.NewError(api.CodeConflict, "first run `drover volume create "+volume+
+		" --node NODE` with the node that has its data; the data is preserved",
+		"volume %s was created by containers and cannot be %s", volume, verb)
+}
+
+func createDirectory(c *call, snap *state.Snapshot, req *api.VolumeCreateRequest,
+	v *state.Volume) (*api.WriteResponse, error) {
 	if err := v.Validate(); err != nil {
 		return nil, api.NewError(api.CodeInvalid, "", "volume %q: %s", req.Name, err)
 	}
@@ -110,7 +287,7 @@ func createVolume(c *call, req *api.VolumeCreateRequest) (*api.WriteResponse, er
 		}
 		node = n.ID
 	}
-	v.Copy = &state.VolumeCopy{NodeID: node, Dir: c.newDir(namespace, req.Name)}
+	v.Copy = &state.VolumeCopy{NodeID: node, Dir: c.newDir(v.Namespace, req.Name)}
 	return c.commit(state.CreateVolume{RequestID: c.requestID, Volume: v, Time: now})
 }
 
@@ -122,9 +299,7 @@ func moveVolume(c *call, req *api.VolumeMoveRequest) (*api.WriteResponse, error)
 	case e.kind == api.VolumeTypeHost:
 		return nil, errConfiguredVolume(c.id())
 	case e.row == nil:
-		return nil, api.NewError(api.CodeConflict, "first run `drover volume create "+c.id()+
-			" --node NODE` with the node that has its data; the data is preserved",
-			"volume %s was created by containers and cannot be moved", c.id())
+		return nil, errNamedVolume(c.id(), "moved")
 	}
 	to := state.VolumeDir{NodeID: req.NodeID, Dir: c.newDir(e.owner.Namespace, c.id())}
 	return c.commit(state.MoveVolume{RequestID: c.requestID, Name: e.owner.Key, To: to, Time: c.s.b.Now()})
@@ -170,21 +345,68 @@ func reconcileVolume(c *call, order *api.VolumeOrder) (*api.VolumeWork, error) {
 	return c.s.b.Volumes.TendVolume(c.ctx, order)
 }
 
+func relayCSICall(c *call, req *api.CSICall) (*api.CSIResult, error) {
+	if c.s.b.CallCSI == nil {
+		return nil, errNoVolumes()
+	}
+	return c.s.b.CallCSI(c.ctx, req), nil
+}
+
 func (c *call) sendArchive(send func(v Volumes, ctx context.Context, id string, w io.Writer) error) error {
 	if c.s.b.Volumes == nil {
 		return errNoVolumes()
 	}
-	w := &archiveWriter{c: c}
-	err := send(c.s.b.Volumes, c.ctx, c.id(), w)
+	return c.writeArchive("application/zstd", func(w io.Writer) error { return send(c.s.b.Volumes, c.ctx, c.id(), w) })
+}
+
+// writeArchive responds with what send writes.
+func (c *call) writeArchive(media string, send func(io.Writer) error) error {
+	w := &archiveWriter{c: c, media: media}
+	err := send(w)
 	if err != nil && w.started {
 		panic(http.ErrAbortHandler) // the client must see that the response is incomplete
 	}
 	return err
 }
 
+// sendPoolDelta serves a replica of a pool volume.
+func sendPoolDelta(c *call) error {
+	req := new(api.PoolDeltaRequest)
+	var err error
+	if c.body, err = io.ReadAll(c.in); err != nil { // the body of a streaming route has not been read
+		return c.bodyError(err)
+	}
+	if err := c.decodePeer(req); err != nil {
+		return err
+	}
+	if c.s.b.SendPoolDelta == nil {
+		return errNoVolumes()
+	}
+	req.Receiver = cmp.Or(c.caller.NodeID, req.Receiver)
+	return c.sendArchive(func(_ Volumes, ctx context.Context, id string, w io.Writer) error {
+		return c.s.b.SendPoolDelta(ctx, id, req, flushingWriter{w, http.NewResponseController(c.w)})
+	})
+}
+
+// flushingWriter sends every write at once, so that the receiver can tell a slow sender from a dead one.
+type flushingWriter struct {
+	w        io.Writer
+	response *http.ResponseController
+}
+
+// Write implements io.Writer.
+func (f flushingWriter) Write(p []byte) (int, error) {
+	n, err := f.w.Write(p)
+	if err != nil {
+		return n, err
+	}
+	return n, f.response.Flush()
+}
+
 // archiveWriter delays the headers until the first write, so that an earlier failure can become an error response.
 type archiveWriter struct {
 	c       *call
+	media   string
 	started bool
 }
 
@@ -193,7 +415,7 @@ func (w *archiveWriter) Write(p []byte) (int, error) {
 	if !w.started {
 		w.started = true
 		h := w.c.w.Header()
-		h.Set("Content-Type", "application/zstd")
+		h.Set("Content-Type", w.media)
 		w.c.setHeaders(h)
 	}
 	return w.c.w.Write(p)

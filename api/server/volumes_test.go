@@ -29,6 +29,10 @@ func (volumesFake) SendVolume(_ context.Context, dir string, w io.Writer) error 
 	return err
 }
 
+func (f volumesFake) sendPoolDelta(ctx context.Context, id string, _ *api.PoolDeltaRequest, w io.Writer) error {
+	return f.SendVolume(ctx, id, w)
+}
+
 func (f volumesFake) SendDisk(ctx context.Context, alloc string, w io.Writer) error {
 	return f.SendVolume(ctx, alloc, w)
 }
@@ -66,6 +70,9 @@ func (fixtureSets) Volumes() map[string]fixture {
 		"node-protocol.volume": {as: "s1", body: func(*matrix) any { return api.VolumeOrder{Name: "pg", Dir: "pg-1"} }},
 		"node-protocol.volume.data": {as: "c1", id: func(*matrix) string { return "whole" },
 			unknown: api.CodeNotFound},
+		"node-protocol.csi.call": {as: "s1", body: func(*matrix) any { return api.CSICall{PluginID: "ebs"} }},
+		"node-protocol.pool.delta": {as: "c1", id: func(*matrix) string { return "whole" }, unknown: api.CodeNotFound,
+			body: func(*matrix) any { return api.PoolDeltaRequest{Generation: 1} }},
 		"node-protocol.disk": {as: "c1", id: func(*matrix) string { return "whole" }, unknown: api.CodeNotFound},
 	}
 }
@@ -76,7 +83,7 @@ func TestVolumes(t *testing.T) {
 		ctx, c := t.Context(), h.client("c1")
 		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
 		h.must(state.RegisterNode{Node: testNode("n1")})
-		bad := api.VolumeCreateRequest{Name: "a/b"}
+		bad := api.VolumeCreateRequest{Name: "a\x00b"}
 		wantCode(t, errOf(c.CreateVolume(ctx, bad, api.WriteOptions{})), api.CodeInvalid)
 		if _, err := c.CreateVolume(ctx, api.VolumeCreateRequest{Name: "pg", UID: 70}, api.WriteOptions{}); err != nil {
 			t.Fatal(err)

@@ -21,6 +21,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/host"
+	"github.com/drover-io/drover/internal/testing/csiplugin"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/jobspecs/apart"
 	"github.com/drover-io/drover/runtime"
@@ -119,14 +120,23 @@ func (h *storyCluster) createToken() {
 
 // start starts the cluster's agent.
 func (h *storyCluster) start(cfg config.Config, membership *agent.Membership) error {
-	driver := fake.New(fake.NewMachine())
+	machine, storage := fake.NewMachine(), csiplugin.NewMemory().NewMachine(cfg.Name)
+	machine.LaunchPlugins(func(spec runtime.TaskSpec) (fake.Program, error) {
+		mounts := map[string]string{}
+		for _, v := range spec.Volumes {
+			mounts[v.Destination] = v.Source
+		}
+		env := func(name string) string { return spec.Env[name] }
+		return storage.Start(csiplugin.ConfigFrom(env), mounts["/csi"], mounts), nil
+	})
+	driver := fake.New(machine)
 	drivers := map[string]runtime.Driver{"fake": driver}
 	if len(cfg.Drivers.Enabled) > 0 { // the test uses real drivers
 		drivers = nil
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	a, err := agent.Open(ctx, cfg, agent.Options{
-		Version: "test", Drivers: drivers, Membership: membership, ConfineTemplates: true,
+		Version: "test", Drivers: drivers, Membership: membership, ConfineTemplates: true, CSIHost: storage,
 		Exit: func(code int) { h.t.Errorf("the agent tried to exit with code %d", code) },
 	})
 	if err != nil {

@@ -13,9 +13,11 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/daemon"
 	"github.com/drover-io/drover/cmd/drover/internal/job"
 	"github.com/drover-io/drover/cmd/drover/internal/manifest"
+	"github.com/drover-io/drover/cmd/drover/internal/migrate"
 	"github.com/drover-io/drover/cmd/drover/internal/node"
 	"github.com/drover-io/drover/cmd/drover/internal/operator"
 	"github.com/drover-io/drover/cmd/drover/internal/resource"
+	"github.com/drover-io/drover/cmd/drover/internal/volume"
 )
 
 // commands returns the top-level commands, grouped for the help page.
@@ -34,7 +36,9 @@ func commands(a *cli.App) []*cobra.Command {
 		daemon.NewServerCommand(a),
 		resource.NewServiceCommand(a),
 		resource.NewIngressCommand(a),
-		resource.NewVolumeCommand(a), resource.NewVarCommand(a),
+		volume.NewCommand(a),
+		volume.NewPluginCommand(a),
+		resource.NewVarCommand(a),
 		resource.NewImageCommand(a),
 		resource.NewNamespaceCommand(a),
 		resource.NewQuotaCommand(a),
@@ -44,8 +48,9 @@ func commands(a *cli.App) []*cobra.Command {
 		cluster.NewEventsCommand(a),
 		access.NewAuditCommand(a),
 		access.NewContextCommand(a),
-		cli.NewGroupCommand("config", "Validate agent configuration", "  drover config validate /etc/drover.d",
-			daemon.NewConfigValidateCommand(a)),
+		cli.NewGroupCommand("config", "Validate and convert agent configuration",
+			"  drover config validate /etc/drover.d", daemon.NewConfigValidateCommand(a),
+			migrate.NewConfigConvertCommand(a)),
 	}
 	short := []*cobra.Command{
 		shortForm("job", job.NewInitCommand(a)),
@@ -56,6 +61,7 @@ func commands(a *cli.App) []*cobra.Command {
 		shortForm("job", job.NewScaleCommand(a)),
 		shortForm("job", job.NewInspectCommand(a)),
 		shortForm("job", job.NewValidateCommand(a)),
+		shortForm("job", alloc.NewActionCommand(a)),
 		shortForm("alloc", alloc.NewLogsCommand(a)),
 		shortForm("alloc", alloc.NewExecCommand(a)),
 		shortForm("alloc", alloc.NewFSCommand(a)),
@@ -69,9 +75,11 @@ func commands(a *cli.App) []*cobra.Command {
 		cluster.NewHealthCommand(a),
 		daemon.NewDoctorCommand(a),
 		cluster.NewTopCommand(a),
+		cluster.NewRebalanceCommand(a),
 		manifest.NewExplainCommand(a),
 		manifest.NewFmtCommand(a),
 		manifest.NewConvertCommand(a),
+		migrate.NewCommand(a),
 		daemon.NewMonitorCommand(a),
 		daemon.NewAgentInfoCommand(a),
 		newVersionCommand(a),

@@ -11,11 +11,13 @@
 //   - alloc: alloc
 //   - job: job, deployment, ps
 //   - node: node
-//   - resource: image, ingress, namespace, quota, service, var, volume
+//   - resource: image, ingress, namespace, quota, service, var
+//   - volume: plugin, volume
 //   - daemon: agent, agent-info, config, doctor, join, monitor, server, uninstall, up
 //   - operator: operator, system
 //   - cluster: events, health, status, top
 //   - manifest: apply, convert, explain, fmt, stack
+//   - migrate: migrate, config convert
 //
 // To add a command, write its constructor in a file named after it, such as internal/job/scale.go, and add it to its
 // parent, such as job.NewCommand. Top-level commands are listed in commands.go. Shell completion, the manual pages and

@@ -191,6 +191,8 @@ func TestDocsFiles(t *testing.T) {
 		for _, block := range blocks(page.text, "hcl") {
 			first := regexp.MustCompile(`(?m)^\w+`).FindString(block)
 			switch {
+			case first == "id", strings.Contains(block, `= "smb"`) && first == "name": // package volume parses these
+				continue
 			case first == "name":
 				if err := checkNamespaceOrQuota(block); err != nil {
 					t.Errorf("%s: %v\n%s", page.name, err, block)
@@ -205,7 +207,8 @@ func TestDocsFiles(t *testing.T) {
 					t.Errorf("%s: %v\n%s", page.name, diags, block)
 				}
 				continue
-			case slices.Contains([]string{"server", "client", "ui", "drivers", "ingress"}, first),
+			case slices.Contains([]string{"server", "client", "ui", "drivers", "ingress", "telemetry"}, first),
+				first == "consul_catalog",
 				first == "network" && strings.Contains(block, "\n  range "): // an agent's network block
 				file := filepath.Join(t.TempDir(), "agent.hcl")
 				if err := os.WriteFile(file, []byte(block), 0o600); err != nil {

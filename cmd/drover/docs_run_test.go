@@ -32,6 +32,9 @@ var notRun = map[string]string{
 	"drover agent leave":          "machines.txt",
 	"drover node drain":           "drain.txt",
 	"drover service why":          "services.txt",
+	"drover volume export":        "volumes-pool.txt",
+	"drover volume restore":       "volumes-pool.txt",
+	"drover volume snapshot":      "volumes-pool.txt",
 	"drover convert":              "convert.txt",
 }
 

@@ -27,7 +27,7 @@ func TestForeignCommands(t *testing.T) {
 		"drain n1":                        "`drover node drain <node>` also migrates its allocations",
 		"cordon n1":                       "eligibility --disable",
 		"secret ls":                       "did you mean `drover var`?",
-		"pvc create x":                    "create one with `drover volume create <name>`",
+		"pvc create x":                    "Create a volume with `drover volume create <name>`",
 		"swarm init":                      "`drover up`",
 		"node update --availability x n1": "stops new placements on a node",
 		"restart web":                     "did you mean `drover alloc restart` or `drover job restart`?",

@@ -17,6 +17,8 @@ import (
 	"github.com/drover-io/drover/runtime/artifacts"
 	"github.com/drover-io/drover/runtime/containerd/embedded"
 	"github.com/drover-io/drover/runtime/exec"
+	"github.com/drover-io/drover/runtime/watchdog"
+	"github.com/drover-io/drover/volumes/sharemount"
 )
 
 // version is set by the linker.
@@ -40,6 +42,12 @@ func main() {
 	}
 	if len(os.Args) > 1 && os.Args[1] == runtime.TemplateCommand {
 		os.Exit(runtime.TemplateMain())
+	}
+	if len(os.Args) > 1 && os.Args[1] == watchdog.Command {
+		os.Exit(watchdog.Main(os.Args[2:]))
+	}
+	if len(os.Args) > 1 && os.Args[1] == sharemount.Command {
+		os.Exit(sharemount.Main())
 	}
 	if len(os.Args) > 1 && os.Args[1] == edge.Command {
 		os.Exit(edge.Main(os.Args[2:]))

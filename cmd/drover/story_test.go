@@ -27,8 +27,9 @@ var rewrite = flag.Bool("rewrite", false, "update the expected output with the c
 //	= job N status   waits until N allocations of a job have a client status
 //	# …              is a comment
 //
-// In a command line, @name expands to the ID of the node, token or newest allocation with that name, and $TMP to a
-// temporary directory. The cluster is secure unless the first line ends in "Open cluster."
+// In a command line, @name expands to the ID of the node, token or newest allocation with that name, $TMP to a
+// temporary directory, and $NOMAD to the URL of a fakeNomad. The cluster is secure unless the first line ends in "Open
+// cluster."
 func TestStories(t *testing.T) {
 	for _, path := range storyFiles(t) {
 		t.Run(strings.TrimSuffix(filepath.Base(path), ".txt"), func(t *testing.T) {
@@ -106,6 +107,9 @@ var wordPattern = regexp.MustCompile(`'[^']*'|\S+`)
 func (h *storyCluster) words(line string) (args []string, in string) {
 	for _, w := range wordPattern.FindAllString(strings.TrimPrefix(line, "drover"), -1) {
 		w = strings.ReplaceAll(strings.Trim(w, "'"), "$TMP", h.tmp)
+		if w == "$NOMAD" {
+			w = newFakeNomad(h.t).URL
+		}
 		if name, ok := strings.CutPrefix(w, "@"); ok {
 			w = h.idOf(name)
 		}
@@ -157,6 +161,7 @@ var testedElsewhere = map[string]string{
 	"drover operator raft transfer-leadership": "TestLeadershipMoves",
 	"drover operator raft remove-peer":         "TestLeadershipMoves",
 	"drover acl token renew":                   "TestLoginTokensExpire",
+	"drover volume failover":                   "TestProcedures/volume-failover in e2e/manual",
 	"drover completion":                        "TestCompletion",
 	"drover alloc port-forward":                "TestPortForward",
 	"drover port-forward":                      "TestPortForward",

@@ -3,6 +3,7 @@ package main
 import (
 	"strings"
 	"testing"
+	"time"
 )
 
 // TestTemplateLimitFailsOnlyItsTask checks that a real agent renders templates in a child process, so that exceeding
@@ -25,5 +26,31 @@ func TestTemplateLimitFailsOnlyItsTask(t *testing.T) {
 	}
 	if got := h.must("alloc", "fs", "cat", "web", "t/local/out"); got != "8080 web []\n" {
 		t.Errorf("rendered %q", got)
+	}
+}
+
+// TestMissingVariablesAreNamed checks the messages for a missing variable and for a missing item of a secret.
+func TestMissingVariablesAreNamed(t *testing.T) {
+	t.Parallel()
+	h := newStoryCluster(t).ready()
+	run := func(id, kind, blocks string) {
+		h.must("job", "run", "--detach", h.file(id+".hcl", strings.Replace(jobSpec(id, kind, 1, ""), `driver = "fake"`,
+			"driver = \"fake\"\n"+blocks, 1)))
+	}
+	h.must("var", "put", "db", "user=bob")
+	run("waits", "batch", `secret "db" { path = "app/db" }`)
+	run("typo", "service", "secret \"db\" { path = \"db\" }\nenv { U = \"${secret.db.name}\" }")
+	for job, want := range map[string]string{
+		"waits": "variable app/db does not exist yet",
+		"typo":  `the variable of secret "db" has no item "name", only user`,
+	} {
+		var out string
+		for deadline := time.Now().Add(30 * time.Second); !strings.Contains(out, want) && time.Now().Before(deadline); {
+			time.Sleep(100 * time.Millisecond)
+			out = h.must("job", "why", job)
+		}
+		if !strings.Contains(out, want) || strings.Contains(out, "retryable") || strings.Contains(out, "unavailable") {
+			t.Errorf("job why %s: want %q in:\n%s", job, want, out)
+		}
 	}
 }

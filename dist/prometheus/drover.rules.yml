@@ -46,3 +46,33 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: A scheduled snapshot failed
+      - alert: DroverGroupDegraded
+        expr: >-
+          max by (namespace, job_id, task_group) (drover_group_ready_allocations{job_type=~"service|system"})
+          < max by (namespace, job_id, task_group) (drover_group_desired_allocations)
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Job {{ $labels.job_id }} in {{ $labels.namespace }} has too few ready allocations; run: drover health"
+      - alert: DroverTaskRestarting
+        expr: max by (namespace, job_id, task) (increase(drover_task_restarts_total[15m])) > 3
+        labels: { severity: warning }
+        annotations:
+          summary: "Task {{ $labels.task }} of job {{ $labels.job_id }} in {{ $labels.namespace }} keeps restarting"
+      - alert: DroverTaskOutOfMemory
+        expr: sum by (namespace, job_id, task) (increase(drover_task_oom_kills_total[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Task {{ $labels.task }} of job {{ $labels.job_id }} in {{ $labels.namespace }} ran out of memory"
+      - alert: DroverHostMemoryLow
+        expr: drover_host_memory_available_bytes / drover_host_memory_size_bytes < 0.05
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Less than 5% of the memory of {{ $labels.instance }} is available"
+      - alert: DroverHostDiskLow
+        expr: drover_host_disk_available_bytes / drover_host_disk_size_bytes < 0.1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Less than 10% of the data directory's file system on {{ $labels.instance }} is available"

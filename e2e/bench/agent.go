@@ -42,10 +42,8 @@ func measureAgents(ctx context.Context, b *bench, w *testbed.Bridge, idle time.D
 	container := b.newResult("container", "s")
 	memory := b.newTarget("idle-memory", "MB", atMost, 60)
 	cpu := b.newTarget("idle-cpu", "% of a core", atMost, 1)
-	tar := filepath.Join(b.dir, "hello.tar")
-	if img, err := image.Build(b.hello, image.Config{}); err != nil {
-		return err
-	} else if err := image.WriteTar(img, tar, "example.test/hello:1"); err != nil {
+	tar, err := b.writeImage()
+	if err != nil {
 		return err
 	}
 	var pids []int
@@ -69,7 +67,7 @@ func measureAgents(ctx context.Context, b *bench, w *testbed.Bridge, idle time.D
 			}
 			container.add(time.Since(begin).Seconds())
 		}
-		pid, err := a.pid(b.drover)
+		pid, err := agentPID(a.Machine, b.drover)
 		if err != nil {
 			return err
 		}
@@ -96,6 +94,16 @@ func measureAgents(ctx context.Context, b *bench, w *testbed.Bridge, idle time.D
 		cpu.add(100 * (u.CPU - before[i].CPU).Seconds() / idle.Seconds())
 	}
 	return err
+}
+
+// writeImage writes an image archive of the example program, and returns its path.
+func (b *bench) writeImage() (string, error) {
+	img, err := image.Build(b.hello, image.Config{})
+	if err != nil {
+		return "", err
+	}
+	tar := filepath.Join(b.dir, "hello.tar")
+	return tar, image.WriteTar(img, tar, "example.test/hello:1")
 }
 
 func usages(pids []int) (out []gauge.Usage, err error) {
@@ -154,14 +162,14 @@ func (a *devAgent) start(ctx context.Context, drover string) error {
 	return err
 }
 
-// pid returns the agent's PID in this program's PID namespace.
-func (a *devAgent) pid(drover string) (int, error) {
-	for _, p := range testbed.Named(a.Processes(), filepath.Base(drover)) {
-		if len(p.Args) > 1 && p.Args[1] == "agent" {
+// agentPID returns the PID of a machine's agent in this program's PID namespace.
+func agentPID(m *testbed.Machine, drover string) (int, error) {
+	for _, p := range testbed.Named(m.Processes(), filepath.Base(drover)) {
+		if len(p.Args) > 1 && (p.Args[1] == "agent" || p.Args[1] == "up") {
 			return p.PID, nil
 		}
 	}
-	return 0, fmt.Errorf("no agent is running on %s", a.Name)
+	return 0, fmt.Errorf("no agent is running on %s", m.Name)
 }
 
 // runOnce registers a job with one container, waits until the API reports it as running, and stops it.

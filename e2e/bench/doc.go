@@ -3,6 +3,8 @@
 //	agent     startup time and idle resource usage of a single agent
 //	network   the pod network, compared with direct connections
 //	ingress   the reverse proxy, compared with nginx
+//	scaling   the response to a load step, waking from zero, and the cost of collecting usage
+//	storage   PostgreSQL on pool volumes: throughput, a move and a failover
 //	services  the cost of simulated nodes that watch the services
 //	sched     the scheduler alone, in this process: CPU time per placement
 //	c1m       a million allocations on five thousand simulated nodes

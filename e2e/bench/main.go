@@ -41,6 +41,13 @@ func subcommands() []subcommand {
 			"ingress", "the cost of requests through `drover edge`, compared with nginx",
 			"--runs 1 --for 2s", true, ingressFlags,
 		}, {
+			"scaling", "the autoscaler's response to a load step, waking from zero, and the cost of collecting usage",
+			"--only wake --runs 1", true, scalingFlags,
+		}, {
+			"storage", "PostgreSQL's throughput on a pool volume, its downtime during a move, and the time to fail " +
+				"over",
+			"--only move --runs 1", true, storageFlags,
+		}, {
 			"services", "the load on a server from 5,000 simulated nodes that watch 10,000 services",
 			"--nodes 100 --services 200", false, servicesFlags,
 		}, {

@@ -67,6 +67,9 @@ func TestEveryExampleRuns(t *testing.T) {
 		t.Fatal("no examples found", err)
 	}
 	for _, file := range examples {
+		if filepath.Base(file) == "postgres.nomad.hcl" {
+			continue // needs an image of PostgreSQL; e2e/manual builds one and runs the commands in the file's header
+		}
 		if name := "examples/" + filepath.Base(file); !strings.Contains(sources.String(), name) {
 			t.Errorf("no story or test runs %s", name)
 		}

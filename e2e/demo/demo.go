@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/e2e/postgres"
 	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/testing/image"
 	"github.com/drover-io/drover/internal/testing/waitfor"
@@ -30,6 +31,7 @@ type demo struct {
 	namespaced bool // whether the nodes have their own namespaces
 	file       string
 	failedNode *testbed.Node // the node that was powered off
+	db         *database     // nil if the nodes cannot run one
 }
 
 // run runs the demo. namespaces is the error from creating namespaces, if any.
@@ -47,7 +49,7 @@ func run(ctx context.Context, o options, namespaces error) (err error) {
 		err = errors.Join(err, d.cleanUp())
 	}()
 	for _, step := range []func(context.Context) error{d.createCluster, d.runJob, d.deployBrokenVersion, d.killAgent,
-		d.killNode, d.showIngress, d.rebootNode} {
+		d.killNode, d.showIngress, d.rebootNode, d.scaleUnderLoad} {
 		if err := step(ctx); err != nil {
 			d.printLogs()
 			return err
@@ -71,7 +73,10 @@ func quote(text string) {
 
 func (d *demo) printIntro(namespaces error) {
 	fmt.Println("Drover demo: run a job on a three-node cluster, deploy a version that crashes,")
-	fmt.Println("             kill an agent, power off a node, and reboot it.")
+	fmt.Println("             kill an agent, power off the node of a database, and reboot it.")
+	if d.hasIngress() {
+		fmt.Println("             Then watch a service grow under load.")
+	}
 	switch {
 	case d.namespaced && testbed.OuterUID() == 0:
 		fmt.Println("Nodes:       three, each in its own network, mount and process namespaces.")
@@ -106,7 +111,7 @@ func (d *demo) createCluster(ctx context.Context) error {
 	d.printStep("Creating a cluster: `drover up` on the first node, then `drover join` on the other two.")
 	opts := testbed.Options{Dir: d.dir, Drover: d.opts.drover, Servers: 3, Driver: d.opts.driver,
 		Loopback:       !d.namespaced,
-		AllowAnonymous: true}
+		AllowAnonymous: true, Config: postgres.AgentConfig(poolMB)}
 	if d.opts.driver == testbed.DriverContainerd {
 		opts.HostContainerd = hostContainerd()
 	}

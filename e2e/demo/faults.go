@@ -84,7 +84,7 @@ func (d *demo) killAgent(ctx context.Context) error {
 	return nil
 }
 
-// killNode powers off a node. Its allocations must be rescheduled on the other nodes.
+// killNode powers off a node. Its allocations must be rescheduled on the other nodes, and its database must fail over.
 func (d *demo) killNode(ctx context.Context) error {
 	leader, err := d.bed.Leader(ctx)
 	if err != nil {
@@ -101,6 +101,9 @@ func (d *demo) killNode(ctx context.Context) error {
 		}
 	}
 	d.failedNode = victim
+	if err := d.startDatabase(ctx, victim); err != nil {
+		return err
+	}
 	lost := len(taskProcesses(victim))
 	if d.namespaced {
 		d.printStep("Powering off %s: its network link is cut, and its agent and %d allocations are killed.",
@@ -140,7 +143,7 @@ func (d *demo) killNode(ctx context.Context) error {
 	d.printStep("After %.1f s, replacements are running on the other nodes and all %d allocations respond again.",
 		time.Since(start).Seconds(), allocations)
 	return errors.Join(d.reportClients(clients), d.runCommand(ctx, watcher, "node", "status"),
-		d.runCommand(ctx, watcher, "job", "status", "hello"))
+		d.runCommand(ctx, watcher, "job", "status", "hello"), d.showFailover(ctx, start))
 }
 
 // printLogs prints the tail of each agent's log after a failure.
@@ -168,8 +171,9 @@ func (d *demo) cleanUp() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 	if up := d.bed.RunningNodes(); len(up) > 0 {
-		// the job does not exist if the demo failed early
-		_, _ = up[0].API.StopJob(ctx, "shop", true, api.WriteOptions{})
+		for _, job := range []string{"shop", "search", "orders"} {
+			_, _ = up[0].API.StopJob(ctx, job, true, api.WriteOptions{}) // does not exist if the demo failed early
+		}
 		if _, err := up[0].API.StopJob(ctx, "hello", true, api.WriteOptions{}); err == nil {
 			_, err = waitfor.Poll(ctx, 20*time.Second, 100*time.Millisecond, func(context.Context) error {
 				for _, n := range up {

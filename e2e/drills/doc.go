@@ -7,6 +7,9 @@
 // Each drill uses one cluster for all its runs: failed nodes are rebooted, and the cluster must recover before the next
 // run.
 //
+// The "postgres" drill counts only the commits that must survive: all of them across a drain, those before a snapshot
+// after its restore, and those before the announced period at a failover.
+//
 // The clusters are secure, except in the "upgrade" drill, whose release supports only open clusters.
 //
 // Drills run in several concurrent lanes, because most of their time is spent waiting for the cluster to detect a

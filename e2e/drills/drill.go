@@ -24,6 +24,8 @@ type drill struct {
 	counts           []string      // the counters that apply in addition to lost and restarted
 	minAcked         int           // minimum acknowledged operations per ten runs, or in total if once is set
 	once             bool          // run the drill only once
+	maxRuns          int           // limits the runs of a slow drill; 0 means no limit
+	config           string        // additional configuration of the agents
 	openCluster      bool          // use an open cluster instead of a secure one
 	released         string        // commit of the release that the agents start with; each run upgrades one
 
@@ -43,7 +45,7 @@ const (
 // drills returns all drills in the order in which they run.
 func drills() []drill {
 	return slices.Concat(writeDrills(), agentDrills(), crashDrills(), partitionDrills(), frozenDrills(), wipedDrills(),
-		upgradeDrills(), serviceDrills(), replaceDrills())
+		upgradeDrills(), serviceDrills(), replaceDrills(), postgresDrills())
 }
 
 // runs returns how many times the fault is injected.
@@ -53,6 +55,8 @@ func (d drill) runs(o options) int {
 		return d.servers + d.clients
 	case d.once:
 		return 1
+	case d.maxRuns > 0:
+		return min(o.runs, d.maxRuns)
 	}
 	return o.runs
 }
@@ -111,7 +115,7 @@ func (d drill) open(o options) (*rig, error) {
 	}
 	r := &rig{drill: d, hello: o.hello, dir: dir, tally: tally{extra: map[string]int{}}}
 	opts := testbed.Options{Dir: dir, Drover: o.drover, Servers: d.servers, Clients: d.clients, Driver: d.driver,
-		Open: d.openCluster}
+		Open: d.openCluster, Config: d.config}
 	if d.released != "" {
 		opts.Prepare = func(n *testbed.Node) error {
 			n.Binary = o.released[d.released]

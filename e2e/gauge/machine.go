@@ -170,5 +170,15 @@ func ReadUsage(pid int) (Usage, error) {
 	return Usage{CPU: cpu, RSS: pages * int64(os.Getpagesize())}, nil
 }
 
+// CPUTime returns the CPU time of a process. It has a resolution of nanoseconds, unlike Usage.CPU.
+func CPUTime(pid int) (time.Duration, error) {
+	const schedClock = 2 // CPUCLOCK_SCHED; the clock ID is computed as in clock_getcpuclockid(3)
+	var t unix.Timespec
+	if err := unix.ClockGettime(int32(^pid<<3|schedClock), &t); err != nil {
+		return 0, fmt.Errorf("read the CPU time of process %d: %w", pid, err)
+	}
+	return time.Duration(t.Nano()), nil
+}
+
 // round3 rounds to three decimal places.
 func round3(v float64) float64 { return math.Round(v*1000) / 1000 }

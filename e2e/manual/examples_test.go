@@ -22,6 +22,7 @@ type exampleResult struct {
 
 var exampleResults = []exampleResult{
 	{"artifact", "alloc logs", 0, "hello version 1"},
+	{"autoscale", "scaling-events", 0, `requests [\d.]+/s, target 4/s`},
 	{"canary", "grep -c", 0, `^1?\d$`},
 	{"checks", "alloc checks", 0, `(?s)passing.*passing`},
 	{"compose", "alloc logs", 0, "listens on :8123"},
@@ -31,6 +32,7 @@ var exampleResults = []exampleResult{
 	{"ingress", "curl", 0, `"Version":"1"`},
 	{"language", "job plan", 1, "worker-large"},
 	{"placement", "job plan", 1, "web"},
+	{"postgres", "TABLE notes'", 0, "hello"},
 	{"preemption", "job plan", 1, "priority 20"},
 	{"rollout", "crash=1s", 1, "simulated crash"},
 	{"shop", "curl", 0, `"cache:6379":\{"Alloc".*"db:5432":\{"Alloc"`},
@@ -62,6 +64,8 @@ func examples(l *lab, _ section) {
 	l.check(os.CopyFS(home, os.DirFS("../../examples")))
 	l.values["<node>"] = members[1].Name
 	l.values["<other node>"] = members[2].Name
+	l.values["<second node>"] = members[2].Name
+	l.values["<third node>"] = n1.Name
 	l.values["<node address>"] = members[1].IP.String()
 	l.values["<allocation>"] = "hello"
 	l.values["<url>"] = l.serveFiles(home)
@@ -75,6 +79,9 @@ func examples(l *lab, _ section) {
 			l.t = sub
 			defer func() { l.t = t }()
 			n1.sh("for job in $(drover job list -o name); do drover job delete $job; done; true")
+			if name == "postgres" {
+				importPostgres(n1, postgresDir(l))
+			}
 			for _, c := range headerCommands(l, file) {
 				runExampleCommand(n1, name, c)
 			}

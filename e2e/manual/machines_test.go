@@ -110,6 +110,20 @@ func manageNodes(l *lab, s section) {
 	m[0].shows(`drover ps hello -t '{{if eq .ClientStatus "running"}}{{.NodeName}}{{end}}' | xargs`, `\A(n[123] ?){4}$`)
 }
 
+// failoverVolume checks that a manual failover asks first, states its loss, and keeps the replicated data.
+func failoverVolume(l *lab, s section) {
+	m := l.form(inForeground, 4)
+	m[0].sh("drover volume create billing --node n4 --capacity 100MiB --replicas 1 --replication-interval 1s")
+	m[0].sh("tar -c pg.nomad.hcl | drover volume import billing && drover volume snapshot billing imported")
+	m[0].shows("drover volume snapshot list billing", `^imported .* n4, n\d$`)
+	l.check(m[3].Crash())
+	m[0].shows("drover node status n4 -t '{{.Status}}'", "down")
+	m[0].shows("echo n | drover volume failover billing 2>&1 || true", `(?s)asynchronous.*loses at most.*canceled`)
+	m[0].follow(s...)
+	m[0].shows("drover volume status billing", `^At most \w+ of writes were lost`)
+	m[0].sh("drover volume export billing | tar -xO pg.nomad.hcl | cmp - pg.nomad.hcl")
+}
+
 // releaseVolumes checks that an allocation on a dead node claims its volume until the node is declared lost.
 func releaseVolumes(l *lab, s section) {
 	m := l.form(inForeground, 4)

@@ -17,6 +17,7 @@ var prepare = map[string]func(*machine){
 	"ingress-requests.md": runShop,
 	"logs.md":             runHello,
 	"tasks.md":            runHello,
+	"autoscaling.md":      provideNginx,
 	"containers.md":       provideNginx,
 	"health-checks.md":    provideNginx,
 	"job-files.md":        provideNginx,
@@ -48,6 +49,7 @@ func TestPages(t *testing.T) {
 	members := l.form(inForeground, 3)
 	server := members[0]
 	l.values["<node>"] = members[2].Name
+	l.values["10.0.0.5"] = members[2].IP.String() // a file server, which creating a volume does not contact
 	commands := slices.DeleteFunc(allCommands(t), func(c command) bool { return !byTestPages(c) })
 	for len(commands) > 0 {
 		page, n := commands[0].page, 1

@@ -31,6 +31,7 @@ func procedures() []procedure {
 		{"remove-machine", removeMachine, []string{"runbooks.md: Remove a node"}},
 		{"drain", manageNodes, []string{"operations.md: Draining a node", "operations.md: Declaring a node lost"}},
 		{"release-volumes", releaseVolumes, []string{"storage.md: Volumes on unreachable nodes"}},
+		{"volume-failover", failoverVolume, []string{"volume-replication.md: Manual failover"}},
 		{"secure-nodes", secureNodes, []string{
 			"security.md: Invitations", "security.md: Revoking a node", "security.md: Rotating the CA",
 		}},

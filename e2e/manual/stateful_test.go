@@ -40,14 +40,11 @@ exec postgres -h '*'
 
 // stateful follows stateful.md with the host's PostgreSQL, and checks after each step that the data is intact.
 func stateful(l *lab, _ section) {
-	installed, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb") // the pattern is valid
-	if len(installed) == 0 {
-		l.t.Skip("needs the package postgresql")
-	}
+	dir := postgresDir(l)
 	const psql = "drover exec postgres -- psql -U postgres -Atc "
 	m := l.form(inForeground, 3)
-	admin := m[2] // the volume's first node
-	importPostgres(admin, filepath.Dir(filepath.Dir(installed[0])))
+	admin := m[2]
+	importPostgres(admin, dir)
 	admin.writePageFiles("stateful.md")
 	intact := func() { admin.shows(psql+"'TABLE notes'", `\Ahello$`) }
 
@@ -56,7 +53,7 @@ func stateful(l *lab, _ section) {
 	for _, name := range []string{postgresDump, postgresFiles} {
 		for _, c := range readSection(l.t, name) {
 			admin.follow(c)
-			backedUp := strings.Contains(c.code(), "pg_dump") || c.block == 0 && strings.Contains(c.code(), "job start")
+			backedUp := strings.Contains(c.code(), "pg_dump") || strings.Contains(c.code(), "volume export")
 			if backedUp {
 				admin.shows(psql+"'DELETE FROM notes'", "DELETE 1")
 			}
@@ -67,10 +64,21 @@ func stateful(l *lab, _ section) {
 		admin.follow(readSection(l.t, name)...)
 		intact()
 	}
+	admin.shows("drover volume status pgdata -t '{{.Replication.Verified}}'", "[1-9]")
 	l.check(m[1].Crash())
 	admin.shows("drover node status n2 -t '{{.Status}}'", "down")
+	admin.sh("timeout 120 sh -c 'until drover volume status pgdata | grep -q \"^Last failover\"; do sleep 1; done'")
 	admin.follow(readSection(l.t, postgresRecover)...)
 	intact()
+}
+
+// postgresDir returns the directory of the host's PostgreSQL, or skips the test.
+func postgresDir(l *lab) string {
+	installed, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb") // the pattern is valid
+	if len(installed) == 0 {
+		l.t.Skip("needs the package postgresql")
+	}
+	return filepath.Dir(filepath.Dir(installed[0]))
 }
 
 // importPostgres imports stand-ins for the page's images, made from the installation in dir.

@@ -41,7 +41,7 @@ func TestClient(t *testing.T) {
 		{"scale and revert", s.scaleAndRevert}, {"runs", s.runs}, {"services", s.services},
 		{"deployments", s.deployments}, {"lifecycle", s.lifecycle}, {"events", s.events},
 		{"agents", s.agents}, {"operator", s.operator}, {"pools", s.pools}, {"errors", s.errors},
-		{"deregister", s.deregister},
+		{"deregister", s.deregister}, {"terraform", s.terraform},
 	} {
 		if !t.Run(part.name, part.run) {
 			break // later subtests depend on this one
@@ -117,7 +117,7 @@ func (s *session) jobs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if *job.Status != "running" || *job.TaskGroups[0].Count != 1 || *job.ParentID != "" || *job.Stable ||
+	if *job.Status != "running" || *job.TaskGroups[0].Count != 1 || *job.ParentID != "" || job.Stable == nil ||
 		*job.TaskGroups[0].Tasks[0].KillTimeout != 5*time.Second || *job.SubmitTime == 0 {
 		t.Errorf("got %+v", job)
 	}
@@ -393,6 +393,10 @@ func (s *session) scaleAndRevert(t *testing.T) {
 	if _, _, err := s.Jobs().Scale("web", "web", new(2), "no room", true, nil, nil); status(err) != 400 {
 		t.Errorf("a failed attempt: %v, want 400", err)
 	}
+	if scale, _, err := s.Jobs().ScaleStatus("web", nil); err != nil || scale.TaskGroups["web"].Desired != 2 ||
+		len(scale.TaskGroups["web"].Events) != 1 || scale.TaskGroups["web"].Events[0].Message != "more" {
+		t.Errorf("got %+v, %v", scale, err)
+	}
 	versions, diffs, _, err := s.Jobs().Versions("web", true, nil)
 	if err != nil || len(versions) != 2 || *versions[0].Version != 1 || len(diffs) != 1 ||
 		diffs[0].TaskGroups[0].Fields[0].New != "2" {
@@ -464,7 +468,7 @@ func (s *session) events(t *testing.T) {
 	if !seen["job"] || !seen["alloc"] || !seen["node"] {
 		t.Errorf("got %v", seen)
 	}
-	none := map[api.Topic][]string{api.TopicDeployment: {"*"}}
+	none := map[api.Topic][]string{"ACLBindingRule": {"*"}}
 	if _, err := s.EventStream().Stream(ctx, none, 0, nil); status(err) != 400 {
 		t.Errorf("an unsupported topic: %v, want 400", err)
 	}
@@ -595,9 +599,9 @@ func (s *session) errors(t *testing.T) {
 		strings.Contains(err.Error(), "{") {
 		t.Errorf("got %v, want 404 with a plain-text message", err)
 	}
-	_, _, err = s.Evaluations().List(nil)
-	if status(err) != 404 || !strings.Contains(err.Error(), "Drover has no evaluations: watch") {
-		t.Errorf("got %v, want 404 and what to do instead", err)
+	_, _, err = s.Scaling().ListPolicies(nil)
+	if status(err) != 501 || !strings.Contains(err.Error(), "they are part of their jobs") {
+		t.Errorf("got %v, want 501 and what to do instead", err)
 	}
 }
 

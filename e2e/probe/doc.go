@@ -6,5 +6,7 @@
 //	probe print TEXT        prints a text, with environment variables expanded
 //	probe udp ADDR HEX      sends one packet
 //	probe save DURATION     runs until it gets a signal, and then takes that long to exit; with $SERVE it serves HTTP
+//	probe fill FILE MIB     writes and syncs a file of that size
+//	probe ledger FILE       appends numbers to a file forever, and prints each once it is synced
 //	probe eat               uses 256 MiB of memory
 package main

@@ -26,6 +26,10 @@ func run(args []string) error {
 		return save(args[1])
 	case args[0] == "eat":
 		return eat()
+	case args[0] == "ledger" && len(args) == 2:
+		return ledger(args[1])
+	case args[0] == "fill" && len(args) == 3:
+		return fill(args[1], args[2])
 	case args[0] == "write" && len(args) == 3:
 		return os.WriteFile(args[1], []byte(args[2]), 0o644)
 	case args[0] == "read" && len(args) == 2:

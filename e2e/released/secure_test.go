@@ -199,10 +199,25 @@ func TestSecureDataDirectoriesOpen(t *testing.T) {
 		if err := c.listeners[shop[0].ID].Close(); err != nil {
 			t.Fatal(err)
 		}
-		c.Eventually(time.Minute, c.upstreamsAre(shop[1]))
+		c.Eventually(time.Minute, func() error {
+			a, _, err := c.server.API.Allocation(t.Context(), shop[0].ID,
+				api.QueryOptions{Namespace: shop[0].Namespace})
+			if err == nil && a.Ready {
+				err = errors.New("the allocation is ready although its check fails")
+			}
+			return err
+		})
+		c.Always(30*time.Second, c.upstreamsAre(shop...)) // nomadService ignores checks, as in Nomad
 		defer c.listen(shop[0]).Close()
-		c.Eventually(time.Minute, c.upstreamsAre(shop...))
 		c.Eventually(time.Minute, c.serving)
+
+		scale := api.ScaleRequest{Count: new(1)}
+		w := api.WriteOptions{Namespace: shop[0].Namespace}
+		if _, err := c.server.API.Scale(t.Context(), shop[0].JobID, scale, w); err != nil {
+			t.Fatal(err)
+		}
+		first := slices.MinFunc(shop, func(a, b api.AllocListItem) int { return a.Index - b.Index })
+		c.Eventually(2*time.Minute, c.upstreamsAre(first))
 	})
 }
 

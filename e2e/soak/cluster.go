@@ -18,6 +18,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/soak"
+	"github.com/drover-io/drover/internal/testing/csiplugin"
 	"github.com/drover-io/drover/network/nft"
 )
 
@@ -26,6 +27,7 @@ type cluster struct {
 	bed             *testbed.Testbed
 	tap             *testbed.Tap
 	workload, image string // paths of the program and of its image archive
+	csi             *testbed.CSIPlugin
 }
 
 var (
@@ -47,6 +49,11 @@ func (c *cluster) Driver(container bool) string {
 		return fmt.Sprintf("driver = \"docker\"\nconfig { image = %q }", "file://"+c.image)
 	}
 	return fmt.Sprintf("driver = \"exec\"\nconfig { command = %q }", c.workload)
+}
+
+// CSIPlugin returns the driver, config and env of a task that runs the test plugin, and the plugin's storage system.
+func (c *cluster) CSIPlugin() (task string, storage *csiplugin.Storage) {
+	return c.csi.Task(""), c.csi.Storage
 }
 
 func (c *cluster) RestartJob(ctx context.Context, node int, namespace, id string) error {

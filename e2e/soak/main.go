@@ -74,8 +74,11 @@ func run(ctx context.Context, dir string, o options) (err error) {
 	if err := errors.Join(os.Chmod(dir, 0o755), image.WriteTar(img, c.image, "example.test/workload:1")); err != nil {
 		return err
 	}
+	if c.csi, err = testbed.NewCSIPlugin(dir); err != nil {
+		return err
+	}
 	c.bed, err = testbed.New(testbed.Options{Dir: dir, Drover: o.drover, Servers: 3, Clients: 1,
-		Driver: testbed.DriverContainerd})
+		Driver: testbed.DriverContainerd, Config: testbed.CSIConfig})
 	if err != nil {
 		return err
 	}

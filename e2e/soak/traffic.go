@@ -67,7 +67,29 @@ func (c *cluster) Backends(ctx context.Context, node int, s soak.Service, expect
 	if paths["ingress"], err = responders(ctx, outside, s.Host, expected); err != nil {
 		return nil, fmt.Errorf("ingress: %w", err)
 	}
+	if paths["entry point"], err = responders(ctx, outside, soak.OpenEntryPoint+"."+s.Host, expected); err != nil {
+		return nil, fmt.Errorf("entry point: %w", err)
+	}
+	if paths["middleware"], err = responders(ctx, outside, soak.OpenMiddleware+"."+s.Host, expected); err != nil {
+		return nil, fmt.Errorf("stored middleware: %w", err)
+	}
+	if id, err := responder(ctx, outside, soak.ClosedMiddleware+"."+s.Host); err == nil {
+		return nil, fmt.Errorf("allocation %s responds behind a middleware that does not allow the client", id)
+	}
+	if id, err := responder(ctx, outside, soak.ClosedEntryPoint+"."+s.Host); err == nil {
+		return nil, fmt.Errorf("allocation %s responds on an entry point that does not allow the client", id)
+	}
 	return paths, nil
+}
+
+// Ingress implements soak.Cluster.
+func (c *cluster) Ingress(node int) http.RoundTripper {
+	return transportIn("/proc/self/ns/net", net.JoinHostPort(c.bed.Nodes[node].IP.String(), "80"))
+}
+
+// Catalog returns a transport to the catalog on a node's loopback interface.
+func (c *cluster) Catalog(node int) http.RoundTripper {
+	return transportIn(c.bed.Nodes[node].NetNS(), "127.0.0.1:8500")
 }
 
 // resolve queries a node's DNS server for A records.

@@ -4,21 +4,23 @@
 # The caller sets $work, a directory for disks and logs, and $cache, where the image is kept between runs.
 
 suite=${SUITE:-bookworm}
-base=$cache/$suite
+packages="linux-image-cloud-amd64 systemd-sysv systemd-resolved udev dbus kmod procps apparmor iproute2 nftables ufw
+  wireguard-tools tcpdump openssh-server ca-certificates curl jq runc containerd nfs-kernel-server samba xfsprogs
+  e2fsprogs"
+base=$cache/$suite-$(sha256sum <<<"$packages" | cut -c-8) # another list of packages needs another image
 netns=drover-vm-$$
 
 address() { echo "192.168.79.$((10 + ${1#m}))"; }
 
-# build_image creates the disk that all machines start from, unless it exists. containerd is installed but disabled.
+# build_image creates the disk that all machines start from, unless it exists. containerd and the file servers are
+# installed but disabled.
 build_image() {
   [ ! -e "$base/disk" ] || return 0
   local root=$base/root name
   echo "building a Debian $suite image in $base"
   rm -rf --one-file-system "$base"
   mkdir -p "$base"
-  unshare --mount mmdebstrap --quiet --variant=apt --dpkgopt=force-unsafe-io --include="linux-image-cloud-amd64
-    systemd-sysv systemd-resolved udev dbus kmod procps apparmor iproute2 nftables ufw wireguard-tools tcpdump
-    openssh-server ca-certificates curl jq runc containerd" "$suite" "$root"
+  unshare --mount mmdebstrap --quiet --variant=apt --dpkgopt=force-unsafe-io --include="$packages" "$suite" "$root"
   ssh-keygen -q -t ed25519 -N '' -C '' -f "$base/key"
   install -D -m 600 "$base/key.pub" "$root/root/.ssh/authorized_keys"
   for name in m1 m2; do
@@ -26,7 +28,8 @@ build_image() {
       $name "$(address $name)" >"$root/etc/systemd/network/$name.network"
   done
   chroot "$root" systemctl --quiet enable systemd-networkd
-  chroot "$root" systemctl --quiet disable containerd
+  chroot "$root" systemctl --quiet disable containerd nfs-server nfs-client.target rpcbind rpcbind.socket smbd nmbd \
+    samba-ad-dc
   ln -sf ../run/systemd/resolve/stub-resolv.conf "$root/etc/resolv.conf"
   echo '/dev/vda / ext4 defaults 0 0' >"$root/etc/fstab"
   echo '127.0.0.1 localhost' >"$root/etc/hosts"
@@ -41,8 +44,7 @@ build_image() {
 
 # start_machines NAME... boots new machines and waits until they accept connections.
 start_machines() {
-  local name cpu=(-accel tcg -cpu qemu64,+ssse3,+sse4.1,+sse4.2,+popcnt,+aes,+pclmulqdq,+rdrand)
-  if [ -w /dev/kvm ] && grep -qwE 'vmx|svm' /proc/cpuinfo; then cpu=(-accel kvm -cpu host); fi
+  local name
   ip netns add "$netns"
   ip -n "$netns" link add br0 up type bridge
   ip -n "$netns" address add 192.168.79.1/24 dev br0
@@ -50,15 +52,33 @@ start_machines() {
     qemu-img create -q -f qcow2 -F raw -b "$base/disk" "$work/$name.qcow2"
     ip netns exec "$netns" ip tuntap add "$name" mode tap
     ip -n "$netns" link set "$name" master br0 up
-    ip netns exec "$netns" qemu-system-x86_64 "${cpu[@]}" -m 2048 -nodefaults -display none \
-      -daemonize -pidfile "$work/$name.pid" -serial "file:$work/$name.console" -device virtio-rng-pci \
-      -kernel "$base/kernel" -initrd "$base/initrd" \
-      -append "root=/dev/vda rw console=ttyS0 loglevel=4 systemd.hostname=$name" \
-      -drive "file=$work/$name.qcow2,if=virtio,cache=unsafe" \
-      -netdev "tap,id=net,ifname=$name,script=no,downscript=no" \
-      -device "virtio-net-pci,netdev=net,romfile=,mac=02:79:00:00:00:0${name#m}"
+    power_on "$name"
   done
   for name; do await_boot "$name" ''; done
+}
+
+# power_on NAME starts qemu. If $own_clock is set, an emulated machine's clock counts a nanosecond per instruction, so
+# that it meets its deadlines however slow the host is. The clocks of several such machines would drift apart.
+power_on() {
+  local cpu=(-accel tcg -cpu qemu64,+ssse3,+sse4.1,+sse4.2,+popcnt,+aes,+pclmulqdq,+rdrand ${own_clock:+-icount 0})
+  if [ -w /dev/kvm ] && grep -qwE 'vmx|svm' /proc/cpuinfo; then cpu=(-accel kvm -cpu host); fi
+  ip netns exec "$netns" qemu-system-x86_64 "${cpu[@]}" -m 2048 -nodefaults -display none \
+    -daemonize -pidfile "$work/$1.pid" -device virtio-rng-pci \
+    -chardev "file,id=console,path=$work/$1.console,append=on" -serial chardev:console \
+    -kernel "$base/kernel" -initrd "$base/initrd" \
+    -append "root=/dev/vda rw console=ttyS0 loglevel=4 systemd.hostname=$1" \
+    -drive "file=$work/$1.qcow2,if=virtio,cache=unsafe" \
+    -netdev "tap,id=net,ifname=$1,script=no,downscript=no" \
+    -device "virtio-net-pci,netdev=net,romfile=,mac=02:79:00:00:00:0${1#m}"
+}
+
+# cut_power NAME kills a machine, which loses whatever it has not written to its disk, and closes the connections to it.
+cut_power() {
+  local pid
+  pid=$(cat "$work/$1.pid")
+  kill -KILL "$pid"
+  while [ -e "/proc/$pid/fd/0" ]; do sleep 0.2; done
+  remote ssh -O exit "root@$(address "$1")" 2>/dev/null || :
 }
 
 stop_machines() {

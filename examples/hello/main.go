@@ -55,12 +55,19 @@ func run() error {
 	if crash > 0 {
 		time.AfterFunc(crash, func() { log.Fatalf("simulated crash after %s (HELLO_CRASH)", crash) })
 	}
+	work, err := envDuration("HELLO_WORK")
+	if err != nil {
+		return err
+	}
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	if tick > 0 {
 		wg.Go(func() { printLines(ctx, tick) })
 	}
 	srv := &http.Server{Addr: addr, ReadHeaderTimeout: 5 * time.Second, Handler: info}
+	if work > 0 {
+		srv.Handler = oneAtATime(info, work)
+	}
 	wg.Go(func() {
 		<-ctx.Done()
 		if err := srv.Shutdown(context.Background()); err != nil { // waits for open requests
@@ -97,6 +104,20 @@ func (resp response) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err := json.NewEncoder(w).Encode(resp); err != nil {
 		log.Print(err)
 	}
+}
+
+// oneAtATime returns a handler with a fixed capacity that needs no CPU: requests queue, and each takes the time work.
+func oneAtATime(next http.Handler, work time.Duration) http.Handler {
+	busy := make(chan struct{}, 1)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		select {
+		case busy <- struct{}{}:
+			time.Sleep(work)
+			<-busy
+			next.ServeHTTP(w, r)
+		case <-r.Context().Done(): // the client has given up
+		}
+	})
 }
 
 // queryAll queries each address in turn, and returns the response or error message of each.

@@ -20,34 +20,48 @@ var allowedImports = map[string][]string{
 	"state":     {},
 	"gossip":    {},
 	"jobspecs":  {"state"},
-	"sched":     {"state"},
+	"sched":     {"state", "sched/csivolumes", "sched/autoscale"},
 	"runtime":   {"state", "internal/checkstatus"},
+	"identity":  {"state"},
 	"checks":    {"state", "internal/checkstatus"},
 	"consensus": {"state"},
 	"api":       {"state"},
 
+	"sched/autoscale":  {"state"},
+	"sched/csivolumes": {"state"},
+
 	"jobspecs/compose": {"jobspecs", "state"},
-	"jobspecs/apart":   {"jobspecs", "state"},
+	"jobspecs/apart":   {"jobspecs", "jobspecs/compose", "state"},
 
 	"api/acl":    {"api", "state"},
-	"api/server": {"api", "api/acl", "internal/inbound", "state"},
+	"api/server": {"api", "api/acl", "identity", "internal/inbound", "internal/traefikfile", "state"},
 	"api/nomad":  {"api", "state"},
+	"api/consul": {"api", "state"},
 
 	"runtime/containerd": {"runtime", "runtime/containerd/exitnote", "runtime/containerd/companion", "state"},
 	"runtime/exec":       {"runtime", "state"},
 	"runtime/artifacts":  {"runtime", "state"},
 	"runtime/fake":       {"runtime", "state"},
+	"runtime/watchdog":   {},
 
 	"runtime/containerd/embedded":  {"runtime/containerd/exitnote", "runtime/containerd/companion"},
 	"runtime/containerd/exitnote":  {},
 	"runtime/containerd/companion": {},
 
+	"csi":         {},
+	"csi/manager": {"csi", "runtime", "state"},
+
 	"trust":      {},
 	"trust/acme": {},
 	"volumes":    {},
-	"usage":      {},
-	"ui":         {},
-	"dist":       {},
+
+	"volumes/pool": {},
+
+	"volumes/sharemount": {},
+
+	"usage": {},
+	"ui":    {},
+	"dist":  {},
 
 	"network":       {"network/nft", "state"},
 	"network/nft":   {},
@@ -58,45 +72,52 @@ var allowedImports = map[string][]string{
 
 	"agent/alerts":  {"state"},
 	"agent/audit":   {"api", "state"},
-	"agent/metrics": {"api/server"},
+	"agent/metrics": {"api", "api/server", "runtime", "state"},
 	"agent/peers":   {"api"},
 
 	"agent/server": {
 		"agent/audit", "agent/config", "agent/metrics", "agent/peers", "state", "gossip", "sched", "consensus", "api",
-		"api/server", "trust", "trust/acme",
+		"api/acl", "api/server", "trust", "trust/acme", "sched/autoscale", "sched/csivolumes", "csi",
 	},
 	"agent/node": {
 		"agent/config", "agent/metrics", "agent/peers", "state", "runtime", "runtime/containerd", "runtime/exec",
-		"runtime/artifacts", "checks", "api", "volumes", "network", "network/edge", "network/proxy",
-		"api/server", "usage",
+		"runtime/artifacts", "checks", "api", "volumes", "volumes/pool", "network", "network/edge", "network/proxy",
+		"csi", "csi/manager",
+		"api/server", "usage", "runtime/watchdog", "volumes/sharemount",
 	},
 	"agent": {
 		"agent/alerts", "agent/config", "agent/metrics", "agent/peers", "agent/server", "agent/node", "state", "gossip",
-		"jobspecs", "internal/preflight",
+		"jobspecs", "sched", "internal/preflight",
 		"jobspecs/apart", "runtime",
 		"runtime/containerd", "runtime/exec", "consensus", "api", "api/server", "api/nomad", "network/edge",
-		"network/proxy", "trust", "ui",
+		"network/proxy", "trust", "ui", "csi", "api/acl", "api/consul",
 	},
 	"agent/agenttest": {
 		"agent", "agent/config", "agent/metrics", "state", "gossip", "jobspecs", "sched", "runtime", "runtime/fake",
-		"consensus", "api",
-		"api/server", "internal/simnet", "trust", "internal/soak", "internal/soak/workload",
+		"consensus", "api", "api/acl", "usage",
+		"api/server", "internal/simnet", "trust", "internal/soak", "internal/soak/workload", "network/proxy",
+		"csi", "internal/testing/csiplugin",
 	},
 	"cmd/drover": {
 		"agent", "agent/config", "api", "jobspecs", "jobspecs/compose", "jobspecs/apart",
-		"state", "runtime", "runtime/containerd",
-		"runtime/containerd/embedded", "internal/preflight",
+		"state", "runtime", "runtime/containerd", "runtime/watchdog",
+		"runtime/containerd/embedded", "internal/preflight", "volumes/sharemount",
 		"runtime/exec", "runtime/fake", "runtime/artifacts", "network/edge", "trust", "dist",
-		"internal/clienttls", "internal/failover",
+		"internal/clienttls", "internal/failover", "internal/traefikfile",
 	},
 
-	"internal/soak":          {"api", "state", "jobspecs", "internal/soak/workload", "trust"},
+	"internal/soak": {"api", "state", "jobspecs", "internal/soak/workload", "internal/testing/csiplugin",
+		"trust"},
 	"internal/soak/workload": {},
-	"internal/preflight":     {"agent/config", "api", "network/nft", "runtime", "state"},
+	"internal/preflight":     {"agent/config", "api", "network/nft", "runtime", "state", "volumes/pool"},
 	"internal/checkstatus":   {"state"},
 	"internal/clienttls":     {"api", "trust"},
 	"internal/failover":      {"api"},
 	"internal/inbound":       {"state"},
+	"internal/traefikfile":   {"state"},
+
+	"internal/testing/csiplugin":     {"csi"},
+	"internal/testing/csiplugin/cmd": {"internal/testing/csiplugin"},
 
 	"internal/simnet":             {},
 	"internal/testing/simtime":    {},
@@ -106,7 +127,9 @@ var allowedImports = map[string][]string{
 	"internal/hcltext":            {},
 	"internal/testing/image":      {},
 	"internal/testing/testreport": {},
+	"internal/errs":               {},
 	"internal/nearest":            {},
+	"internal/nodeattr":           {},
 	"internal/testing/ownnet":     {},
 	"internal/limit":              {},
 	"internal/panics":             {},
@@ -114,8 +137,11 @@ var allowedImports = map[string][]string{
 	"internal/values":             {},
 	"internal/testing/waitfor":    {},
 	"internal/rule":               {},
+	"internal/entrypoint":         {},
 	"internal/testing/story":      {},
 	"internal/templates":          {},
+	"internal/mountsafe":          {},
+	"internal/netshare":           {},
 	"internal/pinned":             {},
 	"internal/thread":             {},
 	"internal/redact":             {},
@@ -132,17 +158,19 @@ var allowedImports = map[string][]string{
 // leaves may be imported by every package.
 var leaves = []string{
 	"internal/procstate", "internal/limit", "internal/panics", "internal/pinned",
+	"internal/errs", "internal/nodeattr",
 	"internal/cron", "internal/hcltext", "internal/nearest", "internal/pause", "internal/rule", "internal/sources",
-	"internal/atomicfile", "internal/keylock", "internal/subprocess",
-	"internal/capped", "internal/redact", "internal/termtext",
+	"internal/atomicfile", "internal/keylock", "internal/subprocess", "internal/entrypoint",
+	"internal/capped", "internal/mountsafe", "internal/netshare", "internal/redact", "internal/termtext",
 	"internal/templates", "internal/thread", "internal/values",
 }
 
 // testImports may be imported by the tests of every package.
 var testImports = []string{"internal/simnet", "internal/testing/story", "internal/testing/image",
 	"internal/testing/waitfor", "internal/testing/ownnet",
-	"internal/testing/simtime", "runtime/fake",
-	"runtime/containerd/embedded", "state", "agent/agenttest", "network/proxy"}
+	"internal/testing/simtime", "runtime/fake", "internal/testing/csiplugin",
+	"runtime/containerd/embedded", "state", "agent/agenttest", "network/proxy", "jobspecs",
+	"agent", "jobspecs/apart"} // for a TestMain that serves as the job parser of its agents
 
 type pkg struct {
 	ImportPath                         string
@@ -211,7 +239,7 @@ func TestImports(t *testing.T) {
 
 func TestRepositoryRoot(t *testing.T) {
 	allowed := strings.Fields(`README.md ARCHITECTURE.md CONTRIBUTING.md LICENSE Makefile go.mod go.sum
-		cmd agent checks consensus gossip network sched runtime jobspecs state trust volumes ui api internal e2e examples
+		cmd agent checks consensus csi gossip identity network sched runtime jobspecs state trust volumes ui api internal e2e examples
 		docs dist usage bin .git .gitignore .gitattributes .golangci.yml .editorconfig .ci`)
 	entries, err := os.ReadDir(root(t))
 	if err != nil {

@@ -191,7 +191,7 @@ func undocumented(t *testing.T, path string, d *ast.GenDecl) {
 
 func TestForbiddenCalls(t *testing.T) {
 	fset, all := sources(t)
-	pure := []string{"state", "sched"}
+	pure := []string{"state", "sched", "sched/csivolumes", "sched/autoscale"}
 	bubbles := map[string]bool{} // packages whose tests use synctest, where helpers sleep in virtual time
 	for _, s := range all {
 		bubbles[s.dir] = bubbles[s.dir] || s.test && strings.Contains(s.text, "simtime")

@@ -10,6 +10,9 @@ import (
 // startupInterval is the time between probes until a check passes for the first time.
 const startupInterval = time.Second
 
+// minEagerInterval is the shortest time between the probes of an eager Tracker.
+const minEagerInterval = 50 * time.Millisecond
+
 // Tracker is the state of one check during one run of its task. Times are measured from the start of that run.
 type Tracker struct {
 	check *state.ServiceCheck
@@ -26,6 +29,9 @@ type Tracker struct {
 	responded   bool          // a probe has succeeded in this run
 	passed      bool          // the check has passed in this run
 	lastFailure time.Duration // time of the latest counted failure
+
+	eager bool
+	age   time.Duration // time of the latest probe
 
 	flapping
 }
@@ -63,7 +69,7 @@ func (t *Tracker) Held() bool { return t.held }
 
 // Observe records a probe result and reports whether check_restart calls for a restart of the task.
 func (t *Tracker) Observe(status, output string, age time.Duration) (restart bool) {
-	t.output = output
+	t.output, t.age = output, age
 	prev, startup := t.rawStatus, !t.passed
 	if status != state.CheckCritical {
 		t.succeed(status)
@@ -129,8 +135,14 @@ func (t *Tracker) needsRestart(age time.Duration) bool {
 	return true
 }
 
+// SetGroup makes the first probes more frequent if no other allocation of the group serves while the task starts.
+func (t *Tracker) SetGroup(g *state.TaskGroup) { t.eager = g.Singleton || g.Scaling.ScalesToZero() }
+
 // Next returns the time until the next probe.
 func (t *Tracker) Next() time.Duration {
+	if t.eager && !t.responded {
+		return min(startupInterval, max(minEagerInterval, t.age/4))
+	}
 	if !t.passed {
 		return min(startupInterval, t.check.Interval)
 	}

@@ -146,3 +146,19 @@ func TestAcceptable(t *testing.T) {
 		}
 	}
 }
+
+// TestSingletonIsProbedEagerly checks that the probes of a starting singleton add little to its downtime.
+func TestSingletonIsProbedEagerly(t *testing.T) {
+	for singleton, want := range map[bool]time.Duration{false: time.Second, true: 100 * time.Millisecond} {
+		tr := New(&state.ServiceCheck{Interval: 10 * time.Second})
+		tr.SetGroup(&state.TaskGroup{Singleton: singleton})
+		tr.Observe(state.CheckCritical, "", 400*time.Millisecond)
+		if got := tr.Next(); got != want {
+			t.Errorf("singleton %v: next probe in %s, want %s", singleton, got, want)
+		}
+		tr.Observe(state.CheckPassing, "", 500*time.Millisecond)
+		if got := tr.Next(); got != 10*time.Second {
+			t.Errorf("singleton %v: after passing, next probe in %s, want the interval", singleton, got)
+		}
+	}
+}

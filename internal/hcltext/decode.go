@@ -24,12 +24,7 @@ func (f File) Decode(data []byte) ([]byte, hcl.Diagnostics) {
 	if actual := binaryKind(data); actual != "" {
 		return nil, f.WrongKind(actual)
 	}
-	text := data
-	if rest, marked := bytes.CutPrefix(data, []byte("\xef\xbb\xbf")); marked {
-		text = rest
-	} else if order, skip := detectUTF16(data); order != nil {
-		text = fromUTF16(data[skip:], order)
-	}
+	text := ToUTF8(data)
 	if i := bytes.IndexByte(text, 0); i >= 0 {
 		return nil, f.WrongKind("a binary file")
 	}
@@ -45,6 +40,17 @@ func (f File) Decode(data []byte) ([]byte, hcl.Diagnostics) {
 		text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
 	}
 	return text, nil
+}
+
+// ToUTF8 removes a byte order mark, and converts UTF-16 to UTF-8. It returns any other data unchanged.
+func ToUTF8(data []byte) []byte {
+	if rest, marked := bytes.CutPrefix(data, []byte("\xef\xbb\xbf")); marked {
+		return rest
+	}
+	if order, skip := detectUTF16(data); order != nil {
+		return fromUTF16(data[skip:], order)
+	}
+	return data
 }
 
 // detectUTF16 returns the byte order of UTF-16 data and the length of its byte order mark, or a nil order if data is

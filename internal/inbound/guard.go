@@ -94,5 +94,15 @@ func (g *Guard) bypasses(other *state.Route) bool {
 
 // restricts reports whether a middleware may block a request. Unknown kinds are assumed to.
 func restricts(m *state.Middleware) bool {
-	return len(m.StripPrefix) == 0 && m.AddPrefix == "" && m.Headers == nil && !m.Compress
+	return len(m.StripPrefix)+len(m.StripPrefixRegex) == 0 && m.PassClientCert == nil &&
+		m.AddPrefix == "" && m.Headers == nil && !m.Compress
+}
+
+// HostAllowed reports whether a request is for one of the allowed hosts.
+func HostAllowed(a *state.RouteAllowHosts, req *http.Request) bool {
+	host := req.Host
+	if i := slices.IndexFunc(a.Headers, func(name string) bool { return req.Header.Get(name) != "" }); i >= 0 {
+		host = req.Header.Get(a.Headers[i])
+	}
+	return slices.ContainsFunc(a.Hosts, func(allowed string) bool { return strings.EqualFold(allowed, host) })
 }

@@ -47,6 +47,15 @@ func DeleteHeader(h http.Header, name string) {
 	}
 }
 
+// DeleteMatchingHeaders removes the headers whose name matches, as it is spelled or in its standard spelling.
+func DeleteMatchingHeaders(h http.Header, matches func(name string) bool) {
+	for name := range h {
+		if matches(name) || matches(standardName(name)) {
+			delete(h, name)
+		}
+	}
+}
+
 // standardName returns the canonical name with hyphens as separators. CGI, WSGI and PHP map X_User, X.User and X-User
 // to the same variable.
 func standardName(name string) string {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"regexp"
 	"strings"
 
 	"github.com/drover-io/drover/internal/rule"
@@ -34,6 +35,8 @@ func NewRewrite(m *state.Middleware) (*Rewrite, error) {
 			}
 			return "", "", false
 		}}, nil
+	case len(m.StripPrefixRegex) > 0:
+		return stripPattern(m.StripPrefixRegex)
 	case m.AddPrefix != "":
 		prefix := (&url.URL{Path: m.AddPrefix}).EscapedPath()
 		return &Rewrite{allowParent: hasParent(prefix), apply: func(path string) (string, string, bool) {
@@ -55,6 +58,26 @@ func NewRewrite(m *state.Middleware) (*Rewrite, error) {
 			}}, nil
 	}
 	return nil, nil
+}
+
+// stripPattern returns a rewrite that removes the first prefix which matches one of the patterns.
+func stripPattern(patterns []string) (*Rewrite, error) {
+	var all []*regexp.Regexp
+	for _, text := range patterns {
+		expr, err := rule.Regexp(text)
+		if err != nil {
+			return nil, fmt.Errorf("has an invalid prefix pattern %q: %w", text, err)
+		}
+		all = append(all, expr)
+	}
+	return &Rewrite{Header: "X-Forwarded-Prefix", apply: func(path string) (string, string, bool) {
+		for _, expr := range all {
+			if at := expr.FindStringIndex(path); at != nil && at[0] == 0 && at[1] > 0 {
+				return path[at[1]:], path[:at[1]], true
+			}
+		}
+		return "", "", false
+	}}, nil
 }
 
 // cutPrefix removes a prefix from an escaped path. An encoded slash does not match a slash.

@@ -1,9 +1,14 @@
 package keylock
 
 import (
+	"context"
+	"errors"
 	"runtime"
 	"sync"
 	"testing"
+	"time"
+
+	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
 func TestLockIsExclusivePerKey(t *testing.T) {
@@ -40,4 +45,20 @@ func TestTryLock(t *testing.T) {
 	if locks.TryLock("a") == nil {
 		t.Error("TryLock did not acquire an unlocked key")
 	}
+}
+
+func TestLockContext(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		var s Set
+		unlock := s.Lock("a")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if _, err := s.LockContext(ctx, "a"); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("got %v while the key is locked", err)
+		}
+		unlock()
+		if len(s.entries) != 0 {
+			t.Errorf("entries remain: %v", s.entries)
+		}
+	})
 }

@@ -10,12 +10,14 @@ import (
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/volumes/pool"
 )
 
 // Check names. Scripts depend on these values.
 const (
 	NameRunc         = "runc"
 	NameCgroups      = "cgroups"
+	NamePool         = "storage-pool"
 	NamePorts        = "ports"
 	NameClock        = "clock"
 	NameFirewall     = "firewall"
@@ -37,14 +39,17 @@ const (
 
 // Spec describes what an agent requires of its machine.
 type Spec struct {
-	Listeners  []Port
-	PodPorts   []Port
-	Tasks      bool // whether the agent runs tasks
-	Containers bool
-	RuncPath   string
-	Addr       netip.Addr   // advertised address; invalid if unknown
-	Peers      []netip.Addr // known addresses of other nodes
-	Agent      AgentState
+	Listeners    []Port
+	PodPorts     []Port
+	Tasks        bool // whether the agent runs tasks
+	Containers   bool
+	RuncPath     string
+	Pool         pool.Config  // Dir is empty if the agent needs no storage pool
+	PoolRequired bool         // the configuration mentions the pool
+	PoolPath     bool         // it names the pool's directory, which must then exist
+	Addr         netip.Addr   // advertised address; invalid if unknown
+	Peers        []netip.Addr // known addresses of other nodes
+	Agent        AgentState
 }
 
 // SpecOf derives a Spec from an agent's configuration.
@@ -54,6 +59,12 @@ func SpecOf(cfg config.Config) Spec {
 		func(name string) bool { return runtime.CanonicalDriver(name) == "containerd" }))
 	if s.Tasks && cfg.Network.Transport != config.TransportRouted {
 		s.PodPorts = podPorts()
+	}
+	if s.Tasks {
+		p := cfg.Client.StoragePool
+		s.Pool = pool.Config{Dir: cfg.StoragePoolDir(), Size: int64(p.SizeMB) << 20}
+		s.PoolPath = p.Path != ""
+		s.PoolRequired = s.PoolPath || p.SizeMB != 0
 	}
 	addrs, _ := cfg.AdvertiseAddrs() // the agent reports the error
 	if addr, err := netip.ParseAddrPort(addrs.RPC); err == nil {
@@ -66,6 +77,7 @@ func SpecOf(cfg config.Config) Spec {
 type Facts struct {
 	Runc     Runc
 	Cgroups  Cgroups
+	Pool     Pool
 	Ports    []BusyPort
 	Clock    Clock
 	Firewall Firewall
@@ -75,7 +87,7 @@ type Facts struct {
 func Gather(ctx context.Context, s Spec) Facts {
 	return Facts{
 		Runc: findRunc(s.RuncPath), Cgroups: readCgroups("/sys/fs/cgroup"), Ports: BusyPorts(s), Clock: readClock(),
-		Firewall: readFirewall(ctx, s.Addr),
+		Firewall: readFirewall(ctx, s.Addr), Pool: readPool(s),
 	}
 }
 
@@ -87,6 +99,9 @@ func Check(s Spec, f Facts) []api.Finding {
 	}
 	if s.Tasks {
 		out = append(out, checkCgroups(f.Cgroups))
+	}
+	if f.Pool != (Pool{}) {
+		out = append(out, checkPool(s, f.Pool))
 	}
 	return slices.Concat(out, checkPorts(s, f.Ports), []api.Finding{checkClock(f.Clock)}, checkFirewall(s, f.Firewall))
 }

@@ -35,14 +35,16 @@ type node struct {
 }
 
 // Parse parses a rule. An error includes the position of the mistake.
-func Parse(text string) (*Rule, error) {
+func Parse(text string) (*Rule, error) { return parse(text, findMatcher) }
+
+func parse(text string, find func(name string) (matcher, error)) (*Rule, error) {
 	if len(text) > MaxLength {
 		return nil, fmt.Errorf("the rule has %d bytes, at most %d are allowed", len(text), MaxLength)
 	}
 	if strings.Count(text, "{") > maxBraces {
 		return nil, fmt.Errorf("the rule has more than %d braces", maxBraces)
 	}
-	p := &parser{text: text, budget: maxProgram}
+	p := &parser{text: text, budget: maxProgram, find: find}
 	p.skipSpace()
 	if p.pos == len(text) {
 		return nil, errors.New("the rule is empty: use Host(`www.example.com`), for example")
@@ -94,6 +96,7 @@ type parser struct {
 	pos    int
 	depth  int
 	budget int // the remaining steps for regular expressions; see compile
+	find   func(name string) (matcher, error)
 }
 
 func (p *parser) parseOr() (*node, error) { return p.parseChain("||", p.parseAnd) }
@@ -150,7 +153,7 @@ func (p *parser) parseMatcher() (*node, error) {
 	if name == "" {
 		return nil, p.unexpected("a matcher such as Host(`www.example.com`)")
 	}
-	m, err := findMatcher(name)
+	m, err := p.find(name)
 	if err != nil {
 		p.pos = start
 		return nil, p.errorf("%w", err)

@@ -7,11 +7,12 @@ import (
 	"net/http"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/csiplugin"
 )
 
 // Cluster is a running cluster under test. Nodes are numbered from 0. The model tracks the state of each node and never
-// makes an invalid call, such as killing an agent twice. API, Processes, RestartJob and Health are called concurrently
-// with the other methods.
+// makes an invalid call, such as killing an agent twice. API, Processes, Ingress, RestartJob and Health are called
+// concurrently with the other methods.
 type Cluster interface {
 	// Nodes returns the names of the nodes.
 	Nodes() []string
@@ -20,6 +21,8 @@ type Cluster interface {
 	// Driver returns the driver and the config block of a task that runs the workload, in a container or as a native
 	// process.
 	Driver(container bool) string
+	// CSIPlugin returns the driver, config and env of a task that runs the test plugin, and the plugin's storage.
+	CSIPlugin() (task string, storage *csiplugin.Storage)
 	// RestartJob is the equivalent of `drover job restart`.
 	RestartJob(ctx context.Context, node int, namespace, id string) error
 	// Health is the equivalent of `drover health`. It returns the problems, or "" if there are none.
@@ -31,6 +34,10 @@ type Cluster interface {
 	// node has, such as "DNS" or "ingress". expected is the number of backends to look for on a path that picks one per
 	// request.
 	Backends(ctx context.Context, node int, s Service, expected int) (map[string][]string, error)
+	// Ingress returns a transport that sends requests to port 80 of a node from outside the cluster.
+	Ingress(node int) http.RoundTripper
+	// Catalog returns a transport that sends requests from a node to its agent's Consul-compatible catalog.
+	Catalog(node int) http.RoundTripper
 	// Resources returns the resources on a machine that belong to allocations.
 	Resources(node int) ([]Resource, error)
 	// Exited returns an error if an agent has exited unexpectedly.

@@ -7,6 +7,7 @@
 //
 //	I1  every job has exactly its count of allocations, running the right version and ready
 //	I2  the processes on each node are exactly those that the API lists
+//	I27 the counts of allocations and tasks in the metrics, summed over all agents, agree with the processes
 //	I3  every node's DNS, load balancer and ingress use exactly the ready allocations
 //	I4  every rendered template, as the task sees it, has the current values
 //	I5  no deployment, drain, stop, volume move or key rotation is in progress
@@ -14,13 +15,25 @@
 //	I7  no links, mounts, cgroups, directories, goroutines or file descriptors have leaked
 //	I11 the desired number of servers are voters, and no removed machine is listed anywhere
 //	I12 login tokens work until they are revoked, and keep the expiry that was last acknowledged
+//	I25 the workload identities of running tasks work, also those that expire, and those of stopped ones do not
+//	I23 the CSI volume is claimed, attached and mounted only where its writer runs, and has all acknowledged data
+//	I14 a service that scales to zero is asleep, without a process
+//	I16 an autoscaled service has the number of ready allocations that its load needs, also after the load changes
+//	I30 every node's Consul catalog has exactly the ready allocations of the default namespace, and no other namespace
+//	I21 the replicated volume has its replica, and has lost only the writes that its failovers announced
 //
 // At all times:
 //
 //	I8  voluntary disruptions never take a group below its budget
 //	I9  a single-writer volume never has two writers, and acknowledged data is never lost
 //	I10 the second namespace never runs more allocations than its quota allows
+//	I22 the CSI volume never has two writers
 //	I13 pod network traffic flows between nodes, and is always encrypted
+//	I15 in a round without faults, no request to the service that scales to zero fails
+//	I17 the count of the autoscaled service stays within its bounds
+//	I18 no request to the autoscaled service fails, in a round without faults or once the cluster has converged
+//	I19 two allocations of a singleton's index never run at the same time
+//	I20 the replicated volume never has two writers, and no writer starts without the data that was replicated
 //
 // The seed determines the operations and faults and their timing. It does not determine how goroutines and processes
 // are scheduled, so a failure may take several runs to reproduce. The error from [Run] includes the seed and the

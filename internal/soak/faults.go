@@ -52,7 +52,7 @@ func (m *model) isDisrupted(node int) bool {
 	return m.nodes[node].disrupted
 }
 
-// victim picks the node for a fault. The leader and the node with the volume are more likely than the others.
+// victim picks the node for a fault. The leader and the nodes with volumes are more likely than the others.
 func (m *model) victim(ctx context.Context, r *rand.Rand) *node {
 	n, role := pick(r, m.nodes), r.IntN(4)
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
@@ -63,8 +63,8 @@ func (m *model) victim(ctx context.Context, r *rand.Rand) *node {
 		if o, err := c.Overview(ctx); err == nil {
 			name = o.Cluster.Leader
 		}
-	case 1:
-		if v, _, err := c.Volume(ctx, volumeName, api.QueryOptions{}); err == nil {
+	case 1, 2:
+		if v, _, err := c.Volume(ctx, []string{volumeName, ledgerVolume}[role-1], api.QueryOptions{}); err == nil {
 			name = v.NodeName
 		}
 	}

@@ -26,7 +26,14 @@ type invariant struct {
 func invariants() []invariant {
 	return []invariant{
 		{"I5", nothingInProgress}, {"I1", jobsRun}, {"I2", processesMatch}, {"I4", templatesAreCurrent},
-		{"I3", trafficReachesReady}, {"I6", healthIsOK}, {"I9", recordsAreDurable}, {"I7", nothingLeaked},
+		{"I16", countFollowsLoad},
+		{"I23", journalIsAttachedOnce},
+		{"I27", metricsMatchProcesses},
+		{"I14", sleeperSleeps}, {"I3", trafficReachesReady}, {"I6", healthIsOK}, {"I9", recordsAreDurable},
+		{"I21", ledgerIsProtected},
+		{"I30", catalogListsReady},
+		{"I25", identitiesFollowAllocations},
+		{"I7", nothingLeaked},
 		{"I7", usageWithinLimit}, {"I11", membersAreKnown}, {"I12", loginsAreDurable}, {"I13", trafficIsEncrypted},
 	}
 }
@@ -116,7 +123,7 @@ func processesMatch(_ context.Context, m *model, v *view) error {
 	}
 	for _, a := range v.allocs {
 		for task, s := range a.TaskStates {
-			if s.State == state.TaskRunning && active(a) {
+			if s.State == state.TaskRunning && active(a) && a.JobID != csiPluginID { // which is not the workload
 				surplus[fmt.Sprintf("task %s of %.8s on %s", task, a.ID, a.NodeName)]--
 			}
 		}
@@ -172,7 +179,7 @@ func (m *model) checkRegistrations(ctx context.Context, j *job, v *view) error {
 			continue
 		}
 		got = append(got, r.AllocID)
-		if stored := v.jobs[j]; stored != nil && !slices.Equal(r.Tags, stored.TaskGroups[0].Services[0].Tags) {
+		if stored := v.jobs[j]; stored != nil && !slices.Equal(r.Tags, tagsOf(stored, r.AllocID)) {
 			return fmt.Errorf("%.8s has the outdated tags %v", r.AllocID, r.Tags)
 		}
 	}
@@ -181,6 +188,14 @@ func (m *model) checkRegistrations(ctx context.Context, j *job, v *view) error {
 		return fmt.Errorf("the API lists %v, but %v are ready %q", shortIDs(got), shortIDs(v.ready(j)), reasons)
 	}
 	return nil
+}
+
+// tagsOf returns the tags with which an allocation registers its job's service.
+func tagsOf(job *state.Job, allocID string) (tags []string) {
+	for _, tag := range job.TaskGroups[0].Services[0].Tags {
+		tags = append(tags, strings.ReplaceAll(tag, "${NOMAD_ALLOC_ID}", allocID))
+	}
+	return tags
 }
 
 // registrations returns the allocations of a job's service, including those that get no traffic.

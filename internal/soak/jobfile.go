@@ -38,10 +38,20 @@ reschedule {
   unlimited      = true
 }
 service {
-  name = "[[.ID]]"
+  name = "${NOMAD_JOB_NAME}"
   port = "http"
   task = "main"
-  tags = ["[[.Tag]]"]
+  tags = [
+    "[[.Tag]]",
+    "alloc=${NOMAD_ALLOC_ID}",
+    [[- if .Host]][[range .EntryPoints]]
+    "traefik.http.routers.[[.]].rule=Host(\"[[.]].[[$.Host]]\")",
+    "traefik.http.routers.[[.]].entrypoints=[[.]]",
+    [[- end]][[range .Middlewares]]
+    "traefik.http.routers.[[.]].rule=Host(\"[[.]].[[$.Host]]\")",
+    "traefik.http.routers.[[.]].middlewares=[[.]]@file",
+    [[- end]][[end]]
+  ]
   [[if .Host]]ingress { hosts = ["[[.Host]]"] }[[end]]
   check {
     type     = "http"
@@ -66,8 +76,8 @@ restart {
   mode     = "fail"
 }
 resources {
-  cpu    = 20
-  memory = 64
+  cpu    = 20 + 5 * [[.Size]]
+  memory = 64 + 8 * [[.Size]]
 }
 [[end]]
 
@@ -96,6 +106,7 @@ type spec struct {
 	Canary  bool
 	Tag     int // service tag; updated in place
 	Check   int // part of the check's path; updated in place
+	Size    int // 0 to 2; selects CPU and memory, which are resized in place
 }
 
 // render returns a version of a job.
@@ -106,10 +117,15 @@ func (m *model) render(j *job, s spec, count int) (*state.Job, error) {
 		return nil, err
 	}
 	var file bytes.Buffer
+	plugin, _ := m.cluster.CSIPlugin()
 	if err := t.Execute(&file, map[string]any{
 		"ID": j.id, "Host": j.host, "Count": count, "Port": ServicePort, "MaxParallel": maxParallel,
-		"Release": s.Release, "Broken": s.Broken, "Canary": s.Canary, "Tag": s.Tag, "Check": s.Check,
+		"Plugin": plugin, "SomeNode": m.nodes[s.Release%len(m.nodes)].name,
+		"Middlewares": []string{OpenMiddleware, ClosedMiddleware},
+		"Release":     s.Release, "Broken": s.Broken, "Canary": s.Canary, "Tag": s.Tag, "Check": s.Check,
+		"Size":   s.Size,
 		"Bridge": m.kernel != nil, "Container": m.cluster.Driver(true), "Native": m.cluster.Driver(false),
+		"EntryPoints": []string{OpenEntryPoint, ClosedEntryPoint},
 	}); err != nil {
 		return nil, err
 	}
@@ -125,6 +141,7 @@ func specOf(j *state.Job) (s spec, count int) {
 	g := &j.TaskGroups[0]
 	env := g.Task(mainTask).Env
 	s = spec{Release: atoiOrZero(env["RELEASE"]), Broken: env["BROKEN"], Canary: g.Update.Canary > 0}
+	s.Size = (g.Task(mainTask).Resources.MemoryMB - 64) / 8
 	if len(g.Services) > 0 {
 		_, check, _ := strings.Cut(g.Services[0].Checks[0].Path, "?")
 		s.Tag = atoiOrZero(g.Services[0].Tags[0])

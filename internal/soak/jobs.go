@@ -18,10 +18,11 @@ const (
 
 // jobs returns the job mix. The blocks that job files share are defined in jobfile.go.
 func jobs() []*job {
-	return []*job{webJob(), proxyJob(), dbJob(), logsJob(), reportJob(), schemaJob(), cartJob()}
+	return []*job{webJob(), proxyJob(), dbJob(), ledgerJob(), ringJob(), logsJob(), reportJob(), schemaJob(), cartJob()}
 }
 
-// webJob is a service with checks, an ingress route and a secret. Every other release is slow to become ready.
+// webJob is a service with checks, an ingress route, a secret and workload identities. Every other release is slow to
+// become ready. Its action changes with its tag, which must restart nothing.
 func webJob() *job {
 	return &job{id: "web", kind: service, counts: []int{3, 2, 4}, host: "web.example.com", file: `
 group "g" {
@@ -34,6 +35,18 @@ group "g" {
     env {
       [[template "server" .]]
       WARM_UP = "${[[.Release]] % 2 * 1500}ms"
+    }
+    identity { env = true }
+    identity {
+      name     = "renewed"
+      aud      = ["nomadproject.io"]
+      file     = true
+      filepath = "local/` + renewedTokenFile + `"
+      ttl      = "30s"
+    }
+    action "tag" {
+      command = "echo"
+      args    = ["[[.Tag]]"]
     }
   }
 }`,
@@ -55,7 +68,7 @@ group "g" {
     }
     template {
       destination = "local/upstreams.conf"
-      data        = "{{ range nomadService \"web\" }}{{ .AllocID }} {{ end }}"
+      data        = "{{ range service \"web\" }}{{ .AllocID }} {{ end }}"
       change_mode = "signal"
       splay       = "0s"
       wait {
@@ -96,6 +109,22 @@ group "g" {
     volume_mount {
       volume      = "data"
       destination = "/data"
+    }
+  }
+}`}
+}
+
+// ringJob is an ordered group.
+func ringJob() *job {
+	return &job{id: "ring", kind: service, counts: []int{2, 3}, ordered: true, file: `
+group "g" {
+  ordered = true
+  [[template "service" .]]
+  task "main" {
+    [[.Container]]
+    [[template "task" .]]
+    env {
+      [[template "server" .]]
     }
   }
 }`}

@@ -2,7 +2,6 @@ package soak
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -95,21 +94,8 @@ func (m *model) renew(ctx context.Context, l *login) error {
 
 // request sends a request with the user's token, and returns the token in the response.
 func (l *login) request(ctx context.Context, c *api.Client, method, path string) (*api.ACLTokenView, error) {
-	req, err := c.RawRequest(ctx, method, path, http.Header{api.TokenHeader: {l.secret}}, nil)
-	if err != nil {
-		return nil, err
-	}
-	res, err := c.RawDo(req)
-	if err != nil {
-		return nil, err
-	}
-	defer res.Body.Close()
-	if res.StatusCode != http.StatusOK {
-		failure := &api.Error{}
-		return nil, errors.Join(json.NewDecoder(res.Body).Decode(failure), failure)
-	}
 	t := &api.ACLTokenView{}
-	if err := json.NewDecoder(res.Body).Decode(t); err != nil {
+	if err := requestWithToken(ctx, c, l.secret, method, path, t); err != nil {
 		return nil, err
 	}
 	if t.ExpirationTime == nil {

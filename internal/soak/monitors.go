@@ -18,7 +18,10 @@ const monitorInterval = 400 * time.Millisecond
 // immediately.
 type monitor func(ctx context.Context, m *model) error
 
-func monitors() []monitor { return []monitor{withinBudget, singleWriter, withinQuota, noPlaintext} }
+func monitors() []monitor {
+	return []monitor{withinBudget, singleWriter, singleHolder, withinQuota, noPlaintext, sleeperResponds, withinBounds,
+		loadSucceeds, ledgerHasOneWriter, oneJournalWriter}
+}
 
 // budget is the disruption budget of a service: the number of allocations that must be available during a round.
 type budget struct {
@@ -101,6 +104,30 @@ func (m *model) sampleAvailable(ctx context.Context, j *job, available map[strin
 			available[m.describe(p)] = true
 		}
 	}
+}
+
+// singleHolder checks I19 for every singleton, whose processes have a fencing token.
+func singleHolder(_ context.Context, m *model) error {
+	holders := map[string]Process{}
+	for _, p := range m.cluster.Processes() {
+		if p.Env["DROVER_FENCE_TOKEN"] == "" {
+			continue
+		}
+		name := p.Env["NOMAD_NAMESPACE"] + "/" + p.Env["NOMAD_ALLOC_NAME"]
+		if o, held := holders[name]; held && o.allocID() != p.allocID() && m.stillRun(o, p) {
+			return fmt.Errorf("I19: singleton %s runs twice: %s and %s", name, m.describe(o), m.describe(p))
+		}
+		holders[name] = p
+	}
+	return nil
+}
+
+// stillRun reports whether a second sample has all of the processes, because sampling is not atomic.
+func (m *model) stillRun(processes ...Process) bool {
+	again := m.cluster.Processes()
+	return !slices.ContainsFunc(processes, func(p Process) bool {
+		return !slices.ContainsFunc(again, func(o Process) bool { return o.ID == p.ID })
+	})
 }
 
 // singleWriter checks the part of I9 that holds at all times. It also stores a record through every writer that it

@@ -22,11 +22,14 @@ func operations() []operation {
 	return []operation{
 		runRelease, runRelease, runBroken, runBroken, runCanary, runCanary, promoteCanaries, changeTag, changeCheck,
 		scaleJob, scaleJob, restartJob, restartJob, restartAlloc, revertJob, putSecret, putSecret, purgeSecret,
+		releaseAutoscaled, releaseAutoscaled,
 		toggleFlag, toggleFlag, drainNode, moveVolume, stopJob, purgeJob, collectGarbage, rotateKeyring, rotateCA,
-		exceedPriority,
+		moveLedger, moveLedger,
+		exceedPriority, resizeJob, rebalance,
 		useLogin,
+		changeJournal, changeJournal,
 		setNetworkDefault, setPodNetwork,
-		stealHost, toggleSameNameVolume, reserveAPIHost,
+		stealHost, toggleSameNameVolume, reserveAPIHost, changeEntryPoint, changeMiddlewares,
 	}
 }
 
@@ -65,7 +68,8 @@ func runBroken(ctx context.Context, m *model, r *rand.Rand) error {
 }
 
 func runCanary(ctx context.Context, m *model, r *rand.Rand) error {
-	return m.runChanged(ctx, r, isReplicated, func(s *spec) { s.Release, s.Canary = m.nextID(), true })
+	allowed := func(j *job) bool { return isReplicated(j) && !j.ordered }
+	return m.runChanged(ctx, r, allowed, func(s *spec) { s.Release, s.Canary = m.nextID(), true })
 }
 
 func changeTag(ctx context.Context, m *model, r *rand.Rand) error {
@@ -74,6 +78,10 @@ func changeTag(ctx context.Context, m *model, r *rand.Rand) error {
 
 func changeCheck(ctx context.Context, m *model, r *rand.Rand) error {
 	return m.runChanged(ctx, r, isService, func(s *spec) { s.Check = m.nextID() })
+}
+
+func resizeJob(ctx context.Context, m *model, r *rand.Rand) error {
+	return m.runChanged(ctx, r, isLongRunning, func(s *spec) { s.Size = (s.Size + 1 + r.IntN(2)) % 3 })
 }
 
 func promoteCanaries(ctx context.Context, m *model, _ *rand.Rand) error {
@@ -168,6 +176,26 @@ func restartAlloc(ctx context.Context, m *model, r *rand.Rand) error {
 	})
 }
 
+// rebalance makes the moves that the cluster suggests. They are subject to the disruption budget.
+func rebalance(ctx context.Context, m *model, _ *rand.Rand) error {
+	var plan *state.RebalancePlan
+	if err := m.call(ctx, func(ctx context.Context, c *api.Client) (err error) {
+		plan, err = c.PlanRebalance(ctx, "", allNamespaces())
+		return err
+	}); err != nil {
+		return err
+	}
+	for _, move := range plan.Moves {
+		m.log("rebalance %s from %s to %s", move.Name, move.FromName, move.ToName)
+		if err := m.try(ctx, func(ctx context.Context, c *api.Client) error {
+			return errOf(c.StopAllocation(ctx, move.AllocID, api.WriteOptions{Namespace: move.Namespace}))
+		}); err != nil {
+			m.log("rebalance failed: %v", err)
+		}
+	}
+	return nil
+}
+
 // revertJob reverts to a good version from the job's history.
 func revertJob(ctx context.Context, m *model, r *rand.Rand) error {
 	return m.onJob(r, isService, func(j *job) error {
@@ -249,6 +277,7 @@ func drainNode(ctx context.Context, m *model, r *rand.Rand) error {
 		// db cannot migrate away from its volume, so the deadline stops it along with any other remaining allocations.
 		spec.Deadline = 10 * time.Second
 		m.disrupt(n)
+		m.load.setMustSucceed(false)
 	}
 	m.log("node drain %s, deadline %s", n.name, spec.Deadline)
 	m.draining = n

@@ -19,6 +19,7 @@ const (
 type plan struct {
 	operations []plannedOperation
 	faults     []plannedFault
+	load       *rand.Rand // varies the load on autoscaledJob
 	outage     *rand.Rand // nil unless the round ends with detectOutage
 	replace    *rand.Rand // nil unless a machine is replaced after the round
 }
@@ -72,6 +73,7 @@ func (p *planner) next() plan {
 		}
 		out.faults = append(out.faults, plannedFault{from, from + length, p.faults.draw(r), fork()})
 	}
+	out.load = fork()
 	if p.outages.draw(r) {
 		out.outage = fork()
 	}

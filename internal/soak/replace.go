@@ -58,7 +58,9 @@ func (m *model) pickNodeWithoutVolumes(ctx context.Context, r *rand.Rand) (*node
 		if err != nil {
 			return nil, err
 		}
-		if len(plan.Volumes) == 0 { // if the plan is wrong, I9 fails
+		// The ledger has a replica, and I21 checks what it loses.
+		unreplicated := func(v api.RemovalVolume) bool { return v.Name != ledgerVolume }
+		if !slices.ContainsFunc(plan.Volumes, unreplicated) { // if the plan is wrong, I9 fails
 			return m.nodes[i], nil
 		}
 	}

@@ -3,6 +3,7 @@ package soak
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -39,6 +40,12 @@ type model struct {
 	volumeNodes []*node                      // the volume's node at the start of the round, and each destination since
 	draining    *node
 	logins      []*login
+	identities  map[string]string // tokens that have worked, by allocation ID
+	sleeper     sleeper
+	ledger      ledger
+	journal     journal
+	autoscaled  *job
+	load        load
 	counter     int
 	baseline    map[string]int         // see usageWithinLimit
 	orphaned    map[Resource]time.Time // when nothingLeaked first found each resource without its allocation
@@ -61,7 +68,8 @@ type model struct {
 // Run tests a new cluster of at least three ready nodes. Its error includes the seed, the history and the allocations.
 func Run(ctx context.Context, c Cluster, o Options) error {
 	m := &model{Options: o, cluster: c, startTime: time.Now(), roundStart: time.Now(), jobs: jobs(),
-		variables: map[string]map[string]string{}, baseline: map[string]int{}, orphaned: map[Resource]time.Time{}}
+		autoscaled: autoscaledJob(),
+		variables:  map[string]map[string]string{}, baseline: map[string]int{}, orphaned: map[Resource]time.Time{}}
 	m.kernel, _ = c.(Kernel)
 	for i, name := range c.Nodes() {
 		m.nodes = append(m.nodes, &node{index: i, name: name, cuts: map[int]int{}})
@@ -127,6 +135,15 @@ func (m *model) setUp(parent context.Context) error {
 			return fmt.Errorf("run job %s: %w", j.id, err)
 		}
 	}
+	if err := m.submit(ctx, m.autoscaled, spec{}); err != nil {
+		return fmt.Errorf("run job %s: %w", m.autoscaled.id, err)
+	}
+	if err := m.submitJournal(ctx); err != nil {
+		return err
+	}
+	if err := m.submitSleeper(ctx); err != nil {
+		return err
+	}
 	return m.converge(parent)
 }
 
@@ -142,7 +159,8 @@ func (m *model) createVolumeAndNamespace(ctx context.Context) error {
 				}
 				n.id = found.ID
 			}
-			if err := limitSecondNamespace(ctx, c); err != nil {
+			if err := errors.Join(limitSecondNamespace(ctx, c), createEntryPoints(ctx, c),
+				putMiddlewares(ctx, c, 1, api.WriteOptions{})); err != nil {
 				return err
 			}
 			return errOf(c.CreateVolume(ctx, api.VolumeCreateRequest{Name: volumeName, NodeID: m.volumeNodes[0].id},
@@ -165,10 +183,17 @@ func (m *model) runRound(ctx context.Context, p plan) error {
 		}
 	}
 	if err := m.withMonitors(ctx, func(ctx context.Context) error {
+		defer m.load.hold(0)
+		m.load.vary(p.load, !m.faulty)
 		if err := m.runPlan(ctx, p); err != nil {
 			return err
 		}
-		return m.converge(ctx)
+		first, second := m.steadyRates()
+		m.load.hold(first)
+		if err := m.converge(ctx); err != nil {
+			return err
+		}
+		return m.stepLoad(ctx, second)
 	}); err != nil {
 		return err
 	}
@@ -214,6 +239,8 @@ func (m *model) withMonitors(ctx context.Context, f func(context.Context) error)
 
 // runPlan runs the operations and the faults of a plan concurrently. It returns when all faults are healed.
 func (m *model) runPlan(ctx context.Context, p plan) error {
+	m.sleeper.begin(m.Seed, m.round)
+	defer m.sleeper.end()
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return m.injectFaults(ctx, p.faults) })
 	g.Go(func() error {

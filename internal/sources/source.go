@@ -32,7 +32,7 @@ type Source struct {
 	URL      *url.URL
 	Name     string   // file name, for a single file
 	Archive  string   // an element of archives; "" if the file is not unpacked
-	Sub      string   // subdirectory to extract from the archive or repository
+	Sub      string   // subdirectory to extract from the archive or repository; may be a glob pattern
 	Checksum Checksum // checksum of the file before unpacking
 	Ref      string   // git only: branch, tag or commit
 	Depth    int      // git only: number of commits to fetch; 0 means all
@@ -240,7 +240,8 @@ func (s *Source) applyFileOptions(opts map[string]string) (err error) {
 		return err
 	}
 	before, _, hasSubdir := strings.Cut(s.URL.Path, "//")
-	if hasSubdir && (archiveOf(before) != "" || slices.Contains(archives, opts["archive"])) {
+	if hasSubdir && (archiveOf(before) != "" || slices.Contains(archives, opts["archive"]) ||
+		archiveAliases[opts["archive"]] != "") {
 		if err := s.splitSubdir(); err != nil {
 			return err
 		}

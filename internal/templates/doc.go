@@ -8,7 +8,9 @@
 // Template.Render guards against common mistakes (see limits.go), but Go cannot limit the memory or stack of a
 // goroutine, or interrupt a function. Only a Pool, which renders in child processes, is safe for untrusted templates.
 //
-// To support a function that reads new data, move it from unsupportedFuncs (unsupported.go) to readFuncs (read.go) and
-// implement it in runtime.Values. Everything that a template reads is part of Rendered.Digest, so that changes are
-// detected.
+// Functions return values with the fields, order and defaults that they have in Nomad. Check and Requirements follow
+// those types through a template without rendering it (analyze.go); add a new type to resultType.
+//
+// To support a function that reads new data, remove it from unsupported.go, document its read at Read, and implement
+// that in package runtime. Everything that a template reads is part of Rendered.Digest, so that changes are detected.
 package templates

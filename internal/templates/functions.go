@@ -4,11 +4,16 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"strconv"
 	"strings"
 	"text/template"
 
 	"github.com/Masterminds/sprig/v3"
+	"github.com/davecgh/go-spew/spew"
 )
+
+// sprigPrefix selects a Sprig function even if consul-template has one of the same name.
+const sprigPrefix = "sprig_"
 
 // maxCount is the maximum repeat count or length accepted by sprig's functions.
 const maxCount = 100_000
@@ -18,25 +23,28 @@ const maxCount = 100_000
 func (r *rendering) functions() template.FuncMap {
 	funcs := template.FuncMap{}
 	sprigFuncs := sprig.TxtFuncMap()
-	for name, f := range sprigFuncs {
-		funcs["sprig_"+name] = f
-	}
 	for _, name := range []string{"repeat", "until", "untilStep", "seq", "indent", "nindent", "randAlphaNum",
 		"randAlpha", "randAscii", "randNumeric", "randBytes", "wrap", "wrapWith"} {
-		funcs["sprig_"+name] = withCountLimit(sprigFuncs[name])
+		sprigFuncs[name] = withCountLimit(sprigFuncs[name])
+	}
+	sprigFuncs["set"] = set
+	for name, f := range sprigFuncs {
+		funcs[sprigPrefix+name] = f
+		if name != "slice" { // a builtin; consul-template's functions replace the others below
+			funcs[name] = f
+		}
 	}
 	funcs["mergeMap"] = sprigFuncs["merge"]
 	funcs["mergeMapWithOverride"] = sprigFuncs["mergeOverwrite"]
-	for name, reason := range unsupportedFuncs() {
-		funcs[name] = func(...any) (string, error) { return "", fmt.Errorf("%s %s", name, reason) }
+	for _, name := range unsupportedNames() {
+		funcs[name] = func(...any) (string, error) { return "", fmt.Errorf("%s %s", name, unsupportedReason(name)) }
 	}
-	funcs["sprig_set"] = set
 	funcs["executeTemplate"] = r.execute
-	funcs["loop"] = r.loop
+	funcs["loop"] = loop
 	funcs["scratch"] = func() scratch { return r.scratch }
 	for _, group := range []map[string]any{
-		builtinFuncs(), r.readFuncs(), r.variableFuncs(), stringFuncs(), encodingFuncs(), mathFuncs(),
-		collectionFuncs(),
+		builtinFuncs(), r.readFuncs(), r.variableFuncs(), r.serviceFuncs(), stringFuncs(), encodingFuncs(),
+		mathFuncs(), collectionFuncs(), debugFuncs(),
 	} {
 		maps.Copy(funcs, group)
 	}
@@ -50,10 +58,10 @@ func (r *rendering) functionsOf(text string) template.FuncMap {
 	for name, f := range r.functions() {
 		switch {
 		case !strings.Contains(text, name):
-		case name == "sprig_set", name == "scratch": // these check each value as it is added
-			used[name] = acceptItems(f)
+		case name == "sprig_set", name == "set", name == "scratch": // these check each value as it is added
+			used[name] = convertArguments(f)
 		default:
-			used[name] = withValueLimit(acceptItems(f))
+			used[name] = withValueLimit(convertArguments(f))
 		}
 	}
 	return used
@@ -97,20 +105,34 @@ func integers(v reflect.Value) []int {
 }
 
 // loop returns a sequence of integers: loop 3 yields 0 1 2, and loop 5 8 yields 5 6 7.
-func (r *rendering) loop(numbers ...int) (func(yield func(int) bool), error) {
-	from, to := 0, 0
-	switch len(numbers) {
-	case 1:
-		to = numbers[0]
-	case 2:
-		from, to = numbers[0], numbers[1]
-	default:
-		return nil, fmt.Errorf("loop takes 1 or 2 arguments, not %d", len(numbers))
+func loop(args ...any) ([]int, error) {
+	if len(args) != 1 && len(args) != 2 {
+		return nil, fmt.Errorf("loop takes 1 or 2 arguments, not %d", len(args))
 	}
-	return func(yield func(int) bool) {
-		for i := from; i < to && yield(i); i++ {
+	bounds := []int{0}
+	for _, arg := range toStrings(args) {
+		n, err := zeroIfEmpty(strconv.Atoi)(arg)
+		if err != nil {
+			return nil, fmt.Errorf("%q is not an integer", arg)
 		}
-	}, nil
+		bounds = append(bounds, n)
+	}
+	all := []int{}
+	for i := bounds[len(args)-1]; i < bounds[len(args)] && len(all) <= maxSteps; i++ { // no loop gets any further
+		all = append(all, i)
+	}
+	return all, nil
+}
+
+// debugFuncs returns the functions that show the structure of a value. Those that write to Nomad's own output, rather
+// than to the file, do nothing.
+func debugFuncs() map[string]any {
+	return map[string]any{
+		"spew_sdump":   spew.Sdump,
+		"spew_sprintf": spew.Sprintf,
+		"spew_dump":    func(...any) string { return "" },
+		"spew_printf":  func(string, ...any) string { return "" },
+	}
 }
 
 // scratch is the scratchpad in which a template can store values while it is rendered.
@@ -156,6 +178,9 @@ func (s scratch) MapSetX(k, mk string, v any) (string, error) {
 
 // MapValues returns the values of the map stored at k, sorted by key.
 func (s scratch) MapValues(k string) ([]any, error) {
+	if !s.Key(k) {
+		return nil, nil
+	}
 	m, err := s.mapAt(k)
 	var all []any
 	for _, key := range sortedKeys(m) {
@@ -205,15 +230,17 @@ func collectionFuncs() map[string]any {
 		"containsNone":   quantifier(func(found, _ int) bool { return found == 0 }),
 		"containsNotAll": quantifier(func(found, total int) bool { return found < total }),
 		"explodeMap":     explode,
+		"explode":        explodeKeys,
+		"byKey":          byKey,
 	}
 }
 
 // contains reports whether v is an element of a list, a key of a map, or a substring of a string.
 func contains(in, v any) (bool, error) {
-	if s, ok := in.(string); ok {
-		return strings.Contains(s, fmt.Sprint(v)), nil
-	}
 	list := reflect.ValueOf(in)
+	if _, ok := in.(entry); ok || list.Kind() == reflect.String {
+		return strings.Contains(fmt.Sprint(in), fmt.Sprint(v)), nil
+	}
 	if list.Kind() == reflect.Map {
 		for _, key := range list.MapKeys() {
 			if looselyEqual(key.Interface(), v) {

@@ -90,23 +90,31 @@ const (
 	stepName  = "_step"
 	enterName = "_enter"
 	leaveName = "_leave"
+	rangeName = "_range"
 )
 
-// instrument modifies a template to count loop iterations, template calls and call depth.
+// instrument modifies a template to count loop iterations, template calls and call depth, and to range over
+// the visible data of a secret.
 func (r *rendering) instrument(tmpl *template.Template) error {
-	counters := template.FuncMap{stepName: r.step, enterName: r.enter, leaveName: r.leave}
-	trees, err := parse.Parse("counters", "{{"+stepName+"}}{{"+enterName+"}}{{"+leaveName+"}}", "", "", counters)
+	counters := template.FuncMap{stepName: r.step, enterName: r.enter, leaveName: r.leave, rangeName: visible}
+	text := "{{" + strings.Join([]string{stepName, enterName, leaveName, rangeName}, "}}{{") + "}}"
+	trees, err := parse.Parse("counters", text, "", "", counters)
 	if err != nil {
 		return err
 	}
 	calls := trees["counters"].Root.Nodes
 	step := calls[:1]
 	enter := calls[1:2]
-	leave := calls[2:]
+	leave := calls[2:3]
+	var filter []*parse.CommandNode
+	if action, ok := calls[3].(*parse.ActionNode); ok && r.funcs["secret"] != nil {
+		filter = action.Pipe.Cmds
+	}
 	for _, t := range tmpl.Templates() {
 		walk(t.Root, func(n parse.Node) {
 			if loop, ok := n.(*parse.RangeNode); ok {
 				loop.List.Nodes = slices.Concat(step, loop.List.Nodes)
+				loop.Pipe.Cmds = slices.Concat(loop.Pipe.Cmds, filter)
 			}
 		})
 		t.Root.Nodes = slices.Concat(enter, t.Root.Nodes, leave)
@@ -198,10 +206,10 @@ func set(m map[string]any, key string, value any) (map[string]any, error) {
 }
 
 // builtinFuncs returns replacements for the text/template builtins that produce strings, so that their results can be
-// limited.
+// limited, and for len.
 func builtinFuncs() map[string]any {
 	return map[string]any{
-		"print": fmt.Sprint, "printf": fmt.Sprintf, "println": fmt.Sprintln,
+		"print": fmt.Sprint, "printf": fmt.Sprintf, "println": fmt.Sprintln, "len": length,
 		"html": template.HTMLEscaper, "js": template.JSEscaper, "urlquery": template.URLQueryEscaper,
 	}
 }

@@ -39,11 +39,15 @@ func fakeRead(function string, args ...string) (any, error) {
 	case len(args) > 0 && args[0] == "refused":
 		return nil, errRefused
 	case function == "variable":
-		return map[string]string{"password": "secret"}, nil
+		return &Variable{Items: map[string]string{"password": "secret"}, Index: 3}, nil
 	case function == "variables":
 		return []Variable{{Path: "app/db", Items: map[string]string{"a": "b"}, Index: 7}}, nil
 	case function == "service":
 		return []instance{{Port: 80, Tags: []string{}}}, nil
+	case function == "nomadService":
+		return []Instance{{Port: 80, Tags: []string{}, JobID: "web"}}, nil
+	case function == "node":
+		return NodeServices{Node: Node{Node: "n1"}}, nil
 	case function == "file":
 		return strings.Repeat("\xff", 1<<20), nil
 	}
@@ -66,6 +70,7 @@ func TestWorkerMatchesInProcessRender(t *testing.T) {
 		`{{ (nomadVar "app/db").password.Value }}{{ nomadVarExists "none" }}`,
 		`{{ range nomadVarList }}{{ . }} {{ .Index }} {{ .Items.a }}{{ end }}`,
 		`{{ service "web" | toJSON }}{{ range service "web" }}{{ .Port | add 1 }}{{ end }}`,
+		`{{ nomadService "web" | toJSON }}{{ node.Node.Node }}{{ (nomadVar "app/db").Metadata.ModifyIndex }}`,
 		`{{ sprig_dateInZone "15:04" 0 "Asia/Tokyo" }} {{ sprig_randAlpha 5 | len }}`,
 	} {
 		want, err := Template{Text: text}.Render(t.Context(), fakeRead)
@@ -210,7 +215,7 @@ func TestCheckLimits(t *testing.T) {
 		{Template{Text: "{{" + strings.Repeat("(", 1<<20)}, "max expression depth"},
 		{Template{Text: strings.Repeat(" ", 1<<20), Left: " "}, "unclosed action"},
 		{Template{Text: variables.String()}, "too many variables"},
-		{Template{Text: strings.Repeat("{{node}}\n", 100_000)}, "Consul"},
+		{Template{Text: strings.Repeat("{{caRoots}}\n", 100_000)}, "Consul"},
 	} {
 		got := Check(c.Template)
 		if len(got) == 0 || len(got) > maxProblems || !strings.Contains(got[0].Message, c.want) {

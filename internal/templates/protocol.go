@@ -22,10 +22,9 @@ type message struct {
 // readResponse is the result of a Read. Values other than strings are encoded as JSON, which distinguishes an empty
 // list from nil.
 type readResponse struct {
-	Error   string
-	Type    string // Go type of the value; "" for nil
-	Data    []byte
-	Indexes []uint64 // the Index fields of a []Variable, which JSON omits
+	Error string
+	Type  string // Go type of the value; "" for nil
+	Data  []byte
 }
 
 func encodeResponse(v any, err error) readResponse {
@@ -39,10 +38,6 @@ func encodeResponse(v any, err error) readResponse {
 	case string:
 		resp.Data = []byte(v)
 		return resp
-	case []Variable:
-		for _, variable := range v {
-			resp.Indexes = append(resp.Indexes, variable.Index)
-		}
 	}
 	if resp.Data, err = json.Marshal(v); err != nil {
 		return readResponse{Error: err.Error()}
@@ -59,7 +54,7 @@ func (r readResponse) decode(types []reflect.Type) (any, error) {
 		return string(r.Data), nil
 	}
 	into := reflect.New(reflect.TypeFor[any]())
-	for _, t := range append(types, reflect.TypeFor[map[string]string](), reflect.TypeFor[[]Variable]()) {
+	for _, t := range append(readTypes(), types...) {
 		if t.String() == r.Type {
 			into = reflect.New(t)
 		}
@@ -67,13 +62,16 @@ func (r readResponse) decode(types []reflect.Type) (any, error) {
 	if err := json.Unmarshal(r.Data, into.Interface()); err != nil {
 		return nil, err
 	}
-	v := into.Elem().Interface()
-	if all, ok := v.([]Variable); ok {
-		for i := range all {
-			all[i].Index = r.Indexes[i]
-		}
+	return into.Elem().Interface(), nil
+}
+
+// readTypes returns the types that the documentation of Read names.
+func readTypes() []reflect.Type {
+	return []reflect.Type{
+		reflect.TypeFor[*Variable](), reflect.TypeFor[[]Variable](), reflect.TypeFor[[]Instance](),
+		reflect.TypeFor[[]ServiceSummary](), reflect.TypeFor[NodeServices](), reflect.TypeFor[[]Node](),
+		reflect.TypeFor[[]string](), reflect.TypeFor[map[string]string](),
 	}
-	return v, nil
 }
 
 func readKey(function string, args []string) string { return fmt.Sprintf("%s%q", function, args) }

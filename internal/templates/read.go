@@ -11,9 +11,13 @@ import (
 //   - "env": a name, such as "NOMAD_PORT_http", "attr.cpu.arch" or "meta.rack"
 //   - "file": a path
 //   - "sockaddr": an expression
-//   - "service" and "nomadService": a name, or a count, a key and a name
-//   - "services" and "nomadServices": no arguments
-//   - "variable": a path; returns a map[string]string
+//   - "service" and "nomadService": the arguments of ParseServiceQuery; returns an []Instance
+//   - "services" and "nomadServices": an optional query; returns a []ServiceSummary
+//   - "node": an optional query; returns a NodeServices
+//   - "nodes": an optional query; returns a []Node
+//   - "datacenters": no arguments; returns a []string
+//   - "variable": a path; returns a *Variable
+//   - "variableVersion": a path and a version; returns a *Variable
 //   - "variables": a path prefix; returns a []Variable sorted by path
 //
 // Read returns nil for data that does not exist. Returned values must not be modified afterwards.
@@ -22,16 +26,11 @@ type Read func(function string, args ...string) (any, error)
 // readFuncs returns the functions that read data from the node.
 func (r *rendering) readFuncs() map[string]any {
 	return map[string]any{
-		"env":          func(name string) (string, error) { return r.env(name, "", false) },
-		"mustEnv":      func(name string) (string, error) { return r.env(name, "", true) },
-		"envOrDefault": func(name, fallback string) (string, error) { return r.env(name, fallback, false) },
+		"env":          func(name string) (string, error) { return r.envOrDefault(name, "") },
+		"mustEnv":      r.mustEnv,
+		"envOrDefault": r.envOrDefault,
 		"file":         func(path string) (any, error) { return r.lookup("file", path) },
 		"sockaddr":     func(words ...string) (any, error) { return r.lookup("sockaddr", words...) },
-
-		"service":       func(words ...any) (any, error) { return r.lookup("service", toStrings(words)...) },
-		"nomadService":  func(words ...any) (any, error) { return r.lookup("nomadService", toStrings(words)...) },
-		"services":      func() (any, error) { return r.lookup("services") },
-		"nomadServices": func() (any, error) { return r.lookup("nomadServices") },
 	}
 }
 
@@ -50,21 +49,50 @@ func (r *rendering) lookup(function string, args ...string) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return v, addToDigest(r.sum, function, args, v)
+	return v, addToDigest(r.sum, function, args, digested(v))
 }
 
-func (r *rendering) env(name, fallback string, must bool) (string, error) {
+// digested returns the part of a result that counts as a change. Writing the same items to a variable again does not.
+// Nodes persist digests, so the encoding must remain the same.
+func digested(v any) any {
+	switch v := v.(type) {
+	case *Variable:
+		return v.Items
+	case []Variable:
+		type content struct {
+			Path, Namespace string
+			Items           map[string]string
+		}
+		all := make([]content, len(v))
+		for i := range v {
+			all[i] = content{v[i].Path, v[i].Namespace, v[i].Items}
+		}
+		return all
+	}
+	return v
+}
+
+func (r *rendering) env(name string) (value string, set bool, err error) {
 	v, err := r.lookup("env", name)
-	if err != nil {
-		return "", err
+	value, set = v.(string)
+	return value, set, err
+}
+
+// envOrDefault returns the fallback only for a variable that is not set, not for an empty one.
+func (r *rendering) envOrDefault(name, fallback string) (string, error) {
+	value, set, err := r.env(name)
+	if !set {
+		value = fallback
 	}
-	if s, ok := v.(string); ok && (s != "" || fallback == "") {
-		return s, nil
+	return value, err
+}
+
+func (r *rendering) mustEnv(name string) (string, error) {
+	value, _, err := r.env(name)
+	if err == nil && value == "" {
+		err = fmt.Errorf("%s is not set or is empty", name)
 	}
-	if must {
-		return "", fmt.Errorf("%s is not set", name)
-	}
-	return fallback, nil
+	return value, err
 }
 
 // addToDigest writes values to a hash.

@@ -16,8 +16,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pelletier/go-toml/v2"
-	"go.yaml.in/yaml/v3"
+	"github.com/BurntSushi/toml"
+	"go.yaml.in/yaml/v2" // as in Nomad; v3 indents differently and reads yes and no as strings
 	"golang.org/x/text/cases"
 	"golang.org/x/text/language"
 )
@@ -95,8 +95,9 @@ func split(sep, s string) []string {
 func splitToMap(sep, kvSep, s string) map[string]string {
 	all := map[string]string{}
 	for _, pair := range split(sep, s) {
-		k, v, _ := strings.Cut(pair, kvSep)
-		all[k] = v
+		if k, v, ok := strings.Cut(pair, kvSep); ok {
+			all[k] = v
+		}
 	}
 	return all
 }
@@ -105,7 +106,7 @@ func splitToMap(sep, kvSep, s string) map[string]string {
 func indent(n int, s string) string {
 	var b strings.Builder
 	for line := range strings.Lines(s) {
-		if strings.TrimRight(line, "\r\n") != "" {
+		if line != "\n" {
 			b.WriteString(strings.Repeat(" ", n))
 		}
 		b.WriteString(line)
@@ -140,7 +141,7 @@ func encodingFuncs() map[string]any {
 		"toYAML":                func(v any) (string, error) { return trimmed(yaml.Marshal(v)) },
 		"toTOML":                func(v any) (string, error) { return trimmed(toml.Marshal(v)) },
 		"parseJSON":             func(s string) (any, error) { return decode(json.Unmarshal, s) },
-		"parseYAML":             func(s string) (any, error) { return decode(yaml.Unmarshal, s) },
+		"parseYAML":             parseYAML,
 		"parseBool":             zeroIfEmpty(strconv.ParseBool),
 		"parseInt":              zeroIfEmpty(func(s string) (int64, error) { return strconv.ParseInt(s, 10, 64) }),
 		"parseUint":             zeroIfEmpty(func(s string) (uint64, error) { return strconv.ParseUint(s, 10, 64) }),
@@ -149,6 +150,34 @@ func encodingFuncs() map[string]any {
 }
 
 func trimmed(text []byte, err error) (string, error) { return strings.TrimSpace(string(text)), err }
+
+func parseYAML(s string) (any, error) {
+	v, err := decode(yaml.Unmarshal, s)
+	return withStringKeys(v), err
+}
+
+// withStringKeys converts the maps in a YAML document to the type that JSON and the map functions need, unless they
+// have keys that are not strings.
+func withStringKeys(v any) any {
+	switch v := v.(type) {
+	case []any:
+		for i := range v {
+			v[i] = withStringKeys(v[i])
+		}
+	case map[any]any:
+		converted := make(map[string]any, len(v))
+		for key := range v {
+			v[key] = withStringKeys(v[key])
+			if name, ok := key.(string); ok {
+				converted[name] = v[key]
+			}
+		}
+		if len(converted) == len(v) {
+			return converted
+		}
+	}
+	return v
+}
 
 // decode unmarshals s. An empty string yields an empty map, so that a template can still index the result.
 func decode(unmarshal func([]byte, any) error, s string) (any, error) {

@@ -19,7 +19,7 @@ import (
 	"github.com/drover-io/drover/internal/nearest"
 )
 
-// maxProblems is the maximum number of problems that Check returns.
+// maxProblems is the maximum number of errors, and of warnings, that Check returns.
 const maxProblems = 100
 
 // Template is the text of a template and its parsing options.
@@ -34,6 +34,7 @@ type Problem struct {
 	Line    int    // 1-based
 	Name    string // the offending identifier, if any
 	Message string
+	Warning bool // the template parses, so a job that contains it is accepted
 }
 
 // Check returns the problems that can be found in a template without rendering it.
@@ -43,24 +44,18 @@ func Check(t Template) []Problem {
 	if err != nil {
 		return []Problem{toProblem(err, r.functions())}
 	}
-	var calls []*parse.IdentifierNode
-	unsupported := unsupportedFuncs()
-	for _, named := range tmpl.Templates() {
-		walk(named.Root, func(n parse.Node) {
-			if id, ok := n.(*parse.IdentifierNode); ok && unsupported[id.Ident] != "" {
-				calls = append(calls, id)
-			}
-		})
-	}
-	slices.SortFunc(calls, func(a, b *parse.IdentifierNode) int { return cmp.Compare(a.Pos, b.Pos) })
+	findings := analyze(tmpl, r.funcs, nil).findings
+	slices.SortStableFunc(findings, func(a, b finding) int { return cmp.Compare(a.pos, b.pos) })
 	var found []Problem
-	for _, id := range calls[:min(len(calls), maxProblems)] {
-		found = append(found, Problem{
-			Line: 1 + strings.Count(t.Text[:int(id.Pos)], "\n"), Name: id.Ident,
-			Message: id.Ident + " " + unsupported[id.Ident],
-		})
+	count := map[bool]int{} // warnings must not displace errors
+	for _, f := range findings {
+		count[f.Warning]++
+		if count[f.Warning] <= maxProblems {
+			f.Line = 1 + strings.Count(t.Text[:int(f.pos)], "\n")
+			found = append(found, f.Problem)
+		}
 	}
-	slices.SortFunc(found, func(a, b Problem) int {
+	slices.SortStableFunc(found, func(a, b Problem) int {
 		return cmp.Or(cmp.Compare(a.Line, b.Line), cmp.Compare(a.Name, b.Name))
 	})
 	return slices.Compact(found)
@@ -69,6 +64,7 @@ func Check(t Template) []Problem {
 var (
 	linePrefix    = regexp.MustCompile(`^template: template:(\d+)(?::\d+)?: (?:executing "[^"]*" at )?`)
 	undefinedFunc = regexp.MustCompile(`^function "([^"]*)" not defined$`)
+	callPrefix    = regexp.MustCompile(`^<.*?>: error calling \w+: `)
 	stripPrefix   = strings.NewReplacer(`template: `, ``)
 )
 
@@ -108,6 +104,9 @@ type rendering struct {
 	depth   int // depth of template calls
 	scratch scratch
 
+	funcs    template.FuncMap // the functions whose names occur in the text
+	analysis *analysis
+
 	executing int // depth of executeTemplate
 }
 
@@ -119,6 +118,7 @@ func (t Template) Render(ctx context.Context, read Read) (Rendered, error) {
 		p := toProblem(err, r.functions())
 		return Rendered{}, fmt.Errorf("line %d: %s", p.Line, p.Message)
 	}
+	r.analysis = analyze(tmpl, r.funcs, nil)
 	if err := r.instrument(tmpl); err != nil {
 		return Rendered{}, err
 	}
@@ -132,6 +132,9 @@ func (t Template) Render(ctx context.Context, read Read) (Rendered, error) {
 			return Rendered{}, limitErr
 		}
 		p := toProblem(err, nil)
+		if errors.Is(err, ErrMissing) {
+			p.Message = callPrefix.ReplaceAllString(p.Message, "")
+		}
 		return Rendered{}, &renderError{fmt.Sprintf("line %d: %s", p.Line, p.Message), err}
 	}
 	return Rendered{Text: out.text.Bytes(), Digest: hex.EncodeToString(r.sum.Sum(nil)[:16])}, nil
@@ -154,7 +157,8 @@ func (r *rendering) parse(t Template) (*template.Template, error) {
 	if t.Strict {
 		missing = "missingkey=error"
 	}
-	return template.New("template").Delims(t.Left, t.Right).Option(missing).Funcs(r.functionsOf(t.Text)).Parse(t.Text)
+	r.funcs = r.functionsOf(t.Text)
+	return template.New("template").Delims(t.Left, t.Right).Option(missing).Funcs(r.funcs).Parse(t.Text)
 }
 
 // execute implements executeTemplate, which returns the output of a named template.

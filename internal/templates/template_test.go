@@ -3,6 +3,8 @@ package templates
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -28,11 +30,11 @@ func TestRender(t *testing.T) {
 		``:                                     ``,
 		`listen {{ env "PORT" }};`:             `listen 80;`,
 		`{{ env "meta.rack" }}{{ env "NO" }}.`: `r7.`,
-		`{{ envOrDefault "NO" "x" }}{{ envOrDefault "EMPTY" "y" }}`: `xy`,
+		`{{ envOrDefault "NO" "x" }}{{ envOrDefault "EMPTY" "y" }}`: `x`,
 		`${NOMAD_PORT_http} $${x} %{y}`:                             `${NOMAD_PORT_http} $${x} %{y}`,
 		"a\r\nb":                                                    "a\r\nb",
 		`{{ with $d := env "JSON" | parseJSON }}{{ index $d.a.b 1 }}{{ $d.t | toJSON }}{{ end }}`:               `2.5"\u003cx\u003e"`,
-		`{{ (env "JSON" | parseJSON).a | toYAML }}`:                                                             "b:\n    - 1\n    - 2.5",
+		`{{ (env "JSON" | parseJSON).a | toYAML }}`:                                                             "b:\n- 1\n- 2.5",
 		`{{ (env "JSON" | parseJSON).t | toUnescapedJSON }}`:                                                    `"<x>"`,
 		`{{ sprig_dict "a" 1 | toTOML }}`:                                                                       `a = 1`,
 		`{{ "a: [1, x]" | parseYAML | toJSON }}`:                                                                `{"a":[1,"x"]}`,
@@ -51,6 +53,13 @@ func TestRender(t *testing.T) {
 		`{{ define "t" }}<{{ . }}>{{ end }}{{ template "t" 1 }}{{ executeTemplate "t" 2 }}`:                     `<1><2>`,
 		`{{ "hello" | sprig_trunc 2 }}{{ sprig_default "d" "" }}{{ sprig_repeat 2 "ab" }}`:                      `hedabab`,
 		`{{ "x" | sha256Hex | sprig_trunc 4 }} {{ "x" | md5sum | sprig_trunc 4 }}`:                              `2d71 9dd4`,
+		`{{ range $i, $n := loop "2" (parseInt "4") }}{{ $i }}:{{ $n }} {{ end }}{{ loop 3 1 }}`:                `0:2 1:3 []`,
+		`{{ dict "a" "x" "t" (dict "b" "y") | toTOML }}`:                                                        "a = \"x\"\n\n[t]\n  b = \"y\"",
+		`{{ "a=1,b,c=" | splitToMap "," "=" }}`:                                                                 `map[a:1 c:]`,
+		`{{ env "NO" | default "d" | quote }} {{ slice "abc" 1 }} {{ "-a-" | trim "-" }}`:                       `"d" bc a`,
+		`{{ spew_sprintf "%#v" 1 }}{{ spew_dump 1 }}{{ spew_printf "%v" 1 }} {{ spew_sdump "a" }}`:              "(int)1 (string) (len=1) \"a\"\n",
+		`{{ "a: [yes, {b: 1}]" | parseYAML | toJSON }}`:                                                         `{"a":[true,{"b":1}]}`,
+		`{{ scratch.MapValues "m" }} {{ scratch.Key "m" }}`:                                                     `[] false`,
 		`{{ file "local/x" }}`:                                                            `content of local/x`,
 		`{{ sprig_dict "a/b" 1 "c" 2 | explodeMap | toJSON }}`:                            `{"a":{"b":1},"c":2}`,
 		`{{ $a := sprig_dict "a" 1 }}{{ mergeMap $a (sprig_dict "a" 2 "b" 3) | toJSON }}`: `{"a":1,"b":3}`,
@@ -132,27 +141,45 @@ func TestDigest(t *testing.T) {
 }
 
 func TestCheck(t *testing.T) {
-	for text, want := range map[string][]Problem{
-		"{{ with nomadVar 1 }}\n{{ .a }}{{ range node 1 }}{{ end }}\n{{ end }}{{ if (pkiCert 1) }}{{ end }}": {
-			{2, "node", "node reads from Consul, which is not supported; specify the address directly"},
-			{3, "pkiCert", "pkiCert requests a certificate from Vault, which is not supported; store the certificate " +
-				"in a variable"},
+	const never = ", so the template cannot be rendered"
+	for text, want := range map[string][]string{
+		"{{ with nomadVar 1 }}\n{{ .a }}{{ caLeaf 1 }}\n{{ end }}{{ if (pkiCert 1) }}{{ end }}": {
+			"error 2 caLeaf: caLeaf requests a certificate from Consul",
+			"error 3 pkiCert: pkiCert requests a certificate from Vault",
 		},
-		"\n{{ toJson 1 }}":                      {{2, "toJson", "unknown function toJson, did you mean toJSON?"}},
-		"a\nb {{ if }}":                         {{2, "", "missing value for if"}},
-		"{{ if true }}\n":                       {{2, "", "unexpected EOF"}},
-		`{{ _step }}`:                           {{1, "_step", "unknown function _step"}},
-		`{{ "x" | writeToFile "/etc/passwd" }}`: {{1, "writeToFile", "writeToFile is not allowed; use a separate template for each file"}},
+		"\n{{ toJSOM 1 }}":                      {"error 2 toJSOM: unknown function toJSOM, did you mean toJSON?"},
+		"a\nb {{ if }}":                         {"error 2 : missing value for if"},
+		"{{ if true }}\n":                       {"error 2 : unexpected EOF"},
+		`{{ _step }}`:                           {"error 1 _step: unknown function _step"},
+		`{{ "x" | writeToFile "/etc/passwd" }}`: {"error 1 writeToFile: writeToFile is not allowed"},
+		`{{ expandenv "$HOME" }}`:               {"error 1 expandenv: expandenv is not allowed"},
+
+		"\n{{ secret `pki/issue/web` `cn=a` }}":        {"warning 2 secret: secret with arguments writes to Vault"},
+		`{{ "cn=a" | secret "pki/issue/web" }}`:        {"warning 1 secret: secret with arguments writes to Vault"},
+		`{{ secret "database/creds/app" }}`:            {`warning 1 secret: secret "database/creds/app" asks Vault to generate`},
+		`{{ secret "kv/app?x=1" }}`:                    {`warning 1 secret: secret "kv/app?x=1": the only supported parameter`},
+		`{{ service "web|healthy" }}`:                  {`warning 1 service: service "web|healthy": unknown health filter`},
+		`{{ service "web?peer=b" }}`:                   {`warning 1 service: service "web?peer=b": peer=b is not supported`},
+		`{{ keyOrDefault "a" }}`:                       {"warning 1 keyOrDefault: the number of arguments of keyOrDefault must be 2, not 1"},
+		`{{ with service "web" }}{{ .Port }}{{ end }}`: {"warning 1 Port: a list has no field .Port" + never},
+		`{{ (secret "kv/a").password }}`:               {"warning 1 password: the field .password does not exist" + never},
+		"{{ range $i, $s := nomadService `web` }}\n{{ $s.ServiceMeta.a }}{{ end }}": {
+			"warning 2 ServiceMeta: the field .ServiceMeta does not exist" + never + "; the fields are ID, Name, Node,",
+		},
+		`{{ range service "a" | byTag }}{{ (index . 0).IP }}{{ end }}`: {"warning 1 IP: the field .IP does not exist"},
+
+		`{{ (secret "kv/creds/app").Data.data.a.b }}`:                                          nil,
+		`{{ $s := service "a" }}{{ $s = index $s 0 }}{{ $s.Port }}`:                            nil,
+		`{{ $s := node }}{{ range $s := service "a" }}{{ $s.Port }}{{ end }}{{ $s.Services }}`: nil,
+		`{{ $f := printf "%999999s" "a" }}{{ replaceAll "" $f $f }}{{ toLower "A" | print }}`:  nil,
 	} {
-		got := Check(Template{Text: text})
-		if len(got) != len(want) {
-			t.Errorf("%q: got %+v", text, got)
-			continue
+		var got []string
+		for _, p := range Check(Template{Text: text}) {
+			severity := map[bool]string{true: "warning", false: "error"}[p.Warning]
+			got = append(got, fmt.Sprintf("%s %d %s: %s", severity, p.Line, p.Name, p.Message))
 		}
-		for i := range want {
-			if got[i] != want[i] {
-				t.Errorf("%q:\n got %+v\nwant %+v", text, got[i], want[i])
-			}
+		if !slices.EqualFunc(got, want, strings.HasPrefix) {
+			t.Errorf("%q:\n got %q\nwant %q", text, got, want)
 		}
 	}
 }

@@ -1,253 +1,270 @@
 package templates
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
-	"path"
-	"reflect"
-	"slices"
+	"strconv"
 	"strings"
+	"time"
 )
 
-// Variable is a cluster variable.
+// Variable is one version of a cluster variable.
 type Variable struct {
 	Path      string
 	Namespace string
 	Items     map[string]string
-	Index     uint64 `json:"-"` // the variable's ModifyIndex; excluded from Rendered.Digest
+	Index     uint64 // the variable's ModifyIndex
+
+	Version, CreateIndex   uint64
+	CreateTime, ModifyTime int64 // in Unix nanoseconds
 }
 
-// String returns the path, for use as in {{ range nomadVarList }}{{ . }}{{ end }}.
-func (v Variable) String() string { return v.Path }
+// versionSeparator cannot occur in the path of a variable.
+const versionSeparator = "*"
+
+// WithVersion returns a path that names one version of a variable.
+func WithVersion(path, version string) string { return path + versionSeparator + version }
+
+// SplitVersion reverses WithVersion. The version of a plain path is 0.
+func SplitVersion(versioned string) (path string, version uint64) {
+	path, number, _ := strings.Cut(versioned, versionSeparator)
+	version, err := strconv.ParseUint(number, 10, 64)
+	if err != nil {
+		return versioned, 0
+	}
+	return path, version
+}
 
 // ErrMissing is returned when a template reads a variable that does not exist. Rendering succeeds once the variable is
 // created.
 var ErrMissing = errors.New("does not exist yet")
 
-// Items holds the items of a variable by name.
-type Items map[string]Item
-
-// Item is the value of one item. Templates can use either {{ .password }} or {{ .password.Value }}.
-type Item string
-
-// Value returns the item as a string.
-func (i Item) Value() string { return string(i) }
-
-// Pair is an item or a Consul-style key, with its value.
-type Pair struct {
-	Key, Value string
-	K, V       string // aliases of Key and Value
+func missingVariable(path string) error {
+	return fmt.Errorf("variable %s %w; create it in the job's namespace with `drover var put %s`", path, ErrMissing,
+		path)
 }
 
-func pair(key, value string) Pair { return Pair{key, value, key, value} }
-
-// Keys returns the sorted item names.
-func (i Items) Keys() []string { return sortedKeys(i) }
-
-// Values returns the item values, sorted by name.
-func (i Items) Values() (all []string) {
-	for _, name := range sortedKeys(i) {
-		all = append(all, string(i[name]))
-	}
-	return all
-}
-
-// Tuples returns the items as pairs, sorted by name.
-func (i Items) Tuples() (all []Pair) {
-	for _, name := range sortedKeys(i) {
-		all = append(all, pair(name, string(i[name])))
-	}
-	return all
+func missingBelow(prefix string) error {
+	return fmt.Errorf("a variable below %q %w; create one in the job's namespace with `drover var put`", prefix,
+		ErrMissing)
 }
 
 // variableFuncs returns the functions that read cluster variables. Besides Nomad's functions, these include the Vault
 // and Consul functions, whose paths are treated as variable paths.
 func (r *rendering) variableFuncs() map[string]any {
 	return map[string]any{
-		"nomadVar": r.nomadVar,
-		"nomadVarExists": func(path any) (bool, error) {
-			v, err := r.variable(fmt.Sprint(path))
-			return v != nil, err
-		},
-		"nomadVarList":     r.listVariables,
-		"nomadVarListSafe": r.listVariables,
+		"nomadVar":         r.nomadVar,
+		"nomadVarExists":   r.nomadVarExists,
+		"nomadVarList":     func(prefix ...string) ([]variableMeta, error) { return r.nomadVarList(prefix, false) },
+		"nomadVarListSafe": func(prefix ...string) ([]variableMeta, error) { return r.nomadVarList(prefix, true) },
 
 		"secret":  r.secret,
-		"secrets": func(prefix string) ([]string, error) { return r.childNames(prefix) },
+		"secrets": r.secrets,
 
-		"key": func(path string) (string, error) {
-			v, found, err := r.key(path)
-			return v, errIfMissing(path, found, err)
-		},
-		"keyExists": func(path string) (bool, error) { _, found, err := r.key(path); return found, err },
-		"keyOrDefault": func(path, fallback string) (string, error) {
-			if v, found, err := r.key(path); found || err != nil {
-				return v, err
-			}
-			return fallback, nil
-		},
-		"ls":       func(prefix string) ([]Pair, error) { return r.pairs(prefix, false) },
-		"safeLs":   func(prefix string) ([]Pair, error) { return r.pairs(prefix, false) },
-		"tree":     func(prefix string) ([]Pair, error) { return r.pairs(prefix, true) },
-		"safeTree": func(prefix string) ([]Pair, error) { return r.pairs(prefix, true) },
+		"key":          r.requiredKey,
+		"keyExists":    func(path string) (bool, error) { _, found, err := r.key(path); return found, err },
+		"keyOrDefault": r.keyOrDefault,
+		"ls":           r.keyLister(false, false),
+		"safeLs":       r.keyLister(false, true),
+		"tree":         r.keyLister(true, false),
+		"safeTree":     r.keyLister(true, true),
 	}
 }
 
-func errIfMissing(path string, found bool, err error) error {
-	if err != nil || found {
-		return err
+// variable returns a variable, or nil if it does not exist.
+func (r *rendering) variable(path string) (*Variable, error) {
+	if path == "" {
+		return nil, nil
 	}
-	return fmt.Errorf("variable %s %w; create it in the job's namespace with `drover var put %s`", path, ErrMissing,
-		path)
+	v, err := r.lookup("variable", path)
+	found, _ := v.(*Variable)
+	return found, err
 }
 
-// variable returns the items of a variable, or nil if it does not exist.
-func (r *rendering) variable(path string) (map[string]string, error) {
-	v, err := r.lookup("variable", strings.Trim(path, "/"))
-	items, _ := v.(map[string]string)
-	return items, err
-}
-
-func (r *rendering) nomadVar(path any) (Items, error) {
-	items, err := r.variable(fmt.Sprint(path))
-	if err := errIfMissing(fmt.Sprint(path), items != nil, err); err != nil {
-		return nil, err
-	}
-	out := Items{}
-	for name, value := range items {
-		out[name] = Item(value)
-	}
-	return out, nil
-}
-
-// listVariables returns the variables whose paths start with prefix. Without a prefix, it returns all variables that
-// the task may read.
-func (r *rendering) listVariables(prefix ...string) ([]Variable, error) {
-	v, err := r.lookup("variables", strings.TrimLeft(strings.Join(prefix, ""), "/"))
+// variables returns the variables whose paths start with prefix, of those that the task may read.
+func (r *rendering) variables(prefix string) ([]Variable, error) {
+	v, err := r.lookup("variables", prefix)
 	all, _ := v.([]Variable)
 	return all, err
 }
 
-// secret returns a variable in the shape of a Vault response. It also supports KV version 2, which adds "data" to both
-// the path and the response.
-func (r *rendering) secret(path string, params ...string) (any, error) {
-	if len(params) > 0 {
-		return nil, fmt.Errorf("secret %q: Vault writes and parameters are not supported; pass only the path",
-			path)
+// splitNamespace splits "path@namespace.region". It drops the region, because a cluster has only one.
+func splitNamespace(query string) (path, namespace string) {
+	path, namespace, _ = strings.Cut(query, "@")
+	namespace, _, _ = strings.Cut(namespace, ".")
+	return strings.Trim(path, "/"), namespace
+}
+
+// checkNamespace returns an error if a query names a namespace other than the job's.
+func (r *rendering) checkNamespace(query string) error {
+	_, namespace := splitNamespace(query)
+	if namespace == "" || namespace == "*" {
+		return nil
 	}
-	items, err := r.variable(path)
-	if v1Path := strings.Replace(path, "/data/", "/", 1); items == nil && err == nil && v1Path != path {
-		path = v1Path
-		items, err = r.variable(path)
+	own, _, err := r.env("NOMAD_NAMESPACE")
+	if err == nil && own != namespace {
+		err = fmt.Errorf("a job in namespace %q cannot read the variables of namespace %q; copy them, and remove @%s",
+			own, namespace, namespace)
 	}
-	if err := errIfMissing(path, items != nil, err); err != nil {
+	return err
+}
+
+// namedVariable returns the variable that the argument of nomadVar refers to, or nil if it does not exist.
+func (r *rendering) namedVariable(query any) (v *Variable, path string, err error) {
+	if err := r.checkNamespace(fmt.Sprint(query)); err != nil {
+		return nil, "", err
+	}
+	path, _ = splitNamespace(fmt.Sprint(query))
+	v, err = r.variable(path)
+	return v, path, err
+}
+
+func (r *rendering) nomadVarExists(query any) (bool, error) {
+	v, _, err := r.namedVariable(query)
+	return v != nil, err
+}
+
+// nomadVar returns a variable's items. They are strings, which can be compared and tested for emptiness, unless the
+// template uses the fields that they have in Nomad.
+func (r *rendering) nomadVar(query any) (any, error) {
+	v, path, err := r.namedVariable(query)
+	switch {
+	case err != nil, path == "":
+		return nil, err
+	case v == nil:
+		return nil, missingVariable(path)
+	case r.analysis.itemFields:
+		parent := &parentVariable{variableMeta: metaOf(v), Items: entries{}}
+		for name, value := range v.Items {
+			parent.Items[name] = entry{Key: name, Value: value, parent: parent}
+		}
+		return parent.Items, nil
+	}
+	out := items{}
+	for name, value := range v.Items {
+		out[name] = item(value)
+	}
+	return out, nil
+}
+
+func (r *rendering) nomadVarList(args []string, required bool) ([]variableMeta, error) {
+	query := strings.Join(args, "")
+	if err := r.checkNamespace(query); err != nil {
 		return nil, err
 	}
-	data := map[string]any{"data": items}
-	for name, value := range items {
-		data[name] = value
+	prefix, _, _ := strings.Cut(strings.TrimLeft(query, "/"), "@")
+	all, err := r.variables(prefix)
+	if err == nil && required && len(all) == 0 {
+		err = missingBelow(prefix)
 	}
-	return struct{ Data map[string]any }{data}, nil
-}
-
-// childNames returns the names directly below a path. Directory names end in a slash.
-func (r *rendering) childNames(prefix string) (names []string, err error) {
-	prefix = strings.Trim(prefix, "/") + "/"
-	all, err := r.listVariables(prefix)
-	for _, v := range all {
-		if rest, ok := strings.CutPrefix(v.Path, prefix); ok {
-			first, _, isDir := strings.Cut(rest, "/")
-			if isDir {
-				first += "/"
-			}
-			names = append(names, first)
-		}
-	}
-	return slices.Compact(names), err
-}
-
-// key returns the value of a Consul-style key: either the single value of the variable at that path, or the item of
-// that name in the parent variable.
-func (r *rendering) key(key string) (value string, found bool, err error) {
-	key = strings.Trim(key, "/")
-	items, err := r.variable(key)
-	if value, found = singleValue(items); found || err != nil {
-		return value, found, err
-	}
-	dir, name := path.Split(key)
-	if dir == "" {
-		return "", false, nil
-	}
-	items, err = r.variable(dir)
-	value, found = items[name]
-	return value, found, err
-}
-
-// singleValue returns the item named "value", or else the only item.
-func singleValue(items map[string]string) (value string, found bool) {
-	if value, found = items["value"]; found || len(items) != 1 {
-		return value, found
-	}
-	for _, value = range items {
-	}
-	return value, true
-}
-
-// pairs returns the keys and values below a path. It includes nested keys only if recursive is set.
-func (r *rendering) pairs(prefix string, recursive bool) (out []Pair, err error) {
-	prefix = strings.Trim(prefix, "/")
-	all, err := r.listVariables(prefix)
-	add := func(key, value string) {
-		if rest, ok := strings.CutPrefix(key, prefix+"/"); ok && (recursive || !strings.Contains(rest, "/")) {
-			out = append(out, pair(rest, value))
-		}
-	}
-	for _, v := range all {
-		if value, ok := singleValue(v.Items); ok && v.Path != prefix {
-			add(v.Path, value)
-			continue
-		}
-		for _, name := range sortedKeys(v.Items) {
-			add(v.Path+"/"+name, v.Items[name])
-		}
+	out := make([]variableMeta, len(all))
+	for i := range all {
+		out[i] = metaOf(&all[i])
 	}
 	return out, err
 }
 
-// acceptItems wraps f so that its string parameters also accept an Item, as in {{ .password | base64Encode }}.
-func acceptItems(f any) any {
-	v := reflect.ValueOf(f)
-	fnType := v.Type()
-	in := make([]reflect.Type, fnType.NumIn())
-	out := []reflect.Type{fnType.Out(0), reflect.TypeFor[error]()}
-	hasStrings := false
-	for i := range in {
-		if in[i] = fnType.In(i); in[i] == reflect.TypeFor[string]() {
-			in[i], hasStrings = reflect.TypeFor[any](), true
-		}
-	}
-	if !hasStrings {
-		return f
-	}
-	return reflect.MakeFunc(reflect.FuncOf(in, out, fnType.IsVariadic()), func(args []reflect.Value) []reflect.Value {
-		for i := range args {
-			if fnType.In(i) != reflect.TypeFor[string]() {
-				continue
-			}
-			if args[i].Elem().Kind() != reflect.String {
-				err := fmt.Errorf("expected a string, got %v", args[i])
-				return []reflect.Value{reflect.Zero(out[0]), reflect.ValueOf(&err).Elem()}
-			}
-			args[i] = args[i].Elem().Convert(fnType.In(i))
-		}
-		call := v.Call
-		if fnType.IsVariadic() {
-			call = v.CallSlice
-		}
-		result := call(args)
-		if len(result) == 1 {
-			result = append(result, reflect.Zero(out[1]))
-		}
-		return result
-	}).Interface()
+// variableMeta is the metadata of a variable. It prints as the path.
+type variableMeta struct {
+	Namespace, Path          string
+	CreateIndex, ModifyIndex uint64
+	CreateTime, ModifyTime   unixNanos
+	Items                    map[string]string `json:"-" yaml:"-" toml:"-"` // not in Nomad
 }
+
+func metaOf(v *Variable) variableMeta {
+	return variableMeta{
+		Namespace: v.Namespace, Path: v.Path, CreateIndex: v.CreateIndex, ModifyIndex: v.Index,
+		CreateTime: unixNanos(v.CreateTime), ModifyTime: unixNanos(v.ModifyTime), Items: v.Items,
+	}
+}
+
+func (m variableMeta) String() string { return m.Path }
+func (m variableMeta) Index() uint64  { return m.ModifyIndex }
+
+// unixNanos is a time that prints as a date and encodes as a number.
+type unixNanos int64
+
+func (n unixNanos) Time() time.Time { return time.Unix(0, int64(n)) }
+func (n unixNanos) String() string  { return n.Time().String() }
+
+// parentVariable is the variable that an entry belongs to.
+type parentVariable struct {
+	variableMeta
+	Items entries
+}
+
+func (v *parentVariable) Metadata() variableMeta { return v.variableMeta }
+
+// item is the value of one item. Templates can use either {{ .password }} or {{ .password.Value }}.
+type item string
+
+func (i item) Value() string  { return string(i) }
+func (i item) String() string { return string(i) }
+
+// entry is an item that also knows its name and its variable.
+type entry struct {
+	Key, Value string
+	parent     *parentVariable // nil for an item that does not exist
+}
+
+func (e entry) String() string               { return e.Value }
+func (e entry) Parent() *parentVariable      { return e.parent }
+func (e entry) Metadata() variableMeta       { return e.parent.Metadata() }
+func (e entry) MarshalJSON() ([]byte, error) { return json.Marshal(e.Value) }
+
+// tuple is an element of Tuples.
+type tuple struct{ K, V string }
+
+func (t tuple) Key() string   { return t.K }
+func (t tuple) Value() string { return t.V }
+
+// itemMap holds the items of a variable by name.
+type itemMap[T fmt.Stringer] map[string]T
+
+type (
+	items   = itemMap[item]
+	entries = itemMap[entry]
+)
+
+// Keys returns the sorted item names.
+func (m itemMap[T]) Keys() []string { return sortedKeys(m) }
+
+// Values returns the item values, sorted by name.
+func (m itemMap[T]) Values() (all []string) {
+	for _, name := range sortedKeys(m) {
+		all = append(all, m[name].String())
+	}
+	return all
+}
+
+// Tuples returns the names and values, sorted by name.
+func (m itemMap[T]) Tuples() (all []tuple) {
+	for _, name := range sortedKeys(m) {
+		all = append(all, tuple{name, m[name].String()})
+	}
+	return all
+}
+
+// ItemsMap returns the items as a map of strings.
+func (m itemMap[T]) ItemsMap() map[string]any {
+	all := make(map[string]any, len(m))
+	for name, value := range m {
+		all[name] = value.String()
+	}
+	return all
+}
+
+// Parent returns the variable. A template that calls it always gets entries.
+func (m itemMap[T]) Parent() *parentVariable {
+	for _, value := range m {
+		if e, ok := any(value).(entry); ok {
+			return e.parent
+		}
+	}
+	return nil
+}
+
+// Metadata returns the variable's metadata.
+func (m itemMap[T]) Metadata() variableMeta { return m.Parent().Metadata() }

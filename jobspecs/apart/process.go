@@ -54,8 +54,19 @@ const (
 	VariablesName = "variables"
 )
 
+// request is the input of the child process: a job file to parse, or a Compose file to convert.
+type request struct {
+	Order
+	Compose *ComposeRequest `json:",omitempty"`
+}
+
 // Parse parses a job file in a child process.
 func Parse(ctx context.Context, o Order) (*Answer, error) {
+	return runChild[Answer](ctx, request{Order: o})
+}
+
+// runChild sends a request to a new child process, and decodes its output.
+func runChild[T any](ctx context.Context, o request) (*T, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	order, err := json.Marshal(o)
@@ -68,7 +79,7 @@ func Parse(ctx context.Context, o Order) (*Answer, error) {
 	cmd.WaitDelay = killDelay
 	res, runErr := subprocess.Run(cmd, subprocess.Options{Stdin: order, MaxStdout: maxStdout, MaxStderr: maxStderr})
 
-	var a Answer
+	var a T
 	decodeErr := json.Unmarshal(res.Stdout, &a)
 	stderr := string(res.Stderr)
 	switch {
@@ -99,7 +110,7 @@ func exceededLimit(err error, stderr string) bool {
 
 // Main runs the child process and returns its exit code. check performs additional validation of the job.
 func Main(check jobspecs.Check) int {
-	var o Order
+	var o request
 	err := json.NewDecoder(io.LimitReader(os.Stdin, maxStdin)).Decode(&o)
 	if err == nil {
 		err = confine()
@@ -108,16 +119,25 @@ func Main(check jobspecs.Check) int {
 		fmt.Fprintf(os.Stderr, "drover %s is an internal command that only the agent runs: %v\n", Command, err)
 		return exitFailure
 	}
+	var result any
+	if o.Compose != nil {
+		result = o.Compose.convert()
+	} else {
+		result = o.parse(check)
+	}
+	if err := json.NewEncoder(os.Stdout).Encode(result); err != nil {
+		return exitFailure
+	}
+	return 0
+}
+
+func (o Order) parse(check jobspecs.Check) (a Answer) {
 	in := jobspecs.Inputs{Strict: true, Check: check}
 	if o.Variables != "" {
 		in.VarFiles = []jobspecs.Source{{Name: VariablesName, Data: []byte(o.Variables)}}
 	}
-	var a Answer
 	a.Job, a.Diagnostics = jobspecs.Parse(jobspecs.Source{Name: SourceName, Data: []byte(o.Source)}, in)
-	if err := json.NewEncoder(os.Stdout).Encode(a); err != nil {
-		return exitFailure
-	}
-	return 0
+	return a
 }
 
 // confine sets the resource limits of this process.

@@ -60,8 +60,11 @@ func Convert(ctx context.Context, in Input) (*Result, error) {
 		return nil, c.noServicesError()
 	}
 	if len(v.unset) > 0 {
-		c.note("variables", "no value for "+strings.Join(sorted(v.unset), ", ")+": it is empty in the job file; set "+
-			"it in .env or in the environment, and convert again")
+		fix := "set it in .env or in the environment, and convert again"
+		if in.standalone() {
+			fix = "fill it in there, or read it from a secret block"
+		}
+		c.note("variables", "no value for "+strings.Join(sorted(v.unset), ", ")+": it is empty in the job file; "+fix)
 	}
 	for _, name := range names {
 		c.files[name] = c.embeddedFiles(p.Services[name])

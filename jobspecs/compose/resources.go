@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -48,16 +49,21 @@ func (c *converter) resources(s *service, b *body) {
 	default:
 		b.set("memory", mebibytes(max(cmp.Or(reservation, limit), 10<<20)))
 	}
-	for _, d := range append(reserved.Devices, s.Gpus...) {
-		c.device(s, d, b)
+	for _, d := range reserved.Devices {
+		if d.Driver == "nvidia" || slices.Contains(d.Capabilities, "gpu") {
+			c.gpu(s, d, b)
+			continue
+		}
+		c.note(s.Name+".deploy.resources.reservations.devices", fmt.Sprintf("a device with the capabilities %q is "+
+			"not converted: add a device block to the task's resources", d.Capabilities))
+	}
+	for _, d := range s.Gpus {
+		c.gpu(s, d, b)
 	}
 }
 
-func (c *converter) device(s *service, d types.DeviceRequest, b *body) {
+func (c *converter) gpu(s *service, d types.DeviceRequest, b *body) {
 	kind := cmp.Or(d.Driver, "nvidia") + "/gpu"
-	if !strings.Contains(strings.Join(d.Capabilities, " ")+" gpu", "gpu") {
-		return
-	}
 	device := b.block("device", kind)
 	switch n := max(int(d.Count), len(d.IDs)); {
 	case d.Count < 0:

@@ -97,8 +97,11 @@ func (c *converter) notePlainSecrets() {
 		}
 	}
 	if len(names) > 0 {
+		fix := "use ${NAME_PASSWORD} in the Compose file, put the value in .env, and convert again"
+		if c.in.standalone() {
+			fix = "store them as variables, and read them from a secret block"
+		}
 		c.note("environment", "the job file contains the same plaintext passwords as the Compose file: "+
-			strings.Join(names, ", ")+"; to remove them, use ${NAME_PASSWORD} in the Compose file, put the value in "+
-			".env, and convert again")
+			strings.Join(names, ", ")+"; to remove them, "+fix)
 	}
 }

@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -163,8 +164,12 @@ func (c *converter) sharedVolumes(g *group, b *body) {
 			seen[m.source] = true
 			volume := c.project.Volumes[m.source]
 			v := b.block("volume", m.source)
-			v.set("type", "host")
+			shareType := c.noteShare(s.Name+".volumes", volume)
+			v.set("type", cmp.Or(shareType, "host"))
 			v.set("source", volume.Name)
+			if shareType != "" {
+				continue
+			}
 			if isExternalMount(volume) {
 				c.prereqs.volumes[volume.Name] = true
 				c.note(s.Name+".volumes",

@@ -50,11 +50,14 @@ const (
 // childStatus is the message that the edge sends to its agent after each update and when its status changes. Agents and
 // edges of different versions exchange it as JSON, so the field names must not change.
 type childStatus struct {
-	Trouble string        `json:",omitempty"` // why names outside the cluster do not resolve
-	Web     string        `json:",omitempty"` // why some ingress requests are not served
-	Doors   []string      `json:",omitempty"` // the sockets that the edge has open
-	Heard   int           `json:",omitempty"` // the sequence number of the last update
-	Counts  []proxy.Count `json:",omitempty"` // nil unless the agent requested them
+	Trouble string         `json:",omitempty"` // why names outside the cluster do not resolve
+	Web     string         `json:",omitempty"` // why some ingress requests are not served
+	Doors   []string       `json:",omitempty"` // the sockets that the edge has open
+	Heard   int            `json:",omitempty"` // the sequence number of the last update
+	Counts  []proxy.Count  `json:",omitempty"` // nil unless the agent requested them
+	Traffic *trafficReport `json:",omitempty"` // likewise
+
+	Waiting []state.ServiceKey `json:",omitempty"` // the services for which requests are held
 
 	Panics   map[string]uint64 `json:",omitempty"` // recovered since the edge started, by handler
 	Rejected map[string]uint64 `json:",omitempty"` // connections rejected by a limit since then, by listener
@@ -122,11 +125,14 @@ func runChild(ctx context.Context, agents *net.UnixListener, resolvConf, addr st
 	}
 	c.server = &server{self: dnsAddr, upstream: newUpstream(resolvConf, "53", dnsAddr, c.reportUpstreamProblem),
 		panics: c.panics}
+	defer c.server.upstream.close()
+	c.server.upstream.panics = c.panics
 	c.server.snapshot.Store(&snapshot{})
 	c.server.upstream.checkConfig()
 	g, ctx := errgroup.WithContext(ctx)
 	c.listeners = newListenerSet(ctx, g, c.server, c.proxy)
 	g.Go(func() error { return c.watchSocketFile(ctx, socket) })
+	g.Go(func() error { return c.reportWaiting(ctx) })
 	g.Go(func() error {
 		<-ctx.Done()
 		c.mu.Lock()
@@ -234,8 +240,13 @@ func (c *child) acknowledge(conn *net.UnixConn, u *update) {
 	if u.Count {
 		c.status.Counts = c.proxy.Counts()
 	}
+	c.proxy.Refuse(u.Refusals)
+	if u.Traffic {
+		c.proxy.Pause(u.Pause)
+		c.status.Traffic = &trafficReport{c.proxy.Traffic()}
+	}
 	c.sendStatus(conn)
-	c.status.Counts = nil
+	c.status.Counts, c.status.Traffic = nil, nil
 }
 
 // applyView makes the DNS server and the proxy use a new View. If the View has no table, the previous table stays in

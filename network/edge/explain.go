@@ -45,7 +45,7 @@ func candidateNames(s *state.NetService, namespace string) []string {
 	}
 	out = append(out, "pods."+short)
 	var indexes []int
-	for _, e := range s.Endpoints {
+	for _, e := range slices.Concat(s.Endpoints, unreadyMembers(s, func(state.Endpoint) bool { return true })) {
 		indexes = append(indexes, e.Index)
 	}
 	slices.Sort(indexes)

@@ -202,6 +202,55 @@ func TestIngressReleasesPortsToAllocations(t *testing.T) {
 	})
 }
 
+// The ports of an entry point are open while it has routes, and a port that another program holds is reported.
+func TestEntryPointPorts(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, 32)
+	busy, err := net.Listen("tcp", n.cfg.Web.String()+":8081")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer busy.Close()
+	table := ingressTable(t)
+	table.Services[0].Routes = []state.Route{{Rule: "PathPrefix(`/`)", Entry: "admin/any"},
+		{Rule: "HostSNI(`*`)", Entry: "admin/udp"}}
+	table.Ingress = &state.IngressConfig{EntryPoints: []state.EntryPoint{{Name: "admin", Ports: []int{8080, 8081}}}}
+	p, stopAgent := n.startAgent(table)
+	get := func() error {
+		c := http.Client{Timeout: waitTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
+		r, err := c.Get("http://" + n.cfg.Web.String() + ":8080")
+		if err == nil && (r.Body.Close() != nil || r.StatusCode != http.StatusOK) {
+			err = errors.New(r.Status)
+		}
+		return err
+	}
+	n.waitFor("the entry point serves a page", get)
+	if got := p.WebProblem(); !strings.Contains(got, "is using port 8081") {
+		t.Errorf("the problem is %q", got)
+	}
+	if n.get("http")() == nil {
+		t.Error("port 80 serves the route")
+	}
+	n.awaitEdge(0)
+	stopAgent()
+	p, _ = n.startAgent(table) // takes the sockets over from the running edge
+	n.waitFor("the next agent has the sockets", func() error {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if len(p.status.open) != 5 {
+			return fmt.Errorf("open: %v", p.status.open)
+		}
+		return nil
+	})
+	p.Tell(View{Table: table, Taken: []int{8080, 8081}})
+	n.waitFor("the conflict with an allocation is reported", func() error {
+		if got := p.WebProblem(); !strings.Contains(got, "an allocation is using port 8080") || get() == nil {
+			return fmt.Errorf("the problem is %q, or the port is still open", got)
+		}
+		return nil
+	})
+}
+
 // A route that is added while the edge has yet to release the ports of the previous one is served as soon as it has.
 func TestRouteAddedWhileTheEdgeIsBusy(t *testing.T) {
 	t.Parallel()
@@ -291,3 +340,30 @@ func TestIngressPortConflict(t *testing.T) {
 }
 
 func insecureTLS() *tls.Config { return &tls.Config{InsecureSkipVerify: true} }
+
+func TestTraffic(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, 98)
+	p, stop := n.startAgent(ingressTable(t))
+	defer stop()
+	n.waitFor("the ingress serves a page", n.get("http"))
+	arrived := func() uint64 {
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+		defer cancel()
+		traffic, err := p.Traffic(ctx)
+		if err != nil || len(traffic) != 1 || traffic[0].Service != "web" {
+			t.Fatalf("got %+v, %v", traffic, err)
+		}
+		return traffic[0].Arrived
+	}
+	n.awaitEdge(0)
+	before := arrived()
+	for range 3 {
+		if err := n.get("http")(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := arrived() - before; got != 3 {
+		t.Errorf("%d requests were counted, want 3", got)
+	}
+}

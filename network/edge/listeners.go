@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"slices"
@@ -13,7 +14,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/drover-io/drover/network/proxy"
-	"github.com/drover-io/drover/state"
 )
 
 // listenerSet runs the DNS server and the proxy on the edge's sockets.
@@ -82,13 +82,21 @@ func (s *listenerSet) update(files []*os.File, wanted []string) error {
 
 // serveIngress starts the proxy on a socket.
 func (s *listenerSet) serveIngress(addr listenAddr, f *os.File) error {
-	l, err := net.FileListener(f)
-	if err != nil {
-		return fmt.Errorf("listen for ingress requests: %w", err)
-	}
-	entry := state.EntryHTTP
-	if addr.addr.Port() == httpsPort {
-		entry = state.EntryHTTPS
+	var l io.Closer
+	var serve func(context.Context) error
+	if addr.network == "udp" {
+		c, err := net.FilePacketConn(f)
+		udp, ok := c.(*net.UDPConn)
+		if !ok {
+			return fmt.Errorf("listen for ingress packets: %w", err)
+		}
+		l, serve = udp, func(ctx context.Context) error { return s.proxy.ServeUDP(ctx, udp) }
+	} else {
+		tcp, err := net.FileListener(f)
+		if err != nil {
+			return fmt.Errorf("listen for ingress requests: %w", err)
+		}
+		l, serve = tcp, func(ctx context.Context) error { return s.proxy.Serve(ctx, s.drainCtx, tcp, "") }
 	}
 	ctx, cancel := context.WithCancel(s.ctx)
 	s.stops[addr] = func() {
@@ -98,7 +106,7 @@ func (s *listenerSet) serveIngress(addr listenAddr, f *os.File) error {
 	s.active.Add(1)
 	s.group.Go(func() error {
 		defer s.active.Done()
-		return s.proxy.Serve(ctx, s.drainCtx, l, entry)
+		return serve(ctx)
 	})
 	return nil
 }

@@ -18,6 +18,8 @@ import (
 
 	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/network/proxy"
+	"github.com/drover-io/drover/state"
 )
 
 // User is the UID and GID that an edge runs as. It is from a range that systemd's allocation of UIDs leaves unused.
@@ -50,9 +52,12 @@ type Process struct {
 	wakeup   chan struct{} // signals that an update is due; capacity 1
 	warnings limit.Log
 
-	mu     sync.Mutex
-	view   *View
-	status status
+	mu          sync.Mutex
+	view        *View
+	status      status
+	wantTraffic bool               // Traffic is waiting for the next update
+	pause       []state.ServiceKey // for the next update
+	refusals    []proxy.Refusal    // likewise
 
 	// The following fields are used only by Run.
 	dir            *os.File
@@ -222,7 +227,7 @@ func (p *Process) start(ctx context.Context) (*controlConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err = ctl.sendUpdate(p.currentView(), p.sockets, p.nextSeq(), true); err == nil {
+	if err = ctl.sendUpdate(p.viewToSend(), p.sockets, p.nextSeq(), true); err == nil {
 		var s childStatus
 		if s, err = ctl.readStatus(); err == nil {
 			p.handleChildStatus(s)
@@ -310,7 +315,7 @@ func (p *Process) streamUpdates(ctx context.Context, ctl *controlConn) error {
 		defer t.Stop()
 		for wantCounts := true; ; {
 			p.syncSockets()
-			if err := ctl.sendUpdate(p.currentView(), p.sockets, p.nextSeq(), wantCounts); err != nil {
+			if err := ctl.sendUpdate(p.viewToSend(), p.sockets, p.nextSeq(), wantCounts); err != nil {
 				return fmt.Errorf("send the service table to drover edge (process %d): %w", ctl.pid, err)
 			}
 			select {

@@ -2,11 +2,14 @@ package edge
 
 import (
 	"errors"
+	"fmt"
 	"net/netip"
 	"os"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/drover-io/drover/network/proxy"
 )
 
 // listenRetryInterval is how long to wait before retrying a port that another program was using.
@@ -26,23 +29,45 @@ func (c *Config) ingressAddr(port int) listenAddr {
 	return listenAddr{"tcp", netip.AddrPortFrom(c.Web, uint16(port))}
 }
 
-// desiredSockets returns the sockets that a View requires. An ingress socket is required once any route exists, unless
-// an allocation on this node uses its port.
-func (c *Config) desiredSockets(v View, open socketSet) []listenAddr {
-	wanted := c.dnsAddrs()
-	for _, port := range []int{httpPort, httpsPort} {
-		addr := c.ingressAddr(port)
-		routesUnknown := v.Table == nil || v.Old // the routes are unknown, so an open socket stays open
-		if (v.hasRoutes() || routesUnknown && open[addr] != nil) && !slices.Contains(v.Taken, port) {
-			wanted = append(wanted, addr)
+// isIngress reports whether an address can be that of an ingress socket.
+func (c *Config) isIngress(a listenAddr) bool {
+	return a.addr.Addr() == c.Web && a.addr.Port() != dnsPort
+}
+
+// desiredSockets returns the sockets that a View requires. The ports of an entry point are required once it has a
+// route, unless an allocation on this node uses them. taken lists those ports, except 80 and 443, at which an
+// allocation may replace the ingress.
+func (c *Config) desiredSockets(v View, open socketSet) (wanted []listenAddr, taken []int) {
+	var ingress []listenAddr
+	if v.Table != nil {
+		tcp, udp := proxy.Ports(v.Table)
+		for _, port := range tcp {
+			ingress = append(ingress, c.ingressAddr(port))
+		}
+		for _, port := range udp {
+			ingress = append(ingress, listenAddr{"udp", c.ingressAddr(port).addr})
 		}
 	}
-	return wanted
+	for addr := range open {
+		routesUnknown := v.Table == nil || v.Old // so an open socket stays open
+		if routesUnknown && c.isIngress(addr) && !slices.Contains(ingress, addr) {
+			ingress = append(ingress, addr)
+		}
+	}
+	wanted = c.dnsAddrs()
+	for _, addr := range ingress {
+		if port := int(addr.addr.Port()); !slices.Contains(v.Taken, port) {
+			wanted = append(wanted, addr)
+		} else if port != httpPort && port != httpsPort {
+			taken = append(taken, port)
+		}
+	}
+	return wanted, taken
 }
 
 // syncSockets opens and closes sockets to match the latest View.
 func (p *Process) syncSockets() {
-	wanted := p.cfg.desiredSockets(p.currentView(), p.sockets)
+	wanted, taken := p.cfg.desiredSockets(p.currentView(), p.sockets)
 	for addr, f := range p.sockets {
 		if !slices.Contains(wanted, addr) {
 			_ = f.Close()
@@ -70,12 +95,12 @@ func (p *Process) syncSockets() {
 			delete(p.listenFailures, addr)
 		}
 	}
-	p.publishSockets(wanted)
+	p.publishSockets(wanted, taken)
 }
 
 // publishSockets records which sockets are open. It also restores the DNS address, which a network manager may have
 // removed, so that the sockets bound to it work again.
-func (p *Process) publishSockets(wanted []listenAddr) {
+func (p *Process) publishSockets(wanted []listenAddr, taken []int) {
 	var addrErr error
 	if p.sockets[p.cfg.dnsAddrs()[0]] != nil {
 		addrErr = addLoopbackAddr(p.cfg.Addr.Addr())
@@ -84,6 +109,9 @@ func (p *Process) publishSockets(wanted []listenAddr) {
 		s.open = nil
 		s.dnsErr = ""
 		s.ingressErr = ""
+		if len(taken) > 0 {
+			s.ingressErr = fmt.Sprintf("an allocation is using port %d of an entry point: stop it", taken[0])
+		}
 		s.otherAgent = false
 		if addrErr != nil {
 			s.dnsErr = addrErr.Error()
@@ -108,8 +136,7 @@ func (p *Process) adoptSockets(files []*os.File) (addrs []listenAddr) {
 	received := socketSet{}
 	_, _ = received.addAll(files) // files that are not sockets are dropped
 	for addr, f := range received {
-		expected := slices.Contains(p.cfg.dnsAddrs(), addr) || addr == p.cfg.ingressAddr(httpPort) ||
-			addr == p.cfg.ingressAddr(httpsPort)
+		expected := slices.Contains(p.cfg.dnsAddrs(), addr) || p.cfg.isIngress(addr)
 		if expected {
 			addrs = append(addrs, addr)
 		}

@@ -253,6 +253,17 @@ func TestKilledEdgeIsReplaced(t *testing.T) {
 	}
 }
 
+// allThreadsStopped returns an error unless every thread of a process has been stopped by a signal.
+func allThreadsStopped(pid int) error {
+	files, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid))
+	for _, file := range files {
+		if status, err := os.ReadFile(file); err == nil && !strings.Contains(string(status), "State:\tT") {
+			return fmt.Errorf("%s: the thread is not stopped", file)
+		}
+	}
+	return err
+}
+
 // A hung edge is replaced within ten seconds, and a query that was waiting gets its response.
 func TestHungEdgeIsReplaced(t *testing.T) {
 	t.Parallel()
@@ -263,6 +274,8 @@ func TestHungEdgeIsReplaced(t *testing.T) {
 	if err := syscall.Kill(hung, syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
+	// A thread that has not stopped yet could read the query and take it along.
+	n.waitFor("all threads stop", func() error { return allThreadsStopped(hung) })
 	start := time.Now()
 	c := &dns.Client{Timeout: waitTimeout}
 	m, _, err := c.Exchange(new(dns.Msg).SetQuestion("web.", dns.TypeA), n.cfg.Addr.String())

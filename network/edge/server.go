@@ -29,6 +29,7 @@ type snapshot struct {
 	zone     *Zone // nil until there is a table
 	pods     map[netip.Addr]string
 	jobs     map[netip.Addr]string
+	agent    Agent
 	podRange netip.Prefix // the range that pods send queries from; the zero Prefix if it is unknown
 }
 
@@ -126,6 +127,9 @@ func (s *server) respond(r *dns.Msg, from netip.Addr, tcp bool) *dns.Msg {
 		if a, authoritative := snap.zone.Answer(q, snap.pods[from]); authoritative {
 			return reply(r, a)
 		}
+	}
+	if a, found := snap.agent.answer(q); found {
+		return reply(r, a)
 	}
 	m, err := s.upstream.forward(r, client{from, snap.pods[from]}, tcp)
 	if err != nil {

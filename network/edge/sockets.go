@@ -10,12 +10,15 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/internal/entrypoint"
 )
 
 const (
 	dnsPort, httpPort, httpsPort = 53, 80, 443
-	// maxSockets is the number of sockets that one message can hand over.
-	maxSockets = 16
+	// maxSockets is the number of sockets that one message can hand over: TCP and UDP for every port, and DNS. The
+	// kernel allows 253.
+	maxSockets = 2*(entrypoint.MaxPorts+2) + 2
 )
 
 // listenAddr identifies a socket on which DNS queries or ingress requests arrive. The agent opens these sockets,

@@ -88,6 +88,7 @@ func (p *Process) handleChildStatus(latest childStatus) {
 		if latest.Counts == nil {
 			latest.Counts = s.child.Counts
 		}
+		latest.Traffic = cmp.Or(latest.Traffic, s.child.Traffic)
 		s.child, s.failure = latest, ""
 	})
 }
@@ -109,7 +110,10 @@ func (p *Process) nextSeq() int {
 
 // recordFailure records why no edge is running.
 func (p *Process) recordFailure(err error) {
-	p.updateStatus(func(s *status) { s.child.Doors, s.child.Heard, s.failure = nil, s.seq, err.Error() })
+	p.updateStatus(func(s *status) {
+		s.child.Doors, s.child.Waiting = nil, nil
+		s.child.Heard, s.failure = s.seq, err.Error()
+	})
 }
 
 // Problem returns why some or all names do not resolve on this node, or "" if they do.
@@ -178,14 +182,15 @@ func (p *Process) Answers() bool {
 
 // Free blocks until a port in View.Taken has been released, so that an allocation can listen on it.
 func (p *Process) Free(ctx context.Context, port int) error {
-	if port != httpPort && port != httpsPort {
-		return nil // without waiting for the edge, which may be slow
-	}
+	tcp := p.cfg.ingressAddr(port)
+	hasPort := func(addr string) bool { return addr == tcp.String() || addr == listenAddr{"udp", tcp.addr}.String() }
 	for {
 		p.mu.Lock()
-		addr, changed := p.cfg.ingressAddr(port).String(), p.status.changed
-		free := !slices.Contains(p.status.open, addr) && !slices.Contains(p.status.child.Doors, addr) &&
-			p.status.child.Heard == p.status.seq
+		changed := p.status.changed
+		free := !slices.ContainsFunc(p.status.open, hasPort) && !slices.ContainsFunc(p.status.child.Doors, hasPort)
+		if port == httpPort || port == httpsPort { // other ports do not wait for the edge, which may be slow
+			free = free && p.status.child.Heard == p.status.seq
+		}
 		p.mu.Unlock()
 		if free {
 			return nil

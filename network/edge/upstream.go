@@ -5,24 +5,32 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
+	"log/slog"
 	"net/netip"
 	"os"
-	"strings"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/miekg/dns"
+
+	"github.com/drover-io/drover/internal/panics"
 )
 
 const (
-	// forwardTimeout limits the time for a forwarded query. It is below the 5 seconds after which clients retry.
-	forwardTimeout    = 4500 * time.Millisecond
-	maxAttemptTimeout = 2 * time.Second
-	// A resolver that fails maxFailures times in a row is tried last for demotionPeriod. One failure is not enough,
-	// because some domains never get a response, and the next resolver may not know this network's names.
-	maxFailures    = 3
-	demotionPeriod = 10 * time.Second
+	// The limits of the timeout and attempts options in resolv.conf(5).
+	maxResolverTimeout, maxResolverAttempts = 30 * time.Second, 5
+	// maxForwardTime limits the time for a forwarded query regardless of those options.
+	maxForwardTime = time.Minute
+	// maxHeadStart is how long a resolver has to respond before the next one is queried as well.
+	maxHeadStart = 1500 * time.Millisecond
+	// A resolver that fails maxFailures times in a row, and responds to nothing for minSilence, is tried last. One
+	// failure is not enough, because some domains never get a response, and the next resolver may not know this
+	// network's names.
+	maxFailures = 3
+	minSilence  = 2 * maxHeadStart
+	// probeInterval is how often such a resolver gets a copy of a query, to detect its recovery.
+	probeInterval = 10 * time.Second
 )
 
 // upstream forwards queries to the machine's resolvers. It sends them from the host network, because many resolvers are
@@ -33,30 +41,46 @@ type upstream struct {
 	self      netip.Addr // this server's address, which is never used as a resolver
 	limiter   forwardLimiter
 	cache     *cache
+	panics    *panics.Recorder
 	onProblem func(problem string) // called when the resolvers start failing, and with "" when they recover
+
+	ctx       context.Context // ends all exchanges when canceled
+	cancel    context.CancelFunc
+	lingering sync.WaitGroup // lookups that have returned and still wait for late responses
 
 	mu        sync.Mutex
 	modTime   time.Time // of the file when it was last read
 	resolvers []*resolver
+	timeout   time.Duration // per resolver and attempt
+	attempts  int
 	failing   bool
 }
 
 // resolver is one of the machine's resolvers. It is guarded by upstream.mu.
 type resolver struct {
-	addr         string
-	failures     int // consecutive
-	demotedUntil time.Time
+	addr        string
+	failures    int       // consecutive
+	silentSince time.Time // when the first of the failed queries was sent
+	responded   time.Time // when the last response arrived
+	nextProbe   time.Time // zero unless the resolver is tried last
 }
 
 func newUpstream(file, port string, self netip.Addr, onProblem func(string)) *upstream {
-	return &upstream{file: file, port: port, self: self, onProblem: onProblem, cache: newCache(maxCacheEntries)}
+	ctx, cancel := context.WithCancel(context.Background())
+	return &upstream{file: file, port: port, self: self, onProblem: onProblem, cache: newCache(maxCacheEntries),
+		panics: panics.NewRecorder(slog.Error), ctx: ctx, cancel: cancel}
+}
+
+// close cancels the remaining exchanges and waits for them. No call of forward may be in progress or follow.
+func (u *upstream) close() {
+	u.cancel()
+	u.lingering.Wait()
 }
 
 // forward resolves a query from the cache or through the resolvers. It uses TCP if the client did, because such a
 // client accepts large responses.
 func (u *upstream) forward(r *dns.Msg, from client, tcp bool) (*dns.Msg, error) {
-	resolvers, err := u.orderedResolvers()
-	if err != nil {
+	if err := u.load(); err != nil {
 		u.setProblem(err)
 		return nil, err
 	}
@@ -67,8 +91,7 @@ func (u *upstream) forward(r *dns.Msg, from client, tcp bool) (*dns.Msg, error) 
 	if err != nil {
 		return nil, err
 	}
-	defer release()
-	m, err := u.queryResolvers(r, resolvers, tcp)
+	m, err := u.newLookup(r, tcp).run(release)
 	if err != nil {
 		err = fmt.Errorf("this node's resolvers (see %s) did not respond to a query for %s: %w", u.file,
 			r.Question[0].Name, err)
@@ -80,85 +103,58 @@ func (u *upstream) forward(r *dns.Msg, from client, tcp bool) (*dns.Msg, error) 
 	return m, nil
 }
 
-// queryResolvers tries the resolvers in order, in up to two rounds, as the C library does. It moves on to the next
-// resolver only if one fails.
-func (u *upstream) queryResolvers(r *dns.Msg, resolvers []*resolver, tcp bool) (*dns.Msg, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), forwardTimeout)
-	defer cancel()
-	c := &dns.Client{Net: "udp", Timeout: min(maxAttemptTimeout, forwardTimeout/time.Duration(2*len(resolvers)))}
-	if tcp {
-		c.Net = "tcp"
-	}
-	var failureResponse *dns.Msg
-	var lastErr error
-	for range 2 {
-		for _, res := range resolvers {
-			m, err := exchange(ctx, c, r, net.JoinHostPort(res.addr, u.port))
-			u.recordResult(res, err == nil)
-			if err != nil {
-				lastErr = err
-				continue
-			}
-			switch m.Rcode {
-			case dns.RcodeServerFailure, dns.RcodeRefused, dns.RcodeNotImplemented:
-				failureResponse = m
-			default:
-				return m, nil
-			}
-		}
-		if failureResponse != nil {
-			return failureResponse, nil
-		}
-	}
-	return nil, lastErr
-}
-
-// exchange sends a query with a new ID, so that knowing the client's ID does not help to forge a response.
-func exchange(ctx context.Context, c *dns.Client, r *dns.Msg, server string) (*dns.Msg, error) {
-	q := r.Copy()
-	q.Id = dns.Id()
-	m, _, err := c.ExchangeContext(ctx, q, server)
-	if err != nil {
-		return nil, err
-	}
-	if len(m.Question) != 1 || !strings.EqualFold(m.Question[0].Name, q.Question[0].Name) ||
-		m.Question[0].Qtype != q.Question[0].Qtype {
-		return nil, fmt.Errorf("the response from %s does not match the query", server)
-	}
-	m.Id, m.Question = r.Id, r.Question
-	return m, nil
-}
-
-// recordResult records whether a resolver has responded.
-func (u *upstream) recordResult(res *resolver, responded bool) {
+// recordResponse records that a resolver has responded, however late.
+func (u *upstream) recordResponse(res *resolver) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if responded {
-		res.failures = 0
-		return
+	res.failures, res.responded, res.nextProbe = 0, time.Now(), time.Time{}
+}
+
+// recordFailure records that a resolver has not responded in time to a query that was sent at the given time.
+func (u *upstream) recordFailure(res *resolver, sent time.Time) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if res.responded.After(sent) {
+		return // it responds to other queries
+	}
+	if res.failures == 0 {
+		res.silentSince = sent
 	}
 	res.failures++
-	if res.failures >= maxFailures {
-		res.demotedUntil = time.Now().Add(demotionPeriod)
+	if res.failures >= maxFailures && time.Since(res.silentSince) >= minSilence && res.nextProbe.IsZero() {
+		res.nextProbe = time.Now().Add(probeInterval)
 	}
 }
 
-// orderedResolvers returns the resolvers in the order in which to try them.
-func (u *upstream) orderedResolvers() (order []*resolver, err error) {
+// newLookup prepares a query to the resolvers, in the order in which to try them.
+func (u *upstream) newLookup(r *dns.Msg, tcp bool) *lookup {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if err := u.reload(); err != nil {
-		return nil, err
+	l := &lookup{upstream: u, query: r.Copy(), network: "udp", timeout: u.timeout}
+	if tcp {
+		l.network = "tcp"
 	}
-	var demoted []*resolver
-	for _, r := range u.resolvers {
-		if r.failures >= maxFailures && time.Now().Before(r.demotedUntil) {
-			demoted = append(demoted, r)
-		} else {
-			order = append(order, r)
+	var working, demoted []*resolver
+	for _, res := range u.resolvers {
+		if res.nextProbe.IsZero() {
+			working = append(working, res)
+			continue
+		}
+		demoted = append(demoted, res)
+		if time.Now().After(res.nextProbe) {
+			res.nextProbe = time.Now().Add(probeInterval)
+			l.probes = append(l.probes, res)
 		}
 	}
-	return append(order, demoted...), nil
+	l.queue = slices.Repeat(append(working, demoted...), u.attempts)
+	return l
+}
+
+// load reads the resolvers if the file has changed, and returns an error if there are none.
+func (u *upstream) load() error {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.reload()
 }
 
 // reload reads the file again if it has changed. u.mu must be held.
@@ -176,6 +172,8 @@ func (u *upstream) reload() error {
 			return fmt.Errorf("read this node's resolvers: %w", err)
 		}
 		u.modTime, u.resolvers = fi.ModTime(), nil
+		u.timeout = min(time.Duration(conf.Timeout), maxResolverTimeout/time.Second) * time.Second
+		u.attempts = min(conf.Attempts, maxResolverAttempts)
 		for _, addr := range conf.Servers {
 			if addr != u.self.String() {
 				u.resolvers = append(u.resolvers, &resolver{addr: addr})
@@ -190,10 +188,7 @@ func (u *upstream) reload() error {
 }
 
 // checkConfig reports problems that are visible without sending a query.
-func (u *upstream) checkConfig() {
-	_, err := u.orderedResolvers()
-	u.setProblem(err)
-}
+func (u *upstream) checkConfig() { u.setProblem(u.load()) }
 
 // setProblem calls onProblem when the resolvers start failing or recover.
 func (u *upstream) setProblem(err error) {

@@ -21,8 +21,13 @@ type View struct {
 	Trust   []netip.Prefix        // the trusted proxies, which may report the client's address
 	Old     bool                  // Table was saved by an earlier agent, so a running edge has a newer one
 	Jobs    map[netip.Addr]string // the job ID of each pod on the node
+	Agent   Agent
 
 	MaxConnsPerClient int // at each port of the ingress; 0 means no limit
+
+	wantTraffic bool               // the update to this View requests the traffic counters
+	pause       []state.ServiceKey // see update
+	refusals    []proxy.Refusal
 }
 
 // hasRoutes reports whether any service has an ingress route.
@@ -52,6 +57,11 @@ type update struct {
 	Files     int                   `json:",omitempty"` // the number of new sockets sent with this update
 
 	SameOwners bool `json:",omitempty"` // Rest omits the unchanged owners
+	Traffic    bool `json:",omitempty"` // requests the traffic counters
+
+	Agent    Agent              `json:",omitzero"`
+	Pause    []state.ServiceKey `json:",omitempty"` // services to pause before the counters are read
+	Refusals []proxy.Refusal    `json:",omitempty"`
 }
 
 func serviceKey(s state.NetService) string { return s.Namespace + "/" + s.Name }
@@ -60,7 +70,8 @@ func serviceKey(s state.NetService) string { return s.Namespace + "/" + s.Name }
 func diff(prev, next View) update {
 	u := update{Pods: next.Pods, Direct: next.Direct, Trust: next.Trust, NewCerts: !reflect.DeepEqual(prev.Certs,
 		next.Certs),
-		MaxConns: next.MaxConnsPerClient, Jobs: next.Jobs}
+		MaxConns: next.MaxConnsPerClient, Jobs: next.Jobs, Traffic: next.wantTraffic,
+		Agent: next.Agent, Pause: next.pause, Refusals: next.refusals}
 	if u.NewCerts {
 		u.Certs = next.Certs
 	}
@@ -109,7 +120,7 @@ func equalServices(a, b state.NetService) bool {
 // apply returns the View that results from applying an update to v.
 func (v View) apply(u update) View {
 	next := View{Pods: u.Pods, Direct: u.Direct, Certs: u.Certs, Trust: u.Trust, Ordered: cmp.Or(u.Ordered, v.Ordered),
-		MaxConnsPerClient: u.MaxConns, Jobs: u.Jobs}
+		MaxConnsPerClient: u.MaxConns, Jobs: u.Jobs, Agent: u.Agent}
 	if !u.NewCerts {
 		next.Certs = v.Certs
 	}
@@ -147,7 +158,7 @@ func (v View) apply(u update) View {
 
 // snapshot returns the parts of the View that the DNS server uses.
 func (v View) snapshot() *snapshot {
-	snap := &snapshot{pods: v.Pods, jobs: v.Jobs}
+	snap := &snapshot{pods: v.Pods, jobs: v.Jobs, agent: v.Agent}
 	if v.Table != nil {
 		snap.zone, snap.podRange = NewZone(v.Table, v.Direct), v.Table.Range
 	}

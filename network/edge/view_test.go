@@ -52,7 +52,8 @@ func TestDiffAndApplyRoundTrip(t *testing.T) {
 		if err := json.Unmarshal(encoded, &c); err != nil {
 			t.Fatal(err)
 		}
-		if d := cmp.Diff(next, prev.apply(c), cmp.Comparer(func(a, b netip.Addr) bool { return a == b }),
+		if d := cmp.Diff(next, prev.apply(c), cmp.AllowUnexported(View{}),
+			cmp.Comparer(func(a, b netip.Addr) bool { return a == b }),
 			cmp.Comparer(func(a, b netip.Prefix) bool { return a == b })); d != "" {
 			t.Fatalf("the view after %s differs (-want +got):\n%s", encoded, d)
 		}

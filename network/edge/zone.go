@@ -28,9 +28,21 @@ const defaultNamespace = "default"
 // compatDomains are the domains that programs written for Consul and Nomad query.
 var compatDomains = []string{".service.consul", ".service.nomad"}
 
-// nodeDomain is Consul's domain for nodes. Queries for it get NXDOMAIN immediately, because forwarding them would only
-// add delay.
+// nodeDomain is Consul's domain for nodes. Queries for unknown names in it get NXDOMAIN immediately, because forwarding
+// them would only add delay.
 const nodeDomain = ".node.consul"
+
+// withoutDatacenter removes the datacenter from Consul's names, such as web.service.dc1.consul. A service has the same
+// address in all datacenters.
+func withoutDatacenter(name string) string {
+	inner, isConsul := strings.CutSuffix(name, ".consul")
+	inner, last := cutLastLabel(inner)
+	if isConsul && last != "service" && last != "node" &&
+		(strings.HasSuffix(inner, ".service") || strings.HasSuffix(inner, ".node")) {
+		return inner + ".consul"
+	}
+	return name
+}
 
 // Zone answers DNS queries for the cluster's names from one table. It is immutable.
 type Zone struct {
@@ -64,7 +76,10 @@ type Answer struct {
 // Answer answers a query from a client in the given namespace, which is "" if it is unknown. authoritative is false if
 // the query should be forwarded to the machine's resolvers.
 func (z *Zone) Answer(q dns.Question, namespace string) (a Answer, authoritative bool) {
-	name := strings.TrimSuffix(strings.ToLower(q.Name), ".")
+	name := withoutDatacenter(strings.TrimSuffix(strings.ToLower(q.Name), "."))
+	if node, ok := strings.CutSuffix(name, nodeDomain); ok {
+		return z.nodeLookup(q, node), true
+	}
 	if addr, ok := parseReverseName(name); ok && z.table.Range.Contains(addr) {
 		return z.reverseLookup(q, addr), true
 	}
@@ -77,13 +92,25 @@ func (z *Zone) Answer(q dns.Question, namespace string) (a Answer, authoritative
 	}
 	inner, authoritative := cutDomain(name)
 	if !authoritative {
-		return Answer{Rcode: dns.RcodeNameError}, strings.HasSuffix(name, nodeDomain)
+		return Answer{Rcode: dns.RcodeNameError}, false
 	}
 	inner, ns := cutLastLabel(inner)
 	if inner == "" && (ns == "" || z.namespaces[ns]) { // NXDOMAIN would also deny the names below this one
 		return Answer{}, true
 	}
 	return Answer{Rcode: dns.RcodeNameError}, true
+}
+
+// nodeLookup answers a query for the address of a node.
+func (z *Zone) nodeLookup(q dns.Question, node string) Answer {
+	i := slices.IndexFunc(z.table.Nodes, func(n state.NetNode) bool { return strings.EqualFold(n.Name, node) })
+	switch {
+	case i < 0:
+		return Answer{Rcode: dns.RcodeNameError}
+	case q.Qtype != dns.TypeA && q.Qtype != dns.TypeAAAA && q.Qtype != dns.TypeANY:
+		return Answer{}
+	}
+	return Answer{Records: addressRecord(q.Name, q.Qtype, z.table.Nodes[i].HostIP, serviceTTL)}
 }
 
 // cutDomain removes the cluster's domain from a name, and reports whether the name was in that domain.
@@ -102,6 +129,9 @@ func cutLastLabel(name string) (rest, last string) {
 
 // cutCompatDomain removes Consul's or Nomad's domain from a name, and reports whether the name was in one of them.
 func cutCompatDomain(name string) (inner string, found bool) {
+	if inner, ok := strings.CutSuffix(name, ".virtual.consul"); ok { // used with a transparent proxy
+		return inner, true
+	}
 	for _, d := range compatDomains {
 		if inner, ok := strings.CutSuffix(name, d); ok {
 			return inner, true
@@ -195,12 +225,32 @@ func (z *Zone) find(name, namespace string) (target, bool) {
 	}
 	var pods []state.Endpoint
 	addr := labelToAddr(label)
+	named := func(e state.Endpoint) bool {
+		return addr.IsValid() && z.addr(e) == addr || label == strconv.Itoa(e.Index)
+	}
 	for _, e := range s.Endpoints {
-		if addr.IsValid() && z.addr(e) == addr || label == strconv.Itoa(e.Index) {
+		if named(e) {
 			pods = append(pods, e)
 		}
 	}
+	if pods == nil {
+		pods = unreadyMembers(s, named)
+	}
 	return target{s, pods}, pods != nil
+}
+
+// unreadyMembers returns the matching allocations of ordered groups that are not ready. Their names resolve all the
+// same, because the members of a cluster must find each other to become ready.
+func unreadyMembers(s *state.NetService, match func(state.Endpoint) bool) (pods []state.Endpoint) {
+	if s.Catalog == nil {
+		return nil
+	}
+	for _, e := range s.Catalog.Unready {
+		if e.Details >= 0 && e.Details < len(s.Catalog.Details) && s.Catalog.Details[e.Details].Ordered && match(e) {
+			pods = append(pods, e)
+		}
+	}
+	return pods
 }
 
 // records returns the records of a target that have the queried type.
@@ -289,11 +339,16 @@ func (z *Zone) reverseLookup(q dns.Question, addr netip.Addr) Answer {
 		s := &z.table.Services[i]
 		name := s.Name + "." + s.Namespace + "." + Domain + "."
 		if z.serviceAddr(s) != addr {
-			j := slices.IndexFunc(s.Endpoints, func(e state.Endpoint) bool { return e.Slot > 0 && z.addr(e) == addr })
+			owns := func(e state.Endpoint) bool { return e.Slot > 0 && z.addr(e) == addr }
+			pods := s.Endpoints
+			if !slices.ContainsFunc(pods, owns) {
+				pods = unreadyMembers(s, owns)
+			}
+			j := slices.IndexFunc(pods, owns)
 			if j < 0 {
 				continue
 			}
-			name = strconv.Itoa(s.Endpoints[j].Index) + "." + name
+			name = strconv.Itoa(pods[j].Index) + "." + name
 		}
 		if q.Qtype != dns.TypePTR && q.Qtype != dns.TypeANY {
 			return Answer{}

@@ -18,7 +18,7 @@ func testTable() *state.NetTable {
 	}
 	return &state.NetTable{
 		Range: netip.MustParsePrefix("10.64.0.0/10"),
-		Nodes: []state.NetNode{{Number: 1, HostIP: netip.MustParseAddr("192.0.2.1")},
+		Nodes: []state.NetNode{{Number: 1, Name: "Alpha", HostIP: netip.MustParseAddr("192.0.2.1")},
 			{Number: 3, HostIP: netip.MustParseAddr("2001:db8::3")}},
 		Services: []state.NetService{
 			{Namespace: "default", Name: "cache", Number: 4, Endpoints: []state.Endpoint{
@@ -73,6 +73,7 @@ func TestAnswer(t *testing.T) {
 		// Consul's and Nomad's domains
 		{"A", "web.service.consul.", "prod", "NOERROR A:10.127.0.2", false},
 		{"A", "web.service.nomad.", "", "NOERROR A:10.127.0.1", false},
+		{"A", "web.virtual.consul.", "", "NOERROR A:10.127.0.1", false},
 		{"A", "cache.service.consul.", "prod", "NOERROR A:10.127.0.4", false},
 		{"A", "web.service.consul.prod.drover.internal.", "", "NOERROR A:10.127.0.2", false},
 		{"A", "vault.service.consul.", "prod", "forwarded", false}, // the machine's resolvers may forward to Consul
@@ -88,6 +89,12 @@ func TestAnswer(t *testing.T) {
 		{"SRV", "_db._tcp.service.consul.", "", "NOERROR SRV:1,1,5432,db.default.drover.internal. A:10.127.0.6", false},
 		{"SRV", "_db._primary.service.consul.", "",
 			"NOERROR SRV:1,1,5432,10-64-2-5.db.default.drover.internal. A:10.64.2.5", false},
+		{"A", "web.service.dc1.consul.", "prod", "NOERROR A:10.127.0.2", false},
+		{"A", "primary.db.service.home.consul.", "", "NOERROR A:10.64.2.5", false},
+		{"A", "vault.service.dc1.consul.", "", "forwarded", false},
+		{"A", "alpha.node.consul.", "", "NOERROR A:192.0.2.1", false},
+		{"A", "alpha.node.dc1.consul.", "", "NOERROR A:192.0.2.1", false},
+		{"TXT", "alpha.node.consul.", "", "NOERROR", false},
 		{"A", "n1.node.consul.", "", "NXDOMAIN", false},
 
 		// Pods
@@ -140,6 +147,30 @@ func TestAnswer(t *testing.T) {
 		q := dns.Question{Name: c.name, Qtype: dns.StringToType[c.qtype], Qclass: dns.ClassINET}
 		if got := formatAnswer(z.Answer(q, c.from)); got != c.want {
 			t.Errorf("%s %s from %q (direct: %t):\n got %s\nwant %s", c.qtype, c.name, c.from, c.direct, got, c.want)
+		}
+	}
+}
+
+// TestOrderedMembersResolveBeforeTheyAreReady checks that only ordered groups have names for unready allocations.
+func TestOrderedMembersResolveBeforeTheyAreReady(t *testing.T) {
+	table := testTable()
+	table.Services[2].Catalog = &state.NetCatalog{
+		Details: []state.InstanceDetails{{}, {Ordered: true}},
+		Unready: []state.Endpoint{{Index: 2, Node: 1, Slot: 7, Details: 1}, {Index: 3, Node: 1, Slot: 8}},
+	}
+	z := NewZone(table, false)
+	for _, c := range []struct {
+		qtype      uint16
+		name, want string
+	}{
+		{dns.TypeA, "2.web.", "NOERROR A:10.64.2.7"},
+		{dns.TypeA, "3.web.default.drover.internal.", "NXDOMAIN"},
+		{dns.TypeA, "pods.web.", "NOERROR A:10.64.2.2 A:10.64.6.1"},
+		{dns.TypePTR, "7.2.64.10.in-addr.arpa.", "NOERROR PTR:2.web.default.drover.internal."},
+	} {
+		q := dns.Question{Name: c.name, Qtype: c.qtype, Qclass: dns.ClassINET}
+		if got := formatAnswer(z.Answer(q, "default")); got != c.want {
+			t.Errorf("%s = %s, want %s", c.name, got, c.want)
 		}
 	}
 }

@@ -55,13 +55,14 @@ func (c *Conn) deleteFlows(direction int, by uint32, part []byte, stale func(Flo
 		if err != nil {
 			return err
 		}
-		tuple := findAttr(m.attrs, attrTupleOrig)
 		if stale(Flow{
-			Asked:    tupleAddr(tuple, ipDestination, protoDestination),
+			Asked:    tupleAddr(findAttr(m.attrs, attrTupleOrig), ipDestination, protoDestination),
 			Answered: tupleAddr(findAttr(m.attrs, attrTupleReply), ipSource, protoSource),
 		}) {
-			deletions = append(deletions,
-				message(subsysConntrack<<8|deleteConnection, 0, unix.AF_INET, nest(attrTupleOrig, tuple)))
+			// The entry is named by the tuple that matched. Before the deletion, a client may use the same port for a
+			// new connection to the same service, which has the same original tuple but another endpoint.
+			tuple := nest(direction, findAttr(m.attrs, direction))
+			deletions = append(deletions, message(subsysConntrack<<8|deleteConnection, 0, unix.AF_INET, tuple))
 		}
 	}
 	for _, d := range deletions {

@@ -85,6 +85,11 @@ func NotOutBy(link string) Rule {
 	return Join(meta(unix.NFT_META_OIFNAME), compare(unix.NFT_CMP_NEQ, linkName(link)))
 }
 
+// NotOutByPrefix matches packets whose output interface has a name that does not start with prefix.
+func NotOutByPrefix(prefix string) Rule {
+	return Join(meta(unix.NFT_META_OIFNAME), compare(unix.NFT_CMP_NEQ, []byte(prefix)))
+}
+
 // NotInBy matches packets whose input interface is not link.
 func NotInBy(link string) Rule {
 	return Join(meta(unix.NFT_META_IIFNAME), compare(unix.NFT_CMP_NEQ, linkName(link)))
@@ -153,7 +158,15 @@ const statusDNAT = 1 << 5 // IPS_DST_NAT
 var Begun = Join(expression("ct", uint32Attr(unix.NFTA_CT_DREG, reg0), uint32Attr(unix.NFTA_CT_KEY, unix.NFT_CT_STATE)),
 	bitwise(native(stateEstablished), native(0)), compare(unix.NFT_CMP_NEQ, native(0)))
 
-const stateEstablished = 1<<1 | 1<<2 // established, related
+// Invalid matches packets that conntrack cannot assign to a connection, such as a segment outside the TCP window.
+var Invalid = Join(
+	expression("ct", uint32Attr(unix.NFTA_CT_DREG, reg0), uint32Attr(unix.NFTA_CT_KEY, unix.NFT_CT_STATE)),
+	bitwise(native(stateInvalid), native(0)), compare(unix.NFT_CMP_NEQ, native(0)))
+
+const (
+	stateInvalid     = 1 << 0
+	stateEstablished = 1<<1 | 1<<2 // established, related
+)
 
 // HostPart matches if the last size bits of an address equal want.
 func HostPart(f Field, size int, want uint32) Rule {

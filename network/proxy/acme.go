@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/drover-io/drover/internal/rule"
 )
@@ -33,6 +34,34 @@ func (p *Proxy) SetOrdered(o *Ordered) {
 		next.certs[host] = sync.OnceValues(pair.Parse)
 	}
 	p.acme.Store(next)
+}
+
+// find returns the certificate for a server name, or nil. A certificate that has not expired comes first, then one that
+// is still being renewed, then the name's own before a wildcard's.
+func (a *acmeCerts) find(name string, now time.Time) (best *tls.Certificate) {
+	_, parent, _ := strings.Cut(name, ".")
+	bestRank := -1
+	for _, host := range [...]string{name, "*." + parent, "*." + name} { // a wildcard's may include its domain
+		parse := a.certs[host]
+		if parse == nil {
+			continue
+		}
+		c, err := parse()
+		if err != nil || host != name && c.Leaf.VerifyHostname(name) != nil {
+			continue
+		}
+		rank := 0
+		if now.Before(c.Leaf.NotAfter) {
+			rank += 2
+		}
+		if a.Thumbprints[host] != "" {
+			rank++
+		}
+		if rank > bestRank {
+			best, bestRank = &c, rank
+		}
+	}
+	return best
 }
 
 // challengeToken restricts tokens, so that clients cannot make the proxy echo arbitrary text.

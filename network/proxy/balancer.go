@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"math"
 	"math/rand/v2"
 	"net/http"
@@ -27,6 +28,7 @@ type backend struct {
 	host          string // address and port
 	weight        int
 	cooldownUntil *atomic.Int64 // the end of the cooldown, in Unix nanoseconds
+	open          *atomic.Int64 // requests of the route in progress on this node
 }
 
 // backends holds the backends of a route.
@@ -41,26 +43,26 @@ type pool struct {
 	sum []int // the cumulative weights
 }
 
-// newBackends returns the backends of a route. Cooldowns carry over from previous, which may be nil.
+// newBackends returns the backends of a route. Cooldowns and open requests carry over from previous, which may be nil.
 func newBackends(t *state.NetTable, s *state.NetService, r *state.Route, previous *backends) *backends {
-	cooldowns := map[string]*atomic.Int64{}
+	existing := map[string]backend{}
 	if previous != nil {
 		for _, old := range slices.Concat(previous.stable.all, previous.canaries.all) {
-			cooldowns[old.host] = old.cooldownUntil
+			existing[old.host] = old
 		}
 	}
 	out := &backends{}
 	for i := range s.Endpoints {
 		e := &s.Endpoints[i]
 		addrPort, known := backendAddr(t, e, r)
-		if !known || !hasTags(e.Tags, r.Tags) {
+		if !known || !hasTags(e.Tags, r.Tags) || r.Excludes(e.Tags) {
 			continue
 		}
 		h := xxhash.Sum64String(e.AllocID)
 		b := backend{id: strconv.FormatUint(h, 36), hash: h, alloc: e.AllocID, host: addrPort.String(),
-			weight: max(1, e.Weight), cooldownUntil: cooldowns[addrPort.String()]}
-		if b.cooldownUntil == nil {
-			b.cooldownUntil = new(atomic.Int64)
+			weight: max(1, e.Weight), cooldownUntil: new(atomic.Int64), open: new(atomic.Int64)}
+		if old, found := existing[b.host]; found {
+			b.cooldownUntil, b.open = old.cooldownUntil, old.open
 		}
 		if e.Canary && r.Canary > 0 {
 			out.canaries.add(b)
@@ -137,7 +139,7 @@ func (r *route) pick(req *http.Request, tried []*backend) *backend {
 			if r.Sticky == state.StickyIP {
 				b = p.rendezvous(client, c)
 			} else {
-				b = p.random(c)
+				b = p.leastOpen(c)
 			}
 			if b != nil {
 				return b
@@ -146,6 +148,36 @@ func (r *route) pick(req *http.Request, tried []*backend) *backend {
 		c.now = math.MaxInt64 // a backend in cooldown is better than none
 	}
 	return nil
+}
+
+// maxCompared limits how many backends of a large pool are compared for one request.
+const maxCompared = 64
+
+// leastOpen chooses the backend with the fewest open requests for its weight, so that a new backend takes load at once
+// and a slow one gets less. Among equals, it chooses at random by weight.
+func (p *pool) leastOpen(c candidates) *backend {
+	first := p.random(c)
+	if first == nil || first.open.Load() == 0 {
+		return first
+	}
+	best, bestOpen, tiedWeight := first, first.open.Load(), first.weight
+	start := rand.IntN(len(p.all))
+	for i := range min(len(p.all), maxCompared) {
+		b := &p.all[(start+i)%len(p.all)]
+		if b == first || !c.allows(b) {
+			continue
+		}
+		open := b.open.Load()
+		switch cmp.Compare(open*int64(best.weight), bestOpen*int64(b.weight)) {
+		case -1:
+			best, bestOpen, tiedWeight = b, open, b.weight
+		case 0:
+			if tiedWeight += b.weight; rand.IntN(tiedWeight) < b.weight {
+				best, bestOpen = b, open
+			}
+		}
+	}
+	return best
 }
 
 // random chooses a backend at random, by weight.

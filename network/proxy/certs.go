@@ -50,9 +50,8 @@ func (p *Proxy) tlsConfig() *tls.Config {
 				return &all[i], nil
 			}
 		}
-		if parse := p.acme.Load().certs[strings.ToLower(h.ServerName)]; parse != nil {
-			c, err := parse()
-			return &c, err
+		if c := p.acme.Load().find(strings.ToLower(h.ServerName), time.Now()); c != nil {
+			return c, nil
 		}
 		return &all[0], nil
 	}

@@ -1,8 +1,14 @@
 // Package proxy is the reverse proxy of the ingress. It forwards HTTP requests to allocations according to the routes
 // of a state.NetTable.
 //
-// It implements load balancing and retries (balancer.go, forward.go), middlewares, certificate selection, the access
-// log and request metrics. Proxy.Serve serves on sockets that the caller provides.
+// It implements load balancing and retries (balancer.go, retry.go), middlewares, certificate selection, the access
+// log and request metrics. Proxy.Serve serves on sockets that the caller provides. It passes each connection to a TCP
+// route or to the HTTP routes of the entry points that accept it (accept.go, tcp.go, entry_points.go). Proxy.ServeUDP
+// serves UDP routes.
 //
-// The package does not contact the cluster or open files. Rules are matched by internal/rule.
+// Requests for a service that scales to zero are held while it has no backend (hold.go). The proxy only lists these
+// services; its caller wakes them.
+//
+// The package does not contact the cluster, and opens only the temporary files of spool.go.
+// Rules are matched by internal/rule.
 package proxy

@@ -1,11 +1,11 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"net/http/httptrace"
@@ -47,7 +47,9 @@ type transports struct {
 	// no such timeout, because a backend may be slow to read a body.
 	bodiless, streaming *http.Transport
 	h2c                 *http.Transport
-	buffers             sync.Pool
+	// unpooled maps each of them to a transport that opens a new connection for every request.
+	unpooled map[*http.Transport]*http.Transport
+	buffers  sync.Pool
 }
 
 func newTransports() *transports {
@@ -55,6 +57,11 @@ func newTransports() *transports {
 	h2c.Protocols = new(http.Protocols)
 	h2c.Protocols.SetUnencryptedHTTP2(true)
 	t := &transports{bodiless: newTransport(unreachableTimeout), streaming: newTransport(0), h2c: h2c}
+	t.unpooled = map[*http.Transport]*http.Transport{}
+	for _, pooled := range []*http.Transport{t.bodiless, t.streaming, t.h2c} {
+		t.unpooled[pooled] = pooled.Clone()
+		t.unpooled[pooled].DisableKeepAlives = true
+	}
 	t.buffers.New = func() any { return new([copyBufferSize]byte) }
 	return t
 }
@@ -71,7 +78,7 @@ func newTransport(userTimeout time.Duration) *http.Transport {
 		}
 	}
 	return &http.Transport{
-		DialContext: d.DialContext, DisableCompression: true, MaxIdleConnsPerHost: 1024,
+		DialContext: countingDialer(d), DisableCompression: true, MaxIdleConnsPerHost: 1024,
 		IdleConnTimeout:       backendIdleTimeout,
 		ExpectContinueTimeout: time.Second, ForceAttemptHTTP2: true, TLSHandshakeTimeout: 5 * time.Second,
 		MaxResponseHeaderBytes: maxHeader,
@@ -91,7 +98,7 @@ func (t *transports) forRequest(req *http.Request, route *route) (transport *htt
 	scheme = "http"
 	if route.Scheme == "https" {
 		scheme = route.Scheme
-	} else if route.Scheme == "h2c" || strings.HasPrefix(req.Header.Get("Content-Type"), "application/grpc") {
+	} else if route.Scheme == "h2c" || isGRPC(req) {
 		return t.h2c, scheme // gRPC requires HTTP/2
 	}
 	if req.Body == nil && req.Header.Get("Upgrade") == "" {
@@ -100,9 +107,17 @@ func (t *transports) forRequest(req *http.Request, route *route) (transport *htt
 	return t.streaming, scheme
 }
 
+// isGRPC reports whether a request is a gRPC call. gRPC-Web is a different protocol, which works over HTTP/1.1.
+func isGRPC(req *http.Request) bool {
+	rest, found := strings.CutPrefix(req.Header.Get("Content-Type"), "application/grpc")
+	return found && (rest == "" || rest[0] == '+' || rest[0] == ';')
+}
+
 // forward proxies a request to a backend.
 func (r *request) forward(w http.ResponseWriter, req *http.Request) {
-	p := httputil.ReverseProxy{Rewrite: r.rewrite, Transport: r, BufferPool: r.proxy.transports,
+	r.track()
+	defer r.untrack()
+	p := httputil.ReverseProxy{Rewrite: r.rewrite, Transport: r.transport(), BufferPool: r.proxy.transports,
 		ErrorHandler: r.handleError, ErrorLog: r.proxy.discardLog}
 	p.ServeHTTP(w, req)
 }
@@ -114,7 +129,9 @@ func (r *request) rewrite(p *httputil.ProxyRequest) {
 	if r.secure {
 		proto, port = "https", "443"
 	}
-	if _, value, err := net.SplitHostPort(p.In.Host); err == nil {
+	host := cmp.Or(r.clientHost, p.In.Host)
+	p.Out.Header["X-Forwarded-Host"] = []string{host}
+	if _, value, err := net.SplitHostPort(host); err == nil {
 		port = value
 	}
 	p.Out.Header["X-Forwarded-Proto"] = []string{proto}
@@ -151,24 +168,22 @@ func (r *request) overrideForwarding(out http.Header) {
 // request is safe to repeat.
 func (r *request) RoundTrip(req *http.Request) (*http.Response, error) {
 	transport, scheme := r.proxy.transports.forRequest(req, r.route)
-	var body *retryableBody
-	if req.Body != nil {
-		body = &retryableBody{Reader: req.Body}
-		req.Body = body
-	}
+	body := newReplayBody(req)
+	hideIdempotencyKey(req)
 	req, stopTimeout := r.withTimeout(req)
 	defer stopTimeout()
 	var tried []*backend
 	for aborts, lastErr := 0, errNoBackend; ; {
-		if r.backend = r.route.pick(req, tried); r.backend == nil {
+		if r.backend = r.trackAt(r.route.pick(req, tried)); r.backend == nil {
 			return nil, lastErr
 		}
 		u := *req.URL
 		u.Scheme, u.Host = scheme, r.backend.host
 		attempt := *req // the transport may still be using the previous attempt
 		attempt.URL = &u
-		resp, err := transport.RoundTrip(&attempt)
+		resp, err := r.proxy.transports.send(transport, &attempt, body)
 		if err == nil {
+			r.trackResponse()
 			r.setStickyCookie(req, resp)
 			return resp, nil
 		}
@@ -184,9 +199,8 @@ func (r *request) RoundTrip(req *http.Request) (*http.Response, error) {
 		}
 		tried = append(tried, r.backend)
 		lastErr = err
-		bodyConsumed := body != nil && body.started.Load()
 		mayRepeat := notSent || safeToRetry(req) && aborts != maxAborts
-		if len(tried) == maxAttempts || bodyConsumed || !mayRepeat {
+		if len(tried) == maxAttempts || !body.replayable() || !mayRepeat {
 			return nil, err
 		}
 	}
@@ -233,6 +247,8 @@ func (r *request) setStickyCookie(req *http.Request, resp *http.Response) {
 func (r *request) handleError(w http.ResponseWriter, req *http.Request, err error) {
 	name := fmt.Sprintf("service %q", r.route.service.Name)
 	switch {
+	case errors.As(err, new(wakeError)):
+		writeWakeError(w, name, err)
 	case errors.Is(err, errNoBackend):
 		writeStatus(w, http.StatusServiceUnavailable, "no allocation of "+name+" is ready")
 	case errors.Is(err, errResponseTimeout):
@@ -255,27 +271,3 @@ func isDialError(err error) bool {
 	var op *net.OpError
 	return errors.As(err, &op) && op.Op == "dial"
 }
-
-// safeToRetry reports whether a request may be sent twice.
-func safeToRetry(req *http.Request) bool {
-	switch req.Method {
-	case http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace:
-		return req.Body == nil && req.Header.Get("Upgrade") == ""
-	}
-	return false
-}
-
-// retryableBody is a request body that stays open after a failed attempt, so that the next backend can read it.
-type retryableBody struct {
-	io.Reader
-	started atomic.Bool // Read has been called
-}
-
-// Read implements io.Reader.
-func (b *retryableBody) Read(p []byte) (int, error) {
-	b.started.Store(true)
-	return b.Reader.Read(p)
-}
-
-// Close does nothing. The HTTP server closes the underlying body.
-func (b *retryableBody) Close() error { return nil }

@@ -199,3 +199,43 @@ func TestRequestsAreCountedAndLogged(t *testing.T) {
 		t.Errorf("counts %+v", c)
 	}
 }
+
+func TestGRPCWebUsesHTTP1(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, state.Route{})
+	s.setEndpoints(s.endpoint("a", echo))
+	for _, kind := range []string{"grpc-web", "grpc-web+proto", "grpc-web-text"} {
+		if r, text := s.do("POST", "http:///a.B/C", "x", "Content-Type: application/"+kind); r.StatusCode != 200 {
+			t.Errorf("%s: %s %s", kind, r.Status, text)
+		}
+	}
+}
+
+func TestMiddlewareControlsForwardingHeaders(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"X-Forwarded-For", "x-forwarded-host", "X-Forwarded-Port", "X-Forwarded-Proto",
+		"X-Forwarded-Prefix", "X-Forwarded-Ssl", "X-Real-IP", "Forwarded"} {
+		for value, want := range map[string]string{"set": `["set"]`, "": "[]"} {
+			s := newSite(t, state.Route{Middlewares: []state.Middleware{
+				{Headers: &state.RouteHeaders{Request: map[string]string{name: "earlier"}}},
+				{Headers: &state.RouteHeaders{Request: map[string]string{name: value}}}}})
+			s.setEndpoints(s.endpoint("a", func(w http.ResponseWriter, req *http.Request) {
+				fmt.Fprintf(w, "%q", req.Header.Values(name))
+			}))
+			if _, got := s.do("GET", "http:///", "", name+": forged"); got != want {
+				t.Errorf("%s=%s: the backend got %s", name, value, got)
+			}
+		}
+	}
+}
+
+func TestForwardedHostIsTheClients(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, state.Route{Middlewares: []state.Middleware{
+		{Headers: &state.RouteHeaders{Request: map[string]string{"Host": "inner:8080"}}}}})
+	s.setEndpoints(s.endpoint("a", echo))
+	if _, got := s.do("GET", "http:///", ""); !strings.HasPrefix(got, "GET inner:8080 ") ||
+		!strings.Contains(got, "X-Forwarded-Host: shop.example.com\nX-Forwarded-Port: 80\n") {
+		t.Error(got)
+	}
+}

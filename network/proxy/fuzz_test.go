@@ -47,7 +47,9 @@ func FuzzProxyProtocol(f *testing.F) {
 	p.Trust([]netip.Prefix{netip.PrefixFrom(balancer.Addr(), 32)})
 	f.Fuzz(func(t *testing.T, sent []byte) {
 		for _, from := range []netip.AddrPort{balancer, untrusted} {
-			c := must(p.withProxyProtocol(&scriptedConn{from: from, sent: bytes.NewReader(sent)}).Accept())
+			socket := &scriptedConn{from: from, sent: bytes.NewReader(sent)}
+			c := &clientConn{Conn: socket, socket: socket}
+			p.acceptProxyProtocol(c, headerTimeout)
 			client := c.RemoteAddr().String()
 			rest, err := io.ReadAll(c)
 			header := from == balancer && (bytes.HasPrefix(sent, []byte("PROXY")) || bytes.HasPrefix(sent, []byte(v2)))
@@ -57,6 +59,23 @@ func FuzzProxyProtocol(f *testing.F) {
 			if !bytes.HasSuffix(sent, rest) {
 				t.Fatalf("the stream has changed: %q", rest)
 			}
+		}
+	})
+}
+
+// FuzzClientHello checks that inspecting a connection does not change what is read from it.
+func FuzzClientHello(f *testing.F) {
+	f.Add([]byte("\x16\x03\x01\x00\x2d\x01\x00\x00\x29\x03\x03" + strings.Repeat("a", 32) +
+		"\x00\x00\x02\x13\x01\x01\x00more"))
+	f.Add([]byte(get("/")))
+	f.Fuzz(func(t *testing.T, sent []byte) {
+		socket := &scriptedConn{sent: bytes.NewReader(sent)}
+		c := &clientConn{Conn: socket, socket: socket}
+		if c.peek(1) == nil {
+			c.peekHello()
+		}
+		if rest, _ := io.ReadAll(c); !bytes.Equal(rest, sent) {
+			t.Fatalf("the stream has changed: %q", rest)
 		}
 	})
 }
@@ -82,7 +101,7 @@ func FuzzRequest(f *testing.F) {
 		}
 		req.RemoteAddr = "192.0.2.7:1"
 		w := httptest.NewRecorder()
-		(&listener{proxy: p, entry: state.EntryHTTP}).ServeHTTP(w, req)
+		(&listener{proxy: p, port: 80}).ServeHTTP(w, req)
 		if w.Code != http.StatusServiceUnavailable { // the service has no endpoints
 			return
 		}

@@ -6,7 +6,9 @@ import (
 	"io"
 	"log"
 	"log/slog"
+	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"strings"
 	"sync/atomic"
@@ -28,12 +30,14 @@ type Proxy struct {
 	trusted    atomic.Pointer[trustedProxies]
 	transports *transports
 	metrics    metrics
+	holds      holds
 	accessLog  *accessLog
 	discardLog *log.Logger
 	logins     *loginQueues
+	spools     spoolQuotas
 	panics     *panics.Recorder
 
-	maxPerClient atomic.Int64  // connections at each entry point; 0 means no limit
+	maxPerClient atomic.Int64  // connections at each port; 0 means no limit
 	rejected     atomic.Uint64 // connections rejected by that limit
 }
 
@@ -53,7 +57,7 @@ type request struct {
 	http.ResponseWriter
 	proxy           *Proxy
 	table           *table // the table in which route was found
-	entry           string
+	arrival         arrival
 	route           *route
 	paced           *pacedWriter
 	backend         *backend            // the backend of the last attempt; nil before the first
@@ -61,6 +65,7 @@ type request struct {
 	viaTrustedProxy bool                // the request came from a trusted proxy
 	responseHeaders []map[string]string // that middlewares set on the response
 	requestHeaders  []map[string]string // that middlewares have set on the request
+	clientHost      string              // the Host header as received, if a middleware has replaced it
 	varyOrigin      bool                // the response depends on the Origin header
 	err             error               // why the request could not be proxied
 	start           time.Time
@@ -68,6 +73,8 @@ type request struct {
 	latency time.Duration // until the response started
 	status  int
 	bytes   int64
+
+	tracking tracking
 }
 
 // ServeHTTP routes and serves one request.
@@ -91,25 +98,49 @@ func (l *listener) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	if l.proxy.acme.Load().AnswerChallenge(w, req) {
 		return
 	}
-	entry, viaTrustedProxy := l.proxy.trusted.Load().applyForwarded(req, l.entry)
+	at, viaTrustedProxy := l.arrivalOf(req)
 	inbound.CleanHeaders(req.Header, viaTrustedProxy)
 	table := l.proxy.table.Load()
-	matched, found := table.find(entry, req)
-	if !found {
-		writeStatus(w, http.StatusNotFound, fmt.Sprintf("no route for %s://%s%s", entry, req.Host,
+	matched, redirect := table.find(at, req)
+	if redirect != nil {
+		redirectTo(w, req, redirect)
+		return
+	}
+	if matched == nil {
+		writeStatus(w, http.StatusNotFound, fmt.Sprintf("no route for %s://%s%s", schemeOf(at.secure), req.Host,
 			req.URL.EscapedPath()))
 		return
 	}
-	current := &request{ResponseWriter: w, proxy: l.proxy, route: matched, secure: entry == state.EntryHTTPS,
-		viaTrustedProxy: viaTrustedProxy,
-		table:           table, entry: entry, paced: paced, start: time.Now()}
+	current := &request{ResponseWriter: w, proxy: l.proxy, route: matched, secure: at.secure,
+		viaTrustedProxy: viaTrustedProxy, table: table, arrival: at, paced: paced, start: time.Now()}
 	defer current.finish(req) // also if copying the response is aborted
 	matched.handler.ServeHTTP(current, req)
 }
 
+// arrivalOf applies the headers of a trusted proxy to a request, and returns how the request has reached the node.
+func (l *listener) arrivalOf(req *http.Request) (at arrival, viaTrustedProxy bool) {
+	at = arrival{port: l.port, tls: req.TLS != nil}
+	if local, ok := req.Context().Value(http.LocalAddrContextKey).(net.Addr); ok {
+		at.local = ipOf(local)
+	}
+	scheme, viaTrustedProxy := l.proxy.trusted.Load().applyForwarded(req, schemeOf(at.tls))
+	at.secure = scheme == state.EntryHTTPS
+	if client, err := netip.ParseAddrPort(req.RemoteAddr); err == nil {
+		at.client = client.Addr()
+	}
+	return at, viaTrustedProxy
+}
+
+func schemeOf(secure bool) string {
+	if secure {
+		return state.EntryHTTPS
+	}
+	return state.EntryHTTP
+}
+
 // routeOf returns the route that another request would take on the same entry point, or nil.
 func (r *request) routeOf(req *http.Request) *state.Route {
-	if r, found := r.table.find(r.entry, req); found {
+	if r, _ := r.table.find(r.arrival, req); r != nil {
 		return &r.Route
 	}
 	return nil

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"regexp"
@@ -34,7 +35,7 @@ func headers(h *state.RouteHeaders) (middleware, error) {
 			}
 			for name, value := range h.Request {
 				if strings.EqualFold(name, "Host") && value != "" {
-					req.Host = value
+					r.clientHost, req.Host = cmp.Or(r.clientHost, req.Host), value
 				}
 			}
 			if len(h.Response) > 0 {
@@ -64,5 +65,18 @@ func setHeaders(h http.Header, values map[string]string) {
 		} else {
 			h.Set(name, value)
 		}
+	}
+}
+
+// allowHosts returns a middleware that admits only requests for the given hosts.
+func allowHosts(a *state.RouteAllowHosts) middleware {
+	return func(next http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+			if !inbound.HostAllowed(a, req) {
+				writeStatus(w, http.StatusInternalServerError, "the route does not allow this host") // as in Traefik
+				return
+			}
+			next.ServeHTTP(w, req)
+		})
 	}
 }

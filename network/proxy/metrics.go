@@ -39,10 +39,18 @@ type Count struct {
 type metrics struct {
 	mu        sync.Mutex
 	byService map[state.ServiceKey]*counters
-	others    counters
+	own       int // the number of services in byService that do not share others
+	others    responseCounters
 }
 
+// counters holds the counters of one service.
 type counters struct {
+	*responseCounters
+	traffic trafficCounters
+	pause   atomic.Pointer[servicePause] // the last one, which may be over
+}
+
+type responseCounters struct {
 	codes   [5]atomic.Uint64
 	buckets [len(latencyBuckets) + 1]atomic.Uint64
 	nanos   atomic.Int64
@@ -55,29 +63,35 @@ func (m *metrics) forService(k state.ServiceKey) *counters {
 	if existing := m.byService[k]; existing != nil {
 		return existing
 	}
-	if len(m.byService) >= maxCounted {
-		return &m.others
+	c := &counters{responseCounters: &m.others}
+	if m.own < maxCounted {
+		c.responseCounters = new(responseCounters)
+		m.own++
 	}
 	if m.byService == nil {
 		m.byService = map[state.ServiceKey]*counters{}
 	}
-	m.byService[k] = new(counters)
-	return m.byService[k]
+	m.byService[k] = c
+	return c
 }
 
 // retain drops the counters of services that no longer have a route.
 func (m *metrics) retain(services map[state.ServiceKey]*service) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for k := range m.byService {
-		if services[k] == nil {
-			delete(m.byService, k)
+	for k, c := range m.byService {
+		if services[k] != nil {
+			continue
+		}
+		delete(m.byService, k)
+		if c.responseCounters != &m.others {
+			m.own--
 		}
 	}
 }
 
 // add counts a request with its status and the time until its response started.
-func (c *counters) add(status int, latency time.Duration) {
+func (c *responseCounters) add(status int, latency time.Duration) {
 	c.codes[min(max(status/100, 1), 5)-1].Add(1)
 	bucket, _ := slices.BinarySearch(latencyBuckets[:], latency)
 	c.buckets[bucket].Add(1)
@@ -90,7 +104,9 @@ func (p *Proxy) Counts() []Count {
 	defer p.metrics.mu.Unlock()
 	var out []Count
 	for k, c := range p.metrics.byService {
-		out = append(out, c.snapshot(k))
+		if c.responseCounters != &p.metrics.others {
+			out = append(out, c.snapshot(k))
+		}
 	}
 	if o := p.metrics.others.snapshot(state.ServiceKey{}); o.Codes != [5]uint64{} {
 		out = append(out, o)
@@ -98,7 +114,7 @@ func (p *Proxy) Counts() []Count {
 	return out
 }
 
-func (c *counters) snapshot(k state.ServiceKey) Count {
+func (c *responseCounters) snapshot(k state.ServiceKey) Count {
 	out := Count{Namespace: k.Namespace, Service: k.Name, Seconds: time.Duration(c.nanos.Load()).Seconds()}
 	for i := range out.Codes {
 		out.Codes[i] = c.codes[i].Load()

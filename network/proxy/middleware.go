@@ -1,36 +1,31 @@
 package proxy
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
-	"math"
+	"io"
 	"net/http"
-	"net/netip"
-	"slices"
-	"strconv"
+	"net/http/httptrace"
 	"strings"
+	"sync/atomic"
 	"time"
 
-	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/klauspost/compress/gzhttp"
-	"golang.org/x/time/rate"
 
 	"github.com/drover-io/drover/internal/inbound"
+	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
 
-// maxClients is how many clients a rate limit tracks. The least recently seen client is evicted.
-const maxClients = 1 << 16
-
 type middleware func(next http.Handler) http.Handler
 
-// chain returns the handler of a route. identity lists the headers that clients may not send to its service. A route
+// chain returns the handler of a route. identity has the headers that clients may not send to its service. A route
 // whose middlewares cannot be built rejects every request, because one of them may restrict access.
-func (p *Proxy) chain(r *route, identity []string) http.Handler {
+func (p *Proxy) chain(r *route, identity identity) http.Handler {
 	var h http.Handler = http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		requestOf(w).forward(w, req)
 	})
+	identity = identity.except(&r.Route)
 	guard, err := inbound.NewGuard(&r.Route)
 	for i := len(r.Middlewares) - 1; i >= 0 && err == nil; i-- {
 		var m middleware
@@ -49,21 +44,17 @@ func (p *Proxy) chain(r *route, identity []string) http.Handler {
 			writeStatus(w, http.StatusBadRequest, err.Error())
 			return
 		}
-		for _, name := range identity {
-			inbound.DeleteHeader(req.Header, name)
-		}
+		identity.remove(req.Header)
 		h.ServeHTTP(w, req)
 	})
 }
 
 func newMiddleware(m *state.Middleware) (middleware, error) {
 	switch {
-	case len(m.StripPrefix) > 0, m.AddPrefix != "", m.ReplacePath != nil:
+	case len(m.StripPrefix) > 0, m.AddPrefix != "", m.ReplacePath != nil, len(m.StripPrefixRegex) > 0:
 		return rewritePath(m)
 	case m.Redirect != nil:
 		return redirect(m.Redirect)
-	case m.Headers != nil:
-		return headers(m.Headers)
 	case m.BasicAuth != nil:
 		return basicAuth(m.BasicAuth)
 	case m.RateLimit != nil:
@@ -71,9 +62,39 @@ func newMiddleware(m *state.Middleware) (middleware, error) {
 	case m.Compress:
 		return compress()
 	case len(m.Allow) > 0:
-		return allowList(m.Allow)
+		return allowList(m.Allow, state.RouteIPStrategy{}, m.RejectStatus)
 	case m.Missing != "":
 		return nil, errors.New("is missing: " + m.Missing)
+	}
+	return newLevel4Middleware(m)
+}
+
+// newLevel4Middleware builds the kinds that level 3 agents do not know. Those may also have an empty Headers, which is
+// therefore checked last.
+func newLevel4Middleware(m *state.Middleware) (middleware, error) {
+	switch {
+	case m.TLS != nil:
+		return requireTLS(m.TLS)
+	case m.ForwardAuth != nil:
+		return forwardAuth(m.ForwardAuth)
+	case m.AllowForwarded != nil:
+		return allowList(m.AllowForwarded.Networks, m.AllowForwarded.Strategy, m.RejectStatus)
+	case m.AllowHosts != nil:
+		return allowHosts(m.AllowHosts), nil
+	case m.PassClientCert != nil:
+		return passClientCert(m.PassClientCert), nil
+	case m.Errors != nil:
+		return errorPages(m.Errors)
+	case m.Buffering != nil:
+		return buffering(m.Buffering), nil
+	case m.GRPCWeb != nil:
+		return grpcWeb(m.GRPCWeb), nil
+	case m.InFlight != nil:
+		return inFlight(m.InFlight)
+	case m.Retry != nil:
+		return retry(m.Retry), nil
+	case m.Headers != nil:
+		return headers(m.Headers)
 	}
 	return nil, errors.New("has a type that this version does not support")
 }
@@ -100,59 +121,36 @@ func rewritePath(m *state.Middleware) (middleware, error) {
 	}, nil
 }
 
-// allowList returns a middleware that admits only clients from the given addresses and networks.
-func allowList(from []string) (middleware, error) {
-	var networks []netip.Prefix
-	for _, text := range from {
-		network, err := netip.ParsePrefix(text)
-		if ip, addrErr := netip.ParseAddr(text); addrErr == nil {
-			network, err = netip.PrefixFrom(ip, ip.BitLen()), nil
-		}
-		if err != nil {
-			return nil, fmt.Errorf("allows %q, which is neither an address nor a network", text)
-		}
-		networks = append(networks, network)
-	}
+// retry returns a middleware that repeats a request while none of the service's backends accepts a connection.
+func retry(config *state.RouteRetry) middleware {
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-			ip, err := netip.ParseAddr(clientIP(req))
-			if err != nil || !slices.ContainsFunc(networks, func(n netip.Prefix) bool { return n.Contains(ip) }) {
-				writeStatus(w, http.StatusForbidden, "access from this address is not allowed")
-				return
-			}
-			next.ServeHTTP(w, req)
-		})
-	}, nil
-}
-
-// rateLimit returns a middleware that limits the rate of each client's requests to this node.
-func rateLimit(r *state.RouteRateLimit) (middleware, error) {
-	if r.Average <= 0 {
-		return func(next http.Handler) http.Handler { return next }, nil
-	}
-	clients, err := lru.New[string, *rate.Limiter](maxClients)
-	if err != nil {
-		return nil, err
-	}
-	perSecond := rate.Limit(float64(r.Average) / cmp.Or(r.Period, time.Second).Seconds())
-	return func(next http.Handler) http.Handler {
-		return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-			ip := clientIP(req)
-			limit, known := clients.Get(ip)
-			if !known {
-				limit = rate.NewLimiter(perSecond, max(1, r.Burst))
-				if existing, found, _ := clients.PeekOrAdd(ip, limit); found {
-					limit = existing
+			r, before := requestOf(w), w.Header().Clone()
+			var sent atomic.Bool
+			ctx := httptrace.WithClientTrace(req.Context(),
+				&httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) {
+					sent.Store(true)
+				}})
+			for attempt := 1; ; attempt++ {
+				i := &interceptor{ResponseWriter: w, onStatus: func(status int) bool {
+					return status == http.StatusBadGateway && !sent.Load() && attempt < config.Attempts
+				}}
+				clone := req.Clone(ctx)
+				clone.Body = io.NopCloser(req.Body) // stays open for the next attempt
+				next.ServeHTTP(i, clone)
+				if !i.discarded {
+					return
+				}
+				resetHeaders(w, before)
+				r.err = nil
+				wait := config.Interval + config.Interval*time.Duration(attempt-1)/time.Duration(config.Attempts-1)
+				if pause.For(ctx, wait) != nil {
+					r.status = statusClientClosed
+					return
 				}
 			}
-			if !limit.Allow() {
-				w.Header().Set("Retry-After", strconv.Itoa(int(math.Ceil(1/float64(perSecond)))))
-				writeStatus(w, http.StatusTooManyRequests, "rate limit exceeded")
-				return
-			}
-			next.ServeHTTP(w, req)
 		})
-	}, nil
+	}
 }
 
 // compress returns a middleware that compresses responses for clients that support it. Streams are exempt, because

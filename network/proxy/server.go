@@ -1,24 +1,27 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
 	"net"
 	"net/http"
 	"net/netip"
+	"sync"
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/net/netutil"
+	"golang.org/x/sync/errgroup"
 
+	"github.com/drover-io/drover/internal/entrypoint"
 	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
 
 const (
-	// maxConns limits the connections of an entry point. Further clients wait until others close.
+	// maxConns limits the connections of a port. Further clients wait until others close.
 	maxConns = 1 << 16
 	// maxHeader limits the size of the headers of a request or a response.
 	maxHeader = 256 << 10
@@ -31,44 +34,54 @@ const (
 	drainPollInterval               = 50 * time.Millisecond
 )
 
-// listener serves one entry point.
+// listener serves one port.
 type listener struct {
-	proxy    *Proxy
-	entry    string
-	draining atomic.Bool  // responses tell clients to reconnect
-	conns    atomic.Int64 // open connections, excluding WebSockets
-	requests atomic.Int64 // requests in progress, including WebSockets
+	proxy         *Proxy
+	port          int
+	plain, secure *handoff     // pass connections to the HTTP and the HTTPS server
+	draining      atomic.Bool  // responses tell clients to reconnect
+	conns         atomic.Int64 // open HTTP connections, excluding WebSockets
+	requests      atomic.Int64 // requests in progress, including WebSockets and the connections of TCP routes
 }
 
 // Serve accepts connections on a socket until ctx is canceled, and then drains the open ones until drainCtx is
-// canceled. The socket may be shared with another process, which serves later connections.
+// canceled. The socket may be shared with another process, which serves later connections. If entry is state.EntryHTTP
+// or state.EntryHTTPS, the socket stands for port 80 or 443. If it is "", the socket's port selects the entry points.
 func (p *Proxy) Serve(ctx, drainCtx context.Context, socket net.Listener, entry string) error {
-	l := &listener{proxy: p, entry: entry}
+	standard := map[string]int{state.EntryHTTP: entrypoint.HTTPPort, state.EntryHTTPS: entrypoint.HTTPSPort}
+	l := &listener{proxy: p, port: cmp.Or(standard[entry], portOf(socket.Addr())), plain: newHandoff(socket.Addr()),
+		secure: newHandoff(socket.Addr())}
+	plain, secure := l.newServer(), l.newServer()
+	var running sync.WaitGroup
+	defer running.Wait()
+	// The servers return when they are closed, since a handoff has no other errors.
+	running.Go(func() { _ = plain.Serve(l.plain) })
+	running.Go(func() { _ = secure.ServeTLS(l.secure, "", "") })
+	connCtx, closeConns := context.WithCancel(drainCtx)
+	defer closeConns()
+	defer context.AfterFunc(ctx, func() { _ = socket.Close() })()
+	err := l.accept(ctx, connCtx, socket, &running)
+	if ctx.Err() != nil {
+		err = l.drain(drainCtx, plain, secure)
+	}
+	return errors.Join(err, plain.Close(), secure.Close(), l.plain.Close(), l.secure.Close())
+}
+
+func (l *listener) newServer() *http.Server {
+	p := l.proxy
 	s := &http.Server{
 		Handler: p.panics.Handler("ingress", l), HTTP2: &http.HTTP2Config{WriteByteTimeout: stallTimeout},
 		ReadHeaderTimeout: headerTimeout, IdleTimeout: clientIdleTimeout, MaxHeaderBytes: maxHeader,
 		ErrorLog: p.panics.ServerLog("ingress", io.Discard), ConnState: l.trackConn,
-		Protocols: new(http.Protocols), TLSConfig: p.tlsConfig(),
+		Protocols: new(http.Protocols), TLSConfig: l.withTLSOptions(p.tlsConfig()),
 	}
 	s.Protocols.SetHTTP1(true)
 	s.Protocols.SetHTTP2(true)
 	s.Protocols.SetUnencryptedHTTP2(true) // gRPC without TLS
-	socket = p.withProxyProtocol(&limit.Listener{Listener: netutil.LimitListener(socket, maxConns), Limit: p.connLimit,
-		Rejected: func(string) { p.rejected.Add(1) }})
-	defer context.AfterFunc(ctx, func() { _ = socket.Close() })()
-	var err error
-	if entry == state.EntryHTTPS {
-		err = s.ServeTLS(socket, "", "")
-	} else {
-		err = s.Serve(socket)
-	}
-	if ctx.Err() == nil {
-		return err
-	}
-	return l.drain(drainCtx, s)
+	return s
 }
 
-// SetMaxConnsPerClient limits the connections that one client may have open at each entry point. 0, the initial value,
+// SetMaxConnsPerClient limits the connections that one client may have open at each port. 0, the initial value,
 // means no limit. Trusted proxies are exempt.
 func (p *Proxy) SetMaxConnsPerClient(n int) { p.maxPerClient.Store(int64(n)) }
 
@@ -86,15 +99,19 @@ func (p *Proxy) connLimit(c net.Conn) (client string, maxOpen int) {
 	return limit.Client(remote), int(p.maxPerClient.Load())
 }
 
-// drain shuts a server down without interrupting requests in progress.
-func (l *listener) drain(ctx context.Context, s *http.Server) error {
+// drain shuts the servers down without interrupting requests in progress.
+func (l *listener) drain(ctx context.Context, servers ...*http.Server) error {
 	l.draining.Store(true)
 	err := pause.For(ctx, shutdownGrace)
 	for deadline := time.Now().Add(drainIdleTimeout); err == nil && l.conns.Load() > 0 && time.Now().Before(deadline); {
 		err = pause.For(ctx, drainPollInterval)
 	}
 	if err == nil {
-		err = s.Shutdown(ctx)
+		var shutdowns errgroup.Group
+		for _, s := range servers {
+			shutdowns.Go(func() error { return s.Shutdown(ctx) })
+		}
+		err = shutdowns.Wait()
 	}
 	for err == nil && l.requests.Load() > 0 {
 		err = pause.For(ctx, drainPollInterval)
@@ -102,7 +119,7 @@ func (l *listener) drain(ctx context.Context, s *http.Server) error {
 	if errors.Is(err, ctx.Err()) {
 		err = nil
 	}
-	return errors.Join(err, s.Close())
+	return err
 }
 
 func (l *listener) trackConn(_ net.Conn, s http.ConnState) {

@@ -1,26 +1,24 @@
 package proxy
 
 import (
-	"cmp"
 	"fmt"
 	"net/http"
 	"net/netip"
 	"reflect"
-	"slices"
 	"sync/atomic"
 
+	"github.com/drover-io/drover/internal/entrypoint"
 	"github.com/drover-io/drover/internal/rule"
 	"github.com/drover-io/drover/state"
 )
 
-// entryPoints lists the entry points on which requests arrive.
-var entryPoints = [...]string{state.EntryHTTP, state.EntryHTTPS}
-
 // table is the routing table. It is immutable except for the backends of its routes.
 type table struct {
-	source   *state.NetTable
-	services map[state.ServiceKey]*service
-	routers  map[string]*rule.Router[*route] // by entry point
+	source    *state.NetTable
+	services  map[state.ServiceKey]*service
+	routers   map[string]entryRoutes // by entry point
+	listeners entrypoint.Listeners
+	policies  map[string]*tlsPolicy // the TLS options of all routes, by name
 }
 
 // service is a service with routes.
@@ -45,7 +43,7 @@ func (p *Proxy) Set(t *state.NetTable) error {
 	prev := p.table.Load()
 	next := &table{source: t, services: map[state.ServiceKey]*service{}}
 	sameNodes := prev.source != nil && prev.source.Range == t.Range && sameArray(prev.source.Nodes, t.Nodes)
-	routesChanged := prev.source == nil
+	routesChanged := prev.source == nil || !reflect.DeepEqual(prev.source.Ingress, t.Ingress)
 	for i := range t.Services {
 		s := &t.Services[i]
 		if len(s.Routes) == 0 {
@@ -60,24 +58,16 @@ func (p *Proxy) Set(t *state.NetTable) error {
 		}
 		next.services[s.Key()] = &service{source: s, routes: old.routes}
 	}
-	next.routers = prev.routers
+	next.routers, next.listeners = prev.routers, prev.listeners
+	next.policies = prev.policies
 	if routesChanged || len(next.services) != len(prev.services) {
-		next.routers = buildRouters(next.services)
+		next.routers, next.listeners = buildRouters(t.Ingress, next.services), t.Ingress.Listeners()
+		next.policies = tlsPolicies(next.services)
 		p.metrics.retain(next.services)
 	}
 	p.table.Store(next)
+	p.holds.tableChanged()
 	return next.checkRules()
-}
-
-// find returns the route for a request on an entry point.
-func (t *table) find(entry string, req *http.Request) (r *route, ok bool) {
-	if t.routers == nil {
-		return nil, false
-	}
-	// The host's owner is determined before any rule is matched, so that no priority or pattern can take traffic from
-	// another namespace.
-	owner := t.source.Owners.Of(rule.RequestHost(req.Host))
-	return t.routers[entry].FindAmong(req, func(r *route) bool { return owner.Admits(r.service.Namespace, &r.Route) })
 }
 
 func sameArray[T any](a, b []T) bool { return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0]) }
@@ -88,7 +78,7 @@ func (p *Proxy) buildService(source *state.NetService) *service {
 	identity := identityHeaders(source.Routes)
 	for _, r := range source.Routes {
 		out := &route{Route: r, service: source.Key(), counters: p.metrics.forService(source.Key())}
-		out.rule, _ = rule.Parse(r.Rule) // checkRules reports the error
+		out.rule, _ = r.ParseRule() // checkRules reports the error
 		out.handler = p.chain(out, identity)
 		s.routes = append(s.routes, out)
 	}
@@ -102,25 +92,6 @@ func (s *service) setBackends(t *state.NetTable, current *state.NetService) {
 	}
 }
 
-func buildRouters(services map[state.ServiceKey]*service) map[string]*rule.Router[*route] {
-	out := map[string]*rule.Router[*route]{}
-	for _, entry := range entryPoints {
-		var rules []rule.Entry[*route]
-		for _, s := range services {
-			for _, r := range s.routes {
-				if r.rule != nil && (r.Entry == "" || r.Entry == entry) {
-					rules = append(rules, rule.Entry[*route]{Rule: r.rule, Priority: r.Priority, Value: r})
-				}
-			}
-		}
-		slices.SortFunc(rules, func(a, b rule.Entry[*route]) int {
-			return cmp.Or(a.Value.Compare(&b.Value.Route), a.Value.service.Compare(b.Value.service))
-		})
-		out[entry] = rule.NewRouter(rules)
-	}
-	return out
-}
-
 // checkRules returns an error for a route whose rule cannot be parsed. The user was warned when the job was registered.
 func (t *table) checkRules() error {
 	for _, s := range t.services {
@@ -128,7 +99,7 @@ func (t *table) checkRules() error {
 			if r.rule != nil {
 				continue
 			}
-			if _, err := rule.Parse(r.Rule); err != nil {
+			if _, err := r.ParseRule(); err != nil {
 				return fmt.Errorf("a route of service %q in namespace %q has an invalid rule: %w", r.service.Name,
 					r.service.Namespace, err)
 			}

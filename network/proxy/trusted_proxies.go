@@ -1,11 +1,11 @@
 package proxy
 
 import (
-	"net"
 	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/pires/go-proxyproto"
 
@@ -27,20 +27,17 @@ func (t trustedProxies) contains(ip netip.Addr) bool {
 	return slices.ContainsFunc(t, func(n netip.Prefix) bool { return n.Contains(ip) })
 }
 
-// withProxyProtocol returns a listener that reads the PROXY protocol header on connections from trusted proxies. From
-// any other client, such a header is invalid HTTP.
-func (p *Proxy) withProxyProtocol(socket net.Listener) net.Listener {
-	return &proxyproto.Listener{Listener: socket, ReadHeaderTimeout: headerTimeout,
-		ConnPolicy: func(o proxyproto.ConnPolicyOptions) (proxyproto.Policy, error) {
-			if a, err := netip.ParseAddrPort(o.Upstream.String()); err == nil && p.trusted.Load().contains(a.Addr()) {
-				return proxyproto.USE, nil
-			}
-			return proxyproto.SKIP, nil
-		}}
+// acceptProxyProtocol makes a connection from a trusted proxy read the PROXY protocol header, if one arrives in time.
+// From any other client, such a header is invalid HTTP.
+func (p *Proxy) acceptProxyProtocol(c *clientConn, timeout time.Duration) {
+	if c.trusted = p.trusted.Load().contains(ipOf(c.socket.RemoteAddr())); c.trusted {
+		c.Conn = proxyproto.NewConn(c.socket, proxyproto.WithPolicy(proxyproto.USE),
+			proxyproto.SetReadHeaderTimeout(timeout))
+	}
 }
 
-// applyForwarded replaces the remote address of a request from a trusted proxy with the client's, and returns the entry
-// point that the client used. trusted is false if the request does not come from a trusted proxy.
+// applyForwarded replaces the remote address of a request from a trusted proxy with the client's, and returns the
+// scheme that the client used. trusted is false if the request does not come from a trusted proxy.
 func (t trustedProxies) applyForwarded(req *http.Request, entry string) (clientEntry string, trusted bool) {
 	from, err := netip.ParseAddrPort(req.RemoteAddr)
 	if err != nil || !t.contains(from.Addr()) {

@@ -173,6 +173,7 @@ func TestFilesAndArchives(t *testing.T) {
 	files := map[string][]byte{"app.tar.gz": gzipped(t, app), "app.txz": asXZ.Bytes(), "app.tar.zst": asZst.Bytes(),
 		"app.zip": zipped(t, "a/tool", "a/link -> tool"), "one.zip": zipped(t, "tool"), "conf": []byte("x=1"),
 		"run": []byte("#!/bin/sh"), "log.gz": gzipped(t, []byte("log"))}
+	files["download"] = files["app.tar.gz"]
 	files["SHA256SUMS"] = fmt.Appendf(nil, "%s  other\n%s *conf\n", sum(nil), sum(files["conf"]))
 	baseURL := serve(t, files) + "/"
 	const unpacked = "bin/app 755 #!x\nbin/same 755 #!x\ncurrent -> bin/../bin/app"
@@ -189,6 +190,9 @@ func TestFilesAndArchives(t *testing.T) {
 		{source: "app.txz", mode: state.ArtifactDir, want: unpacked},
 		{source: "app.tar.zst", want: unpacked},
 		{source: "app.tar.gz//bin", want: "app 755 #!x\nsame 755 #!x"},
+		{source: "app.zip//*", want: "link -> tool\ntool 755 #!a/tool"},
+		{source: "app.tar.gz//b*/a*", want: "app 755 #!x"},
+		{source: "download//bin?archive=tgz", want: "app 755 #!x\nsame 755 #!x"},
 		{source: "app.tar.gz//current", mode: state.ArtifactFile, want: ". 755 #!x"},
 		{source: "app.zip", want: "a/link -> tool\na/tool 755 #!a/tool"},
 		{source: "one.zip", mode: state.ArtifactFile, want: ". 755 #!tool"},
@@ -241,6 +245,8 @@ func TestErrorMessages(t *testing.T) {
 		{source: "text.tar.gz", retryable: true, want: "the archive is truncated or has a different format"},
 		{source: "cut.tar", retryable: true, want: "the archive is truncated or has a different format"},
 		{source: "two.zip", mode: state.ArtifactFile, want: `mode is "file", but the artifact is not a single file`},
+		{source: "two.zip//*", want: `* matches 2 paths in the artifact, such as "a" and "b"`},
+		{source: "two.zip//[", want: "[ is not a valid glob pattern"},
 		{source: "two.zip//c", want: "c does not exist in the artifact"},
 		{source: "conf", mode: state.ArtifactDir, want: `the artifact is a single file, but mode is "dir"`},
 		{source: "gone", retryable: true, want: "responded with 404 Not Found: check the source URL"},

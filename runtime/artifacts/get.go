@@ -8,6 +8,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/drover-io/drover/internal/sources"
@@ -174,15 +175,11 @@ func verify(s sources.Source, d runtime.Download, file string) error {
 // moveIntoPlace applies the source's subdirectory and the artifact's mode, and renames the result to runtime.Fetched.
 func moveIntoPlace(s sources.Source, mode, from string) error {
 	if s.Sub != "" {
-		root, err := os.OpenRoot(from)
+		sub, err := findSubdir(from, s.Sub)
 		if err != nil {
 			return err
 		}
-		_, err = root.Stat(s.Sub)
-		if err = errors.Join(err, root.Close()); err != nil {
-			return permanentf("%s does not exist in the artifact", s.Sub)
-		}
-		if from, err = filepath.EvalSymlinks(filepath.Join(from, s.Sub)); err != nil {
+		if from, err = filepath.EvalSymlinks(filepath.Join(from, sub)); err != nil {
 			return err
 		}
 	}
@@ -205,6 +202,34 @@ func moveIntoPlace(s sources.Source, mode, from string) error {
 		return err
 	}
 	return os.Rename(from, filepath.Join(runtime.Fetched, filepath.Base(from)))
+}
+
+// findSubdir returns the only path below dir that equals or matches a glob pattern.
+func findSubdir(dir, pattern string) (string, error) {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return "", err
+	}
+	defer root.Close()
+	if _, err := root.Stat(pattern); err == nil {
+		return pattern, nil
+	}
+	matches, err := fs.Glob(root.FS(), pattern)
+	if err != nil {
+		return "", permanentf("%s is not a valid glob pattern", pattern)
+	}
+	matches = slices.DeleteFunc(matches, func(name string) bool {
+		_, err := root.Stat(name) // fails for a link that leads outside
+		return err != nil
+	})
+	switch len(matches) {
+	case 0:
+		return "", permanentf("%s does not exist in the artifact", pattern)
+	case 1:
+		return matches[0], nil
+	}
+	return "", permanentf("%s matches %d paths in the artifact, such as %q and %q; it must match exactly one", pattern,
+		len(matches), matches[0], matches[1])
 }
 
 // singleFile returns the path of the only file in dir.

@@ -27,8 +27,11 @@ func TestDriver(t *testing.T) {
 			"reserved":            testReserved,
 			"environment":         testEnvironment,
 			"directories":         testDirectories,
+			"propagation":         testPropagation,
+			"mounted volumes":     testMountedVolumes,
 			"isolation":           testIsolation,
 			"attach":              testAttach,
+			"canceled start":      testCanceledStart,
 			"remove":              testRemove,
 			"list":                testList,
 			"bad commands":        testBadCommands,
@@ -239,6 +242,43 @@ func testAttach(t *testing.T, h *host) {
 	}
 	if exit := wait(t, second, spec.ID); exit.Code != 7 {
 		t.Errorf("exit %+v", exit)
+	}
+}
+
+// testCanceledStart checks that a process that already runs survives the cancellation of Start, as by a stopping agent.
+func testCanceledStart(t *testing.T, h *host) {
+	dir := t.TempDir()
+	runc := filepath.Join(dir, "runc")
+	script := `#!/bin/sh
+case " $* " in
+*" start "*) runc "$@" && echo started >DIR/started && until [ -e DIR/canceled ]; do sleep 0.1; done ;;
+*) exec runc "$@" ;;
+esac
+`
+	if err := os.WriteFile(runc, []byte(strings.ReplaceAll(script, "DIR", dir)), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	d := h.driver(t, "n-canceled", func(c *Config) { c.RuncPath = runc })
+	spec := h.task(t, d, "sleep")
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		if _, err := d.Start(ctx, spec); err != nil {
+			t.Errorf("Start: %v", err)
+		}
+	})
+	eventually(t, "runc has started the process", func() bool {
+		_, err := os.Stat(filepath.Join(dir, "started"))
+		return err == nil
+	})
+	cancel()
+	if err := os.WriteFile(filepath.Join(dir, "canceled"), nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	wg.Wait()
+	if !start(t, d, spec).Attached {
+		t.Error("the canceled start has stopped the process")
 	}
 }
 

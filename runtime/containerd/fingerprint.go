@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -59,13 +60,13 @@ func (d *Driver) Fingerprint(ctx context.Context) runtime.Fingerprint {
 		"driver.containerd.snapshotter": s.snapshotter,
 		"driver.containerd.embedded":    strconv.FormatBool(s.embedded),
 		"driver.docker":                 "1",
-		// These are Nomad's names, so that a job can be constrained to nodes that allow what it needs.
-		"driver.docker.privileged.enabled": strconv.FormatBool(d.cfg.Policy.Privileged),
-		"driver.docker.volumes.enabled":    strconv.FormatBool(d.cfg.Policy.HostPaths),
-		"driver.docker.version":            dockerVersion(version),
+		"driver.docker.os_type":         "linux",
+		"driver.docker.runtimes":        "runc",
+		"driver.docker.version":         dockerVersion(version),
 	} {
 		fp.Attributes[k] = v
 	}
+	maps.Copy(fp.Attributes, d.cfg.Policy.attributes())
 	return fp
 }
 

@@ -78,19 +78,53 @@ func (d *Driver) jobMount(s *session, id string, i int, spec runtime.TaskSpec,
 	case m.Type == taskconfig.MountTmpfs:
 		return tmpfs(m, access), nil
 	case m.Type == taskconfig.MountVolume:
-		return bind(d.volumeDir(m.Source), m.Target, access, "nodev", "rprivate"), nil
+		return bind(cmp.Or(m.Mounted, d.volumeDir(m.Source)), m.Target, access, "nodev", "rprivate"), nil
 	case m.IsHostPath():
-		if _, err := os.Stat(m.Source); err != nil {
-			return specs.Mount{}, fmt.Errorf("source %s does not exist on this node; create it first: %w: %w", m.Source,
-				runtime.ErrNotRetryable, err)
+		if err := ensureHostPath(m); err != nil {
+			return specs.Mount{}, err
 		}
-		return bind(m.Source, m.Target, access, cmp.Or(m.Propagation, "rprivate")), nil
+		return bind(m.Source, m.Target, access, cmp.Or(m.Propagation, defaultPropagation(m.Source, d.cfg.DataDir))), nil
 	}
 	source, err := d.stage(s, id, i, spec.Dirs, m)
 	if err != nil {
 		return specs.Mount{}, err
 	}
 	return bind(source, m.Target, access, "nosuid", "nodev", "rprivate"), nil
+}
+
+// ensureHostPath creates a missing source of config.volumes as a directory, as Docker does. It refuses to do so for a
+// socket, because the directory would keep the socket's server from starting.
+func ensureHostPath(m taskconfig.MountOption) error {
+	_, err := os.Stat(m.Source)
+	switch {
+	case err == nil:
+		return nil
+	case m.MustExist || !errors.Is(err, fs.ErrNotExist) || strings.HasSuffix(m.Source, ".sock"):
+		return fmt.Errorf("source %s does not exist on this node; create it first: %w: %w", m.Source,
+			runtime.ErrNotRetryable, err)
+	}
+	if err := createHostDir(filepath.Clean(m.Source)); err != nil {
+		return fmt.Errorf("create source %s: %w", m.Source, err)
+	}
+	return nil
+}
+
+// createHostDir is like os.MkdirAll with the mode 0755, but ignores the agent's umask.
+func createHostDir(dir string) error {
+	err := os.Mkdir(dir, 0o755)
+	if errors.Is(err, fs.ErrNotExist) {
+		if err = createHostDir(filepath.Dir(dir)); err == nil {
+			err = os.Mkdir(dir, 0o755)
+		}
+	}
+	if errors.Is(err, fs.ErrExist) {
+		_, err = os.Stat(dir) // fails for a dangling symlink
+		return err
+	}
+	if err != nil {
+		return err
+	}
+	return os.Chmod(dir, 0o755)
 }
 
 func tmpfs(m taskconfig.MountOption, access string) specs.Mount {
@@ -237,7 +271,7 @@ func unmountAll(path string) error {
 func (d *Driver) withVolumes(o taskconfig.Options) oci.SpecOpts {
 	return func(ctx context.Context, c oci.Client, cc *containers.Container, _ *oci.Spec) error {
 		for _, m := range o.AllMounts() {
-			if m.Type != taskconfig.MountVolume {
+			if m.Type != taskconfig.MountVolume || m.Mounted != "" {
 				continue
 			}
 			if err := d.ensureVolume(ctx, c, cc, m); err != nil {

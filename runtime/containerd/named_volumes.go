@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/drover-io/drover/internal/netshare"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 	"github.com/drover-io/drover/state"
@@ -91,14 +92,42 @@ func (d *Driver) resolveVolumeKeys(o taskconfig.Options, spec runtime.TaskSpec) 
 			if m.Type != taskconfig.MountVolume {
 				continue
 			}
+			if m.Share != nil {
+				list[i].Mounted = spec.VolumeNames.Mounted[runtime.ShareKey(spec.ID.Task, m.Target)]
+				if list[i].Mounted == "" {
+					return o, fmt.Errorf("config.%s: the share %s is not mounted: %w", m.Key, m.Share,
+						runtime.ErrNotRetryable)
+				}
+				continue
+			}
 			key := spec.VolumeNames.Scope.Key(spec.Namespace, m.Source, true)
-			if d.createdVolume(key) != "" && spec.VolumeNames.Unclaimed(key, !m.ReadOnly) {
+			mounted, needsMount := spec.VolumeNames.Mounted[key], spec.VolumeNames.Scope.Type(key) != ""
+			created := needsMount || d.createdVolume(key) != ""
+			if created && spec.VolumeNames.Unclaimed(key, !m.ReadOnly) || needsMount && mounted == "" {
 				return o, fmt.Errorf("config.%s: %q is a created volume, so the servers must know that the task "+
 					"mounts it; specify its name without node or template variables: %w", m.Key, m.Source,
 					runtime.ErrNotRetryable)
 			}
-			list[i].Source = key
+			list[i].Source, list[i].Mounted = key, mounted
 		}
 	}
 	return o, nil
+}
+
+// Shares implements runtime.ShareFinder.
+func (d *Driver) Shares(spec runtime.TaskSpec) (map[string]netshare.Share, error) {
+	o, err := d.options(spec)
+	if err != nil {
+		return nil, err
+	}
+	shares := map[string]netshare.Share{}
+	for _, m := range o.Mounts {
+		if m.ShareError != nil {
+			return nil, fmt.Errorf("config.%s: %w: %w", m.Key, m.ShareError, runtime.ErrNotRetryable)
+		}
+		if m.Share != nil {
+			shares[m.Target] = *m.Share
+		}
+	}
+	return shares, nil
 }

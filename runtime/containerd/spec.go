@@ -200,7 +200,7 @@ func limitOpts(spec runtime.TaskSpec, o taskconfig.Options, env nodeEnv) []oci.S
 	for _, u := range o.Ulimit {
 		opts = append(opts, oci.WithRlimit(u.Spec()))
 	}
-	if o.ShmSize > 0 {
+	if o.ShmSize > 0 && o.IPCMode != "host" {
 		opts = append(opts, oci.WithDevShmSize(max(1, o.ShmSize>>10)))
 	}
 	return opts

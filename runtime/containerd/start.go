@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -122,7 +123,7 @@ func (d *Driver) create(ctx context.Context, s *session, id string, spec runtime
 		return runtime.Started{}, err
 	}
 	runcOptions := &runcopts.Options{BinaryName: d.cfg.RuncPath}
-	so = append(so, d.withVolumes(o), d.withImageVolumes(s, ic.Volumes, o.ReadOnly))
+	so = append(so, d.withVolumes(o), d.withImageVolumes(s, ic.Volumes, o.ReadOnly), d.withPropagation(s))
 	if spec.Secret {
 		so = append(so, d.withholdSecrets(id))
 		runcOptions.BinaryName = filepath.Join(d.secretsDir(id), companion.RuncName)
@@ -147,6 +148,10 @@ func (d *Driver) create(ctx context.Context, s *session, id string, spec runtime
 	if err := d.unstage(s, id); err != nil { // the container now has its own mounts
 		return runtime.Started{}, err
 	}
+	// The process may run before the response arrives. If a stopping agent canceled the request, the cleanup would kill
+	// the process without a grace period.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), createTimeout)
+	defer cancel()
 	if err := task.Start(ctx); err != nil {
 		return runtime.Started{}, daemonerr.Wrap(err, "start container %s", id)
 	}
@@ -212,7 +217,11 @@ func (d *Driver) prepareEnv(ctx context.Context, s *session, id string, spec run
 		return env, err
 	}
 	env.mounts = append(taskMounts(spec.Dirs), etc...)
-	if env.jobMounts, err = d.jobMounts(s, id, spec, o); err != nil || !o.Init {
+	if env.jobMounts, err = d.jobMounts(s, id, spec, o); err != nil {
+		return env, err
+	}
+	err = checkMountedVolumes(pid, env.jobMounts, slices.Collect(maps.Values(spec.VolumeNames.Mounted)))
+	if err != nil || !o.Init {
 		return env, err
 	}
 	self, err := d.initMount(env.jobMounts)

@@ -61,6 +61,7 @@ func usageV1(m *v1.Metrics) runtime.Usage {
 	used := m.GetMemory().GetUsage().GetUsage()
 	return normalizeLimit(runtime.Usage{
 		CPUNanos:         m.GetCPU().GetUsage().GetTotal(),
+		SystemNanos:      m.GetCPU().GetUsage().GetKernel(),
 		ThrottledPeriods: m.GetCPU().GetThrottling().GetThrottledPeriods(),
 		ThrottledNanos:   m.GetCPU().GetThrottling().GetThrottledTime(),
 		MemoryBytes:      used - min(used, m.GetMemory().GetTotalInactiveFile()),
@@ -75,6 +76,7 @@ func usageV2(m *v2.Metrics) runtime.Usage {
 	used := m.GetMemory().GetUsage()
 	return normalizeLimit(runtime.Usage{
 		CPUNanos:         m.GetCPU().GetUsageUsec() * 1000,
+		SystemNanos:      m.GetCPU().GetSystemUsec() * 1000,
 		ThrottledPeriods: m.GetCPU().GetNrThrottled(),
 		ThrottledNanos:   m.GetCPU().GetThrottledUsec() * 1000,
 		MemoryBytes:      used - min(used, m.GetMemory().GetInactiveFile()),

@@ -109,12 +109,20 @@ func containerIDs(ctx context.Context, s *session) ([]string, error) {
 	return ids, daemonerr.Wrap(err, "list containers")
 }
 
+// excludeCreation locks d.creating for writing. Unlike Lock, it does not block new containers while it waits, because
+// the creation of one may hang on a volume whose server does not respond.
+func (d *Driver) excludeCreation() {
+	for !d.creating.TryLock() {
+		time.Sleep(10 * time.Millisecond)
+	}
+}
+
 // killOrphans kills shims. If the daemon is still connected to one, it then removes the bundle.
 func (d *Driver) killOrphans(ctx context.Context, s *session, shims []shimProcess) error {
 	if len(shims) == 0 {
 		return nil
 	}
-	d.creating.Lock()
+	d.excludeCreation()
 	defer d.creating.Unlock()
 	containers, err := containerIDs(ctx, s) // a new container reuses the shim of its allocation
 	if err != nil {
@@ -143,7 +151,7 @@ func (d *Driver) sweepSockets(s *session, now time.Time) error {
 	if paths = slices.DeleteFunc(paths, func(path string) bool { return !isStale(path) }); len(paths) == 0 {
 		return nil
 	}
-	d.creating.Lock()
+	d.excludeCreation()
 	defer d.creating.Unlock()
 	var errs []error
 	for _, path := range paths {

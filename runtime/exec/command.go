@@ -26,16 +26,44 @@ const defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bi
 type config struct {
 	command string
 	args    []string
+	workDir string // "" means the task's directory
 }
 
 // supportedKeys returns the config keys that the driver supports.
-func supportedKeys() []string { return []string{"args", "command"} }
+func supportedKeys() []string { return []string{"args", "command", "work_dir"} }
 
-// unsupportedKeys returns the other keys of Nomad's exec and raw_exec drivers. They are rejected, because ignoring one
-// would not run what the user specified.
-func unsupportedKeys() []string {
-	return []string{"cap_add", "cap_drop", "cgroup_v1_override", "cgroup_v2_override", "denied_envvars", "ipc_mode",
-		"no_cgroups", "no_pivot_root", "oom_score_adj", "pid_mode", "task_user", "work_dir"}
+// ignoredKeys maps the other keys of Nomad's exec and raw_exec drivers to what happens instead.
+func ignoredKeys() map[string]string {
+	const (
+		capabilities = "the task has the capabilities of its user: all for root, and otherwise none"
+		cgroup       = "the task runs in its own cgroup, with the limits of its resources block"
+		namespaces   = "the task has its own PID and IPC namespaces on nodes that support them"
+	)
+	return map[string]string{
+		"cap_add": capabilities, "cap_drop": capabilities, "cgroup_v1_override": cgroup, "cgroup_v2_override": cgroup,
+		"ipc_mode": namespaces, "pid_mode": namespaces,
+		"denied_envvars": "tasks do not inherit the agent's environment, and get all of their own variables",
+		"oom_score_adj":  "the task has the default OOM score",
+	}
+}
+
+// ConfigWarnings returns a warning for each key of a config block that the driver accepts but ignores.
+func ConfigWarnings(block map[string]any) (warnings []runtime.ConfigProblem) {
+	for _, key := range slices.Sorted(maps.Keys(block)) {
+		if reason, ignored := ignoredKeys()[key]; ignored && block[key] != nil && block[key] != "private" {
+			warnings = append(warnings, runtime.ConfigProblem{Key: key, Text: "ignored: " + reason})
+		}
+	}
+	return warnings
+}
+
+// readWorkDir decodes work_dir, which must be absolute once it is interpolated.
+func readWorkDir(v any) (string, error) {
+	dir, err := values.String(v)
+	if err == nil && dir != "" && !filepath.IsAbs(dir) && !strings.HasPrefix(dir, "${") {
+		err = fmt.Errorf("must be an absolute path, such as ${NOMAD_TASK_DIR}/app, not %q", values.Truncate(dir))
+	}
+	return dir, err
 }
 
 // CheckConfig validates a task's config block without access to a node.
@@ -61,7 +89,7 @@ func readConfig(block map[string]any) (c config, problems []runtime.ConfigProble
 	missing := true
 	addProblem := func(key, text string) { problems = append(problems, runtime.ConfigProblem{Key: key, Text: text}) }
 	for _, key := range slices.Sorted(maps.Keys(block)) {
-		if block[key] == nil {
+		if block[key] == nil || ignoredKeys()[key] != "" {
 			continue
 		}
 		var err error
@@ -70,6 +98,8 @@ func readConfig(block map[string]any) (c config, problems []runtime.ConfigProble
 			c.command, err = values.String(block[key])
 		case "args":
 			c.args, err = values.List(block[key])
+		case "work_dir":
+			c.workDir, err = readWorkDir(block[key])
 		default:
 			addProblem(key, unknownKey(key))
 			missing = missing && nearest.Name(key, supportedKeys()) != "command"
@@ -92,16 +122,13 @@ func readConfig(block map[string]any) (c config, problems []runtime.ConfigProble
 }
 
 func unknownKey(key string) string {
-	if slices.Contains(unsupportedKeys(), key) {
-		return "not supported by the exec driver yet; remove it"
-	}
 	if key == "image" {
 		return "the exec driver runs programs installed on the node; to run a container, set driver = \"docker\""
 	}
 	if known := nearest.Name(key, supportedKeys()); known != "" {
 		return fmt.Sprintf("unknown key; did you mean %q?", known)
 	}
-	return "unknown key; the exec driver supports " + strings.Join(supportedKeys(), " and ")
+	return "unknown key; the exec driver supports " + strings.Join(supportedKeys(), ", ")
 }
 
 // findCommand returns the path of a program. A name with a slash is resolved from the working directory, and then from

@@ -118,6 +118,7 @@ func (d *Driver) Fingerprint(context.Context) runtime.Fingerprint {
 		Info: state.DriverInfo{Detected: true, Healthy: true, HealthDescription: d.describe()},
 		Attributes: map[string]string{
 			"driver.exec":           "1",
+			"driver.raw_exec":       "1",
 			"driver.exec.isolation": d.mode.name(),
 			"driver.exec.cgroups":   d.groups.version,
 		},

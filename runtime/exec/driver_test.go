@@ -55,6 +55,20 @@ func TestRunToCompletion(t *testing.T) {
 	})
 }
 
+func TestWorkDir(t *testing.T) {
+	forEachIsolation(t, func(fx *fixture) {
+		spec := fx.spec(`pwd`)
+		spec.Config["work_dir"], spec.Config["cap_drop"] = spec.Dirs.Local, []any{"all"}
+		fx.start(spec)
+		if x := fx.wait(spec.ID); !x.Success() || fx.read("out") != spec.Dirs.Local+"\n" {
+			fx.Errorf("got exit %+v and output %q", x, fx.read("out"))
+		}
+		if warnings := ConfigWarnings(spec.Config); len(warnings) != 1 || warnings[0].Key != "cap_drop" {
+			fx.Errorf("got warnings %v, want one for cap_drop", warnings)
+		}
+	})
+}
+
 func TestRestartAfterExit(t *testing.T) {
 	fx := newFixture(t)
 	spec := fx.spec(`echo run; exit 1`)

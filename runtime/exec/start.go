@@ -1,6 +1,7 @@
 package exec
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -109,6 +110,7 @@ func (d *Driver) newStartRequest(name string, spec runtime.TaskSpec) (startReque
 			fmt.Errorf("command %q: %s is in the agent's data directory, which is hidden from tasks: %w",
 				c.command, req.Command, runtime.ErrNotRetryable)
 	}
+	req.Dir = cmp.Or(c.workDir, req.Dir) // commands and volumes remain relative to the task's directory
 	return req, nil
 }
 

@@ -6,9 +6,9 @@
 // drivers, as a real machine outlives its agent, and Machine.Reboot stops everything on it. With Machine.Launch, a test
 // runs its own code as the tasks.
 //
-// The package creates no processes, background goroutines or timers, and no files except for appending a script's
-// output to the task's logs. A task's exit is computed from its script on demand, so a running task costs nothing, even
-// in virtual time.
+// The package creates no processes or background goroutines, timers only for the leases of singletons, and no files
+// except for appending a script's output to the task's logs. A task's exit is computed from its script on demand, so a
+// running task costs nothing, even in virtual time.
 //
 // All methods are safe for concurrent use.
 package fake

@@ -18,6 +18,7 @@ const (
 	OpStart  = "Start"
 	OpWait   = "Wait"
 	OpSignal = "Signal"
+	OpResize = "Resize"
 	OpRemove = "Remove"
 	OpList   = "List"
 )
@@ -42,6 +43,7 @@ type fault struct {
 var (
 	_ runtime.Driver      = (*Driver)(nil)
 	_ runtime.StatsReader = (*Driver)(nil)
+	_ runtime.Resizer     = (*Driver)(nil)
 	_ runtime.Confiner    = (*Driver)(nil)
 )
 
@@ -217,6 +219,13 @@ func (d *Driver) Signal(ctx context.Context, id runtime.TaskID, sig syscall.Sign
 		d.m.mu.Unlock()
 		return fmt.Errorf("signal task %s: %w", id.Task, runtime.ErrNotFound)
 	}
+	t.signal(sig)
+	d.m.mu.Unlock()
+	return d.m.runHook("after "+OpSignal, id)
+}
+
+// signal delivers a signal to a running task. The caller must hold Machine.mu.
+func (t *task) signal(sig syscall.Signal) {
 	x := runtime.Exit{Code: 128 + int(sig), Signal: int(sig), OOM: t.script.oom}
 	switch sig {
 	case syscall.SIGKILL:
@@ -230,8 +239,6 @@ func (d *Driver) Signal(ctx context.Context, id runtime.TaskID, sig syscall.Sign
 			t.exitIn(t.script.killAfter, x)
 		}
 	}
-	d.m.mu.Unlock()
-	return d.m.runHook("after "+OpSignal, id)
 }
 
 // Remove stops and deletes a task.
@@ -262,7 +269,8 @@ func (d *Driver) List(ctx context.Context) ([]runtime.Found, error) {
 	return out, nil
 }
 
-// Stats reports that a task uses a tenth of a core and half of its memory.
+// Stats reports that a task uses half of the memory that it started with and a tenth of a core, unless
+// Machine.SetMemory or Machine.SetCPU was called.
 func (d *Driver) Stats(_ context.Context, id runtime.TaskID) (runtime.Usage, error) {
 	d.m.mu.Lock()
 	defer d.m.mu.Unlock()
@@ -270,10 +278,25 @@ func (d *Driver) Stats(_ context.Context, id runtime.TaskID) (runtime.Usage, err
 	if !ok || !t.running(time.Now()) {
 		return runtime.Usage{}, fmt.Errorf("read stats of task %s: %w", id.Task, runtime.ErrNotFound)
 	}
-	limit := uint64(max(0, t.spec.Limits.MemoryMB)) << 20
-	return runtime.Usage{
-		CPUNanos: uint64(time.Since(t.started) / 10), MemoryBytes: limit / 2, MemoryLimit: limit, Pids: 1,
-	}, nil
+	return d.m.usage(t), nil
+}
+
+// Resize changes the limits of a running task.
+func (d *Driver) Resize(ctx context.Context, spec runtime.TaskSpec) error {
+	if err := d.beginOp(ctx, OpResize, spec.ID); err != nil {
+		return fmt.Errorf("resize task %s: %w", spec.ID.Task, err)
+	}
+	d.m.mu.Lock()
+	defer d.m.mu.Unlock()
+	t, ok := d.m.tasks[spec.ID]
+	if !ok || !t.running(time.Now()) {
+		return fmt.Errorf("resize task %s: %w", spec.ID.Task, runtime.ErrNotFound)
+	}
+	if err := runtime.CheckMemoryLimit(d.m.usage(t), memoryLimit(spec)); err != nil {
+		return err
+	}
+	t.spec.Limits = spec.Limits
+	return nil
 }
 
 func appendLine(path, text string) error {

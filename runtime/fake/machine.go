@@ -24,6 +24,10 @@ type Machine struct {
 	commands     int // commands running inside tasks
 	hook         func(op string, id runtime.TaskID) error
 	launcher     Launcher
+	plugins      Launcher                     // see LaunchPlugins
+	cores        func(runtime.TaskID) float64 // see SetCPU
+	memory       func(runtime.TaskID) int     // see SetMemory
+	watchdog     *watchdog
 }
 
 // task is one run of a task on the machine.
@@ -38,15 +42,21 @@ type task struct {
 	changed chan struct{} // closed and replaced when exitsAt changes or the task is removed
 	program Program       // nil without a Launcher, and once it is closed
 	removed bool          // removed, or lost in a reboot
+
+	memory uint64        // bytes used by default
+	cpu    time.Duration // CPU time used until cpuAt
+	cpuAt  time.Duration // since started
 }
 
 // NewMachine returns a machine without tasks.
 func NewMachine() *Machine {
-	return &Machine{
+	m := &Machine{
 		tasks: map[runtime.TaskID]*task{}, starts: map[runtime.TaskID]int{}, failedStarts: map[runtime.TaskID]int{},
 		pid:   1000,
 		store: imageStore{images: map[string]state.Image{}, blobs: map[string][]byte{}, partial: map[string][]byte{}},
 	}
+	m.watchdog = &watchdog{m: m, rate: 1, base: time.Second, since: time.Now()}
+	return m
 }
 
 // Hook makes every driver on this machine call f before each operation, with the operation's name, and after it, with
@@ -55,6 +65,44 @@ func (m *Machine) Hook(f func(op string, id runtime.TaskID) error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.hook = f
+}
+
+// SetCPU makes f determine how many cores each task uses. It is called whenever a task's usage is read, applies to the
+// time since the previous reading, and must not call methods of the machine.
+func (m *Machine) SetCPU(f func(id runtime.TaskID) (cores float64)) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.cores = f
+}
+
+// SetMemory makes f determine how many MiB each task uses. It must not call methods of the machine.
+func (m *Machine) SetMemory(f func(id runtime.TaskID) (mib int)) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.memory = f
+}
+
+// usage returns the resource usage of a task. The caller must hold m.mu.
+func (m *Machine) usage(t *task) runtime.Usage {
+	u := runtime.Usage{CPUNanos: uint64(m.cpuTime(t)), MemoryBytes: t.memory, MemoryLimit: memoryLimit(t.spec), Pids: 1}
+	if m.memory != nil {
+		u.MemoryBytes = uint64(m.memory(t.id)) << 20
+	}
+	return u
+}
+
+func memoryLimit(spec runtime.TaskSpec) uint64 { return uint64(max(0, spec.Limits.MemoryMB)) << 20 }
+
+// cpuTime returns the CPU time that a task has used. The caller must hold m.mu.
+func (m *Machine) cpuTime(t *task) time.Duration {
+	age := time.Since(t.started)
+	if m.cores == nil {
+		t.cpu += age/10 - t.cpuAt/10
+	} else {
+		t.cpu += time.Duration(m.cores(t.id) * float64(age-t.cpuAt))
+	}
+	t.cpuAt = age
+	return t.cpu
 }
 
 func (m *Machine) runHook(op string, id runtime.TaskID) error {
@@ -93,7 +141,7 @@ func (m *Machine) Tasks() []runtime.TaskID {
 	return out
 }
 
-// Spec returns the spec with which an existing task was started.
+// Spec returns the spec with which an existing task was started, with its current limits.
 func (m *Machine) Spec(id runtime.TaskID) (runtime.TaskSpec, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -137,6 +185,8 @@ func (m *Machine) Reboot() {
 	for id := range m.tasks {
 		m.lose(id)
 	}
+	m.watchdog.leases = nil
+	m.watchdog.enforce()
 }
 
 // Put adds a task as if another agent had started it, for tests of unknown tasks.
@@ -168,6 +218,7 @@ func (m *Machine) start(spec runtime.TaskSpec, s script) *task {
 	m.pid++
 	m.starts[spec.ID]++
 	t := &task{id: spec.ID, spec: spec, script: s, pid: m.pid, started: time.Now(), changed: make(chan struct{})}
+	t.memory = memoryLimit(spec) / 2
 	x := runtime.Exit{Code: s.exitCode, Signal: s.exitSignal, OOM: s.oom}
 	if s.oom {
 		x.Code, x.Signal = 137, int(syscall.SIGKILL)
@@ -180,10 +231,13 @@ func (m *Machine) start(spec runtime.TaskSpec, s script) *task {
 	case s.runFor > 0:
 		t.exitIn(s.runFor, x)
 	}
-	if m.launcher != nil {
+	if m.plugins != nil && spec.Env["CSI_ENDPOINT"] != "" {
+		t.launch(m.plugins)
+	} else if m.launcher != nil {
 		t.launch(m.launcher)
 	}
 	m.tasks[spec.ID] = t
+	m.watchdog.enforce()
 	return t
 }
 

@@ -26,6 +26,13 @@ func (m *Machine) Launch(l Launcher) {
 	m.launcher = l
 }
 
+// LaunchPlugins is like Launch for tasks that are CSI plugins, and takes precedence over it.
+func (m *Machine) LaunchPlugins(l Launcher) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.plugins = l
+}
+
 func (t *task) launch(l Launcher) {
 	program, err := l(t.spec)
 	switch {

@@ -7,6 +7,7 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/base64"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -23,11 +24,46 @@ import (
 // LetsEncrypt is the directory URL of the default CA.
 const LetsEncrypt = acme.LetsEncryptURL
 
+// orderTimeout limits the time for an order, apart from the wait for DNS records.
+const orderTimeout = 2 * time.Minute
+
 // Authority identifies an ACME certificate authority (CA).
 type Authority struct {
 	Directory string // URL
 	Email     string // contact address for the account; optional
 	CAFile    string // PEM roots for verifying the CA's HTTPS server; "" means the system's
+	// ExternalAccount binds a new account to an account that the operator has with the CA. It is optional.
+	ExternalAccount *ExternalAccount
+}
+
+// ExternalAccount holds the credentials for external account binding (EAB).
+type ExternalAccount struct {
+	KeyID   string
+	HMACKey Secret // in base64url, as CAs provide it
+}
+
+// Secret returns a credential when it is needed. Its errors must not contain the credential.
+type Secret func() (string, error)
+
+func (e *ExternalAccount) binding() (*acme.ExternalAccountBinding, error) {
+	text, err := e.HMACKey()
+	if err != nil {
+		return nil, err
+	}
+	key, err := base64.RawURLEncoding.DecodeString(strings.NewReplacer("+", "-", "/", "_", "=", "").Replace(text))
+	if err != nil {
+		return nil, errors.New("the HMAC key of ingress.acme.eab is not in base64; copy it as the CA shows it")
+	}
+	return &acme.ExternalAccountBinding{KID: e.KeyID, Key: key}, nil
+}
+
+// Request describes a certificate to order.
+type Request struct {
+	Names []string
+	DNS   *DNS // solves DNS-01 challenges; nil selects HTTP-01
+	// Track is called with the TXT records before they are created. The caller must pass them to DNS.Remove after the
+	// order, whatever its result.
+	Track func(context.Context, []Record) error
 }
 
 // Issued is a certificate with its key.
@@ -75,42 +111,69 @@ func (s *Session) Close() {
 	}
 }
 
-func (s *Session) register(ctx context.Context) {
-	if s.c, s.err = s.client(s.account); s.err != nil {
-		return
+// register looks up or creates the account.
+func (s *Session) register(ctx context.Context) (err error) {
+	if s.c, err = s.client(s.account); err != nil {
+		return err
+	}
+	directory, err := s.c.Discover(ctx)
+	if err != nil {
+		return err
 	}
 	account := &acme.Account{}
 	if s.Email != "" {
 		account.Contact = []string{"mailto:" + s.Email}
 	}
-	if _, err := s.c.Register(ctx, account, acme.AcceptTOS); err != nil &&
-		!errors.Is(err, acme.ErrAccountAlreadyExists) {
-		s.err = fmt.Errorf("register with %s: %w", s.Directory, simplifyError(err))
-	}
-}
-
-// Order obtains a certificate for host.
-func (s *Session) Order(ctx context.Context, host string) (*Issued, error) {
-	if s.Directory == LetsEncrypt && !isPublic(host) {
-		return nil, fmt.Errorf("%s is not a public name, so Let's Encrypt cannot issue a certificate for it; set a "+
-			"private CA in the servers' configuration: ingress { acme { directory } }", host)
-	}
-	s.once.Do(func() { s.register(ctx) })
-	if s.err != nil {
-		return nil, s.err
-	}
-	order, err := s.c.AuthorizeOrder(ctx, acme.DomainIDs(host))
-	if err != nil {
-		return nil, fmt.Errorf("order from %s: %w", s.Directory, simplifyError(err))
-	}
-	for _, url := range order.AuthzURLs {
-		if err := authorize(ctx, s.c, url); err != nil {
-			return nil, fmt.Errorf("validate that http://%s reaches this cluster: %w", host, simplifyError(err))
+	if s.ExternalAccount != nil || directory.ExternalAccountRequired {
+		// Some CAs accept the credentials only once, so look for the account first.
+		switch existing, err := s.c.GetReg(ctx, ""); {
+		case err == nil:
+			s.c.KID = acme.KeyID(existing.URI)
+			return nil
+		case retryAfter(err) > 0:
+			return err
+		case s.ExternalAccount == nil:
+			return errors.New("the CA requires external account binding; set ingress.acme.eab on the servers")
+		}
+		if account.ExternalAccountBinding, err = s.ExternalAccount.binding(); err != nil {
+			return err
 		}
 	}
-	issued, err := finalize(ctx, s.c, order, host)
+	if _, err := s.c.Register(ctx, account, acme.AcceptTOS); !errors.Is(err, acme.ErrAccountAlreadyExists) {
+		return err
+	}
+	return nil
+}
+
+// Order obtains a certificate for host with an HTTP-01 challenge.
+func (s *Session) Order(ctx context.Context, host string) (*Issued, error) {
+	return s.Obtain(ctx, Request{Names: []string{host}})
+}
+
+// Obtain orders a certificate. Its errors have the type *Error.
+func (s *Session) Obtain(ctx context.Context, r Request) (*Issued, error) {
+	if s.Directory == LetsEncrypt && !isPublic(r.Names[0]) {
+		return nil, &Error{err: fmt.Errorf("%s is not a public name, so Let's Encrypt cannot issue a certificate for "+
+			"it; set a private CA in the servers' configuration: ingress { acme { directory } }", r.Names[0])}
+	}
+	ctx, cancel := context.WithTimeout(ctx, orderTimeout+r.DNS.maxWait())
+	defer cancel()
+	s.once.Do(func() { s.err = s.register(ctx) })
+	if s.err != nil {
+		e := newError("register with "+s.Directory, s.err, false)
+		e.Account = e.RetryAfter > 0
+		return nil, e
+	}
+	order, err := s.c.AuthorizeOrder(ctx, acme.DomainIDs(r.Names...))
 	if err != nil {
-		return nil, fmt.Errorf("fetch the certificate from %s: %w", s.Directory, simplifyError(err))
+		return nil, newError("order from "+s.Directory, err, false)
+	}
+	if err := s.authorize(ctx, order, r); err != nil {
+		return nil, err
+	}
+	issued, err := finalize(ctx, s.c, order, r.Names)
+	if err != nil {
+		return nil, newError("fetch the certificate from "+s.Directory, err, true)
 	}
 	return issued, nil
 }
@@ -145,41 +208,83 @@ func (a Authority) client(account []byte) (*acme.Client, error) {
 	}, nil
 }
 
-// retryBackoff retries a request a few times, which a stale nonce requires. A rate limit error is not retried, so that
-// the operator sees it.
-func retryBackoff(tries int, _ *http.Request, res *http.Response) time.Duration {
-	if tries > 5 || res.StatusCode == http.StatusTooManyRequests {
-		return -1
+// authorize completes the challenges of an order. It stops at the first failure, because CAs count each one.
+func (s *Session) authorize(ctx context.Context, order *acme.Order, r Request) error {
+	kind, step := "http-01", "validate that http://"+r.Names[0]+" reaches this cluster"
+	if r.DNS != nil {
+		kind, step = "dns-01", "DNS-01 challenge"
 	}
-	return time.Duration(tries) * 200 * time.Millisecond
-}
-
-// authorize completes the HTTP-01 challenge of an authorization.
-func authorize(ctx context.Context, c *acme.Client, url string) error {
-	z, err := c.GetAuthorization(ctx, url)
-	if err != nil || z.Status == acme.StatusValid {
-		return err
+	var pending []challenge
+	for _, url := range order.AuthzURLs {
+		z, err := s.c.GetAuthorization(ctx, url)
+		if err != nil {
+			return newError(step, err, false)
+		}
+		if z.Status == acme.StatusValid {
+			continue
+		}
+		i := slices.IndexFunc(z.Challenges, func(c *acme.Challenge) bool { return c.Type == kind })
+		if i < 0 {
+			return newError(step, fmt.Errorf("the CA does not offer the challenge type %s", kind), false)
+		}
+		pending = append(pending, challenge{z.Challenges[i], url, z.Identifier.Value})
 	}
-	i := slices.IndexFunc(z.Challenges, func(c *acme.Challenge) bool { return c.Type == "http-01" })
-	if i < 0 {
-		return errors.New("the CA does not offer an HTTP-01 challenge")
-	}
-	if z.Challenges[i].Status == acme.StatusPending { // otherwise a previous leader has already accepted it
-		if _, err := c.Accept(ctx, z.Challenges[i]); err != nil {
-			return err
+	if r.DNS != nil && len(pending) > 0 {
+		if err := s.publish(ctx, pending, r); err != nil {
+			return newError(step, err, false)
 		}
 	}
-	_, err = c.WaitAuthorization(ctx, url)
-	return err
+	for _, c := range pending {
+		if c.Status == acme.StatusPending { // otherwise a previous leader has already accepted it
+			if _, err := s.c.Accept(ctx, c.Challenge); err != nil {
+				return newError(step, err, true)
+			}
+		}
+		if _, err := s.c.WaitAuthorization(ctx, c.authorization); err != nil {
+			return newError(step, err, true)
+		}
+	}
+	return nil
+}
+
+type challenge struct {
+	*acme.Challenge
+	authorization string // URL
+	domain        string
+}
+
+// publish creates the records of DNS-01 challenges and waits until the CA can see them. A name and its wildcard need
+// two records with the same name.
+func (s *Session) publish(ctx context.Context, pending []challenge, r Request) error {
+	var records []Record
+	for _, c := range pending {
+		domain := strings.TrimPrefix(c.domain, "*.")
+		if !slices.Contains(r.Names, domain) && !slices.Contains(r.Names, "*."+domain) {
+			return fmt.Errorf("the CA asks to validate %.253q, which was not ordered", c.domain)
+		}
+		keyAuth, err := s.c.HTTP01ChallengeResponse(c.Token) // the same for all challenge types
+		if err != nil {
+			return err
+		}
+		record, err := r.DNS.locate(ctx, domain, keyAuth)
+		if err != nil {
+			return err
+		}
+		records = append(records, record)
+	}
+	if err := r.Track(ctx, records); err != nil {
+		return err
+	}
+	return r.DNS.publish(ctx, records)
 }
 
 // finalize generates a key and obtains its certificate for the order.
-func finalize(ctx context.Context, c *acme.Client, order *acme.Order, host string) (*Issued, error) {
+func finalize(ctx context.Context, c *acme.Client, order *acme.Order, names []string) (*Issued, error) {
 	key, der, err := newKey()
 	if err != nil {
 		return nil, err
 	}
-	request, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: []string{host}}, key)
+	request, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: names}, key)
 	if err != nil {
 		return nil, err
 	}
@@ -187,7 +292,8 @@ func finalize(ctx context.Context, c *acme.Client, order *acme.Order, host strin
 		return nil, err
 	}
 	chain, _, err := c.CreateOrderCert(ctx, order.FinalizeURL, request, true)
-	if err != nil { // The library cannot poll if the response omits the order's URL, which is optional.
+	if err != nil && retryAfter(err) == 0 {
+		// The library cannot poll if the response omits the order's URL, which is optional.
 		if done, waitErr := c.WaitOrder(ctx, order.URI); waitErr == nil && done.Status == acme.StatusValid {
 			chain, err = c.FetchCert(ctx, done.CertURL, true)
 		}
@@ -204,16 +310,10 @@ func finalize(ctx context.Context, c *acme.Client, order *acme.Order, host strin
 		return nil, err
 	}
 	out.Leaf = pair.Leaf
-	return out, out.Leaf.VerifyHostname(host)
-}
-
-// simplifyError reduces an ACME error to the CA's message.
-func simplifyError(err error) error {
-	if z, ok := errors.AsType[*acme.AuthorizationError](err); ok && len(z.Errors) > 0 {
-		err = z.Errors[0]
+	for _, name := range names {
+		if err := out.Leaf.VerifyHostname(name); err != nil {
+			return nil, err
+		}
 	}
-	if acmeErr, ok := errors.AsType[*acme.Error](err); ok && acmeErr.Detail != "" {
-		return fmt.Errorf("the CA responded: %s", acmeErr.Detail)
-	}
-	return err
+	return out, nil
 }

@@ -32,6 +32,7 @@ func CheckResolved(job *state.Job) (warnings []string, err error) {
 }
 
 func checkTasks(job *state.Job) (problems, warnings []*state.FieldError) {
+	warnings = checkVariables(job)
 	for i := range job.TaskGroups {
 		g := &job.TaskGroups[i]
 		warnings = append(warnings, checkNetwork(g)...)
@@ -44,6 +45,9 @@ func checkTasks(job *state.Job) (problems, warnings []*state.FieldError) {
 			case "exec":
 				for _, p := range exec.CheckConfig(f.task.Config) {
 					f.reject("config."+p.Key, "%s", p.Text)
+				}
+				for _, w := range exec.ConfigWarnings(f.task.Config) {
+					f.warn("config."+w.Key, "%s", w.Text)
 				}
 			}
 			problems = append(problems, f.problems...)

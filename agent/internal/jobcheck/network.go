@@ -28,7 +28,7 @@ func checkNetwork(g *state.TaskGroup) (warnings []*state.FieldError) {
 	if len(g.Networks) == 0 || g.Networks[0].DNS == nil || !slices.ContainsFunc(g.Tasks, inContainer) {
 		return warnings
 	}
-	if dns := g.Networks[0].DNS; len(dns.Servers) > 0 {
+	if dns := g.Networks[0].DNS; len(dns.Servers) > 0 && !reachesClusterResolver(dns.Servers[0]) {
 		warn("network.dns.servers", "service names do not resolve in containers that use these DNS servers; remove "+
 			"servers to resolve both service names and external names")
 	} else if len(dns.Searches) > 0 {
@@ -36,6 +36,12 @@ func checkNetwork(g *state.TaskGroup) (warnings []*state.FieldError) {
 			"service names resolve only when fully qualified, such as web.default.drover.internal")
 	}
 	return warnings
+}
+
+// reachesClusterResolver reports whether a container with this DNS server can resolve service names.
+func reachesClusterResolver(server string) bool {
+	return server == state.ResolverAddr || state.IsConsulDNSAddress(server) ||
+		server == "${attr.unique.network.ip-address}" || server == "${attr."+state.AttrDockerBridge+"}"
 }
 
 // conflictingTasks returns two tasks that listen on the same port of their shared address under different labels, or

@@ -1,2 +1,2 @@
-type = "csi"
+type = "iscsi"
 name = "files"

@@ -10,5 +10,6 @@
 //	WARM_UP  how long the health check fails after startup
 //	PREPARED if set, the server exits unless a task with the role "once" ran before it
 //	DATA     directory in which records are stored
+//	SYNC     if set, each record is synced before it is acknowledged
 //	SECRET   reported in the Status
 package workload

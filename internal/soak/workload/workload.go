@@ -141,14 +141,26 @@ func (p *Program) records(w http.ResponseWriter, _ *http.Request) {
 	_, _ = w.Write(data) // the client reports a truncated response
 }
 
-// store appends a record. It does not sync: a simulated reboot keeps the host's page cache.
+// store appends a record. It syncs only if SYNC is set: a simulated reboot keeps the host's page cache, but not that of
+// a pool volume or a CSI volume.
 func (p *Program) store(w http.ResponseWriter, r *http.Request) {
 	f, err := os.OpenFile(p.recordFile(), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
 	if err == nil {
 		_, err = f.WriteString(r.PathValue("record") + "\n")
+		if err == nil && p.env["SYNC"] != "" {
+			err = errors.Join(f.Sync(), syncDir(filepath.Dir(f.Name())))
+		}
 		err = errors.Join(err, f.Close())
 	}
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 	}
+}
+
+func syncDir(path string) error {
+	dir, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
 }

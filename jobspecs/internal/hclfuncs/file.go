@@ -26,9 +26,31 @@ var errNoFiles = errors.New("files can be read only on the command line: run the
 	"inline the file's content")
 
 // fileReader reads the files that a job file refers to, with the permissions of the user who runs the CLI.
-type fileReader struct{ base string }
+type fileReader struct {
+	base, work string // see Config
+	warn       func(text string)
+}
 
-// path resolves p against the base directory and expands a leading "~" to the home directory.
+// locate resolves a relative path against the base directory or, if only that has it, the working directory.
+func (r fileReader) locate(p string) string {
+	inBase, inWork := filepath.Join(r.base, p), filepath.Join(r.work, p)
+	if r.work == "" {
+		return inBase
+	}
+	first, baseErr := os.Stat(inBase)
+	second, workErr := os.Stat(inWork)
+	switch {
+	case workErr != nil:
+	case baseErr != nil:
+		return inWork
+	case !os.SameFile(first, second):
+		r.warn(fmt.Sprintf("%q exists both next to the job file and in the working directory; %s is used, whereas "+
+			"Nomad uses the working directory", values.Truncate(p), inBase))
+	}
+	return inBase
+}
+
+// path resolves a relative path and expands a leading "~" to the home directory.
 func (r fileReader) path(p string) (string, error) {
 	if r.base == "" {
 		return "", errNoFiles
@@ -41,7 +63,7 @@ func (r fileReader) path(p string) (string, error) {
 		return filepath.Join(home, rest), nil
 	}
 	if !filepath.IsAbs(p) {
-		p = filepath.Join(r.base, p)
+		p = r.locate(p)
 	}
 	return filepath.Clean(p), nil
 }
@@ -84,14 +106,20 @@ func (r fileReader) text(p string) (string, error) {
 }
 
 func fileFunctions(cfg Config, all map[string]function.Function) map[string]function.Function {
-	r := fileReader{base: cfg.BaseDir}
+	r := fileReader{base: cfg.BaseDir, work: cfg.WorkDir, warn: cfg.Warn}
 	pathOnly := func(f func(string) string) function.Function {
 		return textFunction("path", func(a []string) (string, error) { return f(a[0]), nil })
 	}
 	return map[string]function.Function{
 		"basename": pathOnly(filepath.Base),
 		"dirname":  pathOnly(filepath.Dir),
-		"abspath":  textFunction("path", func(a []string) (string, error) { return r.path(a[0]) }),
+		"abspath": textFunction("path", func(a []string) (string, error) {
+			path, err := r.path(a[0])
+			if err != nil {
+				return "", err
+			}
+			return filepath.Abs(path)
+		}),
 		"pathexpand": textFunction("path", func(a []string) (string, error) {
 			if strings.HasPrefix(a[0], "~") {
 				return r.path(a[0])
@@ -134,7 +162,7 @@ func (r fileReader) setFunction() function.Function {
 		Params: stringParams("path pattern"),
 		Type:   function.StaticReturnType(cty.Set(cty.String)),
 		Impl: func(args []cty.Value, _ cty.Type) (cty.Value, error) {
-			names, err := r.list(args[0].AsString(), args[1].AsString())
+			names, err := r.listEither(args[0].AsString(), args[1].AsString())
 			switch {
 			case err != nil:
 				return cty.UnknownVal(cty.Set(cty.String)), err
@@ -148,6 +176,17 @@ func (r fileReader) setFunction() function.Function {
 			return cty.SetVal(vals), nil
 		},
 	})
+}
+
+// listEither lists the matches below the base directory or, if there are none, below the working directory.
+func (r fileReader) listEither(dir, pattern string) ([]string, error) {
+	names, err := fileReader{base: r.base}.list(dir, pattern)
+	if len(names) == 0 && r.base != "" && r.work != "" {
+		if others, workErr := (fileReader{base: r.work}).list(dir, pattern); workErr == nil && len(others) > 0 {
+			return others, nil
+		}
+	}
+	return names, err
 }
 
 func (r fileReader) list(dir, pattern string) ([]string, error) {

@@ -30,6 +30,9 @@ type Config struct {
 	Env     []string // in the format of os.Environ; nil disables the env function
 	BaseDir string   // base of relative paths; empty disables the functions that access files
 	Render  Renderer // evaluates the files of templatefile; required if BaseDir is set
+
+	WorkDir string            // optional base of relative paths that do not exist below BaseDir
+	Warn    func(text string) // reports a path that exists below both; required if WorkDir is set
 }
 
 // Renderer evaluates the content of the named file as an HCL template.

@@ -50,6 +50,7 @@ func Fingerprint(cfg Config) (Info, error) {
 	}
 	f := fingerprinter{cfg: cfg, attrs: map[string]string{}}
 	f.system()
+	f.numa()
 	info := Info{Attributes: f.attrs}
 	info.TotalMHz, info.MHzPerCore = f.cpu()
 	var err error
@@ -100,12 +101,37 @@ func (f *fingerprinter) system() {
 	if ip, err := netip.ParseAddr(f.cfg.HostIP); err == nil {
 		f.set("unique.network.ip-address", ip.String())
 	}
+	f.set("os.signals", signalNames())
 	f.set("drover.version", f.cfg.Version)
 	f.set("nomad.version", f.cfg.NomadVersion)
 	if _, err := os.Stat(f.path("sys/fs/cgroup/cgroup.controllers")); err == nil {
 		f.set("os.cgroups.version", "2")
 	} else if _, err := os.Stat(f.path("sys/fs/cgroup/memory")); err == nil {
 		f.set("os.cgroups.version", "1")
+	}
+}
+
+// signalNames lists the standard signals, separated by commas.
+func signalNames() string {
+	var names []string
+	for sig := unix.SIGHUP; sig <= unix.SIGSYS; sig++ {
+		if sig != unix.SIGSTKFLT { // unused, and not valid in a job
+			names = append(names, unix.SignalName(sig))
+		}
+	}
+	return strings.Join(names, ",")
+}
+
+// numa sets the number of NUMA nodes and the cores of each.
+func (f *fingerprinter) numa() {
+	const dir = "sys/devices/system/node/"
+	nodes, _ := filepath.Glob(f.path(dir + "node[0-9]*")) // the pattern is valid
+	for _, n := range nodes {
+		name := filepath.Base(n)
+		f.set("numa."+name+".cores", f.read(dir+name+"/cpulist"))
+	}
+	if len(nodes) > 0 {
+		f.set("numa.node.count", strconv.Itoa(len(nodes)))
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/internal/mountsafe"
 )
 
 // RemoveTree removes a directory tree. It unmounts anything that is still mounted below it instead of deleting the
@@ -32,7 +34,7 @@ func RemoveTree(path string) error {
 			return fmt.Errorf("remove %s: %s is still mounted", path, mounts[0])
 		}
 	}
-	return os.RemoveAll(path) // follows no symbolic links
+	return mountsafe.RemoveAll(path)
 }
 
 // MountsBelow returns the mount points at or below path, innermost first.

@@ -40,11 +40,13 @@ func MiddlewareOptionRestrictsAccess(kind, option, value string) bool {
 	word, _, _ := strings.Cut(option, ".")
 	switch kind {
 	case "ipallowlist", "ipwhitelist":
-		return option != "rejectstatuscode" && (option != "ipstrategy.depth" || value != "0")
+		return true
+	case "forwardauth":
+		return option != "headerfield" // only names the user in Traefik's access log
 	case "basicauth":
 		return option != "usersfile" // a users file can only admit more users
 	case "ratelimit":
-		return word != "sourcecriterion" && word != "redis" // the limit still applies per client address
+		return word != "sourcecriterion" && word != "redis" // the limit still applies, at each node
 	case "headers":
 		return resembles(word, "allowedhosts") && value != ""
 	}

@@ -1,6 +1,9 @@
 package traefik
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // TranslateV1 returns the current equivalent of a Traefik v1 option: its section, which is "services", "routers" or
 // "middlewares", and its name in that section. ok is false if the option has no equivalent.
@@ -30,4 +33,22 @@ func v1Options() map[string]string {
 		"frontend.redirect.replacement":              "middlewares redirectregex.replacement",
 		"frontend.redirect.permanent":                "middlewares redirectregex.permanent",
 	}
+}
+
+// WithoutLeftovers returns the tags without Traefik 1's port and protocol if only later versions have a router. Those
+// versions ignore the two tags, so their values may be outdated.
+func WithoutLeftovers(tags []string) []string {
+	startsWith := func(prefixes ...string) func(string) bool {
+		return func(tag string) bool {
+			return slices.ContainsFunc(prefixes, func(prefix string) bool {
+				return len(tag) >= len(prefix) && strings.EqualFold(tag[:len(prefix)], prefix)
+			})
+		}
+	}
+	leftover := startsWith("traefik.port=", "traefik.protocol=")
+	if !slices.ContainsFunc(tags, leftover) || slices.ContainsFunc(tags, startsWith("traefik.frontend.rule=")) ||
+		!slices.ContainsFunc(tags, startsWith("traefik.http.routers.")) {
+		return tags
+	}
+	return slices.DeleteFunc(slices.Clone(tags), leftover)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -18,6 +19,7 @@ import (
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/values"
 	"github.com/drover-io/drover/network/edge"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
@@ -45,6 +47,7 @@ type Edge struct {
 	trustedProxies func() []netip.Prefix // returns the currently trusted proxies
 	lastSync       func() time.Time      // returns when a server last confirmed the service table
 
+	agent    func() edge.Agent
 	maxConns int // per ingress client
 
 	mu    sync.Mutex
@@ -57,8 +60,9 @@ type EdgeConfig struct {
 	HostIP            string
 	Ingress           func() config.Ingress // returns the current ingress configuration
 	MaxConnsPerClient int
-	LastSync          func() time.Time // returns when a server last confirmed the service table
-	Changed           func()           // called when the process's health changes
+	Agent             func() edge.Agent // optional
+	LastSync          func() time.Time  // returns when a server last confirmed the service table
+	Changed           func()            // called when the process's health changes
 	Peers             *peers.Peers
 	Logger            hclog.Logger
 }
@@ -86,6 +90,7 @@ func OpenEdge(pods *Pods, cfg EdgeConfig) *Edge {
 		certs:          &fileCerts{log: cfg.Logger, files: certFiles},
 		trustedProxies: func() []netip.Prefix { return cfg.Ingress().Trusted() },
 		lastSync:       cfg.LastSync,
+		agent:          cfg.Agent,
 		maxConns:       cfg.MaxConnsPerClient,
 		freed:          map[string]bool{},
 	}
@@ -105,7 +110,7 @@ func (e *Edge) CertProblem() string { return e.certs.problem() }
 func (e *Edge) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return e.Process.Run(ctx) })
-	g.Go(func() error { return e.acme.run(ctx, e.refresh) })
+	g.Go(func() error { return e.acme.run(ctx, e.Refresh) })
 	g.Go(func() error {
 		for prev := e.trustedProxies(); ; {
 			if err := pause.For(ctx, certPollInterval); err != nil {
@@ -113,7 +118,7 @@ func (e *Edge) Run(ctx context.Context) error {
 			}
 			current := e.trustedProxies()
 			if e.certs.reload() || !slices.Equal(prev, current) {
-				e.refresh()
+				e.Refresh()
 			}
 			prev = current
 		}
@@ -126,6 +131,9 @@ func (e *Edge) update(v edge.View) {
 	v.Certs, v.Trust, v.Old = e.certs.pairs(), e.trustedProxies(), e.lastSync().IsZero()
 	v.Ordered = e.acme.current.Load()
 	v.MaxConnsPerClient = e.maxConns
+	if e.agent != nil {
+		v.Agent = e.agent()
+	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	freed := map[string]bool{}
@@ -142,8 +150,8 @@ func (e *Edge) update(v edge.View) {
 	e.Tell(v)
 }
 
-// refresh sends the current view to the edge process.
-func (e *Edge) refresh() {
+// Refresh sends the current view to the edge process.
+func (e *Edge) Refresh() {
 	e.pods.mu.Lock()
 	defer e.pods.mu.Unlock()
 	if e.pods.table != nil {
@@ -185,7 +193,7 @@ func (e *Edge) Steps(in runtime.StepInput) []runtime.Step {
 		e.mu.Lock()
 		e.freed[in.Alloc.ID] = !needed
 		e.mu.Unlock()
-		e.refresh()
+		e.Refresh()
 	}
 	return []runtime.Step{{
 		Name: "names",
@@ -231,4 +239,8 @@ func (e *Edge) Complete(in runtime.StepInput, spec *runtime.TaskSpec) {
 			"error", err)
 	}
 	spec.ResolvConf = edge.ResolvConf(string(hostConf), in.Alloc.Namespace)
+	if servers, _ := values.List(spec.Config["dns_servers"]); len(servers) > 0 {
+		spec.Config = maps.Clone(spec.Config)
+		spec.Config["dns_servers"] = configList(withClusterResolver(servers, e.pods.HostIP().String()))
+	}
 }

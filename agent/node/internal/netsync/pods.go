@@ -1,12 +1,10 @@
 package netsync
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -424,55 +422,6 @@ func (p *Pods) HostIP() netip.Addr { return p.cfg.HostIP }
 
 // NetNS returns the path of an allocation's network namespace.
 func (p *Pods) NetNS(allocID string) string { return filepath.Join(p.cfg.Dir, allocID) }
-
-// Complete places a task in its allocation's network namespace. For a container it also applies the group's host name
-// and DNS settings, unless the task's config sets them.
-func (p *Pods) Complete(in runtime.StepInput, spec *runtime.TaskSpec) {
-	t := in.Group.Task(spec.ID.Task)
-	name := ""
-	if hasNetwork(in) && in.Group.Shares(t) {
-		spec.NetNS, name = p.NetNS(in.Alloc.ID), in.Alloc.ID[:8]
-		if in.Alloc.Slot > 0 {
-			spec.Address = p.Addr(in.Alloc)
-		}
-	}
-	if state.DriverOf(t) != "containerd" {
-		return
-	}
-	defaults := map[string]any{}
-	if len(in.Group.Networks) > 0 {
-		n := &in.Group.Networks[0]
-		name = cmp.Or(n.Hostname, name)
-		if n.DNS != nil {
-			defaults["dns_servers"] = configList(n.DNS.Servers)
-			defaults["dns_search_domains"] = configList(n.DNS.Searches)
-			defaults["dns_options"] = configList(n.DNS.Options)
-		}
-	}
-	defaults["hostname"] = name
-	if spec.Config["uts_mode"] == "host" {
-		delete(defaults, "hostname")
-	}
-	config := maps.Clone(spec.Config)
-	for key, value := range defaults {
-		if _, set := config[key]; !set && value != nil && value != "" {
-			config[key] = value
-		}
-	}
-	spec.Config = config
-}
-
-// configList converts a list to the form used in a task's config block. It returns nil for an empty list.
-func configList(words []string) any {
-	if len(words) == 0 {
-		return nil
-	}
-	out := make([]any, len(words))
-	for i, w := range words {
-		out[i] = w
-	}
-	return out
-}
 
 // Addr returns the IP address of an allocation.
 func (p *Pods) Addr(a *state.Alloc) string {

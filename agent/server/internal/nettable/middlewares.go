@@ -6,7 +6,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// sharedMiddlewares tracks the middlewares that jobs define and other jobs' routes may refer to.
+// sharedMiddlewares tracks the middlewares that jobs and stored configurations define and that routes refer to.
 type sharedMiddlewares struct {
 	tags  map[state.JobKey][]string // the tags that define them
 	all   state.Lent
@@ -25,15 +25,28 @@ func (m *sharedMiddlewares) update(snap *state.Snapshot, job state.JobKey) {
 	}
 }
 
-// rebuild recomputes the middlewares if a definition changed, and returns the services in t that may be affected.
-func (m *sharedMiddlewares) rebuild(snap *state.Snapshot, t *state.NetTable) (changed []state.ServiceKey) {
-	if !m.stale {
+// rebuild recomputes the middlewares if a definition changed, and returns the services in t whose routes may be
+// affected by that, or by the services in dirty.
+func (m *sharedMiddlewares) rebuild(
+	snap *state.Snapshot, t *state.NetTable, dirty map[state.ServiceKey]bool,
+) (changed []state.ServiceKey) {
+	stale := m.stale || m.all == nil || snap.RoutePolicyIndex() > t.Index
+	if stale {
+		m.all, m.stale = snap.Lent(), false
+	} else if len(dirty) == 0 {
 		return nil
 	}
-	m.all, m.stale = snap.Lent(), false
+	names := map[string]bool{}
+	for k := range dirty {
+		names[k.Name] = true // in any namespace, because a new service may hide one in the default namespace
+	}
+	callsDirty := func(m state.Middleware) bool {
+		to := m.Target()
+		return to != nil && to.Service != "" && (to.Namespace == "" || names[to.Service])
+	}
+	affected := func(r state.Route) bool { return stale || slices.ContainsFunc(r.Middlewares, callsDirty) }
 	for i := range t.Services {
-		hasMiddleware := func(r state.Route) bool { return len(r.Middlewares) > 0 }
-		if slices.ContainsFunc(t.Services[i].Routes, hasMiddleware) {
+		if slices.ContainsFunc(t.Services[i].Routes, affected) {
 			changed = append(changed, t.Services[i].Key())
 		}
 	}

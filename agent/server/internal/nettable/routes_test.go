@@ -140,3 +140,26 @@ func TestRouterNamesAnotherService(t *testing.T) {
 	r.apply(state.StopJob{Namespace: "shop", JobID: "front", Purge: true})
 	r.expect("b.example.com", "/", "no route")
 }
+
+// TestRoutesFollowStoredConfiguration changes only the configuration and the services that it names.
+func TestRoutesFollowStoredConfiguration(t *testing.T) {
+	r := newRoutingFixture(t)
+	put := func(option, value string) {
+		r.apply(state.PutTraefikConfig{Config: state.TraefikConfig{Name: "dynamic.yml",
+			Middlewares: state.TraefikDefinitions{"guard": {option: value}}}})
+	}
+	r.run("shop", "web", "rule=Host(`a.example.com`)", "middlewares=guard@file")
+	r.expect("a.example.com", "/", "drover ingress config put")
+	put("ipallowlist.sourcerange", "192.0.2.0/24")
+	r.expect("a.example.com", "/", "403")
+	put("ipallowlist.sourcerange", "127.0.0.1")
+	r.expect("a.example.com", "/", `service "web" is ready`)
+	put("forwardauth.address", "http://auth.service.consul:9091/")
+	r.expect("a.example.com", "/", `has no service "auth"`)
+	r.run("shop", "auth")
+	r.expect("a.example.com", "/", `namespace "default" has no service "auth"`)
+	r.run("default", "auth")
+	r.expect("a.example.com", "/", "the authentication server is not available")
+	r.apply(state.DeleteTraefikConfig{Name: "dynamic.yml"})
+	r.expect("a.example.com", "/", "drover ingress config put")
+}

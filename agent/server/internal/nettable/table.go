@@ -84,7 +84,7 @@ func (t *Table) Update(snap *state.Snapshot) (changed bool) {
 	}
 	u := &state.NetUpdate{Index: snap.Index(), Range: snap.PodRange()}
 	previous := t.table
-	u.Settings = snap.NetworkSettings()
+	u.Settings, u.Ingress = snap.NetworkSettings(), snap.IngressConfig()
 	if u.Range.IsValid() {
 		t.updateNodes(snap, u)
 		t.updateServices(snap, u)
@@ -93,7 +93,8 @@ func (t *Table) Update(snap *state.Snapshot) (changed bool) {
 	t.table, _ = t.table.With(u)
 	t.size = snap.NodeCount()
 	restarts := t.restartDigest
-	if len(u.Services) > 0 || len(u.GoneServices) > 0 || u.Owners != nil || u.Settings != previous.Settings {
+	if len(u.Services)+len(u.GoneServices)+len(u.Nodes)+len(u.GoneNodes) > 0 || u.Owners != nil ||
+		u.Settings != previous.Settings || u.Ingress != previous.Ingress {
 		t.restartDigest = t.table.RestartDigest()
 	}
 	if t.table.Digest == previous.Digest && t.table.Range == previous.Range && t.restartDigest == restarts {
@@ -188,7 +189,7 @@ func (t *Table) dirtyServices(snap *state.Snapshot) map[state.ServiceKey]bool {
 			dirty[k] = true
 		}
 	}
-	for _, k := range t.middlewares.rebuild(snap, t.table) {
+	for _, k := range t.middlewares.rebuild(snap, t.table, dirty) {
 		dirty[k] = true
 	}
 	return dirty
@@ -228,7 +229,7 @@ func (t *Table) pruneTombstones() {
 // since returns the changes after an index of a restore generation.
 func (t *Table) since(index, generation uint64) *state.NetUpdate {
 	u := &state.NetUpdate{Index: t.table.Index, Generation: t.generation, Range: t.table.Range, Digest: t.table.Digest}
-	u.RestartDigest, u.Settings = t.restartDigest, t.table.Settings
+	u.RestartDigest, u.Settings, u.Ingress = t.restartDigest, t.table.Settings, t.table.Ingress
 	if index == 0 || index < t.floor || generation != t.generation {
 		u.Whole = true
 		u.Nodes = t.table.Nodes

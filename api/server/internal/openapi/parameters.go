@@ -19,7 +19,18 @@ func queryParameters() map[string]queryParameter {
 	maps.Copy(all, logParameters())
 	maps.Copy(all, listParameters())
 	maps.Copy(all, ingressParameters())
+	maps.Copy(all, csiParameters())
 	return all
+}
+
+func csiParameters() map[string]queryParameter {
+	text := object{"type": "string"}
+	return map[string]queryParameter{
+		"detach":      {object{"type": "boolean"}, "respond without waiting for the plugin"},
+		"plugin_id":   {text, "ID of a CSI plugin"},
+		"snapshot_id": {text, "the storage system's ID of a snapshot"},
+		"volume_id":   {text, "name of a volume"},
+	}
 }
 
 // commonParameters returns the parameters that are not specific to one resource.
@@ -41,6 +52,8 @@ func commonParameters() map[string]queryParameter {
 		"debug":        {number, "format of a profile: 0 is binary, 1 and 2 are text"},
 		"diff_tag":     {text, "compare every version with the one that has this tag"},
 		"diff_version": {number, "compare every version with this one"},
+		"snapshot":     {text, "name of a volume's snapshot"},
+		"volume":       {text, "a VolumeDataRequest as JSON"},
 		"tag":          {text, "name of a tag"},
 		"version":      {number, "version of the job; defaults to the current version"},
 		"filter": {object{"type": "string", "maxLength": listing.MaxFilterLength},
@@ -56,6 +69,11 @@ func commonParameters() map[string]queryParameter {
 		"idempotency_token": {text, "equivalent to the header " + api.HeaderRequestID},
 		"index": {number,
 			"block until the state is newer than this Raft index; for events, the index to start at"},
+		"lock-acquire":         {flag, "lock the variable; the response has the lock's ID"},
+		"lock-renew":           {flag, "restart the TTL of the lock whose ID is in the body"},
+		"lock-release":         {flag, "release the lock whose ID is in the body"},
+		"rules":                {flag, "include the policy as a policy file"},
+		"secret":               {flag, "include the token's secret if it is stored; requires acl:write"},
 		"limit":                {number, "maximum number of bytes"},
 		"local":                {flag, "apply only on the receiving agent"},
 		"log_include_location": {flag, "not supported"},
@@ -64,8 +82,9 @@ func commonParameters() map[string]queryParameter {
 		"name":                 {text, "name of the image, if the archive has none"},
 		"namespace":            {text, "namespace; * lists all namespaces"},
 		"next_token":           {text, "start of the next page: the previous response's " + api.HeaderNextToken},
-		"node_id":              {text, "ID or name of the agent that should respond"},
+		"node_id":              {text, "ID or name of the agent that should respond; for volumes, ID of a node"},
 		"server_id":            {text, "ID or name of the server that should respond, or leader"},
+		"nodes":                {text, "IDs of nodes, separated by commas"},
 		"node":                 {text, "ID or name of an agent"},
 		"offset":               {number, "bytes to skip from the origin"},
 		"origin": {object{"type": "string", "enum": []any{api.LogFromStart, api.LogFromEnd}},
@@ -76,6 +95,7 @@ func commonParameters() map[string]queryParameter {
 		"plain":     {flag, "send plain text; false sends the JSON frames that Nomad clients read"},
 		"port":      {text, "label or number of a port of the allocation"},
 		"prefix":    {text, "only items whose ID has this prefix"},
+		"job":       {text, "consider only the job with this ID"},
 		"pretty":    {flag, "indent the response"},
 		"purge":     {flag, "delete the job once its allocations have stopped"},
 		"region":    {text, "reject the request if this is not the agent's region"},
@@ -89,7 +109,7 @@ func commonParameters() map[string]queryParameter {
 		"topic": {object{"type": "array", "items": text},
 			"topics of events, such as Job, Job:web or Node:*; repeatable"},
 		"tty":          {flag, "allocate a terminal for the command"},
-		"type":         {text, "stdout or stderr for logs; server or client for health"},
+		"type":         {text, "stdout or stderr for logs; server or client for health; csi for volumes and plugins"},
 		"ws_handshake": {flag, "send the token as the first WebSocket message"},
 		"wait":         {text, `maximum wait of a blocking query, such as "30s" or "5m"`},
 	}
@@ -103,6 +123,7 @@ func ingressParameters() map[string]queryParameter {
 		"method":  {text, "method of the request; defaults to GET"},
 		"header":  {text, "a header of the request, as Name: value; may be repeated"},
 		"client":  {text, "IP address of the client"},
+		"local":   {text, "IP address of the node at which the request arrives"},
 		"service": {text, "only requests to this service"},
 		"status":  {text, "only responses with this status, such as 404 or 5xx"},
 	}

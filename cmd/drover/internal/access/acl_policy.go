@@ -3,6 +3,7 @@ package access
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 
@@ -27,6 +28,7 @@ func newACLPolicy(a *cli.App) *cobra.Command {
 
 func newPolicyApply(a *cli.App) *cobra.Command {
 	var description string
+	var workload state.JobACL
 	cmd := &cobra.Command{
 		Use:   "apply <policy> <file>",
 		Short: "Create or update a policy",
@@ -50,11 +52,19 @@ Running a command in a raw_exec task, or copying files to its allocation, also
 requires the alloc-node-exec capability, which "write" does not include.
 
 A variable path that is denied in namespace "*" is denied in every namespace that
-has no rule for an equally long or longer path.`,
-		Example:    "  drover acl policy apply shop-dev shop-dev.hcl",
+has no rule for an equally long or longer path.
+
+With --job, the policy applies to the workload identities of that job's tasks, which
+need no ACL token. Applying the policy again without --job detaches it.`,
+		Example: "  drover acl policy apply shop-dev shop-dev.hcl\n" +
+			"  drover acl policy apply --job traefik read-services read-services.hcl",
 		SuggestFor: []string{"create", "update", "put", "write"},
 		Args:       cli.RangeArgs(2, 2),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
+			jobACL, err := jobACLOf(workload, a.CurrentNamespace())
+			if err != nil {
+				return err
+			}
 			p, err := readPolicy(a, args[1])
 			if err != nil {
 				return err
@@ -63,10 +73,14 @@ has no rule for an equally long or longer path.`,
 				return fmt.Errorf("the file defines policy %q, not %q\n  Use the same name in the file and on the "+
 					"command line", p.Name, args[0])
 			}
-			p.Name = args[0]
+			p.Name, p.JobACL = args[0], jobACL
 			p.Description = cmp.Or(description, p.Description)
 			if _, err := c.PutACLPolicy(ctx, p, api.WriteOptions{}); err != nil {
 				return err
+			}
+			if jobACL != nil {
+				fmt.Fprintf(a.Out, "Saved policy %q. It applies to %s.\n", p.Name, describeJobACL(jobACL))
+				return nil
 			}
 			fmt.Fprintf(a.Out, "Saved policy %q. Create a token for it with:\n  drover acl token create --policy=%s\n",
 				p.Name, p.Name)
@@ -80,7 +94,44 @@ has no rule for an equally long or longer path.`,
 		},
 	}
 	cmd.Flags().StringVar(&description, "description", "", "description `text`")
+	cmd.Flags().StringVar(&workload.JobID, "job", "",
+		"attach the policy to the tasks of this `job`, or with '*' of all jobs in the namespace")
+	cmd.Flags().StringVar(&workload.Group, "group", "", "with --job, only to the tasks of this `group`")
+	cmd.Flags().StringVar(&workload.Task, "task", "", "with --group, only to this `task`")
 	return cmd
+}
+
+// jobACLOf returns the tasks that the flags select in a namespace, or nil if they select none.
+func jobACLOf(flags state.JobACL, namespace string) (*state.JobACL, error) {
+	flags.Namespace = cmp.Or(namespace, api.DefaultNamespace)
+	switch {
+	case flags.Task != "" && flags.Group == "":
+		return nil, errors.New("--task requires --group")
+	case flags.Group != "" && (flags.JobID == "" || flags.JobID == "*"):
+		return nil, errors.New("--group requires --job with the ID of a job")
+	case flags.JobID == "":
+		return nil, nil
+	case namespace == api.AllNamespaces:
+		return nil, errors.New("--job requires a single namespace")
+	case flags.JobID == "*":
+		flags.JobID = ""
+	}
+	return &flags, nil
+}
+
+// describeJobACL names the tasks that a policy is attached to.
+func describeJobACL(j *state.JobACL) string {
+	text := "all jobs"
+	if j.JobID != "" {
+		text = fmt.Sprintf("job %q", j.JobID)
+	}
+	if j.Group != "" {
+		text = fmt.Sprintf("group %q of %s", j.Group, text)
+	}
+	if j.Task != "" {
+		text = fmt.Sprintf("task %q in %s", j.Task, text)
+	}
+	return fmt.Sprintf("%s in namespace %q", text, j.Namespace)
 }
 
 // readPolicy parses a policy file, or standard input if path is "-", and prints its warnings and errors.
@@ -156,9 +207,12 @@ func newPolicyInfo(a *cli.App) *cobra.Command {
 			}
 			return s.PrintNamed(a.Out, p, p.Name, func(w io.Writer) error {
 				if !rules {
-					if err := cli.WriteKeyValues(w, "Name", p.Name, "Description", humanize.OrDash(p.Description),
-						"Built In",
-						humanize.YesNo(p.BuiltIn)); err != nil {
+					fields := []string{"Name", p.Name, "Description", humanize.OrDash(p.Description),
+						"Built In", humanize.YesNo(p.BuiltIn)}
+					if p.JobACL != nil {
+						fields = append(fields, "Applies To", describeJobACL(p.JobACL))
+					}
+					if err := cli.WriteKeyValues(w, fields...); err != nil {
 						return err
 					}
 					fmt.Fprint(w, "\nRules\n")

@@ -36,7 +36,8 @@ func NewExecCommand(a *cli.App) *cobra.Command {
 		Short: "Run a command or a shell in a task",
 		Long: `Run a command in a running task, with the task's namespaces, resource limits and
 user. If you specify a job, its newest running allocation is used. The command is
-killed if you interrupt it or the connection is lost.
+killed if you interrupt it or the connection is lost. Flags after the command's name
+are passed to the command.
 
 If no command is given, a shell is started: bash if available, otherwise sh.
 
@@ -57,22 +58,32 @@ Exit codes:
 			if len(command) > 0 && command[0] == "--" {
 				command = command[1:]
 			}
-			terminal := cli.IsTerminal(a.In) && cli.IsTerminal(a.Out)
-			if !cmd.Flags().Changed("tty") {
-				o.tty = terminal && o.stdin
-			}
+			o.defaultTTY(cmd, a)
 			return exec(cmd.Context(), a, o, args[0], command)
 		},
 		ValidArgsFunction: a.CompleteAllocs,
 	}
 	fs := cmd.Flags()
 	fs.SetInterspersed(false)
-	fs.BoolVarP(&o.stdin, "stdin", "i", true, "pass standard input to the command")
-	fs.BoolVarP(&o.tty, "tty", "t", false, "allocate a pseudo-terminal (default true when run in a terminal)")
-	fs.StringVarP(&o.escape, "escape", "e", "~", "escape `character` at the start of a line, or \"none\"")
+	o.addStreamFlags(cmd)
 	fs.StringVar(&o.task, "task", "", "`task` to run the command in, if the allocation has several tasks")
 	fs.BoolVar(&o.job, "job", false, cli.JobFlagUsage)
 	return cmd
+}
+
+// addStreamFlags registers the flags that control standard input and the terminal.
+func (o *execOptions) addStreamFlags(cmd *cobra.Command) {
+	fs := cmd.Flags()
+	fs.BoolVarP(&o.stdin, "stdin", "i", true, "pass standard input to the command")
+	fs.BoolVarP(&o.tty, "tty", "t", false, "allocate a pseudo-terminal (default true when run in a terminal)")
+	fs.StringVarP(&o.escape, "escape", "e", "~", "escape `character` at the start of a line, or \"none\"")
+}
+
+// defaultTTY requests a pseudo-terminal if the command runs in a terminal and --tty is not given.
+func (o *execOptions) defaultTTY(cmd *cobra.Command, a *cli.App) {
+	if !cmd.Flags().Changed("tty") {
+		o.tty = cli.IsTerminal(a.In) && cli.IsTerminal(a.Out) && o.stdin
+	}
 }
 
 // exec runs command in a task, or a shell if command is empty, attached to the standard streams of this process.
@@ -96,8 +107,13 @@ func exec(ctx context.Context, a *cli.App, o execOptions, ref string, command []
 	if err == nil {
 		err = attach(ctx, a, c, req, o.stdin, escape)
 	}
-	if errors.Is(err, api.ErrConflict) { // the task is not running
-		err = fmt.Errorf("%w\n  See `drover alloc status %s`", err, humanize.ShortID(x.ID, false))
+	return explainNotRunning(err, x.ID)
+}
+
+// explainNotRunning adds a hint to the error about a task that is not running.
+func explainNotRunning(err error, allocID string) error {
+	if errors.Is(err, api.ErrConflict) {
+		err = fmt.Errorf("%w\n  See `drover alloc status %s`", err, humanize.ShortID(allocID, false))
 	}
 	return err
 }

@@ -1,8 +1,10 @@
 package alloc
 
 import (
+	"cmp"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
@@ -29,11 +31,25 @@ func IsHealthy(x api.AllocListItem) bool {
 		(x.Health == state.HealthUnsaid || x.Health == state.HealthHealthy)
 }
 
-// notReady returns the allocations that should be ready but are not, excluding terminal and batch allocations.
+// notReady returns the allocations that should be ready but are not, excluding terminal allocations, and batch
+// allocations unless they wait for a variable or a volume.
 func notReady(allocs []api.AllocListItem) []api.AllocListItem {
 	return slices.DeleteFunc(slices.Clone(allocs), func(x api.AllocListItem) bool {
-		return x.NotReady == "" || x.DesiredStatus != state.DesiredRun || IsTerminal(x) || state.RunsToEnd(x.JobType)
+		return x.DesiredStatus != state.DesiredRun || IsTerminal(x) ||
+			(x.NotReady == "" || state.RunsToEnd(x.JobType)) && awaitedInput(x) == ""
 	})
+}
+
+// awaitedInput describes the variable, volume or token that a task of an allocation waits for, or returns "".
+func awaitedInput(x api.AllocListItem) string {
+	waiting := []string{state.TaskEventMissing, state.TaskEventWaitingForVolume, state.TaskEventWaitingForIdentity}
+	for _, name := range slices.Sorted(maps.Keys(x.TaskStates)) {
+		events := x.TaskStates[name].Events
+		if n := len(events); n > 0 && slices.Contains(waiting, events[n-1].Type) {
+			return fmt.Sprintf("its task %q is waiting: %s", name, events[n-1].Message)
+		}
+	}
+	return ""
 }
 
 // HasCriticalCheck reports whether any health check of an allocation is critical.
@@ -49,7 +65,7 @@ func HasCriticalCheck(x api.AllocListItem) bool {
 // WriteNotReady prints why allocations are not ready.
 func WriteNotReady(w io.Writer, allocs []api.AllocListItem) {
 	writeAllocSection(w, "Not Ready", notReady(allocs), func(x api.AllocListItem) string {
-		return SimplifyCheckNames(x.NotReady)
+		return cmp.Or(awaitedInput(x), SimplifyCheckNames(x.NotReady))
 	})
 }
 

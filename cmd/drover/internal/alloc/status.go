@@ -1,6 +1,7 @@
 package alloc
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -103,6 +104,9 @@ func allocFields(x *api.AllocView, o StatusOptions) []string {
 		"Created", humanize.Time(x.CreateTime), "Modified", humanize.Time(x.ModifyTime),
 	}
 	pairs = append(pairs, readinessFields(x)...)
+	if x.Resizing() && x.IsToRun() {
+		pairs = append(pairs, "Resizing", cmp.Or(x.ResizeError(), "in progress"))
+	}
 	for _, optional := range [][2]string{{"Address", x.Address},
 		{"Replaces", humanize.ShortID(x.PreviousAllocation, o.verbose)},
 		{"Replaced By", humanize.ShortID(x.NextAllocation, o.verbose)}} {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
@@ -18,6 +19,7 @@ func NormalizeArgs(root *cobra.Command, args []string) []string {
 		return args // a completion request for an incomplete command line
 	}
 	flags := flagsFor(root, args)
+	args = flags.moveBeforeArgument(args)
 	out := make([]string, 0, len(args))
 	for i := 0; i < len(args); i++ {
 		arg := args[i]
@@ -47,18 +49,46 @@ type commandFlags struct {
 	stopAt int // index of the argument at which flag parsing stops, or -1
 }
 
+// moveBeforeArgument moves the flags that directly follow the argument at stopAt in front of it, and updates stopAt.
+// They cannot belong to the other program, whose name comes first.
+func (f *commandFlags) moveBeforeArgument(args []string) []string {
+	if f.stopAt < 0 {
+		return args
+	}
+	end := f.stopAt + 1
+	for end < len(args) && strings.HasPrefix(args[end], "-") && strings.Trim(args[end], "-") != "" {
+		if f.takesNext(args[end]) {
+			end++
+		}
+		end++
+	}
+	if end > len(args) { // the last flag lacks its value and must not take the argument instead
+		args = slices.Concat(args[:f.stopAt], args[f.stopAt+1:])
+		f.stopAt = -1
+		return args
+	}
+	args = slices.Concat(args[:f.stopAt], args[f.stopAt+1:end], args[f.stopAt:f.stopAt+1], args[end:])
+	f.stopAt = end - 1
+	return args
+}
+
+// takesNext reports whether arg is a flag whose value is the next argument.
+func (f *commandFlags) takesNext(arg string) bool {
+	name, _, hasValue := strings.Cut(strings.TrimLeft(arg, "-"), "=")
+	flag := f.set.Lookup(name)
+	if flag == nil && len(name) == 1 {
+		flag = f.set.ShorthandLookup(name)
+	}
+	return flag != nil && flag.NoOptDefVal == "" && !hasValue
+}
+
 // flagsFor returns the flags of the command that args select, including the global flags.
 func flagsFor(root *cobra.Command, args []string) commandFlags {
 	cmd := root
 	flags := commandFlags{AllFlags(root, cmd), -1}
 	for i := 0; i < len(args) && args[i] != "--"; i++ {
-		name, _, hasValue := strings.Cut(strings.TrimLeft(args[i], "-"), "=")
 		if strings.HasPrefix(args[i], "-") {
-			f := flags.set.Lookup(name)
-			if f == nil && len(name) == 1 {
-				f = flags.set.ShorthandLookup(name)
-			}
-			if f != nil && f.NoOptDefVal == "" && !hasValue {
+			if flags.takesNext(args[i]) {
 				i++
 			}
 			continue
@@ -97,7 +127,7 @@ func Subcommand(cmd *cobra.Command, name string) *cobra.Command {
 }
 
 // isLong reports whether name, given with a single dash, is meant as a long flag.
-func (f commandFlags) isLong(name string) bool {
+func (f *commandFlags) isLong(name string) bool {
 	if f.set.Lookup(name) != nil {
 		return true
 	}
@@ -110,7 +140,7 @@ func (f commandFlags) isLong(name string) bool {
 }
 
 // resolveAlias rewrites a single-dash -json to JSONInputFlag on commands that have that flag.
-func (f commandFlags) resolveAlias(arg, name string) string {
+func (f *commandFlags) resolveAlias(arg, name string) string {
 	if name == "json" && f.set.Lookup(JSONInputFlag) != nil {
 		return strings.Replace(arg, name, JSONInputFlag, 1)
 	}
@@ -119,7 +149,7 @@ func (f commandFlags) resolveAlias(arg, name string) string {
 
 // lookup returns the flag for arg, or nil if there is none. It returns nil for combined short flags, which include
 // their value.
-func (f commandFlags) lookup(arg, name string) *pflag.Flag {
+func (f *commandFlags) lookup(arg, name string) *pflag.Flag {
 	switch {
 	case strings.HasPrefix(arg, "--"):
 		return f.set.Lookup(name)

@@ -28,6 +28,7 @@ func nomadFlags() map[string]string {
 		"policy-override":   "Drover has no Sentinel policies",
 		"short":             "the example is always short",
 		"stats":             "see drover alloc stats",
+		"type=":             "a name identifies a volume of any type",
 		"ui":                "`drover ui` opens the web UI",
 	}
 }

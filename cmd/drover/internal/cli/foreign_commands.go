@@ -9,8 +9,7 @@ func ForeignCommands() map[string]string {
 	const (
 		drain = "`drover node eligibility --disable <node>` stops new placements on a node; `drover node drain " +
 			"<node>` also migrates its allocations"
-		volumes = "volumes are directories on nodes: create one with `drover volume create <name>`, and reference it " +
-			"in a job's volume block"
+		volumes   = "create a volume with `drover volume create <name>`, and reference it in a job's volume block"
 		bootstrap = "`drover up` creates a cluster and prints the command that joins other machines to it"
 		rollout   = "`drover deployment status <job>` shows the progress of a deployment, `drover job revert <job> " +
 			"<version>` rolls it back"
@@ -27,7 +26,7 @@ func ForeignCommands() map[string]string {
 		"uncordon":    "`drover node eligibility --enable <node>` allows new placements on a node",
 		"taint":       meta, "label": meta, "annotate": meta, "meta": meta,
 
-		"pv": volumes, "pvc": volumes, "csi": volumes,
+		"pv": volumes, "pvc": volumes,
 		"network": network, "networks": network,
 
 		"swarm": bootstrap, "bootstrap": bootstrap,

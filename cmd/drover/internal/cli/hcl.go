@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/hcl/v2/gohcl"
 
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/hcltext"
 )
 
 // StringAttributes decodes a block whose attributes are all strings.
@@ -34,4 +35,20 @@ func DiagnosticsError(diags hcl.Diagnostics) error {
 		lines = append(lines, strings.TrimSuffix(at+humanize.LowerFirst(d.Summary)+": "+d.Detail, ": "))
 	}
 	return errors.New(strings.Join(lines, "\n"))
+}
+
+// DecodeFile decodes HCL into dst, unless diags already has errors. It reports an error if the text is another kind of
+// file.
+func DecodeFile(f hcltext.File, text []byte, diags hcl.Diagnostics, dst any) hcl.Diagnostics {
+	if diags.HasErrors() {
+		return diags
+	}
+	body, diags := f.Parse(text)
+	if diags.HasErrors() {
+		return diags
+	}
+	if kind := hcltext.KindOf(body); kind != "" && kind != f.Kind {
+		return f.WrongKind(kind)
+	}
+	return gohcl.DecodeBody(body, nil, dst)
 }

@@ -27,6 +27,9 @@ type Output struct {
 	ExampleField string // shown in the help of --template; "" means ID
 }
 
+// IsDefault reports whether no flag selects the output, which is then meant for people rather than scripts.
+func (s Output) IsDefault() bool { return !s.JSON && s.Format == "" && s.template.t == nil }
+
 // Format is an output format, as selected by -o.
 type Format string
 

@@ -2,10 +2,14 @@ package daemon
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"testing"
 
+	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/state"
 )
 
 // TestAgentFlagsMatchConfigKeys checks that every configuration key with a flag name is registered and parsed.
@@ -23,5 +27,27 @@ func TestAgentFlagsMatchConfigKeys(t *testing.T) {
 	if got := fmt.Sprint(changedConfigFlags(cmd.Flags())); got != "[{node n} {server true} {retry-join a} "+
 		"{retry-join b}]" {
 		t.Error(got)
+	}
+}
+
+func TestApplyClientSetting(t *testing.T) {
+	for _, c := range []struct {
+		file, role          string
+		serverOnly, refused bool
+	}{
+		{"", state.RoleAny, false, false},
+		{"client { enabled = true }", state.RoleServer, false, false},
+		{"client { enabled = false }", state.RoleAny, true, false},
+		{"client { enabled = false }", state.RoleWorker, true, true},
+	} {
+		path := filepath.Join(t.TempDir(), "agent.hcl")
+		if err := os.WriteFile(path, []byte(c.file), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		m := &agent.Membership{Role: c.role}
+		err := applyClientSetting(config.Sources{Files: []string{path}}, m)
+		if m.ServerOnly != c.serverOnly || (err != nil) != c.refused {
+			t.Errorf("%+v: got ServerOnly %t and error %v", c, m.ServerOnly, err)
+		}
 	}
 }

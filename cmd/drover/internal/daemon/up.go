@@ -16,6 +16,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/access"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/host"
+	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -138,11 +139,21 @@ func runMember(a *cli.App, cmd *cobra.Command, files []string, membership *agent
 		return slices.Contains(membershipFlags(), f.Name)
 	})
 	if service, err := cmd.Flags().GetBool("service"); service || err != nil {
-		return errors.Join(err, installService(a, cmd, files, given, membership))
+		var installed []string
+		if a.Machine.Exists(host.ConfigDir) {
+			installed = []string{a.Machine.Path(host.ConfigDir)}
+		}
+		if err := errs.First(err, applyClientSetting(config.Sources{Files: installed}, membership)); err != nil {
+			return err
+		}
+		return installService(a, cmd, files, given, membership)
 	}
 	if membership.Restore != "" && len(files) == 0 && !cmd.Flags().Changed("data-dir") &&
 		a.Machine.Exists(host.ConfigDir) {
 		files = []string{a.Machine.Path(host.ConfigDir)} // restore into the service's data directory
+	}
+	if err := applyClientSetting(config.Sources{Files: files, Env: a.Getenv}, membership); err != nil {
+		return err
 	}
 	src := config.Sources{Files: files, Env: a.Getenv, Flags: append(given, config.Flag{Name: "client", Value: "true"})}
 	cfg, _, err := config.Load(src)
@@ -153,6 +164,17 @@ func runMember(a *cli.App, cmd *cobra.Command, files []string, membership *agent
 		src.Flags = append(src.Flags, config.Flag{Name: "data-dir", Value: host.DefaultDataDir})
 	}
 	return runAgent(cmd.Context(), a, src, membership)
+}
+
+// applyClientSetting makes the agent a dedicated server if the configuration disables the client. Otherwise every
+// member runs tasks.
+func applyClientSetting(src config.Sources, membership *agent.Membership) error {
+	cfg, _, err := config.Load(src)
+	membership.ServerOnly = err == nil && cfg.ClientDisabled() // the caller reports an invalid configuration
+	if membership.ServerOnly && membership.Role == state.RoleWorker {
+		return errors.New("--worker cannot be used with client { enabled = false }: a worker only runs tasks")
+	}
+	return nil
 }
 
 // firstInviteTimeout limits the wait for a new cluster to be able to create an invitation.

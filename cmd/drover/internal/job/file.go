@@ -29,8 +29,13 @@ type FileOptions struct {
 	json bool        // set by -json: the file is in JSON format
 	out  *cli.Output // the command's output options, which -json sets if the file is HCL
 
-	reported   []string          // warnings already printed, which the server may repeat
-	Submission *state.Submission // source of the most recently parsed file
+	// SharedVariables lists the input variables of all files that are parsed with these options. A file need not
+	// declare those that it does not use.
+	SharedVariables []string
+
+	reported    []string             // warnings already printed, which the server may repeat
+	Diagnostics jobspecs.Diagnostics // of the most recently parsed file
+	Submission  *state.Submission    // source of the most recently parsed file
 }
 
 // addJSONFlag registers -json, which declares that the file is JSON. If the file is HCL, the flag selects JSON output
@@ -58,7 +63,8 @@ func (f *FileOptions) Parse(a *cli.App, path string) (*state.Job, error) {
 	if f.json && !bytes.HasPrefix(bytes.TrimLeft(src.Data, "\ufeff \t\r\n"), []byte("{")) {
 		f.out.JSON = true
 	}
-	in := jobspecs.Inputs{Vars: f.vars, Env: os.Environ(), Strict: f.strict, BaseDir: dir, Check: agent.CheckJob}
+	in := jobspecs.Inputs{Vars: f.vars, Env: os.Environ(), Strict: f.strict, BaseDir: dir, WorkDir: ".",
+		Check: agent.CheckJob, Shared: f.SharedVariables}
 	for _, name := range f.varFiles {
 		data, err := a.ReadInput(name, jobspecs.MaxSource)
 		if err != nil {
@@ -67,6 +73,7 @@ func (f *FileOptions) Parse(a *cli.App, path string) (*state.Job, error) {
 		in.VarFiles = append(in.VarFiles, jobspecs.Source{Name: name, Data: data})
 	}
 	job, diags := jobspecs.Parse(src, in)
+	f.Diagnostics = diags
 	if len(diags) > 0 {
 		if err := a.PrintDiagnostics(diags); err != nil {
 			return nil, err

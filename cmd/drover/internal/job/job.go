@@ -3,6 +3,7 @@ package job
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
 
@@ -18,6 +19,9 @@ func NewCommand(a *cli.App) *cobra.Command {
 		NewStopCommand(a),
 		newJobRestart(a),
 		NewScaleCommand(a),
+		newJobScalingEvents(a),
+		newJobAdvice(a),
+		alloc.NewActionCommand(a),
 		newJobDispatch(a),
 		newJobPeriodic(a),
 		NewInspectCommand(a),

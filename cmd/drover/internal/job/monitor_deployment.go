@@ -147,19 +147,35 @@ func (m *versionMonitor) finishFailedDeployment(ctx context.Context, t groupProg
 			m.writeCrashOutput(ctx) // a crashed task may still be restarting
 		}
 	}
+	if err := m.printf("The job has %s. See: %s\n", m.describeHealthy(),
+		m.commandLine("deployment status")); err != nil {
+		return err
+	}
+	return cli.ExitCode(cli.ExitFailure)
+}
+
+// describeHealthy returns a phrase such as "3 healthy allocations (3 of version 0)". The server does not count an
+// allocation as healthy until its resize has finished, but one that is ready still serves with its previous limits.
+func (m *versionMonitor) describeHealthy() string {
 	healthy, total := m.healthyByVersion()
 	var counts []string
 	for _, v := range slices.Sorted(maps.Keys(healthy)) {
 		counts = append(counts, fmt.Sprintf("%d of version %d", healthy[v], v))
 	}
-	summary := humanize.Plural(total, "healthy allocation")
+	unresized := 0
+	for _, x := range m.allocs {
+		if x.Resizing && x.Ready && !x.Healthy && !x.Canary {
+			unresized++
+		}
+	}
+	if unresized > 0 {
+		counts = append(counts, fmt.Sprintf("%d with the previous limits", unresized))
+	}
+	summary := humanize.Plural(total+unresized, "healthy allocation")
 	if len(counts) > 0 {
 		summary += " (" + strings.Join(counts, ", ") + ")"
 	}
-	if err := m.printf("The job has %s. See: %s\n", summary, m.commandLine("deployment status")); err != nil {
-		return err
-	}
-	return cli.ExitCode(cli.ExitFailure)
+	return summary
 }
 
 // healthyByVersion returns the number of healthy non-canary allocations per job version, and their total.

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/state"
 )
@@ -26,4 +27,16 @@ func TestAwaitAutoRevert(t *testing.T) {
 			t.Errorf("still waiting after %s", autoRevertWait)
 		}
 	})
+}
+
+func TestDescribeHealthyAfterRefusedResize(t *testing.T) {
+	m := &versionMonitor{jobWatcher: &jobWatcher{job: &state.Job{Version: 1}, allocs: []api.AllocListItem{
+		{JobVersion: 0, Ready: true, Healthy: true},
+		{JobVersion: 1, Ready: true, Resizing: true},
+		{JobVersion: 1, NotReady: "it is restarting", Resizing: true},
+	}}}
+	want := "2 healthy allocations (1 of version 0, 1 with the previous limits)"
+	if got := m.describeHealthy(); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }

@@ -48,8 +48,11 @@ func (m *versionMonitor) extendTimeout() {
 	}
 	for i := range m.job.TaskGroups {
 		g := &m.job.TaskGroups[i]
-		if until := m.started.Add(g.Update.HealthyDeadline + deadlineMargin); until.After(m.deadline) &&
-			waitsForChecks(m.job, g) {
+		limit := g.Update.HealthyDeadline + deadlineMargin
+		if g.Ordered { // its allocations start one after another
+			limit *= time.Duration(g.Count)
+		}
+		if until := m.started.Add(limit); until.After(m.deadline) && (g.Ordered || waitsForChecks(m.job, g)) {
 			m.deadline = until
 		}
 	}
@@ -75,6 +78,10 @@ func (m *versionMonitor) finishReady(t groupProgress) error {
 	case t.Wanted == 0 && m.systemPlan != nil:
 		return m.printf("No node currently matches the job. It will run on nodes as they become eligible. See: %s\n",
 			m.command("why"))
+	case t.Wanted == 0 && m.job.HasSleepingGroup() && m.job.Scaled == nil:
+		return m.printf("The job has not run yet. It sleeps until the first request arrives.\n")
+	case t.Wanted == 0 && m.job.HasSleepingGroup():
+		return m.printf("The job is sleeping; no allocations are running.\n")
 	case t.Wanted == 0:
 		return m.printf("The job has a count of 0; no allocations are running.\n")
 	case t.batch && t.Wanted == 1:

@@ -152,6 +152,12 @@ func writePlan(w io.Writer, v *api.JobPlanResponse, verbose bool) error {
 		for _, reason := range g.Waits {
 			fmt.Fprintf(w, "  %s\n", reason)
 		}
+		if g.Scaling != "" {
+			fmt.Fprintf(w, "  count: %s\n", g.Scaling)
+		}
+		for _, note := range g.Resizing {
+			fmt.Fprintf(w, "  resize: %s\n", note)
+		}
 		if g.Rollout != "" {
 			fmt.Fprintf(w, "  rollout: %s\n", g.Rollout)
 		}

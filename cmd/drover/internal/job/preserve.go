@@ -54,7 +54,7 @@ func (p *preserveOptions) copyFrom(old, job *state.Job) {
 			continue
 		}
 		if p.counts {
-			g.Count = oldGroup.Count
+			g.Count = old.PreservedCount(g)
 		}
 		for j := range g.Tasks {
 			for _, t := range oldGroup.Tasks {

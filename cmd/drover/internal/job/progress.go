@@ -43,11 +43,12 @@ type groupProgress struct {
 	Missing     int // not placed yet
 	Unknown     int // on an unreachable node
 
-	Stopping    int // no longer wanted, but not yet stopped
-	Unplaced    int // the part of Old, Missing, Failed and Retained that cannot be placed
-	Retained    int // from an older version, but up to date
-	Queued      int // the part of Missing held back by the group's concurrency limit
-	maxParallel int // update.max_parallel; 0 means no limit
+	Stopping    int  // no longer wanted, but not yet stopped
+	Unplaced    int  // the part of Old, Missing, Failed and Retained that cannot be placed
+	Retained    int  // from an older version, but up to date
+	Queued      int  // the part of Missing held back by the group's concurrency limit
+	maxParallel int  // update.max_parallel; 0 means no limit
+	ordered     bool // a failed allocation holds back the missing ones
 	batch       bool
 	failed      []api.AllocListItem
 }
@@ -100,7 +101,8 @@ func (o observation) count() []groupProgress {
 	byGroup := map[string]*groupProgress{}
 	for i := range o.job.TaskGroups {
 		g := &o.job.TaskGroups[i]
-		t := &groupProgress{Group: g.Name, maxParallel: g.Update.MaxParallel, batch: state.RunsToEnd(o.job.Type)}
+		t := &groupProgress{Group: g.Name, maxParallel: g.Update.MaxParallel, ordered: g.Ordered,
+			batch: state.RunsToEnd(o.job.Type)}
 		if !o.job.Stop {
 			t.Wanted = o.desiredCount(g)
 			t.Missing = t.Wanted
@@ -213,6 +215,10 @@ func (o observation) counterForActive(t *groupProgress, x api.AllocListItem) *in
 		return &t.Overdue
 	case x.ClientStatus == state.ClientPending:
 		return &t.Starting
+	case x.ResizeError != "" && o.job.Rollout == nil: // otherwise the deployment decides when to give up
+		return &t.Overdue
+	case x.Resizing:
+		return &t.Stabilizing
 	case (t.batch || o.stable(x) && !isExiting(x)) && o.meetsHealthGoal(x):
 		return &t.Running
 	}
@@ -229,7 +235,7 @@ func (c groupProgress) outcome() outcome {
 		return outcomeBlocked // a retained allocation counts if neither its node nor any other is feasible
 	case waiting+c.Failed+c.Overdue+c.Unknown+c.Stopping == 0:
 		return outcomeReady
-	case c.Failed+c.Overdue > 0 && waiting == 0:
+	case c.Failed+c.Overdue > 0 && (waiting == 0 || c.ordered && c.Old == 0):
 		return outcomeFailed
 	case c.Failed > 0 && c.Missing == 0 && c.maxParallel > 0 && c.Failed >= c.maxParallel:
 		return outcomeFailed // the failed allocations block the rollout

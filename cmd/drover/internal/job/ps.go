@@ -23,13 +23,13 @@ func NewPsCommand(a *cli.App) *cobra.Command {
 		Args:    cli.RangeArgs(0, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
 			q := api.QueryOptions{}
-			list := c.Allocations
+			list, only := c.Allocations, ""
 			if len(args) == 1 {
 				found, err := cli.Find(ctx, r, q, args[0], c.FindJob)
 				if err != nil {
 					return err
 				}
-				q.Namespace = found.Namespace
+				q.Namespace, only = found.Namespace, found.ID
 				list = cli.JobAllocs(c, found.ID)
 			}
 			allocs, err := cli.FetchAll(ctx, r, q, list)
@@ -41,7 +41,10 @@ func NewPsCommand(a *cli.App) *cobra.Command {
 			}
 			l := alloc.NewList(allocs, verbose, len(args) == 0)
 			l.Empty = "No running allocations. Use `drover ps --all` to include stopped allocations."
-			return cli.PrintList(a.Out, s, l)
+			if err := cli.PrintList(a.Out, s, l); err != nil || s.MachineReadable() {
+				return err
+			}
+			return writeSleeping(ctx, r, c, q, only)
 		}),
 		ValidArgsFunction: a.CompleteJobs,
 	}

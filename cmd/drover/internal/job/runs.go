@@ -33,6 +33,61 @@ func jobType(j api.JobListItem) string {
 	return j.Type
 }
 
+// maxGroupedRuns limits the number of runs that the list of jobs shows below their parent.
+const maxGroupedRuns = 3
+
+// groupRuns moves the runs in a list of jobs below their parents, and omits all but the active and newest ones. Runs
+// whose parent is not in the list stay where they are.
+func groupRuns(l *cli.List[api.JobListItem]) {
+	type jobKey struct{ namespace, id string }
+	runs := map[jobKey][]api.JobListItem{}
+	for _, j := range l.Items {
+		if startsRuns(&j) {
+			runs[jobKey{j.Namespace, j.ID}] = nil
+		}
+	}
+	var rest, rows []api.JobListItem
+	for _, j := range l.Items {
+		parent := jobKey{j.Namespace, j.ParentID}
+		if siblings, listed := runs[parent]; listed {
+			runs[parent] = append(siblings, j)
+		} else {
+			rest = append(rest, j)
+		}
+	}
+	for _, j := range rest {
+		rows = append(append(rows, j), selectRuns(runs[jobKey{j.Namespace, j.ID}])...)
+	}
+	omitted := len(l.Items) - len(rows)
+	l.Items = rows
+	l.Columns[0].Cell = func(j api.JobListItem) string {
+		if _, grouped := runs[jobKey{j.Namespace, j.ParentID}]; grouped {
+			return "  " + j.ID
+		}
+		return j.ID
+	}
+	if omitted > 0 {
+		l.Footer = func(w io.Writer) error {
+			_, err := fmt.Fprintf(w, "%s not shown; use -o wide to list all\n", humanize.Plural(omitted, "more run"))
+			return err
+		}
+	}
+}
+
+// selectRuns returns at most maxGroupedRuns runs: the active ones before the others, and newest first.
+func selectRuns(runs []api.JobListItem) []api.JobListItem {
+	ended := func(j api.JobListItem) int {
+		if j.Status == state.JobStatusDead {
+			return 1
+		}
+		return 0
+	}
+	slices.SortFunc(runs, func(a, b api.JobListItem) int {
+		return cmp.Or(cmp.Compare(ended(a), ended(b)), cmp.Compare(b.CreateIndex, a.CreateIndex))
+	})
+	return runs[:min(len(runs), maxGroupedRuns)]
+}
+
 // printNextRun prints when the next run of a job is scheduled, or how to start one.
 func printNextRun(a *cli.App, resp *api.JobRegisterResponse) error {
 	switch {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 // NewScaleCommand returns the `job scale` command.
@@ -19,42 +20,86 @@ func NewScaleCommand(a *cli.App) *cobra.Command {
 		Use:   "scale <job> [group] <count>",
 		Short: "Change the count of a task group",
 		Long: `Change the count of a task group. The group can be omitted if the job has only
-one. Scaling creates a new version of the job.
+one.
 
-The next "drover job run" resets the count to the value in the job file, unless
-you pass --preserve-counts.`,
-		Example: "  drover job scale hello 5\n  drover job scale shop web 3",
+If the group has a scaling block, the count must be within its bounds, and
+"drover job run" keeps it. For 30 minutes the autoscaler does not go below a
+count that you raised, or above one that you lowered. The count "auto" ends
+that early.
+
+Scaling any other group creates a new version of the job. The next
+"drover job run" resets the count to the value in the job file, unless you pass
+--preserve-counts.`,
+		Example: "  drover job scale hello 5\n  drover job scale shop web 3\n  drover job scale shop web auto",
 		Args:    cli.RangeArgs(2, 3),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			group := ""
-			if len(args) == 3 {
-				group = args[1]
-			}
-			count, err := strconv.Atoi(args[len(args)-1])
-			if err != nil || count < 0 {
-				return fmt.Errorf("invalid count %q: must be 0 or more", args[len(args)-1])
+			req, err := scaleRequest(args[1:])
+			if err != nil {
+				return err
 			}
 			started := time.Now()
 			job, err := a.ResolveJobForWrite(ctx, c, args[0])
 			if err != nil {
 				return err
 			}
-			resp, err := c.ScaleJob(ctx, job.ID, group, count, api.WriteOptions{Namespace: job.Namespace})
-			if err != nil {
+			resp, err := c.Scale(ctx, job.ID, req, api.WriteOptions{Namespace: job.Namespace})
+			switch {
+			case err != nil:
 				return err
-			}
-			if !resp.Changed {
-				fmt.Fprintf(a.Out, "Job %q already has a count of %d (version %d).\n", job.ID, count, resp.Version)
-			} else {
-				fmt.Fprintf(a.Out, "Scaled job %q to %d (version %d).\n", job.ID, count, resp.Version)
+			case req.Auto && resp.Changed:
+				_, err = fmt.Fprintf(a.Out, "Resumed autoscaling of job %q.\n", job.ID)
+				return err
+			case req.Auto:
+				_, err = fmt.Fprintf(a.Out, "Job %q is already scaled automatically.\n", job.ID)
+				return err
+			case resp.Changed:
+				fmt.Fprintf(a.Out, "Scaled job %q to %d (version %d).\n", job.ID, *req.Count, resp.Version)
+			default:
+				fmt.Fprintf(a.Out, "Job %q already has a count of %d (version %d).\n", job.ID, *req.Count, resp.Version)
 			}
 			if resp.Periodic || resp.ParameterizedJob {
 				fmt.Fprintln(a.Out, "The new count applies to future runs only.")
 			}
+			printOverride(a, resp, args)
 			return f.Monitor(ctx, a, c, resp, started)
 		}),
 		ValidArgsFunction: a.CompleteJobs,
 	}
 	f.AddFlags(cmd)
 	return cmd
+}
+
+// scaleRequest parses the optional group and the count.
+func scaleRequest(args []string) (req api.ScaleRequest, err error) {
+	if len(args) == 2 && args[0] != "" {
+		req.Target = map[string]string{"Group": args[0]}
+	}
+	text := args[len(args)-1]
+	if text == "auto" {
+		req.Auto = true
+		return req, nil
+	}
+	count, err := strconv.Atoi(text)
+	if err != nil || count < 0 {
+		return req, fmt.Errorf("invalid count %q: must be 0 or more", text)
+	}
+	req.Count = &count
+	return req, nil
+}
+
+// printOverride tells the user for how long the autoscaler respects the count that args have set.
+func printOverride(a *cli.App, resp *api.JobRegisterResponse, args []string) {
+	o := resp.Override
+	if o == nil {
+		return
+	}
+	direction, resume := "below", CommandLine(a, "scale", resp.Namespace, resp.ID)
+	if o.Ceiling {
+		direction = "above"
+	}
+	if len(args) == 3 {
+		resume += " " + humanize.ShellQuote(args[1])
+	}
+	fmt.Fprintf(a.Out, "The autoscaler does not go %s %d until %s. Resume it earlier with: %s auto\n", direction,
+		o.Count, humanize.Time(o.Until), resume)
 }

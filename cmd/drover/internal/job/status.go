@@ -26,6 +26,9 @@ func newJobStatus(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status [job]",
 		Short: "List jobs, or show the status of a job",
+		Long: `The list shows the newest runs of a periodic or parameterized job indented below
+it, active runs first. With -o, --json, --template, --filter or --sort, every
+run is listed like any other job.`,
 		Example: `  drover job status
   drover job status hello
   drover job status -t '{{range .}}{{.ID}} {{end}}'
@@ -61,6 +64,9 @@ func List(ctx context.Context, r *cli.Query, c *api.Client, s cli.Output) error 
 	}
 	l := jobList(r.App.CurrentNamespace() == api.AllNamespaces)
 	l.Items, l.Empty = jobs, noJobsMessage(r.App.CurrentNamespace())
+	if q := r.ListOptions(); s.IsDefault() && q.Filter == "" && q.Sort == "" {
+		groupRuns(&l)
+	}
 	return cli.PrintList(r.App.Out, s, l)
 }
 
@@ -76,7 +82,7 @@ func jobList(allNamespaces bool) cli.List[api.JobListItem] {
 				return strconv.Itoa(j.Priority)
 			}},
 			{Header: "Status", Cell: func(j api.JobListItem) string {
-				return formatJobStatus(j.Status, j.Stop, queuedCount(j.JobSummary))
+				return formatJobStatus(withSleep(j.Status, j.JobSummary), j.Stop, queuedCount(j.JobSummary))
 			}},
 			{Header: "Submit Date", Cell: func(j api.JobListItem) string { return humanize.Time(j.SubmitTime) }},
 			{Header: "Version", Wide: true, Cell: func(j api.JobListItem) string {
@@ -154,6 +160,7 @@ type jobStatus struct {
 
 	Deployment  *api.DeploymentView `json:",omitempty"` // deployment of the current version
 	LastFailure *alloc.Failure      `json:",omitempty"` // latest failure of a task that was restarted or replaced
+	ScaleStatus *api.JobScaleStatus `json:",omitempty"` // set if a group has a scaling block
 }
 
 // ShowStatus prints the status of the job that matches prefix.
@@ -174,9 +181,17 @@ func ShowStatus(ctx context.Context, r *cli.Query, c *api.Client, prefix string,
 		return err
 	}
 	st := jobStatus{JobView: job, Allocations: allocs}
-	if job.Blocked != nil && !o.short {
+	if (job.Blocked != nil || mayHoldAllocs(job, allocs)) && !o.short {
 		st.Explanation, err = cli.Fetch(r, q, func(q api.QueryOptions) (*state.Explanation, api.QueryMeta, error) {
 			return c.ExplainJob(ctx, found.ID, q)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if hasScaleStatus(job.Job) {
+		st.ScaleStatus, err = cli.Fetch(r, q, func(q api.QueryOptions) (*api.JobScaleStatus, api.QueryMeta, error) {
+			return c.JobScaleStatus(ctx, found.ID, q)
 		})
 		if err != nil {
 			return err
@@ -194,6 +209,9 @@ func ShowStatus(ctx context.Context, r *cli.Query, c *api.Client, prefix string,
 		if err := st.write(w, r.App, o); err != nil || o.short {
 			return err
 		}
+		if err := writeActions(w, st.Job); err != nil {
+			return err
+		}
 		if st.StartsRuns() {
 			return st.writeRuns(w, o.all)
 		}
@@ -208,14 +226,60 @@ func (st jobStatus) stackFields() []string {
 	return []string{"Stack", st.Stack}
 }
 
+// guaranteeFields names the job's singleton and ordered groups.
+func (st jobStatus) guaranteeFields() (fields []string) {
+	var singletons, ordered []string
+	for _, g := range st.TaskGroups {
+		if g.Singleton {
+			singletons = append(singletons, g.Name)
+		}
+		if g.Ordered {
+			ordered = append(ordered, g.Name)
+		}
+	}
+	if len(singletons) > 0 {
+		fields = append(fields, "Singleton Groups", strings.Join(singletons, ", "))
+	}
+	if len(ordered) > 0 {
+		fields = append(fields, "Ordered Groups", strings.Join(ordered, ", "))
+	}
+	return fields
+}
+
+// mayHoldAllocs reports whether a singleton or ordered group lacks allocations, which may be waiting for others.
+func mayHoldAllocs(job *api.JobView, allocs []api.AllocListItem) bool {
+	placed := map[string]int{}
+	for _, x := range allocs {
+		if isActive(x) && x.DesiredStatus == state.DesiredRun {
+			placed[x.TaskGroup]++
+		}
+	}
+	return !job.Stop && slices.ContainsFunc(job.TaskGroups, func(g state.TaskGroup) bool {
+		return (g.Singleton || g.Ordered) && placed[g.Name] < g.Count
+	})
+}
+
+// writeHolds prints what the allocations of a job that is not blocked are waiting for.
+func (st jobStatus) writeHolds(w io.Writer) {
+	if st.Blocked != nil || st.Explanation == nil {
+		return
+	}
+	for _, g := range st.Explanation.Groups {
+		for _, reason := range g.Waits {
+			fmt.Fprintf(w, "\nGroup %q %s\n", g.TaskGroup, reason)
+		}
+	}
+}
+
 func (st jobStatus) write(w io.Writer, a *cli.App, o StatusOptions) error {
 	if err := cli.WriteKeyValues(w, append([]string{
 		"ID", st.ID, "Name", st.Name, "Namespace", st.Namespace, "Submit Date", humanize.Time(st.SubmitTime),
 		"Type", st.Type, "Priority", strconv.Itoa(st.Priority), "Node Pool", st.NodePool,
-		"Status", formatJobStatus(st.Status, st.Stop, queuedCount(st.JobSummary)),
+		"Status", formatJobStatus(withSleep(st.Status, st.JobSummary), st.Stop, queuedCount(st.JobSummary)),
 		"Version", strconv.FormatUint(st.Version, 10),
 		"Modify Index", strconv.FormatUint(st.JobModifyIndex, 10),
 	}, slices.Concat(st.outcomeFields(), progressFields(st.JobSummary), st.stackFields(), st.scheduleFields(),
+		st.guaranteeFields(),
 		submitterFields(st.Job))...)...); err != nil {
 		return err
 	}
@@ -252,8 +316,25 @@ func (st jobStatus) write(w io.Writer, a *cli.App, o StatusOptions) error {
 	if st.Stop {
 		return nil
 	}
+	st.writeHolds(w)
 	st.writeProblems(w)
+	if err := st.writeScaling(w); err != nil {
+		return err
+	}
 	return st.writeDeployment(w, a)
+}
+
+// writeActions lists the job's actions, if it has any. It omits their arguments, which are often whole scripts.
+func writeActions(w io.Writer, job *state.Job) error {
+	var rows [][]string
+	for _, a := range alloc.Actions(job) {
+		rows = append(rows, []string{a.Name, a.Group, a.Task, a.Command[0]})
+	}
+	if len(rows) == 0 {
+		return nil
+	}
+	fmt.Fprintln(w, "\nActions")
+	return cli.WriteTable(w, "Action Name|Task Group|Task|Command", rows)
 }
 
 func (st jobStatus) writeAllocs(w io.Writer, o StatusOptions) error {

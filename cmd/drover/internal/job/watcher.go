@@ -272,7 +272,8 @@ func isNotable(e state.TaskEvent) bool {
 	case state.TaskEventTerminated:
 		return e.ExitCode != 0 || e.Signal != 0 || e.OOM || e.Unknown
 	case state.TaskEventDownloading, state.TaskEventSetupFailure, state.TaskEventDriverFailure,
-		state.TaskEventRestarting, state.TaskEventRebooted, state.TaskEventMissing:
+		state.TaskEventRestarting, state.TaskEventRebooted, state.TaskEventMissing, state.TaskEventWaitingForVolume,
+		state.TaskEventWaitingForIdentity, state.TaskEventResized, state.TaskEventResizeFailure:
 		return true
 	}
 	return false

@@ -25,11 +25,13 @@ type jobSet struct {
 
 // buildSet builds the apply request for jobs. It fetches their current modify indexes, pins their images and, with
 // --prune, determines which other jobs to stop.
-func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, jobs []*state.Job) (*jobSet, error) {
+func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, files []jobFile) (*jobSet, error) {
 	s := &jobSet{prune: o.prune, ApplyRequest: api.ApplyRequest{Stack: o.stack}}
 	namespaces := map[string]bool{}
-	for _, j := range jobs {
-		namespaces[j.Namespace] = true
+	var jobs []*state.Job
+	for _, f := range files {
+		jobs = append(jobs, f.job)
+		namespaces[f.job.Namespace] = true
 	}
 	if o.stack != "" {
 		if len(namespaces) > 1 {
@@ -60,7 +62,7 @@ func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, 
 			s.addPruned(list, jobs)
 		}
 	}
-	for _, j := range jobs {
+	for i, j := range jobs {
 		mode, pins, err := o.pin.Apply(ctx, a, c, j)
 		if err != nil {
 			return nil, fmt.Errorf("apply job %q: %w", j.ID, err)
@@ -68,7 +70,7 @@ func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, 
 		s.Pin = mode
 		s.pins = append(s.pins, pins)
 		modifyIndex := stored[state.JobKey{Namespace: j.Namespace, ID: j.ID}].JobModifyIndex
-		s.Jobs = append(s.Jobs, api.ApplyJob{Job: j, JobModifyIndex: modifyIndex, Submission: o.submissions[j]})
+		s.Jobs = append(s.Jobs, api.ApplyJob{Job: j, JobModifyIndex: modifyIndex, Submission: files[i].submission})
 	}
 	return s, nil
 }
@@ -91,11 +93,11 @@ func (s *jobSet) addPruned(list []api.JobListItem, jobs []*state.Job) {
 	}
 }
 
-// printPlan prints the changes that applying the set would make.
-func (s *jobSet) printPlan(ctx context.Context, a *cli.App, c *api.Client) error {
+// printPlan prints the changes that applying the set would make, and returns the plan.
+func (s *jobSet) printPlan(ctx context.Context, a *cli.App, c *api.Client) (*api.ApplyPlanResponse, error) {
 	plan, err := c.PlanApply(ctx, &s.ApplyRequest)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var added, changed, unchanged, unplaced int
 	for i := range plan.Jobs {
@@ -131,7 +133,7 @@ func (s *jobSet) printPlan(ctx context.Context, a *cli.App, c *api.Client) error
 	}
 	_, err = fmt.Fprintf(a.Out, "Plan: %d new, %d changed, %d unchanged, %d to stop. %s.\n", added, changed,
 		unchanged, len(s.Stops), placement)
-	return err
+	return plan, err
 }
 
 // printPruned lists the jobs that have no file.

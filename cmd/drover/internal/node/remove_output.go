@@ -34,7 +34,7 @@ func (r *remover) writePlan(w io.Writer, steps []state.DrainStep) error {
 		lines = append(lines, "Its key is revoked, and the gossip key is rotated.")
 	}
 	lines = append(lines, r.agentLine())
-	lines = append(lines, volumeLines(p)...)
+	lines = append(lines, volumeLines(p, r.shouldDrain())...)
 	_, err := fmt.Fprintf(w, "Removing %s (%s; %s, %s):\n  %s\n", p.Name, humanize.ShortID(p.NodeID, false), role,
 		status,
 		strings.Join(lines, "\n  "))
@@ -81,15 +81,30 @@ func (r *remover) allocationLines(steps []state.DrainStep) []string {
 	return lines
 }
 
-// volumeLines returns warnings about the volumes that are lost with the node.
-func volumeLines(p *api.RemovalPlan) (lines []string) {
-	n := len(p.Volumes) + p.HiddenVolumes
+// volumeLines returns warnings about the volumes that are lost with the node, or that its drain has to move.
+func volumeLines(p *api.RemovalPlan, drains bool) (lines []string) {
+	var pooled []string
+	var lost []api.RemovalVolume
+	for _, v := range p.Volumes {
+		if drains && v.Type == api.VolumeTypePool {
+			pooled = append(pooled, fmt.Sprintf("  %s (namespace %s)", v.Name, v.Namespace))
+		} else {
+			lost = append(lost, v)
+		}
+	}
+	if len(pooled) > 0 {
+		lines = append(lines, fmt.Sprintf("It has the only copy of data in %s. The drain moves each volume that "+
+			"another node can take. Whatever remains, such as lost-... snapshots, is lost with the node:",
+			humanize.Plural(len(pooled), "pool volume")))
+		lines = append(lines, pooled...)
+	}
+	n := len(lost) + p.HiddenVolumes
 	if n == 0 {
-		return nil
+		return lines
 	}
 	lines = append(lines, fmt.Sprintf("Warning: it has the only copy of %s. Jobs that need this data cannot run:",
 		humanize.Plural(n, "volume")))
-	for _, v := range p.Volumes {
+	for _, v := range lost {
 		line := fmt.Sprintf("  %s (namespace %s)", v.Name, v.Namespace)
 		if v.Type == api.VolumeTypeCreated && p.Reachable {
 			line += "; to keep it, move it first with `drover volume move`"

@@ -49,3 +49,14 @@ func TestRemoveWarnsOfOldAgent(t *testing.T) {
 		}
 	}
 }
+
+func TestRemovalPlanSaysThatADrainMovesPoolVolumes(t *testing.T) {
+	p := &api.RemovalPlan{Volumes: []api.RemovalVolume{{Name: "pg", Namespace: "default", Type: api.VolumeTypePool}}}
+	for _, drains := range []bool{true, false} {
+		text := strings.Join(volumeLines(p, drains), "\n")
+		if !strings.Contains(text, "pg (namespace default)") || strings.Contains(text, "The drain moves") != drains ||
+			strings.Contains(text, "cannot run") == drains {
+			t.Errorf("with a drain: %t; got %q", drains, text)
+		}
+	}
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/nodeattr"
 	"github.com/drover-io/drover/state"
 )
 
@@ -223,6 +224,9 @@ func writeNode(w io.Writer, n *api.NodeView, o StatusOptions) error {
 	}
 	if reason := n.Attributes[state.AttrNoIngress]; reason != "" {
 		fmt.Fprintf(w, "\nIngress is not fully available on this node: %s.\n", reason)
+	}
+	if reason := n.Attributes[nodeattr.CatalogProblem]; reason != "" {
+		fmt.Fprintf(w, "\nThe Consul catalog is not fully available on this node: %s.\n", reason)
 	}
 	fmt.Fprintln(w, "\nDrivers")
 	var rows [][]string

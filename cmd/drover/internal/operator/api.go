@@ -134,7 +134,7 @@ func (o apiOptions) path(path string) (string, error) {
 	if !strings.HasPrefix(u.Path, "/") {
 		u.Path = "/" + u.Path
 	}
-	if !strings.HasPrefix(u.Path, "/v1/") {
+	if !strings.HasPrefix(u.Path, "/v1/") && !strings.HasPrefix(u.Path, "/.well-known/") {
 		u.Path = "/v1" + u.Path
 	}
 	if o.filter != "" {

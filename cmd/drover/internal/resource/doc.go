@@ -1,3 +1,3 @@
-// Package resource implements the commands for cluster resources other than jobs and nodes: image, ingress, namespace,
-// quota, service, var and volume.
+// Package resource implements the commands for cluster resources other than jobs, nodes and volumes: image, ingress,
+// namespace, quota, service and var.
 package resource

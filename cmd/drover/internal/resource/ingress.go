@@ -25,6 +25,9 @@ func NewIngressCommand(a *cli.App) *cobra.Command {
 		newIngressList(a),
 		newIngressCertificates(a),
 		newIngressRenew(a),
+		newEntryPointCommand(a),
+		newPrefixCommand(a),
+		newIngressConfig(a),
 		newIngressLogs(a),
 		newIngressTest(a),
 	), "ingresses", "routes", "ing")
@@ -89,7 +92,7 @@ func ingressList(a *cli.App, items []state.IngressRoute) cli.List[state.IngressR
 		Columns: []cli.Column[state.IngressRoute]{
 			{Header: "Service", Cell: func(r state.IngressRoute) string { return r.ServiceName }},
 			{Header: "Entry", Cell: formatEntry},
-			{Header: "Serving", Cell: func(r state.IngressRoute) string { return strconv.Itoa(r.Serving) }},
+			{Header: "Serving", Cell: formatRouteServing},
 			{Header: "Rule", Cell: func(r state.IngressRoute) string { return humanize.OrDash(r.Route.Rule) }},
 			{Header: "Priority", Wide: true, Cell: func(r state.IngressRoute) string {
 				return strconv.Itoa(r.Route.Priority)
@@ -106,6 +109,13 @@ func ingressList(a *cli.App, items []state.IngressRoute) cli.List[state.IngressR
 	return l
 }
 
+func formatRouteServing(r state.IngressRoute) string {
+	if r.Sleeping {
+		return "sleeping"
+	}
+	return strconv.Itoa(r.Serving)
+}
+
 func formatEntry(r state.IngressRoute) string {
 	switch {
 	case r.TCP != 0:
@@ -115,7 +125,7 @@ func formatEntry(r state.IngressRoute) string {
 	case r.Route.Entry == "":
 		return "http, https"
 	}
-	return r.Route.Entry
+	return strings.TrimSuffix(r.Route.Entry, "/"+state.EntryAnyHTTP)
 }
 
 func newIngressTest(a *cli.App) *cobra.Command {
@@ -127,7 +137,8 @@ func newIngressTest(a *cli.App) *cobra.Command {
 		Short: "Show which allocations would receive a request, or why none would",
 		Example: `  drover ingress test https://shop.example.com/cart
   drover ingress test --method POST shop.example.com/api
-  drover ingress test -H "Accept: text/html" --client 192.0.2.7 shop.example.com`,
+  drover ingress test -H "Accept: text/html" --client 192.0.2.7 shop.example.com
+  drover ingress test tcp://db.example.com:5432`,
 		SuggestFor: []string{"why", "try", "explain", "find"},
 		Args:       cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
@@ -147,12 +158,17 @@ func newIngressTest(a *cli.App) *cobra.Command {
 	cmd.Flags().StringArrayVarP(&req.Headers, "header", "H", nil,
 		"request `header`, as \"Name: value\" (repeatable)")
 	cmd.Flags().StringVar(&req.Client, "client", "", "IP `address` of the client")
+	cmd.Flags().StringVar(&req.Local, "local", "", "IP `address` of the node at which the request arrives")
 	s.AddJSONFlags(cmd)
 	r.AddStaleFlag(cmd)
 	return cmd
 }
 
 func writeIngressTest(w io.Writer, t *api.IngressTest) error {
+	if t.Redirect != "" {
+		_, err := fmt.Fprintf(w, "%s is redirected from entry point %s to %s.\n", t.URL, t.EntryPoint, t.Redirect)
+		return err
+	}
 	if t.Route == nil {
 		_, err := fmt.Fprintf(w, "%s matches no route: %s.\n", t.URL, t.Why)
 		return err
@@ -160,14 +176,26 @@ func writeIngressTest(w io.Writer, t *api.IngressTest) error {
 	fmt.Fprintf(w, "%s is routed to service %s in namespace %s by rule %s\n", t.URL, t.Route.ServiceName,
 		t.Route.Namespace,
 		t.Route.Route.Rule)
-	for _, m := range t.Route.Route.Middlewares {
-		if m.Redirect != nil && m.Redirect.Scheme != "" && !strings.HasPrefix(t.URL, m.Redirect.Scheme+":") {
-			_, err := fmt.Fprintf(w, "Clients are redirected to %s first.\n", m.Redirect.Scheme)
-			return err
-		}
+	if t.Restricted {
+		fmt.Fprintf(w,
+			"Entry point %s accepts only some clients or node addresses; test one with --client or --local.\n",
+			t.EntryPoint)
+	} else if t.EntryPoint != "" {
+		fmt.Fprintf(w, "The route is on entry point %s.\n", t.EntryPoint)
+	}
+	if scheme := redirectScheme(t); scheme != "" {
+		_, err := fmt.Fprintf(w, "Clients are redirected to %s first.\n", scheme)
+		return err
 	}
 	if t.Why != "" {
 		_, err := fmt.Fprintf(w, "No backend is available: %s.\n", t.Why)
+		return err
+	}
+	for _, condition := range t.Conditions {
+		fmt.Fprintf(w, "The route requires %s.\n", condition)
+	}
+	if t.Route.Sleeping {
+		_, err := fmt.Fprintln(w, "The service is sleeping. The request would wake it and wait for it to start.")
 		return err
 	}
 	var rows [][]string
@@ -175,6 +203,19 @@ func writeIngressTest(w io.Writer, t *api.IngressTest) error {
 		rows = append(rows, []string{humanize.ShortID(e.AllocID, false), e.AllocName, e.NodeName, registrationAddr(&e)})
 	}
 	return cli.WriteTable(w, "ID|Allocation|Node|Address", rows)
+}
+
+// redirectScheme returns the scheme to which the matched route redirects the request, or "".
+func redirectScheme(t *api.IngressTest) string {
+	for _, m := range t.Route.Route.Middlewares {
+		switch {
+		case m.Redirect != nil && m.Redirect.Scheme != "" && !strings.HasPrefix(t.URL, m.Redirect.Scheme+":"):
+			return m.Redirect.Scheme
+		case m.TLS != nil && m.TLS.RequiresCertificate() && strings.HasPrefix(t.URL, "http:"):
+			return state.EntryHTTPS
+		}
+	}
+	return ""
 }
 
 // completeHosts completes the host names of ingress routes.

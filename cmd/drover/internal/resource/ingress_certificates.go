@@ -44,11 +44,25 @@ func PrintCertificates(a *cli.App, s cli.Output, table cli.List[api.Certificate]
 		return err
 	}
 	for _, cert := range table.Items {
-		if cert.Status == api.CertificateFailed {
-			fmt.Fprintf(a.Out, "%s: %s\n", cert.Host, cert.Problem)
+		if reason := certificateProblem(cert); reason != "" {
+			fmt.Fprintf(a.Out, "%s: %s\n", cert.Host, reason)
 		}
 	}
 	return nil
+}
+
+// certificateProblem returns why a certificate has not been issued as requested, or "".
+func certificateProblem(c api.Certificate) string {
+	postponed := fmt.Sprintf("the next order waits until %s, because %s", humanize.Time(c.NextOrder), c.Waiting)
+	switch {
+	case c.Status == api.CertificateWaiting:
+		return postponed
+	case c.Status == api.CertificateFailed && c.Waiting != "":
+		return c.Problem + "; " + postponed
+	case c.Status == api.CertificateFailed, c.Status == api.CertificateSkipped:
+		return c.Problem
+	}
+	return ""
 }
 
 // CertificateList returns a printable list of certificates.
@@ -109,8 +123,8 @@ func WaitForCertificate(ctx context.Context, a *cli.App, certificates certificat
 			return err
 		case len(found) == 0 || found[0].Host != host || found[0].Status == api.CertificateUnused:
 			return fmt.Errorf("the certificate for %s is no longer in use", host)
-		case found[0].Status == api.CertificateFailed:
-			return errors.New(found[0].Problem)
+		case certificateProblem(found[0]) != "":
+			return errors.New(certificateProblem(found[0]))
 		case found[0].Status == api.CertificateValid:
 			_, err := fmt.Fprintf(a.Out, "The certificate was issued by %s and is valid until %s.\n", found[0].Issuer,
 				humanize.Time(found[0].NotAfter))

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
-	"github.com/hashicorp/hcl/v2/gohcl"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
@@ -104,7 +103,7 @@ func ParseNamespace(name string, data []byte) (*state.Namespace, []string, error
 		return in.Namespace, nil, err
 	}
 	var file namespaceFile
-	diags = decodeFile(f, text, diags, &file)
+	diags = cli.DecodeFile(f, text, diags, &file)
 	n := file.namespace()
 	if file.Meta != nil && !diags.HasErrors() {
 		n.Meta, diags = cli.StringAttributes(file.Meta.Rest)
@@ -113,22 +112,6 @@ func ParseNamespace(name string, data []byte) (*state.Namespace, []string, error
 		return nil, nil, cli.DiagnosticsError(diags)
 	}
 	return n, file.warnings(), nil
-}
-
-// decodeFile decodes HCL into dst, unless diags already has errors. It reports an error if the text is another kind of
-// file.
-func decodeFile(f hcltext.File, text []byte, diags hcl.Diagnostics, dst any) hcl.Diagnostics {
-	if diags.HasErrors() {
-		return diags
-	}
-	body, diags := f.Parse(text)
-	if diags.HasErrors() {
-		return diags
-	}
-	if kind := hcltext.KindOf(body); kind != "" && kind != f.Kind {
-		return f.WrongKind(kind)
-	}
-	return gohcl.DecodeBody(body, nil, dst)
 }
 
 // namespace converts the file to a namespace, except for a meta block.

@@ -84,7 +84,7 @@ func ParseQuota(name string, data []byte) (*state.Quota, error) {
 		return parseQuotaJSON(text)
 	}
 	var file quotaFile
-	if diags = decodeFile(f, text, diags, &file); diags.HasErrors() {
+	if diags = cli.DecodeFile(f, text, diags, &file); diags.HasErrors() {
 		return nil, cli.DiagnosticsError(diags)
 	}
 	q := &state.Quota{Name: file.Name, Description: file.Description}

@@ -96,6 +96,9 @@ func formatPorts(s *api.ServiceListItem) string {
 }
 
 func formatServing(s *api.ServiceListItem) string {
+	if s.Sleeping {
+		return "sleeping"
+	}
 	return fmt.Sprintf("%d of %d", s.Serving, s.Allocations)
 }
 

@@ -50,6 +50,9 @@ func writeServiceWhy(w io.Writer, v *serviceView, notReady []state.ServiceRegist
 			formatAllowFrom(&v.ServiceListItem), strings.Join(v.Jobs, ", "))
 	}
 	switch {
+	case v.Sleeping:
+		_, err := fmt.Fprintf(w, "Service %s is sleeping. A request at the ingress wakes it.\n", v.ServiceName)
+		return err
 	case v.Allocations == 0:
 		fmt.Fprintf(w, "Service %s has no allocations.\n", v.ServiceName)
 		for _, job := range v.Jobs {

@@ -2,10 +2,13 @@ package resource
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -13,6 +16,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/hcltext"
 )
 
 // maxVarImport limits the size of the file for `var import`, in bytes.
@@ -21,15 +25,18 @@ const maxVarImport = 256 << 20
 func newVarImport(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "import <file> [path]",
-		Short: "Import variables from a Vault or Consul export",
+		Short: "Import variables from a Nomad, Vault or Consul export",
 		Long: `Import variables from a file, or from standard input (-). The supported formats are:
 
+  nomad var get -out json app/db      one variable, or several one after another
   vault kv get -format=json kv/app    one variable, at the path that you specify
   consul kv export                    one variable per key, with the item "value"
   {"app/db": {"user": "bob"}, …}      one variable per path
 
+A variable from Nomad keeps its namespace, unless you pass --namespace.
 Templates that read secret "kv/data/app" or key "app/port" work without changes.`,
-		Example: `  vault kv get -format=json kv/app | drover var import - kv/app
+		Example: `  nomad var get -out json nomad/jobs/shop | drover var import -
+  vault kv get -format=json kv/app | drover var import - kv/app
   consul kv export | drover var import -
   drover var import variables.json`,
 		Args: cli.RangeArgs(1, 2),
@@ -38,23 +45,118 @@ Templates that read secret "kv/data/app" or key "app/port" work without changes.
 			if err != nil {
 				return err
 			}
-			all, err := parseVariables(text, strings.Join(args[1:], ""))
+			all, err := parseImport(text, strings.Join(args[1:], ""))
 			if err != nil {
 				return fmt.Errorf("%s: %w", args[0], err)
 			}
-			for i, path := range cli.SortedKeys(all) {
-				if _, err := c.PutVariable(ctx, path, all[path], nil, api.WriteOptions{}); err != nil {
-					return fmt.Errorf("after importing %s: variable %s: %w", humanize.Plural(i, "variable"), path, err)
-				}
-			}
-			_, err = fmt.Fprintf(a.Out, "Imported %s.\n", humanize.Plural(len(all), "variable"))
-			return err
+			return importVariables(ctx, a, c, all)
 		}),
 	}
 }
 
-// parseVariables returns the items of each variable in an export, by path. The path argument is for Vault exports,
-// which do not include one.
+// importedVariable is a variable of an export. Only Nomad's exports have a namespace.
+type importedVariable struct {
+	Namespace string
+	Path      string
+	Items     map[string]string
+}
+
+func importVariables(ctx context.Context, a *cli.App, c *api.Client, all []importedVariable) error {
+	elsewhere := map[string]bool{}
+	all = slices.DeleteFunc(all, func(v importedVariable) bool {
+		lockOnly := v.Items == nil // only parseNomadExport returns such a variable
+		if lockOnly {
+			fmt.Fprintf(a.Err, "Skipped variable %q, which has no items and served only as a lock.\n", v.Path)
+		}
+		return lockOnly
+	})
+	for i, v := range all {
+		var w api.WriteOptions
+		if a.Namespace == "" && v.Namespace != "" {
+			w.Namespace = v.Namespace
+		}
+		if _, err := c.PutVariable(ctx, v.Path, v.Items, nil, w); err != nil {
+			return fmt.Errorf("after importing %s: variable %s: %w", humanize.Plural(i, "variable"), v.Path, err)
+		}
+		if w.Namespace != "" && w.Namespace != cmp.Or(a.CurrentNamespace(), api.DefaultNamespace) {
+			elsewhere[w.Namespace] = true
+		}
+	}
+	fmt.Fprintf(a.Out, "Imported %s.\n", humanize.Plural(len(all), "variable"))
+	for _, namespace := range cli.SortedKeys(elsewhere) {
+		fmt.Fprintf(a.Out, "List those in namespace %[1]s with: drover var list --namespace %[1]s\n", namespace)
+	}
+	return nil
+}
+
+// parseImport returns the variables of an export in any supported format.
+func parseImport(text []byte, path string) ([]importedVariable, error) {
+	text, diags := hcltext.File{Name: "export", Kind: "a JSON export"}.Decode(text)
+	if diags.HasErrors() {
+		return nil, errors.New(diags[0].Summary)
+	}
+	if isNomadExport(text) {
+		all, err := parseNomadExport(text)
+		if path == "" || err != nil {
+			return all, err
+		}
+		if len(all) > 1 {
+			return nil, errors.New("the file contains several variables; omit the path argument")
+		}
+		all[0].Path = path
+		return all, nil
+	}
+	items, err := parseVariables(text, path)
+	var all []importedVariable
+	for _, path := range cli.SortedKeys(items) {
+		all = append(all, importedVariable{Path: path, Items: items[path]})
+	}
+	return all, err
+}
+
+// isNomadExport reports whether the first JSON object of text, possibly in a list, is a variable of Nomad.
+func isNomadExport(text []byte) bool {
+	var first struct{ Path *string }
+	objects := bytes.TrimPrefix(bytes.TrimSpace(text), []byte("["))
+	return json.NewDecoder(bytes.NewReader(objects)).Decode(&first) == nil && first.Path != nil
+}
+
+// parseNomadExport parses a sequence of Nomad's variables, or of lists of them.
+func parseNomadExport(text []byte) (all []importedVariable, err error) {
+	for decoder := json.NewDecoder(bytes.NewReader(text)); ; {
+		var raw json.RawMessage
+		if err := decoder.Decode(&raw); errors.Is(err, io.EOF) {
+			return all, nil
+		} else if err != nil {
+			return nil, fmt.Errorf("after %s: invalid JSON: %w", humanize.Plural(len(all), "variable"), err)
+		}
+		if raw[0] != '[' {
+			raw = slices.Concat([]byte("["), raw, []byte("]"))
+		}
+		var list []struct {
+			Namespace, Path string
+			Items           json.RawMessage // null for a lock, and absent in the output of `nomad var list`
+		}
+		if err := json.Unmarshal(raw, &list); err != nil {
+			return nil, fmt.Errorf("expected the output of `nomad var get -out json`: %w", err)
+		}
+		for _, v := range list {
+			if v.Path == "" || len(v.Items) == 0 {
+				return nil,
+					fmt.Errorf("variable %q needs a Path and Items; `nomad var list` omits the items, so export "+
+						"each variable with `nomad var get -out json PATH`", v.Path)
+			}
+			imported := importedVariable{Namespace: v.Namespace, Path: v.Path}
+			if err := json.Unmarshal(v.Items, &imported.Items); err != nil {
+				return nil, fmt.Errorf("variable %q: Items must be an object of strings", v.Path)
+			}
+			all = append(all, imported)
+		}
+	}
+}
+
+// parseVariables returns the items of each variable in an export without namespaces, by path. The path argument is for
+// Vault exports, which do not include one.
 func parseVariables(text []byte, path string) (map[string]map[string]string, error) {
 	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("[")) {
 		return parseConsulExport(text)

@@ -1,10 +1,44 @@
 package resource
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 )
+
+func TestImportFromNomad(t *testing.T) {
+	const shop = `{"Namespace": "web", "Path": "nomad/jobs/shop", "CreateIndex": 61, "ModifyTime": 1760000000000000000,
+		"Items": {"password": "open sesame"}}`
+	const db = `{"Path": "app/db", "Items": {"Path": "/x"}}`
+	wantShop := importedVariable{"web", "nomad/jobs/shop", map[string]string{"password": "open sesame"}}
+	wantDB := importedVariable{"", "app/db", map[string]string{"Path": "/x"}}
+	for name, c := range map[string]struct {
+		text, path string
+		want       []importedVariable
+		err        string
+	}{
+		"one":             {text: shop, want: []importedVariable{wantShop}},
+		"byte order mark": {text: "\ufeff" + shop + "\r\n", want: []importedVariable{wantShop}},
+		"concatenated":    {text: shop + "\n" + db, want: []importedVariable{wantShop, wantDB}},
+		"list":            {text: "[" + shop + "," + db + "]", want: []importedVariable{wantShop, wantDB}},
+		"another path":    {text: db, path: "b", want: []importedVariable{{"", "b", wantDB.Items}}},
+		"variable named Path": {text: `{"Path": {"a": "b"}}`,
+			want: []importedVariable{{"", "Path", map[string]string{"a": "b"}}}},
+		"several and a path": {text: shop + db, path: "b", err: "omit the path argument"},
+		"output of var list": {text: `[{"Namespace": "default", "Path": "a"}]`, err: "`nomad var list` omits the items"},
+		"truncated":          {text: shop + db[:20], err: "after 1 variable: invalid JSON"},
+	} {
+		got, err := parseImport([]byte(c.text), c.path)
+		if c.err != "" {
+			if err == nil || !strings.Contains(err.Error(), c.err) {
+				t.Errorf("%s: got error %v, want %q", name, err, c.err)
+			}
+		} else if diff := cmp.Diff(c.want, got); err != nil || diff != "" {
+			t.Errorf("%s: %v (-want +got)\n%s", name, err, diff)
+		}
+	}
+}
 
 func TestParseVariables(t *testing.T) {
 	type all = map[string]map[string]string

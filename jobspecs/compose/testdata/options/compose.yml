@@ -44,6 +44,8 @@ services:
       - /var/lib/scratch
       - /var/run/docker.sock:/var/run/docker.sock
       - films:/films
+      - office:/office
+      - disk:/disk
     configs:
       - source: greeting
         target: /etc/greeting.tmpl
@@ -113,3 +115,12 @@ volumes:
       type: nfs
       o: addr=10.0.0.5
       device: ":/films"
+  office:
+    driver_opts:
+      type: cifs
+      o: username=ann,password=hunter2,uid=1000
+      device: //nas/office files
+  disk:
+    driver_opts:
+      type: ext4
+      device: /dev/sdb1

@@ -44,8 +44,18 @@ job "options" {
     }
 
     volume "films" {
-      type   = "host"
+      type   = "nfs"
       source = "options_films"
+    }
+
+    volume "office" {
+      type   = "smb"
+      source = "options_office"
+    }
+
+    volume "disk" {
+      type   = "host"
+      source = "options_disk"
     }
 
     service {
@@ -112,6 +122,16 @@ EOT
       volume_mount {
         volume      = "films"
         destination = "/films"
+      }
+
+      volume_mount {
+        volume      = "office"
+        destination = "/office"
+      }
+
+      volume_mount {
+        volume      = "disk"
+        destination = "/disk"
       }
 
       restart {

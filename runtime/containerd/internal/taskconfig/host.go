@@ -157,7 +157,7 @@ func (o *Options) readMode(to *string, extra ...string) reader {
 			return err
 		}
 		switch {
-		case mode == "" || mode == "private":
+		case mode == "" || mode == "private" || mode == "shareable":
 			*to = ""
 		case mode == "host" || slices.Contains(extra, mode):
 			*to = mode
@@ -180,6 +180,9 @@ func (o *Options) readDevices(v any) error {
 		err := readBlock(b, map[string]reader{
 			"host_path": into(&d.Host, absolute), "container_path": into(&d.Container, absolute),
 			"cgroup_permissions": func(v any) (err error) {
+				if v == "" {
+					return nil
+				}
 				if d.Permissions, err = text(v); err == nil && !permission.MatchString(d.Permissions) {
 					err = fmt.Errorf("must be a combination of the letters r, w and m, not %q", d.Permissions)
 				}
@@ -246,7 +249,7 @@ func (o *Options) readSecurity(v any) error {
 			o.Security.NoAppArmor = false
 		case entry == "systempaths=unconfined":
 			o.Security.UnmaskProc = true
-		case entry == "label=disable", entry == "label:disable": // SELinux labels are never applied
+		case key == "label", strings.HasPrefix(key, "label:"): // SELinux labels are never applied
 		default:
 			return fmt.Errorf("%q is not supported; the supported options are no-new-privileges, seccomp=unconfined, "+
 				"apparmor=PROFILE, systempaths=unconfined", entry)
@@ -321,8 +324,7 @@ func (o *Options) readOOMScore(v any) error {
 	return err
 }
 
-// readLogging decodes the logging block. "none" disables logs. Log drivers that keep output on the node are accepted,
-// because Drover's logging is equivalent. Those that ship it elsewhere are rejected.
+// readLogging decodes the logging block. "none" disables logs. Other log drivers are ignored with a warning.
 func (o *Options) readLogging(v any) error {
 	var kind, driver string
 	var config map[string]string
@@ -339,13 +341,10 @@ func (o *Options) readLogging(v any) error {
 	switch kind = cmp.Or(kind, driver); {
 	case kind == "none":
 		o.NoLogs = true
-	case slices.Contains([]string{"json-file", "local", "journald", "k8s-file", "nomad"}, kind):
-		o.Logging = kind
-	case kind == "" && len(config) > 0:
-		o.Logging = "json-file" // Docker's default
 	case kind != "":
-		return fmt.Errorf("type %q is not supported; output is stored on the node (see `drover logs`), or discarded "+
-			"with \"none\"", kind)
+		o.Logging = kind
+	case len(config) > 0:
+		o.Logging = "json-file" // Docker's default
 	}
 	return nil
 }

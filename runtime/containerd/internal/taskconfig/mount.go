@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/drover-io/drover/internal/netshare"
 	"github.com/drover-io/drover/internal/values"
 	"github.com/drover-io/drover/state"
 )
@@ -25,14 +26,21 @@ type MountOption struct {
 	Key         string // the config key that defined the mount
 	Type        string
 	Source      string // bind: a path; volume: a name
+	Mounted     string // volume: its mount point on the node, if it has one; set by the driver
 	Target      string
 	ReadOnly    bool
-	Propagation string // "" means rprivate
+	Propagation string // "" means rprivate, or rslave for a host path that contains the data directory
 	MustExist   bool   // bind: a missing source is an error instead of being created
 	NoCopy      bool   // volume: not filled from the image
 	Labels      bool   // volume: the job specified labels
 	Size        int64  // tmpfs, bytes; 0 means half of the node's memory
 	Mode        uint32 // tmpfs; 0 means 1777
+	Ignored     string // options of a volumes entry that have no effect, each after a space
+
+	// Share is set for a volume that is a network share. Source is then only a label.
+	Share *netshare.Share
+	// ShareError is why the share is invalid, if its options have an expression that a node may yet resolve.
+	ShareError error
 }
 
 func (m MountOption) name() string {
@@ -108,8 +116,10 @@ func (m *MountOption) set(opt string) error {
 	case m.Type == MountVolume && (opt == "private" || opt == "rprivate"): // the default
 	case slices.Contains(propagations, opt):
 		m.Propagation = opt
-	case opt == "z", opt == "Z":
-		return fmt.Errorf("option %q: SELinux labels are not supported; label the files on the node", opt)
+	case opt == "z", opt == "Z": // containers are not confined by SELinux, so the files need no label
+	case slices.Contains([]string{"cached", "delegated", "consistent", "rbind", "exec", "suid", "dev"}, opt):
+	case slices.Contains([]string{"noexec", "nosuid", "nodev", "U"}, opt): // Podman's
+		m.Ignored += " " + opt
 	case opt == "nocopy":
 		return errors.New("option \"nocopy\" applies only to named volumes, such as data:/var/lib")
 	default:
@@ -162,7 +172,7 @@ func readMount(key string, block map[string]any) (MountOption, error) {
 		"volume_options": oneBlock(map[string]reader{
 			"no_copy":       into(&m.NoCopy, values.Bool),
 			"labels":        into(&labels, textMap),
-			"driver_config": readVolumeDriver,
+			"driver_config": m.readVolumeDriver,
 		}),
 	})
 	if err == nil && mode != "" {
@@ -175,9 +185,9 @@ func readMount(key string, block map[string]any) (MountOption, error) {
 	return m, m.check()
 }
 
-// readVolumeDriver accepts Docker's local driver without options, which is equivalent to a Drover volume. With options
-// that driver mounts a file system, which must be done on the node instead.
-func readVolumeDriver(v any) error {
+// readVolumeDriver accepts Docker's local driver without options, which is equivalent to a Drover volume, or with the
+// options of a network share.
+func (m *MountOption) readVolumeDriver(v any) error {
 	var name, kind, device string
 	var options map[string]string
 	list, err := blocks(v)
@@ -191,7 +201,7 @@ func readVolumeDriver(v any) error {
 		}
 	}
 	if name != "" && name != "local" {
-		return fmt.Errorf("the volume plugin %q is not supported; a volume is a directory on the node. Mount the "+
+		return fmt.Errorf("the volume plugin %q is not supported; use a network share or a CSI volume, or mount the "+
 			"storage on the node and use type = \"bind\", source = \"/its/path\"", name)
 	}
 	switch kind, device = options["type"], options["device"]; {
@@ -202,8 +212,27 @@ func readVolumeDriver(v any) error {
 	case strings.HasPrefix(device, "/") && strings.Contains(options["o"], "bind"):
 		return fmt.Errorf("options: for a host path use type = \"bind\", source = %q", device)
 	}
-	return fmt.Errorf("options: containers cannot mount %s; mount it on the node, in /etc/fstab for example, and use "+
-		"type = \"bind\", source = \"/its/path\"", strings.TrimSpace(kind+" "+device))
+	return m.readShare(options)
+}
+
+// readShare decodes the options with which Docker's local driver mounts a file system.
+func (m *MountOption) readShare(options map[string]string) error {
+	kind, device := options["type"], options["device"]
+	for _, key := range sortedKeys(options) {
+		if key != "type" && key != "device" && key != "o" {
+			return fmt.Errorf("options: %w", unknownField(key, []string{"device", "o", "type"}))
+		}
+	}
+	share, err := netshare.ParseDocker(kind, device, options["o"])
+	if err != nil {
+		err = fmt.Errorf("options: %w", err)
+	}
+	m.Share = &share
+	isShareType := kind == "nfs" || kind == "nfs4" || kind == "cifs"
+	if HasExpression(kind) || isShareType && (HasExpression(device) || HasExpression(options["o"])) {
+		m.ShareError, err = err, nil
+	}
+	return err
 }
 
 // parseMode parses the mode of a tmpfs: decimal as in Docker's API, or octal with a leading 0.
@@ -226,7 +255,7 @@ func (m *MountOption) check() error {
 		return errors.New("bind_options requires type = \"bind\"")
 	case (m.Size != 0 || m.Mode != 0) && m.Type != MountTmpfs:
 		return errors.New("tmpfs_options requires type = \"tmpfs\"")
-	case m.NoCopy && m.Type != MountVolume:
+	case (m.NoCopy || m.Share != nil) && m.Type != MountVolume:
 		return errors.New("volume_options requires type = \"volume\"")
 	}
 	return m.checkSource()
@@ -267,6 +296,9 @@ func (m *MountOption) checkSource() error {
 			return errors.New("a tmpfs has no source")
 		}
 	case MountVolume:
+		if m.Share != nil {
+			return nil
+		}
 		if m.Source == "" {
 			return errors.New("source is missing: the name of the volume")
 		}

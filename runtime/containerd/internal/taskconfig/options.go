@@ -190,6 +190,10 @@ func readOptions(config map[string]any) (o Options, problems, warnings []Problem
 			warnings = append(warnings, w...)
 			continue
 		}
+		zeroIsUnset := slices.Contains([]string{"image_pull_timeout", "shm_size", "cpu_cfs_period"}, key)
+		if config[key] == nil || zeroIsUnset && isZeroValue(config[key]) {
+			continue
+		}
 		if err := table[i].read(&o)(config[key]); err != nil {
 			problems = append(problems, problemsOf(key, err)...)
 		}
@@ -270,12 +274,6 @@ func (o *Options) conflicts(config map[string]any) []Problem {
 	if o.UTSMode == "host" && o.Hostname != "" {
 		add("hostname", "uts_mode = \"host\" would rename the node; remove one of the two")
 	}
-	if o.IPCMode == "host" && o.ShmSize != 0 {
-		add("shm_size", "ipc_mode = \"host\" uses the node's /dev/shm; remove one of the two")
-	}
-	if o.CPUPeriod != 0 && !o.CPUHardLimit {
-		add("cpu_cfs_period", "has no effect without cpu_hard_limit = true")
-	}
 	seen := map[string]string{}
 	for _, m := range o.AllMounts() {
 		if other := seen[m.Target]; other != "" {
@@ -301,6 +299,17 @@ func (o *Options) warnings() []Problem {
 	}
 	if slices.ContainsFunc(o.Mounts, func(m MountOption) bool { return m.Labels }) {
 		add("mount", "volume_options: labels are ignored: volumes do not support labels")
+	}
+	if o.IPCMode == "host" && o.ShmSize != 0 {
+		add("shm_size", "ignored: ipc_mode = \"host\" uses the node's /dev/shm")
+	}
+	if o.CPUPeriod != 0 && !o.CPUHardLimit {
+		add("cpu_cfs_period", "has no effect without cpu_hard_limit = true")
+	}
+	for _, m := range o.Volumes {
+		if m.Ignored != "" {
+			add("volumes", "%s: these options are ignored:%s", m.Target, m.Ignored)
+		}
 	}
 	if o.SkipTLSVerify {
 		add("auth", "tls_verify = false is ignored: certificate verification is configured on the node: drivers { "+

@@ -106,7 +106,6 @@ func TestDecodeErrors(t *testing.T) {
 		`"image_pull_timeout": "soon"`:                `must be a duration such as "30s", not "soon"`,
 		`"network_mode": "container:web"`:             `"container:web" is not supported: the tasks of a group already share`,
 		`"auth": {"user": "u"}`:                       `unknown key "user"; valid keys are email, password`,
-		`"auth": []`:                                  "must be one block, not 0",
 		`"work_dir": "srv"`:                           `must be an absolute path, not "srv"`,
 		`"labels": {"drover.node": "x"}`:              "are reserved",
 		`"volumes": ["x"]`:                            `config.volumes[0]: "x": must be source:target`,
@@ -119,7 +118,6 @@ func TestDecodeErrors(t *testing.T) {
 		`"volumes": ["../alloc/data/../logs:/x"]`:     "cannot be mounted",
 		`"volumes": [".:/x"]`:                         "cannot be mounted",
 		`"volumes": ["local:/x:shared"]`:              "works only with host paths",
-		`"volumes": ["local:/x:Z"]`:                   "SELinux",
 		`"volumes": ["local:/x:wr"]`:                  `unknown option "wr"`,
 		`"volumes": ["local:/proc/sys"]`:              "nothing can be mounted below /proc",
 		`"volumes": ["local:/alloc/logs/x"]`:          "nothing can be mounted below /alloc/logs",
@@ -135,7 +133,7 @@ func TestDecodeErrors(t *testing.T) {
 		`"mount": [{"type": "volume", "target": "/x", "source": "../x"}]`:                                                    "is not a volume name",
 		`"mount": [{"type": "volume", "target": "/x", "source": "v", "volume_options": {"driver_config": {"name": "nfs"}}}]`: `the volume plugin "nfs" is not supported`,
 		`"mount": [{"type": "volume", "target": "/x", "source": "v", "volume_options": {"driver_config": {"name": "local",
-			"options": [{"type": "nfs", "o": "addr=192.0.2.1", "device": ":/media"}]}}}]`: `containers cannot mount nfs :/media; mount it on the node`,
+			"options": [{"type": "nfs", "o": "addr=192.0.2.1,suid", "device": ":/media"}]}}}]`: `options: o: suid is not allowed`,
 		`"mount": [{"type": "volume", "target": "/x", "source": "v", "volume_options": {"driver_config": {"options": {"type": "none",
 			"o": "bind", "device": "/srv/x"}}}}]`: `use type = "bind", source = "/srv/x"`,
 		`"mount": [{"type": "tmpfs", "target": "/x", "source": "y"}]`:                                  "a tmpfs has no source",
@@ -152,19 +150,14 @@ func TestDecodeErrors(t *testing.T) {
 		`"hostname": "a b"`:                                               "is not a valid host name",
 		`"cap_add": ["net_everything"]`:                                   "is not a capability",
 		`"security_opt": ["seccomp=/etc/x.json"]`:                         "custom seccomp profiles are not supported",
-		`"security_opt": ["label=type:x"]`:                                "is not supported; the supported options are",
 		`"pid_mode": "container:x"`:                                       `"container:x" is not supported`,
 		`"userns_mode": "auto"`:                                           `must be one of "", "host"`,
 		`"sysctl": {"vm.swappiness": 1}`:                                  "applies to the whole node",
 		`"ulimit": {"files": "1"}`:                                        `unknown limit "files"`,
 		`"ulimit": {"nofile": "2:1"}`:                                     "the soft limit is above the hard one",
 		`"oom_score_adj": -5`:                                             "must be 0 to 1000",
-		`"cpu_cfs_period": 50000`:                                         "has no effect without cpu_hard_limit",
-		`"logging": {"type": "syslog"}`:                                   `type "syslog" is not supported`,
 		`"uts_mode": "host", "hostname": "x"`:                             "would rename the node",
-		`"ipc_mode": "host", "shm_size": 1024`:                            "uses the node's /dev/shm",
 		`"runtime": "runsc"`:                                              "config.runtime: not supported: ",
-		`"ipv4_address": "10.0.0.1"`:                                      "container addresses are assigned automatically",
 	} {
 		if !strings.Contains(text, `"image"`) {
 			text = `"image": "nginx", ` + text
@@ -194,8 +187,15 @@ func TestCheckConfig(t *testing.T) {
 		`{"image": "nginx", "auth": {"server_address": "registry.example"}}`: {"warning config.auth: server_address is"},
 		`{"image": "nginx", "auth": {"server_address": "hub.docker.com"}}`:   nil,
 		`{"image": "nginx", "logging": {"type": "syslog", "config": {"tag": "${NOMAD_TASK_NAME}"}}}`: {
-			`config.logging: type "syslog" is not supported`},
-		`{"image": "nginx", "port_map": [{"http": 80}]}`: nil,
+			`warning config.logging: type "syslog" is ignored`},
+		`{"image": "nginx", "auth": [], "work_dir": "", "volumes": ["local:/x:ro,Z"], "security_opt": ["label=type:x"],
+			"labels": [{"a": "b"}, {"c": "d"}], "devices": [{"host_path": "/dev/a", "container_path": null}]}`: nil,
+		`{"image": "nginx", "volumes": ["local:/x:noexec"]}`: {
+			"warning config.volumes: /x: these options are ignored: noexec"},
+		`{"image": "nginx", "cpu_cfs_period": 50000}`:              {"warning config.cpu_cfs_period: has no effect"},
+		`{"image": "nginx", "ipc_mode": "host", "shm_size": 1024}`: {"warning config.shm_size: ignored"},
+		`{"image": "nginx", "ipv4_address": "10.0.0.1"}`:           {"warning config.ipv4_address: ignored"},
+		`{"image": "nginx", "port_map": [{"http": 80}]}`:           nil,
 		`{"image": "nginx", "sysctl": {"net.core.somaxconn": "1"}}`: {
 			"config.sysctl: net.core.somaxconn would change the node's network"},
 		`{"image": "nginx", "sysctl": {"net.core.somaxconn": "1"}, "network_mode": "none"}`: nil,
@@ -212,10 +212,12 @@ func TestCheckConfig(t *testing.T) {
 			"driver_config": {"name": "local"}}}]}`: {"warning config.mount: volume_options: labels are ignored"},
 		`{"image": "nginx", "mount": [{"target": "/x", "source": "${meta.v}"}]}`: nil,
 		`{"image": "nginx", "mount": [{"target": "/y", "source": "a"}, {"target": "/x", "source": "v_${NOMAD_ALLOC_ID}",
-			"volume_options": {"driver_config": {"options": {"type": "nfs", "device": ":/m", "o": "${env.O}"}}}}]}`: {
-			"config.mount[1]: volume_options: driver_config: options: containers cannot mount nfs :/m"},
-		`{"image": "nginx", "volumes": ["/a/${meta.b}:/x:ro", "${meta.c}:/y", "/a/${meta.b}:/z:Z"]}`: {
-			`config.volumes[2]: "/a/${meta.b}:/z:Z": option "Z"`},
+			"volume_options": {"driver_config": {"options": {"type": "nfs", "device": ":/m", "o": "${env.O}"}}}}]}`: nil,
+		`{"image": "nginx", "mount": [{"target": "/x",
+			"volume_options": {"driver_config": {"options": {"type": "ext4", "device": "${meta.disk}"}}}}]}`: {
+			`config.mount[0]: volume_options: driver_config: options: type "ext4" is not supported`},
+		`{"image": "nginx", "volumes": ["/a/${meta.b}:/x:ro", "${meta.c}:/y", "/a/${meta.b}:/z:Q"]}`: {
+			`config.volumes[2]: "/a/${meta.b}:/z:Q": unknown option "Q"`},
 	} {
 		problems, warnings := CheckConfig(parseConfig(t, text), []string{"http"}, false)
 		var got []string

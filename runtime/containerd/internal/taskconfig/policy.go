@@ -128,6 +128,9 @@ func (p Policy) Check(o Options) error {
 	if key, paths := o.hostPaths(); !p.HostPaths && len(paths) > 0 {
 		deny(key, "the host path "+strings.Join(paths, ", "), "volumes { enabled = true }")
 	}
+	if key := o.shareKey(); !p.HostPaths && key != "" {
+		deny(key, "network shares in a job", "volumes { enabled = true }")
+	}
 	if len(errs) == 0 {
 		return nil
 	}
@@ -154,6 +157,16 @@ func (o Options) hostPaths() (key string, paths []string) {
 	return key, paths
 }
 
+// shareKey returns the first key that describes a network share, or "".
+func (o Options) shareKey() string {
+	for _, m := range o.Mounts {
+		if m.Share != nil {
+			return m.Key
+		}
+	}
+	return ""
+}
+
 func (p Policy) missingCaps(o Options) []string {
 	var missing []string
 	allowed := p.allowed()
@@ -172,4 +185,20 @@ func (p Policy) missingCaps(o Options) []string {
 func matchDevice(pattern, device string) bool {
 	ok, err := path.Match(pattern, device)
 	return err == nil && ok && path.Clean(device) == device
+}
+
+// Missing returns what a node with this policy would have to allow in addition to run a task's config block. Options
+// that are invalid or depend on the node are skipped.
+func (p Policy) Missing(config map[string]any) Policy {
+	o, _, _ := readOptions(config)
+	_, paths := o.hostPaths()
+	sharesNamespace := slices.Contains([]string{o.PIDMode, o.IPCMode, o.UTSMode, o.CgroupNS}, "host")
+	unresolved := func(s string) bool { return HasExpression(s) }
+	return Policy{
+		Privileged: !p.Privileged && (o.Privileged || sharesNamespace),
+		Caps:       slices.DeleteFunc(p.missingCaps(o), unresolved),
+		Devices:    slices.DeleteFunc(p.missingDevices(o), unresolved),
+		Unconfined: !p.Unconfined && (o.Security.NoSeccomp || o.Security.NoAppArmor || o.Security.UnmaskProc),
+		HostPaths:  !p.HostPaths && (len(paths) > 0 || o.shareKey() != ""),
+	}
 }

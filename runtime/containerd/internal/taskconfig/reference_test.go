@@ -21,7 +21,7 @@ how to use them. Any string may contain ` + "`${…}`" + ` expressions, which ar
 const containersTail = `
 ## Unsupported keys
 
-Nomad's Docker driver has some keys that Drover does not implement. They are accepted without a message if their value
+Nomad's Docker and Podman drivers have some keys that Drover does not implement. They are accepted without a message if their value
 is empty, zero or false. With any other value, these keys are an error:
 
 %s
@@ -29,6 +29,21 @@ These keys are ignored with a warning:
 
 %s
 Any other key is an error.
+
+## Translated options
+
+These options are replaced by their equivalents when a job is parsed, so ` + "`drover job inspect`" + ` shows the result.
+
+| Written | Result |
+|---|---|
+| Podman's working_dir, tmpfs, apparmor_profile, and devices as strings | work_dir, mounts, security_opt, devices |
+| runtime runc or crun, volume_driver local, userns host | Removed: they are the defaults |
+| runtime nvidia | Removed with a warning; request a [device](../placement.md#gpus-and-other-devices) |
+| A volume of the local driver with the option bind | A bind mount |
+| network_mode that names a Docker network | bridge, with a warning |
+| network_mode that names another task of the group, or its container | The network of that task |
+| A net.* sysctl in a host-mode group | network_mode bridge, unless it is set |
+| host-gateway in extra_hosts | The node's address |
 `
 
 // containersPage generates docs/reference/container-options.md from the option tables.

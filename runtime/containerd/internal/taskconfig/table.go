@@ -78,9 +78,10 @@ func fileOptions() []optionEntry {
 	return []optionEntry{
 		{"volumes", "list of source:target[:options]", "none", "volumes { enabled = true }",
 			"Bind mounts. A relative source is resolved from the task directory (local/site, app.conf, " +
-				"../alloc/data/x). An absolute source is a host path and requires the node setting. A plain name " +
+				"../alloc/data/x). An absolute source is a host path and requires the node setting; a missing " +
+				"one is created as a directory. A plain name " +
 				"(data:/var/lib) is a named volume; see mount. Options: ro, rw, a propagation mode and, for named " +
-				"volumes, nocopy. A mount at /dev or /sys replaces the container's own",
+				"volumes, nocopy; z and Z have no effect. A mount at /dev or /sys replaces the container's own",
 			`volumes = ["local/site:/usr/share/nginx/html:ro", "../alloc/data/cache:/cache"]`,
 			func(o *Options) reader { return o.ReadVolumes }},
 		{"mount", "block, repeatable: type, target, source, readonly, bind_options, tmpfs_options, volume_options",
@@ -126,7 +127,8 @@ func networkOptions() []optionEntry {
 			func(o *Options) reader { return o.readNetworkMode }},
 		{"hostname", "string", "the node's name", "", "Host name of the container", `hostname = "box"`,
 			func(o *Options) reader { return o.readHostname }},
-		{"extra_hosts", "list of name:address", "none", "", "Entries to add to the container's /etc/hosts",
+		{"extra_hosts", "list of name:address", "none", "", "Entries to add to the container's /etc/hosts; the " +
+			"address host-gateway stands for the node",
 			`extra_hosts = ["db.internal:10.0.0.7"]`,
 			func(o *Options) reader { return o.readExtraHosts }},
 		{"dns_servers", "list of addresses", "the node's", "", "DNS servers", `dns_servers = ["10.0.0.53"]`,
@@ -217,39 +219,55 @@ func terminalOptions() []optionEntry {
 		{"interactive", "true or false", "false", "", "Keep standard input open", `interactive = true`,
 			func(o *Options) reader { return into(&o.Interactive, values.Bool) }},
 		{"logging", "block: type", "output is stored on the node", "",
-			"none: discard the output. json-file, local, journald, k8s-file and nomad are ignored with a warning: output stays on the node, limited by the task's logs block. Other types are rejected", `logging { type = "none" }`,
+			"none: discard the output. Other types are ignored with a warning: output stays on the node, limited by the task's logs block", `logging { type = "none" }`,
 			func(o *Options) reader { return o.readLogging }},
 	}
 }
 
-// unsupportedOption is a key of Nomad's Docker driver that this driver does not implement.
+// unsupportedOption is a key of Nomad's Docker or Podman driver that this driver does not implement.
 type unsupportedOption struct {
 	key      string
-	harmless bool // ignoring the key changes nothing that the user would miss
+	harmless bool // the task can run without the key
 	reason   string
 }
 
 // unsupportedOptions returns those keys. A key that is not harmless is rejected, because ignoring it would not run what
 // the user specified.
 func unsupportedOptions() []unsupportedOption {
-	const network = "container addresses are assigned automatically and cannot be chosen; remove the key"
+	const (
+		address = "the address is assigned from the pod network; reach the task by its service name or its ports"
+		windows = "the key applies only to Windows"
+		swap    = "tasks do not use swap; resources.memory is their limit"
+		image   = "the image for the node's platform is used"
+	)
 	return []unsupportedOption{
-		{"advertise_ipv6_address", false, "the driver does not choose the address that a service advertises; " +
-			"remove the key"},
-		{"network_aliases", false, "containers have no network aliases; define a service and use its DNS name"},
-		{"ipv4_address", false, network},
-		{"ipv6_address", false, network},
-		{"mac_address", false, network},
 		{"load", false, "specify the archive as the image: image = \"file:///path/on/the/node.tar\""},
-		{"cpuset_cpus", false, "reserve whole cores with resources { cores = N }; hand-picked cores would be shared " +
-			"with other tasks"},
-		{"storage_opt", false, "the writable layer counts towards the group's disk; set ephemeral_disk { size = N }"},
-		{"volume_driver", false, "volume plugins are not available; for a persistent directory on the node use mount " +
-			"{ type = \"volume\" }"},
+		{"volume_driver", false, "Drover has no Docker volume plugins; for a persistent directory on the node use " +
+			"mount { type = \"volume\" }"},
 		{"runtime", false, "containers always run with the node's runc; remove the key"},
-		{"isolation", false, "the key applies only to Windows; remove it"},
-		{"windows_allow_insecure_container_admin", false, "the key applies only to Windows; remove it"},
+		{"advertise_ipv6_address", true, "services advertise IPv4 addresses"},
+		{"network_aliases", true, "the names do not resolve; list them in the aliases of a service, or use the " +
+			"service's name"},
+		{"ipv4_address", true, address},
+		{"ipv6_address", true, address},
+		{"static_ips", true, address},
+		{"mac_address", true, address},
+		{"static_mac", true, address},
+		{"cpuset_cpus", true, "the task runs on any shared core; reserve whole cores with resources { cores = N }"},
+		{"storage_opt", true, "the writable layer counts towards the group's disk; set ephemeral_disk { size = N }"},
+		{"isolation", true, windows},
+		{"windows_allow_insecure_container_admin", true, windows},
 		{"healthchecks", true, "health checks declared in the image are not run"},
 		{"container_exists_attempts", true, "leftovers of earlier attempts are removed before a start"},
+		{"userns", true, "containers use the node's user IDs; set the task's user to avoid running as root"},
+		{"selinux_opts", true, "Drover applies no SELinux labels"},
+		{"init_path", true, "init = true runs a built-in init"},
+		{"socket", true, "containers run with containerd, not through a Podman socket"},
+		{"memory_reservation", true, "reserve memory with resources.memory, and set the limit with memory_max"},
+		{"memory_swap", true, swap},
+		{"memory_swappiness", true, swap},
+		{"os", true, image},
+		{"arch", true, image},
+		{"variant", true, image},
 	}
 }

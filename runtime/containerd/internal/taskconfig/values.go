@@ -54,10 +54,14 @@ func texts(v any) ([]string, error) {
 	return list, checkLength(len(list))
 }
 
-// textMap decodes a map, or its HCL block form, which is a list with one map.
+// textMap decodes a map, or its HCL block form, which is a list of maps.
 func textMap(v any) (map[string]string, error) {
-	if list, ok := v.([]any); ok && len(list) == 1 {
-		v = list[0]
+	if list, err := blocks(v); err == nil {
+		merged := map[string]any{}
+		for _, m := range list {
+			maps.Copy(merged, m)
+		}
+		v = merged
 	}
 	m, err := values.Map(v)
 	if err != nil {
@@ -110,10 +114,10 @@ func quoted(words []string) string {
 	return strings.Join(list, ", ")
 }
 
-// absolute decodes an absolute path.
+// absolute decodes an absolute path, or "" for the default.
 func absolute(v any) (string, error) {
 	s, err := text(v)
-	if err == nil && !strings.HasPrefix(s, "/") {
+	if err == nil && s != "" && !strings.HasPrefix(s, "/") {
 		err = fmt.Errorf("must be an absolute path, not %q", values.Truncate(s))
 	}
 	return s, err
@@ -158,6 +162,9 @@ func readBlock(block map[string]any, fields map[string]reader) error {
 			errs = append(errs, unknownField(key, sortedKeys(fields)))
 			continue
 		}
+		if block[key] == nil {
+			continue
+		}
 		if err := read(block[key]); err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", key, err))
 		}
@@ -179,10 +186,13 @@ func oneBlock(fields map[string]reader) reader {
 		if err != nil {
 			return err
 		}
-		if len(list) != 1 {
-			return fmt.Errorf("must be one block, not %d", len(list))
+		switch len(list) {
+		case 0:
+			return nil
+		case 1:
+			return readBlock(list[0], fields)
 		}
-		return readBlock(list[0], fields)
+		return fmt.Errorf("must be one block, not %d", len(list))
 	}
 }
 

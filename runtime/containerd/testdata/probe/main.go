@@ -41,6 +41,7 @@ func main() {
 		"hide":   func([]string) { hide() },
 		"stat":   stat,
 		"try":    func(a []string) { try(a[:len(a)-2]) },
+		"mount":  func(a []string) { mount(a[0]) },
 		"stdin":  func([]string) { stdin() },
 		"term":   func([]string) { term() },
 		"ls":     func(a []string) { ls(a[0]) },
@@ -311,4 +312,14 @@ func burn(ms int) {
 		fail(err)
 	}
 	fmt.Println("cpu", (u.Utime.Sec+u.Stime.Sec)*1000+(u.Utime.Usec+u.Stime.Usec)/1000)
+}
+
+// mount mounts a tmpfs on a directory and creates a file in it.
+func mount(dir string) {
+	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, ""); err != nil {
+		fail(err)
+	}
+	if err := os.WriteFile(dir+"/mounted", nil, 0o644); err != nil {
+		fail(err)
+	}
 }

@@ -1,0 +1,67 @@
+package prereq
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/zclconf/go-cty/cty"
+
+	"github.com/drover-io/drover/state"
+)
+
+// metaReference matches a reference to node metadata, and captures the key.
+var metaReference = regexp.MustCompile(`\$?\$\{\s*meta\.([\w.-]+)\s*\}`)
+
+// checkNodeMeta reports the node metadata that a group interpolates and that some of its nodes lack. The scheduler
+// does not consider it, so every node that can get the group needs it.
+func (c *checker) checkNodeMeta(job *state.Job, g *state.TaskGroup, nodes []*state.Node) {
+	for _, key := range metaKeys(g) {
+		if slices.ContainsFunc(constraintsOf(job), func(k state.Constraint) bool {
+			return k.LTarget == "${meta."+key+"}" && k.Operand != state.OperandDistinctProperty
+		}) {
+			continue // the constraint has its own entry, with the right value
+		}
+		var lacking []string
+		for _, n := range nodes {
+			if _, has := n.Meta[key]; !has {
+				lacking = append(lacking, n.Name)
+			}
+		}
+		if len(lacking) > 0 {
+			c.add(job, state.Prerequisite{
+				Kind: state.PrerequisiteNodeAttribute, Config: metaSetting(key, "VALUE"),
+				Summary: fmt.Sprintf("Tasks or services use ${meta.%s}, which is not set on %s. Configure:", key,
+					nodeList(lacking)),
+			})
+		}
+	}
+}
+
+// metaKeys returns the sorted keys of the node metadata in a group's driver options, environment and services.
+func metaKeys(g *state.TaskGroup) (keys []string) {
+	var values []any
+	services := slices.Clone(g.Services)
+	for _, t := range g.Tasks {
+		values = append(values, t.Config, t.Env, t.User)
+		services = append(services, t.Services...)
+	}
+	for _, s := range services {
+		values = append(values, s.Name, s.Tags)
+	}
+	for _, m := range metaReference.FindAllStringSubmatch(fmt.Sprint(values), -1) {
+		if escaped := m[0][1] == '$'; !escaped {
+			keys = append(keys, m[1])
+		}
+	}
+	return union(keys)
+}
+
+// metaSetting returns agent configuration that sets one key of a node's metadata.
+func metaSetting(key, value string) string {
+	if hclsyntax.ValidIdentifier(key) {
+		return setting(cty.StringVal(value), "client", "meta", key)
+	}
+	return setting(cty.MapVal(map[string]cty.Value{key: cty.StringVal(value)}), "client", "meta")
+}

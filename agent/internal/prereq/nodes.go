@@ -1,0 +1,224 @@
+package prereq
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/hcl/v2/hclwrite"
+	"github.com/zclconf/go-cty/cty"
+
+	"github.com/drover-io/drover/sched"
+	"github.com/drover-io/drover/state"
+)
+
+// checkNodes reports the node properties that a group needs.
+func (c *checker) checkNodes(job *state.Job, s *sched.Shortfall) {
+	if len(s.Nodes) == 0 {
+		c.add(job, state.Prerequisite{Kind: state.PrerequisiteNodePool, Command: "drover invite",
+			Summary: "The cluster has no node that runs workloads. Add one with the command that this prints:"})
+		return
+	}
+	where := onNodes(s.Nodes)
+	if s.NodePool {
+		pool := state.PoolOf(job.NodePool)
+		c.add(job, state.Prerequisite{
+			Kind: state.PrerequisiteNodePool,
+			Summary: fmt.Sprintf("No suitable node is in node pool %q. Configure %s%s:", pool, where,
+				c.sparing(func(other *state.Job) bool {
+					return !slices.Contains([]string{pool, state.NodePoolAll}, state.PoolOf(other.NodePool))
+				})),
+			Config: setting(cty.StringVal(pool), "client", "node_pool"),
+		})
+	}
+	if s.Datacenter {
+		datacenter := strings.NewReplacer("*", "1", "?", "1").Replace(job.Datacenters[0])
+		c.add(job, state.Prerequisite{
+			Kind: state.PrerequisiteDatacenter,
+			Summary: fmt.Sprintf(`No suitable node is in datacenter %s. Set datacenters = ["*"] in the jobs, or `+
+				"configure %s%s:", quoteAll(job.Datacenters, " or "), where,
+				c.sparing(func(other *state.Job) bool { return !allowsDatacenter(other, datacenter) })),
+			Config: setting(cty.StringVal(datacenter), "datacenter"),
+		})
+	}
+	for _, k := range s.Constraints {
+		c.add(job, c.constraintPrerequisite(k, where+c.sparing(contradicts(k))))
+	}
+	for _, name := range s.Drivers {
+		c.add(job, driverPrerequisite(name, s.Nodes[0]))
+	}
+	for _, name := range s.HostNetworks {
+		c.add(job, state.Prerequisite{
+			Kind: state.PrerequisiteNodeSetting,
+			Summary: fmt.Sprintf("No suitable node has host network %q. Configure %s, with the network's range:",
+				name, where),
+			Config: labeledSetting("host_network", name, "cidr", "192.0.2.0/24"),
+		})
+	}
+}
+
+// sparing returns a clause that names a job which cannot run on nodes that get a setting, or "" if there is none.
+func (c *checker) sparing(excluded func(*state.Job) bool) string {
+	at := slices.IndexFunc(c.jobs, excluded)
+	if at < 0 {
+		return ""
+	}
+	return fmt.Sprintf(", but keep other nodes for job %q, which needs a different value", c.jobs[at].ID)
+}
+
+func allowsDatacenter(job *state.Job, name string) bool {
+	return len(job.Datacenters) == 0 || slices.ContainsFunc(job.Datacenters, func(pattern string) bool {
+		matches, _ := path.Match(pattern, name)
+		return matches || pattern == name
+	})
+}
+
+// contradicts returns a function that reports whether a job requires another value of the attribute than k does.
+func contradicts(k state.Constraint) func(*state.Job) bool {
+	isEquality := func(k state.Constraint) bool { return slices.Contains([]string{"", "=", "==", "is"}, k.Operand) }
+	return func(job *state.Job) bool {
+		return isEquality(k) && slices.ContainsFunc(constraintsOf(job), func(other state.Constraint) bool {
+			return isEquality(other) && other.LTarget == k.LTarget && other.RTarget != k.RTarget
+		})
+	}
+}
+
+// constraintsOf returns the constraints of a job and of all its groups and tasks.
+func constraintsOf(job *state.Job) []state.Constraint {
+	all := slices.Clone(job.Constraints)
+	for _, g := range job.TaskGroups {
+		all = append(all, g.Constraints...)
+		for _, t := range g.Tasks {
+			all = append(all, t.Constraints...)
+		}
+	}
+	return all
+}
+
+func isSetConstraint(k state.Constraint) bool {
+	return strings.HasPrefix(k.Operand, state.OperandSetContains)
+}
+
+// setFor returns a value that meets the set constraints of all jobs on an attribute, because a node has only one.
+func (c *checker) setFor(attribute string) string {
+	var members []string
+	for _, job := range c.jobs {
+		for _, k := range constraintsOf(job) {
+			if value, known := satisfyingValue(k); known && k.LTarget == attribute && isSetConstraint(k) {
+				for member := range strings.SplitSeq(value, ",") {
+					members = append(members, strings.TrimSpace(member))
+				}
+			}
+		}
+	}
+	return strings.Join(union(members), ",")
+}
+
+// constraintPrerequisite describes a constraint that no node meets, with the setting that would meet it if there is
+// one.
+func (c *checker) constraintPrerequisite(k state.Constraint, where string) state.Prerequisite {
+	text := strings.TrimSpace(fmt.Sprintf("%s %s %s", k.LTarget, k.Operand, k.RTarget))
+	p := state.Prerequisite{
+		Kind:    state.PrerequisiteNodeAttribute,
+		Summary: fmt.Sprintf("No suitable node meets the constraint %q.", text),
+	}
+	value, known := satisfyingValue(k)
+	if isSetConstraint(k) {
+		value = c.setFor(k.LTarget)
+	}
+	target := strings.ReplaceAll(k.LTarget, " ", "")
+	key, isMeta := strings.CutPrefix(strings.TrimSuffix(target, "}"), "${meta.")
+	switch {
+	case !known:
+	case isMeta:
+		p.Config = metaSetting(key, value)
+	case target == "${node.class}":
+		p.Config = setting(cty.StringVal(value), "client", "node_class")
+	case target == "${node.pool}":
+		p.Config = setting(cty.StringVal(value), "client", "node_pool")
+	case target == "${node.datacenter}":
+		p.Config = setting(cty.StringVal(value), "datacenter")
+	case target == "${node.unique.name}":
+		p.Config, where = setting(cty.StringVal(value), "name"), "one node"
+	}
+	if p.Config == "" {
+		p.Summary += " Add such a node, or change the constraint. `drover node status --verbose NODE` lists a node's " +
+			"attributes."
+	} else {
+		p.Summary += fmt.Sprintf(" Configure %s:", where)
+	}
+	return p
+}
+
+// satisfyingValue returns a value of the constraint's attribute that meets the constraint, if one is evident.
+func satisfyingValue(k state.Constraint) (value string, known bool) {
+	switch k.Operand {
+	case state.OperandIsSet:
+		return "true", true
+	case state.OperandSetContainsAny:
+		value, _, _ = strings.Cut(k.RTarget, ",")
+	case "", "=", "==", "is", ">=", "<=", state.OperandSetContains, "set_contains_all":
+		value = k.RTarget
+	}
+	return strings.TrimSpace(value), value != "" && !strings.Contains(value, "${")
+}
+
+func driverPrerequisite(name string, n *state.Node) state.Prerequisite {
+	reason := "add it to drivers.enabled in the agent's configuration"
+	if text := n.Drivers[name].HealthDescription; text != "" {
+		reason = text
+	}
+	return state.Prerequisite{
+		Kind:    state.PrerequisiteNodeSetting,
+		Summary: fmt.Sprintf("No suitable node has a working driver %q. On node %s: %s.", name, n.Name, reason),
+	}
+}
+
+// onNodes names the nodes of which at least one needs a setting.
+func onNodes(nodes []*state.Node) string {
+	if len(nodes) == 1 {
+		return "node " + nodes[0].Name
+	}
+	return "the nodes that are to run them"
+}
+
+// nodeList names a few nodes and counts the rest.
+func nodeList(names []string) string {
+	const shown = 5
+	slices.Sort(names)
+	switch {
+	case len(names) == 1:
+		return "node " + names[0]
+	case len(names) > shown:
+		return fmt.Sprintf("nodes %s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
+	}
+	return "nodes " + strings.Join(names, ", ")
+}
+
+func quoteAll(values []string, separator string) string {
+	quoted := make([]string, len(values))
+	for i, v := range values {
+		quoted[i] = fmt.Sprintf("%q", v)
+	}
+	return strings.Join(quoted, separator)
+}
+
+// setting returns agent configuration that sets one attribute. All elements of path but the last are blocks.
+func setting(value cty.Value, path ...string) string {
+	f := hclwrite.NewEmptyFile()
+	body := f.Body()
+	for _, name := range path[:len(path)-1] {
+		body = body.AppendNewBlock(name, nil).Body()
+	}
+	body.SetAttributeValue(path[len(path)-1], value)
+	return string(f.Bytes())
+}
+
+// labeledSetting returns a client block that contains a labeled block with one attribute.
+func labeledSetting(block, label, attribute, value string) string {
+	f := hclwrite.NewEmptyFile()
+	client := f.Body().AppendNewBlock("client", nil).Body()
+	client.AppendNewBlock(block, []string{label}).Body().SetAttributeValue(attribute, cty.StringVal(value))
+	return string(f.Bytes())
+}

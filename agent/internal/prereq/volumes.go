@@ -1,0 +1,174 @@
+package prereq
+
+import (
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/sched"
+	"github.com/drover-io/drover/state"
+)
+
+// maxPerAllocVolumes limits the number of volumes that are listed for one per_alloc block.
+const maxPerAllocVolumes = 100
+
+// volumeUser is a group that mounts volumes.
+type volumeUser struct {
+	job   *state.Job
+	group *state.TaskGroup
+	sched.Shortfall
+}
+
+// checkVolumes reports the missing volumes. Each command names a node, because all volumes of an allocation must be on
+// the same one.
+func (c *checker) checkVolumes(users []volumeUser) {
+	chosen := map[*state.Node]int{}
+	for _, set := range sharingVolumes(users) {
+		common := slices.Clone(set[0].Nodes)
+		for _, u := range set[1:] {
+			common = slices.DeleteFunc(common, func(n *state.Node) bool { return !slices.Contains(u.Nodes, n) })
+		}
+		var node *state.Node
+		if len(common) > 0 && !slices.ContainsFunc(set, volumeUser.needsSeveralNodes) {
+			node = slices.MinFunc(common, func(a, b *state.Node) int { return chosen[a] - chosen[b] })
+			chosen[node]++
+		}
+		for _, u := range set {
+			for _, name := range u.Volumes {
+				c.provideVolume(u, name, node)
+			}
+			c.checkPerAllocVolumes(u, node)
+		}
+	}
+}
+
+// needsSeveralNodes reports whether the group's allocations cannot all run on the node of one volume.
+func (u volumeUser) needsSeveralNodes() bool {
+	if state.OnEveryNode(u.job.Type) {
+		return len(u.Nodes) > 1
+	}
+	hasStaticPort := func(n state.Network) bool { return len(n.ReservedPorts) > 0 }
+	isDistinct := func(k state.Constraint) bool {
+		return k.Operand == state.OperandDistinctProperty ||
+			k.Operand == state.OperandDistinctHosts && k.RTarget != "false"
+	}
+	return u.group.Count > 1 && len(u.Volumes) > 0 && (slices.ContainsFunc(u.group.Networks, hasStaticPort) ||
+		slices.ContainsFunc(slices.Concat(u.job.Constraints, u.group.Constraints), isDistinct))
+}
+
+// choosesNodes reports whether the user has yet to decide which of several nodes to configure for the group.
+func (u volumeUser) choosesNodes() bool {
+	return len(u.Nodes) > 1 && (u.NodePool || u.Datacenter || len(u.Constraints)+len(u.HostNetworks) > 0)
+}
+
+// sharingVolumes partitions groups into sets that are connected by missing volumes.
+func sharingVolumes(users []volumeUser) (sets [][]volumeUser) {
+	setOf := map[[2]string]int{} // position in sets, by a volume's namespace and name
+	for _, u := range users {
+		var set []volumeUser
+		for _, name := range u.Volumes {
+			if at, known := setOf[[2]string{u.job.Namespace, name}]; known {
+				set, sets[at] = append(set, sets[at]...), nil
+			}
+		}
+		set = append(set, u)
+		for _, member := range set {
+			for _, name := range member.Volumes {
+				setOf[[2]string{member.job.Namespace, name}] = len(sets)
+			}
+		}
+		sets = append(sets, set)
+	}
+	return slices.DeleteFunc(sets, func(set []volumeUser) bool { return set == nil })
+}
+
+// checkPerAllocVolumes reports the missing volumes of per_alloc blocks. They are spread over the nodes, unless the
+// group also needs another volume, which is planned for the node shared.
+func (c *checker) checkPerAllocVolumes(u volumeUser, shared *state.Node) {
+	for _, v := range c.snap.VolumeRequests(u.job, u.group) {
+		if !v.PerAlloc || v.CapacityMB > 0 { // the placement creates a volume with a capacity
+			continue
+		}
+		for i := range min(u.group.Count, maxPerAllocVolumes) {
+			node := u.Nodes[i%len(u.Nodes)]
+			if len(u.Volumes) > 0 && shared != nil {
+				node = shared
+			}
+			if name := v.SourceOf(i); !c.volumeExists(u.job.Namespace, name) {
+				c.provideVolume(u, name, node)
+			}
+		}
+	}
+}
+
+// provideVolume reports a volume that is to be created on node. If node is nil or the volume exists on an unsuitable
+// node, it is needed on several nodes, which only a host_volume block can provide.
+func (c *checker) provideVolume(u volumeUser, name string, node *state.Node) {
+	namespace := u.job.Namespace
+	if u.requestsCSI(name) && !c.volumeExists(namespace, name) && c.provideCSIVolume(u, name) {
+		return
+	}
+	if kind := u.shareType(name); kind != "" && !c.volumeExists(namespace, name) {
+		c.provideShare(u, name, kind)
+		return
+	}
+	if node != nil && !c.volumeExists(namespace, name) {
+		summary := fmt.Sprintf("Volume %q does not exist%s.", name, inNamespace(namespace))
+		if u.choosesNodes() {
+			summary += " Create it on a node that gets the settings above:"
+		}
+		c.add(u.job, state.Prerequisite{
+			Kind:    state.PrerequisiteVolume,
+			Summary: summary,
+			Command: command(namespace, "volume", "create", name, "--node", node.Name),
+		})
+		return
+	}
+	c.add(u.job, state.Prerequisite{
+		Kind: state.PrerequisiteVolume,
+		Summary: fmt.Sprintf("No suitable node has volume %q. Create its directory on %s, and configure:", name,
+			onNodes(u.Nodes)),
+		Config: labeledSetting("host_volume", name, "path", path.Join("/srv", name)),
+	})
+}
+
+// shareType returns nfs or smb if the group's block for a volume has that type, and otherwise "".
+func (u volumeUser) shareType(name string) string {
+	for _, label := range slices.Sorted(maps.Keys(u.group.Volumes)) {
+		v := u.group.Volumes[label]
+		requests := v.Source == name || v.PerAlloc && strings.HasPrefix(name, v.Source+"[")
+		if requests && (v.Type == state.VolumeTypeNFS || v.Type == state.VolumeTypeSMB) {
+			return v.Type
+		}
+	}
+	return ""
+}
+
+// provideShare reports a missing network share.
+func (c *checker) provideShare(u volumeUser, name, kind string) {
+	args := []string{"volume", "create", name, "--type", kind, "--source", "HOST:/PATH"}
+	if kind == state.VolumeTypeSMB {
+		args = append(args[:len(args)-1], "//HOST/SHARE", "--credentials", "VARIABLE")
+	}
+	c.add(u.job, state.Prerequisite{
+		Kind:    state.PrerequisiteVolume,
+		Summary: fmt.Sprintf("Volume %q does not exist%s. Fill in its source:", name, inNamespace(u.job.Namespace)),
+		Command: command(u.job.Namespace, args...),
+	})
+}
+
+// volumeExists reports whether the volume that a name refers to in a namespace is on any node or remote.
+func (c *checker) volumeExists(namespace, name string) bool {
+	key := c.snap.VolumeKey(namespace, name, false)
+	if v := c.snap.Volume(key); v != nil && (v.Pool != nil || v.Remote()) {
+		return true
+	}
+	for n := range c.snap.Nodes() {
+		if _, has := n.HostVolumes[key]; has {
+			return true
+		}
+	}
+	return false
+}

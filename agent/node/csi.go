@@ -1,0 +1,52 @@
+package node
+
+import (
+	"context"
+	"path/filepath"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/csi"
+	"github.com/drover-io/drover/csi/manager"
+	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/state"
+)
+
+// claimTimeout limits a request for a claim, during which the leader waits for the volume to be attached.
+const claimTimeout = 20 * time.Second
+
+func (c *Client) openCSI() (err error) {
+	host := c.cfg.CSIHost
+	if host == nil {
+		host = &csi.LocalHost{}
+	}
+	c.csi, err = manager.Open(manager.Config{
+		Dir: filepath.Join(c.cfg.DataDir, "client", "csi"), BootID: c.cfg.BootID, Host: host, Claim: c.claimCSIVolume,
+		Changed: c.LookAgain, Logger: c.log.Named("csi"),
+	})
+	if err == nil {
+		c.addVolumeBackend(state.VolumeTypeCSI, c.csi)
+	}
+	return err
+}
+
+func (c *Client) claimCSIVolume(ctx context.Context, use runtime.VolumeUse) (manager.Claim, error) {
+	var resp *api.CSIMountResponse
+	err := c.peers.EachWithin(ctx, claimTimeout, func(ctx context.Context, peer *api.Client) (err error) {
+		resp, err = peer.NodeCSIMount(ctx, &api.CSIMountRequest{NodeID: c.cfg.NodeID, AllocID: use.AllocID,
+			Key: use.Key})
+		return err
+	})
+	if err != nil {
+		return manager.Claim{}, err
+	}
+	return manager.Claim{Mount: resp.Mount, Waiting: resp.Waiting, Refused: resp.Refused}, nil
+}
+
+// CallCSI makes one of the leader's calls to a controller plugin on this node.
+func (c *Client) CallCSI(ctx context.Context, call *api.CSICall) *api.CSIResult {
+	var r api.CSIResult
+	r.Response, r.Code, r.Message = csi.Relay(ctx, c.csi.Controller(call.AllocID, call.PluginID), call.Method,
+		call.Request)
+	return &r
+}

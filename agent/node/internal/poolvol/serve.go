@@ -1,0 +1,184 @@
+package poolvol
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/volumes/pool"
+)
+
+const (
+	// rateBurst is the amount of data that the rate limit lets pass at once.
+	rateBurst = 256 << 10
+	// serveWait is how long a request waits for the primary to get the assignment that the replica already has.
+	serveWait = 2 * time.Second
+	// absentReplicaGrace is how long the primary keeps the base of a replica that has stopped pulling. A replica that
+	// returns later compares all blocks.
+	absentReplicaGrace = time.Hour
+	// maxReaders limits the replicas whose bases a primary keeps. It leaves space for those that have been replaced.
+	maxReaders = 256
+)
+
+// reader is a replica from its primary's point of view.
+type reader struct {
+	bases  []string // IDs of the snapshots that it has or is receiving
+	active int      // requests in progress
+	seen   time.Time
+}
+
+// SendDelta writes the changes that a replica lacks. The caller has checked that the replica may read the volume.
+func (m *Manager) SendDelta(ctx context.Context, id string, req *api.PoolDeltaRequest, w io.Writer) error {
+	have := &pool.Request{Snapshot: req.Snapshot, Bases: req.Bases, HashBlock: req.HashBlock, Hashes: req.Hashes}
+	if err := have.Validate(); err != nil {
+		return api.NewError(api.CodeInvalid, "", "%s", err)
+	}
+	v, r, err := m.addReader(ctx, id, req)
+	if err != nil {
+		return api.NewError(api.CodeUnavailable, "", "%s", err)
+	}
+	defer func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		r.active, r.seen = r.active-1, time.Now()
+	}()
+	var s pool.Snapshot
+	if req.Snapshot == "" {
+		if s, err = v.checkpoint(ctx, r, req); err != nil {
+			return api.NewError(api.CodeUnavailable, "", "%s", err)
+		}
+	}
+	limit := rate.Inf
+	if n := m.cfg.Rate(); n > 0 {
+		limit = rate.Limit(n)
+	}
+	m.limiter.SetLimit(limit)
+	err = m.pool.Send(ctx, id, s.Name, have, &limitedWriter{ctx, m, w})
+	if errors.Is(err, pool.ErrNotFound) {
+		return api.NewError(api.CodeNotFound, "", "%s", err)
+	}
+	return err
+}
+
+// checkSource returns an error unless the node may serve a replica of the given generation. The caller holds
+// Manager.mu.
+func (v *volume) checkSource(generation uint64) error {
+	if v == nil {
+		return errUnassigned
+	}
+	if err := v.checkPrimary(); err != nil {
+		return err
+	}
+	if v.assignment.Generation != generation {
+		return errors.New("the volume's primary node has changed")
+	}
+	return nil
+}
+
+func (m *Manager) addReader(ctx context.Context, id string,
+	req *api.PoolDeltaRequest) (v *volume, r *reader, err error) {
+	err = m.await(ctx, serveWait, func() error {
+		v = m.volumes[id]
+		if err := v.checkSource(req.Generation); err != nil {
+			return err
+		}
+		if r = v.readers[req.Receiver]; r == nil {
+			if len(v.readers) > maxReaders {
+				return errors.New("too many nodes are replicating the volume")
+			}
+			r = &reader{}
+			v.readers[req.Receiver] = r
+		}
+		r.active++
+		return nil
+	})
+	return v, r, err
+}
+
+// checkpoint returns a snapshot of the volume's present state, and keeps it as the reader's next base.
+func (v *volume) checkpoint(ctx context.Context, r *reader, req *api.PoolDeltaRequest) (s pool.Snapshot, err error) {
+	err = v.locked(ctx, func() error {
+		v.m.mu.Lock()
+		err := v.checkSource(req.Generation)
+		r.bases = slices.Clone(req.Bases[:min(1, len(req.Bases))])
+		v.m.mu.Unlock()
+		if err == nil {
+			err = v.pruneBases(ctx)
+		}
+		if err == nil {
+			s, err = v.m.pool.Checkpoint(ctx, v.id)
+		}
+		v.m.mu.Lock()
+		defer v.m.mu.Unlock()
+		r.bases = append(r.bases, s.ID)
+		return err
+	})
+	return s, err
+}
+
+// pruneBases deletes the snapshots that no replica needs as the base of a delta. The caller holds the volume's lock.
+func (v *volume) pruneBases(ctx context.Context) error {
+	disk, err := v.m.pool.Volume(ctx, v.id)
+	if err != nil {
+		return err
+	}
+	return v.m.pool.PruneBases(ctx, v.id, v.neededBases(disk)...)
+}
+
+func (v *volume) neededBases(disk pool.Volume) (keep []string) {
+	v.m.mu.Lock()
+	defer v.m.mu.Unlock()
+	a := v.assignment
+	if a == nil || a.Role != state.PoolPrimary {
+		return snapshotIDs(disk.Snapshots)
+	}
+	// After a restart or a promotion, the replicas need some time to say which snapshots they have.
+	if !v.inherited {
+		v.inherited = true
+		v.readers[""] = &reader{bases: snapshotIDs(disk.Snapshots), seen: time.Now()}
+	}
+	for id, r := range v.readers {
+		grace := a.Policy.MaxLag()
+		if id != "" && a.Policy.Replicas > 0 {
+			grace += absentReplicaGrace
+		}
+		if r.active == 0 && time.Since(r.seen) > grace {
+			delete(v.readers, id)
+		} else {
+			keep = append(keep, r.bases...)
+		}
+	}
+	if final, ok := disk.Replicated(); ok && a.Seal {
+		keep = append(keep, final.ID)
+	}
+	return keep
+}
+
+// limitedWriter applies the node's rate limit.
+type limitedWriter struct {
+	ctx context.Context
+	m   *Manager
+	w   io.Writer
+}
+
+// Write implements io.Writer.
+func (l *limitedWriter) Write(p []byte) (written int, err error) {
+	for chunk := range slices.Chunk(p, rateBurst) {
+		if err := l.m.limiter.WaitN(l.ctx, len(chunk)); err != nil {
+			return written, err
+		}
+		n, err := l.w.Write(chunk)
+		written += n
+		l.m.counters.sent.Add(uint64(n))
+		if err != nil {
+			return written, err
+		}
+	}
+	return written, nil
+}

@@ -1,0 +1,191 @@
+package poolvol
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/panics"
+	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/state"
+)
+
+// assignment is immutable.
+type assignment struct {
+	api.PoolAssignment
+	restore uint64 // restore generation of the cluster
+}
+
+// sameWork reports whether work for one assignment is also useful for the other.
+func sameWork(a, b *assignment) bool {
+	return a != nil && b != nil && a.restore == b.restore && a.Epoch == b.Epoch && a.Generation == b.Generation &&
+		a.PrimaryAddr == b.PrimaryAddr
+}
+
+// volume is a volume that the node has data of or an assignment for.
+type volume struct {
+	m    *Manager
+	id   string
+	lock chan struct{} // held while the live image is mounted, unmounted, sealed, created or replaced
+	wake chan struct{}
+
+	// Guarded by Manager.mu.
+	key        string
+	assignment *assignment // nil if there is none
+	actedOn    *assignment // the assignment that status refers to
+	interrupt  func()      // cancels the work in progress
+	status     state.PoolStatus
+	restore    uint64             // record.Restore
+	asOf       time.Time          // start of the transfer whose result the replica holds
+	readers    map[string]*reader // the replicas that pull from this node, by node ID
+	inherited  bool               // readers includes the snapshots from before the node became the primary
+}
+
+// volumeLocked returns a volume, and starts its worker if it is new.
+func (m *Manager) volumeLocked(ctx context.Context, id string) *volume {
+	v := m.volumes[id]
+	if v == nil {
+		v = &volume{
+			m: m, id: id, lock: make(chan struct{}, 1), wake: make(chan struct{}, 1), interrupt: func() {},
+			readers: map[string]*reader{},
+		}
+		m.volumes[id] = v
+		m.start(func() { v.run(ctx) })
+	}
+	return v
+}
+
+func (v *volume) wakeUp() { signal(v.wake) }
+
+func (v *volume) locked(ctx context.Context, f func() error) error {
+	select {
+	case v.lock <- struct{}{}:
+		defer func() { <-v.lock }()
+		return f()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// assign replaces the assignment. The caller holds Manager.mu.
+func (v *volume) assign(a *assignment) {
+	if !sameWork(v.assignment, a) {
+		v.interrupt()
+	}
+	if a == nil || a.Role != state.PoolPrimary {
+		v.readers, v.inherited = map[string]*reader{}, false
+	}
+	v.assignment = a
+	v.wakeUp()
+}
+
+// checkPrimary returns an error unless the node is the volume's confirmed primary. The caller holds Manager.mu.
+func (v *volume) checkPrimary() error {
+	switch a := v.assignment; {
+	case a == nil:
+		return errUnassigned
+	case a.Role != state.PoolPrimary:
+		return errors.New("another node is the volume's primary node")
+	case !sameWork(a, v.actedOn):
+		return errors.New("the node is still preparing the volume")
+	case v.status.Missing:
+		return errors.New("the volume's data is missing from its primary node")
+	case !v.status.Ready:
+		return fmt.Errorf("the volume is not ready: %s", v.status.Problem)
+	case !a.Created:
+		return errors.New("the volume is being created")
+	}
+	return nil
+}
+
+// checkWritable is like checkPrimary, but also fails for a sealed volume.
+func (v *volume) checkWritable() error {
+	if a := v.assignment; a != nil && a.Seal {
+		return errors.New("the volume is being moved to another node")
+	}
+	return v.checkPrimary()
+}
+
+// run reconciles the volume until ctx is canceled, or it has neither data nor an assignment.
+func (v *volume) run(ctx context.Context) {
+	w := &worker{volume: v, pool: v.m.pool, log: v.m.log.With("id", v.id)}
+	backoff := pause.Backoff{Initial: 200 * time.Millisecond, Max: 10 * time.Second}
+	for ctx.Err() == nil {
+		workCtx, cancel := context.WithCancel(ctx)
+		v.m.mu.Lock()
+		a := v.assignment
+		v.interrupt = cancel
+		v.m.mu.Unlock()
+		if !sameWork(a, w.assignment) {
+			backoff.Reset()
+		}
+		var next time.Duration
+		err := panics.FromContext(ctx).Do("peer", func() (err error) { // parses deltas from another node
+			next, err = w.reconcile(workCtx, a)
+			return err
+		})
+		interrupted := workCtx.Err() != nil
+		cancel()
+		if interrupted {
+			continue
+		}
+		if err != nil {
+			next = backoff.Next()
+		} else {
+			backoff.Reset()
+		}
+		w.publish(err)
+		if err == nil && w.status.Generation == 0 && v.forget() {
+			return
+		}
+		v.sleep(ctx, next)
+	}
+}
+
+// sleep waits until the volume is woken or, unless it is 0, d has passed.
+func (v *volume) sleep(ctx context.Context, d time.Duration) {
+	var expired <-chan time.Time
+	if d > 0 {
+		timer := time.NewTimer(d)
+		defer timer.Stop()
+		expired = timer.C
+	}
+	select {
+	case <-ctx.Done():
+	case <-v.wake:
+	case <-expired:
+	}
+}
+
+// forget removes a volume without data from the Manager, unless it has an assignment.
+func (v *volume) forget() bool {
+	v.m.mu.Lock()
+	defer v.m.mu.Unlock()
+	if v.assignment != nil || v.actedOn != nil {
+		return false
+	}
+	delete(v.m.volumes, v.id)
+	return true
+}
+
+// publish makes the worker's status, with the given problem, the one that the node reports.
+func (w *worker) publish(problem error) {
+	st := w.status
+	st.Problem = errorText(problem)
+	m := w.m
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	v := w.volume
+	if st.Problem != "" && st.Problem != v.status.Problem {
+		w.log.Warn("cannot reconcile a pool volume", "volume", w.record.Key, "error", problem)
+	}
+	if !reflect.DeepEqual(st, v.status) || !w.asOf.Equal(v.asOf) || v.key != w.record.Key {
+		signal(m.news)
+	}
+	v.status, v.asOf = st, w.asOf
+	v.key, v.restore, v.actedOn = w.record.Key, w.record.Restore, w.assignment
+	m.notifyLocked()
+}

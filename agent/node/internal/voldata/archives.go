@@ -1,0 +1,209 @@
+package voldata
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/volumes"
+	"github.com/drover-io/drover/volumes/pool"
+)
+
+const (
+	// exportHandle starts the handles of the snapshots that are mounted for an export.
+	exportHandle = "export-"
+	// importPrefix starts the name of the snapshot that an import builds, and deletes once the volume has its contents.
+	importPrefix = "import"
+	// guardInterval is how often a transfer checks that it may continue.
+	guardInterval = time.Second
+	// maxDirectoryHeadroom limits the tenth of a file system that an import into a directory leaves free.
+	maxDirectoryHeadroom = 2 << 30
+)
+
+// Export writes a volume or a snapshot as a tar archive, which is complete unless Export returns an error.
+func (m *Manager) Export(ctx context.Context, req *api.VolumeDataRequest, w io.Writer) error {
+	export := m.exportDirectory
+	if req.PoolID != "" {
+		export = m.exportSnapshot
+	}
+	err := export(ctx, req, w)
+	if err != nil {
+		m.Log.Warn("cannot export a volume", "volume", req.Key, "snapshot", req.Snapshot, "error", err)
+	}
+	return apiError(req, err)
+}
+
+func (m *Manager) exportSnapshot(ctx context.Context, req *api.VolumeDataRequest, w io.Writer) error {
+	p, name := m.Pools.Pool(), req.Snapshot
+	v, err := p.Volume(ctx, req.PoolID)
+	if err != nil {
+		return err
+	}
+	if replica, ok := v.Replicated(); ok && name == "" && !v.Primary {
+		name = replica.Name
+	}
+	// The clone holds on to the blocks that tasks overwrite meanwhile.
+	check := func() error {
+		if available, err := m.available(ctx); err != nil || available >= 0 || !v.Mounted {
+			return err
+		}
+		return fmt.Errorf("%w to export a volume that is in use; stop its jobs, or free space on its node",
+			pool.ErrNoSpace)
+	}
+	if err := check(); err != nil {
+		return err
+	}
+	handle := exportHandle + rand.Text()
+	defer m.unmountExport(context.WithoutCancel(ctx), req.PoolID, handle)
+	dir, err := p.MountSnapshot(ctx, req.PoolID, name, handle)
+	if err != nil {
+		return err
+	}
+	return volumes.Export(ctx, dir, &guardedWriter{w: w, check: check, checked: time.Now()})
+}
+
+func (m *Manager) unmountExport(ctx context.Context, id, handle string) {
+	if err := m.Pools.Pool().UnmountSnapshot(ctx, id, handle); err != nil {
+		m.Log.Warn("cannot unmount an exported snapshot", "volume", id, "error", err)
+	}
+}
+
+// directory returns the path of a volume that is a plain directory.
+func (m *Manager) directory(req *api.VolumeDataRequest) (string, error) {
+	dir := m.Store.Path(req.Key)
+	if req.Dir == "" {
+		dir = m.NamedPath(req.Key)
+	}
+	if dir == "" || req.Dir != "" && filepath.Base(dir) != req.Dir {
+		return "", fmt.Errorf("the directory of volume %s on its node: %w", req.Key, pool.ErrNotFound)
+	}
+	return dir, nil
+}
+
+func (m *Manager) checkUnwritten(req *api.VolumeDataRequest) error {
+	if !req.Force && slices.Contains(m.InUse(), req.Key) {
+		return fmt.Errorf("volume %s is %w", req.Key, pool.ErrBusy)
+	}
+	return nil
+}
+
+func (m *Manager) exportDirectory(ctx context.Context, req *api.VolumeDataRequest, w io.Writer) error {
+	dir, err := m.directory(req)
+	if err != nil {
+		return err
+	}
+	check := func() error { return m.checkUnwritten(req) }
+	if err := volumes.Export(ctx, dir, &guardedWriter{w: w, check: check}); err != nil {
+		return err
+	}
+	return check()
+}
+
+// guardedWriter fails once check does. It calls check at most once per guardInterval.
+type guardedWriter struct {
+	w       io.Writer
+	check   func() error
+	checked time.Time
+}
+
+// Write implements io.Writer.
+func (g *guardedWriter) Write(p []byte) (int, error) {
+	if time.Since(g.checked) >= guardInterval {
+		if err := g.check(); err != nil {
+			return 0, err
+		}
+		g.checked = time.Now()
+	}
+	return g.w.Write(p)
+}
+
+// Import replaces the contents of a volume with those of a tar archive. On error it changes nothing.
+func (m *Manager) Import(ctx context.Context, req *api.VolumeDataRequest, r io.Reader) (*api.VolumeReplaced, error) {
+	replace := m.importDirectory
+	if req.PoolID != "" {
+		replace = m.importImage
+	}
+	if _, busy := m.importing.LoadOrStore(req.Key, true); busy {
+		return nil, api.NewError(api.CodeConflict, "try again when it has finished",
+			"another import into volume %s is in progress", req.Key)
+	}
+	defer m.importing.Delete(req.Key)
+	res := new(api.VolumeReplaced)
+	previous, err := replace(ctx, req, func(dir string, limits volumes.Limits) error {
+		contents, err := volumes.Import(ctx, dir, r, limits)
+		res.Entries, res.Bytes = contents.Entries, contents.Bytes
+		return err
+	})
+	if err != nil {
+		return nil, apiError(req, err)
+	}
+	res.Previous = previous
+	return res, nil
+}
+
+// extractFunc extracts an archive into a directory.
+type extractFunc func(dir string, limits volumes.Limits) error
+
+// importImage builds a snapshot from the archive and restores it. It returns the snapshot of the previous contents.
+func (m *Manager) importImage(ctx context.Context, req *api.VolumeDataRequest, extract extractFunc) (string, error) {
+	p := m.Pools.Pool()
+	var owner volumes.Owner
+	if err := m.Pools.WithPrimary(req.PoolID, req.Generation, func(a api.PoolAssignment) error {
+		owner = volumes.Owner{Mode: a.Mode, UID: a.UID, GID: a.GID}
+		return nil
+	}); err != nil {
+		return "", err
+	}
+	v, err := p.Volume(ctx, req.PoolID)
+	if err == nil {
+		err = m.checkPinning(ctx, v, 0)
+	}
+	if err != nil {
+		return "", err
+	}
+	if v.Mounted {
+		return "", fmt.Errorf("volume %s is %w", req.Key, pool.ErrBusy)
+	}
+	built, err := p.Build(ctx, req.PoolID, pool.Snapshot{Name: unusedName(importPrefix, time.Now(), v.Snapshots)},
+		func(dir string) error {
+			if err := owner.Apply(dir); err != nil { // unless the archive describes its root
+				return err
+			}
+			return extract(dir, volumes.Limits{Bytes: v.Capacity, Free: func() (int64, error) {
+				return m.available(ctx)
+			}})
+		})
+	if err != nil {
+		return "", err
+	}
+	previous, err := m.restore(ctx, req, built.Name)
+	if deleteErr := p.DeleteSnapshot(context.WithoutCancel(ctx), req.PoolID, built.Name); deleteErr != nil {
+		m.Log.Warn("cannot delete the snapshot of an import", "volume", req.Key, "snapshot", built.Name, "error",
+			deleteErr)
+	}
+	return previous.Name, err
+}
+
+func (m *Manager) importDirectory(_ context.Context, req *api.VolumeDataRequest, extract extractFunc) (string, error) {
+	dir, err := m.directory(req)
+	if err := errs.First(err, m.checkUnwritten(req)); err != nil {
+		return "", err
+	}
+	free := func() (int64, error) {
+		var st unix.Statfs_t
+		err := unix.Statfs(dir, &st)
+		return int64(st.Bavail)*st.Bsize - min(int64(st.Blocks)*st.Bsize/10, maxDirectoryHeadroom), err
+	}
+	return "", m.Store.Fill(req.Dir, func(staging string) error {
+		return cmp.Or(extract(staging, volumes.Limits{Bytes: volumes.Capacity(dir), Free: free}), m.checkUnwritten(req))
+	})
+}

@@ -1,0 +1,62 @@
+package voldata
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/volumes/pool"
+)
+
+func TestDue(t *testing.T) {
+	day := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
+	at := func(text string) time.Time {
+		d, err := time.ParseDuration(text)
+		if err != nil {
+			return time.Time{}
+		}
+		return day.Add(d)
+	}
+	hourly, nightly := state.SnapshotSchedule{Every: time.Hour}, state.SnapshotSchedule{Cron: "0 3 * * *"}
+	for _, c := range []struct {
+		name             string
+		schedule         state.SnapshotSchedule
+		last, since, now string
+		want             bool
+	}{
+		{"the first is taken at once", hourly, "", "20m", "20m", true},
+		{"within the hour", hourly, "20m", "20m", "59m", false},
+		{"a delay does not shift the next", hourly, "1h5s", "0s", "2h", true},
+		{"the clock was set back", hourly, "100h", "0s", "2h", true},
+		{"cron waits for its first time", nightly, "", "4h", "26h", false},
+		{"cron at its time", nightly, "", "4h", "27h", true},
+		{"cron once per time", nightly, "3h", "0s", "3h1s", false},
+		{"cron catches up after a restart", nightly, "3h", "100h", "100h", true},
+		{"cron after the clock was set back", nightly, "999h", "1h", "3h", true},
+		{"cron in the past", state.SnapshotSchedule{Cron: "0 3 * * * 2020"}, "", "0s", "30h", false},
+	} {
+		if got, err := due(c.schedule, at(c.last), at(c.since), at(c.now)); got != c.want || err != nil {
+			t.Errorf("%s: got %v, %v", c.name, got, err)
+		}
+	}
+}
+
+func TestExpired(t *testing.T) {
+	hourly := state.SnapshotSchedule{Every: time.Hour, Keep: 2}
+	nightly := state.SnapshotSchedule{Cron: "0 3 * * *", Keep: 1}
+	by := func(s state.SnapshotSchedule, name string) pool.Snapshot {
+		return pool.Snapshot{Name: name, Kind: pool.Scheduled, Schedule: scheduleName(s)}
+	}
+	all := []pool.Snapshot{
+		{Name: "mine", Kind: pool.Manual}, {Name: "lost-1", Kind: pool.Lost}, {Name: "base", Kind: pool.Base},
+		by(state.SnapshotSchedule{Every: time.Minute}, "of-a-removed-schedule"),
+		by(nightly, "n1"), by(hourly, "h1"), by(nightly, "n2"), by(hourly, "h2"), by(hourly, "h3"),
+	}
+	if got := expired([]state.SnapshotSchedule{hourly, nightly}, all); !slices.Equal(got, []string{"h1", "n1"}) {
+		t.Errorf("got %v", got)
+	}
+	if got := expired([]state.SnapshotSchedule{{Every: time.Hour, Keep: 3}, hourly}, all); got != nil {
+		t.Errorf("the larger of two equal schedules must apply, got %v", got)
+	}
+}

@@ -1,0 +1,220 @@
+package voldata
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/volumes"
+	"github.com/drover-io/drover/volumes/pool"
+)
+
+const (
+	// maxManualSnapshots limits the snapshots that users take of one volume on one node.
+	maxManualSnapshots = 256
+
+	scheduledPrefix = "auto"
+	manualPrefix    = "snap"
+)
+
+// Pools gives access to the node's pool volumes.
+type Pools interface {
+	Pool() *pool.Pool
+	// Primaries returns the volumes of which this node is the primary, unless they are sealed for a move.
+	Primaries() []api.PoolAssignment
+	// WithPrimary calls do while the node remains such a primary, of that generation. Otherwise it returns an error.
+	WithPrimary(id string, generation uint64, do func(api.PoolAssignment) error) error
+}
+
+// Manager serves the requests for the contents of a node's volumes. Set its fields before using it.
+type Manager struct {
+	Pools Pools
+	Store *volumes.Store
+	// NamedPath returns the directory of a volume that containers have created, or "".
+	NamedPath func(key string) string
+	// InUse lists the keys of the directories that allocations may be writing to.
+	InUse func() []string
+	Log   hclog.Logger
+
+	importing sync.Map // keys of the volumes with an import in progress
+}
+
+// Snapshots performs the request's action, and returns the snapshots that it lists or creates.
+func (m *Manager) Snapshots(ctx context.Context, req *api.VolumeDataRequest) (out []api.VolumeSnapshot, err error) {
+	var snapshots []pool.Snapshot
+	switch req.Action {
+	case api.VolumeListSnapshots:
+		var v pool.Volume
+		v, err = m.Pools.Pool().Volume(ctx, req.PoolID)
+		snapshots = v.Snapshots
+	case api.VolumeCreateSnapshot:
+		snapshots = make([]pool.Snapshot, 1)
+		snapshots[0], err = m.create(ctx, req)
+	case api.VolumeDeleteSnapshot:
+		// A replica may have followed the primary's deletion already.
+		if err = m.Pools.Pool().DeleteSnapshot(ctx, req.PoolID, req.Snapshot); errors.Is(err, pool.ErrNotFound) {
+			err = nil
+		}
+	case api.VolumeRestoreSnapshot:
+		snapshots = make([]pool.Snapshot, 1)
+		snapshots[0], err = m.restore(ctx, req, req.Snapshot)
+	default:
+		return nil, api.NewError(api.CodeInvalid, "", "unknown action %.50q", req.Action)
+	}
+	if err != nil {
+		return nil, apiError(req, err)
+	}
+	for _, s := range slices.Backward(snapshots) {
+		if s.Kind != pool.Base {
+			out = append(out, api.VolumeSnapshot{ID: s.ID, Name: s.Name, Kind: string(s.Kind), Schedule: s.Schedule,
+				Time: s.Time.UnixNano(), UsedBytes: s.Used})
+		}
+	}
+	return out, nil
+}
+
+// apiError gives an error the code that tells a user what to do about it.
+func apiError(req *api.VolumeDataRequest, err error) error {
+	var known *api.Error
+	code, next := api.CodeUnavailable, "see the log of the agent on the volume's node"
+	switch {
+	case err == nil, errors.As(err, &known), errors.Is(err, context.Canceled):
+		return err
+	case errors.Is(err, volumes.ErrArchive):
+		code, next = api.CodeInvalid, "the volume has not changed"
+	case errors.Is(err, volumes.ErrTooLarge):
+		code, next = api.CodeTooLarge, "the volume has not changed; grow it, or free space on its node"
+	case errors.Is(err, volumes.ErrNotEmpty):
+		code, next = api.CodeConflict, "import into a new volume, or into a pool volume, which keeps its data as a "+
+			"snapshot"
+	case errors.Is(err, pool.ErrNotFound), errors.Is(err, fs.ErrNotExist):
+		code, next = api.CodeNotFound, ""
+	case errors.Is(err, pool.ErrExist):
+		code, next = api.CodeConflict, "choose another name"
+	case errors.Is(err, pool.ErrBusy):
+		code, next = api.CodeConflict, "stop the jobs that use the volume, and try again"
+	case errors.Is(err, pool.ErrNoSpace):
+		code, next = api.CodeConflict, ""
+	}
+	text := err.Error()
+	if req.PoolID != "" { // users know the volume by its name
+		text = strings.ReplaceAll(text, req.PoolID, req.Key)
+	}
+	return api.NewError(code, next, "%s", text)
+}
+
+// create takes a snapshot at a user's request.
+func (m *Manager) create(ctx context.Context, req *api.VolumeDataRequest) (s pool.Snapshot, err error) {
+	if err := pool.CheckName(req.Snapshot); err != nil && req.Snapshot != "" {
+		return s, api.NewError(api.CodeInvalid, "", "snapshot: %s", err)
+	}
+	if prefix, _, found := strings.Cut(req.Snapshot, "-"); found &&
+		slices.Contains([]string{scheduledPrefix, "lost", "replica"}, prefix) {
+		return s, api.NewError(api.CodeInvalid, "choose another name", "snapshot names that start with %q are reserved",
+			prefix+"-")
+	}
+	v, err := m.Pools.Pool().Volume(ctx, req.PoolID)
+	if err == nil {
+		err = m.checkPinning(ctx, v, v.Used)
+	}
+	if err != nil {
+		return s, err
+	}
+	return m.take(ctx, req.PoolID, req.Generation, manualPrefix, pool.Snapshot{Name: req.Snapshot, Kind: pool.Manual})
+}
+
+// take takes a snapshot on the primary. If it has no name, it is named after prefix and the time.
+func (m *Manager) take(ctx context.Context, id string, generation uint64, prefix string,
+	s pool.Snapshot) (pool.Snapshot, error) {
+	err := m.Pools.WithPrimary(id, generation, func(api.PoolAssignment) error {
+		v, err := m.Pools.Pool().Volume(ctx, id)
+		if err != nil {
+			return err
+		}
+		s.Name = cmp.Or(s.Name, unusedName(prefix, time.Now(), v.Snapshots))
+		s, err = m.Pools.Pool().Snapshot(ctx, id, s)
+		return err
+	})
+	return s, err
+}
+
+// unusedName returns a name that consists of a prefix and a time.
+func unusedName(prefix string, now time.Time, taken []pool.Snapshot) string {
+	base := prefix + now.UTC().Format("-20060102-150405")
+	name := base
+	for n := 2; slices.ContainsFunc(taken, func(s pool.Snapshot) bool { return s.Name == name }); n++ {
+		name = fmt.Sprintf("%s-%d", base, n)
+	}
+	return name
+}
+
+// restore replaces a volume's contents with a snapshot, and returns the snapshot of its previous contents.
+func (m *Manager) restore(ctx context.Context, req *api.VolumeDataRequest,
+	name string) (previous pool.Snapshot, err error) {
+	p := m.Pools.Pool()
+	err = m.Pools.WithPrimary(req.PoolID, req.Generation, func(api.PoolAssignment) error {
+		v, err := p.Volume(ctx, req.PoolID)
+		if err != nil {
+			return err
+		}
+		if err := m.checkPinning(ctx, v, 0); err != nil {
+			return err
+		}
+		previous = pool.Snapshot{Name: unusedName(req.KeepAs, time.Now(), v.Snapshots), Kind: pool.Manual,
+			Time: time.Now()}
+		return p.Restore(ctx, req.PoolID, name, previous.Name)
+	})
+	if err == nil {
+		m.Log.Info("replaced the contents of a volume", "volume", req.Key, "snapshot", name, "previous", previous.Name)
+	}
+	return previous, err
+}
+
+// checkPinning returns an error unless a volume may get another snapshot that is never deleted automatically. Such a
+// snapshot takes up to size bytes once the volume is overwritten, which must come neither from the pool's headroom nor
+// from the capacity of other volumes.
+func (m *Manager) checkPinning(ctx context.Context, v pool.Volume, size int64) error {
+	manual := 0
+	for _, s := range v.Snapshots {
+		if s.Kind == pool.Manual {
+			manual++
+		}
+	}
+	if manual >= maxManualSnapshots {
+		return api.NewError(api.CodeConflict, "delete some with `drover volume snapshot delete`",
+			"the volume has %d manual snapshots, which is the limit", manual)
+	}
+	spare, err := m.available(ctx)
+	if err != nil {
+		return err
+	}
+	ids, err := m.Pools.Pool().Volumes(ctx)
+	for _, id := range ids {
+		if other, err := m.Pools.Pool().Volume(ctx, id); err == nil && id != v.ID {
+			spare -= max(0, other.Capacity-other.Used)
+		}
+	}
+	if err == nil && spare < size {
+		return fmt.Errorf("%w: the snapshot may need %d MiB, and %d MiB are not reserved for other volumes; delete "+
+			"snapshots on the volume's node, or add disk space", pool.ErrNoSpace, size>>20, max(0, spare>>20))
+	}
+	return err
+}
+
+// available returns how many bytes can be written to the pool before its headroom is in use.
+func (m *Manager) available(ctx context.Context) (int64, error) {
+	st := m.Pools.Pool().Status(ctx)
+	if st.Problem != "" {
+		return 0, errors.New(st.Problem)
+	}
+	return st.Capacity - (st.Size - st.Free), nil
+}

@@ -1,0 +1,82 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/drover-io/drover/agent/node/internal/poolvol"
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/volumes"
+	"github.com/drover-io/drover/volumes/pool"
+)
+
+// poolLevel is the feature level that introduced pool volumes.
+const poolLevel = 4
+
+func (c Config) poolConfig() pool.Config {
+	return pool.Config{Dir: c.StoragePoolDir(), Size: int64(c.Client.StoragePool.SizeMB) << 20,
+		Simulated: c.Simulated != nil}
+}
+
+func (c *Client) openPool(ctx context.Context) (err error) {
+	c.pool, err = poolvol.Open(ctx, poolvol.Config{
+		Pool: c.cfg.poolConfig(), UsesFile: filepath.Join(c.cfg.DataDir, "client", "pool-mounts.json"),
+		NodeID: c.cfg.NodeID, Peers: c.peers, Logger: c.log,
+		Session: c.poolSession, CopyDir: c.volumes.copyForConversion, Changed: c.LookAgain,
+		Rate: func() int64 { return int64(c.agent.Config().Client.StoragePool.ReplicationRate) << 20 },
+	})
+	if err == nil {
+		c.addVolumeBackend(state.VolumeTypePool, c.pool)
+	}
+	return err
+}
+
+func (c *Client) poolSession() (poolvol.Session, bool) {
+	if c.clusterLevel() < poolLevel || c.pollCtx.Err() != nil {
+		return poolvol.Session{}, false
+	}
+	servers := c.cfg.Servers()
+	if _, leader := c.Leader(); leader != "" {
+		others := slices.DeleteFunc(slices.Clone(servers), func(addr string) bool { return addr == leader })
+		servers = append([]string{leader}, others...)
+	}
+	return poolvol.Session{ClusterID: c.agent.ClusterID(), Boot: c.agent.Boot(), Servers: servers}, true
+}
+
+// SendPoolDelta writes the blocks of a pool volume that a replica lacks.
+func (c *Client) SendPoolDelta(ctx context.Context, id string, req *api.PoolDeltaRequest, w io.Writer) error {
+	return c.pool.SendDelta(ctx, id, req, w)
+}
+
+// copyForConversion copies the directory of a volume that is becoming a pool volume, once nothing writes to it.
+func (v *volumeManager) copyForConversion(ctx context.Context, key, dir, to string) error {
+	for slices.Contains(v.inUse(), key) {
+		if err := pause.For(ctx, volumeOpWait); err != nil {
+			return fmt.Errorf("wait for the volume's writer to stop: %w", err)
+		}
+	}
+	from := v.store.Path(key)
+	if filepath.Base(from) != dir {
+		return fmt.Errorf("the volume's directory %s is not on this node", dir)
+	}
+	return volumes.CopyVerified(ctx, from, to)
+}
+
+// poolTraces returns the mounts of the storage pool. A pool outside the data directory keeps its data.
+func (c Config) poolTraces() (out []Trace) {
+	dir := c.StoragePoolDir()
+	p := pool.New(c.poolConfig())
+	if p.HasMounts() {
+		out = append(out, Trace{Kind: "mount", Name: dir, Remove: p.Shutdown})
+	}
+	if _, err := os.Stat(dir); err == nil && c.Client.StoragePool.Path != "" {
+		out = append(out, keptTrace("storage pool", dir, "it is outside the data directory and may hold volumes"))
+	}
+	return out
+}

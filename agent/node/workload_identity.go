@@ -1,0 +1,27 @@
+package node
+
+import (
+	"context"
+	"net"
+
+	"github.com/drover-io/drover/api"
+)
+
+// signIdentity requests the token of a task's workload identity from the servers.
+func (c *Client) signIdentity(ctx context.Context, allocID, task, name string) (token string, err error) {
+	req := &api.IdentityRequest{NodeID: c.cfg.NodeID, AllocID: allocID, Task: task, Name: name}
+	err = c.peers.Each(ctx, func(ctx context.Context, peer *api.Client) error {
+		resp, err := peer.NodeIdentity(ctx, req)
+		if err == nil {
+			token = resp.Token
+		}
+		return err
+	})
+	return token, err
+}
+
+// TaskListener returns the connections that tasks make to their API sockets, or nil on a simulated node.
+func (c *Client) TaskListener() net.Listener { return c.runner.TaskListener() }
+
+// ClusterLevel returns the cluster's feature level, or 0 before the node has reached a server.
+func (c *Client) ClusterLevel() int { return c.clusterLevel() }

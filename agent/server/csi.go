@@ -1,0 +1,31 @@
+package server
+
+import (
+	"context"
+
+	"github.com/drover-io/drover/agent/server/internal/csicontrol"
+	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/csi"
+	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/trust"
+)
+
+// manageCSIVolumes creates, attaches, detaches and deletes CSI volumes until ctx is canceled.
+func (t *term) manageCSIVolumes(ctx context.Context) error {
+	return csicontrol.Run(ctx, csicontrol.Config{
+		Store: t.s.store, Term: t.number, Now: t.clock.Now, Dial: t.s.dialController, Open: trust.Open,
+		Log: t.log.Named("csi"),
+		Commit: func(ctx context.Context, cmd state.Command) error {
+			_, _, err := t.s.commit(ctx, cmd)
+			return err
+		},
+	})
+}
+
+// dialController returns a client whose calls reach a plugin task through the agent of its node.
+func (s *Server) dialController(task *state.CSIPluginTask) csi.Controller {
+	return csi.Controller{Transport: s.peers.To(task.HostAddr).CSITransport(task.AllocID, task.ID)}
+}
+
+// CSISnapshots returns the client for the snapshot calls of CSI plugins.
+func (s *Server) CSISnapshots() apiserver.CSISnapshots { return csicontrol.Dialer(s.dialController) }

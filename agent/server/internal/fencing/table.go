@@ -1,0 +1,99 @@
+package fencing
+
+import (
+	"sync"
+	"time"
+
+	"github.com/drover-io/drover/state"
+)
+
+const (
+	// CheckInterval is the longest time between two calls of Table.Expire.
+	CheckInterval = time.Second
+	// maxStall is how much time may pass between those calls before the leader counts as having been stalled.
+	maxStall = 4 * CheckInterval
+	// maxFenced limits the allocations in one command.
+	maxFenced = 5000
+)
+
+// Table holds the leases of one term. It is safe for concurrent use.
+type Table struct {
+	mu      sync.Mutex
+	checked time.Time            // of the last call of Expire
+	renewed map[string]time.Time // by allocation ID
+	expired map[string]bool      // allocations that are being fenced
+
+	generation uint64    // the newest restore generation seen
+	restored   time.Time // when it was first seen; zero for generation 0
+}
+
+// NewTable returns the table for a term that starts now.
+func NewTable(now time.Time) *Table {
+	return &Table{checked: now, renewed: map[string]time.Time{}, expired: map[string]bool{}}
+}
+
+// observe records the restore generation of a snapshot. A new leader cannot tell how recent a restore is, so it counts
+// from now too.
+func (t *Table) observe(snap *state.Snapshot, now time.Time) {
+	if snap.Generation() > t.generation {
+		t.generation, t.restored = snap.Generation(), now
+	}
+}
+
+// Renew renews the leases that a node requests, and returns the allocations whose lease it renewed. A quorum must have
+// confirmed the leadership since the request arrived.
+//
+// A restore may remove allocations that still hold leases. Until those have expired, extendOnly is set: the node may
+// extend a valid lease, but not acquire one.
+func (t *Table) Renew(snap *state.Snapshot, nodeID string, allocIDs []string, now time.Time) (granted []string,
+	extendOnly bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.observe(snap, now)
+	for _, id := range allocIDs {
+		if a := snap.Alloc(id); a != nil && a.NodeID == nodeID && a.Leased() && !t.expired[id] {
+			granted = append(granted, id)
+			if now.After(t.renewed[id]) {
+				t.renewed[id] = now
+			}
+		}
+	}
+	return granted, t.generation != 0 && now.Sub(t.restored) < state.LeaseFenceAfter
+}
+
+// Expire returns the allocations to fence, whose leases are never renewed again, and how long to wait until the next
+// call. A lease that was never renewed counts from the call that first saw it. So does every lease after the leader was
+// stalled, because it could not have received renewals in that time.
+func (t *Table) Expire(snap *state.Snapshot, now time.Time) (allocIDs []string, wait time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.observe(snap, now)
+	stalled := now.Sub(t.checked) > maxStall
+	t.checked, wait = now, CheckInterval
+	for a := range snap.LeasedAllocs() {
+		if at := t.renewed[a.ID]; at.IsZero() || stalled && now.After(at) {
+			t.renewed[a.ID] = now
+		}
+		if left := t.renewed[a.ID].Add(state.LeaseFenceAfter).Sub(now); left > 0 && !t.expired[a.ID] {
+			wait = min(wait, left)
+		} else if len(allocIDs) < maxFenced {
+			t.expired[a.ID] = true
+			allocIDs = append(allocIDs, a.ID)
+		}
+	}
+	for id := range t.renewed {
+		if a := snap.Alloc(id); a == nil || !a.Leased() {
+			t.forget(id, now)
+		}
+	}
+	return allocIDs, wait
+}
+
+// forget drops the lease of an allocation that no longer needs one. It waits for twice the lease's duration, because a
+// concurrent Renew may use an older or a newer snapshot.
+func (t *Table) forget(id string, now time.Time) {
+	if now.Sub(t.renewed[id]) > 2*state.LeaseFenceAfter {
+		delete(t.renewed, id)
+		delete(t.expired, id)
+	}
+}

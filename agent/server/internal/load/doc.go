@@ -1,0 +1,10 @@
+// Package load measures the load of the task groups that are scaled automatically. It runs on the leader.
+//
+// Each round, a Collector requests counters from the nodes that run allocations of these groups, and from all nodes if
+// a group has an ingress route. It converts the differences from the previous round into one autoscale.Sample per
+// group. Nodes keep no state for this and need not know the policies. Nothing is requested while no group scales, and
+// nothing is written to the Raft log.
+//
+// A node that does not respond in time, or whose agent is too old to know the request, makes its part of a sample
+// missing. So does a counter that has just appeared or was reset.
+package load

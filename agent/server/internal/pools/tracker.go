@@ -1,0 +1,242 @@
+package pools
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
+)
+
+const (
+	// busyRefresh and idleRefresh are how old the stored state of a replica may get, if its contents have changed and
+	// if they have not.
+	busyRefresh = time.Minute
+	idleRefresh = 10 * time.Minute
+	// ageJitter is the variation of a replica's date that results from the delay of its reports.
+	ageJitter = 250 * time.Millisecond
+	// usagePercent is the change of a volume's usage that is stored.
+	usagePercent = 2
+
+	// Limits of what a node can have stored.
+	maxReports      = 32 // per command
+	maxProblemBytes = 1024
+	maxNameBytes    = 128
+	maxKeeps        = 64
+)
+
+// Tracker holds the latest reports of the nodes during one term of a leader. It is safe for concurrent use.
+type Tracker struct {
+	changed chan struct{}
+
+	mu    sync.Mutex
+	nodes map[string]*nodeReport // by node ID
+
+	cachedAt [3]uint64 // restore generation and indexes of the volumes and nodes in cached
+	cached   map[string][]api.PoolAssignment
+}
+
+type nodeReport struct {
+	boot, seq uint64
+	volumes   map[string]state.PoolReport // by ID
+}
+
+// NewTracker returns a tracker without reports.
+func NewTracker() *Tracker {
+	return &Tracker{changed: make(chan struct{}, 1), nodes: map[string]*nodeReport{}}
+}
+
+// Changed receives a value after a report has been recorded. Only one goroutine may receive from it.
+func (t *Tracker) Changed() <-chan struct{} { return t.changed }
+
+// Record replaces a node's reports with those of a request that arrived at a date, unless it has sent a later one.
+func (t *Tracker) Record(snap *state.Snapshot, req *api.PoolSyncRequest, date int64) {
+	if req.Sent > 0 {
+		date = min(date, req.Sent)
+	}
+	next := &nodeReport{boot: req.Boot, seq: req.Seq, volumes: map[string]state.PoolReport{}}
+	for i := range req.Volumes {
+		next.volumes[req.Volumes[i].ID] = toReport(snap, req.NodeID, &req.Volumes[i], date)
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	last := t.nodes[req.NodeID]
+	if last != nil && cmp.Or(cmp.Compare(last.boot, next.boot), cmp.Compare(last.seq, next.seq)) > 0 {
+		return
+	}
+	if last == nil && len(next.volumes) == 0 {
+		return
+	}
+	t.nodes[req.NodeID] = next
+	select {
+	case t.changed <- struct{}{}:
+	default:
+	}
+}
+
+func toReport(snap *state.Snapshot, nodeID string, s *api.PoolVolumeStatus, date int64) state.PoolReport {
+	r := state.PoolReport{Key: s.Key, ID: s.ID, Status: s.PoolStatus, Restore: s.Restore}
+	r.Status.Problem, r.Status.Snapshot = clip(s.Problem, maxProblemBytes), clip(s.Snapshot, maxNameBytes)
+	r.Status.Keeps = nil
+	for _, name := range s.Keeps[:min(len(s.Keeps), maxKeeps)] {
+		r.Status.Keeps = append(r.Status.Keeps, clip(name, maxNameBytes))
+	}
+	v := snap.Volume(s.Key)
+	if v == nil || v.Pool == nil {
+		return r
+	}
+	switch m := v.Pool.Member(nodeID); {
+	case m == nil || m.Role != state.PoolReplica || s.Generation == 0:
+	case s.Age > 0 && int64(s.Age) < date:
+		r.AsOf, r.Lagging = date-int64(s.Age), s.Age > v.Pool.Policy.MaxLag() && snap.PrimaryFault(v) == ""
+	default:
+		r.Lagging = m.Lagging
+	}
+	return r
+}
+
+func clip(text string, limit int) string {
+	return strings.ToValidUTF8(text[:min(len(text), limit)], "")
+}
+
+// Pending returns the commands that store the reports which matter and differ from the state. If urgent is set, it
+// covers only volumes whose primary is unavailable, for which a failover must know the current age of each replica.
+func (t *Tracker) Pending(snap *state.Snapshot, now int64, urgent bool) (cmds []state.Command) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, nodeID := range slices.Sorted(maps.Keys(t.nodes)) {
+		n, volumes := snap.Node(nodeID), t.nodes[nodeID].volumes
+		if n == nil || n.Removed() {
+			delete(t.nodes, nodeID)
+			continue
+		}
+		var reports []state.PoolReport
+		for _, r := range volumes {
+			v := volumeOf(snap, &r)
+			if v != nil && (!urgent || snap.PrimaryFault(v) != "") && matters(snap, v, nodeID, &r) ||
+				!urgent && snap.AdoptsImage(&r) {
+				reports = append(reports, r)
+			}
+		}
+		slices.SortFunc(reports, func(a, b state.PoolReport) int { return cmp.Compare(a.Key, b.Key) })
+		for batch := range slices.Chunk(reports, maxReports) {
+			cmds = append(cmds, state.ReportPoolVolumes{Term: snap.LeadTerm(), NodeID: nodeID, Reports: batch,
+				Time: now})
+		}
+	}
+	return cmds
+}
+
+// volumeOf returns the volume that a report is about, or nil.
+func volumeOf(snap *state.Snapshot, r *state.PoolReport) *state.Volume {
+	if v := snap.Volume(r.Key); v != nil && v.Pool != nil && v.Pool.ID == r.ID {
+		return v
+	}
+	return nil
+}
+
+// matters reports whether a report must be stored.
+func matters(snap *state.Snapshot, v *state.Volume, nodeID string, r *state.PoolReport) bool {
+	m := v.Pool.Member(nodeID)
+	switch {
+	case m == nil:
+		return r.Status.Generation > 0 && !r.Status.Removed && snap.Node(nodeID).Status == state.NodeStatusReady
+	case r.Status.Epoch != m.Epoch:
+		return false
+	case differs(&m.Status, &r.Status, v.Pool) || m.Role == state.PoolReplica && r.Lagging != m.Lagging:
+		return true
+	case r.AsOf == 0 || m.Role != state.PoolReplica || !m.HasData():
+		return false
+	}
+	limit := idleRefresh
+	if snap.PrimaryFault(v) != "" {
+		limit = ageJitter
+	} else if r.Status.Snapshot != m.Status.Snapshot {
+		limit = busyRefresh
+	}
+	return time.Duration(r.AsOf-m.AsOf).Abs() > limit
+}
+
+// differs reports whether two statuses differ in more than progress and wording.
+func differs(a, b *state.PoolStatus, p *state.PoolVolume) bool {
+	flags := func(s *state.PoolStatus) [7]bool {
+		return [...]bool{s.Ready, s.Missing, s.Conflict, s.Removed, s.CaughtUp, s.Full, s.Problem != ""}
+	}
+	return a.Epoch != b.Epoch || a.Generation != b.Generation || a.CapacityMB != b.CapacityMB || flags(a) != flags(b) ||
+		!slices.Equal(a.Keeps, b.Keeps) || p.Sealing() && a.Snapshot != b.Snapshot ||
+		max(a.UsedMB-b.UsedMB, b.UsedMB-a.UsedMB) > p.CapacityMB*usagePercent/100
+}
+
+// Live returns a volume with its members' latest reports.
+func (t *Tracker) Live(v *state.Volume) *state.Volume {
+	if v == nil || v.Pool == nil {
+		return v
+	}
+	live := *v
+	live.Pool = v.Pool.Clone()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for i := range live.Pool.Members {
+		m := &live.Pool.Members[i]
+		if n := t.nodes[m.NodeID]; n != nil {
+			if r, reported := n.volumes[v.Pool.ID]; reported && r.Status.Epoch == m.Epoch {
+				m.Status, m.AsOf = r.Status, cmp.Or(r.AsOf, m.AsOf)
+			}
+		}
+	}
+	return &live
+}
+
+// Orphans returns the number of images that belong to no volume of the cluster, by the ID of their ready node.
+func (t *Tracker) Orphans(snap *state.Snapshot) map[string]int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	counts := map[string]int{}
+	for nodeID, reports := range t.nodes {
+		if n := snap.Node(nodeID); n == nil || n.Status != state.NodeStatusReady {
+			continue
+		}
+		for _, r := range reports.volumes {
+			if r.Status.Generation > 0 && !r.Status.Removed && volumeOf(snap, &r) == nil {
+				counts[nodeID]++
+			}
+		}
+	}
+	return counts
+}
+
+// Response returns a node's assignments.
+func (t *Tracker) Response(snap *state.Snapshot, nodeID string) *api.PoolSyncResponse {
+	t.mu.Lock()
+	if at := [3]uint64{snap.Generation(), snap.VolumesIndex(), snap.NodesIndex()}; t.cached == nil || at != t.cachedAt {
+		t.cached, t.cachedAt = Assignments(snap), at
+	}
+	volumes := slices.DeleteFunc(slices.Clone(t.cached[nodeID]), func(a api.PoolAssignment) bool {
+		return !a.Created && t.awaitsAdoptionLocked(snap, a.Key) // the node would create an empty image
+	})
+	t.mu.Unlock()
+	return &api.PoolSyncResponse{RestoreGeneration: snap.Generation(), Index: snap.Index(), Digest: digest(volumes),
+		Volumes: volumes}
+}
+
+// awaitsAdoptionLocked reports whether Pending has a report whose image the volume with a key takes over.
+func (t *Tracker) awaitsAdoptionLocked(snap *state.Snapshot, key string) bool {
+	if snap.Generation() == 0 { // never restored
+		return false
+	}
+	for nodeID, reports := range t.nodes {
+		if n := snap.Node(nodeID); n == nil || n.Removed() {
+			continue
+		}
+		for _, r := range reports.volumes {
+			if r.Key == key && snap.AdoptsImage(&r) {
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -1,0 +1,186 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/drover-io/drover/agent/metrics"
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/sched"
+	"github.com/drover-io/drover/state"
+)
+
+// poolIdleFactor is the minimum pause after a scan of the pool volumes or their reports, as a multiple of its duration.
+const poolIdleFactor = 10
+
+// SyncPool records what a node has of its pool volumes, and returns its assignments once they have changed.
+func (s *Server) SyncPool(ctx context.Context, req *api.PoolSyncRequest) (*api.PoolSyncResponse, error) {
+	t, err := s.leaderTerm()
+	if err != nil {
+		return nil, err
+	}
+	if err := s.checkCluster(req.ClusterID, "node "+req.NodeID); err != nil {
+		return nil, err
+	}
+	snap := s.store.Snapshot()
+	// A second machine with the node's ID must neither speak for its data nor get orders about it.
+	if n := snap.Node(req.NodeID); n == nil || n.Removed() || n.Boot != req.Boot {
+		return nil, api.NewError(api.CodeConflict, "register the node first", "node %.100s is not registered",
+			req.NodeID)
+	}
+	t.pools.Record(snap, req, snap.Date(t.clock.Now()))
+	timer := time.NewTimer(min(req.Wait, api.MaxPoolWait))
+	defer timer.Stop()
+	for expired := false; ; {
+		changed := s.store.Watch(state.KeyVolumes(), state.KeyNodes())
+		resp := t.pools.Response(s.store.Snapshot(), req.NodeID)
+		if expired || resp.Digest != req.Digest {
+			changed.Stop()
+			resp.Date = s.store.Snapshot().Date(t.clock.Now())
+			return resp, nil
+		}
+		select {
+		case <-changed.C():
+		case <-timer.C:
+			expired = true
+		case <-t.done:
+			err = api.ErrNotLeader
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
+		changed.Stop()
+		if err != nil {
+			return nil, err
+		}
+	}
+}
+
+// storePoolReports commits the reports about pool volumes that matter, until ctx is canceled.
+func (t *term) storePoolReports(ctx context.Context) error {
+	for {
+		changed := t.s.store.Watch(state.KeyVolumes()) // a move can make an earlier report matter
+		start := time.Now()
+		cmds := t.pools.Pending(t.s.store.Snapshot(), t.clock.Now(), false)
+		took := time.Since(start)
+		_, err := t.commitAll(ctx, cmds)
+		if err == nil {
+			select {
+			case <-ctx.Done():
+			case <-changed.C():
+			case <-t.pools.Changed():
+			}
+			err = cmp.Or(ctx.Err(), pause.For(ctx, poolIdleFactor*took))
+		}
+		changed.Stop()
+		if err != nil {
+			return fmt.Errorf("store reports about pool volumes: %w", err)
+		}
+	}
+}
+
+// tendPoolVolumes decides about replicas, moves and failovers. It reads every job, so it pauses between scans that find
+// nothing to do, unless a node has changed: the moves of a drain must start before the jobs are reconciled.
+func (sc *scheduler) tendPoolVolumes(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64) {
+	if now < sc.nextPoolScan && snap.NodesIndex() == sc.poolScanNodes {
+		return nil, sc.nextPoolScan
+	}
+	if cmds = sc.pools.Pending(snap, now, true); len(cmds) > 0 {
+		return cmds, now
+	}
+	start := time.Now()
+	if cmds, wake = sched.Volumes(snap, now); len(cmds) == 0 {
+		sc.nextPoolScan, sc.poolScanNodes = now+int64(poolIdleFactor*time.Since(start)), snap.NodesIndex()
+	}
+	return cmds, wake
+}
+
+// recordPoolChange logs and counts a committed decision about pool volumes.
+func (t *term) recordPoolChange(cmd state.ChangePoolVolumes, r state.ChangePoolVolumesResult) {
+	if r.Rejected != "" {
+		t.log.Debug("a change of volumes was rejected", "operation", cmd.Op, "reason", r.Rejected)
+		return
+	}
+	for _, ref := range cmd.Volumes {
+		t.s.counters.poolChanges.WithLabelValues(cmd.Op).Inc()
+		t.log.Info("changed a pool volume", "volume", ref.Key, "operation", cmd.Op, "node", cmd.NodeID,
+			"reason", cmd.Reason)
+	}
+}
+
+// liveVolume returns a volume with the reports that only the leader's memory has.
+func (s *Server) liveVolume(v *state.Volume) *state.Volume {
+	if t := s.term.Load(); t != nil {
+		return t.pools.Live(v)
+	}
+	return v
+}
+
+// orphanWarning returns a warning if nodes have images that belong to no volume.
+func (s *Server) orphanWarning(snap *state.Snapshot) []state.Problem {
+	t := s.term.Load()
+	if t == nil {
+		return nil
+	}
+	var names []string
+	for id, count := range t.pools.Orphans(snap) {
+		names = append(names, fmt.Sprintf("%s (%d)", snap.Node(id).Name, count))
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	slices.Sort(names)
+	const maxNames = 10
+	return []state.Problem{{
+		Kind: state.ProblemVolume, Subject: state.Subject{Type: "cluster", Name: "Storage"},
+		What: "storage pools contain images that belong to no volume",
+		Why: "Their volumes were deleted with --force, or are newer than a restored backup. They are never deleted " +
+			"automatically, and take up space. After a restore, create a volume again under its name to get its data " +
+			"back. Nodes: " +
+			strings.Join(names[:min(len(names), maxNames)], ", ") + ".",
+	}}
+}
+
+// registerPoolGauges registers the metrics of pool volumes.
+func (s *Server) registerPoolGauges(m *metrics.Registry) {
+	m.Counts("drover_pool_volumes", func() map[string]int {
+		snap := s.store.Snapshot()
+		counts := map[string]int{"healthy": 0, "degraded": 0, "unavailable": 0}
+		for v := range snap.PoolVolumes() {
+			if !v.Deleted {
+				counts[poolVolumeStatus(snap, v)]++
+			}
+		}
+		return counts
+	})
+	m.Gauge("drover_pool_volume_max_loss_seconds", func() float64 {
+		t, snap := s.term.Load(), s.store.Snapshot()
+		var worst time.Duration
+		for v := range snap.PoolVolumes() {
+			if t != nil {
+				worst = max(worst, snap.PoolLoss(t.pools.Live(v), snap.Date(t.clock.Now())).AtMost)
+			}
+		}
+		return worst.Seconds()
+	})
+}
+
+func poolVolumeStatus(snap *state.Snapshot, v *state.Volume) string {
+	good := 0
+	for _, m := range v.Pool.Replicas() {
+		if n := snap.Node(m.NodeID); m.Verified() && !m.Lagging && n != nil && n.Status == state.NodeStatusReady {
+			good++
+		}
+	}
+	switch {
+	case snap.PrimaryFault(v) != "" || !v.Pool.Created:
+		return "unavailable"
+	case good < v.Pool.Policy.Replicas:
+		return "degraded"
+	}
+	return "healthy"
+}

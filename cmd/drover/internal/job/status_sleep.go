@@ -1,0 +1,54 @@
+package job
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/state"
+)
+
+// sleepingGroups returns the number of a job's groups that are scaled to zero until a request arrives.
+func sleepingGroups(s api.JobSummary) (n int) {
+	for _, g := range s.Summary {
+		if g.Sleeping {
+			n++
+		}
+	}
+	return n
+}
+
+// withSleep returns the status to display for a job whose groups may be sleeping.
+func withSleep(status string, s api.JobSummary) string {
+	switch n := sleepingGroups(s); {
+	case n == 0:
+		return status
+	case status == state.JobStatusRunning && sumGroups(s, func(g api.GroupSummary) int { return g.Wanted }) == 0:
+		return "sleeping"
+	default:
+		return fmt.Sprintf("%s (%s sleeping)", status, humanize.Plural(n, "group"))
+	}
+}
+
+// writeSleeping names the jobs that have no allocations to list because they are sleeping. only is a job ID, or "" for
+// all jobs.
+func writeSleeping(ctx context.Context, r *cli.Query, c *api.Client, q api.QueryOptions, only string) error {
+	q.Prefix = only
+	jobs, err := cli.FetchAll(ctx, r, q, c.Jobs)
+	if errors.Is(err, api.ErrForbidden) {
+		return nil // the token may read allocations, but not list jobs
+	}
+	var names []string
+	for _, j := range jobs {
+		if sleepingGroups(j.JobSummary) > 0 && (only == "" || j.ID == only) {
+			names = append(names, j.ID)
+		}
+	}
+	if len(names) > 0 {
+		_, err = fmt.Fprintf(r.App.Out, "Sleeping until a request arrives: %s\n", humanize.Names(names))
+	}
+	return err
+}

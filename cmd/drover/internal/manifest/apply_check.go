@@ -1,0 +1,123 @@
+package manifest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/state"
+)
+
+// check implements --dry-run. It prints the plan for the jobs that can be applied, followed by the checklist.
+func (o *applyOptions) check(ctx context.Context, a *cli.App, files *jobFiles) error {
+	var list checklist
+	err := o.checkCluster(ctx, a, files, &list)
+	for _, f := range files.valid {
+		if f.warnings > 0 {
+			list.warned++
+		}
+	}
+	list.invalid, list.complete = files.invalid, err == nil
+	list.write(a.Out)
+	if n := len(files.invalid); err == nil && n > 0 {
+		return fmt.Errorf("nothing would be applied because of errors in %s", humanize.Plural(n, "job file"))
+	}
+	return err
+}
+
+// checkCluster adds to the checklist what the cluster lacks for the valid files, and prints their plan. Files whose
+// jobs the cluster would reject become invalid.
+func (o *applyOptions) checkCluster(ctx context.Context, a *cli.App, files *jobFiles, list *checklist) error {
+	if len(files.valid) == 0 {
+		return nil
+	}
+	c, err := a.Client()
+	if err != nil {
+		return err
+	}
+	req := &api.ApplyRequest{}
+	for _, f := range files.valid {
+		req.Jobs = append(req.Jobs, api.ApplyJob{Job: f.job})
+	}
+	resp, err := c.CheckApply(ctx, req)
+	switch {
+	case errors.Is(err, api.ErrNotFound):
+		list.unchecked = true
+	case err != nil:
+		return err
+	default:
+		list.prerequisites = resp.Prerequisites
+		files.reject(resp.Errors)
+	}
+	if len(files.valid) == 0 {
+		return nil
+	}
+	// The job of an invalid file would appear to have no file.
+	o.prune = o.prune && len(files.invalid) == 0
+	s, err := o.buildSet(ctx, a, c, files.valid)
+	if err != nil {
+		return err
+	}
+	plan, err := s.printPlan(ctx, a, c)
+	if err != nil {
+		return err
+	}
+	for i := range plan.Jobs {
+		for _, w := range o.file.UnreportedWarnings(plan.Jobs[i].Warnings) {
+			fmt.Fprintf(a.Err, "Warning: %s: %s\n", files.valid[i].path, w)
+			files.valid[i].warnings++
+		}
+		list.addUnplaced(plan.Jobs[i].Explanation)
+	}
+	return nil
+}
+
+// reject moves the files that have an entry in problems to the invalid ones.
+func (f *jobFiles) reject(problems []string) {
+	var accepted []jobFile
+	for i, file := range f.valid {
+		if i < len(problems) && problems[i] != "" {
+			f.invalid = append(f.invalid, invalidFile{path: file.path, problem: file.path + ": " + problems[i]})
+		} else {
+			accepted = append(accepted, file)
+		}
+	}
+	f.valid = accepted
+}
+
+// prerequisitePlacement is the kind of the checklist's entries for groups that do not fit.
+const prerequisitePlacement = "placement"
+
+// addUnplaced adds the groups of a job that cannot be placed, unless the checklist has the reason already.
+func (l *checklist) addUnplaced(e *state.Explanation) {
+	if e == nil {
+		return
+	}
+	key := state.JobKey{Namespace: e.Namespace, ID: e.JobID}
+	listed := slices.ContainsFunc(l.prerequisites, func(p state.Prerequisite) bool {
+		return slices.Contains(p.Jobs, key)
+	})
+	covered := []string{"node pool", "datacenter", "constraint", "driver", "volume", "network"}
+	for _, g := range e.Groups {
+		explained := slices.ContainsFunc(g.Reasons, func(r state.Reason) bool {
+			return slices.Contains(covered, r.Filter)
+		})
+		if g.Unplaced == 0 || listed && explained {
+			continue
+		}
+		text := fmt.Sprintf("%s of group %q cannot be placed", humanize.Plural(g.Unplaced, "allocation"), g.TaskGroup)
+		if m := g.NearestMiss; m != nil {
+			text += fmt.Sprintf(". On node %s, the closest fit: %s", m.NodeName, strings.Join(m.Failed, "; "))
+		}
+		if len(g.Suggestions) > 0 {
+			text += ". " + humanize.UpperFirst(g.Suggestions[0].Change)
+		}
+		l.prerequisites = append(l.prerequisites,
+			state.Prerequisite{Kind: prerequisitePlacement, Summary: text + ".", Jobs: []state.JobKey{key}})
+	}
+}

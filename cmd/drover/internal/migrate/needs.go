@@ -1,0 +1,164 @@
+package migrate
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/jobspecs"
+	"github.com/drover-io/drover/state"
+)
+
+// Limits of one request that checks jobs.
+const (
+	maxCheckedJobs  = 500
+	maxCheckedBytes = state.MaxAppliedBytes / 2
+)
+
+// needConflict is the kind of a prerequisite for a job that cannot run together with another one.
+const needConflict = "conflict"
+
+// needIsolation is the kind of a prerequisite for a task that relies on the isolation of Nomad's exec driver.
+const needIsolation = "isolation"
+
+// checkNeeds lists what Drover lacks for the jobs that are imported and have not been started.
+func (m *migration) checkNeeds(ctx context.Context) error {
+	var batch []api.ApplyJob
+	size := 0
+	for _, j := range m.selected {
+		if o := j.object; o.Started || o.Result == resultFailed || o.Result == resultSkipped {
+			continue
+		}
+		text, err := json.Marshal(j.spec)
+		if err != nil {
+			return err
+		}
+		if size += len(text); size > maxCheckedBytes || len(batch) == maxCheckedJobs {
+			if err := m.checkBatch(ctx, batch); err != nil {
+				return err
+			}
+			batch, size = nil, len(text)
+		}
+		batch = append(batch, api.ApplyJob{Job: j.spec})
+		for _, p := range execNeeds(j.spec) {
+			m.need(p)
+		}
+		if err := m.checkVariables(ctx, j.spec); err != nil {
+			return err
+		}
+	}
+	if err := m.checkBatch(ctx, batch); err != nil {
+		return err
+	}
+	slices.SortStableFunc(m.report.Needs, func(a, b state.Prerequisite) int { return strings.Compare(a.Kind, b.Kind) })
+	return nil
+}
+
+// execNeeds returns what a job's exec tasks lose here. Nomad runs them in a chroot, and by default as nobody.
+func execNeeds(job *state.Job) (needs []state.Prerequisite) {
+	add := func(summary string) {
+		if !slices.ContainsFunc(needs, func(p state.Prerequisite) bool { return p.Summary == summary }) {
+			needs = append(needs, state.Prerequisite{Kind: needIsolation, Summary: summary,
+				Jobs: []state.JobKey{{Namespace: job.Namespace, ID: job.ID}}})
+		}
+	}
+	for _, group := range job.TaskGroups {
+		for _, task := range group.Tasks {
+			if task.Driver != "exec" {
+				continue
+			}
+			if task.User == "" {
+				add("An exec task without `user` runs as root and sees the node's file system. Set `user`.")
+			}
+			for _, mount := range task.VolumeMounts {
+				if path.IsAbs(mount.Destination) {
+					add(fmt.Sprintf("An exec task mounts a volume at %q. Create that directory on the nodes, or use a "+
+						"destination below local/.", mount.Destination))
+				}
+			}
+		}
+	}
+	return needs
+}
+
+// checkBatch adds what the servers find missing, except variables, which a report has not written yet.
+func (m *migration) checkBatch(ctx context.Context, jobs []api.ApplyJob) error {
+	if len(jobs) == 0 {
+		return nil
+	}
+	res, err := m.drover.CheckApply(ctx, &api.ApplyRequest{Jobs: jobs})
+	if err != nil {
+		return err
+	}
+	for _, p := range res.Prerequisites {
+		if p.Kind != state.PrerequisiteVariable {
+			m.need(p)
+		}
+	}
+	for i, problem := range res.Errors[:min(len(jobs), len(res.Errors))] {
+		job := jobs[i].Job
+		if problem != "" && !m.awaitsPool(job) { // each job has been accepted on its own
+			m.need(state.Prerequisite{Kind: needConflict, Summary: humanize.UpperFirst(problem) + ".",
+				Jobs: []state.JobKey{{Namespace: job.Namespace, ID: job.ID}}})
+		}
+	}
+	return nil
+}
+
+// checkVariables adds the variables that a job's templates would wait for after the import.
+func (m *migration) checkVariables(ctx context.Context, job *state.Job) (err error) {
+	for _, v := range jobspecs.RequiredVariables(job) {
+		absent, items := v.Missing(func(path string) ([]string, bool) {
+			names, found, lookupErr := m.variableItems(ctx, v.Namespace, path)
+			err = errors.Join(err, lookupErr)
+			return names, found
+		})
+		p := state.Prerequisite{Kind: state.PrerequisiteVariable,
+			Jobs: []state.JobKey{{Namespace: job.Namespace, ID: job.ID}}}
+		switch {
+		case absent:
+			p.Summary = fmt.Sprintf("Variable %q is missing in namespace %s. If it is a Vault secret or a Consul key, "+
+				"copy it with `drover var import`.", v.Path, v.Namespace)
+		case len(items) > 0:
+			p.Summary = fmt.Sprintf("Variable %q in namespace %s lacks %s.", v.Path, v.Namespace, humanize.Join(items))
+		default:
+			continue
+		}
+		m.need(p)
+	}
+	return err
+}
+
+// variableItems returns the names of the items that a variable has after the import. They are nil if the caller may not
+// read them.
+func (m *migration) variableItems(ctx context.Context, namespace, path string) (names []string, found bool, err error) {
+	if names, found = m.itemNames[objectKey{kindVariable, namespace, path}]; found {
+		return names, true, nil
+	}
+	stored, _, err := m.drover.Variable(ctx, path, nil, api.QueryOptions{Namespace: namespace})
+	switch {
+	case err == nil:
+		return cli.SortedKeys(stored.Items), true, nil
+	case endsRun(ctx, err):
+		return nil, false, err
+	}
+	return nil, errors.Is(err, api.ErrForbidden), nil
+}
+
+// need adds a prerequisite to the report, or its jobs to an equal one.
+func (m *migration) need(p state.Prerequisite) {
+	for i := range m.report.Needs {
+		if n := &m.report.Needs[i]; n.Summary == p.Summary && n.Command == p.Command && n.Config == p.Config {
+			n.Jobs = append(n.Jobs, p.Jobs...)
+			return
+		}
+	}
+	m.report.Needs = append(m.report.Needs, p)
+}

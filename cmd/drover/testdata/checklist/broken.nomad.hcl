@@ -1,0 +1,5 @@
+jbo "broken" {
+  task "t" {
+    driver = "fake"
+  }
+}

@@ -1,0 +1,8 @@
+job "large" {
+  task "t" {
+    driver = "fake"
+    resources {
+      memory = 4000000
+    }
+  }
+}

@@ -1,0 +1,5 @@
+job "nested" {
+  task "t" {
+    driver = "fake"
+  }
+}

@@ -1,0 +1,6 @@
+job "abroad" {
+  region = "mars"
+  task "t" {
+    driver = "fake"
+  }
+}

@@ -1,0 +1,3 @@
+type         = "host"
+name         = "huge"
+capacity_max = "10TiB"

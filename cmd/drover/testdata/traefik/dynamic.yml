@@ -1,0 +1,11 @@
+http:
+  routers:
+    nas:
+      rule: Host(`nas.example.com`)
+  middlewares:
+    sso:
+      basicAuth:
+        usersFile: users
+    geo:
+      plugin:
+        geoblock: {}

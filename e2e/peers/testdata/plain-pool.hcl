@@ -1,0 +1,3 @@
+node_pool "gpu" {
+  description = "GPU nodes"
+}

@@ -1,0 +1,6 @@
+node_pool "gpu" {
+  description = "GPU nodes"
+  scheduler_config {
+    scheduler_algorithm = "spread"
+  }
+}

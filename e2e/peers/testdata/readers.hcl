@@ -1,0 +1,4 @@
+# Jobs can be read, but not changed.
+namespace "default" {
+  policy = "read"
+}

@@ -1,0 +1,10 @@
+job "vm" {
+  group "guest" {
+    task "main" {
+      driver = "qemu"
+      config {
+        image_path = "local/guest.img"
+      }
+    }
+  }
+}

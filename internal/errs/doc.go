@@ -1,0 +1,2 @@
+// Package errs selects among the errors of independent checks.
+package errs

@@ -1,0 +1,15 @@
+// Package nodeattr names node attributes that agents report for display. The state machine stores them, but never reads
+// them.
+package nodeattr
+
+// Attributes of the Consul-compatible catalog.
+const (
+	// CatalogProblem explains why a port of the catalog is closed, although the catalog is enabled.
+	CatalogProblem = "unique.consul.catalog.problem"
+	// CatalogFault is set in addition to CatalogProblem if the port should be open.
+	CatalogFault = "unique.consul.catalog.fault"
+	// CatalogUsed is set once the agent has served the catalog's HTTP API to a client.
+	CatalogUsed = "unique.consul.catalog.used"
+	// CatalogPorts lists the open ports of the catalog, separated by commas.
+	CatalogPorts = "unique.consul.catalog.ports"
+)

@@ -1,0 +1,386 @@
+package sched
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/drover-io/drover/sched/internal/storage"
+	"github.com/drover-io/drover/state"
+)
+
+// poolLedger tracks the pool volumes that the placements of a pass create.
+type poolLedger struct {
+	snap      *state.Snapshot
+	used      map[string]int64              // reserved MiB by node; nil until needed
+	charged   map[string]int                // MiB that new volumes count against quotas, by namespace
+	templates map[poolRequest]*state.Volume // cache of Snapshot.NewPoolVolume
+	created   map[string]createdVolume      // by key
+
+	relocating []string // keys of the volumes that are assumed to be on the node being considered
+	predicts   bool     // volumes on a draining node are assumed to move wherever they can
+}
+
+type poolRequest struct {
+	request *state.VolumeRequest
+	index   int
+}
+
+// createdVolume is a volume that the first of some placements creates.
+type createdVolume struct {
+	volume     *state.Volume
+	nodeID     string
+	placements int
+}
+
+// ledger returns the layout's pool ledger.
+func (jl *jobLayout) ledger() *poolLedger {
+	if jl.pools == nil {
+		jl.pools = &poolLedger{}
+	}
+	if l := jl.pools; l.snap == nil {
+		l.snap, l.used = jl.snap, jl.snap.PoolUsage()
+		l.charged, l.created = map[string]int{}, map[string]createdVolume{}
+		l.templates = map[poolRequest]*state.Volume{}
+	}
+	return jl.pools
+}
+
+// newVolumes returns the pool volumes that an allocation requests and that are not in the snapshot.
+func (jl *jobLayout) newVolumes(spec *groupSpec, index int) (volumes []*state.Volume) {
+	for i := range spec.volumes {
+		r := &spec.volumes[i]
+		if r.CapacityMB == 0 || jl == nil || jl.snap == nil {
+			continue
+		}
+		l, k := jl.ledger(), poolRequest{r, index}
+		v, known := l.templates[k]
+		if !known {
+			v = l.snap.NewPoolVolume(spec.job.Namespace, r, index)
+			l.templates[k] = v
+		}
+		if v != nil && !slices.ContainsFunc(volumes, func(o *state.Volume) bool { return o.Name == v.Name }) {
+			volumes = append(volumes, v)
+		}
+	}
+	return volumes
+}
+
+// countVolumes records that an allocation was placed on a node (delta 1), or that this was undone (delta -1).
+func (jl *jobLayout) countVolumes(spec *groupSpec, index int, nodeID string, delta int) {
+	for _, v := range jl.newVolumes(spec, index) {
+		l := jl.pools
+		c := l.created[v.Key()]
+		if c.placements == 0 {
+			c = createdVolume{volume: v, nodeID: nodeID}
+		}
+		if c.placements == 0 && delta < 0 { // a placement that preempts is not counted
+			continue
+		}
+		if c.placements == 0 || c.placements+delta == 0 {
+			l.used[c.nodeID] += int64(delta) * c.volume.Pool.CapacityMB
+			l.charged[v.Namespace] += delta * c.volume.QuotaMB()
+		}
+		c.placements += delta
+		l.created[v.Key()] = c
+	}
+}
+
+// newVolumesReason returns why the volumes that an allocation would create cannot be on a node, or nil.
+func newVolumesReason(spec *groupSpec, n *candidateNode) reason {
+	var capacity int64
+	charge := 0
+	for _, v := range n.layout.newVolumes(spec, max(0, n.slot-1)) {
+		switch c := n.layout.pools.created[v.Key()]; {
+		case c.placements == 0:
+			capacity += v.Pool.CapacityMB
+			charge += v.QuotaMB()
+		case c.nodeID != n.node.ID:
+			return volumeConflict{state.VolumeTrouble{
+				Text:   fmt.Sprintf("volume %q is on node %s", v.Name, n.layout.snap.Node(c.nodeID).Name),
+				Remedy: "set per_alloc = true to give each allocation its own volume"}}
+		}
+	}
+	if capacity == 0 {
+		return nil
+	}
+	l, namespace := n.layout.pools, spec.job.Namespace
+	trouble := l.snap.VolumeQuotaTrouble(namespace, l.charged[namespace]+charge)
+	return asReason(cmp.Or(trouble, storage.Trouble(n.node, capacity, l.used[n.node.ID])))
+}
+
+func asReason(trouble *state.VolumeTrouble) reason {
+	if trouble == nil {
+		return nil
+	}
+	return volumeConflict{*trouble}
+}
+
+// poolReason returns why a node cannot provide a pool volume, or nil. pooled is false if the request is neither for a
+// pool volume nor creates one.
+func poolReason(spec *groupSpec, r *state.VolumeRequest, n *candidateNode) (why reason, pooled bool) {
+	snap, index := spec.volumeSnap, max(0, n.slot-1)
+	if snap == nil {
+		return nil, false
+	}
+	v := snap.Volume(volumeKey(spec, r, n))
+	if n.layout == nil || n.layout.snap == nil || r.PerAlloc && n.slot == 0 {
+		return nil, mayBePooled(v, r, n.node.HostVolumes[volumeKey(spec, r, n)])
+	}
+	creates := func(o *state.Volume) bool { return o.Name == r.SourceOf(index) }
+	switch {
+	case v == nil && slices.ContainsFunc(n.layout.newVolumes(spec, index), creates):
+	case v == nil || v.Pool == nil:
+		return nil, false
+	case r.At != "" || v.Deleted:
+	case v.NodeID == n.node.ID && n.node.Drain != nil:
+		return newWrongNode("cancel the drain", "volume %q has to leave this draining node", v.Name), true
+	case v.NodeID != n.node.ID:
+		if why, decided := relocationReason(spec, v, n); decided {
+			return why, true
+		}
+	}
+	return asReason(snap.VolumeTrouble(n.node, keyOf(spec.job), spec.group.Name, index, r, n.stopped...)), true
+}
+
+// mayBePooled reports whether a request is for a pool volume, or may create one. host is the node's volume of that
+// name.
+func mayBePooled(v *state.Volume, r *state.VolumeRequest, host state.HostVolume) bool {
+	if v != nil {
+		return v.Pool != nil
+	}
+	return r.CapacityMB > 0 && host == state.HostVolume{}
+}
+
+// relocationReason handles a node other than the primary of a volume that has to leave its node. The volume is then not
+// given as a reason if the allocation would not fit anyway, so that an explanation shows what is in the way.
+func relocationReason(spec *groupSpec, v *state.Volume, n *candidateNode) (why reason, decided bool) {
+	l, m := n.layout.ledger(), v.Pool.Member(n.node.ID)
+	switch fault, primary := l.snap.PrimaryFault(v), l.snap.Node(v.NodeID); {
+	case slices.Contains(l.relocating, v.Key()):
+		return nil, true
+	case fault != "" && (m == nil || !m.Verified()):
+		return newWrongNode(l.snap.PrimaryRemedy(v), "volume %q is unavailable: %s, and this node has no replica",
+			v.Name, fault), true
+	case fault != "":
+		return nil, rejectedOtherwise(spec, n)
+	case primary.Drain == nil:
+		return nil, false
+	}
+	need := v.Pool.CapacityMB
+	if m != nil {
+		need = 0
+	}
+	why = asReason(storage.Trouble(n.node, need, l.used[n.node.ID]))
+	return why, why != nil || l.predicts || rejectedOtherwise(spec, n)
+}
+
+// rejectedOtherwise reports whether a filter other than volumeFilter rejects a node.
+func rejectedOtherwise(spec *groupSpec, n *candidateNode) bool {
+	return !spec.matchesClass(n) || slices.ContainsFunc(nodeFilters, func(f filter) bool {
+		return f != volumeFilter{} && f.rejects(spec, n) != nil
+	})
+}
+
+// wrongNode rejects a node that is of no use to a volume that must leave its primary: one without a replica to fail
+// over to, or the draining primary itself.
+type wrongNode struct{ volumeConflict }
+
+func newWrongNode(remedy, format string, args ...any) reason {
+	return wrongNode{volumeConflict{state.VolumeTrouble{Text: fmt.Sprintf(format, args...), Remedy: remedy}}}
+}
+
+// remedy counts one node, because the volume can be on only one.
+func (r wrongNode) remedy(*groupSpec, []*candidateNode) (string, int) { return r.Remedy, 1 }
+
+// hopeless reports whether a node is rejected as a wrongNode, which outweighs any other reason.
+func hopeless(reasons ...reason) bool {
+	return slices.ContainsFunc(reasons, func(r reason) bool { _, is := r.(wrongNode); return is })
+}
+
+// awaitsMove reports whether a pool volume of a slot is moving to another node. Its allocation follows it.
+func (d *jobDiff) awaitsMove(spec *groupSpec, index int, frozen bool) bool {
+	return slices.ContainsFunc(spec.volumes, func(r state.VolumeRequest) bool {
+		v := d.snap.Volume(d.snap.VolumeKey(d.job.Namespace, r.SourceOf(index), r.Named()))
+		moves := v != nil && v.Pool != nil && r.At == "" && v.Pool.Move != nil &&
+			(!frozen || v.Pool.Frozen() || v.Pool.Move.Cause == state.MoveByDrain)
+		d.awaitsVolumes = d.awaitsVolumes || moves
+		return moves
+	})
+}
+
+// replicaScorer places the readers of a snapshot on replicas, where they do not slow the primary down.
+type replicaScorer struct{}
+
+func (replicaScorer) name(*search) string { return "volume-replica" }
+
+func (replicaScorer) applies(s *search) bool {
+	return s.spec.volumeSnap != nil && slices.ContainsFunc(s.spec.volumes, func(r state.VolumeRequest) bool {
+		return r.At != ""
+	})
+}
+
+func (replicaScorer) score(s *search, pos int) float64 {
+	n := s.candidateAt(pos)
+	for i, r := range s.spec.volumes {
+		v := s.spec.volumeSnap.Volume(volumeKey(s.spec, &s.spec.volumes[i], n))
+		if r.At != "" && v != nil && v.NodeID == n.node.ID {
+			return 0
+		}
+	}
+	return stickyWeight
+}
+
+func (sc replicaScorer) detail(s *search, pos int) string {
+	if sc.score(s, pos) > 0 {
+		return "is not the primary node of the volume"
+	}
+	return "is the primary node of the volume"
+}
+
+// Volumes decides the next steps for the pool volumes: their replicas, moves and failovers.
+func Volumes(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64) {
+	return newVolumePlanner(snap, now).Decide()
+}
+
+func newVolumePlanner(snap *state.Snapshot, now int64) *storage.Planner {
+	return storage.NewPlanner(snap, now, &volumePlacer{snap: snap, now: now, searches: map[*state.TaskGroup]*search{},
+		specs: map[*state.TaskGroup]*groupSpec{}})
+}
+
+// volumePlacer implements storage.Placer.
+type volumePlacer struct {
+	snap     *state.Snapshot
+	now      int64
+	pass     *pass // nil until needed, which it is not while all volumes are in order
+	specs    map[*state.TaskGroup]*groupSpec
+	searches map[*state.TaskGroup]*search
+}
+
+func (p *volumePlacer) dryPass() *pass {
+	if p.pass == nil {
+		p.pass = newDryPass(p.snap, p.now, Options{}.orDefault().Algorithm)
+	}
+	return p.pass
+}
+
+// place assigns the users to a node, and returns the reasons why the first that does not fit is rejected.
+func (p *volumePlacer) place(users []storage.User, keys []string, nodeID string) (reasons []string, undo func()) {
+	var steps []func()
+	for _, u := range users {
+		s := p.searches[u.Group]
+		if s == nil {
+			s = p.dryPass().searchForGroup(u.Job, u.Group.Name, func(*state.Alloc) bool { return true })
+			p.searches[u.Group] = s
+		}
+		pos, from := s.fleet.position(nodeID), -1
+		if u.Alloc != nil && p.snap.Live(u.Alloc) {
+			from = s.fleet.position(u.Alloc.NodeID)
+		}
+		s.slot, s.layout.ledger().relocating = u.Index+1, keys
+		s.layout.add(u.Group.Name, from, -1)
+		n := s.candidateAt(pos)
+		for _, r := range s.spec.rejections(n) {
+			if keys != nil || r.filter() != filterVolume {
+				reasons = append(reasons, describeReason(r, s.spec, n))
+			}
+		}
+		if len(reasons) > 0 {
+			s.layout.add(u.Group.Name, from, 1)
+			break
+		}
+		reserved := s.capacity.allocate(s.spec, pos, 0)
+		s.layout.add(u.Group.Name, pos, 1)
+		steps = append(steps, func() {
+			s.deallocate(s.spec, pos, reserved)
+			s.layout.add(u.Group.Name, pos, -1)
+			s.layout.add(u.Group.Name, from, 1)
+		})
+	}
+	return reasons, func() {
+		for _, step := range steps {
+			step()
+		}
+	}
+}
+
+func (p *volumePlacer) Rejections(users []storage.User, keys []string, nodeID string) []string {
+	reasons, undo := p.place(users, keys, nodeID)
+	undo()
+	return reasons
+}
+
+func (p *volumePlacer) Reserve(users []storage.User, nodeID string) { p.place(users, nil, nodeID) }
+
+func (p *volumePlacer) Admits(u storage.User, nodeID string) bool {
+	if p.specs[u.Group] == nil {
+		p.specs[u.Group] = newGroupSpec(u.Job, u.Group)
+	}
+	spec, n := p.specs[u.Group], p.snap.Node(nodeID)
+	return spec.admits(n) && fitsIn(spec.resourcesOn(n), nodeResources(&n.Resources)) &&
+		!slices.ContainsFunc(spec.drivers, func(name string) bool { return !n.Drivers[name].Detected })
+}
+
+func (p *volumePlacer) InScope(u storage.User, nodeID string) bool {
+	n := p.snap.Node(nodeID)
+	return inPool(u.Job.NodePool, n.NodePool) && inDatacenter(u.Job, n.Datacenter)
+}
+
+func (p *volumePlacer) MayStop(u storage.User) bool {
+	d := diffJob(p.snap, u.Job, p.dryPass().evacuations, p.now)
+	for _, g := range d.groups {
+		if g.spec.group.Name != u.Group.Name || u.Index >= len(g.slots) {
+			continue
+		}
+		g.unready = 0
+		g.countUnready(d)
+		for _, r := range g.requests {
+			if r.first { // a slot that was never placed does not use the budget
+				g.unavailable--
+				g.unready--
+			}
+		}
+		_, _, limit := g.limits(&replacement{slot: &g.slots[u.Index], old: u.Alloc, to: g.spec, migrates: true})
+		return g.mayStop(d, &g.slots[u.Index], u.Alloc, limit)
+	}
+	return true
+}
+
+// checkPoolVolumes reports the problems of pool volumes and storage pools.
+func (o *overview) checkPoolVolumes() {
+	found := newVolumePlanner(o.snap, o.now).Inspect(o.visible)
+	for _, p := range found.Problems {
+		o.add(p)
+	}
+	for _, p := range found.Warnings {
+		o.warn(p)
+	}
+}
+
+// PlacePoolVolume chooses the primary node of a new pool volume among the eligible nodes of a node pool that satisfy
+// the constraints. It prefers the most free capacity. Flapping nodes come last.
+func PlacePoolVolume(snap *state.Snapshot, pool string, cs []state.Constraint, capacityMB, now int64) (*state.Node,
+	error) {
+	job := &state.Job{Datacenters: []string{"*"}, NodePool: cmp.Or(pool, state.NodePoolAll), Constraints: cs}
+	spec, f, used := newGroupSpec(job, &state.TaskGroup{Name: "volume"}), newFleet(snap), snap.PoolUsage()
+	var best *candidateNode
+	var poolErr error
+	err := errors.New("the cluster has no nodes")
+	free := func(n *candidateNode) int64 { return n.node.Resources.PoolMB - used[n.node.ID] }
+	for pos := range f.nodes {
+		n := &candidateNode{freeNode: f.nodeAt(pos), pos: pos, now: now}
+		if reasons := spec.rejections(n); len(reasons) > 0 {
+			err = fmt.Errorf("no node is feasible; %s: %s", n.node.Name, describeReason(reasons[0], spec, n))
+		} else if trouble := storage.Trouble(n.node, capacityMB, used[n.node.ID]); trouble != nil {
+			poolErr = fmt.Errorf("no node is feasible; %s: %s; %s", n.node.Name, trouble.Text, trouble.Remedy)
+		} else if best == nil || cmp.Or(sign(best.isFlapping(now), n.isFlapping(now)),
+			cmp.Compare(free(best), free(n))) < 0 {
+			best = n
+		}
+	}
+	if best == nil {
+		return nil, cmp.Or(poolErr, err)
+	}
+	return best.node, nil
+}

@@ -1,0 +1,301 @@
+package storage
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/drover-io/drover/state"
+)
+
+const (
+	// maxWarnings limits the warnings about volumes, which the overview does not truncate.
+	maxWarnings = 20
+	// failoverNews and moveNews are how long a failover and a failed move are reported.
+	failoverNews = 24 * time.Hour
+	moveNews     = time.Hour
+	// slowMove is how long a move may take before it is reported.
+	slowMove = 5 * time.Minute
+	// nearlyFullPercent is the usage from which a volume is reported.
+	nearlyFullPercent = 90
+)
+
+// Findings lists what is wrong with pool volumes. Since is in cluster time.
+type Findings struct{ Problems, Warnings []state.Problem }
+
+// inspector collects the findings about one volume.
+type inspector struct {
+	*Planner
+	out *Findings
+	u   *unit
+	v   *state.Volume
+}
+
+// Inspect reports the problems of storage pools, and of the pool volumes in the namespaces for which visible is true.
+func (p *Planner) Inspect(visible func(namespace string) bool) (out Findings) {
+	for _, u := range p.units {
+		for _, v := range u.volumes {
+			if visible(v.Namespace) && !v.Deleted {
+				inspector{p, &out, u, v}.inspect()
+			}
+		}
+	}
+	for n := range p.snap.PresentNodes() {
+		if n.Status == state.NodeStatusReady {
+			p.inspectPool(n, &out)
+		}
+	}
+	out.Warnings = out.Warnings[:min(len(out.Warnings), maxWarnings)]
+	return out
+}
+
+func (p *Planner) inspectPool(n *state.Node, out *Findings) {
+	problem := state.Problem{
+		Kind: state.ProblemVolume, Subject: state.Subject{Type: "node", ID: n.ID, Name: n.Name},
+		Suggestions: []state.Suggested{{Text: "List the volumes", Command: "drover volume list"}},
+	}
+	switch fault := n.Attributes[state.AttrStoragePoolFault]; {
+	case fault != "":
+		problem.What, problem.Why = "storage pool is impaired", sentence(fault)
+	case n.Resources.PoolMB == 0 && p.used[n.ID] > 0:
+		problem.What = "storage pool is unavailable"
+		problem.Why = sentence(cmp.Or(n.Attributes[state.AttrNoStoragePool], "the node did not report a reason"))
+	case p.free(n) < 0:
+		problem.What = "storage pool is overcommitted"
+		problem.Why = fmt.Sprintf("Volumes have reserved %d MiB, but the pool provides %d MiB. Writes fail when it is "+
+			"full.", p.used[n.ID], n.Resources.PoolMB)
+	default:
+		return
+	}
+	out.Problems = append(out.Problems, problem)
+}
+
+func (i inspector) inspect() {
+	successor := i.v.Pool.Successor()
+	if successor != nil {
+		i.reportNewerData(successor)
+	}
+	if fault := i.snap.PrimaryFault(i.v); fault != "" && successor == nil {
+		i.reportFault(fault)
+	} else if fault == "" {
+		i.inspectPrimary()
+		i.inspectMove()
+		if i.v.Pool.Created {
+			i.inspectReplicas()
+		}
+	}
+	i.inspectLastFailover()
+}
+
+// finding returns a problem of the volume that suggests its status command.
+func (i inspector) finding(what, why string, suggestions ...state.Suggested) state.Problem {
+	return state.Problem{
+		Kind: state.ProblemVolume, What: what, Why: why,
+		Subject:     state.Subject{Type: "volume", ID: i.v.Name, Name: i.v.Name, Namespace: i.v.Namespace},
+		Suggestions: append(suggestions, i.suggest("View the volume", "status", "")),
+	}
+}
+
+func (i inspector) problem(what, why string, suggestions ...state.Suggested) {
+	i.out.Problems = append(i.out.Problems, i.finding(what, why, suggestions...))
+}
+
+func (i inspector) warn(what, why string, suggestions ...state.Suggested) {
+	i.out.Warnings = append(i.out.Warnings, i.finding(what, why, suggestions...))
+}
+
+// suggest returns a volume command for the volume, followed by args.
+func (i inspector) suggest(text, verb, args string) state.Suggested {
+	command := "drover volume " + verb
+	if i.v.Namespace != state.NamespaceDefault {
+		command += " --namespace " + shellWord(i.v.Namespace)
+	}
+	return state.Suggested{Text: text, Command: strings.TrimSpace(command + " " + shellWord(i.v.Name) + " " + args)}
+}
+
+func (i inspector) reportFault(fault string) {
+	_, outlook := i.failover(i.u)
+	why := sentence(fault) + " " + cmp.Or(outlook, "It is failing over.")
+	var suggestions []state.Suggested
+	if loss := i.snap.PoolLoss(i.v, i.date()); loss.Replica != "" {
+		why += " Replication is asynchronous: a failover loses " + lostWrites(loss.Since, loss.AtMost) + "."
+		suggestions = append(suggestions, i.suggest("Continue on a replica now, without the latest writes", "failover",
+			""))
+	}
+	p := i.finding("volume is unavailable", why, suggestions...)
+	p.Since, _ = i.snap.PrimaryLost(i.v)
+	i.out.Problems = append(i.out.Problems, p)
+}
+
+// lostWrites describes the writes after a date, which is 0 if it is unknown.
+func lostWrites(since int64, atMost time.Duration) string {
+	if since == 0 {
+		return "the writes since the replica's last transfer, whose time is unknown"
+	}
+	return fmt.Sprintf("the writes after %s (at most %s)", time.Unix(0, since).UTC().Format("2006-01-02 15:04:05 UTC"),
+		(atMost + time.Second - 1).Truncate(time.Second))
+}
+
+func (i inspector) inspectPrimary() {
+	pool := i.v.Pool
+	status, node := pool.Primary().Status, i.nodeName(i.v.NodeID)
+	const grow = "Raise capacity in the job's volume block, or delete files"
+	switch {
+	case status.Problem != "" && !pool.Created:
+		i.problem("volume cannot be created", fmt.Sprintf("Node %s: %s", node, sentence(status.Problem)))
+	case status.Problem != "":
+		i.problem("volume has an error", fmt.Sprintf("Node %s: %s", node, sentence(status.Problem)))
+	case status.Full:
+		i.problem("volume is full", fmt.Sprintf("It has no free space or no free inodes; its capacity is %d MiB. "+
+			"Writes fail. %s.", pool.CapacityMB, grow))
+	case status.UsedMB*100 >= pool.CapacityMB*nearlyFullPercent:
+		i.warn("volume is nearly full", fmt.Sprintf("%d of %d MiB are used. %s.", status.UsedMB, pool.CapacityMB,
+			grow))
+	}
+}
+
+func (i inspector) inspectMove() {
+	move, last := i.v.Pool.Move, i.v.Pool.LastMove
+	if move != nil {
+		if time.Duration(i.date()-move.Started) > slowMove {
+			i.warn("volume is still moving", fmt.Sprintf("The move to node %s is waiting for %s.", i.nodeName(move.To),
+				i.moveWaitsFor()))
+		}
+		return
+	}
+	if i.fault(i.u) != "" || i.u.moving() || !i.v.Pool.Created {
+		return
+	}
+	if _, obstacle := i.drain(i.u); obstacle != "" {
+		i.problem("volume cannot leave a draining node", fmt.Sprintf("Node %s is draining. %s", i.nodeName(i.v.NodeID),
+			sentence(obstacle)))
+	} else if last != nil && last.Problem != "" && last.Stopped != 0 && time.Duration(i.date()-last.Ended) < moveNews {
+		i.warn("volume was not moved", fmt.Sprintf("The move to node %s ended without a loss of data: %s.",
+			i.nodeName(last.To), last.Problem))
+	}
+}
+
+func (i inspector) moveWaitsFor() string {
+	switch {
+	case i.v.Pool.Sealing():
+		return "the final transfer"
+	case i.v.Pool.Frozen():
+		return "the volume's allocations to stop"
+	case caughtUp([]*state.Volume{i.v}):
+		return "the group's other allocations to become healthy, or for its other volumes"
+	}
+	return "the target to catch up"
+}
+
+func (i inspector) inspectReplicas() {
+	wanted := i.v.Pool.Policy.Replicas
+	var good, syncing, suitable int
+	var failures []string
+	for _, m := range i.v.Pool.Replicas() {
+		switch failure := i.replicaFailure(m); {
+		case failure != "":
+			failures = append(failures, failure)
+		case !m.Verified():
+			syncing++
+		default:
+			good++
+			if i.gradeNode(i.u, i.snap.Node(m.NodeID)) == gradeSuitable {
+				suitable++
+			}
+		}
+	}
+	what := fmt.Sprintf("%d of %d replicas are up to date", good, wanted)
+	switch {
+	case good >= wanted && wanted > 0 && suitable == 0:
+		i.warn("volume cannot fail over",
+			"Its jobs could not run on the nodes that have its replicas. Add a node that "+
+				"satisfies their constraints.")
+	case good >= wanted:
+	case good+syncing >= wanted:
+		i.warn(what, "The first transfer to a new replica is in progress.")
+	default:
+		if n, obstacle := i.chooseReplica(i.u, i.v, gradeUnusable); n == nil {
+			failures = append(failures, sentence("no further node can take a replica; "+obstacle))
+		} else if len(failures) == 0 {
+			return // one is about to be added
+		}
+		if good == 0 {
+			failures = append(failures, "Recent data exists only on node "+i.nodeName(i.v.NodeID)+".")
+		}
+		i.problem(what, strings.Join(failures, " "))
+	}
+}
+
+// replicaFailure returns a sentence that says why a replica is not being kept up to date, or "".
+func (i inspector) replicaFailure(m *state.PoolMember) string {
+	n := i.snap.Node(m.NodeID)
+	switch {
+	case n == nil:
+		return "The node of a replica has left the cluster."
+	case n.Status != state.NodeStatusReady:
+		return fmt.Sprintf("Node %s is %s.", n.Name, n.Status)
+	case n.Resources.PoolMB == 0:
+		return fmt.Sprintf("Node %s has lost its storage pool.", n.Name)
+	case m.Status.Conflict:
+		return fmt.Sprintf("Node %s does not replicate it.", n.Name)
+	case m.Status.Problem != "":
+		return fmt.Sprintf("Node %s: %s", n.Name, sentence(m.Status.Problem))
+	case m.Lagging:
+		return fmt.Sprintf("The replica on node %s is more than %s behind.", n.Name, i.v.Pool.Policy.MaxLag())
+	}
+	return ""
+}
+
+// reportNewerData reports the member with the most recent of the data that the cluster does not know of.
+func (i inspector) reportNewerData(m *state.PoolMember) {
+	name := i.nodeName(m.NodeID)
+	why := "The cluster's state was probably restored from a backup. The nodes leave their data alone. "
+	if m.Status.Live {
+		why += fmt.Sprintf("Node %s was the last primary among the nodes that have reported.", name)
+	} else {
+		why += fmt.Sprintf("Node %s has only a replica, which may lack the latest writes; the last primary has not "+
+			"reported.", name)
+	}
+	if fault := i.snap.PrimaryFault(i.v); fault != "" {
+		why = "The volume is unavailable: " + fault + ". " + why
+	}
+	i.problem("a node has newer data than the cluster knows of", why,
+		i.suggest("Continue with the data on node "+name, "failover", "--to "+shellWord(name)))
+}
+
+// inspectLastFailover reports the writes that a failover lost.
+func (i inspector) inspectLastFailover() {
+	pool := i.v.Pool
+	f := pool.LastFailover
+	if f == nil || time.Duration(i.date()-f.Time) > failoverNews {
+		return
+	}
+	loss, _ := f.Loss()
+	why := fmt.Sprintf("It failed over from node %s to node %s, and lost %s.", i.nodeName(f.From), i.nodeName(f.To),
+		lostWrites(f.LostFrom, loss))
+	switch m := pool.Member(f.From); {
+	case m != nil && slices.Contains(m.Status.Keeps, f.Snapshot):
+		why += fmt.Sprintf(" Node %s has kept them in snapshot %s.", i.nodeName(f.From), f.Snapshot)
+	case m != nil && m.KeepAs != "":
+		why += fmt.Sprintf(" If node %s returns, it keeps them in snapshot %s.", i.nodeName(f.From), f.Snapshot)
+	}
+	i.warn("volume may have lost writes in a failover", why)
+}
+
+// sentence capitalizes an ASCII letter at the start of a message, and ends it with a period.
+func sentence(text string) string {
+	if text = strings.TrimSuffix(strings.TrimSpace(text), "."); text != "" && text[0] >= 'a' && text[0] <= 'z' {
+		text = strings.ToUpper(text[:1]) + text[1:]
+	}
+	return text + "."
+}
+
+// shellWord quotes a name for a shell if it needs that.
+func shellWord(name string) string {
+	if strings.Trim(strings.ToLower(name), "abcdefghijklmnopqrstuvwxyz0123456789._/-") == "" {
+		return name
+	}
+	return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
+}

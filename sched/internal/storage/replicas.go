@@ -1,0 +1,196 @@
+package storage
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/drover-io/drover/state"
+)
+
+// replicaGrace is how long a replica's node may be down before another node gets a replica. It covers a quick reboot.
+const replicaGrace = 30 * time.Second
+
+// Grades of a node as the place of a replica, best first.
+const (
+	gradeSuitable = iota // the volume's jobs could run there
+	gradeBackup          // it protects the data, but the jobs could not fail over to it
+	gradeUnusable
+)
+
+// tendReplicas adds a missing replica of a volume whose primary is available, or releases a surplus one.
+func (p *Planner) tendReplicas(u *unit, v *state.Volume) *state.ChangePoolVolumes {
+	replicas := p.rankReplicas(u, v)
+	wanted := v.Pool.Policy.Replicas
+	kept := replicas[:min(wanted, len(replicas))]
+	worst := gradeUnusable
+	if len(kept) == wanted && wanted > 0 {
+		worst = p.gradeReplica(u, kept[wanted-1])
+	}
+	if wanted > 0 && worst > gradeSuitable {
+		if n, _ := p.chooseReplica(u, v, worst); n != nil {
+			p.used[n.ID] += needs(n.ID, v)
+			return p.command(state.PoolAddReplica, n.ID, "", v)
+		}
+	}
+	if !v.Pool.Current(v.Pool.Primary()) {
+		return nil
+	}
+	protected := len(kept) == wanted && !slices.ContainsFunc(kept, func(m *state.PoolMember) bool {
+		return !v.Pool.Current(m) || m.Lagging || p.snap.Node(m.NodeID).Status != state.NodeStatusReady
+	})
+	for i := range v.Pool.Members {
+		m := &v.Pool.Members[i]
+		if (protected || !m.HasData()) && !slices.Contains(kept, m) && p.releases(v, m) {
+			return p.command(state.PoolRelease, m.NodeID, "", v)
+		}
+	}
+	return nil
+}
+
+// releases reports whether releasing a member that the policy does not need would change its role. A former primary
+// remains a replica until it has returned.
+func (p *Planner) releases(v *state.Volume, m *state.PoolMember) bool {
+	if m.Role == state.PoolRetained {
+		return m.Confirmed() && !m.HasUniqueData() && len(p.snap.VolumeUsersOn(v.Key(), m.NodeID)) == 0
+	}
+	return m.Role == state.PoolReplica && m.KeepAs == ""
+}
+
+// rankReplicas returns the replicas of a volume, most valuable first. A node that has to keep snapshots anyway is
+// preferred to one that could be emptied.
+func (p *Planner) rankReplicas(u *unit, v *state.Volume) []*state.PoolMember {
+	replicas := v.Pool.Replicas()
+	slices.SortStableFunc(replicas, func(a, b *state.PoolMember) int {
+		return cmp.Or(
+			cmp.Compare(p.gradeReplica(u, a), p.gradeReplica(u, b)),
+			prefer(a.Status.Problem == "", b.Status.Problem == ""),
+			prefer(a.HasUniqueData(), b.HasUniqueData()),
+			cmp.Compare(companions(u, b.NodeID), companions(u, a.NodeID)),
+			prefer(a.Verified(), b.Verified()),
+			cmp.Compare(p.overlap(v, a.NodeID), p.overlap(v, b.NodeID)),
+		)
+	})
+	return replicas
+}
+
+func (p *Planner) gradeReplica(u *unit, m *state.PoolMember) int {
+	n := p.snap.Node(m.NodeID)
+	switch {
+	case n == nil || n.Removed() || m.Status.Conflict || n.Resources.PoolMB == 0:
+		return gradeUnusable
+	case n.Status == state.NodeStatusDown && (!m.Verified() || p.reached(n.StatusUpdatedAt+int64(replicaGrace))):
+		return gradeUnusable
+	case n.Eligibility != state.NodeEligible:
+		return gradeUnusable
+	}
+	return p.gradeNode(u, n)
+}
+
+func (p *Planner) gradeNode(u *unit, n *state.Node) int {
+	switch {
+	case !p.inScope(u, n):
+		return gradeUnusable
+	case slices.ContainsFunc(u.groups(), func(user User) bool { return !p.placer.Admits(user, n.ID) }):
+		return gradeBackup
+	}
+	return gradeSuitable
+}
+
+// inScope reports whether a node may hold a unit's data: it is in the node pool and the datacenters of all its jobs or,
+// without jobs, already a member or in the node pool of the primary.
+func (p *Planner) inScope(u *unit, n *state.Node) bool {
+	if len(u.users) > 0 {
+		return !slices.ContainsFunc(u.groups(), func(user User) bool { return !p.placer.InScope(user, n.ID) })
+	}
+	primary := p.snap.Node(u.nodeID())
+	return u.volumes[0].Pool.Member(n.ID) != nil ||
+		primary != nil && state.PoolOf(primary.NodePool) == state.PoolOf(n.NodePool)
+}
+
+// replicaSite is a node that could get a replica.
+type replicaSite struct {
+	node                       *state.Node
+	grade, companions, overlap int
+	member, holdsUnit          bool
+}
+
+func (a replicaSite) compare(b replicaSite) int {
+	return cmp.Or(cmp.Compare(a.grade, b.grade), cmp.Compare(b.companions, a.companions),
+		prefer(a.holdsUnit, b.holdsUnit), cmp.Compare(a.overlap, b.overlap), prefer(a.member, b.member))
+}
+
+// chooseReplica returns the best node with a grade better than the given one for another replica of a volume. If there
+// is none, it returns the reason for one of the nodes.
+func (p *Planner) chooseReplica(u *unit, v *state.Volume, worst int) (best *state.Node, obstacle string) {
+	var sites []replicaSite
+	obstacle = "no other node is in its node pool and datacenters"
+	for n := range p.snap.PresentNodes() {
+		m := v.Pool.Member(n.ID)
+		if m != nil && m.Active() || !p.inScope(u, n) {
+			continue
+		}
+		if reason := p.poolRejection(n, v); reason != "" {
+			obstacle = "node " + n.Name + ": " + reason
+		} else if grade := p.gradeNode(u, n); grade < worst {
+			sites = append(sites, replicaSite{node: n, grade: grade, companions: companions(u, n.ID),
+				overlap: p.overlap(v, n.ID), member: m != nil && m.HasData(),
+				holdsUnit: p.poolRejection(n, u.volumes...) == ""})
+		}
+	}
+	if len(sites) == 0 {
+		return nil, obstacle
+	}
+	slices.SortStableFunc(sites, func(a, b replicaSite) int {
+		return cmp.Or(a.compare(b), cmp.Compare(p.free(b.node), p.free(a.node)))
+	})
+	for _, s := range sites { // prefer a node on which the allocations would fit right now
+		if s.grade != gradeSuitable || s.companions < sites[0].companions {
+			break
+		}
+		if len(p.placer.Rejections(u.users, u.keys(), s.node.ID)) == 0 {
+			return s.node, ""
+		}
+	}
+	return sites[0].node, ""
+}
+
+// companions returns how many volumes of a unit have a replica on a node.
+func companions(u *unit, nodeID string) int {
+	return len(u.where(func(v *state.Volume) bool {
+		m := v.Pool.Member(nodeID)
+		return m != nil && m.Role == state.PoolReplica
+	}))
+}
+
+// overlap scores how many failure domains a node shares with the primary and the other replicas of a volume: its
+// datacenter, and the zone and rack in its metadata. A larger domain weighs more than all smaller ones.
+func (p *Planner) overlap(v *state.Volume, nodeID string) (score int) {
+	n := p.snap.Node(nodeID)
+	for _, m := range v.Pool.Members {
+		o := p.snap.Node(m.NodeID)
+		if n == nil || o == nil || o == n || !m.Active() || !o.TakesWork() && m.NodeID != v.NodeID ||
+			o.Datacenter != n.Datacenter {
+			continue
+		}
+		score += 100
+		if o.Meta["zone"] == n.Meta["zone"] {
+			score += 10
+			if o.Meta["rack"] == n.Meta["rack"] {
+				score++
+			}
+		}
+	}
+	return score
+}
+
+// replacesReplica reports whether a volume has a replica on a node, and a replacement for it is possible or under way.
+func (p *Planner) replacesReplica(u *unit, v *state.Volume, nodeID string) bool {
+	if m := v.Pool.Member(nodeID); m == nil || m.Role != state.PoolReplica {
+		return false
+	}
+	return u.moving() || !v.Pool.Primary().Confirmed() || p.tendReplicas(u, v) != nil ||
+		slices.ContainsFunc(v.Pool.Replicas(), func(m *state.PoolMember) bool {
+			return p.gradeReplica(u, m) != gradeUnusable && !v.Pool.Current(m) && m.Status.Problem == ""
+		})
+}

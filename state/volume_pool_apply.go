@@ -1,0 +1,494 @@
+package state
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/state/internal/poolvolume"
+)
+
+// UpdateVolume grows a pool volume or replaces its policy.
+type UpdateVolume struct {
+	RequestID  string
+	Name       string        // the volume's key
+	CapacityMB int64         `json:",omitempty"` // 0 keeps the capacity
+	Policy     *VolumePolicy `json:",omitempty"` // nil keeps the policy
+	Time       int64
+}
+
+func (c UpdateVolume) info() commandInfo {
+	return commandInfo{kind: "UpdateVolume", level: poolLevel, at: c.Time, request: c.RequestID,
+		object: "volume " + c.Name}
+}
+
+// ConvertVolume turns an unused directory into a pool volume on the same node. The directory is deleted once the node
+// has reported the image, and the volume becomes a directory again if the node reports a problem.
+type ConvertVolume struct {
+	RequestID  string
+	Name       string // the volume's key
+	ID         string // see PoolVolume.ID
+	CapacityMB int64
+	Policy     VolumePolicy
+	Time       int64
+}
+
+func (c ConvertVolume) info() commandInfo {
+	return commandInfo{kind: "ConvertVolume", level: poolLevel, at: c.Time, request: c.RequestID,
+		object: "volume " + c.Name}
+}
+
+// FailoverVolume makes a replica the primary of a pool volume whose primary is unavailable, at an operator's request.
+// The writes that were not replicated are lost.
+type FailoverVolume struct {
+	RequestID string
+	Name      string // the volume's key
+	NodeID    string `json:",omitempty"` // "" for the most recent verified replica
+	Time      int64
+}
+
+func (c FailoverVolume) info() commandInfo {
+	return commandInfo{kind: "FailoverVolume", level: poolLevel, at: c.Time, request: c.RequestID,
+		object: "volume " + c.Name}
+}
+
+// Operations of ChangePoolVolumes.
+const (
+	PoolAddReplica = "add-replica" // NodeID becomes a replica
+	PoolRelease    = "release"     // NodeID stops being a replica, and deletes its data if that is safe
+	PoolForget     = "forget"      // NodeID, which has left the cluster, is no longer a member
+	PoolStartMove  = "start-move"  // to NodeID, with Reason as the cause
+	PoolCancelMove = "cancel-move" // because of Reason
+	PoolFreeze     = "freeze"      // the move enters MoveStopping
+	PoolSeal       = "seal"        // the move enters MoveSealing
+	PoolSwitch     = "switch"      // the move completes
+	PoolFailOver   = "failover"    // to the replica on NodeID
+	PoolRelocate   = "relocate"    // a volume that was never created is assigned to NodeID
+)
+
+// ChangePoolVolumes applies one decision of the leader to all of some volumes or to none, so that the volumes of an
+// allocation stay together. The result is a ChangePoolVolumesResult.
+type ChangePoolVolumes struct {
+	Term    uint64
+	Op      string
+	Volumes []VolumeRef
+	NodeID  string `json:",omitempty"`
+	Reason  string `json:",omitempty"`
+	Time    int64
+}
+
+// VolumeRef identifies the state of a volume on which a decision is based.
+type VolumeRef struct {
+	Key         string
+	ModifyIndex uint64
+}
+
+// ChangePoolVolumesResult is the result of ChangePoolVolumes.
+type ChangePoolVolumesResult struct {
+	Rejected string // why nothing was changed, or ""
+}
+
+func (c ChangePoolVolumes) info() commandInfo {
+	return commandInfo{kind: "ChangePoolVolumes", level: poolLevel, at: c.Time, leader: true, term: c.Term}
+}
+
+// ReportPoolVolumes records what a node has of some pool volumes.
+type ReportPoolVolumes struct {
+	Term    uint64
+	NodeID  string
+	Reports []PoolReport
+	Time    int64
+}
+
+func (c ReportPoolVolumes) info() commandInfo {
+	return commandInfo{kind: "ReportPoolVolumes", level: poolLevel, at: c.Time, leader: true, term: c.Term}
+}
+
+func volumeError(action, key string) func(error) error {
+	return func(err error) error {
+		return fmt.Errorf("%s volume %q: %w", action, truncate(volumeName(key), maxNameBytes), err)
+	}
+}
+
+func validatePoolSettings(fail func(error) error, capacityMB *int64, policy *VolumePolicy) error {
+	var errs []error
+	check := validation{errs: &errs}
+	if capacityMB != nil {
+		check.poolCapacity("capacity", *capacityMB)
+	}
+	if policy != nil {
+		check.poolPolicy("", policy)
+	}
+	if len(errs) > 0 {
+		return fail(fmt.Errorf("%w: %w", errors.Join(errs...), ErrInvalid))
+	}
+	return nil
+}
+
+func (c UpdateVolume) validate() error {
+	if c.CapacityMB == 0 {
+		return validatePoolSettings(volumeError("update", c.Name), nil, c.Policy)
+	}
+	return validatePoolSettings(volumeError("update", c.Name), &c.CapacityMB, c.Policy)
+}
+
+func (c ConvertVolume) validate() error {
+	return validatePoolSettings(volumeError("convert", c.Name), &c.CapacityMB, &c.Policy)
+}
+
+func (t *tx) poolStep() poolvolume.Step {
+	return poolvolume.Step{Index: t.index, Time: t.now, Date: t.next.Date(t.now)}
+}
+
+// editPool returns a copy of a pool volume that may be modified.
+func editPool(old *Volume) *Volume {
+	v := *old
+	v.Pool = old.Pool.Clone()
+	return &v
+}
+
+// putPoolVolume stores a pool volume with the node of its primary, and stops the allocations that must let go of it.
+// Their descriptions are stored, so the wording must not change.
+func (t *tx) putPoolVolume(v *Volume) {
+	primary := ""
+	if m := v.Pool.Primary(); m != nil {
+		primary = m.NodeID
+	}
+	switch {
+	case v.Pool.Frozen():
+		t.stopPrimaryUsers(v, fmt.Sprintf("volume %q is moving to node %s", v.Name, t.next.nodeName(v.Pool.Move.To)))
+	case primary != v.NodeID && primary != "":
+		t.stopPrimaryUsers(v, fmt.Sprintf("volume %q failed over to node %s", v.Name, t.next.nodeName(primary)))
+	}
+	v.NodeID = primary
+	t.putVolume(v)
+}
+
+// poolVolume returns a pool volume that is not being deleted.
+func (t *tx) poolVolume(key string) (*Volume, error) {
+	switch v := t.next.Volume(key); {
+	case v == nil || v.Deleted:
+		return nil, ErrNotFound
+	case v.Pool == nil:
+		return nil, fmt.Errorf("it is not a pool volume; a directory can be converted with `drover volume convert`: %w",
+			ErrConflict)
+	default:
+		return v, nil
+	}
+}
+
+// changePoolVolume applies a user's change to a copy of a pool volume, and stores it.
+func (t *tx) changePoolVolume(key string, fail func(error) error, change func(*Volume) error) (any, error) {
+	old, err := t.poolVolume(key)
+	if err != nil {
+		return nil, fail(err)
+	}
+	v := editPool(old)
+	if err := change(v); err != nil {
+		return nil, fail(err)
+	}
+	t.putPoolVolume(v)
+	return Done{Index: t.index}, nil
+}
+
+// initPoolVolume assigns a new volume to the node that its Copy names.
+func (t *tx) initPoolVolume(v *Volume) error {
+	p := v.Pool
+	if !validPoolID(p.ID) || p.CapacityMB <= 0 || p.CapacityMB > maxVolumeMB {
+		return fmt.Errorf("the ID or the capacity is invalid: %w", ErrInvalid)
+	}
+	for other := range t.next.PoolVolumes() {
+		if other.Pool.ID == p.ID {
+			return fmt.Errorf("another volume has the ID %s: %w", p.ID, ErrConflict)
+		}
+	}
+	if len(t.next.VolumeOwner(v.Key()).Nodes) > 0 && v.Dir == "" {
+		return fmt.Errorf("containers have created a volume of this name, and a pool volume would hide its data; "+
+			"create it without a capacity and convert it, or delete it: %w", ErrConflict)
+	}
+	v.NodeID, v.Copy = v.Copy.NodeID, nil
+	v.Pool = poolvolume.New(p.ID, p.CapacityMB, p.Policy, v.NodeID, t.poolStep())
+	return t.next.checkPoolCapacity(v.NodeID, p.CapacityMB)
+}
+
+func (t *tx) checkQuotaGrowth(old, v *Volume) error {
+	if trouble := t.next.VolumeQuotaTrouble(v.Namespace, v.QuotaMB()-old.QuotaMB()); trouble != nil {
+		return fmt.Errorf("%s; %s: %w", trouble.Text, trouble.Remedy, ErrConflict)
+	}
+	return nil
+}
+
+func (c UpdateVolume) apply(t *tx) (any, error) {
+	v, err := t.poolVolume(c.Name)
+	if err == nil {
+		capacity, policy := v.Pool.CapacityMB, v.Pool.Policy
+		if c.CapacityMB != 0 {
+			capacity = c.CapacityMB
+		}
+		if c.Policy != nil {
+			policy = *c.Policy
+		}
+		err = t.updatePoolVolume(v, capacity, policy)
+	}
+	if err != nil {
+		return nil, volumeError("update", c.Name)(err)
+	}
+	return Done{Index: t.index}, nil
+}
+
+func (t *tx) updatePoolVolume(old *Volume, capacityMB int64, policy VolumePolicy) error {
+	growth := capacityMB - old.Pool.CapacityMB
+	if growth < 0 {
+		return fmt.Errorf("it has %d MiB and cannot shrink to %d MiB; export it and import it into a smaller "+
+			"volume: %w",
+			old.Pool.CapacityMB, capacityMB, ErrConflict)
+	}
+	for _, m := range old.Pool.Members {
+		if growth > 0 && m.Active() && t.next.Node(m.NodeID) != nil {
+			if err := t.next.checkPoolCapacity(m.NodeID, growth); err != nil {
+				return fmt.Errorf("cannot grow it by %d MiB: %w", growth, err)
+			}
+		}
+	}
+	v := editPool(old)
+	v.Pool.CapacityMB, v.Pool.Policy = capacityMB, policy
+	if err := t.checkQuotaGrowth(old, v); err != nil {
+		return err
+	}
+	if !sameJSON(v, old) {
+		t.putPoolVolume(v)
+	}
+	return nil
+}
+
+func (c ConvertVolume) apply(t *tx) (any, error) {
+	fail := volumeError("convert", c.Name)
+	v, err := t.idleVolume(c.Name)
+	switch {
+	case err != nil:
+		return nil, fail(err)
+	case v.Type() != VolumeTypeCreated:
+		return nil, fail(fmt.Errorf("its type is %s, and only a directory can be converted: %w", v.Type(), ErrConflict))
+	case v.NodeID == "" || v.Copy != nil:
+		return nil, fail(fmt.Errorf("it is being created or moved; try again afterwards: %w", ErrConflict))
+	}
+	v.Pool = &PoolVolume{ID: c.ID, CapacityMB: c.CapacityMB, Policy: c.Policy}
+	v.Copy, v.Problem = &VolumeCopy{NodeID: v.NodeID}, ""
+	if err := errs.First(t.checkVolumeNode(v.NodeID), t.initPoolVolume(v)); err != nil {
+		return nil, fail(err)
+	}
+	if err := t.checkQuotaGrowth(t.next.Volume(c.Name), v); err != nil {
+		return nil, fail(err)
+	}
+	t.putVolume(v, v.NodeID)
+	return Done{Index: t.index}, nil
+}
+
+// checkNewMember returns an error unless a node is ready and has, or can reserve, the capacity of the volumes.
+func (t *tx) checkNewMember(nodeID string, volumes ...*Volume) error {
+	var mb int64
+	for _, v := range volumes {
+		if v.Pool.Member(nodeID) == nil {
+			mb += v.Pool.CapacityMB
+		}
+	}
+	if err := t.checkVolumeNode(nodeID); err != nil || mb == 0 {
+		return err
+	}
+	return t.next.checkPoolCapacity(nodeID, mb)
+}
+
+// movePoolVolume starts a move at a user's request, or cancels one.
+func (t *tx) movePoolVolume(v *Volume, nodeID string) error {
+	if nodeID == v.NodeID {
+		poolvolume.EndMove(v.Pool, "canceled by a user", t.poolStep())
+		return nil
+	}
+	if err := t.checkNewMember(nodeID, v); err != nil {
+		return err
+	}
+	if n := t.next.Node(nodeID); n.Eligibility != NodeEligible {
+		return fmt.Errorf("node %s is ineligible for scheduling, so no job could use the volume there: %w", n.Name,
+			ErrConflict)
+	}
+	return t.startMove(v, nodeID, MoveByUser)
+}
+
+func (t *tx) startMove(v *Volume, nodeID, cause string) error {
+	switch fault := t.next.PrimaryFault(v); {
+	case fault != "":
+		return fmt.Errorf("cannot read the volume's data: %s; see `drover volume failover`: %w", fault, ErrConflict)
+	case !v.Pool.Created:
+		return fmt.Errorf("the volume has not been created yet: %w", ErrConflict)
+	case nodeID == v.NodeID:
+		return fmt.Errorf("the volume is on that node: %w", ErrConflict)
+	}
+	poolvolume.StartMove(v.Pool, nodeID, cause, t.poolStep())
+	return nil
+}
+
+func (c FailoverVolume) apply(t *tx) (any, error) {
+	return t.changePoolVolume(c.Name, volumeError("fail over", c.Name), func(v *Volume) error {
+		if t.next.PrimaryFault(v) == "" && !slices.ContainsFunc(v.Pool.Members, func(m PoolMember) bool {
+			return m.Status.Conflict
+		}) {
+			return fmt.Errorf("its primary node %s is available, and `drover volume move` changes it without losing "+
+				"data: %w", t.next.nodeName(v.NodeID), ErrConflict)
+		}
+		nodeID := c.NodeID
+		if nodeID == "" {
+			nodeID = t.next.newestReplica(v)
+		}
+		if nodeID == "" {
+			return fmt.Errorf("no ready node has a verified replica; see `drover volume status`: %w", ErrConflict)
+		}
+		return t.failOver(v, nodeID, true)
+	})
+}
+
+// newestReplica returns the ID of the ready node with the most recent verified replica of a volume, or "".
+func (s *Snapshot) newestReplica(v *Volume) (nodeID string) {
+	var newest *PoolMember
+	for _, m := range v.Pool.Replicas() {
+		n := s.Node(m.NodeID)
+		if m.Verified() && n != nil && n.Status == NodeStatusReady && (newest == nil || m.Newer(newest)) {
+			newest, nodeID = m, m.NodeID
+		}
+	}
+	return nodeID
+}
+
+func (t *tx) failOver(v *Volume, nodeID string, manual bool) error {
+	if err := t.checkVolumeNode(nodeID); err != nil {
+		return err
+	}
+	at := t.poolStep()
+	if err := poolvolume.Failover(v.Pool, nodeID, manual, t.next.lastWrite(v, at.Date), at); err != nil {
+		return fmt.Errorf("node %s: %w: %w", t.next.nodeName(nodeID), err, ErrConflict)
+	}
+	return nil
+}
+
+func (c ChangePoolVolumes) apply(t *tx) (any, error) {
+	var volumes []*Volume
+	for _, ref := range c.Volumes {
+		v := t.next.Volume(ref.Key)
+		if v == nil || v.Pool == nil || v.ModifyIndex != ref.ModifyIndex || v.Deleted && c.Op != PoolForget {
+			return ChangePoolVolumesResult{Rejected: fmt.Sprintf("volume %q was modified", ref.Key)}, nil
+		}
+		volumes = append(volumes, editPool(v))
+	}
+	if slices.Contains([]string{PoolAddReplica, PoolStartMove, PoolRelocate}, c.Op) {
+		if err := t.checkNewMember(c.NodeID, volumes...); err != nil {
+			return ChangePoolVolumesResult{Rejected: err.Error()}, nil
+		}
+	}
+	for _, v := range volumes {
+		err := c.check(t, v)
+		if err == nil {
+			err = c.change(t, v)
+		}
+		if err != nil {
+			return ChangePoolVolumesResult{Rejected: fmt.Sprintf("volume %q: %v", v.Key(), err)}, nil
+		}
+	}
+	for _, v := range volumes {
+		t.putPoolVolume(v)
+	}
+	return ChangePoolVolumesResult{}, nil
+}
+
+// check tests the preconditions that involve nodes and allocations, which may have changed since the leader decided.
+func (c ChangePoolVolumes) check(t *tx, v *Volume) error {
+	s := t.next
+	switch c.Op {
+	case PoolRelease:
+		if s.PrimaryFault(v) != "" {
+			return errors.New("the primary is unavailable")
+		}
+	case PoolForget:
+		if n := s.Node(c.NodeID); n != nil && !n.Removed() || c.NodeID == v.NodeID {
+			return errors.New("the node is the primary or in the cluster")
+		}
+	case PoolSeal, PoolSwitch:
+		if len(s.PrimaryUsers(v)) > 0 || v.Pool.Move == nil {
+			return errors.New("the volume is in use or not moving")
+		}
+		return t.checkVolumeNode(v.Pool.Move.To)
+	case PoolFailOver:
+		if _, lost := s.PrimaryLost(v); !lost || t.now < s.FailoverDue(v) {
+			return errors.New("the primary has not been lost for long enough")
+		}
+		if t.checkVolumeNode(v.NodeID) != nil && s.PrimaryMayBeWritten(v) {
+			return errors.New("an allocation may still be using the volume")
+		}
+	}
+	return nil
+}
+
+func (c ChangePoolVolumes) change(t *tx, v *Volume) error {
+	p, at := v.Pool, t.poolStep()
+	switch c.Op {
+	case PoolAddReplica:
+		if c.NodeID == v.NodeID {
+			return errors.New("the node is the primary")
+		}
+		poolvolume.Assign(p, c.NodeID, PoolReplica, at)
+	case PoolRelease:
+		return poolvolume.Release(p, c.NodeID, len(t.next.VolumeUsersOn(v.Key(), c.NodeID)) > 0, at)
+	case PoolForget:
+		if p.Move != nil && p.Move.To == c.NodeID {
+			poolvolume.EndMove(p, "the target node was removed", at)
+		}
+		poolvolume.Forget(p, func(m PoolMember) bool { return m.NodeID == c.NodeID })
+	case PoolStartMove:
+		return t.startMove(v, c.NodeID, c.Reason)
+	case PoolCancelMove:
+		poolvolume.EndMove(p, truncate(c.Reason, maxTextBytes), at)
+	case PoolFreeze:
+		return poolvolume.Freeze(p, at)
+	case PoolSeal:
+		return poolvolume.Seal(p, at)
+	case PoolSwitch:
+		return poolvolume.Switch(p, at)
+	case PoolFailOver:
+		return t.failOver(v, c.NodeID, false)
+	case PoolRelocate:
+		if v.Dir != "" {
+			return errors.New("the volume is being converted")
+		}
+		return poolvolume.Relocate(p, c.NodeID, at)
+	default:
+		return fmt.Errorf("unknown operation %q", truncate(c.Op, maxNameBytes))
+	}
+	return nil
+}
+
+func (c ReportPoolVolumes) apply(t *tx) (any, error) {
+	for i := range c.Reports {
+		r := &c.Reports[i]
+		old := t.next.Volume(r.Key)
+		adopts := t.next.AdoptsImage(r)
+		if old == nil || old.Pool == nil || old.Pool.ID != r.ID && !adopts || t.next.Node(c.NodeID) == nil {
+			continue
+		}
+		v := editPool(old)
+		if adopts {
+			poolvolume.Adopt(v.Pool, r, t.poolStep())
+		}
+		poolvolume.Record(v.Pool, c.NodeID, r, t.poolStep())
+		switch primary := v.Pool.Primary(); {
+		case v.Dir != "" && v.Pool.Created:
+			v.dropDirectory()
+		case v.Dir != "" && primary.Status.Problem != "":
+			v.Pool, v.Problem = nil, primary.Status.Problem
+			t.putVolume(v, v.NodeID)
+			continue
+		}
+		if !sameJSON(v, old) {
+			t.putPoolVolume(v)
+		}
+	}
+	return Done{Index: t.index}, nil
+}

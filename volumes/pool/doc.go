@@ -1,0 +1,33 @@
+// Package pool stores a node's pool volumes: ext4 images on an XFS file system that supports reflinks.
+//
+// # Images and snapshots
+//
+// The primary node of a volume has its live image, which tasks mount through a loop device. A snapshot is a clone of
+// the live image, taken after syncing its file system. It holds what a power failure at that moment would have left.
+// The file system is never frozen, because an agent that died would leave it frozen. Snapshots are immutable. A replica
+// has snapshots but no live image.
+//
+//	DIR/pool.img                         the pool's XFS image, unless DIR is on XFS
+//	DIR/xfs/                             its mount point
+//	DIR/[xfs/]volumes/ID/live.img        the live image
+//	DIR/[xfs/]volumes/ID/snapshots/      NAME.img and NAME.json
+//	DIR/mounts/ID, DIR/mounts/ID@HANDLE  mounted volumes and snapshots
+//
+// Every image is prepared under a temporary name, synced and renamed, so the process may be killed at any moment. Loop
+// devices detach themselves when their last mount goes away. An image that is still attached is never attached again.
+//
+// # Replication
+//
+// Send writes the difference between two snapshots, and Pull applies it to a clone of the older one. Blocks that two
+// snapshots share have the same physical address, so the difference follows from their extent maps. If the nodes have
+// no snapshot in common, they compare hashes of blocks instead. PullHistory copies the other snapshots in the same way.
+//
+// # Space
+//
+// A write to a block that a snapshot shares needs a new block, and a full pool causes I/O errors inside volumes. Part
+// of the pool, its headroom, is therefore never offered to volumes, and Maintain deletes snapshots to keep it free. The
+// pool's own image is fully allocated and grows ahead of demand, so other files cannot take its space.
+//
+// The package does not use the network and does not decide which node holds a volume. All methods are safe for
+// concurrent use.
+package pool

@@ -1,0 +1,262 @@
+package pool
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/drover-io/drover/internal/keylock"
+)
+
+// Errors that callers can test for with errors.Is.
+var (
+	ErrNotFound = errors.New("not found")
+	ErrExist    = errors.New("already exists")
+	ErrBusy     = errors.New("in use")
+	ErrNoSpace  = errors.New("not enough space in the storage pool")
+)
+
+// The limits of a volume's capacity.
+const (
+	MinCapacity = 8 << 20
+	MaxCapacity = 64 << 40
+)
+
+const (
+	blockSize = 4096 // of the file systems and the loop devices
+
+	imageMountPoint = "xfs"
+
+	liveFile     = "live.img"
+	incomingFile = "incoming.img" // an interrupted transfer, which the next one resumes
+	spareFile    = "spare.img"    // see recycle
+	recordFile   = "record.json"
+	tempPrefix   = "tmp-"
+	imageSuffix  = ".img"
+	metaSuffix   = ".json"
+
+	maxNameLen = 128
+)
+
+// Config configures a Pool.
+type Config struct {
+	// Dir holds the pool. It is created on first use, but its parent must exist.
+	Dir string
+	// Size limits the disk space of the pool, in bytes. Zero derives it from the free space.
+	Size int64
+	// Simulated replaces file systems and loop devices with ordinary files and directories. It needs no privileges,
+	// and is meant for tests with little data.
+	Simulated bool
+}
+
+// Pool is the storage pool of a node.
+type Pool struct {
+	cfg   Config
+	sys   system
+	locks keylock.Set // by volume ID; held while a live image is created, replaced, cloned, mounted or unmounted
+
+	// mu guards the pool's file system and the names in it. It is never held while an image is cloned.
+	mu       sync.Mutex
+	root     string               // directory of the volumes; "" until the pool is open
+	pending  map[string]int64     // capacities of volumes whose image is being created, by ID
+	pulling  map[string]bool      // by volume ID
+	spares   map[string]time.Time // when each volume's spare was set aside
+	reserved int64                // sum of the capacities of the volumes
+	listed   time.Time            // when Maintain last computed it
+
+	warning atomic.Value // a string; see Status.Warning
+
+	// step is called between the steps of every change. Tests use it to simulate a crash.
+	step func(name string)
+}
+
+// system is the part of a pool that depends on the kernel.
+type system interface {
+	// probe returns why the machine cannot host the pool, or nil. It changes nothing.
+	probe() error
+	// open returns the directory of the volumes. If there is no pool yet, it creates one or returns ErrNotFound.
+	open(ctx context.Context, create bool) (root string, err error)
+	// close unmounts the pool. With discard, it also deletes the pool, which must be empty.
+	close(ctx context.Context, discard bool) error
+	// limit returns the size that the pool can reach.
+	limit() (int64, error)
+	// usage returns the current size of the open pool and its free space.
+	usage() (size, free int64, err error)
+	// reserve tries to make n bytes available in addition to the headroom.
+	reserve(n int64) error
+	// settle makes the space of deleted files and of speculative allocations available.
+	settle()
+
+	// clone atomically makes dst a copy of src, which may be in use.
+	clone(ctx context.Context, dst, src *os.File) error
+	extents(f *os.File) ([]extent, error)
+
+	// format creates an empty file system in an image.
+	format(ctx context.Context, image string) error
+	// mount creates dir and mounts the image there, unless it is mounted there already.
+	mount(ctx context.Context, image, dir string, readOnly bool) error
+	// unmount unmounts and removes dir, and waits until nothing uses the image. image may be "".
+	unmount(ctx context.Context, image, dir string) error
+	mounted(dir string) bool
+	// flush writes a mounted file system to its image.
+	flush(image, dir string) error
+	// growMounted extends a mounted file system to the size of its image. It may return ErrNeedsRemount.
+	growMounted(image, dir string) error
+	// growImage does the same for an image that is not mounted.
+	growImage(ctx context.Context, image string) error
+}
+
+// New returns the pool in cfg.Dir. It does not access the disk. The pool is created with its first volume.
+func New(cfg Config) *Pool {
+	p := &Pool{
+		cfg: cfg, pending: map[string]int64{}, pulling: map[string]bool{}, spares: map[string]time.Time{},
+		step: func(string) {},
+	}
+	p.sys = &kernel{dir: cfg.Dir, size: cfg.Size}
+	if cfg.Simulated {
+		p.sys = &simulated{dir: cfg.Dir, size: cfg.Size}
+	}
+	return p
+}
+
+// CheckName returns an error unless name is valid as a volume ID, a snapshot name or a mount handle.
+func CheckName(name string) error {
+	invalid := func(r rune) bool {
+		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("-_.", r))
+	}
+	if name == "" || len(name) > maxNameLen || name[0] == '.' || name[0] == '-' || strings.ContainsFunc(name, invalid) {
+		return fmt.Errorf(`invalid name %.140q: use 1 to %d letters, digits, "-", "_" and ".", and do not start with `+
+			`"-" or "."`, name, maxNameLen)
+	}
+	return nil
+}
+
+// openLocked opens the pool unless it is open. It returns ErrNotFound if there is none and create is false.
+func (p *Pool) openLocked(ctx context.Context, create bool) error {
+	if p.root != "" {
+		return nil
+	}
+	root, err := p.sys.open(ctx, create)
+	if err != nil {
+		return err
+	}
+	if err := p.recover(ctx, root); err != nil {
+		return fmt.Errorf("clean up after interrupted operations: %w", err)
+	}
+	p.root = root
+	return nil
+}
+
+// recover removes the temporary mounts and files of an earlier process.
+func (p *Pool) recover(ctx context.Context, root string) error {
+	mounts, err := listNames(p.mountDir(""))
+	if err != nil {
+		return err
+	}
+	for _, name := range mounts {
+		if strings.HasPrefix(name, ".") {
+			err = errors.Join(err, p.sys.unmount(ctx, "", p.mountDir(name)))
+		}
+	}
+	ids, listErr := listNames(root)
+	for _, id := range ids {
+		dir := filepath.Join(root, id)
+		if strings.HasPrefix(id, ".") { // see Remove
+			err = errors.Join(err, os.RemoveAll(dir))
+			continue
+		}
+		names, _ := listNames(dir) // a directory that cannot be read fails only its own volume
+		for _, name := range names {
+			if strings.HasPrefix(name, tempPrefix) || name == spareFile {
+				err = errors.Join(err, os.Remove(filepath.Join(dir, name)))
+			}
+		}
+	}
+	return errors.Join(err, listErr)
+}
+
+// dirLocked returns the directory of a volume. Unless create is set, the volume must exist.
+func (p *Pool) dirLocked(ctx context.Context, id string, create bool) (string, error) {
+	if err := CheckName(id); err != nil {
+		return "", err
+	}
+	err := p.openLocked(ctx, create)
+	dir := filepath.Join(p.root, id)
+	if err == nil {
+		_, err = os.Stat(snapshotDir(dir))
+	}
+	switch missing := errors.Is(err, fs.ErrNotExist) || errors.Is(err, ErrNotFound); {
+	case missing && !create:
+		return "", fmt.Errorf("volume %s: %w", id, ErrNotFound)
+	case missing && p.root != "":
+		if err := os.MkdirAll(snapshotDir(dir), 0o700); err != nil {
+			return "", err
+		}
+		return dir, errors.Join(p.syncDir(dir), p.syncDir(p.root))
+	}
+	return dir, err
+}
+
+func (p *Pool) dir(ctx context.Context, id string, create bool) (string, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.dirLocked(ctx, id, create)
+}
+
+func (p *Pool) mountDir(name string) string { return filepath.Join(p.cfg.Dir, "mounts", name) }
+
+// HasMounts reports whether Shutdown has anything to unmount.
+func (p *Pool) HasMounts() bool {
+	names, _ := listNames(p.mountDir("")) // an unreadable directory cannot be cleaned up either
+	return len(names) > 0 || p.sys.mounted(filepath.Join(p.cfg.Dir, imageMountPoint))
+}
+
+// Shutdown unmounts all volumes and the pool itself, and keeps their data. No task may be using them. It is not needed
+// when an agent exits, since the next one finds the mounts.
+func (p *Pool) Shutdown(ctx context.Context) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	names, err := listNames(p.mountDir(""))
+	for _, name := range names {
+		err = errors.Join(err, p.sys.unmount(ctx, "", p.mountDir(name)))
+	}
+	if err != nil {
+		return err
+	}
+	p.root = ""
+	return p.sys.close(ctx, false)
+}
+
+// listNames returns the names in a directory, which need not exist.
+func listNames(dir string) ([]string, error) {
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	var names []string
+	for _, e := range entries {
+		names = append(names, e.Name())
+	}
+	return names, err
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+func removeIfExists(path string) error {
+	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+func roundUp(n, unit int64) int64 { return (n + unit - 1) / unit * unit }

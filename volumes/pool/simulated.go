@@ -1,0 +1,211 @@
+package pool
+
+import (
+	"archive/tar"
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/cespare/xxhash/v2"
+	"golang.org/x/sys/unix"
+)
+
+const defaultSimulatedSize = 100 << 30
+
+// simulated implements system with ordinary files. An image is a sparse file that starts with a tar archive. Mounting
+// unpacks it into a directory, and flushing packs it again. Two blocks count as shared if their contents are equal.
+type simulated struct {
+	dir  string
+	size int64
+}
+
+func (s *simulated) root() string { return filepath.Join(s.dir, "volumes") }
+
+func (*simulated) probe() error                            { return nil }
+func (*simulated) close(context.Context, bool) error       { return nil }
+func (s *simulated) limit() (int64, error)                 { return cmp.Or(s.size, defaultSimulatedSize), nil }
+func (*simulated) reserve(int64) error                     { return nil }
+func (*simulated) settle()                                 {}
+func (*simulated) format(context.Context, string) error    { return nil }
+func (*simulated) mounted(dir string) bool                 { return exists(dir) }
+func (*simulated) growMounted(_, _ string) error           { return nil }
+func (*simulated) growImage(context.Context, string) error { return nil }
+
+func (s *simulated) open(_ context.Context, create bool) (string, error) {
+	if !create && !exists(s.root()) {
+		return "", ErrNotFound
+	}
+	return s.root(), os.MkdirAll(s.root(), 0o700)
+}
+
+func (s *simulated) usage() (size, free int64, err error) {
+	size, err = s.limit()
+	return size, size, err
+}
+
+// contents returns an image up to the end of its last data.
+func contents(f *os.File) ([]byte, error) {
+	var end int64
+	for {
+		start, err := f.Seek(end, unix.SEEK_DATA)
+		if errors.Is(err, unix.ENXIO) {
+			break
+		} else if err != nil {
+			return nil, err
+		}
+		if end, err = f.Seek(start, unix.SEEK_HOLE); err != nil {
+			return nil, err
+		}
+	}
+	data := make([]byte, end)
+	_, err := f.ReadAt(data, 0)
+	return data, err
+}
+
+func overwrite(f *os.File, data []byte, size int64) error {
+	if int64(len(data)) > size {
+		return unix.ENOSPC
+	}
+	err := f.Truncate(0)
+	if err == nil {
+		_, err = f.WriteAt(data, 0)
+	}
+	return errors.Join(err, f.Truncate(size))
+}
+
+func (*simulated) clone(_ context.Context, dst, src *os.File) error {
+	info, err := src.Stat()
+	if err != nil {
+		return err
+	}
+	data, err := contents(src)
+	if err != nil {
+		return err
+	}
+	return overwrite(dst, data, info.Size())
+}
+
+func (*simulated) extents(f *os.File) (all []extent, err error) {
+	data, err := contents(f)
+	for start := 0; start < len(data); start += blockSize {
+		end := min(start+blockSize, len(data))
+		if block := data[start:end]; !isZero(block) {
+			all = append(all, extent{span{int64(start), int64(end)}, int64(xxhash.Sum64(block) >> 2)})
+		}
+	}
+	return all, err
+}
+
+func (*simulated) mount(_ context.Context, image, dir string, _ bool) error {
+	if exists(dir) {
+		return nil
+	}
+	f, err := os.Open(image)
+	if err != nil {
+		return err
+	}
+	defer f.Close() // read-only
+	staging := filepath.Join(filepath.Dir(dir), "."+filepath.Base(dir))
+	if err := os.MkdirAll(staging, 0o755); err != nil {
+		return err
+	}
+	for archive := tar.NewReader(f); ; {
+		h, err := archive.Next()
+		if errors.Is(err, io.EOF) {
+			return os.Rename(staging, dir)
+		}
+		if err == nil {
+			err = unpack(staging, h, archive)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func unpack(dir string, h *tar.Header, r io.Reader) error {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close() // only a handle
+	switch mode := h.FileInfo().Mode().Perm(); h.Typeflag {
+	case tar.TypeDir:
+		return errors.Join(root.MkdirAll(h.Name, 0o700), root.Chmod(h.Name, mode))
+	case tar.TypeSymlink:
+		return root.Symlink(h.Linkname, h.Name)
+	default:
+		data, err := io.ReadAll(r)
+		return errors.Join(err, root.WriteFile(h.Name, data, mode), root.Chmod(h.Name, mode))
+	}
+}
+
+func (*simulated) flush(image, dir string) error {
+	var buf bytes.Buffer
+	archive := tar.NewWriter(&buf)
+	err := fs.WalkDir(os.DirFS(dir), ".", func(name string, _ fs.DirEntry, err error) error {
+		if err == nil {
+			err = pack(archive, dir, name)
+		}
+		if errors.Is(err, fs.ErrNotExist) { // a task has just removed it
+			return nil
+		}
+		return err
+	})
+	if err := errors.Join(err, archive.Close()); err != nil {
+		return err
+	}
+	f, err := os.OpenFile(image, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	info, err := f.Stat()
+	if err == nil {
+		err = overwrite(f, buf.Bytes(), info.Size())
+	}
+	return errors.Join(err, f.Close())
+}
+
+func pack(archive *tar.Writer, dir, name string) error {
+	path := filepath.Join(dir, name)
+	info, err := os.Lstat(path)
+	if err != nil {
+		return err
+	}
+	h := &tar.Header{Name: name, Mode: int64(info.Mode().Perm()), Typeflag: tar.TypeDir}
+	var data []byte
+	switch {
+	case info.Mode()&fs.ModeSymlink != 0:
+		h.Typeflag = tar.TypeSymlink
+		h.Linkname, err = os.Readlink(path)
+	case info.Mode().IsRegular():
+		data, err = os.ReadFile(path)
+		h.Typeflag, h.Size = tar.TypeReg, int64(len(data))
+	case !info.IsDir():
+		return nil
+	}
+	if err == nil {
+		err = archive.WriteHeader(h)
+	}
+	if err == nil {
+		_, err = archive.Write(data)
+	}
+	return err
+}
+
+func (s *simulated) unmount(_ context.Context, image, dir string) error {
+	if image == "" && CheckName(filepath.Base(dir)) == nil { // the mount point of a live image
+		image = filepath.Join(s.root(), filepath.Base(dir), liveFile)
+	}
+	if image != "" && exists(dir) {
+		if err := s.flush(image, dir); err != nil {
+			return err
+		}
+	}
+	return os.RemoveAll(dir)
+}
