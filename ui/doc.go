@@ -14,6 +14,7 @@
 //	src/terminal.ts   the terminal, a separate document because it needs a looser security policy
 //	src/routes.ts     the route table: to add a page, create a file in src/pages, list it here and add a test
 //	src/components    components that the pages share
-//	src/nodes         the node map, the capacity search and node actions
+//	src/nodes         the node map, the capacity search, node actions and rebalancing
+//	src/volumes       what the pages of volumes share, and the actions on volumes
 //	test              tests in Chromium against real agents: make test-ui
 package ui

@@ -3,7 +3,7 @@
 //
 // The command prints one line per agent, such as "n1 http://127.0.0.1:13001", and then "ready" and a management token.
 // It reads commands from standard input: "stop n2" stops an agent as if its process had died, and "start n2" restarts
-// it. At the end of the input it stops all agents.
+// it. "join n4 ADDRESS TOKEN" adds an agent with an invitation. At the end of the input it stops all agents.
 //
 //	make build && (cd ui && node build.mjs --watch) & go run ./e2e/ui --files ui/dist
 package main

@@ -79,23 +79,14 @@ func (c *cluster) create(names []string) error {
 		membership = &agent.Membership{} // bootstrap, like `drover up`
 	}
 	for i, name := range names {
-		cfg := config.Default()
-		cfg.Name = name
-		cfg.DataDir = filepath.Join(c.dir, name)
-		cfg.LogLevel = "error"
-		cfg.BindAddr = "127.0.0.1"
-		cfg.Ports = config.Ports{HTTP: ports[3*i], RPC: ports[3*i+1], Serf: ports[3*i+2]}
-		cfg.Client.Enabled = true
-		cfg.Server.RetryInterval = time.Second
-		cfg.Server.RaftTimeout = time.Second // the agents share the CPUs with browsers and tests
+		cfg := c.config(name, ports[3*i:])
 		if c.open {
 			cfg.Server.Enabled = true
 			cfg.Server.BootstrapExpect = len(names)
 			cfg.Server.RetryJoin = []string{fmt.Sprintf("127.0.0.1:%d", ports[2])}
 		}
-		a := &member{name: name, cfg: cfg, machine: fake.NewMachine(), membership: membership}
-		c.agents = append(c.agents, a)
-		if err := a.start(c.files); err != nil {
+		a, err := c.add(cfg, membership)
+		if err != nil {
 			return err
 		}
 		fmt.Printf("%s http://127.0.0.1:%d\n", a.name, a.cfg.Ports.HTTP)
@@ -110,6 +101,37 @@ func (c *cluster) create(names []string) error {
 	}
 	fmt.Println(strings.TrimSpace("ready " + c.token))
 	return nil
+}
+
+// config returns the configuration of an agent that uses the first three ports.
+func (c *cluster) config(name string, ports []int) config.Config {
+	cfg := config.Default()
+	cfg.Name = name
+	cfg.DataDir = filepath.Join(c.dir, name)
+	cfg.LogLevel = "error"
+	cfg.BindAddr = "127.0.0.1"
+	cfg.Ports = config.Ports{HTTP: ports[0], RPC: ports[1], Serf: ports[2]}
+	cfg.Client.Enabled = true
+	cfg.Server.RetryInterval = time.Second
+	cfg.Server.RaftTimeout = time.Second // the agents share the CPUs with browsers and tests
+	return cfg
+}
+
+// add starts an agent on a new machine.
+func (c *cluster) add(cfg config.Config, membership *agent.Membership) (*member, error) {
+	a := &member{name: cfg.Name, cfg: cfg, machine: fake.NewMachine(), membership: membership}
+	c.agents = append(c.agents, a)
+	return a, a.start(c.files)
+}
+
+// join adds an agent as `drover join` does.
+func (c *cluster) join(name, server, token string) error {
+	ports, err := freePorts(3)
+	if err != nil {
+		return err
+	}
+	_, err = c.add(c.config(name, ports), &agent.Membership{Token: token, Servers: []string{server}})
+	return err
 }
 
 // createCredentials creates the management token as root on the first server, and returns the membership with which the
@@ -207,6 +229,11 @@ func (c *cluster) runCommands() error {
 	in := bufio.NewScanner(os.Stdin)
 	for in.Scan() {
 		verb, name, _ := strings.Cut(in.Text(), " ")
+		if args := strings.Fields(name); verb == "join" && len(args) == 3 {
+			if err := c.join(args[0], args[1], args[2]); err != nil {
+				return err
+			}
+		}
 		for _, a := range c.agents {
 			if a.name != name {
 				continue

@@ -112,3 +112,7 @@ export function query(path: string, values: Record<string, string | number | boo
   const text = q.toString();
   return text ? `${path}?${text}` : path;
 }
+
+/** Quotes text for a filter expression, whose grammar ends a string at any quotation mark, even an escaped one. */
+export const filterString = (text: string) =>
+  JSON.stringify(text).replace(/\\["\\]/g, (escape) => (escape[1] === '"' ? "\\x22" : "\\x5c"));

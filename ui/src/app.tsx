@@ -10,11 +10,12 @@ import { Icon, StatusIcon } from "./components/icons";
 import { ShortcutHelp } from "./components/shortcuthelp";
 import { openPalette, Palette } from "./components/palette";
 import { installShortcuts } from "./shortcuts";
-import { downloadFailure, authenticate, logIn, logOut, shareToken, useSelf } from "./auth";
+import { downloadFailure, authenticate, shareToken } from "./auth";
 import { installRouter, currentLocation } from "./router";
-import { matchRoute, routes } from "./routes";
+import { matchRoute } from "./routes";
+import { Nav } from "./nav";
 import type { Overview, UIConfig } from "./types";
-import { formatCount, pluralize, shortID, formatDuration } from "./format";
+import { pluralize, formatDuration } from "./format";
 
 /** The age in milliseconds after which data is marked as stale. */
 const staleAfter = 5_000;
@@ -95,16 +96,19 @@ function StaleBanner({ data }: { data?: Overview }) {
   // List all other servers: one that was unreachable in the last response may have recovered since.
   const others = (data?.Cluster.Servers ?? []).filter((s) => s.HTTPAddr !== location.host);
   others.sort((a, b) => Number(b.Alive) - Number(a.Alive));
-  const reachable = connection.value.reachable;
+  const { reachable, leader } = connection.value;
+  // Requests to a machine without power hang instead of failing, so only a response shows that there is no leader.
+  const noLeader = reachable && !leader;
+  const agentProblem = reachable ? "This agent is not responding." : "This agent is unreachable.";
   return (
     <div class="banner" role="alert">
       <StatusIcon state="unknown" />
       <p>
-        <b>{reachable ? "The cluster has no leader." : "This agent is unreachable."}</b> Running workloads are not
-        affected. The data shown is {formatDuration(age())} old
-        {reachable ? ", and changes will fail until quorum is restored." : "."}
+        <b>{noLeader ? "The cluster has no leader." : agentProblem}</b> Running workloads are not affected. The data
+        shown is {formatDuration(age())} old
+        {noLeader ? ", and changes will fail until quorum is restored." : "."}
       </p>
-      {!reachable &&
+      {!noLeader &&
         others.map((s) => (
           <a
             key={s.ID}
@@ -129,52 +133,6 @@ function DownloadFailure() {
         Dismiss
       </button>
     </div>
-  );
-}
-
-function Nav({ data }: { data?: Overview }) {
-  const problems = visibleProblems(data).length;
-  const counts: Record<string, number | undefined> = { jobs: data?.Jobs, clients: data?.Nodes.Total };
-  const section = currentLocation.value.path[0] ?? "";
-  return (
-    <nav class="nav" aria-label="Main">
-      {routes
-        .filter((r) => r.icon)
-        .map((r) => (
-          <a
-            key={r.path}
-            href={r.path || "./"}
-            aria-current={section === r.path ? "page" : undefined}
-            class={`${r.wide ? "wide" : ""} ${r.footer ? "footer" : ""}`}
-          >
-            <Icon name={r.icon!} />
-            {r.title}
-            {r.path === "" && problems > 0 && (
-              <b class="bad">
-                {problems}
-                <span class="sr"> {problems === 1 ? "problem" : "problems"}</span>
-              </b>
-            )}
-            {counts[r.path] !== undefined && <b>{formatCount(counts[r.path]!)}</b>}
-          </a>
-        ))}
-      <CurrentUser />
-    </nav>
-  );
-}
-
-function CurrentUser() {
-  const { data: self, error } = useSelf();
-  if (error?.code === "forbidden") location.reload(); // the token was revoked, or has expired
-  if (!self) return <p />;
-  if (self.Open) return <p>This cluster has no access control. Anyone who can open this page has full access.</p>;
-  return (
-    <p>
-      Logged in as {self.Name || (self.AccessorID ? `token ${shortID(self.AccessorID)}` : "anonymous")}.{" "}
-      <button class="link" onClick={self.AccessorID ? logOut : logIn}>
-        {self.AccessorID ? "Log out" : "Log in"}
-      </button>
-    </p>
   );
 }
 

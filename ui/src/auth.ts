@@ -12,8 +12,13 @@ export const useSelf = (namespace = "default") =>
 /**
  * Returns a phrase that names the missing capability, or "" if the user has it or the permissions have not loaded yet.
  */
-export function useMissingPermission(capability: string, namespace?: string): string {
+export function useMissingPermission(capability: string | undefined, namespace?: string): string {
   const { data: self } = useSelf(namespace);
+  return capability ? missingPermission(self, capability, namespace) : "";
+}
+
+/** Like useMissingPermission, for an identity that was read in the given namespace. */
+export function missingPermission(self: ACLSelf | undefined, capability: string, namespace?: string): string {
   if (!self || self.Open || self.Management || self.Capabilities?.includes(capability)) return "";
   const scope = namespace ? ` in namespace ${namespace}` : "";
   const reason = self.AccessorID ? "which your token does not grant" : "and you are not logged in";

@@ -10,6 +10,9 @@ export const formatCount = (n: number) => number.format(n);
 export const pluralize = (n: number, singular: string, plural = `${singular}s`) =>
   `${formatCount(n)} ${n === 1 ? singular : plural}`;
 
+/** Turns a message from the server into the start of a sentence. */
+export const capitalize = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);
+
 /** Formats MiB: "3.5 GiB". */
 export function formatMiB(mib: number): string {
   const units = ["MiB", "GiB", "TiB"];
@@ -63,3 +66,13 @@ export function checkDisplayName(name: string, type = ""): string {
 /** Replaces the quoted default names of health checks in a message from the server. */
 export const withCheckDisplayNames = (message: string) =>
   message.replace(/\b(check) "service: \\"(.*?)\\" check( \d+)?"/gi, "$1$3 of service $2");
+
+/** Quotes a word for a POSIX shell, if necessary. */
+export const shellQuote = (word: string) =>
+  /^[\w./=@:,+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+
+/** Joins names for a sentence: "a, b and c", or "a, b, c and 4 more". */
+export function formatList(names: string[], max = 5): string {
+  const parts = names.length > max ? [...names.slice(0, max), `${formatCount(names.length - max)} more`] : names;
+  return parts.length < 2 ? parts.join("") : `${parts.slice(0, -1).join(", ")} and ${parts.at(-1)}`;
+}

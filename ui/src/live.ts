@@ -12,7 +12,7 @@ export interface QueryResult<T> {
   total?: number; // number of items in the whole list
 }
 
-const minInterval = 1_000; // between two fetches of a query
+const defaultMinInterval = 1_000; // between two fetches of a query
 const defaultInterval = 15_000; // default polling interval, used when no event arrives
 const retryDelay = 2_000;
 
@@ -29,12 +29,13 @@ class Poller {
   constructor(
     readonly path: string,
     private readonly interval: number,
+    private readonly minInterval: number,
   ) {}
 
   /** Schedules a fetch: immediately, or minInterval after the previous one. */
   invalidate() {
     if (this.fetching) this.dirty = true;
-    else this.schedule(Math.max(0, this.lastFetch + minInterval - Date.now()));
+    else this.schedule(Math.max(0, this.lastFetch + this.minInterval - Date.now()));
   }
 
   stop() {
@@ -65,7 +66,7 @@ class Poller {
       wait = retryDelay;
     }
     this.fetching = false;
-    this.schedule(this.dirty ? minInterval : wait);
+    this.schedule(this.dirty ? this.minInterval : wait);
   }
 }
 
@@ -73,12 +74,16 @@ const pollers = new Map<string, Poller>();
 
 /**
  * Returns the current data of an API path and keeps it updated while the component is mounted. A null path fetches
- * nothing.
+ * nothing. The path is polled at the interval, and at most at minInterval while the cluster changes.
  */
-export function useQuery<T>(path: string | null, interval = defaultInterval): QueryResult<T> {
+export function useQuery<T>(
+  path: string | null,
+  interval = defaultInterval,
+  minInterval = defaultMinInterval,
+): QueryResult<T> {
   const poller = useMemo(() => {
     if (path === null) return null;
-    const existing = pollers.get(path) ?? new Poller(path, interval);
+    const existing = pollers.get(path) ?? new Poller(path, interval, minInterval);
     pollers.set(path, existing);
     return existing;
   }, [path]);

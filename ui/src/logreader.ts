@@ -8,6 +8,9 @@ export interface LogSource {
   job: string;
   namespace: string;
   allocs?: string[]; // if omitted: all running allocations, and those that start later
+  all?: boolean; // include stopped allocations
+  group?: string;
+  task?: string;
   streams: number; // approximate number of log streams, among which the initial tail is divided
 }
 
@@ -34,6 +37,9 @@ export function logsPath(
   const path = query(`v1/job/${encodeURIComponent(source.job)}/logs`, {
     namespace: source.namespace,
     stale: true,
+    all: source.all,
+    group: source.group,
+    task: source.task,
     type: filter.type,
     previous: filter.previous,
     since: filter.from ? new Date(filter.from).toISOString() : "",

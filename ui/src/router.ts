@@ -81,4 +81,6 @@ export const allocURL = (id: string) => `allocations/${encode(id)}`;
 export const eventsURL = (from: number, until: number) =>
   `events?from=${Math.floor(from / 1e6)}&until=${Math.ceil(until / 1e6)}`;
 export const serviceURL = (name: string, namespace: string) => `services/${encode(name)}@${encode(namespace)}`;
+export const variableURL = (path: string, namespace: string) => `variables/${encode(path)}@${encode(namespace)}`;
+export const logsURL = (job: string, namespace: string) => `logs/${encode(job)}@${encode(namespace)}`;
 export const nodeURL = (id: string) => `clients/${encode(id)}`;

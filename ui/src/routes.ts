@@ -1,51 +1,85 @@
-// The route table. To add a page, create a file in pages/ and list it here, optionally with a navigation icon and the
-// shortcut key that follows "g".
+// The route table. To add a page, create a file in pages/ and list it here, optionally with a navigation icon and group
+// and the shortcut key that follows "g". Every page but the overview is loaded when it is first shown.
 import type { ComponentType } from "preact";
-import "./pages/edit.css"; // styles of a lazily loaded page
-import { AllocPage } from "./pages/alloc";
-import { EventsPage } from "./pages/events";
-import { JobPage } from "./pages/job";
-import { JobsPage } from "./pages/jobs";
-import { NodePage } from "./pages/node";
-import { NodesPage } from "./pages/nodes";
-import { OverviewPage } from "./pages/overview";
-import { ServersPage } from "./pages/servers";
-import { lazy } from "./components/lazy";
-import { ServicePage } from "./pages/service";
-import { ServicesPage } from "./pages/services";
-import { SettingsPage } from "./pages/settings";
-import { VariablesPage } from "./pages/variables";
 import type { IconName } from "./components/icons";
+import { lazy } from "./components/lazy";
+import { OverviewPage } from "./pages/overview";
+
+type Page = ComponentType<{ id: string }>;
+
+/** The headings of the navigation, in order. */
+export const groups = ["Workloads", "Data", "Cluster", "Access"] as const;
 
 export interface Route {
   path: string; // the first segment below /ui/, or the whole path
   hasID?: true; // the second segment is the ID of an object
   title: string;
-  page: ComponentType<{ id: string }>;
-  icon?: IconName;
+  page: Page;
+  icon?: IconName; // lists the page in the navigation
+  group?: (typeof groups)[number];
   key?: string;
-  wide?: true; // hidden in the mobile tab bar, which fits five entries
+  tab?: true; // also shown in the tab bar of phones, which fits four pages
   footer?: true; // shown at the bottom of the navigation
+  capability?: string; // the navigation hides the page from users who lack it
 }
 
+const page = (load: () => Promise<Page>) => lazy(load);
+
+const JobsPage = page(async () => (await import("./pages/jobs")).JobsPage);
+const ServicesPage = page(async () => (await import("./pages/services")).ServicesPage);
+const VariablesPage = page(async () => (await import("./pages/variables")).VariablesPage);
+const VolumesPage = page(async () => (await import("./pages/volumes")).VolumesPage);
+const NodesPage = page(async () => (await import("./pages/nodes")).NodesPage);
+const ServersPage = page(async () => (await import("./pages/servers")).ServersPage);
+const EventsPage = page(async () => (await import("./pages/events")).EventsPage);
+const SettingsPage = page(async () => (await import("./pages/settings")).SettingsPage);
+const ServicePage = page(async () => (await import("./pages/service")).ServicePage);
+const VolumePage = page(async () => (await import("./pages/volume")).VolumePage);
+const JobPage = page(async () => (await import("./pages/job")).JobPage);
+const LogsPage = page(async () => (await import("./pages/logs")).LogsPage);
+const VariablePage = page(async () => (await import("./pages/variable")).VariablePage);
+const EditPage = page(async () => (await import("./pages/edit")).EditPage);
+const AllocPage = page(async () => (await import("./pages/alloc")).AllocPage);
+const DeployPage = page(async () => (await import("./pages/deploy")).DeployPage);
+const IngressPage = page(async () => (await import("./pages/ingress")).IngressPage);
+const ImagesPage = page(async () => (await import("./pages/images")).ImagesPage);
+const ImagePage = page(async () => (await import("./pages/images")).ImagePage);
+const NamespacesPage = page(async () => (await import("./pages/namespaces")).NamespacesPage);
+const NamespacePage = page(async () => (await import("./pages/namespaces")).NamespacePage);
+const TokensPage = page(async () => (await import("./pages/tokens")).TokensPage);
+const AuditPage = page(async () => (await import("./pages/audit")).AuditPage);
+const NodePage = page(async () => (await import("./pages/node")).NodePage);
+
 export const routes: Route[] = [
-  { path: "", title: "Overview", page: OverviewPage, icon: "overview", key: "o" },
-  { path: "jobs", title: "Jobs", page: JobsPage, icon: "jobs", key: "j" },
-  { path: "clients", title: "Nodes", page: NodesPage, icon: "nodes", key: "n" },
-  { path: "servers", title: "Servers", page: ServersPage, icon: "servers", key: "s", wide: true, footer: true },
-  { path: "services", title: "Services", page: ServicesPage, icon: "services", key: "v", wide: true },
-  { path: "variables", title: "Variables", page: VariablesPage, icon: "variables", key: "a", wide: true },
-  { path: "events", title: "Events", page: EventsPage, icon: "events", key: "e" },
+  { path: "", title: "Overview", page: OverviewPage, icon: "overview", key: "o", tab: true },
+  { path: "jobs", title: "Jobs", page: JobsPage, icon: "jobs", group: "Workloads", key: "j", tab: true },
+  { path: "services", title: "Services", page: ServicesPage, icon: "services", group: "Workloads", key: "v" },
+  { path: "ingress", title: "Ingress", page: IngressPage, icon: "ingress", group: "Workloads", key: "i" },
+  { path: "variables", title: "Variables", page: VariablesPage, icon: "variables", group: "Data", key: "a" },
+  { path: "volumes", title: "Volumes", page: VolumesPage, icon: "volumes", group: "Data", key: "d" },
+  { path: "images", title: "Images", page: ImagesPage, icon: "images", group: "Data", capability: "image:read" },
+  { path: "clients", title: "Nodes", page: NodesPage, icon: "nodes", group: "Cluster", key: "n", tab: true },
+  { path: "servers", title: "Servers", page: ServersPage, icon: "servers", group: "Cluster", key: "s" },
+  { path: "events", title: "Events", page: EventsPage, icon: "events", group: "Cluster", key: "e", tab: true },
+  { path: "namespaces", title: "Namespaces", page: NamespacesPage, icon: "namespaces", group: "Access" },
+  { path: "tokens", title: "Tokens", page: TokensPage, icon: "tokens", group: "Access", capability: "operator:read" },
+  { path: "audit", title: "Audit log", page: AuditPage, icon: "audit", group: "Access", capability: "operator:read" },
   { path: "settings", title: "Settings", page: SettingsPage, icon: "settings", key: ",", footer: true },
   { path: "services", hasID: true, title: "Service", page: ServicePage },
+  { path: "volumes", hasID: true, title: "Volume", page: VolumePage },
   { path: "jobs", hasID: true, title: "Job", page: JobPage },
-  { path: "jobs/run", title: "Run job", key: "r", page: lazy(() => import("./pages/edit").then((m) => m.EditPage)) },
+  { path: "logs", hasID: true, title: "Logs", page: LogsPage },
+  { path: "variables", hasID: true, title: "Variable", page: VariablePage },
+  { path: "jobs/run", title: "Run job", key: "r", page: EditPage },
+  { path: "deploy", title: "Deploy something", key: "p", page: DeployPage },
+  { path: "images", hasID: true, title: "Image", page: ImagePage },
+  { path: "namespaces", hasID: true, title: "Namespace", page: NamespacePage },
   { path: "allocations", hasID: true, title: "Allocation", page: AllocPage },
   { path: "clients", hasID: true, title: "Node", page: NodePage },
 ];
 
 /** Nomad UI paths that map to these pages. */
-const aliases: Record<string, string> = { topology: "clients" };
+const aliases: Record<string, string> = { topology: "clients", storage: "volumes" };
 
 export function matchRoute(path: string[]): Route | undefined {
   const exact = path.length > 1 && routes.find((r) => r.path === path.join("/"));

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import { test } from "node:test";
-import { cluster, open, page, expectText } from "./fixtures.mjs";
+import { cluster, newPage, open, page, expectText } from "./fixtures.mjs";
 import { call } from "./cluster.mjs";
 
 const allocOf = async (job) =>
@@ -35,4 +35,26 @@ test("an allocation's resource usage is charted, also after a reload", async () 
   await chart.waitFor();
   await page.reload();
   await chart.waitFor();
+});
+
+test("a chart is scaled to the limit, however little is used", async () => {
+  const alloc = await allocOf("search");
+  const tab = await newPage();
+  const points = [0, 10, 20].map((s) => ({
+    Time: 1_700_000_000 + s,
+    CPU: 1,
+    CPUMax: 1,
+    Memory: 2048,
+    MemoryMax: 2048,
+  }));
+  await tab.route(/\/stats\?/, (r) =>
+    r.fulfill({ json: { History: { Step: 10, MHz: 2000, Series: { server: points } } } }),
+  );
+  await tab.goto(`${cluster.url}/ui/allocations/${alloc.ID}`);
+  const chart = tab.locator(".chart", { hasText: "Memory" });
+  await chart.waitFor();
+  assert.deepEqual(await chart.locator(".y-axis li").allInnerTexts(), ["512 MiB", "256 MiB", "0"]);
+  const [used, whole] = await Promise.all([".used", "svg"].map((s) => chart.locator(s).boundingBox()));
+  assert.ok(used.height < 0.05 * whole.height, `2 MiB fill ${used.height} of ${whole.height} px`);
+  await tab.context().close();
 });

@@ -1,17 +1,15 @@
 // Checks that apply to every page: types, bundle size and accessibility.
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { readFileSync, writeFileSync } from "node:fs";
-import { createRequire } from "node:module";
+import { writeFileSync } from "node:fs";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { browserErrors, cluster, newPage, open, page } from "./fixtures.mjs";
+import { auditTab } from "./audit.mjs";
 import { call } from "./cluster.mjs";
-import { pagePaths, screenshotDir, readySelectors, viewports } from "./screenshots.mjs";
+import { pagePaths, readySelectors } from "./screenshots.mjs";
 import { file as typesFile, types } from "../types.mjs";
-
-const axe = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 
 test("the UI type-checks against the API's types", async () => {
   writeFileSync(typesFile, types(await call(cluster.url, "GET", "/v1/openapi.json")));
@@ -25,6 +23,7 @@ test("the UI type-checks against the API's types", async () => {
 
 test("the first page loads at most 60 KiB", async () => {
   await open("");
+  await page.locator(".problem").first().waitFor();
   const files = await page.evaluate(() =>
     performance
       .getEntriesByType("resource")
@@ -36,54 +35,17 @@ test("the first page loads at most 60 KiB", async () => {
 });
 
 /**
- * Returns the accessibility violations that axe finds. The header and navigation are shared, so only the overview
- * checks them.
+ * Opens and audits a page, and returns the findings. A null path audits the page that the tab shows. prepare can open a
+ * dialog first.
  */
-async function axeViolations(tab, name, options) {
-  const { violations } = await tab.evaluate(
-    ([frame, o]) => window.axe.run(frame ? document : "main", { resultTypes: ["violations"], ...o }),
-    [name === "overview", options],
-  );
-  return violations.map(
-    (v) =>
-      `${v.id}: ${v.nodes
-        .slice(0, 3)
-        .map((n) => n.html)
-        .join(" ")}`,
-  );
-}
-
-const contrastOnly = { runOnly: ["color-contrast"] };
-const withoutContrast = { rules: { "color-contrast": { enabled: false } } };
-
-/**
- * Audits a page in both themes and at both widths, and returns the findings. Themes differ only in color, and widths
- * only in layout.
- */
-export async function auditPage(tab, name, path, url = cluster.url) {
-  const findings = [];
-  await tab.goto(`${url}/ui/${path}`);
+export async function auditPage(tab, name, path, url = cluster.url, prepare = undefined) {
+  if (path !== null) await tab.goto(`${url}/ui/${path}`);
   await tab
-    .locator(readySelectors[name] ?? ".panel")
+    .locator(readySelectors[name] ?? ".panel:visible")
     .first()
     .waitFor();
-  await tab.evaluate(axe);
-  for (const [width, size] of Object.entries(viewports)) {
-    await tab.setViewportSize(size);
-    for (const colorScheme of ["light", "dark"]) {
-      await tab.emulateMedia({ colorScheme });
-      await tab.screenshot({ path: `${screenshotDir}${name}-${colorScheme}-${width}.png` });
-      const options =
-        width === "390" ? colorScheme === "light" && withoutContrast : colorScheme === "light" ? {} : contrastOnly;
-      if (options)
-        findings.push(
-          ...(await axeViolations(tab, name, options)).map((b) => `${name}, ${colorScheme}, ${width} px: ${b}`),
-        );
-    }
-    const overflow = await tab.evaluate(() => document.documentElement.scrollWidth - innerWidth);
-    if (overflow > 0) findings.push(`${name} scrolls sideways by ${overflow} px at ${width} px`);
-  }
-  return findings;
+  await prepare?.(tab);
+  return auditTab(tab, name);
 }
 
 test("every page is accessible at every screen size", async () => {

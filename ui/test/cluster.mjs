@@ -41,9 +41,8 @@ export async function startCluster({ names = ["ams-01", "ams-02", "fra-01"], ope
   };
 }
 
-/** Logs in every tab of a browser context with the cluster's management token. */
-export async function logIn(context, url) {
-  const token = tokens.get(url);
+/** Logs in every tab of a browser context with a token, by default the cluster's management token. */
+export async function logIn(context, url, token = tokens.get(url)) {
   if (!token) return;
   await context.addInitScript((secret) => {
     const [prefix, page] = location.pathname.split("/ui/");
@@ -51,14 +50,25 @@ export async function logIn(context, url) {
   }, token);
 }
 
-/** Sends a request to an agent with its management token, and returns the decoded response. */
+/**
+ * Sends a request to an agent with its management token, and returns the decoded response. A read is repeated while the
+ * servers elect a leader, which they may do after an agent has stopped or started.
+ */
 export async function call(url, method, path, body) {
   const headers = tokens.get(url) ? { "X-Drover-Token": tokens.get(url) } : {};
-  const res = await fetch(url + path, { method, headers, body: body === undefined ? undefined : JSON.stringify(body) });
+  const res = await waitUntil(`${path} is available`, async () => {
+    const res = await fetch(url + path, { method, headers, body: JSON.stringify(body) });
+    if (method !== "GET" || res.status !== 503) return res;
+    await res.body.cancel();
+  });
   const result = await res.json();
   if (!res.ok) throw new Error(`${method} ${path}: ${result.Message}`);
   return result;
 }
+
+/** Creates a token that can read everything and change nothing. */
+export const viewerToken = async (url) =>
+  (await call(url, "PUT", "/v1/acl/token", { Policies: ["viewer"], Name: `viewer-${crypto.randomUUID()}` })).SecretID;
 
 /** Registers a job with one group. The script configures its task; see package runtime/fake. */
 export function runJob(

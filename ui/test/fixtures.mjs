@@ -23,10 +23,11 @@ after(async () => {
 });
 
 /** Opens a tab in a separate browser context that is logged in. */
-export async function newPage(url = cluster.url) {
-  const context = await browser.newContext({ viewport: viewports[1440] });
+export async function newPage(url = cluster.url, token = undefined) {
+  // Without a GPU, the animation of the live indicator costs CPU time in every open tab.
+  const context = await browser.newContext({ viewport: viewports[1440], reducedMotion: "reduce" });
   context.setDefaultTimeout(timeout);
-  await logIn(context, url);
+  await logIn(context, url, token);
   const page = await context.newPage();
   // An agent responds with 5xx while it cannot reach another agent, and the page retries. Every other console error is
   // a bug in the page.

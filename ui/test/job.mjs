@@ -32,7 +32,7 @@ test("versions show their changes, and can be reverted after a preview", async (
   await expectText("group.reverted.task.server.resources.memory", ".versions");
   await page.locator(".versions summary").last().click();
   await page.getByRole("button", { name: "Revert…" }).click();
-  await expectText("1 allocation will be replaced.", "dialog[open]");
+  await expectText("1 allocation will be updated in place.", "dialog[open]");
   await expectText("drover job revert reverted 0", "dialog[open]");
   await press("Revert");
   await expectText("reverted to version 0", ".versions");
@@ -51,7 +51,7 @@ test("a group is scaled after a preview of the placements", async () => {
 test("a deployment shows its progress, waits for its canaries to be promoted, and completes", async () => {
   const withCanary = { ...update, Canary: 1 };
   await deploy("rolling", { count: 2, update: withCanary });
-  await runJob(cluster.url, "rolling", { count: 2, update: withCanary, memory: 96 });
+  await runJob(cluster.url, "rolling", { count: 2, update: withCanary, script: { stdout: "version 1" } });
   await open("jobs/rolling@default");
   await expectText("The canaries are healthy and are waiting for promotion.");
   await expectText("version 1", "section[aria-label='Deployment']");

@@ -17,6 +17,34 @@ test("the capacity search gives the same reason as a job of that size", async ()
   await expectText(/allocations of 64 MiB would fit on 3 of 3 nodes/, ".title");
 });
 
+test("a small cluster's map shows what runs on each node, and the list gets usage in one request", async () => {
+  const [alloc] = await call(cluster.url, "GET", "/v1/job/search/allocations");
+  await open("clients");
+  const card = page.locator(".card", { has: page.getByRole("heading", { name: alloc.NodeName }) });
+  await card.getByRole("link", { name: /^search/ }).waitFor();
+  await card.scrollIntoViewIfNeeded(); // only the nodes on screen are measured
+  await card.getByRole("row", { name: /^Memory .* \d+% [1-9]\d*%$/ }).waitFor();
+
+  const request = page.waitForRequest(/v1\/nodes\/stats/);
+  await page.getByRole("button", { name: "Table" }).click();
+  assert.equal(new URL((await request).url()).searchParams.get("nodes").split(",").length, 3);
+  for (const name of Object.keys(cluster.urls)) {
+    await page.getByRole("row", { name: new RegExp(`^${name} ready .* [1-9]\\d*% \\d+%`) }).waitFor();
+  }
+});
+
+test("declaring a node lost names the jobs and volumes that it affects", async () => {
+  const [alloc] = await call(cluster.url, "GET", "/v1/job/search/allocations");
+  await call(cluster.url, "PUT", "/v1/volumes", { Name: "scans", NodeID: alloc.NodeID });
+  await waitUntil("it exists", async () => (await call(cluster.url, "GET", "/v1/volume/scans")).Status === "ready");
+  await open(`clients/${alloc.NodeID}`);
+  await page.getByRole("button", { name: "Declare lost…" }).click();
+  await expectText(/replaces \d+ allocations? of \w/, "dialog[open]");
+  await expectText("are unavailable until it returns: scans.", "dialog[open]");
+  await page.keyboard.press("Escape");
+  await call(cluster.url, "DELETE", "/v1/volume/scans");
+});
+
 // Measure the page's CPU time instead of wall time, because other processes share the machine.
 test("5,000 nodes with 100,000 allocations are drawn within 500 ms, and can be navigated by keyboard", async (t) => {
   const tab = await newPage();
@@ -63,12 +91,13 @@ test("an unreachable node is shown within 10 s", async () => {
   await cluster.send(`stop ${name}`);
   await page
     .locator(".card", { hasText: name })
+    .locator(".head")
     .getByText(/unreachable|down/)
     .waitFor();
   assert.ok(Date.now() - start < 10_000);
   await cluster.send(`start ${name}`);
   await page
     .locator(".card", { hasText: name })
-    .getByText(/[GM]iB/)
+    .getByText(/[GM]iB free/)
     .waitFor();
 });

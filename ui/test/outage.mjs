@@ -58,6 +58,19 @@ test("when the leader is killed, the page keeps working without an error", async
   );
 });
 
+test("an agent that stops responding is not reported as a lost quorum", async () => {
+  await open("");
+  await expectText("payments-worker");
+  await page.route(/\/v1\//, () => {}); // requests hang, as they do when the machine has lost power
+  try {
+    await page.locator(".banner").waitFor();
+    assert.match(await page.locator(".banner").innerText(), /^This agent is (not responding|unreachable)\./);
+  } finally {
+    await page.goto("about:blank");
+    await page.unrouteAll({ behavior: "ignoreErrors" });
+  }
+});
+
 test("without quorum or without its agent, the page keeps its data and shows its age", async () => {
   await open("");
   const [, second, third] = Object.keys(cluster.urls);

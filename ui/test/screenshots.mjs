@@ -9,7 +9,8 @@ import { seedCluster } from "./seed.mjs";
 export const screenshotDir = fileURLToPath(new URL("../../bin/ui/", import.meta.url));
 export const viewports = { 1440: { width: 1440, height: 960 }, 390: { width: 390, height: 844 } };
 
-export const launch = () => chromium.launch({ executablePath: "/usr/bin/chromium", args: ["--disable-gpu"] });
+export const launch = (args = []) =>
+  chromium.launch({ executablePath: "/usr/bin/chromium", args: ["--disable-gpu", ...args] });
 
 /** The selector that appears when a page has loaded, for pages where ".panel" is not enough. */
 export const readySelectors = {
@@ -17,8 +18,20 @@ export const readySelectors = {
   alloc: ".logs li",
   job: ".logs li",
   events: "tbody tr",
+  ingress: "tbody tr",
+  images: ".empty",
   services: "tbody tr",
   variables: "tbody tr",
+  "job-scaling": ".targets b",
+  "job-sleeping": ".targets",
+  "alloc-resize": "section[aria-label=Resize]",
+  rebalance: ".card",
+};
+
+/** The element that a screenshot must show, for those that may be further down the page. */
+export const subjects = {
+  "job-advice": ".advice",
+  "overview-sleeping": "section[aria-label=Sleeping]",
 };
 
 /** Returns the paths of the pages to capture, by screenshot name. */
@@ -42,6 +55,8 @@ export async function pagePaths(url) {
     servers: "servers",
     services: "services",
     service: "services/invoices@default",
+    ingress: "ingress",
+    images: "images",
     events: "events",
     settings: "settings",
     node: `clients/${web[0].NodeID}`,

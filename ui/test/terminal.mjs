@@ -1,9 +1,10 @@
 // The terminal in a secure cluster. The allocation runs on a different node than the agent that serves the page.
 import assert from "node:assert/strict";
-import { before, describe, test } from "node:test";
+import { after, before, describe, test } from "node:test";
 import { auditPage } from "./allpages.mjs";
 import { browserErrors, cluster, page } from "./fixtures.mjs";
 import { call, waitUntil } from "./cluster.mjs";
+import { viewports } from "./screenshots.mjs";
 
 describe("the terminal", () => {
   let alloc;
@@ -16,6 +17,8 @@ describe("the terminal", () => {
       ),
     );
   });
+
+  after(() => page.setViewportSize(viewports[1440]));
 
   test("a terminal opens in the selected allocation, echoes, resizes and shows the exit code", async () => {
     await page.goto(`${cluster.url}/ui/allocations/${alloc.ID}`);

@@ -14,6 +14,8 @@ export interface AllocStatusFields {
   Ready: boolean;
   Healthy: boolean;
   NextAllocation?: string;
+  Resizing?: boolean;
+  ResizeError?: string;
   TaskStates?: Record<string, TaskState>;
 }
 
@@ -47,6 +49,8 @@ function liveStatus(a: AllocStatusFields): DisplayStatus {
   const restarts = tasks.reduce((n, t) => n + t.Restarts, 0);
   const batch = a.JobType === "batch" || a.JobType === "sysbatch";
   if (batch ? a.ClientStatus === "running" : a.Ready) {
+    if (a.ResizeError) return { state: "blocked", label: "resize refused", rank: 1 };
+    if (a.Resizing) return { state: "pending", label: "resizing", rank: 2 };
     const recent = restarts > 0 && !a.Healthy && !batch;
     return recent
       ? { state: "pending", label: `ready, ${pluralize(restarts, "restart")}`, rank: 2 }
@@ -80,9 +84,9 @@ export function AllocTable({ allocs, on }: { allocs: AllocListItem[]; on: "job" 
   return (
     <table>
       <colgroup>
-        <col style={{ width: on === "job" ? "27%" : "40%" }} />
+        <col style={{ width: on === "job" ? "34%" : "46%" }} />
         <col />
-        {on === "job" && <col style={{ width: "15%" }} />}
+        {on === "job" && <col style={{ width: "22%" }} />}
         <col class="wide" style={{ width: "80px" }} />
         <col class="wide" style={{ width: "68px" }} />
         <col class="wide" style={{ width: "68px" }} />
@@ -112,9 +116,10 @@ export function AllocTable({ allocs, on }: { allocs: AllocListItem[]; on: "job" 
                 <a class="name" href={allocURL(a.ID)}>
                   {on === "job" ? `${a.TaskGroup}[${a.Index}]` : a.Name}
                 </a>
-                <small class="wide"> {shortID(a.ID)}</small>
+                <small class="wide"> {shortID(a.ID)}</small>{" "}
+                {a.Canary && a.DesiredStatus === "run" && <span class="tag">canary</span>}
               </td>
-              <td title={withCheckDisplayNames(a.ClientDescription || a.NotReady || label)}>
+              <td title={withCheckDisplayNames(a.ClientDescription || a.NotReady || a.ResizeError || label)}>
                 <Status state={state}>{label}</Status>
               </td>
               {on === "job" && (

@@ -60,6 +60,9 @@ export function AllocStrip({ states }: { states: [State, number][] }) {
   );
 }
 
+/** Returns the width of a table column that fits "N of N" for each of the totals. */
+export const ratioWidth = (totals: number[]) => `calc(${2 * formatCount(Math.max(0, ...totals)).length}ch + 64px)`;
+
 /** A usage bar for one resource. */
 export function UsageBar({ name, text, used, total }: { name: string; text: string; used: number; total: number }) {
   const share = total > 0 ? Math.min(100, (100 * used) / total) : 0;

@@ -1,9 +1,10 @@
 // The progress of a job's deployment, and the actions that manage it.
 import { query, write } from "../api";
 import { now } from "../live";
-import type { AllocListItem, DeploymentView } from "../types";
-import { formatCount, formatDuration, pluralize } from "../format";
-import { Panel, AllocStrip } from "./common";
+import type { JobAllocs } from "../jobs/allocs";
+import type { DeploymentView, JobView } from "../types";
+import { formatCount, formatDuration, pluralize, shellQuote } from "../format";
+import { Panel, AllocStrip, ratioWidth } from "./common";
 import { Action } from "./dialog";
 import { isLive, namespaceFlag } from "./jobactions";
 import { StatusIcon } from "./icons";
@@ -12,12 +13,18 @@ const updateDeployment = (d: DeploymentView, verb: string, body?: object) =>
   write(query(`v1/deployment/${verb}/${d.ID}`, { namespace: d.Namespace }), body);
 
 /** Renders an active deployment, or a failed one that has not recovered. */
-export function DeploymentPanel({ deployment: d, allocs }: { deployment: DeploymentView; allocs: AllocListItem[] }) {
+export function DeploymentPanel(p: { deployment: DeploymentView; job: JobView; allocs: JobAllocs }) {
+  const { deployment: d, job, allocs } = p;
   const active = d.Status === "running" || d.Status === "paused";
   if (!active && (d.Status !== "failed" || d.Recovered)) return null;
   const groups = Object.entries(d.TaskGroups ?? {});
-  const previousCount = (group: string) =>
-    allocs.filter((a) => isLive(a) && a.TaskGroup === group && a.JobVersion !== d.JobVersion).length;
+  const previousCount = (group: string) => {
+    if (allocs.allLive) {
+      return allocs.items.filter((a) => isLive(a) && a.TaskGroup === group && a.JobVersion !== d.JobVersion).length;
+    }
+    const s = job.JobSummary.Summary?.[group];
+    return s ? Math.max(0, s.Running + s.Starting - d.TaskGroups![group]!.PlacedAllocs) : 0;
+  };
   const canaries = groups.filter(([, g]) => g.DesiredCanaries > 0 && !g.Promoted);
   return (
     <Panel title="Deployment" note={`version ${d.JobVersion}${d.Status === "paused" ? ", paused" : ""}`}>
@@ -25,8 +32,8 @@ export function DeploymentPanel({ deployment: d, allocs }: { deployment: Deploym
         <colgroup>
           <col style={{ width: "22%" }} />
           <col />
-          <col style={{ width: "84px" }} />
-          <col style={{ width: "64px" }} />
+          <col style={{ width: ratioWidth(groups.map(([, g]) => g.DesiredTotal)) }} />
+          <col style={{ width: "80px" }} />
           <col class="wide" style={{ width: "110px" }} />
         </colgroup>
         <thead>
@@ -47,7 +54,12 @@ export function DeploymentPanel({ deployment: d, allocs }: { deployment: Deploym
         <tbody>
           {groups.map(([name, g]) => (
             <tr key={name}>
-              <td title={name}>{name}</td>
+              <td>
+                {name}
+                {g.DesiredCanaries > 0 && !g.Promoted && (
+                  <small> {pluralize(g.DesiredCanaries, "canary", "canaries")}</small>
+                )}
+              </td>
               <td>
                 <AllocStrip
                   states={[
@@ -92,7 +104,9 @@ function statusText(d: DeploymentView): string {
 }
 
 function DeploymentActions({ d, canaries }: { d: DeploymentView; canaries: boolean }) {
-  const command = (verb: string) => `drover deployment ${verb}${namespaceFlag(d.Namespace)} ${d.JobID}`;
+  const placed = Object.values(d.TaskGroups ?? {}).reduce((n, g) => n + g.PlacedAllocs, 0);
+  const command = (verb: string) =>
+    `drover deployment ${verb}${namespaceFlag(d.Namespace)} ${shellQuote(d.JobID)}`;
   return (
     <div class="buttons footer">
       {canaries && (
@@ -138,7 +152,11 @@ function DeploymentActions({ d, canaries }: { d: DeploymentView; canaries: boole
         command={command("fail")}
         run={() => updateDeployment(d, "fail")}
       >
-        This stops the allocations of this version and restores those of the last working version.
+        <p class="loss">
+          This stops the {pluralize(placed, "allocation")} of version {d.JobVersion}. What they hold in memory or wrote
+          outside of volumes is lost.
+        </p>
+        <p>The allocations of the last working version are restored.</p>
       </Action>
     </div>
   );

@@ -13,7 +13,11 @@ export function Action(p: {
   children: ComponentChildren; // description and inputs; mounted only while the dialog is open
   run: () => Promise<unknown>;
   ready?: boolean; // false while required input is missing
-  capability: string; // the required capability
+  onOpen?: () => void;
+  onClose?: () => void;
+  confirmLabel?: string; // label of the dialog's button, if it differs
+  primary?: boolean; // the main action of its page
+  capability?: string; // required to open the dialog
   namespace?: string; // the namespace in which the capability is required
 }) {
   const denied = useMissingPermission(p.capability, p.namespace);
@@ -23,11 +27,13 @@ export function Action(p: {
   const [error, setError] = useState<ApiError>();
   // Move the focus into the dialog, so that it can be confirmed with the keyboard.
   useEffect(() => {
-    if (open)
-      dialog.current?.querySelector<HTMLElement>(".control :is(input, textarea, select), .buttons button")?.focus();
+    if (!open) return;
+    const field = dialog.current?.querySelector<HTMLElement>(":is(.control, .form-row) :is(input, textarea, select)");
+    (field ?? dialog.current?.querySelector<HTMLElement>(".empty > .buttons button:enabled"))?.focus();
   }, [open]);
   const openDialog = () => {
     setError(undefined);
+    p.onOpen?.();
     setOpen(true);
     dialog.current?.showModal();
   };
@@ -43,12 +49,17 @@ export function Action(p: {
     }
     setBusy(false);
   };
+  const onClose = () => {
+    if (dialog.current?.open) return; // it was opened again before the event arrived
+    setOpen(false);
+    p.onClose?.();
+  };
   return (
     <>
-      <button class="btn" onClick={openDialog} disabled={denied !== ""} title={denied}>
+      <button class={p.primary ? "btn primary" : "btn"} onClick={openDialog} disabled={denied !== ""} title={denied}>
         {p.label}…{denied && <span class="sr"> {denied}</span>}
       </button>
-      <dialog ref={dialog} aria-label={p.title} onClose={() => setOpen(false)}>
+      <dialog ref={dialog} aria-label={p.title} onClose={onClose}>
         {open && (
           <div class="empty">
             <b>{p.title}</b>
@@ -61,7 +72,7 @@ export function Action(p: {
             )}
             <div class="buttons">
               <button class="btn primary" disabled={busy || p.ready === false} onClick={run}>
-                {p.label}
+                {p.confirmLabel ?? p.label}
               </button>
               <button class="btn" onClick={() => dialog.current?.close()}>
                 Cancel

@@ -1,24 +1,30 @@
 // The differences between two job versions, by job file path.
 import type { DiffLine } from "../types";
 
-const maxLength = 160; // maximum characters shown of a value
+const contextLines = 1; // unchanged lines around the change in a multi-line value
 
-/** Truncates two long values to the region where they start to differ. */
-function truncatePair(before: string, after: string): [string, string] {
-  if (before.length <= maxLength && after.length <= maxLength) return [before, after];
-  let from = 0;
-  while (from < Math.min(before.length, after.length) && before[from] === after[from]) from++;
-  const start = Math.max(0, from - 16);
-  const excerpt = (s: string) =>
-    (start > 0 && s ? "…" : "") + s.slice(start, start + maxLength) + (s.length > start + maxLength ? "…" : "");
-  return [excerpt(before), excerpt(after)];
+/** Reduces two multi-line values, such as templates, to the lines that differ. */
+function changedLines(before: string, after: string): [string, string] {
+  if (!before || !after) return [before, after];
+  const a = before.split("\n");
+  const b = after.split("\n");
+  const shorter = Math.min(a.length, b.length);
+  let head = 0;
+  while (head < shorter && a[head] === b[head]) head++;
+  let tail = 0;
+  while (tail < shorter - head && a.at(-1 - tail) === b.at(-1 - tail)) tail++;
+  head = Math.max(0, head - contextLines);
+  tail = Math.max(0, tail - contextLines);
+  const excerpt = (lines: string[]) =>
+    [...(head ? ["…"] : []), ...lines.slice(head, lines.length - tail), ...(tail ? ["…"] : [])].join("\n");
+  return [excerpt(a), excerpt(b)];
 }
 
 export function Diff({ lines }: { lines: DiffLine[] }) {
   return (
     <ul class="diff">
       {lines.map((d) => {
-        const [before, after] = truncatePair(d.Old, d.New);
+        const [before, after] = changedLines(d.Old, d.New);
         return (
           <li key={d.Path}>
             <code>{d.Path.split(".").flatMap((part, i) => (i > 0 ? [".", <wbr key={i} />, part] : [part]))}</code>

@@ -1,36 +1,44 @@
-// Actions on a job and on its task groups.
-import { useState } from "preact/hooks";
-import { query, request, write } from "../api";
+// Actions on a job.
+import { query, read, request, write } from "../api";
 import { useMissingPermission } from "../auth";
-import { navigate, editJobURL, jobURL } from "../router";
-import type { AllocListItem, DispatchAnswer, JobView, TaskGroup } from "../types";
-import { pluralize } from "../format";
+import { Dispatch } from "../jobs/dispatch";
+import { RollBack } from "../jobs/revert";
+import { routeTargets, useJobServices } from "../jobs/urls";
+import { navigate, editJobURL, jobURL, logsURL } from "../router";
+import type { AllocListItem, DeploymentView, DispatchAnswer, JobView } from "../types";
+import { formatList, pluralize, shellQuote } from "../format";
 import { Action } from "./dialog";
 import { FavouriteButton } from "./favourite";
-import { PlanPreview } from "./plan";
-import { jobSpec } from "./submission";
 
 /** Returns the CLI flag that selects a namespace, or "" for the default namespace. */
 export const namespaceFlag = (namespace: string) => (namespace === "default" ? "" : ` --namespace ${namespace}`);
 
-const jobPath = (job: JobView, tail = "") =>
+export const jobPath = (job: { ID: string; Namespace: string }, tail = "") =>
   query(`v1/job/${encodeURIComponent(job.ID)}${tail}`, { namespace: job.Namespace });
 
 export const isLive = (a: AllocListItem) =>
   a.DesiredStatus === "run" && !["complete", "failed", "lost"].includes(a.ClientStatus);
 
-export function JobActions({ job, allocs }: { job: JobView; allocs: AllocListItem[] }) {
+export function JobActions({ job, deployments }: { job: JobView; deployments: DeploymentView[] }) {
   const flag = namespaceFlag(job.Namespace);
-  const running = allocs.filter(isLive);
+  const running = Object.values(job.JobSummary.Summary ?? {}).reduce((n, g) => n + g.Running + g.Starting, 0);
+  const startsRuns = Boolean(job.Periodic || job.ParameterizedJob);
+  const noLogs = useMissingPermission("read-logs", job.Namespace);
   const denied = useMissingPermission("submit-job", job.Namespace);
   return (
     <div class="buttons actions">
       <FavouriteButton job={job} />
+      {!noLogs && !startsRuns && (
+        <a class="btn" href={logsURL(job.ID, job.Namespace)}>
+          Logs
+        </a>
+      )}
       {!denied && (
         <a class="btn" href={editJobURL(job.ID, job.Namespace)}>
           Edit
         </a>
       )}
+      {job.Version > 0 && <RollBack job={job} deployments={deployments} />}
       {!job.Stop && job.ParameterizedJob && <Dispatch job={job} />}
       {!job.Stop && job.Periodic && (
         <Action
@@ -38,23 +46,26 @@ export function JobActions({ job, allocs }: { job: JobView; allocs: AllocListIte
           capability="dispatch-job"
           namespace={job.Namespace}
           title={`Run ${job.Name} now?`}
-          command={`drover job periodic force${flag} ${job.ID}`}
-          run={() => write(jobPath(job, "/periodic/force"))}
+          command={`drover job periodic force${flag} ${shellQuote(job.ID)}`}
+          run={async () => {
+            const run = await write<DispatchAnswer>(jobPath(job, "/periodic/force"));
+            navigate(jobURL(run.DispatchedJobID, run.Namespace));
+          }}
         >
           This starts an additional run. The schedule is not affected.
         </Action>
       )}
-      {running.length > 0 && (
+      {running > 0 && !job.Stop && (
         <Action
           label="Restart"
           capability="alloc-lifecycle"
           namespace={job.Namespace}
           title={`Restart ${job.Name}?`}
-          command={`drover job restart${flag} ${job.ID}`}
-          run={() => restart(running)}
+          command={`drover job restart${flag} ${shellQuote(job.ID)}`}
+          run={() => restartJob(job)}
         >
-          This restarts the tasks of {pluralize(running.length, "allocation")} in place, within each group's disruption
-          budget.
+          This restarts the tasks of {pluralize(running, "allocation")} in place, within each group's disruption budget.
+          They keep their files, and lose what they hold in memory and their open connections.
         </Action>
       )}
       {job.Stop ? (
@@ -63,7 +74,7 @@ export function JobActions({ job, allocs }: { job: JobView; allocs: AllocListIte
           capability="submit-job"
           namespace={job.Namespace}
           title={`Start ${job.Name}?`}
-          command={`drover job start${flag} ${job.ID}`}
+          command={`drover job start${flag} ${shellQuote(job.ID)}`}
           run={() => write(jobPath(job, "/start"))}
         >
           This starts the job with its latest specification, version {job.Version}.
@@ -74,109 +85,62 @@ export function JobActions({ job, allocs }: { job: JobView; allocs: AllocListIte
           capability="submit-job"
           namespace={job.Namespace}
           title={`Stop ${job.Name}?`}
-          command={`drover job stop${flag} ${job.ID}`}
+          command={`drover job stop${flag} ${shellQuote(job.ID)}`}
           run={() => request(jobPath(job), { method: "DELETE" })}
         >
-          This stops {pluralize(running.length, "allocation")}. The job can be started again.
+          {startsRuns ? (
+            <p>No new runs will start. Active runs are allowed to finish.</p>
+          ) : (
+            <StopEffects job={job} running={running} />
+          )}
+          <p>The job can be started again.</p>
+        </Action>
+      )}
+      {job.Status === "dead" && (
+        <Action
+          label="Delete"
+          capability="submit-job"
+          namespace={job.Namespace}
+          title={`Delete ${job.Name}?`}
+          command={`drover job stop --purge${flag} ${shellQuote(job.ID)}`}
+          run={() => request(`${jobPath(job)}&purge=true`, { method: "DELETE" }).then(() => navigate("jobs"))}
+        >
+          <p class="loss">
+            The job file, all versions and tags, and the logs and files of the job's allocations are lost permanently.
+          </p>
+          <p>Volumes and variables are kept.</p>
         </Action>
       )}
     </div>
   );
 }
 
+/** Names what goes offline and what is lost when a job stops. */
+function StopEffects({ job, running }: { job: JobView; running: number }) {
+  const { services, routes } = useJobServices(job);
+  const own = services.filter((s) => s.Jobs?.length === 1).map((s) => s.ServiceName);
+  const urls = routeTargets(routes.filter((r) => own.includes(r.ServiceName))).map((t) => t.label);
+  const offline = [...urls, ...own.map((name) => `service ${name}`)];
+  const volumes = (job.TaskGroups ?? []).flatMap((g) => Object.values(g.Volumes ?? {}).map((v) => v.Source));
+  return (
+    <>
+      <p class="loss">
+        This stops {pluralize(running, "allocation")}.
+        {offline.length > 0 && ` Clients can no longer reach ${formatList(offline)}.`} What the tasks hold in memory or
+        wrote outside of volumes is lost.
+      </p>
+      {volumes.length > 0 && <p>The data in {formatList([...new Set(volumes)].map((v) => `volume ${v}`))} is kept.</p>}
+    </>
+  );
+}
+
 /** How long a restart may wait for the disruption budget, in nanoseconds: one hour. */
 const restartQueue = 3600e9;
 
-/** Queues the restarts; the leader grants them within each group's disruption budget. */
-async function restart(allocs: AllocListItem[]) {
-  for (const a of allocs) {
+/** Queues the restarts of a job's allocations; the leader grants them within each group's disruption budget. */
+export async function restartJob(job: { ID: string; Namespace: string }) {
+  const { data: allocs } = await read<AllocListItem[]>(jobPath(job, "/allocations"));
+  for (const a of allocs!.filter(isLive)) {
     await write(query(`v1/client/allocation/${a.ID}/restart`, { namespace: a.Namespace }), { Queue: restartQueue });
   }
-}
-
-/** Dispatches a parameterized job with metadata and a payload. */
-function Dispatch({ job }: { job: JobView }) {
-  const config = job.ParameterizedJob!;
-  const required = config.MetaRequired ?? [];
-  const names = [...required, ...(config.MetaOptional ?? [])];
-  const [meta, setMeta] = useState<Record<string, string>>({});
-  const [payload, setPayload] = useState("");
-  const entries = Object.entries(meta).filter(([, value]) => value);
-  const flags = entries.map(
-    ([name, value]) => ` --meta ${/^[\w.-]+$/.test(value) ? `${name}=${value}` : `'${name}=${value}'`}`,
-  );
-  const payloadFile = payload ? " input.txt" : "";
-  const ready = required.every((name) => meta[name]) && (config.Payload !== "required" || payload !== "");
-  return (
-    <Action
-      label="Dispatch"
-      capability="dispatch-job"
-      namespace={job.Namespace}
-      title={`Dispatch ${job.Name}?`}
-      ready={ready}
-      command={`drover job dispatch${namespaceFlag(job.Namespace)}${flags.join("")} ${job.ID}${payloadFile}`}
-      run={async () => {
-        const bytes = new TextEncoder().encode(payload);
-        const run = await write<DispatchAnswer>(jobPath(job, "/dispatch"), {
-          Meta: Object.fromEntries(entries),
-          Payload: btoa(String.fromCharCode(...bytes)),
-        });
-        navigate(jobURL(run.DispatchedJobID, run.Namespace));
-      }}
-    >
-      <p>This creates a child job with the input below.</p>
-      {names.map((name) => (
-        <label class="form-row" key={name}>
-          <span>
-            {name}
-            {!required.includes(name) && <small> optional</small>}
-          </span>
-          <input
-            class="field"
-            type="text"
-            value={meta[name] ?? ""}
-            placeholder={job.Meta?.[name]}
-            onInput={(e) => setMeta({ ...meta, [name]: e.currentTarget.value })}
-          />
-        </label>
-      ))}
-      {config.Payload !== "forbidden" && (
-        <label class="form-row">
-          <span>Payload{config.Payload !== "required" && <small> optional</small>}</span>
-          <textarea class="field" rows={4} value={payload} onInput={(e) => setPayload(e.currentTarget.value)} />
-        </label>
-      )}
-    </Action>
-  );
-}
-
-/** Changes the count of a group. */
-export function Scale({ job, group }: { job: JobView; group: TaskGroup }) {
-  const [count, setCount] = useState(group.Count);
-  const valid = Number.isInteger(count) && count >= 0;
-  const spec = jobSpec(job);
-  const groups = (spec.TaskGroups ?? []).map((g) => (g.Name === group.Name ? { ...g, Count: count } : g));
-  return (
-    <Action
-      label="Scale"
-      capability="scale-job"
-      namespace={job.Namespace}
-      title={`Scale group ${group.Name}`}
-      ready={valid && count !== group.Count}
-      command={`drover job scale${namespaceFlag(job.Namespace)} ${job.ID} ${group.Name} ${valid ? count : "…"}`}
-      run={() => write(jobPath(job, "/scale"), { Count: count, Target: { Group: group.Name } })}
-    >
-      <label class="form-row">
-        <span>Count (currently {group.Count})</span>
-        <input
-          class="field"
-          type="number"
-          min={0}
-          value={count}
-          onInput={(e) => setCount(e.currentTarget.valueAsNumber)}
-        />
-      </label>
-      {valid && count !== group.Count && <PlanPreview job={{ ...spec, TaskGroups: groups }} diff={false} />}
-    </Action>
-  );
 }

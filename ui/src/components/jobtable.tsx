@@ -1,5 +1,5 @@
 // The job table, and the display status of a job.
-import { query } from "../api";
+import { filterString, query } from "../api";
 import { useQuery } from "../live";
 import { worstJobProblem } from "../overview";
 import { jobURL } from "../router";
@@ -15,7 +15,7 @@ const maxFilterLength = 1_000; // maximum length of a filter expression
 export function useJobs(refs: JobRef[]): JobListItem[] {
   let filter = "";
   for (const r of refs) {
-    const term = `(ID == ${JSON.stringify(r.ID)} and Namespace == ${JSON.stringify(r.Namespace)})`;
+    const term = `(ID == ${filterString(r.ID)} and Namespace == ${filterString(r.Namespace)})`;
     if (filter.length + term.length < maxFilterLength) filter += filter ? ` or ${term}` : term;
   }
   const path = filter ? query("v1/jobs", { stale: true, namespace: "*", sort: "Standing", filter }) : null;
@@ -82,20 +82,34 @@ const standingIcons: Record<string, State> = {
   stopped: "complete",
 };
 
+/** The status icons of the problems that do not mean that a job has failed. */
+const problemIcons: Record<string, State> = {
+  unplaced: "blocked",
+  scaling: "blocked",
+  resize: "blocked",
+  promote: "pending",
+};
+
 /** Returns the display status of a job. */
 export function jobStatus(job: JobListItem, overview?: Overview): { state: State; label: string } {
   const problem = worstJobProblem(overview, job.ID, job.Namespace);
   if (problem) {
-    const label = problem.What.replace(/ allocations?\b/, "").replace(/^its (has|is)?/, "");
-    const state = problem.Kind === "unplaced" ? "blocked" : problem.Kind === "promote" ? "pending" : "failed";
-    return { state, label };
+    const short = problem.What.replace(/ allocations?\b/, "").replace(/^its (has|is)?/, "");
+    const label = ["scaling", "resize"].includes(problem.Kind) ? problem.What : short;
+    return { state: problemIcons[problem.Kind] ?? "failed", label };
   }
   if (job.Stop) return { state: "complete", label: "stopped" };
   if (job.Periodic || job.ParameterizedJob) {
+    const troubled = new Set(
+      (overview?.Problems ?? [])
+        .filter(({ Subject: s }) => s.Type === "job" && s.Namespace === job.Namespace && s.ID.startsWith(`${job.ID}/`))
+        .map((p) => p.Subject.ID),
+    ).size;
+    if (troubled > 0) return { state: "failed", label: `${pluralize(troubled, "run")} with problems` };
     const runs = job.JobSummary.Children?.Running ?? 0;
     return {
       state: "running",
-      label: runs ? pluralize(runs, "run") : job.Periodic ? "scheduled" : "waiting for dispatch",
+      label: runs ? pluralize(runs, "active run") : job.Periodic ? "scheduled" : "waiting for dispatch",
     };
   }
   const counts = new Map(jobAllocStates(job));
@@ -108,7 +122,11 @@ export function jobStatus(job: JobListItem, overview?: Overview): { state: State
   }
   if (counts.get("pending")) return { state: "pending", label: `${counts.get("pending")} starting` };
   if (job.Status === "dead") return { state: "complete", label: "complete" };
-  return { state: standingIcons[job.Standing] ?? "running", label: "running" };
+  const groups = Object.values(job.JobSummary.Summary ?? {});
+  const sleeping = groups.filter((g) => g.Sleeping).length;
+  if (sleeping > 0 && groups.every((g) => g.Wanted === 0)) return { state: "sleeping", label: "sleeping" };
+  const label = sleeping > 0 ? `running, ${pluralize(sleeping, "group")} sleeping` : "running";
+  return { state: standingIcons[job.Standing] ?? "running", label };
 }
 
 /** Returns the columns of a job table. Set showNamespace if the jobs belong to more than one namespace. */
@@ -122,7 +140,7 @@ export function jobColumns(overview: Overview | undefined, showNamespace: boolea
       cell: (job) => (
         <>
           <a class="name" href={jobURL(job.ID, job.Namespace)}>
-            {job.Name}
+            {job.ParentID ? job.ID : job.Name}
           </a>
           {showNamespace && <small class="wide"> {job.Namespace}</small>}
         </>
@@ -132,9 +150,12 @@ export function jobColumns(overview: Overview | undefined, showNamespace: boolea
       title: "Allocations",
       class: "wide",
       width: "22%",
-      cell: (job) => (
-        <AllocStrip states={job.Stop ? [] : jobAllocStates(job, worstJobProblem(overview, job.ID, job.Namespace))} />
-      ),
+      cell: (job) =>
+        job.Periodic || job.ParameterizedJob ? (
+          <RunsLink job={job} />
+        ) : (
+          <AllocStrip states={job.Stop ? [] : jobAllocStates(job, worstJobProblem(overview, job.ID, job.Namespace))} />
+        ),
     },
     {
       title: "Status",
@@ -158,9 +179,34 @@ export function jobColumns(overview: Overview | undefined, showNamespace: boolea
 
 export const jobID = (job: { Namespace: string; ID: string }) => `${job.Namespace}/${job.ID}`;
 
-/** A table of jobs that are already loaded. */
-export function JobTable({ jobs, overview }: { jobs: JobListItem[]; overview?: Overview }) {
+/** Links to the runs of a periodic or parameterized job. */
+function RunsLink({ job }: { job: JobListItem }) {
+  const c = job.JobSummary.Children;
+  const count = c ? c.Pending + c.Running + c.Dead : 0;
+  if (count === 0) return <span class="dim">no runs</span>;
   return (
-    <Table columns={jobColumns(overview, new Set(jobs.map((j) => j.Namespace)).size > 1)} rows={jobs} id={jobID} />
+    <a href={query("jobs", { parent: `${job.ID}@${job.Namespace}`, sort: "-SubmitTime" })}>
+      <u>{pluralize(count, "run")}</u>
+    </a>
   );
+}
+
+/** A table of jobs that are already loaded. Set runs if they are the runs of one job. */
+export function JobTable({ jobs, overview, runs }: { jobs: JobListItem[]; overview?: Overview; runs?: boolean }) {
+  const columns = jobColumns(overview, new Set(jobs.map((j) => j.Namespace)).size > 1);
+  return <Table columns={runs ? runColumns(columns) : columns} rows={jobs} id={jobID} />;
+}
+
+/** Adapts the columns of a job table to runs, which are named without their parent and have only one version. */
+export function runColumns(columns: Column<JobListItem>[]): Column<JobListItem>[] {
+  const name = (run: JobListItem) => (
+    <a class="name" href={jobURL(run.ID, run.Namespace)}>
+      {run.ID.slice((run.ParentID ?? "").length + 1)}
+    </a>
+  );
+  const changes: Record<string, Partial<Column<JobListItem>>> = {
+    Job: { title: "Run", width: "42%", cell: name },
+    Updated: { title: "Started" },
+  };
+  return columns.filter((c) => c.title !== "Version").map((c) => ({ ...c, ...changes[c.title] }));
 }

@@ -1,49 +1,96 @@
 // A log viewer that merges the logs of a job's allocations into one stream, which can be searched while it is followed.
 import "./logs.css";
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
-import { ApiError, apiBase } from "../api";
+import { ApiError, apiBase, query } from "../api";
 import { type LogSource, logsPath, maxLines, readLogs, type LogFilter } from "../logreader";
+import { logsURL } from "../router";
 import type { LogLine } from "../types";
-import { formatCount } from "../format";
+import { formatCount, shortID } from "../format";
+import { errorPattern, formatLine } from "./logline";
 
 const bottomThreshold = 40; // pixels from the bottom within which the view counts as scrolled to the end
 const searchDelay = 250; // milliseconds after the last keystroke until the search starts
 const blockSize = 100; // lines that are rendered together
 
-/** Matches error lines in the logs of most programs. The pattern is also sent to the agent as a filter. */
-const errorPattern = String.raw`\b(error|fatal|panic|critical|exception|traceback)\b|\blevel=err|^E\d{4} `;
-const errorRegExp = new RegExp(errorPattern, "i");
+/** What the user has selected. The names are those of the parameters of the logs page, and zero values are defaults. */
+export interface LogSettings {
+  search: string;
+  errors: boolean;
+  stream: string;
+  previous: boolean;
+  from: number; // milliseconds since the epoch
+  nowrap: boolean;
+  raw: boolean; // show JSON lines as they were written
+}
 
+const defaults: LogSettings = {
+  search: "",
+  errors: false,
+  stream: "",
+  previous: false,
+  from: 0,
+  nowrap: false,
+  raw: false,
+};
+
+/** The logs as a panel of another page. */
 export function Logs({ source, note }: { source: LogSource; note?: string }) {
-  const [search, setSearch] = useState("");
-  const [errors, setErrors] = useState(false);
-  const [filter, setFilter] = useState<LogFilter>({ match: [], type: "", previous: false, from: 0 });
+  const [settings, setSettings] = useState(defaults);
+  const onChange = (update: Partial<LogSettings>) => setSettings((old) => ({ ...old, ...update }));
+  return <LogViewer source={source} note={note} settings={settings} onChange={onChange} />;
+}
+
+export function LogViewer(p: {
+  source: LogSource;
+  note?: string;
+  settings: LogSettings;
+  onChange: (update: Partial<LogSettings>) => void;
+  moment?: string; // the lineID of a line to scroll to
+  fullPage?: boolean;
+}) {
+  const { source, settings: s } = p;
+  const [typed, setTyped] = useState(s.search);
   const [paused, setPaused] = useState(false);
+  const match = [s.search, s.errors ? `/${errorPattern}/` : ""].filter(Boolean);
+  const filter: LogFilter = { match, type: s.stream, previous: s.previous, from: s.from };
   const log = useLines(source, filter, paused);
-  const change = (update: Partial<LogFilter>) => {
+  const change = (update: Partial<LogSettings>) => {
     setPaused(false);
-    setFilter({ ...filter, ...update });
+    p.onChange(update);
   };
+  useEffect(() => setTyped(s.search), [s.search]);
   useEffect(() => {
-    const match = [search, errors ? `/${errorPattern}/` : ""].filter(Boolean);
-    if (match.join("\n") === filter.match.join("\n")) return;
-    const timer = setTimeout(() => change({ match }), searchDelay);
+    if (typed === s.search) return;
+    const timer = setTimeout(() => change({ search: typed }), searchDelay);
     return () => clearTimeout(timer);
-  }, [search, errors, filter]);
+  }, [typed, s.search]);
   const toEnd = () => {
-    if (filter.from) return change({ from: 0 });
+    if (s.from) return change({ from: 0 });
     setPaused(false);
     log.catchUp();
   };
-  const frozen = paused || filter.from > 0;
+  const frozen = paused || s.from > 0;
+  const pageURL = logsURL(source.job, source.namespace);
+  const alloc = source.allocs?.[0];
   return (
     <section class="panel logs" id="logs" aria-label="Logs">
       <div class="head">
-        <h2>Logs</h2>
-        <span class="dim">{note}</span>
+        {!p.fullPage && <h2>Logs</h2>}
+        {p.fullPage && (
+          <>
+            <label>
+              <input type="checkbox" checked={!s.nowrap} onChange={() => p.onChange({ nowrap: !s.nowrap })} /> Wrap
+            </label>
+            <label>
+              <input type="checkbox" checked={!s.raw} onChange={() => p.onChange({ raw: !s.raw })} /> JSON fields
+            </label>
+          </>
+        )}
+        {p.note && <span class="dim">{p.note}</span>}
         <span class="end" role="status">
           {statusText(filter, paused, log)}
         </span>
+        {!p.fullPage && <a href={query(pageURL, { alloc, ...s, from: s.from || "" })}>Full page</a>}
       </div>
       <div class="toolbar">
         <input
@@ -51,15 +98,15 @@ export function Logs({ source, note }: { source: LogSource; note?: string }) {
           type="search"
           placeholder="Text or /regex/"
           aria-label="Search logs"
-          value={search}
-          onInput={(e) => setSearch(e.currentTarget.value)}
+          value={typed}
+          onInput={(e) => setTyped(e.currentTarget.value)}
           aria-invalid={log.error?.code === "invalid"}
         />
         <select
           class="field"
           aria-label="Stream"
-          value={filter.type}
-          onChange={(e) => change({ type: e.currentTarget.value })}
+          value={s.stream}
+          onChange={(e) => change({ stream: e.currentTarget.value })}
         >
           <option value="">All streams</option>
           <option value="stdout">stdout</option>
@@ -70,13 +117,13 @@ export function Logs({ source, note }: { source: LogSource; note?: string }) {
           type="datetime-local"
           step={1}
           aria-label="Start time"
-          value={filter.from ? toLocalInput(filter.from) : ""}
+          value={s.from ? toLocalInput(s.from) : ""}
           onChange={(e) => change({ from: Date.parse(e.currentTarget.value) || 0 })}
         />
-        <button class="btn" aria-pressed={errors} onClick={() => setErrors(!errors)}>
+        <button class="btn" aria-pressed={s.errors} onClick={() => change({ errors: !s.errors })}>
           Errors only
         </button>
-        <button class="btn" aria-pressed={filter.previous} onClick={() => change({ previous: !filter.previous })}>
+        <button class="btn" aria-pressed={s.previous} onClick={() => change({ previous: !s.previous })}>
           Previous run
         </button>
         {frozen ? (
@@ -97,10 +144,16 @@ export function Logs({ source, note }: { source: LogSource; note?: string }) {
         </a>
       </div>
       <Lines
-        singleAlloc={source.allocs?.length === 1}
+        style={{
+          label: p.fullPage ? "id" : source.allocs?.length === 1 ? "task" : "name",
+          raw: s.raw,
+          search: s.search,
+          moment: p.moment ?? "",
+          pageURL,
+        }}
+        nowrap={s.nowrap}
         log={log}
         frozen={frozen}
-        pattern={searchPattern(search)}
         filter={filter}
         pause={setPaused}
         resume={toEnd}
@@ -172,7 +225,8 @@ function useLines(source: LogSource, filter: LogFilter, paused: boolean): LogSta
         setLog({ ...initial, error: e instanceof ApiError ? e : new ApiError("bug", String(e)) }),
     );
     return () => controller.abort();
-  }, [JSON.stringify([source, filter])]);
+    // The number of streams changes during a deployment, which must not discard the lines of replaced allocations.
+  }, [JSON.stringify([{ ...source, streams: 0 }, filter])]);
   const catchUp = () => {
     const batch = buffered.current;
     buffered.current = [];
@@ -201,11 +255,11 @@ function appendLines(blocks: Block[], batch: LogLine[], keepFirst: boolean): Blo
 
 /** The scrolling list of lines. It sticks to the bottom until the user scrolls up. */
 function Lines(p: {
-  singleAlloc: boolean;
+  style: LineStyle;
+  nowrap: boolean;
   log: LogState;
   filter: LogFilter;
   frozen: boolean;
-  pattern: RegExp | undefined;
   pause: (p: boolean) => void;
   resume: () => void;
 }) {
@@ -223,6 +277,11 @@ function Lines(p: {
     observer.observe(content.current!);
     return () => observer.disconnect();
   }, []);
+  // Keep the linked line in view while lines arrive and are laid out, until the user scrolls.
+  useLayoutEffect(() => void (lastInput.current = 0), [p.style.moment]);
+  useLayoutEffect(() => {
+    if (!lastInput.current) box.current?.querySelector(".moment")?.scrollIntoView({ block: "center" });
+  }, [p.log.blocks, p.style.moment]);
   const onScroll = () => {
     const b = box.current!;
     if (p.filter.from || Date.now() - lastInput.current > 1_000) return;
@@ -234,7 +293,7 @@ function Lines(p: {
   return (
     <div
       ref={box}
-      class={p.frozen ? "lines paused" : "lines"}
+      class={["lines", p.frozen && "paused", p.nowrap && "nowrap"].filter(Boolean).join(" ")}
       tabIndex={0}
       role="group"
       aria-label="Output"
@@ -247,7 +306,7 @@ function Lines(p: {
       <div ref={content}>
         {p.log.blocks.length === 0 && <p class="note">{emptyText(p.log, p.filter)}</p>}
         {p.log.blocks.map((b) => (
-          <LineBlock key={b.n} lines={b.lines} singleAlloc={p.singleAlloc} pattern={p.pattern} />
+          <LineBlock key={b.n} lines={b.lines} style={p.style} />
         ))}
       </div>
     </div>
@@ -262,26 +321,31 @@ function emptyText(log: LogState, filter: LogFilter): string {
   return filter.from ? "No output after the start time." : "No output yet.";
 }
 
+const dateFormat = new Intl.DateTimeFormat(undefined, { dateStyle: "medium" });
 const timeFormat = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
 
-/** Matches ANSI escape sequences and carriage returns. */
-const controlChars = /\x1b\[[0-9;?]*[A-Za-z]|\r/g;
+/** How lines are shown. */
+interface LineStyle {
+  label: "task" | "name" | "id"; // what identifies the source of a line; "id" adds the allocation's ID to its name
+  raw: boolean;
+  search: string;
+  moment: string;
+  pageURL: string;
+}
 
-/**
- * A block of lines, which re-renders only when its lines or the search change. Lines from a single allocation are
- * labeled by task only.
- */
-function LineBlock({
-  lines,
-  singleAlloc,
-  pattern,
-}: {
-  lines: LogLine[];
-  singleAlloc: boolean;
-  pattern: RegExp | undefined;
-}) {
-  return useMemo(
-    () => (
+const lineID = (l: LogLine) => `${shortID(l.Alloc)}.${l.Task}.${l.Stream}.${l.Offset}`;
+
+const sourceColours = ["blue", "magenta", "green", "yellow", "cyan"];
+
+/** Returns a colour for an allocation that its replacement inherits and that differs from its neighbours'. */
+const colourOf = (l: LogLine) =>
+  sourceColours[[...l.Name].reduce((sum, c) => sum + c.charCodeAt(0), 0) % sourceColours.length];
+
+/** A block of lines, which re-renders only when its lines or their style change. */
+function LineBlock({ lines, style }: { lines: LogLine[]; style: LineStyle }) {
+  return useMemo(() => {
+    const pattern = searchPattern(style.search);
+    return (
       <ol>
         {lines.map((l, i) => {
           if (l.Note)
@@ -290,19 +354,29 @@ function LineBlock({
                 {l.Note}
               </li>
             );
-          const text = l.Line.replace(controlChars, "");
+          const { text, error } = formatLine(l.Line, style.raw, pattern);
+          const linked = lineID(l) === style.moment;
+          const link = query(style.pageURL, { at: Math.floor(l.Time / 1e6), line: lineID(l) });
           return (
-            <li key={i} class={errorRegExp.test(text) ? "error" : undefined}>
-              <time class="wide">{timeFormat.format(l.Time / 1e6)}</time>
-              {!singleAlloc ? <b>{l.Name}</b> : l.Name.includes(" ") && <b>{l.Task}</b>}
-              <span>{pattern ? highlightMatch(text, pattern) : text}</span>
+            <li key={i} class={[error && "error", linked && "moment"].filter(Boolean).join(" ") || undefined}>
+              <a href={link} tabIndex={-1} title={`Link to this moment, ${dateFormat.format(l.Time / 1e6)}`}>
+                {timeFormat.format(l.Time / 1e6)}
+              </a>
+              {style.label === "task" ? (
+                l.Name.includes(" ") && <b>{l.Task}</b>
+              ) : (
+                <b class={`ansi-${colourOf(l)}`}>
+                  {l.Name}
+                  {style.label === "id" && <small> {shortID(l.Alloc)}</small>}
+                </b>
+              )}
+              <span>{text}</span>
             </li>
           );
         })}
       </ol>
-    ),
-    [lines, pattern?.source],
-  );
+    );
+  }, [lines, JSON.stringify(style)]);
 }
 
 /** Returns the pattern to highlight: case-insensitive text, or a regular expression between slashes. */
@@ -310,16 +384,10 @@ function searchPattern(search: string): RegExp | undefined {
   const expression = /^\/(.+)\/$/.exec(search)?.[1];
   if (!search) return undefined;
   try {
-    return new RegExp(expression ?? search.replace(/[^\w\s]/g, "\\$&"), "i");
+    return new RegExp(expression ?? search.replace(/[^\w\s]/g, "\\$&"), "gi");
   } catch {
     return undefined; // the expression is incomplete, or uses syntax that only the agent supports
   }
-}
-
-function highlightMatch(text: string, pattern: RegExp) {
-  const m = pattern.exec(text);
-  if (!m || !m[0]) return text;
-  return [text.slice(0, m.index), <mark>{m[0]}</mark>, text.slice(m.index + m[0].length)];
 }
 
 /** Formats a time for a datetime-local input. */

@@ -1,21 +1,11 @@
-// The command palette (Ctrl-K). It finds pages, jobs, allocations and nodes by name or ID prefix, and offers a few
-// actions.
+// The command palette (Ctrl-K). It finds pages and the objects of the cluster, and offers a few actions.
 import { signal } from "@preact/signals";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { write } from "../api";
 import { toggleTheme } from "../preferences";
-import { navigate, allocURL, jobURL, nodeURL } from "../router";
+import { navigate } from "../router";
 import { routes } from "../routes";
-import type { FuzzySearchAnswer, SearchAnswer } from "../types";
-import { shortID } from "../format";
+import type { SearchResult } from "./search";
 import { openShortcutHelp } from "./shortcuthelp";
-
-interface SearchResult {
-  name: string;
-  detail: string;
-  url: string;
-  run?: () => void; // called instead of navigating
-}
 
 const open = signal(false);
 
@@ -39,49 +29,30 @@ const matchingPages = (text: string): SearchResult[] =>
     ...actions,
   ].filter((h) => h.name.toLowerCase().includes(text.toLowerCase()));
 
-/** Searches by name and by allocation ID prefix. */
-async function search(text: string): Promise<SearchResult[]> {
-  if (text.length < 2) return matchingPages(text);
-  const [named, ids] = await Promise.all([
-    write<FuzzySearchAnswer>("v1/search/fuzzy?stale&namespace=*", { Text: text }),
-    write<SearchAnswer>("v1/search?stale&namespace=*", { Prefix: text, Context: "allocs" }),
-  ]);
-  const matches = (kind: string) => named.Matches?.[kind] ?? [];
-  const hits: SearchResult[] = [
-    ...matches("jobs").map((m) => ({
-      name: m.ID,
-      detail: `job in ${m.Scope?.[0]}`,
-      url: jobURL(m.Scope?.[1] ?? m.ID, m.Scope?.[0] ?? "default"),
-    })),
-    ...matches("nodes").map((m) => ({ name: m.ID, detail: "node", url: nodeURL(m.Scope?.at(-1) ?? m.ID) })),
-    ...(ids.Matches?.["allocs"] ?? []).map((id) => ({ name: shortID(id), detail: "allocation", url: allocURL(id) })),
-    ...matches("allocs").map((m) => ({
-      name: m.ID,
-      detail: `allocation ${shortID(m.Scope?.at(-1) ?? "")}`,
-      url: allocURL(m.Scope?.at(-1) ?? ""),
-    })),
-    ...matches("images").map((m) => ({
-      name: m.ID,
-      detail: `image of ${m.Scope?.[1]}`,
-      url: jobURL(m.Scope?.[1] ?? "", m.Scope?.[0] ?? "default"),
-    })),
-  ];
-  return [...matchingPages(text), ...hits].slice(0, 30);
+async function search(text: string): Promise<{ hits: SearchResult[]; error?: string }> {
+  const pages = matchingPages(text);
+  if (text.length < 2) return { hits: pages };
+  try {
+    const { hits, error } = await (await import("./search")).searchCluster(text);
+    return { hits: [...pages, ...hits], error };
+  } catch (e) {
+    return { hits: pages, error: (e as Error).message };
+  }
 }
 
 export function Palette() {
   const dialog = useRef<HTMLDialogElement>(null);
   const [text, setText] = useState("");
-  const [hits, setHits] = useState<SearchResult[]>([]);
+  const [{ hits, error, searched }, setResult] = useState({ hits: [] as SearchResult[], error: "", searched: "" });
   const [selected, setSelected] = useState(0);
   useEffect(() => {
     if (!open.value) return;
     let active = true;
     const timer = setTimeout(
       async () => {
-        const found = await search(text.trim()).catch(() => matchingPages(text));
+        const found = await search(text.trim());
         if (!active) return;
-        setHits(found);
+        setResult({ hits: found.hits, error: found.error ?? "", searched: text });
         setSelected(0);
       },
       text ? 120 : 0,
@@ -91,6 +62,7 @@ export function Palette() {
       clearTimeout(timer);
     };
   }, [text, open.value]);
+  useEffect(() => void document.getElementById(`hit-${selected}`)?.scrollIntoView({ block: "nearest" }), [selected]);
   const activate = (hit?: SearchResult) => {
     if (!hit) return;
     dialog.current?.close();
@@ -123,9 +95,9 @@ export function Palette() {
         role="combobox"
         aria-expanded="true"
         aria-controls="hits"
-        aria-label="Job, allocation, node or page"
+        aria-label="Name, host name, image or ID"
         aria-activedescendant={hits[selected] ? `hit-${selected}` : undefined}
-        placeholder="Job, allocation, node or page"
+        placeholder="Name, host name, image or ID"
         value={text}
         onInput={(e) => setText(e.currentTarget.value)}
         onKeyDown={onKeyDown}
@@ -144,7 +116,11 @@ export function Palette() {
           </li>
         ))}
       </ul>
-      {text.length > 1 && hits.length === 0 && <p class="empty">No results</p>}
+      {error ? (
+        <p class="summary">The results may be incomplete: {error}.</p>
+      ) : (
+        text.length > 1 && searched === text && hits.length === 0 && <p class="empty">No results</p>
+      )}
     </dialog>
   );
 }

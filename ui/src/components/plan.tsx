@@ -1,7 +1,7 @@
 // The plan of a job: a preview of what registering it would change.
 import { useEffect, useState } from "preact/hooks";
 import { ApiError, query, write } from "../api";
-import type { Job, JobPlanAnswer } from "../types";
+import type { GroupPlan, Job, JobPlanAnswer } from "../types";
 import { pluralize } from "../format";
 import { Diff } from "./diff";
 import { StatusIcon } from "./icons";
@@ -16,6 +16,8 @@ export const fetchPlan = (job: Job) =>
 const sum = (plan: JobPlanAnswer, field: "Place" | "Replace" | "Stop" | "InPlace" | "Unplaced" | "Held" | "Preempt") =>
   (plan.Groups ?? []).reduce((n, g) => n + (g[field] ?? 0), 0);
 
+const nothingFits = "No allocations can be placed now.";
+
 /** Summarizes a plan: "2 allocations will be placed, 4 replaced." */
 export function planSummary(plan: JobPlanAnswer): string {
   const parts = [
@@ -27,8 +29,7 @@ export function planSummary(plan: JobPlanAnswer): string {
     [sum(plan, "Preempt"), "preempted from other jobs"],
   ] as const;
   const nonZero = parts.filter(([n]) => n > 0);
-  if (nonZero.length === 0)
-    return sum(plan, "Unplaced") > 0 ? "No allocations can be placed now." : "No allocations will change.";
+  if (nonZero.length === 0) return sum(plan, "Unplaced") > 0 ? nothingFits : "No allocations will change.";
   const [first, ...rest] = nonZero;
   const phrases = [
     `${pluralize(first![0], "allocation")} will be ${first![1]}`,
@@ -61,15 +62,21 @@ function Nodes({ plan }: { plan: JobPlanAnswer }) {
   );
 }
 
+const notesOf = (g: GroupPlan) =>
+  [g.Scaling && `count: ${g.Scaling}`, ...(g.Resizing ?? []), g.Rollout, ...(g.Waits ?? [])].filter(Boolean);
+
 /** Renders a plan. The diff prop controls whether changes to the specification are shown. */
 export function Plan({ plan, diff = true }: { plan: JobPlanAnswer; diff?: boolean }) {
   const unplaced = sum(plan, "Unplaced");
-  const groups = (plan.Groups ?? []).filter((g) => g.Rollout || g.Waits?.length);
+  const summary = planSummary(plan);
+  const groups = (plan.Groups ?? []).filter((g) => notesOf(g).length > 0);
   return (
     <div class="plan">
-      <p class="status">
-        <StatusIcon state="complete" color="running" /> <b>{planSummary(plan)}</b>
-      </p>
+      {summary !== nothingFits && (
+        <p class="status">
+          <StatusIcon state="complete" color="running" /> <b>{summary}</b>
+        </p>
+      )}
       {unplaced > 0 && (
         <p class="status">
           <StatusIcon state="blocked" /> <b>{pluralize(unplaced, "allocation")} cannot be placed.</b>
@@ -78,7 +85,7 @@ export function Plan({ plan, diff = true }: { plan: JobPlanAnswer; diff?: boolea
       <Nodes plan={plan} />
       {groups.map((g) => (
         <p key={g.TaskGroup} class="dim">
-          {g.TaskGroup}: {[g.Rollout, ...(g.Waits ?? [])].filter(Boolean).join("; ")}
+          {g.TaskGroup}: {notesOf(g).join("; ")}
         </p>
       ))}
       {plan.Explanation && <PlacementFailures groups={plan.Explanation.Groups ?? []} />}

@@ -1,4 +1,5 @@
 // A problem with its cause, the last output of its task, and suggested fixes.
+import { useMissingPermission } from "../auth";
 import { allocURL, editJobURL, jobURL, nodeURL, serviceURL } from "../router";
 import type { Problem } from "../types";
 import { Ago } from "./common";
@@ -6,12 +7,17 @@ import { StatusIcon, type State } from "./icons";
 import { withCheckDisplayNames } from "../format";
 
 const problemIcons: Record<string, State> = {
+  scaling: "blocked",
+  resize: "blocked",
   unplaced: "blocked",
   node: "lost",
   server: "lost",
   promote: "pending",
   held: "unknown",
 };
+
+/** Returns a key that distinguishes a problem from the others in a list. */
+export const problemKey = (p: Problem) => [p.Kind, p.Subject.Namespace, p.Subject.ID, p.What].join("/");
 
 function subjectURL(s: Problem["Subject"]): string | undefined {
   if (s.Type === "job") return jobURL(s.ID, s.Namespace ?? "");
@@ -62,14 +68,10 @@ export function ProblemItem({
         <div class="buttons">
           {p.AllocID && (
             <a class="btn primary" href={allocURL(p.AllocID)}>
-              View logs
+              {p.Kind === "resize" ? "View allocation" : "View logs"}
             </a>
           )}
-          {p.Kind === "unplaced" && (
-            <a class="btn primary" href={editJobURL(s.ID, s.Namespace ?? "")}>
-              Edit and plan
-            </a>
-          )}
+          {p.Kind === "unplaced" && <EditLink job={s.ID} namespace={s.Namespace ?? ""} />}
           {!onSubjectPage && (
             <a class={p.AllocID || p.Kind === "unplaced" ? "btn" : "btn primary"} href={url}>
               {openLabels[p.Kind] ?? `View ${s.Type}`}
@@ -78,5 +80,14 @@ export function ProblemItem({
         </div>
       )}
     </li>
+  );
+}
+
+function EditLink({ job, namespace }: { job: string; namespace: string }) {
+  if (useMissingPermission("submit-job", namespace)) return null;
+  return (
+    <a class="btn primary" href={editJobURL(job, namespace)}>
+      Edit and plan
+    </a>
   );
 }

@@ -1,19 +1,29 @@
 // Lists the allocations of a job that are still using an old value of a variable.
+import { query } from "../api";
+import { useQuery } from "../live";
 import { allocURL } from "../router";
-import type { AllocListItem } from "../types";
+import type { AllocListItem, JobView } from "../types";
 import { pluralize } from "../format";
 import { Panel } from "./common";
 
 const maxRows = 20;
 
-export function StaleVariables({ allocs }: { allocs: AllocListItem[] }) {
-  const stale = allocs.filter((a) => a.StaleVariables?.length).sort((a, b) => a.Name.localeCompare(b.Name));
-  if (stale.length === 0) return null;
+export function StaleVariables({ job }: { job: JobView }) {
+  const hasTemplates = job.TaskGroups?.some((g) => g.Tasks?.some((t) => t.Templates?.length));
+  const path = query(`v1/job/${encodeURIComponent(job.ID)}/allocations`, {
+    namespace: job.Namespace,
+    stale: true,
+    filter: "StaleVariables is not empty",
+    sort: "Name",
+    per_page: maxRows,
+  });
+  const { data: stale, total = 0 } = useQuery<AllocListItem[]>(hasTemplates ? path : null);
+  if (!stale?.length) return null;
   return (
     <Panel
       title="Stale variables"
-      note={`in ${pluralize(stale.length, "allocation")}`}
-      end={stale.length > maxRows ? `first ${maxRows}` : undefined}
+      note={`in ${pluralize(total, "allocation")}`}
+      end={total > maxRows ? `first ${maxRows}` : undefined}
     >
       <table>
         <thead>
@@ -23,7 +33,7 @@ export function StaleVariables({ allocs }: { allocs: AllocListItem[] }) {
           </tr>
         </thead>
         <tbody>
-          {stale.slice(0, maxRows).map((a) => (
+          {stale.map((a) => (
             <tr key={a.ID}>
               <td title={a.Name}>
                 <a class="name" href={allocURL(a.ID)}>{`${a.TaskGroup}[${a.Index}]`}</a>

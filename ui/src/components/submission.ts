@@ -33,11 +33,15 @@ const nonSpecFields = new Set([
   "Stack",
   "SubmittedBy",
   "Warnings",
+  "Scaled",
 ]);
 
-/** Returns the specification part of a job from the API. */
-export const jobSpec = (job: object) =>
-  Object.fromEntries(Object.entries(job).filter(([name]) => !nonSpecFields.has(name))) as unknown as Job;
+/** Returns the specification part of a job from the API. Scaled groups get the counts that the job declared. */
+export function jobSpec(job: Pick<Job, "Scaled">): Job {
+  const spec = Object.fromEntries(Object.entries(job).filter(([name]) => !nonSpecFields.has(name))) as unknown as Job;
+  const groups = spec.TaskGroups?.map((g) => ({ ...g, Count: job.Scaled?.[g.Name]?.Declared ?? g.Count }));
+  return { ...spec, TaskGroups: groups };
+}
 
 /** Formats a -var value as a line of a variable file. Lists and maps are expressions; anything else is a string. */
 const variableLine = ([name, value]: [string, string]) =>

@@ -55,8 +55,10 @@ const Widths = <T,>({ columns }: { columns: Column<T>[] }) => (
   </colgroup>
 );
 
-const Row = <T,>({ row, columns }: { row: T; columns: Column<T>[] }) => (
-  <tr>
+const firstRowIndex = 2; // ARIA counts from 1, and includes the header
+
+const Row = <T,>({ row, columns, index }: { row: T; columns: Column<T>[]; index?: number }) => (
+  <tr aria-rowindex={index === undefined ? undefined : index + firstRowIndex}>
     {columns.map((c) => (
       <td key={c.title} class={c.class} title={c.tooltip?.(row)}>
         {c.cell(row)}
@@ -114,7 +116,7 @@ export function PagedTable<T>(p: {
     const onScroll = () => {
       const b = body.current;
       if (!b) return;
-      const above = -b.getBoundingClientRect().top / rowHeight(b);
+      const above = rowsAbove(b);
       setTop(Math.max(0, Math.min(pages - 2, Math.floor((above - pageSize / 4) / pageSize))));
     };
     onScroll();
@@ -136,7 +138,7 @@ export function PagedTable<T>(p: {
   const rendered = [first, secondPage].flatMap((v, i) => {
     const rowCount = Math.max(0, Math.min(pageSize, total - (top + i) * pageSize));
     return v.data ? (
-      rowsOf(v.data).map((r) => <Row key={p.id(r)} row={r} columns={p.columns} />)
+      rowsOf(v.data).map((r, k) => <Row key={p.id(r)} row={r} columns={p.columns} index={(top + i) * pageSize + k} />)
     ) : (
       <Spacer key={i} rows={rowCount} body={body} />
     );
@@ -156,13 +158,33 @@ export function PagedTable<T>(p: {
   );
 }
 
-const rowHeight = (body: HTMLElement | null) => body?.querySelector<HTMLElement>("tr:not(.gap)")?.offsetHeight || 40;
+const rowHeights = new WeakMap<HTMLElement, number>();
+
+/** Returns the height that stands for a row that is not rendered. It is measured once, so that spacers are stable. */
+function rowHeight(body: HTMLElement | null): number {
+  if (!body) return 40;
+  const rows = rowHeights.has(body) ? [] : [...body.querySelectorAll<HTMLElement>("tr:not(.gap)")];
+  if (rows.length > 0) rowHeights.set(body, rows.reduce((sum, r) => sum + r.offsetHeight, 0) / rows.length);
+  return rowHeights.get(body) || 40;
+}
+
+/** Returns the number of rows above the viewport. Rendered rows differ in height, because their text wraps. */
+function rowsAbove(body: HTMLTableSectionElement): number {
+  let index = 0;
+  for (const row of body.rows) {
+    const { top, bottom } = row.getBoundingClientRect();
+    const count = Number(row.dataset["rows"] ?? 1);
+    if (bottom > 0) return index + (count * Math.max(0, -top)) / (bottom - top);
+    index += count;
+  }
+  return index;
+}
 
 /** A spacer with the height of the rows that are not rendered. */
 function Spacer({ rows, body }: { rows: number; body: { current: HTMLElement | null } }) {
   if (rows === 0) return null;
   return (
-    <tr class="gap" aria-hidden="true">
+    <tr class="gap" aria-hidden="true" data-rows={rows}>
       <td style={{ height: `${rows * rowHeight(body.current)}px` }} />
     </tr>
   );

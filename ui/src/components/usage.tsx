@@ -3,20 +3,33 @@ import "./usage.css";
 import { useState } from "preact/hooks";
 import { query } from "../api";
 import { useQuery } from "../live";
-import type { UsageHistory, UsagePoint } from "../types";
-import { formatBytes, formatMiB, formatMHz } from "../format";
+import type { AllocResources, UsageHistory, UsagePoint } from "../types";
+import { formatBytes, formatMHz } from "../format";
 import { Panel } from "./common";
 
 const timeRanges = { "1h": "1 hour", "24h": "1 day", "72h": "3 days" };
 
-/** Renders the charts. mhz and mib are an allocation's CPU reservation and memory limit, or a node's capacity. */
-export function Usage({ path, node, mhz, mib }: { path: string; node?: string; mhz: number; mib: number }) {
+/**
+ * Renders the charts. mhz and mib are an allocation's CPU reservation and memory limit, or a node's capacity, and tasks
+ * has those of each task.
+ */
+export function Usage(p: {
+  path: string;
+  node?: string;
+  mhz: number;
+  mib: number;
+  tasks?: Record<string, AllocResources>;
+}) {
+  const { path, node } = p;
   const [span, setSpan] = useState("1h");
   const [task, setTask] = useState("");
   const { data, error } = useQuery<{ History?: UsageHistory }>(
     query(path, { since: span, node_id: node }),
     span === "1h" ? 10_000 : 60_000,
   );
+  const own = p.tasks?.[task];
+  const mhz = task ? (own?.CPU ?? 0) : p.mhz;
+  const mib = task ? own?.MemoryMaxMB || own?.MemoryMB || 0 : p.mib;
   const h = data?.History;
   const tasks = Object.keys(h?.Series ?? {}).sort();
   const points = h ? sum(tasks.filter((t) => !task || t === task).map((t) => h.Series![t]!)) : [];
@@ -68,7 +81,7 @@ export function Usage({ path, node, mhz, mib }: { path: string; node?: string; m
             metric={(p) => p.CPU}
             top={(p) => p.CPUMax}
             format={cpu}
-            limit={mhzPerCore && !task ? (mhz * 1000) / mhzPerCore : 0}
+            limit={mhzPerCore ? (mhz * 1000) / mhzPerCore : 0}
             suffix={node ? "" : " reserved"}
           />
           <Chart
@@ -76,8 +89,8 @@ export function Usage({ path, node, mhz, mib }: { path: string; node?: string; m
             title="Memory"
             metric={(p) => p.Memory}
             top={(p) => p.MemoryMax}
-            format={(kib) => formatMiB(kib / 1024)}
-            limit={task ? 0 : mib * 1024}
+            format={(kib) => formatBytes(Math.round(kib) * 1024)}
+            limit={mib * 1024}
           />
           {hasData(net) && <Chart {...common} title="Network I/O" metric={net} format={rate} />}
           {hasData(disk) && <Chart {...common} title="Disk I/O" metric={disk} format={rate} />}
@@ -125,9 +138,9 @@ function Chart(p: {
   const last = p.points.at(-1)!;
   const duration = Math.max(last.Time - from, p.step);
   const peak = Math.max(...p.points.map(top), 1);
-  // A limit far above the usage would flatten the line, so it appears only in the caption.
-  const drawnLimit = p.limit && p.limit < 20 * peak ? p.limit : 0;
-  const yMax = Math.max(peak, drawnLimit) * 1.08;
+  // The scale ends at the limit, so that the height shows how much of it is used. CPU usage can exceed its reservation.
+  const limit = p.limit ?? 0;
+  const yMax = peak <= limit ? limit : roundUp(peak, limit);
   const x = (t: number) => (((t - from) / duration) * width).toFixed(1);
   const y = (v: number) => (height - (v / yMax) * height).toFixed(1);
   const segments = splitAtGaps(p.points, 2.5 * p.step);
@@ -153,10 +166,16 @@ function Chart(p: {
       <figcaption>
         <b>{p.title}</b>{" "}
         <span>
+          {hover && <span class="dim">{formatAxisTime(hover.Time, duration)} </span>}
           {p.format(value(shown))}
           <span class="dim">{ofLimit}</span>
         </span>
       </figcaption>
+      <ol class="y-axis" aria-hidden="true">
+        {[yMax, yMax / 2, 0].map((v) => (
+          <li key={v}>{v === 0 ? "0" : p.format(v)}</li>
+        ))}
+      </ol>
       <svg
         viewBox={`0 0 ${width} ${height}`}
         preserveAspectRatio="none"
@@ -165,19 +184,25 @@ function Chart(p: {
         onPointerMove={onPointerMove}
         onPointerLeave={() => setHover(undefined)}
       >
+        <path class="grid" d={`M0 0H${width}M0 ${height / 2}H${width}`} />
         <path class="top" d={area(top)} />
         <path class="used" d={area(value)} />
         <path class="line" d={line(value)} />
-        {drawnLimit > 0 && <path class="limit" d={`M0 ${y(drawnLimit)}H${width}`} />}
+        {limit > 0 && <path class="limit" d={`M0 ${y(limit)}H${width}`} />}
         {hover && <path class="at" d={`M${x(hover.Time)} 0V${height}`} />}
       </svg>
-      <p>
-        <span>{formatAxisTime(from, duration)}</span>
-        <span>{hover ? formatAxisTime(hover.Time, duration) : formatAxisTime(last.Time, duration)}</span>
+      <p aria-hidden="true">
+        {[0, 0.5, 1].map((at) => (
+          <span key={at}>{formatAxisTime(from + at * duration, duration)}</span>
+        ))}
       </p>
     </figure>
   );
 }
+
+/** Returns the end of a scale for values up to peak: a multiple of the limit, or without one a power of two. */
+const roundUp = (peak: number, limit: number) =>
+  limit > 0 ? Math.ceil(peak / limit) * limit : 2 ** Math.ceil(Math.log2(Math.max(2, peak)));
 
 /** Splits points into contiguous segments. A single point is extended to a short line. */
 function splitAtGaps(points: UsagePoint[], gap: number): UsagePoint[][] {
@@ -193,5 +218,7 @@ function splitAtGaps(points: UsagePoint[], gap: number): UsagePoint[][] {
 const formatAxisTime = (s: number, duration: number) =>
   new Date(s * 1000).toLocaleString(
     "en-GB",
-    duration > 86_400 ? { weekday: "short", hour: "2-digit", minute: "2-digit" } : { timeStyle: "short" },
+    duration > 43_200
+      ? { weekday: "short", hour: "2-digit", minute: "2-digit" }
+      : { timeStyle: duration < 600 ? "medium" : "short" },
   );

@@ -1,41 +1,51 @@
 // The version history of a job, with diffs, tags and revert.
 import { useState } from "preact/hooks";
 import { query, request, write } from "../api";
-import { useQuery } from "../live";
-import type { DiffLine, Job, JobVersionsAnswer, JobView } from "../types";
-import { pluralize } from "../format";
+import { Compare, Revert, useVersions, versionOutcome } from "../jobs/revert";
+import type { DeploymentView, DiffLine, Job, JobView } from "../types";
+import { pluralize, shellQuote } from "../format";
 import { Ago, Panel } from "./common";
 import { Diff } from "./diff";
 import { Action } from "./dialog";
 import { namespaceFlag } from "./jobactions";
-import { PlanPreview } from "./plan";
-import { jobSpec } from "./submission";
 
-const maxVersions = 10;
+const maxVersions = 6;
 
-export function Versions({ job }: { job: JobView }) {
-  const { data } = useQuery<JobVersionsAnswer>(
-    query(`v1/job/${encodeURIComponent(job.ID)}/versions`, { namespace: job.Namespace, stale: true }),
-  );
+export function Versions({ job, deployments }: { job: JobView; deployments: DeploymentView[] }) {
+  const data = useVersions(job);
+  const [all, setAll] = useState(false);
   const versions = data?.Versions ?? [];
   if (versions.length === 0) return null;
   return (
-    <Panel title="Versions" end={versions.length > maxVersions ? `${maxVersions} of ${versions.length}` : undefined}>
+    <Panel title="Versions" end={versions.length > 1 && <Compare job={job} versions={versions} />}>
       <ol class="versions">
-        {versions.slice(0, maxVersions).map((v, i) => (
-          <Version key={v.Version} job={job} v={v} diff={data?.Diffs?.[i]} />
+        {versions.slice(0, all ? undefined : maxVersions).map((v, i) => (
+          <Version key={v.Version} job={job} v={v} diff={data?.Diffs?.[i]} outcome={versionOutcome(v, deployments)} />
         ))}
       </ol>
+      {!all && versions.length > maxVersions && (
+        <p class="summary">
+          <button class="btn" onClick={() => setAll(true)}>
+            Show all {versions.length} versions
+          </button>
+        </p>
+      )}
     </Panel>
   );
 }
 
 function describeChanges(v: Job, diff?: DiffLine[]): string {
+  const image = diff?.find((d) => d.Path.endsWith(".config.image") && d.New);
+  if (image)
+    return image.New.replace(/^"|"$/g, "")
+      .replace(/@sha256:\w+$/, "")
+      .split("/")
+      .at(-1)!;
   if (diff) return diff.length > 0 ? pluralize(diff.length, "change") : "no changes";
   return v.Version === 0 ? "initial version" : "oldest retained version";
 }
 
-function Version({ job, v, diff }: { job: JobView; v: Job; diff?: DiffLine[] }) {
+function Version({ job, v, diff, outcome }: { job: JobView; v: Job; diff?: DiffLine[]; outcome: string }) {
   const isCurrent = v.Version === job.Version;
   const tag = v.VersionTag?.Name;
   const path = (tail: string, extra = {}) =>
@@ -47,6 +57,7 @@ function Version({ job, v, diff }: { job: JobView; v: Job; diff?: DiffLine[] }) 
         <summary>
           <b>v{v.Version}</b>
           {tag && <span class="tag">{tag}</span>}
+          {outcome === "failed" && <span class="tag">failed</span>}
           <span class="grow">{v.Reason || describeChanges(v, diff)}</span>
           <small>
             {isCurrent ? (
@@ -61,25 +72,14 @@ function Version({ job, v, diff }: { job: JobView; v: Job; diff?: DiffLine[] }) 
         </summary>
         {diff && diff.length > 0 && <Diff lines={diff} />}
         <div class="buttons">
-          {!isCurrent && (
-            <Action
-              label="Revert"
-              capability="submit-job"
-              namespace={job.Namespace}
-              title={`Revert ${job.Name} to version ${v.Version}?`}
-              command={`drover job revert${flag} ${job.ID} ${v.Version}`}
-              run={() => write(path("/revert"), { JobVersion: v.Version, EnforcePriorVersion: job.Version })}
-            >
-              <PlanPreview job={jobSpec(v)} />
-            </Action>
-          )}
+          {!isCurrent && <Revert job={job} version={v} />}
           {tag ? (
             <Action
               label="Remove tag"
               capability="submit-job"
               namespace={job.Namespace}
               title={`Remove tag ${tag}?`}
-              command={`drover job tag unset${flag} --name ${tag} ${job.ID}`}
+              command={`drover job tag unset${flag} --name ${shellQuote(tag)} ${shellQuote(job.ID)}`}
               run={() => request(path("/tag", { tag }), { method: "DELETE" })}
             >
               Version {v.Version} will be garbage collected like any untagged version.
@@ -95,7 +95,7 @@ function Version({ job, v, diff }: { job: JobView; v: Job; diff?: DiffLine[] }) 
 
 function Tag(p: { job: JobView; version: number; path: (tail: string, extra: object) => string }) {
   const [name, setName] = useState("");
-  const flags = `${namespaceFlag(p.job.Namespace)} --name ${name || "…"} --version ${p.version}`;
+  const flags = `${namespaceFlag(p.job.Namespace)} --name ${name ? shellQuote(name) : "…"} --version ${p.version}`;
   return (
     <Action
       label="Tag"
@@ -103,7 +103,7 @@ function Tag(p: { job: JobView; version: number; path: (tail: string, extra: obj
       namespace={p.job.Namespace}
       title={`Tag version ${p.version}`}
       ready={name !== ""}
-      command={`drover job tag apply${flags} ${p.job.ID}`}
+      command={`drover job tag apply${flags} ${shellQuote(p.job.ID)}`}
       run={() => write(p.path("/tag", { tag: name }), { Version: p.version })}
     >
       <p>A tagged version is retained for as long as the job exists.</p>

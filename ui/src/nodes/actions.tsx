@@ -2,8 +2,9 @@
 import { useEffect, useState } from "preact/hooks";
 import { ApiError, write } from "../api";
 import { Action } from "../components/dialog";
-import { pluralize } from "../format";
-import type { DrainAnswer, DrainPlan, DrainStep } from "../types";
+import { formatList, pluralize } from "../format";
+import type { AllocListItem, DrainAnswer, DrainPlan, DrainStep } from "../types";
+import { VolumesAtStake } from "./losses";
 
 interface NodeRef {
   ID: string;
@@ -86,7 +87,9 @@ export function CancelDrain({ node: n }: { node: NodeRef }) {
   );
 }
 
-export function DeclareLost({ node: n, reachable, allocs }: { node: NodeRef; reachable: boolean; allocs: number }) {
+export function DeclareLost(p: { node: NodeRef; reachable: boolean; allocs: AllocListItem[] }) {
+  const { node: n, reachable, allocs } = p;
+  const jobs = formatList([...new Set(allocs.map((a) => a.JobID))]);
   return (
     <Action
       label="Declare lost"
@@ -96,8 +99,13 @@ export function DeclareLost({ node: n, reachable, allocs }: { node: NodeRef; rea
       run={() => write(`v1/node/${n.ID}/lost`)}
     >
       {reachable && <b>This node is still reachable. Draining it is safer.</b>}
-      This immediately replaces {pluralize(allocs, "allocation")} on other nodes, even if the originals are still
-      running. If the node reconnects, it stops the originals.
+      <p class="loss">
+        This immediately replaces {pluralize(allocs.length, "allocation")}
+        {jobs && ` of ${jobs}`} on other nodes, even if the originals are still running. What they hold in memory or
+        wrote outside of volumes is lost.
+      </p>
+      <VolumesAtStake node={n.ID} permanent={false} />
+      <p>If the node reconnects, it stops the originals.</p>
     </Action>
   );
 }
@@ -154,6 +162,12 @@ function DrainPreview({ node }: { node: NodeRef }) {
         {stepsWith("stops").length > 0 &&
           ` ${pluralize(stepsWith("stops").length, "system allocation")} will stop last.`}
       </p>
+      {moves.length > 0 && (
+        <p class="loss">
+          Migrated allocations restart. They lose what they wrote outside of volumes, unless their ephemeral disk is set
+          to migrate.
+        </p>
+      )}
       <Unplaceable steps={stepsWith("no room")} />
       {moves.length > 0 && (
         <ul class="moves" tabIndex={0} aria-label="Planned migrations">

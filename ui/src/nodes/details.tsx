@@ -5,11 +5,12 @@ import { pluralize, formatMiB, formatMHz } from "../format";
 import { Drain, Eligibility } from "./actions";
 import { summarizeAllocs, type ClusterTopology, type MapNode } from "./topology";
 import { nodeStatus } from "./status";
+import { UsageMeter } from "./usage";
 
 const maxRows = 9;
 
 /** Status icons by allocation state. The keys are enum values of the API. */
-const allocIcons: Record<string, State> = {
+export const allocIcons: Record<string, State> = {
   running: "running",
   starting: "pending",
   failing: "failed",
@@ -46,6 +47,14 @@ export function NodeDetails({ topology, node: s, job }: { topology: ClusterTopol
         <dt>Free CPU</dt>
         <dd>
           {formatMHz(s.freeCPU)} of {formatMHz(s.cpu)}
+        </dd>
+        <dt>Memory in use</dt>
+        <dd>
+          <UsageMeter node={s.id} resource="memory" />
+        </dd>
+        <dt>CPU in use</dt>
+        <dd>
+          <UsageMeter node={s.id} resource="cpu" />
         </dd>
       </dl>
       <div class="buttons node-actions">

@@ -11,11 +11,15 @@ import {
   groupNodes,
   allocCountsByNode,
   type MapNode,
+  summarizeAllocs,
 } from "./topology";
 import { NodeDetails } from "./details";
+import { LargeCard } from "./large";
 import { nodeStatus } from "./status";
 import { draw, type Grid, gridFor } from "./tiles";
+import { UsagePoller } from "./usage";
 
+const maxLargeCards = 12;
 const maxCards = 200;
 const maxSegments = 60; // in a card's bar
 
@@ -37,8 +41,10 @@ export function NodeMap({ topology, grouping, job, capacity }: Props) {
   const onSelect = (s: MapNode) =>
     matchMedia("(max-width: 900px)").matches ? navigate(nodeURL(s.id)) : setSelected(s.id);
   const layoutProps = { topology, groups, jobAllocs, job, fits, selected: node?.id ?? "", onSelect };
+  if (all.length <= maxLargeCards) return <LargeCards {...layoutProps} />;
   return (
     <div class="map">
+      <UsagePoller />
       <div>
         {all.length > maxCards ? <Tiles {...layoutProps} /> : <Cards {...layoutProps} />}
         <Legend job={job < 0 ? "" : topology.Jobs[job]!.ID} searching={Boolean(fits)} />
@@ -68,6 +74,33 @@ const Heading = ({ group: g }: { group: NodeGroup }) => (
     </span>
   </div>
 );
+
+function LargeCards({ topology, groups, job, fits }: LayoutProps) {
+  const rows = groups.flatMap((g) => g.nodes).flatMap((s) => summarizeAllocs(topology, s, job));
+  const largest = Math.max(1, ...rows.map((r) => r.memory));
+  return (
+    <div class="stack">
+      <UsagePoller />
+      {groups.map((g) => (
+        <section key={g.name} aria-label={g.name}>
+          <Heading group={g} />
+          <div class="large-cards">
+            {g.nodes.map((s) => (
+              <LargeCard
+                key={s.id}
+                topology={topology}
+                node={s}
+                job={job}
+                fits={fits && fits.has(s.id)}
+                largest={largest}
+              />
+            ))}
+          </div>
+        </section>
+      ))}
+    </div>
+  );
+}
 
 /** Returns the index offset for an arrow key in a grid with the given number of columns. */
 const arrowOffset = (key: string, columns: number) =>

@@ -1,11 +1,12 @@
 // The node table, which the server sorts, filters and paginates, and the table of capacity search results.
-import { query } from "../api";
+import { filterString, query } from "../api";
 import { Status } from "../components/icons";
 import { type Column, PagedTable, Table } from "../components/table";
 import { getParam, setParam, nodeURL } from "../router";
 import type { NodeListItem, Room, RoomOn } from "../types";
 import { formatCount, formatMiB, formatMHz } from "../format";
 import { statusOfNode } from "./status";
+import { UsageMeter, UsagePoller } from "./usage";
 
 const maxCapacityRows = 100;
 
@@ -30,7 +31,9 @@ const columns: Column<NodeListItem>[] = [
   },
   { title: "Datacenter", sortBy: "Datacenter", class: "wide", cell: (n) => n.Datacenter },
   { title: "Node pool", sortBy: "NodePool", class: "wide", cell: (n) => n.NodePool },
-  { title: "Free memory", sortBy: "-FreeMB", class: "num", cell: (n) => formatMiB(n.FreeMB) },
+  { title: "Memory in use", cell: (n) => <UsageMeter node={n.ID} resource="memory" /> },
+  { title: "CPU in use", class: "wide", cell: (n) => <UsageMeter node={n.ID} resource="cpu" /> },
+  { title: "Free memory", sortBy: "-FreeMB", class: "wide num", cell: (n) => formatMiB(n.FreeMB) },
   { title: "Free CPU", sortBy: "-FreeCPU", class: "wide num", cell: (n) => formatMHz(n.FreeCPU) },
   { title: "Allocations", sortBy: "-Allocs", class: "wide num", cell: (n) => formatCount(n.Allocs) },
 ];
@@ -51,19 +54,20 @@ const capacityColumns: Column<RoomOn>[] = [
 export function NodeTable({ capacity }: { capacity: Room | null }) {
   if (capacity) return <CapacityTable nodes={capacity.Nodes ?? []} />;
   const search = getParam("search");
-  const filter = search && `Name contains ${JSON.stringify(search)}`;
+  const filter = search && ["Name", "ID", "Address"].map((f) => `${f} contains ${filterString(search)}`).join(" or ");
   return (
     <>
       <div class="toolbar">
         <input
           class="field"
           type="search"
-          placeholder="Name"
+          placeholder="Name, ID or address"
           aria-label="Search nodes by name"
           value={search}
           onInput={(e) => setParam("search", e.currentTarget.value)}
         />
       </div>
+      <UsagePoller />
       <PagedTable<NodeListItem>
         label="Nodes"
         defaultSort="Name"

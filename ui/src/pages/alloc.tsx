@@ -6,16 +6,19 @@ import { JobLink, allocStatus } from "../components/alloctable";
 import { Ago, Panel, ErrorPanel } from "../components/common";
 import { Checks } from "../components/checks";
 import { Action } from "../components/dialog";
-import { Files } from "../components/files";
+import { lazy } from "../components/lazy";
 import { Logs } from "../components/logs";
 import { Status } from "../components/icons";
 import { Placement } from "../components/placement";
+import { Resize, resizeStatus } from "../components/resize";
 import { LastFailure, TaskEvents, Tasks } from "../components/tasks";
 import { TerminalPanel } from "../components/terminal";
-import { Usage } from "../components/usage";
 import { currentLocation, allocURL, nodeURL } from "../router";
 import type { AllocView } from "../types";
 import { shortID, formatMiB, formatMHz, withCheckDisplayNames } from "../format";
+
+const Files = lazy(async () => (await import("../components/files")).Files);
+const Usage = lazy(async () => (await import("../components/usage")).Usage);
 
 /** The tabs of an allocation, by URL segment. In Nomad's URLs a task name may precede the segment. */
 const tabs = { "": "Overview", exec: "Terminal", fs: "Files" };
@@ -24,7 +27,7 @@ type Tab = keyof typeof tabs;
 export function AllocPage({ id }: { id: string }) {
   const { data: a, error } = useQuery<AllocView>(query(`v1/allocation/${encodeURIComponent(id)}`, { stale: true }));
   if (!a) return error ? <ErrorPanel error={error} /> : null;
-  const { state, label } = allocStatus(a);
+  const { state, label } = allocStatus({ ...a, ...resizeStatus(a) });
   const rest = currentLocation.value.path.slice(2);
   const at = rest.findIndex((part) => part !== "" && Object.hasOwn(tabs, part));
   const tab = (rest[at] ?? "") as Tab;
@@ -43,6 +46,7 @@ export function AllocPage({ id }: { id: string }) {
         <p>
           <Status state={state}>{label}</Status>
         </p>
+        {a.Canary && a.DesiredStatus === "run" && <span class="tag">canary</span>}
         {a.DesiredStatus === "run" && ["running", "pending"].includes(a.ClientStatus) && <Actions alloc={a} />}
       </div>
       <nav class="tabs" aria-label="Allocation">
@@ -83,6 +87,7 @@ function Actions({ alloc: a }: { alloc: AllocView }) {
       ))}
     </select>
   );
+  const disk = a.Job?.TaskGroups?.find((g) => g.Name === a.TaskGroup)?.EphemeralDisk;
   const target = task ? `task ${task}` : tasks.length > 1 ? "all tasks" : "the task";
   return (
     <div class="buttons actions">
@@ -94,7 +99,8 @@ function Actions({ alloc: a }: { alloc: AllocView }) {
         command={`drover alloc restart ${id}${task && ` ${task}`}`}
         run={() => write(`v1/client/allocation/${a.ID}/restart`, task ? { TaskName: task } : {})}
       >
-        This restarts {target} in place on {a.NodeName}. The allocation's files are preserved. {taskSelect}
+        This restarts {target} in place on {a.NodeName}. The allocation keeps its files, and loses what {target}{" "}
+        {target === "all tasks" ? "hold" : "holds"} in memory and its open connections. {taskSelect}
       </Action>
       <Action
         label="Signal"
@@ -120,8 +126,18 @@ function Actions({ alloc: a }: { alloc: AllocView }) {
         command={`drover alloc stop ${id}`}
         run={() => write(`v1/allocation/${a.ID}/stop`)}
       >
-        This stops the allocation and creates a replacement, which is placed on {a.NodeName} only if no other node is a
-        better fit. Data in the allocation's directories is not migrated.
+        <p>
+          This stops the allocation and creates a replacement, which is placed on {a.NodeName} only if no other node is
+          a better fit.
+        </p>
+        <p class="loss">
+          What its tasks hold in memory or wrote outside of volumes is lost
+          {disk?.Migrate
+            ? ", except for the ephemeral disk, which is migrated."
+            : disk?.Sticky
+              ? ", except for the ephemeral disk if the replacement runs on the same node."
+              : "."}
+        </p>
       </Action>
     </div>
   );
@@ -149,6 +165,7 @@ function AllocOverview({ alloc: a }: { alloc: AllocView }) {
             ))}
           </section>
         )}
+        {live && <Resize alloc={a} />}
         {tasks.map(([name, t]) => (
           <LastFailure key={name} name={name} task={t} />
         ))}
@@ -161,6 +178,7 @@ function AllocOverview({ alloc: a }: { alloc: AllocView }) {
             path={`v1/client/allocation/${a.ID}/stats`}
             mhz={a.Resources.CPU}
             mib={a.Resources.MemoryMaxMB || a.Resources.MemoryMB}
+            tasks={a.TaskResources}
           />
         )}
         <TaskEvents tasks={tasks} />

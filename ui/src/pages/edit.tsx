@@ -1,3 +1,5 @@
+import "./edit.css";
+import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { ApiError, query, write } from "../api";
 import { refresh, useQuery } from "../live";
@@ -9,6 +11,8 @@ import { Editor } from "../components/editor";
 import { Plan, fetchPlan } from "../components/plan";
 import { type Draft, saveDraft, loadSavedDraft, fetchDraft, jobSpec } from "../components/submission";
 import type { Job, JobParseAnswer, JobPlanAnswer, JobRegisterAnswer, JobVersionsAnswer, TextNote } from "../types";
+import type { Proposal } from "../deploy/proposal";
+import { toApiError, useTargetNamespace } from "../manage/form";
 import { examples } from "./examples";
 
 /** Milliseconds after the last keystroke until the text is validated. */
@@ -22,13 +26,11 @@ interface PlanResult {
   warnings: string[];
 }
 
-const toApiError = (e: unknown) => (e instanceof ApiError ? e : new ApiError("bug", String(e)));
-
 /** Returns a key for the source and the input variables, because a plan depends on both. */
 const contentKey = (d: Draft) => d.source + "\0" + d.variables;
 
-const parse = (d: Draft, pin: string) =>
-  write<JobParseAnswer>(query("v1/jobs/parse", { namespace: d.base?.namespace }), {
+const parse = (d: Draft, namespace: string, pin: string) =>
+  write<JobParseAnswer>(query("v1/jobs/parse", { namespace }), {
     JobHCL: d.source,
     Variables: d.variables,
     Pin: pin,
@@ -41,8 +43,8 @@ function withCurrentCounts(job: Job, plan: JobPlanAnswer): Job {
   return { ...job, TaskGroups: groups };
 }
 
-async function makePlan(d: Draft, preserveCounts: boolean): Promise<PlanResult> {
-  const parsed = await parse(d, "auto");
+async function makePlan(d: Draft, namespace: string, preserveCounts: boolean): Promise<PlanResult> {
+  const parsed = await parse(d, namespace, "auto");
   let job = jobSpec(parsed);
   let view = await fetchPlan(job);
   if (preserveCounts && view.JobModifyIndex > 0) {
@@ -74,7 +76,17 @@ export function EditPage() {
   return <JobEditor key={jobID + generation} jobID={jobID} initial={draft} discard={discard} />;
 }
 
-function JobEditor({ jobID, initial, discard }: { jobID: string; initial: Draft; discard: () => void }) {
+/** Edits, plans and runs a job file. A generated file is planned at once, and is not saved as a draft. */
+export function JobEditor(p: {
+  jobID?: string;
+  initial: Draft;
+  discard: () => void;
+  generated?: { notes: ComponentChildren; secrets: Proposal["secrets"] };
+}) {
+  const { jobID, initial, discard, generated } = p;
+  const save = (d: Draft | null) => jobID !== undefined && saveDraft(jobID, d);
+  const selected = useTargetNamespace();
+  const namespace = initial.base?.namespace ?? selected;
   const [draft, setDraft] = useState(initial);
   const [notes, setNotes] = useState<TextNote[]>([]);
   const [error, setError] = useState<ApiError>();
@@ -99,7 +111,7 @@ function JobEditor({ jobID, initial, discard }: { jobID: string; initial: Draft;
     if (!draft.source.trim() || text === contentKey(initial)) return;
     let active = true;
     const timer = setTimeout(() => {
-      parse(draft, "").then(
+      parse(draft, namespace, "").then(
         () => active && setNotes([]),
         (e) => active && setNotes(toApiError(e).notes),
       );
@@ -111,11 +123,15 @@ function JobEditor({ jobID, initial, discard }: { jobID: string; initial: Draft;
   }, [text]);
   const plan = (counts = preserveCounts, target = draft) =>
     withBusy(async () => {
-      setPlanned(await makePlan(target, counts));
+      setPlanned(await makePlan(target, namespace, counts));
       setNotes([]);
     });
+  useEffect(() => {
+    if (generated) void plan();
+  }, []);
   const run = (p: PlanResult) =>
     withBusy(async () => {
+      await generated?.secrets?.store(p.job.Namespace);
       const format = /^\s*\{/.test(draft.source) ? "json" : "hcl2";
       const res = await write<JobRegisterAnswer>(query("v1/jobs", { namespace: p.job.Namespace }), {
         Job: p.job,
@@ -124,20 +140,20 @@ function JobEditor({ jobID, initial, discard }: { jobID: string; initial: Draft;
         Submission: { Source: draft.source, Format: format, Variables: draft.variables },
       }).catch(async (e) => {
         // Plan again against the current job.
-        if (toApiError(e).code === "conflict") setPlanned(await makePlan(draft, preserveCounts));
+        if (toApiError(e).code === "conflict") setPlanned(await makePlan(draft, namespace, preserveCounts));
         throw e;
       });
-      saveDraft(jobID, null);
+      save(null);
       navigate(jobURL(res.ID, res.Namespace));
       refresh();
     });
   const base = draft.base;
-  const denied = useMissingPermission("submit-job", base?.namespace);
-  const title = base ? `Edit ${base.id}` : "Run job";
+  const denied = useMissingPermission("submit-job", namespace);
+  const title = base ? `Edit ${base.id}` : generated ? "Review and run" : "Run job";
   const conflict = planned && base && planned.job.ID === base.id && planned.view.JobModifyIndex !== base.index;
   const set = (update: Partial<Draft>) => {
     setDraft({ ...draft, ...update });
-    saveDraft(jobID, { ...draft, ...update });
+    save({ ...draft, ...update });
   };
   const onKeyDown = (e: KeyboardEvent) => {
     if (e.key !== "Enter" || !(e.ctrlKey || e.metaKey) || empty || busy || denied) return;
@@ -159,7 +175,7 @@ function JobEditor({ jobID, initial, discard }: { jobID: string; initial: Draft;
       </ul>
       <div class="title">
         <h1>{title}</h1>
-        <p>{base ? `version ${base.version}` : "Write a job file, review its plan, then run it."}</p>
+        <p>{base ? `version ${base.version}` : `in namespace ${namespace}, unless the file names another`}</p>
       </div>
       <div class="editor-layout" onKeyDown={onKeyDown}>
         <div class="stack">
@@ -167,9 +183,9 @@ function JobEditor({ jobID, initial, discard }: { jobID: string; initial: Draft;
             title="Job file"
             note={base && !base.stored ? "shown as JSON because the source is not stored" : undefined}
             end={
-              loadSavedDraft(jobID) && (
+              (generated || loadSavedDraft(jobID ?? "")) && (
                 <button class="link" onClick={discard}>
-                  Discard changes
+                  {generated ? "Back to the form" : "Discard changes"}
                 </button>
               )
             }
@@ -227,6 +243,7 @@ function JobEditor({ jobID, initial, discard }: { jobID: string; initial: Draft;
                 }}
               />
             )}
+            {generated?.secrets && <p class="note">{generated.secrets.text}</p>}
             {denied && <p class="note">Running a job {denied}.</p>}
             <div class="buttons footer">
               <button
@@ -248,6 +265,7 @@ function JobEditor({ jobID, initial, discard }: { jobID: string; initial: Draft;
               )}
             </div>
           </Panel>
+          {generated?.notes}
         </div>
       </div>
     </>
@@ -318,7 +336,7 @@ function EditConflict(p: {
 
 function Examples({ onSelect }: { onSelect: (source: string) => void }) {
   return (
-    <Panel title="Start from an example">
+    <Panel title="Start from an example" end={<a href="deploy">From an image or Compose</a>}>
       <ul class="examples">
         {examples.map((e) => (
           <li key={e.name}>

@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import { query } from "../api";
+import { filterString, query } from "../api";
 import { namespace } from "../overview";
 import { ActivityChart } from "../components/activity";
 import { Panel } from "../components/common";
@@ -34,17 +34,16 @@ const columns: Column<EventItem>[] = [
     cell: (e) => new Date(e.Time / 1e6).toLocaleTimeString([], { timeStyle: "medium", hourCycle: "h23" }),
   },
   {
-    title: "Message",
+    title: "Event",
     tooltip: (e) => e.Text,
     cell: (e) => {
       const url = subjectURL(e);
-      // Drop the ID prefix, which the link contains.
-      const message = withCheckDisplayNames(e.Text).replace(/^[0-9a-f]{8} /, "");
+      const message = withCheckDisplayNames(e.Summary ?? e.Text); // an older server sends no summary
       const text = url ? <a href={url}>{message}</a> : message;
       return e.Bad ? <Status state="failed">{text}</Status> : text;
     },
   },
-  { title: "Type", sortBy: "Type", class: "wide dim", width: "220px", cell: (e) => humanize(e.Type) },
+  { title: "Namespace", sortBy: "Namespace", class: "wide dim", width: "140px", cell: (e) => e.Namespace },
   {
     title: "Index",
     class: "wide num",
@@ -65,7 +64,7 @@ export function EventsPage() {
   const failuresOnly = getParam("bad") !== "";
   const index = Number(getParam("index")) || 0;
   const filter = [
-    search && `Text contains ${JSON.stringify(search)}`,
+    search && `(Summary contains ${filterString(search)} or Text contains ${filterString(search)})`,
     failuresOnly && "Bad == true",
     index && `Index == ${index}`,
   ]

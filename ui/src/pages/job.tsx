@@ -1,23 +1,32 @@
 import "./job.css";
-import { query } from "../api";
+import { filterString, query } from "../api";
+import { useMissingPermission } from "../auth";
 import { useQuery } from "../live";
 import { jobProblems, useOverview } from "../overview";
-import { AllocTable, sortBySeverity, allocStatus, previousRank } from "../components/alloctable";
-import { Ago, Panel, AllocStrip, ErrorPanel } from "../components/common";
-import { isLive, JobActions, Scale } from "../components/jobactions";
+import { AllocTable, allocStatus, previousRank } from "../components/alloctable";
+import { Ago, Panel, AllocStrip, ErrorPanel, ratioWidth } from "../components/common";
+import { isLive, JobActions } from "../components/jobactions";
 import { JobTable, countByState, jobStatus } from "../components/jobtable";
+import { lazy } from "../components/lazy";
 import { Logs } from "../components/logs";
 import { Status } from "../components/icons";
-import { ProblemItem } from "../components/problem";
+import { ProblemItem, problemKey } from "../components/problem";
 import { PlacementFailures } from "../components/placementfailures";
 import { DeploymentPanel } from "../components/deployment";
+import { Scale } from "../components/scale";
 import { StaleVariables } from "../components/stalevariables";
 import { Versions } from "../components/versions";
+import { type JobAllocs, useJobAllocs } from "../jobs/allocs";
+import { findLastFailure, JobFailure } from "../jobs/failure";
+import { JobSummary } from "../jobs/summary";
 import { parseNamespacedID, jobURL } from "../router";
 import type { AllocListItem, DeploymentView, Explanation, JobListItem, JobView, Overview } from "../types";
 import { formatCount, pluralize, formatMiB } from "../format";
 
-const maxRows = 200;
+const Scaling = lazy(async () => (await import("../components/scaling")).Scaling);
+const Advice = lazy(async () => (await import("../components/advice")).Advice);
+const JobVolumes = lazy(async () => (await import("../volumes/jobvolumes")).JobVolumes);
+
 const maxRuns = 20;
 
 /** The job page. The id has Nomad's form, "web@default". */
@@ -26,13 +35,19 @@ export function JobPage({ id }: { id: string }) {
   const path = (tail = "") => query(`v1/job/${encodeURIComponent(name)}${tail}`, { namespace, stale: true });
   const { data: overview } = useOverview();
   const { data: job, error } = useQuery<JobView>(path());
-  const { data: allocs } = useQuery<AllocListItem[]>(path("/allocations"));
+  const allocs = useJobAllocs(name, namespace);
   const { data: deployments } = useQuery<DeploymentView[]>(path("/deployments"));
+  const noLogs = useMissingPermission("read-logs", namespace);
   if (!job) return error ? <ErrorPanel error={error} /> : null;
-  // Shown in the deployment panel.
-  const problems = jobProblems(overview, name, namespace).filter((p) => p.Kind !== "promote");
+  // These kinds are shown in the deployment and scaling panels.
+  const problems = jobProblems(overview, name, namespace).filter((p) => !["promote", "scaling"].includes(p.Kind));
+  const scaled = (job.TaskGroups ?? []).filter((g) => g.Scaling || g.Tasks?.some((t) => t.ScalingPolicies));
   const { state, label } = jobStatus(job as never, overview);
   const deployment = deployments?.find((d) => d.JobVersion === job.Version);
+  const failure = findLastFailure(allocs.items);
+  // A failure is explained next to the problem that it causes. Afterwards it is history, and follows the summary.
+  const failing = problems.some((p) => p.AllocID) || deployment?.Status === "failed";
+  const lastFailure = failure && <JobFailure job={job} failure={failure} current={failing} />;
   return (
     <>
       <ul class="crumbs">
@@ -51,7 +66,7 @@ export function JobPage({ id }: { id: string }) {
         <p>
           <Status state={state}>{label}</Status>
         </p>
-        <JobActions job={job} allocs={allocs ?? []} />
+        <JobActions job={job} deployments={deployments ?? []} />
       </div>
       <div class="cols">
         <div class="stack">
@@ -59,22 +74,29 @@ export function JobPage({ id }: { id: string }) {
             <section class="panel" aria-label="Problem">
               <ul>
                 {problems.map((p) => (
-                  <ProblemItem key={p.Kind} problem={p} onSubjectPage />
+                  <ProblemItem key={problemKey(p)} problem={failure ? { ...p, Tail: undefined } : p} onSubjectPage />
                 ))}
               </ul>
             </section>
           )}
+          {failing && lastFailure}
+          <JobSummary job={job} allocs={allocs.items} />
+          {!failing && lastFailure}
           {job.Blocked && <Unplaced path={path("/why")} />}
-          {deployment && !job.Stop && <DeploymentPanel deployment={deployment} allocs={allocs ?? []} />}
-          <Groups job={job} />
-          <StaleVariables allocs={allocs ?? []} />
+          {mayHoldAllocs(job) && <Waiting path={path("/why")} />}
+          {deployment && !job.Stop && <DeploymentPanel deployment={deployment} job={job} allocs={allocs} />}
           {(job.Periodic || job.ParameterizedJob) && <Runs job={job} overview={overview} />}
-          {allocs && allocs.length > 0 && <Allocs allocs={allocs} />}
-          {allocs && allocs.length > 0 && <JobLogs job={job} allocs={allocs} />}
+          <Groups job={job} />
+          {scaled.length > 0 && !job.Stop && <Scaling job={job} groups={scaled} />}
+          {job.TaskGroups?.some((g) => g.Volumes) && <JobVolumes job={job} />}
+          <StaleVariables job={job} />
+          {allocs.items.length > 0 && <Allocs allocs={allocs} />}
+          {allocs.items.length > 0 && !noLogs && <JobLogs job={job} allocs={allocs.items} />}
         </div>
         <div class="stack">
           <JobDetails job={job} />
-          <Versions job={job} />
+          <Versions job={job} deployments={deployments ?? []} />
+          {job.Status !== "dead" && <Advice job={job} />}
         </div>
       </div>
     </>
@@ -92,18 +114,44 @@ function Unplaced({ path }: { path: string }) {
   ) : null;
 }
 
+/** Reports whether a singleton or ordered group lacks allocations, which may be waiting for others. */
+function mayHoldAllocs(job: JobView) {
+  return (
+    !job.Stop &&
+    (job.TaskGroups ?? []).some((g) => {
+      const s = job.JobSummary.Summary?.[g.Name];
+      return (g.Singleton || g.Ordered) && s && s.Ready < s.Wanted;
+    })
+  );
+}
+
+/** Lists what allocations are waiting for although nodes could run them. */
+function Waiting({ path }: { path: string }) {
+  const { data } = useQuery<Explanation>(path);
+  const waits = (data?.Groups ?? [])
+    .filter((g) => g.Unplaced === 0)
+    .flatMap((g) => (g.Waits ?? []).map((w) => `Group ${g.TaskGroup} ${w}`));
+  return waits.length > 0 ? (
+    <Panel title="Waiting">
+      {waits.map((w) => (
+        <p key={w} class="empty wrap">
+          {w}
+        </p>
+      ))}
+    </Panel>
+  ) : null;
+}
+
 /** Lists the child jobs of a periodic or parameterized job. */
 function Runs({ job, overview }: { job: JobView; overview?: Overview }) {
-  const { data } = useQuery<JobListItem[]>(
-    query("v1/jobs", { namespace: job.Namespace, prefix: `${job.ID}/`, reverse: true, per_page: maxRuns, stale: true }),
-  );
-  const runs = (data ?? []).filter((j) => j.ParentID === job.ID);
+  const filter = `ParentID == ${filterString(job.ID)}`;
+  const params = { namespace: job.Namespace, prefix: `${job.ID}/`, filter, sort: "-CreateIndex", per_page: maxRuns };
+  const { data: runs, total = 0 } = useQuery<JobListItem[]>(query("v1/jobs", { ...params, stale: true }));
+  if (!runs) return null;
+  const all = query("jobs", { parent: `${job.ID}@${job.Namespace}`, sort: "-SubmitTime" });
   return (
-    <Panel
-      title="Runs"
-      note={job.NextRuns?.length ? <>next at {new Date(job.NextRuns[0]! / 1e6).toLocaleString()}</> : undefined}
-    >
-      {runs.length > 0 ? <JobTable jobs={runs} overview={overview} /> : <p class="empty">No runs yet.</p>}
+    <Panel title="Runs" note="newest first" end={total > 0 && <a href={all}>All {pluralize(total, "run")}</a>}>
+      {runs.length > 0 ? <JobTable jobs={runs} overview={overview} runs /> : <p class="empty">No runs yet.</p>}
     </Panel>
   );
 }
@@ -113,24 +161,28 @@ function Groups({ job }: { job: JobView }) {
   const isParent = job.Periodic || job.ParameterizedJob; // the allocations belong to its child jobs
   const batch = job.Type === "batch" || job.Type === "sysbatch";
   const system = job.Type === "system" || job.Type === "sysbatch";
+  const groups = Object.values(summary);
+  const readyWidth = ratioWidth(groups.map((s) => s.Wanted));
   return (
     <Panel title="Task groups">
       <table>
         <colgroup>
-          <col style={{ width: "22%" }} />
           <col />
-          <col style={{ width: "76px" }} />
+          <col class="wide" style={{ width: "40%" }} />
+          <col style={{ width: groups.some((s) => s.Sleeping) ? `max(120px, ${readyWidth})` : readyWidth }} />
           <col class="wide" style={{ width: "110px" }} />
           <col style={{ width: "112px" }} />
         </colgroup>
         <thead>
           <tr>
             <th scope="col">Group</th>
-            <th scope="col">Allocations</th>
+            <th scope="col" class="wide">
+              Allocations
+            </th>
             <th scope="col" class="num">
               {batch ? "Running" : "Ready"}
             </th>
-            <th scope="col" class="wide num" title="Memory per allocation">
+            <th scope="col" class="wide num" title="Memory per allocation in the job file">
               Memory
             </th>
             <th scope="col">
@@ -144,11 +196,26 @@ function Groups({ job }: { job: JobView }) {
             const memory = (g.Tasks ?? []).reduce((sum, t) => sum + (t.Resources?.MemoryMB ?? 0), 0);
             return (
               <tr key={g.Name}>
-                <td>{g.Name}</td>
-                <td>{s && !job.Stop && <AllocStrip states={countByState(job.Type, s)} />}</td>
-                <td class="num">
-                  {s && !isParent ? `${formatCount(batch ? s.Running : s.Ready)} of ${formatCount(s.Wanted)}` : ""}
+                <td>
+                  {g.Name}
+                  {g.Singleton && <span class="dim"> singleton</span>}
+                  {g.Ordered && <span class="dim"> ordered</span>}
                 </td>
+                {s?.Sleeping ? (
+                  <>
+                    <td class="wide" />
+                    <td class="num">
+                      <Status state="sleeping" />
+                    </td>
+                  </>
+                ) : (
+                  <>
+                    <td class="wide">{s && !job.Stop && <AllocStrip states={countByState(job.Type, s)} />}</td>
+                    <td class="num">
+                      {s && !isParent ? `${formatCount(batch ? s.Running : s.Ready)} of ${formatCount(s.Wanted)}` : ""}
+                    </td>
+                  </>
+                )}
                 <td class="wide num dim">{formatMiB(memory)}</td>
                 <td class="num">{!system && !job.Stop && <Scale job={job} group={g} />}</td>
               </tr>
@@ -160,16 +227,15 @@ function Groups({ job }: { job: JobView }) {
   );
 }
 
-function Allocs({ allocs }: { allocs: AllocListItem[] }) {
-  const sorted = sortBySeverity(allocs);
-  const previous = sorted.filter((a) => allocStatus(a).rank === previousRank).length;
+function Allocs({ allocs: { items, total } }: { allocs: JobAllocs }) {
+  const previous = items.filter((a) => allocStatus(a).rank === previousRank).length;
   return (
     <Panel
       title="Allocations"
       note={previous > 0 ? `includes ${formatCount(previous)} previous` : undefined}
-      end={sorted.length > maxRows ? `first ${maxRows} of ${formatCount(sorted.length)}` : undefined}
+      end={total > items.length ? `${formatCount(items.length)} of ${formatCount(total)}, unhealthy first` : undefined}
     >
-      <AllocTable allocs={sorted.slice(0, maxRows)} on="job" />
+      <AllocTable allocs={items} on="job" />
     </Panel>
   );
 }
@@ -180,14 +246,12 @@ function JobLogs({ job, allocs }: { job: JobView; allocs: AllocListItem[] }) {
   const last = allocs.reduce((a, b) => (a.CreateIndex > b.CreateIndex ? a : b));
   const sources = live.length > 0 ? live : [last];
   const streams = sources.reduce((n, a) => n + 2 * Object.keys(a.TaskStates ?? {}).length, 0);
-  // Round up to a power of two, so that a small change in the count does not restart the stream.
-  const rounded = 2 ** Math.ceil(Math.log2(Math.max(1, streams)));
   return (
     <Logs
       source={{
         job: job.ID,
         namespace: job.Namespace,
-        streams: rounded,
+        streams,
         ...(live.length > 0 ? {} : { allocs: [last.ID] }),
       }}
       note={live.length > 0 ? pluralize(live.length, "allocation") : "last allocation"}

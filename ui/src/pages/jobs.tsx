@@ -1,12 +1,14 @@
 import { useState } from "preact/hooks";
-import { ApiError, query, request, write } from "../api";
+import { ApiError, filterString, query, request } from "../api";
 import { namespace, useOverview } from "../overview";
 import { Action } from "../components/dialog";
-import { jobColumns, jobID } from "../components/jobtable";
+import { useMissingPermission } from "../auth";
+import { namespaceFlag, restartJob } from "../components/jobactions";
+import { jobColumns, jobID, runColumns } from "../components/jobtable";
 import { type Column, PagedTable } from "../components/table";
-import { getParam, setParam } from "../router";
-import type { AllocListItem, JobListItem } from "../types";
-import { pluralize } from "../format";
+import { getParam, jobURL, parseNamespacedID, setParam } from "../router";
+import type { JobListItem } from "../types";
+import { formatList, pluralize, shellQuote } from "../format";
 import "./jobs.css";
 
 /** Maps the values of the URL's state parameter, which bookmarks contain, to the API's Standing values. */
@@ -27,13 +29,19 @@ const stateLabels: Record<string, string> = {
 
 const types = ["service", "batch", "system", "sysbatch"];
 
-/** Builds the server-side filter expression from the URL. */
-function filter(): string {
-  const search = JSON.stringify(getParam("search"));
+/**
+ * Builds the server-side filter expression from the URL. Runs are represented by their parent, unless the user asks for
+ * them or for unhealthy jobs.
+ */
+function filter(parent?: string): string {
+  const grouped = !parent && !getParam("runs") && getParam("state") !== "trouble";
+  const search = filterString(getParam("search"));
   const byStatus = states[getParam("state")]?.map((s) => `Standing == ${s}`).join(" or ");
   return [
     getParam("search") && `(ID contains ${search} or Name contains ${search})`,
     byStatus && `(${byStatus})`,
+    parent && `ParentID == ${filterString(parent)}`,
+    grouped && 'ParentID == ""',
     types.includes(getParam("type")) && `Type == ${getParam("type")}`,
   ]
     .filter(Boolean)
@@ -46,6 +54,11 @@ export function JobsPage() {
   const [selected, setSelected] = useState(new Map<string, JobListItem>());
   const unfiltered = getParam("search") + getParam("state") + getParam("type") === "";
   const showNamespace = namespace.value === "*" && (overview?.Namespaces?.length ?? 0) > 1;
+  const parent = getParam("parent") ? parseNamespacedID(getParam("parent")) : undefined;
+  const columns = jobColumns(overview, showNamespace);
+  // A user of a single namespace has no selector, and sees that namespace as "*".
+  const only = overview?.Namespaces?.length === 1 ? overview.Namespaces[0] : undefined;
+  const readOnly = useMissingPermission("submit-job", only ?? namespace.value) !== "";
   const selectColumn: Column<JobListItem> = {
     title: "Select",
     hideTitle: true,
@@ -67,19 +80,34 @@ export function JobsPage() {
   };
   return (
     <>
+      {parent && (
+        <ul class="crumbs">
+          <li>
+            <a href="jobs">Jobs</a>
+          </li>
+          <li>
+            <a href={jobURL(parent.name, parent.namespace)}>{parent.name}</a>
+          </li>
+        </ul>
+      )}
       <div class="title">
-        <h1>Jobs</h1>
+        <h1>{parent ? `Runs of ${parent.name}` : "Jobs"}</h1>
         {total !== undefined && (
           <p>
-            {pluralize(total, "job")}
+            {pluralize(total, parent ? "run" : "job")}
             {getParam("sort") ? "" : ", unhealthy first"}
           </p>
         )}
-        <div class="buttons actions">
-          <a class="btn" href="jobs/run">
-            Run job
-          </a>
-        </div>
+        {!readOnly && (
+          <div class="buttons actions">
+            <a class="btn" href="jobs/run">
+              Run job
+            </a>
+            <a class="btn primary" href="deploy">
+              Deploy something
+            </a>
+          </div>
+        )}
       </div>
       <div class="toolbar">
         <input
@@ -108,16 +136,30 @@ export function JobsPage() {
             <option key={t}>{t}</option>
           ))}
         </select>
+        {!parent && (
+          <button
+            class="btn"
+            aria-pressed={getParam("runs") !== ""}
+            title="List each run of periodic and parameterized jobs"
+            onClick={() => setParam("runs", getParam("runs") ? "" : "1")}
+          >
+            Show runs
+          </button>
+        )}
       </div>
       {selected.size > 0 && <BulkActions jobs={[...selected.values()]} onDone={() => setSelected(new Map())} />}
       <PagedTable
         label="Jobs"
         defaultSort="Standing"
-        columns={[selectColumn, ...jobColumns(overview, showNamespace)]}
+        columns={[selectColumn, ...(parent ? runColumns(columns) : columns)]}
         id={jobID}
         onTotal={setTotal}
-        path={query("v1/jobs", { stale: true, namespace: namespace.value, filter: filter() })}
-        empty={<Empty unfiltered={unfiltered} />}
+        path={query("v1/jobs", {
+          stale: true,
+          namespace: parent?.namespace ?? namespace.value,
+          filter: filter(parent?.name),
+        })}
+        empty={<Empty unfiltered={unfiltered && !parent} />}
       />
     </>
   );
@@ -128,10 +170,13 @@ function Empty({ unfiltered }: { unfiltered: boolean }) {
     <div class="empty">
       <b>{unfiltered ? "No jobs yet" : "No matching jobs"}</b>
       {unfiltered ? (
-        <code class="mono">drover job init && drover job run hello.nomad.hcl</code>
+        "Deploy an image or a Compose file, or run a job file."
       ) : (
         <div class="buttons">
-          <button class="btn" onClick={() => ["search", "state", "type"].forEach((name) => setParam(name, ""))}>
+          <button
+            class="btn"
+            onClick={() => ["search", "state", "type", "parent"].forEach((name) => setParam(name, ""))}
+          >
             Clear filters
           </button>
         </div>
@@ -154,7 +199,7 @@ function commands(verb: string, jobs: JobListItem[]): string {
   const maxShown = 4;
   const lines = jobs
     .slice(0, maxShown)
-    .map((j) => `drover job ${verb} ${j.ID}${j.Namespace === "default" ? "" : ` --namespace ${j.Namespace}`}`);
+    .map((j) => `drover job ${verb} ${shellQuote(j.ID)}${namespaceFlag(j.Namespace)}`);
   return [...lines, ...(jobs.length > maxShown ? [`# and ${jobs.length - maxShown} more`] : [])].join("\n");
 }
 
@@ -174,7 +219,11 @@ function BulkActions({ jobs, onDone }: { jobs: JobListItem[]; onDone: () => void
         command={commands("stop", jobs)}
         run={finish((job) => request(path(job), { method: "DELETE" }))}
       >
-        This stops {allocs}. The jobs can be started again.
+        <p class="loss">
+          This stops {allocs}. What {formatList(jobs.map((j) => j.ID))} {jobs.length === 1 ? "holds" : "hold"} in memory
+          or wrote outside of volumes is lost.
+        </p>
+        <p>Volumes are kept, and the jobs can be started again.</p>
       </Action>
       <Action
         label="Restart"
@@ -182,23 +231,16 @@ function BulkActions({ jobs, onDone }: { jobs: JobListItem[]; onDone: () => void
         namespace={jobs[0]?.Namespace}
         title={`Restart ${jobCount}?`}
         command={commands("restart", jobs)}
-        run={finish(restart)}
+        run={finish(restartJob)}
       >
-        This restarts {allocs}, one at a time within each job. The job specifications do not change.
+        This restarts {allocs} of {formatList(jobs.map((j) => j.ID))}, within each group's disruption budget. They keep
+        their files, and lose what they hold in memory and their open connections.
       </Action>
       <button class="btn" onClick={onDone}>
         Clear selection
       </button>
     </div>
   );
-}
-
-async function restart(job: JobListItem) {
-  const res = await request(path(job, "/allocations"));
-  for (const a of (await res.json()) as AllocListItem[]) {
-    if (a.DesiredStatus === "run" && a.ClientStatus === "running")
-      await write(`v1/client/allocation/${a.ID}/restart`, {});
-  }
 }
 
 /** Applies an action to every job, continuing after errors, and throws if any of them failed. */

@@ -8,9 +8,12 @@ import { statusOfNode } from "../nodes/status";
 import { AllocTable, sortBySeverity, allocStatus, previousRank } from "../components/alloctable";
 import { Ago, UsageBar, Panel, ErrorPanel } from "../components/common";
 import { Status } from "../components/icons";
-import { Usage } from "../components/usage";
+import { isLive } from "../components/jobactions";
+import { lazy } from "../components/lazy";
 import type { AllocListItem, NodeExplanation, NodeView } from "../types";
 import { formatCount, shortID, formatMiB, formatMHz } from "../format";
+
+const Usage = lazy(async () => (await import("../components/usage")).Usage);
 
 const maxRows = 200;
 
@@ -23,7 +26,7 @@ export function NodePage({ id }: { id: string }) {
   const { state, label } = statusOfNode(n);
   const blocked = (explanation?.Blocked ?? []).filter((f) => (f.Failed ?? []).length > 0);
   const sorted = sortBySeverity(allocs ?? []);
-  const live = sorted.filter((a) => allocStatus(a).rank < previousRank).length;
+  const live = sorted.filter((a) => allocStatus(a).rank < previousRank);
   return (
     <>
       <ul class="crumbs">
@@ -42,7 +45,9 @@ export function NodePage({ id }: { id: string }) {
           {n.Status === "ready" && !n.Drain && (
             <Eligibility node={n} eligible={n.SchedulingEligibility === "eligible"} />
           )}
-          {n.Status !== "down" && <DeclareLost node={n} reachable={n.Status === "ready"} allocs={live} />}
+          {n.Status !== "down" && (
+            <DeclareLost node={n} reachable={n.Status === "ready"} allocs={live.filter(isLive)} />
+          )}
         </div>
       </div>
       <div class="cols">
@@ -59,7 +64,7 @@ export function NodePage({ id }: { id: string }) {
           )}
           <Panel
             title="Allocations"
-            note={`${formatCount(live)} current`}
+            note={`${formatCount(live.length)} current`}
             end={sorted.length > maxRows ? `first ${maxRows} of ${formatCount(sorted.length)}` : undefined}
           >
             {sorted.length > 0 ? (
@@ -87,7 +92,7 @@ export function NodePage({ id }: { id: string }) {
                       <td>
                         {f.JobID}.{f.TaskGroup}
                       </td>
-                      <td title={f.Failed!.join("; ")}>{f.Failed![0]}</td>
+                      <td>{f.Failed!.join("; ")}</td>
                     </tr>
                   ))}
                 </tbody>

@@ -5,11 +5,14 @@ import { type CapacityRequest, requestFromURL, capacityCommand, capacitySummary,
 import { NodeTable } from "../nodes/table";
 import { ErrorPanel } from "../components/common";
 import { lazy } from "../components/lazy";
+import { AddNode } from "../manage/addnode";
 import { getParam, setParam } from "../router";
 import type { Room } from "../types";
 import { formatCount, pluralize, formatMiB } from "../format";
 
 const NodeMap = lazy(async () => (await import("../nodes/map")).NodeMap);
+const Rebalance = lazy(async () => (await import("../nodes/rebalance")).Rebalance);
+const RebalanceProgress = lazy(async () => (await import("../nodes/rebalance")).RebalanceProgress);
 
 export function NodesPage() {
   const { data: topology, error } = useQuery<ClusterTopology>("v1/topology?stale");
@@ -32,7 +35,12 @@ export function NodesPage() {
                 ? jobSummary(topology, job)
                 : clusterSummary(topology)}
         </p>
+        <div class="buttons actions">
+          <Rebalance />
+          <AddNode />
+        </div>
       </div>
+      <RebalanceProgress />
       <Toolbar topology={topology} grouping={grouping} table={table} />
       {request && search.capacity && <Suggestions request={request} capacity={search.capacity} />}
       {topology.Nodes.ID.length === 0 ? (

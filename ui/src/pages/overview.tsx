@@ -1,13 +1,18 @@
+import { query } from "../api";
+import { useQuery } from "../live";
 import { favourites } from "../preferences";
 import { namespace, visibleProblems, useOverview } from "../overview";
 import { ActivityChart } from "../components/activity";
 import { UsageBar, Panel, Summary, ErrorPanel } from "../components/common";
 import { jobID, JobTable, useJobs } from "../components/jobtable";
 import { StatusIcon } from "../components/icons";
-import { ProblemItem } from "../components/problem";
+import { lazy } from "../components/lazy";
+import { ProblemItem, problemKey } from "../components/problem";
 import { eventsURL } from "../router";
-import type { Overview, Problem } from "../types";
+import type { JobListItem, Overview, Problem } from "../types";
 import { formatCount, pluralize, formatMiB, formatMHz } from "../format";
+
+const Welcome = lazy(async () => (await import("../components/welcome")).Welcome);
 
 export function OverviewPage() {
   const { data, error } = useOverview();
@@ -18,11 +23,12 @@ export function OverviewPage() {
       <Headline data={data} problems={problems} />
       <div class="cols">
         <div class="stack">
+          {data.Jobs === 0 && <Welcome />}
           <section class="panel" aria-label="Problems">
             {problems.length > 0 ? (
               <ul>
                 {problems.map((p) => (
-                  <ProblemItem key={p.Kind + p.Subject.Namespace + p.Subject.ID} problem={p} />
+                  <ProblemItem key={problemKey(p)} problem={p} />
                 ))}
                 {data.More ? (
                   <li class="summary">{pluralize(data.More, "more problem")} not shown. Resolve these first.</li>
@@ -33,9 +39,7 @@ export function OverviewPage() {
                 <StatusIcon state="complete" color="running" />
                 <p class="dim">
                   <b>No problems</b>
-                  {data.Jobs > 0
-                    ? "No job needs attention."
-                    : "To get started, run drover job init, then drover job run."}
+                  {data.Jobs > 0 ? "No job needs attention." : "No node or server needs attention."}
                 </p>
               </div>
             )}
@@ -44,7 +48,7 @@ export function OverviewPage() {
             <Panel title="Warnings">
               <ul>
                 {data.Warnings.map((p) => (
-                  <ProblemItem key={p.Kind + p.Subject.ID + p.What} problem={p} warning />
+                  <ProblemItem key={problemKey(p)} problem={p} warning />
                 ))}
               </ul>
             </Panel>
@@ -53,6 +57,7 @@ export function OverviewPage() {
             <ActivityChart params={{ namespace: namespace.value }} barURL={eventsURL} />
           </Panel>
           <WatchedJobs data={data} />
+          <SleepingJobs data={data} />
         </div>
         <div class="stack">
           <Capacity data={data} />
@@ -103,6 +108,25 @@ function WatchedJobs({ data }: { data: Overview }) {
     .join(" · ");
   return (
     <Panel title={title} end={<a href="jobs">All {pluralize(data.Jobs, "job")}</a>}>
+      <JobTable jobs={jobs} overview={data} />
+    </Panel>
+  );
+}
+
+const maxSleeping = 5;
+
+/** Lists the jobs that have a group that is scaled to zero. */
+function SleepingJobs({ data }: { data: Overview }) {
+  const filter = "any JobSummary.Summary as _, group { group.Sleeping == true }";
+  const params = { stale: true, namespace: namespace.value, sort: "Name", per_page: maxSleeping, filter };
+  const { data: jobs, total = 0 } = useQuery<JobListItem[]>(query("v1/jobs", params), 30_000, 5_000);
+  if (!jobs?.length) return null;
+  return (
+    <Panel
+      title="Sleeping"
+      note="scaled to zero until a request arrives"
+      end={total > jobs.length && `first ${jobs.length} of ${formatCount(total)}`}
+    >
       <JobTable jobs={jobs} overview={data} />
     </Panel>
   );

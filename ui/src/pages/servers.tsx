@@ -5,6 +5,7 @@ import { useOverview } from "../overview";
 import { Ago, Panel, Summary, ErrorPanel } from "../components/common";
 import { Action } from "../components/dialog";
 import { StatusIcon, Status } from "../components/icons";
+import { VolumesAtStake } from "../nodes/losses";
 import type { AgentSelf, ClusterHealth, RecoveryView, ServerHealth } from "../types";
 import { formatCount, pluralize, formatDuration } from "../format";
 
@@ -155,9 +156,12 @@ const Remove = ({ server: s, cluster: c }: { server: ServerHealth; cluster: Clus
     command={`drover node remove ${s.Name}`}
     run={() => request(`v1/node/${s.ID}`, { method: "DELETE" })}
   >
-    The server loses its vote and its key, and its allocations are replaced. The cluster will have{" "}
-    {pluralize(c.Voters - 1, "voter")}. Cancel if the server is only restarting: a removed node cannot rejoin
-    automatically.
+    <p class="loss">
+      The server loses its vote and its key, and its allocations are replaced. The cluster will have{" "}
+      {pluralize(c.Voters - 1, "voter")}.
+    </p>
+    <VolumesAtStake node={s.ID} permanent />
+    <p>Cancel if the server is only restarting: a removed node cannot rejoin automatically.</p>
   </Action>
 );
 

@@ -1,4 +1,4 @@
-import { query } from "../api";
+import { filterString, query } from "../api";
 import { useQuery } from "../live";
 import { Panel, ErrorPanel } from "../components/common";
 import { Status } from "../components/icons";
@@ -6,14 +6,14 @@ import { type Column, PagedTable, Table } from "../components/table";
 import { parseNamespacedID, allocURL, jobURL, nodeURL } from "../router";
 import type { IngressRoute, NameMeaning, ServiceRegistration, ServicesOfNamespace } from "../types";
 import { formatCount, withCheckDisplayNames, pluralize } from "../format";
-import { formatAddress, formatRule, HealthyCount } from "./services";
+import { formatAddress, formatProtocol, formatRule, HealthyCount } from "./services";
 import "./service.css";
 
 const columns: Column<ServiceRegistration>[] = [
   {
     title: "Allocation",
     sortBy: "AllocName",
-    width: "24%",
+    width: "32%",
     cell: (r) => (
       <a class="name" href={allocURL(r.AllocID)}>
         {r.AllocName}
@@ -47,21 +47,23 @@ const columns: Column<ServiceRegistration>[] = [
 ];
 
 const routeColumns: Column<IngressRoute>[] = [
-  { title: "Host", cell: formatRule, tooltip: formatRule, class: "mono" },
-  { title: "Protocol", width: "96px", cell: (r) => (r.TCP ? "TCP" : r.Route.Entry || "http, https") },
+  { title: "Rule", cell: formatRule, tooltip: formatRule, class: "mono" },
+  { title: "Protocol", width: "28%", cell: formatProtocol, tooltip: formatProtocol },
   {
     title: "Backends",
     width: "34%",
     tooltip: (r) => r.Why ?? "",
-    cell: (r) => r.Why || pluralize(r.Serving, "allocation"),
+    cell: (r) => r.Why || (r.Sleeping ? "sleeping" : pluralize(r.Serving, "allocation")),
   },
 ];
+
+const routeID = (r: IngressRoute) => r.Route.Name + formatProtocol(r) + formatRule(r);
 
 /** The service page. The id has the same form as a job's, "web@default". */
 export function ServicePage({ id }: { id: string }) {
   const { name, namespace } = parseNamespacedID(id);
   const apiPath = (path: string, extra = {}) => query(path, { namespace, stale: true, ...extra });
-  const exact = `ServiceName == ${JSON.stringify(name)}`;
+  const exact = `ServiceName == ${filterString(name)}`;
   const { data: lists, error } = useQuery<ServicesOfNamespace[]>(
     apiPath("v1/services", { prefix: name, filter: exact }),
   );
@@ -91,7 +93,7 @@ export function ServicePage({ id }: { id: string }) {
       <div class="title">
         <h1>{name}</h1>
         <p>
-          <HealthyCount service={service} /> <span class="dim">healthy</span>
+          <HealthyCount service={service} /> {!service.Sleeping && <span class="dim">healthy</span>}
         </p>
       </div>
       <div class="cols">
@@ -108,13 +110,16 @@ export function ServicePage({ id }: { id: string }) {
             path={apiPath(`v1/service/${encodeURIComponent(name)}`, { all: true })}
             empty={
               <div class="empty">
-                <b>No allocations</b>The job of this service is stopped or still starting.
+                <b>No allocations</b>
+                {service.Sleeping
+                  ? "This service is scaled to zero until a request arrives at the ingress."
+                  : "The job of this service is stopped or still starting."}
               </div>
             }
           />
-          {routes && routes.some((r) => r.Route.Rule || r.TCP) && (
+          {routes && routes.some(formatRule) && (
             <Panel title="Ingress">
-              <Table columns={routeColumns} rows={routes} id={(r) => r.Route.Name + formatRule(r)} />
+              <Table columns={routeColumns} rows={routes} id={routeID} />
             </Panel>
           )}
         </div>

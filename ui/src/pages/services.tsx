@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import { query } from "../api";
+import { filterString, query } from "../api";
 import { useQuery } from "../live";
 import { namespace, useOverview } from "../overview";
 import { Status } from "../components/icons";
@@ -9,7 +9,8 @@ import type { IngressRoute, ServiceListItem, ServicesOfNamespace } from "../type
 import { formatCount, pluralize } from "../format";
 
 /** Shows how many allocations of a service are healthy. */
-export function HealthyCount({ service: s }: { service: { Serving: number; Allocations: number } }) {
+export function HealthyCount({ service: s }: { service: ServiceListItem }) {
+  if (s.Sleeping) return <Status state="sleeping" />;
   const state = s.Serving === s.Allocations && s.Serving > 0 ? "running" : s.Serving > 0 ? "pending" : "failed";
   return (
     <Status state={state}>
@@ -20,9 +21,23 @@ export function HealthyCount({ service: s }: { service: { Serving: number; Alloc
 
 /** Formats a route's rule. A simple host and path rule is shown as "shop.example.com/cart". */
 export const formatRule = (r: IngressRoute) => {
+  const [entryPoint, protocol] = (r.Route.Entry ?? "").split("/");
+  if (protocol && ["", "HostSNI(`*`)"].includes(r.Route.Rule)) return `entry point ${entryPoint}`;
   const simple = /^Host\(`([^`]+)`\)(?: && PathPrefix\(`([^`]+)`\))?$/.exec(r.Route.Rule);
   return r.TCP ? `port ${r.TCP}` : simple ? simple[1] + (simple[2] ?? "") : r.Route.Rule;
 };
+
+const protocols: Record<string, string> = {
+  any: "HTTP, HTTPS",
+  passthrough: "TLS passthrough",
+};
+
+/** Formats the protocol of a route, and its entry point unless that is built in: "TCP on postgres". */
+export function formatProtocol(r: IngressRoute): string {
+  if (r.TCP) return "TCP";
+  const [protocol, entryPoint] = (r.Route.Entry || "any").split("/").reverse();
+  return (protocols[protocol!] ?? protocol!.toUpperCase()) + (entryPoint ? ` on ${entryPoint}` : "");
+}
 
 export const formatAddress = (s: ServiceListItem) => [s.Address, (s.Ports ?? []).join(", ")].filter(Boolean).join(":");
 
@@ -33,11 +48,11 @@ export function ServicesPage() {
   const showNamespace = namespace.value === "*" && (overview?.Namespaces?.length ?? 0) > 1;
   const search = getParam("search");
   const unhealthyOnly = getParam("state") === "trouble";
-  const filter = [search && `ServiceName contains ${JSON.stringify(search)}`, unhealthyOnly && "Missing != 0"]
+  const filter = [search && `ServiceName contains ${filterString(search)}`, unhealthyOnly && "Missing != 0"]
     .filter(Boolean)
     .join(" and ");
   const routesOf = (s: ServiceListItem) =>
-    (routes ?? []).filter((r) => r.Namespace === s.Namespace && r.ServiceName === s.ServiceName);
+    (routes ?? []).filter((r) => r.Namespace === s.Namespace && r.ServiceName === s.ServiceName && formatRule(r));
   const columns: Column<ServiceListItem>[] = [
     {
       title: "Service",

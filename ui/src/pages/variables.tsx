@@ -1,14 +1,26 @@
-// Lists variables by path. The UI never requests their values.
-import { useState } from "preact/hooks";
-import { query } from "../api";
+// Lists variables by path, without their values.
+import "../variables/variables.css";
+import { useEffect, useState } from "preact/hooks";
+import { type ApiError, filterString, query, read } from "../api";
+import { missingPermission, useSelf } from "../auth";
 import { namespace } from "../overview";
 import { type Column, PagedTable } from "../components/table";
-import { getParam, setParam } from "../router";
+import { getParam, setParam, variableURL } from "../router";
 import type { VariableMetadata } from "../types";
 import { formatAge, pluralize, formatDate } from "../format";
+import { NoAccess } from "../variables/common";
+import { NewVariable } from "../variables/form";
 
 const columns: Column<VariableMetadata>[] = [
-  { title: "Path", sortBy: "Path", class: "mono", tooltip: (v) => v.Path, cell: (v) => v.Path },
+  {
+    title: "Path",
+    sortBy: "Path",
+    cell: (v) => (
+      <a class="name" href={variableURL(v.Path, v.Namespace)}>
+        {v.Path}
+      </a>
+    ),
+  },
   { title: "Namespace", sortBy: "Namespace", class: "wide", width: "20%", cell: (v) => v.Namespace },
   { title: "Version", class: "num", width: "88px", cell: (v) => v.Version },
   {
@@ -21,18 +33,54 @@ const columns: Column<VariableMetadata>[] = [
   },
 ];
 
+/**
+ * Reports whether the user may list variables. A user who may not in one namespace may in another, so it is tried, but
+ * only once, because every refusal is audited.
+ */
+function useListAccess(doubtful: boolean): "granted" | "denied" | "unknown" {
+  const path = query("v1/vars", { namespace: namespace.value, per_page: 1 });
+  const [result, setResult] = useState<{ path: string; denied: boolean }>();
+  useEffect(() => {
+    if (!doubtful) return;
+    read(path).then(
+      () => setResult({ path, denied: false }),
+      (e: ApiError) => setResult({ path, denied: e.code === "forbidden" }),
+    );
+  }, [path, doubtful]);
+  if (!doubtful) return "granted";
+  return result?.path !== path ? "unknown" : result.denied ? "denied" : "granted";
+}
+
 export function VariablesPage() {
   const [total, setTotal] = useState<number>();
   const search = getParam("search");
-  const filter = search && `Path contains ${JSON.stringify(search)}`;
+  const filter = search && `Path contains ${filterString(search)}`;
+  // Without a selection, prefer the default namespace among those that the user has access to.
+  const known = useSelf().data?.Namespaces ?? [];
+  const fallback = known.length === 0 || known.includes("default") ? "default" : known[0]!;
+  const preferred = namespace.value === "*" ? fallback : namespace.value;
+  const { data: self } = useSelf(preferred);
+  const denied = missingPermission(self, "variables", preferred);
+  const access = useListAccess(denied !== "");
+  if (!self || access !== "granted") {
+    return (
+      <>
+        <div class="title">
+          <h1>Variables</h1>
+        </div>
+        {access === "denied" && <NoAccess />}
+      </>
+    );
+  }
   return (
     <>
       <div class="title">
         <h1>Variables</h1>
-        {!!total && (
-          <p>
-            {pluralize(total, "variable")}. Use <code class="mono">drover var get</code> to read their values.
-          </p>
+        {!!total && <p>{pluralize(total, "variable")}</p>}
+        {!denied && (
+          <div class="buttons actions">
+            <NewVariable namespaces={[...new Set([preferred, ...known])]} />
+          </div>
         )}
       </div>
       <div class="toolbar">
@@ -55,7 +103,7 @@ export function VariablesPage() {
         empty={
           <div class="empty">
             <b>{filter ? "No matching variables" : "No variables yet"}</b>
-            Create a variable with <code class="mono">drover var put app/db password=@file</code>
+            {!filter && "Variables hold passwords and keys. They are stored encrypted, and jobs refer to them by path."}
           </div>
         }
       />

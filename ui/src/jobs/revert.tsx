@@ -1,0 +1,156 @@
+// Comparing the versions of a job, and returning to an earlier one.
+import type { ComponentChildren } from "preact";
+import { useRef, useState } from "preact/hooks";
+import { query, write } from "../api";
+import { Action } from "../components/dialog";
+import { Diff } from "../components/diff";
+import { jobPath, namespaceFlag } from "../components/jobactions";
+import { PlanPreview } from "../components/plan";
+import { jobSpec } from "../components/submission";
+import { formatAge, pluralize, shellQuote } from "../format";
+import { useQuery } from "../live";
+import type { DeploymentView, Job, JobVersionsAnswer, JobView } from "../types";
+
+const versionsPath = (job: JobView, params = {}) =>
+  query(`v1/job/${encodeURIComponent(job.ID)}/versions`, { namespace: job.Namespace, stale: true, ...params });
+
+export const useVersions = (job: JobView) => useQuery<JobVersionsAnswer>(versionsPath(job)).data;
+
+/** Returns the status of a version's deployment, or "" if it has none. */
+export const versionOutcome = (v: Job, deployments: DeploymentView[]) =>
+  deployments.find((d) => d.JobVersion === v.Version)?.Status ?? "";
+
+function VersionSelect(p: {
+  label?: string;
+  versions: Job[];
+  value: number;
+  note: (v: Job) => string | false;
+  onChange: (version: number) => void;
+}) {
+  const describe = (v: Job) =>
+    [`v${v.Version}`, v.VersionTag?.Name, p.note(v), `${formatAge(v.SubmitTime)} ago`].filter(Boolean).join(", ");
+  return (
+    <select class="field" aria-label={p.label} value={p.value} onChange={(e) => p.onChange(+e.currentTarget.value)}>
+      {p.versions.map((v) => (
+        <option key={v.Version} value={v.Version}>
+          {describe(v)}
+        </option>
+      ))}
+    </select>
+  );
+}
+
+/** Reverts a job to a version, after showing the plan. Children are shown above the plan. */
+export function Revert(p: {
+  job: JobView;
+  version: Job;
+  label?: string;
+  onOpen?: () => void;
+  onDone?: () => void;
+  children?: ComponentChildren;
+}) {
+  const { job, version: v } = p;
+  // The version that the user saw. The revert is refused if someone else changes the job in the meantime.
+  const prior = useRef(job.Version);
+  return (
+    <Action
+      label={p.label ?? "Revert"}
+      capability="submit-job"
+      namespace={job.Namespace}
+      title={`Revert ${job.Name} to version ${v.Version}?`}
+      command={`drover job revert${namespaceFlag(job.Namespace)} ${shellQuote(job.ID)} ${v.Version}`}
+      onOpen={() => {
+        prior.current = job.Version;
+        p.onOpen?.();
+      }}
+      run={async () => {
+        await write(jobPath(job, "/revert"), { JobVersion: v.Version, EnforcePriorVersion: prior.current });
+        p.onDone?.();
+      }}
+    >
+      {p.children}
+      <PlanPreview key={v.Version} job={jobSpec(v)} />
+      <p>Replaced allocations lose what they wrote outside of volumes. Volumes and variables are not reverted.</p>
+    </Action>
+  );
+}
+
+/** Reverts a job to a version of the user's choice, by default the last one that was deployed successfully. */
+export function RollBack({ job, deployments }: { job: JobView; deployments: DeploymentView[] }) {
+  const earlier = (useVersions(job)?.Versions ?? []).filter((v) => v.Version < job.Version);
+  const [chosen, setChosen] = useState<number>();
+  const working = earlier.find((v) => versionOutcome(v, deployments) === "successful") ?? earlier[0];
+  const version = earlier.find((v) => v.Version === chosen) ?? working;
+  if (!version) return null;
+  return (
+    <Revert job={job} version={version} label="Roll back" onOpen={() => setChosen(working?.Version)}>
+      <label class="form-row">
+        <span>Version</span>
+        <VersionSelect
+          versions={earlier}
+          value={version.Version}
+          note={(v) => versionOutcome(v, deployments)}
+          onChange={setChosen}
+        />
+      </label>
+    </Revert>
+  );
+}
+
+/** A button that opens the comparison of two versions. There must be at least two. */
+export function Compare({ job, versions }: { job: JobView; versions: Job[] }) {
+  const dialog = useRef<HTMLDialogElement>(null);
+  const [open, setOpen] = useState(false);
+  const show = () => {
+    setOpen(true);
+    dialog.current?.showModal();
+  };
+  return (
+    <>
+      <button class="btn" onClick={show}>
+        Compare
+      </button>
+      <dialog
+        ref={dialog}
+        class="compare-dialog"
+        aria-label="Compare versions"
+        onClose={() => setOpen(Boolean(dialog.current?.open))}
+      >
+        {open && <Comparison job={job} versions={versions} close={() => dialog.current?.close()} />}
+      </dialog>
+    </>
+  );
+}
+
+function Comparison({ job, versions, close }: { job: JobView; versions: Job[]; close: () => void }) {
+  const [from, setFrom] = useState(versions[1]!.Version);
+  const [to, setTo] = useState(versions[0]!.Version);
+  const { data, error } = useQuery<JobVersionsAnswer>(versionsPath(job, { diff_version: from }));
+  const lines = data && (data.Diffs?.[data.Versions!.findIndex((v) => v.Version === to)] ?? []);
+  const base = versions.find((v) => v.Version === from);
+  const note = (v: Job) => v.Version === job.Version && "current";
+  return (
+    <div class="empty compare">
+      <b>Compare versions of {job.Name}</b>
+      <div class="buttons">
+        <VersionSelect label="From version" versions={versions} value={from} note={note} onChange={setFrom} />
+        <span aria-hidden="true">→</span>
+        <VersionSelect label="To version" versions={versions} value={to} note={note} onChange={setTo} />
+      </div>
+      <p role="status">
+        {lines
+          ? `${lines.length > 0 ? pluralize(lines.length, "change") : "No changes"} from version ${from} to ${to}.`
+          : (error?.message ?? "Loading…")}
+      </p>
+      {lines && lines.length > 0 && <Diff lines={lines} />}
+      <div class="buttons">
+        {base && from !== job.Version && (
+          <Revert job={job} version={base} label={`Revert to v${from}`} onDone={close} />
+        )}
+        <button class="btn" onClick={close}>
+          Close
+        </button>
+      </div>
+    </div>
+  );
+}

@@ -1,0 +1,124 @@
+// The first steps in an empty cluster: adding a node, and deploying an image or a Compose file. These nodes run no
+// containers; journey.mjs covers that. Images are named by digest, so that no plan contacts a registry.
+import assert from "node:assert/strict";
+import { after, before, describe, test } from "node:test";
+import { auditTab } from "./audit.mjs";
+import { call, startCluster } from "./cluster.mjs";
+import { browserErrors, newPage } from "./fixtures.mjs";
+import { importSource } from "./source.mjs";
+
+const image = `registry.example.com/team/shop@sha256:${"4b".repeat(32)}`;
+
+describe("an empty cluster", () => {
+  let cluster, page;
+  const button = (name) => page.getByRole("button", { name, exact: true });
+  const field = (label) => page.getByLabel(label, { exact: true });
+  const audit = async (name) => assert.deepEqual(await auditTab(page, name), []);
+
+  before(async () => {
+    cluster = await startCluster({ names: ["ams-01"] });
+    page = await newPage(cluster.url);
+  });
+
+  after(async () => {
+    await page?.context().close();
+    await cluster?.close();
+  });
+
+  test("a node joins with the command from the dialog, which shows it arriving", async () => {
+    await page.goto(`${cluster.url}/ui/`);
+    await page.getByRole("link", { name: "Deploy something" }).waitFor();
+    await audit("overview-empty");
+    await page.goto(`${cluster.url}/ui/clients`);
+    await button("Add a node…").click();
+    await field("Role").selectOption("Worker");
+    await button("Create join command").click();
+    await page.getByText("Waiting for the node").waitFor();
+    const command = await page.locator(".copyable code").textContent();
+    const [, server, token] = /^drover join (\S+) --token (\S+) --service$/.exec(command);
+    await cluster.send(`join ams-02 ${server} ${token}`);
+    await page.getByText("ams-02 has joined and is ready").waitFor();
+    assert.equal(await page.getByText("ams-01 has joined").count(), 0);
+    await audit("add-node");
+    await button("Done").click();
+  });
+
+  test("the form marks what is missing or invalid", async () => {
+    await page.goto(`${cluster.url}/ui/deploy`);
+    await field("Host name").fill("https://shop.example.com/");
+    await button("Review and plan").click();
+    for (const text of ["Enter an image", "Enter a port", "Enter only a name"]) await page.getByText(text).waitFor();
+    await audit("deploy-invalid");
+  });
+
+  test("an image becomes a job, and its secret is stored only by Run and only in a variable", async () => {
+    const setting = 'a "quoted" ${value} <b>';
+    await field("Image").fill(image);
+    await field("Port").fill("8080");
+    await field("Host name").fill("shop.example.com");
+    await field("Mount path").fill("/data");
+    await button("Add a setting").click();
+    await field("Name").fill("MOTTO");
+    await field("Value").fill(setting);
+    await button("Add a secret").click();
+    await field("Secret name").fill("DB_PASSWORD");
+    await field("Secret value").fill("correct-horse");
+    await audit("deploy");
+    await page.getByLabel("Serve HTTPS").uncheck(); // this cluster has no ACME server
+    await button("Review and plan").click();
+    await button("Back to the form").click();
+    await button("Review and plan").click();
+    await button("Run").waitFor();
+    assert.deepEqual(await call(cluster.url, "GET", "/v1/vars"), []);
+    await button("Run").click();
+    await page.waitForURL(/jobs\/shop@default/);
+
+    const job = await call(cluster.url, "GET", "/v1/job/shop");
+    assert.deepEqual(job.TaskGroups[0].Tasks[0].Env, { MOTTO: setting, DB_PASSWORD: "${secret.app.DB_PASSWORD}" });
+    assert.equal(job.TaskGroups[0].Volumes.data.Source, "shop-data");
+    const { Items } = await call(cluster.url, "GET", "/v1/var/nomad/jobs/shop");
+    assert.deepEqual(Items, { DB_PASSWORD: "correct-horse" });
+    const stored = await page.evaluate(() => JSON.stringify([sessionStorage, localStorage]));
+    const { Source } = await call(cluster.url, "GET", "/v1/job/shop/submission");
+    assert.doesNotMatch(stored + Source, /correct-horse/);
+  });
+
+  test("the form warns about an existing job, and does not replace its variable", async () => {
+    await page.goto(`${cluster.url}/ui/deploy?image=${image}`);
+    await page.getByText("The job shop exists.").waitFor();
+    await button("Add a secret").click();
+    await field("Secret name").fill("OTHER");
+    await button("Review and plan").click();
+    await page.getByText("The variable nomad/jobs/shop already exists").waitFor();
+  });
+
+  test("a Compose file becomes a job, with notes about what differs", async () => {
+    const compose = `services:\n  web:\n    image: ${image}\n    environment:\n      MODE: \${MODE}\n`;
+    await button("A Compose file").click();
+    await field("Job name").fill("blog");
+    await field("Contents of compose.yml").fill(`${compose}    env_file: web.env\n`);
+    await button("Convert and plan").click();
+    await page.getByText("web.env_file refers to another file").waitFor();
+    assert.match(browserErrors.pop(), /status of 400/);
+    await audit("deploy-compose");
+    await field("Contents of compose.yml").fill(compose);
+    await button("Convert and plan").click();
+    await page.getByText("no value for MODE").waitFor();
+    await button("Run").waitFor();
+    await audit("deploy-review");
+    await button("Run").click();
+    await page.waitForURL(/jobs\/blog@default/);
+    assert.equal((await call(cluster.url, "GET", "/v1/job/blog")).TaskGroups[0].Tasks[0].Config.image, image);
+  });
+
+  test("any text survives the generated job file", async () => {
+    const { jobFile } = await importSource("deploy/jobfile.ts");
+    const values = ["${a}", "$${a}", "$$${a}", "%{if x}", "%%{", "$%{", "$", '"}\njob "x" {', "\\", "\\u0041"];
+    values.push("\b\f\r\t\x7f", "a\u2028b", "héllo 🐑", "$&", "<<EOT", "# no comment", "");
+    const env = values.map((value, i) => [`V${i}`, value]);
+    const container = { name: "a", namespace: "office", image, host: "", https: false, memoryMB: 64, secrets: [] };
+    const job = await call(cluster.url, "PUT", "/v1/jobs/parse", { JobHCL: jobFile({ ...container, env }) });
+    assert.deepEqual(job.TaskGroups[0].Tasks[0].Env, Object.fromEntries(env));
+    assert.equal(job.Namespace, "office");
+  });
+});
