@@ -79,6 +79,7 @@ func startStoryCluster(t *testing.T, membership *agent.Membership, edit []func(*
 		cfg.Name = "n1"
 		cfg.DataDir = h.dir
 		cfg.Ports = freePorts(t)
+		cfg.ConsulCatalog.Enabled = false // parallel tests would compete for its fixed ports
 		for _, f := range edit {
 			f(&cfg)
 		}
