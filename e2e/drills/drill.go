@@ -45,7 +45,7 @@ const (
 // drills returns all drills in the order in which they run.
 func drills() []drill {
 	return slices.Concat(writeDrills(), agentDrills(), crashDrills(), partitionDrills(), frozenDrills(), wipedDrills(),
-		upgradeDrills(), serviceDrills(), replaceDrills(), postgresDrills())
+		outageDrills(), upgradeDrills(), serviceDrills(), replaceDrills(), postgresDrills())
 }
 
 // runs returns how many times the fault is injected.
