@@ -11,74 +11,132 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/fleet"
+	"github.com/drover-io/drover/e2e/released"
 	"github.com/drover-io/drover/state"
 )
 
-// minRegistrations is the target number of registrations per second with targetClients clients.
+// Targets for registrations per second, relative to release dc63e9f and to Nomad.
 const (
-	minRegistrations = 1200
-	targetClients    = 64
+	minReleaseRatio = 0.6
+	minNomadRatio   = 3
 )
 
-// apiBench measures clients that each send sequential requests to one server.
+// apiBench measures clients that each send sequential requests to one of three servers.
 type apiBench struct {
-	*cluster
+	*bench
 	clients  int
 	duration time.Duration
-	jobs     atomic.Int64 // number of jobs registered so far
+	wrong    *result
+	jobs     atomic.Int64 // number of jobs registered in the current cluster
+}
+
+// requester returns the function with which the i-th client sends one request.
+type requester func(i int) (func(context.Context) error, error)
+
+// workload is a kind of request and the result that records its rate.
+type workload struct {
+	rate      *result
+	requester func(*cluster) requester
 }
 
 func apiFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 	b.addRunsFlag(f)
-	l := &apiBench{}
-	f.IntVar(&l.clients, "clients", targetClients, "number of concurrent clients")
+	l := &apiBench{bench: b}
+	f.IntVar(&l.clients, "clients", 64, "number of concurrent clients")
 	f.DurationVar(&l.duration, "for", 10*time.Second, "duration of each run")
-	return func(ctx context.Context) error {
+	compare := addBaselineFlag(f, released.Level2)
+	nomad := f.String("nomad", "", "path of a nomad binary to compare with")
+	return func(ctx context.Context) (err error) {
 		if l.clients < 1 || l.duration < time.Second {
 			return errors.New("--clients must be at least 1, and --for at least 1s")
 		}
-		return b.withCluster(ctx, fleet.Plan{}, func(c *cluster) error {
-			l.cluster = c
-			return l.measure(ctx, b)
-		})
+		release := ""
+		if *compare {
+			if release, err = b.releasedBinary(ctx, released.Level2); err != nil {
+				return err
+			}
+		}
+		return l.measure(ctx, release, *nomad)
 	}
 }
 
-func (l *apiBench) measure(ctx context.Context, b *bench) error {
-	registrations := b.newResult("registrations", "1/s")
-	if l.clients == targetClients {
-		registrations.direction = atLeast
-		registrations.target = minRegistrations
+// measure takes each measurement on a new cluster, in turn. release and nomad are paths of binaries, or "".
+func (l *apiBench) measure(ctx context.Context, release, nomad string) error {
+	secure := fleet.Options{Drover: l.drover}
+	registrations := workload{l.newResult("registrations", "1/s"), l.register}
+	reads := workload{l.newResult("reads", "1/s"), l.read}
+	compatible := workload{l.newResult("registrations-nomad-api", "1/s"), l.registerAsNomadClient}
+	l.wrong = l.newTarget("wrong", "jobs", atMost, 0)
+	steps := []func() error{
+		func() error { return l.measureCluster(ctx, secure, registrations, reads) },
+		func() error { return l.measureCluster(ctx, secure, compatible) },
 	}
-	wrong := b.newTarget("wrong", "jobs", atMost, 0)
-	reads := b.newResult("reads", "1/s")
-	// The jobs have no allocations, so that only their replication to three servers is measured.
-	register := func(ctx context.Context, c *api.Client) error {
-		job := fleet.Job("api", "plain", int(l.jobs.Add(1)), 0)
-		_, err := c.RegisterJob(ctx, &api.JobRegisterRequest{Job: job}, api.WriteOptions{})
-		return err
+	if nomad != "" {
+		peer := l.newResult("registrations-nomad", "1/s")
+		steps = append(steps, func() error { return l.measureNomad(ctx, nomad, peer) })
+		defer l.newRatio("nomad-ratio", compatible.rate, peer, atLeast, minNomadRatio)
 	}
-	read := func(ctx context.Context, c *api.Client) error {
-		_, _, err := c.Job(ctx, fleet.Job("api", "plain", 1, 0).ID, api.QueryOptions{Stale: true})
-		return err
+	if release != "" { // it supports only open clusters
+		open := workload{l.newResult("registrations-open", "1/s"), l.register}
+		old := workload{l.newResult("registrations-open-"+released.Level2, "1/s"), l.register}
+		steps = append(steps,
+			func() error { return l.measureCluster(ctx, fleet.Options{Drover: l.drover, Open: true}, open) },
+			func() error { return l.measureCluster(ctx, fleet.Options{Drover: release, Open: true}, old) })
+		defer l.newRatio("release-ratio", open.rate, old.rate, atLeast, minReleaseRatio)
 	}
-	for range b.runs {
-		for _, x := range []struct {
-			f  *result
-			do func(context.Context, *api.Client) error
-		}{{registrations, register}, {reads, read}} {
-			rate, err := l.run(ctx, x.do)
-			if err != nil {
-				return fmt.Errorf("%s: %w", x.f.name, err)
+	for range l.runs {
+		for _, step := range steps {
+			if err := step(); err != nil {
+				return err
 			}
-			x.f.add(rate)
 		}
 	}
-	return l.check(ctx, wrong)
+	return nil
 }
 
-// run calls do repeatedly from every client and returns the calls per second. Any failure is an error.
-func (l *apiBench) run(ctx context.Context, do func(context.Context, *api.Client) error) (rate float64, err error) {
+// measureCluster runs the workloads one after another on a new cluster, and checks its state.
+func (l *apiBench) measureCluster(ctx context.Context, o fleet.Options, workloads ...workload) error {
+	l.jobs.Store(0)
+	return l.withClusterOf(ctx, o, fleet.Plan{}, func(c *cluster) error {
+		for _, w := range workloads {
+			if err := l.run(ctx, w.requester(c), w.rate); err != nil {
+				return err
+			}
+		}
+		return l.check(ctx, c)
+	})
+}
+
+// register registers new jobs. They have no allocations, so that only their replication is measured.
+func (l *apiBench) register(c *cluster) requester {
+	return withClient(c, func(ctx context.Context, client *api.Client) error {
+		job := fleet.Job("api", "plain", int(l.jobs.Add(1)), 0)
+		_, err := client.RegisterJob(ctx, &api.JobRegisterRequest{Job: job}, api.WriteOptions{})
+		return err
+	})
+}
+
+// read reads the first job that register has registered.
+func (l *apiBench) read(c *cluster) requester {
+	id := fleet.Job("api", "plain", 1, 0).ID
+	return withClient(c, func(ctx context.Context, client *api.Client) error {
+		_, _, err := client.Job(ctx, id, api.QueryOptions{Stale: true})
+		return err
+	})
+}
+
+// withClient returns a requester that calls do with a separate Go client for each benchmark client.
+func withClient(c *cluster, do func(context.Context, *api.Client) error) requester {
+	return func(i int) (func(context.Context) error, error) {
+		cfg := c.servers[i%len(c.servers)].Client
+		cfg.Retries = -1
+		client, err := api.New(cfg)
+		return func(ctx context.Context) error { return do(ctx, client) }, err
+	}
+}
+
+// run sends requests from every client and records their number per second. Any failure is an error.
+func (l *apiBench) run(ctx context.Context, newCall requester, rate *result) error {
 	until, cancel := context.WithTimeout(ctx, l.duration)
 	defer cancel()
 	var done atomic.Int64
@@ -87,26 +145,34 @@ func (l *apiBench) run(ctx context.Context, do func(context.Context, *api.Client
 	var wg sync.WaitGroup
 	for i := range l.clients {
 		wg.Go(func() {
-			c, err := api.New(api.Config{Addr: l.servers[i%len(l.servers)].API.Addr(), Retries: -1})
+			call, err := newCall(i)
 			for ; err == nil && until.Err() == nil; done.Add(1) {
-				err = do(ctx, c)
+				err = call(ctx)
 			}
 			errs[i] = err
 		})
 	}
 	wg.Wait()
-	return float64(done.Load()) / time.Since(begin).Seconds(), errors.Join(errs...)
+	if err := errors.Join(errs...); err != nil {
+		return fmt.Errorf("%s: %w", rate.name, err)
+	}
+	rate.add(float64(done.Load()) / time.Since(begin).Seconds())
+	return nil
 }
 
 // check counts the acknowledged jobs that are missing, and verifies that all servers have the same state.
-func (l *apiBench) check(ctx context.Context, wrong *result) error {
-	views, err := l.servers.WaitIdle(ctx, time.Minute, time.Second)
+func (l *apiBench) check(ctx context.Context, c *cluster) error {
+	views, err := c.servers.WaitIdle(ctx, time.Minute, time.Second)
 	if err != nil {
 		return err
 	}
 	if differs := fleet.Differences(views); len(differs) > 0 {
-		wrong.failure = fmt.Sprintf("the servers differ in %v", differs)
+		l.wrong.failure = fmt.Sprintf("the servers differ in %v", differs)
 	}
-	wrong.add(float64(int(l.jobs.Load()) - views[0].Rows(state.TableJobs.String())))
+	missing := int(l.jobs.Load()) - views[0].Rows(state.TableJobs.String())
+	if missing != 0 {
+		l.wrong.failure = fmt.Sprintf("%d acknowledged jobs are missing", missing)
+	}
+	l.wrong.add(float64(missing))
 	return nil
 }

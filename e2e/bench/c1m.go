@@ -12,12 +12,13 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/fleet"
+	"github.com/drover-io/drover/e2e/released"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
 
-// maxRunning is the target, in seconds, for a million allocations to be running. It is scaled down for fewer.
-const maxRunning = 120
+// maxRunningRatio is the target for the time until all allocations are running, relative to the last release.
+const maxRunningRatio = 0.5
 
 // c1mBench measures the placement of a large number of allocations.
 type c1mBench struct {
@@ -36,6 +37,8 @@ func c1mFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 	f.IntVar(&m.count, "count", 1000, "number of allocations per job")
 	f.StringVar(&m.shape, "shape", "constraint", "placement rule of the jobs: "+strings.Join(fleet.Shapes(), ", "))
 	f.BoolVar(&m.killLeader, "kill-leader", false, "kill the leader halfway through and restart it")
+	compare := addBaselineFlag(f, released.Level3)
+	open := f.Bool("open", false, "use an open cluster, without TLS or tokens")
 	return func(ctx context.Context) error {
 		if min(m.nodes, m.jobs, m.count) < 1 {
 			return errors.New("--nodes, --jobs and --count must be at least 1")
@@ -43,9 +46,27 @@ func c1mFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 		if err := fleet.CheckShape(m.shape); err != nil {
 			return err
 		}
-		return b.withCluster(ctx, fleet.Plan{Nodes: m.nodes, Allocs: m.total()}, func(c *cluster) error {
+		plan := fleet.Plan{Nodes: m.nodes, Allocs: m.total()}
+		running := b.newResult("running", "s")
+		err := b.withClusterOf(ctx, fleet.Options{Drover: b.drover, Open: *open}, plan, func(c *cluster) error {
 			m.cluster = c
-			return m.measure(ctx, b)
+			return m.measure(ctx, b, running)
+		})
+		if err != nil || !*compare || m.killLeader {
+			return err
+		}
+		binary, err := b.releasedBinary(ctx, released.Level3)
+		if err != nil {
+			return err
+		}
+		return b.withClusterOf(ctx, fleet.Options{Drover: binary, Open: *open}, plan, func(c *cluster) error {
+			m.cluster = c
+			baseline := b.newResult("running-"+released.Level3, "s")
+			if err := m.place(ctx, baseline); err != nil {
+				return fmt.Errorf("release %s: %w", released.Level3, err)
+			}
+			b.newRatio("running-ratio", running, baseline, atMost, maxRunningRatio)
+			return nil
 		})
 	}
 }
@@ -54,12 +75,22 @@ func (m *c1mBench) total() int { return m.jobs * m.count }
 
 func (m *c1mBench) job(i int) *state.Job { return fleet.Job("c1m", m.shape, i, m.count) }
 
-// measure places all allocations once. One run is enough, because it is long and consists of many placements.
-func (m *c1mBench) measure(ctx context.Context, b *bench) error {
-	running := b.newResult("running", "s")
-	if !m.killLeader {
-		running.direction, running.target = atMost, max(10, maxRunning*float64(m.total())/1e6)
+// place submits the jobs and records the time until all allocations are running.
+func (m *c1mBench) place(ctx context.Context, running *result) error {
+	logf("submitting %d jobs of %d allocations", m.jobs, m.count)
+	begin := time.Now()
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return m.submit(ctx, m.jobs, m.job) })
+	g.Go(func() error { return m.watch(ctx) })
+	if err := g.Wait(); err != nil {
+		return err
 	}
+	running.add(time.Since(begin).Seconds())
+	return nil
+}
+
+// measure places all allocations once. One run is enough, because it is long and consists of many placements.
+func (m *c1mBench) measure(ctx context.Context, b *bench, running *result) error {
 	wrong := b.newTarget("wrong", "allocations", atMost, 0)
 	cpu := b.newResult("servers-cpu", "s per 1,000")
 	memory := b.newResult("server-memory", "MB")
@@ -67,15 +98,9 @@ func (m *c1mBench) measure(ctx context.Context, b *bench) error {
 	if err != nil {
 		return err
 	}
-	logf("submitting %d jobs of %d allocations", m.jobs, m.count)
-	begin := time.Now()
-	g, groupCtx := errgroup.WithContext(ctx)
-	g.Go(func() error { return m.submit(groupCtx, m.jobs, m.job) })
-	g.Go(func() error { return m.watch(groupCtx) })
-	if err := g.Wait(); err != nil {
+	if err := m.place(ctx, running); err != nil {
 		return err
 	}
-	running.add(time.Since(begin).Seconds())
 	after, err := m.cpu()
 	if err != nil {
 		return err

@@ -32,18 +32,31 @@ type cluster struct {
 	agents  *fleet.Agents // nil without nodes
 }
 
-// withCluster starts a cluster, calls do and stops the cluster. On failure it prints the tails of the servers' logs.
-func (b *bench) withCluster(ctx context.Context, plan fleet.Plan, do func(*cluster) error) (err error) {
-	servers, err := fleet.StartServers(ctx, b.drover, b.dir, 3)
-	if err != nil {
+// withCluster starts a secure cluster of the measured binary, calls do and stops the cluster.
+func (b *bench) withCluster(ctx context.Context, plan fleet.Plan, do func(*cluster) error) error {
+	return b.withClusterOf(ctx, fleet.Options{Drover: b.drover}, plan, do)
+}
+
+// withClusterOf is like withCluster for the binary and the kind of cluster in o. On failure it prints the tails of the
+// servers' logs.
+func (b *bench) withClusterOf(
+	ctx context.Context, o fleet.Options, plan fleet.Plan, do func(*cluster) error,
+) (err error) {
+	o.Servers = 3
+	if o.Dir, err = os.MkdirTemp(b.dir, ""); err != nil {
 		return err
 	}
 	defer func() {
 		if err != nil {
-			printLogs(b.dir)
+			printLogs(o.Dir)
 		}
-		err = errors.Join(err, servers.Close())
+		err = errors.Join(err, os.RemoveAll(o.Dir))
 	}()
+	servers, err := fleet.StartServers(ctx, o)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, servers.Close()) }()
 	c := &cluster{servers: servers}
 	if plan.Nodes > 0 {
 		begin := time.Now()

@@ -48,6 +48,9 @@ func subcommands() []subcommand {
 				"over",
 			"--only move --runs 1", true, storageFlags,
 		}, {
+			"failover", "the time from a node's loss of power until its allocation runs on another node",
+			"--runs 1", true, failoverFlags,
+		}, {
 			"services", "the load on a server from 5,000 simulated nodes that watch 10,000 services",
 			"--nodes 100 --services 200", false, servicesFlags,
 		}, {

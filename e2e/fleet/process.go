@@ -44,7 +44,7 @@ func StartAgents(ctx context.Context, servers Servers, plan Plan, limit time.Dur
 	if err := a.cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start the agents: %w", err)
 	}
-	o := simConfig{Plan: plan}
+	o := simConfig{Plan: plan, JoinToken: servers[0].joinToken}
 	for _, s := range servers {
 		o.Servers = append(o.Servers, s.Peer)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/gauge"
 	"github.com/drover-io/drover/internal/testing/waitfor"
+	"github.com/drover-io/drover/trust"
 )
 
 // electionTimeout limits how long the servers may take to elect a leader.
@@ -23,12 +24,15 @@ const electionTimeout = time.Minute
 
 // Server is a process of the real binary that runs as a server on the loopback interface.
 type Server struct {
-	Name string
-	Dir  string // holds its data and its log
-	API  *api.Client
-	Peer string // address of the peer listener
+	Name   string
+	Dir    string // holds its data and its log
+	API    *api.Client
+	Client api.Config // the configuration of API, for further clients
+	Peer   string     // address of the peer listener
 
 	drover, config string
+	hostPort       string // address of the API
+	joinToken      string // for workers; "" in an open cluster
 	id             string // cached node ID
 
 	wg      sync.WaitGroup
@@ -41,24 +45,32 @@ type Server struct {
 // Servers are the servers of one cluster.
 type Servers []*Server
 
-// StartServers starts n servers below dir, which must be on a disk, and waits for a leader.
-func StartServers(ctx context.Context, drover, dir string, n int) (Servers, error) {
-	if _, fileSystem := gauge.DiskOf(dir); fileSystem == "tmpfs" || fileSystem == "ramfs" {
-		return nil,
-			fmt.Errorf("%s is in memory (%s), where fsync does nothing; use --dir to choose a directory on a disk", dir,
-				fileSystem)
+// Options describes the servers of a cluster.
+type Options struct {
+	Drover  string // path of the binary
+	Dir     string // must be on a disk
+	Servers int
+	Open    bool // no TLS and no tokens
+}
+
+// StartServers starts the servers of a new cluster and waits for a leader.
+func StartServers(ctx context.Context, o Options) (Servers, error) {
+	if _, fileSystem := gauge.DiskOf(o.Dir); fileSystem == "tmpfs" || fileSystem == "ramfs" {
+		return nil, fmt.Errorf("%s is in memory (%s), where fsync does nothing; use --dir to choose a directory on a "+
+			"disk", o.Dir, fileSystem)
 	}
-	ports, err := FreePorts(3 * n)
-	if err != nil {
+	ports, portsErr := FreePorts(3 * o.Servers)
+	founding, err := trust.NewFounding()
+	if err := errors.Join(portsErr, err); err != nil {
 		return nil, err
 	}
 	var join []string
-	for i := range n {
+	for i := range o.Servers {
 		join = append(join, fmt.Sprintf("\"127.0.0.1:%d\"", ports[3*i+2]))
 	}
 	var all Servers
-	for i := range n {
-		s, err := newServer(drover, dir, fmt.Sprintf("s%d", i+1), ports[3*i:3*i+3], n, join)
+	for i := range o.Servers {
+		s, err := newServer(o, fmt.Sprintf("s%d", i+1), ports[3*i:3*i+3], join, founding)
 		if err == nil {
 			err = s.Start()
 		}
@@ -67,14 +79,44 @@ func StartServers(ctx context.Context, drover, dir string, n int) (Servers, erro
 		}
 		all = append(all, s)
 	}
-	if _, err := all.WaitLeader(ctx, electionTimeout); err != nil {
+	if !o.Open {
+		err = all.authorize(ctx, founding)
+	}
+	if err == nil {
+		err = all.waitVoters(ctx)
+	}
+	if err != nil {
 		return nil, errors.Join(fmt.Errorf("create the cluster: %w", err), all.Close())
 	}
 	return all, nil
 }
 
-func newServer(drover, dir, name string, ports []int, expect int, join []string) (*Server, error) {
-	s := &Server{Name: name, Dir: filepath.Join(dir, name), Peer: fmt.Sprintf("127.0.0.1:%d", ports[1]), drover: drover}
+// waitVoters waits until every server serves the API and is a voter.
+func (all Servers) waitVoters(ctx context.Context) error {
+	_, err := waitfor.Poll(ctx, electionTimeout, 50*time.Millisecond, func(ctx context.Context) error {
+		for _, s := range all {
+			conf, _, err := s.API.RaftConfiguration(ctx, api.QueryOptions{})
+			if err != nil {
+				return err
+			}
+			voters := 0
+			for _, peer := range conf.Servers {
+				if peer.Voter {
+					voters++
+				}
+			}
+			if voters != len(all) {
+				return fmt.Errorf("%d of %d servers are voters", voters, len(all))
+			}
+		}
+		return nil
+	})
+	return err
+}
+
+func newServer(o Options, name string, ports []int, join []string, founding trust.Founding) (*Server, error) {
+	s := &Server{Name: name, Dir: filepath.Join(o.Dir, name), drover: o.Drover,
+		hostPort: fmt.Sprintf("127.0.0.1:%d", ports[0]), Peer: fmt.Sprintf("127.0.0.1:%d", ports[1])}
 	if err := os.MkdirAll(s.Dir, 0o755); err != nil {
 		return nil, err
 	}
@@ -96,12 +138,16 @@ server {
   retry_join       = [%s]
   lease_only       = true # its nodes are simulated
 }
-`, name, filepath.Join(s.Dir, "data"), ports[0], ports[1], ports[2], expect, strings.Join(join, ", "))
-	if err := os.WriteFile(s.config, []byte(text), 0o644); err != nil {
+`, name, filepath.Join(s.Dir, "data"), ports[0], ports[1], ports[2], o.Servers, strings.Join(join, ", "))
+	if !o.Open {
+		text += fmt.Sprintf("join_token = %q\n", founding.Token())
+	}
+	if err := os.WriteFile(s.config, []byte(text), 0o600); err != nil {
 		return nil, err
 	}
 	var err error
-	s.API, err = api.New(api.Config{Addr: fmt.Sprintf("http://127.0.0.1:%d", ports[0])})
+	s.Client = api.Config{Addr: "http://" + s.hostPort}
+	s.API, err = api.New(s.Client)
 	return s, err
 }
 

@@ -1,11 +1,10 @@
 package fleet
 
 import (
-	"context"
 	"maps"
-	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -25,6 +24,8 @@ type simNode struct {
 	*node.Link
 	identity
 	runner
+	dialer  peerDialer
+	joinErr atomic.Pointer[error]
 }
 
 // newSimNode returns the i-th node. Nodes are spread evenly over the servers.
@@ -41,9 +42,7 @@ func newSimNode(o simConfig, i int) (*simNode, error) {
 		}
 		return append([]string{leader}, others...)
 	}
-	var dialer net.Dialer
-	dial := func(ctx context.Context, addr string) (net.Conn, error) { return dialer.DialContext(ctx, "tcp", addr) }
-	p, err := peers.New(dial, dial, row.ID, servers)
+	p, err := peers.New(s.dialer.dial, s.dialer.dial, row.ID, servers)
 	if err != nil {
 		return nil, err
 	}

@@ -21,10 +21,14 @@ import (
 // agentsArg is the argument that makes the program run the simulated agents.
 const agentsArg = "simulated-agents"
 
+// maxJoining is how many nodes join a secure cluster at the same time.
+const maxJoining = 16
+
 // simConfig configures the simulator process. It is the first line on the process's standard input.
 type simConfig struct {
-	Plan    Plan
-	Servers []string // peer addresses
+	Plan      Plan
+	Servers   []string // peer addresses
+	JoinToken string   // "" for an open cluster
 }
 
 // Counts holds the statistics of the simulated agents.
@@ -73,6 +77,7 @@ func simulate(in io.Reader, out io.Writer) error {
 	defer cancel()
 	g, ctx := errgroup.WithContext(ctx)
 	var all nodeSet
+	joining := make(chan struct{}, maxJoining)
 	for i := range o.Plan.Nodes {
 		s, err := newSimNode(o, i)
 		if err != nil {
@@ -83,6 +88,15 @@ func simulate(in io.Reader, out io.Writer) error {
 			// Stagger the starts over the first lease period, or the polls would stay in bursts.
 			if err := pause.For(ctx, time.Duration(i)*time.Millisecond); err != nil {
 				return err
+			}
+			if o.JoinToken != "" {
+				joining <- struct{}{}
+				err := s.dialer.join(ctx, serverOrder(o, i)[0], o.JoinToken, o.Plan.Node(i))
+				<-joining
+				if err != nil {
+					s.joinErr.Store(&err)
+					return err
+				}
 			}
 			return s.Run(ctx)
 		})
@@ -121,6 +135,9 @@ type nodeSet struct {
 // count returns the statistics of all nodes.
 func (ns *nodeSet) count() (sum Counts) {
 	for _, n := range ns.nodes {
+		if err := n.joinErr.Load(); err != nil {
+			return Counts{Failure: (*err).Error()}
+		}
 		if err := n.Health(); err != nil {
 			sum.Failure = err.Error()
 		} else {

@@ -40,11 +40,9 @@ func (c countingConn) Read(b []byte) (int, error) {
 func newWatcher(o simConfig, i int, s *simNode, t *watchStats) (*watcher, error) {
 	w := &watcher{node: s, order: serverOrder(o, i), stats: t}
 	w.req.NodeID = o.Plan.Node(i).ID
-	var dialer net.Dialer
 	var err error
 	dial := func(ctx context.Context, addr string) (net.Conn, error) {
-		c, err := dialer.DialContext(ctx, "tcp", addr)
-		return countingConn{c, &t.bytes}, err
+		return s.dialer.dialCounting(ctx, addr, func(c net.Conn) net.Conn { return countingConn{c, &t.bytes} })
 	}
 	w.peers, err = peers.New(dial, dial, w.req.NodeID, func() []string { return w.order })
 	return w, err

@@ -1,0 +1,145 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/e2e/released"
+	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/testing/waitfor"
+	"github.com/drover-io/drover/jobspecs"
+	"github.com/drover-io/drover/state"
+)
+
+// maxFailover is the target, in seconds, from a node's loss of power until its work runs on another node.
+const maxFailover = 4
+
+// failoverJob runs one task on a worker. Its arguments are the path of the program and the names of the workers.
+const failoverJob = `job "failover" {
+  constraint {
+    attribute = "${node.unique.name}"
+    operator  = "set_contains_any"
+    value     = "%[2]s,%[3]s"
+  }
+  group "g" {
+    network {
+      port "http" {}
+    }
+    task "hello" {
+      driver = "exec"
+      config {
+        command = %[1]q
+      }
+    }
+  }
+}
+`
+
+// failoverBench measures the replacement of an allocation whose worker loses power.
+type failoverBench struct {
+	*bench
+	config string
+	rand   *rand.Rand
+}
+
+// failoverResults holds the times from the loss of power.
+type failoverResults struct{ down, running *result }
+
+func failoverFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
+	m := &failoverBench{bench: b, rand: rand.New(rand.NewPCG(1, 1))}
+	f.IntVar(&b.runs, "runs", 5, "number of runs; the median is reported")
+	f.StringVar(&m.config, "config", "", "additional agent configuration for the measured binary, in HCL")
+	compare := addBaselineFlag(f, released.Level3)
+	return func(ctx context.Context) error {
+		current := failoverResults{b.newResult("marked-down", "s"), b.newTarget("running", "s", atMost, maxFailover)}
+		if err := m.measure(ctx, testbed.Options{Drover: b.drover, Config: m.config}, current); err != nil || !*compare {
+			return err
+		}
+		binary, err := b.releasedBinary(ctx, released.Level3)
+		if err != nil {
+			return err
+		}
+		return m.measure(ctx, testbed.Options{Drover: binary}, failoverResults{
+			b.newResult("marked-down-"+released.Level3, "s"), b.newResult("running-"+released.Level3, "s")})
+	}
+}
+
+// measure uses a new cluster for every run, because the eviction guard delays a second failure within a minute.
+func (m *failoverBench) measure(ctx context.Context, o testbed.Options, results failoverResults) (err error) {
+	o.Servers, o.Clients, o.Driver, o.NoWireGuardGo = 3, 2, testbed.DriverExec, true
+	for range m.runs {
+		if o.Dir, err = os.MkdirTemp(m.dir, ""); err != nil {
+			return err
+		}
+		bed, err := testbed.New(o)
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(m.failOver(ctx, bed, results), bed.Destroy()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (m *failoverBench) failOver(ctx context.Context, bed *testbed.Testbed, results failoverResults) error {
+	server, workers := bed.Nodes[0].API, bed.Nodes[3:]
+	text := fmt.Sprintf(failoverJob, m.hello, workers[0].Name, workers[1].Name)
+	job, diags := jobspecs.Parse(jobspecs.Source{Data: []byte(text)}, jobspecs.Inputs{})
+	if diags.HasErrors() {
+		return diags
+	}
+	if _, err := bed.WaitReady(ctx, time.Minute); err != nil {
+		return err
+	}
+	if _, err := server.RegisterJob(ctx, &api.JobRegisterRequest{Job: job.AtLevel(3)}, api.WriteOptions{}); err != nil {
+		return err
+	}
+	first, err := waitAlloc(ctx, server, func(a api.AllocListItem) bool { return a.ClientStatus == state.ClientRunning })
+	if err != nil {
+		return err
+	}
+	// Let the cluster become idle, and fail the node at a random point of its lease period.
+	if err := pause.For(ctx, 4*time.Second+time.Duration(m.rand.Int64N(int64(time.Second)))); err != nil {
+		return err
+	}
+	victim := workers[slices.IndexFunc(workers, func(n *testbed.Node) bool { return n.Name == first.NodeName })]
+	begin := time.Now()
+	if err := victim.Crash(); err != nil {
+		return err
+	}
+	if _, err := waitAlloc(ctx, server, func(a api.AllocListItem) bool {
+		return a.ID == first.ID && a.ClientStatus != state.ClientRunning
+	}); err != nil {
+		return err
+	}
+	results.down.add(time.Since(begin).Seconds())
+	if _, err := waitAlloc(ctx, server, func(a api.AllocListItem) bool {
+		return a.ID != first.ID && a.ClientStatus == state.ClientRunning
+	}); err != nil {
+		return err
+	}
+	results.running.add(time.Since(begin).Seconds())
+	return nil
+}
+
+// waitAlloc returns the first allocation of the failover job that matches.
+func waitAlloc(ctx context.Context, c *api.Client, match func(api.AllocListItem) bool) (a api.AllocListItem, err error) {
+	_, err = waitfor.Poll(ctx, time.Minute, 20*time.Millisecond, func(ctx context.Context) error {
+		allocs, _, err := c.JobAllocations(ctx, "failover", api.QueryOptions{})
+		if i := slices.IndexFunc(allocs, match); i >= 0 {
+			a = allocs[i]
+			return nil
+		}
+		return errors.Join(err, fmt.Errorf("none of %d allocations is in the expected state", len(allocs)))
+	})
+	return a, err
+}
