@@ -1,10 +1,10 @@
 package jobspecs
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -16,8 +16,8 @@ import (
 // fieldPath identifies a field of a job in the same way as state.FieldError.
 type fieldPath struct{ group, task, field string }
 
-// builder converts a normalized tree to a state.Job, using the JSON names in the field table. It records the source
-// range of every field so that validation errors can point at the file.
+// builder converts a normalized tree to a state.Job and validates it. If there are findings, it looks up the source
+// range of every field so that they can point at the file.
 type builder struct {
 	*collector
 	ranges      map[fieldPath]hcl.Range
@@ -40,12 +40,8 @@ func (c *collector) build(job *node) *state.Job {
 	b := &builder{collector: c, ranges: map[fieldPath]hcl.Range{}, priorErrors: slices.Clone(c.errors),
 		suppressed: map[fieldPath]suppression{}}
 	j := new(state.Job)
-	text, err := json.Marshal(b.object(job, fieldPath{}))
-	if err == nil {
-		dec := json.NewDecoder(bytes.NewReader(text))
-		dec.DisallowUnknownFields()
-		err = dec.Decode(j)
-	}
+	var text []byte
+	err := fill(reflect.ValueOf(j).Elem(), job)
 	if err == nil {
 		text, err = json.Marshal(j)
 	}
@@ -56,7 +52,7 @@ func (c *collector) build(job *node) *state.Job {
 	case len(text) > MaxJob:
 		c.errorf(job.at, "the job is %d bytes with all defaults filled in; the limit is %d", len(text), MaxJob)
 	default:
-		b.check(j)
+		b.check(j, job)
 	}
 	if c.hasErrors() {
 		return nil
@@ -64,15 +60,11 @@ func (c *collector) build(job *node) *state.Job {
 	return j
 }
 
-// object converts a node to a JSON object and records the source ranges of its contents.
-func (b *builder) object(n *node, at fieldPath) map[string]any {
+// locate records the source ranges of a node and its contents.
+func (b *builder) locate(n *node, at fieldPath) {
 	b.ranges[at] = n.at
 	if n.incomplete {
 		b.suppressed[at] = suppressMissing
-	}
-	m := map[string]any{}
-	if n.LabelKey != "" && !n.has("id") {
-		m[n.LabelKey] = n.label
 	}
 	for name, a := range n.attrs {
 		path := at.join(name)
@@ -89,57 +81,34 @@ func (b *builder) object(n *node, at fieldPath) map[string]any {
 			b.suppressed[path] = suppressSelf
 			if a.keys == nil { // in a block, the other keys are still usable
 				b.suppressed[path] = suppressAll
-				continue
 			}
 		}
-		if f := n.schema.attrs[name]; len(f.JSON) > 0 && !empty(a.value) {
-			m[f.JSON[0]] = a.value
-		}
 	}
+	seen := map[string]int{} // blocks by JSON name
 	for _, k := range n.children {
-		b.nest(m, k, at)
+		path := at.child(k, seen[k.JSON[0]])
+		seen[k.JSON[0]]++
+		b.skipRepeated(k, path)
+		b.locate(k, path)
 	}
-	return m
 }
 
-// nest adds a block to its parent's object.
-func (b *builder) nest(m map[string]any, k *node, at fieldPath) {
-	path, key := at.join(k.Name()), k.JSON[0]
+// child returns the path of a nested block, which is the i-th of its kind.
+func (p fieldPath) child(k *node, i int) fieldPath {
 	switch k.Path {
 	case "group":
-		path = fieldPath{group: k.label}
+		return fieldPath{group: k.label}
 	case "task":
-		path = fieldPath{group: at.group, task: k.label}
+		return fieldPath{group: p.group, task: k.label}
 	case "service", "template", "artifact", "volume.snapshot", "service.check",
 		"service.connect.sidecar_service.proxy.upstreams":
-		siblings, _ := m[key].([]any)
-		path = at.join(fmt.Sprintf("%s[%d]", k.Name(), len(siblings)))
-	case "network.port":
-		path = at.join(k.Name()).join(k.label)
-		if k.has("static") {
-			key = k.JSON[1]
-		}
-	case "volume", "action", "task.scaling":
-		path = path.join(k.label)
+		return p.join(fmt.Sprintf("%s[%d]", k.Name(), i))
+	case "network.port", "volume", "action", "task.scaling":
+		return p.join(k.Name()).join(k.label)
 	case "volume_mount":
-		path = path.join(k.str("volume"))
+		return p.join(k.Name()).join(k.str("volume"))
 	}
-	b.skipRepeated(k, path)
-	object := b.object(k, path)
-	if k.ByLabel {
-		all, _ := m[key].(map[string]any)
-		if all == nil {
-			all = map[string]any{}
-		}
-		all[k.label], m[key] = object, all
-		return
-	}
-	if k.Type == TypeBlock && !k.List {
-		m[key] = object
-		return
-	}
-	list, _ := m[key].([]any)
-	m[key] = append(list, object)
+	return p.join(k.Name())
 }
 
 // skipRepeated suppresses the validation errors of some blocks if there were earlier errors. An error in a repeated
@@ -174,26 +143,18 @@ func empty(v any) bool {
 	return false
 }
 
-// check validates the job and maps the errors to source ranges.
-func (b *builder) check(j *state.Job) {
-	err := j.Validate()
-	if err != nil {
-		problems := []error{err}
-		if joined, ok := err.(interface{ Unwrap() []error }); ok {
-			problems = joined.Unwrap()
-		}
-		for _, p := range problems {
-			var f *state.FieldError
-			if !errors.As(p, &f) {
-				f = &state.FieldError{Problem: p.Error()}
-			}
-			b.reportFieldError(f)
-		}
+// check validates the job and maps the errors to the source ranges of its tree.
+func (b *builder) check(j *state.Job, tree *node) {
+	problems := fieldErrors(j.Validate())
+	var warnings []*state.FieldError
+	if b.extraCheck != nil {
+		var more []*state.FieldError
+		more, warnings = b.extraCheck(j)
+		problems = append(problems, more...)
 	}
-	if b.extraCheck == nil {
-		return
+	if len(problems) > 0 || len(warnings) > 0 {
+		b.locate(tree, fieldPath{})
 	}
-	problems, warnings := b.extraCheck(j)
 	for _, f := range problems {
 		b.reportFieldError(f)
 	}
@@ -202,6 +163,25 @@ func (b *builder) check(j *state.Job) {
 			b.warnf(at, "%s: %s", f.Field, f.Problem)
 		}
 	}
+}
+
+// fieldErrors splits the result of a validation, which may be nil.
+func fieldErrors(err error) (out []*state.FieldError) {
+	if err == nil {
+		return nil
+	}
+	problems := []error{err}
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		problems = joined.Unwrap()
+	}
+	for _, p := range problems {
+		f, ok := errors.AsType[*state.FieldError](p)
+		if !ok {
+			f = &state.FieldError{Problem: p.Error()}
+		}
+		out = append(out, f)
+	}
+	return out
 }
 
 // reportFieldError adds an error unless it is a consequence of an earlier one.

@@ -76,14 +76,15 @@ func (f *Field) meansUnset(v any) bool {
 
 // clamp returns the nearest valid value for a number that Nomad accepts but that is outside the field's range.
 func (f *Field) clamp(v any) (nearest int64, clamped bool) {
-	n, err := values.Int(v)
-	switch {
-	case err != nil:
-	case f.Path == "restart.attempts" && n < 0:
-		return 0, true
-	case strings.HasPrefix(f.Path, "service.weights.") && n >= 0:
-		nearest = min(max(n, *f.Min), *f.Max)
-		return nearest, nearest != n
+	if f.Path == "restart.attempts" {
+		n, err := values.Int(v)
+		return 0, err == nil && n < 0
+	}
+	if strings.HasPrefix(f.Path, "service.weights.") {
+		if n, err := values.Int(v); err == nil && n >= 0 {
+			nearest = min(max(n, *f.Min), *f.Max)
+			return nearest, nearest != n
+		}
 	}
 	return 0, false
 }

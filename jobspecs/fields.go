@@ -184,6 +184,15 @@ type schema struct {
 	blocks  map[string]*schema    // by HCL name
 	members map[string]jsonMember // by JSON name
 	names   []string              // names allowed in HCL, sorted
+
+	defaults []attrDefault
+	implicit []*schema // blocks that exist even if they are not written, sorted by name
+}
+
+// attrDefault holds the converted defaults of an attribute. A value is nil if that type of job has no default.
+type attrDefault struct {
+	field          *Field
+	service, batch any
 }
 
 // jsonMember is the block or attribute that a JSON name refers to.
@@ -235,13 +244,38 @@ func (s *schema) add(f Field, block *schema) {
 	name, entry := f.Name(), jsonMember{block: block}
 	if block != nil {
 		s.blocks[name] = block
+		s.addImplicit(block)
 	} else {
 		s.attrs[name], entry.attr = &f, &f
+		s.addDefault(&f)
 	}
 	for _, j := range f.JSON {
 		s.members[j] = entry
 	}
 	if i, known := slices.BinarySearch(s.names, name); !known && (block != nil || !f.JSONOnly()) {
 		s.names = slices.Insert(s.names, i, name)
+	}
+}
+
+func (s *schema) addImplicit(block *schema) {
+	if block.Type == TypeBlock && !block.List && block.Status == Works && block.Default != "none" {
+		s.implicit = append(s.implicit, block)
+		slices.SortFunc(s.implicit, func(a, b *schema) int { return strings.Compare(a.Name(), b.Name()) })
+	}
+}
+
+func (s *schema) addDefault(f *Field) {
+	if f.JSONOnly() || f.Status != Works {
+		return
+	}
+	d := attrDefault{field: f}
+	if v, ok := f.defaultValue(false); ok {
+		d.service = v
+	}
+	if v, ok := f.defaultValue(true); ok {
+		d.batch = v
+	}
+	if d.service != nil || d.batch != nil {
+		s.defaults = append(s.defaults, d)
 	}
 }

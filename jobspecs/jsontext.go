@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"io"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/drover-io/drover/internal/values"
@@ -58,37 +58,32 @@ func (v *jsonValue) member(name string) *jsonValue {
 	return nil
 }
 
-// jsonText parses JSON into values with source ranges.
+// jsonText parses valid JSON into values with source ranges.
 type jsonText struct {
 	*collector
 	name string
 	src  []byte
-	dec  *json.Decoder
+	text string // src as a string; strings without escapes are slices of it
+	pos  int
 }
 
 // parseJSONText parses a JSON document. It returns nil after reporting an error.
 func (c *collector) parseJSONText(name string, src []byte) *jsonValue {
 	c.files[name] = src
-	t := &jsonText{collector: c, name: name, src: src, dec: json.NewDecoder(bytes.NewReader(src))}
-	t.dec.UseNumber()
-	switch i, bad := checkJSON(src), badUTF8(src); {
+	t := &jsonText{collector: c, name: name, src: src}
+	switch i := checkJSON(src); {
 	case len(src) > MaxSource:
 		t.errorf(t.span(0, 0), "the text is larger than %d bytes", MaxSource)
-	case bad >= 0:
+	case !utf8.Valid(src):
+		bad := badUTF8(src)
 		t.errorf(t.span(bad, bad+1), "the text is not UTF-8")
 	case i >= 0:
 		t.errorf(t.span(i, i+1), "objects and lists are nested deeper than %d levels", MaxNesting)
+	case !json.Valid(src):
+		t.reportSyntaxError()
 	default:
-		v, ok := t.next()
-		if !ok {
-			return nil
-		}
-		if tok, err := t.dec.Token(); !errors.Is(err, io.EOF) {
-			end := int(t.dec.InputOffset())
-			t.errorf(t.span(max(0, end-1), end), "unexpected text after the job (%v)", tok)
-			return nil
-		}
-		return v
+		t.text = string(src)
+		return t.next()
 	}
 	return nil
 }
@@ -109,81 +104,106 @@ func (t *jsonText) span(start, end int) hcl.Range {
 	return hcl.Range{Filename: t.name, Start: hcl.Pos{Byte: start}, End: hcl.Pos{Byte: end}}
 }
 
-// token returns the next token and its range.
-func (t *jsonText) token() (json.Token, hcl.Range, bool) {
-	start := int(t.dec.InputOffset())
-	for start < len(t.src) && bytes.IndexByte([]byte(" \t\r\n,:"), t.src[start]) >= 0 {
-		start++
-	}
-	tok, err := t.dec.Token()
-	if err == nil {
-		return tok, t.span(start, int(t.dec.InputOffset())), true
-	}
-	var syntax *json.SyntaxError
-	switch {
-	case errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
-		t.errorf(t.span(len(t.src), len(t.src)), "unexpected end of JSON")
-	case errors.As(err, &syntax):
-		at := min(max(start, int(syntax.Offset)-1), len(t.src))
+// reportSyntaxError reports why the text is not valid JSON.
+func (t *jsonText) reportSyntaxError() {
+	dec := json.NewDecoder(bytes.NewReader(t.src))
+	err := dec.Decode(new(json.RawMessage))
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+		at := max(0, int(syntax.Offset)-1)
 		t.errorf(t.span(at, at+1), "invalid JSON: %v", err)
-	default:
-		t.errorf(t.span(start, start+1), "invalid JSON: %v", err)
+	} else if err != nil {
+		t.errorf(t.span(len(t.src), len(t.src)), "unexpected end of JSON")
+	} else {
+		at := len(t.src) - len(bytes.TrimLeft(t.src[dec.InputOffset():], " \t\r\n"))
+		t.errorf(t.span(at, at+1), "unexpected text after the job")
 	}
-	return nil, hcl.Range{}, false
 }
 
-// next reads a value. It returns false after reporting an error.
-func (t *jsonText) next() (*jsonValue, bool) {
-	tok, at, ok := t.token()
-	if !ok {
-		return nil, false
+// peek skips white space and separators, and returns the first byte of the next token.
+func (t *jsonText) peek() byte {
+	for {
+		switch b := t.src[t.pos]; b {
+		case ' ', '\t', '\r', '\n', ',', ':':
+			t.pos++
+		default:
+			return b
+		}
 	}
-	v := &jsonValue{at: at, plain: tok}
-	switch tok := tok.(type) {
-	case json.Delim:
-		v.plain, v.kind = nil, byte(tok)
-		ok = t.readElements(v)
-		v.at.End.Byte = int(t.dec.InputOffset())
-	case json.Number:
-		n, err := values.ParseNumber(tok.String())
+}
+
+// next reads a value. It returns nil after reporting an error.
+func (t *jsonText) next() *jsonValue {
+	first := t.peek()
+	start, v := t.pos, new(jsonValue)
+	switch first {
+	case '{', '[':
+		v.kind = first
+		if !t.readElements(v) {
+			return nil
+		}
+	case '"':
+		v.plain = t.readString()
+	case 't', 'f':
+		v.plain = t.readWord() == "true"
+	case 'n':
+		t.readWord()
+	default:
+		n, err := values.ParseNumber(t.readWord())
 		if err != nil {
-			t.errorf(at, "%v", err)
-			return nil, false
+			t.errorf(t.span(start, t.pos), "%v", err)
+			return nil
 		}
 		v.plain = n
 	}
-	return v, ok
+	v.at = t.span(start, t.pos)
+	return v
 }
 
-// readElements reads the rest of an object or a list.
+// readWord reads a number, true, false or null.
+func (t *jsonText) readWord() string {
+	word := t.text[t.pos:]
+	if n := strings.IndexAny(word, ",}] \t\r\n"); n >= 0 {
+		word = word[:n]
+	}
+	t.pos += len(word)
+	return word
+}
+
+func (t *jsonText) readString() string {
+	start := t.pos
+	t.pos = endOfString(t.src, start) + 1
+	if s := t.text[start+1 : t.pos-1]; strings.IndexByte(s, '\\') < 0 {
+		return s
+	}
+	var unescaped string
+	_ = json.Unmarshal(t.src[start:t.pos], &unescaped) // the text is valid
+	return unescaped
+}
+
+// readElements reads an object or a list. It returns false after reporting an error.
 func (t *jsonText) readElements(v *jsonValue) bool {
 	seen := map[string]bool{}
-	for t.dec.More() {
+	for t.pos++; t.peek() != '}' && t.peek() != ']'; {
 		var m member
 		if v.kind == '{' {
-			tok, at, ok := t.token()
-			if !ok {
-				return false
-			}
-			m.nameAt = at
-			m.name, _ = tok.(string) // the decoder accepts only strings as names
+			start := t.pos
+			m.name = t.readString()
+			m.nameAt = t.span(start, t.pos)
 			if seen[m.name] {
-				t.errorf(at, "the name %q is used twice", m.name)
+				t.errorf(m.nameAt, "the name %q is used twice", m.name)
 				return false
 			}
 			seen[m.name] = true
 		}
-		e, ok := t.next()
-		if !ok {
+		if m.value = t.next(); m.value == nil {
 			return false
 		}
-		m.value = e
 		if v.kind == '{' {
 			v.members = append(v.members, m)
 		} else {
-			v.list = append(v.list, e)
+			v.list = append(v.list, m.value)
 		}
 	}
-	_, _, ok := t.token() // the closing bracket
-	return ok
+	t.pos++
+	return true
 }

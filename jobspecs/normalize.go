@@ -218,10 +218,8 @@ func adjustMigrate(g *node) {
 // applyDefaults sets the defaults of n and its descendants, and adds the blocks that exist implicitly.
 func applyDefaults(n *node, batch bool) {
 	defaultAttrs(n, batch)
-	for _, name := range n.names {
-		s := n.blocks[name]
-		if s != nil && s.Type == TypeBlock && !s.List && s.Status == Works && s.Default != "none" &&
-			n.child(name) == nil {
+	for _, s := range n.implicit {
+		if n.child(s.Name()) == nil {
 			n.children = append(n.children, newNode(s, "", n.at))
 		}
 	}
@@ -231,14 +229,17 @@ func applyDefaults(n *node, batch bool) {
 }
 
 func defaultAttrs(n *node, batch bool) {
-	for name, f := range n.schema.attrs {
-		a := n.attrs[name]
-		unset := !n.has(name) || f.Type == TypeString && a.value == "" && !a.invalid // programs write "" for unset
-		if !unset || f.JSONOnly() || f.Status != Works {
+	for _, d := range n.defaults {
+		a, set := n.attrs[d.field.Name()]
+		if set && (d.field.Type != TypeString || a.value != "" || a.invalid) { // programs write "" for unset
 			continue
 		}
-		if v, ok := f.defaultValue(batch); ok {
-			n.attrs[name] = attr{value: v, at: n.at}
+		v := d.service
+		if batch {
+			v = d.batch
+		}
+		if v != nil {
+			n.attrs[d.field.Name()] = attr{value: v, at: n.at}
 		}
 	}
 }

@@ -221,7 +221,11 @@ func ParseNumber(s string) (*big.Float, error) {
 	if len(s) > maxDigits {
 		return nil, errors.New("the number has too many digits")
 	}
-	n, _, err := big.ParseFloat(s, 10, 512, big.ToNearestEven)
+	const precision = 512
+	if i, err := strconv.ParseInt(s, 10, 64); err == nil && s[0] != '-' { // "-0" keeps its sign below
+		return new(big.Float).SetPrec(precision).SetInt64(i), nil
+	}
+	n, _, err := big.ParseFloat(s, 10, precision, big.ToNearestEven)
 	if err != nil || !Finite(n) {
 		return nil, fmt.Errorf("the number %s is out of range", Truncate(s))
 	}
@@ -232,6 +236,9 @@ const maxDigits = 400 // enough for any float64
 
 // Finite reports whether n is within the range of float64, which limits its number of digits.
 func Finite(n *big.Float) bool {
+	if _, accuracy := n.Int64(); accuracy == big.Exact && n.IsInt() {
+		return true
+	}
 	f, _ := n.Float64()
 	return n.Sign() == 0 || f != 0 && !math.IsInf(f, 0)
 }
