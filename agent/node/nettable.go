@@ -21,6 +21,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/checks"
 	"github.com/drover-io/drover/internal/atomicfile"
+	"github.com/drover-io/drover/internal/netdiff"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/network"
 	"github.com/drover-io/drover/state"
@@ -57,12 +58,13 @@ type TableConfig struct {
 type Table struct {
 	cfg TableConfig
 
-	mu         sync.Mutex
-	received   *state.NetTable // from the servers; nil until the first update
-	generation uint64          // restore generation of received
-	lastSync   time.Time       // see Heard
-	dead       []int           // numbers of the nodes found dead while no server is reachable
-	current    *state.NetTable // received without the endpoints of dead nodes
+	mu            sync.Mutex
+	received      *state.NetTable // from the servers; nil until the first update
+	restartDigest uint64          // of received
+	generation    uint64          // restore generation of received
+	lastSync      time.Time       // see Heard
+	dead          []int           // numbers of the nodes found dead while no server is reachable
+	current       *state.NetTable // received without the endpoints of dead nodes
 }
 
 // tableFile is the on-disk form of the table.
@@ -80,6 +82,7 @@ func OpenTable(cfg TableConfig) *Table {
 	}
 	if old.Table != nil {
 		t.received, t.generation = old.Table, old.Generation
+		t.restartDigest = old.Table.RestartDigest()
 		t.publish()
 	}
 	return t
@@ -146,7 +149,7 @@ func (t *Table) poll(ctx context.Context) error {
 	req := &api.NetworkRequest{NodeID: t.cfg.NodeID, ClusterID: t.cfg.ClusterID(), Generation: t.generation}
 	if t.received != nil {
 		req.Since, req.Digest = t.received.Index, t.received.Digest
-		req.RestartDigest = new(t.received.RestartDigest())
+		req.RestartDigest = new(t.restartDigest)
 	}
 	noWait := len(t.dead) > 0 || t.lastSync.IsZero() // needs confirmation even if nothing changed
 	t.mu.Unlock()
@@ -184,7 +187,8 @@ func (t *Table) applyUpdate(u *state.NetUpdate) {
 	t.dead = nil
 	if u != nil {
 		next, same := t.received.With(u)
-		same = same && next.RestartDigest() == u.RestartDigest
+		t.restartDigest = netdiff.RestartDigest(t.received, t.restartDigest, next)
+		same = same && t.restartDigest == u.RestartDigest
 		t.received = next
 		t.generation = u.Generation
 		changed = true

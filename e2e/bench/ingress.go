@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"flag"
@@ -33,7 +34,15 @@ const (
 	backendAddr = "127.0.0.1:8080" // an nginx that is the backend of both proxies
 	nginxAddr   = "127.0.0.1:8081"
 	edgeAddr    = "127.0.0.1:80"
+
+	edgeAccessLog = "edge.access.log"
 )
+
+// nginxProxy makes nginx send the same headers as the ingress, and keep its connections to the backend open.
+const nginxProxy = `proxy_pass http://page; proxy_http_version 1.1; proxy_set_header Connection "";
+  proxy_set_header Host $http_host; proxy_set_header X-Forwarded-Host $http_host;
+  proxy_set_header X-Forwarded-For $remote_addr; proxy_set_header X-Real-Ip $remote_addr;
+  proxy_set_header X-Forwarded-Proto $scheme; proxy_set_header X-Forwarded-Port $server_port;`
 
 func ingressFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 	b.addRunsFlag(f)
@@ -59,7 +68,7 @@ type ingressBench struct {
 	duration time.Duration
 }
 
-func (i *ingressBench) measure(ctx context.Context) (err error) {
+func (i *ingressBench) measure(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -68,21 +77,27 @@ func (i *ingressBench) measure(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	nginxPID, err := i.startNginx(ctx, &running, "proxy", nginxAddr,
-		`proxy_pass http://page; proxy_http_version 1.1; proxy_set_header Connection "";`)
+	nginxPID, err := i.startNginx(ctx, &running, "proxy", nginxAddr, nginxProxy)
 	if err != nil {
 		return err
 	}
-	edgePID, stop, err := i.startEdge(ctx, &running)
-	if err != nil {
-		return err
+	err = i.withEdge(ctx, routeTable(1), func(_ *edge.Process, pid int) error { return i.compare(ctx, nginxPID, pid) })
+	if err == nil {
+		err = i.measureRoutes(ctx)
 	}
-	defer func() { err = errors.Join(err, stop()) }()
+	if err == nil {
+		_, err = gauge.ReadUsage(page) // fails if the backend has exited
+	}
+	return err
+}
+
+// compare measures the cost of a request in both proxies.
+func (i *ingressBench) compare(ctx context.Context, nginxPID, edgePID int) error {
 	cost := map[int]*result{nginxPID: i.newResult("nginx, CPU time per request", "µs"),
 		edgePID: i.newResult("ingress, CPU time per request", "µs")}
 	rate := map[int]*result{nginxPID: i.newResult("nginx, requests", "/s"), edgePID: i.newResult("ingress, requests",
 		"/s")}
-	ratio := i.newTarget("ingress ÷ nginx, CPU time per request", "×", atMost, 2.5)
+	ratio := i.newTarget("ingress ÷ nginx, CPU time per request", "×", atMost, 2)
 	for run := range i.runs {
 		logf("run %d of %d", run+1, i.runs)
 		for _, at := range []struct {
@@ -98,7 +113,10 @@ func (i *ingressBench) measure(ctx context.Context) (err error) {
 		}
 		ratio.add(cost[edgePID].values[run] / cost[nginxPID].values[run])
 	}
-	_, err = gauge.ReadUsage(page) // fails if the backend has exited
+	log, err := os.ReadFile(filepath.Join(i.dir, edgeAccessLog))
+	if bytes.Contains(log, []byte(`"lost":`)) {
+		ratio.failure = "the ingress dropped lines of its access log"
+	}
 	return err
 }
 
@@ -131,23 +149,35 @@ http {
 	return cmd.Process.Pid, waitResponding(ctx, addr)
 }
 
-// startEdge starts the edge process of the binary under test.
-func (i *ingressBench) startEdge(ctx context.Context, running *sync.WaitGroup) (pid int, stop func() error, err error) {
-	to := netip.MustParseAddrPort(backendAddr)
+// withEdge calls f while an edge process of the binary under test serves a table.
+func (i *ingressBench) withEdge(ctx context.Context, t *state.NetTable, f func(p *edge.Process, pid int) error) error {
 	p := edge.New(edge.Config{Exe: i.drover, Dir: filepath.Join(i.dir, "edge"), ResolvConf: "/etc/resolv.conf",
-		Addr: netip.MustParseAddrPort("127.0.0.1:53"), Web: to.Addr(), Access: filepath.Join(i.dir, "edge.access.log"),
-		Log: hclog.NewNullLogger()})
-	running.Go(func() { _ = p.Run(ctx) })
-	p.Tell(edge.View{Table: &state.NetTable{Index: 1, Range: netip.MustParsePrefix(state.DefaultPodRange),
-		Nodes: []state.NetNode{{Number: 1, HostIP: to.Addr()}},
-		Services: []state.NetService{{Namespace: "default", Name: "web", Number: 1,
-			Endpoints: []state.Endpoint{{AllocID: "a", Node: 1, Port: int(to.Port())}},
-			Routes:    []state.Route{{Rule: "Host(`web.example.com`)"}}}}}})
-	if err := waitResponding(ctx, edgeAddr); err != nil {
-		return 0, nil, errors.Join(err, p.Stop())
+		Addr: netip.MustParseAddrPort("127.0.0.1:53"), Web: netip.MustParseAddrPort(edgeAddr).Addr(),
+		Access: filepath.Join(i.dir, edgeAccessLog), Log: hclog.NewNullLogger()})
+	runCtx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { _ = p.Run(runCtx) })
+	p.Tell(edge.View{Table: t})
+	var pid int
+	err := waitResponding(ctx, edgeAddr)
+	if err == nil {
+		pid, err = childPID("drover-edge")
 	}
-	pid, err = childPID("drover-edge")
-	return pid, p.Stop, err
+	if err == nil {
+		err = f(p, pid)
+	}
+	cancel()
+	running.Wait()
+	if err = errors.Join(err, p.Stop()); err != nil {
+		return err
+	}
+	_, err = waitfor.Poll(ctx, 20*time.Second, 20*time.Millisecond, func(context.Context) error {
+		if syscall.Kill(pid, 0) == nil {
+			return errors.New("the edge process is still running")
+		}
+		return nil
+	})
+	return err
 }
 
 // childPID returns the PID of the child process with the given name.
@@ -177,11 +207,11 @@ func getOnce(addr string) error {
 		return err
 	}
 	defer c.Close()
-	return get(c, bufio.NewReader(c))
+	return get(c, bufio.NewReader(c), http.StatusOK)
 }
 
 // get requests the page over a keep-alive connection.
-func get(c net.Conn, in *bufio.Reader) error {
+func get(c net.Conn, in *bufio.Reader, wantStatus int) error {
 	if _, err := io.WriteString(c, "GET /index.html HTTP/1.1\r\nHost: web.example.com\r\nUser-Agent: bench\r\n"+
 		"Accept: */*\r\n\r\n"); err != nil {
 		return err
@@ -191,7 +221,7 @@ func get(c net.Conn, in *bufio.Reader) error {
 		return err
 	}
 	defer r.Body.Close()
-	if _, err = io.Copy(io.Discard, r.Body); err == nil && r.StatusCode != http.StatusOK {
+	if _, err = io.Copy(io.Discard, r.Body); err == nil && r.StatusCode != wantStatus {
 		err = fmt.Errorf("unexpected status %s", r.Status)
 	}
 	return err
@@ -199,7 +229,7 @@ func get(c net.Conn, in *bufio.Reader) error {
 
 // load sends requests to a proxy over many concurrent connections. It returns their number and the proxy's CPU time.
 func (i *ingressBench) load(ctx context.Context, pid int, addr string) (n int64, used time.Duration, err error) {
-	before, err := gauge.ReadUsage(pid)
+	before, err := gauge.CPUTime(pid)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -217,11 +247,11 @@ func (i *ingressBench) load(ctx context.Context, pid int, addr string) (n int64,
 			}
 			defer c.Close()
 			for in := bufio.NewReader(c); ctx.Err() == nil && errs[client] == nil; done.Add(1) {
-				errs[client] = get(c, in)
+				errs[client] = get(c, in, http.StatusOK)
 			}
 		})
 	}
 	all.Wait()
-	after, err := gauge.ReadUsage(pid)
-	return done.Load(), after.CPU - before.CPU, errors.Join(append(errs, err)...)
+	after, err := gauge.CPUTime(pid)
+	return done.Load(), after - before, errors.Join(append(errs, err)...)
 }

@@ -38,7 +38,7 @@ func subcommands() []subcommand {
 			"c1m", "the time to run a million allocations on simulated nodes, and the correctness of the result",
 			"--nodes 500 --jobs 100 --count 200", false, c1mFlags,
 		}, {
-			"ingress", "the cost of requests through `drover edge`, compared with nginx",
+			"ingress", "the cost of requests through `drover edge`, compared with nginx, and that of many routes",
 			"--runs 1 --for 2s", true, ingressFlags,
 		}, {
 			"scaling", "the autoscaler's response to a load step, waking from zero, and the cost of collecting usage",

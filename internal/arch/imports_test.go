@@ -65,8 +65,8 @@ var allowedImports = map[string][]string{
 
 	"network":       {"network/nft", "state"},
 	"network/nft":   {},
-	"network/edge":  {"network/proxy", "state"},
-	"network/proxy": {"internal/inbound", "state"},
+	"network/edge":  {"internal/netdiff", "network/proxy", "state"},
+	"network/proxy": {"internal/inbound", "internal/netdiff", "state"},
 
 	"agent/config": {"runtime", "runtime/containerd", "state"},
 
@@ -78,11 +78,12 @@ var allowedImports = map[string][]string{
 	"agent/server": {
 		"agent/audit", "agent/config", "agent/metrics", "agent/peers", "state", "gossip", "sched", "consensus", "api",
 		"api/acl", "api/server", "trust", "trust/acme", "sched/autoscale", "sched/csivolumes", "csi",
+		"internal/netdiff",
 	},
 	"agent/node": {
 		"agent/config", "agent/metrics", "agent/peers", "state", "runtime", "runtime/containerd", "runtime/exec",
 		"runtime/artifacts", "checks", "api", "volumes", "volumes/pool", "network", "network/edge", "network/proxy",
-		"csi", "csi/manager",
+		"csi", "csi/manager", "internal/netdiff",
 		"api/server", "usage", "runtime/watchdog", "volumes/sharemount",
 	},
 	"agent": {
@@ -114,6 +115,7 @@ var allowedImports = map[string][]string{
 	"internal/clienttls":     {"api", "trust"},
 	"internal/failover":      {"api"},
 	"internal/inbound":       {"state"},
+	"internal/netdiff":       {"state"},
 	"internal/traefikfile":   {"state"},
 
 	"internal/testing/csiplugin":     {"csi"},

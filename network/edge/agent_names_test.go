@@ -11,7 +11,7 @@ import (
 
 func TestAgentNames(t *testing.T) {
 	sent := View{Agent: Agent{Addr: netip.MustParseAddr("10.0.0.7"), APIPort: 4646, CatalogPort: 8500}}
-	agent := View{}.apply(diff(View{}, sent)).snapshot().agent
+	agent := View{}.apply(diff(View{}, sent)).snapshot(nil).agent
 	for name, port := range map[string]string{
 		"consul.service.consul.": " 8500 ", "Consul.service.dc1.consul.": " 8500 ", "nomad.service.consul.": " 4646 ",
 		"_nomad._http.service.consul.": " 4646 ", "web.service.consul.": "", "consul.": "",

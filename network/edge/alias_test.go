@@ -38,7 +38,7 @@ func TestAliases(t *testing.T) {
 		view := View{Table: table, Pods: map[netip.Addr]string{from: c.namespace}}
 		view.Jobs = map[netip.Addr]string{from: c.job}
 		var s server
-		s.snapshot.Store(View{}.apply(diff(View{}, view)).snapshot())
+		s.snapshot.Store(View{}.apply(diff(View{}, view)).snapshot(nil))
 		m := s.respond(new(dns.Msg).SetQuestion(c.name, dns.TypeA), from, false)
 		shuffled := m.Answer
 		if len(shuffled) > 0 && shuffled[0].(*dns.A).A.String() == c.from {

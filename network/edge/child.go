@@ -260,7 +260,7 @@ func (c *child) applyView(v View) {
 		errs = append(errs, c.panics.Do("edge", func() error { return c.proxy.Set(v.Table) }))
 	}
 	v.Table = c.table
-	c.server.snapshot.Store(v.snapshot())
+	c.server.snapshot.Store(v.snapshot(c.server.snapshot.Load()))
 	c.proxy.Trust(v.Trust)
 	c.proxy.SetMaxConnsPerClient(v.MaxConnsPerClient)
 	c.proxy.SetOrdered(v.Ordered)

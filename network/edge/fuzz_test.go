@@ -55,7 +55,7 @@ func FuzzAnswer(f *testing.F) {
 	}
 	own := netip.MustParseAddr("169.254.53.53")
 	s := &server{self: own, upstream: newUpstream(filepath.Join(f.TempDir(), "none"), "53", own, func(string) {})}
-	s.snapshot.Store(View{Table: testTable(), Pods: map[netip.Addr]string{own: "prod"}}.snapshot())
+	s.snapshot.Store(View{Table: testTable(), Pods: map[netip.Addr]string{own: "prod"}}.snapshot(nil))
 	f.Add(headerOnly)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		s.panics = failOnPanic(t)

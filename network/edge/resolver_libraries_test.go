@@ -78,7 +78,7 @@ func TestResolverLibraries(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	s.snapshot.Store(View{Table: testTable(), Pods: map[netip.Addr]string{at.Addr(): "prod"}}.snapshot())
+	s.snapshot.Store(View{Table: testTable(), Pods: map[netip.Addr]string{at.Addr(): "prod"}}.snapshot(nil))
 	file := filepath.Join(t.TempDir(), "resolv.conf")
 	if err := os.WriteFile(file, []byte(ResolvConf("nameserver "+up.addr+"\n", "prod")), 0o644); err != nil {
 		t.Fatal(err)

@@ -5,7 +5,9 @@ import (
 	"net/netip"
 	"reflect"
 	"slices"
+	"strings"
 
+	"github.com/drover-io/drover/internal/netdiff"
 	"github.com/drover-io/drover/network/proxy"
 	"github.com/drover-io/drover/state"
 )
@@ -64,7 +66,7 @@ type update struct {
 	Refusals []proxy.Refusal    `json:",omitempty"`
 }
 
-func serviceKey(s state.NetService) string { return s.Namespace + "/" + s.Name }
+func serviceKey(s *state.NetService) string { return s.Namespace + "/" + s.Name }
 
 // diff returns the update that turns prev into next.
 func diff(prev, next View) update {
@@ -81,10 +83,9 @@ func diff(prev, next View) update {
 	if next.Table == nil {
 		return u
 	}
-	rest := *next.Table
-	rest.Services = nil
-	u.Rest = &rest
-	old := map[string]state.NetService{}
+	rest := netdiff.WithoutServices(next.Table)
+	u.Rest = rest
+	var old []state.NetService
 	if prev.Table != nil {
 		if u.SameNodes = slices.Equal(prev.Table.Nodes, rest.Nodes); u.SameNodes {
 			rest.Nodes = nil
@@ -92,29 +93,16 @@ func diff(prev, next View) update {
 		if u.SameOwners = prev.Table.Owners == rest.Owners; u.SameOwners {
 			rest.Owners = nil
 		}
-		for _, s := range prev.Table.Services {
-			old[serviceKey(s)] = s
+		old = prev.Table.Services
+	}
+	for before, after := range netdiff.Services(old, next.Table.Services) {
+		if after == nil {
+			u.Gone = append(u.Gone, serviceKey(before))
+		} else if before == nil || !reflect.DeepEqual(before, after) {
+			u.Services = append(u.Services, *after)
 		}
 	}
-	for _, s := range next.Table.Services {
-		if before, ok := old[serviceKey(s)]; !ok || !equalServices(before, s) {
-			u.Services = append(u.Services, s)
-		}
-		delete(old, serviceKey(s))
-	}
-	for key := range old {
-		u.Gone = append(u.Gone, key)
-	}
-	slices.Sort(u.Gone)
 	return u
-}
-
-func equalServices(a, b state.NetService) bool {
-	if !slices.Equal(a.Endpoints, b.Endpoints) {
-		return false
-	}
-	a.Endpoints, b.Endpoints = nil, nil
-	return reflect.DeepEqual(a, b)
 }
 
 // apply returns the View that results from applying an update to v.
@@ -136,31 +124,38 @@ func (v View) apply(u update) View {
 		if u.SameOwners {
 			t.Owners = v.Table.Owners
 		}
-		stale := map[string]bool{}
-		for _, key := range u.Gone {
-			stale[key] = true
-		}
-		for _, s := range u.Services {
-			stale[serviceKey(s)] = true
-		}
-		for _, s := range v.Table.Services {
-			if !stale[serviceKey(s)] {
-				t.Services = append(t.Services, s)
-			}
-		}
 	}
-	t.Services = append(t.Services, u.Services...)
-	slices.SortFunc(t.Services, func(a, b state.NetService) int {
-		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
-	})
+	t.Services = u.applyServices(v.Table)
 	return next
 }
 
-// snapshot returns the parts of the View that the DNS server uses.
-func (v View) snapshot() *snapshot {
+// applyServices returns the services that result from applying the update to a table, which may be nil.
+func (u *update) applyServices(prev *state.NetTable) []state.NetService {
+	change := &state.NetUpdate{Services: u.Services}
+	for _, key := range u.Gone {
+		namespace, name, _ := strings.Cut(key, "/")
+		change.GoneServices = append(change.GoneServices, state.ServiceKey{Namespace: namespace, Name: name})
+	}
+	slices.SortFunc(change.Services, func(a, b state.NetService) int { return a.Key().Compare(b.Key()) })
+	slices.SortFunc(change.GoneServices, state.ServiceKey.Compare)
+	next, _ := prev.With(change) // the agent has verified the digest
+	if len(next.Services) == 0 {
+		return nil
+	}
+	return next.Services
+}
+
+// snapshot returns the parts of the View that the DNS server uses. It reuses the indexes of prev, which may be nil.
+func (v View) snapshot(prev *snapshot) *snapshot {
 	snap := &snapshot{pods: v.Pods, jobs: v.Jobs, agent: v.Agent}
-	if v.Table != nil {
-		snap.zone, snap.podRange = NewZone(v.Table, v.Direct), v.Table.Range
+	if v.Table == nil {
+		return snap
+	}
+	snap.podRange = v.Table.Range
+	if prev != nil && prev.zone != nil {
+		snap.zone = prev.zone.with(v.Table, v.Direct)
+	} else {
+		snap.zone = NewZone(v.Table, v.Direct)
 	}
 	return snap
 }

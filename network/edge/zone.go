@@ -8,6 +8,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/drover-io/drover/internal/netdiff"
 	"github.com/drover-io/drover/state"
 )
 
@@ -48,22 +49,47 @@ func withoutDatacenter(name string) string {
 type Zone struct {
 	table      *state.NetTable
 	direct     bool
-	services   map[string]*state.NetService // by lower-case name.namespace
-	namespaces map[string]bool              // the namespaces that have services
+	services   map[string]int  // indexes into table.Services, by lower-case name.namespace
+	namespaces map[string]bool // the namespaces that have services
 	aliases    map[aliasKey][]*state.NetAliases
 }
 
 // NewZone returns the zone of a table. direct means that this node has no pod network. Names then resolve to the
 // addresses of the nodes on which allocations use the host network.
 func NewZone(table *state.NetTable, direct bool) *Zone {
-	z := &Zone{table: table, direct: direct, services: make(map[string]*state.NetService, len(table.Services)),
+	z := &Zone{table: table, direct: direct, services: make(map[string]int, len(table.Services)),
 		namespaces: map[string]bool{}, aliases: indexAliases(table)}
 	for i := range table.Services {
 		s := &table.Services[i]
-		z.services[strings.ToLower(s.Name+"."+s.Namespace)] = s
+		z.services[strings.ToLower(s.Name+"."+s.Namespace)] = i
 		z.namespaces[strings.ToLower(s.Namespace)] = true
 	}
 	return z
+}
+
+// with returns the zone of a later table. It indexes the names again only if services were added or removed.
+func (z *Zone) with(table *state.NetTable, direct bool) *Zone {
+	next := *z
+	next.table, next.direct = table, direct
+	sameAliases := true
+	for before, after := range netdiff.Services(z.table.Services, table.Services) {
+		if before == nil || after == nil {
+			return NewZone(table, direct)
+		}
+		sameAliases = sameAliases && netdiff.SameSlice(before.Aliases, after.Aliases)
+	}
+	if !sameAliases {
+		next.aliases = indexAliases(table)
+	}
+	return &next
+}
+
+// service returns the service with a lower-case name, or nil.
+func (z *Zone) service(name, namespace string) *state.NetService {
+	if i, found := z.services[name+"."+namespace]; found {
+		return &z.table.Services[i]
+	}
+	return nil
 }
 
 // Answer is the result of a DNS query.
@@ -191,7 +217,7 @@ func (z *Zone) findTagged(name, namespace string) (target, bool) {
 	if first, second, found := strings.Cut(name, "._"); found && strings.HasPrefix(first, "_") {
 		tag, service = second, first[1:]
 	}
-	s := z.services[service+"."+namespace]
+	s := z.service(service, namespace)
 	if s == nil || tag == "" {
 		return target{}, false
 	}
@@ -212,11 +238,11 @@ func (z *Zone) find(name, namespace string) (target, bool) {
 		}
 		name = name[1:]
 	}
-	if s := z.services[name+"."+namespace]; s != nil {
+	if s := z.service(name, namespace); s != nil {
 		return target{service: s}, true
 	}
 	label, name, _ := strings.Cut(name, ".")
-	s := z.services[name+"."+namespace]
+	s := z.service(name, namespace)
 	if s == nil {
 		return target{}, false
 	}

@@ -18,15 +18,17 @@ const (
 	// The access log keeps the newest maxLogSize bytes. It is trimmed when it exceeds that by logTrimSlack.
 	maxLogSize, logTrimSlack = 64 << 20, 4 << 20
 	// maxBuffered limits the bytes that wait for a slow disk. Further lines are dropped.
-	maxBuffered   = 1 << 20
-	flushInterval = 500 * time.Millisecond
+	maxBuffered = 1 << 20
+	// Lines are written every flushInterval, and as soon as flushSize bytes are waiting.
+	flushInterval, flushSize = 500 * time.Millisecond, 64 << 10
 	// maxField limits the length of each field, most of which the client controls.
 	maxField = 2048
 )
 
 // accessLog writes one line of JSON per request. Requests never wait for the disk.
 type accessLog struct {
-	file *os.File // nil disables the log
+	file *os.File      // nil disables the log
+	due  chan struct{} // signals that flushSize is reached; capacity 1
 
 	mu    sync.Mutex
 	lines []byte
@@ -64,6 +66,12 @@ func (l *accessLog) add(r *request, req *http.Request) {
 	b = strconv.AppendInt(append(b, `,"bytes":`...), r.bytes, 10)
 	b = strconv.AppendFloat(append(b, `,"ms":`...), float64(elapsed.Microseconds())/1000, 'f', -1, 64)
 	l.lines = append(b, '}', '\n')
+	if len(l.lines) >= flushSize {
+		select {
+		case l.due <- struct{}{}:
+		default:
+		}
+	}
 }
 
 func appendField(b []byte, name, value string) []byte {
@@ -91,6 +99,7 @@ func (p *Proxy) Log(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 		case <-t.C:
+		case <-l.due:
 		}
 		l.mu.Lock()
 		lines, lost := l.lines, l.lost

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/drover-io/drover/internal/testing/simtime"
@@ -80,6 +82,28 @@ func TestReadAccessLog(t *testing.T) {
 		}
 		if want := "/3003 /3005 /last"; got.String() != want {
 			t.Errorf("following: got %s, want %s", got.String(), want)
+		}
+	})
+}
+
+// A disk that keeps up gets every line, however many arrive within flushInterval.
+func TestBurstOfRequestsIsLoggedCompletely(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		file := must(os.CreateTemp(t.TempDir(), ""))
+		defer file.Close()
+		p := must(New(file))
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan error)
+		go func() { done <- p.Log(ctx) }()
+		const lines = 2 * maxBuffered / maxField
+		for range lines {
+			p.accessLog.add(&request{route: &route{}}, &http.Request{RequestURI: strings.Repeat("x", maxField)})
+			synctest.Wait()
+		}
+		cancel()
+		err := <-done
+		if got := strings.Count(string(must(os.ReadFile(file.Name()))), `"uri"`); got != lines || err != nil {
+			t.Errorf("got %d of %d lines, %v", got, lines, err)
 		}
 	})
 }

@@ -6,6 +6,9 @@
 // route or to the HTTP routes of the entry points that accept it (accept.go, tcp.go, entry_points.go). Proxy.ServeUDP
 // serves UDP routes.
 //
+// A request without a body to an HTTP/1.1 backend is forwarded in the goroutine of its handler (exchange.go,
+// backend_conn.go). All others go through httputil.ReverseProxy and http.Transport (forward.go).
+//
 // Requests for a service that scales to zero are held while it has no backend (hold.go). The proxy only lists these
 // services; its caller wakes them.
 //

@@ -195,7 +195,7 @@ func greet(c net.Conn) {
 	_, _ = c.Write(received)
 }
 
-func exchange(c net.Conn, text string) string {
+func converse(c net.Conn, text string) string {
 	_, _ = io.WriteString(c, text)
 	_ = closeWrite(c)
 	got, _ := io.ReadAll(c)
@@ -232,14 +232,14 @@ func TestTLSRoutesSharePort443(t *testing.T) {
 	check(insideIP, "listed", "passed")
 
 	config := &tls.Config{ServerName: "echo", InsecureSkipVerify: true}
-	if got := exchange(tls.Client(s.dial(outsideIP, publicIP, 443), config), "there"); got != "hi there" {
+	if got := converse(tls.Client(s.dial(outsideIP, publicIP, 443), config), "there"); got != "hi there" {
 		t.Errorf("with TLS termination: got %q", got)
 	}
 	postgres := s.dial(outsideIP, publicIP, 443)
 	if err := requestStartTLS(postgres); err != nil {
 		t.Fatal(err)
 	}
-	if got := exchange(tls.Client(postgres, config), "SQL"); got != "hi SQL" {
+	if got := converse(tls.Client(postgres, config), "SQL"); got != "hi SQL" {
 		t.Errorf("after PostgreSQL's request for TLS: got %q", got)
 	}
 
@@ -257,11 +257,11 @@ func TestPlainTCPRoute(t *testing.T) {
 	s.add("other", "later", s.closedEndpoint("x"), state.Route{Entry: "db/tcp", Rule: "HostSNI(`*`)", Priority: 9})
 	s.add("default", "db", s.tcpEndpoint(greet), state.Route{Entry: "db/tcp", Rule: "HostSNI(`*`)",
 		Scheme: state.SchemeProxyV1})
-	got := exchange(s.dial(insideIP, publicIP, port), "GET / ")
+	got := converse(s.dial(insideIP, publicIP, port), "GET / ")
 	if !strings.HasPrefix(got, "hi PROXY TCP4 "+insideIP+" "+publicIP) || !strings.HasSuffix(got, "\r\nGET / ") {
 		t.Errorf("got %q", got)
 	}
-	if got := exchange(s.dial(outsideIP, publicIP, port), "x"); got != "" {
+	if got := converse(s.dial(outsideIP, publicIP, port), "x"); got != "" {
 		t.Errorf("a client that is not allowed gets %q", got)
 	}
 
@@ -381,7 +381,7 @@ func TestTCPRouteWithTLSOptions(t *testing.T) {
 	}{{"db", ann, "hi there"}, {"db", bob, ""}, {"db", &tls.Certificate{}, ""}, {"strict", ann, ""}} {
 		config := &tls.Config{ServerName: c.host, InsecureSkipVerify: true, NextProtos: []string{"postgresql"},
 			GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return c.cert, nil }}
-		if got := exchange(tls.Client(s.dial(outsideIP, publicIP, 443), config), "there"); got != c.want {
+		if got := converse(tls.Client(s.dial(outsideIP, publicIP, 443), config), "there"); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.host, got, c.want)
 		}
 	}

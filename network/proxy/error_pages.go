@@ -123,7 +123,7 @@ func serveErrorPage(w http.ResponseWriter, req *http.Request, e *state.RouteErro
 			query.Header.Del(name) // they refer to the requested resource
 		}
 		maps.Copy(query.Header, origin)
-		page, err = server.roundTrip(r.table.source, query)
+		page, err = server.roundTrip(r.proxy.source.Load(), query)
 	}
 	if err != nil {
 		r.err = fmt.Errorf("error page: %w", err)

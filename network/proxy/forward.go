@@ -33,6 +33,7 @@ const (
 	// backendIdleTimeout is less than the 5 seconds after which Node.js and Apache close idle connections, so that a
 	// request does not race with that.
 	backendIdleTimeout = 4 * time.Second
+	maxIdlePerBackend  = 1024
 	copyBufferSize     = 32 << 10
 )
 
@@ -49,7 +50,9 @@ type transports struct {
 	h2c                 *http.Transport
 	// unpooled maps each of them to a transport that opens a new connection for every request.
 	unpooled map[*http.Transport]*http.Transport
-	buffers  sync.Pool
+	// simple holds the connections of exchanges, which are like those of bodiless.
+	simple             connPool
+	buffers, exchanges sync.Pool
 }
 
 func newTransports() *transports {
@@ -63,10 +66,12 @@ func newTransports() *transports {
 		t.unpooled[pooled].DisableKeepAlives = true
 	}
 	t.buffers.New = func() any { return new([copyBufferSize]byte) }
+	t.simple.dialContext = newDialer(unreachableTimeout).DialContext
+	t.exchanges.New = func() any { return &exchange{header: http.Header{}} }
 	return t
 }
 
-func newTransport(userTimeout time.Duration) *http.Transport {
+func newDialer(userTimeout time.Duration) *net.Dialer {
 	d := &net.Dialer{Timeout: dialTimeout,
 		KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: unreachableTimeout, Interval: time.Second, Count: 3}}
 	if userTimeout > 0 {
@@ -77,9 +82,13 @@ func newTransport(userTimeout time.Duration) *http.Transport {
 			})
 		}
 	}
+	return d
+}
+
+func newTransport(userTimeout time.Duration) *http.Transport {
 	return &http.Transport{
-		DialContext: countingDialer(d), DisableCompression: true, MaxIdleConnsPerHost: 1024,
-		IdleConnTimeout:       backendIdleTimeout,
+		DialContext: countingDialer(newDialer(userTimeout)), DisableCompression: true,
+		MaxIdleConnsPerHost: maxIdlePerBackend, IdleConnTimeout: backendIdleTimeout,
 		ExpectContinueTimeout: time.Second, ForceAttemptHTTP2: true, TLSHandshakeTimeout: 5 * time.Second,
 		MaxResponseHeaderBytes: maxHeader,
 		// Backends are addressed by IP, for which they have no verifiable certificate.
@@ -117,6 +126,10 @@ func isGRPC(req *http.Request) bool {
 func (r *request) forward(w http.ResponseWriter, req *http.Request) {
 	r.track()
 	defer r.untrack()
+	if r.isSimple(req) {
+		r.forwardSimple(w, req)
+		return
+	}
 	p := httputil.ReverseProxy{Rewrite: r.rewrite, Transport: r.transport(), BufferPool: r.proxy.transports,
 		ErrorHandler: r.handleError, ErrorLog: r.proxy.discardLog}
 	p.ServeHTTP(w, req)
@@ -124,19 +137,21 @@ func (r *request) forward(w http.ResponseWriter, req *http.Request) {
 
 // rewrite prepares the outgoing request and sets its forwarding headers.
 func (r *request) rewrite(p *httputil.ProxyRequest) {
-	p.SetXForwarded()
 	proto, port := "http", "80"
 	if r.secure {
 		proto, port = "https", "443"
 	}
 	host := cmp.Or(r.clientHost, p.In.Host)
-	p.Out.Header["X-Forwarded-Host"] = []string{host}
 	if _, value, err := net.SplitHostPort(host); err == nil {
 		port = value
 	}
-	p.Out.Header["X-Forwarded-Proto"] = []string{proto}
-	p.Out.Header["X-Forwarded-Port"] = []string{port}
-	p.Out.Header["X-Real-Ip"] = p.Out.Header["X-Forwarded-For"]
+	client, _, err := net.SplitHostPort(p.In.RemoteAddr)
+	h, values := p.Out.Header, []string{host, proto, port, client}
+	h["X-Forwarded-Host"], h["X-Forwarded-Proto"], h["X-Forwarded-Port"] = values[0:1:1], values[1:2:2], values[2:3:3]
+	h["X-Forwarded-For"], h["X-Real-Ip"] = values[3:], values[3:]
+	if err != nil {
+		h["X-Forwarded-For"], h["X-Real-Ip"] = nil, nil
+	}
 	for _, name := range []string{"X-Forwarded-Host", "X-Forwarded-Port"} {
 		if value := p.In.Header[name]; r.viaTrustedProxy && len(value) > 0 {
 			p.Out.Header[name] = value
@@ -167,7 +182,6 @@ func (r *request) overrideForwarding(out http.Header) {
 // RoundTrip sends a request to a backend. It retries on other backends if none can have received the request, or if the
 // request is safe to repeat.
 func (r *request) RoundTrip(req *http.Request) (*http.Response, error) {
-	transport, scheme := r.proxy.transports.forRequest(req, r.route)
 	body := newReplayBody(req)
 	hideIdempotencyKey(req)
 	req, stopTimeout := r.withTimeout(req)
@@ -177,12 +191,9 @@ func (r *request) RoundTrip(req *http.Request) (*http.Response, error) {
 		if r.backend = r.trackAt(r.route.pick(req, tried)); r.backend == nil {
 			return nil, lastErr
 		}
-		u := *req.URL
-		u.Scheme, u.Host = scheme, r.backend.host
-		attempt := *req // the transport may still be using the previous attempt
-		attempt.URL = &u
-		resp, err := r.proxy.transports.send(transport, &attempt, body)
+		resp, err := r.sendToBackend(req, body)
 		if err == nil {
+			r.table = nil // a long response must not keep replaced routes in memory
 			r.trackResponse()
 			r.setStickyCookie(req, resp)
 			return resp, nil
@@ -204,6 +215,19 @@ func (r *request) RoundTrip(req *http.Request) (*http.Response, error) {
 			return nil, err
 		}
 	}
+}
+
+// sendToBackend makes one attempt with the current backend.
+func (r *request) sendToBackend(req *http.Request, body *replayBody) (*http.Response, error) {
+	if r.exchange != nil {
+		return r.exchange.send(req, r.backend.host)
+	}
+	transport, scheme := r.proxy.transports.forRequest(req, r.route)
+	u := *req.URL
+	u.Scheme, u.Host = scheme, r.backend.host
+	attempt := *req // the transport may still be using the previous attempt
+	attempt.URL = &u
+	return r.proxy.transports.send(transport, &attempt, body)
 }
 
 // withTimeout limits the time until the response starts, counted from when the backend has the whole request. The

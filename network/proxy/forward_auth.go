@@ -78,7 +78,7 @@ func (a *authenticator) ask(w http.ResponseWriter, req *http.Request, body *spoo
 	ctx, cancel := context.WithTimeout(req.Context(), targetTimeout)
 	defer cancel()
 	query := a.newQuery(r, req, body).WithContext(ctx)
-	resp, err := a.server.roundTrip(r.table.source, query)
+	resp, err := a.server.roundTrip(r.proxy.source.Load(), query)
 	if err != nil {
 		r.err = fmt.Errorf("forwardauth: %w", err)
 		if req.Context().Err() != nil {

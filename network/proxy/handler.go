@@ -25,6 +25,7 @@ const statusClientClosed = 499
 // Proxy is the reverse proxy for ingress requests.
 type Proxy struct {
 	table      atomic.Pointer[table]
+	source     atomic.Pointer[state.NetTable] // the argument of the last call of Set
 	certs      atomic.Pointer[[]tls.Certificate]
 	acme       atomic.Pointer[acmeCerts]
 	trusted    atomic.Pointer[trustedProxies]
@@ -43,9 +44,9 @@ type Proxy struct {
 
 // New returns a proxy without routes. It appends its access log to access, which may be nil.
 func New(access *os.File) (*Proxy, error) {
-	p := &Proxy{transports: newTransports(), accessLog: &accessLog{file: access}, discardLog: log.New(io.Discard, "",
-		0),
-		logins: newLoginQueues(), panics: panics.NewRecorder(slog.Error, "ingress")}
+	p := &Proxy{transports: newTransports(), accessLog: &accessLog{file: access, due: make(chan struct{}, 1)},
+		discardLog: log.New(io.Discard, "", 0), logins: newLoginQueues(),
+		panics: panics.NewRecorder(slog.Error, "ingress")}
 	p.table.Store(&table{})
 	p.Trust(nil)
 	p.SetOrdered(&Ordered{})
@@ -56,10 +57,11 @@ func New(access *os.File) (*Proxy, error) {
 type request struct {
 	http.ResponseWriter
 	proxy           *Proxy
-	table           *table // the table in which route was found
+	table           *table // the table in which route was found; nil once a backend has responded
 	arrival         arrival
 	route           *route
 	paced           *pacedWriter
+	exchange        *exchange           // nil unless the request is simple
 	backend         *backend            // the backend of the last attempt; nil before the first
 	secure          bool                // the client uses HTTPS
 	viaTrustedProxy bool                // the request came from a trusted proxy

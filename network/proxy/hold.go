@@ -165,7 +165,7 @@ func (p *Proxy) Pause(services []state.ServiceKey) {
 	t := p.table.Load()
 	for _, k := range services {
 		if s := t.services[k]; s != nil {
-			s.routes[0].counters.pause.Store(&servicePause{time.Now().Add(PauseTime), s.source.Endpoints})
+			s.routes[0].counters.pause.Store(&servicePause{time.Now().Add(PauseTime), s.source.Load().Endpoints})
 		}
 	}
 }
@@ -173,7 +173,7 @@ func (p *Proxy) Pause(services []state.ServiceKey) {
 // pausedFor returns for how much longer the service is paused.
 func (s *service) pausedFor() time.Duration {
 	p := s.routes[0].counters.pause.Load()
-	if p == nil || !time.Now().Before(p.until) || !slices.Equal(p.endpoints, s.source.Endpoints) {
+	if p == nil || !time.Now().Before(p.until) || !slices.Equal(p.endpoints, s.source.Load().Endpoints) {
 		return 0
 	}
 	return time.Until(p.until)
@@ -182,7 +182,7 @@ func (s *service) pausedFor() time.Duration {
 // onDemand reports whether the route's service scales to zero.
 func (t *table) onDemand(r *route) bool {
 	s := t.services[r.service]
-	return s != nil && s.source.OnDemand
+	return s != nil && s.source.Load().OnDemand
 }
 
 // successor returns the route in t that replaces r, and its service. A route is rebuilt when a sleeping service gets an

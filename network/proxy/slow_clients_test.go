@@ -37,12 +37,7 @@ func must[T any](v T, err error) T {
 func newSimSite(t *testing.T, service http.HandlerFunc) *simSite {
 	s := &simSite{t: t, net: simnet.New(simnet.Options{}), proxy: must(New(nil))}
 	node := s.net.Host("10.0.0.1")
-	for _, transport := range []*http.Transport{s.proxy.transports.bodiless, s.proxy.transports.streaming,
-		s.proxy.transports.h2c} {
-		transport.DialContext = func(ctx context.Context, _, addr string) (net.Conn, error) {
-			return node.Dial(ctx, addr)
-		}
-	}
+	s.proxy.SetDial(func(ctx context.Context, _, addr string) (net.Conn, error) { return node.Dial(ctx, addr) })
 	if err := s.proxy.Set(&state.NetTable{Nodes: []state.NetNode{{Number: 1, HostIP: netip.MustParseAddr("10.0.0.1")}},
 		Services: []state.NetService{{Namespace: "default", Name: "web", Routes: []state.Route{{Rule: "Path(`/`)"}},
 			Endpoints: []state.Endpoint{{AllocID: "a", Node: 1, Port: 8080}}}}}); err != nil {

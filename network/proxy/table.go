@@ -8,22 +8,25 @@ import (
 	"sync/atomic"
 
 	"github.com/drover-io/drover/internal/entrypoint"
+	"github.com/drover-io/drover/internal/netdiff"
 	"github.com/drover-io/drover/internal/rule"
 	"github.com/drover-io/drover/state"
 )
 
-// table is the routing table. It is immutable except for the backends of its routes.
+// table is the routing table. It is immutable except for the endpoints of its services. Tables with the same routes
+// share their maps.
 type table struct {
-	source    *state.NetTable
+	source    *state.NetTable // without its services
 	services  map[state.ServiceKey]*service
 	routers   map[string]entryRoutes // by entry point
 	listeners entrypoint.Listeners
 	policies  map[string]*tlsPolicy // the TLS options of all routes, by name
+	invalid   error                 // the result of checkRules
 }
 
 // service is a service with routes.
 type service struct {
-	source *state.NetService
+	source atomic.Pointer[state.NetService] // a copy, which does not keep its table in memory
 	routes []*route
 }
 
@@ -41,40 +44,48 @@ type route struct {
 // are assumed to be unchanged. Set applies all valid routes, and returns an error if any route is invalid.
 func (p *Proxy) Set(t *state.NetTable) error {
 	prev := p.table.Load()
-	next := &table{source: t, services: map[state.ServiceKey]*service{}}
-	sameNodes := prev.source != nil && prev.source.Range == t.Range && sameArray(prev.source.Nodes, t.Nodes)
-	routesChanged := prev.source == nil || !reflect.DeepEqual(prev.source.Ingress, t.Ingress)
+	nodesChanged := !sameNodes(prev.source, t)
+	built, kept := map[state.ServiceKey]*service{}, 0
 	for i := range t.Services {
 		s := &t.Services[i]
 		if len(s.Routes) == 0 {
 			continue
 		}
-		old := prev.services[s.Key()]
-		if old == nil || !sameArray(old.source.Routes, s.Routes) && !reflect.DeepEqual(old.source.Routes, s.Routes) {
-			old, routesChanged = p.buildService(s), true
-			old.setBackends(t, s)
-		} else if !sameNodes || !sameArray(old.source.Endpoints, s.Endpoints) {
-			old.setBackends(t, s)
+		if old := prev.services[s.Key()]; old != nil && old.hasRoutes(s.Routes) {
+			old.update(t, s, nodesChanged)
+			kept++
+		} else {
+			built[s.Key()] = p.buildService(t, s)
 		}
-		next.services[s.Key()] = &service{source: s, routes: old.routes}
 	}
-	next.routers, next.listeners = prev.routers, prev.listeners
-	next.policies = prev.policies
-	if routesChanged || len(next.services) != len(prev.services) {
-		next.routers, next.listeners = buildRouters(t.Ingress, next.services), t.Ingress.Listeners()
-		next.policies = tlsPolicies(next.services)
-		p.metrics.retain(next.services)
+	next := *prev
+	next.source = netdiff.WithoutServices(t)
+	if len(built) > 0 || kept != len(prev.services) || prev.source == nil ||
+		!reflect.DeepEqual(prev.source.Ingress, t.Ingress) {
+		for i := range t.Services {
+			if s := &t.Services[i]; len(s.Routes) > 0 && built[s.Key()] == nil {
+				built[s.Key()] = prev.services[s.Key()]
+			}
+		}
+		next.services, next.policies = built, tlsPolicies(built)
+		next.routers, next.listeners = buildRouters(t.Ingress, built), t.Ingress.Listeners()
+		next.invalid = next.checkRules()
+		p.metrics.retain(built)
 	}
-	p.table.Store(next)
+	p.source.Store(t)
+	p.table.Store(&next)
 	p.holds.tableChanged()
-	return next.checkRules()
+	return next.invalid
 }
 
-func sameArray[T any](a, b []T) bool { return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0]) }
+// sameNodes reports whether endpoints have the same addresses in two tables. prev may be nil.
+func sameNodes(prev, next *state.NetTable) bool {
+	return prev != nil && prev.Range == next.Range && netdiff.SameSlice(prev.Nodes, next.Nodes)
+}
 
 // buildService builds the routes of a service.
-func (p *Proxy) buildService(source *state.NetService) *service {
-	s := &service{source: source}
+func (p *Proxy) buildService(t *state.NetTable, source *state.NetService) *service {
+	s := &service{}
 	identity := identityHeaders(source.Routes)
 	for _, r := range source.Routes {
 		out := &route{Route: r, service: source.Key(), counters: p.metrics.forService(source.Key())}
@@ -82,14 +93,30 @@ func (p *Proxy) buildService(source *state.NetService) *service {
 		out.handler = p.chain(out, identity)
 		s.routes = append(s.routes, out)
 	}
+	s.setSource(t, source)
 	return s
 }
 
-// setBackends points the routes of a service at its current endpoints.
-func (s *service) setBackends(t *state.NetTable, current *state.NetService) {
+func (s *service) hasRoutes(routes []state.Route) bool {
+	own := s.source.Load().Routes
+	return netdiff.SameSlice(own, routes) || reflect.DeepEqual(own, routes)
+}
+
+// update applies a version of the service that has the same routes.
+func (s *service) update(t *state.NetTable, current *state.NetService, nodesChanged bool) {
+	old := s.source.Load()
+	if nodesChanged || old.OnDemand != current.OnDemand || !netdiff.SameSlice(old.Endpoints, current.Endpoints) ||
+		!netdiff.SameSlice(old.Routes, current.Routes) {
+		s.setSource(t, current)
+	}
+}
+
+// setSource points the routes of a service at its current endpoints.
+func (s *service) setSource(t *state.NetTable, current *state.NetService) {
 	for _, r := range s.routes {
 		r.backends.Store(newBackends(t, current, &r.Route, r.backends.Load()))
 	}
+	s.source.Store(new(*current))
 }
 
 // checkRules returns an error for a route whose rule cannot be parsed. The user was warned when the job was registered.

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/drover-io/drover/internal/netdiff"
 	"github.com/drover-io/drover/state"
 )
 
@@ -33,7 +34,7 @@ type target struct {
 	transport *http.Transport
 	bodiless  *http.Transport                // like transports.bodiless; only for a service
 	endpoints route                          // the backends of a service
-	table     atomic.Pointer[state.NetTable] // the table of the last request
+	table     atomic.Pointer[state.NetTable] // the nodes and the service as of the last request
 }
 
 func newTarget(config *state.RouteTarget) (*target, error) {
@@ -155,17 +156,18 @@ func (t *target) roundTrip(table *state.NetTable, req *http.Request) (*http.Resp
 	return nil, err
 }
 
-// follow updates the endpoints from a table.
+// follow updates the endpoints from a table. It keeps only a part of the table, because each target may have seen
+// another version.
 func (t *target) follow(table *state.NetTable) {
-	if t.table.Load() == table {
-		return
-	}
 	s := table.Service(state.ServiceKey{Namespace: t.Namespace, Name: t.Service})
 	if s == nil {
 		s = &state.NetService{}
 	}
+	if last := t.table.Load(); sameNodes(last, table) && netdiff.SameSlice(last.Services[0].Endpoints, s.Endpoints) {
+		return
+	}
 	t.endpoints.backends.Store(newBackends(table, s, &t.endpoints.Route, t.endpoints.backends.Load()))
-	t.table.Store(table)
+	t.table.Store(&state.NetTable{Range: table.Range, Nodes: table.Nodes, Services: []state.NetService{*s}})
 }
 
 // endToEnd returns a copy of the headers without those that describe one connection. If only is not empty, the copy has

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/netdiff"
 	"github.com/drover-io/drover/state"
 )
 
@@ -40,7 +41,7 @@ type Table struct {
 	numbers       map[string]int                      // node numbers by node ID
 	callers       callerIndex
 	middlewares   sharedMiddlewares
-	routers       routerIndex
+	routers       *routerIndex
 	ownersAt      uint64                // index of the last possible change to host name owners
 	holders       map[string]netip.Addr // floating IPs by the ID of the node that holds them
 }
@@ -57,7 +58,7 @@ func (t *Table) reset(index, generation uint64) {
 	t.table = &state.NetTable{}
 	t.generation = generation
 	t.floor = index
-	t.restartDigest, t.routers = 0, routerIndex{}
+	t.restartDigest, t.routers = t.table.RestartDigest(), newRouterIndex()
 	t.services = map[state.ServiceKey]uint64{}
 	t.nodes = map[int]uint64{}
 	t.jobs = nil
@@ -95,7 +96,7 @@ func (t *Table) Update(snap *state.Snapshot) (changed bool) {
 	restarts := t.restartDigest
 	if len(u.Services)+len(u.GoneServices)+len(u.Nodes)+len(u.GoneNodes) > 0 || u.Owners != nil ||
 		u.Settings != previous.Settings || u.Ingress != previous.Ingress {
-		t.restartDigest = t.table.RestartDigest()
+		t.restartDigest = netdiff.RestartDigest(previous, restarts, t.table)
 	}
 	if t.table.Digest == previous.Digest && t.table.Range == previous.Range && t.restartDigest == restarts {
 		return false
@@ -182,6 +183,7 @@ func (t *Table) dirtyServices(snap *state.Snapshot) map[state.ServiceKey]bool {
 	}
 	for job := range snap.JobsDirtySince(t.table.Index) {
 		t.middlewares.update(snap, job)
+		t.routers.update(snap, job)
 		for _, k := range t.callers.update(snap, job) {
 			dirty[k] = true
 		}
