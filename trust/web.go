@@ -12,6 +12,7 @@ import (
 	"net"
 	"regexp"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/drover-io/drover/internal/pinned"
@@ -24,7 +25,9 @@ const (
 	webSkew       = time.Hour // allowed clock skew
 )
 
-var hostName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])?$`)
+var hostName = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])?$`)
+})
 
 // SignWeb issues an HTTPS certificate for a DER-encoded public key. hosts lists its host names and IP addresses.
 func (a *Authority) SignWeb(public []byte, hosts []string, now time.Time) ([]byte, error) {
@@ -50,7 +53,7 @@ func (a *Authority) SignWeb(public []byte, hosts []string, now time.Time) ([]byt
 	for _, h := range hosts {
 		if ip := net.ParseIP(h); ip != nil {
 			t.IPAddresses = append(t.IPAddresses, ip)
-		} else if hostName.MatchString(h) {
+		} else if hostName().MatchString(h) {
 			t.DNSNames = append(t.DNSNames, h)
 		}
 	}

@@ -25,16 +25,12 @@ import (
 	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/jobspecs/apart"
 	"github.com/drover-io/drover/runtime"
-	"github.com/drover-io/drover/runtime/exec"
 	"github.com/drover-io/drover/runtime/fake"
 	"github.com/drover-io/drover/state"
 )
 
 func TestMain(m *testing.M) {
-	if len(os.Args) > 1 && os.Args[1] == "exec-init" { // the exec driver re-executes this binary
-		os.Exit(exec.InitMain(os.Args[2:]))
-	}
-	if len(os.Args) > 1 && os.Args[1] == apart.Command { // so does the agent, to parse a job file
+	if len(os.Args) > 1 && os.Args[1] == apart.Command { // the agent re-executes this binary to parse a job file
 		os.Exit(apart.Main(agent.CheckJob))
 	}
 	if len(os.Args) > 1 && os.Args[1] == runtime.TemplateCommand { // and to render templates

@@ -4,6 +4,7 @@
 // This package assembles the command tree and turns errors into exit codes. The commands live in packages below
 // internal. Each package imports only packages that are listed before it:
 //
+//   - early: starts the init process of exec tasks before the other packages are initialized
 //   - humanize: formatting of IDs, times, sizes and lists
 //   - host: installation of the service on a machine
 //   - cli: global flags, the API client, contexts, output formats and queries

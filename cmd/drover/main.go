@@ -11,12 +11,12 @@ import (
 
 	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	_ "github.com/drover-io/drover/cmd/drover/internal/early" // runs the init processes of tasks
 	"github.com/drover-io/drover/jobspecs/apart"
 	"github.com/drover-io/drover/network/edge"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/artifacts"
 	"github.com/drover-io/drover/runtime/containerd/embedded"
-	"github.com/drover-io/drover/runtime/exec"
 	"github.com/drover-io/drover/runtime/watchdog"
 	"github.com/drover-io/drover/volumes/sharemount"
 )
@@ -30,9 +30,6 @@ func main() {
 	// The agent re-executes this binary for its helper processes. Dispatch those before initializing anything else.
 	if handled, code := embedded.Main(os.Args); handled {
 		os.Exit(code)
-	}
-	if len(os.Args) > 1 && os.Args[1] == "exec-init" {
-		os.Exit(exec.InitMain(os.Args[2:]))
 	}
 	if len(os.Args) > 1 && os.Args[1] == artifacts.Command {
 		os.Exit(artifacts.Main(os.Args[2:]))
@@ -67,7 +64,7 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 // execute runs one command line with a and returns the exit code.
 func execute(ctx context.Context, a *cli.App, args []string) int {
 	defer a.EscapeOutput()()
-	root := newRoot(a)
+	root := rootFor(a, args)
 	root.SetArgs(cli.NormalizeArgs(root, args))
 	err := root.ExecuteContext(ctx)
 	var code cli.ExitCode

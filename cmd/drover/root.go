@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/daemon"
 )
 
 // Command groups on the top-level help page.
@@ -16,7 +17,26 @@ const (
 )
 
 // newRoot builds the command tree.
-func newRoot(a *cli.App) *cobra.Command {
+func newRoot(a *cli.App) *cobra.Command { return newRootWith(a, commands(a)...) }
+
+// rootFor builds the part of the command tree that a command line needs. A command that runs an agent gets no
+// siblings, because the agent would keep them in memory for as long as it runs.
+func rootFor(a *cli.App, args []string) *cobra.Command {
+	if len(args) > 0 {
+		switch args[0] {
+		case "agent":
+			return newRootWith(a, daemon.NewAgentCommand(a))
+		case "join":
+			return newRootWith(a, daemon.NewJoinCommand(a))
+		case "up":
+			return newRootWith(a, daemon.NewUpCommand(a))
+		}
+	}
+	return newRoot(a)
+}
+
+// newRootWith builds a command tree with the given top-level commands.
+func newRootWith(a *cli.App, cmds ...*cobra.Command) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "drover",
 		Short: "Run containers on a cluster of nodes",
@@ -53,7 +73,7 @@ fails, its allocations are rescheduled on other nodes.`,
 	_ = root.RegisterFlagCompletionFunc("namespace", a.CompleteNamespaceFlag)
 	root.AddGroup(&cobra.Group{ID: groupNouns, Title: "Commands:"}, &cobra.Group{ID: groupShort, Title: "Shortcuts:"},
 		&cobra.Group{ID: groupOther, Title: "Other commands:"})
-	root.AddCommand(commands(a)...)
+	root.AddCommand(cmds...)
 	root.SetHelpCommand(newHelp(a))
 	root.InitDefaultHelpCmd()
 	applyDefaults(root)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/drover-io/drover/api"
@@ -25,13 +26,25 @@ const warmUp = 20 * time.Second
 func agentFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 	b.addRunsFlag(f)
 	idle := f.Duration("idle", 30*time.Second, "how long to observe the idle agents")
+	only := f.String("only", "", "run only this part: start or memory")
+	tasks := f.Int("tasks", 50, "number of raw_exec tasks whose memory is measured")
+	containers := f.Int("containers", 20, "number of containers whose memory is measured")
+	nomad := f.String("nomad", "", "path of a nomad binary whose memory to measure as well")
 	return func(ctx context.Context) error {
-		w, err := testbed.NewBridge()
-		if err != nil {
-			return err
+		if !slices.Contains([]string{"", "start", "memory"}, *only) || *tasks < 1 || *containers < 1 {
+			return errors.New("--only must be start or memory, and --tasks and --containers at least 1")
 		}
-		err = measureAgents(ctx, b, w, *idle)
-		return errors.Join(err, w.Close(), testbed.RemoveTraces(b.dir))
+		if *only != "memory" {
+			w, err := testbed.NewBridge()
+			if err != nil {
+				return err
+			}
+			err = measureAgents(ctx, b, w, *idle)
+			if err := errors.Join(err, w.Close(), testbed.RemoveTraces(b.dir)); err != nil || *only == "start" {
+				return err
+			}
+		}
+		return measureMemory(ctx, b, *tasks, *containers, *nomad)
 	}
 }
 

@@ -1,6 +1,6 @@
 // Command bench runs Drover's benchmarks. Each is a subcommand:
 //
-//	agent     startup time and idle resource usage of a single agent
+//	agent     startup time and idle resource usage of a single node, and its memory per task
 //	network   the pod network, compared with direct connections
 //	ingress   the reverse proxy, compared with nginx
 //	scaling   the response to a load step, waking from zero, and the cost of collecting usage

@@ -26,7 +26,7 @@ type subcommand struct {
 func subcommands() []subcommand {
 	return []subcommand{
 		{
-			"agent", "the startup time and idle resource usage of a single agent",
+			"agent", "the startup time and idle resource usage of a single node, and its memory per task",
 			"--runs 1", true, agentFlags,
 		}, {
 			"network", "connections, throughput and DNS on the pod network, compared with direct connections",

@@ -39,7 +39,7 @@ var allowedImports = map[string][]string{
 	"api/consul": {"api", "state"},
 
 	"runtime/containerd": {"runtime", "runtime/containerd/exitnote", "runtime/containerd/companion", "state"},
-	"runtime/exec":       {"runtime", "state"},
+	"runtime/exec":       {"internal/execinit", "runtime", "state"},
 	"runtime/artifacts":  {"runtime", "state"},
 	"runtime/fake":       {"runtime", "state"},
 	"runtime/watchdog":   {},
@@ -104,7 +104,8 @@ var allowedImports = map[string][]string{
 		"state", "runtime", "runtime/containerd", "runtime/watchdog",
 		"runtime/containerd/embedded", "internal/preflight", "volumes/sharemount",
 		"runtime/exec", "runtime/fake", "runtime/artifacts", "network/edge", "trust", "dist",
-		"internal/clienttls", "internal/failover", "internal/traefikfile",
+		"internal/clienttls", "internal/failover", "internal/traefikfile", "internal/execinit",
+		"runtime/containerd/companion",
 	},
 
 	"internal/soak": {"api", "state", "jobspecs", "internal/soak/workload", "internal/testing/csiplugin",
@@ -124,6 +125,8 @@ var allowedImports = map[string][]string{
 	"internal/simnet":             {},
 	"internal/testing/simtime":    {},
 	"internal/procstate":          {},
+	"internal/proctree":           {},
+	"internal/execinit":           {},
 	"internal/arch":               {},
 	"internal/cron":               {},
 	"internal/hcltext":            {},
@@ -159,7 +162,7 @@ var allowedImports = map[string][]string{
 
 // leaves may be imported by every package.
 var leaves = []string{
-	"internal/procstate", "internal/limit", "internal/panics", "internal/pinned",
+	"internal/procstate", "internal/proctree", "internal/limit", "internal/panics", "internal/pinned",
 	"internal/errs", "internal/nodeattr",
 	"internal/cron", "internal/hcltext", "internal/nearest", "internal/pause", "internal/rule", "internal/sources",
 	"internal/atomicfile", "internal/keylock", "internal/subprocess", "internal/entrypoint",

@@ -189,6 +189,10 @@ func undocumented(t *testing.T, path string, d *ast.GenDecl) {
 	}
 }
 
+// earlyDispatch is the only file with an init function. It runs the helper processes that exist once per task before
+// the other packages are initialized, which main cannot do.
+const earlyDispatch = "cmd/drover/internal/early/early.go"
+
 func TestForbiddenCalls(t *testing.T) {
 	fset, all := sources(t)
 	pure := []string{"state", "sched", "sched/csivolumes", "sched/autoscale"}
@@ -225,7 +229,7 @@ func TestForbiddenCalls(t *testing.T) {
 						x.Sel.Name)
 				}
 			case *ast.FuncDecl:
-				if x.Name.Name == "init" && x.Recv == nil {
+				if x.Name.Name == "init" && x.Recv == nil && s.path != earlyDispatch {
 					t.Errorf("%s: init function", fset.Position(x.Pos()))
 				}
 			}

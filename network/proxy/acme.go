@@ -65,13 +65,15 @@ func (a *acmeCerts) find(name string, now time.Time) (best *tls.Certificate) {
 }
 
 // challengeToken restricts tokens, so that clients cannot make the proxy echo arbitrary text.
-var challengeToken = regexp.MustCompile(`^[A-Za-z0-9_-]{22,256}$`)
+var challengeToken = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^[A-Za-z0-9_-]{22,256}$`)
+})
 
 // AnswerChallenge responds to an HTTP-01 challenge for one of the hosts, and reports whether the request was one. The
 // proxy calls it before any route can redirect the request or require a password.
 func (o *Ordered) AnswerChallenge(w http.ResponseWriter, req *http.Request) bool {
 	token, isChallenge := strings.CutPrefix(req.URL.Path, "/.well-known/acme-challenge/")
-	if !isChallenge || !challengeToken.MatchString(token) {
+	if !isChallenge || !challengeToken().MatchString(token) {
 		return false
 	}
 	host, err := rule.ParseHost(req.Host)

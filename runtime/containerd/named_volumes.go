@@ -38,7 +38,7 @@ func (d *Driver) createdVolume(key string) string {
 // returns "" if no container can name that volume.
 func (d *Driver) OwnVolume(key string) string {
 	switch namespace, name := state.SplitVolumeKey(key); {
-	case !taskconfig.VolumeName.MatchString(name):
+	case !taskconfig.VolumeName().MatchString(name):
 		return ""
 	case name == key:
 		return filepath.Join(d.volumesDir(), name)

@@ -17,6 +17,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/drover-io/drover/internal/execinit"
+	"github.com/drover-io/drover/internal/proctree"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -173,7 +175,7 @@ func inheritCores(dir string) error {
 		if err != nil {
 			return err
 		}
-		if err := writeKernelFile(filepath.Join(dir, name), strings.TrimSpace(string(parent))); err != nil {
+		if err := execinit.WriteKernelFile(filepath.Join(dir, name), strings.TrimSpace(string(parent))); err != nil {
 			return err
 		}
 	}
@@ -184,7 +186,7 @@ func inheritCores(dir string) error {
 func delegate(dir string) error {
 	file := filepath.Join(dir, "cgroup.subtree_control")
 	for _, controller := range []string{"memory", "cpu", "pids", cpuset} {
-		if err := writeKernelFile(file, "+"+controller); err != nil && controller == "memory" {
+		if err := execinit.WriteKernelFile(file, "+"+controller); err != nil && controller == "memory" {
 			return fmt.Errorf("delegate the memory controller: %w", err)
 		}
 	}
@@ -201,7 +203,7 @@ func (g cgroups) limit(controller, dir string, l runtime.Limits) error {
 	shares := min(max(l.CPUShares, minShares), maxShares)
 	memory := l.MemoryMB << 20
 	set := func(name string, value int64) error {
-		return writeKernelFile(filepath.Join(dir, name), strconv.FormatInt(value, 10))
+		return execinit.WriteKernelFile(filepath.Join(dir, name), strconv.FormatInt(value, 10))
 	}
 	switch {
 	case g.version == CgroupsV2:
@@ -244,7 +246,7 @@ func (g cgroups) pin(dir string, cores []int) error {
 	if len(cores) == 0 {
 		return nil
 	}
-	if err := writeKernelFile(filepath.Join(dir, "cpuset.cpus"), runtime.FormatCores(cores)); err != nil {
+	if err := execinit.WriteKernelFile(filepath.Join(dir, "cpuset.cpus"), runtime.FormatCores(cores)); err != nil {
 		return fmt.Errorf("pin to cores %s: %w", runtime.FormatCores(cores), err)
 	}
 	return nil
@@ -284,14 +286,14 @@ func (g cgroups) addInit(path string, pid int) error {
 }
 
 // entry returns how a task's commands join its cgroup.
-func (g cgroups) entry(path string) cgroupEntry {
+func (g cgroups) entry(path string) execinit.CgroupEntry {
 	switch {
 	case path == "":
-		return cgroupEntry{}
+		return execinit.CgroupEntry{}
 	case g.version == CgroupsV2:
-		return cgroupEntry{Dir: filepath.Join(g.roots[""], path)}
+		return execinit.CgroupEntry{Dir: filepath.Join(g.roots[""], path)}
 	}
-	var e cgroupEntry
+	var e execinit.CgroupEntry
 	for _, root := range g.mounts() {
 		e.In = append(e.In, filepath.Join(root, path, "tasks"))
 		e.Out = append(e.Out, filepath.Join(root, initCgroup(path), "tasks"))
@@ -305,7 +307,7 @@ func (g cgroups) add(path string, pid int) error {
 		return nil
 	}
 	for _, root := range g.mounts() {
-		if err := writeKernelFile(filepath.Join(root, path, "cgroup.procs"), strconv.Itoa(pid)); err != nil {
+		if err := execinit.WriteKernelFile(filepath.Join(root, path, "cgroup.procs"), strconv.Itoa(pid)); err != nil {
 			return fmt.Errorf("move process into cgroup: %w", err)
 		}
 	}
@@ -377,16 +379,16 @@ func (g cgroups) destroy(ctx context.Context, path string) error {
 // halt forbids a cgroup to fork, so that killing terminates, and kills its current processes.
 func (g cgroups) halt(path string) {
 	if root := g.rootOf("pids"); root != "" && path != "" {
-		_ = writeKernelFile(filepath.Join(root, path, "pids.max"), "0")
+		_ = execinit.WriteKernelFile(filepath.Join(root, path, "pids.max"), "0")
 		killGroup(filepath.Join(root, path))
 	}
 }
 
 // killGroup kills the processes in a cgroup and returns their PIDs.
 func killGroup(dir string) []int {
-	_ = writeKernelFile(filepath.Join(dir, "cgroup.kill"), "1") // v2, Linux 5.14
+	_ = execinit.WriteKernelFile(filepath.Join(dir, "cgroup.kill"), "1") // v2, Linux 5.14
 	data, _ := os.ReadFile(filepath.Join(dir, "cgroup.procs"))
-	pids := atois(strings.Fields(string(data)))
+	pids := proctree.ParsePIDs(strings.Fields(string(data)))
 	for _, pid := range pids {
 		if pid > 0 { // 0 is a process in another PID namespace
 			_ = syscall.Kill(pid, syscall.SIGKILL)
@@ -411,14 +413,4 @@ func removeGroup(dir string) error {
 		return fmt.Errorf("%w (processes %v)", err, pids)
 	}
 	return nil
-}
-
-// writeKernelFile writes to an existing file in /proc or the cgroup file system.
-func writeKernelFile(file, text string) error {
-	f, err := os.OpenFile(file, os.O_WRONLY, 0)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(text)
-	return errors.Join(err, f.Close())
 }

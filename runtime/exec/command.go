@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/execinit"
 	"github.com/drover-io/drover/internal/nearest"
 	"github.com/drover-io/drover/internal/values"
 	"github.com/drover-io/drover/runtime"
@@ -211,7 +212,7 @@ func checkExecutable(path string) error {
 
 // lookupUser resolves a task's "user", which is a name or ID, optionally followed by a colon and a group. It returns
 // nil for the agent's own user.
-func lookupUser(spec string) (*credential, error) {
+func lookupUser(spec string) (*execinit.Credential, error) {
 	if spec == "" {
 		return nil, nil
 	}
@@ -230,7 +231,7 @@ func lookupUser(spec string) (*credential, error) {
 }
 
 // homeDir returns a user's home directory. As in a container, it is "/" for a user without a passwd entry.
-func homeDir(c *credential) string {
+func homeDir(c *execinit.Credential) string {
 	uid := os.Geteuid()
 	if c != nil {
 		uid = int(c.UID)
@@ -241,7 +242,7 @@ func homeDir(c *credential) string {
 	return "/"
 }
 
-func parseUser(spec string) (*credential, error) {
+func parseUser(spec string) (*execinit.Credential, error) {
 	name, group, hasGroup := strings.Cut(spec, ":")
 	u, err := user.Lookup(name)
 	if _, idErr := parseID(name); err != nil && idErr == nil { // os/user would map an ID that overflows to another user
@@ -252,7 +253,7 @@ func parseUser(spec string) (*credential, error) {
 	if err != nil {
 		return nil, fmt.Errorf("unknown user %q", name)
 	}
-	c := &credential{}
+	c := &execinit.Credential{}
 	if c.UID, err = parseID(u.Uid); err == nil {
 		c.GID, err = parseID(u.Gid)
 	}

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/drover-io/drover/internal/execinit"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -69,11 +70,11 @@ func (d *Driver) Exec(ctx context.Context, spec runtime.TaskSpec, cmd runtime.Co
 
 // newExecRequest builds the request that init receives. On error, code is the exit code to report.
 func (d *Driver) newExecRequest(name string, spec runtime.TaskSpec,
-	cmd runtime.Command) (req execRequest, code int, err error) {
+	cmd runtime.Command) (req execinit.ExecRequest, code int, err error) {
 	var id [8]byte
 	_, _ = rand.Read(id[:]) // crypto/rand.Read never fails
-	req = execRequest{Args: cmd.Args, TTY: cmd.TTY, Mark: runtime.CommandMark + spec.Labels[runtime.LabelNode] + "/" +
-		hex.EncodeToString(id[:])}
+	mark := runtime.CommandMark + spec.Labels[runtime.LabelNode] + "/" + hex.EncodeToString(id[:])
+	req = execinit.ExecRequest{Args: cmd.Args, TTY: cmd.TTY, Mark: mark}
 	base, err := d.baseRequest(name, spec)
 	if err != nil {
 		return req, -1, err
@@ -104,7 +105,8 @@ type streams struct {
 }
 
 // openStreams creates pipes or a terminal. childEnds are the command's ends.
-func openStreams(cmd runtime.Command, owned bool, user *credential) (s *streams, childEnds []*os.File, err error) {
+func openStreams(cmd runtime.Command, owned bool,
+	user *execinit.Credential) (s *streams, childEnds []*os.File, err error) {
 	s = &streams{cmd: cmd}
 	defer func() {
 		if err != nil {
@@ -197,7 +199,7 @@ func (s *streams) wait(conn *net.UnixConn) (int, error) {
 			return exitKilledWithTask, fmt.Errorf("the command was killed because its task exited: %w",
 				runtime.ErrNotRunning)
 		}
-		var resp execResponse
+		var resp execinit.ExecResponse
 		if err := json.Unmarshal(line, &resp); err != nil {
 			return -1, fmt.Errorf("decode response of init process: %w", err)
 		}

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/internal/proctree"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -230,7 +231,7 @@ func (fx *fixture) load(id runtime.TaskID) *task {
 // markedWith returns the processes with an environment entry that starts with mark.
 func markedWith(mark string) []int {
 	var pids []int
-	for _, pid := range processes() {
+	for _, pid := range proctree.All() {
 		data, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
 		if err == nil && strings.Contains("\x00"+string(data), "\x00"+mark) {
 			pids = append(pids, pid)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/drover-io/drover/internal/execinit"
 	"github.com/drover-io/drover/internal/keylock"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
@@ -73,7 +74,7 @@ var _ runtime.Driver = (*Driver)(nil)
 // Open detects whether namespaces and cgroups work on this node. It removes the state in cfg.Dir that an interrupted
 // Start or an earlier boot left behind, and does not touch running tasks.
 func Open(cfg Config) (*Driver, error) {
-	if os.Getenv(initMarker) != "" {
+	if os.Getenv(execinit.Marker) != "" {
 		return nil, errors.New("open exec driver: started as exec-init, but the program does not call exec.InitMain")
 	}
 	if !filepath.IsAbs(cfg.Dir) {

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/internal/execinit"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -309,7 +310,7 @@ func TestPIDReuse(t *testing.T) {
 	}
 	defer func() { _ = other.Process.Kill(); _ = other.Wait() }()
 	task.rec.PID = other.Process.Pid
-	if err := task.save(writeDurable); err != nil {
+	if err := task.save(execinit.WriteDurable); err != nil {
 		t.Fatal(err)
 	}
 	if found, err := fx.driver.List(fx.ctx()); err != nil || found[0].Running {
@@ -346,7 +347,7 @@ func TestMissingInitMain(t *testing.T) {
 		"exited early") {
 		t.Errorf("got %v", err)
 	}
-	t.Setenv(initMarker, "1")
+	t.Setenv(execinit.Marker, "1")
 	if _, err := Open(Config{Dir: t.TempDir()}); err == nil || !strings.Contains(err.Error(), "InitMain") {
 		t.Errorf("got %v", err)
 	}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/internal/execinit"
 )
 
 // isolation selects the namespaces in which a task's init process starts.
@@ -101,7 +103,8 @@ func (d *Driver) tryIsolation(m isolation, timeout time.Duration) (err error) {
 	if err := in.ready(ctx); err != nil {
 		return err
 	}
-	if err := in.send(ctx, startRequest{Probe: true, Namespaces: m.namespaces, Hide: d.cfg.DataDir}); err != nil {
+	probe := execinit.StartRequest{Probe: true, Namespaces: m.namespaces, Hide: d.cfg.DataDir}
+	if err := in.send(ctx, probe); err != nil {
 		return err
 	}
 	_, err = in.report(ctx)

@@ -12,56 +12,15 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/execinit"
 	"github.com/drover-io/drover/runtime"
 )
 
-// initMarker is set in the environment of every init process. Open checks it, so that a program that does not call
-// InitMain does not re-execute itself forever.
-const initMarker = "DROVER_EXEC_INIT"
-
-// File descriptors that init starts with, in addition to 0 (/dev/null) and 1 and 2 (the log files).
-const (
-	// Init reads a startRequest as one line of JSON, followed by goByte. EOF means that the agent has died.
-	requestFD = 3
-	reportFD  = 4 // init writes reports as lines of JSON
-	dirFD     = 5 // the task's state directory
-	controlFD = 6 // the control socket; see control_protocol.go
-)
-
-// goByte tells init that the task has been recorded and may start.
-const goByte = 'g'
-
-// startRequest tells init what to run. It is sent through a pipe rather than the command line or a file, because the
-// environment contains secrets.
-type startRequest struct {
-	Probe      bool // only set up, report and exit
-	Command    string
-	Args       []string // including the command name
-	Env        []string
-	Dir        string // working directory
-	NetNS      string
-	Namespaces bool
-	Hide       string // directory in which only the paths in Keep are visible
-	Keep       []string
-	User       *credential
-	Entrance   cgroupEntry
-	Volumes    []runtime.VolumeMount
-	ResolvConf string // file to mount at /etc/resolv.conf; "" keeps the node's
-}
-
-// credential is the user and groups that a command runs as.
-type credential struct {
-	UID, GID uint32
-	Groups   []uint32
-}
-
-// report is init's message to the agent. It is sent when init is ready, and when the command has started or failed to
-// start.
-type report struct {
-	PID       int    `json:",omitempty"` // of the command, in init's PID namespace
-	Error     string `json:",omitempty"`
-	Permanent bool   `json:",omitempty"` // a retry would fail the same way
-}
+// InitMain implements `drover exec-init`, the first process of a task. args are the arguments after "exec-init". It
+// returns the exit code. main must call it before starting anything else, and pass the result directly to os.Exit.
+//
+// It is not meant to be run by users: the driver provides its file descriptors 3 to 6.
+func InitMain(args []string) int { return execinit.Main(args) }
 
 // initProcess is the agent's handle on an init process that it started.
 type initProcess struct {
@@ -106,7 +65,7 @@ func startInit(exe, name string, m isolation, env []string, dir, stdout, stderr,
 	for _, f := range []*os.File{null, stdout, stderr, requestR, reportW, dir, control} {
 		attr.Files = append(attr.Files, f.Fd())
 	}
-	pid, err := syscall.ForkExec(exe, []string{"drover", "exec-init", name}, attr)
+	pid, err := syscall.ForkExec(exe, []string{"drover", execinit.Command, name}, attr)
 	if err == nil && pidfd < 0 {
 		pidfd, err = unix.PidfdOpen(pid, 0) // the PID of an unreaped child cannot have been reused
 	}
@@ -120,7 +79,9 @@ func startInit(exe, name string, m isolation, env []string, dir, stdout, stderr,
 }
 
 // initEnv returns the environment that keeps init small. The command does not inherit it.
-func initEnv() []string { return []string{initMarker + "=1", "GOMAXPROCS=1", "GOTRACEBACK=single"} }
+func initEnv() []string {
+	return []string{execinit.Marker + "=1", "GOMAXPROCS=1", "GOTRACEBACK=single"}
+}
 
 func (in *initProcess) close() {
 	in.requests.Close()
@@ -141,33 +102,33 @@ func (in *initProcess) ready(ctx context.Context) error {
 }
 
 // send sends the start request and the go byte.
-func (in *initProcess) send(ctx context.Context, req startRequest) error {
+func (in *initProcess) send(ctx context.Context, req execinit.StartRequest) error {
 	data, err := json.Marshal(req)
 	if err != nil {
 		return err
 	}
 	stop := context.AfterFunc(ctx, func() { _ = in.requests.SetWriteDeadline(time.Unix(1, 0)) })
 	defer stop()
-	if _, err := in.requests.Write(append(data, '\n', goByte)); err != nil {
+	if _, err := in.requests.Write(append(data, '\n', execinit.GoByte)); err != nil {
 		return fmt.Errorf("send request to init process: %w", err)
 	}
 	return nil
 }
 
 // report waits for init's next report.
-func (in *initProcess) report(ctx context.Context) (report, error) {
+func (in *initProcess) report(ctx context.Context) (execinit.Report, error) {
 	stop := context.AfterFunc(ctx, func() { _ = in.reports.SetReadDeadline(time.Unix(1, 0)) })
 	defer stop()
 	line, err := in.lines.ReadBytes('\n')
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return report{}, context.Cause(ctx)
+		return execinit.Report{}, context.Cause(ctx)
 	case err != nil:
-		return report{}, fmt.Errorf("init process exited early: %w", err)
+		return execinit.Report{}, fmt.Errorf("init process exited early: %w", err)
 	}
-	var r report
+	var r execinit.Report
 	if err := json.Unmarshal(line, &r); err != nil {
-		return report{}, fmt.Errorf("decode report of init process: %w", err)
+		return execinit.Report{}, fmt.Errorf("decode report of init process: %w", err)
 	}
 	switch {
 	case r.Error != "" && r.Permanent:

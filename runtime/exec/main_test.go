@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/drover-io/drover/internal/proctree"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -199,11 +200,11 @@ func (fx *fixture) waitForOutput(text string) {
 }
 
 func alive(pid int) bool {
-	st, err := readStat(pid)
+	st, err := proctree.ReadStat(pid)
 	if err != nil {
 		return false
 	}
-	p := openProcess(pid, st.start)
+	p := openProcess(pid, st.Start)
 	if p == nil {
 		return false
 	}

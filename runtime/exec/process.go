@@ -5,13 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/internal/proctree"
 )
 
 // process is a handle on a process that remains valid if the PID is reused.
@@ -31,7 +32,7 @@ func openProcess(pid int, start uint64) *process {
 	}
 	p := newProcess(pid, fd)
 	// The pidfd is opened before this check, so a reused PID shows as a different start time.
-	if st, err := readStat(pid); err != nil || st.start != start || p.exited() {
+	if st, err := proctree.ReadStat(pid); err != nil || st.Start != start || p.exited() {
 		p.reap()
 		p.close()
 		return nil
@@ -101,86 +102,12 @@ func readable(fd int) bool {
 	}
 }
 
-// stat holds the relevant fields of /proc/PID/stat.
-type stat struct {
-	parent int
-	start  uint64 // clock ticks since boot
-}
-
-func readStat(pid int) (stat, error) {
-	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return stat{}, err
-	}
-	return parseStat(string(data))
-}
-
-// parseStat parses /proc/PID/stat. It counts fields from the last ')', because the command name may contain spaces and
-// parentheses.
-func parseStat(s string) (stat, error) {
-	f := strings.Fields(s[strings.LastIndexByte(s, ')')+1:])
-	if len(f) < 20 {
-		return stat{}, fmt.Errorf("read process status %q: too short", s)
-	}
-	parent, err := strconv.Atoi(f[1])
-	if err != nil {
-		return stat{}, err
-	}
-	start, err := strconv.ParseUint(f[19], 10, 64)
-	return stat{parent: parent, start: start}, err
-}
-
-// children returns the direct children of all threads of a process.
-func children(pid int) []int {
-	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid))
-	if len(files) == 0 {
-		return childrenByParent(pid)
-	}
-	var pids []int
-	for _, file := range files {
-		data, _ := os.ReadFile(file)
-		pids = append(pids, atois(strings.Fields(string(data)))...)
-	}
-	return pids
-}
-
-// childrenByParent implements children for kernels without /proc/PID/task/TID/children.
-func childrenByParent(pid int) []int {
-	var pids []int
-	for _, p := range processes() {
-		if st, err := readStat(p); err == nil && st.parent == pid {
-			pids = append(pids, p)
-		}
-	}
-	return pids
-}
-
-// descendants lists the children of a process, their children, and so on.
-func descendants(pid int) []int {
-	all := children(pid)
-	for i := 0; i < len(all); i++ {
-		all = append(all, children(all[i])...)
-	}
-	return all
-}
-
-// processes lists all PIDs.
-func processes() []int {
-	dir, err := os.Open("/proc")
-	if err != nil {
-		return nil
-	}
-	defer dir.Close()
-	names, _ := dir.Readdirnames(-1)
-	return atois(names)
-}
-
 // innerPID returns a process's PID in its own PID namespace, or 0 if it has exited.
 func innerPID(pid int) int {
 	data, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	for line := range strings.Lines(string(data)) {
 		if rest, ok := strings.CutPrefix(line, "NSpid:"); ok {
-			f := atois(strings.Fields(rest))
+			f := proctree.ParsePIDs(strings.Fields(rest))
 			if len(f) > 0 {
 				return f[len(f)-1]
 			}
@@ -192,7 +119,7 @@ func innerPID(pid int) int {
 // processesWithEnv returns the processes whose environment contains entry.
 func processesWithEnv(entry string) []int {
 	var pids []int
-	for _, pid := range processes() {
+	for _, pid := range proctree.All() {
 		data, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
 		if err == nil && strings.Contains("\x00"+string(data), "\x00"+entry+"\x00") {
 			pids = append(pids, pid)
@@ -205,15 +132,4 @@ func processesWithEnv(entry string) []int {
 func bootID() (string, error) {
 	data, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	return strings.TrimSpace(string(data)), err
-}
-
-// atois parses the fields that are integers and skips the others.
-func atois(fields []string) []int {
-	var ns []int
-	for _, s := range fields {
-		if n, err := strconv.Atoi(s); err == nil {
-			ns = append(ns, n)
-		}
-	}
-	return ns
 }

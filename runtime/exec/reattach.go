@@ -7,10 +7,13 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+
+	"github.com/drover-io/drover/internal/execinit"
+	"github.com/drover-io/drover/internal/proctree"
 )
 
-// Environment variables of an init process, in addition to initMarker. They let the driver find a running task after
-// its state directory is lost, for example because the agent's data was wiped.
+// Environment variables of an init process, in addition to execinit.Marker. They let the driver find a running task
+// after its state directory is lost, for example because the agent's data was wiped.
 const (
 	envDirPrefix    = "DROVER_EXEC_DIR="
 	envRecordPrefix = "DROVER_EXEC_RECORD="
@@ -26,7 +29,7 @@ func (t *task) identityEnv() ([]string, error) {
 // adopt restores the records of running tasks that have lost them. The exit status of such a task will be unknown,
 // because the directory that init writes to is gone.
 func (d *Driver) adopt() error {
-	for _, pid := range processes() {
+	for _, pid := range proctree.All() {
 		t, ok := d.taskFromEnv(pid)
 		if !ok {
 			continue
@@ -38,7 +41,7 @@ func (d *Driver) adopt() error {
 		if err := os.MkdirAll(t.dir, 0o700); err != nil {
 			return err
 		}
-		if err := t.save(writeDurable); err != nil {
+		if err := t.save(execinit.WriteDurable); err != nil {
 			return err
 		}
 		if err := t.restoreStarted(); err != nil {
@@ -67,7 +70,7 @@ func (d *Driver) taskFromEnv(pid int) (*task, bool) {
 		}
 	}
 	name, err := taskName(t.rec.ID)
-	st, statErr := readStat(pid)
+	st, statErr := proctree.ReadStat(pid)
 	if err != nil || statErr != nil || t.rec.BootID != d.boot {
 		return nil, false
 	}
@@ -78,24 +81,24 @@ func (d *Driver) taskFromEnv(pid int) (*task, bool) {
 	}
 	t.dir = d.dir(name)
 	t.rec.PID = pid
-	t.rec.StartTime = st.start
+	t.rec.StartTime = st.Start
 	return t, true
 }
 
 // restoreStarted recreates the started file. The command is init's oldest child.
 func (t *task) restoreStarted() error {
 	var command, oldest = 0, uint64(0)
-	for _, pid := range children(t.rec.PID) {
-		if st, err := readStat(pid); err == nil && (command == 0 || st.start < oldest) {
-			command, oldest = pid, st.start
+	for _, pid := range proctree.Children(t.rec.PID) {
+		if st, err := proctree.ReadStat(pid); err == nil && (command == 0 || st.Start < oldest) {
+			command, oldest = pid, st.Start
 		}
 	}
 	if command == 0 {
 		return nil // init is about to exit, or has not received the go byte
 	}
-	data, err := json.Marshal(started{PID: innerPID(command)})
+	data, err := json.Marshal(execinit.Started{PID: innerPID(command)})
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(t.dir, startedFile), data, 0o600)
+	return os.WriteFile(filepath.Join(t.dir, execinit.StartedFile), data, 0o600)
 }

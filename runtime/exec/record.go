@@ -10,18 +10,13 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/drover-io/drover/internal/execinit"
+	"github.com/drover-io/drover/internal/proctree"
 	"github.com/drover-io/drover/runtime"
 )
 
-// Files in a task's state directory.
-const (
-	recordFile  = "state.json"
-	startedFile = "started"
-	exitFile    = "exit"
-	exitTemp    = "exit.tmp" // preallocated at the start, so that a full disk cannot lose the exit code
-)
+// recordFile is the file in a task's state directory that holds its record. Init writes the other files.
+const recordFile = "state.json"
 
 // nameSeparator separates the allocation ID from the task name in a directory name. Allocation IDs do not contain it.
 const nameSeparator = "~"
@@ -36,20 +31,6 @@ type record struct {
 	PID        int    // of the init process; 0 until there is one
 	StartTime  uint64 // of the init process, clock ticks since boot: field 22 of /proc/PID/stat
 	StartedAt  int64  // the node's wall clock, nanoseconds since the Unix epoch
-}
-
-// started is the content of the started file.
-type started struct {
-	PID int // of the command, in init's PID namespace
-}
-
-// exit is the content of the exit file.
-type exit struct {
-	Code    int
-	Signal  int
-	At      int64  // nanoseconds since the Unix epoch
-	Aborted bool   `json:",omitempty"` // the command was never started
-	Reason  string `json:",omitempty"` // why it was not started
 }
 
 // task is a record with the directory that it was read from.
@@ -99,7 +80,7 @@ func (t *task) save(flags int) error {
 		return err
 	}
 	defer dir.Close()
-	return writeFileAt(int(dir.Fd()), recordFile, recordFile+".tmp", data, flags)
+	return execinit.WriteFileAt(int(dir.Fd()), recordFile, recordFile+".tmp", data, flags)
 }
 
 // ran reports whether the command was, or may have been, started.
@@ -112,14 +93,14 @@ func (t *task) ran() bool {
 }
 
 // exit reads the exit file. ok is false if there is none.
-func (t *task) exit() (x exit, ok bool) {
-	data, err := os.ReadFile(filepath.Join(t.dir, exitFile))
+func (t *task) exit() (x execinit.Exit, ok bool) {
+	data, err := os.ReadFile(filepath.Join(t.dir, execinit.ExitFile))
 	return x, err == nil && json.Unmarshal(data, &x) == nil
 }
 
 // started reads the started file. ok is false if there is none.
-func (t *task) started() (s started, ok bool) {
-	data, err := os.ReadFile(filepath.Join(t.dir, startedFile))
+func (t *task) started() (s execinit.Started, ok bool) {
+	data, err := os.ReadFile(filepath.Join(t.dir, execinit.StartedFile))
 	return s, err == nil && json.Unmarshal(data, &s) == nil
 }
 
@@ -137,7 +118,7 @@ func (t *task) hostPID() int {
 	if !ok {
 		return 0
 	}
-	for _, pid := range children(t.rec.PID) {
+	for _, pid := range proctree.Children(t.rec.PID) {
 		if innerPID(pid) == s.PID {
 			return pid
 		}
@@ -151,11 +132,11 @@ func (t *task) command() *process {
 	if pid == 0 {
 		return nil
 	}
-	st, err := readStat(pid)
+	st, err := proctree.ReadStat(pid)
 	if err != nil {
 		return nil
 	}
-	p := openProcess(pid, st.start)
+	p := openProcess(pid, st.Start)
 	if p != nil && t.hostPID() != pid { // the PID was reused before it was opened
 		p.close()
 		return nil
@@ -163,35 +144,7 @@ func (t *task) command() *process {
 	return p
 }
 
-// Open flags for writeFileAt.
-const (
-	writeVolatile = os.O_TRUNC                // need not survive a power failure
-	writeDurable  = os.O_TRUNC | unix.O_DSYNC // must survive a power failure
-	writeInPlace  = unix.O_DSYNC              // durable, and the temporary file is preallocated
-)
-
-// writeFileAt atomically replaces name in the directory dirfd by writing temp and renaming it. It uses a descriptor so
-// that it works in init, where the directory's path may be hidden by a mount.
-func writeFileAt(dirfd int, name, temp string, data []byte, flags int) error {
-	fd, err := unix.Openat(dirfd, temp, unix.O_WRONLY|unix.O_CREAT|unix.O_CLOEXEC|flags, 0o600)
-	if err != nil {
-		return fmt.Errorf("open %s: %w", temp, err)
-	}
-	f := os.NewFile(uintptr(fd), temp)
-	_, err = f.Write(data)
-	if err := errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	if err := unix.Renameat(dirfd, temp, dirfd, name); err != nil {
-		return fmt.Errorf("rename %s: %w", temp, err)
-	}
-	if flags&unix.O_DSYNC == 0 {
-		return nil
-	}
-	return unix.Fsync(dirfd)
-}
-
-// result converts the exit file to the result of Wait.
-func (x exit) result(oom bool) runtime.Exit {
+// exitResult converts the exit file to the result of Wait.
+func exitResult(x execinit.Exit, oom bool) runtime.Exit {
 	return runtime.Exit{Code: x.Code, Signal: x.Signal, OOM: oom, At: time.Unix(0, x.At)}
 }

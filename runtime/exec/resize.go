@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strconv"
 
+	"github.com/drover-io/drover/internal/execinit"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/internal/cgroup"
 )
@@ -43,7 +44,7 @@ func (g cgroups) resize(path string, l runtime.Limits) error {
 	if cpu == "" || l.CPUShares <= 0 {
 		return nil
 	}
-	err := writeKernelFile(filepath.Join(cpu, path, file), strconv.FormatInt(weight, 10))
+	err := execinit.WriteKernelFile(filepath.Join(cpu, path, file), strconv.FormatInt(weight, 10))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the CPU controller is optional
 		return fmt.Errorf("set the CPU weight: %w", err)
 	}

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/drover-io/drover/internal/execinit"
+	"github.com/drover-io/drover/internal/proctree"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -84,14 +86,14 @@ func (d *Driver) attach(ctx context.Context, name string) (runtime.Started, bool
 }
 
 // newStartRequest validates the task's configuration and builds the request for init.
-func (d *Driver) newStartRequest(name string, spec runtime.TaskSpec) (startRequest, error) {
+func (d *Driver) newStartRequest(name string, spec runtime.TaskSpec) (execinit.StartRequest, error) {
 	c, err := parseConfig(spec.Config)
 	if err != nil {
-		return startRequest{}, err
+		return execinit.StartRequest{}, err
 	}
 	req, err := d.baseRequest(name, spec)
 	if err != nil {
-		return startRequest{}, err
+		return execinit.StartRequest{}, err
 	}
 	req.Args = append([]string{c.command}, c.args...)
 	if d.mode.namespaces && d.cfg.DataDir != "" {
@@ -99,14 +101,14 @@ func (d *Driver) newStartRequest(name string, spec runtime.TaskSpec) (startReque
 		req.Keep = outermostBelow(d.cfg.DataDir, req.Dir, spec.Dirs.Alloc, spec.Dirs.Local, spec.Dirs.Secrets)
 	}
 	if err := d.prepareVolumes(&req, spec); err != nil {
-		return startRequest{}, err
+		return execinit.StartRequest{}, err
 	}
 	if req.Command, err = findCommand(c.command, req.Dir, spec.Dirs.Local, req.Env); err != nil {
-		return startRequest{}, err
+		return execinit.StartRequest{}, err
 	}
 	if req.Hide != "" && isBelow(req.Command, req.Hide) && !slices.ContainsFunc(req.Keep,
 		func(d string) bool { return isBelow(req.Command, d) }) {
-		return startRequest{},
+		return execinit.StartRequest{},
 			fmt.Errorf("command %q: %s is in the agent's data directory, which is hidden from tasks: %w",
 				c.command, req.Command, runtime.ErrNotRetryable)
 	}
@@ -115,12 +117,12 @@ func (d *Driver) newStartRequest(name string, spec runtime.TaskSpec) (startReque
 }
 
 // baseRequest returns the settings that the task's command and exec commands have in common.
-func (d *Driver) baseRequest(name string, spec runtime.TaskSpec) (startRequest, error) {
+func (d *Driver) baseRequest(name string, spec runtime.TaskSpec) (execinit.StartRequest, error) {
 	user, err := lookupUser(spec.User)
 	if err != nil {
-		return startRequest{}, err
+		return execinit.StartRequest{}, err
 	}
-	req := startRequest{Env: environment(name, homeDir(user), spec.Env), User: user, NetNS: spec.NetNS,
+	req := execinit.StartRequest{Env: environment(name, homeDir(user), spec.Env), User: user, NetNS: spec.NetNS,
 		Namespaces: d.mode.namespaces, Dir: "/"}
 	if spec.Dirs.Local != "" {
 		req.Dir = filepath.Dir(spec.Dirs.Local)
@@ -170,7 +172,7 @@ func environment(name, home string, env map[string]string) []string {
 // launch starts the task. The order of the steps makes a crash between any two of them safe: the cgroup is recorded
 // before it is created, the init process is recorded before it may proceed, and nothing runs before that.
 func (d *Driver) launch(ctx context.Context, name string, spec runtime.TaskSpec,
-	req startRequest) (runtime.Started, error) {
+	req execinit.StartRequest) (runtime.Started, error) {
 	t := &task{dir: d.dir(name), rec: record{
 		ID: spec.ID, Labels: spec.Labels, BootID: d.boot, Namespaces: req.Namespaces, StartedAt: time.Now().UnixNano(),
 	}}
@@ -211,14 +213,14 @@ func (t *task) create() error {
 	if err := os.Mkdir(t.dir, 0o700); err != nil {
 		return err
 	}
-	if err := t.save(writeVolatile); err != nil {
+	if err := t.save(execinit.WriteVolatile); err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(t.dir, exitTemp), []byte(strings.Repeat(" ", 512)), 0o600)
+	return os.WriteFile(filepath.Join(t.dir, execinit.ExitTemp), []byte(strings.Repeat(" ", 512)), 0o600)
 }
 
 // spawn starts the init process with the task's log files.
-func (d *Driver) spawn(name string, t *task, spec runtime.TaskSpec, user *credential) (*initProcess, error) {
+func (d *Driver) spawn(name string, t *task, spec runtime.TaskSpec, user *execinit.Credential) (*initProcess, error) {
 	dir, err := os.Open(t.dir)
 	if err != nil {
 		return nil, err
@@ -253,11 +255,12 @@ func (d *Driver) spawn(name string, t *task, spec runtime.TaskSpec, user *creden
 }
 
 // release moves init into its cgroup, records it, and tells it to start the command.
-func (d *Driver) release(ctx context.Context, t *task, in *initProcess, req startRequest) (runtime.Started, error) {
+func (d *Driver) release(ctx context.Context, t *task, in *initProcess,
+	req execinit.StartRequest) (runtime.Started, error) {
 	if err := in.ready(ctx); err != nil {
 		return runtime.Started{}, err
 	}
-	st, err := readStat(in.pid)
+	st, err := proctree.ReadStat(in.pid)
 	if err != nil {
 		return runtime.Started{}, err
 	}
@@ -266,8 +269,8 @@ func (d *Driver) release(ctx context.Context, t *task, in *initProcess, req star
 	}
 	req.Entrance = d.groups.entry(t.rec.Cgroup)
 	d.reachStep("grouped")
-	t.rec.PID, t.rec.StartTime, t.rec.StartedAt = in.pid, st.start, time.Now().UnixNano()
-	if err := t.save(writeDurable); err != nil {
+	t.rec.PID, t.rec.StartTime, t.rec.StartedAt = in.pid, st.Start, time.Now().UnixNano()
+	if err := t.save(execinit.WriteDurable); err != nil {
 		return runtime.Started{}, err
 	}
 	d.reachStep("recorded")

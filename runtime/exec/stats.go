@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/drover-io/drover/internal/proctree"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -56,7 +57,7 @@ func threads(pid int) uint64 {
 func processUsage(init int) runtime.Usage {
 	const tick = uint64(time.Second / 100) // USER_HZ, on every architecture that Go supports on Linux
 	var u runtime.Usage
-	for _, pid := range descendants(init) {
+	for _, pid := range proctree.Descendants(init) {
 		data, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 		if err != nil {
 			continue

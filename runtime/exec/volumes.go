@@ -5,22 +5,21 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/drover-io/drover/internal/execinit"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
 
 // prepareVolumes validates the task's volume mounts and adds them to req. Tasks see the node's file system, so a volume
 // can be mounted only over an existing directory or inside the allocation directory.
-func (d *Driver) prepareVolumes(req *startRequest, spec runtime.TaskSpec) error {
+func (d *Driver) prepareVolumes(req *execinit.StartRequest, spec runtime.TaskSpec) error {
 	for _, m := range spec.Volumes {
 		if err := d.prepareVolume(&m, req.Dir, filepath.Dir(spec.Dirs.Alloc)); err != nil {
 			return fmt.Errorf("mount volume %q at %s: %w: %w", m.Name, m.Destination, err, runtime.ErrNotRetryable)
 		}
-		req.Volumes = append(req.Volumes, m)
+		req.Volumes = append(req.Volumes, execinit.Volume{Name: m.Name, Source: m.Source, Destination: m.Destination,
+			ReadOnly: m.ReadOnly, HostToTask: m.Propagation == state.PropagationToTask})
 	}
 	return nil
 }
@@ -59,32 +58,4 @@ func mkdirBelow(allocDir, path string) error {
 	}
 	defer root.Close()
 	return root.MkdirAll(rel, 0o755)
-}
-
-// mountVolume mounts a volume in the task's mount namespace.
-func mountVolume(m runtime.VolumeMount) error {
-	fail := func(err error) error { return fmt.Errorf("mount volume %q at %s: %w", m.Name, m.Destination, err) }
-	from, err := unix.Open(m.Source, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return fail(fmt.Errorf("open %s: %w", m.Source, err))
-	}
-	defer unix.Close(from)
-	source := "/proc/self/fd/" + strconv.Itoa(from)
-	if err := unix.Mount(source, m.Destination, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
-		return fail(err)
-	}
-	if m.Propagation != state.PropagationToTask { // host-to-task propagation is the default in this namespace
-		if err := unix.Mount("", m.Destination, "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
-			return fail(err)
-		}
-	}
-	if !m.ReadOnly {
-		return nil
-	}
-	// This includes submounts and preserves their other flags.
-	attr := &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY}
-	if err := unix.MountSetattr(unix.AT_FDCWD, m.Destination, unix.AT_RECURSIVE, attr); err != nil {
-		return fail(fmt.Errorf("remount read-only: %w", err))
-	}
-	return nil
 }

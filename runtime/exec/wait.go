@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/proctree"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -35,7 +36,7 @@ func (d *Driver) Wait(ctx context.Context, id runtime.TaskID) (runtime.Exit, err
 	case t.rec.PID == 0 || x.Aborted:
 		return runtime.Exit{}, fmt.Errorf("wait for task %s: the task was never started: %w", name, runtime.ErrNotFound)
 	case ok:
-		return x.result(d.groups.oomKills(t.rec.Cgroup) > 0), nil
+		return exitResult(x, d.groups.oomKills(t.rec.Cgroup) > 0), nil
 	}
 	if _, err := os.Stat(t.dir); errors.Is(err, fs.ErrNotExist) {
 		return runtime.Exit{}, fmt.Errorf("wait for task %s: the task was removed: %w", name, runtime.ErrNotFound)
@@ -84,7 +85,7 @@ func (t *task) kill(ctx context.Context, name string) error {
 	if p != nil {
 		defer p.close()
 		if !t.rec.Namespaces {
-			killTree(t.rec.PID)
+			proctree.KillDescendants(t.rec.PID)
 		}
 		if err := p.signal(syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
 			return err
@@ -99,27 +100,6 @@ func (t *task) kill(ctx context.Context, name string) error {
 	return killMarked(ctx, marker(name))
 }
 
-// killTree kills all descendants of a process. It first stops them until no new one appears, so that none can escape by
-// forking.
-func killTree(pid int) {
-	stopped := map[int]bool{}
-	for range 100 {
-		foundNew := false
-		for _, p := range descendants(pid) {
-			if !stopped[p] {
-				stopped[p], foundNew = true, true
-				_ = syscall.Kill(p, syscall.SIGSTOP)
-			}
-		}
-		if !foundNew {
-			break
-		}
-	}
-	for p := range stopped {
-		_ = syscall.Kill(p, syscall.SIGKILL)
-	}
-}
-
 // killMarked kills the processes whose environment has the task's marker until none remain. This finds orphans whose
 // init was killed. It requires three empty scans, because a process briefly has no environment during exec.
 func killMarked(ctx context.Context, entry string) error {
@@ -131,8 +111,8 @@ func killMarked(ctx context.Context, entry string) error {
 			emptyScans = 0
 		}
 		for _, pid := range pids {
-			if st, err := readStat(pid); err == nil {
-				if p := openProcess(pid, st.start); p != nil {
+			if st, err := proctree.ReadStat(pid); err == nil {
+				if p := openProcess(pid, st.Start); p != nil {
 					_ = p.signal(syscall.SIGKILL)
 					p.close()
 				}

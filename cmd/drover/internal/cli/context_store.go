@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"sort"
 	"strings"
+	"sync"
 
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/atomicfile"
@@ -36,7 +37,9 @@ type SavedContext struct {
 }
 
 // contextNamePattern matches valid context names, which are used as file names.
-var contextNamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
+var contextNamePattern = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
+})
 
 const (
 	// contextExt is the extension of context files.
@@ -58,7 +61,7 @@ func (a *App) ConfigDir() string {
 
 // ContextPath returns the path of the file that stores the named context.
 func (a *App) ContextPath(name string) (string, error) {
-	if !contextNamePattern.MatchString(name) {
+	if !contextNamePattern().MatchString(name) {
 		return "", fmt.Errorf("invalid context name %q: use up to 63 letters, digits, '.', '_' and '-'", name)
 	}
 	dir := a.ConfigDir()
@@ -82,7 +85,7 @@ func (a *App) ContextNames() ([]string, error) {
 	}
 	var names []string
 	for _, e := range entries {
-		if name, ok := strings.CutSuffix(e.Name(), contextExt); ok && contextNamePattern.MatchString(name) {
+		if name, ok := strings.CutSuffix(e.Name(), contextExt); ok && contextNamePattern().MatchString(name) {
 			names = append(names, name)
 		}
 	}

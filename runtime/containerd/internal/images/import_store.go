@@ -41,7 +41,9 @@ func (i *ImportStore) grow(n int) error {
 }
 
 // digestName matches the file names that archives derive from a digest.
-var digestName = regexp.MustCompile(`^(?:blobs/sha256/([0-9a-f]{64})|sha256:([0-9a-f]{64})|([0-9a-f]{64})\.json)$`)
+var digestName = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(?:blobs/sha256/([0-9a-f]{64})|sha256:([0-9a-f]{64})|([0-9a-f]{64})\.json)$`)
+})
 
 // Writer returns a writer for one file of the archive.
 func (i *ImportStore) Writer(ctx context.Context, opts ...content.WriterOpt) (content.Writer, error) {
@@ -64,7 +66,7 @@ func (i *ImportStore) Writer(ctx context.Context, opts ...content.WriterOpt) (co
 		return nil, i.recordFailure(err)
 	}
 	out := &importWriter{Writer: w, store: i, file: strings.TrimPrefix(o.Ref, "tar-")}
-	if m := digestName.FindStringSubmatch(path.Clean(out.file)); m != nil {
+	if m := digestName().FindStringSubmatch(path.Clean(out.file)); m != nil {
 		out.want = digest.NewDigestFromEncoded(digest.SHA256, m[1]+m[2]+m[3])
 	}
 	return out, nil

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/drover-io/drover/internal/values"
 	"github.com/opencontainers/runtime-spec/specs-go"
@@ -42,7 +43,9 @@ type securityOption struct {
 const unlimited = ^uint64(0)
 
 var (
-	hostName   = regexp.MustCompile(`^[a-zA-Z0-9]([a-zA-Z0-9_.-]{0,61}[a-zA-Z0-9])?$`)
+	hostName = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^[a-zA-Z0-9]([a-zA-Z0-9_.-]{0,61}[a-zA-Z0-9])?$`)
+	})
 	permission = regexp.MustCompile(`^[rwm]{1,3}$`)
 	ulimitName = regexp.MustCompile(`^(core|cpu|data|fsize|locks|memlock|msgqueue|nice|nofile|nproc|rss|rtprio|rttime|sigpending|stack|as)$`)
 	// namespacedSysctl matches the kernel parameters that apply to a namespace rather than to the whole node.
@@ -50,7 +53,7 @@ var (
 )
 
 func (o *Options) readHostname(v any) (err error) {
-	if o.Hostname, err = text(v); err == nil && o.Hostname != "" && !hostName.MatchString(o.Hostname) {
+	if o.Hostname, err = text(v); err == nil && o.Hostname != "" && !hostName().MatchString(o.Hostname) {
 		err = fmt.Errorf("%q is not a valid host name: use up to 63 letters, digits, '-' and '.'", o.Hostname)
 	}
 	return err
@@ -71,7 +74,7 @@ func (o *Options) readExtraHosts(v any) error {
 		if addr == "host-gateway" {
 			addr = "127.0.0.1" // the node, if the task shares its network
 		}
-		if _, err := netip.ParseAddr(addr); err != nil || !ok || !hostName.MatchString(name) {
+		if _, err := netip.ParseAddr(addr); err != nil || !ok || !hostName().MatchString(name) {
 			return fmt.Errorf("%q must be name:address", entry)
 		}
 		o.ExtraHosts = append(o.ExtraHosts, hostEntry{name, addr})

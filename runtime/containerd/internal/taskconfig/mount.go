@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/drover-io/drover/internal/netshare"
 	"github.com/drover-io/drover/internal/values"
@@ -61,7 +62,9 @@ func (o *Options) AllMounts() []MountOption { return slices.Concat(o.Volumes, o.
 var (
 	propagations = []string{"private", "rprivate", "slave", "rslave", "shared", "rshared"}
 	// VolumeName matches the valid names of named volumes.
-	VolumeName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,127}$`)
+	VolumeName = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,127}$`)
+	})
 )
 
 // ReadVolumes decodes entries such as "source:target:ro,rslave".
@@ -302,7 +305,7 @@ func (m *MountOption) checkSource() error {
 		if m.Source == "" {
 			return errors.New("source is missing: the name of the volume")
 		}
-		if !VolumeName.MatchString(m.Source) {
+		if !VolumeName().MatchString(m.Source) {
 			return fmt.Errorf("source %q is not a volume name (letters, digits, '-', '_' and '.'); for a path use "+
 				"type = \"bind\"", m.Source)
 		}

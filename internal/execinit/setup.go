@@ -1,4 +1,4 @@
-package exec
+package execinit
 
 import (
 	"errors"
@@ -11,10 +11,10 @@ import (
 )
 
 // setUp prepares the command's namespaces and mounts. It runs in the init process.
-func (in *initState) setUp(req startRequest) error {
+func (in *initState) setUp(req StartRequest) error {
 	// The task must not inherit the agent's protection from the OOM killer.
 	if adj, _ := os.ReadFile("/proc/self/oom_score_adj"); strings.HasPrefix(string(adj), "-") {
-		_ = writeKernelFile("/proc/self/oom_score_adj", "0")
+		_ = WriteKernelFile("/proc/self/oom_score_adj", "0")
 	}
 	if req.NetNS != "" { // first, because the mounts below may hide its path
 		if err := joinNetwork(req.NetNS); err != nil {
@@ -109,6 +109,34 @@ func hide(root string, keep []string) error {
 	if err := unix.Mount("", root, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV,
 		""); err != nil {
 		return errors.Join(errors.New("make the hidden directory read-only"), err)
+	}
+	return nil
+}
+
+// mountVolume mounts a volume in the task's mount namespace.
+func mountVolume(m Volume) error {
+	fail := func(err error) error { return fmt.Errorf("mount volume %q at %s: %w", m.Name, m.Destination, err) }
+	from, err := unix.Open(m.Source, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return fail(fmt.Errorf("open %s: %w", m.Source, err))
+	}
+	defer unix.Close(from)
+	source := "/proc/self/fd/" + strconv.Itoa(from)
+	if err := unix.Mount(source, m.Destination, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
+		return fail(err)
+	}
+	if !m.HostToTask { // host-to-task propagation is the default in this namespace
+		if err := unix.Mount("", m.Destination, "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
+			return fail(err)
+		}
+	}
+	if !m.ReadOnly {
+		return nil
+	}
+	// This includes submounts and preserves their other flags.
+	attr := &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY}
+	if err := unix.MountSetattr(unix.AT_FDCWD, m.Destination, unix.AT_RECURSIVE, attr); err != nil {
+		return fail(fmt.Errorf("remount read-only: %w", err))
 	}
 	return nil
 }

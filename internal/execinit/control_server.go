@@ -1,4 +1,4 @@
-package exec
+package execinit
 
 import (
 	"context"
@@ -6,12 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"sync"
 	"syscall"
 
-	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/internal/proctree"
 )
 
 // maxConns limits the connections that init serves concurrently. The Runner's limit for the whole node is lower.
@@ -19,9 +18,9 @@ const maxConns = 64
 
 // execSession is one requested command, shared by its connection's goroutine and the main loop.
 type execSession struct {
-	req  execRequest
+	req  ExecRequest
 	fds  []int
-	conn *net.UnixConn
+	conn *os.File
 	done chan struct{} // closed when the command has exited or failed to start
 
 	// Owned by the main loop until done is closed.
@@ -42,35 +41,33 @@ type execServer struct {
 func (in *initState) listen() {
 	in.server = execServer{requests: make(chan *execSession), disconnects: make(chan *execSession),
 		running: map[int]*execSession{}}
-	f := os.NewFile(controlFD, controlFile)
-	l, err := net.FileListener(f)
-	_ = f.Close() // the listener has a duplicate
+	l, err := openControl()
 	if err != nil {
 		return // the task runs without a control socket
 	}
 	in.server.wg.Go(func() {
 		slots := make(chan struct{}, maxConns)
 		for {
-			conn, err := l.Accept()
+			conn, err := accept(l)
 			if err != nil {
 				return
 			}
 			slots <- struct{}{}
 			in.server.wg.Go(func() {
 				defer func() { <-slots }()
-				in.server.serve(conn.(*net.UnixConn))
+				in.server.serve(conn)
 			})
 		}
 	})
 }
 
 // serve passes one request to the main loop, and notifies it when the connection closes.
-func (srv *execServer) serve(conn *net.UnixConn) {
+func (srv *execServer) serve(conn *os.File) {
 	defer conn.Close()
 	req, fds, err := readRequest(conn)
 	if err != nil {
 		closeAll(fds)
-		respond(conn, execResponse{Error: err.Error()})
+		respond(conn, ExecResponse{Error: err.Error()})
 		return
 	}
 	s := &execSession{req: req, fds: fds, conn: conn, done: make(chan struct{})}
@@ -79,7 +76,7 @@ func (srv *execServer) serve(conn *net.UnixConn) {
 	srv.disconnects <- s
 	<-s.done
 	if s.killed {
-		_ = runtime.KillMarked(context.Background(), s.req.Mark) // a process that is blocked in the kernel dies later
+		_ = proctree.KillMarked(context.Background(), s.req.Mark) // a process that is blocked in the kernel dies later
 	}
 }
 
@@ -90,7 +87,7 @@ func closeAll(fds []int) {
 }
 
 // respond sends a response. Write errors are ignored, because serve detects a closed connection.
-func respond(conn *net.UnixConn, resp execResponse) {
+func respond(conn *os.File, resp ExecResponse) {
 	data, _ := json.Marshal(resp)
 	_, _ = conn.Write(append(data, '\n'))
 }
@@ -110,18 +107,18 @@ func (in *initState) execute(s *execSession) {
 	if u := s.req.User; u != nil {
 		attr.Sys.Credential = &syscall.Credential{Uid: u.UID, Gid: u.GID, Groups: u.Groups}
 	}
-	_ = writeKernelFile("/proc/self/oom_score_adj", "0") // the command must not inherit init's OOM protection
+	_ = WriteKernelFile("/proc/self/oom_score_adj", "0") // the command must not inherit init's OOM protection
 	pid, err := in.fork(s.req.Command, s.req.Args, attr)
-	_ = writeKernelFile("/proc/self/oom_score_adj", "-1000")
+	_ = WriteKernelFile("/proc/self/oom_score_adj", "-1000")
 	if err != nil {
-		respond(s.conn, execResponse{Error: fmt.Sprintf("execute %s: %v", s.req.Command, explainExecError(err)),
+		respond(s.conn, ExecResponse{Error: fmt.Sprintf("execute %s: %v", s.req.Command, explainExecError(err)),
 			Missing: errors.Is(err, syscall.ENOENT)})
 		close(s.done)
 		return
 	}
 	s.pid = pid
 	in.server.running[pid] = s
-	respond(s.conn, execResponse{PID: pid})
+	respond(s.conn, ExecResponse{PID: pid})
 }
 
 // reportExit sends the exit code of a requested command.
@@ -131,7 +128,7 @@ func (in *initState) reportExit(pid int, ws syscall.WaitStatus) {
 		return
 	}
 	delete(in.server.running, pid)
-	respond(s.conn, execResponse{Ended: true, Code: exitCode(ws)})
+	respond(s.conn, ExecResponse{Ended: true, Code: exitCode(ws)})
 	close(s.done)
 }
 
@@ -149,7 +146,7 @@ func (in *initState) killSession(s *execSession) {
 		return // already exited; its background processes now belong to the task
 	}
 	_ = syscall.Kill(s.pid, syscall.SIGSTOP) // prevents it from forking
-	killTree(s.pid)
+	proctree.KillDescendants(s.pid)
 	_ = syscall.Kill(s.pid, syscall.SIGKILL)
 	s.killed = true
 }

@@ -1,4 +1,4 @@
-package exec
+package execinit
 
 import (
 	"bufio"
@@ -7,13 +7,15 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	goruntime "runtime"
+	"runtime"
 	"strconv"
 	"syscall"
 	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/internal/proctree"
 )
 
 // Exit codes of the init process itself. The task's exit code is in the exit file.
@@ -22,18 +24,15 @@ const (
 	exitUsage   = 2
 )
 
-// InitMain implements `drover exec-init`, the first process of a task. args are the arguments after "exec-init". It
-// returns the exit code. main must call it before starting anything else, and pass the result directly to os.Exit.
-//
-// It is not meant to be run by users: the driver provides its file descriptors 3 to 6.
-func InitMain(args []string) int {
-	if os.Getenv(initMarker) == "" || len(args) != 1 {
+// Main runs the init process and returns its exit code. args are the arguments after Command.
+func Main(args []string) int {
+	if os.Getenv(Marker) == "" || len(args) != 1 {
 		fmt.Fprintln(os.Stderr, "drover exec-init is an internal command that only the agent runs")
 		return exitUsage
 	}
 	// Namespaces are joined per thread, and the parent-death signal is sent when the forking thread exits, so one
 	// thread does everything.
-	goruntime.LockOSThread()
+	runtime.LockOSThread()
 	closeOnExec()
 	if name, err := unix.BytePtrFromString("drover-init"); err == nil { // shown by ps instead of "exe"
 		_ = unix.Prctl(unix.PR_SET_NAME, uintptr(unsafe.Pointer(name)), 0, 0, 0)
@@ -42,7 +41,7 @@ func InitMain(args []string) int {
 	// Reporting to a dead agent must not kill init. SIGPIPE is caught rather than ignored, because the task would
 	// inherit an ignored signal.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
-	in.sendReport(report{})
+	in.sendReport(Report{})
 	req, err := readStartRequest()
 	if err != nil {
 		return in.abort("the agent died before it had recorded the task", false)
@@ -51,7 +50,7 @@ func InitMain(args []string) int {
 		return in.abort(err.Error(), false)
 	}
 	if req.Probe {
-		in.sendReport(report{})
+		in.sendReport(Report{})
 		return 0
 	}
 	return in.run(req)
@@ -75,45 +74,45 @@ func closeOnExec() {
 type initState struct {
 	reports *os.File
 	command int // PID of the command
-	cgroup  cgroupEntry
+	cgroup  CgroupEntry
 
 	server execServer // serves exec requests
 }
 
-func (in *initState) sendReport(r report) {
+func (in *initState) sendReport(r Report) {
 	data, _ := json.Marshal(r)
 	_, _ = in.reports.Write(append(data, '\n')) // if the agent has died, the files hold the same information
 }
 
 // abort records and reports that the command never ran.
 func (in *initState) abort(reason string, permanent bool) int {
-	in.writeExit(exit{Aborted: true, Reason: reason, At: time.Now().UnixNano()})
-	in.sendReport(report{Error: reason, Permanent: permanent})
+	in.writeExit(Exit{Aborted: true, Reason: reason, At: time.Now().UnixNano()})
+	in.sendReport(Report{Error: reason, Permanent: permanent})
 	return exitAborted
 }
 
 // writeExit writes the exit file into its preallocated blocks. This fails only if the directory has been removed.
-func (in *initState) writeExit(x exit) {
+func (in *initState) writeExit(x Exit) {
 	data, _ := json.Marshal(x)
-	_ = writeFileAt(dirFD, exitFile, exitTemp, data, writeInPlace)
+	_ = WriteFileAt(dirFD, ExitFile, ExitTemp, data, writeInPlace)
 }
 
 // readStartRequest waits for the request and the go byte. An error means that the agent died before sending them.
-func readStartRequest() (startRequest, error) {
-	var req startRequest
+func readStartRequest() (StartRequest, error) {
+	var req StartRequest
 	r := bufio.NewReader(os.NewFile(requestFD, "orders"))
 	line, err := r.ReadBytes('\n')
 	if err != nil {
 		return req, err
 	}
-	if b, err := r.ReadByte(); err != nil || b != goByte {
+	if b, err := r.ReadByte(); err != nil || b != GoByte {
 		return req, errors.Join(err, errors.New("did not receive the go byte"))
 	}
 	return req, json.Unmarshal(line, &req)
 }
 
 // run starts the command, forwards signals to it, reaps children, and records the command's exit status.
-func (in *initState) run(req startRequest) int {
+func (in *initState) run(req StartRequest) int {
 	in.cgroup = req.Entrance
 	forwarded := make(chan os.Signal, 16)
 	sigchld := make(chan os.Signal, 1) // separate, so that other signals cannot crowd out SIGCHLD
@@ -123,11 +122,11 @@ func (in *initState) run(req startRequest) int {
 	if err := in.start(req); err != nil {
 		return in.abort(fmt.Sprintf("execute %s: %v", req.Command, explainExecError(err)), isPermanent(err))
 	}
-	data, _ := json.Marshal(started{PID: in.command})
-	_ = writeFileAt(dirFD, startedFile, startedFile+".tmp", data, writeVolatile)
-	in.sendReport(report{PID: in.command})
+	data, _ := json.Marshal(Started{PID: in.command})
+	_ = WriteFileAt(dirFD, StartedFile, StartedFile+".tmp", data, WriteVolatile)
+	in.sendReport(Report{PID: in.command})
 	// The OOM killer should kill the command and not init, which records the exit. Only the host's root can set this.
-	_ = writeKernelFile("/proc/self/oom_score_adj", "-1000")
+	_ = WriteKernelFile("/proc/self/oom_score_adj", "-1000")
 	in.listen()
 	for {
 		select {
@@ -150,7 +149,7 @@ func (in *initState) run(req startRequest) int {
 }
 
 // start executes the command.
-func (in *initState) start(req startRequest) error {
+func (in *initState) start(req StartRequest) error {
 	attr := &syscall.ProcAttr{
 		Env: req.Env, Dir: req.Dir, Files: []uintptr{0, 1, 2},
 		Sys: &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL},
@@ -164,7 +163,7 @@ func (in *initState) start(req startRequest) error {
 }
 
 // reap collects all exited children and reports whether the command was among them.
-func (in *initState) reap() (x exit, exited bool) {
+func (in *initState) reap() (x Exit, exited bool) {
 	for {
 		var ws syscall.WaitStatus
 		pid, err := syscall.Wait4(-1, &ws, syscall.WNOHANG, nil)
@@ -179,7 +178,7 @@ func (in *initState) reap() (x exit, exited bool) {
 			continue
 		}
 		exited = true
-		x = exit{Code: exitCode(ws), At: time.Now().UnixNano()}
+		x = Exit{Code: exitCode(ws), At: time.Now().UnixNano()}
 		if ws.Signaled() {
 			x.Signal = int(ws.Signal())
 		}
@@ -190,7 +189,7 @@ func (in *initState) reap() (x exit, exited bool) {
 // all descendants of this process, the subreaper.
 func (in *initState) killOrphans() {
 	for {
-		killTree(os.Getpid())
+		proctree.KillDescendants(os.Getpid())
 		for {
 			_, err := syscall.Wait4(-1, nil, 0, nil)
 			if errors.Is(err, syscall.ECHILD) {

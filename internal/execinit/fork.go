@@ -1,17 +1,16 @@
-package exec
+package execinit
 
 import (
 	"errors"
 	"fmt"
-	"path/filepath"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 )
 
-// cgroupEntry describes how the commands that init starts are created inside the task's cgroup. Init itself stays
+// CgroupEntry describes how the commands that init starts are created inside the task's cgroup. Init itself stays
 // outside, because it would use up a small task's resources and the kernel could OOM-kill it instead of the task.
-type cgroupEntry struct {
+type CgroupEntry struct {
 	Dir string   `json:",omitempty"` // v2: the cgroup's directory
 	In  []string `json:",omitempty"` // v1: the files through which a thread joins
 	Out []string `json:",omitempty"` // v1: the files through which it leaves again
@@ -35,7 +34,7 @@ func (in *initState) fork(command string, args []string, attr *syscall.ProcAttr)
 // joinCgroups moves the calling thread into the cgroups of the given files.
 func joinCgroups(files []string) error {
 	for _, file := range files {
-		if err := writeKernelFile(file, "0"); err != nil {
+		if err := WriteKernelFile(file, "0"); err != nil {
 			return fmt.Errorf("enter cgroup: %v", err) // not wrapped: the errno is not about the command
 		}
 	}
@@ -54,7 +53,7 @@ func (in *initState) forkInto(dir, command string, args []string, attr *syscall.
 		return pid, err
 	}
 	// Before Linux 5.7, or under a seccomp filter, init must join the cgroup permanently.
-	if err := joinCgroups([]string{filepath.Join(dir, "cgroup.procs")}); err != nil {
+	if err := joinCgroups([]string{dir + "/cgroup.procs"}); err != nil {
 		return 0, err
 	}
 	attr.Sys.UseCgroupFD = false
