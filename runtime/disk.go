@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"syscall"
 	"time"
 
@@ -136,7 +135,7 @@ func (a *alloc) readDisk(ctx context.Context) (u DiskUsage, err error) {
 
 // diskUsage returns the bytes that the files below dir occupy on disk. It skips mount points.
 func diskUsage(ctx context.Context, dir string) (used int64, err error) {
-	mounts, err := safefs.MountsBelow(dir)
+	isMountPoint, err := safefs.MountPoints(dir)
 	if err != nil {
 		return 0, err
 	}
@@ -146,13 +145,16 @@ func diskUsage(ctx context.Context, dir string) (used int64, err error) {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if errors.Is(err, fs.ErrNotExist) {
+		mounted := false
+		if err == nil && d.IsDir() {
+			mounted, err = isMountPoint(path)
+		}
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
 			return nil // deleted concurrently
-		}
-		if err != nil {
+		case err != nil:
 			return err
-		}
-		if d.IsDir() && slices.Contains(mounts, path) {
+		case mounted:
 			return fs.SkipDir
 		}
 		info, err := d.Info()

@@ -100,3 +100,32 @@ func TestRemovesDirectoryBoundOntoItself(t *testing.T) {
 	wantExist(t, false, dir)
 	wantExist(t, true, data)
 }
+
+func TestDetachAndRemove(t *testing.T) {
+	if !Detects() {
+		t.Skip("the kernel has no openat2")
+	}
+	dir, data, covered := t.TempDir()+"/tree", write(t, t.TempDir()+"/inner/data"), write(t, t.TempDir()+"/covered")
+	bind(t, filepath.Dir(write(t, dir+"/own")), dir)
+	bind(t, filepath.Dir(covered), dir+"/a b/mnt")
+	bind(t, filepath.Dir(filepath.Dir(data)), dir+"/a b/mnt")
+	bind(t, filepath.Dir(covered), dir+"/a b/mnt/inner")
+	for path, want := range map[string]bool{"": true, "/a b": false, "/a b/mnt": true, "/own": false} {
+		if got, err := IsMountPoint(dir + path); got != want || err != nil {
+			t.Errorf("IsMountPoint(%q) = %t, %v", path, got, err)
+		}
+	}
+	other := t.TempDir() + "/other"
+	bind(t, filepath.Dir(data), other+"/mnt")
+	if err := errors.Join(unix.Mount(data, write(t, other+"/file"), "", unix.MS_BIND, ""),
+		os.Symlink(filepath.Dir(data), other+"/link")); err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range []string{dir, dir, other, dir + "/no/parent", ""} {
+		if err := DetachAndRemove(path); err != nil {
+			t.Errorf("DetachAndRemove(%q): %v", path, err)
+		}
+	}
+	wantExist(t, false, dir, other)
+	wantExist(t, true, data, covered)
+}

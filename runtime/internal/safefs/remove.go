@@ -17,6 +17,14 @@ import (
 // RemoveTree removes a directory tree. It unmounts anything that is still mounted below it instead of deleting the
 // contents, which may belong to the host.
 func RemoveTree(path string) error {
+	if mountsafe.Detects() {
+		return mountsafe.DetachAndRemove(path)
+	}
+	return removeByMountTable(path)
+}
+
+// removeByMountTable is RemoveTree for kernels on which only the mount table identifies mount points.
+func removeByMountTable(path string) error {
 	mounts, err := MountsBelow(path)
 	if err != nil {
 		return err
@@ -35,6 +43,15 @@ func RemoveTree(path string) error {
 		}
 	}
 	return mountsafe.RemoveAll(path)
+}
+
+// MountPoints returns a function that reports whether a path at or below dir is a mount point.
+func MountPoints(dir string) (isMountPoint func(path string) (bool, error), err error) {
+	if mountsafe.Detects() {
+		return mountsafe.IsMountPoint, nil
+	}
+	mounts, err := MountsBelow(dir)
+	return func(path string) (bool, error) { return slices.Contains(mounts, path), nil }, err
 }
 
 // MountsBelow returns the mount points at or below path, innermost first.
@@ -66,5 +83,8 @@ func MountsBelow(path string) ([]string, error) {
 
 // unescapeMount undoes the octal escapes of mountinfo, see proc(5).
 func unescapeMount(s string) string {
+	if !strings.Contains(s, `\`) {
+		return s
+	}
 	return strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace(s)
 }
