@@ -71,10 +71,13 @@ func (o *overview) findStale(j *state.Job, g *state.TaskGroup) (d delivery) {
 func (o *overview) findProgress(j *state.Job, g *state.TaskGroup, d *delivery) {
 	for _, path := range d.paths {
 		prefix, listed := strings.CutSuffix(path, "*")
-		for v := range o.snap.Variables(j.Namespace, prefix) {
-			if listed || v.Path == path {
+		if listed {
+			for v := range o.snap.Variables(j.Namespace, prefix) {
 				d.progress = max(d.progress, v.ModifyTime)
 			}
+		}
+		if v := o.snap.Variable(j.Namespace, path); v != nil {
+			d.progress = max(d.progress, v.ModifyTime)
 		}
 	}
 	for a := range o.snap.AllocsByJob(j.Namespace, j.ID) {
@@ -89,7 +92,8 @@ func (o *overview) findProgress(j *state.Job, g *state.TaskGroup, d *delivery) {
 			d.starting = true
 		}
 	}
-	d.failed = slices.ContainsFunc(d.stale, func(a *state.Alloc) bool { return !o.snap.VariablesChanged(a) })
+	changed := o.snap.VariableChanges()
+	d.failed = slices.ContainsFunc(d.stale, func(a *state.Alloc) bool { return !changed(a) })
 }
 
 // deliveryStep returns the longest time that one allocation of a group may take to apply a variable and become healthy.

@@ -30,11 +30,12 @@ func RenewVariables(snap *state.Snapshot, c VariableCursor) ([]state.Command, Va
 	cmd := state.RenewVariables{Term: snap.LeadTerm(), Time: snap.LatestTime()}
 	jobs, unchanged := c.jobsToGrant(snap, next)
 	next.waiting = unchanged
+	variablesChanged := snap.VariableChanges()
 	for _, j := range jobs {
 		var granted []string
 		waiting := true
 		if len(cmd.Allocs) < maxGrants {
-			granted, waiting = grantsOf(snap, j)
+			granted, waiting = grantsOf(snap, j, variablesChanged)
 		}
 		cmd.Allocs = append(cmd.Allocs, granted[:min(len(granted), maxGrants)]...)
 		if waiting || len(granted) > 0 {
@@ -106,11 +107,11 @@ const (
 	needsChange       // new template input, which may break the allocation
 )
 
-func needOf(snap *state.Snapshot, a *state.Alloc) need {
+func needOf(snap *state.Snapshot, a *state.Alloc, variablesChanged func(*state.Alloc) bool) need {
 	switch reason := a.RestartPending(); {
 	case !a.IsToRun() || snap.Updating(a):
 		return needsNothing
-	case reason != "" && reason != state.RestartByUser, snap.VariablesChanged(a):
+	case reason != "" && reason != state.RestartByUser, variablesChanged(a):
 		return needsChange
 	case reason != "":
 		return needsRestart
@@ -119,11 +120,13 @@ func needOf(snap *state.Snapshot, a *state.Alloc) need {
 }
 
 // grantsOf returns the allocations of a job that get a grant now, and reports whether others have to wait.
-func grantsOf(snap *state.Snapshot, j *state.Job) (granted []string, waiting bool) {
+func grantsOf(
+	snap *state.Snapshot, j *state.Job, variablesChanged func(*state.Alloc) bool,
+) (granted []string, waiting bool) {
 	needs := map[*state.Alloc]need{}
 	var candidates []*state.Alloc
 	for a := range snap.AllocsByJob(j.Namespace, j.ID) {
-		if n := needOf(snap, a); n != needsNothing && j.Group(a.TaskGroup) != nil {
+		if n := needOf(snap, a, variablesChanged); n != needsNothing && j.Group(a.TaskGroup) != nil {
 			needs[a] = n
 			candidates = append(candidates, a)
 		}

@@ -2,6 +2,7 @@ package sched
 
 import (
 	"bytes"
+	"slices"
 	"testing"
 
 	"github.com/drover-io/drover/state"
@@ -121,5 +122,37 @@ func TestVariablesOfOlderAgent(t *testing.T) {
 	put("app/db")
 	if first, second := renew(), renew(); len(first) != 1 || second != nil {
 		t.Errorf("grants %v, then %v; want one, then none until it is healthy", first, second)
+	}
+}
+
+// TestPrefixIsListedOncePerJob checks that the comparison lists a prefix once, and not for each allocation that has
+// read it. A list is visible in the heap allocations, because it parses the job's templates.
+func TestPrefixIsListedOncePerJob(t *testing.T) {
+	w, put, _ := variableWorld(t)
+	listed := state.VariableDependency{Path: "app/", Prefix: true, Count: 1,
+		Index: w.snap().Variable("default", "app/db").ModifyIndex}
+	allocs := slices.Collect(w.snap().AllocsByJob("default", "web"))
+	costWith := func(readers []*state.Alloc) float64 {
+		for _, a := range readers {
+			w.seqs++
+			main := state.TaskState{State: state.TaskRunning, Variables: []state.VariableDependency{listed}}
+			w.must(state.Report{Time: w.now, Nodes: []state.NodeReport{{
+				NodeID: a.NodeID, Boot: w.snap().Node(a.NodeID).Boot, Seq: w.seqs,
+				Allocs: []state.AllocReport{{ID: a.ID, Status: state.ClientRunning, Health: state.HealthHealthy,
+					Tasks: map[string]state.TaskState{"main": main}}},
+			}}})
+		}
+		return testing.AllocsPerRun(5, func() {
+			if cmds, _ := RenewVariables(w.snap(), VariableCursor{}); len(cmds) > 0 {
+				t.Errorf("nothing has changed, but got %v", cmds)
+			}
+		})
+	}
+	if one, all := costWith(allocs[:1]), costWith(allocs); all > one {
+		t.Errorf("got %v heap allocations with %d readers of the prefix, and %v with one", all, len(allocs), one)
+	}
+	put("app/db/replica")
+	if cmds, _ := RenewVariables(w.snap(), VariableCursor{}); len(cmds) == 0 {
+		t.Error("a new variable with the prefix caused no grant")
 	}
 }

@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"iter"
 	"maps"
 	"path"
 	"slices"
@@ -19,6 +20,54 @@ const JobVariables = "nomad/jobs"
 // below it that are named after its job, group and task, and the paths that its templates refer to.
 func (j *Job) ReadsVariable(g *TaskGroup, t *Task, name string) bool {
 	return slices.ContainsFunc(j.readableVariables(g, t), func(n variablePattern) bool { return n.matches(name) })
+}
+
+// VariablesOfTask yields the newest version of each variable whose path starts with prefix and that a task may read,
+// sorted by path. It visits no other variables.
+func (s *Snapshot) VariablesOfTask(j *Job, g *TaskGroup, t *Task, prefix string) iter.Seq[*Variable] {
+	return func(yield func(*Variable) bool) {
+		for _, r := range pathRanges(j.readableVariables(g, t), prefix) {
+			if !r.Prefix {
+				if v := s.Variable(j.Namespace, r.Path); v != nil && !yield(v) {
+					return
+				}
+				continue
+			}
+			for v := range s.Variables(j.Namespace, r.Path) {
+				if !yield(v) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// pathRanges returns disjoint, sorted reads that cover the paths that start with prefix and match a pattern.
+func pathRanges(patterns []variablePattern, prefix string) (ranges []VariableDependency) {
+	var all []VariableDependency
+	for _, n := range patterns {
+		switch below := n.below(); {
+		case n.exact:
+		case strings.HasPrefix(prefix, below):
+			return []VariableDependency{{Path: prefix, Prefix: true}}
+		case strings.HasPrefix(below, prefix):
+			all = append(all, VariableDependency{Path: below, Prefix: true})
+		}
+		if strings.HasPrefix(n.path, prefix) && (n.exact || !n.partial) {
+			all = append(all, VariableDependency{Path: n.path})
+		}
+	}
+	slices.SortFunc(all, func(a, b VariableDependency) int { return strings.Compare(a.Path, b.Path) })
+	for _, r := range all {
+		switch last := len(ranges) - 1; {
+		case last >= 0 && ranges[last].Covers(r):
+		case last >= 0 && r.Covers(ranges[last]): // the same path, as a prefix
+			ranges[last] = r
+		default:
+			ranges = append(ranges, r)
+		}
+	}
+	return ranges
 }
 
 func (j *Job) readableVariables(g *TaskGroup, t *Task) []variablePattern {
@@ -283,7 +332,7 @@ func UnlistedDependencies() []VariableDependency {
 // that a template lists ends in "*".
 func (s *Snapshot) StaleVariables(a *Alloc) []string {
 	var paths []string
-	s.eachStaleRead(a, func(r VariableDependency, _ bool) {
+	s.eachStaleRead(a, listings{}, func(r VariableDependency, _ bool) {
 		if r.Prefix {
 			r.Path += "*"
 		}
@@ -295,13 +344,42 @@ func (s *Snapshot) StaleVariables(a *Alloc) []string {
 
 // VariablesChanged reports whether a variable was written or purged since the allocation's templates last read it.
 // Unlike StaleVariables, it leaves out values that were read but could not be rendered.
-func (s *Snapshot) VariablesChanged(a *Alloc) (found bool) {
-	s.eachStaleRead(a, func(_ VariableDependency, changed bool) { found = found || changed })
+func (s *Snapshot) VariablesChanged(a *Alloc) bool { return s.VariableChanges()(a) }
+
+// VariableChanges returns a function that is equivalent to VariablesChanged. It lists a prefix once for all allocations
+// of a job version, and is not safe for concurrent use.
+func (s *Snapshot) VariableChanges() func(*Alloc) bool {
+	listed := listings{}
+	return func(a *Alloc) (found bool) {
+		s.eachStaleRead(a, listed, func(_ VariableDependency, changed bool) { found = found || changed })
+		return found
+	}
+}
+
+// listings caches the Index and Count that tasks get when they list a prefix.
+type listings map[listingKey]VariableDependency
+
+type listingKey struct {
+	job    *Job
+	task   *Task
+	prefix string
+}
+
+func (l listings) of(s *Snapshot, j *Job, g *TaskGroup, t *Task, prefix string) VariableDependency {
+	key := listingKey{j, t, prefix}
+	found, known := l[key]
+	if known {
+		return found
+	}
+	for v := range s.VariablesOfTask(j, g, t, prefix) {
+		found.Index, found.Count = max(found.Index, v.ModifyIndex), found.Count+1
+	}
+	l[key] = found
 	return found
 }
 
 // eachStaleRead calls visit for each read of an allocation that has failed or whose result has changed.
-func (s *Snapshot) eachStaleRead(a *Alloc, visit func(r VariableDependency, changed bool)) {
+func (s *Snapshot) eachStaleRead(a *Alloc, listed listings, visit func(r VariableDependency, changed bool)) {
 	exact := s.reportsReads(a)
 	if !a.IsToRun() || exact && !a.TaskStates.any(func(t *TaskState) bool { return len(t.Variables) > 0 }) {
 		return
@@ -332,7 +410,7 @@ func (s *Snapshot) eachStaleRead(a *Alloc, visit func(r VariableDependency, chan
 		for _, r := range t.Variables {
 			if r.Count == tooManyReads {
 				s.eachVariable(j.Namespace, j.readableVariables(g, task), newer)
-			} else if changed := s.readChanged(j, g, task, r); changed || r.Failed {
+			} else if changed := s.readChanged(j, g, task, r, listed); changed || r.Failed {
 				visit(r, changed)
 			}
 		}
@@ -340,24 +418,17 @@ func (s *Snapshot) eachStaleRead(a *Alloc, visit func(r VariableDependency, chan
 }
 
 // readChanged reports whether repeating a read would give another result.
-func (s *Snapshot) readChanged(j *Job, g *TaskGroup, t *Task, r VariableDependency) bool {
+func (s *Snapshot) readChanged(j *Job, g *TaskGroup, t *Task, r VariableDependency, listed listings) bool {
 	if r.Refused {
 		return false
 	}
-	index, count := uint64(0), 0
-	if !r.Prefix {
-		if v := s.Variable(j.Namespace, r.Path); v != nil {
-			index, count = v.ModifyIndex, 1
-		}
-		return index != r.Index || count != r.Count
+	var now VariableDependency
+	if r.Prefix {
+		now = listed.of(s, j, g, t, r.Path)
+	} else if v := s.Variable(j.Namespace, r.Path); v != nil {
+		now.Index, now.Count = v.ModifyIndex, 1
 	}
-	allowed := j.readableVariables(g, t)
-	for v := range s.Variables(j.Namespace, r.Path) {
-		if slices.ContainsFunc(allowed, func(n variablePattern) bool { return n.matches(v.Path) }) {
-			index, count = max(index, v.ModifyIndex), count+1
-		}
-	}
-	return index != r.Index || count != r.Count
+	return now.Index != r.Index || now.Count != r.Count
 }
 
 // Covers reports whether every change that affects another read also affects r.

@@ -1,6 +1,9 @@
 package state
 
-import "testing"
+import (
+	"slices"
+	"testing"
+)
 
 func TestReadsVariable(t *testing.T) {
 	read := func(text, path string) bool {
@@ -70,5 +73,38 @@ func TestComputedVariablePaths(t *testing.T) {
 		if !j.ReadsVariable(g, task, c.allowed) || j.ReadsVariable(g, task, c.refused) {
 			t.Errorf("%s: want access to %s and not to %s", c.text, c.allowed, c.refused)
 		}
+	}
+}
+
+// TestVariablesOfTask compares the list for a task with a scan of all variables.
+func TestVariablesOfTask(t *testing.T) {
+	h := storeWithVariables(t)
+	paths := []string{"a", "a-b", "a-b/c", "a/b", "a/b/c", "a/bc", "a/c", "ab", "b", "b/a", "nomad/jobs", "nomad/jobs/x"}
+	for _, path := range paths {
+		h.must(putVariable(path, 1, nil))
+		h.must(putVariable(path, 2, nil))
+	}
+	snap, quoted := h.snap(), append([]string{"a%s", "a-", "a/", "a/b%s", "missing"}, paths...)
+	for _, first := range quoted {
+		for _, second := range quoted {
+			j := testJob("web", 1)
+			task(j).Templates = []Template{{EmbeddedTmpl: `{{ "` + first + `" "` + second + `" }}`}}
+			for _, prefix := range append([]string{"", "a/", "n"}, paths...) {
+				want := slices.DeleteFunc(slices.Collect(snap.Variables("default", prefix)),
+					func(v *Variable) bool { return !j.ReadsVariable(group(j), task(j), v.Path) })
+				if got := slices.Collect(snap.VariablesOfTask(j, group(j), task(j), prefix)); !slices.Equal(got, want) {
+					t.Errorf("%q and %q, prefix %q: got %d variables, want %d", first, second, prefix, len(got), len(want))
+				}
+			}
+		}
+	}
+}
+
+// TestListVisitsOnlyReadablePaths checks that listing everything scans only the paths that the task may read.
+func TestListVisitsOnlyReadablePaths(t *testing.T) {
+	got := pathRanges([]variablePattern{{path: "app"}, {path: "app/db"}, {path: "db", exact: true}}, "")
+	want := []VariableDependency{{Path: "app"}, {Path: "app/", Prefix: true}, {Path: "db"}}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"slices"
+
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
 )
@@ -17,17 +19,12 @@ func protoVariables(c *call, req *api.VariablesRequest) (*api.VariablesResponse,
 		return nil, api.NewError(api.CodeForbidden, "", "allocation %s is not running on node %s", req.AllocID,
 			req.NodeID)
 	}
-	canRead := taskCanRead(snap, a, req.Task)
-	if !req.Below && !canRead(req.Path) {
-		return nil, api.NewError(api.CodeForbidden,
-			"write the variable's path, or its first segments, as a quoted string in the template's data or in meta",
-			"no template of task %s references the variable %s", req.Task, req.Path)
+	found, err := taskVariables(snap, a, req)
+	if err != nil {
+		return nil, err
 	}
 	resp, size := &api.VariablesResponse{}, 0
-	for v := range snap.Variables(a.Namespace, req.Path) {
-		if !req.Below && v.Path != req.Path || !canRead(v.Path) {
-			continue
-		}
+	for _, v := range found {
 		v = snap.VariableAt(a.Namespace, v.Path, max(a.ReadsAt(), req.Index))
 		if req.Version != 0 {
 			if v = variableVersion(snap, v, req.Version); v == nil {
@@ -43,9 +40,6 @@ func protoVariables(c *call, req *api.VariablesRequest) (*api.VariablesResponse,
 			return nil, err
 		}
 		resp.Variables = append(resp.Variables, *decrypted)
-		if !req.Below {
-			break
-		}
 	}
 	return resp, nil
 }
@@ -60,19 +54,29 @@ func variableVersion(snap *state.Snapshot, of *state.Variable, version uint64) *
 	return nil
 }
 
-// taskCanRead returns a function that reports whether a task of an allocation may read a variable.
-func taskCanRead(snap *state.Snapshot, a *state.Alloc, task string) func(path string) bool {
+// taskVariables returns the newest versions of the requested variables. A list omits those that the task may not read.
+func taskVariables(snap *state.Snapshot, a *state.Alloc, req *api.VariablesRequest) ([]*state.Variable, error) {
+	var g *state.TaskGroup
+	var t *state.Task
 	j := snap.JobVersion(a.Namespace, a.JobID, a.JobVersion)
-	if j == nil {
-		return func(string) bool { return false }
+	if j != nil {
+		g = j.Group(a.TaskGroup)
 	}
-	g := j.Group(a.TaskGroup)
-	return func(path string) bool {
-		for i := range g.Tasks {
-			if t := &g.Tasks[i]; t.Name == task {
-				return j.ReadsVariable(g, t, path)
-			}
-		}
-		return false
+	if g != nil {
+		t = g.Task(req.Task)
 	}
+	switch {
+	case req.Below && t == nil:
+		return nil, nil
+	case req.Below:
+		return slices.Collect(snap.VariablesOfTask(j, g, t, req.Path)), nil
+	case t == nil || !j.ReadsVariable(g, t, req.Path):
+		return nil, api.NewError(api.CodeForbidden,
+			"write the variable's path, or its first segments, as a quoted string in the template's data or in meta",
+			"no template of task %s references the variable %s", req.Task, req.Path)
+	}
+	if v := snap.Variable(a.Namespace, req.Path); v != nil {
+		return []*state.Variable{v}, nil
+	}
+	return nil, nil
 }
