@@ -158,6 +158,7 @@ type Runner struct {
 	values          Values
 	node            *nodeValues
 	servicesChanged broadcast
+	serviceDigests  serviceDigests
 	acked           broadcast // notified when the leader acknowledges a report
 
 	shuttingDown atomic.Bool // see Shutdown

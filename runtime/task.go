@@ -50,7 +50,8 @@ func newTask(ctx context.Context, a *alloc, name string, driver *inventory) *tas
 	t := &task{
 		a: a, name: name, id: TaskID{AllocID: a.id, Task: name}, driver: driver,
 		done: make(chan struct{}), unhealthy: make(chan string, 1), gate: gate{changed: make(chan struct{}, 1)},
-		variables: variableReader{a: a, task: name}, services: serviceReader{table: a.r.cfg.Services},
+		variables: variableReader{a: a, task: name},
+		services:  serviceReader{table: a.r.cfg.Services, digests: &a.r.serviceDigests},
 	}
 	t.killCtx, t.cancel = context.WithCancelCause(ctx)
 	return t

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/drover-io/drover/internal/templates"
@@ -30,7 +31,8 @@ type ServiceEntry struct {
 
 // serviceReader reads services for the templates of one task, and remembers which ones it has read.
 type serviceReader struct {
-	table func() *state.NetTable
+	table   func() *state.NetTable
+	digests *serviceDigests
 	// digest of each service when it was read; the zero key is the whole list
 	seen map[state.ServiceKey]uint64
 	own  map[healthyQuery][]templates.Instance // the result of each query when it last included the allocation itself
@@ -134,7 +136,7 @@ func (s *serviceReader) markRead(t *state.NetTable, k state.ServiceKey) {
 		s.seen = map[state.ServiceKey]uint64{}
 	}
 	if _, ok := s.seen[k]; !ok {
-		s.seen[k] = serviceDigest(t, k)
+		s.seen[k] = s.digests.of(t, k)
 	}
 }
 
@@ -162,6 +164,29 @@ func (s *serviceReader) withOwn(allocID string, query healthyQuery, all []templa
 	return all
 }
 
+// serviceDigests caches the digests of the latest service table for all tasks of a node. Each task compares them after
+// every change of the table, and computing one reads all endpoints of the service.
+type serviceDigests struct {
+	mu    sync.Mutex
+	table *state.NetTable // tables are immutable
+	known map[state.ServiceKey]uint64
+}
+
+// of returns the result of serviceDigest.
+func (d *serviceDigests) of(t *state.NetTable, k state.ServiceKey) uint64 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.table != t {
+		d.table, d.known = t, map[state.ServiceKey]uint64{}
+	}
+	digest, ok := d.known[k]
+	if !ok {
+		digest = serviceDigest(t, k)
+		d.known[k] = digest
+	}
+	return digest
+}
+
 // serviceDigest returns the digest of a service, or 0 if it does not exist.
 func serviceDigest(t *state.NetTable, k state.ServiceKey) uint64 {
 	if k == (state.ServiceKey{}) {
@@ -180,7 +205,7 @@ func (s *serviceReader) changed() bool {
 	}
 	table := s.current()
 	for k, previous := range s.seen {
-		if table != nil && serviceDigest(table, k) != previous {
+		if table != nil && s.digests.of(table, k) != previous {
 			return true
 		}
 	}

@@ -21,7 +21,7 @@ func TestTemplatesFindServices(t *testing.T) {
 		Nodes:    []state.NetNode{{Number: 1, Name: "m1", HostIP: netip.MustParseAddr("10.0.0.1")}},
 		Services: []state.NetService{web}}
 	var table *state.NetTable
-	v := &serviceReader{table: func() *state.NetTable { return table }}
+	v := &serviceReader{table: func() *state.NetTable { return table }, digests: &serviceDigests{}}
 	alloc := &state.Alloc{AllocNode: &state.AllocNode{}, AllocGroup: &state.AllocGroup{Namespace: "default"}}
 	if _, err := v.read(alloc, "service", []string{"web"}, false); !errors.Is(err, ErrUnavailable) {
 		t.Errorf("without a service table: %v", err)
@@ -119,7 +119,7 @@ func TestServiceFunctions(t *testing.T) {
 		`{{ datacenters }} {{ range nodes "~_agent" }}{{ .Node }} {{ end }}{{ len (nodes "@east") }}`:                     "[east west] m2 m1 1",
 		`{{ with node }}{{ .Node.Address }} {{ range .Services }}{{ .Service }}{{ end }}{{ end }} {{ (node "no").Node }}`: "10.0.0.2 web <nil>",
 	} {
-		v := &serviceReader{table: func() *state.NetTable { return table }}
+		v := &serviceReader{table: func() *state.NetTable { return table }, digests: &serviceDigests{}}
 		out, err := templates.Template{Text: text}.Render(t.Context(),
 			func(function string, args ...string) (any, error) {
 				return v.read(alloc, function, args, false)

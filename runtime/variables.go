@@ -67,6 +67,9 @@ func (v *variableReader) read(ctx context.Context, row *state.Alloc, q variableQ
 	if found, ok := v.results[q]; ok {
 		return found, nil
 	}
+	if found := v.listed(q); found != nil {
+		return found, nil
+	}
 	if v.a.r.cfg.Variables == nil {
 		return nil, fmt.Errorf("variables are not available on this node: %w", ErrNotRetryable)
 	}
@@ -93,6 +96,21 @@ func (v *variableReader) read(ctx context.Context, row *state.Alloc, q variableQ
 	}
 	v.results[q] = found
 	return found, nil
+}
+
+// listed returns the result of a query for one variable if a cached list contains it, and otherwise nil. A template
+// that lists a prefix and then reads each variable thus makes one request.
+func (v *variableReader) listed(q variableQuery) []templates.Variable {
+	for end := 0; !q.prefix && end <= len(q.path); end++ {
+		list := v.results[variableQuery{path: q.path[:end], prefix: true}]
+		i, found := slices.BinarySearchFunc(list, q.path, func(v templates.Variable, path string) int {
+			return strings.Compare(v.Path, path)
+		})
+		if found {
+			return list[i : i+1]
+		}
+	}
+	return nil
 }
 
 // size returns the approximate memory that a query and its result occupy.
