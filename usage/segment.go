@@ -30,6 +30,9 @@ type codec struct {
 	names  []string
 	number map[string]int
 	last   [][]uint64
+
+	wanted func(name string) bool // selects the series that decoded frames contain; nil selects all
+	omit   []bool                 // the series that are not wanted, by number
 }
 
 func newCodec(width int) *codec { return &codec{width: width, number: map[string]int{}} }
@@ -39,6 +42,7 @@ func (c *codec) addSeries(name string) {
 	c.number[name] = len(c.names)
 	c.names = append(c.names, name)
 	c.last = append(c.last, make([]uint64, c.width))
+	c.omit = append(c.omit, c.wanted != nil && !c.wanted(name))
 }
 
 // encode serializes a frame. The header holds the length and checksum. The body holds the time and the names of new
@@ -123,7 +127,7 @@ func (c *codec) decodeBody(r *bytes.Reader) (f frame, err error) {
 		if err != nil || n < 0 || n >= len(c.names) {
 			return f, errTorn
 		}
-		row := slices.Clone(c.last[n])
+		row := c.last[n]
 		for i := range row {
 			if changed&(1<<i) != 0 && err == nil {
 				var delta int64
@@ -131,7 +135,9 @@ func (c *codec) decodeBody(r *bytes.Reader) (f frame, err error) {
 				row[i] += uint64(delta)
 			}
 		}
-		c.last[n], f.rows[c.names[n]] = row, row
+		if !c.omit[n] {
+			f.rows[c.names[n]] = slices.Clone(row)
+		}
 	}
 	if err != nil {
 		return f, errTorn
@@ -139,14 +145,15 @@ func (c *codec) decodeBody(r *bytes.Reader) (f frame, err error) {
 	return f, nil
 }
 
-// readSegment calls each for every frame in a file. It returns the codec for appending to the file and the length of
-// the file's valid prefix.
-func readSegment(path string, width int, each func(frame)) (*codec, int64, error) {
+// readSegment calls each for every frame in a file, with the wanted series, or with all if wanted is nil. It returns
+// the codec for appending to the file and the length of the file's valid prefix.
+func readSegment(path string, width int, wanted func(name string) bool, each func(frame)) (*codec, int64, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return nil, 0, fmt.Errorf("read usage history: %w", err)
 	}
 	c, r := newCodec(width), bytes.NewReader(data)
+	c.wanted = wanted
 	for validLen := int64(0); ; validLen = int64(len(data) - r.Len()) {
 		f, err := c.decode(r)
 		if err != nil {

@@ -147,11 +147,11 @@ func (s *Store) Read(now, since time.Time, wanted func(name string) bool) (Histo
 	}
 	starts, err := t.list(s.dir)
 	for _, start := range starts {
-		_, _, readErr := readSegment(t.path(s.dir, start), t.width, func(f frame) {
+		_, _, readErr := readSegment(t.path(s.dir, start), t.width, wanted, func(f frame) {
+			if f.at.Before(since) {
+				return
+			}
 			for name, row := range f.rows {
-				if f.at.Before(since) || !wanted(name) {
-					continue
-				}
 				p := Point{Time: f.at, Mean: useOf(row[:fields]), Max: useOf(row[len(row)-fields:])}
 				h.Series[name] = append(h.Series[name], p)
 			}
@@ -190,7 +190,7 @@ func (t *tier) open(dir string, each func(frame)) error {
 		return err
 	}
 	for i, start := range starts {
-		codec, validLen, err := readSegment(t.path(dir, start), t.width, each)
+		codec, validLen, err := readSegment(t.path(dir, start), t.width, nil, each)
 		if err != nil {
 			return err
 		}

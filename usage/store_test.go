@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -153,5 +154,31 @@ func TestClockSetBack(t *testing.T) {
 	}
 	if got := len(read(t, s, now.Add(time.Minute), time.Hour).Series["a"]); got != 2 {
 		t.Errorf("%d samples", got)
+	}
+}
+
+// TestReadSkipsOtherSeries checks that reading one series does not copy the samples of the others.
+func TestReadSkipsOtherSeries(t *testing.T) {
+	const series, samples = 50, 100
+	s, now := open(t, t.TempDir()), time.Unix(1_800_000_000, 0)
+	defer s.Close()
+	for n := range samples {
+		uses := map[string]usage.Use{}
+		for i := range series {
+			uses[strconv.Itoa(i)] = usage.Use{Processes: uint64(i + n)}
+		}
+		now = now.Add(usage.Every)
+		if err := s.Add(now, uses); err != nil {
+			t.Fatal(err)
+		}
+	}
+	allocs := testing.AllocsPerRun(1, func() {
+		h, err := s.Read(now, now.Add(-time.Hour), func(name string) bool { return name == "7" })
+		if got := h.Series["7"]; err != nil || len(h.Series) != 1 || len(got) != samples || got[9].Mean.Processes != 16 {
+			t.Errorf("got %v, %v", h, err)
+		}
+	})
+	if allocs > series*samples/2 {
+		t.Errorf("got %v heap allocations for %d samples", allocs, samples)
 	}
 }
