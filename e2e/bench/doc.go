@@ -9,6 +9,7 @@
 //	sched     the scheduler alone, in this process: CPU time per placement
 //	c1m       a million allocations on five thousand simulated nodes
 //	blocked   the overhead of jobs that cannot be placed
+//	growth    the cost of ten times the jobs, variables or allocations on a node
 //	ui        the web UI's largest queries, and the cost of open tabs
 //	api       job registrations and reads per second
 //

@@ -57,6 +57,9 @@ func subcommands() []subcommand {
 			"blocked", "the overhead that unplaceable jobs add to the scheduling of other jobs",
 			"--nodes 100 --blocked 1000 --for 10s", false, blockedFlags,
 		}, {
+			"growth", "how CPU time and memory grow with ten times the jobs, variables or allocations on a node",
+			"--only variables --idle 10s", true, growthFlags,
+		}, {
 			"ui", "the latency of the web UI's largest queries, and the load on an agent from open tabs",
 			"--nodes 100 --jobs 10 --count 100 --for 5s", false, uiFlags,
 		}, {
@@ -94,6 +97,7 @@ func logf(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args
 
 func main() {
 	fleet.Main()
+	fakeWorkerMain()
 	err := testbed.Main(false)
 	if err == nil {
 		err = run(os.Args[1:])
