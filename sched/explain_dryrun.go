@@ -302,6 +302,12 @@ func Shortfalls(snap *state.Snapshot, job *state.Job) []Shortfall {
 	return out
 }
 
+// ShortfallFunc returns a function that reports what a node lacks for a group. The node need not be in the snapshot.
+// The function leaves Shortfall.Nodes empty.
+func ShortfallFunc(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) func(*state.Node) Shortfall {
+	return newGroupSpec(job, g).withVolumes(snap).shortfallOn
+}
+
 // shortfallOn returns what one node lacks for the group.
 func (spec *groupSpec) shortfallOn(node *state.Node) (s Shortfall) {
 	n := &candidateNode{freeNode: freeNode{fleetNode: &fleetNode{node: node}}}

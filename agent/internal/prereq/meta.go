@@ -5,9 +5,6 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/hashicorp/hcl/v2/hclsyntax"
-	"github.com/zclconf/go-cty/cty"
-
 	"github.com/drover-io/drover/state"
 )
 
@@ -31,7 +28,7 @@ func (c *checker) checkNodeMeta(job *state.Job, g *state.TaskGroup, nodes []*sta
 		}
 		if len(lacking) > 0 {
 			c.add(job, state.Prerequisite{
-				Kind: state.PrerequisiteNodeAttribute, Config: metaSetting(key, "VALUE"),
+				Kind: state.PrerequisiteNodeAttribute, Config: settings{prefixMeta + key: "VALUE"}.config(),
 				Summary: fmt.Sprintf("Tasks or services use ${meta.%s}, which is not set on %s. Configure:", key,
 					nodeList(lacking)),
 			})
@@ -56,12 +53,4 @@ func metaKeys(g *state.TaskGroup) (keys []string) {
 		}
 	}
 	return union(keys)
-}
-
-// metaSetting returns agent configuration that sets one key of a node's metadata.
-func metaSetting(key, value string) string {
-	if hclsyntax.ValidIdentifier(key) {
-		return setting(cty.StringVal(value), "client", "meta", key)
-	}
-	return setting(cty.MapVal(map[string]cty.Value{key: cty.StringVal(value)}), "client", "meta")
 }

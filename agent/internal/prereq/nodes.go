@@ -2,7 +2,6 @@ package prereq
 
 import (
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 
@@ -24,26 +23,21 @@ func (c *checker) checkNodes(job *state.Job, s *sched.Shortfall) {
 	if s.NodePool {
 		pool := state.PoolOf(job.NodePool)
 		c.add(job, state.Prerequisite{
-			Kind: state.PrerequisiteNodePool,
-			Summary: fmt.Sprintf("No suitable node is in node pool %q. Configure %s%s:", pool, where,
-				c.sparing(func(other *state.Job) bool {
-					return !slices.Contains([]string{pool, state.NodePoolAll}, state.PoolOf(other.NodePool))
-				})),
-			Config: setting(cty.StringVal(pool), "client", "node_pool"),
+			Kind:    state.PrerequisiteNodePool,
+			Summary: fmt.Sprintf("No suitable node is in node pool %q. Configure %s:", pool, where),
+			Config:  setting(cty.StringVal(pool), "client", "node_pool"),
 		})
 	}
 	if s.Datacenter {
-		datacenter := strings.NewReplacer("*", "1", "?", "1").Replace(job.Datacenters[0])
 		c.add(job, state.Prerequisite{
 			Kind: state.PrerequisiteDatacenter,
 			Summary: fmt.Sprintf(`No suitable node is in datacenter %s. Set datacenters = ["*"] in the jobs, or `+
-				"configure %s%s:", quoteAll(job.Datacenters, " or "), where,
-				c.sparing(func(other *state.Job) bool { return !allowsDatacenter(other, datacenter) })),
-			Config: setting(cty.StringVal(datacenter), "datacenter"),
+				"configure %s:", quoteAll(job.Datacenters, " or "), where),
+			Config: setting(cty.StringVal(datacenterFor(job)), "datacenter"),
 		})
 	}
 	for _, k := range s.Constraints {
-		c.add(job, c.constraintPrerequisite(k, where+c.sparing(contradicts(k))))
+		c.add(job, c.constraintPrerequisite(k, where))
 	}
 	for _, name := range s.Drivers {
 		c.add(job, driverPrerequisite(name, s.Nodes[0]))
@@ -53,33 +47,7 @@ func (c *checker) checkNodes(job *state.Job, s *sched.Shortfall) {
 			Kind: state.PrerequisiteNodeSetting,
 			Summary: fmt.Sprintf("No suitable node has host network %q. Configure %s, with the network's range:",
 				name, where),
-			Config: labeledSetting("host_network", name, "cidr", "192.0.2.0/24"),
-		})
-	}
-}
-
-// sparing returns a clause that names a job which cannot run on nodes that get a setting, or "" if there is none.
-func (c *checker) sparing(excluded func(*state.Job) bool) string {
-	at := slices.IndexFunc(c.jobs, excluded)
-	if at < 0 {
-		return ""
-	}
-	return fmt.Sprintf(", but keep other nodes for job %q, which needs a different value", c.jobs[at].ID)
-}
-
-func allowsDatacenter(job *state.Job, name string) bool {
-	return len(job.Datacenters) == 0 || slices.ContainsFunc(job.Datacenters, func(pattern string) bool {
-		matches, _ := path.Match(pattern, name)
-		return matches || pattern == name
-	})
-}
-
-// contradicts returns a function that reports whether a job requires another value of the attribute than k does.
-func contradicts(k state.Constraint) func(*state.Job) bool {
-	isEquality := func(k state.Constraint) bool { return slices.Contains([]string{"", "=", "==", "is"}, k.Operand) }
-	return func(job *state.Job) bool {
-		return isEquality(k) && slices.ContainsFunc(constraintsOf(job), func(other state.Constraint) bool {
-			return isEquality(other) && other.LTarget == k.LTarget && other.RTarget != k.RTarget
+			Config: labeledSetting("host_network", name, "cidr", exampleRange),
 		})
 	}
 }
@@ -123,24 +91,11 @@ func (c *checker) constraintPrerequisite(k state.Constraint, where string) state
 		Kind:    state.PrerequisiteNodeAttribute,
 		Summary: fmt.Sprintf("No suitable node meets the constraint %q.", text),
 	}
-	value, known := satisfyingValue(k)
-	if isSetConstraint(k) {
-		value = c.setFor(k.LTarget)
-	}
-	target := strings.ReplaceAll(k.LTarget, " ", "")
-	key, isMeta := strings.CutPrefix(strings.TrimSuffix(target, "}"), "${meta.")
-	switch {
-	case !known:
-	case isMeta:
-		p.Config = metaSetting(key, value)
-	case target == "${node.class}":
-		p.Config = setting(cty.StringVal(value), "client", "node_class")
-	case target == "${node.pool}":
-		p.Config = setting(cty.StringVal(value), "client", "node_pool")
-	case target == "${node.datacenter}":
-		p.Config = setting(cty.StringVal(value), "datacenter")
-	case target == "${node.unique.name}":
-		p.Config, where = setting(cty.StringVal(value), "name"), "one node"
+	if key, value, known := c.settingFor(k); known {
+		p.Config = settings{key: value}.config()
+		if key == keyName {
+			where = "one node"
+		}
 	}
 	if p.Config == "" {
 		p.Summary += " Add such a node, or change the constraint. `drover node status --verbose NODE` lists a node's " +

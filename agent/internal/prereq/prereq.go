@@ -16,19 +16,29 @@ import (
 func Check(snap *state.Snapshot, jobs []*state.Job, itemNames func(*state.Variable) []string) []state.Prerequisite {
 	c := &checker{snap: snap, jobs: jobs, positions: map[[4]string]int{}}
 	var volumeUsers []volumeUser
+	var demands []*demand
 	for _, job := range jobs {
 		c.checkProxy(job)
 		for i, s := range sched.Shortfalls(snap, job) {
-			g := &job.TaskGroups[i]
-			c.checkNodes(job, &s)
-			c.checkNodeMeta(job, g, s.Nodes)
-			if len(s.Nodes) > 0 && len(snap.VolumeRequests(job, g)) > 0 {
-				volumeUsers = append(volumeUsers, volumeUser{job, g, s})
-			}
-			c.settings.collect(job, g, s.Nodes)
-			c.checkMemoryMax(job, g)
-			c.checkCSIVolumes(job, g)
+			d := c.newDemand(job, &job.TaskGroups[i])
+			d.Shortfall = s
+			demands = append(demands, d)
 		}
+	}
+	planned := c.planNodes(demands)
+	for _, d := range demands {
+		c.checkNodes(d.job, &d.Shortfall)
+		c.checkNodeMeta(d.job, d.group, d.Nodes)
+		if len(d.Nodes) > 0 && len(snap.VolumeRequests(d.job, d.group)) > 0 {
+			u := volumeUser{job: d.job, group: d.group, Shortfall: d.Shortfall}
+			if nodes := planned[d]; len(nodes) > 0 {
+				u.Nodes, u.planned = nodes, true
+			}
+			volumeUsers = append(volumeUsers, u)
+		}
+		c.settings.collect(d.job, d.group, d.Nodes)
+		c.checkMemoryMax(d.job, d.group)
+		c.checkCSIVolumes(d.job, d.group)
 	}
 	c.checkVolumes(volumeUsers)
 	c.checkVariables(jobs, itemNames)
@@ -38,9 +48,10 @@ func Check(snap *state.Snapshot, jobs []*state.Job, itemNames func(*state.Variab
 		c.list = append(c.list, *p)
 	}
 	order := []string{
-		kindProxy, state.PrerequisiteNodePool, state.PrerequisiteDatacenter, state.PrerequisiteNodeAttribute,
-		state.PrerequisiteNodeSetting, state.PrerequisiteSetting, state.PrerequisiteVolume, state.PrerequisiteVariable,
-		state.PrerequisiteEntryPoint, state.PrerequisiteMiddleware,
+		kindProxy, kindNode, state.PrerequisiteNodePool, state.PrerequisiteDatacenter,
+		state.PrerequisiteNodeAttribute, state.PrerequisiteNodeSetting, state.PrerequisiteSetting,
+		state.PrerequisiteVolume, state.PrerequisiteVariable, state.PrerequisiteEntryPoint,
+		state.PrerequisiteMiddleware,
 	}
 	slices.SortStableFunc(c.list, func(a, b state.Prerequisite) int {
 		return cmp.Compare(slices.Index(order, a.Kind), slices.Index(order, b.Kind))

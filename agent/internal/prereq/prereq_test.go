@@ -193,26 +193,6 @@ func TestVariablesOfSeveralJobs(t *testing.T) {
 	}
 }
 
-// TestSettingsThatExcludeOtherJobs checks that an entry says so if configuring all nodes would strand another job.
-func TestSettingsThatExcludeOtherJobs(t *testing.T) {
-	for _, c := range []struct {
-		a, b     string
-		excludes bool
-	}{
-		{`datacenters = ["dc2"]`, `datacenters = ["dc1"]`, true},
-		{`datacenters = ["dc2"]`, `datacenters = ["dc*"]`, false},
-		{`node_pool = "edge"`, "", true},
-		{`node_pool = "edge"`, `node_pool = "all"`, false},
-		{constraint("node.class", "big"), constraint("node.class", "small"), true},
-		{constraint("meta.disk", "ssd"), constraint("meta.rack", "r1"), false},
-	} {
-		got := check(cluster(t, nil), job(t, "a", c.a, "", ""), job(t, "b", c.b, "", ""))
-		if len(got) == 0 || strings.Contains(got[0].Summary, `keep other nodes for job "b"`) != c.excludes {
-			t.Errorf("%+v: got %+v", c, got)
-		}
-	}
-}
-
 func TestVolumeOfJobThatNeedsNodeSettings(t *testing.T) {
 	got := check(cluster(t, nil), job(t, "db", `datacenters = ["home"]`, volume("x"), ""))
 	if len(got) != 2 || !strings.Contains(got[1].Summary, "on a node that gets the settings above") {

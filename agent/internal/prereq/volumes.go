@@ -19,6 +19,7 @@ type volumeUser struct {
 	job   *state.Job
 	group *state.TaskGroup
 	sched.Shortfall
+	planned bool // Nodes are those that the node plan chose
 }
 
 // checkVolumes reports the missing volumes. Each command names a node, because all volumes of an allocation must be on
@@ -49,13 +50,7 @@ func (u volumeUser) needsSeveralNodes() bool {
 	if state.OnEveryNode(u.job.Type) {
 		return len(u.Nodes) > 1
 	}
-	hasStaticPort := func(n state.Network) bool { return len(n.ReservedPorts) > 0 }
-	isDistinct := func(k state.Constraint) bool {
-		return k.Operand == state.OperandDistinctProperty ||
-			k.Operand == state.OperandDistinctHosts && k.RTarget != "false"
-	}
-	return u.group.Count > 1 && len(u.Volumes) > 0 && (slices.ContainsFunc(u.group.Networks, hasStaticPort) ||
-		slices.ContainsFunc(slices.Concat(u.job.Constraints, u.group.Constraints), isDistinct))
+	return u.group.Count > 1 && len(u.Volumes) > 0 && onePerNode(u.job, u.group)
 }
 
 // choosesNodes reports whether the user has yet to decide which of several nodes to configure for the group.
@@ -126,10 +121,14 @@ func (c *checker) provideVolume(u volumeUser, name string, node *state.Node) {
 		})
 		return
 	}
+	where := onNodes(u.Nodes)
+	if u.planned {
+		where = nodeList(namesOf(u.Nodes))
+	}
 	c.add(u.job, state.Prerequisite{
 		Kind: state.PrerequisiteVolume,
 		Summary: fmt.Sprintf("No suitable node has volume %q. Create its directory on %s, and configure:", name,
-			onNodes(u.Nodes)),
+			where),
 		Config: labeledSetting("host_volume", name, "path", path.Join("/srv", name)),
 	})
 }
