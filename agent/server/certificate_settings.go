@@ -12,7 +12,6 @@ import (
 	"github.com/drover-io/drover/agent/config"
 	apiserver "github.com/drover-io/drover/api/server"
 	"github.com/drover-io/drover/sched"
-	"github.com/drover-io/drover/sched/autoscale"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 	"github.com/drover-io/drover/trust/acme"
@@ -28,7 +27,7 @@ func certificateOptions(cfg config.Ingress) sched.CertificateOptions {
 
 // jobWarnings returns the scheduler's warnings about a job, and those that depend on this server's ACME settings.
 func (s *Server) jobWarnings(snap *state.Snapshot, job *state.Job) []string {
-	return slices.Concat(sched.Warnings(snap, job), autoscale.Warnings(snap, job),
+	return slices.Concat(sched.Warnings(snap, job), s.scalingWarner.Warnings(snap, job),
 		certificateOptions(s.agent.Config().Ingress).Warnings(snap, job))
 }
 

@@ -27,6 +27,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/consensus"
 	"github.com/drover-io/drover/gossip"
+	"github.com/drover-io/drover/sched/autoscale"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )
@@ -90,6 +91,8 @@ type Server struct {
 	peers    *peers.Peers
 	prober   *liveness.Prober
 	counters counters
+
+	scalingWarner autoscale.Warner
 
 	log        hclog.Logger
 	store      *state.Store

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"sync"
 
 	"github.com/drover-io/drover/state"
 )
@@ -11,34 +12,91 @@ import (
 // maxWarnings limits the warnings about calls inside the cluster.
 const maxWarnings = 5
 
-// Warnings returns warnings about a job that is being registered: its groups that cannot sleep, and calls inside the
-// cluster from or to the job that would not wake a sleeping service. It considers only the job's namespace.
-func Warnings(snap *state.Snapshot, job *state.Job) (out []string) {
+// Warner warns about jobs that are being registered. It remembers which jobs scale to zero, so that most registrations
+// need not read the other jobs. The zero value is ready to use, and it is safe for concurrent use.
+type Warner struct {
+	mu         sync.Mutex
+	generation uint64
+	index      uint64 // of the newest snapshot that sleepers covers
+	sleepers   map[state.JobKey]struct{}
+}
+
+// Warnings returns warnings about a job: its groups that cannot sleep, and calls inside the cluster from or to the job
+// that would not wake a sleeping service. It considers only the job's namespace. snap must not be from a dry run.
+func (w *Warner) Warnings(snap *state.Snapshot, job *state.Job) (out []string) {
 	for i := range job.TaskGroups {
 		if g := &job.TaskGroups[i]; g.Scaling.ScalesToZero() && job.SleepObstacle(g) != "" {
 			out = append(out, fmt.Sprintf("group %q never scales to zero: %s", g.Name, job.SleepObstacle(g)))
 		}
 	}
 	out = append(out, untestedWarnings(snap, job)...)
-	jobs := []*state.Job{job}
-	for j := range snap.Jobs() {
-		if j.Namespace == job.Namespace && j.ID != job.ID && !j.Stop && j.ParentID == "" {
-			jobs = append(jobs, j)
-		}
+	isNeighbor := func(j *state.Job) bool {
+		return j != nil && j.Namespace == job.Namespace && j.ID != job.ID && !j.Stop && j.ParentID == ""
 	}
 	limit := len(out) + maxWarnings
-	for _, provider := range jobs {
-		callers := jobs[:1]
-		if provider == job {
-			callers = jobs
+	if scalesToZero(job) {
+		callers := []*state.Job{job}
+		for j := range snap.JobsByPrefix(job.Namespace, "") {
+			if isNeighbor(j) {
+				callers = append(callers, j)
+			}
 		}
-		for i := range provider.TaskGroups {
-			if g := &provider.TaskGroups[i]; g.Scaling.ScalesToZero() && provider.SleepObstacle(g) == "" {
-				out = append(out, callWarnings(Group{provider, g}, callers)...)
-			}
-			if len(out) >= limit {
-				return out[:limit]
-			}
+		out = append(out, providerWarnings(job, callers)...)
+	}
+	for _, id := range w.sleepersIn(snap, job.Namespace) {
+		if provider := snap.Job(job.Namespace, id); isNeighbor(provider) && len(out) < limit {
+			out = append(out, providerWarnings(provider, []*state.Job{job})...)
+		}
+	}
+	return out[:min(len(out), limit)]
+}
+
+// sleepersIn returns the sorted IDs of a namespace's jobs that scale to zero, as of snap or a later state.
+func (w *Warner) sleepersIn(snap *state.Snapshot, namespace string) (ids []string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	update := func(k state.JobKey, j *state.Job) {
+		if j != nil && scalesToZero(j) {
+			w.sleepers[k] = struct{}{}
+		} else {
+			delete(w.sleepers, k)
+		}
+	}
+	if w.sleepers == nil || w.generation != snap.Generation() || w.index < snap.DirtyFloor() {
+		w.sleepers, w.generation, w.index = map[state.JobKey]struct{}{}, snap.Generation(), snap.Index()
+		for j := range snap.Jobs() {
+			update(state.JobKey{Namespace: j.Namespace, ID: j.ID}, j)
+		}
+	} else if w.index < snap.Index() {
+		for k := range snap.JobsDirtySince(w.index) {
+			update(k, snap.Job(k.Namespace, k.ID))
+		}
+		w.index = snap.Index()
+	}
+	for k := range w.sleepers {
+		if k.Namespace == namespace {
+			ids = append(ids, k.ID)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+func scalesToZero(j *state.Job) bool {
+	for i := range j.TaskGroups {
+		if j.TaskGroups[i].Scaling.ScalesToZero() {
+			return true
+		}
+	}
+	return false
+}
+
+// providerWarnings returns the warnings about the callers of each group of a job that can sleep.
+func providerWarnings(provider *state.Job, callers []*state.Job) (out []string) {
+	for i := range provider.TaskGroups {
+		g := &provider.TaskGroups[i]
+		if g.Scaling.ScalesToZero() && provider.SleepObstacle(g) == "" && len(out) < maxWarnings {
+			out = append(out, callWarnings(Group{provider, g}, callers)...)
 		}
 	}
 	return out
