@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"sync"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -20,7 +21,21 @@ import (
 // the rows refer to.
 
 // Encode returns the wire form of the response. It sets Lines.
-func (resp *PollResponse) Encode() ([]byte, error) {
+func (resp *PollResponse) Encode() ([]byte, error) { return new(PollEncoder).Encode(resp) }
+
+// maxCachedJobBytes limits the encoded jobs that a PollEncoder retains.
+const maxCachedJobBytes = 8 << 20
+
+// PollEncoder encodes poll responses. It caches the encoding of recent jobs, because a job is sent to every node that
+// runs it. The jobs must not be modified. The zero value is ready to use, and it is safe for concurrent use.
+type PollEncoder struct {
+	mu    sync.Mutex
+	jobs  map[*state.Job][]byte
+	bytes int
+}
+
+// Encode returns the wire form of a response. It sets resp.Lines.
+func (e *PollEncoder) Encode(resp *PollResponse) ([]byte, error) {
 	resp.Lines = len(resp.Run) + len(resp.Jobs)
 	var out bytes.Buffer
 	enc := json.NewEncoder(&out)
@@ -33,11 +48,32 @@ func (resp *PollResponse) Encode() ([]byte, error) {
 		}
 	}
 	for _, j := range resp.Jobs {
-		if err := enc.Encode(j); err != nil {
+		line, err := e.jobLine(j)
+		if err != nil {
 			return nil, err
 		}
+		out.Write(line)
 	}
 	return out.Bytes(), nil
+}
+
+func (e *PollEncoder) jobLine(j *state.Job) ([]byte, error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if line, ok := e.jobs[j]; ok {
+		return line, nil
+	}
+	line, err := json.Marshal(j)
+	if err != nil {
+		return nil, err
+	}
+	line = append(line, '\n')
+	if e.jobs == nil || e.bytes+len(line) > maxCachedJobBytes {
+		e.jobs, e.bytes = map[*state.Job][]byte{}, 0
+	}
+	e.jobs[j] = line
+	e.bytes += len(line)
+	return line, nil
 }
 
 // sentRow returns a copy of a without the fields that its RunOrder carries and those that the node owns.

@@ -152,3 +152,24 @@ func TestRenewInRange(t *testing.T) {
 		t.Errorf("before the period is known: %s", got)
 	}
 }
+
+// TestPollEncoderCache checks that cached jobs are sent like others, also after the cache has overflowed.
+func TestPollEncoderCache(t *testing.T) {
+	var e PollEncoder
+	for i := range 12 {
+		job := &state.Job{ID: "web", Version: uint64(i), Name: string(bytes.Repeat([]byte("x"), maxCachedJobBytes/8))}
+		for _, node := range []string{"n1", "n2"} {
+			resp := samplePollResponse(&state.AllocGroup{JobID: "web"}, job, node)
+			data, err := e.Encode(resp)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got, err := decodePoll(bytes.NewReader(data), node); err != nil || !reflect.DeepEqual(got.Jobs, resp.Jobs) {
+				t.Fatalf("version %d for %s: the job differs, or error %v", i, node, err)
+			}
+		}
+		if e.bytes > maxCachedJobBytes || e.jobs[job] == nil {
+			t.Fatalf("version %d: the cache holds %d bytes, and the job: %t", i, e.bytes, e.jobs[job] != nil)
+		}
+	}
+}

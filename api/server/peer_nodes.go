@@ -59,7 +59,7 @@ func protoPoll(c *call) error {
 		return err
 	}
 	var data []byte
-	c.s.codec.do(func() { data, err = resp.Encode() })
+	c.s.codec.do(func() { data, err = c.s.polls.Encode(resp) })
 	if err != nil {
 		return err
 	}

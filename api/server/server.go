@@ -49,7 +49,8 @@ type Server struct {
 	self                 func() api.AgentSelf // cached, because the ID, region and addresses do not change
 	cache                responseCache
 	codec                codecLimiter // limits decoding and encoding for other agents
-	hops                 hops         // requests that are waiting on the leader
+	polls                api.PollEncoder
+	hops                 hops // requests that are waiting on the leader
 	watching             atomic.Bool
 	aclCache             acl.Book
 	clock                followerClock
