@@ -39,11 +39,16 @@ type exchange struct {
 // and nothing has to be sent or observed while the response is awaited.
 func (r *request) isSimple(req *http.Request) bool {
 	if req.ContentLength != 0 || r.route.Scheme == "https" || r.route.Scheme == "h2c" || isGRPC(req) ||
-		req.Header["Connection"] != nil || req.Header["Upgrade"] != nil ||
+		!onlyKeepsAlive(req.Header["Connection"]) || req.Header["Upgrade"] != nil ||
 		httptrace.ContextClientTrace(req.Context()) != nil {
 		return false
 	}
 	return len(r.route.Middlewares) == 0 || validHeader(req.Header) // the server has validated the client's headers
+}
+
+// onlyKeepsAlive reports whether the values of a Connection header are none, or the one that browsers send.
+func onlyKeepsAlive(values []string) bool {
+	return len(values) == 0 || len(values) == 1 && strings.EqualFold(values[0], "keep-alive")
 }
 
 func validHeader(h http.Header) bool {

@@ -169,6 +169,7 @@ func TestExchangeSendsRequestsLikeReverseProxy(t *testing.T) {
 			get("/", "User-Agent: one", "User-Agent: two", "Cookie: a=1", "Cookie: b=2", "X-Empty:", "X-Fold: a\r\n b"),
 			get("/", "Connection: close, X-Hop", "X-Hop: 1", "Keep-Alive: 5", "Proxy-Authorization: x", "Trailer: X",
 				"Proxy-Connection: x", "Proxy-Authenticate: x", "Upgrade: websocket"),
+			get("/", "Connection: keep-alive", "Keep-Alive: 5"),
 			get("/", "Te: gzip, trailers"), get("/", "Te: gzip"), get("/", "Expect: 100-continue"),
 			get("/", "X-Forwarded-For: 1.2.3.4", "Forwarded: for=1.2.3.4", "X-Forwarded-Proto: https"),
 			get("/", "Content-Length: 0"), "DELETE / HTTP/1.1\r\nHost: a\r\n\r\n",
