@@ -103,7 +103,7 @@ func TestNodeConfiguration(t *testing.T) {
 	web := job(t, "web", `datacenters = ["home"]`+"\nnode_pool = \"edge\"\n"+constraint("meta.disk", "ssd")+
 		constraint("meta.zone.name", "a")+constraint("node.class", "big"),
 		"network {\nport \"http\" { host_network = \"public\" }\n}", "")
-	db := job(t, "db", constraint("meta.disk", "ssd"), "", "")
+	db := job(t, "db", "node_pool = \"edge\"\n"+constraint("meta.disk", "ssd"), "", "")
 	got := check(cluster(t, nil), web, db)
 	c := loadConfig(t, got)
 	wantMeta := map[string]string{"disk": "ssd", "zone.name": "a"}
