@@ -10,7 +10,7 @@ export GOFLAGS := -buildvcs=false -trimpath
 export CGO_ENABLED := 0
 
 .DEFAULT_GOAL := build
-.PHONY: help build hello-image deps deps-test deps-postgres demo test test-ui test-vm test-arm64 race race-core test-cli test-peers test-manual properties check man package fuzz drills soak bench-binary bench bench-network bench-ingress bench-scaling bench-storage bench-services bench-sched bench-c1m bench-blocked bench-ui bench-api fmt clean
+.PHONY: help build hello-image deps deps-test deps-postgres demo test test-ui test-vm test-arm64 race race-core test-cli peers test-peers test-manual properties check man package fuzz drills soak bench-binary bench bench-network bench-ingress bench-scaling bench-storage bench-failover bench-growth bench-services bench-sched bench-c1m bench-blocked bench-ui bench-api fmt clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -87,9 +87,11 @@ test-cli: deps-test build $(BIN)/hello ## run every command against 3 servers an
 
 PEERS ?= $(BIN)/peers
 
-test-peers: deps-test build ## run Nomad's command line, Traefik, Prometheus, HAProxy and nginx against a secure cluster; installs them (RUN=Nomad/access)
-	@WITH_NGINX=1 WITH_HAPROXY=1 bash dist/deps.sh
+peers: ## install Nomad, Traefik and Prometheus from conda-forge, for tests and benchmarks
 	@bash dist/peers.sh $(abspath $(PEERS))
+
+test-peers: deps-test build peers ## run Nomad's command line, Traefik, Prometheus, HAProxy and nginx against a secure cluster; installs them (RUN=Nomad/access)
+	@WITH_NGINX=1 WITH_HAPROXY=1 bash dist/deps.sh
 	DROVER_BIN=$(CURDIR)/$(BIN)/drover PEERS_BIN=$(abspath $(PEERS))/bin \
 	  $(GO) test -count=1 -timeout 20m -parallel 4 ./e2e/peers -run '$(RUN)'
 
@@ -120,12 +122,15 @@ soak: deps build ## run random operations and faults on four real nodes, and che
 	@$(GO) build -o $(BIN)/ ./e2e/soak ./e2e/soak/workload
 	@$(BIN)/soak --drover $(BIN)/drover --workload $(BIN)/workload --seed $(or $(SEED),1) --rounds $(or $(ROUNDS),15)
 
+# Benchmarks also measure Nomad if `make peers` has installed it.
+NOMAD_FLAG = $(addprefix --nomad ,$(wildcard $(abspath $(PEERS))/bin/nomad))
+
 bench-binary: build
 	@$(GO) build -o $(BIN)/bench ./e2e/bench
 
 bench: deps-postgres bench-binary $(BIN)/hello ## benchmark one agent, the pod network, ingress, autoscaling and storage (BENCH="--runs 1"; bin/bench --help)
 	@WITH_NGINX=1 bash dist/deps.sh
-	@missed=0; $(BIN)/bench agent $(BENCH) || missed=1; $(BIN)/bench network $(NETWORK) || missed=1; \
+	@missed=0; $(BIN)/bench agent $(NOMAD_FLAG) $(BENCH) || missed=1; $(BIN)/bench network $(NETWORK) || missed=1; \
 	  $(BIN)/bench ingress $(INGRESS) || missed=1; $(BIN)/bench scaling $(SCALING) || missed=1; \
 	  $(BIN)/bench storage $(STORAGE) || missed=1; exit $$missed
 
@@ -134,6 +139,12 @@ bench-storage: deps-postgres bench-binary ## measure PostgreSQL on a pool volume
 
 bench-scaling: deps bench-binary $(BIN)/hello ## measure a load step, waking from zero and usage collection (SCALING="--only wake --runs 1")
 	@$(BIN)/bench scaling $(SCALING)
+
+bench-failover: deps bench-binary $(BIN)/hello ## measure how soon the work of a dead node runs elsewhere, beside the last release (FAILOVER="--runs 1")
+	@$(BIN)/bench failover $(FAILOVER)
+
+bench-growth: deps bench-binary ## compare the costs at 10,000 jobs, 10,000 variables and 1,000 allocations on a node with those at a tenth (GROWTH="--only jobs")
+	@$(BIN)/bench growth $(GROWTH)
 
 bench-ingress: bench-binary ## compare ingress with nginx (INGRESS="--runs 1")
 	@WITH_NGINX=1 bash dist/deps.sh
@@ -161,8 +172,8 @@ bench-blocked: bench-binary ## measure how 10,000 unplaceable jobs slow down sch
 bench-ui: bench-binary ## measure the load that the web UI puts on a large cluster (TABS="--nodes 100 --jobs 10")
 	@$(BIN)/bench ui $(TABS)
 
-bench-api: bench-binary ## measure registrations and reads per second, with three servers (API="--clients 8 --runs 1")
-	@$(BIN)/bench api $(API)
+bench-api: bench-binary ## measure registrations and reads per second, with three servers, beside the first release and Nomad (API="--clients 8 --runs 1")
+	@$(BIN)/bench api $(NOMAD_FLAG) $(API)
 
 fmt: ## format the Go code
 	gofmt -w $$(git ls-files '*.go')
