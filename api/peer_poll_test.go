@@ -164,7 +164,8 @@ func TestPollEncoderCache(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got, err := decodePoll(bytes.NewReader(data), node); err != nil || !reflect.DeepEqual(got.Jobs, resp.Jobs) {
+			got, err := decodePoll(bytes.NewReader(data), node)
+			if err != nil || !reflect.DeepEqual(got.Jobs, resp.Jobs) {
 				t.Fatalf("version %d for %s: the job differs, or error %v", i, node, err)
 			}
 		}

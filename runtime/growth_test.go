@@ -89,8 +89,8 @@ func TestListedVariablesAreNotRequestedAgain(t *testing.T) {
 	}
 }
 
-// TestTasksShareServiceDigests checks that a service is hashed once for each table, however many tasks watch it. Hashing
-// its routes is visible in the heap allocations.
+// TestTasksShareServiceDigests checks that a service is hashed once for each table, however many tasks watch it.
+// Hashing its routes is visible in the heap allocations.
 func TestTasksShareServiceDigests(t *testing.T) {
 	web := state.NetService{Namespace: "default", Name: "web", Routes: []state.Route{{Rule: "Host(`a.example`)"}}}
 	table, digests := &state.NetTable{Services: []state.NetService{web}}, &serviceDigests{}

@@ -79,7 +79,8 @@ func TestComputedVariablePaths(t *testing.T) {
 // TestVariablesOfTask compares the list for a task with a scan of all variables.
 func TestVariablesOfTask(t *testing.T) {
 	h := storeWithVariables(t)
-	paths := []string{"a", "a-b", "a-b/c", "a/b", "a/b/c", "a/bc", "a/c", "ab", "b", "b/a", "nomad/jobs", "nomad/jobs/x"}
+	paths := []string{"a", "a-b", "a-b/c", "a/b", "a/b/c", "a/bc", "a/c", "ab", "b", "b/a",
+		"nomad/jobs", "nomad/jobs/x"}
 	for _, path := range paths {
 		h.must(putVariable(path, 1, nil))
 		h.must(putVariable(path, 2, nil))
@@ -93,7 +94,8 @@ func TestVariablesOfTask(t *testing.T) {
 				want := slices.DeleteFunc(slices.Collect(snap.Variables("default", prefix)),
 					func(v *Variable) bool { return !j.ReadsVariable(group(j), task(j), v.Path) })
 				if got := slices.Collect(snap.VariablesOfTask(j, group(j), task(j), prefix)); !slices.Equal(got, want) {
-					t.Errorf("%q and %q, prefix %q: got %d variables, want %d", first, second, prefix, len(got), len(want))
+					t.Errorf("%q and %q, prefix %q: got %d variables, want %d", first, second, prefix,
+						len(got), len(want))
 				}
 			}
 		}

@@ -174,7 +174,8 @@ func TestReadSkipsOtherSeries(t *testing.T) {
 	}
 	allocs := testing.AllocsPerRun(1, func() {
 		h, err := s.Read(now, now.Add(-time.Hour), func(name string) bool { return name == "7" })
-		if got := h.Series["7"]; err != nil || len(h.Series) != 1 || len(got) != samples || got[9].Mean.Processes != 16 {
+		got := h.Series["7"]
+		if err != nil || len(h.Series) != 1 || len(got) != samples || got[9].Mean.Processes != 16 {
 			t.Errorf("got %v, %v", h, err)
 		}
 	})

@@ -33,8 +33,8 @@ type apiBench struct {
 // requester returns the function with which the i-th client sends one request.
 type requester func(i int) (func(context.Context) error, error)
 
-// workload is a kind of request and the result that records its rate.
-type workload struct {
+// apiLoad is a kind of request and the result that records its rate.
+type apiLoad struct {
 	rate      *result
 	requester func(*cluster) requester
 }
@@ -63,9 +63,9 @@ func apiFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 // measure takes each measurement on a new cluster, in turn. release and nomad are paths of binaries, or "".
 func (l *apiBench) measure(ctx context.Context, release, nomad string) error {
 	secure := fleet.Options{Drover: l.drover}
-	registrations := workload{l.newResult("registrations", "1/s"), l.register}
-	reads := workload{l.newResult("reads", "1/s"), l.read}
-	compatible := workload{l.newResult("registrations-nomad-api", "1/s"), l.registerAsNomadClient}
+	registrations := apiLoad{l.newResult("registrations", "1/s"), l.register}
+	reads := apiLoad{l.newResult("reads", "1/s"), l.read}
+	compatible := apiLoad{l.newResult("registrations-nomad-api", "1/s"), l.registerAsNomadClient}
 	l.wrong = l.newTarget("wrong", "jobs", atMost, 0)
 	steps := []func() error{
 		func() error { return l.measureCluster(ctx, secure, registrations, reads) },
@@ -77,8 +77,8 @@ func (l *apiBench) measure(ctx context.Context, release, nomad string) error {
 		defer l.newRatio("nomad-ratio", compatible.rate, peer, atLeast, minNomadRatio)
 	}
 	if release != "" { // it supports only open clusters
-		open := workload{l.newResult("registrations-open", "1/s"), l.register}
-		old := workload{l.newResult("registrations-open-"+released.Level2, "1/s"), l.register}
+		open := apiLoad{l.newResult("registrations-open", "1/s"), l.register}
+		old := apiLoad{l.newResult("registrations-open-"+released.Level2, "1/s"), l.register}
 		steps = append(steps,
 			func() error { return l.measureCluster(ctx, fleet.Options{Drover: l.drover, Open: true}, open) },
 			func() error { return l.measureCluster(ctx, fleet.Options{Drover: release, Open: true}, old) })
@@ -94,11 +94,11 @@ func (l *apiBench) measure(ctx context.Context, release, nomad string) error {
 	return nil
 }
 
-// measureCluster runs the workloads one after another on a new cluster, and checks its state.
-func (l *apiBench) measureCluster(ctx context.Context, o fleet.Options, workloads ...workload) error {
+// measureCluster runs the loads one after another on a new cluster, and checks its state.
+func (l *apiBench) measureCluster(ctx context.Context, o fleet.Options, loads ...apiLoad) error {
 	l.jobs.Store(0)
 	return l.withClusterOf(ctx, o, fleet.Plan{}, func(c *cluster) error {
-		for _, w := range workloads {
+		for _, w := range loads {
 			if err := l.run(ctx, w.requester(c), w.rate); err != nil {
 				return err
 			}

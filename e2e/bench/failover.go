@@ -46,8 +46,7 @@ const failoverJob = `job "failover" {
 // failoverBench measures the replacement of an allocation whose worker loses power.
 type failoverBench struct {
 	*bench
-	config string
-	rand   *rand.Rand
+	rand *rand.Rand
 }
 
 // failoverResults holds the times from the loss of power.
@@ -56,11 +55,10 @@ type failoverResults struct{ down, running *result }
 func failoverFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 	m := &failoverBench{bench: b, rand: rand.New(rand.NewPCG(1, 1))}
 	f.IntVar(&b.runs, "runs", 5, "number of runs; the median is reported")
-	f.StringVar(&m.config, "config", "", "additional agent configuration for the measured binary, in HCL")
 	compare := addBaselineFlag(f, released.Level3)
 	return func(ctx context.Context) error {
 		current := failoverResults{b.newResult("marked-down", "s"), b.newTarget("running", "s", atMost, maxFailover)}
-		if err := m.measure(ctx, testbed.Options{Drover: b.drover, Config: m.config}, current); err != nil || !*compare {
+		if err := m.measure(ctx, testbed.Options{Drover: b.drover}, current); err != nil || !*compare {
 			return err
 		}
 		binary, err := b.releasedBinary(ctx, released.Level3)
@@ -74,7 +72,8 @@ func failoverFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 
 // measure uses a new cluster for every run, because the eviction guard delays a second failure within a minute.
 func (m *failoverBench) measure(ctx context.Context, o testbed.Options, results failoverResults) (err error) {
-	o.Servers, o.Clients, o.Driver, o.NoWireGuardGo = 3, 2, testbed.DriverExec, true
+	o.Servers, o.Clients = 3, 2
+	o.Driver, o.NoWireGuardGo = testbed.DriverExec, true
 	for range m.runs {
 		if o.Dir, err = os.MkdirTemp(m.dir, ""); err != nil {
 			return err
@@ -103,7 +102,9 @@ func (m *failoverBench) failOver(ctx context.Context, bed *testbed.Testbed, resu
 	if _, err := server.RegisterJob(ctx, &api.JobRegisterRequest{Job: job.AtLevel(3)}, api.WriteOptions{}); err != nil {
 		return err
 	}
-	first, err := waitAlloc(ctx, server, func(a api.AllocListItem) bool { return a.ClientStatus == state.ClientRunning })
+	first, err := waitAlloc(ctx, server, func(a api.AllocListItem) bool {
+		return a.ClientStatus == state.ClientRunning
+	})
 	if err != nil {
 		return err
 	}
@@ -132,7 +133,9 @@ func (m *failoverBench) failOver(ctx context.Context, bed *testbed.Testbed, resu
 }
 
 // waitAlloc returns the first allocation of the failover job that matches.
-func waitAlloc(ctx context.Context, c *api.Client, match func(api.AllocListItem) bool) (a api.AllocListItem, err error) {
+func waitAlloc(
+	ctx context.Context, c *api.Client, match func(api.AllocListItem) bool,
+) (a api.AllocListItem, err error) {
 	_, err = waitfor.Poll(ctx, time.Minute, 20*time.Millisecond, func(ctx context.Context) error {
 		allocs, _, err := c.JobAllocations(ctx, "failover", api.QueryOptions{})
 		if i := slices.IndexFunc(allocs, match); i >= 0 {

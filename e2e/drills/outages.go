@@ -24,9 +24,12 @@ const (
 	outageObservation = 3 * time.Second
 )
 
+// outageFault disturbs a node, and returns once the disturbance has ended.
+type outageFault func(context.Context, *testbed.Node) error
+
 // outageDrills returns the drills in which a node only appears to have failed, and must keep its allocations.
 func outageDrills() []drill {
-	outage := func(name string, lane int, length time.Duration, fault func(context.Context, *testbed.Node) error) drill {
+	outage := func(name string, lane int, length time.Duration, fault outageFault) drill {
 		return drill{
 			name: name, driver: testbed.DriverExec, servers: 3, clients: 1, lane: lane,
 			runTime: length + outageObservation + time.Second,
@@ -44,9 +47,7 @@ func outageDrills() []drill {
 }
 
 // surviveOutage injects a fault into a node, and returns the time from its end until the cluster has recovered.
-func surviveOutage(
-	ctx context.Context, r *rig, victim *testbed.Node, fault func(context.Context, *testbed.Node) error,
-) (time.Duration, error) {
+func surviveOutage(ctx context.Context, r *rig, victim *testbed.Node, fault outageFault) (time.Duration, error) {
 	before, err := r.takeSnapshot(ctx, r.bed.Nodes...)
 	if err != nil {
 		return 0, err

@@ -54,7 +54,8 @@ func TestRestartDigestFollowsUpdates(t *testing.T) {
 				}
 			}
 			next, _ := table.With(u)
-			if table, digest = next, RestartDigest(table, digest, next); digest != next.RestartDigest() {
+			table, digest = next, RestartDigest(table, digest, next)
+			if digest != next.RestartDigest() {
 				t.Fatalf("got %d, want %d", digest, next.RestartDigest())
 			}
 		}

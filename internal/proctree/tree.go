@@ -98,8 +98,8 @@ func ParsePIDs(fields []string) []int {
 	return ns
 }
 
-// KillDescendants kills all descendants of a process. It first stops them until no new one appears, so that none can escape by
-// forking.
+// KillDescendants kills all descendants of a process. It first stops them until no new one appears, so that none can
+// escape by forking.
 func KillDescendants(pid int) {
 	stopped := map[int]bool{}
 	for range 100 {

@@ -33,7 +33,8 @@ func endpointChange(t *testing.T, n int) func() {
 		s.Endpoints = []state.Endpoint{{AllocID: "a", Node: 1, Slot: slot}}
 		table, _ = table.With(&state.NetUpdate{Range: table.Range, Services: []state.NetService{s}})
 		var u update
-		if message, err := json.Marshal(diff(sent, View{Table: table})); err != nil || json.Unmarshal(message, &u) != nil {
+		message, err := json.Marshal(diff(sent, View{Table: table}))
+		if err != nil || json.Unmarshal(message, &u) != nil {
 			t.Fatalf("pass on the update: %v", err)
 		}
 		sent, received = View{Table: table}, received.apply(u)

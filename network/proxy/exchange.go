@@ -68,7 +68,8 @@ func (r *request) forwardSimple(w http.ResponseWriter, req *http.Request) {
 	x.pool, x.client, r.exchange = &t.simple, w, x
 	defer func() {
 		x.release(false)
-		if r.exchange = nil; len(x.header) <= maxPooledHeaders {
+		r.exchange = nil
+		if len(x.header) <= maxPooledHeaders {
 			clear(x.header)
 			*x = exchange{header: x.header}
 			t.exchanges.Put(x)

@@ -176,7 +176,8 @@ func TestExchangeSendsRequestsLikeReverseProxy(t *testing.T) {
 			"POST / HTTP/1.1\r\nHost: [::1]:8\r\nIdempotency-Key: 1\r\n\r\n",
 			"POST / HTTP/1.0\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n",
 		} {
-			if got := compare(request, "HTTP/1.0 200 OK\r\nContent-Length: 2\r\nSet-Cookie: a=1\r\n\r\nok"); got[0] != '2' {
+			got := compare(request, "HTTP/1.0 200 OK\r\nContent-Length: 2\r\nSet-Cookie: a=1\r\n\r\nok")
+			if got[0] != '2' {
 				t.Errorf("%q: %s", request, got)
 			}
 		}
@@ -237,7 +238,8 @@ func TestOnlyCleanConnectionsAreReused(t *testing.T) {
 		okResponse + stray: 3, "HTTP/1.1 204 No Content\r\n\r\n" + stray: 3,
 		"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 0\r\n\r\n": 3,
 		"HTTP/1.0 200 OK\r\nContent-Length: 0\r\n\r\n":                      3,
-		"HTTP/1.1 101 Switching\r\n\r\n":                                    3, "HTTP/1.1 099 Low\r\nContent-Length: 0\r\n\r\n": 3,
+		"HTTP/1.1 101 Switching\r\n\r\n":                                    3,
+		"HTTP/1.1 099 Low\r\nContent-Length: 0\r\n\r\n":                     3,
 	} {
 		s := newSite(t, state.Route{})
 		dials := s.countDials()
@@ -317,9 +319,9 @@ func TestLeavingClientClosesTheBackendConnection(t *testing.T) {
 	t.Parallel()
 	for sent, want := range map[string]string{
 		"": "", "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n": "200 OK",
-		"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nab":                                          "200 OK",
-		"HTTP/1.1 200 OK\r\n\r\npart\n":                                                                         "part",
-		"HTTP/1.1 200 OK\r\nContent-Type: Text/Event-Stream; charset=utf-8\r\nContent-Length: 9\r\n\r\nevent\n": "event",
+		"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nab":                                "200 OK",
+		"HTTP/1.1 200 OK\r\n\r\npart\n":                                                               "part",
+		"HTTP/1.1 200 OK\r\nContent-Type: Text/Event-Stream; a=b\r\nContent-Length: 9\r\n\r\nevent\n": "event",
 	} {
 		s := newSite(t, state.Route{})
 		var requests atomic.Int64

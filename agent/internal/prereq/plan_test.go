@@ -24,7 +24,8 @@ func entries(list []state.Prerequisite) (out []string) {
 		for _, j := range p.Jobs {
 			words = append(words, j.ID)
 		}
-		if m := plannedName.FindStringSubmatch(p.Summary); p.Kind == kindNode {
+		if p.Kind == kindNode {
+			m := plannedName.FindStringSubmatch(p.Summary)
 			words = append(words, "on", m[1]+m[2])
 		}
 		out = append(out, strings.Join(words, " ")+": "+strings.Join(strings.Fields(p.Config+p.Command), " "))
@@ -157,7 +158,8 @@ func follow(t *testing.T, snap *state.Snapshot, list []state.Prerequisite) (node
 	byNode := map[string][]state.Prerequisite{"n1": nil, "n2": nil}
 	for _, p := range list {
 		names := []string{"n1", "n2"}
-		if m := plannedName.FindStringSubmatch(p.Summary); p.Kind == kindNode {
+		if p.Kind == kindNode {
+			m := plannedName.FindStringSubmatch(p.Summary)
 			names = []string{m[1] + m[2]}
 		}
 		for _, name := range names {
@@ -166,8 +168,8 @@ func follow(t *testing.T, snap *state.Snapshot, list []state.Prerequisite) (node
 	}
 	for own := range maps.Values(byNode) {
 		c, n := loadConfig(t, own), *slices.Collect(snap.Nodes())[0]
-		n.Datacenter, n.NodePool, n.NodeClass, n.Meta = c.Datacenter, c.Client.NodePool, c.Client.NodeClass,
-			c.Client.Meta
+		n.Datacenter, n.NodePool = c.Datacenter, c.Client.NodePool
+		n.NodeClass, n.Meta = c.Client.NodeClass, c.Client.Meta
 		nodes = append(nodes, &n)
 	}
 	return nodes

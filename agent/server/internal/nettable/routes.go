@@ -26,8 +26,10 @@ func (r *routerIndex) update(snap *state.Snapshot, k state.JobKey) {
 	if job == nil || job != r.jobs[k] || hasVariablePort(job) {
 		r.stale[k.Namespace] = true
 	}
-	if r.jobs[k] = job; job == nil {
+	if job == nil {
 		delete(r.jobs, k)
+	} else {
+		r.jobs[k] = job
 	}
 }
 
