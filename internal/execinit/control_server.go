@@ -108,7 +108,7 @@ func (in *initState) execute(s *execSession) {
 		attr.Sys.Credential = &syscall.Credential{Uid: u.UID, Gid: u.GID, Groups: u.Groups}
 	}
 	_ = WriteKernelFile("/proc/self/oom_score_adj", "0") // the command must not inherit init's OOM protection
-	pid, err := in.fork(s.req.Command, s.req.Args, attr)
+	pid, err := in.cgroup.ForkExec(s.req.Command, s.req.Args, attr)
 	_ = WriteKernelFile("/proc/self/oom_score_adj", "-1000")
 	if err != nil {
 		respond(s.conn, ExecResponse{Error: fmt.Sprintf("execute %s: %v", s.req.Command, explainExecError(err)),

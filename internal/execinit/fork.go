@@ -16,18 +16,18 @@ type CgroupEntry struct {
 	Out []string `json:",omitempty"` // v1: the files through which it leaves again
 }
 
-// fork starts a command in the task's cgroup.
-func (in *initState) fork(command string, args []string, attr *syscall.ProcAttr) (int, error) {
-	if in.cgroup.Dir != "" {
-		return in.forkInto(in.cgroup.Dir, command, args, attr)
+// ForkExec starts a command in the cgroup. For v1, the calling goroutine must be locked to its thread.
+func (e CgroupEntry) ForkExec(command string, args []string, attr *syscall.ProcAttr) (int, error) {
+	if e.Dir != "" {
+		return forkInto(e.Dir, command, args, attr)
 	}
-	// A child inherits the cgroup of the forking thread, to which this goroutine is locked.
-	err := joinCgroups(in.cgroup.In)
+	// A child inherits the cgroup of the forking thread.
+	err := joinCgroups(e.In)
 	pid := 0
 	if err == nil {
 		pid, err = syscall.ForkExec(command, args, attr)
 	}
-	_ = joinCgroups(in.cgroup.Out) // on failure, the thread is merely charged to the task
+	_ = joinCgroups(e.Out) // on failure, the thread is merely charged to the task
 	return pid, err
 }
 
@@ -41,7 +41,7 @@ func joinCgroups(files []string) error {
 	return nil
 }
 
-func (in *initState) forkInto(dir, command string, args []string, attr *syscall.ProcAttr) (int, error) {
+func forkInto(dir, command string, args []string, attr *syscall.ProcAttr) (int, error) {
 	fd, err := unix.Open(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return 0, fmt.Errorf("enter cgroup: open %s: %v", dir, err)

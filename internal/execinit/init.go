@@ -157,7 +157,7 @@ func (in *initState) start(req StartRequest) error {
 	if u := req.User; u != nil {
 		attr.Sys.Credential = &syscall.Credential{Uid: u.UID, Gid: u.GID, Groups: u.Groups}
 	}
-	pid, err := in.fork(req.Command, req.Args, attr)
+	pid, err := in.cgroup.ForkExec(req.Command, req.Args, attr)
 	in.command = pid
 	return err
 }

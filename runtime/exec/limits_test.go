@@ -271,8 +271,8 @@ func TestGroupV2(t *testing.T) {
 	if err := os.MkdirAll(filepath.Join(root, path, "inner"), 0o755); err != nil {
 		t.Skip("cannot create cgroups: ", err)
 	}
-	in := &initState{cgroup: g.entry(path + "/inner")}
-	pid, err := in.fork("/bin/sleep", []string{"sleep", "1000"}, &syscall.ProcAttr{Sys: &syscall.SysProcAttr{}})
+	entry := g.entry(path + "/inner")
+	pid, err := entry.ForkExec("/bin/sleep", []string{"sleep", "1000"}, &syscall.ProcAttr{Sys: &syscall.SysProcAttr{}})
 	if err != nil {
 		t.Fatal(err)
 	}
