@@ -44,7 +44,7 @@ const smallJobMB = 10
 // smallJob returns a job whose allocations reserve as little as possible.
 func smallJob(name string, i, count int) *state.Job {
 	j := fleet.Job(name, "plain", i, count)
-	j.TaskGroups[0].EphemeralDisk.SizeMB = 1
+	j.TaskGroups[0].EphemeralDisk.SizeMB = 3
 	j.TaskGroups[0].Tasks[0].Resources = state.Resources{CPU: 1, MemoryMB: smallJobMB}
 	return j
 }
