@@ -17,6 +17,7 @@ type GroupCheck struct {
 	ID      string
 	Service string // name of the service
 	Port    string // label or number of the port that is probed
+	Address string // the service's address, if the check inherits it; not part of ID
 	Task    string // the task that is checked; "" for the group's main tasks
 	Home    string // the task whose TaskState carries the status
 
@@ -30,6 +31,9 @@ func (g *TaskGroup) Checks() []GroupCheck {
 		for i := range s.Checks {
 			c := GroupCheck{ServiceCheck: &s.Checks[i], Service: s.Name}
 			c.Port = cmp.Or(c.PortLabel, s.PortLabel)
+			if c.AddressMode == "" || c.AddressMode == "auto" {
+				c.Address = s.Address
+			}
 			c.Task, c.Home = g.CheckHome(&s, c.ServiceCheck)
 			c.ID = c.hash()
 			for _, before := range out {

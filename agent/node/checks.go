@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/checks"
+	"github.com/drover-io/drover/network"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
@@ -36,7 +38,6 @@ func newProber(c *Client) *prober {
 // probe returns the function that probes a check. The check is resolved at its first probe, and again after an error.
 func (p *prober) probe(in runtime.StepInput, def state.GroupCheck) runtime.Probe {
 	host := &checks.Host{
-		Dial:  p.c.cfg.Dial,
 		Enter: p.acquire,
 		Exec: func(ctx context.Context, task string, command []string, out io.Writer) (int, error) {
 			return p.c.runner.ExecCheck(ctx, in.Alloc.ID, task, command, out)
@@ -45,20 +46,38 @@ func (p *prober) probe(in runtime.StepInput, def state.GroupCheck) runtime.Probe
 	var check *checks.Check
 	return func(ctx context.Context) (status, output string) {
 		if check == nil || check.Problem != "" {
-			check = p.resolve(in, def)
+			check, host.Dial = p.resolve(in, def)
 		}
 		result, _ := host.Probe(ctx, check)
 		return result.Status, result.Output
 	}
 }
 
-// resolve completes a check with the values that only its node knows.
-func (p *prober) resolve(in runtime.StepInput, def state.GroupCheck) *checks.Check {
-	c := &checks.Check{ServiceCheck: *def.ServiceCheck, Service: def.Service, Task: def.Task}
+// resolve completes a check with the values that only its node knows, and returns the function that connects for it.
+func (p *prober) resolve(in runtime.StepInput, def state.GroupCheck) (*checks.Check, checks.Dial) {
+	c, dial := &checks.Check{ServiceCheck: *def.ServiceCheck, Service: def.Service, Task: def.Task}, p.c.cfg.Dial
+	if def.Type == state.CheckScript || isForwarded(in.Alloc.Ports, def.Port) {
+		def.Address = ""
+	}
+	// A job chooses the address, so its probes must reach only what its tasks can.
+	switch {
+	case def.Address == "" || in.Group.UsesHostNetwork():
+	case in.Alloc.Slot > 0 && p.c.pods != nil:
+		dial = func(ctx context.Context, addr string) (net.Conn, error) {
+			return network.DialFrom(ctx, p.c.pods.NetNS(in.Alloc.ID), addr)
+		}
+	default:
+		def.Address = ""
+	}
 	if err := expandCheck(in, c, def, p.c.probeIP(in.Alloc, in.Group, def.Task)); err != nil {
 		c.Problem = strings.TrimSuffix(err.Error(), ": "+runtime.ErrNotRetryable.Error())
 	}
-	return c
+	return c, dial
+}
+
+// isForwarded reports whether a label names a port of the node that leads to the allocation's own IP address.
+func isForwarded(ports []state.AllocPort, label string) bool {
+	return slices.ContainsFunc(ports, func(p state.AllocPort) bool { return p.Label == label && p.AllocIP != "" })
 }
 
 // probeIP returns the IP address at which a task listens on a port that is given as a number, or "" if it has none.
@@ -89,9 +108,9 @@ func (p *prober) acquire(ctx context.Context, c *checks.Check) (release func(), 
 // expandCheck interpolates the expressions in a check and determines its address.
 func expandCheck(in runtime.StepInput, c *checks.Check, def state.GroupCheck, hostIP string) error {
 	fields := struct {
-		Check         state.ServiceCheck
-		Port, Service string
-	}{c.ServiceCheck, def.Port, c.Service}
+		Check                  state.ServiceCheck
+		Port, Service, Address string
+	}{c.ServiceCheck, def.Port, c.Service, def.Address}
 	text, err := json.Marshal(fields)
 	if err != nil {
 		return err
@@ -112,9 +131,19 @@ func expandCheck(in runtime.StepInput, c *checks.Check, def state.GroupCheck, ho
 	}
 	c.ServiceCheck, c.Service = fields.Check, fields.Service
 	if c.Type != state.CheckScript {
-		c.Addr, err = checkAddr(in.Alloc.Ports, fields.Port, hostIP)
+		c.Addr, err = serviceAddr(in.Alloc.Ports, fields.Port, fields.Address, hostIP)
 	}
 	return err
+}
+
+// serviceAddr is like checkAddr, but the service's address, if it is set, replaces that of the node or the allocation.
+func serviceAddr(ports []state.AllocPort, port, address, hostIP string) (string, error) {
+	addr, err := checkAddr(ports, port, cmp.Or(address, hostIP))
+	if err != nil || address == "" || isForwarded(ports, port) {
+		return addr, err
+	}
+	_, number, err := net.SplitHostPort(addr)
+	return net.JoinHostPort(address, number), err
 }
 
 // checkAddr returns the address at which to probe a port: on the allocation's IP address if it has one, and otherwise

@@ -1,0 +1,37 @@
+package node
+
+import (
+	"testing"
+
+	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/state"
+)
+
+// TestAddressOfCheck checks when a check inherits the address of its service.
+func TestAddressOfCheck(t *testing.T) {
+	p := newProber(&Client{cfg: Config{HostIP: "10.0.0.1"}})
+	ports := []state.AllocPort{
+		{Label: "host", HostIP: "10.0.0.1", HostPort: 20000},
+		{Label: "pod", HostIP: "10.0.0.1", HostPort: 20001, AllocIP: "10.96.0.2", To: 80},
+	}
+	for _, c := range []struct{ network, address, mode, port, want string }{
+		{state.NetworkHost, "", "", "host", "10.0.0.1:20000"},
+		{state.NetworkHost, "127.0.0.1", "", "host", "127.0.0.1:20000"},
+		{state.NetworkHost, "nas.example.com", "", "445", "nas.example.com:445"},
+		{state.NetworkHost, "::1", "auto", "host", "[::1]:20000"},
+		{state.NetworkHost, "127.0.0.1", "host", "host", "10.0.0.1:20000"},
+		{state.NetworkBridge, "127.0.0.1", "", "pod", "10.96.0.2:80"},
+		{state.NetworkNone, "127.0.0.1", "", "4646", ""}, // the group cannot reach the node's loopback interface
+	} {
+		g := &state.TaskGroup{
+			Networks: []state.Network{{Mode: c.network}}, Tasks: []state.Task{{Name: "t", Driver: "exec"}},
+			Services: []state.Service{{Name: "s", PortLabel: c.port, Address: c.address,
+				Checks: []state.ServiceCheck{{Type: state.CheckTCP, AddressMode: c.mode}}}},
+		}
+		in := runtime.StepInput{Alloc: &state.Alloc{Ports: ports}, Group: g,
+			Expand: func(_ string, value any) (any, error) { return value, nil }}
+		if got, _ := p.resolve(in, g.Checks()[0]); got.Addr != c.want || (got.Problem == "") != (c.want != "") {
+			t.Errorf("%+v: got address %q and problem %q", c, got.Addr, got.Problem)
+		}
+	}
+}
