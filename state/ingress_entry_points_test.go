@@ -231,3 +231,17 @@ func TestUpgradeKeepsHostFromFabioTag(t *testing.T) {
 	h.wantOwners("bank.example.com", "bank")
 	h.wantOwners("shop.example.com", "shop")
 }
+
+func TestEqualFabioRoutesDoNotShadowEachOther(t *testing.T) {
+	h := newTestStore(t).raise()
+	h.job(site("default", "blue", "urlprefix-/"))
+	h.job(site("default", "green", "urlprefix-/ strip=/v2"))
+	h.job(site("other", "red", "urlprefix-/"))
+	shadowed := map[string]bool{}
+	for _, r := range h.snap().IngressRoutes() {
+		shadowed[r.ServiceName] = strings.Contains(r.Why, "has the same rule")
+	}
+	if len(shadowed) != 3 || shadowed["blue"] || shadowed["green"] || !shadowed["red"] {
+		t.Errorf("shadowed: %v, want only red, which is in another namespace", shadowed)
+	}
+}

@@ -178,7 +178,7 @@ func (r *Routing) markShadowed(all []IngressRoute) {
 }
 
 func (r *Routing) shadow(route, by *IngressRoute) {
-	if by.ServiceName == route.ServiceName && by.Namespace == route.Namespace {
+	if by.Namespace == route.Namespace && (by.ServiceName == route.ServiceName || by.Route.BalancesWith(&route.Route)) {
 		return
 	}
 	winner, reason := "a service in another namespace", "is older"

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/drover-io/drover/state/internal/fabio"
 	"github.com/drover-io/drover/state/internal/traefik"
 )
 
@@ -49,6 +50,15 @@ func (r *Route) Compare(o *Route) int {
 	return cmp.Or(cmp.Compare(o.Priority, r.Priority), cmp.Compare(len(o.Rule), len(r.Rule)),
 		cmp.Compare(r.Since, o.Since), strings.Compare(r.Name, o.Name), strings.Compare(r.Rule, o.Rule))
 }
+
+// BalancesWith reports whether two routes of one namespace share their requests, instead of the older one receiving
+// all. As in Fabio, this applies to Fabio tags with the same host, port and path.
+func (r *Route) BalancesWith(o *Route) bool {
+	return r.Rule == o.Rule && r.Entry == o.Entry && r.Priority == o.Priority && r.IsFabio() && o.IsFabio()
+}
+
+// IsFabio reports whether a Fabio tag defines the route.
+func (r *Route) IsFabio() bool { return fabio.IsTag(r.Tags) }
 
 // Entry points of a Route.
 const (

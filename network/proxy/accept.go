@@ -221,7 +221,7 @@ func (l *listener) dispatch(ctx context.Context, c *clientConn) *handoff {
 		return nil
 	}
 	if to != nil {
-		l.proxy.forwardStream(ctx, c, s, to)
+		l.proxy.forwardStream(ctx, c, s, t.shared.balance(to))
 		return nil
 	}
 	if !offer.http || len(c.peeked) == 0 || s.startTLS {

@@ -113,6 +113,7 @@ func (l *listener) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 			req.URL.EscapedPath()))
 		return
 	}
+	matched = table.shared.balance(matched)
 	current := &request{ResponseWriter: w, proxy: l.proxy, route: matched, secure: at.secure,
 		viaTrustedProxy: viaTrustedProxy, table: table, arrival: at, paced: paced, start: time.Now()}
 	defer current.finish(req) // also if copying the response is aborted
@@ -142,8 +143,8 @@ func schemeOf(secure bool) string {
 
 // routeOf returns the route that another request would take on the same entry point, or nil.
 func (r *request) routeOf(req *http.Request) *state.Route {
-	if r, _ := r.table.find(r.arrival, req); r != nil {
-		return &r.Route
+	if found, _ := r.table.find(r.arrival, req); found != nil {
+		return &r.table.shared.memberOf(found, r.route.service).Route
 	}
 	return nil
 }

@@ -19,6 +19,7 @@ type table struct {
 	source    *state.NetTable // without its services
 	services  map[state.ServiceKey]*service
 	routers   map[string]entryRoutes // by entry point
+	shared    sharedRoutes
 	listeners entrypoint.Listeners
 	policies  map[string]*tlsPolicy // the TLS options of all routes, by name
 	invalid   error                 // the result of checkRules
@@ -69,7 +70,7 @@ func (p *Proxy) Set(t *state.NetTable) error {
 		}
 		next.services, next.policies = built, tlsPolicies(built)
 		next.routers, next.listeners = buildRouters(t.Ingress, built), t.Ingress.Listeners()
-		next.invalid = next.checkRules()
+		next.shared, next.invalid = findSharedRoutes(built), next.checkRules()
 		p.metrics.retain(built)
 	}
 	p.source.Store(t)
