@@ -54,3 +54,54 @@ func TestPortsOfOtherTasks(t *testing.T) {
 		}
 	}
 }
+
+// TestSameLabelInTwoTasks checks that each task keeps its own port if the networks of both use the same label.
+func TestSameLabelInTwoTasks(t *testing.T) {
+	task := func(name string, to int) string {
+		return fmt.Sprintf(`task %q {
+  driver = "docker"
+  config {
+    image = "app"
+    args  = ["${NOMAD_PORT_http}", "${NOMAD_ADDR_web_http}", "${NOMAD_ADDR_my_api_http}"]
+    port_map { http = %d }
+  }
+  service {
+    name = %[1]q
+    port = "http"
+    tags = ["${NOMAD_HOST_PORT_http}"]
+    check {
+      type     = "tcp"
+      port     = "http"
+      interval = "5s"
+      timeout  = "1s"
+    }
+  }
+  resources {
+    network {
+      port "http" {}
+    }
+  }
+}
+`, name, to)
+	}
+	text := "job \"shop\" {\ngroup \"g\" {\n" + task("web", 80) + task("my-api", 81) + "}\n}"
+	job, diags := Parse(Source{Name: "shop.hcl", Data: []byte(text)}, Inputs{})
+	if job == nil {
+		t.Fatal(diags)
+	}
+	const others = " ${NOMAD_HOST_ADDR_http} ${NOMAD_HOST_ADDR_http_my_api}]"
+	g := job.TaskGroups[0]
+	for i, want := range []string{
+		"http 80 http http [${NOMAD_HOST_PORT_http}]  [${NOMAD_PORT_http}" + others,
+		"http_my_api 81 http_my_api http_my_api [${NOMAD_HOST_PORT_http_my_api}] ${NOMAD_PORT_http_my_api} " +
+			"[${NOMAD_PORT_http_my_api}" + others,
+	} {
+		port, task := g.Networks[0].DynamicPorts[i], &g.Tasks[i]
+		s := task.Services[0]
+		got := fmt.Sprintln(port.Label, port.To, s.PortLabel, s.Checks[0].PortLabel, s.Tags,
+			task.Env["NOMAD_PORT_http"], task.Config["args"])
+		if got != want+"\n" || !task.Publishes(port.Label) {
+			t.Errorf("task %s with config %v:\ngot  %swant %s", task.Name, task.Config, got, want)
+		}
+	}
+}
