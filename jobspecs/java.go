@@ -16,8 +16,8 @@ func (c *collector) javaTasks(g *node) {
 		}
 		driver, config := t.attrs["driver"], t.attrs["config"]
 		t.attrs["driver"] = attr{value: "exec", at: driver.at}
-		c.warnf(driver.at, "the task runs the command java with the exec driver; Drover does not detect Java, so "+
-			"install it on every node that the job's constraints allow")
+		c.warnf(driver.at, "the task runs the command java with the exec driver; install Java on every node that the "+
+			"job's constraints allow, or add a constraint on ${attr.driver.java}")
 		options, _ := config.value.(map[string]any)
 		if options["jar_path"] == nil && options["class"] == nil {
 			if !config.invalid {

@@ -1,10 +1,12 @@
 package exec
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -115,7 +117,7 @@ func (d *Driver) Name() string { return Name }
 
 // Fingerprint reports what Open detected.
 func (d *Driver) Fingerprint(context.Context) runtime.Fingerprint {
-	return runtime.Fingerprint{
+	f := runtime.Fingerprint{
 		Info: state.DriverInfo{Detected: true, Healthy: true, HealthDescription: d.describe()},
 		Attributes: map[string]string{
 			"driver.exec":           "1",
@@ -124,6 +126,8 @@ func (d *Driver) Fingerprint(context.Context) runtime.Fingerprint {
 			"driver.exec.cgroups":   d.groups.version,
 		},
 	}
+	maps.Copy(f.Attributes, javaAttributes(cmp.Or(os.Getenv("PATH"), defaultPath)))
+	return f
 }
 
 // describe returns a one-line description of the isolation and limits that tasks get.

@@ -16,6 +16,7 @@ func nodeVariables() []string {
 		attr.unique.advertise.address attr.unique.hostname attr.unique.network.ip-address
 		attr.unique.storage.bytesfree attr.unique.storage.bytestotal attr.unique.storage.volume
 		attr.driver.containerd attr.driver.exec attr.driver.fake attr.driver.raw_exec
+		attr.driver.java attr.driver.java.version
 		attr.driver.docker attr.driver.docker.os_type attr.driver.docker.privileged.enabled attr.driver.docker.runtimes
 		attr.driver.docker.version attr.driver.docker.volumes.enabled
 		attr.nomad.bridge.hairpin_mode attr.nomad.service_discovery attr.nomad.version
