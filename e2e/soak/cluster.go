@@ -66,6 +66,16 @@ func (c *cluster) RestartJob(ctx context.Context, node int, namespace, id string
 	return nil
 }
 
+func (c *cluster) RunAction(ctx context.Context, node int, job, action string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	out, err := c.bed.Nodes[node].Drover(ctx, "job", "action", "--job", job, action)
+	if err != nil {
+		return "", fmt.Errorf("%w: %s", err, out)
+	}
+	return out, nil
+}
+
 func (c *cluster) Health(ctx context.Context, node int) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()

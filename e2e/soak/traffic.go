@@ -82,6 +82,14 @@ func (c *cluster) Backends(ctx context.Context, node int, s soak.Service, expect
 	return paths, nil
 }
 
+// Responders implements soak.Kernel.
+func (c *cluster) Responders(ctx context.Context, node, port int, host string, expected int) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	outside := transportIn("/proc/self/ns/net", net.JoinHostPort(c.bed.Nodes[node].IP.String(), strconv.Itoa(port)))
+	return responders(ctx, outside, host, expected)
+}
+
 // Ingress implements soak.Cluster.
 func (c *cluster) Ingress(node int) http.RoundTripper {
 	return transportIn("/proc/self/ns/net", net.JoinHostPort(c.bed.Nodes[node].IP.String(), "80"))

@@ -70,6 +70,11 @@ type Kernel interface {
 	FlushFirewall(node int) error
 	// DamageNetwork removes a random part of the links, routes, addresses and sysctls that the agent has configured.
 	DamageNetwork(node int, r *rand.Rand) error
+	// Responders returns the IDs of the allocations that respond to requests for a host on a port of a node's ingress.
+	// expected is the number of allocations to look for.
+	Responders(ctx context.Context, node, port int, host string, expected int) ([]string, error)
+	// RunAction is the equivalent of `drover job action` in the default namespace. It returns the output.
+	RunAction(ctx context.Context, node int, job, action string) (string, error)
 	// PodPackets returns the number of pod network packets sent between machines since the start.
 	PodPackets() (encrypted, plaintext int, err error)
 	// Usage returns a node's resource counts by name, such as "goroutines".

@@ -20,6 +20,9 @@
 //	I14 a service that scales to zero is asleep, without a process
 //	I16 an autoscaled service has the number of ready allocations that its load needs, also after the load changes
 //	I30 every node's Consul catalog has exactly the ready allocations of the default namespace, and no other namespace
+//	I31 every node's TCP router uses exactly the ready allocations of its service
+//	I32 every node balances a Fabio route over exactly the ready allocations of the services that share it
+//	I33 a job's action runs, as the job's current version defines it
 //	I21 the replicated volume has its replica, and has lost only the writes that its failovers announced
 //
 // At all times:

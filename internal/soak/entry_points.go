@@ -24,7 +24,7 @@ func entryPoints(remoteHost int) []state.EntryPoint {
 }
 
 func createEntryPoints(ctx context.Context, c *api.Client) error {
-	for _, e := range entryPoints(1) {
+	for _, e := range append(entryPoints(1), state.EntryPoint{Name: tcpEntryPoint, Ports: []int{tcpPort}}) {
 		if _, err := c.SetEntryPoint(ctx, e, api.WriteOptions{}); err != nil {
 			return err
 		}

@@ -32,6 +32,7 @@ func invariants() []invariant {
 		{"I14", sleeperSleeps}, {"I3", trafficReachesReady}, {"I6", healthIsOK}, {"I9", recordsAreDurable},
 		{"I21", ledgerIsProtected},
 		{"I30", catalogListsReady},
+		{"I31", tcpRouterReachesReady}, {"I32", fabioRouteIsShared}, {"I33", actionIsCurrent},
 		{"I25", identitiesFollowAllocations},
 		{"I7", nothingLeaked},
 		{"I7", usageWithinLimit}, {"I11", membersAreKnown}, {"I12", loginsAreDurable}, {"I13", trafficIsEncrypted},

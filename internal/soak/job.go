@@ -27,6 +27,7 @@ type job struct {
 	counts        []int    // counts that a service may be scaled to; it starts with the first
 	sidecars      []string // tasks that run alongside the main task
 	host          string   // host of the ingress route
+	tags          []string // further tags of its service
 	ordered       bool     // its group is ordered, so it has no canaries
 	file          string   // the body of the job block, a text/template with [[ and ]]
 	// wantValues returns the values that the main task must report in workload.Status.Sees. The words of each value may

@@ -44,6 +44,9 @@ service {
   tags = [
     "[[.Tag]]",
     "alloc=${NOMAD_ALLOC_ID}",
+    [[- range .Tags]]
+    [[printf "%q" .]],
+    [[- end]]
     [[- if .Host]][[range .EntryPoints]]
     "traefik.http.routers.[[.]].rule=Host(\"[[.]].[[$.Host]]\")",
     "traefik.http.routers.[[.]].entrypoints=[[.]]",
@@ -123,7 +126,7 @@ func (m *model) render(j *job, s spec, count int) (*state.Job, error) {
 		"Plugin": plugin, "SomeNode": m.nodes[s.Release%len(m.nodes)].name,
 		"Middlewares": []string{OpenMiddleware, ClosedMiddleware},
 		"Release":     s.Release, "Broken": s.Broken, "Canary": s.Canary, "Tag": s.Tag, "Check": s.Check,
-		"Size":   s.Size,
+		"Size": s.Size, "Tags": j.tags,
 		"Bridge": m.kernel != nil, "Container": m.cluster.Driver(true), "Native": m.cluster.Driver(false),
 		"EntryPoints": []string{OpenEntryPoint, ClosedEntryPoint},
 	}); err != nil {

@@ -45,7 +45,7 @@ group "g" {
       ttl      = "30s"
     }
     action "tag" {
-      command = "echo"
+      command = "workload"
       args    = ["[[.Tag]]"]
     }
   }
@@ -57,7 +57,7 @@ group "g" {
 
 // proxyJob is signaled when the allocations of web change, and restarted when the flags do.
 func proxyJob() *job {
-	return &job{id: "proxy", kind: service, counts: []int{2, 3}, file: `
+	return &job{id: "proxy", kind: service, counts: []int{2, 3}, tags: append(tcpTags(), fabioTag), file: `
 group "g" {
   [[template "service" .]]
   task "main" {
@@ -91,7 +91,7 @@ group "g" {
 
 // dbJob is the single writer of a volume.
 func dbJob() *job {
-	return &job{id: "db", kind: service, counts: []int{1}, file: `
+	return &job{id: "db", kind: service, counts: []int{1}, tags: []string{fabioTag}, file: `
 group "g" {
   [[template "service" .]]
   volume "data" {
