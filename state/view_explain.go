@@ -268,4 +268,6 @@ type Prerequisite struct {
 	Command string   `json:",omitempty"` // a command that provides it; words in capitals are placeholders
 	Config  string   `json:",omitempty"` // agent configuration that provides it
 	Jobs    []JobKey // the jobs that need it
+
+	Blocking bool `json:",omitempty"` // the cluster rejects the jobs until it is provided
 }

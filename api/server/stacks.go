@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -215,13 +214,13 @@ func checkApply(c *call, req *applyEnvelope) (*api.ApplyCheckResponse, error) {
 			out.Errors[i] = err.Error()
 			continue
 		}
+		if pool := state.PoolOf(job.NodePool); next.NodePool(pool) == nil { // reported as a prerequisite
+			next, _ = next.With(next.Index()+1, next.LeadTerm(),
+				state.UpsertNodePool{Pool: &state.NodePool{Name: pool}, Time: c.s.b.Now()})
+		}
 		with, result := next.With(next.Index()+1, next.LeadTerm(), state.RegisterJob{Job: job, Time: c.s.b.Now()})
 		if err, rejected := result.(error); rejected {
 			out.Errors[i] = trimErrorKind(err)
-			if pool := state.PoolOf(job.NodePool); snap.NodePool(pool) == nil { // configuring a node creates the pool
-				out.Errors[i] = fmt.Sprintf("node pool %q does not exist until a node is configured to be in it", pool)
-				accepted = append(accepted, job)
-			}
 			continue
 		}
 		next, accepted = with, append(accepted, job)

@@ -20,13 +20,7 @@ func (c *checker) checkNodeMeta(job *state.Job, g *state.TaskGroup, nodes []*sta
 		}) {
 			continue // the constraint has its own entry, with the right value
 		}
-		var lacking []string
-		for _, n := range nodes {
-			if _, has := n.Meta[key]; !has {
-				lacking = append(lacking, n.Name)
-			}
-		}
-		if len(lacking) > 0 {
+		if lacking := withoutMeta(nodes, key); len(lacking) > 0 {
 			c.add(job, state.Prerequisite{
 				Kind: state.PrerequisiteNodeAttribute, Config: settings{prefixMeta + key: "VALUE"}.config(),
 				Summary: fmt.Sprintf("Tasks or services use ${meta.%s}, which is not set on %s. Configure:", key,
@@ -34,6 +28,33 @@ func (c *checker) checkNodeMeta(job *state.Job, g *state.TaskGroup, nodes []*sta
 			})
 		}
 	}
+}
+
+// checkDistinctMeta reports the node metadata that a group's distinct_property compares, if too few nodes have it.
+func (c *checker) checkDistinctMeta(job *state.Job, g *state.TaskGroup, nodes []*state.Node) {
+	for _, k := range slices.Concat(job.Constraints, g.Constraints) {
+		m := metaReference.FindStringSubmatch(k.LTarget)
+		if m == nil || k.Operand != state.OperandDistinctProperty {
+			continue
+		}
+		if lacking := withoutMeta(nodes, m[1]); len(lacking) > 0 && len(nodes)-len(lacking) < g.Count {
+			c.add(job, state.Prerequisite{
+				Kind: state.PrerequisiteNodeAttribute, Config: settings{prefixMeta + m[1]: "VALUE"}.config(),
+				Summary: fmt.Sprintf("Allocations need nodes with different values of ${meta.%s}, which is not set "+
+					"on %s. Configure each with its own value:", m[1], nodeList(lacking)),
+			})
+		}
+	}
+}
+
+// withoutMeta returns the names of the nodes that lack a key of the metadata.
+func withoutMeta(nodes []*state.Node, key string) (names []string) {
+	for _, n := range nodes {
+		if _, has := n.Meta[key]; !has {
+			names = append(names, n.Name)
+		}
+	}
+	return names
 }
 
 // metaKeys returns the sorted keys of the node metadata in a group's driver options, environment and services.
@@ -45,7 +66,7 @@ func metaKeys(g *state.TaskGroup) (keys []string) {
 		services = append(services, t.Services...)
 	}
 	for _, s := range services {
-		values = append(values, s.Name, s.Tags)
+		values = append(values, s.Name, s.Tags, s.Address)
 	}
 	for _, m := range metaReference.FindAllStringSubmatch(fmt.Sprint(values), -1) {
 		if escaped := m[0][1] == '$'; !escaped {

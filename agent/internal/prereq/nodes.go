@@ -21,12 +21,7 @@ func (c *checker) checkNodes(job *state.Job, s *sched.Shortfall) {
 	}
 	where := onNodes(s.Nodes)
 	if s.NodePool {
-		pool := state.PoolOf(job.NodePool)
-		c.add(job, state.Prerequisite{
-			Kind:    state.PrerequisiteNodePool,
-			Summary: fmt.Sprintf("No suitable node is in node pool %q. Configure %s:", pool, where),
-			Config:  setting(cty.StringVal(pool), "client", "node_pool"),
-		})
+		c.provideNodesInPool(job, s.Nodes)
 	}
 	if s.Datacenter {
 		c.add(job, state.Prerequisite{
@@ -45,9 +40,9 @@ func (c *checker) checkNodes(job *state.Job, s *sched.Shortfall) {
 	for _, name := range s.HostNetworks {
 		c.add(job, state.Prerequisite{
 			Kind: state.PrerequisiteNodeSetting,
-			Summary: fmt.Sprintf("No suitable node has host network %q. Configure %s, with the network's range:",
-				name, where),
-			Config: labeledSetting("host_network", name, "cidr", exampleRange),
+			Summary: fmt.Sprintf("No suitable node has host network %q. Adjust its range, and configure %s:", name,
+				where),
+			Config: labeledSetting("host_network", name, "cidr", c.rangeFor(name)),
 		})
 	}
 }
@@ -98,25 +93,26 @@ func (c *checker) constraintPrerequisite(k state.Constraint, where string) state
 		}
 	}
 	if p.Config == "" {
-		p.Summary += " Add such a node, or change the constraint. `drover node status --verbose NODE` lists a node's " +
-			"attributes."
+		p.Summary += " Add such a node, or change the constraint. " + c.describeValues(k.LTarget)
 	} else {
 		p.Summary += fmt.Sprintf(" Configure %s:", where)
 	}
 	return p
 }
 
-// satisfyingValue returns a value of the constraint's attribute that meets the constraint, if one is evident.
-func satisfyingValue(k state.Constraint) (value string, known bool) {
-	switch k.Operand {
-	case state.OperandIsSet:
-		return "true", true
-	case state.OperandSetContainsAny:
-		value, _, _ = strings.Cut(k.RTarget, ",")
-	case "", "=", "==", "is", ">=", "<=", state.OperandSetContains, "set_contains_all":
-		value = k.RTarget
+// describeValues returns a sentence about the values that the nodes have for a constraint's attribute.
+func (c *checker) describeValues(attribute string) string {
+	const shown = 5
+	var values []string
+	for n := range c.snap.Nodes() {
+		if value, known := n.Variable(strings.Trim(attribute, "${} ")); known && !n.Removed() {
+			values = append(values, value)
+		}
 	}
-	return strings.TrimSpace(value), value != "" && !strings.Contains(value, "${")
+	if values = union(values); len(values) == 0 || len(values) > shown {
+		return "`drover node status --verbose NODE` lists a node's attributes."
+	}
+	return "The nodes have " + quoteAll(values, ", ") + "."
 }
 
 func driverPrerequisite(name string, n *state.Node) state.Prerequisite {

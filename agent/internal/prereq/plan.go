@@ -76,6 +76,7 @@ type option struct {
 	node    *plannedNode
 	changes settings
 	absent  int  // number of the group's volumes that exist, but not on the node
+	rejoins bool // the node needs a new invitation
 	shares  bool // another group needs one of the group's missing volumes on the node
 }
 
@@ -92,6 +93,7 @@ func (p *nodePlan) optionOn(d *demand, n *plannedNode) (option, bool) {
 		changed.Name != n.Name && slices.ContainsFunc(p.nodes, hasName) {
 		return option{}, false
 	}
+	o.rejoins = changed.NodePool != n.NodePool && p.mustRejoin(n.Node, changed.NodePool)
 	for _, name := range s.Volumes {
 		if p.volumeExists(d.job.Namespace, name) {
 			o.absent++
@@ -111,7 +113,7 @@ func (p *nodePlan) options(d *demand) (options []option) {
 	rank := map[bool]int{true: 0, false: 1}
 	slices.SortStableFunc(options, func(a, b option) int {
 		return cmp.Or(a.absent-b.absent, rank[a.shares]-rank[b.shares], len(a.changes)-len(b.changes),
-			len(b.node.groups)-len(a.node.groups))
+			rank[b.rejoins]-rank[a.rejoins], len(b.node.groups)-len(a.node.groups))
 	})
 	return options
 }
@@ -177,9 +179,12 @@ func (p *nodePlan) report(demands []*demand) {
 			continue
 		}
 		summary := "Configure node " + n.name
+		if n.Name != n.name {
+			summary += fmt.Sprintf(" (called %s below)", n.Name)
+		}
 		if n.added {
 			summary = fmt.Sprintf("No existing node is left for these jobs. Add a node (called %s here) with "+
-				"`drover invite`", n.name)
+				"`%s`", n.name, inviteCommand(n.NodePool))
 		}
 		switch {
 		case len(n.changes) == 0:
@@ -188,7 +193,7 @@ func (p *nodePlan) report(demands []*demand) {
 			summary += ", and configure it"
 		}
 		if len(n.changes.withPrefix(prefixNetwork)) > 0 {
-			summary += ", with the real range of each host network"
+			summary += ", and adjust the range of each host network"
 		}
 		if len(n.changes) > 0 {
 			summary += ":"
@@ -196,6 +201,9 @@ func (p *nodePlan) report(demands []*demand) {
 		for _, d := range demands {
 			if slices.Contains(n.groups, d) {
 				p.add(d.job, state.Prerequisite{Kind: kindNode, Summary: summary, Config: n.changes.config()})
+				if p.mustRejoin(n.Node, n.NodePool) {
+					p.add(d.job, rejoinPrerequisite([]string{n.name}, n.NodePool))
+				}
 			}
 		}
 	}

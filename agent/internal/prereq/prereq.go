@@ -19,6 +19,8 @@ func Check(snap *state.Snapshot, jobs []*state.Job, itemNames func(*state.Variab
 	var demands []*demand
 	for _, job := range jobs {
 		c.checkProxy(job)
+		c.checkAPIs(job)
+		c.checkPool(job)
 		for i, s := range sched.Shortfalls(snap, job) {
 			d := c.newDemand(job, &job.TaskGroups[i])
 			d.Shortfall = s
@@ -29,6 +31,8 @@ func Check(snap *state.Snapshot, jobs []*state.Job, itemNames func(*state.Variab
 	for _, d := range demands {
 		c.checkNodes(d.job, &d.Shortfall)
 		c.checkNodeMeta(d.job, d.group, d.Nodes)
+		c.checkJava(d.job, d.group, d.Nodes)
+		c.checkDistinctMeta(d.job, d.group, d.Nodes)
 		if len(d.Nodes) > 0 && len(snap.VolumeRequests(d.job, d.group)) > 0 {
 			u := volumeUser{job: d.job, group: d.group, Shortfall: d.Shortfall}
 			if nodes := planned[d]; len(nodes) > 0 {
@@ -48,7 +52,7 @@ func Check(snap *state.Snapshot, jobs []*state.Job, itemNames func(*state.Variab
 		c.list = append(c.list, *p)
 	}
 	order := []string{
-		kindProxy, kindNode, state.PrerequisiteNodePool, state.PrerequisiteDatacenter,
+		kindProxy, kindAPI, kindNode, state.PrerequisiteNodePool, state.PrerequisiteDatacenter,
 		state.PrerequisiteNodeAttribute, state.PrerequisiteNodeSetting, state.PrerequisiteSetting,
 		state.PrerequisiteVolume, state.PrerequisiteVariable, state.PrerequisiteEntryPoint,
 		state.PrerequisiteMiddleware,

@@ -64,8 +64,10 @@ func constraint(attribute, value string) string {
 	return fmt.Sprintf("constraint {\nattribute = \"${%s}\"\nvalue = %q\n}\n", attribute, value)
 }
 
+// check returns the prerequisites of jobs, other than the creation of their node pools.
 func check(snap *state.Snapshot, jobs ...*state.Job) []state.Prerequisite {
-	return Check(snap, jobs, func(*state.Variable) []string { return nil })
+	return slices.DeleteFunc(Check(snap, jobs, func(*state.Variable) []string { return nil }),
+		func(p state.Prerequisite) bool { return p.Blocking })
 }
 
 func commands(list []state.Prerequisite) (out []string) {

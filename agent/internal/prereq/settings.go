@@ -26,9 +26,6 @@ const (
 	prefixNetwork = "host_network."
 )
 
-// exampleRange stands for the range of a host network, which jobs do not state.
-const exampleRange = "192.0.2.0/24"
-
 // datacenterFor returns a datacenter that the job allows.
 func datacenterFor(job *state.Job) string {
 	return strings.NewReplacer("*", "1", "?", "1").Replace(job.Datacenters[0])
@@ -61,7 +58,7 @@ func (c *checker) settingsFor(job *state.Job, s *sched.Shortfall) settings {
 		}
 	}
 	for _, name := range s.HostNetworks {
-		out[prefixNetwork+name] = exampleRange
+		out[prefixNetwork+name] = c.rangeFor(name)
 	}
 	return out
 }

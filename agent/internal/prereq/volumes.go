@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -117,7 +118,8 @@ func (c *checker) provideVolume(u volumeUser, name string, node *state.Node) {
 		c.add(u.job, state.Prerequisite{
 			Kind:    state.PrerequisiteVolume,
 			Summary: summary,
-			Command: command(namespace, "volume", "create", name, "--node", node.Name),
+			Command: command(namespace, append([]string{"volume", "create", name, "--node", node.Name},
+				c.ownerFlags(namespace, name)...)...),
 		})
 		return
 	}
@@ -130,6 +132,37 @@ func (c *checker) provideVolume(u volumeUser, name string, node *state.Node) {
 		Summary: fmt.Sprintf("No suitable node has volume %q. Create its directory on %s, and configure:", name,
 			where),
 		Config: labeledSetting("host_volume", name, "path", path.Join("/srv", name)),
+	})
+}
+
+// numericUser matches a task's user that is given as UID or UID:GID.
+var numericUser = regexp.MustCompile(`^([1-9]\d{0,8})(?::(\d{1,9}))?$`)
+
+// ownerFlags returns the flags that give a new volume to the first numeric user whose task can write to it.
+func (c *checker) ownerFlags(namespace, name string) []string {
+	for _, job := range c.jobs {
+		for _, g := range job.TaskGroups {
+			for _, t := range g.Tasks {
+				user := numericUser.FindStringSubmatch(t.User)
+				if job.Namespace != namespace || user == nil || !writesVolume(&g, &t, name) {
+					continue
+				}
+				if user[2] == "" {
+					return []string{"--uid", user[1]}
+				}
+				return []string{"--uid", user[1], "--gid", user[2]}
+			}
+		}
+	}
+	return nil
+}
+
+// writesVolume reports whether a task has a writable mount of the named volume.
+func writesVolume(g *state.TaskGroup, t *state.Task, name string) bool {
+	return slices.ContainsFunc(t.VolumeMounts, func(m state.VolumeMount) bool {
+		v, declared := g.Volumes[m.Volume]
+		return declared && !m.ReadOnly && !v.ReadOnly &&
+			(v.Source == name || v.PerAlloc && strings.HasPrefix(name, v.Source+"["))
 	})
 }
 

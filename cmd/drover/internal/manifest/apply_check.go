@@ -27,7 +27,19 @@ func (o *applyOptions) check(ctx context.Context, a *cli.App, files *jobFiles) e
 	if n := len(files.invalid); err == nil && n > 0 {
 		return fmt.Errorf("nothing would be applied because of errors in %s", humanize.Plural(n, "job file"))
 	}
+	if i := slices.IndexFunc(list.prerequisites, isBlocking); err == nil && i >= 0 {
+		return fmt.Errorf("nothing would be applied because a %s is missing", list.prerequisites[i].Kind)
+	}
 	return err
+}
+
+func isBlocking(p state.Prerequisite) bool { return p.Blocking }
+
+// blocks reports whether the cluster rejects a file's job until the checklist is followed.
+func (l *checklist) blocks(f jobFile) bool {
+	return slices.ContainsFunc(l.prerequisites, func(p state.Prerequisite) bool {
+		return p.Blocking && slices.Contains(p.Jobs, state.JobKey{Namespace: f.job.Namespace, ID: f.job.ID})
+	})
 }
 
 // checkCluster adds to the checklist what the cluster lacks for the valid files, and prints their plan. Files whose
@@ -54,12 +66,19 @@ func (o *applyOptions) checkCluster(ctx context.Context, a *cli.App, files *jobF
 		list.prerequisites = resp.Prerequisites
 		files.reject(resp.Errors)
 	}
-	if len(files.valid) == 0 {
+	var planned []jobFile
+	var positions []int // in files.valid
+	for i, f := range files.valid {
+		if !list.blocks(f) {
+			planned, positions = append(planned, f), append(positions, i)
+		}
+	}
+	if len(planned) == 0 {
 		return nil
 	}
-	// The job of an invalid file would appear to have no file.
-	o.prune = o.prune && len(files.invalid) == 0
-	s, err := o.buildSet(ctx, a, c, files.valid)
+	// A job that is not planned would appear to have no file.
+	o.prune = o.prune && len(files.invalid) == 0 && len(planned) == len(files.valid)
+	s, err := o.buildSet(ctx, a, c, planned)
 	if err != nil {
 		return err
 	}
@@ -69,8 +88,8 @@ func (o *applyOptions) checkCluster(ctx context.Context, a *cli.App, files *jobF
 	}
 	for i := range plan.Jobs {
 		for _, w := range o.file.UnreportedWarnings(plan.Jobs[i].Warnings) {
-			fmt.Fprintf(a.Err, "Warning: %s: %s\n", files.valid[i].path, w)
-			files.valid[i].warnings++
+			fmt.Fprintf(a.Err, "Warning: %s: %s\n", planned[i].path, w)
+			files.valid[positions[i]].warnings++
 		}
 		list.addUnplaced(plan.Jobs[i].Explanation)
 	}

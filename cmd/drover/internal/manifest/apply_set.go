@@ -99,7 +99,7 @@ func (s *jobSet) printPlan(ctx context.Context, a *cli.App, c *api.Client) (*api
 	if err != nil {
 		return nil, err
 	}
-	var added, changed, unchanged, unplaced int
+	var added, changed, unchanged, unplaced, nowhere int
 	for i := range plan.Jobs {
 		view, id := &plan.Jobs[i], s.Jobs[i].Job.ID
 		switch {
@@ -114,7 +114,12 @@ func (s *jobSet) printPlan(ctx context.Context, a *cli.App, c *api.Client) (*api
 			fmt.Fprintf(a.Out, "Job %q would be updated.\n", id)
 		}
 		for _, g := range view.Groups {
-			fmt.Fprintf(a.Out, "  group %q: %s\n", g.TaskGroup, job.FormatGroupPlan(g))
+			text := job.FormatGroupPlan(g)
+			if view.JobModifyIndex == 0 && runsNowhere(s.Jobs[i].Job, g) {
+				text = "no suitable node"
+				nowhere++
+			}
+			fmt.Fprintf(a.Out, "  group %q: %s\n", g.TaskGroup, text)
 			unplaced += g.Unplaced
 		}
 		if e := view.Explanation; e != nil {
@@ -130,10 +135,18 @@ func (s *jobSet) printPlan(ctx context.Context, a *cli.App, c *api.Client) (*api
 	placement := "All allocations can be placed"
 	if unplaced > 0 {
 		placement = humanize.Plural(unplaced, "allocation") + " cannot be placed now"
+	} else if nowhere > 0 {
+		placement = "No node is suitable for " + humanize.Plural(nowhere, "group")
 	}
 	_, err = fmt.Fprintf(a.Out, "Plan: %d new, %d changed, %d unchanged, %d to stop. %s.\n", added, changed,
 		unchanged, len(s.Stops), placement)
 	return plan, err
+}
+
+// runsNowhere reports whether the plan of a new job has no node for a group that is meant to run on every node.
+func runsNowhere(j *state.Job, g state.GroupPlan) bool {
+	group := j.Group(g.TaskGroup)
+	return state.OnEveryNode(j.Type) && !j.Stop && group != nil && group.Count > 0 && g.Place+g.Held+g.Unplaced == 0
 }
 
 // printPruned lists the jobs that have no file.

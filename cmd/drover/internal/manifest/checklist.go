@@ -3,6 +3,7 @@ package manifest
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/drover-io/drover/api"
@@ -52,7 +53,12 @@ func (l *checklist) writeNotes(w io.Writer, configures, separate bool) {
 	var notes []string
 	if configures {
 		notes = append(notes, "Put agent configuration in a new file in /etc/drover.d on the node, and restart the "+
-			"agent. Its tasks keep running.")
+			"agent. Its tasks keep running.",
+			"An agent that was not installed with --service reads that directory only with --config /etc/drover.d.")
+	}
+	if slices.ContainsFunc(l.prerequisites, createsVolume) {
+		notes = append(notes, "A new volume belongs to root. If its task runs as another user, such as its image's "+
+			"USER, add --uid and --gid.")
 	}
 	if l.warned > 0 {
 		notes = append(notes, fmt.Sprintf("Also read the warnings above, about %s.", humanize.Plural(l.warned,
@@ -68,6 +74,12 @@ func (l *checklist) writeNotes(w io.Writer, configures, separate bool) {
 	for _, note := range notes {
 		fmt.Fprintln(w, note)
 	}
+}
+
+// createsVolume reports whether an entry creates a directory volume without an owner.
+func createsVolume(p state.Prerequisite) bool {
+	return p.Kind == state.PrerequisiteVolume && strings.Contains(p.Command, " --node ") &&
+		!strings.Contains(p.Command, " --uid ")
 }
 
 // heading returns the title of the entries of one kind.

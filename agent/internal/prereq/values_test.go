@@ -1,0 +1,51 @@
+package prereq
+
+import (
+	"testing"
+
+	"github.com/drover-io/drover/state"
+)
+
+func TestSatisfyingValue(t *testing.T) {
+	for _, c := range [][3]string{
+		{"regexp", "^(web|app)-[0-9]{2}$", "web-11"}, {"regexp", "(?i)worker.*", "worker"}, {"regexp", ".*", ""},
+		{"regexp", "(", ""}, {">", "3", "4"}, {"<", "3", "2"}, {">", "b", ""}, {"version", ">= 1.2, < 2", "1.2"},
+		{"semver", "> 1.2.0", ""}, {"=", "${meta.other}", ""},
+	} {
+		got, known := satisfyingValue(state.Constraint{Operand: c[0], RTarget: c[1]})
+		if known != (c[2] != "") || known && got != c[2] {
+			t.Errorf("%s %s: got %q, %t, want %q", c[0], c[1], got, known, c[2])
+		}
+	}
+}
+
+func TestRangeOfHostNetwork(t *testing.T) {
+	for _, c := range [][4]string{
+		{"lan", "192.168.1.5", "192.168.1.9", "192.168.1.0/24"}, {"lan", "10.0.1.5", "10.0.2.5", "10.0.0.0/22"},
+		{"lan", "10.0.1.5", "192.168.1.9", exampleRange}, {"private", "203.0.113.1", "203.0.113.2", exampleRange},
+		{"localhost", "10.0.1.5", "10.0.1.6", "127.0.0.1/32"},
+	} {
+		snap := cluster(t, func(n *state.Node) { n.HostIP = map[string]string{"n1": c[1], "n2": c[2]}[n.Name] })
+		if got := (&checker{snap: snap}).rangeFor(c[0]); got != c[3] {
+			t.Errorf("%v: got %s", c, got)
+		}
+	}
+}
+
+func TestDistinctMeta(t *testing.T) {
+	got := check(cluster(t, nil), job(t, "db", `constraint { distinct_property = "${meta.rack}" }`, "count = 2", ""))
+	if len(got) != 1 || loadConfig(t, got).Client.Meta["rack"] != "VALUE" {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestOwnerOfNewVolume(t *testing.T) {
+	for user, want := range map[string]string{"472": " --uid 472", "70:71": " --uid 70 --gid 71", "0": "", "www": ""} {
+		app := job(t, "app", "", volume("data"), "")
+		task := &app.TaskGroups[0].Tasks[0]
+		task.User, task.VolumeMounts = user, []state.VolumeMount{{Volume: "data", Destination: "/data"}}
+		if got := check(cluster(t, nil), app)[0].Command; got != "drover volume create data --node n1"+want {
+			t.Errorf("user %s: got %s", user, got)
+		}
+	}
+}
