@@ -14,6 +14,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/drover-io/drover/api/internal/sparse"
 	"github.com/drover-io/drover/state"
 )
 
@@ -63,7 +64,7 @@ func (e *PollEncoder) jobLine(j *state.Job) ([]byte, error) {
 	if line, ok := e.jobs[j]; ok {
 		return line, nil
 	}
-	line, err := json.Marshal(j)
+	line, err := sparse.Marshal(j) // decoding jobs is most of a node's work, and most fields are unset
 	if err != nil {
 		return nil, err
 	}
