@@ -50,7 +50,15 @@ func (all Servers) authorize(ctx context.Context, founding trust.Founding) error
 
 // peerDialer connects a simulated node to the servers, over mutual TLS once the node has joined a secure cluster.
 type peerDialer struct {
+	net.Dialer
 	member *trust.Member // set before the first call to dial; nil in an open cluster
+}
+
+// newPeerDialer gives the i-th node a loopback address that no other has, because servers limit the connections of each
+// address.
+func newPeerDialer(i int) peerDialer {
+	ip := net.IPv4(127, byte(1+i>>16), byte(i>>8), byte(i))
+	return peerDialer{Dialer: net.Dialer{LocalAddr: &net.TCPAddr{IP: ip}}}
 }
 
 func (d *peerDialer) dial(ctx context.Context, addr string) (net.Conn, error) {
@@ -59,7 +67,7 @@ func (d *peerDialer) dial(ctx context.Context, addr string) (net.Conn, error) {
 
 // dialCounting is like dial, but passes the TCP connection through wrap.
 func (d *peerDialer) dialCounting(ctx context.Context, addr string, wrap func(net.Conn) net.Conn) (net.Conn, error) {
-	raw, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	raw, err := d.DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +94,7 @@ func (d *peerDialer) join(ctx context.Context, server, token string, node *state
 	}
 	c, err := api.New(api.Config{Addr: "http://" + server, NodeID: node.ID,
 		Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
-			raw, err := new(net.Dialer).DialContext(ctx, network, addr)
+			raw, err := d.DialContext(ctx, network, addr)
 			if err != nil {
 				return nil, err
 			}

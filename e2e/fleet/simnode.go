@@ -31,6 +31,7 @@ type simNode struct {
 // newSimNode returns the i-th node. Nodes are spread evenly over the servers.
 func newSimNode(o simConfig, i int) (*simNode, error) {
 	s := &simNode{runner: runner{running: map[string]bool{}, reports: make(chan struct{}, 1), health: o.Plan.Health}}
+	s.dialer = newPeerDialer(i)
 	row := o.Plan.Node(i)
 	s.boot = row.Boot
 	order := serverOrder(o, i)
