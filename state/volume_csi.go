@@ -360,10 +360,21 @@ func (v *Volume) CSIProblem(p *CSIPlugin) string {
 	switch {
 	case c.CallDue() && p.Controller() == nil && p.ControllerRequired:
 		return noController(p)
+	case c.DeletionAwaitsTopology(p):
+		return "plugin " + p.ID + " has no healthy task in the volume's topology; start one, or deregister the volume"
 	case c.Step == CSIStepExpand && v.ExpansionAwaitsDetach(p):
 		return "plugin " + p.ID + " expands only volumes that are not in use; stop the jobs that use it"
 	}
 	return v.Problem
+}
+
+// DeletionAwaitsTopology reports whether the volume is being deleted, and all healthy controllers are monoliths outside
+// its topology. A plugin for local disks would not find the volume there, which it reports as a successful deletion.
+func (v *CSIVolume) DeletionAwaitsTopology(p *CSIPlugin) bool {
+	return v.Deleting && v.Step == "" && p.Controller() != nil &&
+		!slices.ContainsFunc(p.Controllers, func(t CSIPluginTask) bool {
+			return t.Healthy && (len(t.Topology) == 0 || v.AccessibleFrom(&t.CSIPluginInfo))
+		})
 }
 
 // ExpansionAwaitsDetach reports whether the volume is attached, and its plugin cannot expand it meanwhile.

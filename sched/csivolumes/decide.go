@@ -116,7 +116,7 @@ func (d *decider) advanceVolume(v *state.Volume, p *state.CSIPlugin) {
 	case step == "" || step == state.CSIStepFailed || controller == nil && p.ControllerRequired:
 	case step == state.CSIStepExpand && (controller == nil || !controller.ControllerCan(state.CSICapExpand)):
 		d.expandOnNodes(v, p)
-	case step == state.CSIStepExpand && v.ExpansionAwaitsDetach(p):
+	case step == state.CSIStepExpand && v.ExpansionAwaitsDetach(p), v.CSI.DeletionAwaitsTopology(p):
 	case controller != nil:
 		d.calls = append(d.calls, Call{Volume: v, Step: step, Controller: controller})
 	case step == state.CSIStepValidate:

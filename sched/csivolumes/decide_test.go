@@ -6,6 +6,38 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
+// TestDeletionWaitsForTheTopology checks that a volume on a local disk is not deleted through another node's task.
+func TestDeletionWaitsForTheTopology(t *testing.T) {
+	v := &state.Volume{CSI: &state.CSIVolume{Deleting: true,
+		Topologies: []state.CSITopology{{Segments: map[string]string{"node": "b"}}}}}
+	task := func(node string, healthy bool) state.CSIPluginTask {
+		return state.CSIPluginTask{HostName: node, CSIPluginInfo: state.CSIPluginInfo{
+			Type: state.CSIPluginMonolith, Healthy: healthy, Topology: map[string]string{"node": node}}}
+	}
+	controller := state.CSIPluginTask{HostName: "a", CSIPluginInfo: state.CSIPluginInfo{Healthy: true}}
+	const waits = "plugin disks has no healthy task in the volume's topology; start one, or deregister the volume"
+	for name, c := range map[string]struct {
+		tasks []state.CSIPluginTask
+		want  string // the node that is called, or the problem
+	}{
+		"healthy":                   {[]state.CSIPluginTask{task("a", true), task("b", true)}, "b"},
+		"unhealthy":                 {[]state.CSIPluginTask{task("a", true), task("b", false)}, waits},
+		"gone":                      {[]state.CSIPluginTask{task("a", true)}, waits},
+		"a controller for any node": {[]state.CSIPluginTask{controller}, "a"},
+	} {
+		p := &state.CSIPlugin{ID: "disks", ControllerRequired: true, Controllers: c.tasks}
+		var d decider
+		d.advanceVolume(v, p)
+		got := v.CSIProblem(p)
+		for _, call := range d.calls {
+			got += call.Controller.HostName
+		}
+		if got != c.want || len(d.commands) > 0 {
+			t.Errorf("%s: got %q and the commands %v, want %q", name, got, d.commands, c.want)
+		}
+	}
+}
+
 func TestControllerFor(t *testing.T) {
 	p := &state.CSIPlugin{}
 	for _, name := range []string{"a", "b", "c", "down"} {
