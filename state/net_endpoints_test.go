@@ -202,7 +202,7 @@ func TestServiceKeepsItsNumber(t *testing.T) {
 
 // TestServiceNumbersAreUnique checks that hash collisions yield distinct numbers.
 func TestServiceNumbersAreUnique(t *testing.T) {
-	taken := map[int]bool{}
+	taken := new(serviceNumberSet)
 	for i := range MaxServices {
 		n := freeNumber(taken, fmt.Sprint(i%100))
 		if n < 1 || n > MaxServices || taken[n] {
@@ -213,7 +213,7 @@ func TestServiceNumbersAreUnique(t *testing.T) {
 			break
 		}
 	}
-	if a, b := freeNumber(nil, "x"), freeNumber(nil, "x"); a != b {
+	if a, b := freeNumber(new(serviceNumberSet), "x"), freeNumber(new(serviceNumberSet), "x"); a != b {
 		t.Errorf("the same name got the numbers %d and %d", a, b)
 	}
 }

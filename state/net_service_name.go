@@ -102,7 +102,7 @@ func (t *tx) registerServices(j *Job) { t.registerNames(j, j.serviceNames()) }
 
 func (t *tx) registerNames(j *Job, names []string) {
 	table := tableOf[ServiceName](t.next)
-	var taken map[int]bool
+	var taken *serviceNumberSet
 	for _, name := range names {
 		row := ServiceName{Namespace: j.Namespace, Name: name}
 		if old := table.get(rowKey(j.Namespace, name)); old != nil {
@@ -122,15 +122,18 @@ func (t *tx) registerNames(j *Job, names []string) {
 	}
 }
 
+// serviceNumberSet is indexed by the number of a service. Filling a map would take most of a registration's time.
+type serviceNumberSet [MaxServices + 1]bool
+
 // serviceNumbers deletes expired services and returns the numbers that remain in use.
-func (t *tx) serviceNumbers() map[int]bool {
+func (t *tx) serviceNumbers() *serviceNumberSet {
 	table := tableOf[ServiceName](t.next)
-	taken := map[int]bool{}
+	taken := new(serviceNumberSet)
 	var expired []string
 	for row := range table.all() {
 		if t.expired(row) {
 			expired = append(expired, table.key(row))
-		} else {
+		} else if row.Number >= 0 && row.Number <= MaxServices { // a restored snapshot may hold any number
 			taken[row.Number] = true
 		}
 	}
@@ -142,7 +145,7 @@ func (t *tx) serviceNumbers() map[int]bool {
 
 // freeNumber returns the first free number at or after the hash of key, or 0. A service that is recreated after its
 // number expired therefore usually gets the same one.
-func freeNumber(taken map[int]bool, key string) int {
+func freeNumber(taken *serviceNumberSet, key string) int {
 	first := int(xxhash.Sum64String(key) % MaxServices)
 	for i := range MaxServices {
 		if n := 1 + (first+i)%MaxServices; !taken[n] {
