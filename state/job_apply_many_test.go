@@ -64,6 +64,44 @@ func TestBatchEqualsSequentialApply(t *testing.T) {
 	})
 }
 
+// TestRegistrationsThatShareAnEntry is like TestBatchEqualsSequentialApply for entries that hold only registrations,
+// with services and namespaces in common.
+func TestRegistrationsThatShareAnEntry(t *testing.T) {
+	rapid.Check(t, func(rt *rapid.T) {
+		one, together := newTestStore(t), newTestStore(t)
+		one.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
+		together.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
+		for index := one.index + 1; index < one.index+6; index++ {
+			var entries []Entry
+			var want []any
+			for i := range rapid.IntRange(2, 5).Draw(rt, "size") {
+				id := fmt.Sprint("job-", rapid.IntRange(0, 15).Draw(rt, "job"))
+				j := testJob(id, rapid.IntRange(0, 2).Draw(rt, "count"))
+				j.Namespace = rapid.SampledFrom([]string{"default", "other"}).Draw(rt, "namespace")
+				if name := rapid.SampledFrom([]string{"", "web", "db"}).Draw(rt, "service"); name != "" {
+					j.TaskGroups[0].Services = []Service{{Name: name, Provider: "nomad"}}
+				}
+				data, err := EncodeFor(RegisterJob{RequestID: fmt.Sprint(index, "-", i), Job: j, Time: int64(index),
+					EnforceIndex: rapid.IntRange(0, 7).Draw(rt, "must be new") == 0}, MaxLevel)
+				if err != nil {
+					rt.Fatal(err)
+				}
+				entries = append(entries, Entry{Index: index, Term: testTerm, Data: data})
+				want = append(want, one.store.Apply(index, testTerm, data))
+			}
+			before := together.snap()
+			hash := before.Hash()
+			if got := together.store.ApplyAll(entries); fmt.Sprint(got) != fmt.Sprint(want) {
+				rt.Fatalf("entry %d: %v, one by one %v", index, got, want)
+			}
+			if before.Hash() != hash {
+				rt.Fatalf("entry %d changed a published snapshot", index)
+			}
+		}
+		sameStores(rt, one.store, together.store)
+	})
+}
+
 func sameStores(t rapid.TB, a, b *Store) {
 	t.Helper()
 	one, other := a.Snapshot(), b.Snapshot()

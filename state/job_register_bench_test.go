@@ -8,6 +8,7 @@ import (
 // BenchmarkApplyRegister applies encoded registrations of new jobs to a state with thousands of jobs.
 func BenchmarkApplyRegister(b *testing.B) {
 	h := newTestStore(b)
+	h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
 	for i := range 5000 {
 		h.must(RegisterJob{RequestID: fmt.Sprintf("r-%d", i), Job: testJob(fmt.Sprintf("job-%d", i), 1)})
 	}
@@ -34,9 +35,10 @@ func BenchmarkApplyRegister(b *testing.B) {
 	}
 }
 
-// BenchmarkApplyRegister32 is like BenchmarkApplyRegister, with batches of 32.
+// BenchmarkApplyRegister32 is like BenchmarkApplyRegister, with 32 registrations in each entry.
 func BenchmarkApplyRegister32(b *testing.B) {
 	h := newTestStore(b)
+	h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
 	for i := range 5000 {
 		h.must(RegisterJob{RequestID: fmt.Sprintf("r-%d", i), Job: testJob(fmt.Sprintf("job-%d", i), 1)})
 	}
@@ -57,8 +59,8 @@ func BenchmarkApplyRegister32(b *testing.B) {
 			h.store.current.Store(base)
 		}
 		batch := entries[at : at+32]
+		h.index++
 		for i := range batch {
-			h.index++
 			batch[i].Index = h.index
 		}
 		for _, r := range h.store.ApplyAll(batch) {

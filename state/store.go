@@ -102,7 +102,12 @@ type applyStep struct {
 
 // apply is the state machine's transition function. Its result depends only on the snapshot and the entry.
 func (s *Snapshot) apply(index, term uint64, cmd Command) (applyStep, any) {
-	t := &tx{next: s.clone(), index: index, term: term}
+	return s.applyTo(s.clone(), index, term, cmd)
+}
+
+// applyTo is like apply, but writes to next, an unpublished clone of s. After an error, next must be discarded.
+func (s *Snapshot) applyTo(next *Snapshot, index, term uint64, cmd Command) (applyStep, any) {
+	t := &tx{next: next, index: index, term: term}
 	t.next.index = index
 	result, err := t.run(cmd)
 	audit := t.auditRecord(cmd, err)
@@ -118,6 +123,41 @@ func (s *Snapshot) apply(index, term uint64, cmd Command) (applyStep, any) {
 
 // applyBatch applies the commands that share one index.
 func (s *Snapshot) applyBatch(entries []Entry) (steps []applyStep, results []any) {
+	if len(entries) > 1 {
+		if steps, results, ok := s.applyTogether(entries); ok {
+			return steps, results
+		}
+	}
+	return s.applyInTurn(entries)
+}
+
+// applyTogether applies registrations to one clone, so that each node of a tree is copied only once. There are no
+// intermediate states to roll back to or to derive events from, so ok is false if a command fails, or changes the same
+// published row as another.
+func (s *Snapshot) applyTogether(entries []Entry) (steps []applyStep, results []any, ok bool) {
+	next, changedBy := s.clone(), make(map[rowRef]int, len(entries))
+	for i, e := range entries {
+		cmd, err := Decode(e.Data)
+		if err != nil || ShareKey(cmd, s.Level()) == "" {
+			return nil, nil, false
+		}
+		step, result := s.applyTo(next, e.Index, e.Term, cmd)
+		if _, failed := result.(error); failed {
+			return nil, nil, false
+		}
+		for _, row := range step.changes.rows {
+			if other, changed := changedBy[row]; changed && other != i {
+				return nil, nil, false
+			}
+			changedBy[row] = i
+		}
+		steps, results = append(steps, step), append(results, result)
+	}
+	return steps, results, true
+}
+
+// applyInTurn applies each command to a clone of its predecessor's result.
+func (s *Snapshot) applyInTurn(entries []Entry) (steps []applyStep, results []any) {
 	next := s
 	for _, e := range entries {
 		var step applyStep

@@ -232,10 +232,17 @@ func scratchHash(s *Snapshot) Hashes {
 	for r := range s.requests.all() {
 		h[TableRequests] += r.hash()
 	}
-	for p := range tableOf[NodePool](s).all() {
-		h[TableNodePools] += hashRow(p)
-	}
+	addHashes[NodePool](s, &h)
+	addHashes[ServiceName](s, &h)
+	addHashes[Namespace](s, &h)
 	return h
+}
+
+func addHashes[R any](s *Snapshot, h *Hashes) {
+	t := tableOf[R](s)
+	for row := range t.all() {
+		h[slices.Index(s.tables, anyTable(t))] += hashRow(row)
+	}
 }
 
 // checkDirty compares the dirty indexes with the difference of two snapshots. Unchanged jobs and nodes may be dirty
