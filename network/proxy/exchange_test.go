@@ -219,6 +219,14 @@ func TestExchangeRespondsLikeReverseProxy(t *testing.T) {
 	compare("HEAD / HTTP/1.1\r\nHost: a\r\n\r\n", ok+chunked+"\r\n")
 }
 
+// FuzzExchange checks that a client cannot tell an exchange from httputil.ReverseProxy, whatever the backend sends.
+func FuzzExchange(f *testing.F) {
+	f.Add(okResponse)
+	f.Add("HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\nHTTP/1.0 200 OK\r\nConnection: x\r\nX: 1\r\n\r\nrest")
+	f.Add("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nTrailer: A\r\n\r\n2\r\nok\r\n0\r\nA: 1\r\nB: 2\r\n\r\n")
+	f.Fuzz(func(t *testing.T, response string) { bothPaths(t, state.Route{})(get("/"), response) })
+}
+
 func TestInvalidHeaderOfAMiddlewareIsNotSent(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, state.Route{Middlewares: []state.Middleware{
