@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/drover-io/drover/internal/pinned"
@@ -56,7 +57,7 @@ func New(cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{cfg: cfg, base: base, http: cfg.HTTPClient, routes: map[string]*Route{}}
+	c := &Client{cfg: cfg, base: base, http: cfg.HTTPClient, routes: routesByName()}
 	if c.http == nil {
 		t := newTransport(cfg.Dial, socket)
 		if cfg.Authority != "" {
@@ -70,11 +71,17 @@ func New(cfg Config) (*Client, error) {
 		}
 		c.http = &http.Client{Transport: t}
 	}
-	for _, r := range Routes() {
-		c.routes[r.Name] = &r
-	}
 	return c, nil
 }
+
+// routesByName returns the route table, which all clients share and none modifies.
+var routesByName = sync.OnceValue(func() map[string]*Route {
+	all, byName := Routes(), map[string]*Route{}
+	for i := range all {
+		byName[all[i].Name] = &all[i]
+	}
+	return byName
+})
 
 // parseAddr splits an agent's address into the base of its URLs and, for unix://, the socket's path.
 func parseAddr(addr string) (base url.URL, socket string, err error) {

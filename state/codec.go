@@ -126,8 +126,8 @@ func decodeBody(kind string, body []byte) (Command, error) {
 // decoders returns the decoder for each kind of command.
 var decoders = sync.OnceValue(func() map[string]func([]byte) (Command, error) {
 	all := map[string]func([]byte) (Command, error){}
-	for _, t := range tables() {
-		for _, c := range t.info().commands {
+	for _, t := range tableInfos() {
+		for _, c := range t.commands {
 			all[c.name] = c.decode
 		}
 	}

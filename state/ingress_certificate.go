@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/drover-io/drover/internal/rule"
@@ -61,7 +62,7 @@ func CertifiableWildcard(host string) bool {
 	return isWildcard && isDNSName(domain) && !isPublicSuffix(host)
 }
 
-func isDNSName(host string) bool { return Certifiable(host) && apiHostName.MatchString(host) }
+func isDNSName(host string) bool { return Certifiable(host) && apiHostName().MatchString(host) }
 
 // certificateDomains returns the names in a router's tls.domains options.
 func (t *tagParser) certificateDomains(g *tagObject) (names []string) {
@@ -391,7 +392,9 @@ const (
 	apiOwner = "(API)"
 )
 
-var apiHostName = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?(\.[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?)*$`)
+var apiHostName = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?(\.[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?)*$`)
+})
 
 // APICertificates returns the certificates of the API and the web UI in order of their hosts.
 func (s *Snapshot) APICertificates() (all []*Certificate) {

@@ -3,6 +3,7 @@ package state
 import (
 	"regexp"
 	"slices"
+	"sync"
 )
 
 // NetAliases holds the DNS aliases that one job defines for a service, and the allocations that they resolve to.
@@ -14,12 +15,14 @@ type NetAliases struct {
 }
 
 // aliasSyntax matches the container names that Docker accepts.
-var aliasSyntax = regexp.MustCompile(`^\w[\w-]{0,62}(\.[\w-]{1,63})*$`)
+var aliasSyntax = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^\w[\w-]{0,62}(\.[\w-]{1,63})*$`)
+})
 
 const maxAliasBytes = 253
 
 // IsAlias reports whether a name is valid in Service.Aliases.
-func IsAlias(name string) bool { return len(name) <= maxAliasBytes && aliasSyntax.MatchString(name) }
+func IsAlias(name string) bool { return len(name) <= maxAliasBytes && aliasSyntax().MatchString(name) }
 
 func (v validation) aliases(field string, names []string) {
 	v.atMost(field, len(names), maxTags)

@@ -79,11 +79,13 @@ type rowRef struct{ topic, key string }
 // events returns the events of a command, grouped by table. Each row appears once, in the order of its first change.
 func (step *applyStep) events() []Event {
 	c := &step.changes
-	b := eventBuilder{prev: step.prev, next: step.next, seen: map[rowRef]bool{}, events: make([]Event, 0, c.count())}
-	for i, t := range step.next.tables {
+	b := eventBuilder{
+		prev: step.prev, next: step.next, seen: make(map[rowRef]bool, c.count()), events: make([]Event, 0, c.count()),
+	}
+	for i, t := range tableInfos() {
 		for _, row := range c.rows {
-			if row.topic == t.info().topic {
-				t.addEvent(&b, step.prev.tables[i], row.key)
+			if row.topic == t.topic {
+				step.next.tables[i].addEvent(&b, step.prev.tables[i], row.key)
 			}
 		}
 	}

@@ -1,6 +1,9 @@
 package state
 
-import "slices"
+import (
+	"slices"
+	"sync"
+)
 
 // MaxLevel is the highest feature level that this version supports. A new field or kind of command requires a new
 // level.
@@ -110,7 +113,15 @@ const (
 )
 
 // String returns the table's name, as used in snapshot files and messages.
-func (t Table) String() string { return tables()[t].info().name }
+func (t Table) String() string { return tableInfos()[t].name }
+
+// tableInfos describes the tables, in order.
+var tableInfos = sync.OnceValue(func() (infos []tableInfo) {
+	for _, t := range tables() {
+		infos = append(infos, t.info())
+	}
+	return infos
+})
 
 // Hashes holds one order-independent hash per table, with spare entries for future tables. Servers that have applied
 // the same entries have equal hashes.

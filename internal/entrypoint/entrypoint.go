@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 // The names and ports of the built-in entry points.
@@ -78,11 +79,13 @@ func (e *EntryPoint) TLSPort() int {
 	return 0
 }
 
-var namePattern = regexp.MustCompile(`^[a-z0-9][a-z0-9_.-]{0,62}$`)
+var namePattern = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^[a-z0-9][a-z0-9_.-]{0,62}$`)
+})
 
 // CheckName returns an error if name is not a valid lower-case name for an entry point or a tag prefix.
 func CheckName(name string) error {
-	if !namePattern.MatchString(name) {
+	if !namePattern().MatchString(name) {
 		return errors.New("the name must start with a letter or digit, and have at most 63 letters, digits, dots, " +
 			"dashes and underscores")
 	}

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/drover-io/drover/internal/rule"
 )
@@ -124,15 +125,19 @@ func (c *Config) Split(tags []string) (sets []TagSet) {
 	return sets
 }
 
-var routerTag = regexp.MustCompile(`^([a-z0-9][a-z0-9_.-]{0,62}?)\.(http|tcp|udp)\.routers\.[^=]+\.[^=]+=`)
+var routerTag = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^([a-z0-9][a-z0-9_.-]{0,62}?)\.(http|tcp|udp)\.routers\.[^=]+\.[^=]+=`)
+})
 
 // enableTag matches only prefixes that mention Traefik, because other programs have enable tags too.
-var enableTag = regexp.MustCompile(`^([a-z0-9_-]{0,24}traefik[a-z0-9_-]{0,24})\.enable=true$`)
+var enableTag = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^([a-z0-9_-]{0,24}traefik[a-z0-9_-]{0,24})\.enable=true$`)
+})
 
 // UnknownPrefixes returns the prefixes of the tags that define routers but are not read.
 func (c *Config) UnknownPrefixes(tags []string) (names []string) {
 	for _, tag := range c.Split(tags)[0].Tags {
-		for _, pattern := range []*regexp.Regexp{routerTag, enableTag} {
+		for _, pattern := range []*regexp.Regexp{routerTag(), enableTag()} {
 			if m := pattern.FindStringSubmatch(strings.ToLower(tag)); m != nil && m[1] != DefaultPrefix {
 				names = append(names, m[1])
 			}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/drover-io/drover/internal/nearest"
 )
@@ -33,7 +34,9 @@ const (
 		comment`
 )
 
-var optionValue = regexp.MustCompile(`^[a-zA-Z0-9_.:-]{1,64}$`)
+var optionValue = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^[a-zA-Z0-9_.:-]{1,64}$`)
+})
 
 // setOptions sets the options and the login from a comma-separated list, and returns the value of addr.
 func (s *Share) setOptions(list string) (addr string, err error) {
@@ -115,7 +118,7 @@ func (s *Share) checkOption(name, value string, hasValue bool) error {
 		return unknownOption(s.Type, name, known)
 	case !takesValue && hasValue:
 		return fmt.Errorf("%s does not take a value", name)
-	case takesValue && !optionValue.MatchString(value):
+	case takesValue && !optionValue().MatchString(value):
 		return fmt.Errorf("%s needs a value of letters, digits and _.:-", name)
 	}
 	return checkNumber(name, value)

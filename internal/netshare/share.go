@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"regexp"
 	"strings"
+	"sync"
 	"unicode"
 )
 
@@ -21,7 +22,9 @@ const (
 	maxCredentialBytes = 256
 )
 
-var hostName = regexp.MustCompile(`^[a-zA-Z0-9_]([a-zA-Z0-9_.-]{0,251}[a-zA-Z0-9.])?$`)
+var hostName = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^[a-zA-Z0-9_]([a-zA-Z0-9_.-]{0,251}[a-zA-Z0-9.])?$`)
+})
 
 // Share is a validated directory on a file server.
 type Share struct {
@@ -152,11 +155,11 @@ func (s *Share) setSource(source, addr string) error {
 	switch {
 	case len(source) > maxSourceBytes:
 		return fmt.Errorf("must be at most %d bytes", maxSourceBytes)
-	case strings.Contains(source, "@") && (!ok || notIP != nil && !hostName.MatchString(host)):
+	case strings.Contains(source, "@") && (!ok || notIP != nil && !hostName().MatchString(host)):
 		return fmt.Errorf("must be %s, without credentials", form)
 	case !ok || host == "" || strings.ContainsFunc(source, unicode.IsControl) || strings.HasPrefix(source, "nfs://"):
 		return fmt.Errorf("must be %s, got %q", form, source)
-	case notIP != nil && !hostName.MatchString(host) || strings.Contains(host, "%"):
+	case notIP != nil && !hostName().MatchString(host) || strings.Contains(host, "%"):
 		return fmt.Errorf("%.100q is not a host name or an IP address; for another port, use the option port", host)
 	}
 	s.Server, s.Path = host, "/"+path

@@ -2,6 +2,7 @@ package taskconfig
 
 import (
 	"math"
+	"sync"
 
 	"github.com/drover-io/drover/internal/values"
 )
@@ -18,15 +19,15 @@ type optionEntry struct {
 	read         func(o *Options) reader
 }
 
-// optionTable returns the supported keys.
-func optionTable() []optionEntry {
+// optionTable returns the supported keys. Callers must not modify the result.
+var optionTable = sync.OnceValue(func() []optionEntry {
 	var all []optionEntry
 	for _, part := range [][]optionEntry{programOptions(), imageOptions(), fileOptions(), networkOptions(),
 		privilegeOptions(), limitOptions(), terminalOptions()} {
 		all = append(all, part...)
 	}
 	return all
-}
+})
 
 func programOptions() []optionEntry {
 	return []optionEntry{
