@@ -281,7 +281,11 @@ func (c *call) copyResponse(res *http.Response) {
 			panic(http.ErrAbortHandler)
 		}
 	}
-	if _, err := io.Copy(to, res.Body); err != nil {
+	from := io.Reader(res.Body)
+	if res.ContentLength > 0 {
+		from = io.LimitReader(from, res.ContentLength) // so that io.Copy allocates no larger buffer
+	}
+	if _, err := io.Copy(to, from); err != nil {
 		panic(http.ErrAbortHandler) // the response is incomplete
 	}
 }

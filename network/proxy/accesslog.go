@@ -30,9 +30,19 @@ type accessLog struct {
 	file *os.File      // nil disables the log
 	due  chan struct{} // signals that flushSize is reached; capacity 1
 
-	mu    sync.Mutex
-	lines []byte
-	lost  int // lines dropped because the buffer was full
+	mu     sync.Mutex
+	lines  []byte
+	lost   int    // lines dropped because the buffer was full
+	millis int64  // the Unix time of the last line
+	time   []byte // the same, formatted
+}
+
+// appendTime formats each millisecond only once. The caller must hold l.mu.
+func (l *accessLog) appendTime(b []byte, t time.Time) []byte {
+	if t.UnixMilli() != l.millis {
+		l.millis, l.time = t.UnixMilli(), t.UTC().AppendFormat(l.time[:0], "2006-01-02T15:04:05.000Z")
+	}
+	return append(b, l.time...)
 }
 
 // add buffers the line for a request.
@@ -48,7 +58,7 @@ func (l *accessLog) add(r *request, req *http.Request) {
 		return
 	}
 	b := append(l.lines, `{"time":"`...)
-	b = r.start.UTC().AppendFormat(b, "2006-01-02T15:04:05.000Z")
+	b = l.appendTime(b, r.start)
 	b = appendField(b, `","namespace":`, r.route.service.Namespace)
 	b = appendField(b, `,"service":`, r.route.service.Name)
 	if r.backend != nil {
