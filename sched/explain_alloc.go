@@ -110,8 +110,14 @@ func (s *search) rank(e *state.AllocExplanation, results *filterResults, chosen 
 			order = append(order, scoredNode{pos: pos, score: s.score(pos) + s.peersOf(pos).score})
 		}
 	}
+	tieBreaker := func(n scoredNode) int {
+		if n.pos == chosen {
+			return -1
+		}
+		return n.pos
+	}
 	slices.SortFunc(order, func(a, b scoredNode) int {
-		return cmp.Or(cmp.Compare(b.score, a.score), cmp.Compare(a.pos, b.pos))
+		return cmp.Or(cmp.Compare(b.score, a.score), cmp.Compare(tieBreaker(a), tieBreaker(b)))
 	})
 	best := ""
 	for i, c := range order {

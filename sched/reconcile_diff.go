@@ -65,6 +65,7 @@ type groupDiff struct {
 	slots        []slot
 	requests     []request         // for empty slots, in slot order
 	replacements []replacement     // outdated or migrating allocations, most urgent first
+	leaving      []*state.Alloc    // running alongside their replacements until those are healthy
 	keep         int               // slots that need no change
 	deferred     []request         // replacements deferred to a later step
 	delayed      int               // failed allocations waiting for their reschedule delay

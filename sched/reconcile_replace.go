@@ -71,7 +71,10 @@ func (p *pass) updateInPlace(out *outcome, g *groupOutcome, rep *replacement, li
 // placeSurge places a replacement alongside the old allocation, which stops once the replacement is healthy. It reports
 // whether it found a node.
 func (p *pass) placeSurge(out *outcome, g *groupOutcome, rep *replacement) bool {
-	placed, _ := g.searchFor(rep.to).place([]request{rep.request}, p.salt)
+	s := g.searchFor(rep.to)
+	restore := s.disregard(append(g.leaving, rep.old))
+	placed, _ := s.place([]request{rep.request}, p.salt)
+	restore()
 	if _, strictSurge, _ := g.limits(rep); len(placed) == 0 && strictSurge { // the old allocation must not stop first
 		return p.preemptSurge(out, g, rep)
 	}
@@ -80,9 +83,26 @@ func (p *pass) placeSurge(out *outcome, g *groupOutcome, rep *replacement) bool 
 	}
 	p.builder.place(p.capacity.fleet, out.diff.job, rep.to, placed, false)
 	g.placed = append(g.placed, placed...)
+	g.leaving = append(g.leaving, rep.old)
 	g.surge++
 	g.markInFlight(rep)
 	return true
+}
+
+// disregard keeps allocations that are being replaced from lowering their nodes' scores until restore is called.
+// Otherwise evenly used nodes would tie, and a deployment could move all replicas to a few of them. Limits such as
+// distinct_hosts use the same counts and must hold meanwhile, so it does nothing for a group that has any.
+func (s *search) disregard(allocs []*state.Alloc) (restore func()) {
+	if len(s.spec.limits) > 0 {
+		allocs = nil
+	}
+	add := func(delta int) {
+		for _, a := range allocs {
+			s.layout.add(a.TaskGroup, s.fleet.position(a.NodeID), delta)
+		}
+	}
+	add(-1)
+	return func() { add(1) }
 }
 
 // preemptSurge is like placeSurge, but preempts other allocations.

@@ -25,6 +25,9 @@ func (g *groupDiff) reconcileSlots(d *jobDiff) {
 		to := g.targetSpec(d, s)
 		current, other := g.pruneSlot(d, s, to)
 		d.live = append(d.live, s.live...)
+		if len(s.live) > 1 {
+			g.leaving = append(g.leaving, other)
+		}
 		switch {
 		case len(s.live) == 0:
 			g.fillSlot(d, s, to)
