@@ -206,6 +206,8 @@ func TestExchangeRespondsLikeReverseProxy(t *testing.T) {
 		ok + "Content-Length: 5\r\n\r\nok": "aborted", ok + chunked + "\r\n2\r\nok\r\n": "aborted",
 		ok + chunked + "\r\nzz\r\n": "aborted",
 
+		"HTTP/1.1 099 Low\r\n\r\n": "502",
+
 		"": "502", hints: "502", "SSH-2.0\r\n": "502", ok + "A: 1": "502", ok + "A: " + large + "\r\n\r\n": "502",
 		ok + "Content-Length: 1\r\nContent-Length: 2\r\n\r\nok":                       "502",
 		ok + "Transfer-Encoding: gzip\r\n\r\n":                                        "502",

@@ -131,8 +131,16 @@ func (r *request) forward(w http.ResponseWriter, req *http.Request) {
 		return
 	}
 	p := httputil.ReverseProxy{Rewrite: r.rewrite, Transport: r.transport(), BufferPool: r.proxy.transports,
-		ErrorHandler: r.handleError, ErrorLog: r.proxy.discardLog}
+		ModifyResponse: checkStatus, ErrorHandler: r.handleError, ErrorLog: r.proxy.discardLog}
 	p.ServeHTTP(w, req)
+}
+
+// checkStatus rejects a status that net/http parses, but cannot send without a panic.
+func checkStatus(resp *http.Response) error {
+	if resp.StatusCode < http.StatusContinue {
+		return fmt.Errorf("unexpected status %d", resp.StatusCode)
+	}
+	return nil
 }
 
 // rewrite prepares the outgoing request and sets its forwarding headers.
