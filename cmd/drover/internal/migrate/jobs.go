@@ -241,8 +241,16 @@ func (m *migration) checkJob(ctx context.Context, job *state.Job) error {
 		job.NodePool = state.NodePoolDefault
 	}
 	res, err := m.drover.CheckApply(ctx, &api.ApplyRequest{Jobs: []api.ApplyJob{{Job: job}}})
-	if err == nil && len(res.Errors) > 0 && res.Errors[0] != "" {
+	if err != nil {
+		return err
+	}
+	if len(res.Errors) > 0 && res.Errors[0] != "" {
 		return errors.New(res.Errors[0])
 	}
-	return err
+	for _, p := range res.Prerequisites {
+		if p.Blocking && p.Kind == state.PrerequisiteNodePool {
+			return fmt.Errorf("node pool %q does not exist until a node is configured to be in it", job.NodePool)
+		}
+	}
+	return nil
 }

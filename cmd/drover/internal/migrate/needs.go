@@ -88,7 +88,7 @@ func execNeeds(job *state.Job) (needs []state.Prerequisite) {
 	return needs
 }
 
-// checkBatch adds what the servers find missing, except variables, which a report has not written yet.
+// checkBatch adds what the servers find missing, except variables and pools, which a report has not written yet.
 func (m *migration) checkBatch(ctx context.Context, jobs []api.ApplyJob) error {
 	if len(jobs) == 0 {
 		return nil
@@ -98,7 +98,7 @@ func (m *migration) checkBatch(ctx context.Context, jobs []api.ApplyJob) error {
 		return err
 	}
 	for _, p := range res.Prerequisites {
-		if p.Kind != state.PrerequisiteVariable {
+		if p.Kind != state.PrerequisiteVariable && !p.Blocking {
 			m.need(p)
 		}
 	}
