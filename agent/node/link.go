@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -179,7 +180,7 @@ func (l *Link) pollUntilDone(ctx context.Context) error {
 		if fatal := l.fatalError(ctx, err); fatal != nil {
 			return fatal
 		}
-		wait := backoff.Next()
+		wait := backoff.Next() + l.retrySpread()
 		l.log.Debug("poll failed", "error", err, "retry_in", wait)
 		if pause.For(ctx, wait) != nil {
 			break
@@ -187,6 +188,10 @@ func (l *Link) pollUntilDone(ctx context.Context) error {
 	}
 	return ctx.Err()
 }
+
+// retrySpread returns a random additional delay for a retry, which grows with the cluster and is 0 in a small one.
+// Retries need new connections, and the TLS handshakes of thousands of nodes could keep the servers from recovering.
+func (l *Link) retrySpread() time.Duration { return rand.N(l.Period() - minLeasePeriod + 1) }
 
 // fatalError returns an error if the servers have rejected the node permanently, and nil if the request should be
 // retried. A removed node only stops polling, so that its agent can stop the tasks and exit cleanly.

@@ -33,8 +33,12 @@ func (l *Link) reportLoop(ctx context.Context) error {
 				break
 			}
 			wait := backoff.Next()
+			wait = wait/2 + rand.N(wait)
+			if !errors.Is(err, api.ErrBusy) { // a busy leader has responded, so the connection is still open
+				wait += l.retrySpread()
+			}
 			l.log.Debug("status report failed", "error", err, "retry_in", wait)
-			if err := pause.For(ctx, wait/2+rand.N(wait)); err != nil {
+			if err := pause.For(ctx, wait); err != nil {
 				return err
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -67,6 +68,20 @@ func TestCancellationIsNotLostContact(t *testing.T) {
 		l.setHealth(fmt.Errorf("poll the servers: %w", cause))
 		if got := strings.Contains(logs.String(), "lost contact"); got != want {
 			t.Errorf("log after %v: %q", cause, &logs)
+		}
+	}
+}
+
+// TestRetriesAreSpreadInLargeClusters checks that the delay of a retry covers most of a lease period, but not more.
+func TestRetriesAreSpreadInLargeClusters(t *testing.T) {
+	for period, want := range map[time.Duration]time.Duration{0: 0, time.Second: 0, 10 * time.Second: 9 * time.Second} {
+		l := &Link{session: session{period: period}}
+		longest := time.Duration(0)
+		for range 1000 {
+			longest = max(longest, l.retrySpread())
+		}
+		if longest < want/2 || longest > want {
+			t.Errorf("period %s: the longest delay is %s, want nearly %s", period, longest, want)
 		}
 	}
 }
