@@ -29,6 +29,9 @@ const (
 	// maxQueuedPeers limits the connections that are waiting to be identified. Each waits for at most queueTimeout.
 	maxQueuedPeers = 8192
 	queueTimeout   = 2 * firstByteTimeout
+	// secureQueueTimeout replaces queueTimeout in a secure cluster. A peer abandons its TLS handshake after
+	// firstByteTimeout, so with a longer queue an overloaded agent would work only on abandoned handshakes.
+	secureQueueTimeout = firstByteTimeout - 2*time.Second
 )
 
 // peerListener accepts all traffic between agents and multiplexes Raft and HTTP by the first byte. In a secure cluster
@@ -130,7 +133,11 @@ func (p *peerListener) enqueue(ctx context.Context, c net.Conn) {
 
 // dispatchQueued waits for an identification slot and then dispatches the connection.
 func (p *peerListener) dispatchQueued(ctx context.Context, c net.Conn, client string) error {
-	ctx, cancel := context.WithTimeout(ctx, queueTimeout)
+	timeout := queueTimeout
+	if p.a.peerTLS.keys() != nil {
+		timeout = secureQueueTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	releaseClient, err := p.slots.Acquire(ctx, client, maxPendingPerClient)
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/drover-io/drover/internal/simnet"
 	"github.com/drover-io/drover/internal/testing/simtime"
+	"github.com/drover-io/drover/trust"
 )
 
 // withPeerListener runs f in simulated time with a peer listener and a function that dials it from another host.
@@ -111,6 +112,23 @@ func TestPeerListenerLimitsIdle(t *testing.T) {
 		}
 		if took := time.Since(start); took > time.Second {
 			t.Errorf("another client's connection waited %s", took)
+		}
+	})
+}
+
+// TestPeerListenerDropsLateHandshakes checks that a connection leaves the queue before its peer abandons the handshake.
+func TestPeerListenerDropsLateHandshakes(t *testing.T) {
+	withPeerListener(t, func(t *testing.T, p *peerListener, dial func() net.Conn) {
+		p.a.peerTLS.setKeys(&trust.Member{})
+		for range maxPendingPerClient {
+			dial()
+		}
+		time.Sleep(10 * time.Millisecond) // let the listener accept them
+		c, start := dial(), time.Now()
+		write(t, c, string(rune(trust.FirstByte)))
+		_, err := c.Read(make([]byte, 1))
+		if took := time.Since(start).Round(time.Second); err == nil || took != 3*time.Second {
+			t.Errorf("dropped after %s with %v, want after 3s", took, err)
 		}
 	})
 }
