@@ -229,9 +229,6 @@ func (l *Link) setHealth(err error) {
 
 // register sends the node's fingerprint to the leader.
 func (l *Link) register(ctx context.Context) error {
-	if err := l.pollCtx.Err(); err != nil {
-		return err // the node is leaving the cluster
-	}
 	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()
 	select { // serialize, so that an older fingerprint cannot overwrite a newer one
@@ -239,6 +236,9 @@ func (l *Link) register(ctx context.Context) error {
 		defer func() { <-l.registering }()
 	case <-ctx.Done():
 		return fmt.Errorf("register node: %w", ctx.Err())
+	}
+	if err := l.pollCtx.Err(); err != nil {
+		return err // the node is leaving the cluster
 	}
 	l.mu.Lock()
 	seen := api.History{Epoch: l.session.epoch, Generation: l.session.restore}
@@ -353,4 +353,14 @@ func (l *Link) Health() error {
 }
 
 // StopPolling stops polling and registering when the agent leaves the cluster. Running tasks are still supervised.
-func (l *Link) StopPolling() { l.stopPolling() }
+// It first waits for a registration in progress, which would otherwise make the node ready again after it has left.
+func (l *Link) StopPolling() {
+	timeout := time.NewTimer(peers.TryFor)
+	defer timeout.Stop()
+	select {
+	case l.registering <- struct{}{}:
+		defer func() { <-l.registering }()
+	case <-timeout.C:
+	}
+	l.stopPolling()
+}

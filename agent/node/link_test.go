@@ -59,6 +59,34 @@ func TestRegistrationsAreSerialized(t *testing.T) {
 	})
 }
 
+// TestStopPollingWaitsForRegistration checks that no registration reaches the servers after StopPolling has returned.
+func TestStopPollingWaitsForRegistration(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		var dials atomic.Int32
+		dial := func(context.Context, string) (net.Conn, error) {
+			dials.Add(1)
+			time.Sleep(time.Second)
+			return nil, net.ErrClosed
+		}
+		to, err := peers.New(dial, dial, "n", func() []string { return []string{"server:4647"} })
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer to.Close()
+		l := NewLink(anyCluster{}, nil, LinkConfig{Peers: to, Node: func() *state.Node { return &state.Node{} }})
+		var pending sync.WaitGroup
+		defer pending.Wait()
+		pending.Go(func() { _ = l.register(t.Context()) })
+		synctest.Wait()
+		start := time.Now()
+		l.StopPolling()
+		err = l.register(t.Context())
+		if took := time.Since(start); took != time.Second || !errors.Is(err, context.Canceled) || dials.Load() != 1 {
+			t.Errorf("stopped after %s and %d dials; a later registration returned %v", took, dials.Load(), err)
+		}
+	})
+}
+
 // TestCancellationIsNotLostContact checks that only a server failure is logged as lost contact.
 func TestCancellationIsNotLostContact(t *testing.T) {
 	for cause, want := range map[error]bool{context.Canceled: false, errors.New("connection refused"): true} {
