@@ -64,6 +64,28 @@ func TestNetworksAreChecked(t *testing.T) {
 }
 
 // TestSecretsOnDisk checks the warning for a template that writes a secret outside secrets/.
+func TestDNSPortInHostNetwork(t *testing.T) {
+	for config, want := range map[string]bool{`network_mode = "host"`: true, `ports = ["dns"]`: false} {
+		_, diags := jobspecs.Parse(jobspecs.Source{Name: "dns.hcl", Data: fmt.Appendf(nil, `job "dns" {
+  group "g" {
+    network {
+      port "dns" { static = 53 }
+    }
+    task "t" {
+      driver = "docker"
+      config {
+        image = "coredns"
+        %s
+      }
+    }
+  }
+}`, config)}, jobspecs.Inputs{Check: Check})
+		if got := len(diags) == 1 && strings.Contains(diags[0].String(), "listen on ${NOMAD_IP_dns}"); got != want {
+			t.Errorf("%s: got %v, want a warning: %t", config, diags, want)
+		}
+	}
+}
+
 func TestSecretsOnDisk(t *testing.T) {
 	f := findings{group: &state.TaskGroup{}, task: &state.Task{Templates: []state.Template{
 		{DestPath: "secrets/a", EmbeddedTmpl: `{{ with nomadVar "a" }}{{ .b }}{{ end }}`},

@@ -8,6 +8,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
+const dnsPort = 53
+
 // checkNetwork returns warnings about port conflicts and DNS settings in a group's network.
 func checkNetwork(g *state.TaskGroup) (warnings []*state.FieldError) {
 	warn := func(field, format string, args ...any) {
@@ -16,6 +18,11 @@ func checkNetwork(g *state.TaskGroup) (warnings []*state.FieldError) {
 	}
 	all := ports(g)
 	for i, p := range all {
+		if p.Value == dnsPort && !g.HasAddress() {
+			warn("network.port."+p.Label, "the node's DNS server uses %s:53, so a task in the host network cannot "+
+				"listen on all addresses; listen on ${NOMAD_IP_%s}, or set network { mode = \"bridge\" }",
+				state.ResolverAddr, p.Label)
+		}
 		for _, q := range all[:i] {
 			if first, second := conflictingTasks(g, q, p); first != nil {
 				warn("network.port."+p.Label+".to", "tasks %q and %q share an IP address, so only one of them can "+
