@@ -24,7 +24,7 @@ func (d MessageDeduper) Dedupe(message string) string {
 		return r
 	}, message)
 	if d[key] != "" {
-		return "same error as above"
+		return "same message as above"
 	}
 	d[key] = message
 	return message

@@ -12,7 +12,7 @@ func TestMessageDeduper(t *testing.T) {
 	for _, c := range []struct{ message, want string }{
 		{long + "port 4711", long + "port 4711"},
 		{"exit code 1", "exit code 1"},
-		{long + "port 50123", "same error as above"},
+		{long + "port 50123", "same message as above"},
 		{"exit code 1", "exit code 1"},
 		{long + "another error", long + "another error"},
 	} {
