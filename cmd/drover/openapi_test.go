@@ -26,7 +26,7 @@ func TestGeneratedClientListsJobs(t *testing.T) {
 		t.Fatal(err)
 	}
 	download(t, "http://"+h.addr+"/v1/openapi.json", filepath.Join(dir, "openapi.json"))
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // the first run downloads the generator
+	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute) // the first run downloads and builds the generator
 	defer cancel()
 	command := func(name string, args ...string) string {
 		t.Helper()
