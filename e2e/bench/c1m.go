@@ -38,7 +38,7 @@ func c1mFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 	f.StringVar(&m.shape, "shape", "constraint", "placement rule of the jobs: "+strings.Join(fleet.Shapes(), ", "))
 	f.BoolVar(&m.killLeader, "kill-leader", false, "kill the leader halfway through and restart it")
 	compare := addBaselineFlag(f, released.Level3)
-	open := f.Bool("open", false, "use an open cluster, without TLS between nodes and servers")
+	secure := f.Bool("secure", false, "use a secure cluster, with mutual TLS between nodes and servers")
 	return func(ctx context.Context) error {
 		if min(m.nodes, m.jobs, m.count) < 1 {
 			return errors.New("--nodes, --jobs and --count must be at least 1")
@@ -48,7 +48,7 @@ func c1mFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 		}
 		plan := fleet.Plan{Nodes: m.nodes, Allocs: m.total()}
 		running := b.newResult("running", "s")
-		err := b.withClusterOf(ctx, fleet.Options{Drover: b.drover, Open: *open}, plan, func(c *cluster) error {
+		err := b.withClusterOf(ctx, fleet.Options{Drover: b.drover, Open: !*secure}, plan, func(c *cluster) error {
 			m.cluster = c
 			return m.measure(ctx, b, running)
 		})
@@ -59,7 +59,7 @@ func c1mFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 		if err != nil {
 			return err
 		}
-		return b.withClusterOf(ctx, fleet.Options{Drover: binary, Open: *open}, plan, func(c *cluster) error {
+		return b.withClusterOf(ctx, fleet.Options{Drover: binary, Open: !*secure}, plan, func(c *cluster) error {
 			m.cluster = c
 			baseline := b.newResult("running-"+released.Level3, "s")
 			if err := m.place(ctx, baseline); err != nil {
