@@ -56,10 +56,10 @@ func (p *prober) probe(in runtime.StepInput, def state.GroupCheck) runtime.Probe
 // resolve completes a check with the values that only its node knows, and returns the function that connects for it.
 func (p *prober) resolve(in runtime.StepInput, def state.GroupCheck) (*checks.Check, checks.Dial) {
 	c, dial := &checks.Check{ServiceCheck: *def.ServiceCheck, Service: def.Service, Task: def.Task}, p.c.cfg.Dial
-	if def.Type == state.CheckScript || isForwarded(in.Alloc.Ports, def.Port) {
+	if def.Type == state.CheckScript || !isLoopback(def.Address) || isForwarded(in.Alloc.Ports, def.Port) {
 		def.Address = ""
 	}
-	// A job chooses the address, so its probes must reach only what its tasks can.
+	// A probe must reach only the loopback interface that the group's tasks use.
 	switch {
 	case def.Address == "" || in.Group.UsesHostNetwork():
 	case in.Alloc.Slot > 0 && p.c.pods != nil:
@@ -73,6 +73,12 @@ func (p *prober) resolve(in runtime.StepInput, def state.GroupCheck) (*checks.Ch
 		c.Problem = strings.TrimSuffix(err.Error(), ": "+runtime.ErrNotRetryable.Error())
 	}
 	return c, dial
+}
+
+// isLoopback reports whether a service's address refers to its own tasks. Any other address may belong to another
+// host, which says nothing about the allocation that receives the traffic.
+func isLoopback(address string) bool {
+	return address == "localhost" || net.ParseIP(address).IsLoopback()
 }
 
 // isForwarded reports whether a label names a port of the node that leads to the allocation's own IP address.

@@ -17,7 +17,9 @@ func TestAddressOfCheck(t *testing.T) {
 	for _, c := range []struct{ network, address, mode, port, want string }{
 		{state.NetworkHost, "", "", "host", "10.0.0.1:20000"},
 		{state.NetworkHost, "127.0.0.1", "", "host", "127.0.0.1:20000"},
-		{state.NetworkHost, "nas.example.com", "", "445", "nas.example.com:445"},
+		{state.NetworkHost, "localhost", "", "445", "localhost:445"},
+		{state.NetworkHost, "nas.example.com", "", "host", "10.0.0.1:20000"},
+		{state.NetworkHost, "203.0.113.9", "", "host", "10.0.0.1:20000"},
 		{state.NetworkHost, "::1", "auto", "host", "[::1]:20000"},
 		{state.NetworkHost, "127.0.0.1", "host", "host", "10.0.0.1:20000"},
 		{state.NetworkBridge, "127.0.0.1", "", "pod", "10.96.0.2:80"},

@@ -296,7 +296,8 @@ func (c variableCheck) services(services []state.Service) {
 		c.onServers(at+"port", "the service has no port", s.PortLabel, lookup)
 		c.onServers(at+"address", leftAsText, s.Address, lookup)
 		if s.Address != "" && !strings.Contains(s.Address, "${") {
-			c.warn(at+"address", "DNS and routes use the allocation's address instead of %q", s.Address)
+			c.warn(at+"address", "DNS and routes use the allocation's address instead of %q; so do checks, unless "+
+				"it is a loopback address", s.Address)
 		}
 		c.onServers(at+"tags", leftAsText, s.Tags, lookup)
 		c.onServers(at+"canary_tags", leftAsText, s.CanaryTags, lookup)
