@@ -81,7 +81,7 @@ func isLoopback(address string) bool {
 	return address == "localhost" || net.ParseIP(address).IsLoopback()
 }
 
-// isForwarded reports whether a label names a port of the node that leads to the allocation's own IP address.
+// isForwarded reports whether a label names a host port that is forwarded to the allocation's IP address.
 func isForwarded(ports []state.AllocPort, label string) bool {
 	return slices.ContainsFunc(ports, func(p state.AllocPort) bool { return p.Label == label && p.AllocIP != "" })
 }

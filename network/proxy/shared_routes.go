@@ -38,9 +38,8 @@ func findSharedRoutes(services map[state.ServiceKey]*service) sharedRoutes {
 	return shared
 }
 
-// balance returns the route that handles a request which has matched r. Each backend of the routes that share the
-// request has the same chance for its weight, and is reached only through the middlewares of its own route. If no open
-// route has a backend, balance returns r.
+// balance selects one of the routes that share r's requests, weighted by their backends. The selected route's
+// middlewares apply. If no open route has a backend, balance returns r.
 func (s sharedRoutes) balance(r *route) *route {
 	chosen, total := r, 0
 	for _, member := range s[r] {
