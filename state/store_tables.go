@@ -41,7 +41,9 @@ import (
 //
 // Level 4 also changes existing commands: allocations on a down node keep their volumes (volume_claims.go), garbage
 // collection keeps jobs that others depend on, and enabling a node lifts its hold for flapping.
-const MaxLevel = 4
+//
+// Level 5 adds the fields and behavior marked "from level 5 on".
+const MaxLevel = 5
 
 // oldestNodeLevel is the lowest level of an agent that can run the allocations of a cluster at any later level.
 const oldestNodeLevel = 3
