@@ -145,11 +145,12 @@ func (r *runOrders) order(a *state.Alloc) api.RunOrder {
 	return o
 }
 
-// canShareOrder reports whether an allocation has no individual ports, cores, devices or history.
+// canShareOrder reports whether an allocation has no individual address, ports, cores, devices or history.
 func canShareOrder(a *state.Alloc) bool {
-	return len(a.Ports) == 0 && len(a.Resources.Cores) == 0 && len(a.Resources.Devices) == 0 &&
-		len(a.RescheduleEvents) == 0 &&
-		a.PreviousAllocation == "" && a.Preemption == nil
+	hasNetwork := a.Slot > 0 || len(a.Ports) > 0
+	hasHardware := len(a.Resources.Cores) > 0 || len(a.Resources.Devices) > 0
+	hasHistory := len(a.RescheduleEvents) > 0 || a.PreviousAllocation != "" || a.Preemption != nil
+	return !hasNetwork && !hasHardware && !hasHistory
 }
 
 // addJob adds the job version of an allocation to the response, unless it is already included.
