@@ -144,6 +144,11 @@ func (n *Network) ensureVeth(p Pod, ns netns.NsHandle, inside *netlink.Handle) (
 	} else if !errors.As(err, &missing) {
 		return nil, nil, err
 	}
+	if old, err := inside.LinkByName("eth0"); err == nil { // the link of the pod's previous address
+		if err := inside.LinkDel(old); err != nil {
+			return nil, nil, err
+		}
+	}
 	err = n.host.LinkAdd(&netlink.Veth{
 		LinkAttrs: netlink.LinkAttrs{Name: name, MTU: n.cfg.podMTU(), HardwareAddr: gatewayMAC, Flags: net.FlagUp},
 		PeerName:  "eth0", PeerHardwareAddr: podMAC(n.cfg.podAddr(p.Slot)), PeerNamespace: netlink.NsFd(int(ns)),

@@ -74,6 +74,7 @@ type taskRecord struct {
 	OOMKills int `json:",omitempty"` // runs in which the kernel killed a process for lack of memory
 
 	APISocket bool `json:",omitempty"` // the current run was started with an API socket
+	Outdated  bool `json:",omitempty"` // the current run was set up incorrectly, see restartOutdated
 
 	SizeIndex   uint64 `json:",omitempty"` // the AllocSize.Index that the limits of the current run are from
 	ResizeError string `json:",omitempty"` // why the current run does not have the assigned size
@@ -120,6 +121,9 @@ func (r *record) assign(as Assigned) {
 		for name := range r.Tasks {
 			r.setTask(name, func(t *taskRecord) { t.ResizeError = "" })
 		}
+	}
+	if r.Alloc != nil && r.Alloc.Slot != as.Alloc.Slot {
+		r.markOutdated()
 	}
 	r.Alloc = assignedRow(as.Alloc)
 	r.Job = trimJob(as.Job, as.Alloc.TaskGroup)

@@ -42,7 +42,7 @@ func (a *alloc) runTasks(ctx context.Context) bool {
 	}
 	limit.enforce()
 	a.wake()
-	stop := a.stop
+	stop, confirmed := a.stop, a.confirmed
 	for left := len(tasks); left > 0; {
 		select {
 		case <-ctx.Done():
@@ -52,6 +52,10 @@ func (a *alloc) runTasks(ctx context.Context) bool {
 		case <-stop:
 			stop = nil
 			a.recordStop()
+		case <-confirmed:
+			confirmed = nil
+			a.applyUpdate(ctx, h) // first, so that a restart uses the confirmed address
+			a.checkRestoredSteps()
 		case <-a.updated:
 			a.applyUpdate(ctx, h)
 		case <-a.wakeCh:
@@ -66,6 +70,7 @@ func (a *alloc) runTasks(ctx context.Context) bool {
 		}
 		sizes.apply(ctx)
 		a.handleNodeShutdown()
+		a.restartOutdated()
 		limit.enforce()
 		h.checks.sync()
 		a.applyDirectives(tasks, h.passes)

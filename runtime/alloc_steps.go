@@ -21,6 +21,10 @@ type Step struct {
 	Task   string                          // the task that needs the step; "" means all tasks
 	Ensure func(ctx context.Context) error // called before every task start; may be nil
 	Remove func(ctx context.Context) error // succeeds if there is nothing to remove; may be nil
+
+	// Outdated is set if a previous agent process left the step set up incorrectly. The allocation's tasks then restart
+	// once the leader has confirmed it.
+	Outdated bool
 }
 
 // StepInput describes the allocation to the callbacks in Config.

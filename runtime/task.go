@@ -173,6 +173,7 @@ func (t *task) prepare(ctx context.Context) {
 		tr.DueAt = 0
 		tr.Runs++
 		tr.APISocket = t.a.r.taskAPI != nil
+		tr.Outdated = false
 		tr.LeftAt = 0
 		tr.Requested = restartRequest{}
 		tr.TemplateRestart = ""

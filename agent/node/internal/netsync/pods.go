@@ -50,6 +50,7 @@ type Pods struct {
 	disabled bool // the network is unavailable until the agent restarts
 
 	recordForwarding func() error
+	misaddressed     []string // the allocations that lacked their own address when the agent started
 
 	mu        sync.Mutex
 	subnet    api.PodNetwork
@@ -128,10 +129,22 @@ func OpenPods(cfg PodsConfig) *Pods {
 	case err == nil:
 		p.saved = subnet
 		p.open(subnet)
+		p.findMisaddressed()
 	case !errors.Is(err, os.ErrNotExist):
 		p.log.Warn("cannot read the cached pod subnet; waiting for the servers to send it", "error", err)
 	}
 	return p
+}
+
+// findMisaddressed must be called before Run, whose repairs would hide that tasks were started with a wrong address.
+func (p *Pods) findMisaddressed() {
+	if p.net == nil {
+		return
+	}
+	var err error
+	if p.misaddressed, err = p.net.Misaddressed(); err != nil {
+		p.log.Warn("cannot verify the addresses of running allocations", "error", err)
+	}
 }
 
 // removeOrphans removes the network namespaces of allocations whose state files were lost.
@@ -381,7 +394,8 @@ func (p *Pods) Steps(in runtime.StepInput) []runtime.Step {
 	}
 	id := in.Alloc.ID
 	return []runtime.Step{{
-		Name: "network",
+		Name:     "network",
+		Outdated: slices.Contains(p.misaddressed, id),
 		Ensure: func(ctx context.Context) error {
 			if in.Alloc.Slot == 0 {
 				return network.MakeAlone(p.NetNS(id))
