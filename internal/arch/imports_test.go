@@ -140,6 +140,7 @@ var allowedImports = map[string][]string{
 	"internal/panics":             {},
 	"internal/pause":              {},
 	"internal/values":             {},
+	"internal/testing/vary":       {},
 	"internal/testing/waitfor":    {},
 	"internal/rule":               {},
 	"internal/entrypoint":         {},
@@ -172,7 +173,7 @@ var leaves = []string{
 
 // testImports may be imported by the tests of every package.
 var testImports = []string{"internal/simnet", "internal/testing/story", "internal/testing/image",
-	"internal/testing/waitfor", "internal/testing/ownnet",
+	"internal/testing/waitfor", "internal/testing/ownnet", "internal/testing/vary",
 	"internal/testing/simtime", "runtime/fake", "internal/testing/csiplugin",
 	"runtime/containerd/embedded", "state", "agent/agenttest", "network/proxy", "jobspecs",
 	"agent", "jobspecs/apart"} // for a TestMain that serves as the job parser of its agents
