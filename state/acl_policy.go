@@ -122,6 +122,7 @@ const (
 func aclPolicyTable() tableSpec[ACLPolicy] {
 	return tableSpec[ACLPolicy]{
 		name: "acl-policies", key: func(p *ACLPolicy) string { return p.Name },
+		backup:   backupEncrypted,
 		indexes:  func(p *ACLPolicy) (*uint64, *uint64) { return &p.CreateIndex, &p.ModifyIndex },
 		commands: []commandKind{command[PutACLPolicy](), command[DeleteACLPolicy]()},
 	}
@@ -268,6 +269,7 @@ type ACLRole struct {
 func aclRoleTable() tableSpec[ACLRole] {
 	return tableSpec[ACLRole]{
 		name: "acl-roles", key: func(r *ACLRole) string { return r.Name },
+		backup:   backupEncrypted,
 		indexes:  func(r *ACLRole) (*uint64, *uint64) { return &r.CreateIndex, &r.ModifyIndex },
 		commands: []commandKind{command[PutACLRole](), command[DeleteACLRole]()},
 	}

@@ -47,6 +47,7 @@ func (t *ACLToken) Expired(now int64) bool { return t.TTL > 0 && t.Time+int64(t.
 func aclTokenTable() tableSpec[ACLToken] {
 	return tableSpec[ACLToken]{
 		name: "acl-tokens", key: func(t *ACLToken) string { return t.SecretHash },
+		backup:  backupEncrypted,
 		indexes: func(t *ACLToken) (*uint64, *uint64) { return &t.CreateIndex, &t.ModifyIndex },
 		commands: []commandKind{command[PutACLToken](), command[DeleteACLToken](), command[ExchangeACLToken](),
 			command[CreateLoginLink](),

@@ -49,7 +49,7 @@ func newAllocTable() *allocTable {
 }
 
 func (t *allocTable) info() tableInfo {
-	return tableInfo{name: "allocs", topic: TopicAllocation, commands: []commandKind{
+	return tableInfo{name: "allocs", topic: TopicAllocation, backup: backupPlain, commands: []commandKind{
 		{name: ApplyPlan{}.info().kind, decode: decodePlan},
 		command[Report](), command[StopAlloc](), command[FenceAllocs](), command[CollectGarbage](),
 	}}

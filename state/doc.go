@@ -44,5 +44,6 @@
 // cmd/drover/testdata that runs every command successfully, with wrong usage and, where supported, with --json.
 // Regenerate docs/reference/routes.md with go test ./api/server -run RoutesPage -rewrite.
 //
-// Snapshots, backups, hashes, watches and events iterate over the list of tables and need no changes.
+// Snapshots, backups, hashes, watches and events iterate over the list of tables and need no changes. A table that
+// holds secrets declares backupEncrypted.
 package state

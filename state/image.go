@@ -342,6 +342,7 @@ type inheritedImages struct {
 func inheritedImagesTable() tableSpec[inheritedImages] {
 	return tableSpec[inheritedImages]{
 		name: "inherited-images", key: func(i *inheritedImages) string { return i.Namespace },
+		backup:  backupPlain,
 		indexes: func(i *inheritedImages) (*uint64, *uint64) { return &i.CreateIndex, &i.ModifyIndex },
 	}
 }

@@ -61,6 +61,7 @@ func (c UpsertImage) validate() error {
 func imageTable() tableSpec[Image] {
 	return tableSpec[Image]{
 		name: "images", key: func(img *Image) string { return img.Digest },
+		backup:   backupPlain,
 		indexes:  func(img *Image) (*uint64, *uint64) { return &img.CreateIndex, &img.ModifyIndex },
 		commands: []commandKind{command[UpsertImage](), command[RemoveImage](), command[HoldImages]()},
 		topic:    TopicImage, payload: func(img *Image) EventPayload { return EventPayload{Image: img} },

@@ -119,6 +119,7 @@ const MaxCertificates = 5000
 func certificateTable() tableSpec[Certificate] {
 	return tableSpec[Certificate]{
 		name: "certificates", key: func(c *Certificate) string { return c.Host },
+		backup:  backupPlain,
 		indexes: func(c *Certificate) (*uint64, *uint64) { return &c.CreateIndex, &c.ModifyIndex },
 		commands: []commandKind{command[WantCertificates](), command[NoteOrder](), command[RenewCertificate](),
 			command[AddAPICertificate](), command[RemoveAPICertificate](), command[StartOrders](),
@@ -129,6 +130,7 @@ func certificateTable() tableSpec[Certificate] {
 func acmeAccountTable() tableSpec[ACMEAccount] {
 	return tableSpec[ACMEAccount]{
 		name: "acme-account", key: func(*ACMEAccount) string { return "" },
+		backup:   backupPlain,
 		indexes:  func(a *ACMEAccount) (*uint64, *uint64) { return &a.CreateIndex, &a.ModifyIndex },
 		commands: []commandKind{command[PutACMEAccount]()},
 	}

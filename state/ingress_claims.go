@@ -32,6 +32,7 @@ type ingressClaim struct {
 func ingressClaimTable() tableSpec[ingressClaim] {
 	return tableSpec[ingressClaim]{
 		name: "ingress-claims", key: func(c *ingressClaim) string { return rowKey(c.Namespace, c.JobID) },
+		backup:  backupPlain,
 		indexes: func(c *ingressClaim) (*uint64, *uint64) { return &c.CreateIndex, &c.ModifyIndex },
 	}
 }

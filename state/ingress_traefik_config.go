@@ -64,6 +64,7 @@ func (c *TraefikConfig) size() (n int) {
 func traefikConfigTable() tableSpec[TraefikConfig] {
 	return tableSpec[TraefikConfig]{
 		name: "traefik-configs", key: func(c *TraefikConfig) string { return c.Name },
+		backup:   backupPlain,
 		indexes:  func(c *TraefikConfig) (*uint64, *uint64) { return &c.CreateIndex, &c.ModifyIndex },
 		commands: []commandKind{command[PutTraefikConfig](), command[DeleteTraefikConfig]()},
 	}

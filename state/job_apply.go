@@ -84,6 +84,7 @@ type JobKey struct {
 func jobTable() tableSpec[Job] {
 	return tableSpec[Job]{
 		name: "jobs", key: func(j *Job) string { return rowKey(j.Namespace, j.ID) },
+		backup:  backupPlain,
 		indexes: (*Job).indexes, hash: (*Job).hash, times: (*Job).times,
 		commands: []commandKind{
 			command[RegisterJob](), command[StopJob](), command[RunAgain](), command[SteerRollout](),
@@ -110,6 +111,7 @@ func jobTable() tableSpec[Job] {
 func jobVersionTable() tableSpec[Job] {
 	return tableSpec[Job]{
 		name: "job-versions", key: func(j *Job) string { return versionKey(j.Namespace, j.ID, j.Version) },
+		backup:  backupPlain,
 		indexes: (*Job).indexes, hash: (*Job).hash, times: (*Job).times,
 	}
 }

@@ -41,6 +41,7 @@ type StackJob struct {
 func stackTable() tableSpec[Stack] {
 	return tableSpec[Stack]{
 		name: "stacks", key: func(s *Stack) string { return rowKey(s.Namespace, s.Name) },
+		backup:   backupPlain,
 		indexes:  func(s *Stack) (*uint64, *uint64) { return &s.CreateIndex, &s.ModifyIndex },
 		commands: []commandKind{command[ApplyJobs](), command[RevertStack]()},
 		times: func(s *Stack) (out []int64) {

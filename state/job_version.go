@@ -37,6 +37,7 @@ type VersionSubmission struct {
 func submissionTable() tableSpec[VersionSubmission] {
 	return tableSpec[VersionSubmission]{
 		name:    "submissions",
+		backup:  backupPlain,
 		key:     func(s *VersionSubmission) string { return versionKey(s.Namespace, s.JobID, s.Version) },
 		indexes: func(s *VersionSubmission) (*uint64, *uint64) { return &s.CreateIndex, &s.ModifyIndex },
 	}

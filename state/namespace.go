@@ -32,6 +32,7 @@ type Namespace struct {
 func namespaceTable() tableSpec[Namespace] {
 	return tableSpec[Namespace]{
 		name: "namespaces", key: func(n *Namespace) string { return n.Name },
+		backup:   backupPlain,
 		indexes:  func(n *Namespace) (*uint64, *uint64) { return &n.CreateIndex, &n.ModifyIndex },
 		commands: []commandKind{command[PutNamespace](), command[DeleteNamespace]()},
 	}
@@ -171,6 +172,7 @@ type deletedNamespace struct{ Namespace }
 func deletedNamespaceTable() tableSpec[deletedNamespace] {
 	return tableSpec[deletedNamespace]{
 		name: "deleted-namespaces", key: func(n *deletedNamespace) string { return n.Name },
+		backup:  backupPlain,
 		indexes: func(n *deletedNamespace) (*uint64, *uint64) { return &n.CreateIndex, &n.ModifyIndex },
 	}
 }

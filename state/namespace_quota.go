@@ -60,6 +60,7 @@ const (
 func quotaTable() tableSpec[Quota] {
 	return tableSpec[Quota]{
 		name: "quotas", key: func(q *Quota) string { return q.Name },
+		backup:   backupPlain,
 		indexes:  func(q *Quota) (*uint64, *uint64) { return &q.CreateIndex, &q.ModifyIndex },
 		commands: []commandKind{command[PutQuota](), command[DeleteQuota]()},
 	}

@@ -32,6 +32,7 @@ const (
 func serviceTable() tableSpec[ServiceName] {
 	return tableSpec[ServiceName]{
 		name: "services", key: func(s *ServiceName) string { return rowKey(s.Namespace, s.Name) },
+		backup:  backupPlain,
 		indexes: func(s *ServiceName) (*uint64, *uint64) { return &s.CreateIndex, &s.ModifyIndex },
 		times:   func(s *ServiceName) []int64 { return []int64{s.UnusedSince} },
 	}

@@ -102,6 +102,7 @@ func (c EndDrains) info() commandInfo {
 func nodeTable() tableSpec[Node] {
 	return tableSpec[Node]{
 		name: "nodes", key: func(n *Node) string { return n.ID },
+		backup:  backupPlain,
 		indexes: func(n *Node) (*uint64, *uint64) { return &n.CreateIndex, &n.ModifyIndex },
 		times: func(n *Node) []int64 { // omits the drain deadline, which is in the future
 			at := append([]int64{n.StatusUpdatedAt}, n.Returns...)

@@ -33,6 +33,7 @@ type NodePoolSchedulerConfig struct {
 func nodePoolTable() tableSpec[NodePool] {
 	return tableSpec[NodePool]{
 		name: "node-pools", key: func(p *NodePool) string { return p.Name },
+		backup:   backupPlain,
 		indexes:  func(p *NodePool) (*uint64, *uint64) { return &p.CreateIndex, &p.ModifyIndex },
 		commands: []commandKind{command[UpsertNodePool](), command[DeleteNodePool]()},
 		topic:    TopicNodePool, payload: func(p *NodePool) EventPayload { return EventPayload{NodePool: p} },

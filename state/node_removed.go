@@ -27,6 +27,7 @@ const removedByOperator = "removed by an operator"
 func removedNodeTable() tableSpec[RemovedNode] {
 	return tableSpec[RemovedNode]{
 		name: "removed-nodes", key: func(n *RemovedNode) string { return n.NodeID },
+		backup:   backupEncrypted,
 		indexes:  func(n *RemovedNode) (*uint64, *uint64) { return &n.CreateIndex, &n.ModifyIndex },
 		commands: []commandKind{command[RemoveNode]()},
 		times:    func(n *RemovedNode) []int64 { return []int64{n.Time} },

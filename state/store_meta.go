@@ -29,7 +29,7 @@ type metaRow struct {
 }
 
 func (m *metaRow) info() tableInfo {
-	return tableInfo{name: "meta", topic: TopicCluster, commands: []commandKind{
+	return tableInfo{name: "meta", topic: TopicCluster, backup: backupPlain, commands: []commandKind{
 		command[InitCluster](), command[Lead](), command[RaiseLevel](), command[AllowEvictions](),
 		command[SetSchedulerConfig](), command[SetDates](), command[NoteTime](), command[SetNetworkDefault](),
 		command[SetWantedServers](), command[ConfigureIngress](),

@@ -23,6 +23,7 @@ type requestRow struct {
 func requestTable() tableSpec[requestRow] {
 	return tableSpec[requestRow]{
 		name: "requests", hash: (*requestRow).hash, key: func(r *requestRow) string { return r.ID },
+		backup:  backupPlain,
 		indexes: func(r *requestRow) (*uint64, *uint64) { return &r.Index, &r.Index },
 	}
 }

@@ -11,6 +11,7 @@ import (
 type tableSpec[R any] struct {
 	name     string                               // used in snapshot files and messages, such as "node-pools"
 	key      func(*R) string                      // unique key, which also orders the rows; see rowKey
+	backup   backupMode                           // required
 	indexes  func(*R) (created, modified *uint64) // the row's Raft indexes, which put sets
 	commands []commandKind                        // the commands that change the table
 	hash     func(*R) uint64                      // optional; defaults to hashing the row's JSON
@@ -21,6 +22,17 @@ type tableSpec[R any] struct {
 	eventType  func(before, after *R) string // optional; defaults to topic + "Upserted" or "Deleted"
 	filterKeys func(*R) []string             // optional; see Event.FilterKeys
 }
+
+// backupMode is how operators' backups store a table. It has no default, so that no secret is exposed by omission.
+type backupMode int
+
+const (
+	// backupPlain stores the rows as they are. A restore replaces the table.
+	backupPlain backupMode = iota + 1
+	// backupEncrypted encrypts the rows with the recovery code. A restore into a running cluster keeps that cluster's
+	// rows, so that it does not bring back removed members or revoked permissions.
+	backupEncrypted
+)
 
 // anyTable is the interface for code that iterates over all tables.
 type anyTable interface {
@@ -36,10 +48,11 @@ type anyTable interface {
 	addEvent(b *eventBuilder, prev anyTable, key string)
 }
 
-// tableInfo holds a table's name, its event topic and the commands that change it.
+// tableInfo holds a table's name, its event topic, the commands that change it and its backup mode.
 type tableInfo struct {
 	name, topic string
 	commands    []commandKind
+	backup      backupMode
 }
 
 // table is a copy-on-write tree of immutable rows.
@@ -76,7 +89,7 @@ func tableOf[R any](s *Snapshot) *table[R] {
 // changedAt returns the Raft index of the last change to a row of type R, or of the last restore if that is later.
 func changedAt[R any](s *Snapshot) uint64 { return max(tableOf[R](s).modifyIndex, s.restoredAt) }
 
-func (t *table[R]) info() tableInfo { return tableInfo{t.name, t.topic, t.commands} }
+func (t *table[R]) info() tableInfo { return tableInfo{t.name, t.topic, t.commands, t.backup} }
 func (t *table[R]) count() int      { return t.rows.Len() }
 func (t *table[R]) sum() uint64     { return t.hashes }
 

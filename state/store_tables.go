@@ -2,6 +2,7 @@ package state
 
 import (
 	"slices"
+	"strconv"
 	"sync"
 )
 
@@ -99,7 +100,7 @@ type EventPayload struct {
 	Service *ServiceRegistration `json:",omitempty"`
 }
 
-// Table is the position of a table in Hashes.
+// Table is the position of a table in snapshot files. See Hashes.
 type Table int
 
 // Tables that other code refers to by name.
@@ -115,7 +116,12 @@ const (
 )
 
 // String returns the table's name, as used in snapshot files and messages.
-func (t Table) String() string { return tableInfos()[t].name }
+func (t Table) String() string {
+	if int(t) >= len(tableInfos()) { // a table of a later version
+		return "table " + strconv.Itoa(int(t))
+	}
+	return tableInfos()[t].name
+}
 
 // tableInfos describes the tables, in order.
 var tableInfos = sync.OnceValue(func() (infos []tableInfo) {
@@ -125,15 +131,17 @@ var tableInfos = sync.OnceValue(func() (infos []tableInfo) {
 	return infos
 })
 
-// Hashes holds one order-independent hash per table, with spare entries for future tables. Servers that have applied
-// the same entries have equal hashes.
+// Hashes holds order-independent hashes of the tables. Entry i is the sum of the hashes of tables i, i+32 and so on. An
+// empty table adds zero, so servers that have applied the same entries have equal hashes even if one lacks that table.
 type Hashes [32]uint64
 
-// Diff returns the tables whose hashes differ, in order.
-func (h Hashes) Diff(o Hashes) []Table {
+// Diff returns the tables that may differ, in order: all those that share an entry that differs.
+func (h Hashes) Diff(o Hashes) []Table { return h.diff(o, len(tableInfos())) }
+
+func (h Hashes) diff(o Hashes, tables int) []Table {
 	var out []Table
-	for i := range h {
-		if h[i] != o[i] {
+	for i := range max(tables, len(h)) {
+		if h[i%len(h)] != o[i%len(h)] {
 			out = append(out, Table(i))
 		}
 	}
@@ -159,7 +167,7 @@ func (s *Snapshot) Tables() []TableState {
 // Hash returns the running hash of every table.
 func (s *Snapshot) Hash() (h Hashes) {
 	for i, t := range s.tables {
-		h[i] = t.sum()
+		h[i%len(h)] += t.sum()
 	}
 	return h
 }

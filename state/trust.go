@@ -49,6 +49,7 @@ const keyringKey = "keyring"
 func keyringTable() tableSpec[Keyring] {
 	return tableSpec[Keyring]{
 		name: "keyring", key: func(*Keyring) string { return keyringKey },
+		backup:  backupEncrypted,
 		indexes: func(k *Keyring) (*uint64, *uint64) { return &k.CreateIndex, &k.ModifyIndex },
 		commands: []commandKind{command[FoundTrust](), command[SecureCluster](), command[TurnKeys](),
 			command[StepKeys]()},
@@ -58,6 +59,7 @@ func keyringTable() tableSpec[Keyring] {
 func trustedNodeTable() tableSpec[TrustedNode] {
 	return tableSpec[TrustedNode]{
 		name: "trusted-nodes", key: func(n *TrustedNode) string { return n.NodeID },
+		backup:   backupEncrypted,
 		indexes:  func(n *TrustedNode) (*uint64, *uint64) { return &n.CreateIndex, &n.ModifyIndex },
 		commands: []commandKind{command[Enrol](), command[Expel](), command[NoteKeys]()},
 		times:    func(n *TrustedNode) []int64 { return []int64{n.Time} },

@@ -186,6 +186,7 @@ const MaxInvitation = 366 * 24 * time.Hour
 func invitationTable() tableSpec[Invitation] {
 	return tableSpec[Invitation]{
 		name: "invitations", key: func(i *Invitation) string { return i.ID },
+		backup:   backupEncrypted,
 		indexes:  func(i *Invitation) (*uint64, *uint64) { return &i.CreateIndex, &i.ModifyIndex },
 		commands: []commandKind{command[Invite](), command[RevokeInvitation](), command[Login]()},
 		times:    func(i *Invitation) []int64 { return []int64{i.Time} },

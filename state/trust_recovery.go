@@ -37,6 +37,7 @@ var ErrRecoveryCode = fmt.Errorf("the recovery code does not match this snapshot
 func recoveryTable() tableSpec[Recovery] {
 	return tableSpec[Recovery]{
 		name: "recovery", key: func(r *Recovery) string { return fmt.Sprintf("%08d", r.Part) },
+		backup:   backupEncrypted,
 		indexes:  func(r *Recovery) (*uint64, *uint64) { return &r.CreateIndex, &r.ModifyIndex },
 		commands: []commandKind{command[TurnRecoveryCode]()},
 	}
@@ -117,9 +118,7 @@ func (c TurnRecoveryCode) apply(t *tx) (any, error) {
 // copyTrustTables replaces the key, membership and ACL tables with those of another snapshot.
 func (s *Snapshot) copyTrustTables(from *Snapshot) {
 	for i, t := range from.tables {
-		switch t.(type) {
-		case *table[Keyring], *table[TrustedNode], *table[Invitation], *table[RemovedNode],
-			*table[ACLPolicy], *table[ACLRole], *table[ACLToken], *table[DataKey], *table[Recovery]:
+		if t.info().backup == backupEncrypted {
 			s.tables[i] = t.clone()
 			t.visitStamps(func(index uint64, _ ...int64) { s.index = max(s.index, index) })
 		}

@@ -39,6 +39,7 @@ var ErrOvertaken = fmt.Errorf("modified concurrently (%w)", ErrConflict)
 func variableTable() tableSpec[Variable] {
 	return tableSpec[Variable]{
 		name: "variables", key: func(v *Variable) string { return versionKey(v.Namespace, v.Path, v.Version) },
+		backup:  backupPlain,
 		indexes: func(v *Variable) (*uint64, *uint64) { return &v.CreateIndex, &v.ModifyIndex },
 		commands: []commandKind{command[PutVariable](), command[DeleteVariable](), command[RenewVariables](),
 			command[RenewVariableLock]()},
@@ -363,6 +364,7 @@ const maxDataKeys = 1000
 func dataKeyTable() tableSpec[DataKey] {
 	return tableSpec[DataKey]{
 		name: "data-keys", key: func(k *DataKey) string { return k.ID },
+		backup:   backupEncrypted,
 		indexes:  func(k *DataKey) (*uint64, *uint64) { return &k.CreateIndex, &k.ModifyIndex },
 		commands: []commandKind{command[TurnDataKey](), command[RetireSigningKeys]()},
 		times:    func(k *DataKey) []int64 { return []int64{k.Time} },

@@ -89,6 +89,7 @@ type VolumeCopy struct {
 func volumeTable() tableSpec[Volume] {
 	return tableSpec[Volume]{
 		name: "volumes", key: (*Volume).Key,
+		backup:  backupPlain,
 		indexes: func(v *Volume) (*uint64, *uint64) { return &v.CreateIndex, &v.ModifyIndex },
 		commands: []commandKind{
 			command[CreateVolume](), command[MoveVolume](), command[DeleteVolume](), command[TendVolume](),

@@ -31,6 +31,7 @@ type VolumeOwner struct {
 func volumeOwnerTable() tableSpec[VolumeOwner] {
 	return tableSpec[VolumeOwner]{
 		name: "volume-owners", key: (*VolumeOwner).rowKey,
+		backup:   backupPlain,
 		indexes:  func(o *VolumeOwner) (*uint64, *uint64) { return &o.CreateIndex, &o.ModifyIndex },
 		commands: []commandKind{command[ClaimVolumes](), command[ShareVolume](), command[AssignVolume]()},
 	}

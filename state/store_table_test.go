@@ -1,0 +1,46 @@
+package state
+
+import (
+	"slices"
+	"testing"
+)
+
+func TestHashesOfFortyTables(t *testing.T) {
+	h := newTestStore(t)
+	h.node("n1")
+	older, newer := h.snap(), h.snap().clone()
+	for len(newer.tables) < 40 {
+		newer.tables = append(newer.tables, newTable(nodePoolTable()))
+	}
+	if newer.Hash() != older.Hash() {
+		t.Fatal("empty tables changed the hashes")
+	}
+
+	newer.tables[39].(*table[NodePool]).insert(&NodePool{Name: "gpu"})
+	if got, want := newer.Hash().diff(older.Hash(), 40), []Table{7, 39}; !slices.Equal(got, want) {
+		t.Errorf("differing tables = %v, want %v", got, want)
+	}
+	if got, want := Table(99).String(), "table 99"; got != want {
+		t.Errorf("name of an unknown table = %q, want %q", got, want)
+	}
+}
+
+func TestEveryTableDeclaresItsBackupMode(t *testing.T) {
+	var encrypted []string
+	for _, info := range tableInfos() {
+		switch info.backup {
+		case backupPlain:
+		case backupEncrypted:
+			encrypted = append(encrypted, info.name)
+		default:
+			t.Errorf("table %s must set backup to backupPlain or backupEncrypted", info.name)
+		}
+	}
+
+	for _, name := range []string{"keyring", "trusted-nodes", "invitations", "removed-nodes", "acl-policies",
+		"acl-roles", "acl-tokens", "data-keys", "recovery"} {
+		if !slices.Contains(encrypted, name) {
+			t.Errorf("table %s is encrypted in released backups, and must stay so", name)
+		}
+	}
+}
