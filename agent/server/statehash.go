@@ -66,38 +66,43 @@ type hashComparison struct {
 	Differs  map[string][]state.Table
 }
 
-// compareHashes compares the newest sample that all servers have. It reports the servers that differ from the most
-// common hashes, preferring this server's in a tie.
+// compareHashes compares the sample that the most servers share with this one. It reports the servers that differ from
+// the most common hashes, preferring this server's in a tie.
 func compareHashes(self string, own []api.HashReading, others map[string][]api.HashReading, voters int) hashComparison {
-	at := func(rs []api.HashReading, index uint64) (state.Hashes, bool) {
-		for _, r := range rs {
-			if r.Index == index {
-				return r.Hashes, true
-			}
-		}
-		return state.Hashes{}, false
+	index, all := widestSample(self, own, others)
+	if len(all) < 2 {
+		return hashComparison{}
 	}
-	for i := len(own) - 1; i >= 0; i-- {
-		index := own[i].Index
-		all := map[string]state.Hashes{self: own[i].Hashes}
-		for id, rs := range others {
-			if h, ok := at(rs, index); ok {
-				all[id] = h
-			}
+
+	best, agree := mostCommon(self, all)
+	v := hashComparison{Index: index, Majority: agree > voters/2, Differs: map[string][]state.Table{}}
+	for id := range all {
+		if tables := all[id].Diff(all[best]); len(tables) > 0 {
+			v.Differs[id] = tables
 		}
-		if len(all) < 2 || len(all) < len(others)+1 {
-			continue
-		}
-		best, agree := mostCommon(self, all)
-		v := hashComparison{Index: index, Majority: agree > voters/2, Differs: map[string][]state.Table{}}
-		for id := range all {
-			if tables := all[id].Diff(all[best]); len(tables) > 0 {
-				v.Differs[id] = tables
-			}
-		}
-		return v
 	}
-	return hashComparison{}
+	return v
+}
+
+// widestSample returns the newest of this server's samples that the most servers have, with their hashes by server ID.
+// A server that has just started or lags far behind has none of them, and must not suspend the check for the others.
+func widestSample(self string, own []api.HashReading, others map[string][]api.HashReading,
+) (index uint64, hashes map[string]state.Hashes) {
+	for _, sample := range own {
+		all := map[string]state.Hashes{self: sample.Hashes}
+		for id, readings := range others {
+			for _, r := range readings {
+				if r.Index == sample.Index {
+					all[id] = r.Hashes
+				}
+			}
+		}
+
+		if len(all) >= len(hashes) {
+			index, hashes = sample.Index, all
+		}
+	}
+	return index, hashes
 }
 
 // mostCommon returns a server with the most common hashes and the number of servers that share them. Ties favor self.
