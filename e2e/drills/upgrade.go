@@ -14,6 +14,7 @@ import (
 	"github.com/drover-io/drover/e2e/released"
 	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/testing/waitfor"
+	"github.com/drover-io/drover/state"
 )
 
 // upgradeDrills returns the drills that upgrade the agents of a released version, one agent per run.
@@ -42,10 +43,33 @@ func upgradeDrills() []drill {
 	serving.name = "upgrade-secure"
 	serving.released = released.Level3
 	serving.runTime = 10 * time.Second
-	serving.prepare = prepareServing
+	serving.prepare = inOrder(prepareServing, prepareTenants, atLevel(3))
 	serving.run = upgradeServing
-	serving.finish = checkUpgradedServing
-	return []drill{open, serving}
+	serving.finish = inOrder(atLevel(state.MaxLevel), checkUpgradedTenants, checkKeepsHostNetwork, checkUpgradedServing)
+
+	latest := serving
+	latest.name = "upgrade-latest"
+	latest.released = released.Level4
+	latest.prepare = inOrder(prepareServing, prepareSharedAddresses, atLevel(4))
+	latest.finish = inOrder(atLevel(state.MaxLevel), checkOwnAddresses, checkUpgradedServing)
+
+	return []drill{open, serving, latest}
+}
+
+// inOrder returns a function that runs the steps until one fails.
+func inOrder(steps ...func(context.Context, *rig) error) func(context.Context, *rig) error {
+	return func(ctx context.Context, r *rig) error {
+		for _, step := range steps {
+			if err := step(ctx, r); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+func atLevel(level int) func(context.Context, *rig) error {
+	return func(ctx context.Context, r *rig) error { return r.checkLevel(ctx, level) }
 }
 
 // upgrade replaces one agent with the current binary and returns the time until it is healthy. One worker goes first,

@@ -53,7 +53,7 @@ func prepareServing(ctx context.Context, r *rig) error {
 	if out, err := r.bed.Nodes[0].Drover(ctx, "job", "wait", "--for", "healthy", jobID); err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
-	return errors.Join(r.waitServing(ctx, r.allocCount), prepareTenants(ctx, r), r.checkLevel(ctx, 3))
+	return r.waitServing(ctx, r.allocCount)
 }
 
 func (r *rig) putVersion(ctx context.Context, version string) error {
@@ -108,15 +108,9 @@ func upgradeServing(ctx context.Context, r *rig, run int) (took time.Duration, e
 	return took, err
 }
 
-// checkUpgradedServing checks that the feature level has risen, and that allocations started by the release get a new
-// value of their variable without a failed request.
+// checkUpgradedServing checks that allocations started by the release get a new value of their variable without a
+// failed request.
 func checkUpgradedServing(ctx context.Context, r *rig) error {
-	if err := r.checkLevel(ctx, state.MaxLevel); err != nil {
-		return err
-	}
-	if err := errors.Join(checkUpgradedTenants(ctx, r), checkKeepsHostNetwork(ctx, r)); err != nil {
-		return err
-	}
 	if err := checkUpgraded(ctx, r); err != nil { // kills a task
 		return err
 	}

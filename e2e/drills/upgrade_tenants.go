@@ -56,18 +56,25 @@ const tenantJob = `job "site" {
 
 func (r *rig) tenantNode() *testbed.Node { return r.bed.Nodes[r.drill.servers] }
 
-// prepareTenants starts the tenants' jobs on released agents, and writes a file to each of their volumes.
-func prepareTenants(ctx context.Context, r *rig) error {
+// writeTenantImage writes the image of tenantProgram and returns its path.
+func (r *rig) writeTenantImage() (string, error) {
 	program := filepath.Join(r.dir, tenantProgram)
-	tar := filepath.Join(r.dir, "tenant.tar")
 	if err := os.Symlink(r.hello, program); err != nil {
-		return err
+		return "", err
 	}
 	img, err := image.Build(program, image.Config{})
 	if err != nil {
-		return err
+		return "", err
 	}
-	if err := image.WriteTar(img, tar, "example.test/tenant:1"); err != nil {
+
+	tar := filepath.Join(r.dir, "tenant.tar")
+	return tar, image.WriteTar(img, tar, "example.test/tenant:1")
+}
+
+// prepareTenants starts the tenants' jobs on released agents, and writes a file to each of their volumes.
+func prepareTenants(ctx context.Context, r *rig) error {
+	tar, err := r.writeTenantImage()
+	if err != nil {
 		return err
 	}
 	for _, namespace := range tenants() {

@@ -7,8 +7,8 @@
 //	answers.json       the released server's responses from that data, by path
 //	credentials.json   a token and the recovery code, if the cluster is secure
 //
-// The cluster of dc63e9f is open. The cluster of 3c37025c is secure, and its allocations have checks, templates and
-// variables.
+// The cluster of dc63e9f is open. The later ones are secure, and their allocations have checks, templates and
+// variables. The log of 2406dcca also has entries that feature level 5 applies differently.
 //
 // `go run ./e2e/released/make <commit>` writes an archive and requires root. Each new release gets its own archive.
 package released

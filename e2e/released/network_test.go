@@ -15,7 +15,7 @@ import (
 // default network mode, and that changing it restarts no task.
 func TestUpgradeKeepsHostNetwork(t *testing.T) {
 	for _, restore := range []bool{false, true} {
-		withSecureArchive(t, restore, func(t *testing.T, c *secureCluster) {
+		withSecureArchive(t, Level3, restore, func(t *testing.T, c *secureCluster) {
 			c.reattach()
 			job := agenttest.Job("box", 1)
 			task := &job.TaskGroups[0].Tasks[0]

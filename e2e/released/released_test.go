@@ -100,7 +100,7 @@ func compareTables(t *testing.T, have, want map[string]string) {
 
 // TestBackupOpens checks that a release's backup restores to the same rows and is saved again byte for byte.
 func TestBackupOpens(t *testing.T) {
-	for _, commit := range []string{Level2, Level3} {
+	for _, commit := range All() {
 		t.Run(commit, func(t *testing.T) { openBackup(t, commit) })
 	}
 }
@@ -116,7 +116,7 @@ func openBackup(t *testing.T, commit string) {
 		t.Fatal(err)
 	}
 	snap := store.Snapshot()
-	if commit == Level3 {
+	if commit != Level2 {
 		if snap, err = snap.Unsealed(credentials(t, dir).RecoveryCode); err != nil {
 			t.Fatal(err)
 		}

@@ -29,10 +29,14 @@ func Paths(commit string) []string {
 		"/v1/jobs", "/v1/nodes", "/v1/node/pools", "/v1/images", "/v1/allocations",
 	}
 	jobs := []string{"web", "box", "sum", "train", "halted", "late"}
-	if commit == Level3 {
+	if commit != Level2 {
 		jobs = []string{"shop", "proxy"}
 		paths = append(paths, "/v1/vars", "/v1/var/shop/db", "/v1/var/mail/smtp", "/v1/var/mail/smtp?version=1",
 			"/v1/services", "/v1/service/shop", "/v1/service/proxy", "/v1/deployments", "/v1/acl/tokens")
+	}
+	if commit == Level4 {
+		jobs = append(jobs, "wiki")
+		paths = append(paths, "/v1/namespaces", "/v1/var/wiki/leader")
 	}
 	for _, id := range jobs {
 		paths = append(paths, "/v1/job/"+id, "/v1/job/"+id+"/versions", "/v1/job/"+id+"/allocations")
@@ -42,7 +46,12 @@ func Paths(commit string) []string {
 
 // Get returns an agent's response body for an API path.
 func Get(ctx context.Context, c *api.Client, path string) (json.RawMessage, error) {
-	req, err := c.RawRequest(ctx, http.MethodGet, path, nil, nil)
+	return Request(ctx, c, http.MethodGet, path, nil)
+}
+
+// Request sends a request with a JSON payload, which may be nil, and returns the body of a successful response.
+func Request(ctx context.Context, c *api.Client, method, path string, payload []byte) (json.RawMessage, error) {
+	req, err := c.RawRequest(ctx, method, path, http.Header{"Content-Type": {"application/json"}}, payload)
 	if err != nil {
 		return nil, err
 	}

@@ -46,10 +46,17 @@ func credentials(t *testing.T, dir string) (c Credentials) {
 	return c
 }
 
+// withSecureArchives calls withSecureArchive for every release that has secure clusters.
+func withSecureArchives(t *testing.T, restore bool, test func(*testing.T, *secureCluster)) {
+	for _, commit := range All()[1:] {
+		t.Run(commit, func(t *testing.T) { withSecureArchive(t, commit, restore, test) })
+	}
+}
+
 // withSecureArchive starts the server and runs a test in virtual time. If restore is set, the server has lost its data
 // and starts from the backup.
-func withSecureArchive(t *testing.T, restore bool, test func(*testing.T, *secureCluster)) {
-	dir, responses := unpack(t, Level3)
+func withSecureArchive(t *testing.T, commit string, restore bool, test func(*testing.T, *secureCluster)) {
+	dir, responses := unpack(t, commit)
 	access := credentials(t, dir)
 	err := os.Rename(filepath.Join(dir, "client"), filepath.Join(dir, subnet+"-n2"))
 	opts := agenttest.Options{
@@ -177,7 +184,7 @@ func (c *secureCluster) upstreamsAre(allocs ...api.AllocListItem) func() error {
 // TestSecureDataDirectoriesOpen checks that current agents keep the keys, tokens, variables and allocations of a secure
 // cluster, and that the checks and templates of allocations started by the release keep working.
 func TestSecureDataDirectoriesOpen(t *testing.T) {
-	withSecureArchive(t, false, func(t *testing.T, c *secureCluster) {
+	withSecureArchives(t, false, func(t *testing.T, c *secureCluster) {
 		compareResponses(t, c.server, c.responses)
 		c.reattach()
 		if _, _, err := c.client.API.Jobs(t.Context(), api.QueryOptions{}); !errors.Is(err, api.ErrForbidden) {
@@ -224,7 +231,7 @@ func TestSecureDataDirectoriesOpen(t *testing.T) {
 // TestUpgradeWithReboot checks that allocations restart with their secrets and receive traffic when the node's first
 // start with the current agent follows a reboot.
 func TestUpgradeWithReboot(t *testing.T) {
-	withSecureArchive(t, false, func(t *testing.T, c *secureCluster) {
+	withSecureArchives(t, false, func(t *testing.T, c *secureCluster) {
 		secrets, err := filepath.Glob(filepath.Join(c.client.Dir, "client", "allocs", "*", "*", "secrets", "*"))
 		if err != nil || len(secrets) == 0 {
 			t.Fatal("no secrets in the archive", err)
@@ -245,7 +252,7 @@ func TestUpgradeWithReboot(t *testing.T) {
 // TestSecureBackupRestores checks that `drover up --restore` with the release's backup and recovery code restores its
 // tokens and variables, and that the node rejoins with its tasks.
 func TestSecureBackupRestores(t *testing.T) {
-	withSecureArchive(t, true, func(t *testing.T, c *secureCluster) {
+	withSecureArchives(t, true, func(t *testing.T, c *secureCluster) {
 		c.reattach()
 		// encrypted with two different keys
 		for version, want := range map[uint64]string{1: "old-password", 2: "new-password"} {

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -33,8 +34,8 @@ func start() error {
 	if err := testbed.Main(false); err != nil {
 		return err
 	}
-	if len(os.Args) != 2 || os.Args[1] != released.Level2 && os.Args[1] != released.Level3 {
-		return fmt.Errorf("specify the release: %s or %s", released.Level2, released.Level3)
+	if len(os.Args) != 2 || !slices.Contains(released.All(), os.Args[1]) {
+		return fmt.Errorf("specify the release: one of %s", strings.Join(released.All(), ", "))
 	}
 	commit := os.Args[1]
 	ctx, cancel := testbed.SignalContext()

@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"net/http"
 	"os"
 	"path/filepath"
 
@@ -38,6 +39,11 @@ func (m *maker) fillSecure() error {
 			return err
 		}
 	}
+	if m.commit == released.Level4 {
+		if err := m.fillLevel4(); err != nil {
+			return err
+		}
+	}
 	code, _, err := m.server.API.RecoveryCode(m.ctx, api.QueryOptions{})
 	if err != nil {
 		return err
@@ -51,4 +57,37 @@ func (m *maker) fillSecure() error {
 		return err
 	}
 	return os.WriteFile(filepath.Join(m.staging, released.CredentialsFile), text, 0o600)
+}
+
+// fillLevel4 adds log entries of feature level 4. It leaves no further allocation running.
+func (m *maker) fillLevel4() error {
+	for _, line := range []string{
+		"namespace apply blog",
+		"job run --detach JOBS/wiki.hcl",
+		"job scale --detach wiki 0",
+		"job scale --detach wiki 0",
+		"job scale --detach wiki 2",
+		"job run --detach -var group=renamed JOBS/wiki.hcl",
+		"job stop --detach wiki",
+		"var put wiki/leader name=none",
+	} {
+		if err := m.drover(line); err != nil {
+			return err
+		}
+	}
+
+	for range 6 {
+		locked, err := m.put("/v1/var/wiki/leader?lock-acquire", []byte(`{"Lock":{}}`))
+		if err != nil {
+			return err
+		}
+		if _, err := m.put("/v1/var/wiki/leader?lock-release", locked); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (m *maker) put(path string, body []byte) ([]byte, error) {
+	return released.Request(m.ctx, m.server.API, http.MethodPut, path, body)
 }

@@ -1,7 +1,7 @@
 # Upgrades, encryption, reboots and uninstallation. m1 is a server that uses Debian's containerd, m2 a worker that uses
 # the built-in one.
 
-released=3c37025c
+released=2406dcca
 
 section_cluster() {
   build_released
@@ -23,7 +23,7 @@ section_cluster() {
 
 # build_released writes the package of the last release, unless it exists.
 build_released() {
-  [ ! -e "$cache/released.deb" ] || return 0
+  [ ! -e "$cache/$released.deb" ] || return 0
   echo "building the package of $released"
   local source=$work/source
   mkdir "$source"
@@ -32,7 +32,7 @@ build_released() {
     cd "$source"
     CGO_ENABLED=0 go build -buildvcs=false -trimpath -ldflags "-s -w -X main.version=$released" ./cmd/drover
     PACKAGE_VERSION=0~r1 SOURCE_DATE_EPOCH=1700000000 COMPRESSION=gzip bash dist/package.sh drover amd64 . >/dev/null
-    mv drover_*.deb "$cache/released.deb"
+    mv drover_*.deb "$cache/$released.deb"
   )
   rm -rf "$source"
 }
@@ -52,7 +52,7 @@ boot() {
 }
 
 prepare() {
-  put "$1" "$cache/released.deb" "$work/current.deb" "$work/probe.tar" "$here/jobs"
+  put "$1" "$cache/$released.deb" "$work/current.deb" "$work/probe.tar" "$here/jobs"
   inventory "$1" >"$work/$1.clean"
 }
 
@@ -63,7 +63,7 @@ join_worker() {
 }
 
 install_released() {
-  both install_package released.deb
+  both install_package $released.deb
   on m1 drover up --service >/dev/null
   eventually nodes_ready 1
   eventually join_worker
