@@ -64,7 +64,8 @@ func computeDesired(cfg Config, table *state.NetTable, pods []Pod) desiredState 
 // service without a port has only a DNS name.
 func (d *desiredState) addService(cfg Config, s state.NetService, hosts map[int]netip.Addr) {
 	for _, p := range s.TCP {
-		if b := serviceBackends(cfg, &s, p.Listen, hosts); len(b.slots) > 0 {
+		declares := func(e *state.Endpoint) bool { return e.ServesPort(p) }
+		if b := serviceBackends(cfg, &s, declares, hosts); len(b.slots) > 0 {
 			d.redirect(cfg, cfg.HostIP, p.Port, b)
 			for _, a := range d.floatingIPs {
 				d.redirect(cfg, a, p.Port, b)
@@ -77,26 +78,27 @@ func (d *desiredState) addService(cfg Config, s state.NetService, hosts map[int]
 			continue
 		}
 		done = append(done, e.Listen)
-		if b := serviceBackends(cfg, &s, e.Listen, hosts); len(b.slots) > 0 {
+		samePort := func(o *state.Endpoint) bool { return o.Listen == e.Listen }
+		if b := serviceBackends(cfg, &s, samePort, hosts); len(b.slots) > 0 {
 			d.services[newHostPort(state.ServiceAddr(cfg.Range, s.Number), e.Listen)] = b
 		}
 	}
 }
 
-// anyPort selects the endpoints on all ports.
-const anyPort = 0
-
-// serviceBackends returns the backends for one port of a service.
-func serviceBackends(cfg Config, s *state.NetService, port int, hosts map[int]netip.Addr) backends {
+// serviceBackends returns the backends for the selected endpoints of a service.
+func serviceBackends(
+	cfg Config, s *state.NetService, selects func(*state.Endpoint) bool, hosts map[int]netip.Addr,
+) backends {
 	endpoints := make([]hostPort, 0, len(s.Endpoints))
 	weights := make([]int, 0, len(s.Endpoints))
 	weighted := false
-	for _, e := range s.Endpoints {
+	for i := range s.Endpoints {
+		e := &s.Endpoints[i]
 		ip := hosts[e.Node]
 		if e.Slot != 0 {
 			ip = state.PodAddr(cfg.Range, e.Node, e.Slot)
 		}
-		if (e.Listen == port || port == anyPort && e.Port != 0) && ip.IsValid() {
+		if selects(e) && ip.IsValid() {
 			endpoints = append(endpoints, newHostPort(ip, e.Port))
 			weights = append(weights, max(1, e.Weight))
 			weighted = weighted || e.Weight > 1

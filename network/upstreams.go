@@ -27,11 +27,12 @@ type Upstream struct {
 // of node number 0, which is never assigned.
 func (c Config) upstreamAddr(slot int) netip.Addr { return state.PodAddr(c.Range, 0, slot) }
 
-// addUpstreams forwards each upstream of a pod to all endpoints of the service, regardless of their port.
+// addUpstreams forwards each upstream of a pod to the endpoints of the service, regardless of their port.
 func (d *desiredState) addUpstreams(cfg Config, p Pod, table *state.NetTable, hosts map[int]netip.Addr) {
+	accepts := func(e *state.Endpoint) bool { return e.Port != 0 && !e.NoUpstreams }
 	for _, u := range p.Upstreams {
 		if s := table.Service(u.Service); s != nil {
-			if b := serviceBackends(cfg, s, anyPort, hosts); len(b.slots) > 0 {
+			if b := serviceBackends(cfg, s, accepts, hosts); len(b.slots) > 0 {
 				d.services[newHostPort(cfg.upstreamAddr(p.Slot), u.Port)] = b
 			}
 		}

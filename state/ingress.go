@@ -268,17 +268,25 @@ type NetPort struct {
 	Listen int // Endpoint.Listen of the backends
 }
 
-// nodePorts returns the TCP ports that ingress blocks open for a service, in ascending order.
+// nodePorts returns the TCP ports that ingress blocks open for a service, in ascending order. While an update changes
+// a block's port, the port with the most ready instances is used.
 func (s *Snapshot) nodePorts(offers []Offer) (out []NetPort) {
+	ready := map[NetPort]int{}
 	for i := range offers {
 		in := offers[i].Service.Ingress
 		if in == nil || in.Port == 0 || !s.hasClaimed(offers[i].Namespace, offers[i].JobID, portName(in.Port)) {
 			continue
 		}
 		p := NetPort{in.Port, offers[i].Listen()}
+		if offers[i].Why == "" {
+			ready[p]++
+		}
+
 		at, known := slices.BinarySearchFunc(out, p, func(a, b NetPort) int { return a.Port - b.Port })
 		if !known {
 			out = slices.Insert(out, at, p)
+		} else if ready[p] > ready[out[at]] {
+			out[at] = p
 		}
 	}
 	return out

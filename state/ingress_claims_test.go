@@ -158,7 +158,7 @@ func TestOldHostServesDuringDeployment(t *testing.T) {
 	current := []serviceRoute{{Route: Route{Rule: "Host(`both.example`)"}}}
 	for status, want := range map[string]int{RolloutRunning: 1, RolloutFailed: 1, RolloutSuccessful: 0} {
 		j.Rollout.Status = status
-		got := earlierRoutes(j, offers, current)
+		got := new(Routing).earlierRoutes(j, offers, current)
 		if len(got) != want || want > 0 && got[0].Rule != "Host(`old.example`)" {
 			t.Errorf("the deployment is %s: got %+v", status, got)
 		}

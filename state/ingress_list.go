@@ -74,22 +74,18 @@ func (s *Snapshot) ServiceRoutes(row *ServiceName, offers []Offer, lent Lent) (o
 // ServiceRoutes implements Snapshot.ServiceRoutes.
 func (r *Routing) ServiceRoutes(row *ServiceName, offers []Offer) (out []IngressRoute) {
 	all := r.routes(row, offers)
-	ready := map[string]*readiness{"": r.snap.readiness(offers)}
+	ready, denied := map[string]readiness{"": r.snap.readiness(row, offers)}, deniesIngress(offers)
 	for _, route := range all.routes {
 		if ready[route.to] == nil {
-			ready[route.to] = r.snap.readiness(r.offersOf(row.Namespace, route.to))
+			target := r.snap.ServiceName(row.Namespace, route.to)
+			ready[route.to] = r.snap.readiness(target, r.offersOf(row.Namespace, route.to))
 		}
 		entry := IngressRoute{Namespace: row.Namespace, ServiceName: cmp.Or(route.to, row.Name), Route: route.Route,
-			Serving: ready[route.to].byTag[route.Tags]}
-		for i := 0; route.Except != nil && i < len(offers); i++ {
-			if o := &offers[i]; o.Why == "" && route.Excludes(strings.Join(r.snap.tagsOf(o), "\n")) {
-				entry.Serving--
-			}
-		}
+			Serving: ready[route.to].count(func(e *Endpoint) bool { return e.Serves(&route.Route) })}
 		switch {
 		case route.unserved != "":
 			entry.Serving = 0
-		case ready[""].deniesIngress:
+		case denied:
 			entry.Why = "network.allow_from does not allow ingress traffic"
 		case route.Tags == noBackend:
 			entry.Why = "the route only redirects"
@@ -102,7 +98,7 @@ func (r *Routing) ServiceRoutes(row *ServiceName, offers []Offer) (out []Ingress
 		r.explainHosts(&entry)
 		out = append(out, entry)
 	}
-	out = append(out, r.tcpRoutes(row, ready[""].byTag[""])...)
+	out = append(out, r.tcpRoutes(row, r.snap.nodePorts(offers), ready[""])...)
 	if len(all.ignored) > 0 && len(out) == 0 {
 		out = append(out, IngressRoute{Namespace: row.Namespace, ServiceName: row.Name,
 			Why: "the service's tags define no valid route"})
@@ -113,26 +109,30 @@ func (r *Routing) ServiceRoutes(row *ServiceName, offers []Offer) (out []Ingress
 	return out
 }
 
-// readiness counts the ready allocations of a service.
-type readiness struct {
-	byTag         map[string]int // "" counts all
-	deniesIngress bool
-}
+// readiness counts the ready instances of a service, by the fields that routes select.
+type readiness map[Endpoint]int
 
-func (s *Snapshot) readiness(offers []Offer) *readiness {
-	r := &readiness{byTag: map[string]int{}, deniesIngress: deniesIngress(offers)}
-	for i := range offers {
+func (s *Snapshot) readiness(row *ServiceName, offers []Offer) readiness {
+	r := readiness{}
+	for i, e := range s.selectors(row, offers) {
 		if offers[i].Why == "" {
-			tags := append([]string{""}, s.tagsOf(&offers[i])...)
-			for _, tag := range sortedSet(tags) {
-				r.byTag[tag]++
-			}
+			e.Listen = offers[i].Listen()
+			r[e]++
 		}
 	}
 	return r
 }
 
-func (r *Routing) tcpRoutes(row *ServiceName, serving int) (out []IngressRoute) {
+func (r readiness) count(selects func(*Endpoint) bool) (sum int) {
+	for e, n := range r {
+		if selects(&e) {
+			sum += n
+		}
+	}
+	return sum
+}
+
+func (r *Routing) tcpRoutes(row *ServiceName, ports []NetPort, ready readiness) (out []IngressRoute) {
 	for _, id := range row.Jobs {
 		j := r.snap.Job(row.Namespace, id)
 		if j == nil || j.Stop {
@@ -142,8 +142,10 @@ func (r *Routing) tcpRoutes(row *ServiceName, serving int) (out []IngressRoute) 
 			if def.Ingress == nil || def.Ingress.Port == 0 {
 				continue
 			}
-			entry := IngressRoute{Namespace: row.Namespace, ServiceName: row.Name, TCP: def.Ingress.Port,
-				Serving: serving}
+			entry := IngressRoute{Namespace: row.Namespace, ServiceName: row.Name, TCP: def.Ingress.Port}
+			if i := slices.IndexFunc(ports, func(p NetPort) bool { return p.Port == entry.TCP }); i >= 0 {
+				entry.Serving = ready.count(func(e *Endpoint) bool { return e.ServesPort(ports[i]) })
+			}
 			if name := portName(entry.TCP); !r.snap.hasClaimed(j.Namespace, j.ID, name) {
 				entry.Why = r.Belongs(name)
 				entry.Conflicts = []string{entry.Why}

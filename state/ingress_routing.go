@@ -51,6 +51,8 @@ type serviceRoutes struct {
 	routes  []serviceRoute
 	ignored []string
 	refers  bool // a router refers to another service
+
+	variants []tagVariant // of all jobs
 }
 
 // split returns the routes to the service itself, and the routes to other services by name.
@@ -77,6 +79,9 @@ func (r *Routing) routes(row *ServiceName, offers []Offer) (out serviceRoutes) {
 		if j := r.snap.Job(row.Namespace, id); j != nil && !j.Stop {
 			r.jobRoutes(&out, j, row.Name, offers)
 		}
+	}
+	if len(row.Jobs) > 1 {
+		excludeProtected(r.rules.config, out.routes, out.variants)
 	}
 	type target struct {
 		service string
@@ -120,27 +125,30 @@ func (r *Routing) tagContext(j *Job, refers *bool) tagContext {
 
 // jobRoutes adds the routes that one job defines for a service.
 func (r *Routing) jobRoutes(out *serviceRoutes, j *Job, service string, offers []Offer) {
-	var written []string
+	var written [][]string
 	var blocks []serviceRoute
 	for _, def := range j.servicesNamed(j.writtenName(service, offers)) {
-		written = append(written, def.Tags...)
+		written = append(written, def.Tags)
 		if def.Ingress != nil {
 			for _, route := range def.Ingress.routes(j.CreateIndex) {
 				blocks = append(blocks, serviceRoute{Route: route})
 			}
 		}
 	}
-	blocks = append(blocks, earlierRoutes(j, offers, slices.Concat(out.routes, blocks))...)
+	blocks = append(blocks, r.earlierRoutes(j, offers, slices.Concat(out.routes, blocks))...)
 	out.routes = append(out.routes, placeBlocks(r.rules.config, blocks)...)
 	c := r.tagContext(j, &out.refers)
+	ready := r.snap.readyTags(j.ID, offers)
 	var variants []tagVariant
 	add := func(tags []string, o *Offer) {
 		routes, ignored := c.routes(service, tags)
 		out.ignored = append(out.ignored, ignored...)
+		isReady := ready[strings.Join(tags, "\n")]
 		for i := range routes {
 			routes[i].Since = j.CreateIndex
 			routes[i].Port = r.targetPort(j.Namespace, &routes[i], o)
 			routes[i].canary = o != nil && o.Canary
+			routes[i].ready = isReady
 		}
 		variants = append(variants, tagVariant{tags, routes})
 	}
@@ -152,12 +160,36 @@ func (r *Routing) jobRoutes(out *serviceRoutes, j *Job, service string, offers [
 			return
 		}
 	}
-	if len(distinct) == 0 && !strings.Contains(strings.Join(written, ""), "${") {
-		add(written, nil)
-	} else if len(distinct) == 0 {
-		add(j.onDemandTags(service), nil)
+	if len(distinct) == 0 {
+		for _, tags := range r.tagsWithoutAllocs(j, service, written) {
+			add(tags, nil)
+		}
 	}
 	out.routes = append(out.routes, mergeVariants(r.rules.config, variants)...)
+	out.variants = append(out.variants, variants...)
+}
+
+// tagsWithoutAllocs returns the sets of tags that define a job's routes while it has no allocations, given the tags of
+// each block of the service.
+func (r *Routing) tagsWithoutAllocs(j *Job, service string, blocks [][]string) [][]string {
+	if isInterpolated(strings.Join(slices.Concat(blocks...), "")) {
+		blocks = j.onDemandTags(service)
+	}
+	if r.rules.level3 { // adoptRoutes reads them as one set
+		return [][]string{slices.Concat(blocks...)}
+	}
+	return blocks
+}
+
+// readyTags returns the sets of tags, with one tag per line, that a job's ready offers have.
+func (s *Snapshot) readyTags(job string, offers []Offer) map[string]bool {
+	ready := map[string]bool{}
+	for i := range offers {
+		if offers[i].JobID == job && offers[i].Why == "" {
+			ready[strings.Join(s.tagsOf(&offers[i]), "\n")] = true
+		}
+	}
+	return ready
 }
 
 // tagVariant holds a set of tags that some allocations of a service have, and the routes that it defines.
@@ -168,16 +200,27 @@ type tagVariant struct {
 
 // mergeVariants returns the routes of all variants. Of several definitions of a router, it keeps the first, unless a
 // later one has more access checks and is not a canary's. No route reaches an allocation whose own tags protect it
-// better.
+// better or name another port. The port is that of the first definition with a ready allocation.
 func mergeVariants(config *IngressConfig, variants []tagVariant) (out []serviceRoute) {
 	seen := map[[4]string]int{}
 	for _, v := range variants {
 		for _, route := range v.routes {
 			k := [4]string{route.Tags, route.Name, route.Entry, route.dedupRule()}
-			if i, known := seen[k]; !known {
+			i, known := seen[k]
+			if !known {
 				seen[k], out = len(out), append(out, route)
-			} else if route.checks.exceeds(out[i].checks) && !route.canary && route.Closed() == "" {
+				continue
+			}
+
+			serving := out[i]
+			if route.ready && !serving.ready {
+				serving = route
+			}
+			if route.checks.exceeds(out[i].checks) && !route.canary && route.Closed() == "" {
 				out[i] = route
+			}
+			if out[i].to == serving.to {
+				out[i].Port, out[i].ready = serving.Port, serving.ready
 			}
 		}
 	}
@@ -214,7 +257,8 @@ func excludeProtected(config *IngressConfig, routes []serviceRoute, variants []t
 		sum := xxhash.Sum64String(strings.Join(v.tags, "\n"))
 		for _, tag := range sortedSet(v.tags) {
 			for _, r := range byTag[tag] {
-				if !slices.ContainsFunc(own[tag], func(o *serviceRoute) bool { return o.asOpenAs(config, r) }) {
+				accepts := func(o *serviceRoute) bool { return o.Port == r.Port && o.asOpenAs(config, r) }
+				if !slices.ContainsFunc(own[tag], accepts) && !slices.Contains(r.Except, sum) {
 					r.Except = append(r.Except, sum)
 				}
 			}
@@ -231,17 +275,18 @@ func (r *serviceRoute) asOpenAs(config *IngressConfig, o *serviceRoute) bool {
 
 // earlierRoutes returns the routes of ingress blocks that a running deployment removes. They remain as long as
 // allocations of their version are ready.
-func earlierRoutes(j *Job, offers []Offer, current []serviceRoute) (out []serviceRoute) {
+func (r *Routing) earlierRoutes(j *Job, offers []Offer, current []serviceRoute) (out []serviceRoute) {
 	if j.Rollout == nil || j.Rollout.Ended() && !j.Rollout.Failed() {
 		return nil
 	}
-	seen := map[uint64]bool{j.Version: true}
+	seen, seenBlocks := map[uint64]bool{j.Version: true}, map[*Ingress]bool{nil: true}
 	for i := range offers {
 		o := &offers[i]
-		if o.JobID != j.ID || o.Why != "" || seen[o.JobVersion] || o.Service.Ingress == nil {
+		if o.JobID != j.ID || o.Why != "" || seen[o.JobVersion] || seenBlocks[o.Service.Ingress] {
 			continue
 		}
-		seen[o.JobVersion] = true
+		seenBlocks[o.Service.Ingress] = true
+		seen[o.JobVersion] = r.rules.level3 // adoptRoutes reads one block of each version
 		known := slices.Concat(current, out)
 		for _, route := range o.Service.Ingress.routes(j.CreateIndex) {
 			if !slices.ContainsFunc(known, func(k serviceRoute) bool { return k.Rule == route.Rule }) {
@@ -266,8 +311,10 @@ func (r *serviceRoute) dedupRule() string {
 func (r *Routing) targetPort(namespace string, route *serviceRoute, o *Offer) int {
 	if route.to != "" {
 		o = nil
-		if offers := r.offersOf(namespace, route.to); len(offers) > 0 {
-			o = &offers[0]
+		offers := r.offersOf(namespace, route.to)
+		used := func(o Offer) bool { return !route.Excludes(strings.Join(r.snap.tagsOf(&o), "\n")) }
+		if i := slices.IndexFunc(offers, used); i >= 0 {
+			o = &offers[i]
 		}
 	}
 	if o == nil {
@@ -322,11 +369,11 @@ func (g *TaskGroup) UsesHostNetwork() bool {
 }
 
 // onDemandTags returns the tags that define the routes of a service while its groups that scale to zero have no
-// allocations, interpolated as far as the job determines them.
-func (j *Job) onDemandTags(service string) (tags []string) {
+// allocations, by service block and interpolated as far as the job determines them.
+func (j *Job) onDemandTags(service string) (tags [][]string) {
 	j.eachService(func(g *TaskGroup, def *Service) {
 		if def.Name == service && g.Scaling.ScalesToZero() && j.SleepObstacle(g) == "" {
-			tags = append(tags, j.interpolateTags(g, def, def.Tags)...)
+			tags = append(tags, j.interpolateTags(g, def, def.Tags))
 		}
 	})
 	return tags

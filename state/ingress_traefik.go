@@ -52,6 +52,7 @@ type serviceRoute struct {
 	checks  accessChecks // of the router, also if it is not served
 	unnamed bool         // the router names no entry point
 	canary  bool         // a canary's tags define the route
+	ready   bool         // a ready allocation's tags define the route's port
 }
 
 func (c tagContext) routes(service string, tags []string) (routes []serviceRoute, ignored []string) {

@@ -425,7 +425,7 @@ func (s *Snapshot) isInternalHost(host string) bool {
 // the allocations of the route's service could not connect there themselves.
 func (t *tagParser) resolvePort(g *tagObject, to *RouteTarget) error {
 	offers := t.routing.offersOf(to.Namespace, to.Service)
-	if len(offers) > 0 {
+	if len(offers) > 0 && !t.routing.snap.isOneOfSeveralPorts(offers, to.Port) {
 		if to.Port == offers[0].Listen() {
 			to.Port = 0
 		}

@@ -16,6 +16,9 @@ const noBackend = "noop@internal"
 type backend struct {
 	service string
 	options *tagObject // may be nil
+
+	except   []uint64 // see Routing.otherBlocks
+	resolved bool     // except is set
 }
 
 // resolveBackend points a route at the service that the router names, or at the only service. It returns false if the
@@ -44,7 +47,7 @@ func (t *tagParser) resolveBackend(g *tagObject, r *serviceRoute) bool {
 			return true
 		}
 		if b.service != t.service {
-			r.to, r.Tags = b.service, ""
+			r.to, r.Tags, r.Except = b.service, "", b.except
 		}
 		return t.applyLoadBalancer(g, b.options, r)
 	}
@@ -143,6 +146,9 @@ func (r *Routing) backend(namespace, name string) *backend {
 		}
 	}
 	b := r.backends[namespace][name]
+	if b != nil && !b.resolved {
+		b.except, b.resolved = r.otherBlocks(namespace, name, b), true
+	}
 	if b == nil || b.options == nil {
 		return b
 	}

@@ -269,6 +269,12 @@ func (b *catalogBuilder) add(o *Offer, e *Endpoint) {
 	}
 	e.Details = b.known[hash]
 	b.sum.numbers(int(hash), e.HostPort)
+	if e.Routes != "" {
+		b.sum.texts(e.Routes)
+	}
+	if e.NoUpstreams {
+		b.sum.texts("no upstreams")
+	}
 	if o.Why != "" {
 		b.catalog.Unready = append(b.catalog.Unready, *e)
 	}

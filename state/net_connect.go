@@ -50,8 +50,10 @@ func (g *TaskGroup) Upstreams() (out []Upstream) {
 	return out
 }
 
+func (s *Service) hasSidecar() bool { return s.Connect != nil && s.Connect.SidecarService != nil }
+
 func (s *Service) upstreams() []Upstream {
-	if s.Connect == nil || s.Connect.SidecarService == nil || s.Connect.SidecarService.Proxy == nil {
+	if !s.hasSidecar() || s.Connect.SidecarService.Proxy == nil {
 		return nil
 	}
 	return s.Connect.SidecarService.Proxy.Upstreams

@@ -96,6 +96,10 @@ type Endpoint struct {
 
 	Details  int `json:",omitempty"` // index into NetCatalog.Details
 	HostPort int `json:",omitempty"` // the published port if Slot is set, or that of InstanceDetails.Address
+
+	// Level 4 agents ignore the following fields, so they are part of NetCatalog.Digest, which only servers compute.
+	Routes      string `json:",omitempty"` // the routes of ingress blocks that it serves; "" means all, see Serves
+	NoUpstreams bool   `json:",omitempty"` // Connect upstreams use other endpoints
 }
 
 // PodPrefix returns the subnet of a node. Node numbers start at 1.
@@ -358,7 +362,7 @@ func (r *Routing) NetService(row *ServiceName) (v NetService, others map[string]
 	s := r.snap
 	v = NetService{Namespace: row.Namespace, Name: row.Name, Number: row.Number}
 	offers := s.Offers(row.Namespace, row.Name)
-	catalog := catalogBuilder{snap: s}
+	catalog, selectors := catalogBuilder{snap: s}, s.selectors(row, offers)
 	for i := range offers {
 		o := &offers[i]
 		v.Sticky = v.Sticky || o.Service.Sticky
@@ -368,7 +372,7 @@ func (r *Routing) NetService(row *ServiceName) (v NetService, others map[string]
 			continue
 		}
 		e := o.endpoint(s.Node(o.NodeID))
-		e.Tags = strings.Join(s.tagsOf(o), "\n")
+		e.Tags, e.Routes, e.NoUpstreams = selectors[i].Tags, selectors[i].Routes, selectors[i].NoUpstreams
 		e.Canary = o.Canary
 		catalog.add(o, &e)
 		if !listed {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -71,6 +72,7 @@ type Table struct {
 type tableFile struct {
 	Generation uint64
 	Table      *state.NetTable
+	Level      int // the highest feature level that the writer supports; 0 up to level 4
 }
 
 // OpenTable returns a Table that starts with the table cached by the previous agent process, if any.
@@ -81,6 +83,9 @@ func OpenTable(cfg TableConfig) *Table {
 		cfg.Logger.Warn("cannot read the cached service table; fetching it from the servers", "error", err)
 	}
 	if old.Table != nil {
+		if old.Level < state.MaxLevel { // the writer dropped the fields that it did not know
+			old.Generation = math.MaxUint64 // no server has this generation, so it sends a full table
+		}
 		t.received, t.generation = old.Table, old.Generation
 		t.restartDigest = old.Table.RestartDigest()
 		t.publish()
@@ -343,7 +348,7 @@ func (t *Table) saveLoop(ctx context.Context) {
 	for wait := saveInterval; ; {
 		done := pause.For(ctx, wait) != nil
 		t.mu.Lock()
-		cached := tableFile{t.generation, t.received}
+		cached := tableFile{t.generation, t.received, state.MaxLevel}
 		t.mu.Unlock()
 		if cached.Table != last && cached.Table != nil {
 			start := time.Now()

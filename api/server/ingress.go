@@ -253,14 +253,10 @@ func findBackends(snap *state.Snapshot, out *api.IngressTest, q *http.Request) (
 		return reason
 	}
 	reason = "the service has no allocations"
-	for _, o := range snap.Offers(r.Namespace, r.ServiceName) {
-		reg := snap.Registration(&o)
-		switch {
-		case r.Route.Tags != "" && !slices.Contains(reg.Tags, r.Route.Tags):
-		case r.Route.Excludes(strings.Join(reg.Tags, "\n")):
-		case o.Why == "":
-			out.Allocations = append(out.Allocations, reg)
-		default:
+	for _, o := range snap.RouteBackends(r) {
+		if o.Why == "" {
+			out.Allocations = append(out.Allocations, snap.Registration(&o))
+		} else {
 			reason = "no allocation is healthy; " + o.Name + ": " + o.Why
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -55,7 +54,7 @@ func newBackends(t *state.NetTable, s *state.NetService, r *state.Route, previou
 	for i := range s.Endpoints {
 		e := &s.Endpoints[i]
 		addrPort, known := backendAddr(t, e, r)
-		if !known || !hasTags(e.Tags, r.Tags) || r.Excludes(e.Tags) {
+		if !known || !e.Serves(r) {
 			continue
 		}
 		h := xxhash.Sum64String(e.AllocID)
@@ -78,20 +77,6 @@ func newBackends(t *state.NetTable, s *state.NetService, r *state.Route, previou
 		out.canaryPercent = r.Canary
 	}
 	return out
-}
-
-// hasTags reports whether an endpoint has all tags that a route requires. Both lists have one tag per line.
-func hasTags(has, wanted string) bool {
-	if wanted == "" || has == wanted {
-		return true
-	}
-	tags := strings.Split(has, "\n")
-	for tag := range strings.SplitSeq(wanted, "\n") {
-		if !slices.Contains(tags, tag) {
-			return false
-		}
-	}
-	return true
 }
 
 func (p *pool) add(b backend) {
