@@ -8,6 +8,10 @@ import (
 // AllowIngress in Network.AllowFrom allows external traffic, through the reverse proxy or published ports.
 const AllowIngress = "ingress"
 
+// allowNone as the only entry of Network.AllowFrom allows no callers. Level 4 agents take it for a service that does
+// not exist.
+const allowNone = "none"
+
 // maxAllowFrom limits Network.AllowFrom.
 const maxAllowFrom = 100
 
@@ -27,6 +31,9 @@ func (g *TaskGroup) Callers(namespace string) *Callers {
 		return nil
 	}
 	c := new(Callers)
+	if len(from) == 1 && from[0] == allowNone {
+		return c
+	}
 	for _, name := range from {
 		if name == AllowIngress {
 			c.Outside = true
