@@ -60,12 +60,13 @@ func (v *verticalScaler) grow(ctx context.Context) error {
 	}
 	used, now := v.collector.CollectTasks(ctx, snap, slices.Concat(allocs...)), v.clock.Now()
 	pressures := map[autoscale.ResourceKey]autoscale.Pressure{}
+	planner := v.s.schedOptions().NewGrowthPlanner(v.s.store.Snapshot(), now)
 	var problems []state.Problem
 	for i, g := range v.groups {
 		for _, r := range g.Scalable() {
 			key := r.Key()
 			pressures[key] = v.pressures[key].Observe(r, used[key], now)
-			cmd, problem := r.Grow(snap, allocs[i], pressures[key], now)
+			cmd, problem := r.GrowWithin(planner.Grant, allocs[i], pressures[key], now)
 			if problem != nil {
 				problems = append(problems, *problem)
 			}

@@ -124,7 +124,7 @@ func (d *Decider) limitGrowth(g Group, wanted int, reason string, load *state.Sc
 		d.quotas[q.Name] = d.snap.QuotaUsage(q)
 	}
 	usage, placed := d.quotas[q.Name], map[int]bool{}
-	resources := g.Resources()
+	resources := g.Job.ScaledGroup(g.TaskGroup).Resources()
 	for a := range d.snap.AllocsByJob(g.Job.Namespace, g.Job.ID) {
 		if a.TaskGroup == g.Name && a.IsToRun() && d.snap.Holds(a) {
 			placed[a.Index], resources = true, a.Resources

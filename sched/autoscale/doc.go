@@ -13,9 +13,9 @@
 // A group whose minimum is 0 also sleeps: DecideIdle scales it to zero when no ingress has had traffic for it during
 // the policy's idle time, and Wake scales it to 1 when an ingress holds a request.
 //
-// Vertical scaling adjusts a Resource of a task instead. Grow raises it when the highest usage of any allocation has
-// been at 90% for 6 seconds or the task was killed for lack of memory. Shrink lowers it, at most once a day, to what
-// Usage advises from a complete history.
+// Vertical scaling adjusts a Resource of a task instead. GrowWithin raises it, as far as the scheduler can place it,
+// when the highest usage of any allocation has been at 90% for 6 seconds or the task was killed for lack of memory.
+// Shrink lowers it, at most once a day, to what Usage advises from a complete history.
 //
 // The package uses no clock, randomness, goroutines or I/O. A History must not be used concurrently.
 package autoscale

@@ -2,8 +2,6 @@ package autoscale
 
 import (
 	"fmt"
-	"math"
-	"slices"
 	"time"
 
 	"github.com/drover-io/drover/state"
@@ -109,10 +107,23 @@ func (p Pressure) Observe(r Resource, used float64, now int64) Pressure {
 	return p
 }
 
-// Grow returns the command that raises a resource, if it needs that. If the resource cannot be raised, Grow returns a
-// problem instead. allocs are the group's CurrentAllocs.
+// GrowthLimit returns the highest amount up to cmd.Resize.To that a task can get, and what prevents a higher one. The
+// obstacle is "" if the command is outdated.
+type GrowthLimit func(cmd state.ScaleTask) (amount int, obstacle string)
+
+// Grow is like GrowWithin, but only the task's scaling block limits the amount.
+//
+// Deprecated: Use GrowWithin with a sched.GrowthPlanner, which checks capacity and quotas.
 func (r Resource) Grow(
-	snap *state.Snapshot, allocs []*state.Alloc, p Pressure, now int64,
+	_ *state.Snapshot, allocs []*state.Alloc, p Pressure, now int64,
+) (*state.ScaleTask, *state.Problem) {
+	return r.GrowWithin(func(cmd state.ScaleTask) (int, string) { return cmd.Resize.To, "" }, allocs, p, now)
+}
+
+// GrowWithin returns the command that raises a resource, if it needs that. If the resource cannot be raised, it returns
+// a problem instead. allocs are the group's CurrentAllocs.
+func (r Resource) GrowWithin(
+	limit GrowthLimit, allocs []*state.Alloc, p Pressure, now int64,
 ) (*state.ScaleTask, *state.Problem) {
 	current, _ := r.amount()
 	var wanted float64
@@ -129,12 +140,13 @@ func (r Resource) Grow(
 	}
 	to, obstacle := r.Policy.Clamp(roundAmount(r.Policy.Type, wanted)), "that is the max of its scaling block"
 	if to > current {
-		var room int
-		room, obstacle = r.headroom(snap, allocs)
-		to = current + min(to-current, room)
+		to, obstacle = limit(*r.command(to, reason, now))
 	}
 	if to > current {
 		return r.command(to, reason, now), nil
+	}
+	if obstacle == "" {
+		return nil, nil
 	}
 	j := r.Group.Job
 	return nil, &state.Problem{
@@ -146,61 +158,6 @@ func (r Resource) Grow(
 			Command: "drover job status " + j.ID + " --namespace " + j.Namespace,
 		}},
 	}
-}
-
-// headroom returns by how much the resource can grow, and what limits it. An amount that no node has free would leave
-// the group without a place to restart.
-func (r Resource) headroom(snap *state.Snapshot, allocs []*state.Alloc) (room int, obstacle string) {
-	hosts := map[string]bool{}
-	for _, a := range allocs {
-		if snap.Holds(a) {
-			hosts[a.NodeID] = true
-		}
-	}
-	scaled := r.Group.Job.ScaledGroup(r.Group.TaskGroup)
-	perUnit := 1.0 // MiB or MHz in a unit of the request
-	for n := range snap.Nodes() {
-		if !hosts[n.ID] && !n.TakesWork() {
-			continue
-		}
-		held, whole := snap.HeldOn(n.ID), scaled.ResourcesOn(&n.Resources)
-		free, size, factor := n.Resources.MemoryMB-held.MemoryMB, whole.MemoryMB, 1.0
-		if r.Policy.Type == state.ScaleCPU {
-			free, size = n.Resources.CPU-held.CPU, whole.CPU
-			if r.Task.Resources.MilliCores > 0 {
-				factor = float64(max(1, n.Resources.MHzPerCore)) / 1000
-			}
-		}
-		if !hosts[n.ID] {
-			free -= size
-		}
-		if fits := int(float64(free) / factor); fits > room {
-			room, perUnit = fits, factor
-		}
-	}
-	if byQuota := float64(r.quotaHeadroom(snap)) / perUnit; byQuota < float64(room) {
-		return int(byQuota), "the quota of its namespace allows no more"
-	}
-	return room, "no node has more capacity"
-}
-
-// quotaHeadroom returns by how many MiB or MHz each allocation may grow.
-func (r Resource) quotaHeadroom(snap *state.Snapshot) int {
-	room := math.MaxInt32
-	q := snap.QuotaOf(r.Group.Job.Namespace)
-	if q == nil {
-		return room
-	}
-	limits := []string{"cpu"}
-	if r.Policy.Type == state.ScaleMemory {
-		limits = []string{"memory", "memory_max"}
-	}
-	for _, line := range snap.QuotaUsage(q).Lines {
-		if line.Limit != 0 && slices.Contains(limits, line.Resource) {
-			room = min(room, max(0, line.Limit-line.Used)/max(1, snap.Wanted(r.Group.Job, r.Group.TaskGroup)))
-		}
-	}
-	return room
 }
 
 // MayShrink reports whether the resource may be lowered now, if its usage allows.
