@@ -86,7 +86,7 @@ func (p *pass) searchForGroup(job *state.Job, group string, include func(*state.
 	var specs []*groupSpec
 	var target *groupSpec
 	for i := range job.TaskGroups {
-		spec := newGroupSpec(job, &job.TaskGroups[i]).withVolumes(p.snap)
+		spec := versionSpec(p.snap, p.snap.Job(job.Namespace, job.ID), job, job.TaskGroups[i].Name)
 		specs = append(specs, spec)
 		if spec.group.Name == group {
 			target = spec
@@ -221,7 +221,7 @@ func (s *search) spreadView(sp *spread) state.Wish {
 	}
 	for v, listed := range values {
 		if listed {
-			wanted := math.Round(100*sp.target(v, s.spec.group.Count, unnamed)) / 100
+			wanted := math.Round(100*sp.target(v, s.spec.count, unnamed)) / 100
 			out.Values = append(out.Values, state.SpreadValue{
 				Value: strings.TrimSuffix(v, unset), Nodes: nodes[v], Wanted: wanted, Copies: allocs[v],
 			})

@@ -31,6 +31,7 @@ func (o Options) PlanDrain(snap *state.Snapshot, id string, drain state.Drain, n
 	for _, a := range live {
 		out.Allocs = append(out.Allocs, d.step(a, &drain))
 	}
+	out.Allocs = append(out.Allocs, d.sleepingSteps(n)...)
 	slices.SortStableFunc(out.Allocs, func(a, b state.DrainStep) int {
 		stuck := func(s *state.DrainStep) bool { return s.Does == state.DrainNoRoom }
 		return cmp.Or(sign(stuck(&a), stuck(&b)), strings.Compare(a.Name, b.Name))

@@ -309,9 +309,10 @@ func quotaWarnings(snap *state.Snapshot, job *state.Job) (out []string) {
 	for node = range snap.Nodes() {
 		break
 	}
+	job = withScaledCounts(snap, job)
 	amounts := make([]state.QuotaAmount, len(job.TaskGroups))
 	for i := range job.TaskGroups {
-		amounts[i] = q.amount(&groupSpec{group: &job.TaskGroups[i]}, node)
+		amounts[i] = q.amount(&groupSpec{group: job.ScaledGroup(&job.TaskGroups[i])}, node)
 		u.Add(amounts[i], job.TaskGroups[i].Count)
 	}
 	for i := range job.TaskGroups {
@@ -322,6 +323,19 @@ func quotaWarnings(snap *state.Snapshot, job *state.Job) (out []string) {
 		}
 	}
 	return out
+}
+
+// withScaledCounts returns a job with the counts and amounts that it will have once it is registered.
+func withScaledCounts(snap *state.Snapshot, job *state.Job) *state.Job {
+	if old := snap.Job(job.Namespace, job.ID); old == nil || old.Scaled == nil {
+		return job
+	}
+
+	next, result := snap.With(snap.Index()+1, snap.LeadTerm(), state.RegisterJob{Job: job})
+	if _, rejected := result.(error); rejected {
+		return job
+	}
+	return next.Job(job.Namespace, job.ID)
 }
 
 // noSpareQuota returns warnings about deploying a group whose quota does not allow an additional allocation.

@@ -12,6 +12,7 @@ import (
 type groupSpec struct {
 	job              *state.Job
 	group            *state.TaskGroup
+	count            int       // the current count, which group.Count is not in every version
 	res              resources // per allocation; CPU is invalid if cpuPerNode is set
 	cpuPerNode       bool      // CPU is given in cores, so the MHz depend on the node
 	scaled           bool      // vertical scaling has changed the amounts in group
@@ -43,7 +44,7 @@ func newGroupSpec(job *state.Job, g *state.TaskGroup) *groupSpec {
 	a := &groupSpec{
 		job: job, group: g, res: allocResources(&held), cpuPerNode: g.CountsCores(), cores: g.CoreCount(),
 		devices: newDeviceSpecs(g), limits: distinctLimits(job, g), spreads: spreadsOf(job, g),
-		exclusive: g.Alone() || job.Type == state.JobTypeSystem,
+		exclusive: g.Alone() || job.Type == state.JobTypeSystem, count: job.CountInForce(g),
 	}
 	a.scaled = g.ScalesTasks() && g != job.Group(g.Name)
 	a.jobDistinctHosts = slices.ContainsFunc(a.limits, func(l *distinctLimit) bool { return l.hosts && l.scope == "" })
@@ -79,6 +80,20 @@ func newGroupSpec(job *state.Job, g *state.TaskGroup) *groupSpec {
 	}
 	a.terms = strings.Join(terms, "\x00")
 	return a
+}
+
+// versionSpec compiles a group of any version of a job. The count and the scaled amounts belong to the job's row, which
+// is nil if the job has been deleted.
+func versionSpec(snap *state.Snapshot, row, version *state.Job, group string) *groupSpec {
+	if row == nil {
+		row = version
+	}
+
+	spec := newGroupSpec(version, row.ScaledGroup(version.Group(group))).withVolumes(snap)
+	if current := row.Group(group); current != nil {
+		spec.count = row.CountInForce(current)
+	}
+	return spec
 }
 
 func (spec *groupSpec) addChecks(cs []state.Constraint) {

@@ -33,6 +33,7 @@ type overview struct {
 	sharedMiddlewares func() state.Lent
 
 	idsByName map[string]map[string]bool // cache of nodeIDsByName; nil until needed
+	dryPass   *pass                      // nil until needed
 }
 
 func newOverview(snap *state.Snapshot, now int64) *overview {
@@ -75,7 +76,7 @@ func Overview(
 		state.ProblemUnplaced,
 		state.ProblemFailing,
 		state.ProblemService, state.ProblemRollout, state.ProblemResize, state.ProblemStop, state.ProblemVariable,
-		state.ProblemPromote,
+		state.ProblemPromote, state.ProblemScaling,
 		state.ProblemCertificate, state.ProblemServer, state.ProblemNode, state.ProblemDriver,
 		state.ProblemEncryption, state.ProblemNetwork, state.ProblemMTU, state.ProblemDNS}
 	slices.SortStableFunc(o.out.Problems, func(a, b state.Problem) int {
@@ -236,6 +237,7 @@ func (o *overview) checkJobs() {
 			o.checkRollout(j)
 			o.checkVariables(j)
 			o.checkResizes(j)
+			o.checkSleeping(j)
 		}
 	}
 	maps.DeleteFunc(namespaces, func(_ string, seen bool) bool { return !seen })

@@ -156,6 +156,7 @@ func (p *pass) placeGroup(out *outcome, g *groupOutcome) bool {
 	if !p.resizeAll(out, g) {
 		return false
 	}
+	p.startStable(g)
 	p.holdSingletons(out, g)
 	if g.spec.group.Ordered {
 		return p.placeInOrder(out, g) && p.preempt(out, g) && p.replace(out, g)

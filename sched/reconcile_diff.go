@@ -74,6 +74,7 @@ type groupDiff struct {
 	system       *systemSlots      // nil unless the group runs on every node
 	finished     int               // allocations that failed permanently or completed
 	started      bool              // an allocation was placed since the job was last started
+	waking       bool              // a deployment has woken the group, see noteWaking
 	gated        bool              // the group has dependencies and has not started
 	unmet        []unmetDependency // dependencies that are not satisfied
 }
@@ -176,6 +177,7 @@ func diffJob(snap *state.Snapshot, job *state.Job, evac evacuations, now int64) 
 		g.excludeFullNodes(d)
 		g.enforceDrainDeadlines(d)
 		g.expireDisconnected(d)
+		g.noteWaking(d)
 		g.countBudget(d)
 		g.checkDependencies(d)
 	}
@@ -207,7 +209,7 @@ func (d *jobDiff) newGroup(group *state.TaskGroup) *groupDiff {
 		return g
 	}
 	if v := d.snap.FallbackVersion(d.job, group.Name); v != nil && !d.equivalent(v, d.job, group.Name) {
-		g.stable = newGroupSpec(v, d.job.ScaledGroup(v.Group(group.Name))).withVolumes(d.snap)
+		g.stable = versionSpec(d.snap, d.job, v, group.Name)
 	}
 	return g
 }

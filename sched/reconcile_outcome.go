@@ -52,7 +52,7 @@ func (o *outcome) blockedGroups() []blockedGroup {
 	for i := range o.groups {
 		g := &o.groups[i]
 		for _, spec := range []*groupSpec{g.spec, g.stable} {
-			usesSpec := func(r request) bool { return r.spec == spec }
+			usesSpec := func(r request) bool { return r.spec == spec || g.waking } // either version may start
 			if slices.ContainsFunc(g.unplaced, usesSpec) && !g.waitsForQuota(spec) ||
 				slices.ContainsFunc(g.awaitingStop, usesSpec) {
 				out = append(out, blockedGroup{spec: spec, nodes: o.predecessorNodes(g, spec)})
@@ -98,7 +98,7 @@ func (o *outcome) converges() bool {
 	}
 	for i := range o.groups {
 		g := &o.groups[i]
-		if g.updated > 0 || len(g.held) > 0 {
+		if g.updated > 0 || len(g.held) > 0 || g.waking {
 			return false
 		}
 		if len(g.deferred) > 0 || len(g.stopFirst) > 0 || len(g.awaitingStop) > 0 || len(g.unplaced) > 0 ||

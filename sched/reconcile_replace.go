@@ -130,7 +130,7 @@ type stopTerms struct {
 // stopFirst stops an allocation before its replacement is placed, if the budget allows it and the replacement then
 // fits.
 func (p *pass) stopFirst(out *outcome, g *groupOutcome, rep *replacement, t stopTerms) {
-	hasTraffic := rep.needsBudget(out.diff, rep.old)
+	hasTraffic := rep.needsBudget(out.diff, rep.old) || g.awaitedByRequests(out.diff, rep.old)
 	if t.strictSurge && out.layout.quota.blocks(rep.to, rep.old) { // otherwise the deployment would never finish
 		t.strictSurge = false
 	}

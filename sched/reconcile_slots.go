@@ -172,7 +172,7 @@ func (g *groupDiff) pruneSlot(d *jobDiff, s *slot, to *groupSpec) (current, othe
 		if d.runsVersion(a, to.job) && d.migrationReason(a, to) == "" {
 			current = g.chooseSurvivor(d, a, current)
 		} else {
-			other = d.better(a, other)
+			other = g.betterOutdated(d, a, other)
 		}
 	}
 	if len(s.live) < 2 {

@@ -69,7 +69,7 @@ func (fitScorer) detail(s *search, pos int) string {
 	memory := 100 * (1 - fraction(left.MemoryMB, total.MemoryMB))
 	detail := fmt.Sprintf("%.0f%% of CPU and %.0f%% of memory used after placement", cpu, memory)
 	if s.spec.fitWeight() < 1 {
-		detail += fmt.Sprintf("; divided by count %d", s.spec.group.Count)
+		detail += fmt.Sprintf("; divided by count %d", s.spec.count)
 	}
 	return detail
 }
@@ -79,7 +79,7 @@ func (spec *groupSpec) fitWeight() float64 {
 	if spec.job.Type == state.JobTypeBatch {
 		return 1
 	}
-	return 1 / float64(max(1, spec.group.Count))
+	return 1 / float64(max(1, spec.count))
 }
 
 // powers holds ten to the power of the free fractions of a node's CPU and memory. A node's fitness for an allocation is
@@ -128,7 +128,7 @@ type antiAffinityScorer struct{}
 
 func (antiAffinityScorer) name(*search) string { return "job-anti-affinity" }
 func (antiAffinityScorer) applies(s *search) bool {
-	return s.spec.group.Count > 1 || s.spec.jobDistinctHosts
+	return s.spec.count > 1 || s.spec.jobDistinctHosts
 }
 func (antiAffinityScorer) score(s *search, pos int) float64 {
 	return s.spec.antiAffinityScore(float64(s.collocated[pos]))
@@ -138,7 +138,7 @@ func (antiAffinityScorer) sharedScore(s *search, p *peers) float64 {
 }
 
 func (antiAffinityScorer) detail(s *search, pos int) string {
-	detail := fmt.Sprintf("%d of %d allocations on the node", s.collocated[pos], s.spec.group.Count)
+	detail := fmt.Sprintf("%d of %d allocations on the node", s.collocated[pos], s.spec.count)
 	if p := s.peersOf(pos); len(p.values) > 0 && p.nodes > 1 {
 		detail += fmt.Sprintf(", average %.1f on the %d nodes with the same spread values", p.average(), p.nodes)
 	}
@@ -148,7 +148,7 @@ func (antiAffinityScorer) detail(s *search, pos int) string {
 // antiAffinityScore returns the penalty for a node with the given number of the group's allocations. It is halved for
 // batch jobs, where packing matters more.
 func (spec *groupSpec) antiAffinityScore(allocs float64) float64 {
-	part := allocs / float64(max(1, spec.group.Count))
+	part := allocs / float64(max(1, spec.count))
 	if spec.job.Type == state.JobTypeBatch {
 		part /= 2
 	}
@@ -188,7 +188,7 @@ func (spreadScorer) score(*search, int) float64 { return 0 }
 func (spreadScorer) sharedScore(s *search, p *peers) float64 {
 	sum := 0.0
 	total := 0.0
-	count := s.spec.group.Count
+	count := s.spec.count
 	for i, sp := range s.spec.spreads {
 		v := p.values[i]
 		sum += float64(sp.weight) * spreadScore(v, s.spreadCounts(sp)[v], sp.target(v, count, s.unnamed[i]), count)
@@ -210,7 +210,7 @@ func (spreadScorer) detail(s *search, pos int) string {
 			out = append(out, sp.attribute+" is not set")
 			continue
 		}
-		wanted := sp.target(v, s.spec.group.Count, s.unnamed[i])
+		wanted := sp.target(v, s.spec.count, s.unnamed[i])
 		out = append(out, fmt.Sprintf("%s %q: %d placed, target %.4g", sp.attribute, v, s.spreadCounts(sp)[v], wanted))
 	}
 	return strings.Join(out, ", ")

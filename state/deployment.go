@@ -217,7 +217,7 @@ func (t *tx) beginRollout(old, j *Job, scales bool) {
 func (t *tx) nextRollout(old, j *Job, g *TaskGroup, scales bool) (next GroupRollout, continues bool) {
 	before := old.Group(g.Name)
 	next = old.Rollout.Groups[g.Name]
-	continues = t.next.Equivalent(old, j, g.Name) &&
+	continues = t.next.Equivalent(old, j, g.Name) && !t.deploysAfterSleep(old, g.Name) &&
 		(scales && old.Rollout.Status == RolloutFailed || old.Rollout.canContinue(next))
 	if !continues {
 		next = GroupRollout{Since: t.now, Count: old.CountInForce(before)}
@@ -295,4 +295,12 @@ func (t *tx) wakeForVersion(old, j *Job, scales bool) *Job {
 			Message: fmt.Sprintf("version %d was registered", j.Version)})
 	}
 	return &woken
+}
+
+// deploysAfterSleep reports whether wakeForVersion has just woken a group. From level 5 on, the new version must then
+// prove itself even if its tasks are unchanged, because its constraints may match no node.
+func (t *tx) deploysAfterSleep(old *Job, group string) bool {
+	events := old.Scaled[group].Events
+	woken := len(events) > 0 && events[0].Index == t.index && events[0].From == 0
+	return woken && t.next.meta.Level >= 5 && old.Rollout.succeeded()
 }

@@ -299,6 +299,9 @@ func (c ScaleGroup) apply(t *tx) (any, error) {
 		if o := j.ActiveOverride(c.Group, t.now); o != nil && c.To == c.From {
 			ceiling = o.Ceiling // repeating a request extends its override
 		}
+		if c.To == 0 && t.next.meta.Level >= 5 { // from level 5 on, this also holds a sleeping group at 0
+			ceiling = true
+		}
 		s.Override = &ScalingOverride{Count: c.To, Ceiling: ceiling, Since: t.now}
 	}
 	// A higher count that applies after the canaries are promoted survives the autoscaler's smaller steps.

@@ -62,10 +62,18 @@ func (s *Snapshot) WantsSlot(j *Job, a *Alloc) bool {
 	case g == nil || j.Stop:
 		return false
 	case !OnEveryNode(j.Type):
-		return a.Index < g.Count
+		return a.Index < s.slotCount(j, g)
 	}
 	n := s.Node(a.NodeID)
 	return g.Count > 0 && n != nil && !(n.Status == NodeStatusDown && a.TerminalDesired())
+}
+
+// slotCount returns the number of slots of a group that does not run on every node: its CountInForce from level 5 on.
+func (s *Snapshot) slotCount(j *Job, g *TaskGroup) int {
+	if s.Level() < 5 {
+		return g.Count
+	}
+	return j.CountInForce(g)
 }
 
 // statusIndexes yields the allocation indexes that determine a group's status. For a system job these belong to the
@@ -73,7 +81,7 @@ func (s *Snapshot) WantsSlot(j *Job, a *Alloc) bool {
 func (s *Snapshot) statusIndexes(j *Job, g *TaskGroup, last map[slot]*Alloc) iter.Seq[int] {
 	return func(yield func(int) bool) {
 		if !OnEveryNode(j.Type) {
-			for index := range g.Count {
+			for index := range s.slotCount(j, g) {
 				if !yield(index) {
 					return
 				}

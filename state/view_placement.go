@@ -59,7 +59,7 @@ const (
 
 // DrainStep describes the effect of a drain on one allocation.
 type DrainStep struct {
-	AllocID   string
+	AllocID   string // "" for the allocation that a sleeping group needs in order to wake
 	Name      string
 	Namespace string
 	JobID     string

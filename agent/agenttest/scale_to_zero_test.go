@@ -220,6 +220,12 @@ func TestWakeFailures(t *testing.T) {
 		s.scale(api.ScaleRequest{Auto: true})
 		s.waitAsleep(10 * time.Second)
 
+		s.scale(api.ScaleRequest{Count: new(0)}) // while it sleeps
+		s.wantRefused(n, "it has been scaled to zero manually")
+		s.scale(api.ScaleRequest{Auto: true})
+		s.Always(2*time.Second, s.has(0, 0))
+
+		s.job.TaskGroups[0].Update.MaxSurge = new(0) // so that the stable version does not start
 		s.job.TaskGroups[0].Tasks[0].Config = map[string]any{"start_error": "broken"}
 		s.run()
 		s.wantRefused(n, "it is failing to start")
@@ -229,6 +235,34 @@ func TestWakeFailures(t *testing.T) {
 			t.Errorf("the broken version is not reported: %+v, %v", j, err)
 		}
 	})
+}
+
+func TestSleeperServesDuringBrokenDeployment(t *testing.T) {
+	for name, breakGroup := range map[string]func(*state.TaskGroup){
+		"task":   func(g *state.TaskGroup) { g.Tasks[0].Config = map[string]any{"start_error": "broken"} },
+		"memory": func(g *state.TaskGroup) { g.Tasks[0].Resources.MemoryMB = 1 << 20 },
+		"constraint": func(g *state.TaskGroup) {
+			g.Constraints = []state.Constraint{{LTarget: "${meta.rack}", Operand: "=", RTarget: "none"}}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withSleeper(t, Options{Servers: 1}, 10*time.Second, func(t *testing.T, s *sleeper) {
+				s.waitAsleep(time.Minute)
+				g := &s.job.TaskGroups[0]
+				g.Update.HealthyDeadline, g.Update.ProgressDeadline = 20*time.Second, 40*time.Second
+				breakGroup(g)
+				s.run()
+
+				for range 4 {
+					s.wantServed(s.via, time.Second)
+					time.Sleep(30 * time.Second)
+				}
+				if s.healthy() == nil {
+					t.Error("the broken version is not reported")
+				}
+			})
+		})
+	}
 }
 
 func TestWakeWhileAgentsFail(t *testing.T) {

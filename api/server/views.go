@@ -21,7 +21,10 @@ func Summarize(snap *state.Snapshot, j *state.Job) api.JobSummary {
 			g.Queued = j.Blocked.Groups[j.TaskGroups[i].Name]
 		}
 		if !j.Stop && !j.StartsRuns() {
-			g.Wanted = snap.Wanted(j, &j.TaskGroups[i])
+			g.Wanted = j.CountInForce(&j.TaskGroups[i])
+			if state.OnEveryNode(j.Type) {
+				g.Wanted = snap.Wanted(j, &j.TaskGroups[i])
+			}
 		}
 		g.Sleeping = j.Sleeps(&j.TaskGroups[i])
 		groups[j.TaskGroups[i].Name] = g

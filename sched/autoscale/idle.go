@@ -102,6 +102,8 @@ func (d *Decider) keepsAwake(g Group, t *Traffic) string {
 		return "a deployment is in progress"
 	case r.Failed():
 		return "its deployment has failed"
+	case g.Job.Blocked != nil && g.Job.Blocked.Groups[g.Name] >= g.Count():
+		return "a new allocation cannot be placed"
 	case t.Missing > 0:
 		return "requests cannot be counted: " + t.Why
 	}

@@ -81,7 +81,11 @@ func addUsers(snap *state.Snapshot, byKey map[string]*unit, j *state.Job, g *sta
 			live[a.Index] = a
 		}
 	}
-	for index := range j.CountInForce(g) {
+	count := j.CountInForce(g)
+	if j.Sleeps(g) { // its volumes must stay where it can wake
+		count = 1
+	}
+	for index := range count {
 		if state.RunsToEnd(j.Type) && live[index] == nil && j.Blocked == nil { // it has finished
 			continue
 		}

@@ -215,7 +215,7 @@ func (r *rebalancer) checkMove(ctx context.Context, m *state.RebalanceMove) (*ap
 	if err != nil {
 		return nil, "", err
 	}
-	if g := j.Group(m.TaskGroup); j.Stop || g == nil || m.Index >= g.Count {
+	if g := j.Group(m.TaskGroup); j.Stop || g == nil || m.Index >= j.CountInForce(g) {
 		return nil, "", nil
 	}
 	return nil, pending, nil

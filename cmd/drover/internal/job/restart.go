@@ -323,7 +323,7 @@ func (r *Restarter) pendingPlacement(ctx context.Context, x api.AllocListItem) (
 	if j.Stop {
 		return "", errors.New("the job was stopped")
 	}
-	if g := j.Group(x.TaskGroup); g == nil || !state.OnEveryNode(j.Type) && x.Index >= g.Count {
+	if g := j.Group(x.TaskGroup); g == nil || !state.OnEveryNode(j.Type) && x.Index >= j.CountInForce(g) {
 		return "", nil
 	}
 	return "no replacement allocation has been placed yet", nil

@@ -364,7 +364,7 @@ func unreplacedFailures(job *state.Job, allocs []api.AllocListItem) []api.AllocL
 	for _, s := range slotsOf(allocs) {
 		x := s.alloc
 		g := job.Group(x.TaskGroup)
-		wanted := g != nil && (x.Index < g.Count || state.OnEveryNode(job.Type))
+		wanted := g != nil && (x.Index < job.CountInForce(g) || state.OnEveryNode(job.Type))
 		if wanted && x.ClientStatus == state.ClientFailed {
 			out = append(out, x)
 		}

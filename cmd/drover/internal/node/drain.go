@@ -172,6 +172,7 @@ func (d *drainOptions) start(ctx context.Context, a *cli.App, c *api.Client, n a
 		return err
 	}
 	_, err := fmt.Fprintf(a.Out, "Draining node %s: it accepts no new allocations; %s.\n", label, deadlineText)
+	warnAboutSleeping(ctx, a, c, n.ID, *spec)
 	return err
 }
 

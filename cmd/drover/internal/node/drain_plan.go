@@ -1,10 +1,12 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"strings"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
@@ -24,6 +26,10 @@ func writeDrainPlan(w io.Writer, p *state.DrainPlan) error {
 }
 
 func formatDrainStep(s *state.DrainStep) string {
+	if s.AllocID == "" {
+		return strings.TrimSpace("is sleeping, and cannot wake on another node. " + s.Why)
+	}
+
 	switch s.Does {
 	case state.DrainMoves:
 		return "moves to " + s.ToName
@@ -35,4 +41,19 @@ func formatDrainStep(s *state.DrainStep) string {
 		return "stops last, because its job runs on every node"
 	}
 	return "stays"
+}
+
+// warnAboutSleeping names the sleeping groups that need a drained node. The drain does not wait for them.
+func warnAboutSleeping(ctx context.Context, a *cli.App, c *api.Client, nodeID string, spec api.DrainSpec) {
+	plan, err := c.PlanDrain(ctx, nodeID, spec)
+	if err != nil {
+		fmt.Fprintf(a.Err, "Warning: cannot check for sleeping services: %s\n", humanize.BriefError(err))
+		return
+	}
+
+	for _, s := range plan.Allocs {
+		if s.AllocID == "" {
+			fmt.Fprintf(a.Err, "Warning: %s\n", cli.OneLine(s.Name+" "+formatDrainStep(&s)))
+		}
+	}
 }

@@ -69,7 +69,7 @@ func (r *remover) allocationLines(steps []state.DrainStep) []string {
 	lines := []string{fmt.Sprintf("It is drained first, for at most %s:", shortDuration(r.deadline))}
 	for _, s := range steps[:min(len(steps), maxListed)] {
 		action := formatDrainStep(&s)
-		if s.Does == state.DrainNoRoom {
+		if s.Does == state.DrainNoRoom && s.AllocID != "" {
 			action = strings.TrimSpace("cannot be placed elsewhere, and is STOPPED. " + s.Why)
 		}
 		lines = append(lines, "  "+s.Name+" "+action)

@@ -1,0 +1,107 @@
+package sched
+
+import (
+	"slices"
+
+	"github.com/drover-io/drover/state"
+)
+
+// A new job version wakes a sleeping group. The group then has no allocation that could keep serving if that version is
+// broken, so its first slot starts with the stable version, and the deployment proceeds like any other.
+
+// noteWaking sets waking if a deployment has woken the group and nothing has been placed in its first slot since.
+func (g *groupDiff) noteWaking(d *jobDiff) {
+	name := g.spec.group.Name
+	deploying := g.inRollout && g.status == state.RolloutRunning
+	if !deploying || len(g.slots) == 0 || len(g.slots[0].live) > 0 || heldAtZero(d.job, name, d.now) {
+		return
+	}
+
+	stable := d.snap.FallbackVersion(d.job, name)
+	if stable == nil || !stable.Group(name).Scaling.ScalesToZero() {
+		return
+	}
+
+	var last *state.Alloc
+	for a := range d.snap.AllocsByJob(d.job.Namespace, d.job.ID) {
+		inSlot := a.TaskGroup == name && a.Index == 0 && !a.Canary
+		if inSlot && (last == nil || newer(a, last)) {
+			last = a
+		}
+	}
+
+	g.waking = last == nil || last.DesiredDescription == countWasLowered(name)
+	if g.waking && g.stable == nil { // the versions have the same tasks, but may have different constraints
+		g.stable = versionSpec(d.snap, d.job, stable, name)
+	}
+}
+
+// heldAtZero reports whether a user has scaled a group to zero, so that it is not expected to serve requests.
+func heldAtZero(j *state.Job, group string, now int64) bool {
+	o := j.ActiveOverride(group, now)
+	return o != nil && o.Ceiling && o.Count == 0
+}
+
+// startStable gives the first slot of a waking group to the stable version. It does not if that version cannot be
+// placed, or if the new version would replace it at once. A dry run shows the placement of the new version instead.
+func (p *pass) startStable(g *groupOutcome) {
+	if !g.waking || p.builder.unlimited {
+		return
+	}
+	i := slices.IndexFunc(g.requests, func(r request) bool { return r.index == 0 && !r.canary })
+	if i < 0 {
+		return
+	}
+
+	fits := func(spec *groupSpec) bool {
+		placed, _ := g.searchFor(spec).place([]request{{spec: spec}}, p.salt)
+		for _, placement := range placed {
+			g.undo(placement)
+		}
+		return len(placed) > 0
+	}
+	if !g.versionsOverlap() && fits(g.spec) {
+		return
+	}
+	if g.requests[i].stopping == nil && !fits(g.stable) { // a stopping allocation may hold what it needs
+		return
+	}
+
+	g.requests[i].spec = g.stable
+	// Canaries are placed first and could take its resources, so they wait for the next pass.
+	g.requests = slices.DeleteFunc(g.requests, func(r request) bool { return r.canary })
+}
+
+// versionsOverlap reports whether the deployment runs the new version alongside the stable one.
+func (g *groupDiff) versionsOverlap() bool {
+	from, to, name := g.stable.job, g.spec.job, g.spec.group.Name
+	if state.SameWork(from, to, name) || state.Resizable(from, to, name) { // allocations are updated in place
+		return false
+	}
+
+	surge, _ := g.spec.group.Surge()
+	return g.rollout.Canarying() || surge > 0 && !g.stable.group.Singleton
+}
+
+// awaitedByRequests reports whether an allocation is the starting stable version of a group that scales to zero. It is
+// not ready, but the ingress holds requests for it. a may be nil.
+func (g *groupDiff) awaitedByRequests(d *jobDiff, a *state.Alloc) bool {
+	return a != nil && g.stable != nil && g.stable.group.Scaling.ScalesToZero() &&
+		a.Health == state.HealthStarting && !d.unreachable[a] && d.runsVersion(a, g.stable.job)
+}
+
+// betterOutdated is like jobDiff.better for two outdated allocations. It does not give up the stable version of a
+// waking group for an unproven one that has only started sooner.
+func (g *groupDiff) betterOutdated(d *jobDiff, a, b *state.Alloc) *state.Alloc {
+	best := d.better(a, b)
+	if d.healthy(best) {
+		return best
+	}
+
+	for _, candidate := range []*state.Alloc{best, a, b} {
+		if g.awaitedByRequests(d, candidate) {
+			return candidate
+		}
+	}
+	return best
+}
