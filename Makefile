@@ -26,7 +26,7 @@ hello-image: $(BIN)/hello ## build the examples' web server as bin/hello, and as
 	$(GO) run ./examples/mkimage $(BIN)/hello hello:1 $(BIN)/hello.tar
 
 deps-test:
-	@WITH_TESTS=1 bash dist/deps.sh
+	@WITH_TESTS=1 bash dist/deps.sh || echo "continuing; the tests report the programs that they lack"
 
 deps-postgres:
 	@WITH_POSTGRES=1 bash dist/deps.sh
@@ -38,8 +38,17 @@ demo: deps-postgres build $(BIN)/hello ## run a job on three nodes, revert a bro
 	@$(GO) build -o $(BIN)/demo ./e2e/demo
 	@KEEP="$(KEEP)" DRIVER="$(DRIVER)" $(BIN)/demo --drover $(BIN)/drover --hello $(BIN)/hello
 
-test: deps-test build $(BIN)/hello ## run the whole test suite and list what was skipped
-	@DROVER_BIN=$(CURDIR)/$(BIN)/drover HELLO_BIN=$(CURDIR)/$(BIN)/hello bash dist/test.sh
+TESTRUN = DROVER_BIN=$(abspath $(BIN))/drover HELLO_BIN=$(abspath $(BIN))/hello $(GO) run ./internal/testing/testrun
+.PHONY: test-full test-rest race-build
+
+test: deps-test build $(BIN)/hello ## run the fast tests and one real cluster, and list what was skipped
+	@$(TESTRUN) first
+
+test-full: deps-test build $(BIN)/hello ## run all tests, including the slow ones and every real cluster
+	@$(TESTRUN) full
+
+test-rest: deps-test build $(BIN)/hello ## run only the tests that the last make test left out
+	@$(TESTRUN) rest
 
 test-ui: ## test the web UI in Chromium against real agents; screenshots go to bin/ui
 	@WITH_UI=1 bash dist/deps.sh
@@ -63,12 +72,17 @@ test-arm64: ## run a container job with the arm64 package under qemu
 race: ## run all tests except e2e with the race detector
 	CGO_ENABLED=1 $(GO) test -race -timeout 30m $$($(GO) list ./... | grep -v /e2e)
 
+RACE_CORE = ./consensus ./gossip ./runtime ./runtime/internal/... ./runtime/artifacts ./runtime/fake ./network ./network/edge ./volumes ./usage \
+  ./agent/peers ./agent/alerts ./checks ./agent/node/... ./agent/server/... ./api/server/... ./network/proxy
+
+# Compiles the tests of race-core without linking them.
+race-build:
+	CGO_ENABLED=1 $(GO) list -race -test -export -deps $(RACE_CORE) >/dev/null
+
 # The skipped tests repeat one failure many times and would dominate the run time.
 race-core: deps-test ## the same for the most concurrent packages
-	CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 15m \
-	  -skip '^Test(KilledLeaderIsReplacedQuickly|SlowVotesAreNotSplit|KilledAnywhere)$$' \
-	  ./consensus ./gossip ./runtime ./runtime/internal/... ./runtime/artifacts ./runtime/fake ./network ./network/edge ./volumes ./usage \
-	  ./agent/peers ./agent/alerts ./checks ./agent/node/... ./agent/server/... ./api/server/... ./network/proxy
+	CGO_ENABLED=1 $(GO) test -race -count=1 -vet=off -timeout 15m \
+	  -skip '^Test(KilledLeaderIsReplacedQuickly|SlowVotesAreNotSplit|KilledAnywhere)$$' $(RACE_CORE)
 
 properties: ## check the scheduler's invariants on CASES (default 10000) random histories each, kill leaders 50 times, soak SEEDS (default 200) in virtual time
 	$(GO) test -timeout 60m ./sched -run 'TestInvariants|TestAnyRollout|TestSearchFindsBestNode|TestRequeueSetMatchesReference|TestSpreadMeetsItsTargets' -rapid.checks=$(or $(CASES),10000)

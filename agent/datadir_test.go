@@ -16,6 +16,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/drover-io/drover/agent/internal/datadir"
+	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
@@ -315,9 +316,7 @@ func TestWritableIsCached(t *testing.T) {
 }
 
 func TestFullDisk(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root to mount a small disk")
-	}
+	need.Root(t)
 	disk := t.TempDir()
 	if err := syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=1m"); err != nil {
 		t.Skip("cannot mount: ", err)

@@ -7,6 +7,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/drover-io/drover/internal/testing/need"
+	"github.com/drover-io/drover/internal/testing/tier"
 )
 
 // writeFiles writes files below dir. A file with empty content is removed instead.
@@ -29,9 +32,7 @@ func writeFiles(t *testing.T, dir string, files map[string]string) {
 // releasedModule creates a small Git repository with one commit, this module's go.mod and the script under test.
 func releasedModule(t *testing.T) string {
 	t.Helper()
-	if _, err := exec.LookPath("git"); err != nil {
-		t.Skip(err)
-	}
+	need.Program(t, "git")
 	files := map[string]string{
 		"state/state.go":  "package state\nconst MaxLevel = 3\nconst Port = 1\nfunc Open() {}\n",
 		"cmdline/a.go":    "package cmdline\nfunc A() {}\n",
@@ -61,6 +62,7 @@ func releasedModule(t *testing.T) string {
 }
 
 func TestAPIDiff(t *testing.T) {
+	tier.Slow(t, "builds apidiff")
 	state := func(text string) map[string]string {
 		return map[string]string{"state/state.go": "package state\n" + text}
 	}

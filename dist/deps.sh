@@ -12,10 +12,12 @@ command -v mkfs.ext4 >/dev/null || missing+=(e2fsprogs)
 if [ "${WITH_TESTS:-}" = 1 ]; then
   command -v containerd >/dev/null || missing+=(containerd)
   command -v curl >/dev/null || missing+=(curl) # used by the manual's examples
+  for tool in git openssl; do command -v $tool >/dev/null || missing+=($tool); done
   for shell in zsh fish; do command -v $shell >/dev/null || missing+=($shell); done # for completion tests
   [ -e /usr/share/bash-completion/bash_completion ] || missing+=(bash-completion)
   # The tests list, save and flush the pod network's rules with the standard tools.
   command -v nft >/dev/null || missing+=(nftables)
+  command -v ip >/dev/null || missing+=(iproute2)
   command -v iptables >/dev/null || missing+=(iptables)
   command -v wireguard-go >/dev/null || missing+=(wireguard-go) # encrypts the pod network if the kernel lacks WireGuard
   command -v pebble >/dev/null || missing+=(pebble) # Let's Encrypt's ACME server for tests

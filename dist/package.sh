@@ -17,8 +17,14 @@ version() {
   v=$(git describe --tags --dirty=+dirty 2>/dev/null) || v="0~r$(git rev-list --count HEAD).g$(git describe --always --dirty=+dirty)"
   sed 's/^v//; s/-\([0-9]*\)-g/+\1.g/; s/-/~/g' <<<"$v"
 }
-version=${PACKAGE_VERSION:-$(version)}
-SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
+if [ -e ../.git ] && command -v git >/dev/null; then
+  version=${PACKAGE_VERSION:-$(version)}
+  SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
+else
+  # The files of a source archive have the time of its commit.
+  SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(stat -c %Y package.sh)}
+  version=${PACKAGE_VERSION:-0~r0.$(date -u -d "@$SOURCE_DATE_EPOCH" +%Y%m%d%H%M%S)}
+fi
 export SOURCE_DATE_EPOCH
 
 root=$(mktemp -d)

@@ -7,6 +7,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/drover-io/drover/internal/testing/need"
+	"github.com/drover-io/drover/internal/testing/tier"
 )
 
 // host is a root directory that dpkg treats as a machine running systemd.
@@ -19,14 +22,13 @@ type host struct {
 // newHost returns a host with a fake systemctl that records its arguments.
 func newHost(t *testing.T) *host {
 	t.Helper()
-	for _, program := range []string{"dpkg", "dpkg-deb", "git"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skip("building a Debian package requires Debian's tools:", err)
-		}
+	tier.Slow(t, "builds a Debian package")
+	for _, program := range []string{"dpkg", "dpkg-deb"} {
+		need.Program(t, program)
 	}
 	drover, err := filepath.Abs(os.Getenv("DROVER_BIN"))
 	if err != nil || os.Getenv("DROVER_BIN") == "" {
-		t.Skip("DROVER_BIN is not set: `make test` builds the binary that generates the package's manual pages")
+		need.Missing(t, "DROVER_BIN, which `make test-full` sets, to generate the manual pages")
 	}
 	h := &host{t: t, root: t.TempDir(), bin: t.TempDir()}
 	h.env = append(os.Environ(), "DROVER="+drover, "COMPRESSION=none", "PATH="+h.bin+":"+os.Getenv("PATH")+":/sbin")
@@ -89,13 +91,13 @@ func (h *host) dpkg(args ...string) (calls []string) {
 // stopped, and that the user's configuration is preserved.
 func TestPackage(t *testing.T) {
 	h := newHost(t)
-	first, second := h.buildPackage("0~r1"), h.buildPackage("")
+	first, second := h.buildPackage("0~r0"), h.buildPackage("")
 	if h.read(second) != h.read(h.buildPackage("")) {
 		t.Error("two packages of one commit differ")
 	}
 	version := h.run("dpkg-deb", "--field", second, "Version")
 	h.run("dpkg", "--validate-version", version)
-	h.run("dpkg", "--compare-versions", version, "gt", "0~r1")
+	h.run("dpkg", "--compare-versions", version, "gt", "0~r0")
 	steps := []struct {
 		args       []string
 		calls      []string
@@ -133,11 +135,24 @@ func TestPackage(t *testing.T) {
 	}
 }
 
+func TestPackageOutsideGit(t *testing.T) {
+	h, dir := newHost(t), t.TempDir()
+	script := filepath.Join(dir, "dist/package.sh")
+	h.run("cp", "-r", "../dist", "../LICENSE", dir)
+	h.run("touch", "-d", "2026-01-02T03:04:05Z", script)
+	h.env = append(h.env, "PACKAGE_VERSION=", "SOURCE_DATE_EPOCH=")
+
+	deb := h.run(script, filepath.Join(h.bin, "drover"), "amd64", dir)
+	if got, want := h.run("dpkg-deb", "--field", deb, "Version"), "0~r0.20260102030405"; got != want {
+		t.Errorf("got version %s, want %s", got, want)
+	}
+}
+
 // verifyUnit checks the units with systemd-analyze, if it is installed.
 func (h *host) verifyUnit() {
 	h.t.Helper()
 	if _, err := exec.LookPath("systemd-analyze"); err != nil {
-		h.t.Log("skipping verification of the units:", err)
+		h.t.Run("systemd-analyze", func(t *testing.T) { t.Skip(err) })
 		return
 	}
 	// systemd-analyze requires the executable to exist on this machine.

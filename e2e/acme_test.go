@@ -22,6 +22,8 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+
+	"github.com/drover-io/drover/internal/testing/need"
 )
 
 // certificates checks that certificates are ordered once, are served by every node, and survive the loss of the leader
@@ -130,9 +132,7 @@ func (p *pebble) ServeDNS(w dns.ResponseWriter, q *dns.Msg) {
 // that it issues.
 func (p *pebble) start(t *testing.T, at net.IP) *x509.CertPool {
 	t.Helper()
-	if _, err := exec.LookPath("pebble"); err != nil {
-		t.Skip("needs the package pebble")
-	}
+	need.Program(t, "pebble")
 	resolver := net.JoinHostPort(at.String(), "8053")
 	udp, err := net.ListenPacket("udp", resolver)
 	tcp, otherErr := net.Listen("tcp", resolver) // newer versions of pebble query over TCP

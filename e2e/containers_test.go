@@ -18,6 +18,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/testing/need"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 )
 
@@ -51,10 +53,7 @@ func TestEmbeddedContainerd(t *testing.T) {
 // both daemons in runtime/containerd.
 func TestDebianContainerd(t *testing.T) {
 	t.Parallel()
-	path, err := exec.LookPath("containerd")
-	if err != nil {
-		t.Skip("needs Debian's package containerd:", err)
-	}
+	path := need.Program(t, "containerd")
 	s := newContainerScenario(t, testbed.Options{Servers: 1, Clients: 1, Driver: testbed.DriverContainerd,
 		Containerd: path})
 	runSteps(t, []step{
@@ -67,10 +66,7 @@ func TestDebianContainerd(t *testing.T) {
 // TestSharedContainerd lets all nodes share one containerd, as the demo does if the host has one.
 func TestSharedContainerd(t *testing.T) {
 	t.Parallel()
-	path, err := exec.LookPath("containerd")
-	if err != nil {
-		t.Skip("needs Debian's package containerd:", err)
-	}
+	path := need.Program(t, "containerd")
 	socket := startContainerd(t, path)
 	bed := newCluster(t, testbed.Options{Servers: 1, Clients: 1, Driver: testbed.DriverContainerd,
 		HostContainerd: socket})
@@ -99,8 +95,9 @@ func TestSharedContainerd(t *testing.T) {
 // startContainerd starts a private containerd that plays the role of the host's, and returns its socket.
 func startContainerd(t *testing.T, path string) (socket string) {
 	t.Helper()
+	tier.Slow(t, "starts containerd")
 	if !testbed.Inside() || testbed.OuterUID() != 0 {
-		t.Skip("containers need root")
+		need.Missing(t, "root to run containers")
 	}
 	dir, err := os.MkdirTemp("", "drover-e2e-ctrd-")
 	if err != nil {

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -13,14 +12,13 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/testing/need"
 )
 
 // TestDoctor blocks ports with real firewall rules between two nodes, and runs `drover doctor` against a third.
 func TestDoctor(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("nft"); err != nil {
-		t.Skip("needs nft")
-	}
+	need.Program(t, "nft")
 	bed := newCluster(t, testbed.Options{Servers: 1, Clients: 2, Driver: testbed.DriverExec})
 	via := bed.Nodes[0]
 	from := bed.Nodes[1]

@@ -16,22 +16,20 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/testing/need"
 )
 
-// ingress checks that each node routes external requests to every allocation, also while an agent is killed and after a
-// machine fails.
-func (s *servingScenario) ingress(t *testing.T) {
+// publish runs a task on every node, and waits until the ingress of each node reaches all of them.
+func (s *servingScenario) publish(t *testing.T) {
 	if testbed.OuterUID() != 0 {
-		t.Skip("port 80 needs root")
+		need.Missing(t, "root to run containers and listen on port 80")
 	}
 	w := helloJob{id: "site", kind: "system", count: 1, group: `service {
       name = "site"
       port = "http"
       ingress {}
     }`}
-	if image, ok := strings.CutPrefix(s.image, "image=file://"); ok {
-		w.image = image
-	}
+	w.image = s.imagePath()
 	command(t, s.via, 0, "job", "run", w.file(t))
 	nodes := s.bed.Nodes
 	for _, n := range nodes {
@@ -48,6 +46,13 @@ func (s *servingScenario) ingress(t *testing.T) {
 			return nil
 		})
 	}
+}
+
+// ingress checks that each node routes external requests to every allocation, also while an agent is killed and after a
+// machine fails.
+func (s *servingScenario) ingress(t *testing.T) {
+	s.publish(t)
+	nodes := s.bed.Nodes
 	t.Run("events and a large upload", s.streams)
 	t.Run("a canary gets its share", s.canaryShare)
 	stop := s.startTraffic(t, nodes[0], nodes[1])
@@ -154,9 +159,7 @@ func (s *servingScenario) canaryShare(t *testing.T) {
         canary = 5
       }
     }`}
-	if image, ok := strings.CutPrefix(s.image, "image=file://"); ok {
-		w.image = image
-	}
+	w.image = s.imagePath()
 	command(t, s.via, 0, "job", "run", w.file(t))
 	w.env = map[string]string{"HELLO_VERSION": "2"}
 	command(t, s.via, 0, "job", "run", w.file(t))

@@ -6,11 +6,14 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/drover-io/drover/internal/testing/tier"
 )
 
 // TestInitProcessStartsEarly checks that `drover exec-init` runs before the binary's large packages are initialized.
 // One more import in internal/execinit can change that order, and multiply the memory of every exec task.
 func TestInitProcessStartsEarly(t *testing.T) {
+	tier.Slow(t, "needs the binary")
 	if env.skipReason != "" {
 		t.Skip("the binary was not built:", env.skipReason)
 	}

@@ -14,6 +14,8 @@ import (
 
 	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/testing/image"
+	"github.com/drover-io/drover/internal/testing/need"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
@@ -35,6 +37,14 @@ func TestMain(m *testing.M) {
 }
 
 func run(m *testing.M) int {
+	if err := flag.Set("test.parallel", parallelism); err != nil { // -parallel is parsed later and overrides this
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+	if tier.SkipsSlow() {
+		return m.Run()
+	}
+
 	dir, err := os.MkdirTemp("", "drover-e2e-bin-")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -55,10 +65,6 @@ func run(m *testing.M) int {
 			return 1
 		}
 	}
-	if err := flag.Set("test.parallel", parallelism); err != nil { // -parallel is parsed later and overrides this
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
 	return m.Run()
 }
 
@@ -66,11 +72,12 @@ func run(m *testing.M) int {
 // left behind.
 func newCluster(t *testing.T, o testbed.Options) *testbed.Testbed {
 	t.Helper()
+	tier.Slow(t, "starts a real cluster")
 	if !testbed.Inside() {
-		t.Skip("requires permission to create namespaces (root or user namespaces):", env.skipReason)
+		need.Missing(t, "root or user namespaces: "+env.skipReason)
 	}
 	if o.Driver == testbed.DriverContainerd && testbed.OuterUID() != 0 {
-		t.Skip("containers need root")
+		need.Missing(t, "root to run containers")
 	}
 	dir, err := os.MkdirTemp("", "drover-e2e-") // short, because a socket path is limited to 107 bytes
 	if err != nil {
@@ -279,6 +286,10 @@ const noRetries = `restart {
 // helloImage writes the image of hello and returns its path.
 func helloImage(t *testing.T) string {
 	t.Helper()
+	tier.Slow(t, "starts a real cluster")
+	if env.hello == "" {
+		need.Missing(t, "root or user namespaces: "+env.skipReason)
+	}
 	img, err := image.Build(env.hello, image.Config{})
 	if err != nil {
 		t.Fatal(err)

@@ -19,6 +19,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/state"
 )
 
@@ -317,9 +318,7 @@ func withTraffic(t *testing.T, perSecond int, request func() (string, error), do
 
 func (s *networkScenario) flushed(t *testing.T) {
 	n := s.bed.Nodes[1]
-	if _, err := exec.LookPath("nft"); err != nil {
-		t.Skip("needs the nft program")
-	}
+	need.Program(t, "nft")
 	err := testbed.InNetNS(n.NetNS(), func() error { return exec.Command("nft", "flush", "ruleset").Run() })
 	if err != nil {
 		t.Fatal(err)

@@ -12,12 +12,14 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/volumes/pool"
 )
 
 // TestPoolVolume follows a container's pool volume through replication, a killed agent, a move and a power failure.
 func TestPoolVolume(t *testing.T) {
+	tier.Slow(t, "uses loop devices")
 	t.Parallel()
 	if _, err := pool.New(pool.Config{Dir: filepath.Join(t.TempDir(), "pool"), Size: 512 << 20}).Check(); err != nil {
 		t.Skip("needs a storage pool: ", err)

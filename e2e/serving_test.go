@@ -23,18 +23,30 @@ type servingScenario struct {
 // TestServiceStaysAvailable checks that no request fails during a successful deployment, a failed deployment or a
 // drain.
 func TestServiceStaysAvailable(t *testing.T) {
-	o := testbed.Options{Servers: 1, Clients: 2, Driver: testbed.DriverExec}
-	s := &servingScenario{image: "program=" + env.hello}
-	if testbed.OuterUID() == 0 {
-		o.Driver, s.image = testbed.DriverContainerd, "image=file://"+helloImage(t)
-	}
-	s.bed = newCluster(t, o)
-	s.via = s.bed.Nodes[0]
+	s := newServingScenario(t, testbed.Options{Servers: 1, Clients: 2})
 	t.Run("a new version with a canary", s.rollout)
 	t.Run("a drain", s.drain)
 	t.Run("a version that crashes", s.crash)
 	t.Run("a database with a volume", s.database)
 	t.Run("ingress", s.ingress) // last, because it leaves a node powered off
+}
+
+func newServingScenario(t *testing.T, o testbed.Options) *servingScenario {
+	o.Driver = testbed.DriverExec
+	s := &servingScenario{image: "program=" + env.hello}
+	if testbed.OuterUID() == 0 {
+		o.Driver, s.image = testbed.DriverContainerd, "image=file://"+helloImage(t)
+	}
+
+	s.bed = newCluster(t, o)
+	s.via = s.bed.Nodes[0]
+	return s
+}
+
+// imagePath returns the path of the container image, or "" if tasks are native processes.
+func (s *servingScenario) imagePath() string {
+	_, path, _ := strings.Cut(s.image, "image=file://")
+	return path
 }
 
 // waitDeployed waits until a job's latest deployment has succeeded.
@@ -111,9 +123,7 @@ func (s *servingScenario) crash(t *testing.T) {
       auto_revert       = true
     }
     `}
-	if image, ok := strings.CutPrefix(s.image, "image=file://"); ok {
-		w.image = image
-	}
+	w.image = s.imagePath()
 	command(t, s.via, 0, "job", "run", w.file(t))
 	s.waitDeployed(t, "crash")
 	w.env = map[string]string{"HELLO_CRASH": "500ms", "HELLO_VERSION": "2"}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/testing/need"
 )
 
 // prepareMachine hides the host's own installation from `drover uninstall`, and adds another program's firewall.
@@ -59,9 +60,7 @@ type usedMachine struct {
 
 func useMachine(t *testing.T, containerd string) *usedMachine {
 	t.Helper()
-	if _, err := exec.LookPath("nft"); err != nil {
-		t.Skip("needs Debian's package nftables:", err)
-	}
+	need.Program(t, "nft")
 	m := &usedMachine{}
 	newCluster(t, testbed.Options{Servers: 1, Driver: testbed.DriverContainerd, Containerd: containerd,
 		Prepare: func(n *testbed.Node) (err error) {
@@ -122,7 +121,7 @@ func TestUninstallLeavesNothing(t *testing.T) {
 			if !c.hostDaemon {
 				daemon = ""
 			} else if err != nil {
-				t.Skip("needs Debian's package containerd:", err)
+				need.Missing(t, "the program containerd")
 			}
 			m := useMachine(t, daemon)
 			if err := m.KillAgent(t.Context()); err != nil {

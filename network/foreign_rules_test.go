@@ -7,10 +7,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/drover-io/drover/internal/testing/need"
 )
 
 // After another program changes the rules, the service works again and an event names the program.
 func TestRulesAreRestoredAfterForeignChanges(t *testing.T) {
+	need.Program(t, "nft")
+	need.Program(t, "iptables")
 	events := make(chan string, 16)
 	cfg := testConfig(t)
 	cfg.Event = func(_, message string) { events <- message }
@@ -41,11 +45,6 @@ func TestRulesAreRestoredAfterForeignChanges(t *testing.T) {
 			}
 		END`, "to chain forward of table firewalld"},
 	} {
-		program, _, _ := strings.Cut(c.script, " ")
-		if _, err := exec.LookPath(program); err != nil {
-			t.Logf("%s is not installed; skipping: %s", program, c.name)
-			continue
-		}
 		cmd := exec.Command("bash", "-c", c.script)
 		cmd.Stderr = os.Stderr
 		if err := cmd.Run(); err != nil {
@@ -66,10 +65,9 @@ func TestRulesAreRestoredAfterForeignChanges(t *testing.T) {
 			return nil
 		})
 	}
-	if _, err := exec.LookPath("iptables"); err == nil {
-		out, err := exec.Command("iptables", "-S", "FORWARD").CombinedOutput()
-		if want := `--mark 0x1000/0x1000 -m comment --comment "drover: pods" -j ACCEPT`; !strings.Contains(string(out), want) {
-			t.Errorf("iptables does not list the pass rule: %s, %v", out, err)
-		}
+
+	out, err := exec.Command("iptables", "-S", "FORWARD").CombinedOutput()
+	if want := `--mark 0x1000/0x1000 -m comment --comment "drover: pods" -j ACCEPT`; !strings.Contains(string(out), want) {
+		t.Errorf("iptables does not list the pass rule: %s, %v", out, err)
 	}
 }

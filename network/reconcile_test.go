@@ -15,6 +15,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
+	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/state"
 )
@@ -23,9 +24,7 @@ import (
 func (m *machine) shell(t *testing.T, script string) {
 	t.Helper()
 	for _, program := range []string{"ip", "nft"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skipf("%s is not installed", program)
-		}
+		need.Program(t, program)
 	}
 	m.in(t, func() error {
 		if out, err := exec.Command("sh", "-ec", script).CombinedOutput(); err != nil {

@@ -10,15 +10,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/state"
 )
 
 // runNft runs the nft program, with which operators inspect and save rules.
 func runNft(t *testing.T, args ...string) string {
 	t.Helper()
-	if _, err := exec.LookPath("nft"); err != nil {
-		t.Skip("needs the nft program: apt-get install nftables")
-	}
+	need.Program(t, "nft")
 	out, err := exec.Command("nft", args...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("nft %s: %v\n%s", strings.Join(args, " "), err, out)

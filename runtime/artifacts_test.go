@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
@@ -194,9 +195,7 @@ func TestArtifactsDoNotFollowLinks(t *testing.T) {
 }
 
 func TestOwnersOfArtifacts(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("requires root to change file owners")
-	}
+	need.Root(t)
 	withDownloader(t, func(t *testing.T, h *harness, n *fakeDownloader) {
 		own := artifact("https://e.org/own", "local/")
 		own.Chown = true

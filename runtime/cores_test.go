@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
@@ -81,9 +82,7 @@ func TestCpusetFiles(t *testing.T) {
 
 // TestCpusetsOfThisMachine uses the real cpuset controller.
 func TestCpusetsOfThisMachine(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
-	}
+	need.Root(t)
 	c, err := runtime.OpenCpusets("/sys/fs/cgroup")
 	if err != nil {
 		t.Skip("cpusets are unavailable:", err)

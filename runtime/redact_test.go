@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/templates"
+	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
@@ -21,9 +22,7 @@ import (
 // TestRedactionOutlivesTheAgent checks that a restarted agent that cannot reach a server still redacts crash reports
 // and check results. The values are kept in memory and removed with the allocation.
 func TestRedactionOutlivesTheAgent(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("mounting needs root")
-	}
+	need.Root(t)
 	const secret = "canary-4rw8k2nd"
 	simtime.Test(t, func(t *testing.T) {
 		h := newHarness(t)

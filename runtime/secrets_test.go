@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
 )
@@ -14,9 +15,7 @@ import (
 // TestMountSecrets checks that a secrets directory is in memory and is removed with the allocation, and that the files
 // of a task started by an older agent stay in place.
 func TestMountSecrets(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("mounting needs root")
-	}
+	need.Root(t)
 	dir := t.TempDir()
 	tasks := []state.Task{{Name: "new"}, {Name: "old"}}
 	t.Cleanup(func() {

@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
 	"github.com/drover-io/drover/state"
@@ -341,9 +342,7 @@ func TestDirectories(t *testing.T) {
 
 // TestGiveSecrets checks that only the directory and its root-owned files change their owner.
 func TestGiveSecrets(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("requires root to change file owners")
-	}
+	need.Root(t)
 	dir := filepath.Join(t.TempDir(), "secrets")
 	outside := filepath.Join(t.TempDir(), "outside")
 	for _, err := range []error{os.Mkdir(dir, 0o755), os.Mkdir(filepath.Join(dir, "sub"), 0o700),
@@ -426,9 +425,7 @@ func TestHostileLinks(t *testing.T) {
 }
 
 func TestRemoveUnmounts(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("mounting needs root")
-	}
+	need.Root(t)
 	dir, host := t.TempDir(), t.TempDir()
 	victim := filepath.Join(host, "victim")
 	if err := os.WriteFile(victim, nil, 0o600); err != nil {

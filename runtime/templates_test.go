@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
@@ -381,9 +382,7 @@ func TestNodeChanged(t *testing.T) {
 
 // TestOwnerOfFiles checks that a private file belongs to the task's user, also after it is rendered again.
 func TestOwnerOfFiles(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("requires root to change file owners")
-	}
+	need.Root(t)
 	withValues(t, func(t *testing.T, h *harness, v *fakeValues) {
 		root := 0
 		mine := template("local/f", `{{ env "a" }}`, "noop")

@@ -14,6 +14,8 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/internal/testing/need"
 )
 
 func must(t *testing.T, errs ...error) {
@@ -78,7 +80,7 @@ func TestExportAndImport(t *testing.T) {
 
 func TestArchivesOfGNUTar(t *testing.T) {
 	if version, _ := exec.Command("tar", "--version").Output(); !bytes.Contains(version, []byte("GNU tar")) {
-		t.Skip("needs GNU tar")
+		need.Missing(t, "GNU tar")
 	}
 	from, archive := exported(t)
 	to := t.TempDir()

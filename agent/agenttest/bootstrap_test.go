@@ -13,6 +13,7 @@ import (
 
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )
@@ -88,7 +89,7 @@ var foundings = flag.Int("foundings", 3, "number of concurrent bootstraps in Tes
 // leader crashes before or after it creates the CA.
 func TestConcurrentBootstrapCreatesOneCA(t *testing.T) {
 	t.Parallel()
-	for run := range *foundings {
+	for run := range tier.Repeats(*foundings, 1) {
 		founding, err := trust.NewFounding()
 		if err != nil {
 			t.Fatal(err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 )
 
@@ -81,7 +82,7 @@ func TestLeaderKilledDuringLaunches(t *testing.T) {
 			}
 		}
 		var dispatched []string
-		for i := range *kills {
+		for i := range tier.Repeats(*kills, 3) {
 			// Start 100 ms before a launch, and advance by about the duration of a commit in each round.
 			time.Sleep(time.Until(schedule.Next(time.Now()).Add(time.Duration(i%20*10-100) * time.Millisecond)))
 			l := c.Leader()

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 )
 
@@ -85,7 +86,7 @@ func TestLeadersDieDuringRollouts(t *testing.T) {
 			}
 		}
 		version := 0
-		for kill := range *kills {
+		for kill := range tier.Repeats(*kills, 3) {
 			if kill%4 == 0 {
 				version++
 				next := rollingJob("web", count, fmt.Sprint(version))

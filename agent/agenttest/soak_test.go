@@ -19,6 +19,7 @@ import (
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/soak"
 	"github.com/drover-io/drover/internal/testing/csiplugin"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 )
 
@@ -35,6 +36,9 @@ func TestSoak(t *testing.T) {
 	for i := range *soakSeeds {
 		seed := *soakFirst + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			if i > 0 {
+				tier.Slow(t, "the first tier runs one seed")
+			}
 			inSecureBubble(t, func(t *testing.T, c *secureCluster) {
 				c.joinAll()
 				s := newSoakCluster(c)

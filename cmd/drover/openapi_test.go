@@ -10,11 +10,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/drover-io/drover/internal/testing/tier"
 )
 
 // TestGeneratedClientListsJobs generates a Go client from /v1/openapi.json with oapi-codegen, builds it, and runs it
 // against an agent. Only testdata/openapi depends on the generator.
 func TestGeneratedClientListsJobs(t *testing.T) {
+	tier.Slow(t, "builds a client generator")
 	t.Parallel()
 	h := newStoryCluster(t).ready()
 	h.must("job", "run", "--detach", "testdata/web.hcl")

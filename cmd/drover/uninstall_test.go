@@ -13,6 +13,7 @@ import (
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/host"
+	"github.com/drover-io/drover/internal/testing/need"
 )
 
 func noTraces(context.Context, config.Config) ([]agent.Trace, func() error, error) {
@@ -140,7 +141,7 @@ func TestUninstallFiles(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			m := host.Machine{Root: t.TempDir(), UID: os.Geteuid()}
 			if m.UID != 0 {
-				t.Skip("only root can uninstall")
+				need.Missing(t, "root")
 			}
 			m.Traces = func(context.Context, config.Config) ([]agent.Trace, func() error, error) {
 				return []agent.Trace{c.trace}, func() error { return nil }, nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/state"
 )
 
@@ -16,9 +17,7 @@ import (
 // first.
 func TestVolumeExample(t *testing.T) {
 	t.Parallel()
-	if os.Geteuid() != 0 {
-		t.Skip("mounts may need root")
-	}
+	need.Root(t)
 	dir := t.TempDir()
 	h := newStoryCluster(t, func(c *config.Config) {
 		c.Drivers.Enabled = []string{"exec"}
@@ -37,9 +36,7 @@ func TestVolumeExample(t *testing.T) {
 // TestVolumeNameWithSlash runs the example with a host volume and a created volume whose names contain a slash.
 func TestVolumeNameWithSlash(t *testing.T) {
 	t.Parallel()
-	if os.Geteuid() != 0 {
-		t.Skip("mounts may need root")
-	}
+	need.Root(t)
 	dir := t.TempDir()
 	h := newStoryCluster(t, func(c *config.Config) {
 		c.Drivers.Enabled = []string{"exec"}

@@ -9,9 +9,10 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"time"
+
+	"github.com/drover-io/drover/internal/testing/need"
 )
 
 const (
@@ -32,9 +33,7 @@ const acmeConfig = `ingress {
 // publicCertificates orders certificates for the API and for a job. A client that trusts only the ACME server's root
 // checks them.
 func publicCertificates(l *lab, s section) {
-	if _, err := exec.LookPath("pebble"); err != nil {
-		l.t.Skip("needs the package pebble")
-	}
+	need.Program(l.t, "pebble")
 	m := l.form(asService, 3)
 	ca := l.bootAs("acme")
 	ca.resolve("drover.example.com", m[1])

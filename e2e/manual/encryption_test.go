@@ -2,7 +2,8 @@ package manual
 
 import (
 	"fmt"
-	"os/exec"
+
+	"github.com/drover-io/drover/internal/testing/need"
 )
 
 const (
@@ -18,9 +19,7 @@ func encryption(l *lab, s section) {
 		if _, err := node.try("grep -q drover1: /proc/net/dev"); err == nil {
 			continue
 		}
-		if _, err := exec.LookPath("wireguard-go"); err != nil {
-			l.t.Skip("needs WireGuard in the kernel, or the package wireguard-go")
-		}
+		need.Program(l.t, "wireguard-go")
 		node.stopAgent()
 		node.sh("wireguard-go drover1")
 		node.runAgent("drover up")

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/testing/need"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
@@ -53,8 +55,9 @@ echo "$2" >/proc/sys/kernel/hostname`
 
 func newLab(t *testing.T) *lab {
 	t.Helper()
+	tier.Slow(t, "starts a real cluster")
 	if !testbed.Inside() || testbed.OuterUID() != 0 {
-		t.Skip("needs root and namespaces:", env.refusal)
+		need.Missing(t, fmt.Sprint("root and namespaces: ", env.refusal))
 	}
 	dir, err := os.MkdirTemp("", "drover-manual-")
 	if err != nil {

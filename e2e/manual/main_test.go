@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/testing/tier"
 )
 
 var drill = flag.Bool("drill", false, "also run the slow procedures")
@@ -32,6 +33,10 @@ func TestMain(m *testing.M) {
 }
 
 func run(m *testing.M) int {
+	if tier.SkipsSlow() {
+		return m.Run()
+	}
+
 	var err error
 	if env.bin, err = os.MkdirTemp("", "drover-manual-bin-"); err != nil {
 		fmt.Fprintln(os.Stderr, err)

@@ -7,6 +7,7 @@ import (
 	"regexp"
 
 	"github.com/drover-io/drover/internal/testing/image"
+	"github.com/drover-io/drover/internal/testing/need"
 )
 
 const (
@@ -26,9 +27,7 @@ var tutorialSections = []string{
 // tutorial follows tutorial.md, with Pebble in place of Let's Encrypt and the host's nginx in place of the images.
 func tutorial(l *lab, s section) {
 	for _, program := range []string{"pebble", "nginx"} {
-		if _, err := exec.LookPath(program); err != nil {
-			l.t.Skip("needs the package", program)
-		}
+		need.Program(l.t, program)
 	}
 	members := l.form(tutorialCluster, 3)
 	n1 := members[0]

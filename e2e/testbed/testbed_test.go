@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/internal/testing/need"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
@@ -23,8 +25,9 @@ func TestMain(m *testing.M) {
 }
 
 func TestMachineLifecycle(t *testing.T) {
+	tier.Slow(t, "builds a program")
 	if !Inside() {
-		t.Skip("requires permission to create network namespaces (root or user namespaces)")
+		need.Missing(t, "root or user namespaces")
 	}
 	hello := filepath.Join(t.TempDir(), "hello")
 	build := exec.Command("go", "build", "-o", hello, "../../examples/hello")

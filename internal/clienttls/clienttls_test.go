@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/text/encoding/unicode"
 
+	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/trust"
 )
 
@@ -122,7 +123,7 @@ func TestRotations(t *testing.T) {
 
 func verifyWithOpenSSL(t *testing.T, roots, chain []*x509.Certificate) {
 	if _, err := exec.LookPath("openssl"); err != nil {
-		t.Log("openssl is not installed")
+		t.Run("openssl", func(t *testing.T) { need.Program(t, "openssl") })
 		return
 	}
 	dir := t.TempDir()

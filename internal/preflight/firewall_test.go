@@ -9,6 +9,7 @@ import (
 
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/need"
 )
 
 // nodeSpec returns the Spec of a node with the default ports.
@@ -109,7 +110,7 @@ func TestDockerForwarding(t *testing.T) {
 // TestPrintedCommandsOpenThePorts reads rules from the kernel, and runs the commands of each finding.
 func TestPrintedCommandsOpenThePorts(t *testing.T) {
 	if findProgram("nft") == "" || findProgram("iptables-nft") == "" {
-		t.Skip("needs nft and iptables")
+		need.Missing(t, "nft and iptables")
 	}
 	sh := func(script string) {
 		t.Helper()

@@ -17,6 +17,7 @@ import (
 	"github.com/miekg/dns"
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/state"
 )
 
@@ -94,7 +95,7 @@ func TestResolverLibraries(t *testing.T) {
 	libraries := map[string]lookupFunc{"Go": goLookup}
 	for name, compiler := range map[string][]string{"glibc": {"gcc"}, "musl": {"musl-gcc", "-static"}} {
 		if _, err := exec.LookPath(compiler[0]); err != nil {
-			t.Logf("skipping %s: %s is not installed", name, compiler[0])
+			t.Run(name, func(t *testing.T) { need.Program(t, compiler[0]) })
 			continue
 		}
 		libraries[name] = libcLookup(t, compiler[0], compiler[1:]...)

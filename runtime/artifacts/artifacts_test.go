@@ -25,6 +25,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/ulikunitz/xz"
 
+	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/artifacts"
 	"github.com/drover-io/drover/state"
@@ -291,9 +292,7 @@ func TestHeadersNotSentAfterRedirect(t *testing.T) {
 
 // TestDownloadIsUnprivileged inspects the download process while it waits for its server.
 func TestDownloadIsUnprivileged(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root: otherwise the process has the agent's privileges")
-	}
+	need.Root(t)
 	requested, status := make(chan struct{}), make(chan string, 1)
 	s := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		out, err := exec.Command("pgrep", "-P", fmt.Sprint(os.Getpid())).Output()

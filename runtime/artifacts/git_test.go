@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
@@ -17,9 +18,7 @@ import (
 // newRepository creates a Git repository with a tag, and serves it on loopback with basic authentication.
 func newRepository(t *testing.T) (dir, host string) {
 	t.Helper()
-	if _, err := exec.LookPath("git"); err != nil {
-		t.Skip("needs git:", err)
-	}
+	need.Program(t, "git")
 	dir, err := os.MkdirTemp("", "drover-artifact-") // the user nobody cannot traverse t.TempDir
 	if err != nil {
 		t.Fatal(err)

@@ -20,6 +20,8 @@ import (
 
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/testing/image"
+	"github.com/drover-io/drover/internal/testing/need"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/embedded"
 )
@@ -42,7 +44,7 @@ func TestMain(m *testing.M) {
 }
 
 func buildAndRun(m *testing.M) int {
-	if os.Geteuid() != 0 {
+	if os.Geteuid() != 0 || tier.SkipsSlow() {
 		return m.Run() // the tests that need the programs are skipped
 	}
 	dir, err := os.MkdirTemp("", "drover-test")
@@ -100,12 +102,9 @@ type host struct {
 
 func needRoot(t *testing.T) {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("needs root to run containers")
-	}
-	if _, err := exec.LookPath("runc"); err != nil {
-		t.Skip("needs runc, which is not installed")
-	}
+	tier.Slow(t, "starts containerd")
+	need.Root(t)
+	need.Program(t, "runc")
 }
 
 // newHost returns a host with the probe's image. Its directory has a short path, because it contains sockets.
@@ -181,10 +180,7 @@ func embeddedHost(t *testing.T) *host {
 func installedHost(t *testing.T) *host {
 	t.Helper()
 	needRoot(t)
-	path, err := exec.LookPath("containerd")
-	if err != nil {
-		t.Skip("needs the distribution's containerd, which is not installed")
-	}
+	path := need.Program(t, "containerd")
 	h := newHost(t)
 	h.address = filepath.Join(h.dir, "c.sock")
 	config := filepath.Join(h.dir, "config.toml")

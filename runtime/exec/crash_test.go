@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -99,9 +100,7 @@ func (fx *fixture) crashAt(step string, runs bool) {
 
 // TestDiskFull checks that the exit code is recorded on a full disk, because its file is preallocated.
 func TestDiskFull(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root to mount a small disk")
-	}
+	need.Root(t)
 	disk := t.TempDir()
 	if err := syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=256k"); err != nil {
 		t.Skip("cannot mount: ", err)

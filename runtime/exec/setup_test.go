@@ -12,6 +12,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/drover-io/drover/internal/testing/need"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -215,9 +217,7 @@ func TestDataDirIsHidden(t *testing.T) {
 
 // TestSecretsOwnership checks that only the task's user can read its secrets.
 func TestSecretsOwnership(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root to run tasks as another user")
-	}
+	need.Root(t)
 	fx := newFixture(t)
 	spec := fx.spec(`cat "$1/s" && echo own > "$1/own" && stat -c '%a %u' "$1" "$1/s"`)
 	spec.Config["args"] = append(spec.Config["args"].([]any), "sh", spec.Dirs.Secrets)
@@ -254,9 +254,7 @@ func TestOutermostBelow(t *testing.T) {
 }
 
 func TestJoinsNetwork(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root to create a network namespace")
-	}
+	need.Root(t)
 	forEachIsolation(t, func(fx *fixture) {
 		other := osexec.Command("sleep", "1000")
 		other.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
@@ -311,9 +309,8 @@ func TestNamespaceIsolation(t *testing.T) {
 
 // TestAsNobody reruns all tests as an unprivileged user, with the namespaces that such a user may have and without any.
 func TestAsNobody(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("already running unprivileged")
-	}
+	tier.Slow(t, "repeats all tests of the package")
+	need.Root(t)
 	dir, err := os.MkdirTemp("", "drover-exec")
 	if err != nil {
 		t.Fatal(err)
@@ -330,13 +327,9 @@ func TestAsNobody(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	args := []string{"-test.skip", "TestAsNobody", "-test.v"}
-	if testing.Short() {
-		args = append(args, "-test.short")
-	}
-	again := osexec.Command(program, args...)
+	again := osexec.Command(program, "-test.skip", "TestAsNobody", "-test.v")
 	again.Dir, again.SysProcAttr = dir, asUser(nobody)
-	again.Env = append(os.Environ(), "TMPDIR="+dir, "HOME="+dir, "GOCOVERDIR="+dir)
+	again.Env = append(os.Environ(), "TMPDIR="+dir, "HOME="+dir, "GOCOVERDIR="+dir, "CI=") // root is missing on purpose
 	out, err := again.CombinedOutput()
 	if err != nil {
 		t.Errorf("%v\n%s", err, out)

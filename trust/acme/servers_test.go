@@ -25,7 +25,9 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/internal/testing/ownnet"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
@@ -235,9 +237,8 @@ func (z *zones) startCloudflare(t *testing.T) string {
 
 // startPebble starts Let's Encrypt's test CA, which requires external account binding and queries the secondary server.
 func startPebble(t *testing.T) Authority {
-	if _, err := exec.LookPath("pebble"); err != nil {
-		t.Skip("needs the package pebble")
-	}
+	tier.Slow(t, "starts Pebble")
+	need.Program(t, "pebble")
 	public, key, _ := ed25519.GenerateKey(nil) // never fails
 	own := &x509.Certificate{IPAddresses: []net.IP{net.ParseIP(primary)}, NotAfter: time.Now().Add(time.Hour)}
 	cert, err := x509.CreateCertificate(rand.Reader, own, own, public, key)

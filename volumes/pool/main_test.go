@@ -14,6 +14,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/drover-io/drover/internal/testing/need"
+	"github.com/drover-io/drover/internal/testing/tier"
 )
 
 const ownMountsEnv = "DROVER_TEST_OWN_MOUNTS"
@@ -47,6 +50,9 @@ type testPool struct {
 // realPool returns a pool in an XFS image of at most size bytes.
 func realPool(t testing.TB, size int64) *testPool {
 	t.Helper()
+	tier.Slow(t, "uses loop devices")
+	need.Root(t)
+	need.Program(t, "mkfs.xfs")
 	return newTestPool(t, Config{Dir: filepath.Join(t.TempDir(), "pool"), Size: size})
 }
 

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/internal/testing/ownnet"
+	"github.com/drover-io/drover/internal/testing/tier"
 )
 
 // sanityEnv holds the path of csi-sanity.
@@ -20,7 +21,7 @@ const sanityEnv = "DROVER_TEST_CSI_SANITY"
 
 // TestMain builds csi-sanity, which may need the network, and runs the tests in their own namespaces.
 func TestMain(m *testing.M) {
-	if os.Getenv(sanityEnv) == "" {
+	if os.Getenv(sanityEnv) == "" && !tier.SkipsSlow() {
 		build := exec.Command("go", "tool", "-n", "csi-sanity")
 		build.Dir, build.Stderr = "testdata/sanity", os.Stderr
 		path, err := build.Output()
@@ -36,6 +37,7 @@ func TestMain(m *testing.M) {
 
 // TestSanity runs the conformance tests of the Kubernetes CSI project against the plugin on loop devices.
 func TestSanity(t *testing.T) {
+	tier.Slow(t, "builds csi-sanity")
 	control, err := os.OpenFile("/dev/loop-control", os.O_RDWR, 0)
 	if err != nil {
 		t.Skip("loop devices need root:", err)

@@ -1,0 +1,113 @@
+package main
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/internal/testing/tier"
+)
+
+// smokeTest is the test in ./e2e that starts the real cluster of the first tier.
+const smokeTest = "TestSmoke"
+
+// command is one run of `go test`.
+type command struct {
+	dir      string
+	env      []string
+	flags    []string
+	packages []string
+	tests    []string // full names of the tests to run; nil means all
+}
+
+// queue is a list of commands, of which a limited number run at a time. All queues run concurrently.
+type queue struct {
+	parallel int
+	commands []command
+}
+
+// testOrder moves the longest packages to the front, and removes internal/arch, which `make check` runs.
+func testOrder(packages []string) []string {
+	long := []string{"./agent/agenttest", "./cmd/drover", "./api/server", "./e2e", "./runtime/containerd"}
+	return append(long, slices.DeleteFunc(packages, func(p string) bool {
+		return slices.Contains(long, p) || p == "./internal/arch"
+	})...)
+}
+
+// onlySlow reports whether a package has only slow tests, so that the first tier need not link it.
+func onlySlow(pkg string) bool {
+	return slices.Contains([]string{"./e2e", "./e2e/peers", "./internal/testing/csiplugin"}, pkg)
+}
+
+// mostlyWaits reports whether a package tests real processes. Such packages run beside those that need the CPU.
+func mostlyWaits(pkg string) bool {
+	return strings.HasPrefix(pkg, "./e2e") || strings.HasPrefix(pkg, "./network") ||
+		slices.Contains([]string{"./runtime/containerd", "./runtime/artifacts", "./runtime/exec"}, pkg)
+}
+
+// defaultGC is a flag that keeps the runner's GOGC from the real agents that tests start and measure.
+const defaultGC = "-exec=env -u GOGC"
+
+func firstTier(packages []string) []queue {
+	smoke := command{flags: []string{defaultGC}, packages: []string{"./e2e"}, tests: []string{smokeTest}}
+	return []queue{{1, []command{shortTests(slices.DeleteFunc(packages, onlySlow)), smoke}}}
+}
+
+func shortTests(packages []string) command {
+	c := command{flags: []string{"-short", "-p=4"}, packages: packages}
+	if tier.FullRepeats() {
+		// With -short, rapid divides its 100 checks by five and its 30 steps by two.
+		c.env = []string{"RAPID_CHECKS=500", "RAPID_STEPS=60"}
+	}
+	return c
+}
+
+// secondTier returns what firstTier leaves out. slow holds the names of the slow tests by package.
+func secondTier(packages []string, slow map[string][]string) []queue {
+	waiting, computing := queue{parallel: 3}, queue{parallel: 2}
+	for _, pkg := range packages {
+		if len(slow[pkg]) == 0 && !onlySlow(pkg) {
+			continue
+		}
+
+		c := command{packages: []string{pkg}, tests: slow[pkg]}
+		if pkg == "./e2e" {
+			c.flags = []string{"-skip=" + pattern([]string{smokeTest})}
+		}
+		if mostlyWaits(pkg) {
+			c.flags = append(c.flags, defaultGC)
+			waiting.commands = append(waiting.commands, c)
+		} else {
+			computing.commands = append(computing.commands, c)
+		}
+	}
+
+	waiting.commands = append(waiting.commands, nomadClient())
+	return []queue{waiting, computing}
+}
+
+func bothTiers(packages []string) []queue {
+	waiting, computing := command{flags: []string{"-p=3", defaultGC}}, command{flags: []string{"-p=2"}}
+	for _, pkg := range packages {
+		if mostlyWaits(pkg) {
+			waiting.packages = append(waiting.packages, pkg)
+		} else {
+			computing.packages = append(computing.packages, pkg)
+		}
+	}
+	return []queue{{3, []command{waiting, computing, nomadClient()}}}
+}
+
+// nomadClient tests e2e/nomadclient, which is a separate module.
+func nomadClient() command {
+	return command{dir: "e2e/nomadclient", flags: []string{defaultGC}, packages: []string{"./..."}}
+}
+
+// pattern returns the value of -run or -skip that matches exactly the named tests and subtests.
+func pattern(tests []string) string {
+	var alternatives []string
+	for _, name := range tests {
+		alternatives = append(alternatives, "^"+strings.ReplaceAll(regexp.QuoteMeta(name), "/", "$/^")+"$")
+	}
+	return strings.Join(alternatives, "|")
+}
