@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/mountsafe"
+	"github.com/drover-io/drover/internal/ports"
 	"github.com/drover-io/drover/state"
 )
 
@@ -192,7 +193,7 @@ func Default() Config {
 		Region:     "global",
 		BindAddr:   "0.0.0.0",
 		LogLevel:   "info",
-		Ports:      Ports{HTTP: 4646, RPC: 4647, Serf: 4648},
+		Ports:      Ports{HTTP: ports.HTTP, RPC: ports.RPC, Serf: ports.Serf},
 		Server: Server{
 			RetryInterval: 30 * time.Second, RaftTimeout: 1500 * time.Millisecond, LostAfter: 5 * time.Minute,
 			EvictionHold: 15 * time.Minute, Algorithm: "binpack", Preemption: state.DefaultPreemption(),

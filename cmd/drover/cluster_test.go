@@ -20,6 +20,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/daemon"
 	"github.com/drover-io/drover/cmd/drover/internal/host"
 	"github.com/drover-io/drover/internal/testing/csiplugin"
 	"github.com/drover-io/drover/internal/testing/waitfor"
@@ -286,8 +287,8 @@ func (h *storyCluster) app(in io.Reader, out, errOut io.Writer) *cli.App {
 		}[name]
 	}
 	a.Drivers = map[string]runtime.Driver{"fake": fake.New(fake.NewMachine())}
-	a.Machine = host.Machine{Root: filepath.Join(h.tmp, "machine"), Traces: noTraces}
-	a.GatherFacts = healthyMachine
+	a.Machine = host.Machine{Root: filepath.Join(h.tmp, "machine")}
+	a.Inspector = daemon.Inspector{Facts: healthyMachine, Traces: noTraces}
 	a.SocketLink = filepath.Join(h.tmp, "drover.sock")
 	a.AnnouncePrefix, a.FallbackURL = fmt.Sprintf("drover/test/%d/%p/", os.Getpid(), h), h.unusedURL()
 	return a

@@ -91,10 +91,10 @@ func TestUpgradeIgnoresItsOwnPorts(t *testing.T) {
 func TestDoctorWithoutAnAgent(t *testing.T) {
 	t.Parallel()
 	a, out := appWithoutEnv(t)
-	a.GatherFacts = func(ctx context.Context, s preflight.Spec) preflight.Facts {
+	a.Inspector = daemon.Inspector{Facts: func(ctx context.Context, s preflight.Spec) preflight.Facts {
 		s.Listeners = nil
 		return healthyMachine(ctx, s)
-	}
+	}}
 	doctor := func(wantCode int, want string) {
 		t.Helper()
 		before := len(out.String())

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/daemon"
 )
@@ -37,6 +38,8 @@ func rootFor(a *cli.App, args []string) *cobra.Command {
 
 // newRootWith builds a command tree with the given top-level commands.
 func newRootWith(a *cli.App, cmds ...*cobra.Command) *cobra.Command {
+	a.CheckJob, a.StartHint = agent.CheckJob, daemon.StartHint
+
 	root := &cobra.Command{
 		Use:   "drover",
 		Short: "Run containers on a cluster of nodes",

@@ -12,7 +12,9 @@ import (
 	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/daemon"
 	"github.com/drover-io/drover/cmd/drover/internal/host"
+	"github.com/drover-io/drover/internal/preflight"
 	"github.com/drover-io/drover/internal/testing/need"
 )
 
@@ -30,7 +32,7 @@ func TestService(t *testing.T) {
 		calls = append(calls, strings.Join(args, " "))
 		return nil
 	}}
-	m.Traces = func(_ context.Context, cfg config.Config) ([]agent.Trace, func() error, error) {
+	traces := func(_ context.Context, cfg config.Config) ([]agent.Trace, func() error, error) {
 		if cfg.DataDir != data || cfg.Client.NodeClass != "ssd" {
 			t.Errorf("the service's configuration is %+v", cfg)
 		}
@@ -44,7 +46,7 @@ func TestService(t *testing.T) {
 	run := func(in string, args ...string) (string, int) {
 		var out lockedBuffer
 		a := cli.NewApp(strings.NewReader(in), &out, &out)
-		a.Machine = m
+		a.Machine, a.Inspector = m, daemon.Inspector{Facts: preflight.Gather, Traces: traces}
 		a.Getenv = func(string) string { return "" }
 		code := execute(t.Context(), a, args)
 		return out.String(), code
@@ -108,7 +110,7 @@ func TestService(t *testing.T) {
 	if _, err := os.Stat(data); err != nil {
 		t.Error("with --keep-data:", err)
 	}
-	m.Traces = noTraces
+	traces = noTraces
 	const key = "/dev/shm/drover-0.key"
 	if err := m.WriteFile(key, strings.NewReader("key"), 0o600); err != nil {
 		t.Fatal(err)
@@ -143,7 +145,7 @@ func TestUninstallFiles(t *testing.T) {
 			if m.UID != 0 {
 				need.Missing(t, "root")
 			}
-			m.Traces = func(context.Context, config.Config) ([]agent.Trace, func() error, error) {
+			traces := func(context.Context, config.Config) ([]agent.Trace, func() error, error) {
 				return []agent.Trace{c.trace}, func() error { return nil }, nil
 			}
 			for _, file := range own {
@@ -153,7 +155,7 @@ func TestUninstallFiles(t *testing.T) {
 			}
 			var out lockedBuffer
 			a := cli.NewApp(strings.NewReader(""), &out, &out)
-			a.Machine = m
+			a.Machine, a.Inspector = m, daemon.Inspector{Facts: preflight.Gather, Traces: traces}
 			a.Getenv = func(name string) string { return map[string]string{"HOME": "/root"}[name] }
 			code := execute(t.Context(), a, []string{"uninstall", "--yes", "--data-dir", m.Path("/data")})
 			if code != c.code || !strings.Contains(out.String(), c.want) {

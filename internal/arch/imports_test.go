@@ -150,6 +150,7 @@ var allowedImports = map[string][]string{
 	"internal/templates":       {},
 	"internal/mountsafe":       {},
 	"internal/netshare":        {},
+	"internal/ports":           {},
 	"internal/pinned":          {},
 	"internal/thread":          {},
 	"internal/redact":          {},
@@ -166,7 +167,7 @@ var allowedImports = map[string][]string{
 // leaves may be imported by every package.
 var leaves = []string{
 	"internal/procstate", "internal/proctree", "internal/limit", "internal/panics", "internal/pinned",
-	"internal/errs", "internal/nodeattr",
+	"internal/errs", "internal/nodeattr", "internal/ports",
 	"internal/cron", "internal/hcltext", "internal/nearest", "internal/pause", "internal/rule", "internal/sources",
 	"internal/atomicfile", "internal/keylock", "internal/subprocess", "internal/entrypoint",
 	"internal/capped", "internal/mountsafe", "internal/netshare", "internal/redact", "internal/termtext",
@@ -183,11 +184,12 @@ var testImports = []string{"internal/simnet", "internal/testing/story", "interna
 type pkg struct {
 	ImportPath                         string
 	Imports, TestImports, XTestImports []string
+	Deps                               []string // direct and indirect imports
 }
 
 func list(t *testing.T) []pkg {
 	t.Helper()
-	cmd := exec.Command("go", "list", "-json=ImportPath,Imports,TestImports,XTestImports", "./...")
+	cmd := exec.Command("go", "list", "-json=ImportPath,Imports,TestImports,XTestImports,Deps", "./...")
 	cmd.Dir = root(t)
 	out, err := cmd.Output()
 	if err != nil {
@@ -242,6 +244,25 @@ func TestImports(t *testing.T) {
 		}
 		check(p.Imports, allowed)
 		check(slices.Concat(p.TestImports, p.XTestImports), slices.Concat(allowed, testImports))
+	}
+}
+
+// TestCommandsDoNotLinkTheAgent checks indirect imports too. The agent and containerd's client multiply the time that
+// it takes to link the tests of a package.
+func TestCommandsDoNotLinkTheAgent(t *testing.T) {
+	exempt := []string{"daemon", "cluster", "operator", "manifest", "migrate"}
+	forbidden := []string{module + "/agent", module + "/agent/config", "github.com/containerd/containerd/v2/client"}
+
+	for _, p := range list(t) {
+		name, ok := strings.CutPrefix(p.ImportPath, module+"/cmd/drover/internal/")
+		if !ok || slices.Contains(exempt, name) {
+			continue
+		}
+		for _, path := range forbidden {
+			if slices.Contains(p.Deps, path) {
+				t.Errorf("cmd/drover/internal/%s depends on %s; move that code to package daemon", name, path)
+			}
+		}
 	}
 }
 

@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/ports"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )
@@ -87,7 +87,7 @@ func invite(ctx context.Context, a *cli.App, c *api.Client, req *api.InvitationR
 		fmt.Fprintln(a.Out, JoinCommandLine(i))
 		return nil
 	}
-	fmt.Fprintf(a.Out, "drover login %s --token %s\n", omitDefaultPort(i.Web, config.Default().Ports.HTTP), i.Token)
+	fmt.Fprintf(a.Out, "drover login %s --token %s\n", omitDefaultPort(i.Web, ports.HTTP), i.Token)
 	if i.TokenTTL == 0 && req.TokenTTL == 0 {
 		fmt.Fprintln(a.Err, "Warning: the token will not expire, because not all servers are upgraded.")
 	}

@@ -4,13 +4,13 @@ import (
 	"net"
 	"strconv"
 
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/ports"
 )
 
 // JoinCommandLine returns the command to run on a machine to join the cluster.
 func JoinCommandLine(i *api.NewInvitation) string {
-	return "drover join " + omitDefaultPort(i.Server, config.Default().Ports.RPC) + " --token " + i.Token
+	return "drover join " + omitDefaultPort(i.Server, ports.RPC) + " --token " + i.Token
 }
 
 // omitDefaultPort returns addr without its port if the port is defaultPort.

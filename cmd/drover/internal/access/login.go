@@ -17,11 +17,11 @@ import (
 	"github.com/google/uuid"
 	"github.com/spf13/cobra"
 
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/clienttls"
 	"github.com/drover-io/drover/internal/failover"
+	"github.com/drover-io/drover/internal/ports"
 	"github.com/drover-io/drover/trust"
 )
 
@@ -117,7 +117,7 @@ func loginURLs(list string) ([]string, error) {
 			return nil, fmt.Errorf("invalid address %q: expected host, host:port or https://host:port", addr)
 		}
 		if _, _, err := net.SplitHostPort(addr); err != nil {
-			addr = net.JoinHostPort(strings.Trim(addr, "[]"), strconv.Itoa(config.Default().Ports.HTTP))
+			addr = net.JoinHostPort(strings.Trim(addr, "[]"), strconv.Itoa(ports.HTTP))
 		}
 		urls = append(urls, addr)
 	}

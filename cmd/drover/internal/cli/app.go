@@ -19,7 +19,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/host"
 	"github.com/drover-io/drover/internal/clienttls"
-	"github.com/drover-io/drover/internal/preflight"
+	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -60,7 +60,10 @@ type App struct {
 
 	AgentTimeout time.Duration // how long to wait for a local agent that is starting or slow
 
-	GatherFacts func(context.Context, preflight.Spec) preflight.Facts // inspects this machine for preflight checks
+	// These need the agent's packages, which this package must not import. The root command sets the functions.
+	CheckJob  jobspecs.Check            // validates the driver configuration of a job's tasks
+	StartHint func(host.Machine) string // how to start the machine's agent; "" if it has none
+	Inspector any                       // a daemon.Inspector in tests; nil means the real machine
 }
 
 // NewApp returns an App that uses the given streams and the environment of the process.
@@ -68,7 +71,7 @@ func NewApp(in io.Reader, out, errOut io.Writer) *App {
 	return &App{In: in, Out: out, Err: errOut, Getenv: os.Getenv, Notify: signal.Notify, Machine: host.Local(),
 		AnnouncePrefix: "drover/agent/", FallbackURL: api.DefaultAddr, SocketLink: "/run/drover.sock",
 		AgentTimeout: DefaultAgentTimeout,
-		GatherFacts:  preflight.Gather}
+		StartHint:    func(host.Machine) string { return "" }}
 }
 
 // Env returns the environment variable DROVER_<name>, falling back to NOMAD_<name>.

@@ -7,10 +7,10 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/failover"
+	"github.com/drover-io/drover/internal/ports"
 	"github.com/drover-io/drover/trust"
 )
 
@@ -47,7 +47,7 @@ func missingPortHint(addr string) string {
 	if err != nil || u.Hostname() == "" || u.Port() != "" || u.Scheme != "http" && u.Scheme != "https" {
 		return ""
 	}
-	port := config.Default().Ports.HTTP
+	port := ports.HTTP
 	return fmt.Sprintf("the address has no port, and agents use %d by default: try %s://%s:%d",
 		port, u.Scheme, u.Host, port)
 }

@@ -235,7 +235,7 @@ func (a *App) ChooseAgent(agents LocalAgents) (Target, *LocalAgent) {
 	if len(agents.Foreign) > 0 {
 		t.Hint = "select an agent with --address or DROVER_ADDR; other users are running " +
 			humanize.Join(agents.Foreign)
-	} else if start := a.Machine.StartHint(); start != "" {
+	} else if start := a.StartHint(a.Machine); start != "" {
 		t.Hint = "the local agent is not running: " + start
 	}
 	return t, nil

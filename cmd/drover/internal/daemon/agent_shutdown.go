@@ -33,7 +33,7 @@ nodes first, use "drover node drain".`,
 		Annotations: map[string]string{cli.AnnotationOffline: "true"},
 		Args:        cli.RangeArgs(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg, err := a.Machine.Config(dataDir)
+			cfg, err := serviceConfig(a.Machine, dataDir)
 			if err != nil {
 				// An error in a file that no agent has loaded yet must not prevent a clean shutdown of the tasks.
 				fmt.Fprintf(a.Err, "Warning: using the default configuration: %v\n", err)

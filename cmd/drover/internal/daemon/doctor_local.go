@@ -41,7 +41,7 @@ func doctorConfig(a *cli.App, files []string, flags []config.Flag) (config.Confi
 func diagnoseWithoutAgent(ctx context.Context, a *cli.App, r *doctorReport, local localSetup, cause error) {
 	cfg, agents := local.cfg, a.LocalAgents()
 	running := len(agents.Own) > 0 || len(agents.Foreign) > 0 || agents.Starting || agents.Unknown
-	start := a.Machine.StartHint()
+	start := StartHint(a.Machine)
 	if start == "" && trust.Has(cfg.DataDir) {
 		start = "start it with `drover up` and its flags"
 	}

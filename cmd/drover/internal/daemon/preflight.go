@@ -24,7 +24,7 @@ const preflightTimeout = 20 * time.Second
 func runPreflight(ctx context.Context, a *cli.App, spec preflight.Spec) []api.Finding {
 	ctx, cancel := context.WithTimeout(ctx, preflightTimeout)
 	defer cancel()
-	return preflight.Check(spec, a.GatherFacts(ctx, spec))
+	return preflight.Check(spec, inspector(a).Facts(ctx, spec))
 }
 
 // checkStart runs the preflight checks for `up` and `join`. For `agent`, membership is nil and no checks run. On a
@@ -54,7 +54,7 @@ func checkStart(ctx context.Context, a *cli.App, cfg config.Config,
 
 // CheckService runs the preflight checks for `up --service` and `join --service`.
 func CheckService(ctx context.Context, a *cli.App, membership *agent.Membership) error {
-	cfg, err := a.Machine.Config("")
+	cfg, err := serviceConfig(a.Machine, "")
 	if err != nil {
 		return err
 	}

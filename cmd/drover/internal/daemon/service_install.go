@@ -29,14 +29,14 @@ func installService(a *cli.App, cmd *cobra.Command, files []string, flags []conf
 	if err != nil {
 		return fmt.Errorf("locate the drover executable: %w", err)
 	}
-	written, err := m.Configure(flags)
+	written, err := configureService(m, flags)
 	if err != nil {
 		return err
 	}
 	if err := CheckService(ctx, a, membership); err != nil {
 		return err
 	}
-	bootstraps, err := m.Enroll(ctx, membership)
+	bootstraps, err := enroll(ctx, m, membership)
 	if err != nil {
 		return err
 	}

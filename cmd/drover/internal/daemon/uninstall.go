@@ -80,7 +80,7 @@ belong to the Debian package are kept; remove them with "apt purge drover".`,
 }
 
 func (u *uninstallOptions) run(ctx context.Context, a *cli.App) error {
-	cfg, err := a.Machine.Config(u.dataDir)
+	cfg, err := serviceConfig(a.Machine, u.dataDir)
 	if err != nil {
 		return err
 	}
@@ -113,12 +113,12 @@ func (u *uninstallOptions) run(ctx context.Context, a *cli.App) error {
 
 // find returns the resources to remove.
 func (u *uninstallOptions) find(ctx context.Context, a *cli.App, cfg config.Config) (inv inventory, err error) {
-	traces, release, err := listTraces(ctx, a.Machine, cfg)
+	traces, release, err := listTraces(ctx, inspector(a), cfg)
 	if err != nil {
 		return inv, fmt.Errorf("list Drover's resources on this machine: %w", err)
 	}
 	defer func() { _ = release() }() // only closes connections
-	service, err := a.Machine.Config("")
+	service, err := serviceConfig(a.Machine, "")
 	if err != nil {
 		return inv, err
 	}
@@ -187,7 +187,7 @@ func (u *uninstallOptions) remove(ctx context.Context, a *cli.App, cfg config.Co
 	if err := agent.Unused(cfg.DataDir); err != nil {
 		return fmt.Errorf("an agent is still running: %w", err)
 	}
-	if err := removeTraces(ctx, m, cfg); err != nil {
+	if err := removeTraces(ctx, inspector(a), cfg); err != nil {
 		return fmt.Errorf("%w\n  The data directory and the installed files were kept: fix the problem and try again",
 			err)
 	}
@@ -213,7 +213,7 @@ func (u *uninstallOptions) remove(ctx context.Context, a *cli.App, cfg config.Co
 
 // listTraces lists Drover's resources. It retries while a driver is unavailable, because the agent of a node that was
 // just removed stops its containerd when it exits.
-func listTraces(ctx context.Context, m host.Machine, cfg config.Config) ([]agent.Trace, func() error, error) {
+func listTraces(ctx context.Context, m Inspector, cfg config.Config) ([]agent.Trace, func() error, error) {
 	const attempts = 4
 	backoff := pause.Backoff{Initial: 100 * time.Millisecond}
 	for attempt := 1; ; attempt++ {
@@ -226,7 +226,7 @@ func listTraces(ctx context.Context, m host.Machine, cfg config.Config) ([]agent
 
 // removeTraces removes resources in several passes, because removing one can reveal others: a daemon leaves its shims
 // behind. Failed removals are retried in the next pass. It returns the errors of the last pass.
-func removeTraces(ctx context.Context, m host.Machine, cfg config.Config) (err error) {
+func removeTraces(ctx context.Context, m Inspector, cfg config.Config) (err error) {
 	const passes = 3
 	removed := map[string]bool{}
 	for range passes {

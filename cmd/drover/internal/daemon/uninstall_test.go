@@ -7,13 +7,12 @@ import (
 
 	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/agent/config"
-	"github.com/drover-io/drover/cmd/drover/internal/host"
 	"github.com/drover-io/drover/runtime"
 )
 
 func TestListTracesRetriesUnavailableDriver(t *testing.T) {
 	for failures, want := range map[int]error{1: nil, 10: runtime.ErrUnavailable} {
-		m := host.Machine{Traces: func(context.Context, config.Config) ([]agent.Trace, func() error, error) {
+		m := Inspector{Traces: func(context.Context, config.Config) ([]agent.Trace, func() error, error) {
 			failures--
 			if failures >= 0 {
 				return nil, nil, runtime.ErrUnavailable

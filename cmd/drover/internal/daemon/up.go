@@ -186,7 +186,7 @@ const inviteNoticeInterval = 15 * time.Second
 // printServiceInvitation calls printInvitation for the service's agent. It always uses the agent's socket, regardless
 // of the environment.
 func printServiceInvitation(ctx context.Context, a *cli.App) error {
-	cfg, err := a.Machine.Config("")
+	cfg, err := serviceConfig(a.Machine, "")
 	if err != nil {
 		return err
 	}

@@ -1,8 +1,6 @@
 package host
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -13,11 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/agent"
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/dist"
 	"github.com/drover-io/drover/internal/atomicfile"
-	"github.com/drover-io/drover/trust"
 )
 
 // Locations of the files of the service. The Package paths are used by distribution packages.
@@ -32,17 +27,19 @@ const (
 	PackageShutdownUnitPath = "/usr/lib/systemd/system/drover-shutdown.service"
 )
 
+// EnabledUnit exists once the service is enabled. Unlike the data directory, it is visible to every user.
+const EnabledUnit = "/etc/systemd/system/multi-user.target.wants/drover.service"
+
 // Machine is the system on which the service is installed.
 type Machine struct {
 	Root      string // prefix of every path; "" except in tests
 	UID       int
 	Systemctl func(ctx context.Context, args ...string) error
-	Traces    func(context.Context, config.Config) ([]agent.Trace, func() error, error)
 }
 
 // Local returns the machine that this process runs on.
 func Local() Machine {
-	return Machine{UID: os.Geteuid(), Traces: agent.Traces, Systemctl: systemctl}
+	return Machine{UID: os.Geteuid(), Systemctl: systemctl}
 }
 
 func systemctl(ctx context.Context, args ...string) error {
@@ -118,42 +115,6 @@ func (m Machine) CheckInstallable(cmd string) error {
 		return fmt.Errorf("--service: only root can install a service: sudo drover %s … --service", cmd)
 	}
 	return nil
-}
-
-// Configure saves flags as configuration for the service, which starts without flags.
-func (m Machine) Configure(flags []config.Flag) (written []string, err error) {
-	if len(flags) == 0 {
-		return nil, nil
-	}
-	text, err := config.FileOf(flags)
-	if err != nil {
-		return nil, err
-	}
-	return []string{FlagsFile}, m.WriteFile(FlagsFile, bytes.NewReader(text), 0o644)
-}
-
-// Enroll makes the machine a cluster member unless it already is one, and reports whether it bootstraps a new
-// cluster.
-func (m Machine) Enroll(ctx context.Context, membership *agent.Membership) (bootstraps bool, err error) {
-	cfg, err := m.Config("")
-	if err != nil || membership.Token+membership.Restore == "" && trust.Has(cfg.DataDir) {
-		return false, err
-	}
-	return membership.Token+membership.Restore == "", agent.Enrol(ctx, cfg, agent.Options{Membership: membership})
-}
-
-// Config loads the configuration of the service.
-func (m Machine) Config(dataDir string) (config.Config, error) {
-	src := config.Sources{Flags: []config.Flag{{Name: "client", Value: "true"}}}
-	if m.Exists(ConfigDir) {
-		src.Files = []string{m.Path(ConfigDir)}
-	}
-	cfg, _, err := config.Load(src)
-	if err != nil {
-		cfg = config.Default()
-	}
-	cfg.DataDir = cmp.Or(dataDir, cmp.Or(cfg.DataDir, m.Path(DefaultDataDir)))
-	return cfg, err
 }
 
 // InstalledFiles returns the files that Drover has installed on the machine, excluding data.

@@ -12,7 +12,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
@@ -64,7 +63,7 @@ func (f *FileOptions) Parse(a *cli.App, path string) (*state.Job, error) {
 		f.out.JSON = true
 	}
 	in := jobspecs.Inputs{Vars: f.vars, Env: os.Environ(), Strict: f.strict, BaseDir: dir, WorkDir: ".",
-		Check: agent.CheckJob, Shared: f.SharedVariables}
+		Check: a.CheckJob, Shared: f.SharedVariables}
 	for _, name := range f.varFiles {
 		data, err := a.ReadInput(name, jobspecs.MaxSource)
 		if err != nil {

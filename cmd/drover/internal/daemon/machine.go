@@ -1,0 +1,76 @@
+package daemon
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"os"
+
+	"github.com/drover-io/drover/agent"
+	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/host"
+	"github.com/drover-io/drover/internal/preflight"
+	"github.com/drover-io/drover/trust"
+)
+
+// Inspector examines the machine for the preflight checks and for `uninstall`.
+type Inspector struct {
+	Facts  func(context.Context, preflight.Spec) preflight.Facts
+	Traces func(context.Context, config.Config) ([]agent.Trace, func() error, error)
+}
+
+// inspector returns the Inspector of the real machine, unless a test has set another.
+func inspector(a *cli.App) Inspector {
+	if a.Inspector != nil {
+		return a.Inspector.(Inspector)
+	}
+	return Inspector{Facts: preflight.Gather, Traces: agent.Traces}
+}
+
+// configureService saves flags as configuration for the service, which starts without flags.
+func configureService(m host.Machine, flags []config.Flag) (written []string, err error) {
+	if len(flags) == 0 {
+		return nil, nil
+	}
+	text, err := config.FileOf(flags)
+	if err != nil {
+		return nil, err
+	}
+	return []string{host.FlagsFile}, m.WriteFile(host.FlagsFile, bytes.NewReader(text), 0o644)
+}
+
+// enroll makes the machine a cluster member unless it already is one, and reports whether it bootstraps a new
+// cluster.
+func enroll(ctx context.Context, m host.Machine, membership *agent.Membership) (bootstraps bool, err error) {
+	cfg, err := serviceConfig(m, "")
+	if err != nil || membership.Token+membership.Restore == "" && trust.Has(cfg.DataDir) {
+		return false, err
+	}
+	return membership.Token+membership.Restore == "", agent.Enrol(ctx, cfg, agent.Options{Membership: membership})
+}
+
+// serviceConfig loads the configuration of the service.
+func serviceConfig(m host.Machine, dataDir string) (config.Config, error) {
+	src := config.Sources{Flags: []config.Flag{{Name: "client", Value: "true"}}}
+	if m.Exists(host.ConfigDir) {
+		src.Files = []string{m.Path(host.ConfigDir)}
+	}
+	cfg, _, err := config.Load(src)
+	if err != nil {
+		cfg = config.Default()
+	}
+	cfg.DataDir = cmp.Or(dataDir, cmp.Or(cfg.DataDir, m.Path(host.DefaultDataDir)))
+	return cfg, err
+}
+
+// StartHint returns instructions for starting the agent, or "" if the machine has not joined a cluster.
+func StartHint(m host.Machine) string {
+	if _, err := os.Lstat(m.Path(host.EnabledUnit)); err == nil {
+		return "start it with `systemctl start drover`; `journalctl -u drover` shows why it stopped"
+	}
+	if cfg, _ := serviceConfig(m, ""); trust.Has(cfg.DataDir) { // the data directory is set even if a file is invalid
+		return "start it with `drover up`"
+	}
+	return ""
+}

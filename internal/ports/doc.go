@@ -1,0 +1,9 @@
+// Package ports defines the default ports of an agent, for its configuration and for its clients.
+package ports
+
+// The default ports.
+const (
+	HTTP = 4646
+	RPC  = 4647
+	Serf = 4648
+)
