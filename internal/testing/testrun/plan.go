@@ -45,8 +45,8 @@ func mostlyWaits(pkg string) bool {
 		slices.Contains([]string{"./runtime/containerd", "./runtime/artifacts", "./runtime/exec"}, pkg)
 }
 
-// defaultGC is a flag that keeps the runner's GOGC from the real agents that tests start and measure.
-const defaultGC = "-exec=env -u GOGC"
+// defaultGC is a flag that keeps the runner's GC settings from the real agents that tests start and measure.
+const defaultGC = "-exec=env -u GOGC -u GOMEMLIMIT"
 
 func firstTier(packages []string) []queue {
 	smoke := command{flags: []string{defaultGC}, packages: []string{"./e2e"}, tests: []string{smokeTest}}
