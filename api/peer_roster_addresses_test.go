@@ -33,7 +33,8 @@ func TestRosterGetsEachAddressFromAnOlderServer(t *testing.T) {
 	var req PollRequest
 	got, now := map[string]uint16{}, time.Now()
 	for range want {
-		if r.Ask(&req, nil, now); req.Since != 0 {
+		r.Ask(&req, nil, now)
+		if req.Since != 0 {
 			break
 		}
 		resp := respond(&req)
@@ -45,7 +46,8 @@ func TestRosterGetsEachAddressFromAnOlderServer(t *testing.T) {
 		}
 	}
 
-	if r.Ask(&req, nil, now); !maps.Equal(got, want) || req.Since != 9 {
+	r.Ask(&req, nil, now)
+	if !maps.Equal(got, want) || req.Since != 9 {
 		t.Errorf("got the slots %v and then polled since %d, want %v and 9", got, req.Since, want)
 	}
 }
