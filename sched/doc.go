@@ -17,6 +17,7 @@
 //	jobDiff      compares a job with its allocations      reconcile_diff.go, reconcile_slots.go
 //	rollouts     track progress, promotion and failure    reconcile_rollout.go
 //	replace      replaces allocations within the budget   reconcile_replace.go, reconcile_budget.go
+//	succession   keeps renamed groups until replaced      reconcile_predecessors.go, reconcile_displace.go
 //	fleet        caches the free resources of all nodes   fleet.go, fleet_capacity.go
 //	held         orders starts, and separates singletons  reconcile_order.go
 //	search       finds the best node for an allocation    search.go, filter*.go, score*.go
@@ -27,7 +28,8 @@
 // A slot is one index of a task group. Reconcile applies these rules to each slot:
 //
 //   - A slot has one allocation, or two during a replacement, plus an optional canary. Allocations are stopped if the
-//     job is stopped, the group is removed, the count is lowered, or they are duplicates.
+//     job is stopped, the group is removed, the count is lowered, or they are duplicates. A removed group that has
+//     successors (state.Predecessor) runs until the deployment succeeds.
 //   - An allocation is outdated if its tasks have changed (state.SameWork), or if its node does not satisfy the new
 //     version's constraints. If only its health checks have changed, it is updated in place within the same disruption
 //     budget. Any other change leaves it alone.

@@ -3,6 +3,7 @@ package sched
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"reflect"
 	"slices"
 	"strings"
@@ -41,13 +42,34 @@ func (o Options) DryRunAll(snap *state.Snapshot, cmd state.ApplyJobs, now int64)
 	slices.SortStableFunc(order, func(a, b int) int {
 		return cmp.Compare(cmd.Jobs[b].Job.Priority, cmd.Jobs[a].Job.Priority)
 	})
-	p := newDryPass(next, now, o.orDefault().Algorithm)
+	p := newDryPass(afterExit(next, cmd.Stops, now), now, o.orDefault().Algorithm)
 	views := make([]*state.PlanView, len(cmd.Jobs))
 	for _, i := range order {
 		j := cmd.Jobs[i].Job
 		views[i] = p.view(snap.Job(j.Namespace, j.ID), next.Job(j.Namespace, j.ID), snap.Index())
 	}
 	return views, nil
+}
+
+// afterExit returns a private snapshot in which the allocations of stopped jobs have exited on all reachable nodes, and
+// so have released their resources, volumes and quota.
+func afterExit(snap *state.Snapshot, stopped []state.JobAt, now int64) *state.Snapshot {
+	exits := state.Report{Time: now}
+	for _, j := range stopped {
+		for a := range snap.AllocsByJob(j.Namespace, j.ID) {
+			if n := snap.Node(a.NodeID); snap.Holds(a) && n.Status == state.NodeStatusReady {
+				exits.Nodes = append(exits.Nodes, state.NodeReport{
+					NodeID: n.ID, Boot: n.Boot, Seq: math.MaxUint64,
+					Allocs: []state.AllocReport{{ID: a.ID, Status: state.ClientComplete}},
+				})
+			}
+		}
+	}
+
+	if len(exits.Nodes) > 0 {
+		snap, _ = snap.With(snap.Index()+1, snap.LeadTerm(), exits) // a rejected report changes nothing
+	}
+	return snap
 }
 
 // view plans the job row, which replaced old after the index since, and describes the result.
@@ -64,6 +86,9 @@ func (p *pass) view(old, row *state.Job, since uint64) *state.PlanView {
 	for i := range out.groups {
 		g := &out.groups[i]
 		view.Groups = append(view.Groups, p.planGroup(&out, g, view))
+		if g.retained {
+			p.planRetained(g, &view.Groups[i], view)
+		}
 		blocked = blocked || len(g.unplaced) > 0
 	}
 	for _, a := range out.diff.live {
@@ -72,7 +97,7 @@ func (p *pass) view(old, row *state.Job, since uint64) *state.PlanView {
 		}
 	}
 	for _, s := range out.diff.stops { // groups that were removed from the job
-		if row.Group(s.alloc.TaskGroup) == nil {
+		if row.Group(s.alloc.TaskGroup) == nil && !row.Predecessor(s.alloc.TaskGroup).Retained() {
 			view.Groups = countStop(view.Groups, s.alloc.TaskGroup)
 		}
 	}
@@ -188,6 +213,9 @@ func (g *groupOutcome) describeResizing(d *jobDiff) (notes []string) {
 				"quota or because the agent is too old.")
 	}
 	declared := d.job.Group(g.spec.group.Name)
+	if g.retained {
+		return notes
+	}
 	for i := range declared.Tasks {
 		t := &declared.Tasks[i]
 		if reason := d.job.RestartsToResize(declared, t); reason != "" && g.changesSize(d, t) {

@@ -328,7 +328,7 @@ func (p *volumePlacer) InScope(u storage.User, nodeID string) bool {
 }
 
 func (p *volumePlacer) MayStop(u storage.User) bool {
-	d := diffJob(p.snap, u.Job, p.dryPass().evacuations, p.now)
+	d := diffJob(p.snap, p.snap.Job(u.Job.Namespace, u.Job.ID), p.dryPass().evacuations, p.now)
 	for _, g := range d.groups {
 		if g.spec.group.Name != u.Group.Name || u.Index >= len(g.slots) {
 			continue

@@ -275,9 +275,16 @@ func dataLocations(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) map
 	if !g.MountsVolumes() {
 		return nil
 	}
+	renamed := func(a *state.Alloc) bool {
+		own := state.JobGroup{Job: snap.JobVersion(job.Namespace, job.ID, job.Version), Group: g}
+		other := snap.JobGroupOf(a)
+		return own.Job != nil && !state.OnEveryNode(job.Type) && snap.Interchanged(job, own, other) &&
+			other.Job.Group(g.Name) == nil
+	}
+
 	var locations map[int]dataLocation
 	for a := range snap.AllocsByJob(job.Namespace, job.ID) {
-		if a.TaskGroup != g.Name || a.CreateIndex < job.CreateIndex {
+		if a.CreateIndex < job.CreateIndex || a.TaskGroup != g.Name && !renamed(a) {
 			continue
 		}
 		if last, has := locations[a.Index]; has && newer(last.alloc, a) {

@@ -217,6 +217,7 @@ func (h *history) randomJob() *state.Job {
 		j.AllAtOnce = rapid.IntRange(0, 4).Draw(t, "all at once") == 0
 		h.allAtOnce = j.AllAtOnce
 		j.Datacenters = rapid.SampledFrom([][]string{{"*"}, {"dc1"}}).Draw(t, "datacenters")
+		j.TaskGroups[0].Name += rapid.SampledFrom([]string{"", "", "-renamed"}).Draw(t, "group suffix")
 		if rapid.IntRange(0, 2).Draw(t, "two groups") == 0 {
 			j.TaskGroups = append(j.TaskGroups, group("side"))
 		}

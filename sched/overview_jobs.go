@@ -48,6 +48,7 @@ type groupAllocs struct {
 
 // checkJob counts the allocations of a job and reports its problems.
 func (o *overview) checkJob(j *state.Job) {
+	j = o.snap.WithRetainedGroups(j)
 	counts := o.countAllocs(j)
 	c := &o.out.Allocs
 	c.Wanted += counts.wanted
@@ -82,7 +83,7 @@ func (o *overview) isLatestRun(j *state.Job) bool {
 // reads only counters, so it may return a false negative.
 func (o *overview) allReady(j *state.Job) (wanted int, ok bool) {
 	key := keyOf(j)
-	if j.Blocked != nil || o.unreachable[key] || o.snap.AllocsUnsettled(key) > 0 {
+	if j.Blocked != nil || o.unreachable[key] || o.snap.AllocsUnsettled(key) > 0 || len(j.Predecessors()) > 0 {
 		return 0, false
 	}
 	serving := o.snap.AllocsServing(key)
@@ -104,6 +105,7 @@ func (o *overview) allReady(j *state.Job) (wanted int, ok bool) {
 
 // countAllocs classifies and counts the allocations of a job.
 func (o *overview) countAllocs(j *state.Job) (counts jobCounts) {
+	j = o.snap.WithRetainedGroups(j)
 	groups := o.allocsByGroup(j, &counts)
 	for i := range j.TaskGroups {
 		g := &j.TaskGroups[i]
@@ -260,7 +262,8 @@ func (o *overview) countMissing(j *state.Job, g *state.TaskGroup, allocs *groupA
 		since = max(since, j.Blocked.Since)
 	}
 	counts.unplaced += unplaced
-	if state.OnEveryNode(j.Type) || state.RunsToEnd(j.Type) {
+	partial := j.AddsSuccessor(g.Name) || j.Predecessor(g.Name).Retained() // the deployment decides how many run
+	if state.OnEveryNode(j.Type) || state.RunsToEnd(j.Type) || partial {
 		counts.wanted += unplaced
 		return
 	}
@@ -311,7 +314,7 @@ func (o *overview) allCurrent(j *state.Job) bool {
 	d := jobDiff{snap: o.snap, job: j, equivalentCache: map[versionPair]bool{}}
 	outdated := func(a *state.Alloc) bool { return a.IsToRun() && !d.runsVersion(a, j) }
 	allocs := slices.Collect(o.snap.AllocsByJob(j.Namespace, j.ID))
-	return counts.ready == counts.wanted && !slices.ContainsFunc(allocs, outdated)
+	return counts.ready == counts.wanted && len(j.Predecessors()) == 0 && !slices.ContainsFunc(allocs, outdated)
 }
 
 // checkResizes reports the allocations of a job that their nodes cannot resize or are slow to resize.

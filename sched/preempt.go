@@ -43,7 +43,7 @@ func (p *pass) mayPreempt(job *state.Job) bool { return p.snap.Preemption().Allo
 
 // preempt places a group's unplaced requests by evicting other allocations. It reports whether they fit into the plan.
 func (p *pass) preempt(out *outcome, g *groupOutcome) (complete bool) {
-	if len(g.unplaced) == 0 || !p.mayPreempt(out.diff.job) {
+	if len(g.unplaced) == 0 || !p.mayPreempt(out.diff.job) || g.victimsOf(out.diff, &g.unplaced[0]) != nil {
 		return true
 	}
 	reqs := g.unplaced

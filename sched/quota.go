@@ -16,7 +16,7 @@ import (
 type quotaLedger struct {
 	usage    *state.QuotaUsage
 	reserved map[quotaGroup]state.QuotaAmount // for replacements of stopped allocations
-	total    state.QuotaAmount                // the sum of reserved
+	total    state.QuotaAmount                // all that is reserved
 }
 
 // quotaGroup identifies a group of a job.
@@ -33,6 +33,13 @@ func newQuotaLedger(snap *state.Snapshot, q *state.Quota) *quotaLedger {
 			amount := l.usage.AmountOf(&a.Resources)
 			l.reserved[group] = addAmount(l.reserved[group], amount)
 			l.total = addAmount(l.total, amount)
+			if job := snap.Job(key.Namespace, key.ID); job.Group(a.TaskGroup) == nil {
+				// Any group may have displaced the allocation.
+				for i := range job.TaskGroups {
+					group.name = job.TaskGroups[i].Name
+					l.reserved[group] = addAmount(l.reserved[group], amount)
+				}
+			}
 		}
 	}
 	return l
@@ -56,6 +63,7 @@ func awaitingReplacement(snap *state.Snapshot, key state.JobKey) []*state.Alloc 
 	if job == nil || job.Stop || state.RunsToEnd(job.Type) || snap.AllocsOver(key) == 0 {
 		return nil
 	}
+	job = snap.WithRetainedGroups(job)
 	last := map[slotKey]*state.Alloc{}
 	taken := map[slotKey]bool{}
 	for a := range snap.AllocsByJob(key.Namespace, key.ID) {

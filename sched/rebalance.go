@@ -56,6 +56,8 @@ func (g *groupDiff) whyNotRebalanced(d *jobDiff) string {
 	group := g.spec.group
 	unsettled := func(s slot) bool { return len(s.live) != 1 || s.canary != nil || !d.healthy(s.live[0]) }
 	switch surge, _ := group.Surge(); {
+	case g.retained:
+		return "it is being replaced by another group"
 	case len(g.slots) == 0:
 		return ""
 	case group.KeepsData():

@@ -110,12 +110,7 @@ func (p *pass) planJob(job *state.Job) outcome {
 		d.stops, out.complete = d.stops[:n], false
 	}
 	p.builder.stop(job, d.stops)
-	for i := range out.groups {
-		if !out.complete {
-			break
-		}
-		out.complete = p.placeGroup(&out, &out.groups[i])
-	}
+	out.complete = out.complete && p.placeGroups(&out)
 	if out.complete && !d.deferred {
 		p.updateBlocked(&out)
 	}
@@ -132,7 +127,7 @@ func (p *pass) prepare(d *jobDiff) outcome {
 		}
 	}
 	out := outcome{diff: d, layout: newJobLayout(p.capacity.fleet, specs), complete: true}
-	out.layout.pinToData(p.snap, d.job)
+	out.layout.pinToData(p.snap, p.snap.WithRetainedGroups(d.job))
 	out.layout.quota, out.layout.pools = p.quotaOf(d.job), &p.pools
 	algorithm := p.algorithmFor(d.job)
 	for _, gd := range d.groups {
@@ -158,6 +153,7 @@ func (p *pass) placeGroup(out *outcome, g *groupOutcome) bool {
 	}
 	p.startStable(g)
 	p.holdSingletons(out, g)
+	p.holdCounterparts(out, g)
 	if g.spec.group.Ordered {
 		return p.placeInOrder(out, g) && p.preempt(out, g) && p.replace(out, g)
 	}

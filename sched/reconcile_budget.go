@@ -28,7 +28,7 @@ func (s *slot) countsAsAvailable(d *jobDiff, a *state.Alloc) bool {
 		return newer(a, b)
 	})
 	untouched := a.Health == state.HealthStarting && a.VariablesIndex == 0 && a.TaskStates.Restarts() == 0
-	return first && untouched && d.available(a)
+	return first && untouched && len(d.job.Predecessors()) == 0 && d.available(a)
 }
 
 // available reports whether an allocation is ready and expected to stay so.
@@ -138,6 +138,9 @@ func (g *groupDiff) limits(rep *replacement) (surge int, strictSurge bool, maxUn
 
 // mayAdvance reports whether the rollout may move another slot to the unproven version.
 func (g *groupDiff) mayAdvance(available bool) bool {
+	if g.waits {
+		return false
+	}
 	limit := g.spec.group.Update.MaxParallel
 	return limit == 0 || g.inFlight < limit || !available && (!g.hasNewVersion() || g.rollout.Best > 0)
 }

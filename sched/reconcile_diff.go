@@ -30,6 +30,9 @@ type jobDiff struct {
 
 	orderedSurplus map[*state.Alloc]bool // surplus allocations of ordered groups, see stopInOrder
 
+	hasRemovedGroup bool                   // an allocation belongs to a group that is neither current nor retained
+	byPosition      map[int][]*state.Alloc // see counterpartsAt
+
 	surplusCache  []*state.Alloc // see pass.surplus
 	surplusCached bool
 }
@@ -56,6 +59,7 @@ type stop struct {
 // groupDiff is the part of a jobDiff for one group.
 type groupDiff struct {
 	budget
+	succession
 	batchLimit   batchLimit
 	spec         *groupSpec // the desired version
 	stable       *groupSpec // the fallback while the desired version is unproven; nil if equivalent
@@ -152,6 +156,7 @@ func diffJob(snap *state.Snapshot, job *state.Job, evac evacuations, now int64) 
 			}
 			d.groups, byName[g.spec.group.Name] = append(d.groups, g), g
 		}
+		d.addPredecessors(byName)
 	}
 	for a := range snap.AllocsByJob(job.Namespace, job.ID) {
 		if a.CreateIndex < job.CreateIndex && a.TerminalClient() {
@@ -160,6 +165,7 @@ func diffJob(snap *state.Snapshot, job *state.Job, evac evacuations, now int64) 
 		g := byName[a.TaskGroup]
 		g.markStarted(a, job)
 		if g == nil {
+			d.hasRemovedGroup = true
 			d.stopSurplus(a)
 		} else if s := g.slotOf(a); s != nil {
 			g.noteExclusive(d, s, a)
@@ -183,7 +189,7 @@ func diffJob(snap *state.Snapshot, job *state.Job, evac evacuations, now int64) 
 	}
 	if d.deferred = d.advanceRollout(); !d.deferred {
 		for _, g := range d.groups {
-			g.reconcileSlots(d)
+			g.reconcile(d)
 		}
 	}
 	slices.SortFunc(d.stops, func(a, b stop) int {

@@ -42,6 +42,8 @@ type groupOutcome struct {
 	awaitingStop []request     // waiting for the resources of a stopping allocation
 	unplaced     []request     // no node is feasible
 	held         []heldRequest // waiting for a singleton to stop, or for a lower index
+	displacing   []request     // waiting for allocations of retained groups to stop
+	displaced    bool          // such an allocation is stopping
 	updated      int           // number of in-place updates
 	gradual      bool          // resizes in place are waiting for the budget
 }
@@ -88,12 +90,15 @@ func (o *outcome) predecessorNodes(g *groupOutcome, spec *groupSpec) (out []stri
 // waitsForStop reports whether a request is waiting for the resources of a stopping allocation. Other jobs may take
 // them first, so such a job is evaluated in every pass.
 func (o *outcome) waitsForStop() bool {
-	return slices.ContainsFunc(o.groups, func(g groupOutcome) bool { return len(g.awaitingStop) > 0 })
+	return slices.ContainsFunc(o.groups, func(g groupOutcome) bool {
+		mayDisplace := len(g.unplaced) > 0 && len(o.diff.job.Predecessors()) > 0
+		return len(g.awaitingStop)+len(g.displacing) > 0 || mayDisplace
+	})
 }
 
 // converges reports whether the job needs nothing more once the plan is applied.
 func (o *outcome) converges() bool {
-	if !o.complete || len(o.diff.stops) > 0 {
+	if !o.complete || len(o.diff.stops) > 0 || len(o.diff.job.Predecessors()) > 0 {
 		return false
 	}
 	for i := range o.groups {
@@ -115,7 +120,7 @@ func (o *outcome) converges() bool {
 func (o *outcome) rolloutWait() (waiting bool, minHealthy int) {
 	ro := o.diff.job.Rollout
 	active := ro != nil && !ro.Ended() || o.diff.mayRecover()
-	busy := !o.complete || o.diff.rollout != nil
+	busy := !o.complete || o.diff.rollout != nil || len(o.diff.job.Predecessors()) > 0
 	for i := range o.groups {
 		g := &o.groups[i]
 		busy = busy || len(g.deferred)+len(g.held)+g.surge+len(g.replacements) > 0 || g.hasNewVersion() ||

@@ -9,8 +9,9 @@ import (
 // replace starts to replace outdated and migrating allocations, as far as the group's budget allows. It reports whether
 // the changes fit into the plan.
 func (p *pass) replace(out *outcome, g *groupOutcome) (complete bool) {
+	g.creditPredecessors()
 	for _, r := range g.unplaced {
-		if r.first { // a slot that was never placed does not use the budget
+		if r.first && len(g.predecessors) == 0 { // a slot that was never placed does not use the budget
 			g.unavailable--
 			g.unready--
 		}

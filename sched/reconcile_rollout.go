@@ -33,6 +33,7 @@ func (d *jobDiff) advanceRollout() (wait bool) {
 	done := allDone(groups)
 	for i := range groups {
 		w := &groups[i]
+		w.awaitSuccessors(d)
 		if reason := w.advance(d, &w.groupProgress, done); reason != "" && next.Status == state.RolloutRunning {
 			next.Status = state.RolloutFailed
 			next.Description = fmt.Sprintf("group %q: %s", w.spec.group.Name, reason)
@@ -42,6 +43,7 @@ func (d *jobDiff) advanceRollout() (wait bool) {
 	case next.Status != state.RolloutRunning:
 	case done:
 		next.Status = state.RolloutSuccessful
+		wait = len(current.Predecessors) > 0
 	default:
 		wait = d.autoPromote()
 	}
@@ -138,6 +140,7 @@ func (d *jobDiff) recordRollout(prev, next *state.Rollout) {
 }
 
 func (d *jobDiff) rolloutChange(r state.Rollout) *state.RolloutChange {
+	r.Predecessors, r.Added = nil, nil // only a registration sets them
 	return &state.RolloutChange{
 		Namespace: d.job.Namespace, JobID: d.job.ID, JobModifyIndex: d.job.JobModifyIndex,
 		ModifyIndex: d.job.Rollout.ModifyIndex, Rollout: &r,
@@ -149,7 +152,7 @@ func (d *jobDiff) rolloutChange(r state.Rollout) *state.RolloutChange {
 func (d *jobDiff) shouldRevert() bool {
 	wanted, changes := false, false
 	for _, g := range d.groups {
-		wanted = wanted || g.spec.group.Update.AutoRevert
+		wanted = wanted || !g.retained && g.spec.group.Update.AutoRevert
 	}
 	if !wanted {
 		return false
@@ -248,7 +251,8 @@ func (g *groupDiff) advance(d *jobDiff, progress *groupProgress, done bool) stri
 	late := deadline > 0 && d.now >= g.rollout.Since+int64(deadline)
 	// If nothing is being replaced, progress matters only at completion or at the deadline. This avoids a write for
 	// each allocation.
-	if n := progress.healthy + progress.healthyCanaries; n > g.rollout.Best && (g.hasNewVersion() || done || late) {
+	replaces := g.hasNewVersion() || len(d.job.Predecessors()) > 0
+	if n := progress.healthy + progress.healthyCanaries; n > g.rollout.Best && (replaces || done || late) {
 		g.rollout.Best = n
 		g.rollout.Since = max(g.rollout.Since, min(progress.since, d.now))
 	}
@@ -265,10 +269,10 @@ func (g *groupDiff) advance(d *jobDiff, progress *groupProgress, done bool) stri
 	return g.failureReason(d, progress, deadline)
 }
 
-// idle reports whether no deadline applies to a group, because it is waiting for a dependency or was scaled to zero
-// before its canaries were promoted.
+// idle reports whether no deadline applies to a group, because it is waiting for a dependency or a successor, or
+// was scaled to zero before its canaries were promoted.
 func (g *groupDiff) idle() bool {
-	return len(g.unmet) > 0 || g.rollout.Canarying() && g.system == nil && len(g.slots) == 0
+	return len(g.unmet) > 0 || g.waits || g.rollout.Canarying() && g.system == nil && len(g.slots) == 0
 }
 
 // requiredCanaries returns how many canaries must be healthy for a promotion. The group may have been scaled down.
@@ -306,7 +310,7 @@ func (g *groupDiff) failureReason(d *jobDiff, progress *groupProgress, deadline 
 			reason += ": " + describeFailure(a)
 		}
 		return reason
-	case progress.nonCanaryFailed && g.unavailable == len(g.slots) && g.hasNewVersion():
+	case progress.nonCanaryFailed && g.unavailable == len(g.slots) && (g.hasNewVersion() || g.displacedAll()):
 		return "no allocations are available: " + describeFailure(progress.failed)
 	case deadline > 0:
 		d.due = earlier(d.due, due)

@@ -210,7 +210,7 @@ func (g *groupDiff) excludeFullNodes(d *jobDiff) {
 	}
 	var withCapacity []slot
 	for _, s := range g.slots {
-		if len(s.live) == 0 && s.stopping == nil &&
+		if len(s.live) == 0 && s.stopping == nil && !d.mayDisplaceOn(g.system.positions[s.index]) &&
 			!g.targetSpec(d, &s).fits(d.candidateAt(g.system.positions[s.index])) {
 			g.system.full = append(g.system.full, s)
 		} else {
@@ -239,6 +239,9 @@ func (g *groupDiff) chooseCanaryNodes(d *jobDiff) {
 		for i := range g.slots {
 			s := &g.slots[i]
 			has := len(s.live) == 0 || d.runsVersion(s.live[0], d.job)
+			if g.added { // most of its slots are empty
+				has = len(s.live) > 0 || !d.retainedServes(g.system.positions[s.index])
+			}
 			if left > 0 && g.canBeCanary(s) && has == started {
 				s.canaryNode = true
 				left--
@@ -248,7 +251,7 @@ func (g *groupDiff) chooseCanaryNodes(d *jobDiff) {
 }
 
 // canBeCanary reports whether a slot's node matches both versions and has run the old one.
-func (g *groupDiff) canBeCanary(s *slot) bool { return s.onlySpec == nil && !s.unused() }
+func (g *groupDiff) canBeCanary(s *slot) bool { return s.onlySpec == nil && (g.added || !s.unused()) }
 
 // unused reports whether the slot has never had an allocation.
 func (s *slot) unused() bool { return len(s.live) == 0 && s.terminal == nil && !s.hadStop }

@@ -123,6 +123,7 @@ func needOf(snap *state.Snapshot, a *state.Alloc, variablesChanged func(*state.A
 func grantsOf(
 	snap *state.Snapshot, j *state.Job, variablesChanged func(*state.Alloc) bool,
 ) (granted []string, waiting bool) {
+	j = snap.WithRetainedGroups(j)
 	needs := map[*state.Alloc]need{}
 	var candidates []*state.Alloc
 	for a := range snap.AllocsByJob(j.Namespace, j.ID) {

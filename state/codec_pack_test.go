@@ -291,8 +291,9 @@ Scaling: Min Max Enabled Policy
 ScalingPolicy: CPU Memory MilliRequests Latency Metrics Cooldown Idle
 ScalingMetric: Name PortLabel Path Labels MilliTarget
 Blocked: Since Groups Reason
-Rollout: Status Description Groups Fresh ModifyIndex Worked Proven
+Rollout: Status Description Groups Fresh ModifyIndex Worked Proven Predecessors Added
 GroupRollout: Since Best Count Canaries Promoted Ready Baseline
+Predecessor: Group Version Count Successors Removed
 VersionTag: Name Description TaggedTime
 Periodic: Spec Specs TimeZone ProhibitOverlap Overlap Enabled
 ParameterizedJob: Payload MetaRequired MetaOptional

@@ -123,6 +123,10 @@ type Rollout struct {
 	// Proven is set when all allocations of the version were healthy although the deployment did not succeed: after its
 	// deadline, or just before a newer version was registered. The version is then stable. From level 4 on.
 	Proven bool `json:",omitempty"`
+	// Predecessors are the groups whose work moves to other groups, and Added names the new groups among those. Both
+	// are set at registration. From level 5 on.
+	Predecessors []Predecessor `json:",omitempty"`
+	Added        []string      `json:",omitempty"`
 }
 
 // GroupRollout is the progress of one task group in a Rollout.

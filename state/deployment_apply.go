@@ -204,6 +204,7 @@ func (t *tx) setRollout(c *RolloutChange) bool {
 	j.Rollout = c.Rollout.clone()
 	j.Rollout.Description = truncate(c.Rollout.Description, maxTextBytes)
 	j.Rollout.Fresh = old.Rollout.Fresh
+	j.Rollout.Predecessors, j.Rollout.Added = old.Rollout.Predecessors, old.Rollout.Added
 	j.Rollout.ModifyIndex = t.index
 	for i := range j.TaskGroups {
 		if name := j.TaskGroups[i].Name; j.Rollout.Groups[name].Promoted && !old.Rollout.Groups[name].Promoted {
@@ -212,6 +213,9 @@ func (t *tx) setRollout(c *RolloutChange) bool {
 	}
 	if j.Rollout.Ended() {
 		t.saveRollout(&j)
+	}
+	if j.Rollout.succeeded() && len(j.Rollout.Predecessors) > 0 {
+		t.updateInPlace(&j) // removes the services that have moved
 	}
 	t.putJob(&j)
 	return true

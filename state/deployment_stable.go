@@ -36,6 +36,13 @@ func (s *Snapshot) StableVersion(j *Job, group string) *Job {
 // version or, while canaries wait and no version is stable, the version that was running. It returns nil if there is
 // none.
 func (s *Snapshot) FallbackVersion(j *Job, group string) *Job {
+	if p := j.Predecessor(group); p.Retained() {
+		return s.JobVersion(j.Namespace, j.ID, p.Version)
+	}
+	if j.AddsSuccessor(group) {
+		return nil
+	}
+
 	stable := s.StableVersion(j, group)
 	if stable != nil || s.Level() < 4 || j.Rollout == nil || !j.Rollout.Groups[group].Canarying() {
 		return stable
@@ -50,6 +57,9 @@ func (s *Snapshot) FallbackVersion(j *Job, group string) *Job {
 func (s *Snapshot) stableVersions(j *Job) (out []uint64) {
 	if j.Rollout == nil {
 		return nil
+	}
+	for _, p := range j.Rollout.Predecessors {
+		out = append(out, p.Version)
 	}
 	names := []string{""}
 	for i := range j.TaskGroups {
@@ -130,6 +140,9 @@ func (t *tx) recordProgress(old *Job) *Job {
 	}
 	if t.next.meta.Level >= 4 {
 		if old.Rollout.canarying() { // only promotion can make it a fallback version
+			return old
+		}
+		if len(old.Predecessors()) > 0 { // only the scheduler knows whether they have been replaced
 			return old
 		}
 		if r := t.provenRollout(old); r != nil {

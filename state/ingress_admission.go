@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"slices"
@@ -67,8 +68,16 @@ func (s *Snapshot) isReservedPort(name, namespace string) bool {
 }
 
 // CheckIngress returns an error if the job requests a host name or port that belongs to another job or namespace.
-func (s *Snapshot) CheckIngress(j *Job) error {
-	reason := s.jobConflict(j)
+func (s *Snapshot) CheckIngress(j *Job) error { return s.checkIngress(j, nil) }
+
+// checkIngress is like CheckIngress for a job that is registered together with the incoming ones. From level 5 on,
+// their new versions count instead of the stored ones.
+func (s *Snapshot) checkIngress(j *Job, incoming map[JobKey]*Job) error {
+	if s.meta.Level < 5 {
+		incoming = nil
+	}
+
+	reason := s.jobConflict(j, incoming)
 	if reason == "" && s.meta.Level >= 4 {
 		reason = s.ownershipConflict(j)
 	}
@@ -80,7 +89,7 @@ func (s *Snapshot) CheckIngress(j *Job) error {
 
 // jobConflict describes a route or port of j that another job already uses, or returns "". Other namespaces and their
 // jobs are not named, because the submitter may not be allowed to see them.
-func (s *Snapshot) jobConflict(j *Job) string {
+func (s *Snapshot) jobConflict(j *Job, incoming map[JobKey]*Job) string {
 	wanted, static := j.routeKeys(), j.staticPortKeys()
 	if len(wanted) == 0 && len(static) == 0 || j.StartsRuns() || j.ParentID != "" {
 		return ""
@@ -89,6 +98,7 @@ func (s *Snapshot) jobConflict(j *Job) string {
 		if !j.competes(other) {
 			continue
 		}
+		other = cmp.Or(incoming[JobKey{other.Namespace, other.ID}], other)
 		routed := other.routeKeys()
 		for i, key := range append(routed, other.staticPortKeys()...) {
 			switch {

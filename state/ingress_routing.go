@@ -23,6 +23,8 @@ type Routing struct {
 	display  bool // the routes are shown to a user, and must not contain the secrets of a TraefikConfig
 	planned  *Job // overrides the stored job with the same ID
 	rules    tagContext
+
+	removed map[*Job][]string // cache of removedServices
 }
 
 // Routing returns a Routing for the snapshot, given the result of Lent. Its explanations name only the namespaces that
@@ -77,7 +79,7 @@ func (s serviceRoutes) split() (own []Route, others map[string][]Route) {
 func (r *Routing) routes(row *ServiceName, offers []Offer) (out serviceRoutes) {
 	for _, id := range row.Jobs {
 		if j := r.snap.Job(row.Namespace, id); j != nil && !j.Stop {
-			r.jobRoutes(&out, j, row.Name, offers)
+			r.effectiveRoutes(&out, j, row.Name, offers)
 		}
 	}
 	if len(row.Jobs) > 1 {

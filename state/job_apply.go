@@ -253,6 +253,7 @@ func (t *tx) registerVersion(old, spec *Job, scales bool) RegisterJobResult {
 	old = t.wakeForVersion(old, &j, scales)
 	t.keepCounts(old, &j, scales)
 	t.beginRollout(old, &j, scales)
+	t.planPredecessors(old, &j)
 	if old != nil {
 		before := *old
 		t.endRollout(&before, RolloutCancelled, fmt.Sprintf("version %d was registered", j.Version))
@@ -289,7 +290,7 @@ func (t *tx) checkChange(j *Job, scalesDown bool) error {
 		namespaceErr = t.next.CheckNamespace(j)
 	}
 	if err := errors.Join(namespaceErr, t.checkDependencies(j), t.checkServices(j),
-		t.next.CheckIngress(j), t.next.CheckCSIPlugins(j)); err != nil {
+		t.next.checkIngress(j, t.incoming), t.next.CheckCSIPlugins(j)); err != nil {
 		return err
 	}
 	return t.checkPool(j)

@@ -102,13 +102,8 @@ func (c ApplyJobs) apply(t *tx) (any, error) {
 	if err := c.checkIndexes(t.next); err != nil {
 		return nil, err
 	}
-	if err := t.registerAll(c.Stack, c.Jobs); err != nil {
+	if err := t.replaceJobs(c.Stack, c.Jobs, c.Stops); err != nil {
 		return nil, err
-	}
-	for _, s := range c.Stops {
-		if _, err := (StopJob{Namespace: s.Namespace, JobID: s.ID}).apply(t); err != nil {
-			return nil, err
-		}
 	}
 	if c.Stack != "" {
 		if err := t.versionStack(c.Namespace, c.Stack, ""); err != nil {
@@ -116,6 +111,31 @@ func (c ApplyJobs) apply(t *tx) (any, error) {
 		}
 	}
 	return Done{Index: t.index}, nil
+}
+
+// replaceJobs registers some jobs and stops others. From level 5 on the stops come first, so that the registered jobs
+// can take over their routes and ports.
+func (t *tx) replaceJobs(stack string, jobs []AppliedJob, stops []JobAt) error {
+	if t.next.meta.Level < 5 {
+		if err := t.registerAll(stack, jobs); err != nil {
+			return err
+		}
+		return t.stopAll(stops)
+	}
+
+	if err := t.stopAll(stops); err != nil {
+		return err
+	}
+	return t.registerAll(stack, jobs)
+}
+
+func (t *tx) stopAll(stops []JobAt) error {
+	for _, s := range stops {
+		if _, err := (StopJob{Namespace: s.Namespace, JobID: s.ID}).apply(t); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // registerAll registers jobs as members of a stack, or of none if stack is "".
@@ -244,19 +264,14 @@ func (c RevertStack) apply(t *tx) (any, error) {
 		jobs = append(jobs, AppliedJob{Job: &spec, Submission: t.next.Submission(c.Namespace, member.ID,
 			member.Version)})
 	}
-	if err := t.registerAll(c.Name, jobs); err != nil {
-		return nil, fmt.Errorf("revert stack %q: %w", name, err)
-	}
-	var stops []string
+	var stops []JobAt
 	for j := range t.next.JobsOfStack(c.Namespace, c.Name) {
 		if !j.Stop && !wanted[j.ID] {
-			stops = append(stops, j.ID)
+			stops = append(stops, JobAt{Namespace: j.Namespace, ID: j.ID})
 		}
 	}
-	for _, id := range stops {
-		if _, err := (StopJob{Namespace: c.Namespace, JobID: id}).apply(t); err != nil {
-			return nil, err
-		}
+	if err := t.replaceJobs(c.Name, jobs, stops); err != nil {
+		return nil, fmt.Errorf("revert stack %q: %w", name, err)
 	}
 	if err := t.versionStack(c.Namespace, c.Name, fmt.Sprintf("reverted to version %d", c.Version)); err != nil {
 		return nil, err

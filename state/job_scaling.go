@@ -191,6 +191,7 @@ func (t *tx) keepCounts(old, j *Job, scales bool) {
 	if old == nil || old.Purge || t.next.meta.Level < 4 {
 		return
 	}
+	old = t.next.WithRetainedGroups(old)
 	j.TaskGroups = slices.Clone(j.TaskGroups)
 	for i := range j.TaskGroups {
 		if g := &j.TaskGroups[i]; old.Group(g.Name) != nil {

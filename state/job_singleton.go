@@ -130,7 +130,10 @@ func (v *planVerifier) checkSingleton(k slot, n *Node) string {
 		return "node cannot run singletons"
 	}
 	for a := range v.tx.next.AllocsByJob(v.job.Namespace, v.job.ID) {
-		if k == (slot{a.TaskGroup, a.Index}) && v.tx.next.Excludes(a, v.group) {
+		if a.Index != k.index || !v.tx.next.Excludes(a, v.group) {
+			continue
+		}
+		if a.TaskGroup == k.group || v.tx.next.Interchanged(v.job, JobGroup{v.spec, v.group}, v.tx.next.JobGroupOf(a)) {
 			return fmt.Sprintf("slot %s[%d] is a singleton, and %s may still be running", k.group, k.index, a.ID)
 		}
 	}

@@ -390,7 +390,7 @@ func (r *Routing) NetService(row *ServiceName) (v NetService, others map[string]
 	}
 	v.Catalog = catalog.finish(v.Key())
 	v.Aliases = s.netAliases(row, offers)
-	v.TCP = s.nodePorts(offers)
+	v.TCP = r.effectivePorts(row, offers)
 	v.OnDemand = len(s.OnDemandGroups(v.Key())) > 0
 	if !deniesIngress(offers) {
 		v.Routes, others = r.routes(row, offers).split()

@@ -15,7 +15,7 @@ func (t *tx) updateInPlace(j *Job) {
 	inPlace := map[groupVersion]bool{}
 	var updated []*Alloc
 	for a := range t.next.AllocsByJob(j.Namespace, j.ID) {
-		if !a.IsToRun() || a.JobVersion == j.Version {
+		if !a.IsToRun() || a.JobVersion == j.Version || j.Predecessor(a.TaskGroup) != nil {
 			continue
 		}
 		k := groupVersion{a.TaskGroup, a.JobVersion}

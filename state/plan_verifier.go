@@ -111,6 +111,9 @@ func (v *planVerifier) openPlacement(rec *PlanRecord, placed int) string {
 // openVersion resolves the job version that a record places: the current one, or the stable fallback while the current
 // one is unproven.
 func (v *planVerifier) openVersion(rec *PlanRecord) string {
+	if rec.JobVersion != nil && *rec.JobVersion != v.job.Version {
+		v.job = v.tx.next.WithRetainedGroups(v.job)
+	}
 	current := v.job.Group(rec.TaskGroup)
 	if current == nil {
 		return fmt.Sprintf("job has no group %q", rec.TaskGroup)

@@ -113,6 +113,9 @@ func applyJobs(c *call, req *applyEnvelope) (*api.ApplyResponse, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := c.checkBeforeClaims(cmd); err != nil {
+		return nil, applyError(err)
+	}
 	for i, a := range cmd.Jobs {
 		claimed, err := c.claimVolumes(a.Job)
 		if err != nil {
@@ -142,6 +145,29 @@ func applyJobs(c *call, req *applyEnvelope) (*api.ApplyResponse, error) {
 		out.Stopped = append(out.Stopped, state.JobKey{Namespace: s.Namespace, ID: s.ID})
 	}
 	return out, nil
+}
+
+// checkBeforeClaims tries a command in a private snapshot if its jobs claim volumes. The claims are separate writes,
+// which a refused apply must not leave behind.
+func (c *call) checkBeforeClaims(cmd state.ApplyJobs) error {
+	snap := c.s.b.State.Snapshot()
+	claimed := snap
+	for _, a := range cmd.Jobs {
+		claimed = c.withClaims(claimed, a.Job)
+	}
+	if claimed == snap {
+		return nil
+	}
+
+	_, err := tryCommand(claimed, cmd)
+	return err
+}
+
+// tryCommand applies a command to a private snapshot.
+func tryCommand(snap *state.Snapshot, cmd state.Command) (*state.Snapshot, error) {
+	next, result := snap.With(snap.Index()+1, snap.LeadTerm(), cmd)
+	err, _ := result.(error)
+	return next, err
 }
 
 // applyError adds a hint to the errors for concurrently changed jobs and for too many jobs.
@@ -197,13 +223,44 @@ func planApply(c *call, req *applyEnvelope) (*api.ApplyPlanResponse, error) {
 	return out, nil
 }
 
-// checkApply registers the jobs one by one in a private snapshot, so that a rejected job does not hide the others.
+// rejections returns for each job why applying all of them would be refused, or nil. If they cannot be applied
+// together, it registers them one by one, so that a rejected job does not hide the others.
+func rejections(snap *state.Snapshot, jobs []*state.Job, stops []state.JobAt, now int64) []error {
+	all := state.ApplyJobs{Stops: stops, Time: now}
+	for _, job := range jobs {
+		a := state.AppliedJob{Job: job}
+		if old := snap.Job(job.Namespace, job.ID); old != nil {
+			a.JobModifyIndex = old.JobModifyIndex
+		}
+		all.Jobs = append(all.Jobs, a)
+	}
+
+	out := make([]error, len(jobs))
+	if _, err := tryCommand(snap, all); err == nil {
+		return out
+	}
+
+	snap, _ = tryCommand(snap, state.ApplyJobs{Stops: stops, Time: now}) // the plan reports rejected stops
+	for i, job := range jobs {
+		snap, out[i] = tryCommand(snap, state.RegisterJob{Job: job, Time: now})
+	}
+	return out
+}
+
+// checkApply reports the jobs that would be rejected, and what the cluster lacks for the others.
 func checkApply(c *call, req *applyEnvelope) (*api.ApplyCheckResponse, error) {
 	c.awaitLevel(3)
 	snap := c.s.b.State.Snapshot()
 	c.index = snap.Index()
 	out := &api.ApplyCheckResponse{Errors: make([]string, len(req.Jobs)), Prerequisites: []state.Prerequisite{}}
-	var accepted []*state.Job
+	for _, s := range req.Stops {
+		if err := c.checkNamespace(s.Namespace); err != nil {
+			return nil, err
+		}
+	}
+
+	var parsed, accepted []*state.Job
+	var positions []int // in req.Jobs
 	next := snap
 	for i, a := range req.Jobs {
 		job, _, err := c.parseJob(a.Job, "")
@@ -218,13 +275,17 @@ func checkApply(c *call, req *applyEnvelope) (*api.ApplyCheckResponse, error) {
 			next, _ = next.With(next.Index()+1, next.LeadTerm(),
 				state.UpsertNodePool{Pool: &state.NodePool{Name: pool}, Time: c.s.b.Now()})
 		}
-		with, result := next.With(next.Index()+1, next.LeadTerm(), state.RegisterJob{Job: job, Time: c.s.b.Now()})
-		if err, rejected := result.(error); rejected {
-			out.Errors[i] = trimErrorKind(err)
-			continue
-		}
-		next, accepted = with, append(accepted, job)
+		parsed, positions = append(parsed, job), append(positions, i)
 	}
+
+	for i, err := range rejections(next, parsed, req.Stops, c.s.b.Now()) {
+		if err != nil {
+			out.Errors[positions[i]] = trimErrorKind(err)
+		} else {
+			accepted = append(accepted, parsed[i])
+		}
+	}
+
 	if c.s.b.Decider.Prerequisites == nil {
 		return nil, api.NewError(api.CodeNotFound, "", "this server does not check prerequisites")
 	}

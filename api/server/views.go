@@ -1,6 +1,7 @@
 package server
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -69,6 +70,11 @@ func statusDescription(j *state.Job) string {
 		return "stopped by a user"
 	case j.Blocked != nil:
 		return j.Blocked.Reason
+	}
+	for _, p := range j.Predecessors() {
+		if p.Retained() {
+			return fmt.Sprintf("group %q of version %d is retained until a deployment succeeds", p.Group, p.Version)
+		}
 	}
 	return ""
 }

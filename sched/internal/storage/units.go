@@ -57,6 +57,7 @@ func unitsOf(snap *state.Snapshot) (units []*unit) {
 		if j.Stop || j.StartsRuns() {
 			continue
 		}
+		j = snap.WithRetainedGroups(j)
 		for i := range j.TaskGroups {
 			addUsers(snap, byKey, j, &j.TaskGroups[i])
 		}

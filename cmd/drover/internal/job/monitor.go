@@ -19,6 +19,7 @@ type MonitorOptions struct {
 	detach  bool
 	verbose bool
 	Timeout time.Duration
+	Pruned  []state.JobKey // jobs that the same change stopped, whose resources are about to be free
 	flags   *pflag.FlagSet
 }
 
@@ -54,7 +55,7 @@ func (f *MonitorOptions) Monitor(
 	m := &versionMonitor{
 		jobWatcher: newJobWatcher(a, c, resp.Namespace, resp.ID), version: resp.Version,
 		versions: map[uint64]*state.Job{},
-		finished: resp.FinishedAt != 0,
+		finished: resp.FinishedAt != 0, pruned: f.Pruned,
 	}
 	m.verbose = f.verbose
 	m.changeIndex = resp.Index

@@ -30,6 +30,7 @@ type versionMonitor struct {
 	paused         bool                  // the pause has been reported
 	revertReason   string                // why the original version failed, if it was reverted
 	waitReason     string                // the dependency wait that was last reported
+	pruned         []state.JobKey        // see MonitorOptions.Pruned
 }
 
 // run prints progress until the version reaches an outcome.
@@ -98,12 +99,35 @@ func (m *versionMonitor) evaluate(ctx context.Context, groups []groupProgress,
 		if total.batch && m.willReschedule(ctx, total.failed) || m.awaitingAutoRevert() {
 			return outcomeInProgress, stableAfter
 		}
+	case outcomeBlocked:
+		if m.awaitsPruned(ctx) {
+			return outcomeInProgress, stableAfter
+		}
 	case outcomeReady:
 		if !m.confirmRetained(ctx, total) {
 			return outcomeInProgress, stableAfter
 		}
 	}
 	return result, wait
+}
+
+// awaitsPruned reports whether the job may only be waiting for the ports, volumes or quota of pruned jobs.
+func (m *versionMonitor) awaitsPruned(ctx context.Context) bool {
+	if len(m.pruned) == 0 {
+		return false
+	}
+
+	for _, k := range m.pruned {
+		w := newJobWatcher(m.app, m.client, k.Namespace, k.ID)
+		if w.read(ctx) == nil && slices.ContainsFunc(w.allocs, isActive) {
+			return true
+		}
+	}
+
+	// The scheduler may not have seen yet that they have stopped.
+	e, _, err := m.client.ExplainJob(ctx, m.id, api.QueryOptions{Namespace: m.namespace})
+	m.pruned = nil
+	return err == nil && !slices.ContainsFunc(e.Groups, func(g state.GroupExplanation) bool { return g.Unplaced > 0 })
 }
 
 // observation returns a snapshot based on the last poll.

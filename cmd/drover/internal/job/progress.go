@@ -49,6 +49,7 @@ type groupProgress struct {
 	Queued      int  // the part of Missing held back by the group's concurrency limit
 	maxParallel int  // update.max_parallel; 0 means no limit
 	ordered     bool // a failed allocation holds back the missing ones
+	partial     bool // its deployment places only some allocations at first
 	batch       bool
 	failed      []api.AllocListItem
 }
@@ -103,6 +104,7 @@ func (o observation) count() []groupProgress {
 		g := &o.job.TaskGroups[i]
 		t := &groupProgress{Group: g.Name, maxParallel: g.Update.MaxParallel, ordered: g.Ordered,
 			batch: state.RunsToEnd(o.job.Type)}
+		t.partial = o.job.AddsSuccessor(g.Name)
 		if !o.job.Stop {
 			t.Wanted = o.desiredCount(g)
 			t.Missing = t.Wanted
@@ -123,6 +125,8 @@ func (o observation) count() []groupProgress {
 		case o.onUntargetedNode(s.alloc): // keeps running, but is not counted
 		case s.alloc.Index < t.Wanted, o.systemPlan != nil && t.Wanted > 0:
 			o.add(t, s.alloc)
+		case isActive(s.alloc) && o.job.Predecessor(t.Group).Retained():
+			t.Old++
 		case isActive(s.alloc):
 			t.Stopping++
 		}
@@ -231,6 +235,8 @@ func (c groupProgress) outcome() outcome {
 	switch {
 	case c.Starting+c.Stabilizing > 0, c.batch && c.Running > 0:
 		return outcomeInProgress
+	case c.partial && c.Unplaced > 0:
+		return outcomeBlocked
 	case c.Unplaced > 0 && waiting <= c.Unplaced && waiting+c.Failed+c.Retained > 0:
 		return outcomeBlocked // a retained allocation counts if neither its node nor any other is feasible
 	case waiting+c.Failed+c.Overdue+c.Unknown+c.Stopping == 0:
@@ -247,7 +253,9 @@ func (c groupProgress) outcome() outcome {
 func outcomeOf(groups []groupProgress) outcome {
 	worst := outcomeReady
 	for _, t := range groups {
-		worst = max(worst, t.outcome())
+		if retained := t.Wanted == 0 && t.Old > 0; !retained { // otherwise its successors decide
+			worst = max(worst, t.outcome())
+		}
 	}
 	return worst
 }

@@ -52,9 +52,9 @@ func (o *applyOptions) checkCluster(ctx context.Context, a *cli.App, files *jobF
 	if err != nil {
 		return err
 	}
-	req := &api.ApplyRequest{}
-	for _, f := range files.valid {
-		req.Jobs = append(req.Jobs, api.ApplyJob{Job: f.job})
+	req, err := o.checkRequest(ctx, a, c, files)
+	if err != nil {
+		return err
 	}
 	resp, err := c.CheckApply(ctx, req)
 	switch {
@@ -82,6 +82,7 @@ func (o *applyOptions) checkCluster(ctx context.Context, a *cli.App, files *jobF
 	if err != nil {
 		return err
 	}
+	s.Stops = req.Stops
 	plan, err := s.printPlan(ctx, a, c)
 	if err != nil {
 		return err
@@ -94,6 +95,26 @@ func (o *applyOptions) checkCluster(ctx context.Context, a *cli.App, files *jobF
 		list.addUnplaced(plan.Jobs[i].Explanation)
 	}
 	return nil
+}
+
+// checkRequest returns the request that checks the valid files. It includes the jobs to prune, unless one of them may
+// belong to a file that cannot be read.
+func (o *applyOptions) checkRequest(ctx context.Context, a *cli.App, c *api.Client,
+	files *jobFiles) (*api.ApplyRequest, error) {
+	req := &api.ApplyRequest{}
+	for _, f := range files.valid {
+		req.Jobs = append(req.Jobs, api.ApplyJob{Job: f.job})
+	}
+	if !o.prune || len(files.invalid) > 0 {
+		return req, nil
+	}
+
+	s, err := o.readSet(ctx, a, c, files.valid)
+	if err != nil {
+		return nil, err
+	}
+	req.Stops = s.Stops
+	return req, nil
 }
 
 // reject moves the files that have an entry in problems to the invalid ones.

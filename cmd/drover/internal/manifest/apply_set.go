@@ -23,9 +23,27 @@ type jobSet struct {
 	prune bool
 }
 
-// buildSet builds the apply request for jobs. It fetches their current modify indexes, pins their images and, with
-// --prune, determines which other jobs to stop.
+// buildSet is like readSet, but also pins the jobs' images.
 func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, files []jobFile) (*jobSet, error) {
+	s, err := o.readSet(ctx, a, c, files)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, f := range files {
+		mode, pins, err := o.pin.Apply(ctx, a, c, f.job)
+		if err != nil {
+			return nil, fmt.Errorf("apply job %q: %w", f.job.ID, err)
+		}
+		s.Pin = mode
+		s.pins = append(s.pins, pins)
+	}
+	return s, nil
+}
+
+// readSet builds the apply request for jobs. It fetches their current modify indexes and, with --prune, determines
+// which other jobs to stop.
+func (o *applyOptions) readSet(ctx context.Context, a *cli.App, c *api.Client, files []jobFile) (*jobSet, error) {
 	s := &jobSet{prune: o.prune, ApplyRequest: api.ApplyRequest{Stack: o.stack}}
 	namespaces := map[string]bool{}
 	var jobs []*state.Job
@@ -63,12 +81,6 @@ func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, 
 		}
 	}
 	for i, j := range jobs {
-		mode, pins, err := o.pin.Apply(ctx, a, c, j)
-		if err != nil {
-			return nil, fmt.Errorf("apply job %q: %w", j.ID, err)
-		}
-		s.Pin = mode
-		s.pins = append(s.pins, pins)
 		modifyIndex := stored[state.JobKey{Namespace: j.Namespace, ID: j.ID}].JobModifyIndex
 		s.Jobs = append(s.Jobs, api.ApplyJob{Job: j, JobModifyIndex: modifyIndex, Submission: files[i].submission})
 	}
@@ -177,7 +189,7 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 		}
 	}
 	if o.wait {
-		err = monitorAll(ctx, a, c, &job.MonitorOptions{Timeout: o.timeout}, resp.Jobs, started)
+		err = monitorAll(ctx, a, c, &job.MonitorOptions{Timeout: o.timeout, Pruned: resp.Stopped}, resp.Jobs, started)
 	} else {
 		for i := range resp.Jobs {
 			job.WriteRegistration(a.Out, &resp.Jobs[i])

@@ -177,6 +177,7 @@ Exit codes are the same as for "drover job run".`,
 			if err := printStopped(a.Out, resp.Stopped); err != nil {
 				return err
 			}
+			f.Pruned = resp.Stopped
 			return monitorAll(ctx, a, c, &f, resp.Jobs, started)
 		}),
 		ValidArgsFunction: completeStacks(a),

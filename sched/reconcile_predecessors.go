@@ -1,0 +1,236 @@
+package sched
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/state"
+)
+
+// A group that was renamed, split or merged is retained: it is scheduled with its old version, after the job's own
+// groups, until the deployment succeeds. See state.Predecessor.
+
+// succession is the part of a groupDiff that concerns predecessors and successors.
+type succession struct {
+	retained     bool // the job's current version lacks the group
+	added        bool // see state.Job.AddsSuccessor
+	successors   []*groupDiff
+	predecessors []*groupDiff
+	waits        bool // its update waits for the groups that take over its services
+	postponed    int  // slots of an added group that stay empty for now
+}
+
+// addPredecessors adds the retained groups, and links all predecessors with their successors.
+func (d *jobDiff) addPredecessors(byName map[string]*groupDiff) {
+	all := d.snap.WithRetainedGroups(d.job).TaskGroups
+	for i := len(d.job.TaskGroups); i < len(all); i++ {
+		group := &all[i]
+		g := d.newGroup(group)
+		g.spec = newGroupSpec(d.snap.FallbackVersion(d.job, group.Name), d.job.ScaledGroup(group)).withVolumes(d.snap)
+		g.spec.scaled = d.job.ScaledGroup(group) != group
+		g.retained, g.started = true, true
+		if state.OnEveryNode(d.job.Type) {
+			g.initSystemSlots(d)
+		}
+		d.groups, byName[group.Name] = append(d.groups, g), g
+	}
+
+	for _, p := range d.job.Predecessors() {
+		for _, name := range p.Successors {
+			if old, next := byName[p.Group], byName[name]; old != nil && next != nil {
+				old.successors = append(old.successors, next)
+				next.predecessors = append(next.predecessors, old)
+				next.added = d.job.AddsSuccessor(name)
+			}
+		}
+	}
+}
+
+// deployed reports whether the desired version is promoted and healthy in all slots of a group.
+func (g *groupDiff) deployed(d *jobDiff) bool { return !g.rollout.Canarying() && g.progress(d).done }
+
+// awaitSuccessors delays the update of a group until the groups that take over its services are deployed. It does not
+// wait for one that may be waiting for it in turn.
+func (g *groupDiff) awaitSuccessors(d *jobDiff) {
+	if g.retained || g.rollout.Canarying() {
+		return
+	}
+
+	g.waits = slices.ContainsFunc(g.successors, func(next *groupDiff) bool {
+		blocked := d.job.Blocked != nil && d.job.Blocked.Groups[next.spec.group.Name] > 0 && !next.rollout.Canarying()
+		mayShareData := g.stable != nil && mustNotOverlap(g.stable.group, next.spec.group)
+		return !blocked && !mayShareData && len(next.successors) == 0 && !next.deployed(d)
+	})
+}
+
+// displacedAll reports whether an added group has a predecessor without any allocation.
+func (g *groupDiff) displacedAll() bool {
+	return g.added && slices.ContainsFunc(g.predecessors, func(old *groupDiff) bool {
+		return old.empty == len(old.slots)
+	})
+}
+
+// reconcile is like reconcileSlots, but also handles added and retained groups.
+func (g *groupDiff) reconcile(d *jobDiff) {
+	switch {
+	case g.added && g.status == state.RolloutFailed:
+		g.withdraw(d)
+	case g.added:
+		g.reconcileSlots(d)
+		g.postponeRequests(d)
+	case g.retained && g.status != state.RolloutFailed:
+		g.reconcileSlots(d)
+		g.skipDisplacedSlots(d)
+	default:
+		g.reconcileSlots(d)
+	}
+}
+
+// withdraw handles an added group after its deployment has failed. As in any group, healthy allocations stay until they
+// have to move. Nothing is placed, so that the predecessors can return.
+func (g *groupDiff) withdraw(d *jobDiff) {
+	g.reconcileCanaries(d)
+
+	for i := range g.slots {
+		s := &g.slots[i]
+		complete := g.peersHealthy(d, i)
+		for _, a := range s.live {
+			unpromoted := g.rollout.Canarying() && d.runsVersion(a, d.job)
+			if complete && !unpromoted && d.healthy(a) && d.moveReason(a, g.spec) == "" {
+				d.live = append(d.live, a)
+				g.keep++
+			} else {
+				d.stops = append(d.stops, stop{a, "its deployment failed"})
+			}
+		}
+		if a := s.terminal; a != nil && !a.TerminalClient() {
+			d.stops = append(d.stops, stop{a, "its node was lost"})
+		}
+	}
+}
+
+// peersHealthy reports whether a slot is healthy in all groups into which the predecessors of g were split.
+func (g *groupDiff) peersHealthy(d *jobDiff, i int) bool {
+	for _, old := range g.predecessors {
+		for _, peer := range old.successors {
+			if i < len(peer.slots) && !slices.ContainsFunc(peer.slots[i].live, d.healthy) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// postponeRequests limits an added group to its canaries until they are promoted, and to max_parallel slots until one
+// is healthy.
+func (g *groupDiff) postponeRequests(d *jobDiff) {
+	limited := g.progress(d).healthy == 0 && !d.job.AllAtOnce
+	free := g.spec.group.Update.MaxParallel - g.inFlight
+	slots := map[int]*slot{}
+	for i := range g.slots {
+		slots[g.slots[i].index] = &g.slots[i]
+	}
+
+	requested := len(g.requests)
+	g.requests = slices.DeleteFunc(g.unavailableFirst(d, g.requests), func(r request) bool {
+		switch s := slots[r.index]; {
+		case r.canary:
+			return false
+		case s == nil: // a full node of a system job
+			return limited || !g.rolling()
+		case !g.rollingIn(s):
+			return true
+		case g.isInFlight(d, s):
+			return false
+		}
+		free--
+		return limited && free < 0
+	})
+	g.postponed = requested - len(g.requests)
+
+	g.replacements = slices.DeleteFunc(g.replacements, func(m replacement) bool {
+		return !m.migrates && !g.rollingIn(m.slot)
+	})
+}
+
+// skipDisplacedSlots leaves the slots of a retained group empty whose allocations were stopped for the current version.
+func (g *groupDiff) skipDisplacedSlots(d *jobDiff) {
+	displaced, description := map[int]bool{}, replacedBy(d.job)
+	for a := range d.snap.AllocsByJob(d.job.Namespace, d.job.ID) {
+		if a.TaskGroup == g.spec.group.Name && a.DesiredDescription == description {
+			displaced[a.Index] = true
+		}
+	}
+	g.requests = slices.DeleteFunc(g.requests, func(r request) bool { return displaced[r.index] && r.stop == nil })
+}
+
+// creditPredecessors counts empty slots as available in the budget, as far as retained groups serve in their place.
+func (g *groupDiff) creditPredecessors() {
+	serving := 0
+	for _, old := range g.predecessors {
+		if old.retained {
+			serving += len(old.slots) - old.unavailable
+		}
+	}
+	g.unavailable -= min(serving, g.empty)
+	g.unready -= min(serving, g.empty)
+}
+
+// discountReplaced keeps a retained group from being blocked on allocations that its successors have replaced.
+func (g *groupOutcome) discountReplaced(d *jobDiff) {
+	if !g.retained || len(g.unplaced) == 0 {
+		return
+	}
+
+	replaced := len(g.unplaced)
+	for _, next := range g.successors {
+		replaced = min(replaced, next.progress(d).healthy)
+	}
+	own := state.JobGroup{Job: g.spec.job, Group: g.spec.group}
+	for _, o := range d.groups { // an earlier rename may be unfinished
+		if o.retained && d.snap.Interchanged(d.job, own, state.JobGroup{Job: o.spec.job, Group: o.spec.group}) {
+			replaced += len(o.slots) - o.empty
+		}
+	}
+	g.unplaced = g.unplaced[min(replaced, len(g.unplaced)):]
+}
+
+// holdPostponed records why slots of an added group stay empty.
+func (g *groupOutcome) holdPostponed() {
+	switch {
+	case g.status == state.RolloutPaused:
+		g.hold(g.postponed, "waits for the deployment to be resumed")
+	case g.rollout.Canarying():
+		g.hold(g.postponed, "waits for its canaries to be promoted")
+	default:
+		g.hold(g.postponed, "waits for its first allocations to be healthy")
+	}
+}
+
+// hold records n requests that wait for the same reason.
+func (g *groupOutcome) hold(n int, reason string) {
+	for range n {
+		g.held = append(g.held, heldRequest{reason: reason})
+		reason = ""
+	}
+}
+
+// planRetained adds to a dry run that the allocations of a retained group stop later.
+func (p *pass) planRetained(g *groupOutcome, gp *state.GroupPlan, view *state.PlanView) {
+	var names []string
+	for _, next := range g.successors {
+		names = append(names, fmt.Sprintf("%q", next.spec.group.Name))
+	}
+	successors := "group " + strings.Join(names, " and group ")
+
+	for i := range g.slots {
+		for _, a := range g.slots[i].live {
+			view.Later = append(view.Later, p.stopped(a, "replaced by "+successors))
+			gp.Stop++
+		}
+	}
+	gp.Ignore = 0
+	gp.Rollout = fmt.Sprintf("Replaced by %s. Keeps running until the deployment succeeds, except for allocations "+
+		"that cannot run alongside the new ones.", successors)
+}
