@@ -25,6 +25,7 @@ const okResponse = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
 // rawEndpoint returns an endpoint that calls serve for each connection, and then closes it.
 func (s *site) rawEndpoint(serve func(c net.Conn, in *bufio.Reader)) state.Endpoint {
 	l := must(net.Listen("tcp", "127.0.0.1:0"))
+	ctx := s.t.Context()
 	var wg sync.WaitGroup
 	s.t.Cleanup(func() {
 		_ = l.Close()
@@ -34,7 +35,7 @@ func (s *site) rawEndpoint(serve func(c net.Conn, in *bufio.Reader)) state.Endpo
 		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
 			wg.Go(func() {
 				defer conn.Close()
-				defer context.AfterFunc(s.t.Context(), func() { _ = conn.Close() })()
+				defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 				serve(conn, bufio.NewReader(conn))
 			})
 		}

@@ -1,7 +1,9 @@
 package proxy
 
 import (
+	"cmp"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"log"
@@ -13,6 +15,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/net/http/httpguts"
 
 	"github.com/drover-io/drover/internal/inbound"
 	"github.com/drover-io/drover/internal/panics"
@@ -93,7 +97,7 @@ func (l *listener) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		writeStatus(w, http.StatusMethodNotAllowed, "the ingress is not a forward proxy")
 		return
 	}
-	if err := inbound.NormalizeURL(req.URL); err != nil {
+	if err := cmp.Or(checkRequest(req), inbound.NormalizeURL(req.URL)); err != nil {
 		writeStatus(w, http.StatusBadRequest, err.Error())
 		return
 	}
@@ -118,6 +122,20 @@ func (l *listener) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		viaTrustedProxy: viaTrustedProxy, table: table, arrival: at, paced: paced, start: time.Now()}
 	defer current.finish(req) // also if copying the response is aborted
 	matched.handler.ServeHTTP(current, req)
+}
+
+// checkRequest rejects what the HTTP/2 server accepts but HTTP/1.1 cannot carry. A backend could take it for another
+// request than the one that was routed.
+func checkRequest(req *http.Request) error {
+	switch {
+	case !httpguts.ValidHeaderFieldName(req.Method): // both are tokens, see RFC 9110, 9.1
+		return errors.New("the method contains an invalid character")
+	case !httpguts.ValidHostHeader(req.Host):
+		return errors.New("the host contains an invalid character")
+	case strings.Contains(req.URL.RawQuery, " "):
+		return errors.New("the query contains a space; write it as %20")
+	}
+	return nil
 }
 
 // arrivalOf applies the headers of a trusted proxy to a request, and returns how the request has reached the node.
