@@ -75,12 +75,24 @@ describe("an empty cluster", () => {
 
     const job = await call(cluster.url, "GET", "/v1/job/shop");
     assert.deepEqual(job.TaskGroups[0].Tasks[0].Env, { MOTTO: setting, DB_PASSWORD: "${secret.app.DB_PASSWORD}" });
+    assert.deepEqual(job.TaskGroups[0].Networks, [{ Mode: "bridge" }]);
+    assert.equal(job.TaskGroups[0].Services[0].PortLabel, "8080");
     assert.equal(job.TaskGroups[0].Volumes.data.Source, "shop-data");
     const { Items } = await call(cluster.url, "GET", "/v1/var/nomad/jobs/shop");
     assert.deepEqual(Items, { DB_PASSWORD: "correct-horse" });
     const stored = await page.evaluate(() => JSON.stringify([sessionStorage, localStorage]));
     const { Source } = await call(cluster.url, "GET", "/v1/job/shop/submission");
     assert.doesNotMatch(stored + Source, /correct-horse/);
+  });
+
+  test("the port is published only on request", async () => {
+    await page.goto(`${cluster.url}/ui/deploy?image=${image}`);
+    await field("Port").fill("5432");
+    const file = page.locator("pre.output");
+    await file.getByText('port = "5432"').waitFor();
+    assert.doesNotMatch(await file.textContent(), /port "http"/);
+    await page.getByLabel("Publish on the node").check();
+    await file.getByText("to = 5432").waitFor();
   });
 
   test("the form warns about an existing job, and does not replace its variable", async () => {

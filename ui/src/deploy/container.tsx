@@ -61,6 +61,7 @@ export function ContainerForm({ namespace, propose }: { namespace: string; propo
     image: getParam("image"),
     name: "",
     port: "",
+    publish: false,
     host: "",
     https: true,
     memory: "256MiB",
@@ -88,6 +89,7 @@ export function ContainerForm({ namespace, propose }: { namespace: string; propo
     namespace,
     image,
     port: isWhole(v.port, 1) ? +v.port : undefined,
+    publish: v.publish,
     host,
     https: v.https,
     memoryMB: parseMiB(v.memory),
@@ -137,7 +139,7 @@ export function ContainerForm({ namespace, propose }: { namespace: string; propo
               <TextField
                 label="Port"
                 placeholder="80"
-                hint="The port that the container listens on."
+                hint="Where the container listens. Private to the cluster, unless you add a host name or publish it."
                 {...field("port")}
               />
               <TextField
@@ -147,6 +149,13 @@ export function ContainerForm({ namespace, propose }: { namespace: string; propo
                 {...field("host")}
               />
             </div>
+            {v.port !== "" && (
+              <CheckField
+                label="Publish on the node"
+                hint="Anyone who can reach the node can connect, even if it runs ufw. A host name works without this."
+                {...bind("publish")}
+              />
+            )}
             {host && (
               <CheckField
                 label="Serve HTTPS"

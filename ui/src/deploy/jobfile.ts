@@ -5,6 +5,7 @@ export interface Container {
   namespace: string;
   image: string;
   port?: number;
+  publish?: boolean; // also open the port at the node's address
   host: string; // requires a port
   https: boolean;
   memoryMB: number;
@@ -47,6 +48,8 @@ const block = (head: string, ...parts: (string | false | undefined)[]) =>
     .join("\n\n")
     .replace(/^(?=[^\n])(?<![^\n])/gm, "  ")}\n}`;
 
+const isPublished = (c: Container) => c.port !== undefined && c.publish === true;
+
 function service(c: Container): string {
   const ingress = attributes(
     ["hosts", `[${quote(c.host)}]`],
@@ -55,7 +58,7 @@ function service(c: Container): string {
   );
   return block(
     "service",
-    attributes(["name", quote(c.name)], ["port", '"http"']),
+    attributes(["name", quote(c.name)], ["port", isPublished(c) ? '"http"' : `"${c.port}"`]),
     block("check", attributes(["type", '"tcp"'], ["interval", '"5s"'], ["timeout", '"2s"'])),
     c.host !== "" && block("ingress", ingress),
   );
@@ -69,7 +72,7 @@ function task(c: Container): string {
   return block(
     `task ${quote(c.name)}`,
     attributes(["driver", '"docker"']),
-    block("config", attributes(["image", quote(c.image)], c.port !== undefined && ["ports", '["http"]'])),
+    block("config", attributes(["image", quote(c.image)], isPublished(c) && ["ports", '["http"]'])),
     c.secrets.length > 0 && block('secret "app"', attributes(["path", quote(secretPath(c.name))])),
     env.length > 0 && block("env", attributes(...env)),
     c.volume && block("volume_mount", attributes(["volume", '"data"'], ["destination", quote(c.volume.path)])),
@@ -81,7 +84,11 @@ export function jobFile(c: Container): string {
   const group = block(
     `group ${quote(c.name)}`,
     attributes(["count", "1"]),
-    c.port !== undefined && block("network", block('port "http"', attributes(["to", `${c.port}`]))),
+    block(
+      "network",
+      attributes(["mode", '"bridge"']), // the cluster's default may be the host network, where every port is open
+      isPublished(c) && block('port "http"', attributes(["to", `${c.port}`])),
+    ),
     c.port !== undefined && service(c),
     c.volume &&
       block(

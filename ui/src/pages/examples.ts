@@ -9,7 +9,7 @@ const web = `job "web" {
 
     network {
       port "http" {
-        to = 80 # the container's port; the node's port is dynamic
+        to = 80 # the container's port; published on a dynamic port of the node
       }
     }
 
