@@ -39,6 +39,8 @@ type Config struct {
 
 	AgentPorts []int  // ports that are never redirected
 	Busy       func() // called when BusyPorts, Condition or Transport changes; must not block; may be nil
+	// LoopbackPorts returns the current Pod.Loopback of all pods by allocation ID. It may be nil.
+	LoopbackPorts func() map[string][]LoopbackPort
 
 	policy            policy
 	testWireguardLink string // overrides the name of the WireGuard link in tests
@@ -52,6 +54,7 @@ type Pod struct {
 
 	Upstreams []Upstream     // the services that the pod reaches through localhost
 	Callers   *state.Callers // the network policy, which never blocks nodes; nil allows all callers
+	Loopback  []LoopbackPort
 }
 
 // Network is the pod network of one node. It is safe for concurrent use.
@@ -67,7 +70,8 @@ type Network struct {
 	narrow     narrowPath
 	table      *state.NetTable
 	pods       map[string]Pod
-	changed    chan struct{} // wakes Run; capacity 1
+	loopbacks  map[string]loopbackAttempt // by allocation ID
+	changed    chan struct{}              // wakes Run; capacity 1
 
 	redirected map[uint16][]netip.Addr // as of the last sync; replaced, never modified
 	listeners  []listener              // the host processes on those ports
@@ -84,7 +88,7 @@ type Network struct {
 // interrupted. It returns an error if the machine cannot run the network.
 func Open(cfg Config) (*Network, error) {
 	n := &Network{cfg: cfg, table: cmp.Or(cfg.Table, &state.NetTable{Range: cfg.Range}), pods: map[string]Pod{},
-		changed: make(chan struct{}, 1)}
+		loopbacks: map[string]loopbackAttempt{}, changed: make(chan struct{}, 1)}
 	n.cfg.policy = policyOf(n.table, cfg.Number)
 	for _, p := range cfg.Pods {
 		n.pods[p.AllocID] = p
@@ -228,6 +232,7 @@ func (n *Network) unregisterPod(allocID string) error {
 	defer n.mu.Unlock()
 	pod, found := n.pods[allocID]
 	delete(n.pods, allocID)
+	delete(n.loopbacks, allocID)
 	if err := n.sync(); err != nil {
 		return err
 	}

@@ -70,6 +70,9 @@ func (n *Network) ensurePod(ctx context.Context, p Pod) error {
 	if err := n.writeUpstreamRules(p, podNS.ns); err != nil {
 		return fmt.Errorf("forward the localhost ports of %s to its upstreams: %w", addr, err)
 	}
+	if len(p.Loopback) > 0 {
+		n.forwardToLoopback(p)
+	}
 	return errors.Join(waitLinkUp(ctx, n.host, outer), waitLinkUp(ctx, inside, inner))
 }
 

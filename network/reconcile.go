@@ -42,6 +42,7 @@ func (n *Network) inspect(ctx context.Context) (next time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.retryWireguard(ctx)
+	n.syncLoopbacks()
 	var o *observed
 	var found []drift
 	var err error

@@ -1,14 +1,11 @@
 package network
 
 import (
-	"errors"
-	"fmt"
 	"net/netip"
 
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/thread"
 	"github.com/drover-io/drover/network/nft"
 	"github.com/drover-io/drover/state"
 )
@@ -40,7 +37,7 @@ func (d *desiredState) addUpstreams(cfg Config, p Pod, table *state.NetTable, ho
 }
 
 // writeUpstreamRules writes the rules inside a pod's namespace.
-func (n *Network) writeUpstreamRules(p Pod, ns netns.NsHandle) (err error) {
+func (n *Network) writeUpstreamRules(p Pod, ns netns.NsHandle) error {
 	if len(p.Upstreams) == 0 {
 		return nil
 	}
@@ -53,19 +50,5 @@ func (n *Network) writeUpstreamRules(p Pod, ns netns.NsHandle) (err error) {
 	snat := chainSpec{nft.Chain{Name: "leave", Kind: "nat", Hook: unix.NF_INET_POST_ROUTING, Priority: 100}, []nft.Rule{
 		nft.Join(nft.OutBy("eth0"), nft.In(nft.Source, loopback), nft.From(n.cfg.podAddr(p.Slot))),
 	}}
-	changes := append(append([]nft.Change{table.Add()}, dnat.changes()...), snat.changes()...)
-	thread.RunLocked(func() {
-		if err = netns.Set(ns); err != nil {
-			return
-		}
-		if err = enableSysctl("conf/eth0/route_localnet"); err != nil {
-			err = fmt.Errorf("enable route_localnet: %w", err)
-			return
-		}
-		var conn *nft.Conn
-		if conn, err = nft.Open(); err == nil {
-			err = errors.Join(conn.Commit(changes...), conn.Close())
-		}
-	})
-	return err
+	return withPodRules(ns, func(conn *nft.Conn) error { return commitPodChains(conn, dnat, snat) })
 }

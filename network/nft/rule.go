@@ -168,6 +168,16 @@ const (
 	stateEstablished = 1<<1 | 1<<2 // established, related
 )
 
+// HasSocket matches incoming packets for which a local socket exists. Loading any property of the socket ends the rule
+// if there is none.
+var HasSocket = expression("socket", uint32Attr(socketKey, socketTransparent), uint32Attr(socketRegister, reg0))
+
+const (
+	socketKey         = 1 // NFTA_SOCKET_KEY
+	socketRegister    = 2 // NFTA_SOCKET_DREG
+	socketTransparent = 0 // NFT_SOCKET_TRANSPARENT
+)
+
 // HostPart matches if the last size bits of an address equal want.
 func HostPart(f Field, size int, want uint32) Rule {
 	mask := binary.BigEndian.AppendUint32(nil, 1<<size-1)

@@ -102,6 +102,8 @@ func OpenPods(cfg PodsConfig) *Pods {
 		Event:      p.emitEvent,
 		AgentPorts: cfg.AgentPorts,
 		Busy:       cfg.Changed,
+
+		LoopbackPorts: p.allLoopbackPorts,
 	}
 	p.removeOrphans()
 	ip, err := netip.ParseAddr(cfg.HostIP)
@@ -241,7 +243,7 @@ func (p *Pods) connect(subnet api.PodNetwork) (*network.Network, error) {
 
 // podOf converts an allocation to a network.Pod.
 func podOf(a *state.Alloc, g *state.TaskGroup) network.Pod {
-	p := network.Pod{AllocID: a.ID, Slot: int(a.Slot), Callers: g.Callers(a.Namespace),
+	p := network.Pod{AllocID: a.ID, Slot: int(a.Slot), Callers: g.Callers(a.Namespace), Loopback: loopbackPorts(a, g),
 		Ports: slices.DeleteFunc(slices.Clone(a.Ports),
 			func(port state.AllocPort) bool { return port.AllocIP == "" })}
 	for _, u := range g.Upstreams() {
