@@ -19,6 +19,7 @@ const maxServiceName = 63
 // to the checks.
 func (c *collector) services(job *node, groups []*node) {
 	for _, g := range groups {
+		c.warnEmptyAllowLists(g)
 		for _, s := range g.all("service") {
 			c.service(s, job, g.label, "")
 		}
@@ -114,8 +115,8 @@ func serviceNameReplacer(job *node, group, task, base string) *strings.Replacer 
 	return strings.NewReplacer(pairs...)
 }
 
-// connect keeps the upstreams of a Consul Connect block, which work without a service mesh. It drops the block if there
-// are no upstreams.
+// connect keeps what works without a service mesh of a Consul Connect block: the upstreams, and that the service has a
+// sidecar.
 func (c *collector) connect(s *node, names *strings.Replacer) {
 	connect := s.child("connect")
 	if connect == nil {
@@ -125,6 +126,7 @@ func (c *collector) connect(s *node, names *strings.Replacer) {
 	upstreams := []*node(nil)
 	if sidecar != nil && sidecar.child("proxy") != nil {
 		upstreams = sidecar.child("proxy").all("upstreams")
+		delete(sidecar.child("proxy").attrs, "transparent_proxy")
 	}
 	for _, u := range upstreams {
 		c.checkRequired(u)
@@ -137,17 +139,18 @@ func (c *collector) connect(s *node, names *strings.Replacer) {
 			u.attrs["destination_name"] = name
 		}
 	}
-	if sidecar != nil && sidecar.child("proxy") != nil {
-		delete(sidecar.child("proxy").attrs, "transparent_proxy")
-	}
 	native := connect.attrs["native"].value == true
 	delete(connect.attrs, "native")
 	if (sidecar != nil || native) && c.handwritten {
 		c.warnf(connect.at, "service.connect: Drover has no service mesh: upstreams connect directly to their "+
 			"services, and traffic is not encrypted")
 	}
-	if len(upstreams) == 0 && !connect.incomplete {
+	switch {
+	case connect.incomplete:
+	case sidecar == nil:
 		s.drop("connect")
+	case len(upstreams) == 0:
+		sidecar.drop("proxy")
 	}
 }
 

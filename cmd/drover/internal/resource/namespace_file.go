@@ -100,7 +100,7 @@ func ParseNamespace(name string, data []byte) (*state.Namespace, []string, error
 		dec.DisallowUnknownFields()
 		err := dec.Decode(&in)
 		in.CreateIndex, in.ModifyIndex = 0, 0
-		return in.Namespace, nil, err
+		return in.Namespace, emptyListWarnings(in.Capabilities), err
 	}
 	var file namespaceFile
 	diags = cli.DecodeFile(f, text, diags, &file)
@@ -111,7 +111,7 @@ func ParseNamespace(name string, data []byte) (*state.Namespace, []string, error
 	if diags.HasErrors() {
 		return nil, nil, cli.DiagnosticsError(diags)
 	}
-	return n, file.warnings(), nil
+	return n, append(file.warnings(), emptyListWarnings(n.Capabilities)...), nil
 }
 
 // namespace converts the file to a namespace, except for a meta block.
@@ -140,6 +140,22 @@ func (f *namespaceFile) warnings() []string {
 	}
 	if f.Consul != nil {
 		warnings = append(warnings, "consul has no effect: jobs do not use Consul")
+	}
+	return warnings
+}
+
+// emptyListWarnings returns a warning for each list that allows everything because it is empty. c may be nil.
+func emptyListWarnings(c *state.NamespaceCapabilities) (warnings []string) {
+	check := func(name string, list []string) {
+		if list != nil && len(list) == 0 {
+			warnings = append(warnings, fmt.Sprintf("enabled_%s is empty, which enables all; list those to enable, "+
+				"or use disabled_%[1]s", name))
+		}
+	}
+
+	if c != nil {
+		check("task_drivers", c.EnabledTaskDrivers)
+		check("network_modes", c.EnabledNetworkModes)
 	}
 	return warnings
 }
