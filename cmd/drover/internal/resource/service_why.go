@@ -45,7 +45,10 @@ func newServiceWhy(a *cli.App) *cobra.Command {
 }
 
 func writeServiceWhy(w io.Writer, v *serviceView, notReady []state.ServiceRegistration) error {
-	if len(v.AllowFrom) > 0 {
+	if len(v.AllowFrom) == 1 && v.AllowFrom[0] == "none" {
+		fmt.Fprintf(w, "No other allocation may connect: see network.allow_from in job %s.\n",
+			strings.Join(v.Jobs, ", "))
+	} else if len(v.AllowFrom) > 0 {
 		fmt.Fprintf(w, "Connections are accepted only from %s: see network.allow_from in job %s.\n",
 			formatAllowFrom(&v.ServiceListItem), strings.Join(v.Jobs, ", "))
 	}
