@@ -199,7 +199,7 @@ func (r *Routing) tagMatch(tags []string, name string) int {
 	return matchUntagged
 }
 
-// otherBlocks returns the Route.Except of a router that names the Traefik service b. The router uses the instances whose
+// otherBlocks returns the Route.Except of a router that names the Traefik service b. It uses the instances whose
 // tags match best. Those of an older job version are compared only with each other, so they serve during an update.
 func (r *Routing) otherBlocks(namespace, name string, b *backend) (except []uint64) {
 	type version struct { // the zero value stands for the current versions of all jobs
