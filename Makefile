@@ -8,6 +8,8 @@ LDFLAGS     := -s -w -X main.version=$(VERSION)
 # the race detector needs cgo.
 export GOFLAGS := -buildvcs=false -trimpath
 export CGO_ENABLED := 0
+# Debian gives only root these directories, but tests also run nft and iptables in user namespaces.
+export PATH := $(PATH):/usr/sbin:/sbin
 
 .DEFAULT_GOAL := build
 .PHONY: help build hello-image deps deps-test deps-postgres demo test test-ui test-vm test-arm64 race race-core test-cli peers test-peers test-manual properties check man package fuzz drills soak bench-binary bench bench-network bench-ingress bench-scaling bench-storage bench-failover bench-growth bench-services bench-sched bench-c1m bench-blocked bench-ui bench-api fmt clean
