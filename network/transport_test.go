@@ -12,7 +12,9 @@ import (
 	"time"
 
 	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/state"
 )
 
@@ -64,6 +66,10 @@ func (m *machine) reopen(t *testing.T, table *state.NetTable, change func(*Confi
 // encrypt enables WireGuard on the machines, and returns the table with their keys.
 func encrypt(t *testing.T, all []*machine) *state.NetTable {
 	t.Helper()
+	if unix.Access("/dev/net/tun", unix.W_OK) != nil || unix.Access("/var/run", unix.W_OK) != nil {
+		need.Missing(t, "root and /dev/net/tun for WireGuard's link and control socket")
+	}
+
 	table := *all[0].table
 	table.Nodes = slices.Clone(table.Nodes)
 	for i, m := range all {

@@ -9,7 +9,7 @@ import (
 // TestNoPlanOvercommits applies random plans to two nodes with cores and devices, and checks that no node is ever
 // overcommitted and no resource is assigned twice.
 func TestNoPlanOvercommits(t *testing.T) {
-	rich := 0
+	cases, rich := 0, 0
 	rapid.Check(t, func(rt *rapid.T) {
 		g := &history{T: rt, store: NewStore(), twin: NewStore()}
 		g.apply(Lead{NodeID: "s1"})
@@ -40,9 +40,10 @@ func TestNoPlanOvercommits(t *testing.T) {
 		for a := range g.store.Snapshot().Allocs() {
 			rich += len(a.Resources.Cores) + len(a.Resources.Devices)
 		}
+		cases++
 		g.finish()
 	})
-	if rich < 100 {
+	if rich < cases {
 		t.Errorf("only %d cores and devices were assigned, too few for a meaningful test", rich)
 	}
 }

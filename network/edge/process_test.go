@@ -43,7 +43,9 @@ func newNode(t *testing.T, last byte) *node {
 		Addr: netip.AddrPortFrom(netip.AddrFrom4([4]byte{169, 254, 53, last}), 53),
 		Web:  netip.AddrFrom4([4]byte{127, 80, 0, last}), Access: filepath.Join(dir, "access.log"),
 		Log: hclog.NewNullLogger()}}
-	if os.Getuid() == 0 && os.Getenv("SUDO_USER") == "" {
+	// Without root, the tests run in a user namespace in which the edge's user does not exist.
+	userExists := os.Chown(conf, User, User) == nil
+	if userExists && os.Getenv("SUDO_USER") == "" {
 		n.cfg.User = User
 	}
 	t.Cleanup(func() {
