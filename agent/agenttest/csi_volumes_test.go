@@ -15,6 +15,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/testing/csiplugin"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 )
 
@@ -361,6 +362,7 @@ func TestCSINodeLoss(t *testing.T) {
 
 // TestCSICrashDuringCall crashes the leader, the controller's agent and the consumer's agent during each call in turn.
 func TestCSICrashDuringCall(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds")
 	for _, victim := range []string{"leader", "controller", "node"} {
 		t.Run(victim, func(t *testing.T) {
 			withStorage(t, Options{Servers: 3, Clients: 2}, false, nil, func(t *testing.T, c storageCluster) {

@@ -19,6 +19,7 @@ import (
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/internal/simnet"
 	"github.com/drover-io/drover/internal/testing/simtime"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 )
 
@@ -258,6 +259,7 @@ func TestDamagedBackupIsRefused(t *testing.T) {
 // TestRebootstrapWithSameClusterID bootstraps the cluster again after all servers lose their logs. The nodes must keep
 // their tasks running indefinitely, and reconnect when a snapshot is restored.
 func TestRebootstrapWithSameClusterID(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds")
 	for name, config := range map[string]func(int, *config.Config){"servers with allocations": nil,
 		"dedicated servers": serversOnly(3)} {
 		t.Run(name, func(t *testing.T) {

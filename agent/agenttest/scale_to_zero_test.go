@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
 	"github.com/drover-io/drover/state"
@@ -377,6 +378,7 @@ func TestWarnsAboutGroupThatNeverRan(t *testing.T) {
 // TestNoRequestFailsWhileFallingAsleep sends slow requests, which cannot be repeated, at times around the one at which
 // the group goes to sleep.
 func TestNoRequestFailsWhileFallingAsleep(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds")
 	withSleeper(t, Options{Servers: 1, Clients: 2}, time.Second, func(t *testing.T, s *sleeper) {
 		announced := func() error {
 			g, err := s.status()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 )
 
@@ -37,6 +38,7 @@ func (c *Cluster) snapshots(n *Node) *api.SnapshotFiles {
 // no partial files, writes no new file while the state is unchanged, and resumes its schedule after a restart. Each
 // file must contain the state at the time it was saved.
 func TestScheduledSnapshots(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds")
 	inBubble(t, Options{Servers: 1, Config: snapshotEvery(10*time.Minute, 3)}, func(t *testing.T, c *Cluster) {
 		n := c.Nodes[0]
 		c.Eventually(time.Minute, func() error {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
 	"github.com/drover-io/drover/state"
@@ -353,6 +354,7 @@ func TestSingletonTokensGrowAcrossRestore(t *testing.T) {
 // TestSingletonsNeverOverlap kills fifty leaders, during partitions, while clocks are up to 14% off
 // the leader's.
 func TestSingletonsNeverOverlap(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds")
 	inBubble(t, Options{Servers: 3, Clients: 1, Seed: 18}, func(t *testing.T, c *Cluster) {
 		r, l := rand.New(rand.NewPCG(18, 0)), watchHolders(t, c)
 		for i, n := range c.Nodes {

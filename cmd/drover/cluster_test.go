@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
@@ -227,7 +229,7 @@ func (h *storyCluster) ready() *storyCluster {
 // because after a restore a node may still report an allocation as stopped.
 func (h *storyCluster) wait(desc string, check func(context.Context) error) {
 	h.t.Helper()
-	if _, err := waitfor.Poll(h.t.Context(), time.Minute, 5*time.Millisecond, check); err != nil {
+	if _, err := waitfor.Poll(h.t.Context(), time.Minute, 25*time.Millisecond, check); err != nil {
 		h.t.Fatalf("%s: %v", desc, err)
 	}
 }
@@ -268,8 +270,21 @@ func (h *storyCluster) run(args ...string) cmdResult { return h.runIn(h.t.Contex
 
 func (h *storyCluster) runIn(ctx context.Context, in string, args ...string) cmdResult {
 	var out, errOut lockedBuffer
-	code := execute(ctx, h.app(strings.NewReader(in), &out, &errOut), args)
+	a := h.app(strings.NewReader(in), &out, &errOut)
+	code := execute(ctx, a, args)
+	if a.Cmd != nil {
+		releaseCommands(a.Cmd.Root())
+	}
 	return cmdResult{code, out.String(), errOut.String()}
+}
+
+// releaseCommands lets the garbage collector free a command tree. Cobra keeps the completion functions of flags in a
+// global map, from which every tree that the tests have built would stay reachable.
+func releaseCommands(cmd *cobra.Command) {
+	for _, sub := range cmd.Commands() {
+		releaseCommands(sub)
+	}
+	*cmd = cobra.Command{}
 }
 
 // unusedURL returns a loopback URL on which nothing listens. It returns the same URL on every call.

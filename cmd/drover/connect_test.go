@@ -16,6 +16,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/clienttls"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )
@@ -101,6 +102,7 @@ func TestFailover(t *testing.T) {
 
 // TestLongCommandsFailOver checks that commands that follow a job on the worker continue when their server fails.
 func TestLongCommandsFailOver(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds")
 	for name, fault := range faults() {
 		t.Run(name, func(t *testing.T) {
 			withRemote(t, func(t *testing.T, r *remote) {
@@ -220,6 +222,7 @@ func TestRotationKeepsContexts(t *testing.T) {
 }
 
 func TestLoginTokensExpire(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds")
 	withRemote(t, func(t *testing.T, r *remote) {
 		if out := r.login("10.0.0.1", "").must("acl token self"); !strings.Contains(out, "for 30 days at a time") {
 			t.Error(out)

@@ -102,6 +102,7 @@ func TestDocsCommandLines(t *testing.T) {
 func knownCommand(line string) error {
 	words := strings.Fields(line)[1:]
 	root := newRoot(cli.NewApp(nil, nil, nil))
+	defer releaseCommands(root)
 	words = cli.NormalizeArgs(root, words)
 	cmd, args, err := root.Find(words)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 )
 
@@ -15,7 +16,9 @@ import (
 // manager does not restart it.
 func TestRemoveNodeThroughOwnAgent(t *testing.T) {
 	t.Parallel()
-	h := newStoryCluster(t).ready()
+	// A server becomes a voter only if it responds within the Raft timeout, which is short for a development agent.
+	timeout := config.Default().Server.RaftTimeout
+	h := newStoryCluster(t, func(c *config.Config) { c.Server.RaftTimeout = timeout }).ready()
 	invited, err := h.api.Invite(t.Context(), &api.InvitationRequest{})
 	if err != nil {
 		t.Fatal(err)

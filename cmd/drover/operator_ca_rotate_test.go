@@ -7,9 +7,11 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/testing/tier"
 )
 
 func TestRotationNamesSkippedNodes(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds")
 	withRemote(t, func(t *testing.T, r *remote) {
 		operator := r.login("10.0.0.1", "")
 		r.Nodes[3].Die()

@@ -46,7 +46,7 @@ func mostlyWaits(pkg string) bool {
 }
 
 // defaultGC is a flag that keeps the runner's GC settings from the real agents that tests start and measure.
-const defaultGC = "-exec=env -u GOGC -u GOMEMLIMIT"
+const defaultGC = "-exec=env -u GOGC"
 
 func firstTier(packages []string) []queue {
 	smoke := command{flags: []string{defaultGC}, packages: []string{"./e2e"}, tests: []string{smokeTest}}

@@ -65,7 +65,7 @@ func (r *runner) goTest(c command) error {
 	cmd := exec.Command("go", slices.Concat(args, c.flags, c.packages)...)
 	cmd.Dir, cmd.Stderr = c.dir, os.Stderr
 	// A higher GOGC saves a fifth of the time of the linker and the tests. Later values override earlier ones.
-	cmd.Env = slices.Concat([]string{"GOGC=400", "GOMEMLIMIT=3GiB", "RAPID_SEED=1"}, cmd.Environ(), c.env)
+	cmd.Env = slices.Concat([]string{"GOGC=400", "RAPID_SEED=1"}, cmd.Environ(), c.env)
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		return err
