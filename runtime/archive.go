@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/archive"
 	"github.com/drover-io/drover/runtime/internal/safefs"
 )
 
@@ -143,7 +144,8 @@ func (zeros) Read(b []byte) (int, error) {
 }
 
 // Unpack extracts a tar archive into a directory, which must be one that tasks can write to. It overwrites existing
-// files and follows no symbolic links below the directory. New files get the owner of the directory.
+// files and follows no symbolic links below the directory. New files get the owner of the directory. An incomplete
+// archive changes nothing.
 func (f *Files) Unpack(ctx context.Context, path string, r io.Reader) error {
 	c, err := f.resolve(path, true)
 	if err != nil {
@@ -157,26 +159,49 @@ func (f *Files) Unpack(ctx context.Context, path string, r io.Reader) error {
 	if err := unix.Fstat(c.top(), &st); err != nil {
 		return wrapPathError(path, err)
 	}
-	u := unpacker{root: c, uid: int(st.Uid), gid: int(st.Gid)}
-	tr := tar.NewReader(r)
-	for n := 0; ; n++ {
+
+	// Files are overwritten in place, so the archive is stored and verified first.
+	stored, err := os.CreateTemp(f.dir, ".upload")
+	if err != nil {
+		return wrapDiskFull(err)
+	}
+	defer stored.Close()
+	if err := os.Remove(stored.Name()); err != nil {
+		return err
+	}
+	if err := eachEntry(ctx, io.TeeReader(r, stored), func(*tar.Header, io.Reader) error { return nil }); err != nil {
+		return err
+	}
+	if _, err := stored.Seek(0, io.SeekStart); err != nil {
+		return err
+	}
+
+	u := unpacker{root: c, uid: int(st.Uid), gid: int(st.Gid), created: map[uint64]bool{}}
+	return eachEntry(ctx, stored, u.entry)
+}
+
+// eachEntry calls visit for each entry of a tar archive.
+func eachEntry(ctx context.Context, r io.Reader, visit func(*tar.Header, io.Reader) error) error {
+	tr := archive.NewReader(r, archive.Limits{Entries: maxEntries})
+	for ctx.Err() == nil {
 		h, err := tr.Next()
-		if errors.Is(err, io.EOF) {
+		_, diskFailed := errors.AsType[*fs.PathError](err)
+		switch {
+		case errors.Is(err, io.EOF):
 			return nil
-		}
-		if err != nil {
+		case diskFailed:
+			return fmt.Errorf("store the archive: %w", wrapDiskFull(err))
+		case errors.Is(err, io.ErrUnexpectedEOF):
+			return fmt.Errorf("the archive is truncated: %w", ErrBadPath)
+		case err != nil:
 			return fmt.Errorf("read the archive: %w: %w", err, ErrBadPath)
 		}
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		if n > maxEntries {
-			return fmt.Errorf("the archive has more than %d files: %w", maxEntries, ErrBadPath)
-		}
-		if err := u.entry(h, tr); err != nil {
+
+		if err := visit(h, tr); err != nil {
 			return fmt.Errorf("unpack %.200q: %w", h.Name, classifyUnpackError(err))
 		}
 	}
+	return context.Cause(ctx)
 }
 
 // classifyUnpackError distinguishes errors caused by the archive or its destination from errors of the node.
@@ -192,8 +217,6 @@ func classifyUnpackError(err error) error {
 		return fmt.Errorf("a directory with this name exists: %w", ErrBadPath)
 	case errors.Is(err, unix.ENXIO), errors.Is(err, unix.ENAMETOOLONG):
 		return fmt.Errorf("%w: %w", err, ErrBadPath)
-	case errors.Is(err, io.ErrUnexpectedEOF):
-		return fmt.Errorf("the archive is truncated: %w", ErrBadPath)
 	}
 	return wrapDiskFull(err)
 }
@@ -201,6 +224,7 @@ func classifyUnpackError(err error) error {
 type unpacker struct {
 	root     *cursor
 	uid, gid int
+	created  map[uint64]bool // inodes of the new directories; existing ones keep their mode
 }
 
 // entry extracts one archive entry.
@@ -231,7 +255,7 @@ func (u *unpacker) entry(h *tar.Header, r io.Reader) error {
 	base := filepath.Base(name)
 	switch h.Typeflag {
 	case tar.TypeDir:
-		return nil
+		return u.setDirMode(dir.top(), h.FileInfo().Mode())
 	case tar.TypeReg:
 		if err := dir.checkVisible(base); err != nil {
 			return err
@@ -273,13 +297,36 @@ func (u *unpacker) descend(parts []string) (*cursor, error) {
 			return fail(err)
 		}
 		dir.fds, dir.dirNames = append(dir.fds, fd), append(dir.dirNames, part)
-		if created && os.Geteuid() == 0 {
-			if err := unix.Fchown(fd, u.uid, u.gid); err != nil {
+		if created {
+			if err := u.initDir(fd); err != nil {
 				return fail(err)
 			}
 		}
 	}
 	return dir, nil
+}
+
+// initDir records a new directory and sets its owner.
+func (u *unpacker) initDir(fd int) error {
+	var st unix.Stat_t
+	if err := unix.Fstat(fd, &st); err != nil {
+		return err
+	}
+	u.created[st.Ino] = true
+
+	if os.Geteuid() != 0 {
+		return nil
+	}
+	return unix.Fchown(fd, u.uid, u.gid)
+}
+
+// setDirMode sets the mode of a directory if it is new.
+func (u *unpacker) setDirMode(fd int, mode fs.FileMode) error {
+	var st unix.Stat_t
+	if err := unix.Fstat(fd, &st); err != nil || !u.created[st.Ino] {
+		return err
+	}
+	return unix.Fchmod(fd, uint32(archive.DirMode(mode)))
 }
 
 // checkWritable returns ErrForbidden unless tasks can write to the cursor's directory.

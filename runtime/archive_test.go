@@ -247,6 +247,7 @@ func TestUnpackRefuses(t *testing.T) {
 		"missing destination":     {"web/local/none", archive(t, file("x")), runtime.ErrNotFound},
 		"no archive":              {"web/local", []byte(strings.Repeat("no archive", 100)), runtime.ErrBadPath},
 		"cut":                     {"web/local", archive(t, file("x"), file("y"))[:1540], runtime.ErrBadPath},
+		"cut between entries":     {"web/local", archive(t, file("conf"), file("y"))[:1024], runtime.ErrBadPath},
 		"sparse": {"web/local", bytes.ReplaceAll(archive(t, sparse), []byte("DROVER.x"),
 			[]byte("GNU.spar")), nil},
 	} {
@@ -261,9 +262,7 @@ func TestUnpackRefuses(t *testing.T) {
 			t.Errorf("%s: %v, want %v", name, err, tc.err)
 		}
 		for _, line := range fx.tree() {
-			if !slices.Contains(before, line) && !strings.HasPrefix(line, "web/local/l ") &&
-				!strings.HasPrefix(line, "web/local/x ") &&
-				!(name == "cut" && strings.HasPrefix(line, "web/local/y ")) {
+			if !slices.Contains(before, line) && !strings.HasPrefix(line, "web/local/l ") {
 				t.Errorf("%s: unexpected file %s", name, line)
 			}
 		}

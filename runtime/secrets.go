@@ -107,28 +107,49 @@ func renameOrCopy(from int, name string, to int, as string) error {
 	if !errors.Is(err, unix.EXDEV) {
 		return err
 	}
-	source, err := safefs.Openat(from, name, unix.O_RDONLY|unix.O_NOFOLLOW, 0)
-	if err != nil {
+
+	var st unix.Stat_t
+	if err := unix.Fstatat(from, name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 		return err
-	}
-	f := os.NewFile(uintptr(source), name)
-	defer f.Close()
-	info, err := f.Stat()
-	if err != nil {
-		return err
-	}
-	if info.IsDir() {
-		return os.CopyFS(fmt.Sprintf("/proc/self/fd/%d/%s", to, as), os.DirFS(fmt.Sprintf("/proc/self/fd/%d", source)))
 	}
 	if err := unix.Unlinkat(to, as, 0); err != nil && !errors.Is(err, unix.ENOENT) {
 		return err
 	}
-	fd, err := safefs.Openat(to, as, unix.O_CREAT|unix.O_EXCL|unix.O_WRONLY|unix.O_NOFOLLOW, uint32(info.Mode().Perm()))
+
+	switch perm := st.Mode & 0o777; st.Mode & unix.S_IFMT {
+	case unix.S_IFDIR:
+		if err = unix.Mkdirat(to, as, perm); err == nil {
+			err = mergeDir(from, name, to, as)
+		}
+	case unix.S_IFLNK:
+		var target string
+		if target, err = os.Readlink(fmt.Sprintf("/proc/self/fd/%d/%s", from, name)); err == nil {
+			err = unix.Symlinkat(target, to, as)
+		}
+	default:
+		err = copyFileAt(from, name, to, as, perm)
+	}
+	if err != nil || os.Geteuid() != 0 {
+		return err
+	}
+
+	return unix.Fchownat(to, as, int(st.Uid), int(st.Gid), unix.AT_SYMLINK_NOFOLLOW)
+}
+
+func copyFileAt(from int, name string, to int, as string, perm uint32) error {
+	fd, err := safefs.Openat(from, name, unix.O_RDONLY|unix.O_NOFOLLOW, 0)
+	if err != nil {
+		return err
+	}
+	source := os.NewFile(uintptr(fd), name)
+	defer source.Close()
+
+	fd, err = safefs.Openat(to, as, unix.O_CREAT|unix.O_EXCL|unix.O_WRONLY|unix.O_NOFOLLOW, perm)
 	if err != nil {
 		return err
 	}
 	target := os.NewFile(uintptr(fd), as)
-	_, err = io.Copy(target, f)
+	_, err = io.Copy(target, source)
 	return errors.Join(err, target.Close())
 }
 

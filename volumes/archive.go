@@ -4,7 +4,6 @@ import (
 	"archive/tar"
 	"bufio"
 	"bytes"
-	"compress/gzip"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -15,9 +14,10 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/internal/archive"
 )
 
 // Limits on the archives that users import.
@@ -25,8 +25,6 @@ const (
 	maxPathBytes = 4096
 	maxHoleBytes = 4 << 40   // zeros cost no space, but they have to be read
 	maxDirBytes  = 512 << 20 // memory for the metadata of directories, which is restored last
-	maxPadding   = 16 << 20  // zeros after the end of the archive
-	maxWindow    = 128 << 20 // memory for decompression
 	checkBytes   = 4 << 20   // between two checks of the free space
 	entryBytes   = 256       // the least space that an entry takes
 )
@@ -72,17 +70,14 @@ func Import(ctx context.Context, dir string, r io.Reader, space Limits) (Content
 		return Contents{}, err
 	}
 	defer root.Close()
-	plain, err := decompress(r)
+	plain, err := archive.Detect(r)
 	if err != nil {
 		return Contents{}, fmt.Errorf("%w: %w", ErrArchive, err)
 	}
 	defer plain.Close() // read-only
 	limits := &importLimits{maxBytes: space.Bytes, free: space.Free}
 	in := &receiver{root: root, limits: limits, progress: func(int64, int64) {}, canceled: ctx.Err}
-	err = in.extractAll(tar.NewReader(untilTrailer{plain}))
-	if err == nil {
-		err = checkPadding(plain)
-	}
+	err = in.extractAll(plain)
 	if err == nil {
 		err = syncFS(dir)
 	}
@@ -101,48 +96,6 @@ func importError(ctx context.Context, err error) error {
 		return fmt.Errorf("%w: it is truncated, or not a tar archive", ErrArchive)
 	}
 	return fmt.Errorf("%w: %w", ErrArchive, err)
-}
-
-// decompress returns the uncompressed form of r.
-func decompress(r io.Reader) (io.ReadCloser, error) {
-	buffered := bufio.NewReaderSize(r, 256<<10)
-	magic, _ := buffered.Peek(4) // the next read returns the error again
-	switch {
-	case bytes.HasPrefix(magic, []byte{0x1f, 0x8b}):
-		return gzip.NewReader(buffered)
-	case bytes.Equal(magic, []byte{0x28, 0xb5, 0x2f, 0xfd}):
-		z, err := zstd.NewReader(buffered, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow))
-		if err != nil {
-			return nil, err
-		}
-		return z.IOReadCloser(), nil
-	}
-	return io.NopCloser(buffered), nil
-}
-
-// untilTrailer makes the end of a stream an error. A tar.Reader stops at the trailer of a complete archive, but would
-// also accept one that was cut between two entries.
-type untilTrailer struct{ r io.Reader }
-
-// Read implements io.Reader.
-func (u untilTrailer) Read(p []byte) (int, error) {
-	n, err := u.r.Read(p)
-	switch {
-	case !errors.Is(err, io.EOF):
-		return n, err
-	case n > 0:
-		return n, nil
-	}
-	return 0, io.ErrUnexpectedEOF
-}
-
-// checkPadding reads what follows the trailer, which also verifies the checksum of a compressed archive.
-func checkPadding(r io.Reader) error {
-	rest, err := io.ReadAll(io.LimitReader(r, maxPadding+1))
-	if err == nil && (len(rest) > maxPadding || len(bytes.Trim(rest, "\x00")) > 0) {
-		return errors.New("data follows the end of the archive")
-	}
-	return err
 }
 
 // importLimits checks and counts the entries of an untrusted archive.
@@ -210,7 +163,7 @@ func CopyVerified(ctx context.Context, from, to string) error {
 	var g errgroup.Group
 	g.Go(func() error { return w.CloseWithError((&sender{sparse: true}).send(ctx, from, w)) })
 	in := &receiver{root: root, progress: func(int64, int64) {}, canceled: ctx.Err}
-	err = in.extractAll(tar.NewReader(untilTrailer{r}))
+	err = in.extractAll(r)
 	if err := errors.Join(err, r.Close(), g.Wait()); err != nil {
 		return err
 	}

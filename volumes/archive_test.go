@@ -212,3 +212,15 @@ func TestImportLeavesFreeSpace(t *testing.T) {
 		t.Errorf("importing without free space: %v", err)
 	}
 }
+
+func TestUnpackRejectsAnArchiveWithoutTrailer(t *testing.T) {
+	var b bytes.Buffer
+	z, err := zstd.NewWriter(&b)
+	must(t, err)
+	must(t, tar.NewWriter(z).WriteHeader(&tar.Header{Name: "./", Mode: 0o755, Uid: os.Getuid(), Gid: os.Getgid()}))
+	must(t, z.Close())
+
+	if err := Unpack(t.TempDir(), &b, func(_, _ int64) {}); !errors.Is(err, ErrSource) {
+		t.Errorf("got %v, want ErrSource", err)
+	}
+}

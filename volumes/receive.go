@@ -13,9 +13,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/archive"
 	"github.com/drover-io/drover/internal/errs"
 )
 
@@ -49,16 +49,18 @@ func Unpack(dir string, r io.Reader, progress func(copied, total int64)) error {
 		return err
 	}
 	defer root.Close()
-	z, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1))
+
+	z, err := archive.Decompress(r, "zst")
 	if err != nil {
-		return err
+		return fmt.Errorf("%w: %w", ErrSource, err)
 	}
-	defer z.Close()
+	defer z.Close() // read-only
+
 	in := &receiver{root: root, progress: progress, canceled: func() error { return nil }}
-	if err := in.extractAll(tar.NewReader(source{z})); err != nil {
-		return err
+	err = in.extractAll(source{z})
+	if errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, ErrSource) {
+		return fmt.Errorf("%w: %w", ErrSource, err)
 	}
-	_, err = io.Copy(io.Discard, source{z}) // verifies the checksum that follows the archive
 	return err
 }
 
@@ -85,7 +87,8 @@ type receiver struct {
 	dirs          []*tar.Header // their metadata is restored last
 }
 
-func (in *receiver) extractAll(tr *tar.Reader) error {
+func (in *receiver) extractAll(r io.Reader) error {
+	tr := archive.NewReader(r, archive.Limits{}) // in.limits counts the space on disk instead
 	for {
 		h, err := tr.Next()
 		if errors.Is(err, io.EOF) {

@@ -155,6 +155,7 @@ var allowedImports = map[string][]string{
 	"internal/thread":          {},
 	"internal/redact":          {},
 	"internal/termtext":        {},
+	"internal/archive":         {},
 	"internal/capped":          {},
 	"internal/sources":         {},
 	"internal/atomicfile":      {},
@@ -171,7 +172,7 @@ var leaves = []string{
 	"internal/cron", "internal/hcltext", "internal/nearest", "internal/pause", "internal/rule", "internal/sources",
 	"internal/atomicfile", "internal/keylock", "internal/subprocess", "internal/entrypoint",
 	"internal/capped", "internal/mountsafe", "internal/netshare", "internal/redact", "internal/termtext",
-	"internal/templates", "internal/thread", "internal/values",
+	"internal/templates", "internal/thread", "internal/values", "internal/archive",
 }
 
 // testImports may be imported by the tests of every package.

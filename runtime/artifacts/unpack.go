@@ -3,8 +3,6 @@ package artifacts
 import (
 	"archive/tar"
 	"archive/zip"
-	"compress/bzip2"
-	"compress/gzip"
 	"errors"
 	"fmt"
 	"io"
@@ -14,8 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/klauspost/compress/zstd"
-	"github.com/ulikunitz/xz"
+	"github.com/drover-io/drover/internal/archive"
 )
 
 const maxFiles = 1_000_000 // per archive
@@ -37,7 +34,7 @@ func unpack(file, kind, dir string) error {
 	}
 	defer f.Close()
 	compression := strings.TrimPrefix(strings.TrimPrefix(kind, "tar"), ".")
-	r, err := decompress(f, compression)
+	r, err := archive.Decompress(f, compression)
 	if err != nil {
 		return unreadableArchive(err)
 	}
@@ -55,28 +52,9 @@ func unpack(file, kind, dir string) error {
 	return os.Chmod(filepath.Join(dir, name), defaultMode(filepath.Join(dir, name)))
 }
 
-func decompress(r io.Reader, compression string) (io.ReadCloser, error) {
-	switch compression {
-	case "gz":
-		return gzip.NewReader(r)
-	case "bz2":
-		return io.NopCloser(bzip2.NewReader(r)), nil
-	case "xz":
-		x, err := xz.NewReader(r)
-		return io.NopCloser(x), err
-	case "zst":
-		z, err := zstd.NewReader(r)
-		if err != nil {
-			return nil, err
-		}
-		return z.IOReadCloser(), nil
-	}
-	return io.NopCloser(r), nil
-}
-
 // unreadableArchive wraps a read error with its likely causes.
 func unreadableArchive(err error) error {
-	return fmt.Errorf("the archive is truncated or has a different format: %w", err)
+	return fmt.Errorf("the archive is damaged, is truncated or has a different format: %w", err)
 }
 
 type unpacker struct {
@@ -86,7 +64,7 @@ type unpacker struct {
 }
 
 func (u *unpacker) tar(r io.Reader) error {
-	tr := tar.NewReader(r)
+	tr := archive.NewReader(r, archive.Limits{}) // u enforces the limits, which apply to zip archives too
 	for {
 		h, err := tr.Next()
 		switch {
@@ -108,8 +86,8 @@ func (u *unpacker) entry(h *tar.Header, r io.Reader) error {
 	case tar.TypeXGlobalHeader:
 		return nil
 	case tar.TypeDir:
-		return u.dir(h.Name)
-	case tar.TypeReg:
+		return u.dir(h.Name, h.FileInfo().Mode())
+	case tar.TypeReg, tar.TypeGNUSparse:
 		return u.file(h.Name, h.FileInfo().Mode(), h.ModTime, r)
 	case tar.TypeSymlink:
 		return u.link(h.Name, func(name string) error { return u.root.Symlink(h.Linkname, name) })
@@ -142,7 +120,10 @@ func (u *unpacker) zip(file string) error {
 func (u *unpacker) zipEntry(f *zip.File) error {
 	mode := f.Mode()
 	if mode.IsDir() {
-		return u.dir(f.Name)
+		if f.ExternalAttrs>>16 == 0 { // no Unix permissions, as in archives from Windows
+			mode = 0o755
+		}
+		return u.dir(f.Name, mode)
 	}
 	if mode.Type() != 0 && mode.Type() != fs.ModeSymlink {
 		return permanentf("%.200q is not a regular file, directory or link", f.Name)
@@ -187,12 +168,16 @@ func (u *unpacker) entryError(name string, err error) error {
 	return fmt.Errorf("%.200q: %w", name, err)
 }
 
-func (u *unpacker) dir(rawName string) error {
+func (u *unpacker) dir(rawName string, mode fs.FileMode) error {
 	name, err := u.prepareEntry(rawName)
-	if err != nil {
+	if err != nil || name == "." { // the archive does not determine the mode of its destination
 		return err
 	}
-	return u.entryError(rawName, u.root.MkdirAll(name, 0o755))
+
+	if err := u.root.MkdirAll(name, 0o700); err != nil {
+		return u.entryError(rawName, err)
+	}
+	return u.entryError(rawName, u.root.Chmod(name, archive.DirMode(mode)))
 }
 
 func (u *unpacker) link(rawName string, create func(name string) error) error {

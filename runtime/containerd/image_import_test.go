@@ -424,6 +424,8 @@ func testRejectedArchives(t *testing.T, h *host) {
 			return l.tar(withRefName(l.add(native, true),
 				"app:1"))
 		}(), "", "parts of the image are missing or damaged"},
+		"no trailer": {bytes.TrimSuffix(dockerSave(t, map[string]v1.Image{"app:1": native}), make([]byte, 1024)), "",
+			"truncated"},
 		"a manifest too large": {huge, "app:1", "the limit is"},
 		"path traversal in a digest": {func() []byte {
 			l := newLayout(t)

@@ -19,6 +19,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/archive"
 )
 
 // NewCpCommand returns the `alloc cp` command.
@@ -123,7 +124,7 @@ func (cp *copier) download(ctx context.Context, from, to string) error {
 	}
 	dir, name := to, ""
 	if info.IsDir {
-		err = os.MkdirAll(to, 0o755)
+		err = makeDir(os.MkdirAll, to, parsePerm(info.FileMode))
 	} else {
 		dir, name = filepath.Split(to)
 	}
@@ -147,10 +148,29 @@ func (cp *copier) download(ctx context.Context, from, to string) error {
 	return nil
 }
 
+// makeDir creates a directory unless it exists. Missing parents get the default mode.
+func makeDir(mkdirAll func(string, fs.FileMode) error, name string, mode fs.FileMode) error {
+	if err := mkdirAll(filepath.Dir(filepath.Clean(name)), 0o755); err != nil {
+		return err
+	}
+	return mkdirAll(name, archive.DirMode(mode))
+}
+
+// parsePerm returns the permissions in a mode such as "drwxr-x---".
+func parsePerm(mode string) (perm fs.FileMode) {
+	for _, c := range mode {
+		perm <<= 1
+		if c != '-' {
+			perm |= 1
+		}
+	}
+	return perm.Perm()
+}
+
 // unpack extracts a tar archive under root, which no entry can escape. If name is set, it replaces the name of the
 // archive's only file.
 func (cp *copier) unpack(root *os.Root, name string, r io.Reader) error {
-	for tr := tar.NewReader(r); ; {
+	for tr := archive.NewReader(r, archive.Limits{}); ; {
 		h, err := tr.Next()
 		if errors.Is(err, io.EOF) {
 			return nil
@@ -170,7 +190,7 @@ func (cp *copier) unpack(root *os.Root, name string, r io.Reader) error {
 
 func (cp *copier) extractEntry(root *os.Root, to string, h *tar.Header, r io.Reader) error {
 	if h.Typeflag == tar.TypeDir {
-		return root.MkdirAll(to, 0o755)
+		return makeDir(root.MkdirAll, to, h.FileInfo().Mode())
 	}
 	if dir := filepath.Dir(to); dir != "." {
 		if err := root.MkdirAll(dir, 0o755); err != nil {
@@ -262,7 +282,10 @@ func (cp *copier) pack(w io.Writer, from, name string) error {
 		}
 		return cp.packEntry(tw, p, path.Join(name, filepath.ToSlash(rel)), info)
 	})
-	return errors.Join(err, tw.Close())
+	if err != nil {
+		return err // without a trailer, so that the node rejects the archive
+	}
+	return tw.Close()
 }
 
 func (cp *copier) packEntry(tw *tar.Writer, p, name string, info fs.FileInfo) error {

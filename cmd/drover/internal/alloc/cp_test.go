@@ -3,6 +3,7 @@ package alloc
 import (
 	"archive/tar"
 	"bytes"
+	"errors"
 	"io"
 	"io/fs"
 	"os"
@@ -95,6 +96,19 @@ func TestUnpackStaysInsideTarget(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
+}
+
+func TestUnpackRejectsAnArchiveWithoutTrailer(t *testing.T) {
+	var b bytes.Buffer
+	root, err := os.OpenRoot(t.TempDir())
+	if err := errors.Join(err, tar.NewWriter(&b).WriteHeader(&tar.Header{Name: "a", Mode: 0o644})); err != nil {
+		t.Fatal(err)
+	}
+	defer root.Close()
+
+	if err := new(copier).unpack(root, "", &b); !errors.Is(err, io.ErrUnexpectedEOF) {
+		t.Errorf("got %v, want io.ErrUnexpectedEOF", err)
+	}
 }
 
 func TestParseLocations(t *testing.T) {

@@ -2,7 +2,6 @@ package images
 
 import (
 	"archive/tar"
-	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
@@ -18,11 +17,11 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/containerd/platforms"
 	"github.com/distribution/reference"
-	"github.com/klauspost/compress/zstd"
 	"github.com/opencontainers/go-digest"
 	specs "github.com/opencontainers/image-spec/specs-go"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/drover-io/drover/internal/archive"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -34,53 +33,31 @@ const (
 	MaxArchiveJSON = 4 << 20
 	// maxLayers and maxNames limit the layers and names of one image. No file system supports more than 500 layers.
 	maxLayers, maxNames = 1000, 1000
-	// maxZstdWindow limits the zstd window, which is held in memory.
-	maxZstdWindow = 128 << 20
 )
 
 // ReadArchive stores the content of an archive, which may be compressed, and returns its index.
 func ReadArchive(ctx context.Context, in *ImportStore, r io.Reader) (ocispec.Descriptor, error) {
-	plain, err := decompress(r)
+	plain, err := archive.Detect(r)
 	if err != nil {
 		return ocispec.Descriptor{}, fmt.Errorf("%w: %w", runtime.ErrBadImage, err)
 	}
 	defer plain.Close()
-	limited := &io.LimitedReader{R: plain, N: runtime.MaxImageBytes}
+
 	a := &archiveReader{cs: in, files: map[string]ocispec.Descriptor{}, links: map[string]string{}}
-	err = a.store(ctx, tar.NewReader(limited))
-	if err == nil {
-		// Read past the end of the tar stream, because a compressed archive has its checksum there.
-		_, err = io.Copy(io.Discard, limited)
-	}
+	limits := archive.Limits{Entries: MaxArchiveEntries, Bytes: runtime.MaxImageBytes}
+	err = a.store(ctx, archive.NewReader(plain, limits))
 	var top ocispec.Descriptor
-	if err == nil && limited.N > 0 {
+	if err == nil {
 		top, err = a.index(ctx)
 	}
-	switch {
-	case limited.N <= 0:
-		return top, fmt.Errorf("%w: the archive unpacks to more than %d GiB", runtime.ErrBadImage,
-			runtime.MaxImageBytes>>30)
-	case err != nil && !errors.Is(err, runtime.ErrBadImage):
-		return top, fmt.Errorf("%w: %w", runtime.ErrBadImage, err)
-	}
-	return top, err
-}
 
-// decompress detects the compression of r from its first bytes and returns the uncompressed stream.
-func decompress(r io.Reader) (io.ReadCloser, error) {
-	buf := bufio.NewReaderSize(r, 1<<20)
-	head, err := buf.Peek(10)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, err
+	switch {
+	case err == nil, errors.Is(err, runtime.ErrBadImage):
+		return top, err
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return top, fmt.Errorf("%w: the file is truncated, or not a tar archive: %w", runtime.ErrBadImage, err)
 	}
-	if compression.DetectCompression(head) != compression.Zstd {
-		return compression.DecompressStream(buf)
-	}
-	z, err := zstd.NewReader(buf, zstd.WithDecoderMaxWindow(maxZstdWindow), zstd.WithDecoderConcurrency(1))
-	if err != nil {
-		return nil, err
-	}
-	return z.IOReadCloser(), nil
+	return top, fmt.Errorf("%w: %w", runtime.ErrBadImage, err)
 }
 
 // archiveReader reads an OCI layout or the output of docker save.
@@ -101,7 +78,7 @@ type savedImage struct {
 }
 
 // store stores all files of the archive.
-func (a *archiveReader) store(ctx context.Context, tr *tar.Reader) error {
+func (a *archiveReader) store(ctx context.Context, tr *archive.Reader) error {
 	for n := 0; ; n++ {
 		hdr, err := tr.Next()
 		if errors.Is(err, io.EOF) {
@@ -113,9 +90,6 @@ func (a *archiveReader) store(ctx context.Context, tr *tar.Reader) error {
 		}
 		if err != nil {
 			return err
-		}
-		if n >= MaxArchiveEntries {
-			return fmt.Errorf("the archive has more than %d files", MaxArchiveEntries)
 		}
 		if err := a.storeFile(ctx, hdr, tr); err != nil {
 			return fmt.Errorf("read %.200q in the archive: %w", hdr.Name, err)
