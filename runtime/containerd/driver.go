@@ -272,7 +272,7 @@ func (d *Driver) removeLeftovers(ctx context.Context, s *session, id string) err
 	if err := s.SnapshotService(s.snapshotter).Remove(ctx, id); err != nil && !errdefs.IsNotFound(err) {
 		return daemonerr.Wrap(err, "delete snapshot of container %s", id)
 	}
-	if err := errors.Join(d.removeFiles(s, id), os.RemoveAll(d.secretsDir(id))); err != nil {
+	if err := errors.Join(d.removeFiles(s, id), os.RemoveAll(d.secretsDir(id)), d.removeRuncState(id)); err != nil {
 		return err
 	}
 	if !s.embedded {

@@ -31,6 +31,7 @@ const (
 	runtimeName    = "io.containerd.runc.v2"
 	createTimeout  = 2 * time.Minute // for all of Start except fetching the image
 	cleanupTimeout = 30 * time.Second
+	createGrace    = 10 * time.Second // for the creation of a task after Start is canceled
 )
 
 // Start creates and starts the task's container. If the task is already running, Start attaches to it. Otherwise it
@@ -163,7 +164,7 @@ func (d *Driver) create(ctx context.Context, s *session, id string, spec runtime
 func newTask(ctx context.Context, cc client.Container, logs cio.Creator) (client.Task, error) {
 	backoff := pause.Backoff{Initial: 20 * time.Millisecond}
 	for range deleteAttempts {
-		task, err := cc.NewTask(ctx, logs)
+		task, err := createTask(ctx, cc, logs)
 		if !errdefs.IsAlreadyExists(err) {
 			return task, err
 		}
@@ -171,7 +172,24 @@ func newTask(ctx context.Context, cc client.Container, logs cio.Creator) (client
 			return nil, err
 		}
 	}
-	return cc.NewTask(ctx, logs)
+	return createTask(ctx, cc, logs)
+}
+
+// createTask lets the daemon finish the request even if ctx is canceled, unless that takes longer than createGrace. A
+// canceled request kills runc, and the daemon's cleanup would then run concurrently with the container's removal.
+func createTask(ctx context.Context, cc client.Container, logs cio.Creator) (client.Task, error) {
+	request, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() {
+		_ = pause.For(request, createGrace) // ends early when createTask returns
+		cancel()
+	})()
+
+	task, err := cc.NewTask(request, logs)
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	return task, err
 }
 
 // options decodes a task's config block and checks it against the node's policy.

@@ -176,12 +176,29 @@ func (d *Driver) bundleDir(s *session, id string) string {
 	return filepath.Join(filepath.Dir(s.address), "state", "io.containerd.runtime.v2.task", d.cfg.Namespace, id)
 }
 
+// runcStateDir returns the directory in which runc keeps a container's state. All daemons of a machine use this root.
+func (d *Driver) runcStateDir(id string) string {
+	return filepath.Join("/run/containerd/runc", d.cfg.Namespace, id)
+}
+
+// removeRuncState removes the state that runc leaves if it is killed while it creates a container. That state would
+// make runc refuse the ID. The state of a container that has been started is kept.
+func (d *Driver) removeRuncState(id string) error {
+	dir := d.runcStateDir(id)
+	_, stateErr := os.Lstat(filepath.Join(dir, "state.json"))
+	_, fifoErr := os.Lstat(filepath.Join(dir, "exec.fifo")) // exists until the start
+	if errors.Is(stateErr, fs.ErrNotExist) || fifoErr == nil {
+		return os.RemoveAll(dir)
+	}
+	return nil
+}
+
 // idsWithFiles returns the IDs of the containers, existing or not, that have files on this node.
 func (d *Driver) idsWithFiles(s *session, now time.Time) []string {
 	if d.cfg.DataDir == "" {
 		return nil
 	}
-	patterns := []string{d.filesDir("*"), d.secretsDir("*")}
+	patterns := []string{d.filesDir("*"), d.secretsDir("*"), d.runcStateDir("*")}
 	if s.embedded {
 		patterns = append(patterns, filepath.Join(exitsDir(s.address), "*"), d.bundleDir(s, "*"))
 	}

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"github.com/google/uuid"
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -55,6 +57,7 @@ func TestSweep(t *testing.T) {
 	withBothDaemons(t, func(t *testing.T, h *host) {
 		tests := map[string]func(sweepTest){
 			"removal leaves nothing":      sweepTest.normalRemoval,
+			"canceled start":              sweepTest.canceledStart,
 			"interrupted removal":         sweepTest.interruptedRemoval,
 			"shim of an earlier version":  sweepTest.orphanedShim,
 			"socket of a killed shim":     sweepTest.killedShim,
@@ -163,6 +166,33 @@ func (t sweepTest) interruptedRemoval() {
 	t.wantGone(shim, socket, spec.ID)
 }
 
+// An allocation may be stopped at any point while its task starts.
+func (t sweepTest) canceledStart() {
+	spec := t.h.task(t.T, t.d, "sleep")
+	spec.Secret = true
+	id := containerID(spec.ID)
+	paths := []string{t.d.secretsDir(id), t.d.bundleDir(t.s, id), t.d.runcStateDir(id)} // in order of creation
+
+	for _, trigger := range paths {
+		ctx, cancel := context.WithCancel(t.ctx)
+		var wg sync.WaitGroup
+		wg.Go(func() {
+			for !isPresent(trigger) && pause.For(ctx, time.Millisecond) == nil {
+			}
+			cancel()
+		})
+		_, _ = t.d.Start(ctx, spec) // it may finish first
+		cancel()
+		wg.Wait()
+
+		t.h.remove(t.T, t.d, spec.ID)
+		if i := slices.IndexFunc(paths, isPresent); i >= 0 {
+			t.Fatalf("a start that was canceled when %s appeared left %s", trigger, paths[i])
+		}
+	}
+	t.start(spec)
+}
+
 // Earlier versions deleted the container after an interrupted removal, and left its shim.
 func (t sweepTest) orphanedShim() {
 	spec := t.h.task(t.T, t.d, "sleep")
@@ -188,7 +218,7 @@ func (t sweepTest) killedShim() {
 
 func (t sweepTest) orphanedFiles() {
 	id := uuid.NewString() + "-main"
-	dirs := []string{t.d.filesDir(id), t.d.secretsDir(id)}
+	dirs := []string{t.d.filesDir(id), t.d.secretsDir(id), t.d.runcStateDir(id)}
 	rootfs := filepath.Join(t.d.bundleDir(t.s, id), "rootfs")
 	if t.s.embedded {
 		dirs = append(dirs, rootfs, t.d.bundleDir(t.s, "."+id))
