@@ -22,7 +22,16 @@ type Variable struct {
 	ModifyIndex uint64
 
 	Lock *VariableLock `json:",omitempty"` // only that of the newest version counts; from level 4 on
+	// LockIndex is the Raft index at which the lock was last changed without a new version. ModifyIndex stays that of
+	// the items, because tasks read the version that was current at an index. From level 5 on.
+	LockIndex uint64 `json:",omitempty"`
 }
+
+// LockOnlyLevel is the feature level from which a variable's lock can change without a new version.
+const LockOnlyLevel = 5
+
+// LastIndex returns the Raft index of the last write of the items or the lock. Clients see it as the ModifyIndex.
+func (v *Variable) LastIndex() uint64 { return max(v.ModifyIndex, v.LockIndex) }
 
 // Limits on variables.
 const (
@@ -132,11 +141,14 @@ func CheckVariablePath(path string) error {
 type PutVariable struct {
 	RequestID  string
 	Variable   *Variable // its Raft indexes and timestamps are ignored
-	CheckIndex *uint64   `json:",omitempty"` // required ModifyIndex; 0 if it must not exist, nil for any
+	CheckIndex *uint64   `json:",omitempty"` // required LastIndex; 0 if it must not exist, nil for any
 	Time       int64
 	// LockID is the ID of the lock that the writer holds. The lock is released unless Variable has it too. From level 4
 	// on.
 	LockID string `json:",omitempty"`
+	// LockOnlyAt, if set, is the ModifyIndex of the newest version, which already has the items of Variable. The
+	// command then changes only the lock of that version. From level 5 on.
+	LockOnlyAt uint64 `json:",omitempty"`
 }
 
 func (c PutVariable) info() commandInfo {
@@ -145,6 +157,9 @@ func (c PutVariable) info() commandInfo {
 		s.object = "variable " + c.Variable.Path
 		if c.Variable.Lock != nil || c.LockID != "" {
 			s.level = 4
+		}
+		if c.LockOnlyAt != 0 || c.Variable.LockIndex != 0 {
+			s.level = LockOnlyLevel
 		}
 	}
 	return s
@@ -178,6 +193,8 @@ func (c PutVariable) apply(t *tx) (any, error) {
 	switch err := old.checkIndex(v.Path, c.CheckIndex); {
 	case err != nil:
 		return nil, err
+	case c.LockOnlyAt != 0:
+		return c.replaceLock(t, old, v.Lock)
 	case v.Version != last+1:
 		return nil, fmt.Errorf("write variable %q: %w", v.Path, ErrOvertaken)
 	case all.count() >= maxVariableRows:
@@ -197,6 +214,20 @@ func (c PutVariable) apply(t *tx) (any, error) {
 	return Done{Index: t.index}, nil
 }
 
+// replaceLock changes the lock of a variable's newest version.
+func (c PutVariable) replaceLock(t *tx, old *Variable, lock *VariableLock) (any, error) {
+	if old == nil || old.ModifyIndex != c.LockOnlyAt {
+		return nil, fmt.Errorf("write variable %q: %w", c.Variable.Path, ErrOvertaken)
+	}
+
+	all, v := tableOf[Variable](t.next), *old
+	v.Lock, v.LockIndex = lock, t.index
+	all.insert(&v)
+	all.changed(t, all.key(&v))
+	t.changes.dirty = true
+	return Done{Index: t.index}, nil
+}
+
 // versionDroppedBy returns the oldest version of a variable if storing a new one removes it, and otherwise nil.
 func (s *Snapshot) versionDroppedBy(v *Variable) *Variable {
 	if v.Version <= MaxVariableVersions {
@@ -206,11 +237,11 @@ func (s *Snapshot) versionDroppedBy(v *Variable) *Variable {
 }
 
 // checkIndex implements check-and-set. It returns ErrIndexMismatch unless expected is nil or equals the variable's
-// ModifyIndex. v may be nil, which counts as index 0.
+// LastIndex. v may be nil, which counts as index 0.
 func (v *Variable) checkIndex(path string, expected *uint64) error {
 	index := uint64(0)
 	if v != nil {
-		index = v.ModifyIndex
+		index = v.LastIndex()
 	}
 	if expected == nil || *expected == index {
 		return nil

@@ -128,3 +128,25 @@ func TestRenewVariables(t *testing.T) {
 		t.Error("the node was not notified")
 	}
 }
+
+func TestLockOnlyWriteKeepsTheVersion(t *testing.T) {
+	h := storeWithVariables(t)
+	h.must(putVariable("app", 1, nil))
+	h.must(putVariable("app", 2, nil))
+	written := h.snap().Variable("default", "app").ModifyIndex
+
+	lock := putVariable("app", 3, nil)
+	lock.Variable.Lock, lock.LockOnlyAt = &VariableLock{ID: "l"}, written-1
+	h.mustFail(lock, ErrOvertaken)
+	lock.LockOnlyAt = written
+	h.must(lock)
+
+	v := h.snap().VariableAt("default", "app", written)
+	if v.Version != 2 || v.Lock == nil || v.LastIndex() != h.snap().VariablesIndex() || v.ModifyIndex != written {
+		t.Errorf("a task that started before the lock reads %+v", v)
+	}
+	if got := lock.info().level; got != LockOnlyLevel {
+		t.Errorf("the command needs level %d, want %d", got, LockOnlyLevel)
+	}
+	h.mustFail(putVariable("app", 3, &written), ErrIndexMismatch)
+}

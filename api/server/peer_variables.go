@@ -39,6 +39,7 @@ func protoVariables(c *call, req *api.VariablesRequest) (*api.VariablesResponse,
 		if err != nil {
 			return nil, err
 		}
+		decrypted.ModifyIndex = v.ModifyIndex // tasks depend on the items, not on the lock
 		resp.Variables = append(resp.Variables, *decrypted)
 	}
 	return resp, nil

@@ -47,7 +47,7 @@ func watchVariable(c *call) watchFor {
 	}
 	watch.changed = func(snap *state.Snapshot, since uint64) bool {
 		if v := snap.Variable(c.opts.namespace, c.id()); v != nil {
-			return v.ModifyIndex > since
+			return v.LastIndex() > since
 		}
 		return snap.VariablesIndex() > since
 	}
@@ -72,7 +72,7 @@ func (c *call) checkVariableAccess(action string) error {
 func variableView(snap *state.Snapshot, v *state.Variable) api.VariableMetadata {
 	return api.VariableMetadata{
 		Namespace: v.Namespace, Path: v.Path, Version: v.Version, CreateIndex: v.CreateIndex,
-		ModifyIndex: v.ModifyIndex, CreateTime: snap.Date(v.CreateTime), ModifyTime: snap.Date(v.ModifyTime),
+		ModifyIndex: v.LastIndex(), CreateTime: snap.Date(v.CreateTime), ModifyTime: snap.Date(v.ModifyTime),
 	}
 }
 
@@ -273,35 +273,6 @@ func deleteVariable(c *call) (*api.WriteResponse, error) {
 		CheckIndex: checkIndex, Time: c.s.b.Now()})
 }
 
-// revertVariable writes an earlier version again. It requires only write access, and omits the items from the response
-// if the caller cannot read them.
-func revertVariable(c *call) (*api.Variable, error) {
-	if err := c.checkVariableAccess(state.VariableWrite); err != nil {
-		return nil, err
-	}
-	snap := c.s.b.State.Snapshot()
-	newest := snap.Variable(c.opts.namespace, c.id())
-	if newest != nil && !c.query.Has("version") {
-		if newest.Version == 1 {
-			return nil, api.NewError(api.CodeConflict, "", "variable %s has only one version", c.id())
-		}
-		c.query.Set("version", fmt.Sprint(newest.Version-1))
-	}
-	v, err := c.variable(snap)
-	if err != nil {
-		return nil, err
-	}
-	old, err := c.s.decryptVariable(snap, v)
-	if err != nil {
-		return nil, err
-	}
-	out, err := c.writeVariable(variableWrite{items: old.Items, checkIndex: &newest.ModifyIndex})
-	if err == nil && !c.grant.Variable(v.Namespace, v.Path, state.VariableRead) {
-		out.Items = map[string]string{}
-	}
-	return out, err
-}
-
 // checkItems validates the items of a variable.
 func checkItems(path string, items map[string]string) error {
 	size := 0
@@ -333,6 +304,12 @@ type variableWrite struct {
 	lock       *state.VariableLock // the lock after the write
 }
 
+// isPlain reports whether the write involves no lock and passes its check-and-set.
+func (w variableWrite) isPlain(old *state.Variable) bool {
+	indexMatches := w.checkIndex == nil || *w.checkIndex == old.LastIndex()
+	return indexMatches && w.lock == nil && old.Lock == nil
+}
+
 // writeVariable writes the next version of a variable, unless nothing would change.
 func (c *call) writeVariable(w variableWrite) (*api.Variable, error) {
 	if !w.keepItems {
@@ -357,19 +334,24 @@ func (c *call) tryWriteVariable(w variableWrite) (*api.Variable, error) {
 	next := &state.Variable{Namespace: c.opts.namespace, Path: c.id(), Version: 1, DataKey: key.ID, Lock: w.lock}
 	items := map[string]string{}
 	maps.Copy(items, w.items)
+	var lockOnlyAt uint64
 	if old := snap.Variable(next.Namespace, next.Path); old != nil {
 		next.Version = old.Version + 1
 		current, err := c.s.decryptVariable(snap, old)
+		sameItems := err == nil && (w.keepItems || maps.Equal(current.Items, items))
 		switch {
 		case w.keepItems && err != nil:
 			return nil, err
 		case w.keepItems:
 			items = current.Items
-		case err == nil && w.lock == nil && old.Lock == nil && maps.Equal(current.Items, items) &&
-			(w.checkIndex == nil || *w.checkIndex == old.ModifyIndex):
+		case sameItems && w.isPlain(old):
 			return current, nil
 		}
+		if sameItems && snap.Level() >= state.LockOnlyLevel {
+			lockOnlyAt = old.ModifyIndex
+		}
 	}
+
 	text, err := json.Marshal(items)
 	if err != nil {
 		return nil, err
@@ -378,7 +360,7 @@ func (c *call) tryWriteVariable(w variableWrite) (*api.Variable, error) {
 		return nil, err
 	}
 	_, err = c.commit(state.PutVariable{RequestID: c.requestID, Variable: next, CheckIndex: w.checkIndex,
-		Time: c.s.b.Now(), LockID: w.lockID})
+		Time: c.s.b.Now(), LockID: w.lockID, LockOnlyAt: lockOnlyAt})
 	if err != nil {
 		return nil, err
 	}
@@ -393,7 +375,7 @@ func (c *call) writtenVariable(items map[string]string, lockID string) *api.Vari
 	snap := c.s.b.State.Snapshot()
 	out := &api.Variable{Items: items}
 	if v := snap.VariableAt(c.opts.namespace, c.id(), c.index); v != nil { // unless it has already been purged
-		if v.Lock != nil && lockID != "" && v.ModifyIndex == c.index { // a retry gets the first attempt's lock
+		if v.Lock != nil && lockID != "" && v.LastIndex() == c.index { // a retry gets the first attempt's lock
 			lockID = v.Lock.ID
 		}
 		out.VariableMetadata = variableView(snap, v)
