@@ -160,15 +160,22 @@ func withJournal(t *testing.T, failoverAfter time.Duration, f func(t *testing.T,
 
 func TestPoolVolumeFailsOverAndItsPrimaryReturns(t *testing.T) {
 	withJournal(t, 0, func(t *testing.T, j *journal, primary, replica *Node) {
-		announced := j.protected().Replication.Loss.AtMost
+		// The announced period ends when the server computes it, which is before the response arrives.
+		asked := time.Now()
+		announced := j.protected().Replication.Loss
+		until := time.Unix(0, announced.Since).Add(announced.AtMost)
+		if until.Before(asked) || announced.AtMost > 11*time.Second {
+			t.Fatalf("at %s, the possible loss is the %s until %s", asked, announced.AtMost, until)
+		}
+
 		primary.Die()
 		run, old, lost := j.await(2, 20*time.Second)
-		t.Logf("failover after %s; announced loss %s", run.started.Sub(old.ended), announced)
-		if run.node != replica || len(lost) == 0 || len(run.found) == 0 || announced > 11*time.Second ||
-			old.ended.Sub(time.Unix(0, lost[0])) > announced {
-			t.Fatalf("started on %s with %d rows, and lost %d; announced: %s", run.node.Name, len(run.found), len(lost),
+		t.Logf("failover after %s; announced loss %s", run.started.Sub(old.ended), announced.AtMost)
+		if run.node != replica || len(lost) == 0 || len(run.found) == 0 || lost[0] < announced.Since {
+			t.Fatalf("started on %s with %d rows, and lost %d; announced: %+v", run.node.Name, len(run.found), lost,
 				announced)
 		}
+
 		f := j.volume("failed over", func(v *api.VolumeView) bool {
 			return v.Pool.LastFailover != nil
 		}).Pool.LastFailover
