@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/url"
@@ -172,8 +173,8 @@ func (c *Client) Image(ctx context.Context, ref string, q QueryOptions) (*ImageV
 // FindImage returns the image whose name or digest equals ref, or the only one whose name or digest starts with it.
 func (c *Client) FindImage(ctx context.Context, ref string, q QueryOptions) (*ImageView, error) {
 	v, _, err := c.Image(ctx, ref, q)
-	if err == nil {
-		return v, nil
+	if !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrInvalid) {
+		return v, err
 	}
 	q.Prefix, q.PerPage = ref, 50
 	items, meta, listErr := c.Images(ctx, q)

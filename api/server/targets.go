@@ -2,9 +2,9 @@ package server
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/nearest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -182,22 +182,17 @@ func (s *Server) selectedAgent(c *call) target {
 	return target{addr: m.PeerAddr, id: m.ID, final: true}
 }
 
-// findMember returns the only member that matches a name, an ID or an ID prefix.
+// findMember returns the only member that matches an ID, a name or an ID prefix, in that order.
 func (s *Server) findMember(name string, servers bool) (api.Member, error) {
 	kind := "agent"
 	if servers {
 		kind = "server"
 	}
-	var found []api.Member
-	for _, m := range s.b.Cluster.Members() {
-		switch {
-		case servers && !m.Server:
-		case m.ID == name:
-			return m, nil
-		case m.Name == name, strings.HasPrefix(m.ID, name):
-			found = append(found, m)
-		}
-	}
+
+	members := slices.DeleteFunc(slices.Clone(s.b.Cluster.Members()), func(m api.Member) bool {
+		return servers && !m.Server
+	})
+	found := nearest.Matches(name, members, func(m api.Member) (string, string) { return m.ID, m.Name })
 	switch len(found) {
 	case 0:
 		return api.Member{}, api.NewError(api.CodeNotFound, "list them with `drover server members --all`",

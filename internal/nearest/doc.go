@@ -1,3 +1,3 @@
-// Package nearest finds the known name that a misspelled name most likely refers to, for "did you mean" suggestions. It
-// has no dependencies, so any package may import it.
+// Package nearest finds what a user most likely refers to: the objects with a name or an ID prefix, or the known name
+// for a "did you mean" suggestion. It has no dependencies, so any package may import it.
 package nearest

@@ -134,6 +134,7 @@ export async function searchCluster(text: string): Promise<{ hits: SearchResult[
   const hits = [...new Map(found.map((h) => [`${h.url} ${h.name}`, h])).values()];
   // A name matches all allocations of its job, which would otherwise bury the other kinds.
   const rank = (h: SearchResult) => Number(h.url.startsWith("allocations/") && h.name.endsWith("]"));
-  hits.sort((a, b) => rank(a) - rank(b));
+  const exact = (h: SearchResult) => Number(h.name === text);
+  hits.sort((a, b) => exact(b) - exact(a) || rank(a) - rank(b));
   return { hits, error: results.find((r) => r.status === "rejected")?.reason.message };
 }

@@ -16,14 +16,9 @@ import (
 	"github.com/drover-io/drover/internal/nearest"
 )
 
-const (
-	// minTokenPrefix is the shortest accessor ID prefix that selects a token for modification. It keeps the name of a
-	// deleted token, such as "db", from matching an unrelated ID.
-	minTokenPrefix = 4
-	// displayedTokenPrefix is the length of accessor IDs in messages. An argument of at least this length is matched
-	// against both IDs and names.
-	displayedTokenPrefix = 8
-)
+// minTokenPrefix is the shortest accessor ID prefix that selects a token for modification. It keeps the name of a
+// deleted token, such as "db", from matching an unrelated ID.
+const minTokenPrefix = 4
 
 // tokenFinder returns a function that finds a token by its name, its accessor ID or a prefix of at least minPrefix.
 func tokenFinder(
@@ -45,17 +40,11 @@ func tokenFinder(
 
 // pickToken returns the token that word identifies, or an error unless exactly one matches.
 func pickToken(all []api.ACLTokenView, word string, minPrefix int) (api.ACLTokenView, error) {
-	named := slices.ContainsFunc(all, func(t api.ACLTokenView) bool { return t.Name == word })
-	byPrefix := len(word) >= displayedTokenPrefix || !named && len(word) >= minPrefix
-	var found []api.ACLTokenView
-	for _, t := range all {
-		if t.AccessorID == word {
-			return t, nil
-		}
-		if t.Name == word || byPrefix && strings.HasPrefix(t.AccessorID, word) {
-			found = append(found, t)
-		}
+	found := nearest.Matches(word, all, func(t api.ACLTokenView) (string, string) { return t.AccessorID, t.Name })
+	if len(word) < minPrefix {
+		found = slices.DeleteFunc(found, func(t api.ACLTokenView) bool { return t.Name != word })
 	}
+
 	switch len(found) {
 	case 0:
 		return api.ACLTokenView{}, tokenNotFound(all, word)

@@ -16,7 +16,7 @@ func TestPickToken(t *testing.T) {
 	}
 	for word, want := range map[string]string{
 		"ci": "db000000-1", "db": "11111111-2", "db00": "db000000-1", "22222222-3": "22222222-3",
-		"alice": "ambiguous", "11111111": "ambiguous", "cd": "at least 4 characters", "alic": "did you mean alice?",
+		"alice": "ambiguous", "11111111": "44444444-5", "cd": "at least 4 characters", "alic": "did you mean alice?",
 	} {
 		if got, err := pickToken(all, word, minTokenPrefix); got.AccessorID != want &&
 			!strings.Contains(fmt.Sprint(err), want) {

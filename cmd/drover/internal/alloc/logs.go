@@ -118,7 +118,8 @@ func printLogs(ctx context.Context, a *cli.App, o LogOptions, ref string) error 
 	if err != nil {
 		return err
 	}
-	if !strings.HasPrefix(x.ID, ref) && !o.previous {
+	byJob := x.JobID == ref || !strings.HasPrefix(x.ID, ref)
+	if byJob && !o.previous {
 		fmt.Fprintf(a.Err, "Logs of %s (%s) on %s:\n", humanize.ShortID(x.ID, o.verbose), x.Name, x.NodeName)
 	}
 	if o.previous {

@@ -41,11 +41,17 @@ func resolveAlloc(
 	findJob func() (api.JobListItem, error),
 ) (api.AllocListItem, error) {
 	if !onlyJob {
-		x, err := c.FindAllocation(ctx, word, q)
-		if !IsNotFound(err) && (x.ID == word || !isJob(ctx, c, word, q)) {
-			return x, err
+		shadowed, err := JobShadowsID(ctx, c, word, q)
+		if err != nil {
+			return api.AllocListItem{}, err
+		}
+		if !shadowed {
+			if x, err := c.FindAllocation(ctx, word, q); !IsNotFound(err) {
+				return x, err
+			}
 		}
 	}
+
 	job, err := findJob()
 	if IsNotFound(err) {
 		return api.AllocListItem{}, api.NewError(api.CodeNotFound,
@@ -55,13 +61,6 @@ func resolveAlloc(
 		return api.AllocListItem{}, err
 	}
 	return newestAlloc(ctx, c, job, q)
-}
-
-// isJob reports whether word is the exact ID of a job. A job named "cafe" takes precedence over an allocation ID with
-// that prefix.
-func isJob(ctx context.Context, c *api.Client, word string, q api.QueryOptions) bool {
-	job, err := c.FindJob(ctx, word, q)
-	return err == nil && job.ID == word
 }
 
 // newestAlloc returns the newest running allocation of a job, or the newest allocation if none is running.

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -28,6 +29,29 @@ func (a *App) ResolveJobForWrite(ctx context.Context, c *api.Client, name string
 		return job, err
 	}
 	return job, a.ConfirmNearMatch("job", name, job.ID)
+}
+
+// JobShadowsID reports whether word could be a prefix of an ID, but is the name of a job, such as "db". The job then
+// takes precedence.
+func JobShadowsID(ctx context.Context, c *api.Client, word string, q api.QueryOptions) (bool, error) {
+	const fullID = 36
+	if len(word) >= fullID || strings.Trim(word, "0123456789abcdef-") != "" {
+		return false, nil
+	}
+
+	// Unlike a read of the job, a list also works across namespaces.
+	list := q
+	list.Prefix, list.Filter = word, fmt.Sprintf("ID == %q", word)
+	jobs, _, err := api.All(ctx, c.Jobs, list)
+	if !errors.Is(err, api.ErrForbidden) {
+		return len(jobs) > 0, err
+	}
+
+	_, _, err = c.Job(ctx, word, q)
+	if IsNotFound(err) || errors.Is(err, api.ErrForbidden) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // findSimilarJob returns a job with a name similar to name. It considers only the first 1,000 jobs.

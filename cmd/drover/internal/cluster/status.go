@@ -2,6 +2,9 @@ package cluster
 
 import (
 	"context"
+	"errors"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -36,49 +39,82 @@ func NewStatusCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// showAny prints the status of the first job, allocation, node or agent that matches ref, searching in that order.
+// showAny prints the status of the job, node or agent that is named ref, searching in that order. Otherwise ref must be
+// a prefix of exactly one job, allocation or node.
 func showAny(ctx context.Context, r *cli.Query, c *api.Client, ref string, s cli.Output) error {
-	j, err := cli.Find(ctx, r, api.QueryOptions{}, ref, c.FindJob)
-	if err == nil {
-		return job.ShowStatus(ctx, r, c, j.ID, s, job.StatusOptions{})
+	j, jobErr := cli.Find(ctx, r, api.QueryOptions{}, ref, c.FindJob)
+	showJob := func() error { return job.ShowStatus(ctx, r, c, j.ID, s, job.StatusOptions{}) }
+	if jobErr == nil && j.ID == ref {
+		return showJob()
 	}
-	if !cli.IsNotFound(err) {
-		return err
+	if jobErr != nil && !cli.IsNotFound(jobErr) && !errors.Is(jobErr, api.ErrConflict) {
+		return jobErr
 	}
-	a, err := cli.Find(ctx, r, api.QueryOptions{}, ref, c.FindAllocation)
-	if err == nil {
-		return alloc.ShowStatus(ctx, r, c, a.ID, s, alloc.StatusOptions{})
+
+	n, nodeErr := cli.Find(ctx, r, api.QueryOptions{}, ref, c.FindNode)
+	showNode := func() error { return node.ShowStatus(ctx, r, c, n.ID, s, node.StatusOptions{}) }
+	if nodeErr == nil && (n.Name == ref || n.ID == ref) {
+		return showNode()
 	}
-	if !cli.IsNotFound(err) {
-		return err
-	}
-	n, err := cli.Find(ctx, r, api.QueryOptions{}, ref, c.FindNode)
-	if err == nil {
-		return node.ShowStatus(ctx, r, c, n.ID, s, node.StatusOptions{})
-	}
-	if !cli.IsNotFound(err) {
-		return err
-	}
-	if m, ok := findAgent(ctx, c, ref); ok {
+
+	if agents := findAgents(ctx, c, ref); len(agents) == 1 {
 		l := daemon.MemberList(false)
-		l.Items = []api.Member{m}
+		l.Items = agents
 		return cli.PrintList(r.App.Out, s, l)
+	} else if len(agents) > 1 {
+		return api.NewError(api.CodeConflict, "use an ID from `drover server members --all`",
+			"%d agents are named %q", len(agents), ref)
 	}
-	return api.NewError(api.CodeNotFound,
-		"list them with `drover job status`, `drover alloc status` and `drover node status`",
-		"no job, allocation, node or agent matches %q", ref)
+
+	a, allocErr := cli.Find(ctx, r, api.QueryOptions{}, ref, c.FindAllocation)
+	showAlloc := func() error { return alloc.ShowStatus(ctx, r, c, a.ID, s, alloc.StatusOptions{}) }
+	return showOnlyMatch(ref, []prefixMatch{
+		{"job " + j.ID, jobErr, showJob},
+		{"allocation " + a.ID, allocErr, showAlloc},
+		{"node " + n.ID, nodeErr, showNode},
+	})
 }
 
-// findAgent returns the agent whose name or ID is ref, and reports whether it was found.
-func findAgent(ctx context.Context, c *api.Client, ref string) (api.Member, bool) {
-	members, err := c.AgentMembers(ctx)
-	if err != nil {
-		return api.Member{}, false
-	}
-	for _, m := range members.Members {
-		if m.Name == ref || m.ID == ref {
-			return m, true
+// prefixMatch is the result of looking up a prefix among the objects of one kind.
+type prefixMatch struct {
+	name string
+	err  error
+	show func() error
+}
+
+// showOnlyMatch shows the object that was found, and fails unless there is exactly one.
+func showOnlyMatch(ref string, matches []prefixMatch) error {
+	var notFound error = api.NewError(api.CodeNotFound,
+		"list them with `drover job status`, `drover alloc status` and `drover node status`",
+		"no job, allocation, node or agent matches %q", ref)
+	var names []string
+	var show func() error
+	for _, m := range matches {
+		switch {
+		case m.err == nil:
+			names, show = append(names, m.name), m.show
+		case errors.Is(m.err, api.ErrForbidden):
+			notFound = m.err
+		case !cli.IsNotFound(m.err):
+			return m.err
 		}
 	}
-	return api.Member{}, false
+
+	switch len(names) {
+	case 0:
+		return notFound
+	case 1:
+		return show()
+	}
+	return api.NewError(api.CodeConflict, "use the full name or a longer prefix", "%q is ambiguous: it matches %s", ref,
+		strings.Join(names, " and "))
+}
+
+// findAgents returns the agents whose name or ID is ref.
+func findAgents(ctx context.Context, c *api.Client, ref string) []api.Member {
+	members, err := c.AgentMembers(ctx)
+	if err != nil {
+		return nil // the user may lack the permission
+	}
+	return slices.DeleteFunc(members.Members, func(m api.Member) bool { return m.Name != ref && m.ID != ref })
 }

@@ -3,7 +3,6 @@ package job
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -126,23 +125,45 @@ func newDeploymentStatus(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// deploymentFinder returns a function that finds a deployment by ID prefix. If no ID matches, the function treats the
-// name as a job ID and returns that job's latest deployment.
+// deploymentFinder returns a function that finds the latest deployment of the job with the given name, or else a
+// deployment by ID prefix.
 func deploymentFinder(c *api.Client) func(context.Context, string, api.QueryOptions) (api.DeploymentView, error) {
 	return func(ctx context.Context, name string, q api.QueryOptions) (api.DeploymentView, error) {
+		shadowed, err := cli.JobShadowsID(ctx, c, name, q)
+		if err != nil {
+			return api.DeploymentView{}, err
+		}
+		if shadowed {
+			return latestDeployment(ctx, c, name, q)
+		}
+
 		d, err := c.FindDeployment(ctx, name, q)
-		if !errors.Is(err, api.ErrNotFound) {
+		if !cli.IsNotFound(err) {
 			return d, err
 		}
-		newest, _, jobErr := c.JobDeployment(ctx, name, q)
-		if jobErr != nil {
-			if cli.IsNotFound(jobErr) {
-				return d, err
-			}
-			return d, jobErr
+		if latest, jobErr := latestDeployment(ctx, c, name, q); !cli.IsNotFound(jobErr) {
+			return latest, jobErr
 		}
-		return *newest, nil
+		return d, err
 	}
+}
+
+func latestDeployment(ctx context.Context, c *api.Client, job string, q api.QueryOptions) (api.DeploymentView, error) {
+	d, _, err := c.JobDeployment(ctx, job, q)
+	if err != nil {
+		return api.DeploymentView{}, err
+	}
+	return *d, nil
+}
+
+// deploymentToPromote resolves the argument of `job promote` or `deployment promote`. The former accepts no ID prefix
+// that is shorter than those in tables, so that the name of a missing job does not select another job's deployment.
+func deploymentToPromote(ctx context.Context, c *api.Client, noun, name string) (api.DeploymentView, error) {
+	const shortID = 8
+	if noun == "job" && len(name) < shortID {
+		return latestDeployment(ctx, c, name, api.QueryOptions{})
+	}
+	return deploymentFinder(c)(ctx, name, api.QueryOptions{})
 }
 
 func writeDeployment(w io.Writer, d *api.DeploymentView) error {
@@ -227,7 +248,7 @@ remaining old allocations and the command monitors its progress.`,
 		Example: fmt.Sprintf("  drover %s promote hello\n  drover %s promote --group web hello", noun, noun),
 		Args:    cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			d, err := deploymentFinder(c)(ctx, args[0], api.QueryOptions{})
+			d, err := deploymentToPromote(ctx, c, noun, args[0])
 			if err != nil {
 				return err
 			}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/nearest"
 )
 
 const (
@@ -82,20 +82,23 @@ func (g *bundleCollector) collectCluster(ctx context.Context) []api.Member {
 
 // selectMembers returns the members that --agent selects.
 func (g *bundleCollector) selectMembers(members []api.Member) []api.Member {
-	var out []api.Member
-	for _, m := range members {
-		if len(g.agents) == 0 || slices.ContainsFunc(g.agents, func(w string) bool {
-			return m.Name == w || strings.HasPrefix(m.ID, w)
-		}) {
-			out = append(out, m)
+	if len(g.agents) == 0 {
+		return members
+	}
+
+	selected := map[string]bool{}
+	for _, word := range g.agents {
+		found := nearest.Matches(word, members, func(m api.Member) (string, string) { return m.ID, m.Name })
+		switch len(found) {
+		case 0:
+			g.bundle.recordError("agents/"+word, fmt.Errorf("no agent matches %q", word))
+		case 1:
+			selected[found[0].ID] = true
+		default:
+			g.bundle.recordError("agents/"+word, fmt.Errorf("%d agents match %q; use the full ID", len(found), word))
 		}
 	}
-	for _, w := range g.agents {
-		if !slices.ContainsFunc(members, func(m api.Member) bool { return m.Name == w || strings.HasPrefix(m.ID, w) }) {
-			g.bundle.recordError("agents/"+w, fmt.Errorf("no agent matches %q", w))
-		}
-	}
-	return out
+	return slices.DeleteFunc(slices.Clone(members), func(m api.Member) bool { return !selected[m.ID] })
 }
 
 // collectJobSpecs collects up to maxDebugJobs job specifications.
