@@ -4,8 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"math"
-
-	"github.com/tidwall/btree"
 )
 
 // Desired statuses of an allocation. The leader sets them.
@@ -213,10 +211,10 @@ type idRun struct {
 
 // idRuns maps allocation IDs to serials. The prefix of an ID, its first eight digits, is unique in the table.
 type idRuns struct {
-	byPrefix *btree.Map[uint32, idRun] // keyed by the prefix of the run's first ID
+	byPrefix orderedMap[uint32, idRun] // keyed by the prefix of the run's first ID
 }
 
-func newIDRuns() idRuns { return idRuns{btree.NewMap[uint32, idRun](treeDegree)} }
+func newIDRuns() idRuns { return idRuns{newOrderedMap[uint32, idRun]()} }
 
 func (x idRuns) clone() idRuns { return idRuns{x.byPrefix.Copy()} }
 

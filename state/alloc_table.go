@@ -4,22 +4,20 @@ import (
 	"iter"
 	"slices"
 	"strings"
-
-	"github.com/tidwall/btree"
 )
 
 // allocTable is the table of allocations, the only table that may have a million rows. Rows are keyed by an internal
 // serial number in creation order, so the allocations of a plan are adjacent. The indexes hold serials instead of rows,
 // so an update touches only one tree. Serials are not saved; snapshot files store the rows in serial order.
 type allocTable struct {
-	rows   *btree.Map[uint64, entry[Alloc]]
+	rows   orderedMap[uint64, entry[Alloc]]
 	hashes uint64 // sum of the row hashes
 	last   uint64 // last serial assigned
 
 	ids    idRuns
 	byJob  allocIndexes[jobAllocStats]  // by rowKey
 	byNode allocIndexes[nodeAllocStats] // a node's entry outlives its allocations
-	leased *btree.Set[uint64]           // see Alloc.Leased
+	leased orderedMap[uint64, struct{}] // see Alloc.Leased
 }
 
 // jobAllocStats holds running counts of a job's allocations.
@@ -42,9 +40,9 @@ type idKey struct{ hi, lo uint64 }
 
 func newAllocTable() *allocTable {
 	return &allocTable{
-		rows: btree.NewMap[uint64, entry[Alloc]](treeDegree), ids: newIDRuns(),
+		rows: newOrderedMap[uint64, entry[Alloc]](), ids: newIDRuns(),
 		byJob: newAllocIndexes[jobAllocStats](), byNode: newAllocIndexes[nodeAllocStats](),
-		leased: new(btree.Set[uint64]),
+		leased: newOrderedMap[uint64, struct{}](),
 	}
 }
 
@@ -286,12 +284,12 @@ type allocIndex[S any] struct {
 type allocIndexes[S any] struct {
 	branch *branchID
 	txn    *txnID
-	byKey  *btree.Map[string, *allocIndex[S]]
+	byKey  orderedMap[string, *allocIndex[S]]
 }
 
 func newAllocIndexes[S any]() allocIndexes[S] {
 	return allocIndexes[S]{branch: new(branchID), txn: new(txnID),
-		byKey: btree.NewMap[string, *allocIndex[S]](treeDegree)}
+		byKey: newOrderedMap[string, *allocIndex[S]]()}
 }
 
 // clone returns a copy that may be written while x is read.

@@ -38,14 +38,14 @@ func (s *Snapshot) Fenced(a *Alloc) bool { return a.Fenced }
 // LeasedAllocs yields the allocations for which Alloc.Leased is true, oldest first. It does not scan the others.
 func (s *Snapshot) LeasedAllocs() iter.Seq[*Alloc] {
 	return func(yield func(*Alloc) bool) {
-		s.allocs.leased.Scan(func(serial uint64) bool { return yield(s.allocs.at(serial)) })
+		s.allocs.leased.Scan(func(serial uint64, _ struct{}) bool { return yield(s.allocs.at(serial)) })
 	}
 }
 
 // indexLease updates the index of leased allocations for the row that is stored under serial.
 func (t *allocTable) indexLease(serial uint64, a *Alloc) {
 	if a.Leased() {
-		t.leased.Insert(serial)
+		t.leased.Set(serial, struct{}{})
 	} else if a.Singleton {
 		t.leased.Delete(serial)
 	}

@@ -6,8 +6,6 @@ import (
 	"math"
 	"slices"
 	"strings"
-
-	"github.com/tidwall/btree"
 )
 
 // maxRemovedKeys limits how many removed jobs or nodes a change log remembers.
@@ -17,9 +15,9 @@ const maxRemovedKeys = 1024
 // proportional to their number. It is neither hashed nor saved, and has no effect on the result of a command.
 type changeLog struct {
 	branch  *branchID
-	marks   appendList[mark]    // ascending
-	removed *btree.BTreeG[mark] // removed keys, at most maxRemovedKeys
-	floor   uint64              // removals up to this index may have been dropped
+	marks   appendList[mark] // ascending
+	removed orderedSet[mark] // removed keys, at most maxRemovedKeys
+	floor   uint64           // removals up to this index may have been dropped
 }
 
 // mark is a key and the Raft index at which it changed.
@@ -34,7 +32,7 @@ func compareMarks(a, b mark) int {
 
 func newChangeLog() changeLog {
 	less := func(a, b mark) bool { return compareMarks(a, b) < 0 }
-	removed := btree.NewBTreeGOptions(less, btree.Options{NoLocks: true, Degree: treeDegree})
+	removed := newOrderedSet(less)
 	return changeLog{branch: new(branchID), removed: removed}
 }
 
@@ -77,11 +75,11 @@ func (l *changeLog) removedSince(index uint64, yield func(string) bool) {
 type dirtyIndex struct {
 	changeLog        // only a key's latest mark counts
 	from      uint64 // marks up to this index may have been dropped
-	byKey     *btree.Map[string, uint64]
+	byKey     orderedMap[string, uint64]
 }
 
 func newDirtyIndex() dirtyIndex {
-	return dirtyIndex{changeLog: newChangeLog(), byKey: btree.NewMap[string, uint64](treeDegree)}
+	return dirtyIndex{changeLog: newChangeLog(), byKey: newOrderedMap[string, uint64]()}
 }
 
 func (d dirtyIndex) clone() dirtyIndex {

@@ -4,8 +4,6 @@ import (
 	"iter"
 	"strings"
 	"sync"
-
-	"github.com/tidwall/btree"
 )
 
 // Snapshot is an immutable view of all tables at one Raft index. Any goroutine may read it without locking and keep it
@@ -23,7 +21,7 @@ type Snapshot struct {
 
 	// The remaining fields are neither hashed nor saved.
 	restoredAt    uint64 // Raft index of the last restore
-	requestsByAge *btree.BTreeG[*requestRow]
+	requestsByAge orderedSet[*requestRow]
 	jobsDirty     dirtyIndex
 	nodesDirty    nodeLog
 	unplanned     unplannedChanges
@@ -34,7 +32,7 @@ type Snapshot struct {
 func newSnapshot() *Snapshot {
 	s := &Snapshot{
 		tables:        tables(),
-		requestsByAge: btree.NewBTreeGOptions(lessByAge, btree.Options{NoLocks: true, Degree: treeDegree}),
+		requestsByAge: newOrderedSet(lessByAge),
 		jobsDirty:     newDirtyIndex(),
 		nodesDirty:    nodeLog{newChangeLog()},
 		unplanned:     newUnplannedChanges(),

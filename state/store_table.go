@@ -3,8 +3,6 @@ package state
 import (
 	"iter"
 	"strings"
-
-	"github.com/tidwall/btree"
 )
 
 // tableSpec declares a table with rows of type R.
@@ -58,7 +56,7 @@ type tableInfo struct {
 // table is a copy-on-write tree of immutable rows.
 type table[R any] struct {
 	*tableSpec[R]
-	rows        *btree.Map[string, entry[R]]
+	rows        orderedMap[string, entry[R]]
 	hashes      uint64 // sum of the row hashes
 	modifyIndex uint64 // Raft index at which a row last changed
 }
@@ -68,12 +66,8 @@ type entry[R any] struct {
 	hash uint64
 }
 
-// treeDegree is half the number of items in a B-tree node. It is small because every entry copies the nodes that it
-// changes.
-const treeDegree = 16
-
 func newTable[R any](k tableSpec[R]) *table[R] {
-	return &table[R]{tableSpec: &k, rows: btree.NewMap[string, entry[R]](treeDegree)}
+	return &table[R]{tableSpec: &k, rows: newOrderedMap[string, entry[R]]()}
 }
 
 // tableOf returns the table with rows of type R.
