@@ -102,6 +102,12 @@ func (s *Server) peerAddr(id, fallback string) string {
 	return fallback
 }
 
+// gossipPing reports whether a target's host responds to a gossip ping. Gossip finds a node by its ID, so the response
+// of a node that has moved says nothing about the host at the target's address.
+func (s *Server) gossipPing(t api.ProbeTarget) bool {
+	return s.peerAddr(t.NodeID, t.PeerAddr) == t.PeerAddr && s.members.Ping(t.NodeID)
+}
+
 // probeNodes calls probeFromVoters with the default timeout.
 func (s *Server) probeNodes(ctx context.Context, targets []api.ProbeTarget) map[string]sched.Evidence {
 	return s.probeFromVoters(ctx, targets, liveness.ProbeTimeout)

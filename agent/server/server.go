@@ -128,7 +128,7 @@ func Open(cfg Config) (*Server, error) {
 		admitted: make(chan struct{}), responding: make(chan struct{}, max(2, goruntime.GOMAXPROCS(0))),
 	}
 	s.prober = &liveness.Prober{
-		Dial: cfg.Dial, GossipPing: cfg.Members.Ping,
+		Dial: cfg.Dial, GossipPing: s.gossipPing,
 		Ping: func(ctx context.Context, addr string) (*api.PingResponse, error) { return s.peers.To(addr).Ping(ctx) },
 	}
 	s.backups = s.newBackupScheduler()

@@ -34,7 +34,7 @@ type Prober struct {
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	Ping func(ctx context.Context, addr string) (*api.PingResponse, error)
 	// GossipPing pings a node over UDP, which detects a live host when only TCP is blocked.
-	GossipPing func(nodeID string) bool
+	GossipPing func(api.ProbeTarget) bool
 }
 
 // Probe probes all targets concurrently and returns their results in order.
@@ -63,7 +63,7 @@ func (p *Prober) probeOne(ctx context.Context, t api.ProbeTarget, timeout time.D
 	defer cancel()
 	c, err := p.Dial(ctx, t.PeerAddr)
 	if err != nil {
-		r.Outcome, r.Detail = p.dialOutcome(t.NodeID, err), err.Error()
+		r.Outcome, r.Detail = p.dialOutcome(t, err), err.Error()
 		return r
 	}
 	_ = c.Close() // only testing reachability
@@ -81,11 +81,11 @@ func (p *Prober) probeOne(ctx context.Context, t api.ProbeTarget, timeout time.D
 }
 
 // dialOutcome classifies a failed dial, distinguishing a live host from an unreachable one.
-func (p *Prober) dialOutcome(nodeID string, err error) string {
+func (p *Prober) dialOutcome(t api.ProbeTarget, err error) string {
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		return api.ProbeRefused
 	}
-	if p.GossipPing(nodeID) {
+	if p.GossipPing(t) {
 		return api.ProbeAccepts // only TCP is blocked
 	}
 	return api.ProbeSilent

@@ -49,7 +49,8 @@ func TestProber(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			simtime.Test(t, func(t *testing.T) {
-				p := &Prober{Dial: tc.dial, Ping: tc.ping, GossipPing: func(string) bool { return tc.gossip }}
+				p := &Prober{Dial: tc.dial, Ping: tc.ping,
+					GossipPing: func(api.ProbeTarget) bool { return tc.gossip }}
 				start := time.Now()
 				got := p.Probe(t.Context(), []api.ProbeTarget{{NodeID: "a"}}, 0)
 				if len(got) != 1 || got[0].Outcome != tc.want || got[0].NodeID != "a" {
@@ -68,7 +69,7 @@ func TestProber(t *testing.T) {
 func TestProbeManyNodes(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		var peak, active atomic.Int32
-		p := &Prober{GossipPing: func(string) bool {
+		p := &Prober{GossipPing: func(api.ProbeTarget) bool {
 			time.Sleep(gossipPingTimeout)
 			return false
 		}, Dial: func(ctx context.Context, _ string) (net.Conn, error) {
