@@ -27,6 +27,7 @@ import (
 	"github.com/drover-io/drover/api/nomad"
 	apiserver "github.com/drover-io/drover/api/server"
 	"github.com/drover-io/drover/csi"
+	"github.com/drover-io/drover/internal/condition"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/network/proxy"
 	"github.com/drover-io/drover/runtime"
@@ -49,6 +50,8 @@ type Options struct {
 	BootID string
 	// Writable replaces the free disk space check in simulations.
 	Writable func() error
+	// ProbeDisk replaces the periodic test write to the data directory in simulations.
+	ProbeDisk func() error
 	// Clock replaces the wall clock in simulations.
 	Clock func() time.Time
 	// UI replaces the embedded web UI files during development and tests.
@@ -73,6 +76,7 @@ type Agent struct {
 	metrics        *metrics.Registry
 	reloads        *prometheus.CounterVec
 	panics         *panics.Recorder
+	conditions     condition.Set
 	rejections     *rejections
 	tail           *logTail
 	addrs          addrs
@@ -152,6 +156,7 @@ func prepare(cfg config.Config, opts Options) (*Agent, error) {
 	a.reloads = a.metrics.Counter("drover_config_reloads_total", reloadApplied, reloadRefused)
 	a.panics = panics.NewRecorder(a.log.Error, panics.API, "peer", "gossip")
 	a.metrics.Totals("drover_panics_total", a.panics.Counts)
+	a.metrics.Counts("drover_conditions", a.conditions.Counts)
 	a.rejections = newRejections(a.metrics, a.log)
 	var closeTail func() error
 	a.tail, closeTail = openTail(opts.Logger)
@@ -219,7 +224,7 @@ func (a *Agent) serverConfig() server.Config {
 		Config: cfg, NodeID: a.self.id.NodeID, PeerAddr: a.addrs.peer, Version: a.opts.Version,
 		Transport: a.peer.raftLayer, Dial: a.network.Dial, Exit: a.opts.Exit, Clock: a.opts.Clock,
 		Agent: a.self, Members: a.members, Peers: a.peers, Metrics: a.metrics, Logger: a.log,
-		Identify: a.identifyPeer,
+		Identify: a.identifyPeer, Conditions: &a.conditions,
 	}
 }
 
@@ -232,7 +237,7 @@ func (a *Agent) nodeConfig() node.Config {
 		Index: id.Index, Generation: id.Generation, Epoch: id.Epoch, Simulated: a.opts.Drivers, Proxy: a.opts.Proxy,
 		Servers: a.serverAddrs, PollServers: a.pollAddrs, Members: a.Members, Agent: a.self, Peers: a.peers,
 		Metrics: a.metrics, Logger: a.log, ConfineTemplates: a.opts.ConfineTemplates, Removed: a.checkRemoved,
-		CSIHost: a.opts.CSIHost, Catalog: a.catalogPorts,
+		CSIHost: a.opts.CSIHost, Catalog: a.catalogPorts, Conditions: a.conditions.OnNode,
 	}
 }
 
@@ -336,6 +341,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	g.Go(func() error { return a.members.rejoin(ctx) })
 	g.Go(func() error { return a.awaitLeaving(ctx) })
 	g.Go(func() error { return a.notifyReady(ctx) })
+	g.Go(func() error { return a.watchDisk(ctx) })
 	g.Go(func() error { return a.watchKeys(ctx) })
 	g.Go(func() error { return a.watchRemoval(ctx) })
 	g.Go(func() error { return a.forgetRemoved(ctx) })

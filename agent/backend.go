@@ -15,6 +15,7 @@ import (
 	"github.com/drover-io/drover/api"
 	apiserver "github.com/drover-io/drover/api/server"
 	"github.com/drover-io/drover/gossip"
+	"github.com/drover-io/drover/internal/condition"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
@@ -212,10 +213,26 @@ func (a *Agent) Health() api.AgentHealth {
 	if role, problem := cmp.Or(h.Client, h.Server), a.catalogPorts.Fault(); problem != "" && role.Message == "ok" {
 		role.Message = "ok, but the Consul catalog is not fully available: " + problem
 	}
+	a.addConditions(h)
 	if a.Removed() {
 		*cmp.Or(h.Client, h.Server) = api.RoleHealth{Message: "this node was removed from its cluster"}
 	}
 	return h
+}
+
+// addConditions adds the agent's conditions to its roles. Only a failing Raft log makes a role unhealthy, because load
+// balancers remove unhealthy agents, and the other conditions leave the API and the ingress working.
+func (a *Agent) addConditions(h api.AgentHealth) {
+	for _, c := range a.conditions.List() {
+		message := "this agent " + condition.KindOf(c.Code).Summary + ": " + c.Message
+		switch role := cmp.Or(h.Client, h.Server); {
+		case c.Code == state.ConditionNotReplicating: // concerns another server
+		case c.Code == state.ConditionRaftLogFailing:
+			*h.Server = api.RoleHealth{Message: message}
+		case role.OK:
+			role.Message = "ok, but " + message
+		}
+	}
 }
 
 // NetTable returns this node's table of services and nodes, or nil if it has none.

@@ -133,6 +133,8 @@ type ProgressResponse struct {
 	Date         int64         `json:",omitempty"` // wall clock, in nanoseconds since the Unix epoch
 	Epoch        string        `json:",omitempty"` // epoch of its state; not sent at feature level 3
 	Generation   uint64        `json:",omitempty"` // restore generation of its state; not sent at feature level 3
+
+	Conditions []state.Condition `json:",omitempty"` // those that its agent has raised
 }
 
 // HashReading has the hashes of all tables after the entry at Index.

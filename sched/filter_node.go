@@ -15,10 +15,21 @@ type statusFilter struct{}
 func (statusFilter) terms(*groupSpec) []string { return nil }
 
 func (statusFilter) rejects(_ *groupSpec, n *candidateNode) []reason {
-	if n.node.Status == state.NodeStatusReady {
-		return nil
+	switch {
+	case n.node.Status != state.NodeStatusReady:
+		return []reason{badStatus{n.node.Status}}
+	case n.node.HasCondition(state.ConditionDiskFailing):
+		return []reason{failingDisk{}}
 	}
-	return []reason{badStatus{n.node.Status}}
+	return nil
+}
+
+type failingDisk struct{}
+
+func (failingDisk) filter() string         { return filterStatus }
+func (failingDisk) text(*groupSpec) string { return "node cannot write to its disk" }
+func (failingDisk) remedy(_ *groupSpec, nodes []*candidateNode) (string, int) {
+	return "repair the disks of nodes", len(nodes)
 }
 
 type badStatus struct{ status string }

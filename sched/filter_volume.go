@@ -243,6 +243,8 @@ func (r dataElsewhere) text(spec *groupSpec) string {
 		nodeStatus = ", which is " + r.node.Status
 	case r.node.Eligibility != state.NodeEligible:
 		nodeStatus = ", which is ineligible"
+	case r.node.HasCondition(state.ConditionDiskFailing):
+		nodeStatus = ", which cannot write to its disk"
 	}
 	return fmt.Sprintf("volume %q with the data of %s[%d] is on node %s%s", r.volume, spec.group.Name, r.slot-1,
 		r.node.Name, nodeStatus)
@@ -257,6 +259,8 @@ func (r dataElsewhere) remedy(_ *groupSpec, nodes []*candidateNode) (string, int
 		action = "recover node " + r.node.Name
 	case r.node.Eligibility != state.NodeEligible:
 		action = "enable scheduling on node " + r.node.Name
+	case r.node.HasCondition(state.ConditionDiskFailing):
+		action = "repair the disk of node " + r.node.Name
 	}
 	const alternative = ", which has the data; to start elsewhere without the data, purge the job and run it again"
 	return action + alternative, len(nodes)

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/drover-io/drover/sched/csivolumes"
+	"github.com/drover-io/drover/sched/internal/health"
 	"github.com/drover-io/drover/state"
 )
 
@@ -62,6 +63,7 @@ func Overview(
 		Index: snap.Index(), Now: snap.Date(now), Cluster: cluster,
 		Problems: []state.Problem{}, Rollouts: []state.JobRef{}, Namespaces: []string{},
 	}
+	o.out.Cluster.MayFail = health.FailureTolerance(&cluster)
 	o.checkServers()
 	o.checkVoters()
 	o.checkNodes()
@@ -83,12 +85,23 @@ func Overview(
 		return cmp.Or(cmp.Compare(slices.Index(order, a.Kind), slices.Index(order, b.Kind)),
 			cmp.Compare(b.Since, a.Since))
 	})
+	o.insertConditions()
 	if more := len(o.out.Problems) - maxProblems; more > 0 {
 		o.out.Problems = o.out.Problems[:maxProblems]
 		o.out.More = more
 	}
 	o.explainUnplaced()
 	return o.out
+}
+
+// insertConditions puts the conditions of machines before the sorted problems, which they may have caused. Only the
+// lack of a leader is more urgent.
+func (o *overview) insertConditions() {
+	at := 0
+	if o.out.Cluster.Leader == "" {
+		at = 1
+	}
+	o.out.Problems = slices.Insert(o.out.Problems, at, health.Conditions(o.snap, &o.out.Cluster)...)
 }
 
 func (o *overview) add(p state.Problem) {

@@ -133,6 +133,9 @@ func (n *Node) admissible() error {
 	if n.Boot > math.MaxInt64 {
 		return fmt.Errorf("boot %d is out of range", n.Boot)
 	}
+	if err := checkConditions(n.Conditions); err != nil {
+		return err
+	}
 	r := n.Resources
 	return checkRanges(
 		inRange{"cpu", r.CPU, 0, maxAmount}, inRange{"memory", r.MemoryMB, 0, maxAmount}, inRange{"disk", r.DiskMB, 0,

@@ -71,6 +71,8 @@ type Node struct {
 	NamedVolumes []string `json:",omitempty"`
 	// CSIPlugins describes the plugin tasks that run on the node, ordered by plugin ID. From level 4 on.
 	CSIPlugins []CSIPluginInfo `json:",omitempty"`
+	// Conditions lists the work that is failing on the node. From level 5 on.
+	Conditions []Condition `json:",omitempty"`
 }
 
 // Drain configures a node drain. Allocations migrate according to their group's MigrateStrategy.
@@ -82,7 +84,9 @@ type Drain struct {
 }
 
 // TakesWork reports whether new allocations may be placed on the node.
-func (n *Node) TakesWork() bool { return n.Status == NodeStatusReady && n.Eligibility == NodeEligible }
+func (n *Node) TakesWork() bool {
+	return n.Status == NodeStatusReady && n.Eligibility == NodeEligible && !n.HasCondition(ConditionDiskFailing)
+}
 
 // Spares reports whether the drain leaves an allocation running.
 func (d *Drain) Spares(a *Alloc) bool { return d.IgnoreSystemJobs && a.JobType == JobTypeSystem }

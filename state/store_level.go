@@ -117,6 +117,11 @@ func (n *Node) needsLevel3() bool {
 // AtLevel returns the node without the fields that a cluster at the given level cannot store. The leader registers
 // newer agents in this form, and they register again once the level is raised.
 func (n *Node) AtLevel(level int) *Node {
+	if level < conditionsLevel && len(n.Conditions) > 0 {
+		old := *n
+		old.Conditions = nil
+		return old.AtLevel(level)
+	}
 	if level < csiLevel && len(n.CSIPlugins) > 0 {
 		old := *n
 		old.CSIPlugins = nil

@@ -28,6 +28,8 @@ type ClusterHealth struct {
 	Held    []string       `json:",omitempty"` // why the eviction guard is not marking unreachable nodes down
 	// WantedServers is the target number of voters.
 	WantedServers int `json:",omitempty"`
+	// Conditions lists the work that is failing on each server, by its ID.
+	Conditions map[string][]Condition `json:",omitempty"`
 }
 
 // ServerHealth is the state of one server.
@@ -124,6 +126,8 @@ type Problem struct {
 	Tail        []string    `json:",omitempty"` // last output of a failed task
 	AllocID     string      `json:",omitempty"` // an affected allocation
 	Suggestions []Suggested `json:",omitempty"`
+	// Condition is set if the problem is a condition of its subject.
+	Condition ConditionCode `json:",omitempty"`
 }
 
 // Subject identifies the object that has a problem.

@@ -59,16 +59,17 @@ type Cluster struct {
 
 // Node is a simulated host and the agent that runs on it.
 type Node struct {
-	Name    string
-	Host    *simnet.Host
-	Machine *fake.Machine
-	CSI     *csiplugin.Machine // the sockets and mounts of CSI plugins
-	Dir     string             // data directory
-	API     *api.Client
-	BootID  string       // boot ID of the simulated kernel
-	Full    atomic.Bool  // simulates a nearly full disk
-	Skew    atomic.Int64 // nanoseconds by which the node's wall clock is ahead
-	Pool    string       // configured node pool; "" for the default
+	Name     string
+	Host     *simnet.Host
+	Machine  *fake.Machine
+	CSI      *csiplugin.Machine // the sockets and mounts of CSI plugins
+	Dir      string             // data directory
+	API      *api.Client
+	BootID   string       // boot ID of the simulated kernel
+	Full     atomic.Bool  // simulates a nearly full disk
+	ReadOnly atomic.Bool  // makes the test writes to its data directory fail
+	Skew     atomic.Int64 // nanoseconds by which the node's wall clock is ahead
+	Pool     string       // configured node pool; "" for the default
 
 	c       *Cluster
 	index   int
@@ -225,7 +226,7 @@ func (n *Node) TryStart() error {
 	}
 	a, err := agent.Open(ctx, n.config(), agent.Options{
 		Version: "test", Logger: log, Membership: membership, Network: n.Host, BootID: n.BootID,
-		Drivers: drivers, Writable: n.writable, Proxy: n.startIngress(), CSIHost: n.CSI,
+		Drivers: drivers, Writable: n.writable, ProbeDisk: n.probeDisk, Proxy: n.startIngress(), CSIHost: n.CSI,
 		Clock: func() time.Time { return time.Now().Add(time.Duration(n.Skew.Load())) },
 		Exit: func(code int) {
 			select {
@@ -250,6 +251,13 @@ func (n *Node) TryStart() error {
 func (n *Node) writable() error {
 	if n.Full.Load() {
 		return fmt.Errorf("the disk of %s is nearly full", n.Dir)
+	}
+	return nil
+}
+
+func (n *Node) probeDisk() error {
+	if n.ReadOnly.Load() {
+		return fmt.Errorf("write to %s: read-only file system", n.Dir)
 	}
 	return nil
 }

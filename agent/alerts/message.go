@@ -58,7 +58,9 @@ func (w *watcher) message(k string, p *problem, o *state.Overview, resolved bool
 	}
 	a := Alert{
 		Status: "firing", StartsAt: start.UTC(), GeneratorURL: w.Home + uiPath(&p.Subject), Fingerprint: k,
-		Labels: map[string]string{"alertname": p.Kind, "cluster": cluster, p.Subject.Type: stableName(&p.Problem)},
+		Labels: map[string]string{
+			"alertname": alertName(&p.Problem), "cluster": cluster, p.Subject.Type: stableName(&p.Problem),
+		},
 	}
 	if p.Subject.Namespace != "" {
 		a.Labels["namespace"] = p.Subject.Namespace

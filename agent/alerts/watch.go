@@ -69,8 +69,11 @@ type problem struct {
 // problemKey returns a key that is stable for the lifetime of a problem.
 func problemKey(p *state.Problem) string {
 	s := &p.Subject
-	return strings.Join([]string{p.Kind, s.Type, s.Namespace, cmp.Or(s.ID, stableName(p))}, "/")
+	return strings.Join([]string{alertName(p), s.Type, s.Namespace, cmp.Or(s.ID, stableName(p))}, "/")
 }
+
+// alertName returns the name of a problem's alert. One machine can have several conditions, so each code is an alert.
+func alertName(p *state.Problem) string { return cmp.Or(string(p.Condition), p.Kind) }
 
 // stableName returns the name of a problem's subject in alert keys and labels. Receivers use those to match a resolved
 // alert to one that an older server fired, so the names of cluster-wide subjects must not change.

@@ -24,6 +24,8 @@ func agentMetrics() []apiserver.Metric {
 				"invalid."},
 		{Name: "drover_panics_total", Kind: apiserver.KindCounter, Labels: []string{"handler"}, On: apiserver.OnAgent,
 			Help: "Recovered panics by handler: api, peer or gossip. Each is a bug; the log has the stack trace."},
+		{Name: "drover_conditions", Kind: apiserver.KindGauge, Labels: []string{"code"}, On: apiserver.OnAgent,
+			Help: "Conditions that this agent has raised, by code, such as DiskFailing."},
 		{Name: "drover_connections_rejected_total", Kind: apiserver.KindCounter, Labels: []string{"listener"},
 			On:   apiserver.OnAgent,
 			Help: "Connections rejected by the per-client limit, by listener: http or rpc."},

@@ -70,6 +70,7 @@ type Config struct {
 	Logger             hclog.Logger
 	ConfineTemplates   bool                                // see runtime.Config
 	Removed            func(context.Context) (bool, error) // see LinkConfig
+	Conditions         func() []state.Condition            // returns the conditions to register; may be nil
 }
 
 // Client is the worker side of an agent. It runs the allocations that the servers assign to it through its Link.

@@ -232,6 +232,9 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 		HostVolumes: state.HostVolumesByKey(volumes), HostNetworks: c.hostNetworks(), Level: state.MaxLevel,
 		Boot: c.agent.Boot(), BootID: c.cfg.BootID, NamedVolumes: c.namedVolumes(),
 	}
+	if c.cfg.Conditions != nil {
+		node.Conditions = c.cfg.Conditions()
+	}
 	c.describeShares(node)
 	if os.Geteuid() != 0 && c.cfg.Simulated == nil && c.driverEnabled("containerd") { // openDrivers skipped it
 		node.Drivers["containerd"] = state.DriverInfo{HealthDescription: containerd.NeedsRoot}

@@ -125,6 +125,7 @@ func (s *Server) ScalingLoad(namespace, jobID, group string) *state.ScalingLoad 
 func (s *Server) overview(
 	snap *state.Snapshot, cluster state.ClusterHealth, visible func(namespace string) bool, now int64,
 ) *state.Overview {
+	cluster.Conditions = s.serverConditions()
 	out := sched.Overview(snap, cluster, visible, now)
 	out.Warnings = append(out.Warnings, s.orphanWarning(snap)...)
 	loads := s.currentLoads()

@@ -49,6 +49,9 @@ func (s *Server) Network(ctx context.Context, _ apiserver.Caller, req *api.Netwo
 	}
 	until := time.Now().Add(min(max(0, req.Wait), api.MaxPollWait))
 	for waited := false; ; waited = true {
+		if err := s.checkLog(); err != nil {
+			return nil, err
+		}
 		encode, changed, nodes := s.net.Poll(req)
 		if encode != nil {
 			if waited {

@@ -131,15 +131,16 @@ func (s *Server) Poll(ctx context.Context, caller apiserver.Caller, req *api.Pol
 	return s.pollResponse(s.store.Snapshot(), req)
 }
 
-// checkLeaderContact returns an error if this server has lost contact with the leader. A server that is partitioned or
-// was removed has stale assignments and cannot relay leases, so its nodes would be declared lost without noticing.
+// checkLeaderContact returns an error if this server has lost contact with the leader, or cannot store its entries. A
+// server that is partitioned or was removed has stale assignments and cannot relay leases, so its nodes would be
+// declared lost without noticing.
 func (s *Server) checkLeaderContact() error {
 	limit := liveness.OverduePeriods * liveness.LeasePeriod(s.store.Snapshot().NodeCount())
 	if since := s.raft.LastContact(); since > limit {
 		return api.NewError(api.CodeUnavailable, "try another server", "this server has not heard from a leader for %s",
 			since.Round(time.Second))
 	}
-	return nil
+	return s.checkLog()
 }
 
 // renewLease renews a node's lease, directly on the leader and through the relay on a follower.
@@ -300,6 +301,6 @@ func (s *Server) Progress(context.Context) (*api.ProgressResponse, error) {
 		HasLog: !empty, LastIndex: pos.LastIndex, LastLogTerm: pos.LastTerm,
 		NodeID: s.cfg.NodeID, ClusterID: snap.ClusterID(), AppliedIndex: snap.Index(), LastTerm: s.raft.Term(),
 		Level: state.MaxLevel, Version: s.cfg.Version, Readings: s.fsm.Readings(), Date: s.cfg.Clock().UnixNano(),
-		Epoch: snap.Epoch(), Generation: snap.Generation(),
+		Epoch: snap.Epoch(), Generation: snap.Generation(), Conditions: s.conditions.List(),
 	}, nil
 }

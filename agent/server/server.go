@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,6 +28,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/consensus"
 	"github.com/drover-io/drover/gossip"
+	"github.com/drover-io/drover/internal/condition"
 	"github.com/drover-io/drover/sched/autoscale"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
@@ -81,6 +83,8 @@ type Config struct {
 
 	// Identify returns the node ID in the certificate of the member at a peer address.
 	Identify func(ctx context.Context, addr string) (nodeID string, err error)
+	// Conditions is where the server records its failing work. It may be nil.
+	Conditions *condition.Set
 }
 
 // Server implements the server role of an agent.
@@ -109,6 +113,9 @@ type Server struct {
 	commitRecord atomic.Pointer[commitRecord] // latest record since the agent started
 	leftReason   atomic.Pointer[string]       // set by leaveStaleCluster; nil while in Raft
 
+	conditions     *condition.Set
+	peerConditions atomic.Pointer[map[string][]state.Condition] // by the ID of the server that raised them
+
 	auditLog *audit.Log
 	backups  *backup.Scheduler
 	removals recentRemovals // recently removed servers
@@ -123,7 +130,7 @@ func Open(cfg Config) (*Server, error) {
 	s := &Server{
 		cfg: cfg, agent: cfg.Agent, members: cfg.Members, peers: cfg.Peers, counters: newCounters(cfg.Metrics),
 		log: cfg.Logger.Named("server"), store: state.NewStore(), relay: liveness.NewRelay(),
-		net:    nettable.New(),
+		net: nettable.New(), conditions: cmp.Or(cfg.Conditions, new(condition.Set)),
 		window: newWindow(), removing: make(chan struct{}, 1),
 		admitted: make(chan struct{}), responding: make(chan struct{}, max(2, goruntime.GOMAXPROCS(0))),
 	}
@@ -198,6 +205,8 @@ func (s *Server) Run(ctx context.Context) error {
 	})
 	g.Go(func() error { return s.adoptCluster(ctx) })
 	g.Go(func() error { return s.compareStateHashes(ctx) })
+	g.Go(func() error { return s.watchRaft(ctx) })
+	g.Go(func() error { return s.pollConditions(ctx) })
 	g.Go(func() error { return s.backups.Run(ctx) })
 	g.Go(func() error {
 		s.relay.Run(ctx, s.forwardLeases)

@@ -107,11 +107,13 @@ func (s *Server) newBackupScheduler() *backup.Scheduler {
 		Snapshot: s.store.Snapshot,
 		UpToDate: func() bool {
 			id, _ := s.raft.Leader()
-			return id != "" && s.raft.LastContact() < maxBackupLag && s.store.Snapshot().ClusterID() != ""
+			follows := id != "" && s.raft.LastContact() < maxBackupLag && s.checkLog() == nil
+			return follows && s.store.Snapshot().ClusterID() != ""
 		},
-		Writable:  s.agent.Writable,
-		OnFailure: s.counters.backupFailures.Inc,
-		Log:       s.log,
+		Writable:   s.agent.Writable,
+		Conditions: s.conditions,
+		OnFailure:  s.counters.backupFailures.Inc,
+		Log:        s.log,
 	}
 }
 

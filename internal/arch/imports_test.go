@@ -20,7 +20,7 @@ var allowedImports = map[string][]string{
 	"state":     {},
 	"gossip":    {},
 	"jobspecs":  {"state"},
-	"sched":     {"state", "sched/csivolumes", "sched/autoscale"},
+	"sched":     {"state", "sched/csivolumes", "sched/autoscale", "internal/condition"},
 	"runtime":   {"state", "internal/checkstatus"},
 	"identity":  {"state"},
 	"checks":    {"state", "internal/checkstatus"},
@@ -78,7 +78,7 @@ var allowedImports = map[string][]string{
 	"agent/server": {
 		"agent/audit", "agent/config", "agent/metrics", "agent/peers", "state", "gossip", "sched", "consensus", "api",
 		"api/acl", "api/server", "trust", "trust/acme", "sched/autoscale", "sched/csivolumes", "csi",
-		"internal/netdiff",
+		"internal/netdiff", "internal/condition",
 	},
 	"agent/node": {
 		"agent/config", "agent/metrics", "agent/peers", "state", "runtime", "runtime/containerd", "runtime/exec",
@@ -88,7 +88,7 @@ var allowedImports = map[string][]string{
 	},
 	"agent": {
 		"agent/alerts", "agent/config", "agent/metrics", "agent/peers", "agent/server", "agent/node", "state", "gossip",
-		"jobspecs", "sched", "internal/preflight",
+		"jobspecs", "sched", "internal/preflight", "internal/condition",
 		"jobspecs/apart", "runtime",
 		"runtime/containerd", "runtime/exec", "consensus", "api", "api/server", "api/nomad", "network/edge",
 		"network/proxy", "trust", "ui", "csi", "api/acl", "api/consul",
@@ -113,6 +113,8 @@ var allowedImports = map[string][]string{
 	"internal/soak/workload": {},
 	"internal/preflight":     {"agent/config", "api", "network/nft", "runtime", "state", "volumes/pool"},
 	"internal/checkstatus":   {"state"},
+	"internal/condition":     {"state"},
+	"internal/suggest":       {},
 	"internal/clienttls":     {"api", "trust"},
 	"internal/failover":      {"api"},
 	"internal/inbound":       {"state"},
@@ -168,7 +170,7 @@ var allowedImports = map[string][]string{
 // leaves may be imported by every package.
 var leaves = []string{
 	"internal/procstate", "internal/proctree", "internal/limit", "internal/panics", "internal/pinned",
-	"internal/errs", "internal/nodeattr", "internal/ports",
+	"internal/errs", "internal/nodeattr", "internal/ports", "internal/suggest",
 	"internal/cron", "internal/hcltext", "internal/nearest", "internal/pause", "internal/rule", "internal/sources",
 	"internal/atomicfile", "internal/keylock", "internal/subprocess", "internal/entrypoint",
 	"internal/capped", "internal/mountsafe", "internal/netshare", "internal/redact", "internal/termtext",

@@ -205,8 +205,8 @@ func TestForbiddenCalls(t *testing.T) {
 		ast.Inspect(s.ast, func(n ast.Node) bool {
 			switch x := n.(type) {
 			case *ast.GoStmt:
-				if !s.test {
-					t.Errorf("%s: go statement: use the Go method of a WaitGroup or errgroup, and wait for it",
+				if !s.test && !hasLineComment(fset, s.ast, x) {
+					t.Errorf("%s: go statement: wait for it with a WaitGroup, or say on its line when it ends",
 						fset.Position(x.Pos()))
 				}
 			case *ast.SelectorExpr:
@@ -302,4 +302,14 @@ func rootIdent(e ast.Expr) *ast.Ident {
 //lint:ignore SA1019 local names are told from the package's without the types of all imports
 func packageLevel(obj *ast.Object, file *ast.File) bool {
 	return file.Scope != nil && file.Scope.Lookup(obj.Name) == obj
+}
+
+// hasLineComment reports whether a comment starts on the first line of n.
+func hasLineComment(fset *token.FileSet, f *ast.File, n ast.Node) bool {
+	for _, c := range f.Comments {
+		if fset.Position(c.Pos()).Line == fset.Position(n.Pos()).Line {
+			return true
+		}
+	}
+	return false
 }

@@ -139,6 +139,8 @@ func (p *Planner) poolRejection(n *state.Node, volumes ...*state.Volume) string 
 		return "node is " + n.Status
 	case n.Eligibility != state.NodeEligible:
 		return "node is ineligible"
+	case n.HasCondition(state.ConditionDiskFailing):
+		return "node cannot write to its disk"
 	case slices.ContainsFunc(volumes, func(v *state.Volume) bool {
 		m := v.Pool.Member(n.ID)
 		return m != nil && m.Status.Conflict

@@ -23,6 +23,7 @@ import (
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/atomicfile"
+	"github.com/drover-io/drover/internal/condition"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -51,8 +52,9 @@ type Scheduler struct {
 	// Writable returns an error if the disk of the data directory is nearly full.
 	Writable func() error
 	// OnFailure is called for every failed snapshot.
-	OnFailure func()
-	Log       hclog.Logger
+	OnFailure  func()
+	Conditions *condition.Set
+	Log        hclog.Logger
 
 	mu        sync.Mutex
 	failedAt  time.Time // time of the last failure
@@ -69,10 +71,24 @@ func (s *Scheduler) Run(ctx context.Context) error {
 		} else if due && s.UpToDate() {
 			s.take(cfg)
 		}
+		s.reportCondition(cfg)
 		if err := pause.For(ctx, checkInterval); err != nil {
 			return err
 		}
 	}
+}
+
+// reportCondition sets SnapshotsFailing while snapshots are enabled and the last attempt has failed.
+func (s *Scheduler) reportCondition(cfg config.Config) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	var err error
+	if s.lastError != "" && cfg.Server.Snapshots.Interval > 0 {
+		err = errors.New(s.lastError)
+	}
+	s.Conditions.Retain(state.ConditionSnapshotsFailing, cfg.BackupDir())
+	s.Conditions.Observe(state.ConditionSnapshotsFailing, cfg.BackupDir(), err)
 }
 
 // due reports whether the newest file is older than the interval. It relies on the files rather than on memory, so
@@ -83,10 +99,10 @@ func (s *Scheduler) due(cfg config.Config, now time.Time) (bool, error) {
 		return false, nil
 	}
 	s.mu.Lock()
-	wait := !s.failedAt.IsZero() && now.Sub(s.failedAt) < min(retryDelay, interval)
+	failedAt := s.failedAt
 	s.mu.Unlock()
-	if wait {
-		return false, nil
+	if !failedAt.IsZero() { // only a successful attempt clears the failure
+		return now.Sub(failedAt) >= min(retryDelay, interval), nil
 	}
 	files, err := listBackups(cfg.BackupDir())
 	if err != nil {

@@ -108,6 +108,14 @@ func (t *Table) Update(snap *state.Snapshot) (changed bool) {
 	return true
 }
 
+// Wake wakes the waiters although the table has not changed.
+func (t *Table) Wake() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	close(t.changed)
+	t.changed = make(chan struct{})
+}
+
 // dirtyNodes returns the nodes that may have changed since the last update. One node's failure can change another; see
 // state.Snapshot.Holders.
 func (t *Table) dirtyNodes(snap *state.Snapshot) map[string]bool {

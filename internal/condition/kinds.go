@@ -1,0 +1,60 @@
+package condition
+
+import (
+	"time"
+
+	"github.com/drover-io/drover/state"
+)
+
+// Kind describes the conditions that have one code.
+type Kind struct {
+	Code state.ConditionCode
+	// A condition is raised once every attempt has failed for RaiseAfter, and cleared once every attempt has succeeded
+	// for ClearAfter.
+	RaiseAfter, ClearAfter time.Duration
+
+	OnNode     bool // the agent reports it with its node; otherwise only servers have it
+	StopsVoter bool // a server that has it does not count toward the failure tolerance
+
+	Summary string // follows the word "node" or "server"
+	Advice  string // its effect and what the operator does
+}
+
+// Kinds returns all kinds.
+func Kinds() []Kind {
+	return []Kind{
+		{
+			Code: state.ConditionDiskFailing, RaiseAfter: 4 * time.Second, ClearAfter: 14 * time.Second, OnNode: true,
+			Summary: "cannot write to its disk",
+			Advice:  "It gets no new allocations. Free up space, or repair or replace the disk.",
+		},
+		{
+			Code: state.ConditionRaftLogFailing, RaiseAfter: 2 * time.Second, ClearAfter: 5 * time.Second,
+			StopsVoter: true,
+			Summary:    "cannot write its Raft log",
+			Advice:     "Nodes use the other servers. Free up space, or repair or replace the disk.",
+		},
+		{
+			// After an outage, Raft may wait for 10 s before it sends entries again.
+			Code: state.ConditionNotReplicating, RaiseAfter: 15 * time.Second, ClearAfter: 2 * time.Second,
+			StopsVoter: true,
+			Summary:    "is not replicating the Raft log",
+			Advice:     "Make sure that the other servers can connect to that address, and that its disk works.",
+		},
+		{
+			Code:    state.ConditionSnapshotsFailing,
+			Summary: "cannot save its scheduled snapshots",
+			Advice:  "It retries every minute. Free up space, or correct the directory in the snapshots block.",
+		},
+	}
+}
+
+// KindOf returns the kind of a code. An agent of a later version may report a code that this one does not know.
+func KindOf(code state.ConditionCode) Kind {
+	for _, k := range Kinds() {
+		if k.Code == code {
+			return k
+		}
+	}
+	return Kind{Code: code, Summary: "reports the condition " + string(code)}
+}

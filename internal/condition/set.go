@@ -1,0 +1,127 @@
+package condition
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/drover-io/drover/state"
+)
+
+const maxMessageBytes = 1024
+
+// Set holds the conditions of one agent. The zero value is empty, and it is safe for concurrent use.
+type Set struct {
+	mu      sync.Mutex
+	failing map[key]*entry
+}
+
+type key struct {
+	code    state.ConditionCode
+	subject string
+}
+
+// entry is work that has failed recently.
+type entry struct {
+	failedAt    time.Time // first failure
+	recoveredAt time.Time // first success since the last failure; zero if there was none
+	raised      bool
+	message     string // fixed once raised, because each change of a node's conditions is a Raft entry
+}
+
+// Observe records the result of one attempt, and reports whether that raised or cleared the condition.
+func (s *Set) Observe(code state.ConditionCode, subject string, err error) (changed bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	k, now := key{code, subject}, time.Now()
+	if err == nil {
+		return s.succeeded(k, now)
+	}
+
+	e := s.failing[k]
+	if e == nil {
+		if s.failing == nil {
+			s.failing = map[key]*entry{}
+		}
+		e = &entry{failedAt: now}
+		s.failing[k] = e
+	}
+	e.recoveredAt = time.Time{}
+	if e.raised || now.Sub(e.failedAt) < KindOf(code).RaiseAfter {
+		return false
+	}
+
+	message := err.Error()
+	e.raised, e.message = true, strings.ToValidUTF8(message[:min(len(message), maxMessageBytes)], "")
+	return true
+}
+
+func (s *Set) succeeded(k key, now time.Time) (cleared bool) {
+	e := s.failing[k]
+	if e == nil {
+		return false
+	}
+
+	if e.recoveredAt.IsZero() {
+		e.recoveredAt = now
+	}
+	if e.raised && now.Sub(e.recoveredAt) < KindOf(k.code).ClearAfter {
+		return false
+	}
+
+	delete(s.failing, k)
+	return e.raised
+}
+
+// Retain forgets a code's results for all subjects but the given ones, because their work is no longer attempted.
+func (s *Set) Retain(code state.ConditionCode, subjects ...string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.failing, func(k key, _ *entry) bool {
+		return k.code == code && !slices.Contains(subjects, k.subject)
+	})
+}
+
+// List returns the raised conditions, sorted by code and subject.
+func (s *Set) List() (all []state.Condition) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	for k, e := range s.failing {
+		if e.raised {
+			all = append(all, state.Condition{
+				Code: k.code, Subject: k.subject, Since: e.failedAt.UnixNano(), Message: e.message,
+			})
+		}
+	}
+	slices.SortFunc(all, func(a, b state.Condition) int {
+		return cmp.Or(cmp.Compare(a.Code, b.Code), cmp.Compare(a.Subject, b.Subject))
+	})
+	return all
+}
+
+// OnNode returns the raised conditions that the agent reports with its node.
+func (s *Set) OnNode() (all []state.Condition) {
+	for _, c := range s.List() {
+		if KindOf(c.Code).OnNode {
+			all = append(all, c)
+		}
+	}
+	return all
+}
+
+// Counts returns the number of raised conditions for every code.
+func (s *Set) Counts() map[string]int {
+	counts := map[string]int{}
+	for _, k := range Kinds() {
+		counts[string(k.Code)] = 0
+	}
+	for _, c := range s.List() {
+		counts[string(c.Code)]++
+	}
+	return counts
+}

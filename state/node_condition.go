@@ -1,0 +1,53 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+)
+
+// Condition reports that the work of one of an agent's subsystems keeps failing.
+type Condition struct {
+	Code    ConditionCode
+	Subject string // what is failing; see each code
+	Since   int64  // time of the first failure; Unix nanoseconds by the agent's clock, for display only
+	Message string // the error that raised the condition
+}
+
+// ConditionCode identifies a kind of Condition. Later versions add codes, so readers must accept unknown ones.
+type ConditionCode string
+
+// Condition codes.
+const (
+	// ConditionDiskFailing means that a write and fsync in the data directory, which is the subject, fail or hang.
+	ConditionDiskFailing ConditionCode = "DiskFailing"
+	// ConditionRaftLogFailing means that a server cannot write its Raft log, whose directory is the subject.
+	ConditionRaftLogFailing ConditionCode = "RaftLogFailing"
+	// ConditionNotReplicating means that a live voter, whose ID is the subject, does not store the leader's entries.
+	ConditionNotReplicating ConditionCode = "NotReplicating"
+	// ConditionSnapshotsFailing means that a server's scheduled snapshots fail. The subject is their directory.
+	ConditionSnapshotsFailing ConditionCode = "SnapshotsFailing"
+)
+
+const (
+	conditionsLevel = 5
+	// maxConditions limits the conditions of a node, and maxConditionBytes the text of each.
+	maxConditions     = 64
+	maxConditionBytes = 8 << 10
+)
+
+// HasCondition reports whether the node has reported a condition with the given code.
+func (n *Node) HasCondition(code ConditionCode) bool {
+	return slices.ContainsFunc(n.Conditions, func(c Condition) bool { return c.Code == code })
+}
+
+func checkConditions(all []Condition) error {
+	if len(all) > maxConditions {
+		return fmt.Errorf("%d conditions exceed the maximum of %d", len(all), maxConditions)
+	}
+	for i, c := range all {
+		if size := len(c.Code) + len(c.Subject) + len(c.Message); size > maxConditionBytes {
+			return fmt.Errorf("condition %d has %d bytes, and the maximum is %d", i+1, size, maxConditionBytes)
+		}
+	}
+	return nil
+}
