@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/sched/csivolumes"
 	"github.com/drover-io/drover/sched/internal/health"
 	"github.com/drover-io/drover/state"
@@ -271,25 +272,25 @@ func (o *overview) checkRollout(j *state.Job) {
 		o.out.Rollouts = append(o.out.Rollouts, state.JobRef{Namespace: j.Namespace, ID: j.ID})
 	}
 	p := state.Problem{Subject: subjectOf(j), Since: j.SubmitTime}
-	suggest := func(text, command string) {
-		p.Suggestions = []state.Suggested{{Text: text, Command: command + " " + j.ID + namespaceFlag(j.Namespace)}}
+	advise := func(text, verb string) {
+		p.Suggestions = []state.Suggested{{Text: text, Command: suggest.Command(verb, j.Namespace, j.ID)}}
 	}
 	switch {
 	case o.rolloutFailed(j):
 		p.Kind = state.ProblemRollout
 		p.What = fmt.Sprintf("deployment of version %d failed", j.Version)
 		p.Why = toSentence(r.Description)
-		suggest("Compare the versions", "drover job history --diff")
+		advise("Compare the versions", "job history --diff")
 	case r.Status == state.RolloutPaused:
 		p.Kind = state.ProblemRollout
 		p.What = fmt.Sprintf("deployment of version %d is paused", j.Version)
 		p.Why = "No allocations are replaced until the deployment is resumed."
-		suggest("Resume the deployment", "drover deployment resume")
+		advise("Resume the deployment", "deployment resume")
 	case !r.Ended() && needsPromotion(r):
 		p.Kind = state.ProblemPromote
 		p.What = fmt.Sprintf("version %d is waiting for promotion", j.Version)
 		p.Why = "All canaries are healthy."
-		suggest("Promote the deployment", "drover deployment promote")
+		advise("Promote the deployment", "deployment promote")
 	default:
 		return
 	}
@@ -338,7 +339,7 @@ func (o *overview) explainGroup(p *state.Problem, g *state.GroupExplanation) {
 	for _, s := range g.Suggestions[:min(2, len(g.Suggestions))] {
 		p.Suggestions = append(p.Suggestions, state.Suggested{
 			Text:    fmt.Sprintf("%s (%s)", upperFirst(s.Change), nodesFit(s.Nodes)),
-			Command: "drover job why " + p.Subject.ID + namespaceFlag(p.Subject.Namespace),
+			Command: suggest.Command("job why", p.Subject.Namespace, p.Subject.ID),
 		})
 	}
 }

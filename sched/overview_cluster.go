@@ -49,7 +49,7 @@ func (o *overview) checkPodNetwork(n *state.Node) {
 		Kind: state.ProblemNetwork, Subject: nodeSubject(n), What: "pod network is degraded",
 		Why:         toSentence(cmp.Or(failure, n.Attributes[state.AttrNoPods], "the node did not report a reason")),
 		Count:       len(lost),
-		Suggestions: []state.Suggested{{Text: "View the node", Command: "drover node status " + n.Name}},
+		Suggestions: []state.Suggested{{Text: "View the node", Command: nodeCommand("status", n)}},
 	}
 	if !n.PodsWork() {
 		p.What = "node has no pod network"
@@ -59,7 +59,7 @@ func (o *overview) checkPodNetwork(n *state.Node) {
 		o.markUnreachable(lost)
 		p.Why += fmt.Sprintf(" Unreachable allocations: %d.", len(lost))
 		p.Suggestions = append(p.Suggestions, state.Suggested{Text: "Move its allocations to other nodes",
-			Command: "drover node drain " + n.Name})
+			Command: nodeCommand("drain", n)})
 	}
 	o.add(p)
 }
@@ -88,7 +88,7 @@ func (o *overview) checkDNS(n *state.Node) {
 		o.add(state.Problem{
 			Kind: state.ProblemDNS, Subject: nodeSubject(n), What: "DNS server is not resolving service names",
 			Why:         toSentence(failure),
-			Suggestions: []state.Suggested{{Text: "View the node", Command: "drover node status " + n.Name}},
+			Suggestions: []state.Suggested{{Text: "View the node", Command: nodeCommand("status", n)}},
 		})
 	}
 }
@@ -110,7 +110,7 @@ func (o *overview) checkCatalog() {
 		Kind: state.ProblemDNS, Subject: nodeSubject(n), What: "Consul catalog is not fully available",
 		Why: toSentence(n.Attributes[nodeattr.CatalogFault]) + " Free the port, or set enabled = false in the " +
 			"consul_catalog block of the agent's configuration.",
-		Suggestions: []state.Suggested{{Text: "View the node", Command: "drover node status " + n.Name}},
+		Suggestions: []state.Suggested{{Text: "View the node", Command: nodeCommand("status", n)}},
 	}
 	if len(nodes) > 1 {
 		p.Why += fmt.Sprintf(" Other affected nodes: %d.", len(nodes)-1)
@@ -136,7 +136,7 @@ func (o *overview) checkDrivers(n *state.Node) {
 		Kind: state.ProblemDriver, Subject: nodeSubject(n),
 		What:        "unhealthy driver: " + strings.Join(names, ", "),
 		Why:         toSentence(cmp.Or(n.Drivers[names[0]].HealthDescription, "the node did not report a reason")),
-		Suggestions: []state.Suggested{{Text: "View the node's drivers", Command: "drover node status " + n.Name}},
+		Suggestions: []state.Suggested{{Text: "View the node's drivers", Command: nodeCommand("status", n)}},
 	})
 }
 

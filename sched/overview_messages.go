@@ -9,6 +9,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -154,11 +155,13 @@ func isPoststop(g *state.TaskGroup, task string) bool {
 }
 
 func jobCommand(verb string, j *state.Job) string {
-	return "drover job " + verb + " " + j.ID + namespaceFlag(j.Namespace)
+	return suggest.Command("job "+verb, j.Namespace, j.ID)
 }
 
+func nodeCommand(verb string, n *state.Node) string { return suggest.Command("node "+verb, "", n.Name) }
+
 func allocCommand(verb string, a *state.Alloc) string {
-	return "drover alloc " + verb + " " + a.ID[:8] + namespaceFlag(a.Namespace)
+	return suggest.Command("alloc "+verb, a.Namespace, a.ID[:8])
 }
 
 func lastLines(c *state.CrashTail) []string {
@@ -190,14 +193,6 @@ func countPhrase(n, total int, singular, plural string) string {
 
 func subjectOf(j *state.Job) state.Subject {
 	return state.Subject{Type: "job", ID: j.ID, Name: j.Name, Namespace: j.Namespace}
-}
-
-// namespaceFlag returns the --namespace flag for a suggested command, or "" for the default namespace.
-func namespaceFlag(namespace string) string {
-	if namespace == "default" {
-		return ""
-	}
-	return " --namespace " + namespace
 }
 
 // toSentence capitalizes a message and ends it with a period.

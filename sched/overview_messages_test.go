@@ -34,3 +34,18 @@ func TestHealthNamesThePendingCheck(t *testing.T) {
 		t.Errorf("the reason is %q", reason)
 	}
 }
+
+func TestSuggestedCommandsQuoteTheJobName(t *testing.T) {
+	w := newWorld(t, Options{})
+	w.node("n1")
+	w.register(job("web;date>ran", func(j *state.Job) { j.Datacenters = []string{"nowhere"} }))
+	w.converge()
+
+	o := Overview(w.snap(), state.ClusterHealth{Leader: "n1"}, func(string) bool { return true }, w.now)
+	if len(o.Problems) != 1 || len(o.Problems[0].Suggestions) == 0 {
+		t.Fatalf("problems: %+v, want one with a suggestion", o.Problems)
+	}
+	if got, want := o.Problems[0].Suggestions[0].Command, "drover job why 'web;date>ran'"; got != want {
+		t.Errorf("suggested %q, want %q", got, want)
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -40,7 +41,7 @@ func (o *overview) checkRoutes() {
 				Kind: state.ProblemService, Subject: subject, What: "a route is not being served",
 				Why: withPeriod(route + ": " + reason),
 				Suggestions: []state.Suggested{{Text: "List the routes",
-					Command: "drover ingress list" + namespaceFlag(r.Namespace)}},
+					Command: suggest.Command("ingress list", r.Namespace)}},
 			})
 		}
 	}
@@ -106,8 +107,7 @@ func (o *overview) checkServices(j *state.Job, counts *jobCounts) {
 			Kind: state.ProblemService, Since: j.SubmitTime, What: "a service is not registered", Why: why,
 			Subject: state.Subject{Type: "job", ID: j.ID, Name: j.Name, Namespace: j.Namespace},
 			Suggestions: []state.Suggested{{
-				Text: "View the job's service names", Command: "drover job inspect " + j.ID +
-					namespaceFlag(j.Namespace),
+				Text: "View the job's service names", Command: jobCommand("inspect", j),
 			}},
 		})
 	}
@@ -153,8 +153,7 @@ func (o *overview) checkService(subject state.Subject, row *state.ServiceName, d
 		Kind: state.ProblemService, Subject: subject, Since: since,
 		What: "service has no endpoints", Why: "No allocations are running.",
 		Suggestions: []state.Suggested{{
-			Text: "View the service's allocations", Command: "drover service why " + row.Name +
-				namespaceFlag(row.Namespace),
+			Text: "View the service's allocations", Command: suggest.Command("service why", row.Namespace, row.Name),
 		}},
 	}
 	if up {

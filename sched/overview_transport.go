@@ -75,7 +75,7 @@ func encryptionLostProblem(n *state.Node) state.Problem {
 		Why: toSentence(n.Attributes[state.AttrUnencrypted]) +
 			" Traffic between this node and nodes that encrypt is blocked.",
 		Suggestions: []state.Suggested{
-			{Text: "Move its allocations to other nodes", Command: "drover node drain " + n.Name},
+			{Text: "Move its allocations to other nodes", Command: nodeCommand("drain", n)},
 			{Text: "Or disable encryption for the whole cluster", Command: setNetworkCommand + " --encryption off"},
 		},
 	}

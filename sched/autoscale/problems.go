@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -13,17 +14,13 @@ func Problems(snap *state.Snapshot, k Key, load *state.ScalingLoad) (out []state
 	if j == nil || j.Stop || j.Group(k.Group) == nil || !j.Group(k.Group).Scaling.Automatic() {
 		return nil // the job has changed since the load was measured
 	}
-	flag := ""
-	if j.Namespace != state.NamespaceDefault {
-		flag = " --namespace " + j.Namespace
-	}
 	for _, p := range load.Problems {
 		problem := state.Problem{
 			Kind: state.ProblemScaling, Subject: state.Subject{Type: "job", ID: j.ID, Name: j.Name,
 				Namespace: j.Namespace},
 			What: fmt.Sprintf("group %s %s", k.Group, p.What), Why: "Load: " + p.Why + ".",
 		}
-		fix := state.Suggested{Command: "drover job status " + j.ID + flag}
+		fix := state.Suggested{Command: suggest.Command("job status", j.Namespace, j.ID)}
 		switch p.Kind {
 		case state.ScalingAtMax:
 			fix.Text = "Raise max in the scaling block, or find the cause of the load"
@@ -31,14 +28,13 @@ func Problems(snap *state.Snapshot, k Key, load *state.ScalingLoad) (out []state
 			if o := j.Scaled[k.Group].Override; o == nil || !o.Ceiling {
 				continue // the user has lifted it since the load was measured
 			}
-			group := ""
+			args := []string{j.ID, "auto"}
 			if len(j.TaskGroups) > 1 {
-				group = " '" + strings.ReplaceAll(k.Group, "'", `'\''`) + "'"
+				args = []string{j.ID, k.Group, "auto"}
 			}
-			fix = state.Suggested{Text: "Resume autoscaling", Command: "drover job scale " + j.ID + group + " auto" +
-				flag}
+			fix.Text, fix.Command = "Resume autoscaling", suggest.Command("job scale", j.Namespace, args...)
 		case state.ScalingQuota:
-			fix = state.Suggested{Text: "See the namespace's limits", Command: "drover namespace status " + j.Namespace}
+			fix.Text, fix.Command = "See the namespace's limits", suggest.Command("namespace status", "", j.Namespace)
 		default:
 			problem.What = fmt.Sprintf("group %s: %s", k.Group, p.What)
 			problem.Why = strings.ToUpper(p.Why[:1]) + p.Why[1:] + "."

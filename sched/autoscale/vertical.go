@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -155,7 +156,7 @@ func (r Resource) GrowWithin(
 		Why:  fmt.Sprintf("The task has %d %s and %s, but %s.", current, r.unit(), reason, obstacle),
 		Suggestions: []state.Suggested{{
 			Text:    "Raise the limit, or find the cause of the usage",
-			Command: "drover job status " + j.ID + " --namespace " + j.Namespace,
+			Command: suggest.Command("job status", j.Namespace, j.ID),
 		}},
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -38,7 +39,9 @@ func Problems(snap *state.Snapshot, visible func(namespace string) bool) (out []
 func pluginProblem(snap *state.Snapshot, plugin *state.CSIPlugin) (p state.Problem, has bool) {
 	p = state.Problem{
 		Kind: state.ProblemPlugin, Subject: state.Subject{Type: "plugin", ID: plugin.ID, Name: plugin.ID},
-		Suggestions: []state.Suggested{{Text: "See the plugin's tasks", Command: "drover plugin status " + plugin.ID}},
+		Suggestions: []state.Suggested{
+			{Text: "See the plugin's tasks", Command: suggest.Command("plugin status", "", plugin.ID)},
+		},
 	}
 	var failing []string
 	for _, t := range slices.Concat(plugin.Controllers, plugin.Nodes) {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -110,9 +111,9 @@ func (i inspector) warn(what, why string, suggestions ...state.Suggested) {
 func (i inspector) suggest(text, verb, args string) state.Suggested {
 	command := "drover volume " + verb
 	if i.v.Namespace != state.NamespaceDefault {
-		command += " --namespace " + shellWord(i.v.Namespace)
+		command += " --namespace " + suggest.Quote(i.v.Namespace)
 	}
-	return state.Suggested{Text: text, Command: strings.TrimSpace(command + " " + shellWord(i.v.Name) + " " + args)}
+	return state.Suggested{Text: text, Command: strings.TrimSpace(command + " " + suggest.Quote(i.v.Name) + " " + args)}
 }
 
 func (i inspector) reportFault(fault string) {
@@ -262,7 +263,7 @@ func (i inspector) reportNewerData(m *state.PoolMember) {
 		why = "The volume is unavailable: " + fault + ". " + why
 	}
 	i.problem("a node has newer data than the cluster knows of", why,
-		i.suggest("Continue with the data on node "+name, "failover", "--to "+shellWord(name)))
+		i.suggest("Continue with the data on node "+name, "failover", "--to "+suggest.Quote(name)))
 }
 
 // inspectLastFailover reports the writes that a failover lost.
@@ -290,12 +291,4 @@ func sentence(text string) string {
 		text = strings.ToUpper(text[:1]) + text[1:]
 	}
 	return text + "."
-}
-
-// shellWord quotes a name for a shell if it needs that.
-func shellWord(name string) string {
-	if strings.Trim(strings.ToLower(name), "abcdefghijklmnopqrstuvwxyz0123456789._/-") == "" {
-		return name
-	}
-	return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -63,7 +64,7 @@ func requestWarnings(snap *state.Snapshot, j *state.Job, r *state.VolumeRequest,
 	case v != nil && v.Type() == state.VolumeTypeCreated:
 		return []string{fmt.Sprintf("%s, because %q is a plain directory; stop the job and run `drover volume "+
 			"convert %s`",
-			ignored, name, shellWord(name))}
+			ignored, name, suggest.Quote(name))}
 	case exists && (v == nil || v.Pool == nil):
 		return []string{fmt.Sprintf("%s, because %q exists and is not a pool volume", ignored, name)}
 	case exists && v.Namespace != j.Namespace:
@@ -90,7 +91,7 @@ func failoverWarnings(snap *state.Snapshot, g *state.TaskGroup, r *state.VolumeR
 		out = append(out, fmt.Sprintf("fails over to a replica %s after its node goes down; %s", policy.Wait(), loss))
 	default:
 		out = append(out, fmt.Sprintf("does not fail over automatically without singleton = true; if its node is "+
-			"lost, run `drover volume failover %s`; %s", shellWord(r.SourceOf(0)), loss))
+			"lost, run `drover volume failover %s`; %s", suggest.Quote(r.SourceOf(0)), loss))
 	}
 	pools := len(slices.DeleteFunc(slices.Collect(snap.PresentNodes()), func(n *state.Node) bool {
 		return n.Resources.PoolMB == 0

@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/suggest"
 )
 
 // YesNo formats a boolean as "yes" or "no".
@@ -25,16 +26,7 @@ func UpperFirst(s string) string {
 }
 
 // ShellQuote quotes a word for a shell if necessary.
-func ShellQuote(word string) string {
-	plain := func(r rune) bool {
-		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' ||
-			strings.ContainsRune("-_./=:,@+", r)
-	}
-	if word != "" && strings.IndexFunc(word, func(r rune) bool { return !plain(r) }) < 0 {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-}
+func ShellQuote(word string) string { return suggest.Quote(word) }
 
 // BriefError returns the message of err without its hint.
 func BriefError(err error) string {
