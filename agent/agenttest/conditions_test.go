@@ -29,8 +29,9 @@ func hasConditions(t *testing.T, via *Node, tolerance int, want ...string) func(
 				got = append(got, p.Subject.Name+" "+string(p.Condition))
 			}
 		}
-		if slices.Sort(got); !slices.Equal(got, want) || o.Cluster.MayFail != tolerance {
-			return fmt.Errorf("conditions %q with tolerance %d, want %q with %d", got, o.Cluster.MayFail, want, tolerance)
+		slices.Sort(got)
+		if !slices.Equal(got, want) || o.Cluster.MayFail != tolerance {
+			return fmt.Errorf("got %q with tolerance %d, want %q with %d", got, o.Cluster.MayFail, want, tolerance)
 		}
 		return nil
 	}
