@@ -35,7 +35,7 @@ func TestNamesWinOverIDPrefixes(t *testing.T) {
 		h.wantOutput(command+" "+allocID[:7], 1, "has no allocations")
 	}
 	h.wantOutput("alloc status "+allocID[:8], 0, "web.g[0]")
-	h.wantOutput("status "+allocID[:6], 1, "is ambiguous")
+	h.wantOutput("status "+allocID[:6], 0, "batch") // a prefix selects a job before an allocation
 
 	submit("n1-backup", "batch", 0)
 	h.wantOutput("status n1", 0, "Drain")

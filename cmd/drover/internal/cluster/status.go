@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -39,8 +38,8 @@ func NewStatusCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// showAny prints the status of the job, node or agent that is named ref, searching in that order. Otherwise ref must be
-// a prefix of exactly one job, allocation or node.
+// showAny prints the status of the job, node or agent that is named ref, searching in that order. Otherwise ref is a
+// prefix of a job, an allocation or a node, again in that order.
 func showAny(ctx context.Context, r *cli.Query, c *api.Client, ref string, s cli.Output) error {
 	j, jobErr := cli.Find(ctx, r, api.QueryOptions{}, ref, c.FindJob)
 	showJob := func() error { return job.ShowStatus(ctx, r, c, j.ID, s, job.StatusOptions{}) }
@@ -66,48 +65,27 @@ func showAny(ctx context.Context, r *cli.Query, c *api.Client, ref string, s cli
 			"%d agents are named %q", len(agents), ref)
 	}
 
+	if jobErr == nil {
+		return showJob()
+	}
+	if !cli.IsNotFound(jobErr) {
+		return jobErr
+	}
+
 	a, allocErr := cli.Find(ctx, r, api.QueryOptions{}, ref, c.FindAllocation)
-	showAlloc := func() error { return alloc.ShowStatus(ctx, r, c, a.ID, s, alloc.StatusOptions{}) }
-	return showOnlyMatch(ref, []prefixMatch{
-		{"job " + j.ID, jobErr, showJob},
-		{"allocation " + a.ID, allocErr, showAlloc},
-		{"node " + n.ID, nodeErr, showNode},
-	})
-}
-
-// prefixMatch is the result of looking up a prefix among the objects of one kind.
-type prefixMatch struct {
-	name string
-	err  error
-	show func() error
-}
-
-// showOnlyMatch shows the object that was found, and fails unless there is exactly one.
-func showOnlyMatch(ref string, matches []prefixMatch) error {
-	var notFound error = api.NewError(api.CodeNotFound,
+	switch {
+	case allocErr == nil:
+		return alloc.ShowStatus(ctx, r, c, a.ID, s, alloc.StatusOptions{})
+	case !cli.IsNotFound(allocErr):
+		return allocErr
+	case nodeErr == nil:
+		return showNode()
+	case !cli.IsNotFound(nodeErr):
+		return nodeErr
+	}
+	return api.NewError(api.CodeNotFound,
 		"list them with `drover job status`, `drover alloc status` and `drover node status`",
 		"no job, allocation, node or agent matches %q", ref)
-	var names []string
-	var show func() error
-	for _, m := range matches {
-		switch {
-		case m.err == nil:
-			names, show = append(names, m.name), m.show
-		case errors.Is(m.err, api.ErrForbidden):
-			notFound = m.err
-		case !cli.IsNotFound(m.err):
-			return m.err
-		}
-	}
-
-	switch len(names) {
-	case 0:
-		return notFound
-	case 1:
-		return show()
-	}
-	return api.NewError(api.CodeConflict, "use the full name or a longer prefix", "%q is ambiguous: it matches %s", ref,
-		strings.Join(names, " and "))
 }
 
 // findAgents returns the agents whose name or ID is ref.
