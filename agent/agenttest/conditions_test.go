@@ -5,7 +5,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -107,5 +109,48 @@ func TestFailingSnapshotsOfEveryServerAreReported(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.Eventually(90*time.Second, hasConditions(t, c.Nodes[0], 1))
+	})
+}
+
+// failWrites makes the open descriptors of a file read-only.
+func failWrites(t *testing.T, path string) {
+	readOnly, err := os.Open(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer readOnly.Close()
+
+	file, _ := readOnly.Stat()
+	links, _ := filepath.Glob("/proc/self/fd/*")
+	for _, link := range links {
+		fd, _ := strconv.Atoi(filepath.Base(link))
+		if info, err := os.Stat(link); err != nil || !os.SameFile(info, file) || fd == int(readOnly.Fd()) {
+			continue
+		}
+		if err := syscall.Dup3(int(readOnly.Fd()), fd, syscall.O_CLOEXEC); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestFollowerThatCannotAppendServesNoOldRoutes(t *testing.T) {
+	inBubble(t, Options{Servers: 3}, func(t *testing.T, c *Cluster) {
+		leader := c.Leader()
+		follower := c.Nodes[(slices.Index(c.Nodes, leader)+1)%3]
+		time.Sleep(2 * time.Minute) // until its node polls it rather than another server
+
+		failWrites(t, filepath.Join(follower.Dir, "raft", "raft.wal"))
+		web := Job("web", 3)
+		web.Constraints = append(web.Constraints, state.Constraint{Operand: state.OperandDistinctHosts})
+		web.TaskGroups[0].Services = []state.Service{{Name: "web", Provider: "nomad", PortLabel: "8080"}}
+		if err := c.Run(leader, web); err != nil {
+			t.Fatal(err)
+		}
+
+		c.waitEndpoints("web", c.Nodes, 15*time.Second, follower)
+		c.Eventually(15*time.Second, hasConditions(t, leader, 0, follower.Name+" RaftLogFailing"))
+		if h := follower.agent.Health(); h.Server.OK {
+			t.Errorf("the follower's health is %+v", h.Server)
+		}
 	})
 }
