@@ -1,6 +1,7 @@
 package state
 
 import (
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -89,15 +90,15 @@ func (s *Snapshot) selectors(row *ServiceName, offers []Offer) []Endpoint {
 	}
 
 	// Offers share their Service if they were placed together.
-	routes, connectJobs := map[*Service][]string{}, map[string]bool{}
+	routes, connectJobs := map[*Service][]string{}, map[string]*Service{}
 	for i := range offers {
 		o := &offers[i]
 		if _, known := routes[o.Service]; !known {
 			routes[o.Service] = sortedSet(append(o.Service.Ingress.routeIDs(), s.addedRoutes(o)...))
 			all = append(all, routes[o.Service]...)
 		}
-		if o.Why == "" && o.Service.hasSidecar() {
-			connectJobs[o.JobID] = true
+		if o.Why == "" && o.Service.acceptsUpstreams() {
+			connectJobs[o.JobID] = o.Service
 		}
 	}
 	all = sortedSet(all)
@@ -162,20 +163,31 @@ func (s *Snapshot) addedRoutes(o *Offer) (ids []string) {
 	return slices.DeleteFunc(ids, func(id string) bool { return slices.Contains(existing, id) })
 }
 
-// outsideConnect reports whether an instance has no Connect sidecar, although another block of its job version has one,
-// or another job has a ready instance with one. connectJobs holds the IDs of the jobs with such an instance.
-func (s *Snapshot) outsideConnect(o *Offer, connectJobs map[string]bool) bool {
+// acceptsUpstreams reports whether a block has a sidecar and a port. One without a port only declares upstreams.
+func (s *Service) acceptsUpstreams() bool { return s.hasSidecar() && s.PortLabel != "" }
+
+// outsideConnect reports whether an instance has no Connect sidecar, although another block of its job version accepts
+// upstreams, or a ready instance of another job does. connectJobs holds the block of such an instance by job ID.
+func (s *Snapshot) outsideConnect(o *Offer, connectJobs map[string]*Service) bool {
 	if o.Service.hasSidecar() {
 		return false
 	}
-	if len(connectJobs) > 0 && !connectJobs[o.JobID] {
-		return true
+
+	var others []*Service
+	if connectJobs[o.JobID] == nil {
+		others = slices.Collect(maps.Values(connectJobs))
+	}
+	if j := s.JobVersion(o.Namespace, o.JobID, o.JobVersion); j != nil {
+		for _, def := range j.servicesNamed(o.written) {
+			if def.acceptsUpstreams() {
+				others = append(others, &def)
+			}
+		}
 	}
 
-	j := s.JobVersion(o.Namespace, o.JobID, o.JobVersion)
-	return j != nil && slices.ContainsFunc(j.servicesNamed(o.written), func(def Service) bool {
-		return def.hasSidecar()
-	})
+	// Level 4 agents store a sidecar only if it has upstreams, so a block for the same port may have had one too.
+	mayBeEqual := func(def *Service) bool { return def.PortLabel == o.Service.PortLabel && len(def.upstreams()) > 0 }
+	return len(others) > 0 && !slices.ContainsFunc(others, mayBeEqual)
 }
 
 // How closely the tags of an instance match the Traefik service that a router names.

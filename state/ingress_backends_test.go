@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 // shopJob returns a job whose service blocks are all named "shop". Its port labels are da and db.
@@ -152,4 +153,57 @@ func TestUpstreamsReachOnlyConnectBlocks(t *testing.T) {
 	if len(slices.Compact(digests)) != 2 {
 		t.Error("nodes would not notice the change")
 	}
+}
+
+// Level 4 agents store a sidecar only if it has upstreams.
+func TestUpstreamsReachBlocksStoredWithoutTheirSidecar(t *testing.T) {
+	proxy := &SidecarProxy{Upstreams: []Upstream{{DestinationName: "db", LocalBindPort: 5432}}}
+	connect := &Connect{SidecarService: &SidecarService{Proxy: proxy}}
+	plain := Service{PortLabel: "da"}
+	twoJobs := func(port string) []*Job {
+		return []*Job{shopJob("one", "v1", plain), shopJob("two", "v1", Service{PortLabel: port, Connect: connect})}
+	}
+
+	for name, c := range map[string]struct {
+		jobs []*Job
+		want []int
+	}{
+		"block without a port":   {[]*Job{shopJob("one", "v1", plain, Service{Connect: connect})}, []int{20001}},
+		"job without a port":     {twoJobs(""), []int{20001}},
+		"job with the same port": {twoJobs("da"), []int{20001, 20003}},
+		"job with another port":  {twoJobs("db"), []int{80}},
+	} {
+		h := newTestStore(t).raise()
+		h.must(RegisterNode{Node: podNode("n1")})
+		for i, j := range c.jobs {
+			group(j).Networks[0].Mode = NetworkBridge
+			h.reportCheck(h.place(h.job(j), 0, "n1", 20001+2*i, 20002+2*i), uint64(i+1), TaskRunning, "")
+		}
+
+		var got []int
+		v, _ := h.snap().NetService(h.snap().ServiceName("default", "shop"), nil)
+		for _, e := range v.Endpoints {
+			if e.Port != 0 && !e.NoUpstreams {
+				got = append(got, e.Port)
+			}
+		}
+		slices.Sort(got)
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: upstreams reach %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestSleepingGroupKeepsItsRouteBesideAnotherGroup(t *testing.T) {
+	sleeper := *group(shopJob("one", "v1", tagBlock("da", "traefik.http.routers.r.rule=Host(`a`)")))
+	sleeper.Name, sleeper.Count = "sleeper", 0
+	sleeper.Scaling = &Scaling{Max: 2, Enabled: true,
+		Policy: &ScalingPolicy{CPU: 60, Cooldown: time.Minute, Idle: time.Minute}}
+	j := shopJob("one", "v1", Service{PortLabel: "db"})
+	j.TaskGroups = append(j.TaskGroups, sleeper)
+
+	h := newTestStore(t).raise()
+	h.node("n1")
+	h.reportCheck(h.place(h.job(j), 0, "n1", 20001, 20002), 1, TaskRunning, "")
+	h.wantReached("a[]")
 }

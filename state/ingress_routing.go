@@ -166,6 +166,12 @@ func (r *Routing) jobRoutes(out *serviceRoutes, j *Job, service string, offers [
 		for _, tags := range r.tagsWithoutAllocs(j, service, written) {
 			add(tags, nil)
 		}
+	} else if !r.rules.level3 {
+		for _, tags := range j.onDemandTags(service, offers) {
+			if !slices.ContainsFunc(variants, func(v tagVariant) bool { return slices.Equal(v.tags, tags) }) {
+				add(tags, nil)
+			}
+		}
 	}
 	out.routes = append(out.routes, mergeVariants(r.rules.config, variants)...)
 	out.variants = append(out.variants, variants...)
@@ -175,7 +181,7 @@ func (r *Routing) jobRoutes(out *serviceRoutes, j *Job, service string, offers [
 // each block of the service.
 func (r *Routing) tagsWithoutAllocs(j *Job, service string, blocks [][]string) [][]string {
 	if isInterpolated(strings.Join(slices.Concat(blocks...), "")) {
-		blocks = j.onDemandTags(service)
+		blocks = j.onDemandTags(service, nil)
 	}
 	if r.rules.level3 { // adoptRoutes reads them as one set
 		return [][]string{slices.Concat(blocks...)}
@@ -370,11 +376,13 @@ func (g *TaskGroup) UsesHostNetwork() bool {
 	return slices.ContainsFunc(g.Tasks, func(t Task) bool { return !g.Shares(&t) })
 }
 
-// onDemandTags returns the tags that define the routes of a service while its groups that scale to zero have no
-// allocations, by service block and interpolated as far as the job determines them.
-func (j *Job) onDemandTags(service string) (tags [][]string) {
+// onDemandTags returns the tags that define the routes of a service in the groups that scale to zero and have none of
+// the offers, by service block and interpolated as far as the job determines them.
+func (j *Job) onDemandTags(service string, offers []Offer) (tags [][]string) {
 	j.eachService(func(g *TaskGroup, def *Service) {
-		if def.Name == service && g.Scaling.ScalesToZero() && j.SleepObstacle(g) == "" {
+		onDemand := def.Name == service && g.Scaling.ScalesToZero() && j.SleepObstacle(g) == ""
+		inGroup := func(o Offer) bool { return o.JobID == j.ID && o.TaskGroup == g.Name }
+		if onDemand && !slices.ContainsFunc(offers, inGroup) {
 			tags = append(tags, j.interpolateTags(g, def, def.Tags))
 		}
 	})
