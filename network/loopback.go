@@ -33,7 +33,8 @@ type LoopbackPort struct {
 // loopbackAttempt records the last attempt to write a pod's rules.
 type loopbackAttempt struct {
 	ports   []LoopbackPort
-	retryAt time.Time // zero if it succeeded
+	err     error
+	retryAt time.Time // if err is set
 }
 
 // syncLoopbacks applies the changes of in-place updates, and of the time before the agent started. n.mu must be held.
@@ -45,7 +46,7 @@ func (n *Network) syncLoopbacks() {
 	for id, ports := range n.cfg.LoopbackPorts() {
 		p, exists := n.pods[id]
 		last, known := n.loopbacks[id]
-		retry := !last.retryAt.IsZero() && time.Now().After(last.retryAt)
+		retry := last.err != nil && time.Now().After(last.retryAt)
 		outdated := !known || retry || !slices.Equal(last.ports, ports)
 		if exists && outdated && pinned(n.Netns(id)) {
 			p.Loopback = ports
@@ -55,19 +56,28 @@ func (n *Network) syncLoopbacks() {
 	}
 }
 
-// forwardToLoopback writes a pod's rules. A failure is reported as an event and does not stop the pod, whose service
-// may well listen on all addresses. n.mu must be held.
+// forwardToLoopback writes a pod's rules. A failure is reported by loopbackFault and does not stop the pod, whose
+// service may well listen on all addresses. n.mu must be held.
 func (n *Network) forwardToLoopback(p Pod) {
-	attempt := loopbackAttempt{ports: p.Loopback}
-	if err := n.writeLoopbackRules(p); err != nil {
-		attempt.retryAt = time.Now().Add(loopbackRetryInterval)
-		if n.loopbacks[p.AllocID].retryAt.IsZero() {
-			n.cfg.Event("Network Failure", fmt.Sprintf("Connect services of allocation %s are unreachable if they "+
-				"listen on 127.0.0.1: %s. Check that the kernel module nft_socket is installed.",
-				p.AllocID, oneLine(err)))
+	err := n.writeLoopbackRules(p)
+	n.loopbacks[p.AllocID] = loopbackAttempt{p.Loopback, err, time.Now().Add(loopbackRetryInterval)}
+}
+
+// loopbackFault describes the pods whose rules could not be written, or returns "". n.mu must be held.
+func (n *Network) loopbackFault() string {
+	var failed []string
+	for id, attempt := range n.loopbacks {
+		if attempt.err != nil && len(attempt.ports) > 0 {
+			failed = append(failed, id)
 		}
 	}
-	n.loopbacks[p.AllocID] = attempt
+	if len(failed) == 0 {
+		return ""
+	}
+
+	slices.Sort(failed)
+	return fmt.Sprintf("Connect services that listen on 127.0.0.1 are unreachable (allocations: %s): %s; check that "+
+		"the kernel module nft_socket is installed", abbreviatedList(failed), oneLine(n.loopbacks[failed[0]].err))
 }
 
 func (n *Network) writeLoopbackRules(p Pod) error {

@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -89,4 +91,23 @@ func TestConnectServiceOnLoopback(t *testing.T) {
 	clear(local.loopbacks) // as after a restart of the agent
 	update()
 	expect(remote.Netns("web"), "10.64.2.5:81", "")
+}
+
+func TestLoopbackFailureIsReportedUntilRepaired(t *testing.T) {
+	m := lan(t, 1500, 1500)[0]
+	ports := []LoopbackPort{{Port: 80}}
+	m.in(t, func() error { return m.AddPod(t.Context(), Pod{AllocID: "db", Slot: 5, Loopback: ports}) })
+	m.cfg.LoopbackPorts = func() map[string][]LoopbackPort { return map[string][]LoopbackPort{"db": ports} }
+
+	m.loopbacks["db"] = loopbackAttempt{ports, unix.ENOENT, time.Now().Add(time.Hour)}
+	m.inspections(t, 1)
+	if c := m.Condition(); !strings.Contains(c.Fault, "nft_socket") || c.Down || len(c.Unreachable) > 0 {
+		t.Errorf("after a failure, the condition is %+v", c)
+	}
+
+	m.loopbacks["db"] = loopbackAttempt{ports: ports, err: unix.ENOENT}
+	m.inspections(t, 1)
+	if c := m.Condition(); c.Fault != "" {
+		t.Errorf("after a retry, the condition is %+v", c)
+	}
 }

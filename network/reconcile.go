@@ -1,6 +1,7 @@
 package network
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,6 +74,7 @@ func (n *Network) inspect(ctx context.Context) (next time.Duration) {
 			c.Fault = err.Error()
 		}
 	}
+	c.Fault = cmp.Or(c.Fault, n.loopbackFault())
 	n.publishCondition(c)
 	return next
 }
