@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
 
@@ -23,10 +24,21 @@ func (c *Client) DialPort(ctx context.Context, allocID, name string) (net.Conn, 
 	if err != nil {
 		return nil, insideError(err)
 	}
-	port, err := choosePort(ports, name)
+	a, found := c.assignedAlloc(allocID)
+	if !found { // another allocation may have its address and ports by now
+		return nil, api.NewError(api.CodeConflict, "list the running allocations with `drover alloc status`",
+			"allocation %s is not running", allocID)
+	}
+
+	allocIP := ""
+	if a.Slot > 0 && c.pods != nil {
+		allocIP = c.pods.Addr(a.Alloc)
+	}
+	port, err := choosePort(ports, allocIP, name)
 	if err != nil {
 		return nil, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, dialPortTimeout)
 	defer cancel()
 	var last error
@@ -40,13 +52,48 @@ func (c *Client) DialPort(ctx context.Context, allocID, name string) (net.Conn, 
 			break
 		}
 	}
+
+	expected := "$NOMAD_PORT_" + port.Label
+	if port.HostPort == 0 {
+		expected = "0.0.0.0:" + name
+	}
 	return nil, api.NewError(api.CodeUnavailable,
-		"check with `drover alloc logs` that the task is ready and listens on $NOMAD_PORT_"+port.Label,
+		"check with `drover alloc logs` that the task is ready and listens on "+expected,
 		"cannot connect to port %q of allocation %s: %s", port.Label, allocID, last)
 }
 
-// choosePort finds a port by its label, its host port number or its mapped port number.
-func choosePort(ports []state.AllocPort, name string) (state.AllocPort, error) {
+// assignedAlloc returns an allocation that has not been cleaned up on this node.
+func (c *Client) assignedAlloc(id string) (a runtime.Local, found bool) {
+	for _, a := range c.runner.Assigned() {
+		if a.ID == id {
+			return a, true
+		}
+	}
+	return runtime.Local{}, false
+}
+
+// listenPorts returns the ports of an allocation's port blocks and services: those at its own IP address if it has one,
+// and otherwise those on the node.
+func listenPorts(a runtime.Local) (ports []int) {
+	for _, p := range a.Ports {
+		if p.AllocIP != "" {
+			ports = append(ports, p.To)
+		} else if a.Slot == 0 {
+			ports = append(ports, p.HostPort)
+		}
+	}
+
+	for _, s := range a.Group.AllServices() {
+		if port, err := strconv.Atoi(s.PortLabel); err == nil && port > 0 {
+			ports = append(ports, port)
+		}
+	}
+	return ports
+}
+
+// choosePort finds a port by its label, its host port number or its mapped port number. If the allocation has its own
+// IP address, any other number is a port at that address.
+func choosePort(ports []state.AllocPort, allocIP, name string) (state.AllocPort, error) {
 	var available []string
 	for _, p := range ports {
 		number := strconv.Itoa(p.HostPort)
@@ -55,6 +102,11 @@ func choosePort(ports []state.AllocPort, name string) (state.AllocPort, error) {
 		}
 		available = append(available, fmt.Sprintf("%s (%s)", p.Label, number))
 	}
+
+	if number, err := strconv.ParseUint(name, 10, 16); err == nil && number > 0 && allocIP != "" {
+		return state.AllocPort{Label: name, AllocIP: allocIP, To: int(number)}, nil
+	}
+
 	if len(available) == 0 {
 		return state.AllocPort{}, api.NewError(api.CodeInvalid, "add a network block with a port to the group",
 			"the allocation has no ports")

@@ -311,15 +311,16 @@ func (c *Client) hasPendingConns(a *state.Alloc) bool {
 	if c.pods == nil {
 		return false
 	}
-	path, ports := "", []int(nil)
-	for _, p := range a.Ports {
-		if p.AllocIP != "" {
-			path, ports = c.pods.NetNS(a.ID), append(ports, p.To)
-		} else if a.Slot == 0 {
-			ports = append(ports, p.HostPort)
-		}
+	local, found := c.assignedAlloc(a.ID)
+	if !found {
+		return false
 	}
-	pending, err := network.Called(path, ports)
+
+	path := ""
+	if a.Slot > 0 {
+		path = c.pods.NetNS(a.ID)
+	}
+	pending, err := network.Called(path, listenPorts(local))
 	if err != nil {
 		c.log.Debug("cannot check an allocation for pending connections", "alloc", a.ID, "error", err)
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"regexp"
@@ -82,5 +83,25 @@ func TestPortForward(t *testing.T) {
 		if c := <-code; c != 0 && c != cli.ExitInterrupted {
 			t.Errorf("exit %d: %s", c, errOut.String())
 		}
+	}
+}
+
+// The ports of a stopped allocation may belong to another one.
+func TestPortForwardRefusesStoppedAllocation(t *testing.T) {
+	t.Parallel()
+	h := newStoryCluster(t).ready()
+	h.must("job", "run", "--detach", h.file("ported.hcl", jobWithPort))
+	h.waitAllocs("ported", 1, "running")
+	h.must("job", "stop", "--detach", "ported")
+	h.waitAllocs("ported", 1, "ended")
+	allocs, _, err := h.api.JobAllocations(t.Context(), "ported", api.QueryOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	conn, other := net.Pipe()
+	defer other.Close()
+	if err := h.api.ForwardPort(t.Context(), allocs[0].ID, "http", conn); !errors.Is(err, api.ErrConflict) {
+		t.Errorf("got %v, want a conflict", err)
 	}
 }

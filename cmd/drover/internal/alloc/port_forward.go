@@ -122,7 +122,8 @@ func acceptForwarded(
 	}
 }
 
-// parsePortSpec parses "port" or "local:port". It returns an error if the allocation does not have the port.
+// parsePortSpec parses "port" or "local:port". It returns an error if the allocation does not have the port. One with
+// its own IP address has every port number.
 func parsePortSpec(x api.AllocListItem, spec string) (local, port string, err error) {
 	local, port, hasLocal := strings.Cut(spec, ":")
 	if !hasLocal {
@@ -136,8 +137,18 @@ func parsePortSpec(x api.AllocListItem, spec string) (local, port string, err er
 		}
 		names = append(names, fmt.Sprintf("%s (%d)", p.Label, p.To))
 	}
+
+	if match == nil && x.Address != "" {
+		number, err := strconv.ParseUint(port, 10, 16)
+		if err == nil && number > 0 {
+			match = &state.AllocPort{To: int(number)}
+		} else if len(x.Ports) == 0 {
+			return "", "", fmt.Errorf("the allocation has no port %q; specify a number from 1 to 65535", port)
+		}
+	}
+
 	switch {
-	case len(x.Ports) == 0:
+	case match == nil && len(x.Ports) == 0:
 		return "", "", errors.New("the allocation has no ports; add a network block with a port to its group")
 	case match == nil:
 		return "", "", fmt.Errorf("the allocation has no port %q; its ports are %s", port, strings.Join(names, ", "))
