@@ -17,7 +17,8 @@ import (
 func (o *overview) checkRoutes() {
 	taken := map[string][]string{}
 	reported, web, named := map[state.Subject]bool{}, false, false
-	for _, r := range o.snap.Routing(o.sharedMiddlewares(), o.visible).List() {
+	routes := o.snap.Routing(o.sharedMiddlewares(), o.visible).List()
+	for _, r := range routes {
 		subject := state.Subject{Type: "service", ID: r.ServiceName, Name: r.ServiceName, Namespace: r.Namespace}
 		if reported[subject] || !o.visible(r.Namespace) || r.Route.SendsOn() {
 			continue
@@ -33,7 +34,7 @@ func (o *overview) checkRoutes() {
 			if _, known := taken[r.Namespace]; !known {
 				taken[r.Namespace] = o.snap.TakenWebPorts(r.Namespace)
 			}
-			reasons = slices.Concat(reasons, []string{r.Route.Closed()}, taken[r.Namespace])
+			reasons = slices.Concat(reasons, []string{r.Route.Closed(), o.deniedByOtherGroup(&r)}, taken[r.Namespace])
 		}
 		if reason := cmp.Or(reasons...); reason != "" {
 			reported[subject] = true
@@ -49,6 +50,27 @@ func (o *overview) checkRoutes() {
 		o.checkNodeIngress(named)
 	}
 	o.checkPublishedPorts(o.snap.BusyPorts())
+	o.checkOldAgents(routes)
+}
+
+// deniedByOtherGroup returns why a route is not served although its own backends allow ingress traffic, or "".
+func (o *overview) deniedByOtherGroup(r *state.IngressRoute) string {
+	if r.Why == "" {
+		return ""
+	}
+
+	denies := func(offer state.Offer) bool {
+		c := offer.Group.Callers(offer.Namespace)
+		return c != nil && !c.Outside
+	}
+	offers := o.snap.Offers(r.Namespace, r.ServiceName)
+	i := slices.IndexFunc(offers, denies)
+	if i < 0 || slices.ContainsFunc(o.snap.RouteBackends(r), denies) {
+		return ""
+	}
+
+	return fmt.Sprintf("%s also provides the service, and its network.allow_from does not allow ingress traffic; "+
+		"give its service another name", offers[i].Name)
 }
 
 // checkNodeIngress reports nodes that cannot serve routes, unless an allocation on the node uses the ingress ports
