@@ -286,11 +286,25 @@ func dataLocations(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) map
 			other.Job.Group(g.Name) == nil
 	}
 
-	var locations map[int]dataLocation
+	var own []*state.Alloc
 	for a := range snap.AllocsByJob(job.Namespace, job.ID) {
-		if a.CreateIndex < job.CreateIndex || a.TaskGroup != g.Name && !renamed(a) {
-			continue
+		if a.CreateIndex >= job.CreateIndex && (a.TaskGroup == g.Name || renamed(a)) {
+			own = append(own, a)
 		}
+	}
+	locations := lastWriters(snap, own, g)
+
+	inherited := lastWriters(snap, snap.ReplacedAllocs(job, g), g)
+	if inherited == nil || state.OnEveryNode(job.Type) {
+		return locations
+	}
+	maps.Copy(inherited, locations)
+	return inherited
+}
+
+// lastWriters returns where the newest of the allocations at each index has written to a volume of g, or nil.
+func lastWriters(snap *state.Snapshot, allocs []*state.Alloc, g *state.TaskGroup) (locations map[int]dataLocation) {
+	for _, a := range allocs {
 		if last, has := locations[a.Index]; has && newer(last.alloc, a) {
 			continue
 		}

@@ -119,7 +119,7 @@ func (p *pass) reserveGrowth(key autoscale.Key) (fit groupFit) {
 	d := diffJob(p.snap, p.snap.Job(key.Namespace, key.Job), p.evacuations, p.now)
 	if d.deferred { // the diff has not listed the allocations that stay
 		for _, g := range d.groups {
-			g.reconcileSlots(d)
+			g.reconcile(d)
 		}
 	}
 

@@ -154,6 +154,7 @@ func (p *pass) placeGroup(out *outcome, g *groupOutcome) bool {
 	p.startStable(g)
 	p.holdSingletons(out, g)
 	p.holdCounterparts(out, g)
+	g.holdForPruned(out.diff)
 	if g.spec.group.Ordered {
 		return p.placeInOrder(out, g) && p.preempt(out, g) && p.replace(out, g)
 	}

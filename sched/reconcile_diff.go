@@ -214,7 +214,13 @@ func (d *jobDiff) newGroup(group *state.TaskGroup) *groupDiff {
 	if !g.inRollout || g.status == state.RolloutSuccessful {
 		return g
 	}
-	if v := d.snap.FallbackVersion(d.job, group.Name); v != nil && !d.equivalent(v, d.job, group.Name) {
+
+	v := d.snap.FallbackVersion(d.job, group.Name)
+	if v == nil {
+		return g
+	}
+	failedToMove := g.status == state.RolloutFailed && d.snap.ChangesPlacement(v, d.job, group.Name)
+	if failedToMove || !d.equivalent(v, d.job, group.Name) {
 		g.stable = versionSpec(d.snap, d.job, v, group.Name)
 	}
 	return g
@@ -419,12 +425,22 @@ func (d *jobDiff) moveReason(a *state.Alloc, to *groupSpec) string {
 		!d.keepsPlugin(a, drain) && !d.awaitsMove(to, a.Index, false) {
 		return "its node is draining"
 	}
-	if (a.JobVersion != to.job.Version || a.InPlace > 0) && d.runsVersion(a, to.job) { // placed with another version
-		if n := d.snap.Node(a.NodeID); n != nil && !to.admits(n) {
-			return replacedBy(to.job)
-		}
+	if d.misplaced(a, to) {
+		return replacedBy(to.job)
 	}
 	return ""
+}
+
+// misplaced reports whether an allocation has the tasks of a version, but another version placed it on a node that this
+// one does not allow.
+func (d *jobDiff) misplaced(a *state.Alloc, to *groupSpec) bool {
+	placedByOther := a.JobVersion != to.job.Version || a.InPlace > 0
+	if !placedByOther || !d.runsVersion(a, to.job) {
+		return false
+	}
+
+	n := d.snap.Node(a.NodeID)
+	return n != nil && !to.admits(n)
 }
 
 func replacedBy(v *state.Job) string { return fmt.Sprintf("replaced by job version %d", v.Version) }

@@ -135,6 +135,34 @@ func (p *pass) holdCounterparts(out *outcome, g *groupOutcome) {
 	})
 }
 
+// holdForPruned removes the requests whose slot is still running in a pruned job, see state.Job.Replaces.
+func (g *groupOutcome) holdForPruned(d *jobDiff) {
+	if len(g.requests) == 0 || len(d.job.Replaces) == 0 {
+		return
+	}
+
+	pruned := d.snap.ReplacedAllocs(d.job, g.spec.group)
+	g.requests = slices.DeleteFunc(g.requests, func(r request) bool {
+		for _, a := range pruned {
+			sameSlot := a.Index == r.index
+			if g.system != nil {
+				sameSlot = d.evacuations.fleet.position(a.NodeID) == g.position(&r)
+			}
+
+			switch {
+			case sameSlot && d.snap.Excludes(a, r.spec.group):
+				g.held = append(g.held, d.heldBy(&r, a))
+			case sameSlot && d.snap.Holds(a) && !a.Fenced:
+				g.hold(1, waitsForStopOf(a))
+			default:
+				continue
+			}
+			return true
+		}
+		return false
+	})
+}
+
 func waitsForStopOf(a *state.Alloc) string {
 	return fmt.Sprintf("waits for %s on node %s to stop, because they cannot run at the same time", a.Name, a.NodeName)
 }

@@ -92,7 +92,8 @@ func (o *outcome) predecessorNodes(g *groupOutcome, spec *groupSpec) (out []stri
 func (o *outcome) waitsForStop() bool {
 	return slices.ContainsFunc(o.groups, func(g groupOutcome) bool {
 		mayDisplace := len(g.unplaced) > 0 && len(o.diff.job.Predecessors()) > 0
-		return len(g.awaitingStop)+len(g.displacing) > 0 || mayDisplace
+		mayAwaitPruned := len(g.held) > 0 && len(o.diff.job.Replaces) > 0
+		return len(g.awaitingStop)+len(g.displacing) > 0 || mayDisplace || mayAwaitPruned
 	})
 }
 

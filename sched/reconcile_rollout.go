@@ -162,7 +162,8 @@ func (d *jobDiff) shouldRevert() bool {
 		return false
 	}
 	for _, g := range d.groups {
-		changes = changes || !d.equivalent(stable, d.job, g.spec.group.Name)
+		name := g.spec.group.Name
+		changes = changes || !d.equivalent(stable, d.job, name) || d.snap.ChangesPlacement(stable, d.job, name)
 	}
 	return changes || len(stable.TaskGroups) != len(d.job.TaskGroups)
 }
@@ -187,6 +188,9 @@ func (g *groupDiff) progress(d *jobDiff) (progress groupProgress) {
 		sl := &g.slots[i]
 		healthy, tried := false, false
 		for _, a := range sl.live {
+			if !d.unreachable[a] && d.misplaced(a, g.spec) {
+				continue
+			}
 			healthy = progress.observe(d, a) || healthy
 			tried = tried || d.runsVersion(a, d.job)
 		}

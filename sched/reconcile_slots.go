@@ -52,8 +52,10 @@ func (g *groupDiff) addReplacement(d *jobDiff, s *slot, old *state.Alloc, to *gr
 	if rep.migrates = rep.reason != ""; !rep.migrates {
 		rep.reason = replacedBy(to.job)
 	}
-	rep.inPlace = rep.outdated && !rep.migrates && d.sameTasks(old, to.job)
-	rep.resizable = !rep.inPlace && !d.failedWith(s, to.job) && d.resizable(old, to)
+	if to != g.spec || !g.startedAsFallback(d, old) {
+		rep.inPlace = rep.outdated && !rep.migrates && d.sameTasks(old, to.job)
+		rep.resizable = !rep.inPlace && !d.failedWith(s, to.job) && d.resizable(old, to)
+	}
 	rep.advances = g.rollingIn(s) && rep.outdated && !g.isInFlight(d, s)
 	rep.request = request{index: s.index, spec: to, kind: requestSurge, alongside: old, description: rep.reason}
 	if rep.inPlace || !d.failedWith(s, to.job) || g.reschedule(d, &rep.request, s.terminal) {

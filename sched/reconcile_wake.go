@@ -75,12 +75,19 @@ func (p *pass) startStable(g *groupOutcome) {
 // versionsOverlap reports whether the deployment runs the new version alongside the stable one.
 func (g *groupDiff) versionsOverlap() bool {
 	from, to, name := g.stable.job, g.spec.job, g.spec.group.Name
-	if state.SameWork(from, to, name) || state.Resizable(from, to, name) { // allocations are updated in place
+	if state.SameWork(from, to, name) && state.SameChecks(from, to, name) {
 		return false
 	}
 
 	surge, _ := g.spec.group.Surge()
 	return g.rollout.Canarying() || surge > 0 && !g.stable.group.Singleton
+}
+
+// startedAsFallback reports whether startStable has placed an allocation. It is replaced even if the new version
+// changes only checks or resources, because a broken update in place would leave the group with nothing that serves.
+func (g *groupDiff) startedAsFallback(d *jobDiff, a *state.Alloc) bool {
+	return g.stable != nil && g.stable.group.Scaling.ScalesToZero() && a.CreateIndex > d.job.JobModifyIndex &&
+		!d.runsVersion(a, d.job) && g.versionsOverlap()
 }
 
 // awaitedByRequests reports whether an allocation is the starting stable version of a group that scales to zero. It is

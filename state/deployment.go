@@ -221,7 +221,8 @@ func (t *tx) beginRollout(old, j *Job, scales bool) {
 func (t *tx) nextRollout(old, j *Job, g *TaskGroup, scales bool) (next GroupRollout, continues bool) {
 	before := old.Group(g.Name)
 	next = old.Rollout.Groups[g.Name]
-	continues = t.next.Equivalent(old, j, g.Name) && !t.deploysAfterSleep(old, g.Name) &&
+	moves := old.Rollout.succeeded() && t.next.ChangesPlacement(old, j, g.Name)
+	continues = t.next.Equivalent(old, j, g.Name) && !t.deploysAfterSleep(old, g.Name) && !moves &&
 		(scales && old.Rollout.Status == RolloutFailed || old.Rollout.canContinue(next))
 	if !continues {
 		next = GroupRollout{Since: t.now, Count: old.CountInForce(before)}
@@ -307,4 +308,23 @@ func (t *tx) deploysAfterSleep(old *Job, group string) bool {
 	events := old.Scaled[group].Events
 	woken := len(events) > 0 && events[0].Index == t.index && events[0].From == 0
 	return woken && t.next.meta.Level >= 5 && old.Rollout.succeeded()
+}
+
+// ChangesPlacement reports whether a group of a service job may use other nodes in one version than in another. A
+// deployment then moves its allocations, even if their tasks are unchanged. From level 5 on.
+func (s *Snapshot) ChangesPlacement(a, b *Job, group string) bool {
+	if s.meta.Level < 5 || b.Type != JobTypeService || a.Group(group) == nil || b.Group(group) == nil {
+		return false
+	}
+
+	constraints := func(j *Job) []Constraint {
+		g := j.Group(group)
+		all := slices.Concat(j.Constraints, g.Constraints)
+		for i := range g.Tasks {
+			all = append(all, g.Tasks[i].Constraints...)
+		}
+		return all
+	}
+	return PoolOf(a.NodePool) != PoolOf(b.NodePool) || !slices.Equal(a.Datacenters, b.Datacenters) ||
+		!slices.Equal(constraints(a), constraints(b))
 }

@@ -279,6 +279,7 @@ func (t *tx) planSuccessor(old, j *Job, g *TaskGroup) {
 
 	if old.Group(g.Name) == nil {
 		t.inheritCount(j, g, scaled)
+		t.inheritScale(old, j, g)
 	} else if t.next.Equivalent(old, j, g.Name) && old.Rollout.Ended() == j.Rollout.Ended() {
 		return // its rollout continues
 	}
@@ -302,4 +303,27 @@ func (t *tx) inheritCount(j *Job, g *TaskGroup, count int) {
 	t.recordScale(j, g.Name, GroupScale{Declared: declared}, ScalingEvent{
 		From: declared, To: g.Count, By: ScaledByJob, Message: fmt.Sprintf("version %d was registered", j.Version),
 	})
+}
+
+// inheritScale gives a new group the task sizes that vertical scaling has set in the groups that it replaces, and the
+// count that a user has set.
+func (t *tx) inheritScale(old, j *Job, g *TaskGroup) {
+	s, scaled := j.Scaled[g.Name]
+	if !scaled {
+		s.Declared = g.Count
+	}
+
+	for _, p := range j.Rollout.Predecessors {
+		if !slices.Contains(p.Successors, g.Name) {
+			continue
+		}
+		s.Tasks = append(s.Tasks, scalesInForce(old.Scaled[p.Group].Tasks, g)...)
+		if o := old.ActiveOverride(p.Group, t.now); o != nil && p.Removed && g.Scaling.Automatic() {
+			s.Override = o
+		}
+	}
+
+	if len(s.Tasks) > 0 || s.Override != nil {
+		t.recordScale(j, g.Name, s, ScalingEvent{From: g.Count, To: g.Count})
+	}
 }

@@ -173,6 +173,9 @@ func (t *tx) provenRollout(j *Job) *Rollout {
 		if group == nil {
 			continue
 		}
+		if stable := t.next.StableVersion(j, name); stable != nil && t.next.ChangesPlacement(stable, j, name) {
+			return nil // only the scheduler knows whether the allocations are on matching nodes
+		}
 		for a := range t.next.AllocsByJob(j.Namespace, j.ID) {
 			if a.TaskGroup == name && !a.Canary && a.Serves() && t.next.Live(a) && t.next.WantsSlot(j, a) &&
 				current(a) && !a.Resizing() {

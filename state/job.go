@@ -77,6 +77,9 @@ type Job struct {
 	// Scaled records, by group, how counts have changed. Set by the cluster, and only in the job's row. From level 4
 	// on.
 	Scaled map[string]GroupScale `json:",omitempty"`
+
+	// Replaces lists the pruned jobs whose singletons or data this job takes over. Set by the cluster. From level 5 on.
+	Replaces []string `json:",omitempty"`
 }
 
 // Blocked records since when, and why, allocations of a job cannot be placed. It is written only when it changes, not
@@ -374,6 +377,7 @@ func (j *Job) ClearClusterFields() {
 	j.SubmittedBy = ""
 	j.restoreDeclaredCounts()
 	j.Scaled = nil
+	j.Replaces = nil
 }
 
 // spec returns a shallow copy of the job without the fields that the cluster sets.

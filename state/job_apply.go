@@ -239,6 +239,9 @@ func (t *tx) newVersion(old, spec *Job) Job {
 	if old != nil {
 		j.CreateIndex, j.Stack = old.CreateIndex, old.Stack
 	}
+	if old != nil && !old.Purge {
+		j.Replaces = old.Replaces
+	}
 	return j
 }
 
@@ -321,7 +324,7 @@ func (t *tx) restartJob(old *Job) RegisterJobResult {
 	j := *old
 	if old.Purge { // the job starts over
 		j.restoreDeclaredCounts()
-		j.Scaled = nil
+		j.Scaled, j.Replaces = nil, nil
 	}
 	j.Stop, j.Purge = false, false
 	j.Runs = t.nextRuns(old, old)

@@ -123,10 +123,22 @@ func (t *tx) replaceJobs(stack string, jobs []AppliedJob, stops []JobAt) error {
 		return t.stopAll(stops)
 	}
 
+	replaced := make([][]string, len(jobs))
+	for i, a := range jobs {
+		replaced[i] = t.next.replacedJobs(a.Job, stops)
+	}
+
 	if err := t.stopAll(stops); err != nil {
 		return err
 	}
-	return t.registerAll(stack, jobs)
+	if err := t.registerAll(stack, jobs); err != nil {
+		return err
+	}
+
+	for i, a := range jobs {
+		t.recordReplaced(a.Job, replaced[i])
+	}
+	return nil
 }
 
 func (t *tx) stopAll(stops []JobAt) error {

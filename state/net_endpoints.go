@@ -260,5 +260,15 @@ func (s *Snapshot) OnDemandGroups(k ServiceKey) (out []JobGroup) {
 
 // ServiceSleeps reports whether a sleeping group provides the service.
 func (s *Snapshot) ServiceSleeps(k ServiceKey) bool {
-	return slices.ContainsFunc(s.OnDemandGroups(k), func(o JobGroup) bool { return o.Job.Sleeps(o.Group) })
+	return slices.ContainsFunc(s.OnDemandGroups(k), func(o JobGroup) bool { return s.AwaitsRequest(o.Job, o.Group) })
+}
+
+// AwaitsRequest is like Job.Sleeps, but false while a user holds the group at 0, so that no request wakes it.
+func (s *Snapshot) AwaitsRequest(j *Job, g *TaskGroup) bool {
+	if !j.Sleeps(g) {
+		return false
+	}
+
+	_, high := j.ScalingBounds(g, s.LatestTime())
+	return high > 0
 }

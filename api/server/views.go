@@ -27,7 +27,7 @@ func Summarize(snap *state.Snapshot, j *state.Job) api.JobSummary {
 				g.Wanted = snap.Wanted(j, &j.TaskGroups[i])
 			}
 		}
-		g.Sleeping = j.Sleeps(&j.TaskGroups[i])
+		g.Sleeping = snap.AwaitsRequest(j, &j.TaskGroups[i])
 		groups[j.TaskGroups[i].Name] = g
 	}
 	outcome := snap.Outcomes()

@@ -34,6 +34,7 @@ const nonSpecFields = new Set([
   "SubmittedBy",
   "Warnings",
   "Scaled",
+  "Replaces",
 ]);
 
 /** Returns the specification part of a job from the API. Scaled groups get the counts that the job declared. */

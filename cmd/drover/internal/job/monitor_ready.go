@@ -80,7 +80,7 @@ func (m *versionMonitor) finishReady(t groupProgress) error {
 			m.command("why"))
 	case t.Wanted == 0 && m.job.HasSleepingGroup() && m.job.Scaled == nil:
 		return m.printf("The job has not run yet. It sleeps until the first request arrives.\n")
-	case t.Wanted == 0 && m.job.HasSleepingGroup():
+	case t.Wanted == 0 && m.job.HasSleepingGroup() && !heldAtZero(m.job):
 		return m.printf("The job is sleeping; no allocations are running.\n")
 	case t.Wanted == 0:
 		return m.printf("The job has a count of 0; no allocations are running.\n")

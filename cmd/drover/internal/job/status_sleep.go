@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
@@ -51,4 +53,12 @@ func writeSleeping(ctx context.Context, r *cli.Query, c *api.Client, q api.Query
 		_, err = fmt.Fprintf(r.App.Out, "Sleeping until a request arrives: %s\n", humanize.Names(names))
 	}
 	return err
+}
+
+// heldAtZero reports whether a user has scaled every sleeping group of a job to 0, so that no request wakes it.
+func heldAtZero(j *state.Job) bool {
+	return !slices.ContainsFunc(j.TaskGroups, func(g state.TaskGroup) bool {
+		o := j.ActiveOverride(g.Name, time.Now().UnixNano())
+		return j.Sleeps(&g) && (o == nil || !o.Ceiling)
+	})
 }
