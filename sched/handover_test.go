@@ -170,3 +170,19 @@ func TestDeploymentOfPlacementChange(t *testing.T) {
 		}
 	}
 }
+
+func TestUnprovenGroupReturnsAndFails(t *testing.T) {
+	s := newScalingStory(t, "node a; node b")
+	rename := func(group string) {
+		s.w.register(s.job(split("web"), [][]string{split(group + " count=2 update=default mount=/data:/data")}))
+	}
+	rename("a image=v1")
+	s.run("play 4s")
+	rename("c image=v1")
+	s.run("play 4s")
+
+	rename("b image=hang")
+	rename("c image=hang")
+	s.run("play 80s")
+	s.wantServing(1, "v1", "v1")
+}

@@ -107,6 +107,9 @@ func (t *tx) planPredecessors(old, j *Job) {
 			r := GroupRollout{Since: t.now, Count: p.Count}
 			t.planCanaries(old, j, g, &r)
 			j.Rollout.Groups[g.Name] = r
+			if t.next.StableVersion(j, g.Name) == nil { // it can only fall back to its predecessors
+				t.planSuccessor(before, j, g)
+			}
 		case isNew(g.Name):
 			t.planSuccessor(before, j, g)
 		}
