@@ -12,7 +12,7 @@ export CGO_ENABLED := 0
 export PATH := $(PATH):/usr/sbin:/sbin
 
 .DEFAULT_GOAL := build
-.PHONY: help build hello-image deps deps-test deps-postgres demo test test-ui test-vm test-arm64 race race-core test-cli peers test-peers test-manual properties check man package fuzz drills soak bench-binary bench bench-network bench-ingress bench-scaling bench-storage bench-failover bench-growth bench-services bench-sched bench-c1m bench-blocked bench-ui bench-api fmt clean
+.PHONY: help build hello-image deps deps-test deps-postgres demo test test-ui test-vm test-arm64 race race-core test-cli peers test-peers test-manual properties check man package fuzz drills soak soak-jobs bench-binary bench bench-network bench-ingress bench-scaling bench-storage bench-failover bench-growth bench-services bench-sched bench-c1m bench-blocked bench-ui bench-api fmt clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -86,10 +86,11 @@ race-core: deps-test ## the same for the most concurrent packages
 	CGO_ENABLED=1 $(GO) test -race -count=1 -vet=off -timeout 15m \
 	  -skip '^Test(KilledLeaderIsReplacedQuickly|SlowVotesAreNotSplit|KilledAnywhere)$$' $(RACE_CORE)
 
-properties: ## check the scheduler's invariants on CASES (default 10000) random histories each, kill leaders 50 times, soak SEEDS (default 200) in virtual time
+properties: ## check the scheduler's invariants on CASES (default 10000) random histories each, kill leaders 50 times, soak SEEDS (default 200) and run JOBS (default 2000) generated jobs in virtual time
 	$(GO) test -timeout 60m ./sched -run 'TestInvariants|TestAnyRollout|TestSearchFindsBestNode|TestRequeueSetMatchesReference|TestSpreadMeetsItsTargets' -rapid.checks=$(or $(CASES),10000)
 	$(GO) test -timeout 60m ./agent/agenttest -run 'TestLeaderKilled|TestLeadersDie' -kills 50
 	$(GO) test -timeout 120m ./agent/agenttest -run 'TestSoak$$' -soak.seeds $(or $(SEEDS),200)
+	$(GO) test -timeout 60m ./agent/agenttest -run TestGeneratedJobs -jobs.count $(or $(JOBS),2000)
 
 check: ## format, vet, staticcheck, lint limits, allowed imports, documented names, API compatibility, tidy
 	@bash dist/check.sh
@@ -137,6 +138,10 @@ drills: deps-postgres build $(BIN)/hello ## inject each kind of failure ten time
 soak: deps build ## run random operations and faults on four real nodes, and check invariants (SEED=1 ROUNDS=15)
 	@$(GO) build -o $(BIN)/ ./e2e/soak ./e2e/soak/workload
 	@$(BIN)/soak --drover $(BIN)/drover --workload $(BIN)/workload --seed $(or $(SEED),1) --rounds $(or $(ROUNDS),15)
+
+soak-jobs: deps build ## run generated jobs and edits on one and three real nodes, and reduce failures (SEED=1 JOBS=200, or SCENARIO=)
+	@$(GO) build -o $(BIN)/ ./e2e/soak ./e2e/soak/workload
+	@$(BIN)/soak --drover $(BIN)/drover --workload $(BIN)/workload --seed $(or $(SEED),1) --jobs $(or $(JOBS),200) --scenario '$(SCENARIO)'
 
 # Benchmarks also measure Nomad if `make peers` has installed it.
 NOMAD_FLAG = $(addprefix --nomad ,$(wildcard $(abspath $(PEERS))/bin/nomad))

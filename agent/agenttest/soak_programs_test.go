@@ -1,17 +1,21 @@
 package agenttest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"syscall"
 
+	"github.com/drover-io/drover/internal/simnet"
 	"github.com/drover-io/drover/internal/soak"
 	"github.com/drover-io/drover/internal/soak/workload"
 	"github.com/drover-io/drover/runtime"
@@ -31,9 +35,10 @@ type programRunner struct {
 // program is one run of a task.
 type program struct {
 	*workload.Program
-	runner   *programRunner
-	process  soak.Process
-	listener net.Listener // nil unless the program is a server
+	runner    *programRunner
+	process   soak.Process
+	host      *simnet.Host // its node, its pod, or nil if it has no network
+	listeners []net.Listener
 
 	csiVolume string // the path of a simulated mount, which has no files
 }
@@ -47,7 +52,7 @@ func runPrograms(n *Node) *programRunner {
 func (r *programRunner) launch(spec runtime.TaskSpec) (fake.Program, error) {
 	mounts := map[string]string{"/alloc": spec.Dirs.Alloc, "/local": spec.Dirs.Local}
 	for _, v := range spec.Volumes {
-		mounts[v.Destination] = v.Source
+		mounts[filepath.Join("/", v.Destination)] = v.Source
 	}
 	run, err := workload.Start(spec.Env, func(path string) string { return mounts[path] })
 	if run == nil {
@@ -57,14 +62,24 @@ func (r *programRunner) launch(spec runtime.TaskSpec) (fake.Program, error) {
 	defer r.mu.Unlock()
 	r.started++
 	p := &program{Program: run, runner: r}
+	ip := spec.Address
+	if spec.NetNS == "" {
+		ip = r.node.Host.IP()
+	}
+	if ip != "" {
+		p.host = r.node.c.Net.Host(ip)
+	}
 	if spec.Env["NOMAD_JOB_ID"] == "journal" {
 		p.csiVolume = mounts["/data"]
 	}
 	p.process = soak.Process{Node: r.node.index, ID: fmt.Sprint(r.node.Name, "/", r.started), Env: spec.Env,
-		Transport: p}
+		Transport: p, IP: func() string { return ip }, Path: func(name string) string {
+			return filepath.Join(cmp.Or(mounts[filepath.Dir(name)], os.DevNull), filepath.Base(name))
+		}}
 	// A task can start while its agent is being killed. Its host is down then, so the task listens once the host is
-	// back.
-	if err := p.listen(); errors.Is(err, syscall.EADDRINUSE) {
+	// back. A task whose pod address is in use runs too, as it would in its own network namespace.
+	if err := p.listen(); errors.Is(err, syscall.EADDRINUSE) && p.host == r.node.Host {
+		p.closeListeners()
 		return nil, err
 	}
 	r.running = append(r.running, p)
@@ -85,26 +100,36 @@ func (r *programRunner) listenAgain() (err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, p := range r.running {
-		err = errors.Join(err, p.listen())
+		if p.host == r.node.Host {
+			err = errors.Join(err, p.listen())
+		}
 	}
 	return err
 }
 
 func (p *program) listen() error {
-	if p.Port() == "" {
+	if p.host == nil {
 		return nil
 	}
-	ln, err := p.runner.node.Host.Listen(context.Background(), ":"+p.Port())
-	if err != nil {
-		return err
+	for addr, handler := range p.Handlers() {
+		ln, err := p.host.Listen(context.Background(), addr)
+		if err != nil {
+			return err
+		}
+		p.listeners = append(p.listeners, ln)
+		p.runner.servers.Go(func() {
+			server := &http.Server{Handler: handler}
+			_ = server.Serve(ln) // returns when the listener is closed
+			server.Close()
+		})
 	}
-	p.listener = ln
-	p.runner.servers.Go(func() {
-		server := &http.Server{Handler: p}
-		_ = server.Serve(ln) // returns when the listener is closed
-		server.Close()
-	})
 	return nil
+}
+
+func (p *program) closeListeners() {
+	for _, ln := range p.listeners {
+		ln.Close()
+	}
 }
 
 func (p *program) Signal(sig syscall.Signal) {
@@ -117,9 +142,7 @@ func (p *program) Close() {
 	p.runner.mu.Lock()
 	defer p.runner.mu.Unlock()
 	p.runner.running = slices.DeleteFunc(p.runner.running, func(o *program) bool { return o == p })
-	if p.listener != nil {
-		p.listener.Close()
-	}
+	p.closeListeners()
 }
 
 // RoundTrip calls the program directly, bypassing the network.

@@ -51,7 +51,7 @@ func TestSoak(t *testing.T) {
 					t.Errorf("%v\nrepeat: go test ./agent/agenttest -run TestSoak -soak.seeds 1 -soak.seed %d "+
 						"-soak.rounds %d", err, seed, o.Rounds)
 				}
-			}, func(first *Node) { first.c.opts.Ingress = true })
+			}, prepareSoak)
 		})
 	}
 }

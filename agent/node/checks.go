@@ -89,8 +89,8 @@ func isForwarded(ports []state.AllocPort, label string) bool {
 // probeIP returns the IP address at which a task listens on a port that is given as a number, or "" if it has none.
 func (c *Client) probeIP(a *state.Alloc, g *state.TaskGroup, task string) string {
 	switch {
-	case a.Slot > 0 && c.pods != nil && g.ListensInside(task):
-		return c.pods.Addr(a)
+	case a.Slot > 0 && g.ListensInside(task):
+		return c.podAddr(a)
 	case g.UsesHostNetwork():
 		return c.cfg.HostIP
 	}

@@ -96,6 +96,8 @@ func (c *Client) steps(in runtime.StepInput) []runtime.Step {
 	steps := append(c.volumes.steps(in), c.catalogSteps(in.Alloc)...)
 	if c.pods != nil {
 		steps = append(steps, c.pods.Steps(in)...)
+	} else if c.cfg.Simulated != nil && in.Alloc.Slot > 0 {
+		steps = append(steps, c.simulatedPodStep(in.Alloc))
 	}
 	if c.hasDNS() {
 		steps = append(steps, c.edge.Steps(in)...)
@@ -107,6 +109,8 @@ func (c *Client) steps(in runtime.StepInput) []runtime.Step {
 func (c *Client) complete(in runtime.StepInput, spec *runtime.TaskSpec) {
 	if c.pods != nil {
 		c.pods.Complete(in, spec)
+	} else if c.cfg.Simulated != nil {
+		c.completeSimulatedPod(in, spec)
 	}
 	if c.hasDNS() {
 		c.edge.Complete(in, spec)

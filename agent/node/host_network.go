@@ -14,7 +14,7 @@ import (
 func (c *Client) hostNetworks() map[string]string {
 	const loopback = "loopback"
 	found := c.configuredNetworks()
-	if _, defined := c.cfg.Client.HostNetworks[loopback]; defined || c.cfg.Simulated != nil {
+	if _, defined := c.cfg.Client.HostNetworks[loopback]; defined {
 		return found
 	}
 	all := map[string]string{loopback: "127.0.0.1"}

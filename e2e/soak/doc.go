@@ -5,4 +5,8 @@
 //
 // It prints the history as it happens. After a failure it prints the history, the allocations and the violated
 // invariants, and keeps the machines' disks with the agents' logs. Several seeds can run at the same time.
+//
+// With --jobs or --scenario it runs generated jobs and their edits instead, in secure clusters of one and three nodes:
+//
+//	make soak-jobs SEED=7 JOBS=200
 package main

@@ -71,8 +71,9 @@ func (c *cluster) Processes() (all []soak.Process) {
 				env[name] = value
 			}
 			if len(env) > 0 {
-				all = append(all, soak.Process{Node: i, ID: p.dir, Env: env, Transport: transportIn(
-					filepath.Join(p.dir, "ns/net"), net.JoinHostPort("127.0.0.1", env["NOMAD_PORT_http"]))})
+				all = append(all, soak.Process{Node: i, ID: p.dir, Env: env, IP: p.ip, Path: p.path,
+					Transport: transportIn(filepath.Join(p.dir, "ns/net"),
+						net.JoinHostPort("127.0.0.1", env["NOMAD_PORT_http"]))})
 			}
 		}
 	}

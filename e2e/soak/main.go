@@ -18,6 +18,11 @@ import (
 type options struct {
 	soak.Options
 	drover, workload string
+
+	jobs     uint64
+	scenario string
+	parallel int
+	reduce   bool
 }
 
 func main() {
@@ -34,13 +39,17 @@ func start() error {
 	var o options
 	flag.StringVar(&o.drover, "drover", "bin/drover", "path of the drover binary to test")
 	flag.StringVar(&o.workload, "workload", "bin/workload", "path of the program that the tasks run")
-	flag.Uint64Var(&o.Seed, "seed", 1, "selects the operations and faults (SEED)")
+	flag.Uint64Var(&o.Seed, "seed", 1, "selects the operations and faults, or the first generated job (SEED)")
 	flag.IntVar(&o.Rounds, "rounds", 15, "number of rounds (ROUNDS)")
 	flag.DurationVar(&o.ConvergeTimeout, "settle", 4*time.Minute,
-		"how long the cluster may take to converge after a round")
+		"how long the cluster may take to converge after a round or an edit")
+	flag.Uint64Var(&o.jobs, "jobs", 0, "run this many generated jobs instead of rounds with faults (JOBS)")
+	flag.StringVar(&o.scenario, "scenario", "", "run only this generated job (SCENARIO)")
+	flag.IntVar(&o.parallel, "parallel", 12, "number of generated jobs that run at the same time")
+	flag.BoolVar(&o.reduce, "reduce", true, "stop after a few generated jobs have failed, and reduce them")
 	flag.Parse()
-	if o.Rounds < 1 || flag.NArg() > 0 {
-		return errors.New("usage: soak [--seed N] [--rounds N], with at least one round")
+	if o.Rounds < 1 || o.parallel < 1 || o.parallel > 100 || flag.NArg() > 0 {
+		return errors.New("usage: soak [--seed N] [--rounds N | --jobs N [--parallel 1..100]], with at least one round")
 	}
 	if os.Geteuid() != 0 {
 		return errors.New("the soak test runs containers: run it as root")
@@ -56,16 +65,42 @@ func start() error {
 	}
 	begin := time.Now()
 	o.Progress = func(line string) { fmt.Println(line) }
-	fmt.Printf("seed %d, %d rounds, in %s\n", o.Seed, o.Rounds, dir)
-	if err := run(ctx, dir, o); err != nil {
-		return fmt.Errorf("\n%w\n\nThe agents' logs are in %s. To repeat: make soak SEED=%d ROUNDS=%d", err, dir,
-			o.Seed, o.Rounds)
+	fmt.Printf("seed %d, in %s\n", o.Seed, dir)
+
+	run := runRounds
+	if o.jobs > 0 || o.scenario != "" {
+		run = runJobs
 	}
-	fmt.Printf("seed %d passed %d rounds in %s\n", o.Seed, o.Rounds, time.Since(begin).Round(time.Second))
+	if err := run(ctx, dir, o); err != nil {
+		return fmt.Errorf("\n%w\n\nThe agents' logs are in %s", err, dir)
+	}
+	fmt.Printf("seed %d passed in %s\n", o.Seed, time.Since(begin).Round(time.Second))
 	return os.RemoveAll(dir)
 }
 
-func run(ctx context.Context, dir string, o options) (err error) {
+func runRounds(ctx context.Context, dir string, o options) error {
+	return withCluster(ctx, testbed.Options{Dir: dir, Servers: 3, Clients: 1}, o, func(c *cluster) (err error) {
+		if err := c.bed.CheckEncryption(); err != nil {
+			return err
+		}
+		if c.tap, err = c.bed.Wire.Tap(); err != nil {
+			return err
+		}
+		defer c.tap.Close()
+		if c.csi, err = testbed.NewCSIPlugin(dir); err != nil {
+			return err
+		}
+
+		if err := soak.Run(ctx, c, o.Options); err != nil {
+			return fmt.Errorf("%w\nTo repeat: make soak SEED=%d ROUNDS=%d", err, o.Seed, o.Rounds)
+		}
+		return nil
+	})
+}
+
+// withCluster calls f with a new cluster that has the directory and the machines of bed.
+func withCluster(ctx context.Context, bed testbed.Options, o options, f func(*cluster) error) (err error) {
+	dir := bed.Dir
 	c := &cluster{workload: o.workload, image: filepath.Join(dir, "workload.tar")}
 	img, err := image.Build(o.workload, image.Config{})
 	if err != nil {
@@ -74,24 +109,14 @@ func run(ctx context.Context, dir string, o options) (err error) {
 	if err := errors.Join(os.Chmod(dir, 0o755), image.WriteTar(img, c.image, "example.test/workload:1")); err != nil {
 		return err
 	}
-	if c.csi, err = testbed.NewCSIPlugin(dir); err != nil {
-		return err
-	}
-	c.bed, err = testbed.New(testbed.Options{Dir: dir, Drover: o.drover, Servers: 3, Clients: 1,
-		Driver: testbed.DriverContainerd, Config: testbed.CSIConfig})
-	if err != nil {
+
+	bed.Drover, bed.Driver, bed.Config = o.drover, testbed.DriverContainerd, testbed.CSIConfig
+	if c.bed, err = testbed.New(bed); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, c.bed.Destroy()) }()
-	if err := c.bed.CheckEncryption(); err != nil {
-		return err
-	}
-	if c.tap, err = c.bed.Wire.Tap(); err != nil {
-		return err
-	}
-	defer c.tap.Close()
 	if _, err := c.bed.WaitReady(ctx, o.ConvergeTimeout); err != nil {
 		return fmt.Errorf("wait for the cluster: %w", err)
 	}
-	return soak.Run(ctx, c, o.Options)
+	return f(c)
 }

@@ -86,14 +86,11 @@ func (c *cluster) Backends(ctx context.Context, node int, s soak.Service, expect
 func (c *cluster) Responders(ctx context.Context, node, port int, host string, expected int) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	outside := transportIn("/proc/self/ns/net", net.JoinHostPort(c.bed.Nodes[node].IP.String(), strconv.Itoa(port)))
-	return responders(ctx, outside, host, expected)
+	return responders(ctx, c.FromOutside(node, port), host, expected)
 }
 
 // Ingress implements soak.Cluster.
-func (c *cluster) Ingress(node int) http.RoundTripper {
-	return transportIn("/proc/self/ns/net", net.JoinHostPort(c.bed.Nodes[node].IP.String(), "80"))
-}
+func (c *cluster) Ingress(node int) http.RoundTripper { return c.FromOutside(node, 80) }
 
 // Catalog returns a transport to the catalog on a node's loopback interface.
 func (c *cluster) Catalog(node int) http.RoundTripper {

@@ -97,7 +97,7 @@ var allowedImports = map[string][]string{
 		"agent", "agent/config", "agent/metrics", "state", "gossip", "jobspecs", "sched", "runtime", "runtime/fake",
 		"consensus", "api", "api/acl", "usage",
 		"api/server", "internal/simnet", "trust", "internal/soak", "internal/soak/workload", "network/proxy",
-		"csi", "internal/testing/csiplugin",
+		"csi", "internal/testing/csiplugin", "internal/soak/jobgen",
 	},
 	"cmd/drover": {
 		"agent", "agent/config", "api", "jobspecs", "jobspecs/compose", "jobspecs/apart",
@@ -109,7 +109,8 @@ var allowedImports = map[string][]string{
 	},
 
 	"internal/soak": {"api", "state", "jobspecs", "internal/soak/workload", "internal/testing/csiplugin",
-		"trust"},
+		"trust", "internal/soak/jobgen"},
+	"internal/soak/jobgen":   {},
 	"internal/soak/workload": {},
 	"internal/preflight":     {"agent/config", "api", "network/nft", "runtime", "state", "volumes/pool"},
 	"internal/checkstatus":   {"state"},

@@ -11,8 +11,8 @@ import (
 )
 
 // Cluster is a running cluster under test. Nodes are numbered from 0. The model tracks the state of each node and never
-// makes an invalid call, such as killing an agent twice. API, Processes, Ingress, RestartJob and Health are called
-// concurrently with the other methods.
+// makes an invalid call, such as killing an agent twice. The methods that change no machine are called
+// concurrently.
 type Cluster interface {
 	// Nodes returns the names of the nodes.
 	Nodes() []string
@@ -21,6 +21,8 @@ type Cluster interface {
 	// Driver returns the driver and the config block of a task that runs the workload, in a container or as a native
 	// process.
 	Driver(container bool) string
+	// Workload returns the image and the command of the workload, for the drivers docker and exec.
+	Workload() (image, command string)
 	// CSIPlugin returns the driver, config and env of a task that runs the test plugin, and the plugin's storage.
 	CSIPlugin() (task string, storage *csiplugin.Storage)
 	// RestartJob is the equivalent of `drover job restart`.
@@ -34,6 +36,12 @@ type Cluster interface {
 	// node has, such as "DNS" or "ingress". expected is the number of backends to look for on a path that picks one per
 	// request.
 	Backends(ctx context.Context, node int, s Service, expected int) (map[string][]string, error)
+	// IP returns the address of a node.
+	IP(node int) string
+	// Resolve returns the service IP that a node's DNS server has for a service, or "" if it has none.
+	Resolve(ctx context.Context, node int, s Service) (string, error)
+	// FromNode returns a transport that connects from a node to the address of a node, an allocation or a service.
+	FromNode(node int, addr string) http.RoundTripper
 	// Ingress returns a transport that sends requests to port 80 of a node from outside the cluster.
 	Ingress(node int) http.RoundTripper
 	// Catalog returns a transport that sends requests from a node to its agent's Consul-compatible catalog.
@@ -60,8 +68,8 @@ type Cluster interface {
 	Cut(a, b int, cut bool) error
 }
 
-// Kernel is implemented by a Cluster whose machines have a kernel. Without it jobs use the host network, and the faults
-// that need these methods are skipped.
+// Kernel is implemented by a Cluster whose machines have a kernel. Without it the job mix uses the host network, and
+// the faults and rules that need these methods are skipped.
 type Kernel interface {
 	// KillDaemon kills "containerd" or "edge" on a machine. The agent must restart it. KillDaemon returns ErrNotRunning
 	// if the process does not exist, as may be the case right after another fault.
@@ -73,6 +81,10 @@ type Kernel interface {
 	// Responders returns the IDs of the allocations that respond to requests for a host on a port of a node's ingress.
 	// expected is the number of allocations to look for.
 	Responders(ctx context.Context, node, port int, host string, expected int) ([]string, error)
+	// FromOutside returns a transport that connects to a port of a node from outside the cluster.
+	FromOutside(node, port int) http.RoundTripper
+	// FromTask returns a transport that connects to an address from the network of a process.
+	FromTask(p Process, addr string) http.RoundTripper
 	// RunAction is the equivalent of `drover job action` in the default namespace. It returns the output.
 	RunAction(ctx context.Context, node int, job, action string) (string, error)
 	// PodPackets returns the number of pod network packets sent between machines since the start.
@@ -90,6 +102,9 @@ type Process struct {
 	ID        string // unique for this run of the task
 	Env       map[string]string
 	Transport http.RoundTripper // connects to the process, even on a partitioned machine
+
+	IP   func() string            // returns its own address, that of its node, or "" if it has no network
+	Path func(name string) string // translates an absolute path of the task to one of this program
 }
 
 func (p Process) allocID() string { return p.Env["NOMAD_ALLOC_ID"] }

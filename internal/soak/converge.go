@@ -117,6 +117,11 @@ func (m *model) actAsOperator(ctx context.Context, v *view, enabled map[string]b
 		}
 		enabled[n.ID] = true
 	}
+	for _, t := range m.trials {
+		if err := t.promoteCanaries(ctx); err != nil {
+			return err
+		}
+	}
 	return m.promote(ctx, v.deployments)
 }
 
@@ -168,17 +173,18 @@ func (m *model) outageIsVisible(ctx context.Context, j *job) error {
 }
 
 // dump describes the allocations that are active or finished in this round, with their latest events.
-func (m *model) dump(ctx context.Context) string {
+func (m *model) dump(ctx context.Context, namespace string) string {
 	var allocs []api.AllocListItem
 	if err := m.try(ctx, func(ctx context.Context, c *api.Client) (err error) {
-		allocs, _, err = api.All(ctx, c.Allocations, api.QueryOptions{Namespace: "*", Sort: "JobID,CreateIndex"})
+		allocs, _, err = api.All(ctx, c.Allocations, api.QueryOptions{Namespace: namespace, Sort: "JobID,CreateIndex"})
 		return err
 	}); err != nil {
 		return err.Error()
 	}
 	var b strings.Builder
 	for _, a := range allocs {
-		if !active(a) && (a.ModifyTime < m.roundStart.UnixNano() || a.JobType == state.JobTypeBatch) {
+		isPeriodicRun := strings.Contains(a.JobID, "/")
+		if !active(a) && (a.ModifyTime < m.roundStart.UnixNano() || isPeriodicRun) {
 			continue
 		}
 		fmt.Fprintf(&b, "%s %.8s on %s: version %d, desired %s (%s), %s, %s\n", a.Name, a.ID, a.NodeName, a.JobVersion,

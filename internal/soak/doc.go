@@ -24,6 +24,7 @@
 //	I32 every node balances a Fabio route over exactly the ready allocations of the services that share it
 //	I33 a job's action runs, as the job's current version defines it
 //	I21 the replicated volume has its replica, and has lost only the writes that its failovers announced
+//	I34 the generated jobs, each of which is edited once in a round, satisfy the rules of the oracle
 //
 // At all times:
 //
@@ -50,5 +51,11 @@
 //	invariants.go  an invariant of a converged cluster: it returns an error while it does not hold
 //	monitors.go    an invariant that holds at all times
 //
-// Never weaken an invariant to make a seed pass.
+// [RunScenarios] runs many jobs of package jobgen with their edits, and without faults (`make soak-jobs`). Its oracle
+// derives what to expect from the generator's description of a job, never from the parsed or stored job:
+//
+//	oracle.go          a rule that holds once an edit has finished; those about traffic are in oracle_network.go
+//	oracle_updates.go  a rule that holds during an edit
+//
+// Never weaken an invariant or a rule to make a seed pass.
 package soak

@@ -45,6 +45,7 @@ type model struct {
 	ledger      ledger
 	journal     journal
 	autoscaled  *job
+	trials      [generatedJobs]*trial
 	load        load
 	counter     int
 	baseline    map[string]int         // see usageWithinLimit
@@ -65,8 +66,7 @@ type model struct {
 	history  []string
 }
 
-// Run tests a new cluster of at least three ready nodes. Its error includes the seed, the history and the allocations.
-func Run(ctx context.Context, c Cluster, o Options) error {
+func newModel(c Cluster, o Options) *model {
 	m := &model{Options: o, cluster: c, startTime: time.Now(), roundStart: time.Now(), jobs: jobs(),
 		autoscaled: autoscaledJob(),
 		variables:  map[string]map[string]string{}, baseline: map[string]int{}, orphaned: map[Resource]time.Time{}}
@@ -74,6 +74,12 @@ func Run(ctx context.Context, c Cluster, o Options) error {
 	for i, name := range c.Nodes() {
 		m.nodes = append(m.nodes, &node{index: i, name: name, cuts: map[int]int{}})
 	}
+	return m
+}
+
+// Run tests a new cluster of at least three ready nodes. Its error includes the seed, the history and the allocations.
+func Run(ctx context.Context, c Cluster, o Options) error {
+	m := newModel(c, o)
 	err := m.setUp(ctx)
 	for planner := newPlanner(o); err == nil && m.round < o.Rounds; {
 		m.round++
@@ -81,7 +87,7 @@ func Run(ctx context.Context, c Cluster, o Options) error {
 	}
 	if err != nil {
 		return fmt.Errorf("history:\n%s\n\nallocations:\n%s\nseed %d failed in round %d: %w",
-			strings.Join(m.history, "\n"), m.dump(ctx), o.Seed, m.round, err)
+			strings.Join(m.history, "\n"), m.dump(ctx, api.AllNamespaces), o.Seed, m.round, err)
 	}
 	return nil
 }
@@ -142,6 +148,9 @@ func (m *model) setUp(parent context.Context) error {
 		return err
 	}
 	if err := m.submitSleeper(ctx); err != nil {
+		return err
+	}
+	if err := m.editGeneratedJobs(ctx); err != nil {
 		return err
 	}
 	return m.converge(parent)
@@ -252,7 +261,8 @@ func (m *model) runPlan(ctx context.Context, p plan) error {
 	return g.Wait()
 }
 
-// runOperations starts the jobs that the previous round left stopped, and runs the operations.
+// runOperations starts the jobs that the previous round left stopped, edits the generated jobs, and runs the
+// operations.
 func (m *model) runOperations(ctx context.Context, p plan) error {
 	ctx, cancel := context.WithTimeout(ctx, longFaultLength+m.ConvergeTimeout)
 	defer cancel()
@@ -263,6 +273,9 @@ func (m *model) runOperations(ctx context.Context, p plan) error {
 		if err := m.start(ctx, j); err != nil {
 			return err
 		}
+	}
+	if err := m.editGeneratedJobs(ctx); err != nil {
+		return err
 	}
 	for _, op := range p.operations {
 		if err := pause.For(ctx, op.after); err != nil {

@@ -152,7 +152,7 @@ func (s *imageStore) isComplete(dgst string) bool {
 func (d *Driver) EnsureImage(ctx context.Context, spec runtime.TaskSpec) (string, error) {
 	name, _ := spec.Config["image"].(string)
 	src := d.imageSource()
-	if name == "" || src == nil {
+	if name == "" || src == nil || strings.HasPrefix(name, "file://") {
 		return name, nil
 	}
 	ref, err := state.ParseImage(name)

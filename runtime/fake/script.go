@@ -48,6 +48,10 @@ var setters = map[string]func(s *script, v any) error{
 	"stderr":          func(s *script, v any) error { return setString(&s.stderr, v) },
 	"image":           func(s *script, v any) error { return setString(&s.image, v) },
 	"command":         func(s *script, v any) error { return setString(&s.command, v) },
+
+	// The node, not the driver, acts on these options of a container.
+	"network_mode": func(*script, any) error { return nil },
+	"ports":        func(*script, any) error { return nil },
 }
 
 func readScript(config map[string]any) (script, error) {

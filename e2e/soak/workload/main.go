@@ -34,13 +34,13 @@ func main() {
 	if p == nil {
 		return
 	}
-	if p.Port() != "" {
-		ln, err := net.Listen("tcp4", ":"+p.Port())
+	for addr, handler := range p.Handlers() {
+		ln, err := net.Listen("tcp4", addr)
 		if err != nil {
 			log.Fatal(err)
 		}
 		var serving sync.WaitGroup // never waited for; exits with the process
-		serving.Go(func() { log.Fatal((&http.Server{Handler: p, ReadHeaderTimeout: time.Minute}).Serve(ln)) })
+		serving.Go(func() { log.Fatal((&http.Server{Handler: handler, ReadHeaderTimeout: time.Minute}).Serve(ln)) })
 	}
 	for <-signals == syscall.SIGHUP {
 		p.Reload()

@@ -4,7 +4,9 @@
 // It starts no goroutines and opens no sockets: e2e/soak/workload runs it as a process, and agent/agenttest runs it as
 // a task of the fake driver. It is configured by environment variables:
 //
-//	ROLE     "server" serves requests; "sidecar" only runs; "once" writes alloc/data/prepared and exits
+//	ROLE     "server" serves requests; "sidecar" only runs; "once" writes alloc/data/prepared and exits;
+//	         "exit" only exits
+//	LISTEN   further ports on which to serve requests, such as "web=:8080 admin=127.0.0.1:8081"
 //	RELEASE  reported in the Status
 //	BROKEN   "crash" exits with 1 at startup; "check" never passes its health check
 //	WARM_UP  how long the health check fails after startup

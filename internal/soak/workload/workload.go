@@ -15,11 +15,13 @@ import (
 	"time"
 )
 
-// Status is the response to GET /.
+// Status is the response to GET for any path without another meaning.
 type Status struct {
-	AllocID string
-	Release string
-	Ready   bool // whether GET /health succeeds
+	Namespace string
+	AllocID   string
+	Port      string // the label of the port that received the request
+	Release   string
+	Ready     bool // whether GET /health succeeds
 	// Sees holds SECRET and the files in the task's local directory, by name. Files named *.conf are read at start and
 	// on Reload, files named *.live for each request.
 	Sees map[string]string
@@ -45,6 +47,9 @@ func Start(env map[string]string, path func(string) string) (*Program, error) {
 	if env["ROLE"] == "once" {
 		return nil, os.WriteFile(prepared, nil, 0o644)
 	}
+	if env["ROLE"] == "exit" {
+		return nil, nil
+	}
 	if env["BROKEN"] == "crash" {
 		return nil, errors.New("this release crashes at start")
 	}
@@ -56,7 +61,7 @@ func Start(env map[string]string, path func(string) string) (*Program, error) {
 		return nil, fmt.Errorf("parse WARM_UP: %w", err)
 	}
 	p := &Program{ServeMux: http.NewServeMux(), env: env, path: path, started: time.Now(), warmUp: warmUp}
-	p.HandleFunc("GET /{$}", p.status)
+	p.HandleFunc("GET /", p.status)
 	p.HandleFunc("GET /health", p.health)
 	p.HandleFunc("PUT /failing/{value}", p.setFailing)
 	p.HandleFunc("GET /records", p.records)
@@ -65,12 +70,24 @@ func Start(env map[string]string, path func(string) string) (*Program, error) {
 	return p, nil
 }
 
-// Port returns the port on which the run must listen, or "" if it is not a server.
-func (p *Program) Port() string {
-	if p.env["ROLE"] != "server" {
-		return ""
+// portHeader passes the label of a port to the handlers.
+const portHeader = "Workload-Port"
+
+// Handlers returns a handler for each address on which the run must listen.
+func (p *Program) Handlers() map[string]http.Handler {
+	all := map[string]http.Handler{}
+	if p.env["ROLE"] == "server" {
+		all[":"+p.env["NOMAD_PORT_http"]] = p
 	}
-	return p.env["NOMAD_PORT_http"]
+
+	for pair := range strings.FieldsSeq(p.env["LISTEN"]) {
+		label, addr, _ := strings.Cut(pair, "=")
+		all[addr] = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			r.Header.Set(portHeader, label)
+			p.ServeHTTP(w, r)
+		})
+	}
+	return all
 }
 
 // Reload rereads the configuration files. It handles SIGHUP.
@@ -108,9 +125,9 @@ func (p *Program) ready() bool {
 	return !p.failing && p.env["BROKEN"] == "" && time.Since(p.started) >= p.warmUp
 }
 
-func (p *Program) status(w http.ResponseWriter, _ *http.Request) {
+func (p *Program) status(w http.ResponseWriter, r *http.Request) {
 	s := Status{AllocID: p.env["NOMAD_ALLOC_ID"], Release: p.env["RELEASE"], Ready: p.ready(),
-		Sees: p.read(".live")}
+		Namespace: p.env["NOMAD_NAMESPACE"], Port: r.Header.Get(portHeader), Sees: p.read(".live")}
 	s.Sees["SECRET"] = p.env["SECRET"]
 	p.mu.Lock()
 	maps.Copy(s.Sees, p.loaded)

@@ -1,0 +1,124 @@
+package agenttest
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/internal/soak"
+	"github.com/drover-io/drover/internal/soak/jobgen"
+	"github.com/drover-io/drover/internal/testing/tier"
+	"github.com/drover-io/drover/state"
+)
+
+var (
+	jobsSeed     = flag.Uint64("jobs.seed", 1, "first seed of TestGeneratedJobs")
+	jobsCount    = flag.Uint64("jobs.count", 60, "number of jobs of TestGeneratedJobs; at most 8 with -short")
+	jobsScenario = flag.String("jobs.scenario", "", "the only scenario of TestGeneratedJobs")
+	jobsReduce   = flag.Bool("jobs.reduce", true, "reduce the failures of TestGeneratedJobs")
+)
+
+// TestGeneratedJobs runs generated jobs and edits in secure clusters of one and three nodes.
+func TestGeneratedJobs(t *testing.T) {
+	t.Parallel()
+	selected, err := jobgen.Select(*jobsScenario, *jobsSeed, tier.Repeats(*jobsCount, 8))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	const perCluster = 100
+	for nodes, all := range selected {
+		for scenarios := range slices.Chunk(all, perCluster) {
+			t.Run(fmt.Sprint("nodes=", nodes), func(t *testing.T) { runScenarios(t, scenarios) })
+		}
+	}
+}
+
+// runScenarios runs scenarios that have the same number of nodes in a new cluster.
+func runScenarios(t *testing.T, scenarios []jobgen.Scenario) {
+	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
+		c.Nodes = c.Nodes[:scenarios[0].Nodes]
+		if len(c.Nodes) > 1 {
+			c.joinAll()
+		}
+		c.WaitReady(time.Minute)
+		s := newSoakCluster(c)
+		defer s.close()
+
+		if err := soak.RunScenarios(t.Context(), s, scenarios, soak.ScenarioOptions{
+			Parallel: 12, Timeout: 2 * time.Minute, Reduce: *jobsReduce, Progress: func(line string) { t.Log(line) },
+			Command: "go test ./agent/agenttest -run TestGeneratedJobs -jobs.scenario ",
+		}); err != nil {
+			t.Error(err)
+		}
+	}, prepareSoak)
+}
+
+func prepareSoak(first *Node) {
+	first.c.opts.Ingress = true
+	first.c.opts.Drivers = []string{"fake", "containerd", "exec"}
+}
+
+func (s *soakCluster) Workload() (image, command string) {
+	return "file:///workload.tar", "/bin/workload"
+}
+
+func (s *soakCluster) IP(node int) string { return s.c.Nodes[node].Host.IP() }
+
+// Resolve reads the table from which a real node configures its DNS server.
+func (s *soakCluster) Resolve(_ context.Context, node int, of soak.Service) (string, error) {
+	if table := s.c.Nodes[node].agent.NetTable(); table != nil {
+		if service := table.Service(state.ServiceKey{Namespace: of.Namespace, Name: of.Name}); service != nil {
+			return state.ServiceAddr(table.Range, service.Number).String(), nil
+		}
+	}
+	return "", nil
+}
+
+func (s *soakCluster) FromNode(node int, addr string) http.RoundTripper {
+	n := s.c.Nodes[node]
+	return &http.Transport{DisableKeepAlives: true,
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			all := destinations(n.agent.NetTable(), netip.MustParseAddrPort(addr))
+			if len(all) == 0 {
+				return nil, syscall.ECONNREFUSED
+			}
+			ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+			defer cancel()
+			return n.Host.Dial(ctx, all[rand.IntN(len(all))].String())
+		}}
+}
+
+// destinations takes the place of a node's nftables rules: it translates the address of a service to its endpoints.
+func destinations(table *state.NetTable, addr netip.AddrPort) (all []netip.AddrPort) {
+	if table == nil {
+		return nil
+	}
+	i := slices.IndexFunc(table.Services, func(s state.NetService) bool {
+		return state.ServiceAddr(table.Range, s.Number) == addr.Addr()
+	})
+	if i < 0 {
+		return []netip.AddrPort{addr}
+	}
+
+	for _, e := range table.Services[i].Endpoints {
+		ip := state.PodAddr(table.Range, e.Node, e.Slot)
+		for _, n := range table.Nodes {
+			if e.Slot == 0 && n.Number == e.Node {
+				ip = n.HostIP
+			}
+		}
+		if e.Listen == int(addr.Port()) {
+			all = append(all, netip.AddrPortFrom(ip, uint16(e.Port)))
+		}
+	}
+	return all
+}

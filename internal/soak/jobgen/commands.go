@@ -1,0 +1,128 @@
+package jobgen
+
+import "slices"
+
+// Action is what a user does in a step.
+type Action string
+
+// Actions.
+const (
+	Run    Action = "job run"
+	Break  Action = "job run, which must fail"
+	Scale  Action = "job scale"
+	Stop   Action = "job stop"
+	Start  Action = "job start"
+	Revert Action = "job revert" // to the version of two steps earlier
+	Prune  Action = "apply --prune"
+)
+
+// Step is an action and its expected result.
+type Step struct {
+	Action Action
+	Edit   string // the name of the change or command
+	File   *Job   // the file that is submitted, if any
+	Group  int    // the ID of the group that is scaled or broken
+	Want   *Job   // what runs afterwards, unless the action is Stop
+	Failed bool   // the job's latest version has failed
+}
+
+// A command is an edit that does more than run a changed file. It returns no steps if it does not apply.
+type command struct {
+	name   string
+	weight int
+	steps  func(e *editor, earlier []Step) []Step
+}
+
+func commands() []command {
+	return []command{
+		{"break", 9, breakTask}, {"scale", 5, scale}, {"stop", 3, stopAndStart}, {"revert", 9, revert},
+		{"prune", 3, renameJob},
+	}
+}
+
+func last(steps []Step) Step { return steps[len(steps)-1] }
+
+// breakTask runs a version in which a task crashes or fails its check, and which may also rename the group.
+func breakTask(e *editor, earlier []Step) []Step {
+	g := e.group
+	isScaled := slices.ContainsFunc(e.job.Groups, func(g *Group) bool { return g.Replicas != g.Count })
+	if e.job.Batch() || g.Update == AllAtOnce || g.Replicas == 0 || isScaled {
+		return nil
+	}
+
+	t := e.task()
+	t.Release, t.Broken = e.job.newID(), "crash"
+	isChecked := slices.ContainsFunc(g.Services, func(s *Service) bool {
+		return slices.Contains(s.Checks, "http") && g.Tasks[g.Port(s.Port).Task] == t
+	})
+	if oneOf(e, false, true, true) && isChecked {
+		t.Broken = "check"
+	}
+	if oneOf(e, false, false, true) {
+		renameGroup(e)
+	}
+
+	want := last(earlier).Want.clone()
+	want.LastID = e.job.LastID
+	return []Step{{Action: Break, File: e.job, Group: g.ID, Want: want, Failed: !g.AutoRevert}}
+}
+
+func scale(e *editor, earlier []Step) []Step {
+	replicas := oneOf(e, 2, 3, 1, 0)
+	if e.job.PerNode() || e.job.Exits || last(earlier).Failed || replicas == e.group.Replicas {
+		return nil
+	}
+
+	e.group.Replicas = replicas
+	return []Step{{Action: Scale, Group: e.group.ID, Want: e.job}}
+}
+
+func stopAndStart(e *editor, earlier []Step) []Step {
+	if last(earlier).Failed {
+		return nil
+	}
+	return []Step{{Action: Stop, Want: e.job}, {Action: Start, Want: e.job}}
+}
+
+// revert undoes the last `job run`.
+func revert(e *editor, earlier []Step) []Step {
+	wasRun := last(earlier).Action == Run || last(earlier).Failed
+	if len(earlier) < 2 || !wasRun || earlier[len(earlier)-2].Failed {
+		return nil
+	}
+
+	want := earlier[len(earlier)-2].Want.clone()
+	want.LastID = e.job.LastID
+	for _, g := range want.Groups {
+		switch now := e.job.Group(g.ID); {
+		case g.Scaling == NoScaling:
+		case now != nil && now.Name == g.Name && now.Scaling != NoScaling:
+			g.Replicas = now.Replicas
+		case g.Replicas != g.Count:
+			return nil // the manual does not say which of the two applies
+		}
+	}
+	return []Step{{Action: Revert, Want: want}}
+}
+
+// renameJob applies the same file under another name, and prunes the old job.
+func renameJob(e *editor, _ []Step) []Step {
+	e.job.Name = e.job.newName("app")
+	for _, g := range e.job.Groups {
+		g.Replicas = g.Count
+	}
+	return []Step{{Action: Prune, File: e.job, Want: e.job}}
+}
+
+// runChanged runs a changed file.
+func runChanged(e *editor, before *Job) []Step {
+	e.job.adjust()
+	for _, g := range e.job.Groups {
+		old := before.Group(g.ID)
+		isAutoscaled := old != nil && old.Scaling != NoScaling && g.Scaling != NoScaling
+		if !isAutoscaled || old.Name != g.Name || old.Count != g.Count {
+			g.Replicas = g.Count
+		}
+	}
+	return []Step{{Action: Run, File: e.job, Want: e.job}}
+}

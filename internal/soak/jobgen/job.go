@@ -1,0 +1,223 @@
+package jobgen
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+)
+
+// Job describes a job file and the number of allocations that it should have.
+type Job struct {
+	Name   string
+	Type   string // as in the file
+	Exits  bool   // the tasks of a batch job exit at once, instead of running until they are stopped
+	Groups []*Group
+	LastID int // of the names and numbers that have been handed out
+}
+
+// Group is a task group.
+type Group struct {
+	ID         int // stays the same when the group is renamed
+	Name       string
+	Count      int    // in the file
+	Replicas   int    // differs from Count after `job scale`
+	Mode       string // of the network; "" for the default
+	AllowFrom  string // in HCL; "" if it is not set
+	Update     Update
+	AutoRevert bool
+	Scaling    Scaling
+	Tasks      []*Task
+	Ports      []*Port
+	Services   []*Service
+	Volumes    []string // mounted by every task
+}
+
+// Values of Group.AllowFrom.
+const (
+	AllowIngress = `["ingress"]`
+	AllowOther   = `["other"]` // a service that does not exist
+	AllowEmpty   = `[]`
+)
+
+// Update is an update strategy.
+type Update int
+
+// Update strategies.
+const (
+	Rolling   Update = iota
+	Canary           // one canary, promoted by hand
+	BlueGreen        // as many canaries as replicas, promoted automatically
+	StopFirst        // max_surge = 0
+	AllAtOnce        // max_parallel = 0
+	NoUpdateBlock
+)
+
+// Scaling is a kind of scaling block.
+type Scaling int
+
+// Kinds of scaling blocks.
+const (
+	NoScaling Scaling = iota
+	ToZero            // sleeps after a few seconds
+	ByMemory          // has a target that is never reached, and a long cooldown
+	BoundsOnly
+)
+
+// Task is a task that runs the workload.
+type Task struct {
+	Name      string
+	Driver    string
+	Sidecar   string // the lifecycle hook; "" for a main task
+	Release   int
+	Broken    string // the workload's BROKEN variable
+	Templates []*Template
+}
+
+// Template is a template block. It renders the allocation's ID, unless it reads the variable or a service.
+type Template struct {
+	File     string // in the task's local directory
+	Variable bool   // renders the item "value" of VariablePath, as the environment variable SECRET
+	Service  string // renders the addresses of this service
+}
+
+// VariablePath is the variable that templates read.
+const VariablePath = "app/secret"
+
+// Port is a port on which a task listens.
+type Port struct {
+	Label     string
+	Task      int  // index in Group.Tasks
+	Number    int  // the port that the task binds; 0 for that on the node
+	Published bool // it has a port block
+	Static    int  // offset from Site.FirstPort; 0 for a dynamic port
+	NodeOnly  bool // it is published on the host network "loopback"
+	Loopback  bool // the task binds 127.0.0.1, as a Connect service may
+}
+
+// Service is a service block.
+type Service struct {
+	Name      string
+	Port      string // label; "" for none
+	InTask    bool   // the block is in the task that listens on the port
+	Checks    []string
+	Routes    []*Route
+	Connect   bool
+	Upstreams []*Upstream
+}
+
+// Route is an ingress route.
+type Route struct {
+	ID   int // determines the host name, or the port of a TCP route
+	Path string
+	Tag  bool // it is a Traefik tag instead of the ingress block
+	TCP  bool
+}
+
+// Upstream is a Connect upstream.
+type Upstream struct {
+	Service string
+	Port    int
+}
+
+// firstNumber is the lowest port that a task binds in its own network.
+const firstNumber = 8080
+
+func smallestJob() *Job {
+	j := &Job{Name: "app", Type: "service"}
+	j.addGroup()
+	return j
+}
+
+func (j *Job) clone() (c *Job) {
+	text, err := json.Marshal(j)
+	if err == nil {
+		err = json.Unmarshal(text, &c)
+	}
+	if err != nil {
+		panic(err) // unreachable: a job has only plain fields
+	}
+	return c
+}
+
+func (j *Job) newID() int {
+	j.LastID++
+	return j.LastID
+}
+
+func (j *Job) newName(prefix string) string { return fmt.Sprint(prefix, j.newID()) }
+
+func (j *Job) addGroup() {
+	g := &Group{ID: j.newID(), Count: 1, Replicas: 1}
+	g.Name = fmt.Sprint("g", g.ID)
+	g.Tasks = []*Task{{Name: j.newName("t"), Driver: "docker"}}
+	j.addPort(g)
+	j.Groups = append(j.Groups, g)
+}
+
+// addPort adds an unpublished port to a group's last task.
+func (j *Job) addPort(g *Group) *Port {
+	p := &Port{Label: j.newName("p"), Task: len(g.Tasks) - 1, Number: g.freeNumber()}
+	g.Ports = append(g.Ports, p)
+	return p
+}
+
+func (g *Group) freeNumber() int {
+	n := firstNumber
+	for slices.ContainsFunc(g.Ports, func(p *Port) bool { return p.Number == n }) {
+		n++
+	}
+	return n
+}
+
+// PerNode reports whether each group has one allocation on every eligible node.
+func (j *Job) PerNode() bool { return j.Type == "system" || j.Type == "sysbatch" }
+
+// Batch reports whether the job may complete.
+func (j *Job) Batch() bool { return j.Type == "batch" || j.Type == "sysbatch" }
+
+// Group returns the group with an ID, or nil.
+func (j *Job) Group(id int) *Group { return find(j.Groups, func(g *Group) bool { return g.ID == id }) }
+
+// Port returns the port with a label, or nil.
+func (g *Group) Port(label string) *Port {
+	return find(g.Ports, func(p *Port) bool { return p.Label == label })
+}
+
+// Network returns the network mode of a task: "bridge", "host" or "none".
+func (g *Group) Network(t *Task) string {
+	switch {
+	case g.Mode != "":
+		return g.Mode
+	case t.Driver == "docker":
+		return "bridge"
+	}
+	return "host"
+}
+
+// HasStaticPort reports whether a node has room for only one of the group's allocations.
+func (g *Group) HasStaticPort() bool {
+	return slices.ContainsFunc(g.Ports, func(p *Port) bool { return p.Static != 0 })
+}
+
+// Routes returns the routes of all services.
+func (g *Group) Routes() (all []*Route) {
+	for _, s := range g.Services {
+		all = append(all, s.Routes...)
+	}
+	return all
+}
+
+// Upstreams returns the upstreams of all services.
+func (g *Group) Upstreams() (all []*Upstream) {
+	for _, s := range g.Services {
+		all = append(all, s.Upstreams...)
+	}
+	return all
+}
+
+func find[T any](list []*T, match func(*T) bool) *T {
+	if i := slices.IndexFunc(list, match); i >= 0 {
+		return list[i]
+	}
+	return nil
+}

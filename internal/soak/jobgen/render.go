@@ -1,0 +1,261 @@
+package jobgen
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/hashicorp/hcl/v2/hclwrite"
+)
+
+// PortsPerSite is the number of ports, from Site.FirstPort on, that a job may use on the nodes.
+const PortsPerSite = 100
+
+// Site holds what a job file needs to run in a cluster beside other generated jobs.
+type Site struct {
+	Namespace      string
+	FirstPort      int
+	Image, Command string // of the workload
+}
+
+// Host returns the host name of an HTTP route.
+func (s Site) Host(r *Route) string { return fmt.Sprintf("r%d.%s.test", r.ID, s.Namespace) }
+
+// Describe returns the job files and commands of a scenario.
+func (s Scenario) Describe(site Site) string {
+	var b strings.Builder
+	for i, step := range s.Steps() {
+		fmt.Fprintf(&b, "# Step %d (%s): drover %s", i+1, step.Edit, step.Action)
+		if g := step.Want.Group(step.Group); step.Action == Scale {
+			fmt.Fprintf(&b, " %s %s %d", step.Want.Name, g.Name, g.Replicas)
+		}
+		b.WriteString("\n")
+		if step.File != nil {
+			b.Write(step.File.HCL(site))
+		}
+	}
+	return b.String()
+}
+
+// HCL returns the job file.
+func (j *Job) HCL(site Site) []byte { return hclwrite.Format([]byte(j.text(site))) }
+
+// file is a job file that is being written, without indentation.
+type file struct {
+	strings.Builder
+	Site
+	job *Job
+}
+
+func (f *file) line(format string, args ...any) { fmt.Fprintf(f, format+"\n", args...) }
+
+func (f *file) lineIf(condition bool, format string, args ...any) {
+	if condition {
+		f.line(format, args...)
+	}
+}
+
+func (j *Job) text(site Site) string {
+	f := &file{Site: site, job: j}
+	f.line("job %q {\nnamespace = %q", j.Name, site.Namespace)
+	f.lineIf(j.Type != "service", "type = %q", j.Type)
+	for _, g := range j.Groups {
+		f.group(g)
+	}
+	f.line("}")
+	return f.String()
+}
+
+func (f *file) group(g *Group) {
+	f.line("group %q {", g.Name)
+	f.lineIf(g.Count != 1 || g.Scaling != NoScaling, "count = %d", g.Count)
+	f.update(g)
+	f.scaling(g)
+	f.network(g)
+
+	for _, name := range g.Volumes {
+		f.line("volume %q {\ntype = \"host\"\nsource = %q\n}", name, name)
+	}
+	for _, s := range g.Services {
+		if !s.InTask {
+			f.service(g, s)
+		}
+	}
+	for _, t := range g.Tasks {
+		f.task(g, t)
+	}
+	f.line("}")
+}
+
+// update gives a broken version short deadlines, and a good one deadlines that outlast the faults of the soak test.
+func (f *file) update(g *Group) {
+	switch {
+	case slices.ContainsFunc(g.Tasks, func(t *Task) bool { return t.Broken != "" }):
+		f.line("update {\nmin_healthy_time = \"6s\"\nhealthy_deadline = \"7s\"\nprogress_deadline = \"8s\"")
+	case g.Update == NoUpdateBlock:
+		return
+	default:
+		f.line("update {\nmin_healthy_time = \"1s\"\nhealthy_deadline = \"9m\"")
+	}
+
+	f.lineIf(g.Update == Canary, "canary = 1")
+	f.lineIf(g.Update == BlueGreen, "canary = %d\nauto_promote = true", max(g.Count, 1))
+	f.lineIf(g.Update == StopFirst, "max_surge = 0")
+	f.lineIf(g.Update == AllAtOnce, "max_parallel = 0")
+	f.lineIf(g.AutoRevert, "auto_revert = true")
+	f.line("}")
+}
+
+func (f *file) scaling(g *Group) {
+	f.lineIf(g.Scaling == ToZero, "scaling {\nmin = 0\nmax = 1\npolicy {\nrequests = 10000\nidle = \"8s\"\n}\n}")
+	f.lineIf(g.Scaling == ByMemory, "scaling {\nmin = 1\nmax = 3\npolicy {\nmemory = 90\ncooldown = \"24h\"\n}\n}")
+	f.lineIf(g.Scaling == BoundsOnly, "scaling {\nenabled = false\nmin = 1\nmax = 3\n}")
+}
+
+func (f *file) network(g *Group) {
+	published := slices.DeleteFunc(slices.Clone(g.Ports), func(p *Port) bool { return !p.Published })
+	if g.Mode == "" && len(published) == 0 {
+		return
+	}
+
+	f.line("network {")
+	f.lineIf(g.Mode != "", "mode = %q", g.Mode)
+	f.lineIf(g.AllowFrom != "", "allow_from = %s", g.AllowFrom)
+	for _, p := range published {
+		f.line("port %q {", p.Label)
+		f.lineIf(p.Static != 0, "static = %d", f.FirstPort+p.Static)
+		f.lineIf(p.Number != 0, "to = %d", p.Number)
+		f.lineIf(p.NodeOnly, `host_network = "loopback"`)
+		f.line("}")
+	}
+	f.line("}")
+}
+
+func (f *file) service(g *Group, s *Service) {
+	f.line("service {\nname = %q", s.Name)
+	if p := g.Port(s.Port); p != nil {
+		f.lineIf(p.Published, "port = %q", p.Label)
+		f.lineIf(!p.Published, `port = "%d"`, p.Number)
+	}
+	f.routes(s)
+
+	for _, kind := range s.Checks {
+		f.line("check {\ntype = %q", kind)
+		f.lineIf(kind == "http", `path = "/health"`)
+		f.line("interval = \"10s\"\ntimeout = \"10s\"\n}")
+	}
+
+	f.lineIf(s.Connect, "connect {\nsidecar_service {")
+	f.lineIf(len(s.Upstreams) > 0, "proxy {")
+	for _, u := range s.Upstreams {
+		f.line("upstreams {\ndestination_name = %q\nlocal_bind_port = %d\n}", u.Service, u.Port)
+	}
+	f.lineIf(len(s.Upstreams) > 0, "}")
+	f.lineIf(s.Connect, "}\n}")
+	f.line("}")
+}
+
+func (f *file) routes(s *Service) {
+	var tags []string
+	for _, r := range s.Routes {
+		switch {
+		case r.TCP:
+			f.line("ingress { port = %d }", f.FirstPort+r.ID)
+		case r.Tag:
+			tag := fmt.Sprintf("traefik.http.routers.r%d.rule=Host(`%s`)", r.ID, f.Host(r))
+			if r.Path != "" {
+				tag += fmt.Sprintf(" && PathPrefix(`%s`)", r.Path)
+			}
+			tags = append(tags, strconv.Quote(tag))
+		default:
+			f.line("ingress {\nhosts = [%q]", f.Host(r))
+			f.lineIf(r.Path != "", "path = %q", r.Path)
+			f.line("}")
+		}
+	}
+	f.lineIf(len(tags) > 0, "tags = [%s]", strings.Join(tags, ", "))
+}
+
+func (f *file) task(g *Group, t *Task) {
+	f.line("task %q {\ndriver = %q", t.Name, t.Driver)
+	f.config(g, t)
+	f.env(g, t)
+	f.line("resources {\ncpu = 10\nmemory = 64\n}")
+	f.lineIf(t.Sidecar != "", "lifecycle {\nhook = %q\nsidecar = true\n}", t.Sidecar)
+
+	for _, name := range g.Volumes {
+		f.line("volume_mount {\nvolume = %q\ndestination = %q\n}", name, t.MountPoint(name))
+	}
+	for _, template := range t.Templates {
+		f.template(template)
+	}
+	for _, s := range g.Services {
+		if s.InTask && g.Tasks[g.Port(s.Port).Task] == t {
+			f.service(g, s)
+		}
+	}
+	f.line("}")
+}
+
+// MountPoint returns the destination of a volume. A native process can mount one only in its task directory.
+func (t *Task) MountPoint(volume string) string {
+	if t.Driver == "docker" {
+		return "/" + volume
+	}
+	return "local/" + volume
+}
+
+func (f *file) config(g *Group, t *Task) {
+	if t.Driver != "docker" {
+		f.line("config { command = %q }", f.Command)
+		return
+	}
+
+	var labels []string
+	for _, p := range g.Ports {
+		if p.Published && g.Tasks[p.Task] == t {
+			labels = append(labels, strconv.Quote(p.Label))
+		}
+	}
+	isMixed := slices.ContainsFunc(g.Tasks, func(o *Task) bool { return g.Network(o) != g.Network(t) })
+
+	f.line("config {\nimage = %q", f.Image)
+	f.lineIf(isMixed && len(labels) > 0, "ports = [%s]", strings.Join(labels, ", "))
+	f.line("}")
+}
+
+func (f *file) env(g *Group, t *Task) {
+	var listen []string
+	for _, p := range g.Ports {
+		switch {
+		case g.Tasks[p.Task] != t:
+		case p.Published:
+			listen = append(listen, fmt.Sprintf("%s=:${NOMAD_PORT_%s}", p.Label, p.Label))
+		case p.Loopback:
+			listen = append(listen, fmt.Sprintf("%s=127.0.0.1:%d", p.Label, p.Number))
+		default:
+			listen = append(listen, fmt.Sprintf("%s=:%d", p.Label, p.Number))
+		}
+	}
+
+	f.line("env {\nRELEASE = \"%d\"", t.Release)
+	f.lineIf(len(listen) > 0, "LISTEN = %q", strings.Join(listen, " "))
+	f.lineIf(t.Broken != "", "BROKEN = %q", t.Broken)
+	f.lineIf(f.job.Exits && t.Sidecar == "", `ROLE = "exit"`)
+	f.line("}")
+}
+
+func (f *file) template(t *Template) {
+	f.line("template {\ndestination = \"local/%s\"", t.File)
+	switch {
+	case t.Variable:
+		f.line("data = %q\nenv = true", `{{ with nomadVar "`+VariablePath+`" }}SECRET={{ .value }}{{ end }}`)
+	case t.Service != "":
+		f.line("data = %q\nchange_mode = \"noop\"",
+			`{{ range service "`+t.Service+`" }}{{ if .Port }}{{ .Address }}:{{ .Port }} {{ end }}{{ end }}`)
+	default:
+		f.line("data = %q", `{{ env "NOMAD_ALLOC_ID" }}`)
+	}
+	f.line("}")
+}

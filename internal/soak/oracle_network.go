@@ -1,0 +1,375 @@
+package soak
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"strconv"
+	"syscall"
+	"time"
+
+	"github.com/drover-io/drover/internal/soak/jobgen"
+	"github.com/drover-io/drover/internal/soak/workload"
+)
+
+// listener is a port of a running task.
+type listener struct {
+	runningTask
+	port *jobgen.Port
+}
+
+func listenerID(allocID, label string) string { return fmt.Sprintf("%.8s:%s", allocID, label) }
+
+func hostPort(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }
+
+// nodePort returns the published port, or 0.
+func (l listener) nodePort() int { return atoiOrZero(l.Env["NOMAD_HOST_PORT_"+l.port.Label]) }
+
+func (l listener) addr() string { return hostPort(l.IP(), cmp.Or(l.port.Number, l.nodePort())) }
+
+// isPrivate reports whether only the allocation itself can reach the port.
+func (l listener) isPrivate() bool { return l.group.Mode == "none" }
+
+func (o *outcome) listeners() (all []listener) {
+	for _, t := range o.tasks {
+		for _, p := range t.group.Ports {
+			if t.group.Tasks[p.Task] == t.spec {
+				all = append(all, listener{t, p})
+			}
+		}
+	}
+	return all
+}
+
+// backends returns the listeners behind the service blocks that match.
+func (o *outcome) backends(match func(*jobgen.Service) bool) []listener {
+	return slices.DeleteFunc(o.listeners(), func(l listener) bool {
+		return !slices.ContainsFunc(l.group.Services, func(s *jobgen.Service) bool {
+			return s.Port == l.port.Label && match(s)
+		})
+	})
+}
+
+func named(name string) func(*jobgen.Service) bool {
+	return func(s *jobgen.Service) bool { return s.Name == name }
+}
+
+// target is something to which the oracle sends requests.
+type target struct {
+	transport http.RoundTripper
+	url       string // "" unless the host or the path matters
+}
+
+// route returns an ingress route of a node, as a client outside the cluster uses it.
+func (t *trial) route(node int, r *jobgen.Route) target {
+	if r.TCP {
+		return t.fromOutside(node, t.site.FirstPort+r.ID)
+	}
+	return target{t.cluster.Ingress(node), "http://" + t.site.Host(r) + cmp.Or(r.Path, "/")}
+}
+
+func (t *trial) fromOutside(node, port int) target {
+	return target{transport: t.kernel.FromOutside(node, port)}
+}
+
+// errClosed is returned if a connection is refused, or the ingress has no route or no backend.
+var errClosed = errors.New("closed")
+
+func (t target) get(ctx context.Context) (s workload.Status, err error) {
+	timeout := requestTimeout
+	if t.url != "" {
+		timeout = 2*time.Minute + requestTimeout // the ingress may hold the request while a service wakes
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, cmp.Or(t.url, "http://workload/"), nil)
+	if err != nil {
+		return s, err
+	}
+	resp, err := t.transport.RoundTrip(req)
+	if errors.Is(err, syscall.ECONNREFUSED) {
+		return s, fmt.Errorf("%w: %w", errClosed, err)
+	} else if err != nil {
+		return s, err
+	}
+	defer resp.Body.Close()
+
+	switch resp.StatusCode {
+	case http.StatusOK:
+		err = json.NewDecoder(resp.Body).Decode(&s)
+		return s, err
+	case http.StatusNotFound, http.StatusServiceUnavailable:
+		return s, fmt.Errorf("%w: %s", errClosed, resp.Status)
+	}
+	return s, errors.New(resp.Status)
+}
+
+// reaches checks that exactly the given listeners respond, and that no request fails. It sends more requests than it
+// needs to find them all, and gives up only when chance cannot explain a missing one.
+//
+// A failed rule is checked again until it holds. So that a fault that affects only some requests does not pass by
+// chance, the rest of the step sends many more of them.
+func (o *outcome) reaches(ctx context.Context, t target, listeners ...listener) (err error) {
+	defer func() { o.thorough = o.thorough || err != nil }()
+
+	var got, want []string
+	for _, l := range listeners {
+		want = append(want, listenerID(l.allocID(), l.port.Label))
+	}
+
+	least := 3*len(want) + 2
+	if o.thorough {
+		least *= 6
+	}
+	for sent := 0; sent < least || len(got) < len(want) && sent < 30*len(want); sent++ {
+		s, err := t.get(ctx)
+		if len(want) == 0 && errors.Is(err, errClosed) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+
+		id := listenerID(s.AllocID, s.Port)
+		if !slices.Contains(want, id) {
+			return fmt.Errorf("a request reached %s, want only %q", id, want)
+		}
+		if !slices.Contains(got, id) {
+			got = append(got, id)
+		}
+	}
+	return sameItems(got, want)
+}
+
+// addressesAreUnique checks that each task is in the right network, and that no two allocations share a pod address.
+func addressesAreUnique(_ context.Context, o *outcome) error {
+	owners := map[string]Process{}
+	for _, t := range o.tasks {
+		ip, mode := t.IP(), "bridge"
+		switch ip {
+		case "":
+			mode = "none"
+		case o.cluster.IP(t.Node):
+			mode = "host"
+		}
+		if want := t.group.Network(t.spec); mode != want {
+			return fmt.Errorf("%s has the address %q in network mode %s", o.describe(t.Process), ip, want)
+		}
+
+		if other, taken := owners[ip]; taken && mode == "bridge" && other.allocID() != t.allocID() {
+			return fmt.Errorf("%s and %s both have the address %s", o.describe(other), o.describe(t.Process), ip)
+		}
+		owners[ip] = t.Process
+	}
+	return nil
+}
+
+// portsRespond checks that another node reaches each port at its task's address.
+func portsRespond(ctx context.Context, o *outcome) error {
+	for _, l := range slices.DeleteFunc(o.listeners(), listener.isPrivate) {
+		t := target{transport: o.cluster.FromNode((l.Node+1)%len(o.nodes), l.addr())}
+		if err := o.reaches(ctx, t, l); err != nil {
+			return fmt.Errorf("%s at %s: %w", o.describe(l.Process), l.addr(), err)
+		}
+	}
+	return nil
+}
+
+// groupsSoFar returns the groups of this step and of all earlier ones.
+func (t *trial) groupsSoFar() (all []*jobgen.Group) {
+	for _, step := range t.steps[:t.taken] {
+		all = append(all, step.Want.Groups...)
+	}
+	return all
+}
+
+// servicePort returns the port at which the service IP leads to p.
+func (t *trial) servicePort(p *jobgen.Port) int {
+	if p.Number == 0 && p.Static != 0 {
+		return t.site.FirstPort + p.Static
+	}
+	return cmp.Or(p.Number, 80)
+}
+
+// servicesReachTheirPorts checks every service that the job has ever had, at every port that it has ever had.
+func servicesReachTheirPorts(ctx context.Context, o *outcome) error {
+	names, ports := map[string]bool{}, map[int]bool{}
+	for _, g := range o.groupsSoFar() {
+		for _, s := range g.Services {
+			names[s.Name] = true
+		}
+		for _, p := range g.Ports {
+			ports[o.servicePort(p)] = true
+		}
+	}
+
+	for name := range names {
+		for _, n := range o.nodes {
+			if err := o.checkService(ctx, n.index, name, ports); err != nil {
+				return fmt.Errorf("service %s on %s: %w", name, n.name, err)
+			}
+		}
+	}
+	return nil
+}
+
+func (o *outcome) checkService(ctx context.Context, node int, name string, ports map[int]bool) error {
+	backends := o.backends(named(name))
+	ip, err := o.cluster.Resolve(ctx, node, Service{Namespace: o.site.Namespace, Name: name})
+	if ip == "" && len(backends) > 0 {
+		err = errors.Join(errors.New("the name does not resolve"), err)
+	}
+	if ip == "" {
+		return err
+	}
+
+	for port := range ports {
+		want := slices.DeleteFunc(slices.Clone(backends), func(l listener) bool {
+			return o.servicePort(l.port) != port
+		})
+		t := target{transport: o.cluster.FromNode(node, hostPort(ip, port))}
+		if err := o.reaches(ctx, t, want...); err != nil {
+			return fmt.Errorf("port %d: %w", port, err)
+		}
+	}
+	return nil
+}
+
+// routesReachTheirPorts checks that a route leads only to the port of its own service block, and a former one nowhere.
+func routesReachTheirPorts(ctx context.Context, o *outcome) error {
+	routes := map[jobgen.Route]bool{}
+	for _, g := range o.groupsSoFar() {
+		for _, r := range g.Routes() {
+			if !r.TCP || o.kernel != nil {
+				routes[*r] = true
+			}
+		}
+	}
+
+	for r := range routes {
+		want := o.backends(func(s *jobgen.Service) bool {
+			return slices.ContainsFunc(s.Routes, func(own *jobgen.Route) bool { return *own == r })
+		})
+		for _, n := range o.nodes {
+			if err := o.reaches(ctx, o.route(n.index, &r), want...); err != nil {
+				return fmt.Errorf("route r%d on %s: %w", r.ID, n.name, err)
+			}
+		}
+	}
+	return nil
+}
+
+// otherRoutesAreClosed checks that the ingress serves neither a service's name nor the paths outside a route's prefix.
+func otherRoutesAreClosed(ctx context.Context, o *outcome) error {
+	var hosts []string
+	for _, g := range o.want.Groups {
+		for _, s := range g.Services {
+			hosts = append(hosts, s.Name)
+		}
+		for _, r := range g.Routes() {
+			if r.Path != "" {
+				hosts = append(hosts, o.site.Host(r))
+			}
+		}
+	}
+
+	for _, host := range hosts {
+		t := target{o.cluster.Ingress(o.nextNode()), "http://" + host + "/"}
+		if err := o.reaches(ctx, t); err != nil {
+			return fmt.Errorf("%s: %w", t.url, err)
+		}
+	}
+	return nil
+}
+
+// upstreamsReachTheirPorts checks each upstream from inside each task. If only some blocks of the service have a
+// connect block, it must lead to those.
+func upstreamsReachTheirPorts(ctx context.Context, o *outcome) error {
+	if o.kernel == nil {
+		return nil
+	}
+
+	for _, t := range o.tasks {
+		for _, u := range t.group.Upstreams() {
+			want := o.backends(func(s *jobgen.Service) bool { return s.Name == u.Service && s.Connect })
+			if len(want) == 0 {
+				want = o.backends(named(u.Service))
+			}
+			if slices.ContainsFunc(want, func(l listener) bool { return l.group.AllowFrom != "" }) {
+				continue
+			}
+
+			local := target{transport: o.kernel.FromTask(t.Process, hostPort("127.0.0.1", u.Port))}
+			if err := o.reaches(ctx, local, want...); err != nil {
+				return fmt.Errorf("upstream %s of %s: %w", u.Service, o.describe(t.Process), err)
+			}
+		}
+	}
+	return nil
+}
+
+// onlyPublishedPortsAreOpen connects from outside the cluster to every node, at every port that the job has ever bound
+// or published.
+func onlyPublishedPortsAreOpen(ctx context.Context, o *outcome) error {
+	if o.kernel == nil {
+		return nil
+	}
+
+	type nodePort struct{ node, port int }
+	open := map[nodePort]listener{}
+	for _, l := range o.listeners() {
+		if want := o.site.FirstPort + l.port.Static; l.port.Static != 0 && l.nodePort() != want {
+			return fmt.Errorf("%s has port %d, want %d", o.describe(l.Process), l.nodePort(), want)
+		}
+		o.ports[l.port.Number], o.ports[l.nodePort()] = true, true
+		if l.port.Published && !l.port.NodeOnly && l.group.AllowFrom != jobgen.AllowOther {
+			open[nodePort{l.Node, l.nodePort()}] = l
+		}
+	}
+	delete(o.ports, 0)
+
+	for port := range o.ports {
+		for _, n := range o.nodes {
+			t := o.fromOutside(n.index, port)
+			if l, isOpen := open[nodePort{n.index, port}]; isOpen {
+				if err := o.reaches(ctx, t, l); err != nil {
+					return fmt.Errorf("port %d of %s: %w", port, n.name, err)
+				}
+			} else if s, _ := t.get(ctx); s.Namespace == o.site.Namespace { // another job may have the port
+				return fmt.Errorf("port %d of %s leads to %s", port, n.name, listenerID(s.AllocID, s.Port))
+			}
+		}
+	}
+	return nil
+}
+
+// policyApplies checks that an allocation on the pod network reaches another one exactly if that has no policy.
+func policyApplies(ctx context.Context, o *outcome) error {
+	if o.kernel == nil {
+		return nil
+	}
+
+	for _, l := range slices.DeleteFunc(o.listeners(), listener.isPrivate) {
+		i := slices.IndexFunc(o.tasks, func(t runningTask) bool {
+			return t.allocID() != l.allocID() && t.group.Network(t.spec) == "bridge"
+		})
+		if i < 0 || l.group.AllowFrom == jobgen.AllowEmpty {
+			continue
+		}
+
+		var want []listener
+		if l.group.AllowFrom == "" {
+			want = append(want, l)
+		}
+		client := o.tasks[i].Process
+		if err := o.reaches(ctx, target{transport: o.kernel.FromTask(client, l.addr())}, want...); err != nil {
+			return fmt.Errorf("from %s to %s: %w", o.describe(client), l.addr(), err)
+		}
+	}
+	return nil
+}
