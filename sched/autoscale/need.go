@@ -78,8 +78,10 @@ func (h *History) needs(p *state.ScalingPolicy, s *Sample) (all []need) {
 		all = append(all, n)
 	}
 	if p.Memory > 0 && s.Measured > 0 {
-		target := float64(p.Memory)
-		all = append(all, need{100 * s.Memory / target, status("memory", "memory", "%", 100*s.Memory/measured, target)})
+		// Canaries and replacements use memory even when they are idle, so allocations beyond the count add no need.
+		usage, target := 100*s.Memory/measured, float64(p.Memory)
+		count := float64(min(s.Measured, h.count))
+		all = append(all, need{count * usage / target, status("memory", "memory", "%", usage, target)})
 	}
 	counted := s.Traffic.Missing == 0 || s.Traffic.Arrived > 0
 	if p.MilliRequests > 0 && counted {

@@ -219,6 +219,17 @@ func TestMissingMeasurementsNeverShrink(t *testing.T) {
 	}
 }
 
+func TestCanariesAddNoNeedForMemory(t *testing.T) {
+	var h History
+	p := &state.ScalingPolicy{Memory: 80, Cooldown: time.Minute}
+	for i := range 3 {
+		h.Observe(p, 2, Sample{Time: int64(i + 1), Interval: 2 * time.Second, Measured: 4, Memory: 4 * 0.7})
+	}
+	if count, reason := h.Wanted(); count != 2 {
+		t.Errorf("got %d because of %q, want 2", count, reason)
+	}
+}
+
 func TestMemoryTarget(t *testing.T) {
 	var h History
 	p := &state.ScalingPolicy{CPU: 60, Memory: 50, Cooldown: time.Minute}
