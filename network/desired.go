@@ -67,6 +67,7 @@ func (d *desiredState) addService(cfg Config, s state.NetService, hosts map[int]
 		declares := func(e *state.Endpoint) bool { return e.ServesPort(p) }
 		if b := serviceBackends(cfg, &s, declares, hosts); len(b.slots) > 0 {
 			d.redirect(cfg, cfg.HostIP, p.Port, b)
+			d.addRelayed(cfg, b)
 			for _, a := range d.floatingIPs {
 				d.redirect(cfg, a, p.Port, b)
 			}

@@ -35,6 +35,7 @@ func sets() []nft.Set {
 		{Name: setPods, KeyType: nft.Type(nft.TypeAddress, nft.TypeAddress), KeySize: 8},
 		{Name: setHostTCP, KeyType: addressAndPort, KeySize: 8},
 		{Name: setHostUDP, KeyType: addressAndPort, KeySize: 8},
+		{Name: setRelayed, KeyType: addressAndPort, KeySize: 8},
 		{Name: setNodes, KeyType: nft.TypeAddress, KeySize: 4},
 		{Name: setGuarded, KeyType: nft.TypeAddress, KeySize: 4},
 		{Name: setAllowed, KeyType: nft.Type(nft.TypeAddress, nft.TypeAddress), KeySize: 8},
@@ -105,6 +106,8 @@ func (c Config) chains() []chainSpec {
 			nft.Join(nft.In(nft.Destination, c.Range), nft.Clamp),
 			nft.Join(nft.In(nft.Source, c.Range), nft.Mark(passMark)),
 			nft.Join(nft.In(nft.Destination, c.Range), nft.Mark(passMark)),
+			nft.Join(nft.Led, tcp, nft.KnownPort(setRelayed, nft.Destination), nft.Mark(passMark)),
+			nft.Join(nft.Led, tcp, nft.KnownPort(setRelayed, nft.Source), nft.Mark(passMark)),
 		)},
 		{nft.Chain{Name: "receive", Kind: "filter", Hook: unix.NF_INET_LOCAL_IN, Priority: -150}, []nft.Rule{
 			nft.Join(overlay, nft.Unknown(setNodes, nft.Source), nft.Drop),
@@ -124,7 +127,7 @@ func (c Config) chains() []chainSpec {
 
 // snatRules returns the rules that translate source addresses where replies would otherwise not return along the same
 // path: for a pod that connects to itself, for the node's loopback, and for a client that is not a pod and connects to
-// a pod on another node. In all other cases pods see the client's address.
+// a pod or a task on another node. In all other cases pods see the client's address.
 func (c Config) snatRules() []nft.Rule {
 	subnet := state.PodPrefix(c.Range, c.Number)
 	self := state.PodAddr(c.Range, c.Number, 0)
@@ -138,6 +141,7 @@ func (c Config) snatRules() []nft.Rule {
 		nft.Join(toRemotePods, nft.Marked(passMark), nft.From(c.podAddr(externalSlot))),
 		nft.Join(toRemotePods, nft.From(self)),
 		nft.Join(nft.In(nft.Source, subnet), nft.NotIn(nft.Destination, c.Range), nft.Masquerade),
+		nft.Join(nft.Led, nft.Protocol(unix.IPPROTO_TCP), nft.KnownPort(setRelayed, nft.Destination), nft.Masquerade),
 	}
 }
 

@@ -15,6 +15,9 @@ const (
 	setGuarded = "guarded" // the local pods that have a network policy
 	setAllowed = "allowed" // allowed source and pod pairs; a pod paired with itself allows ingress
 
+	// The addresses and ports in the host network of other nodes to which a TCP ingress port leads.
+	setRelayed = "relayed"
+
 	// The node's addresses and ports that are not redirected because a host process listens on them.
 	setHostPrefix = "host-"
 	setHostTCP    = setHostPrefix + "tcp"
@@ -41,6 +44,15 @@ func (d *desiredState) add(set string, addrs ...netip.Addr) {
 		m = append(m, a.AsSlice()...)
 	}
 	d.sets[set] = append(d.sets[set], setKey(m))
+}
+
+// addRelayed records the backends of a TCP ingress port that are in the host network of other nodes.
+func (d *desiredState) addRelayed(cfg Config, b backends) {
+	for _, to := range b.slots {
+		if ip := netip.AddrFrom4(to.ip); ip != cfg.HostIP && !cfg.Range.Contains(ip) {
+			d.sets[setRelayed] = append(d.sets[setRelayed], setKey(to.bytes()))
+		}
+	}
 }
 
 // sortSets sorts each set and removes its duplicates.

@@ -136,6 +136,16 @@ func lookup(set string, into uint32) Rule {
 // NotTo matches if a set does not contain the destination address and port.
 func NotTo(set string) Rule { return Join(loadDestination, matchSet(set, unix.NFT_LOOKUP_F_INV, nil)) }
 
+// KnownPort matches if a set contains the source or the destination, with its port. It must follow a Protocol that has
+// ports.
+func KnownPort(set string, f Field) Rule {
+	key := loadDestination
+	if f == Source {
+		key = Join(loadAddress(reg0, Source), load(reg1, unix.NFT_PAYLOAD_TRANSPORT_HEADER, 0, 2))
+	}
+	return Join(key, matchSet(set, 0, nil))
+}
+
 // Ask looks up the destination address and port in a verdict map, and applies the verdict.
 func Ask(set string) Rule { return Join(loadDestination, lookup(set, unix.NFT_REG_VERDICT)) }
 
