@@ -366,11 +366,13 @@ func (t *tx) setRolloutCount(j *Job, group string, count int) {
 }
 
 // proveScaledGroups makes a version that was deployed while a group was scaled to zero eligible as the stable version,
-// if the group has healthy allocations by now.
+// if the group has healthy allocations by now. From level 5 on, that includes a system job that no node had matched.
 func (t *tx) proveScaledGroups(j *Job) *Job {
+	followsNodes := OnEveryNode(j.Type) && t.next.meta.Level >= 5
 	for i := range j.TaskGroups {
 		g := &j.TaskGroups[i]
-		if r := j.Rollout; g.Scaling == nil || r == nil || !r.succeeded() || !r.covers(g.Name) || r.proves(g.Name) {
+		mayGrow := g.Scaling != nil || followsNodes
+		if r := j.Rollout; !mayGrow || r == nil || !r.succeeded() || !r.covers(g.Name) || r.proves(g.Name) {
 			continue
 		}
 		progress, current := j.Rollout.Groups[g.Name], t.next.runsVersion(j, g.Name)
