@@ -265,7 +265,7 @@ func (g *groupDiff) addRequest(d *jobDiff, r request, last *state.Alloc) {
 	same := d.runsVersion(last, r.spec.job)
 	switch {
 	case last.ClientStatus == state.ClientComplete && state.RunsToEnd(d.job.Type):
-		if same {
+		if same || d.sameTasks(last, r.spec.job) { // other checks are no reason to repeat the work
 			g.finished++
 			return
 		}
