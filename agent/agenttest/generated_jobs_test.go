@@ -42,6 +42,24 @@ func TestGeneratedJobs(t *testing.T) {
 	}
 }
 
+// TestReducedScenarios runs the scenarios that have found faults.
+func TestReducedScenarios(t *testing.T) {
+	var scenarios []jobgen.Scenario
+	for _, text := range []string{
+		"nodes:1,count,run",                   // replicas without ports shared an address
+		"nodes:1,add-route,add-same-name,run", // a route reached the port of another service block
+		"nodes:1,add-volume,type,run,break",   // a system job that had waited for a node had no stable version
+		"nodes:1,type:01,run,add-check",       // a new check ran a completed job again
+	} {
+		s, err := jobgen.Parse(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		scenarios = append(scenarios, s)
+	}
+	runScenarios(t, scenarios)
+}
+
 // runScenarios runs scenarios that have the same number of nodes in a new cluster.
 func runScenarios(t *testing.T, scenarios []jobgen.Scenario) {
 	inSecureBubble(t, func(t *testing.T, c *secureCluster) {

@@ -28,7 +28,7 @@ const progressRule = "progress"
 func rules() []rule {
 	return []rule{
 		{progressRule, stepHasFinished}, {progressRule, sleepingGroupsWake},
-		{"replicas", replicasRun}, {"replicas", batchCompletes},
+		{"replicas", replicasRun}, {"replicas", batchCompletes}, {"reruns", batchRunsOnce},
 		{"addresses", addressesAreUnique}, {"addresses", portsRespond},
 		{"templates", templatesAreRendered}, {"volumes", volumesKeepData},
 		{"services", servicesReachTheirPorts}, {"routes", routesReachTheirPorts}, {"routes", otherRoutesAreClosed},
@@ -109,7 +109,8 @@ func stepHasFinished(ctx context.Context, o *outcome) error {
 		}
 
 		for _, a := range o.allocs {
-			isRunning := a.DesiredStatus == state.DesiredRun && a.ClientStatus == state.ClientRunning
+			isRunning := a.DesiredStatus == state.DesiredRun && a.ClientStatus == state.ClientRunning &&
+				a.Health != state.HealthStarting
 			isCurrent := a.JobVersion >= o.oldestVersion(a.TaskGroup)
 			if isSettled := isRunning && isCurrent; active(a) && !isSettled {
 				return fmt.Errorf("%s of version %d is %s, desired: %s", a.Name, a.JobVersion, a.ClientStatus,
@@ -235,6 +236,26 @@ func batchCompletes(_ context.Context, o *outcome) error {
 					a.ClientStatus == state.ClientComplete
 			}) {
 				return fmt.Errorf("%s[%s] has not completed", g.Name, instance)
+			}
+		}
+	}
+	return nil
+}
+
+// batchRunsOnce checks that a part of a batch job that has completed runs again only if its tasks change.
+func batchRunsOnce(_ context.Context, o *outcome) error {
+	if !o.want.Exits || o.taken == 1 || o.step().Action != jobgen.Run {
+		return nil
+	}
+
+	for _, g := range o.want.Groups {
+		old := o.steps[o.taken-2].Want.Group(g.ID)
+		if old == nil || old.Count != g.Count || !sameAllocations(old, g) {
+			continue
+		}
+		for _, a := range o.allocs {
+			if a.JobID == o.want.Name && a.TaskGroup == g.Name && a.JobVersion > o.versions[o.taken-2] {
+				return fmt.Errorf("%s has run again with version %d", a.Name, a.JobVersion)
 			}
 		}
 	}

@@ -160,6 +160,9 @@ func (t *trial) request(
 	case jobgen.Start:
 		return c.StartJob(ctx, id, w)
 	case jobgen.Revert:
+		if t.versions[t.taken-3] == t.versions[t.taken-2] { // the edit only spelled out a default
+			return nil, nil
+		}
 		return c.RevertJob(ctx, id, t.versions[t.taken-3], nil, w)
 	case jobgen.Prune:
 		old, _, err := c.Job(ctx, t.steps[t.taken-2].Want.Name, t.query())

@@ -64,7 +64,8 @@ func breakTask(e *editor, earlier []Step) []Step {
 
 	want := last(earlier).Want.clone()
 	want.LastID = e.job.LastID
-	return []Step{{Action: Break, File: e.job, Group: g.ID, Want: want, Failed: !g.AutoRevert}}
+	reverts := slices.ContainsFunc(e.job.Groups, func(g *Group) bool { return g.AutoRevert })
+	return []Step{{Action: Break, File: e.job, Group: g.ID, Want: want, Failed: !reverts}}
 }
 
 func scale(e *editor, earlier []Step) []Step {
