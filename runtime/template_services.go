@@ -36,6 +36,8 @@ type serviceReader struct {
 	// digest of each service when it was read; the zero key is the whole list
 	seen map[state.ServiceKey]uint64
 	own  map[healthyQuery][]templates.Instance // the result of each query when it last included the allocation itself
+
+	group *state.TaskGroup // of the allocation, as of the last update of the templates; may be nil
 }
 
 // healthyQuery identifies the healthy instances of a service.
@@ -143,6 +145,10 @@ func (s *serviceReader) markRead(t *state.NetTable, k state.ServiceKey) {
 // withOwn keeps an allocation in its own view of a service once it has been listed there. Otherwise a crash or a
 // failing check would change a template that lists its own service, and cause a further restart.
 func (s *serviceReader) withOwn(allocID string, query healthyQuery, all []templates.Instance) []templates.Instance {
+	if !s.mayProvide(query.name) {
+		return all
+	}
+
 	isOwn := func(i templates.Instance) bool { return i.AllocID == allocID }
 	if slices.ContainsFunc(all, isOwn) {
 		if s.own == nil {
@@ -162,6 +168,14 @@ func (s *serviceReader) withOwn(allocID string, query healthyQuery, all []templa
 		}
 	}
 	return all
+}
+
+// mayProvide reports whether the allocation may still have a service, which an update can rename or remove in place.
+func (s *serviceReader) mayProvide(name string) bool {
+	matches := func(v state.Service) bool { return strings.EqualFold(v.Name, name) || strings.Contains(v.Name, "${") }
+	inTask := func(t state.Task) bool { return slices.ContainsFunc(t.Services, matches) }
+	return s.group == nil || slices.ContainsFunc(s.group.Services, matches) ||
+		slices.ContainsFunc(s.group.Tasks, inTask)
 }
 
 // serviceDigests caches the digests of the latest service table for all tasks of a node. Each task compares them after

@@ -90,6 +90,9 @@ func (w *templateWatcher) wait(ctx context.Context, values <-chan struct{}) {
 			a.secrets.tokens.current.Load() != w.tokens {
 			return
 		}
+		if len(w.t.services.own) > 0 && a.record().group() != w.t.services.group {
+			return
+		}
 		if len(w.t.services.seen) == 0 {
 			services = nil
 		}
@@ -136,6 +139,7 @@ type templateUpdate struct {
 func (w *templateWatcher) update(ctx context.Context) error {
 	t := w.t
 	w.due, w.index, t.services.seen = time.Time{}, t.a.record().Alloc.VariablesIndex, nil
+	t.services.group = t.a.record().group()
 	w.tokens = t.a.secrets.tokens.current.Load()
 	if t.lacksTokens() {
 		return nil // until they are signed again

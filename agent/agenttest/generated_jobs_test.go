@@ -50,6 +50,8 @@ func TestReducedScenarios(t *testing.T) {
 		"nodes:1,add-route,add-same-name,run", // a route reached the port of another service block
 		"nodes:1,add-volume,type,run,break",   // a system job that had waited for a node had no stable version
 		"nodes:1,type:01,run,add-check",       // a new check ran a completed job again
+
+		"nodes:1,add-template:002,run,rename-service", // a template kept its own allocation under the old name
 	} {
 		s, err := jobgen.Parse(text)
 		if err != nil {
