@@ -10,8 +10,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/soak/jobgen"
 	"github.com/drover-io/drover/state"
 )
@@ -27,7 +29,7 @@ const progressRule = "progress"
 // rules returns the rules. Each may rely on those before it.
 func rules() []rule {
 	return []rule{
-		{progressRule, stepHasFinished}, {progressRule, sleepingGroupsWake},
+		{progressRule, stepHasFinished}, {progressRule, sleepingGroupsWake}, {progressRule, findTasks},
 		{"replicas", replicasRun}, {"replicas", batchCompletes}, {"reruns", batchRunsOnce},
 		{"addresses", addressesAreUnique}, {"addresses", portsRespond},
 		{"templates", templatesAreRendered}, {"volumes", volumesKeepData},
@@ -55,21 +57,38 @@ type runningTask struct {
 
 // check returns the first rule that does not hold, or nil.
 func (t *trial) check(ctx context.Context) *violation {
-	o := &outcome{trial: t, want: t.step().Want, running: t.processes()}
+	o := &outcome{trial: t, want: t.step().Want}
 	if t.step().Action == jobgen.Stop {
 		o.want = &jobgen.Job{Name: o.want.Name}
 	}
+
+	// On a busy machine, the rules take longer than a group needs to fall asleep.
+	var waking sync.WaitGroup
+	defer waking.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	waking.Go(func() {
+		for pause.For(ctx, 2*pollInterval) == nil {
+			_ = sleepingGroupsWake(ctx, o) // it is also a rule, which reports errors
+		}
+	})
+
+	for _, r := range rules() {
+		if err := r.check(ctx, o); err != nil {
+			return &violation{r.name, err}
+		}
+	}
+	return nil
+}
+
+// findTasks samples the processes for the rules after it.
+func findTasks(_ context.Context, o *outcome) error {
+	o.running = o.processes()
 	for _, g := range o.want.Groups {
 		for _, p := range inGroup(o.running, g) {
 			if i := slices.IndexFunc(g.Tasks, func(t *jobgen.Task) bool { return t.Name == p.task() }); i >= 0 {
 				o.tasks = append(o.tasks, runningTask{p, g, g.Tasks[i]})
 			}
-		}
-	}
-
-	for _, r := range rules() {
-		if err := r.check(ctx, o); err != nil {
-			return &violation{r.name, err}
 		}
 	}
 	return nil
