@@ -47,8 +47,8 @@ type scenarioRunner struct {
 	started atomic.Int64
 }
 
-// RunScenarios runs generated jobs and their edits without faults, in a cluster that has their number of nodes. For each
-// rule that is violated, its error has the job files of the smallest scenario and the command that repeats it.
+// RunScenarios runs generated jobs and their edits without faults, in a cluster that has their number of nodes. For
+// each rule that is violated, its error has the job files of the smallest scenario and the command that repeats it.
 func RunScenarios(ctx context.Context, c Cluster, scenarios []jobgen.Scenario, o ScenarioOptions) error {
 	r := &scenarioRunner{ScenarioOptions: o, model: newModel(c, Options{ConvergeTimeout: o.Timeout})}
 	smallest, failures := map[string]*failure{}, 0

@@ -27,7 +27,8 @@ func (s Scenario) Describe(site Site) string {
 	var b strings.Builder
 	for i, step := range s.Steps() {
 		fmt.Fprintf(&b, "# Step %d (%s): drover %s", i+1, step.Edit, step.Action)
-		if g := step.Want.Group(step.Group); step.Action == Scale {
+		if step.Action == Scale {
+			g := step.Want.Group(step.Group)
 			fmt.Fprintf(&b, " %s %s %d", step.Want.Name, g.Name, g.Replicas)
 		}
 		b.WriteString("\n")
