@@ -147,7 +147,7 @@ func (n *Network) ensureVeth(p Pod, ns netns.NsHandle, inside *netlink.Handle) (
 	} else if !errors.As(err, &missing) {
 		return nil, nil, err
 	}
-	if old, err := inside.LinkByName("eth0"); err == nil { // the link of the pod's previous address
+	if old, err := inside.LinkByName("eth0"); err == nil && old.Type() == "veth" { // of the pod's previous address
 		if err := inside.LinkDel(old); err != nil {
 			return nil, nil, err
 		}
