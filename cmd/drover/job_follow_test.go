@@ -328,6 +328,7 @@ func TestLeadershipMoves(t *testing.T) {
 			c.Name = fmt.Sprintf("n%d", i+1)
 			c.Ports = ports[i]
 			c.Server.BootstrapExpect = 3
+			c.Server.RaftTimeout = config.Default().Server.RaftTimeout // also limits a transfer
 			for _, p := range ports {
 				c.Server.RetryJoin = append(c.Server.RetryJoin, fmt.Sprintf("127.0.0.1:%d", p.Serf))
 			}
