@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 )
 
@@ -181,6 +182,7 @@ func TestFlappingCheck(t *testing.T) {
 // TestServiceKeepsItsAddress checks that a service's address survives a job restart, a leader change, a purge and a
 // snapshot restore.
 func TestServiceKeepsItsAddress(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds")
 	inBubble(t, Options{Servers: 3}, func(t *testing.T, c *Cluster) {
 		run := func() {
 			t.Helper()

@@ -5,11 +5,13 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/tier"
 )
 
 // TestUsageHistorySurvivesRestart checks that a task's resource usage history is available through another agent, even
 // after the task's agent has restarted.
 func TestUsageHistorySurvivesRestart(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds")
 	inBubble(t, Options{Servers: 1, Clients: 1}, func(t *testing.T, c *Cluster) {
 		if err := c.Run(c.Nodes[0], Job("web", 2)); err != nil {
 			t.Fatal(err)

@@ -23,6 +23,7 @@ import (
 
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
@@ -314,6 +315,7 @@ func TestInvalidIdentities(t *testing.T) {
 // TestSigningKeyRotation checks that a task and a third party are not disturbed by a rotation or a restore, and that
 // the old key disappears after the last allocation that used it.
 func TestSigningKeyRotation(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds")
 	withWorkers(t, func(t *testing.T, c *workerCluster) {
 		ctx, public := t.Context(), c.bearer(c.thief, "")
 		c.registerAsRoot(identityJob("web"))

@@ -14,6 +14,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/server/internal/fields"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 )
 
@@ -54,6 +55,7 @@ func matrixCases() []matrixCase {
 
 // TestMatrix runs every case against every route. A route that is added without a fixture fails here by name.
 func TestMatrix(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds")
 	for _, c := range matrixCases() {
 		t.Run(strings.ReplaceAll(c.name, " ", "-"), func(t *testing.T) {
 			run := runMatrix

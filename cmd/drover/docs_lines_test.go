@@ -15,6 +15,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/resource"
 	"github.com/drover-io/drover/internal/testing/story"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
 )
@@ -75,6 +76,7 @@ func shellLines(text string) []string {
 
 // TestDocsCommandLines checks that every command in the manual exists and accepts its flags.
 func TestDocsCommandLines(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds")
 	for _, page := range docPages(t) {
 		for _, m := range codeBlock.FindAllStringSubmatch(page.text, -1) {
 			if m[1] == "" {

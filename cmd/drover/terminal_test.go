@@ -21,6 +21,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/termtext"
+	"github.com/drover-io/drover/internal/testing/tier"
 )
 
 const (
@@ -83,6 +84,7 @@ func linesToEscape(cmd *cobra.Command, address string) [][]string {
 }
 
 func TestNoCommandPrintsControlCharacters(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds")
 	t.Parallel()
 	h := clusterWithControlChars(t)
 	address := h.readOnlyProxy()
