@@ -42,7 +42,7 @@ func runTier(name string) error {
 
 	display := exec.Command("go", "tool", "-modfile=dist/tools.mod", "gotestsum", "--format-hide-empty-pkg",
 		"--format-icons=text", "--hide-summary=skipped", "--jsonfile=bin/test-"+name+".json",
-"--raw-command", "--", "cat")
+		"--raw-command", "--", "cat")
 	display.Stdout, display.Stderr = os.Stdout, os.Stderr
 	events, err := display.StdinPipe()
 	if err != nil {
