@@ -162,10 +162,19 @@ func (g *groupDiff) slotlessStopReason(d *jobDiff, a *state.Alloc) string {
 		return "stopped at a user's request"
 	case n.Drain != nil:
 		return d.drainStopReason(a, n.Drain)
-	case (a.JobVersion != d.job.Version || a.InPlace > 0) && (g.stable == nil || g.rolling()) && !g.spec.admits(n):
+	case (a.JobVersion != d.job.Version || a.InPlace > 0) && (g.stable == nil || g.rolling()) && !g.spec.admits(n),
+		g.leftBehind(d, a):
 		return fmt.Sprintf("its node does not match job version %d", d.job.Version)
 	}
 	return ""
+}
+
+// leftBehind reports whether an allocation has outdated tasks, and its node lacks a volume or a device for the version
+// that has been deployed to other nodes.
+func (g *groupDiff) leftBehind(d *jobDiff, a *state.Alloc) bool {
+	deployed := g.stable == nil && len(g.slots) > 0
+	pos := d.evacuations.fleet.position(a.NodeID)
+	return deployed && pos >= 0 && !d.sameTasks(a, g.spec.job) && !g.spec.providedBy(d.candidateAt(pos))
 }
 
 // drainStopReason returns why a system allocation on a draining node must stop now, or "". System allocations stop

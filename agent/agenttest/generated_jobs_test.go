@@ -44,7 +44,8 @@ func TestGeneratedJobs(t *testing.T) {
 
 // TestReducedScenarios runs the scenarios that have found faults.
 func TestReducedScenarios(t *testing.T) {
-	var scenarios []jobgen.Scenario
+	t.Parallel()
+	byNodes := map[int][]jobgen.Scenario{}
 	for _, text := range []string{
 		"nodes:1,count,run",                   // replicas without ports shared an address
 		"nodes:1,add-route,add-same-name,run", // a route reached the port of another service block
@@ -52,14 +53,18 @@ func TestReducedScenarios(t *testing.T) {
 		"nodes:1,type:01,run,add-check",       // a new check ran a completed job again
 
 		"nodes:1,add-template:002,run,rename-service", // a template kept its own allocation under the old name
+		"nodes:3,type,run,add-volume",                 // nodes without the volume kept the old version
 	} {
 		s, err := jobgen.Parse(text)
 		if err != nil {
 			t.Fatal(err)
 		}
-		scenarios = append(scenarios, s)
+		byNodes[s.Nodes] = append(byNodes[s.Nodes], s)
 	}
-	runScenarios(t, scenarios)
+
+	for nodes, scenarios := range byNodes {
+		t.Run(fmt.Sprint("nodes=", nodes), func(t *testing.T) { runScenarios(t, scenarios) })
+	}
 }
 
 // runScenarios runs scenarios that have the same number of nodes in a new cluster.
