@@ -142,12 +142,18 @@ func stepHasFinished(ctx context.Context, o *outcome) error {
 
 // oldestVersion returns the lowest job version that a group's allocations may have.
 func (o *outcome) oldestVersion(group string) uint64 {
-	if o.taken == 1 || o.step().Action != jobgen.Run {
+	changesFile := o.step().Action == jobgen.Run || o.step().Action == jobgen.Revert
+	if o.taken == 1 || !changesFile || o.submitted <= o.versions[o.taken-2] {
 		return 0
 	}
+
 	for _, g := range o.want.Groups {
 		old := o.steps[o.taken-2].Want.Group(g.ID)
-		if g.Name == group && old != nil && !reflect.DeepEqual(old.Tasks, g.Tasks) {
+		if g.Name != group || old == nil {
+			continue
+		}
+		runsAgain := o.want.Exits && !sameAllocations(old, g)
+		if runsAgain || !reflect.DeepEqual(old.Tasks, g.Tasks) {
 			return o.submitted
 		}
 	}

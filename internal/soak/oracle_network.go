@@ -287,8 +287,29 @@ func otherRoutesAreClosed(ctx context.Context, o *outcome) error {
 	return nil
 }
 
-// upstreamsReachTheirPorts checks each upstream from inside each task. If only some blocks of the service have a
-// connect block, it must lead to those.
+// upstreamBackends returns the listeners to which an upstream leads. If only some blocks of the service have a sidecar,
+// those are theirs, and those of blocks with the same port as one that has upstreams of its own.
+func (o *outcome) upstreamBackends(name string) []listener {
+	inMesh, numbers := map[string]bool{}, map[int]bool{}
+	for _, g := range o.want.Groups {
+		for _, s := range g.Services {
+			if s.Name != name || !s.Connect {
+				continue
+			}
+			inMesh[s.Port] = true
+			if p := g.Port(s.Port); !p.Published && len(s.Upstreams) > 0 {
+				numbers[p.Number] = true
+			}
+		}
+	}
+
+	return slices.DeleteFunc(o.backends(named(name)), func(l listener) bool {
+		samePort := !l.port.Published && numbers[l.port.Number]
+		return len(inMesh) > 0 && !inMesh[l.port.Label] && !samePort
+	})
+}
+
+// upstreamsReachTheirPorts checks each upstream from inside each task.
 func upstreamsReachTheirPorts(ctx context.Context, o *outcome) error {
 	if o.kernel == nil {
 		return nil
@@ -296,10 +317,7 @@ func upstreamsReachTheirPorts(ctx context.Context, o *outcome) error {
 
 	for _, t := range o.tasks {
 		for _, u := range t.group.Upstreams() {
-			want := o.backends(func(s *jobgen.Service) bool { return s.Name == u.Service && s.Connect })
-			if len(want) == 0 {
-				want = o.backends(named(u.Service))
-			}
+			want := o.upstreamBackends(u.Service)
 			if slices.ContainsFunc(want, func(l listener) bool { return l.group.AllowFrom != "" }) {
 				continue
 			}
