@@ -152,7 +152,12 @@ func (o *outcome) oldestVersion(group string) uint64 {
 		if g.Name != group || old == nil {
 			continue
 		}
-		runsAgain := o.want.Exits && !sameAllocations(old, g)
+
+		before := *old
+		if !slices.ContainsFunc(g.Tasks, func(t *jobgen.Task) bool { return old.Network(t) != g.Network(t) }) {
+			before.Mode = g.Mode // spelling out the default is not a change
+		}
+		runsAgain := o.want.Exits && !sameAllocations(&before, g)
 		if runsAgain || !reflect.DeepEqual(old.Tasks, g.Tasks) {
 			return o.submitted
 		}
