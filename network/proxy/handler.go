@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -18,6 +17,7 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
+	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/inbound"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/state"
@@ -97,7 +97,7 @@ func (l *listener) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		writeStatus(w, http.StatusMethodNotAllowed, "the ingress is not a forward proxy")
 		return
 	}
-	if err := cmp.Or(checkRequest(req), inbound.NormalizeURL(req.URL)); err != nil {
+	if err := errs.First(checkRequest(req), inbound.NormalizeURL(req.URL)); err != nil {
 		writeStatus(w, http.StatusBadRequest, err.Error())
 		return
 	}
