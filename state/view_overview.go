@@ -9,7 +9,7 @@ type Overview struct {
 	Jobs     int // jobs that are not stopped
 	Allocs   AllocCounts
 	Room     RoomCounts
-	Problems []Problem // most severe first
+	Problems []Problem // most severe first, each followed by its consequences
 	More     int       `json:",omitempty"` // number of problems omitted
 	Rollouts []JobRef  // jobs with a rollout in progress
 	// Namespaces lists the namespaces that have jobs, sorted by name.
@@ -128,6 +128,13 @@ type Problem struct {
 	Suggestions []Suggested `json:",omitempty"`
 	// Condition is set if the problem is a condition of its subject.
 	Condition ConditionCode `json:",omitempty"`
+
+	// ID is unique among the problems of an overview, and derives from the kind and the subject.
+	ID string `json:",omitempty"`
+	// Cause is the ID of the problem that this one is a consequence of. That problem has no Cause itself.
+	Cause string `json:",omitempty"`
+	// NodeIDs lists the machines on which the problem occurs, if they are known.
+	NodeIDs []string `json:",omitempty"`
 }
 
 // Subject identifies the object that has a problem.
