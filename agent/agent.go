@@ -325,7 +325,7 @@ func ignoreClosed(err error) error {
 // Run runs the agent until ctx is canceled, the agent leaves the cluster, or a fatal error occurs. Tasks keep running
 // after it returns.
 func (a *Agent) Run(ctx context.Context) error {
-	g, ctx := errgroup.WithContext(ctx)
+	g, ctx := errgroup.WithContext(condition.NewContext(ctx, &a.conditions))
 	a.catalogPorts.Reconcile(ctx)
 	g.Go(func() error { return a.catalogPorts.Run(ctx) })
 	g.Go(func() error { return a.catalog.Run(ctx) })
@@ -352,6 +352,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 	if a.client != nil {
 		g.Go(func() error { return a.client.Run(ctx) })
+		g.Go(func() error { return a.reportConditions(ctx) })
 		if l := a.client.TaskListener(); l != nil {
 			g.Go(func() error { return a.api.ServeTasks(ctx, l, nomad.Layer) })
 		}

@@ -123,6 +123,7 @@ func (a *Agent) listenForChallenges(ctx context.Context, pending *atomic.Pointer
 	l, err := a.network.Listen(ctx, net.JoinHostPort(host, challengePort))
 	if err != nil {
 		if !errors.Is(err, syscall.EADDRINUSE) {
+			// No condition: the order then fails, and the overview reports its certificate.
 			a.log.Warn("cannot serve ACME challenges for the API certificate", "error", err)
 		}
 		return nil

@@ -227,6 +227,8 @@ func (a *Agent) addConditions(h api.AgentHealth) {
 		message := "this agent " + condition.KindOf(c.Code).Summary + ": " + c.Message
 		switch role := cmp.Or(h.Client, h.Server); {
 		case c.Code == state.ConditionNotReplicating: // concerns another server
+		case condition.VolumeOf(c) != "": // this route needs no token, so it must not name a namespace's volume
+		case condition.KindOf(c.Code).InFingerprint && role.Message != "ok": // the role already describes it
 		case c.Code == state.ConditionRaftLogFailing:
 			*h.Server = api.RoleHealth{Message: message}
 		case role.OK:

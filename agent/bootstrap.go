@@ -88,6 +88,7 @@ func (a *Agent) joinWithToken(ctx context.Context) (*trust.Member, error) {
 			}
 			return m, a.writeKeys(m)
 		}
+		// No condition: there is no cluster to report it to yet.
 		a.log.Warn("not joined yet; retrying", "error", err)
 		if err := pause.For(ctx, discoverInterval); err != nil {
 			return nil, err

@@ -119,6 +119,7 @@ func (j *joiner) report(err error, left time.Duration) {
 		j.membership.Retrying(err, left)
 		return
 	}
+	// No condition: there is no cluster to report it to yet.
 	j.a.log.Warn("not joined yet; retrying", "error", err)
 }
 

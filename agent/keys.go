@@ -10,7 +10,9 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/gossip"
 	"github.com/drover-io/drover/internal/atomicfile"
+	"github.com/drover-io/drover/internal/condition"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )
 
@@ -32,13 +34,17 @@ func (a *Agent) watchKeys(ctx context.Context) error {
 			if a.webCertDue(a.peerTLS.keys()) {
 				acked = 0
 			}
-			if problem := a.certificateProblem(); problem != warned && problem != "" {
+			problem := a.certificateProblem()
+			condition.Observe(ctx, state.ConditionCertificatesFailing, "API certificate", condition.Failure(problem))
+			if problem != warned && problem != "" {
 				a.log.Warn(problem)
 				warned = problem
 			}
 		}
 		if want := a.wantedKeyring(ctx); want != acked && want > 0 {
-			if err := a.renewKeys(ctx, want); err == nil {
+			err := a.renewKeys(ctx, want)
+			condition.ObserveWork(ctx, state.ConditionCertificatesFailing, "renew the node's keys", err)
+			if err == nil {
 				acked = want
 			} else if ctx.Err() == nil {
 				a.log.Debug("cannot fetch this node's keys yet", "error", err)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/drover-io/drover/consensus"
 	"github.com/drover-io/drover/internal/limit"
+	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )
 
@@ -89,6 +90,7 @@ func (p *peerListener) Close() error {
 func (p *peerListener) accept(ctx context.Context) {
 	for {
 		c, err := p.listener.Accept()
+		p.a.conditions.Observe(state.ConditionMaintenanceFailing, "accept connections", err)
 		if err != nil {
 			select {
 			case <-p.done:
@@ -199,6 +201,8 @@ func (p *peerListener) identify(raw net.Conn) (c net.Conn, first byte, err error
 		return err
 	})
 	if err != nil {
+		// No condition: anyone can fail a handshake. A member that does is reported, because it
+		// cannot replicate or register.
 		p.log.Debug("rejected a peer connection", "from", raw.RemoteAddr(), "error", err)
 		return nil, 0, err
 	}

@@ -48,6 +48,8 @@ type Consensus struct {
 	subscribers map[chan struct{}]struct{}
 
 	stallOnce sync.Once
+
+	snapshotErr atomic.Pointer[error] // see SnapshotError
 }
 
 // Open opens the log and the snapshots in cfg.Dir, restores the latest snapshot into cfg.FSM and starts Raft. A server

@@ -55,6 +55,14 @@ func (g *logGrowth) snapshotDue(threshold int64) bool {
 	return g.total-g.snapshotted >= max(threshold, g.snapshotSize)
 }
 
+// SnapshotError returns why the snapshot that is due cannot be taken, or nil. The log grows until one succeeds.
+func (c *Consensus) SnapshotError() error {
+	if err := c.snapshotErr.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
 // runSnapshots takes snapshots when they are due, until Close is called. The state is immutable, so entries continue to
 // be applied during a snapshot.
 func (c *Consensus) runSnapshots() {
@@ -72,6 +80,7 @@ func (c *Consensus) runSnapshots() {
 			}
 		}
 		if !c.fsm.growth.snapshotDue(c.cfg.SnapshotBytes) {
+			c.snapshotErr.Store(nil)
 			continue
 		}
 		done := make(chan error, 1)
@@ -82,6 +91,9 @@ func (c *Consensus) runSnapshots() {
 		case err := <-done:
 			if err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) && !errors.Is(err, raft.ErrRaftShutdown) {
 				c.log.Error("cannot take a snapshot", "error", err)
+				c.snapshotErr.Store(&err)
+			} else {
+				c.snapshotErr.Store(nil)
 			}
 		case <-c.closing.Done():
 			return

@@ -60,6 +60,7 @@ func filtersPodTraffic(p nft.Place) bool {
 func (n *Network) watchRules(commits iter.Seq[nft.Foreign]) {
 	check := func(commit nft.Foreign) {
 		if err := n.handleForeignCommit(commit); err != nil {
+			// The next inspection retries, and reports a failure as PodNetworkFailing.
 			n.cfg.Log.Error("cannot restore the pod network's nftables rules", "changed by", commit, "error", err)
 		}
 	}

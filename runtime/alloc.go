@@ -403,6 +403,7 @@ func (a *alloc) retry(ctx context.Context, description string, fn func(context.C
 		if ctx.Err() != nil {
 			return false
 		}
+		// No condition: the overview reports an allocation that does not start or stop, with this error.
 		a.log.Warn("retrying", "what", description, "error", err)
 		a.setLastError("%s, retrying: %v", description, err)
 		if pause.For(ctx, retryDelay(attempt)) != nil {

@@ -204,7 +204,7 @@ func (a *alloc) cleanup(ctx context.Context) bool {
 			return false
 		}
 	}
-	a.trimLogs(func(string, int64, logLimit) {}) // final trim
+	_ = a.trimLogs(func(string, int64, logLimit) {}) // final trim; the files no longer grow
 	ok := a.saveOrKeepInMemory(ctx, func(rec *record) { rec.Ended, rec.EndedAt = true, time.Now().UnixNano() })
 	if ok && rec.group().CoreCount() > 0 {
 		a.r.pinTasks() // its cores return to the shared pool

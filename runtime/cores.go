@@ -1,19 +1,23 @@
 package runtime
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"path/filepath"
 	"slices"
 	"sync"
 
+	"github.com/drover-io/drover/internal/condition"
 	"github.com/drover-io/drover/state"
 )
 
 // corePins tracks the cores that each task was last pinned to.
 type corePins struct {
-	mu   sync.Mutex // held for the whole of pinTasks
-	last map[TaskID]string
+	mu      sync.Mutex // held for the whole of pinTasks
+	last    map[TaskID]string
+	failure error // of the last pass
 }
 
 // sharedCores returns the cores that no active allocation has reserved. Tasks without reserved cores run on them.
@@ -70,6 +74,7 @@ func (r *Runner) pinTasks() {
 	defer r.pins.mu.Unlock()
 	shared := sync.OnceValue(r.sharedCores)
 	running := map[TaskID]string{}
+	r.pins.failure = nil
 	for _, a := range r.activeAllocs() {
 		rec := a.record()
 		for name, t := range rec.Tasks {
@@ -89,6 +94,7 @@ func (r *Runner) pinTasks() {
 			// without a cgroup, the task has exited or is about to start on the right cores
 			case !errors.Is(err, fs.ErrNotExist):
 				a.log.Warn("cannot pin a task to its cores, retrying", "task", name, "cores", want, "error", err)
+				r.pins.failure = fmt.Errorf("allocation %s: %w", a.id, err)
 			}
 		}
 	}
@@ -124,4 +130,11 @@ func (a *alloc) limits(rec *record, t *state.Task) Limits {
 		l.MemoryMB, l.MemorySoftMB = int64(maxMB), int64(t.Resources.MemoryMB)
 	}
 	return l
+}
+
+// observePins records whether the last pass pinned every task.
+func (r *Runner) observePins(ctx context.Context) {
+	r.pins.mu.Lock()
+	defer r.pins.mu.Unlock()
+	condition.ObserveWork(ctx, state.ConditionMaintenanceFailing, "pin tasks to their cores", r.pins.failure)
 }

@@ -71,6 +71,7 @@ func (r *Runner) enforceDiskLimits(ctx context.Context) {
 func (r *Runner) measureDisks(ctx context.Context) {
 	for _, a := range r.nonStoppingAllocs() {
 		if err := a.measureDisk(ctx); err != nil && ctx.Err() == nil {
+			// No condition: a task can cause this with its own files, and a disk that fills up is reported.
 			a.log.Warn("cannot measure the allocation's disk usage", "error", err)
 		}
 	}

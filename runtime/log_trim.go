@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/condition"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
@@ -39,14 +40,16 @@ func (r *Runner) trimLogsLoop(ctx context.Context) {
 	wait := r.cfg.TrimEvery
 	for pause.For(ctx, wait) == nil {
 		now := time.Now()
-		sizes, wait = r.trimAll(sizes, now.Sub(last))
+		sizes, wait = r.trimAll(ctx, sizes, now.Sub(last))
 		last = now
 	}
 }
 
 // trimAll trims every log file once. It returns their sizes and the delay until the next pass, which is short enough
 // that no file can reach twice its limit.
-func (r *Runner) trimAll(old map[string]int64, since time.Duration) (map[string]int64, time.Duration) {
+func (r *Runner) trimAll(
+	ctx context.Context, old map[string]int64, since time.Duration,
+) (map[string]int64, time.Duration) {
 	r.mu.Lock()
 	allocs := make([]*alloc, 0, len(r.allocs))
 	for _, a := range r.allocs {
@@ -54,23 +57,27 @@ func (r *Runner) trimAll(old map[string]int64, since time.Duration) (map[string]
 	}
 	r.mu.Unlock()
 	sizes, wait := map[string]int64{}, r.cfg.TrimEvery
+	var failure error
 	for _, a := range allocs {
 		if rec := a.record(); rec == nil || rec.Ended {
 			continue
 		}
-		a.trimLogs(func(path string, size int64, limit logLimit) {
+		err := a.trimLogs(func(path string, size int64, limit logLimit) {
 			sizes[path] = size
 			if grown := size - old[path]; grown > 0 && since > 0 {
 				wait = min(wait, markInterval)
 				wait = min(wait, time.Duration(float64(since)*float64(limit.maxSize)/float64(grown)/2))
 			}
 		})
+		failure = errors.Join(failure, err)
 	}
+
+	condition.ObserveWork(ctx, state.ConditionMaintenanceFailing, "trim task logs", failure)
 	return sizes, max(wait, minTrimPause)
 }
 
 // trimLogs trims the log files of one allocation and calls visit for each.
-func (a *alloc) trimLogs(seen func(path string, size int64, limit logLimit)) {
+func (a *alloc) trimLogs(seen func(path string, size int64, limit logLimit)) (failure error) {
 	rec := a.record()
 	for _, t := range rec.group().Tasks {
 		if rec.Tasks[t.Name].Runs == 0 || t.LogConfig.Disabled {
@@ -84,12 +91,14 @@ func (a *alloc) trimLogs(seen func(path string, size int64, limit logLimit)) {
 			size, err := trimFile(a.dir, rel, limit, punchHole)
 			if err != nil && !errors.Is(err, fs.ErrNotExist) {
 				a.log.Warn("cannot trim log file", "file", path, "error", err)
+				failure = fmt.Errorf("allocation %s: %w", a.id, err)
 			}
 			sizes[i] = size
 			seen(path, size, limit)
 		}
 		a.logIndex(t.Name).add(logMark{At: time.Now().UnixNano(), Sizes: sizes})
 	}
+	return failure
 }
 
 // errNoHoles means that the file system cannot punch holes.

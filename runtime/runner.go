@@ -251,6 +251,7 @@ func (r *Runner) Run(ctx context.Context) error {
 		case <-list.C:
 			wg.Go(func() { r.listAll(ctx, r.cfg.ListEvery/2) })
 			r.pinTasks() // the node's cores may have changed, or an earlier attempt may have failed
+			r.observePins(ctx)
 		}
 	}
 	return nil

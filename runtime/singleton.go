@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/condition"
 	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
 )
@@ -150,6 +151,7 @@ func (h *leaseHolder) run(ctx context.Context) {
 	var due time.Time
 	for lastErr := ""; ctx.Err() == nil; {
 		ids, err := h.check()
+		condition.ObserveWork(ctx, state.ConditionMaintenanceFailing, "run the watchdog of singletons", err)
 		if text := fmt.Sprint(err); err != nil && text != lastErr {
 			h.r.log.Error("the watchdog of singletons has failed; their leases are not renewed", "error", err)
 		}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/drover-io/drover/internal/condition"
 	"github.com/drover-io/drover/state"
 )
 
@@ -111,7 +112,9 @@ func (r *Runner) tidyLoop(ctx context.Context) {
 			if !ok {
 				continue
 			}
-			if err := d.Tidy(ctx); err != nil && ctx.Err() == nil {
+			err := d.Tidy(ctx)
+			condition.ObserveWork(ctx, state.ConditionMaintenanceFailing, "clean up after the "+name+" driver", err)
+			if err != nil && ctx.Err() == nil {
 				r.log.Warn("cannot remove unused images; retrying later", "driver", name, "error", err)
 			}
 		}

@@ -209,6 +209,7 @@ func (t *task) handleWaitResult(ctx context.Context, w waitResult) {
 	if w.err == nil || errors.Is(w.err, ErrNotFound) {
 		t.recordExit(ctx, w.exitOrUnknown(), nil, t.record().Restart)
 	} else if ctx.Err() == nil {
+		// The fingerprint reports a driver that keeps failing as DriverFailing.
 		t.a.log.Warn("cannot wait for task, retrying", "task", t.name, "error", w.err)
 		_ = pause.For(ctx, retryDelay(0))
 	}

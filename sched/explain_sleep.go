@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/state"
 )
 
@@ -51,7 +52,7 @@ func (s *search) strandedReason() string {
 		return "The cluster has no nodes."
 	}
 	return fmt.Sprintf("Closest fit: %s. %s", results.candidates[closest].node.Name,
-		toSentence(strings.Join(results.describeNode(s.spec, closest), "; ")))
+		sentence.From(strings.Join(results.describeNode(s.spec, closest), "; ")))
 }
 
 func (s *search) volumeReasons(pos int) []reason {
@@ -75,29 +76,4 @@ func (d *drainPlanner) sleepingSteps(n *state.Node) (out []state.DrainStep) {
 		}
 	}
 	return out
-}
-
-// checkSleeping reports the sleeping groups of a job that cannot wake.
-func (o *overview) checkSleeping(j *state.Job) {
-	if !j.HasSleepingGroup() {
-		return
-	}
-	if o.dryPass == nil {
-		o.dryPass = newDryPass(o.snap, o.now, BinPack)
-	}
-
-	for _, g := range o.dryPass.strandedGroups(j) {
-		if heldAtZero(j, g.spec.group.Name, o.now) {
-			continue
-		}
-
-		o.add(state.Problem{
-			Kind: state.ProblemScaling, Subject: subjectOf(j), Why: g.why,
-			What: fmt.Sprintf("group %s is sleeping and has no node to wake on", g.spec.group.Name),
-			Suggestions: []state.Suggested{{
-				Text:    "Make a node eligible that meets its constraints and has its volumes",
-				Command: "drover node status",
-			}},
-		})
-	}
 }

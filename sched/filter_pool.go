@@ -347,17 +347,6 @@ func (p *volumePlacer) MayStop(u storage.User) bool {
 	return true
 }
 
-// checkPoolVolumes reports the problems of pool volumes and storage pools.
-func (o *overview) checkPoolVolumes() {
-	found := newVolumePlanner(o.snap, o.now).Inspect(o.visible)
-	for _, p := range found.Problems {
-		o.add(p)
-	}
-	for _, p := range found.Warnings {
-		o.warn(p)
-	}
-}
-
 // PlacePoolVolume chooses the primary node of a new pool volume among the eligible nodes of a node pool that satisfy
 // the constraints. It prefers the most free capacity. Flapping nodes come last.
 func PlacePoolVolume(snap *state.Snapshot, pool string, cs []state.Constraint, capacityMB, now int64) (*state.Node,

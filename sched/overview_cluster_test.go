@@ -52,11 +52,11 @@ func TestAllocationsWithoutTheirPodNetworkGetNoTraffic(t *testing.T) {
 		problems  []string
 	}{
 		"an agent of level 3 has given up": {reporting(0, state.AttrNoPods, "a route overlaps"), 0, false,
-			[]string{notReady, noEndpoint, "network: n1 node has no pod network"}},
+			[]string{"network: n1 node has no pod network", notReady, noEndpoint}},
 		"the network cannot be repaired": {reporting(1500, state.AttrNoPods, "x", state.AttrPodsFault, "x"), 0, false,
-			[]string{notReady, noEndpoint, "network: n1 node has no pod network"}},
+			[]string{"network: n1 node has no pod network", notReady, noEndpoint}},
 		"its link cannot be repaired": {reporting(1500, state.AttrPodsFault, "x", state.AttrPodsUnreachable, "1,7"), 0,
-			true, []string{notReady, noEndpoint, "network: n1 pod network is degraded"}},
+			true, []string{"network: n1 pod network is degraded", notReady, noEndpoint}},
 		"another link cannot be repaired": {reporting(1500, state.AttrPodsFault, "x", state.AttrPodsUnreachable, "11"),
 			1, true, []string{"network: n1 pod network is degraded"}},
 	} {

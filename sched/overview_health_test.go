@@ -12,6 +12,13 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
+// The grace periods that the manual documents.
+const (
+	startGrace, stopGrace = 30 * time.Second, 30 * time.Second
+	criticalGrace         = 10 * time.Second
+	deliveryGrace         = 15 * time.Second
+)
+
 // healthWorld is a world whose nodes report full task states, for tests of the overview.
 type healthWorld struct {
 	*world
@@ -172,9 +179,9 @@ func TestHealthAfterLosingANode(t *testing.T) {
 	w.node("n2")
 	w.status("n1", state.NodeStatusDown)
 	const down = "node: n1 node is down"
-	w.expect("lost", "failing: web its allocation is not ready", noEndpoint, down)
+	w.expect("lost", down, "failing: web its allocation is not ready", noEndpoint)
 	w.converge()
-	w.expect("the replacement has no grace period", "failing: web its allocation is not ready", noEndpoint, down)
+	w.expect("the replacement has no grace period", down, "failing: web its allocation is not ready", noEndpoint)
 	w.allHealthy()
 	w.expect("replaced", down)
 }
@@ -209,7 +216,7 @@ func TestHealthReportsACrashLoopSteadily(t *testing.T) {
 		task.State = state.TaskRunning
 		w.task(a, state.HealthHealthy, task)
 	}
-	w.wait(crashHold(20 * time.Second))
+	w.wait(35 * time.Second)
 	w.expect("the task has stopped crashing")
 }
 

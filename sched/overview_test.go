@@ -72,18 +72,6 @@ func TestOverview(t *testing.T) {
 	expect("a lost node", "node: n2 node is down")
 }
 
-func TestDescribeQuorum(t *testing.T) {
-	for want, c := range map[string]state.ClusterHealth{
-		"A quorum requires 2 of 3 servers.":     {Voters: 3},
-		"One more server failure loses quorum.": {Leader: "s1", Voters: 3},
-		"Failure tolerance: 1 of 5 servers.":    {Leader: "s1", Voters: 5, MayFail: 1},
-	} {
-		if got := describeQuorum(&c); got != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
-	}
-}
-
 func TestOverviewOfServers(t *testing.T) {
 	w := newWorld(t, Options{})
 	c := healthyServers()

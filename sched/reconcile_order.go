@@ -9,6 +9,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
+// maxHoldReasons limits the number of waiting slots that a job's status explains.
+const maxHoldReasons = 3
+
 // rejoinGrace is how long, in addition to min_healthy_time, an index of an ordered group that has run before waits for
 // the previous index. The wait is limited because that index may need its peers to become healthy.
 const rejoinGrace = 20 * time.Second
@@ -143,7 +146,7 @@ func (g *groupDiff) orderReason(d *jobDiff, r *request, imminent bool) string {
 // heldReasons returns why requests of the group are held.
 func (g *groupOutcome) heldReasons() (reasons []string) {
 	for _, h := range g.held {
-		if h.reason != "" && len(reasons) < maxNamed {
+		if h.reason != "" && len(reasons) < maxHoldReasons {
 			reasons = append(reasons, h.reason)
 		}
 	}

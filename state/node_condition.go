@@ -35,6 +35,30 @@ const (
 	maxConditionBytes = 8 << 10
 )
 
+// Codes for background work that keeps failing. The subject names the work.
+const (
+	ConditionAuditLogFailing        ConditionCode = "AuditLogFailing"
+	ConditionAccessLogFailing       ConditionCode = "AccessLogFailing"
+	ConditionCertificatesFailing    ConditionCode = "CertificatesFailing"
+	ConditionControllerFailing      ConditionCode = "ControllerFailing"      // a loop of the leader
+	ConditionMaintenanceFailing     ConditionCode = "MaintenanceFailing"     // such as garbage collection
+	ConditionVolumeOperationFailing ConditionCode = "VolumeOperationFailing" // the subject is "WORK: VOLUME KEY"
+	ConditionStateDiverged          ConditionCode = "StateDiverged"
+)
+
+// Codes for failures that a node also reports in its Attributes or Drivers.
+const (
+	ConditionPodNetworkFailing  ConditionCode = "PodNetworkFailing"
+	ConditionDNSFailing         ConditionCode = "DNSFailing"
+	ConditionIngressFailing     ConditionCode = "IngressFailing"
+	ConditionCatalogFailing     ConditionCode = "CatalogFailing"
+	ConditionPathMTUTooLow      ConditionCode = "PathMTUTooLow"
+	ConditionEncryptionFailing  ConditionCode = "EncryptionFailing"
+	ConditionShareFailing       ConditionCode = "ShareFailing"
+	ConditionStoragePoolFailing ConditionCode = "StoragePoolFailing"
+	ConditionDriverFailing      ConditionCode = "DriverFailing" // the subject is the driver
+)
+
 // HasCondition reports whether the node has reported a condition with the given code.
 func (n *Node) HasCondition(code ConditionCode) bool {
 	return slices.ContainsFunc(n.Conditions, func(c Condition) bool { return c.Code == code })

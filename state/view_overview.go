@@ -133,7 +133,7 @@ type Problem struct {
 	ID string `json:",omitempty"`
 	// Cause is the ID of the problem that this one is a consequence of. That problem has no Cause itself.
 	Cause string `json:",omitempty"`
-	// NodeIDs lists the machines on which the problem occurs, if they are known.
+	// NodeIDs lists up to 16 machines on which the problem occurs, if they are known.
 	NodeIDs []string `json:",omitempty"`
 }
 

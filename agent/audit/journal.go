@@ -71,6 +71,20 @@ func (j *journal) files() ([]string, error) {
 	return names, nil
 }
 
+// probe writes a block and removes it again. Readers and openJournal ignore it, because it is an incomplete line.
+func (j *journal) probe() error {
+	const blockSize = 4096
+	if err := j.append(bytes.Repeat([]byte{' '}, blockSize)); err != nil {
+		return err
+	}
+
+	if err := j.file.Truncate(j.size - blockSize); err != nil {
+		return err
+	}
+	j.size -= blockSize
+	return nil
+}
+
 // append writes all of the lines or none of them.
 func (j *journal) append(lines []byte) error {
 	now := time.Now().UTC()

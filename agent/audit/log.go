@@ -27,7 +27,9 @@ type Log struct {
 
 	mu                                 sync.Mutex
 	changes, notes, refused, anonymous *journal
-	lost                               int // lines dropped since the last successful write
+	lost                               int      // lines dropped since the last successful write
+	failed                             *journal // the journal whose last write failed, if any
+	failure                            error
 	written                            position
 	refusals                           map[string]*refusals // by actor
 	summaries                          *time.Timer          // nil while refusals is empty
@@ -166,12 +168,28 @@ func (l *Log) write(j *journal, lines []byte, n int) {
 			l.log.Warn("cannot write the audit log; changes are still recorded by the other servers", "error", err)
 		}
 		l.lost += n
+		l.failed, l.failure = j, err
 		return
+	}
+
+	if j == l.failed {
+		l.failed, l.failure = nil, nil
 	}
 	if l.lost > 0 && l.notes.append(encode(api.AuditLine{Time: time.Now().UTC(), Actor: "drover", Action: actionMissing,
 		Node: l.node, Error: fmt.Sprintf("%d lines could not be written on this server", l.lost)})) == nil {
 		l.lost = 0
 	}
+}
+
+// Check returns why lines are being dropped, or nil. After a failure, it tests whether writes succeed again.
+func (l *Log) Check() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	if l.failed != nil && l.failed.probe() == nil {
+		l.failed, l.failure = nil, nil
+	}
+	return l.failure
 }
 
 func encode(line api.AuditLine) []byte {

@@ -142,7 +142,14 @@ func TestWriteFailure(t *testing.T) {
 	if got := summarize(t, l, api.AuditRequest{}); got != "alice alloc.exec" {
 		t.Errorf("got %s", got)
 	}
+	if l.Check() == nil {
+		t.Error("Check succeeds while writes fail")
+	}
+
 	l.notes.file = good
+	if err := l.Check(); err != nil {
+		t.Errorf("after the repair: %v", err)
+	}
 	l.Note(api.AuditLine{Actor: "carol", Action: "alloc.exec"})
 	want := "alice alloc.exec; carol alloc.exec; drover audit.missing  3 lines could not be written on this server"
 	if got := summarize(t, l, api.AuditRequest{}); got != want {

@@ -53,6 +53,7 @@ func (c *Client) disconnectLoop(ctx context.Context) error {
 		}
 		err := file.update(last, c.runner.NeedsContact())
 		if err != nil && !failed {
+			// No condition: DiskFailing covers the data directory.
 			c.log.Warn("cannot store the time of the last contact with the servers", "error", err)
 		}
 		failed = err != nil

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/agent/node/internal/netsync"
+	"github.com/drover-io/drover/internal/condition"
 	"github.com/drover-io/drover/internal/redact"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/artifacts"
@@ -215,6 +216,7 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 		MemoryMB: clientCfg.Reserved.MemoryMB,
 		DiskMB:   clientCfg.Reserved.DiskMB, Ports: clientCfg.Reserved.Ports}
 	attrs, res, err := runtime.FingerprintHost(cfg)
+	condition.ObserveWork(ctx, state.ConditionMaintenanceFailing, "detect the node's resources", err)
 	if err != nil {
 		c.log.Error("cannot detect this node's resources; no allocations can be placed on it", "error", err)
 		attrs = map[string]string{}
@@ -235,9 +237,6 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 		Attributes: attrs, Meta: c.Metadata().Meta, Drivers: map[string]state.DriverInfo{}, Resources: res,
 		HostVolumes: state.HostVolumesByKey(volumes), HostNetworks: c.hostNetworks(), Level: state.MaxLevel,
 		Boot: c.agent.Boot(), BootID: c.cfg.BootID, NamedVolumes: c.namedVolumes(),
-	}
-	if c.cfg.Conditions != nil {
-		node.Conditions = c.cfg.Conditions()
 	}
 	c.describeShares(node)
 	if os.Geteuid() != 0 && c.cfg.Simulated == nil && c.driverEnabled("containerd") { // openDrivers skipped it
@@ -268,6 +267,11 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 	}
 	if problem := c.IngressProblem(); problem != "" {
 		node.Attributes[state.AttrNoIngress] = problem
+	}
+
+	condition.ObserveFingerprint(context.WithoutCancel(ctx), node) // a driver that hangs has used up the timeout
+	if c.cfg.Conditions != nil {
+		node.Conditions = c.cfg.Conditions()
 	}
 	return node
 }

@@ -8,8 +8,10 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/condition"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/usage"
 )
 
@@ -32,7 +34,9 @@ func (c *Client) openHistory() (err error) {
 // historyLoop samples resource usage until ctx is canceled.
 func (c *Client) historyLoop(ctx context.Context) error {
 	for {
-		if err := c.measure(ctx); err != nil && ctx.Err() == nil {
+		err := c.measure(ctx)
+		condition.ObserveWork(ctx, state.ConditionMaintenanceFailing, "record resource usage", err)
+		if err != nil && ctx.Err() == nil {
 			c.log.Warn("cannot record resource usage", "error", err)
 		}
 		if err := pause.For(ctx, usage.Every); err != nil {

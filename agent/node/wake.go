@@ -67,6 +67,7 @@ func (c *Client) wakeLoop(ctx context.Context, in ingress) error {
 				failingSince = start
 			}
 			if err != nil && time.Since(failingSince) >= noLeaderAfter {
+				// No condition: the overview reports a missing leader and a node that cannot reach the servers.
 				c.log.Debug("cannot wake services", "services", len(waiting), "error", err)
 				refusals = refuseAll(waiting, "the cluster cannot start it at the moment")
 			}

@@ -15,9 +15,6 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// maxScalingProblems limits how many of the autoscaler's problems an overview lists.
-const maxScalingProblems = 20
-
 // scalingLoads is the autoscaler's view of each group after a round. A published value is never modified.
 type scalingLoads map[autoscale.Key]*state.ScalingLoad
 
@@ -98,6 +95,7 @@ func (a *autoscaler) scale(ctx context.Context, cmd *state.ScaleGroup, h *autosc
 	case errors.Is(err, state.ErrStaleTerm):
 		return err
 	case err != nil:
+		// No condition: the decision has checked the limits, so the job or the leader has just changed.
 		log.Warn("cannot scale a task group", "error", err)
 	default:
 		log.Info("scaled a task group", "reason", cmd.Message)
@@ -126,8 +124,6 @@ func (s *Server) overview(
 	snap *state.Snapshot, cluster state.ClusterHealth, visible func(namespace string) bool, now int64,
 ) *state.Overview {
 	cluster.Conditions = s.serverConditions()
-	out := sched.Overview(snap, cluster, visible, now)
-	out.Warnings = append(out.Warnings, s.orphanWarning(snap)...)
 	loads := s.currentLoads()
 	keys := slices.SortedFunc(maps.Keys(loads), func(a, b autoscale.Key) int {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Job, b.Job), cmp.Compare(a.Group, b.Group))
@@ -139,8 +135,8 @@ func (s *Server) overview(
 		}
 	}
 	problems = append(problems, s.verticalProblems(visible)...)
-	listed := min(len(problems), maxScalingProblems)
-	out.Problems = append(out.Problems, problems[:listed]...)
-	out.More += len(problems) - listed
+
+	out := sched.OverviewWith(snap, cluster, visible, now, problems)
+	out.Warnings = append(out.Warnings, s.orphanWarning(snap)...)
 	return out
 }

@@ -110,6 +110,7 @@ func (v *verticalScaler) scale(ctx context.Context, cmd *state.ScaleTask) error 
 	case errors.Is(err, state.ErrStaleTerm):
 		return err
 	case err != nil:
+		// No condition: the decision has checked the limits, so the job or the leader has just changed.
 		log.Warn("cannot scale a task", "error", err)
 	default:
 		log.Info("scaled a task")

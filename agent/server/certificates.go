@@ -45,9 +45,7 @@ func (t *term) manageCertificates(ctx context.Context) error {
 		}
 		keyringWatch := t.s.store.Watch(state.KeyKeyring())
 		table, changed := t.s.net.Current()
-		if err := t.orderDue(ctx, table); err != nil && ctx.Err() == nil {
-			t.log.Warn("cannot order certificates", "error", err)
-		}
+		t.observe(ctx, "order certificates", t.orderDue(ctx, table))
 		select {
 		case <-ctx.Done():
 		case <-changed:
@@ -221,6 +219,7 @@ func (t *term) removeRecords(ctx context.Context, host string, provider *acme.DN
 	cmd := state.SetChallengeRecords{Term: t.number, Host: host}
 	for _, r := range row.Orders.Leftovers() {
 		if err := provider.Remove(ctx, acme.Record(r)); err != nil {
+			// No condition: the overview warns about leftover records.
 			t.log.Warn("cannot remove the TXT record of a challenge", "name", r.Name, "retry", !giveUp, "error", err)
 			if !giveUp {
 				cmd.Records = append(cmd.Records, r)

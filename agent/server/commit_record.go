@@ -35,6 +35,7 @@ func (s *Server) recordCommits(ctx context.Context) error {
 			record := commitRecord{At: time.Now().UnixNano(), Commit: s.raft.CommitIndex(), Leader: id}
 			s.commitRecord.Store(&record)
 			if err := writeCommitRecord(s.path(commitRecordFile), record); err != nil {
+				// No condition: DiskFailing covers the data directory.
 				s.log.Debug("cannot save the commit index", "error", err)
 			}
 		}

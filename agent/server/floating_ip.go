@@ -75,6 +75,7 @@ func (t *term) failOver(ctx context.Context, snap *state.Snapshot, a netip.Addr)
 		yield.NodeIDs = append(yield.NodeIDs, n.ID)
 	}
 	if _, _, err := t.s.commit(ctx, yield); err != nil {
+		// No condition: the overview reports the unreachable holder, and a cluster that cannot commit.
 		t.log.Warn("cannot move a floating IP to another node; retrying", "address", a, "error", err)
 		return
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/drover-io/drover/agent/server/internal/fencing"
 	"github.com/drover-io/drover/agent/server/internal/liveness"
 	"github.com/drover-io/drover/agent/server/internal/pools"
+	"github.com/drover-io/drover/internal/condition"
 	"github.com/drover-io/drover/state"
 )
 
@@ -98,6 +99,23 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 	err := g.Wait()
 	t.log.Info("cluster leadership lost", "reason", err)
 	return err
+}
+
+// lead is like leadTerm, but raises a condition if the term's work keeps ending with an error.
+func (s *Server) lead(ctx context.Context, number uint64) error {
+	err := s.leadTerm(ctx, number)
+	if s.raft.IsLeader() {
+		condition.ObserveWork(ctx, state.ConditionControllerFailing, "run its controllers", err)
+	}
+	return err
+}
+
+// observe logs the failure of work that the leader repeats, and raises a condition if it keeps failing.
+func (t *term) observe(ctx context.Context, work string, err error) {
+	if err != nil && ctx.Err() == nil {
+		t.log.Warn("cannot "+work, "error", err)
+	}
+	condition.ObserveWork(ctx, state.ConditionControllerFailing, work, err)
 }
 
 // initCluster assigns the cluster ID. Only the first such command takes effect.

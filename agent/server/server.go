@@ -193,7 +193,7 @@ func (s *Server) path(name string) string { return filepath.Join(s.cfg.DataDir, 
 // Run participates in the cluster until ctx is canceled.
 func (s *Server) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return s.blockIfLeft(ctx, s.raft.WhileLeader(ctx, s.leadTerm)) })
+	g.Go(func() error { return s.blockIfLeft(ctx, s.raft.WhileLeader(ctx, s.lead)) })
 	g.Go(func() error { return s.watchHistory(ctx) })
 	g.Go(func() error { return s.recordCommits(ctx) })
 	g.Go(func() error { return s.syncNetTable(ctx) })
@@ -208,6 +208,7 @@ func (s *Server) Run(ctx context.Context) error {
 	g.Go(func() error { return s.watchRaft(ctx) })
 	g.Go(func() error { return s.pollConditions(ctx) })
 	g.Go(func() error { return s.backups.Run(ctx) })
+	g.Go(func() error { return s.watchFiles(ctx) })
 	g.Go(func() error {
 		s.relay.Run(ctx, s.forwardLeases)
 		return ctx.Err()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/consensus"
+	"github.com/drover-io/drover/internal/condition"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -56,20 +57,11 @@ func (l *featureLevels) common(servers []consensus.Peer) (level int, known bool)
 func (t *term) manageServers(ctx context.Context) error {
 	deadSince := map[string]time.Time{}
 	for {
-		if err := t.addServers(ctx); err != nil {
-			t.log.Warn("cannot add a server", "error", err)
-		}
-		if err := t.removeNonMembers(ctx); err != nil {
-			t.log.Warn("cannot remove a server that is no longer a member", "error", err)
-		}
-		if promoted, err := t.s.raft.PromoteCaughtUp(ctx); err != nil && !errors.Is(err, consensus.ErrBehind) {
-			t.log.Warn("cannot promote a server", "error", err)
-		} else if len(promoted) > 0 {
-			t.log.Info("servers promoted to voters", "servers", promoted)
-		}
-		if err := t.removeDead(ctx, deadSince); err != nil {
-			t.log.Warn("cannot remove a dead server", "error", err)
-		}
+		t.observe(ctx, "add a server", t.addServers(ctx))
+		t.observe(ctx, "remove a server that is no longer a member", t.removeNonMembers(ctx))
+		t.observe(ctx, "promote a server", t.promoteServers(ctx))
+		t.observe(ctx, "remove a dead server", t.removeDead(ctx, deadSince))
+
 		if err := t.raiseLevel(ctx); err != nil {
 			return err
 		}
@@ -118,6 +110,18 @@ func (t *term) removeServerAt(ctx context.Context, req *api.JoinRequest) error {
 	return nil
 }
 
+// promoteServers makes voters of the servers that have caught up.
+func (t *term) promoteServers(ctx context.Context) error {
+	promoted, err := t.s.raft.PromoteCaughtUp(ctx)
+	if len(promoted) > 0 {
+		t.log.Info("servers promoted to voters", "servers", promoted)
+	}
+	if errors.Is(err, consensus.ErrBehind) {
+		return nil
+	}
+	return err
+}
+
 // addServers adds every live server that has a log of this cluster but is not in the Raft configuration. Servers
 // without a log ask to join; see admit.
 func (t *term) addServers(ctx context.Context) error {
@@ -136,6 +140,8 @@ func (t *term) addServers(ctx context.Context) error {
 		if m.Tags.Level < t.s.store.Snapshot().Level() {
 			t.log.Warn("rejected a server that is too old for the cluster", "server", m.Tags.Name, "its_level",
 				m.Tags.Level)
+			condition.ObserveWork(ctx, state.ConditionControllerFailing, "add server "+m.Tags.Name,
+				errors.New("its agent is too old for the cluster; upgrade it"))
 			continue
 		}
 		if epoch := m.Tags.Epoch; epoch != "" && snap.Epoch() != "" && epoch != snap.Epoch() {
@@ -143,6 +149,8 @@ func (t *term) addServers(ctx context.Context) error {
 				"rejected a server whose Raft log is from an earlier incarnation of the cluster; stop its agent, "+
 					"move raft/ out of its data directory and restart it to join as a new server",
 				"server", m.Tags.Name, "id", m.Tags.ID)
+			condition.ObserveWork(ctx, state.ConditionControllerFailing, "add server "+m.Tags.Name,
+				errors.New("its Raft log predates a recovery of the cluster; move raft/ out of its data directory"))
 			continue
 		}
 		if err := t.s.raft.AddNonvoter(ctx, m.Tags.ID, m.Tags.PeerAddr); err != nil {

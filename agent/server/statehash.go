@@ -15,7 +15,7 @@ const hashCompareInterval = 20 * time.Second
 
 // compareStateHashes periodically compares this server's state with that of the other voters at the same index. A
 // server that differs from a quorum logs the affected tables and exits. Without a quorum no server exits, and the
-// divergence is only logged and counted.
+// divergence raises a condition.
 func (s *Server) compareStateHashes(ctx context.Context) error {
 	for {
 		if err := pause.For(ctx, hashCompareInterval); err != nil {
@@ -43,8 +43,17 @@ func (s *Server) compareStateHashes(ctx context.Context) error {
 
 // handleDivergence logs any differences and exits if this server differs from a quorum.
 func (s *Server) handleDivergence(v hashComparison) {
-	if v.Index == 0 || len(v.Differs) == 0 {
+	if v.Index == 0 {
 		return
+	}
+	if len(v.Differs) == 0 {
+		s.conditions.Observe(state.ConditionStateDiverged, "", nil)
+		return
+	}
+
+	if !v.Majority { // otherwise the server that differs exits, and is reported as unreachable
+		s.conditions.Observe(state.ConditionStateDiverged, "",
+			fmt.Errorf("at index %d, these tables differ, by server ID: %v", v.Index, v.Differs))
 	}
 	for id, tables := range v.Differs {
 		s.log.Error("a server's state differs from that of the other servers", "server", id, "index", v.Index, "tables",

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/condition"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -125,9 +126,13 @@ func (c *volumeController) run(ctx context.Context, op volumeOp) error {
 		reqCtx, cancel := context.WithTimeout(ctx, volumeRequestTimeout)
 		defer cancel()
 		work, err := c.s.peers.To(op.addr).TendVolume(reqCtx, &op.order)
+		condition.ObserveVolume(ctx, op.order.Name, "reach its node", err)
 		if err != nil {
 			c.log.Debug("volume request failed", "volume", op.order.Name, "node", op.addr, "error", err)
 			return ctx.Err()
+		}
+		if op.order.Remove && (work.Done || work.Problem != "") {
+			condition.ObserveVolume(ctx, op.order.Name, "remove its data", condition.Failure(work.Problem))
 		}
 		if update = c.statusUpdate(&op.order, work); update == nil {
 			return nil

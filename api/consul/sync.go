@@ -95,6 +95,7 @@ func (s *Server) Run(ctx context.Context) error {
 		if earlier := s.outage.Load(); earlier != nil {
 			failed.since = earlier.since
 		} else {
+			// No condition: requests get this error, and the overview reports servers that cannot be reached.
 			s.cfg.Logger.Warn("cannot update the Consul catalog; retrying", "error", err)
 		}
 		s.outage.Store(failed)

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/drover-io/drover/csi"
+	"github.com/drover-io/drover/internal/condition"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
@@ -61,6 +62,8 @@ func (m *Manager) checkVolume(ctx context.Context, v *volume, withClaims bool) {
 		if !t.Verified && !t.Broken {
 			continue // no task has the volume
 		}
+		condition.ObserveVolume(ctx, t.Use.Key, "expand its file system", condition.Failure(v.ExpandError))
+
 		broken := t.Broken || lost(m.inspect(ctx, v, v.targetPath(id)))
 		if !broken && !withClaims {
 			continue
@@ -68,6 +71,7 @@ func (m *Manager) checkVolume(ctx context.Context, v *volume, withClaims bool) {
 		switch err := m.refresh(ctx, v, t.Use, broken); {
 		case err == nil || ctx.Err() != nil:
 		case broken:
+			// No condition: the tasks are restarted, and wait for the volume with this reason.
 			m.log.Warn("cannot mount a broken volume again", "volume", t.Use.Key, "alloc", id, "error", err)
 		default:
 			m.log.Debug("cannot refresh a claim", "volume", t.Use.Key, "alloc", id, "error", err)
@@ -146,8 +150,13 @@ func (op *operation) expand(ctx context.Context, allocID string, claim *state.CS
 		op.m.runner.VolumeEvent(use, fmt.Sprintf("cannot expand the file system of volume %q to %s: %v", use.Name,
 			size, err))
 	}
+
+	op.v.ExpandError = ""
+	if err != nil {
+		op.v.ExpandError = err.Error()
+	}
 	if err == nil || final {
 		op.v.ExpandedTo = claim.ExpandTo
-		op.m.saveBestEffort(op.v)
 	}
+	op.m.saveBestEffort(op.v)
 }

@@ -315,6 +315,9 @@ func TestExpansion(t *testing.T) {
 			n.await("a", event)
 			time.Sleep(5 * time.Minute)
 			n.wantStarts("a", 1)
+			if got := n.conditions.OnNode(); (len(got) == 0) != (code == codes.Internal) {
+				t.Errorf("after an error with code %s, the conditions are %v", code, got)
+			}
 			if code == codes.Internal {
 				n.wantCalls("Stage Publish Expand")
 			} else {

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/csi"
+	"github.com/drover-io/drover/internal/condition"
 	"github.com/drover-io/drover/internal/testing/csiplugin"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/runtime"
@@ -22,6 +23,8 @@ import (
 
 // testNode is a runner and a manager on a simulated machine, with the servers' side of one volume.
 type testNode struct {
+	conditions condition.Set
+
 	t       *testing.T
 	dir     string
 	boot    int
@@ -118,7 +121,7 @@ func (n *testNode) start() {
 	n.runner = must(runtime.Open(cfg))
 	n.m.Attach(ctx, n.runner)
 	n.wg.Go(func() { _ = n.runner.Run(ctx) })
-	n.wg.Go(func() { _ = n.m.Run(ctx) })
+	n.wg.Go(func() { _ = n.m.Run(condition.NewContext(ctx, &n.conditions)) })
 	n.runner.Obey(n.orders)
 }
 

@@ -132,6 +132,7 @@ func (m *Manager) probe(ctx context.Context, in *instance) status {
 		log.Info("plugin is healthy", "provider", info.Name, "version", info.Version)
 		signal(m.checkNow) // mounts may have died with its previous run
 	case err != nil && before.problem == "":
+		// No condition: the node reports each plugin's health.
 		log.Warn("plugin is unhealthy", "error", err)
 	}
 	m.instancesChanged()

@@ -25,6 +25,8 @@ type volume struct {
 	Staged     bool   // NodeStageVolume has succeeded, or may have
 	ExpandedTo int64  // size for which NodeExpandVolume needs no further call
 
+	ExpandError string `json:",omitempty"` // why the last NodeExpandVolume failed
+
 	Targets map[string]target // by allocation ID
 }
 

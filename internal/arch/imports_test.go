@@ -21,7 +21,7 @@ var allowedImports = map[string][]string{
 	"gossip":    {},
 	"jobspecs":  {"state"},
 	"sched":     {"state", "sched/csivolumes", "sched/autoscale", "internal/condition"},
-	"runtime":   {"state", "internal/checkstatus"},
+	"runtime":   {"state", "internal/checkstatus", "internal/condition"},
 	"identity":  {"state"},
 	"checks":    {"state", "internal/checkstatus"},
 	"consensus": {"state"},
@@ -49,7 +49,7 @@ var allowedImports = map[string][]string{
 	"runtime/containerd/companion": {},
 
 	"csi":         {},
-	"csi/manager": {"csi", "runtime", "state"},
+	"csi/manager": {"csi", "runtime", "state", "internal/condition"},
 
 	"trust":      {},
 	"trust/acme": {},
@@ -83,7 +83,7 @@ var allowedImports = map[string][]string{
 	"agent/node": {
 		"agent/config", "agent/metrics", "agent/peers", "state", "runtime", "runtime/containerd", "runtime/exec",
 		"runtime/artifacts", "checks", "api", "volumes", "volumes/pool", "network", "network/edge", "network/proxy",
-		"csi", "csi/manager", "internal/netdiff",
+		"csi", "csi/manager", "internal/netdiff", "internal/condition",
 		"api/server", "usage", "runtime/watchdog", "volumes/sharemount",
 	},
 	"agent": {
@@ -116,6 +116,7 @@ var allowedImports = map[string][]string{
 	"internal/checkstatus":   {"state"},
 	"internal/condition":     {"state"},
 	"internal/suggest":       {},
+	"internal/sentence":      {},
 	"internal/clienttls":     {"api", "trust"},
 	"internal/failover":      {"api"},
 	"internal/inbound":       {"state"},
@@ -171,7 +172,7 @@ var allowedImports = map[string][]string{
 // leaves may be imported by every package.
 var leaves = []string{
 	"internal/procstate", "internal/proctree", "internal/limit", "internal/panics", "internal/pinned",
-	"internal/errs", "internal/nodeattr", "internal/ports", "internal/suggest",
+	"internal/errs", "internal/nodeattr", "internal/ports", "internal/suggest", "internal/sentence",
 	"internal/cron", "internal/hcltext", "internal/nearest", "internal/pause", "internal/rule", "internal/sources",
 	"internal/atomicfile", "internal/keylock", "internal/subprocess", "internal/entrypoint",
 	"internal/capped", "internal/mountsafe", "internal/netshare", "internal/redact", "internal/termtext",

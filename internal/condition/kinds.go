@@ -1,6 +1,7 @@
 package condition
 
 import (
+	"slices"
 	"time"
 
 	"github.com/drover-io/drover/state"
@@ -12,6 +13,17 @@ type Kind struct {
 	// A condition is raised once every attempt has failed for RaiseAfter, and cleared once every attempt has succeeded
 	// for ClearAfter.
 	RaiseAfter, ClearAfter time.Duration
+	// ExpireAfter, if set, ends a condition whose work has not been attempted for that long.
+	ExpireAfter time.Duration
+
+	// Causes lists the condition codes and problem kinds that it explains if they occur on the same machine.
+	Causes      []string
+	NeedsLeader bool // the work also fails while there is no leader
+
+	// InFingerprint means that the node's fingerprint has the failure too. The overview derives the problem from there,
+	// so that it covers older agents, and the alert is named after the problem's kind.
+	InFingerprint bool
+	Attribute     string // the attribute that has the message, if any
 
 	OnNode     bool // the agent reports it with its node; otherwise only servers have it
 	StopsVoter bool // a server that has it does not count toward the failure tolerance
@@ -22,11 +34,37 @@ type Kind struct {
 
 // Kinds returns all kinds.
 func Kinds() []Kind {
+	all := slices.Concat(machineKinds(), retryKinds())
+	for _, k := range fingerprintKinds() {
+		k.OnNode, k.InFingerprint = true, true
+		all = append(all, k)
+	}
+	return all
+}
+
+// allocationsAnd returns the Causes of a condition that keeps allocations from working and raises the given ones.
+func allocationsAnd(codes ...state.ConditionCode) []string {
+	all := []string{
+		state.ProblemUnplaced, state.ProblemFailing, state.ProblemStop, state.ProblemResize, state.ProblemVariable,
+	}
+	for _, code := range codes {
+		all = append(all, string(code))
+	}
+	return all
+}
+
+func machineKinds() []Kind {
 	return []Kind{
 		{
 			Code: state.ConditionDiskFailing, RaiseAfter: 4 * time.Second, ClearAfter: 14 * time.Second, OnNode: true,
 			Summary: "cannot write to its disk",
 			Advice:  "It gets no new allocations. Free up space, or repair or replace the disk.",
+			Causes: append(allocationsAnd(
+				state.ConditionRaftLogFailing, state.ConditionNotReplicating, state.ConditionSnapshotsFailing,
+				state.ConditionAuditLogFailing, state.ConditionAccessLogFailing, state.ConditionCertificatesFailing,
+				state.ConditionMaintenanceFailing, state.ConditionVolumeOperationFailing, state.ConditionDriverFailing,
+				state.ConditionStoragePoolFailing, state.ConditionControllerFailing,
+			), state.ProblemServer, state.ProblemVolume, state.ProblemPlugin),
 		},
 		{
 			Code: state.ConditionRaftLogFailing, RaiseAfter: 2 * time.Second, ClearAfter: 5 * time.Second,
@@ -51,6 +89,9 @@ func Kinds() []Kind {
 
 // KindOf returns the kind of a code. An agent of a later version may report a code that this one does not know.
 func KindOf(code state.ConditionCode) Kind {
+	if code == "" {
+		return Kind{}
+	}
 	for _, k := range Kinds() {
 		if k.Code == code {
 			return k

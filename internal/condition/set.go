@@ -11,7 +11,11 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-const maxMessageBytes = 1024
+const (
+	maxMessageBytes = 1024
+	// The servers reject a node with more than maxOnNode conditions. maxPerCode keeps one code from using them all.
+	maxOnNode, maxPerCode = 64, 16
+)
 
 // Set holds the conditions of one agent. The zero value is empty, and it is safe for concurrent use.
 type Set struct {
@@ -28,9 +32,12 @@ type key struct {
 type entry struct {
 	failedAt    time.Time // first failure
 	recoveredAt time.Time // first success since the last failure; zero if there was none
+	expiresAt   time.Time // zero if its kind does not expire
 	raised      bool
 	message     string // fixed once raised, because each change of a node's conditions is a Raft entry
 }
+
+func (e *entry) expired(now time.Time) bool { return !e.expiresAt.IsZero() && now.After(e.expiresAt) }
 
 // Observe records the result of one attempt, and reports whether that raised or cleared the condition.
 func (s *Set) Observe(code state.ConditionCode, subject string, err error) (changed bool) {
@@ -42,8 +49,8 @@ func (s *Set) Observe(code state.ConditionCode, subject string, err error) (chan
 		return s.succeeded(k, now)
 	}
 
-	e := s.failing[k]
-	if e == nil {
+	e, kind := s.failing[k], KindOf(code)
+	if e == nil || e.expired(now) {
 		if s.failing == nil {
 			s.failing = map[key]*entry{}
 		}
@@ -51,7 +58,10 @@ func (s *Set) Observe(code state.ConditionCode, subject string, err error) (chan
 		s.failing[k] = e
 	}
 	e.recoveredAt = time.Time{}
-	if e.raised || now.Sub(e.failedAt) < KindOf(code).RaiseAfter {
+	if kind.ExpireAfter > 0 {
+		e.expiresAt = now.Add(kind.ExpireAfter)
+	}
+	if e.raised || now.Sub(e.failedAt) < kind.RaiseAfter {
 		return false
 	}
 
@@ -91,6 +101,9 @@ func (s *Set) List() (all []state.Condition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
+	now := time.Now()
+	maps.DeleteFunc(s.failing, func(_ key, e *entry) bool { return e.expired(now) })
+
 	for k, e := range s.failing {
 		if e.raised {
 			all = append(all, state.Condition{
@@ -106,8 +119,10 @@ func (s *Set) List() (all []state.Condition) {
 
 // OnNode returns the raised conditions that the agent reports with its node.
 func (s *Set) OnNode() (all []state.Condition) {
+	counts := map[state.ConditionCode]int{}
 	for _, c := range s.List() {
-		if KindOf(c.Code).OnNode {
+		counts[c.Code]++
+		if KindOf(c.Code).OnNode && counts[c.Code] <= maxPerCode && len(all) < maxOnNode {
 			all = append(all, c)
 		}
 	}

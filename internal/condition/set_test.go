@@ -3,6 +3,7 @@ package condition
 import (
 	"errors"
 	"os"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -52,5 +53,47 @@ func TestManualListsEveryCode(t *testing.T) {
 		if !strings.Contains(string(page), "| `"+string(k.Code)+"` |") {
 			t.Errorf("the table has no row for %s", k.Code)
 		}
+	}
+}
+
+func TestConditionExpiresWithItsWork(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		var s Set
+		ctx := NewContext(t.Context(), &s)
+		fail := func(pause time.Duration) {
+			ObserveVolume(ctx, "team/db", "expand it", errors.New("no space"))
+			time.Sleep(pause)
+		}
+
+		fail(time.Hour)
+		fail(30 * time.Second)
+		if got := s.List(); len(got) != 0 {
+			t.Errorf("two failures an hour apart raise %v", got)
+		}
+
+		fail(30 * time.Second)
+		got := s.List()
+		if len(got) != 1 || VolumeOf(got[0]) != "team/db" || got[0].Message != "cannot expand it: no space" {
+			t.Errorf("repeated failures raise %v", got)
+		}
+
+		time.Sleep(time.Minute)
+		if got := s.List(); len(got) != 0 {
+			t.Errorf("%v remains after the last attempt", got)
+		}
+	})
+}
+
+func TestOneCodeCannotDisplaceOthers(t *testing.T) {
+	var s Set
+	n := &state.Node{Drivers: map[string]state.DriverInfo{}, Attributes: map[string]string{state.AttrPodsFault: "down"}}
+	for i := range 100 {
+		n.Drivers[strconv.Itoa(i)] = state.DriverInfo{Detected: true}
+	}
+	ObserveFingerprint(NewContext(t.Context(), &s), n)
+
+	n.Conditions = s.OnNode()
+	if len(n.Conditions) != maxPerCode+1 || !n.HasCondition(state.ConditionPodNetworkFailing) {
+		t.Errorf("the node reports %v", n.Conditions)
 	}
 }

@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// Command returns a drover command line. verb is the subcommand with any flags, such as "job history --diff", and must
-// not contain user text. namespace is omitted if it is empty or the default. Each of args stays one positional
-// argument, whatever it contains.
+// Command returns a drover command line. verb is the subcommand with any flags, such as "job history --diff", and user
+// text in it must have passed through Quote. namespace is omitted if it is empty or the default. Each of args stays one
+// positional argument, whatever it contains.
 func Command(verb, namespace string, args ...string) string {
 	var flags, quoted []string
 	if namespace != "" && namespace != "default" {

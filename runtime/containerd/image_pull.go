@@ -122,6 +122,7 @@ func (d *Driver) pullWithRetries(ctx context.Context, s *session, p *pullState) 
 			return nil, pullError(err, p.ref, attempt)
 		}
 		delay := max(backoff.Next(), min(p.takeRetryAfter(), d.retry.maxRetryAfter))
+		// No condition: the overview reports the allocation that waits for the image.
 		d.log.Warn("cannot pull image, retrying", "image", p.ref, "attempt", attempt, "wait", delay, "error", err)
 		if err := pause.For(ctx, delay); err != nil {
 			return nil, pullError(err, p.ref, attempt)

@@ -70,6 +70,7 @@ func (d *Driver) sweepLoop(ctx context.Context) {
 		last = time.Now()
 		// The fingerprint reports a daemon that is unavailable.
 		if err := d.sweep(ctx, s, last); err != nil && ctx.Err() == nil && !daemonerr.IsUnavailable(err) {
+			// No condition: leftovers only take disk space, and a disk that fills up is reported.
 			d.log.Warn("cannot clean up after removed containers; retrying later", "error", err)
 		}
 	}

@@ -73,6 +73,7 @@ func (w *watchdog) run(ctx context.Context) {
 		w.log.Error("the built-in containerd is not responding; restarting it, containers keep running", "pid", p.pid,
 			"for", time.Since(start).Round(time.Second))
 		if err := w.restart(ctx, p); err != nil && ctx.Err() == nil {
+			// The fingerprint reports this as DriverFailing.
 			w.log.Error("cannot restart the built-in containerd", "error", err)
 		}
 	}

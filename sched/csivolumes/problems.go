@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
@@ -47,12 +48,21 @@ func pluginProblem(snap *state.Snapshot, plugin *state.CSIPlugin) (p state.Probl
 	for _, t := range slices.Concat(plugin.Controllers, plugin.Nodes) {
 		// A node that is not ready is a problem of its own.
 		if !t.Healthy && snap.Node(t.HostID).Status == state.NodeStatusReady && snap.Alloc(t.AllocID).IsToRun() {
+			p.NodeIDs = append(p.NodeIDs, t.HostID)
 			failing = append(failing, fmt.Sprintf("On %s: %s.", t.HostName,
 				strings.TrimSuffix(cmp.Or(t.HealthDescription, "no response"), ".")))
 		}
 	}
 	slices.Sort(failing)
 	failing = slices.Compact(failing)
+	if len(failing) == 0 {
+		for _, t := range slices.Concat(plugin.Controllers, plugin.Nodes) {
+			if !t.Healthy {
+				p.NodeIDs = append(p.NodeIDs, t.HostID)
+			}
+		}
+	}
+
 	switch {
 	case len(failing) > 0:
 		p.What, p.Count = "CSI plugin is unhealthy", len(failing)
@@ -74,7 +84,7 @@ func volumeProblem(snap *state.Snapshot, v *state.Volume, plugin *state.CSIPlugi
 		Kind:    state.ProblemVolume,
 		Subject: state.Subject{Type: "volume", ID: v.Name, Name: v.Name, Namespace: v.Namespace},
 		Suggestions: []state.Suggested{
-			{Text: "See the volume's status", Command: "drover volume status " + v.CommandArgument()},
+			{Text: "See the volume's status", Command: suggest.Command("volume status", v.Namespace, v.Name)},
 		},
 	}
 	why := v.CSIProblem(plugin)
@@ -93,7 +103,7 @@ func volumeProblem(snap *state.Snapshot, v *state.Volume, plugin *state.CSIPlugi
 	default:
 		p.What = "volume cannot be created"
 	}
-	p.Why = sentence(why)
+	p.Why = sentence.From(why)
 	return p, true
 }
 
@@ -104,18 +114,16 @@ func claimProblem(p state.Problem, v *state.Volume, plugin *state.CSIPlugin) (_ 
 		if delay == "" {
 			continue
 		}
-		p.What, p.Why = "volume cannot be attached to node "+c.NodeName, sentence(delay)
+		p.What, p.Why = "volume cannot be attached to node "+c.NodeName, sentence.From(delay)
+		p.NodeIDs = []string{c.NodeID}
 		if c.State == state.CSIClaimDetaching {
 			p.What = "volume cannot be detached from node " + c.NodeName
 			p.Suggestions = append(p.Suggestions, state.Suggested{
-				Text: "If nothing on that node can write to it, release it", Command: v.DetachCommand(c.NodeName),
+				Text:    "If nothing on that node can write to it, release it",
+				Command: suggest.Command("volume detach --force", v.Namespace, v.Name, c.NodeName),
 			})
 		}
 		return p, true
 	}
 	return p, false
-}
-
-func sentence(text string) string {
-	return strings.ToUpper(text[:1]) + strings.TrimSuffix(text[1:], ".") + "."
 }

@@ -5,7 +5,7 @@ import { useEffect, useRef } from "preact/hooks";
 import { uiBase } from "./api";
 import { applyPreferences, toggleTheme } from "./preferences";
 import { connection, watchCluster, now, useQuery } from "./live";
-import { selectNamespace, namespace, visibleProblems, useOverview } from "./overview";
+import { selectNamespace, namespace, rootProblems, visibleProblems, useOverview } from "./overview";
 import { Icon, StatusIcon } from "./components/icons";
 import { ShortcutHelp } from "./components/shortcuthelp";
 import { openPalette, Palette } from "./components/palette";
@@ -154,7 +154,7 @@ function App() {
   const { path } = currentLocation.value;
   const route = matchRoute(path);
   const Page = route?.page ?? NotFound;
-  const problems = visibleProblems(data).length;
+  const problems = rootProblems(visibleProblems(data)).length;
   const main = useRef<HTMLElement>(null);
   useEffect(() => {
     const subject = route?.hasID ? path[1]!.split("@")[0]!.slice(0, 60) : route?.path ? route.title : "";

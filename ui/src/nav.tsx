@@ -3,7 +3,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { logIn, logOut, missingPermission, useSelf } from "./auth";
 import { Icon } from "./components/icons";
 import { formatCount, shortID } from "./format";
-import { visibleProblems } from "./overview";
+import { rootProblems, visibleProblems } from "./overview";
 import { currentLocation } from "./router";
 import { groups, type Route, routes } from "./routes";
 import type { Overview } from "./types";
@@ -11,7 +11,7 @@ import type { Overview } from "./types";
 const isCurrent = (r: Route) => (currentLocation.value.path[0] ?? "") === r.path;
 
 function NavLink({ route: r, data }: { route: Route; data?: Overview }) {
-  const problems = r.path === "" ? visibleProblems(data).length : 0;
+  const problems = r.path === "" ? rootProblems(visibleProblems(data)).length : 0;
   const count = { jobs: data?.Jobs, clients: data?.Nodes.Total }[r.path];
   return (
     <a href={r.path || "./"} aria-current={isCurrent(r) ? "page" : undefined}>

@@ -34,6 +34,11 @@ export function visibleProblems(o: Overview | undefined): Problem[] {
   return (o?.Problems ?? []).filter((p) => ns === "*" || !p.Subject.Namespace || p.Subject.Namespace === ns);
 }
 
+/** Returns the problems that are not consequences of another one in the list. */
+export function rootProblems(problems: Problem[]): Problem[] {
+  return problems.filter((p) => !p.Cause || !problems.some((x) => x.ID === p.Cause));
+}
+
 /** Returns the problems of a job, most severe first. */
 export function jobProblems(o: Overview | undefined, id: string, ns: string): Problem[] {
   return (o?.Problems ?? []).filter(

@@ -1,6 +1,8 @@
 package health
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -22,19 +24,20 @@ func FailureTolerance(cluster *state.ClusterHealth) int {
 	return max(0, tolerance)
 }
 
-// Conditions returns a problem for each condition of a ready node or a live server. Their times are wall-clock times.
-func Conditions(snap *state.Snapshot, cluster *state.ClusterHealth) (problems []state.Problem) {
-	for n := range snap.Nodes() {
+// checkConditions reports the conditions of ready nodes and live servers. Their times are wall-clock times.
+func (o *overview) checkConditions() {
+	for n := range o.snap.Nodes() {
 		if n.Status != state.NodeStatusReady {
 			continue
 		}
 		for _, c := range n.Conditions {
-			problems = append(problems, nodeProblem(n, c))
+			o.addCondition(nodeProblem(n, c), c)
 		}
 	}
 
+	cluster := &o.out.Cluster
 	for _, s := range cluster.Servers {
-		n, all := snap.Node(s.ID), cluster.Conditions[s.ID]
+		n, all := o.snap.Node(s.ID), cluster.Conditions[s.ID]
 		logFails := slices.ContainsFunc(all, func(c state.Condition) bool {
 			return c.Code == state.ConditionRaftLogFailing
 		})
@@ -43,16 +46,62 @@ func Conditions(snap *state.Snapshot, cluster *state.ClusterHealth) (problems []
 			listedWithNode := n != nil && n.Status == state.NodeStatusReady && n.HasCondition(c.Code)
 			causeIsKnown := logFails && c.Code == state.ConditionNotReplicating
 			if s.Alive && !listedWithNode && !causeIsKnown {
-				problems = append(problems, serverProblem(s, c))
+				o.addCondition(serverProblem(s, c), c)
 			}
 		}
 	}
-	return problems
+
+	cluster.Conditions = maps.Clone(cluster.Conditions)
+	for id, all := range cluster.Conditions {
+		cluster.Conditions[id] = slices.DeleteFunc(slices.Clone(all), o.hides)
+	}
+}
+
+// hides reports whether a condition concerns a volume that the reader cannot see or that no longer exists.
+func (o *overview) hides(c state.Condition) bool {
+	key := condition.VolumeOf(c)
+	if key == "" {
+		return false
+	}
+	v := o.snap.Volume(key)
+	return v == nil || !o.visible(v.Namespace)
+}
+
+// addCondition adds the problem p of a machine's condition, as a problem of its volume if it concerns one.
+func (o *overview) addCondition(p state.Problem, c state.Condition) {
+	if condition.KindOf(c.Code).InFingerprint || o.hides(c) {
+		return
+	}
+
+	if key := condition.VolumeOf(c); key != "" {
+		v, machine := o.snap.Volume(key), p.Subject
+		p = describe(state.ProblemVolume, volumeSubject(v), c)
+		p.Why += " Reported by " + machine.Name + "."
+		p.NodeIDs = []string{cmp.Or(v.NodeID, machine.ID)}
+		p.Suggestions = []state.Suggested{
+			{Text: "View the volume", Command: suggest.Command("volume status", v.Namespace, v.Name)},
+		}
+	}
+	o.out.Problems = append(o.out.Problems, p)
+}
+
+// conditionSince returns when the node that has a problem raised the problem's condition, or 0.
+func (o *overview) conditionSince(p *state.Problem) int64 {
+	if p.Condition == "" || p.Subject.Type != "node" {
+		return 0
+	}
+	for _, c := range o.snap.Node(p.Subject.ID).Conditions {
+		if c.Code == p.Condition {
+			return c.Since
+		}
+	}
+	return 0
 }
 
 func nodeProblem(n *state.Node, c state.Condition) state.Problem {
 	p := describe(state.ProblemNode, state.Subject{Type: "node", ID: n.ID, Name: n.Name}, c)
-	if n.Drain == nil {
+	stopsAllocations := slices.Contains(condition.KindOf(c.Code).Causes, state.ProblemFailing)
+	if stopsAllocations && n.Drain == nil {
 		p.Suggestions = []state.Suggested{
 			{Text: "Move its allocations to other nodes", Command: suggest.Command("node drain", "", n.Name)},
 		}

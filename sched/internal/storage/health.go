@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
@@ -55,14 +56,15 @@ func (p *Planner) Inspect(visible func(namespace string) bool) (out Findings) {
 func (p *Planner) inspectPool(n *state.Node, out *Findings) {
 	problem := state.Problem{
 		Kind: state.ProblemVolume, Subject: state.Subject{Type: "node", ID: n.ID, Name: n.Name},
+		Condition:   state.ConditionStoragePoolFailing,
 		Suggestions: []state.Suggested{{Text: "List the volumes", Command: "drover volume list"}},
 	}
 	switch fault := n.Attributes[state.AttrStoragePoolFault]; {
 	case fault != "":
-		problem.What, problem.Why = "storage pool is impaired", sentence(fault)
+		problem.What, problem.Why = "storage pool is impaired", sentence.From(fault)
 	case n.Resources.PoolMB == 0 && p.used[n.ID] > 0:
 		problem.What = "storage pool is unavailable"
-		problem.Why = sentence(cmp.Or(n.Attributes[state.AttrNoStoragePool], "the node did not report a reason"))
+		problem.Why = sentence.From(cmp.Or(n.Attributes[state.AttrNoStoragePool], "the node did not report a reason"))
 	case p.free(n) < 0:
 		problem.What = "storage pool is overcommitted"
 		problem.Why = fmt.Sprintf("Volumes have reserved %d MiB, but the pool provides %d MiB. Writes fail when it is "+
@@ -95,7 +97,7 @@ func (i inspector) finding(what, why string, suggestions ...state.Suggested) sta
 	return state.Problem{
 		Kind: state.ProblemVolume, What: what, Why: why,
 		Subject:     state.Subject{Type: "volume", ID: i.v.Name, Name: i.v.Name, Namespace: i.v.Namespace},
-		Suggestions: append(suggestions, i.suggest("View the volume", "status", "")),
+		Suggestions: append(suggestions, i.suggest("View the volume", "status")),
 	}
 }
 
@@ -107,25 +109,21 @@ func (i inspector) warn(what, why string, suggestions ...state.Suggested) {
 	i.out.Warnings = append(i.out.Warnings, i.finding(what, why, suggestions...))
 }
 
-// suggest returns a volume command for the volume, followed by args.
-func (i inspector) suggest(text, verb, args string) state.Suggested {
-	command := "drover volume " + verb
-	if i.v.Namespace != state.NamespaceDefault {
-		command += " --namespace " + suggest.Quote(i.v.Namespace)
-	}
-	return state.Suggested{Text: text, Command: strings.TrimSpace(command + " " + suggest.Quote(i.v.Name) + " " + args)}
+// suggest returns a volume command for the volume. verb may include flags.
+func (i inspector) suggest(text, verb string) state.Suggested {
+	return state.Suggested{Text: text, Command: suggest.Command("volume "+verb, i.v.Namespace, i.v.Name)}
 }
 
 func (i inspector) reportFault(fault string) {
 	_, outlook := i.failover(i.u)
-	why := sentence(fault) + " " + cmp.Or(outlook, "It is failing over.")
+	why := sentence.From(fault) + " " + cmp.Or(outlook, "It is failing over.")
 	var suggestions []state.Suggested
 	if loss := i.snap.PoolLoss(i.v, i.date()); loss.Replica != "" {
 		why += " Replication is asynchronous: a failover loses " + lostWrites(loss.Since, loss.AtMost) + "."
-		suggestions = append(suggestions, i.suggest("Continue on a replica now, without the latest writes", "failover",
-			""))
+		suggestions = append(suggestions, i.suggest("Continue on a replica now, without the latest writes", "failover"))
 	}
 	p := i.finding("volume is unavailable", why, suggestions...)
+	p.NodeIDs = []string{i.v.NodeID}
 	p.Since, _ = i.snap.PrimaryLost(i.v)
 	i.out.Problems = append(i.out.Problems, p)
 }
@@ -145,9 +143,11 @@ func (i inspector) inspectPrimary() {
 	const grow = "Raise capacity in the job's volume block, or delete files"
 	switch {
 	case status.Problem != "" && !pool.Created:
-		i.problem("volume cannot be created", fmt.Sprintf("Node %s: %s", node, sentence(status.Problem)))
+		i.problem("volume cannot be created", fmt.Sprintf("Node %s: %s", node, sentence.From(status.Problem)))
 	case status.Problem != "":
-		i.problem("volume has an error", fmt.Sprintf("Node %s: %s", node, sentence(status.Problem)))
+		p := i.finding("volume has an error", fmt.Sprintf("Node %s: %s", node, sentence.From(status.Problem)))
+		p.NodeIDs = []string{i.v.NodeID}
+		i.out.Problems = append(i.out.Problems, p)
 	case status.Full:
 		i.problem("volume is full", fmt.Sprintf("It has no free space or no free inodes; its capacity is %d MiB. "+
 			"Writes fail. %s.", pool.CapacityMB, grow))
@@ -171,7 +171,7 @@ func (i inspector) inspectMove() {
 	}
 	if _, obstacle := i.drain(i.u); obstacle != "" {
 		i.problem("volume cannot leave a draining node", fmt.Sprintf("Node %s is draining. %s", i.nodeName(i.v.NodeID),
-			sentence(obstacle)))
+			sentence.From(obstacle)))
 	} else if last != nil && last.Problem != "" && last.Stopped != 0 && time.Duration(i.date()-last.Ended) < moveNews {
 		i.warn("volume was not moved", fmt.Sprintf("The move to node %s ended without a loss of data: %s.",
 			i.nodeName(last.To), last.Problem))
@@ -193,11 +193,11 @@ func (i inspector) moveWaitsFor() string {
 func (i inspector) inspectReplicas() {
 	wanted := i.v.Pool.Policy.Replicas
 	var good, syncing, suitable int
-	var failures []string
+	var failures, failedNodes []string
 	for _, m := range i.v.Pool.Replicas() {
 		switch failure := i.replicaFailure(m); {
 		case failure != "":
-			failures = append(failures, failure)
+			failures, failedNodes = append(failures, failure), append(failedNodes, m.NodeID)
 		case !m.Verified():
 			syncing++
 		default:
@@ -218,15 +218,33 @@ func (i inspector) inspectReplicas() {
 		i.warn(what, "The first transfer to a new replica is in progress.")
 	default:
 		if n, obstacle := i.chooseReplica(i.u, i.v, gradeUnusable); n == nil {
-			failures = append(failures, sentence("no further node can take a replica; "+obstacle))
+			failures = append(failures, sentence.From("no further node can take a replica; "+obstacle))
 		} else if len(failures) == 0 {
 			return // one is about to be added
 		}
 		if good == 0 {
 			failures = append(failures, "Recent data exists only on node "+i.nodeName(i.v.NodeID)+".")
 		}
-		i.problem(what, strings.Join(failures, " "))
+		p := i.finding(what, strings.Join(failures, " "))
+		p.NodeIDs = failedNodes
+		if len(failedNodes) == 0 {
+			p.NodeIDs = i.lostPoolNodes(wanted - good - syncing)
+		}
+		i.out.Problems = append(i.out.Problems, p)
 	}
+}
+
+// lostPoolNodes returns count nodes that could have a replica if they were ready, or nil if there are fewer.
+func (i inspector) lostPoolNodes(count int) (ids []string) {
+	for n := range i.snap.PresentNodes() {
+		if n.Status == state.NodeStatusReady || n.Resources.PoolMB < i.v.Pool.CapacityMB {
+			continue
+		}
+		if ids = append(ids, n.ID); len(ids) == count {
+			return ids
+		}
+	}
+	return nil
 }
 
 // replicaFailure returns a sentence that says why a replica is not being kept up to date, or "".
@@ -242,7 +260,7 @@ func (i inspector) replicaFailure(m *state.PoolMember) string {
 	case m.Status.Conflict:
 		return fmt.Sprintf("Node %s does not replicate it.", n.Name)
 	case m.Status.Problem != "":
-		return fmt.Sprintf("Node %s: %s", n.Name, sentence(m.Status.Problem))
+		return fmt.Sprintf("Node %s: %s", n.Name, sentence.From(m.Status.Problem))
 	case m.Lagging:
 		return fmt.Sprintf("The replica on node %s is more than %s behind.", n.Name, i.v.Pool.Policy.MaxLag())
 	}
@@ -263,7 +281,7 @@ func (i inspector) reportNewerData(m *state.PoolMember) {
 		why = "The volume is unavailable: " + fault + ". " + why
 	}
 	i.problem("a node has newer data than the cluster knows of", why,
-		i.suggest("Continue with the data on node "+name, "failover", "--to "+suggest.Quote(name)))
+		i.suggest("Continue with the data on node "+name, "failover --to "+suggest.Quote(name)))
 }
 
 // inspectLastFailover reports the writes that a failover lost.
@@ -283,12 +301,4 @@ func (i inspector) inspectLastFailover() {
 		why += fmt.Sprintf(" If node %s returns, it keeps them in snapshot %s.", i.nodeName(f.From), f.Snapshot)
 	}
 	i.warn("volume may have lost writes in a failover", why)
-}
-
-// sentence capitalizes an ASCII letter at the start of a message, and ends it with a period.
-func sentence(text string) string {
-	if text = strings.TrimSuffix(strings.TrimSpace(text), "."); text != "" && text[0] >= 'a' && text[0] <= 'z' {
-		text = strings.ToUpper(text[:1]) + text[1:]
-	}
-	return text + "."
 }

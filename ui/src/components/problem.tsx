@@ -1,5 +1,6 @@
 // A problem with its cause, the last output of its task, and suggested fixes.
 import { useMissingPermission } from "../auth";
+import { useOverview } from "../overview";
 import { allocURL, editJobURL, jobURL, nodeURL, serviceURL } from "../router";
 import type { Problem } from "../types";
 import { Ago } from "./common";
@@ -17,7 +18,7 @@ const problemIcons: Record<string, State> = {
 };
 
 /** Returns a key that distinguishes a problem from the others in a list. */
-export const problemKey = (p: Problem) => [p.Kind, p.Subject.Namespace, p.Subject.ID, p.What].join("/");
+export const problemKey = (p: Problem) => p.ID ?? [p.Kind, p.Subject.Namespace, p.Subject.ID, p.What].join("/");
 
 function subjectURL(s: Problem["Subject"]): string | undefined {
   if (s.Type === "job") return jobURL(s.ID, s.Namespace ?? "");
@@ -32,39 +33,29 @@ export function ProblemItem({
   problem: p,
   onSubjectPage,
   warning,
+  consequences = [],
 }: {
   problem: Problem;
   onSubjectPage?: boolean;
   warning?: boolean;
+  consequences?: Problem[];
 }) {
   const s = p.Subject;
   const url = subjectURL(s);
-  const name = s.Name || s.ID;
+  const cause = useOverview().data?.Problems?.find((x) => p.Cause && x.ID === p.Cause);
   return (
     <li class="problem">
       <StatusIcon state={warning ? "blocked" : (problemIcons[p.Kind] ?? "failed")} />
-      <h2>
-        {onSubjectPage ? (
-          p.What[0]!.toUpperCase() + p.What.slice(1)
-        ) : (
-          <>
-            {url ? <a href={url}>{name}</a> : name} <span>{p.What}</span>
-          </>
-        )}
-      </h2>
+      <h2>{onSubjectPage ? p.What[0]!.toUpperCase() + p.What.slice(1) : <Title problem={p} />}</h2>
       {p.Since ? <Ago at={p.Since} prefix="for " /> : <span />}
-      <p class="cause">{withCheckDisplayNames(p.Why ?? "")}</p>
-      {p.Tail && (
-        <pre class="output" tabIndex={0} aria-label="Last output">
-          {p.Tail.join("\n")}
-        </pre>
-      )}
-      {p.Suggestions?.map((x) => (
-        <p class="cause" key={x.Text}>
-          {x.Text}: <code class="mono">{x.Command}</code>
+      {cause && (
+        <p class="cause">
+          Cause: <Title problem={cause} />
         </p>
-      ))}
-      {url && (p.AllocID || p.Kind === "unplaced" || !onSubjectPage) && (
+      )}
+      <Details problem={p} />
+      {consequences.length > 0 && <Consequences problems={consequences} />}
+      {url && !cause && (p.AllocID || p.Kind === "unplaced" || !onSubjectPage) && (
         <div class="buttons">
           {p.AllocID && (
             <a class="btn primary" href={allocURL(p.AllocID)}>
@@ -80,6 +71,49 @@ export function ProblemItem({
         </div>
       )}
     </li>
+  );
+}
+
+function Title({ problem: p }: { problem: Problem }) {
+  const url = subjectURL(p.Subject);
+  const name = p.Subject.Name || p.Subject.ID;
+  return (
+    <>
+      {url ? <a href={url}>{name}</a> : name} <span>{p.What}</span>
+    </>
+  );
+}
+
+function Details({ problem: p }: { problem: Problem }) {
+  return (
+    <>
+      <p class="cause">{withCheckDisplayNames(p.Why ?? "")}</p>
+      {p.Tail && (
+        <pre class="output" tabIndex={0} aria-label="Last output">
+          {p.Tail.join("\n")}
+        </pre>
+      )}
+      {p.Suggestions?.map((x) => (
+        <p class="cause" key={x.Text}>
+          {x.Text}: <code class="mono">{x.Command}</code>
+        </p>
+      ))}
+    </>
+  );
+}
+
+function Consequences({ problems }: { problems: Problem[] }) {
+  return (
+    <ul class="consequences" aria-label="Consequences">
+      {problems.map((p) => (
+        <li key={problemKey(p)}>
+          <h3>
+            <Title problem={p} />
+          </h3>
+          <Details problem={p} />
+        </li>
+      ))}
+    </ul>
   );
 }
 

@@ -1,7 +1,7 @@
 import { query } from "../api";
 import { useQuery } from "../live";
 import { favourites } from "../preferences";
-import { namespace, visibleProblems, useOverview } from "../overview";
+import { namespace, rootProblems, visibleProblems, useOverview } from "../overview";
 import { ActivityChart } from "../components/activity";
 import { UsageBar, Panel, Summary, ErrorPanel } from "../components/common";
 import { jobID, JobTable, useJobs } from "../components/jobtable";
@@ -27,8 +27,12 @@ export function OverviewPage() {
           <section class="panel" aria-label="Problems">
             {problems.length > 0 ? (
               <ul>
-                {problems.map((p) => (
-                  <ProblemItem key={problemKey(p)} problem={p} />
+                {rootProblems(problems).map((p) => (
+                  <ProblemItem
+                    key={problemKey(p)}
+                    problem={p}
+                    consequences={problems.filter((x) => x.Cause && x.Cause === p.ID)}
+                  />
                 ))}
                 {data.More ? (
                   <li class="summary">{pluralize(data.More, "more problem")} not shown. Resolve these first.</li>
@@ -79,7 +83,7 @@ function Headline({ data, problems }: { data: Overview; problems: Problem[] }) {
     <div class="title headline">
       <h1>
         {problems.length > 0
-          ? pluralize(problems.length, "problem") + affected
+          ? pluralize(rootProblems(problems).length, "problem") + affected
           : starting
             ? "Starting"
             : "Cluster is healthy"}

@@ -15,6 +15,7 @@ import (
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
 	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/internal/condition"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
@@ -236,12 +237,15 @@ func (m *Manager) wake() {
 func (m *Manager) fetch(ctx context.Context, order api.ImageOrder) {
 	m.log.Debug("fetching under-replicated image", "digest", order.Image.Digest)
 	err := m.store.FetchImage(ctx, clusterImage(order.Image, order.Holders))
+	if err != nil && m.has(ctx, order.Image.Digest) { // an image for another platform is stored despite the error
+		err = nil
+	}
+	condition.ObserveWork(ctx, state.ConditionMaintenanceFailing, "replicate an imported image", err)
+
 	cooldown := time.Duration(0)
 	if err != nil && ctx.Err() == nil {
-		if !m.has(ctx, order.Image.Digest) { // an image for another platform is stored despite the error
-			m.log.Warn("cannot fetch under-replicated image", "digest", order.Image.Digest, "error", err)
-			cooldown = failureCooldown
-		}
+		m.log.Warn("cannot fetch under-replicated image", "digest", order.Image.Digest, "error", err)
+		cooldown = failureCooldown
 	}
 	m.markDone(order.Image.Digest, cooldown)
 }

@@ -24,6 +24,7 @@ func (m *Manager) reannounce(ctx context.Context, held []state.Image, digests []
 		}
 		if _, err := m.announce(ctx, &held[i], true, api.NewRequestID()); err != nil {
 			m.markDone(held[i].Digest, failureCooldown)
+			// No condition: a task that needs the image fails with the reason.
 			m.log.Warn("cannot register an image that is missing from the cluster's state", "digest", held[i].Digest,
 				"error", err)
 		}

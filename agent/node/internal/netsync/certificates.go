@@ -64,6 +64,7 @@ func (c *fileCerts) reload() (changed bool) {
 		c.lastErr = errors.Join(errs...).Error()
 	}
 	if c.lastErr != prev && c.lastErr != "" {
+		// The fingerprint reports lastErr as IngressFailing.
 		c.log.Error("cannot load all ingress certificates", "error", c.lastErr)
 	}
 	return changed

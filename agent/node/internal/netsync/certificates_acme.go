@@ -14,7 +14,9 @@ import (
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/atomicfile"
+	"github.com/drover-io/drover/internal/condition"
 	"github.com/drover-io/drover/network/proxy"
+	"github.com/drover-io/drover/state"
 )
 
 // acmeCerts holds the certificates that the cluster has obtained through ACME. They are cached on disk so that a node
@@ -66,12 +68,15 @@ func (a *acmeCerts) run(ctx context.Context, onUpdate func()) error {
 		case <-retry:
 		}
 		retry = nil
-		if err := a.fetch(ctx); err != nil {
+		err := a.fetch(ctx)
+		condition.ObserveWork(ctx, state.ConditionCertificatesFailing, "fetch the ingress certificates", err)
+		if err != nil {
 			a.log.Debug("cannot fetch ACME certificates; retrying", "error", err)
 			retry = time.After(time.Second)
 			continue
 		}
 		if err := a.save(); err != nil {
+			// No condition: DiskFailing covers the data directory.
 			a.log.Warn("cannot cache ACME certificates on disk", "error", err)
 		}
 		a.publish()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/condition"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/volumes/pool"
@@ -150,6 +151,7 @@ func (m *Manager) maintainLoop(ctx context.Context) {
 	var warning, lastErr string
 	for pause.For(ctx, maintainInterval) == nil {
 		deleted, err := m.pool.Maintain(ctx)
+		condition.ObserveWork(ctx, state.ConditionMaintenanceFailing, "maintain the storage pool", err)
 		for _, r := range deleted {
 			m.counters.reclaimed.Add(1)
 			m.log.Warn("deleted a snapshot because the storage pool is short of space", "volume", r.Volume,

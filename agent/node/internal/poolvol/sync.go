@@ -113,6 +113,7 @@ func (s *syncer) exchange(ctx context.Context, session Session) bool {
 	})
 	switch {
 	case err != nil:
+		// No condition: the overview reports a node that cannot reach the servers, and replicas that fall behind.
 		s.log.Debug("cannot report the pool volumes", "error", err)
 		return false
 	case resp == nil:

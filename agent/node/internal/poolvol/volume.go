@@ -180,6 +180,7 @@ func (w *worker) publish(problem error) {
 	defer m.mu.Unlock()
 	v := w.volume
 	if st.Problem != "" && st.Problem != v.status.Problem {
+		// No condition: the volume's status has the error.
 		w.log.Warn("cannot reconcile a pool volume", "volume", w.record.Key, "error", problem)
 	}
 	if !reflect.DeepEqual(st, v.status) || !w.asOf.Equal(v.asOf) || v.key != w.record.Key {

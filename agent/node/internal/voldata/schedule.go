@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/condition"
 	"github.com/drover-io/drover/internal/cron"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
@@ -80,8 +81,9 @@ type scheduleState struct {
 	since   time.Time // when it was first seen
 	last    time.Time // its last snapshot, even if the pool has deleted that to free space
 	retryAt time.Time
-	loaded  bool // last includes the snapshots on disk
-	keep    int  // the Keep with which the snapshots were last pruned
+	err     error // result of the last attempt
+	loaded  bool  // last includes the snapshots on disk
+	keep    int   // the Keep with which the snapshots were last pruned
 }
 
 // Run takes and deletes scheduled snapshots until ctx is canceled.
@@ -94,6 +96,7 @@ func (m *Manager) Run(ctx context.Context) error {
 				key := [2]string{a.ID, scheduleName(s)}
 				current[key] = cmp.Or(states[key], &scheduleState{since: time.Now().Round(0)})
 				m.runSchedule(ctx, &a, s, current[key])
+				condition.ObserveVolume(ctx, a.Key, "take the snapshot scheduled as "+scheduleName(s), current[key].err)
 			}
 		}
 		states = current
@@ -107,9 +110,9 @@ func (m *Manager) runSchedule(ctx context.Context, a *api.PoolAssignment, s stat
 	if time.Now().Before(st.retryAt) {
 		return
 	}
-	if err := m.advance(ctx, a, s, st); err != nil && ctx.Err() == nil {
+	if st.err = m.advance(ctx, a, s, st); st.err != nil && ctx.Err() == nil {
 		st.retryAt = time.Now().Add(retryInterval)
-		m.Log.Warn("cannot take a scheduled snapshot", "volume", a.Key, "schedule", scheduleName(s), "error", err)
+		m.Log.Warn("cannot take a scheduled snapshot", "volume", a.Key, "schedule", scheduleName(s), "error", st.err)
 	}
 }
 

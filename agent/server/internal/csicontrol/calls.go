@@ -47,6 +47,7 @@ func (l *loop) perform(ctx context.Context, snap *state.Snapshot, c csivolumes.C
 	case problem == before:
 		return true, nil
 	default:
+		// No condition: the error is stored with the volume, where the overview finds it.
 		log.Warn("controller call failed", "error", problem)
 	}
 	if err := l.Commit(ctx, cmd); err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,8 +24,8 @@ func NewHealthCommand(a *cli.App) *cobra.Command {
 		Use:   "health",
 		Short: "Check the health of the cluster",
 		Long: `Check the health of the cluster. For each problem, the command shows when it
-started, its cause and suggested fixes. Warnings are listed after the problems.
-The web UI shows the same information.
+started, its cause and suggested fixes. The consequences of a problem are listed
+beneath it, and warnings come last. The web UI shows the same information.
 
 In every namespace, the desired number of allocations is compared with the number
 that are ready. A starting allocation has 30 seconds to become ready, or 10 seconds
@@ -54,17 +55,31 @@ Exit codes:
 }
 
 func writeHealth(w io.Writer, o *state.Overview) error {
+	var causes []*state.Problem
+	consequences := map[string][]*state.Problem{}
+	for i := range o.Problems {
+		if p := &o.Problems[i]; p.Cause == "" {
+			causes = append(causes, p)
+		} else {
+			consequences[p.Cause] = append(consequences[p.Cause], p)
+		}
+	}
+
 	summary := "Cluster is healthy"
-	if n := len(o.Problems) + o.More; n > 0 {
-		summary = humanize.Plural(n, "problem")
+	if o.More > 0 {
+		summary = "At least " + humanize.Plural(len(causes), "problem")
+	} else if len(causes) > 0 {
+		summary = humanize.Plural(len(causes), "problem")
 	} else if o.Allocs.Running < o.Allocs.Wanted {
 		summary = "Allocations are starting, no problems so far"
 	}
 	fmt.Fprintf(w, "%s: %d of %s running on %s.\n", summary, o.Allocs.Running, humanize.Plural(o.Allocs.Wanted,
 		"allocation"),
 		humanize.Plural(o.Nodes.Ready, "node"))
-	for i := range o.Problems {
-		writeProblem(w, "", &o.Problems[i])
+
+	for _, p := range causes {
+		writeProblem(w, "", p)
+		writeConsequences(w, p, consequences[p.ID])
 	}
 	if o.More > 0 {
 		fmt.Fprintf(w, "\n%s not shown.\n", humanize.Plural(o.More, "problem"))
@@ -76,16 +91,34 @@ func writeHealth(w io.Writer, o *state.Overview) error {
 }
 
 func writeProblem(w io.Writer, prefix string, p *state.Problem) {
-	fmt.Fprintf(w, "\n%s%s", prefix, headline(p))
+	fmt.Fprintf(w, "\n%s%s", prefix, cli.OneLine(headline(p)))
 	if p.Since > 0 {
 		fmt.Fprintf(w, " (started %s)", humanize.Ago(p.Since, time.Now()))
 	}
-	fmt.Fprintf(w, "\n  %s\n", cli.OneLine(alloc.SimplifyCheckNames(p.Why)))
+	fmt.Fprintln(w)
+	writeDetails(w, "  ", p, nil)
+}
+
+func writeConsequences(w io.Writer, cause *state.Problem, consequences []*state.Problem) {
+	if len(consequences) > 0 {
+		fmt.Fprintln(w, "  Consequences:")
+	}
+	for _, p := range consequences {
+		fmt.Fprintf(w, "  - %s\n", cli.OneLine(headline(p)))
+		writeDetails(w, "    ", p, cause.Suggestions)
+	}
+}
+
+// writeDetails writes what follows a problem's headline, without the suggestions that were already shown.
+func writeDetails(w io.Writer, indent string, p *state.Problem, shown []state.Suggested) {
+	fmt.Fprintf(w, "%s%s\n", indent, cli.OneLine(alloc.SimplifyCheckNames(p.Why)))
 	for _, line := range p.Tail {
-		fmt.Fprintf(w, "    %s\n", line)
+		fmt.Fprintf(w, "%s  %s\n", indent, line)
 	}
 	for _, s := range p.Suggestions {
-		fmt.Fprintf(w, "  %s: %s\n", s.Text, s.Command)
+		if !slices.Contains(shown, s) {
+			fmt.Fprintf(w, "%s%s: %s\n", indent, s.Text, s.Command)
+		}
 	}
 }
 

@@ -34,3 +34,29 @@ func TestHeadline(t *testing.T) {
 		}
 	}
 }
+
+func TestHealthShowsConsequencesBeneathTheirCause(t *testing.T) {
+	remove := []state.Suggested{{Text: "Remove it", Command: "drover node remove n1"}}
+	o := &state.Overview{Problems: []state.Problem{
+		{ID: "a", Subject: state.Subject{Type: "node", Name: "n1"}, What: "node is down", Why: "A.",
+			Suggestions: remove},
+		{ID: "b", Cause: "a", Subject: state.Subject{Name: "db"}, What: "is lost", Why: "B.", Suggestions: remove},
+		{ID: "c", Subject: state.Subject{Name: "web"}, What: "crashes", Why: "C."},
+	}}
+	const want = `2 problems: 0 of 0 allocations running on 0 nodes.
+
+Node n1 is down
+  A.
+  Remove it: drover node remove n1
+  Consequences:
+  - db: is lost
+    B.
+
+web: crashes
+  C.
+`
+	var got strings.Builder
+	if err := writeHealth(&got, o); err != nil || got.String() != want {
+		t.Errorf("got %q, %v, want %q", got.String(), err, want)
+	}
+}

@@ -1,4 +1,4 @@
-package sched
+package health
 
 import (
 	"cmp"
@@ -24,14 +24,15 @@ const (
 	crashMargin = 10 * time.Second
 )
 
-// condition classifies a desired allocation. condNotReady and the following values are problems, in order of severity.
-type condition int
+// allocCondition classifies a desired allocation. condNotReady and the following values are problems, in order of
+// severity.
+type allocCondition int
 
 const (
-	condReady       condition = iota // for a batch job: running
-	condComplete                     // batch jobs only
-	condStarting                     // not ready, within its grace period
-	condUnreachable                  // the node is reported instead
+	condReady       allocCondition = iota // for a batch job: running
+	condComplete                          // batch jobs only
+	condStarting                          // not ready, within its grace period
+	condUnreachable                       // the node is reported instead
 	condNotReady
 	condFailed
 	condCrashing
@@ -53,7 +54,7 @@ func newClassifier(snap *state.Snapshot, now int64) classifier {
 func (c *classifier) within(since int64, d time.Duration) bool { return c.now-since < int64(d) }
 
 // condition classifies an allocation with the given displayed status.
-func (c *classifier) condition(a *state.Alloc, status string) condition {
+func (c *classifier) condition(a *state.Alloc, status string) allocCondition {
 	switch {
 	case status == state.ClientUnknown, status == state.ClientLost && state.OnEveryNode(a.JobType):
 		return condUnreachable

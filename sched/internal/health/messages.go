@@ -1,14 +1,12 @@
-package sched
+package health
 
 import (
 	"cmp"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
-	"unicode"
-	"unicode/utf8"
 
+	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
@@ -38,22 +36,24 @@ func (o *overview) failingProblem(j *state.Job, counts *jobCounts) state.Problem
 	if counts.worst == nil {
 		p.Why = "No allocations have been placed."
 		if j.Blocked != nil {
-			p.Why = toSentence(j.Blocked.Reason)
+			p.Why = sentence.From(j.Blocked.Reason)
 		}
 		p.Suggestions = []state.Suggested{{Text: "See why", Command: jobCommand("why", j)}}
 		return p
 	}
-	p.AllocID = counts.worst.ID
+	p.AllocID, p.NodeIDs = counts.worst.ID, o.nodesOf(counts.affected)
 	p.Why, p.Tail = o.diagnose(counts.worst, counts.worstCondition)
-	p.Suggestions = []state.Suggested{{Text: "View the logs", Command: allocCommand("logs", counts.worst)}}
+	if !o.lost[counts.worst.NodeID] {
+		p.Suggestions = []state.Suggested{{Text: "View the logs", Command: allocCommand("logs", counts.worst)}}
+	}
 	return p
 }
 
 // diagnose returns why an allocation is in a condition, and the last output of its failed task, if any.
-func (o *overview) diagnose(a *state.Alloc, c condition) (reason string, tail []string) {
+func (o *overview) diagnose(a *state.Alloc, c allocCondition) (reason string, tail []string) {
 	notReady := o.outcome(a).NotReady
 	if o.status(a) == state.ClientLost {
-		return toSentence(notReady), nil
+		return sentence.From(notReady), nil
 	}
 	if prev := o.snap.Alloc(a.PreviousAllocation); prev != nil && c == condCrashing && a.TaskStates.Restarts() == 0 {
 		a = prev
@@ -61,12 +61,12 @@ func (o *overview) diagnose(a *state.Alloc, c condition) (reason string, tail []
 	reason, tail = lastFailure(a, o.snap.JobVersion(a.Namespace, a.JobID, a.JobVersion), c == condCrashing)
 	// the description of a running allocation is uninformative
 	if reason == "" && a.ClientStatus != state.ClientRunning {
-		reason = toSentence(a.ClientDescription)
+		reason = sentence.From(a.ClientDescription)
 	}
 	if reason == "" && notReady != "" {
-		reason = fmt.Sprintf("Allocation %s on %s: %s", a.Name, a.NodeName, toSentence(notReady))
+		reason = fmt.Sprintf("Allocation %s on %s: %s", a.Name, a.NodeName, sentence.From(notReady))
 	}
-	return cmp.Or(reason, toSentence(a.ClientDescription)), tail
+	return cmp.Or(reason, sentence.From(a.ClientDescription)), tail
 }
 
 // lastFailure returns the most recent failure in an allocation and the task's last output. An earlier crash of a
@@ -78,12 +78,12 @@ func lastFailure(a *state.Alloc, j *state.Job, crashLoop bool) (reason string, t
 		t := tasks[name]
 		for _, c := range t.Checks {
 			if c.Status == state.CheckCritical && at == 0 {
-				reason = fmt.Sprintf("Check %q is failing on %s: %s", c.Name, a.NodeName, toSentence(c.Output))
+				reason = fmt.Sprintf("Check %q is failing on %s: %s", c.Name, a.NodeName, sentence.From(c.Output))
 			}
 		}
 		if c := t.Crash; c != nil && c.Time > at && (crashLoop || t.State != state.TaskRunning) {
 			at, tail = c.Time, lastLines(c)
-			reason = fmt.Sprintf("Task %q on %s: %s", name, a.NodeName, toSentence(c.Reason))
+			reason = fmt.Sprintf("Task %q on %s: %s", name, a.NodeName, sentence.From(c.Reason))
 			if t.Restarts > 0 {
 				reason += fmt.Sprintf(" Restarted %s.", formatTimes(t.Restarts))
 			}
@@ -110,7 +110,7 @@ func stalledTask(a *state.Alloc, tasks map[string]state.TaskState) (reason strin
 			n-- // the previous event has the cause
 		}
 		e := t.Events[n-1]
-		text := fmt.Sprintf("Task %q on %s: %s", name, a.NodeName, toSentence(e.Message))
+		text := fmt.Sprintf("Task %q on %s: %s", name, a.NodeName, sentence.From(e.Message))
 		if t.Failed || e.Type == state.TaskEventMissing || e.Type == state.TaskEventWaitingForVolume ||
 			e.Type == state.TaskEventWaitingForIdentity {
 			return text
@@ -123,10 +123,10 @@ func stalledTask(a *state.Alloc, tasks map[string]state.TaskState) (reason strin
 }
 
 // stopProblem describes the allocations of a job that cannot stop.
-func stopProblem(j *state.Job, stuck []*state.Alloc) state.Problem {
+func (o *overview) stopProblem(j *state.Job, stuck []*state.Alloc) state.Problem {
 	a := slices.MinFunc(stuck, func(a, b *state.Alloc) int { return cmp.Compare(a.DesiredTime, b.DesiredTime) })
 	p := state.Problem{
-		Kind: state.ProblemStop, Subject: subjectOf(j), Count: len(stuck), AllocID: a.ID,
+		Kind: state.ProblemStop, Subject: subjectOf(j), Count: len(stuck), AllocID: a.ID, NodeIDs: o.nodesOf(stuck),
 		Since: cmp.Or(a.DesiredTime, a.ClientModifyTime), What: "1 allocation cannot stop",
 		Why:         fmt.Sprintf("Node %s has not confirmed that %s has stopped.", a.NodeName, a.Name),
 		Suggestions: []state.Suggested{{Text: "View the task events", Command: allocCommand("status", a)}},
@@ -137,7 +137,7 @@ func stopProblem(j *state.Job, stuck []*state.Alloc) state.Problem {
 	tasks := a.TaskStates.Map()
 	for _, name := range a.TaskStates.Names() {
 		if t := tasks[name]; t.State != state.TaskDead && len(t.Events) > 0 {
-			p.Why += fmt.Sprintf(" Task %q is %s: %s", name, t.State, toSentence(t.Events[len(t.Events)-1].Message))
+			p.Why += fmt.Sprintf(" Task %q is %s: %s", name, t.State, sentence.From(t.Events[len(t.Events)-1].Message))
 			if t.State == state.TaskRunning && isPoststop(j.Group(a.TaskGroup), name) {
 				p.Suggestions = append(p.Suggestions,
 					state.Suggested{Text: "Kill the poststop task", Command: allocCommand("signal -s SIGKILL", a)})
@@ -193,20 +193,4 @@ func countPhrase(n, total int, singular, plural string) string {
 
 func subjectOf(j *state.Job) state.Subject {
 	return state.Subject{Type: "job", ID: j.ID, Name: j.Name, Namespace: j.Namespace}
-}
-
-// toSentence capitalizes a message and ends it with a period.
-func toSentence(text string) string {
-	if text = upperFirst(strings.TrimSpace(text)); text != "" && !strings.HasSuffix(text, ".") {
-		text += "."
-	}
-	return text
-}
-
-func upperFirst(text string) string {
-	r, n := utf8.DecodeRuneInString(text)
-	if n == 0 {
-		return ""
-	}
-	return string(unicode.ToUpper(r)) + text[n:]
 }

@@ -1,4 +1,4 @@
-package sched
+package health
 
 import (
 	"cmp"
@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/nodeattr"
+	"github.com/drover-io/drover/internal/sentence"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -47,7 +49,8 @@ func (o *overview) checkPodNetwork(n *state.Node) {
 	}
 	p := state.Problem{
 		Kind: state.ProblemNetwork, Subject: nodeSubject(n), What: "pod network is degraded",
-		Why:         toSentence(cmp.Or(failure, n.Attributes[state.AttrNoPods], "the node did not report a reason")),
+		Condition:   state.ConditionPodNetworkFailing,
+		Why:         sentence.From(cmp.Or(failure, n.Attributes[state.AttrNoPods], "the node did not report a reason")),
 		Count:       len(lost),
 		Suggestions: []state.Suggested{{Text: "View the node", Command: nodeCommand("status", n)}},
 	}
@@ -76,7 +79,8 @@ func (o *overview) checkShares(n *state.Node) {
 	if failure := n.Attributes[state.AttrShareProblem]; failure != "" {
 		o.add(state.Problem{
 			Kind: state.ProblemVolume, Subject: nodeSubject(n), What: "a network share is unavailable",
-			Why:         toSentence(failure) + " Tasks that access it wait until the server responds.",
+			Condition:   state.ConditionShareFailing,
+			Why:         sentence.From(failure) + " Tasks that access it wait until the server responds.",
 			Suggestions: []state.Suggested{{Text: "List the volumes and their users", Command: "drover volume list"}},
 		})
 	}
@@ -87,7 +91,8 @@ func (o *overview) checkDNS(n *state.Node) {
 	if failure := n.Attributes[state.AttrNamesFault]; failure != "" {
 		o.add(state.Problem{
 			Kind: state.ProblemDNS, Subject: nodeSubject(n), What: "DNS server is not resolving service names",
-			Why:         toSentence(failure),
+			Condition:   state.ConditionDNSFailing,
+			Why:         sentence.From(failure),
 			Suggestions: []state.Suggested{{Text: "View the node", Command: nodeCommand("status", n)}},
 		})
 	}
@@ -108,7 +113,8 @@ func (o *overview) checkCatalog() {
 	n := slices.MinFunc(nodes, func(a, b *state.Node) int { return strings.Compare(a.Name, b.Name) })
 	p := state.Problem{
 		Kind: state.ProblemDNS, Subject: nodeSubject(n), What: "Consul catalog is not fully available",
-		Why: toSentence(n.Attributes[nodeattr.CatalogFault]) + " Free the port, or set enabled = false in the " +
+		Condition: state.ConditionCatalogFailing,
+		Why: sentence.From(n.Attributes[nodeattr.CatalogFault]) + " Free the port, or set enabled = false in the " +
 			"consul_catalog block of the agent's configuration.",
 		Suggestions: []state.Suggested{{Text: "View the node", Command: nodeCommand("status", n)}},
 	}
@@ -134,8 +140,9 @@ func (o *overview) checkDrivers(n *state.Node) {
 	slices.Sort(names)
 	o.add(state.Problem{
 		Kind: state.ProblemDriver, Subject: nodeSubject(n),
+		Condition:   state.ConditionDriverFailing,
 		What:        "unhealthy driver: " + strings.Join(names, ", "),
-		Why:         toSentence(cmp.Or(n.Drivers[names[0]].HealthDescription, "the node did not report a reason")),
+		Why:         sentence.From(cmp.Or(n.Drivers[names[0]].HealthDescription, "the node did not report a reason")),
 		Suggestions: []state.Suggested{{Text: "View the node's drivers", Command: nodeCommand("status", n)}},
 	})
 }
@@ -205,8 +212,9 @@ func (o *overview) suggestAddServer() state.Suggested {
 			Text: "Add a server: on a new machine, run the join command printed by", Command: "drover invite"}
 	}
 	return state.Suggested{
-		Text:    "Add a server: on a new machine, run",
-		Command: "drover agent --server --client --insecure --data-dir /var/lib/drover --retry-join " + o.leaderHost(),
+		Text: "Add a server: on a new machine, run",
+		Command: suggest.Command("agent --server --client --insecure --data-dir /var/lib/drover --retry-join", "",
+			o.leaderHost()),
 	}
 }
 
@@ -231,7 +239,9 @@ func (o *overview) suggestRemoval(id, name string) state.Suggested {
 	if len(o.idsByName[name]) > 1 || !plainName.MatchString(name) {
 		name = id
 	}
-	return state.Suggested{Text: "If the node has failed permanently, remove it", Command: "drover node remove " + name}
+	return state.Suggested{
+		Text: "If the node has failed permanently, remove it", Command: suggest.Command("node remove", "", name),
+	}
 }
 
 // nodeIDsByName returns the IDs of all nodes and servers, by name.
@@ -255,111 +265,6 @@ func (o *overview) nodeIDsByName() map[string]map[string]bool {
 		add(s.ID, s.Name)
 	}
 	return named
-}
-
-// topologyBuilder builds the columns of a state.Topology.
-type topologyBuilder struct {
-	*state.Topology
-	classifier
-	interned map[string]int
-	jobs     map[state.JobKey]int
-}
-
-// Topology returns all nodes and the allocations that hold resources on them.
-func Topology(snap *state.Snapshot, now int64) *state.Topology {
-	t := topologyBuilder{
-		Topology: &state.Topology{Index: snap.Index()}, classifier: newClassifier(snap, now),
-		interned: map[string]int{}, jobs: map[state.JobKey]int{},
-	}
-	t.reserve(snap.NodeCount(), snap.AllocCount())
-	for n := range snap.PresentNodes() {
-		t.addNode(n, snap.HeldOn(n.ID), t.addAllocs(n))
-	}
-	return t.Topology
-}
-
-// reserve preallocates the columns, because growing them would copy the data several times.
-func (t *topologyBuilder) reserve(nodes, allocs int) {
-	n, a := &t.Nodes, &t.Allocs
-	n.ID = make([]string, 0, nodes)
-	n.Name = make([]string, 0, nodes)
-	for _, c := range []*[]int{&n.Datacenter, &n.Pool, &n.Class, &n.State, &n.CPU, &n.FreeCPU, &n.MemoryMB, &n.FreeMB,
-		&n.Allocs} {
-		*c = make([]int, 0, nodes)
-	}
-	for _, c := range []*[]int{&a.Job, &a.State, &a.MemoryMB} {
-		*c = make([]int, 0, allocs)
-	}
-	t.Words, t.Jobs = []string{}, []state.JobRef{}
-}
-
-func (t *topologyBuilder) addNode(n *state.Node, held state.Held, allocs int) {
-	if n.Status == state.NodeStatusDown {
-		held = state.Held{}
-	}
-	c, r := &t.Nodes, &n.Resources
-	c.ID, c.Name = append(c.ID, n.ID), append(c.Name, n.Name)
-	c.Datacenter = append(c.Datacenter, t.intern(n.Datacenter))
-	c.Pool, c.Class = append(c.Pool, t.intern(state.PoolOf(n.NodePool))), append(c.Class, t.intern(n.NodeClass))
-	c.State = append(c.State, t.intern(n.Stands()))
-	c.CPU, c.FreeCPU = append(c.CPU, r.CPU), append(c.FreeCPU, r.CPU-held.CPU)
-	c.MemoryMB, c.FreeMB = append(c.MemoryMB, r.MemoryMB), append(c.FreeMB, r.MemoryMB-held.MemoryMB)
-	c.Allocs = append(c.Allocs, allocs)
-}
-
-// addAllocs adds the allocations that hold resources on a node, and returns their number.
-func (t *topologyBuilder) addAllocs(n *state.Node) (count int) {
-	if n.Status == state.NodeStatusDown {
-		return 0
-	}
-	c := &t.Allocs
-	for a := range t.snap.AllocsByNode(n.ID) {
-		if a.TerminalClient() {
-			continue
-		}
-		count++
-		key := jobOf(a)
-		job, known := t.jobs[key]
-		if !known {
-			job = len(t.Jobs)
-			t.jobs[key] = job
-			t.Jobs = append(t.Jobs, state.JobRef(key))
-		}
-		c.Job = append(c.Job, job)
-		c.MemoryMB = append(c.MemoryMB, a.Resources.MemoryMB)
-		c.State = append(c.State, t.intern(t.stateOf(a, n)))
-	}
-	return count
-}
-
-// intern returns the index of w in the string table, and adds w if necessary.
-func (t *topologyBuilder) intern(w string) int {
-	at, known := t.interned[w]
-	if !known {
-		at = len(t.Words)
-		t.interned[w], t.Words = at, append(t.Words, w)
-	}
-	return at
-}
-
-// stateOf returns the displayed state of an allocation.
-func (t *topologyBuilder) stateOf(a *state.Alloc, n *state.Node) string {
-	if a.TerminalDesired() {
-		return state.AllocIsStopping
-	}
-	status := a.ClientStatus
-	if n.Status == state.NodeStatusDisconnected {
-		status = state.ClientUnknown
-	}
-	switch t.condition(a, status) {
-	case condReady:
-		return state.AllocIsRunning
-	case condStarting:
-		return state.AllocIsStarting
-	case condUnreachable:
-		return state.AllocIsSilent
-	}
-	return state.AllocIsFailing
 }
 
 // effectOfNoLeader describes what the lack of a leader means for the workloads.

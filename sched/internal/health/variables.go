@@ -1,4 +1,4 @@
-package sched
+package health
 
 import (
 	"fmt"
@@ -43,7 +43,9 @@ func (o *overview) checkVariables(j *state.Job) {
 		}
 	}
 	if len(stuck.stale) > 0 {
-		o.add(variableProblem(j, &stuck))
+		p := variableProblem(j, &stuck)
+		p.NodeIDs = o.nodesOf(stuck.stale)
+		o.add(p)
 	}
 }
 

@@ -1,10 +1,12 @@
-package sched
+package health
 
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
+	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/state"
 )
 
@@ -17,12 +19,13 @@ type jobCounts struct {
 	absent   int                // overdue allocations that are neither placed nor counted as unplaced
 
 	worst          *state.Alloc // newest allocation in the worst problem condition
-	worstCondition condition
+	worstCondition allocCondition
 	canaries       int   // canaries with a problem
 	since          int64 // cluster time at which the problems began
 
-	stuck []*state.Alloc     // allocations that cannot stop
-	down  []*state.TaskGroup // groups without a ready allocation, other than during their first start
+	affected []*state.Alloc     // allocations with a problem
+	stuck    []*state.Alloc     // allocations that cannot stop
+	down     []*state.TaskGroup // groups without a ready allocation, other than during their first start
 }
 
 // unhealthy returns the number of allocations with a problem.
@@ -60,11 +63,11 @@ func (o *overview) checkJob(j *state.Job) {
 		o.add(state.Problem{
 			Kind: state.ProblemUnplaced, Subject: subjectOf(j), Since: j.Blocked.Since, Count: counts.unplaced,
 			What: countPhrase(counts.unplaced, counts.wanted, "cannot be placed", "cannot be placed"),
-			Why:  toSentence(j.Blocked.Reason),
+			Why:  sentence.From(j.Blocked.Reason),
 		})
 	}
 	if len(counts.stuck) > 0 {
-		o.add(stopProblem(j, counts.stuck))
+		o.add(o.stopProblem(j, counts.stuck))
 	}
 	if counts.unhealthy()+counts.canaries > 0 && o.isLatestRun(j) {
 		o.add(o.failingProblem(j, &counts))
@@ -72,6 +75,26 @@ func (o *overview) checkJob(j *state.Job) {
 	if !state.RunsToEnd(j.Type) {
 		o.checkServices(j, &counts)
 	}
+}
+
+// causeInJob returns the ID of the problem that a job has if its allocations are missing or do not work.
+func (o *overview) causeInJob(j *state.Job) string {
+	if j.Blocked != nil && len(j.Blocked.Groups) > 0 {
+		return problemID(state.ProblemUnplaced, subjectOf(j))
+	}
+	return problemID(state.ProblemFailing, subjectOf(j))
+}
+
+// nodesOf returns the nodes of allocations that have a problem. One that is still starting in place of a lost or failed
+// allocation counts for the node of that one.
+func (o *overview) nodesOf(allocs []*state.Alloc) (ids []string) {
+	for _, a := range allocs {
+		if !a.TerminalClient() && o.within(a.CreateTime, startGrace) && o.replacesFailure(a) {
+			a = o.snap.Alloc(a.PreviousAllocation)
+		}
+		ids = append(ids, a.NodeID)
+	}
+	return ids
 }
 
 // isLatestRun reports false for a child job that a newer run of its parent has superseded.
@@ -151,7 +174,7 @@ func (o *overview) isDesired(j *state.Job, a *state.Alloc) bool {
 func (o *overview) countStopped(a *state.Alloc, g *groupAllocs, counts *jobCounts) {
 	at := max(a.DesiredTime, a.ClientModifyTime)
 	g.changed = max(g.changed, at)
-	g.replaced = g.replaced || a.DesiredDescription != jobWasStopped && !a.Canary && o.within(at, startGrace) &&
+	g.replaced = g.replaced || !o.scheduler.StoppedWithJob(a) && !a.Canary && o.within(at, startGrace) &&
 		a.DesiredTime >= g.woken
 	switch {
 	case !o.snap.Holds(a), a.Fenced:
@@ -221,7 +244,7 @@ func (o *overview) withoutAbandoned(j *state.Job, slot slotAllocs) slotAllocs {
 	if slot.older == nil || !slot.newest.TerminalClient() {
 		return slot
 	}
-	if d := (jobDiff{snap: o.snap, job: j, equivalentCache: map[versionPair]bool{}}); d.runsVersion(slot.newest, j) {
+	if o.scheduler.UpToDate(j)(slot.newest) {
 		return slot
 	}
 	return slotAllocs{newest: slot.older}
@@ -289,10 +312,11 @@ func (o *overview) status(a *state.Alloc) string {
 }
 
 // recordProblem keeps the allocation that best illustrates the job's problem.
-func (counts *jobCounts) recordProblem(a *state.Alloc, c condition) {
+func (counts *jobCounts) recordProblem(a *state.Alloc, c allocCondition) {
 	if c < condNotReady {
 		return
 	}
+	counts.affected = append(counts.affected, a)
 	if c > counts.worstCondition || c == counts.worstCondition && reportedLater(a, counts.worst) {
 		counts.worst, counts.worstCondition = a, c
 	}
@@ -311,8 +335,8 @@ func reportedLater(a, b *state.Alloc) bool {
 // allCurrent reports whether every desired allocation of a job is ready and runs the job's current version.
 func (o *overview) allCurrent(j *state.Job) bool {
 	counts := o.countAllocs(j)
-	d := jobDiff{snap: o.snap, job: j, equivalentCache: map[versionPair]bool{}}
-	outdated := func(a *state.Alloc) bool { return a.IsToRun() && !d.runsVersion(a, j) }
+	upToDate := o.scheduler.UpToDate(j)
+	outdated := func(a *state.Alloc) bool { return a.IsToRun() && !upToDate(a) }
 	allocs := slices.Collect(o.snap.AllocsByJob(j.Namespace, j.ID))
 	return counts.ready == counts.wanted && len(j.Predecessors()) == 0 && !slices.ContainsFunc(allocs, outdated)
 }
@@ -329,9 +353,10 @@ func (o *overview) checkResizes(j *state.Job) {
 			continue
 		}
 		p.Count++
+		p.NodeIDs = append(p.NodeIDs, a.NodeID)
 		p.Since, p.AllocID = earlier(p.Since, a.DesiredTime), a.ID
 		p.Why = fmt.Sprintf("Allocation %s on %s: %s", a.Name, a.NodeName,
-			toSentence(cmp.Or(a.ResizeError(), "the node has not reported the new limits")))
+			sentence.From(cmp.Or(a.ResizeError(), "the node has not reported the new limits")))
 		p.Suggestions = []state.Suggested{{
 			Text:    "Raise the resources in the job file, or restart the allocation to apply them",
 			Command: allocCommand("restart", a),
@@ -346,3 +371,33 @@ func (o *overview) checkResizes(j *state.Job) {
 	}
 	o.add(p)
 }
+
+// checkSleeping reports the sleeping groups of a job that cannot wake.
+func (o *overview) checkSleeping(j *state.Job) {
+	if !j.HasSleepingGroup() {
+		return
+	}
+
+	reasons := o.scheduler.CannotWake(j)
+	for _, group := range slices.Sorted(maps.Keys(reasons)) {
+		o.add(state.Problem{
+			Kind: state.ProblemScaling, Subject: subjectOf(j), Why: reasons[group],
+			What: fmt.Sprintf("group %s is sleeping and has no node to wake on", group),
+			Suggestions: []state.Suggested{{
+				Text:    "Make a node eligible that meets its constraints and has its volumes",
+				Command: "drover node status",
+			}},
+		})
+	}
+}
+
+func keyOf(j *state.Job) state.JobKey { return state.JobKey{Namespace: j.Namespace, ID: j.ID} }
+
+func jobOf(a *state.Alloc) state.JobKey { return state.JobKey{Namespace: a.Namespace, ID: a.JobID} }
+
+func newer(a, b *state.Alloc) bool {
+	return cmp.Or(cmp.Compare(a.CreateIndex, b.CreateIndex), cmp.Compare(a.ID, b.ID)) > 0
+}
+
+// earlier returns the earlier of two times, ignoring one that is zero.
+func earlier(a, b int64) int64 { return min(cmp.Or(a, b), cmp.Or(b, a)) }

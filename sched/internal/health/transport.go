@@ -1,4 +1,4 @@
-package sched
+package health
 
 import (
 	"cmp"
@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/state"
 )
 
@@ -71,8 +72,9 @@ func (o *overview) checkEncryption(nodes []*state.Node) {
 func encryptionLostProblem(n *state.Node) state.Problem {
 	return state.Problem{
 		Kind: state.ProblemEncryption, Subject: state.Subject{Type: "node", ID: n.ID, Name: n.Name},
-		What: "node can no longer encrypt pod network traffic",
-		Why: toSentence(n.Attributes[state.AttrUnencrypted]) +
+		What:      "node can no longer encrypt pod network traffic",
+		Condition: state.ConditionEncryptionFailing,
+		Why: sentence.From(n.Attributes[state.AttrUnencrypted]) +
 			" Traffic between this node and nodes that encrypt is blocked.",
 		Suggestions: []state.Suggested{
 			{Text: "Move its allocations to other nodes", Command: nodeCommand("drain", n)},
@@ -93,7 +95,7 @@ func describeUnencrypted(nodes []*state.Node) string {
 		names[reason] = append(names[reason], n.Name)
 	}
 	for _, reason := range reasons[:min(len(reasons), maxNamed)] {
-		out = append(out, toSentence("on "+joinNames(names[reason])+", "+reason))
+		out = append(out, sentence.From("on "+joinNames(names[reason])+", "+reason))
 	}
 	return strings.Join(out, " ")
 }
@@ -123,6 +125,7 @@ func (o *overview) checkPathMTU(nodes []*state.Node) {
 	}
 	o.add(state.Problem{
 		Kind: state.ProblemMTU, Subject: podNetworkSubject(), What: "full-size packets are dropped between nodes",
+		Condition: state.ConditionPathMTUTooLow,
 		Why: fmt.Sprintf("Small packets arrive and large ones do not, so connections open and then hang: %s. "+
 			"Packets of up to %d bytes arrive.", joinNames(paths), works),
 		Suggestions: []state.Suggested{{Text: "Fix the network path, or lower the MTU",

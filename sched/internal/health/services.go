@@ -1,4 +1,4 @@
-package sched
+package health
 
 import (
 	"cmp"
@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
@@ -91,7 +92,8 @@ func (o *overview) checkNodeIngress(named bool) {
 		}) {
 			o.add(state.Problem{
 				Kind: state.ProblemService, Subject: state.Subject{Type: "node", ID: n.ID, Name: n.Name},
-				What: "ingress is not serving all routes", Why: toSentence(reason),
+				What: "ingress is not serving all routes", Why: sentence.From(reason),
+				Condition: state.ConditionIngressFailing,
 			})
 		}
 	}
@@ -143,7 +145,7 @@ func (o *overview) checkServices(j *state.Job, counts *jobCounts) {
 			subject := state.Subject{Type: "service", ID: def.Name, Name: def.Name, Namespace: j.Namespace}
 			row := o.snap.ServiceName(j.Namespace, def.Name)
 			if row != nil && j.CountInForce(g) > 0 && !o.reported[subject] {
-				o.checkService(subject, row, down, counts.since)
+				o.checkService(j, subject, row, down, counts.since)
 			}
 		}
 	}
@@ -151,7 +153,7 @@ func (o *overview) checkServices(j *state.Job, counts *jobCounts) {
 
 // checkService reports a service without endpoints, or else its routes without endpoints. down is set if a group that
 // provides the service has no ready allocation.
-func (o *overview) checkService(subject state.Subject, row *state.ServiceName, down bool, since int64) {
+func (o *overview) checkService(j *state.Job, subject state.Subject, row *state.ServiceName, down bool, since int64) {
 	offers := o.snap.Offers(row.Namespace, row.Name)
 	up := slices.ContainsFunc(offers, func(offer state.Offer) bool { return offer.Why == "" })
 	if !up && !down {
@@ -172,7 +174,7 @@ func (o *overview) checkService(subject state.Subject, row *state.ServiceName, d
 		return
 	}
 	p := state.Problem{
-		Kind: state.ProblemService, Subject: subject, Since: since,
+		Kind: state.ProblemService, Subject: subject, Since: since, Cause: o.causeInJob(j),
 		What: "service has no endpoints", Why: "No allocations are running.",
 		Suggestions: []state.Suggested{{
 			Text: "View the service's allocations", Command: suggest.Command("service why", row.Namespace, row.Name),

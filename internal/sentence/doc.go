@@ -1,0 +1,2 @@
+// Package sentence turns messages, which start in lowercase like Go errors, into sentences.
+package sentence

@@ -1,0 +1,24 @@
+package sentence
+
+import (
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// From capitalizes a message and ends it with a period. An empty message stays empty.
+func From(text string) string {
+	if text = Capitalize(strings.TrimSpace(text)); text != "" && !strings.HasSuffix(text, ".") {
+		text += "."
+	}
+	return text
+}
+
+// Capitalize converts the first letter of text to uppercase.
+func Capitalize(text string) string {
+	r, n := utf8.DecodeRuneInString(text)
+	if n == 0 {
+		return ""
+	}
+	return string(unicode.ToUpper(r)) + text[n:]
+}

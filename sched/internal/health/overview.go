@@ -1,0 +1,362 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/drover-io/drover/internal/sentence"
+	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/sched/csivolumes"
+	"github.com/drover-io/drover/state"
+)
+
+const (
+	// maxProblems limits the number of problems in an overview.
+	maxProblems = 50
+	// maxExplained limits the number of blocked jobs that are explained in full, which evaluates every node.
+	maxExplained = 3
+	// maxNamed limits the number of routes, variables or nodes that one problem lists.
+	maxNamed = 3
+	// maxNodeIDs limits Problem.NodeIDs.
+	maxNodeIDs = 16
+)
+
+// overview holds the state of one call of Overview.
+type overview struct {
+	classifier
+	scheduler Scheduler
+	visible   func(namespace string) bool
+	out       *state.Overview
+
+	newestRun         map[state.JobKey]uint64 // newest run by parent job; older runs are not reported
+	unreachable       map[state.JobKey]bool   // jobs with allocations that are unreachable or on unready nodes
+	lost              map[string]bool         // nodes that are not ready
+	reported          map[state.Subject]bool  // services that were inspected
+	sharedMiddlewares func() state.Lent
+
+	idsByName map[string]map[string]bool // cache of nodeIDsByName; nil until needed
+}
+
+func newOverview(in Input) *overview {
+	snap := in.Snap
+	o := &overview{
+		classifier: newClassifier(snap, in.Now), scheduler: in.Scheduler, newestRun: map[state.JobKey]uint64{},
+		unreachable: map[state.JobKey]bool{}, lost: map[string]bool{},
+		reported: map[state.Subject]bool{}, sharedMiddlewares: sync.OnceValue(snap.Lent),
+	}
+	for n := range snap.Nodes() {
+		if n.Status != state.NodeStatusReady {
+			o.lost[n.ID] = true
+			for a := range snap.AllocsByNode(n.ID) {
+				o.unreachable[jobOf(a)] = true
+			}
+		}
+	}
+	return o
+}
+
+// Overview summarizes the health of the cluster. It lists the problems that it finds together with extra.
+func (in Input) Overview(
+	cluster state.ClusterHealth, visible func(namespace string) bool, extra []state.Problem,
+) *state.Overview {
+	o, snap := newOverview(in), in.Snap
+	o.visible, o.out = visible, &state.Overview{
+		Index: snap.Index(), Now: snap.Date(in.Now), Cluster: cluster,
+		Problems: []state.Problem{}, Rollouts: []state.JobRef{}, Namespaces: []string{},
+	}
+	o.out.Cluster.MayFail = FailureTolerance(&cluster)
+	o.checkServers()
+	o.checkVoters()
+	o.checkNodes()
+	o.checkTransport()
+	o.checkJobs()
+	o.checkPoolVolumes()
+	o.checkRoutes()
+	o.checkCertificates()
+	o.checkCatalog()
+	o.checkConditions()
+	o.out.Problems = slices.Concat(o.out.Problems, csivolumes.Problems(snap, visible), extra)
+
+	o.linkCauses()
+	all := o.out.Problems
+	sortBySeverity(all)
+	o.out.Problems = groupByCause(all)
+	o.out.More = len(all) - len(o.out.Problems)
+
+	o.explainUnplaced()
+	return o.out
+}
+
+func clusterSubject() state.Subject { return state.Subject{Type: "cluster", Name: "Cluster"} }
+
+func volumeSubject(v *state.Volume) state.Subject {
+	return state.Subject{Type: "volume", ID: v.Name, Name: v.Name, Namespace: v.Namespace}
+}
+
+func (o *overview) add(p state.Problem) {
+	p.Since = cmp.Or(o.snap.Date(p.Since), o.conditionSince(&p))
+	o.out.Problems = append(o.out.Problems, p)
+}
+
+// warn adds a warning. Unlike problems, warnings are not truncated, so callers add one for all nodes rather than one
+// per node.
+func (o *overview) warn(p state.Problem) {
+	p.Since = cmp.Or(o.snap.Date(p.Since), o.conditionSince(&p))
+	o.out.Warnings = append(o.out.Warnings, p)
+}
+
+// checkServers reports problems with the servers.
+func (o *overview) checkServers() {
+	c := &o.out.Cluster
+	if c.Leader == "" {
+		o.add(state.Problem{
+			Kind: state.ProblemNoLeader, Subject: clusterSubject(),
+			What: "no leader is elected",
+			Why: fmt.Sprintf("%s A quorum of %d of %d servers must be reachable.", o.effectOfNoLeader(),
+				c.Voters/2+1, c.Voters),
+			Suggestions: []state.Suggested{{Text: "See which servers are reachable", Command: "drover server members"}},
+		})
+	}
+	for _, s := range c.Servers {
+		p := state.Problem{Kind: state.ProblemServer, Subject: state.Subject{Type: "server", ID: s.ID, Name: s.Name}}
+		switch {
+		case !s.Alive && s.Voter:
+			p.What = "server is unreachable"
+			p.Why = describeQuorum(c)
+			p.Suggestions = []state.Suggested{o.suggestRemoval(s.ID, s.Name)}
+		case s.Full != "":
+			p.What = "server's disk is nearly full"
+			p.Why = fmt.Sprintf("Free up disk space in %s. A server with a full disk cannot be the leader.", s.Full)
+		default:
+			continue
+		}
+		o.add(p)
+	}
+	for _, reason := range c.Held {
+		o.add(state.Problem{
+			Kind: state.ProblemHeld, Subject: clusterSubject(),
+			What: "too many nodes are unreachable; rescheduling is paused", Why: reason,
+			Suggestions: []state.Suggested{{Text: "If these nodes have failed permanently, allow rescheduling",
+				Command: "drover operator evictions allow"}},
+		})
+	}
+}
+
+// describeQuorum describes how many more server failures the cluster tolerates.
+func describeQuorum(c *state.ClusterHealth) string {
+	switch {
+	case c.Leader == "":
+		return fmt.Sprintf("A quorum requires %d of %d servers.", c.Voters/2+1, c.Voters)
+	case c.MayFail == 0:
+		return "One more server failure loses quorum."
+	}
+	return fmt.Sprintf("Failure tolerance: %d of %d servers.", c.MayFail, c.Voters)
+}
+
+// checkNodes counts the nodes and their resources, and reports nodes that are down or unreachable.
+func (o *overview) checkNodes() {
+	n, capacity := &o.out.Nodes, &o.out.Room
+	var ready []state.Amount // memory of each ready node
+	for node := range o.snap.Nodes() {
+		if node.Status == state.NodeStatusDown && o.snap.WasRemoved(node.ID) {
+			continue
+		}
+		n.Total++
+		switch node.Status {
+		case state.NodeStatusReady:
+			n.Ready++
+			o.checkReadyNode(node)
+		case state.NodeStatusDown:
+			n.Down++
+			o.reportLostNode(node)
+			continue
+		default:
+			n.Silent++
+			o.reportLostNode(node)
+			continue
+		}
+		if node.Drain != nil {
+			n.Draining++
+		} else if node.Eligibility != state.NodeEligible {
+			n.Ineligible++
+		}
+		h := o.snap.HeldOn(node.ID)
+		add := func(a *state.Amount, total, used int) {
+			a.Total += total
+			a.Used += used
+		}
+		add(&capacity.CPU, node.Resources.CPU, h.CPU)
+		add(&capacity.MemoryMB, node.Resources.MemoryMB, h.MemoryMB)
+		add(&capacity.DiskMB, node.Resources.DiskMB, h.DiskMB)
+		ready = append(ready, state.Amount{Total: node.Resources.MemoryMB, Used: h.MemoryMB})
+	}
+	capacity.MayFail = failureTolerance(ready, capacity.MemoryMB)
+}
+
+// failureTolerance returns how many nodes can fail, largest first, before the used memory no longer fits on the rest.
+func failureTolerance(nodes []state.Amount, all state.Amount) int {
+	slices.SortFunc(nodes, func(a, b state.Amount) int { return cmp.Compare(b.Total, a.Total) })
+	for i, n := range nodes {
+		if all.Total -= n.Total; all.Total < all.Used || i == len(nodes)-1 {
+			return i
+		}
+	}
+	return 0
+}
+
+// reportLostNode reports a node that is down or unreachable.
+func (o *overview) reportLostNode(n *state.Node) {
+	p := state.Problem{
+		Kind: state.ProblemNode, Subject: state.Subject{Type: "node", ID: n.ID, Name: n.Name},
+		Since: n.StatusUpdatedAt, Why: sentence.From(n.StatusDescription), What: "node is down",
+		Suggestions: []state.Suggested{o.suggestRemoval(n.ID, n.Name)},
+	}
+	if n.Status != state.NodeStatusDown {
+		p.What = "node is unreachable"
+	}
+	o.add(p)
+}
+
+// checkJobs counts the jobs and their allocations, and reports unhealthy jobs.
+func (o *overview) checkJobs() {
+	o.findNewestRuns()
+	namespaces := map[string]bool{}
+	for j := range o.snap.Jobs() {
+		if _, known := namespaces[j.Namespace]; !known {
+			namespaces[j.Namespace] = o.visible(j.Namespace)
+		}
+		if !namespaces[j.Namespace] || j.StartsRuns() {
+			continue
+		}
+		if wanted, ok := o.allReady(j); ok {
+			o.out.Allocs.Wanted += wanted
+			o.out.Allocs.Running += wanted
+		} else {
+			o.checkJob(j)
+		}
+		if !j.Stop {
+			o.out.Jobs++
+			o.checkRollout(j)
+			o.checkVariables(j)
+			o.checkResizes(j)
+			o.checkSleeping(j)
+		}
+	}
+	maps.DeleteFunc(namespaces, func(_ string, seen bool) bool { return !seen })
+	o.out.Namespaces = slices.AppendSeq(o.out.Namespaces, maps.Keys(namespaces))
+	slices.Sort(o.out.Namespaces)
+}
+
+// rolloutFailed reports whether a job's deployment has failed and its version is not running everywhere.
+func (o *overview) rolloutFailed(j *state.Job) bool { return j.Rollout.Failed() && !o.allCurrent(j) }
+
+// checkRollout records a deployment that is in progress, is waiting for a user or has failed.
+func (o *overview) checkRollout(j *state.Job) {
+	r := j.Rollout
+	if r == nil {
+		return
+	}
+	if !r.Ended() {
+		o.out.Rollouts = append(o.out.Rollouts, state.JobRef{Namespace: j.Namespace, ID: j.ID})
+	}
+	p := state.Problem{Subject: subjectOf(j), Since: j.SubmitTime}
+	advise := func(text, verb string) {
+		p.Suggestions = []state.Suggested{{Text: text, Command: suggest.Command(verb, j.Namespace, j.ID)}}
+	}
+	switch {
+	case o.rolloutFailed(j):
+		p.Kind = state.ProblemRollout
+		p.What = fmt.Sprintf("deployment of version %d failed", j.Version)
+		p.Why = sentence.From(r.Description)
+		p.Cause = o.causeInJob(j)
+		advise("Compare the versions", "job history --diff")
+	case r.Status == state.RolloutPaused:
+		p.Kind = state.ProblemRollout
+		p.What = fmt.Sprintf("deployment of version %d is paused", j.Version)
+		p.Why = "No allocations are replaced until the deployment is resumed."
+		advise("Resume the deployment", "deployment resume")
+	case !r.Ended() && needsPromotion(r):
+		p.Kind = state.ProblemPromote
+		p.What = fmt.Sprintf("version %d is waiting for promotion", j.Version)
+		p.Why = "All canaries are healthy."
+		advise("Promote the deployment", "deployment promote")
+	default:
+		return
+	}
+	o.add(p)
+}
+
+// needsPromotion reports whether a group has healthy canaries that have not been promoted.
+func needsPromotion(r *state.Rollout) bool {
+	for _, g := range r.Groups {
+		if g.Ready && !g.Promoted {
+			return true
+		}
+	}
+	return false
+}
+
+// explainUnplaced adds explanations and suggestions to the first few placement problems.
+func (o *overview) explainUnplaced() {
+	explained := 0
+	for i := range o.out.Problems {
+		p := &o.out.Problems[i]
+		if p.Kind != state.ProblemUnplaced || explained == maxExplained {
+			continue
+		}
+		explained++
+		job := o.snap.Job(p.Subject.Namespace, p.Subject.ID)
+		for _, g := range o.scheduler.Explain(job) {
+			o.explainGroup(p, &g)
+		}
+	}
+}
+
+// explainGroup adds a group's closest fit and the changes that would make it fit to p.
+func (o *overview) explainGroup(p *state.Problem, g *state.GroupExplanation) {
+	if g.Unplaced == 0 {
+		return
+	}
+	if closest := g.NearestMiss; closest != nil {
+		p.Why = fmt.Sprintf("Closest fit for group %s: %s. %s", g.TaskGroup, closest.NodeName,
+			sentence.From(strings.Join(closest.Failed, "; ")))
+	}
+	for _, s := range g.Suggestions[:min(2, len(g.Suggestions))] {
+		p.Suggestions = append(p.Suggestions, state.Suggested{
+			Text:    fmt.Sprintf("%s (%s)", sentence.Capitalize(s.Change), nodesFit(s.Nodes)),
+			Command: suggest.Command("job why", p.Subject.Namespace, p.Subject.ID),
+		})
+	}
+}
+
+func nodesFit(n int) string {
+	if n == 1 {
+		return "it would then fit on 1 node"
+	}
+	return fmt.Sprintf("it would then fit on %d nodes", n)
+}
+
+// findNewestRuns records the newest run of each parent job. Problems of older runs are not reported.
+func (o *overview) findNewestRuns() {
+	for j := range o.snap.Jobs() {
+		if j.ParentID != "" {
+			parent := state.JobKey{Namespace: j.Namespace, ID: j.ParentID}
+			o.newestRun[parent] = max(o.newestRun[parent], j.CreateIndex)
+		}
+	}
+}
+
+// checkPoolVolumes reports the problems of pool volumes and storage pools.
+func (o *overview) checkPoolVolumes() {
+	found := o.scheduler.PoolVolumes(o.visible)
+	for _, p := range found.Problems {
+		o.add(p)
+	}
+	for _, p := range found.Warnings {
+		o.warn(p)
+	}
+}
