@@ -328,7 +328,7 @@ func writtenVolume(snap *state.Snapshot, a *state.Alloc, g *state.TaskGroup) (*s
 	current := slices.DeleteFunc(g.KeptOn(n, a.Index), func(name string) bool {
 		return snap.Volume(snap.VolumeKey(a.Namespace, name, true)) != nil
 	})
-	if len(current) == 0 || !hasStarted(a) {
+	if len(current) == 0 || !a.HasStarted() {
 		return nil, ""
 	}
 	if job := snap.JobVersion(a.Namespace, a.JobID, a.JobVersion); job != nil {
@@ -341,19 +341,6 @@ func writtenVolume(snap *state.Snapshot, a *state.Alloc, g *state.TaskGroup) (*s
 		}
 	}
 	return nil, ""
-}
-
-// hasStarted reports whether a task of an allocation has ever run.
-func hasStarted(a *state.Alloc) bool {
-	if a.ClientStatus == state.ClientRunning {
-		return true
-	}
-	for _, t := range a.TaskStates.Map() {
-		if t.StartedAt != 0 {
-			return true
-		}
-	}
-	return false
 }
 
 // pinToData records the slots that are tied to the node that has their data.

@@ -19,7 +19,7 @@ const (
 // Garbage returns at most one CollectGarbage command of limited size that removes rows that are no longer needed. The
 // last allocation of every desired slot is always kept: without it, a completed batch job would run again.
 func Garbage(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64) {
-	c := &collector{snap: snap, now: now}
+	c := &collector{snap: snap, now: now, inherited: snap.InheritedAllocs()}
 	used := map[state.JobKey]bool{}
 	for k := range snap.JobsOfAllocs() {
 		used[k] = true
@@ -72,7 +72,8 @@ type collector struct {
 	out  state.CollectGarbage
 	wake int64
 
-	expired []state.JobKey // dead jobs whose retention period has expired
+	inherited map[string]bool // see Snapshot.InheritedAllocs
+	expired   []state.JobKey  // dead jobs whose retention period has expired
 }
 
 func (c *collector) full() bool {
@@ -229,7 +230,7 @@ func (c *collector) collectOrphans(k state.JobKey) {
 }
 
 func (c *collector) collectAlloc(a *state.Alloc) {
-	if !c.full() && !c.snap.HoldsClaim(a) {
+	if !c.full() && !c.snap.HoldsClaim(a) && !c.inherited[a.ID] {
 		c.out.Allocs = append(c.out.Allocs, a.ID)
 	}
 }

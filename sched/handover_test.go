@@ -53,13 +53,20 @@ func TestRenamedJobWaitsForPrunedOne(t *testing.T) {
 
 func TestRenamedJobFindsItsData(t *testing.T) {
 	for _, volume := range []string{"volume=data", "docker_volume=pg:/data"} {
-		s := newScalingStory(t, "node a volumes=data drivers=fake,containerd; job old "+volume+"; decide; obey")
-		s.run("node b volumes=data drivers=fake,containerd")
+		for _, then := range []string{"obey", "obey; purge old", "purge old; obey"} {
+			s := newScalingStory(t, "node a volumes=data drivers=fake,containerd; job old "+volume+"; decide; obey")
+			s.run("node b volumes=data drivers=fake,containerd")
 
-		s.prune("old", s.job(split(`web affinity="100 ${node.unique.name} = b" `+volume), nil))
-		s.run("obey; wait 100h; garbage; decide")
-		if got := s.w.latest("web.web[0]").NodeID; got != "a" {
-			t.Errorf("%s: the job starts on node %s, without its data", volume, got)
+			s.prune("old", s.job(split(`web affinity="100 ${node.unique.name} = b" `+volume), nil))
+			s.run(then + "; wait 100h; garbage; decide")
+			if got := s.w.latest("web.web[0]").NodeID; got != "a" {
+				t.Errorf("%s, %s: the job starts on node %s, without its data", volume, then, got)
+			}
+
+			s.run("obey; garbage")
+			if then != "obey" && len(s.w.allocsNamed("old.old[0]")) > 0 {
+				t.Errorf("%s, %s: the deleted job's allocation is never collected", volume, then)
+			}
 		}
 	}
 }

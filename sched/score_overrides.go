@@ -20,7 +20,7 @@ func diskHolders(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) map[i
 	}
 	holders := map[int]*state.Alloc{}
 	for a := range snap.AllocsByJob(job.Namespace, job.ID) {
-		if a.TaskGroup != g.Name || a.CreateIndex < job.CreateIndex || !hasStarted(a) || a.Canary {
+		if a.TaskGroup != g.Name || a.CreateIndex < job.CreateIndex || !a.HasStarted() || a.Canary {
 			continue
 		}
 		if last := holders[a.Index]; last == nil || newer(a, last) {

@@ -254,3 +254,16 @@ func (o *Offer) tasksRestarting() (restarts, up bool) {
 	}
 	return restarts, true
 }
+
+// HasStarted reports whether a task of an allocation has ever run.
+func (a *Alloc) HasStarted() bool {
+	if a.ClientStatus == ClientRunning {
+		return true
+	}
+	for _, t := range a.TaskStates.Map() {
+		if t.StartedAt != 0 {
+			return true
+		}
+	}
+	return false
+}

@@ -75,3 +75,35 @@ func (s *Snapshot) ReplacedAllocs(j *Job, g *TaskGroup) (out []*Alloc) {
 	}
 	return out
 }
+
+// InheritedAllocs returns the IDs of the allocations of pruned jobs that tell a successor where its data is. They
+// outlive their job until the successor has started at their index.
+func (s *Snapshot) InheritedAllocs() map[string]bool {
+	ids := map[string]bool{}
+	for j := range s.Jobs() {
+		if len(j.Replaces) == 0 || j.Purge || OnEveryNode(j.Type) {
+			continue
+		}
+		for i := range j.TaskGroups {
+			if g := &j.TaskGroups[i]; g.MountsVolumes() {
+				s.addInheritedAllocs(ids, j, g)
+			}
+		}
+	}
+	return ids
+}
+
+func (s *Snapshot) addInheritedAllocs(ids map[string]bool, j *Job, g *TaskGroup) {
+	started := map[int]bool{}
+	for a := range s.AllocsByJob(j.Namespace, j.ID) {
+		if a.TaskGroup == g.Name && a.CreateIndex >= j.CreateIndex && a.HasStarted() {
+			started[a.Index] = true
+		}
+	}
+
+	for _, a := range s.ReplacedAllocs(j, g) {
+		if !started[a.Index] && a.HasStarted() {
+			ids[a.ID] = true
+		}
+	}
+}

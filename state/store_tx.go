@@ -201,14 +201,19 @@ func (t *tx) finishPurges() {
 // garbage collects some first.
 const maxPurgedAllocs = 2000
 
-// removePurgedAllocs deletes the allocations of a purged job, except those that hold a claim. That releases the job's
-// versions, so a later job with the same name starts fresh. It returns false, and deletes nothing, if there are too
-// many.
+// removePurgedAllocs deletes the allocations of a purged job, except those that hold a claim or locate a successor's
+// data. That releases the job's versions, so a later job with the same name starts fresh. It returns false, and deletes
+// nothing, if there are too many.
 func (t *tx) removePurgedAllocs(j *Job) bool {
 	if t.next.meta.Level < 3 {
 		return true
 	}
 	rows := slices.DeleteFunc(slices.Collect(t.next.AllocsByJob(j.Namespace, j.ID)), t.next.HoldsClaim)
+	if slices.ContainsFunc(j.TaskGroups, func(g TaskGroup) bool { return g.MountsVolumes() }) {
+		inherited := t.next.InheritedAllocs() // empty below level 5
+		rows = slices.DeleteFunc(rows, func(a *Alloc) bool { return inherited[a.ID] })
+	}
+
 	if len(rows) > maxPurgedAllocs {
 		return false
 	}
