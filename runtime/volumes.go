@@ -10,6 +10,7 @@ import (
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -89,8 +90,8 @@ func (a *alloc) volumes(rec *record, t *state.Task) ([]VolumeMount, error) {
 			volume, exists = state.HostVolume{Path: a.mountedVolumes()[key]}, true
 		}
 		if !exists {
-			return nil, fmt.Errorf("volume %q is no longer on this node: see `drover volume status %s`, or "+
-				"host_volume in the agent's configuration", name, name)
+			return nil, fmt.Errorf("volume %q is no longer on this node: see %s, or host_volume in the agent's "+
+				"configuration", name, suggest.Inline("volume status", rec.Job.Namespace, name))
 		}
 		out = append(out, VolumeMount{
 			Name: name, Source: volume.Path, Destination: m.Destination,

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -203,9 +204,9 @@ type noVolume struct{ name string }
 
 func (noVolume) filter() string           { return filterVolume }
 func (r noVolume) text(*groupSpec) string { return fmt.Sprintf("volume %q is not on the node", r.name) }
-func (r noVolume) remedy(_ *groupSpec, nodes []*candidateNode) (string, int) {
-	return fmt.Sprintf("run `drover volume create %s`, or add a host_volume block to a node's configuration",
-		r.name), len(nodes)
+func (r noVolume) remedy(spec *groupSpec, nodes []*candidateNode) (string, int) {
+	return fmt.Sprintf("run %s, or add a host_volume block to a node's configuration",
+		suggest.Inline("volume create", spec.job.Namespace, r.name)), len(nodes)
 }
 
 func (r noVolume) textOn(spec *groupSpec, n *candidateNode) string {

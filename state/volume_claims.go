@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/drover-io/drover/internal/suggest"
 )
 
 // claimsLevel is the feature level from which allocations on a down node keep their volumes.
@@ -133,8 +135,8 @@ func (s *Snapshot) describeWriter(namespace, volume string, a *Alloc) *VolumeTro
 
 // releaseAdvice explains how to release the volume claims on an unreachable node.
 func releaseAdvice(n *Node) string {
-	return fmt.Sprintf("bring node %s back or, once it is powered off, release its volumes: drover node lost %[1]s",
-		n.Name)
+	return fmt.Sprintf("bring node %s back or, once it is powered off, release its volumes: %s", n.Name,
+		suggest.Command("node lost", "", n.Name))
 }
 
 // VolumeTrouble describes why a volume is unavailable to an allocation, and how to fix that.
@@ -168,7 +170,7 @@ func (s *Snapshot) VolumeTrouble(n *Node, k JobKey, group string, index int, r *
 	switch {
 	case v.NodeID != "" && v.Copy != nil:
 		return &VolumeTrouble{fmt.Sprintf("volume %q is being copied to node %s", name, s.nodeName(v.Copy.NodeID)),
-			"wait for the move to finish: drover volume status " + name}
+			"wait for the move to finish: " + suggest.Command("volume status", k.Namespace, name)}
 	case v.NodeID != n.ID:
 		return s.volumeElsewhere(v)
 	}
@@ -201,7 +203,7 @@ func (s *Snapshot) scopeConflict(n *Node, namespace, key string, r *VolumeReques
 	switch {
 	case v == nil && key != BareVolumeKey(name) && offered && !host.Made && !r.Named():
 		return &VolumeTrouble{fmt.Sprintf("host volume %q is not shared with namespace %q", name, namespace),
-			fmt.Sprintf("ask its owner to run: drover volume share %s --with %s", name, namespace)}
+			fmt.Sprintf("ask its owner to run: drover volume share %s --with %s", suggest.Quote(name), namespace)}
 	case v != nil && slices.Contains(v.Old, VolumeDir{n.ID, namedDirPrefix + n.ID}):
 		return &VolumeTrouble{fmt.Sprintf("volume %q is being deleted", name), "wait for the deletion to finish"}
 	case n.Level < ownersLevel && r.Named() && s.needsScope(namespace, key, r):
@@ -255,8 +257,8 @@ func (r *VolumeRequest) accessMode(v *Volume) string {
 // volumeElsewhere explains that a volume is on another node or has not been created yet.
 func (s *Snapshot) volumeElsewhere(v *Volume) *VolumeTrouble {
 	if v.NodeID == "" {
-		return &VolumeTrouble{fmt.Sprintf("volume %q has not been created yet", v.Name), "see drover volume status " +
-			v.Name}
+		return &VolumeTrouble{fmt.Sprintf("volume %q has not been created yet", v.Name),
+			"see " + suggest.Command("volume status", v.Namespace, v.Name)}
 	}
 	text := fmt.Sprintf("volume %q is on node %s", v.Name, s.nodeName(v.NodeID))
 	remedy := "free up capacity on that node"
@@ -265,7 +267,8 @@ func (s *Snapshot) volumeElsewhere(v *Volume) *VolumeTrouble {
 	} else if n != nil && n.Eligibility != NodeEligible {
 		text += ", which is ineligible for scheduling"
 	}
-	return &VolumeTrouble{text, remedy + ", or move the volume: drover volume move " + v.Name + " --to NODE"}
+	return &VolumeTrouble{text,
+		remedy + ", or move the volume: " + suggest.Command("volume move", v.Namespace, v.Name) + " --to NODE"}
 }
 
 // checkVolumes checks all volumes of an allocation to be placed. It returns the reason for rejecting it, or "".

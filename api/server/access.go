@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -122,7 +123,7 @@ func (c *call) badToken() *api.Error {
 	}
 	next := replaceToken
 	if t.Period > 0 && len(t.Policies) > 0 && !strings.ContainsAny(t.Name, " '\"`$;&|<>\\") {
-		next = "ask an administrator to run `drover invite --user " + t.Name + " --policy " +
+		next = "ask an administrator to run `drover invite --user " + suggest.Quote(t.Name) + " --policy " +
 			strings.Join(t.Policies, " --policy ") + "`, then run the `drover login` command that it prints"
 	}
 	return api.NewError(api.CodeForbidden, next, "token %s expired at %s", t.Actor(),

@@ -12,6 +12,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/server/internal/fields"
 	"github.com/drover-io/drover/internal/nearest"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -234,3 +235,6 @@ func (c *call) readRequestID() error {
 	c.requestID = id
 	return nil
 }
+
+// command returns a command to suggest for an object in the request's namespace, in backquotes.
+func (c *call) command(verb, name string) string { return suggest.Inline(verb, c.opts.namespace, name) }

@@ -15,6 +15,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/server/internal/csiapi"
 	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -71,7 +72,7 @@ func (c *call) nomadVolume(snap *state.Snapshot, v *state.Volume) api.CSIVolume 
 // csiRow returns the row of a CSI volume, and an error for a volume of another type.
 func csiRow(e *volumeEntry, err error) (*state.Volume, error) {
 	if err == nil && (e.row == nil || e.row.CSI == nil) {
-		err = api.NewError(api.CodeConflict, "see `drover volume status "+e.owner.Name+"`",
+		err = api.NewError(api.CodeConflict, "see "+suggest.Inline("volume status", e.owner.Namespace, e.owner.Name),
 			"volume %s is of type %s, not csi", e.owner.Name, e.kind)
 	}
 	if err != nil {
@@ -323,7 +324,7 @@ func (c *call) awaitPlugin(key string, detach bool) (*state.Snapshot, error) {
 	switch {
 	case err != nil:
 	case due:
-		err = api.NewError(api.CodeConflict, "the cluster keeps trying; see `drover volume status "+name+"`",
+		err = api.NewError(api.CodeConflict, "the cluster keeps trying; see "+c.command("volume status", name),
 			"volume %s: %s", name, cmp.Or(problem, "the plugin has not finished yet"))
 	case problem != "":
 		err = api.NewError(api.CodeConflict, "", "volume %s: %s", name, problem)
@@ -400,7 +401,7 @@ func detachCSIVolume(c *call) (*api.WriteResponse, error) {
 	if i >= 0 {
 		node = v.CSI.Claims[i].NodeID
 	} else if snap.Node(node) == nil {
-		return nil, api.NewError(api.CodeNotFound, "see `drover volume status "+v.Name+"`",
+		return nil, api.NewError(api.CodeNotFound, "see "+c.command("volume status", v.Name),
 			"node %.200q not found, and volume %s is not attached to it", node, v.Name)
 	}
 	return c.commit(state.DetachCSIVolume{RequestID: c.requestID, Key: v.Key(), NodeID: node, Force: force,

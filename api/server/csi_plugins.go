@@ -10,6 +10,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/server/internal/csiapi"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -99,7 +100,7 @@ func (c *call) snapshotController(snap *state.Snapshot, s *api.CSISnapshot,
 		return nil, err
 	}
 	if p.Controller() == nil || c.s.b.CSISnapshots == nil {
-		return nil, api.NewError(api.CodeConflict, "see `drover plugin status "+p.ID+"`",
+		return nil, api.NewError(api.CodeConflict, "see "+suggest.Inline("plugin status", "", p.ID),
 			"plugin %s has no healthy controller", p.ID)
 	}
 	return p.Controller(), nil
@@ -118,7 +119,7 @@ func (c *call) snapshotSource(snap *state.Snapshot, name string, need api.Capabi
 	case !c.grant.Allows(need, v.Namespace):
 		return nil, c.permissionDenied(need, v.Namespace)
 	case !v.CSI.Usable():
-		return nil, api.NewError(api.CodeConflict, "see `drover volume status "+name+"`", "volume %s is not ready",
+		return nil, api.NewError(api.CodeConflict, "see "+c.command("volume status", name), "volume %s is not ready",
 			name)
 	}
 	return v, nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -190,10 +191,7 @@ func preserveSettings(old, job *state.Job, req *registerEnvelope) {
 
 // jobCommand returns a command to suggest for a job, in backquotes.
 func jobCommand(verb string, j *state.Job) string {
-	if j.Namespace != api.DefaultNamespace {
-		verb += " --namespace " + j.Namespace
-	}
-	return "`drover job " + verb + " " + j.ID + "`"
+	return suggest.Inline("job "+verb, j.Namespace, j.ID)
 }
 
 func versionTagHandlers() handlers {
@@ -245,6 +243,6 @@ func (c *call) diffBase(versions []*state.Job) (*state.Job, error) {
 			return v, nil
 		}
 	}
-	return nil, api.NewError(api.CodeNotFound, "list the stored versions with `drover job history "+c.id()+"`",
+	return nil, api.NewError(api.CodeNotFound, "list the stored versions with "+c.command("job history", c.id()),
 		"job %s has no version %s", c.id(), tag+number)
 }

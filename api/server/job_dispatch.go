@@ -29,7 +29,7 @@ func dispatchJob(c *call, req *api.DispatchRequest) (*api.DispatchResponse, erro
 		return nil, err
 	}
 	if job.Periodic != nil {
-		return nil, api.NewError(api.CodeConflict, "start a run with `drover job periodic force "+job.ID+"`",
+		return nil, api.NewError(api.CodeConflict, "start a run with "+jobCommand("periodic force", job),
 			"job %s is periodic, not parameterized", job.ID)
 	}
 	token := cmp.Or(req.IdempotencyToken, c.query.Get("idempotency_token"))

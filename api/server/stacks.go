@@ -360,7 +360,7 @@ func revertStack(c *call, req *api.StackRevertRequest) (*api.ApplyResponse, erro
 	}
 	version := k.Version(req.Version)
 	if version == nil {
-		return nil, api.NewError(api.CodeNotFound, "see `drover stack status "+k.Name+"`",
+		return nil, api.NewError(api.CodeNotFound, "see "+c.command("stack status", k.Name),
 			"version %d of stack %s not found", req.Version, k.Name)
 	}
 	for _, j := range version.Jobs {

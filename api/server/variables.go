@@ -108,7 +108,7 @@ func (c *call) variable(snap *state.Snapshot) (*state.Variable, error) {
 		}
 	}
 	if exists {
-		return nil, api.NewError(api.CodeNotFound, "list them with `drover var history "+c.id()+"`",
+		return nil, api.NewError(api.CodeNotFound, "list them with "+c.command("var history", c.id()),
 			"version %d of variable %s not found", version, c.id())
 	}
 	return nil, errVariableNotFound(c.opts.namespace, c.id())

@@ -8,6 +8,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/netshare"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -143,7 +144,7 @@ func (c *call) claimableVolumes(snap *state.Snapshot, job *state.Job) (names, no
 			}
 		case exists():
 			notes = append(notes, fmt.Sprintf("the job cannot use the existing volume %q, which has no owner; an "+
-				"operator can run: drover volume assign %[1]s --to %s", use.Name, job.Namespace))
+				"operator can run: %s --to %s", use.Name, suggest.Command("volume assign", "", use.Name), job.Namespace))
 		}
 	}
 	return names, slices.Compact(notes)

@@ -58,7 +58,7 @@ func (c *call) volumeOn(snap *state.Snapshot, key string, v *state.Volume, nodeI
 	switch {
 	case v == nil:
 	case v.Deleted || v.NodeID == "" || v.Pool != nil && !v.Pool.Created:
-		return nil, api.NewError(api.CodeConflict, "see `drover volume status "+c.id()+"`",
+		return nil, api.NewError(api.CodeConflict, "see "+c.command("volume status", c.id()),
 			"volume %s is being created, converted or deleted", c.id())
 	case v.Pool != nil:
 		on.req.PoolID, on.req.Generation = v.Pool.ID, v.Pool.Generation
@@ -69,7 +69,7 @@ func (c *call) volumeOn(snap *state.Snapshot, key string, v *state.Volume, nodeI
 	case on.node == nil:
 		return nil, api.NewError(api.CodeConflict, "", "node %s of volume %s no longer exists", nodeID, c.id())
 	case on.node.Status != state.NodeStatusReady:
-		return nil, api.NewError(api.CodeConflict, "see `drover volume status "+c.id()+"`",
+		return nil, api.NewError(api.CodeConflict, "see "+c.command("volume status", c.id()),
 			"node %s of volume %s is %s", on.node.Name, c.id(), on.node.Status)
 	}
 	var err error
@@ -161,7 +161,7 @@ func (c *call) snapshotsOf(snap *state.Snapshot, v *state.Volume) *api.VolumeSna
 // findSnapshot returns the only snapshot that matches a request. If the request has a node, it is the only one listed.
 func (c *call) findSnapshot(snap *state.Snapshot, v *state.Volume,
 	req *api.VolumeSnapshotRequest) (*api.VolumeSnapshot, error) {
-	next := "list them with `drover volume snapshot list " + c.id() + "`"
+	next := "list them with " + c.command("volume snapshot list", c.id())
 	if req.Name == "" {
 		return nil, api.NewError(api.CodeInvalid, next, "the name of a snapshot is required")
 	}
@@ -331,7 +331,7 @@ func (c *call) exportSource(snap *state.Snapshot, e *volumeEntry,
 			c.id(), len(nodes))
 	}
 	if req.NodeID != "" && !slices.Contains(nodes, req.NodeID) {
-		return "", api.NewError(api.CodeConflict, "see `drover volume status "+c.id()+"`",
+		return "", api.NewError(api.CodeConflict, "see "+c.command("volume status", c.id()),
 			"that node does not have the data of volume %s", c.id())
 	}
 	nodeID = cmp.Or(req.NodeID, nodes[0])

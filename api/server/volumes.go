@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -198,7 +199,7 @@ func (c *call) requirePool(e *volumeEntry, feature string) error {
 	case e.kind == api.VolumeTypePool:
 		return nil
 	case e.kind == api.VolumeTypeCreated:
-		return api.NewError(api.CodeConflict, "convert it with `drover volume convert "+c.id()+" --capacity SIZE`",
+		return api.NewError(api.CodeConflict, "convert it with "+c.command("volume convert --capacity SIZE", c.id()),
 			"volume %s is a directory, and only pool volumes support %s", c.id(), feature)
 	}
 	return api.NewError(api.CodeConflict, "", "volume %s has the type %s, and only pool volumes support %s", c.id(),
@@ -260,14 +261,14 @@ func failoverVolume(c *call, req *api.VolumeFailoverRequest) (*api.WriteResponse
 		return nil, err
 	}
 	if _, retry := snap.Answered(c.requestID); !retry && req.Generation != 0 && req.Generation != v.Pool.Generation {
-		return nil, api.NewError(api.CodeConflict, "see `drover volume status "+c.id()+"`",
+		return nil, api.NewError(api.CodeConflict, "see "+c.command("volume status", c.id()),
 			"the primary node of volume %s has changed in the meantime", c.id())
 	}
 	return c.commit(state.FailoverVolume{RequestID: c.requestID, Name: v.Key(), NodeID: req.NodeID, Time: c.s.b.Now()})
 }
 
 func errNamedVolume(volume, verb string) *api.Error {
-	return api.NewError(api.CodeConflict, "first run `drover volume create "+volume+
+	return api.NewError(api.CodeConflict, "first run `drover volume create "+suggest.Quote(volume)+
 		" --node NODE` with the node that has its data; the data is preserved",
 		"volume %s was created by containers and cannot be %s", volume, verb)
 }

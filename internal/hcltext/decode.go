@@ -8,6 +8,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/hashicorp/hcl/v2"
+
+	"github.com/drover-io/drover/internal/suggest"
 )
 
 // File describes a user-written file, for use in diagnostics.
@@ -104,7 +106,7 @@ func (f File) WrongKind(actual string) hcl.Diagnostics {
 		if name == "<stdin>" {
 			name = "compose.yml"
 		}
-		help = "To convert it, run: drover convert " + name + " -o job.nomad.hcl"
+		help = "To convert it, run: drover convert " + suggest.Quote(name) + " -o job.nomad.hcl"
 	}
 	return f.errorAt(nil, 0, "This is "+actual+", not "+f.Kind, help)
 }

@@ -3,12 +3,12 @@ package preflight
 import (
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/suggest"
 )
 
 // podMark is the packet mark of pod network traffic. The agent inserts a rule that accepts marked packets into every
@@ -120,7 +120,7 @@ func (res chainResult) fixCommands() (name, fix string, commands []string) {
 	case res.table == "inet firewalld":
 		command := "firewall-cmd --permanent"
 		if zone, ok := strings.CutPrefix(res.droppedIn[0], "filter_IN_"); ok && !strings.Contains(zone, "_") {
-			command += " --zone=" + shellQuote(zone)
+			command += " --zone=" + suggest.Quote(zone)
 		}
 		for _, p := range res.blocked {
 			command += " --add-port=" + p.String()
@@ -128,7 +128,7 @@ func (res chainResult) fixCommands() (name, fix string, commands []string) {
 		return "firewalld", "Open the ports:", []string{command, "firewall-cmd --reload"}
 	case res.tool == "nft":
 		family, table, _ := strings.Cut(res.table, " ")
-		chainSpec := strings.ReplaceAll(family+" "+shellQuote(table)+" "+shellQuote(res.input), "%", "%%")
+		chainSpec := strings.ReplaceAll(family+" "+suggest.Quote(table)+" "+suggest.Quote(res.input), "%", "%%")
 		return fmt.Sprintf("nftables (table %s, chain %s)", res.table, res.input), persist,
 			res.perProtocol("nft insert rule " + chainSpec + " %s dport '{ %s }' accept")
 	}
@@ -149,14 +149,6 @@ func (res chainResult) perProtocol(format string) (commands []string) {
 		}
 	}
 	return commands
-}
-
-// shellQuote quotes s if a shell would otherwise interpret it.
-func shellQuote(s string) string {
-	if regexp.MustCompile(`^[\w./-]+$`).MatchString(s) {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
 // checkPodTraffic reports legacy rules that drop forwarded packets of allocations, or their DNS queries to the node.

@@ -24,6 +24,11 @@ func Command(verb, namespace string, args ...string) string {
 	return strings.Join(words, " ")
 }
 
+// Inline is like Command, but adds the backquotes that set a command off within a sentence.
+func Inline(verb, namespace string, args ...string) string {
+	return "`" + Command(verb, namespace, args...) + "`"
+}
+
 // Quote quotes a word for a POSIX shell, if necessary.
 func Quote(word string) string {
 	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./=:,@+"

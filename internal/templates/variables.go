@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/drover-io/drover/internal/suggest"
 )
 
 // Variable is one version of a cluster variable.
@@ -41,8 +43,8 @@ func SplitVersion(versioned string) (path string, version uint64) {
 var ErrMissing = errors.New("does not exist yet")
 
 func missingVariable(path string) error {
-	return fmt.Errorf("variable %s %w; create it in the job's namespace with `drover var put %s`", path, ErrMissing,
-		path)
+	return fmt.Errorf("variable %s %w; create it in the job's namespace with %s", path, ErrMissing,
+		suggest.Inline("var put", "", path))
 }
 
 func missingBelow(prefix string) error {

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/drover-io/drover/internal/suggest"
 )
 
 var errSecretArguments = errors.New("secret with arguments writes to Vault, which is not supported, so the template " +
@@ -115,8 +117,8 @@ func (r *rendering) variableVersion(path string, version uint64) (*Variable, err
 	result, err := r.lookup("variableVersion", path, strconv.FormatUint(version, 10))
 	v, _ := result.(*Variable)
 	if err == nil && v == nil {
-		err = fmt.Errorf("variable %s has no version %d; list the versions with `drover var history %s`", path, version,
-			path)
+		err = fmt.Errorf("variable %s has no version %d; list the versions with %s", path, version,
+			suggest.Inline("var history", "", path))
 	}
 	return v, err
 }

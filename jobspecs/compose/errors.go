@@ -15,6 +15,7 @@ import (
 
 	"github.com/drover-io/drover/internal/hcltext"
 	"github.com/drover-io/drover/internal/nearest"
+	"github.com/drover-io/drover/internal/suggest"
 )
 
 // check returns an error that names the file's kind if it is not a Compose file.
@@ -38,7 +39,7 @@ func (s Source) check() error {
 	case "":
 		return nil
 	case hcltext.JobFile:
-		return fmt.Errorf("%s: this is already a job file; run it: drover job run %s", s.Name, s.Name)
+		return fmt.Errorf("%s: this is already a job file; run it: %s", s.Name, suggest.Command("job run", "", s.Name))
 	default:
 		return fmt.Errorf("%s: this is %s, not a Compose file", s.Name, kind)
 	}

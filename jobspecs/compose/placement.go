@@ -4,6 +4,8 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/drover-io/drover/internal/suggest"
 )
 
 var placementRule = regexp.MustCompile(`^\s*(\S+?)\s*(==|!=)\s*(.*?)\s*$`)
@@ -26,7 +28,8 @@ func (c *converter) placement(s *service, b *body) {
 		constraint.set("value", m[3])
 		if strings.Contains(m[1], "labels.") {
 			c.note(at, "node labels correspond to the meta of agents",
-				"drover agent --meta "+strings.TrimSuffix(strings.TrimPrefix(attribute(m[1]), "${meta."), "}")+"="+m[3])
+				suggest.Command("agent --meta", "",
+					strings.TrimSuffix(strings.TrimPrefix(attribute(m[1]), "${meta."), "}")+"="+m[3]))
 		}
 	}
 	if os, arch, _ := strings.Cut(s.Platform, "/"); arch != "" && os == "linux" {

@@ -7,6 +7,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"github.com/drover-io/drover/internal/netshare"
+	"github.com/drover-io/drover/internal/suggest"
 )
 
 // noteShare reports how to create the volume for a network share of Docker's local driver, and returns its type. It
@@ -23,32 +24,24 @@ func (c *converter) noteShare(at string, v types.VolumeConfig) string {
 			kind = netshare.SMB
 		}
 		c.note(at, v.Name+" is a network share whose driver_opts cannot be converted: "+err.Error(),
-			"drover volume create "+shellWord(v.Name)+" --type "+kind+" --source SOURCE")
+			"drover volume create "+suggest.Quote(v.Name)+" --type "+kind+" --source SOURCE")
 		return kind
 	}
 	var run []string
-	create := "drover volume create " + shellWord(v.Name) + " --type " + share.Type + " --source " +
-		shellWord(share.Source())
+	create := "drover volume create " + suggest.Quote(v.Name) + " --type " + share.Type + " --source " +
+		suggest.Quote(share.Source())
 	if len(share.Options) > 0 {
 		create += " --options " + strings.Join(share.Options, ",")
 	}
 	if login := share.Login; login.Username != "" {
 		path := "volumes/" + dnsName(v.Name)
-		put := "drover var put " + path + " " + shellWord("username="+login.Username)
+		put := "drover var put " + path + " " + suggest.Quote("username="+login.Username)
 		if login.Domain != "" {
-			put += " " + shellWord("domain="+login.Domain)
+			put += " " + suggest.Quote("domain="+login.Domain)
 		}
 		run = append(run, put+" password=PASSWORD")
 		create += " --credentials " + path
 	}
 	c.note(at, v.Name+" is a network share: create the volume first", append(run, create)...)
 	return share.Type
-}
-
-// shellWord quotes a word if a shell would interpret it.
-func shellWord(word string) string {
-	if strings.Trim(word, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_@=:,./-") == "" {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }

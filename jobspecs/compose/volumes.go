@@ -9,6 +9,8 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/docker/go-units"
+
+	"github.com/drover-io/drover/internal/suggest"
 )
 
 // mountSet holds the volumes of a service, by the form that they take in the job file.
@@ -139,8 +141,8 @@ func (c *converter) bind(s *service, m mount, ms *mountSet) {
 		if entries, err := os.ReadDir(m.source); err == nil && len(entries) > 0 {
 			c.note(at, fmt.Sprintf("%s became the volume %s, which starts empty: copy the files once the task is "+
 				"running", rel, name),
-				fmt.Sprintf("tar c -C %s . | drover alloc exec --task %s %s -- tar x -C %s", relative(".", m.source),
-					s.Name, c.project.Name, m.target))
+				fmt.Sprintf("tar c -C %s . | drover alloc exec --task %s %s -- tar x -C %s",
+					suggest.Quote(relative(".", m.source)), s.Name, c.project.Name, suggest.Quote(m.target)))
 		}
 		m.source = name
 		ms.addNamed(m)
@@ -178,7 +180,7 @@ func (c *converter) sharedVolumes(g *group, b *body) {
 			}
 			c.note(s.Name+".volumes", "several groups use "+m.source+
 				", which places them on the same node: create the volume first; it starts empty",
-				"drover volume create "+volume.Name)
+				suggest.Command("volume create", "", volume.Name))
 		}
 	}
 }

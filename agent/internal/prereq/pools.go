@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -13,7 +14,7 @@ func (c *checker) checkPool(job *state.Job) {
 		c.add(job, state.Prerequisite{
 			Kind: state.PrerequisiteNodePool, Blocking: true,
 			Summary: fmt.Sprintf("Node pool %q does not exist. Create it:", pool),
-			Command: "echo " + shellQuote(fmt.Sprintf("node_pool %q {}", pool)) + " | drover node pool apply -",
+			Command: "echo " + suggest.Quote(fmt.Sprintf("node_pool %q {}", pool)) + " | drover node pool apply -",
 		})
 	}
 }
@@ -30,13 +31,13 @@ func inviteCommand(pool string) string {
 	if pool == state.NodePoolDefault {
 		return "drover invite"
 	}
-	return "drover invite --pool " + shellQuote(pool)
+	return "drover invite --pool " + suggest.Quote(pool)
 }
 
 // rejoinPrerequisite describes how workers move to another pool.
 func rejoinPrerequisite(names []string, pool string) state.Prerequisite {
 	return state.Prerequisite{
-		Kind: state.PrerequisiteNodePool, Command: "drover invite --pool " + shellQuote(pool),
+		Kind: state.PrerequisiteNodePool, Command: "drover invite --pool " + suggest.Quote(pool),
 		Summary: fmt.Sprintf("A worker needs an invitation to change its pool. After you configure %s, stop the "+
 			"agent there, and start it with the command that this prints, adding --service or --config as "+
 			"before:", nodeList(names)),

@@ -3,10 +3,10 @@ package prereq
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state"
 )
@@ -109,22 +109,12 @@ func (c *checker) checkMemoryMax(job *state.Job, g *state.TaskGroup) {
 func command(namespace string, args ...string) string {
 	words := []string{"drover"}
 	for _, arg := range args {
-		words = append(words, shellQuote(arg))
+		words = append(words, suggest.Quote(arg))
 	}
 	if namespace != state.NamespaceDefault {
-		words = append(words, "--namespace", shellQuote(namespace))
+		words = append(words, "--namespace", suggest.Quote(namespace))
 	}
 	return strings.Join(words, " ")
-}
-
-var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
-
-// shellQuote quotes a word for a POSIX shell, if necessary.
-func shellQuote(word string) string {
-	if plainWord.MatchString(word) {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
 // inNamespace returns a suffix that names a namespace, or "" for the default namespace.

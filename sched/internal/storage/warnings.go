@@ -62,9 +62,8 @@ func requestWarnings(snap *state.Snapshot, j *state.Job, r *state.VolumeRequest,
 	switch exists := snap.VolumeExists(snap.VolumeKey(j.Namespace, name, false)); {
 	case !r.ConfiguresPool():
 	case v != nil && v.Type() == state.VolumeTypeCreated:
-		return []string{fmt.Sprintf("%s, because %q is a plain directory; stop the job and run `drover volume "+
-			"convert %s`",
-			ignored, name, suggest.Quote(name))}
+		return []string{fmt.Sprintf("%s, because %q is a plain directory; stop the job and run %s", ignored, name,
+			suggest.Inline("volume convert", j.Namespace, name))}
 	case exists && (v == nil || v.Pool == nil):
 		return []string{fmt.Sprintf("%s, because %q exists and is not a pool volume", ignored, name)}
 	case exists && v.Namespace != j.Namespace:

@@ -2,7 +2,7 @@
 import { useEffect, useState } from "preact/hooks";
 import { ApiError, write } from "../api";
 import { Action } from "../components/dialog";
-import { formatList, pluralize } from "../format";
+import { formatList, pluralize, shellQuote } from "../format";
 import type { AllocListItem, DrainAnswer, DrainPlan, DrainStep } from "../types";
 import { VolumesAtStake } from "./losses";
 
@@ -18,7 +18,7 @@ export function Eligibility({ node: n, eligible }: { node: NodeRef; eligible: bo
       label="Mark ineligible"
       capability="node:write"
       title={`Mark ${n.Name} ineligible for scheduling?`}
-      command={`drover node eligibility --disable ${n.Name}`}
+      command={`drover node eligibility --disable ${shellQuote(n.Name)}`}
       run={set("ineligible")}
     >
       Existing allocations keep running. New allocations are placed on other nodes.
@@ -28,7 +28,7 @@ export function Eligibility({ node: n, eligible }: { node: NodeRef; eligible: bo
       label="Mark eligible"
       capability="node:write"
       title={`Mark ${n.Name} eligible for scheduling?`}
-      command={`drover node eligibility --enable ${n.Name}`}
+      command={`drover node eligibility --enable ${shellQuote(n.Name)}`}
       run={set("eligible")}
     >
       New allocations can be placed on this node again.
@@ -55,7 +55,7 @@ export function Drain({ node: n }: { node: NodeRef }) {
       label="Drain"
       capability="node:write"
       title={`Drain ${n.Name}?`}
-      command={`drover node drain ${flag} ${n.Name}`}
+      command={`drover node drain ${flag} ${shellQuote(n.Name)}`}
       run={() => write(`v1/node/${n.ID}/drain`, { DrainSpec: { Deadline: duration } })}
     >
       <DrainPreview node={n} />
@@ -79,7 +79,7 @@ export function CancelDrain({ node: n }: { node: NodeRef }) {
       label="Stop drain"
       capability="node:write"
       title={`Stop draining ${n.Name}?`}
-      command={`drover node drain --disable ${n.Name}`}
+      command={`drover node drain --disable ${shellQuote(n.Name)}`}
       run={() => write(`v1/node/${n.ID}/drain`, { MarkEligible: true })}
     >
       Migrated allocations stay on their new nodes. This node becomes eligible for scheduling again.
@@ -95,7 +95,7 @@ export function DeclareLost(p: { node: NodeRef; reachable: boolean; allocs: Allo
       label="Declare lost"
       capability="node:write"
       title={`Declare ${n.Name} lost?`}
-      command={`drover node lost ${n.Name}`}
+      command={`drover node lost ${shellQuote(n.Name)}`}
       run={() => write(`v1/node/${n.ID}/lost`)}
     >
       {reachable && <b>This node is still reachable. Draining it is safer.</b>}

@@ -15,7 +15,7 @@ import { LastFailure, TaskEvents, Tasks } from "../components/tasks";
 import { TerminalPanel } from "../components/terminal";
 import { currentLocation, allocURL, nodeURL } from "../router";
 import type { AllocView } from "../types";
-import { shortID, formatMiB, formatMHz, withCheckDisplayNames } from "../format";
+import { shortID, formatMiB, formatMHz, withCheckDisplayNames, shellQuote } from "../format";
 
 const Files = lazy(async () => (await import("../components/files")).Files);
 const Usage = lazy(async () => (await import("../components/usage")).Usage);
@@ -96,7 +96,7 @@ function Actions({ alloc: a }: { alloc: AllocView }) {
         capability="alloc-lifecycle"
         namespace={a.Namespace}
         title={`Restart ${a.Name}?`}
-        command={`drover alloc restart ${id}${task && ` ${task}`}`}
+        command={`drover alloc restart ${id}${task && ` ${shellQuote(task)}`}`}
         run={() => write(`v1/client/allocation/${a.ID}/restart`, task ? { TaskName: task } : {})}
       >
         This restarts {target} in place on {a.NodeName}. The allocation keeps its files, and loses what {target}{" "}
@@ -107,7 +107,7 @@ function Actions({ alloc: a }: { alloc: AllocView }) {
         capability="alloc-lifecycle"
         namespace={a.Namespace}
         title={`Send a signal to ${a.Name}?`}
-        command={`drover alloc signal -s ${signal} ${id}${task && ` ${task}`}`}
+        command={`drover alloc signal -s ${signal} ${id}${task && ` ${shellQuote(task)}`}`}
         run={() => write(`v1/client/allocation/${a.ID}/signal`, { Signal: signal, Task: task })}
       >
         The effect depends on the program; many reload their configuration on SIGHUP. A task that exits on the signal is

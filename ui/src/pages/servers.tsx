@@ -7,7 +7,7 @@ import { Action } from "../components/dialog";
 import { StatusIcon, Status } from "../components/icons";
 import { VolumesAtStake } from "../nodes/losses";
 import type { AgentSelf, ClusterHealth, RecoveryView, ServerHealth } from "../types";
-import { formatCount, pluralize, formatDuration } from "../format";
+import { formatCount, pluralize, formatDuration, shellQuote } from "../format";
 
 const pollInterval = 3_000; // for the Raft statistics of each server
 
@@ -141,7 +141,7 @@ const MakeLeader = ({ server: s, leader }: { server: ServerHealth; leader: strin
     label="Make leader"
     capability="operator:write"
     title={`Transfer leadership to ${s.Name}?`}
-    command={`drover operator raft transfer-leadership --peer-id ${s.Name}`}
+    command={`drover operator raft transfer-leadership --peer-id ${shellQuote(s.Name)}`}
     run={() => write("v1/operator/raft/transfer-leadership", { ID: s.ID })}
   >
     {leader} steps down immediately. Writes pause for less than a second, and running workloads are not affected.
@@ -153,7 +153,7 @@ const Remove = ({ server: s, cluster: c }: { server: ServerHealth; cluster: Clus
     label="Remove"
     capability="node:write"
     title={`Permanently remove ${s.Name}?`}
-    command={`drover node remove ${s.Name}`}
+    command={`drover node remove ${shellQuote(s.Name)}`}
     run={() => request(`v1/node/${s.ID}`, { method: "DELETE" })}
   >
     <p class="loss">

@@ -13,6 +13,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -45,8 +46,8 @@ func newRoleCreate(a *cli.App) *cobra.Command {
 					"policies with `drover acl policy list`")
 			}
 			if _, _, err := c.ACLRole(ctx, role.Name, api.QueryOptions{}); err == nil {
-				return fmt.Errorf("role %q already exists\n  Update it with `drover acl role update %s`",
-					role.Name, role.Name)
+				return fmt.Errorf("role %q already exists\n  Update it with `%s`", role.Name,
+					suggest.Command("acl role update", "", role.Name))
 			} else if !errors.Is(err, api.ErrNotFound) {
 				return err
 			}

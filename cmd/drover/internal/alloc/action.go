@@ -12,6 +12,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -160,8 +161,8 @@ func runningAlloc(ctx context.Context, c *api.Client, job *state.Job, action Act
 		}
 	}
 	if err == nil && newest.ID == "" {
-		err = fmt.Errorf("task %q of group %q is not running in any allocation; see `drover job status %s`",
-			action.Task, action.Group, humanize.ShellQuote(job.ID))
+		err = fmt.Errorf("task %q of group %q is not running in any allocation; see `%s`",
+			action.Task, action.Group, suggest.Command("job status", job.Namespace, job.ID))
 	}
 	return newest, err
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/suggest"
 )
 
 // NewFSCommand returns the `alloc fs` command.
@@ -38,7 +39,7 @@ func NewFSCommand(a *cli.App) *cobra.Command {
 // withListHint adds the command that lists an allocation's files to a not-found error.
 func withListHint(err error, ref string) error {
 	if errors.Is(err, api.ErrNotFound) {
-		return fmt.Errorf("%w\n  List the files with `drover alloc fs ls %s`", err, ref)
+		return fmt.Errorf("%w\n  List the files with `%s`", err, suggest.Command("alloc fs ls", "", ref))
 	}
 	return err
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -73,8 +74,8 @@ func forward(ctx context.Context, a *cli.App, c *api.Client, x api.AllocListItem
 		var lc net.ListenConfig
 		l, err := lc.Listen(ctx, "tcp", net.JoinHostPort(bind, local))
 		if err != nil {
-			return fmt.Errorf("listen: %w\n  Choose another local port: drover alloc port-forward %s 0:%s",
-				err, humanize.ShortID(x.ID, false), port)
+			return fmt.Errorf("listen: %w\n  Choose another local port: %s", err,
+				suggest.Command("alloc port-forward", x.Namespace, humanize.ShortID(x.ID, false), "0:"+port))
 		}
 		all = append(all, forwardedPort{l, port})
 		fmt.Fprintf(a.Out, "Forwarding %s to port %q of %s (%s) on %s\n",

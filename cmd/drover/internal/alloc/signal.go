@@ -9,6 +9,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/suggest"
 )
 
 func newAllocSignal(a *cli.App) *cobra.Command {
@@ -25,8 +26,8 @@ allocation, use "drover alloc stop".`,
 		Args:       cli.RangeArgs(1, 2),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
 			if sig == "" {
-				return fmt.Errorf("missing signal; specify one with -s, such as: drover alloc signal -s SIGHUP %s",
-					args[0])
+				return fmt.Errorf("missing signal; specify one with -s, such as: %s",
+					suggest.Command("alloc signal -s SIGHUP", a.Namespace, args[0]))
 			}
 			if len(args) == 2 {
 				task = args[1]

@@ -16,6 +16,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
@@ -161,7 +162,8 @@ func writeAlloc(w io.Writer, x *api.AllocView, o StatusOptions) error {
 		return err
 	}
 	if x.ClientStatus == state.ClientFailed {
-		_, err := fmt.Fprintf(w, "\nLogs: drover alloc logs --stderr %s\n", humanize.ShortID(x.ID, false))
+		_, err := fmt.Fprintf(w, "\nLogs: %s\n",
+			suggest.Command("alloc logs --stderr", x.Namespace, humanize.ShortID(x.ID, false)))
 		return err
 	}
 	return nil

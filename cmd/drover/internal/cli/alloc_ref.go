@@ -6,6 +6,7 @@ import (
 	"sort"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -73,7 +74,8 @@ func newestAlloc(
 		return api.AllocListItem{}, err
 	}
 	if len(allocs) == 0 {
-		return api.AllocListItem{}, fmt.Errorf("job %q has no allocations; see `drover job why %s`", job.ID, job.ID)
+		return api.AllocListItem{}, fmt.Errorf("job %q has no allocations; see `%s`", job.ID,
+			suggest.Command("job why", job.Namespace, job.ID))
 	}
 	sort.SliceStable(allocs, func(i, j int) bool {
 		ri := allocs[i].ClientStatus == state.ClientRunning

@@ -14,6 +14,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/nearest"
+	"github.com/drover-io/drover/internal/suggest"
 )
 
 // ResolveJobForWrite finds the job that a command modifies. Unlike read commands it does not accept a prefix, which
@@ -114,5 +115,5 @@ func (a *App) CommandLine(command, namespace, id string) string {
 	if namespace != cmp.Or(a.Env("NAMESPACE"), a.Context.Namespace, api.DefaultNamespace) {
 		command += " --namespace " + humanize.ShellQuote(namespace)
 	}
-	return "drover " + command + " " + humanize.ShellQuote(id)
+	return suggest.Command(command, "", id)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -184,7 +185,7 @@ func (r *rebalancer) moveBatch(ctx context.Context, batch []state.RebalanceMove)
 			return pending, err
 		}); err != nil {
 			return moved, fmt.Errorf("move %s: %w\n  The move continues in the background. See: %s", m.Name, err,
-				"drover job status "+humanize.ShellQuote(m.JobID)+namespaceFlag(m.Namespace))
+				suggest.Command("job status", m.Namespace, m.JobID))
 		}
 		switch {
 		case replacement == nil:
@@ -219,13 +220,6 @@ func (r *rebalancer) checkMove(ctx context.Context, m *state.RebalanceMove) (*ap
 		return nil, "", nil
 	}
 	return nil, pending, nil
-}
-
-func namespaceFlag(namespace string) string {
-	if namespace == api.DefaultNamespace {
-		return ""
-	}
-	return " --namespace " + namespace
 }
 
 // moveProgress returns the replacement of a moved allocation, if any, and what the move is waiting for, or "" if it is

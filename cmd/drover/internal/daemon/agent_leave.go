@@ -14,6 +14,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/cmd/drover/internal/node"
+	"github.com/drover-io/drover/internal/suggest"
 )
 
 // cancelDrainTimeout limits the request that cancels a drain before the command exits.
@@ -136,8 +137,8 @@ func checkNotLastVoter(ctx context.Context, c *api.Client, self *api.AgentSelf) 
 			return nil
 		}
 	}
-	return fmt.Errorf("server %s is the last voter and cannot leave the cluster\n  To only drain its node: drover "+
-		"node drain %s", self.Name, self.Name)
+	return fmt.Errorf("server %s is the last voter and cannot leave the cluster\n  To only drain its node: %s",
+		self.Name, suggest.Command("node drain", "", self.Name))
 }
 
 func printLeaveResult(w io.Writer, v *api.LeaveResponse) error {
@@ -191,8 +192,8 @@ func (o *leaveOptions) drainNode(ctx context.Context, a *cli.App, c *api.Client,
 				n.Name, err, cancelErr)
 		}
 	}
-	hint := fmt.Sprintf("Remaining: %s. The agent stays in the cluster. To undo: drover node eligibility --enable %s",
-		cmp.Or(node.AllocNames(monitor.Remaining), "unknown"), n.Name)
+	hint := fmt.Sprintf("Remaining: %s. The agent stays in the cluster. To undo: %s",
+		cmp.Or(node.AllocNames(monitor.Remaining), "unknown"), suggest.Command("node eligibility --enable", "", n.Name))
 	if ctx.Err() != nil {
 		fmt.Fprintln(a.Err, hint)
 		return err

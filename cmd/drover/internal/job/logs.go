@@ -16,6 +16,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -154,7 +155,6 @@ func (l *jobLogs) explainEmpty(ctx context.Context) error {
 	}) {
 		return err
 	}
-	return fmt.Errorf("job %q has no running allocations\n  Use --all to include stopped allocations, or `drover job "+
-		"why %s` to see why none can be placed",
-		l.req.JobID, l.req.JobID)
+	return fmt.Errorf("job %q has no running allocations\n  Use --all to include stopped allocations, or `%s` to see "+
+		"why none can be placed", l.req.JobID, suggest.Command("job why", l.req.Namespace, l.req.JobID))
 }

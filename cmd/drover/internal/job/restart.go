@@ -20,6 +20,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -134,8 +135,8 @@ func (r *Restarter) run(ctx context.Context) error {
 		return err
 	}
 	if len(allocs) == 0 {
-		return fmt.Errorf("job %q has no matching running allocations; list them with `drover job allocs %s`",
-			r.Job.ID, r.Job.ID)
+		return fmt.Errorf("job %q has no matching running allocations; list them with `%s`",
+			r.Job.ID, suggest.Command("job allocs", r.Job.Namespace, r.Job.ID))
 	}
 	size, err := r.size(len(allocs))
 	if err != nil {

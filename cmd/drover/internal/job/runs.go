@@ -12,6 +12,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -208,9 +209,8 @@ func (st jobStatus) scheduleFields() []string {
 	if r := st.Runs; r != nil && r.Skipped {
 		reason := "an earlier run was still active"
 		if !p.ProhibitOverlap {
-			reason = fmt.Sprintf("%d earlier runs are waiting for capacity; see: drover job why %s",
-				state.MaxWaitingRuns,
-				st.ID)
+			reason = fmt.Sprintf("%d earlier runs are waiting for capacity; see: %s",
+				state.MaxWaitingRuns, suggest.Command("job why", st.Namespace, st.ID))
 		}
 		out = append(out, "Left Out", humanize.Time(r.Until*1e9)+", because "+reason)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -311,7 +312,7 @@ func (st jobStatus) write(w io.Writer, a *cli.App, o StatusOptions) error {
 				alloc.WriteSuggestions(w, g.Suggestions[:min(len(g.Suggestions), maxSuggested)])
 			}
 		}
-		fmt.Fprintf(w, "  See: drover job why %s\n", st.ID)
+		fmt.Fprintf(w, "  See: %s\n", suggest.Command("job why", st.Namespace, st.ID))
 	}
 	if st.Stop {
 		return nil
@@ -404,7 +405,8 @@ func writeFailed(w io.Writer, failed []api.AllocListItem, last *alloc.Crash) {
 	}
 	last.Print(w)
 	id := humanize.ShortID(failed[0].ID, false)
-	fmt.Fprintf(w, "  See: drover alloc status %s\n  Logs: drover alloc logs --stderr %s\n", id, id)
+	fmt.Fprintf(w, "  See: %s\n  Logs: %s\n", suggest.Command("alloc status", failed[0].Namespace, id),
+		suggest.Command("alloc logs --stderr", failed[0].Namespace, id))
 }
 
 // withoutReplaced returns allocs without the terminal allocations that were replaced, and the number omitted.

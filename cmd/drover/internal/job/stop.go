@@ -13,6 +13,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -161,9 +162,8 @@ func (w *jobWatcher) printUnconfirmed(allocs []api.AllocListItem) error {
 	text := fmt.Sprintf("%s may still be running on unreachable %s %s, and will stop on reconnection.\n",
 		humanize.Plural(len(allocs), "allocation"), noun, strings.Join(nodes, ", "))
 	if slices.ContainsFunc(w.job.TaskGroups, func(g state.TaskGroup) bool { return g.MountsVolumes() }) {
-		text += "  Volumes remain claimed until then. If the node is powered off, release them with: drover node " +
-			"lost " +
-			name + "\n"
+		text += "  Volumes remain claimed until then. If the node is powered off, release them with: " +
+			suggest.Command("node lost", "", name) + "\n"
 	}
 	return w.printf("%s", text)
 }

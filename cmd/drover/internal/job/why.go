@@ -10,6 +10,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -62,7 +63,8 @@ func showWhy(ctx context.Context, r *cli.Query, prefix string, s cli.Output) err
 			return explainRuns(ctx, r, c, w, found, e)
 		}
 		if isFinished(found) {
-			fmt.Fprintf(w, "Job %q has finished. Run it again with: drover job start --force %s\n", found.ID, found.ID)
+			fmt.Fprintf(w, "Job %q has finished. Run it again with: %s\n", found.ID,
+				suggest.Command("job start --force", found.Namespace, found.ID))
 		} else if err := alloc.WriteExplanation(w, e); err != nil {
 			return err
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/cmd/drover/internal/job"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -124,8 +125,8 @@ func (d *drainOptions) run(ctx context.Context, a *cli.App, c *api.Client, n api
 	monitor := &DrainMonitor{App: a, Client: c, Node: n, Out: a.Out, ignoreSystem: d.ignoreSystem}
 	err := monitor.Wait(ctx)
 	if ctx.Err() != nil {
-		_, err := fmt.Fprintf(a.Out, "Detached; the drain continues. To monitor it: drover node drain --monitor %s\n",
-			n.Name)
+		_, err := fmt.Fprintf(a.Out, "Detached; the drain continues. To monitor it: %s\n",
+			suggest.Command("node drain --monitor", "", n.Name))
 		return err
 	}
 	if err != nil {
@@ -135,9 +136,8 @@ func (d *drainOptions) run(ctx context.Context, a *cli.App, c *api.Client, n api
 	if monitor.systemAllocs > 0 {
 		outcome = "is running only system jobs"
 	}
-	_, err = fmt.Fprintf(a.Out,
-		"Node %s %s after %.1f s. To allow new allocations: drover node eligibility --enable %s\n", n.Name, outcome,
-		time.Since(started).Seconds(), n.Name)
+	_, err = fmt.Fprintf(a.Out, "Node %s %s after %.1f s. To allow new allocations: %s\n", n.Name, outcome,
+		time.Since(started).Seconds(), suggest.Command("node eligibility --enable", "", n.Name))
 	PrintRemoveHint(a, n.Name)
 	return err
 }
@@ -275,7 +275,7 @@ func (m *DrainMonitor) printOnce(line string) {
 func (m *DrainMonitor) explainBlocked(ctx context.Context, n *api.NodeView) (string, error) {
 	if n.Status == state.NodeStatusDisconnected {
 		return fmt.Sprintf("\n    %s is unreachable: its agent will stop the allocations when it reconnects\n    If "+
-			"the node is permanently lost: drover node remove %s", n.Name, n.Name), nil
+			"the node is permanently lost: %s", n.Name, suggest.Command("node remove", "", n.Name)), nil
 	}
 	var out strings.Builder
 	seen := map[state.JobKey]bool{}
@@ -307,7 +307,7 @@ func (m *DrainMonitor) explainBlocked(ctx context.Context, n *api.NodeView) (str
 		if n.Node.Drain != nil && n.Node.Drain.Deadline > 0 {
 			deadlineText = "They will be stopped at " + humanize.Time(n.Node.Drain.Deadline)
 		}
-		fmt.Fprintf(&out, "\n    %s; to stop them now: drover node drain --force %s", deadlineText, n.Name)
+		fmt.Fprintf(&out, "\n    %s; to stop them now: %s", deadlineText, suggest.Command("node drain --force", "", n.Name))
 	}
 	return out.String(), nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/suggest"
 )
 
 func newNodePool(a *cli.App) *cobra.Command {
@@ -229,7 +230,7 @@ func newPoolInit(a *cli.App) *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("write %s: %w", path, err)
 			}
-			fmt.Fprintf(a.Out, "Wrote %s. Apply it with:\n  drover node pool apply %s\n", path, path)
+			fmt.Fprintf(a.Out, "Wrote %s. Apply it with:\n  %s\n", path, suggest.Command("node pool apply", "", path))
 			return nil
 		},
 	}

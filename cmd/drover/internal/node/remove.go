@@ -14,6 +14,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/suggest"
 )
 
 const (
@@ -237,8 +238,8 @@ func (r *remover) runOnOldServers(ctx context.Context, name string) error {
 
 // PrintRemoveHint suggests `node remove` from a command that performs only one step of a removal.
 func PrintRemoveHint(a *cli.App, name string) {
-	fmt.Fprintf(a.Err, "To remove a node from the cluster permanently, in one step: drover node remove %s\n",
-		humanize.ShellQuote(name))
+	fmt.Fprintf(a.Err, "To remove a node from the cluster permanently, in one step: %s\n",
+		suggest.Command("node remove", "", name))
 }
 
 // RemoveHelp is appended to the help of commands that perform only one step of a removal.

@@ -12,6 +12,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -59,7 +60,7 @@ func writeServiceWhy(w io.Writer, v *serviceView, notReady []state.ServiceRegist
 	case v.Allocations == 0:
 		fmt.Fprintf(w, "Service %s has no allocations.\n", v.ServiceName)
 		for _, job := range v.Jobs {
-			fmt.Fprintf(w, "  drover job why %s\n", job)
+			fmt.Fprintf(w, "  %s\n", suggest.Command("job why", v.Namespace, job))
 		}
 		return nil
 	case len(notReady) == 0:
@@ -78,6 +79,7 @@ func writeServiceWhy(w io.Writer, v *serviceView, notReady []state.ServiceRegist
 	if strings.Contains(notReady[0].Why, "check") {
 		subcommand = "checks"
 	}
-	_, err := fmt.Fprintf(w, "Details: drover alloc %s %s\n", subcommand, humanize.ShortID(notReady[0].AllocID, false))
+	_, err := fmt.Fprintf(w, "Details: %s\n",
+		suggest.Command("alloc "+subcommand, v.Namespace, humanize.ShortID(notReady[0].AllocID, false)))
 	return err
 }

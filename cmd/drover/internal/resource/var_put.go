@@ -14,6 +14,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -139,8 +140,8 @@ The old items are written as a new version.`,
 			var version cli.OptionalUint
 			if len(args) == 2 {
 				if err := version.Set(args[1]); err != nil {
-					return fmt.Errorf("invalid version %q; list the versions with `drover var history %s`", args[1],
-						args[0])
+					return fmt.Errorf("invalid version %q; list the versions with `%s`", args[1],
+						suggest.Command("var history", a.Namespace, args[0]))
 				}
 			}
 			v, err := c.RevertVariable(ctx, args[0], version.Value, api.WriteOptions{})

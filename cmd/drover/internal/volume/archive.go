@@ -17,6 +17,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/atomicfile"
+	"github.com/drover-io/drover/internal/suggest"
 )
 
 func newVolumeExport(a *cli.App) *cobra.Command {
@@ -161,8 +162,8 @@ func importArchive(ctx context.Context, a *cli.App, c *api.Client, name, path st
 			return err
 		}
 		if info.IsDir() {
-			return fmt.Errorf("%s is a directory\n  To import it: tar -C %s -c . | drover volume import %s", path,
-				humanize.ShellQuote(path), humanize.ShellQuote(name))
+			return fmt.Errorf("%s is a directory\n  To import it: tar -C %s -c . | %s", path,
+				suggest.Quote(path), suggest.Command("volume import", a.Namespace, name))
 		}
 		archive, size = f, info.Size()
 	} else if cli.IsTerminal(a.In) {

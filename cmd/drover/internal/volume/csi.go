@@ -15,6 +15,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -131,7 +132,7 @@ func writeClaims(w io.Writer, v *api.VolumeView) error {
 	case v.Problem != "":
 		fmt.Fprintf(w, "\nThe last operation failed: %s\n", v.Problem)
 	case v.Status == api.VolumeUnavailable:
-		fmt.Fprintf(w, "\nIts plugin is not healthy. See drover plugin status %s\n", v.CSI.PluginID)
+		fmt.Fprintf(w, "\nIts plugin is not healthy. See %s\n", suggest.Command("plugin status", "", v.CSI.PluginID))
 	}
 	if len(v.CSI.Claims) == 0 {
 		return nil
@@ -157,8 +158,8 @@ func (m *volumeMonitor) retrying(problem string) error {
 	case m.retryingSince.IsZero():
 		m.retryingSince = time.Now()
 	case time.Since(m.retryingSince) > pluginPatience:
-		return fmt.Errorf("volume %q: %s\n  The cluster keeps trying. See drover volume status %s", m.name, problem,
-			humanize.ShellQuote(m.name))
+		return fmt.Errorf("volume %q: %s\n  The cluster keeps trying. See %s", m.name, problem,
+			suggest.Command("volume status", cmp.Or(m.namespace, m.Namespace), m.name))
 	}
 	m.progress("retrying: " + problem)
 	return nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -89,7 +90,8 @@ func failoverTarget(v *api.VolumeView, nodeID string) (target *api.VolumeMember,
 	if nodeID != "" {
 		which = "no replica on that node"
 	}
-	return nil, fmt.Errorf("volume %q has %s\n  See `drover volume status %s`", v.Name, which, v.Name)
+	return nil, fmt.Errorf("volume %q has %s\n  See `%s`", v.Name, which,
+		suggest.Command("volume status", v.Namespace, v.Name))
 }
 
 // promoted reports whether the new primary is ready.

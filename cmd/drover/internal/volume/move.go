@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/suggest"
 )
 
 // volumePollInterval is how often a volume is polled while it is being created or moved.
@@ -97,7 +99,8 @@ func (m *volumeMonitor) until(ctx context.Context, finished func(*api.VolumeView
 		v, _, err := m.client.Volume(ctx, m.name, api.QueryOptions{Namespace: m.namespace})
 		switch {
 		case ctx.Err() != nil:
-			_, err := fmt.Fprintf(m.Out, "Detached; the operation continues. See drover volume status %s\n", m.name)
+			_, err := fmt.Fprintf(m.Out, "Detached; the operation continues. See %s\n",
+				suggest.Command("volume status", cmp.Or(m.namespace, m.Namespace), m.name))
 			return err
 		case err == nil:
 			m.failingSince = time.Time{}

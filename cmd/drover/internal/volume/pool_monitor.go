@@ -9,6 +9,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -30,8 +31,8 @@ func (m *volumeMonitor) poolCreated(v *api.VolumeView) (done bool, err error) {
 		return true, fmt.Errorf("volume %q is being deleted", m.name)
 	case v.Status == api.VolumeFailed && v.Dir == "":
 		return true,
-			fmt.Errorf("node %s cannot create volume %q: %s\n  It keeps trying; to give up, run `drover volume "+
-				"delete %s`", v.NodeName, m.name, primary.Status.Problem, humanize.ShellQuote(m.name))
+			fmt.Errorf("node %s cannot create volume %q: %s\n  It keeps trying; to give up, run `%s`",
+				v.NodeName, m.name, primary.Status.Problem, suggest.Command("volume delete", v.Namespace, m.name))
 	case !v.Pool.Created:
 		return false, nil
 	case v.Pool.Generation == 0:
@@ -40,9 +41,8 @@ func (m *volumeMonitor) poolCreated(v *api.VolumeView) (done bool, err error) {
 	}
 	_, err = fmt.Fprintf(m.Out, "Volume %q is on node %s.\n", m.name, v.NodeName)
 	if n := v.Pool.Policy.Replicas; v.Replication.Verified < n {
-		_, err = fmt.Fprintf(m.Out, "Replicas ready: %d of %d. See drover volume status %s\n", v.Replication.Verified,
-			n,
-			humanize.ShellQuote(m.name))
+		_, err = fmt.Fprintf(m.Out, "Replicas ready: %d of %d. See %s\n", v.Replication.Verified, n,
+			suggest.Command("volume status", v.Namespace, m.name))
 	}
 	return true, err
 }
@@ -69,8 +69,9 @@ func (m *volumeMonitor) waitForPoolMove(ctx context.Context, before *api.VolumeV
 		case countRunning(before) == 0:
 		case time.Since(switched) > restartWait:
 			return true,
-				fmt.Errorf("volume %q has moved, but its tasks are not running again after %s\n  See `drover job "+
-					"why %s`", m.name, formatDuration(restartWait), before.Allocations[0].JobID)
+				fmt.Errorf("volume %q has moved, but its tasks are not running again after %s\n  See `%s`",
+					m.name, formatDuration(restartWait),
+					suggest.Command("job why", before.Allocations[0].Namespace, before.Allocations[0].JobID))
 		default:
 			return false, nil
 		}

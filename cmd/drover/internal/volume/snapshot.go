@@ -13,6 +13,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/suggest"
 )
 
 // newVolumeSnapshot returns the `volume snapshot` command. With a volume instead of a subcommand, it is
@@ -108,7 +109,7 @@ func listSnapshots(ctx context.Context, a *cli.App, c *api.Client, s cli.Output,
 	if err != nil {
 		return err
 	}
-	empty := "No snapshots. Take one with: drover volume snapshot " + humanize.ShellQuote(volume)
+	empty := "No snapshots. Take one with: " + suggest.Command("volume snapshot", a.Namespace, volume)
 	for _, warning := range list.Warnings {
 		fmt.Fprintf(a.Err, "Warning: the list may be incomplete: %s\n", warning)
 		empty = "No snapshots on the nodes that responded."
