@@ -154,3 +154,23 @@ func TestAnyRename(t *testing.T) {
 		}
 	})
 }
+
+func TestRetainedGroupKeepsTheVersionThatWorks(t *testing.T) {
+	s := newScalingStory(t, "node n0; node n1; node n2")
+	submit := func(group, settings string) {
+		j := s.job([]string{"web"}, [][]string{split(group + " count=3 update=default " + settings)})
+		j.Constraints = []state.Constraint{{Operand: state.OperandDistinctHosts}}
+		s.w.register(j)
+	}
+
+	submit("a", "")
+	s.run("play 4s")
+	submit("b", "image=v2")
+	s.run("play 3s")
+	submit("b", "image=crash")
+	submit("a", "")
+
+	if p := s.w.snap().Job("default", "web").Predecessor("b"); !p.Retained() || p.Version != 1 {
+		t.Errorf("got %+v, want version 1", p)
+	}
+}

@@ -138,7 +138,10 @@ func (t *tx) predecessorCandidate(old, j *Job, g *TaskGroup) (c predecessorCandi
 	case unproven && fallback != nil:
 		c.Version = fallback.Version
 	case unproven:
-		c.Count = min(c.Count, t.workingSlots(old, g.Name))
+		count, version := t.workingSlots(old, g.Name)
+		if c.Count = min(c.Count, count); c.Count > 0 {
+			c.Version = version
+		}
 	}
 
 	if v := t.next.JobVersion(j.Namespace, j.ID, c.Version); v != nil && v.Group(g.Name) != nil {
@@ -147,17 +150,18 @@ func (t *tx) predecessorCandidate(old, j *Job, g *TaskGroup) (c predecessorCandi
 	return c
 }
 
-// workingSlots returns the count that includes every working allocation of a group without a stable version.
-func (t *tx) workingSlots(j *Job, group string) (n int) {
+// workingSlots returns the count that includes every working allocation of a group without a stable version, and the
+// newest version that one of them runs.
+func (t *tx) workingSlots(j *Job, group string) (n int, version uint64) {
 	for a := range t.next.AllocsByJob(j.Namespace, j.ID) {
 		if a.TaskGroup != group || !a.IsToRun() || j.Rollout.awaitsPromotion(a) {
 			continue
 		}
 		if a.Serves() || !j.AddsSuccessor(group) && a.ClientStatus == ClientRunning {
-			n = max(n, a.Index+1)
+			n, version = max(n, a.Index+1), max(version, a.JobVersion)
 		}
 	}
-	return n
+	return n, version
 }
 
 // groupTraits holds the names by which a group is recognized after it was renamed.
