@@ -82,6 +82,7 @@ func (g *groupDiff) reconcile(d *jobDiff) {
 	case g.retained && g.status != state.RolloutFailed:
 		g.reconcileSlots(d)
 		g.skipDisplacedSlots(d)
+		g.keepHealthy(d)
 	default:
 		g.reconcileSlots(d)
 	}
@@ -163,6 +164,14 @@ func (g *groupDiff) skipDisplacedSlots(d *jobDiff) {
 		}
 	}
 	g.requests = slices.DeleteFunc(g.requests, func(r request) bool { return displaced[r.index] && r.stop == nil })
+}
+
+// keepHealthy keeps the healthy allocations of a retained group that run another version than the retained one.
+// Replacing them would add to the disruption that the successors cause.
+func (g *groupDiff) keepHealthy(d *jobDiff) {
+	g.replacements = slices.DeleteFunc(g.replacements, func(m replacement) bool {
+		return !m.migrates && !m.inPlace && !m.resizes && d.healthy(m.old)
+	})
 }
 
 // creditPredecessors counts empty slots as available in the budget, as far as retained groups serve in their place.

@@ -174,3 +174,22 @@ func TestRetainedGroupKeepsTheVersionThatWorks(t *testing.T) {
 		t.Errorf("got %+v, want version 1", p)
 	}
 }
+
+func TestRenameDoesNotRollBackTheRetainedGroup(t *testing.T) {
+	s := newScalingStory(t, "node n0; node n1; node n2")
+	submit := func(group, image string) {
+		s.w.register(s.job([]string{"web"}, [][]string{split(group + " count=3 update=default image=" + image)}))
+	}
+
+	submit("a", "v1")
+	s.run("play 4s")
+	submit("a", "v2")
+	s.run("play 3s")
+	updated := s.w.latest("web.a[0]")
+
+	submit("b", "hang")
+	s.run("play 5s")
+	if got := s.w.latest("web.a[0]"); updated.JobVersion != 1 || got.ID != updated.ID {
+		t.Errorf("a healthy allocation was replaced: %q", s.show())
+	}
+}
