@@ -339,6 +339,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 	g.Go(func() error { return a.members.run(ctx) })
 	g.Go(func() error { return a.members.rejoin(ctx) })
+	g.Go(func() error { return a.watchGossip(ctx) })
 	g.Go(func() error { return a.awaitLeaving(ctx) })
 	g.Go(func() error { return a.notifyReady(ctx) })
 	g.Go(func() error { return a.watchDisk(ctx) })

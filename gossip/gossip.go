@@ -40,6 +40,8 @@ type Gossip struct {
 	ctx    context.Context
 	wg     sync.WaitGroup
 
+	transport atomic.Pointer[memberlist.Transport] // of list
+
 	// These are semaphores because the holder may block on the network, and a goroutine that waits for a mutex stops
 	// the clock in a synctest bubble.
 	updating semaphore // serializes updates and Leave

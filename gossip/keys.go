@@ -154,6 +154,7 @@ func (g *Gossip) start() error {
 	}
 	g.ring, g.cfg.BindPort = mc.Keyring, mc.BindPort
 	g.list.Store(list)
+	g.transport.Store(&mc.Transport)
 	return nil
 }
 

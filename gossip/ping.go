@@ -1,6 +1,9 @@
 package gossip
 
-import "net"
+import (
+	"net"
+	"time"
+)
 
 // Ping sends a UDP probe to a member and reports whether it responded within half a second. It works even if TCP
 // connections to the host fail.
@@ -17,5 +20,19 @@ func (g *Gossip) Ping(id string) bool {
 		return false
 	}
 	_, err = g.memberlist().Ping(id, addr)
+	return err == nil
+}
+
+// Connects reports whether a member's gossip port accepts a TCP connection within the timeout.
+func (g *Gossip) Connects(id string, timeout time.Duration) bool {
+	m, ok := g.Member(id)
+	if !ok {
+		return false
+	}
+
+	conn, err := (*g.transport.Load()).DialTimeout(m.Addr, timeout)
+	if err == nil {
+		_ = conn.Close() // nothing was written
+	}
 	return err == nil
 }

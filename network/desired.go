@@ -48,7 +48,7 @@ func computeDesired(cfg Config, table *state.NetTable, pods []Pod) desiredState 
 		}
 	}
 	for _, s := range table.Services {
-		d.addService(cfg, s, hosts)
+		d.addService(cfg, table, s, hosts)
 	}
 	for _, p := range pods {
 		d.add(setPods, cfg.podAddr(p.Slot), cfg.podAddr(p.Slot))
@@ -62,10 +62,10 @@ func computeDesired(cfg Config, table *state.NetTable, pods []Pod) desiredState 
 
 // addService forwards each port of a service's address, and each of its TCP ingress ports, to the matching endpoints. A
 // service without a port has only a DNS name.
-func (d *desiredState) addService(cfg Config, s state.NetService, hosts map[int]netip.Addr) {
+func (d *desiredState) addService(cfg Config, table *state.NetTable, s state.NetService, hosts map[int]netip.Addr) {
 	for _, p := range s.TCP {
 		declares := func(e *state.Endpoint) bool { return e.ServesPort(p) }
-		if b := serviceBackends(cfg, &s, declares, hosts); len(b.slots) > 0 {
+		if b := serviceBackends(cfg, table, &s, declares, hosts); len(b.slots) > 0 {
 			d.redirect(cfg, cfg.HostIP, p.Port, b)
 			d.addRelayed(cfg, b)
 			for _, a := range d.floatingIPs {
@@ -80,7 +80,7 @@ func (d *desiredState) addService(cfg Config, s state.NetService, hosts map[int]
 		}
 		done = append(done, e.Listen)
 		samePort := func(o *state.Endpoint) bool { return o.Listen == e.Listen }
-		if b := serviceBackends(cfg, &s, samePort, hosts); len(b.slots) > 0 {
+		if b := serviceBackends(cfg, table, &s, samePort, hosts); len(b.slots) > 0 {
 			d.services[newHostPort(state.ServiceAddr(cfg.Range, s.Number), e.Listen)] = b
 		}
 	}
@@ -88,13 +88,14 @@ func (d *desiredState) addService(cfg Config, s state.NetService, hosts map[int]
 
 // serviceBackends returns the backends for the selected endpoints of a service.
 func serviceBackends(
-	cfg Config, s *state.NetService, selects func(*state.Endpoint) bool, hosts map[int]netip.Addr,
+	cfg Config, t *state.NetTable, s *state.NetService, selects func(*state.Endpoint) bool, hosts map[int]netip.Addr,
 ) backends {
 	endpoints := make([]hostPort, 0, len(s.Endpoints))
 	weights := make([]int, 0, len(s.Endpoints))
 	weighted := false
-	for i := range s.Endpoints {
-		e := &s.Endpoints[i]
+	reachable := t.Reachable(s.Endpoints, selects)
+	for i := range reachable {
+		e := &reachable[i]
 		ip := hosts[e.Node]
 		if e.Slot != 0 {
 			ip = state.PodAddr(cfg.Range, e.Node, e.Slot)

@@ -29,7 +29,7 @@ func (d *desiredState) addUpstreams(cfg Config, p Pod, table *state.NetTable, ho
 	accepts := func(e *state.Endpoint) bool { return e.Port != 0 && !e.NoUpstreams }
 	for _, u := range p.Upstreams {
 		if s := table.Service(u.Service); s != nil {
-			if b := serviceBackends(cfg, s, accepts, hosts); len(b.slots) > 0 {
+			if b := serviceBackends(cfg, table, s, accepts, hosts); len(b.slots) > 0 {
 				d.services[newHostPort(cfg.upstreamAddr(p.Slot), u.Port)] = b
 			}
 		}

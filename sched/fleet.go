@@ -22,6 +22,8 @@ type fleet struct {
 	draining  []int          // positions of draining nodes
 	flapping  []int          // positions of flapping nodes, even if the penalty has expired
 	shrunk    []int          // positions of nodes whose allocations no longer fit
+
+	hasIsolated bool
 }
 
 // fleetNode holds the static properties of a node. Nodes share a class if they have the same size and differ only in
@@ -31,6 +33,7 @@ type fleetNode struct {
 	node          *state.Node
 	class         int
 	flappingUntil int64    // end of the flapping penalty, see flappingScorer
+	isolated      bool     // see isolatedScorer
 	overflow      []string // allocations that no longer fit because the node shrank
 }
 
@@ -84,7 +87,9 @@ func (f *fleet) indexSpecialNodes() {
 	f.flapping = nil
 	f.shrunk = nil
 	f.draining = nil
+	f.hasIsolated = false
 	for pos, n := range f.nodes {
+		f.hasIsolated = f.hasIsolated || n.isolated
 		if n.node.Drain != nil {
 			f.draining = append(f.draining, pos)
 		}
@@ -192,7 +197,7 @@ func (f *fleet) computeNode(snap *state.Snapshot, n *state.Node, old *fleetNode)
 	} else {
 		v.fleetNode = &fleetNode{
 			ref: state.NodeRef{ID: n.ID, Generation: n.Generation}, node: n, class: f.classOf(n),
-			flappingUntil: flapsUntil(n), overflow: overflow,
+			flappingUntil: flapsUntil(n), overflow: overflow, isolated: n.Impairment() == state.ImpairedIsolated,
 		}
 	}
 	v.freeResources.class = int32(v.fleetNode.class)

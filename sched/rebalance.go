@@ -166,6 +166,8 @@ func (s *search) improvement(a *state.Alloc, from, to int) string {
 		return "closer to the job's spread"
 	case affinityScorer, deviceScorer:
 		return "matches the job's affinities better"
+	case isolatedScorer:
+		return "its node is cut off from the pod network"
 	case flappingScorer:
 		return "its node keeps disconnecting"
 	}

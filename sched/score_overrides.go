@@ -134,3 +134,25 @@ func (flappingScorer) detail(s *search, pos int) string {
 	}
 	return "node is not flapping"
 }
+
+// isolatedScorer makes a node that is cut off from the pod network the last resort for allocations that use that
+// network, unless it has their sticky disk. It is not a filter, because all nodes may be cut off.
+type isolatedScorer struct{}
+
+func (isolatedScorer) name(*search) string { return "node-isolated" }
+
+func (isolatedScorer) applies(s *search) bool { return s.fleet.hasIsolated && s.spec.needsAddress }
+
+func (isolatedScorer) score(s *search, pos int) float64 {
+	if n := s.fleet.nodes[pos]; n.isolated && n.node.ID != s.stickyNode() {
+		return 2 * flapPenalty // a flapping node works at least some of the time
+	}
+	return 0
+}
+
+func (isolatedScorer) detail(s *search, pos int) string {
+	if s.fleet.nodes[pos].isolated {
+		return "node is cut off from the pod network"
+	}
+	return "node is connected to the pod network"
+}

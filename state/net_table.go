@@ -42,6 +42,10 @@ type NetTable struct {
 	Settings NetworkSettings `json:",omitzero"`
 	// Ingress holds the entry points. Level 3 agents ignore it, and the routes on those entry points too.
 	Ingress *IngressConfig `json:",omitempty"`
+	// Impaired holds the impairments of nodes by number. It is replaced, never modified.
+	Impaired map[int]Impairment `json:",omitempty"`
+	// DeadPaths lists the sorted numbers of the nodes whose pods are unreachable. Each node sets it in its own copy.
+	DeadPaths []int `json:",omitempty"`
 }
 
 // NetNode holds the information that other nodes need to reach a node.
@@ -155,6 +159,8 @@ type NetUpdate struct {
 	Owners        *HostOwners     `json:",omitempty"` // nil means unchanged
 	Settings      NetworkSettings `json:",omitzero"`  // set in every update
 	Ingress       *IngressConfig  `json:",omitempty"` // set in every update
+
+	Impaired map[int]Impairment `json:",omitempty"` // set in every update
 }
 
 // ServiceKey identifies a service.
@@ -175,7 +181,7 @@ func (t *NetTable) With(u *NetUpdate) (*NetTable, bool) {
 		t = &NetTable{}
 	}
 	next := &NetTable{Index: u.Index, Range: u.Range, Digest: t.Digest, Owners: cmp.Or(u.Owners, t.Owners)}
-	next.Settings, next.Ingress = u.Settings, u.Ingress
+	next.Settings, next.Ingress, next.Impaired = u.Settings, u.Ingress, u.Impaired
 	next.Nodes = mergeRows(t.Nodes, u.Nodes, u.GoneNodes, func(n *NetNode) int { return n.Number }, cmp.Compare, next,
 		(*NetNode).hash)
 	next.Services = mergeRows(t.Services, u.Services, u.GoneServices, (*NetService).Key, ServiceKey.Compare, next,

@@ -20,6 +20,15 @@ type ConditionCode string
 const (
 	// ConditionDiskFailing means that a write and fsync in the data directory, which is the subject, fail or hang.
 	ConditionDiskFailing ConditionCode = "DiskFailing"
+	// ConditionPodNetworkIsolated means that the node's pod network reaches no other node. It has no subject.
+	ConditionPodNetworkIsolated ConditionCode = "PodNetworkIsolated"
+	// ConditionPodPathFailing means that the node's pod network does not reach the node whose ID is the subject.
+	ConditionPodPathFailing ConditionCode = "PodPathFailing"
+	// ConditionGossipFailing means that gossip does not reach the running agent whose ID is the subject, or any
+	// agent if there is no subject.
+	ConditionGossipFailing ConditionCode = "GossipFailing"
+	// ConditionRouteFailing means that the node cannot connect to any endpoint of a route. The subject is opaque.
+	ConditionRouteFailing ConditionCode = "RouteFailing"
 	// ConditionRaftLogFailing means that a server cannot write its Raft log, whose directory is the subject.
 	ConditionRaftLogFailing ConditionCode = "RaftLogFailing"
 	// ConditionNotReplicating means that a live voter, whose ID is the subject, does not store the leader's entries.

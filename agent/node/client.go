@@ -89,6 +89,7 @@ type Client struct {
 	pods          *netsync.Pods // nil on simulated nodes
 	edge          *netsync.Edge // nil if the node runs no containers
 	table         *Table
+	routing       routing
 	csi           *manager.Manager
 	closers       []func() error
 	prober        *prober
@@ -204,6 +205,10 @@ func (c *Client) Run(ctx context.Context) error {
 	if c.pods != nil {
 		g.Go(func() error { return c.pods.Run(ctx) })
 		g.Go(func() error { return c.floatingIPLoop(ctx) })
+	}
+	if c.pods != nil || c.cfg.Proxy != nil {
+		g.Go(func() error { return c.pathLoop(ctx) })
+		g.Go(func() error { return c.routeLoop(ctx) })
 	}
 	if c.images != nil {
 		g.Go(func() error { return c.images.Run(ctx) })

@@ -154,7 +154,7 @@ func (t *Table) poll(ctx context.Context) error {
 	req := &api.NetworkRequest{NodeID: t.cfg.NodeID, ClusterID: t.cfg.ClusterID(), Generation: t.generation}
 	if t.received != nil {
 		req.Since, req.Digest = t.received.Index, t.received.Digest
-		req.RestartDigest = new(t.restartDigest)
+		req.RestartDigest, req.ImpairedDigest = new(t.restartDigest), new(t.received.ImpairedDigest())
 	}
 	noWait := len(t.dead) > 0 || t.lastSync.IsZero() // needs confirmation even if nothing changed
 	t.mu.Unlock()
@@ -329,14 +329,7 @@ func (c *Client) hasPendingConns(a *state.Alloc) bool {
 
 // SetTable applies a new table of nodes and service endpoints.
 func (c *Client) SetTable(t *state.NetTable) {
-	if c.pods != nil {
-		c.pods.SetTable(t)
-	}
-	if p := c.cfg.Proxy; p != nil {
-		if err := p.Set(t); err != nil {
-			c.log.Warn("the ingress is not working properly on this node", "reason", err)
-		}
-	}
+	c.updateRouting(func(r *routing) { r.table = t })
 	c.runner.ServicesChanged()
 }
 

@@ -2,6 +2,9 @@ package node
 
 import (
 	"context"
+	"errors"
+	"net/netip"
+	"syscall"
 	"time"
 
 	"github.com/drover-io/drover/internal/pause"
@@ -52,4 +55,19 @@ func (c *Client) completeSimulatedPod(in runtime.StepInput, spec *runtime.TaskSp
 	if in.Alloc.Slot > 0 {
 		spec.Address = c.podAddr(in.Alloc)
 	}
+}
+
+// probeSimulatedPaths is like network.Network.Probe. A path works if the peer's host refuses a connection to the
+// overlay's port.
+func (c *Client) probeSimulatedPaths(ctx context.Context, t *state.NetTable, counts map[int]int) map[int]int {
+	replies := map[int]int{}
+	for peer, count := range counts {
+		dialCtx, cancel := context.WithTimeout(ctx, pathInterval/time.Duration(len(counts)))
+		_, err := c.cfg.Dial(dialCtx, netip.AddrPortFrom(t.Node(peer).HostIP, state.OverlayPort).String())
+		cancel()
+		if errors.Is(err, syscall.ECONNREFUSED) {
+			replies[peer] = count
+		}
+	}
+	return replies
 }

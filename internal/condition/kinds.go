@@ -26,6 +26,7 @@ type Kind struct {
 	Attribute     string // the attribute that has the message, if any
 
 	OnNode     bool // the agent reports it with its node; otherwise only servers have it
+	Combined   bool // several agents raise it for one fault, so the overview combines their reports
 	StopsVoter bool // a server that has it does not count toward the failure tolerance
 
 	Summary string // follows the word "node" or "server"
@@ -34,7 +35,7 @@ type Kind struct {
 
 // Kinds returns all kinds.
 func Kinds() []Kind {
-	all := slices.Concat(machineKinds(), retryKinds())
+	all := slices.Concat(machineKinds(), networkKinds(), retryKinds())
 	for _, k := range fingerprintKinds() {
 		k.OnNode, k.InFingerprint = true, true
 		all = append(all, k)

@@ -38,13 +38,17 @@ func (z *Zone) answerAlias(q dns.Question, from netip.Addr, namespace, job strin
 	if len(entries) == 0 || q.Qtype == dns.TypeSRV {
 		return Answer{}, false
 	}
-	var ready, unready []netip.Addr
+	var reachable, ready, unready []netip.Addr
+	avoided := func(p state.NetPod) bool { return z.table.Avoids(state.Endpoint{Node: p.Node, Slot: p.Slot}) }
 	for _, e := range entries {
+		reachable = z.appendPods(reachable, slices.DeleteFunc(slices.Clone(e.Ready), avoided))
 		ready = z.appendPods(ready, e.Ready)
 		unready = z.appendPods(unready, e.Unready)
 	}
 	addrs := ready
-	if len(ready) == 0 {
+	if len(reachable) > 0 {
+		addrs = reachable
+	} else if len(ready) == 0 {
 		addrs = unready
 	}
 	if slices.Contains(unready, from) && !slices.Contains(addrs, from) {

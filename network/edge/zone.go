@@ -299,7 +299,7 @@ func (z *Zone) addresses(name string, qtype uint16, t target) (rrs []dns.RR) {
 		t.pods = t.service.Endpoints
 	}
 	var seen []netip.Addr
-	for _, e := range t.pods {
+	for _, e := range z.table.Reachable(t.pods, nil) {
 		if addr := z.addr(e); addr.IsValid() && !slices.Contains(seen, addr) {
 			seen = append(seen, addr)
 			rrs = append(rrs, addressRecord(name, qtype, addr, podTTL)...)
@@ -329,7 +329,7 @@ func (z *Zone) srvRecords(name string, t target) (a Answer) {
 	if t.pods == nil {
 		t.pods = t.service.Endpoints
 	}
-	for _, e := range t.pods {
+	for _, e := range z.table.Reachable(t.pods, nil) {
 		if addr := z.addr(e); addr.IsValid() {
 			add(addrToLabel(addr)+"."+host, e.Port, max(e.Weight, 1), addr, podTTL)
 		}

@@ -51,8 +51,9 @@ func newBackends(t *state.NetTable, s *state.NetService, r *state.Route, previou
 		}
 	}
 	out := &backends{}
-	for i := range s.Endpoints {
-		e := &s.Endpoints[i]
+	reachable := t.Reachable(s.Endpoints, func(e *state.Endpoint) bool { return e.Serves(r) })
+	for i := range reachable {
+		e := &reachable[i]
 		addrPort, known := backendAddr(t, e, r)
 		if !known || !e.Serves(r) {
 			continue

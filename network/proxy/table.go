@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/netip"
 	"reflect"
+	"slices"
 	"sync/atomic"
 
 	"github.com/drover-io/drover/internal/entrypoint"
@@ -79,9 +80,10 @@ func (p *Proxy) Set(t *state.NetTable) error {
 	return next.invalid
 }
 
-// sameNodes reports whether endpoints have the same addresses in two tables. prev may be nil.
+// sameNodes reports whether endpoints have the same addresses and paths in two tables. prev may be nil.
 func sameNodes(prev, next *state.NetTable) bool {
-	return prev != nil && prev.Range == next.Range && netdiff.SameSlice(prev.Nodes, next.Nodes)
+	return prev != nil && prev.Range == next.Range && netdiff.SameSlice(prev.Nodes, next.Nodes) &&
+		slices.Equal(prev.DeadPaths, next.DeadPaths)
 }
 
 // buildService builds the routes of a service.

@@ -167,7 +167,8 @@ func (t *target) follow(table *state.NetTable) {
 		return
 	}
 	t.endpoints.backends.Store(newBackends(table, s, &t.endpoints.Route, t.endpoints.backends.Load()))
-	t.table.Store(&state.NetTable{Range: table.Range, Nodes: table.Nodes, Services: []state.NetService{*s}})
+	t.table.Store(&state.NetTable{Range: table.Range, Nodes: table.Nodes, DeadPaths: table.DeadPaths,
+		Services: []state.NetService{*s}})
 }
 
 // endToEnd returns a copy of the headers without those that describe one connection. If only is not empty, the copy has

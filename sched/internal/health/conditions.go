@@ -69,7 +69,7 @@ func (o *overview) hides(c state.Condition) bool {
 
 // addCondition adds the problem p of a machine's condition, as a problem of its volume if it concerns one.
 func (o *overview) addCondition(p state.Problem, c state.Condition) {
-	if condition.KindOf(c.Code).InFingerprint || o.hides(c) {
+	if kind := condition.KindOf(c.Code); kind.InFingerprint || kind.Combined || o.hides(c) {
 		return
 	}
 

@@ -79,6 +79,7 @@ func (in Input) Overview(
 	o.checkCertificates()
 	o.checkCatalog()
 	o.checkConditions()
+	o.checkPaths()
 	o.out.Problems = slices.Concat(o.out.Problems, csivolumes.Problems(snap, visible), extra)
 
 	o.linkCauses()

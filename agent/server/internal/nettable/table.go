@@ -44,6 +44,8 @@ type Table struct {
 	routers       *routerIndex
 	ownersAt      uint64                // index of the last possible change to host name owners
 	holders       map[string]netip.Addr // floating IPs by the ID of the node that holds them
+
+	impairedDigest uint64 // the table's ImpairedDigest
 }
 
 // New returns an empty Table.
@@ -88,6 +90,7 @@ func (t *Table) Update(snap *state.Snapshot) (changed bool) {
 	u.Settings, u.Ingress = snap.NetworkSettings(), snap.IngressConfig()
 	if u.Range.IsValid() {
 		t.updateNodes(snap, u)
+		t.updateImpaired(snap, u)
 		t.updateServices(snap, u)
 		t.updateOwners(snap, u)
 	}
@@ -98,7 +101,10 @@ func (t *Table) Update(snap *state.Snapshot) (changed bool) {
 		u.Settings != previous.Settings || u.Ingress != previous.Ingress {
 		t.restartDigest = netdiff.RestartDigest(previous, restarts, t.table)
 	}
-	if t.table.Digest == previous.Digest && t.table.Range == previous.Range && t.restartDigest == restarts {
+	impaired := t.impairedDigest
+	t.impairedDigest = t.table.ImpairedDigest()
+	if t.table.Digest == previous.Digest && t.table.Range == previous.Range && t.restartDigest == restarts &&
+		t.impairedDigest == impaired {
 		return false
 	}
 	t.responses = map[uint64]func() ([]byte, error){}
@@ -166,6 +172,26 @@ func (t *Table) updateNodes(snap *state.Snapshot, u *state.NetUpdate) {
 	}
 	for _, number := range u.GoneNodes {
 		t.nodes[number] = u.Index
+	}
+}
+
+// updateImpaired must be called after updateNodes.
+func (t *Table) updateImpaired(snap *state.Snapshot, u *state.NetUpdate) {
+	impaired := map[int]state.Impairment{}
+	maps.Copy(impaired, t.table.Impaired)
+	for _, number := range u.GoneNodes {
+		delete(impaired, number)
+	}
+
+	for id := range snap.NodesDirtySince(t.table.Index) {
+		if number, listed := t.numbers[id]; listed {
+			impaired[number] = snap.Node(id).Impairment()
+		}
+	}
+
+	maps.DeleteFunc(impaired, func(_ int, i state.Impairment) bool { return i == "" })
+	if len(impaired) > 0 {
+		u.Impaired = impaired
 	}
 }
 
@@ -240,6 +266,7 @@ func (t *Table) pruneTombstones() {
 func (t *Table) since(index, generation uint64) *state.NetUpdate {
 	u := &state.NetUpdate{Index: t.table.Index, Generation: t.generation, Range: t.table.Range, Digest: t.table.Digest}
 	u.RestartDigest, u.Settings, u.Ingress = t.restartDigest, t.table.Settings, t.table.Ingress
+	u.Impaired = t.table.Impaired
 	if index == 0 || index < t.floor || generation != t.generation {
 		u.Whole = true
 		u.Nodes = t.table.Nodes
@@ -284,6 +311,7 @@ func (t *Table) Poll(req *api.NetworkRequest) (encode func() ([]byte, error), ch
 	defer t.mu.Unlock()
 	since := req.Since
 	current := req.Digest == t.table.Digest && (req.RestartDigest == nil || *req.RestartDigest == t.restartDigest)
+	current = current && (req.ImpairedDigest == nil || *req.ImpairedDigest == t.impairedDigest)
 	switch {
 	case t.table.Index == 0:
 		return nil, t.changed, 0

@@ -1,0 +1,65 @@
+package condition
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/drover-io/drover/state"
+)
+
+// networkKinds returns the kinds for paths and routes. Those without RaiseAfter are damped by their probes.
+func networkKinds() []Kind {
+	return []Kind{
+		{
+			Code: state.ConditionPodNetworkIsolated, OnNode: true, Combined: true,
+			Summary: "is cut off from the pod network",
+			Advice: "Traffic and new allocations go to other nodes where possible. Allow these packets in both " +
+				"directions, and check the link for packet loss.",
+		},
+		{
+			Code: state.ConditionPodPathFailing, OnNode: true, Combined: true,
+			Summary: "has a failing pod network path",
+			Advice: "Traffic goes to other endpoints where possible. Allow these packets in both directions, and " +
+				"check the link for packet loss.",
+		},
+		{
+			Code: state.ConditionGossipFailing, RaiseAfter: 10 * time.Second, OnNode: true, Combined: true,
+			Causes:  []string{state.ProblemServer},
+			Summary: "has a failing gossip path",
+			Advice:  "Allocations keep running. Allow that port for TCP and UDP in both directions.",
+		},
+		{
+			Code: state.ConditionRouteFailing, OnNode: true, Combined: true,
+			Summary: "cannot connect to any endpoint of a route",
+			Advice:  "Make the task listen on that port on 0.0.0.0, not only on localhost, and check the firewalls.",
+		},
+	}
+}
+
+// ObserveAll records a round of attempts in which only the given subjects have failed, and forgets the code's other
+// subjects. It reports whether the raised conditions have changed.
+func ObserveAll(ctx context.Context, code state.ConditionCode, failures map[string]error) (changed bool) {
+	s, inAgent := ctx.Value(contextKey{}).(*Set)
+	if !inAgent || ctx.Err() != nil {
+		return false
+	}
+
+	before := s.List()
+	s.Retain(code, slices.Collect(maps.Keys(failures))...)
+	for subject, err := range failures {
+		s.Observe(code, subject, err)
+	}
+	return !slices.Equal(before, s.List())
+}
+
+// RouteSubject returns the subject of RouteFailing for a route or an ingress TCP port of the service with the given
+// number. Readers of a node may have no access to the service's namespace, so it contains no names.
+func RouteSubject(service int, r *state.Route, tcpPort int) string {
+	hash := xxhash.Sum64String(fmt.Sprintln(r.Name, r.Rule, r.Port, r.Tags, tcpPort))
+	return fmt.Sprintf("%d/%04x", service, uint16(hash))
+}

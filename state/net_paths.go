@@ -1,0 +1,60 @@
+package state
+
+import "slices"
+
+// Impairment is what the cluster already knows to be wrong with a node. Its peers do not report their paths to it, so
+// that one failure does not cause a log entry for every node.
+type Impairment string
+
+// Impairments.
+const (
+	ImpairedDown         Impairment = "down"         // the node or its pod network is down
+	ImpairedDisconnected Impairment = "disconnected" // its allocations may still be running
+	ImpairedIsolated     Impairment = "isolated"     // it has ConditionPodNetworkIsolated
+)
+
+// Impairment returns the node's impairment, or "" if it has none.
+func (n *Node) Impairment() Impairment {
+	switch {
+	case n.Status == NodeStatusDown, n.HasPods() && !n.PodsWork():
+		return ImpairedDown
+	case n.Status != NodeStatusReady:
+		return ImpairedDisconnected
+	case n.HasCondition(ConditionPodNetworkIsolated):
+		return ImpairedIsolated
+	}
+	return ""
+}
+
+// ImpairedDigest returns a hash of Impaired. The other digests omit it, because level 4 agents ignore it.
+func (t *NetTable) ImpairedDigest() (sum uint64) {
+	for number, impairment := range t.Impaired {
+		s := newHasher()
+		s.numbers(number)
+		s.texts(string(impairment))
+		sum += s.Sum64()
+	}
+	return sum
+}
+
+// Avoids reports whether an endpoint is behind a dead path. Endpoints in the host network never are.
+func (t *NetTable) Avoids(e Endpoint) bool {
+	_, dead := slices.BinarySearch(t.DeadPaths, e.Node)
+	return dead && e.Slot > 0
+}
+
+// Reachable omits the endpoints that are behind dead paths, unless that leaves none that the caller selects. A nil
+// function selects all. The result may contain endpoints that are not selected, and must not be modified.
+func (t *NetTable) Reachable(all []Endpoint, selects func(*Endpoint) bool) []Endpoint {
+	if len(t.DeadPaths) == 0 || !slices.ContainsFunc(all, t.Avoids) {
+		return all
+	}
+
+	left := slices.DeleteFunc(slices.Clone(all), t.Avoids)
+	for i := range left {
+		if selects == nil || selects(&left[i]) {
+			return left
+		}
+	}
+	return all
+}
