@@ -73,7 +73,8 @@ func awaitingReplacement(snap *state.Snapshot, key state.JobKey) []*state.Alloc 
 	var out []*state.Alloc
 	for k, a := range last {
 		unwanted := a.DesiredDescription == jobWasStopped || a.DesiredDescription == countWasLowered(a.TaskGroup)
-		if !taken[k] && a.DesiredStatus == state.DesiredStop && !unwanted && snap.WantsSlot(job, a) {
+		withdrawn := job.AddsSuccessor(a.TaskGroup) && job.Rollout.Failed() // its predecessors need the quota
+		if !taken[k] && a.DesiredStatus == state.DesiredStop && !unwanted && !withdrawn && snap.WantsSlot(job, a) {
 			out = append(out, a)
 		}
 	}

@@ -193,3 +193,17 @@ func TestRenameDoesNotRollBackTheRetainedGroup(t *testing.T) {
 		t.Errorf("a healthy allocation was replaced: %q", s.show())
 	}
 }
+
+func TestFailedRenameReservesNoQuota(t *testing.T) {
+	s := newScalingStory(t, "node n0")
+	for _, group := range []string{"a update=default", `b update="canary=1"`} {
+		s.w.register(s.job([]string{"web"}, [][]string{split(group)}))
+		s.run("play 4s")
+	}
+	s.steer("fail", "web")
+	s.run("play 4s")
+
+	if got := awaitingReplacement(s.w.snap(), jobOf(s.w.latest("web.b[0]"))); len(got) > 0 {
+		t.Errorf("quota is reserved for %s", got[0].Name)
+	}
+}
