@@ -207,3 +207,23 @@ func TestFailedRenameReservesNoQuota(t *testing.T) {
 		t.Errorf("quota is reserved for %s", got[0].Name)
 	}
 }
+
+func TestRenameDuringSystemCanariesRetainsOlderAllocations(t *testing.T) {
+	s := newScalingStory(t, "node n0; node n1; node n2")
+	submit := func(group string) {
+		j := s.job([]string{"web"}, [][]string{split(group)})
+		j.Type = state.JobTypeSystem
+		s.w.register(j)
+	}
+
+	submit("a update=default")
+	s.run("play 4s")
+	submit("b update=default")
+	s.run("play 3s")
+	submit(`b update="canary=1" image=v2`)
+	submit("c update=default")
+
+	if p := s.w.snap().Job("default", "web").Predecessor("b"); !p.Retained() {
+		t.Errorf("got %+v, want it retained: %q", p, s.show())
+	}
+}

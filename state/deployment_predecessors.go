@@ -154,7 +154,8 @@ func (t *tx) predecessorCandidate(old, j *Job, g *TaskGroup) (c predecessorCandi
 // newest version that one of them runs.
 func (t *tx) workingSlots(j *Job, group string) (n int, version uint64) {
 	for a := range t.next.AllocsByJob(j.Namespace, j.ID) {
-		if a.TaskGroup != group || !a.IsToRun() || j.Rollout.awaitsPromotion(a) {
+		unpromoted := a.Canary || a.JobVersion == j.Version && j.Rollout.awaitsPromotion(a)
+		if a.TaskGroup != group || !a.IsToRun() || unpromoted {
 			continue
 		}
 		if a.Serves() || !j.AddsSuccessor(group) && a.ClientStatus == ClientRunning {
