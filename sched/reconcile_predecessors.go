@@ -79,10 +79,12 @@ func (g *groupDiff) reconcile(d *jobDiff) {
 	case g.added:
 		g.reconcileSlots(d)
 		g.postponeRequests(d)
-	case g.retained && g.status != state.RolloutFailed:
+	case g.retained:
 		g.reconcileSlots(d)
-		g.skipDisplacedSlots(d)
 		g.keepHealthy(d)
+		if g.status != state.RolloutFailed {
+			g.skipDisplacedSlots(d)
+		}
 	default:
 		g.reconcileSlots(d)
 	}

@@ -189,6 +189,8 @@ func TestRenameDoesNotRollBackTheRetainedGroup(t *testing.T) {
 
 	submit("b", "hang")
 	s.run("play 5s")
+	s.steer("fail", "web")
+	s.run("play 5s")
 	if got := s.w.latest("web.a[0]"); updated.JobVersion != 1 || got.ID != updated.ID {
 		t.Errorf("a healthy allocation was replaced: %q", s.show())
 	}
