@@ -2,12 +2,17 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/agent/node/internal/netsync"
+	"github.com/drover-io/drover/internal/condition"
+	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/network"
+	"github.com/drover-io/drover/state"
 )
 
 // openPods opens the pod network. It is closed with the client.
@@ -45,6 +50,16 @@ func (c *Client) openEdge() *netsync.Edge {
 		Peers:             c.peers,
 		Logger:            c.log.Named("edge"),
 	})
+}
+
+// watchAccessLog maintains the condition AccessLogFailing until ctx is canceled.
+func (c *Client) watchAccessLog(ctx context.Context) error {
+	const interval = 5 * time.Second
+	for pause.For(ctx, interval) == nil {
+		err := condition.Failure(c.edge.AccessLogProblem())
+		condition.Observe(ctx, state.ConditionAccessLogFailing, netsync.AccessLog, err)
+	}
+	return ctx.Err()
 }
 
 // AccessLog opens the node's ingress access log.

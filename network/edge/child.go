@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/panics"
+	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/network/proxy"
 	"github.com/drover-io/drover/state"
 )
@@ -58,6 +59,8 @@ type childStatus struct {
 	Traffic *trafficReport `json:",omitempty"` // likewise
 
 	Waiting []state.ServiceKey `json:",omitempty"` // the services for which requests are held
+
+	AccessLog string `json:",omitempty"` // why the access log cannot be written
 
 	Panics   map[string]uint64 `json:",omitempty"` // recovered since the edge started, by handler
 	Rejected map[string]uint64 `json:",omitempty"` // connections rejected by a limit since then, by listener
@@ -133,6 +136,7 @@ func runChild(ctx context.Context, agents *net.UnixListener, resolvConf, addr st
 	c.listeners = newListenerSet(ctx, g, c.server, c.proxy)
 	g.Go(func() error { return c.watchSocketFile(ctx, socket) })
 	g.Go(func() error { return c.reportWaiting(ctx) })
+	g.Go(func() error { return c.reportAccessLog(ctx) })
 	g.Go(func() error {
 		<-ctx.Done()
 		c.mu.Lock()
@@ -279,6 +283,30 @@ func (c *child) reportUpstreamProblem(problem string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.status.Trouble = problem
+	c.broadcastStatus()
+}
+
+// reportAccessLog tells the agents when writes to the access log start or stop failing, until ctx is canceled.
+func (c *child) reportAccessLog(ctx context.Context) error {
+	const interval = 5 * time.Second
+	for pause.For(ctx, interval) == nil {
+		problem := ""
+		if err := c.proxy.LogError(); err != nil {
+			problem = err.Error()
+		}
+
+		c.mu.Lock()
+		if problem != c.status.AccessLog {
+			c.status.AccessLog = problem
+			c.broadcastStatus()
+		}
+		c.mu.Unlock()
+	}
+	return nil
+}
+
+// broadcastStatus sends the current status to all agents. c.mu must be held.
+func (c *child) broadcastStatus() {
 	for conn, ready := range c.agents {
 		if ready {
 			c.sendStatus(conn)

@@ -202,3 +202,10 @@ func (p *Process) Free(ctx context.Context, port int) error {
 		}
 	}
 }
+
+// AccessLogProblem returns why the edge cannot write the access log, or "".
+func (p *Process) AccessLogProblem() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.status.child.AccessLog
+}

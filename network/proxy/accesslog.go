@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -30,11 +31,12 @@ type accessLog struct {
 	file *os.File      // nil disables the log
 	due  chan struct{} // signals that flushSize is reached; capacity 1
 
-	mu     sync.Mutex
-	lines  []byte
-	lost   int    // lines dropped because the buffer was full
-	millis int64  // the Unix time of the last line
-	time   []byte // the same, formatted
+	mu      sync.Mutex
+	lines   []byte
+	lost    int    // lines dropped because the buffer was full or a write failed
+	failure error  // of the last write
+	millis  int64  // the Unix time of the last line
+	time    []byte // the same, formatted
 }
 
 // appendTime formats each millisecond only once. The caller must hold l.mu.
@@ -115,6 +117,8 @@ func (p *Proxy) Log(ctx context.Context) error {
 		lines, lost := l.lines, l.lost
 		l.lines, l.lost = spare[:0], 0
 		l.mu.Unlock()
+
+		buffered := len(lines)
 		if lost > 0 {
 			lines = fmt.Appendf(lines, `{"time":%q,"lost":%d}`+"\n", time.Now().UTC().Format(time.RFC3339), lost)
 		}
@@ -122,8 +126,22 @@ func (p *Proxy) Log(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return err
 		}
+
+		l.mu.Lock()
+		l.failure = err
+		if err != nil { // the count is written next, which also shows when the disk works again
+			l.lost += lost + bytes.Count(lines[:buffered], []byte{'\n'})
+		}
+		l.mu.Unlock()
 		spare = lines
 	}
+}
+
+// LogError returns why the access log cannot be written, or nil.
+func (p *Proxy) LogError() error {
+	p.accessLog.mu.Lock()
+	defer p.accessLog.mu.Unlock()
+	return p.accessLog.failure
 }
 
 func (l *accessLog) write(lines []byte) error {

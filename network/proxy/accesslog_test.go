@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -118,3 +119,32 @@ func (l *uriRecorder) Write(b []byte) (int, error) {
 }
 
 func (l *uriRecorder) String() string { return strings.Join(*l, " ") }
+
+func TestFailingAccessLogIsReportedUntilRepaired(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		good, createErr := os.CreateTemp(t.TempDir(), "")
+		full, openErr := os.OpenFile("/dev/full", os.O_WRONLY, 0)
+		p, err := New(full)
+		if err := errors.Join(createErr, openErr, err); err != nil {
+			t.Fatal(err)
+		}
+		defer good.Close()
+		defer full.Close()
+
+		p.accessLog.lines = []byte("{}\n{}\n")
+		go func() { _ = p.Log(t.Context()) }() // ends with the test
+		time.Sleep(time.Minute)
+		if err := p.LogError(); !errors.Is(err, syscall.ENOSPC) {
+			t.Errorf("got %v, want ENOSPC", err)
+		}
+
+		if err := syscall.Dup3(int(good.Fd()), int(full.Fd()), syscall.O_CLOEXEC); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		text, _ := os.ReadFile(good.Name())
+		if p.LogError() != nil || !strings.HasSuffix(string(text), `"lost":2}`+"\n") {
+			t.Errorf("after the repair: %v, and the log has %q", p.LogError(), text)
+		}
+	})
+}
