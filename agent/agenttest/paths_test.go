@@ -3,6 +3,7 @@ package agenttest
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -37,7 +38,8 @@ func rootProblemIs(t *testing.T, via *Node, pattern string) func() error {
 
 func TestBlockedGossipNamesTheNodeAndEvictsNothing(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 1}, func(t *testing.T, c *Cluster) {
-		via := c.Nodes[0]
+		via := c.Leader()
+		follower := c.Nodes[(slices.Index(c.Nodes, via)+1)%3]
 		if err := c.Run(via, Job("web", 4)); err != nil {
 			t.Fatal(err)
 		}
@@ -50,7 +52,7 @@ func TestBlockedGossipNamesTheNodeAndEvictsNothing(t *testing.T) {
 		}{
 			{c.Nodes[3], simnet.GossipPackets, "UDP"},
 			{c.Nodes[3], simnet.GossipStreams, "TCP"},
-			{c.Nodes[1], simnet.Gossip, "TCP and UDP"},
+			{follower, simnet.Gossip, "TCP and UDP"},
 			{via, simnet.Gossip, "TCP and UDP"},
 		} {
 			c.Net.Isolate(fault.node.Host, fault.proto)

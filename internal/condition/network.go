@@ -29,7 +29,6 @@ func networkKinds() []Kind {
 		},
 		{
 			Code: state.ConditionGossipFailing, RaiseAfter: 10 * time.Second, OnNode: true, Combined: true,
-			Causes:  []string{state.ProblemServer},
 			Summary: "has a failing gossip path",
 			Advice:  "Allocations keep running. Allow that port for TCP and UDP in both directions.",
 		},

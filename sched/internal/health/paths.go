@@ -44,7 +44,37 @@ func (o *overview) checkPaths() {
 	gossip := pathProblems("gossip", agents, reports, state.ConditionGossipFailing)
 	pods := pathProblems("pod network", withPods, reports, state.ConditionPodPathFailing,
 		state.ConditionPodNetworkIsolated)
+	if len(gossip) > 0 {
+		o.explainUnreachableServers(&gossip[0], reports)
+	}
 	o.out.Problems = slices.Concat(o.out.Problems, gossip, pods, o.routeProblems(reports, pods))
+}
+
+// explainUnreachableServers makes a gossip problem the cause for the servers that appear dead although they are known
+// to run. A server whose own gossip is blocked takes all others for dead.
+func (o *overview) explainUnreachableServers(cause *state.Problem, reports map[string][]state.Condition) {
+	responds := map[string]bool{}
+	for _, all := range reports {
+		for _, c := range all {
+			if c.Code == state.ConditionGossipFailing {
+				responds[c.Subject] = true
+			}
+		}
+	}
+
+	for _, s := range o.out.Cluster.Servers {
+		runs := responds[s.ID] || o.snap.Node(s.ID) != nil
+		i := slices.IndexFunc(o.out.Problems, func(p state.Problem) bool {
+			return p.Kind == state.ProblemServer && p.Condition == "" && p.Subject.ID == s.ID
+		})
+		if s.Alive || !s.Voter || !runs || o.lost[s.ID] || i < 0 {
+			continue
+		}
+
+		p := &o.out.Problems[i]
+		p.Cause = problemID(nameOf(cause), cause.Subject)
+		p.Why, p.Suggestions = "It is running, but gossip does not reach it.", nil
+	}
 }
 
 // pathProblems returns the fewest problems that explain the conditions with the given codes between the machines.
