@@ -79,7 +79,8 @@ func (d *jobDiff) heldBy(r *request, a *state.Alloc) heldRequest {
 	default:
 		h.blocked = true
 		h.reason = fmt.Sprintf("waits for %s, which has no lease and may still be running on node %s; bring the node "+
-			"back or, once it is powered off, run: %s", a.Name, a.NodeName, suggest.Command("node lost", "", a.NodeName))
+			"back or, once it is powered off, run: %s", a.Name, a.NodeName,
+			suggest.Command("node lost", "", a.NodeName))
 	}
 	return h
 }

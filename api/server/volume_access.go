@@ -144,7 +144,8 @@ func (c *call) claimableVolumes(snap *state.Snapshot, job *state.Job) (names, no
 			}
 		case exists():
 			notes = append(notes, fmt.Sprintf("the job cannot use the existing volume %q, which has no owner; an "+
-				"operator can run: %s --to %s", use.Name, suggest.Command("volume assign", "", use.Name), job.Namespace))
+				"operator can run: %s --to %s", use.Name,
+				suggest.Command("volume assign", "", use.Name), job.Namespace))
 		}
 	}
 	return names, slices.Compact(notes)

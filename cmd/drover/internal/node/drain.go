@@ -307,7 +307,8 @@ func (m *DrainMonitor) explainBlocked(ctx context.Context, n *api.NodeView) (str
 		if n.Node.Drain != nil && n.Node.Drain.Deadline > 0 {
 			deadlineText = "They will be stopped at " + humanize.Time(n.Node.Drain.Deadline)
 		}
-		fmt.Fprintf(&out, "\n    %s; to stop them now: %s", deadlineText, suggest.Command("node drain --force", "", n.Name))
+		fmt.Fprintf(&out, "\n    %s; to stop them now: %s", deadlineText,
+			suggest.Command("node drain --force", "", n.Name))
 	}
 	return out.String(), nil
 }
