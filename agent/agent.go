@@ -343,6 +343,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	g.Go(func() error { return a.awaitLeaving(ctx) })
 	g.Go(func() error { return a.notifyReady(ctx) })
 	g.Go(func() error { return a.watchDisk(ctx) })
+	g.Go(func() error { return links{a}.watch(ctx) })
 	g.Go(func() error { return a.watchKeys(ctx) })
 	g.Go(func() error { return a.watchRemoval(ctx) })
 	g.Go(func() error { return a.forgetRemoved(ctx) })

@@ -32,7 +32,7 @@ func (a *Agent) backend() apiserver.Backend {
 	b := apiserver.Backend{
 		Cluster: a, Jobs: apiserver.JobsFunc(parseJob), ParseFile: parseFile, ConvertCompose: convertCompose,
 		ParsePolicy: parsePolicy, FormatPolicy: jobspecs.PolicyText,
-		Ping: a.ping, Dial: a.dialPeer, Now: a.clusterNow,
+		Ping: a.ping, Dial: a.dialPeer, Now: a.clusterNow, Links: links{a},
 		Metrics: a.metrics.Registry, Tools: a, Logger: a.log.Named("http"), Limits: a.apiLimits(),
 		NoPrometheus: !a.cfg.Telemetry.PrometheusMetrics, UI: a.uiHandler(), UILabel: a.uiLabel,
 		Secure: a.Secured, DialServer: a.dialServer, CheckTransfer: a.checkTransfer,
@@ -195,6 +195,8 @@ func (a *Agent) Health() api.AgentHealth {
 		h.Server = &api.RoleHealth{OK: true, Message: "ok"}
 		if _, _, known := a.Leader(); !known {
 			h.Server = &api.RoleHealth{Message: a.server.NoLeader()}
+		} else if err := a.server.Outdated(); err != nil {
+			h.Server = &api.RoleHealth{Message: err.Error()}
 		}
 	}
 	if a.client != nil {

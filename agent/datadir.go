@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/drover-io/drover/agent/internal/datadir"
@@ -25,7 +26,7 @@ type DataDir struct {
 }
 
 // OpenDataDir creates the directory if necessary, sets its mode to 0700, locks it, and reads the node's identity. It
-// durably increments the boot counter before it returns.
+// durably increments the boot counter before it returns. On a full disk, a known node takes the counter from the clock.
 func OpenDataDir(path string) (*DataDir, error) {
 	d, err := openDataDir(path)
 	switch {
@@ -72,7 +73,12 @@ func (d *DataDir) load() error {
 	boot := datadir.KernelBootID()
 	id.Rebooted = id.BootID != "" && boot != "" && id.BootID != boot
 	id.Boot, id.BootID = id.Boot+1, boot
-	if err := d.writeIdentity(id); err != nil {
+
+	err = d.writeIdentity(id)
+	if full := errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT); full && !id.IDUnknown {
+		// The next start may read the same counter, and must not arrive at the same value.
+		id.Boot = max(id.Boot, uint64(max(time.Now().UnixMilli(), 0)))
+	} else if err != nil {
 		return err
 	}
 	d.id = id

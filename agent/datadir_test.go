@@ -342,6 +342,16 @@ func TestFullDisk(t *testing.T) {
 	if err := d.Remember(func(id *Identity) { id.Index = 7 }); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("got %v", err)
 	}
+	for range 2 {
+		last := d.Identity().Boot
+		for time.Now().UnixMilli() <= int64(last) { // a real restart takes longer than a millisecond
+			runtime.Gosched()
+		}
+		d = reopen(t, d)
+		if boot := d.Identity().Boot; boot <= last {
+			t.Errorf("a start on a full disk has the boot counter %d after %d", boot, last)
+		}
+	}
 	_ = f.Truncate(0)
 	if id := reopen(t, d).Identity(); id.NodeID != before.NodeID || id.Index != before.Index || id.Recovered {
 		t.Errorf("got %+v, want %+v", id, before)

@@ -13,10 +13,10 @@ import (
 const (
 	diskProbeInterval = 5 * time.Second
 	// diskProbeTimeout is how long a probe may take before it counts as failed. A busy disk can take seconds.
-	diskProbeTimeout = 10 * time.Second
+	diskProbeTimeout = 5 * time.Second
 )
 
-// watchDisk maintains the DiskFailing condition until ctx is canceled.
+// watchDisk maintains the conditions DiskFailing and DiskNearlyFull until ctx is canceled.
 func (a *Agent) watchDisk(ctx context.Context) error {
 	probe := a.opts.ProbeDisk
 	if probe == nil {
@@ -39,6 +39,9 @@ func (a *Agent) awaitDiskProbe(ctx context.Context, result <-chan error) {
 			return
 		case err := <-result:
 			a.observeDisk(err)
+			if a.server == nil { // a server advertises this through gossip
+				a.conditions.Observe(state.ConditionDiskNearlyFull, a.cfg.DataDir, a.self.Writable())
+			}
 			return
 		case <-time.After(diskProbeTimeout):
 			a.observeDisk(fmt.Errorf("a write to %s has not finished within %s", a.cfg.DataDir, diskProbeTimeout))

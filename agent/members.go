@@ -112,6 +112,7 @@ func (m *members) run(ctx context.Context) error {
 		case <-diskCheck.C:
 			m.advertiseDiskFull()
 			m.advertiseACME()
+			m.advertiseLeadership()
 		case <-retry.C:
 			joined, err := m.join(ctx)
 			if err != nil {
@@ -304,6 +305,18 @@ func (m *members) advertiseACME() {
 	t.ACME = digest
 	if err := m.gossip.UpdateTags(t); err != nil {
 		m.log.Warn("cannot advertise this server's ACME settings", "error", err)
+	}
+}
+
+// advertiseLeadership lets a server that only gossip reaches tell that the cluster continues without it.
+func (m *members) advertiseLeadership() {
+	t, leads := m.gossip.Tags(), m.a.IsLeader()
+	if t.Leads == leads {
+		return
+	}
+	t.Leads = leads
+	if err := m.gossip.UpdateTags(t); err != nil { // no condition: such a server then acts as in a partition
+		m.log.Debug("cannot advertise this server's leadership", "error", err)
 	}
 }
 

@@ -9,11 +9,11 @@ import (
 
 // pollAddrs returns the servers' peer addresses in the order in which this node polls them. Any server can serve polls,
 // so the leader is not preferred. The local server comes first, followed by the live servers in a stable order specific
-// to this node, which spreads the nodes across the servers. Until the local server replicates the log, it follows the
+// to this node, which spreads the nodes across the servers. Unless the local server replicates the log, it follows the
 // live servers instead.
 func (a *Agent) pollAddrs() []string {
 	addrs, own := a.serverAddrs(), 0
-	if a.server != nil && a.server.Replicating() {
+	if a.server != nil && a.server.Replicating() && a.server.Outdated() == nil {
 		own = 1
 	}
 	live := map[string]bool{}

@@ -16,9 +16,12 @@ type self struct {
 	current          atomic.Pointer[config.Config] // changed by Reload
 	advertiseCluster func(cluster string) error    // advertises the cluster ID through gossip
 
-	mu           sync.Mutex
-	id           Identity  // only Boot, ClusterID, Index, Epoch and Generation change after Open
-	indexSavedAt time.Time // when the index was last written to disk
+	mu sync.Mutex
+	id Identity // only Boot and ClusterID change after Open
+
+	// Owned by Remember.
+	indexSavedAt time.Time  // when the index was last written to disk
+	saving       chan error // receives the result of the write in progress; nil if there is none
 }
 
 // Config returns the current configuration, including changes made by Reload.
@@ -81,23 +84,40 @@ func (s *self) JoinCluster(id string) error {
 // from a server that lags by more than this, and the agent's first response comes from the leader anyway.
 const saveIndexInterval = 10 * time.Second
 
-// Remember records the newest state that this node has applied.
+// saveIndexWait is how long Remember waits for the disk. Its caller must keep renewing the node's lease.
+const saveIndexWait = 200 * time.Millisecond
+
+// Remember records the newest state that this node has applied. A slow write finishes in the background, and a later
+// call returns its error. It must not be called concurrently.
 func (s *self) Remember(index, generation uint64, epoch string) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	if s.saving != nil {
+		return s.awaitSave(0)
+	}
+
 	// Compare with the disk rather than memory, so that a later call still saves the last of a burst of changes.
-	disk := s.dir.Identity()
+	disk, boot := s.dir.Identity(), s.Boot()
 	if disk.Generation == generation && disk.Epoch == epoch &&
 		(disk.Index == index || time.Since(s.indexSavedAt) < saveIndexInterval) {
 		return nil
 	}
-	s.id.Index = index
-	s.id.Generation = generation
-	s.id.Epoch = epoch
-	s.indexSavedAt = time.Now()
-	return s.dir.Remember(func(i *Identity) {
-		i.Index = index
-		i.Generation = generation
-		i.Epoch = epoch
-	})
+
+	result := make(chan error, 1)
+	s.saving, s.indexSavedAt = result, time.Now()
+	go func() { // ends when the disk responds
+		result <- s.dir.Remember(func(i *Identity) {
+			i.Index, i.Generation, i.Epoch = index, generation, epoch
+			i.Boot = max(i.Boot, boot) // AdoptBoot may have failed to save it
+		})
+	}()
+	return s.awaitSave(saveIndexWait)
+}
+
+func (s *self) awaitSave(limit time.Duration) error {
+	select {
+	case err := <-s.saving:
+		s.saving = nil
+		return err
+	case <-time.After(limit):
+		return nil
+	}
 }

@@ -99,6 +99,7 @@ func (a *Agent) requestedPool() string {
 // ensureMember makes this agent a member, unless m shows that it is one, and stores its keys.
 func (a *Agent) ensureMember(ctx context.Context, m *trust.Member, membership *Membership) (*trust.Member, error) {
 	var err error
+	wasMember := m != nil
 	switch {
 	case membership.Restore != "":
 		return a.restoreCluster(ctx, m, membership)
@@ -115,8 +116,12 @@ func (a *Agent) ensureMember(ctx context.Context, m *trust.Member, membership *M
 		if err := join(ctx, m, membership); err != nil {
 			a.log.Warn("could not rejoin with the invitation; continuing with the existing membership", "error", err)
 		}
+	default:
+		return m, nil // nothing to write, and the disk may be full
 	}
-	if err := a.writeKeys(m); err != nil {
+	if err := a.writeKeys(m); err != nil && wasMember {
+		a.log.Warn("the keys from the invitation are used only until the agent restarts", "error", err)
+	} else if err != nil {
 		return nil, err
 	}
 	_ = os.Remove(a.self.dir.Path(pendingKeyFile)) // exists only after a first join

@@ -61,6 +61,9 @@ type Diagnosis struct {
 // ProbeMeRequest asks an agent to probe the ports of the sender, at the addresses that the cluster has for it.
 type ProbeMeRequest struct {
 	NodeID string
+	// PeerAddr limits the request to one TCP connection to the sender's peer address, which it must equal. Agents
+	// accept it from feature level 5 on.
+	PeerAddr string `json:",omitempty"`
 }
 
 // DatagramRequest asks an agent to report whether the sender's UDP probes arrive.

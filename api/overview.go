@@ -26,6 +26,12 @@ func (c *Client) Overview(ctx context.Context) (*state.Overview, error) {
 	return out, err
 }
 
+// StaleOverview is like Overview, but any server may respond, so it also works without a leader.
+func (c *Client) StaleOverview(ctx context.Context) (*state.Overview, error) {
+	out, _, err := readInto[*state.Overview](ctx, c, "overview", "", QueryOptions{Stale: true}, nil)
+	return out, err
+}
+
 func roomRoutes() []Route {
 	return []Route{
 		{

@@ -14,6 +14,9 @@ type RegisterRequest struct {
 	ClusterID string // the cluster that the node belongs to; "" if it never joined one
 	History   History
 	Node      *state.Node
+	// Duplicate reports that the sender has only a copy of the node's data directory, at this path. Nothing is
+	// registered. Node then has no feature level, so that older servers reject the request.
+	Duplicate string `json:",omitempty"`
 }
 
 // History identifies the state that an agent last followed.
@@ -39,6 +42,9 @@ type RegisterResponse struct {
 	Index             uint64        // Raft index at which the node is stored
 	LeasePeriod       time.Duration // poll at least this often
 	Pods              PodNetwork    `json:",omitzero"`
+	// Duplicate means that the node was not registered, because it has run on another machine since this data directory
+	// was last used. Only agents of feature level 5 or higher get this response.
+	Duplicate bool `json:",omitempty"`
 }
 
 // PodNetwork determines the addresses of a node's allocations. It is zero while the cluster has no pod network.

@@ -135,6 +135,8 @@ type ProgressResponse struct {
 	Generation   uint64        `json:",omitempty"` // restore generation of its state; not sent at feature level 3
 
 	Conditions []state.Condition `json:",omitempty"` // those that its agent has raised
+	Leads      bool              `json:",omitempty"` // it is the leader
+	Reaches    map[string]bool   `json:",omitempty"` // whether each other live voter responds to it, by ID
 }
 
 // HashReading has the hashes of all tables after the entry at Index.

@@ -72,7 +72,8 @@ type Config struct {
 	// StallAfter is how long a write to the log may block before the server stops participating.
 	StallAfter time.Duration
 	// OnStall is called once, after the transport is closed, if a write has stalled (ErrStalled) or the server could
-	// not persist its term or vote. The process must exit, because it can be neither leader nor follower.
+	// not persist its term or vote. The process must exit, because it can be neither leader nor follower. If
+	// OnStall is nil, the server only disconnects from its peers until the write has succeeded.
 	OnStall func(error)
 
 	// CheckSnapshot validates a snapshot before it is restored. Without it, a corrupt file crashes every server,

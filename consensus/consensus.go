@@ -31,6 +31,7 @@ type Consensus struct {
 	current      atomic.Pointer[raft.Raft] // replaced only by Recover
 	fsm          *fsmAdapter
 	store        logStore
+	disk         *watchedStore // store without its suspendingStore
 	logs         raft.LogStore // store behind a cache of recent entries
 	snaps        *snapshotStore
 	trans        *transport
@@ -81,7 +82,11 @@ func open(cfg Config) (*Consensus, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.store = store
+	c.store, c.disk = store, store
+	if cfg.OnStall == nil {
+		suspending := &suspendingStore{watchedStore: store, c: c, voting: make(chan struct{}, 1)}
+		c.store, store.onStall = suspending, suspending.suspend
+	}
 	if err := c.start(); err != nil {
 		c.cancel(ErrClosed)
 		return nil, errors.Join(err, store.Close())
@@ -98,7 +103,10 @@ func (c *Consensus) start() error {
 	if err := removeIncompleteSnapshots(c.cfg.Dir); err != nil {
 		c.log.Warn("cannot remove an incomplete snapshot", "error", err)
 	}
-	files, err := raft.NewFileSnapshotStoreWithLogger(c.cfg.Dir, c.cfg.SnapshotsKept, c.log)
+	var files *raft.FileSnapshotStore
+	for retry := true; retry; retry = err != nil && c.disk.reserve.release() { // it creates a file and hides ENOSPC
+		files, err = raft.NewFileSnapshotStoreWithLogger(c.cfg.Dir, c.cfg.SnapshotsKept, c.log)
+	}
 	if err != nil {
 		return fmt.Errorf("open raft snapshots in %s: %w", c.cfg.Dir, err)
 	}
@@ -183,9 +191,7 @@ func (c *Consensus) onStall(err error) {
 		if c.trans != nil {
 			_ = c.trans.streams.closeAll() // the process is about to exit
 		}
-		if c.cfg.OnStall != nil {
-			c.cfg.OnStall(err)
-		}
+		c.cfg.OnStall(err)
 	})
 }
 
@@ -264,10 +270,10 @@ func (c *Consensus) Stats() map[string]string {
 	return s
 }
 
-// StoreError returns the error of the last write to the log, such as a full disk, or nil if it succeeded.
+// StoreError returns why the log cannot be written, such as a full or hanging disk, or nil if the last write succeeded.
 func (c *Consensus) StoreError() error {
-	if w, ok := c.store.(*watchedStore); ok {
-		return w.lastError()
+	if err := c.trans.streams.suspension(); err != nil {
+		return err
 	}
-	return nil
+	return c.disk.lastError()
 }

@@ -2,8 +2,8 @@
 // log, snapshots are plain files, and the caller provides the connections.
 //
 // The package manages the Raft directory, server membership and leadership. It also monitors its disk: if a write
-// blocks for more than five seconds, it closes the transport and calls Config.OnStall, because a leader with a stalled
-// disk would otherwise keep sending heartbeats and never be replaced.
+// blocks for more than five seconds, it disconnects from the other servers (see Config.OnStall), because a leader with
+// a stalled disk would otherwise keep sending heartbeats and never be replaced.
 //
 // It does not interpret commands, discover servers (see Config.AddressOf), decide who should be a member, or open
 // sockets.

@@ -17,7 +17,7 @@ const termRetry = time.Second
 // Leader returns the ID and the current address of the leader. Both are empty if this server knows of no leader.
 func (c *Consensus) Leader() (id, addr string) {
 	a, i := c.raft().LeaderWithID()
-	if i == "" {
+	if i == "" || c.trans.streams.suspension() != nil {
 		return "", ""
 	}
 	return string(i), c.addressOf(string(i), string(a))
@@ -25,7 +25,9 @@ func (c *Consensus) Leader() (id, addr string) {
 
 // IsLeader reports whether this server considers itself the leader. The result can be stale for up to the leader lease;
 // see VerifyLeader.
-func (c *Consensus) IsLeader() bool { return c.raft().State() == raft.Leader }
+func (c *Consensus) IsLeader() bool {
+	return c.raft().State() == raft.Leader && c.trans.streams.suspension() == nil
+}
 
 // leaderTerm returns the term in which this server is the leader, or 0 if it is not the leader.
 func (c *Consensus) leaderTerm() uint64 {
@@ -33,7 +35,7 @@ func (c *Consensus) leaderTerm() uint64 {
 		// Raft leaves the Leader state before it increments the term. So if the term is the same before and after the
 		// state was read as Leader, this server was the leader of that term.
 		term := c.raft().CurrentTerm()
-		if c.raft().State() != raft.Leader {
+		if !c.IsLeader() {
 			return 0
 		}
 		if c.raft().CurrentTerm() == term {
@@ -123,10 +125,9 @@ type termRunner struct {
 }
 
 func (t termRunner) run(ctx context.Context, fn func(context.Context, uint64) error) error {
-	for served := uint64(0); ; {
-		if term := t.leaderTerm(); term != 0 && term != served {
+	for {
+		if term := t.leaderTerm(); term != 0 { // the same term continues after a suspension
 			t.runTerm(ctx, term, fn)
-			served = term
 			if ctx.Err() == nil {
 				continue // the next term may already have started
 			}

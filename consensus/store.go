@@ -33,7 +33,7 @@ type logStore interface {
 }
 
 // openStore opens the log store and wraps it in a watchdog.
-func openStore(cfg Config, onStall func(error)) (logStore, error) {
+func openStore(cfg Config, onStall func(error)) (*watchedStore, error) {
 	path := filepath.Join(cfg.Dir, logFile)
 	if err := compactLog(path, cfg); err != nil {
 		return nil, err
@@ -42,20 +42,21 @@ func openStore(cfg Config, onStall func(error)) (logStore, error) {
 	if err != nil {
 		return nil, err
 	}
-	var s logStore = bolt
-	if !cfg.NoSync {
-		if s, err = openWAL(cfg.Dir, walBytes, bolt); err != nil {
-			return nil, errors.Join(fmt.Errorf("open raft log: %w", err), bolt.Close())
-		}
-	}
-	if cfg.wrapStore != nil {
-		s = cfg.wrapStore(s)
-	}
-	w := &watchedStore{logStore: s, limit: cfg.StallAfter, onStall: onStall}
+
+	w := &watchedStore{logStore: bolt, limit: cfg.StallAfter, onStall: onStall}
 	if !cfg.NoSync {
 		if w.reserve, err = openReserve(cfg.Dir); err != nil {
 			cfg.Logger.Warn("no space is reserved for the raft log", "error", err)
 		}
+		for retry := true; retry; retry = errors.Is(err, syscall.ENOSPC) && w.reserve.release() {
+			w.logStore, err = openWAL(cfg.Dir, walBytes, bolt)
+		}
+		if err != nil {
+			return nil, errors.Join(fmt.Errorf("open raft log: %w", err), bolt.Close())
+		}
+	}
+	if cfg.wrapStore != nil {
+		w.logStore = cfg.wrapStore(w.logStore)
 	}
 	return w, nil
 }
@@ -123,12 +124,19 @@ func (w *watchedStore) watch(op string, write func() error) error {
 		err = write()
 	}
 	timer.Stop()
-	w.mu.Lock()
-	w.err = err
-	w.mu.Unlock()
 	mu.Lock()
 	done = true
 	mu.Unlock()
+	return err
+}
+
+// change is like watch for a change of the entries, and records its result. A saved vote does not show that they fit.
+func (w *watchedStore) change(op string, write func() error) error {
+	err := w.watch(op, write)
+
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.err = err
 	return err
 }
 
@@ -140,12 +148,12 @@ func (w *watchedStore) lastError() error {
 
 // StoreLog writes one entry.
 func (w *watchedStore) StoreLog(l *raft.Log) error {
-	return w.watch("append to raft log", func() error { return w.logStore.StoreLog(l) })
+	return w.change("append to raft log", func() error { return w.logStore.StoreLog(l) })
 }
 
 // StoreLogs writes entries.
 func (w *watchedStore) StoreLogs(l []*raft.Log) error {
-	return w.watch("append to raft log", func() error { return w.logStore.StoreLogs(l) })
+	return w.change("append to raft log", func() error { return w.logStore.StoreLogs(l) })
 }
 
 // DeleteRange truncates the log. A prefix is removed in batches, so that new entries do not wait for thousands of
@@ -167,7 +175,7 @@ func (w *watchedStore) DeleteRange(from, to uint64) error {
 }
 
 func (w *watchedStore) deleteRange(from, to uint64) error {
-	return w.watch("trim raft log", func() error { return w.logStore.DeleteRange(from, to) })
+	return w.change("trim raft log", func() error { return w.logStore.DeleteRange(from, to) })
 }
 
 // Set persists part of the vote.

@@ -152,6 +152,7 @@ type streamLayer struct {
 	peerClosed chan struct{} // signaled when a peer closes an inbound connection
 	closing    context.Context
 	cancel     context.CancelFunc
+	suspended  atomic.Pointer[error] // see suspendingStore
 
 	mu          sync.Mutex
 	conns       map[*stream]struct{}
@@ -209,6 +210,10 @@ func (s *streamLayer) disconnect() {
 // Accept returns the next inbound connection.
 func (s *streamLayer) Accept() (net.Conn, error) {
 	c, err := s.StreamLayer.Accept()
+	for err == nil && s.suspension() != nil { // Raft would log an error and back off
+		_ = c.Close() // the connection is discarded either way
+		c, err = s.StreamLayer.Accept()
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -221,7 +226,7 @@ func (s *streamLayer) Accept() (net.Conn, error) {
 
 // Dial connects to another server.
 func (s *streamLayer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	if s.closing.Err() != nil {
+	if s.closing.Err() != nil || s.suspension() != nil {
 		return nil, net.ErrClosed
 	}
 	c, err := s.dial(addr, timeout)
@@ -252,7 +257,7 @@ func (s *streamLayer) track(c net.Conn) (*stream, error) {
 	st := &stream{Conn: c, layer: s}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closing.Err() != nil {
+	if s.closing.Err() != nil || s.suspension() != nil {
 		_ = c.Close() // the connection is discarded either way
 		return nil, net.ErrClosed
 	}

@@ -33,6 +33,7 @@ type Tags struct {
 	Generation   uint64 `json:"g,omitempty"` // restore generation of a server's state
 	Left         bool   `json:"x,omitempty"` // is leaving gracefully; set by Leave
 	Full         string `json:"f,omitempty"` // path of the data directory while its disk is nearly full
+	Leads        bool   `json:"k,omitempty"` // is the Raft leader
 	ACME         string `json:"a,omitempty"` // digest of a server's ACME settings
 }
 

@@ -127,7 +127,9 @@ func (lp *livenessPass) observe(n *state.Node, o Observation) {
 		if n.Status == state.NodeStatusDisconnected {
 			lp.setStatus(n, state.NodeStatusReady, "")
 		}
-	case EvidenceAnswers, EvidenceAccepts:
+	case EvidenceAnswers:
+		lp.disconnect(p, n, o, "agent responds, but its lease has expired: it may be unable to connect to the servers")
+	case EvidenceAccepts:
 		lp.disconnect(p, n, o, "agent is not responding: its lease has expired, but the node accepts connections")
 	case EvidenceRefused:
 		lp.disconnect(p, n, o,

@@ -35,6 +35,15 @@ const (
 	ConditionNotReplicating ConditionCode = "NotReplicating"
 	// ConditionSnapshotsFailing means that a server's scheduled snapshots fail. The subject is their directory.
 	ConditionSnapshotsFailing ConditionCode = "SnapshotsFailing"
+	// ConditionDiskNearlyFull means that a worker's data directory, which is the subject, has little free space.
+	ConditionDiskNearlyFull ConditionCode = "DiskNearlyFull"
+	// ConditionPeerPortBlocked means that other agents cannot connect to the peer address, which is the subject.
+	ConditionPeerPortBlocked ConditionCode = "PeerPortBlocked"
+	// ConditionServersUnreachable means that an agent cannot connect to the servers that gossip considers alive.
+	ConditionServersUnreachable ConditionCode = "ServersUnreachable"
+	// ConditionDuplicateNode means that another machine has a copy of the data directory of the node whose ID is the
+	// subject.
+	ConditionDuplicateNode ConditionCode = "DuplicateNode"
 )
 
 const (

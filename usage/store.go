@@ -67,13 +67,12 @@ func Open(dir string) (*Store, error) {
 		return nil, err
 	}
 	// Rebuild the step that was being aggregated when the agent stopped.
-	var replayErr error
 	err := s.fine.open(dir, func(f frame) {
 		if f.at.Truncate(Step).After(last) {
-			replayErr = errors.Join(replayErr, s.accumulate(f))
+			_ = s.accumulate(f) // a full disk must not stop the agent; later writes report it
 		}
 	})
-	if err = errors.Join(err, replayErr); err != nil {
+	if err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil

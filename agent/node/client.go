@@ -171,7 +171,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	}
 	c.Link = NewLink(cfg.Agent, c.runner, LinkConfig{
 		Given: setSubnet, Certificates: setCertIndex, Removed: cfg.Removed,
-		NodeID: cfg.NodeID, Node: c.current, Index: cfg.Index, Generation: cfg.Generation, Epoch: cfg.Epoch,
+		NodeID: cfg.NodeID, Node: c.withConditions, Index: cfg.Index, Generation: cfg.Generation, Epoch: cfg.Epoch,
 		Servers: cfg.Servers, PollServers: cfg.PollServers, Peers: cfg.Peers, Logger: c.log,
 	})
 	c.registerGauges(cfg.Metrics)
@@ -196,6 +196,7 @@ func (c *Client) Run(ctx context.Context) error {
 	g.Go(func() error { return c.table.Run(ctx) })
 	g.Go(func() error { return c.csi.Run(ctx) })
 	g.Go(func() error { return c.fingerprintLoop(ctx) })
+	g.Go(func() error { return c.reportConditions(ctx) })
 	g.Go(func() error { return c.volumes.run(ctx) })
 	g.Go(func() error { return c.pool.Run(ctx) })
 	g.Go(func() error { return c.volumeData.Run(ctx) })
@@ -249,7 +250,7 @@ func (c *Client) fingerprintLoop(ctx context.Context) error {
 		if !sameFingerprint(prev, node) {
 			c.runner.NodeChanged()
 		}
-		if c.isRegisteredAs(node) {
+		if c.isRegisteredAs(c.withConditions()) {
 			continue
 		}
 		if err := c.register(ctx); err != nil {

@@ -12,13 +12,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-const (
-	// raftCheckInterval is how often a server checks its log and, as the leader, the replication of the others.
-	raftCheckInterval = time.Second
-	// conditionsPollInterval is how often a server fetches the conditions of the others. They are not in the state,
-	// because they must also be visible when nothing can be committed.
-	conditionsPollInterval = 5 * time.Second
-)
+// raftCheckInterval is how often a server checks its log and, as the leader, the replication of the others.
+const raftCheckInterval = time.Second
 
 // watchRaft maintains the conditions RaftLogFailing and NotReplicating until ctx is canceled.
 func (s *Server) watchRaft(ctx context.Context) error {
@@ -46,44 +41,25 @@ func (s *Server) watchRaft(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// checkLog returns an error if this server is a follower that cannot append to its log. It still receives heartbeats,
-// but its state no longer advances.
+// checkLog returns an error if this server is a follower whose state no longer advances, despite any heartbeats.
 func (s *Server) checkLog() error {
 	if err := s.raft.StoreError(); err != nil && !s.Leads() {
 		return api.NewError(api.CodeUnavailable, "try another server", "this server cannot write its Raft log: %s", err)
 	}
-	return nil
-}
-
-// pollConditions fetches the conditions of the other live voters until ctx is canceled.
-func (s *Server) pollConditions(ctx context.Context) error {
-	for pause.For(ctx, conditionsPollInterval) == nil {
-		reported := map[string][]state.Condition{}
-		for id, addr := range s.voters() {
-			if id == s.cfg.NodeID || !s.members.Alive(id) {
-				continue
-			}
-
-			reqCtx, cancel := context.WithTimeout(ctx, conditionsPollInterval)
-			resp, err := s.peers.Server(addr).Progress(reqCtx)
-			cancel()
-			if err == nil { // a server that cannot be reached gets NotReplicating
-				reported[id] = resp.Conditions
-			}
-		}
-		s.peerConditions.Store(&reported)
+	if id, _ := s.Substitute(); id != "" {
+		return api.NewError(api.CodeUnavailable, "try another server", "this server's state is outdated")
 	}
-	return ctx.Err()
+	return nil
 }
 
 // serverConditions returns the known conditions by the ID of the server that they concern.
 func (s *Server) serverConditions() map[string][]state.Condition {
 	reported := map[string][]state.Condition{s.cfg.NodeID: s.conditions.List()}
-	if peers := s.peerConditions.Load(); peers != nil {
-		maps.Copy(reported, *peers)
+	for id, resp := range s.voterPoll.Load().responses {
+		reported[id] = resp.Conditions
 	}
 
-	leader, _ := s.raft.Leader()
+	leader, _ := s.Leader()
 	byServer := map[string][]state.Condition{}
 	for _, reporter := range slices.Sorted(maps.Keys(reported)) {
 		for _, c := range reported[reporter] {

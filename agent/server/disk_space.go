@@ -48,7 +48,7 @@ func (t *term) transferForDiskSpace(ctx context.Context, diskErr error) bool {
 	ctx, cancel := context.WithTimeout(ctx, diskTransferTimeout)
 	defer cancel()
 	candidates := slices.DeleteFunc(t.s.members.AliveServers(), func(m gossip.Member) bool {
-		return m.Tags.ID == t.s.cfg.NodeID || m.Tags.Full != ""
+		return m.Tags.ID == t.s.cfg.NodeID || m.Tags.Full != "" || t.s.voterPoll.Load().diskFails(m.Tags.ID)
 	})
 	slices.SortStableFunc(candidates, func(a, b gossip.Member) int { // prefer servers that are caught up
 		return boolToInt(t.s.raft.CaughtUp(b.Tags.ID)) - boolToInt(t.s.raft.CaughtUp(a.Tags.ID))

@@ -38,6 +38,7 @@ type term struct {
 	verticalProblems atomic.Pointer[[]state.Problem]
 	waking           chan struct{} // has an element while a wake is being committed
 	transferMu       sync.Mutex    // held during a leadership transfer for lack of disk space
+	reachableAt      time.Time     // owned by transferIfImpaired
 	warned           sync.Map      // keys already logged by warnOnce
 	done             chan struct{} // closed when the term's goroutines have exited
 	expiry           struct {      // next token or invitation expiry, cached by index; see recordTime

@@ -26,7 +26,12 @@ func (s *Server) Store() *state.Store { return s.store }
 func (s *Server) Leads() bool { return s.term.Load() != nil }
 
 // Leader returns the leader's node ID and peer address, or "" if no leader is known.
-func (s *Server) Leader() (id, peerAddr string) { return s.raft.Leader() }
+func (s *Server) Leader() (id, peerAddr string) {
+	if id, peerAddr = s.Substitute(); id != "" {
+		return id, peerAddr
+	}
+	return s.raft.Leader()
+}
 
 // Replicating reports whether this server has received the log from a leader, or has led, since it started. After an
 // outage, Raft resumes heartbeats at once but replication only after a backoff of up to 10 seconds, so LastContact does

@@ -302,5 +302,6 @@ func (s *Server) Progress(context.Context) (*api.ProgressResponse, error) {
 		NodeID: s.cfg.NodeID, ClusterID: snap.ClusterID(), AppliedIndex: snap.Index(), LastTerm: s.raft.Term(),
 		Level: state.MaxLevel, Version: s.cfg.Version, Readings: s.fsm.Readings(), Date: s.cfg.Clock().UnixNano(),
 		Epoch: snap.Epoch(), Generation: snap.Generation(), Conditions: s.conditions.List(),
+		Leads: s.Leads(), Reaches: s.voterPoll.Load().reaches,
 	}, nil
 }

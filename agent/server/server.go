@@ -34,9 +34,6 @@ import (
 	"github.com/drover-io/drover/trust"
 )
 
-// exitStalled is the exit code of a server that cannot write its Raft log. It is EX_TEMPFAIL, which asks for a restart.
-const exitStalled = 75
-
 // Agent is the part of the agent that a server depends on.
 type Agent interface {
 	// Config returns the current configuration, which a reload can change.
@@ -113,8 +110,8 @@ type Server struct {
 	commitRecord atomic.Pointer[commitRecord] // latest record since the agent started
 	leftReason   atomic.Pointer[string]       // set by leaveStaleCluster; nil while in Raft
 
-	conditions     *condition.Set
-	peerConditions atomic.Pointer[map[string][]state.Condition] // by the ID of the server that raised them
+	conditions *condition.Set
+	voterPoll  atomic.Pointer[voterPoll] // the latest; never nil
 
 	auditLog *audit.Log
 	backups  *backup.Scheduler
@@ -138,6 +135,7 @@ func Open(cfg Config) (*Server, error) {
 		Dial: cfg.Dial, GossipPing: s.gossipPing,
 		Ping: func(ctx context.Context, addr string) (*api.PingResponse, error) { return s.peers.To(addr).Ping(ctx) },
 	}
+	s.voterPoll.Store(&voterPoll{})
 	s.backups = s.newBackupScheduler()
 	s.markAdmitted = sync.OnceFunc(func() { close(s.admitted) })
 	var err error
@@ -180,10 +178,6 @@ func (s *Server) raftConfig() consensus.Config {
 	c.Logger = s.log
 	c.Vanished = s.serverUnreachable
 	c.CheckSnapshot = state.NewStore().Restore
-	c.OnStall = func(err error) {
-		s.log.Error("Raft is stalled on this server; exiting so that the agent is restarted", "error", err)
-		s.cfg.Exit(exitStalled)
-	}
 	return c
 }
 
@@ -206,7 +200,7 @@ func (s *Server) Run(ctx context.Context) error {
 	g.Go(func() error { return s.adoptCluster(ctx) })
 	g.Go(func() error { return s.compareStateHashes(ctx) })
 	g.Go(func() error { return s.watchRaft(ctx) })
-	g.Go(func() error { return s.pollConditions(ctx) })
+	g.Go(func() error { return s.pollVoters(ctx) })
 	g.Go(func() error { return s.backups.Run(ctx) })
 	g.Go(func() error { return s.watchFiles(ctx) })
 	g.Go(func() error {

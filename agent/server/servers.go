@@ -76,6 +76,7 @@ func (t *term) manageServers(ctx context.Context) error {
 			return err
 		}
 		t.transferIfDiskFull(ctx)
+		t.transferIfImpaired(ctx)
 		t.refreshAddresses(ctx)
 		if err := t.initSchedulerConfig(ctx); err != nil {
 			return err

@@ -311,6 +311,9 @@ func diagnose(c *call) (*api.Diagnosis, error) {
 }
 
 func probeSender(c *call, req *api.ProbeMeRequest) (*api.Diagnosis, error) {
+	if req.PeerAddr != "" && c.s.b.Links != nil {
+		return c.s.b.Links.DialBack(c.ctx, req.NodeID, req.PeerAddr)
+	}
 	if c.s.b.Doctor == nil {
 		return nil, errNoTools()
 	}

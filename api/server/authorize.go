@@ -110,6 +110,11 @@ func (c *call) needsAuthorization() bool { return c.s.b.Secure() || identity.IsT
 func (s *Server) authorizeOnServer(c *call, t target, last attempt, try int) (target, error) {
 	snap := s.b.State.Snapshot()
 	c.grant = s.grantOf(snap, c.caller)
+	if addr := s.substitute(c, &c.grant); addr != "" {
+		c.grant = grant{Rights: acl.Everything()} // the leader authorizes the request and filters the response
+		return target{addr: addr}, nil
+	}
+
 	err := c.checkAccess(snap)
 	if err == nil {
 		err = s.refuseStaleACL(c)
@@ -118,7 +123,7 @@ func (s *Server) authorizeOnServer(c *call, t target, last attempt, try int) (ta
 		if c.rt.Capability == api.CapAllocExec && try == 0 {
 			c.audit("alloc "+c.id(), nil)
 		}
-		if c.caller.Speaker == "" && (c.rt.Stream || c.rt.Blocking && c.opts.index > 0) {
+		if c.rt.Stream || c.rt.Blocking && c.opts.index > 0 {
 			s.revocable.add(c, snap.ACLIndex())
 		}
 		return t, nil
@@ -327,14 +332,17 @@ func (g *grant) name() string {
 const maxACLStaleness = 10 * time.Second
 
 // refuseStaleACL rejects sensitive requests on a server that has lost contact with the leader, because that server does
-// not learn about revoked tokens.
+// not learn about revoked tokens. If the other servers have a leader, it rejects all but public requests.
 func (s *Server) refuseStaleACL(c *call) error {
 	need := c.rt.Capability
 	secret := need == api.CapAllocExec || need == api.CapVariables || c.rt.Name == "operator.recovery-code"
-	if !secret || c.caller.Speaker != "" || c.grant.open {
+	if need == api.CapStatus || c.caller.Speaker != "" || c.grant.open {
 		return nil
 	}
 	if _, _, known := s.b.Cluster.Leader(); known || s.b.Cluster.LastContact() < maxACLStaleness {
+		return nil
+	}
+	if !secret && (s.b.Links == nil || !s.b.Links.LeaderElsewhere()) {
 		return nil
 	}
 	return api.NewError(api.CodeNoLeader, "use sudo on this server, or use another server",
@@ -391,7 +399,12 @@ func (s *Server) cancelRevoked() {
 	snap := s.b.State.Snapshot()
 	now, aclIndex := s.clusterTime(snap), snap.ACLIndex() // also keeps the follower clock current for later requests
 	for c, auth := range r.active {
-		if aclIndex == auth.aclIndex && auth.stillValid(snap, now) {
+		if s.substitute(c, &auth.grant) != "" {
+			c.revoke(api.NewError(api.CodeUnavailable, "retry the request", "this server's state is outdated"))
+			delete(r.active, c)
+			continue
+		}
+		if c.caller.Speaker != "" || aclIndex == auth.aclIndex && auth.stillValid(snap, now) {
 			continue
 		}
 		if current := s.grantOf(snap, c.caller); current.invalidToken ||

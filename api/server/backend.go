@@ -36,6 +36,7 @@ type Backend struct {
 	Ping     PingFunc       // every agent; must not block
 	Tools    Tools          // every agent; nil disables them
 	Doctor   Doctor         // every agent, optional
+	Links    Links          // every agent, optional
 	Images   Images         // agents that store images
 	Volumes  Volumes        // agents that run allocations
 

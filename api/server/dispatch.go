@@ -59,7 +59,8 @@ func (s *Server) dispatch(c *call) error {
 		if last.done {
 			return nil
 		}
-		if !c.rt.Write && time.Since(start) > time.Second {
+		dialFailed := !last.sent && errors.Is(last.err, api.ErrUnreachable)
+		if !c.rt.Write && !dialFailed && time.Since(start) > time.Second {
 			deadline = time.Now().Add(s.b.Limits.LeaderWait) // a blocking query that was being served until now
 		}
 		sent = sent || last.sent
@@ -153,7 +154,9 @@ func (s *Server) forwardedError(c *call, err error) error {
 // failureReason describes why no agent served the request, or why the outcome of a write is unknown.
 func (s *Server) failureReason(c *call, err error) string {
 	_, _, known := s.b.Cluster.Leader()
-	switch {
+	switch isolated := s.isolation(); {
+	case isolated != nil:
+		return isolated.Error()
 	case known && (errors.Is(err, api.ErrUnreachable) || errors.Is(err, api.ErrUnknownOutcome)):
 		return err.Error()
 	case known && (c.ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded)):

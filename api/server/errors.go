@@ -69,6 +69,10 @@ func denyOrigin(w http.ResponseWriter, _ *http.Request) {
 
 // noLeader describes why there is no leader, from this agent's point of view.
 func (s *Server) noLeader() string {
+	if err := s.isolation(); err != nil {
+		return "no leader: " + err.Error()
+	}
+
 	alive := map[string]bool{}
 	all, bootstrapped := 0, false
 	for _, m := range s.b.Cluster.Members() {

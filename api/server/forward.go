@@ -106,6 +106,9 @@ func (s *Server) watchLeader(done <-chan struct{}) {
 		if id, addr, known := s.b.Cluster.Leader(); known {
 			s.hops.cancelStale(id, addr)
 		}
+		if s.isolation() != nil {
+			s.toServers.CloseIdleConnections() // a request on one of them would wait for its whole timeout
+		}
 		s.cancelRevoked()
 	}
 }

@@ -64,7 +64,7 @@ func machineKinds() []Kind {
 				state.ConditionRaftLogFailing, state.ConditionNotReplicating, state.ConditionSnapshotsFailing,
 				state.ConditionAuditLogFailing, state.ConditionAccessLogFailing, state.ConditionCertificatesFailing,
 				state.ConditionMaintenanceFailing, state.ConditionVolumeOperationFailing, state.ConditionDriverFailing,
-				state.ConditionStoragePoolFailing, state.ConditionControllerFailing,
+				state.ConditionStoragePoolFailing, state.ConditionControllerFailing, state.ConditionDiskNearlyFull,
 			), state.ProblemServer, state.ProblemVolume, state.ProblemPlugin),
 		},
 		{
@@ -79,6 +79,25 @@ func machineKinds() []Kind {
 			StopsVoter: true,
 			Summary:    "is not replicating the Raft log",
 			Advice:     "Make sure that the other servers can connect to that address, and that its disk works.",
+		},
+		{
+			Code: state.ConditionDiskNearlyFull, RaiseAfter: 4 * time.Second, ClearAfter: 9 * time.Second, OnNode: true,
+			Summary: "is running out of disk space",
+			Advice:  "Free up space, or enlarge the disk.",
+			Causes:  []string{state.ProblemUnplaced, string(state.ConditionStoragePoolFailing)},
+		},
+		{
+			Code: state.ConditionPeerPortBlocked, RaiseAfter: 5 * time.Second, ClearAfter: 4 * time.Second,
+			OnNode:  true,
+			Summary: "cannot be reached on its peer port",
+			Advice:  "Logs, exec and copying its volumes fail. Allow that TCP port between all nodes.",
+			Causes:  []string{string(state.ConditionNotReplicating)},
+		},
+		{
+			Code: state.ConditionServersUnreachable, RaiseAfter: 3 * time.Second,
+			Summary: "cannot connect to the servers",
+			Advice:  "It cannot forward requests or become the leader. Allow that TCP port between all nodes.",
+			Causes:  []string{state.ProblemNode, string(state.ConditionCertificatesFailing)},
 		},
 		{
 			Code:    state.ConditionSnapshotsFailing,

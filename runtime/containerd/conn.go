@@ -270,7 +270,10 @@ func unavailable(err error) error {
 	return fmt.Errorf("%w: %w", runtime.ErrUnavailable, err)
 }
 
-// writeFile atomically replaces a small file.
+// writeFile atomically replaces a small file. It leaves an equal file alone, because the disk may be full.
 func writeFile(path, text string) error {
+	if old, err := os.ReadFile(path); err == nil && string(old) == text {
+		return nil
+	}
 	return atomicfile.Write(path, []byte(text), atomicfile.Options{})
 }

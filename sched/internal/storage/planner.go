@@ -141,6 +141,8 @@ func (p *Planner) poolRejection(n *state.Node, volumes ...*state.Volume) string 
 		return "node is ineligible"
 	case n.HasCondition(state.ConditionDiskFailing):
 		return "node cannot write to its disk"
+	case n.HasCondition(state.ConditionPeerPortBlocked) && needs(n.ID, volumes...) > 0:
+		return "node cannot be reached on its peer port"
 	case slices.ContainsFunc(volumes, func(v *state.Volume) bool {
 		m := v.Pool.Member(n.ID)
 		return m != nil && m.Status.Conflict

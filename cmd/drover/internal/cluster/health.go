@@ -37,7 +37,7 @@ Exit codes:
 		Example: "  drover health\n  drover health || echo 'the cluster needs attention'",
 		Args:    cli.RangeArgs(0, 0),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
-			o, err := c.Overview(ctx)
+			o, err := fetchHealth(ctx, c)
 			if err != nil {
 				return err
 			}
