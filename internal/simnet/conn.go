@@ -18,6 +18,7 @@ const window = 256 << 10
 type pair struct {
 	net   *Net
 	proto Proto
+	path  portPath
 	ends  [2]*endpoint
 
 	mu   sync.Mutex // guards the fields of both endpoints
@@ -57,7 +58,7 @@ var _ net.Conn = (*conn)(nil)
 
 // newPair connects two hosts. Callers hold n.mu.
 func newPair(n *Net, p Proto, from, to *Host, local, remote netip.AddrPort) (dialed, accepted *conn) {
-	pr := &pair{net: n, proto: p, wake: make(chan struct{})}
+	pr := &pair{net: n, proto: p, path: portPath{from, to, int(remote.Port())}, wake: make(chan struct{})}
 	a := &endpoint{pair: pr, host: from, addr: tcpAddr(local)}
 	b := &endpoint{pair: pr, host: to, addr: tcpAddr(remote)}
 	a.peer, b.peer = b, a
@@ -78,7 +79,8 @@ func (p *pair) canDeliver(from *endpoint) bool {
 	}
 	p.net.mu.Lock()
 	defer p.net.mu.Unlock()
-	return !from.host.frozen && !from.peer.host.frozen && p.net.reachable(from.host, from.peer.host, p.proto)
+	return !from.host.frozen && !from.peer.host.frozen && p.net.reachable(from.host, from.peer.host, p.proto) &&
+		!p.net.blocked[p.path]
 }
 
 // setLost sets whether one of the connection's hosts has vanished.

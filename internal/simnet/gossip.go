@@ -121,7 +121,7 @@ func (n *Net) deliver(from *Host, addr netip.AddrPort, p *memberlist.Packet) {
 		return
 	}
 	t := to.gossip[addr.Port()]
-	if t == nil {
+	if t == nil || n.blocked[portPath{from, to, int(addr.Port())}] {
 		return
 	}
 	p.Timestamp = time.Now()

@@ -157,6 +157,9 @@ func (h *Host) tryConnect(ap netip.AddrPort, p Proto) (*conn, error) {
 	if to == nil || to.state == unreachable || h.frozen || !n.reachable(h, to, p) || !n.reachable(to, h, p) {
 		return nil, nil // an unassigned address behaves like a dead host
 	}
+	if n.blocked[portPath{h, to, int(ap.Port())}] {
+		return nil, nil
+	}
 	refused := os.NewSyscallError("connect", syscall.ECONNREFUSED)
 	if to.state == refusing {
 		return nil, refused

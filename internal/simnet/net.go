@@ -48,6 +48,7 @@ type Net struct {
 	hosts       map[netip.Addr]*Host
 	changed     chan struct{} // closed and replaced whenever a fault is added or removed
 	cuts        map[[2]*Host]Proto
+	blocked     map[portPath]bool
 	isolated    map[*Host]Proto
 	groups      map[*Host]int // partition group of each host; unlisted hosts are in group 0
 	partitioned Proto         // protocols that the partition affects
@@ -127,6 +128,17 @@ func (n *Net) Mend(a, b *Host) {
 	})
 }
 
+// portPath is the path from one host to a port of another.
+type portPath struct {
+	from, to *Host
+	port     int
+}
+
+// BlockPort drops the packets and stalls the connections from one host to a port of another, until Heal is called.
+func (n *Net) BlockPort(from, to *Host, port int) {
+	n.change(func() { n.blocked[portPath{from, to, port}] = true })
+}
+
 // Isolate blocks everything between a host and all others.
 func (n *Net) Isolate(h *Host, protos ...Proto) {
 	n.change(func() { n.isolated[h] |= union(protos) })
@@ -153,6 +165,7 @@ func (n *Net) Heal() { n.change(n.clear) }
 
 func (n *Net) clear() {
 	n.cuts = map[[2]*Host]Proto{}
+	n.blocked = map[portPath]bool{}
 	n.isolated = map[*Host]Proto{}
 	n.groups = map[*Host]int{}
 	n.partitioned = 0
