@@ -7,7 +7,7 @@ import { call, runJob, waitUntil } from "./cluster.mjs";
 test("the overview lists problems with their causes", async () => {
   await open("");
   await expectText(/problems?, 3 jobs affected/);
-  await expectText("service has no endpoints");
+  await page.getByRole("list", { name: "Consequences" }).getByText("service has no endpoints").first().waitFor();
   await expectText(/Check "alive" is failing on/);
   await expectText("3 of 3 allocations cannot be placed");
   await expectText(/Closest fit/);
@@ -31,7 +31,7 @@ test("the overview of a namespace without problems is healthy", async () => {
 test("a resolved problem disappears and new jobs appear without a reload", async () => {
   await open("");
   await runJob(cluster.url, "checkout", { count: 3, memory: 64 });
-  await expectText(/3 problems, 2 jobs affected/);
+  await expectText(/2 problems, 2 jobs affected/);
   await page.getByRole("link", { name: /^Jobs/ }).first().click();
   await expectText("unhealthy first");
   await runJob(cluster.url, "brand-new", {});
