@@ -8,7 +8,6 @@ import (
 	"sort"
 	"time"
 
-	"github.com/drover-io/drover/agent/alerts"
 	"github.com/drover-io/drover/agent/internal/jobcheck"
 	"github.com/drover-io/drover/agent/internal/prereq"
 	"github.com/drover-io/drover/agent/node"
@@ -88,15 +87,6 @@ func (a *Agent) uiHandler() http.Handler {
 		files = ui.Bundle()
 	}
 	return ui.Handler(files, a.statusSummary)
-}
-
-// alertsConfig returns the configuration of the webhook notifier.
-func (a *Agent) alertsConfig() alerts.Config {
-	return alerts.Config{
-		URL: func() string { return a.Config().Server.Webhook }, Leads: a.IsLeader, Overview: a.api.Overview,
-		Label: func() string { return a.Config().UI.Label }, Home: a.URL() + "/ui/",
-		Log: a.log.Named("webhook"),
-	}
 }
 
 func (a *Agent) uiLabel() (label, color string) {

@@ -22,6 +22,7 @@ import (
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/simnet"
+	"github.com/drover-io/drover/internal/testing/alertsink"
 	"github.com/drover-io/drover/internal/testing/csiplugin"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
@@ -41,6 +42,8 @@ type Options struct {
 	Ingress bool                          // every node serves a reverse proxy on port 80, which outlives its agent
 	// Membership returns how agent i bootstraps or joins a secure cluster. If Membership is nil, the cluster is open.
 	Membership func(i int) *agent.Membership
+	// Alerts makes Cluster.Alerts the webhook of every server.
+	Alerts bool
 }
 
 // Cluster is a set of agents on one in-memory network.
@@ -49,6 +52,8 @@ type Cluster struct {
 	Nodes []*Node
 	// Storage is the storage system of the CSI plugin that tasks with a csi_plugin block run.
 	Storage *csiplugin.Storage
+	// Alerts receives the alerts. It is nil unless Options.Alerts is set.
+	Alerts *alertsink.Sink
 
 	t     testing.TB
 	dir   string
@@ -97,6 +102,9 @@ func New(t testing.TB, dir string, o Options) *Cluster {
 		c.Net = simnet.New(simnet.Options{Seed: o.Seed})
 	}
 	c.admin = c.Net.Host("10.0.9.9")
+	if o.Alerts {
+		c.serveAlerts()
+	}
 	t.Cleanup(func() {
 		if t.Failed() {
 			c.Close() // the test may have failed before it deferred Close
@@ -183,6 +191,9 @@ func (n *Node) config() config.Config {
 	cfg.Insecure = true
 	cfg.Client.Enabled = true
 	cfg.Client.NodePool = cmp.Or(n.Pool, cfg.Client.NodePool)
+	if n.c.opts.Alerts {
+		cfg.Server.Webhook = n.c.alertsURL()
+	}
 	if n.c.opts.Membership != nil { // the membership determines the agent's role
 		cfg.Addresses.HTTP = n.Host.IP()
 		return cfg

@@ -123,6 +123,7 @@ var allowedImports = map[string][]string{
 	"internal/netdiff":       {"state"},
 	"internal/traefikfile":   {"state"},
 
+	"internal/testing/alertsink":     {},
 	"internal/testing/csiplugin":     {"csi"},
 	"internal/testing/csiplugin/cmd": {"internal/testing/csiplugin"},
 
