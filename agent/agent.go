@@ -98,6 +98,8 @@ type Agent struct {
 	server  *server.Server // nil without the server role
 	client  *node.Client   // nil without the client role
 
+	alerts *alerts.Notifier // nil without the server role
+
 	catalog      *consul.Server
 	catalogPorts *consulports.Ports
 
@@ -194,6 +196,7 @@ func (a *Agent) open(ctx context.Context) error {
 		}
 		a.closers = append(a.closers, a.server.Close)
 		a.peerTLS.setMemberCheck(a.server.Trusts)
+		a.alerts = alerts.New(a.alertsConfig())
 	}
 	if a.cfg.Client.Enabled {
 		if a.client, err = node.Open(ctx, a.nodeConfig()); err != nil {
@@ -349,7 +352,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	g.Go(func() error { return a.forgetRemoved(ctx) })
 	if a.server != nil {
 		g.Go(func() error { return a.server.Run(ctx) })
-		g.Go(func() error { return alerts.Run(ctx, a.alertsConfig()) })
+		g.Go(func() error { return a.alerts.Run(ctx) })
 		g.Go(func() error { return a.serveChallenges(ctx) })
 	}
 	if a.client != nil {

@@ -49,6 +49,7 @@ func (a *Agent) backend() apiserver.Backend {
 		b.ImageNodes = s
 		b.Trust = s
 		b.Audit = s
+		b.Alerts = a.alerts
 		b.CheckJob, b.RaisesLevel = jobcheck.CheckResolved, true
 		b.CheckQuorum, b.Responds = s.CheckQuorum, s.Responds
 		b.Seal, b.Unseal = trust.Seal, trust.Open

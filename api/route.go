@@ -196,6 +196,7 @@ func Routes() []Route {
 		portForwardRoutes(),
 		statsRoutes(),
 		overviewRoutes(),
+		alertRoutes(),
 		roomRoutes(),
 		topologyRoutes(),
 		uiRoutes(),

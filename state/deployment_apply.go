@@ -221,8 +221,18 @@ func (t *tx) setRollout(c *RolloutChange) bool {
 	return true
 }
 
-// revert rolls a failed job back to its last stable version, with the counts that currently apply. The reason is
-// stored, so its wording must not change.
+// reasonAutoReverted is the Reason of a version that revert registers. It is stored and compared, so its wording must
+// not change.
+const reasonAutoReverted = "version %d failed, version %d was restored"
+
+// AutoReverted reports whether the cluster registered this version because the deployment of the previous one failed.
+func (j *Job) AutoReverted() bool {
+	var failed, restored uint64
+	_, err := fmt.Sscanf(j.Reason, reasonAutoReverted, &failed, &restored)
+	return err == nil && failed+1 == j.Version && j.SubmittedBy == ""
+}
+
+// revert rolls a failed job back to its last stable version, with the counts that currently apply.
 func (t *tx) revert(old *Job) bool {
 	stable := t.next.StableVersion(old, "")
 	if old.Rollout.Status != RolloutFailed || stable == nil {
@@ -236,7 +246,7 @@ func (t *tx) revert(old *Job) bool {
 			g.Count = r.Count
 		}
 	}
-	j.Reason = fmt.Sprintf("version %d failed, version %d was restored", old.Version, stable.Version)
+	j.Reason = fmt.Sprintf(reasonAutoReverted, old.Version, stable.Version)
 	t.registerVersion(old, &j, false)
 	return true
 }

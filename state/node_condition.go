@@ -33,6 +33,10 @@ const (
 	ConditionRaftLogFailing ConditionCode = "RaftLogFailing"
 	// ConditionNotReplicating means that a live voter, whose ID is the subject, does not store the leader's entries.
 	ConditionNotReplicating ConditionCode = "NotReplicating"
+	// ConditionAlertsFailing means that a server cannot deliver alerts to the webhook. It has no subject.
+	ConditionAlertsFailing ConditionCode = "AlertsFailing"
+	// ConditionHeartbeatFailing means that the leader's requests to the heartbeat URL fail. It has no subject.
+	ConditionHeartbeatFailing ConditionCode = "HeartbeatFailing"
 	// ConditionSnapshotsFailing means that a server's scheduled snapshots fail. The subject is their directory.
 	ConditionSnapshotsFailing ConditionCode = "SnapshotsFailing"
 	// ConditionDiskNearlyFull means that a worker's data directory, which is the subject, has little free space.

@@ -84,6 +84,8 @@ func tables() []anyTable {
 		newTable(deletedNamespaceTable()),
 		newTable(removedNodeTable()),
 		newTable(traefikConfigTable()),
+		newTable(alertTable()),
+		newTable(alertReceiverTable()),
 	}
 }
 

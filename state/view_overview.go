@@ -16,6 +16,8 @@ type Overview struct {
 	Namespaces []string
 	// Warnings are risks that an operator should know about. They do not make the cluster unhealthy.
 	Warnings []Problem `json:",omitempty"`
+	// Omitted holds the problems that More counts, for alerts. The API does not return them.
+	Omitted []Problem `json:"-"`
 }
 
 // ClusterHealth is the state of the servers, as seen by one of them.

@@ -1,8 +1,10 @@
-// Package alerts notifies a webhook when a cluster problem appears and when it is resolved.
-//
-// Every server tracks the problems, so a new leader knows which ones its predecessor reported, but only the leader
-// sends. Nothing is persisted: a server that restarts and becomes leader reports open problems again under the same
-// key.
-//
+// Package alerts notifies a webhook of a cluster's problems, their resolutions and its events, and sends heartbeats.
 // Package sched decides what counts as a problem.
+//
+// The leader keeps the alerts in memory and copies them to the state before and after it sends their messages. A new
+// leader continues from that copy, so a message arrives at least once. A failed commit does not hold up a message, and
+// a former leader remains responsible for the alerts that it could not store.
+//
+// Below state.AlertsLevel nothing is stored. Every server then tracks the problems, and a follower assumes that the
+// leader has sent what has been due for some time.
 package alerts

@@ -1,22 +1,19 @@
 package alerts
 
 import (
-	"bytes"
-	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
-	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
+	"sync"
 	"time"
+	"unicode"
 
 	"github.com/drover-io/drover/state"
 )
 
-// sendTimeout limits the delivery of one message.
-const sendTimeout = 10 * time.Second
+// maxContentBytes is Discord's limit on a message.
+const maxContentBytes = 2000
 
 // Message is the webhook payload. It holds a text for chat services and Alertmanager's webhook fields for pagers.
 type Message struct {
@@ -46,41 +43,79 @@ type Alert struct {
 	Fingerprint  string            `json:"fingerprint"`
 }
 
-// message builds the firing or resolved notification for a problem.
-func (w *watcher) message(k string, p *problem, o *state.Overview, resolved bool) Message {
-	cluster := o.Cluster.Name
-	if label := w.Label(); label != "" {
-		cluster = label
-	}
-	start := p.first
-	if p.Since > 0 {
-		start = time.Unix(0, p.Since)
-	}
+// newMessage builds the firing or resolved message of an alert. home is the URL of the web UI.
+func newMessage(alert *state.Alert, home string, resolved bool) Message {
+	subject := &alert.Subject
 	a := Alert{
-		Status: "firing", StartsAt: start.UTC(), GeneratorURL: w.Home + uiPath(&p.Subject), Fingerprint: k,
+		Status: "firing", StartsAt: time.Unix(0, alert.StartsAt).UTC(),
+		GeneratorURL: home + uiPath(subject), Fingerprint: alert.Key,
 		Labels: map[string]string{
-			"alertname": alertName(&p.Problem), "cluster": cluster, p.Subject.Type: stableName(&p.Problem),
+			"alertname": alert.Name, "cluster": alert.Cluster, subject.Type: stableName(alert.Name, subject),
 		},
+		Annotations: map[string]string{"summary": alert.Summary, "description": alert.Description},
 	}
-	if p.Subject.Namespace != "" {
-		a.Labels["namespace"] = p.Subject.Namespace
+	if subject.Namespace != "" {
+		a.Labels["namespace"] = subject.Namespace
 	}
-	summary := p.Subject.Name + ": " + p.What
-	text := fmt.Sprintf("[%s] %s. %s", cluster, summary, p.Why)
-	for _, s := range p.Suggestions {
-		text += fmt.Sprintf("\n%s: %s", s.Text, s.Command)
+	if alert.Event {
+		a.Labels["event"] = "true"
+	}
+
+	text := oneLine(fmt.Sprintf("[%s] %s. %s", alert.Cluster, alert.Summary, alert.Description))
+	for _, s := range alert.Suggestions {
+		text += "\n" + oneLine(s.Text+": "+s.Command)
+	}
+	if list := listConsequences(alert); list != "" {
+		a.Annotations["consequences"] = list
+		text += "\nConsequences:\n" + list
 	}
 	if resolved {
-		a.Status, a.EndsAt = "resolved", p.last.UTC()
-		text = fmt.Sprintf("[%s] Resolved after %s: %s.", cluster, p.last.Sub(start).Round(time.Second), summary)
+		a.Status, a.EndsAt = "resolved", time.Unix(0, alert.EndsAt).UTC()
+		lasted := a.EndsAt.Sub(a.StartsAt).Round(time.Second)
+		text = oneLine(fmt.Sprintf("[%s] Resolved after %s: %s.", alert.Cluster, lasted, alert.Summary))
 	}
-	a.Annotations = map[string]string{"summary": summary, "description": p.Why}
-	text += "\n" + a.GeneratorURL
+	text = disableMarkup(text) + "\n" + a.GeneratorURL
+
 	return Message{
-		Text: text, Content: text, Version: "4", Receiver: "drover", Status: a.Status, GroupKey: cluster + "/" + k,
-		GroupLabels: a.Labels, CommonLabels: a.Labels, CommonAnnotations: a.Annotations, ExternalURL: w.Home,
+		Text:    strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;").Replace(text),
+		Content: truncate(text, maxContentBytes),
+		Version: "4", Receiver: "drover", Status: a.Status, GroupKey: alert.Cluster + "/" + alert.Key,
+		GroupLabels: a.Labels, CommonLabels: a.Labels, CommonAnnotations: a.Annotations, ExternalURL: home,
 		Alerts: []Alert{a},
 	}
+}
+
+func listConsequences(alert *state.Alert) string {
+	var lines []string
+	for _, c := range alert.Consequences {
+		line := "- " + c.Summary
+		if c.Namespace != "" && c.Namespace != "default" {
+			line += " (namespace " + c.Namespace + ")"
+		}
+		lines = append(lines, oneLine(line))
+	}
+	if alert.MoreConsequences > 0 {
+		lines = append(lines, fmt.Sprintf("- and %d more", alert.MoreConsequences))
+	}
+	return strings.Join(lines, "\n")
+}
+
+// oneLine replaces line breaks and other control characters, so that a task's output cannot pose as another message.
+func oneLine(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.In(r, unicode.Cc, unicode.Zl, unicode.Zp, unicode.Bidi_Control) {
+			return ' '
+		}
+		return r
+	}, text)
+}
+
+var mentionStart = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`[^a-zA-Z0-9]@+`) })
+
+// disableMarkup inserts zero-width spaces into mentions and Markdown links, for which chat services share no escape.
+func disableMarkup(text string) string {
+	text = mentionStart().ReplaceAllString(text, "${0}\u200b")
+	return strings.ReplaceAll(text, "](", "]\u200b(")
 }
 
 // uiPath returns the path of a subject's page in the web UI.
@@ -94,34 +129,4 @@ func uiPath(s *state.Subject) string {
 		return "clients/" + url.PathEscape(s.ID)
 	}
 	return ""
-}
-
-// send posts a message to the webhook. Errors omit the URL, which may contain a secret.
-func (w *watcher) send(ctx context.Context, m Message) error {
-	body, err := json.Marshal(m)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, w.URL(), bytes.NewReader(body))
-	if err != nil {
-		return errors.New("the webhook URL is invalid")
-	}
-	req.Header.Set("Content-Type", "application/json")
-	req.Header.Set("User-Agent", "drover")
-	res, err := (&http.Client{Transport: w.Transport}).Do(req)
-	if err != nil {
-		var u *url.Error
-		if errors.As(err, &u) {
-			err = u.Err
-		}
-		return err
-	}
-	defer func() { _ = res.Body.Close() }() // the body is only read
-	if res.StatusCode >= 300 {
-		detail, _ := io.ReadAll(io.LimitReader(res.Body, 200)) // best effort
-		return fmt.Errorf("the webhook responded with %s: %s", res.Status, strings.TrimSpace(string(detail)))
-	}
-	return nil
 }

@@ -3,13 +3,16 @@ package alerts
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net/http"
 	"slices"
-	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -17,18 +20,17 @@ import (
 const (
 	// checkInterval is the time between two checks for problems.
 	checkInterval = 5 * time.Second
-	// debounce is how long a problem must be present before it fires, and absent before it is resolved.
-	debounce = 30 * time.Second
-	// followerGrace is how much longer a follower waits before it assumes that the leader has sent a notification. A
-	// duplicate is better than a lost notification.
-	followerGrace = 15 * time.Second
 	// maxBackoff limits the delay after a failed delivery.
-	maxBackoff = 5 * time.Minute
+	maxBackoff = 30 * time.Second
+	// commitTimeout limits how long a commit can delay a message.
+	commitTimeout = 3 * time.Second
+	// alertsPerCommit keeps a command below its size limit, even if JSON escapes every byte.
+	alertsPerCommit = 16
 )
 
 // Config configures Run.
 type Config struct {
-	URL      func() string // webhook URL; "" if none is configured
+	URL      func() string // webhook URL in this server's configuration; "" if there is none
 	Leads    func() bool   // reports whether this server is the leader
 	Overview func() *state.Overview
 	Label    func() string // display name of the cluster; "" means its region
@@ -36,110 +38,188 @@ type Config struct {
 	Log      hclog.Logger
 
 	Transport http.RoundTripper // nil means http.DefaultTransport
+
+	Name    string  // of this server
+	Cluster Cluster // nil means that nothing is stored, and that there are no events or heartbeats
+}
+
+// Cluster connects a Notifier to its server.
+type Cluster interface {
+	// Snapshot returns the state as far as this server has applied it.
+	Snapshot() *state.Snapshot
+	// Commit sets the time of a command and commits it.
+	Commit(ctx context.Context, cmd state.UpdateAlerts) error
+	// Webhooks returns the webhook setting of each other server by its ID, or nil for one that does not respond.
+	Webhooks(ctx context.Context) map[string]*api.AgentWebhook
+	// Observe records the result of work that raises a condition if it keeps failing.
+	Observe(code state.ConditionCode, err error)
 }
 
 // Run sends notifications to the webhook until ctx is canceled.
-func Run(ctx context.Context, c Config) error {
-	w := &watcher{Config: c, problems: map[string]*problem{},
-		backoff: pause.Backoff{Initial: 2 * checkInterval, Max: maxBackoff}}
+func Run(ctx context.Context, c Config) error { return New(c).Run(ctx) }
+
+// Notifier sends alerts and heartbeats from one server.
+type Notifier struct {
+	cfg         Config
+	peerWebhook atomic.Pointer[api.AgentWebhook] // nil unless another server is known to have one
+	listed      atomic.Pointer[[]state.Alert]    // nil while the state is the better source
+
+	// The remaining fields belong to the goroutine that calls check.
+	tracker
+	leadIndex uint64        // identifies the term whose stored alerts were loaded; 0 on a follower
+	lastURL   string        // the webhook to which backoff and retryAt apply
+	backoff   pause.Backoff // delays after consecutive failed deliveries
+	retryAt   time.Time     // earliest time of the next delivery
+}
+
+// New returns a Notifier, which sends nothing until Run is called.
+func New(c Config) *Notifier {
+	return &Notifier{cfg: c, backoff: pause.Backoff{Initial: checkInterval, Max: maxBackoff}}
+}
+
+// Run sends alerts and heartbeats until ctx is canceled.
+func (n *Notifier) Run(ctx context.Context) error {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	if n.cfg.Cluster != nil {
+		wg.Go(func() { n.sendHeartbeats(ctx) })
+		wg.Go(func() { n.pollWebhooks(ctx) })
+	}
+
 	for pause.For(ctx, checkInterval) == nil {
-		if c.URL() != "" {
-			w.check(ctx)
-		}
+		n.check(ctx)
 	}
 	return ctx.Err()
 }
 
-// watcher tracks the cluster's problems on one server.
-type watcher struct {
-	Config
-	problems map[string]*problem // by problemKey
-
-	backoff pause.Backoff // delays after consecutive failed deliveries
-	retryAt time.Time     // earliest time of the next delivery
-}
-
-// problem is a problem that is present or was present recently.
-type problem struct {
-	state.Problem
-	first, last time.Time // when it was first and last seen
-	notified    bool
-}
-
-// problemKey returns a key that is stable for the lifetime of a problem.
-func problemKey(p *state.Problem) string {
-	s := &p.Subject
-	return strings.Join([]string{alertName(p), s.Type, s.Namespace, cmp.Or(s.ID, stableName(p))}, "/")
-}
-
-// alertName returns the name of a problem's alert. One machine can have several conditions, so each code is an alert.
-func alertName(p *state.Problem) string { return cmp.Or(string(p.Condition), p.Kind) }
-
-// stableName returns the name of a problem's subject in alert keys and labels. Receivers use those to match a resolved
-// alert to one that an older server fired, so the names of cluster-wide subjects must not change.
-func stableName(p *state.Problem) string {
-	if p.Subject.Type == "cluster" {
-		switch p.Kind {
-		case state.ProblemNoLeader:
-			return "The servers"
-		case state.ProblemHeld:
-			return "Much of the cluster"
-		case state.ProblemEncryption, state.ProblemMTU:
-			return "The pod network"
+// List returns the alerts, oldest first. Only the leader's result is current.
+func (n *Notifier) List() (all []state.Alert) {
+	if listed := n.listed.Load(); listed != nil {
+		return slices.Clone(*listed)
+	}
+	if snap := n.storage(); snap != nil {
+		for a := range snap.Alerts() {
+			all = append(all, *a)
 		}
 	}
-	return p.Subject.Name
+	return all
 }
 
-// check compares the current problems with the reported ones and sends the notifications that are due.
-func (w *watcher) check(ctx context.Context) {
-	now, o := time.Now(), w.Overview()
-	for _, p := range o.Problems {
-		k := problemKey(&p)
-		if w.problems[k] == nil {
-			w.problems[k] = &problem{first: now}
+// storage returns the state if it can hold alerts, and otherwise nil.
+func (n *Notifier) storage() *state.Snapshot {
+	if n.cfg.Cluster == nil {
+		return nil
+	}
+	if snap := n.cfg.Cluster.Snapshot(); snap.Level() >= state.AlertsLevel {
+		return snap
+	}
+	return nil
+}
+
+// check compares the current problems with the alerts, and sends the messages that are due.
+func (n *Notifier) check(ctx context.Context) {
+	r := n.takeRole()
+	webhook, err := n.receiver(state.AlertWebhook)
+	if webhook.url != "" || len(n.alerts) > 0 {
+		n.observe(r, webhook.url != "")
+	}
+	n.save(ctx, r)
+
+	if webhook.url != n.lastURL {
+		n.lastURL, n.retryAt = webhook.url, time.Time{}
+		n.backoff.Reset()
+	}
+	if time.Now().Before(n.retryAt) && len(n.pending()) > 0 {
+		return
+	}
+
+	if webhook.url != "" {
+		err = n.deliver(ctx, webhook.url)
+		n.save(ctx, r)
+	}
+	if ctx.Err() == nil {
+		n.noteDelivery(err)
+	}
+}
+
+// takeRole returns this server's role, and loads or releases the stored alerts accordingly.
+func (n *Notifier) takeRole() role {
+	leads, snap := n.cfg.Leads(), n.storage()
+	switch {
+	case snap == nil && leads:
+		return leader
+	case snap == nil:
+		return assumingFollower
+	case !leads:
+		n.leadIndex = 0
+		n.release(snap)
+		return follower
+	case n.leadIndex != snap.LeadIndex():
+		n.leadIndex = snap.LeadIndex()
+		n.load(snap)
+	}
+	return leader
+}
+
+// observe passes the current problems and events to the tracker.
+func (n *Notifier) observe(r role, hasWebhook bool) {
+	o := n.cfg.Overview()
+	seen := observation{now: time.Now(), role: r, mayFire: hasWebhook && r != follower}
+	seen.cluster = cmp.Or(n.cfg.Label(), o.Cluster.Name)
+	seen.addProblems(o)
+
+	if n.cfg.Cluster != nil {
+		if r != leader && o.Cluster.Leader == "" {
+			return // its state is outdated, and no leader is sending anything
 		}
-		w.problems[k].Problem, w.problems[k].last = p, now
-	}
-	var keys []string
-	for k, p := range w.problems {
-		if o.More > 0 { // the overview is truncated and may omit this problem
-			p.last = now
+		if seen.mayFire {
+			seen.addEvents(n.cfg.Cluster.Snapshot(), o.Now)
 		}
-		keys = append(keys, k)
 	}
-	slices.Sort(keys)
-	after := debounce
-	if !w.Leads() {
-		after += followerGrace
+	n.update(&seen)
+}
+
+// save publishes the alerts for List, and commits their changes if this server is the leader.
+func (n *Notifier) save(ctx context.Context, r role) {
+	if r == follower {
+		n.listed.Store(nil)
+		return
 	}
-	for _, k := range keys {
-		switch p := w.problems[k]; {
-		case now.Sub(p.last) >= after:
-			if !p.notified || w.notify(ctx, w.message(k, p, o, true)) {
-				delete(w.problems, k)
-			}
-		case p.last.Equal(now) && !p.notified && now.Sub(p.first) >= after:
-			p.notified = w.notify(ctx, w.message(k, p, o, false))
+	var listed []state.Alert
+	for _, a := range n.alerts {
+		listed = append(listed, a.Alert)
+	}
+	n.listed.Store(&listed)
+
+	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
+	defer cancel()
+	for snap := n.storage(); r == leader && snap != nil && snap.LeadIndex() == n.leadIndex; snap = n.storage() {
+		cmd := n.changes(snap)
+		if len(cmd.Put)+len(cmd.Delete) == 0 {
+			return
+		}
+		if err := n.cfg.Cluster.Commit(ctx, cmd); err != nil {
+			// This needs no condition: the messages are still sent, and Raft's failures have their own.
+			n.cfg.Log.Warn("cannot store the alerts; another leader may repeat them", "error", err)
+			return
 		}
 	}
 }
 
-// notify sends a message if this server is the leader. It reports whether the message counts as delivered, which is
-// always true on a follower.
-func (w *watcher) notify(ctx context.Context, m Message) bool {
-	if !w.Leads() {
-		return true
+// noteDelivery schedules the next attempt, and maintains the condition AlertsFailing.
+func (n *Notifier) noteDelivery(err error) {
+	if err == nil {
+		n.backoff.Reset()
+	} else {
+		wait := n.backoff.Next()
+		n.retryAt = time.Now().Add(wait)
+		n.cfg.Log.Warn("webhook delivery failed; retrying", "in", wait, "error", err)
 	}
-	if time.Now().Before(w.retryAt) {
-		return false
+
+	if err == nil && n.postponed && len(n.alerts) >= state.MaxAlerts {
+		err = fmt.Errorf("the maximum of %d alerts is open, so further problems have to wait", state.MaxAlerts)
 	}
-	if err := w.send(ctx, m); err != nil {
-		wait := w.backoff.Next()
-		w.retryAt = time.Now().Add(wait)
-		w.Log.Warn("webhook delivery failed; retrying", "problem", m.GroupKey, "in", wait, "error", err)
-		return false
+	if n.cfg.Cluster != nil {
+		n.cfg.Cluster.Observe(state.ConditionAlertsFailing, err)
 	}
-	w.backoff.Reset()
-	return true
 }

@@ -29,6 +29,7 @@ type Backend struct {
 	Servers  ServerProtocol // servers only: requests from other servers
 	Trust    Trust          // servers only
 	Audit    Audit          // servers only
+	Alerts   Alerts         // servers only, optional
 	Owner    Owner          // agents that run allocations
 	Inside   Inside         // agents that run allocations
 	Jobs     Jobs           // every agent

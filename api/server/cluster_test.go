@@ -140,6 +140,7 @@ func (h *testCluster) start(id string, server bool, change func(*Backend)) *agen
 		b.Recovery = recoveryFake{a}
 		b.Trust = trustFake{}
 		b.Audit = &auditFake{}
+		b.Alerts = alertsFake{}
 		b.Seal, b.Unseal = fakeSeal, fakeUnseal
 		b.Issuer = "https://drover.example.com"
 		b.ExplainName = func(_ *state.Snapshot, _, name string) []state.NameMeaning {

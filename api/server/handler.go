@@ -38,6 +38,7 @@ func routes() ([]route, error) {
 		certificateHandlers(),
 		nodeHandlers(),
 		nodePoolHandlers(),
+		alertHandlers(),
 		deploymentHandlers(),
 		evaluationHandlers(),
 		imageHandlers(),

@@ -43,6 +43,7 @@ func commands(a *cli.App) []*cobra.Command {
 		resource.NewNamespaceCommand(a),
 		resource.NewQuotaCommand(a),
 		access.NewACLCommand(a),
+		operator.NewAlertCommand(a),
 		operator.NewOperatorCommand(a),
 		operator.NewSystemCommand(a),
 		cluster.NewEventsCommand(a),

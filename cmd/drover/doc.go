@@ -15,7 +15,7 @@
 //   - resource: image, ingress, namespace, quota, service, var
 //   - volume: plugin, volume
 //   - daemon: agent, agent-info, config, doctor, join, monitor, server, uninstall, up
-//   - operator: operator, system
+//   - operator: alert, operator, system
 //   - cluster: events, health, status, top
 //   - manifest: apply, convert, explain, fmt, stack
 //   - migrate: migrate, config convert

@@ -2,6 +2,8 @@ package main
 
 import (
 	"flag"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -16,6 +18,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/testing/alertsink"
 	"github.com/drover-io/drover/internal/testing/story"
 )
 
@@ -28,8 +31,8 @@ var rewrite = flag.Bool("rewrite", false, "update the expected output with the c
 //	# …              is a comment
 //
 // In a command line, @name expands to the ID of the node, token or newest allocation with that name, $TMP to a
-// temporary directory, and $NOMAD to the URL of a fakeNomad. The cluster is secure unless the first line ends in "Open
-// cluster."
+// temporary directory, $NOMAD to the URL of a fakeNomad, and $WEBHOOK to that of a receiver of alerts. The cluster is
+// secure unless the first line ends in "Open cluster."
 func TestStories(t *testing.T) {
 	for _, path := range storyFiles(t) {
 		t.Run(strings.TrimSuffix(filepath.Base(path), ".txt"), func(t *testing.T) {
@@ -109,6 +112,13 @@ func (h *storyCluster) words(line string) (args []string, in string) {
 		w = strings.ReplaceAll(strings.Trim(w, "'"), "$TMP", h.tmp)
 		if w == "$NOMAD" {
 			w = newFakeNomad(h.t).URL
+		}
+		if path, ok := strings.CutPrefix(w, "$WEBHOOK"); ok {
+			mux := http.NewServeMux()
+			mux.Handle("/{$}", &alertsink.Sink{})
+			server := httptest.NewServer(mux)
+			h.t.Cleanup(server.Close)
+			w = server.URL + path
 		}
 		if name, ok := strings.CutPrefix(w, "@"); ok {
 			w = h.idOf(name)

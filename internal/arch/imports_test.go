@@ -70,7 +70,7 @@ var allowedImports = map[string][]string{
 
 	"agent/config": {"runtime", "runtime/containerd", "state"},
 
-	"agent/alerts":  {"state"},
+	"agent/alerts":  {"api", "state", "trust"},
 	"agent/audit":   {"api", "state"},
 	"agent/metrics": {"api", "api/server", "runtime", "state"},
 	"agent/peers":   {"api"},

@@ -100,6 +100,16 @@ func machineKinds() []Kind {
 			Causes:  []string{state.ProblemNode, string(state.ConditionCertificatesFailing)},
 		},
 		{
+			Code: state.ConditionAlertsFailing, RaiseAfter: 10 * time.Second,
+			Summary: "cannot deliver alerts",
+			Advice:  "It keeps the messages and retries. Check the webhook with `drover alert test`.",
+		},
+		{
+			Code: state.ConditionHeartbeatFailing, RaiseAfter: 10 * time.Second, NeedsLeader: true,
+			Summary: "cannot send heartbeats to the monitoring service",
+			Advice:  "That service may report the cluster as down. Check the URL with `drover alert test`.",
+		},
+		{
 			Code:    state.ConditionSnapshotsFailing,
 			Summary: "cannot save its scheduled snapshots",
 			Advice:  "It retries every minute. Free up space, or correct the directory in the snapshots block.",
