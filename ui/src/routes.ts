@@ -47,6 +47,7 @@ const ImagePage = page(async () => (await import("./pages/images")).ImagePage);
 const NamespacesPage = page(async () => (await import("./pages/namespaces")).NamespacesPage);
 const NamespacePage = page(async () => (await import("./pages/namespaces")).NamespacePage);
 const TokensPage = page(async () => (await import("./pages/tokens")).TokensPage);
+const AlertsPage = page(async () => (await import("./pages/alerts")).AlertsPage);
 const AuditPage = page(async () => (await import("./pages/audit")).AuditPage);
 const NodePage = page(async () => (await import("./pages/node")).NodePage);
 
@@ -61,6 +62,7 @@ export const routes: Route[] = [
   { path: "clients", title: "Nodes", page: NodesPage, icon: "nodes", group: "Cluster", key: "n", tab: true },
   { path: "servers", title: "Servers", page: ServersPage, icon: "servers", group: "Cluster", key: "s" },
   { path: "events", title: "Events", page: EventsPage, icon: "events", group: "Cluster", key: "e", tab: true },
+  { path: "alerts", title: "Alerts", page: AlertsPage, icon: "alerts", group: "Cluster" },
   { path: "namespaces", title: "Namespaces", page: NamespacesPage, icon: "namespaces", group: "Access" },
   { path: "tokens", title: "Tokens", page: TokensPage, icon: "tokens", group: "Access", capability: "operator:read" },
   { path: "audit", title: "Audit log", page: AuditPage, icon: "audit", group: "Access", capability: "operator:read" },

@@ -2,6 +2,7 @@
 // and run in this order. journey.mjs runs separately, next to a real machine.
 import "./allpages.mjs";
 import "./overview.mjs";
+import "./alerts.mjs";
 import "./services.mjs";
 import "./ingress.mjs";
 import "./edit.mjs";
