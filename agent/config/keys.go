@@ -156,7 +156,7 @@ func serverKeys() []Key {
 			"detect node failures by leases only, without gossip or probes; for simulated nodes (default false)",
 			func(c *Config) any { return &c.Server.LeaseOnly }},
 		{"server.webhook", "DROVER_WEBHOOK", "",
-			"URL to notify when a problem in `drover health` appears or is resolved; set it on all servers",
+			"URL to notify when a problem in `drover health` appears or is resolved, unless one is stored",
 			func(c *Config) any { return &c.Server.Webhook }},
 		{"server.oidc_issuer", "", "",
 			"URL of the API, as the issuer of workload identities; enables OIDC discovery; set it on all servers",

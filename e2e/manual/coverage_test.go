@@ -15,6 +15,8 @@ var notRun = map[string]string{
 	"ufw ":                       "needs ufw, which the test machines do not have",
 	"docker save":                "needs Docker; the next line of its page imports the same kind of archive",
 	"systemctl reboot":           "needs systemd; make test-vm reboots a node",
+	"drover alert configure":     "needs a receiver on the internet; alerts.txt of cmd/drover has its own",
+	"drover alert test":          "needs a receiver on the internet; alerts.txt of cmd/drover has its own",
 	"drover agent --dev":         "is no secure cluster; TestAgentCommand of cmd/drover runs it",
 	"drover job run -var image=": "needs a registry on the internet; the tests in e2e pull from their own",
 }
