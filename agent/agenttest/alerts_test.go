@@ -153,7 +153,10 @@ func TestAlertAboutTheOnlyServerWithAWebhook(t *testing.T) {
 		time.Sleep(15 * time.Second)
 		c.Nodes[0].Die()
 		time.Sleep(2 * time.Minute)
-		c.Eventually(0, c.received("node", "firing n1"))
+		c.Eventually(0, c.received("", "firing n1"))
+		if text := c.Alerts.Messages()[0].Text; !strings.Contains(text, "Consequences:\n- n1: ") {
+			t.Errorf("the alert lists no consequence: %s", text)
+		}
 	})
 }
 
@@ -168,7 +171,7 @@ func TestAlertFromALeaderThatCannotCommit(t *testing.T) {
 		if !strings.Contains(fmt.Sprint(got), "cannot write its Raft log") || c.Alerts.Heartbeats() != 1 {
 			t.Errorf("got %d heartbeats, want 1; messages: %+v", c.Alerts.Heartbeats(), got)
 		}
-		t.Log(got)
+		c.Eventually(0, c.received("HeartbeatFailing"))
 	})
 }
 
@@ -243,6 +246,5 @@ func TestAlertAnnouncesARollbackOnce(t *testing.T) {
 
 		time.Sleep(3 * time.Minute)
 		c.Eventually(0, c.received("rollback", "firing web"))
-		t.Log(c.Alerts.Messages())
 	})
 }

@@ -86,10 +86,21 @@ func (in Input) Overview(
 	all := o.out.Problems
 	sortBySeverity(all)
 	o.out.Problems = groupByCause(all)
-	o.out.More = len(all) - len(o.out.Problems)
+	o.out.Omitted = omitted(all, o.out.Problems)
+	o.out.More = len(o.out.Omitted)
 
 	o.explainUnplaced()
 	return o.out
+}
+
+// omitted returns the problems that are not listed.
+func omitted(all, listed []state.Problem) (rest []state.Problem) {
+	for _, p := range all {
+		if !slices.ContainsFunc(listed, func(l state.Problem) bool { return l.ID == p.ID }) {
+			rest = append(rest, p)
+		}
+	}
+	return rest
 }
 
 func clusterSubject() state.Subject { return state.Subject{Type: "cluster", Name: "Cluster"} }
