@@ -118,6 +118,8 @@ func TestEveryTableHasATopic(t *testing.T) {
 		"ingress-claims": "they change with their jobs",
 		"volume-owners":  "the nodes that have the volume change with them", "inherited-images": "bookkeeping",
 		"deleted-namespaces": "bookkeeping",
+		"alerts":             "the webhook receives them",
+		"alert-receivers":    "secret",
 		"quotas":             "their usage changes with every allocation",
 		"certificates":       "they hold keys; the overview reports failures"}
 	for _, table := range tables() {

@@ -6,10 +6,15 @@ func TestTableStatsMatchHashes(t *testing.T) {
 	s := NewStore()
 	s.ApplyCommand(1, 1, InitCluster{ClusterID: "c", Time: 1})
 	snap := s.Snapshot()
+	var sums Hashes
 	for i, table := range snap.Tables() {
-		if table.Table != Table(i) || table.Hash != snap.Hash()[i] {
-			t.Errorf("table %d: got %+v, want the hash %x", i, table, snap.Hash()[i])
+		sums[i%len(sums)] += table.Hash
+		if table.Table != Table(i) {
+			t.Errorf("table %d: got %+v", i, table)
 		}
+	}
+	if sums != snap.Hash() {
+		t.Errorf("the tables' hashes add up to %x, want %x", sums, snap.Hash())
 	}
 	if got := snap.Tables()[TableMeta].Rows; got != 1 {
 		t.Errorf("rows of meta: got %d, want 1", got)

@@ -117,7 +117,8 @@ func diffTables(t *testing.T, a, b []byte) []state.Table {
 		}
 		hashes[i] = store.Snapshot().Hash()
 	}
-	return slices.DeleteFunc(hashes[0].Diff(hashes[1]), func(x state.Table) bool { return x == state.TableMeta })
+	hashes[0][state.TableMeta] = hashes[1][state.TableMeta]
+	return hashes[0].Diff(hashes[1])
 }
 
 // TestRestoreReplacesStoppedAllocations checks that service and batch allocations that were stopped after the snapshot

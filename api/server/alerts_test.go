@@ -14,7 +14,9 @@ type alertsFake struct{}
 
 func (alertsFake) List() []state.Alert {
 	return []state.Alert{
-		{Key: "node", Consequences: []state.AlertConsequence{{Summary: "server"}, {Namespace: "default", Summary: "web"}}},
+		{Key: "node", Consequences: []state.AlertConsequence{
+			{Summary: "server"}, {Namespace: "default", Summary: "web"},
+		}},
 		{Key: "job", Subject: state.Subject{Namespace: "default"}},
 	}
 }
@@ -47,7 +49,7 @@ func TestAlertsShowOnlyWhatTheCallerMayRead(t *testing.T) {
 			t.Errorf("another namespace sees %+v, %v", alerts, err)
 		}
 
-		for token, want := range map[string]string{"viewer": "", "operator": "https://hooks.test"} {
+		for token, want := range map[string]string{"viewer": "", "management": "https://hooks.test"} {
 			settings, err := h.as("s1", token).AlertSettings(t.Context())
 			if err != nil || settings.Webhook.Origin != want {
 				t.Errorf("%s sees %+v, %v", token, settings, err)

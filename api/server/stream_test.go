@@ -131,7 +131,7 @@ func TestSnapshotSaveAndRestore(t *testing.T) {
 		want := h.agents["s1"].store.Snapshot()
 		// A backup omits the log's metadata: term, generation and cluster time.
 		differ := slices.DeleteFunc(store.Snapshot().Hash().Diff(want.Hash()),
-			func(table state.Table) bool { return table == state.TableMeta })
+			func(table state.Table) bool { return table%state.Table(len(state.Hashes{})) == state.TableMeta })
 		if meta.Index != want.Index() || len(differ) > 0 || store.Snapshot().ClusterID() != want.ClusterID() {
 			t.Errorf("header has index %d, want %d; tables that differ: %v", meta.Index, want.Index(), differ)
 		}

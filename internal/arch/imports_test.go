@@ -97,7 +97,7 @@ var allowedImports = map[string][]string{
 		"agent", "agent/config", "agent/metrics", "state", "gossip", "jobspecs", "sched", "runtime", "runtime/fake",
 		"consensus", "api", "api/acl", "usage",
 		"api/server", "internal/simnet", "trust", "internal/soak", "internal/soak/workload", "network/proxy",
-		"csi", "internal/testing/csiplugin", "internal/soak/jobgen",
+		"csi", "internal/testing/csiplugin", "internal/soak/jobgen", "internal/testing/alertsink",
 	},
 	"cmd/drover": {
 		"agent", "agent/config", "api", "jobspecs", "jobspecs/compose", "jobspecs/apart",
@@ -105,7 +105,7 @@ var allowedImports = map[string][]string{
 		"runtime/containerd/embedded", "internal/preflight", "volumes/sharemount",
 		"runtime/exec", "runtime/fake", "runtime/artifacts", "network/edge", "trust", "dist",
 		"internal/clienttls", "internal/failover", "internal/traefikfile", "internal/execinit",
-		"runtime/containerd/companion",
+		"runtime/containerd/companion", "internal/testing/alertsink",
 	},
 
 	"internal/soak": {"api", "state", "jobspecs", "internal/soak/workload", "internal/testing/csiplugin",
