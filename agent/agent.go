@@ -357,7 +357,6 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 	if a.client != nil {
 		g.Go(func() error { return a.client.Run(ctx) })
-		g.Go(func() error { return a.reportConditions(ctx) })
 		if l := a.client.TaskListener(); l != nil {
 			g.Go(func() error { return a.api.ServeTasks(ctx, l, nomad.Layer) })
 		}
