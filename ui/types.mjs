@@ -57,7 +57,7 @@ const rootTypes = [
   "AuditLog",
   "Alert",
   "AlertSettings",
-  "AlertTestResponse",
+  "AlertTestAnswer",
   "Certificate",
   "ImageListItem",
   "ImageView",

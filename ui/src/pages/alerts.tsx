@@ -9,7 +9,7 @@ import { capitalize } from "../format";
 import { useQuery } from "../live";
 import { DialogButton, DialogForm, ErrorLine, TextField, useCan, useTask } from "../manage/form";
 import { Pager, pageSize, Properties } from "../manage/list";
-import type { Alert, AlertReceiver, AlertSettings, AlertTestResponse } from "../types";
+import type { Alert, AlertReceiver, AlertSettings, AlertTestAnswer } from "../types";
 
 const settingsPath = "v1/alerts/settings";
 const pollInterval = 5_000; // the event stream does not report alerts
@@ -151,7 +151,7 @@ function ReceiverForm({ name, replaces }: { name: ReceiverName; replaces: boolea
 
 function Test() {
   const { busy, error, start } = useTask();
-  const [response, setResponse] = useState<AlertTestResponse>();
+  const [response, setResponse] = useState<AlertTestAnswer>();
   const send = async () => {
     setResponse(undefined);
     const res = await request("v1/alerts/test", { method: "PUT", signal: AbortSignal.timeout(testTimeout) });
