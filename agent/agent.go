@@ -48,6 +48,8 @@ type Options struct {
 	CSIHost csi.Host
 	// BootID replaces the kernel's boot ID in simulations.
 	BootID string
+	// MachineID replaces the identifiers of the host in simulations.
+	MachineID string
 	// Writable replaces the free disk space check in simulations.
 	Writable func() error
 	// ProbeDisk replaces the periodic test write to the data directory in simulations.
@@ -186,6 +188,9 @@ func (a *Agent) open(ctx context.Context) error {
 		peers.Close()
 		return nil
 	})
+	if err := a.checkMachine(ctx); err != nil {
+		return err
+	}
 	if err := a.openGossip(); err != nil {
 		return err
 	}
@@ -362,6 +367,9 @@ func (a *Agent) Run(ctx context.Context) error {
 		}
 	}
 	err := g.Wait()
+	if errors.Is(err, node.ErrSuperseded) {
+		return a.refuseSuperseded(context.WithoutCancel(ctx))
+	}
 	if errors.Is(err, context.Canceled) || errors.Is(err, errLeft) {
 		return nil
 	}

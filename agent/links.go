@@ -11,6 +11,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/gossip"
+	"github.com/drover-io/drover/internal/condition"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -150,10 +151,16 @@ func (l links) LeaderElsewhere() bool {
 }
 
 // Isolation implements apiserver.Links.
-func (l links) Isolation() error {
+func (l links) Isolation() error { return l.failure(state.ConditionServersUnreachable) }
+
+// LogFailure implements apiserver.Links.
+func (l links) LogFailure() error { return l.failure(state.ConditionRaftLogFailing) }
+
+// failure describes a condition of this agent, or returns nil if it is not raised.
+func (l links) failure(code state.ConditionCode) error {
 	for _, c := range l.conditions.List() {
-		if c.Code == state.ConditionServersUnreachable {
-			return fmt.Errorf("node %s cannot connect to the servers: %s", l.cfg.Name, c.Message)
+		if c.Code == code {
+			return fmt.Errorf("node %s %s: %s", l.cfg.Name, condition.KindOf(code).Summary, c.Message)
 		}
 	}
 	return nil

@@ -137,6 +137,8 @@ type ProgressResponse struct {
 	Conditions []state.Condition `json:",omitempty"` // those that its agent has raised
 	Leads      bool              `json:",omitempty"` // it is the leader
 	Reaches    map[string]bool   `json:",omitempty"` // whether each other live voter responds to it, by ID
+
+	Duplicates map[string]state.Condition `json:",omitempty"` // the copies that it has refused, by node ID
 }
 
 // HashReading has the hashes of all tables after the entry at Index.

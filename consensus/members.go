@@ -131,14 +131,28 @@ func (c *Consensus) RefreshAddress(ctx context.Context, current func(id string) 
 		if addr == "" || addr == string(s.Address) || id != c.cfg.NodeID && !current(id) {
 			continue
 		}
-		if err := c.UpdateAddress(ctx, id, addr); err != nil {
-			errs = append(errs, err) // the address still belongs to another server's stale entry
+		if err := errors.Join(c.releaseAddress(ctx, addr), c.UpdateAddress(ctx, id, addr)); err != nil {
+			errs = append(errs, err)
 			continue
 		}
 		return id, nil
 	}
 	return "", errors.Join(errs...)
 }
+
+// releaseAddress takes addr from the server that is configured with it. Raft allows no duplicates, so two servers could
+// otherwise never swap their addresses.
+func (c *Consensus) releaseAddress(ctx context.Context, addr string) error {
+	for _, s := range c.servers() {
+		if id := string(s.ID); string(s.Address) == addr && c.addressOf(id, "") != addr {
+			return c.UpdateAddress(ctx, id, unknownAddress(id))
+		}
+	}
+	return nil
+}
+
+// unknownAddress returns a unique address that cannot be dialed, because it has no port.
+func unknownAddress(id string) string { return "unknown-" + id }
 
 // Remove removes a server from the configuration. The last voter cannot be removed. A removed leader steps down.
 func (c *Consensus) Remove(ctx context.Context, id string) error {

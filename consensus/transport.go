@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -89,24 +90,43 @@ func (t *transport) closeAll() error {
 	return errors.Join(err, t.streams.closeAll())
 }
 
-// ServerAddr returns the current address of a server.
+// ServerAddr returns the current address of a server. It never returns a former address that another server has taken,
+// because Raft would count that server's votes twice.
 func (t *transport) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
-	if string(id) == t.cfg.NodeID {
-		return raft.ServerAddress(t.streams.Addr().String()), nil
-	}
-	if t.cfg.AddressOf != nil {
-		if addr, ok := t.cfg.AddressOf(string(id)); ok && addr != "" {
-			return raft.ServerAddress(addr), nil
+	if addr := t.advertised(id); addr != "" {
+		if string(id) != t.cfg.NodeID && addr == t.LocalAddr() {
+			addr = raft.ServerAddress(unknownAddress(string(id)))
 		}
+		return addr, nil
 	}
+
+	var servers []raft.Server
 	if r := t.raft.Load(); r != nil {
-		for _, s := range r.GetConfiguration().Configuration().Servers {
-			if s.ID == id {
-				return s.Address, nil
-			}
+		servers = r.GetConfiguration().Configuration().Servers
+	}
+	for _, s := range servers {
+		if s.ID != id {
+			continue
 		}
+		if slices.ContainsFunc(servers, func(other raft.Server) bool { return t.advertised(other.ID) == s.Address }) {
+			return raft.ServerAddress(unknownAddress(string(id))), nil // after an error, Raft would dial s.Address
+		}
+		return s.Address, nil
 	}
 	return "", fmt.Errorf("find address of server %s: %w", id, ErrNoSuchServer)
+}
+
+// advertised returns the address that a server has last advertised, or "".
+func (t *transport) advertised(id raft.ServerID) raft.ServerAddress {
+	if string(id) == t.cfg.NodeID {
+		return raft.ServerAddress(t.streams.Addr().String())
+	}
+	if t.cfg.AddressOf != nil {
+		if addr, ok := t.cfg.AddressOf(string(id)); ok {
+			return raft.ServerAddress(addr)
+		}
+	}
+	return ""
 }
 
 // AppendEntries sends entries or a heartbeat and records the follower's progress.

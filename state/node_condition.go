@@ -45,8 +45,8 @@ const (
 	ConditionPeerPortBlocked ConditionCode = "PeerPortBlocked"
 	// ConditionServersUnreachable means that an agent cannot connect to the servers that gossip considers alive.
 	ConditionServersUnreachable ConditionCode = "ServersUnreachable"
-	// ConditionDuplicateNode means that another machine has a copy of the data directory of the node whose ID is the
-	// subject.
+	// ConditionDuplicateNode means that another machine has a copy of a node's data directory. The subject is the
+	// path of the copy, if it can be adopted.
 	ConditionDuplicateNode ConditionCode = "DuplicateNode"
 )
 

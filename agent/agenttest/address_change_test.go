@@ -1,8 +1,15 @@
 package agenttest
 
 import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/drover-io/drover/api"
 )
 
 // The whole cluster was off, so the node was never marked down, and gossip reaches it at its new address.
@@ -30,5 +37,63 @@ func TestNodeBootsWithANewAddress(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestMachinesOfASecureClusterMove(t *testing.T) {
+	for name, moves := range map[string]map[int]string{
+		"leader":                 {0: "10.5.0.1"},
+		"two servers swap":       {0: "10.0.0.2", 1: "10.0.0.1"},
+		"server and worker swap": {2: "10.0.0.4", 3: "10.0.0.3"},
+		"all":                    {0: "10.5.0.1", 1: "10.5.0.2", 2: "10.5.0.3", 3: "10.5.0.4"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inIdentifiedCluster(t, func(t *testing.T, c *secureCluster) {
+				for i := range moves {
+					c.Nodes[i].Die()
+				}
+				for _, i := range slices.Sorted(maps.Keys(moves)) {
+					c.Nodes[i].Move(moves[i])
+					c.Nodes[i].Restart()
+				}
+				if name == "all" {
+					followJoinAdvice(t, c.Nodes[3], c.Nodes[:3])
+				}
+
+				time.Sleep(45 * time.Second)
+				c.WaitReady(time.Second)
+				for _, n := range c.Nodes {
+					if got := c.node(n, n).PeerAddr; got != n.Host.IP()+":4647" {
+						t.Errorf("%s is registered at %s", n.Name, got)
+					}
+				}
+				raft := c.Leader().agent.Self().Stats["raft"]["latest_configuration"]
+				for _, n := range c.Nodes[:3] {
+					if !strings.Contains(raft, n.ID()+" Address:"+n.Host.IP()) {
+						t.Errorf("%s is not at %s in %s", n.ID(), n.Host.IP(), raft)
+					}
+				}
+				c.Eventually(30*time.Second, hasConditions(t, c.Nodes[0], 1))
+			})
+		})
+	}
+}
+
+// followJoinAdvice checks that every machine suggests `server join`, and runs the worker's suggestion on the servers.
+func followJoinAdvice(t *testing.T, worker *Node, servers []*Node) {
+	addr := worker.Host.IP() + ":4648"
+	_, err := worker.Root().Overview(t.Context())
+	if e := new(api.Error); !errors.As(err, &e) || !strings.Contains(e.Next, "drover server join "+addr) {
+		t.Errorf("the worker's error is %v", err)
+	}
+	o, err := servers[0].Root().StaleOverview(t.Context())
+	if err != nil || !strings.Contains(fmt.Sprint(o.Problems), "drover server join "+servers[0].Host.IP()) {
+		t.Errorf("the server's overview is %+v, %v", o, err)
+	}
+
+	for _, n := range servers {
+		if _, err := n.Root().JoinAgents(t.Context(), []string{addr}); err != nil {
+			t.Errorf("join on %s: %v", n.Name, err)
+		}
 	}
 }

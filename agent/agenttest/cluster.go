@@ -76,6 +76,8 @@ type Node struct {
 	Skew     atomic.Int64 // nanoseconds by which the node's wall clock is ahead
 	Pool     string       // configured node pool; "" for the default
 
+	MachineID string // if set, the agent checks that its data directory belongs to this machine
+
 	c       *Cluster
 	index   int
 	server  bool
@@ -238,7 +240,8 @@ func (n *Node) TryStart() error {
 	a, err := agent.Open(ctx, n.config(), agent.Options{
 		Version: "test", Logger: log, Membership: membership, Network: n.Host, BootID: n.BootID,
 		Drivers: drivers, Writable: n.writable, ProbeDisk: n.probeDisk, Proxy: n.startIngress(), CSIHost: n.CSI,
-		Clock: func() time.Time { return time.Now().Add(time.Duration(n.Skew.Load())) },
+		MachineID: n.MachineID,
+		Clock:     func() time.Time { return time.Now().Add(time.Duration(n.Skew.Load())) },
 		Exit: func(code int) {
 			select {
 			case exited <- code:

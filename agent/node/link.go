@@ -32,6 +32,9 @@ const (
 	batchCheckInterval = time.Second
 )
 
+// ErrSuperseded means that the leader has refused the node, because its data directory is an outdated copy.
+var ErrSuperseded = errors.New("the node has since run on another machine")
+
 // Identity is the persistent state that ties a node to its cluster.
 type Identity interface {
 	// ClusterID returns the ID of the agent's cluster, or "" if it has not joined one.
@@ -196,6 +199,10 @@ func (l *Link) retrySpread() time.Duration { return rand.N(l.Period() - minLease
 // fatalError returns an error if the servers have rejected the node permanently, and nil if the request should be
 // retried. A removed node only stops polling, so that its agent can stop the tasks and exit cleanly.
 func (l *Link) fatalError(ctx context.Context, err error) error {
+	if errors.Is(err, ErrSuperseded) {
+		return err
+	}
+
 	var e *api.Error
 	if !errors.As(err, &e) || e.Code != api.CodeForbidden {
 		return nil
@@ -254,6 +261,9 @@ func (l *Link) register(ctx context.Context) error {
 	})
 	if err != nil {
 		return fmt.Errorf("register node: %w", err)
+	}
+	if resp.Duplicate {
+		return ErrSuperseded
 	}
 	if err := errors.Join(l.agent.JoinCluster(resp.ClusterID), l.agent.AdoptBoot(resp.Boot)); err != nil {
 		return err

@@ -24,6 +24,9 @@ func (s *Server) addressChanged(ctx context.Context, t *term, n *state.Node) boo
 	pingCtx, cancel := context.WithTimeout(ctx, peerQueryTimeout)
 	pong, err := s.peers.To(old.PeerAddr).Ping(pingCtx)
 	cancel()
+	if err == nil && pong.NodeID == n.ID && old.BootID != n.BootID {
+		s.recordDuplicate(n, "")
+	}
 	evidence := sched.EvidenceNone
 	if err != nil {
 		evidence = t.s.probeNodes(ctx, []api.ProbeTarget{{NodeID: n.ID, PeerAddr: old.PeerAddr}})[n.ID]

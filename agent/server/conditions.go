@@ -52,7 +52,7 @@ func (s *Server) checkLog() error {
 	return nil
 }
 
-// serverConditions returns the known conditions by the ID of the server that they concern.
+// serverConditions returns the known conditions by the ID of the server that they concern, or of a cloned node.
 func (s *Server) serverConditions() map[string][]state.Condition {
 	reported := map[string][]state.Condition{s.cfg.NodeID: s.conditions.List()}
 	for id, resp := range s.voterPoll.Load().responses {
@@ -70,6 +70,14 @@ func (s *Server) serverConditions() map[string][]state.Condition {
 				byServer[c.Subject] = append(byServer[c.Subject], c)
 			}
 		}
+	}
+
+	duplicates := s.currentDuplicates()
+	for _, resp := range s.voterPoll.Load().responses {
+		maps.Copy(duplicates, resp.Duplicates)
+	}
+	for id, c := range duplicates {
+		byServer[id] = append(byServer[id], c)
 	}
 	return byServer
 }

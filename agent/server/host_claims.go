@@ -39,6 +39,7 @@ func (s *Server) checkClaims(ctx context.Context, n *state.Node) error {
 // checkUnique compares a worker's new name or address with those of the other nodes.
 func (s *Server) checkUnique(ctx context.Context, snap *state.Snapshot, n *state.Node, renamed, moved bool) error {
 	if old := snap.Node(n.ID); old != nil && renamed && moved && s.respondsAt(ctx, n.ID, old.PeerAddr) {
+		s.recordDuplicate(n, "")
 		return api.NewError(api.CodeConflict, "do not copy a data directory: join this machine with an empty one",
 			"register node %s (%s): node %s at %s already has this ID", n.Name, n.ID, old.Name, old.PeerAddr)
 	}

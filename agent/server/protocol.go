@@ -49,8 +49,15 @@ func (s *Server) Register(
 		return nil, api.NewError(api.CodeForbidden, "", "agent %q cannot register node %q", caller.NodeID,
 			nodeID(req.Node))
 	}
-	if err := errors.Join(s.checkMember(req.Node.ID, 0), s.checkCluster(req.ClusterID, "node "+req.Node.Name),
-		s.checkHistory(req.History, "node "+req.Node.Name), s.store.Snapshot().CheckPool(req.Node)); err != nil {
+	name := "node " + req.Node.Name
+	if err := errors.Join(s.checkMember(req.Node.ID, 0), s.checkCluster(req.ClusterID, name)); err != nil {
+		return nil, err
+	}
+	if req.Duplicate != "" || superseded(s.store.Snapshot().Node(req.Node.ID), req.Node) {
+		s.recordDuplicate(req.Node, req.Duplicate)
+		return &api.RegisterResponse{Duplicate: true}, nil
+	}
+	if err := errors.Join(s.checkHistory(req.History, name), s.store.Snapshot().CheckPool(req.Node)); err != nil {
 		return nil, err
 	}
 	if err := s.checkClaims(ctx, req.Node); err != nil {
@@ -302,6 +309,6 @@ func (s *Server) Progress(context.Context) (*api.ProgressResponse, error) {
 		NodeID: s.cfg.NodeID, ClusterID: snap.ClusterID(), AppliedIndex: snap.Index(), LastTerm: s.raft.Term(),
 		Level: state.MaxLevel, Version: s.cfg.Version, Readings: s.fsm.Readings(), Date: s.cfg.Clock().UnixNano(),
 		Epoch: snap.Epoch(), Generation: snap.Generation(), Conditions: s.conditions.List(),
-		Leads: s.Leads(), Reaches: s.voterPoll.Load().reaches,
+		Leads: s.Leads(), Reaches: s.voterPoll.Load().reaches, Duplicates: s.currentDuplicates(),
 	}, nil
 }

@@ -113,6 +113,8 @@ type Server struct {
 	conditions *condition.Set
 	voterPoll  atomic.Pointer[voterPoll] // the latest; never nil
 
+	duplicates sync.Map // a duplicate by node ID
+
 	auditLog *audit.Log
 	backups  *backup.Scheduler
 	removals recentRemovals // recently removed servers

@@ -133,9 +133,7 @@ func (s *Server) giveUp(c *call, sent bool, err error) error {
 		return api.NewError(api.CodeUnknownOutcome, "retry with the header "+api.HeaderRequestID+": "+c.requestID,
 			"the write may or may not have been applied: %s", s.failureReason(c, err))
 	case errors.Is(err, api.ErrNotLeader), errors.Is(err, api.ErrNoLeader), noServer, c.rt.Write && outOfTime:
-		return api.NewError(api.CodeNoLeader,
-			"run `drover server members`, start servers until there is a quorum, then try again", "%s",
-			s.failureReason(c, err))
+		return api.NewError(api.CodeNoLeader, s.noLeaderAdvice(), "%s", s.failureReason(c, err))
 	}
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/state"
 )
 
@@ -69,8 +70,10 @@ func denyOrigin(w http.ResponseWriter, _ *http.Request) {
 
 // noLeader describes why there is no leader, from this agent's point of view.
 func (s *Server) noLeader() string {
-	if err := s.isolation(); err != nil {
-		return "no leader: " + err.Error()
+	if l := s.b.Links; l != nil {
+		if err := errs.First(l.Isolation(), l.LogFailure()); err != nil {
+			return "no leader: " + err.Error()
+		}
 	}
 
 	alive := map[string]bool{}

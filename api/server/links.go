@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/state"
 )
 
 // Links describes an agent's connections to the rest of its cluster.
@@ -17,6 +19,8 @@ type Links interface {
 	LeaderElsewhere() bool
 	// Isolation returns why this agent cannot connect to any live server, or nil.
 	Isolation() error
+	// LogFailure returns why this server cannot write its Raft log, or nil.
+	LogFailure() error
 }
 
 // substitute returns the address of the server that must handle a user's request because this server's state is
@@ -41,4 +45,55 @@ func (s *Server) isolation() error {
 		return nil
 	}
 	return s.b.Links.Isolation()
+}
+
+// reconnectCommand returns the command with which other servers find this agent if gossip shows no quorum, or "".
+// Nobody knows the addresses of servers that have all moved, but this agent knows its own.
+func (s *Server) reconnectCommand() string {
+	alive := map[string]bool{}
+	for _, m := range s.b.Cluster.Members() {
+		if m.Server && m.Status == api.MemberAlive {
+			alive[m.ID] = true
+		}
+	}
+
+	reachable, voters := countVoters(s.b.Cluster.RaftPeers(), alive)
+	self := s.b.Cluster.Self()
+	seesQuorum := reachable > voters/2 || voters == 0 && len(alive) > 0
+	if seesQuorum || self.GossipAddr == "" {
+		return ""
+	}
+	return suggest.Command("server join", "", self.GossipAddr)
+}
+
+// noLeaderAdvice returns what a user should do if no leader responds.
+func (s *Server) noLeaderAdvice() string {
+	if s.isolation() != nil {
+		return "allow TCP connections from this node to those addresses"
+	}
+
+	if s.b.Links != nil && s.b.Links.LogFailure() != nil {
+		return "free up space or repair the disk, then try again"
+	}
+
+	advice := "run `drover server members`, start servers until there is a quorum, then try again"
+	if command := s.reconnectCommand(); command != "" {
+		advice += "; if they have new addresses, run `" + command + "` on each of them"
+	}
+	return advice
+}
+
+// suggestReconnect adds reconnectCommand to the problem that there is no leader.
+func (s *Server) suggestReconnect(o *state.Overview) {
+	for i := range o.Problems {
+		p := &o.Problems[i]
+		if p.Kind != state.ProblemNoLeader {
+			continue
+		}
+		if command := s.reconnectCommand(); command != "" {
+			p.Suggestions = append(p.Suggestions, state.Suggested{
+				Text: "If the other servers have new addresses, run on each of them", Command: command,
+			})
+		}
+	}
 }

@@ -80,7 +80,9 @@ func (s *Server) buildOverview() cachedOverview {
 // overviewOf returns the overview of the namespaces for which visible returns true.
 func (s *Server) overviewOf(visible func(namespace string) bool) *state.Overview {
 	snap := s.b.State.Snapshot()
-	return s.b.Decider.Overview(snap, s.clusterHealth(), visible, max(snap.LatestTime(), s.b.Now()))
+	o := s.b.Decider.Overview(snap, s.clusterHealth(), visible, max(snap.LatestTime(), s.b.Now()))
+	s.suggestReconnect(o)
+	return o
 }
 
 // clusterHealth returns the status of the servers as seen by this server.

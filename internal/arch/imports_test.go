@@ -115,6 +115,7 @@ var allowedImports = map[string][]string{
 	"internal/preflight":     {"agent/config", "api", "network/nft", "runtime", "state", "volumes/pool"},
 	"internal/checkstatus":   {"state"},
 	"internal/condition":     {"state"},
+	"internal/machineid":     {},
 	"internal/suggest":       {},
 	"internal/sentence":      {},
 	"internal/clienttls":     {"api", "trust"},

@@ -70,6 +70,7 @@ func machineKinds() []Kind {
 		{
 			Code: state.ConditionRaftLogFailing, RaiseAfter: 2 * time.Second, ClearAfter: 5 * time.Second,
 			StopsVoter: true,
+			Causes:     []string{state.ProblemNoLeader},
 			Summary:    "cannot write its Raft log",
 			Advice:     "Nodes use the other servers. Free up space, or repair or replace the disk.",
 		},
@@ -108,6 +109,11 @@ func machineKinds() []Kind {
 			Code: state.ConditionHeartbeatFailing, RaiseAfter: 10 * time.Second, NeedsLeader: true,
 			Summary: "cannot send heartbeats to the monitoring service",
 			Advice:  "That service may report the cluster as down. Check the URL with `drover alert test`.",
+		},
+		{
+			Code: state.ConditionDuplicateNode, Combined: true,
+			Summary: "has a clone",
+			Advice:  "That machine is refused. To make it a new node, empty its data directory and join it again.",
 		},
 		{
 			Code:    state.ConditionSnapshotsFailing,

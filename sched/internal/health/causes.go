@@ -154,6 +154,9 @@ func (f *causeFinder) isLostNode(p *state.Problem) bool {
 
 // explains reports whether the problem of a machine can cause p on that machine.
 func (f *causeFinder) explains(cause, p *state.Problem) bool {
+	if p.Condition == state.ConditionDuplicateNode {
+		return false // it occurs on another machine
+	}
 	if f.isLostNode(cause) {
 		return !slices.Contains(condition.KindOf(p.Condition).Causes, state.ProblemNode)
 	}

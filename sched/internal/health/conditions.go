@@ -24,8 +24,24 @@ func FailureTolerance(cluster *state.ClusterHealth) int {
 	return max(0, tolerance)
 }
 
+// logsWithoutQuorum returns the voters that cannot write their logs, if that alone prevents a quorum.
+func logsWithoutQuorum(cluster *state.ClusterHealth) (ids []string) {
+	logFails := func(c state.Condition) bool { return c.Code == state.ConditionRaftLogFailing }
+	for _, s := range cluster.Servers {
+		if s.Voter && slices.ContainsFunc(cluster.Conditions[s.ID], logFails) {
+			ids = append(ids, s.ID)
+		}
+	}
+
+	if cluster.Voters-len(ids) > cluster.Voters/2 {
+		return nil
+	}
+	return ids
+}
+
 // checkConditions reports the conditions of ready nodes and live servers. Their times are wall-clock times.
 func (o *overview) checkConditions() {
+	o.checkDuplicates()
 	for n := range o.snap.Nodes() {
 		if n.Status != state.NodeStatusReady {
 			continue

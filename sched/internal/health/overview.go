@@ -126,7 +126,7 @@ func (o *overview) checkServers() {
 	c := &o.out.Cluster
 	if c.Leader == "" {
 		o.add(state.Problem{
-			Kind: state.ProblemNoLeader, Subject: clusterSubject(),
+			Kind: state.ProblemNoLeader, Subject: clusterSubject(), NodeIDs: logsWithoutQuorum(c),
 			What: "no leader is elected",
 			Why: fmt.Sprintf("%s A quorum of %d of %d servers must be reachable.", o.effectOfNoLeader(),
 				c.Voters/2+1, c.Voters),

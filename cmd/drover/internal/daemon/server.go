@@ -73,10 +73,13 @@ func MemberList(verbose bool) cli.List[api.Member] {
 func newServerJoin(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "join <address>...",
-		Short: "Join the agent to an open cluster",
+		Short: "Connect the agent to other agents",
 		Long: `Make the connected agent join the gossip pool of the agents at the given addresses.
 An address is a host, or host:port if the gossip port is not 4648. Normally,
 retry_join in the agent's configuration does this automatically.
+
+If all servers have new addresses, run it as root on each machine with the address of
+one server. This also works in a secure cluster.
 
 To add a machine to a cluster created by "drover up", use "drover join" instead.`,
 		Example: "  drover server join 10.0.0.1\n  drover server join 10.0.0.1:4648 10.0.0.2:4648",

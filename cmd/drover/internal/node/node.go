@@ -15,6 +15,7 @@ func NewCommand(a *cli.App) *cobra.Command {
 		newNodeDrain(a),
 		newNodeLost(a),
 		newNodeRemove(a),
+		newNodeAdopt(a),
 		newNodeWhy(a),
 		newNodeRoom(a),
 		newNodePool(a),

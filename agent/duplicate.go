@@ -1,0 +1,172 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/agent/internal/datadir"
+	"github.com/drover-io/drover/agent/node"
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/machineid"
+	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/state"
+)
+
+// duplicateQueryTimeout limits each request of an agent that may be a copy.
+const duplicateQueryTimeout = 3 * time.Second
+
+// checkMachine returns an error if the data directory is a copy that no operator has adopted. It runs before gossip,
+// Raft and the tasks start, so that a copy cannot displace the original, vote in its name or use its old volumes.
+func (a *Agent) checkMachine(ctx context.Context) error {
+	here := a.machine()
+	if here == nil {
+		return nil
+	}
+	record, err := machineid.Load(a.cfg.DataDir)
+	if err != nil {
+		return err
+	}
+
+	restores := a.opts.Membership != nil && a.opts.Membership.Restore != ""
+	if record.NodeID == a.NodeID() && !restores {
+		if err := a.checkOwner(ctx, record, *here); err != nil {
+			return err
+		}
+	}
+	a.saveMachine(machineid.Record{NodeID: a.NodeID(), Owner: *here})
+	return nil
+}
+
+// machine describes this host. It returns nil for a simulated one without an ID.
+func (a *Agent) machine() *machineid.Machine {
+	switch {
+	case a.opts.MachineID != "":
+		return &machineid.Machine{ID: a.opts.MachineID, Hostname: a.cfg.Name, PeerAddr: a.addrs.peer}
+	case a.opts.Drivers != nil:
+		return nil
+	}
+	return new(machineid.Read(a.addrs.peer, a.self.id.BootID))
+}
+
+func (a *Agent) saveMachine(r machineid.Record) {
+	if err := r.Save(a.cfg.DataDir); err != nil { // watchDisk reports the cause
+		a.log.Warn("cannot record which machine the data directory belongs to", "error", err)
+	}
+}
+
+// checkOwner refuses or adopts a data directory that belongs to another machine.
+func (a *Agent) checkOwner(ctx context.Context, record machineid.Record, here machineid.Machine) error {
+	owner := record.Owner
+	wasRefused := record.Refused != nil && here.Difference(*record.Refused) == ""
+
+	var reason string
+	switch difference := here.Difference(owner); {
+	case owner.PeerAddr != here.PeerAddr && a.runsAt(ctx, owner.PeerAddr):
+		reason = "the node was found running at " + owner.PeerAddr
+	case wasRefused && record.Adopted:
+		return a.adopt(ctx)
+	case wasRefused:
+		reason = record.Reason
+	case difference != "":
+		reason = fmt.Sprintf("it was last used by %s at %s, which has another %s", owner.Hostname, owner.PeerAddr,
+			difference)
+	default:
+		return nil
+	}
+
+	if !wasRefused || record.Adopted { // a needless write could undo a concurrent `drover node adopt`
+		a.saveMachine(machineid.Record{NodeID: record.NodeID, Owner: owner, Refused: &here, Reason: reason})
+	}
+	return a.reportDuplicate(ctx, reason)
+}
+
+// runsAt reports whether an agent with this node's ID responds at addr. This agent does not serve requests yet.
+func (a *Agent) runsAt(ctx context.Context, addr string) bool {
+	ctx, cancel := context.WithTimeout(ctx, duplicateQueryTimeout)
+	defer cancel()
+	pong, err := a.peers.To(addr).Ping(ctx)
+	return err == nil && pong.NodeID == a.NodeID()
+}
+
+// refuseSuperseded records the leader's verdict that another machine has newer data of this node. Otherwise restarts
+// would raise the boot counter until the leader accepts it.
+func (a *Agent) refuseSuperseded(ctx context.Context) error {
+	reason := node.ErrSuperseded.Error()
+	if here := a.machine(); here != nil {
+		a.saveMachine(machineid.Record{NodeID: a.NodeID(), Owner: *here, Refused: here, Reason: reason})
+	}
+	return a.reportDuplicate(ctx, reason)
+}
+
+// reportDuplicate tells the leader about this copy, and returns the error with which the agent exits.
+func (a *Agent) reportDuplicate(ctx context.Context, reason string) error {
+	req := &api.RegisterRequest{
+		ClusterID: a.self.ClusterID(), Duplicate: a.cfg.DataDir,
+		Node: &state.Node{ID: a.NodeID(), Name: a.cfg.Name, PeerAddr: a.addrs.peer},
+	}
+	report := func(ctx context.Context, server *api.Client) error {
+		_, err := server.NodeRegister(ctx, req)
+		return err
+	}
+	if err := a.peers.EachOf(ctx, a.savedServers(), duplicateQueryTimeout, report); err != nil {
+		a.log.Warn("cannot report this copy to the cluster", "error", err)
+	}
+
+	return fmt.Errorf("%s is a copy of the data directory of node %s: %s. To add this machine as a new node, empty "+
+		"the directory and join again. To replace the node and use this copy of its volumes, stop the other machine "+
+		"and run `drover node adopt %s`", a.cfg.DataDir, a.NodeID(), reason, suggest.Quote(a.cfg.DataDir))
+}
+
+// savedServers returns the likely peer addresses of other servers, without the help of gossip.
+func (a *Agent) savedServers() (addrs []string) {
+	const maxMembers = 3 // the list starts with the servers
+
+	var candidates []string
+	record, _ := machineid.Load(a.cfg.DataDir) // checkMachine has read it
+	if a.cfg.Server.Enabled {
+		candidates = append(candidates, record.Owner.PeerAddr)
+	}
+	if m := a.peerTLS.keys(); m != nil {
+		candidates = append(candidates, m.Peers...)
+	}
+	saved, _ := readMembers(a.self.dir.Path(membersFile)) // only one of the sources
+	for _, addr := range slices.Concat(saved.Members[:min(len(saved.Members), maxMembers)], a.cfg.Server.RetryJoin) {
+		candidates = append(candidates, cmp.Or(hostOf(addr), addr))
+	}
+
+	for _, candidate := range append(candidates, a.cfg.Client.Servers...) {
+		addr, err := config.JoinAddr(candidate, a.cfg.Ports.RPC)
+		if err == nil && addr != a.addrs.peer && !slices.Contains(addrs, addr) {
+			addrs = append(addrs, addr)
+		}
+	}
+	return addrs
+}
+
+// adopt makes this machine the node. Its boot counter overtakes the original's, so that the leader refuses that one.
+func (a *Agent) adopt(ctx context.Context) error {
+	// A copied log lacks the original's later votes and entries. If the others have a leader, rejoin without it.
+	if a.self.dir.hasLog() && a.anotherServerLeads(ctx) {
+		log := a.self.dir.Path(datadir.LogDir)
+		if err := os.Rename(log, fmt.Sprintf("%s.copied-%d", log, a.self.Boot())); err != nil {
+			return fmt.Errorf("move the copied Raft log away: %w", err)
+		}
+	}
+
+	a.log.Warn("this machine replaces the node, as an operator has requested", "node_id", a.NodeID())
+	return a.self.AdoptBoot(uint64(max(time.Now().UnixMilli(), 0)))
+}
+
+func (a *Agent) anotherServerLeads(ctx context.Context) bool {
+	return slices.ContainsFunc(a.savedServers(), func(addr string) bool {
+		ctx, cancel := context.WithTimeout(ctx, duplicateQueryTimeout)
+		defer cancel()
+		got, err := a.peers.Server(addr).Progress(ctx)
+		return err == nil && got.Leads && got.NodeID != a.NodeID() && got.ClusterID == a.self.ClusterID()
+	})
+}
