@@ -17,6 +17,7 @@ import (
 
 	"github.com/drover-io/drover/internal/simnet"
 	"github.com/drover-io/drover/internal/soak"
+	"github.com/drover-io/drover/internal/soak/jobgen"
 	"github.com/drover-io/drover/internal/soak/workload"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
@@ -112,6 +113,9 @@ func (p *program) listen() error {
 		return nil
 	}
 	for addr, handler := range p.Handlers() {
+		if strings.HasPrefix(addr, jobgen.UnreachableIP+":") { // a simulated host has no separate loopback interface
+			continue
+		}
 		ln, err := p.host.Listen(context.Background(), addr)
 		if err != nil {
 			return err

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -27,6 +27,7 @@ var (
 	soakFirst  = flag.Uint64("soak.seed", 1, "first seed of TestSoak")
 	soakSeeds  = flag.Uint64("soak.seeds", 3, "number of seeds of TestSoak")
 	soakRounds = flag.Int("soak.rounds", 5, "rounds for each seed of TestSoak")
+	soakFaults = flag.String("soak.faults", "", "the only faults of TestSoak, such as disk-full:leader,rpc-in")
 )
 
 // TestSoak runs the model of package soak in virtual time, on a secure cluster of four nodes. Only the network and the
@@ -44,12 +45,16 @@ func TestSoak(t *testing.T) {
 				s := newSoakCluster(c)
 				defer s.close()
 				o := soak.Options{Seed: seed, Rounds: *soakRounds, ConvergeTimeout: 4 * time.Minute, LongFaults: true}
+				if err := o.SelectFaults(*soakFaults, false); err != nil {
+					t.Fatal(err)
+				}
+				o.PartialFaults = o.PartialFaults[:tier.Repeats(len(o.PartialFaults), 1)]
 				if testing.Verbose() {
 					o.Progress = func(line string) { t.Log(line) }
 				}
 				if err := soak.Run(t.Context(), s, o); err != nil {
 					t.Errorf("%v\nrepeat: go test ./agent/agenttest -run TestSoak -soak.seeds 1 -soak.seed %d "+
-						"-soak.rounds %d", err, seed, o.Rounds)
+						"-soak.rounds %d -soak.faults=%s", err, seed, o.Rounds, *soakFaults)
 				}
 			}, prepareSoak)
 		})
@@ -152,18 +157,14 @@ func (s *soakCluster) RestartJob(ctx context.Context, node int, namespace, id st
 	return ctx.Err()
 }
 
-func (s *soakCluster) Health(ctx context.Context, node int) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+func (s *soakCluster) Health(ctx context.Context, node int) ([]state.Problem, error) {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	o, err := s.API(node).Overview(ctx)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	var b strings.Builder
-	for _, p := range o.Problems {
-		fmt.Fprintf(&b, "%s: %s: %s\n", p.Subject.Name, p.What, p.Why)
-	}
-	return b.String(), nil
+	return o.Problems, nil
 }
 
 func (s *soakCluster) Processes() (all []soak.Process) {
@@ -290,6 +291,41 @@ func (s *soakCluster) Cut(a, b int, cut bool) error {
 	} else {
 		s.c.Net.Mend(x, y)
 	}
+	return nil
+}
+
+func (s *soakCluster) BlockPorts(node int, d soak.Direction, ports []int) (func() error, error) {
+	for _, other := range s.c.Others(s.c.Nodes[node]) {
+		from, to := other.Host, s.c.Nodes[node].Host
+		if d == soak.Outbound {
+			from, to = to, from
+		}
+		for _, port := range ports {
+			s.c.Net.BlockPort(from, to, port)
+		}
+	}
+	return func() error {
+		s.c.Net.Heal()
+		return nil
+	}, nil
+}
+
+// BreakDisk fails only the agent's checks of its disk. Other writes succeed.
+func (s *soakCluster) BreakDisk(node int, how soak.DiskFault) (func() error, error) {
+	n := s.c.Nodes[node]
+	n.ReadOnly.Store(true)
+	n.Full.Store(how == soak.DiskFull)
+	return func() error {
+		n.ReadOnly.Store(false)
+		n.Full.Store(false)
+		return nil
+	}, nil
+}
+
+func (s *soakCluster) Readdress(node int) error {
+	ip := netip.MustParseAddr(s.IP(node)).As4()
+	ip[2]++
+	s.c.Nodes[node].Move(netip.AddrFrom4(ip).String())
 	return nil
 }
 

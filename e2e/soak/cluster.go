@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -9,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -20,6 +22,7 @@ import (
 	"github.com/drover-io/drover/internal/soak"
 	"github.com/drover-io/drover/internal/testing/csiplugin"
 	"github.com/drover-io/drover/network/nft"
+	"github.com/drover-io/drover/state"
 )
 
 // cluster adapts a testbed to the interfaces of the soak model.
@@ -76,18 +79,21 @@ func (c *cluster) RunAction(ctx context.Context, node int, job, action string) (
 	return out, nil
 }
 
-func (c *cluster) Health(ctx context.Context, node int) (string, error) {
+// Health also checks that the command exits with 1 exactly if it lists a problem.
+func (c *cluster) Health(ctx context.Context, node int) ([]state.Problem, error) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	out, err := c.bed.Nodes[node].Drover(ctx, "health")
-	var exit *exec.ExitError
-	switch {
-	case err == nil:
-		return "", nil
-	case errors.As(err, &exit) && exit.ExitCode() == 1 && !strings.HasPrefix(out, "Error:"):
-		return out, nil
+	out, err := c.bed.Nodes[node].Drover(ctx, "health", "--json")
+	code := 0
+	if exit := new(exec.ExitError); errors.As(err, &exit) {
+		code = exit.ExitCode()
 	}
-	return "", fmt.Errorf("drover health: %w: %s", err, out)
+
+	var o state.Overview
+	if json.Unmarshal([]byte(out), &o) != nil || code != min(len(o.Problems), 1) {
+		return nil, errors.Join(fmt.Errorf("drover health: %s", out), err)
+	}
+	return o.Problems, nil
 }
 
 func (c *cluster) Exited(node int) error {
@@ -123,10 +129,11 @@ func (c *cluster) StopTasks(ctx context.Context, node int) error {
 
 func (c *cluster) PowerOff(node int) error {
 	n := c.bed.Nodes[node]
-	if err := n.Crash(); err != nil {
+	nodeID, err := idOf(n)
+	if err := errors.Join(err, n.Crash()); err != nil {
 		return err
 	}
-	return removeCgroups(n)
+	return removeCgroups(nodeID)
 }
 
 func (c *cluster) PowerOn(node int) error {
@@ -169,6 +176,37 @@ func dropTo(from *testbed.Node, to net.IP, drop bool) error {
 		return netlink.NeighDel(wrong)
 	})
 }
+
+func (c *cluster) BlockPorts(node int, d soak.Direction, ports []int) (func() error, error) {
+	var list []string
+	for _, port := range ports {
+		list = append(list, strconv.Itoa(port))
+	}
+
+	match := "ip protocol { tcp, udp } th dport { " + strings.Join(list, ", ") + " }"
+	if d == soak.Inbound {
+		return c.bed.Nodes[node].DropPackets(match, "")
+	}
+	return c.bed.Nodes[node].DropPackets("", match)
+}
+
+func (c *cluster) LosePackets(node, percent int) (func() error, error) {
+	match := fmt.Sprint("numgen random mod 100 < ", percent)
+	return c.bed.Nodes[node].DropPackets(match, match)
+}
+
+func (c *cluster) BreakDisk(node int, how soak.DiskFault) (func() error, error) {
+	switch n := c.bed.Nodes[node]; how {
+	case soak.DiskFull:
+		return n.FillDisk()
+	case soak.DiskHanging:
+		return n.FreezeDisk()
+	default:
+		return nil, n.AbortDisk()
+	}
+}
+
+func (c *cluster) Readdress(node int) error { return c.bed.Nodes[node].Move() }
 
 func (c *cluster) KillDaemon(node int, name string) error {
 	for _, p := range c.bed.Nodes[node].Processes() {

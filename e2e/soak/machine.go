@@ -81,7 +81,7 @@ func (c *cluster) Processes() (all []soak.Process) {
 }
 
 func idOf(n *testbed.Node) (string, error) {
-	id, err := os.ReadFile(filepath.Join(n.Dir, "data", "node-id"))
+	id, err := os.ReadFile(filepath.Join(n.Path(n.Dir), "data", "node-id"))
 	return strings.TrimSpace(string(id)), err
 }
 
@@ -97,13 +97,9 @@ func cgroups(nodeID, pattern string) []string {
 
 // removeCgroups removes the cgroups of a machine that is off. A real machine loses them with its kernel, but this one
 // shares the host's.
-func removeCgroups(n *testbed.Node) error {
-	nodeID, err := idOf(n)
-	if err != nil {
-		return err
-	}
+func removeCgroups(nodeID string) error {
 	// Removal fails until the killed processes have exited.
-	_, err = waitfor.Poll(context.Background(), time.Minute, 20*time.Millisecond, func(context.Context) (err error) {
+	_, err := waitfor.Poll(context.Background(), time.Minute, 20*time.Millisecond, func(context.Context) (err error) {
 		for _, top := range cgroups(nodeID, "") {
 			err = errors.Join(err, removeDirs(top))
 		}
@@ -139,7 +135,7 @@ func (c *cluster) Resources(node int) (all []soak.Resource, err error) {
 			}
 		}
 	}
-	add("directory", true, glob(n.Dir, "data/client/allocs/*")...)
+	add("directory", true, glob(n.Path(n.Dir), "data/client/allocs/*")...)
 	add("cgroup", false, cgroups(nodeID, "*")...)
 	mounts, err := os.ReadFile(n.Path("/proc/1/mounts"))
 	for line := range strings.Lines(string(mounts)) {

@@ -5,6 +5,9 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"time"
@@ -18,6 +21,7 @@ import (
 type options struct {
 	soak.Options
 	drover, workload string
+	faults           string
 
 	jobs     uint64
 	scenario string
@@ -41,6 +45,8 @@ func start() error {
 	flag.StringVar(&o.workload, "workload", "bin/workload", "path of the program that the tasks run")
 	flag.Uint64Var(&o.Seed, "seed", 1, "selects the operations and faults, or the first generated job (SEED)")
 	flag.IntVar(&o.Rounds, "rounds", 15, "number of rounds (ROUNDS)")
+	flag.StringVar(&o.faults, "faults", "",
+		"inject only these partial faults, such as disk-full:leader,rpc-in, and run no rounds (FAULTS)")
 	flag.DurationVar(&o.ConvergeTimeout, "settle", 4*time.Minute,
 		"how long the cluster may take to converge after a round or an edit")
 	flag.Uint64Var(&o.jobs, "jobs", 0, "run this many generated jobs instead of rounds with faults (JOBS)")
@@ -50,6 +56,9 @@ func start() error {
 	flag.Parse()
 	if o.Rounds < 1 || o.parallel < 1 || o.parallel > 100 || flag.NArg() > 0 {
 		return errors.New("usage: soak [--seed N] [--rounds N | --jobs N [--parallel 1..100]], with at least one round")
+	}
+	if err := o.SelectFaults(o.faults, true); err != nil {
+		return err
 	}
 	if os.Geteuid() != 0 {
 		return errors.New("the soak test runs containers: run it as root")
@@ -79,7 +88,19 @@ func start() error {
 }
 
 func runRounds(ctx context.Context, dir string, o options) error {
-	return withCluster(ctx, testbed.Options{Dir: dir, Servers: 3, Clients: 1}, o, func(c *cluster) (err error) {
+	ln, err := net.Listen("tcp4", ":0") // in the bridge's network namespace
+	if err != nil {
+		return err
+	}
+	o.Webhook = &soak.Webhook{}
+	receiver := &httptest.Server{Listener: ln, Config: &http.Server{Handler: o.Webhook}}
+	receiver.Start()
+	defer receiver.Close()
+
+	bed := testbed.Options{Dir: dir, Servers: 3, Clients: 1, OwnDisks: true, ConfigFor: func(host net.IP) string {
+		return testbed.CSIConfig + fmt.Sprintf(`server { webhook = "http://%s:%d" }`, host, ln.Addr().(*net.TCPAddr).Port)
+	}}
+	return withCluster(ctx, bed, o, func(c *cluster) (err error) {
 		if err := c.bed.CheckEncryption(); err != nil {
 			return err
 		}
@@ -92,7 +113,11 @@ func runRounds(ctx context.Context, dir string, o options) error {
 		}
 
 		if err := soak.Run(ctx, c, o.Options); err != nil {
-			return fmt.Errorf("%w\nTo repeat: make soak SEED=%d ROUNDS=%d", err, o.Seed, o.Rounds)
+			selection := fmt.Sprint("ROUNDS=", o.Rounds)
+			if o.faults != "" {
+				selection = "FAULTS=" + o.faults
+			}
+			return fmt.Errorf("%w\nTo repeat: make soak SEED=%d %s", err, o.Seed, selection)
 		}
 		return nil
 	})

@@ -204,13 +204,17 @@ func (m *Machine) SetPortMTU(mtu int) error {
 	return netlink.LinkSetMTU(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: linkName(m)}}, mtu)
 }
 
-// Readdress assigns a new IP address to a running machine. Its processes keep running.
+// Readdress assigns a new IP address to a machine. If it is on, its processes keep running.
 func (m *Machine) Readdress() error {
 	pid := m.InitPID()
-	if m.local != nil || pid == 0 {
-		return fmt.Errorf("machine %s is off or has no network namespace", m.Name)
+	if m.local != nil {
+		return fmt.Errorf("machine %s has no network namespace", m.Name)
 	}
 	ip := m.wire.nextIP()
+	if pid == 0 {
+		m.IP = ip
+		return nil
+	}
 	if err := readdress(pid, m.IP, ip, m.wire.HostIP()); err != nil {
 		return fmt.Errorf("assign machine %s the address %s: %w", m.Name, ip, err)
 	}

@@ -1,11 +1,14 @@
 package testbed
 
-import "os"
+import (
+	"errors"
+	"os"
+)
 
 // Reinstall simulates replacing a machine that is off. The new machine boots under the same name with an empty data
 // directory, and runs `drover join` with the given arguments.
 func (n *Node) Reinstall(newAddress bool, join ...string) error {
-	if err := os.RemoveAll(n.dataDir()); err != nil {
+	if err := errors.Join(os.RemoveAll(n.dataDir()), os.RemoveAll(n.diskImage())); err != nil {
 		return err
 	}
 	if err := n.Boot(); err != nil {

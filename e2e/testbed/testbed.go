@@ -38,6 +38,9 @@ type Options struct {
 	// Containerd is the path of a containerd binary to start on each machine before its agent. If it is empty, the
 	// agent uses its embedded containerd.
 	Containerd string
+	// OwnDisks puts each data directory on a file system of its own, which a test can break. It needs root and machines
+	// with their own mounts. Use Machine.Path to reach the files.
+	OwnDisks bool
 	// ServersOnly makes the servers run no allocations.
 	ServersOnly bool
 	// Loopback runs all agents on the host's loopback interface, each with its own ports, instead of on machines. It is

@@ -8,6 +8,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/testing/csiplugin"
+	"github.com/drover-io/drover/state"
 )
 
 // Cluster is a running cluster under test. Nodes are numbered from 0. The model tracks the state of each node and never
@@ -27,8 +28,8 @@ type Cluster interface {
 	CSIPlugin() (task string, storage *csiplugin.Storage)
 	// RestartJob is the equivalent of `drover job restart`.
 	RestartJob(ctx context.Context, node int, namespace, id string) error
-	// Health is the equivalent of `drover health`. It returns the problems, or "" if there are none.
-	Health(ctx context.Context, node int) (string, error)
+	// Health is the equivalent of `drover health`. It returns the problems.
+	Health(ctx context.Context, node int) ([]state.Problem, error)
 
 	// Processes returns the workload's processes on all machines, without querying an agent.
 	Processes() []Process
@@ -66,7 +67,32 @@ type Cluster interface {
 	Reinstall(ctx context.Context, node int) error
 	// Cut blocks or restores all traffic between two running machines. It is idempotent.
 	Cut(a, b int, cut bool) error
+	// BlockPorts drops the packets for the given ports that a machine receives from, or sends to, the other machines.
+	BlockPorts(node int, d Direction, ports []int) (unblock func() error, err error)
+	// BreakDisk breaks the disk of a machine's data directory. repair is nil if that takes a reboot.
+	BreakDisk(node int, how DiskFault) (repair func() error, err error)
+	// Readdress gives a powered-off machine a new IP address. No other method is called meanwhile.
+	Readdress(node int) error
 }
+
+// Direction is the direction of a packet, as seen from a machine.
+type Direction int
+
+// Directions.
+const (
+	Inbound Direction = iota
+	Outbound
+)
+
+// DiskFault is a way in which a disk fails.
+type DiskFault int
+
+// Disk faults.
+const (
+	DiskReadOnly DiskFault = iota
+	DiskFull
+	DiskHanging // only with a Kernel
+)
 
 // Kernel is implemented by a Cluster whose machines have a kernel. Without it the job mix uses the host network, and
 // the faults and rules that need these methods are skipped.
@@ -78,6 +104,8 @@ type Kernel interface {
 	FlushFirewall(node int) error
 	// DamageNetwork removes a random part of the links, routes, addresses and sysctls that the agent has configured.
 	DamageNetwork(node int, r *rand.Rand) error
+	// LosePackets drops a part of the packets between a machine and the others, in both directions.
+	LosePackets(node, percent int) (restore func() error, err error)
 	// Responders returns the IDs of the allocations that respond to requests for a host on a port of a node's ingress.
 	// expected is the number of allocations to look for.
 	Responders(ctx context.Context, node, port int, host string, expected int) ([]string, error)

@@ -159,8 +159,8 @@ func (m *model) outageIsVisible(ctx context.Context, j *job) error {
 	if err != nil {
 		return err
 	}
-	if !strings.Contains(problems, j.id) {
-		return fmt.Errorf("I6: health does not report that checks of %s fail: %q", j.id, problems)
+	if !strings.Contains(describeProblems(problems...), j.id) {
+		return fmt.Errorf("I6: health does not report that checks of %s fail: %q", j.id, describeProblems(problems...))
 	}
 	v, err := m.observe(ctx)
 	if err != nil {

@@ -38,16 +38,16 @@
 //	I18 no request to the autoscaled service fails, in a round without faults or once the cluster has converged
 //	I19 two allocations of a singleton's index never run at the same time
 //	I20 the replicated volume never has two writers, and no writer starts without the data that was replicated
-//
-// The seed determines the operations and faults and their timing. It does not determine how goroutines and processes
-// are scheduled, so a failure may take several runs to reproduce. The error from [Run] includes the seed and the
-// history.
+//	I35 once a [PartialFault] has failed a request or write for 30 s, `drover health` exits with 1 and names the node
+//	I36 a round without faults or broken jobs raises no alert
+//	I37 every alert is resolved before a round without faults, and at the end
 //
 // To extend the model, write one function and add it to the list at the top of its file:
 //
 //	jobs.go        a job: its file, and the values that its task must see
 //	operations.go  an operation: it calls the API and updates the model's expectations
 //	faults.go      a fault: it breaks something and returns the function that heals it
+//	partial.go     a fault that leaves a machine running; probes.go has the requests and writes of I35
 //	invariants.go  an invariant of a converged cluster: it returns an error while it does not hold
 //	monitors.go    an invariant that holds at all times
 //

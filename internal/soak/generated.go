@@ -32,6 +32,7 @@ func (m *model) editGeneratedJobs(ctx context.Context) error {
 		if err := t.takeStep(ctx); err != nil {
 			return err
 		}
+		m.breaksJob = m.breaksJob || t.step().Action == jobgen.Break
 	}
 	return nil
 }
@@ -48,6 +49,7 @@ func soakScenario(r *rand.Rand) jobgen.Scenario {
 // stopped jobs, remove nodes with their volumes and change the default network mode. A round must also end healthy.
 func conflictsWithOperations(s jobgen.Step) bool {
 	return s.Failed || s.Action == jobgen.Stop || s.Want.Batch() ||
+		slices.ContainsFunc(s.Want.Groups, (*jobgen.Group).Misbound) ||
 		slices.ContainsFunc(s.Want.Groups, func(g *jobgen.Group) bool { return g.Mode == "" || len(g.Volumes) > 0 })
 }
 

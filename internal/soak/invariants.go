@@ -277,8 +277,8 @@ func (m *model) checkVolumeLocation(v *api.VolumeView) error {
 // healthIsOK checks one direction of I6. See detectOutage for the other.
 func healthIsOK(ctx context.Context, m *model, _ *view) error {
 	problems, err := m.cluster.Health(ctx, m.nextNode())
-	if err == nil && problems != "" {
-		err = fmt.Errorf("health reports: %s", problems)
+	if err == nil && len(problems) > 0 {
+		err = fmt.Errorf("health reports: %s", describeProblems(problems...))
 	}
 	return err
 }

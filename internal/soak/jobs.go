@@ -105,6 +105,7 @@ group "g" {
     env {
       [[template "server" .]]
       DATA = "/data"
+      SYNC = "[[if .Bridge]]yes[[end]]" # only a real disk loses unsynced writes
     }
     volume_mount {
       volume      = "data"
@@ -144,6 +145,8 @@ group "g" {
     [[template "task" .]]
     env {
       [[template "server" .]]
+      DATA = "${NOMAD_TASK_DIR}"
+      SYNC = "yes"
     }
     template {
       destination = "local/flags.live"

@@ -64,6 +64,7 @@ func runBroken(ctx context.Context, m *model, r *rand.Rand) error {
 	return m.runChanged(ctx, r, func(j *job) bool { return isService(j) && j.stable }, func(s *spec) {
 		s.Release = m.nextID()
 		s.Broken = pick(r, []string{"crash", "check"})
+		m.breaksJob = true
 	})
 }
 
@@ -276,6 +277,7 @@ func drainNode(ctx context.Context, m *model, r *rand.Rand) error {
 	if slices.Contains(m.volumeNodes, n) {
 		// db cannot migrate away from its volume, so the deadline stops it along with any other remaining allocations.
 		spec.Deadline = 10 * time.Second
+		m.breaksJob = true
 		m.disrupt(n)
 		m.load.setMustSucceed(false)
 	}

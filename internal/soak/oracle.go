@@ -26,8 +26,15 @@ type rule struct {
 
 const progressRule = "progress"
 
-// rules returns the rules. Each may rely on those before it.
-func rules() []rule {
+// rules returns the rules for a job. Each may rely on those before it.
+func rules(want *jobgen.Job) []rule {
+	if slices.ContainsFunc(want.Groups, (*jobgen.Group).Misbound) {
+		return []rule{
+			{progressRule, stepHasFinished}, {progressRule, sleepingGroupsWake}, {progressRule, findTasks},
+			{"replicas", replicasRun}, {"health", deadRoutesAreReported},
+		}
+	}
+
 	return []rule{
 		{progressRule, stepHasFinished}, {progressRule, sleepingGroupsWake}, {progressRule, findTasks},
 		{"replicas", replicasRun}, {"replicas", batchCompletes}, {"reruns", batchRunsOnce},
@@ -73,7 +80,7 @@ func (t *trial) check(ctx context.Context) *violation {
 		}
 	})
 
-	for _, r := range rules() {
+	for _, r := range rules(o.want) {
 		if err := r.check(ctx, o); err != nil {
 			return &violation{r.name, err}
 		}
@@ -369,7 +376,7 @@ func (t *trial) problems(ctx context.Context) (all []string, err error) {
 		}
 		for _, p := range overview.Problems {
 			if p.Subject.Namespace == t.site.Namespace || p.Subject.Namespace == "" {
-				all = append(all, fmt.Sprintf("%s: %s: %s", p.Subject.Name, p.What, p.Why))
+				all = append(all, describeProblems(p))
 			}
 		}
 		return nil

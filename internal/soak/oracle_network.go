@@ -10,9 +10,11 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
+	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/soak/jobgen"
 	"github.com/drover-io/drover/internal/soak/workload"
 )
@@ -262,6 +264,46 @@ func routesReachTheirPorts(ctx context.Context, o *outcome) error {
 		}
 	}
 	return nil
+}
+
+// deadRoutesAreReported checks that `drover health` names each routed service whose task listens somewhere else. The
+// rule is not checked again after it has failed, because that would extend its deadline.
+func deadRoutesAreReported(ctx context.Context, o *outcome) error {
+	for _, g := range o.want.Groups {
+		for _, s := range g.Services {
+			if len(s.Routes) > 0 && g.Port(s.Port).Misbound != "" && o.unreported == nil {
+				o.unreported = o.awaitReport(ctx, s)
+			}
+		}
+	}
+	return o.unreported
+}
+
+// awaitReport sends requests to the first route of a service until `drover health` names the service.
+func (o *outcome) awaitReport(ctx context.Context, s *jobgen.Service) error {
+	r := s.Routes[0]
+	if r.TCP && o.kernel == nil {
+		return nil
+	}
+
+	for start := time.Now(); pause.For(ctx, pollInterval) == nil; {
+		for _, n := range o.nodes {
+			if got, err := o.route(n.index, r).get(ctx); err == nil {
+				return fmt.Errorf("route r%d on %s reaches %s", r.ID, n.name, listenerID(got.AllocID, got.Port))
+			}
+		}
+
+		isLate := time.Since(start) > reportWithin
+		problems, err := o.problems(ctx)
+		if slices.ContainsFunc(problems, func(p string) bool { return strings.HasPrefix(p, s.Name+":") }) {
+			return nil
+		}
+		if isLate {
+			return errors.Join(fmt.Errorf("route r%d of service %s has failed for %s, but health reports %q", r.ID,
+				s.Name, reportWithin, problems), err)
+		}
+	}
+	return ctx.Err()
 }
 
 // otherRoutesAreClosed checks that the ingress serves neither a service's name nor the paths outside a route's prefix.

@@ -115,7 +115,8 @@ func replicasRemain(_ context.Context, t *trial) error {
 // routesKeepServing checks that the unchanged routes of a group respond throughout its update, also if it was sleeping.
 func routesKeepServing(ctx context.Context, t *trial) error {
 	for _, u := range t.updates() {
-		if !u.startsFirst || u.replicas == 0 || !reflect.DeepEqual(u.old.Services, u.new.Services) {
+		isServed := u.replicas > 0 && !u.old.Misbound() && !u.new.Misbound()
+		if !u.startsFirst || !isServed || !reflect.DeepEqual(u.old.Services, u.new.Services) {
 			continue
 		}
 		for _, r := range u.old.Routes() {

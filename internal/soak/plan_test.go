@@ -52,3 +52,34 @@ func TestDefaultRunIncludesEverything(t *testing.T) {
 		}
 	}
 }
+
+func TestThreeSeedsCombineEveryPartialFaultWithEveryRole(t *testing.T) {
+	seen := map[PartialFault]bool{}
+	for seed := range uint64(3) {
+		o := Options{Seed: seed + 1, Rounds: 15}
+		if err := o.SelectFaults("", true); err != nil {
+			t.Fatal(err)
+		}
+		for _, f := range o.PartialFaults {
+			seen[f] = true
+		}
+	}
+	if got, want := len(seen), len(partialKinds())*len(roles()); got != want {
+		t.Errorf("got %d combinations, want %d", got, want)
+	}
+}
+
+func TestSelectListedFaults(t *testing.T) {
+	o := Options{Rounds: 15}
+	err := o.SelectFaults("disk-full:worker,rpc-in", true)
+	want := []PartialFault{{"disk-full", "worker"}, {"rpc-in", "leader"}, {"rpc-in", "follower"}, {"rpc-in", "worker"}}
+	if err != nil || o.Rounds != 0 || !slices.Equal(o.PartialFaults, want) {
+		t.Errorf("got %+v, %v; want only %v", o, err, want)
+	}
+
+	for _, list := range []string{"disk", "rpc-in:", "rpc-in:server", "rpc-in,"} {
+		if o.SelectFaults(list, true) == nil {
+			t.Errorf("%q is accepted", list)
+		}
+	}
+}

@@ -26,6 +26,8 @@ type Options struct {
 	ConvergeTimeout time.Duration     // how long the cluster may take to converge after the faults are healed
 	LongFaults      bool              // some faults last minutes; for virtual time
 	Progress        func(line string) // receives each line of the history; may be nil
+	PartialFaults   []PartialFault    // one follows each round, and the rest follow the last
+	Webhook         *Webhook          // receives the cluster's alerts; may be nil
 }
 
 // model is the state of a run. Operations own the expectations, and faults own the nodes.
@@ -51,9 +53,12 @@ type model struct {
 	baseline    map[string]int         // see usageWithinLimit
 	orphaned    map[Resource]time.Time // when nothingLeaked first found each resource without its allocation
 
+	counts struct{ partialFaults, reportedFaults, quietRounds int } // for the summary
+
 	round      int // 0 while the jobs are first started
 	roundStart time.Time
 	faulty     bool            // the round has faults
+	breaksJob  bool            // an operation of the round keeps a job from working
 	roundCtx   context.Context // context for background commands; canceled when the round ends
 	background sync.WaitGroup  // see command
 	commands   atomic.Int32    // number of running background commands
@@ -80,14 +85,42 @@ func newModel(c Cluster, o Options) *model {
 // Run tests a new cluster of at least three ready nodes. Its error includes the seed, the history and the allocations.
 func Run(ctx context.Context, c Cluster, o Options) error {
 	m := newModel(c, o)
-	err := m.setUp(ctx)
-	for planner := newPlanner(o); err == nil && m.round < o.Rounds; {
-		m.round++
-		err = m.runRound(ctx, planner.next())
-	}
-	if err != nil {
+	if err := m.runAll(ctx); err != nil {
 		return fmt.Errorf("history:\n%s\n\nallocations:\n%s\nseed %d failed in round %d: %w",
 			strings.Join(m.history, "\n"), m.dump(ctx, api.AllNamespaces), o.Seed, m.round, err)
+	}
+	return nil
+}
+
+func (m *model) runAll(ctx context.Context) error {
+	if err := m.setUp(ctx); err != nil {
+		return err
+	}
+
+	planner := newPlanner(m.Options)
+	for i := range max(m.Rounds, len(m.PartialFaults)) {
+		m.round++
+		if i < m.Rounds {
+			if err := m.runRound(ctx, planner.next()); err != nil {
+				return err
+			}
+		}
+		if i < len(m.PartialFaults) {
+			if err := m.runPartialFault(ctx, m.PartialFaults[i]); err != nil {
+				return err
+			}
+		}
+	}
+	if err := m.alertsAreResolved(ctx); err != nil {
+		return err
+	}
+
+	m.log("SUMMARY %d of %d partial faults failed requests or writes for %s, and health named their nodes",
+		m.counts.reportedFaults, m.counts.partialFaults, reportWithin)
+	if m.Webhook != nil {
+		fired, _ := m.Webhook.alerts()
+		m.log("SUMMARY %d alerts fired, and none is open; %d rounds without faults or broken jobs raised none",
+			len(fired), m.counts.quietRounds)
 	}
 	return nil
 }
@@ -178,10 +211,9 @@ func (m *model) createVolumeAndNamespace(ctx context.Context) error {
 	})
 }
 
-// runRound runs a plan under the monitors, and waits for the cluster to converge.
-func (m *model) runRound(ctx context.Context, p plan) error {
-	m.log("ROUND %d", m.round)
-	m.roundStart, m.faulty = time.Now(), len(p.faults) > 0
+// beginRound resets what the last round or partial fault has allowed.
+func (m *model) beginRound(faulty bool) {
+	m.roundStart, m.faulty, m.breaksJob = time.Now(), faulty, false
 	for _, n := range m.nodes {
 		n.disrupted = false
 	}
@@ -191,7 +223,13 @@ func (m *model) runRound(ctx context.Context, p plan) error {
 			j.budget.lower(0)
 		}
 	}
-	if err := m.withMonitors(ctx, func(ctx context.Context) error {
+}
+
+// runAndConverge runs a plan under the monitors, and waits for the cluster to converge.
+func (m *model) runAndConverge(ctx context.Context, p plan) error {
+	m.log("ROUND %d", m.round)
+	m.beginRound(len(p.faults) > 0)
+	return m.withMonitors(ctx, func(ctx context.Context) error {
 		defer m.load.hold(0)
 		m.load.vary(p.load, !m.faulty)
 		if err := m.runPlan(ctx, p); err != nil {
@@ -203,9 +241,20 @@ func (m *model) runRound(ctx context.Context, p plan) error {
 			return err
 		}
 		return m.stepLoad(ctx, second)
-	}); err != nil {
+	})
+}
+
+// runRound runs a plan, including the steps that follow its convergence.
+func (m *model) runRound(ctx context.Context, p plan) (err error) {
+	if len(p.faults) > 0 {
+		err = m.runAndConverge(ctx, p)
+	} else {
+		err = m.withoutAlerts(ctx, func() error { return m.runAndConverge(ctx, p) })
+	}
+	if err != nil {
 		return err
 	}
+
 	if p.outage != nil {
 		if err := m.detectOutage(ctx, p.outage); err != nil {
 			return err

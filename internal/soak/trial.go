@@ -25,14 +25,15 @@ type trial struct {
 	site     jobgen.Site
 	steps    []jobgen.Step
 
-	taken     int          // number of steps that have been taken
-	submitted uint64       // the job's version after the current step's request
-	versions  []uint64     // the job's version when each step had finished
-	promoted  bool         // the current step has promoted canaries
-	thorough  bool         // see reaches
-	before    []Process    // the job's processes before the current step
-	ports     map[int]bool // every port that the job has bound or published
-	marked    []string     // the volumes to which volumesKeepData has written
+	taken      int          // number of steps that have been taken
+	submitted  uint64       // the job's version after the current step's request
+	versions   []uint64     // the job's version when each step had finished
+	promoted   bool         // the current step has promoted canaries
+	thorough   bool         // see reaches
+	unreported error        // see deadRoutesAreReported
+	before     []Process    // the job's processes before the current step
+	ports      map[int]bool // every port that the job has bound or published
+	marked     []string     // the volumes to which volumesKeepData has written
 }
 
 // newTrial returns a trial with a unique ID. Trials that run at the same time need different slots.

@@ -36,7 +36,7 @@ type command struct {
 func commands() []command {
 	return []command{
 		{"break", 9, breakTask}, {"scale", 5, scale}, {"stop", 3, stopAndStart}, {"revert", 9, revert},
-		{"prune", 3, renameJob},
+		{"prune", 3, renameJob}, {"misbind", 12, misbind},
 	}
 }
 
@@ -66,6 +66,31 @@ func breakTask(e *editor, earlier []Step) []Step {
 	want.LastID = e.job.LastID
 	reverts := slices.ContainsFunc(e.job.Groups, func(g *Group) bool { return g.AutoRevert })
 	return []Step{{Action: Break, File: e.job, Group: g.ID, Want: want, Failed: !reverts}}
+}
+
+// misbind runs a version in which a routed service listens on a wrong port or address, and then reverts it. The port
+// has no check, so the deployment succeeds.
+func misbind(e *editor, earlier []Step) []Step {
+	g := e.group
+	s := some(e, g.Services)
+	isNoticed := slices.ContainsFunc(g.Services, func(o *Service) bool {
+		return o.Port == s.Port && (len(o.Checks) > 0 || o.Connect)
+	})
+	keepsRunning := !e.job.Batch() && g.Scaling != ToZero && min(g.Count, g.Replicas) > 0
+	if len(s.Routes) == 0 || isNoticed || !keepsRunning {
+		return nil
+	}
+
+	steps := runChanged(e, last(earlier).Want)
+	p := g.Port(s.Port)
+	p.Misbound = oneOf(e, WrongPort, WrongAddress)
+	g.Tasks[p.Task].Release = e.job.newID()
+
+	undo := revert(e, slices.Concat(earlier, steps))
+	if undo == nil {
+		return nil
+	}
+	return append(steps, undo...)
 }
 
 func scale(e *editor, earlier []Step) []Step {

@@ -92,7 +92,18 @@ type Port struct {
 	Static    int  // offset from Site.FirstPort; 0 for a dynamic port
 	NodeOnly  bool // it is published on the host network "loopback"
 	Loopback  bool // the task binds 127.0.0.1, as a Connect service may
+
+	Misbound string // WrongPort or WrongAddress if the task does not listen where the job file says
 }
+
+// Values of Port.Misbound.
+const (
+	WrongPort    = "port"
+	WrongAddress = "address"
+)
+
+// UnreachableIP is the loopback address that a task binds for WrongAddress.
+const UnreachableIP = "127.0.0.2"
 
 // Service is a service block.
 type Service struct {
@@ -197,6 +208,11 @@ func (g *Group) Network(t *Task) string {
 // HasStaticPort reports whether a node has room for only one of the group's allocations.
 func (g *Group) HasStaticPort() bool {
 	return slices.ContainsFunc(g.Ports, func(p *Port) bool { return p.Static != 0 })
+}
+
+// Misbound reports whether a task listens on a wrong port or address.
+func (g *Group) Misbound() bool {
+	return slices.ContainsFunc(g.Ports, func(p *Port) bool { return p.Misbound != "" })
 }
 
 // Routes returns the routes of all services.

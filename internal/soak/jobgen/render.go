@@ -229,14 +229,8 @@ func (f *file) config(g *Group, t *Task) {
 func (f *file) env(g *Group, t *Task) {
 	var listen []string
 	for _, p := range g.Ports {
-		switch {
-		case g.Tasks[p.Task] != t:
-		case p.Published:
-			listen = append(listen, fmt.Sprintf("%s=:${NOMAD_PORT_%s}", p.Label, p.Label))
-		case p.Loopback:
-			listen = append(listen, fmt.Sprintf("%s=127.0.0.1:%d", p.Label, p.Number))
-		default:
-			listen = append(listen, fmt.Sprintf("%s=:%d", p.Label, p.Number))
+		if g.Tasks[p.Task] == t {
+			listen = append(listen, p.Label+"="+p.listenAddr())
 		}
 	}
 
@@ -245,6 +239,23 @@ func (f *file) env(g *Group, t *Task) {
 	f.lineIf(t.Broken != "", "BROKEN = %q", t.Broken)
 	f.lineIf(f.job.Exits && t.Sidecar == "", `ROLE = "exit"`)
 	f.line("}")
+}
+
+func (p *Port) listenAddr() string {
+	port := strconv.Itoa(p.Number)
+	if p.Published {
+		port = "${NOMAD_PORT_" + p.Label + "}"
+	}
+
+	switch {
+	case p.Misbound == WrongPort:
+		return ":0"
+	case p.Misbound == WrongAddress:
+		return UnreachableIP + ":" + port
+	case p.Loopback:
+		return "127.0.0.1:" + port
+	}
+	return ":" + port
 }
 
 func (f *file) template(t *Template) {

@@ -163,7 +163,7 @@ func (p *Program) records(w http.ResponseWriter, _ *http.Request) {
 func (p *Program) store(w http.ResponseWriter, r *http.Request) {
 	f, err := os.OpenFile(p.recordFile(), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
 	if err == nil {
-		_, err = f.WriteString(r.PathValue("record") + "\n")
+		_, err = f.WriteString("\n" + r.PathValue("record") + "\n") // a full disk may have cut off the last record
 		if err == nil && p.env["SYNC"] != "" {
 			err = errors.Join(f.Sync(), syncDir(filepath.Dir(f.Name())))
 		}
