@@ -27,10 +27,12 @@ const (
 
 // watchKeys keeps this agent's keys current and closes the connections of removed members, until ctx is canceled.
 func (a *Agent) watchKeys(ctx context.Context) error {
-	lastCertCheck, warned := time.Time{}, ""
+	// A certificate covers a new address only once the node has registered with it, so the first checks come sooner.
+	certChecks := pause.Backoff{Initial: time.Second, Max: webCertCheckInterval}
+	nextCertCheck, warned := time.Time{}, ""
 	for acked, lastIndex := uint64(0), uint64(0); ; {
-		if time.Since(lastCertCheck) >= webCertCheckInterval {
-			lastCertCheck = time.Now()
+		if time.Now().After(nextCertCheck) {
+			nextCertCheck = time.Now().Add(certChecks.Next())
 			if a.webCertDue(a.peerTLS.keys()) {
 				acked = 0
 			}
