@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/trust"
 )
 
 // The whole cluster was off, so the node was never marked down, and gossip reaches it at its new address.
@@ -65,6 +66,9 @@ func TestMachinesOfASecureClusterMove(t *testing.T) {
 				for _, n := range c.Nodes {
 					if got := c.node(n, n).PeerAddr; got != n.Host.IP()+":4647" {
 						t.Errorf("%s is registered at %s", n.Name, got)
+					}
+					if m, err := trust.Load(n.Dir); err != nil || m.WebDue(n.Host.IP(), time.Now()) {
+						t.Errorf("the API certificate of %s does not cover its address: %v", n.Name, err)
 					}
 				}
 				raft := c.Leader().agent.Self().Stats["raft"]["latest_configuration"]

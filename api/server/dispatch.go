@@ -28,6 +28,8 @@ type attempt struct {
 	err   error  // why the attempt failed
 }
 
+func (a attempt) dialFailed() bool { return !a.sent && errors.Is(a.err, api.ErrUnreachable) }
+
 // dispatch serves a request locally or forwards it to an agent that can serve it. While no such agent is available, it
 // retries for up to Limits.LeaderWait, which also limits the total duration of a write.
 func (s *Server) dispatch(c *call) error {
@@ -59,8 +61,7 @@ func (s *Server) dispatch(c *call) error {
 		if last.done {
 			return nil
 		}
-		dialFailed := !last.sent && errors.Is(last.err, api.ErrUnreachable)
-		if !c.rt.Write && !dialFailed && time.Since(start) > time.Second {
+		if !c.rt.Write && !last.dialFailed() && time.Since(start) > time.Second {
 			deadline = time.Now().Add(s.b.Limits.LeaderWait) // a blocking query that was being served until now
 		}
 		sent = sent || last.sent
