@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/drover-io/drover/internal/condition"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
@@ -177,7 +178,13 @@ func problemKey(p *state.Problem) string {
 }
 
 // alertName returns the name of a problem's alert. One machine can have several conditions, so each code is an alert.
-func alertName(p *state.Problem) string { return cmp.Or(string(p.Condition), p.Kind) }
+// Failures in a node's fingerprint keep the names that older servers send, on which receivers' rules depend.
+func alertName(p *state.Problem) string {
+	if p.Condition == "" || condition.KindOf(p.Condition).InFingerprint {
+		return p.Kind
+	}
+	return string(p.Condition)
+}
 
 // stableName returns the name of a problem's subject in alert keys and labels. Receivers use those to match a resolved
 // alert to one that an older server fired, so the names of cluster-wide subjects must not change.

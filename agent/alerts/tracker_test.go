@@ -96,3 +96,18 @@ func TestUnstoredAlertSurvivesAChangeOfRole(t *testing.T) {
 	l.pass(time.Minute)
 	l.expect(t, "resolved disk")
 }
+
+func TestAlertKeysOfOlderServersAreKept(t *testing.T) {
+	node, all := state.Subject{Type: "node", ID: "n1"}, state.Subject{Type: "cluster", Name: "Pod network"}
+	for want, p := range map[string]state.Problem{
+		"driver/node//n1":  {Kind: state.ProblemDriver, Condition: state.ConditionDriverFailing, Subject: node},
+		"service/node//n1": {Kind: state.ProblemService, Condition: state.ConditionIngressFailing, Subject: node},
+
+		"mtu/cluster//The pod network": {Kind: state.ProblemMTU, Condition: state.ConditionPathMTUTooLow, Subject: all},
+		"DiskFailing/node//n1":         {Kind: state.ProblemNode, Condition: state.ConditionDiskFailing, Subject: node},
+	} {
+		if got := problemKey(&p); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
