@@ -108,3 +108,120 @@ func TestManyDeadNodesHideNoOtherProblem(t *testing.T) {
 		t.Errorf("%d problems and %d more, ending with %+v", len(o.Problems), o.More, last)
 	}
 }
+
+func TestDeadNodeExplainsSleepingGroup(t *testing.T) {
+	for _, settings := range []string{"volume=dir", "dc=dc1"} {
+		s := newScalingStory(t, "node a; node b dc=dc2")
+		s.run("volume create dir a; volume there dir")
+		s.sleep(s.onDemand("update=default " + settings))
+		s.w.status("a", state.NodeStatusDown)
+
+		wantCauses(t, s.w.overview(), "node a", "  scaling web")
+	}
+}
+
+// withDatabase adds a group that only a node with the driver "other" can run.
+func withDatabase(j *state.Job) {
+	db := group("db")
+	db.Tasks[0].Driver = "other"
+	j.TaskGroups = append(j.TaskGroups, db)
+}
+
+func otherDriver(healthy bool) func(*state.Node) {
+	return func(n *state.Node) { n.Drivers["other"] = state.DriverInfo{Detected: true, Healthy: healthy} }
+}
+
+// newWorldWithLostDatabase runs the group web on n1, and has lost the group db with n2.
+func newWorldWithLostDatabase(t *testing.T, change ...func(*state.Job)) healthWorld {
+	w := newHealthWorld(t, 1, append(change, withDatabase)...)
+	w.node("n2", otherDriver(true))
+	w.converge()
+	w.allHealthy()
+	w.wait(time.Minute)
+	w.converge()
+
+	w.status("n2", state.NodeStatusDown)
+	w.converge()
+	return w
+}
+
+func TestDeadNodeDoesNotExplainAnotherGroupsService(t *testing.T) {
+	w := newWorldWithLostDatabase(t)
+	w.task(w.latest("web.web[0]"), state.HealthHealthy, checked(state.CheckCritical))
+
+	wantCauses(t, w.overview(), "node n2", "  unplaced web", "failing web", "  service web")
+}
+
+func TestDeadNodeDoesNotExplainBrokenVersion(t *testing.T) {
+	w := newWorldWithLostDatabase(t)
+	w.register(checkedJob(1, withDatabase, func(j *state.Job) {
+		j.TaskGroups[0].Update.Canary = 1
+		j.TaskGroups[0].Tasks[0].Config["image"] = "v2"
+	}))
+	w.converge()
+	w.task(w.latest("web.web[0]"), state.HealthUnhealthy, checked(state.CheckCritical))
+	w.wait(time.Hour)
+	w.converge()
+
+	wantCauses(t, w.overview(), "node n2", "  unplaced web", "  failing web", "rollout web")
+}
+
+func TestDeadNodeDoesNotExplainBrokenTemplate(t *testing.T) {
+	w := newWorldWithLostDatabase(t, func(j *state.Job) {
+		j.TaskGroups[0].Tasks[0].Templates = []state.Template{{EmbeddedTmpl: `{{ nomadVar "app/db" }}`,
+			DestPath: "secrets/db", ChangeMode: state.ChangeRestart, Perms: "0644"}}
+	})
+	task := checked(state.CheckPassing)
+	task.Variables = []state.VariableDependency{{Path: "app/db", Failed: true}}
+	w.task(w.latest("web.web[0]"), state.HealthHealthy, task)
+
+	wantCauses(t, w.overview(), "node n2", "  unplaced web", "  failing web", "variable web")
+}
+
+func TestDeadNodeDoesNotExplainSystemJobOnAnotherNode(t *testing.T) {
+	w := newHealthWorld(t, 0)
+	w.node("n2", func(n *state.Node) { n.Resources.MemoryMB = 100 })
+	w.register(job("logs", func(j *state.Job) {
+		j.Type, j.TaskGroups[0].ReschedulePolicy = state.JobTypeSystem, state.ReschedulePolicy{}
+	}))
+	w.converge()
+	w.allHealthy()
+	w.status("n1", state.NodeStatusDown)
+	w.converge()
+
+	wantCauses(t, w.overview(), "node n1", "unplaced logs")
+}
+
+func TestDriverDoesNotExplainAnotherGroup(t *testing.T) {
+	w := newHealthWorld(t, 1, withDatabase)
+	w.node("n2", otherDriver(true))
+	w.converge()
+	w.task(w.latest("web.db[0]"), state.HealthHealthy, checked(state.CheckPassing))
+	w.node("n1", otherDriver(false))
+	w.wait(time.Minute)
+
+	wantCauses(t, w.overview(), "failing web", "  service web", "driver n1")
+}
+
+func TestShareExplainsOnlyJobsWithShares(t *testing.T) {
+	for volume, want := range map[string]string{"dir": "failing web", "share": "  failing web"} {
+		s := newScalingStory(t, "node a")
+		s.run("volume create dir a; volume there dir; volume nfs share")
+		nfs := func(n *state.Node) { n.Attributes[state.AttrShareProblem] = "no response" }
+		s.run("job web volume=" + volume + "; decide")
+		s.w.node("a", nfs)
+		s.w.now += int64(time.Minute)
+
+		wantCauses(t, s.w.overview(), "volume a", want)
+	}
+}
+
+func TestDegradedNetworkDoesNotExplainReachableAllocation(t *testing.T) {
+	w := newHealthWorld(t, 0)
+	w.node("n1", reporting(1500, state.AttrPodsFault, "a kernel module is missing"))
+	w.register(checkedJob(1, func(j *state.Job) { j.TaskGroups[0].Networks = []state.Network{{Mode: "bridge"}} }))
+	w.converge()
+	w.wait(time.Minute)
+
+	wantCauses(t, w.overview(), "failing web", "  service web", "network n1")
+}

@@ -41,6 +41,9 @@ func (o *overview) linkCauses() {
 	for i := range all {
 		p := &all[i]
 		cause := f.directCause(p)
+		if group, sleeps := o.sleeping[i]; sleeps {
+			cause = f.wakeCause(p.Subject, group)
+		}
 
 		p.Cause = ""
 		if cause != nil {
@@ -98,7 +101,10 @@ func (f *causeFinder) directCause(p *state.Problem) *state.Problem {
 		return expected
 	}
 	if ofMachine(p) {
-		return cmp.Or(f.causeOn(p.Subject.ID, p), f.clusterCause(p))
+		return cmp.Or(f.causeOn(p.Subject.ID, p, nil), f.clusterCause(p))
+	}
+	if p.Kind == state.ProblemFailing && p.AllocID != "" {
+		return f.allocsCause(p)
 	}
 	if cause := f.commonCause(p); cause != nil {
 		return cause
@@ -109,7 +115,7 @@ func (f *causeFinder) directCause(p *state.Problem) *state.Problem {
 		return f.pluginCause(p.Subject)
 	case state.ProblemUnplaced, state.ProblemFailing:
 		return f.placementCause(p)
-	case state.ProblemVariable, state.ProblemScaling:
+	case state.ProblemScaling:
 		return f.byID[problemID(state.ProblemFailing, p.Subject)]
 	}
 	return nil
@@ -129,7 +135,7 @@ func (f *causeFinder) clusterCause(p *state.Problem) *state.Problem {
 // commonCause returns a problem of a machine if p occurs only on machines whose problems explain it.
 func (f *causeFinder) commonCause(p *state.Problem) (first *state.Problem) {
 	for _, id := range p.NodeIDs {
-		cause := f.causeOn(id, p)
+		cause := f.causeOn(id, p, nil)
 		if cause == nil {
 			return nil
 		}
@@ -138,10 +144,10 @@ func (f *causeFinder) commonCause(p *state.Problem) (first *state.Problem) {
 	return first
 }
 
-// causeOn returns a problem of the given machine that explains p, or nil.
-func (f *causeFinder) causeOn(machineID string, p *state.Problem) *state.Problem {
+// causeOn returns a problem of the given machine that explains p, or nil. If g is set, p concerns only that group.
+func (f *causeFinder) causeOn(machineID string, p *state.Problem, g *state.TaskGroup) *state.Problem {
 	for _, candidate := range f.byMachine[machineID] {
-		if candidate != p && f.explains(candidate, p) {
+		if candidate != p && f.explains(candidate, p, g) {
 			return candidate
 		}
 	}
@@ -153,7 +159,7 @@ func (f *causeFinder) isLostNode(p *state.Problem) bool {
 }
 
 // explains reports whether the problem of a machine can cause p on that machine.
-func (f *causeFinder) explains(cause, p *state.Problem) bool {
+func (f *causeFinder) explains(cause, p *state.Problem, g *state.TaskGroup) bool {
 	if p.Condition == state.ConditionDuplicateNode {
 		return false // it occurs on another machine
 	}
@@ -168,21 +174,61 @@ func (f *causeFinder) explains(cause, p *state.Problem) bool {
 	}
 
 	j, n := f.snap.Job(p.Subject.Namespace, p.Subject.ID), f.snap.Node(cause.Subject.ID)
-	affected := func(g state.TaskGroup) bool { return dependsOn(&g, cause, n) }
+	if g != nil {
+		return f.dependsOn(j, g, cause, n)
+	}
+	affected := func(g state.TaskGroup) bool { return f.dependsOn(j, &g, cause, n) }
 	return j != nil && slices.ContainsFunc(j.TaskGroups, affected)
 }
 
 // dependsOn reports whether a group uses the part of node n that has a problem.
-func dependsOn(g *state.TaskGroup, p *state.Problem, n *state.Node) bool {
+func (f *causeFinder) dependsOn(j *state.Job, g *state.TaskGroup, p *state.Problem, n *state.Node) bool {
 	switch p.Kind {
 	case state.ProblemDriver:
 		return slices.ContainsFunc(g.Tasks, func(t state.Task) bool { return !n.Drivers[state.DriverOf(&t)].Healthy })
-	case state.ProblemNetwork, state.ProblemEncryption, state.ProblemDNS:
-		return g.HasAddress()
+	case state.ProblemNetwork:
+		losesPods := !n.PodsWork() || n.Attributes[state.AttrPodsUnreachable] != "" // otherwise it is only degraded
+		return losesPods && g.HasAddress()
 	case state.ProblemVolume:
-		return len(g.Volumes) > 0
+		return slices.ContainsFunc(f.volumesOf(j, g), func(v *state.Volume) bool { return v.Network != nil })
 	}
 	return true
+}
+
+// volumesOf returns the existing volumes that a group requests.
+func (f *causeFinder) volumesOf(j *state.Job, g *state.TaskGroup) (all []*state.Volume) {
+	for _, r := range f.snap.VolumeRequests(j, g) {
+		for _, name := range r.Names(j.CountInForce(g)) {
+			if v := f.snap.Volume(f.snap.VolumeKey(j.Namespace, name, r.Named())); v != nil {
+				all = append(all, v)
+			}
+		}
+	}
+	return all
+}
+
+// allocsCause returns a problem of a node or a volume if such problems explain all of a job's failing allocations.
+func (f *causeFinder) allocsCause(p *state.Problem) (first *state.Problem) {
+	j, allocs := f.snap.Job(p.Subject.Namespace, p.Subject.ID), f.affected[p.Subject]
+	for i, nodeID := range f.nodesOf(allocs) {
+		g := j.Group(allocs[i].TaskGroup)
+		cause := f.causeOn(nodeID, p, g)
+		if cause == nil && g != nil && allocs[i].WaitsForVolume() {
+			cause = f.volumeCause(p, j, g)
+		}
+
+		if cause == nil {
+			return nil
+		}
+		first = cmp.Or(first, cause)
+	}
+	return first
+}
+
+// wakeCause returns what would keep a sleeping group from being placed, or nil.
+func (f *causeFinder) wakeCause(job state.Subject, group string) *state.Problem {
+	j, p := f.snap.Job(job.Namespace, job.ID), &state.Problem{Kind: state.ProblemUnplaced, Subject: job}
+	return cmp.Or(f.volumeCause(p, j, j.Group(group)), f.onlyNodeCause(p, j, j.Group(group)))
 }
 
 // pluginCause returns the problem of a CSI volume's plugin, or nil.
@@ -194,16 +240,9 @@ func (f *causeFinder) pluginCause(volume state.Subject) *state.Problem {
 	return f.byID[problemID(state.ProblemPlugin, state.Subject{Type: "plugin", ID: v.CSI.PluginID})]
 }
 
-// placementCause returns what keeps a job's allocations from being placed or from getting their volumes, or nil.
+// placementCause returns what keeps a job's allocations from being placed, or nil.
 func (f *causeFinder) placementCause(p *state.Problem) (first *state.Problem) {
 	j := f.snap.Job(p.Subject.Namespace, p.Subject.ID)
-	if a := f.snap.Alloc(p.AllocID); a != nil {
-		if g := j.Group(a.TaskGroup); g != nil && a.WaitsForVolume() {
-			return f.volumeCause(p, j, g)
-		}
-		return nil
-	}
-
 	for i := range j.TaskGroups {
 		g := &j.TaskGroups[i]
 		if j.Blocked == nil || j.Blocked.Groups[g.Name] == 0 {
@@ -221,21 +260,14 @@ func (f *causeFinder) placementCause(p *state.Problem) (first *state.Problem) {
 
 // volumeCause returns the problem that makes a volume of the group unavailable, or nil.
 func (f *causeFinder) volumeCause(p *state.Problem, j *state.Job, g *state.TaskGroup) *state.Problem {
-	for _, r := range f.snap.VolumeRequests(j, g) {
-		for _, name := range r.Names(j.CountInForce(g)) {
-			v := f.snap.Volume(f.snap.VolumeKey(j.Namespace, name, r.Named()))
-			if v == nil {
-				continue
-			}
-
-			cause := f.causeOn(v.NodeID, p)
-			hasNoPrimary := v.Pool != nil && f.snap.PrimaryFault(v) != ""
-			if cause == nil && (hasNoPrimary || v.CSI != nil) {
-				cause = f.byID[problemID(state.ProblemVolume, volumeSubject(v))]
-			}
-			if cause != nil {
-				return cause
-			}
+	for _, v := range f.volumesOf(j, g) {
+		cause := f.causeOn(v.NodeID, p, g)
+		hasNoPrimary := v.Pool != nil && f.snap.PrimaryFault(v) != ""
+		if cause == nil && (hasNoPrimary || v.CSI != nil) {
+			cause = f.byID[problemID(state.ProblemVolume, volumeSubject(v))]
+		}
+		if cause != nil {
+			return cause
 		}
 	}
 	return nil
@@ -243,7 +275,7 @@ func (f *causeFinder) volumeCause(p *state.Problem, j *state.Job, g *state.TaskG
 
 // formerNodeCause returns the problem of a node on which the group has lost an allocation that awaits its replacement.
 func (f *causeFinder) formerNodeCause(p *state.Problem, j *state.Job, g *state.TaskGroup) *state.Problem {
-	if len(f.faulty) == 0 {
+	if len(f.faulty) == 0 || state.OnEveryNode(j.Type) { // no other node replaces a system job's allocation
 		return nil
 	}
 
@@ -255,7 +287,7 @@ func (f *causeFinder) formerNodeCause(p *state.Problem, j *state.Job, g *state.T
 
 		status := f.snap.ClientStatus(a)
 		ended := status == state.ClientLost || status == state.ClientUnknown || status == state.ClientFailed
-		if cause := f.causeOn(a.NodeID, p); cause != nil && ended && upToDate(a) {
+		if cause := f.causeOn(a.NodeID, p, g); cause != nil && ended && upToDate(a) {
 			return cause
 		}
 	}
@@ -276,7 +308,7 @@ func (f *causeFinder) onlyNodeCause(p *state.Problem, j *state.Job, g *state.Tas
 		if !admits(n) {
 			continue
 		}
-		cause := f.causeOn(n.ID, p)
+		cause := f.causeOn(n.ID, p, g)
 		if cause == nil {
 			return nil
 		}

@@ -70,6 +70,7 @@ func (o *overview) checkJob(j *state.Job) {
 		o.add(o.stopProblem(j, counts.stuck))
 	}
 	if counts.unhealthy()+counts.canaries > 0 && o.isLatestRun(j) {
+		o.affected[subjectOf(j)] = counts.affected
 		o.add(o.failingProblem(j, &counts))
 	}
 	if !state.RunsToEnd(j.Type) {
@@ -77,9 +78,27 @@ func (o *overview) checkJob(j *state.Job) {
 	}
 }
 
-// causeInJob returns the ID of the problem that a job has if its allocations are missing or do not work.
-func (o *overview) causeInJob(j *state.Job) string {
-	if j.Blocked != nil && len(j.Blocked.Groups) > 0 {
+// rolloutCause returns the ID of the problem that explains a job's failed deployment, or "".
+func (o *overview) rolloutCause(j *state.Job) string {
+	unhealthy := func(a *state.Alloc) bool {
+		return a.JobVersion == j.Version && a.Health == state.HealthUnhealthy && !o.lost[a.NodeID]
+	}
+	affected := o.affected[subjectOf(j)]
+	onReadyNode := func(a *state.Alloc) bool { return !o.lost[a.NodeID] }
+
+	if slices.ContainsFunc(slices.Collect(o.snap.AllocsByJob(j.Namespace, j.ID)), unhealthy) {
+		if !slices.ContainsFunc(affected, onReadyNode) {
+			return "" // the version is at fault, whatever else the job lacks
+		}
+	} else if j.Blocked != nil && len(j.Blocked.Groups) > 0 {
+		return problemID(state.ProblemUnplaced, subjectOf(j))
+	}
+	return problemID(state.ProblemFailing, subjectOf(j))
+}
+
+// causeInGroup returns the ID of the problem that a job has if a group's allocations are missing or do not work.
+func causeInGroup(j *state.Job, group string) string {
+	if j.Blocked != nil && j.Blocked.Groups[group] > 0 {
 		return problemID(state.ProblemUnplaced, subjectOf(j))
 	}
 	return problemID(state.ProblemFailing, subjectOf(j))
@@ -380,6 +399,7 @@ func (o *overview) checkSleeping(j *state.Job) {
 
 	reasons := o.scheduler.CannotWake(j)
 	for _, group := range slices.Sorted(maps.Keys(reasons)) {
+		o.sleeping[len(o.out.Problems)] = group
 		o.add(state.Problem{
 			Kind: state.ProblemScaling, Subject: subjectOf(j), Why: reasons[group],
 			What: fmt.Sprintf("group %s is sleeping and has no node to wake on", group),

@@ -38,6 +38,9 @@ type overview struct {
 	reported          map[state.Subject]bool  // services that were inspected
 	sharedMiddlewares func() state.Lent
 
+	affected map[state.Subject][]*state.Alloc // the allocations behind each job's problem of kind "failing"
+	sleeping map[int]string                   // the group that cannot wake, by the index of its problem
+
 	idsByName map[string]map[string]bool // cache of nodeIDsByName; nil until needed
 }
 
@@ -47,6 +50,7 @@ func newOverview(in Input) *overview {
 		classifier: newClassifier(snap, in.Now), scheduler: in.Scheduler, newestRun: map[state.JobKey]uint64{},
 		unreachable: map[state.JobKey]bool{}, lost: map[string]bool{},
 		reported: map[state.Subject]bool{}, sharedMiddlewares: sync.OnceValue(snap.Lent),
+		affected: map[state.Subject][]*state.Alloc{}, sleeping: map[int]string{},
 	}
 	for n := range snap.Nodes() {
 		if n.Status != state.NodeStatusReady {
@@ -284,7 +288,7 @@ func (o *overview) checkRollout(j *state.Job) {
 		p.Kind = state.ProblemRollout
 		p.What = fmt.Sprintf("deployment of version %d failed", j.Version)
 		p.Why = sentence.From(r.Description)
-		p.Cause = o.causeInJob(j)
+		p.Cause = o.rolloutCause(j)
 		advise("Compare the versions", "job history --diff")
 	case r.Status == state.RolloutPaused:
 		p.Kind = state.ProblemRollout

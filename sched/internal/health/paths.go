@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/internal/condition"
-	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -209,11 +208,12 @@ func (o *overview) routeProblems(reports map[string][]state.Condition, paths []s
 
 func (o *overview) routeProblem(r *state.IngressRoute, f pathFault, paths []state.Problem) state.Problem {
 	var nodeIDs []string
+	var example *state.Alloc
 	inPodNetwork := true
 	for _, offer := range o.snap.RouteBackends(r) {
 		servesPort := r.TCP == 0 || offer.Service.Ingress != nil && offer.Service.Ingress.Port == r.TCP
 		if offer.Why == "" && servesPort {
-			nodeIDs = append(nodeIDs, offer.NodeID)
+			nodeIDs, example = append(nodeIDs, offer.NodeID), offer.Alloc
 			inPodNetwork = inPodNetwork && offer.Slot > 0
 		}
 	}
@@ -232,23 +232,37 @@ func (o *overview) routeProblem(r *state.IngressRoute, f pathFault, paths []stat
 	subject := state.Subject{Type: "service", ID: r.ServiceName, Name: r.ServiceName, Namespace: r.Namespace}
 	p := describe(state.ProblemService, subject, f.Condition)
 	p.What, p.NodeIDs = "all connections of a route fail", nodeIDs
-	p.Suggestions = []state.Suggested{
-		{Text: "View the service's allocations", Command: suggest.Command("service why", r.Namespace, r.ServiceName)},
+	if example != nil {
+		p.Suggestions = []state.Suggested{{Text: "View the logs", Command: allocCommand("logs", example)}}
 	}
 	if inPodNetwork {
-		p.Cause = pathCause(nodeIDs, paths)
+		p.Cause = pathCause(f.machines, nodeIDs, paths)
 	}
 	return p
 }
 
-// pathCause returns the ID of one of the problems if they cover all the nodes, or "".
-func pathCause(nodeIDs []string, paths []state.Problem) (cause string) {
-	for _, id := range nodeIDs {
-		i := slices.IndexFunc(paths, func(p state.Problem) bool { return slices.Contains(p.NodeIDs, id) })
-		if i < 0 {
-			return ""
+// pathCause returns the ID of one of the problems if they cover all paths between two sets of nodes, or "".
+func pathCause(sources, targets []string, paths []state.Problem) (cause string) {
+	for _, from := range sources {
+		for _, to := range targets {
+			i := slices.IndexFunc(paths, func(p state.Problem) bool { return coversPath(&p, from, to) })
+			if i < 0 {
+				return ""
+			}
+			cause = problemID(nameOf(&paths[i]), paths[i].Subject)
 		}
-		cause = problemID(nameOf(&paths[i]), paths[i].Subject)
 	}
 	return cause
+}
+
+// coversPath reports whether a problem of the pod network keeps one node from reaching the pods of another.
+func coversPath(p *state.Problem, from, to string) bool {
+	hasSource, hasTarget := slices.Contains(p.NodeIDs, from), slices.Contains(p.NodeIDs, to)
+	switch {
+	case from == to:
+		return false
+	case ofMachine(p) && len(p.NodeIDs) == 2: // a single path
+		return hasSource && hasTarget
+	}
+	return hasSource || hasTarget
 }

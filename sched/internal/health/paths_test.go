@@ -39,3 +39,22 @@ func TestFailingPathsAreBlamedOnTheirCommonNode(t *testing.T) {
 		}
 	}
 }
+
+func TestPathExplainsOnlyConnectionsThatUseIt(t *testing.T) {
+	for _, tt := range []struct {
+		faulty, sources, targets string
+		want                     bool
+	}{
+		{"a", "b c", "a", true},
+		{"a", "a", "b", true},
+		{"a", "a b c", "a", false},
+		{"a", "c", "a b", false},
+		{"a b", "b", "a", true},
+		{"a b", "b c", "a", false},
+	} {
+		paths := []state.Problem{{Subject: state.Subject{Type: "node"}, NodeIDs: strings.Fields(tt.faulty)}}
+		if got := pathCause(strings.Fields(tt.sources), strings.Fields(tt.targets), paths); (got != "") != tt.want {
+			t.Errorf("%+v: got the cause %q", tt, got)
+		}
+	}
+}

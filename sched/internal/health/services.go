@@ -145,15 +145,15 @@ func (o *overview) checkServices(j *state.Job, counts *jobCounts) {
 			subject := state.Subject{Type: "service", ID: def.Name, Name: def.Name, Namespace: j.Namespace}
 			row := o.snap.ServiceName(j.Namespace, def.Name)
 			if row != nil && j.CountInForce(g) > 0 && !o.reported[subject] {
-				o.checkService(j, subject, row, down, counts.since)
+				o.checkService(causeInGroup(j, g.Name), subject, row, down, counts.since)
 			}
 		}
 	}
 }
 
 // checkService reports a service without endpoints, or else its routes without endpoints. down is set if a group that
-// provides the service has no ready allocation.
-func (o *overview) checkService(j *state.Job, subject state.Subject, row *state.ServiceName, down bool, since int64) {
+// provides the service has no ready allocation. cause is the ID of that group's problem.
+func (o *overview) checkService(cause string, subject state.Subject, row *state.ServiceName, down bool, since int64) {
 	offers := o.snap.Offers(row.Namespace, row.Name)
 	up := slices.ContainsFunc(offers, func(offer state.Offer) bool { return offer.Why == "" })
 	if !up && !down {
@@ -174,7 +174,7 @@ func (o *overview) checkService(j *state.Job, subject state.Subject, row *state.
 		return
 	}
 	p := state.Problem{
-		Kind: state.ProblemService, Subject: subject, Since: since, Cause: o.causeInJob(j),
+		Kind: state.ProblemService, Subject: subject, Since: since, Cause: cause,
 		What: "service has no endpoints", Why: "No allocations are running.",
 		Suggestions: []state.Suggested{{
 			Text: "View the service's allocations", Command: suggest.Command("service why", row.Namespace, row.Name),

@@ -133,6 +133,8 @@ func variableProblem(j *state.Job, d *delivery) state.Problem {
 	p.What = fmt.Sprintf("%s an old value of %s", subject, strings.Join(paths[:min(len(paths), maxNamed)], ", "))
 	if d.failed {
 		p.Why = "A template cannot be rendered with the current variables, so its file is out of date."
+	} else {
+		p.Cause = problemID(state.ProblemFailing, p.Subject)
 	}
 	return p
 }
