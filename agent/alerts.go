@@ -9,6 +9,7 @@ import (
 
 	"github.com/drover-io/drover/agent/alerts"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/gossip"
 	"github.com/drover-io/drover/state"
 )
 
@@ -53,6 +54,13 @@ func (a *Agent) sendsAlerts() bool {
 type alertsCluster struct{ a *Agent }
 
 func (c alertsCluster) Snapshot() *state.Snapshot { return c.a.server.Store().Snapshot() }
+
+func (c alertsCluster) HasOldLeader() bool {
+	leader, _, _ := c.a.Leader()
+	return slices.ContainsFunc(c.a.members.AliveServers(), func(m gossip.Member) bool {
+		return m.ID == leader && m.Tags.Level < state.AlertsLevel
+	})
+}
 
 func (c alertsCluster) Observe(code state.ConditionCode, err error) {
 	c.a.conditions.Observe(code, "", err)

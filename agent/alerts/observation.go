@@ -81,6 +81,20 @@ func (o *observation) addProblems(overview *state.Overview) {
 	}
 }
 
+// asSentByOldLeader returns an overview with the problems for which a leader of level 4 sends alerts. It knows neither
+// causes nor conditions, so its successor has to resolve the consequences and to fire the conditions.
+func asSentByOldLeader(o *state.Overview) *state.Overview {
+	old := *o
+	old.Problems, old.Omitted = nil, nil
+	for _, p := range o.Problems {
+		if alertName(&p) == p.Kind {
+			p.Cause = ""
+			old.Problems = append(old.Problems, p)
+		}
+	}
+	return &old
+}
+
 func (o *observation) add(key string, p *state.Problem) *state.Alert {
 	a := &state.Alert{
 		Key: key, Name: alertName(p), Cluster: o.cluster, Subject: p.Subject, StartsAt: p.Since,

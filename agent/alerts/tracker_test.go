@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/drover-io/drover/state"
@@ -110,4 +111,39 @@ func TestAlertKeysOfOlderServersAreKept(t *testing.T) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
+}
+
+type clusterWithOldLeader struct{ Cluster }
+
+func (clusterWithOldLeader) HasOldLeader() bool { return true }
+
+func (clusterWithOldLeader) Snapshot() *state.Snapshot { return state.NewStore().Snapshot() }
+
+func TestSuccessorOfAnOldLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		route := problem("route", "")
+		route.Condition = state.ConditionRouteFailing
+		o := &state.Overview{
+			Cluster:  state.ClusterHealth{Leader: "old"},
+			Problems: []state.Problem{problem("node", ""), problem("web", "node"), route},
+		}
+		n := New(Config{
+			Overview: func() *state.Overview { return o }, Label: func() string { return "" },
+			Cluster: clusterWithOldLeader{},
+		})
+
+		minuteAs := func(r role, want ...string) {
+			t.Helper()
+			for range time.Minute / checkInterval {
+				time.Sleep(checkInterval)
+				n.observe(r, true)
+			}
+			(&timeline{tracker: n.tracker}).expect(t, want...)
+		}
+
+		minuteAs(assumingFollower)
+		minuteAs(leader, "firing route")
+		o.Problems = nil
+		minuteAs(leader, "resolved node", "resolved web", "resolved route")
+	})
 }

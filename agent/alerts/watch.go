@@ -51,6 +51,8 @@ type Cluster interface {
 	Commit(ctx context.Context, cmd state.UpdateAlerts) error
 	// Webhooks returns the webhook setting of each other server by its ID, or nil for one that does not respond.
 	Webhooks(ctx context.Context) map[string]*api.AgentWebhook
+	// HasOldLeader reports whether the leader's agent supports only levels below state.AlertsLevel.
+	HasOldLeader() bool
 	// Observe records the result of work that raises a condition if it keeps failing.
 	Observe(code state.ConditionCode, err error)
 }
@@ -164,6 +166,11 @@ func (n *Notifier) takeRole() role {
 // observe passes the current problems and events to the tracker.
 func (n *Notifier) observe(r role, hasWebhook bool) {
 	o := n.cfg.Overview()
+	oldLeader := r == assumingFollower && n.cfg.Cluster != nil && n.cfg.Cluster.HasOldLeader()
+	if oldLeader {
+		o = asSentByOldLeader(o)
+	}
+
 	seen := observation{now: time.Now(), role: r, mayFire: hasWebhook && r != follower}
 	seen.cluster = cmp.Or(n.cfg.Label(), o.Cluster.Name)
 	seen.addProblems(o)
@@ -172,7 +179,7 @@ func (n *Notifier) observe(r role, hasWebhook bool) {
 		if r != leader && o.Cluster.Leader == "" {
 			return // its state is outdated, and no leader is sending anything
 		}
-		if seen.mayFire {
+		if seen.mayFire && !oldLeader {
 			seen.addEvents(n.cfg.Cluster.Snapshot(), o.Now)
 		}
 	}
