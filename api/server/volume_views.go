@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/condition"
 	"github.com/drover-io/drover/state"
 )
 
@@ -311,15 +312,20 @@ func nodeLocalView(snap *state.Snapshot, e *volumeEntry) api.VolumeView {
 	return view
 }
 
-// visibleNode returns n without the created volumes of namespaces that the caller may not see.
+// visibleNode returns n without the created volumes of namespaces that the caller may not see, and their conditions.
 func (g *grant) visibleNode(snap *state.Snapshot, n *state.Node) *state.Node {
-	if g.All() || len(n.HostVolumes) == 0 {
+	if g.All() || len(n.HostVolumes)+len(n.Conditions) == 0 {
 		return n
 	}
 	shown := *n
 	shown.HostVolumes = maps.Clone(n.HostVolumes)
 	maps.DeleteFunc(shown.HostVolumes, func(key string, hostVolume state.HostVolume) bool {
 		return hostVolume.Made && !g.canSeeVolume(snap.VolumeOwner(key))
+	})
+
+	shown.Conditions = slices.DeleteFunc(slices.Clone(n.Conditions), func(c state.Condition) bool {
+		key := condition.VolumeOf(c)
+		return key != "" && (snap.Volume(key) == nil || !g.canSeeVolume(snap.VolumeOwner(key)))
 	})
 	return &shown
 }
