@@ -48,6 +48,7 @@ func TestSoak(t *testing.T) {
 				if err := o.SelectFaults(*soakFaults, false); err != nil {
 					t.Fatal(err)
 				}
+				o.Rounds = tier.Repeats(o.Rounds, 4)
 				o.PartialFaults = o.PartialFaults[:tier.Repeats(len(o.PartialFaults), 1)]
 				if testing.Verbose() {
 					o.Progress = func(line string) { t.Log(line) }
