@@ -20,7 +20,12 @@ func identitiesFollowAllocations(ctx context.Context, m *model, v *view) error {
 		m.identities = map[string]string{}
 	}
 	for _, p := range v.processesOf(m.job("web")) {
-		for _, token := range []string{p.Env["NOMAD_TOKEN"], v.statuses[p.ID].Sees[renewedTokenFile]} {
+		status, err := p.status(ctx) // on a busy machine, the token in the view may have expired since
+		if err != nil {
+			return err
+		}
+
+		for _, token := range []string{p.Env["NOMAD_TOKEN"], status.Sees[renewedTokenFile]} {
 			if id, err := m.identify(ctx, token); err != nil || id != p.allocID() {
 				return errors.Join(fmt.Errorf("a token of %s authenticates as %q", m.describe(p), id), err)
 			}
