@@ -26,7 +26,7 @@ type DataDir struct {
 }
 
 // OpenDataDir creates the directory if necessary, sets its mode to 0700, locks it, and reads the node's identity. It
-// durably increments the boot counter before it returns. On a full disk, a known node takes the counter from the clock.
+// durably increments the boot counter before it returns. If a full disk prevents that, it uses the clock instead.
 func OpenDataDir(path string) (*DataDir, error) {
 	d, err := openDataDir(path)
 	switch {
@@ -76,8 +76,10 @@ func (d *DataDir) load() error {
 
 	err = d.writeIdentity(id)
 	if full := errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT); full && !id.IDUnknown {
-		// The next start may read the same counter, and must not arrive at the same value.
-		id.Boot = max(id.Boot, uint64(max(time.Now().UnixMilli(), 0)))
+		if d.overwriteIdentity(id) != nil {
+			// The next start may read the same counter, and must not arrive at the same value.
+			id.Boot = max(id.Boot, uint64(max(time.Now().UnixMilli(), 0)))
+		}
 	} else if err != nil {
 		return err
 	}

@@ -160,6 +160,24 @@ func (d *DataDir) writeIdentity(id Identity) error {
 	return atomicfile.Write(d.Path(datadir.NodeFile), data, atomicfile.Options{Sync: true})
 }
 
+// overwriteIdentity writes the node file in place, which needs no free space unless the file system is copy-on-write.
+// After a torn write the checksum is wrong, and readIdentity recovers the node's ID.
+func (d *DataDir) overwriteIdentity(id Identity) error {
+	data, err := encodeNodeFile(id)
+	if err != nil {
+		return err
+	}
+	f, err := os.OpenFile(d.Path(datadir.NodeFile), os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+
+	if _, err := f.Write(data); err != nil {
+		return errors.Join(err, f.Close())
+	}
+	return errors.Join(f.Truncate(int64(len(data))), f.Sync(), f.Close())
+}
+
 // moveAside renames a corrupt file to an unused name and returns that name.
 func moveAside(path string) (string, error) {
 	for n := 1; ; n++ {

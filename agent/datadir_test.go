@@ -353,7 +353,12 @@ func TestFullDisk(t *testing.T) {
 		}
 	}
 	_ = f.Truncate(0)
-	if id := reopen(t, d).Identity(); id.NodeID != before.NodeID || id.Index != before.Index || id.Recovered {
+	last := d.Identity().Boot
+	d = reopen(t, d)
+	if boot := d.Identity().Boot; boot <= last { // at a new address, the leader would refuse it as an old copy
+		t.Errorf("the start after space was freed has the boot counter %d after %d", boot, last)
+	}
+	if id := d.Identity(); id.NodeID != before.NodeID || id.Index != before.Index || id.Recovered {
 		t.Errorf("got %+v, want %+v", id, before)
 	}
 }
