@@ -164,7 +164,8 @@ func (f *causeFinder) explains(cause, p *state.Problem, g *state.TaskGroup) bool
 		return false // it occurs on another machine
 	}
 	if f.isLostNode(cause) {
-		return !slices.Contains(condition.KindOf(p.Condition).Causes, state.ProblemNode)
+		ofDisk := p.Condition == state.ConditionDiskFailing || p.Condition == state.ConditionRaftLogFailing
+		return !ofDisk && !slices.Contains(condition.KindOf(p.Condition).Causes, state.ProblemNode)
 	}
 	if !slices.Contains(condition.KindOf(cause.Condition).Causes, nameOf(p)) {
 		return false
