@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -69,6 +71,40 @@ func TestBlockedPeerPortIsReportedEverywhere(t *testing.T) {
 	}
 }
 
+func TestBlockedPortDoesNotExplainFailingLog(t *testing.T) {
+	inSecureBubble(t, func(t *testing.T, c *secureCluster) {
+		c.joinAll()
+		leader, follower := c.Nodes[0], c.Nodes[1]
+		failWrites(t, filepath.Join(follower.Dir, "raft", "raft.wal"))
+		c.blockPeerPort(follower, false)
+		c.WaitStatus(leader, state.NodeStatusDisconnected, time.Minute, follower)
+		time.Sleep(20 * time.Second)
+
+		o, err := leader.Root().Overview(t.Context())
+		c.succeed(nil, err)
+		isRoot := func(p state.Problem) bool { return p.Condition == state.ConditionRaftLogFailing && p.Cause == "" }
+		if !slices.ContainsFunc(o.Problems, isRoot) {
+			t.Errorf("the log is not a problem of its own: %+v", o.Problems)
+		}
+	})
+}
+
+// followAgentLog streams an agent's log without a token. The channel receives the error with which the stream ends.
+func followAgentLog(t *testing.T, n *Node) <-chan error {
+	stream, err := n.API.Monitor(t.Context(), api.AgentRef{}, api.MonitorRequest{Follow: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	ended := make(chan error, 1)
+	go func() { // ends with the stream
+		defer stream.Close()
+		_, err := io.Copy(io.Discard, stream)
+		ended <- err
+	}()
+	return ended
+}
+
 func TestOutdatedServerRejectsRevokedPermissions(t *testing.T) {
 	for name, tt := range map[string]struct {
 		fault func(*testing.T, *Cluster, *Node)
@@ -77,6 +113,10 @@ func TestOutdatedServerRejectsRevokedPermissions(t *testing.T) {
 		"cannot append": {func(t *testing.T, _ *Cluster, n *Node) {
 			failWrites(t, filepath.Join(n.Dir, "raft", "raft.wal"))
 		}, api.ErrForbidden},
+		"cannot append or connect": {func(t *testing.T, c *Cluster, n *Node) {
+			failWrites(t, filepath.Join(n.Dir, "raft", "raft.wal"))
+			c.blockPeerPort(n, false)
+		}, api.ErrNoLeader},
 		"inbound": {func(_ *testing.T, c *Cluster, n *Node) { c.blockPeerPort(n, true) }, api.ErrForbidden},
 		"both directions": {func(_ *testing.T, c *Cluster, n *Node) {
 			c.blockPeerPort(n, true)
@@ -87,23 +127,41 @@ func TestOutdatedServerRejectsRevokedPermissions(t *testing.T) {
 			inSecureBubble(t, func(t *testing.T, c *secureCluster) {
 				c.joinAll()
 				leader, follower := c.Nodes[0], c.Nodes[1]
+				viewer := &api.ACLTokenRequest{Policies: []string{"viewer"}}
+				token, err := leader.Root().CreateACLToken(t.Context(), viewer)
+				c.succeed(nil, err)
+				ended := followAgentLog(t, follower)
+				time.Sleep(time.Second)
+
 				tt.fault(t, c.Cluster, follower)
 				if err := c.Run(leader, Job("web", 1)); err != nil {
 					t.Fatal(err)
 				}
-				_, err := leader.Root().DeleteACLPolicy(t.Context(), state.PolicyAnonymous, api.WriteOptions{})
-				if err != nil {
-					t.Fatal(err)
-				}
+				c.succeed(leader.Root().DeleteACLPolicy(t.Context(), state.PolicyAnonymous, api.WriteOptions{}))
+				c.succeed(leader.Root().RevokeACLToken(t.Context(), token.AccessorID, api.WriteOptions{}))
 				time.Sleep(11 * time.Second)
 
+				if len(ended) == 0 {
+					t.Error("a stream with revoked permissions is still open")
+				} else if <-ended == nil {
+					t.Error("an interrupted stream appears complete")
+				}
+
 				stale := api.QueryOptions{Stale: true}
-				if _, _, err := follower.API.Jobs(t.Context(), stale); !errors.Is(err, tt.want) {
+				_, _, err = follower.API.Jobs(t.Context(), stale)
+				// A server that still gets heartbeats asks the leader, and may wait in vain.
+				timedOut := name == "cannot append or connect" && errors.Is(err, api.ErrTimeout)
+				if !errors.Is(err, tt.want) && !timedOut {
 					t.Errorf("a read with revoked permissions: %v, want %v", err, tt.want)
 				}
 				jobs, _, err := follower.Root().Jobs(t.Context(), stale)
 				if err != nil || errors.Is(tt.want, api.ErrForbidden) && len(jobs) != 1 {
 					t.Errorf("root reads %d jobs, %v", len(jobs), err)
+				}
+				proxied := follower.catalog().with("X-Consul-Token", token.SecretID)
+				proxied.header.Set("X-Forwarded-For", "192.0.2.1") // so that the address grants no access
+				if res := proxied.get("catalog/services"); res.status < http.StatusBadRequest {
+					t.Errorf("the catalog with a revoked token: %+v", res)
 				}
 				if follower.agent.Health().Server.OK {
 					t.Error("the server reports itself as healthy")

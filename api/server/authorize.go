@@ -336,13 +336,10 @@ const maxACLStaleness = 10 * time.Second
 func (s *Server) refuseStaleACL(c *call) error {
 	need := c.rt.Capability
 	secret := need == api.CapAllocExec || need == api.CapVariables || c.rt.Name == "operator.recovery-code"
-	if need == api.CapStatus || c.caller.Speaker != "" || c.grant.open {
+	if !c.usesToken(&c.grant) {
 		return nil
 	}
-	if _, _, known := s.b.Cluster.Leader(); known || s.b.Cluster.LastContact() < maxACLStaleness {
-		return nil
-	}
-	if !secret && (s.b.Links == nil || !s.b.Links.LeaderElsewhere()) {
+	if refuse := secret && s.lostLeader() || s.missesACLChanges(); !refuse {
 		return nil
 	}
 	return api.NewError(api.CodeNoLeader, "use sudo on this server, or use another server",
@@ -398,8 +395,9 @@ func (s *Server) cancelRevoked() {
 	r.lastCheck = time.Now()
 	snap := s.b.State.Snapshot()
 	now, aclIndex := s.clusterTime(snap), snap.ACLIndex() // also keeps the follower clock current for later requests
+	staleACL := s.missesACLChanges()
 	for c, auth := range r.active {
-		if s.substitute(c, &auth.grant) != "" {
+		if s.substitute(c, &auth.grant) != "" || staleACL && c.usesToken(&auth.grant) {
 			c.revoke(api.NewError(api.CodeUnavailable, "retry the request", "this server's state is outdated"))
 			delete(r.active, c)
 			continue

@@ -32,11 +32,29 @@ func (s *Server) substitute(c *call, g *grant) string {
 
 	aboutThisServer := c.rt.Name == "operator.recover" || c.rt.Name == "operator.recover.survey"
 	readsState := c.rt.Where == api.AtLeader || c.rt.Where == api.AnyServer
-	readsACL := !g.open && c.caller.Speaker == "" && c.rt.Capability != api.CapStatus
+	readsACL := c.usesToken(g) || g.node != "" && c.rt.Capability != api.CapStatus // a worker has the anonymous policy
 	if aboutThisServer || !readsState && !readsACL {
 		return ""
 	}
 	return s.b.Links.Substitute()
+}
+
+// usesToken reports whether a request depends on a token or, without one, on the anonymous policy. Root's do not.
+func (c *call) usesToken(g *grant) bool {
+	return !g.open && c.caller.Speaker == "" && c.rt.Capability != api.CapStatus
+}
+
+// lostLeader reports whether this server has been without a leader for maxACLStaleness.
+func (s *Server) lostLeader() bool {
+	_, _, known := s.b.Cluster.Leader()
+	return !known && s.b.Cluster.LastContact() >= maxACLStaleness
+}
+
+// missesACLChanges reports whether the other servers can revoke a token without this one learning of it. A server that
+// cannot write its log still receives heartbeats.
+func (s *Server) missesACLChanges() bool {
+	l := s.b.Links
+	return l != nil && (s.lostLeader() || l.LogFailure() != nil) && l.LeaderElsewhere()
 }
 
 // isolation returns why this agent cannot connect to any live server, or nil.

@@ -330,7 +330,7 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request, rt *route, g *ga
 	if err == nil {
 		err = s.dispatch(c)
 	}
-	if cause := context.Cause(c.ctx); errors.Is(cause, api.ErrForbidden) && c.rt.Stream && !c.rt.Upgrade {
+	if cause, revoked := errors.AsType[*api.Error](context.Cause(c.ctx)); revoked && c.rt.Stream && !c.rt.Upgrade {
 		err = cause // the stream is incomplete
 	}
 	if err != nil {

@@ -184,6 +184,10 @@ func protoCatalogToken(c *call, req *api.CatalogTokenRequest) (*api.CatalogGrant
 	if _, _, known := c.s.b.Cluster.Leader(); !known { // it may not have applied its log
 		return nil, api.NewError(api.CodeNoLeader, "try another server", "%s", c.s.noLeader())
 	}
+	if l := c.s.b.Links; l != nil && l.Substitute() != "" || c.s.missesACLChanges() {
+		return nil, api.NewError(api.CodeUnavailable, "try another server", "this server's state is outdated")
+	}
+
 	snap := c.s.b.State.Snapshot()
 	g := c.s.grantOf(snap, Caller{Token: req.Token})
 	if req.Token == "" || g.open || g.invalidToken {
