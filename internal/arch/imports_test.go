@@ -176,7 +176,7 @@ var leaves = []string{
 	"internal/procstate", "internal/proctree", "internal/limit", "internal/panics", "internal/pinned",
 	"internal/errs", "internal/nodeattr", "internal/ports", "internal/suggest", "internal/sentence",
 	"internal/cron", "internal/hcltext", "internal/nearest", "internal/pause", "internal/rule", "internal/sources",
-	"internal/atomicfile", "internal/keylock", "internal/subprocess", "internal/entrypoint",
+	"internal/atomicfile", "internal/keylock", "internal/subprocess", "internal/entrypoint", "internal/machineid",
 	"internal/capped", "internal/mountsafe", "internal/netshare", "internal/redact", "internal/termtext",
 	"internal/templates", "internal/thread", "internal/values", "internal/archive",
 }
