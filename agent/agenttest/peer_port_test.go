@@ -170,3 +170,14 @@ func TestOutdatedServerRejectsRevokedPermissions(t *testing.T) {
 		})
 	}
 }
+
+func TestWorkersTestThePeerPortOfTheOnlyServer(t *testing.T) {
+	inBubble(t, Options{Servers: 1, Clients: 2}, func(t *testing.T, c *Cluster) {
+		server := c.Nodes[0]
+		c.blockPeerPort(server, true)
+		c.Eventually(25*time.Second, namesNode(t, server, server))
+
+		c.Net.Heal()
+		c.Eventually(30*time.Second, hasConditions(t, server, 0))
+	})
+}
