@@ -87,7 +87,6 @@ var allowedImports = map[string][]string{
 		"api/server", "usage", "runtime/watchdog", "volumes/sharemount",
 	},
 	"agent": {
-		"internal/machineid",
 		"agent/alerts", "agent/config", "agent/metrics", "agent/peers", "agent/server", "agent/node", "state", "gossip",
 		"jobspecs", "sched", "internal/preflight", "internal/condition",
 		"jobspecs/apart", "runtime",
@@ -95,14 +94,12 @@ var allowedImports = map[string][]string{
 		"network/proxy", "trust", "ui", "csi", "api/acl", "api/consul",
 	},
 	"agent/agenttest": {
-		"internal/machineid",
 		"agent", "agent/config", "agent/metrics", "state", "gossip", "jobspecs", "sched", "runtime", "runtime/fake",
 		"consensus", "api", "api/acl", "usage",
 		"api/server", "internal/simnet", "trust", "internal/soak", "internal/soak/workload", "network/proxy",
 		"csi", "internal/testing/csiplugin", "internal/soak/jobgen", "internal/testing/alertsink",
 	},
 	"cmd/drover": {
-		"internal/machineid",
 		"agent", "agent/config", "api", "jobspecs", "jobspecs/compose", "jobspecs/apart",
 		"state", "runtime", "runtime/containerd", "runtime/watchdog",
 		"runtime/containerd/embedded", "internal/preflight", "volumes/sharemount",
