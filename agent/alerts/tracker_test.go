@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/state"
 )
 
@@ -120,7 +120,7 @@ func (clusterWithOldLeader) HasOldLeader() bool { return true }
 func (clusterWithOldLeader) Snapshot() *state.Snapshot { return state.NewStore().Snapshot() }
 
 func TestSuccessorOfAnOldLeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		route := problem("route", "")
 		route.Condition = state.ConditionRouteFailing
 		o := &state.Overview{

@@ -33,8 +33,9 @@ var allowedImports = map[string][]string{
 	"jobspecs/compose": {"jobspecs", "state"},
 	"jobspecs/apart":   {"jobspecs", "jobspecs/compose", "state"},
 
-	"api/acl":    {"api", "state"},
-	"api/server": {"api", "api/acl", "identity", "internal/inbound", "internal/traefikfile", "state"},
+	"api/acl": {"api", "state"},
+	"api/server": {"api", "api/acl", "identity", "internal/inbound", "internal/traefikfile", "state",
+		"internal/condition"},
 	"api/nomad":  {"api", "state"},
 	"api/consul": {"api", "state"},
 
@@ -70,7 +71,7 @@ var allowedImports = map[string][]string{
 
 	"agent/config": {"runtime", "runtime/containerd", "state"},
 
-	"agent/alerts":  {"api", "state", "trust"},
+	"agent/alerts":  {"api", "state", "trust", "internal/condition"},
 	"agent/audit":   {"api", "state"},
 	"agent/metrics": {"api", "api/server", "runtime", "state"},
 	"agent/peers":   {"api"},
