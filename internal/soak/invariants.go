@@ -26,6 +26,7 @@ type invariant struct {
 func invariants() []invariant {
 	return []invariant{
 		{"I5", nothingInProgress}, {"I1", jobsRun}, {"I2", processesMatch}, {"I4", templatesAreCurrent},
+		{"I7", nothingLeaked}, // before any request, which may wake an allocation that the view lacks
 		{"I16", countFollowsLoad},
 		{"I23", journalIsAttachedOnce},
 		{"I27", metricsMatchProcesses},
@@ -35,7 +36,6 @@ func invariants() []invariant {
 		{"I31", tcpRouterReachesReady}, {"I32", fabioRouteIsShared}, {"I33", actionIsCurrent},
 		{"I25", identitiesFollowAllocations},
 		{"I34", generatedJobsWork},
-		{"I7", nothingLeaked},
 		{"I7", usageWithinLimit}, {"I11", membersAreKnown}, {"I12", loginsAreDurable}, {"I13", trafficIsEncrypted},
 	}
 }
