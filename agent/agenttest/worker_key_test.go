@@ -200,6 +200,7 @@ func (c *workerCluster) attacks(own nodeData, img *state.Image) map[string]attac
 		"node-protocol.volume.import":    refused(nil),
 
 		"node-protocol.audit":     refused(nil),
+		"node-protocol.webhook":   refused(nil),
 		"node-protocol.progress":  refused(nil),
 		"node-protocol.stats":     refused(nil),
 		"node-protocol.probe":     refused(api.ProbeRequest{}),
