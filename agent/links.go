@@ -77,7 +77,7 @@ func (l links) testers() []gossip.Member {
 }
 
 // test asks members to connect to this agent. inbound is set if all that tried have failed, and outbound if they are
-// servers and none has responded.
+// servers that respond only to gossip.
 func (l links) test(ctx context.Context, testers []gossip.Member) (inbound, outbound error) {
 	ctx, cancel := context.WithTimeout(ctx, dialBackTimeout+time.Second)
 	defer cancel()
@@ -110,7 +110,10 @@ func (l links) test(ctx context.Context, testers []gossip.Member) (inbound, outb
 	if len(blocked) > 0 {
 		inbound = fmt.Errorf("%s cannot connect to %s", strings.Join(blocked, ", "), l.addrs.peer)
 	}
-	if len(silent) > 0 && len(silent) == len(testers) {
+
+	// Gossip lists a server as alive for some seconds after it has died.
+	gossips := func(m gossip.Member) bool { return l.members.Ping(m.ID) }
+	if len(silent) == len(testers) && slices.ContainsFunc(testers, gossips) {
 		outbound = fmt.Errorf("gossip works, but there is no response from %s", strings.Join(silent, ", "))
 	}
 	return inbound, outbound

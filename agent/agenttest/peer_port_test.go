@@ -181,3 +181,23 @@ func TestWorkersTestThePeerPortOfTheOnlyServer(t *testing.T) {
 		c.Eventually(30*time.Second, hasConditions(t, server, 0))
 	})
 }
+
+func TestDeadServersAreNotTakenForABlockedPort(t *testing.T) {
+	inBubble(t, Options{Servers: 3}, func(t *testing.T, c *Cluster) {
+		c.Nodes[1].Die()
+		c.Nodes[2].Die()
+
+		for range 30 {
+			time.Sleep(time.Second)
+			o, err := c.Nodes[0].API.StaleOverview(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, p := range o.Problems {
+				if p.Condition == state.ConditionServersUnreachable {
+					t.Fatalf("health blames the network: %s", p.Why)
+				}
+			}
+		}
+	})
+}
