@@ -15,6 +15,7 @@ import (
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/testing/alertsink"
+	"github.com/drover-io/drover/internal/testing/tier"
 )
 
 // received returns a check that the webhook has accepted exactly these messages with the given alert name, each as
@@ -65,6 +66,7 @@ func (c *Cluster) configureAlerts(req api.AlertSettingsRequest) {
 }
 
 func TestAlertsSurviveElectionsRestartsAndAnOutage(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds")
 	inBubble(t, Options{Servers: 3, Alerts: true}, func(t *testing.T, c *Cluster) {
 		c.runUnplaceable("a")
 		c.Eventually(45*time.Second, c.received("", "firing a"))

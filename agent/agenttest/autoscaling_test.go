@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
@@ -172,6 +173,7 @@ func TestAutoscalingRespectsOverride(t *testing.T) {
 }
 
 func TestAutoscalingAfterLeaderChange(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds")
 	inBubble(t, Options{Servers: 3}, func(t *testing.T, c *Cluster) {
 		s := newScaledJob(t, c, 6)
 		s.job.TaskGroups[0].Scaling.Policy.Cooldown = 5 * time.Minute

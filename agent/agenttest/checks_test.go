@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
@@ -52,6 +53,7 @@ func (c *Cluster) waitCheck(job, status string, limit time.Duration) (a api.Allo
 // TestChecks checks that an allocation becomes healthy once its health check passes, that an unchanged result is not
 // reported again, and that repeated failures restart the task and appear in its events.
 func TestChecks(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds")
 	inBubble(t, Options{Servers: 1}, func(t *testing.T, c *Cluster) {
 		n := c.Nodes[0]
 		j := rollingJob("web", 1, "1")

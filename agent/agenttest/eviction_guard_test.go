@@ -9,6 +9,7 @@ import (
 
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 )
 
@@ -115,6 +116,7 @@ func (h partitionCluster) heal() {
 // TestMassLossHeals checks that losing four of ten nodes at the same time is treated as a network failure. No
 // allocation is rescheduled, even under a new leader, and no task restarts when the nodes return.
 func TestMassLossHeals(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds")
 	runPartitionCluster(t, 4, nil, func(t *testing.T, h partitionCluster) {
 		h.Eventually(20*time.Second, h.checkHeld)
 		h.Always(20*time.Second, h.checkHeld)
@@ -140,6 +142,7 @@ func TestMassLossHeals(t *testing.T) {
 
 // TestMassLossAllowed checks that nodes are evicted one at a time after the operator allows evictions.
 func TestMassLossAllowed(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds")
 	runPartitionCluster(t, 4, nil, func(t *testing.T, h partitionCluster) {
 		h.Eventually(20*time.Second, h.checkHeld)
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -154,6 +157,7 @@ func TestMassLossAllowed(t *testing.T) {
 
 // TestMassLossHoldExpires checks that nodes are evicted one at a time once eviction_hold has passed.
 func TestMassLossHoldExpires(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds")
 	short := func(_ int, c *config.Config) { c.Server.EvictionHold = 40 * time.Second }
 	runPartitionCluster(t, 4, short, func(t *testing.T, h partitionCluster) {
 		took := h.Eventually(20*time.Second, h.checkHeld)

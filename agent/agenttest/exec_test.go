@@ -11,12 +11,14 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/tier"
 )
 
 // TestExecFromAnyAgent runs a command in a task through the leader, a follower and a worker. It checks that input, exit
 // code and terminal size are forwarded, and that the command is terminated when the forwarding agent is partitioned
 // from the task's node.
 func TestExecFromAnyAgent(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds")
 	inBubble(t, Options{Servers: 3, Clients: 2}, func(t *testing.T, c *Cluster) {
 		leader := c.Leader()
 		job := Job("web", 1)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/testing/simtime"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )
@@ -18,6 +19,7 @@ import (
 // different step each time. The worker must rejoin automatically and keep its tasks. After the old CA is distrusted, it
 // needs a new invitation.
 func TestKeyRotation(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds")
 	simtime.Test(t, func(t *testing.T) {
 		c := newSecureCluster(t)
 		defer c.Close()

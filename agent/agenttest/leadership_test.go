@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 )
 
@@ -84,6 +85,7 @@ func TestLeaderTransfersUnderLoad(t *testing.T) {
 
 // TestRollingRestart restarts each agent in turn and checks that no task restarts and every write succeeds.
 func TestRollingRestart(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds")
 	inBubble(t, Options{Servers: 3, Clients: 2}, func(t *testing.T, c *Cluster) {
 		if err := c.Run(c.Nodes[0], Job("web", 10)); err != nil {
 			t.Fatal(err)

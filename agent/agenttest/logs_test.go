@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -62,6 +63,7 @@ func writeLogLine(t *testing.T, n *Node, a api.AllocListItem, line string) {
 // the nodes. When an agent stops, only its part of the stream is interrupted. When it returns, no line is missing or
 // duplicated.
 func TestJobLogs(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds")
 	inBubble(t, Options{Servers: 3, Clients: 2}, func(t *testing.T, c *Cluster) {
 		leader := c.Leader()
 		if err := c.Run(leader, Job("web", 5)); err != nil {

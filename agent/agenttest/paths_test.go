@@ -11,6 +11,7 @@ import (
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/simnet"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/state"
 )
 
@@ -37,6 +38,7 @@ func rootProblemIs(t *testing.T, via *Node, pattern string) func() error {
 }
 
 func TestBlockedGossipNamesTheNodeAndEvictsNothing(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds")
 	inBubble(t, Options{Servers: 3, Clients: 1}, func(t *testing.T, c *Cluster) {
 		via := c.Leader()
 		follower := c.Nodes[(slices.Index(c.Nodes, via)+1)%3]
