@@ -63,7 +63,7 @@ func TestEachServicePortKeepsAnEndpointBehindADeadPath(t *testing.T) {
 	for port, want := range map[int]string{80: "10.64.6.1:80", 81: "10.64.4.2:81", 82: "192.0.2.2:82"} {
 		got := services[newHostPort(state.ServiceAddr(cfg.Range, 1), port)].slots
 		if len(got) != 1 || got[0].String() != want {
-			t.Errorf("port %d leads to %v, want %s", port, got, want)
+			t.Errorf("port %d is routed to %v, want %s", port, got, want)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 // alertsURL returns the URL of Cluster.Alerts on the simulated network.
 func (c *Cluster) alertsURL() string { return "http://" + c.opts.Subnet + ".254/hooks/s3cret" }
 
-// serveAlerts starts Cluster.Alerts on a host of its own.
+// serveAlerts starts Cluster.Alerts on a separate host.
 func (c *Cluster) serveAlerts() {
 	host := c.Net.Host(c.opts.Subnet + ".254")
 	l, err := host.Listen(context.Background(), host.IP()+":80")

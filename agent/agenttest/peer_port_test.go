@@ -84,7 +84,7 @@ func TestBlockedPortDoesNotExplainFailingLog(t *testing.T) {
 		c.succeed(nil, err)
 		isRoot := func(p state.Problem) bool { return p.Condition == state.ConditionRaftLogFailing && p.Cause == "" }
 		if !slices.ContainsFunc(o.Problems, isRoot) {
-			t.Errorf("the log is not a problem of its own: %+v", o.Problems)
+			t.Errorf("the log is not a separate problem: %+v", o.Problems)
 		}
 	})
 }

@@ -67,7 +67,7 @@ func (n *Node) openDisk() (*os.File, error) {
 	var st unix.Stat_t
 	err = unix.Fstat(int(dir.Fd()), &st)
 	if err != nil || !n.isOwnDisk(fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(st.Dev), unix.Minor(st.Dev))) {
-		return nil, errors.Join(fmt.Errorf("machine %s has no disk of its own", n.Name), err, dir.Close())
+		return nil, errors.Join(fmt.Errorf("machine %s has no separate disk", n.Name), err, dir.Close())
 	}
 	return dir, nil
 }

@@ -38,7 +38,7 @@ type Options struct {
 	// Containerd is the path of a containerd binary to start on each machine before its agent. If it is empty, the
 	// agent uses its embedded containerd.
 	Containerd string
-	// OwnDisks puts each data directory on a file system of its own, which a test can break. It needs root and machines
+	// OwnDisks puts each data directory on a separate file system, which a test can break. It needs root and machines
 	// with their own mounts. Use Machine.Path to reach the files.
 	OwnDisks bool
 	// ServersOnly makes the servers run no allocations.
