@@ -72,7 +72,7 @@ func machineKinds() []Kind {
 			StopsVoter: true,
 			Causes:     []string{state.ProblemNoLeader},
 			Summary:    "cannot write its Raft log",
-			Advice:     "Nodes use the other servers. Free up space, or repair or replace the disk.",
+			Advice:     "Nodes use another server if there is one. Free up space, or repair or replace the disk.",
 		},
 		{
 			// After an outage, Raft may wait for 10 s before it sends entries again.
