@@ -139,7 +139,10 @@ func (c *cluster) Resources(node int) (all []soak.Resource, err error) {
 	add("cgroup", false, cgroups(nodeID, "*")...)
 	mounts, err := os.ReadFile(n.Path("/proc/1/mounts"))
 	for line := range strings.Lines(string(mounts)) {
-		add("mount", false, strings.Fields(line)[1])
+		// A machine also inherits the host's mounts, which may include those of other agents.
+		if path := strings.Fields(line)[1]; strings.HasPrefix(path, n.Dir) || strings.HasPrefix(path, "/run/") {
+			add("mount", false, path)
+		}
 	}
 	for _, p := range processesOn(n) {
 		add("process", false, strings.Join(p.args, " "))
