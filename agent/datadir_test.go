@@ -135,7 +135,7 @@ func TestDataDirLockEndsWithItsProcess(t *testing.T) {
 			t.Fatal(err)
 		}
 		os.Stdout.WriteString("held by " + strconv.Itoa(child.Process.Pid) + "\n")
-		<-make(chan struct{})
+		time.Sleep(time.Hour)   // without a timer, the runtime would report a deadlock and exit
 		runtime.KeepAlive(held) // otherwise the garbage collector closes the locked file
 	}
 	holder := exec.Command("/proc/self/exe", "-test.run", "^TestDataDirLockEndsWithItsProcess$")
