@@ -5,8 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
+	"net"
 	"os"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/drover-io/drover/gossip"
@@ -47,6 +49,10 @@ func (m *members) rejoin(ctx context.Context) error {
 	start, lastWrite := time.Now(), time.Time{}
 	missing := slices.Clone(saved.Members)
 	moved := saved.Self != m.a.addrs.gossip
+	if moved {
+		missing = m.withRaftPeers(missing)
+	}
+
 	for {
 		if err := pause.For(ctx, rejoinInterval); err != nil {
 			return err
@@ -71,6 +77,23 @@ func (m *members) rejoin(ctx context.Context) error {
 		}
 		saved = current
 	}
+}
+
+// withRaftPeers adds the probable gossip addresses of the other servers, which may have joined since addrs was saved.
+func (m *members) withRaftPeers(addrs []string) []string {
+	if m.a.server == nil {
+		return addrs
+	}
+
+	_, port := splitAddr(m.a.addrs.gossip)
+	for _, p := range m.a.server.RaftPeers() {
+		host, _ := splitAddr(p.Address)
+		addr := net.JoinHostPort(host, strconv.Itoa(port))
+		if p.ID != m.a.self.id.NodeID && addr != m.a.addrs.gossip && !slices.Contains(addrs, addr) {
+			addrs = append(addrs, addr)
+		}
+	}
+	return addrs
 }
 
 // contact tries to join one saved address. Failures are expected, because the address is not configured.

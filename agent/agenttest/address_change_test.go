@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -52,6 +54,11 @@ func TestMachinesOfASecureClusterMove(t *testing.T) {
 			inIdentifiedCluster(t, func(t *testing.T, c *secureCluster) {
 				for i := range moves {
 					c.Nodes[i].Die()
+				}
+				if name == "leader" { // as if it had died right after the others joined
+					if err := os.RemoveAll(filepath.Join(c.Nodes[0].Dir, "members.json")); err != nil {
+						t.Fatal(err)
+					}
 				}
 				for _, i := range slices.Sorted(maps.Keys(moves)) {
 					c.Nodes[i].Move(moves[i])
