@@ -82,6 +82,15 @@ type PoolStatus struct {
 	Copied     int64  `json:",omitempty"` // bytes of the transfer in progress
 	Total      int64  `json:",omitempty"`
 	Problem    string `json:",omitempty"` // why the last attempt to carry out the assignment failed
+
+	// The remaining fields are stored from level 5 on.
+	DiskFailed   bool   `json:",omitempty"` // the pool's disk returns errors or hangs; tasks may still be running
+	Damaged      bool   `json:",omitempty"` // the primary's file system has errors, which the node tries to repair
+	Unrepairable bool   `json:",omitempty"` // with Damaged: that has failed
+	Repaired     string `json:",omitempty"` // the primary's snapshot from before the last repair, until it is deleted
+	Mismatch     bool   `json:",omitempty"` // the replica's blocks differ from the primary's; either may be damaged
+	// Unit has the sorted IDs of the volumes that were last written together, including this one, if there are several.
+	Unit []string `json:",omitempty"`
 }
 
 // PoolMove is a planned change of the primary node, which loses no data.

@@ -81,6 +81,7 @@ func (t *Tracker) Record(snap *state.Snapshot, req *api.PoolSyncRequest, date in
 func toReport(snap *state.Snapshot, nodeID string, s *api.PoolVolumeStatus, date int64) state.PoolReport {
 	r := state.PoolReport{Key: s.Key, ID: s.ID, Status: s.PoolStatus, Restore: s.Restore}
 	r.Status.Problem, r.Status.Snapshot = clip(s.Problem, maxProblemBytes), clip(s.Snapshot, maxNameBytes)
+	limitDamageReport(&r.Status, snap.Level())
 	r.Status.Keeps = nil
 	for _, name := range s.Keeps[:min(len(s.Keeps), maxKeeps)] {
 		r.Status.Keeps = append(r.Status.Keeps, clip(name, maxNameBytes))
@@ -167,7 +168,7 @@ func differs(a, b *state.PoolStatus, p *state.PoolVolume) bool {
 		return [...]bool{s.Ready, s.Missing, s.Conflict, s.Removed, s.CaughtUp, s.Full, s.Problem != ""}
 	}
 	return a.Epoch != b.Epoch || a.Generation != b.Generation || a.CapacityMB != b.CapacityMB || flags(a) != flags(b) ||
-		!slices.Equal(a.Keeps, b.Keeps) || p.Sealing() && a.Snapshot != b.Snapshot ||
+		!slices.Equal(a.Keeps, b.Keeps) || p.Sealing() && a.Snapshot != b.Snapshot || damageDiffers(a, b) ||
 		max(a.UsedMB-b.UsedMB, b.UsedMB-a.UsedMB) > p.CapacityMB*usagePercent/100
 }
 

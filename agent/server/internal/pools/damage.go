@@ -1,0 +1,31 @@
+package pools
+
+import (
+	"slices"
+
+	"github.com/drover-io/drover/state"
+)
+
+// damageLevel is the feature level from which reports of damage and of units are stored.
+const damageLevel = 5
+
+// limitDamageReport reduces the fields from damageLevel to what a cluster of some level can store.
+func limitDamageReport(s *state.PoolStatus, level int) {
+	unit := s.Unit[:min(len(s.Unit), state.MaxPoolVolumes)]
+	s.Unit, s.Repaired = nil, clip(s.Repaired, maxNameBytes)
+	if level < damageLevel {
+		s.DiskFailed, s.Damaged, s.Unrepairable = false, false, false
+		s.Repaired, s.Mismatch = "", false
+		return
+	}
+
+	for _, id := range unit {
+		s.Unit = append(s.Unit, clip(id, maxNameBytes))
+	}
+}
+
+// damageDiffers compares the fields from damageLevel.
+func damageDiffers(a, b *state.PoolStatus) bool {
+	return a.DiskFailed != b.DiskFailed || a.Damaged != b.Damaged || a.Unrepairable != b.Unrepairable ||
+		a.Repaired != b.Repaired || a.Mismatch != b.Mismatch || !slices.Equal(a.Unit, b.Unit)
+}
