@@ -8,7 +8,8 @@
 // run.
 //
 // The "postgres" drill counts only the commits that must survive: all of them across a drain, those before a snapshot
-// after its restore, and those before the announced period at a failover.
+// after its restore, and those before the announced period at a failover. The "postgres-wal" drill injects twenty
+// faults, in an order that SEED determines, into a database with two volumes.
 //
 // The clusters are secure, except in the "upgrade" drill, whose release supports only open clusters.
 //

@@ -25,6 +25,7 @@ type drill struct {
 	minAcked         int           // minimum acknowledged operations per ten runs, or in total if once is set
 	once             bool          // run the drill only once
 	maxRuns          int           // limits the runs of a slow drill; 0 means no limit
+	runFactor        int           // multiplies the runs of a drill with several kinds of faults
 	config           string        // additional configuration of the agents
 	openCluster      bool          // use an open cluster instead of a secure one
 	released         string        // commit of the release that the agents start with; each run upgrades one
@@ -45,7 +46,8 @@ const (
 // drills returns all drills in the order in which they run.
 func drills() []drill {
 	return slices.Concat(writeDrills(), agentDrills(), crashDrills(), partitionDrills(), frozenDrills(), wipedDrills(),
-		outageDrills(), upgradeDrills(), serviceDrills(), replaceDrills(), postgresDrills())
+		outageDrills(), upgradeDrills(), serviceDrills(), replaceDrills(), postgresDrills(), walDrills(),
+		volumeUpgradeDrills())
 }
 
 // runs returns how many times the fault is injected.
@@ -58,7 +60,7 @@ func (d drill) runs(o options) int {
 	case d.maxRuns > 0:
 		return min(o.runs, d.maxRuns)
 	}
-	return o.runs
+	return o.runs * max(1, d.runFactor)
 }
 
 func (d drill) setupTime() time.Duration { return 15 * time.Second }

@@ -28,7 +28,7 @@ const (
 	pollInterval  = 50 * time.Millisecond
 )
 
-// jobFile has the verbs name and directory of the programs.
+// jobFile has the verbs name, directory of the programs, and further blocks of the group and of the task.
 const jobFile = `job %[1]q {
   group "db" {
     singleton = true
@@ -36,7 +36,7 @@ const jobFile = `job %[1]q {
     volume "data" {
       source = %[1]q
     }
-
+%[3]s
     update {
       min_healthy_time = "1s"
     }
@@ -67,18 +67,25 @@ const jobFile = `job %[1]q {
         volume      = "data"
         destination = "local/data"
       }
-
+%[4]s
       config {
         command = "/bin/sh"
         args = ["-ec", <<-END
+          wal=$PWD/local/wal
           cd local/data
           if [ ! -e pg ]; then
             rm -rf new
             %[2]s/initdb --pgdata new --auth trust --no-locale --data-checksums --no-sync
             echo 'host all all samenet trust' >> new/pg_hba.conf
+            if [ -e "$wal" ]; then
+              rm -rf "$wal/pg_wal"
+              mv new/pg_wal "$wal/"
+              sync -f "$wal/"
+            fi
             sync -f new
             mv new pg
           fi
+          [ ! -e "$wal" ] || ln -sfn "$wal/pg_wal" pg/pg_wal
           exec %[2]s/postgres -D pg -h "$NOMAD_IP_sql" -p "$NOMAD_PORT_sql" -k '' \
             -c max_wal_size=96MB -c recovery_init_sync_method=syncfs
         END
@@ -111,6 +118,8 @@ func Programs() (string, error) {
 // Database is a PostgreSQL server whose job, service and volume have the same name.
 type Database struct {
 	Name string
+	// WALVolume, if set, names a second volume for the write-ahead log.
+	WALVolume string
 
 	bed      *testbed.Testbed
 	programs string
@@ -133,7 +142,14 @@ func New(bed *testbed.Testbed, name string) (*Database, error) {
 }
 
 // JobFile returns the text of the database's job.
-func (d *Database) JobFile() []byte { return fmt.Appendf(nil, jobFile, d.Name, d.programs) }
+func (d *Database) JobFile() []byte {
+	var volume, mount string
+	if d.WALVolume != "" {
+		volume = fmt.Sprintf(`volume "wal" { source = %q }`, d.WALVolume)
+		mount = "volume_mount {\nvolume = \"wal\"\ndestination = \"local/wal\"\n}"
+	}
+	return fmt.Appendf(nil, jobFile, d.Name, d.programs, volume, mount)
+}
 
 // call sends a request to one of the agents. After an error, the next call uses another one.
 func (d *Database) call(ctx context.Context, timeout time.Duration, f func(context.Context, *api.Client) error) error {
