@@ -25,6 +25,9 @@ type VolumeUse struct {
 	Request state.VolumeRequest
 	// Scope is what the leader's order says about the namespace's volumes. Unmount must not depend on it.
 	Scope *state.VolumeScope `json:"-"`
+	// Unit has the keys of the pool volumes that the allocation writes, if this is one of several. It is a pointer so
+	// that the struct stays comparable.
+	Unit *[]string `json:",omitempty"`
 
 	// For a network share that a task's config describes, Task is that task, and Share is set in calls of Mount.
 	Task  string          `json:",omitempty"`
@@ -79,7 +82,27 @@ func (r *record) volumeUses() map[string]VolumeUse {
 		uses[key] = VolumeUse{AllocID: r.Alloc.ID, Namespace: r.Alloc.Namespace, Key: key,
 			Name: v.SourceOf(r.Alloc.Index), Type: kind, Request: v, Scope: r.Volumes}
 	}
+	setUnit(uses)
 	return uses
+}
+
+// setUnit sets VolumeUse.Unit in the uses of one allocation.
+func setUnit(uses map[string]VolumeUse) {
+	var unit []string
+	for key, use := range uses {
+		if use.Type == state.VolumeTypePool && !use.Request.ReadOnly && use.Request.At == "" {
+			unit = append(unit, key)
+		}
+	}
+	if len(unit) < 2 {
+		return
+	}
+
+	for _, key := range unit {
+		use := uses[key]
+		use.Unit = &unit
+		uses[key] = use
+	}
 }
 
 // taskVolumeKeys returns the sorted keys of the volumes that a task mounts.

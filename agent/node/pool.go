@@ -11,6 +11,7 @@ import (
 	"github.com/drover-io/drover/agent/node/internal/poolvol"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/volumes"
 	"github.com/drover-io/drover/volumes/pool"
@@ -29,7 +30,8 @@ func (c *Client) openPool(ctx context.Context) (err error) {
 		Pool: c.cfg.poolConfig(), UsesFile: filepath.Join(c.cfg.DataDir, "client", "pool-mounts.json"),
 		NodeID: c.cfg.NodeID, Peers: c.peers, Logger: c.log,
 		Session: c.poolSession, CopyDir: c.volumes.copyForConversion, Changed: c.LookAgain,
-		Rate: func() int64 { return int64(c.agent.Config().Client.StoragePool.ReplicationRate) << 20 },
+		Restart: func(use runtime.VolumeUse, reason string) { c.runner.RestartForVolume(use, reason) },
+		Rate:    func() int64 { return int64(c.agent.Config().Client.StoragePool.ReplicationRate) << 20 },
 	})
 	if err == nil {
 		c.addVolumeBackend(state.VolumeTypePool, c.pool)

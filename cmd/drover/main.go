@@ -12,6 +12,7 @@ import (
 	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	_ "github.com/drover-io/drover/cmd/drover/internal/early" // runs the init processes of tasks
+	"github.com/drover-io/drover/internal/fsfreeze"
 	"github.com/drover-io/drover/jobspecs/apart"
 	"github.com/drover-io/drover/network/edge"
 	"github.com/drover-io/drover/runtime"
@@ -45,6 +46,9 @@ func main() {
 	}
 	if len(os.Args) > 1 && os.Args[1] == sharemount.Command {
 		os.Exit(sharemount.Main())
+	}
+	if len(os.Args) > 1 && os.Args[1] == fsfreeze.Command {
+		os.Exit(fsfreeze.Main(os.Args[2:]))
 	}
 	if len(os.Args) > 1 && os.Args[1] == edge.Command {
 		os.Exit(edge.Main(os.Args[2:]))

@@ -56,7 +56,7 @@ var allowedImports = map[string][]string{
 	"trust/acme": {},
 	"volumes":    {},
 
-	"volumes/pool": {},
+	"volumes/pool": {"internal/fsfreeze"},
 
 	"volumes/sharemount": {},
 
@@ -107,6 +107,7 @@ var allowedImports = map[string][]string{
 		"runtime/exec", "runtime/fake", "runtime/artifacts", "network/edge", "trust", "dist",
 		"internal/clienttls", "internal/failover", "internal/traefikfile", "internal/execinit",
 		"runtime/containerd/companion", "internal/testing/alertsink",
+		"internal/fsfreeze",
 	},
 
 	"internal/soak": {"api", "state", "jobspecs", "internal/soak/workload", "internal/testing/csiplugin",
@@ -166,6 +167,7 @@ var allowedImports = map[string][]string{
 	"internal/capped":          {},
 	"internal/sources":         {},
 	"internal/atomicfile":      {},
+	"internal/fsfreeze":        {},
 	"internal/keylock":         {},
 	"internal/subprocess":      {},
 	"examples/hello":           {},

@@ -34,6 +34,7 @@ const (
 	maxHashes    = 1 << 15
 	hashLen      = 16 // a prefix of SHA-256
 	maxBases     = 64
+	maxUnit      = 1000 // volumes
 )
 
 // MaxRequestLen is an upper bound of the length of a Request in JSON.
@@ -44,7 +45,7 @@ var ErrCorrupt = errors.New("invalid delta")
 
 // Request tells the sender of a delta what the receiver has.
 type Request struct {
-	// Snapshot is the ID of a snapshot from the sender's history. It is empty for the volume's present state.
+	// Snapshot is the ID of one of the sender's snapshots. It is empty for the volume's present state.
 	Snapshot string `json:",omitempty"`
 	// Bases are the IDs of the receiver's snapshots, in order of preference.
 	Bases []string `json:",omitempty"`
@@ -75,6 +76,8 @@ type header struct {
 	Size     int64 // estimate of the data that follows, before compression
 	// History lists the sender's snapshots that are not of kind Base, unless the request was for one of them.
 	History []Snapshot `json:",omitempty"`
+	// Unit has the IDs of the snapshots of one instant by volume ID, if the volume is written together with others.
+	Unit map[string]string `json:",omitempty"`
 	// Base is the ID of the snapshot that the records apply to. It is empty in the response to hashes. In the response
 	// to a list of bases, it is empty if the sender has none of them, and there are no records.
 	Base string `json:",omitempty"`

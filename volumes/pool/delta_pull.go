@@ -25,10 +25,14 @@ type Source func(ctx context.Context, req *Request) (io.ReadCloser, error)
 
 // PullOptions modify Pull.
 type PullOptions struct {
-	// Compare makes the nodes compare all blocks even if they have a snapshot in common, which repairs any damage.
+	// Compare makes the nodes compare all blocks even if they have a snapshot in common. The sender's blocks win.
 	Compare bool
 	// Progress, if set, is called with the bytes that have been received and an estimate of their total.
 	Progress func(copied, total int64)
+	// Snapshot is the ID of the checkpoint to fetch, or "" for the volume's present state.
+	Snapshot string
+	// Unit, if set, is called with what SendWithUnit has announced, before any data. An error ends the transfer.
+	Unit func(map[string]string) error
 }
 
 // Pulled is the result of Pull.
@@ -42,11 +46,27 @@ type Pulled struct {
 // replica still has its previous snapshot. Pull returns ErrExist if the node has the volume's live image, and ErrBusy
 // if the volume is being pulled already.
 func (p *Pool) Pull(ctx context.Context, id string, source Source, opts PullOptions) (Pulled, error) {
-	r, err := p.newReceiver(ctx, id, source, opts)
+	s, err := p.Stage(ctx, id, source, opts)
 	if err != nil {
 		return Pulled{}, err
 	}
-	defer r.close()
+	defer s.Close()
+	err = p.Commit(ctx, s)
+	return s.Pulled, err
+}
+
+// Stage is like Pull, but the replica changes only with Commit. The caller must close the result.
+func (p *Pool) Stage(ctx context.Context, id string, source Source, opts PullOptions) (staged *Staged, err error) {
+	r, err := p.newReceiver(ctx, id, source, opts)
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		if staged == nil {
+			r.close()
+		}
+	}()
+
 	s, err := Snapshot{}, errNoBase
 	if _, ok := r.volume.Replicated(); ok && !opts.Compare {
 		s, err = r.pullSinceBase(ctx)
@@ -55,9 +75,9 @@ func (p *Pool) Pull(ctx context.Context, id string, source Source, opts PullOpti
 		s, err = r.pullByHashes(ctx)
 	}
 	if err != nil {
-		return Pulled{}, err
+		return nil, err
 	}
-	return Pulled{s, r.history}, errors.Join(removeIfExists(filepath.Join(r.dir, incomingFile)), p.PruneBases(ctx, id))
+	return &Staged{Pulled: Pulled{s, r.history}, receiver: r}, nil
 }
 
 // receiver is one transfer to a replica.
@@ -69,6 +89,8 @@ type receiver struct {
 	opts    PullOptions
 	history []Snapshot // from the last delta
 	copied  int64
+	image   string // the complete result, unless the replica has it already
+	cleanup []func()
 }
 
 func (p *Pool) newReceiver(ctx context.Context, id string, source Source, opts PullOptions) (*receiver, error) {
@@ -92,6 +114,9 @@ func (p *Pool) newReceiver(ctx context.Context, id string, source Source, opts P
 }
 
 func (r *receiver) close() {
+	for _, f := range r.cleanup {
+		f()
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.pulling, r.volume.ID)
@@ -110,12 +135,20 @@ func (r *receiver) fetch(ctx context.Context, req *Request,
 		return Snapshot{}, err
 	}
 	defer d.close()
+	if req.Snapshot != "" && d.ID != req.Snapshot {
+		return Snapshot{}, fmt.Errorf("%w: it is for another snapshot", ErrCorrupt)
+	}
+	if r.opts.Unit != nil {
+		if err := r.opts.Unit(d.Unit); err != nil {
+			return Snapshot{}, err
+		}
+	}
 	r.history = d.History
 	return apply(d)
 }
 
 func (r *receiver) pullSinceBase(ctx context.Context) (Snapshot, error) {
-	req := &Request{}
+	req := &Request{Snapshot: r.opts.Snapshot}
 	byID := map[string]Snapshot{}
 	for _, s := range slices.Backward(r.volume.Snapshots) {
 		if s.Kind == Base && len(req.Bases) < maxBases {
@@ -137,7 +170,7 @@ func (r *receiver) pullSinceBase(ctx context.Context) (Snapshot, error) {
 		if err != nil {
 			return Snapshot{}, err
 		}
-		defer t.discard()
+		r.cleanup = append(r.cleanup, t.discard)
 		return r.apply(ctx, t.File, d, baseFor(d))
 	})
 }
@@ -184,7 +217,7 @@ func (r *receiver) hashRequest(ctx context.Context, f *os.File) (*Request, error
 	if err != nil {
 		return nil, err
 	}
-	req := &Request{HashBlock: hashBlockFor(max(info.Size(), 1))}
+	req := &Request{Snapshot: r.opts.Snapshot, HashBlock: hashBlockFor(max(info.Size(), 1))}
 	used := 0
 	for start := int64(0); start < info.Size(); start += req.HashBlock {
 		sum, err := hasher.hash(ctx, span{start, start + req.HashBlock})
@@ -218,14 +251,14 @@ func baseFor(d *deltaReader) Snapshot {
 	return Snapshot{ID: d.ID, Name: basePrefix + d.ID, Kind: Base, Time: d.Time}
 }
 
-// apply writes a delta to f, and commits the result as the snapshot s.
+// apply writes a delta to f, and returns s with the name and size under which it can be committed.
 func (r *receiver) apply(ctx context.Context, f *os.File, d *deltaReader, s Snapshot) (Snapshot, error) {
 	if d.Capacity > r.volume.Capacity {
 		_, release, err := r.admit(ctx, r.volume.ID, d.Capacity)
 		if err != nil {
 			return Snapshot{}, err
 		}
-		defer release()
+		r.cleanup = append(r.cleanup, release)
 	}
 	if err := errors.Join(f.Truncate(d.Capacity), r.checkHeadroom(ctx)); err != nil {
 		return Snapshot{}, err
@@ -247,11 +280,13 @@ func (r *receiver) apply(ctx context.Context, f *os.File, d *deltaReader, s Snap
 	if exists(snapshotPath(r.dir, s.Name, imageSuffix)) {
 		s.Name = fmt.Sprintf("%.100s-%.6s", s.Name, newID())
 	}
-	defer r.locks.Lock(r.volume.ID)()
-	if exists(filepath.Join(r.dir, liveFile)) {
-		return Snapshot{}, fmt.Errorf("live image of volume %s: %w", r.volume.ID, ErrExist)
+	info, err := f.Stat()
+	if err != nil {
+		return Snapshot{}, err
 	}
-	return r.commitSnapshot(r.dir, f.Name(), s)
+	s.Capacity, s.Used = sizes(info)
+	r.image = f.Name()
+	return s, nil
 }
 
 // applyBatch writes about syncInterval bytes of a delta. done is true at its end.

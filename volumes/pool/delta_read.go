@@ -72,11 +72,20 @@ func (d *deltaReader) readHeader() error {
 	if err := json.Unmarshal(b, &d.header); err != nil {
 		return fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
+	return d.validateHeader()
+}
+
+func (d *deltaReader) validateHeader() error {
 	if err := CheckName(basePrefix + d.ID); err != nil || d.ID == "" {
 		return fmt.Errorf("%w: snapshot ID %.140q", ErrCorrupt, d.ID)
 	}
 	if d.Capacity < MinCapacity || d.Capacity > MaxCapacity || d.Capacity%blockSize != 0 {
 		return fmt.Errorf("%w: capacity %d", ErrCorrupt, d.Capacity)
+	}
+	for id, snapshot := range d.Unit {
+		if CheckName(id) != nil || CheckName(snapshot) != nil || len(d.Unit) > maxUnit {
+			return fmt.Errorf("%w: volume %.140q in the unit", ErrCorrupt, id)
+		}
 	}
 	for _, s := range d.History {
 		if CheckName(s.Name) != nil || CheckName(s.ID) != nil || s.Kind == Base {

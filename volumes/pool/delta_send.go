@@ -23,6 +23,12 @@ const keepAliveInterval = 2 * time.Second
 // Send writes the delta that turns what req describes into the snapshot that req selects, or else into the named one.
 // It writes nothing if the snapshot does not exist or req is invalid.
 func (p *Pool) Send(ctx context.Context, id, name string, req *Request, w io.Writer) error {
+	return p.SendWithUnit(ctx, id, name, nil, req, w)
+}
+
+// SendWithUnit is like Send, and announces the IDs of the snapshots that CheckpointAll has returned, by volume ID.
+func (p *Pool) SendWithUnit(ctx context.Context, id, name string, unit map[string]string, req *Request,
+	w io.Writer) error {
 	if err := req.Validate(); err != nil {
 		return err
 	}
@@ -40,14 +46,17 @@ func (p *Pool) Send(ctx context.Context, id, name string, req *Request, w io.Wri
 		if !ok {
 			return fmt.Errorf("snapshot with the ID %.140q: %w", req.Snapshot, ErrNotFound)
 		}
-		name, history = s.Name, nil
+		name = s.Name
+		if s.Kind != Base {
+			history = nil
+		}
 	}
 	image, s, err := p.openSnapshot(dir, name)
 	if err != nil {
 		return err
 	}
 	defer image.Close() // read-only
-	h := header{ID: s.ID, Time: s.Time, Capacity: s.Capacity, Size: s.Used, History: history}
+	h := header{ID: s.ID, Time: s.Time, Capacity: s.Capacity, Size: s.Used, History: history, Unit: unit}
 	var changes []change
 	if req.HashBlock == 0 {
 		if h.Base, changes, err = p.changesSince(dir, v, req.Bases, image, s); err != nil {

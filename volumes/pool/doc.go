@@ -4,8 +4,8 @@
 //
 // The primary node of a volume has its live image, which tasks mount through a loop device. A snapshot is a clone of
 // the live image, taken after syncing its file system. It holds what a power failure at that moment would have left.
-// The file system is never frozen, because an agent that died would leave it frozen. Snapshots are immutable. A replica
-// has snapshots but no live image.
+// Only a snapshot of several busy volumes freezes their file systems, see package fsfreeze. Snapshots are immutable. A
+// replica has snapshots but no live image.
 //
 //	DIR/pool.img                         the pool's XFS image, unless DIR is on XFS
 //	DIR/xfs/                             its mount point
@@ -21,6 +21,7 @@
 // Send writes the difference between two snapshots, and Pull applies it to a clone of the older one. Blocks that two
 // snapshots share have the same physical address, so the difference follows from their extent maps. If the nodes have
 // no snapshot in common, they compare hashes of blocks instead. PullHistory copies the other snapshots in the same way.
+// Stage and Commit update the replicas of several volumes atomically.
 //
 // # Space
 //

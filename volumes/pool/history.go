@@ -50,15 +50,16 @@ func (p *Pool) PullHistory(ctx context.Context, id string, want Snapshot, source
 		if !ok {
 			return want, errNoBase
 		}
-		if d.ID != want.ID {
-			return want, fmt.Errorf("%w: it is for another snapshot", ErrCorrupt)
-		}
 		t, err := r.cloneSnapshot(ctx, r.dir, base.Name)
 		if err != nil {
 			return want, err
 		}
 		defer t.discard()
-		return r.apply(ctx, t.File, d, want)
+		s, err := r.apply(ctx, t.File, d, want)
+		if err != nil {
+			return want, err
+		}
+		return s, p.commitStaged([]*Staged{{Pulled: Pulled{Snapshot: s}, receiver: r}})
 	})
 	if err != nil {
 		return fmt.Errorf("copy snapshot %s: %w", want.Name, err)

@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/drover-io/drover/internal/fsfreeze"
 	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/internal/testing/tier"
 )
@@ -23,6 +24,9 @@ const ownMountsEnv = "DROVER_TEST_OWN_MOUNTS"
 
 // TestMain runs the tests in a mount namespace of their own, so that no mount or loop device outlives them.
 func TestMain(m *testing.M) {
+	if len(os.Args) > 1 && os.Args[1] == fsfreeze.Command {
+		os.Exit(fsfreeze.Main(os.Args[2:]))
+	}
 	if os.Getenv(ownMountsEnv) != "" || probePrivileges() != nil {
 		os.Exit(m.Run())
 	}

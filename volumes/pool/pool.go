@@ -70,6 +70,7 @@ type Pool struct {
 	spares   map[string]time.Time // when each volume's spare was set aside
 	reserved int64                // sum of the capacities of the volumes
 	listed   time.Time            // when Maintain last computed it
+	renaming bool                 // the journal may list renames that have not happened
 
 	warning atomic.Value // a string; see Status.Warning
 
@@ -96,6 +97,8 @@ type system interface {
 
 	// clone atomically makes dst a copy of src, which may be in use.
 	clone(ctx context.Context, dst, src *os.File) error
+	// cloneAtOnce is like clone, but blocks writes to src for the whole time.
+	cloneAtOnce(ctx context.Context, dst, src *os.File) error
 	extents(f *os.File) ([]extent, error)
 
 	// format creates an empty file system in an image.
@@ -111,6 +114,17 @@ type system interface {
 	growMounted(image, dir string) error
 	// growImage does the same for an image that is not mounted.
 	growImage(ctx context.Context, image string) error
+
+	// whileFrozen calls f while the file systems that are mounted at dirs are flushed and cannot change.
+	whileFrozen(dirs []string, f func() error) error
+	thaw(dir string)
+
+	// testWrite writes to the disk of a directory, and leaves no trace.
+	testWrite(dir string) error
+	// hasErrors reports whether the kernel has found errors in an image, which may be mounted at dir.
+	hasErrors(image, dir string) bool
+	// repair corrects the file system of an image that is not mounted.
+	repair(ctx context.Context, image string) error
 }
 
 // New returns the pool in cfg.Dir. It does not access the disk. The pool is created with its first volume.
@@ -140,7 +154,9 @@ func CheckName(name string) error {
 
 // openLocked opens the pool unless it is open. It returns ErrNotFound if there is none and create is false.
 func (p *Pool) openLocked(ctx context.Context, create bool) error {
-	if p.root != "" {
+	if p.root != "" && p.renaming {
+		return p.finishRenames(p.root)
+	} else if p.root != "" {
 		return nil
 	}
 	root, err := p.sys.open(ctx, create)
@@ -163,7 +179,12 @@ func (p *Pool) recover(ctx context.Context, root string) error {
 	for _, name := range mounts {
 		if strings.HasPrefix(name, ".") {
 			err = errors.Join(err, p.sys.unmount(ctx, "", p.mountDir(name)))
+		} else {
+			p.sys.thaw(p.mountDir(name)) // in case it was killed together with the helper that thaws
 		}
+	}
+	if err := p.finishRenames(root); err != nil {
+		return err
 	}
 	ids, listErr := listNames(root)
 	for _, id := range ids {

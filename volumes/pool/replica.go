@@ -56,9 +56,7 @@ func (p *Pool) checkpoint(ctx context.Context, id string) (Snapshot, error) {
 	if err != nil {
 		return Snapshot{}, err
 	}
-	last, ok := v.Replicated()
-	busy := ok && v.Mounted && !p.cfg.Simulated && writtenSince(dir, last.Name) // a simulated flush always writes
-	if ok && !busy && p.unchanged(dir, last.Name) {
+	if last, ok := p.currentCheckpoint(dir, v); ok {
 		return last, nil
 	}
 	if v.Mounted { // an image that is not written does not diverge from its snapshot, which thus needs no space
@@ -68,6 +66,13 @@ func (p *Pool) checkpoint(ctx context.Context, id string) (Snapshot, error) {
 	}
 	sid := newID()
 	return p.capture(ctx, dir, Snapshot{ID: sid, Name: basePrefix + sid, Kind: Base, Time: start})
+}
+
+// currentCheckpoint returns the last checkpoint of a flushed volume, if it has not changed since.
+func (p *Pool) currentCheckpoint(dir string, v Volume) (Snapshot, bool) {
+	last, ok := v.Replicated()
+	busy := ok && v.Mounted && !p.cfg.Simulated && writtenSince(dir, last.Name) // a simulated flush always writes
+	return last, ok && !busy && p.unchanged(dir, last.Name)
 }
 
 // writtenSince reports whether the live image in dir was modified after a snapshot. It spares a busy volume the cost of
@@ -130,8 +135,10 @@ func (p *Pool) Promote(ctx context.Context, id, name string) error {
 		return err
 	}
 	defer t.discard()
-	if err := removeIfExists(filepath.Join(dir, incomingFile)); err != nil {
-		return err
+	for _, file := range []string{incomingFile, damagedFile} {
+		if err := removeIfExists(filepath.Join(dir, file)); err != nil {
+			return err
+		}
 	}
 	return p.rename(t.Name(), image)
 }

@@ -209,3 +209,28 @@ func (s *simulated) unmount(_ context.Context, image, dir string) error {
 	}
 	return os.RemoveAll(dir)
 }
+
+func (s *simulated) cloneAtOnce(ctx context.Context, dst, src *os.File) error {
+	return s.clone(ctx, dst, src)
+}
+
+func (s *simulated) whileFrozen(dirs []string, f func() error) error {
+	for _, dir := range dirs {
+		if err := s.flush(filepath.Join(s.root(), filepath.Base(dir), liveFile), dir); err != nil {
+			return err
+		}
+	}
+	return f()
+}
+
+func (*simulated) thaw(string)                          {}
+func (*simulated) hasErrors(_, _ string) bool           { return false }
+func (*simulated) repair(context.Context, string) error { return nil }
+
+// testWrite fails while the pool's directory has a file named disk-failed.
+func (s *simulated) testWrite(string) error {
+	if exists(filepath.Join(s.dir, "disk-failed")) {
+		return unix.EIO
+	}
+	return nil
+}

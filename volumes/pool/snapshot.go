@@ -36,6 +36,8 @@ type Snapshot struct {
 	Schedule string    `json:",omitempty"` // the caller's name for the schedule that took it
 	Time     time.Time // when it was taken, by the clock of the node that took it
 	Seq      uint64    // orders the volume's snapshots on this node
+	For      string    `json:",omitempty"` // ID of the volume whose snapshot a user requested
+	Damaged  bool      `json:",omitempty"` // it was taken before a repair of the file system
 	Capacity int64     `json:"-"`
 	Used     int64     `json:"-"` // disk space, including the blocks that it shares
 }
@@ -118,6 +120,18 @@ func (p *Pool) cloneSnapshot(ctx context.Context, dir, name string) (tempImage, 
 func (p *Pool) commitSnapshot(dir, image string, s Snapshot) (Snapshot, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	s, err := p.describeLocked(dir, s)
+	if err != nil {
+		return s, err
+	}
+	if err := p.rename(image, snapshotPath(dir, s.Name, imageSuffix)); err != nil {
+		return s, err
+	}
+	return readSnapshot(dir, s.Name)
+}
+
+// describeLocked stores the description of a new snapshot, which has no effect until its image exists.
+func (p *Pool) describeLocked(dir string, s Snapshot) (Snapshot, error) {
 	if err := checkUnused(dir, s.Name); err != nil {
 		return s, err
 	}
@@ -137,13 +151,7 @@ func (p *Pool) commitSnapshot(dir, image string, s Snapshot) (Snapshot, error) {
 	if err != nil {
 		return s, err
 	}
-	if err := p.writeFile(snapshotPath(dir, s.Name, metaSuffix), data); err != nil {
-		return s, err
-	}
-	if err := p.rename(image, snapshotPath(dir, s.Name, imageSuffix)); err != nil {
-		return s, err
-	}
-	return readSnapshot(dir, s.Name)
+	return s, p.writeFile(snapshotPath(dir, s.Name, metaSuffix), data)
 }
 
 func newID() string { return strings.ToLower(rand.Text()) }
@@ -199,6 +207,11 @@ func (p *Pool) capture(ctx context.Context, dir string, s Snapshot) (Snapshot, e
 		return s, err
 	}
 	defer t.discard()
+	if s.Kind == Base || s.Kind == Scheduled { // these replace older snapshots
+		if err := p.checkIntact(dir); err != nil {
+			return s, err
+		}
+	}
 	return p.commitSnapshot(dir, t.Name(), s)
 }
 
@@ -344,5 +357,8 @@ func (p *Pool) Restore(ctx context.Context, id, name, keepAs string) error {
 	if err != nil {
 		return err
 	}
-	return p.rename(t.Name(), image)
+	if err := p.rename(t.Name(), image); err != nil {
+		return err
+	}
+	return removeIfExists(filepath.Join(dir, damagedFile))
 }

@@ -161,6 +161,9 @@ func (p *Pool) populate(ctx context.Context, image string, fill func(string) err
 	}
 	p.step("after mount")
 	err := removeIfExists(filepath.Join(root, "lost+found")) // databases refuse a directory that is not empty
+	if isAny(err, unix.ENOTEMPTY) {                          // it has the files that Repair has recovered
+		err = nil
+	}
 	if err == nil && fill != nil {
 		err = fill(root)
 	}
@@ -189,11 +192,16 @@ func (p *Pool) Mount(ctx context.Context, id string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	if err := p.checkIntact(dir); err != nil {
+		return "", err
+	}
 	target := p.mountDir(id)
 	if p.sys.mounted(target) {
 		return target, nil
 	}
-	if err := p.sys.mount(ctx, image, target, false); err != nil {
+	if err := p.sys.mount(ctx, image, target, false); isAny(err, unix.EUCLEAN, unix.EBADMSG, unix.EINVAL) {
+		return "", fmt.Errorf("%w: %w", p.markDamaged(dir), err)
+	} else if err != nil {
 		return "", err
 	}
 	if !errors.Is(p.sys.growMounted(image, target), ErrNeedsRemount) {
@@ -237,9 +245,12 @@ func (p *Pool) Unmount(ctx context.Context, id string) error {
 	dir, err := p.dir(ctx, id, false)
 	if errors.Is(err, ErrNotFound) {
 		return nil
+	} else if isDiskFailure(err) { // the image can be neither opened nor written
+		return p.sys.unmount(ctx, "", p.mountDir(id))
 	} else if err != nil {
 		return err
 	}
+	_ = p.checkIntact(dir) // records errors that only the mount knows of
 	return p.sys.unmount(ctx, filepath.Join(dir, liveFile), p.mountDir(id))
 }
 

@@ -83,7 +83,8 @@ func (k *kernel) openImage(ctx context.Context) error {
 		}
 	}
 	if k.mounted(k.mountPoint()) {
-		return nil
+		_, err := os.Stat(k.mountPoint()) // fails after an I/O error
+		return err
 	}
 	return mountImage(ctx, k.image(), k.mountPoint(), "xfs", unix.MS_NOATIME|unix.MS_NOEXEC|unix.MS_NOSUID, "")
 }

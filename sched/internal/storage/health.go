@@ -90,6 +90,7 @@ func (i inspector) inspect() {
 		}
 	}
 	i.inspectLastFailover()
+	i.inspectDamage()
 }
 
 // finding returns a problem of the volume that suggests its status command.

@@ -9,4 +9,11 @@
 //   - A live image is deleted only if another node has taken over exactly its contents, or a user has deleted the
 //     volume. Otherwise it is kept as a lost-* snapshot.
 //   - A volume without an assignment is left alone.
+//   - A file system with errors is not replicated, and replicas keep their data from before its repair.
+//
+// # Units
+//
+// The volumes that allocations write together form a unit. Whichever of them a replica requests, the primary captures
+// all at one instant and announces their snapshots. The replica's node fetches those and commits them atomically. Its
+// replicas of a unit are thus always of one instant, and a failover only has to choose a node.
 package poolvol

@@ -16,6 +16,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/condition"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/volumes/pool"
 )
@@ -41,6 +42,8 @@ type Config struct {
 	Rate func() int64
 	// CopyDir copies the directory of a volume that is being converted into an empty one.
 	CopyDir func(ctx context.Context, key, dir, to string) error
+	// Restart restarts the tasks that use a volume. It must not wait for them.
+	Restart func(use runtime.VolumeUse, reason string)
 	// Changed is called when the result of Describe may have changed. It must not block.
 	Changed func()
 }
@@ -71,6 +74,7 @@ type Manager struct {
 	volumes map[string]*volume // by ID
 	changed chan struct{}      // closed and replaced when an assignment or a status changes
 	closed  bool               // no more goroutines may start
+	diskErr error              // set while the pool's disk has failed
 }
 
 // Open returns a Manager. It mounts an existing pool, and does not fail if the machine cannot host one.
@@ -102,6 +106,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	m.mu.Lock()
 	m.start(func() { m.syncLoop(running) })
 	m.start(func() { m.maintainLoop(running) })
+	m.start(func() { m.diskLoop(running) })
 	m.mu.Unlock()
 	<-ctx.Done()
 	m.wait()
@@ -132,6 +137,10 @@ func (m *Manager) Shutdown(ctx context.Context) error {
 // Describe adds the capacity of the pool, or the reason why there is none, to a node's fingerprint.
 func (m *Manager) Describe(ctx context.Context, n *state.Node) {
 	if m.stopCtx.Err() != nil { // Status would mount the pool again
+		return
+	}
+	if err := m.diskError(); err != nil { // Status might hang
+		n.Resources.PoolMB, n.Attributes[state.AttrNoStoragePool] = 0, errorText(err)
 		return
 	}
 	st := m.pool.Status(ctx)
@@ -183,25 +192,32 @@ func errorText(err error) string {
 	return fmt.Sprintf("%.*s", maxProblemLen, err)
 }
 
-// Primaries returns the assignments of the volumes that WithPrimary accepts, sorted by ID.
+// Primaries returns the assignments of the volumes that tasks could use, sorted by ID. Each has the snapshot schedules
+// of its whole unit.
 func (m *Manager) Primaries() (all []api.PoolAssignment) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, id := range slices.Sorted(maps.Keys(m.volumes)) {
 		if v := m.volumes[id]; v.checkWritable() == nil {
-			all = append(all, v.assignment.PoolAssignment)
+			a := v.assignment.PoolAssignment
+			a.Policy.Snapshots = v.unitSchedules()
+			all = append(all, a)
 		}
 	}
 	return all
 }
 
 // WithPrimary calls do while a volume cannot be mounted, sealed or handed over. It fails unless this node is the
-// volume's primary in that generation, and tasks could use the volume.
+// volume's primary in that generation, and tasks could use the volume or it is beyond repair.
 func (m *Manager) WithPrimary(id string, generation uint64, do func(api.PoolAssignment) error) error {
 	var v *volume
 	var a api.PoolAssignment
 	check := func() error {
 		v = m.volumes[id]
+		if v.awaitsRestore(generation) {
+			a = v.assignment.PoolAssignment
+			return nil
+		}
 		if err := v.checkSource(generation); err != nil {
 			return err
 		}

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -38,6 +39,9 @@ type testNode struct {
 	addr string
 	ctx  context.Context
 	halt func()
+
+	unreachable atomic.Value // ID of a volume whose deltas fail
+	restarts    atomic.Int32
 }
 
 func check(t *testing.T, err error) {
@@ -53,6 +57,7 @@ func newIsolatedNode(t *testing.T) *testNode {
 		Pool: pool.Config{Dir: filepath.Join(dir, "pool"), Simulated: true}, UsesFile: filepath.Join(dir, "uses"),
 		NodeID: dir, Logger: hclog.NewNullLogger(), Rate: func() int64 { return 0 }, Changed: func() {},
 	}}
+	n.cfg.Restart = func(runtime.VolumeUse, string) { n.restarts.Add(1) }
 	t.Cleanup(func() { n.halt() })
 	return n
 }
@@ -63,8 +68,12 @@ func newNode(t *testing.T) *testNode {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var req api.PoolDeltaRequest
 		err := json.NewDecoder(r.Body).Decode(&req)
+		id := filepath.Base(filepath.Dir(r.URL.Path))
+		if n.unreachable.Load() == id {
+			err = errors.New("unreachable")
+		}
 		if err == nil {
-			err = n.SendDelta(r.Context(), testID, &req, w)
+			err = n.SendDelta(r.Context(), id, &req, w)
 		}
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)

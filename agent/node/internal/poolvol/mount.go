@@ -31,7 +31,7 @@ func (m *Manager) IsMountPoint(path string) (bool, error) { return m.pool.IsMoun
 
 // Mount implements runtime.VolumeBackend.
 func (m *Manager) Mount(ctx context.Context, request runtime.VolumeUse) (path string, err error) {
-	if u, ok := m.uses.find(request); ok && m.stillMounted(u) {
+	if u, ok := m.uses.find(request); ok && m.stillMounted(ctx, u) {
 		return u.Path, nil
 	}
 	u := use{VolumeUse: request, Snapshot: request.Request.At == state.VolumeAtLatest}
@@ -66,8 +66,11 @@ func (m *Manager) Mount(ctx context.Context, request runtime.VolumeUse) (path st
 }
 
 // stillMounted reports whether a restarting task can use its allocation's mount, which needs no leader.
-func (m *Manager) stillMounted(u use) bool {
-	if u.Path == "" || !m.pool.IsMounted(u.Path) {
+func (m *Manager) stillMounted(ctx context.Context, u use) bool {
+	if u.Path == "" || !m.pool.IsMounted(u.Path) || m.diskError() != nil {
+		return false
+	}
+	if !u.Snapshot && m.pool.CheckVolume(ctx, u.ID) != nil {
 		return false
 	}
 	m.mu.Lock()
@@ -95,6 +98,8 @@ func (v *volume) checkUsable(u use) error {
 		return v.checkPrimary()
 	case a.Role != state.PoolReplica || !v.status.Ready || v.status.Generation != a.Generation:
 		return errors.New("this node has no current replica of the volume")
+	case time.Since(v.asOf) > a.Policy.MaxLag():
+		return errors.New("the replica on this node is not up to date")
 	}
 	return nil
 }

@@ -27,13 +27,18 @@ func (w *worker) bePrimary(ctx context.Context) error {
 	}
 	w.record.Generation, w.record.Created = a.Generation, w.record.Created || a.Created
 	w.record.Lost, w.record.History = "", nil
+	w.record.Mismatch = false
+	w.recordUnit()
 	if !a.Seal {
 		w.record.Sealed = ""
 	}
 	if err := w.save(ctx); err != nil {
 		return err
 	}
-	w.status.Ready = true
+	if err := w.ensureIntact(ctx); err != nil {
+		return err
+	}
+	w.status.Ready, w.status.Repaired = true, lastRepair(w.disk)
 	w.status.UsedMB = w.disk.Used >> 20
 	if a.Seal {
 		return w.seal(ctx)

@@ -16,9 +16,7 @@ const (
 	// urgentInterval is the time between two transfers to the target of a move.
 	urgentInterval = 250 * time.Millisecond
 	// caughtUpWithin is the duration of a transfer after which a move can stop the volume's tasks.
-	caughtUpWithin = time.Second
-	// compareInterval is how often all blocks of a replica are compared with the primary's, to find and repair damage.
-	compareInterval  = 7 * 24 * time.Hour
+	caughtUpWithin   = time.Second
 	progressInterval = time.Second
 
 	// responseTimeout covers the primary's snapshot, and stallTimeout a pause in the data.
@@ -57,11 +55,13 @@ func (w *worker) beReplica(ctx context.Context) (next time.Duration, err error) 
 		w.report(0, 0)
 	}
 	start := time.Now()
-	if err := w.replicate(ctx); err != nil {
+	if err := w.replicate(ctx); errors.Is(err, errUnitChanged) {
+		return urgentInterval, nil
+	} else if err != nil {
 		if ctx.Err() == nil {
 			w.m.counters.failures.Add(1)
 		}
-		return 0, fmt.Errorf("replicate from the primary node: %w", err)
+		return 0, replicationError(err)
 	}
 	w.replica.due = start.Add(interval)
 	if a.Urgent || a.Final != "" {
@@ -75,7 +75,8 @@ func (w *worker) beReplica(ctx context.Context) (next time.Duration, err error) 
 
 func (w *worker) describeReplica() {
 	current, ok := w.disk.Replicated()
-	w.status.Ready = ok && !w.disk.Primary && w.record.Lost == "" && w.record.Generation > 0
+	w.status.Ready = ok && !w.disk.Primary && w.record.Lost == "" && w.record.Generation > 0 && !w.leftBehind()
+	w.status.Mismatch = w.record.Mismatch
 	w.status.CaughtUp, w.status.Snapshot = w.replica.caughtUp, ""
 	w.status.Copied, w.status.Total = 0, 0
 	if w.status.Ready && current.ID == w.replica.complete {
@@ -91,49 +92,32 @@ func (w *worker) report(copied, total int64) {
 	w.publish(nil)
 }
 
-func (w *worker) replicate(ctx context.Context) error {
-	a := w.assignment
-	_, incremental := w.disk.Replicated()
-	if !incremental {
-		select {
-		case w.m.initialPulls <- struct{}{}:
-			defer func() { <-w.m.initialPulls }()
-		case <-ctx.Done():
-			return ctx.Err()
+// progress returns a pool.PullOptions.Progress that reports a long transfer.
+func (w *worker) progress() func(copied, total int64) {
+	reported := time.Now()
+	return func(copied, total int64) {
+		if time.Since(reported) >= progressInterval {
+			reported = time.Now()
+			w.report(copied, total)
 		}
 	}
-	start, reported := time.Now(), time.Now()
-	opts := pool.PullOptions{
-		Compare: !w.record.Compared.IsZero() && time.Since(w.record.Compared) > compareInterval && !a.Urgent &&
-			a.Final == "",
-		Progress: func(copied, total int64) {
-			if time.Since(reported) >= progressInterval {
-				reported = time.Now()
-				w.report(copied, total)
-			}
-		},
+}
+
+func replicationError(err error) error {
+	if err == nil {
+		return nil
 	}
-	pulled, err := w.pool.Pull(ctx, w.id, w.source, opts)
-	if err != nil {
-		return errors.Join(err, w.refresh(ctx))
-	}
-	if opts.Compare || w.record.Compared.IsZero() {
-		w.record.Compared = start
-	}
-	before := w.record
-	w.record.Generation, w.record.Lost = a.Generation, ""
-	w.record.Created = true
-	if err := errors.Join(w.refresh(ctx), w.save(ctx)); err != nil {
-		w.record = before
-		return err
-	}
-	w.asOf = start
-	opts.Compare = false
+	return fmt.Errorf("replicate from the primary node: %w", err)
+}
+
+// finishTransfer does what remains once the replica has the primary's present state.
+func (w *worker) finishTransfer(ctx context.Context, pulled pool.Pulled) error {
+	opts := pool.PullOptions{Progress: w.progress()}
 	if err := errors.Join(w.copyHistory(ctx, pulled.History, opts), w.refresh(ctx)); err != nil {
 		return err
 	}
 	w.replica.complete = pulled.ID
-	return nil
+	return w.compare(ctx)
 }
 
 // copyHistory gives the replica the primary's snapshots. It deletes a snapshot that a user has taken only if the same
@@ -171,7 +155,7 @@ func (w *worker) source(ctx context.Context, req *pool.Request) (io.ReadCloser, 
 	r.timer = time.AfterFunc(responseTimeout, func() { cancel(errStalled) })
 	defer r.timer.Stop()
 	var err error
-	r.body, err = w.m.cfg.Peers.To(a.PrimaryAddr).ReadPoolDelta(ctx, w.id, &api.PoolDeltaRequest{
+	r.body, err = w.m.cfg.Peers.To(w.primaryAddr).ReadPoolDelta(ctx, w.id, &api.PoolDeltaRequest{
 		Receiver: w.m.cfg.NodeID, Generation: a.Generation,
 		Snapshot: req.Snapshot, Bases: req.Bases, HashBlock: req.HashBlock, Hashes: req.Hashes,
 	})

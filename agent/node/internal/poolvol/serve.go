@@ -28,9 +28,10 @@ const (
 
 // reader is a replica from its primary's point of view.
 type reader struct {
-	bases  []string // IDs of the snapshots that it has or is receiving
-	active int      // requests in progress
-	seen   time.Time
+	bases   []string // IDs of the snapshots that it has or is receiving
+	offered string   // ID of a snapshot that was announced with another volume of the unit
+	active  int      // requests in progress
+	seen    time.Time
 }
 
 // SendDelta writes the changes that a replica lacks. The caller has checked that the replica may read the volume.
@@ -39,27 +40,30 @@ func (m *Manager) SendDelta(ctx context.Context, id string, req *api.PoolDeltaRe
 	if err := have.Validate(); err != nil {
 		return api.NewError(api.CodeInvalid, "", "%s", err)
 	}
-	v, r, err := m.addReader(ctx, id, req)
+	v, done, err := m.addReader(ctx, id, req)
 	if err != nil {
 		return api.NewError(api.CodeUnavailable, "", "%s", err)
 	}
-	defer func() {
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		r.active, r.seen = r.active-1, time.Now()
-	}()
-	var s pool.Snapshot
+	defer done()
+
+	var name string
+	var unit map[string]string
 	if req.Snapshot == "" {
-		if s, err = v.checkpoint(ctx, r, req); err != nil {
-			return api.NewError(api.CodeUnavailable, "", "%s", err)
-		}
+		name, unit, err = v.checkpoint(ctx, req)
+	} else {
+		err = v.claimOffer(ctx, req)
 	}
+	if err != nil {
+		v.wakeUp() // the file system may have errors
+		return api.NewError(api.CodeUnavailable, "", "%s", err)
+	}
+
 	limit := rate.Inf
 	if n := m.cfg.Rate(); n > 0 {
 		limit = rate.Limit(n)
 	}
 	m.limiter.SetLimit(limit)
-	err = m.pool.Send(ctx, id, s.Name, have, &limitedWriter{ctx, m, w})
+	err = m.pool.SendWithUnit(ctx, id, name, unit, have, &limitedWriter{ctx, m, w})
 	if errors.Is(err, pool.ErrNotFound) {
 		return api.NewError(api.CodeNotFound, "", "%s", err)
 	}
@@ -81,45 +85,95 @@ func (v *volume) checkSource(generation uint64) error {
 	return nil
 }
 
+// addReader keeps the receiver's bases of all volumes of a unit until done is called.
 func (m *Manager) addReader(ctx context.Context, id string,
-	req *api.PoolDeltaRequest) (v *volume, r *reader, err error) {
+	req *api.PoolDeltaRequest) (v *volume, done func(), err error) {
+	var readers []*reader
 	err = m.await(ctx, serveWait, func() error {
 		v = m.volumes[id]
 		if err := v.checkSource(req.Generation); err != nil {
 			return err
 		}
-		if r = v.readers[req.Receiver]; r == nil {
-			if len(v.readers) > maxReaders {
-				return errors.New("too many nodes are replicating the volume")
-			}
-			r = &reader{}
-			v.readers[req.Receiver] = r
+		if v.readers[req.Receiver] == nil && len(v.readers) > maxReaders {
+			return errors.New("too many nodes are replicating the volume")
 		}
-		r.active++
+		for _, other := range m.unitLocked(id) {
+			r := m.volumes[other].reader(req.Receiver)
+			r.active++
+			readers = append(readers, r)
+		}
 		return nil
 	})
-	return v, r, err
+
+	return v, func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		for _, r := range readers {
+			r.active, r.seen = r.active-1, time.Now()
+		}
+	}, err
 }
 
-// checkpoint returns a snapshot of the volume's present state, and keeps it as the reader's next base.
-func (v *volume) checkpoint(ctx context.Context, r *reader, req *api.PoolDeltaRequest) (s pool.Snapshot, err error) {
-	err = v.locked(ctx, func() error {
-		v.m.mu.Lock()
-		err := v.checkSource(req.Generation)
-		r.bases = slices.Clone(req.Bases[:min(1, len(req.Bases))])
-		v.m.mu.Unlock()
-		if err == nil {
-			err = v.pruneBases(ctx)
+// reader returns the reader on a node, and adds it if it is new. The caller holds Manager.mu.
+func (v *volume) reader(nodeID string) *reader {
+	if v.readers[nodeID] == nil {
+		v.readers[nodeID] = &reader{seen: time.Now()}
+	}
+	return v.readers[nodeID]
+}
+
+// checkpoint captures the present state of the volume's unit, and keeps it for the receiver. It returns the name of
+// the volume's own snapshot and, if there are several, the IDs of all by volume ID.
+func (v *volume) checkpoint(ctx context.Context,
+	req *api.PoolDeltaRequest) (name string, ids map[string]string, err error) {
+	m := v.m
+	err = m.withUnit(ctx, v.id, req.Generation, (*volume).checkPrimary, func(unit []*volume) error {
+		m.mu.Lock()
+		r := v.reader(req.Receiver)
+		r.bases, r.offered = slices.Clone(req.Bases[:min(1, len(req.Bases))]), ""
+		m.mu.Unlock()
+		if err := v.pruneBases(ctx); err != nil {
+			return err
 		}
-		if err == nil {
-			s, err = v.m.pool.Checkpoint(ctx, v.id)
+
+		snapshots, err := m.pool.CheckpointAll(ctx, volumeIDs(unit))
+		if err != nil {
+			return err
 		}
-		v.m.mu.Lock()
-		defer v.m.mu.Unlock()
-		r.bases = append(r.bases, s.ID)
-		return err
+
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		ids = map[string]string{}
+		for i, s := range snapshots {
+			ids[unit[i].id] = s.ID
+			if unit[i] == v {
+				name, r.bases = s.Name, append(r.bases, s.ID)
+			} else {
+				unit[i].reader(req.Receiver).offered = s.ID
+			}
+		}
+		return nil
 	})
-	return s, err
+	if len(ids) == 1 {
+		ids = nil
+	}
+	return name, ids, err
+}
+
+// claimOffer makes the requested snapshot the receiver's next base, if checkpoint has announced it.
+func (v *volume) claimOffer(ctx context.Context, req *api.PoolDeltaRequest) error {
+	v.m.mu.Lock()
+	r := v.reader(req.Receiver)
+	claimed := r.offered == req.Snapshot
+	if claimed {
+		r.bases, r.offered = append(slices.Clone(req.Bases[:min(1, len(req.Bases))]), req.Snapshot), ""
+	}
+	v.m.mu.Unlock()
+
+	if !claimed {
+		return nil
+	}
+	return v.locked(ctx, func() error { return v.pruneBases(ctx) })
 }
 
 // pruneBases deletes the snapshots that no replica needs as the base of a delta. The caller holds the volume's lock.
@@ -145,13 +199,13 @@ func (v *volume) neededBases(disk pool.Volume) (keep []string) {
 	}
 	for id, r := range v.readers {
 		grace := a.Policy.MaxLag()
-		if id != "" && a.Policy.Replicas > 0 {
+		if id != "" && a.Policy.Replicas > 0 || r.offered != "" {
 			grace += absentReplicaGrace
 		}
 		if r.active == 0 && time.Since(r.seen) > grace {
 			delete(v.readers, id)
 		} else {
-			keep = append(keep, r.bases...)
+			keep = append(append(keep, r.bases...), r.offered)
 		}
 	}
 	if final, ok := disk.Replicated(); ok && a.Seal {

@@ -169,6 +169,9 @@ func (m *Manager) statuses() (all []api.PoolVolumeStatus) {
 			continue
 		}
 		st := api.PoolVolumeStatus{ID: id, Key: v.key, PoolStatus: v.status, Restore: v.restore}
+		if m.diskErr != nil {
+			st.DiskFailed, st.Ready, st.Problem = true, false, errorText(m.diskErr)
+		}
 		if !v.asOf.IsZero() {
 			// The monotonic clock stops while the machine is suspended, and the wall clock may have been set back.
 			st.Age = max(time.Since(v.asOf), time.Since(v.asOf.Round(0)), time.Nanosecond)

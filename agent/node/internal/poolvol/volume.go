@@ -32,6 +32,9 @@ type volume struct {
 	lock chan struct{} // held while the live image is mounted, unmounted, sealed, created or replaced
 	wake chan struct{}
 
+	control chan struct{} // held while worker is used, by the volume's goroutine or that of a partner
+	worker  *worker
+
 	// Guarded by Manager.mu.
 	key        string
 	assignment *assignment // nil if there is none
@@ -42,6 +45,10 @@ type volume struct {
 	asOf       time.Time          // start of the transfer whose result the replica holds
 	readers    map[string]*reader // the replicas that pull from this node, by node ID
 	inherited  bool               // readers includes the snapshots from before the node became the primary
+
+	unit, skipped    []string // see record
+	announced        []string // the unit according to the primary's last response
+	interruptPartner func()   // cancels the work of the partner that controls the worker
 }
 
 // volumeLocked returns a volume, and starts its worker if it is new.
@@ -50,8 +57,9 @@ func (m *Manager) volumeLocked(ctx context.Context, id string) *volume {
 	if v == nil {
 		v = &volume{
 			m: m, id: id, lock: make(chan struct{}, 1), wake: make(chan struct{}, 1), interrupt: func() {},
-			readers: map[string]*reader{},
+			readers: map[string]*reader{}, control: make(chan struct{}, 1), interruptPartner: func() {},
 		}
+		v.worker = &worker{volume: v, pool: m.pool, log: m.log.With("id", id)}
 		m.volumes[id] = v
 		m.start(func() { v.run(ctx) })
 	}
@@ -74,6 +82,7 @@ func (v *volume) locked(ctx context.Context, f func() error) error {
 func (v *volume) assign(a *assignment) {
 	if !sameWork(v.assignment, a) {
 		v.interrupt()
+		v.interruptPartner()
 	}
 	if a == nil || a.Role != state.PoolPrimary {
 		v.readers, v.inherited = map[string]*reader{}, false
@@ -89,6 +98,8 @@ func (v *volume) checkPrimary() error {
 		return errUnassigned
 	case a.Role != state.PoolPrimary:
 		return errors.New("another node is the volume's primary node")
+	case v.m.diskErr != nil:
+		return v.m.diskErr
 	case !sameWork(a, v.actedOn):
 		return errors.New("the node is still preparing the volume")
 	case v.status.Missing:
@@ -111,20 +122,27 @@ func (v *volume) checkWritable() error {
 
 // run reconciles the volume until ctx is canceled, or it has neither data nor an assignment.
 func (v *volume) run(ctx context.Context) {
-	w := &worker{volume: v, pool: v.m.pool, log: v.m.log.With("id", v.id)}
+	w := v.worker
 	backoff := pause.Backoff{Initial: 200 * time.Millisecond, Max: 10 * time.Second}
+	var last *assignment
 	for ctx.Err() == nil {
-		workCtx, cancel := context.WithCancel(ctx)
-		v.m.mu.Lock()
-		a := v.assignment
-		v.interrupt = cancel
-		v.m.mu.Unlock()
-		if !sameWork(a, w.assignment) {
-			backoff.Reset()
-		}
 		var next time.Duration
-		err := panics.FromContext(ctx).Do("peer", func() (err error) { // parses deltas from another node
-			next, err = w.reconcile(workCtx, a)
+		var empty bool
+		workCtx, cancel := context.WithCancel(ctx)
+		err := v.withPartners(workCtx, cancel, func(a *assignment) error {
+			if !sameWork(a, last) {
+				backoff.Reset()
+			}
+			last = a
+
+			err := panics.FromContext(ctx).Do("peer", func() (err error) { // parses deltas from another node
+				next, err = w.reconcile(workCtx, a)
+				return err
+			})
+			if workCtx.Err() == nil {
+				w.publish(err)
+			}
+			empty = w.status.Generation == 0
 			return err
 		})
 		interrupted := workCtx.Err() != nil
@@ -132,13 +150,13 @@ func (v *volume) run(ctx context.Context) {
 		if interrupted {
 			continue
 		}
+
 		if err != nil {
 			next = backoff.Next()
 		} else {
 			backoff.Reset()
 		}
-		w.publish(err)
-		if err == nil && w.status.Generation == 0 && v.forget() {
+		if err == nil && empty && v.forget() {
 			return
 		}
 		v.sleep(ctx, next)

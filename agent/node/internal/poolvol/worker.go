@@ -40,9 +40,14 @@ type record struct {
 	HistoryOf uint64   `json:",omitempty"`
 	// Compared is when all blocks of a replica were last compared with the primary's.
 	Compared time.Time `json:",omitzero"`
+	Mismatch bool      `json:",omitempty"` // they differed
+	// Unit has the sorted IDs of the volumes that were last written together with this one, including it.
+	Unit []string `json:",omitempty"`
+	// Skipped lists those of them that were not part of a replica's last transfer.
+	Skipped []string `json:",omitempty"`
 }
 
-// worker reconciles one volume. Only its own goroutine uses its fields, some of which shadow the published ones.
+// worker reconciles one volume. volume.control guards its fields, some of which shadow the published ones.
 type worker struct {
 	*volume
 	pool *pool.Pool
@@ -56,22 +61,17 @@ type worker struct {
 	asOf       time.Time
 
 	conversionErr error // a conversion is attempted once per assignment
+	repairErr     error
+	repairFailed  time.Time
 	replica       replicaState
+	partners      map[string]partner // by volume ID
+	primaryAddr   string             // of the transfer in progress
 }
 
 // reconcile makes one attempt to carry out an assignment, and sets w.status. It returns when the next attempt is due,
 // or 0 if none is.
 func (w *worker) reconcile(ctx context.Context, a *assignment) (next time.Duration, err error) {
-	if !sameWork(a, w.assignment) {
-		w.conversionErr, w.replica = nil, replicaState{}
-	}
-	w.assignment, w.status = a, state.PoolStatus{}
-	err = w.load(ctx)
-	if a != nil {
-		w.record.Key, w.status.Epoch = a.Key, a.Epoch
-	}
-	if err != nil {
-		w.status.Generation = w.record.Generation // a pool that cannot be read may still have the data
+	if err := w.accept(ctx, a); err != nil {
 		return 0, err
 	}
 	defer w.describe()
@@ -80,14 +80,7 @@ func (w *worker) reconcile(ctx context.Context, a *assignment) (next time.Durati
 		return 0, w.pool.Remove(ctx, w.id)
 	case a == nil:
 		return 0, nil
-	case a.restore == w.record.Restore && a.Epoch < w.record.Epoch:
-		return 0, errors.New("the node has already acted on a newer assignment")
-	case w.hasData() && w.record.Generation > a.Generation:
-		w.status.Conflict, w.status.Live = true, w.disk.Primary
-		return 0, fmt.Errorf("the node has newer data (generation %d) than the cluster knows of (generation %d)",
-			w.record.Generation, a.Generation)
 	}
-	w.record.Restore, w.record.Epoch = a.restore, a.Epoch
 	switch a.Role {
 	case state.PoolPrimary:
 		return refreshInterval, w.locked(ctx, func() error { return w.bePrimary(ctx) })
@@ -99,6 +92,36 @@ func (w *worker) reconcile(ctx context.Context, a *assignment) (next time.Durati
 		return 0, w.remove(ctx)
 	}
 	return 0, fmt.Errorf("unknown role %q; upgrade this agent", a.Role)
+}
+
+// accept loads the volume and resets w.status. It returns an error if the node must not act on the assignment.
+func (w *worker) accept(ctx context.Context, a *assignment) error {
+	if !sameWork(a, w.assignment) {
+		w.conversionErr, w.replica = nil, replicaState{}
+	}
+	w.assignment, w.status = a, state.PoolStatus{}
+	err := w.load(ctx)
+	if a != nil {
+		w.record.Key, w.status.Epoch = a.Key, a.Epoch
+	}
+
+	switch {
+	case err != nil: // a pool that cannot be read may still have the data
+		w.status.Generation, w.status.Unit = w.record.Generation, w.record.Unit
+		return err
+	case a == nil:
+		return nil
+	case a.restore == w.record.Restore && a.Epoch < w.record.Epoch:
+		w.describe()
+		return errors.New("the node has already acted on a newer assignment")
+	case w.hasData() && w.record.Generation > a.Generation:
+		w.status.Conflict, w.status.Live = true, w.disk.Primary
+		w.describe()
+		return fmt.Errorf("the node has newer data (generation %d) than the cluster knows of (generation %d)",
+			w.record.Generation, a.Generation)
+	}
+	w.record.Restore, w.record.Epoch = a.restore, a.Epoch
+	return nil
 }
 
 // load reads the volume's images and record.
@@ -114,6 +137,10 @@ func (w *worker) load(ctx context.Context) error {
 		}
 	}
 	w.record, w.stored = r, data
+
+	w.m.mu.Lock()
+	w.unit, w.skipped = r.Unit, r.Skipped
+	w.m.mu.Unlock()
 	return w.refresh(ctx)
 }
 
@@ -142,7 +169,7 @@ func (w *worker) hasData() bool { return w.disk.Primary || len(w.disk.Snapshots)
 
 // describe sets the fields of the status that follow from the disk.
 func (w *worker) describe() {
-	w.status.Generation, w.status.Keeps = 0, nil
+	w.status.Generation, w.status.Keeps, w.status.Unit = 0, nil, w.record.Unit
 	w.status.CapacityMB = cmp.Or(w.status.CapacityMB, w.disk.Capacity>>20)
 	if w.hasData() && !w.status.Missing {
 		w.status.Generation = w.record.Generation

@@ -139,8 +139,7 @@ func (m *Manager) advance(ctx context.Context, a *api.PoolAssignment, s state.Sn
 		return err
 	}
 	if take {
-		snapshot := pool.Snapshot{Kind: pool.Scheduled, Schedule: scheduleName(s)}
-		if _, err := m.take(ctx, a.ID, a.Generation, scheduledPrefix, snapshot); err != nil {
+		if err := m.takeScheduled(ctx, a.ID, a.Generation, s, now); err != nil {
 			return err
 		}
 		st.last, st.keep = now, 0

@@ -1,7 +1,6 @@
 package voldata
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,6 +32,8 @@ type Pools interface {
 	Primaries() []api.PoolAssignment
 	// WithPrimary calls do while the node remains such a primary, of that generation. Otherwise it returns an error.
 	WithPrimary(id string, generation uint64, do func(api.PoolAssignment) error) error
+	// WithUnit does the same for a volume and those that are written together with it.
+	WithUnit(id string, generation uint64, do func(ids []string) error) error
 }
 
 // Manager serves the requests for the contents of a node's volumes. Set its fields before using it.
@@ -61,7 +62,7 @@ func (m *Manager) Snapshots(ctx context.Context, req *api.VolumeDataRequest) (ou
 		snapshots[0], err = m.create(ctx, req)
 	case api.VolumeDeleteSnapshot:
 		// A replica may have followed the primary's deletion already.
-		if err = m.Pools.Pool().DeleteSnapshot(ctx, req.PoolID, req.Snapshot); errors.Is(err, pool.ErrNotFound) {
+		if err = m.deleteSnapshot(ctx, req.PoolID, req.Snapshot); errors.Is(err, pool.ErrNotFound) {
 			err = nil
 		}
 	case api.VolumeRestoreSnapshot:
@@ -122,29 +123,7 @@ func (m *Manager) create(ctx context.Context, req *api.VolumeDataRequest) (s poo
 		return s, api.NewError(api.CodeInvalid, "choose another name", "snapshot names that start with %q are reserved",
 			prefix+"-")
 	}
-	v, err := m.Pools.Pool().Volume(ctx, req.PoolID)
-	if err == nil {
-		err = m.checkPinning(ctx, v, v.Used)
-	}
-	if err != nil {
-		return s, err
-	}
 	return m.take(ctx, req.PoolID, req.Generation, manualPrefix, pool.Snapshot{Name: req.Snapshot, Kind: pool.Manual})
-}
-
-// take takes a snapshot on the primary. If it has no name, it is named after prefix and the time.
-func (m *Manager) take(ctx context.Context, id string, generation uint64, prefix string,
-	s pool.Snapshot) (pool.Snapshot, error) {
-	err := m.Pools.WithPrimary(id, generation, func(api.PoolAssignment) error {
-		v, err := m.Pools.Pool().Volume(ctx, id)
-		if err != nil {
-			return err
-		}
-		s.Name = cmp.Or(s.Name, unusedName(prefix, time.Now(), v.Snapshots))
-		s, err = m.Pools.Pool().Snapshot(ctx, id, s)
-		return err
-	})
-	return s, err
 }
 
 // unusedName returns a name that consists of a prefix and a time.

@@ -211,6 +211,7 @@ restore changes nothing. The replicas follow with their next transfer.`,
 			}
 			_, err = fmt.Fprintf(a.Out, "Restored volume %q from snapshot %q.\n%s", args[0], args[1],
 				describePrevious(res))
+			suggestUnitRestore(ctx, a, c, args[0], args[1])
 			return err
 		}),
 	}

@@ -1,0 +1,28 @@
+package volume
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/suggest"
+)
+
+// suggestUnitRestore prints the commands that restore the volumes which are written together with a restored one.
+func suggestUnitRestore(ctx context.Context, a *cli.App, c *api.Client, name, snapshot string) {
+	v, _, err := c.Volume(ctx, name, api.QueryOptions{})
+	if err != nil || v.Pool == nil || v.Pool.Primary() == nil || len(v.Pool.Primary().Status.Unit) == 0 {
+		return // the restore has succeeded in any case
+	}
+
+	fmt.Fprintln(a.Err, "It is written together with other volumes. Restore them too before you start the job, "+
+		"unless you already have.")
+	all, _, _ := c.Volumes(ctx, api.QueryOptions{}) // only adds details
+	for _, o := range all {
+		if o.Pool != nil && o.Pool.ID != v.Pool.ID && slices.Contains(v.Pool.Primary().Status.Unit, o.Pool.ID) {
+			fmt.Fprintln(a.Err, " ", suggest.Command("volume restore", o.Namespace, o.Name, snapshot))
+		}
+	}
+}
