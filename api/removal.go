@@ -35,6 +35,8 @@ type RemovalVolume struct {
 	Name      string
 	Namespace string
 	Type      string // a VolumeType constant
+	// Replica names a ready node with a replica of a pool volume, which may lack the latest writes.
+	Replica string `json:",omitempty"`
 }
 
 // RemovalStatus is the progress of a node's removal. The removal is complete when Removed is set and Pending is empty.

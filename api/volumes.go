@@ -59,6 +59,10 @@ type VolumeReplication struct {
 	LossText string          `json:",omitempty"`
 	// FailoverText states whether and when a failover is automatic.
 	FailoverText string
+	// FailoverTarget is the ID of the node that a failover uses by default. FailsOverWith names the volumes of the
+	// namespace that a failover includes, by the ID of the target node. Lists omit both.
+	FailoverTarget string              `json:",omitempty"`
+	FailsOverWith  map[string][]string `json:",omitempty"`
 }
 
 // VolumeMember is a node that has data of a pool volume.
@@ -124,6 +128,7 @@ type VolumeUpdateRequest struct {
 	ReplicationInterval *time.Duration            `json:",omitempty"`
 	FailoverAfter       *time.Duration            `json:",omitempty"`
 	Snapshots           *[]state.SnapshotSchedule `json:",omitempty"` // replaces all schedules
+	MaxLoss             *time.Duration            `json:",omitempty"`
 }
 
 // ApplyTo returns a policy with the changes of the request.
@@ -136,6 +141,9 @@ func (r *VolumeUpdateRequest) ApplyTo(p state.VolumePolicy) state.VolumePolicy {
 	}
 	if r.FailoverAfter != nil {
 		p.FailoverAfter = r.FailoverAfter
+	}
+	if r.MaxLoss != nil {
+		p.MaxLoss = r.MaxLoss
 	}
 	if r.Snapshots != nil {
 		p.Snapshots = *r.Snapshots

@@ -17,6 +17,7 @@ type poolLedger struct {
 	charged   map[string]int                // MiB that new volumes count against quotas, by namespace
 	templates map[poolRequest]*state.Volume // cache of Snapshot.NewPoolVolume
 	created   map[string]createdVolume      // by key
+	writers   map[string]placedWriters      // by key
 
 	relocating []string // keys of the volumes that are assumed to be on the node being considered
 	predicts   bool     // volumes on a draining node are assumed to move wherever they can
@@ -34,6 +35,9 @@ type createdVolume struct {
 	placements int
 }
 
+// placedWriters counts the placements that write to a volume, and those among them that must be its only writer.
+type placedWriters struct{ all, exclusive int }
+
 // ledger returns the layout's pool ledger.
 func (jl *jobLayout) ledger() *poolLedger {
 	if jl.pools == nil {
@@ -42,7 +46,7 @@ func (jl *jobLayout) ledger() *poolLedger {
 	if l := jl.pools; l.snap == nil {
 		l.snap, l.used = jl.snap, jl.snap.PoolUsage()
 		l.charged, l.created = map[string]int{}, map[string]createdVolume{}
-		l.templates = map[poolRequest]*state.Volume{}
+		l.templates, l.writers = map[poolRequest]*state.Volume{}, map[string]placedWriters{}
 	}
 	return jl.pools
 }
@@ -69,6 +73,7 @@ func (jl *jobLayout) newVolumes(spec *groupSpec, index int) (volumes []*state.Vo
 
 // countVolumes records that an allocation was placed on a node (delta 1), or that this was undone (delta -1).
 func (jl *jobLayout) countVolumes(spec *groupSpec, index int, nodeID string, delta int) {
+	jl.countWriters(spec, index, delta)
 	for _, v := range jl.newVolumes(spec, index) {
 		l := jl.pools
 		c := l.created[v.Key()]
@@ -85,6 +90,43 @@ func (jl *jobLayout) countVolumes(spec *groupSpec, index int, nodeID string, del
 		c.placements += delta
 		l.created[v.Key()] = c
 	}
+}
+
+// countWriters is the part of countVolumes that records which pool volumes the allocation writes to.
+func (jl *jobLayout) countWriters(spec *groupSpec, index, delta int) {
+	if jl == nil || jl.snap == nil {
+		return
+	}
+
+	for i := range spec.volumes {
+		v, exclusive := storage.Written(jl.snap, spec.job, spec.group, &spec.volumes[i], index)
+		if v == nil {
+			continue
+		}
+		w := jl.ledger().writers[v.Key()]
+		w.all = max(0, w.all+delta)
+		if exclusive {
+			w.exclusive = max(0, w.exclusive+delta)
+		}
+		jl.pools.writers[v.Key()] = w
+	}
+}
+
+// placedWriterTrouble returns the conflict between a request and an earlier placement of the pass, or nil.
+func (jl *jobLayout) placedWriterTrouble(spec *groupSpec, r *state.VolumeRequest, index int) *state.VolumeTrouble {
+	if jl.pools == nil || len(jl.pools.writers) == 0 {
+		return nil
+	}
+	v, exclusive := storage.Written(jl.snap, spec.job, spec.group, r, index)
+	if v == nil {
+		return nil
+	}
+
+	if w := jl.pools.writers[v.Key()]; w.exclusive > 0 || exclusive && w.all > 0 {
+		return &state.VolumeTrouble{Text: fmt.Sprintf("volume %q allows only one writer", v.Name),
+			Remedy: "lower the count, or set per_alloc = true to give each allocation its own volume"}
+	}
+	return nil
 }
 
 // newVolumesReason returns why the volumes that an allocation would create cannot be on a node, or nil.
@@ -141,7 +183,8 @@ func poolReason(spec *groupSpec, r *state.VolumeRequest, n *candidateNode) (why 
 			return why, true
 		}
 	}
-	return asReason(snap.VolumeTrouble(n.node, keyOf(spec.job), spec.group.Name, index, r, n.stopped...)), true
+	trouble := snap.VolumeTrouble(n.node, keyOf(spec.job), spec.group.Name, index, r, n.stopped...)
+	return asReason(cmp.Or(trouble, n.layout.placedWriterTrouble(spec, r, index))), true
 }
 
 // mayBePooled reports whether a request is for a pool volume, or may create one. host is the node's volume of that
@@ -253,7 +296,7 @@ func newVolumePlanner(snap *state.Snapshot, now int64) *storage.Planner {
 type volumePlacer struct {
 	snap     *state.Snapshot
 	now      int64
-	pass     *pass // nil until needed, which it is not while all volumes are in order
+	pass     *pass // nil until needed
 	specs    map[*state.TaskGroup]*groupSpec
 	searches map[*state.TaskGroup]*search
 }

@@ -61,6 +61,8 @@ type VolumeRequest struct {
 	// Snapshots is a pointer so that the struct stays comparable.
 	Snapshots *[]SnapshotSchedule `json:",omitempty" diff:"snapshot"`
 	At        string              `json:",omitempty"` // VolumeAtLatest mounts a read-only snapshot
+
+	MaxLoss *time.Duration `json:",omitempty"` // from level 5 on
 }
 
 // VolumeMount mounts a volume of the group into a task.
@@ -198,7 +200,8 @@ func (g *TaskGroup) MountsVolumes() bool { return len(g.Volumes) > 0 || len(g.na
 
 // Policy returns the policy that the request states.
 func (v *VolumeRequest) Policy() VolumePolicy {
-	p := VolumePolicy{Replicas: v.Replicas, ReplicationInterval: v.ReplicationInterval, FailoverAfter: v.FailoverAfter}
+	p := VolumePolicy{Replicas: v.Replicas, ReplicationInterval: v.ReplicationInterval, FailoverAfter: v.FailoverAfter,
+		MaxLoss: v.MaxLoss}
 	if v.Snapshots != nil {
 		p.Snapshots = *v.Snapshots
 	}
@@ -212,7 +215,7 @@ func (v *VolumeRequest) ConfiguresPool() bool { return v.withoutPoolSettings() !
 func (v *VolumeRequest) withoutPoolSettings() VolumeRequest {
 	r := *v
 	r.CapacityMB, r.Replicas, r.ReplicationInterval = 0, 0, 0
-	r.FailoverAfter, r.Snapshots = nil, nil
+	r.FailoverAfter, r.Snapshots, r.MaxLoss = nil, nil, nil
 	return r
 }
 

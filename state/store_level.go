@@ -52,6 +52,19 @@ func (j *Job) needsLevel4() bool {
 		slices.ContainsFunc(j.TaskGroups, groupNeedsLevel4) || j.usesCSI())
 }
 
+func (j *Job) needsLevel5() bool {
+	return j != nil && slices.ContainsFunc(j.TaskGroups, groupNeedsLevel5)
+}
+
+func groupNeedsLevel5(g TaskGroup) bool {
+	for _, v := range g.Volumes {
+		if v.MaxLoss != nil {
+			return true
+		}
+	}
+	return false
+}
+
 func groupNeedsLevel4(g TaskGroup) bool {
 	for _, v := range g.Volumes {
 		if strings.Contains(v.Source, "/") || v.ConfiguresPool() || v.At != "" ||

@@ -26,6 +26,9 @@ func (c CreateVolume) info() commandInfo {
 			strings.Contains(c.Volume.Name, "/") {
 			s.level = 4
 		}
+		if p := c.Volume.Pool; p != nil {
+			s.level = max(s.level, policyLevel(&p.Policy))
+		}
 	}
 	return s
 }

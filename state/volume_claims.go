@@ -55,7 +55,7 @@ func (r *VolumeRequest) SingleWriter() bool {
 // VolumeWriter is an allocation that may be writing to a volume.
 type VolumeWriter struct {
 	Alloc     *Alloc
-	Exclusive bool // it requested to be the only writer
+	Exclusive bool // it must be the only writer
 }
 
 // appendWriter adds an allocation to the writers of a volume, if it is one.
@@ -63,7 +63,8 @@ func (s *Snapshot) appendWriter(writers []VolumeWriter, a *Alloc, volume string)
 	requests := s.volumeRequests(a)
 	for i := range requests {
 		if r := &requests[i]; !r.ReadOnly && s.volumeKeyOf(a, r) == volume {
-			writers = append(writers, VolumeWriter{Alloc: a, Exclusive: r.SingleWriter()})
+			exclusive := r.SingleWriter() || a.Singleton && s.SingletonExcludes(s.Volume(volume), r)
+			writers = append(writers, VolumeWriter{Alloc: a, Exclusive: exclusive})
 		}
 	}
 	return writers
@@ -130,6 +131,10 @@ func (s *Snapshot) describeWriter(namespace, volume string, a *Alloc) *VolumeTro
 			return &VolumeTrouble{text, "remove canary and max_surge from the update block of group " + g.Name}
 		}
 	}
+	if a.Singleton {
+		return &VolumeTrouble{text, "lower the count, set per_alloc or read_only, or let the singleton share the " +
+			`volume with access_mode = "single-node-multi-writer"`}
+	}
 	return &VolumeTrouble{text, "stop that allocation, or lower the count"}
 }
 
@@ -178,7 +183,7 @@ func (s *Snapshot) VolumeTrouble(n *Node, k JobKey, group string, index int, r *
 	if conflict := modeTrouble(v, name, mode, r); conflict != nil || r.ReadOnly {
 		return conflict
 	}
-	return s.writerConflict(n, key, mode == exclusiveWriter || r.SingleWriter(), k, slot{group, index}, stopping)
+	return s.writerConflict(n, key, s.writesAlone(v, r, k, group), k, slot{group, index}, stopping)
 }
 
 // modeTrouble returns why a volume does not permit a request with the given access mode, or nil.

@@ -54,6 +54,7 @@ const (
 	MoveByUser  = poolvolume.MoveByUser
 	MoveByDrain = poolvolume.MoveByDrain
 	MoveFollows = poolvolume.MoveFollows // another volume of the same allocation is moving
+	MoveToFit   = poolvolume.MoveToFit   // the allocation does not fit on the node that the volume failed over to
 )
 
 // Attributes by which a node describes its storage pool. NodeResources.PoolMB has its size.
@@ -141,8 +142,7 @@ type PoolLoss struct {
 // tighter for a recent one.
 func (s *Snapshot) PoolLoss(v *Volume, date int64) (loss PoolLoss) {
 	for _, m := range v.Pool.Replicas() {
-		n := s.Node(m.NodeID)
-		if m.Verified() && n != nil && n.Status == NodeStatusReady && (loss.Replica == "" || m.AsOf < loss.Since) {
+		if s.intact(m) && (loss.Replica == "" || m.AsOf < loss.Since) {
 			loss.Replica, loss.Since = m.NodeID, m.AsOf
 		}
 	}
@@ -150,25 +150,6 @@ func (s *Snapshot) PoolLoss(v *Volume, date int64) (loss PoolLoss) {
 		loss.AtMost = time.Duration(max(0, s.lastWrite(v, date)-loss.Since))
 	}
 	return loss
-}
-
-// lastWrite returns the latest date, up to the given one, at which a task may have written to a pool volume.
-func (s *Snapshot) lastWrite(v *Volume, date int64) int64 {
-	n := s.Node(v.NodeID)
-	if n == nil || n.Status == NodeStatusReady {
-		return date
-	}
-	last := s.Date(n.StatusUpdatedAt)
-	for a := range s.AllocsByNode(n.ID) {
-		switch {
-		case a.TerminalClient() || !s.usesImage(a, v.Key()):
-		case s.Fenced(a):
-			last = max(last, s.Date(a.DesiredTime))
-		default:
-			return date
-		}
-	}
-	return min(last, date)
 }
 
 // usesImage reports whether an allocation mounts a volume itself, as opposed to a snapshot of it.
@@ -207,6 +188,8 @@ func (s *Snapshot) PrimaryFault(v *Volume) string {
 		return fmt.Sprintf("its primary node %s has newer data than the cluster knows of", n.Name)
 	case n.Resources.PoolMB == 0:
 		return fmt.Sprintf("its primary node %s has lost its storage pool", n.Name)
+	case s.meta.Level >= copiesLevel:
+		return s.imageFault(v, n)
 	}
 	return ""
 }
@@ -222,6 +205,8 @@ func (s *Snapshot) poolTrouble(n *Node, v *Volume, r *VolumeRequest) *VolumeTrou
 		return &VolumeTrouble{"the agent is too old for pool volumes", "upgrade the agent"}
 	case r.At != "" && (m == nil || !m.Verified()):
 		return &VolumeTrouble{fmt.Sprintf("the node has no verified replica of volume %q", v.Name), "see " + status}
+	case r.At != "" && s.meta.Level >= copiesLevel && s.CopyState(v, m, s.meta.LatestTime) != CopyUsable:
+		return &VolumeTrouble{fmt.Sprintf("the node's copy of volume %q is not up to date", v.Name), "see " + status}
 	case r.At != "":
 		return nil
 	case v.Dir != "":
@@ -249,7 +234,7 @@ func (s *Snapshot) PrimaryRemedy(v *Volume) string {
 	} else {
 		failover += v.Name
 	}
-	if m := v.Pool.Successor(); m != nil {
+	if m := s.RecoveredCopy(v); m != nil {
 		return "continue with the newest data: " + failover + " --to " + s.nodeName(m.NodeID)
 	}
 	remedy := "recover node " + s.nodeName(v.NodeID)
@@ -423,28 +408,6 @@ func (t *tx) configureRequest(namespace string, before, r *VolumeRequest) error 
 		}
 	}
 	return nil
-}
-
-// PrimaryLost reports whether the primary of a pool volume is down or has no image, and since which cluster time.
-func (s *Snapshot) PrimaryLost(v *Volume) (since int64, lost bool) {
-	n, m := s.Node(v.NodeID), v.Pool.Primary()
-	switch {
-	case n == nil || m == nil:
-		return 0, true
-	case n.Status == NodeStatusDown:
-		return n.StatusUpdatedAt, true
-	}
-	return m.MissingSince, n.Status == NodeStatusReady && m.Status.Missing
-}
-
-// FailoverDue returns the cluster time from which a pool volume whose primary is lost may fail over automatically.
-// There is no wait for a node that an operator has given up.
-func (s *Snapshot) FailoverDue(v *Volume) int64 {
-	since, _ := s.PrimaryLost(v)
-	if n := s.Node(v.NodeID); n == nil || n.declaredLost() {
-		return since
-	}
-	return since + int64(v.Pool.Policy.Wait())
 }
 
 // stopPrimaryUsers stops the allocations that mount a volume itself on its node.

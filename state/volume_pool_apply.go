@@ -19,7 +19,7 @@ type UpdateVolume struct {
 }
 
 func (c UpdateVolume) info() commandInfo {
-	return commandInfo{kind: "UpdateVolume", level: poolLevel, at: c.Time, request: c.RequestID,
+	return commandInfo{kind: "UpdateVolume", level: policyLevel(c.Policy), at: c.Time, request: c.RequestID,
 		object: "volume " + c.Name}
 }
 
@@ -35,12 +35,12 @@ type ConvertVolume struct {
 }
 
 func (c ConvertVolume) info() commandInfo {
-	return commandInfo{kind: "ConvertVolume", level: poolLevel, at: c.Time, request: c.RequestID,
+	return commandInfo{kind: "ConvertVolume", level: policyLevel(&c.Policy), at: c.Time, request: c.RequestID,
 		object: "volume " + c.Name}
 }
 
 // FailoverVolume makes a replica the primary of a pool volume whose primary is unavailable, at an operator's request.
-// The writes that were not replicated are lost.
+// The writes that were not replicated are lost. From level 5 on, the volumes of Snapshot.FailsOverWith follow it.
 type FailoverVolume struct {
 	RequestID string
 	Name      string // the volume's key
@@ -65,6 +65,7 @@ const (
 	PoolSwitch     = "switch"      // the move completes
 	PoolFailOver   = "failover"    // to the replica on NodeID
 	PoolRelocate   = "relocate"    // a volume that was never created is assigned to NodeID
+	PoolFence      = "fence"       // the allocations on a primary that has lost an image stop; from level 5 on
 )
 
 // ChangePoolVolumes applies one decision of the leader to all of some volumes or to none, so that the volumes of an
@@ -90,7 +91,11 @@ type ChangePoolVolumesResult struct {
 }
 
 func (c ChangePoolVolumes) info() commandInfo {
-	return commandInfo{kind: "ChangePoolVolumes", level: poolLevel, at: c.Time, leader: true, term: c.Term}
+	level := poolLevel
+	if c.Op == PoolFence {
+		level = copiesLevel
+	}
+	return commandInfo{kind: "ChangePoolVolumes", level: level, at: c.Time, leader: true, term: c.Term}
 }
 
 // ReportPoolVolumes records what a node has of some pool volumes.
@@ -328,48 +333,6 @@ func (t *tx) startMove(v *Volume, nodeID, cause string) error {
 	return nil
 }
 
-func (c FailoverVolume) apply(t *tx) (any, error) {
-	return t.changePoolVolume(c.Name, volumeError("fail over", c.Name), func(v *Volume) error {
-		if t.next.PrimaryFault(v) == "" && !slices.ContainsFunc(v.Pool.Members, func(m PoolMember) bool {
-			return m.Status.Conflict
-		}) {
-			return fmt.Errorf("its primary node %s is available, and `drover volume move` changes it without losing "+
-				"data: %w", t.next.nodeName(v.NodeID), ErrConflict)
-		}
-		nodeID := c.NodeID
-		if nodeID == "" {
-			nodeID = t.next.newestReplica(v)
-		}
-		if nodeID == "" {
-			return fmt.Errorf("no ready node has a verified replica; see `drover volume status`: %w", ErrConflict)
-		}
-		return t.failOver(v, nodeID, true)
-	})
-}
-
-// newestReplica returns the ID of the ready node with the most recent verified replica of a volume, or "".
-func (s *Snapshot) newestReplica(v *Volume) (nodeID string) {
-	var newest *PoolMember
-	for _, m := range v.Pool.Replicas() {
-		n := s.Node(m.NodeID)
-		if m.Verified() && n != nil && n.Status == NodeStatusReady && (newest == nil || m.Newer(newest)) {
-			newest, nodeID = m, m.NodeID
-		}
-	}
-	return nodeID
-}
-
-func (t *tx) failOver(v *Volume, nodeID string, manual bool) error {
-	if err := t.checkVolumeNode(nodeID); err != nil {
-		return err
-	}
-	at := t.poolStep()
-	if err := poolvolume.Failover(v.Pool, nodeID, manual, t.next.lastWrite(v, at.Date), at); err != nil {
-		return fmt.Errorf("node %s: %w: %w", t.next.nodeName(nodeID), err, ErrConflict)
-	}
-	return nil
-}
-
 func (c ChangePoolVolumes) apply(t *tx) (any, error) {
 	var volumes []*Volume
 	for _, ref := range c.Volumes {
@@ -384,6 +347,9 @@ func (c ChangePoolVolumes) apply(t *tx) (any, error) {
 			return ChangePoolVolumesResult{Rejected: err.Error()}, nil
 		}
 	}
+	if err := c.checkFailover(t, volumes); err != nil {
+		return ChangePoolVolumesResult{Rejected: err.Error()}, nil
+	}
 	for _, v := range volumes {
 		err := c.check(t, v)
 		if err == nil {
@@ -394,6 +360,9 @@ func (c ChangePoolVolumes) apply(t *tx) (any, error) {
 		}
 	}
 	for _, v := range volumes {
+		if c.Op == PoolFence {
+			t.stopPrimaryUsers(v, "a volume has failed on this node")
+		}
 		t.putPoolVolume(v)
 	}
 	return ChangePoolVolumesResult{}, nil
@@ -416,13 +385,6 @@ func (c ChangePoolVolumes) check(t *tx, v *Volume) error {
 			return errors.New("the volume is in use or not moving")
 		}
 		return t.checkVolumeNode(v.Pool.Move.To)
-	case PoolFailOver:
-		if _, lost := s.PrimaryLost(v); !lost || t.now < s.FailoverDue(v) {
-			return errors.New("the primary has not been lost for long enough")
-		}
-		if t.checkVolumeNode(v.NodeID) != nil && s.PrimaryMayBeWritten(v) {
-			return errors.New("an allocation may still be using the volume")
-		}
 	}
 	return nil
 }
@@ -454,6 +416,7 @@ func (c ChangePoolVolumes) change(t *tx, v *Volume) error {
 		return poolvolume.Switch(p, at)
 	case PoolFailOver:
 		return t.failOver(v, c.NodeID, false)
+	case PoolFence: // changes only allocations
 	case PoolRelocate:
 		if v.Dir != "" {
 			return errors.New("the volume is being converted")
@@ -478,6 +441,7 @@ func (c ReportPoolVolumes) apply(t *tx) (any, error) {
 			poolvolume.Adopt(v.Pool, r, t.poolStep())
 		}
 		poolvolume.Record(v.Pool, c.NodeID, r, t.poolStep())
+		t.noteCopyFaults(old, v)
 		switch primary := v.Pool.Primary(); {
 		case v.Dir != "" && v.Pool.Created:
 			v.dropDirectory()

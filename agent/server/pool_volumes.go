@@ -172,7 +172,7 @@ func (s *Server) registerPoolGauges(m *metrics.Registry) {
 func poolVolumeStatus(snap *state.Snapshot, v *state.Volume) string {
 	good := 0
 	for _, m := range v.Pool.Replicas() {
-		if n := snap.Node(m.NodeID); m.Verified() && !m.Lagging && n != nil && n.Status == state.NodeStatusReady {
+		if snap.CopyState(v, m, snap.LatestTime()) == state.CopyUsable {
 			good++
 		}
 	}

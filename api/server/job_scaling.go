@@ -13,7 +13,30 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
+// scaleJob changes a count, and returns the warnings that the job did not have before.
 func scaleJob(c *call, req *api.ScaleRequest) (*api.JobRegisterResponse, error) {
+	warnings := func(snap *state.Snapshot) []string {
+		if j, err := c.job(snap); err == nil {
+			return c.s.b.Decider.Warnings(snap, j)
+		}
+		return nil
+	}
+
+	before := c.s.b.State.Snapshot()
+	out, err := c.scale(req)
+	if err != nil {
+		return nil, err
+	}
+	known := warnings(before)
+	for _, text := range warnings(c.s.b.State.Snapshot()) {
+		if !slices.Contains(known, text) {
+			out.Warnings = append(out.Warnings, text)
+		}
+	}
+	return out, nil
+}
+
+func (c *call) scale(req *api.ScaleRequest) (*api.JobRegisterResponse, error) {
 	if err := checkScaleRequest(c.id(), req); err != nil {
 		return nil, err
 	}

@@ -129,7 +129,18 @@ func planRemoval(c *call, snap *state.Snapshot) (*api.RemovalPlan, error) {
 	return plan, nil
 }
 
-// volumesOnlyOn lists the volumes whose data exists only on the node. Volumes with the same name on several nodes are
+// replicaBesides returns the name of a node to which a volume could fail over from the given one, or "". v may be nil.
+func replicaBesides(snap *state.Snapshot, v *state.Volume, nodeID string) string {
+	if v == nil || v.Pool == nil || v.NodeID != nodeID {
+		return ""
+	}
+	if n := snap.Node(snap.FailoverTarget(v)); n != nil && n.ID != nodeID {
+		return n.Name
+	}
+	return ""
+}
+
+// volumesOnlyOn lists the volumes with data that only the node has. Volumes with the same name on several nodes are
 // separate directories, unless they are on a network file system.
 func (c *call) volumesOnlyOn(snap *state.Snapshot, nodeID string) (shown []api.RemovalVolume, hidden int) {
 	shown = []api.RemovalVolume{}
@@ -144,7 +155,7 @@ func (c *call) volumesOnlyOn(snap *state.Snapshot, nodeID string) (shown []api.R
 		case !onNode:
 		case c.grant.canSeeVolume(e.owner):
 			shown = append(shown, api.RemovalVolume{Name: e.owner.Name, Namespace: e.owner.Namespaces()[0],
-				Type: e.kind})
+				Type: e.kind, Replica: replicaBesides(snap, e.row, nodeID)})
 		default:
 			hidden++
 		}

@@ -174,17 +174,13 @@ func describePoolVolume(c *call, snap *state.Snapshot, view *api.VolumeView) {
 	for i := range p.Members {
 		m := &p.Members[i]
 		member := api.VolumeMember{NodeID: m.NodeID, NodeName: r.NodeNames[m.NodeID], Role: m.Role,
-			Status: memberStatus(snap, p, m), Usable: m.Role == state.PoolReplica && m.Verified() &&
-				isReady(snap, m.NodeID)}
+			Status: memberStatus(snap, p, m), Usable: m.Role == state.PoolReplica &&
+				snap.CopyState(view.Volume, m, c.s.clusterTime(snap)).Intact()}
 		if member.Usable {
 			r.Verified++
 		}
 		if member.Usable && !c.rt.List { // lists are cached, and the loss grows with time
-			only := *view.Volume
-			only.Pool = p.Clone()
-			only.Pool.Members = slices.DeleteFunc(only.Pool.Members,
-				func(o state.PoolMember) bool { return o.Role != state.PoolPrimary && o.NodeID != m.NodeID })
-			member.LossText = lossText(snap.PoolLoss(&only, date))
+			member.LossText = lossText(snap.ReplicaLoss(view.Volume, m, date))
 		}
 		r.Members = append(r.Members, member)
 	}
@@ -195,6 +191,22 @@ func describePoolVolume(c *call, snap *state.Snapshot, view *api.VolumeView) {
 	if !c.rt.List && p.Created && !view.Deleted {
 		r.Loss = new(snap.PoolLoss(view.Volume, date))
 		r.LossText = lossText(*r.Loss)
+		describeFailover(snap, view.Volume, r)
+	}
+}
+
+// describeFailover adds what an operator's failover would do.
+func describeFailover(snap *state.Snapshot, v *state.Volume, r *api.VolumeReplication) {
+	r.FailoverTarget, r.FailsOverWith = snap.FailoverTarget(v), map[string][]string{}
+	for i, m := range r.Members {
+		if v.Pool.HasPrimaryImage(v.Pool.Member(m.NodeID)) {
+			r.Members[i].LossText = "none of the last primary's writes"
+		}
+		for _, o := range snap.FailsOverWith(v, m.NodeID) {
+			if o.Namespace == v.Namespace {
+				r.FailsOverWith[m.NodeID] = append(r.FailsOverWith[m.NodeID], o.Name)
+			}
+		}
 	}
 }
 
@@ -230,7 +242,7 @@ func poolStatus(snap *state.Snapshot, v *state.Volume) string {
 		return api.VolumeFailed
 	case !v.Pool.Created:
 		return api.VolumePending
-	case !isReady(snap, primary.NodeID) || !primary.Verified():
+	case !isReady(snap, primary.NodeID) || !primary.Verified() || snap.PrimaryFault(v) != "":
 		return api.VolumeUnavailable
 	case v.Pool.Move != nil:
 		return api.VolumeMoving
@@ -250,6 +262,8 @@ func memberStatus(snap *state.Snapshot, p *state.PoolVolume, m *state.PoolMember
 		return "failing: " + s.Problem
 	case m.Role == state.PoolRemoved:
 		return "deleting its data"
+	case p.HasPrimaryImage(m):
+		return "has the primary's image"
 	case m.Role == state.PoolRetained:
 		return "keeps snapshots that the primary lacks"
 	case m.KeepAs != "":
@@ -260,6 +274,8 @@ func memberStatus(snap *state.Snapshot, p *state.PoolVolume, m *state.PoolMember
 		return fmt.Sprintf("syncing, %d%%", 100*s.Copied/s.Total)
 	case !m.Verified():
 		return "syncing"
+	case p.Successor() != nil:
+		return "another node has newer data"
 	case m.Lagging:
 		return "lagging"
 	}
@@ -281,14 +297,11 @@ func failoverText(snap *state.Snapshot, v *state.Volume) string {
 	if v.Pool.Policy.Replicas == 0 {
 		return "none without replicas"
 	}
-	for _, a := range snap.VolumeUsers(v) {
-		if j := snap.JobVersion(a.Namespace, a.JobID, a.JobVersion); j != nil {
-			if g := j.Group(a.TaskGroup); g != nil && !g.Singleton {
-				return "manual, because a group that uses the volume is not a singleton"
-			}
-		}
+	if slices.ContainsFunc(snap.PrimaryWriters(v), func(w state.VolumeWriter) bool { return !w.Alloc.Singleton }) {
+		return "manual, because a group that uses the volume is not a singleton"
 	}
-	return fmt.Sprintf("automatic after %s for a singleton group, otherwise manual", v.Pool.Policy.Wait())
+	return fmt.Sprintf("automatic after %s for a singleton group, otherwise manual; max_loss is %s",
+		v.Pool.Policy.Wait(), v.Pool.Policy.LossLimit())
 }
 
 // nodeLocalView describes a volume that has a separate directory on each of its nodes.

@@ -270,6 +270,7 @@ func (p *Pool) IsMounted(path string) bool { return p.sys.mounted(path) }
 type Usage struct {
 	Size, Used int64
 	Full       bool // it has almost no free space or inodes
+	NearlyFull bool // df shows at least 90%
 }
 
 // Usage returns the usage of a volume, which must be mounted.
@@ -283,7 +284,8 @@ func (p *Pool) Usage(v Volume) (Usage, error) {
 	}
 	return Usage{
 		Size: int64(st.Blocks) * st.Bsize, Used: int64(st.Blocks-st.Bfree) * st.Bsize,
-		Full: st.Bavail < st.Blocks/50 || st.Ffree < st.Files/50,
+		Full:       st.Bavail < st.Blocks/50 || st.Ffree < st.Files/50,
+		NearlyFull: st.Blocks-st.Bfree >= 9*st.Bavail,
 	}, nil
 }
 

@@ -8,6 +8,7 @@
 //	move.       A move in progress advances, or is canceled.                          move.go
 //	failover.   A fenced singleton continues on a replica if its primary is lost.     failover.go
 //	drain.      A move starts if the primary's node is draining.                      move.go
+//	fit.        A move starts if the job has no room where it failed over to.         failover.go
 //	replicas.   Missing replicas are added, and surplus ones are released afterwards. replicas.go
 //
 // The state machine checks every step again, so a stale decision can delay a volume but never endanger its data.

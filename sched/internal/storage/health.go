@@ -84,6 +84,7 @@ func (i inspector) inspect() {
 		i.reportFault(fault)
 	} else if fault == "" {
 		i.inspectPrimary()
+		i.inspectWriters()
 		i.inspectMove()
 		if i.v.Pool.Created {
 			i.inspectReplicas()
@@ -116,17 +117,37 @@ func (i inspector) suggest(text, verb string) state.Suggested {
 }
 
 func (i inspector) reportFault(fault string) {
-	_, outlook := i.failover(i.u)
-	why := sentence.From(fault) + " " + cmp.Or(outlook, "It is failing over.")
+	why := sentence.From(fault) + " "
 	var suggestions []state.Suggested
-	if loss := i.snap.PoolLoss(i.v, i.date()); loss.Replica != "" {
-		why += " Replication is asynchronous: a failover loses " + lostWrites(loss.Since, loss.AtMost) + "."
-		suggestions = append(suggestions, i.suggest("Continue on a replica now, without the latest writes", "failover"))
+	if m := i.snap.RecoveredCopy(i.v); m != nil {
+		name := i.nodeName(m.NodeID)
+		why += fmt.Sprintf("Node %s has the primary's image, with all of its writes.", name)
+		suggestions = append(suggestions, i.suggest("Continue with that image", "failover --to "+i.nodeArg(m.NodeID)))
+	} else {
+		_, outlook := i.failover(i.u)
+		why += cmp.Or(outlook, "It is failing over.")
+		if m := i.v.Pool.Member(i.snap.FailoverTarget(i.v)); m != nil {
+			loss := i.snap.ReplicaLoss(i.v, m, i.date())
+			why += " Replication is asynchronous: a failover loses " + lostWrites(loss.Since, loss.AtMost) + "."
+			suggestions = append(suggestions,
+				i.suggest("Continue on a replica now, without the latest writes", "failover"))
+		}
 	}
+
 	p := i.finding("volume is unavailable", why, suggestions...)
 	p.NodeIDs = []string{i.v.NodeID}
 	p.Since, _ = i.snap.PrimaryLost(i.v)
 	i.out.Problems = append(i.out.Problems, p)
+}
+
+// nodeArg returns the argument that names a node in a command. A reinstalled node shares its name with its predecessor.
+func (i inspector) nodeArg(id string) string {
+	for n := range i.snap.PresentNodes() {
+		if n.ID != id && n.Name == i.nodeName(id) {
+			return suggest.Quote(id)
+		}
+	}
+	return suggest.Quote(i.nodeName(id))
 }
 
 // lostWrites describes the writes after a date, which is 0 if it is unknown.
@@ -152,7 +173,10 @@ func (i inspector) inspectPrimary() {
 	case status.Full:
 		i.problem("volume is full", fmt.Sprintf("It has no free space or no free inodes; its capacity is %d MiB. "+
 			"Writes fail. %s.", pool.CapacityMB, grow))
-	case status.UsedMB*100 >= pool.CapacityMB*nearlyFullPercent:
+	case status.NearlyFull:
+		i.warn("volume is nearly full", fmt.Sprintf("At least %d%% of its space for files is used; its capacity is "+
+			"%d MiB. %s.", nearlyFullPercent, pool.CapacityMB, grow))
+	case status.UsedMB*100 >= pool.CapacityMB*nearlyFullPercent: // it is not mounted, or the agent is older
 		i.warn("volume is nearly full", fmt.Sprintf("%d of %d MiB are used. %s.", status.UsedMB, pool.CapacityMB,
 			grow))
 	}
@@ -193,27 +217,22 @@ func (i inspector) moveWaitsFor() string {
 
 func (i inspector) inspectReplicas() {
 	wanted := i.v.Pool.Policy.Replicas
-	var good, syncing, suitable int
+	var good, syncing int
 	var failures, failedNodes []string
 	for _, m := range i.v.Pool.Replicas() {
 		switch failure := i.replicaFailure(m); {
 		case failure != "":
 			failures, failedNodes = append(failures, failure), append(failedNodes, m.NodeID)
-		case !m.Verified():
+		case i.copyOn(i.v, m.NodeID) != state.CopyUsable:
 			syncing++
 		default:
 			good++
-			if i.gradeNode(i.u, i.snap.Node(m.NodeID)) == gradeSuitable {
-				suitable++
-			}
 		}
 	}
 	what := fmt.Sprintf("%d of %d replicas are up to date", good, wanted)
 	switch {
-	case good >= wanted && wanted > 0 && suitable == 0:
-		i.warn("volume cannot fail over",
-			"Its jobs could not run on the nodes that have its replicas. Add a node that "+
-				"satisfies their constraints.")
+	case good >= wanted && wanted > 0:
+		i.inspectRoom()
 	case good >= wanted:
 	case good+syncing >= wanted:
 		i.warn(what, "The first transfer to a new replica is in progress.")
@@ -233,6 +252,24 @@ func (i inspector) inspectReplicas() {
 		}
 		i.out.Problems = append(i.out.Problems, p)
 	}
+}
+
+// inspectRoom warns if the volume's jobs could not continue on any node that has a replica.
+func (i inspector) inspectRoom() {
+	if i.u.moving() || i.fault(i.u) != "" {
+		return
+	}
+
+	why := "No node has replicas of all volumes of its allocation."
+	for _, n := range i.replicaNodes(i.u) {
+		reasons := i.misfit(i.u, n)
+		if len(reasons) == 0 {
+			return
+		}
+		why = fmt.Sprintf("Its jobs would not fit on node %s, which has a replica: %s. The replica moves if another "+
+			"node has room for them.", n.Name, strings.Join(reasons, "; "))
+	}
+	i.warn("volume cannot fail over", why)
 }
 
 // lostPoolNodes returns count nodes that could have a replica if they were ready, or nil if there are fewer.
@@ -278,18 +315,21 @@ func (i inspector) reportNewerData(m *state.PoolMember) {
 		why += fmt.Sprintf("Node %s has only a replica, which may lack the latest writes; the last primary has not "+
 			"reported.", name)
 	}
+	if i.copyOn(i.v, m.NodeID) == state.CopyOffline || m.Status.DiskFailed {
+		why += " If it is lost for good, fail over to another node."
+	}
 	if fault := i.snap.PrimaryFault(i.v); fault != "" {
 		why = "The volume is unavailable: " + fault + ". " + why
 	}
 	i.problem("a node has newer data than the cluster knows of", why,
-		i.suggest("Continue with the data on node "+name, "failover --to "+suggest.Quote(name)))
+		i.suggest("Continue with the data on node "+name, "failover --to "+i.nodeArg(m.NodeID)))
 }
 
 // inspectLastFailover reports the writes that a failover lost.
 func (i inspector) inspectLastFailover() {
 	pool := i.v.Pool
 	f := pool.LastFailover
-	if f == nil || time.Duration(i.date()-f.Time) > failoverNews {
+	if f == nil || f.Resumed || time.Duration(i.date()-f.Time) > failoverNews {
 		return
 	}
 	loss, _ := f.Loss()

@@ -35,13 +35,13 @@ func (p *Planner) advanceMove(u *unit) *state.ChangePoolVolumes {
 	// Once the target has everything, the move completes even if the primary has just died.
 	if target != nil && target.Status == state.NodeStatusReady && len(inPhase(state.MoveSealing)) == len(u.volumes) &&
 		u.all(func(v *state.Volume) bool { return v.Pool.Transferred() && len(p.snap.PrimaryUsers(v)) == 0 }) {
-		p.placer.Reserve(u.users, move.To)
+		p.placer.Reserve(u.residents(), move.To)
 		return p.command(state.PoolSwitch, "", "", u.volumes...)
 	}
 	if reason := cmp.Or(p.nodeObstacle(u, move), p.moveObstacle(u, move)); reason != "" {
 		return p.command(state.PoolCancelMove, "", reason, moving...)
 	}
-	p.placer.Reserve(u.users, move.To)
+	p.placer.Reserve(u.residents(), move.To)
 	rest := u.where(func(v *state.Volume) bool { return v.Pool.Move == nil || v.Pool.Move.To != move.To })
 	switch syncing, stopping := inPhase(state.MoveSyncing), inPhase(state.MoveStopping); {
 	case p.fault(u) != "" || target.Status != state.NodeStatusReady: // a node that is only disconnected may return
@@ -133,9 +133,9 @@ func (p *Planner) rejections(u *unit, n *state.Node) []string {
 	reason := p.poolRejection(n, u.volumes...)
 	switch {
 	case reason == "":
-		return p.placer.Rejections(u.users, u.keys(), n.ID)
+		return p.placer.Rejections(u.residents(), u.keys(), n.ID)
 	case n.TakesWork():
-		return append(p.placer.Rejections(u.users, u.keys(), n.ID), reason)
+		return append(p.placer.Rejections(u.residents(), u.keys(), n.ID), reason)
 	}
 	return []string{reason}
 }
@@ -198,7 +198,7 @@ func (p *Planner) chooseTarget(u *unit, nodes []*state.Node) (target *state.Node
 	for _, n := range nodes {
 		rejections := p.rejections(u, n)
 		if len(rejections) == 0 {
-			p.placer.Reserve(u.users, n.ID)
+			p.placer.Reserve(u.residents(), n.ID)
 			return n, ""
 		}
 		if closest == nil || cmp.Or(prefer(n.TakesWork(), closest.TakesWork()), len(rejections)-len(reasons)) < 0 {

@@ -34,12 +34,22 @@ type Planner struct {
 	used   map[string]int64      // reserved MiB by node, including this call's decisions
 	frozen map[state.JobKey]bool // jobs of which this call stops allocations
 	wake   int64
+
+	failedDisks map[string]bool // by node ID
 }
 
 // NewPlanner returns a planner for a snapshot and a cluster time.
 func NewPlanner(snap *state.Snapshot, now int64, placer Placer) *Planner {
-	return &Planner{snap: snap, now: now, placer: placer, units: unitsOf(snap), used: snap.PoolUsage(),
-		frozen: map[state.JobKey]bool{}}
+	p := &Planner{snap: snap, now: now, placer: placer, units: unitsOf(snap), used: snap.PoolUsage(),
+		frozen: map[state.JobKey]bool{}, failedDisks: map[string]bool{}}
+	for v := range snap.PoolVolumes() {
+		for _, m := range v.Pool.Members {
+			if m.Status.DiskFailed {
+				p.failedDisks[m.NodeID] = true
+			}
+		}
+	}
+	return p
 }
 
 // Decide returns the next steps, and the cluster time at which to decide again even if nothing changes, or 0.
@@ -69,6 +79,9 @@ func (p *Planner) next(u *unit) *state.ChangePoolVolumes {
 		return nil
 	}
 	if cmd, _ := p.drain(u); cmd != nil {
+		return cmd
+	}
+	if cmd := p.moveToFit(u); cmd != nil {
 		return cmd
 	}
 	for _, v := range u.volumes {
@@ -122,6 +135,11 @@ func (p *Planner) reachedDate(date int64) bool { return p.reached(date - p.date(
 
 func (p *Planner) date() int64 { return p.snap.Date(p.now) }
 
+// copyOn classifies a node's copy of a volume.
+func (p *Planner) copyOn(v *state.Volume, nodeID string) state.CopyState {
+	return p.snap.CopyState(v, v.Pool.Member(nodeID), p.now)
+}
+
 // needs returns the MiB that a node must reserve to become a member of the volumes.
 func needs(nodeID string, volumes ...*state.Volume) (mb int64) {
 	for _, v := range volumes {
@@ -148,6 +166,8 @@ func (p *Planner) poolRejection(n *state.Node, volumes ...*state.Volume) string 
 		return m != nil && m.Status.Conflict
 	}):
 		return "node has newer data than the cluster knows of"
+	case p.failedDisks[n.ID]:
+		return "the disk of its storage pool has failed"
 	}
 	if trouble := Trouble(n, needs(n.ID, volumes...), p.used[n.ID]); trouble != nil {
 		return trouble.Text

@@ -14,6 +14,8 @@ type User struct {
 	Index  int
 	Alloc  *state.Alloc // the allocation that should be running, or nil
 	Writes bool
+
+	written, exclusive []string // keys of the volumes that it writes to, and of those that no other user may write to
 }
 
 func (u User) name() string { return state.CopyName(u.Job.ID, u.Group.Name, u.Index) }
@@ -22,6 +24,8 @@ func (u User) name() string { return state.CopyName(u.Job.ID, u.Group.Name, u.In
 type unit struct {
 	volumes []*state.Volume // in key order
 	users   []User
+
+	misfits map[string][]string // cache of Planner.misfit, by node ID
 }
 
 func (u *unit) nodeID() string { return u.volumes[0].NodeID }
@@ -62,6 +66,7 @@ func unitsOf(snap *state.Snapshot) (units []*unit) {
 			addUsers(snap, byKey, j, &j.TaskGroups[i])
 		}
 	}
+	joinReported(snap, byKey)
 	for v := range snap.PoolVolumes() {
 		if u := byKey[v.Key()]; u.volumes[0] == v {
 			units = append(units, u)
@@ -69,6 +74,27 @@ func unitsOf(snap *state.Snapshot) (units []*unit) {
 	}
 	slices.SortStableFunc(units, func(a, b *unit) int { return prefer(a.moving(), b.moving()) })
 	return units
+}
+
+// joinReported merges the unused volumes that were last written together, so that those of a stopped job stay together.
+func joinReported(snap *state.Snapshot, byKey map[string]*unit) {
+	unused := map[string]string{} // keys by ID
+	for v := range snap.PoolVolumes() {
+		if !v.Deleted && len(byKey[v.Key()].users) == 0 {
+			unused[v.Pool.ID] = v.Key()
+		}
+	}
+
+	for v := range snap.PoolVolumes() {
+		if unused[v.Pool.ID] == "" {
+			continue
+		}
+		for _, id := range v.Pool.WrittenWith() {
+			if u, o := byKey[v.Key()], byKey[unused[id]]; o != nil && o != u && o.nodeID() == u.nodeID() {
+				u.absorb(o, byKey)
+			}
+		}
+	}
 }
 
 // addUsers adds the indexes of a group to the units of their volumes, and merges the units that an index connects.
@@ -102,6 +128,12 @@ func addUser(snap *state.Snapshot, byKey map[string]*unit, user User, requests [
 			continue
 		}
 		user.Writes = user.Writes || !r.ReadOnly
+		if v, exclusive := Written(snap, user.Job, user.Group, &r, user.Index); v != nil {
+			user.written = append(user.written, v.Key())
+			if exclusive {
+				user.exclusive = append(user.exclusive, v.Key())
+			}
+		}
 		switch {
 		case joined == nil:
 			joined = u
@@ -122,7 +154,33 @@ func (u *unit) absorb(other *unit, byKey map[string]*unit) {
 	slices.SortFunc(u.volumes, func(a, b *state.Volume) int { return cmp.Compare(a.Key(), b.Key()) })
 }
 
-// groups returns one user of each task group.
+// residents returns the users that need room wherever the volumes are. That leaves out batch work next to a service,
+// and writers that have to wait for another one.
+func (u *unit) residents() (residents []User) {
+	users := slices.DeleteFunc(slices.Clone(u.users), func(user User) bool { return state.RunsToEnd(user.Job.Type) })
+	if len(users) == 0 {
+		users = slices.Clone(u.users)
+	}
+	if !slices.ContainsFunc(users, func(user User) bool { return len(user.exclusive) > 0 }) {
+		return users
+	}
+
+	slices.SortStableFunc(users, func(a, b User) int {
+		return cmp.Or(prefer(a.Alloc != nil, b.Alloc != nil), prefer(a.Group.Singleton, b.Group.Singleton))
+	})
+	for _, user := range users {
+		if !slices.ContainsFunc(residents, func(o User) bool { return o.excludes(user) || user.excludes(o) }) {
+			residents = append(residents, user)
+		}
+	}
+	return residents
+}
+
+func (u User) excludes(o User) bool {
+	return slices.ContainsFunc(u.exclusive, func(key string) bool { return slices.Contains(o.written, key) })
+}
+
+// groups returns one resident of each task group.
 func (u *unit) groups() []User {
-	return slices.CompactFunc(slices.Clone(u.users), func(a, b User) bool { return a.Group == b.Group })
+	return slices.CompactFunc(u.residents(), func(a, b User) bool { return a.Group == b.Group })
 }

@@ -17,7 +17,7 @@ func Warnings(snap *state.Snapshot, j *state.Job) (out []string) {
 		for _, r := range snap.VolumeRequests(j, g) {
 			v := snap.Volume(snap.VolumeKey(j.Namespace, r.SourceOf(0), r.Named()))
 			policy, pooled := policyOf(snap, j, &r, v)
-			texts := requestWarnings(snap, j, &r, v)
+			texts := append(requestWarnings(snap, j, &r, v), sharingWarnings(snap, j, g, &r, v)...)
 			if pooled && !r.ReadOnly {
 				texts = append(texts, failoverWarnings(snap, g, &r, &policy)...)
 			}
@@ -51,6 +51,7 @@ func policyOf(snap *state.Snapshot, j *state.Job, r *state.VolumeRequest, v *sta
 		policy.Replicas = cmp.Or(r.Replicas, policy.Replicas)
 		policy.ReplicationInterval = cmp.Or(r.ReplicationInterval, policy.ReplicationInterval)
 		policy.FailoverAfter = cmp.Or(r.FailoverAfter, policy.FailoverAfter)
+		policy.MaxLoss = cmp.Or(r.MaxLoss, policy.MaxLoss)
 	}
 	return policy, true
 }
@@ -84,8 +85,14 @@ func failoverWarnings(snap *state.Snapshot, g *state.TaskGroup, r *state.VolumeR
 	switch {
 	case policy.Replicas == 0 && (r.FailoverAfter != nil || r.ReplicationInterval != 0):
 		return []string{"failover_after and replication_interval have no effect without replicas; set replicas = 1"}
+	case policy.Replicas == 0 && r.MaxLoss != nil:
+		return []string{"max_loss has no effect without replicas; set replicas = 1"}
 	case policy.Replicas == 0:
 		return nil
+	case g.Singleton && policy.LossLimit() <= policy.Interval()+state.LeaseFenceAfter:
+		out = append(out, fmt.Sprintf("may not fail over automatically: max_loss is %s, but a failover can lose the "+
+			"replication interval of %s plus the %s that fencing takes", policy.LossLimit(), policy.Interval(),
+			state.LeaseFenceAfter))
 	case g.Singleton:
 		out = append(out, fmt.Sprintf("fails over to a replica %s after its node goes down; %s", policy.Wait(), loss))
 	default:

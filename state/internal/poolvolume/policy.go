@@ -25,6 +25,8 @@ type VolumePolicy struct {
 	// FailoverAfter is how long a singleton waits for the primary node to return. It is nil for the default, see Wait.
 	FailoverAfter *time.Duration     `json:",omitempty"`
 	Snapshots     []SnapshotSchedule `json:",omitempty"`
+	// MaxLoss is nil for the default, see LossLimit. From level 5 on.
+	MaxLoss *time.Duration `json:",omitempty"`
 }
 
 // SnapshotSchedule takes snapshots at an interval or on a cron schedule, and keeps the newest.
@@ -53,6 +55,14 @@ func (p *VolumePolicy) Wait() time.Duration {
 // MaxLag returns the age beyond which a replica counts as lagging.
 func (p *VolumePolicy) MaxLag() time.Duration { return 2*p.Interval() + time.Minute }
 
+// LossLimit returns the longest period whose writes an automatic failover may lose.
+func (p *VolumePolicy) LossLimit() time.Duration {
+	if p.MaxLoss == nil {
+		return p.MaxLag()
+	}
+	return *p.MaxLoss
+}
+
 // Merge returns current with those fields of after that are set in before or after.
 func Merge(current, before, after VolumePolicy) VolumePolicy {
 	if before.Replicas != 0 || after.Replicas != 0 {
@@ -63,6 +73,9 @@ func Merge(current, before, after VolumePolicy) VolumePolicy {
 	}
 	if before.FailoverAfter != nil || after.FailoverAfter != nil {
 		current.FailoverAfter = after.FailoverAfter
+	}
+	if before.MaxLoss != nil || after.MaxLoss != nil {
+		current.MaxLoss = after.MaxLoss
 	}
 	if len(before.Snapshots)+len(after.Snapshots) > 0 {
 		current.Snapshots = after.Snapshots
@@ -88,6 +101,9 @@ func Check(p *VolumePolicy, fail func(field, format string, args ...any)) {
 	}
 	if p.Wait() < 0 || p.Wait() > maxWait {
 		fail("failover_after", "must be between 0s and %s, got %s", maxWait, p.Wait())
+	}
+	if limit := p.MaxLoss; limit != nil && (*limit < 0 || *limit > maxWait) {
+		fail("max_loss", "must be between 0s and %s, got %s", maxWait, *limit)
 	}
 	if len(p.Snapshots) > maxSchedules {
 		fail("snapshot", "at most %d schedules are allowed, got %d", maxSchedules, len(p.Snapshots))

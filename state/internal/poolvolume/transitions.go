@@ -35,7 +35,7 @@ func Assign(p *PoolVolume, nodeID, role string, at Step) *PoolMember {
 	}
 	m.Role, m.Epoch = role, at.Index
 	m.Status.Snapshot, m.Status.Problem = "", ""
-	m.Lagging, m.MissingSince = false, 0
+	m.Lagging, m.MissingSince, m.FailingSince = false, 0, 0
 	return m
 }
 
@@ -241,7 +241,7 @@ func recordStatus(p *PoolVolume, m *PoolMember, r *PoolReport, at Step) {
 func recordPrimary(p *PoolVolume, m *PoolMember, at Step) {
 	p.Created = p.Created || m.Verified()
 	switch {
-	case !m.Status.Missing:
+	case !m.Status.ImageLost():
 		m.MissingSince = 0
 	case m.MissingSince == 0:
 		m.MissingSince = at.Time

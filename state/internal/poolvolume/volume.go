@@ -1,7 +1,9 @@
 package poolvolume
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -26,6 +28,7 @@ const (
 	MoveByUser  = "user"
 	MoveByDrain = "drain"
 	MoveFollows = "group" // another volume of the same allocation is moving
+	MoveToFit   = "fit"   // the allocation does not fit on the node that the volume failed over to
 )
 
 // PoolVolume describes a volume that is a file system image in a node's storage pool.
@@ -54,7 +57,9 @@ type PoolMember struct {
 	Status       PoolStatus // the node's latest report
 	AsOf         int64      `json:",omitempty"` // a replica has all writes from before this date; 0 if unknown
 	Lagging      bool       `json:",omitempty"` // the replica was older than VolumePolicy.MaxLag when it last reported
-	MissingSince int64      `json:",omitempty"` // cluster time at which the primary first reported Missing
+	MissingSince int64      `json:",omitempty"` // cluster time at which the primary first reported its image lost
+	// FailingSince is the date since which a replica has reported a problem. From level 5 on.
+	FailingSince int64 `json:",omitempty"`
 }
 
 // PoolStatus is what a node has of a pool volume.
@@ -91,6 +96,8 @@ type PoolStatus struct {
 	Mismatch     bool   `json:",omitempty"` // the replica's blocks differ from the primary's; either may be damaged
 	// Unit has the sorted IDs of the volumes that were last written together, including this one, if there are several.
 	Unit []string `json:",omitempty"`
+
+	NearlyFull bool `json:",omitempty"` // 90% of the space that files can have is used
 }
 
 // PoolMove is a planned change of the primary node, which loses no data.
@@ -114,6 +121,8 @@ type PoolFailover struct {
 	LostFrom  int64  `json:",omitempty"`
 	LostUntil int64  `json:",omitempty"`
 	Snapshot  string `json:",omitempty"` // the former primary keeps those writes under this name, if it returns
+	// Resumed means that the node had a primary's own image instead of a replica. From level 5 on.
+	Resumed bool `json:",omitempty"`
 }
 
 // Loss returns an upper bound of the period whose writes were lost. known is false if there is none.
@@ -164,13 +173,42 @@ func (p *PoolVolume) Replicas() (replicas []*PoolMember) {
 func (p *PoolVolume) Successor() (newest *PoolMember) {
 	for i := range p.Members {
 		m := &p.Members[i]
-		if m.Status.Conflict && (newest == nil || m.Status.Generation > newest.Status.Generation ||
+		ahead := m.Status.Conflict && m.Status.Generation > p.Generation // a failover outdates the report
+		if ahead && (newest == nil || m.Status.Generation > newest.Status.Generation ||
 			m.Status.Generation == newest.Status.Generation && m.Status.Live) {
 			newest = m
 		}
 	}
 	return newest
 }
+
+// HasPrimaryImage reports whether a member has the image of the latest known primary without having that role. That
+// happens after a restore of the cluster, and when a reinstalled node joins with its pool intact.
+func (p *PoolVolume) HasPrimaryImage(m *PoolMember) bool {
+	if newest := p.Successor(); newest != nil {
+		return m == newest && m.Status.Live
+	}
+
+	// A node that gives up a live image names the snapshot after the generation.
+	saved := slices.ContainsFunc(m.Status.Keeps, func(name string) bool {
+		return strings.HasPrefix(name, "lost-") && strings.HasSuffix(name, fmt.Sprint("-", p.Generation))
+	})
+	return saved && m.Role == RoleRetained && m.Status.Generation == p.Generation
+}
+
+// WrittenWith returns the IDs of the volumes that were last written together with this one, possibly repeated.
+func (p *PoolVolume) WrittenWith() (ids []string) {
+	if m := p.Primary(); m != nil && p.Current(m) {
+		return m.Status.Unit
+	}
+	for _, m := range p.Members {
+		ids = append(ids, m.Status.Unit...)
+	}
+	return ids
+}
+
+// ImageLost reports whether the node has no image, or one that it cannot use again without an operator.
+func (s *PoolStatus) ImageLost() bool { return s.Missing || s.DiskFailed || s.Unrepairable }
 
 // Frozen reports whether a move has reached a phase in which no allocation may use the primary's image.
 func (p *PoolVolume) Frozen() bool { return p.Move != nil && p.Move.Phase != MoveSyncing }

@@ -146,6 +146,7 @@ function Failover({ volume: v }: { volume: VolumeView }) {
   const [generation, setGeneration] = useState(0);
   const replicas = (v.Replication?.Members ?? []).filter((m) => m.Usable);
   const target = replicas.find((m) => m.NodeID === to);
+  const others = v.Replication?.FailsOverWith?.[to] ?? [];
   return (
     <Action
       label="Fail over"
@@ -164,6 +165,7 @@ function Failover({ volume: v }: { volume: VolumeView }) {
           ? "No replica is ready."
           : `Replication is asynchronous. A failover loses ${target?.LossText ?? "the latest writes"}.`}
       </p>
+      {others.length > 0 && <p>The volumes that are used with it fail over too: {others.join(", ")}.</p>}
       <p>
         Power node {v.NodeName} off first, unless the job is a singleton. If the node returns, it keeps the lost writes
         in a snapshot.

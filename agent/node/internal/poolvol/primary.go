@@ -139,7 +139,7 @@ func (w *worker) grow(ctx context.Context) error {
 		return errors.Join(growErr, err)
 	}
 	usage, err := w.pool.Usage(w.disk)
-	w.status.UsedMB, w.status.Full = usage.Used>>20, usage.Full
+	w.status.UsedMB, w.status.Full, w.status.NearlyFull = usage.Used>>20, usage.Full, usage.NearlyFull
 	if growErr != nil { // the image may be larger than its file system
 		w.status.CapacityMB = min(before, usage.Size) >> 20
 	}

@@ -51,7 +51,8 @@ func (t *Table) Renew(snap *state.Snapshot, nodeID string, allocIDs []string, no
 	defer t.mu.Unlock()
 	t.observe(snap, now)
 	for _, id := range allocIDs {
-		if a := snap.Alloc(id); a != nil && a.NodeID == nodeID && a.Leased() && !t.expired[id] {
+		a := snap.Alloc(id)
+		if a != nil && a.NodeID == nodeID && a.Leased() && !t.expired[id] && !snap.StopsOnFailedDisk(a) {
 			granted = append(granted, id)
 			if now.After(t.renewed[id]) {
 				t.renewed[id] = now

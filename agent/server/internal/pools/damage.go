@@ -15,7 +15,7 @@ func limitDamageReport(s *state.PoolStatus, level int) {
 	s.Unit, s.Repaired = nil, clip(s.Repaired, maxNameBytes)
 	if level < damageLevel {
 		s.DiskFailed, s.Damaged, s.Unrepairable = false, false, false
-		s.Repaired, s.Mismatch = "", false
+		s.Repaired, s.Mismatch, s.NearlyFull = "", false, false
 		return
 	}
 

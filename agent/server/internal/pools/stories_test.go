@@ -253,7 +253,7 @@ func TestOnlyAnOperatorFailsOverWithoutSingleton(t *testing.T) {
 }
 
 func TestFailoverNamesTheNearestMiss(t *testing.T) {
-	w := newWorld(t, "a", "b", "c")
+	w := newWorld(t, "a", "b")
 	w.run("db", singleton)
 	w.run("other", fmt.Sprintf(filler, "b"))
 	w.kill("a")
@@ -262,7 +262,7 @@ func TestFailoverNamesTheNearestMiss(t *testing.T) {
 	w.contains(w.health(), "It cannot fail over: no node fits; the closest is b: memory")
 	w.must(state.StopJob{Namespace: "default", JobID: "other", Time: w.now})
 	w.settle()
-	w.want("pg:b+a(behind)+c db0@b")
+	w.want("pg:b+a(behind) db0@b")
 }
 
 func TestWipedPrimaryNeverStartsEmpty(t *testing.T) {

@@ -90,12 +90,21 @@ func toReport(snap *state.Snapshot, nodeID string, s *api.PoolVolumeStatus, date
 	if v == nil || v.Pool == nil {
 		return r
 	}
-	switch m := v.Pool.Member(nodeID); {
+	m := v.Pool.Member(nodeID)
+	if m != nil && r.Status.DiskFailed { // the node cannot tell what it has, so what it has reported before stands
+		r.Status.Keeps, r.Status.Live = m.Status.Keeps, m.Status.Live
+		r.Status.Generation = cmp.Or(s.Generation, m.Status.Generation)
+		r.Status.Conflict = r.Status.Generation > v.Pool.Generation
+	}
+
+	switch {
 	case m == nil || m.Role != state.PoolReplica || s.Generation == 0:
 	case s.Age > 0 && int64(s.Age) < date:
 		r.AsOf, r.Lagging = date-int64(s.Age), s.Age > v.Pool.Policy.MaxLag() && snap.PrimaryFault(v) == ""
 	default:
-		r.Lagging = m.Lagging
+		// The agent has restarted, and has not completed a transfer since.
+		overdue := m.AsOf != 0 && time.Duration(date-m.AsOf) > v.Pool.Policy.MaxLag()
+		r.Lagging = m.Lagging || overdue && s.Problem != ""
 	}
 	return r
 }
@@ -107,6 +116,7 @@ func clip(text string, limit int) string {
 // Pending returns the commands that store the reports which matter and differ from the state. If urgent is set, it
 // covers only volumes whose primary is unavailable, for which a failover must know the current age of each replica.
 func (t *Tracker) Pending(snap *state.Snapshot, now int64, urgent bool) (cmds []state.Command) {
+	faulty := mayFailOver(snap)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, nodeID := range slices.Sorted(maps.Keys(t.nodes)) {
@@ -118,7 +128,7 @@ func (t *Tracker) Pending(snap *state.Snapshot, now int64, urgent bool) (cmds []
 		var reports []state.PoolReport
 		for _, r := range volumes {
 			v := volumeOf(snap, &r)
-			if v != nil && (!urgent || snap.PrimaryFault(v) != "") && matters(snap, v, nodeID, &r) ||
+			if v != nil && (!urgent || faulty[v.Pool.ID]) && matters(snap, v, nodeID, &r, faulty[v.Pool.ID]) ||
 				!urgent && snap.AdoptsImage(&r) {
 				reports = append(reports, r)
 			}
@@ -132,6 +142,23 @@ func (t *Tracker) Pending(snap *state.Snapshot, now int64, urgent bool) (cmds []
 	return cmds
 }
 
+// mayFailOver returns the IDs of the volumes whose primary is unavailable, and of those that are written with them.
+func mayFailOver(snap *state.Snapshot) map[string]bool {
+	ids := map[string]bool{}
+	for v := range snap.PoolVolumes() {
+		if snap.PrimaryFault(v) == "" {
+			continue
+		}
+		ids[v.Pool.ID] = true
+		if m := v.Pool.Primary(); m != nil && m.Status.ImageLost() && !m.Status.DiskFailed { // the others may work
+			for _, o := range snap.PoolUnit(v) {
+				ids[o.Pool.ID] = true
+			}
+		}
+	}
+	return ids
+}
+
 // volumeOf returns the volume that a report is about, or nil.
 func volumeOf(snap *state.Snapshot, r *state.PoolReport) *state.Volume {
 	if v := snap.Volume(r.Key); v != nil && v.Pool != nil && v.Pool.ID == r.ID {
@@ -140,8 +167,8 @@ func volumeOf(snap *state.Snapshot, r *state.PoolReport) *state.Volume {
 	return nil
 }
 
-// matters reports whether a report must be stored.
-func matters(snap *state.Snapshot, v *state.Volume, nodeID string, r *state.PoolReport) bool {
+// matters reports whether a report must be stored. faulty is set if the volume may have to fail over.
+func matters(snap *state.Snapshot, v *state.Volume, nodeID string, r *state.PoolReport, faulty bool) bool {
 	m := v.Pool.Member(nodeID)
 	switch {
 	case m == nil:
@@ -154,7 +181,7 @@ func matters(snap *state.Snapshot, v *state.Volume, nodeID string, r *state.Pool
 		return false
 	}
 	limit := idleRefresh
-	if snap.PrimaryFault(v) != "" {
+	if faulty {
 		limit = ageJitter
 	} else if r.Status.Snapshot != m.Status.Snapshot {
 		limit = busyRefresh
@@ -164,8 +191,8 @@ func matters(snap *state.Snapshot, v *state.Volume, nodeID string, r *state.Pool
 
 // differs reports whether two statuses differ in more than progress and wording.
 func differs(a, b *state.PoolStatus, p *state.PoolVolume) bool {
-	flags := func(s *state.PoolStatus) [7]bool {
-		return [...]bool{s.Ready, s.Missing, s.Conflict, s.Removed, s.CaughtUp, s.Full, s.Problem != ""}
+	flags := func(s *state.PoolStatus) [8]bool {
+		return [...]bool{s.Ready, s.Missing, s.Conflict, s.Removed, s.CaughtUp, s.Full, s.NearlyFull, s.Problem != ""}
 	}
 	return a.Epoch != b.Epoch || a.Generation != b.Generation || a.CapacityMB != b.CapacityMB || flags(a) != flags(b) ||
 		!slices.Equal(a.Keeps, b.Keeps) || p.Sealing() && a.Snapshot != b.Snapshot || damageDiffers(a, b) ||

@@ -33,6 +33,8 @@ type world struct {
 type node struct {
 	name        string
 	dead        bool
+	diskFailed  bool
+	cut         bool // it reaches the servers, but no primary
 	assignments []api.PoolAssignment
 	images      map[string]*image // by volume ID
 	statuses    map[string]state.PoolStatus
@@ -44,18 +46,23 @@ type image struct {
 	key        string
 	generation uint64
 	live       bool
+	demoted    bool     // it lost a failover or missed a transfer of its unit, and has had no transfer since
+	broken     bool     // its file system cannot be repaired
+	unit       []string // IDs of the volumes that were last written with it
 	writes     []int64
 	snapshot   string
 	asOf       int64
 	lost       map[string][]int64
 }
 
-func newWorld(t rapid.TB, names ...string) *world {
+func newWorld(t rapid.TB, names ...string) *world { return newWorldAt(t, state.MaxLevel, names...) }
+
+func newWorldAt(t rapid.TB, level int, names ...string) *world {
 	w := &world{t: t, store: state.NewStore(), now: int64(1000 * time.Hour), nodes: map[string]*node{}, term: 1,
 		acked: map[string][]int64{}, failovers: map[string]int64{}}
 	w.must(state.InitCluster{ClusterID: "test", Time: w.now})
 	w.elect()
-	w.must(state.RaiseLevel{Term: w.term, Level: state.MaxLevel, Time: w.now})
+	w.must(state.RaiseLevel{Term: w.term, Level: level, Time: w.now})
 	for _, name := range names {
 		w.join(name)
 	}
@@ -302,7 +309,11 @@ func (w *world) imagesOf(a *state.Alloc) (keys []string) {
 func (w *world) act(n *node) {
 	for _, a := range n.assignments {
 		s := state.PoolStatus{Epoch: a.Epoch}
-		switch {
+		switch im := n.images[a.ID]; {
+		case n.diskFailed:
+			s.DiskFailed, s.Problem = true, "input/output error"
+		case im != nil && im.generation > a.Generation:
+			s.Conflict, s.Live = true, im.live
 		case a.Role == state.PoolPrimary:
 			w.bePrimary(n, &a, &s)
 		case w.mounted(n, a.Key):
@@ -314,7 +325,7 @@ func (w *world) act(n *node) {
 			w.beReplica(n, &a, &s)
 		}
 		if im := n.images[a.ID]; im != nil {
-			s.Generation = im.generation
+			s.Generation, s.Unit = im.generation, im.unit
 		}
 		n.statuses[a.ID] = s
 	}
@@ -322,7 +333,7 @@ func (w *world) act(n *node) {
 
 func (w *world) bePrimary(n *node, a *api.PoolAssignment, s *state.PoolStatus) {
 	im := n.images[a.ID]
-	if im == nil && a.Created {
+	if a.Created && (im == nil || !im.live && im.generation == a.Generation) {
 		s.Missing = true
 		return
 	} else if im == nil {
@@ -331,6 +342,10 @@ func (w *world) bePrimary(n *node, a *api.PoolAssignment, s *state.PoolStatus) {
 	}
 	im.live, im.generation, s.Ready = true, a.Generation, true
 	im.snapshot = ""
+	if im.broken {
+		s.Ready, s.Damaged, s.Unrepairable = false, true, true
+		s.Problem = "e2fsck failed"
+	}
 	if a.Seal && !w.mounted(n, a.Key) {
 		im.snapshot = fmt.Sprint("final-", a.Epoch)
 	}
@@ -344,24 +359,45 @@ func (w *world) beReplica(n *node, a *api.PoolAssignment, s *state.PoolStatus) {
 		im.lost[a.KeepAs] = append([]int64{}, im.writes...)
 	}
 	if im != nil {
-		im.live = false
+		im.live, im.demoted = false, im.demoted || a.KeepAs != "" && im.generation < a.Generation
 	}
-	from := w.nodes[a.PrimaryAddr]
-	if from != nil && !from.dead && w.snap().ReceivesPoolVolume(n.name, from.name, a.ID) {
-		if source := from.images[a.ID]; source != nil && source.live && source.generation == a.Generation {
-			if im == nil {
-				im = &image{key: a.Key}
-				n.images[a.ID] = im
-			}
-			im.generation, im.writes, im.asOf = a.Generation, slices.Clone(source.writes), w.now
-			im.snapshot = source.snapshot
-			s.CaughtUp = a.Urgent
+	source := w.source(n, a)
+	// A node commits the transfers of a unit together.
+	if source != nil && !slices.ContainsFunc(n.assignments, func(o api.PoolAssignment) bool {
+		return o.Role == state.PoolReplica && slices.Contains(source.unit, o.ID) && w.source(n, &o) == nil
+	}) {
+		if im == nil {
+			im = &image{key: a.Key}
+			n.images[a.ID] = im
 		}
+		im.generation, im.writes, im.asOf = a.Generation, slices.Clone(source.writes), w.now
+		im.snapshot, im.unit = source.snapshot, source.unit
+		im.broken, im.demoted = false, false
+		s.CaughtUp = a.Urgent
+		for _, id := range source.unit {
+			if o := n.images[id]; o != nil && o.asOf != w.now {
+				o.demoted = true
+			}
+		}
+	} else if n.cut && a.PrimaryAddr != "" {
+		s.Problem = "no route to host"
 	}
 	if im != nil {
-		s.Ready = a.KeepAs == "" || im.generation == a.Generation
+		s.Ready = !im.demoted && !im.broken && a.Role == state.PoolReplica
 		s.Snapshot, s.Keeps = im.snapshot, slices.Sorted(maps.Keys(im.lost))
 	}
+}
+
+// source returns the image that a replica can read from its primary, or nil.
+func (w *world) source(n *node, a *api.PoolAssignment) *image {
+	from := w.nodes[a.PrimaryAddr]
+	if from == nil || from.dead || from.diskFailed || n.cut || !w.snap().ReceivesPoolVolume(n.name, from.name, a.ID) {
+		return nil
+	}
+	if im := from.images[a.ID]; im != nil && im.live && !im.broken && im.generation == a.Generation {
+		return im
+	}
+	return nil
 }
 
 func (w *world) remove(n *node, a *api.PoolAssignment) {
@@ -374,11 +410,11 @@ func (w *world) remove(n *node, a *api.PoolAssignment) {
 		w.t.Fatalf("node %s was told to delete lost writes of %s", n.name, a.Key)
 	}
 	for _, other := range w.nodes {
-		if other.images[a.ID] != nil {
+		if o := other.images[a.ID]; o != nil && (o.generation > im.generation || len(o.writes) >= len(im.writes)) {
 			return
 		}
 	}
-	w.t.Fatalf("node %s was told to delete the last image of %s", n.name, a.Key)
+	w.t.Fatalf("node %s was told to delete the best image of %s", n.name, a.Key)
 }
 
 // runTasks starts and stops a node's allocations. Every running one writes once.
@@ -394,10 +430,29 @@ func (w *world) runTasks(n *node) {
 			w.reportAlloc(a, state.ClientRunning, state.TaskRunning)
 		}
 	}
-	for _, assigned := range n.assignments {
-		if im := n.images[assigned.ID]; im != nil && w.mounted(n, assigned.Key) {
-			w.write(n, assigned.ID, im)
+	for _, id := range slices.Sorted(maps.Keys(n.running)) {
+		w.writeUnit(n, n.running[id])
+	}
+}
+
+// writeUnit verifies that an allocation's volumes are of one instant, and writes to all of them.
+func (w *world) writeUnit(n *node, a *state.Alloc) {
+	var ids []string
+	for _, key := range w.imagesOf(a) {
+		id := w.snap().Volume(key).Pool.ID
+		if im := n.images[id]; im == nil || im.broken || n.diskFailed {
+			return
 		}
+		ids = append(ids, id)
+		if !slices.Equal(n.images[id].writes, n.images[ids[0]].writes) {
+			w.t.Fatalf("the volumes on %s are of different instants: %s", n.name, w.describe())
+		}
+	}
+
+	w.now++
+	for _, id := range ids {
+		n.images[id].unit = ids
+		w.write(n, id, n.images[id])
 	}
 }
 
@@ -427,7 +482,6 @@ func (w *world) write(n *node, id string, im *image) {
 		w.t.Fatalf("a task on %s misses writes of %s: it has %d of %d; %s", n.name, im.key, len(im.writes),
 			len(w.acked[id]), w.describe())
 	}
-	w.now++
 	im.writes = append(im.writes, w.now)
 	w.acked[id] = slices.Clone(im.writes)
 }
@@ -447,8 +501,11 @@ func (w *world) check() {
 		if !v.Deleted && (primaries != 1 || p.Primary().NodeID != v.NodeID) || writers > 1 {
 			w.t.Fatalf("%s has %d primaries and %d writers: %s", v.Name, primaries, writers, w.describe())
 		}
-		if f := p.LastFailover; f != nil && f.Time != w.failovers[p.ID] {
+		if f := p.LastFailover; f != nil && f.Time > w.failovers[p.ID] {
 			w.failovers[p.ID] = f.Time
+			if loss, known := f.Loss(); !f.Manual && (!known || loss > p.Policy.LossLimit()) {
+				w.t.Fatalf("an automatic failover of %s lost up to %s", v.Name, loss)
+			}
 			w.acked[p.ID] = slices.DeleteFunc(w.acked[p.ID], func(at int64) bool {
 				return at > f.LostFrom && at <= f.LostUntil
 			})

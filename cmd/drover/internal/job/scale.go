@@ -60,6 +60,9 @@ Scaling any other group creates a new version of the job. The next
 			if resp.Periodic || resp.ParameterizedJob {
 				fmt.Fprintln(a.Out, "The new count applies to future runs only.")
 			}
+			for _, w := range resp.Warnings {
+				fmt.Fprintln(a.Err, "Warning:", w)
+			}
 			printOverride(a, resp, args)
 			return f.Monitor(ctx, a, c, resp, started)
 		}),

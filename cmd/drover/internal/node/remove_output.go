@@ -86,9 +86,17 @@ func volumeLines(p *api.RemovalPlan, drains bool) (lines []string) {
 	var pooled []string
 	var lost []api.RemovalVolume
 	for _, v := range p.Volumes {
-		if drains && v.Type == api.VolumeTypePool {
+		switch {
+		case v.Replica != "":
+			outcome := "A failover loses the writes that the replica lacks."
+			if drains {
+				outcome = "The drain moves the volume if another node can take it."
+			}
+			lines = append(lines, fmt.Sprintf("It is the primary of volume %s (namespace %s), which has a replica on "+
+				"node %s. %s", v.Name, v.Namespace, v.Replica, outcome))
+		case drains && v.Type == api.VolumeTypePool:
 			pooled = append(pooled, fmt.Sprintf("  %s (namespace %s)", v.Name, v.Namespace))
-		} else {
+		default:
 			lost = append(lost, v)
 		}
 	}

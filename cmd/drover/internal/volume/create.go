@@ -39,8 +39,8 @@ With --type nfs or smb, it is a share on a file server that any node can mount.
 
 A file uses Nomad's host volume specification: name, namespace, node_id, node_pool,
 capacity_min, capacity_max, capability, constraint, and the parameters mode, uid and gid.
-It may also have capacity, replicas, replication_interval, failover_after and snapshot
-blocks, as in a job's volume block, or the source, options and credentials of a share.
+It may also have capacity, replicas, replication_interval, failover_after, max_loss and
+snapshot blocks, as in a job's volume block, or the source, options and credentials of a share.
 
 With --plugin, or a file in Nomad's CSI volume specification, a CSI plugin creates it.
 Running the file again updates the volume, and expands it if capacity_min is higher.

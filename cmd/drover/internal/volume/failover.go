@@ -22,7 +22,8 @@ func newVolumeFailover(a *cli.App) *cobra.Command {
 		Short: "Make a replica the primary, losing the latest writes",
 		Long: `Make a replica the primary of a pool volume whose primary node has failed. Replication is
 asynchronous, so the writes that had not reached the replica are lost. The command shows
-how many seconds that can be, and asks for confirmation.
+how many seconds that can be, and asks for confirmation. It is not limited by max_loss.
+The other volumes of the same allocation fail over with it.
 
 Power the old node off first, unless its group is a singleton: a node that is only cut off
 keeps running its tasks. If it returns, it keeps its data as a snapshot named lost-...
@@ -54,7 +55,7 @@ func failover(ctx context.Context, a *cli.App, c *api.Client, name, to string, y
 	if req.NodeID, err = nodeID(ctx, c, to); err != nil {
 		return err
 	}
-	target, err := failoverTarget(v, req.NodeID)
+	target, err := failoverTarget(v, cmp.Or(req.NodeID, v.Replication.FailoverTarget))
 	if err != nil {
 		return err
 	}
@@ -62,6 +63,9 @@ func failover(ctx context.Context, a *cli.App, c *api.Client, name, to string, y
 	fmt.Fprintf(a.Out, "Primary node %s: %s.\nReplication is asynchronous. A failover to node %s loses %s.\n",
 		v.NodeName,
 		v.Replication.Members[0].Status, target.NodeName, cmp.Or(target.LossText, "the writes that it lacks"))
+	if others := v.Replication.FailsOverWith[target.NodeID]; len(others) > 0 {
+		fmt.Fprintf(a.Out, "The volumes that are used with it fail over too: %s.\n", strings.Join(others, ", "))
+	}
 	if !yes {
 		if err := a.Confirm(fmt.Sprintf("Fail volume %q over to node %s?", name, target.NodeName)); err != nil {
 			return err

@@ -51,6 +51,7 @@ type volumeFile struct {
 	Replicas            *int            `hcl:"replicas,optional"`
 	ReplicationInterval string          `hcl:"replication_interval,optional"`
 	FailoverAfter       string          `hcl:"failover_after,optional"`
+	MaxLoss             string          `hcl:"max_loss,optional"`
 	Snapshots           []snapshotBlock `hcl:"snapshot,block"`
 
 	Source      string   `hcl:"source,optional"`

@@ -24,6 +24,7 @@ type policyFlags struct {
 	cmd                     *cobra.Command
 	replicas                int
 	interval, failoverAfter string
+	maxLoss                 string
 	snapshots               []string
 }
 
@@ -33,6 +34,8 @@ func addPolicyFlags(cmd *cobra.Command) *policyFlags {
 	fs.StringVar(&f.interval, "replication-interval", "", "time between transfers to a replica (default 10s)")
 	fs.StringVar(&f.failoverAfter, "failover-after", "",
 		"how long a singleton waits for the primary node before it fails over and loses the latest writes (default 5m)")
+	fs.StringVar(&f.maxLoss, "max-loss", "",
+		"longest period of writes that an automatic failover may lose (default: twice the interval plus 1m)")
 	fs.StringArrayVar(&f.snapshots, "snapshot", nil,
 		`snapshot schedule, such as "every=1h,keep=24" or "cron=0 3 * * *,keep=14", or "none" (repeatable)`)
 	return f
@@ -47,6 +50,9 @@ func (f *policyFlags) request() (req api.VolumeUpdateRequest, err error) {
 		return req, err
 	}
 	if req.FailoverAfter, err = optionalDuration("--failover-after", f.failoverAfter); err != nil {
+		return req, err
+	}
+	if req.MaxLoss, err = optionalDuration("--max-loss", f.maxLoss); err != nil {
 		return req, err
 	}
 	if len(f.snapshots) == 0 {
@@ -129,6 +135,9 @@ func (f *volumeFile) policy() (*state.VolumePolicy, error) {
 		return nil, err
 	}
 	if change.FailoverAfter, err = optionalDuration("failover_after", f.FailoverAfter); err != nil {
+		return nil, err
+	}
+	if change.MaxLoss, err = optionalDuration("max_loss", f.MaxLoss); err != nil {
 		return nil, err
 	}
 	var schedules []state.SnapshotSchedule

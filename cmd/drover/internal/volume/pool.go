@@ -119,6 +119,11 @@ func writeReplication(w io.Writer, v *api.VolumeView) error {
 // describeLoss returns lines that state what the last failover lost, and where those writes may still be.
 func describeLoss(v *api.VolumeView) string {
 	f := v.Pool.LastFailover
+	if f.Resumed {
+		return fmt.Sprintf("Node %s had the last primary's image, with all of its writes.\n",
+			v.Replication.NodeNames[f.To])
+	}
+
 	text := "An unknown amount of writes was lost, because the age of the replica was not known.\n"
 	if loss, known := f.Loss(); known {
 		text = fmt.Sprintf("At most %s of writes were lost: those after %s.\n",
