@@ -25,8 +25,8 @@ type VolumeUse struct {
 	Request state.VolumeRequest
 	// Scope is what the leader's order says about the namespace's volumes. Unmount must not depend on it.
 	Scope *state.VolumeScope `json:"-"`
-	// Unit has the keys of the pool volumes that the allocation writes, if this is one of several. It is a pointer so
-	// that the struct stays comparable.
+	// Unit has the keys of the pool volumes that the allocation writes, or of those that it mounts at their latest
+	// state, if this is one of several. It is a pointer so that the struct stays comparable.
 	Unit *[]string `json:",omitempty"`
 
 	// For a network share that a task's config describes, Task is that task, and Share is set in calls of Mount.
@@ -82,15 +82,16 @@ func (r *record) volumeUses() map[string]VolumeUse {
 		uses[key] = VolumeUse{AllocID: r.Alloc.ID, Namespace: r.Alloc.Namespace, Key: key,
 			Name: v.SourceOf(r.Alloc.Index), Type: kind, Request: v, Scope: r.Volumes}
 	}
-	setUnit(uses)
+	setUnit(uses, func(v state.VolumeRequest) bool { return v.At == "" && !v.ReadOnly })
+	setUnit(uses, func(v state.VolumeRequest) bool { return v.At != "" })
 	return uses
 }
 
-// setUnit sets VolumeUse.Unit in the uses of one allocation.
-func setUnit(uses map[string]VolumeUse) {
+// setUnit sets VolumeUse.Unit in those uses of one allocation whose requests match.
+func setUnit(uses map[string]VolumeUse, match func(state.VolumeRequest) bool) {
 	var unit []string
 	for key, use := range uses {
-		if use.Type == state.VolumeTypePool && !use.Request.ReadOnly && use.Request.At == "" {
+		if use.Type == state.VolumeTypePool && match(use.Request) {
 			unit = append(unit, key)
 		}
 	}

@@ -45,6 +45,29 @@ func (p *Pool) SnapshotAll(ctx context.Context, ids []string, s Snapshot) ([]Sna
 	return p.captureAll(ctx, ids, s)
 }
 
+// Latest returns the most recent state of volumes by ID: what the replicas among them hold between two commits, and
+// checkpoints of one instant for the others.
+func (p *Pool) Latest(ctx context.Context, ids []string) (map[string]Snapshot, error) {
+	latest := map[string]Snapshot{}
+	var live []string
+	p.mu.Lock()
+	for _, id := range ids {
+		v, _ := p.volumeLocked(ctx, id) // CheckpointAll reports the error
+		if s, ok := v.Replicated(); ok && !v.Primary {
+			latest[id] = s
+		} else {
+			live = append(live, id)
+		}
+	}
+	p.mu.Unlock()
+
+	checkpoints, err := p.CheckpointAll(ctx, live)
+	for i, s := range checkpoints {
+		latest[live[i]] = s
+	}
+	return latest, err
+}
+
 // ClaimSnapshot sets Snapshot.For to the snapshot's own volume.
 func (p *Pool) ClaimSnapshot(ctx context.Context, id, name string) error {
 	p.mu.Lock()

@@ -35,6 +35,9 @@ func (m *Manager) Mount(ctx context.Context, request runtime.VolumeUse) (path st
 		return u.Path, nil
 	}
 	u := use{VolumeUse: request, Snapshot: request.Request.At == state.VolumeAtLatest}
+	if u.Snapshot && u.Unit != nil {
+		return m.mountLatestUnit(ctx, u)
+	}
 	var v *volume
 	err = m.await(ctx, mountWait, func() error {
 		if v = m.byKeyLocked(request.Key); v == nil {

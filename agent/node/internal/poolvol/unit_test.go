@@ -137,6 +137,24 @@ func TestReplicaThatMissedTransfersOfItsUnitIsNotReady(t *testing.T) {
 	b.giveUnit(replicaOf(a, 1, 4), hasSnapshot)
 }
 
+func TestBackupGetsAUnitAtOneInstant(t *testing.T) {
+	backup := func(key string) runtime.VolumeUse {
+		use := unitUse(key)
+		use.AllocID, use.Request.At = "backup", state.VolumeAtLatest
+		return use
+	}
+	a, b := newNode(t), newNode(t)
+	a.createUnit("one")
+	b.giveUnit(replicaOf(a, 1, 2), hasSnapshot)
+	a.wantFile(backup("data"), "one")
+	b.wantFile(backup("data"), "one")
+
+	a.writeUnit("two")
+	b.giveUnit(replicaOf(a, 1, 3), hasSnapshot)
+	a.wantFile(backup("wal"), "one")
+	b.wantFile(backup("wal"), "one")
+}
+
 func TestRepairLeavesTheReplicasTheirData(t *testing.T) {
 	a, b := newNode(t), newNode(t)
 	a.createUnit("good")
