@@ -47,9 +47,14 @@ func due(s state.SnapshotSchedule, last, since, now time.Time) (bool, error) {
 	return !next.IsZero() && !next.After(now), nil
 }
 
-// history returns the snapshots that a schedule has taken, in the order of all.
+// byTime returns the snapshots in the order in which they were taken. A node may have received them in any order.
+func byTime(all []pool.Snapshot) []pool.Snapshot {
+	return slices.SortedStableFunc(slices.Values(all), func(a, b pool.Snapshot) int { return a.Time.Compare(b.Time) })
+}
+
+// history returns the snapshots that a schedule has taken, oldest first.
 func history(s state.SnapshotSchedule, all []pool.Snapshot) (taken []pool.Snapshot) {
-	for _, snapshot := range all {
+	for _, snapshot := range byTime(all) {
 		if snapshot.Kind == pool.Scheduled && snapshot.Schedule == scheduleName(s) {
 			taken = append(taken, snapshot)
 		}
@@ -57,16 +62,16 @@ func history(s state.SnapshotSchedule, all []pool.Snapshot) (taken []pool.Snapsh
 	return taken
 }
 
-// expired returns the names of the snapshots that their schedules no longer keep. all is ordered oldest first. The
-// snapshots of a schedule that was removed do not expire.
-func expired(schedules []state.SnapshotSchedule, all []pool.Snapshot) (names []string) {
+// expired returns the names of the snapshots that their schedules no longer keep. The snapshots of a schedule that was
+// removed do not expire. Those dated after now are not counted, or they would displace every new one.
+func expired(schedules []state.SnapshotSchedule, all []pool.Snapshot, now time.Time) (names []string) {
 	keep := map[string]int{}
 	for _, s := range schedules {
 		keep[scheduleName(s)] = max(keep[scheduleName(s)], s.Keep, 1)
 	}
-	for _, s := range slices.Backward(all) {
+	for _, s := range slices.Backward(byTime(all)) {
 		switch left, scheduled := keep[s.Schedule]; {
-		case s.Kind != pool.Scheduled || !scheduled:
+		case s.Kind != pool.Scheduled || !scheduled || s.Time.After(now):
 		case left > 0:
 			keep[s.Schedule]--
 		default:
@@ -148,7 +153,7 @@ func (m *Manager) advance(ctx context.Context, a *api.PoolAssignment, s state.Sn
 		return nil
 	}
 	v, err := p.Volume(ctx, a.ID)
-	for _, name := range expired(a.Policy.Snapshots, v.Snapshots) {
+	for _, name := range expired(a.Policy.Snapshots, v.Snapshots, time.Now()) {
 		if deleteErr := p.DeleteSnapshot(ctx, a.ID, name); !errors.Is(deleteErr, pool.ErrNotFound) {
 			err = errors.Join(err, deleteErr)
 		}

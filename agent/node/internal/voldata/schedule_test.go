@@ -43,6 +43,7 @@ func TestDue(t *testing.T) {
 }
 
 func TestExpired(t *testing.T) {
+	now := time.Now()
 	hourly := state.SnapshotSchedule{Every: time.Hour, Keep: 2}
 	nightly := state.SnapshotSchedule{Cron: "0 3 * * *", Keep: 1}
 	by := func(s state.SnapshotSchedule, name string) pool.Snapshot {
@@ -53,10 +54,25 @@ func TestExpired(t *testing.T) {
 		by(state.SnapshotSchedule{Every: time.Minute}, "of-a-removed-schedule"),
 		by(nightly, "n1"), by(hourly, "h1"), by(nightly, "n2"), by(hourly, "h2"), by(hourly, "h3"),
 	}
-	if got := expired([]state.SnapshotSchedule{hourly, nightly}, all); !slices.Equal(got, []string{"h1", "n1"}) {
+	if got := expired([]state.SnapshotSchedule{hourly, nightly}, all, now); !slices.Equal(got, []string{"h1", "n1"}) {
 		t.Errorf("got %v", got)
 	}
-	if got := expired([]state.SnapshotSchedule{{Every: time.Hour, Keep: 3}, hourly}, all); got != nil {
+	if got := expired([]state.SnapshotSchedule{{Every: time.Hour, Keep: 3}, hourly}, all, now); got != nil {
 		t.Errorf("the larger of two equal schedules must apply, got %v", got)
+	}
+}
+
+func TestRetentionIgnoresOrderOfArrival(t *testing.T) {
+	now := time.Now()
+	hourly := state.SnapshotSchedule{Every: time.Hour, Keep: 2}
+	at := func(name string, offset time.Duration) pool.Snapshot {
+		return pool.Snapshot{Name: name, Kind: pool.Scheduled, Schedule: scheduleName(hourly), Time: now.Add(offset)}
+	}
+	all := []pool.Snapshot{
+		at("future", time.Hour), at("c", -time.Hour), at("b", -2*time.Hour), at("a", -3*time.Hour), at("d", 0),
+	}
+
+	if got := expired([]state.SnapshotSchedule{hourly}, all, now); !slices.Equal(got, []string{"b", "a"}) {
+		t.Errorf("got %v, want [b a]", got)
 	}
 }
