@@ -180,6 +180,9 @@ func (m *Manager) checkPinning(ctx context.Context, v pool.Volume, size int64) e
 	for _, id := range ids {
 		if other, err := m.Pools.Pool().Volume(ctx, id); err == nil && id != v.ID {
 			spare -= max(0, other.Capacity-other.Used)
+			if size > 0 { // an upper bound must not block a restore or an import
+				spare -= rewriteCost(other)
+			}
 		}
 	}
 	if err == nil && spare < size {
@@ -187,6 +190,18 @@ func (m *Manager) checkPinning(ctx context.Context, v pool.Volume, size int64) e
 			"snapshots on the volume's node, or add disk space", pool.ErrNoSpace, size>>20, max(0, spare>>20))
 	}
 	return err
+}
+
+// rewriteCost returns an upper bound of the space that overwriting a volume's data takes, because snapshots that are
+// never deleted automatically share its blocks.
+func rewriteCost(v pool.Volume) int64 {
+	var kept int64
+	for _, s := range v.Snapshots {
+		if s.Kind == pool.Manual || s.Kind == pool.Lost {
+			kept += s.Used
+		}
+	}
+	return min(kept, v.Used)
 }
 
 // available returns how many bytes can be written to the pool before its headroom is in use.
