@@ -162,7 +162,7 @@ type Reclaimed struct {
 }
 
 // Maintain grows the pool ahead of demand. If its headroom is in use nevertheless, Maintain deletes scheduled snapshots
-// and then the bases of deltas, oldest first, and returns them. It must be called about once a second.
+// and then the bases of deltas, and returns them. It must be called about once a second.
 func (p *Pool) Maintain(ctx context.Context) (deleted []Reclaimed, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -180,7 +180,11 @@ func (p *Pool) Maintain(ctx context.Context) (deleted []Reclaimed, err error) {
 		p.reserved, p.listed = p.promised(all), time.Now()
 	}
 	err = errors.Join(err, p.dropSpares(short))
-	for _, r := range expendable(all) {
+	candidates := expendable(all)
+	if short {
+		p.largestFirst(all, candidates)
+	}
+	for _, r := range candidates {
 		if short && err == nil {
 			short, err = p.short()
 		}
@@ -227,7 +231,7 @@ func warning(short bool, growErr error) string {
 	return ""
 }
 
-// expendable returns the snapshots that may be deleted to free space, in that order.
+// expendable returns the snapshots that may be deleted to free space: scheduled ones, then bases, each oldest first.
 func expendable(all []Volume) []Reclaimed {
 	var history, bases []Reclaimed
 	for _, v := range all {
