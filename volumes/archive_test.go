@@ -224,3 +224,28 @@ func TestUnpackRejectsAnArchiveWithoutTrailer(t *testing.T) {
 		t.Errorf("got %v, want ErrSource", err)
 	}
 }
+
+func TestExportEscapesAttributeNames(t *testing.T) {
+	from, to := t.TempDir(), t.TempDir()
+	names := []string{"user.a=b", "user.a%3Db", "user.%25", "user.%=%"}
+	must(t, os.WriteFile(filepath.Join(from, "f"), nil, 0o600))
+	for _, name := range names {
+		err := unix.Setxattr(filepath.Join(from, "f"), name, []byte(name), 0)
+		if errors.Is(err, unix.ENOTSUP) {
+			need.Missing(t, "extended attributes")
+		}
+		must(t, err)
+	}
+
+	var archive bytes.Buffer
+	must(t, Export(t.Context(), from, &archive))
+	_, err := Import(t.Context(), to, &archive, Limits{Bytes: 1 << 20})
+	must(t, err)
+
+	value := make([]byte, 64)
+	for _, name := range names {
+		if n, err := unix.Getxattr(filepath.Join(to, "f"), name, value); err != nil || string(value[:n]) != name {
+			t.Errorf("%s: got %q, %v", name, value[:max(n, 0)], err)
+		}
+	}
+}

@@ -297,7 +297,7 @@ func (in *receiver) setXattrs(h *tar.Header) error {
 		if err != nil {
 			return err
 		}
-		err = unix.Fsetxattr(int(f.Fd()), name, []byte(value), 0)
+		err = unix.Fsetxattr(int(f.Fd()), xattrUnescaper.Replace(name), []byte(value), 0)
 		if err = errors.Join(err, f.Close()); err != nil {
 			return fmt.Errorf("extended attribute %.100q: %w", name, err)
 		}

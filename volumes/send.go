@@ -201,6 +201,13 @@ func (p *sender) copyExtent(f *os.File, e extent) error {
 	return err
 }
 
+// The key of a PAX record cannot contain "=", so it is escaped as GNU tar expects. A "%" is escaped only where it is
+// ambiguous, because older nodes do not unescape names.
+var (
+	xattrEscaper   = strings.NewReplacer("=", "%3D", "%3D", "%253D", "%25", "%2525")
+	xattrUnescaper = strings.NewReplacer("%3D", "=", "%25", "%")
+)
+
 // xattrs returns a file's extended attributes as PAX records.
 func xattrs(f *os.File) (map[string]string, error) {
 	out := map[string]string{}
@@ -221,7 +228,7 @@ func xattrs(f *os.File) (map[string]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		out[xattrKey+name] = string(value[:size])
+		out[xattrKey+xattrEscaper.Replace(name)] = string(value[:size])
 	}
 	return out, nil
 }
