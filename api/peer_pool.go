@@ -43,6 +43,8 @@ type PoolVolumeStatus struct {
 	Age time.Duration `json:",omitempty"`
 	// Restore is the restore generation of the last assignment that the node has acted on.
 	Restore uint64 `json:",omitempty"`
+	// Foreign is set for an image without an assignment that is not known to be from this cluster.
+	Foreign bool `json:",omitempty"`
 }
 
 // PoolSyncResponse lists all assignments of a node. A volume that is not listed must be left alone.
@@ -82,6 +84,9 @@ type PoolAssignment struct {
 	KeepAs string `json:",omitempty"`
 	// Deleted is set if a user has deleted the volume. PoolRemoved then also deletes the snapshots in PoolStatus.Keeps.
 	Deleted bool `json:",omitempty"`
+	// PossibleSuccessor names a node that may have become the primary since the backup that the cluster was restored
+	// from. A primary that has not acted since the restore does not start to serve the volume.
+	PossibleSuccessor string `json:",omitempty"`
 }
 
 // SyncPool reports a node's pool volumes to the leader and waits for its assignments.

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/url"
 	"reflect"
+	"slices"
 	"strconv"
 	"time"
 
@@ -46,6 +47,9 @@ type VolumeView struct {
 	Unclaimed  bool     `json:",omitempty"` // no owner is recorded, so only the default namespace may use it
 
 	Replication *VolumeReplication `json:",omitempty"` // set for a pool volume
+
+	// AwaitsData means that no job may use it until it is imported, adopted or allowed to be empty.
+	AwaitsData bool `json:",omitempty"`
 }
 
 // VolumeReplication describes the nodes that have data of a pool volume.
@@ -220,7 +224,9 @@ type VolumeShareRequest struct {
 // VolumeAssignRequest names the new owner of a volume.
 type VolumeAssignRequest struct{ Namespace string }
 
-func volumeRoutes() []Route { return append(volumeRowRoutes(), volumeDataRoutes()...) }
+func volumeRoutes() []Route {
+	return slices.Concat(volumeRowRoutes(), volumeDataRoutes(), volumeRecoveryRoutes())
+}
 
 func volumeRowRoutes() []Route {
 	return []Route{

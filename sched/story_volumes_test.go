@@ -35,6 +35,8 @@ func (s *story) volume(args []string) []string {
 		cmd = state.MoveVolume{Name: name, To: state.VolumeDir{NodeID: args[2], Dir: dir}, Time: w.now}
 	case "delete":
 		cmd = state.DeleteVolume{Name: name, Force: args[2] == "force", Time: w.now}
+	case "resume":
+		cmd = state.ResumeVolume{Key: name, Time: w.now}
 	case "there":
 		update.Path = "/volumes/" + update.Dir
 	case "fails":

@@ -95,6 +95,7 @@ func volumeTable() tableSpec[Volume] {
 			command[CreateVolume](), command[MoveVolume](), command[DeleteVolume](), command[TendVolume](),
 			command[UpdateVolume](), command[ConvertVolume](), command[FailoverVolume](),
 			command[ChangePoolVolumes](), command[ReportPoolVolumes](),
+			command[ResumeVolume](), command[AdoptVolume](),
 			command[PutCSIVolume](), command[DeleteCSIVolume](), command[FinishCSIStep](), command[NoteCSISnapshot](),
 			command[ClaimCSIVolume](), command[AdvanceCSIClaim](), command[DetachCSIVolume](),
 		},

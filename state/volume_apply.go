@@ -307,6 +307,7 @@ func (c DeleteVolume) apply(t *tx) (any, error) {
 	if v := t.next.Volume(c.Name); v != nil && v.CSI != nil {
 		return DeleteCSIVolume{Key: c.Name, ID: v.CSI.ID}.apply(t)
 	}
+	t.noteDataLoss(t.next.Volume(c.Name))
 	if v := t.next.Volume(c.Name); v != nil && v.Pool != nil {
 		if err := t.deletePoolVolume(v, c.Force); err != nil {
 			return nil, fail(err)

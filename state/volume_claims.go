@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -154,7 +155,7 @@ func (s *Snapshot) VolumeTrouble(n *Node, k JobKey, group string, index int, r *
 	stopping ...*Alloc) *VolumeTrouble {
 	name := r.SourceOf(index)
 	key := s.VolumeKey(k.Namespace, name, r.Named())
-	if conflict := s.scopeConflict(n, k.Namespace, key, r); conflict != nil {
+	if conflict := cmp.Or(s.scopeConflict(n, k.Namespace, key, r), s.dataTrouble(key)); conflict != nil {
 		return conflict
 	}
 	v := s.Volume(key)

@@ -26,6 +26,9 @@ type VolumeOwner struct {
 
 	CreateIndex uint64
 	ModifyIndex uint64
+
+	// DataLost is set from the deletion of an unavailable volume until its data is restored; from level 5 on.
+	DataLost bool `json:",omitempty"`
 }
 
 func volumeOwnerTable() tableSpec[VolumeOwner] {

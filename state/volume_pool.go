@@ -395,19 +395,28 @@ func (t *tx) configureRequest(namespace string, before, r *VolumeRequest) error 
 		return nil
 	}
 	for _, v := range slices.Collect(t.next.PoolVolumes()) {
-		index := 0
-		if rest, indexed := strings.CutPrefix(v.Name, r.Source+"["); indexed {
-			index, _ = strconv.Atoi(strings.TrimSuffix(rest, "]")) // other names fail the comparison below
-		}
-		if v.Name != r.SourceOf(index) || v.Deleted || v.Namespace != namespace {
+		if v.Namespace != namespace {
 			continue
 		}
-		policy := poolvolume.Merge(v.Pool.Policy, before.Policy(), r.Policy())
-		if err := t.updatePoolVolume(v, max(r.CapacityMB, v.Pool.CapacityMB), policy); err != nil {
+		if err := t.configureVolume(v, before, r); err != nil {
 			return fmt.Errorf("update volume %q: %w", v.Name, err)
 		}
 	}
 	return nil
+}
+
+// configureVolume updates a pool volume, if a request refers to it.
+func (t *tx) configureVolume(v *Volume, before, r *VolumeRequest) error {
+	index := 0
+	if rest, indexed := strings.CutPrefix(v.Name, r.Source+"["); indexed {
+		index, _ = strconv.Atoi(strings.TrimSuffix(rest, "]")) // other names fail the comparison below
+	}
+	if v.Name != r.SourceOf(index) || v.Deleted {
+		return nil
+	}
+
+	policy := poolvolume.Merge(v.Pool.Policy, before.Policy(), r.Policy())
+	return t.updatePoolVolume(v, max(r.CapacityMB, v.Pool.CapacityMB), policy)
 }
 
 // stopPrimaryUsers stops the allocations that mount a volume itself on its node.

@@ -431,6 +431,7 @@ func (c ChangePoolVolumes) change(t *tx, v *Volume) error {
 func (c ReportPoolVolumes) apply(t *tx) (any, error) {
 	for i := range c.Reports {
 		r := &c.Reports[i]
+		t.noteForeignImage(r)
 		old := t.next.Volume(r.Key)
 		adopts := t.next.AdoptsImage(r)
 		if old == nil || old.Pool == nil || old.Pool.ID != r.ID && !adopts || t.next.Node(c.NodeID) == nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/drover-io/drover/state/internal/poolvolume"
 )
@@ -139,9 +140,24 @@ func (s *Snapshot) FailsOverWith(v *Volume, nodeID string) []*Volume {
 	})
 }
 
+// justFollowed reports whether a working volume has recently failed over together with another. A script that fails over
+// one volume after the other then succeeds.
+func (s *Snapshot) justFollowed(v *Volume) bool {
+	const within = 10 * time.Minute
+	f := v.Pool.LastFailover
+	if f == nil || !f.Followed || f.To != v.NodeID || time.Duration(s.Date(s.meta.LatestTime)-f.Time) > within {
+		return false
+	}
+	return !slices.ContainsFunc(s.PoolUnit(v), func(o *Volume) bool { return s.PrimaryFault(o) != "" })
+}
+
 // FailoverTarget returns the ID of the node that an operator's failover uses by default, or "". Among the nodes with
 // the most volumes of the allocation, it has the most recent data.
 func (s *Snapshot) FailoverTarget(v *Volume) (nodeID string) {
+	if s.justFollowed(v) {
+		return v.NodeID
+	}
+
 	legacy := s.meta.Level < copiesLevel
 	if m := s.RecoveredCopy(v); m != nil && !legacy {
 		return m.NodeID
@@ -160,6 +176,10 @@ func (s *Snapshot) FailoverTarget(v *Volume) (nodeID string) {
 
 func (c FailoverVolume) apply(t *tx) (any, error) {
 	return t.changePoolVolume(c.Name, volumeError("fail over", c.Name), func(v *Volume) error {
+		if t.next.justFollowed(v) && cmp.Or(c.NodeID, v.NodeID) == v.NodeID {
+			return nil
+		}
+
 		nodeID, err := c.target(t.next, v)
 		if err != nil {
 			return err
@@ -176,6 +196,9 @@ func (c FailoverVolume) apply(t *tx) (any, error) {
 		}
 
 		for _, o := range unit[1:] {
+			if o.NodeID != nodeID {
+				o.Pool.LastFailover.Followed = true
+			}
 			t.putPoolVolume(o)
 		}
 		return nil

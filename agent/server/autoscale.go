@@ -137,6 +137,6 @@ func (s *Server) overview(
 	problems = append(problems, s.verticalProblems(visible)...)
 
 	out := sched.OverviewWith(snap, cluster, visible, now, problems)
-	out.Warnings = append(out.Warnings, s.orphanWarning(snap)...)
+	out.Warnings = append(out.Warnings, s.orphanWarning(snap, visible)...)
 	return out
 }

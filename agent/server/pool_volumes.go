@@ -120,28 +120,34 @@ func (s *Server) liveVolume(v *state.Volume) *state.Volume {
 	return v
 }
 
-// orphanWarning returns a warning if nodes have images that belong to no volume.
-func (s *Server) orphanWarning(snap *state.Snapshot) []state.Problem {
-	t := s.term.Load()
-	if t == nil {
-		return nil
+// orphans returns the images that belong to no volume. Only the leader knows them.
+func (s *Server) orphans(snap *state.Snapshot) []api.OrphanedImage {
+	if t := s.term.Load(); t != nil {
+		return t.pools.Orphans(snap)
 	}
+	return nil
+}
+
+// orphanWarning returns a warning if nodes have images of visible namespaces that belong to no volume.
+func (s *Server) orphanWarning(snap *state.Snapshot, visible func(namespace string) bool) []state.Problem {
 	var names []string
-	for id, count := range t.pools.Orphans(snap) {
-		names = append(names, fmt.Sprintf("%s (%d)", snap.Node(id).Name, count))
+	for _, o := range s.orphans(snap) {
+		if visible == nil || visible(o.Namespace) {
+			names = append(names, fmt.Sprintf("%.128q on node %s", o.Name, o.NodeName))
+		}
 	}
 	if len(names) == 0 {
 		return nil
 	}
-	slices.Sort(names)
+
 	const maxNames = 10
 	return []state.Problem{{
 		Kind: state.ProblemVolume, Subject: state.Subject{Type: "cluster", Name: "Storage"},
 		What: "storage pools contain images that belong to no volume",
-		Why: "Their volumes were deleted with --force, or are newer than a restored backup. They are never deleted " +
-			"automatically, and take up space. After a restore, create a volume again under its name to get its data " +
-			"back. Nodes: " +
-			strings.Join(names[:min(len(names), maxNames)], ", ") + ".",
+		Why: "Their volumes were deleted with --force, are newer than a restored backup, or are from another " +
+			"cluster. They are never deleted automatically, and `drover volume adopt` gets their data back. " +
+			"They include " + strings.Join(names[:min(len(names), maxNames)], ", ") + ".",
+		Suggestions: []state.Suggested{{Text: "List the images", Command: "drover volume orphans"}},
 	}}
 }
 

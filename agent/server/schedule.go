@@ -299,7 +299,7 @@ func (s *Server) Decider() apiserver.Decider {
 		Plan: opts.DryRun, Explain: sched.Explain, ExplainAlloc: opts.ExplainAlloc, ExplainNode: sched.ExplainNode,
 		Warnings: s.jobWarnings, Overview: s.overview, Standings: sched.Standings,
 		Garbage: sched.GarbageNow, Guard: s.evictionsView,
-		PlacePoolVolume: sched.PlacePoolVolume, LiveVolume: s.liveVolume,
+		PlacePoolVolume: sched.PlacePoolVolume, LiveVolume: s.liveVolume, Orphans: s.orphans,
 		PlaceVolume: sched.PlaceVolume, PlanApply: opts.DryRunAll,
 		Topology: sched.Topology, Room: sched.Room, PlanDrain: opts.PlanDrain, PlanRebalance: opts.PlanRebalance,
 	}

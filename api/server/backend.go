@@ -292,6 +292,8 @@ type Decider struct {
 	// LiveVolume returns a volume with the reports that the leader has not stored, because they change no decision. It
 	// is optional.
 	LiveVolume func(v *state.Volume) *state.Volume
+	// Orphans returns the images that belong to no volume, see api.Client.OrphanedImages. It is optional.
+	Orphans func(snap *state.Snapshot) []api.OrphanedImage
 	// Guard returns the state of the eviction guard. It is only used on the leader.
 	Guard func() api.EvictionsView
 }

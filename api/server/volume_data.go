@@ -352,6 +352,10 @@ func exportVolume(c *call) error {
 	if err := c.checkDataAccess(e, false); err != nil {
 		return err
 	}
+	if snap.AwaitsData(e.owner.Key) {
+		return api.NewError(api.CodeConflict, "see "+c.command("volume status", c.id()),
+			"volume %s is waiting for its lost data, so the archive would be empty", c.id())
+	}
 	nodeID, err := c.exportSource(snap, e, req)
 	if err != nil {
 		return err
@@ -395,7 +399,7 @@ func importVolume(c *call) (*api.VolumeReplaced, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.replaceContents(snap, e.row, "", func(on *volumeNode) (*api.VolumeReplaced, error) {
+	res, err := c.replaceContents(snap, e.row, "", func(on *volumeNode) (*api.VolumeReplaced, error) {
 		on.req.KeepAs = "before-import"
 		body := &relayedBody{r: c.in}
 		res, err := on.client.NodeImportVolume(c.ctx, &on.req, body)
@@ -406,6 +410,10 @@ func importVolume(c *call) (*api.VolumeReplaced, error) {
 		}
 		return res, on.explain(err)
 	})
+	if err != nil {
+		return nil, err
+	}
+	return res, c.resumeAfterImport(e.owner.Key)
 }
 
 func nodeVolumeSnapshots(c *call, req *api.VolumeDataRequest) (*api.VolumeSnapshots, error) {

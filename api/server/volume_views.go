@@ -110,6 +110,7 @@ func (c *call) volumeView(snap *state.Snapshot, e *volumeEntry) api.VolumeView {
 	view.SharedWith = e.owner.SharedWith
 	view.Allocations = []api.VolumeUser{}
 	view.Unclaimed = e.owner.Namespace == ""
+	view.AwaitsData = snap.AwaitsData(e.owner.Key) && !v.Deleted
 	if describe := volumeKinds()[e.kind].describe; describe != nil {
 		describe(c, snap, &view)
 	}
@@ -268,6 +269,8 @@ func memberStatus(snap *state.Snapshot, p *state.PoolVolume, m *state.PoolMember
 		return "keeps snapshots that the primary lacks"
 	case m.KeepAs != "":
 		return "saving its data as snapshot " + m.KeepAs
+	case p.ImageFound:
+		return "waiting for a decision"
 	case !p.Created:
 		return "creating"
 	case !m.Verified() && s.Total > 0:
@@ -276,6 +279,8 @@ func memberStatus(snap *state.Snapshot, p *state.PoolVolume, m *state.PoolMember
 		return "syncing"
 	case p.Successor() != nil:
 		return "another node has newer data"
+	case s.Mismatch:
+		return "differs from the primary"
 	case m.Lagging:
 		return "lagging"
 	}

@@ -60,6 +60,10 @@ func volumeHandlers() handlers {
 		"volume.convert":  withBody(convertVolume),
 		"volume.failover": withBody(failoverVolume),
 
+		"volume.orphans":     respond(listOrphans),
+		"volume.adopt":       withBody(adoptVolume),
+		"volume.allow-empty": respond(allowEmptyVolume),
+
 		"node-protocol.volume":      withPeerBody(reconcileVolume),
 		"node-protocol.csi.call":    withPeerBody(relayCSICall),
 		"node-protocol.volume.data": func(c *call) error { return c.sendArchive(Volumes.SendVolume) },

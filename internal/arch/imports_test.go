@@ -103,7 +103,7 @@ var allowedImports = map[string][]string{
 	"cmd/drover": {
 		"agent", "agent/config", "api", "jobspecs", "jobspecs/compose", "jobspecs/apart",
 		"state", "runtime", "runtime/containerd", "runtime/watchdog",
-		"runtime/containerd/embedded", "internal/preflight", "volumes/sharemount",
+		"runtime/containerd/embedded", "internal/preflight", "volumes", "volumes/pool", "volumes/sharemount",
 		"runtime/exec", "runtime/fake", "runtime/artifacts", "network/edge", "trust", "dist",
 		"internal/clienttls", "internal/failover", "internal/traefikfile", "internal/execinit",
 		"runtime/containerd/companion", "internal/testing/alertsink",

@@ -76,6 +76,11 @@ func (p *Planner) inspectPool(n *state.Node, out *Findings) {
 }
 
 func (i inspector) inspect() {
+	if i.snap.AwaitsData(i.v.Key()) {
+		i.reportAwaitedData()
+		return
+	}
+
 	successor := i.v.Pool.Successor()
 	if successor != nil {
 		i.reportNewerData(successor)
@@ -125,7 +130,7 @@ func (i inspector) reportFault(fault string) {
 		suggestions = append(suggestions, i.suggest("Continue with that image", "failover --to "+i.nodeArg(m.NodeID)))
 	} else {
 		_, outlook := i.failover(i.u)
-		why += cmp.Or(outlook, "It is failing over.")
+		why += cmp.Or(outlook, "It is failing over.") + i.lastResort()
 		if m := i.v.Pool.Member(i.snap.FailoverTarget(i.v)); m != nil {
 			loss := i.snap.ReplicaLoss(i.v, m, i.date())
 			why += " Replication is asynchronous: a failover loses " + lostWrites(loss.Since, loss.AtMost) + "."

@@ -75,8 +75,8 @@ func (p *Planner) next(u *unit) *state.ChangePoolVolumes {
 	case p.fault(u) != "":
 		cmd, _ := p.failover(u)
 		return cmd
-	case u.any(func(v *state.Volume) bool { return !v.Pool.Created }):
-		return nil
+	case u.any(func(v *state.Volume) bool { return !v.Pool.Created || p.snap.AwaitsData(v.Key()) }):
+		return nil // a failover must never find an empty replica
 	}
 	if cmd, _ := p.drain(u); cmd != nil {
 		return cmd

@@ -190,7 +190,12 @@ type PoolReport struct {
 	Lagging bool  `json:",omitempty"`
 	// Restore is the cluster's restore generation in which the node last acted on an assignment for the volume.
 	Restore uint64 `json:",omitempty"`
+	// Foreign is set for an image that is not known to be from this cluster. From level 5 on.
+	Foreign bool `json:",omitempty"`
 }
+
+// Continue makes a new volume use the image of some generation that its primary already has.
+func Continue(p *PoolVolume, generation uint64) { p.Generation, p.Created = generation+1, true }
 
 // Adopt turns a volume that has not been created yet into the one of a report. In generation 0 every node with data
 // reports a conflict and changes nothing, until an operator fails the volume over to one of them.

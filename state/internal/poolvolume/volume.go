@@ -44,6 +44,11 @@ type PoolVolume struct {
 	Move         *PoolMove     `json:",omitempty"` // in progress
 	LastMove     *PoolMove     `json:",omitempty"` // completed, failed or canceled
 	LastFailover *PoolFailover `json:",omitempty"`
+
+	// ImageFound suspends the creation, because a node has an image of the same name from another cluster. EmptyAllowed
+	// is set if a user has declined that image. From level 5 on.
+	ImageFound   bool `json:",omitempty"`
+	EmptyAllowed bool `json:",omitempty"`
 }
 
 // PoolMember is a node that has or should have data of a pool volume.
@@ -72,7 +77,7 @@ type PoolStatus struct {
 	Ready    bool `json:",omitempty"`
 	Missing  bool `json:",omitempty"` // the primary of a created volume has no image, and so none is mounted
 	Conflict bool `json:",omitempty"` // Generation is higher than the assignment's, so the node changes nothing
-	Live     bool `json:",omitempty"` // with Conflict: the node was the primary of that generation
+	Live     bool `json:",omitempty"` // with Conflict or without an assignment: it was the primary of Generation
 	Removed  bool `json:",omitempty"` // the node has deleted its data
 	// Snapshot identifies the contents of a replica. A primary sets it only while it is sealed, to its final snapshot.
 	Snapshot string `json:",omitempty"`
@@ -123,6 +128,8 @@ type PoolFailover struct {
 	Snapshot  string `json:",omitempty"` // the former primary keeps those writes under this name, if it returns
 	// Resumed means that the node had a primary's own image instead of a replica. From level 5 on.
 	Resumed bool `json:",omitempty"`
+	// Followed means that an operator failed over another volume of the same allocation. From level 5 on.
+	Followed bool `json:",omitempty"`
 }
 
 // Loss returns an upper bound of the period whose writes were lost. known is false if there is none.

@@ -22,6 +22,7 @@ const states: Record<string, State> = { ready: "running", failed: "failed", unav
 const lacksReplicas = (v: VolumeView) => (v.Replication?.Verified ?? 0) < (v.Pool?.Policy.Replicas ?? 0);
 
 export function VolumeStatus({ volume: v }: { volume: VolumeView }) {
+  if (v.AwaitsData) return <Status state="blocked">waiting for data</Status>;
   if (v.Status === "ready" && lacksReplicas(v)) return <Status state="blocked">missing a replica</Status>;
   return <Status state={states[v.Status] ?? "pending"}>{v.MovingTo ? `moving to ${v.MovingTo}` : v.Status}</Status>;
 }

@@ -112,7 +112,7 @@ func assigned(role string, generation, epoch uint64) api.PoolAssignment {
 // give sends an assignment, and returns the first status for it that ok accepts.
 func (n *testNode) give(a api.PoolAssignment, ok func(state.PoolStatus) bool) (st state.PoolStatus) {
 	n.t.Helper()
-	(&syncer{Manager: n.Manager}).accept(n.ctx, &api.PoolSyncResponse{Volumes: []api.PoolAssignment{a}})
+	(&syncer{Manager: n.Manager}).accept(n.ctx, "", &api.PoolSyncResponse{Volumes: []api.PoolAssignment{a}})
 	err := n.await(n.ctx, time.Minute, func() error {
 		v := n.volumes[testID]
 		st = v.status
@@ -295,7 +295,7 @@ func TestNewerDataIsNeverChanged(t *testing.T) {
 			t.Errorf("as %s: %+v", role, st)
 		}
 	}
-	(&syncer{Manager: a.Manager}).accept(a.ctx, &api.PoolSyncResponse{})
+	(&syncer{Manager: a.Manager}).accept(a.ctx, "", &api.PoolSyncResponse{})
 	check(t, a.await(a.ctx, time.Minute, func() error {
 		if v := a.volumes[testID]; v.actedOn != nil || v.status.Generation != 3 {
 			return errors.New("the unassigned volume is not reported")

@@ -23,6 +23,8 @@ const (
 	// maxInterrupted is the number of consecutive requests that news may interrupt. The next one runs to its end, so
 	// that assignments arrive and an unresponsive server is noticed.
 	maxInterrupted = 10
+	// loadWait limits how long the first report waits for the volumes to be read.
+	loadWait = time.Minute
 )
 
 var errNews = errors.New("there is a newer report")
@@ -64,11 +66,20 @@ func (m *Manager) syncLoop(ctx context.Context) {
 // discover starts a worker for each volume in the pool. It returns false if the pool cannot be read.
 func (m *Manager) discover(ctx context.Context) bool {
 	ids, err := m.pool.Volumes(ctx)
+	var found []*volume
 	m.mu.Lock()
-	defer m.mu.Unlock()
 	for _, id := range ids {
-		m.volumeLocked(ctx, id)
+		found = append(found, m.volumeLocked(ctx, id))
 	}
+	m.mu.Unlock()
+
+	// The leader concludes from the first report what the node does not have. A failed disk is reported regardless.
+	_ = m.await(ctx, loadWait, func() error {
+		if m.diskErr == nil && slices.ContainsFunc(found, func(v *volume) bool { return !v.loaded }) {
+			return errors.New("a volume is being loaded")
+		}
+		return nil
+	})
 	return err == nil
 }
 
@@ -83,7 +94,7 @@ func (s *syncer) exchange(ctx context.Context, session Session) bool {
 	default:
 	}
 	wait := api.MaxPoolWait
-	if len(s.statuses()) > 0 {
+	if len(s.statuses(session.ClusterID)) > 0 {
 		wait = busyWait
 	}
 	if s.interrupted >= maxInterrupted {
@@ -97,7 +108,7 @@ func (s *syncer) exchange(ctx context.Context, session Session) bool {
 		sent := s.leaderDate() // before the ages are computed
 		resp, err = server.SyncPool(ctx, &api.PoolSyncRequest{
 			NodeID: s.cfg.NodeID, ClusterID: session.ClusterID, Boot: session.Boot, Seq: s.seq,
-			Volumes: s.statuses(), Sent: sent, Digest: s.digest, Wait: wait,
+			Volumes: s.statuses(session.ClusterID), Sent: sent, Digest: s.digest, Wait: wait,
 		})
 		if err != nil && errors.Is(context.Cause(reqCtx), errNews) {
 			resp, err = nil, nil // not the server's fault
@@ -121,7 +132,7 @@ func (s *syncer) exchange(ctx context.Context, session Session) bool {
 		return true
 	}
 	s.interrupted = 0
-	return s.accept(ctx, resp)
+	return s.accept(ctx, session.ClusterID, resp)
 }
 
 func (s *syncer) interruptOnNews(ctx context.Context, cancel context.CancelCauseFunc) {
@@ -136,7 +147,7 @@ func (s *syncer) interruptOnNews(ctx context.Context, cancel context.CancelCause
 }
 
 // accept hands the assignments in a response to the workers, unless the response is stale.
-func (s *syncer) accept(ctx context.Context, resp *api.PoolSyncResponse) bool {
+func (s *syncer) accept(ctx context.Context, clusterID string, resp *api.PoolSyncResponse) bool {
 	if resp.RestoreGeneration < s.restore || resp.RestoreGeneration == s.restore && resp.Index < s.index {
 		return false
 	}
@@ -147,7 +158,7 @@ func (s *syncer) accept(ctx context.Context, resp *api.PoolSyncResponse) bool {
 	defer s.mu.Unlock()
 	next := map[string]*assignment{}
 	for _, a := range resp.Volumes {
-		next[a.ID] = &assignment{PoolAssignment: a, restore: resp.RestoreGeneration}
+		next[a.ID] = &assignment{PoolAssignment: a, restore: resp.RestoreGeneration, cluster: clusterID}
 		s.volumeLocked(ctx, a.ID)
 	}
 	for id, v := range s.volumes {
@@ -160,7 +171,7 @@ func (s *syncer) accept(ctx context.Context, resp *api.PoolSyncResponse) bool {
 }
 
 // statuses returns the node's report.
-func (m *Manager) statuses() (all []api.PoolVolumeStatus) {
+func (m *Manager) statuses(clusterID string) (all []api.PoolVolumeStatus) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, id := range slices.Sorted(maps.Keys(m.volumes)) {
@@ -169,6 +180,7 @@ func (m *Manager) statuses() (all []api.PoolVolumeStatus) {
 			continue
 		}
 		st := api.PoolVolumeStatus{ID: id, Key: v.key, PoolStatus: v.status, Restore: v.restore}
+		st.Foreign = v.assignment == nil && v.cluster != clusterID
 		if m.diskErr != nil {
 			st.DiskFailed, st.Ready, st.Problem = true, false, errorText(m.diskErr)
 		}

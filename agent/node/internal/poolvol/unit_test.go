@@ -31,7 +31,7 @@ func (n *testNode) giveUnit(a api.PoolAssignment, ok func(state.PoolStatus) bool
 		edit(&all[0])
 	}
 
-	(&syncer{Manager: n.Manager}).accept(n.ctx, &api.PoolSyncResponse{Volumes: all})
+	(&syncer{Manager: n.Manager}).accept(n.ctx, "", &api.PoolSyncResponse{Volumes: all})
 	for _, id := range unitKeys {
 		n.awaitStatus(id, ok)
 	}
@@ -86,7 +86,7 @@ func TestUnitFollowsItsShortestInterval(t *testing.T) {
 	a, b := newNode(t), newNode(t)
 	a.createUnit("one")
 	b.giveUnit(replicaOf(a, 1, 2), hasSnapshot)
-	before := b.statuses()[0].Snapshot
+	before := b.statuses("")[0].Snapshot
 
 	// The unit outlives its allocation and the agent.
 	a.writeUnit("two")
@@ -131,7 +131,7 @@ func TestReplicaThatMissedTransfersOfItsUnitIsNotReady(t *testing.T) {
 	b.awaitStatus("wal", hasSnapshot)
 
 	b.giveUnit(assigned(state.PoolReplica, 1, 4), anyStatus)
-	if st := b.statuses()[0]; st.Ready {
+	if st := b.statuses("")[0]; st.Ready {
 		t.Errorf("the outdated replica has the status %+v", st)
 	}
 	b.giveUnit(replicaOf(a, 1, 4), hasSnapshot)
@@ -201,7 +201,7 @@ func TestFailedDiskIsReported(t *testing.T) {
 
 		check(t, os.WriteFile(filepath.Join(n.cfg.Pool.Dir, "disk-failed"), nil, 0o600))
 		check(t, pause.For(n.ctx, 2*diskInterval))
-		if st := n.statuses()[0]; !st.DiskFailed || st.Ready || st.Generation != 1 || n.mountError() == "" {
+		if st := n.statuses("")[0]; !st.DiskFailed || st.Ready || st.Generation != 1 || n.mountError() == "" {
 			t.Errorf("status %+v", st)
 		}
 	})

@@ -17,6 +17,7 @@ import (
 type assignment struct {
 	api.PoolAssignment
 	restore uint64 // restore generation of the cluster
+	cluster string // its ID
 }
 
 // sameWork reports whether work for one assignment is also useful for the other.
@@ -42,6 +43,8 @@ type volume struct {
 	interrupt  func()      // cancels the work in progress
 	status     state.PoolStatus
 	restore    uint64             // record.Restore
+	cluster    string             // record.Cluster
+	loaded     bool               // the worker has published a status
 	asOf       time.Time          // start of the transfer whose result the replica holds
 	readers    map[string]*reader // the replicas that pull from this node, by node ID
 	inherited  bool               // readers includes the snapshots from before the node became the primary
@@ -206,5 +209,6 @@ func (w *worker) publish(problem error) {
 	}
 	v.status, v.asOf = st, w.asOf
 	v.key, v.restore, v.actedOn = w.record.Key, w.record.Restore, w.assignment
+	v.cluster, v.loaded = w.record.Cluster, true
 	m.notifyLocked()
 }

@@ -29,6 +29,7 @@ type record struct {
 	Generation uint64 // of the data
 	// Restore and Epoch identify the newest assignment, so that a deposed leader cannot revive an older one.
 	Restore, Epoch uint64
+	Cluster        string `json:",omitempty"` // ID of the cluster that made it; older agents do not store it
 	// Created is set once the node knows that the cluster has recorded the creation. Before that, the image is unused.
 	Created bool `json:",omitempty"`
 	// Sealed is the ID of the final snapshot of a primary that is being moved.
@@ -110,8 +111,9 @@ func (w *worker) accept(ctx context.Context, a *assignment) error {
 		w.status.Generation, w.status.Unit = w.record.Generation, w.record.Unit
 		return err
 	case a == nil:
+		w.status.Live = w.disk.Primary
 		return nil
-	case a.restore == w.record.Restore && a.Epoch < w.record.Epoch:
+	case w.record.supersedes(a):
 		w.describe()
 		return errors.New("the node has already acted on a newer assignment")
 	case w.hasData() && w.record.Generation > a.Generation:
@@ -119,9 +121,26 @@ func (w *worker) accept(ctx context.Context, a *assignment) error {
 		w.describe()
 		return fmt.Errorf("the node has newer data (generation %d) than the cluster knows of (generation %d)",
 			w.record.Generation, a.Generation)
+	case w.mayBeReplaced(a):
+		w.describe()
+		return fmt.Errorf("the cluster was restored from a backup, and node %s may have newer data; start that node, "+
+			"or remove it if it is lost", a.PossibleSuccessor)
 	}
-	w.record.Restore, w.record.Epoch = a.restore, a.Epoch
+	w.record.Restore, w.record.Epoch, w.record.Cluster = a.restore, a.Epoch, a.cluster
 	return nil
+}
+
+// supersedes reports whether the node has acted on a later assignment. The epochs of two clusters are unrelated, and a
+// cluster that adopts an image raises its generation.
+func (r *record) supersedes(a *assignment) bool {
+	sameCluster := r.Cluster == a.cluster || r.Cluster == "" && r.Generation >= a.Generation
+	return sameCluster && a.restore == r.Restore && a.Epoch < r.Epoch
+}
+
+// mayBeReplaced reports whether a failover that a restore has undone may have outdated the unused live image.
+func (w *worker) mayBeReplaced(a *assignment) bool {
+	firstSinceRestore := a.restore != w.record.Restore && a.Generation == w.record.Generation
+	return a.PossibleSuccessor != "" && firstSinceRestore && !w.disk.Mounted
 }
 
 // load reads the volume's images and record.

@@ -13,6 +13,9 @@ import (
 func Assignments(snap *state.Snapshot) map[string][]api.PoolAssignment {
 	byNode := map[string][]api.PoolAssignment{}
 	for v := range snap.PoolVolumes() {
+		if v.Pool.ImageFound && !v.Deleted {
+			continue
+		}
 		for i := range v.Pool.Members {
 			m := &v.Pool.Members[i]
 			byNode[m.NodeID] = append(byNode[m.NodeID], assignment(snap, v, m))

@@ -68,7 +68,7 @@ func (t *Tracker) Record(snap *state.Snapshot, req *api.PoolSyncRequest, date in
 	if last != nil && cmp.Or(cmp.Compare(last.boot, next.boot), cmp.Compare(last.seq, next.seq)) > 0 {
 		return
 	}
-	if last == nil && len(next.volumes) == 0 {
+	if last == nil && len(next.volumes) == 0 && snap.Generation() == 0 { // after a restore, that is news
 		return
 	}
 	t.nodes[req.NodeID] = next
@@ -81,6 +81,7 @@ func (t *Tracker) Record(snap *state.Snapshot, req *api.PoolSyncRequest, date in
 func toReport(snap *state.Snapshot, nodeID string, s *api.PoolVolumeStatus, date int64) state.PoolReport {
 	r := state.PoolReport{Key: s.Key, ID: s.ID, Status: s.PoolStatus, Restore: s.Restore}
 	r.Status.Problem, r.Status.Snapshot = clip(s.Problem, maxProblemBytes), clip(s.Snapshot, maxNameBytes)
+	r.Foreign = s.Foreign && snap.Level() >= damageLevel
 	limitDamageReport(&r.Status, snap.Level())
 	r.Status.Keeps = nil
 	for _, name := range s.Keeps[:min(len(s.Keeps), maxKeeps)] {
@@ -129,7 +130,7 @@ func (t *Tracker) Pending(snap *state.Snapshot, now int64, urgent bool) (cmds []
 		for _, r := range volumes {
 			v := volumeOf(snap, &r)
 			if v != nil && (!urgent || faulty[v.Pool.ID]) && matters(snap, v, nodeID, &r, faulty[v.Pool.ID]) ||
-				!urgent && snap.AdoptsImage(&r) {
+				!urgent && replacesEmpty(snap, &r) {
 				reports = append(reports, r)
 			}
 		}
@@ -219,24 +220,6 @@ func (t *Tracker) Live(v *state.Volume) *state.Volume {
 	return &live
 }
 
-// Orphans returns the number of images that belong to no volume of the cluster, by the ID of their ready node.
-func (t *Tracker) Orphans(snap *state.Snapshot) map[string]int {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	counts := map[string]int{}
-	for nodeID, reports := range t.nodes {
-		if n := snap.Node(nodeID); n == nil || n.Status != state.NodeStatusReady {
-			continue
-		}
-		for _, r := range reports.volumes {
-			if r.Status.Generation > 0 && !r.Status.Removed && volumeOf(snap, &r) == nil {
-				counts[nodeID]++
-			}
-		}
-	}
-	return counts
-}
-
 // Response returns a node's assignments.
 func (t *Tracker) Response(snap *state.Snapshot, nodeID string) *api.PoolSyncResponse {
 	t.mu.Lock()
@@ -246,25 +229,12 @@ func (t *Tracker) Response(snap *state.Snapshot, nodeID string) *api.PoolSyncRes
 	volumes := slices.DeleteFunc(slices.Clone(t.cached[nodeID]), func(a api.PoolAssignment) bool {
 		return !a.Created && t.awaitsAdoptionLocked(snap, a.Key) // the node would create an empty image
 	})
+	for i := range volumes {
+		if a := &volumes[i]; a.Role == state.PoolPrimary && snap.Generation() > 0 {
+			a.PossibleSuccessor = t.possibleSuccessorLocked(snap, a)
+		}
+	}
 	t.mu.Unlock()
 	return &api.PoolSyncResponse{RestoreGeneration: snap.Generation(), Index: snap.Index(), Digest: digest(volumes),
 		Volumes: volumes}
-}
-
-// awaitsAdoptionLocked reports whether Pending has a report whose image the volume with a key takes over.
-func (t *Tracker) awaitsAdoptionLocked(snap *state.Snapshot, key string) bool {
-	if snap.Generation() == 0 { // never restored
-		return false
-	}
-	for nodeID, reports := range t.nodes {
-		if n := snap.Node(nodeID); n == nil || n.Removed() {
-			continue
-		}
-		for _, r := range reports.volumes {
-			if r.Key == key && snap.AdoptsImage(&r) {
-				return true
-			}
-		}
-	}
-	return false
 }

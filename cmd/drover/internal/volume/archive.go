@@ -39,7 +39,9 @@ stop the jobs that use it first. This command requires the read-fs capability.`,
 			if req.NodeID, err = nodeID(ctx, c, node); err != nil {
 				return err
 			}
-			return export(ctx, a, c, args[0], cmp.Or(optionalArg(args, 1), "-"), req)
+			return saveArchive(a, args[0], cmp.Or(optionalArg(args, 1), "-"), func() (io.ReadCloser, error) {
+				return c.ExportVolume(ctx, args[0], req, api.QueryOptions{})
+			})
 		}),
 		ValidArgsFunction: completeVolumeAndFile(a),
 	}
@@ -51,11 +53,12 @@ stop the jobs that use it first. This command requires the read-fs capability.`,
 	return cmd
 }
 
-func export(ctx context.Context, a *cli.App, c *api.Client, name, path string, req api.VolumeExportRequest) error {
+// saveArchive writes the archive of a volume to a file or, for "-", to standard output.
+func saveArchive(a *cli.App, name, path string, open func() (io.ReadCloser, error)) error {
 	if path == "-" && a.IsTerminal() {
 		return errors.New("cannot write an archive to a terminal: specify a file, or redirect the output")
 	}
-	archive, err := c.ExportVolume(ctx, name, req, api.QueryOptions{})
+	archive, err := open()
 	if err != nil {
 		return err
 	}

@@ -59,6 +59,12 @@ func failover(ctx context.Context, a *cli.App, c *api.Client, name, to string, y
 	if err != nil {
 		return err
 	}
+	m := &volumeMonitor{App: a, client: c, name: name}
+	if target.NodeID == v.NodeID && v.Replication.FailoverTarget == v.NodeID && v.Pool.Successor() == nil {
+		fmt.Fprintf(a.Out, "Volume %q has already failed over, together with another volume.\n", name)
+		return m.until(ctx, m.promoted)
+	}
+
 	req.NodeID = target.NodeID // the one whose loss is confirmed
 	fmt.Fprintf(a.Out, "Primary node %s: %s.\nReplication is asynchronous. A failover to node %s loses %s.\n",
 		v.NodeName,
@@ -74,7 +80,6 @@ func failover(ctx context.Context, a *cli.App, c *api.Client, name, to string, y
 	if _, err := c.FailoverVolume(ctx, name, req, api.WriteOptions{}); err != nil {
 		return err
 	}
-	m := &volumeMonitor{App: a, client: c, name: name}
 	return m.until(ctx, m.promoted)
 }
 
@@ -104,8 +109,8 @@ func (m *volumeMonitor) promoted(v *api.VolumeView) (done bool, err error) {
 	case primary == nil:
 		return true, fmt.Errorf("volume %q is being deleted", m.name)
 	case v.Pool.Current(primary):
-	case primary.Confirmed() && primary.Status.Problem != "", strings.HasPrefix(v.Replication.Members[0].Status,
-		"node is"):
+	case primary.Confirmed() && (primary.Status.Problem != "" || primary.Status.Missing),
+		strings.HasPrefix(v.Replication.Members[0].Status, "node is"):
 		return true, fmt.Errorf("node %s is the primary of volume %q, but is not ready: %s", v.NodeName, m.name,
 			v.Replication.Members[0].Status)
 	default:

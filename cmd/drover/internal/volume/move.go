@@ -138,7 +138,7 @@ func (m *volumeMonitor) report(v *api.VolumeView) (done bool, err error) {
 	case m.to != "" && v.NodeID != m.to:
 		return true, fmt.Errorf("volume %q stays on node %s: %s", m.name, v.NodeName, v.Problem)
 	}
-	_, err = fmt.Fprintf(m.Out, "Volume %q is on node %s.\n", m.name, v.NodeName)
+	_, err = fmt.Fprintf(m.Out, "Volume %q is on node %s.\n%s", m.name, v.NodeName, describeAwaitedData(v))
 	if m.to == "" && v.Type == api.VolumeTypeCreated && v.RequestedMB() > 0 && !m.directory {
 		fmt.Fprintf(m.Err, "Warning: the volume is a plain directory, so its capacity is not enforced. For a pool "+
 			"volume, node %s needs a storage pool; `drover doctor` on it checks that.\n", v.NodeName)

@@ -33,13 +33,15 @@ func (m *volumeMonitor) poolCreated(v *api.VolumeView) (done bool, err error) {
 		return true,
 			fmt.Errorf("node %s cannot create volume %q: %s\n  It keeps trying; to give up, run `%s`",
 				v.NodeName, m.name, primary.Status.Problem, suggest.Command("volume delete", v.Namespace, m.name))
+	case v.Pool.ImageFound:
+		return true, fmt.Errorf("volume %q is not created yet. %s", m.name, strings.TrimSpace(describeAwaitedData(v)))
 	case !v.Pool.Created:
 		return false, nil
 	case v.Pool.Generation == 0:
 		return true, fmt.Errorf("volume %q has data from before the cluster was restored, and waits for a failover\n"+
 			"  `drover health` names the node with the newest data", m.name)
 	}
-	_, err = fmt.Fprintf(m.Out, "Volume %q is on node %s.\n", m.name, v.NodeName)
+	_, err = fmt.Fprintf(m.Out, "Volume %q is on node %s.\n%s", m.name, v.NodeName, describeAwaitedData(v))
 	if n := v.Pool.Policy.Replicas; v.Replication.Verified < n {
 		_, err = fmt.Fprintf(m.Out, "Replicas ready: %d of %d. See %s\n", v.Replication.Verified, n,
 			suggest.Command("volume status", v.Namespace, m.name))

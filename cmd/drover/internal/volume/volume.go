@@ -31,6 +31,10 @@ func NewCommand(a *cli.App) *cobra.Command {
 		newVolumeImport(a),
 		newVolumeMove(a),
 		newVolumeFailover(a),
+		newVolumeOrphans(a),
+		newVolumeAdopt(a),
+		newVolumeAllowEmpty(a),
+		newVolumeDisk(a),
 		newVolumeConvert(a),
 		newVolumeRegister(a),
 		newVolumeDeregister(a),
@@ -87,7 +91,7 @@ func listVolumes(ctx context.Context, a *cli.App, c *api.Client, s cli.Output, r
 		Columns: []cli.Column[api.VolumeView]{
 			{Header: "Name", Cell: func(v api.VolumeView) string { return v.Name }},
 			{Header: "Node", Cell: func(v api.VolumeView) string { return formatVolumeNodes(&v) }},
-			{Header: "Status", Cell: func(v api.VolumeView) string { return v.Status }},
+			{Header: "Status", Cell: func(v api.VolumeView) string { return formatStatus(&v) }},
 			{Header: "Used By", Cell: func(v api.VolumeView) string {
 				return humanize.OrDash(strings.Join(volumeUsers(&v), ", "))
 			}},
@@ -171,7 +175,7 @@ func newVolumeStatus(a *cli.App) *cobra.Command {
 }
 
 func writeVolume(w io.Writer, v *api.VolumeView) error {
-	status := v.Status
+	status := formatStatus(v)
 	if v.Status == api.VolumeMoving {
 		status += " to " + v.MovingTo + formatCopyProgress(v)
 	}
@@ -183,8 +187,15 @@ func writeVolume(w io.Writer, v *api.VolumeView) error {
 	}
 	fields = append(fields, "Access Modes", humanize.OrDash(strings.Join(v.AccessModes, ", ")),
 		"Used By", humanize.OrDash(strings.Join(volumeUsers(v), ", ")))
-	if err := cli.WriteKeyValues(w, fields...); err != nil || k.sections == nil {
+	if err := cli.WriteKeyValues(w, fields...); err != nil {
 		return err
+	}
+
+	if v.AwaitsData {
+		fmt.Fprint(w, "\n", describeAwaitedData(v))
+	}
+	if k.sections == nil {
+		return nil
 	}
 	return k.sections(w, v)
 }
@@ -212,7 +223,8 @@ created is deleted on every node that has it. The files of a network share stay 
 server.
 
 If the volume's node is permanently lost, use --force. If that node ever returns, the
-data is still on it, in the directory that "drover volume status" shows now.`,
+data is still on it, in the directory that "drover volume status" shows now. The volume's jobs
+wait for "drover volume import" or "drover volume allow-empty".`,
 		Example:    "  drover volume delete data\n  drover volume delete --force data",
 		SuggestFor: []string{"rm", "remove"},
 		Args:       cli.RangeArgs(1, 1),

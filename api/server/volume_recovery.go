@@ -1,0 +1,100 @@
+package server
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
+)
+
+func listOrphans(c *call) ([]api.OrphanedImage, error) {
+	visible := []api.OrphanedImage{}
+	for _, o := range c.orphans(c.s.b.State.Snapshot()) {
+		if c.grant.Allows(api.CapVolumeRead, o.Namespace) {
+			visible = append(visible, o)
+		}
+	}
+	return visible, nil
+}
+
+func (c *call) orphans(snap *state.Snapshot) []api.OrphanedImage {
+	if c.s.b.Decider.Orphans == nil {
+		return nil
+	}
+	return c.s.b.Decider.Orphans(snap)
+}
+
+// adoptVolume is for operators only: the namespace may have belonged to someone else when the image was written.
+func adoptVolume(c *call, req *api.VolumeAdoptRequest) (*api.WriteResponse, error) {
+	snap := c.s.b.State.Snapshot()
+	if err := c.checkVolumeWrite(snap, c.opts.namespace); err != nil {
+		return nil, err
+	}
+	if !c.grant.ManagesVolumes() {
+		err := api.NewError(api.CodeForbidden, "you are authenticated as "+c.grant.name(),
+			"permission denied: adopting an image requires %s in all namespaces", api.CapVolumeWrite)
+		c.audit(c.r.URL.Path, err)
+		return nil, err
+	}
+	if index, done := snap.Answered(c.requestID); done {
+		return &api.WriteResponse{Index: index, RequestID: c.requestID}, nil
+	}
+
+	copies := slices.DeleteFunc(c.orphans(snap), func(o api.OrphanedImage) bool {
+		return o.Name != c.id() || o.Namespace != c.opts.namespace || !strings.HasPrefix(o.ID, req.ID)
+	})
+	chosen, err := c.chooseOrphan(copies, req.NodeID)
+	if err != nil {
+		return nil, err
+	}
+
+	return c.commit(state.AdoptVolume{
+		RequestID: c.requestID, Namespace: chosen.Namespace, Name: chosen.Name, NodeID: chosen.NodeID, ID: chosen.ID,
+		Generation: copies[0].Generation, CapacityMB: chosen.CapacityMB, Time: c.s.b.Now(),
+	})
+}
+
+// chooseOrphan returns the copy on a node or, if nodeID is "", the one that has all writes. copies is newest first.
+func (c *call) chooseOrphan(copies []api.OrphanedImage, nodeID string) (*api.OrphanedImage, error) {
+	const list = "list the images with `drover volume orphans`"
+	i := slices.IndexFunc(copies, func(o api.OrphanedImage) bool { return nodeID == "" || o.NodeID == nodeID })
+
+	switch {
+	case i < 0:
+		return nil, api.NewError(api.CodeNotFound, list,
+			"no ready node has a matching image of volume %s in namespace %s", c.id(), c.opts.namespace)
+	case copies[0].ID != copies[len(copies)-1].ID:
+		return nil, api.NewError(api.CodeConflict, list+", and choose one with --id",
+			"several former volumes had the name %s", c.id())
+	case nodeID == "" && !copies[0].Primary:
+		return nil, api.NewError(api.CodeConflict, "start the node that was its primary, or accept the loss with --node",
+			"the newest copy of volume %s, on node %s, is a replica, which may lack the latest writes", c.id(),
+			copies[0].NodeName)
+	}
+	return &copies[i], nil
+}
+
+// allowEmptyVolume resolves the name itself, because the volume need not exist.
+func allowEmptyVolume(c *call) (*api.WriteResponse, error) {
+	snap := c.s.b.State.Snapshot()
+	key := snap.VolumeKey(c.opts.namespace, c.id(), true)
+	namespaces := append([]string{c.opts.namespace}, snap.VolumeOwner(key).Namespaces()...)
+	if err := c.checkVolumeWrite(snap, namespaces...); err != nil {
+		return nil, err
+	}
+	return c.commit(state.ResumeVolume{RequestID: c.requestID, Key: key, Time: c.s.b.Now()})
+}
+
+// resumeAfterImport lets the jobs start that have been waiting for a volume's data.
+func (c *call) resumeAfterImport(key string) error {
+	if !c.s.b.State.Snapshot().AwaitsData(key) {
+		return nil
+	}
+
+	if _, err := c.commit(state.ResumeVolume{Key: key, Time: c.s.b.Now()}); err != nil {
+		return api.NewError(api.CodeConflict, "resolve that, and import it again",
+			"the archive was imported, but the jobs of volume %s may still be waiting: %s", c.id(), err)
+	}
+	return nil
+}

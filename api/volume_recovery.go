@@ -1,0 +1,63 @@
+package api
+
+import (
+	"context"
+	"reflect"
+)
+
+// OrphanedImage is data in a node's storage pool that belongs to no volume of the cluster.
+type OrphanedImage struct {
+	ID         string // the same for all copies of a former volume
+	Name       string // of that volume
+	Namespace  string
+	NodeID     string
+	NodeName   string
+	Generation uint64 // a higher one has newer data
+	Primary    bool   // tasks wrote to this copy; otherwise it may lack the latest writes
+	CapacityMB int64
+}
+
+// VolumeAdoptRequest selects among the orphaned images with a volume's name. By default, there must be a single former
+// volume, and its last primary's image is used.
+type VolumeAdoptRequest struct {
+	ID     string `json:",omitempty"` // a prefix of the image's ID
+	NodeID string `json:",omitempty"`
+}
+
+func volumeRecoveryRoutes() []Route {
+	return []Route{
+		{
+			Name: "volume.orphans", Method: get, Path: "/v1/operator/orphans",
+			Capability: CapOperatorRead, Where: AtLeader, Response: reflect.TypeFor[[]OrphanedImage](),
+			Doc: "list the images in the storage pools of ready nodes that belong to no volume",
+		},
+		{
+			Name: "volume.adopt", Method: put, Path: "/v1/volume/{id}/adopt",
+			Capability: CapVolumeWrite, Scope: ScopeObject, Where: AtLeader, Write: true, Retry: true,
+			Request: reflect.TypeFor[VolumeAdoptRequest](), Response: reflect.TypeFor[WriteResponse](),
+			Doc: "create a pool volume from an orphaned image; requires volume:write in all namespaces",
+		},
+		{
+			Name: "volume.allow-empty", Method: put, Path: "/v1/volume/{id}/allow-empty",
+			Capability: CapVolumeWrite, Scope: ScopeObject, Where: AtLeader, Write: true, Retry: true,
+			Response: reflect.TypeFor[WriteResponse](),
+			Doc:      "let the jobs that wait for a volume's lost data start without it",
+		},
+	}
+}
+
+// OrphanedImages lists the images that belong to no volume. The copies of one are ordered from newest to oldest.
+func (c *Client) OrphanedImages(ctx context.Context, q QueryOptions) ([]OrphanedImage, QueryMeta, error) {
+	return readInto[[]OrphanedImage](ctx, c, "volume.orphans", "", q, nil)
+}
+
+// AdoptVolume creates a pool volume from the orphaned image with its name.
+func (c *Client) AdoptVolume(ctx context.Context, name string, req VolumeAdoptRequest,
+	w WriteOptions) (*WriteResponse, error) {
+	return writeInto[WriteResponse](ctx, c, "volume.adopt", name, w, nil, req)
+}
+
+// AllowEmptyVolume lets the jobs that wait for a volume's lost data start without it.
+func (c *Client) AllowEmptyVolume(ctx context.Context, name string, w WriteOptions) (*WriteResponse, error) {
+	return writeInto[WriteResponse](ctx, c, "volume.allow-empty", name, w, nil, nil)
+}

@@ -1,0 +1,127 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/state"
+)
+
+func newVolumeOrphans(a *cli.App) *cobra.Command {
+	s := cli.Output{ExampleField: "Name"}
+	cmd := &cobra.Command{
+		Use:     "orphans",
+		Short:   "List the images in storage pools that belong to no volume",
+		Example: "  drover volume orphans",
+		Args:    cli.RangeArgs(0, 0),
+		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
+			images, _, err := c.OrphanedImages(ctx, api.QueryOptions{})
+			if err != nil {
+				return err
+			}
+
+			type image = api.OrphanedImage
+			return cli.PrintList(a.Out, s, cli.List[image]{
+				Items: images, Empty: "No ready node has orphaned images.",
+				Name: func(o image) string { return o.Name },
+				Columns: []cli.Column[image]{
+					{Header: "Name", Cell: func(o image) string { return o.Name }},
+					{Header: "Namespace", Cell: func(o image) string { return o.Namespace }},
+					{Header: "ID", Cell: func(o image) string { return fmt.Sprintf("%.8s", o.ID) }},
+					{Header: "Node", Cell: func(o image) string { return o.NodeName }},
+					{Header: "Role", Cell: func(o image) string { return formatRole(o.Primary) }},
+					{Header: "Generation", Cell: func(o image) string { return fmt.Sprint(o.Generation) }},
+					{Header: "Capacity", Cell: func(o image) string { return humanize.Bytes(o.CapacityMB << 20) }},
+				},
+			})
+		}),
+	}
+	s.AddFlags(cmd)
+	return cmd
+}
+
+func formatRole(primary bool) string {
+	if primary {
+		return state.PoolPrimary
+	}
+	return state.PoolReplica
+}
+
+func newVolumeAdopt(a *cli.App) *cobra.Command {
+	var req api.VolumeAdoptRequest
+	var node string
+	cmd := &cobra.Command{
+		Use:   "adopt <volume>",
+		Short: "Create a volume from an orphaned image",
+		Long: `Create a pool volume from an image that "drover volume orphans" lists, with its former
+name, its data and its snapshots. Start all nodes first, so that the newest copy is known.
+
+This command requires the volume:write capability in all namespaces.`,
+		Example: "  drover volume adopt pg\n  drover volume adopt --namespace shop pg --node m2",
+		Args:    cli.RangeArgs(1, 1),
+		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) (err error) {
+			if req.NodeID, err = nodeID(ctx, c, node); err != nil {
+				return err
+			}
+			namespace := cmp.Or(a.CurrentNamespace(), api.DefaultNamespace)
+			if _, err := c.AdoptVolume(ctx, args[0], req, api.WriteOptions{Namespace: namespace}); err != nil {
+				return err
+			}
+
+			m := &volumeMonitor{App: a, client: c, name: args[0], namespace: namespace}
+			return m.until(ctx, m.promoted)
+		}),
+	}
+	cmd.Flags().StringVar(&node, "node", "", "use the copy on this node (default: the last primary)")
+	cmd.Flags().StringVar(&req.ID, "id", "", "ID of the image, if several volumes had the name")
+	_ = cmd.RegisterFlagCompletionFunc("node", completeNodeFlag(a)) // cannot fail: the flag is defined above
+	return cmd
+}
+
+func newVolumeAllowEmpty(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:   "allow-empty <volume>",
+		Short: "Let jobs start without a volume's lost data",
+		Long: `Let jobs start on an empty volume. They wait for this, or for "drover volume import", after
+a volume whose data was lost has been deleted. They also wait if a node has an image of the
+same name from an earlier installation. This command deletes nothing.`,
+		Example: "  drover volume allow-empty cache",
+		Args:    cli.RangeArgs(1, 1),
+		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
+			if _, err := c.AllowEmptyVolume(ctx, args[0], api.WriteOptions{}); err != nil {
+				return err
+			}
+			_, err := fmt.Fprintf(a.Out, "Jobs may start with an empty volume %q.\n", args[0])
+			return err
+		}),
+		ValidArgsFunction: completeVolumes(a),
+	}
+}
+
+// describeAwaitedData returns lines that say how the jobs of a volume get its data, or "" if they are not waiting.
+func describeAwaitedData(v *api.VolumeView) string {
+	if !v.AwaitsData {
+		return ""
+	}
+
+	command := func(verb string) string { return suggest.Command("volume "+verb, v.Namespace, v.Name) }
+	text := "Its former data was lost, so no job may use it yet.\n  To import a backup: " + command("import") + " FILE"
+	if v.Pool != nil && v.Pool.ImageFound {
+		text = "A node has data of this name from an earlier installation.\n  To use it: " + command("adopt")
+	}
+	return text + "\n  To start without the data: " + command("allow-empty") + "\n"
+}
+
+func formatStatus(v *api.VolumeView) string {
+	if v.AwaitsData {
+		return "waiting for data"
+	}
+	return v.Status
+}

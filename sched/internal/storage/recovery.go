@@ -1,0 +1,34 @@
+package storage
+
+import (
+	"slices"
+
+	"github.com/drover-io/drover/state"
+)
+
+// reportAwaitedData reports a volume that no job may use, because it would be empty by accident.
+func (i inspector) reportAwaitedData() {
+	allow := i.suggest("Start without the data", "allow-empty")
+	if i.v.Pool.ImageFound {
+		i.problem("a node has data of this volume from an earlier installation",
+			"The volume is not created until you decide whether to use that data.",
+			state.Suggested{Text: "List the images", Command: "drover volume orphans"},
+			i.suggest("Use the data", "adopt"), allow)
+		return
+	}
+
+	restore := i.suggest("Import a backup", "import")
+	restore.Command += " FILE"
+	i.problem("volume is waiting for a restore", "Its data was lost, so it is empty, and no job may use it.",
+		restore, allow)
+}
+
+// lastResort returns the way out for an unavailable volume of which no other node has data, or "".
+func (i inspector) lastResort() string {
+	elsewhere := func(m state.PoolMember) bool { return m.NodeID != i.v.NodeID && m.HasData() }
+	if _, lost := i.snap.PrimaryLost(i.v); !lost || !i.v.Pool.Created || slices.ContainsFunc(i.v.Pool.Members, elsewhere) {
+		return ""
+	}
+	return " If its data is lost for good, delete it with --force, create it again and import a backup; its jobs " +
+		"wait until then."
+}

@@ -1,0 +1,203 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/state/internal/poolvolume"
+)
+
+// recoveryLevel is the feature level from which jobs wait for a volume's data instead of starting without it.
+const recoveryLevel = 5
+
+// AwaitsData reports whether no job may use the volume with a key, because it would be empty by accident. The volume
+// need not exist.
+func (s *Snapshot) AwaitsData(key string) bool {
+	v := s.Volume(key)
+	return s.VolumeOwner(key).DataLost || v != nil && v.Pool != nil && v.Pool.ImageFound
+}
+
+// dataTrouble explains AwaitsData, or returns nil.
+func (s *Snapshot) dataTrouble(key string) *VolumeTrouble {
+	if !s.AwaitsData(key) {
+		return nil
+	}
+
+	o, v := s.VolumeOwner(key), s.Volume(key)
+	command := func(verb string) string { return suggest.Command("volume "+verb, o.Namespace, o.Name) }
+	text := fmt.Sprintf("the data of volume %q was lost", o.Name)
+	remedy := "import a backup with `" + command("import") + " FILE`"
+	switch {
+	case v == nil || v.Deleted:
+		remedy = "create the volume again and " + remedy
+	case v.Pool != nil && v.Pool.ImageFound:
+		text = fmt.Sprintf("a node has data of volume %q from an earlier installation", o.Name)
+		remedy = "use that data with `" + command("adopt") + "`"
+	}
+	return &VolumeTrouble{text, remedy + ", or start without the data: " + command("allow-empty")}
+}
+
+// noteDataLoss makes the jobs of a volume that is being deleted wait, if it is deleted because its data is unavailable.
+func (t *tx) noteDataLoss(v *Volume) {
+	s := t.next
+	if s.meta.Level < recoveryLevel || v == nil || v.NodeID == "" {
+		return
+	}
+
+	lost := t.checkVolumeNode(v.NodeID) != nil
+	if v.Pool != nil && v.Dir == "" {
+		lost = v.Pool.Created && s.PrimaryFault(v) != ""
+	}
+	if o := *s.VolumeOwner(v.Key()); lost && s.anyJobMounts(&o) {
+		o.Namespace, o.DataLost = o.Namespaces()[0], true
+		t.putOwner(&o)
+	}
+}
+
+// anyJobMounts reports whether a job refers to a volume, or would at a higher count.
+func (s *Snapshot) anyJobMounts(o *VolumeOwner) bool {
+	matches := func(u VolumeUse) bool {
+		source, perAlloc := strings.CutSuffix(u.Name, "[0]")
+		return u.Name == o.Name || perAlloc && strings.HasPrefix(o.Name, source+"[")
+	}
+	for _, namespace := range o.Namespaces() {
+		for j := range s.JobsByPrefix(namespace, "") {
+			if !j.Purge && slices.ContainsFunc(j.VolumeUses(), matches) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func (t *tx) clearDataLoss(key string) {
+	if o := *t.next.VolumeOwner(key); o.DataLost {
+		o.DataLost = false
+		t.putOwner(&o)
+		t.releaseKey(key)
+	}
+}
+
+// applyJobSettings gives a pool volume that has been created again the replicas and schedules that its jobs state.
+func (t *tx) applyJobSettings(key string) error {
+	v := t.next.Volume(key)
+	if v == nil || v.Pool == nil {
+		return nil
+	}
+
+	for j := range t.next.JobsByPrefix(v.Namespace, "") {
+		if j.Purge || j.ParentID != "" {
+			continue
+		}
+		for _, g := range j.TaskGroups {
+			for _, label := range sortedKeys(g.Volumes) {
+				r := g.Volumes[label]
+				if err := t.configureVolume(t.next.Volume(key), &VolumeRequest{}, &r); err != nil {
+					return fmt.Errorf("give volume %q the settings of its job: %w", v.Name, err)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// HidesImage reports whether a node's report is about data from another cluster, and an empty volume of the same name
+// is about to be created without an operator's consent.
+func (s *Snapshot) HidesImage(r *PoolReport) bool {
+	v := s.Volume(r.Key)
+	if !r.Foreign || r.Status.Generation == 0 || v == nil || v.Pool == nil || v.Deleted {
+		return false
+	}
+
+	p := v.Pool
+	startsEmpty := !p.Created && v.Dir == "" && p.ID != r.ID
+	return startsEmpty && !p.ImageFound && !p.EmptyAllowed && !s.AdoptsImage(r)
+}
+
+// noteForeignImage suspends the creation of a volume that would hide the image in a report.
+func (t *tx) noteForeignImage(r *PoolReport) {
+	if !t.next.HidesImage(r) {
+		return
+	}
+
+	v := editPool(t.next.Volume(r.Key))
+	v.Pool.ImageFound = true
+	t.stopPrimaryUsers(v, fmt.Sprintf("a node has data of volume %q from an earlier installation", v.Name))
+	t.putVolume(v)
+}
+
+// ResumeVolume ends the wait that Snapshot.AwaitsData describes, after an import or at a user's request.
+type ResumeVolume struct {
+	RequestID string
+	Key       string
+	Time      int64
+}
+
+func (c ResumeVolume) info() commandInfo {
+	return commandInfo{kind: "ResumeVolume", level: recoveryLevel, at: c.Time, request: c.RequestID,
+		object: "volume " + c.Key}
+}
+
+func (c ResumeVolume) apply(t *tx) (any, error) {
+	if !t.next.AwaitsData(c.Key) {
+		return nil, fmt.Errorf("volume %q is not waiting for lost data; see `drover volume status`: %w",
+			truncate(volumeName(c.Key), maxNameBytes), ErrConflict)
+	}
+
+	if old := t.next.Volume(c.Key); old != nil && old.Pool != nil && old.Pool.ImageFound {
+		v := editPool(old)
+		v.Pool.ImageFound, v.Pool.EmptyAllowed = false, true
+		t.putVolume(v)
+	}
+	t.clearDataLoss(c.Key)
+	return Done{Index: t.index}, t.applyJobSettings(c.Key)
+}
+
+// AdoptVolume turns an image that belongs to no volume into a pool volume. It replaces a volume whose creation is
+// suspended, and keeps its settings.
+type AdoptVolume struct {
+	RequestID  string
+	Namespace  string
+	Name       string
+	NodeID     string // has the image, and becomes the primary
+	ID         string // see PoolVolume.ID
+	Generation uint64 // the highest that any node has of the image
+	CapacityMB int64
+	Time       int64
+}
+
+func (c AdoptVolume) info() commandInfo {
+	return commandInfo{kind: "AdoptVolume", level: recoveryLevel, at: c.Time, request: c.RequestID,
+		object: "volume " + c.Name}
+}
+
+func (c AdoptVolume) apply(t *tx) (any, error) {
+	v := &Volume{Name: c.Name, Namespace: c.Namespace, Pool: &PoolVolume{}}
+	key := t.next.VolumeKey(c.Namespace, c.Name, true)
+	if old := t.next.Volume(key); old != nil {
+		if old.Deleted || old.Pool == nil || !old.Pool.ImageFound || old.Namespace != c.Namespace {
+			return nil, volumeError("adopt", key)(fmt.Errorf("a volume of this name exists; export what you need "+
+				"from it, and delete it: %w", ErrConflict))
+		}
+		v = editPool(old)
+		tableOf[Volume](t.next).remove(t, key)
+	}
+
+	v.Pool = &PoolVolume{ID: c.ID, CapacityMB: max(c.CapacityMB, v.Pool.CapacityMB), Policy: v.Pool.Policy}
+	v.Copy = &VolumeCopy{NodeID: c.NodeID, Dir: c.ID}
+	if _, err := (CreateVolume{Volume: v}).createOnNode(t); err != nil {
+		return nil, err
+	}
+
+	v = editPool(t.next.Volume(key))
+	poolvolume.Continue(v.Pool, c.Generation)
+	t.putVolume(v)
+	t.clearDataLoss(key)
+	return Done{Index: t.index}, t.applyJobSettings(key)
+}
+
+func (c AdoptVolume) validate() error {
+	return CreateVolume{Volume: &Volume{Name: c.Name, Namespace: c.Namespace}}.validate()
+}
