@@ -192,7 +192,11 @@ func (t *trial) prepare(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			return errOf(c.CreateVolume(ctx, api.VolumeCreateRequest{Name: name, NodeID: n.ID}, w))
+			req := api.VolumeCreateRequest{Name: name, NodeID: n.ID}
+			if jobgen.InPool(name) {
+				req.CapacityMinMB, req.Policy = 16, &state.VolumePolicy{Replicas: min(1, len(t.nodes)-1)}
+			}
+			return errOf(c.CreateVolume(ctx, req, w))
 		}))
 	}
 	return errors.Join(errs...)

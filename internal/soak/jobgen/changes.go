@@ -30,6 +30,8 @@ func changes() []change {
 		{"add-template", 4, 1, addTemplate},
 		{"remove-template", 0, 3, func(e *editor) { remove(e, &e.task().Templates) }},
 		{"add-volume", 3, 1, func(e *editor) { e.group.Volumes = append(e.group.Volumes, e.job.newName("v")) }},
+		{"add-pool-volumes", 1, 1, addPoolVolumes},
+		{"max-loss", 1, 1, setMaxLoss},
 		{"remove-volume", 0, 3, func(e *editor) { remove(e, &e.group.Volumes) }},
 
 		{"mode", 4, 2, func(e *editor) { e.group.Mode = oneOf(e, "bridge", "host", "none", "", "bridge", "host") }},
@@ -226,4 +228,15 @@ func addUpstream(e *editor) {
 	if p := server.Port(to.Port); p != nil {
 		p.Loopback = oneOf(e, false, true)
 	}
+}
+
+func addPoolVolumes(e *editor) {
+	e.group.Volumes = append(e.group.Volumes, e.job.newName(poolPrefix), e.job.newName(poolPrefix))
+}
+
+func setMaxLoss(e *editor) {
+	if !slices.ContainsFunc(e.group.Volumes, InPool) {
+		addPoolVolumes(e)
+	}
+	e.group.MaxLoss = oneOf(e, "30s", "1h", "0s", "")
 }

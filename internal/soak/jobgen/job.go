@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // Job describes a job file and the number of allocations that it should have.
@@ -30,7 +31,13 @@ type Group struct {
 	Ports      []*Port
 	Services   []*Service
 	Volumes    []string // mounted by every task
+	MaxLoss    string   // of its pool volumes; "" for the default
 }
+
+const poolPrefix = "pool"
+
+// InPool reports whether one of Group.Volumes is a pool volume.
+func InPool(volume string) bool { return strings.HasPrefix(volume, poolPrefix) }
 
 // Values of Group.AllowFrom.
 const (

@@ -76,7 +76,9 @@ func (f *file) group(g *Group) {
 	f.network(g)
 
 	for _, name := range g.Volumes {
-		f.line("volume %q {\ntype = \"host\"\nsource = %q\n}", name, name)
+		f.line("volume %q {\ntype = \"host\"\nsource = %q", name, name)
+		f.lineIf(InPool(name) && g.MaxLoss != "", "max_loss = %q", g.MaxLoss)
+		f.line("}")
 	}
 	for _, s := range g.Services {
 		if !s.InTask {
