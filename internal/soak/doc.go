@@ -23,7 +23,7 @@
 //	I31 every node's TCP router uses exactly the ready allocations of its service
 //	I32 every node balances a Fabio route over exactly the ready allocations of the services that share it
 //	I33 a job's action runs, as the job's current version defines it
-//	I21 the replicated volume has its replica, and has lost only the writes that its failovers announced
+//	I21 the replicated volumes have their replica, are of one instant, and have lost only what failovers announced
 //	I34 the generated jobs, each of which is edited once in a round, satisfy the rules of the oracle
 //
 // At all times:

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net/http"
 	"slices"
@@ -38,7 +39,8 @@ type entry struct {
 	sent, acked time.Time
 }
 
-// ledgerJob is a singleton with a replicated volume, which its first placement creates.
+// ledgerJob is a singleton with two replicated volumes, which its first placement creates. Faults can keep a replica
+// behind for minutes, and no operator is there to fail over.
 func ledgerJob() *job {
 	return &job{id: "ledger", kind: service, counts: []int{1}, file: `
 group "g" {
@@ -50,6 +52,19 @@ group "g" {
     replicas             = 1
     replication_interval = "5s"
     failover_after       = "10s"
+    max_loss             = "1h"
+  }
+  volume "wal" {
+    source               = "` + ledgerVolume + `-wal"
+    capacity             = "16MiB"
+    replicas             = 1
+    replication_interval = "17s"
+    failover_after       = "10s"
+    max_loss             = "1h"
+    snapshot {
+      every = "1m"
+      keep  = 2
+    }
   }
   task "main" {
     [[.Container]]
@@ -57,7 +72,12 @@ group "g" {
     env {
       [[template "server" .]]
       DATA = "/data"
+      WAL  = "/wal"
       SYNC = "yes"
+    }
+    volume_mount {
+      volume      = "wal"
+      destination = "/wal"
     }
     volume_mount {
       volume      = "data"
@@ -161,9 +181,27 @@ func ledgerIsProtected(ctx context.Context, m *model, view *view) error {
 		if err != nil {
 			return err
 		}
-		errs = append(errs, l.check(entries, stored, time.Unix(0, replicas[0].AsOf)))
+		errs = append(errs, l.check(entries, stored, time.Unix(0, replicas[0].AsOf)), walCovers(ctx, p, stored))
 	}
 	return errors.Join(errs...)
+}
+
+// walCovers returns an error if the ledger's log lacks an entry of its data, which proves that the two volumes were not
+// captured at one instant.
+func walCovers(ctx context.Context, p Process, stored map[string]bool) error {
+	body, err := p.request(ctx, http.MethodGet, "/records?in=WAL")
+	if err != nil {
+		return err
+	}
+
+	missing := maps.Clone(stored)
+	for name := range strings.FieldsSeq(string(body)) {
+		delete(missing, name)
+	}
+	if len(missing) > 0 {
+		return fmt.Errorf("the ledger's log lacks the entries %v of its data", slices.Sorted(maps.Keys(missing)))
+	}
+	return nil
 }
 
 // check returns an error if an entry is neither stored nor announced as lost. asOf is the date of the replica.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/drover-io/drover/api"
@@ -59,7 +60,7 @@ func (m *model) pickNodeWithoutVolumes(ctx context.Context, r *rand.Rand) (*node
 			return nil, err
 		}
 		// The ledger has a replica, and I21 checks what it loses.
-		unreplicated := func(v api.RemovalVolume) bool { return v.Name != ledgerVolume }
+		unreplicated := func(v api.RemovalVolume) bool { return !strings.HasPrefix(v.Name, ledgerVolume) }
 		if !slices.ContainsFunc(plan.Volumes, unreplicated) { // if the plan is wrong, I9 fails
 			return m.nodes[i], nil
 		}

@@ -12,6 +12,7 @@
 //	WARM_UP  how long the health check fails after startup
 //	PREPARED if set, the server exits unless a task with the role "once" ran before it
 //	DATA     directory in which records are stored
+//	WAL      if set, a directory in which each record is stored first
 //	SYNC     if set, each record is synced before it is acknowledged
 //	SECRET   reported in the Status
 package workload

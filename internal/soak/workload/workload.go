@@ -147,10 +147,13 @@ func (p *Program) setFailing(_ http.ResponseWriter, r *http.Request) {
 	p.failing = r.PathValue("value") == "true"
 }
 
-func (p *Program) recordFile() string { return filepath.Join(p.path(p.env["DATA"]), "records") }
+// recordFile returns the file of records in the directory that an environment variable names.
+func (p *Program) recordFile(variable string) string {
+	return filepath.Join(p.path(p.env[variable]), "records")
+}
 
-func (p *Program) records(w http.ResponseWriter, _ *http.Request) {
-	data, err := os.ReadFile(p.recordFile())
+func (p *Program) records(w http.ResponseWriter, r *http.Request) {
+	data, err := os.ReadFile(p.recordFile(cmp.Or(r.FormValue("in"), "DATA")))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
@@ -161,17 +164,29 @@ func (p *Program) records(w http.ResponseWriter, _ *http.Request) {
 // store appends a record. It syncs only if SYNC is set: a simulated reboot keeps the host's page cache, but not that of
 // a pool volume or a CSI volume.
 func (p *Program) store(w http.ResponseWriter, r *http.Request) {
-	f, err := os.OpenFile(p.recordFile(), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
+	var err error
+	if p.env["WAL"] != "" {
+		err = p.appendRecord("WAL", r.PathValue("record"))
+	}
 	if err == nil {
-		_, err = f.WriteString("\n" + r.PathValue("record") + "\n") // a full disk may have cut off the last record
-		if err == nil && p.env["SYNC"] != "" {
-			err = errors.Join(f.Sync(), syncDir(filepath.Dir(f.Name())))
-		}
-		err = errors.Join(err, f.Close())
+		err = p.appendRecord("DATA", r.PathValue("record"))
 	}
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 	}
+}
+
+func (p *Program) appendRecord(variable, record string) error {
+	f, err := os.OpenFile(p.recordFile(variable), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
+	if err != nil {
+		return err
+	}
+
+	_, err = f.WriteString("\n" + record + "\n") // a full disk may have cut off the last record
+	if err == nil && p.env["SYNC"] != "" {
+		err = errors.Join(f.Sync(), syncDir(filepath.Dir(f.Name())))
+	}
+	return errors.Join(err, f.Close())
 }
 
 func syncDir(path string) error {

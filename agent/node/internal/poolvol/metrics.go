@@ -22,7 +22,7 @@ func (m *Manager) RegisterMetrics(r *metrics.Registry) {
 	r.Gauge("drover_pool_free_bytes", func() float64 { return float64(c.free.Load()) })
 	r.Gauge("drover_pool_replica_age_seconds", func() float64 {
 		var oldest time.Duration
-		for _, st := range m.statuses() {
+		for _, st := range m.statuses("") {
 			oldest = max(oldest, st.Age)
 		}
 		return oldest.Seconds()
