@@ -39,7 +39,7 @@ func TestLostPoolVolumeWaitsForItsData(t *testing.T) {
 	for _, remedy := range []string{"import", "allow-empty", "adopt"} {
 		t.Run(remedy, func(t *testing.T) {
 			if remedy != "import" {
-				tier.Slow(t)
+				tier.Slow(t, "a further cluster")
 			}
 			withJournal(t, time.Hour, func(t *testing.T, j *journal, primary, replica *Node) {
 				c, ctx, w := j.c.Nodes[0].API, t.Context(), api.WriteOptions{}

@@ -117,7 +117,10 @@ func (o *observation) addEvents(snap *state.Snapshot, date int64) {
 	add := func(p *state.Problem) { o.add(fmt.Sprintf("%s/%d", problemKey(p), p.Since), p).Event = true }
 
 	for v := range snap.Volumes() {
-		if v.Pool != nil && v.Pool.LastFailover != nil && recent(v.Pool.LastFailover.Time) {
+		if v.Pool == nil {
+			continue
+		}
+		if f := v.Pool.LastFailover; f != nil && !f.Resumed && recent(f.Time) {
 			add(failoverEvent(snap, v))
 		}
 	}

@@ -57,6 +57,8 @@ func TestVolumesOfOtherNamespaces(t *testing.T) {
 				wantCode(t, errOf(c.MoveVolume(ctx, "pg", "n1", w)), api.CodeNotFound)
 				wantCode(t, errOf(c.AssignVolume(ctx, "certs", "other", w)), api.CodeNotFound)
 			}
+			wantCode(t, errOf(c.AllowEmptyVolume(ctx, "pg", bank)), api.CodeForbidden)
+			wantCode(t, errOf(c.AdoptVolume(ctx, "pg", api.VolumeAdoptRequest{}, own)), api.CodeForbidden)
 			share := api.VolumeShareRequest{Namespaces: []string{"bank"}}
 			wantCode(t, errOf(c.ShareVolume(ctx, "data", share, own)), api.CodeForbidden)
 			wantVolumes(t, c, "other/data named")

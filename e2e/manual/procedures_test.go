@@ -32,6 +32,7 @@ func procedures() []procedure {
 		{"drain", manageNodes, []string{"operations.md: Draining a node", "operations.md: Declaring a node lost"}},
 		{"release-volumes", releaseVolumes, []string{"storage.md: Volumes on unreachable nodes"}},
 		{"volume-failover", failoverVolume, []string{"volume-replication.md: Manual failover"}},
+		{"volume-recovery", recoverVolume, []string{fromBackupSection, adoptSection, fromDiskSection}},
 		{"secure-nodes", secureNodes, []string{
 			"security.md: Invitations", "security.md: Revoking a node", "security.md: Rotating the CA",
 		}},

@@ -57,6 +57,10 @@ func TestTaskThatHangsOnAFailedDiskLosesItsLease(t *testing.T) {
 func TestFailoverBeyondMaxLossWaits(t *testing.T) {
 	for _, consent := range []func(*world){
 		func(w *world) { w.must(state.FailoverVolume{Name: "wal", Time: w.now}) },
+		func(w *world) { // a script from before volumes failed over together
+			w.must(state.FailoverVolume{Name: "wal", Time: w.now})
+			w.must(state.FailoverVolume{Name: "pg", NodeID: "b", Time: w.now})
+		},
 		func(w *world) { w.run("db", strings.ReplaceAll(twoVolumes, "replicas", `max_loss = "1h";replicas`)) },
 	} {
 		w := newWorld(t, "a", "b")
