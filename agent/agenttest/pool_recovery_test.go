@@ -22,7 +22,7 @@ func (j *journal) must(_ any, err error) {
 	}
 }
 
-// staysDown checks that the task does not start a second time, and that the overview has some advice.
+// staysDown checks that the task does not start again, and that the overview has some advice.
 func (j *journal) staysDown(starts int, advice string) {
 	j.t.Helper()
 	time.Sleep(40 * time.Second)
@@ -83,6 +83,7 @@ func TestLostPoolVolumeWaitsForItsData(t *testing.T) {
 }
 
 func TestNewClusterAdoptsAPool(t *testing.T) {
+	tier.Slow(t, "restarts a cluster")
 	withJournal(t, time.Hour, func(t *testing.T, j *journal, primary, _ *Node) {
 		ctx, w := t.Context(), api.WriteOptions{}
 		j.must(j.c.Nodes[0].API.CreateVolumeSnapshot(ctx, "pg", "kept", w))
@@ -122,6 +123,7 @@ func TestNewClusterAdoptsAPool(t *testing.T) {
 }
 
 func TestOldPrimaryWaitsForItsReplicaAfterARestore(t *testing.T) {
+	tier.Slow(t, "restarts a cluster")
 	withJournal(t, 0, func(t *testing.T, j *journal, primary, replica *Node) {
 		server := j.c.Nodes[0]
 		backup := j.c.backup(server)
@@ -135,6 +137,7 @@ func TestOldPrimaryWaitsForItsReplicaAfterARestore(t *testing.T) {
 		j.c.restore(server, backup)
 		server.Stop() // the leader forgets the reports
 		server.Start()
+		j.must(nil, os.RemoveAll(filepath.Join(primary.Dir, "pool", "mounts"))) // simulated ones outlast a reboot
 		primary.Restart()
 		j.staysDown(2, "node "+replica.Name+" may have newer data")
 

@@ -269,6 +269,9 @@ func TestPoolVolumeFailoverIsExplained(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		j.c.Others(j.c.Nodes[0], primary, replica)[0].Stop() // the replica would move there
+		time.Sleep(30 * time.Second)
+
 		filler := Job("filler", 1)
 		filler.Constraints = []state.Constraint{{LTarget: "${node.unique.name}", Operand: "=", RTarget: replica.Name}}
 		filler.TaskGroups[0].Tasks[0].Resources.MemoryMB = n.Resources.MemoryMB - 1

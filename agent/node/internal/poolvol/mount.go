@@ -79,7 +79,10 @@ func (m *Manager) stillMounted(ctx context.Context, u use) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	v := m.volumes[u.ID]
-	return u.Snapshot || v == nil || v.assignment == nil || v.assignment.Role == state.PoolPrimary
+	if u.Snapshot || v == nil || v.assignment == nil {
+		return true
+	}
+	return v.assignment.Role == state.PoolPrimary && v.assignment.PossibleSuccessor == ""
 }
 
 // byKeyLocked returns the assigned volume with a key. One that is being deleted may still have the key of a new one.

@@ -137,10 +137,10 @@ func (r *record) supersedes(a *assignment) bool {
 	return sameCluster && a.restore == r.Restore && a.Epoch < r.Epoch
 }
 
-// mayBeReplaced reports whether a failover that a restore has undone may have outdated the unused live image.
+// mayBeReplaced reports whether a failover that a restore has undone may have outdated the live image.
 func (w *worker) mayBeReplaced(a *assignment) bool {
 	firstSinceRestore := a.restore != w.record.Restore && a.Generation == w.record.Generation
-	return a.PossibleSuccessor != "" && firstSinceRestore && !w.disk.Mounted
+	return a.PossibleSuccessor != "" && firstSinceRestore
 }
 
 // load reads the volume's images and record.
