@@ -111,10 +111,7 @@ func (l *importLimits) checkEntry(h *tar.Header) error {
 	l.Entries++
 	l.size += min(h.Size, math.MaxInt64/2)
 	if h.Typeflag == tar.TypeDir {
-		l.dirBytes += int64(entryBytes + len(h.Name))
-		for key, value := range h.PAXRecords {
-			l.dirBytes += int64(entryBytes + len(key) + len(value))
-		}
+		l.retain(h)
 	}
 	switch {
 	case len(h.Name) > maxPathBytes:
@@ -126,11 +123,19 @@ func (l *importLimits) checkEntry(h *tar.Header) error {
 	case min(h.Uid, h.Gid) < 0 || int64(max(h.Uid, h.Gid)) >= math.MaxUint32:
 		return fmt.Errorf("the owner %d:%d is out of range", h.Uid, h.Gid)
 	case l.dirBytes > maxDirBytes:
-		return errors.New("the archive has too many directories")
+		return errors.New("the archive has too many directories and preallocated files")
 	case l.size-maxHoleBytes > l.maxBytes:
 		return ErrTooLarge
 	}
 	return l.add(0)
+}
+
+// retain counts a header that stays in memory until the end of the archive.
+func (l *importLimits) retain(h *tar.Header) {
+	l.dirBytes += int64(entryBytes + len(h.Name))
+	for key, value := range h.PAXRecords {
+		l.dirBytes += int64(entryBytes + len(key) + len(value))
+	}
 }
 
 // add counts n bytes that are about to be written.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"slices"
@@ -23,7 +24,7 @@ import (
 var ErrSource = errors.New("the copy was interrupted")
 
 // Receive creates a volume from the output of Send and returns its path. Everything except sockets is restored, and
-// blocks of zeros are stored sparsely. progress is called with the bytes written and the total. An interrupted copy
+// sparse files stay sparse. progress is called with the bytes written and the total. An interrupted copy
 // leaves no volume.
 func (s *Store) Receive(name, dir string, r io.Reader, progress func(copied, total int64)) (string, error) {
 	if err := s.prepare(); err != nil {
@@ -56,7 +57,7 @@ func Unpack(dir string, r io.Reader, progress func(copied, total int64)) error {
 	}
 	defer z.Close() // read-only
 
-	in := &receiver{root: root, progress: progress, canceled: func() error { return nil }}
+	in := &receiver{root: root, packed: true, progress: progress, canceled: func() error { return nil }}
 	err = in.extractAll(source{z})
 	if errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, ErrSource) {
 		return fmt.Errorf("%w: %w", ErrSource, err)
@@ -85,10 +86,16 @@ type receiver struct {
 	entries       int
 	buffer        []byte
 	dirs          []*tar.Header // their metadata is restored last
+
+	packed      bool                   // the archive is the output of Pack
+	own         bool                   // this package wrote the archive, in any version
+	unallocated map[string]*tar.Header // files that were written with holes and should have none, by name
+	owners      map[ownerName]int      // the IDs of the names that entries have had
 }
 
 func (in *receiver) extractAll(r io.Reader) error {
 	tr := archive.NewReader(r, archive.Limits{}) // in.limits counts the space on disk instead
+	in.unallocated, in.owners = map[string]*tar.Header{}, map[ownerName]int{}
 	for {
 		h, err := tr.Next()
 		if errors.Is(err, io.EOF) {
@@ -100,7 +107,11 @@ func (in *receiver) extractAll(r io.Reader) error {
 		if h.Typeflag == tar.TypeXGlobalHeader {
 			continue
 		}
+		if in.entries == 0 {
+			in.own = h.Name == "." // tar programs write "./"
+		}
 		in.entries++
+		in.noteOwners(h)
 		if err := in.extract(h, tr); err != nil {
 			return fmt.Errorf("write %.300q: %w", h.Name, err)
 		}
@@ -110,6 +121,11 @@ func (in *receiver) extractAll(r io.Reader) error {
 		return errors.New("it is empty")
 	case in.entries == 0:
 		return ErrSource
+	}
+	for _, name := range slices.Sorted(maps.Keys(in.unallocated)) {
+		if err := in.allocate(in.unallocated[name]); err != nil {
+			return fmt.Errorf("allocate %.300q: %w", name, err)
+		}
 	}
 	for _, h := range slices.Backward(in.dirs) {
 		if err := in.restoreMetadata(h); err != nil {
@@ -161,7 +177,7 @@ func (in *receiver) create(h *tar.Header, r io.Reader) error {
 	case tar.TypeSymlink:
 		return in.root.Symlink(h.Linkname, h.Name)
 	case tar.TypeReg, tar.TypeGNUSparse:
-		return in.writeFile(h.Name, h.Size, r)
+		return in.writeFile(h, r)
 	}
 	return in.makeNode(h)
 }
@@ -177,6 +193,7 @@ func (in *receiver) replace(h *tar.Header, r io.Reader) error {
 	case old.IsDir(), h.Typeflag == tar.TypeLink && path.Clean(h.Linkname) == h.Name:
 		return nil
 	}
+	delete(in.unallocated, h.Name)
 	if err := in.root.Remove(h.Name); err != nil {
 		return err
 	}
@@ -184,8 +201,8 @@ func (in *receiver) replace(h *tar.Header, r io.Reader) error {
 }
 
 // writeFile writes a regular file, leaving holes for blocks of zeros.
-func (in *receiver) writeFile(name string, size int64, r io.Reader) error {
-	f, err := in.root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+func (in *receiver) writeFile(h *tar.Header, r io.Reader) error {
+	f, err := in.root.OpenFile(h.Name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
@@ -193,8 +210,8 @@ func (in *receiver) writeFile(name string, size int64, r io.Reader) error {
 	if in.buffer == nil {
 		in.buffer = make([]byte, 256<<10)
 	}
-	for offset := int64(0); offset < size; {
-		n, err := io.ReadFull(r, in.buffer[:min(int64(len(in.buffer)), size-offset)])
+	for offset := int64(0); offset < h.Size; {
+		n, err := io.ReadFull(r, in.buffer[:min(int64(len(in.buffer)), h.Size-offset)])
 		if err := errs.First(err, in.canceled()); err != nil {
 			return err
 		}
@@ -205,7 +222,7 @@ func (in *receiver) writeFile(name string, size int64, r io.Reader) error {
 		in.copied += int64(n)
 		in.progress(in.copied, in.total)
 	}
-	return errors.Join(f.Truncate(size), f.Close())
+	return errors.Join(f.Truncate(h.Size), in.noteHoles(h, f), f.Close())
 }
 
 // writeData writes the blocks of data that are not all zeros.
@@ -264,8 +281,8 @@ func (in *receiver) setOwner(h *tar.Header) error {
 	return in.root.Lchown(h.Name, h.Uid, h.Gid)
 }
 
-// restoreMetadata restores a file's owner, extended attributes, mode and times. The owner is set first, because chown
-// clears the setuid and setgid bits and file capabilities.
+// restoreMetadata restores a file's owner, extended attributes, mode, ACLs and times. The owner is set first, because
+// chown clears the setuid and setgid bits and file capabilities.
 func (in *receiver) restoreMetadata(h *tar.Header) error {
 	if err := in.setOwner(h); err != nil {
 		return err
@@ -284,6 +301,9 @@ func (in *receiver) restoreMetadata(h *tar.Header) error {
 	if err := in.root.Chmod(h.Name, h.FileInfo().Mode()); err != nil {
 		return err
 	}
+	if err := in.setACLs(h); err != nil {
+		return err
+	}
 	return in.root.Chtimes(h.Name, h.ModTime, h.ModTime)
 }
 
@@ -293,14 +313,20 @@ func (in *receiver) setXattrs(h *tar.Header) error {
 		if !ok || name == selinux {
 			continue
 		}
-		f, err := in.root.OpenFile(h.Name, os.O_RDONLY|unix.O_NONBLOCK, 0) // a link may lead to a pipe by now
-		if err != nil {
-			return err
+		if !in.own || h.PAXRecords["comment"] == escapedComment { // earlier versions did not escape names
+			name = xattrUnescaper.Replace(name)
 		}
-		err = unix.Fsetxattr(int(f.Fd()), xattrUnescaper.Replace(name), []byte(value), 0)
-		if err = errors.Join(err, f.Close()); err != nil {
+		if err := in.setXattr(h.Name, name, []byte(value)); err != nil {
 			return fmt.Errorf("extended attribute %.100q: %w", name, err)
 		}
 	}
 	return nil
+}
+
+func (in *receiver) setXattr(file, name string, value []byte) error {
+	f, err := in.root.OpenFile(file, os.O_RDONLY|unix.O_NONBLOCK, 0) // a link may lead to a pipe by now
+	if err != nil {
+		return err
+	}
+	return errors.Join(unix.Fsetxattr(int(f.Fd()), name, value, 0), f.Close())
 }

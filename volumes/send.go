@@ -23,6 +23,11 @@ const (
 	xattrKey = "SCHILY.xattr."    // PAX record prefix used by tar programs
 	totalKey = "DROVER.total"     // total size of all files, recorded in the first entry
 	selinux  = "security.selinux" // not copied, because labels are specific to a node
+
+	// allocatedKey marks a file without holes in the output of Pack, which has no sparse entries.
+	allocatedKey = "DROVER.allocated"
+	// escapedComment marks an entry with escaped attribute names. It is a comment, because tar warns of unknown keys.
+	escapedComment = "attribute names are escaped"
 )
 
 // Send writes a volume's directory to w as a compressed tar archive. The directory must not change meanwhile. The
@@ -49,7 +54,7 @@ type inode struct{ dev, ino uint64 }
 // sender writes one directory as a tar archive.
 type sender struct {
 	keep      func(rel string, d fs.DirEntry) bool // nil keeps everything
-	withTotal bool                                 // record the total size in the first entry
+	withTotal bool                                 // write totalKey and allocatedKey
 	sparse    bool                                 // omit the holes of files
 	fromDisk  bool                                 // bypass the page cache
 
@@ -143,7 +148,11 @@ func (p *sender) writeEntry(name string, info fs.FileInfo) error {
 	if name == "." && p.withTotal {
 		h.PAXRecords[totalKey] = strconv.FormatInt(p.total, 10)
 	}
-	if err := p.writeContent(h, f); err != nil {
+	allocated := h.Size > 0 && fullyAllocated(info)
+	if allocated && p.withTotal {
+		h.PAXRecords[allocatedKey] = "1"
+	}
+	if err := p.writeContent(h, f, allocated); err != nil {
 		return fmt.Errorf("read %s: %w", name, err)
 	}
 	return nil
@@ -178,8 +187,8 @@ func (p *sender) header(name string, info fs.FileInfo) (*tar.Header, error) {
 }
 
 // writeContent writes the header and the content of a regular file or a directory.
-func (p *sender) writeContent(h *tar.Header, f *os.File) error {
-	if p.sparse && h.Size > 0 {
+func (p *sender) writeContent(h *tar.Header, f *os.File, allocated bool) error {
+	if p.sparse && h.Size > 0 && !allocated { // SEEK_HOLE also reports preallocated ranges
 		if data := dataExtents(f, h.Size); len(data) != 1 || data[0].length != h.Size {
 			return p.writeSparse(h, f, data)
 		}
@@ -228,7 +237,12 @@ func xattrs(f *os.File) (map[string]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		out[xattrKey+xattrEscaper.Replace(name)] = string(value[:size])
+
+		escaped := xattrEscaper.Replace(name)
+		out[xattrKey+escaped] = string(value[:size])
+		if escaped != name {
+			out["comment"] = escapedComment
+		}
 	}
 	return out, nil
 }
