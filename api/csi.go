@@ -35,6 +35,7 @@ type CSIVolume struct {
 	Context               map[string]string      `json:",omitempty"`
 	SnapshotID            string                 `json:",omitempty"`
 	CloneID               string                 `json:",omitempty"` // the name or external ID of a volume
+	GID                   int                    `json:",omitempty"` // the group that the plugin gives access to
 
 	// The remaining fields are ignored in requests.
 
@@ -154,13 +155,25 @@ type CSIMountRequest struct {
 	NodeID  string
 	AllocID string
 	Key     string // the volume's key
+
+	Unmounting bool      `json:",omitempty"` // claim nothing, and respond only with Released
+	Usage      *CSIUsage `json:",omitempty"` // of a mounted volume
 }
 
-// CSIMountResponse has exactly one of its fields set.
+// CSIUsage is the usage of a volume's file system, as its plugin reports it. A total of 0 means unknown.
+type CSIUsage struct {
+	UsedBytes, TotalBytes   int64
+	UsedInodes, TotalInodes int64
+}
+
+// CSIMountResponse has at most one of its fields set.
 type CSIMountResponse struct {
 	Mount   *state.CSIMount `json:",omitempty"`
 	Waiting string          `json:",omitempty"` // why the volume is not attached yet; the node repeats the request
 	Refused string          `json:",omitempty"` // why the allocation will never get the volume
+
+	// Released means that the cluster does not wait for the plugin to unmount the volume for the allocation.
+	Released bool `json:",omitempty"`
 }
 
 // csiTimeout limits the routes that wait for a plugin. That takes longer than a write may, so they are idempotent by

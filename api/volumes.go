@@ -50,6 +50,8 @@ type VolumeView struct {
 
 	// AwaitsData means that no job may use it until it is imported, adopted or allowed to be empty.
 	AwaitsData bool `json:",omitempty"`
+
+	Usage *CSIUsage `json:",omitempty"` // of a mounted CSI volume; only the leader knows it
 }
 
 // VolumeReplication describes the nodes that have data of a pool volume.

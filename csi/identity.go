@@ -25,7 +25,10 @@ const (
 	CapListSnapshots   = "LIST_SNAPSHOTS"
 	CapClone           = "CLONE_VOLUME"
 
-	CapStage = "STAGE_UNSTAGE_VOLUME"
+	CapStage      = "STAGE_UNSTAGE_VOLUME"
+	CapStats      = "GET_VOLUME_STATS"
+	CapHealth     = "GET_VOLUME_HEALTH"
+	CapMountGroup = "VOLUME_MOUNT_GROUP"
 
 	CapExpand                = "EXPAND_VOLUME"
 	CapSingleNodeMultiWriter = "SINGLE_NODE_MULTI_WRITER"

@@ -2,8 +2,10 @@ package csi
 
 import (
 	"context"
+	"strconv"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
+	"google.golang.org/grpc/codes"
 )
 
 // Node calls a plugin's Node service. All paths are as the plugin sees them.
@@ -20,11 +22,26 @@ type Mount struct {
 	PublishContext map[string]string // as returned by Controller.PublishVolume
 	StagingPath    string            // "" unless the plugin has CapStage
 	TargetPath     string
+	GID            int // the group that gets access to the files; 0 means none
+}
+
+// mountCapability returns the capability with which a volume is staged and published.
+func (n Node) mountCapability(method string, m Mount) (*spec.VolumeCapability, error) {
+	c, err := m.capability(method, m.AccessMode, n.Capabilities)
+	if err != nil || m.GID == 0 {
+		return c, err
+	}
+	if !n.Capabilities.Has(CapMountGroup) {
+		return nil, newError(method, codes.InvalidArgument,
+			"the plugin does not have the capability %s; remove the volume's gid", CapMountGroup)
+	}
+	c.GetMount().VolumeMountGroup = strconv.Itoa(m.GID)
+	return c, nil
 }
 
 // Stage prepares a volume for all its users on the node. The staging directory must exist.
 func (n Node) Stage(ctx context.Context, m Mount) error {
-	capability, err := m.capability("NodeStageVolume", m.AccessMode, n.Capabilities)
+	capability, err := n.mountCapability("NodeStageVolume", m)
 	if err != nil {
 		return err
 	}
@@ -36,7 +53,7 @@ func (n Node) Stage(ctx context.Context, m Mount) error {
 
 // Publish mounts a volume at the target path, whose parent must exist.
 func (n Node) Publish(ctx context.Context, m Mount) error {
-	capability, err := m.capability("NodePublishVolume", m.AccessMode, n.Capabilities)
+	capability, err := n.mountCapability("NodePublishVolume", m)
 	if err != nil {
 		return err
 	}

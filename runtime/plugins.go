@@ -168,7 +168,7 @@ func (a *alloc) stoppingConsumers(p PluginTask) (consumers []*alloc) {
 // VolumeEvent adds an event about a volume to the tasks that mount it.
 func (r *Runner) VolumeEvent(use VolumeUse, message string) {
 	a, err := r.alloc(use.AllocID)
-	if err != nil || a.record() == nil || a.record().Final != "" {
+	if err != nil || a.record() == nil || a.record().Ended {
 		return
 	}
 	rec := a.record()

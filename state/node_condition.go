@@ -65,6 +65,7 @@ const (
 	ConditionControllerFailing      ConditionCode = "ControllerFailing"      // a loop of the leader
 	ConditionMaintenanceFailing     ConditionCode = "MaintenanceFailing"     // such as garbage collection
 	ConditionVolumeOperationFailing ConditionCode = "VolumeOperationFailing" // the subject is "WORK: VOLUME KEY"
+	ConditionVolumeImpaired         ConditionCode = "VolumeImpaired"         // the subject is "ASPECT: VOLUME KEY"
 	ConditionStateDiverged          ConditionCode = "StateDiverged"
 )
 

@@ -100,7 +100,7 @@ func volumeTable() tableSpec[Volume] {
 			command[ClaimCSIVolume](), command[AdvanceCSIClaim](), command[DetachCSIVolume](),
 		},
 		topic: TopicVolume, payload: func(v *Volume) EventPayload { return EventPayload{Volume: v.redacted()} },
-		eventType: volumeEventType, times: poolTimes,
+		eventType: volumeEventType, times: volumeTimes,
 		filterKeys: func(v *Volume) []string { return []string{v.NodeID} },
 	}
 }
@@ -221,8 +221,14 @@ func volumeEventType(before, after *Volume) string {
 	return EventVolumeMoved
 }
 
-// poolTimes returns the cluster times in a volume.
-func poolTimes(v *Volume) []int64 {
+// volumeTimes returns the cluster times in a volume.
+func volumeTimes(v *Volume) (times []int64) {
+	if v.CSI != nil {
+		for i := range v.CSI.Claims {
+			times = append(times, v.CSI.Claims[i].ForcedAt)
+		}
+		return times
+	}
 	if v.Pool == nil || v.Pool.Primary() == nil {
 		return nil
 	}

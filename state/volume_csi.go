@@ -53,6 +53,12 @@ type CSIVolume struct {
 	Snapshots []string `json:",omitempty"`
 
 	Claims []CSIClaim `json:",omitempty"` // at most one for each node, ordered by node ID
+
+	// Abandoned has the claims that were released by force although the controller had not detached them. They block
+	// nothing, and the call is repeated. From level 5 on.
+	Abandoned []CSIClaim `json:",omitempty"`
+	// SourceTopologies has the Topologies of the volume that SnapshotID or CloneID refers to. From level 5 on.
+	SourceTopologies []CSITopology `json:",omitempty"`
 }
 
 // Steps of a CSI volume. Each names the controller call that is due.
@@ -123,6 +129,8 @@ type CSIMount struct {
 	// ExpandTo is the size in bytes to pass to NodeExpandVolume, or 0 if the volume never needed that. The call is due
 	// once for each value and staging.
 	ExpandTo int64 `json:",omitempty"`
+
+	GID int `json:",omitempty"` // the group that gets access to the files; 0 means none
 }
 
 // Usable reports whether allocations may use the volume.
@@ -221,7 +229,7 @@ func (s *CSISecrets) Validate() error {
 // ValidateCSI runs all checks on a CSI volume that do not depend on cluster state.
 func (v *Volume) ValidateCSI() error {
 	errs := []error{(&Volume{Name: v.Name, Namespace: v.Namespace, CapacityMinMB: v.CapacityMinMB,
-		CapacityMaxMB: v.CapacityMaxMB}).Validate()}
+		CapacityMaxMB: v.CapacityMaxMB, GID: v.GID}).Validate()}
 	check, c := validation{errs: &errs}, v.CSI
 	check.csiPluginID("plugin_id", c.PluginID)
 	if len(v.AccessModes) == 0 {
@@ -361,6 +369,9 @@ func (v *Volume) CSIProblem(p *CSIPlugin) string {
 		return noController(p)
 	case c.DeletionAwaitsTopology(p):
 		return "plugin " + p.ID + " has no healthy task in the volume's topology; start one, or deregister the volume"
+	case c.CallDue() && c.awaitsTopology(p):
+		return fmt.Sprintf("plugin %s has no healthy task in the topology %s; start one, or deregister the volume",
+			p.ID, truncate(c.location()[0].String(), maxNameBytes))
 	case c.Step == CSIStepExpand && v.ExpansionAwaitsDetach(p):
 		return "plugin " + p.ID + " expands only volumes that are not in use; stop the jobs that use it"
 	}
@@ -370,10 +381,7 @@ func (v *Volume) CSIProblem(p *CSIPlugin) string {
 // DeletionAwaitsTopology reports whether the volume is being deleted, and all healthy controllers are monoliths outside
 // its topology. A plugin for local disks would not find the volume there, which it reports as a successful deletion.
 func (v *CSIVolume) DeletionAwaitsTopology(p *CSIPlugin) bool {
-	return v.Deleting && v.Step == "" && p.Controller() != nil &&
-		!slices.ContainsFunc(p.Controllers, func(t CSIPluginTask) bool {
-			return t.Healthy && (len(t.Topology) == 0 || v.AccessibleFrom(&t.CSIPluginInfo))
-		})
+	return v.Deleting && v.Step == "" && v.awaitsTopology(p)
 }
 
 // ExpansionAwaitsDetach reports whether the volume is attached, and its plugin cannot expand it meanwhile.
@@ -390,7 +398,8 @@ func (v *CSIVolume) Attached() bool {
 
 // Delay returns why the controller call that is due for a claim has not succeeded, or "".
 func (c *CSIClaim) Delay(p *CSIPlugin) string {
-	if (c.State == CSIClaimAttaching || c.State == CSIClaimDetaching) && p.Controller() == nil {
+	callDue := c.State == CSIClaimAttaching || c.State == CSIClaimDetaching
+	if callDue && p.ControllerRequired && p.Controller() == nil {
 		return noController(p)
 	}
 	return c.Problem

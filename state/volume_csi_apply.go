@@ -49,6 +49,9 @@ func (c PutCSIVolume) apply(t *tx) (any, error) {
 			Sealed: spec.Sealed, DataKey: spec.DataKey, HasMountFlags: spec.HasMountFlags,
 		},
 	}
+	if t.next.Level() >= csiRecoveryLevel {
+		v.GID = in.GID
+	}
 	err := t.scopeVolume(v)
 	switch old := t.next.Volume(v.Key()); {
 	case err != nil:
@@ -91,6 +94,9 @@ func (t *tx) addCSIVolume(v *Volume) error {
 	} else {
 		c.Step, c.StorageName = CSIStepCreate, CSIStorageName(v.Namespace, c.Name)
 		c.ExternalID, c.Context = "", nil
+	}
+	if t.next.Level() >= csiRecoveryLevel {
+		c.SourceTopologies = t.next.sourceTopologies(c)
 	}
 	if err := errs.First(t.next.checkSoleOwner(v), t.next.checkVolumeQuota(v)); err != nil {
 		return err
@@ -157,7 +163,7 @@ func (t *tx) updateCSIVolume(old, in *Volume) error {
 				"capability or change fs_type: %w", claim.NodeName, claim.AccessMode, ErrConflict)
 		}
 	}
-	v.AccessModes = in.AccessModes
+	v.AccessModes, v.GID = in.AccessModes, in.GID
 	c.Name, c.FSType = spec.Name, spec.FSType
 	c.HasMountFlags = spec.HasMountFlags
 	c.Sealed, c.DataKey = spec.Sealed, spec.DataKey
@@ -203,7 +209,7 @@ func (t *tx) resizeCSIVolume(v, in *Volume) error {
 // cloneCSI returns a copy of a CSI volume whose claims may be modified.
 func (v *Volume) cloneCSI() *Volume {
 	out, c := *v, *v.CSI
-	c.Claims = slices.Clone(c.Claims)
+	c.Claims, c.Abandoned = slices.Clone(c.Claims), slices.Clone(c.Abandoned)
 	out.CSI = &c
 	return &out
 }

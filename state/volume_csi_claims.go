@@ -21,6 +21,8 @@ type CSIClaim struct {
 	// Forced is set by an operator's forced detach. The claim is released even if the controller cannot detach it.
 	Forced  bool   `json:",omitempty"`
 	Problem string `json:",omitempty"` // why the last controller call failed
+
+	ForcedAt int64 `json:",omitempty"` // cluster time at which Forced was set, also in responses; from level 5 on
 }
 
 // States of a CSIClaim.
@@ -31,6 +33,8 @@ const (
 	// CSIClaimFenced is the state of a claim that was detached while its allocations may still run. They no longer
 	// count as users of the volume, and may not mount it again.
 	CSIClaimFenced = "fenced"
+	// CSIClaimAbandoned is the state of the claims in CSIVolume.Abandoned.
+	CSIClaimAbandoned = "abandoned"
 )
 
 // CSIUse is how an allocation uses a CSI volume.
@@ -161,6 +165,8 @@ func (c ClaimCSIVolume) apply(t *tx) (any, error) {
 			made.State = CSIClaimAttaching
 		}
 		claim = v.CSI.addClaim(made)
+		// Detaching an abandoned claim of the same machine would now detach this one.
+		v.CSI.forgetAbandoned(func(old CSIClaim) bool { return old.PluginNodeID == made.PluginNodeID })
 	}
 	claim.Allocs = sortedAllocIDs(append(t.next.ClaimAllocs(claim), a))
 	t.putVolume(v)
@@ -171,6 +177,14 @@ func (v *CSIVolume) addClaim(c CSIClaim) *CSIClaim {
 	v.Claims = append(v.Claims, c)
 	slices.SortFunc(v.Claims, func(a, b CSIClaim) int { return strings.Compare(a.NodeID, b.NodeID) })
 	return v.Claim(c.NodeID)
+}
+
+func (v *CSIVolume) forgetAbandoned(match func(CSIClaim) bool) (found bool) {
+	before := len(v.Abandoned)
+	if v.Abandoned = slices.DeleteFunc(v.Abandoned, match); len(v.Abandoned) == 0 {
+		v.Abandoned = nil
+	}
+	return len(v.Abandoned) < before
 }
 
 func sortedAllocIDs(allocs []*Alloc) (ids []string) {
@@ -184,7 +198,7 @@ func sortedAllocIDs(allocs []*Alloc) (ids []string) {
 const (
 	CSIEventAttached = "attached" // the controller has attached the volume
 	CSIEventRelease  = "release"  // the claim is no longer needed, see Snapshot.CSIClaimReleasable
-	CSIEventDetached = "detached" // the controller has detached the volume, or need not
+	CSIEventDetached = "detached" // the controller has detached the volume, or need not; with a Problem, see Abandoned
 	CSIEventFailed   = "failed"   // the controller call for the state failed
 )
 
@@ -211,6 +225,8 @@ func (c AdvanceCSIClaim) apply(t *tx) (any, error) {
 		return Done{Index: t.index}, nil
 	}
 	switch claim := v.CSI.Claim(c.NodeID); {
+	case c.State == CSIClaimAbandoned:
+		c.advanceAbandoned(t, v)
 	case claim == nil || claim.Index != c.Index || claim.State != c.State:
 	case c.Event == CSIEventAttached && c.State == CSIClaimAttaching:
 		claim.State, claim.PublishContext, claim.Problem = CSIClaimAttached, c.PublishContext, ""
@@ -218,12 +234,35 @@ func (c AdvanceCSIClaim) apply(t *tx) (any, error) {
 	case c.Event == CSIEventRelease && t.next.CSIClaimReleasable(v, claim):
 		t.releaseClaim(v, claim)
 	case c.Event == CSIEventDetached && c.State == CSIClaimDetaching:
+		c.noteAbandoned(t, v.CSI, *claim)
 		t.finishDetach(v, claim)
 	case c.Event == CSIEventFailed:
 		claim.Problem = truncate(c.Problem, maxTextBytes)
 		t.putVolume(v)
 	}
 	return Done{Index: t.index}, nil
+}
+
+// noteAbandoned keeps a copy of a claim that is released although the controller has not detached it.
+func (c AdvanceCSIClaim) noteAbandoned(t *tx, v *CSIVolume, claim CSIClaim) {
+	if c.Problem != "" && t.next.Level() >= csiRecoveryLevel {
+		claim.State, claim.Problem = CSIClaimAbandoned, truncate(c.Problem, maxTextBytes)
+		claim.Allocs, claim.ForcedAt = nil, 0
+		v.Abandoned = append(v.Abandoned, claim)
+	}
+}
+
+func (c AdvanceCSIClaim) advanceAbandoned(t *tx, v *Volume) {
+	match := func(claim CSIClaim) bool { return claim.NodeID == c.NodeID && claim.Index == c.Index }
+	switch i := slices.IndexFunc(v.CSI.Abandoned, match); {
+	case i < 0:
+		return
+	case c.Event == CSIEventDetached:
+		v.CSI.forgetAbandoned(match)
+	default:
+		v.CSI.Abandoned[i].Problem = truncate(c.Problem, maxTextBytes)
+	}
+	t.putVolume(v)
 }
 
 // CSIClaimReleasable reports whether the leader may release a claim. That is so once all its allocations have unmounted
@@ -257,7 +296,10 @@ func (t *tx) releaseClaim(v *Volume, c *CSIClaim) {
 			t.markUnplanned(&a)
 		}
 	}
-	if !v.CSI.Attaches || c.State == CSIClaimFenced || c.PluginNodeID == "" {
+
+	needsController := v.CSI.Attaches && c.PluginNodeID != ""
+	awaitsNode := c.ForcedAt != 0 // a node that is up first gets time to unmount it
+	if c.State == CSIClaimFenced || !needsController && !awaitsNode {
 		t.finishDetach(v, c)
 		return
 	}
@@ -305,7 +347,13 @@ func (c DetachCSIVolume) apply(t *tx) (any, error) {
 	if claim == nil && len(users) > 0 { // they have not mounted it yet, and must never do so
 		claim = v.CSI.addClaim(CSIClaim{NodeID: c.NodeID, NodeName: users[0].NodeName, Index: t.index})
 	}
+	if c.Force && v.CSI.forgetAbandoned(func(old CSIClaim) bool { return old.NodeID == c.NodeID }) && claim == nil {
+		t.putVolume(v)
+	}
 	if claim != nil {
+		if c.Force && claim.ForcedAt == 0 && t.next.Level() >= csiRecoveryLevel {
+			claim.ForcedAt = c.Time
+		}
 		claim.Allocs = sortedAllocIDs(append(t.next.ClaimAllocs(claim), users...))
 		claim.Forced = claim.Forced || c.Force
 		t.releaseClaim(v, claim)
@@ -317,6 +365,7 @@ func (c DetachCSIVolume) check(t *tx, v *Volume, users []*Alloc) error {
 	n := t.next.Node(c.NodeID)
 	for _, a := range users {
 		switch {
+		case c.Force && t.next.Level() >= csiRecoveryLevel && a.blockedByVolume():
 		case n.Status == NodeStatusReady && (!a.TerminalDesired() || !c.Force):
 			return t.checkIdle([]*Alloc{a})
 		case !c.Force && (n.Status != NodeStatusDown || !v.CSI.Attaches):
@@ -325,4 +374,17 @@ func (c DetachCSIVolume) check(t *tx, v *Volume, users []*Alloc) error {
 		}
 	}
 	return nil
+}
+
+// blockedByVolume reports whether an allocation runs no task, and waits to mount a volume or has only cleanup left.
+func (a *Alloc) blockedByVolume() bool {
+	tasks := a.TaskStates.Map()
+	finished := len(tasks) > 0
+	for _, t := range tasks {
+		if t.State == TaskRunning {
+			return false
+		}
+		finished = finished && t.State == TaskDead
+	}
+	return finished || a.WaitsForVolume()
 }

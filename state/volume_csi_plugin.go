@@ -14,6 +14,10 @@ import (
 // csiLevel is the feature level from which the cluster supports CSI.
 const csiLevel = 4
 
+// csiRecoveryLevel is the feature level from which a forced detach is recorded and timed, and volumes have
+// SourceTopologies and a group.
+const csiRecoveryLevel = 5
+
 // Types of CSI plugin tasks.
 const (
 	CSIPluginController = "controller" // creates volumes and attaches them to nodes

@@ -22,7 +22,7 @@ func (c *Client) openCSI() (err error) {
 	}
 	c.csi, err = manager.Open(manager.Config{
 		Dir: filepath.Join(c.cfg.DataDir, "client", "csi"), BootID: c.cfg.BootID, Host: host, Claim: c.claimCSIVolume,
-		Changed: c.LookAgain, Logger: c.log.Named("csi"),
+		Released: c.csiVolumeReleased, Changed: c.LookAgain, Logger: c.log.Named("csi"),
 	})
 	if err == nil {
 		c.addVolumeBackend(state.VolumeTypeCSI, c.csi)
@@ -30,13 +30,29 @@ func (c *Client) openCSI() (err error) {
 	return err
 }
 
-func (c *Client) claimCSIVolume(ctx context.Context, use runtime.VolumeUse) (manager.Claim, error) {
-	var resp *api.CSIMountResponse
-	err := c.peers.EachWithin(ctx, claimTimeout, func(ctx context.Context, peer *api.Client) (err error) {
-		resp, err = peer.NodeCSIMount(ctx, &api.CSIMountRequest{NodeID: c.cfg.NodeID, AllocID: use.AllocID,
-			Key: use.Key})
+func (c *Client) requestCSIMount(ctx context.Context, use runtime.VolumeUse,
+	req api.CSIMountRequest) (resp *api.CSIMountResponse, err error) {
+	req.NodeID, req.AllocID, req.Key = c.cfg.NodeID, use.AllocID, use.Key
+	err = c.peers.EachWithin(ctx, claimTimeout, func(ctx context.Context, peer *api.Client) (err error) {
+		resp, err = peer.NodeCSIMount(ctx, &req)
 		return err
 	})
+	return resp, err
+}
+
+func (c *Client) csiVolumeReleased(ctx context.Context, use runtime.VolumeUse) bool {
+	resp, err := c.requestCSIMount(ctx, use, api.CSIMountRequest{Unmounting: true})
+	return err == nil && resp.Released
+}
+
+func (c *Client) claimCSIVolume(ctx context.Context, use runtime.VolumeUse) (manager.Claim, error) {
+	var req api.CSIMountRequest
+	if s := c.csi.Stats(use); s.Bytes.Total > 0 {
+		req.Usage = &api.CSIUsage{UsedBytes: s.Bytes.Used, TotalBytes: s.Bytes.Total, UsedInodes: s.Inodes.Used,
+			TotalInodes: s.Inodes.Total}
+	}
+
+	resp, err := c.requestCSIMount(ctx, use, req)
 	if err != nil {
 		return manager.Claim{}, err
 	}

@@ -22,12 +22,16 @@ import (
 const (
 	// csiLevel is the feature level from which the cluster supports CSI.
 	csiLevel = 4
+	// csiGroupLevel is the feature level from which a CSI volume has a group.
+	csiGroupLevel = 5
 	// csiMountWait is how long a node's request waits for a volume to be attached.
 	csiMountWait = 10 * time.Second
 	// csiPluginWait is how long a user's request waits for a plugin. It is below the timeout of the routes.
 	csiPluginWait = 4 * time.Minute
 	// maxCSIItems limits the volumes or snapshots in one request.
 	maxCSIItems = 100
+	// maxMergedSnapshots limits a list that is read from several tasks of a plugin.
+	maxMergedSnapshots = 100_000
 )
 
 func csiHandlers() handlers {
@@ -63,6 +67,7 @@ func isCSIVolumePath(main *http.ServeMux, r *http.Request) bool {
 
 func describeCSIVolume(c *call, snap *state.Snapshot, view *api.VolumeView) {
 	csiapi.Describe(view, c.csiPlugins(snap)[view.CSI.PluginID])
+	view.Usage = c.s.csiUsages.Of(view.CSI.ID)
 }
 
 func (c *call) nomadVolume(snap *state.Snapshot, v *state.Volume) api.CSIVolume {
@@ -123,12 +128,12 @@ func listCSIVolumes(c *call, snap *state.Snapshot) ([]api.CSIVolume, error) {
 // createCSIVolume serves volume.create for the type csi.
 func createCSIVolume(c *call, _ *state.Snapshot, req *api.VolumeCreateRequest,
 	v *state.Volume) (*api.WriteResponse, error) {
-	if req.NodeID != "" || req.NodePool != "" || len(req.Constraints) > 0 || req.Mode != "" || req.UID+req.GID != 0 {
+	if req.NodeID != "" || req.NodePool != "" || len(req.Constraints) > 0 || req.Mode != "" || req.UID != 0 {
 		return nil, api.NewError(api.CodeInvalid, "use the parameters and topology_request of the plugin instead",
 			"volume %q: a CSI volume has no node, constraints, mode or owner", req.Name)
 	}
 	spec := *cmp.Or(req.CSI, &api.CSIVolume{})
-	spec.ID, spec.Namespace = req.Name, v.Namespace
+	spec.ID, spec.Namespace, spec.GID = req.Name, v.Namespace, cmp.Or(req.GID, spec.GID)
 	if req.CapacityMinMB != 0 || req.CapacityMaxMB != 0 {
 		const limit = 1 << 42 // beyond what is valid, and safe to shift
 		spec.RequestedCapacityMin = min(max(req.CapacityMinMB, -1), limit) << 20
@@ -183,6 +188,9 @@ func (c *call) putCSIVolume(spec *api.CSIVolume, register bool) (key string, err
 	v, secrets, err := csiapi.Row(spec, namespace, register)
 	if err != nil {
 		return "", api.NewError(api.CodeInvalid, "", "volume %.200q: %s", spec.ID, err)
+	}
+	if err := c.checkMountGroup(snap, v); err != nil {
+		return "", err
 	}
 	key, v.CSI.ID = snap.VolumeKey(namespace, v.Name, true), rand.Text()
 	old := snap.Volume(key)
@@ -397,9 +405,10 @@ func detachCSIVolume(c *call) (*api.WriteResponse, error) {
 		return nil, err
 	}
 	// A claim outlives the row of its node.
-	i := slices.IndexFunc(v.CSI.Claims, func(k state.CSIClaim) bool { return k.NodeID == node || k.NodeName == node })
+	claims := slices.Concat(v.CSI.Claims, v.CSI.Abandoned)
+	i := slices.IndexFunc(claims, func(k state.CSIClaim) bool { return k.NodeID == node || k.NodeName == node })
 	if i >= 0 {
-		node = v.CSI.Claims[i].NodeID
+		node = claims[i].NodeID
 	} else if snap.Node(node) == nil {
 		return nil, api.NewError(api.CodeNotFound, "see "+c.command("volume status", v.Name),
 			"node %.200q not found, and volume %s is not attached to it", node, v.Name)
@@ -417,6 +426,9 @@ func mountCSIVolume(c *call, req *api.CSIMountRequest) (resp *api.CSIMountRespon
 		}
 		if errors.Is(err, state.ErrConflict) { // the state has changed, which ends the wait
 			err = nil
+		}
+		if err == nil && resp.Mount != nil && req.Usage != nil {
+			c.s.csiUsages.Put(resp.Mount.UID, req.Usage)
 		}
 		return err != nil || resp.Waiting == ""
 	})

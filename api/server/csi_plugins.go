@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"iter"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -51,6 +52,23 @@ func (c *call) csiPlugin(snap *state.Snapshot, id string) (*state.CSIPlugin, err
 	}
 	return nil, api.NewError(api.CodeNotFound, "run its jobs first; `drover plugin status` lists the plugins",
 		"plugin %.200q not found", id)
+}
+
+// checkMountGroup returns an error if a volume has a group that would have no effect.
+func (c *call) checkMountGroup(snap *state.Snapshot, v *state.Volume) error {
+	unable := func(t state.CSIPluginTask) bool {
+		return t.Healthy && !slices.Contains(t.NodeCapabilities, "VOLUME_MOUNT_GROUP")
+	}
+	switch p := c.csiPlugins(snap)[v.CSI.PluginID]; {
+	case v.GID == 0:
+	case snap.Level() < csiGroupLevel:
+		return api.NewError(api.CodeConflict, "upgrade all servers first; see `drover server members`",
+			"volume %s: gid requires feature level %d", v.Name, csiGroupLevel)
+	case p != nil && slices.ContainsFunc(p.Nodes, unable):
+		return api.NewError(api.CodeInvalid, "remove gid, and change the files' group in a prestart task",
+			"volume %s: plugin %s does not have the capability VOLUME_MOUNT_GROUP", v.Name, p.ID)
+	}
+	return nil
 }
 
 func readCSIPlugin(c *call, snap *state.Snapshot) (api.CSIPlugin, error) {
@@ -103,7 +121,54 @@ func (c *call) snapshotController(snap *state.Snapshot, s *api.CSISnapshot,
 		return nil, api.NewError(api.CodeConflict, "see "+suggest.Inline("plugin status", "", p.ID),
 			"plugin %s has no healthy controller", p.ID)
 	}
-	return p.Controller(), nil
+	if source == nil {
+		return p.Controller(), nil
+	}
+	if t := p.ControllerFor(source.CSI); t != nil {
+		return t, nil
+	}
+	return nil, api.NewError(api.CodeConflict, "see "+suggest.Inline("plugin status", "", p.ID),
+		"plugin %s has no healthy task in the volume's topology", p.ID)
+}
+
+// snapshotPage returns the requested page of snapshots. Without a source volume it merges those of all topologies,
+// because a plugin for local disks lists only those of its node.
+func (c *call) snapshotPage(p *state.CSIPlugin, controller *state.CSIPluginTask, s *api.CSISnapshot,
+	limit int) (*api.CSISnapshotList, error) {
+	tasks, _ := csiapi.ControllersByTopology(p)
+	if s.ExternalSourceVolumeID != "" || len(tasks) == 1 {
+		return c.s.b.CSISnapshots.ListSnapshots(c.ctx, controller, s, c.opts.nextToken, limit)
+	}
+
+	byID := map[string]api.CSISnapshot{}
+	for _, t := range tasks {
+		for token, more := "", true; more; more = token != "" {
+			part, err := c.s.b.CSISnapshots.ListSnapshots(c.ctx, t, s, token, 0)
+			if err != nil {
+				return nil, err
+			}
+			for _, item := range part.Snapshots {
+				byID[item.ID] = item
+			}
+			if len(byID) > maxMergedSnapshots {
+				return nil, api.NewError(api.CodeConflict, "list those of one volume",
+					"plugin %s has more than %d snapshots", p.ID, maxMergedSnapshots)
+			}
+			token = part.NextToken
+		}
+	}
+
+	list := &api.CSISnapshotList{Snapshots: []api.CSISnapshot{}}
+	for _, id := range slices.Sorted(maps.Keys(byID)) {
+		if limit > 0 && len(list.Snapshots) == limit {
+			list.NextToken = id
+			break
+		}
+		if id >= c.opts.nextToken {
+			list.Snapshots = append(list.Snapshots, byID[id])
+		}
+	}
+	return list, nil
 }
 
 // snapshotSource returns the CSI volume with a name in the request's namespace, if the caller has a capability for it.
@@ -184,7 +249,7 @@ func listCSISnapshots(c *call) (list *api.CSISnapshotList, err error) {
 	if c.query.Has("per_page") {
 		limit = c.opts.perPage
 	}
-	if list, err = c.s.b.CSISnapshots.ListSnapshots(c.ctx, controller, s, c.opts.nextToken, limit); err != nil {
+	if list, err = c.snapshotPage(c.csiPlugins(snap)[s.PluginID], controller, s, limit); err != nil {
 		return nil, err
 	}
 	found := slices.Clone(list.Snapshots)
@@ -218,9 +283,21 @@ func deleteCSISnapshot(c *call) (*api.WriteResponse, error) {
 	if err := c.checkVolumeWrite(snap, owner); err != nil {
 		return nil, err
 	}
-	if err := c.s.b.CSISnapshots.DeleteSnapshot(c.ctx, controller, s); err != nil {
-		return nil, err
+
+	tasks, missing := []*state.CSIPluginTask{controller}, ""
+	if source == nil { // a task that does not have the snapshot reports success
+		tasks, missing = csiapi.ControllersByTopology(c.csiPlugins(snap)[s.PluginID])
 	}
+	if missing != "" {
+		return nil, api.NewError(api.CodeConflict, "see "+suggest.Inline("plugin status", "", s.PluginID),
+			"plugin %s has no healthy task in the topology %.200s, where the snapshot may be", s.PluginID, missing)
+	}
+	for _, t := range tasks {
+		if err := c.s.b.CSISnapshots.DeleteSnapshot(c.ctx, t, s); err != nil {
+			return nil, err
+		}
+	}
+
 	if source == nil {
 		c.audit("snapshot "+s.ID, nil)
 		return &api.WriteResponse{Index: snap.Index()}, nil

@@ -16,6 +16,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/acl"
+	"github.com/drover-io/drover/api/server/internal/csiapi"
 	"github.com/drover-io/drover/identity"
 	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/internal/panics"
@@ -32,6 +33,7 @@ type Server struct {
 	nodes                *api.Client // for any agent's peer listener; select the agent with At
 	servers              *api.Client // like nodes, but for servers only
 	imports              imports
+	csiUsages            csiapi.Usages
 	user                 http.Handler
 	userWithUI           http.Handler // user, with the UI
 	peer                 http.Handler

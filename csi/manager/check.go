@@ -30,9 +30,10 @@ func (m *Manager) checkLoop(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	claimed := time.Now()
+	var failing map[attempt]error
 	for {
 		var due <-chan time.Time
-		if len(m.Uses()) > 0 {
+		if len(m.find(func(*volume) bool { return true })) > 0 {
 			due = time.After(checkInterval)
 		}
 		select {
@@ -41,6 +42,7 @@ func (m *Manager) checkLoop(ctx context.Context) {
 		case <-due:
 		case <-m.checkNow:
 		}
+		failing = m.observeFailures(ctx, failing)
 		withClaims := time.Since(claimed) >= claimInterval
 		if withClaims {
 			claimed = time.Now()
@@ -59,6 +61,9 @@ func (m *Manager) checkLoop(ctx context.Context) {
 func (m *Manager) checkVolume(ctx context.Context, v *volume, withClaims bool) {
 	for _, id := range slices.Sorted(maps.Keys(v.Targets)) {
 		t := v.Targets[id]
+		if t.Abandoned {
+			m.checkAbandoned(ctx, v, t.Use, withClaims)
+		}
 		if !t.Verified && !t.Broken {
 			continue // no task has the volume
 		}
@@ -88,8 +93,11 @@ func (m *Manager) refresh(ctx context.Context, v *volume, use runtime.VolumeUse,
 	if err == nil && volumeName(use.Key, claim.UID) != v.Name {
 		return errors.New("the volume was replaced by another of the same name")
 	}
-	if err == nil && !broken && claim.ExpandTo <= v.ExpandedTo {
-		return nil
+	if err == nil && !broken {
+		m.measure(ctx, v, use, claim)
+		if claim.ExpandTo <= v.ExpandedTo {
+			return nil
+		}
 	}
 	var plugin nodePlugin
 	if err == nil {

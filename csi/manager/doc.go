@@ -12,7 +12,8 @@
 // Invariants:
 //
 //   - A call that stages or publishes is recorded before it is made, so the agent can be killed at any point.
-//   - A volume has one call at a time, and a call runs to its end even if its caller gives up.
+//   - A volume has one call at a time, and a call runs to its end even if its caller gives up. Only a volume
+//     that the servers have released is abandoned: it is unmounted directly, and the calls are made up for later.
 //   - The mount table decides whether a volume is mounted, not the plugin's response.
 //   - Only empty directories are removed below mounts/.
 //   - A plugin is identified by its namespace and ID. Any of its tasks can undo the calls of another.

@@ -16,7 +16,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Config configures a Manager. All fields are required.
+// Config configures a Manager. All fields but Released are required.
 type Config struct {
 	Dir    string
 	BootID string // the kernel's
@@ -26,6 +26,8 @@ type Config struct {
 	// Changed signals that the result of Plugins has changed. It must not block.
 	Changed func()
 	Logger  hclog.Logger
+	// Released reports whether the servers have confirmed that they do not wait for the plugin to unmount a volume.
+	Released func(context.Context, runtime.VolumeUse) bool
 }
 
 // Claim is the servers' response to a request for a volume. Exactly one field is set.
@@ -61,9 +63,11 @@ type Manager struct {
 	mu        sync.Mutex
 	instances map[runtime.TaskID]*instance
 	reported  []state.CSIPluginInfo
-	changed   chan struct{}      // closed and replaced when an instance changes
-	volumes   map[string]*volume // by name; the values are not modified
-	checking  map[string]bool    // volumes that are being checked
+	changed   chan struct{}        // closed and replaced when an instance changes
+	volumes   map[string]*volume   // by name; the values are not modified
+	checking  map[string]bool      // volumes that are being checked
+	failures  map[attempt]error    // of the mounts and unmounts that are being retried
+	stats     map[string]csi.Stats // by volume name
 }
 
 var (
@@ -87,6 +91,7 @@ func Open(cfg Config) (*Manager, error) {
 		cfg: cfg, log: cfg.Logger, opened: time.Now(),
 		tasksChanged: make(chan struct{}, 1), checkNow: make(chan struct{}, 1), changed: make(chan struct{}),
 		instances: map[runtime.TaskID]*instance{}, volumes: map[string]*volume{}, checking: map[string]bool{},
+		failures: map[attempt]error{}, stats: map[string]csi.Stats{},
 	}
 	if err := m.load(); err != nil {
 		return nil, fmt.Errorf("read the records of CSI volumes: %w", err)

@@ -165,7 +165,7 @@ func TestRestartAndReboot(t *testing.T) {
 		time.Sleep(time.Minute)
 		n.wantStarts("a", 3)
 		n.wantData("a", "data")
-		n.wantCalls("Stage Publish Stage Publish")
+		n.wantCalls("Stage Publish Unpublish Unstage Stage Publish")
 
 		n.powerOff()
 		n.orders = runtime.Orders{Stop: []string{"a", "p1"}}
@@ -367,6 +367,71 @@ func TestPrepare(t *testing.T) {
 		var spec runtime.TaskSpec
 		if err := n.m.Prepare(p, &spec); err != nil || len(spec.Volumes) != 1 || spec.Volumes[0].Destination != "/csi" {
 			n.t.Errorf("an unprivileged controller gets %+v, %v", spec.Volumes, err)
+		}
+	})
+}
+
+func TestRefusedUnpublishAfterReboot(t *testing.T) {
+	runNode(t, nil, func(n *testNode) {
+		n.runConsumer("a")
+		n.powerOff()
+		n.inject(csiplugin.Fault{Method: "NodeUnpublishVolume", Code: codes.Internal})
+		n.start()
+		n.await("a", "from before the reboot: NodeUnpublishVolume: Internal")
+		time.Sleep(time.Minute)
+		n.wantStarts("a", 2)
+	})
+}
+
+func TestSlowPluginUnpublishesAfterReboot(t *testing.T) {
+	runNode(t, nil, func(n *testNode) {
+		n.runConsumer("a")
+		n.powerOff()
+		n.inject(csiplugin.Fault{Method: "Probe", Code: codes.Unavailable})
+		n.orders.Stop = []string{"a"}
+		n.start()
+		n.await("a", complete)
+		n.inject()
+		time.Sleep(time.Minute)
+		n.wantCalls("Stage Publish Unpublish Unstage")
+		n.wantReleased()
+	})
+}
+
+func TestAbandonedMountKeepsItsFiles(t *testing.T) {
+	runNode(t, nil, func(n *testNode) {
+		n.runConsumer("a")
+		file := filepath.Join(n.path("a"), "file")
+		must(0, os.WriteFile(file, nil, 0o600))
+		n.inject(csiplugin.Fault{Method: "NodeUnpublishVolume", Code: codes.Internal})
+		n.busy.Store(true)
+		n.released.Store(true)
+		n.stopAllocs("a")
+		n.await("a", complete, "it is still mounted")
+
+		n.stop()
+		n.orders = runtime.Orders{Run: n.orders.Run[:1], Gone: []string{"a"}}
+		n.start()
+		n.await("a", "unknown allocation")
+		n.runConsumer("b")
+		n.await("b", "still mounted for an earlier allocation")
+		time.Sleep(time.Minute)
+		if got := n.conditions.OnNode(); len(got) != 2 {
+			n.t.Errorf("the conditions are %v, want one for each allocation", got)
+		}
+		must(0, os.Remove(file))
+
+		n.busy.Store(false)
+		n.await("b", running)
+		n.inject()
+		time.Sleep(time.Minute)
+		n.wantData("b", "")
+		n.wantStarts("b", 1)
+		n.stopAllocs("b")
+		n.await("b", complete)
+		n.wantReleased()
+		if got := n.conditions.OnNode(); len(got) > 0 {
+			n.t.Errorf("the conditions %v remain", got)
 		}
 	})
 }

@@ -114,9 +114,11 @@ func (m *Manager) Mount(ctx context.Context, use runtime.VolumeUse) (string, err
 	op.v.update(use.AllocID, func(t *target) { // without the request, whose mount flags may contain passwords
 		t.Use = runtime.VolumeUse{AllocID: use.AllocID, Namespace: use.Namespace, Key: use.Key, Name: use.Name,
 			Type: use.Type}
+		t.Abandoned = false
 	})
 	// The calls outlast ctx. An abandoned call could take effect after the call that undoes it.
 	err = op.mount(m.life, use.AllocID, claim)
+	m.noteResult(workMount, use, err)
 	if csi.Permanent(err) || errors.Is(err, errNotMounted) {
 		err = fmt.Errorf("%w: %w", err, runtime.ErrNotRetryable)
 	}
@@ -164,12 +166,15 @@ func (op *operation) mount(ctx context.Context, allocID string, claim *state.CSI
 
 // publishAndVerify publishes the volume. found is the result of inspecting the target.
 func (op *operation) publishAndVerify(ctx context.Context, allocID string, claim *state.CSIMount, found error) error {
+	if err := op.clearLeftovers(ctx, allocID); err != nil {
+		return err
+	}
 	if errors.Is(found, csi.ErrDeadMount) || op.stagingDead(ctx) {
 		if err := op.reset(ctx, allocID); err != nil {
 			return err
 		}
 	}
-	// A plugin may believe that the volume is still mounted, for example after a reboot. Undoing the calls corrects it.
+	// A plugin may believe that the volume is still mounted. Undoing the calls corrects it.
 	for retried := false; ; retried = true {
 		if err := op.publish(ctx, allocID, claim); err != nil {
 			return err
@@ -183,6 +188,35 @@ func (op *operation) publishAndVerify(ctx context.Context, allocID string, claim
 		}
 	}
 }
+
+// clearLeftovers undoes what abandoned allocations and an earlier boot have left. A mount that has outlived its
+// attachment must not be used again, and plugins that keep their records on disk would count a publication twice.
+func (op *operation) clearLeftovers(ctx context.Context, allocID string) error {
+	for id, t := range op.v.Targets {
+		if !t.Abandoned {
+			continue
+		}
+		if err := op.unmountDirectly(ctx, id); err != nil {
+			return fmt.Errorf("it is still mounted for an earlier allocation; drain or reboot the node: %w", err)
+		}
+	}
+	if op.v.BootID == "" || op.v.BootID == op.m.cfg.BootID {
+		return nil
+	}
+
+	err := op.reset(ctx, allocID)
+	if err == nil || inProgress(err) {
+		return err
+	}
+	use := op.v.Targets[allocID].Use // nothing is mounted, so a refusal must not keep the task from starting
+	op.m.runner.VolumeEvent(use, fmt.Sprintf("cannot undo the mount of volume %q from before the reboot: %v",
+		use.Name, err))
+	return nil
+}
+
+// inProgress reports whether a failed call may yet take effect. Plugins return Unknown for errors that they do not
+// classify, and would return it for the next call too.
+func inProgress(err error) bool { return csi.Uncertain(err) && csi.Code(err) != codes.Unknown }
 
 // awaitMount inspects a target that was just published. Some plugins respond as soon as they have started a FUSE
 // daemon, before it has mounted anything.
@@ -225,8 +259,8 @@ func (op *operation) reset(ctx context.Context, allocID string) error {
 	if err := op.m.save(op.v); err != nil {
 		return err
 	}
-	for id := range op.v.Targets {
-		if err := op.unpublish(ctx, id); err != nil {
+	for id, t := range op.v.Targets {
+		if err := op.unpublish(ctx, id); err != nil && !t.Abandoned {
 			return err
 		}
 	}
@@ -237,7 +271,7 @@ func (op *operation) request(allocID string, c *state.CSIMount) csi.Mount {
 	req := csi.Mount{
 		Volume: csi.Volume{ID: c.ExternalID, FSType: c.FSType, MountFlags: c.MountFlags, Secrets: c.Secrets,
 			Context: c.Context},
-		AccessMode: c.AccessMode, ReadOnly: c.ReadOnly, PublishContext: c.PublishContext,
+		AccessMode: c.AccessMode, ReadOnly: c.ReadOnly, PublishContext: c.PublishContext, GID: c.GID,
 		TargetPath: op.pluginPath(op.v.targetPath(allocID)),
 	}
 	if op.plugin.Capabilities.Has(csi.CapStage) {
@@ -271,8 +305,7 @@ func (op *operation) attempt(dir string, before bool, set func(bool), call func(
 		err = op.makeDir(dir)
 	}
 	if err == nil {
-		// Plugins return Unknown for errors that they do not classify, and would return it for the undoing call too.
-		if err = call(); err == nil || csi.Uncertain(err) && csi.Code(err) != codes.Unknown {
+		if err = call(); err == nil || inProgress(err) {
 			return err
 		}
 	}

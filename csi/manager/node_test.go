@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -40,6 +42,21 @@ type testNode struct {
 
 	mu    sync.Mutex
 	claim Claim
+
+	released atomic.Bool // the servers have released the volume
+	busy     atomic.Bool // the node itself cannot unmount anything
+}
+
+type busyHost struct {
+	csi.Host
+	busy *atomic.Bool
+}
+
+func (h busyHost) Unmount(ctx context.Context, path string) error {
+	if h.busy.Load() {
+		return syscall.EBUSY
+	}
+	return h.Host.Unmount(ctx, path)
 }
 
 const (
@@ -106,7 +123,9 @@ func (n *testNode) start() {
 	log := hclog.New(&hclog.LoggerOptions{Output: n.t.Output(), Level: hclog.Error})
 	n.cancel = cancel
 	n.m = must(Open(Config{
-		Dir: filepath.Join(n.dir, "csi"), BootID: fmt.Sprint(n.boot), Host: n.host, Changed: func() {}, Logger: log,
+		Dir: filepath.Join(n.dir, "csi"), BootID: fmt.Sprint(n.boot), Changed: func() {}, Logger: log,
+		Host:     busyHost{n.host, &n.busy},
+		Released: func(context.Context, runtime.VolumeUse) bool { return n.released.Load() },
 		Claim: func(context.Context, runtime.VolumeUse) (Claim, error) {
 			n.mu.Lock()
 			defer n.mu.Unlock()

@@ -202,6 +202,10 @@ type nodePlugin struct {
 	baseDir string // its stage_publish_base_dir
 }
 
+func (in *instance) nodePlugin(s status) nodePlugin {
+	return nodePlugin{csi.Node{Transport: in.transport, Capabilities: s.info.Node}, s.task.Config.StagePublishBaseDir}
+}
+
 // awaitNodePlugin returns the task that should receive a plugin's node calls. With anyHealth, a task that has failed
 // its last probe qualifies too.
 func (m *Manager) awaitNodePlugin(ctx context.Context, key pluginKey, anyHealth bool) (nodePlugin, error) {
@@ -215,8 +219,7 @@ func (m *Manager) awaitNodePlugin(ctx context.Context, key pluginKey, anyHealth 
 		if in != nil {
 			s := m.statusOf(in)
 			if s.problem == "" || anyHealth && s.described {
-				node := csi.Node{Transport: in.transport, Capabilities: s.info.Node}
-				return nodePlugin{node, s.task.Config.StagePublishBaseDir}, nil
+				return in.nodePlugin(s), nil
 			}
 			err = fmt.Errorf("CSI plugin %q is not healthy on this node: %s", key.ID, s.problem)
 		}
@@ -228,6 +231,12 @@ func (m *Manager) awaitNodePlugin(ctx context.Context, key pluginKey, anyHealth 
 			return nodePlugin{}, ctx.Err()
 		}
 	}
+}
+
+func (m *Manager) hasNodePlugin(key pluginKey) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.bestNodeInstance(key) != nil
 }
 
 // bestNodeInstance chooses among the tasks of a plugin, of which there are two during an update. It returns nil if

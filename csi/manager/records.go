@@ -9,7 +9,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/drover-io/drover/internal/atomicfile"
@@ -36,6 +35,9 @@ type target struct {
 	Published bool // NodePublishVolume has succeeded, or may have
 	Verified  bool // the mount was seen in this boot
 	Broken    bool // running tasks may have a mount that no longer works
+
+	// Abandoned means that the allocation has ended without waiting for the plugin to undo its calls.
+	Abandoned bool `json:",omitempty"`
 }
 
 // volumeName returns a file name that is unique for a volume, and short enough for paths to stay within the 128 bytes
@@ -71,6 +73,16 @@ func (v *volume) update(allocID string, f func(*target)) {
 	t := v.Targets[allocID]
 	f(&t)
 	v.Targets[allocID] = t
+}
+
+// hasOther reports whether the target of another allocation matches.
+func (v *volume) hasOther(allocID string, match func(target) bool) bool {
+	for id, t := range v.Targets {
+		if id != allocID && match(t) {
+			return true
+		}
+	}
+	return false
 }
 
 func (m *Manager) recordsDir() string { return filepath.Join(m.cfg.Dir, "volumes") }
@@ -111,6 +123,7 @@ func (m *Manager) save(v *volume) error {
 	m.mu.Lock()
 	if len(v.Targets) == 0 {
 		delete(m.volumes, v.Name)
+		delete(m.stats, v.Name)
 	} else {
 		m.volumes[v.Name] = v.clone()
 	}
@@ -158,7 +171,7 @@ func (m *Manager) find(match func(*volume) bool) (found []*volume) {
 func (m *Manager) recordsOf(use runtime.VolumeUse) []*volume {
 	return m.find(func(v *volume) bool {
 		t, ok := v.Targets[use.AllocID]
-		return ok && t.Use.Key == use.Key
+		return ok && !t.Abandoned && t.Use.Key == use.Key
 	})
 }
 
@@ -166,7 +179,9 @@ func (m *Manager) recordsOf(use runtime.VolumeUse) []*volume {
 func (m *Manager) Uses() (uses []runtime.VolumeUse) {
 	for _, v := range m.find(func(*volume) bool { return true }) {
 		for _, t := range v.Targets {
-			uses = append(uses, t.Use)
+			if !t.Abandoned {
+				uses = append(uses, t.Use)
+			}
 		}
 	}
 	return uses
@@ -175,7 +190,11 @@ func (m *Manager) Uses() (uses []runtime.VolumeUse) {
 // Consumers implements runtime.PluginHost.
 func (m *Manager) Consumers(p runtime.PluginTask) (allocIDs []string) {
 	for _, v := range m.find(func(v *volume) bool { return v.Plugin == keyOf(p) }) {
-		allocIDs = slices.AppendSeq(allocIDs, maps.Keys(v.Targets))
+		for id, t := range v.Targets {
+			if !t.Abandoned {
+				allocIDs = append(allocIDs, id)
+			}
+		}
 	}
 	return allocIDs
 }

@@ -12,17 +12,22 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/drover-io/drover/csi"
+	"github.com/drover-io/drover/internal/condition"
 	"github.com/drover-io/drover/runtime"
 )
 
 // Unmount implements runtime.VolumeBackend. The last allocation on the node also unstages the volume.
 func (m *Manager) Unmount(ctx context.Context, use runtime.VolumeUse) error {
+	var err error
 	for _, v := range m.recordsOf(use) {
-		if err := m.release(ctx, m.life, v, use.AllocID); err != nil {
-			return err
-		}
+		err = errors.Join(err, m.releaseOrAbandon(ctx, v, use))
 	}
-	return nil
+
+	m.noteResult(workMount, use, nil)
+	if ctx.Err() == nil && m.noteResult(condition.WorkUnmount, use, err) {
+		m.runner.VolumeEvent(use, fmt.Sprintf("cannot unmount volume %q, retrying: %v", use.Name, err))
+	}
+	return err
 }
 
 // UnmountAll implements runtime.PluginHost.
@@ -53,13 +58,18 @@ func (m *Manager) release(ctx, callCtx context.Context, v *volume, allocID strin
 		return err
 	}
 	defer unlock()
-	if _, ok := op.v.Targets[allocID]; !ok {
+	if t, ok := op.v.Targets[allocID]; !ok || t.Abandoned != v.Targets[allocID].Abandoned {
 		return nil
 	}
 	op.v.update(allocID, func(t *target) { t.Verified, t.Broken = false, false }) // so that it is not mounted again
 	m.saveBestEffort(op.v)
-	last := len(op.v.Targets) == 1
+	last := !op.v.hasOther(allocID, func(t target) bool { return !t.Abandoned })
 	if plugin.Transport == nil && op.v.BootID != m.cfg.BootID { // the reboot has undone everything
+		if m.hasNodePlugin(v.Plugin) { // except for the records of a plugin that is slow to start
+			op.v.update(allocID, func(t *target) { t.Abandoned = true })
+			m.saveBestEffort(op.v)
+			return nil
+		}
 		op.v.update(allocID, func(t *target) { t.Published = false })
 		op.v.Staged = op.v.Staged && !last
 	}

@@ -46,6 +46,10 @@ func retryKinds() []Kind {
 			Summary: "has a failing operation",
 		},
 		{
+			Code: state.ConditionVolumeImpaired, ExpireAfter: 100 * time.Second, OnNode: true,
+			Summary: "is nearly full or abnormal",
+		},
+		{
 			Code:    state.ConditionStateDiverged,
 			Summary: "has a state that differs from another server's",
 			Advice: "Save a snapshot. Then stop the server whose state is wrong, move raft/ out of its data " +
@@ -60,6 +64,9 @@ func ObserveWork(ctx context.Context, code state.ConditionCode, work string, err
 	Observe(ctx, code, work, describeWork(work, err))
 }
 
+// WorkUnmount is the work of ObserveVolume that a forced detach ends.
+const WorkUnmount = "unmount it"
+
 // ObserveVolume records the result of work on the volume with the given key.
 func ObserveVolume(ctx context.Context, key, work string, err error) {
 	Observe(ctx, state.ConditionVolumeOperationFailing, work+": "+key, describeWork(work, err))
@@ -67,7 +74,7 @@ func ObserveVolume(ctx context.Context, key, work string, err error) {
 
 // VolumeOf returns the key of the volume that a condition concerns, or "".
 func VolumeOf(c state.Condition) (key string) {
-	if c.Code == state.ConditionVolumeOperationFailing {
+	if c.Code == state.ConditionVolumeOperationFailing || c.Code == state.ConditionVolumeImpaired {
 		_, key, _ = strings.Cut(c.Subject, ": ")
 	}
 	return key

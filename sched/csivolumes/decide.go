@@ -1,9 +1,17 @@
 package csivolumes
 
 import (
+	"cmp"
 	"slices"
+	"time"
 
 	"github.com/drover-io/drover/state"
+)
+
+// How long after a forced detach the leader stops waiting for the node, and for the controller.
+const (
+	forcedUnmountLimit = time.Minute
+	forcedDetachLimit  = 90 * time.Second
 )
 
 // Call is a controller call that is due.
@@ -60,36 +68,48 @@ func (d *decider) decide(v *state.Volume, p *state.CSIPlugin) {
 			d.callForClaim(v, claim, controller, state.CSIEventAttached)
 		}
 	}
+	for i := range c.Abandoned {
+		d.callForClaim(v, &c.Abandoned[i], controller, state.CSIEventDetached)
+	}
 }
 
-// controllerFor returns the task that receives a volume's controller calls, or nil if none is healthy. It prefers a
-// monolith in the volume's topology, because a plugin for local disks knows only the volumes of its own node.
+// controllerFor returns the task that attaches and detaches a volume, or nil if none is healthy. It may be outside the
+// volume's topology, because a node must be fenced even if it was the only one there.
 func controllerFor(v *state.CSIVolume, p *state.CSIPlugin) *state.CSIPluginTask {
 	if p == nil {
 		return nil
 	}
-	topologies := v.Topologies
-	if v.Step == state.CSIStepCreate {
-		topologies = slices.Concat(v.Preferred, v.Required)
-	}
-	for i := range topologies {
-		within := state.CSIVolume{Topologies: topologies[i : i+1]}
-		for j := range p.Controllers {
-			if t := &p.Controllers[j]; t.Healthy && within.AccessibleFrom(&t.CSIPluginInfo) {
-				return t
-			}
-		}
-	}
-	return p.Controller()
+	return cmp.Or(p.ControllerFor(v), p.Controller())
 }
 
 func (d *decider) release(v *state.Volume, c *state.CSIClaim, controller *state.CSIPluginTask) {
 	switch {
 	case d.snap.CSIClaimReleasable(v, c):
-		d.advanceClaim(v, c, state.CSIEventRelease)
+		d.advanceClaim(v, c, state.CSIEventRelease, "")
 	case c.State != state.CSIClaimDetaching:
-	case c.Forced && (controller == nil || c.Problem != ""):
-		d.advanceClaim(v, c, state.CSIEventDetached)
+	case c.Forced:
+		d.force(v, c, controller)
+	default:
+		d.callForClaim(v, c, controller, state.CSIEventDetached)
+	}
+}
+
+// force releases a claim within forcedDetachLimit. Until then it keeps the safe order: unmount, detach, release.
+func (d *decider) force(v *state.Volume, c *state.CSIClaim, controller *state.CSIPluginTask) {
+	timed, elapsed := c.ForcedAt != 0, time.Duration(d.now-c.ForcedAt)
+	unmounting := len(d.snap.ClaimAllocs(c)) > 0 && d.snap.Node(c.NodeID).Status == state.NodeStatusReady
+	release := func(problem string) { d.advanceClaim(v, c, state.CSIEventDetached, problem) }
+
+	switch {
+	case timed && unmounting && elapsed < forcedUnmountLimit:
+	case !v.CSI.Attaches || c.PluginNodeID == "":
+		release("")
+	case controller == nil:
+		release("plugin " + v.CSI.PluginID + " has no healthy controller")
+	case c.Problem != "" || !controller.ControllerCan(state.CSICapPublish):
+		release(c.Problem)
+	case timed && elapsed >= forcedDetachLimit:
+		release("the controller has not responded")
 	default:
 		d.callForClaim(v, c, controller, state.CSIEventDetached)
 	}
@@ -103,12 +123,12 @@ func (d *decider) callForClaim(v *state.Volume, c *state.CSIClaim, controller *s
 		d.calls = append(d.calls, Call{Volume: v, Step: c.State, Claim: c, Controller: controller})
 	case len(d.snap.ClaimAllocs(c)) == 0 || done == state.CSIEventAttached:
 		// An update of the plugin has removed the capability. That fences nothing.
-		d.advanceClaim(v, c, done)
+		d.advanceClaim(v, c, done, "")
 	}
 }
 
 func (d *decider) advanceVolume(v *state.Volume, p *state.CSIPlugin) {
-	step, controller := v.CSI.Step, controllerFor(v.CSI, p)
+	step, controller := v.CSI.Step, p.ControllerFor(v.CSI)
 	if step == "" && v.CSI.Deleting && !v.CSI.Attached() {
 		step = state.CSIStepDelete
 	}
@@ -116,7 +136,7 @@ func (d *decider) advanceVolume(v *state.Volume, p *state.CSIPlugin) {
 	case step == "" || step == state.CSIStepFailed || controller == nil && p.ControllerRequired:
 	case step == state.CSIStepExpand && (controller == nil || !controller.ControllerCan(state.CSICapExpand)):
 		d.expandOnNodes(v, p)
-	case step == state.CSIStepExpand && v.ExpansionAwaitsDetach(p), v.CSI.DeletionAwaitsTopology(p):
+	case step == state.CSIStepExpand && v.ExpansionAwaitsDetach(p):
 	case controller != nil:
 		d.calls = append(d.calls, Call{Volume: v, Step: step, Controller: controller})
 	case step == state.CSIStepValidate:
@@ -152,9 +172,9 @@ func (d *decider) finish(v *state.Volume, cmd state.FinishCSIStep) {
 	d.commands = append(d.commands, cmd)
 }
 
-func (d *decider) advanceClaim(v *state.Volume, c *state.CSIClaim, event string) {
+func (d *decider) advanceClaim(v *state.Volume, c *state.CSIClaim, event, problem string) {
 	d.commands = append(d.commands, state.AdvanceCSIClaim{
 		Term: d.snap.LeadTerm(), Key: v.Key(), NodeID: c.NodeID, Index: c.Index, State: c.State, Event: event,
-		Time: d.now,
+		Problem: problem, Time: d.now,
 	})
 }

@@ -67,3 +67,22 @@ func TestControllerFor(t *testing.T) {
 		t.Errorf("got %+v without a plugin", got)
 	}
 }
+
+// TestControllerOnEachNode covers a plugin for local disks whose controllers are separate tasks without a topology.
+func TestControllerOnEachNode(t *testing.T) {
+	p := &state.CSIPlugin{ControllerRequired: true}
+	for _, name := range []string{"a", "b", "down"} {
+		task := state.CSIPluginTask{HostID: name, CSIPluginInfo: state.CSIPluginInfo{Healthy: name != "down"}}
+		p.Controllers = append(p.Controllers, task)
+		task.Topology = map[string]string{"node": name}
+		p.Nodes = append(p.Nodes, task)
+	}
+	for _, n := range p.Nodes {
+		var d decider
+		d.advanceVolume(&state.Volume{CSI: &state.CSIVolume{Deleting: true,
+			Topologies: []state.CSITopology{{Segments: n.Topology}}}}, p)
+		if called := len(d.calls) > 0; called != n.Healthy || called && d.calls[0].Controller.HostID != n.HostID {
+			t.Errorf("the calls for a volume on %s are %+v", n.HostID, d.calls)
+		}
+	}
+}

@@ -7,6 +7,7 @@
 //	attached    the node may stage and publish the volume
 //	detaching   ControllerUnpublishVolume is due
 //	fenced      detached, although allocations on the node may still be running
+//	abandoned   released by force; ControllerUnpublishVolume is still due
 //
 // The state is committed before the call that it calls for, and every call is idempotent. A call whose outcome is
 // unknown is therefore repeated or undone by the next leader. An allocation is terminal only after its node has

@@ -125,5 +125,16 @@ func claimProblem(p state.Problem, v *state.Volume, plugin *state.CSIPlugin) (_ 
 		}
 		return p, true
 	}
-	return p, false
+	if len(v.CSI.Abandoned) == 0 {
+		return p, false
+	}
+
+	c := v.CSI.Abandoned[0]
+	p.What = "volume may still be attached to node " + c.NodeName
+	p.Why = "It was released by force, and the cluster keeps trying to detach it. " + sentence.From(c.Problem)
+	p.Suggestions = append(p.Suggestions, state.Suggested{
+		Text:    "Once you have detached it in the storage system, end the attempts",
+		Command: suggest.Command("volume detach --force", v.Namespace, v.Name, c.NodeName),
+	})
+	return p, true
 }

@@ -97,7 +97,7 @@ func (p *plugin) create(st *State, id string, r *spec.CreateVolumeRequest) (*Vol
 	if s := st.Snapshots[sourceID]; s != nil {
 		source = &s.Volume
 	}
-	if source != nil {
+	if p.finds(source) {
 		least, v.FSType = source.Bytes, source.FSType
 	} else if sourceID != "" {
 		return nil, status.Errorf(codes.NotFound, "source %s does not exist", sourceID)
@@ -111,7 +111,7 @@ func (p *plugin) create(st *State, id string, r *spec.CreateVolumeRequest) (*Vol
 		v.FSBytes = source.FSBytes
 	}
 	topologies := slices.Concat(r.AccessibilityRequirements.GetPreferred(), r.AccessibilityRequirements.GetRequisite())
-	if len(topologies) > 0 {
+	if len(topologies) > 0 && !p.cfg.Local {
 		v.Zone = topologies[0].Segments["zone"]
 	}
 	if err := p.backend.create(v, source); err != nil {

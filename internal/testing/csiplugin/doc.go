@@ -15,6 +15,8 @@
 //	CSI_WITHOUT      capabilities that it does not have, separated by commas; without ONLINE, it has OFFLINE
 //	CSI_PASSWORD     the value that the secret "password" must have
 //	CSI_FUSE         if set, its mounts die when it exits; in memory only
+//	CSI_LOCAL        if set, it creates and finds volumes only in its own zone
+//	CSI_EXTRAS       if set, it has VOLUME_MOUNT_GROUP and GET_VOLUME_STATS; a volume in memory holds 100 bytes
 //
 // The program in the cmd directory also reads CSI_ENDPOINT, CSI_STORAGE (the directory) and CSI_HOST_ROOT (a root
 // directory that contains the mkfs programs). Expanding ext4 requires CAP_SYS_RESOURCE, which containers may lack.

@@ -17,7 +17,11 @@ import (
 func (p *plugin) NodeGetCapabilities(context.Context,
 	*spec.NodeGetCapabilitiesRequest) (*spec.NodeGetCapabilitiesResponse, error) {
 	var resp spec.NodeGetCapabilitiesResponse
-	for _, name := range []string{csi.CapStage, csi.CapExpand, csi.CapSingleNodeMultiWriter} {
+	names := []string{csi.CapStage, csi.CapExpand, csi.CapSingleNodeMultiWriter}
+	if p.cfg.Extras {
+		names = append(names, csi.CapStats, csi.CapMountGroup)
+	}
+	for _, name := range names {
 		if p.has(name) {
 			t := spec.NodeServiceCapability_RPC_Type(spec.NodeServiceCapability_RPC_Type_value[name])
 			resp.Capabilities = append(resp.Capabilities, &spec.NodeServiceCapability{
@@ -103,6 +107,7 @@ func (p *plugin) NodePublishVolume(_ context.Context,
 		if r.VolumeCapability.AccessMode.Mode == spec.VolumeCapability_AccessMode_SINGLE_NODE_SINGLE_WRITER {
 			v.SoleTarget = target
 		}
+		v.Group = r.VolumeCapability.GetMount().VolumeMountGroup
 		if err := os.Mkdir(target, 0o755); err != nil && !errors.Is(err, fs.ErrExist) {
 			return st.misuse(codes.InvalidArgument, "cannot create the target of volume %s: %v", v.ID, err)
 		}
@@ -163,6 +168,19 @@ func (p *plugin) NodeExpandVolume(_ context.Context,
 			return err
 		}
 		v.FSBytes, resp.CapacityBytes = v.Bytes, v.Bytes
+		return nil
+	})
+}
+
+// NodeGetVolumeStats implements spec.NodeServer.
+func (p *plugin) NodeGetVolumeStats(_ context.Context,
+	r *spec.NodeGetVolumeStatsRequest) (*spec.NodeGetVolumeStatsResponse, error) {
+	var resp spec.NodeGetVolumeStatsResponse
+	return &resp, p.withVolume(r.VolumeId, func(st *State, v *Volume) error {
+		if mounted, err := p.backend.mounted(p.backend.resolve(r.VolumePath)); err != nil || !mounted {
+			return st.misuse(codes.NotFound, "volume %s is measured where it is not mounted", v.ID)
+		}
+		resp.Usage = []*spec.VolumeUsage{{Unit: spec.VolumeUsage_BYTES, Total: 100, Used: int64(len(v.Data))}}
 		return nil
 	})
 }

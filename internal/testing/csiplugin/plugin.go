@@ -30,7 +30,7 @@ type Config struct {
 	Mode, NodeID, Zone, Password string
 	MaxVolumes                   int64
 	Without                      []string
-	FUSE                         bool
+	FUSE, Local, Extras          bool
 }
 
 // ConfigFrom reads the configuration from the environment.
@@ -39,7 +39,7 @@ func ConfigFrom(getenv func(string) string) Config {
 	return Config{
 		Mode: getenv("CSI_MODE"), NodeID: getenv("CSI_NODE_ID"), Zone: getenv("CSI_ZONE"),
 		Password: getenv("CSI_PASSWORD"), MaxVolumes: limit, Without: strings.Split(getenv("CSI_WITHOUT"), ","),
-		FUSE: getenv("CSI_FUSE") != "",
+		FUSE: getenv("CSI_FUSE") != "", Local: getenv("CSI_LOCAL") != "", Extras: getenv("CSI_EXTRAS") != "",
 	}
 }
 
@@ -163,13 +163,15 @@ func (st *State) misuse(code codes.Code, format string, args ...any) error {
 
 func invalid(what string) error { return status.Errorf(codes.InvalidArgument, "%s is required", what) }
 
+func (p *plugin) finds(v *Volume) bool { return v != nil && (!p.cfg.Local || v.Zone == p.cfg.Zone) }
+
 // withVolume runs f for an existing volume, with the state locked.
 func (p *plugin) withVolume(id string, f func(*State, *Volume) error) error {
 	if id == "" {
 		return invalid("volume_id")
 	}
 	return p.storage.update(func(st *State) error {
-		if st.Volumes[id] == nil {
+		if !p.finds(st.Volumes[id]) {
 			return status.Errorf(codes.NotFound, "volume %s does not exist", id)
 		}
 		return f(st, st.Volumes[id])

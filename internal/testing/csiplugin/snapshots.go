@@ -32,7 +32,8 @@ func (p *plugin) CreateSnapshot(_ context.Context,
 		s := st.Snapshots[id]
 		if s == nil {
 			s = &Snapshot{
-				Volume:   Volume{ID: id, Name: r.Name, Bytes: v.Bytes, FSBytes: v.FSBytes, FSType: v.FSType},
+				Volume: Volume{ID: id, Name: r.Name, Bytes: v.Bytes, FSBytes: v.FSBytes, FSType: v.FSType,
+					Zone: v.Zone},
 				VolumeID: v.ID,
 				Created:  time.Now(),
 			}
@@ -57,7 +58,7 @@ func (p *plugin) DeleteSnapshot(_ context.Context,
 	}
 	return &spec.DeleteSnapshotResponse{}, p.storage.update(func(st *State) error {
 		s := st.Snapshots[r.SnapshotId]
-		if s == nil {
+		if s == nil || !p.finds(&s.Volume) {
 			return nil
 		}
 		delete(st.Snapshots, s.ID)
@@ -74,7 +75,7 @@ func (p *plugin) ListSnapshots(_ context.Context, r *spec.ListSnapshotsRequest) 
 	return &resp, p.storage.update(func(st *State) error {
 		for _, id := range slices.Sorted(maps.Keys(st.Snapshots)) {
 			s := st.Snapshots[id]
-			if id < r.StartingToken || r.SnapshotId != "" && id != r.SnapshotId ||
+			if !p.finds(&s.Volume) || id < r.StartingToken || r.SnapshotId != "" && id != r.SnapshotId ||
 				r.SourceVolumeId != "" && s.VolumeID != r.SourceVolumeId {
 				continue
 			}

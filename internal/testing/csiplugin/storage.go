@@ -43,6 +43,7 @@ type Volume struct {
 	Attachments    int                   // how often it has been attached
 
 	SoleTarget string // where it was last published with SINGLE_NODE_SINGLE_WRITER
+	Group      string // with which it was last published
 
 	Data   string // content of a volume in memory
 	Device string // the loop device that was last used for a volume on disk

@@ -97,6 +97,12 @@ func (o *overview) addCondition(p state.Problem, c state.Condition) {
 		p.Suggestions = []state.Suggested{
 			{Text: "View the volume", Command: suggest.Command("volume status", v.Namespace, v.Name)},
 		}
+		if c.Subject == condition.WorkUnmount+": "+key {
+			p.Suggestions = append(p.Suggestions, state.Suggested{
+				Text:    "Release it without its plugin",
+				Command: suggest.Command("volume detach --force", v.Namespace, v.Name, machine.Name),
+			})
+		}
 	}
 	o.out.Problems = append(o.out.Problems, p)
 }

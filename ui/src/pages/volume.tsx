@@ -44,7 +44,7 @@ export function VolumePage({ id }: { id: string }) {
             </Panel>
           )}
           {v.Pool && <Replication volume={v} />}
-          {v.CSI && <Claims claims={v.CSI.Claims ?? []} />}
+          {v.CSI && <Claims claims={[...(v.CSI.Claims ?? []), ...(v.CSI.Abandoned ?? [])]} />}
           <Users users={v.Allocations ?? []} />
           {v.Pool?.Created && v.Status !== "deleting" && <Snapshots volume={v} />}
         </div>
@@ -125,7 +125,7 @@ function Claims({ claims }: { claims: CSIClaim[] }) {
   return (
     <Panel title="Claims">
       {claims.length > 0 ? (
-        <Table columns={claimColumns} rows={claims} id={(c) => c.NodeID} />
+        <Table columns={claimColumns} rows={claims} id={(c) => c.NodeID + c.State} />
       ) : (
         <p class="empty">The volume is not attached to any node.</p>
       )}

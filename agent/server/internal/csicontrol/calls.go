@@ -127,6 +127,14 @@ func (l *loop) callForVolume(ctx context.Context, snap *state.Snapshot, c csivol
 	if err != nil { // what is not found is the volume, or the source of a new one
 		result.Problem, result.Final = err.Error(), csi.Permanent(err) || csi.NotFound(err)
 	}
+
+	// The volume is not deleted, because the plugin may have returned an existing one that has data.
+	if len(result.Topologies) > 0 && !row.CSI.Accepts(result.Topologies, snap.CSIPlugins()[row.CSI.PluginID]) {
+		result.Final = true
+		result.Problem = fmt.Sprintf("the plugin returned a volume in %.200s, outside the required topology; it "+
+			"remains in the storage system with the external ID %s; register it to use or delete it",
+			result.Topologies[0], result.ExternalID)
+	}
 	return result
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -107,10 +108,23 @@ func hasCSIVolumes(snap *state.Snapshot) bool {
 	return false
 }
 
+func hasForcedDetach(snap *state.Snapshot) bool {
+	forced := func(c state.CSIClaim) bool { return c.Forced && c.State == state.CSIClaimDetaching }
+	for v := range snap.Volumes() {
+		if v.CSI != nil && slices.ContainsFunc(v.CSI.Claims, forced) {
+			return true
+		}
+	}
+	return false
+}
+
 // pass commits the steps that need no plugin and starts the calls that are due. It returns when the next delay ends.
 func (l *loop) pass(ctx context.Context) (wake time.Time, err error) {
 	snap := l.Store.Snapshot()
 	commands, calls := csivolumes.Decide(snap, l.Now())
+	if hasForcedDetach(snap) { // its time limits pass without a change of the state
+		wake = time.Now().Add(time.Second)
+	}
 	due := map[callKey]bool{}
 	for _, c := range calls {
 		due[keyOf(c)] = true

@@ -15,6 +15,9 @@ type Opener func(key []byte, name string, sealed []byte) ([]byte, error)
 // volume. Only the node of an allocation that requests the volume gets a response.
 func Mount(snap *state.Snapshot, req *api.CSIMountRequest, open Opener) (*api.CSIMountResponse, error) {
 	a, v := snap.Alloc(req.AllocID), snap.Volume(req.Key)
+	if req.Unmounting {
+		return &api.CSIMountResponse{Released: released(v, req)}, nil
+	}
 	if a == nil || a.NodeID != req.NodeID || a.TerminalClient() {
 		return nil, api.NewError(api.CodeForbidden, "", "allocation %.50s is not running on node %s", req.AllocID,
 			req.NodeID)
@@ -42,6 +45,15 @@ func Mount(snap *state.Snapshot, req *api.CSIMountRequest, open Opener) (*api.CS
 	}
 }
 
+// released reports whether an allocation has lost its claim, or an operator has forced its release.
+func released(v *state.Volume, req *api.CSIMountRequest) bool {
+	if v == nil || v.CSI == nil {
+		return true
+	}
+	c := v.CSI.Claim(req.NodeID)
+	return c == nil || !slices.Contains(c.Allocs, req.AllocID) || c.Forced || c.State == state.CSIClaimFenced
+}
+
 func unclaimed(snap *state.Snapshot, a *state.Alloc, v *state.Volume) *api.CSIMountResponse {
 	switch trouble := snap.CSIClaimTrouble(a, v); {
 	case trouble == "":
@@ -49,6 +61,10 @@ func unclaimed(snap *state.Snapshot, a *state.Alloc, v *state.Volume) *api.CSIMo
 	case a.TerminalDesired(): // its poststop tasks must not wait for its replacement to stop
 		return &api.CSIMountResponse{Refused: trouble}
 	default:
+		failing := func(c state.CSIClaim) bool { return c.State == state.CSIClaimDetaching && c.Problem != "" }
+		if i := slices.IndexFunc(v.CSI.Claims, failing); i >= 0 {
+			trouble += "; " + v.CSI.Claims[i].Problem
+		}
 		return &api.CSIMountResponse{Waiting: trouble}
 	}
 }
@@ -64,7 +80,7 @@ func attached(snap *state.Snapshot, v *state.Volume, claim *state.CSIClaim, use 
 	m := &state.CSIMount{
 		PluginID: c.PluginID, PluginNamespace: c.PluginNamespace, UID: c.ID, ExternalID: c.ExternalID,
 		AccessMode: claim.AccessMode, ReadOnly: !use.Writes, FSType: options.FSType, MountFlags: options.MountFlags,
-		Secrets: secrets.Secrets, Context: c.Context, PublishContext: claim.PublishContext,
+		Secrets: secrets.Secrets, Context: c.Context, PublishContext: claim.PublishContext, GID: v.GID,
 	}
 	if c.NodeExpansion {
 		m.ExpandTo = v.Capacity

@@ -92,3 +92,23 @@ func nodeInfo(t *state.CSIPluginTask) *api.CSINodeInfo {
 	}
 	return info
 }
+
+// ControllersByTopology returns a healthy controller for each topology that has one, and a topology without one or "".
+func ControllersByTopology(p *state.CSIPlugin) (tasks []*state.CSIPluginTask, missing string) {
+	served := map[string]bool{}
+	for i := range p.Controllers {
+		t := &p.Controllers[i]
+		topology := state.CSITopology{Segments: p.ControllerTopology(t)}.String()
+		if t.Healthy && !served[topology] {
+			tasks = append(tasks, t)
+		}
+		served[topology] = served[topology] || t.Healthy
+	}
+
+	for topology, ok := range served {
+		if !ok && !served[""] {
+			missing = max(missing, topology)
+		}
+	}
+	return tasks, missing
+}

@@ -28,7 +28,7 @@ func Row(spec *api.CSIVolume, namespace string, register bool) (*state.Volume, s
 		c.FSType, secrets.MountFlags = o.FSType, o.MountFlags
 	}
 	v := &state.Volume{Name: spec.ID, Namespace: namespace, CSI: c, CapacityMinMB: wholeMB(spec.RequestedCapacityMin),
-		CapacityMaxMB: wholeMB(spec.RequestedCapacityMax)}
+		CapacityMaxMB: wholeMB(spec.RequestedCapacityMax), GID: spec.GID}
 	for _, capability := range spec.RequestedCapabilities {
 		if mode := capability.AttachmentMode; mode != "" && mode != fileSystem {
 			return nil, secrets, fmt.Errorf("capability.attachment_mode: %.50q is not supported; use %q", mode,
@@ -87,7 +87,7 @@ func Volume(snap *state.Snapshot, v *state.Volume, p *state.CSIPlugin, visible f
 	out := api.CSIVolume{
 		ID: v.Name, Name: c.Name, Namespace: v.Namespace, PluginID: c.PluginID, ExternalID: c.ExternalID,
 		RequestedCapacityMin: v.CapacityMinMB << 20, RequestedCapacityMax: v.CapacityMaxMB << 20,
-		Parameters: c.Parameters, Context: c.Context, SnapshotID: c.SnapshotID, CloneID: c.CloneID,
+		Parameters: c.Parameters, Context: c.Context, SnapshotID: c.SnapshotID, CloneID: c.CloneID, GID: v.GID,
 		Status: Status(c, p), Problem: v.CSIProblem(p), Capacity: v.Capacity, Topologies: c.Topologies,
 		CSIPluginHealth: health(p), ProviderVersion: p.ProviderVersion,
 		CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex,

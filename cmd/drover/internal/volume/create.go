@@ -64,7 +64,7 @@ is kept in a plain directory.`,
 	fs.StringVar(&cr.capacity, "capacity", "", "size of the volume, such as 10GiB")
 	fs.StringVar(&req.Mode, "mode", "", "permissions of the directory (default 0755)")
 	fs.IntVar(&req.UID, "uid", 0, "user ID that owns the directory")
-	fs.IntVar(&req.GID, "gid", 0, "group ID that owns the directory")
+	fs.IntVar(&req.GID, "gid", 0, "group ID that owns the directory, or that a CSI plugin gives access to")
 	fs.BoolVarP(&cr.detach, "detach", "d", false, "return without waiting for the volume to be created")
 	_ = cmd.RegisterFlagCompletionFunc("node", completeNodeFlag(a)) // cannot fail: the flag is defined above
 	cli.CompleteFlag(cmd, "access-mode", []string{"single-node-writer", "single-node-single-writer",

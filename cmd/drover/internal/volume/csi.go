@@ -120,9 +120,21 @@ func csiFields(v *api.VolumeView) []string {
 	if v.CSI.HasMountFlags {
 		options = append(options, "mount_flags "+api.Redacted)
 	}
-	return []string{"Plugin", v.CSI.PluginID, "External ID", humanize.OrDash(v.CSI.ExternalID), "Capacity", capacity,
+	if v.GID != 0 {
+		options = append(options, fmt.Sprint("gid ", v.GID))
+	}
+
+	fields := []string{"Plugin", v.CSI.PluginID, "External ID", humanize.OrDash(v.CSI.ExternalID), "Capacity", capacity,
 		"Topology", humanize.OrDash(strings.Join(topologies, " or ")),
 		"Mount Options", humanize.OrDash(strings.Join(options, ", "))}
+	if u := v.Usage; u != nil {
+		usage := humanize.Bytes(u.UsedBytes) + " of " + humanize.Bytes(u.TotalBytes)
+		if u.TotalInodes > 0 {
+			usage += fmt.Sprintf(", %d of %d inodes", u.UsedInodes, u.TotalInodes)
+		}
+		fields = append(fields, "Usage", usage)
+	}
+	return fields
 }
 
 func writeClaims(w io.Writer, v *api.VolumeView) error {
@@ -134,12 +146,13 @@ func writeClaims(w io.Writer, v *api.VolumeView) error {
 	case v.Status == api.VolumeUnavailable:
 		fmt.Fprintf(w, "\nIts plugin is not healthy. See %s\n", suggest.Command("plugin status", "", v.CSI.PluginID))
 	}
-	if len(v.CSI.Claims) == 0 {
+	claims := slices.Concat(v.CSI.Claims, v.CSI.Abandoned)
+	if len(claims) == 0 {
 		return nil
 	}
 	fmt.Fprintln(w, "\nClaims")
 	return cli.List[state.CSIClaim]{
-		Items: v.CSI.Claims,
+		Items: claims,
 		Columns: []cli.Column[state.CSIClaim]{
 			{Header: "Node", Cell: func(c state.CSIClaim) string { return c.NodeName }},
 			{Header: "State", Cell: func(c state.CSIClaim) string { return c.State }},
@@ -280,7 +293,10 @@ The allocations that used it on that node are stopped.
 
 Without --force, the node must be down and the plugin's controller must detach the volume.
 With --force, the volume is released even if that fails. Power the node off first: if it is
-still running, two nodes write to the volume and corrupt it.`,
+still running, two nodes write to the volume and corrupt it.
+
+--force also works on a node that is up, if its plugin cannot unmount the volume. The node
+then unmounts the volume itself. The command prints what is left undone.`,
 		Example: "  drover volume detach data m2\n  drover volume detach --force data m2",
 		Args:    cli.RangeArgs(2, 2),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
@@ -293,7 +309,7 @@ still running, two nodes write to the volume and corrupt it.`,
 			return completeVolumes(a)(cmd, args, word)
 		},
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "release the volume without fencing the node, which is powered off")
+	cmd.Flags().BoolVar(&force, "force", false, "release the volume even if the node or the plugin does not confirm it")
 	return cmd
 }
 
@@ -304,16 +320,55 @@ func detachVolume(ctx context.Context, m *volumeMonitor, node string, force bool
 	} else if !cli.IsNotFound(err) && !errors.Is(err, api.ErrForbidden) {
 		return err
 	}
+
+	before := findCSIVolume(ctx, m.client, m.name)
 	if _, err := m.client.DetachCSIVolume(ctx, m.name, id, force, api.WriteOptions{}); err != nil {
 		return err
 	}
+
 	return m.until(ctx, func(v *api.VolumeView) (bool, error) {
-		claims := cmp.Or(v.CSI, &state.CSIVolume{}).Claims
-		i := slices.IndexFunc(claims, func(c state.CSIClaim) bool { return c.NodeID == id || c.NodeName == id })
-		if i >= 0 && claims[i].State == state.CSIClaimDetaching {
-			return false, m.retrying(claims[i].Problem)
+		if c := claimsOn(v, id)[state.CSIClaimDetaching]; c != nil && force {
+			m.progress("waiting for the node and the controller")
+			return false, nil
+		} else if c != nil {
+			return false, m.retrying(c.Problem)
 		}
+
 		_, err := fmt.Fprintf(m.Out, "Volume %q is released from node %s.\n", m.name, node)
+		writeUndone(m.Out, claimsOn(before, id), claimsOn(v, id), force)
 		return true, err
 	})
+}
+
+// claimsOn returns the claims of a volume, which may be nil, on the node with an ID or name. The keys are their states.
+func claimsOn(v *api.VolumeView, node string) map[string]*state.CSIClaim {
+	if v == nil || v.CSI == nil {
+		return nil
+	}
+	claims := map[string]*state.CSIClaim{}
+	for _, c := range slices.Concat(v.CSI.Claims, v.CSI.Abandoned) {
+		if c.NodeID == node || c.NodeName == node {
+			claims[c.State] = &c
+		}
+	}
+	return claims
+}
+
+// writeUndone describes what a detach has left undone, from the node's claims before and after it.
+func writeUndone(w io.Writer, before, after map[string]*state.CSIClaim, force bool) {
+	if after[state.CSIClaimFenced] != nil {
+		fmt.Fprintln(w, "The node has not confirmed that it has unmounted the volume.")
+	} else if c := before[state.CSIClaimAttached]; c != nil && force {
+		for _, id := range c.Allocs {
+			fmt.Fprintf(w, "The plugin may not have unmounted it. See what is left with: drover alloc status %.8s\n",
+				id)
+		}
+	}
+
+	if c := after[state.CSIClaimAbandoned]; c != nil {
+		fmt.Fprintf(w, "The controller has not detached it: %s\nThe cluster keeps trying. Until then, the storage "+
+			"system may refuse to attach it to another node.\n", c.Problem)
+	} else if before[state.CSIClaimAbandoned] != nil && force {
+		fmt.Fprintln(w, "The cluster no longer tries to detach it. Make sure that the storage system has done so.")
+	}
 }

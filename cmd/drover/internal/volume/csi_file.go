@@ -30,6 +30,7 @@ type csiFile struct {
 	CloneID     string `hcl:"clone_id,optional"`
 	CapacityMin string `hcl:"capacity_min,optional"`
 	CapacityMax string `hcl:"capacity_max,optional"`
+	GID         int    `hcl:"gid,optional"`
 
 	AccessMode     string          `hcl:"access_mode,optional"` // the only capability, in files for Nomad 1.0
 	AttachmentMode string          `hcl:"attachment_mode,optional"`
@@ -91,7 +92,7 @@ func parseCSIVolume(path string, data []byte, register bool) (*api.VolumeCreateR
 		return nil, fmt.Errorf("read the volume:\n%w", cli.DiagnosticsError(diags))
 	}
 	req := &api.VolumeCreateRequest{Name: cmp.Or(file.ID, file.Name), Namespace: file.Namespace,
-		Type: state.VolumeTypeCSI, CSI: spec}
+		Type: state.VolumeTypeCSI, CSI: spec, GID: file.GID}
 	var minErr, maxErr error
 	req.CapacityMinMB, minErr = capacityMB("capacity_min", file.CapacityMin)
 	req.CapacityMaxMB, maxErr = capacityMB("capacity_max", file.CapacityMax)

@@ -1,0 +1,102 @@
+package state
+
+import (
+	"maps"
+	"slices"
+)
+
+// overlaps reports whether two topologies have a key in common, and agree on all such keys.
+func (t CSITopology) overlaps(other CSITopology) (common bool) {
+	for key, value := range maps.All(t.Segments) {
+		theirs, set := other.Segments[key]
+		if set && theirs != value {
+			return false
+		}
+		common = common || set
+	}
+	return common
+}
+
+func inAnyTopology(list []CSITopology, node map[string]string) bool {
+	return slices.ContainsFunc(list, func(t CSITopology) bool { return t.contains(node) })
+}
+
+// Accepts reports whether the topologies that CreateVolume has returned meet the volume's requirement. They may have
+// other keys than the requirement if a node is in both.
+func (v *CSIVolume) Accepts(returned []CSITopology, p *CSIPlugin) bool {
+	inBoth := func(t CSIPluginTask) bool {
+		return inAnyTopology(returned, t.Topology) && inAnyTopology(v.Required, t.Topology)
+	}
+	return len(returned) == 0 || slices.ContainsFunc(returned, v.allows) || slices.ContainsFunc(p.Nodes, inBoth)
+}
+
+func (v *CSIVolume) allows(t CSITopology) bool {
+	return len(v.Required) == 0 || slices.ContainsFunc(v.Required, t.overlaps)
+}
+
+// location returns where the volume is or must be created. It is empty if that may be anywhere.
+func (v *CSIVolume) location() []CSITopology {
+	switch {
+	case len(v.Topologies) > 0:
+		return v.Topologies
+	case slices.ContainsFunc(v.SourceTopologies, v.allows):
+		return v.SourceTopologies
+	}
+	return v.Required
+}
+
+// ControllerTopology returns the topology to which a controller may be limited, or nil. That is its node's topology if
+// it is a monolith, or if each node runs a controller.
+func (p *CSIPlugin) ControllerTopology(t *CSIPluginTask) map[string]string {
+	if len(t.Topology) > 0 || len(p.Controllers) < max(2, len(p.Nodes)) {
+		return t.Topology
+	}
+	if i := slices.IndexFunc(p.Nodes, func(n CSIPluginTask) bool { return n.HostID == t.HostID }); i >= 0 {
+		return p.Nodes[i].Topology
+	}
+	return nil
+}
+
+// ControllerFor returns a healthy task that can reach the data of a volume, or nil. A plugin for local disks knows only
+// the volumes of its own node, and cannot be told from other plugins, so tasks in other topologies never qualify.
+func (p *CSIPlugin) ControllerFor(v *CSIVolume) *CSIPluginTask {
+	location := v.location()
+	var eligible []*CSIPluginTask
+	for i := range p.Controllers {
+		t := &p.Controllers[i]
+		own := p.ControllerTopology(t)
+		if t.Healthy && (len(own) == 0 || len(location) == 0 || inAnyTopology(location, own)) {
+			eligible = append(eligible, t)
+		}
+	}
+	if len(eligible) == 0 {
+		return nil
+	}
+
+	for _, topology := range slices.Concat(v.Preferred, location) {
+		for _, t := range eligible {
+			if topology.contains(p.ControllerTopology(t)) {
+				return t
+			}
+		}
+	}
+	return eligible[0]
+}
+
+func (v *CSIVolume) awaitsTopology(p *CSIPlugin) bool {
+	return p.Controller() != nil && p.ControllerFor(v) == nil
+}
+
+// sourceTopologies returns where the initial content of a new volume is, if the cluster knows that.
+func (s *Snapshot) sourceTopologies(v *CSIVolume) []CSITopology {
+	for other := range s.Volumes() {
+		c := other.CSI
+		if c == nil || c.PluginID != v.PluginID || c.ExternalID == "" || c.Step == CSIStepFailed {
+			continue
+		}
+		if c.ExternalID == v.CloneID || slices.Contains(c.Snapshots, v.SnapshotID) {
+			return c.location()
+		}
+	}
+	return nil
+}
