@@ -63,6 +63,8 @@ const (
 	AttrNoStoragePool = "storage.pool.unavailable"
 	// AttrStoragePoolFault says why a pool should not get more volumes, for example because it is short of free space.
 	AttrStoragePoolFault = "storage.pool.fault"
+	// AttrStoragePoolSnapshots is the MiB that manual and lost snapshots reserve. PoolMB excludes them.
+	AttrStoragePoolSnapshots = "unique.storage.pool.snapshots_mb"
 )
 
 // MaxPoolVolumes limits the pool volumes that one node has data of.
@@ -284,8 +286,13 @@ func (s *Snapshot) checkPoolCapacity(nodeID string, mb int64) error {
 	}
 	switch {
 	case mb > free:
+		var orSnapshots string
+		if reserved := n.Attributes[AttrStoragePoolSnapshots]; reserved != "" {
+			orSnapshots = fmt.Sprintf(", delete snapshots (they reserve %.20s MiB)", reserved)
+		}
 		return fmt.Errorf("the storage pool of node %s is too small: requires %d MiB, %d of %d free; move or delete "+
-			"other volumes, or enlarge the pool: %w", n.Name, mb, max(0, free), n.Resources.PoolMB, ErrConflict)
+			"other volumes%s, or enlarge the pool: %w", n.Name, mb, max(0, free), n.Resources.PoolMB, orSnapshots,
+			ErrConflict)
 	case count >= MaxPoolVolumes:
 		return fmt.Errorf("node %s has %d pool volumes, which is the limit: %w", n.Name, count, ErrConflict)
 	}

@@ -23,7 +23,8 @@ func (v Volume) byID(id string) (Snapshot, bool) {
 	return Snapshot{}, false
 }
 
-// PullHistory copies one of the snapshots that Pull has listed, unless the replica has it.
+// PullHistory copies one of the snapshots that Pull has listed, unless the replica has it. It returns
+// ErrNoSpace if the snapshot does not fit.
 func (p *Pool) PullHistory(ctx context.Context, id string, want Snapshot, source Source, opts PullOptions) error {
 	r, err := p.newReceiver(ctx, id, source, opts)
 	if err != nil {
@@ -33,6 +34,10 @@ func (p *Pool) PullHistory(ctx context.Context, id string, want Snapshot, source
 	if _, ok := r.volume.byID(want.ID); ok {
 		return nil
 	}
+	if err := r.checkReceivable(ctx, want, 0); err != nil {
+		return fmt.Errorf("copy snapshot %s: %w", want.Name, err)
+	}
+
 	// The closest snapshot in time has the most blocks in common, which then need no space here either.
 	bases := slices.Clone(r.volume.Snapshots)
 	slices.SortStableFunc(bases, func(a, b Snapshot) int {
@@ -50,6 +55,9 @@ func (p *Pool) PullHistory(ctx context.Context, id string, want Snapshot, source
 		if !ok {
 			return want, errNoBase
 		}
+		if err := r.checkReceivable(ctx, want, d.Size); err != nil {
+			return want, err
+		}
 		t, err := r.cloneSnapshot(ctx, r.dir, base.Name)
 		if err != nil {
 			return want, err
@@ -59,7 +67,9 @@ func (p *Pool) PullHistory(ctx context.Context, id string, want Snapshot, source
 		if err != nil {
 			return want, err
 		}
-		return s, p.commitStaged([]*Staged{{Pulled: Pulled{Snapshot: s}, receiver: r}})
+		return s, r.admitReceived(ctx, s, func() error {
+			return p.commitStaged([]*Staged{{Pulled: Pulled{Snapshot: s}, receiver: r}})
+		})
 	})
 	if err != nil {
 		return fmt.Errorf("copy snapshot %s: %w", want.Name, err)

@@ -111,7 +111,19 @@ func (p *Pool) captureAll(ctx context.Context, ids []string, like Snapshot) ([]S
 			return nil, err
 		}
 	}
-	return p.commitParts(parts, like)
+
+	var images []string
+	for _, t := range parts {
+		if t.clone.File != nil {
+			images = append(images, t.clone.Name())
+		}
+	}
+	var all []Snapshot
+	err := p.admitSnapshots(ctx, like, images, func() (err error) {
+		all, err = p.commitParts(parts, like)
+		return err
+	})
+	return all, err
 }
 
 func (t *part) close() {

@@ -62,6 +62,13 @@ type Pool struct {
 	sys   system
 	locks keylock.Set // by volume ID; held while a live image is created, replaced, cloned, mounted or unmounted
 
+	// admitting is held from checking the budget until the change is visible. It is taken after locks and before mu.
+	admitting  sync.Mutex
+	footprints map[string]footprint // by volume ID
+	outdated   chan struct{}
+
+	differences atomic.Pointer[differences] // see historyUsages
+
 	// mu guards the pool's file system and the names in it. It is never held while an image is cloned.
 	mu       sync.Mutex
 	root     string               // directory of the volumes; "" until the pool is open
@@ -71,6 +78,9 @@ type Pool struct {
 	reserved int64                // sum of the capacities of the volumes
 	listed   time.Time            // when Maintain last computed it
 	renaming bool                 // the journal may list renames that have not happened
+
+	permanent int64     // budget.permanent when it was last measured
+	exhausted time.Time // when Maintain last found nothing to delete; zero after a new snapshot
 
 	warning atomic.Value // a string; see Status.Warning
 
@@ -131,7 +141,7 @@ type system interface {
 func New(cfg Config) *Pool {
 	p := &Pool{
 		cfg: cfg, pending: map[string]int64{}, pulling: map[string]bool{}, spares: map[string]time.Time{},
-		step: func(string) {},
+		step: func(string) {}, outdated: make(chan struct{}, 1),
 	}
 	p.sys = &kernel{dir: cfg.Dir, size: cfg.Size}
 	if cfg.Simulated {

@@ -1,9 +1,15 @@
 package pool
 
 import (
+	"context"
+	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
+	"time"
+
+	"github.com/drover-io/drover/internal/pause"
 )
 
 func TestReclaimStartsWithLargestHistory(t *testing.T) {
@@ -24,5 +30,52 @@ func TestReclaimStartsWithLargestHistory(t *testing.T) {
 	p.largestFirst(all, got)
 	if got[0].Snapshot.Name != "a" || got[1].Snapshot.Name != "b" {
 		t.Errorf("got %v, want a and b first", got)
+	}
+}
+
+func TestReclaimKeepsUpWithFastWriter(t *testing.T) {
+	p := realPool(t, minImageSize)
+	root := p.create(vol, 320<<20)
+	check(t, rewrite(root, 0, 260))
+	p.snapshot("s", Scheduled)
+	if got := p.MaintainInterval(); got > 50*time.Millisecond {
+		t.Errorf("a tight pool is maintained every %v", got)
+	}
+	if !*measureStalls {
+		return // the rest depends on timing
+	}
+
+	ctx, cancel := context.WithCancel(t.Context())
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer cancel()
+	wg.Go(func() {
+		for pause.For(ctx, p.MaintainInterval()) == nil {
+			if _, err := p.Maintain(ctx); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+	for i := range 5 {
+		start := time.Now()
+		check(t, rewrite(root, 0, 260))
+		t.Logf("rewrote 260 MiB in %v", time.Since(start))
+		p.snapshot(fmt.Sprint(i), Scheduled)
+	}
+}
+
+func TestOnlyOutdatedBaseOfIdleVolumeIsExpendable(t *testing.T) {
+	p := simulatedPool(t)
+	write(t, p.create(vol, MinCapacity), "file", "old")
+	p.checkpoint()
+	write(t, p.mount(vol), "file", "new")
+	check(t, p.Unmount(t.Context(), vol))
+	if got := p.outdatedBases([]Volume{p.volume(vol)}); len(got) != 1 {
+		t.Errorf("got %v, want the checkpoint", got)
+	}
+
+	p.checkpoint()
+	if got := p.outdatedBases([]Volume{p.volume(vol)}); got != nil {
+		t.Errorf("the sealed state %v is expendable", got)
 	}
 }

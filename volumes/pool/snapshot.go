@@ -143,6 +143,10 @@ func (p *Pool) describeLocked(dir string, s Snapshot) (Snapshot, error) {
 	if s.Time.IsZero() {
 		s.Time = time.Now()
 	}
+	if s.permanent() {
+		p.outdateLocked()
+	}
+	p.exhausted = time.Time{}
 	s.Seq = 1
 	if len(all) > 0 {
 		s.Seq = all[len(all)-1].Seq + 1
@@ -168,7 +172,7 @@ func checkUnused(dir, name string) error {
 
 // Snapshot takes a snapshot of a volume's live image, with the Name, Kind and Schedule of s. It contains every write
 // that was completed before the call. Snapshot returns ErrExist if the name is taken, and ErrNoSpace if the pool's
-// headroom is in use.
+// headroom is in use or a manual snapshot could take the space of volumes.
 func (p *Pool) Snapshot(ctx context.Context, id string, s Snapshot) (Snapshot, error) {
 	defer p.locks.Lock(id)()
 	dir, image, err := p.live(ctx, id)
@@ -212,7 +216,16 @@ func (p *Pool) capture(ctx context.Context, dir string, s Snapshot) (Snapshot, e
 			return s, err
 		}
 	}
-	return p.commitSnapshot(dir, t.Name(), s)
+	return p.commitAdmitted(ctx, dir, t.Name(), s)
+}
+
+// commitAdmitted is like commitSnapshot, but obeys the budget.
+func (p *Pool) commitAdmitted(ctx context.Context, dir, image string, s Snapshot) (Snapshot, error) {
+	err := p.admitSnapshots(ctx, s, []string{image}, func() (err error) {
+		s, err = p.commitSnapshot(dir, image, s)
+		return err
+	})
+	return s, err
 }
 
 // Build creates a snapshot with the volume's capacity and the contents that fill writes to an empty directory.
@@ -233,7 +246,7 @@ func (p *Pool) Build(ctx context.Context, id string, s Snapshot, fill func(dir s
 		return s, err
 	}
 	defer t.discard()
-	return p.commitSnapshot(dir, t.Name(), s)
+	return p.commitAdmitted(ctx, dir, t.Name(), s)
 }
 
 // DeleteSnapshot deletes a snapshot, or returns ErrNotFound. Its mounts and transfers are not affected. It returns
@@ -252,8 +265,12 @@ func (p *Pool) DeleteSnapshot(ctx context.Context, id, name string) error {
 }
 
 func (p *Pool) deleteLocked(dir, name string, recycle bool) (err error) {
-	if _, err := readSnapshot(dir, name); err != nil {
+	s, err := readSnapshot(dir, name)
+	if err != nil {
 		return err
+	}
+	if s.permanent() {
+		p.outdateLocked()
 	}
 	image := snapshotPath(dir, name, imageSuffix)
 	if recycle {
@@ -337,11 +354,7 @@ func (p *Pool) SnapshotMounts(id string) (handles []string, err error) {
 // Restore replaces the contents of an unmounted volume with those of a snapshot. It first keeps the present contents
 // as the snapshot keepAs, which must not exist. The capacity does not change.
 func (p *Pool) Restore(ctx context.Context, id, name, keepAs string) error {
-	defer p.locks.Lock(id)()
-	dir, image, err := p.live(ctx, id)
-	if err == nil {
-		err = errors.Join(checkUnused(dir, keepAs), p.checkIdle(ctx, dir))
-	}
+	dir, _, err := p.live(ctx, id)
 	if err != nil {
 		return err
 	}
@@ -350,14 +363,60 @@ func (p *Pool) Restore(ctx context.Context, id, name, keepAs string) error {
 		return err
 	}
 	defer t.discard()
-	kept, err := p.capture(ctx, dir, Snapshot{Name: keepAs, Kind: Manual})
+	return p.replaceLive(ctx, id, t, name, keepAs)
+}
+
+// Replace is like Restore for the contents that fill writes to an empty directory. When they are complete, it calls
+// finish, which installs them by calling its argument.
+func (p *Pool) Replace(ctx context.Context, id string, fill func(dir string) error,
+	finish func(install func(keepAs string) error) error) error {
+	v, err := p.Volume(ctx, id)
+	if err != nil {
+		return err
+	}
+	dir, _, err := p.live(ctx, id)
 	if err == nil {
-		err = p.extend(t.File, kept.Capacity)
+		err = p.admitReplaced(ctx, dir, "", func() error { return p.checkHeadroom(ctx) })
 	}
 	if err != nil {
 		return err
 	}
-	if err := p.rename(t.Name(), image); err != nil {
+
+	t, err := p.buildImage(ctx, dir, v.Capacity, fill)
+	if err != nil {
+		return err
+	}
+	defer t.discard()
+	return finish(func(keepAs string) error { return p.replaceLive(ctx, id, t, "", keepAs) })
+}
+
+// replaceLive makes t the live image, and the previous one the snapshot keepAs. See admitReplaced for source.
+func (p *Pool) replaceLive(ctx context.Context, id string, t tempImage, source, keepAs string) error {
+	defer p.locks.Lock(id)()
+	dir, image, err := p.live(ctx, id)
+	if err == nil {
+		err = errors.Join(checkUnused(dir, keepAs), p.checkIdle(ctx, dir))
+	}
+	if err != nil {
+		return err
+	}
+
+	previous, err := p.cloneLive(ctx, id)
+	if err != nil {
+		return err
+	}
+	defer previous.discard()
+	err = p.admitReplaced(ctx, dir, source, func() error {
+		kept, err := p.commitSnapshot(dir, previous.Name(), Snapshot{Name: keepAs, Kind: Manual})
+		if err == nil {
+			err = p.extend(t.File, kept.Capacity)
+		}
+		if err != nil {
+			return err
+		}
+		return p.rename(t.Name(), image)
+	})
+	if err != nil {
 		return err
 	}
 	return removeIfExists(filepath.Join(dir, damagedFile))

@@ -19,6 +19,8 @@ const listInterval = time.Minute
 type Status struct {
 	// Capacity is the sum of the volumes' capacities that the pool can hold.
 	Capacity int64
+	// Snapshots is the part of Capacity that manual and lost snapshots reserve. Measure updates it.
+	Snapshots int64
 	// Size and Free describe the pool's file system. They are zero until it is needed.
 	Size, Free int64
 	// Problem says why the machine cannot host a pool, or why its pool cannot be opened.
@@ -41,13 +43,14 @@ func (p *Pool) Status(ctx context.Context) Status {
 	} else if errors.Is(err, ErrNotFound) {
 		err = p.sys.probe()
 	}
+	b := budget{permanent: p.permanent}
 	if err == nil {
-		st.Capacity, err = p.capacity()
+		b.limit, err = p.sys.limit()
 	}
 	if err != nil {
 		return Status{Problem: err.Error()}
 	}
-	st.Warning = p.Warning()
+	st.Capacity, st.Snapshots, st.Warning = b.capacity(), b.charged(), p.Warning()
 	return st
 }
 
@@ -58,12 +61,8 @@ func (p *Pool) Check() (capacity int64, err error) {
 	if err := p.sys.probe(); err != nil {
 		return 0, err
 	}
-	return p.capacity()
-}
-
-func (p *Pool) capacity() (int64, error) {
 	limit, err := p.sys.limit()
-	return limit - headroom(limit), err
+	return budget{limit: limit}.capacity(), err
 }
 
 // volumesLocked describes all volumes that can be read.
@@ -98,22 +97,27 @@ func (p *Pool) admit(ctx context.Context, id string, capacity int64) (dir string
 		return "", nil, fmt.Errorf("the capacity of %d bytes is not between %s and %s", capacity,
 			formatSize(MinCapacity), formatSize(MaxCapacity))
 	}
+
+	p.admitting.Lock()
+	defer p.admitting.Unlock()
+	b, _, err := p.measure(ctx)
+	if err != nil {
+		return "", nil, err
+	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	all, err := p.volumesLocked(ctx)
 	if err != nil {
 		return "", nil, err
 	}
-	total, err := p.capacity()
-	if err != nil {
-		return "", nil, err
-	}
-	before := p.promised(all)
+	b.promised = p.promised(all)
 	p.pending[id] = capacity
 	after := p.promised(all)
-	if after > before && after > total {
-		err = fmt.Errorf("%w: volumes would need %s, and it holds %s", ErrNoSpace, formatSize(after), formatSize(total))
-	} else if dir, err = p.dirLocked(ctx, id, true); err == nil && after > before {
+	if err = b.allow(after-b.promised, 0); err == nil {
+		dir, err = p.dirLocked(ctx, id, true)
+	}
+	if err == nil && after > b.promised {
 		p.reserved = after
 		err = p.sys.reserve(after)
 	}
@@ -162,7 +166,7 @@ type Reclaimed struct {
 }
 
 // Maintain grows the pool ahead of demand. If its headroom is in use nevertheless, Maintain deletes scheduled snapshots
-// and then the bases of deltas, and returns them. It must be called about once a second.
+// and then the bases of deltas, and returns them. It must be called again after MaintainInterval.
 func (p *Pool) Maintain(ctx context.Context) (deleted []Reclaimed, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -170,6 +174,10 @@ func (p *Pool) Maintain(ctx context.Context) (deleted []Reclaimed, err error) {
 		p.warning.Store("")
 		return nil, nil
 	}
+	if time.Since(p.exhausted) < time.Second {
+		return nil, nil
+	}
+
 	// Reserving the whole capacity lets every volume be overwritten once, even while no agent is running.
 	growErr := p.sys.reserve(p.reserved)
 	short, err := p.short()
@@ -180,26 +188,56 @@ func (p *Pool) Maintain(ctx context.Context) (deleted []Reclaimed, err error) {
 		p.reserved, p.listed = p.promised(all), time.Now()
 	}
 	err = errors.Join(err, p.dropSpares(short))
-	candidates := expendable(all)
-	if short {
-		p.largestFirst(all, candidates)
-	}
-	for _, r := range candidates {
-		if short && err == nil {
-			short, err = p.short()
-		}
-		if !short || err != nil {
-			break
-		}
-		if err = p.deleteLocked(filepath.Join(p.root, r.Volume), r.Snapshot.Name, false); err == nil {
-			deleted = append(deleted, r)
-		}
-	}
 	if short && err == nil {
-		short, err = p.short()
+		deleted, short, err = p.reclaimLocked(all)
+	}
+
+	err = errors.Join(listErr, err)
+	if short && err == nil {
+		p.exhausted = time.Now()
 	}
 	p.warning.Store(warning(short, growErr))
-	return deleted, errors.Join(listErr, err)
+	return deleted, err
+}
+
+// reclaimLocked deletes snapshots while the headroom is in use, and reports whether it still is.
+func (p *Pool) reclaimLocked(all []Volume) (deleted []Reclaimed, short bool, err error) {
+	candidates := expendable(all)
+	p.largestFirst(all, candidates)
+	for _, r := range append(candidates, p.outdatedBases(all)...) {
+		if short, err = p.short(); !short {
+			return deleted, false, err
+		}
+		if err := p.deleteLocked(filepath.Join(p.root, r.Volume), r.Snapshot.Name, false); err != nil {
+			return deleted, true, err
+		}
+		deleted = append(deleted, r)
+	}
+
+	short, err = p.short()
+	return deleted, short, err
+}
+
+// tightLocked reports whether overwriting the volumes would use the headroom.
+func (p *Pool) tightLocked() bool {
+	if p.root == "" {
+		return false
+	}
+	size, free, err := p.sys.usage()
+	return err == nil && free-p.reserved < headroom(size)
+}
+
+// MaintainInterval returns how long the next call of Maintain can wait, before a fast writer could fill the pool.
+func (p *Pool) MaintainInterval() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.tightLocked() {
+		return time.Second
+	}
+
+	const bytesPerMillisecond = 8 << 20 // writes take their space in bursts, before they reach the disk
+	_, free, _ := p.sys.usage()         // Maintain reports the error
+	return min(max(time.Duration(free/bytesPerMillisecond), 10), 1000) * time.Millisecond
 }
 
 // dropSpares deletes the spares that have expired, or all of them.

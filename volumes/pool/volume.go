@@ -356,6 +356,7 @@ func (p *Pool) moveToTrash(dir, trash string) error {
 		return err
 	}
 	p.reserved, p.listed = 0, time.Time{}
+	p.outdateLocked()
 	return p.rename(dir, trash)
 }
 

@@ -189,3 +189,19 @@ func TestNamesStayInsideThePool(t *testing.T) {
 		}
 	}
 }
+
+func TestSmallVolumeIsNearlyFull(t *testing.T) {
+	p := realPool(t, minImageSize)
+	root := p.create(vol, 16<<20)
+	for _, percent := range []uint64{88, 91} {
+		var st unix.Statfs_t
+		check(t, unix.Statfs(root, &st))
+		used := st.Blocks - st.Bfree
+		write(t, root, newID(), noise(1, int((used+st.Bavail)*percent/100-used)*blockSize))
+
+		usage, err := p.Usage(p.volume(vol))
+		if err != nil || usage.Full || usage.NearlyFull != (percent > 90) {
+			t.Errorf("at %d%%: got %+v, %v", percent, usage, err)
+		}
+	}
+}

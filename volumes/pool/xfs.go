@@ -34,6 +34,8 @@ type kernel struct {
 
 	root    string // directory of the volumes, once the pool is open
 	grownTo int64  // size of the image when its file system was last extended
+
+	overwritten int64 // space in a native pool that permanent snapshots no longer share with their volumes
 }
 
 func (k *kernel) image() string      { return filepath.Join(k.dir, "pool.img") }
@@ -166,7 +168,7 @@ func (k *kernel) limit() (int64, error) {
 	}
 	var current, limit int64
 	if k.native() {
-		limit = min(size, free+k.allocated())
+		limit = min(size, free+k.allocated()+k.overwritten)
 	} else {
 		var allocated int64
 		if info, err := os.Stat(k.image()); err == nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -59,12 +60,20 @@ func (p *Planner) inspectPool(n *state.Node, out *Findings) {
 		Condition:   state.ConditionStoragePoolFailing,
 		Suggestions: []state.Suggested{{Text: "List the volumes", Command: "drover volume list"}},
 	}
+	snapshotsMB, _ := strconv.ParseInt(n.Attributes[state.AttrStoragePoolSnapshots], 10, 64) // 0 if there are none
 	switch fault := n.Attributes[state.AttrStoragePoolFault]; {
 	case fault != "":
 		problem.What, problem.Why = "storage pool is impaired", sentence.From(fault)
 	case n.Resources.PoolMB == 0 && p.used[n.ID] > 0:
 		problem.What = "storage pool is unavailable"
 		problem.Why = sentence.From(cmp.Or(n.Attributes[state.AttrNoStoragePool], "the node did not report a reason"))
+	case p.free(n) < 0 && -p.free(n) <= snapshotsMB:
+		problem.What = "snapshots take space that volumes have reserved"
+		problem.Why = fmt.Sprintf("Volumes have reserved %d MiB, but manual and lost snapshots of %d MiB leave them "+
+			"%d MiB. Writes may fail as the volumes change. Delete snapshots on this node, or enlarge its pool.",
+			p.used[n.ID], snapshotsMB, n.Resources.PoolMB)
+		out.Warnings = slices.Insert(out.Warnings, 0, problem) // Inspect drops the last ones
+		return
 	case p.free(n) < 0:
 		problem.What = "storage pool is overcommitted"
 		problem.Why = fmt.Sprintf("Volumes have reserved %d MiB, but the pool provides %d MiB. Writes fail when it is "+

@@ -184,10 +184,15 @@ func Trouble(n *state.Node, needMB, usedMB int64) *state.VolumeTrouble {
 		return trouble
 	}
 	if free := n.Resources.PoolMB - usedMB; needMB > free {
+		var orSnapshots string
+		if n.Attributes[state.AttrStoragePoolSnapshots] != "" {
+			orSnapshots = ", delete snapshots"
+		}
 		return &state.VolumeTrouble{
 			Text: fmt.Sprintf("storage pool: requires %d MiB, %d of %d free", needMB, max(0, free),
 				n.Resources.PoolMB),
-			Remedy: "lower the capacity, delete or move other volumes, or enlarge the pool (client.storage_pool.size)",
+			Remedy: "lower the capacity, delete or move other volumes" + orSnapshots + ", or enlarge the pool " +
+				"(client.storage_pool.size)",
 		}
 	}
 	return nil

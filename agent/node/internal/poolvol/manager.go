@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -22,7 +23,7 @@ import (
 )
 
 const (
-	maintainInterval = time.Second
+	measureInterval = 30 * time.Second
 	// maxInitialPulls limits the concurrent transfers of whole volumes to one node.
 	maxInitialPulls = 2
 )
@@ -106,6 +107,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	m.mu.Lock()
 	m.start(func() { m.syncLoop(running) })
 	m.start(func() { m.maintainLoop(running) })
+	m.start(func() { m.measureLoop(running) })
 	m.start(func() { m.diskLoop(running) })
 	m.mu.Unlock()
 	<-ctx.Done()
@@ -145,6 +147,10 @@ func (m *Manager) Describe(ctx context.Context, n *state.Node) {
 	}
 	st := m.pool.Status(ctx)
 	n.Resources.PoolMB = st.Capacity >> 20
+	if mb := (st.Snapshots + 1<<20 - 1) >> 20; mb > 0 {
+		n.Resources.PoolMB = max(1, n.Resources.PoolMB-mb) // 0 means that there is no pool
+		n.Attributes[state.AttrStoragePoolSnapshots] = strconv.FormatInt(mb, 10)
+	}
 	m.counters.capacity.Store(st.Capacity)
 	m.counters.size.Store(st.Size)
 	m.counters.free.Store(st.Free)
@@ -156,9 +162,26 @@ func (m *Manager) Describe(ctx context.Context, n *state.Node) {
 	}
 }
 
+// measureLoop keeps the space of snapshots in the node's fingerprint up to date, until ctx is canceled.
+func (m *Manager) measureLoop(ctx context.Context) {
+	var last int64
+	for ctx.Err() == nil {
+		if size, err := m.pool.Measure(ctx); err == nil && size != last { // Describe reports the error
+			last = size
+			m.cfg.Changed()
+		}
+
+		select {
+		case <-ctx.Done():
+		case <-m.pool.Outdated():
+		case <-time.After(measureInterval):
+		}
+	}
+}
+
 func (m *Manager) maintainLoop(ctx context.Context) {
 	var warning, lastErr string
-	for pause.For(ctx, maintainInterval) == nil {
+	for pause.For(ctx, m.pool.MaintainInterval()) == nil {
 		deleted, err := m.pool.Maintain(ctx)
 		condition.ObserveWork(ctx, state.ConditionMaintenanceFailing, "maintain the storage pool", err)
 		for _, r := range deleted {

@@ -350,3 +350,29 @@ func TestReplicationIsRateLimited(t *testing.T) {
 		}
 	})
 }
+
+func TestSnapshotThatDoesNotFitStopsOnlyAMove(t *testing.T) {
+	a, b := newNode(t), newNode(t)
+	b.cfg.Pool.Size = 22 << 20 // 16.5 MiB without the headroom
+	b.restart()
+	data := make([]byte, 1<<20)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(data)
+	a.create("little")
+	a.takeSnapshot("small")
+	a.write(string(data))
+	a.takeSnapshot("large")
+
+	target := replicaOf(a, 1, 2)
+	target.Urgent = true
+	if st := b.give(target, hasProblem); st.Snapshot != "" || !strings.Contains(st.Problem, "large: not enough space") {
+		t.Errorf("the target of a move has the status %+v", st)
+	}
+
+	w := b.volumes[testID].worker
+	b.give(replicaOf(a, 1, 3), ready)
+	b.halt()
+	check(t, w.replicate(t.Context()))
+	if got := b.snapshots(); !slices.Equal(got, []string{"small"}) || w.replica.complete != "" {
+		t.Errorf("the replica has the snapshots %v, and confirms %q", got, w.replica.complete)
+	}
+}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/condition"
+	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/volumes/pool"
 )
 
@@ -31,6 +33,7 @@ type replicaState struct {
 	caughtUp bool
 	started  bool
 	complete string // ID of the snapshot with which the primary's history was last copied
+	noSpace  error  // why a manual snapshot was left out
 }
 
 // beReplica pulls the primary's changes if they are due.
@@ -40,6 +43,7 @@ func (w *worker) beReplica(ctx context.Context) (next time.Duration, err error) 
 		return 0, err
 	}
 	defer w.describeReplica()
+	condition.ObserveVolume(ctx, a.Key, "replicate all snapshots", w.replica.noSpace)
 	if a.PrimaryAddr == "" || a.Final != "" && a.Final == w.replica.complete {
 		return refreshInterval, nil
 	}
@@ -113,15 +117,26 @@ func replicationError(err error) error {
 // finishTransfer does what remains once the replica has the primary's present state.
 func (w *worker) finishTransfer(ctx context.Context, pulled pool.Pulled) error {
 	opts := pool.PullOptions{Progress: w.progress()}
-	if err := errors.Join(w.copyHistory(ctx, pulled.History, opts), w.refresh(ctx)); err != nil {
+	err := w.copyHistory(ctx, pulled.History, opts)
+
+	// A snapshot that does not fit prevents a move, but must not make the replica unusable for a failover.
+	var noSpace error
+	if moving := w.assignment.Urgent || w.assignment.Final != ""; !moving && errors.Is(err, pool.ErrNoSpace) {
+		noSpace, err = err, nil
+	}
+	if err := errors.Join(err, w.refresh(ctx)); err != nil {
 		return err
 	}
-	w.replica.complete = pulled.ID
+
+	w.replica.complete, w.replica.noSpace = pulled.ID, noSpace
+	if noSpace != nil {
+		w.replica.complete = ""
+	}
 	return w.compare(ctx)
 }
 
 // copyHistory gives the replica the primary's snapshots. It deletes a snapshot that a user has taken only if the same
-// primary had it before.
+// primary had it before. If such a snapshot does not fit, it copies the others and returns pool.ErrNoSpace.
 func (w *worker) copyHistory(ctx context.Context, theirs []pool.Snapshot, opts pool.PullOptions) error {
 	ids, ours := snapshotIDs(theirs), w.disk.History()
 	for _, s := range ours {
@@ -131,20 +146,24 @@ func (w *worker) copyHistory(ctx context.Context, theirs []pool.Snapshot, opts p
 			}
 		}
 	}
+
+	var noSpace error
 	have := snapshotIDs(ours)
 	for _, s := range slices.Backward(theirs) {
 		// A scheduled snapshot that was copied before has been deleted here to free space.
 		if slices.Contains(have, s.ID) || s.Kind == pool.Scheduled && w.onPrimary(s) {
 			continue
 		}
-		err := w.pool.PullHistory(ctx, w.id, s, w.source, opts)
-		deleted := errors.Is(err, api.ErrNotFound) // on the primary, since it was listed
-		if err != nil && !deleted && !(s.Kind == pool.Scheduled && errors.Is(err, pool.ErrNoSpace)) {
+		switch err := w.pool.PullHistory(ctx, w.id, s, w.source, opts); {
+		case err == nil, errors.Is(err, api.ErrNotFound): // deleted on the primary, since it was listed
+		case !errors.Is(err, pool.ErrNoSpace):
 			return err
+		case s.Kind != pool.Scheduled:
+			noSpace = err
 		}
 	}
 	w.record.History, w.record.HistoryOf = ids, w.assignment.Generation
-	return w.save(ctx)
+	return errs.First(w.save(ctx), noSpace)
 }
 
 // source requests a delta from the primary.

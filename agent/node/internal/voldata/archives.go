@@ -21,8 +21,6 @@ import (
 const (
 	// exportHandle starts the handles of the snapshots that are mounted for an export.
 	exportHandle = "export-"
-	// importPrefix starts the name of the snapshot that an import builds, and deletes once the volume has its contents.
-	importPrefix = "import"
 	// guardInterval is how often a transfer checks that it may continue.
 	guardInterval = time.Second
 	// maxDirectoryHeadroom limits the tenth of a file system that an import into a directory leaves free.
@@ -153,7 +151,7 @@ func (m *Manager) Import(ctx context.Context, req *api.VolumeDataRequest, r io.R
 // extractFunc extracts an archive into a directory.
 type extractFunc func(dir string, limits volumes.Limits) error
 
-// importImage builds a snapshot from the archive and restores it. It returns the snapshot of the previous contents.
+// importImage replaces a pool volume with the archive. It returns the snapshot of the previous contents.
 func (m *Manager) importImage(ctx context.Context, req *api.VolumeDataRequest, extract extractFunc) (string, error) {
 	p := m.Pools.Pool()
 	var owner volumes.Owner
@@ -165,7 +163,7 @@ func (m *Manager) importImage(ctx context.Context, req *api.VolumeDataRequest, e
 	}
 	v, err := p.Volume(ctx, req.PoolID)
 	if err == nil {
-		err = m.checkPinning(ctx, v, 0)
+		err = checkManualLimit(v)
 	}
 	if err != nil {
 		return "", err
@@ -173,23 +171,18 @@ func (m *Manager) importImage(ctx context.Context, req *api.VolumeDataRequest, e
 	if v.Mounted {
 		return "", fmt.Errorf("volume %s is %w", req.Key, pool.ErrBusy)
 	}
-	built, err := p.Build(ctx, req.PoolID, pool.Snapshot{Name: unusedName(importPrefix, time.Now(), v.Snapshots)},
-		func(dir string) error {
-			if err := owner.Apply(dir); err != nil { // unless the archive describes its root
-				return err
-			}
-			return extract(dir, volumes.Limits{Bytes: v.Capacity, Free: func() (int64, error) {
-				return m.available(ctx)
-			}})
-		})
-	if err != nil {
-		return "", err
+
+	fill := func(dir string) error {
+		if err := owner.Apply(dir); err != nil { // unless the archive describes its root
+			return err
+		}
+		return extract(dir, volumes.Limits{Bytes: v.Capacity, Free: func() (int64, error) { return m.available(ctx) }})
 	}
-	previous, err := m.restore(ctx, req, built.Name)
-	if deleteErr := p.DeleteSnapshot(context.WithoutCancel(ctx), req.PoolID, built.Name); deleteErr != nil {
-		m.Log.Warn("cannot delete the snapshot of an import", "volume", req.Key, "snapshot", built.Name, "error",
-			deleteErr)
-	}
+	var previous pool.Snapshot
+	err = p.Replace(ctx, req.PoolID, fill, func(install func(string) error) (err error) {
+		previous, err = m.replace(ctx, req, install)
+		return err
+	})
 	return previous.Name, err
 }
 

@@ -67,7 +67,9 @@ func (m *Manager) Snapshots(ctx context.Context, req *api.VolumeDataRequest) (ou
 		}
 	case api.VolumeRestoreSnapshot:
 		snapshots = make([]pool.Snapshot, 1)
-		snapshots[0], err = m.restore(ctx, req, req.Snapshot)
+		snapshots[0], err = m.replace(ctx, req, func(keepAs string) error {
+			return m.Pools.Pool().Restore(ctx, req.PoolID, req.Snapshot, keepAs)
+		})
 	default:
 		return nil, api.NewError(api.CodeInvalid, "", "unknown action %.50q", req.Action)
 	}
@@ -136,32 +138,31 @@ func unusedName(prefix string, now time.Time, taken []pool.Snapshot) string {
 	return name
 }
 
-// restore replaces a volume's contents with a snapshot, and returns the snapshot of its previous contents.
-func (m *Manager) restore(ctx context.Context, req *api.VolumeDataRequest,
-	name string) (previous pool.Snapshot, err error) {
+// replace calls install to replace a volume's contents, and returns the snapshot of its previous contents.
+func (m *Manager) replace(ctx context.Context, req *api.VolumeDataRequest,
+	install func(keepAs string) error) (previous pool.Snapshot, err error) {
 	p := m.Pools.Pool()
 	err = m.Pools.WithPrimary(req.PoolID, req.Generation, func(api.PoolAssignment) error {
 		v, err := p.Volume(ctx, req.PoolID)
 		if err != nil {
 			return err
 		}
-		if err := m.checkPinning(ctx, v, 0); err != nil {
+		if err := checkManualLimit(v); err != nil {
 			return err
 		}
 		previous = pool.Snapshot{Name: unusedName(req.KeepAs, time.Now(), v.Snapshots), Kind: pool.Manual,
 			Time: time.Now()}
-		return p.Restore(ctx, req.PoolID, name, previous.Name)
+		return install(previous.Name)
 	})
 	if err == nil {
-		m.Log.Info("replaced the contents of a volume", "volume", req.Key, "snapshot", name, "previous", previous.Name)
+		m.Log.Info("replaced the contents of a volume", "volume", req.Key, "snapshot", req.Snapshot,
+			"previous", previous.Name)
 	}
 	return previous, err
 }
 
-// checkPinning returns an error unless a volume may get another snapshot that is never deleted automatically. Such a
-// snapshot takes up to size bytes once the volume is overwritten, which must come neither from the pool's headroom nor
-// from the capacity of other volumes.
-func (m *Manager) checkPinning(ctx context.Context, v pool.Volume, size int64) error {
+// checkManualLimit returns an error if a volume has too many manual snapshots for another.
+func checkManualLimit(v pool.Volume) error {
 	manual := 0
 	for _, s := range v.Snapshots {
 		if s.Kind == pool.Manual {
@@ -172,36 +173,7 @@ func (m *Manager) checkPinning(ctx context.Context, v pool.Volume, size int64) e
 		return api.NewError(api.CodeConflict, "delete some with `drover volume snapshot delete`",
 			"the volume has %d manual snapshots, which is the limit", manual)
 	}
-	spare, err := m.available(ctx)
-	if err != nil {
-		return err
-	}
-	ids, err := m.Pools.Pool().Volumes(ctx)
-	for _, id := range ids {
-		if other, err := m.Pools.Pool().Volume(ctx, id); err == nil && id != v.ID {
-			spare -= max(0, other.Capacity-other.Used)
-			if size > 0 { // an upper bound must not block a restore or an import
-				spare -= rewriteCost(other)
-			}
-		}
-	}
-	if err == nil && spare < size {
-		return fmt.Errorf("%w: the snapshot may need %d MiB, and %d MiB are not reserved for other volumes; delete "+
-			"snapshots on the volume's node, or add disk space", pool.ErrNoSpace, size>>20, max(0, spare>>20))
-	}
-	return err
-}
-
-// rewriteCost returns an upper bound of the space that overwriting a volume's data takes, because snapshots that are
-// never deleted automatically share its blocks.
-func rewriteCost(v pool.Volume) int64 {
-	var kept int64
-	for _, s := range v.Snapshots {
-		if s.Kind == pool.Manual || s.Kind == pool.Lost {
-			kept += s.Used
-		}
-	}
-	return min(kept, v.Used)
+	return nil
 }
 
 // available returns how many bytes can be written to the pool before its headroom is in use.

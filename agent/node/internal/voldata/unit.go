@@ -44,8 +44,10 @@ func (m *Manager) take(ctx context.Context, id string, generation uint64, prefix
 
 		if s.Kind == pool.Manual {
 			s.For = id
-			if err := m.checkUnitPinning(ctx, unit); err != nil {
-				return err
+			for _, v := range unit {
+				if err := checkManualLimit(v); err != nil {
+					return err
+				}
 			}
 		}
 		s.Name = cmp.Or(s.Name, unusedName(prefix, time.Now(), existing))
@@ -56,18 +58,6 @@ func (m *Manager) take(ctx context.Context, id string, generation uint64, prefix
 		return err
 	})
 	return s, err
-}
-
-// checkUnitPinning calls checkPinning for a snapshot of each volume.
-func (m *Manager) checkUnitPinning(ctx context.Context, unit []pool.Volume) error {
-	var size int64
-	for _, v := range unit {
-		size += v.Used
-		if err := m.checkPinning(ctx, v, size); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 func named(all []pool.Snapshot, name string) (pool.Snapshot, bool) {
