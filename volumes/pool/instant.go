@@ -70,6 +70,15 @@ func (p *Pool) Latest(ctx context.Context, ids []string) (map[string]Snapshot, e
 
 // ClaimSnapshot sets Snapshot.For to the snapshot's own volume.
 func (p *Pool) ClaimSnapshot(ctx context.Context, id, name string) error {
+	return p.editSnapshot(ctx, id, name, func(s *Snapshot) { s.For = id })
+}
+
+// SetRetention sets Snapshot.Retention.
+func (p *Pool) SetRetention(ctx context.Context, id, name string, r Retention) error {
+	return p.editSnapshot(ctx, id, name, func(s *Snapshot) { s.Retention = r })
+}
+
+func (p *Pool) editSnapshot(ctx context.Context, id, name string, edit func(*Snapshot)) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	dir, err := p.dirLocked(ctx, id, false)
@@ -81,7 +90,7 @@ func (p *Pool) ClaimSnapshot(ctx context.Context, id, name string) error {
 		return err
 	}
 
-	s.For = id
+	edit(&s)
 	data, err := json.Marshal(s)
 	if err != nil {
 		return err

@@ -40,6 +40,15 @@ type Snapshot struct {
 	Damaged  bool      `json:",omitempty"` // it was taken before a repair of the file system
 	Capacity int64     `json:"-"`
 	Used     int64     `json:"-"` // disk space, including the blocks that it shares
+
+	Retention Retention `json:",omitzero"`
+}
+
+// Retention is what the caller needs to expire a scheduled snapshot. It is replicated with the snapshot.
+type Retention struct {
+	Keep    int    // of its schedule; 0 if unknown
+	Restore uint64 `json:",omitempty"` // the cluster's restore generation in which Keep applied
+	Held    bool   `json:",omitempty"` // a restore has lowered Keep, so the snapshot does not expire
 }
 
 func snapshotDir(dir string) string { return filepath.Join(dir, "snapshots") }

@@ -216,18 +216,18 @@ func errorText(err error) string {
 }
 
 // Primaries returns the assignments of the volumes that tasks could use, sorted by ID. Each has the snapshot schedules
-// of its whole unit.
-func (m *Manager) Primaries() (all []api.PoolAssignment) {
+// of its whole unit. restore is the cluster's restore generation that they are from.
+func (m *Manager) Primaries() (all []api.PoolAssignment, restore uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, id := range slices.Sorted(maps.Keys(m.volumes)) {
 		if v := m.volumes[id]; v.checkWritable() == nil {
 			a := v.assignment.PoolAssignment
 			a.Policy.Snapshots = v.unitSchedules()
-			all = append(all, a)
+			all, restore = append(all, a), v.assignment.restore
 		}
 	}
-	return all
+	return all, restore
 }
 
 // WithPrimary calls do while a volume cannot be mounted, sealed or handed over. It fails unless this node is the

@@ -135,16 +135,12 @@ func (w *worker) finishTransfer(ctx context.Context, pulled pool.Pulled) error {
 	return w.compare(ctx)
 }
 
-// copyHistory gives the replica the primary's snapshots. It deletes a snapshot that a user has taken only if the same
-// primary had it before. If such a snapshot does not fit, it copies the others and returns pool.ErrNoSpace.
+// copyHistory gives the replica the primary's snapshots. If a manual one does not fit, it copies the others and returns
+// pool.ErrNoSpace.
 func (w *worker) copyHistory(ctx context.Context, theirs []pool.Snapshot, opts pool.PullOptions) error {
-	ids, ours := snapshotIDs(theirs), w.disk.History()
-	for _, s := range ours {
-		if !slices.Contains(ids, s.ID) && (s.Kind == pool.Scheduled || w.onPrimary(s)) {
-			if err := w.pool.DeleteSnapshot(ctx, w.id, s.Name); err != nil && !errors.Is(err, pool.ErrNotFound) {
-				return err
-			}
-		}
+	ours := w.disk.History()
+	if err := w.followRetention(ctx, ours, theirs); err != nil {
+		return err
 	}
 
 	var noSpace error
@@ -162,8 +158,27 @@ func (w *worker) copyHistory(ctx context.Context, theirs []pool.Snapshot, opts p
 			noSpace = err
 		}
 	}
-	w.record.History, w.record.HistoryOf = ids, w.assignment.Generation
+	w.record.History, w.record.HistoryOf = snapshotIDs(theirs), w.assignment.Generation
 	return errs.First(w.save(ctx), noSpace)
+}
+
+// followRetention deletes the snapshots that the primary has deleted, and copies the retention of the others. It
+// deletes a snapshot that a user has taken only if the same primary had it before.
+func (w *worker) followRetention(ctx context.Context, ours, theirs []pool.Snapshot) error {
+	ids := snapshotIDs(theirs)
+	for _, s := range ours {
+		var err error
+		switch i := slices.Index(ids, s.ID); {
+		case i >= 0 && theirs[i].Retention != s.Retention:
+			err = w.pool.SetRetention(ctx, w.id, s.Name, theirs[i].Retention)
+		case i < 0 && (s.Kind == pool.Scheduled || w.onPrimary(s)):
+			err = w.pool.DeleteSnapshot(ctx, w.id, s.Name)
+		}
+		if err != nil && !errors.Is(err, pool.ErrNotFound) {
+			return err
+		}
+	}
+	return nil
 }
 
 // source requests a delta from the primary.

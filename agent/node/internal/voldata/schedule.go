@@ -62,23 +62,41 @@ func history(s state.SnapshotSchedule, all []pool.Snapshot) (taken []pool.Snapsh
 	return taken
 }
 
-// expired returns the names of the snapshots that their schedules no longer keep. The snapshots of a schedule that was
-// removed do not expire. Those dated after now are not counted, or they would displace every new one.
-func expired(schedules []state.SnapshotSchedule, all []pool.Snapshot, now time.Time) (names []string) {
-	keep := map[string]int{}
-	for _, s := range schedules {
-		keep[scheduleName(s)] = max(keep[scheduleName(s)], s.Keep, 1)
+// retention returns a snapshot's retention under the present one of its schedule, which had count snapshots. A restore
+// of the cluster that lowers Keep holds the existing snapshots, until a user changes it.
+func retention(old, present pool.Retention, count int) pool.Retention {
+	if old.Restore == present.Restore {
+		present.Held = old.Held && old.Keep == present.Keep
+	} else {
+		present.Held = old.Held || present.Keep < cmp.Or(old.Keep, count) // older agents record nothing
 	}
-	for _, s := range slices.Backward(byTime(all)) {
-		switch left, scheduled := keep[s.Schedule]; {
-		case s.Kind != pool.Scheduled || !scheduled || s.Time.After(now):
-		case left > 0:
-			keep[s.Schedule]--
+	return present
+}
+
+// expired returns the names of the snapshots in a schedule's history that it no longer keeps. Those dated after now are
+// not counted, or they would displace every new one.
+func expired(taken []pool.Snapshot, keep int, now time.Time) (names []string) {
+	keep = max(keep, 1)
+	for _, s := range slices.Backward(taken) {
+		switch {
+		case s.Retention.Held || s.Time.After(now):
+		case keep > 0:
+			keep--
 		default:
 			names = append(names, s.Name)
 		}
 	}
 	return names
+}
+
+// keepOf returns the highest Keep of the schedules that take the same snapshots as s.
+func keepOf(s state.SnapshotSchedule, all []state.SnapshotSchedule) int {
+	for _, other := range all {
+		if scheduleName(other) == scheduleName(s) {
+			s.Keep = max(s.Keep, other.Keep)
+		}
+	}
+	return s.Keep
 }
 
 // scheduleState is what the node remembers of one schedule of one volume.
@@ -88,7 +106,9 @@ type scheduleState struct {
 	retryAt time.Time
 	err     error // result of the last attempt
 	loaded  bool  // last includes the snapshots on disk
-	keep    int   // the Keep with which the snapshots were last pruned
+
+	wanted pool.Retention // according to the assignment
+	pruned pool.Retention // with which the snapshots were last pruned
 }
 
 // Run takes and deletes scheduled snapshots until ctx is canceled.
@@ -96,10 +116,12 @@ func (m *Manager) Run(ctx context.Context) error {
 	states := map[[2]string]*scheduleState{}
 	for {
 		current := map[[2]string]*scheduleState{}
-		for _, a := range m.Pools.Primaries() {
+		primaries, restore := m.Pools.Primaries()
+		for _, a := range primaries {
 			for _, s := range a.Policy.Snapshots {
 				key := [2]string{a.ID, scheduleName(s)}
 				current[key] = cmp.Or(states[key], &scheduleState{since: time.Now().Round(0)})
+				current[key].wanted = pool.Retention{Keep: keepOf(s, a.Policy.Snapshots), Restore: restore}
 				m.runSchedule(ctx, &a, s, current[key])
 				condition.ObserveVolume(ctx, a.Key, "take the snapshot scheduled as "+scheduleName(s), current[key].err)
 			}
@@ -144,22 +166,46 @@ func (m *Manager) advance(ctx context.Context, a *api.PoolAssignment, s state.Sn
 		return err
 	}
 	if take {
-		if err := m.takeScheduled(ctx, a.ID, a.Generation, s, now); err != nil {
+		if err := m.takeScheduled(ctx, a.ID, a.Generation, s, st.wanted, now); err != nil {
 			return err
 		}
-		st.last, st.keep = now, 0
+		st.last, st.pruned = now, pool.Retention{}
 	}
-	if st.keep == s.Keep {
-		return nil
+
+	if st.pruned != st.wanted {
+		if err := m.prune(ctx, a.ID, s, st.wanted); err != nil {
+			return err
+		}
+		st.pruned = st.wanted
 	}
-	v, err := p.Volume(ctx, a.ID)
-	for _, name := range expired(a.Policy.Snapshots, v.Snapshots, time.Now()) {
-		if deleteErr := p.DeleteSnapshot(ctx, a.ID, name); !errors.Is(deleteErr, pool.ErrNotFound) {
-			err = errors.Join(err, deleteErr)
+	return nil
+}
+
+// prune updates the retention of a schedule's snapshots, and deletes those that have expired.
+func (m *Manager) prune(ctx context.Context, id string, s state.SnapshotSchedule, present pool.Retention) error {
+	p := m.Pools.Pool()
+	v, err := p.Volume(ctx, id)
+	note := func(e error) {
+		if !errors.Is(e, pool.ErrNotFound) { // the pool may have needed its space
+			err = errors.Join(err, e)
 		}
 	}
-	if err == nil {
-		st.keep = s.Keep
+
+	taken, earlier := history(s, v.Snapshots), 0
+	for _, snapshot := range taken {
+		if snapshot.Retention != present {
+			earlier++
+		}
+	}
+	for i, old := range taken {
+		taken[i].Retention = retention(old.Retention, present, earlier)
+		if taken[i].Retention != old.Retention {
+			note(p.SetRetention(ctx, id, old.Name, taken[i].Retention))
+		}
+	}
+
+	for _, name := range expired(taken, present.Keep, time.Now()) {
+		note(p.DeleteSnapshot(ctx, id, name))
 	}
 	return err
 }

@@ -54,11 +54,33 @@ func TestExpired(t *testing.T) {
 		by(state.SnapshotSchedule{Every: time.Minute}, "of-a-removed-schedule"),
 		by(nightly, "n1"), by(hourly, "h1"), by(nightly, "n2"), by(hourly, "h2"), by(hourly, "h3"),
 	}
-	if got := expired([]state.SnapshotSchedule{hourly, nightly}, all, now); !slices.Equal(got, []string{"h1", "n1"}) {
+	got := slices.Concat(expired(history(hourly, all), 2, now), expired(history(nightly, all), 1, now))
+	if !slices.Equal(got, []string{"h1", "n1"}) {
 		t.Errorf("got %v", got)
 	}
-	if got := expired([]state.SnapshotSchedule{{Every: time.Hour, Keep: 3}, hourly}, all, now); got != nil {
+	if got := keepOf(hourly, []state.SnapshotSchedule{{Every: time.Hour, Keep: 3}, hourly}); got != 3 {
 		t.Errorf("the larger of two equal schedules must apply, got %v", got)
+	}
+}
+
+func TestOnlyARestoreHoldsSnapshots(t *testing.T) {
+	type r = pool.Retention
+	for name, c := range map[string]struct {
+		old, present r
+		want         bool
+	}{
+		"lowered by a user":      {r{Keep: 7}, r{Keep: 2}, false},
+		"lowered by a restore":   {r{Keep: 7}, r{Keep: 6, Restore: 1}, true},
+		"unchanged by a restore": {r{Keep: 2}, r{Keep: 2, Restore: 1}, false},
+		"later":                  {r{Keep: 2, Restore: 1, Held: true}, r{Keep: 2, Restore: 1}, true},
+		"a second restore":       {r{Keep: 2, Restore: 1, Held: true}, r{Keep: 3, Restore: 2}, true},
+		"changed afterwards":     {r{Keep: 2, Restore: 1, Held: true}, r{Keep: 3, Restore: 1}, false},
+		"unknown, too many":      {r{}, r{Keep: 4, Restore: 1}, true},
+		"unknown, within keep":   {r{}, r{Keep: 5, Restore: 1}, false},
+	} {
+		if got := retention(c.old, c.present, 5); got.Held != c.want {
+			t.Errorf("%s: got %+v", name, got)
+		}
 	}
 }
 
@@ -72,7 +94,7 @@ func TestRetentionIgnoresOrderOfArrival(t *testing.T) {
 		at("future", time.Hour), at("c", -time.Hour), at("b", -2*time.Hour), at("a", -3*time.Hour), at("d", 0),
 	}
 
-	if got := expired([]state.SnapshotSchedule{hourly}, all, now); !slices.Equal(got, []string{"b", "a"}) {
+	if got := expired(history(hourly, all), 2, now); !slices.Equal(got, []string{"b", "a"}) {
 		t.Errorf("got %v, want [b a]", got)
 	}
 }

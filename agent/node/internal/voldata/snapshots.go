@@ -28,8 +28,9 @@ const (
 // Pools gives access to the node's pool volumes.
 type Pools interface {
 	Pool() *pool.Pool
-	// Primaries returns the volumes of which this node is the primary, unless they are sealed for a move.
-	Primaries() []api.PoolAssignment
+	// Primaries returns the volumes of which this node is the primary, unless they are sealed for a move, and the
+	// cluster's restore generation.
+	Primaries() (all []api.PoolAssignment, restore uint64)
 	// WithPrimary calls do while the node remains such a primary, of that generation. Otherwise it returns an error.
 	WithPrimary(id string, generation uint64, do func(api.PoolAssignment) error) error
 	// WithUnit does the same for a volume and those that are written together with it.

@@ -70,7 +70,8 @@ func named(all []pool.Snapshot, name string) (pool.Snapshot, bool) {
 // deleteSnapshot deletes a snapshot, and those of other volumes that exist only because it was requested.
 func (m *Manager) deleteSnapshot(ctx context.Context, id, name string) error {
 	p := m.Pools.Pool()
-	for _, a := range m.Pools.Primaries() {
+	primaries, _ := m.Pools.Primaries()
+	for _, a := range primaries {
 		v, _ := p.Volume(ctx, a.ID) // an unreadable volume keeps its snapshots
 		if s, ok := named(v.Snapshots, name); ok && s.For == id && a.ID != id {
 			if err := p.DeleteSnapshot(ctx, a.ID, name); err != nil && !errors.Is(err, pool.ErrNotFound) {
@@ -83,7 +84,7 @@ func (m *Manager) deleteSnapshot(ctx context.Context, id, name string) error {
 
 // takeScheduled takes a snapshot that is due, unless it has been taken with another volume of the unit.
 func (m *Manager) takeScheduled(ctx context.Context, id string, generation uint64, s state.SnapshotSchedule,
-	now time.Time) error {
+	r pool.Retention, now time.Time) error {
 	v, err := m.Pools.Pool().Volume(ctx, id)
 	if err != nil {
 		return err
@@ -94,7 +95,7 @@ func (m *Manager) takeScheduled(ctx context.Context, id string, generation uint6
 		}
 	}
 
-	snapshot := pool.Snapshot{Kind: pool.Scheduled, Schedule: scheduleName(s), Time: now}
+	snapshot := pool.Snapshot{Kind: pool.Scheduled, Schedule: scheduleName(s), Time: now, Retention: r}
 	_, err = m.take(ctx, id, generation, scheduledPrefix, snapshot)
 	return err
 }
