@@ -27,7 +27,7 @@ type VolumeAdoptRequest struct {
 func volumeRecoveryRoutes() []Route {
 	return []Route{
 		{
-			Name: "volume.orphans", Method: get, Path: "/v1/operator/orphans",
+			Name: "operator.orphans", Method: get, Path: "/v1/operator/orphans",
 			Capability: CapOperatorRead, Where: AtLeader, Response: reflect.TypeFor[[]OrphanedImage](),
 			Doc: "list the images in the storage pools of ready nodes that belong to no volume",
 		},
@@ -48,7 +48,7 @@ func volumeRecoveryRoutes() []Route {
 
 // OrphanedImages lists the images that belong to no volume. The copies of one are ordered from newest to oldest.
 func (c *Client) OrphanedImages(ctx context.Context, q QueryOptions) ([]OrphanedImage, QueryMeta, error) {
-	return readInto[[]OrphanedImage](ctx, c, "volume.orphans", "", q, nil)
+	return readInto[[]OrphanedImage](ctx, c, "operator.orphans", "", q, nil)
 }
 
 // AdoptVolume creates a pool volume from the orphaned image with its name.

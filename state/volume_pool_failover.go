@@ -140,8 +140,8 @@ func (s *Snapshot) FailsOverWith(v *Volume, nodeID string) []*Volume {
 	})
 }
 
-// justFollowed reports whether a working volume has recently failed over together with another. A script that fails over
-// one volume after the other then succeeds.
+// justFollowed reports whether a working volume has recently failed over together with another. A script that fails
+// over one volume after the other then succeeds.
 func (s *Snapshot) justFollowed(v *Volume) bool {
 	const within = 10 * time.Minute
 	f := v.Pool.LastFailover

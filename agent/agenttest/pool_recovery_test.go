@@ -76,7 +76,7 @@ func TestLostPoolVolumeWaitsForItsData(t *testing.T) {
 				if run, _, _ := j.await(2, time.Minute); (len(run.found) == 0) != (remedy == "allow-empty") {
 					t.Errorf("the task found %d rows", len(run.found))
 				}
-				j.volume("set to the job's replicas", func(v *api.VolumeView) bool { return v.Pool.Policy.Replicas == 1 })
+				j.volume("configured", func(v *api.VolumeView) bool { return v.Pool.Policy.Replicas == 1 })
 			})
 		})
 	}

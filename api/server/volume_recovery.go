@@ -68,7 +68,7 @@ func (c *call) chooseOrphan(copies []api.OrphanedImage, nodeID string) (*api.Orp
 		return nil, api.NewError(api.CodeConflict, list+", and choose one with --id",
 			"several former volumes had the name %s", c.id())
 	case nodeID == "" && !copies[0].Primary:
-		return nil, api.NewError(api.CodeConflict, "start the node that was its primary, or accept the loss with --node",
+		return nil, api.NewError(api.CodeConflict, "start its former primary, or accept the loss with --node",
 			"the newest copy of volume %s, on node %s, is a replica, which may lack the latest writes", c.id(),
 			copies[0].NodeName)
 	}

@@ -60,7 +60,7 @@ func volumeHandlers() handlers {
 		"volume.convert":  withBody(convertVolume),
 		"volume.failover": withBody(failoverVolume),
 
-		"volume.orphans":     respond(listOrphans),
+		"operator.orphans":   respond(listOrphans),
 		"volume.adopt":       withBody(adoptVolume),
 		"volume.allow-empty": respond(allowEmptyVolume),
 

@@ -111,7 +111,8 @@ func (d *Disk) Volumes(ctx context.Context) (all []DiskVolume, err error) {
 // clone returns an unnamed clone of a snapshot or, for "", of the volume's newest data.
 func (d *Disk) clone(ctx context.Context, v Volume, snapshot string) (*os.File, error) {
 	dir := filepath.Join(d.p.root, v.ID)
-	if newest, _ := v.newest(); snapshot == "" && !v.Primary {
+	if snapshot == "" && !v.Primary {
+		newest, _ := v.newest()
 		snapshot = newest.Name
 	}
 

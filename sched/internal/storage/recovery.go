@@ -26,7 +26,8 @@ func (i inspector) reportAwaitedData() {
 // lastResort returns the way out for an unavailable volume of which no other node has data, or "".
 func (i inspector) lastResort() string {
 	elsewhere := func(m state.PoolMember) bool { return m.NodeID != i.v.NodeID && m.HasData() }
-	if _, lost := i.snap.PrimaryLost(i.v); !lost || !i.v.Pool.Created || slices.ContainsFunc(i.v.Pool.Members, elsewhere) {
+	_, lost := i.snap.PrimaryLost(i.v)
+	if !lost || !i.v.Pool.Created || slices.ContainsFunc(i.v.Pool.Members, elsewhere) {
 		return ""
 	}
 	return " If its data is lost for good, delete it with --force, create it again and import a backup; its jobs " +
