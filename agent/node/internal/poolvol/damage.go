@@ -12,9 +12,10 @@ import (
 )
 
 const (
-	// diskInterval is how often the pool's disk is tested, and diskTimeout how long it may take to respond.
+	// diskInterval is how often the pool's disk is tested, and diskTimeout how long it may take to respond. Both count
+	// towards the loss of a failover, so they must fit into the default of max_loss.
 	diskInterval = 5 * time.Second
-	diskTimeout  = 2 * time.Minute
+	diskTimeout  = 45 * time.Second
 
 	// repairRetry is the delay after a failed repair.
 	repairRetry = 5 * time.Minute

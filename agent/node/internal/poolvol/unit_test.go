@@ -242,3 +242,10 @@ func TestSnapshotsCoverTheUnit(t *testing.T) {
 		want(fmt.Sprint(kept, kept, kept))
 	})
 }
+
+func TestHungDiskIsReportedWithinMaxLoss(t *testing.T) {
+	policy := state.VolumePolicy{ReplicationInterval: time.Second}
+	if loss := policy.Interval() + diskInterval + diskTimeout + busyWait; loss > policy.LossLimit() {
+		t.Errorf("a failover could lose %s, and only %s are allowed", loss, policy.LossLimit())
+	}
+}
