@@ -22,7 +22,18 @@ func suggestUnitRestore(ctx context.Context, a *cli.App, c *api.Client, name, sn
 	all, _, _ := c.Volumes(ctx, api.QueryOptions{}) // only adds details
 	for _, o := range all {
 		if o.Pool != nil && o.Pool.ID != v.Pool.ID && slices.Contains(v.Pool.Primary().Status.Unit, o.Pool.ID) {
-			fmt.Fprintln(a.Err, " ", suggest.Command("volume restore", o.Namespace, o.Name, snapshot))
+			list, _ := c.VolumeSnapshots(ctx, o.Name, api.QueryOptions{}) // the suggested command shows the error
+			fmt.Fprintln(a.Err, " ", restoreAdvice(o.Namespace, o.Name, snapshot, list))
 		}
 	}
+}
+
+// restoreAdvice returns the command that restores a snapshot, if the volume's list has it. list may be nil.
+func restoreAdvice(namespace, name, snapshot string, list *api.VolumeSnapshots) string {
+	same := func(s api.VolumeSnapshot) bool { return s.Name == snapshot }
+	if list != nil && slices.ContainsFunc(list.Snapshots, same) {
+		return suggest.Command("volume restore", namespace, name, snapshot)
+	}
+	return fmt.Sprintf("Found no snapshot of that name for volume %q. Look for one of the same state: %s", name,
+		suggest.Command("volume snapshot list", namespace, name))
 }
