@@ -19,6 +19,8 @@ type poolLedger struct {
 	created   map[string]createdVolume      // by key
 	writers   map[string]placedWriters      // by key
 
+	running map[string][]state.VolumeWriter // cache of Snapshot.PrimaryWriters, by key
+
 	relocating []string // keys of the volumes that are assumed to be on the node being considered
 	predicts   bool     // volumes on a draining node are assumed to move wherever they can
 }
@@ -47,6 +49,7 @@ func (jl *jobLayout) ledger() *poolLedger {
 		l.snap, l.used = jl.snap, jl.snap.PoolUsage()
 		l.charged, l.created = map[string]int{}, map[string]createdVolume{}
 		l.templates, l.writers = map[poolRequest]*state.Volume{}, map[string]placedWriters{}
+		l.running = map[string][]state.VolumeWriter{}
 	}
 	return jl.pools
 }
@@ -129,6 +132,24 @@ func (jl *jobLayout) placedWriterTrouble(spec *groupSpec, r *state.VolumeRequest
 	return nil
 }
 
+// primaryWriterTrouble returns the conflict between a request and another slot's writer on the primary node, or nil.
+// It explains a rejection by any other node better than the volume's location does.
+func (jl *jobLayout) primaryWriterTrouble(spec *groupSpec, r *state.VolumeRequest, index int) *state.VolumeTrouble {
+	v, exclusive := storage.Written(jl.snap, spec.job, spec.group, r, index)
+	if v == nil || jl.snap.PrimaryFault(v) != "" {
+		return nil
+	}
+
+	cache := jl.ledger().running
+	if _, known := cache[v.Key()]; !known {
+		cache[v.Key()] = jl.snap.PrimaryWriters(v)
+	}
+	others := slices.DeleteFunc(slices.Clone(cache[v.Key()]), func(w state.VolumeWriter) bool {
+		return w.Alloc.JobID == spec.job.ID && w.Alloc.TaskGroup == spec.group.Name && w.Alloc.Index == index
+	})
+	return jl.snap.WriterTrouble(spec.job.Namespace, v.Key(), exclusive, others)
+}
+
 // newVolumesReason returns why the volumes that an allocation would create cannot be on a node, or nil.
 func newVolumesReason(spec *groupSpec, n *candidateNode) reason {
 	var capacity int64
@@ -182,8 +203,14 @@ func poolReason(spec *groupSpec, r *state.VolumeRequest, n *candidateNode) (why 
 		if why, decided := relocationReason(spec, v, n); decided {
 			return why, true
 		}
+		if trouble := n.layout.primaryWriterTrouble(spec, r, index); trouble != nil {
+			return asReason(trouble), true
+		}
 	}
 	trouble := snap.VolumeTrouble(n.node, keyOf(spec.job), spec.group.Name, index, r, n.stopped...)
+	if trouble == nil {
+		trouble = storage.ReservedTrouble(snap, spec.job, spec.group, r, index)
+	}
 	return asReason(cmp.Or(trouble, n.layout.placedWriterTrouble(spec, r, index))), true
 }
 

@@ -189,6 +189,7 @@ func (s *Snapshot) lastWriteByNode(v *Volume, date int64) int64 {
 	for a := range s.AllocsByNode(n.ID) {
 		switch {
 		case a.TerminalClient() || !s.usesImage(a, v.Key()):
+		case s.meta.Level >= copiesLevel && len(s.appendWriter(nil, a, v.Key())) == 0: // it only reads
 		case s.Fenced(a):
 			last = max(last, s.Date(a.DesiredTime))
 		default:

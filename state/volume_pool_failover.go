@@ -152,7 +152,7 @@ func (s *Snapshot) justFollowed(v *Volume) bool {
 }
 
 // FailoverTarget returns the ID of the node that an operator's failover uses by default, or "". Among the nodes with
-// the most volumes of the allocation, it has the most recent data.
+// the most volumes of the allocation, if possible at one instant, it has the most recent data.
 func (s *Snapshot) FailoverTarget(v *Volume) (nodeID string) {
 	if s.justFollowed(v) {
 		return v.NodeID
@@ -164,11 +164,19 @@ func (s *Snapshot) FailoverTarget(v *Volume) (nodeID string) {
 	}
 
 	var newest *PoolMember
-	most := -1
+	best := -1
 	for _, m := range v.Pool.Replicas() {
 		usable := s.intact(m) || legacy && m.Verified() && s.ownState(m) != CopyOffline
-		if count := len(s.FailsOverWith(v, m.NodeID)); usable && (count > most || count == most && m.Newer(newest)) {
-			newest, nodeID, most = m, m.NodeID, count
+		if !usable {
+			continue
+		}
+
+		rank := 2 * len(s.FailsOverWith(v, m.NodeID))
+		if rank > 0 && s.Node(m.NodeID).Level >= copiesLevel { // an older agent replicates each volume separately
+			rank++
+		}
+		if rank > best || rank == best && m.Newer(newest) {
+			newest, nodeID, best = m, m.NodeID, rank
 		}
 	}
 	return nodeID

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -68,7 +69,7 @@ func (p *Planner) failoverNodes(u *unit) (nodes []*state.Node, outlook string) {
 		})
 		if len(nodes) == 0 {
 			return nil, fmt.Sprintf("It does not fail over automatically, because that could lose more than "+
-				"max_loss, which is %s.", v.Pool.Policy.LossLimit())
+				"max_loss, which is %s for %s.", v.Pool.Policy.LossLimit(), u.nameOf(v))
 		}
 	}
 	return nodes, ""
@@ -110,10 +111,11 @@ func (p *Planner) manualReason(u *unit) string {
 	return ""
 }
 
-// moveToFit starts to move a unit that has failed over to a node on which its job cannot start.
+// moveToFit starts to move a unit that has failed over to a node on which its job cannot start. It leaves a split
+// unit to the operator, because the job would start on volumes of different instants.
 func (p *Planner) moveToFit(u *unit) *state.ChangePoolVolumes {
 	f, last := u.volumes[0].Pool.LastFailover, u.volumes[0].Pool.LastMove
-	if f == nil || f.To != u.nodeID() || time.Duration(p.date()-f.Time) > fitWithin {
+	if f == nil || u.split || f.To != u.nodeID() || time.Duration(p.date()-f.Time) > fitWithin {
 		return nil
 	}
 
@@ -136,7 +138,8 @@ func (p *Planner) moveToFit(u *unit) *state.ChangePoolVolumes {
 	return p.command(state.PoolStartMove, target.ID, state.MoveToFit, u.volumes...)
 }
 
-// replicaNodes returns the ready nodes with verified replicas of all volumes of a unit, most recent data first.
+// replicaNodes returns the ready nodes with verified replicas of all volumes of a unit: first those that have them at
+// one instant, then those with the most recent data.
 func (p *Planner) replicaNodes(u *unit) (nodes []*state.Node) {
 	first := u.volumes[0].Pool
 	for _, m := range first.Replicas() {
@@ -145,7 +148,8 @@ func (p *Planner) replicaNodes(u *unit) (nodes []*state.Node) {
 		}
 	}
 	slices.SortStableFunc(nodes, func(a, b *state.Node) int {
-		return prefer(first.Member(a.ID).Newer(first.Member(b.ID)), first.Member(b.ID).Newer(first.Member(a.ID)))
+		x, y := first.Member(a.ID), first.Member(b.ID)
+		return cmp.Or(prefer(!u.separates(a), !u.separates(b)), prefer(x.Newer(y), y.Newer(x)))
 	})
 	return nodes
 }

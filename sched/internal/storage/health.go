@@ -106,6 +106,7 @@ func (i inspector) inspect() {
 	}
 	i.inspectLastFailover()
 	i.inspectDamage()
+	i.inspectInstant()
 }
 
 // finding returns a problem of the volume that suggests its status command.
@@ -143,8 +144,13 @@ func (i inspector) reportFault(fault string) {
 		if m := i.v.Pool.Member(i.snap.FailoverTarget(i.v)); m != nil {
 			loss := i.snap.ReplicaLoss(i.v, m, i.date())
 			why += " Replication is asynchronous: a failover loses " + lostWrites(loss.Since, loss.AtMost) + "."
-			suggestions = append(suggestions,
-				i.suggest("Continue on a replica now, without the latest writes", "failover"))
+			if other := i.leftBehind(m.NodeID); other != nil {
+				why += fmt.Sprintf(" Node %s has a replica of it, but not of %s, so its job could not start there.",
+					i.nodeName(m.NodeID), i.u.nameOf(other))
+			} else {
+				suggestions = append(suggestions,
+					i.suggest("Continue on a replica now, without the latest writes", "failover"))
+			}
 		}
 	}
 
@@ -270,7 +276,7 @@ func (i inspector) inspectReplicas() {
 
 // inspectRoom warns if the volume's jobs could not continue on any node that has a replica.
 func (i inspector) inspectRoom() {
-	if i.u.moving() || i.fault(i.u) != "" {
+	if i.u.moving() || i.u.split || i.fault(i.u) != "" {
 		return
 	}
 
@@ -356,4 +362,11 @@ func (i inspector) inspectLastFailover() {
 		why += fmt.Sprintf(" If node %s returns, it keeps them in snapshot %s.", i.nodeName(f.From), f.Snapshot)
 	}
 	i.warn("volume may have lost writes in a failover", why)
+
+	if i.u.split && f.To == i.v.NodeID {
+		i.problem("volume failed over without the others of its allocation", fmt.Sprintf("They may have newer data, "+
+			"and its job waits until all are on one node. If node %s returns, restore snapshot %s and move the "+
+			"volume back. Otherwise, restore all of them from one backup.", i.nodeName(f.From), f.Snapshot),
+			i.suggest("List the snapshots", "snapshot list"))
+	}
 }

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/drover-io/drover/state"
@@ -24,6 +25,7 @@ func (u User) name() string { return state.CopyName(u.Job.ID, u.Group.Name, u.In
 type unit struct {
 	volumes []*state.Volume // in key order
 	users   []User
+	split   bool // an allocation also needs a volume on another node
 
 	misfits map[string][]string // cache of Planner.misfit, by node ID
 }
@@ -45,6 +47,14 @@ func (u *unit) keys() (keys []string) {
 		keys = append(keys, v.Key())
 	}
 	return keys
+}
+
+// nameOf names a volume in a message about a unit, unless that could reveal it to another namespace.
+func (u *unit) nameOf(v *state.Volume) string {
+	if u.any(func(o *state.Volume) bool { return o.Namespace != v.Namespace }) {
+		return "one of the allocation's volumes"
+	}
+	return fmt.Sprintf("volume %q", v.Name)
 }
 
 // unitsOf partitions the pool volumes into units. Those that are moving come first, so that their targets are reserved
@@ -139,6 +149,8 @@ func addUser(snap *state.Snapshot, byKey map[string]*unit, user User, requests [
 			joined = u
 		case u != joined && u.nodeID() == joined.nodeID():
 			joined.absorb(u, byKey)
+		case u != joined:
+			joined.split, u.split = true, true
 		}
 	}
 	if joined != nil {
@@ -150,6 +162,7 @@ func (u *unit) absorb(other *unit, byKey map[string]*unit) {
 	for _, v := range other.volumes {
 		byKey[v.Key()] = u
 	}
+	u.split = u.split || other.split
 	u.volumes, u.users = append(u.volumes, other.volumes...), append(u.users, other.users...)
 	slices.SortFunc(u.volumes, func(a, b *state.Volume) int { return cmp.Compare(a.Key(), b.Key()) })
 }

@@ -1,0 +1,98 @@
+package pools_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/state"
+)
+
+func oldAgent(n *state.Node) { n.Level = 4 }
+
+func TestOldAgentThatSeparatesAUnitIsReported(t *testing.T) {
+	for _, level := range []int{4, 5} {
+		for _, old := range []string{"a", "b"} {
+			w := newWorldAt(t, level, "a", "b")
+			w.run("db", twoVolumes)
+			w.run("single", strings.ReplaceAll(singleton, "pg", "alone"))
+			w.join(old, oldAgent)
+			w.contains(w.health(), "wal: volume is not copied at one instant", "agent on node "+old)
+			if got := w.health(); strings.Contains(got, "alone") {
+				t.Errorf("health reports a single volume: %s", got)
+			}
+
+			w.join(old)
+			if got := w.health(); got != "" {
+				t.Errorf("health reports %q after the upgrade", got)
+			}
+		}
+	}
+}
+
+func TestFailoverPrefersReplicasOfOneInstant(t *testing.T) {
+	for old, want := range map[string]string{"b": "db0@c", "c": "db0@b"} {
+		for _, manual := range []bool{false, true} {
+			w := newWorld(t, "a", "b", "c")
+			w.join(old, oldAgent)
+			w.run("db", strings.ReplaceAll(twoVolumes, "replicas = 1", "replicas = 2"))
+			w.kill("a")
+			if manual {
+				w.must(state.FailoverVolume{Name: "pg", Time: w.now})
+			}
+			w.wait(time.Minute)
+			w.contains(w.describe(), want)
+		}
+	}
+}
+
+func TestWaitingServiceDoesNotTakeTheVolumeOfASingleton(t *testing.T) {
+	const writer = `volume "pg" { source = "pg" }`
+	for _, other := range []string{writer, "singleton = true;" + writer} {
+		w := newWorld(t, "a", "b")
+		w.run("db", singleton)
+		urgent := w.job("aux", other)
+		urgent.Priority++
+		w.must(state.RegisterJob{Job: urgent, Time: w.now})
+
+		w.run("db", `meta { edited = "yes" };`+singleton)
+		w.want("pg:a+b db0@a")
+		w.must(w.move("pg", "b"))
+		w.settle()
+		w.want("pg:b+a db0@b")
+		w.contains(w.why("aux"), "allows only one writer")
+		w.kill("b")
+		w.wait(time.Minute)
+		w.want("pg:a+b(behind) db0@a")
+
+		w.must(state.StopJob{Namespace: "default", JobID: "db", Time: w.now})
+		w.settle()
+		w.want("pg:a+b(behind) aux0@a")
+	}
+}
+
+func TestReaderDoesNotAddToTheLoss(t *testing.T) {
+	slow := strings.Replace(singleton, "30s", "5m", 1)
+	w := newWorld(t, "a", "b")
+	w.run("db", slow)
+	w.run("web", `volume "pg" {;source = "pg";read_only = true;}`)
+	w.kill("a")
+	w.run("db", `meta { edited = "yes" };`+slow)
+	w.wait(6 * time.Minute)
+	w.contains(w.describe(), "db0@b")
+}
+
+func TestJobDoesNotStartAfterAPartialFailover(t *testing.T) {
+	w := newWorld(t, "a", "b")
+	w.run("db", singleton+`;volume "wal" {;source = "wal";capacity = 100;}`)
+	w.kill("a")
+	w.settle()
+	w.contains(w.health(), `Node b has a replica of it, but not of volume "wal"`)
+
+	w.must(state.FailoverVolume{Name: "pg", Time: w.now})
+	w.settle()
+	w.join("a")
+	w.wait(time.Minute)
+	w.want("pg:b+a wal:a")
+	w.contains(w.health(), "pg: volume failed over without the others")
+}
