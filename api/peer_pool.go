@@ -87,6 +87,8 @@ type PoolAssignment struct {
 	// PossibleSuccessor names a node that may have become the primary since the backup that the cluster was restored
 	// from. A primary that has not acted since the restore does not start to serve the volume.
 	PossibleSuccessor string `json:",omitempty"`
+	// Adopted is set if the node's data may be from another cluster.
+	Adopted bool `json:",omitempty"`
 }
 
 // SyncPool reports a node's pool volumes to the leader and waits for its assignments.

@@ -22,6 +22,7 @@ type OrphanedImage struct {
 type VolumeAdoptRequest struct {
 	ID     string `json:",omitempty"` // a prefix of the image's ID
 	NodeID string `json:",omitempty"`
+	As     string `json:",omitempty"` // the volume's name; the default is its former one
 }
 
 func volumeRecoveryRoutes() []Route {

@@ -405,7 +405,10 @@ func (c TendVolume) apply(t *tx) (any, error) {
 
 // deletePoolVolume tells all members to delete their data.
 func (t *tx) deletePoolVolume(old *Volume, force bool) error {
-	if err := t.checkIdle(t.next.VolumeUsersOn(old.Key(), memberNodes(old.Pool)...)); err != nil {
+	gone := force && t.next.lostOnLiveNode(old)
+	if gone {
+		t.stopPrimaryUsers(old, fmt.Sprintf("the data of volume %q was lost", old.Name))
+	} else if err := t.checkIdle(t.next.VolumeUsersOn(old.Key(), memberNodes(old.Pool)...)); err != nil {
 		return err
 	}
 	if n := t.next.Node(old.NodeID); n != nil && n.Status != NodeStatusReady && !force {
@@ -420,7 +423,9 @@ func (t *tx) deletePoolVolume(old *Volume, force bool) error {
 	v.Deleted = true
 	v.dropDirectory()
 	if force {
-		poolvolume.Forget(v.Pool, func(m PoolMember) bool { return t.checkVolumeNode(m.NodeID) != nil })
+		poolvolume.Forget(v.Pool, func(m PoolMember) bool {
+			return gone || m.Status.DiskFailed || t.checkVolumeNode(m.NodeID) != nil // DiskFailed needs level 5
+		})
 		t.dropOldDirs(v, func(d VolumeDir) bool { return t.checkVolumeNode(d.NodeID) != nil })
 	}
 	t.putPoolVolume(v)

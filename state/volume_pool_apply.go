@@ -214,6 +214,9 @@ func (t *tx) initPoolVolume(v *Volume) error {
 	}
 	v.NodeID, v.Copy = v.Copy.NodeID, nil
 	v.Pool = poolvolume.New(p.ID, p.CapacityMB, p.Policy, v.NodeID, t.poolStep())
+	if p.Adopted { // the image has its space already, and only a volume can be deleted to free it
+		return nil
+	}
 	return t.next.checkPoolCapacity(v.NodeID, p.CapacityMB)
 }
 

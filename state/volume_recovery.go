@@ -31,7 +31,7 @@ func (s *Snapshot) dataTrouble(key string) *VolumeTrouble {
 	remedy := "import a backup with `" + command("import") + " FILE`"
 	switch {
 	case v == nil || v.Deleted:
-		remedy = "create the volume again and " + remedy
+		remedy = "run `" + command("create") + "` and " + remedy
 	case v.Pool != nil && v.Pool.ImageFound:
 		text = fmt.Sprintf("a node has data of volume %q from an earlier installation", o.Name)
 		remedy = "use that data with `" + command("adopt") + "`"
@@ -54,6 +54,19 @@ func (t *tx) noteDataLoss(v *Volume) {
 		o.Namespace, o.DataLost = o.Namespaces()[0], true
 		t.putOwner(&o)
 	}
+}
+
+// lostOnLiveNode reports whether the primary of a pool volume is ready but has lost its disk, and no node has a copy.
+// Its allocations then wait for it without end.
+func (s *Snapshot) lostOnLiveNode(v *Volume) bool {
+	n, primary := s.Node(v.NodeID), v.Pool.Primary()
+	if s.meta.Level < recoveryLevel || n == nil || n.Status != NodeStatusReady || primary == nil {
+		return false
+	}
+
+	lost := primary.Status.Missing || primary.Status.DiskFailed
+	hasCopy := func(m PoolMember) bool { return m.NodeID != v.NodeID && m.HasData() }
+	return lost && v.Pool.Created && !slices.ContainsFunc(v.Pool.Members, hasCopy)
 }
 
 // anyJobMounts reports whether a job refers to a volume, or would at a higher count.
@@ -164,6 +177,8 @@ type AdoptVolume struct {
 	NodeID     string // has the image, and becomes the primary
 	ID         string // see PoolVolume.ID
 	Generation uint64 // the highest that any node has of the image
+	Live       bool   // the node was the primary of that generation
+	Replicated bool   // another node has a copy, which a volume without replicas would delete
 	CapacityMB int64
 	Time       int64
 }
@@ -176,23 +191,31 @@ func (c AdoptVolume) info() commandInfo {
 func (c AdoptVolume) apply(t *tx) (any, error) {
 	v := &Volume{Name: c.Name, Namespace: c.Namespace, Pool: &PoolVolume{}}
 	key := t.next.VolumeKey(c.Namespace, c.Name, true)
+	if n := t.next.Node(c.NodeID); n != nil && n.Level < recoveryLevel {
+		return nil, volumeError("adopt", key)(fmt.Errorf("the agent of node %s is too old; upgrade it: %w", n.Name,
+			ErrConflict))
+	}
 	if old := t.next.Volume(key); old != nil {
 		if old.Deleted || old.Pool == nil || !old.Pool.ImageFound || old.Namespace != c.Namespace {
-			return nil, volumeError("adopt", key)(fmt.Errorf("a volume of this name exists; export what you need "+
-				"from it, and delete it: %w", ErrConflict))
+			return nil, volumeError("adopt", key)(fmt.Errorf("a volume of this name exists; adopt the image under "+
+				"another name with --as, or stop the volume's jobs and delete it: %w", ErrConflict))
 		}
 		v = editPool(old)
 		tableOf[Volume](t.next).remove(t, key)
 	}
 
-	v.Pool = &PoolVolume{ID: c.ID, CapacityMB: max(c.CapacityMB, v.Pool.CapacityMB), Policy: v.Pool.Policy}
+	v.Pool = &PoolVolume{ID: c.ID, CapacityMB: max(c.CapacityMB, v.Pool.CapacityMB), Policy: v.Pool.Policy,
+		Adopted: true}
+	if c.Replicated {
+		v.Pool.Policy.Replicas = max(1, v.Pool.Policy.Replicas)
+	}
 	v.Copy = &VolumeCopy{NodeID: c.NodeID, Dir: c.ID}
 	if _, err := (CreateVolume{Volume: v}).createOnNode(t); err != nil {
 		return nil, err
 	}
 
 	v = editPool(t.next.Volume(key))
-	poolvolume.Continue(v.Pool, c.Generation)
+	poolvolume.Continue(v.Pool, c.Generation, c.Live)
 	t.putVolume(v)
 	t.clearDataLoss(key)
 	return Done{Index: t.index}, t.applyJobSettings(key)

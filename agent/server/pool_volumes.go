@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/agent/metrics"
+	"github.com/drover-io/drover/agent/server/internal/pools"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/sched"
@@ -127,12 +128,14 @@ func (s *Server) orphans(snap *state.Snapshot) []api.OrphanedImage {
 	return nil
 }
 
-// orphanWarning returns a warning if nodes have images of visible namespaces that belong to no volume.
+// orphanWarning returns warnings if nodes have images of visible namespaces that belong to no volume.
 func (s *Server) orphanWarning(snap *state.Snapshot, visible func(namespace string) bool) []state.Problem {
 	var names []string
+	var orphans []api.OrphanedImage
 	for _, o := range s.orphans(snap) {
 		if visible == nil || visible(o.Namespace) {
 			names = append(names, fmt.Sprintf("%.128q on node %s", o.Name, o.NodeName))
+			orphans = append(orphans, o)
 		}
 	}
 	if len(names) == 0 {
@@ -140,14 +143,15 @@ func (s *Server) orphanWarning(snap *state.Snapshot, visible func(namespace stri
 	}
 
 	const maxNames = 10
-	return []state.Problem{{
+	hidden := pools.HiddenImages(snap, orphans)
+	return append(hidden[:min(len(hidden), maxNames)], state.Problem{
 		Kind: state.ProblemVolume, Subject: state.Subject{Type: "cluster", Name: "Storage"},
 		What: "storage pools contain images that belong to no volume",
 		Why: "Their volumes were deleted with --force, are newer than a restored backup, or are from another " +
 			"cluster. They are never deleted automatically, and `drover volume adopt` gets their data back. " +
 			"They include " + strings.Join(names[:min(len(names), maxNames)], ", ") + ".",
 		Suggestions: []state.Suggested{{Text: "List the images", Command: "drover volume orphans"}},
-	}}
+	})
 }
 
 // registerPoolGauges registers the metrics of pool volumes.

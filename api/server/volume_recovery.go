@@ -1,7 +1,10 @@
 package server
 
 import (
+	"cmp"
+	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/drover-io/drover/api"
@@ -49,9 +52,11 @@ func adoptVolume(c *call, req *api.VolumeAdoptRequest) (*api.WriteResponse, erro
 		return nil, err
 	}
 
+	newest := copies[0].Generation
 	return c.commit(state.AdoptVolume{
-		RequestID: c.requestID, Namespace: chosen.Namespace, Name: chosen.Name, NodeID: chosen.NodeID, ID: chosen.ID,
-		Generation: copies[0].Generation, CapacityMB: chosen.CapacityMB, Time: c.s.b.Now(),
+		RequestID: c.requestID, Namespace: chosen.Namespace, Name: cmp.Or(req.As, chosen.Name), NodeID: chosen.NodeID,
+		ID: chosen.ID, Generation: newest, Live: chosen.Primary && chosen.Generation == newest,
+		Replicated: len(copies) > 1, CapacityMB: chosen.CapacityMB, Time: c.s.b.Now(),
 	})
 }
 
@@ -97,4 +102,52 @@ func (c *call) resumeAfterImport(key string) error {
 			"the archive was imported, but the jobs of volume %s may still be waiting: %s", c.id(), err)
 	}
 	return nil
+}
+
+// fitToJobs completes a request that creates a lost volume again, so that the jobs that wait for it can use it.
+func fitToJobs(snap *state.Snapshot, namespace string, req *api.VolumeCreateRequest) {
+	local := req.Type == "" || req.Type == api.VolumeTypePool
+	if !local || !snap.AwaitsData(snap.VolumeKey(namespace, req.Name, true)) {
+		return
+	}
+
+	for j := range snap.JobsByPrefix(namespace, "") {
+		for i := range j.TaskGroups {
+			if !j.Purge {
+				fitToGroup(snap, j, &j.TaskGroups[i], req)
+			}
+		}
+	}
+}
+
+// fitToGroup sets the capacity and the placement that a request leaves open, if the group mounts its volume.
+func fitToGroup(snap *state.Snapshot, j *state.Job, g *state.TaskGroup, req *api.VolumeCreateRequest) {
+	_, suffix, _ := strings.Cut(req.Name, "[")
+	index, _ := strconv.Atoi(strings.TrimSuffix(suffix, "]")) // 0 without per_alloc
+
+	var own *state.VolumeRequest
+	var nodeID string // has another volume of the allocation
+	for _, label := range slices.Sorted(maps.Keys(g.Volumes)) {
+		r := g.Volumes[label]
+		switch v := snap.Volume(snap.VolumeKey(j.Namespace, r.SourceOf(index), false)); {
+		case r.At != "":
+		case r.SourceOf(index) == req.Name:
+			own = &r
+		case v != nil:
+			if n := snap.Node(v.NodeID); n != nil && n.TakesWork() {
+				nodeID = n.ID
+			}
+		}
+	}
+	if own == nil {
+		return
+	}
+
+	if req.CapacityMinMB == 0 && req.CapacityMaxMB == 0 {
+		req.CapacityMinMB = own.CapacityMB
+	}
+	if req.NodeID == "" && req.NodePool == "" && len(req.Constraints) == 0 {
+		req.NodeID, req.NodePool = nodeID, state.PoolOf(j.NodePool)
+		req.Constraints = slices.Concat(j.Constraints, g.Constraints)
+	}
 }

@@ -112,12 +112,14 @@ func (c *call) newDir(namespace, volume string) string {
 }
 
 func createVolume(c *call, req *api.VolumeCreateRequest) (*api.WriteResponse, error) {
+	snap := c.s.b.State.Snapshot()
+	namespace := cmp.Or(req.Namespace, c.opts.namespace)
+	fitToJobs(snap, namespace, req)
+
 	v := &state.Volume{
 		Name: req.Name, AccessModes: req.AccessModes, Mode: req.Mode, UID: req.UID, GID: req.GID,
 		CapacityMinMB: req.CapacityMinMB, CapacityMaxMB: req.CapacityMaxMB,
 	}
-	snap := c.s.b.State.Snapshot()
-	namespace := cmp.Or(req.Namespace, c.opts.namespace)
 	if requested := c.query.Get("namespace"); requested != "" && requested != namespace {
 		return nil, api.NewError(api.CodeInvalid, "",
 			"namespace %q in the query does not match the volume's namespace %q", requested, namespace)

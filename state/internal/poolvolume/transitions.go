@@ -194,8 +194,14 @@ type PoolReport struct {
 	Foreign bool `json:",omitempty"`
 }
 
-// Continue makes a new volume use the image of some generation that its primary already has.
-func Continue(p *PoolVolume, generation uint64) { p.Generation, p.Created = generation+1, true }
+// Continue makes a new volume use the image of some generation that its primary already has. A live image keeps its
+// generation, so that a node that had taken over from it reports a conflict when it joins.
+func Continue(p *PoolVolume, generation uint64, live bool) {
+	p.Generation, p.Created, p.Adopted = generation, true, true
+	if !live {
+		p.Generation++
+	}
+}
 
 // Adopt turns a volume that has not been created yet into the one of a report. In generation 0 every node with data
 // reports a conflict and changes nothing, until an operator fails the volume over to one of them.

@@ -49,6 +49,8 @@ type PoolVolume struct {
 	// is set if a user has declined that image. From level 5 on.
 	ImageFound   bool `json:",omitempty"`
 	EmptyAllowed bool `json:",omitempty"`
+	// Adopted is set if the volume was made from an orphaned image. From level 5 on.
+	Adopted bool `json:",omitempty"`
 }
 
 // PoolMember is a node that has or should have data of a pool volume.

@@ -130,10 +130,9 @@ func (w *worker) accept(ctx context.Context, a *assignment) error {
 	return nil
 }
 
-// supersedes reports whether the node has acted on a later assignment. The epochs of two clusters are unrelated, and a
-// cluster that adopts an image raises its generation.
+// supersedes reports whether the node has acted on a later assignment. The epochs of two clusters are unrelated.
 func (r *record) supersedes(a *assignment) bool {
-	sameCluster := r.Cluster == a.cluster || r.Cluster == "" && r.Generation >= a.Generation
+	sameCluster := r.Cluster == a.cluster || r.Cluster == "" && !a.Adopted
 	return sameCluster && a.restore == r.Restore && a.Epoch < r.Epoch
 }
 

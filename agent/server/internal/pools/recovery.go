@@ -2,9 +2,11 @@ package pools
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
 
@@ -47,6 +49,63 @@ func compareOrphans(a, b api.OrphanedImage) int {
 	return 1
 }
 
+// presentKey returns the key of the volume that a node reports on, which may have been adopted under another name.
+func presentKey(snap *state.Snapshot, s *api.PoolVolumeStatus) string {
+	if s.Epoch != 0 { // the key is from an assignment
+		return s.Key
+	}
+	for v := range snap.PoolVolumes() {
+		if v.Pool.Adopted && v.Pool.ID == s.ID {
+			return v.Key()
+		}
+	}
+	return s.Key
+}
+
+// HiddenImages returns a warning for each volume that jobs can use although an orphan has its name. That happens if the
+// orphan's node joins after the volume was created.
+func HiddenImages(snap *state.Snapshot, orphans []api.OrphanedImage) (warnings []state.Problem) {
+	seen := map[string]bool{}
+	for _, o := range orphans {
+		key := snap.VolumeKey(o.Namespace, o.Name, true)
+		v := snap.Volume(key)
+		declined := v != nil && v.Pool != nil && v.Pool.EmptyAllowed
+		if seen[key] || declined || !snap.VolumeExists(key) || snap.AwaitsData(key) {
+			continue
+		}
+
+		seen[key] = true
+		adopt := "volume adopt --as " + suggest.Quote("old-"+o.Name)
+		warnings = append(warnings, state.Problem{
+			Kind: state.ProblemVolume, Subject: state.Subject{Type: "volume", Namespace: o.Namespace, ID: o.Name,
+				Name: o.Name},
+			What: "volume was created without earlier data of the same name",
+			Why: fmt.Sprintf("Node %s has that data. To use it instead, stop the volume's jobs, delete the volume, "+
+				"and run %s.", o.NodeName, suggest.Inline("volume adopt", o.Namespace, o.Name)),
+			Suggestions: []state.Suggested{
+				{Text: "Make it a separate volume", Command: suggest.Command(adopt, o.Namespace, o.Name)},
+			},
+		})
+	}
+	return warnings
+}
+
+// resolveName gives a report the key of the new volume that would hide its image. A name outside the default namespace
+// can have another key than it had in the image's cluster, because an operator's job claims the bare one.
+func resolveName(snap *state.Snapshot, r state.PoolReport) state.PoolReport {
+	namespace, name := state.SplitVolumeKey(r.Key)
+	if !r.Foreign || namespace == "" {
+		return r
+	}
+
+	resolved := r
+	resolved.Key = snap.VolumeKey(namespace, name, false)
+	if snap.HidesImage(&resolved) {
+		return resolved
+	}
+	return r
+}
+
 // replacesEmpty reports whether the image in a report may be wanted instead of a volume that is being created.
 func replacesEmpty(snap *state.Snapshot, r *state.PoolReport) bool {
 	return snap.AdoptsImage(r) || snap.HidesImage(r)
@@ -59,6 +118,7 @@ func (t *Tracker) awaitsAdoptionLocked(snap *state.Snapshot, key string) bool {
 			continue
 		}
 		for _, r := range reports.volumes {
+			r = resolveName(snap, r)
 			if r.Key == key && replacesEmpty(snap, &r) {
 				return true
 			}

@@ -60,7 +60,9 @@ func (t *Tracker) Record(snap *state.Snapshot, req *api.PoolSyncRequest, date in
 	}
 	next := &nodeReport{boot: req.Boot, seq: req.Seq, volumes: map[string]state.PoolReport{}}
 	for i := range req.Volumes {
-		next.volumes[req.Volumes[i].ID] = toReport(snap, req.NodeID, &req.Volumes[i], date)
+		status := req.Volumes[i]
+		status.Key = presentKey(snap, &status)
+		next.volumes[status.ID] = toReport(snap, req.NodeID, &status, date)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -128,6 +130,7 @@ func (t *Tracker) Pending(snap *state.Snapshot, now int64, urgent bool) (cmds []
 		}
 		var reports []state.PoolReport
 		for _, r := range volumes {
+			r = resolveName(snap, r)
 			v := volumeOf(snap, &r)
 			if v != nil && (!urgent || faulty[v.Pool.ID]) && matters(snap, v, nodeID, &r, faulty[v.Pool.ID]) ||
 				!urgent && replacesEmpty(snap, &r) {

@@ -36,6 +36,7 @@ type diskImage struct {
 	Problem             string `json:",omitempty"`
 
 	volume pool.Volume
+	newest string // the snapshot with a former primary's last writes, or ""
 }
 
 // disk holds the flags and the state of a `volume disk` command.
@@ -145,10 +146,16 @@ func describeImage(v pool.DiskVolume) diskImage {
 	var record struct {
 		Key        string
 		Generation uint64
+		Lost       string
 	}
 	if json.Unmarshal(v.Record, &record) == nil { // otherwise only its ID identifies it
 		namespace, name := state.SplitVolumeKey(record.Key)
 		image.Name, image.Namespace, image.Generation = name, cmp.Or(namespace, api.DefaultNamespace), record.Generation
+	}
+	for _, s := range v.Snapshots {
+		if s.Name == record.Lost && !v.Primary {
+			image.newest, image.Modified = s.Name, s.Time
+		}
 	}
 	return image
 }
@@ -214,7 +221,7 @@ func (d *disk) check(ctx context.Context, args []string) error {
 
 // archive checks an image and writes its files to w.
 func (d *disk) archive(ctx context.Context, image diskImage, w io.Writer) error {
-	err := d.pool.Read(ctx, image.volume, d.snapshot, d.repair, func(dir string) error {
+	err := d.pool.Read(ctx, image.volume, cmp.Or(d.snapshot, image.newest), d.repair, func(dir string) error {
 		return volumes.Export(ctx, dir, w)
 	})
 	if errors.Is(err, pool.ErrDamaged) {

@@ -75,12 +75,13 @@ This command requires the volume:write capability in all namespaces.`,
 				return err
 			}
 
-			m := &volumeMonitor{App: a, client: c, name: args[0], namespace: namespace}
+			m := &volumeMonitor{App: a, client: c, name: cmp.Or(req.As, args[0]), namespace: namespace}
 			return m.until(ctx, m.promoted)
 		}),
 	}
 	cmd.Flags().StringVar(&node, "node", "", "use the copy on this node (default: the last primary)")
 	cmd.Flags().StringVar(&req.ID, "id", "", "ID of the image, if several volumes had the name")
+	cmd.Flags().StringVar(&req.As, "as", "", "name of the volume (default: its former name)")
 	_ = cmd.RegisterFlagCompletionFunc("node", completeNodeFlag(a)) // cannot fail: the flag is defined above
 	return cmd
 }

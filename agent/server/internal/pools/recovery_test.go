@@ -1,0 +1,98 @@
+package pools_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/drover-io/drover/agent/server/internal/pools"
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
+)
+
+func (w *world) reportOrphan(node string, generation uint64) {
+	w.seq++
+	w.nodes[node].images["old"] = &image{key: "pg", generation: generation, live: true}
+	w.tracker.Record(w.snap(), &api.PoolSyncRequest{NodeID: node, Boot: 1, Seq: w.seq, Volumes: []api.PoolVolumeStatus{
+		{ID: "old", Key: "pg", Foreign: true, PoolStatus: state.PoolStatus{Generation: generation, Live: true}},
+	}}, w.now)
+	w.flush()
+}
+
+func (w *world) adopt(name, node string, capacityMB int64) {
+	w.must(state.AdoptVolume{Namespace: "default", Name: name, NodeID: node, ID: "old", Generation: 1, Live: true,
+		CapacityMB: capacityMB, Time: w.now})
+}
+
+func TestNewerImageJoinsAfterAnAdoption(t *testing.T) {
+	w := newWorld(t, "a", "b")
+	w.reportOrphan("a", 1)
+	w.adopt("pg", "a", 100)
+	w.reportOrphan("b", 2)
+	w.settle()
+	w.contains(w.snap().PrimaryFault(w.snap().Volume("pg")), "node b has newer data")
+}
+
+func TestOrphanWithTheNameOfAVolume(t *testing.T) {
+	w := newWorld(t, "a", "b")
+	w.run("db", singleton)
+	w.reportOrphan("a", 1)
+	w.contains(fmt.Sprint(pools.HiddenImages(w.snap(), w.tracker.Orphans(w.snap()))), "volume adopt --as old-pg pg")
+
+	w.adopt("old-pg", "a", 1000) // more than is free
+	w.reportOrphan("a", 1)
+	w.reportOrphan("b", 1)
+	if left := w.tracker.Orphans(w.snap()); len(left) > 0 {
+		t.Errorf("orphans after the adoption: %+v", left)
+	}
+}
+
+func TestAdoptionKeepsTheReplica(t *testing.T) {
+	w := newWorld(t, "a", "b")
+	w.must(state.AdoptVolume{Namespace: "default", Name: "pg", NodeID: "a", ID: "old", Generation: 1, Live: true,
+		Replicated: true, CapacityMB: 100, Time: w.now})
+	if got := w.snap().Volume("pg").Pool.Policy.Replicas; got != 1 {
+		t.Errorf("the volume has %d replicas", got)
+	}
+}
+
+func TestForcedDeletionOnALiveNode(t *testing.T) {
+	for _, status := range []state.PoolStatus{{Missing: true}, {DiskFailed: true, Generation: 1}} {
+		w := newWorld(t, "a")
+		w.run("db", singleton)
+		remove := state.DeleteVolume{Name: "pg", Force: true, Time: w.now}
+		w.refused(remove, "is using the volume")
+
+		p := w.snap().Volume("pg").Pool
+		status.Epoch = p.Primary().Epoch
+		w.must(state.ReportPoolVolumes{Term: w.term, NodeID: "a", Time: w.now,
+			Reports: []state.PoolReport{{Key: "pg", ID: p.ID, Status: status}}}, remove)
+		if v := w.snap().Volume("pg"); v != nil || !w.snap().AwaitsData("pg") {
+			t.Errorf("%+v: the job does not wait for a new volume: %+v", status, v)
+		}
+		for a := range w.snap().AllocsByNode("a") {
+			if a.IsToRun() {
+				t.Errorf("%+v: an allocation could mount the next volume", status)
+			}
+		}
+	}
+}
+
+func TestOrphanWhoseNameHasAnotherKey(t *testing.T) {
+	w := newWorld(t, "a")
+	w.tracker.Record(w.snap(), &api.PoolSyncRequest{NodeID: "a", Boot: 1, Volumes: []api.PoolVolumeStatus{
+		{ID: "old", Key: "shop/pg", Foreign: true, PoolStatus: state.PoolStatus{Generation: 1}},
+	}}, w.now)
+	j := w.job("db", singleton)
+	j.Namespace = "shop"
+	w.must(state.ClaimVolumes{Namespace: "shop", Names: []string{"pg"}, Time: w.now},
+		state.RegisterJob{Job: j, Time: w.now})
+	w.schedule()
+
+	if got := w.tracker.Response(w.snap(), "a").Volumes; len(got) > 0 {
+		t.Errorf("the node would create an empty image: %+v", got)
+	}
+	w.flush()
+	if !w.snap().AwaitsData("pg") {
+		t.Error("the job does not wait")
+	}
+}
