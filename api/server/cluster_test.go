@@ -154,7 +154,7 @@ func (h *testCluster) start(id string, server bool, change func(*Backend)) *agen
 		b.Decider = Decider{
 			Plan: fakePlan, Explain: fakeExplain, ExplainAlloc: fakeExplainAlloc, ExplainNode: fakeExplainNode,
 			Overview: fakeOverview, Topology: fakeTopology, Room: fakeRoom, PlanDrain: fakePlanDrain,
-			Standings: fakeStandings,
+			Standings: fakeStandings, Orphans: fakeOrphans,
 			PlanApply: fakePlanApply, Garbage: fakeGarbage,
 			PlanRebalance: func(*state.Snapshot, func(*state.Job) bool, int64) *state.RebalancePlan {
 				return &state.RebalancePlan{}

@@ -35,6 +35,8 @@ var notRun = map[string]string{
 	"drover volume export":        "volumes-pool.txt",
 	"drover volume restore":       "volumes-pool.txt",
 	"drover volume snapshot":      "volumes-pool.txt",
+	"drover volume allow-empty":   "e2e/manual",
+	"drover volume adopt":         "e2e/manual",
 	"drover convert":              "convert.txt",
 }
 

@@ -29,4 +29,9 @@ func recoverVolume(l *lab, _ section) {
 	m[0].shows("drover volume orphans", "n4 +primary")
 	m[0].follow(readSection(l.t, adoptSection)...)
 	m[0].sh(hasData)
+
+	l.check(m[3].Crash())
+	m[0].shows("drover node status n4 -t '{{.Status}}'", "down")
+	m[0].sh("drover volume delete --force pg && drover volume create pg && drover volume allow-empty pg")
+	m[0].sh("drover job run pg.nomad.hcl")
 }
