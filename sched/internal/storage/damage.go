@@ -26,3 +26,9 @@ func (i inspector) inspectDamage() {
 		}
 	}
 }
+
+// beingRepaired reports whether the primary is expected to recover without losing the latest writes.
+func (i inspector) beingRepaired() bool {
+	m := i.v.Pool.Primary()
+	return m != nil && m.Status.Damaged && !m.Status.ImageLost() && i.primaryReady(i.u)
+}

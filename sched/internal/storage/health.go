@@ -138,6 +138,8 @@ func (i inspector) reportFault(fault string) {
 		name := i.nodeName(m.NodeID)
 		why += fmt.Sprintf("Node %s has the primary's image, with all of its writes.", name)
 		suggestions = append(suggestions, i.suggest("Continue with that image", "failover --to "+i.nodeArg(m.NodeID)))
+	} else if i.beingRepaired() {
+		why += "Its tasks restart after the repair."
 	} else {
 		_, outlook := i.failover(i.u)
 		why += cmp.Or(outlook, "It is failing over.") + i.lastResort()

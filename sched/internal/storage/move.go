@@ -150,6 +150,10 @@ func (p *Planner) drain(u *unit) (cmd *state.ChangePoolVolumes, obstacle string)
 	}) {
 		return nil, "" // a drain lets batch allocations finish
 	}
+	if u.split {
+		return nil, "its allocation also uses a volume on another node, which may be of a different time; check " +
+			"the data, and move it with `drover volume move`"
+	}
 	for _, v := range u.volumes {
 		last := v.Pool.LastMove
 		if last != nil && last.Problem != "" && last.Stopped != 0 && !p.reachedDate(last.Ended+int64(retryDelay)) {

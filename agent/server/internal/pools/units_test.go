@@ -95,4 +95,8 @@ func TestJobDoesNotStartAfterAPartialFailover(t *testing.T) {
 	w.wait(time.Minute)
 	w.want("pg:b+a wal:a")
 	w.contains(w.health(), "pg: volume failed over without the others")
+
+	w.drain("a")
+	w.wait(time.Minute)
+	w.contains(w.health(), "wal: volume cannot leave a draining node", "may be of a different time")
 }

@@ -69,8 +69,13 @@ func failover(ctx context.Context, a *cli.App, c *api.Client, name, to string, y
 	fmt.Fprintf(a.Out, "Primary node %s: %s.\nReplication is asynchronous. A failover to node %s loses %s.\n",
 		v.NodeName,
 		v.Replication.Members[0].Status, target.NodeName, cmp.Or(target.LossText, "the writes that it lacks"))
-	if others := v.Replication.FailsOverWith[target.NodeID]; len(others) > 0 {
+	others := v.Replication.FailsOverWith[target.NodeID]
+	if len(others) > 0 {
 		fmt.Fprintf(a.Out, "The volumes that are used with it fail over too: %s.\n", strings.Join(others, ", "))
+	}
+	if len(primaryOf(v).Status.Unit) > len(others)+1 {
+		fmt.Fprintf(a.Err, "Warning: node %s may lack a volume that is used with it. Its job then waits until you "+
+			"restore that volume.\n", target.NodeName)
 	}
 	if !yes {
 		if err := a.Confirm(fmt.Sprintf("Fail volume %q over to node %s?", name, target.NodeName)); err != nil {
