@@ -17,16 +17,16 @@ func (c *Client) withConditions() *state.Node {
 	return &node
 }
 
-// reportConditions registers the node again when its conditions have changed, until ctx is canceled. It does not wait
-// for a new fingerprint, which a hanging disk can block.
+// reportConditions registers the node again when its conditions have changed or a registration has failed, until ctx is
+// canceled. It does not wait for a new fingerprint, which a hanging disk can block.
 func (c *Client) reportConditions(ctx context.Context) error {
 	for pause.For(ctx, c.Period()) == nil {
 		c.Link.mu.Lock()
-		registered := c.registered
+		registered, uncertain := c.registered, c.uncertain
 		c.Link.mu.Unlock()
 
 		connected := registered != nil && c.Health() == nil
-		if !connected || slices.Equal(registered.Conditions, c.withConditions().Conditions) {
+		if !connected || !uncertain && slices.Equal(registered.Conditions, c.withConditions().Conditions) {
 			continue
 		}
 		if err := c.register(ctx); err != nil { // no condition: it could not be reported either

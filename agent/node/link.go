@@ -93,6 +93,7 @@ type Link struct {
 
 	mu         sync.Mutex
 	registered *state.Node // as last registered; nil before the first registration
+	uncertain  bool        // a later registration has failed, but may have been committed
 	session    session
 	assigned   map[string]runtime.Assigned // cached by ID, because later responses contain only the ID
 	holdUntil  time.Time                   // no allocation is stopped before this time, after a restore
@@ -260,6 +261,9 @@ func (l *Link) register(ctx context.Context) error {
 		return err
 	})
 	if err != nil {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.uncertain = true
 		return fmt.Errorf("register node: %w", err)
 	}
 	if resp.Duplicate {
@@ -270,7 +274,7 @@ func (l *Link) register(ctx context.Context) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.registered = &node
+	l.registered, l.uncertain = &node, false
 	l.roster.Recheck()
 	l.session.generation = resp.Generation
 	l.session.period = resp.LeasePeriod
