@@ -7,6 +7,8 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"sync"
+	"sync/atomic"
 
 	"github.com/moby/sys/mountinfo"
 
@@ -239,18 +241,24 @@ func (a *alloc) unmountVolumes(ctx context.Context) bool {
 			uses[use.Key] = use
 		}
 	}
-	for _, key := range slices.Sorted(maps.Keys(uses)) {
-		use := uses[key]
+
+	// A volume that cannot be unmounted must neither hold the others nor hide their errors.
+	var unmounting sync.WaitGroup
+	var canceled atomic.Bool
+	for _, use := range uses {
 		backend := a.r.cfg.VolumeBackends[use.Type]
 		if backend == nil {
 			continue
 		}
-		unmount := func(ctx context.Context) error { return backend.Unmount(ctx, use) }
-		if !a.retry(ctx, fmt.Sprintf("cannot unmount volume %q", use.Name), unmount) {
-			return false
-		}
+		unmounting.Go(func() {
+			unmount := func(ctx context.Context) error { return backend.Unmount(ctx, use) }
+			if !a.retry(ctx, fmt.Sprintf("cannot unmount volume %q", use.Name), unmount) {
+				canceled.Store(true)
+			}
+		})
 	}
-	return true
+	unmounting.Wait()
+	return !canceled.Load()
 }
 
 func (r *Runner) backendUses() (uses []VolumeUse) {
