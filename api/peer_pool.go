@@ -89,6 +89,8 @@ type PoolAssignment struct {
 	PossibleSuccessor string `json:",omitempty"`
 	// Adopted is set if the node's data may be from another cluster.
 	Adopted bool `json:",omitempty"`
+	// Namespace is the owner, if it is neither in Key nor the default. The node stores it for a later cluster.
+	Namespace string `json:",omitempty"`
 }
 
 // SyncPool reports a node's pool volumes to the leader and waits for its assignments.

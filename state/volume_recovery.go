@@ -155,8 +155,7 @@ func (c ResumeVolume) info() commandInfo {
 
 func (c ResumeVolume) apply(t *tx) (any, error) {
 	if !t.next.AwaitsData(c.Key) {
-		return nil, fmt.Errorf("volume %q is not waiting for lost data; see `drover volume status`: %w",
-			truncate(volumeName(c.Key), maxNameBytes), ErrConflict)
+		return nil, volumeError("resume", c.Key)(fmt.Errorf("it is not waiting for lost data: %w", ErrConflict))
 	}
 
 	if old := t.next.Volume(c.Key); old != nil && old.Pool != nil && old.Pool.ImageFound {

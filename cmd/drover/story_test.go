@@ -216,7 +216,7 @@ func TestEveryCommandIsCovered(t *testing.T) {
 			t.Errorf("%s: no story in which it succeeds", name)
 		case !p.Failure:
 			t.Errorf("%s: no story in which it is used incorrectly", name)
-		case cmd.Flags().Lookup("json") != nil && !p.JSON:
+		case cmd.Flags().Lookup("json") != nil && !p.JSON && !elsewhere:
 			t.Errorf("%s: no story with --json", name)
 		}
 	})

@@ -16,6 +16,7 @@ func recoverVolume(l *lab, _ section) {
 
 	m[3].sh("systemctl stop drover")
 	m[3].follow(readSection(l.t, fromDiskSection)...)
+	m[3].shows("drover volume disk list --json /var/lib/drover", `"Name": "pg"`)
 	m[3].copyTo(m[0], "backup.tar.zst")
 
 	m[0].shows("drover node status n4 -t '{{.Status}}'", "down")

@@ -150,7 +150,9 @@ func (d *Disk) Read(ctx context.Context, v Volume, snapshot string, repair bool,
 
 	image := procPath(f)
 	if err = checkImage(ctx, image); repair && errors.Is(err, ErrDamaged) {
-		err = d.p.sys.repair(ctx, image)
+		if err = d.p.sys.repair(ctx, image); err != nil {
+			err = fmt.Errorf("the file system cannot be repaired, so use a snapshot or another node's disk: %w", err)
+		}
 	}
 	if err != nil {
 		return err

@@ -170,6 +170,10 @@ func (f *causeFinder) explains(cause, p *state.Problem, g *state.TaskGroup) bool
 	if !slices.Contains(condition.KindOf(cause.Condition).Causes, nameOf(p)) {
 		return false
 	}
+	if cause.Condition == state.ConditionStoragePoolFailing && p.Subject.Type == "volume" {
+		v := f.snap.Volume(f.snap.VolumeKey(p.Subject.Namespace, p.Subject.ID, false))
+		return v != nil && v.Pool != nil
+	}
 	if p.Subject.Type != "job" {
 		return true
 	}

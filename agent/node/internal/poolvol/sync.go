@@ -181,6 +181,9 @@ func (m *Manager) statuses(clusterID string) (all []api.PoolVolumeStatus) {
 		}
 		st := api.PoolVolumeStatus{ID: id, Key: v.key, PoolStatus: v.status, Restore: v.restore}
 		st.Foreign = v.assignment == nil && v.cluster != clusterID
+		if st.Foreign && v.namespace != "" { // this cluster does not know who owned the key
+			st.Key = v.namespace + "/" + v.key
+		}
 		if m.diskErr != nil {
 			st.DiskFailed, st.Ready, st.Problem = true, false, errorText(m.diskErr)
 		}

@@ -44,6 +44,7 @@ type volume struct {
 	status     state.PoolStatus
 	restore    uint64             // record.Restore
 	cluster    string             // record.Cluster
+	namespace  string             // record.Namespace
 	loaded     bool               // the worker has published a status
 	asOf       time.Time          // start of the transfer whose result the replica holds
 	readers    map[string]*reader // the replicas that pull from this node, by node ID
@@ -209,6 +210,6 @@ func (w *worker) publish(problem error) {
 	}
 	v.status, v.asOf = st, w.asOf
 	v.key, v.restore, v.actedOn = w.record.Key, w.record.Restore, w.assignment
-	v.cluster, v.loaded = w.record.Cluster, true
+	v.cluster, v.namespace, v.loaded = w.record.Cluster, w.record.Namespace, true
 	m.notifyLocked()
 }

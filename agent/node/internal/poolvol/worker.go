@@ -26,6 +26,7 @@ const (
 // record is what a node stores with a volume's images.
 type record struct {
 	Key        string
+	Namespace  string `json:",omitempty"` // see api.PoolAssignment
 	Generation uint64 // of the data
 	// Restore and Epoch identify the newest assignment, so that a deposed leader cannot revive an older one.
 	Restore, Epoch uint64
@@ -103,7 +104,7 @@ func (w *worker) accept(ctx context.Context, a *assignment) error {
 	w.assignment, w.status = a, state.PoolStatus{}
 	err := w.load(ctx)
 	if a != nil {
-		w.record.Key, w.status.Epoch = a.Key, a.Epoch
+		w.record.Key, w.record.Namespace, w.status.Epoch = a.Key, a.Namespace, a.Epoch
 	}
 
 	switch {

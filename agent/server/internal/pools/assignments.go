@@ -31,6 +31,10 @@ func assignment(snap *state.Snapshot, v *state.Volume, m *state.PoolMember) api.
 		Policy: p.Policy, Created: p.Created, PrimaryID: v.NodeID, KeepAs: m.KeepAs, Deleted: v.Deleted,
 		Adopted: p.Adopted,
 	}
+	if !v.Scoped && v.Namespace != state.NamespaceDefault {
+		a.Namespace = v.Namespace
+	}
+
 	switch m.Role {
 	case state.PoolPrimary:
 		a.FromDir, a.Seal = v.Dir, p.Sealing()

@@ -145,12 +145,14 @@ func describeImage(v pool.DiskVolume) diskImage {
 
 	var record struct {
 		Key        string
+		Namespace  string
 		Generation uint64
 		Lost       string
 	}
 	if json.Unmarshal(v.Record, &record) == nil { // otherwise only its ID identifies it
 		namespace, name := state.SplitVolumeKey(record.Key)
-		image.Name, image.Namespace, image.Generation = name, cmp.Or(namespace, api.DefaultNamespace), record.Generation
+		image.Name, image.Generation = name, record.Generation
+		image.Namespace = cmp.Or(namespace, record.Namespace, api.DefaultNamespace)
 	}
 	for _, s := range v.Snapshots {
 		if s.Name == record.Lost && !v.Primary {
