@@ -235,7 +235,9 @@ func (w *walDrill) fileSystemError(ctx context.Context, n, _ *testbed.Node) erro
 	name := w.volumes()[w.random.IntN(2)]
 	v, _, err := n.API.Volume(ctx, name, api.QueryOptions{})
 	if err == nil {
-		err = onPoolMount(ctx, n, "/mounts/"+v.Pool.ID, "mount", "-o", "remount,abort")
+		err = eventually(ctx, func(ctx context.Context) error { // it fails while a snapshot has frozen the volume
+			return onPoolMount(ctx, n, "/mounts/"+v.Pool.ID, "mount", "-o", "remount,abort")
+		})
 	}
 	if err != nil {
 		return err
