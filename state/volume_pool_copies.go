@@ -200,7 +200,7 @@ func (s *Snapshot) lastWriteByNode(v *Volume, date int64) int64 {
 }
 
 // StopsOnFailedDisk reports whether an allocation was told to stop and mounts a pool volume whose disk has failed. Its
-// processes may be blocked in the kernel for good, so a singleton's lease is left to expire.
+// processes may be blocked in the kernel indefinitely, so a singleton's lease is left to expire.
 func (s *Snapshot) StopsOnFailedDisk(a *Alloc) bool {
 	return a.TerminalDesired() && slices.ContainsFunc(s.volumeRequests(a), func(r VolumeRequest) bool {
 		v := s.Volume(s.volumeKeyOf(a, &r))

@@ -57,7 +57,7 @@ func (t *tx) noteDataLoss(v *Volume) {
 }
 
 // lostOnLiveNode reports whether the primary of a pool volume is ready but has lost its disk, and no node has a copy.
-// Its allocations then wait for it without end.
+// Its allocations then wait for it indefinitely.
 func (s *Snapshot) lostOnLiveNode(v *Volume) bool {
 	n, primary := s.Node(v.NodeID), v.Pool.Primary()
 	if s.meta.Level < recoveryLevel || n == nil || n.Status != NodeStatusReady || primary == nil {

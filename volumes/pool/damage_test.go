@@ -69,7 +69,7 @@ func TestFailedDiskReleasesItsVolumes(t *testing.T) {
 	root := p.create(vol, 32<<20)
 	check(t, p.CheckDisk(t.Context()))
 	if p.sys.(*kernel).native() {
-		t.Skip("the pool has no file system of its own")
+		t.Skip("the pool has no separate file system")
 	}
 
 	check(t, runTool(t.Context(), "xfs_io", "-x", "-c", "shutdown", p.root))

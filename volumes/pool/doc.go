@@ -29,7 +29,7 @@
 // of the pool, its headroom, is therefore never offered to volumes, and Maintain deletes snapshots to keep it free. The
 // pool's own image is fully allocated and grows ahead of demand, so other files cannot take its space.
 //
-// Permanent snapshots, which only users delete, cannot give way. Their distinct blocks and the capacities of all
+// Permanent snapshots, which only users delete, cannot be reclaimed. Their distinct blocks and the capacities of all
 // volumes must fit in the pool together. The type budget has this rule, and only recovery may break it.
 //
 // The package does not use the network and does not decide which node holds a volume. All methods are safe for

@@ -338,7 +338,7 @@ func (i inspector) reportNewerData(m *state.PoolMember) {
 			"reported.", name)
 	}
 	if i.copyOn(i.v, m.NodeID) == state.CopyOffline || m.Status.DiskFailed {
-		why += " If it is lost for good, fail over to another node."
+		why += " If it is permanently lost, fail over to another node."
 	}
 	if fault := i.snap.PrimaryFault(i.v); fault != "" {
 		why = "The volume is unavailable: " + fault + ". " + why

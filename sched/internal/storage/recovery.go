@@ -30,6 +30,6 @@ func (i inspector) lastResort() string {
 	if !lost || !i.v.Pool.Created || slices.ContainsFunc(i.v.Pool.Members, elsewhere) {
 		return ""
 	}
-	return " If its data is lost for good, delete it with --force, create it again and import a backup; its jobs " +
+	return " If its data is permanently lost, delete it with --force, create it again and import a backup; its jobs " +
 		"wait until then."
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // ReservedTrouble returns why a group must not write to a pool volume that has no writer at the moment, or nil. A
-// singleton keeps its volume between two allocations, or else a waiting service would take it for good. Batch work may
+// singleton keeps its volume between two allocations, or else a waiting service would keep it. Batch work may
 // run in between, because the singleton may be waiting for it.
 func ReservedTrouble(snap *state.Snapshot, j *state.Job, g *state.TaskGroup, r *state.VolumeRequest,
 	index int) *state.VolumeTrouble {
