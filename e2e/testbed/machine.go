@@ -250,11 +250,12 @@ func (m *Machine) PowerOff() error {
 	if m.init == nil {
 		return nil
 	}
+	volumes := m.openPoolVolumes()
 	if err := m.init.Process.Kill(); err != nil {
 		errs = append(errs, err.Error())
 	}
 	closeAll(m.in)
-	_ = m.init.Wait() // it was killed, so the exit status is of no interest
+	thawDuring(volumes, func() { _ = m.init.Wait() }) // it was killed, so the exit status is of no interest
 	m.cpuTime += cpuTime + m.init.ProcessState.UserTime() + m.init.ProcessState.SystemTime()
 	m.init = nil
 	if errs != nil {

@@ -98,3 +98,15 @@ func TestVerifyNeverCopiesDamage(t *testing.T) {
 		}
 	})
 }
+
+func TestVolumeThatLostItsMountWhileFrozenIsThawed(t *testing.T) {
+	p := realPool(t, minImageSize)
+	root := p.create(vol, 32<<20)
+	check(t, runTool(t.Context(), "fsfreeze", "-f", root))
+	check(t, unix.Unmount(root, unix.MNT_DETACH))
+
+	p.restart()
+	if runTool(t.Context(), "fsfreeze", "-u", p.mount(vol)) == nil {
+		t.Error("the volume was still frozen")
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -258,4 +259,24 @@ func (*kernel) thaw(dir string) {
 
 func (*kernel) cloneAtOnce(_ context.Context, dst, src *os.File) error {
 	return unix.IoctlFileClone(int(dst.Fd()), int(src.Fd()))
+}
+
+// thawUnmounted thaws a volume that has lost its mount while it was frozen, as when the agent's container is killed.
+// The kernel keeps such a file system, and its next mount would be frozen too.
+func (p *Pool) thawUnmounted(ctx context.Context, dir string) {
+	id, image := filepath.Base(dir), filepath.Join(dir, liveFile)
+	if p.cfg.Simulated || p.sys.mounted(p.mountDir(id)) {
+		return
+	}
+	dev := findLoop(image)
+	if dev == nil {
+		return
+	}
+	defer dev.Close() // read-only
+
+	// If this fails, so does the next use of the volume, which reports it.
+	if temp := p.mountDir("." + id); p.sys.mount(ctx, image, temp, false) == nil {
+		p.sys.thaw(temp)
+		_ = p.sys.unmount(ctx, "", temp)
+	}
 }

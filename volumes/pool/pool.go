@@ -203,6 +203,7 @@ func (p *Pool) recover(ctx context.Context, root string) error {
 			err = errors.Join(err, os.RemoveAll(dir))
 			continue
 		}
+		p.thawUnmounted(ctx, dir)
 		names, _ := listNames(dir) // a directory that cannot be read fails only its own volume
 		for _, name := range names {
 			if strings.HasPrefix(name, tempPrefix) || name == spareFile {
