@@ -140,3 +140,21 @@ func TestLeakedMountIsReleasedOnTheLeadersOrder(t *testing.T) {
 		}
 	})
 }
+
+func TestStuckVolumeDoesNotHoldTheOthers(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		stuck := &backend{uses: map[string]runtime.VolumeUse{}, unmountErr: errors.New("busy")}
+		working := &backend{uses: map[string]runtime.VolumeUse{allocID: {AllocID: allocID, Key: "other", Type: "smb"}}}
+		h.configure = func(c *runtime.Config) {
+			c.VolumeBackends = map[string]runtime.VolumeBackend{"nfs": stuck, "smb": working}
+		}
+		stuck.uses[allocID] = runtime.VolumeUse{AllocID: allocID, Key: "media", Type: "nfs"}
+		h.reopen()
+
+		h.stop(allocID)
+		h.sleep(time.Minute)
+		if len(stuck.Uses()) != 1 || len(working.Uses()) != 0 {
+			t.Errorf("still mounted: %v and %v", stuck.Uses(), working.Uses())
+		}
+	})
+}

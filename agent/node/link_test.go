@@ -113,3 +113,36 @@ func TestRetriesAreSpreadInLargeClusters(t *testing.T) {
 		}
 	}
 }
+
+// A registration without a response may have been committed, so the last confirmed one no longer counts.
+func TestFailedRegistrationIsRepeatedWithoutAChange(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		var dials atomic.Int32
+		dial := func(context.Context, string) (net.Conn, error) {
+			dials.Add(1)
+			return nil, context.DeadlineExceeded
+		}
+		to, err := peers.New(dial, dial, "n", func() []string { return []string{"server:4647"} })
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer to.Close()
+
+		c := &Client{node: &state.Node{}}
+		c.Link = NewLink(anyCluster{}, nil, LinkConfig{Peers: to, Node: c.withConditions})
+		c.log, c.registered, c.healthErr = hclog.NewNullLogger(), c.node, nil
+		attemptsInAPeriod := func() int32 {
+			ctx, cancel := context.WithTimeout(t.Context(), c.Period()*3/2)
+			defer cancel()
+			dials.Store(0)
+			_ = c.reportConditions(ctx)
+			return dials.Load()
+		}
+
+		before := attemptsInAPeriod()
+		err = c.register(t.Context())
+		if after := attemptsInAPeriod(); before != 0 || after != 1 {
+			t.Errorf("%d attempts before and %d after the error %v, want 0 and 1", before, after, err)
+		}
+	})
+}

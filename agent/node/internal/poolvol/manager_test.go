@@ -376,3 +376,16 @@ func TestSnapshotThatDoesNotFitStopsOnlyAMove(t *testing.T) {
 		t.Errorf("the replica has the snapshots %v, and confirms %q", got, w.replica.complete)
 	}
 }
+
+func TestAnotherClusterLearnsTheNamespace(t *testing.T) {
+	n := newNode(t)
+	n.create("data")
+	a := assigned(state.PoolPrimary, 1, 2)
+	a.Namespace = "shop"
+	n.give(a, ready)
+	n.restart()
+
+	if own, other := n.statuses("")[0], n.statuses("other")[0]; own.Key != "db" || other.Key != "shop/db" {
+		t.Errorf("its cluster gets %+v, and another %+v", own, other)
+	}
+}
