@@ -56,8 +56,10 @@ func TestRepair(t *testing.T) {
 	check(t, p.Unmount(ctx, vol))
 	overwriteAt(t, image, 0, make([]byte, 1<<20))
 	wantErr(t, p.CheckVolume(ctx, vol), ErrDamaged)
-	if p.Repair(ctx, vol) == nil || p.Repair(ctx, vol) == nil {
-		t.Error("a volume without a superblock was repaired")
+	for range 2 {
+		if p.Repair(ctx, vol) == nil {
+			t.Error("a volume without a superblock was repaired")
+		}
 	}
 	if kept := p.volume(vol).History(); len(kept) != 3 || !kept[2].Damaged {
 		t.Errorf("three errors left the snapshots %+v", kept)
