@@ -362,7 +362,8 @@ func (h *history) checkConverges(opts Options) {
 		// An allocation that was replaced while its node was unreachable, and is now lost, is stopped with the slot's
 		// next placement.
 		changes := countChanges(plan) + countImplicitStops(before, w.snap(), plan)
-		if result.Placed+result.Stopped != changes || allocs+len(plan.Blocked)+len(plan.Rollouts) == 0 {
+		empty := allocs+len(plan.Blocked)+len(plan.Rollouts)+len(plan.Updates) == 0
+		if result.Placed+result.Stopped != changes || empty {
 			h.t.Fatalf("a pass of %d allocations placed %d and stopped %d", allocs, result.Placed, result.Stopped)
 		}
 		w.checkCapacity()

@@ -87,6 +87,11 @@ func TestScheduledSnapshots(t *testing.T) {
 		}
 		newest := files[0]
 		time.Sleep(time.Hour)
+		if c.node(n, n).ModifyIndex > newest.Index { // other programs have changed the host's free disk space
+			time.Sleep(11 * time.Minute)
+			newest = c.snapshots(n).Files[0]
+			time.Sleep(30 * time.Minute)
+		}
 		after := c.snapshots(n).Files
 		if len(after) != 3 || after[0].Name != newest.Name || after[0].Confirmed <= newest.Confirmed {
 			t.Errorf("after an idle hour, the newest snapshot is %+v, was %+v", after[0], newest)
