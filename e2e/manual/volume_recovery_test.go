@@ -19,7 +19,8 @@ func recoverVolume(l *lab, _ section) {
 	m[3].shows("drover volume disk list --json /var/lib/drover", `"Name": "pg"`)
 	m[3].copyTo(m[0], "backup.tar.zst")
 
-	m[0].shows("drover node status n4 -t '{{.Status}}'", "down")
+	m[0].shows("drover node status n4 -t '{{.Status}}'", "disconnected")
+	m[0].sh("drover node lost n4")
 	m[0].follow(readSection(l.t, fromBackupSection)...)
 	m[0].shows("drover volume status pg -t '{{range .Allocations}}{{.ClientStatus}}{{end}}'", "running")
 	m[0].sh(hasData)
