@@ -26,6 +26,8 @@ const (
 	// rejoinInterval is how often a saved member that is missing from gossip is contacted, for up to rejoinTimeout.
 	rejoinInterval = 2 * time.Second
 	rejoinTimeout  = 10 * time.Minute
+	// contactTimeout must outlast the joins that are already queued, each of which may wait 10 s for a dead address.
+	contactTimeout = 30 * time.Second
 	// reannounceDuration is how long an agent whose address changed keeps contacting all saved members. They accept the
 	// new address only after they have detected that the old one is dead.
 	reannounceDuration = 90 * time.Second
@@ -98,7 +100,7 @@ func (m *members) withRaftPeers(addrs []string) []string {
 
 // contact tries to join one saved address. Failures are expected, because the address is not configured.
 func (m *members) contact(ctx context.Context, addr string) {
-	ctx, cancel := context.WithTimeout(ctx, rejoinInterval)
+	ctx, cancel := context.WithTimeout(ctx, contactTimeout)
 	defer cancel()
 	if _, err := m.gossip.Join(ctx, []string{addr}); err != nil {
 		m.log.Trace("a previously known member is not responding", "addr", addr, "error", err)

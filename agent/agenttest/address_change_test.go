@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/trust"
 )
 
@@ -44,6 +45,7 @@ func TestNodeBootsWithANewAddress(t *testing.T) {
 }
 
 func TestMachinesOfASecureClusterMove(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds")
 	for name, moves := range map[string]map[int]string{
 		"leader":                 {0: "10.5.0.1"},
 		"two servers swap":       {0: "10.0.0.2", 1: "10.0.0.1"},

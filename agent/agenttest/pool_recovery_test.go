@@ -36,11 +36,9 @@ func (j *journal) staysDown(starts int, advice string) {
 }
 
 func TestLostPoolVolumeWaitsForItsData(t *testing.T) {
+	tier.Slow(t, "takes more than 5 seconds")
 	for _, remedy := range []string{"import", "allow-empty", "adopt"} {
 		t.Run(remedy, func(t *testing.T) {
-			if remedy != "import" {
-				tier.Slow(t, "a further cluster")
-			}
 			withJournal(t, time.Hour, func(t *testing.T, j *journal, primary, replica *Node) {
 				c, ctx, w := j.c.Nodes[0].API, t.Context(), api.WriteOptions{}
 				archive, err := c.ExportVolume(ctx, "pg", api.VolumeExportRequest{}, api.QueryOptions{})
