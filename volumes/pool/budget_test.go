@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"syscall"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -174,5 +175,27 @@ func TestNativePoolCountsSnapshotsOnce(t *testing.T) {
 	_, err := p.Measure(t.Context())
 	if after := p.Status(t.Context()); err != nil || after.Capacity != before.Capacity {
 		t.Errorf("the status changed from %+v to %+v (%v)", before, after, err)
+	}
+}
+
+func TestMountedSnapshotsYieldToWriters(t *testing.T) {
+	p, ctx := realPool(t, minImageSize), t.Context()
+	root := p.create("a", 128<<20)
+
+	var readers []string
+	for round := range 7 {
+		for offset := 0; offset < 100; offset += 10 {
+			_, err := p.Maintain(ctx)
+			check(t, errors.Join(err, rewrite(root, offset, 10)))
+		}
+		dir, err := p.MountSnapshot(ctx, "a", "", fmt.Sprint("reader", round))
+		check(t, err)
+		readers = append(readers, filepath.Join(dir, "file"))
+	}
+
+	_, err := os.ReadFile(readers[0])
+	wantErr(t, err, syscall.EIO)
+	if data, err := os.ReadFile(readers[6]); err != nil || string(data[:1<<20]) != noise(1, 1<<20) {
+		t.Errorf("the last reader got %d bytes: %v", len(data), err)
 	}
 }

@@ -192,8 +192,15 @@ func (p *Pool) Maintain(ctx context.Context) (deleted []Reclaimed, err error) {
 		deleted, short, err = p.reclaimLocked(all)
 	}
 
-	err = errors.Join(listErr, err)
+	hasReaders := false
 	if short && err == nil {
+		var revoked []Reclaimed
+		revoked, hasReaders, err = p.revokeReadersLocked(all)
+		deleted = append(deleted, revoked...)
+	}
+
+	err = errors.Join(listErr, err)
+	if short && err == nil && !hasReaders {
 		p.exhausted = time.Now()
 	}
 	p.warning.Store(warning(short, growErr))

@@ -1,0 +1,104 @@
+package pool
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// EXT4_IOC_SHUTDOWN and its argument EXT4_GOING_FLAGS_NOLOGFLUSH.
+const (
+	ext4Shutdown   = 0x8004587d
+	ext4NoLogFlush = 2
+)
+
+// revokeReadersLocked frees the space of mounted snapshots, those of the largest volumes first, while half of the
+// headroom is in use. Their readers get I/O errors, which the writers of all volumes would otherwise get. left is
+// true if it has spared one.
+func (p *Pool) revokeReadersLocked(all []Volume) (revoked []Reclaimed, left bool, err error) {
+	largestFirst := func(a, b Volume) int { return cmp.Compare(b.Used, a.Used) }
+	for _, v := range slices.SortedFunc(slices.Values(all), largestFirst) {
+		handles, listErr := p.SnapshotMounts(v.ID)
+		err = errors.Join(err, listErr)
+		if changing := v.Mounted || !v.Primary; !changing { // its backup must work in a full pool
+			continue
+		}
+
+		for _, handle := range handles {
+			p.sys.settle()
+			if size, free, usageErr := p.sys.usage(); usageErr != nil || free >= headroom(size)/2 {
+				return revoked, true, errors.Join(err, usageErr)
+			}
+
+			done, revokeErr := revokeMount(p.mountDir(v.ID + "@" + handle))
+			err = errors.Join(err, revokeErr)
+			if done {
+				revoked = append(revoked, Reclaimed{v.ID, Snapshot{Name: "mounted for " + handle}})
+			}
+		}
+	}
+	return revoked, false, err
+}
+
+// revokeMount makes all reads of a mounted snapshot fail, and discards its blocks. It returns false if that has
+// happened before, or if no snapshot is mounted at dir.
+func revokeMount(dir string) (bool, error) {
+	root, err := os.Open(dir) // keeps the loop device from being reused
+	if err != nil {
+		return false, nil
+	}
+	defer root.Close() // read-only
+
+	var st unix.Statx_t
+	err = unix.Statx(int(root.Fd()), "", unix.AT_EMPTY_PATH, 0, &st)
+	if err != nil || st.Attributes&unix.STATX_ATTR_MOUNT_ROOT == 0 {
+		return false, nil
+	}
+	name, err := os.Readlink(fmt.Sprintf("/sys/dev/block/%d:%d", st.Dev_major, st.Dev_minor))
+	if err != nil {
+		return false, err
+	}
+	dev, err := openLoop(filepath.Base(name), os.O_RDONLY)
+	if err != nil {
+		return false, err
+	}
+	defer dev.Close() // read-only
+
+	status, err := unix.IoctlLoopGetStatus64(int(dev.Fd()))
+	if err != nil || status.Sizelimit != 0 {
+		return false, err
+	}
+	if err := unix.IoctlSetPointerInt(int(root.Fd()), ext4Shutdown, ext4NoLogFlush); err != nil {
+		return false, fmt.Errorf("shut down %s: %w", dir, err)
+	}
+
+	err = discardDevice(dev.Name())
+	status.Sizelimit = blockSize // a directory must not read as empty
+	return true, errors.Join(err, unix.IoctlLoopSetStatus64(int(dev.Fd()), status))
+}
+
+func discardDevice(path string) error {
+	dev, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer dev.Close() // nothing is buffered
+
+	size, err := dev.Seek(0, io.SeekEnd)
+	if err != nil {
+		return err
+	}
+	all := [2]int64{0, size}
+	_, _, errno := unix.Syscall(unix.SYS_IOCTL, dev.Fd(), unix.BLKDISCARD, uintptr(unsafe.Pointer(&all)))
+	if errno != 0 {
+		return fmt.Errorf("discard the blocks of %s: %w", path, errno)
+	}
+	return nil
+}
