@@ -1,6 +1,7 @@
 package state
 
 import (
+	"strings"
 	"maps"
 	"slices"
 )
@@ -58,7 +59,8 @@ func (p *CSIPlugin) ControllerTopology(t *CSIPluginTask) map[string]string {
 }
 
 // ControllerFor returns a healthy task that can reach the data of a volume, or nil. A plugin for local disks knows only
-// the volumes of its own node, and cannot be told from other plugins, so tasks in other topologies never qualify.
+// the volumes of its own node, so a task in another topology qualifies only if the plugin is zonal. It never does for a
+// deletion, which also succeeds if the volume is not found.
 func (p *CSIPlugin) ControllerFor(v *CSIVolume) *CSIPluginTask {
 	location := v.location()
 	var eligible []*CSIPluginTask
@@ -68,6 +70,9 @@ func (p *CSIPlugin) ControllerFor(v *CSIVolume) *CSIPluginTask {
 		if t.Healthy && (len(own) == 0 || len(location) == 0 || inAnyTopology(location, own)) {
 			eligible = append(eligible, t)
 		}
+	}
+	if len(eligible) == 0 && !v.Deleting && p.zonal(location) {
+		return p.Controller()
 	}
 	if len(eligible) == 0 {
 		return nil
@@ -81,6 +86,28 @@ func (p *CSIPlugin) ControllerFor(v *CSIVolume) *CSIPluginTask {
 		}
 	}
 	return eligible[0]
+}
+
+// zonal reports whether a plugin's topologies are larger than a node: two nodes share one, or a volume's location has
+// only keys such as topology.kubernetes.io/zone.
+func (p *CSIPlugin) zonal(location []CSITopology) bool {
+	hosts := map[string]string{} // by topology
+	for _, n := range p.Nodes {
+		topology := CSITopology{Segments: n.Topology}.String()
+		if other, seen := hosts[topology]; seen && other != n.HostID && len(n.Topology) > 0 {
+			return true
+		}
+		hosts[topology] = n.HostID
+	}
+
+	for _, t := range location {
+		for key := range t.Segments {
+			if _, name, _ := strings.Cut(key, "/"); !slices.Contains([]string{"zone", "region", "location"}, name) {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 func (v *CSIVolume) awaitsTopology(p *CSIPlugin) bool {

@@ -86,3 +86,15 @@ func TestControllerOnEachNode(t *testing.T) {
 		}
 	}
 }
+
+func TestZonalMonolithServesOtherZones(t *testing.T) {
+	for key, want := range map[string]bool{"topology.ebs.csi.aws.com/zone": true, "topology.hostpath.csi/node": false} {
+		task := state.CSIPluginTask{CSIPluginInfo: state.CSIPluginInfo{Healthy: true,
+			Topology: map[string]string{key: "a"}}}
+		p := &state.CSIPlugin{Controllers: []state.CSIPluginTask{task}, Nodes: []state.CSIPluginTask{task}}
+		v := &state.CSIVolume{Required: []state.CSITopology{{Segments: map[string]string{key: "b"}}}}
+		if got := p.ControllerFor(v) != nil; got != want {
+			t.Errorf("%s: has a controller: %v, want %v", key, got, want)
+		}
+	}
+}

@@ -123,6 +123,9 @@ func (l *loop) callForVolume(ctx context.Context, snap *state.Snapshot, c csivol
 		result.Capacity, result.NodeExpansion = grown.Bytes, grown.NodeRequired
 	default:
 		err = controller.DeleteVolume(ctx, v)
+		if err == nil && len(row.CSI.Topologies) == 0 {
+			err = l.deleteElsewhere(ctx, snap.CSIPlugins()[row.CSI.PluginID], c.Controller, v)
+		}
 	}
 	if err != nil { // what is not found is the volume, or the source of a new one
 		result.Problem, result.Final = err.Error(), csi.Permanent(err) || csi.NotFound(err)
@@ -136,6 +139,32 @@ func (l *loop) callForVolume(ctx context.Context, snap *state.Snapshot, c csivol
 			result.Topologies[0], result.ExternalID)
 	}
 	return result
+}
+
+// deleteElsewhere repeats the deletion of a volume without a topology in the other topologies of a plugin. A plugin for
+// local disks reports success on a node that does not have the volume.
+func (l *loop) deleteElsewhere(ctx context.Context, p *state.CSIPlugin, done *state.CSIPluginTask, v csi.Volume) error {
+	topologyOf := func(t *state.CSIPluginTask) string {
+		return state.CSITopology{Segments: p.ControllerTopology(t)}.String()
+	}
+
+	deleted := map[string]bool{topologyOf(done): true}
+	for i := range p.Controllers {
+		if t := &p.Controllers[i]; t.Healthy && !deleted[topologyOf(t)] {
+			if err := l.Dial(t).DeleteVolume(ctx, v); err != nil {
+				return err
+			}
+			deleted[topologyOf(t)] = true
+		}
+	}
+
+	for i := range p.Controllers {
+		if t := &p.Controllers[i]; topologyOf(t) != "" && !deleted[topologyOf(t)] {
+			return fmt.Errorf("the volume has no topology and may be on node %s, whose plugin task is unhealthy; "+
+				"repair that task, or deregister the volume", t.HostName)
+		}
+	}
+	return nil
 }
 
 func create(ctx context.Context, c csi.Controller, v csi.Volume, row *state.Volume, result *state.FinishCSIStep) error {
