@@ -85,21 +85,7 @@ func TestNewClusterAdoptsAPool(t *testing.T) {
 	withJournal(t, time.Hour, func(t *testing.T, j *journal, primary, _ *Node) {
 		ctx, w := t.Context(), api.WriteOptions{}
 		j.must(j.c.Nodes[0].API.CreateVolumeSnapshot(ctx, "pg", "kept", w))
-		for _, n := range j.c.Nodes {
-			n.Die()
-			files, err := filepath.Glob(filepath.Join(n.Dir, "*"))
-			j.must(files, err)
-			for _, file := range files {
-				if filepath.Base(file) != "pool" {
-					j.must(nil, os.RemoveAll(file))
-				}
-			}
-		}
-		for _, n := range j.c.Nodes {
-			n.Restart()
-		}
-		j.c.WaitReady(time.Minute)
-		time.Sleep(5 * time.Second)
+		j.reinstall()
 
 		c := j.c.Nodes[0].API
 		j.c.submit(j.c.Nodes[0], journalJob(time.Hour))
@@ -144,6 +130,47 @@ func TestOldPrimaryWaitsForItsReplicaAfterARestore(t *testing.T) {
 		j.must(server.API.FailoverVolume(t.Context(), "pg", api.VolumeFailoverRequest{}, api.WriteOptions{}))
 		if run, _, _ := j.await(3, 5*time.Minute); run.node != replica {
 			t.Errorf("started on %s", run.node.Name)
+		}
+	})
+}
+
+// reinstall forms a new cluster of nodes that have kept only their pools.
+func (j *journal) reinstall() {
+	for _, n := range j.c.Nodes {
+		n.Die()
+		files, err := filepath.Glob(filepath.Join(n.Dir, "*"))
+		j.must(files, err)
+		for _, file := range files {
+			if filepath.Base(file) != "pool" {
+				j.must(nil, os.RemoveAll(file))
+			}
+		}
+	}
+	for _, n := range j.c.Nodes {
+		n.Restart()
+	}
+	j.c.WaitReady(time.Minute)
+	time.Sleep(5 * time.Second)
+}
+
+func TestAdoptingOneReplicaKeepsTheOther(t *testing.T) {
+	tier.Slow(t, "restarts a cluster")
+	withJournal(t, time.Hour, func(t *testing.T, j *journal, primary, replica *Node) {
+		ctx, w := t.Context(), api.WriteOptions{}
+		j.must(j.c.Nodes[0].API.UpdateVolume(ctx, "pg", api.VolumeUpdateRequest{Replicas: new(2)}, w))
+		time.Sleep(20 * time.Second)
+		replica.Die() // the other one gets newer data
+		time.Sleep(20 * time.Second)
+		j.reinstall()
+		primary.Die()
+		time.Sleep(time.Minute)
+
+		c := j.c.Nodes[0].API
+		j.must(c.AdoptVolume(ctx, "pg", api.VolumeAdoptRequest{NodeID: replica.ID()}, w))
+		time.Sleep(time.Minute)
+		all, err := c.VolumeSnapshots(ctx, "pg", api.QueryOptions{})
+		if err != nil || !strings.Contains(fmt.Sprint(all.Snapshots), "lost-before-adoption-1") {
+			t.Errorf("the snapshots are %+v, %v", all, err)
 		}
 	})
 }

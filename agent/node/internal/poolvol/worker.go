@@ -127,8 +127,23 @@ func (w *worker) accept(ctx context.Context, a *assignment) error {
 		return fmt.Errorf("the cluster was restored from a backup, and node %s may have newer data; start that node, "+
 			"or remove it if it is lost", a.PossibleSuccessor)
 	}
+
+	if err := w.keepIfNotAdopted(ctx, a); err != nil {
+		return err
+	}
 	w.record.Restore, w.record.Epoch, w.record.Cluster = a.restore, a.Epoch, a.cluster
 	return nil
+}
+
+// keepIfNotAdopted saves a replica from another cluster, if this cluster has adopted another replica of the volume.
+// Either may be the newer one.
+func (w *worker) keepIfNotAdopted(ctx context.Context, a *assignment) error {
+	foreign := a.Adopted && w.record.Cluster != a.cluster && w.record.Generation < a.Generation
+	if !foreign || a.Role == state.PoolPrimary || w.disk.Primary || !w.hasData() {
+		return nil
+	}
+	name := fmt.Sprintf("lost-before-adoption-%d", w.record.Generation)
+	return errors.Join(w.pool.KeepReplica(ctx, w.id, name), w.refresh(ctx))
 }
 
 // supersedes reports whether the node has acted on a later assignment. The epochs of two clusters are unrelated.
