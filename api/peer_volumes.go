@@ -23,6 +23,9 @@ type VolumeOrder struct {
 
 	Mode     string `json:",omitempty"` // permissions of a new, empty directory
 	UID, GID int    `json:",omitempty"`
+
+	// Check only looks for the directory: VolumeWork.Path is "" if it is missing. Agents below level 5 would create it.
+	Check bool `json:",omitempty"`
 }
 
 // VolumeWork is the progress of a VolumeOrder. The leader repeats the order until it is done.

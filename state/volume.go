@@ -37,6 +37,9 @@ type Volume struct {
 	Pool    *PoolVolume    `json:",omitempty"`
 	Network *NetworkVolume `json:",omitempty"`
 	CSI     *CSIVolume     `json:",omitempty"`
+
+	// Missing is set while the node of a directory volume does not find the directory; from level 5 on.
+	Missing bool `json:",omitempty"`
 }
 
 // Type returns the VolumeType constant for the storage that backs the volume.
@@ -95,7 +98,7 @@ func volumeTable() tableSpec[Volume] {
 			command[CreateVolume](), command[MoveVolume](), command[DeleteVolume](), command[TendVolume](),
 			command[UpdateVolume](), command[ConvertVolume](), command[FailoverVolume](),
 			command[ChangePoolVolumes](), command[ReportPoolVolumes](),
-			command[ResumeVolume](), command[AdoptVolume](),
+			command[ResumeVolume](), command[AdoptVolume](), command[NoteVolumeDir](),
 			command[PutCSIVolume](), command[DeleteCSIVolume](), command[FinishCSIStep](), command[NoteCSISnapshot](),
 			command[ClaimCSIVolume](), command[AdvanceCSIClaim](), command[DetachCSIVolume](),
 		},

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/state/internal/poolvolume"
+	"github.com/drover-io/drover/internal/suggest"
 )
 
 // CreateVolume creates a volume on the node that Volume.Copy names. Fields that the cluster sets are ignored.
@@ -127,7 +128,12 @@ func (c CreateVolume) validate() error {
 }
 
 func (c CreateVolume) apply(t *tx) (any, error) {
-	if c.Volume != nil && c.Volume.Network != nil {
+	if c.Volume == nil {
+		return c.createOnNode(t)
+	}
+
+	t.forgetUnusedLoss(c.Volume.Namespace, c.Volume.Name)
+	if c.Volume.Network != nil {
 		return t.createNetworkVolume(c.Volume)
 	}
 	return c.createOnNode(t)
@@ -244,7 +250,8 @@ func (t *tx) checkIdle(users []*Alloc) error {
 			if a.Namespace != NamespaceDefault {
 				stop += "--namespace " + a.Namespace + " "
 			}
-			inUse := mentionAlloc(a, " is using the volume; stop it first", " with `"+stop+a.JobID+"`")
+			inUse := mentionAlloc(a, " is using the volume; stop it first",
+				" with `"+stop+suggest.Quote(a.JobID)+"`")
 			return fmt.Errorf("%w: %w", inUse, ErrConflict)
 		case n.Status == NodeStatusReady:
 			return fmt.Errorf("%w is still stopping; try again when it has stopped: %w", mentionAlloc(a, "", ""),
@@ -314,7 +321,7 @@ func (c DeleteVolume) apply(t *tx) (any, error) {
 		}
 		return Done{Index: t.index}, nil
 	}
-	v, err := t.idleVolume(c.Name)
+	v, err := t.deletableVolume(c.Name, c.Force)
 	// Force can complete a deletion that is waiting for its node
 	if old := t.next.Volume(c.Name); old != nil && old.Deleted {
 		deleted := *old
@@ -344,7 +351,7 @@ func (c DeleteVolume) apply(t *tx) (any, error) {
 	}
 	v.NodeID = ""
 	v.Path = ""
-	v.Dir = ""
+	v.Dir, v.Missing = "", false
 	t.putVolume(v, nodeID)
 	return Done{Index: t.index}, nil
 }
@@ -392,7 +399,7 @@ func (c TendVolume) apply(t *tx) (any, error) {
 			v.Old = append(slices.Clone(v.Old), VolumeDir{nodeID, v.Dir})
 		}
 		v.NodeID = v.Copy.NodeID
-		v.Dir = v.Copy.Dir
+		v.Dir, v.Missing = v.Copy.Dir, false
 		v.Path = c.Path
 		v.Capacity = c.Capacity
 		v.Copy, v.Problem = nil, ""
@@ -437,5 +444,6 @@ func (v *Volume) dropDirectory() {
 	if v.Dir != "" {
 		v.Old = append(slices.Clone(v.Old), VolumeDir{v.NodeID, v.Dir})
 		v.Dir, v.Path, v.Capacity = "", "", 0
+		v.Missing = false
 	}
 }

@@ -52,6 +52,7 @@ func (c PutCSIVolume) apply(t *tx) (any, error) {
 	if t.next.Level() >= csiRecoveryLevel {
 		v.GID = in.GID
 	}
+	t.forgetUnusedLoss(v.Namespace, v.Name)
 	err := t.scopeVolume(v)
 	switch old := t.next.Volume(v.Key()); {
 	case err != nil:

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -19,13 +20,18 @@ func (s *Snapshot) AwaitsData(key string) bool {
 	return s.VolumeOwner(key).DataLost || v != nil && v.Pool != nil && v.Pool.ImageFound
 }
 
-// dataTrouble explains AwaitsData, or returns nil.
+// dataTrouble explains AwaitsData or Volume.Missing, or returns nil.
 func (s *Snapshot) dataTrouble(key string) *VolumeTrouble {
+	o, v := s.VolumeOwner(key), s.Volume(key)
+	if v != nil && v.Missing {
+		return &VolumeTrouble{fmt.Sprintf("the directory of volume %q is missing on node %s", v.Name,
+			s.nodeName(v.NodeID)), "put it back or, if it is permanently lost, run: " +
+			suggest.Command("volume delete --force", v.Namespace, v.Name)}
+	}
 	if !s.AwaitsData(key) {
 		return nil
 	}
 
-	o, v := s.VolumeOwner(key), s.Volume(key)
 	command := func(verb string) string { return suggest.Command("volume "+verb, o.Namespace, o.Name) }
 	text := fmt.Sprintf("the data of volume %q was lost", o.Name)
 	remedy := "import a backup with `" + command("import") + " FILE`"
@@ -46,11 +52,12 @@ func (t *tx) noteDataLoss(v *Volume) {
 		return
 	}
 
-	lost := t.checkVolumeNode(v.NodeID) != nil
+	lost := v.Missing || t.checkVolumeNode(v.NodeID) != nil
 	if v.Pool != nil && v.Dir == "" {
 		lost = v.Pool.Created && s.PrimaryFault(v) != ""
 	}
-	if o := *s.VolumeOwner(v.Key()); lost && s.anyJobMounts(&o) {
+	if lost {
+		o := *s.VolumeOwner(v.Key())
 		o.Namespace, o.DataLost = o.Namespaces()[0], true
 		t.putOwner(&o)
 	}
@@ -83,6 +90,48 @@ func (s *Snapshot) anyJobMounts(o *VolumeOwner) bool {
 		}
 	}
 	return false
+}
+
+// forgetUnusedLoss lets a volume that a user has created be empty, unless a job still refers to the lost one.
+func (t *tx) forgetUnusedLoss(namespace, name string) {
+	key := t.next.VolumeKey(cmp.Or(namespace, NamespaceDefault), name, true)
+	if o := t.next.VolumeOwner(key); o.DataLost && !t.next.anyJobMounts(o) {
+		t.clearDataLoss(key)
+	}
+}
+
+// NoteVolumeDir records whether a node finds the directory of a volume.
+type NoteVolumeDir struct {
+	Term    uint64
+	Key     string
+	Dir     string
+	Missing bool
+	Time    int64
+}
+
+func (c NoteVolumeDir) info() commandInfo {
+	return commandInfo{kind: "NoteVolumeDir", level: recoveryLevel, at: c.Time, leader: true, term: c.Term}
+}
+
+func (c NoteVolumeDir) apply(t *tx) (any, error) {
+	if old := t.next.Volume(c.Key); old != nil && old.Pool == nil && old.Dir == c.Dir {
+		v := *old
+		v.Missing = c.Missing
+		t.putVolume(&v)
+		t.touchVolumeNodes(c.Key)
+	}
+	return Done{Index: t.index}, nil
+}
+
+// deletableVolume is like idleVolume. With force, it stops the allocations that wait for a missing directory.
+func (t *tx) deletableVolume(key string, force bool) (*Volume, error) {
+	old := t.next.Volume(key)
+	if old == nil || !old.Missing || !force {
+		return t.idleVolume(key)
+	}
+
+	t.stopPrimaryUsers(old, fmt.Sprintf("the data of volume %q was lost", old.Name))
+	return new(*old), nil
 }
 
 func (t *tx) clearDataLoss(key string) {

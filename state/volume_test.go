@@ -127,3 +127,21 @@ func TestClaimSurvivesGarbageCollection(t *testing.T) {
 		}
 	}
 }
+
+func TestLossWithoutAJobNeedsConsent(t *testing.T) {
+	h := newTestStore(t).raise()
+	h.must(RegisterNode{Node: testNode("n1")})
+	h.must(RegisterNode{Node: testNode("n2")})
+	h.createVolume("pg", "n1")
+
+	h.must(DeclareNodeLost{NodeID: "n1"})
+	h.must(DeleteVolume{Name: "pg", Force: true})
+	if !h.snap().AwaitsData("pg") {
+		t.Error("a job that is submitted later would start empty")
+	}
+
+	h.createVolume("pg", "n2")
+	if h.snap().AwaitsData("pg") {
+		t.Error("a volume that a user has created is still waiting")
+	}
+}

@@ -1,6 +1,7 @@
 package agenttest
 
 import (
+	"strings"
 	"bytes"
 	"errors"
 	"fmt"
@@ -102,4 +103,37 @@ func (c *Cluster) wantJobOnVolumeNode(via *Node, v *api.VolumeView) {
 	if !errors.Is(err, api.ErrConflict) {
 		c.t.Errorf("moving a volume in use: got %v, want a conflict", err)
 	}
+}
+
+func TestMissingDirectoryIsReported(t *testing.T) {
+	inBubble(t, Options{Servers: 1}, func(t *testing.T, c *Cluster) {
+		n, ctx := c.Nodes[0], t.Context()
+		v := newArchiveVolume(c, n, api.VolumeCreateRequest{NodeID: n.ID()})
+		created := c.waitVolume(n, "pg")
+		c.wantJobOnVolumeNode(n, created)
+		want := func(status string) {
+			t.Helper()
+			time.Sleep(20 * time.Second)
+			got, _, err := n.API.Volume(ctx, "pg", api.QueryOptions{})
+			v.must(got, err)
+			o, err := n.API.Overview(ctx)
+			v.must(o, err)
+			if got.Status != status || (len(o.Problems) == 0) != (status == api.VolumeReady) {
+				t.Errorf("status %s, want %s; problems: %v", got.Status, status, o.Problems)
+			}
+		}
+
+		v.must(nil, os.Rename(created.Path, created.Path+".away"))
+		want(api.VolumeUnavailable)
+		v.must(nil, os.Rename(created.Path+".away", created.Path))
+		want(api.VolumeReady)
+
+		v.must(nil, os.RemoveAll(created.Path))
+		want(api.VolumeUnavailable)
+		v.must(n.API.DeleteVolume(ctx, "pg", true, api.WriteOptions{}))
+		time.Sleep(20 * time.Second)
+		if o, err := n.API.Overview(ctx); err != nil || !strings.Contains(fmt.Sprint(o.Problems), "was lost") {
+			t.Errorf("the job does not wait for its data: %+v, %v", o, err)
+		}
+	})
 }

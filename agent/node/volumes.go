@@ -1,6 +1,7 @@
 package node
 
 import (
+	"os"
 	"context"
 	"errors"
 	"fmt"
@@ -104,6 +105,10 @@ func (v *volumeManager) SendVolume(ctx context.Context, dir string, w io.Writer)
 
 // TendVolume starts a volume operation unless it is already running, waits briefly, and returns its progress.
 func (v *volumeManager) TendVolume(ctx context.Context, order *api.VolumeOrder) (*api.VolumeWork, error) {
+	if order.Check {
+		return v.findDir(order), nil
+	}
+
 	op, err := v.startOp(order, panics.FromContext(ctx))
 	if err != nil {
 		return nil, err
@@ -123,6 +128,15 @@ func (v *volumeManager) TendVolume(ctx context.Context, order *api.VolumeOrder) 
 	defer op.mu.Unlock()
 	result := op.result
 	return &result, nil
+}
+
+// findDir returns the path of a volume's directory if tasks can mount it.
+func (v *volumeManager) findDir(order *api.VolumeOrder) *api.VolumeWork {
+	path := v.store.Path(order.Name)
+	if _, err := os.Stat(path); err != nil || filepath.Base(path) != order.Dir {
+		path = ""
+	}
+	return &api.VolumeWork{Done: true, Path: path}
 }
 
 // startOp returns the running operation for order, or starts one. A conflicting operation on the same directory is

@@ -225,7 +225,7 @@ func (c *call) checkUnused(snap *state.Snapshot, key, nodeID, alternative string
 			return api.NewError(api.CodeConflict, "try again when it has stopped",
 				"allocation %s (%.8s) is still stopping and uses volume %s", a.Name, a.ID, c.id())
 		}
-		return api.NewError(api.CodeConflict, "stop it first with `"+stop+a.JobID+"`"+alternative,
+		return api.NewError(api.CodeConflict, "stop it first with `"+stop+suggest.Quote(a.JobID)+"`"+alternative,
 			"allocation %s (%.8s) is using volume %s", a.Name, a.ID, c.id())
 	}
 	return nil

@@ -151,7 +151,7 @@ func createdView(snap *state.Snapshot, v *state.Volume) api.VolumeView {
 		view.MovingTo = ""
 	case v.Copy != nil:
 		view.Status = api.VolumeMoving
-	case n == nil || n.Status != state.NodeStatusReady:
+	case v.Missing || n == nil || n.Status != state.NodeStatusReady:
 		view.Status = api.VolumeUnavailable
 	}
 	return view

@@ -268,7 +268,7 @@ func (f *causeFinder) volumeCause(p *state.Problem, j *state.Job, g *state.TaskG
 	for _, v := range f.volumesOf(j, g) {
 		cause := f.causeOn(v.NodeID, p, g)
 		hasNoPrimary := v.Pool != nil && f.snap.PrimaryFault(v) != ""
-		if cause == nil && (hasNoPrimary || v.CSI != nil || f.snap.AwaitsData(v.Key())) {
+		if cause == nil && (hasNoPrimary || v.Missing || v.CSI != nil || f.snap.AwaitsData(v.Key())) {
 			cause = f.byID[problemID(state.ProblemVolume, volumeSubject(v))]
 		}
 		if cause != nil {

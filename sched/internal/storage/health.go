@@ -45,6 +45,11 @@ func (p *Planner) Inspect(visible func(namespace string) bool) (out Findings) {
 			}
 		}
 	}
+	for v := range p.snap.Volumes() {
+		if v.Missing && visible(v.Namespace) {
+			inspector{Planner: p, out: &out, v: v}.reportMissingDir()
+		}
+	}
 	for n := range p.snap.PresentNodes() {
 		if n.Status == state.NodeStatusReady {
 			p.inspectPool(n, &out)
@@ -351,7 +356,7 @@ func (i inspector) reportNewerData(m *state.PoolMember) {
 func (i inspector) inspectLastFailover() {
 	pool := i.v.Pool
 	f := pool.LastFailover
-	if f == nil || f.Resumed || time.Duration(i.date()-f.Time) > failoverNews {
+	if f == nil || f.Resumed {
 		return
 	}
 	loss, _ := f.Loss()
@@ -363,7 +368,9 @@ func (i inspector) inspectLastFailover() {
 	case m != nil && m.KeepAs != "":
 		why += fmt.Sprintf(" If node %s returns, it keeps them in snapshot %s.", i.nodeName(f.From), f.Snapshot)
 	}
-	i.warn("volume may have lost writes in a failover", why)
+	if time.Duration(i.date()-f.Time) <= failoverNews {
+		i.warn("volume may have lost writes in a failover", why)
+	}
 
 	if i.u.split && f.To == i.v.NodeID {
 		i.problem("volume failed over without the others of its allocation", fmt.Sprintf("They may have newer data, "+

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/drover-io/drover/state"
@@ -21,6 +22,13 @@ func (i inspector) reportAwaitedData() {
 	restore.Command += " FILE"
 	i.problem("volume is waiting for a restore", "Its data was lost, so it is empty, and no job may use it.",
 		restore, allow)
+}
+
+// reportMissingDir reports a directory volume whose node no longer has it.
+func (i inspector) reportMissingDir() {
+	i.problem("volume's directory is missing", fmt.Sprintf("Node %s does not find %s. Mount its disk again. If the "+
+		"data is permanently lost, delete the volume with --force, create it again and import a backup; its jobs "+
+		"wait until then.", i.nodeName(i.v.NodeID), i.v.Path))
 }
 
 // lastResort returns the way out for an unavailable volume of which no other node has data, or "".
