@@ -95,10 +95,19 @@ func discardDevice(path string) error {
 	if err != nil {
 		return err
 	}
-	all := [2]int64{0, size}
-	_, _, errno := unix.Syscall(unix.SYS_IOCTL, dev.Fd(), unix.BLKDISCARD, uintptr(unsafe.Pointer(&all)))
-	if errno != 0 {
-		return fmt.Errorf("discard the blocks of %s: %w", path, errno)
+	return discard(dev, 0, size)
+}
+
+// discard frees a range of a mounted device, except around the few blocks that its file system keeps in memory.
+func discard(dev *os.File, start, length int64) error {
+	arg := [2]int64{start, length}
+	_, _, errno := unix.Syscall(unix.SYS_IOCTL, dev.Fd(), unix.BLKDISCARD, uintptr(unsafe.Pointer(&arg)))
+	switch {
+	case errno == unix.EBUSY && length > 1<<20:
+		half := length / 2 / blockSize * blockSize
+		return errors.Join(discard(dev, start, half), discard(dev, start+half, length-half))
+	case errno != 0 && errno != unix.EBUSY:
+		return fmt.Errorf("discard the blocks of %s: %w", dev.Name(), errno)
 	}
 	return nil
 }
