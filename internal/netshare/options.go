@@ -43,6 +43,8 @@ func (s *Share) setOptions(list string) (addr string, err error) {
 	if len(list) > maxOptionBytes {
 		return "", fmt.Errorf("must be at most %d bytes", maxOptionBytes)
 	}
+
+	cancels := map[string]string{"rw": "ro", "exec": "noexec", "async": "sync", "atime": "noatime"}
 	for list != "" {
 		var option string
 		option, list = nextOption(list)
@@ -50,6 +52,8 @@ func (s *Share) setOptions(list string) (addr string, err error) {
 		case name == "addr" || name == "ip":
 			addr = value
 		case hasValue && s.setLogin(name, value):
+		case cancels[option] != "":
+			s.Options = slices.DeleteFunc(s.Options, func(o string) bool { return o == cancels[option] })
 		case option == "" || strings.HasPrefix(name, "x-") || slices.Contains(strings.Fields(ignoredOptions), name):
 		default:
 			err := s.checkOption(name, value, hasValue)

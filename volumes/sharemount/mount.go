@@ -89,7 +89,7 @@ func mayWorkWithOlderVersion(err error) bool {
 func connect(s netshare.Share) (netip.Addr, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*connectTimeout)
 	defer cancel()
-	addrs, err := net.DefaultResolver.LookupNetIP(ctx, "ip", s.Server)
+	addrs, err := net.DefaultResolver.LookupNetIP(ctx, addressFamily(s), s.Server)
 	if dns := new(net.DNSError); errors.As(err, &dns) && dns.IsNotFound {
 		return netip.Addr{}, errors.New("the name does not exist in DNS")
 	} else if err != nil || len(addrs) == 0 {
@@ -110,6 +110,18 @@ func connect(s netshare.Share) (netip.Addr, error) {
 		return netip.Addr{}, fmt.Errorf("cannot connect to port %s: %w", port, errno)
 	}
 	return netip.Addr{}, fmt.Errorf("no response on port %s", port)
+}
+
+// addressFamily returns the network in which to resolve the server's name. The kernel requires that of an NFS
+// transport, such as tcp or tcp6.
+func addressFamily(s netshare.Share) string {
+	switch proto, _ := s.Option("proto"); {
+	case proto == "":
+		return "ip"
+	case strings.HasSuffix(proto, "6"):
+		return "ip6"
+	}
+	return "ip4"
 }
 
 // serverPort returns the TCP port that the kernel connects to first, or "" if it uses another transport.
@@ -142,8 +154,15 @@ type mountCall struct {
 func mountCalls(s netshare.Share, addr netip.Addr) (calls []mountCall) {
 	flags, options := splitFlags(s.Options)
 	if s.Type == netshare.SMB {
-		data := slices.Concat(options, []string{"ip=" + addr.String()}, loginOptions(s))
-		return []mountCall{{"//" + s.Server + s.Path, "cifs", strings.Join(data, ","), flags}}
+		logins := [][]string{loginOptions(s)}
+		if s.Login == (netshare.Login{}) { // a server without a guest account may allow anonymous access
+			logins = append(logins, []string{"username=", "password="})
+		}
+		for _, login := range logins {
+			data := slices.Concat(options, []string{"ip=" + addr.String()}, login)
+			calls = append(calls, mountCall{"//" + s.Server + s.Path, "cifs", strings.Join(data, ","), flags})
+		}
+		return calls
 	}
 	options = slices.DeleteFunc(options, func(o string) bool {
 		return strings.HasPrefix(o, "vers=") || strings.HasPrefix(o, "nfsvers=")

@@ -45,13 +45,23 @@ func TestMountCalls(t *testing.T) {
 		{"nfs4", "nas:/m", "ro,soft,noexec", nfs(unix.MS_RDONLY|unix.MS_NOEXEC, ",soft", "4.2", "4.1", "4.0")},
 		{"nfs", "nas:/m", "nfsvers=3,nolock", nfs(0, ",nolock", "3")},
 		{"nfs", "nas:/m", "vers=4,minorversion=1", nfs(0, ",minorversion=1", "4")},
-		{"cifs", "//nas/m", "guest", smb("ip=192.0.2.5,username=guest,password=")},
+		{"cifs", "//nas/m", "guest", append(smb("ip=192.0.2.5,username=guest,password="),
+			smb("ip=192.0.2.5,username=,password=")...)},
+		{"nfs", "nas:/m", "vers=3,ro,rw", nfs(0, "", "3")},
 		{"cifs", "//nas/m", `password=a,,suid,user=corp\ann,seal`,
 			smb("seal,ip=192.0.2.5,domain=corp,username=ann,password=a,,suid")},
 	} {
 		s, err := netshare.ParseDocker(c.kind, c.device, c.o)
 		if got := mountCalls(s, netip.MustParseAddr("192.0.2.5")); err != nil || !slices.Equal(got, c.want) {
 			t.Errorf("%s %q: got %v, %v, want %v", c.kind, c.o, got, err, c.want)
+		}
+	}
+}
+
+func TestAddressFamilyFollowsTheTransport(t *testing.T) {
+	for option, want := range map[string]string{"soft": "ip", "proto=tcp": "ip4", "proto=tcp6": "ip6"} {
+		if got := addressFamily(netshare.Share{Options: []string{option}}); got != want {
+			t.Errorf("%s: got %s, want %s", option, got, want)
 		}
 	}
 }
