@@ -84,7 +84,7 @@ func parse(body io.Reader, m *state.ScalingMetric) (sum float64, counter bool, e
 	case math.IsNaN(sum) || math.Abs(sum) > 1e100:
 		return 0, false, fmt.Errorf("its value at %s is %v", m.Path, sum)
 	}
-	cumulative := slices.ContainsFunc([]string{"_total", "_count", "_sum"}, func(suffix string) bool {
+	cumulative := slices.ContainsFunc([]string{"_total", "_count", "_sum", "_bucket"}, func(suffix string) bool {
 		return strings.HasSuffix(m.Name, suffix)
 	})
 	return sum, kind == "counter" || kind == "" && cumulative, nil

@@ -19,6 +19,7 @@ const page = `# HELP jobs Jobs that are waiting.
 jobs{queue="a",zone="x y"} 3
 jobs{queue="b"} 4.5 1700000000000
 jobs_done_total 70
+wait_bucket{le="1"} 5
 # TYPE handled counter
 handled 9
 broken{ 1
@@ -45,6 +46,7 @@ func TestRead(t *testing.T) {
 	for _, c := range []struct{ name, queue, path, want string }{
 		{"jobs", "", "/metrics", "7.5 false <nil>"},
 		{"jobs", "a", "/metrics", "3 false <nil>"},
+		{"wait_bucket", "", "/metrics", "5 true <nil>"},
 		{"jobs_done_total", "", "/metrics", "70 true <nil>"},
 		{"handled", "", "/metrics", "9 true <nil>"},
 		{"jobs", "c", "/metrics", "has the policy's labels"},
