@@ -3,10 +3,12 @@ package volume
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -14,6 +16,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/cmd/drover/internal/job"
+	"github.com/drover-io/drover/internal/suggest"
 )
 
 // NewCommand returns the `volume` command.
@@ -241,11 +244,7 @@ wait for "drover volume import" or "drover volume allow-empty".`,
 			if v := findCSIVolume(ctx, c, args[0]); v != nil {
 				return deleteCSIVolume(ctx, a, c, v, extra)
 			}
-			if _, err := c.DeleteVolume(ctx, args[0], force, api.WriteOptions{}); err != nil {
-				return err
-			}
-			_, err = fmt.Fprintf(a.Out, "Deleted volume %q.\n", args[0])
-			return err
+			return deleteVolume(ctx, a, c, args[0], force)
 		}),
 		ValidArgsFunction: completeVolumes(a),
 	}
@@ -254,6 +253,37 @@ wait for "drover volume import" or "drover volume allow-empty".`,
 	cmd.Flags().BoolVar(&force, "force", false, "delete the volume even if its node is permanently lost")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	return cmd
+}
+
+// deleteWait is how long `volume delete` waits for nodes to remove the data. One with a replica may be down.
+const deleteWait = 30 * time.Second
+
+// deleteVolume deletes a volume, and waits until its name is free.
+func deleteVolume(ctx context.Context, a *cli.App, c *api.Client, name string, force bool) error {
+	m := &volumeMonitor{App: a, client: c, name: name}
+	if v, _, err := c.Volume(ctx, name, api.QueryOptions{}); err == nil { // the deletion reports the error
+		m.namespace = v.Namespace
+	}
+	if _, err := c.DeleteVolume(ctx, name, force, api.WriteOptions{}); err != nil {
+		return err
+	}
+
+	deadline := time.Now().Add(deleteWait)
+	err := m.until(ctx, func(v *api.VolumeView) (bool, error) {
+		if !v.Deleted { // a job has created it again
+			return true, api.ErrNotFound
+		}
+		if time.Now().Before(deadline) {
+			return false, nil
+		}
+		_, err := fmt.Fprintf(a.Out, "Volume %q is being deleted; a node has not removed its data yet. See %s\n", name,
+			suggest.Command("volume status", m.namespace, name))
+		return true, err
+	})
+	if errors.Is(err, api.ErrNotFound) {
+		_, err = fmt.Fprintf(a.Out, "Deleted volume %q.\n", name)
+	}
+	return err
 }
 
 // deleteQuestion returns the confirmation prompt of `volume delete`.
