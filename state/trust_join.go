@@ -204,6 +204,34 @@ func (s *Snapshot) Invited(id, secretHash string) (*Invitation, error) {
 	return nil, notInvited("the invitation does not exist; create one with `drover invite`")
 }
 
+// CheckInvitation returns an error unless the invitation of c is usable. Until it expires, a node that has joined
+// with it may repeat that, in case the response was lost.
+func (s *Snapshot) CheckInvitation(c Enrol) error {
+	inv, err := s.Invited(c.Invitation, c.SecretHash)
+	if err != nil {
+		return err
+	}
+
+	old := s.TrustedNode(c.NodeID)
+	repeats := old != nil && old.Key == c.Key && old.Invitation == inv.ID
+	switch {
+	case repeats && c.Time < inv.Until():
+		return nil
+	case c.Role == RoleUser:
+		return notInvited("a machine cannot have the role %q", c.Role)
+	}
+	return inv.checkUsable(c.Role, c.Time)
+}
+
+// CheckLogin is like CheckInvitation for a user.
+func (s *Snapshot) CheckLogin(c Login) error {
+	inv, err := s.Invited(c.Invitation, c.SecretHash)
+	if err != nil || s.ACLToken(c.TokenHash) != nil && c.Time < inv.Until() {
+		return err
+	}
+	return inv.checkUsable(RoleUser, c.Time)
+}
+
 // Invite stores an invitation and deletes the expired ones.
 type Invite struct {
 	Invitation Invitation

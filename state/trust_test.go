@@ -1,6 +1,7 @@
 package state
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -212,5 +213,30 @@ func TestRemovedNodesLeaveNoRows(t *testing.T) {
 	}
 	if after := len(backedUp(t, h.snap())); after > before+100 { // indexes have more digits
 		t.Errorf("the state has %d bytes, had %d", after, before)
+	}
+}
+
+// A member's public key is no secret, so repeating its request must not get the cluster's keys with a void invitation.
+func TestVoidInvitationsCannotRepeatAJoin(t *testing.T) {
+	h := storeWithInvitation(t, Invitation{Uses: 1, TTL: time.Hour})
+	h.must(Invite{Time: 101, Invitation: Invitation{ID: "user", SecretHash: "h", Role: RoleUser, Uses: 1,
+		TTL: time.Hour, Policies: []string{"viewer"}}})
+	joined := Enrol{Invitation: "i", SecretHash: "h", NodeID: "b", Key: "kb", Time: 101}
+	h.must(joined)
+	if err := h.snap().CheckInvitation(joined); err != nil {
+		t.Errorf("a retry: %v", err)
+	}
+
+	for name, change := range map[string]func(*Enrol){
+		"expired":        func(c *Enrol) { c.Time += int64(time.Hour) },
+		"used up":        func(c *Enrol) { c.NodeID = "a" },
+		"for a user":     func(c *Enrol) { c.Invitation = "user" },
+		"as a user node": func(c *Enrol) { c.Invitation, c.Role = "user", RoleUser },
+	} {
+		c := joined
+		change(&c)
+		if err := h.snap().CheckInvitation(c); !errors.Is(err, ErrNotInvited) {
+			t.Errorf("%s: got %v", name, err)
+		}
 	}
 }

@@ -188,7 +188,9 @@ func (s *Server) Enrol(ctx context.Context, req *api.EnrolRequest) (*api.MemberK
 // invitations, so that they cannot fill the Raft log.
 func (s *Server) checkEnrollment(ctx context.Context, req *api.EnrolRequest) error {
 	snap := s.store.Snapshot()
-	if _, err := snap.Invited(req.Invitation, trust.SecretHash(req.Secret)); err != nil {
+	err := snap.CheckInvitation(state.Enrol{Invitation: req.Invitation, SecretHash: trust.SecretHash(req.Secret),
+		NodeID: req.NodeID, Key: trust.Fingerprint(req.PublicKey), Role: req.Role, Time: s.Now()})
+	if err != nil {
 		return err
 	}
 	old := snap.TrustedNode(req.NodeID)

@@ -152,16 +152,16 @@ func login(c *call, req *api.LoginRequest) (*api.ACLTokenView, error) {
 		return nil, api.NewError(api.CodeInvalid, "generate new values for both",
 			"AccessorID and SecretID must be random UUIDs")
 	}
-	secret := HashSecret(string(req.Secret))
+	cmd := state.Login{
+		Invitation: req.Invitation, SecretHash: HashSecret(string(req.Secret)), AccessorID: req.AccessorID,
+		TokenHash: HashSecret(req.SecretID), Time: c.s.b.Now(),
+	}
 	// unauthenticated callers must not fill the Raft log
-	if _, err := c.s.b.State.Snapshot().Invited(req.Invitation, secret); err != nil {
+	if err := c.s.b.State.Snapshot().CheckLogin(cmd); err != nil {
 		c.audit(c.r.URL.Path, err)
 		return nil, err
 	}
-	t, err := propose[*state.ACLToken](c, state.Login{
-		Invitation: req.Invitation, SecretHash: secret, AccessorID: req.AccessorID,
-		TokenHash: HashSecret(req.SecretID), Time: c.s.b.Now(),
-	})
+	t, err := propose[*state.ACLToken](c, cmd)
 	if err != nil {
 		return nil, err
 	}
