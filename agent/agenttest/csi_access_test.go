@@ -67,6 +67,11 @@ func TestCSICapabilities(t *testing.T) {
 		own.Namespace = "shop"
 		put(submitter, own, "/create", 403, "volume:write")
 		put(team, own, "/create", 200, `"ready"`)
+		for _, path := range []string{"/v1/plugins", "/v1/plugin/csi/disk", "/v1/volume/pg?namespace=shop"} {
+			if got := send(team, http.MethodGet, path, nil, 200, "disk"); strings.Contains(got, `Namespace":"default`) {
+				t.Errorf("%s names the plugin's namespace: %s", path, got)
+			}
+		}
 		theirs, ours := snapshot(owner, "default"), snapshot(team, "shop")
 		if list := send(team, http.MethodGet, "/v1/volumes/snapshot?plugin_id=disk", nil, 200, ours); theirs == ours ||
 			strings.Contains(list, `"`+theirs+`"`) {

@@ -67,6 +67,7 @@ func isCSIVolumePath(main *http.ServeMux, r *http.Request) bool {
 
 func describeCSIVolume(c *call, snap *state.Snapshot, view *api.VolumeView) {
 	csiapi.Describe(view, c.csiPlugins(snap)[view.CSI.PluginID])
+	view.Volume = c.grant.visibleVolume(view.Volume)
 	view.Usage = c.s.csiUsages.Of(view.CSI.ID)
 }
 

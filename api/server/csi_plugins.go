@@ -43,7 +43,8 @@ func listCSIPlugins(c *call, snap *state.Snapshot) ([]api.CSIPlugin, error) {
 	plugins := filtered(slices.Values(snap.SortedCSIPlugins()), func(p *state.CSIPlugin) bool {
 		return strings.HasPrefix(p.ID, c.opts.prefix)
 	})
-	return page(c, plugins, func(p *state.CSIPlugin) string { return p.ID }, csiapi.PluginStub)
+	return page(c, plugins, func(p *state.CSIPlugin) string { return p.ID },
+		func(p *state.CSIPlugin) api.CSIPlugin { return c.redactPlugin(csiapi.PluginStub(p)) })
 }
 
 func (c *call) csiPlugin(snap *state.Snapshot, id string) (*state.CSIPlugin, error) {
@@ -76,7 +77,7 @@ func readCSIPlugin(c *call, snap *state.Snapshot) (api.CSIPlugin, error) {
 	if err != nil {
 		return api.CSIPlugin{}, err
 	}
-	return csiapi.Plugin(snap, p, func(a *state.Alloc) bool { return c.canSeeJobs(a.Namespace) }), nil
+	return c.redactPlugin(csiapi.Plugin(snap, p, func(a *state.Alloc) bool { return c.canSeeJobs(a.Namespace) })), nil
 }
 
 func prefixPlugins(_ *call, snap *state.Snapshot, prefix string) iter.Seq[string] {

@@ -167,6 +167,7 @@ func (s *eventStream) send() (sent bool, err error) {
 			} else {
 				events[i].Payload = snap.Dated(events[i].Payload)
 			}
+			events[i].Payload.Volume = s.filter.grant.visibleVolume(events[i].Payload.Volume)
 			if n := events[i].Payload.Node; n != nil {
 				events[i].Payload.Node = s.filter.grant.visibleNode(snap, n)
 			}

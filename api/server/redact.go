@@ -20,9 +20,27 @@ const hiddenName = "(other namespace)"
 const maxStatsBytes = 32 << 20
 
 // canSeeJobs reports whether the caller may see the jobs of a namespace, regardless of the route's capability.
-func (c *call) canSeeJobs(namespace string) bool {
-	return c.grant.Rights != nil &&
-		(c.grant.Allows(api.CapReadJob, namespace) || c.grant.Allows(api.CapListJobs, namespace))
+func (c *call) canSeeJobs(namespace string) bool { return c.grant.canSeeJobs(namespace) }
+
+func (g *grant) canSeeJobs(namespace string) bool {
+	return g.Rights != nil && (g.Allows(api.CapReadJob, namespace) || g.Allows(api.CapListJobs, namespace))
+}
+
+func (c *call) redactPlugin(p api.CSIPlugin) api.CSIPlugin {
+	if !c.canSeeJobs(p.Namespace) {
+		p.Namespace = ""
+	}
+	return p
+}
+
+// visibleVolume returns a volume without the namespace of its plugin, if the caller may not see it. v may be nil.
+func (g *grant) visibleVolume(v *state.Volume) *state.Volume {
+	if v == nil || v.CSI == nil || g.canSeeJobs(v.CSI.PluginNamespace) {
+		return v
+	}
+	shown, csi := *v, *v.CSI
+	shown.CSI, csi.PluginNamespace = &csi, ""
+	return &shown
 }
 
 func (c *call) redactPlan(v *state.PlanView) {

@@ -332,7 +332,7 @@ func nodeLocalView(snap *state.Snapshot, e *volumeEntry) api.VolumeView {
 
 // visibleNode returns n without the created volumes of namespaces that the caller may not see, and their conditions.
 func (g *grant) visibleNode(snap *state.Snapshot, n *state.Node) *state.Node {
-	if g.All() || len(n.HostVolumes)+len(n.Conditions) == 0 {
+	if g.All() || len(n.HostVolumes)+len(n.Conditions)+len(n.CSIPlugins) == 0 {
 		return n
 	}
 	shown := *n
@@ -340,6 +340,13 @@ func (g *grant) visibleNode(snap *state.Snapshot, n *state.Node) *state.Node {
 	maps.DeleteFunc(shown.HostVolumes, func(key string, hostVolume state.HostVolume) bool {
 		return hostVolume.Made && !g.canSeeVolume(snap.VolumeOwner(key))
 	})
+
+	shown.CSIPlugins = slices.Clone(n.CSIPlugins)
+	for i := range shown.CSIPlugins {
+		if p := &shown.CSIPlugins[i]; !g.canSeeJobs(p.Namespace) {
+			p.Namespace = ""
+		}
+	}
 
 	shown.Conditions = slices.DeleteFunc(slices.Clone(n.Conditions), func(c state.Condition) bool {
 		key := condition.VolumeOf(c)
