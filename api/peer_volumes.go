@@ -76,6 +76,11 @@ type VolumeDataRequest struct {
 	Snapshot string `json:",omitempty"`
 	KeepAs   string `json:",omitempty"` // name of the snapshot to take before the contents are replaced
 	Force    bool   `json:",omitempty"` // see VolumeExportRequest
+
+	// ShareMB limits the space of the manual snapshots of the pool volumes in SharedBy, whose IDs are separated by
+	// spaces. 0 means no limit.
+	ShareMB  int64  `json:",omitempty"`
+	SharedBy string `json:",omitempty"`
 }
 
 func (r *VolumeDataRequest) query() url.Values {

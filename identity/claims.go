@@ -1,7 +1,6 @@
 package identity
 
 import (
-	"cmp"
 	"crypto/rand"
 	"strings"
 	"time"
@@ -32,7 +31,7 @@ type Request struct {
 
 // NewClaims returns the claims of a token that is issued at the given wall-clock time.
 func NewClaims(r Request, now time.Time) *Claims {
-	c := &Claims{Namespace: r.Alloc.Namespace, JobID: cmp.Or(r.Job.ParentID, r.Job.ID), AllocID: r.Alloc.ID,
+	c := &Claims{Namespace: r.Alloc.Namespace, JobID: r.Job.IdentityID(), AllocID: r.Alloc.ID,
 		Task: r.Task}
 	c.Subject = strings.Join([]string{r.Region, c.Namespace, c.JobID, r.Alloc.TaskGroup, r.Task, r.Identity.Name}, ":")
 	c.ID, c.Issuer, c.Audience = rand.Text(), r.Issuer, r.Identity.Audiences()

@@ -304,7 +304,11 @@ func (t *task) launch(ctx context.Context) (Started, string, error) {
 	if kind, err := t.a.mountVolumes(ctx, t.name); err != nil {
 		return Started{}, kind, err
 	}
-	if err := t.fetchArtifacts(ctx); err != nil {
+	ctx, err := t.confineDownloads(ctx)
+	if err == nil {
+		err = t.fetchArtifacts(ctx)
+	}
+	if err != nil {
 		return Started{}, EventArtifactFailure, err
 	}
 	if kind, err := t.prepareIdentities(ctx); err != nil {

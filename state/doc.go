@@ -37,6 +37,8 @@
 //	api/server/nodepools.go             handlers                   api/server/handler.go: routes
 //	cmd/drover/internal/node/pool.go    CLI commands               cmd/drover/commands.go: commands
 //
+// A route that writes also needs an entry in api/server/admission.go.
+//
 // The new commands need a new feature level. Raise MaxLevel in state/store_tables.go, unless it has already been raised
 // since the last release.
 //

@@ -387,6 +387,8 @@ type ImageScope struct {
 	NamespaceIndex uint64 `json:",omitempty"`
 	// Inherited are the group's images and local artifacts that its namespace already used before level 4.
 	Inherited []string `json:",omitempty"`
+	// Confined is Snapshot.ConfinesDownloads. Agents below level 5 ignore it.
+	Confined bool `json:",omitempty"`
 }
 
 // ImageScope returns the scope for the allocations of a group, or nil below level 4.
@@ -394,7 +396,7 @@ func (s *Snapshot) ImageScope(j *Job, g *TaskGroup) *ImageScope {
 	if s.meta.Level < ownersLevel {
 		return nil
 	}
-	scope := &ImageScope{}
+	scope := &ImageScope{Confined: s.ConfinesDownloads(j.Namespace)}
 	if n := s.Namespace(j.Namespace); n != nil && n.Name != NamespaceDefault {
 		scope.NamespaceIndex = n.CreateIndex
 	}

@@ -80,6 +80,15 @@ const (
 // StartsRuns reports whether the job is periodic or parameterized, and so launches runs instead of allocations.
 func (j *Job) StartsRuns() bool { return j.Periodic != nil || j.ParameterizedJob != nil }
 
+// IdentityID returns the job ID in the identities of a job's tasks, which is that of its parent for a run. Earlier
+// versions also stored a ParentID that a user had submitted.
+func (j *Job) IdentityID() string {
+	if j.Dispatched() || j.ParentID != "" && strings.HasPrefix(j.ID, j.ParentID+periodicInfix) {
+		return j.ParentID
+	}
+	return j.ID
+}
+
 // Dispatched reports whether the job is a run that a dispatch started.
 func (j *Job) Dispatched() bool {
 	return j.ParentID != "" && strings.HasPrefix(j.ID, j.ParentID+dispatchInfix)

@@ -109,23 +109,6 @@ func (s *Snapshot) PoolFor(j *Job) string {
 	return PoolOf(n.NodePoolConfiguration.Default)
 }
 
-// CheckNamespace returns an error if a job uses anything that its namespace does not allow.
-func (s *Snapshot) CheckNamespace(j *Job) error {
-	n := tableOf[Namespace](s).get(j.Namespace)
-	if n == nil {
-		return s.checkNotDeleted(j.Namespace)
-	}
-	violations := n.Refuses(j)
-	if len(violations) == 0 {
-		return nil
-	}
-	if len(violations) > maxViolations {
-		violations = append(violations[:maxViolations], fmt.Sprintf("%d more", len(violations)-maxViolations))
-	}
-	return fmt.Errorf("job %q: namespace %q does not allow %s; see `drover namespace status %s`: %w",
-		j.ID, n.Name, strings.Join(violations, ", nor "), n.Name, ErrConflict)
-}
-
 // onlyScalesDown reports whether a command raises no count of a job that is not stopped, and changes nothing else.
 func (t *tx) onlyScalesDown(c RegisterJob, old *Job) bool {
 	if t.next.meta.Level < 4 || !c.Scales || old == nil || old.Stop || len(old.TaskGroups) != len(c.Job.TaskGroups) {
@@ -139,9 +122,6 @@ func (t *tx) onlyScalesDown(c RegisterJob, old *Job) bool {
 	}
 	return lower.SpecEqual(c.Job)
 }
-
-// maxViolations limits the number of violations that one error lists.
-const maxViolations = 10
 
 // Refuses lists the features that a job uses and the namespace does not allow.
 func (n *Namespace) Refuses(j *Job) (violations []string) {

@@ -107,6 +107,7 @@ const (
 	ProblemVariable    = "variable"    // a changed variable is not reaching allocations
 	ProblemScaling     = "scaling"     // the autoscaler cannot follow a group's load
 	ProblemResize      = "resize"      // running tasks do not get their new CPU or memory limits
+	ProblemQuota       = "quota"       // a namespace has no effective quota, or no space for snapshots
 	ProblemPlugin      = "plugin"      // a CSI plugin is unhealthy or is not running
 	ProblemDriver      = "driver"      // a node's task driver is unhealthy
 	ProblemEncryption  = "encryption"  // traffic between allocations is unencrypted, or blocked because it would be

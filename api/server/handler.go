@@ -20,6 +20,7 @@ type route struct {
 	api.Route
 	parameters []string // api.Route.Parameters
 	handler    handler
+	admission  admission
 }
 
 // routes pairs every entry of the route table with its handler. A new resource needs a line here and in api.Routes.
@@ -86,7 +87,11 @@ func routes() ([]route, error) {
 		if err := checkPeerRule(&r); err != nil {
 			return nil, err
 		}
-		out = append(out, route{Route: r, parameters: r.Parameters(), handler: all[r.Name]})
+		admission, err := admissionOf(&r)
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, route{Route: r, parameters: r.Parameters(), handler: all[r.Name], admission: admission})
 		delete(all, r.Name)
 	}
 	for name := range all {

@@ -153,7 +153,7 @@ func resolveImages(c *call, req *api.ImageResolveRequest) (*api.ImageResolveResp
 	if c.s.b.ResolveImages == nil {
 		return nil, api.NewError(api.CodeUnavailable, "use another agent", "this agent cannot resolve images")
 	}
-	return &api.ImageResolveResponse{Images: c.s.b.ResolveImages(c.ctx, req.Images)}, nil
+	return &api.ImageResolveResponse{Images: c.s.b.ResolveImages(c.downloadContext(), req.Images)}, nil
 }
 
 // pinImages replaces the tags of imported images with digests.

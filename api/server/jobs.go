@@ -36,6 +36,10 @@ func jobHandlers() handlers {
 // propose commits a command and records its index in c.
 func propose[T any](c *call, cmd state.Command) (T, error) {
 	var zero T
+	if err := c.admit(cmd); err != nil {
+		return zero, err
+	}
+
 	value, index, err := c.s.b.Writer.Propose(c.ctx, c.withActor(cmd))
 	if err != nil {
 		return zero, err
@@ -171,6 +175,7 @@ func (c *call) parseJob(raw json.RawMessage, id string) (*state.Job, []string, e
 			"this agent is in region %q, but the job is for region %q", own, job.Region)
 	}
 	job.NodePool = c.s.b.State.Snapshot().PoolFor(job)
+	warnings = append(warnings, withoutRunFields(c.s.b.State.Snapshot(), job)...)
 	job, warnings = c.dropIdentities(job, warnings)
 	return c.resolveNetworks(job, append(warnings, dropScaling(c.s.b.State.Snapshot(), job)...))
 }

@@ -105,7 +105,7 @@ func (c *call) resolveJobImages(job *state.Job, mode string) (notes []api.TextNo
 	if len(queries) == 0 {
 		return nil, nil
 	}
-	results := c.s.b.ResolveImages(c.ctx, queries)
+	results := c.s.b.ResolveImages(c.downloadContext(), queries)
 	for _, x := range results {
 		switch {
 		case x.Digest != "":

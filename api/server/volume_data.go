@@ -62,6 +62,9 @@ func (c *call) volumeOn(snap *state.Snapshot, key string, v *state.Volume, nodeI
 			"volume %s is being created, converted or deleted", c.id())
 	case v.Pool != nil:
 		on.req.PoolID, on.req.Generation = v.Pool.ID, v.Pool.Generation
+		if c.rt.admission == admitSnapshots {
+			on.req.ShareMB, on.req.SharedBy = snapshotShare(snap, v.Namespace, nodeID)
+		}
 	default:
 		on.req.Dir = v.Dir
 	}

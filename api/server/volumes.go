@@ -132,6 +132,10 @@ func createVolume(c *call, req *api.VolumeCreateRequest) (*api.WriteResponse, er
 	} else { // this feature level cannot store the capacity, and has no quota to count it against
 		v.CapacityMinMB, v.CapacityMaxMB = 0, 0
 	}
+	if err := c.fitToNamespace(snap, req, v); err != nil {
+		return nil, err
+	}
+
 	create := volumeKinds()[cmp.Or(req.Type, localVolumeType(snap, req, v))].create
 	if create == nil {
 		return nil, api.NewError(api.CodeInvalid, "see `drover volume create --help`",

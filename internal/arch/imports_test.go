@@ -157,6 +157,7 @@ var allowedImports = map[string][]string{
 	"internal/testing/story":   {},
 	"internal/templates":       {},
 	"internal/mountsafe":       {},
+	"internal/netguard":        {},
 	"internal/netshare":        {},
 	"internal/ports":           {},
 	"internal/pinned":          {},
@@ -178,6 +179,7 @@ var allowedImports = map[string][]string{
 var leaves = []string{
 	"internal/procstate", "internal/proctree", "internal/limit", "internal/panics", "internal/pinned",
 	"internal/errs", "internal/nodeattr", "internal/ports", "internal/suggest", "internal/sentence",
+	"internal/netguard",
 	"internal/cron", "internal/hcltext", "internal/nearest", "internal/pause", "internal/rule", "internal/sources",
 	"internal/atomicfile", "internal/keylock", "internal/subprocess", "internal/entrypoint", "internal/machineid",
 	"internal/capped", "internal/mountsafe", "internal/netshare", "internal/redact", "internal/termtext",

@@ -33,7 +33,7 @@ const (
 )
 
 // get fetches an artifact into the working directory.
-func get(d runtime.Download) error {
+func get(d order) error {
 	s, err := sources.Parse(d.Source, d.Options)
 	if err != nil {
 		return permanentError{err}
@@ -58,7 +58,7 @@ func get(d runtime.Download) error {
 }
 
 // fetchFile fetches a file, unpacks it if it is an archive, and returns the path of the result.
-func fetchFile(s sources.Source, d runtime.Download) (string, error) {
+func fetchFile(s sources.Source, d order) (string, error) {
 	name := s.Name
 	if name == "" {
 		name = "index"
@@ -94,7 +94,7 @@ func fetchFile(s sources.Source, d runtime.Download) (string, error) {
 }
 
 // fetch copies the source to the path to. A local source may be a directory.
-func fetch(s sources.Source, d runtime.Download, to string) (isDir bool, err error) {
+func fetch(s sources.Source, d order, to string) (isDir bool, err error) {
 	if s.Kind == sources.HTTP {
 		return false, download(s.URL, d, to)
 	}
@@ -149,7 +149,7 @@ func explainRead(err error) error {
 }
 
 // verify checks a file against the source's checksum, if there is one.
-func verify(s sources.Source, d runtime.Download, file string) error {
+func verify(s sources.Source, d order, file string) error {
 	want := s.Checksum
 	if want.List != "" {
 		list, err := readChecksumList(s.URL, want.List, d)
@@ -276,7 +276,7 @@ func checkEntries(name string) error {
 }
 
 // redactSecrets removes credentials, the query string and header values from an error message.
-func redactSecrets(err error, s sources.Source, d runtime.Download) error {
+func redactSecrets(err error, s sources.Source, d order) error {
 	if err == nil {
 		return nil
 	}

@@ -14,15 +14,19 @@ import (
 
 	"github.com/drover-io/drover/internal/capped"
 	"github.com/drover-io/drover/internal/sources"
-	"github.com/drover-io/drover/runtime"
 )
 
 // clone clones a Git repository with its submodules.
-func clone(s sources.Source, d runtime.Download) error {
+func clone(s sources.Source, d order) error {
 	if _, err := exec.LookPath("git"); err != nil {
 		return permanentf("git is not installed on this node; install it, or download an archive of the repository " +
 			"instead")
 	}
+	if d.Guard != nil {
+		return permanentf(`the job's namespace may not use the host network, so git must use the allocation's: set ` +
+			`network { mode = "bridge" }, and give the agent no proxy on loopback; or download an archive instead`)
+	}
+
 	g, err := newGit(s, d)
 	if err != nil {
 		return err
@@ -64,7 +68,7 @@ func clone(s sources.Source, d runtime.Download) error {
 type git struct{ env []string }
 
 // newGit prepares git's environment. All configuration is passed in variables or in files in the download directory.
-func newGit(s sources.Source, d runtime.Download) (git, error) {
+func newGit(s sources.Source, d order) (git, error) {
 	home, err := filepath.Abs(scratchDir)
 	if err != nil {
 		return git{}, err
@@ -94,7 +98,7 @@ func newGit(s sources.Source, d runtime.Download) (git, error) {
 }
 
 // headerEnv returns the variables that make git send the headers and credentials to the source's server only.
-func headerEnv(u *url.URL, d runtime.Download) []string {
+func headerEnv(u *url.URL, d order) []string {
 	if u.Scheme != "https" && u.Scheme != "http" {
 		return nil
 	}

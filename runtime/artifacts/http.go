@@ -15,8 +15,8 @@ import (
 	"os"
 	"time"
 
+	"github.com/drover-io/drover/internal/netguard"
 	"github.com/drover-io/drover/internal/sources"
-	"github.com/drover-io/drover/runtime"
 )
 
 const (
@@ -28,7 +28,7 @@ const (
 
 // request sends a GET request and passes the response body to read. It fails if the server sends nothing for
 // stallTimeout.
-func request(u *url.URL, d runtime.Download, sendHeaders bool, read func(io.Reader) error) error {
+func request(u *url.URL, d order, sendHeaders bool, read func(io.Reader) error) error {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
 	stallTimer := time.AfterFunc(stallTimeout, func() {
@@ -48,12 +48,15 @@ func request(u *url.URL, d runtime.Download, sendHeaders bool, read func(io.Read
 	if host := req.Header.Get("Host"); host != "" {
 		req.Host = host
 	}
+
+	transport := &http.Transport{
+		Proxy: http.ProxyFromEnvironment, TLSClientConfig: &tls.Config{InsecureSkipVerify: d.Insecure},
+		DisableCompression: true, // download the file byte for byte
+		ForceAttemptHTTP2:  true,
+	}
+	d.Guard.Restrict(transport, net.Dialer{}, netguard.Exceptions{})
 	client := http.Client{
-		Transport: &http.Transport{
-			Proxy: http.ProxyFromEnvironment, TLSClientConfig: &tls.Config{InsecureSkipVerify: d.Insecure},
-			DisableCompression: true, // download the file byte for byte
-			ForceAttemptHTTP2:  true,
-		},
+		Transport: transport,
 		CheckRedirect: func(next *http.Request, via []*http.Request) error {
 			if len(via) >= maxRedirects {
 				return fmt.Errorf("more than %d redirects", maxRedirects)
@@ -117,7 +120,7 @@ func explainHTTP(ctx context.Context, err error) error {
 }
 
 // download saves the content at u to a file.
-func download(u *url.URL, d runtime.Download, to string) error {
+func download(u *url.URL, d order, to string) error {
 	return request(u, d, true, func(body io.Reader) error { return save(to, body) })
 }
 
@@ -138,7 +141,7 @@ func tooLargeError() error { return permanentf("the artifact is larger than %d G
 
 // readChecksumList fetches a checksum file. The job's headers are sent only if it is on the same server as the
 // artifact.
-func readChecksumList(file *url.URL, list string, d runtime.Download) (string, error) {
+func readChecksumList(file *url.URL, list string, d order) (string, error) {
 	s, err := sources.Parse(list, nil)
 	if err != nil {
 		return "", permanentError{err}

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/capped"
+	"github.com/drover-io/drover/internal/netguard"
 	"github.com/drover-io/drover/internal/subprocess"
 	"github.com/drover-io/drover/runtime"
 )
@@ -46,10 +47,6 @@ type result struct {
 func Get(ctx context.Context, dir string, d runtime.Download) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("the download timed out after %s", timeout))
 	defer cancel()
-	input, err := json.Marshal(d)
-	if err != nil {
-		return err
-	}
 	cmd := exec.CommandContext(ctx, exe, Command, getArg)
 	cmd.Dir, cmd.Env = dir, environment()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -57,6 +54,17 @@ func Get(ctx context.Context, dir string, d runtime.Download) error {
 		cmd.Args[2] = enterArg
 		cmd.SysProcAttr.Unshareflags = syscall.CLONE_NEWNS
 	}
+
+	o := order{d, netguard.FromContext(ctx)}
+	if usesPodNetwork(o.Guard) {
+		cmd.Args = append(cmd.Args, o.Guard.NetNS, o.Guard.ResolvConf)
+		o.Guard = nil
+	}
+	input, err := json.Marshal(o)
+	if err != nil {
+		return err
+	}
+
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) } // including its children
 	cmd.WaitDelay = killDelay
 	res, err := subprocess.Run(cmd, subprocess.Options{
@@ -112,6 +120,11 @@ func Main(args []string) int {
 	switch {
 	case len(args) == 1 && args[0] == enterArg:
 		err = enterSandbox()
+	case len(args) == 3 && args[0] == enterArg:
+		goruntime.LockOSThread() // the same thread must call exec
+		if err = joinNetwork(args[1], args[2]); err == nil {
+			err = enterSandbox()
+		}
 	case len(args) == 1 && args[0] == getArg:
 		err = serve(os.Stdin)
 	default:
@@ -168,7 +181,7 @@ func serve(stdin io.Reader) error {
 		return err
 	}
 	in := json.NewDecoder(stdin)
-	var d runtime.Download
+	var d order
 	if err := in.Decode(&d); err != nil {
 		return fmt.Errorf("read download request: %w", err)
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/distribution/reference"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/drover-io/drover/internal/netguard"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/internal/daemonerr"
@@ -55,6 +56,9 @@ func (d *Driver) pullShared(ctx context.Context, s *session, named reference.Nam
 	key := fmt.Sprintf("%s %x", ref, sha256.Sum256([]byte(o.Auth.Username+"\x00"+o.Auth.Password)))
 	if !o.Auth.Empty() { // each tenant is granted a private image separately
 		key += " " + o.ImageUser.Tenant
+	}
+	if netguard.FromContext(ctx) != nil { // its restrictions must not fail the pulls of others
+		key += " confined"
 	}
 	return d.fetchShared(ctx, key, func(ctx context.Context) (client.Image, error) {
 		limit := cmp.Or(o.PullTimeout, d.cfg.Pulls.timeout())

@@ -17,6 +17,7 @@ import (
 	"github.com/containerd/containerd/v2/core/remotes"
 	"github.com/containerd/containerd/v2/core/remotes/docker"
 
+	"github.com/drover-io/drover/internal/netguard"
 	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
 
@@ -56,6 +57,20 @@ func (c PullConfig) registry(host string) Registry {
 	return r
 }
 
+// exceptions returns what a confined pull from a registry may reach. Clusters often publish a registry on their nodes.
+func (c PullConfig) exceptions(host string) netguard.Exceptions {
+	trusted := slices.Clone(c.PlainHTTP)
+	for name, r := range c.Registries {
+		trusted = append(trusted, name)
+		for _, address := range r.Mirrors {
+			if u, err := ParseMirror(address); err == nil {
+				trusted = append(trusted, u.Host)
+			}
+		}
+	}
+	return netguard.Exceptions{OnNodes: host, Trusted: trusted}
+}
+
 func (c PullConfig) timeout() time.Duration { return cmp.Or(c.Timeout, taskconfig.DefaultPullTimeout) }
 
 func (c PullConfig) stallTimeout() time.Duration { return cmp.Or(c.StallTimeout, 2*time.Minute) }
@@ -88,7 +103,7 @@ func (d *Driver) registryHost(ctx context.Context, p *pullState, host string, mi
 	if mirror {
 		transport.mirror = host
 	}
-	client, err := transport.client(r)
+	client, err := transport.client(r, netguard.FromContext(ctx), d.cfg.Pulls.exceptions(host))
 	if err != nil {
 		return docker.RegistryHost{}, err
 	}
@@ -156,16 +171,17 @@ func ParseMirror(address string) (*url.URL, error) {
 }
 
 // client returns an HTTP client with timeouts for everything but the body, which stallBody covers.
-func (t *pullTransport) client(r Registry) (*http.Client, error) {
+func (t *pullTransport) client(r Registry, guard *netguard.Guard, except netguard.Exceptions) (*http.Client, error) {
 	base := &http.Transport{
 		Proxy:                 http.ProxyFromEnvironment,
-		DialContext:           (&net.Dialer{Timeout: 10 * time.Second, KeepAlive: 30 * time.Second}).DialContext,
 		TLSHandshakeTimeout:   10 * time.Second,
 		ResponseHeaderTimeout: 30 * time.Second,
 		ForceAttemptHTTP2:     true,
 		MaxIdleConns:          8,
 		IdleConnTimeout:       10 * time.Second,
 	}
+	guard.Restrict(base, net.Dialer{Timeout: 10 * time.Second, KeepAlive: 30 * time.Second}, except)
+
 	if r.CAFile != "" || r.SkipVerify {
 		base.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: r.SkipVerify}
 	}

@@ -147,13 +147,13 @@ func (p *Pool) measure(ctx context.Context) (b budget, all []Volume, err error) 
 	native := isKernel && root != "" && k.native()
 	p.mu.Unlock()
 
-	footprints := map[string]footprint{}
+	footprints, sizes := map[string]footprint{}, map[string]int64{}
 	var overwritten int64
 	for _, v := range all {
 		dir := filepath.Join(root, v.ID)
 		f := p.updateFootprint(p.footprints[v.ID], dir, v)
-		footprints[v.ID] = f
-		b.permanent += f.size()
+		footprints[v.ID], sizes[v.ID] = f, f.size()
+		b.permanent += sizes[v.ID]
 
 		if native && len(f.images) > 0 {
 			current := p.extentsOf(currentImage(dir, v))
@@ -161,6 +161,7 @@ func (p *Pool) measure(ctx context.Context) (b budget, all []Volume, err error) 
 		}
 	}
 	p.footprints = footprints
+	p.snapshotSpace.Store(&sizes)
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -194,6 +195,14 @@ func (p *Pool) Measure(ctx context.Context) (int64, error) {
 		p.historyUsages(root, all)
 	}
 	return b.charged(), err
+}
+
+// SnapshotSpace returns the bytes that the manual and lost snapshots of a volume reserved at the last Measure.
+func (p *Pool) SnapshotSpace(id string) int64 {
+	if sizes := p.snapshotSpace.Load(); sizes != nil {
+		return (*sizes)[id]
+	}
+	return 0
 }
 
 // Outdated returns a channel that receives a value when permanent snapshots have changed.

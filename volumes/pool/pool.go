@@ -67,7 +67,8 @@ type Pool struct {
 	footprints map[string]footprint // by volume ID
 	outdated   chan struct{}
 
-	differences atomic.Pointer[differences] // see historyUsages
+	differences   atomic.Pointer[differences]      // see historyUsages
+	snapshotSpace atomic.Pointer[map[string]int64] // see SnapshotSpace
 
 	// mu guards the pool's file system and the names in it. It is never held while an image is cloned.
 	mu       sync.Mutex

@@ -78,6 +78,7 @@ func (in Input) Overview(
 	o.checkNodes()
 	o.checkTransport()
 	o.checkJobs()
+	o.checkQuotas()
 	o.checkPoolVolumes()
 	o.checkRoutes()
 	o.checkCertificates()

@@ -105,6 +105,8 @@ type PoolStatus struct {
 	Unit []string `json:",omitempty"`
 
 	NearlyFull bool `json:",omitempty"` // 90% of the space that files can have is used
+	// SnapshotsMB is the space that its manual and lost snapshots reserve on the node.
+	SnapshotsMB int64 `json:",omitempty"`
 }
 
 // PoolMove is a planned change of the primary node, which loses no data.

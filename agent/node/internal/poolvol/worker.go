@@ -205,6 +205,7 @@ func (w *worker) hasData() bool { return w.disk.Primary || len(w.disk.Snapshots)
 func (w *worker) describe() {
 	w.status.Generation, w.status.Keeps, w.status.Unit = 0, nil, w.record.Unit
 	w.status.CapacityMB = cmp.Or(w.status.CapacityMB, w.disk.Capacity>>20)
+	w.status.SnapshotsMB = w.pool.SnapshotSpace(w.id) >> 20
 	if w.hasData() && !w.status.Missing {
 		w.status.Generation = w.record.Generation
 	}

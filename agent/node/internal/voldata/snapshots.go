@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/volumes"
 	"github.com/drover-io/drover/volumes/pool"
 )
@@ -126,7 +127,7 @@ func (m *Manager) create(ctx context.Context, req *api.VolumeDataRequest) (s poo
 		return s, api.NewError(api.CodeInvalid, "choose another name", "snapshot names that start with %q are reserved",
 			prefix+"-")
 	}
-	return m.take(ctx, req.PoolID, req.Generation, manualPrefix, pool.Snapshot{Name: req.Snapshot, Kind: pool.Manual})
+	return m.take(ctx, req, manualPrefix, pool.Snapshot{Name: req.Snapshot, Kind: pool.Manual})
 }
 
 // unusedName returns a name that consists of a prefix and a time.
@@ -148,7 +149,7 @@ func (m *Manager) replace(ctx context.Context, req *api.VolumeDataRequest,
 		if err != nil {
 			return err
 		}
-		if err := checkManualLimit(v); err != nil {
+		if err := errs.First(checkManualLimit(v), m.checkShare(ctx, req)); err != nil {
 			return err
 		}
 		previous = pool.Snapshot{Name: unusedName(req.KeepAs, time.Now(), v.Snapshots), Kind: pool.Manual,
@@ -175,6 +176,28 @@ func checkManualLimit(v pool.Volume) error {
 			"the volume has %d manual snapshots, which is the limit", manual)
 	}
 	return nil
+}
+
+// checkShare returns an error if the manual snapshots of a namespace have reached their share of the pool.
+func (m *Manager) checkShare(ctx context.Context, req *api.VolumeDataRequest) error {
+	if req.ShareMB == 0 {
+		return nil
+	}
+	p := m.Pools.Pool()
+	if _, err := p.Measure(ctx); err != nil {
+		return err
+	}
+
+	var usedMB int64
+	for id := range strings.FieldsSeq(req.SharedBy) {
+		usedMB += p.SnapshotSpace(id) >> 20
+	}
+	if usedMB < req.ShareMB {
+		return nil
+	}
+	return api.NewError(api.CodeConflict,
+		"delete some with `drover volume snapshot delete`, or ask an operator to raise host_volumes in the quota",
+		"the namespace's manual snapshots use %d MiB on this node, and its share is %d MiB", usedMB, req.ShareMB)
 }
 
 // available returns how many bytes can be written to the pool before its headroom is in use.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/volumes/pool"
 )
@@ -18,10 +19,10 @@ const claimWithin = time.Minute
 
 // take takes a snapshot on the primary, and one of the same name and instant of each other volume of its unit. If it
 // has no name, it is named after prefix and the time.
-func (m *Manager) take(ctx context.Context, id string, generation uint64, prefix string,
+func (m *Manager) take(ctx context.Context, req *api.VolumeDataRequest, prefix string,
 	s pool.Snapshot) (pool.Snapshot, error) {
-	p := m.Pools.Pool()
-	err := m.Pools.WithUnit(id, generation, func(ids []string) error {
+	p, id := m.Pools.Pool(), req.PoolID
+	err := m.Pools.WithUnit(id, req.Generation, func(ids []string) error {
 		var existing []pool.Snapshot
 		var unit []pool.Volume
 		for _, other := range ids {
@@ -44,6 +45,9 @@ func (m *Manager) take(ctx context.Context, id string, generation uint64, prefix
 
 		if s.Kind == pool.Manual {
 			s.For = id
+			if err := m.checkShare(ctx, req); err != nil {
+				return err
+			}
 			for _, v := range unit {
 				if err := checkManualLimit(v); err != nil {
 					return err
@@ -96,6 +100,6 @@ func (m *Manager) takeScheduled(ctx context.Context, id string, generation uint6
 	}
 
 	snapshot := pool.Snapshot{Kind: pool.Scheduled, Schedule: scheduleName(s), Time: now, Retention: r}
-	_, err = m.take(ctx, id, generation, scheduledPrefix, snapshot)
+	_, err = m.take(ctx, &api.VolumeDataRequest{PoolID: id, Generation: generation}, scheduledPrefix, snapshot)
 	return err
 }

@@ -16,6 +16,7 @@ func limitDamageReport(s *state.PoolStatus, level int) {
 	if level < damageLevel {
 		s.DiskFailed, s.Damaged, s.Unrepairable = false, false, false
 		s.Repaired, s.Mismatch, s.NearlyFull = "", false, false
+		s.SnapshotsMB = 0
 		return
 	}
 
@@ -27,5 +28,6 @@ func limitDamageReport(s *state.PoolStatus, level int) {
 // damageDiffers compares the fields from damageLevel.
 func damageDiffers(a, b *state.PoolStatus) bool {
 	return a.DiskFailed != b.DiskFailed || a.Damaged != b.Damaged || a.Unrepairable != b.Unrepairable ||
-		a.Repaired != b.Repaired || a.Mismatch != b.Mismatch || !slices.Equal(a.Unit, b.Unit)
+		a.Repaired != b.Repaired || a.Mismatch != b.Mismatch || !slices.Equal(a.Unit, b.Unit) ||
+		a.SnapshotsMB != b.SnapshotsMB
 }

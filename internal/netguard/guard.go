@@ -1,0 +1,136 @@
+package netguard
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"slices"
+	"sync"
+	"syscall"
+)
+
+// ErrInternal is the error for an address that a Guard rejects.
+var ErrInternal = errors.New("the job's namespace may not use the host network, so nodes do not connect to other " +
+	"allocations or to their own ports on its behalf")
+
+// Guard describes the addresses at which a node has more access than an allocation. A nil Guard allows all.
+type Guard struct {
+	Pods  netip.Prefix // the range of pods and services
+	Nodes []netip.Addr
+
+	// NetNS is the path of the allocation's network namespace, if it is on the pod network. A process that has joined
+	// it needs no checks.
+	NetNS      string
+	ResolvConf string // for use in NetNS; "" means the node's
+}
+
+type contextKey struct{}
+
+// NewContext returns a context whose downloads are limited by g.
+func NewContext(ctx context.Context, g *Guard) context.Context {
+	return context.WithValue(ctx, contextKey{}, g)
+}
+
+// FromContext returns the Guard of a context, or nil.
+func FromContext(ctx context.Context) *Guard {
+	g, _ := ctx.Value(contextKey{}).(*Guard)
+	return g
+}
+
+// check returns ErrInternal for a pod, a service, a loopback or link-local address, and a port of a node other than
+// those of the ingress. With nodesAllowed, it rejects only pods and services.
+func (g *Guard) check(to netip.AddrPort, nodesAllowed bool) error {
+	local, err := net.InterfaceAddrs()
+	if err != nil {
+		return err
+	}
+
+	ip := to.Addr().Unmap().WithZone("")
+	isNode := slices.Contains(g.Nodes, ip) || slices.ContainsFunc(local, func(a net.Addr) bool {
+		own, ok := a.(*net.IPNet)
+		return ok && own.IP.Equal(ip.AsSlice())
+	})
+	isIngress := to.Port() == 80 || to.Port() == 443
+	onlyForNodes := !ip.IsGlobalUnicast() || isNode && !isIngress
+	if g.Pods.Contains(ip) || onlyForNodes && !nodesAllowed {
+		return ErrInternal
+	}
+	return nil
+}
+
+// Exceptions relaxes a Guard. Its hosts are as in a URL, with an optional port.
+type Exceptions struct {
+	OnNodes string   // may resolve to a node or a loopback address
+	Trusted []string // chosen by an operator, and not checked
+}
+
+func matches(host, addr string) bool {
+	return slices.Contains([]string{host, host + ":80", host + ":443"}, addr)
+}
+
+// Restrict makes a transport connect with d, and check each address after DNS resolution, which the job's owner may
+// control. The transport's Proxy must be set.
+func (g *Guard) Restrict(t *http.Transport, d net.Dialer, except Exceptions) {
+	t.DialContext = d.DialContext
+	if g == nil {
+		return
+	}
+
+	check := func(addr string, to netip.AddrPort) error {
+		if slices.ContainsFunc(except.Trusted, func(host string) bool { return matches(host, addr) }) {
+			return nil
+		}
+		return g.check(to, except.OnNodes != "" && matches(except.OnNodes, addr))
+	}
+
+	var proxies sync.Map // addresses
+	proxyFor := t.Proxy
+	t.Proxy = func(req *http.Request) (*url.URL, error) {
+		proxy, err := proxyFor(req)
+		if proxy == nil || err != nil {
+			return nil, err
+		}
+		proxies.Store(addrOf(proxy), true)
+		return proxy, checkName(req.Context(), addrOf(req.URL), check)
+	}
+
+	t.DialContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		checked := d
+		if _, isProxy := proxies.Load(addr); !isProxy {
+			checked.Control = func(_, resolved string, _ syscall.RawConn) error {
+				to, err := netip.ParseAddrPort(resolved)
+				return errors.Join(err, check(addr, to))
+			}
+		}
+		return checked.DialContext(ctx, network, addr)
+	}
+}
+
+func addrOf(u *url.URL) string {
+	if u.Port() != "" {
+		return u.Host
+	}
+	ports := map[string]string{"http": "80", "https": "443", "socks5": "1080", "socks5h": "1080"}
+	return net.JoinHostPort(u.Hostname(), ports[u.Scheme])
+}
+
+// checkName checks the target of a request to a proxy. It allows a name that only the proxy can resolve.
+func checkName(ctx context.Context, addr string, check func(string, netip.AddrPort) error) error {
+	host, port, err := net.SplitHostPort(addr)
+	if err != nil {
+		return err
+	}
+
+	ips, _ := net.DefaultResolver.LookupHost(ctx, host)
+	for _, ip := range ips {
+		to, err := netip.ParseAddrPort(net.JoinHostPort(ip, port))
+		if err = errors.Join(err, check(addr, to)); err != nil {
+			return fmt.Errorf("%s: %w", addr, err)
+		}
+	}
+	return nil
+}

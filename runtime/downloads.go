@@ -1,0 +1,39 @@
+package runtime
+
+import (
+	"context"
+	"time"
+
+	"github.com/drover-io/drover/internal/netguard"
+	"github.com/drover-io/drover/internal/pause"
+)
+
+// tablePollInterval is how often a task looks for the service table of a node that has just started.
+const tablePollInterval = 100 * time.Millisecond
+
+// confineDownloads returns the context for downloading a task's artifacts and image.
+func (t *task) confineDownloads(ctx context.Context) (context.Context, error) {
+	rec, cfg := t.a.record(), &t.a.r.cfg
+	if rec.Images == nil || !rec.Images.Confined || cfg.Services == nil {
+		return ctx, nil
+	}
+
+	table := cfg.Services()
+	for ; table == nil; table = cfg.Services() {
+		if err := pause.For(t.killCtx, tablePollInterval); err != nil {
+			return nil, err
+		}
+	}
+	guard := &netguard.Guard{Pods: table.Range}
+	for _, n := range table.Nodes {
+		guard.Nodes = append(guard.Nodes, n.HostIP, n.Holds)
+	}
+
+	// The whole specification is not known yet, because templates may be among the artifacts.
+	spec := TaskSpec{ID: TaskID{AllocID: t.a.id, Task: t.name}, Config: map[string]any{}}
+	if cfg.Complete != nil && rec.Alloc.Slot > 0 {
+		cfg.Complete(t.a.stepInput(rec), &spec)
+		guard.NetNS, guard.ResolvConf = spec.NetNS, spec.ResolvConf
+	}
+	return netguard.NewContext(ctx, guard), nil
+}
