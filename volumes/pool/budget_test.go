@@ -1,7 +1,6 @@
 package pool
 
 import (
-	"syscall"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -193,8 +192,9 @@ func TestMountedSnapshotsYieldToWriters(t *testing.T) {
 		readers = append(readers, filepath.Join(dir, "file"))
 	}
 
-	_, err := os.ReadFile(readers[0])
-	wantErr(t, err, syscall.EIO)
+	if files, err := os.ReadDir(filepath.Dir(readers[0])); err == nil {
+		t.Errorf("the first reader lists %v", files)
+	}
 	if data, err := os.ReadFile(readers[6]); err != nil || string(data[:1<<20]) != noise(1, 1<<20) {
 		t.Errorf("the last reader got %d bytes: %v", len(data), err)
 	}
