@@ -148,3 +148,26 @@ func TestLeftoverData(t *testing.T) {
 		submit("elsewhere", "other", "ambiguous", "ambiguous")
 	})
 }
+
+func TestRestrictedTeamGetsNoUnlimitedDirectory(t *testing.T) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
+		n := testNode("n1")
+		n.Level, n.Resources.PoolMB = state.MaxLevel, 4096
+		h.must(state.RegisterNode{Node: n})
+		limit := state.QuotaLimit{}
+		limit.RegionLimit.Storage.HostVolumesMB = 4096
+		h.must(state.PutQuota{Quota: &state.Quota{Name: "other", Limits: []state.QuotaLimit{limit}}})
+		h.must(state.PutNamespace{Namespace: &state.Namespace{Name: "other", Quota: "other",
+			Capabilities: state.RestrictedCapabilities()}})
+
+		team, w := h.as("s1", "elsewhere"), api.WriteOptions{Namespace: "other"}
+		req := api.VolumeCreateRequest{Name: "pg", NodeID: "n1", Type: api.VolumeTypeCreated}
+		wantCode(t, errOf(team.CreateVolume(t.Context(), req, w)), api.CodeConflict)
+
+		req.Type = ""
+		_, err := team.CreateVolume(t.Context(), req, w)
+		if v := h.current().Volume("other/pg"); err != nil || v.Pool == nil || v.Pool.CapacityMB != 1024 {
+			t.Errorf("created %+v, %v", v, err)
+		}
+	})
+}

@@ -25,7 +25,7 @@ func operations() []operation {
 		releaseAutoscaled, releaseAutoscaled,
 		toggleFlag, toggleFlag, drainNode, moveVolume, stopJob, purgeJob, collectGarbage, rotateKeyring, rotateCA,
 		moveLedger, moveLedger,
-		exceedPriority, resizeJob, rebalance,
+		breakNamespaceRules, resizeJob, rebalance,
 		useLogin,
 		changeJournal, changeJournal,
 		setNetworkDefault, setPodNetwork,
