@@ -22,7 +22,7 @@ func leaveNodePool(ctx context.Context, m *model) error {
 		return errOf(c.PutNamespace(ctx, n, w))
 	})
 	if err != nil {
-		return m.tolerate(err)
+		return err
 	}
 
 	m.log("volume create outside the node pools of namespace %s", n.Name)
