@@ -8,6 +8,7 @@ import (
 	"log"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -46,6 +47,7 @@ type Gossip struct {
 	// the clock in a synctest bubble.
 	updating semaphore // serializes updates and Leave
 	joining  semaphore // serializes joins
+	untried  string    // the address that the last unfinished join did not get to; guarded by joining
 	// The following fields describe the current memberlist instance and are guarded by updating.
 	events *eventFilter
 	ring   *memberlist.Keyring // nil if gossip is not encrypted
@@ -179,10 +181,14 @@ func (g *Gossip) join(ctx context.Context, addrs []string) (int, error) {
 		return 0, fmt.Errorf("join: %w", err)
 	}
 	defer g.joining.release()
+
+	// An address that does not respond can take the whole call, so the next call continues after it.
+	first := max(0, slices.Index(addrs, g.untried))
 	n := 0
 	var errs []error
-	for _, addr := range addrs {
+	for _, addr := range slices.Concat(addrs[first:], addrs[:first]) {
 		if ctx.Err() != nil || g.ctx.Err() != nil {
+			g.untried = addr
 			errs = append(errs, fmt.Errorf("join %s: %w", addr, cmp.Or(context.Cause(ctx), ErrClosed)))
 			break
 		}

@@ -59,7 +59,7 @@ func (p *CSIPlugin) ControllerTopology(t *CSIPluginTask) map[string]string {
 }
 
 // ControllerFor returns a healthy task that can reach the data of a volume, or nil. A plugin for local disks knows only
-// the volumes of its own node, so a task in another topology qualifies only if the plugin is zonal. It never does for a
+// the volumes on its node, so a task in another topology qualifies only if the plugin is zonal. It never does for a
 // deletion, which also succeeds if the volume is not found.
 func (p *CSIPlugin) ControllerFor(v *CSIVolume) *CSIPluginTask {
 	location := v.location()

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/trust"
@@ -109,4 +110,18 @@ func followJoinAdvice(t *testing.T, worker *Node, servers []*Node) {
 			t.Errorf("join on %s: %v", n.Name, err)
 		}
 	}
+}
+
+func TestRetryJoinGetsPastDeadAddresses(t *testing.T) {
+	deadFirst := func(i int, c *config.Config) {
+		if i == 3 {
+			c.Server.RetryJoin = []string{"10.0.0.2", "10.0.0.3", "10.0.0.1"}
+		}
+	}
+	inBubble(t, Options{Servers: 1, Clients: 2, Config: deadFirst}, func(t *testing.T, c *Cluster) {
+		n := c.Add(false)
+		c.Split([]*Node{n}, c.Nodes[1:3])
+		n.Start()
+		c.WaitStatus(c.Nodes[0], "ready", time.Minute, n)
+	})
 }

@@ -305,7 +305,7 @@ func (w *world) imagesOf(a *state.Alloc) (keys []string) {
 	return keys
 }
 
-// act carries out a node's assignments without any safeguards of its own, so that it exposes unsafe ones.
+// act carries out a node's assignments without any safeguards, so that it exposes unsafe ones.
 func (w *world) act(n *node) {
 	for _, a := range n.assignments {
 		s := state.PoolStatus{Epoch: a.Epoch}
