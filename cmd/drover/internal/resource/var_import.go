@@ -34,7 +34,8 @@ func newVarImport(a *cli.App) *cobra.Command {
   {"app/db": {"user": "bob"}, …}      one variable per path
 
 A variable from Nomad keeps its namespace, unless you pass --namespace.
-Templates that read secret "kv/data/app" or key "app/port" work without changes.`,
+Templates that read secret "kv/data/app" or key "app/port" work without changes.
+Items are text, so the command warns about each boolean, number, list, object and null.`,
 		Example: `  nomad var get -out json nomad/jobs/shop | drover var import -
   vault kv get -format=json kv/app | drover var import - kv/app
   consul kv export | drover var import -
@@ -59,6 +60,7 @@ type importedVariable struct {
 	Namespace string
 	Path      string
 	Items     map[string]string
+	Warnings  []string // about the items that were not strings
 }
 
 func importVariables(ctx context.Context, a *cli.App, c *api.Client, all []importedVariable) error {
@@ -77,6 +79,9 @@ func importVariables(ctx context.Context, a *cli.App, c *api.Client, all []impor
 		}
 		if _, err := c.PutVariable(ctx, v.Path, v.Items, nil, w); err != nil {
 			return fmt.Errorf("after importing %s: variable %s: %w", humanize.Plural(i, "variable"), v.Path, err)
+		}
+		for _, warning := range v.Warnings {
+			fmt.Fprintf(a.Err, "Warning: variable %s: %s.\n", v.Path, warning)
 		}
 		if w.Namespace != "" && w.Namespace != cmp.Or(a.CurrentNamespace(), api.DefaultNamespace) {
 			elsewhere[w.Namespace] = true
@@ -106,10 +111,12 @@ func parseImport(text []byte, path string) ([]importedVariable, error) {
 		all[0].Path = path
 		return all, nil
 	}
-	items, err := parseVariables(text, path)
+	byPath, err := parseVariables(text, path)
 	var all []importedVariable
-	for _, path := range cli.SortedKeys(items) {
-		all = append(all, importedVariable{Path: path, Items: items[path]})
+	for _, path := range cli.SortedKeys(byPath) {
+		v := byPath[path]
+		v.Path = path
+		all = append(all, v)
 	}
 	return all, err
 }
@@ -157,7 +164,7 @@ func parseNomadExport(text []byte) (all []importedVariable, err error) {
 
 // parseVariables returns the items of each variable in an export without namespaces, by path. The path argument is for
 // Vault exports, which do not include one.
-func parseVariables(text []byte, path string) (map[string]map[string]string, error) {
+func parseVariables(text []byte, path string) (map[string]importedVariable, error) {
 	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("[")) {
 		return parseConsulExport(text)
 	}
@@ -171,7 +178,7 @@ func parseVariables(text []byte, path string) (map[string]map[string]string, err
 	if path != "" {
 		return nil, errors.New("the file already contains the paths of its variables; omit the path argument")
 	}
-	all := map[string]map[string]string{}
+	all := map[string]importedVariable{}
 	for path, raw := range doc {
 		items, err := parseStringMap(raw)
 		if err != nil {
@@ -183,7 +190,7 @@ func parseVariables(text []byte, path string) (map[string]map[string]string, err
 }
 
 // parseVaultExport parses the data of a Vault secret. Version 2 of Vault's KV store nests it in a second data object.
-func parseVaultExport(data []byte, path string) (map[string]map[string]string, error) {
+func parseVaultExport(data []byte, path string) (map[string]importedVariable, error) {
 	if path == "" {
 		return nil, errors.New("a Vault export does not contain its path; specify it: drover var import <file> kv/app")
 	}
@@ -192,28 +199,47 @@ func parseVaultExport(data []byte, path string) (map[string]map[string]string, e
 		data = v2.Data
 	}
 	items, err := parseStringMap(data)
-	return map[string]map[string]string{path: items}, err
+	return map[string]importedVariable{path: items}, err
 }
 
-// parseStringMap parses a JSON object. Values that are not strings are kept as JSON text, which is how templates render
-// them.
-func parseStringMap(object []byte) (map[string]string, error) {
+// parseStringMap parses a JSON object. Values that are not strings are kept as JSON text, with a warning.
+func parseStringMap(object []byte) (importedVariable, error) {
 	var values map[string]json.RawMessage
 	if err := json.Unmarshal(object, &values); err != nil {
-		return nil, errors.New("expected a JSON object of names and values")
+		return importedVariable{}, errors.New("expected a JSON object of names and values")
 	}
-	items := map[string]string{}
-	for name, raw := range values {
+
+	v := importedVariable{Items: map[string]string{}}
+	for _, name := range cli.SortedKeys(values) {
 		var text string
-		if json.Unmarshal(raw, &text) != nil {
-			text = string(raw)
+		if json.Unmarshal(values[name], &text) != nil {
+			text = string(values[name])
 		}
-		items[name] = text
+		v.Items[name] = text
+
+		if change := changeOfType(values[name]); change != "" {
+			v.Warnings = append(v.Warnings, fmt.Sprintf("item %q %s", name, change))
+		}
 	}
-	return items, nil
+	return v, nil
 }
 
-func parseConsulExport(text []byte) (map[string]map[string]string, error) {
+// changeOfType explains what storing a JSON value as text means for templates. It does not reveal the value.
+func changeOfType(value json.RawMessage) string {
+	switch value[0] {
+	case '"':
+		return ""
+	case 't', 'f':
+		return "is a boolean and is stored as text, which `if` always treats as true; pipe it to parseBool in templates"
+	case '[', '{':
+		return "is a list or an object and is stored as text; pipe it to parseJSON in templates"
+	case 'n':
+		return "is null and is stored as empty text"
+	}
+	return "is a number and is stored as text, which toJSON quotes; pipe it to parseInt or parseFloat in templates"
+}
+
+func parseConsulExport(text []byte) (map[string]importedVariable, error) {
 	var pairs []struct {
 		Key   string
 		Value []byte
@@ -221,10 +247,10 @@ func parseConsulExport(text []byte) (map[string]map[string]string, error) {
 	if err := json.Unmarshal(text, &pairs); err != nil {
 		return nil, fmt.Errorf("expected the output of `consul kv export`: %w", err)
 	}
-	all := map[string]map[string]string{}
+	all := map[string]importedVariable{}
 	for _, p := range pairs {
 		if !strings.HasSuffix(p.Key, "/") { // skip folders
-			all[p.Key] = map[string]string{"value": string(p.Value)}
+			all[p.Key] = importedVariable{Items: map[string]string{"value": string(p.Value)}}
 		}
 	}
 	return all, nil

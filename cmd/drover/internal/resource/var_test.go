@@ -11,8 +11,8 @@ func TestImportFromNomad(t *testing.T) {
 	const shop = `{"Namespace": "web", "Path": "nomad/jobs/shop", "CreateIndex": 61, "ModifyTime": 1760000000000000000,
 		"Items": {"password": "open sesame"}}`
 	const db = `{"Path": "app/db", "Items": {"Path": "/x"}}`
-	wantShop := importedVariable{"web", "nomad/jobs/shop", map[string]string{"password": "open sesame"}}
-	wantDB := importedVariable{"", "app/db", map[string]string{"Path": "/x"}}
+	wantShop := importedVariable{"web", "nomad/jobs/shop", map[string]string{"password": "open sesame"}, nil}
+	wantDB := importedVariable{"", "app/db", map[string]string{"Path": "/x"}, nil}
 	for name, c := range map[string]struct {
 		text, path string
 		want       []importedVariable
@@ -22,9 +22,9 @@ func TestImportFromNomad(t *testing.T) {
 		"byte order mark": {text: "\ufeff" + shop + "\r\n", want: []importedVariable{wantShop}},
 		"concatenated":    {text: shop + "\n" + db, want: []importedVariable{wantShop, wantDB}},
 		"list":            {text: "[" + shop + "," + db + "]", want: []importedVariable{wantShop, wantDB}},
-		"another path":    {text: db, path: "b", want: []importedVariable{{"", "b", wantDB.Items}}},
+		"another path":    {text: db, path: "b", want: []importedVariable{{"", "b", wantDB.Items, nil}}},
 		"variable named Path": {text: `{"Path": {"a": "b"}}`,
-			want: []importedVariable{{"", "Path", map[string]string{"a": "b"}}}},
+			want: []importedVariable{{"", "Path", map[string]string{"a": "b"}, nil}}},
 		"several and a path": {text: shop + db, path: "b", err: "omit the path argument"},
 		"output of var list": {text: `[{"Namespace": "default", "Path": "a"}]`, err: "`nomad var list` omits the items"},
 		"truncated":          {text: shop + db[:20], err: "after 1 variable: invalid JSON"},
@@ -58,9 +58,33 @@ func TestParseVariables(t *testing.T) {
 		"no object":        {`{"app/db":"bob"}`, "", nil},
 		"no JSON":          {`a: b`, "", nil},
 	} {
-		got, err := parseVariables([]byte(c.text), c.path)
+		parsed, err := parseVariables([]byte(c.text), c.path)
+		got := all{}
+		for path, v := range parsed {
+			got[path] = v.Items
+		}
 		if diff := cmp.Diff(c.want, got); (err != nil) != (c.want == nil) || err == nil && diff != "" {
 			t.Errorf("%s: %v (-want +got)\n%s", name, err, diff)
+		}
+	}
+}
+
+func TestImportNamesItemsThatBecomeText(t *testing.T) {
+	const items = `{"a": false, "b": 4711, "c": [], "d": {"x": 1}, "e": null, "text": "false"}`
+	for path, text := range map[string]string{
+		"kv/v1": `{"lease_duration": 0, "data": ` + items + `}`,
+		"kv/v2": `{"lease_duration": 0, "data": {"metadata": {}, "data": ` + items + `}}`,
+		"":      `{"app": ` + items + `}`,
+	} {
+		all, err := parseImport([]byte(text), path)
+		if err != nil || len(all[0].Warnings) != 5 {
+			t.Fatalf("%q: got %+v and error %v, want five warnings", path, all, err)
+		}
+
+		for i, want := range []string{`"a" is a boolean`, `"b" is a number`, `"c" is a list`, "object", `"e" is null`} {
+			if got := all[0].Warnings[i]; !strings.Contains(got, want) || strings.Contains(got, "4711") {
+				t.Errorf("%q: got %q, want %q without the value", path, got, want)
+			}
 		}
 	}
 }
