@@ -17,8 +17,9 @@ const kindNode = "node"
 // plannedNode is a node as the plan would leave it.
 type plannedNode struct {
 	*state.Node
-	name    string // the name that the node has now, or a placeholder
-	added   bool   // the cluster does not have the node
+	current *state.Node // nil if added
+	name    string      // the name that the node has now, or a placeholder
+	added   bool        // the cluster does not have the node
 	changes settings
 	groups  []*demand // the groups that rely on the node
 }
@@ -42,7 +43,7 @@ func (c *checker) planNodes(demands []*demand) map[*demand][]*state.Node {
 	p := &nodePlan{checker: c, assigned: map[*demand][]*plannedNode{}}
 	for n := range c.snap.Nodes() {
 		if n.Status != state.NodeStatusDown && !n.Removed() {
-			p.nodes = append(p.nodes, &plannedNode{Node: n, name: n.Name, changes: settings{}})
+			p.nodes = append(p.nodes, &plannedNode{Node: n, current: n, name: n.Name, changes: settings{}})
 		}
 	}
 	slices.SortFunc(p.nodes, func(a, b *plannedNode) int { return cmp.Compare(a.name, b.name) })
@@ -178,6 +179,12 @@ func (p *nodePlan) report(demands []*demand) {
 		if len(n.changes) == 0 && !n.added {
 			continue
 		}
+		users := slices.DeleteFunc(slices.Clone(demands), func(d *demand) bool {
+			if !slices.Contains(n.groups, d) {
+				return true
+			}
+			return !n.added && d.unmet(n.current) == 0
+		})
 		summary := "Configure node " + n.name
 		if n.Name != n.name {
 			summary += fmt.Sprintf(" (called %s below)", n.Name)
@@ -198,15 +205,27 @@ func (p *nodePlan) report(demands []*demand) {
 		if len(n.changes) > 0 {
 			summary += ":"
 		}
-		for _, d := range demands {
-			if slices.Contains(n.groups, d) {
-				p.add(d.job, state.Prerequisite{Kind: kindNode, Summary: summary, Config: n.changes.config()})
-				if p.mustRejoin(n.Node, n.NodePool) {
-					p.add(d.job, rejoinPrerequisite([]string{n.name}, n.NodePool))
-				}
+
+		for _, d := range users {
+			p.add(d.job, state.Prerequisite{Kind: kindNode, Summary: summary, Config: n.changesFor(d).config()})
+			if p.mustRejoin(n.Node, n.NodePool) {
+				p.add(d.job, rejoinPrerequisite([]string{n.name}, n.NodePool))
 			}
 		}
 	}
+}
+
+// changesFor returns the changes of an existing node without the metadata that only other groups need.
+func (n *plannedNode) changesFor(d *demand) settings {
+	needed := maps.Clone(n.changes)
+	for _, key := range n.changes.withPrefix(prefixMeta) {
+		rest := maps.Clone(needed)
+		delete(rest, prefixMeta+key)
+		if !n.added && d.unmet(rest.applyTo(n.current)) == 0 {
+			needed = rest
+		}
+	}
+	return needed
 }
 
 // remainder returns what a group lacks once the plan is followed. Its nodes are all that can then get the group. For a

@@ -46,6 +46,12 @@ func TestNodePlan(t *testing.T) {
 		"a node stays in the default pool": {
 			[][2]string{{`node_pool = "edge"`}, {}}, []string{`a on n2: client { node_pool = "edge" }`},
 		},
+		"only the job that needs metadata is listed with it": {
+			[][2]string{{in("dc1")}, {in("dc1") + constraint("meta.a", "1")}, {in("dc2")},
+				{in("dc2") + constraint("meta.b", "2")}},
+			[]string{`b on n1: client { meta { a = "1" } }`, `c on n2: datacenter = "dc2"`,
+				`d on n2: datacenter = "dc2" client { meta { b = "2" } }`},
+		},
 		"two classes": {
 			[][2]string{{constraint("node.class", "big")}, {constraint("node.class", "small")}},
 			[]string{`a on n1: client { node_class = "big" }`, `b on n2: client { node_class = "small" }`},
