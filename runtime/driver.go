@@ -190,6 +190,8 @@ type TaskSpec struct {
 	VolumeNames VolumeNames
 	ImageUser   ImageUser
 	LocalFiles  *LocalFiles // node files that are allowed as the image source
+
+	Raw bool // the job names the driver raw_exec
 }
 
 // TaskDirs are the directories of a task on the host.

@@ -76,6 +76,7 @@ func (a *alloc) envInput(rec *record, name string) (envInput, error) {
 		Volumes:     volumes,
 		PoolVolumes: a.writablePoolVolumes(rec, t),
 		KillSignal:  sig,
+		Raw:         t.Driver == "raw_exec",
 
 		Namespace: rec.Alloc.Namespace, VolumeNames: a.volumeNames(rec), ImageUser: rec.imageUser(t),
 	}

@@ -182,10 +182,14 @@ func (driverFilter) rejects(spec *groupSpec, n *candidateNode) (out []reason) {
 	return out
 }
 
+// rawExec is part of the exec driver. A node lists it only to refuse it.
+const rawExec = "raw_exec"
+
 // driverProblem returns why a node cannot use a driver, or "" if it can.
 func driverProblem(n *state.Node, driver string) string {
 	info, known := n.Drivers[driver]
 	switch {
+	case !known && driver == rawExec:
 	case !known || !info.Detected:
 		return "missing"
 	case !info.Healthy:

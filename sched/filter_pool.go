@@ -389,7 +389,7 @@ func (p *volumePlacer) Admits(u storage.User, nodeID string) bool {
 	}
 	spec, n := p.specs[u.Group], p.snap.Node(nodeID)
 	return spec.admits(n) && fitsIn(spec.resourcesOn(n), nodeResources(&n.Resources)) &&
-		!slices.ContainsFunc(spec.drivers, func(name string) bool { return !n.Drivers[name].Detected })
+		!slices.ContainsFunc(spec.drivers, func(name string) bool { return driverProblem(n, name) == "missing" })
 }
 
 func (p *volumePlacer) InScope(u storage.User, nodeID string) bool {

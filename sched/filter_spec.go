@@ -68,6 +68,9 @@ func newGroupSpec(job *state.Job, g *state.TaskGroup) *groupSpec {
 		t := &g.Tasks[i]
 		a.addChecks(t.Constraints)
 		a.drivers = append(a.drivers, state.DriverOf(t))
+		if t.Driver == rawExec {
+			a.drivers = append(a.drivers, rawExec)
+		}
 		affinityLists = append(affinityLists, t.Affinities)
 	}
 	slices.Sort(a.drivers)

@@ -115,6 +115,8 @@ type Client struct {
 	GCDiskPercent  int                         // disk usage above which unused images are removed; 0 disables this
 	GCMaxAllocs    int                         // number of stopped allocations whose directories are kept
 	StoragePool    StoragePool
+
+	DisableRemoteExec bool // refuse `drover exec` and actions
 }
 
 // StoragePool is the storage_pool block, which configures where a node keeps its pool volumes.
@@ -126,6 +128,9 @@ type StoragePool struct {
 
 // ClientDisabled reports whether client.enabled is set to false, as opposed to being omitted.
 func (c Config) ClientDisabled() bool { return !c.Client.Enabled && c.origin["client.enabled"] != "" }
+
+// ServerDisabled reports whether server.enabled is set to false, as opposed to being omitted.
+func (c Config) ServerDisabled() bool { return !c.Server.Enabled && c.origin["server.enabled"] != "" }
 
 // StoragePoolDir returns the directory of the node's storage pool.
 func (c Config) StoragePoolDir() string {
@@ -155,6 +160,10 @@ type Drivers struct {
 	PlainHTTP         []string // registries to contact without TLS, in addition to those on loopback
 	ExecIsolation     string   // "namespaces", "none", or "" for the strongest available
 	Containers        Containers
+
+	DisableRawExec  bool
+	ExecUser        string   // for exec tasks that name none; "" means the agent's
+	ExecDeniedUsers []string // names or IDs
 }
 
 // Values of Network.Transport.

@@ -224,6 +224,8 @@ func clientKeys() []Key {
 			func(c *Config) any { return &c.Client.DetectDevices }},
 		{"client.max_kill_timeout", "", "", "upper limit for kill_timeout",
 			func(c *Config) any { return &c.Client.MaxKillTimeout }},
+		{"client.disable_remote_exec", "", "", "refuse `drover exec` and actions in this node's tasks (default false)",
+			func(c *Config) any { return &c.Client.DisableRemoteExec }},
 		{"client.gc_interval", "", "", "time between garbage collections",
 			func(c *Config) any { return &c.Client.GCInterval }},
 		{"client.gc_disk_usage_threshold", "", "",
@@ -257,5 +259,11 @@ func driverKeys() []Key {
 			func(c *Config) any { return &c.Drivers.PlainHTTP }},
 		{"drivers.exec.isolation", "", "", "isolation of exec tasks: namespaces or none",
 			func(c *Config) any { return &c.Drivers.ExecIsolation }},
+		{"drivers.exec.disable_raw_exec", "", "", "refuse raw_exec tasks (default false)",
+			func(c *Config) any { return &c.Drivers.DisableRawExec }},
+		{"drivers.exec.default_user", "", "", "user of exec tasks that name none (default: the agent's user)",
+			func(c *Config) any { return &c.Drivers.ExecUser }},
+		{"drivers.exec.denied_users", "", "", "names or IDs of users that exec tasks may not run as",
+			func(c *Config) any { return &c.Drivers.ExecDeniedUsers }},
 	}
 }

@@ -22,6 +22,7 @@ type Conversion struct {
 	File    []byte           // in HCL
 	Dropped []ConversionNote // settings that File does not have
 	Changed []ConversionNote // settings that File has in another form, and those that were added
+	Gained  []ConversionNote // what the agent allows that Nomad did not
 }
 
 // ConversionNote explains what became of one setting.
@@ -52,7 +53,8 @@ func ConvertNomad(paths []string) (*Conversion, error) {
 		return nil, fmt.Errorf("no settings found in %s; a directory must contain .hcl or .json files",
 			strings.Join(paths, ", "))
 	}
-	c := &converter{byKey: map[string]*entry{}}
+	c := &converter{byKey: map[string]*entry{}, deferred: map[string]nomadSetting{},
+		pluginFiles: map[string]string{}}
 	for _, s := range r.settings {
 		c.translate(s)
 	}
@@ -69,7 +71,10 @@ type converter struct {
 	Conversion
 	entries []*entry
 	byKey   map[string]*entry
-	acl     bool // Nomad enforces ACLs
+	secured bool // Nomad enforces ACLs or TLS
+
+	deferred    map[string]nomadSetting // see keepRestrictions
+	pluginFiles map[string]string       // the last file that configures each plugin
 }
 
 // entry is an attribute of the converted file, or a labeled block.
@@ -186,22 +191,19 @@ func (c *converter) complete() error {
 	} else if cfg.Server.BootstrapExpect > 1 {
 		c.change(e.source, "kept for `drover agent`; remove it if you create the cluster with `drover up`")
 	}
-	add := func(key string, v cty.Value, reason string) {
-		c.set(nomadSetting{}, key, v)
-		c.Changed = append(c.Changed, ConversionNote{Key: key, Reason: reason})
-	}
 	if !cfg.Server.Enabled && !cfg.Client.Enabled {
 		cfg.Client.Enabled = true
-		add("client.enabled", cty.True, "added, because the files enable neither the server nor the client")
+		c.add("client.enabled", cty.True, "added, because the files enable neither the server nor the client")
 	}
 	if cfg.DataDir == "" {
 		cfg.DataDir = convertedDataDir
-		add("data_dir", cty.StringVal(convertedDataDir), "added, because an agent needs a data directory")
+		c.add("data_dir", cty.StringVal(convertedDataDir), "added, because an agent needs a data directory")
 	}
+	c.keepRestrictions(cfg)
 	exposure := &validator{c: cfg}
 	exposure.exposure()
-	if (len(exposure.errs) > 0 || c.acl) && !cfg.FoundsSecurely() {
-		add("join_token_file", cty.StringVal(convertedTokenFile), "added for `drover agent`: save a token from "+
+	if (len(exposure.errs) > 0 || c.secured) && !cfg.FoundsSecurely() {
+		c.add("join_token_file", cty.StringVal(convertedTokenFile), "added for `drover agent`: save a token from "+
 			"`drover invite` in "+convertedTokenFile+". `drover up` and `drover join` do not read it")
 	}
 	cfg.Name, cfg.Secure = "name", true

@@ -96,7 +96,7 @@ func ignoredKeys() map[string][]string {
 			"client.gc_parallel_destroys", "client.min_dynamic_user", "client.max_dynamic_user", "client.users",
 			"client.preferred_address_family", "client.network_speed", "client.no_host_uuid",
 			"client.bridge_network_hairpin_mode",
-			"client.disable_remote_exec", "client.host_volumes_dir", "client.host_volume_plugin_dir",
+			"client.host_volumes_dir", "client.host_volume_plugin_dir",
 		},
 		"Drover has a built-in pod network, configured in the network block": {
 			"client.cni_path", "client.cni_config_dir", "client.bridge_network_name", "client.bridge_network_subnet",

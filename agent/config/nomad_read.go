@@ -24,6 +24,7 @@ type nomadSetting struct {
 	path  []string  // block names and labels, then the attribute's name
 	value cty.Value // null for an empty block
 	at    string    // file, and line if known
+	file  string
 }
 
 func (s nomadSetting) key() string { return strings.Join(s.path, ".") }
@@ -67,6 +68,7 @@ func (r *nomadReader) read(name string, data []byte) error {
 		return fmt.Errorf("%s: %s", name, diags[0].Summary)
 	}
 	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) { // the parser below ignores some syntax errors
+		text = blankTrailingCommas(text)
 		if err := json.Unmarshal(text, new(any)); err != nil {
 			return fmt.Errorf("%s: invalid JSON: %w", name, err)
 		}
@@ -97,7 +99,7 @@ func (r *nomadReader) node(path []string, at string, n ast.Node) {
 		}
 	case *ast.ObjectType:
 		if len(n.List.Items) == 0 && len(path) > 0 {
-			r.settings = append(r.settings, nomadSetting{path, cty.NullVal(cty.DynamicPseudoType), at})
+			r.settings = append(r.settings, nomadSetting{path, cty.NullVal(cty.DynamicPseudoType), at, r.file})
 		}
 		r.node(path, at, n.List)
 	case *ast.ListType:
@@ -110,20 +112,25 @@ func (r *nomadReader) node(path []string, at string, n ast.Node) {
 			}
 		}
 		if len(elements) > 0 || len(n.List) == 0 {
-			r.settings = append(r.settings, nomadSetting{path, cty.TupleVal(elements), at})
+			r.settings = append(r.settings, nomadSetting{path, cty.TupleVal(elements), at, r.file})
 		}
 	case *ast.LiteralType:
 		if n.Token.Text != "" { // not JSON's null
-			r.settings = append(r.settings, nomadSetting{path, r.literal(at, n.Token), at})
+			r.settings = append(r.settings, nomadSetting{path, r.literal(at, n.Token), at, r.file})
 		}
 	}
 }
 
 func (r *nomadReader) item(parent []string, item *ast.ObjectItem) {
-	path, at := slices.Clone(parent), r.file
+	at := r.file
 	if line := item.Pos().Line; line > 0 {
 		at += ":" + strconv.Itoa(line)
 	}
+	r.node(slices.Concat(parent, r.names(at, item)), at, item.Val)
+}
+
+// names returns the name of an item, followed by its labels.
+func (r *nomadReader) names(at string, item *ast.ObjectItem) (path []string) {
 	for _, k := range item.Keys {
 		name := k.Token.Text
 		if k.Token.Type == token.STRING {
@@ -131,7 +138,7 @@ func (r *nomadReader) item(parent []string, item *ast.ObjectItem) {
 		}
 		path = append(path, name)
 	}
-	r.node(path, at, item.Val)
+	return path
 }
 
 // literal returns the value of a token. Token.Value is not used for strings and numbers, because it panics on errors.

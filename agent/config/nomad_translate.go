@@ -38,11 +38,27 @@ func (c *converter) translate(s nomadSetting) {
 		key == "telemetry.prometheus_metrics":
 		c.metrics(s)
 	default:
-		if key == "acl.enabled" {
-			c.acl = s.isTrue()
-		}
-		c.copy(s, key)
+		c.plain(s, key)
 	}
+}
+
+// plain converts a setting whose key stays the same. In Nomad, a later file cannot turn a restriction off again.
+func (c *converter) plain(s nomadSetting, key string) {
+	switch {
+	case key == "acl.enabled", key == "tls.http", key == "tls.rpc":
+		c.secured = c.secured || s.isTrue()
+	case key == "client.disable_remote_exec":
+		if s.isTrue() {
+			c.set(s, key, cty.True)
+			c.gain(s.at, key, "alloc-exec still lets users copy files to tasks and forward ports")
+		}
+		return
+	case key == "ui.enabled" && !s.isTrue():
+		c.gain(s.at, key, "the agent serves the web UI")
+	case key == "tls.verify_https_client" && s.isTrue():
+		c.gain(s.at, key, "the API accepts connections without a client certificate; requests need a token")
+	}
+	c.copy(s, key)
 }
 
 // copy keeps a setting under the given key, if Drover has that key and it means the same.
@@ -132,17 +148,19 @@ func (c *converter) metrics(s nomadSetting) {
 	}
 }
 
-// rawExecReason explains why raw_exec has no switch of its own.
-const rawExecReason = `raw_exec and exec are one driver, which is on unless drivers { enabled = ["containerd"] }`
-
 // plugin converts a setting of a plugin block.
 func (c *converter) plugin(s nomadSetting) {
 	name := strings.TrimPrefix(s.path[1], "nomad-driver-")
-	switch configures := len(s.path) > 3 && s.path[2] == "config"; {
+	configures := len(s.path) > 3 && s.path[2] == "config"
+	if configures {
+		c.pluginFiles[name] = s.file
+	}
+
+	switch {
 	case configures && (name == "docker" || name == "podman"):
 		c.copy(s, "drivers.containerd."+strings.Join(s.path[3:], "."))
-	case name == "raw_exec":
-		c.drop(s, rawExecReason)
+	case s.key() == pluginRawExec:
+		c.deferred[pluginRawExec] = s
 	case driverFor(name) != "":
 		c.drop(s, "Drover's driver has no such setting")
 	default:
@@ -172,33 +190,36 @@ func (c *converter) option(s nomadSetting, name string) {
 		c.set(s, prefix+texts[name], s.value)
 	case name == "docker.caps.allowlist":
 		c.set(s, prefix+"allow_caps", listOf(s.words()))
-	case name == "driver.allowlist", name == "driver.denylist":
-		c.selectDrivers(s, name == "driver.allowlist")
-	case name == "driver.raw_exec.enable":
-		c.drop(s, rawExecReason)
 	default:
-		c.drop(s, "Drover has no such option")
+		c.restrictingOption(s, name)
 	}
 }
 
-// selectDrivers converts a list of allowed or denied drivers.
-func (c *converter) selectDrivers(s nomadSetting, allow bool) {
-	var enabled []string
-	for _, driver := range [][2]string{{"docker", "containerd"}, {"exec", "exec"}} {
-		allowed := slices.ContainsFunc(s.words(), func(name string) bool { return driverFor(name) == driver[1] })
-		if allow && allowed || !allow && !slices.Contains(s.words(), driver[0]) {
-			enabled = append(enabled, driver[1])
+// restrictingOption converts an option that limits drivers, users or the environment.
+func (c *converter) restrictingOption(s nomadSetting, name string) {
+	listed := func(names ...string) string {
+		absent := func(name string) bool { return !slices.Contains(s.words(), name) }
+		return strings.Join(slices.DeleteFunc(names, absent), ", ")
+	}
+
+	switch name {
+	case optionAllowedDrivers, optionDeniedDrivers:
+		c.deferred[name] = s
+		c.change(s, "converted to the drivers block: containerd runs docker and podman tasks, and exec runs exec, "+
+			"raw_exec and java tasks")
+	case optionRawExec, optionDeniedUsers:
+		c.deferred[name] = s
+	case optionCheckedDrivers:
+		c.deferred[name] = s
+		if drivers := listed("docker", "podman", "raw_exec"); drivers != "" {
+			c.gain(s.at, s.key(), "user.denylist does not apply to "+drivers+", whose tasks can run as any user")
 		}
+	case "env.denylist":
+		c.drop(s, "tasks inherit only PATH, LANG and TZ from the agent")
+		if inherited := listed("PATH", "LANG", "TZ"); inherited != "" {
+			c.gain(s.at, s.key(), "exec and raw_exec tasks inherit "+inherited)
+		}
+	default:
+		c.drop(s, "Drover has no such option")
 	}
-	if earlier := c.byKey["drivers.enabled "]; earlier != nil { // both lists apply
-		before := nomadSetting{value: earlier.value}.words()
-		enabled = slices.DeleteFunc(enabled, func(name string) bool { return !slices.Contains(before, name) })
-	}
-	if len(enabled) == 0 {
-		c.drop(s, "it leaves none of Drover's drivers; select them with drivers { enabled = [...] }")
-		return
-	}
-	c.set(s, "drivers.enabled", listOf(enabled))
-	c.change(s, "converted to drivers.enabled: containerd runs docker and podman tasks, and exec runs exec, raw_exec "+
-		"and java tasks")
 }

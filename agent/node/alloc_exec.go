@@ -17,6 +17,11 @@ var _ apiserver.Inside = (*Client)(nil)
 
 // Exec validates the command and returns a function that runs it in the task.
 func (c *Client) Exec(_ context.Context, req api.ExecRequest) (apiserver.ExecFunc, error) {
+	if c.cfg.Client.DisableRemoteExec {
+		return nil, api.NewError(api.CodeForbidden, "remove client.disable_remote_exec from the node's configuration",
+			"node %s does not allow running commands in its tasks", c.cfg.Name)
+	}
+
 	run, err := c.runner.Exec(req.AllocID, req.Task, runtime.Command{Args: req.Command, TTY: req.TTY})
 	if err != nil {
 		return nil, insideError(err)

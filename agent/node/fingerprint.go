@@ -187,6 +187,8 @@ func (c Config) openExec() (*exec.Driver, error) {
 	return exec.Open(exec.Config{
 		Dir: filepath.Join(c.DataDir, "exec"), DataDir: c.DataDir, Isolation: c.Drivers.ExecIsolation,
 		Logger: c.Logger.Named("exec"),
+		Policy: &exec.Policy{DisableRawExec: c.Drivers.DisableRawExec, DefaultUser: c.Drivers.ExecUser,
+			DeniedUsers: c.Drivers.ExecDeniedUsers},
 	})
 }
 
@@ -253,6 +255,10 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 		f := d.Fingerprint(ctx)
 		node.Drivers[name] = f.Info
 		maps.Copy(node.Attributes, f.Attributes)
+	}
+	if c.cfg.Drivers.DisableRawExec {
+		node.Drivers["raw_exec"] = state.DriverInfo{HealthDescription: "the node sets drivers.exec.disable_raw_exec"}
+		delete(node.Attributes, "driver.raw_exec")
 	}
 	node.CSIPlugins = c.csi.Plugins()
 	c.describePorts(node)

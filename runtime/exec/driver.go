@@ -56,6 +56,8 @@ type Config struct {
 	Isolation string
 	// Logger receives the errors that the driver does not return. It may be nil.
 	Logger hclog.Logger
+	// Policy restricts tasks. It may be nil.
+	Policy *Policy
 }
 
 // Driver runs tasks as native processes. It holds no process or file descriptor between calls, so it has no Close

@@ -91,6 +91,9 @@ func (d *Driver) newStartRequest(name string, spec runtime.TaskSpec) (execinit.S
 	if err != nil {
 		return execinit.StartRequest{}, err
 	}
+	if err := d.cfg.Policy.check(spec); err != nil {
+		return execinit.StartRequest{}, err
+	}
 	req, err := d.baseRequest(name, spec)
 	if err != nil {
 		return execinit.StartRequest{}, err
@@ -118,7 +121,7 @@ func (d *Driver) newStartRequest(name string, spec runtime.TaskSpec) (execinit.S
 
 // baseRequest returns the settings that the task's command and exec commands have in common.
 func (d *Driver) baseRequest(name string, spec runtime.TaskSpec) (execinit.StartRequest, error) {
-	user, err := lookupUser(spec.User)
+	user, err := lookupUser(d.cfg.Policy.userOf(spec))
 	if err != nil {
 		return execinit.StartRequest{}, err
 	}

@@ -287,3 +287,22 @@ func TestNetworkShares(t *testing.T) {
 		t.Errorf("after creating the NFS volume: %q", got)
 	}
 }
+
+func TestNodeCanRefuseRawExec(t *testing.T) {
+	for _, disabled := range []bool{false, true} {
+		snap := cluster(t, func(n *state.Node) {
+			n.Drivers["exec"] = state.DriverInfo{Detected: true, Healthy: true}
+			if disabled {
+				n.Drivers["raw_exec"] = state.DriverInfo{}
+			}
+		})
+
+		for driver, refused := range map[string]bool{"exec": false, "raw_exec": disabled} {
+			j := job(t, "a", "", "", "")
+			j.TaskGroups[0].Tasks[0].Driver = driver
+			if got := check(snap, j); (len(got) > 0) != refused {
+				t.Errorf("%s, raw_exec disabled: %t: got %+v", driver, disabled, got)
+			}
+		}
+	}
+}

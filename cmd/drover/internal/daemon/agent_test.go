@@ -45,9 +45,23 @@ func TestApplyClientSetting(t *testing.T) {
 			t.Fatal(err)
 		}
 		m := &agent.Membership{Role: c.role}
-		err := applyClientSetting(config.Sources{Files: []string{path}}, m)
+		err := applyRoleSettings(config.Sources{Files: []string{path}}, m)
 		if m.ServerOnly != c.serverOnly || (err != nil) != c.refused {
 			t.Errorf("%+v: got ServerOnly %t and error %v", c, m.ServerOnly, err)
+		}
+	}
+}
+
+func TestDisabledServerJoinsAsWorker(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "agent.hcl")
+	if err := os.WriteFile(path, []byte("server { enabled = false }"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	for flag, want := range map[string]string{state.RoleAny: state.RoleWorker, state.RoleServer: state.RoleServer} {
+		m := &agent.Membership{Token: "invitation", Role: flag}
+		if err := applyRoleSettings(config.Sources{Files: []string{path}}, m); err != nil || m.Role != want {
+			t.Errorf("flag %q: got role %q and error %v, want %q", flag, m.Role, err, want)
 		}
 	}
 }

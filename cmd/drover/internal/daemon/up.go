@@ -80,7 +80,8 @@ printed. The address can be that of any server. The agent runs in the foreground
 with --service, as a systemd service.
 
 The machine becomes a server if the cluster has fewer reachable servers than desired
-(3 by default, see "drover server wanted"). Otherwise it becomes a worker.
+(3 by default, see "drover server wanted"). Otherwise, or if its configuration has
+server { enabled = false }, it becomes a worker.
 
 The machine is checked first, as by "drover up", and its clock is compared with
 the server's.
@@ -143,7 +144,7 @@ func runMember(a *cli.App, cmd *cobra.Command, files []string, membership *agent
 		if a.Machine.Exists(host.ConfigDir) {
 			installed = []string{a.Machine.Path(host.ConfigDir)}
 		}
-		if err := errs.First(err, applyClientSetting(config.Sources{Files: installed}, membership)); err != nil {
+		if err := errs.First(err, applyRoleSettings(config.Sources{Files: installed}, membership)); err != nil {
 			return err
 		}
 		return installService(a, cmd, files, given, membership)
@@ -152,7 +153,7 @@ func runMember(a *cli.App, cmd *cobra.Command, files []string, membership *agent
 		a.Machine.Exists(host.ConfigDir) {
 		files = []string{a.Machine.Path(host.ConfigDir)} // restore into the service's data directory
 	}
-	if err := applyClientSetting(config.Sources{Files: files, Env: a.Getenv}, membership); err != nil {
+	if err := applyRoleSettings(config.Sources{Files: files, Env: a.Getenv}, membership); err != nil {
 		return err
 	}
 	src := config.Sources{Files: files, Env: a.Getenv, Flags: append(given, config.Flag{Name: "client", Value: "true"})}
@@ -166,13 +167,18 @@ func runMember(a *cli.App, cmd *cobra.Command, files []string, membership *agent
 	return runAgent(cmd.Context(), a, src, membership)
 }
 
-// applyClientSetting makes the agent a dedicated server if the configuration disables the client. Otherwise every
-// member runs tasks.
-func applyClientSetting(src config.Sources, membership *agent.Membership) error {
+// applyRoleSettings makes the agent a dedicated server if the configuration disables the client, and makes it
+// join as a worker if the configuration disables the server. A flag takes precedence over the latter.
+func applyRoleSettings(src config.Sources, membership *agent.Membership) error {
 	cfg, _, err := config.Load(src)
 	membership.ServerOnly = err == nil && cfg.ClientDisabled() // the caller reports an invalid configuration
 	if membership.ServerOnly && membership.Role == state.RoleWorker {
 		return errors.New("--worker cannot be used with client { enabled = false }: a worker only runs tasks")
+	}
+
+	joinsInAnyRole := membership.Token != "" && membership.Role == state.RoleAny && !membership.ServerOnly
+	if joinsInAnyRole && cfg.ServerDisabled() {
+		membership.Role = state.RoleWorker
 	}
 	return nil
 }

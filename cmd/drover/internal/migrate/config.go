@@ -21,7 +21,8 @@ func NewConfigConvertCommand(a *cli.App) *cobra.Command {
 		Long: `Convert the configuration of one Nomad agent to a single file for a Drover agent.
 Pass the files and directories, in HCL or JSON, that Nomad gets with -config.
 
-Every setting that is dropped or changed is listed on standard error, with the reason.`,
+Every setting that is dropped or changed is listed on standard error, with the reason.
+So is what the agent allows that Nomad did not.`,
 		Example: "  drover config convert /etc/nomad.d\n  drover config convert client.hcl -o " +
 			"/etc/drover.d/node.hcl",
 		Annotations: map[string]string{cli.AnnotationOffline: "true"},
@@ -36,6 +37,7 @@ Every setting that is dropped or changed is listed on standard error, with the r
 			}
 			writeConversionNotes(a.Err, "Dropped", converted.Dropped)
 			writeConversionNotes(a.Err, "Changed", converted.Changed)
+			writeConversionNotes(a.Err, "Allowed in Drover, but not in Nomad", converted.Gained)
 			return nil
 		},
 	}
