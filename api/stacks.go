@@ -16,6 +16,16 @@ type ApplyRequest struct {
 	Stack            string `json:",omitempty"`
 	Namespace        string `json:",omitempty"` // namespace of the stack and all its jobs; empty means "default"
 	StackModifyIndex uint64 `json:",omitempty"` // must match the stored stack's; 0 means it must not exist
+
+	Preview ApplyPreview `json:",omitzero"` // only for CheckApply
+}
+
+// ApplyPreview extends what CheckApply predicts. Servers older than feature level 5 reject it.
+type ApplyPreview struct {
+	// Namespaces are assumed to be written first. They require the permission to write them.
+	Namespaces []state.Namespace `json:",omitempty"`
+	Stopped    bool              `json:",omitempty"` // the jobs are registered one by one, as stopped
+	Placement  bool              `json:",omitempty"` // allocations that would not be placed are prerequisites too
 }
 
 // ApplyJob is a job of an ApplyRequest.

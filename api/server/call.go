@@ -43,6 +43,8 @@ type call struct {
 	index     uint64 // index of the state that was read, or of the write
 	nextToken string
 	total     string // number of items in the whole list; "" if not counted
+
+	previewed *state.Snapshot // set while jobs are checked against namespaces that are not stored
 }
 
 // options holds the query parameters that many routes share.

@@ -174,7 +174,7 @@ func (c *call) parseJob(raw json.RawMessage, id string) (*state.Job, []string, e
 			"register the job with an agent in that region, or remove region from the job",
 			"this agent is in region %q, but the job is for region %q", own, job.Region)
 	}
-	job.NodePool = c.s.b.State.Snapshot().PoolFor(job)
+	job.NodePool = c.jobSnapshot().PoolFor(job)
 	warnings = append(warnings, withoutRunFields(c.s.b.State.Snapshot(), job)...)
 	job, warnings = c.dropIdentities(job, warnings)
 	return c.resolveNetworks(job, append(warnings, dropScaling(c.s.b.State.Snapshot(), job)...))

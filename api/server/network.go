@@ -96,7 +96,7 @@ func (c *call) resolveNetworks(job *state.Job, warnings []string) (*state.Job, [
 			return nil, nil, err
 		}
 	}
-	job, onHost := c.s.b.State.Snapshot().ResolveNetworks(job)
+	job, onHost := c.jobSnapshot().ResolveNetworks(job)
 	if len(onHost) == 0 || c.s.b.CheckJob == nil {
 		return job, append(warnings, onHost...), nil
 	}

@@ -37,6 +37,7 @@ type applyEnvelope struct {
 	Stack            string
 	Namespace        string
 	StackModifyIndex uint64
+	Preview          api.ApplyPreview
 }
 
 // jobNotes holds the warnings and image pins of one applied job.
@@ -47,6 +48,10 @@ type jobNotes struct {
 
 // parseApply parses and authorizes the jobs of an apply request.
 func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobNotes, err error) {
+	if p := req.Preview; p.Stopped || p.Placement || len(p.Namespaces) > 0 {
+		return cmd, nil, api.NewError(api.CodeInvalid, "remove it", "Preview is valid only when jobs are checked")
+	}
+
 	c.awaitLevel(3)
 	snap := c.s.b.State.Snapshot()
 	cmd = state.ApplyJobs{
@@ -223,9 +228,8 @@ func planApply(c *call, req *applyEnvelope) (*api.ApplyPlanResponse, error) {
 	return out, nil
 }
 
-// rejections returns for each job why applying all of them would be refused, or nil. If they cannot be applied
-// together, it registers them one by one, so that a rejected job does not hide the others.
-func rejections(snap *state.Snapshot, jobs []*state.Job, stops []state.JobAt, now int64) []error {
+// applyAll returns a command that applies jobs over their stored versions.
+func applyAll(snap *state.Snapshot, jobs []*state.Job, stops []state.JobAt, now int64) state.ApplyJobs {
 	all := state.ApplyJobs{Stops: stops, Time: now}
 	for _, job := range jobs {
 		a := state.AppliedJob{Job: job}
@@ -234,9 +238,14 @@ func rejections(snap *state.Snapshot, jobs []*state.Job, stops []state.JobAt, no
 		}
 		all.Jobs = append(all.Jobs, a)
 	}
+	return all
+}
 
+// rejections returns for each job why applying all of them would be refused, or nil. If they cannot be applied
+// together, it registers them one by one, so that a rejected job does not hide the others.
+func rejections(snap *state.Snapshot, jobs []*state.Job, stops []state.JobAt, now int64) []error {
 	out := make([]error, len(jobs))
-	if _, err := tryCommand(snap, all); err == nil {
+	if _, err := tryCommand(snap, applyAll(snap, jobs, stops, now)); err == nil {
 		return out
 	}
 
@@ -259,6 +268,11 @@ func checkApply(c *call, req *applyEnvelope) (*api.ApplyCheckResponse, error) {
 		}
 	}
 
+	snap, err := c.previewNamespaces(snap, req)
+	if err != nil {
+		return nil, err
+	}
+
 	var parsed, accepted []*state.Job
 	var positions []int // in req.Jobs
 	next := snap
@@ -278,7 +292,13 @@ func checkApply(c *call, req *applyEnvelope) (*api.ApplyCheckResponse, error) {
 		parsed, positions = append(parsed, job), append(positions, i)
 	}
 
-	for i, err := range rejections(next, parsed, req.Stops, c.s.b.Now()) {
+	var rejected []error
+	if req.Preview.Stopped {
+		rejected = c.stoppedRejections(next, parsed)
+	} else {
+		rejected = rejections(next, parsed, req.Stops, c.s.b.Now())
+	}
+	for i, err := range rejected {
 		if err != nil {
 			out.Errors[positions[i]] = trimErrorKind(err)
 		} else {
@@ -294,6 +314,9 @@ func checkApply(c *call, req *applyEnvelope) (*api.ApplyCheckResponse, error) {
 	}
 	itemNames := func(v *state.Variable) []string { return c.readableItemNames(snap, v) }
 	out.Prerequisites = append(out.Prerequisites, c.s.b.Decider.Prerequisites(snap, accepted, itemNames)...)
+	if req.Preview.Placement && len(accepted) > 0 {
+		out.Prerequisites = append(out.Prerequisites, c.unplaced(next, accepted, out.Prerequisites)...)
+	}
 	return out, nil
 }
 

@@ -118,7 +118,7 @@ func (n *fakeNomad) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case key == "/v1/acl/token/self" && strings.HasPrefix(token, "nomad-"):
 		body = `{"Type": "` + strings.TrimPrefix(token, "nomad-") + `"}`
 	case token != nomadManagement && (token != nomadReader || strings.HasPrefix(key, "/v1/acl/") ||
-		strings.HasPrefix(key, "/v1/var/")):
+		strings.HasPrefix(key, "/v1/var/")), key == n.objects["forbidden"]:
 		http.Error(w, "Permission denied", http.StatusForbidden)
 		return
 	case prefix != "":
@@ -311,5 +311,57 @@ func TestMigrateNomadKeepsClustersApart(t *testing.T) {
 		if out, errOut, code := r.migrate(t.Context(), "--apply"); code != 1 || !strings.Contains(errOut, tt.want) {
 			t.Errorf("%s=%s: exit code %d, want 1 and %q:\n%s%s", tt.name, tt.value, code, tt.want, out, errOut)
 		}
+	}
+}
+
+// setService adds a service job to Nomad. group has further fields of its group.
+func (n *fakeNomad) setService(namespace, id, group string) {
+	n.set("/v1/job/"+id+" "+namespace, `{"ID": "`+id+`", "Namespace": "`+namespace+`", "Type": "service",
+		"TaskGroups": [{"Name": "g", `+group+`, "Tasks": [{"Name": "t", "Driver": "fake"}]}]}`)
+}
+
+func TestMigrateNomadPredictsTheImport(t *testing.T) {
+	r := newMigrationRig(t)
+	const ingress = `"Networks": [{"DynamicPorts": [{"Label": "http"}]}], "Services": [{"Name": "site",
+		"PortLabel": "http", "Tags": ["urlprefix-example.com/"]}]`
+	r.nomad.set("/v1/namespace/strict", `{"Name": "strict", "Capabilities": {"DisabledTaskDrivers": ["fake"]}}`)
+	r.nomad.setService("strict", "x-refused", `"Count": 1`)
+	r.nomad.setService("default", "x-first", ingress)
+	r.nomad.setService("shop", "x-second", ingress)
+	r.nomad.setService("shop", "x-wide", `"Count": 9, "Constraints": [{"Operand": "distinct_hosts", "RTarget": "true"}]`)
+
+	out, _, _ := r.migrate(t.Context(), "x-*")
+	for _, want := range []string{`of 9 allocations of group "g" cannot be`, "belongs to another namespace"} {
+		if !strings.Contains(out, want) {
+			t.Errorf("the report lacks %q:\n%s", want, out)
+		}
+	}
+
+	results := map[string]string{"": "import", "job x-refused": "failed"}
+	r.want(t.Context(), 2, results, "x-*")
+	results[""] = "imported"
+	r.want(t.Context(), 2, results, "x-*", "--apply")
+
+	r.nomad.set("/v1/namespace/strict", `{"Name": "strict"}`)
+	r.want(t.Context(), 0, map[string]string{"": "update", "job x-refused": "import"}, "x-refused", "--overwrite")
+}
+
+func TestMigrateNomadReportsUnreadableState(t *testing.T) {
+	r := newMigrationRig(t)
+	for _, list := range []string{"versions", "deployments", "allocations"} {
+		r.nomad.set("forbidden", "/v1/job/web/"+list)
+		r.want(t.Context(), 2, map[string]string{"": "import", "job web": "failed"}, "web")
+	}
+
+	r.nomad.set("forbidden", "/v1/nodes")
+	r.nomad.setService("default", "db", `"Volumes": {"v": {"Name": "v", "Type": "host", "Source": "store"}}`)
+	r.nomad.set("/v1/job/db/dispatch-1 default",
+		`{"ID": "db/dispatch-1", "Namespace": "default", "ParentID": "db", "Periodic": true}`)
+	out, _, code := r.migrate(t.Context(), "db")
+	if code != 2 || !strings.Contains(out, "nodes cannot be read") || strings.Contains(out, "volume create") {
+		t.Errorf("exit code %d, want 2 and no advice to create a volume:\n%s", code, out)
+	}
+	if !strings.Contains(out, "db/dispatch-1. They never end") {
+		t.Errorf("the report lacks the dispatched schedule:\n%s", out)
 	}
 }

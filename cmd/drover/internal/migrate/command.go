@@ -40,7 +40,8 @@ func newNomadCommand(a *cli.App) *cobra.Command {
 what cannot work. With --apply, import its namespaces, node pools, policies, roles,
 variables and jobs. Nothing is changed in Nomad.
 
-Jobs arrive stopped, with their current counts; run each with "drover job start".
+Jobs arrive stopped, in the version that serves and with their current counts. The report
+names the clients that hold their data. Run each job with "drover job start".
 A repeat imports what is new and updates the jobs that have not been started. Anything
 else that differs in Drover is kept.
 

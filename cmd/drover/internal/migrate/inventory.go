@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -52,6 +53,9 @@ func (m *migration) list(ctx context.Context) error {
 		}
 	}
 	m.addJobs()
+	if err := m.compareScheduler(ctx); err != nil {
+		return err
+	}
 	return m.listRegions(ctx)
 }
 
@@ -120,20 +124,33 @@ func (m *migration) listVolumes(ctx context.Context, namespace string) error {
 		query := inNamespace(namespace)
 		query.Set("type", kind[0])
 		title := kind[1] + " volumes in namespace " + namespace
-		volumes, err := listFrom[struct{ ID, Name string }](ctx, m, title, "/v1/volumes", query)
+		volumes, err := listFrom[struct{ ID, Name, NodeID string }](ctx, m, title, "/v1/volumes", query)
 		if err != nil {
 			return err
 		}
 		var names []string
 		for _, v := range volumes {
 			name := map[string]string{"csi": v.ID, "host": v.Name}[kind[0]]
-			if !slices.Contains(names, name) && (len(m.jobs) == 0 || m.mounted(namespace, name)) {
-				names = append(names, name)
+			if len(m.jobs) > 0 && !m.mounted(namespace, name) {
+				continue
 			}
+			if v.NodeID != "" {
+				name += " on " + m.locate(ctx, v.NodeID, name)
+			}
+			names = append(names, name)
 		}
 		m.leave(title, names, kind[2])
 	}
 	return nil
+}
+
+// locate returns the client and the directory of a dynamic host volume.
+func (m *migration) locate(ctx context.Context, nodeID, volume string) string {
+	var c nomadClient
+	if err := m.nomad.read(ctx, "/v1/node/"+url.PathEscape(nodeID), "", &c); err != nil {
+		return fmt.Sprintf("node %s (%v)", nodeID, err)
+	}
+	return fmt.Sprintf("client %s (%s)", c.Name, c.HostVolumes[volume].Path)
 }
 
 // mounted reports whether a selected job uses a volume.
@@ -143,6 +160,46 @@ func (m *migration) mounted(namespace, volume string) bool {
 		return j.Namespace == namespace && j.spec != nil && slices.ContainsFunc(j.spec.VolumeUses(),
 			func(use state.VolumeUse) bool { return strings.HasPrefix(use.Name, volume) })
 	})
+}
+
+// compareScheduler reports the settings of Nomad's scheduler that differ in Drover.
+func (m *migration) compareScheduler(ctx context.Context) error {
+	if m.limited() {
+		return nil
+	}
+
+	var theirs struct{ SchedulerConfig state.SchedulerConfig }
+	ours, _, err := m.drover.SchedulerConfig(ctx, api.QueryOptions{})
+	if err == nil {
+		err = m.nomad.read(ctx, "/v1/operator/scheduler/configuration", "", &theirs)
+	}
+	switch {
+	case hasStatus(err, http.StatusNotFound):
+		return nil
+	case endsRun(ctx, err):
+		return err
+	case err != nil:
+		m.leave("Scheduler settings", []string{"all"}, fmt.Sprintf("They cannot be compared: %v.", err))
+		return nil
+	}
+
+	var names []string
+	compare := func(name string, inNomad, inDrover any) {
+		if inNomad != inDrover {
+			names = append(names, fmt.Sprintf("%s=%v", name, inNomad))
+		}
+	}
+	a, b := theirs.SchedulerConfig, ours.SchedulerConfig
+	compare("scheduler-algorithm", a.SchedulerAlgorithm, b.SchedulerAlgorithm)
+	compare("memory-oversubscription", a.MemoryOversubscriptionEnabled, b.MemoryOversubscriptionEnabled)
+	usual := new(state.DefaultPreemption())
+	p, q := cmp.Or(a.PreemptionConfig, usual), cmp.Or(b.PreemptionConfig, usual)
+	compare("preempt-service-scheduler", p.ServiceSchedulerEnabled, q.ServiceSchedulerEnabled)
+	compare("preempt-batch-scheduler", p.BatchSchedulerEnabled, q.BatchSchedulerEnabled)
+	compare("preempt-system-scheduler", p.SystemSchedulerEnabled, q.SystemSchedulerEnabled)
+	compare("preempt-sysbatch-scheduler", p.SysBatchSchedulerEnabled, q.SysBatchSchedulerEnabled)
+	m.leave("Scheduler settings", names, "Set them with `drover operator scheduler set-config`.")
+	return nil
 }
 
 func (m *migration) listRegions(ctx context.Context) error {

@@ -22,6 +22,7 @@ const sourceVersions = 10
 // specification is the source's, so that running the same file in Drover later changes nothing.
 func (m *migration) findSource(ctx context.Context, j *nomadJob, spec *state.Job) error {
 	j.spec = spec
+	var mismatch error
 	for back := range min(j.Version+1, sourceVersions) {
 		query := inNamespace(j.Namespace)
 		query.Set("version", strconv.FormatUint(j.Version-back, 10))
@@ -35,12 +36,25 @@ func (m *migration) findSource(ctx context.Context, j *nomadJob, spec *state.Job
 		case err == nil:
 			err = j.useSource(stored)
 		}
-		if err != nil {
-			j.object.note("its job file is not kept: %v", err)
+		if err == nil {
+			j.noteMigrateTiming(spec)
+			return nil
 		}
-		break
+		mismatch = cmp.Or(mismatch, err) // after a revert, the source belongs to an earlier version
+	}
+
+	if mismatch != nil {
+		j.object.note("its job file is not kept: %v", mismatch)
 	}
 	return nil
+}
+
+// noteMigrateTiming reports the one default in which a job's source yields other values than it did in Nomad.
+func (j *nomadJob) noteMigrateTiming(inNomad *state.Job) {
+	if j.Type == state.JobTypeService && slices.ContainsFunc(state.DiffJobs(j.spec, inNomad), isDefault) {
+		j.object.note("a drain uses the min_healthy_time and healthy_deadline of its update block; set them in a " +
+			"migrate block to keep Nomad's 10s and 5m")
+	}
 }
 
 // useSource makes a stored source the job's, or returns why it does not reproduce the job.

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -32,12 +33,15 @@ type nomadJob struct {
 	Stop                    bool
 	Version                 uint64
 	SubmitTime              int64
+	Periodic                any // a boolean in a list, and the schedule in a job
 
-	object     *object
-	spec       *state.Job        // nil if err is set
-	submission *state.Submission // nil unless it reproduces the job
-	warnings   []string          // from parsing spec
-	err        error
+	volumeDriver bool // a task sets volume_driver, which the conversion removes
+	allocs       []nomadAlloc
+	object       *object
+	spec         *state.Job        // nil if err is set
+	submission   *state.Submission // nil unless it reproduces the job
+	warnings     []string          // from parsing spec
+	err          error
 }
 
 func (j *nomadJob) path() string { return "/v1/job/" + url.PathEscape(j.ID) }
@@ -65,7 +69,7 @@ func (m *migration) listJobs(ctx context.Context, namespaces []nomadNamespace) e
 			case len(m.jobs) > 0 && !slices.ContainsFunc(m.jobs, selects):
 			case j.ParentID == "":
 				m.selected = append(m.selected, &j)
-			case j.Status != state.JobStatusDead:
+			default:
 				children = append(children, &j)
 			}
 		}
@@ -83,31 +87,65 @@ func (m *migration) listJobs(ctx context.Context, namespaces []nomadNamespace) e
 			return j.err
 		}
 	}
-	var names []string
-	for _, j := range children {
-		names = append(names, qualified(j.Namespace, j.ID))
+	return m.addRuns(ctx, children)
+}
+
+// addRuns reports the unfinished runs of periodic and parameterized jobs. The allocations of a job's latest run show
+// where its data is.
+func (m *migration) addRuns(ctx context.Context, runs []*nomadJob) error {
+	var unfinished, schedules []string
+	latest := map[state.JobKey]*nomadJob{}
+	for _, j := range runs {
+		parent := state.JobKey{Namespace: j.Namespace, ID: j.ParentID}
+		if other := latest[parent]; other == nil || other.SubmitTime < j.SubmitTime {
+			latest[parent] = j
+		}
+
+		switch {
+		case j.Status == state.JobStatusDead:
+		case j.Periodic == nil || j.Periodic == false:
+			unfinished = append(unfinished, qualified(j.Namespace, j.ID))
+		default:
+			schedules = append(schedules, qualified(j.Namespace, j.ID))
+		}
 	}
-	m.leave("Unfinished runs of periodic and parameterized jobs", names, "Let them finish in Nomad.")
+	m.leave("Unfinished runs of periodic and parameterized jobs", unfinished, "Let them finish in Nomad.")
+	m.leave("Dispatched schedules of jobs that are both periodic and parameterized", schedules,
+		"They never end by themselves. Replace each with a periodic job in Drover, and stop it with `nomad job stop`.")
+
+	for _, j := range m.selected {
+		run := latest[state.JobKey{Namespace: j.Namespace, ID: j.ID}]
+		if run == nil {
+			continue
+		}
+
+		var err error
+		title := "Allocations of job " + qualified(run.Namespace, run.ID)
+		j.allocs, err = listFrom[nomadAlloc](ctx, m, title, run.path()+"/allocations", inNamespace(j.Namespace))
+		if err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
 // readJob reads a job and its source, and converts them.
 func (m *migration) readJob(ctx context.Context, j *nomadJob) error {
 	j.object = &object{Kind: kindJob, Namespace: j.Namespace, Name: j.ID, Type: j.Type}
-	var raw json.RawMessage
-	err := m.nomad.read(ctx, j.path(), j.Namespace, &raw)
+	var newest nomadVersion
+	err := m.nomad.read(ctx, j.path(), j.Namespace, &newest)
 	if err == nil {
-		err = json.Unmarshal(raw, j)
+		err = json.Unmarshal(newest.raw, j)
 	}
 	j.object.NomadStatus = j.status()
 	if err != nil {
 		return err
 	}
-	spec, warnings, err := convertJob(raw)
+
+	spec, err := m.servingSpec(ctx, j, newest)
 	if err != nil {
 		return err
 	}
-	j.warnings = warnings
 	if spec.Region != "global" && spec.Region != m.region {
 		j.object.note("its region %q is replaced by \"global\", which stands for Drover's region", spec.Region)
 		spec.Region = "global"
@@ -117,6 +155,36 @@ func (m *migration) readJob(ctx context.Context, j *nomadJob) error {
 	}
 	j.describe()
 	return nil
+}
+
+// servingSpec converts the version of a job that serves, and makes it the job's version.
+func (m *migration) servingSpec(ctx context.Context, j *nomadJob, newest nomadVersion) (*state.Job, error) {
+	h, err := m.readHistory(ctx, j, newest)
+	if err != nil {
+		return nil, err
+	}
+	v, note, err := h.choose()
+	if err != nil {
+		return nil, err
+	}
+
+	j.Version, j.SubmitTime, j.NodePool = v.Version, v.SubmitTime, v.NodePool
+	j.allocs, j.object.NomadVersion = h.allocs, &j.Version
+	if note != "" {
+		j.object.note("%s", note)
+	}
+
+	spec, warnings, err := convertJob(v.raw)
+	if err != nil {
+		return nil, err
+	}
+	j.warnings, j.volumeDriver = warnings, bytes.Contains(v.raw, []byte(`"volume_driver"`))
+	for name, count := range h.scaledSince(v.Version) {
+		if g := spec.Group(name); g != nil {
+			g.Count = count
+		}
+	}
+	return spec, nil
 }
 
 func (j *nomadJob) status() string {
@@ -236,11 +304,7 @@ func (m *migration) awaitsPool(job *state.Job) bool {
 
 // checkJob returns the reason why Drover would reject a job.
 func (m *migration) checkJob(ctx context.Context, job *state.Job) error {
-	if m.awaitsPool(job) {
-		job = new(*job)
-		job.NodePool = state.NodePoolDefault
-	}
-	res, err := m.drover.CheckApply(ctx, &api.ApplyRequest{Jobs: []api.ApplyJob{{Job: job}}})
+	res, err := m.preview(ctx, []api.ApplyJob{{Job: job}}, api.ApplyPreview{})
 	if err != nil {
 		return err
 	}
@@ -248,7 +312,7 @@ func (m *migration) checkJob(ctx context.Context, job *state.Job) error {
 		return errors.New(res.Errors[0])
 	}
 	for _, p := range res.Prerequisites {
-		if p.Blocking && p.Kind == state.PrerequisiteNodePool {
+		if p.Blocking && p.Kind == state.PrerequisiteNodePool && !m.awaitsPool(job) {
 			return fmt.Errorf("node pool %q does not exist until a node is configured to be in it", job.NodePool)
 		}
 	}

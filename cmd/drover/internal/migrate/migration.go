@@ -9,6 +9,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/state"
 )
 
 // migration is one run of `migrate nomad`.
@@ -25,6 +26,9 @@ type migration struct {
 	byKey     map[objectKey]*object  // the objects of the steps
 	itemNames map[objectKey][]string // of the variables that the steps write
 	policies  map[string]string      // Drover's name of each policy, by Nomad's name
+
+	unwritten []state.Namespace // the namespaces that only --apply would write
+	noPreview bool              // the servers are too old for api.ApplyPreview
 }
 
 type objectKey struct{ kind, namespace, name string }

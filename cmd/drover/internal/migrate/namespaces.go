@@ -52,6 +52,7 @@ func (m *migration) planNamespace(ctx context.Context, o *object, n nomadNamespa
 	if n.VaultConfiguration != nil || n.ConsulConfiguration != nil {
 		o.note("its Vault and Consul settings are not imported")
 	}
+	noteDrivers(o, want.Capabilities)
 	if want.Quota != "" {
 		o.note("quota %s is not imported; create it with `drover quota apply`", want.Quota)
 	}
@@ -68,7 +69,33 @@ func (m *migration) planNamespace(ctx context.Context, o *object, n nomadNamespa
 		c.blank = stored.ModifyIndex == stored.CreateIndex && sameJSON(have, state.Namespace{Name: n.Name})
 		want.Ingress = stored.Ingress // Nomad has no such setting
 	}
-	return m.decide(o, c, func() error { return errOf(m.drover.PutNamespace(ctx, &want, api.WriteOptions{})) })
+
+	write, err := m.decide(o, c, func() error { return errOf(m.drover.PutNamespace(ctx, &want, api.WriteOptions{})) })
+	if write != nil && !m.apply {
+		m.unwritten = append(m.unwritten, want)
+	}
+	return write, err
+}
+
+// noteDrivers reports where a namespace's lists of drivers mean something else than in Nomad.
+func noteDrivers(o *object, c *state.NamespaceCapabilities) {
+	if c == nil {
+		return
+	}
+	allowed := func(driver string) bool {
+		enabled := len(c.EnabledTaskDrivers) == 0 || slices.Contains(c.EnabledTaskDrivers, driver)
+		return enabled && !slices.Contains(c.DisabledTaskDrivers, driver)
+	}
+
+	if allowed("exec") && !allowed("raw_exec") {
+		o.note("its exec tasks have no chroot, and can run as root on nodes without drivers.exec.denied_users")
+	}
+	if allowed("raw_exec") && slices.Contains(c.DisabledTaskDrivers, "exec") {
+		o.note("disabling exec also disables raw_exec; to allow only raw_exec, use enabled_task_drivers alone")
+	}
+	if allowed("java") != allowed("exec") {
+		o.note("java tasks count as exec tasks in its lists of drivers")
+	}
 }
 
 // namespaceSettings returns n without its indexes and without blocks that set nothing.

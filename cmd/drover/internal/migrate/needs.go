@@ -30,23 +30,15 @@ const needIsolation = "isolation"
 
 // checkNeeds lists what Drover lacks for the jobs that are imported and have not been started.
 func (m *migration) checkNeeds(ctx context.Context) error {
-	var batch []api.ApplyJob
-	size := 0
-	for _, j := range m.selected {
-		if o := j.object; o.Started || o.Result == resultFailed || o.Result == resultSkipped {
-			continue
-		}
-		text, err := json.Marshal(j.spec)
-		if err != nil {
-			return err
-		}
-		if size += len(text); size > maxCheckedBytes || len(batch) == maxCheckedJobs {
-			if err := m.checkBatch(ctx, batch); err != nil {
-				return err
-			}
-			batch, size = nil, len(text)
-		}
-		batch = append(batch, api.ApplyJob{Job: j.spec})
+	if err := inBatches(ctx, m.jobsWith(resultImport, resultUpdate), m.predictWrites); err != nil {
+		return err
+	}
+
+	// The jobs that are active in Nomad come first, so that the others do not take their resources.
+	jobs := m.jobsWith(resultImport, resultUpdate, resultImported, resultUpdated, resultUnchanged)
+	rank := map[string]int{nomadStopped: 1, nomadFinished: 1}
+	slices.SortStableFunc(jobs, func(a, b *nomadJob) int { return rank[a.status()] - rank[b.status()] })
+	for _, j := range jobs {
 		for _, p := range execNeeds(j.spec) {
 			m.need(p)
 		}
@@ -54,10 +46,92 @@ func (m *migration) checkNeeds(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := m.checkBatch(ctx, batch); err != nil {
+	if err := inBatches(ctx, jobs, m.checkBatch); err != nil {
 		return err
 	}
+
+	err := m.checkStorage(ctx)
 	slices.SortStableFunc(m.report.Needs, func(a, b state.Prerequisite) int { return strings.Compare(a.Kind, b.Kind) })
+	return err
+}
+
+// jobsWith returns the jobs that have one of the results and have not been started.
+func (m *migration) jobsWith(results ...string) []*nomadJob {
+	return slices.DeleteFunc(slices.Clone(m.selected), func(j *nomadJob) bool {
+		return j.object.Started || !slices.Contains(results, j.object.Result)
+	})
+}
+
+// inBatches passes jobs to check, as many at a time as fit in a request.
+func inBatches(ctx context.Context, jobs []*nomadJob, check func(context.Context, []api.ApplyJob) error) error {
+	var batch []api.ApplyJob
+	size := 0
+	for _, j := range jobs {
+		text, err := json.Marshal(j.spec)
+		if err != nil {
+			return err
+		}
+
+		size += len(text)
+		if full := size > maxCheckedBytes || len(batch) == maxCheckedJobs; full && len(batch) > 0 {
+			if err := check(ctx, batch); err != nil {
+				return err
+			}
+			batch, size = nil, len(text)
+		}
+		batch = append(batch, api.ApplyJob{Job: j.spec})
+	}
+
+	if len(batch) == 0 {
+		return nil
+	}
+	return check(ctx, batch)
+}
+
+// preview checks jobs as if their namespaces had been imported.
+func (m *migration) preview(ctx context.Context, jobs []api.ApplyJob,
+	p api.ApplyPreview) (*api.ApplyCheckResponse, error) {
+	for _, n := range m.unwritten {
+		if slices.ContainsFunc(jobs, func(j api.ApplyJob) bool { return j.Job.Namespace == n.Name }) {
+			p.Namespaces = append(p.Namespaces, n)
+		}
+	}
+
+	if !m.noPreview {
+		res, err := m.drover.CheckApply(ctx, &api.ApplyRequest{Jobs: jobs, Preview: p})
+		if !errors.Is(err, api.ErrInvalid) {
+			return res, err
+		}
+	}
+
+	res, err := m.drover.CheckApply(ctx, &api.ApplyRequest{Jobs: jobs})
+	if err != nil {
+		return nil, err
+	}
+	m.noPreview = true
+	for _, j := range jobs {
+		m.jobObject(j.Job).note("the servers are too old to predict its placement or the limits of a new namespace")
+	}
+	return res, nil
+}
+
+func (m *migration) jobObject(job *state.Job) *object {
+	return m.byKey[objectKey{kindJob, job.Namespace, job.ID}]
+}
+
+// predictWrites marks the jobs that --apply would refuse because of a job that it imports before them.
+func (m *migration) predictWrites(ctx context.Context, jobs []api.ApplyJob) error {
+	res, err := m.preview(ctx, jobs, api.ApplyPreview{Stopped: true})
+	if err != nil || m.noPreview {
+		return err
+	}
+
+	for i, problem := range res.Errors[:min(len(jobs), len(res.Errors))] {
+		if problem != "" {
+			o := m.jobObject(jobs[i].Job)
+			o.Result, o.Reason = resultFailed, problem
+		}
+	}
 	return nil
 }
 
@@ -75,7 +149,8 @@ func execNeeds(job *state.Job) (needs []state.Prerequisite) {
 				continue
 			}
 			if task.User == "" {
-				add("An exec task without `user` runs as root and sees the node's file system. Set `user`.")
+				add("An exec task without `user` runs as root, unless its node sets drivers.exec.default_user, and " +
+					"sees the node's file system. Set `user`.")
 			}
 			for _, mount := range task.VolumeMounts {
 				if path.IsAbs(mount.Destination) {
@@ -88,23 +163,21 @@ func execNeeds(job *state.Job) (needs []state.Prerequisite) {
 	return needs
 }
 
-// checkBatch adds what the servers find missing, except variables and pools, which a report has not written yet.
+// checkBatch adds what the servers find missing, except variables and pools, which a report has not written yet, and
+// volumes, whose data the servers do not know about.
 func (m *migration) checkBatch(ctx context.Context, jobs []api.ApplyJob) error {
-	if len(jobs) == 0 {
-		return nil
-	}
-	res, err := m.drover.CheckApply(ctx, &api.ApplyRequest{Jobs: jobs})
+	res, err := m.preview(ctx, jobs, api.ApplyPreview{Placement: true})
 	if err != nil {
 		return err
 	}
 	for _, p := range res.Prerequisites {
-		if p.Kind != state.PrerequisiteVariable && !p.Blocking {
+		if p.Kind != state.PrerequisiteVariable && p.Kind != state.PrerequisiteVolume && !p.Blocking {
 			m.need(p)
 		}
 	}
 	for i, problem := range res.Errors[:min(len(jobs), len(res.Errors))] {
 		job := jobs[i].Job
-		if problem != "" && !m.awaitsPool(job) { // each job has been accepted on its own
+		if problem != "" { // each job has been accepted on its own
 			m.need(state.Prerequisite{Kind: needConflict, Summary: humanize.UpperFirst(problem) + ".",
 				Jobs: []state.JobKey{{Namespace: job.Namespace, ID: job.ID}}})
 		}
@@ -156,7 +229,8 @@ func (m *migration) variableItems(ctx context.Context, namespace, path string) (
 func (m *migration) need(p state.Prerequisite) {
 	for i := range m.report.Needs {
 		if n := &m.report.Needs[i]; n.Summary == p.Summary && n.Command == p.Command && n.Config == p.Config {
-			n.Jobs = append(n.Jobs, p.Jobs...)
+			listed := func(job state.JobKey) bool { return slices.Contains(n.Jobs, job) }
+			n.Jobs = append(n.Jobs, slices.DeleteFunc(p.Jobs, listed)...)
 			return
 		}
 	}

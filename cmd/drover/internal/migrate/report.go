@@ -59,11 +59,12 @@ type object struct {
 	Notes     []string `json:",omitempty"` // how it differs in Drover
 
 	// For jobs.
-	Type        string         `json:",omitempty"`
-	NomadStatus string         `json:",omitempty"`
-	Counts      map[string]int `json:",omitempty"` // by group
-	HasSource   bool           `json:",omitempty"` // its job file is imported with it
-	Started     bool           `json:",omitempty"` // in Drover
+	Type         string         `json:",omitempty"`
+	NomadStatus  string         `json:",omitempty"`
+	NomadVersion *uint64        `json:",omitempty"` // the version that is imported
+	Counts       map[string]int `json:",omitempty"` // by group
+	HasSource    bool           `json:",omitempty"` // its job file is imported with it
+	Started      bool           `json:",omitempty"` // in Drover
 }
 
 // leftBehind lists objects of a kind that cannot be imported.
@@ -218,9 +219,13 @@ func (r *report) summary() []string {
 		return o.Kind == kindJob && !o.Started &&
 			slices.Contains([]string{resultImported, resultUpdated, resultUnchanged}, o.Result)
 	})
+	concernsData := func(p state.Prerequisite) bool { return p.Kind == state.PrerequisiteVolume }
 	switch {
 	case !r.Applied && r.count(resultImport, resultUpdate) > 0:
 		lines = append(lines, "Nothing was changed. To import, repeat the command with --apply.")
+	case waiting && slices.ContainsFunc(r.Needs, concernsData):
+		lines = append(lines, "Imported jobs are stopped. To move one, stop it in Nomad, move its data as described "+
+			"above, and run `drover job start JOB`.")
 	case waiting:
 		lines = append(lines,
 			"Imported jobs are stopped. To move one, stop it in Nomad and run `drover job start JOB`.")
