@@ -103,8 +103,7 @@ func (p Cloudflare) call(ctx context.Context, r Record, token string,
 		err = client.failure // DeleteRecords ignores a failure to find the record
 	}
 	if err != nil {
-		return fmt.Errorf("call Cloudflare's API: %w; the token needs the permissions Zone:Read and DNS:Edit for this "+
-			"zone", err)
+		return fmt.Errorf("call Cloudflare's API: %w%s", err, client.advice())
 	}
 	return nil
 }
@@ -113,6 +112,21 @@ func (p Cloudflare) call(ctx context.Context, r Record, token string,
 type cloudflareClient struct {
 	base    string // replaces cloudflareAPI unless it is ""
 	failure error  // of the last request that failed
+	status  int    // of its response; 0 if there was none
+}
+
+// advice returns what to do about a failed operation, as the end of its error message.
+func (c *cloudflareClient) advice() string {
+	switch {
+	case c.status == http.StatusTooManyRequests:
+		return "; the account has reached Cloudflare's rate limit"
+	case c.status >= http.StatusInternalServerError:
+		return "; Cloudflare is not available"
+	case c.status == http.StatusUnauthorized, c.status == http.StatusForbidden, c.failure == nil:
+		// Without a failed request, the zone is missing from those that the token can list.
+		return "; the token needs the permissions Zone:Read and DNS:Edit for this zone"
+	}
+	return ""
 }
 
 // Do implements cloudflare.HTTPClient.
@@ -124,9 +138,9 @@ func (c *cloudflareClient) Do(req *http.Request) (res *http.Response, err error)
 		req.Host = ""
 	}
 	if res, err = send(req); err != nil {
-		c.failure = err
+		c.failure, c.status = err, 0
 	} else if res.StatusCode/100 != 2 {
-		c.failure = fmt.Errorf("status %d", res.StatusCode)
+		c.failure, c.status = fmt.Errorf("status %d", res.StatusCode), res.StatusCode
 	}
 	return res, err
 }
