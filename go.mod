@@ -4,6 +4,7 @@ module github.com/drover-io/drover
 go 1.26.6
 
 require (
+	github.com/andybalholm/brotli v1.2.2
 	github.com/apparentlymart/go-cidr v1.1.1
 	github.com/cespare/xxhash/v2 v2.3.0
 	github.com/coder/websocket v1.8.15

@@ -20,7 +20,8 @@ type NamespaceView struct {
 	NodePoolConfiguration *state.NamespaceNodePools    `json:",omitempty"`
 	Ingress               *state.NamespaceIngress      `json:",omitempty"`
 
-	Quota string `json:",omitempty"`
+	Quota    string `json:",omitempty"`
+	Isolated bool   `json:",omitempty"`
 	// Warnings reports a quota that does not exist, and jobs that violate a limit that was set after they were
 	// registered. It is omitted in lists.
 	Warnings []string `json:",omitempty"`

@@ -28,6 +28,8 @@ type ServiceListItem struct {
 	Jobs        []string // jobs that provide the service
 	AllowFrom   []string `json:",omitempty"` // clients allowed by network.allow_from; empty allows all
 	Sleeping    bool     `json:",omitempty"` // it has no ready allocation, because it is scaled to zero
+	Isolated    bool     `json:",omitempty"` // an allocation without allow_from rejects other namespaces
+	Unisolated  bool     `json:",omitempty"` // the namespace is isolated, but that cannot be enforced for an allocation
 }
 
 func serviceRoutes() []Route {

@@ -55,6 +55,7 @@ type Pod struct {
 	Upstreams []Upstream     // the services that the pod reaches through localhost
 	Callers   *state.Callers // the network policy, which never blocks nodes; nil allows all callers
 	Loopback  []LoopbackPort
+	Namespace string // of the job
 }
 
 // Network is the pod network of one node. It is safe for concurrent use.
@@ -256,6 +257,9 @@ func (n *Network) sync() (err error) {
 		return err
 	}
 	desired := computeDesired(n.cfg, n.table, n.localPods())
+	if err := n.addIsolation(&desired); err != nil {
+		return err
+	}
 	listeners, err := hostListeners(desired.redirected)
 	if err != nil {
 		return err

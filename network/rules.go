@@ -36,6 +36,7 @@ func sets() []nft.Set {
 		{Name: setHostTCP, KeyType: addressAndPort, KeySize: 8},
 		{Name: setHostUDP, KeyType: addressAndPort, KeySize: 8},
 		{Name: setRelayed, KeyType: addressAndPort, KeySize: 8},
+		{Name: setDiverted, KeyType: addressAndPort, KeySize: 8},
 		{Name: setNodes, KeyType: nft.TypeAddress, KeySize: 4},
 		{Name: setGuarded, KeyType: nft.TypeAddress, KeySize: 4},
 		{Name: setAllowed, KeyType: nft.Type(nft.TypeAddress, nft.TypeAddress), KeySize: 8},
@@ -71,8 +72,7 @@ func (c Config) chains() []chainSpec {
 		nft.Join(nft.In(nft.Source, c.Range), tcp, nft.Invalid, nft.Drop),
 		nft.Join(nft.In(nft.Destination, c.Range), tcp, nft.Invalid, nft.Drop),
 	}
-	dnat := []nft.Rule{nft.Join(tcp, nft.NotTo(setHostTCP), nft.Ask("services")),
-		nft.Join(udp, nft.NotTo(setHostUDP), nft.Ask("services"))}
+	dnat := c.dnatRules()
 	return []chainSpec{
 		{nft.Chain{Name: "arrive", Kind: "filter", Hook: unix.NF_INET_PRE_ROUTING, Priority: -300}, append([]nft.Rule{
 			// Pod links have route_localnet for published ports, so the kernel would accept loopback addresses on them.
@@ -122,6 +122,18 @@ func (c Config) chains() []chainSpec {
 		{nft.Chain{Name: "leave", Kind: "nat", Hook: unix.NF_INET_POST_ROUTING, Priority: 100}, c.snatRules()},
 		{nft.Chain{Name: "confine", Kind: "filter", Hook: unix.NF_INET_POST_ROUTING, Priority: 200},
 			c.confineOutgoing()},
+	}
+}
+
+// dnatRules returns the rules that translate the addresses of services and published ports.
+func (c Config) dnatRules() []nft.Rule {
+	tcp, udp := nft.Protocol(unix.IPPROTO_TCP), nft.Protocol(unix.IPPROTO_UDP)
+	notFromPod := nft.NotIn(nft.Source, state.PodPrefix(c.Range, c.Number))
+	return []nft.Rule{
+		nft.Join(notFromPod, tcp, nft.KnownPort(setDiverted, nft.Destination), nft.Return),
+		nft.Join(notFromPod, udp, nft.KnownPort(setDiverted, nft.Destination), nft.Return),
+		nft.Join(tcp, nft.NotTo(setHostTCP), nft.Ask("services")),
+		nft.Join(udp, nft.NotTo(setHostUDP), nft.Ask("services")),
 	}
 }
 

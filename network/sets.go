@@ -17,6 +17,8 @@ const (
 
 	// The addresses and ports in the host network of other nodes to which a TCP ingress port leads.
 	setRelayed = "relayed"
+	// The published ports of other nodes that are translated only for local pods; see divert.
+	setDiverted = "diverted"
 
 	// The node's addresses and ports that are not redirected because a host process listens on them.
 	setHostPrefix = "host-"

@@ -34,7 +34,7 @@ func (o CertificateOptions) UsesDNS(name string) bool {
 
 // CertificateWishes returns the command that updates the set of hosts that need certificates to match the routes in
 // table. It ignores wildcards, as feature level 3 requires. If resolvers is set, Traefik's certresolver tags count as
-// requests. left is the number of hosts omitted because of state.MaxCertificates.
+// requests. left is the number of hosts omitted because of a limit.
 func CertificateWishes(
 	snap *state.Snapshot, table *state.NetTable, resolvers bool, date int64,
 ) (cmd state.WantCertificates, left int) {
@@ -112,7 +112,7 @@ func validCertificate(snap *state.Snapshot, host string, date int64) *state.Issu
 func reconcileCertificates(
 	snap *state.Snapshot, wanted map[string]state.CertificateWish, date int64,
 ) (cmd state.WantCertificates, left int) {
-	remaining := state.MaxCertificates
+	left = limitCertificates(snap, wanted, date)
 	for c := range snap.Certificates() {
 		w, stillWanted := wanted[c.Host]
 		delete(wanted, c.Host)
@@ -120,7 +120,6 @@ func reconcileCertificates(
 		case c.API:
 			continue
 		case stillWanted || validCertificate(snap, c.Host, date) != nil:
-			remaining--
 		case !remembered(c, date):
 			cmd.Forget = append(cmd.Forget, c.Host)
 			continue
@@ -132,11 +131,10 @@ func reconcileCertificates(
 			cmd.Wishes = append(cmd.Wishes, w)
 		}
 	}
-	remaining = max(0, min(remaining, len(wanted)))
-	for _, host := range slices.Sorted(maps.Keys(wanted))[:remaining] {
+	for _, host := range slices.Sorted(maps.Keys(wanted)) {
 		cmd.Wishes = append(cmd.Wishes, wanted[host])
 	}
-	return cmd, len(wanted) - remaining
+	return cmd, left
 }
 
 // remembered reports whether the row of an unused name without a certificate is kept for its record of orders.
@@ -240,9 +238,10 @@ func (o CertificateOptions) wildcardChecker(owners *state.HostOwners) func(wildc
 
 // Warnings returns a warning for each name of a job that gets no certificate although the job requests one.
 func (o CertificateOptions) Warnings(snap *state.Snapshot, job *state.Job) (out []string) {
-	names := jobCertificateNames(job)
+	names, hosts := jobCertificateNames(job)
+	out = o.limitWarnings(snap, job.Namespace, slices.Concat(names, hosts))
 	if len(names) == 0 {
-		return nil
+		return out
 	}
 	owners := snap.HostOwners()
 	skipReason := o.wildcardChecker(owners)
@@ -259,35 +258,40 @@ func (o CertificateOptions) Warnings(snap *state.Snapshot, job *state.Job) (out 
 	return out
 }
 
-// jobCertificateNames returns the wildcards and the tls.domains for which a job requests certificates.
-func jobCertificateNames(job *state.Job) (names []string) {
-	addWildcards := func(hosts []string) {
+// jobCertificateNames returns the wildcards and the tls.domains for which a job requests certificates, and its hosts.
+func jobCertificateNames(job *state.Job) (names, exact []string) {
+	addHosts := func(hosts []string) {
 		for _, host := range hosts {
 			if name, _ := rule.ParseHost(host); state.CertifiableWildcard(name) {
 				names = append(names, name)
+			} else if state.Certifiable(name) {
+				exact = append(exact, name)
 			}
 		}
 	}
 	hasResolver := func(tag string) bool { return strings.Contains(strings.ToLower(tag), ".tls.certresolver") }
-	// TaggedRoutes would omit the routers on the cluster's own entry points.
-	namesEntryPoint := func(tag string) bool { return strings.Contains(strings.ToLower(tag), ".entrypoints") }
+	// TaggedRoutes would omit the routers on the cluster's own entry points, and expand the middlewares.
+	unneeded := func(tag string) bool {
+		key, _, _ := strings.Cut(strings.ToLower(tag), "=")
+		return strings.Contains(key, ".entrypoints") || strings.Contains(key, ".middlewares")
+	}
 	for i := range job.TaskGroups {
 		for _, s := range job.TaskGroups[i].AllServices() {
 			if s.Ingress != nil && s.Ingress.TLS == state.TLSAuto {
-				addWildcards(s.Ingress.Hosts)
+				addHosts(s.Ingress.Hosts)
 			}
 			if !slices.ContainsFunc(s.Tags, hasResolver) {
 				continue
 			}
-			routes, _ := state.TaggedRoutes(s.Name, slices.DeleteFunc(slices.Clone(s.Tags), namesEntryPoint))
+			routes, _ := state.TaggedRoutes(s.Name, slices.DeleteFunc(slices.Clone(s.Tags), unneeded))
 			for k := range routes {
-				addWildcards(requestedNames(&routes[k], true))
+				addHosts(requestedNames(&routes[k], true))
 				names = append(names, routes[k].Domains...)
 			}
 		}
 	}
 	slices.Sort(names)
-	return slices.Compact(names)
+	return slices.Compact(names), exact
 }
 
 // DueCertificates returns the hosts whose certificates should be ordered now. The namespaces with the fewest recent

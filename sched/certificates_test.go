@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -203,6 +204,37 @@ func TestCertificateStaysInItsNamespace(t *testing.T) {
 	for c := range w.snap().Certificates() {
 		if c.Namespace != "shop" {
 			t.Errorf("%s has moved to namespace %s", c.Host, c.Namespace)
+		}
+	}
+}
+
+func TestCertificateShares(t *testing.T) {
+	var names []string
+	for i := range state.MaxCertificates {
+		names = append(names, fmt.Sprintf("n%d.test", i))
+	}
+
+	for namespace, want := range map[string]int{"shop": certificateShare, "default": state.MaxCertificates} {
+		w, table := newWorld(t, Options{}), &state.NetTable{}
+		w.must(state.PutNamespace{Namespace: &state.Namespace{Name: "bank"}})
+		greedy := certificateRoute(namespace, "a.test", names...)
+		for _, s := range []state.NetService{greedy, certificateRoute("bank", "z.test")} {
+			table.Services = append(table.Services, s)
+			cmd, _ := CertificateWishes(w.snap(), table, true, 0)
+			if s.Namespace == "bank" && len(cmd.Wishes)+len(cmd.Forget) != 1 {
+				t.Errorf("%s: one new host changes %d certificates", namespace, len(cmd.Wishes)+len(cmd.Forget))
+			}
+			cmd.Term = w.snap().LeadTerm()
+			w.must(cmd)
+		}
+
+		if due := DueCertificates(w.snap(), "ca", 0); len(due) != want+1 || !slices.Contains(due, "z.test") {
+			t.Errorf("%s: %d are due, want %d and bank's", namespace, len(due), want)
+		}
+		problems := Overview(w.snap(), state.ClusterHealth{Leader: "a"}, func(string) bool { return true }, 0).Problems
+		warnings := CertificateOptions{}.limitWarnings(w.snap(), namespace, []string{"new.test"})
+		if len(problems) != 1 || problems[0].Subject.Name != namespace || len(warnings) != 1 {
+			t.Errorf("%s: problems %+v, warnings %q", namespace, problems, warnings)
 		}
 	}
 }

@@ -39,7 +39,7 @@ func Warnings(snap *state.Snapshot, job *state.Job) []string {
 		}
 	}
 	return slices.Concat(out, dependencyWarnings(snap, job), snap.Unlent(job), quotaWarnings(snap, job),
-		snap.IngressWarnings(job), singletonWarnings(job), storage.Warnings(snap, job),
+		snap.IngressWarnings(job), snap.UnisolatedGroups(job), singletonWarnings(job), storage.Warnings(snap, job),
 		unknownTargetWarnings(snap, unknown), unsetVariableWarnings(snap, job), identityWarnings(snap, job))
 }
 

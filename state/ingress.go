@@ -39,6 +39,11 @@ const (
 )
 
 func (v validation) ingress(at string, in *Ingress) {
+	if in.hasOversizedHost() {
+		v.errorf(at+".hosts", "a host name is longer than %d bytes", maxHostBytes)
+		return
+	}
+
 	v.atMost(at+".hosts", len(in.Hosts), maxHosts)
 	for _, host := range in.Hosts[:min(len(in.Hosts), maxHosts)] {
 		if _, err := rule.ParseHost(host); err != nil {
@@ -135,7 +140,7 @@ func (v validation) uniqueRoutes(j *Job) {
 	serviceByKey := map[string]string{}
 	check := func(v validation, services []Service) {
 		for i := range services {
-			if services[i].Ingress == nil {
+			if services[i].Ingress == nil || services[i].Ingress.hasOversizedHost() {
 				continue
 			}
 			for _, key := range services[i].Ingress.routeKeys() {

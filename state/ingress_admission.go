@@ -67,6 +67,13 @@ func (s *Snapshot) isReservedPort(name, namespace string) bool {
 	return isPort && (s.agentPorts()[port] || port == dnsPort && !s.MayReplace(namespace, port))
 }
 
+// forbidsRouterPort reports whether name denotes a port that the namespace's settings deny to its catch-all routers.
+func (s *Snapshot) forbidsRouterPort(name, namespace string) bool {
+	text, isPort := strings.CutPrefix(name, portPrefix)
+	port, _ := strconv.Atoi(text)
+	return isPort && s.meta.Level >= 5 && !s.allowsPort(namespace, port)
+}
+
 // CheckIngress returns an error if the job requests a host name or port that belongs to another job or namespace.
 func (s *Snapshot) CheckIngress(j *Job) error { return s.checkIngress(j, nil) }
 
@@ -75,6 +82,10 @@ func (s *Snapshot) CheckIngress(j *Job) error { return s.checkIngress(j, nil) }
 func (s *Snapshot) checkIngress(j *Job, incoming map[JobKey]*Job) error {
 	if s.meta.Level < 5 {
 		incoming = nil
+	}
+
+	if err := s.checkRouteShare(j, incoming); err != nil {
+		return err
 	}
 
 	reason := s.jobConflict(j, incoming)
@@ -90,7 +101,7 @@ func (s *Snapshot) checkIngress(j *Job, incoming map[JobKey]*Job) error {
 // jobConflict describes a route or port of j that another job already uses, or returns "". Other namespaces and their
 // jobs are not named, because the submitter may not be allowed to see them.
 func (s *Snapshot) jobConflict(j *Job, incoming map[JobKey]*Job) string {
-	wanted, static := j.routeKeys(), j.staticPortKeys()
+	wanted, static := sortedSet(j.routeKeys()), sortedSet(j.staticPortKeys())
 	if len(wanted) == 0 && len(static) == 0 || j.StartsRuns() || j.ParentID != "" {
 		return ""
 	}
@@ -102,7 +113,7 @@ func (s *Snapshot) jobConflict(j *Job, incoming map[JobKey]*Job) string {
 		routed := other.routeKeys()
 		for i, key := range append(routed, other.staticPortKeys()...) {
 			switch {
-			case !slices.Contains(wanted, key) && (i >= len(routed) || !slices.Contains(static, key)):
+			case !inSorted(wanted, key) && (i >= len(routed) || !inSorted(static, key)):
 			case other.Namespace == j.Namespace:
 				return fmt.Sprintf("ingress: %s is already used by job %q in namespace %q; choose another one, or "+
 					"stop that job",

@@ -41,7 +41,7 @@ type CertificateWish struct {
 	Service   string // "" if unused; the certificate is retained until it expires, because CAs limit issuance per name
 	// Base makes the certificate of a wildcard cover the wildcard's domain too. From level 4 on.
 	Base bool `json:",omitempty"`
-	// Skipped is the reason why no certificate is ordered for a wildcard. From level 4 on.
+	// Skipped is the reason why no certificate is ordered. From level 4 on.
 	Skipped string `json:",omitempty"`
 }
 
@@ -66,20 +66,21 @@ func isDNSName(host string) bool { return Certifiable(host) && apiHostName().Mat
 
 // certificateDomains returns the names in a router's tls.domains options.
 func (t *tagParser) certificateDomains(g *tagObject) (names []string) {
+	router, warnings := truncate(g.name, maxNameBytes), len(t.ignored)
 	for _, option := range sortedKeys(g.options) {
 		if !strings.HasPrefix(option, "tls.domains") {
 			continue
 		}
 		for _, text := range g.list(option) {
-			switch name, _ := rule.ParseHost(text); {
+			switch name, _ := rule.ParseHost(truncate(text, maxHostBytes)); {
 			case strings.Contains(text, "${"): // not yet interpolated
-			case len(names) == maxHosts:
+			case len(names) == maxHosts, len(t.ignored)-warnings == maxHosts:
 				t.ignored = append(t.ignored, fmt.Sprintf("router %q: only the first %d names in tls.domains get "+
-					"certificates", g.name, maxHosts))
+					"certificates", router, maxHosts))
 				return names
 			case !isDNSName(name) && !CertifiableWildcard(name):
 				t.ignored = append(t.ignored, fmt.Sprintf("router %q: %q in tls.domains gets no certificate; use a "+
-					"name such as example.com or *.example.com", g.name, truncate(text, maxNameBytes)))
+					"name such as example.com or *.example.com", router, truncate(text, maxNameBytes)))
 			case !slices.Contains(names, name):
 				names = append(names, name)
 			}
@@ -115,6 +116,9 @@ type ACMEAccount struct {
 
 // MaxCertificates limits the number of host names for which certificates are ordered.
 const MaxCertificates = 5000
+
+// SkippedOverLimit is the CertificateWish.Skipped of a name for which its namespace has no certificate left.
+const SkippedOverLimit = "the namespace has used its share of the certificates"
 
 func certificateTable() tableSpec[Certificate] {
 	return tableSpec[Certificate]{

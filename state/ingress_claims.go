@@ -155,6 +155,7 @@ func (t *tx) grant(j *Job, want wantedNames, held *ingressClaim, registers bool,
 	for _, name := range names[:max(0, min(len(names), limit))] {
 		switch {
 		case t.next.isReservedPort(name, j.Namespace):
+		case !want[name] && t.next.forbidsRouterPort(name, j.Namespace):
 		case all.Of(name).Allows(j.Namespace):
 			granted = append(granted, name)
 		case registers && want[name] && active.Of(name).Allows(j.Namespace):
@@ -228,7 +229,7 @@ func (t *tx) reviewClaims() {
 func (t *tx) adoptRoutes() {
 	s := t.next
 	r := s.Routing(nil, nil)
-	r.rules.level3 = true
+	r.rules.level3, r.rules.level4 = true, true
 	shadowed := shadowedHosts(r.List())
 	for _, j := range slices.Collect(s.Jobs()) {
 		if j.Stop || !j.hasServices() {

@@ -139,7 +139,7 @@ func (s *Snapshot) portUser(port int) string {
 
 // tagRules returns the part of a tagContext that determines which routers exist.
 func (s *Snapshot) tagRules() tagContext {
-	return tagContext{config: s.meta.Ingress, level3: s.meta.Level < 4}
+	return tagContext{config: s.meta.Ingress, level3: s.meta.Level < 4, level4: s.meta.Level < 5}
 }
 
 // Protocols of a route on a named entry point, in addition to EntryHTTP and EntryHTTPS.

@@ -36,12 +36,8 @@ func (r *Routing) explainHosts(route *IngressRoute) {
 			route.Conflicts = append(route.Conflicts, r.Belongs(host))
 		}
 	}
-	if ports := exclusivePorts(r.rules.config, &route.Route, parsed); ports != nil {
-		for _, port := range slices.DeleteFunc(ports, func(port string) bool { return !foreign(port) }) {
-			route.Conflicts = append(route.Conflicts, r.Belongs(port))
-			route.Why = route.Conflicts[0]
-		}
-		return
+	if !route.Route.IsHTTP() && !parsed.NamesHosts() {
+		return // see deactivateCatchAlls
 	}
 	exact := parsed.ExactHosts()
 	if exact != nil {
@@ -149,7 +145,11 @@ func (s *Snapshot) IngressWarnings(j *Job) (out []string) {
 
 // routeWarnings returns warnings about the job's routes, except those that TaggedRoutes and Unlent report.
 func (r *Routing) routeWarnings(j *Job) (out []string) {
-	share := *j.tagBudget()
+	share, since := *j.tagBudget(), r.snap.Index()+1
+	if stored := r.snap.Job(j.Namespace, j.ID); stored != nil {
+		since = stored.CreateIndex
+	}
+
 	j.eachService(func(g *TaskGroup, def *Service) {
 		var routes []serviceRoute
 		if def.Ingress != nil {
@@ -171,7 +171,17 @@ func (r *Routing) routeWarnings(j *Job) (out []string) {
 			}
 			routes = append(routes, tagged...)
 		}
+
+		for i := range routes {
+			routes[i].Since = since
+		}
+		r.deactivateCatchAlls(ServiceKey{j.Namespace, def.Name}, routes)
 		for _, route := range routes {
+			if route.inactive {
+				out = append(out, fmt.Sprintf("service %q: router %q is inactive: %s", def.Name, route.Name,
+					route.unserved))
+				continue
+			}
 			entry := IngressRoute{Namespace: j.Namespace, Route: route.Route}
 			r.explainHosts(&entry)
 			if len(entry.Notes) > 0 && !route.SendsOn() {

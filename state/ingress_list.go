@@ -21,6 +21,7 @@ type IngressRoute struct {
 	Conflicts   []string `json:",omitempty"` // matching traffic that goes to another namespace
 	Notes       []string `json:",omitempty"` // hosts or nodes that the route does not apply to
 	Sleeping    bool     `json:",omitempty"` // the service is scaled to zero, and a request wakes it
+	Inactive    bool     `json:",omitempty"` // a TCP or UDP router that may not have its port; see Why
 }
 
 // Closed returns the reason why the route rejects all requests, or "" if it does not.
@@ -95,7 +96,11 @@ func (r *Routing) ServiceRoutes(row *ServiceName, offers []Offer) (out []Ingress
 			entry.Why = "no allocation is ready"
 		}
 		entry.Why = cmp.Or(route.unserved, route.Closed(), entry.Why)
-		r.explainHosts(&entry)
+		if route.inactive {
+			entry.Inactive, entry.Conflicts = true, []string{entry.Why}
+		} else {
+			r.explainHosts(&entry)
+		}
 		out = append(out, entry)
 	}
 	out = append(out, r.tcpRoutes(row, r.snap.nodePorts(offers), ready[""])...)

@@ -43,6 +43,7 @@ func isPublicSuffix(wildcard string) bool {
 
 // addTags adds the hosts of the routers in the tags of a service.
 func (w wantedNames) addTags(c tagContext, service string, tags []string, explicit bool) {
+	c.rulesOnly = !c.level4
 	for _, t := range c.parsers(service, tags) {
 		for _, g := range t.allRouters() {
 			if len(t.placement(g).served) == 0 {

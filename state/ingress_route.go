@@ -101,6 +101,11 @@ type Middleware struct {
 	PassClientCert   *RoutePassClientCert `json:",omitempty"`
 	GRPCWeb          *RouteGRPCWeb        `json:",omitempty"`
 	TLS              *RouteTLS            `json:",omitempty"` // precedes the router's middlewares
+
+	// The following fields are set only if all agents support level 5.
+	Deny        []string          `json:",omitempty"` // client networks that get 403
+	Compression *RouteCompression `json:",omitempty"` // the options of Compress
+	STSNeedsTLS bool              `json:",omitempty"` // Headers sets Strict-Transport-Security only for HTTPS
 }
 
 // Target returns the server that the middleware sends requests to, or nil.
@@ -180,6 +185,8 @@ type (
 	RouteBuffering = traefik.Buffering
 	// RouteClientTLS configures the TLS connections to a RouteTarget.
 	RouteClientTLS = traefik.ClientTLS
+	// RouteCompression selects the responses to compress, and the encodings.
+	RouteCompression = traefik.Compression
 	// RouteErrors replaces error responses with a page from another server.
 	RouteErrors = traefik.Errors
 	// RouteForwardAuth lets an authentication server decide on each request.

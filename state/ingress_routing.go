@@ -25,6 +25,7 @@ type Routing struct {
 	rules    tagContext
 
 	removed map[*Job][]string // cache of removedServices
+	cache   *RoutingCache
 }
 
 // Routing returns a Routing for the snapshot, given the result of Lent. Its explanations name only the namespaces that
@@ -36,7 +37,7 @@ func (s *Snapshot) Routing(lent Lent, canSee func(namespace string) bool) *Routi
 	}
 	return &Routing{snap: s, lent: lent, canSee: canSee, owners: sync.OnceValue(s.HostOwners),
 		busy: sync.OnceValue(s.BusyPorts), backends: map[string]backends{}, offers: map[ServiceKey][]Offer{},
-		rules: s.tagRules(), display: display}
+		rules: s.tagRules(), display: display, cache: new(RoutingCache)}
 }
 
 // offersOf returns the offers of a service and caches them, for routers that refer to other services.
@@ -107,6 +108,8 @@ func (r *Routing) routes(row *ServiceName, offers []Offer) (out serviceRoutes) {
 		}
 	}
 	r.addDefaultTLS(out.routes)
+	r.deactivateCatchAlls(ServiceKey{row.Namespace, row.Name}, out.routes)
+	r.dropNewOptions(ServiceKey{row.Namespace, row.Name}, out.routes)
 	slices.Sort(out.ignored)
 	out.ignored = slices.Compact(out.ignored)
 	return out
@@ -114,7 +117,7 @@ func (r *Routing) routes(row *ServiceName, offers []Offer) (out serviceRoutes) {
 
 func (r *Routing) tagContext(j *Job, refers *bool) tagContext {
 	return tagContext{namespace: j.Namespace, budget: j.tagBudget(), lent: r.lent, redact: !r.canSee(NamespaceDefault),
-		config: r.rules.config, level3: r.rules.level3, routing: r,
+		config: r.rules.config, level3: r.rules.level3, level4: r.rules.level4, routing: r,
 		portFree: func(port int) bool {
 			return r.snap.portUser(port) == "" && r.rules.config.WithPort(port) == nil &&
 				!inSortedPorts(j.staticPorts(), port)

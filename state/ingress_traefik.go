@@ -39,6 +39,9 @@ type tagContext struct {
 	config   *entrypoint.Config
 	level3   bool                // only what level 3 reads: no TCP, UDP or Fabio routes
 	portFree func(port int) bool // whether a new entry point can use a port; nil if the cluster is unknown
+
+	level4    bool // charge the budget as level 4 does, because the claims depend on it
+	rulesOnly bool // the caller does not need the middlewares of TCP routers
 }
 
 // serviceRoute is a route that a service's ingress block or tags define.
@@ -49,10 +52,11 @@ type serviceRoute struct {
 	unserved string // why the route is not served on its entry point, in which case nodes do not receive it
 	command  string // adds the route's entry point, if that is missing
 
-	checks  accessChecks // of the router, also if it is not served
-	unnamed bool         // the router names no entry point
-	canary  bool         // a canary's tags define the route
-	ready   bool         // a ready allocation's tags define the route's port
+	checks   accessChecks // of the router, also if it is not served
+	unnamed  bool         // the router names no entry point
+	inactive bool         // it is unserved because it may not have its port
+	canary   bool         // a canary's tags define the route
+	ready    bool         // a ready allocation's tags define the route's port
 }
 
 func (c tagContext) routes(service string, tags []string) (routes []serviceRoute, ignored []string) {
@@ -91,8 +95,8 @@ func (c tagContext) parsers(service string, tags []string) (all []*tagParser) {
 		if c.level3 || !fabio.IsTag(tag) {
 			continue
 		}
-		route := fabio.Translate("fabio", tag)
-		if !c.budget.spend(routeCost + len(tag) + len(strings.Join(route.Tags, ""))) {
+		route, affordable := c.translateFabio(service, tag)
+		if !affordable {
 			break
 		}
 		t := parseTags(service, route.Tags)
@@ -102,10 +106,28 @@ func (c tagContext) parsers(service string, tags []string) (all []*tagParser) {
 		}
 		if route.Closed != "" {
 			t.unknown = []Middleware{t.missing(fmt.Sprintf("tag %q: %s", truncate(tag, maxNameBytes), route.Closed))}
+		} else if route.Deny != nil {
+			t.unknown = append(t.unknown, Middleware{Deny: route.Deny})
 		}
 		all = append(all, t)
 	}
 	return all
+}
+
+// translateFabio translates a Fabio tag and charges the budget for it.
+func (c tagContext) translateFabio(service, tag string) (route fabio.Route, affordable bool) {
+	if !c.budget.spend(routeCost + len(tag)) {
+		return route, false
+	}
+
+	route = fabio.Translate("fabio", tag)
+	if route.Deny != nil {
+		forOldAgents := c.routing != nil && c.routing.forOldAgents(ServiceKey{c.namespace, service})
+		if c.level4 || forOldAgents {
+			route = fabio.TranslateLevel4("fabio", tag, int(*c.budget))
+		}
+	}
+	return route, c.budget.spend(len(strings.Join(route.Tags, "")))
 }
 
 // allRoutes returns the routes of all routers, and the warnings about the tags.
@@ -162,7 +184,7 @@ type tagParser struct {
 	set      entrypoint.TagSet                // the source of the tags, unless that is fabioTag
 	fabioTag string
 
-	unknown []Middleware // rejects requests on all routers, because an unknown tag may restrict access
+	unknown []Middleware // precede those of every router: for an unknown tag that may restrict access, or a deny list
 	visits  int          // middlewares visited for the current router
 	tagContext
 }
@@ -172,7 +194,8 @@ type tagObject struct {
 	name    string // as written
 	tag     string // the tag with its rule, or else the first tag that names it
 	options map[string]string
-	used    map[string]bool // options that were applied or are harmless
+	used    map[string]bool             // options that were applied or are harmless
+	lists   map[string]*strings.Builder // the options that several tags add to
 
 	borrowed bool // a middleware of another namespace
 	stored   bool // defined in a TraefikConfig
@@ -202,8 +225,9 @@ func (o *tagObject) isTrue(option string) bool { return strings.EqualFold(o.get(
 // subOptions returns the options that start with prefix and a dot, keyed by the rest of their names.
 func (o *tagObject) subOptions(prefix string) map[string]string {
 	out := map[string]string{}
-	for _, option := range sortedKeys(o.options) {
-		if rest, ok := strings.CutPrefix(option, prefix+"."); ok {
+	prefix += "."
+	for option := range o.options {
+		if rest, ok := strings.CutPrefix(option, prefix); ok {
 			out[rest] = o.get(option)
 		}
 	}
@@ -274,13 +298,28 @@ func setOption(all map[string]*tagObject, written, option, tag, value string) {
 		all[name] = &tagObject{name: written, tag: tag, options: map[string]string{}}
 	}
 	option, _, several := strings.Cut(option, "[")
-	if before := all[name].options[option]; several && before != "" {
-		value = before + "," + value // prefixes[0]=/a, prefixes[1]=/b
+	if several && all[name].options[option] != "" {
+		value = all[name].extend(option, value) // prefixes[0]=/a, prefixes[1]=/b
+	} else {
+		delete(all[name].lists, option)
 	}
 	all[name].options[option] = value
 	if option == "rule" {
 		all[name].tag = tag
 	}
+}
+
+// extend returns an option's list with another value, without copying the earlier ones each time.
+func (o *tagObject) extend(option, value string) string {
+	if o.lists == nil {
+		o.lists = map[string]*strings.Builder{}
+	}
+	if o.lists[option] == nil {
+		o.lists[option] = new(strings.Builder)
+		o.lists[option].WriteString(o.options[option])
+	}
+	o.lists[option].WriteString("," + value)
+	return o.lists[option].String()
 }
 
 func (t *tagParser) ignore(tag, reason string) {
@@ -375,19 +414,20 @@ func (t *tagParser) addV1Middleware(tag, option, value string) {
 // readV1Rule parses a rule such as Host:a.com,b.com;PathPrefixStrip:/x.
 func (t *tagParser) readV1Rule(tag, text string) {
 	var matchers []string
+	rewrites := map[string]string{}
 	for part := range strings.SplitSeq(text, ";") {
 		name, values, _ := strings.Cut(strings.TrimSpace(part), ":")
 		name = strings.TrimSpace(name)
 		values = strings.TrimSpace(values)
 		switch name {
 		case "AddPrefix":
-			t.addV1Middleware(tag, "addprefix.prefix", values)
+			rewrites["addprefix.prefix"] = values
 			continue
 		case "ReplacePath":
-			t.addV1Middleware(tag, "replacepath.path", values)
+			rewrites["replacepath.path"] = values
 			continue
 		case "PathStrip", "PathPrefixStrip":
-			t.addV1Middleware(tag, "stripprefix.prefixes", values)
+			rewrites["stripprefix.prefixes"] = values
 			name = strings.TrimSuffix(name, "Strip")
 		}
 		all := strings.Split(values, ",")
@@ -395,6 +435,10 @@ func (t *tagParser) readV1Rule(tag, text string) {
 			all[i] = "`" + strings.TrimSpace(all[i]) + "`"
 		}
 		matchers = append(matchers, name+"("+strings.Join(all, ", ")+")")
+	}
+
+	for _, option := range sortedKeys(rewrites) {
+		t.addV1Middleware(tag, option, rewrites[option])
 	}
 	setOption(t.routers, t.service, "rule", tag, strings.Join(matchers, " && "))
 }

@@ -77,7 +77,7 @@ func checksOf(all []Middleware) (checks accessChecks) {
 			checks |= checkPassword
 		case m.ForwardAuth != nil:
 			checks |= checkAuthServer
-		case len(m.Allow) > 0, m.AllowForwarded != nil:
+		case len(m.Allow) > 0, len(m.Deny) > 0, m.AllowForwarded != nil:
 			checks |= checkAddress
 		case m.TLS != nil && m.TLS.RequiresCertificate():
 			checks |= checkCertificate
@@ -438,8 +438,8 @@ func (t *tagParser) resolvePort(g *tagObject, to *RouteTarget) error {
 	for i := range offers {
 		o := &offers[i]
 		policy := o.Group.Callers(o.Namespace)
-		if policy != nil && o.Namespace != owner && !slices.Contains(policy.Services,
-			ServiceKey{t.namespace, t.service}) {
+		restricted := policy != nil || t.routing.snap.IsIsolated(o.Namespace)
+		if restricted && o.Namespace != owner && !policy.lists(ServiceKey{t.namespace, t.service}) {
 			return fmt.Errorf("network.allow_from of service %q does not allow %s/%s", to.Service, t.namespace,
 				t.service)
 		}

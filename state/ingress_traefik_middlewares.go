@@ -92,6 +92,9 @@ func rejectionWarning(reason string) string {
 }
 
 func (t *tagParser) missing(reason string) Middleware {
+	if t.budget != nil && !t.level4 {
+		t.budget.spend(routeCost + len(reason))
+	}
 	t.ignored = append(t.ignored, rejectionWarning(reason))
 	return Middleware{Missing: reason}
 }
@@ -146,6 +149,12 @@ func (t *tagParser) checked(g *tagObject, kind string, m Middleware, err error) 
 	if kind == "headers" {
 		out = impliedByHeaders(g)
 	}
+	if kind == "compress" {
+		m.Compression = t.compression(g)
+	}
+	if t.level3 && m.ReplacePath != nil { // adoptRoutes depends on it
+		err = cmp.Or(err, requireOption(m.ReplacePath.Replacement != "", "replacement"))
+	}
 	if err == nil {
 		err = unknownOption(g, kind)
 	}
@@ -167,6 +176,17 @@ func (t *tagParser) checked(g *tagObject, kind string, m Middleware, err error) 
 		}
 	}
 	return append(out, m)
+}
+
+// compression returns the options of a compress middleware. Invalid ones cause a warning.
+func (t *tagParser) compression(g *tagObject) *RouteCompression {
+	o := g.reader("compress")
+	options := traefik.ParseCompression(o)
+	if o.Err != nil {
+		t.ignored = append(t.ignored, fmt.Sprintf("the options of middleware %q are ignored: %v", g.name, o.Err))
+		return nil
+	}
+	return options
 }
 
 // optional builds a middleware that does not restrict access. An invalid one is skipped with a warning.
@@ -221,7 +241,6 @@ func middlewareKinds() map[string]func(*tagObject) (Middleware, error) {
 			return m, requireOption(m.AddPrefix != "", "prefix")
 		},
 		"compress": func(g *tagObject) (Middleware, error) {
-			g.subOptions("compress")
 			return Middleware{Compress: true}, requireOption(!strings.EqualFold(g.get("compress"), "false"), "=true")
 		},
 		"chain": func(*tagObject) (Middleware, error) {
@@ -283,8 +302,7 @@ func replacePath(g *tagObject) (Middleware, error) {
 		r.Regex = "^.*$"
 		r.Replacement = strings.ReplaceAll(path, "$", "$$")
 	}
-	return Middleware{ReplacePath: r}, requireOption(r.Regex != "" && r.Replacement != "",
-		"path, or regex and replacement")
+	return Middleware{ReplacePath: r}, requireOption(r.Regex != "", "path or regex")
 }
 
 func basicAuth(g *tagObject) (Middleware, error) {
@@ -367,10 +385,9 @@ func headersMiddleware(g *tagObject) (Middleware, error) {
 		Response: canonicalHeaders(g.subOptions("headers.customresponseheaders"))}
 	for option, name := range map[string]string{
 		"accesscontrolallowmethods": "Access-Control-Allow-Methods", "accesscontrolmaxage": "Access-Control-Max-Age",
-		"accesscontrolallowheaders":     "Access-Control-Allow-Headers",
-		"accesscontrolexposeheaders":    "Access-Control-Expose-Headers",
-		"accesscontrolallowcredentials": "Access-Control-Allow-Credentials",
-		"contentsecuritypolicy":         "Content-Security-Policy", "referrerpolicy": "Referrer-Policy",
+		"accesscontrolallowheaders":  "Access-Control-Allow-Headers",
+		"accesscontrolexposeheaders": "Access-Control-Expose-Headers",
+		"contentsecuritypolicy":      "Content-Security-Policy", "referrerpolicy": "Referrer-Policy",
 		"permissionspolicy": "Permissions-Policy", "featurepolicy": "Feature-Policy",
 		"contentsecuritypolicyreportonly": "Content-Security-Policy-Report-Only", "publickey": "Public-Key-Pins",
 		"customframeoptionsvalue": "X-Frame-Options", "custombrowserxssvalue": "X-XSS-Protection",
@@ -388,6 +405,7 @@ func headersMiddleware(g *tagObject) (Middleware, error) {
 			h.Response[header[0]] = header[1]
 		}
 	}
+	needsTLS := false
 	subdomains, preload := g.isTrue("headers.stsincludesubdomains"), g.isTrue("headers.stspreload")
 	if seconds := g.get("headers.stsseconds"); seconds != "" && seconds != "0" && !g.isTrue("headers.isdevelopment") {
 		value := "max-age=" + seconds
@@ -398,6 +416,7 @@ func headersMiddleware(g *tagObject) (Middleware, error) {
 			value += "; preload"
 		}
 		h.Response["Strict-Transport-Security"] = value
+		needsTLS = !g.isTrue("headers.forcestsheader")
 	}
 	for _, as := range []string{"addvaryheader", "forcestsheader", "sslproxyheaders", "customrequestheaders",
 		"customresponseheaders"} {
@@ -405,11 +424,15 @@ func headersMiddleware(g *tagObject) (Middleware, error) {
 		g.subOptions("headers." + as)
 	}
 	addOrigins(g, h)
-	return Middleware{Headers: h}, nil
+	return Middleware{Headers: h, STSNeedsTLS: needsTLS}, nil
 }
 
-// addOrigins sets the allowed CORS origins.
+// addOrigins sets the allowed CORS origins, and whether they may send credentials.
 func addOrigins(g *tagObject, h *RouteHeaders) {
+	if allowed, _ := strconv.ParseBool(g.get("headers.accesscontrolallowcredentials")); allowed {
+		h.Response["Access-Control-Allow-Credentials"], h.Preflight = "true", true
+	}
+
 	const single, list = "headers.accesscontrolalloworigin", "headers.accesscontrolalloworiginlist"
 	sites := append(g.list(single), g.list(list)...)
 	if slices.Contains(sites, "*") {

@@ -81,9 +81,11 @@ func (t *tagParser) streamRouter(network string, g *tagObject) (out []serviceRou
 	if r.Priority == 0 && r.Rule != anyConnection {
 		r.Priority = len(r.Rule)
 	}
-	r.Middlewares = slices.Concat(t.streamTLS(g, protocol), t.streamMiddlewares(g))
-	if err := t.streamService(network, g, &r.Route); err != nil {
-		r.Middlewares = append(r.Middlewares, t.missing(fmt.Sprintf("router %q: %v", g.name, err)))
+	if !t.rulesOnly {
+		r.Middlewares = slices.Concat(t.streamTLS(g, protocol), t.streamMiddlewares(g))
+		if err := t.streamService(network, g, &r.Route); err != nil {
+			r.Middlewares = append(r.Middlewares, t.missing(fmt.Sprintf("router %q: %v", g.name, err)))
+		}
 	}
 	r.checks = checksOf(r.Middlewares)
 	for _, e := range p.served {

@@ -160,7 +160,7 @@ func (j *Job) HasScaling() bool {
 // HasHTTPRoute reports whether a service of the group defines an HTTP route, in an ingress block or in Traefik tags.
 func (g *TaskGroup) HasHTTPRoute() bool {
 	return slices.ContainsFunc(g.AllServices(), func(s Service) bool {
-		routes, _ := TaggedRoutes(s.Name, s.Tags)
+		routes, _ := TaggedRoutes(s.Name, slices.DeleteFunc(slices.Clone(s.Tags), isMiddlewareTag))
 		interpolated := slices.ContainsFunc(s.Tags, func(tag string) bool {
 			return strings.HasPrefix(tag, "traefik.") && strings.Contains(tag, "${")
 		})

@@ -274,6 +274,7 @@ func (j *Job) Validate() error {
 	v.systemJob(j)
 	v.runs(j)
 	v.uniqueRoutes(j)
+	v.tagCost(j)
 	return errors.Join(errs...)
 }
 

@@ -27,6 +27,8 @@ type Namespace struct {
 	Ingress *NamespaceIngress `json:",omitempty"`
 	// Quota names the quota that its allocations, volumes and variables count against. From level 4 on.
 	Quota string `json:",omitempty"`
+	// Isolated makes groups without a network policy reject the allocations of other namespaces. From level 5 on.
+	Isolated bool `json:",omitempty"`
 }
 
 func namespaceTable() tableSpec[Namespace] {
@@ -83,6 +85,9 @@ func (c PutNamespace) info() commandInfo {
 		s.object = "namespace " + c.Namespace.Name
 		if c.Namespace.needsLevel4() {
 			s.level = 4
+		}
+		if c.Namespace.Isolated {
+			s.level = isolationLevel
 		}
 	}
 	return s
@@ -216,7 +221,7 @@ func (t *tx) revokeNamespaceAccess(n *Namespace) {
 	if t.next.meta.Level < 4 {
 		return
 	}
-	if n.Capabilities != nil || n.NodePoolConfiguration != nil || n.Quota != "" {
+	if n.Capabilities != nil || n.NodePoolConfiguration != nil || n.Quota != "" || n.Isolated {
 		row := deletedNamespace{*n}
 		row.Ingress = nil
 		row.CreateIndex = 0

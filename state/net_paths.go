@@ -26,8 +26,11 @@ func (n *Node) Impairment() Impairment {
 	return ""
 }
 
-// ImpairedDigest returns a hash of Impaired. The other digests omit it, because level 4 agents ignore it.
+// ImpairedDigest returns a hash of Impaired and Isolation. The other digests omit them, because level 4 agents do.
 func (t *NetTable) ImpairedDigest() (sum uint64) {
+	if t.Isolation != nil {
+		sum = t.Isolation.Digest
+	}
 	for number, impairment := range t.Impaired {
 		s := newHasher()
 		s.numbers(number)

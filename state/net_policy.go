@@ -21,6 +21,9 @@ type Callers struct {
 	Outside  bool         // AllowIngress
 }
 
+// lists reports whether the policy names a service. c may be nil.
+func (c *Callers) lists(k ServiceKey) bool { return c != nil && slices.Contains(c.Services, k) }
+
 // AllowFrom returns the group's network policy as written in the job file. An empty list allows all traffic.
 func (g *TaskGroup) AllowFrom() []string { return g.network().AllowFrom }
 

@@ -46,6 +46,8 @@ type NetTable struct {
 	Impaired map[int]Impairment `json:",omitempty"`
 	// DeadPaths lists the sorted numbers of the nodes whose pods are unreachable. Each node sets it in its own copy.
 	DeadPaths []int `json:",omitempty"`
+	// Isolation may be nil. Level 4 agents ignore it.
+	Isolation *NetIsolation `json:",omitempty"`
 }
 
 // NetNode holds the information that other nodes need to reach a node.
@@ -160,7 +162,8 @@ type NetUpdate struct {
 	Settings      NetworkSettings `json:",omitzero"`  // set in every update
 	Ingress       *IngressConfig  `json:",omitempty"` // set in every update
 
-	Impaired map[int]Impairment `json:",omitempty"` // set in every update
+	Impaired  map[int]Impairment `json:",omitempty"` // set in every update
+	Isolation *NetIsolation      `json:",omitempty"` // nil means unchanged
 }
 
 // ServiceKey identifies a service.
@@ -182,6 +185,7 @@ func (t *NetTable) With(u *NetUpdate) (*NetTable, bool) {
 	}
 	next := &NetTable{Index: u.Index, Range: u.Range, Digest: t.Digest, Owners: cmp.Or(u.Owners, t.Owners)}
 	next.Settings, next.Ingress, next.Impaired = u.Settings, u.Ingress, u.Impaired
+	next.Isolation = cmp.Or(u.Isolation, t.Isolation)
 	next.Nodes = mergeRows(t.Nodes, u.Nodes, u.GoneNodes, func(n *NetNode) int { return n.Number }, cmp.Compare, next,
 		(*NetNode).hash)
 	next.Services = mergeRows(t.Services, u.Services, u.GoneServices, (*NetService).Key, ServiceKey.Compare, next,

@@ -29,6 +29,9 @@ const (
 	ConditionGossipFailing ConditionCode = "GossipFailing"
 	// ConditionRouteFailing means that the node cannot connect to any endpoint of a route. The subject is opaque.
 	ConditionRouteFailing ConditionCode = "RouteFailing"
+	// ConditionTrafficLimited means that the ingress or the DNS server has refused traffic because a client or a
+	// namespace had used its share of the resource that is the subject.
+	ConditionTrafficLimited ConditionCode = "TrafficLimited"
 	// ConditionRaftLogFailing means that a server cannot write its Raft log, whose directory is the subject.
 	ConditionRaftLogFailing ConditionCode = "RaftLogFailing"
 	// ConditionNotReplicating means that a live voter, whose ID is the subject, does not store the leader's entries.

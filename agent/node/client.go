@@ -216,7 +216,7 @@ func (c *Client) Run(ctx context.Context) error {
 	}
 	if c.edge != nil {
 		g.Go(func() error { return c.edge.Run(ctx) })
-		g.Go(func() error { return c.watchAccessLog(ctx) })
+		g.Go(func() error { return c.watchEdge(ctx) })
 	}
 	if in := c.ingress(); in != nil {
 		g.Go(func() error { return c.wakeLoop(ctx, in) })

@@ -52,12 +52,13 @@ func (c *Client) openEdge() *netsync.Edge {
 	})
 }
 
-// watchAccessLog maintains the condition AccessLogFailing until ctx is canceled.
-func (c *Client) watchAccessLog(ctx context.Context) error {
+// watchEdge maintains the conditions AccessLogFailing and TrafficLimited until ctx is canceled.
+func (c *Client) watchEdge(ctx context.Context) error {
 	const interval = 5 * time.Second
 	for pause.For(ctx, interval) == nil {
 		err := condition.Failure(c.edge.AccessLogProblem())
 		condition.Observe(ctx, state.ConditionAccessLogFailing, netsync.AccessLog, err)
+		c.observeAll(ctx, state.ConditionTrafficLimited, c.edge.LimitsReached())
 	}
 	return ctx.Err()
 }

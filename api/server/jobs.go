@@ -166,7 +166,7 @@ func (c *call) parseJob(raw json.RawMessage, id string) (*state.Job, []string, e
 	if err := c.checkNamespace(job.Namespace); err != nil {
 		return nil, nil, err
 	}
-	if err := errs.First(c.checkMounts(job), c.checkCSI(job)); err != nil {
+	if err := errs.First(c.checkMounts(job), c.checkCSI(job), c.s.b.State.Snapshot().CheckRouters(job)); err != nil {
 		return nil, nil, err
 	}
 	if own := c.s.self().Region; job.Region != "" && job.Region != own && job.Region != "global" {

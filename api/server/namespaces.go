@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/drover-io/drover/api"
@@ -20,7 +21,7 @@ func namespaceHandlers() handlers {
 
 func namespaceView(snap *state.Snapshot, n *state.Namespace) api.NamespaceView {
 	v := api.NamespaceView{Name: n.Name, Description: n.Description, Meta: n.Meta, Quota: n.Quota,
-		CreateIndex: n.CreateIndex, ModifyIndex: n.ModifyIndex,
+		CreateIndex: n.CreateIndex, ModifyIndex: n.ModifyIndex, Isolated: n.Isolated,
 		Capabilities: n.Capabilities, NodePoolConfiguration: n.NodePoolConfiguration, Ingress: n.Ingress}
 	for j := range snap.JobsByPrefix(n.Name, "") {
 		if snap.JobStatus(j) != state.JobStatusDead {
@@ -44,7 +45,8 @@ func readNamespace(c *call, snap *state.Snapshot) (*api.NamespaceView, error) {
 		return nil, errNamespaceNotFound(c.id())
 	}
 	v := namespaceView(snap, n)
-	v.Warnings = violations(snap, n)
+	oldAgents, hostNetwork := snap.IsolationGaps(n.Name)
+	v.Warnings = slices.Concat(violations(snap, n), oldAgents, hostNetwork)
 	if n.Quota != "" && snap.Quota(n.Quota) == nil {
 		v.Warnings = append(v.Warnings, fmt.Sprintf(
 			"quota %q does not exist and has no effect until you create it with `drover quota apply`", n.Quota))

@@ -37,6 +37,11 @@ func networkKinds() []Kind {
 			Summary: "cannot connect to any endpoint of a route",
 			Advice:  "Make the task listen on that port on 0.0.0.0, not only on localhost, and check the firewalls.",
 		},
+		{
+			Code: state.ConditionTrafficLimited, OnNode: true,
+			Summary: "refuses traffic that exceeds a share",
+			Advice:  "Block the client, or spread the traffic over more nodes.",
+		},
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"regexp/syntax"
 	"strings"
+	"unicode/utf8"
 )
 
 // maxProgram limits the total steps of a rule's regular expressions, because each byte of a request may cost that many.
@@ -53,6 +54,21 @@ var (
 	ignoresCase = regexp.MustCompile(`\(\?[a-zA-Z]*i`)
 	wideRange   = regexp.MustCompile(`-(\\x\{|[\x{530}-\x{10ffff}])`)
 )
+
+// CountFoldedRanges estimates how many case-insensitive ranges of a text end outside ASCII. Each takes as long to parse
+// as hundreds of other bytes.
+func CountFoldedRanges(text string) (n int) {
+	if !ignoresCase.MatchString(text) {
+		return 0
+	}
+	for i := 1; i < len(text)-1; i++ {
+		numeric := text[i] == '\\' && strings.IndexByte("uUx1234567", text[i+1]) >= 0
+		if text[i-1] == '-' && (numeric || text[i] >= utf8.RuneSelf) {
+			n++
+		}
+	}
+	return n
+}
 
 // checkParseCost returns an error for an expression that would be slow to parse.
 func checkParseCost(text string) error {

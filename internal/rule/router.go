@@ -97,8 +97,10 @@ func (n *node) requiredHosts() []string {
 // *.example.com, but not the names that a HostRegexp matches.
 func (r *Rule) Hosts() []string {
 	var all []string
+	seen := map[string]bool{}
 	for _, host := range r.root.namedHosts() {
-		if !slices.Contains(all, host) {
+		if !seen[host] {
+			seen[host] = true
 			all = append(all, host)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"regexp/syntax"
 	"slices"
 	"strings"
 )
@@ -51,4 +52,43 @@ func buildALPN(values []string, _ *int) (*node, error) {
 	return &node{match: func(r *request) bool {
 		return slices.ContainsFunc(r.Header[alpnHeader], func(p string) bool { return slices.Contains(values, p) })
 	}}, requireValues(values)
+}
+
+// RequiresDomain reports whether the rule matches only exact hosts, and hosts in a domain that accept approves.
+func (r *Rule) RequiresDomain(accept func(domain string) bool) bool {
+	return r.root.requiresDomain(accept)
+}
+
+func (n *node) requiresDomain(accept func(domain string) bool) bool {
+	requires := func(part *node) bool { return part.requiresDomain(accept) }
+	switch n.op {
+	case '!':
+		return false
+	case '&':
+		return slices.ContainsFunc(n.operands, requires)
+	case '|':
+		return !slices.ContainsFunc(n.operands, func(part *node) bool { return !requires(part) })
+	}
+
+	patterns := slices.DeleteFunc(slices.Clone(n.hosts), func(host string) bool { return host[0] != '*' })
+	for _, text := range n.hostRegexps {
+		patterns = append(patterns, endings(text)...)
+	}
+	return n.namesHosts() && !slices.ContainsFunc(patterns, func(pattern string) bool {
+		domain := strings.TrimPrefix(pattern[strings.LastIndexByte(pattern, '*')+1:], ".")
+		return slices.Contains(strings.Split(domain, "."), "") || !accept(domain)
+	})
+}
+
+// endings returns patterns, of which one describes the end of each match of a valid expression.
+func endings(text string) []string {
+	re, _ := syntax.Parse(text, syntax.Perl)
+	all := enumerate(re)
+	if all == nil && re.Op == syntax.OpConcat {
+		all = sequences(re.Sub[len(re.Sub)-2:]) // such as a literal and $
+	}
+	if all == nil {
+		return []string{"**"}
+	}
+	return all
 }

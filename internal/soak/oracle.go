@@ -42,7 +42,7 @@ func rules(want *jobgen.Job) []rule {
 		{"templates", templatesAreRendered}, {"volumes", volumesKeepData},
 		{"services", servicesReachTheirPorts}, {"routes", routesReachTheirPorts}, {"routes", otherRoutesAreClosed},
 		{"upstreams", upstreamsReachTheirPorts}, {"exposure", onlyPublishedPortsAreOpen}, {"policy", policyApplies},
-		{"health", healthAgrees},
+		{"isolation", isolationApplies}, {"health", healthAgrees},
 	}
 }
 

@@ -433,3 +433,38 @@ func policyApplies(ctx context.Context, o *outcome) error {
 	}
 	return nil
 }
+
+// isIsolated reports whether the trial's namespace is isolated. It depends only on the scenario.
+func (t *trial) isIsolated() bool { return len(t.steps)%2 == 1 }
+
+// isolationApplies checks that no pod of another namespace reaches an isolated one, directly or at a published port.
+func isolationApplies(ctx context.Context, o *outcome) error {
+	if o.kernel == nil || !o.isIsolated() {
+		return nil
+	}
+
+	outsiders := map[int]Process{} // by node
+	for _, p := range o.cluster.Processes() {
+		if ip := p.IP(); p.Env["NOMAD_NAMESPACE"] != o.site.Namespace && ip != "" && ip != o.cluster.IP(p.Node) {
+			outsiders[p.Node] = p
+		}
+	}
+
+	inOtherNetwork := func(l listener) bool { return l.group.Network(l.spec) != "bridge" }
+	for _, l := range slices.DeleteFunc(o.listeners(), inOtherNetwork) {
+		addrs := []string{l.addr()}
+		if l.port.Published {
+			addrs = append(addrs, hostPort(o.cluster.IP(l.Node), l.nodePort()))
+		}
+		for _, client := range outsiders {
+			for _, addr := range addrs {
+				// Any error will do, because the client's own trial may stop it at any time.
+				s, _ := target{transport: o.kernel.FromTask(client, addr)}.get(ctx)
+				if s.Namespace == o.site.Namespace {
+					return fmt.Errorf("%s of another namespace reaches %s", o.describe(client), addr)
+				}
+			}
+		}
+	}
+	return nil
+}

@@ -185,6 +185,9 @@ func (t *trial) prepare(ctx context.Context) error {
 	errs := []error{t.send(ctx, func(ctx context.Context, c *api.Client, w api.WriteOptions) error {
 		return errOf(c.PutVariable(ctx, jobgen.VariablePath, map[string]string{"value": t.site.Namespace}, nil, w))
 	})}
+	errs = append(errs, t.send(ctx, func(ctx context.Context, c *api.Client, w api.WriteOptions) error {
+		return errOf(c.PutNamespace(ctx, &state.Namespace{Name: t.site.Namespace, Isolated: t.isIsolated()}, w))
+	}))
 
 	for _, name := range t.volumes() {
 		errs = append(errs, t.send(ctx, func(ctx context.Context, c *api.Client, w api.WriteOptions) error {

@@ -60,7 +60,8 @@ type childStatus struct {
 
 	Waiting []state.ServiceKey `json:",omitempty"` // the services for which requests are held
 
-	AccessLog string `json:",omitempty"` // why the access log cannot be written
+	AccessLog string            `json:",omitempty"` // why the access log cannot be written
+	Limits    map[string]string `json:",omitempty"` // the limits that have recently refused traffic, by resource
 
 	Panics   map[string]uint64 `json:",omitempty"` // recovered since the edge started, by handler
 	Rejected map[string]uint64 `json:",omitempty"` // connections rejected by a limit since then, by listener
@@ -136,7 +137,7 @@ func runChild(ctx context.Context, agents *net.UnixListener, resolvConf, addr st
 	c.listeners = newListenerSet(ctx, g, c.server, c.proxy)
 	g.Go(func() error { return c.watchSocketFile(ctx, socket) })
 	g.Go(func() error { return c.reportWaiting(ctx) })
-	g.Go(func() error { return c.reportAccessLog(ctx) })
+	g.Go(func() error { return c.reportConditions(ctx) })
 	g.Go(func() error {
 		<-ctx.Done()
 		c.mu.Lock()
@@ -266,6 +267,7 @@ func (c *child) applyView(v View) {
 	v.Table = c.table
 	c.server.snapshot.Store(v.snapshot(c.server.snapshot.Load()))
 	c.proxy.Trust(v.Trust)
+	c.proxy.SetPods(v.Pods)
 	c.proxy.SetMaxConnsPerClient(v.MaxConnsPerClient)
 	c.proxy.SetOrdered(v.Ordered)
 	if !reflect.DeepEqual(c.certs, v.Certs) {
@@ -286,18 +288,20 @@ func (c *child) reportUpstreamProblem(problem string) {
 	c.broadcastStatus()
 }
 
-// reportAccessLog tells the agents when writes to the access log start or stop failing, until ctx is canceled.
-func (c *child) reportAccessLog(ctx context.Context) error {
+// reportConditions tells the agents about failing writes to the access log and about limits, until ctx is canceled.
+func (c *child) reportConditions(ctx context.Context) error {
 	const interval = 5 * time.Second
 	for pause.For(ctx, interval) == nil {
 		problem := ""
 		if err := c.proxy.LogError(); err != nil {
 			problem = err.Error()
 		}
+		limits := c.proxy.LimitsReached()
+		maps.Copy(limits, c.server.upstream.refusals.Recent())
 
 		c.mu.Lock()
-		if problem != c.status.AccessLog {
-			c.status.AccessLog = problem
+		if problem != c.status.AccessLog || !maps.Equal(limits, c.status.Limits) {
+			c.status.AccessLog, c.status.Limits = problem, limits
 			c.broadcastStatus()
 		}
 		c.mu.Unlock()

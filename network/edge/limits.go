@@ -61,7 +61,10 @@ func (f *forwardLimiter) acquire(c client) (release func(), err error) {
 
 // limitListener applies the connection limits to a listener.
 func (s *server) limitListener(l net.Listener) net.Listener {
-	rejected := func(string) { s.rejected.Add(1) }
+	rejected := func(string) {
+		s.rejected.Add(1)
+		s.upstream.refusals.Add("DNS connections", "", "a client or a namespace has its share of the DNS connections")
+	}
 	l = &limit.Listener{Listener: netutil.LimitListener(l, maxConns), Rejected: rejected,
 		Limit: func(c net.Conn) (string, int) { return limit.Client(c.RemoteAddr().String()), maxConnsPerClient }}
 	return timeoutListener{&limit.Listener{Listener: l, Rejected: rejected, Limit: func(c net.Conn) (string, int) {

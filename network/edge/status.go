@@ -3,6 +3,7 @@ package edge
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/hashicorp/go-hclog"
@@ -208,4 +209,16 @@ func (p *Process) AccessLogProblem() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.status.child.AccessLog
+}
+
+// LimitsReached returns an error for each resource that the edge has recently refused to a client or a namespace.
+func (p *Process) LimitsReached() map[string]error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	all := map[string]error{}
+	for resource, message := range p.status.child.Limits {
+		all[resource] = errors.New(message)
+	}
+	return all
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/internal/panics"
 )
 
@@ -40,6 +41,7 @@ type upstream struct {
 	port      string     // the resolvers' port
 	self      netip.Addr // this server's address, which is never used as a resolver
 	limiter   forwardLimiter
+	refusals  limit.Refusals
 	cache     *cache
 	panics    *panics.Recorder
 	onProblem func(problem string) // called when the resolvers start failing, and with "" when they recover
@@ -89,6 +91,7 @@ func (u *upstream) forward(r *dns.Msg, from client, tcp bool) (*dns.Msg, error) 
 	}
 	release, err := u.limiter.acquire(from)
 	if err != nil {
+		u.refusals.Add("DNS queries", from.namespace, "DNS client %s: %v", from.addr, err)
 		return nil, err
 	}
 	m, err := u.newLookup(r, tcp).run(release)

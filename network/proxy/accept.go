@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/entrypoint"
-	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/internal/pause"
 )
 
@@ -151,7 +150,6 @@ func (h *handoff) send(c net.Conn) {
 // fails. The goroutines close their connections when connCtx is canceled.
 func (l *listener) accept(ctx, connCtx context.Context, socket net.Listener, handlers *sync.WaitGroup) error {
 	slots := make(chan struct{}, maxConns)
-	var perClient limit.Counter[string]
 	backoff := pause.Backoff{Initial: 5 * time.Millisecond, Max: time.Second}
 	for {
 		select {
@@ -168,15 +166,15 @@ func (l *listener) accept(ctx, connCtx context.Context, socket net.Listener, han
 			continue // for example, no file descriptor is free
 		}
 		backoff.Reset()
-		client, maxOpen := l.proxy.connLimit(conn)
-		if !perClient.Acquire(client, maxOpen) {
+		release := l.admit(conn)
+		if release == nil {
 			l.proxy.rejected.Add(1)
 			_ = conn.Close() // nothing was sent on it
 			<-slots
 			continue
 		}
 		c := &clientConn{Conn: conn, socket: conn, release: sync.OnceFunc(func() {
-			perClient.Release(client)
+			release()
 			<-slots
 		})}
 		l.requests.Add(1)

@@ -19,6 +19,7 @@ import (
 
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/inbound"
+	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/state"
 )
@@ -44,6 +45,8 @@ type Proxy struct {
 
 	maxPerClient atomic.Int64  // connections at each port; 0 means no limit
 	rejected     atomic.Uint64 // connections rejected by that limit
+	pods         atomic.Pointer[map[netip.Addr]string]
+	refusals     limit.Refusals
 }
 
 // New returns a proxy without routes. It appends its access log to access, which may be nil.
@@ -53,6 +56,7 @@ func New(access *os.File) (*Proxy, error) {
 		panics: panics.NewRecorder(slog.Error, "ingress")}
 	p.table.Store(&table{})
 	p.Trust(nil)
+	p.SetPods(nil)
 	p.SetOrdered(&Ordered{})
 	return p, p.SetCerts(nil)
 }

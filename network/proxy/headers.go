@@ -3,6 +3,7 @@ package proxy
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/http"
 	"regexp"
 	"slices"
@@ -14,7 +15,13 @@ import (
 )
 
 // headers returns a middleware that modifies request and response headers and handles CORS.
-func headers(h *state.RouteHeaders) (middleware, error) {
+func headers(h *state.RouteHeaders, stsNeedsTLS bool) (middleware, error) {
+	withoutTLS := h.Response
+	if stsNeedsTLS { // RFC 6797, 7.2
+		withoutTLS = maps.Clone(h.Response)
+		delete(withoutTLS, "Strict-Transport-Security")
+	}
+
 	var origins []*regexp.Regexp
 	for _, text := range h.Origins {
 		expr, err := rule.Regexp(text)
@@ -38,8 +45,10 @@ func headers(h *state.RouteHeaders) (middleware, error) {
 					r.clientHost, req.Host = cmp.Or(r.clientHost, req.Host), value
 				}
 			}
-			if len(h.Response) > 0 {
+			if r.secure {
 				r.responseHeaders = append(r.responseHeaders, h.Response)
+			} else {
+				r.responseHeaders = append(r.responseHeaders, withoutTLS)
 			}
 			if len(origins) > 0 {
 				r.varyOrigin = true

@@ -13,12 +13,15 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/state"
 )
 
 const (
 	// maxHeld and maxHeldPerService limit the requests and connections that wait for a service on one node.
 	maxHeld, maxHeldPerService = 1000, 200
+	// Each namespace can have guaranteedHeld of them even if the node has maxHeld.
+	guaranteedHeld = 100
 	// defaultHoldTimeout limits the wait on a route without a timeout.
 	defaultHoldTimeout = 2 * time.Minute
 	// A held request tries a backend that refuses connections at least every maxRedialDelay.
@@ -50,12 +53,13 @@ const (
 
 // holds tracks the requests that wait for on-demand services.
 type holds struct {
-	mu       sync.Mutex
-	count    map[state.ServiceKey]int
-	total    int
-	refusals map[state.ServiceKey]refusal
-	recheck  signal // tells held requests to check their service again
-	changed  signal // the keys of count have changed
+	mu          sync.Mutex
+	count       map[state.ServiceKey]int
+	total       int
+	byNamespace limit.Counter[string]
+	refusals    map[state.ServiceKey]refusal
+	recheck     signal // tells held requests to check their service again
+	changed     signal // the keys of count have changed
 }
 
 type refusal struct {
@@ -84,7 +88,12 @@ func (s *signal) notify() {
 func (h *holds) acquire(k state.ServiceKey, limit int) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.total >= maxHeld || h.count[k] >= limit {
+
+	share := maxHeld
+	if h.total >= maxHeld {
+		share = guaranteedHeld
+	}
+	if h.count[k] >= limit || !h.byNamespace.Acquire(k.Namespace, share) {
 		return false
 	}
 	if h.count == nil {
@@ -102,6 +111,7 @@ func (h *holds) release(k state.ServiceKey) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.total--
+	h.byNamespace.Release(k.Namespace)
 	h.count[k]--
 	if h.count[k] == 0 {
 		delete(h.count, k)
@@ -228,6 +238,10 @@ func (p *Proxy) hold(ctx context.Context, r *route, limit int, try func(*route) 
 		}
 		if deadline == nil {
 			if !p.holds.acquire(r.service, limit) {
+				if limit == maxHeldPerService { // not for wakeForPacket
+					p.refusals.Add("held requests", r.service.Namespace,
+						"too many requests are waiting for a service to start")
+				}
 				return errTooManyHeld
 			}
 			defer p.holds.release(r.service)

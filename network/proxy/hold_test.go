@@ -134,7 +134,7 @@ func TestHoldLimits(t *testing.T) {
 	s.proxy.holds.release(web)
 	total := 199
 	for i := range 6 {
-		total += fill(state.ServiceKey{Name: fmt.Sprint(i)})
+		total += fill(state.ServiceKey{Namespace: web.Namespace, Name: fmt.Sprint(i)})
 	}
 	if total != 1000 {
 		t.Errorf("%d requests are held", total)

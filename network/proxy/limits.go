@@ -86,6 +86,20 @@ func allowList(from []string, strategy state.RouteIPStrategy, status int) (middl
 	}, err
 }
 
+// denyList returns a middleware that rejects the clients in the given networks, and those without an address.
+func denyList(from []string) (middleware, error) {
+	networks, err := parseNetworks(from)
+	return func(next http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+			if ip, err := netip.ParseAddr(clientIP(req)); err != nil || inNetworks(networks, ip.WithZone("").Unmap()) {
+				writeStatus(w, http.StatusForbidden, "access from this address is not allowed")
+				return
+			}
+			next.ServeHTTP(w, req)
+		})
+	}, err
+}
+
 // sourceBy returns a function that maps the requests which share a limit to the same number. A request that lacks the
 // selected value counts for its client.
 func sourceBy(s *state.RouteSource) (func(*http.Request) uint64, error) {

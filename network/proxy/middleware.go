@@ -6,11 +6,8 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptrace"
-	"strings"
 	"sync/atomic"
 	"time"
-
-	"github.com/klauspost/compress/gzhttp"
 
 	"github.com/drover-io/drover/internal/inbound"
 	"github.com/drover-io/drover/internal/pause"
@@ -60,7 +57,9 @@ func newMiddleware(m *state.Middleware) (middleware, error) {
 	case m.RateLimit != nil:
 		return rateLimit(m.RateLimit)
 	case m.Compress:
-		return compress()
+		return compress(m.Compression)
+	case len(m.Deny) > 0:
+		return denyList(m.Deny)
 	case len(m.Allow) > 0:
 		return allowList(m.Allow, state.RouteIPStrategy{}, m.RejectStatus)
 	case m.Missing != "":
@@ -94,7 +93,7 @@ func newLevel4Middleware(m *state.Middleware) (middleware, error) {
 	case m.Retry != nil:
 		return retry(m.Retry), nil
 	case m.Headers != nil:
-		return headers(m.Headers)
+		return headers(m.Headers, m.STSNeedsTLS)
 	}
 	return nil, errors.New("has a type that this version does not support")
 }
@@ -151,24 +150,4 @@ func retry(config *state.RouteRetry) middleware {
 			}
 		})
 	}
-}
-
-// compress returns a middleware that compresses responses for clients that support it. Streams are exempt, because
-// compression would buffer them.
-func compress() (middleware, error) {
-	wrap, err := gzhttp.NewWrapper(gzhttp.SetContentType(false))
-	if err != nil {
-		return nil, err
-	}
-	return func(next http.Handler) http.Handler {
-		compressing := wrap(next)
-		return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-			if req.Header.Get("Upgrade") != "" || strings.Contains(req.Header.Get("Accept"), "text/event-stream") ||
-				strings.HasPrefix(req.Header.Get("Content-Type"), "application/grpc") {
-				next.ServeHTTP(w, req)
-				return
-			}
-			compressing.ServeHTTP(w, req)
-		})
-	}, nil
 }

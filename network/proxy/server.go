@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/netip"
@@ -23,6 +24,8 @@ import (
 const (
 	// maxConns limits the connections of a port. Further clients wait until others close.
 	maxConns = 1 << 16
+	// maxConnsPerNamespace limits those of the node's own allocations, each of which is a separate client.
+	maxConnsPerNamespace = maxConns / 2
 	// maxHeader limits the size of the headers of a request or a response.
 	maxHeader = 256 << 10
 	// headerTimeout limits the time for a client to send its request headers, and clientIdleTimeout the time between
@@ -42,6 +45,8 @@ type listener struct {
 	draining      atomic.Bool  // responses tell clients to reconnect
 	conns         atomic.Int64 // open HTTP connections, excluding WebSockets
 	requests      atomic.Int64 // requests in progress, including WebSockets and the connections of TCP routes
+
+	perClient, perNamespace limit.Counter[string]
 }
 
 // Serve accepts connections on a socket until ctx is canceled, and then drains the open ones until drainCtx is
@@ -87,6 +92,42 @@ func (p *Proxy) SetMaxConnsPerClient(n int) { p.maxPerClient.Store(int64(n)) }
 
 // RejectedConns returns how many connections were closed because their client had too many.
 func (p *Proxy) RejectedConns() uint64 { return p.rejected.Load() }
+
+// SetPods sets the namespaces of the node's allocations, by address. The caller must not modify the map afterwards.
+func (p *Proxy) SetPods(namespaces map[netip.Addr]string) { p.pods.Store(&namespaces) }
+
+// LimitsReached describes the limits that have refused traffic in the last minute, by resource.
+func (p *Proxy) LimitsReached() map[string]string {
+	all := p.refusals.Recent()
+	maps.Copy(all, p.spools.refusals.Recent())
+	return all
+}
+
+// admit counts a connection until release is called. It returns nil if the client or its namespace has too many.
+func (l *listener) admit(c net.Conn) (release func()) {
+	const resource = "ingress connections"
+	client, maxOpen := l.proxy.connLimit(c)
+	namespace := (*l.proxy.pods.Load())[ipOf(c.RemoteAddr())]
+	if !l.perClient.Acquire(client, maxOpen) {
+		l.proxy.refusals.Add(resource, namespace, "client %s has its share of %d connections to port %d", client,
+			maxOpen, l.port)
+		return nil
+	}
+	if namespace == "" || maxOpen == 0 {
+		return func() { l.perClient.Release(client) }
+	}
+
+	if share := max(maxOpen, maxConnsPerNamespace); !l.perNamespace.Acquire(namespace, share) {
+		l.perClient.Release(client)
+		l.proxy.refusals.Add(resource, namespace, "a namespace has its share of %d connections to port %d",
+			share, l.port)
+		return nil
+	}
+	return func() {
+		l.perClient.Release(client)
+		l.perNamespace.Release(namespace)
+	}
+}
 
 // Panics returns how many panics the proxy has recovered from, by handler.
 func (p *Proxy) Panics() map[string]uint64 { return p.panics.Counts() }

@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"os"
 	"sync"
+
+	"github.com/drover-io/drover/internal/limit"
 )
 
 // The bytes of all bodies that a node holds at one time. One namespace may use a quarter of each.
@@ -44,7 +46,10 @@ func (q *quota) take(namespace string, n, limit int64) bool {
 }
 
 // spoolQuotas limits what all spools of a proxy hold.
-type spoolQuotas struct{ memory, disk quota }
+type spoolQuotas struct {
+	memory, disk quota
+	refusals     limit.Refusals
+}
 
 // spool holds a body. The first part is in memory, and the rest in a temporary file that has no name.
 type spool struct {
@@ -69,7 +74,11 @@ func (s *spool) Write(b []byte) (int, error) {
 		s.size += n
 		return len(b), nil
 	}
-	if s.onDisk()+n > s.maxDisk || !s.quotas.disk.take(s.namespace, n, maxSpoolDisk) {
+	if s.onDisk()+n > s.maxDisk {
+		return 0, errSpoolFull
+	}
+	if !s.quotas.disk.take(s.namespace, n, maxSpoolDisk) {
+		s.quotas.refusals.Add("buffers", s.namespace, "a namespace has no space left for buffering bodies")
 		return 0, errSpoolFull
 	}
 	if err := s.writeFile(b); err != nil {

@@ -140,7 +140,7 @@ func acceptStartTLS(c *clientConn) bool {
 	return true
 }
 
-// allowsClient reports whether the middlewares of a TCP or UDP route admit a client. Only allow lists and TLS
+// allowsClient reports whether the middlewares of a TCP or UDP route admit a client. Only address lists and TLS
 // options apply to them, so any other middleware rejects it.
 func (r *route) allowsClient(client netip.Addr) bool {
 	_, protocol := r.EntryPoint()
@@ -149,6 +149,9 @@ func (r *route) allowsClient(client netip.Addr) bool {
 		return err == nil && n.Contains(client)
 	}
 	return !slices.ContainsFunc(r.Middlewares, func(m state.Middleware) bool {
+		if len(m.Deny) > 0 {
+			return !client.IsValid() || slices.ContainsFunc(m.Deny, contains)
+		}
 		return !slices.ContainsFunc(m.Allow, contains) && (m.TLS == nil || protocol != state.EntryTLS)
 	})
 }

@@ -18,8 +18,6 @@ import (
 )
 
 const (
-	// maxSessions limits the UDP sessions of a port. Packets that would start another one are dropped.
-	maxSessions = 4096
 	// A session ends after sessionIdleTimeout without packets, or after requestTimeout if the client sent only one.
 	sessionIdleTimeout, requestTimeout = 2 * time.Minute, 5 * time.Second
 	maxDatagram                        = 1 << 16
@@ -47,7 +45,7 @@ type udpServer struct {
 	relays sync.WaitGroup
 
 	mu       sync.Mutex
-	sessions map[flow]*session
+	sessions sessionTable
 }
 
 // ServeUDP forwards the packets that arrive on a socket until ctx is canceled.
@@ -56,7 +54,7 @@ func (p *Proxy) ServeUDP(ctx context.Context, socket *net.UDPConn) error {
 	if err := reportDestinations(socket); err != nil && ctx.Err() == nil {
 		return fmt.Errorf("listen for UDP packets: %w", err)
 	}
-	u := &udpServer{proxy: p, socket: socket, port: portOf(socket.LocalAddr()), sessions: map[flow]*session{}}
+	u := &udpServer{proxy: p, socket: socket, port: portOf(socket.LocalAddr()), sessions: newSessionTable()}
 	defer u.relays.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -77,7 +75,7 @@ func (u *udpServer) forward(ctx context.Context, f flow, packet []byte) {
 	defer u.proxy.panics.Recover("ingress")
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	t, s := u.proxy.table.Load(), u.sessions[f]
+	t, s := u.proxy.table.Load(), u.sessions.byFlow[f]
 	if s != nil {
 		s.repeats.Store(true)
 	}
@@ -101,10 +99,9 @@ func (u *udpServer) route(ctx context.Context, t *table, f flow, existing *sessi
 			existing.table = t
 			return existing
 		}
-		_ = existing.conn.Close()
-		delete(u.sessions, f)
+		u.sessions.end(f)
 	}
-	if !allowed || len(u.sessions) >= maxSessions {
+	if !allowed || !u.makeRoom(f) {
 		return nil
 	}
 	conn, b, err := r.dial(ctx, "udp", stream.request)
@@ -115,7 +112,7 @@ func (u *udpServer) route(ctx context.Context, t *table, f flow, existing *sessi
 		return nil
 	}
 	s := &session{conn: conn, host: b.host, table: t}
-	u.sessions[f] = s
+	u.sessions.add(f, s)
 	untrack := r.trackStream()
 	u.relays.Go(func() {
 		defer untrack()
@@ -145,9 +142,8 @@ func (u *udpServer) relay(ctx context.Context, f flow, s *session) {
 	defer func() {
 		u.mu.Lock()
 		defer u.mu.Unlock()
-		_ = s.conn.Close()
-		if u.sessions[f] == s {
-			delete(u.sessions, f)
+		if u.sessions.byFlow[f] == s {
+			u.sessions.end(f)
 		}
 	}()
 	var source []byte // the client accepts replies only from the address that it sent to

@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +15,7 @@ import (
 func (o *overview) checkCertificates() {
 	o.checkACMESettings()
 	var waiting []*state.Certificate
+	overLimit := map[string][]string{}
 	for c := range o.snap.Certificates() {
 		if !o.visible(c.Namespace) && c.Service != state.ServiceConfigured {
 			continue
@@ -21,6 +23,8 @@ func (o *overview) checkCertificates() {
 		p := state.Problem{Kind: state.ProblemCertificate,
 			Subject: state.Subject{Type: "certificate", ID: c.Host, Name: c.Host, Namespace: c.Namespace}}
 		switch next := o.snap.NextAttempt(c, o.out.Now); {
+		case c.Skipped == state.SkippedOverLimit:
+			overLimit[c.Namespace] = append(overLimit[c.Namespace], c.Host)
 		case c.Skipped != "":
 			p.What, p.Why = "gets no certificate", "No order is placed, because "+c.Skipped+"."
 			o.warn(p)
@@ -34,6 +38,9 @@ func (o *overview) checkCertificates() {
 				c.Orders.Leftovers()[0].Name
 			o.warn(p)
 		}
+	}
+	for _, namespace := range slices.Sorted(maps.Keys(overLimit)) {
+		o.addOverLimit(namespace, overLimit[namespace])
 	}
 	if len(waiting) > 0 {
 		o.add(state.Problem{Kind: state.ProblemCertificate, Subject: state.Subject{Type: "cluster", Name: "Cluster"},

@@ -82,6 +82,7 @@ func (in Input) Overview(
 	o.checkPoolVolumes()
 	o.checkRoutes()
 	o.checkCertificates()
+	o.checkNamespaceNetworks()
 	o.checkCatalog()
 	o.checkConditions()
 	o.checkPaths()

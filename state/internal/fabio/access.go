@@ -10,7 +10,7 @@ import (
 
 const maxNetworks = 100
 
-// access translates the allow and deny options to a list of allowed networks.
+// access translates the allow and deny options.
 func (t *translator) access(options map[string]string) {
 	allow, allows := options["allow"]
 	deny, denies := options["deny"]
@@ -25,15 +25,21 @@ func (t *translator) access(options map[string]string) {
 		t.Closed = "invalid allow or deny option: " + err.Error()
 		return
 	}
-	if denies {
-		networks = slices.Concat(subtract(netip.PrefixFrom(netip.IPv4Unspecified(), 0), networks),
-			subtract(netip.PrefixFrom(netip.IPv6Unspecified(), 0), networks))
-	}
+
 	var texts []string
 	for _, n := range networks {
 		texts = append(texts, n.String())
 	}
-	t.use("ipallowlist", "sourcerange", strings.Join(texts, ","))
+	switch {
+	case allows:
+		t.use("ipallowlist", "sourcerange", strings.Join(texts, ","))
+	case t.allowed == nil:
+		t.Deny = texts
+	default:
+		t.allowed.subtract(netip.PrefixFrom(netip.IPv4Unspecified(), 0), networks)
+		t.allowed.subtract(netip.PrefixFrom(netip.IPv6Unspecified(), 0), networks)
+		t.use("ipallowlist", "sourcerange", t.allowed.String())
+	}
 }
 
 // parseNetworks parses a list such as ip:10.0.0.0/8,ip:192.0.2.7.
@@ -54,18 +60,30 @@ func parseNetworks(list string) (all []netip.Prefix, err error) {
 	return all, nil
 }
 
-// subtract returns the networks that cover the addresses of whole that are in none of the excluded networks.
-func subtract(whole netip.Prefix, excluded []netip.Prefix) []netip.Prefix {
+// complement lists the networks that a deny list leaves, separated by commas.
+type complement struct {
+	strings.Builder
+	limit int // the list is incomplete if it is longer
+}
+
+// subtract adds the networks that cover the addresses of whole that are in none of the excluded networks.
+func (c *complement) subtract(whole netip.Prefix, excluded []netip.Prefix) {
 	excluded = slices.DeleteFunc(slices.Clone(excluded), func(n netip.Prefix) bool { return !n.Overlaps(whole) })
+	covers := func(n netip.Prefix) bool { return n.Bits() <= whole.Bits() }
+	if c.Len() > c.limit || slices.ContainsFunc(excluded, covers) {
+		return
+	}
 	if len(excluded) == 0 {
-		return []netip.Prefix{whole}
+		if c.Len() > 0 {
+			c.WriteByte(',')
+		}
+		c.WriteString(whole.String())
+		return
 	}
-	if slices.ContainsFunc(excluded, func(n netip.Prefix) bool { return n.Bits() <= whole.Bits() }) {
-		return nil
-	}
+
 	b := whole.Addr().AsSlice()
 	b[whole.Bits()/8] |= 0x80 >> (whole.Bits() % 8)
 	upper, _ := netip.AddrFromSlice(b)
-	return append(subtract(netip.PrefixFrom(whole.Addr(), whole.Bits()+1), excluded),
-		subtract(netip.PrefixFrom(upper, whole.Bits()+1), excluded)...)
+	c.subtract(netip.PrefixFrom(whole.Addr(), whole.Bits()+1), excluded)
+	c.subtract(netip.PrefixFrom(upper, whole.Bits()+1), excluded)
 }

@@ -14,7 +14,10 @@ import (
 	"github.com/drover-io/drover/internal/nearest"
 )
 
-const prefix = "urlprefix-"
+const (
+	prefix      = "urlprefix-"
+	maxWarnings = 10 // per tag
+)
 
 // Routes without an exact host rank below all others, and by the length of their path among themselves.
 const wildcardPriority, anyHostPriority = -10_000, -20_000
@@ -25,6 +28,7 @@ func IsTag(tag string) bool { return strings.HasPrefix(strings.TrimSpace(tag), p
 // Route is the translation of one tag.
 type Route struct {
 	Tags    []string // Traefik tags that define one router; nil if the tag is invalid
+	Deny    []string // the client networks that the router rejects
 	Closed  string   // why the route must reject all requests
 	Ignored []string // what has no effect, and why
 }
@@ -35,11 +39,21 @@ type translator struct {
 	name        string
 	protocol    string // http or tcp
 	middlewares []string
+	allowed     *complement // replaces Deny, unless it is nil
 }
 
 // Translate translates a tag such as "urlprefix-example.com/api strip=/api" to a router with the given name.
 func Translate(name, tag string) Route {
-	t := &translator{name: name, protocol: "http"}
+	return (&translator{name: name, protocol: "http"}).translate(tag)
+}
+
+// TranslateLevel4 is like Translate, but expresses a deny list as an allow list, which can be a thousand times longer.
+// If the tags of the result have more than limit bytes, they are incomplete.
+func TranslateLevel4(name, tag string, limit int) Route {
+	return (&translator{name: name, protocol: "http", allowed: &complement{limit: limit}}).translate(tag)
+}
+
+func (t *translator) translate(tag string) Route {
 	source, rest, _ := strings.Cut(strings.TrimPrefix(strings.Join(strings.Fields(tag), " "), prefix), " ")
 	options := map[string]string{}
 	for option := range strings.FieldsSeq(rest) {
@@ -60,10 +74,10 @@ func Translate(name, tag string) Route {
 	if t.protocol == "http" {
 		t.httpOptions(options)
 	} else if options["pxyproto"] == "true" {
-		t.set("services", name, "loadbalancer.proxyprotocol.version", "1")
+		t.set("services", t.name, "loadbalancer.proxyprotocol.version", "1")
 	}
 	if t.middlewares != nil {
-		t.set("routers", name, "middlewares", strings.Join(t.middlewares, ","))
+		t.set("routers", t.name, "middlewares", strings.Join(t.middlewares, ","))
 	}
 	return t.Route
 }
@@ -92,7 +106,7 @@ func (t *translator) checkOption(key, value string) {
 		"pxyproto"}, key):
 	case nearest.Name(word, guards) != "" || strings.Contains(value, "ip:"):
 		t.Closed = fmt.Sprintf("option %.64s is not supported and may restrict access", key)
-	default:
+	case len(t.Ignored) < maxWarnings:
 		t.Ignored = append(t.Ignored, fmt.Sprintf("option %.64s is ignored", key))
 	}
 }

@@ -188,6 +188,7 @@ function Restrictions({ namespace: n }: { namespace: NamespaceView }) {
       <Properties
         rows={[
           ["Host access", c?.DisableHostAccess ? "rejected" : "each node decides"],
+          ["Connections from other namespaces", n.Isolated ? "only with allow_from" : "allowed"],
           ["Task drivers", allowed(c?.EnabledTaskDrivers, c?.DisabledTaskDrivers)],
           ["Network modes", allowed(c?.EnabledNetworkModes, c?.DisabledNetworkModes)],
           ["Static ports", c?.StaticPorts ? c.StaticPorts.join(", ") || "none" : "all"],

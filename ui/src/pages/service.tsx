@@ -152,7 +152,7 @@ export function ServicePage({ id }: { id: string }) {
               </>
             )}
             <dt>Allowed from</dt>
-            <dd>{(service.AllowFrom ?? []).join(", ") || "all services"}</dd>
+            <dd>{(service.AllowFrom ?? []).join(", ") || (service.Isolated ? "its namespace" : "all services")}</dd>
           </dl>
         </Panel>
       </div>

@@ -42,3 +42,29 @@ func (c callerIndex) update(snap *state.Snapshot, job state.JobKey) (changed []s
 	}
 	return changed
 }
+
+// updateIsolation adds the allocations of the isolated namespaces to u if they may have changed.
+func (t *Table) updateIsolation(snap *state.Snapshot, u *state.NetUpdate) {
+	if t.isolationIsStale(snap) {
+		u.Isolation, t.isolationAt = snap.NetIsolation(), u.Index
+	}
+}
+
+func (t *Table) isolationIsStale(snap *state.Snapshot) bool {
+	if t.table.Isolation == nil || snap.RoutePolicyIndex() > t.table.Index {
+		return true
+	}
+	if len(t.table.Isolation.Pods) == 0 {
+		return false
+	}
+
+	for range snap.NodesDirtySince(t.table.Index) {
+		return true
+	}
+	for job := range snap.JobsDirtySince(t.table.Index) {
+		if snap.IsIsolated(job.Namespace) {
+			return true
+		}
+	}
+	return false
+}

@@ -13,6 +13,7 @@ type routerIndex struct {
 	jobs   map[state.JobKey]*state.Job                   // as of the last update
 	stale  map[string]bool                               // the namespaces in which any router may have a new target
 	names  uint64                                        // the last value of Snapshot.ServiceNamesIndex
+	cache  state.RoutingCache
 }
 
 func newRouterIndex() *routerIndex {
@@ -73,7 +74,11 @@ func (r *routerIndex) dependents(snap *state.Snapshot, dirty map[state.ServiceKe
 func (r *routerIndex) derive(
 	snap *state.Snapshot, middlewares state.Lent, dirty map[state.ServiceKey]bool,
 ) map[state.ServiceKey]*state.NetService {
-	routing := snap.Routing(middlewares, nil)
+	routing, outdated := r.cache.Routing(snap, middlewares)
+	for _, k := range outdated {
+		dirty[k] = true
+	}
+
 	out := map[state.ServiceKey]*state.NetService{}
 	deriveOne := func(k state.ServiceKey) {
 		dirty[k] = true

@@ -54,7 +54,7 @@ func (r *routingFixture) apply(cmd state.Command) {
 	}
 	r.server.Update(r.store.Snapshot())
 	encode, _, _ := r.server.Poll(&api.NetworkRequest{Since: r.node.Index, Digest: r.node.Digest,
-		RestartDigest: new(r.node.RestartDigest())})
+		RestartDigest: new(r.node.RestartDigest()), ImpairedDigest: new(r.node.ImpairedDigest())})
 	if encode == nil {
 		return
 	}
@@ -81,6 +81,12 @@ func (r *routingFixture) run(namespace, name string, options ...string) {
 	for _, option := range options {
 		s.Tags = append(s.Tags, "traefik.http.routers.r."+option)
 	}
+	r.runService(namespace, s)
+}
+
+func (r *routingFixture) runService(namespace string, s state.Service) {
+	r.t.Helper()
+	name := s.Name
 	r.apply(state.RegisterJob{Job: &state.Job{Namespace: namespace, ID: name, Name: name, Type: state.JobTypeService,
 		Priority: 50, TaskGroups: []state.TaskGroup{{Name: "g", Count: 1, Services: []state.Service{s},
 			Tasks: []state.Task{{Name: "t", Driver: "exec", Resources: state.Resources{CPU: 1, MemoryMB: 10}}}}}}})
@@ -162,4 +168,33 @@ func TestRoutesFollowStoredConfiguration(t *testing.T) {
 	r.expect("a.example.com", "/", "the authentication server is not available")
 	r.apply(state.DeleteTraefikConfig{Name: "dynamic.yml"})
 	r.expect("a.example.com", "/", "drover ingress config put")
+}
+
+func TestCatchAllRouterFollowsOtherNamespaces(t *testing.T) {
+	r := newRoutingFixture(t)
+	expect := func(want int) {
+		t.Helper()
+		if got := r.node.Service(state.ServiceKey{Namespace: "shop", Name: "all"}).Routes; len(got) != want {
+			t.Errorf("got the routes %+v, want %d", got, want)
+		}
+	}
+
+	r.runService("shop", state.Service{Name: "all", Provider: "nomad", Tags: []string{"urlprefix-:80 proto=tcp"}})
+	expect(1)
+	r.run("bank", "site", "rule=Host(`bank.test`)")
+	expect(0)
+	r.apply(state.StopJob{Namespace: "bank", JobID: "site", Purge: true})
+	expect(1)
+	r.apply(state.PutNamespace{Namespace: &state.Namespace{Name: "shop", Capabilities: state.RestrictedCapabilities()}})
+	expect(0)
+}
+
+func TestIsolationReachesNodes(t *testing.T) {
+	r := newRoutingFixture(t)
+	for _, want := range []bool{true, false} {
+		r.apply(state.PutNamespace{Namespace: &state.Namespace{Name: "bank", Isolated: want}})
+		if _, got := r.node.Isolation.Pods["bank"]; got != want {
+			t.Errorf("isolated: got %t, want %t", got, want)
+		}
+	}
 }

@@ -46,6 +46,7 @@ type Table struct {
 	holders       map[string]netip.Addr // floating IPs by the ID of the node that holds them
 
 	impairedDigest uint64 // the table's ImpairedDigest
+	isolationAt    uint64 // index of the last possible change to the table's Isolation
 }
 
 // New returns an empty Table.
@@ -93,6 +94,7 @@ func (t *Table) Update(snap *state.Snapshot) (changed bool) {
 		t.updateImpaired(snap, u)
 		t.updateServices(snap, u)
 		t.updateOwners(snap, u)
+		t.updateIsolation(snap, u)
 	}
 	t.table, _ = t.table.With(u)
 	t.size = snap.NodeCount()
@@ -267,11 +269,14 @@ func (t *Table) since(index, generation uint64) *state.NetUpdate {
 	u := &state.NetUpdate{Index: t.table.Index, Generation: t.generation, Range: t.table.Range, Digest: t.table.Digest}
 	u.RestartDigest, u.Settings, u.Ingress = t.restartDigest, t.table.Settings, t.table.Ingress
 	u.Impaired = t.table.Impaired
+	if t.isolationAt > index {
+		u.Isolation = t.table.Isolation
+	}
 	if index == 0 || index < t.floor || generation != t.generation {
 		u.Whole = true
 		u.Nodes = t.table.Nodes
 		u.Services = t.table.Services
-		u.Owners = t.table.Owners
+		u.Owners, u.Isolation = t.table.Owners, t.table.Isolation
 		return u
 	}
 	if t.ownersAt > index {

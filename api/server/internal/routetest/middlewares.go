@@ -21,7 +21,7 @@ func Rejection(r *state.Route, req *http.Request) string {
 	length, _ := strconv.ParseInt(req.Header.Get("Content-Length"), 10, 64) // 0 if it is unknown
 	for i := range r.Middlewares {
 		switch m := &r.Middlewares[i]; {
-		case err == nil && len(m.Allow) > 0 && !containsIP(m.Allow, from.Addr()):
+		case err == nil && len(m.Allow) > 0 && !containsIP(m.Allow, from.Addr()), containsIP(m.Deny, from.Addr()):
 			return "clients from " + from.Addr().String() + " are not allowed"
 		case m.AllowHosts != nil && !inbound.HostAllowed(m.AllowHosts, req):
 			return "the host is not in the allowedHosts of a headers middleware"

@@ -110,7 +110,7 @@ func (t *Test) findStream(host string, applies func(*rule.Rule) bool, protocols 
 	for _, l := range t.accepting {
 		found := t.first(rule.Connection(t.client, host, nil), func(r *state.IngressRoute, parsed *rule.Rule) bool {
 			serves := func(protocol string) bool { return r.Route.Serves(&l.EntryPoint, protocol) }
-			return slices.ContainsFunc(protocols, serves) && applies(parsed) && owner.Allows(r.Namespace)
+			return slices.ContainsFunc(protocols, serves) && applies(parsed) && owner.Allows(r.Namespace) && !r.Inactive
 		})
 		if found != nil {
 			return Result{Route: found, On: &l.EntryPoint}

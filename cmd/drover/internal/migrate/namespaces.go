@@ -67,7 +67,7 @@ func (m *migration) planNamespace(ctx context.Context, o *object, n nomadNamespa
 			Quota: stored.Quota})
 		c.same = sameJSON(have, want)
 		c.blank = stored.ModifyIndex == stored.CreateIndex && sameJSON(have, state.Namespace{Name: n.Name})
-		want.Ingress = stored.Ingress // Nomad has no such setting
+		want.Ingress, want.Isolated = stored.Ingress, stored.Isolated // Nomad has no such settings
 	}
 
 	write, err := m.decide(o, c, func() error { return errOf(m.drover.PutNamespace(ctx, &want, api.WriteOptions{})) })

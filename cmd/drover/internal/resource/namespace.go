@@ -133,6 +133,9 @@ func namespaceLimits(n *api.NamespaceView) (pairs []string) {
 	if n.Quota != "" {
 		pairs = append(pairs, "Quota", n.Quota)
 	}
+	if n.Isolated {
+		pairs = append(pairs, "Isolated", "yes")
+	}
 	if c := n.Capabilities; c != nil {
 		list("Enabled drivers", c.EnabledTaskDrivers)
 		list("Disabled drivers", c.DisabledTaskDrivers)

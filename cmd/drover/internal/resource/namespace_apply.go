@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -20,6 +21,9 @@ input (-). Running a job in a namespace that does not exist also creates it.
 --restricted configures the namespace for a team that is not trusted with the nodes.
 Its jobs can run only containers, without host access, the host network or static
 ports, with a priority of at most 50 and under a quota.
+
+--isolated, or isolated = true in a file, rejects connections from the allocations of
+other namespaces unless network.allow_from lists them. It also applies to running jobs.
 
 A file replaces all settings, and can set each limit individually:
 
@@ -47,6 +51,7 @@ Limits apply only to jobs that are registered after the change.`
 type namespaceApplyOptions struct {
 	description string
 	quota       *string // nil if the flag is not given
+	isolated    *bool   // likewise
 	restricted  bool
 	ingress     namespaceIngress
 }
@@ -71,6 +76,11 @@ func newNamespaceApply(a *cli.App) *cobra.Command {
 		return nil
 	})
 	cmd.Flags().BoolVar(&f.restricted, "restricted", false, "apply the limits for an untrusted team")
+	cmd.Flags().BoolFunc("isolated", "reject connections from other namespaces by default", func(text string) error {
+		isolated, err := strconv.ParseBool(text)
+		f.isolated = &isolated
+		return err
+	})
 	f.ingress.addFlags(cmd)
 	return cmd
 }
@@ -84,6 +94,9 @@ func applyNamespace(ctx context.Context, a *cli.App, c *api.Client, arg string, 
 	n.Ingress = f.ingress.merge(n.Ingress)
 	if f.quota != nil {
 		n.Quota = *f.quota
+	}
+	if f.isolated != nil {
+		n.Isolated = *f.isolated
 	}
 	if f.restricted {
 		restrict(n, f.quota == nil)
@@ -172,6 +185,9 @@ func liftedLimits(old *api.NamespaceView, n *state.Namespace) []string {
 	}
 	if old.Quota != "" && n.Quota == "" {
 		lifted = append(lifted, fmt.Sprintf("quota %q no longer applies to the namespace", old.Quota))
+	}
+	if old.Isolated && !n.Isolated {
+		lifted = append(lifted, "other namespaces can now connect to its allocations")
 	}
 	if len(lifted) == 0 {
 		return nil

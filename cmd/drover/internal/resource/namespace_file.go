@@ -25,6 +25,7 @@ type namespaceFile struct {
 	Name        string            `hcl:"name"`
 	Description string            `hcl:"description,optional"`
 	Quota       string            `hcl:"quota,optional"`
+	Isolated    bool              `hcl:"isolated,optional"`
 	MetaMap     map[string]string `hcl:"meta,optional"`
 	Meta        *struct {
 		Rest hcl.Body `hcl:",remain"`
@@ -67,6 +68,7 @@ func loadNamespace(ctx context.Context, a *cli.App, c *api.Client, arg string) (
 			return nil, nil, err
 		}
 		return &state.Namespace{Name: arg, Description: n.Description, Meta: n.Meta, Quota: n.Quota,
+			Isolated:     n.Isolated,
 			Capabilities: n.Capabilities, NodePoolConfiguration: n.NodePoolConfiguration, Ingress: n.Ingress}, nil, nil
 	}
 	data, err := a.ReadInput(arg, maxNamespaceFile)
@@ -117,7 +119,7 @@ func ParseNamespace(name string, data []byte) (*state.Namespace, []string, error
 // namespace converts the file to a namespace, except for a meta block.
 func (f *namespaceFile) namespace() *state.Namespace {
 	n := &state.Namespace{Name: f.Name, Description: f.Description, Meta: f.MetaMap, Quota: f.Quota,
-		Ingress: f.Ingress.toState()}
+		Ingress: f.Ingress.toState(), Isolated: f.Isolated}
 	if c := f.Capabilities; c != nil {
 		n.Capabilities = &state.NamespaceCapabilities{
 			EnabledTaskDrivers: c.Enabled, DisabledTaskDrivers: c.Disabled,

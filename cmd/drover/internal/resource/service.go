@@ -104,6 +104,9 @@ func formatServing(s *api.ServiceListItem) string {
 
 // formatAllowFrom returns the services that the network policy allows to connect.
 func formatAllowFrom(s *api.ServiceListItem) string {
+	if s.Isolated {
+		return strings.Join(append([]string{"namespace " + s.Namespace}, s.AllowFrom...), ", ")
+	}
 	if len(s.AllowFrom) == 0 {
 		return "all"
 	}

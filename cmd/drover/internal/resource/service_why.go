@@ -46,6 +46,14 @@ func newServiceWhy(a *cli.App) *cobra.Command {
 }
 
 func writeServiceWhy(w io.Writer, v *serviceView, notReady []state.ServiceRegistration) error {
+	if v.Isolated {
+		fmt.Fprintf(w, "Namespace %s is isolated: other namespaces can connect only if network.allow_from in job %s "+
+			"lists their services.\n", v.Namespace, strings.Join(v.Jobs, ", "))
+	} else if v.Unisolated {
+		fmt.Fprintf(w, "Namespace %s is isolated, but other namespaces can still connect: see %s.\n", v.Namespace,
+			suggest.Inline("namespace status", "", v.Namespace))
+	}
+
 	if len(v.AllowFrom) == 1 && v.AllowFrom[0] == "none" {
 		fmt.Fprintf(w, "No other allocation may connect: see network.allow_from in job %s.\n",
 			strings.Join(v.Jobs, ", "))

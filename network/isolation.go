@@ -1,0 +1,73 @@
+package network
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+
+	"github.com/drover-io/drover/state"
+)
+
+// isolate makes the pods of isolated namespaces that have no network policy accept only their own namespace, the nodes
+// and external traffic. own holds the node's addresses.
+func (d *desiredState) isolate(cfg Config, isolation *state.NetIsolation, pods []Pod, own []netip.Addr) {
+	members := map[string][]netip.Addr{}
+	for namespace, all := range isolation.Pods {
+		for _, p := range all {
+			if p.Node != cfg.Number { // the node knows its own pods sooner than the table does
+				members[namespace] = append(members[namespace], state.PodAddr(cfg.Range, p.Node, p.Slot))
+				d.divert(cfg, p, own)
+			}
+		}
+	}
+	for _, p := range pods {
+		members[p.Namespace] = append(members[p.Namespace], cfg.podAddr(p.Slot))
+	}
+
+	for _, p := range pods {
+		if _, isolated := isolation.Pods[p.Namespace]; !isolated || p.Callers != nil {
+			continue
+		}
+		pod := cfg.podAddr(p.Slot)
+		d.add(setGuarded, pod)
+		for _, from := range members[p.Namespace] { // includes the pod itself, which allows external traffic
+			d.add(setAllowed, from, pod)
+		}
+	}
+	sortSets(d.sets)
+}
+
+// divert sends the connections of local pods to a remote pod's published ports through the pod network. They would
+// otherwise be masqueraded, and pass as external traffic.
+func (d *desiredState) divert(cfg Config, p state.IsolatedPod, own []netip.Addr) {
+	for published, port := range p.Ports {
+		if slices.Contains(own, published.Addr()) {
+			continue // a host network that has the same address on every node
+		}
+		from := newHostPort(published.Addr(), int(published.Port()))
+		d.services[from] = backends{slots: []hostPort{newHostPort(state.PodAddr(cfg.Range, p.Node, p.Slot), port)}}
+		d.sets[setDiverted] = append(d.sets[setDiverted], setKey(from.bytes()))
+	}
+}
+
+// addIsolation calls isolate if any namespace is isolated. n.mu must be held.
+func (n *Network) addIsolation(d *desiredState) error {
+	if n.table.Isolation == nil || len(n.table.Isolation.Pods) == 0 {
+		return nil
+	}
+	addrs, err := n.host.AddrList(nil, netlink.FAMILY_V4)
+	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
+		return fmt.Errorf("list the node's addresses: %w", err)
+	}
+
+	own := []netip.Addr{n.cfg.HostIP}
+	for _, a := range addrs {
+		ip, _ := netip.AddrFromSlice(a.IP)
+		own = append(own, ip.Unmap())
+	}
+	d.isolate(n.cfg, n.table.Isolation, n.localPods(), own)
+	return nil
+}

@@ -1,0 +1,62 @@
+package health
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/drover-io/drover/internal/sentence"
+	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/state"
+)
+
+// checkNamespaceNetworks reports namespaces whose isolation is incomplete or whose share of routes is nearly used.
+func (o *overview) checkNamespaceNetworks() {
+	for n := range o.snap.Namespaces() {
+		if !o.visible(n.Name) {
+			continue
+		}
+		p := state.Problem{
+			Kind:    state.ProblemNetwork,
+			Subject: state.Subject{Type: "namespace", ID: n.Name, Name: n.Name, Namespace: n.Name},
+			Suggestions: []state.Suggested{
+				{Text: "View the namespace", Command: suggest.Command("namespace status", "", n.Name)},
+			},
+		}
+
+		oldAgents, hostNetwork := o.snap.IsolationGaps(n.Name)
+		if len(oldAgents) > 0 {
+			p.What, p.Why = "namespace is not isolated on every node", sentence.From(oldAgents[0])
+			o.add(p)
+		}
+		if len(hostNetwork) > 0 {
+			p.What, p.Why = "namespace is not isolated in the host network", sentence.From(hostNetwork[0])
+			o.warn(p)
+		}
+
+		if !o.snap.HasShares(n.Name) {
+			continue
+		}
+		if used := o.snap.RouteCount(n.Name); used >= state.RouteShare*9/10 {
+			p.Kind, p.What = state.ProblemService, "namespace is running out of routes"
+			p.Why = fmt.Sprintf("It has %d routes. Jobs that exceed its share of %d are rejected.",
+				used, state.RouteShare)
+			p.Suggestions = []state.Suggested{
+				{Text: "List the routes", Command: suggest.Command("ingress list", n.Name)},
+			}
+			o.warn(p)
+		}
+	}
+}
+
+// addOverLimit reports the hosts for which a namespace has no certificate left.
+func (o *overview) addOverLimit(namespace string, hosts []string) {
+	o.add(state.Problem{
+		Kind: state.ProblemCertificate, What: "namespace has used its share of the certificates",
+		Subject: state.Subject{Type: "namespace", ID: namespace, Name: namespace, Namespace: namespace},
+		Why: fmt.Sprintf("No certificate is ordered for hosts such as %s. Remove hosts, or use a wildcard.",
+			strings.Join(hosts[:min(len(hosts), maxNamed)], ", ")),
+		Suggestions: []state.Suggested{
+			{Text: "List the hosts", Command: suggest.Command("ingress certificates", namespace)},
+		},
+	})
+}

@@ -1,0 +1,145 @@
+package state
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/internal/rule"
+	"github.com/drover-io/drover/state/internal/fabio"
+)
+
+// RouteShare limits the routes of a namespace for which HasShares is true. From level 5 on.
+const RouteShare = 5000
+
+const (
+	// The limits on a job's services after interpolation, which can multiply their size.
+	maxJobTagBytes      = 2 << 20
+	maxServiceNameBytes = 1024
+	// maxFoldedRanges limits the result of rule.CountFoldedRanges for all tags of a job.
+	maxFoldedRanges = 1000
+	// maxHostBytes is checked before a host is parsed, since encoding an international name takes quadratic time.
+	maxHostBytes = 1024
+)
+
+// HasShares reports whether a namespace is limited to a share of the routes and certificates. The default namespace and
+// the only namespace of a cluster are not.
+func (s *Snapshot) HasShares(namespace string) bool {
+	if namespace == NamespaceDefault {
+		return false
+	}
+	for n := range tableOf[Namespace](s).all() {
+		if n.Name != namespace && n.Name != NamespaceDefault {
+			return true
+		}
+	}
+	for range s.JobsByPrefix(NamespaceDefault, "") {
+		return true
+	}
+	return false
+}
+
+// RouteCount returns how many routes count against a namespace's RouteShare.
+func (s *Snapshot) RouteCount(namespace string) (n int) {
+	for j := range s.JobsByPrefix(namespace, "") {
+		n += j.routeCount()
+	}
+	return n
+}
+
+// routeCount counts the hosts of ingress blocks, the routers and the Fabio tags, without parsing them. j may be nil.
+func (j *Job) routeCount() (n int) {
+	if j == nil || j.Stop || j.ParentID != "" {
+		return 0
+	}
+	for i := range j.TaskGroups {
+		for _, def := range j.TaskGroups[i].AllServices() {
+			if def.Ingress != nil {
+				n += max(1, len(def.Ingress.Hosts))
+			}
+			n += max(countRouters(def.Tags), countRouters(def.CanaryTags))
+		}
+	}
+	return n
+}
+
+func countRouters(tags []string) int {
+	routers, implicit := map[string]bool{}, 0
+	for _, tag := range tags {
+		key, _, _ := strings.Cut(tag, "=")
+		key = strings.ToLower(strings.TrimSpace(key))
+		section, rest, isRouter := strings.Cut(key, ".routers.")
+		name, _, _ := strings.Cut(rest, ".")
+
+		switch {
+		case fabio.IsTag(tag), !isRouter && isInterpolated(key): // the latter can turn into any tag
+			routers[tag] = true
+		case isRouter:
+			routers[section+"."+name] = true
+		case strings.HasSuffix(key, ".enable"), strings.HasSuffix(key, ".frontend.rule"):
+			implicit = 1
+		}
+	}
+	return max(len(routers), implicit)
+}
+
+// checkRouteShare returns an error if a job adds routes beyond its namespace's share. incoming is as for checkIngress.
+func (s *Snapshot) checkRouteShare(j *Job, incoming map[JobKey]*Job) error {
+	if s.meta.Level < 5 || !s.HasShares(j.Namespace) {
+		return nil
+	}
+	total := j.routeCount()
+	if total <= s.Job(j.Namespace, j.ID).routeCount() {
+		return nil
+	}
+
+	for other := range s.JobsByPrefix(j.Namespace, "") {
+		if other.ID != j.ID {
+			total += cmp.Or(incoming[JobKey{other.Namespace, other.ID}], other).routeCount()
+		}
+	}
+	if total <= RouteShare {
+		return nil
+	}
+	return fmt.Errorf("register job %q: ingress: namespace %q would have %d routes, and its share is %d; "+
+		"stop jobs, or combine routers: %w", j.ID, j.Namespace, total, RouteShare, ErrConflict)
+}
+
+// tagCost rejects services whose routes would take long to derive.
+func (v validation) tagCost(j *Job) {
+	size, ranges := 0, 0
+	j.eachService(func(g *TaskGroup, def *Service) {
+		if len(def.Name) > maxServiceNameBytes {
+			v.errorf("service.name", "%q is longer than %d bytes", truncate(def.Name, maxNameBytes),
+				maxServiceNameBytes)
+		}
+
+		variables := j.ServiceVariables(g, def.TaskName, nil, nil)
+		expanded := size
+		lookup := func(name string) (string, bool) {
+			if expanded > maxJobTagBytes {
+				return "", false
+			}
+			value, known := variables(name)
+			expanded += len(value)
+			return value, known
+		}
+		for _, tag := range slices.Concat(def.Tags, def.CanaryTags) {
+			tag = interpolate(tag, lookup)
+			size += len(tag)
+			ranges += rule.CountFoldedRanges(tag)
+		}
+	})
+
+	if size > maxJobTagBytes {
+		v.errorf("service.tags", "the tags of all services exceed %d bytes after interpolation", maxJobTagBytes)
+	}
+	if ranges > maxFoldedRanges {
+		v.errorf("service.tags", "expressions that ignore case have more than %d ranges outside ASCII", maxFoldedRanges)
+	}
+}
+
+func (in *Ingress) hasOversizedHost() bool {
+	return slices.ContainsFunc(in.Hosts, func(host string) bool { return len(host) > maxHostBytes })
+}

@@ -1,0 +1,93 @@
+package state
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func tcpRouter(namespace, rule string, options ...string) *Job {
+	tags := []string{"traefik.tcp.routers.r.rule=" + rule}
+	for _, option := range options {
+		tags = append(tags, "traefik.tcp.routers.r."+option)
+	}
+	return site(namespace, "tcp", tags...)
+}
+
+func TestCatchAllRouterNeedsItsPort(t *testing.T) {
+	for _, c := range []struct {
+		rule, option string
+		active       bool
+	}{
+		{"HostSNI(`*`)", "entrypoints=web", false},
+		{"HostSNI(`*`)", "entrypoints=alt", false},
+		{"HostSNI(`*`)", "tls=true", false},
+		{"HostSNI(`*`)", "tls.passthrough=true", false},
+		{"HostSNIRegexp(`.*`)", "tls=true", false},
+		{"HostSNIRegexp(`^.+\\.com$`)", "tls=true", false},
+		{"HostSNI(`**.com`)", "tls=true", false},
+		{"!HostSNI(`a.test`)", "tls=true", false},
+		{"HostSNI(`a.test`) || ALPN(`h2`)", "tls=true", false},
+		{"HostSNI(`*`)", "entrypoints=db", true},
+		{"HostSNI(`a.test`) && ALPN(`h2`)", "tls=true", true},
+		{"HostSNIRegexp(`^db-[0-9]{1,3}\\.a\\.test$`)", "tls=true", true},
+	} {
+		for first := range 2 {
+			h := newTestStore(t).raise()
+			h.entryPoint(EntryPoint{Name: "alt", Ports: []int{8080}})
+			h.entryPoint(EntryPoint{Name: "db", Ports: []int{5432}})
+			jobs := []*Job{
+				tcpRouter("shop", c.rule, c.option),
+				withRule("bank", "site", "Host(`bank.test`)", "traefik.http.routers.r.entrypoints=web,websecure,alt"),
+			}
+			h.job(jobs[first])
+			h.job(jobs[1-first])
+
+			served := h.entries("shop", "tcp") != ""
+			warned := strings.Contains(fmt.Sprint(h.snap().IngressWarnings(jobs[0])), "is inactive")
+			listed := slices.ContainsFunc(h.snap().IngressRoutes(), func(r IngressRoute) bool {
+				return r.Inactive && len(r.Conflicts) > 0
+			})
+			if served != c.active || warned == c.active || listed == c.active {
+				t.Errorf("%v, job %d first: served %t, warned %t, listed %t", c, first, served, warned, listed)
+			}
+
+			h.list("shop", &NamespaceIngress{Ports: []int{80, 443, 8080}})
+			if h.entries("shop", "tcp") == "" {
+				t.Errorf("%v: inactive although the port is assigned", c)
+			}
+		}
+	}
+}
+
+func TestRoutersFollowNamespaceRules(t *testing.T) {
+	h := newTestStore(t).raise()
+	h.entryPoint(EntryPoint{Name: "db", Ports: []int{5432}})
+	restrict := func(name string) {
+		noPorts := &NamespaceCapabilities{StaticPorts: PortRanges{}}
+		h.must(PutNamespace{Namespace: &Namespace{Name: name, Capabilities: noPorts}})
+	}
+	wantRefused := func(j *Job, reason string) {
+		t.Helper()
+		if err := h.snap().CheckRouters(j); !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), reason) {
+			t.Errorf("got %v, want %s", err, reason)
+		}
+	}
+
+	restrict("shop")
+	shop, bank := tcpRouter("shop", anyConnection, "entrypoints=db"), tcpRouter("bank", anyConnection, "entrypoints=db")
+	wantRefused(shop, "static_ports")
+	h.job(shop)
+	if got := h.entries("shop", "tcp"); got != "" {
+		t.Errorf("the restricted namespace has routes on %s", got)
+	}
+
+	h.job(bank)
+	restrict("bank")
+	if err := h.snap().CheckRouters(bank); err != nil || h.entries("bank", "tcp") == "" {
+		t.Errorf("a router that predates the restriction does not keep its port: %v", err)
+	}
+	wantRefused(withRule("shop", "x", "Host(`x.test`)", "traefik.http.routers.r.entrypoints=db"), "belongs to another")
+}

@@ -1,0 +1,123 @@
+package state
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+const isolationLevel = 5
+
+// NetIsolation lists the allocations of the isolated namespaces. It is immutable.
+type NetIsolation struct {
+	Pods   map[string][]IsolatedPod `json:",omitempty"` // has a key for every isolated namespace
+	Digest uint64                   // 0 if there is none
+}
+
+// IsolatedPod is an allocation that has its own IP address in an isolated namespace.
+type IsolatedPod struct {
+	NetPod
+	Ports map[netip.AddrPort]int `json:",omitempty"` // the pod's ports, by the address that publishes them
+}
+
+// IsIsolated reports whether a namespace denies connections from other namespaces by default.
+func (s *Snapshot) IsIsolated(namespace string) bool {
+	n := tableOf[Namespace](s).get(namespace)
+	return n != nil && n.Isolated
+}
+
+// NetIsolation returns the allocations of the isolated namespaces, including those that are starting or stopping.
+func (s *Snapshot) NetIsolation() *NetIsolation {
+	all := map[string][]IsolatedPod{}
+	for n := range tableOf[Namespace](s).all() {
+		if n.Isolated {
+			all[n.Name] = s.isolatedPods(n.Name)
+		}
+	}
+	if len(all) == 0 {
+		return &NetIsolation{}
+	}
+
+	digest := newHasher()
+	_ = json.NewEncoder(digest).Encode(all) // never fails
+	return &NetIsolation{Pods: all, Digest: digest.Sum64()}
+}
+
+func (s *Snapshot) isolatedPods(namespace string) (pods []IsolatedPod) {
+	for j := range s.JobsByPrefix(namespace, "") {
+		for a := range s.AllocsByJob(namespace, j.ID) {
+			if n := s.Node(a.NodeID); n != nil && n.Number > 0 && a.Slot > 0 && !a.TerminalClient() {
+				pods = append(pods, IsolatedPod{NetPod{n.Number, int(a.Slot)}, publishedPorts(n, a)})
+			}
+		}
+	}
+	slices.SortStableFunc(pods, func(a, b IsolatedPod) int { return cmp.Or(a.Node-b.Node, a.Slot-b.Slot) })
+	return pods
+}
+
+// publishedPorts returns the ports that a node forwards to an allocation and that other nodes can reach.
+func publishedPorts(n *Node, a *Alloc) map[netip.AddrPort]int {
+	ports := map[netip.AddrPort]int{}
+	for _, p := range a.Ports {
+		ip, err := netip.ParseAddr(p.HostIP)
+		if err != nil || !ip.Unmap().Is4() {
+			ip, _ = netip.ParseAddr(n.HostIP) // an invalid address is skipped below
+		}
+		ip = ip.Unmap()
+
+		busy := strings.Contains(","+n.Attributes[AttrBusyPorts], ","+strconv.Itoa(p.HostPort)+"/")
+		if p.AllocIP != "" && ip.Is4() && ip.IsGlobalUnicast() && !busy {
+			ports[netip.AddrPortFrom(ip, uint16(p.HostPort))] = p.To
+		}
+	}
+	return ports
+}
+
+// UnisolatedGroups returns a warning for each group of a job that the isolation of its namespace cannot protect.
+func (s *Snapshot) UnisolatedGroups(j *Job) (out []string) {
+	if j.Stop || !s.IsIsolated(j.Namespace) {
+		return nil
+	}
+	for i := range j.TaskGroups {
+		if g := &j.TaskGroups[i]; g.UsesHostNetwork() {
+			out = append(out, fmt.Sprintf("group %q of job %q uses the host network, so other namespaces can "+
+				"connect to it; set network { mode = %q }", g.Name, j.ID, NetworkBridge))
+		}
+	}
+	return out
+}
+
+// IsolationGaps describes what limits the isolation of a namespace. nodes is about agents that cannot enforce it, and
+// jobs about the host network. Other namespaces are not named.
+func (s *Snapshot) IsolationGaps(namespace string) (nodes, jobs []string) {
+	const maxListed = 10
+	if !s.IsIsolated(namespace) {
+		return nil, nil
+	}
+
+	for n := range s.Nodes() {
+		if n.Level < isolationLevel && n.Status != NodeStatusDown && len(nodes) < maxListed {
+			nodes = append(nodes, fmt.Sprintf("the agent on %s is too old to isolate namespaces; upgrade it", n.Name))
+		}
+	}
+
+	outsiders := false
+	usesHost := func(g TaskGroup) bool { return g.UsesHostNetwork() }
+	for j := range s.Jobs() {
+		switch {
+		case !slices.ContainsFunc(j.TaskGroups, usesHost) || s.JobStatus(j) == JobStatusDead:
+		case j.Namespace != namespace:
+			outsiders = true
+		case len(jobs) < maxListed && j.ParentID == "":
+			jobs = append(jobs, s.UnisolatedGroups(j)...)
+		}
+	}
+	if outsiders {
+		jobs = append(jobs, "jobs of other namespaces use the host network, so they count as nodes and can connect")
+	}
+	return nodes, jobs
+}
