@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"io"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -49,8 +50,10 @@ func TestHSTSNeedsTLS(t *testing.T) {
 func TestEmptyOptionsReachTheBackend(t *testing.T) {
 	s := newSite(t, withOptions(t, "headers.accessControlAllowCredentials=false", "replacePathRegex.regex=^/api",
 		"replacePathRegex.replacement="))
-	s.setEndpoints(s.endpoint("a", echo))
-	s.expect(200, " /x ", "OPTIONS", "http:///api/x", "",
+	s.setEndpoints(s.endpoint("a", func(w http.ResponseWriter, req *http.Request) {
+		_, _ = io.WriteString(w, req.URL.Path)
+	}))
+	s.expect(200, "/x", "OPTIONS", "http:///api/x", "",
 		"Origin: http://a", "Access-Control-Request-Method: PUT")
 }
 

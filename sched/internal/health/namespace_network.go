@@ -17,7 +17,7 @@ func (o *overview) checkNamespaceNetworks() {
 		}
 		p := state.Problem{
 			Kind:    state.ProblemNetwork,
-			Subject: state.Subject{Type: "namespace", ID: n.Name, Name: n.Name, Namespace: n.Name},
+			Subject: state.Subject{Type: "namespace", ID: n.Name, Name: n.Name},
 			Suggestions: []state.Suggested{
 				{Text: "View the namespace", Command: suggest.Command("namespace status", "", n.Name)},
 			},
@@ -52,7 +52,7 @@ func (o *overview) checkNamespaceNetworks() {
 func (o *overview) addOverLimit(namespace string, hosts []string) {
 	o.add(state.Problem{
 		Kind: state.ProblemCertificate, What: "namespace has used its share of the certificates",
-		Subject: state.Subject{Type: "namespace", ID: namespace, Name: namespace, Namespace: namespace},
+		Subject: state.Subject{Type: "namespace", ID: namespace, Name: namespace},
 		Why: fmt.Sprintf("No certificate is ordered for hosts such as %s. Remove hosts, or use a wildcard.",
 			strings.Join(hosts[:min(len(hosts), maxNamed)], ", ")),
 		Suggestions: []state.Suggested{
