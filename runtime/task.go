@@ -426,9 +426,13 @@ func (t *task) recordExit(ctx context.Context, x Exit, kill *killReason, restart
 		finish(tr)
 		tr.Phase, tr.DueAt = phasePending, 0
 	}
-	switch {
+
+	switch lost := t.a.checkVolumes(t.name); {
 	case kill != nil:
 		t.persist(ctx, markDead, exited, newEvent(EventKilled, "%s", kill.message))
+	case lost != nil:
+		t.persist(ctx, markPending, exited)
+		t.handleStartFailure(ctx, EventSetupFailure, lost)
 	case restartReason == shutdownReason:
 		t.persist(ctx, markPending, exited)
 	case restartReason != "":

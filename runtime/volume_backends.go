@@ -66,6 +66,27 @@ type MountChecker interface {
 	IsMountPoint(path string) (bool, error)
 }
 
+// useChecker is implemented by a VolumeBackend that can take a mounted volume from its allocation permanently.
+type useChecker interface {
+	CheckUse(use VolumeUse) error
+}
+
+// checkVolumes returns an error if a task has lost a volume. Its exit code is then meaningless, because a pipeline such
+// as `tar | gzip` ignores read errors.
+func (a *alloc) checkVolumes(task string) error {
+	rec := a.record()
+	for key, use := range rec.volumeUses() {
+		backend, ok := a.r.cfg.VolumeBackends[use.Type].(useChecker)
+		if !ok || !slices.Contains(rec.taskVolumeKeys(rec.task(task)), key) {
+			continue
+		}
+		if err := backend.CheckUse(use); err != nil {
+			return withoutErrorClass(fmt.Errorf("volume %q: %w: %w", use.Name, err, ErrNotRetryable))
+		}
+	}
+	return nil
+}
+
 // mountError is a failed mount that is retried without counting against the restart policy.
 type mountError struct{ error }
 
@@ -129,6 +150,10 @@ func (a *alloc) mountVolumes(ctx context.Context, task string) (string, error) {
 	if len(uses) == 0 {
 		return "", nil
 	}
+	if err := a.checkVolumes(task); err != nil {
+		return EventSetupFailure, err
+	}
+
 	for _, key := range rec.taskVolumeKeys(rec.task(task)) {
 		use, needed := uses[key]
 		if !needed {

@@ -20,6 +20,7 @@ type backend struct {
 	uses                 map[string]runtime.VolumeUse
 	mounts               int
 	mountErr, unmountErr error
+	useErr               error
 }
 
 func (b *backend) with(change func()) {
@@ -49,6 +50,11 @@ func (b *backend) Unmount(_ context.Context, use runtime.VolumeUse) error {
 func (b *backend) Uses() (uses []runtime.VolumeUse) {
 	b.with(func() { uses = slices.Collect(maps.Values(b.uses)) })
 	return uses
+}
+
+func (b *backend) CheckUse(runtime.VolumeUse) (err error) {
+	b.with(func() { err = b.useErr })
+	return err
 }
 
 // unmounted is a backend that reports success without mounting anything.
@@ -155,6 +161,24 @@ func TestStuckVolumeDoesNotHoldTheOthers(t *testing.T) {
 		h.sleep(time.Minute)
 		if len(stuck.Uses()) != 1 || len(working.Uses()) != 0 {
 			t.Errorf("still mounted: %v and %v", stuck.Uses(), working.Uses())
+		}
+	})
+}
+
+func TestTaskThatLostItsVolumeDoesNotSucceed(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		b := &backend{uses: map[string]runtime.VolumeUse{}}
+		h.useBackend(b)
+		as := withShare()
+		as.Job.Type = state.JobTypeBatch
+		as.Job.TaskGroups[1].Tasks[0].Config = conf{"run_for": "10s"}
+		h.run(as)
+		h.sleep(time.Second)
+
+		b.with(func() { b.useErr = errors.New("freed") })
+		h.sleep(time.Minute)
+		if got := h.wantStatus(allocID, state.ClientFailed).Description; !strings.Contains(got, `"media": freed`) {
+			t.Errorf("the description is %q", got)
 		}
 	})
 }

@@ -179,11 +179,14 @@ func TestNativePoolCountsSnapshotsOnce(t *testing.T) {
 
 func TestMountedSnapshotsYieldToWriters(t *testing.T) {
 	p, ctx := realPool(t, minImageSize), t.Context()
-	root := p.create("a", 128<<20)
+	root := p.create("a", 96<<20)
+	check(t, rewrite(p.create("idle", 160<<20), 0, 120))
+	_, err := p.MountSnapshot(ctx, "idle", "", "reader")
+	check(t, err)
 
 	var readers []string
 	for round := range 7 {
-		for offset := 0; offset < 100; offset += 10 {
+		for offset := 0; offset < 70; offset += 10 {
 			_, err := p.Maintain(ctx)
 			check(t, errors.Join(err, rewrite(root, offset, 10)))
 		}
@@ -192,8 +195,18 @@ func TestMountedSnapshotsYieldToWriters(t *testing.T) {
 		readers = append(readers, filepath.Join(dir, "file"))
 	}
 
-	if files, err := os.ReadDir(filepath.Dir(readers[0])); err == nil {
-		t.Errorf("the first reader lists %v", files)
+	check(t, p.CheckSnapshotMount("idle", "reader")) // it has the largest volume, but holds no space
+	revoked := 0
+	for round, file := range readers {
+		_, listErr := os.ReadDir(filepath.Dir(file))
+		if err := p.CheckSnapshotMount("a", fmt.Sprint("reader", round)); (err == nil) != (listErr == nil) {
+			t.Errorf("reader %d: the check returns %v, and listing %v", round, err, listErr)
+		} else if err != nil {
+			revoked++
+		}
+	}
+	if revoked == 0 {
+		t.Error("no snapshot was freed")
 	}
 	if data, err := os.ReadFile(readers[6]); err != nil || string(data[:1<<20]) != noise(1, 1<<20) {
 		t.Errorf("the last reader got %d bytes: %v", len(data), err)

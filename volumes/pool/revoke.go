@@ -19,32 +19,66 @@ const (
 	ext4NoLogFlush = 2
 )
 
-// revokeReadersLocked frees the space of mounted snapshots, those of the largest volumes first, while half of the
-// headroom is in use. Their readers get I/O errors, which the writers of all volumes would otherwise get. left is
-// true if it has spared one.
+// CheckSnapshotMount returns an error if reads of a mounted snapshot may have failed or returned incomplete data.
+func (p *Pool) CheckSnapshotMount(id, handle string) error {
+	// This call fails after a shutdown, even if the directory is cached.
+	if _, err := unix.Getxattr(p.mountDir(id+"@"+handle), "user.none", nil); errors.Is(err, unix.EIO) {
+		return errors.New("its snapshot became unreadable, because the node's storage pool was full or failed; " +
+			"free space in the pool and try again")
+	}
+	return nil
+}
+
+// reader identifies a mounted snapshot.
+type reader struct{ id, handle string }
+
+// revokeReadersLocked frees the space of mounted snapshots while half of the headroom is in use. Their readers get I/O
+// errors, which the writers of all volumes would otherwise get. left is true if it has spared one.
 func (p *Pool) revokeReadersLocked(all []Volume) (revoked []Reclaimed, left bool, err error) {
-	largestFirst := func(a, b Volume) int { return cmp.Compare(b.Used, a.Used) }
-	for _, v := range slices.SortedFunc(slices.Values(all), largestFirst) {
-		handles, listErr := p.SnapshotMounts(v.ID)
-		err = errors.Join(err, listErr)
+	var readers []reader
+	for _, v := range all {
 		if changing := v.Mounted || !v.Primary; !changing { // its backup must work in a full pool
 			continue
 		}
-
+		handles, listErr := p.SnapshotMounts(v.ID)
+		err = errors.Join(err, listErr)
 		for _, handle := range handles {
-			p.sys.settle()
-			if size, free, usageErr := p.sys.usage(); usageErr != nil || free >= headroom(size)/2 {
-				return revoked, true, errors.Join(err, usageErr)
-			}
+			readers = append(readers, reader{v.ID, handle})
+		}
+	}
 
-			done, revokeErr := revokeMount(p.mountDir(v.ID + "@" + handle))
-			err = errors.Join(err, revokeErr)
-			if done {
-				revoked = append(revoked, Reclaimed{v.ID, Snapshot{Name: "mounted for " + handle}})
-			}
+	for i := range readers {
+		p.sys.settle()
+		if size, free, usageErr := p.sys.usage(); usageErr != nil || free >= headroom(size)/2 {
+			return revoked, true, errors.Join(err, usageErr)
+		}
+		if i == 0 {
+			p.sortReaders(all, readers)
+		}
+
+		r := readers[i]
+		done, revokeErr := revokeMount(p.mountDir(r.id + "@" + r.handle))
+		err = errors.Join(err, revokeErr)
+		if done {
+			revoked = append(revoked, Reclaimed{r.id, Snapshot{Name: "mounted for " + r.handle}})
 		}
 	}
 	return revoked, false, err
+}
+
+// sortReaders puts those first that hold the most blocks which their volume has overwritten. For a mount from before
+// the agent's start, it assumes all of them.
+func (p *Pool) sortReaders(all []Volume, readers []reader) {
+	held := map[reader]int64{}
+	for _, r := range readers {
+		v := all[slices.IndexFunc(all, func(v Volume) bool { return v.ID == r.id })]
+		held[r] = v.Used
+		if blocks, known := p.readerBlocks.Load(r); known {
+			current := p.extentsOf(currentImage(filepath.Join(p.root, v.ID), v))
+			held[r] = blocks.(blockSet).with(current).size() - blockSet{}.with(current).size()
+		}
+	}
+	slices.SortStableFunc(readers, func(a, b reader) int { return cmp.Compare(held[b], held[a]) })
 }
 
 // revokeMount makes all reads of a mounted snapshot fail, and discards its blocks. It returns false if that has

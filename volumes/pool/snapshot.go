@@ -321,6 +321,8 @@ func (p *Pool) MountSnapshot(ctx context.Context, id, name, handle string) (stri
 		return "", err
 	}
 	defer t.discard()
+
+	p.readerBlocks.Store(reader{id, handle}, blockSet{}.with(p.extentsOf(t.Name())))
 	return target, p.sys.mount(ctx, t.Name(), target, true)
 }
 
@@ -346,6 +348,7 @@ func (p *Pool) UnmountSnapshot(ctx context.Context, id, handle string) error {
 		return err
 	}
 	defer p.locks.Lock(id)()
+	p.readerBlocks.Delete(reader{id, handle})
 	return p.sys.unmount(ctx, "", p.mountDir(id+"@"+handle))
 }
 

@@ -189,6 +189,10 @@ func (m *Manager) maintainLoop(ctx context.Context) {
 			m.log.Warn("deleted a snapshot because the storage pool is short of space", "volume", r.Volume,
 				"snapshot", r.Snapshot.Name)
 		}
+		if len(deleted) > 0 {
+			m.interruptReaders()
+		}
+
 		if text := errorText(err); text != lastErr {
 			lastErr = text
 			if err != nil {

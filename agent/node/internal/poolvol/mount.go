@@ -3,6 +3,7 @@ package poolvol
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -66,6 +67,23 @@ func (m *Manager) Mount(ctx context.Context, request runtime.VolumeUse) (path st
 		return m.uses.put(u)
 	})
 	return u.Path, err
+}
+
+// CheckUse returns an error if the pool has freed the snapshot that an allocation reads. The runtime then fails it.
+func (m *Manager) CheckUse(request runtime.VolumeUse) error {
+	if u, ok := m.uses.find(request); ok && u.Snapshot {
+		return m.pool.CheckSnapshotMount(u.ID, u.AllocID)
+	}
+	return nil
+}
+
+// interruptReaders restarts the tasks whose snapshot has been freed, so that they fail without waiting for their exit.
+func (m *Manager) interruptReaders() {
+	for _, u := range m.Uses() {
+		if m.CheckUse(u) != nil {
+			m.cfg.Restart(u, fmt.Sprintf("the snapshot of volume %q is unreadable", u.Name))
+		}
+	}
 }
 
 // stillMounted reports whether a restarting task can use its allocation's mount, which needs no leader.

@@ -66,7 +66,8 @@ func (m *Manager) exportSnapshot(ctx context.Context, req *api.VolumeDataRequest
 	if err != nil {
 		return err
 	}
-	return volumes.Export(ctx, dir, &guardedWriter{w: w, check: check, checked: time.Now()})
+	err = volumes.Export(ctx, dir, &guardedWriter{w: w, check: check, checked: time.Now()})
+	return errs.First(p.CheckSnapshotMount(req.PoolID, handle), err)
 }
 
 func (m *Manager) unmountExport(ctx context.Context, id, handle string) {
