@@ -422,6 +422,12 @@ func (t *tx) configureVolume(v *Volume, before, r *VolumeRequest) error {
 		return nil
 	}
 
+	if r.CapacityMB > v.Pool.CapacityMB && t.next.Level() >= recoveryLevel {
+		if err := t.next.CheckVolumeNode(v, v.NodeID); err != nil {
+			return err
+		}
+	}
+
 	policy := poolvolume.Merge(v.Pool.Policy, before.Policy(), r.Policy())
 	return t.updatePoolVolume(v, max(r.CapacityMB, v.Pool.CapacityMB), policy)
 }

@@ -14,10 +14,11 @@ import (
 )
 
 func TestVolumesStayInTheNodePoolsOfTheirNamespace(t *testing.T) {
-	pools := func(i int, c *config.Config) { c.Client.NodePool = []string{"default", "team"}[i] }
-	inBubble(t, Options{Servers: 1, Clients: 1, Config: pools}, func(t *testing.T, c *Cluster) {
+	pools := func(i int, c *config.Config) { c.Client.NodePool = []string{"default", "team", "team"}[i] }
+	inBubble(t, Options{Servers: 1, Clients: 2, Config: pools}, func(t *testing.T, c *Cluster) {
 		server, ctx, w := c.Nodes[0], t.Context(), api.WriteOptions{}
-		v := newArchiveVolume(c, server, api.VolumeCreateRequest{NodeID: server.ID(), CapacityMaxMB: 64})
+		v := newArchiveVolume(c, server, api.VolumeCreateRequest{NodeID: server.ID(), CapacityMaxMB: 64,
+			Policy: &state.VolumePolicy{Replicas: 1}})
 		v.must(server.API.PutNamespace(ctx, &state.Namespace{Name: "default",
 			NodePoolConfiguration: &state.NamespaceNodePools{Default: "team", Allowed: []string{}}}, w))
 		refused := func(_ any, err error) {
@@ -41,7 +42,17 @@ func TestVolumesStayInTheNodePoolsOfTheirNamespace(t *testing.T) {
 		}
 
 		refused(server.API.UpdateVolume(ctx, "pg", api.VolumeUpdateRequest{CapacityMB: 128}, w))
+		job := Job("db", 0)
+		job.TaskGroups[0].Volumes = map[string]state.VolumeRequest{
+			"v": {Name: "v", Type: "host", Source: "pg", CapacityMB: 128},
+		}
+		refused(nil, c.Run(server, job))
+
 		v.must(server.API.MoveVolume(ctx, "pg", c.Nodes[1].ID(), w))
+		time.Sleep(time.Minute)
+		if got := c.waitVolume(server, "pg").Pool; got.Member(server.ID()) != nil || len(got.Members) != 2 {
+			t.Errorf("the replica has not left the server: %+v", got.Members)
+		}
 	})
 }
 

@@ -171,11 +171,18 @@ func (p *Planner) misfit(u *unit, n *state.Node) []string {
 }
 
 // inScope reports whether a node may hold a unit's data: it is in the node pool and the datacenters of all its jobs or,
-// without jobs, already a member or in the node pool of the primary.
+// without jobs, already a member or in the node pool of the primary. Replicas follow a primary that has moved into
+// the node pools of its namespace.
 func (p *Planner) inScope(u *unit, n *state.Node) bool {
 	if len(u.users) > 0 {
 		return !slices.ContainsFunc(u.groups(), func(user User) bool { return !p.placer.InScope(user, n.ID) })
 	}
+
+	allowed := func(nodeID string) bool { return p.snap.CheckVolumeNode(u.volumes[0], nodeID) == nil }
+	if !allowed(n.ID) && allowed(u.nodeID()) {
+		return false
+	}
+
 	primary := p.snap.Node(u.nodeID())
 	return u.volumes[0].Pool.Member(n.ID) != nil ||
 		primary != nil && state.PoolOf(primary.NodePool) == state.PoolOf(n.NodePool)
