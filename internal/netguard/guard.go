@@ -42,7 +42,7 @@ func FromContext(ctx context.Context) *Guard {
 }
 
 // check returns ErrInternal for a pod, a service, a loopback or link-local address, and a port of a node other than
-// those of the ingress. With nodesAllowed, it rejects only pods and services.
+// those of the ingress. With nodesAllowed, it accepts all ports of nodes and of loopback addresses.
 func (g *Guard) check(to netip.AddrPort, nodesAllowed bool) error {
 	local, err := net.InterfaceAddrs()
 	if err != nil {
@@ -55,8 +55,9 @@ func (g *Guard) check(to netip.AddrPort, nodesAllowed bool) error {
 		return ok && own.IP.Equal(ip.AsSlice())
 	})
 	isIngress := to.Port() == 80 || to.Port() == 443
-	onlyForNodes := !ip.IsGlobalUnicast() || isNode && !isIngress
-	if g.Pods.Contains(ip) || onlyForNodes && !nodesAllowed {
+	onlyForNodes := ip.IsLoopback() || isNode && !isIngress
+	unroutable := !ip.IsGlobalUnicast() && !ip.IsLoopback()
+	if g.Pods.Contains(ip) || unroutable || onlyForNodes && !nodesAllowed {
 		return ErrInternal
 	}
 	return nil
@@ -64,8 +65,19 @@ func (g *Guard) check(to netip.AddrPort, nodesAllowed bool) error {
 
 // Exceptions relaxes a Guard. Its hosts are as in a URL, with an optional port.
 type Exceptions struct {
-	OnNodes string   // may resolve to a node or a loopback address
+	OnNodes string   // may resolve to a node, or be localhost or a loopback address
 	Trusted []string // chosen by an operator, and not checked
+}
+
+// allowsNodes reports whether OnNodes covers addr, which has resolved to ip. Whoever controls a DNS name could first
+// answer with a redirect to any path, and then point the name at loopback.
+func (e Exceptions) allowsNodes(addr string, ip netip.Addr) bool {
+	host, _, _ := net.SplitHostPort(addr) // an invalid address counts as a name
+	isName := host != "localhost" && net.ParseIP(host) == nil
+	if isName && ip.IsLoopback() {
+		return false
+	}
+	return e.OnNodes != "" && matches(e.OnNodes, addr)
 }
 
 func matches(host, addr string) bool {
@@ -84,7 +96,7 @@ func (g *Guard) Restrict(t *http.Transport, d net.Dialer, except Exceptions) {
 		if slices.ContainsFunc(except.Trusted, func(host string) bool { return matches(host, addr) }) {
 			return nil
 		}
-		return g.check(to, except.OnNodes != "" && matches(except.OnNodes, addr))
+		return g.check(to, except.allowsNodes(addr, to.Addr()))
 	}
 
 	var proxies sync.Map // addresses

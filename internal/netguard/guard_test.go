@@ -53,3 +53,22 @@ func TestRedirectsAndProxies(t *testing.T) {
 		}
 	}
 }
+
+func TestRegistriesOnNodes(t *testing.T) {
+	g := &Guard{Nodes: []netip.Addr{netip.MustParseAddr("198.51.100.1")}}
+	for _, tt := range []struct {
+		host, resolved string
+		want           error
+	}{
+		{"localhost:5000", "[::1]:5000", nil},
+		{"registry.test:5000", "198.51.100.1:5000", nil},
+		{"registry.test:5000", "127.0.0.1:5000", ErrInternal},
+		{"registry.test:5000", "0.0.0.0:5000", ErrInternal},
+		{"registry.test:80", "[fe80::1]:80", ErrInternal},
+	} {
+		to := netip.MustParseAddrPort(tt.resolved)
+		if got := g.check(to, Exceptions{OnNodes: tt.host}.allowsNodes(tt.host, to.Addr())); !errors.Is(got, tt.want) {
+			t.Errorf("%+v: got %v", tt, got)
+		}
+	}
+}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/containerd/containerd/v2/core/leases"
 
+	"github.com/drover-io/drover/internal/netguard"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/internal/taskconfig"
 )
@@ -761,5 +762,25 @@ func testResolve(t *testing.T, h *host) {
 	if _, err := resolve(map[string]any{"image": strings.TrimPrefix(down.URL, "http://") + "/t/probe:1"}); err == nil ||
 		!strings.Contains(err.Error(), "connection refused") {
 		t.Errorf("no registry: %v", err)
+	}
+}
+
+func TestConfinedPullsFollowRedirectsOnlyToConfiguredHosts(t *testing.T) {
+	inner := httptest.NewServer(http.NotFoundHandler())
+	defer inner.Close()
+	registry := httptest.NewServer(http.RedirectHandler(inner.URL, http.StatusFound))
+	defer registry.Close()
+
+	ctx := netguard.NewContext(t.Context(), &netguard.Guard{})
+	host := registry.Listener.Addr().String()
+	for configured, want := range map[string]string{
+		host: "may not use this address", inner.Listener.Addr().String(): "does not exist",
+	} {
+		d := &Driver{cfg: Config{Pulls: PullConfig{PlainHTTP: []string{configured}}}}
+		p := newPullState(host+"/app:1", host, taskconfig.Options{}, time.Minute)
+		_, _, err := d.resolver(ctx, p).Resolve(ctx, p.ref)
+		if err == nil || !strings.Contains(permanentCause(err, p.auth), want) {
+			t.Errorf("got %v, want a permanent error with %q", err, want)
+		}
 	}
 }
