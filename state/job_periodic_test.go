@@ -177,3 +177,13 @@ func TestJobKindCannotChange(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestOnlyRunsHaveTheIdentityOfTheirParent(t *testing.T) {
+	for id, want := range map[string]string{
+		"report/dispatch-1-a": "report", "report/periodic-1": "report", "other": "other", "report/x": "report/x",
+	} {
+		if got := (&Job{ID: id, ParentID: "report"}).IdentityID(); got != want {
+			t.Errorf("%s has the identity %s, want %s", id, got, want)
+		}
+	}
+}

@@ -240,3 +240,20 @@ func TestVoidInvitationsCannotRepeatAJoin(t *testing.T) {
 		}
 	}
 }
+
+func TestLoginRepeatsOnlyUntilItsInvitationExpires(t *testing.T) {
+	h := storeWithInvitation(t, Invitation{Uses: 1, TTL: time.Hour})
+	h.must(Invite{Time: 101, Invitation: Invitation{ID: "user", SecretHash: "h", Role: RoleUser, User: "bob", Uses: 1,
+		TTL: time.Hour, Policies: []string{"viewer"}}})
+	first := Login{Invitation: "user", SecretHash: "h", AccessorID: "a", TokenHash: strings.Repeat("a", 64), Time: 101}
+	h.must(first)
+
+	late, second := first, first
+	late.Time += int64(time.Hour)
+	second.TokenHash = strings.Repeat("b", 64)
+	for c, want := range map[Login]error{first: nil, late: ErrNotInvited, second: ErrNotInvited} {
+		if err := h.snap().CheckLogin(c); !errors.Is(err, want) {
+			t.Errorf("%+v: got %v, want %v", c, err, want)
+		}
+	}
+}

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/drover-io/drover/state/internal/poolvolume"
 	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/state/internal/poolvolume"
 )
 
 // CreateVolume creates a volume on the node that Volume.Copy names. Fields that the cluster sets are ignored.

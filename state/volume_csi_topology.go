@@ -1,9 +1,9 @@
 package state
 
 import (
-	"strings"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // overlaps reports whether two topologies have a key in common, and agree on all such keys.

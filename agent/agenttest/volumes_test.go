@@ -1,13 +1,13 @@
 package agenttest
 
 import (
-	"strings"
 	"bytes"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 

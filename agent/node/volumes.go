@@ -1,12 +1,12 @@
 package node
 
 import (
-	"os"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
