@@ -3,6 +3,8 @@ package consul
 import (
 	"errors"
 	"fmt"
+	"regexp"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/go-bexpr"
@@ -30,6 +32,10 @@ func newFilter(text string, zero any) (f *filter, err error) {
 	if len(text) > maxFilterLength {
 		return nil, fmt.Errorf("it has %d bytes, the limit is %d", len(text), maxFilterLength)
 	}
+	if _, hasChecks := zero.(serviceEntry); hasChecks {
+		text, zero = selectThroughChecks(text), serviceEntry{Checks: make([]check, 1)}
+	}
+
 	defer recoverInto(&err)
 	ast, err := grammar.Parse("", []byte(text), grammar.MaxExpressions(maxFilterSteps))
 	if err != nil {
@@ -44,6 +50,23 @@ func newFilter(text string, zero any) (f *filter, err error) {
 	}
 	f.matches(zero)
 	return f, f.err
+}
+
+var (
+	// stringOrSelector matches a string literal, or a selector with its subscripts.
+	stringOrSelector = regexp.MustCompile("`[^`]*`" + `|"[^"]*"|[\w./]+(\[\s*"[^"]*"\s*])?`)
+	fieldOfChecks    = regexp.MustCompile(`^Checks(\.|\[\s*")[A-Za-z]`)
+)
+
+// selectThroughChecks rewrites selectors such as Checks.Status, which in Consul match if any check does. The library
+// needs an index, and every instance has exactly one check.
+func selectThroughChecks(text string) string {
+	return stringOrSelector.ReplaceAllStringFunc(text, func(word string) string {
+		if fieldOfChecks.MatchString(word) {
+			return strings.Replace(word, "Checks", "Checks.0", 1)
+		}
+		return word
+	})
 }
 
 // recoverInto turns a panic into an error, because the library panics for some expressions. It must be deferred.
