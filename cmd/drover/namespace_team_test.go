@@ -52,3 +52,23 @@ func TestNamespaceTeam(t *testing.T) {
 	h.must("namespace", "apply", "shop")
 	refused("revoked", "job", "run", "--detach", "--token", alice, file)
 }
+
+func TestDispatchWithoutListJobs(t *testing.T) {
+	t.Parallel()
+	h := newStoryCluster(t).ready()
+	write := func(text string) string {
+		file := filepath.Join(h.tmp, "input.hcl")
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return file
+	}
+	h.must("job", "run", write(`{"Job": {"ID": "p", "Type": "batch", "ParameterizedJob": {},
+		"TaskGroups": [{"Name": "g", "Tasks": [{"Name": "t", "Driver": "fake", "Config": {"run_for": "1ms"}}]}]}}`))
+
+	for extra, detach := range map[string]string{"": "--detach", `"read-job"`: "--detach=false"} {
+		h.must("acl", "policy", "apply", "ci", write(`namespace "*" { capabilities = ["dispatch-job", `+extra+`] }`))
+		token := strings.TrimSpace(h.must("acl", "token", "create", "--policy", "ci", "-t", "{{.SecretID}}"))
+		h.must("job", "dispatch", detach, "--token", token, "p")
+	}
+}

@@ -21,6 +21,9 @@ import (
 // could match a different job once the intended one is gone.
 func (a *App) ResolveJobForWrite(ctx context.Context, c *api.Client, name string) (api.JobListItem, error) {
 	job, err := c.FindJob(ctx, name, api.QueryOptions{})
+	if errors.Is(err, api.ErrForbidden) && a.CurrentNamespace() != api.AllNamespaces {
+		return a.unlistedJob(ctx, c, name)
+	}
 	if IsNotFound(err) {
 		if near, ok := findSimilarJob(ctx, c, name); ok {
 			job, err = near, nil
@@ -30,6 +33,23 @@ func (a *App) ResolveJobForWrite(ctx context.Context, c *api.Client, name string
 		return job, err
 	}
 	return job, a.ConfirmNearMatch("job", name, job.ID)
+}
+
+// unlistedJob describes a job for a caller without list-jobs, which no change requires. Without read-job too, the
+// result has only the ID and the namespace.
+func (a *App) unlistedJob(ctx context.Context, c *api.Client, id string) (api.JobListItem, error) {
+	j, _, err := c.Job(ctx, id, api.QueryOptions{})
+	if errors.Is(err, api.ErrForbidden) {
+		return api.JobListItem{ID: id, Namespace: cmp.Or(a.CurrentNamespace(), api.DefaultNamespace)}, nil
+	} else if err != nil {
+		return api.JobListItem{}, err
+	}
+
+	return api.JobListItem{
+		ID: j.ID, Name: j.Name, Namespace: j.Namespace, Type: j.Type, Version: j.Version, ParentID: j.ParentID,
+		Stop: j.Stop, Status: j.Status, JobSummary: j.JobSummary, JobModifyIndex: j.JobModifyIndex,
+		Periodic: j.Periodic != nil, ParameterizedJob: j.ParameterizedJob != nil,
+	}, nil
 }
 
 // JobShadowsID reports whether word could be a prefix of an ID, but is the name of a job, such as "db". The job then

@@ -30,7 +30,7 @@ func NewStartCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if !job.Stop && job.Status != state.JobStatusDead {
+			if known := job.Status != ""; known && !job.Stop && job.Status != state.JobStatusDead {
 				_, err := fmt.Fprintf(a.Out, "Job %q is not stopped.\n", job.ID)
 				return err
 			}
