@@ -247,6 +247,11 @@ func (t *tx) revert(old *Job) bool {
 		}
 	}
 	j.Reason = fmt.Sprintf(reasonAutoReverted, old.Version, stable.Version)
+
+	source := t.next.Submission(j.Namespace, j.ID, stable.Version) // registering may prune that version
 	t.registerVersion(old, &j, false)
+	if t.next.meta.Level >= 5 {
+		t.putSubmission(RegisterJobResult{Namespace: j.Namespace, JobID: j.ID, Version: old.Version + 1}, source)
+	}
 	return true
 }

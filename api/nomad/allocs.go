@@ -131,6 +131,10 @@ func allocOf(a allocSource) alloc {
 	out := alloc{allocSource: a, Job: storedJob(a.Job), Resources: resourcesOf(a.Resources),
 		TaskResources: map[string]resources{}, AllocatedResources: allocatedOf(&a.AllocListItem),
 		TaskStates: map[string]taskState{}, ModifyTime: max(a.CreateTime, a.ModifyTime, a.ClientModifyTime)}
+	out.DesiredStatus = desiredStatusOf(&a)
+	if out.DesiredStatus == state.DesiredRun && a.ClientStatus == state.ClientRunning {
+		out.NextAllocation = "" // its successor may fail, but Nomad's clients would skip it as replaced
+	}
 	out.DeploymentStatus = allocHealthOf(&a.AllocListItem)
 	if j := a.Job; j.JobModifyIndex > 0 {
 		out.EvalID = evaluation.ID(j.Namespace, j.ID, evaluation.Register, j.JobModifyIndex)
@@ -152,6 +156,17 @@ func allocOf(a allocSource) alloc {
 			rescheduleEvent{e.Time, e.PrevAllocID, e.PrevNodeID, e.Delay})
 	}
 	return out
+}
+
+// desiredStatusOf returns "stop" for a failed allocation that is not the result of a batch job. Nomad's scheduler
+// stops those that it replaces, and `nomad job restart` tries to restart all others.
+func desiredStatusOf(a *allocSource) string {
+	ended := a.ClientStatus == state.ClientFailed || a.ClientStatus == state.ClientLost
+	isResult := state.RunsToEnd(a.Job.Type) && a.NextAllocation == ""
+	if a.DesiredStatus == state.DesiredRun && ended && !isResult {
+		return state.DesiredStop
+	}
+	return a.DesiredStatus
 }
 
 func allocatedOf(a *api.AllocListItem) allocated {

@@ -78,6 +78,22 @@ func dispatchOf(r api.DispatchResponse) any {
 	}{r, newEvalRef(r.Namespace, r.DispatchedJobID, evaluation.Register, r.JobModifyIndex)}
 }
 
+// dispatchJob also accepts the idempotency token in the body, where python-nomad sends it.
+func dispatchJob(x *exchange) (any, error) {
+	req, err := decodeObject(x)
+	if err != nil {
+		return nil, err
+	}
+	if token := req.text("idempotency_token"); token != "" {
+		req.set("IdempotencyToken", token)
+		delete(req, req.key("idempotency_token"))
+	}
+
+	var res api.DispatchResponse
+	err = x.call("job.dispatch", x.id(), x.query, req, &res)
+	return dispatchOf(res), err
+}
+
 func stopJob(x *exchange) (any, error) {
 	var out struct {
 		api.WriteResponse

@@ -46,6 +46,10 @@ func (l *layer) recognizes(r *http.Request) bool {
 	switch rt.Name {
 	case "job.plan":
 		return hasField(r, "PolicyOverride")
+	case "job.dispatch":
+		return hasField(r, "idempotency_token")
+	case "job.stop":
+		return r.URL.Query().Has("global") || r.URL.Query().Has("eval_priority")
 	case "acl.token.create", "acl.token.update":
 		return hasField(r, "Global")
 	}

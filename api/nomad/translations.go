@@ -53,7 +53,7 @@ func workloadTranslations() map[string]translation {
 		"job.scale":          {body: translate(scaling)},
 		"job.revert":         {body: translate(registration)},
 		"job.start":          {body: translate(registration)},
-		"job.dispatch":       {body: translate(dispatchOf)},
+		"job.dispatch":       {serve: dispatchJob},
 		"job.periodic.force": {body: translate(dispatchOf)},
 
 		"evaluation.list":        evals,

@@ -156,14 +156,11 @@ func (p *parser) flagOr(name string, absent bool) bool {
 	if !p.values.Has(name) {
 		return absent
 	}
-	switch p.values.Get(name) {
-	case "", "1", "true":
-		return true
-	case "0", "false":
-		return false
+	value, err := strconv.ParseBool(cmp.Or(p.values.Get(name), "true"))
+	if err != nil {
+		p.fail(name, "true or false")
 	}
-	p.fail(name, "true or false")
-	return false
+	return value
 }
 
 func (p *parser) uint(name string) uint64 {

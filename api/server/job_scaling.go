@@ -109,10 +109,10 @@ func scaledGroup(j *state.Job, req *api.ScaleRequest) (*state.TaskGroup, error) 
 	if j.Stop {
 		return nil, api.NewError(api.CodeConflict, "start it first: "+jobCommand("start", j), "job %s is stopped", j.ID)
 	}
-	if state.OnEveryNode(j.Type) {
+	if state.OnEveryNode(j.Type) && (req.Auto || *req.Count > 1) {
 		return nil, api.NewError(api.CodeInvalid,
 			"use constraints to select its nodes, or stop it: "+jobCommand("stop", j),
-			"job %s is a %s job, which runs on every eligible node and has no count", j.ID, j.Type)
+			"job %s is a %s job, which runs on every eligible node; its count can only be 0 or 1", j.ID, j.Type)
 	}
 	i, err := groupOf(j, req.Target["Group"])
 	if err != nil {
