@@ -28,7 +28,7 @@ require (
 	github.com/hashicorp/go-hclog v1.6.2
 	github.com/hashicorp/go-version v1.9.0
 	github.com/hashicorp/golang-lru/v2 v2.0.7
-	github.com/hashicorp/hcl v1.0.1-vault-7 // reads Nomad's agent files
+	github.com/hashicorp/hcl v1.0.1-vault-7 // reads Nomad's agent files and policies
 	github.com/hashicorp/hcl/v2 v2.25.0
 	github.com/hashicorp/memberlist v0.6.0 // 0.7: as raft 1.8
 	github.com/hashicorp/raft v1.7.3 // 1.8 needs go-metrics 0.7, without the compat package that raft-boltdb imports

@@ -173,7 +173,7 @@ type VariablesRequest struct {
 	NodeID  string
 	AllocID string // an allocation on that node
 	Task    string
-	Path    string // variable path
+	Path    string // variable path; "@namespace//path" outside the job's namespace
 	Below   bool   // treat Path as a prefix, and return all matches that the task may read
 	// Index is the Raft index as of which to read, if it is later than the allocation's own.
 	Index uint64 `json:",omitempty"`

@@ -18,22 +18,48 @@ import (
 // lists those that a namespace rule may grant. The policy is nil if and only if the diagnostics contain errors. A
 // policy file has no name, so the caller must set it.
 func ParsePolicy(src Source, capabilities []string) (*state.ACLPolicy, Diagnostics) {
-	c := newCollector()
-	r := &policyReader{collector: c, capabilities: capabilities, policy: &state.ACLPolicy{}, lines: map[string]int{}}
-	r.read(hcltext.File{Name: src.Name, Kind: hcltext.PolicyFile,
-		Help: `Policies are written in HCL: namespace "shop" { policy = "read" }`}, src.Data)
-	if c.hasErrors() {
-		return nil, c.diagnostics()
+	newReader := func() *policyReader {
+		return &policyReader{collector: newCollector(), capabilities: capabilities, policy: &state.ACLPolicy{},
+			lines: map[string]int{}}
 	}
-	return r.policy, c.diagnostics()
+	f := hcltext.File{Name: src.Name, Kind: hcltext.PolicyFile,
+		Help: `Policies are written in HCL: namespace "shop" { policy = "read" }`}
+
+	r := newReader()
+	r.read(f, src.Data)
+	if r.hasErrors() { // of two failures, that of HCL 2 is more precise, unless it is about the syntax
+		legacy := newReader()
+		if legacy.readHCL1(f, src.Data) && (!legacy.hasErrors() || r.invalidSyntax) {
+			r = legacy
+		}
+	}
+
+	if r.hasErrors() {
+		return nil, r.diagnostics()
+	}
+	return r.policy, r.diagnostics()
 }
 
 // policyReader fills in a policy while it reads the file.
 type policyReader struct {
 	*collector
-	capabilities []string
-	policy       *state.ACLPolicy
-	lines        map[string]int // line of each block by title, to detect duplicates
+	capabilities  []string
+	policy        *state.ACLPolicy
+	lines         map[string]int // line of each block by type, to detect duplicates
+	invalidSyntax bool           // the file is not HCL 2
+}
+
+// readHCL1 reads a file in HCL 1, and reports whether it has that syntax.
+func (r *policyReader) readHCL1(f hcltext.File, data []byte) bool {
+	text, ok := r.decodeText(f, data)
+	if !ok {
+		return false
+	}
+	body := parseHCL1Policy(f.Name, text)
+	if body != nil {
+		r.body(body)
+	}
+	return body != nil
 }
 
 func (r *policyReader) read(f hcltext.File, data []byte) {
@@ -62,6 +88,7 @@ func (r *policyReader) read(f hcltext.File, data []byte) {
 		}
 		body = parsed
 	}
+	r.invalidSyntax = body == nil
 	if !r.hasErrors() {
 		r.body(body)
 	}
@@ -88,8 +115,8 @@ func (r *policyReader) apiPolicy(v *jsonValue, text []byte, top hcl.Range) {
 
 // policyBlocks returns the schema of a policy's top-level blocks.
 func policyBlocks() *hcl.BodySchema {
-	s := &hcl.BodySchema{}
-	for _, name := range []string{"node", "agent", "operator", "image", "volume", "quota", "plugin"} {
+	s := &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "semantics"}}}
+	for _, name := range []string{"node", "agent", "operator", "image", "volume", "quota", "plugin", "sentinel"} {
 		s.Blocks = append(s.Blocks, hcl.BlockHeaderSchema{Type: name})
 	}
 	for _, name := range []string{"namespace", "host_volume", "node_pool"} {
@@ -101,18 +128,22 @@ func policyBlocks() *hcl.BodySchema {
 func (r *policyReader) body(body hcl.Body) {
 	content, diags := body.Content(policyBlocks())
 	r.addHCL(diags, body.MissingItemRange())
+	r.policy.Semantics = r.enum(content.Attributes["semantics"], []string{state.SemanticsNomad, state.SemanticsDrover})
 	for _, b := range content.Blocks {
-		title := strings.Join(append([]string{b.Type}, b.Labels...), " ")
-		if line := r.lines[title]; line > 0 {
-			r.errorf(b.DefRange, "%s is already defined on line %d: merge the two blocks", title, line)
+		if line := r.lines[b.Type]; line > 0 {
+			r.errorf(b.DefRange, "%s is already defined on line %d: merge the two blocks", b.Type, line)
 			continue
 		}
-		r.lines[title] = r.line(b.DefRange)
+		if len(b.Labels) == 0 { // rules with the same label add up
+			r.lines[b.Type] = r.line(b.DefRange)
+		}
 		switch b.Type {
 		case "namespace":
 			r.namespace(b)
 		case "host_volume":
 			r.hostVolume(b)
+		case "operator":
+			r.operator(b)
 		default:
 			r.area(b)
 		}
@@ -122,9 +153,9 @@ func (r *policyReader) body(body hcl.Body) {
 	}
 }
 
-// area reads a cluster-wide block such as node or operator.
+// area reads a cluster-wide block such as node or agent.
 func (r *policyReader) area(b *hcl.Block) {
-	target := map[string]*string{"node": &r.policy.Node, "agent": &r.policy.Agent, "operator": &r.policy.Operator,
+	target := map[string]*string{"node": &r.policy.Node, "agent": &r.policy.Agent,
 		"image": &r.policy.Image, "volume": &r.policy.Volume}[b.Type]
 	schema := &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "policy", Required: target != nil}}}
 	allowed := []string{state.AccessRead, state.AccessWrite, state.AccessDeny}
@@ -141,9 +172,28 @@ func (r *policyReader) area(b *hcl.Block) {
 	}
 	r.warnf(b.DefRange, "%s has no effect: %s", b.Type, map[string]string{
 		"quota":     `all users can read the quotas of their namespaces; operator { policy = "write" } can change them`,
+		"sentinel":  "Sentinel is not supported",
 		"plugin":    "whoever may read volumes may also read plugins",
 		"node_pool": `node pools are covered by the node block: node { policy = "write" }`,
 	}[b.Type])
+}
+
+// operator reads the operator block, which in Nomad can also list capabilities.
+func (r *policyReader) operator(b *hcl.Block) {
+	content, diags := b.Body.Content(&hcl.BodySchema{
+		Attributes: []hcl.AttributeSchema{{Name: "policy"}, {Name: "capabilities"}}})
+	r.addHCL(diags, b.DefRange)
+	r.policy.Operator = r.enum(content.Attributes["policy"],
+		[]string{state.AccessRead, state.AccessWrite, state.AccessDeny})
+
+	r.eachString(content.Attributes["capabilities"], func(word string, at hcl.Range) {
+		if word == state.AccessDeny {
+			r.policy.Operator = word
+			r.warnf(at, `deny revokes all operator access, like policy = "deny"`)
+		} else {
+			r.warnf(at, `%s has no effect: operator has only policy = "read" or "write"`, word)
+		}
+	})
 }
 
 func (r *policyReader) namespace(b *hcl.Block) {
@@ -207,6 +257,17 @@ func (r *policyReader) checkCapability(name string, at hcl.Range) bool {
 
 // nomadOnlyReason explains why a Nomad capability has no effect in Drover. It returns "" for other names.
 func nomadOnlyReason(word string) string {
+	switch word {
+	case "register-job", "deregister-job", "purge-job", "revert-job", "plan-job", "evaluate-job", "stable-job",
+		"tag-job-version", "fail-deployment", "pause-deployment", "promote-deployment", "unblock-deployment",
+		"cancel-deployment", "set-alloc-health-deployment":
+		return "changing jobs and deployments requires submit-job"
+	case "force-periodic-job":
+		return "starting a run requires dispatch-job"
+	case "gc-allocation", "pause-allocation", "delete-service-registration":
+		return "the operation is not supported"
+	}
+
 	for _, entry := range [][2]string{
 		{"host-volume-", `policy = "read" or "write" covers the volumes of the namespace`},
 		{"sentinel-override", "Sentinel is not supported"},
@@ -231,7 +292,7 @@ func (r *policyReader) variables(b *hcl.Block) []state.VariableRule {
 	var rules []state.VariableRule
 	for _, p := range content.Blocks {
 		inner, diags := p.Body.Content(&hcl.BodySchema{
-			Attributes: []hcl.AttributeSchema{{Name: "capabilities", Required: true}}})
+			Attributes: []hcl.AttributeSchema{{Name: "capabilities"}}})
 		r.addHCL(diags, p.DefRange)
 		rule := state.VariableRule{Path: p.Labels[0], Capabilities: []string{}}
 		r.eachString(inner.Attributes["capabilities"], func(word string, at hcl.Range) {

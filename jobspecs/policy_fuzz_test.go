@@ -11,6 +11,7 @@ func FuzzParsePolicy(f *testing.F) {
 		"node { policy = \"write\" }")
 	f.Add(`{"namespace": {"a": {"capabilities": ["read-job"]}}}`)
 	f.Add(`{"Name": "p", "Namespaces": []}`)
+	f.Add(`namespace "a" { policy = "read", variables = { path "x" { capabilities = ["read",] } } }`)
 	f.Fuzz(func(t *testing.T, text string) {
 		p, diags := ParsePolicy(Source{Name: "p", Data: []byte(text)}, granted)
 		if (p == nil) != diags.HasErrors() {

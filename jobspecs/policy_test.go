@@ -76,8 +76,8 @@ func TestPolicyErrors(t *testing.T) {
 			`mean "read-job"? (Valid capabilities are read-job, submit-job, alloc-exec, alloc-node-exec, deny)`,
 		"namespace \"a\" {\n  capabilities = \"read-job\"\n}": `p:2:18: capabilities must be a list: ` +
 			`capabilities = ["read-job"]`,
-		"namespace \"a\" {\n  policy = read\n}":  `p:2:12: variables not allowed (Variables may not be used here)`,
-		"namespace \"a\" {}\nnamespace \"a\" {}": `p:2:1: namespace a is already defined on line 1: merge the two blocks`,
+		"namespace \"a\" {\n  policy = read\n}": `p:2:12: variables not allowed (Variables may not be used here)`,
+		"quota {}\nquota {}":                    `p:2:1: quota is already defined on line 1: merge the two blocks`,
 		"namespace \"a\" {\n  variables {\n    path \"x\" {\n      capabilities = [\"raed\"]\n    }\n  }\n}": `p:4:23: a ` +
 			`capability of variables must be one of list, read, write, destroy, deny, is "raed"; did you mean "read"?`,
 		"job \"x\" {}": `p:1:1: this is a job file, not an access policy (Policies are written in HCL: ` +
@@ -123,5 +123,35 @@ quota {
 	}
 	if got := strings.Join(messages, "\n"); len(diags) != 4 || !strings.Contains(got, "p:12:1: plugin has no effect") {
 		t.Errorf("got %s", got)
+	}
+}
+
+func TestPoliciesInHCL1(t *testing.T) {
+	want := &state.ACLPolicy{Namespaces: []state.NamespaceRule{{Name: "A", Access: "read",
+		Variables: []state.VariableRule{{Path: "x/*", Capabilities: []string{"list"}}}}}}
+	for _, text := range []string{
+		`namespace "A" { policy = "read", variables { path "x/*" { capabilities = ["list",] } } }`,
+		`Namespace A { "Policy" = "read" variables path "x/*" { capabilities = ["list"] } }`,
+		`namespace "A" { policy = "read", variables = { path = [{ "x/*" = { capabilities = ["list"] } }] } }`,
+		`{"namespace": {"A": {"policy": "read", "variables": {"path": {"x/*": {"capabilities": ["list"],}}},}}}`,
+	} {
+		got, diags := ParsePolicy(Source{Name: "p", Data: []byte(text)}, granted)
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("%s: %v\n%s", text, diags, diff)
+		}
+	}
+
+	for text, want := range map[string]string{
+		`namespace "a" { policy = "raed", capabilities = [] }`:           `p:1:26: policy must be one of`,
+		`namespace "a" { policy = "read", capabilities = } }`:            "p:1:",
+		`namespace "a" { policy = "read", capabilities = ["deny" } }`:    "p:1:",
+		`namespace "a" { policy = "read", policy = "deny" }`:             "p:1:",
+		`{"node": {"policy": "read"}, "namespace": {`:                    "p:1:",
+		"node " + strings.Repeat("{ a ", 100) + strings.Repeat("}", 100): "nested deeper",
+	} {
+		p, diags := ParsePolicy(Source{Name: "p", Data: []byte(text)}, granted)
+		if p != nil || !strings.Contains(diags.Error(), want) {
+			t.Errorf("%s: got %+v and %v, want %q", text, p, diags, want)
+		}
 	}
 }

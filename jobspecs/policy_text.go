@@ -10,6 +10,7 @@ import (
 // PolicyText formats a policy as HCL that ParsePolicy accepts.
 func PolicyText(p *state.ACLPolicy) string {
 	f := hclwrite.NewEmptyFile()
+	setStrings(f.Body(), "semantics", p.Semantics)
 	for i := range p.Namespaces {
 		n := &p.Namespaces[i]
 		b := f.Body().AppendNewBlock("namespace", []string{n.Name}).Body()

@@ -69,7 +69,10 @@ func TestListedVariablesAreNotRequestedAgain(t *testing.T) {
 			if !below {
 				return nil, nil
 			}
-			return []templates.Variable{{Path: "app/a", Index: 1}, {Path: "app/b", Index: 2}}, nil
+			items := map[string]string{"a": "b"}
+			return []templates.Variable{
+				{Path: "app/a", Index: 1, Items: items}, {Path: "app/b", Index: 2, Items: items},
+			}, nil
 		},
 	}}
 	v, row := &variableReader{a: &alloc{r: r}}, &state.Alloc{AllocGroup: &state.AllocGroup{}}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/templates"
+	"github.com/drover-io/drover/internal/varref"
 	"github.com/drover-io/drover/state"
 )
 
@@ -84,7 +85,7 @@ func (v *variableReader) read(ctx context.Context, row *state.Alloc, q variableQ
 		found, err = earlier, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read variable %s: %w", q.path, err)
+		return nil, fmt.Errorf("read variable %s: %w", varref.Display(q.path), err)
 	}
 	v.a.addSecrets(found)
 	if v.results == nil {
@@ -101,12 +102,13 @@ func (v *variableReader) read(ctx context.Context, row *state.Alloc, q variableQ
 // listed returns the result of a query for one variable if a cached list contains it, and otherwise nil. A template
 // that lists a prefix and then reads each variable thus makes one request.
 func (v *variableReader) listed(q variableQuery) []templates.Variable {
-	for end := 0; !q.prefix && end <= len(q.path); end++ {
+	_, path := varref.Split(q.path, "")
+	for end := len(q.path) - len(path); !q.prefix && end <= len(q.path); end++ {
 		list := v.results[variableQuery{path: q.path[:end], prefix: true}]
-		i, found := slices.BinarySearchFunc(list, q.path, func(v templates.Variable, path string) int {
+		i, found := slices.BinarySearchFunc(list, path, func(v templates.Variable, path string) int {
 			return strings.Compare(v.Path, path)
 		})
-		if found {
+		if found && len(list[i].Items) > 0 { // a policy may allow only listing it
 			return list[i : i+1]
 		}
 	}

@@ -11,6 +11,7 @@ import (
 // RenewVariables scans all jobs and returns the same result.
 type VariableCursor struct {
 	variables uint64 // index of the latest change of a variable
+	policies  uint64 // index of the latest change of an ACL policy
 	nodes     uint64 // index of the latest change of a node
 	index     uint64 // index of the snapshot
 	level     int
@@ -26,6 +27,7 @@ const maxGrants = 10_000
 func RenewVariables(snap *state.Snapshot, c VariableCursor) ([]state.Command, VariableCursor) {
 	next := VariableCursor{
 		variables: snap.VariablesIndex(), nodes: snap.NodesIndex(), index: snap.Index(), level: snap.Level(),
+		policies: snap.PoliciesIndex(),
 	}
 	cmd := state.RenewVariables{Term: snap.LeadTerm(), Time: snap.LatestTime()}
 	jobs, unchanged := c.jobsToGrant(snap, next)
@@ -83,7 +85,7 @@ func (c VariableCursor) jobsToGrant(snap *state.Snapshot, next VariableCursor) (
 
 // validFor reports whether it is enough to examine the jobs that have changed since the cursor's snapshot.
 func (c VariableCursor) validFor(snap *state.Snapshot) bool {
-	return c.variables == snap.VariablesIndex() && c.level == snap.Level() &&
+	return c.variables == snap.VariablesIndex() && c.policies == snap.PoliciesIndex() && c.level == snap.Level() &&
 		snap.DirtyFloor() <= c.index && c.index <= snap.Index()
 }
 

@@ -28,7 +28,22 @@ type ACLPolicy struct {
 	Rules string `json:",omitempty"`
 	// JobACL attaches the policy to the workload identities of tasks. From level 4 on.
 	JobACL *JobACL `json:",omitempty"`
+
+	// Semantics selects how the rules are evaluated. Empty means SemanticsDrover. From level 5 on.
+	Semantics string `json:",omitempty"`
+	// WrittenAtLevel is the feature level at which the policy was stored, or 0 below level 5. An upgrade thus does not
+	// change what a stored policy allows. The API omits it.
+	WrittenAtLevel int `json:",omitempty"`
 }
+
+// Values of ACLPolicy.Semantics.
+const (
+	SemanticsDrover = "drover"
+	SemanticsNomad  = "nomad" // host volumes need a rule, and patterns have Nomad's precedence
+)
+
+// semanticsLevel is the level from which policies have Semantics and apply to templates.
+const semanticsLevel = 5
 
 // JobACL selects the tasks that a policy applies to. Each empty field matches everything within the previous one.
 type JobACL struct {
@@ -155,6 +170,7 @@ func (p *ACLPolicy) Validate() error {
 		"image": p.Image, "volume": p.Volume} {
 		v.oneOf(field+".policy", access, "", AccessRead, AccessWrite, AccessDeny)
 	}
+	v.oneOf("semantics", p.Semantics, "", SemanticsDrover, SemanticsNomad)
 	if p.JobACL != nil {
 		v.jobACL(p.JobACL)
 	}
@@ -211,6 +227,9 @@ func (c PutACLPolicy) info() commandInfo {
 		if len(c.Policy.HostVolumes) > 0 || c.Policy.Rules != "" || c.Policy.JobACL != nil {
 			s.level = ownersLevel
 		}
+		if c.Policy.Semantics != "" || c.Policy.WrittenAtLevel != 0 {
+			s.level = semanticsLevel
+		}
 	}
 	return s
 }
@@ -235,6 +254,9 @@ func (c PutACLPolicy) apply(t *tx) (any, error) {
 	}
 	p := *c.Policy
 	p.ExplicitNodeExec = t.next.meta.Level >= nodeExecLevel
+	if t.next.meta.Level >= semanticsLevel {
+		p.WrittenAtLevel = t.next.meta.Level
+	}
 	return upsert(t, &p)
 }
 
@@ -264,6 +286,9 @@ type ACLRole struct {
 	Policies    []string // policy names
 	CreateIndex uint64
 	ModifyIndex uint64
+
+	// NomadID is the ID that an imported role had in Nomad, by which Nomad's clients refer to it. From level 5 on.
+	NomadID string `json:",omitempty"`
 }
 
 func aclRoleTable() tableSpec[ACLRole] {
@@ -288,6 +313,9 @@ func (r *ACLRole) Validate() error {
 	v.name("name", r.Name)
 	if len(r.Description) > maxTextBytes {
 		v.errorf("description", "must be at most %d bytes, got %d", maxTextBytes, len(r.Description))
+	}
+	if r.NomadID != "" {
+		v.name("NomadID", r.NomadID)
 	}
 	v.policyNames(r.Policies)
 	return errors.Join(errs...)
@@ -315,6 +343,9 @@ func (c PutACLRole) info() commandInfo {
 	s := commandInfo{kind: "PutACLRole", level: 3, at: c.Time, request: c.RequestID}
 	if c.Role != nil {
 		s.object = "role " + c.Role.Name
+		if c.Role.NomadID != "" {
+			s.level = semanticsLevel
+		}
 	}
 	return s
 }

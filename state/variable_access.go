@@ -7,6 +7,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/drover-io/drover/internal/varref"
 )
 
 // SecretPrefix starts the names under which a task's configuration refers to secrets, such as "secret.db.password".
@@ -17,23 +19,29 @@ const SecretPrefix = "secret."
 const JobVariables = "nomad/jobs"
 
 // ReadsVariable reports whether a task may read a variable in its namespace. A task may read nomad/jobs, the paths
-// below it that are named after its job, group and task, and the paths that its templates refer to.
+// below it that are named after its job, group and task, and the paths that its templates refer to. TemplateAccess
+// adds the effect of policies.
 func (j *Job) ReadsVariable(g *TaskGroup, t *Task, name string) bool {
 	return slices.ContainsFunc(j.readableVariables(g, t), func(n variablePattern) bool { return n.matches(name) })
 }
 
-// VariablesOfTask yields the newest version of each variable whose path starts with prefix and that a task may read,
-// sorted by path. It visits no other variables.
+// VariablesOfTask yields the newest version of each variable whose path starts with prefix and that a task may list,
+// sorted by path.
 func (s *Snapshot) VariablesOfTask(j *Job, g *TaskGroup, t *Task, prefix string) iter.Seq[*Variable] {
+	return s.TemplateAccess(j, g, t).List(j.Namespace, prefix)
+}
+
+// matchingVariables yields the variables with a prefix that match a pattern, sorted by path. It visits no others.
+func (s *Snapshot) matchingVariables(namespace string, patterns []variablePattern, prefix string) iter.Seq[*Variable] {
 	return func(yield func(*Variable) bool) {
-		for _, r := range pathRanges(j.readableVariables(g, t), prefix) {
+		for _, r := range pathRanges(patterns, prefix) {
 			if !r.Prefix {
-				if v := s.Variable(j.Namespace, r.Path); v != nil && !yield(v) {
+				if v := s.Variable(namespace, r.Path); v != nil && !yield(v) {
 					return
 				}
 				continue
 			}
-			for v := range s.Variables(j.Namespace, r.Path) {
+			for v := range s.Variables(namespace, r.Path) {
 				if !yield(v) {
 					return
 				}
@@ -101,6 +109,7 @@ func (s *Snapshot) VariablesOn(nodeID string) []*Variable {
 		g := j.Group(a.TaskGroup)
 		for i := range g.Tasks {
 			s.eachVariable(j.Namespace, j.readableVariables(g, &g.Tasks[i]), func(v *Variable) { read[v] = true })
+			s.TemplateAccess(j, g, &g.Tasks[i]).eachReadable(func(v *Variable) { read[v] = true })
 		}
 	}
 	return slices.DeleteFunc(all, func(v *Variable) bool { return !read[v] })
@@ -291,7 +300,7 @@ func (a *Alloc) lastEventIs(eventType string) bool {
 // VariableDependency records that a template read a variable, or listed those with a prefix, and what it found. Any
 // write raises Index and any purge lowers Count, so comparing both with the store detects every change.
 type VariableDependency struct {
-	Path   string
+	Path   string // "@namespace//path" for a variable in another namespace
 	Prefix bool   `json:",omitempty"` // all variables whose paths start with Path were read
 	Index  uint64 `json:",omitempty"` // the highest ModifyIndex found
 	Count  int    `json:",omitempty"` // the number of variables found
@@ -329,14 +338,14 @@ func UnlistedDependencies() []VariableDependency {
 }
 
 // StaleVariables returns the sorted paths of the variables whose current value an allocation has not applied. A prefix
-// that a template lists ends in "*".
+// that a template lists ends in "*". A path in another namespace is followed by "@namespace".
 func (s *Snapshot) StaleVariables(a *Alloc) []string {
 	var paths []string
-	s.eachStaleRead(a, listings{}, func(r VariableDependency, _ bool) {
+	s.eachStaleRead(a, &readChecker{snap: s}, func(r VariableDependency, _ bool) {
 		if r.Prefix {
 			r.Path += "*"
 		}
-		paths = append(paths, r.Path)
+		paths = append(paths, varref.Display(r.Path))
 	})
 	slices.Sort(paths)
 	return slices.Compact(paths)
@@ -349,37 +358,15 @@ func (s *Snapshot) VariablesChanged(a *Alloc) bool { return s.VariableChanges()(
 // VariableChanges returns a function that is equivalent to VariablesChanged. It lists a prefix once for all allocations
 // of a job version, and is not safe for concurrent use.
 func (s *Snapshot) VariableChanges() func(*Alloc) bool {
-	listed := listings{}
+	checker := &readChecker{snap: s}
 	return func(a *Alloc) (found bool) {
-		s.eachStaleRead(a, listed, func(_ VariableDependency, changed bool) { found = found || changed })
+		s.eachStaleRead(a, checker, func(_ VariableDependency, changed bool) { found = found || changed })
 		return found
 	}
-}
-
-// listings caches the Index and Count that tasks get when they list a prefix.
-type listings map[listingKey]VariableDependency
-
-type listingKey struct {
-	job    *Job
-	task   *Task
-	prefix string
-}
-
-func (l listings) of(s *Snapshot, j *Job, g *TaskGroup, t *Task, prefix string) VariableDependency {
-	key := listingKey{j, t, prefix}
-	found, known := l[key]
-	if known {
-		return found
-	}
-	for v := range s.VariablesOfTask(j, g, t, prefix) {
-		found.Index, found.Count = max(found.Index, v.ModifyIndex), found.Count+1
-	}
-	l[key] = found
-	return found
 }
 
 // eachStaleRead calls visit for each read of an allocation that has failed or whose result has changed.
-func (s *Snapshot) eachStaleRead(a *Alloc, listed listings, visit func(r VariableDependency, changed bool)) {
+func (s *Snapshot) eachStaleRead(a *Alloc, checker *readChecker, visit func(r VariableDependency, changed bool)) {
 	exact := s.reportsReads(a)
 	if !a.IsToRun() || exact && !a.TaskStates.any(func(t *TaskState) bool { return len(t.Variables) > 0 }) {
 		return
@@ -391,7 +378,7 @@ func (s *Snapshot) eachStaleRead(a *Alloc, listed listings, visit func(r Variabl
 	g := j.Group(a.TaskGroup)
 	newer := func(v *Variable) {
 		if v.ModifyIndex > a.ReadsAt() {
-			visit(VariableDependency{Path: v.Path}, true)
+			visit(VariableDependency{Path: varref.Join(v.Namespace, v.Path, j.Namespace)}, true)
 		}
 	}
 	for i := range g.Tasks {
@@ -409,29 +396,19 @@ func (s *Snapshot) eachStaleRead(a *Alloc, listed listings, visit func(r Variabl
 		}
 		for _, r := range t.Variables {
 			if r.Count == tooManyReads {
-				s.eachVariable(j.Namespace, j.readableVariables(g, task), newer)
-			} else if changed := s.readChanged(j, g, task, r, listed); changed || r.Failed {
+				checker.access(j, g, task).eachReadable(newer)
+			} else if changed := checker.changed(a, checker.access(j, g, task), r); changed || r.Failed {
 				visit(r, changed)
 			}
 		}
 	}
 }
 
-// readChanged reports whether repeating a read would give another result.
-func (s *Snapshot) readChanged(j *Job, g *TaskGroup, t *Task, r VariableDependency, listed listings) bool {
-	if r.Refused {
-		return false
-	}
-	var now VariableDependency
-	if r.Prefix {
-		now = listed.of(s, j, g, t, r.Path)
-	} else if v := s.Variable(j.Namespace, r.Path); v != nil {
-		now.Index, now.Count = v.ModifyIndex, 1
-	}
-	return now.Index != r.Index || now.Count != r.Count
-}
-
 // Covers reports whether every change that affects another read also affects r.
 func (r VariableDependency) Covers(other VariableDependency) bool {
+	namespace, _ := varref.Split(r.Path, "")
+	if otherNamespace, _ := varref.Split(other.Path, ""); otherNamespace != namespace {
+		return false
+	}
 	return r.Prefix && strings.HasPrefix(other.Path, r.Path) || !other.Prefix && r.Path == other.Path
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/aclrule"
 	"github.com/drover-io/drover/state"
 )
 
@@ -152,7 +153,7 @@ func TestMatches(t *testing.T) {
 		{"a*a", "aba", true},
 		{"*b*", "abc", true}, {"*b*b", "ab", false}, {"*b*b", "abcb", true}, {"a**c", "ac", true}, {"", "a", false},
 	} {
-		if got := matches(c.pattern, c.text); got != c.want {
+		if got := aclrule.Matches(c.pattern, c.text); got != c.want {
 			t.Errorf("%q matches %q: %v", c.pattern, c.text, got)
 		}
 	}

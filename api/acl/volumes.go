@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/aclrule"
 	"github.com/drover-io/drover/state"
 )
 
@@ -45,7 +46,7 @@ func (r *Rights) Mount(use state.VolumeUse) (allowed, granted bool) {
 	for _, rule := range r.mounts {
 		permits := rule.Access == state.AccessWrite || rule.Access == state.AccessRead && use.ReadOnly
 		switch {
-		case matches(rule.Name, use.Name): // for a dynamic name, the rule covers every possible value
+		case aclrule.Matches(rule.Name, use.Name): // for a dynamic name, the rule covers every possible value
 			return permits, permits
 		case use.Dynamic && !permits && mayOverlap(rule.Name, use.Name):
 			return false, false
@@ -54,10 +55,18 @@ func (r *Rights) Mount(use state.VolumeUse) (allowed, granted bool) {
 	return true, false
 }
 
+// MountChecks reports which checks apply to the volumes of a namespace. With restricts, Mount must allow each mount of
+// any volume. With needsGrant, it must grant each mount of a host volume, as in Nomad.
+func (r *Rights) MountChecks(namespace string) (restricts, needsGrant bool) {
+	n := r.forNamespace(namespace)
+	needsGrant = r.nomad && (n == nil || !n.mountsUnlisted)
+	return r.droverMounts || !needsGrant, needsGrant
+}
+
 // mayOverlap reports whether some string could match both patterns. b must contain a *.
 func mayOverlap(a, b string) bool {
 	if !strings.Contains(a, "*") {
-		return matches(b, a)
+		return aclrule.Matches(b, a)
 	}
 	head := func(p string) string { return p[:strings.Index(p, "*")] }
 	tail := func(p string) string { return p[strings.LastIndex(p, "*")+1:] }

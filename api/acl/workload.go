@@ -60,8 +60,5 @@ func (r *Rights) implicitVariable(namespace, path, op string) bool {
 		!slices.Contains(r.implicit.variables, path) {
 		return false
 	}
-	return !slices.ContainsFunc(r.namespaces, func(n namespaceRights) bool {
-		v := n.variable(path)
-		return matches(n.pattern, namespace) && v != nil && v.denied
-	})
+	return !r.variables.Revokes(namespace, path)
 }

@@ -22,7 +22,7 @@ type link struct {
 	Name string
 }
 
-// role is an ACL role in Nomad's format. Its ID is its name.
+// role is an ACL role in Nomad's format. Its ID is its name, unless it was imported from Nomad.
 type role struct {
 	ID                       string
 	Name                     string
@@ -32,7 +32,7 @@ type role struct {
 }
 
 func roleOf(r state.ACLRole) role {
-	out := role{ID: r.Name, Name: r.Name, Description: r.Description, CreateIndex: r.CreateIndex,
+	out := role{ID: cmp.Or(r.NomadID, r.Name), Name: r.Name, Description: r.Description, CreateIndex: r.CreateIndex,
 		ModifyIndex: r.ModifyIndex}
 	for _, name := range r.Policies {
 		out.Policies = append(out.Policies, link{Name: name})
@@ -48,21 +48,51 @@ func roleByName(x *exchange, name string) (any, error) {
 	return roleOf(stored), err
 }
 
+// findRole returns the ID and the name of the role that has either. Both are ref if the caller can read no such role.
+func findRole(x *exchange, ref string) (link, error) {
+	if ref == "" {
+		return link{}, nil
+	}
+
+	var stored state.ACLRole
+	err := x.lookup("acl.role.read", ref, nil, &stored)
+	if errors.Is(err, api.ErrNotFound) || errors.Is(err, api.ErrForbidden) {
+		return link{ID: ref, Name: ref}, nil
+	}
+	return link{ID: cmp.Or(stored.NomadID, stored.Name), Name: stored.Name}, err
+}
+
+// resolveRoles completes the token's links to roles.
+func (t *token) resolveRoles(x *exchange) (err error) {
+	const maxRoles = 100 // of a token; the API refuses more
+	for i, r := range t.Roles[:min(len(t.Roles), maxRoles)] {
+		if t.Roles[i], err = findRole(x, cmp.Or(r.ID, r.Name)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // putRole creates a role, or updates the one in the path.
 func putRole(x *exchange) (any, error) {
 	req, err := decodeBody[role](x)
 	if err != nil {
 		return nil, err
 	}
-	row := state.ACLRole{Name: cmp.Or(req.Name, x.id()), Description: req.Description}
+	current, err := findRole(x, x.id())
+	if err != nil {
+		return nil, err
+	}
+
+	row := state.ACLRole{Name: cmp.Or(req.Name, current.Name), Description: req.Description}
 	for _, p := range req.Policies {
 		row.Policies = append(row.Policies, p.Name)
 	}
 	switch {
 	case row.Name == "":
 		return nil, api.NewError(api.CodeInvalid, "", "the role has no Name")
-	case x.id() != "" && x.id() != row.Name:
-		return nil, notSupported("renaming role %s: create role %s, then update the tokens", x.id(), row.Name)
+	case x.id() != "" && current.Name != row.Name:
+		return nil, notSupported("renaming role %s: create role %s, then update the tokens", current.Name, row.Name)
 	case x.id() == "":
 		if err := x.lookup("acl.role.read", row.Name, nil, nil); err == nil {
 			return nil, api.NewError(api.CodeConflict, "update it instead", "role %s already exists", row.Name)
@@ -107,10 +137,14 @@ func tokenOf(t api.ACLTokenView) token {
 	return out
 }
 
-func (t *token) request() (req api.ACLTokenRequest, err error) {
+func (t *token) request(x *exchange) (req api.ACLTokenRequest, err error) {
+	if err := t.resolveRoles(x); err != nil {
+		return req, err
+	}
+
 	req = api.ACLTokenRequest{Name: t.Name, Type: t.Type, Policies: t.Policies, Global: t.Global}
 	for _, r := range t.Roles {
-		req.Roles = append(req.Roles, cmp.Or(r.ID, r.Name))
+		req.Roles = append(req.Roles, r.Name)
 	}
 	switch ttl := t.ExpirationTTL.(type) {
 	case nil:
@@ -133,7 +167,7 @@ func createToken(x *exchange) (any, error) {
 	if t.AccessorID != "" || t.SecretID != "" {
 		return nil, notSupported("choosing the AccessorID or SecretID of a token: omit them")
 	}
-	req, err := t.request()
+	req, err := t.request(x)
 	if err != nil {
 		return nil, err
 	}
@@ -144,7 +178,9 @@ func createToken(x *exchange) (any, error) {
 	var res api.NewACLToken
 	err = x.call("acl.token.create", "", x.query, req, &res)
 	res.StoredSecret = res.SecretID
-	return tokenOf(res.ACLTokenView), err
+	out := tokenOf(res.ACLTokenView)
+	out.Roles = t.Roles
+	return out, err
 }
 
 func updateToken(x *exchange) (any, error) {
@@ -152,7 +188,7 @@ func updateToken(x *exchange) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	req, err := t.request()
+	req, err := t.request(x)
 	if err != nil {
 		return nil, err
 	}
@@ -164,8 +200,11 @@ func updateToken(x *exchange) (any, error) {
 
 func readToken(x *exchange) (any, error) {
 	var t api.ACLTokenView
-	err := x.call("acl.token.read", x.id(), url.Values{"secret": {"true"}}, nil, &t)
-	return tokenOf(t), err
+	if err := x.call("acl.token.read", x.id(), url.Values{"secret": {"true"}}, nil, &t); err != nil {
+		return nil, err
+	}
+	out := tokenOf(t)
+	return &out, out.resolveRoles(x)
 }
 
 func readOwnToken(x *exchange) (any, error) {

@@ -40,7 +40,7 @@ func aclHandlers() handlers {
 
 func policyView(p *state.ACLPolicy) api.ACLPolicyView {
 	v := api.ACLPolicyView{ACLPolicy: *p.WithNodeExec(), BuiltIn: isBuiltIn(p.Name)}
-	v.ExplicitNodeExec, v.Rules = false, ""
+	v.ExplicitNodeExec, v.Rules, v.WrittenAtLevel = false, "", 0
 	return v
 }
 
@@ -89,7 +89,7 @@ func (c *call) parseRules(p *state.ACLPolicy) (*state.ACLPolicy, error) {
 		return nil, api.NewError(api.CodeInvalid, "", "policy %q: %s", p.Name, err)
 	}
 	parsed.Name, parsed.Description, parsed.Rules = p.Name, p.Description, ""
-	parsed.JobACL = p.JobACL
+	parsed.JobACL, parsed.Semantics = p.JobACL, cmp.Or(p.Semantics, parsed.Semantics)
 	if c.s.b.State.Snapshot().Level() >= 4 {
 		parsed.Rules = p.Rules
 	}
@@ -163,7 +163,8 @@ func putPolicy(c *call, p *state.ACLPolicy) (*api.WriteResponse, error) {
 	if err := acl.Check(p); err != nil {
 		return nil, err
 	}
-	p.ExplicitNodeExec = false // determined by the feature level
+	p.ExplicitNodeExec, p.WrittenAtLevel = false, 0 // determined by the feature level
+	p.Semantics = semanticsOf(c.s.b.State.Snapshot(), p)
 	if p.Name == acl.PolicyCatalog && p.Rules == "" && c.s.b.FormatPolicy != nil &&
 		c.s.b.State.Snapshot().Level() >= 4 {
 		p.Rules = cmp.Or(c.s.b.FormatPolicy(p), "\n") // see acl.CatalogNamespaces
@@ -185,7 +186,7 @@ func listRoles(c *call, snap *state.Snapshot) ([]state.ACLRole, error) {
 }
 
 func readRole(c *call, snap *state.Snapshot) (*state.ACLRole, error) {
-	r := snap.ACLRole(c.id())
+	r := snap.ACLRole(roleName(snap, c.id()))
 	if r == nil {
 		return nil, api.NewError(api.CodeNotFound, "list them with `drover acl role list` or GET /v1/acl/roles",
 			"role %s not found", c.id())
@@ -204,11 +205,15 @@ func putRole(c *call, r *state.ACLRole) (*api.WriteResponse, error) {
 	if err := checkPoliciesExist(c.s.b.State.Snapshot(), r.Policies); err != nil {
 		return nil, err
 	}
+	if old := c.s.b.State.Snapshot().ACLRole(r.Name); old != nil {
+		r.NomadID = cmp.Or(r.NomadID, old.NomadID)
+	}
 	return c.commit(state.PutACLRole{RequestID: c.requestID, Role: r, Time: c.s.b.Now()})
 }
 
 func deleteRole(c *call) (*api.WriteResponse, error) {
-	return c.commit(state.DeleteACLRole{RequestID: c.requestID, Name: c.id(), Time: c.s.b.Now()})
+	name := roleName(c.s.b.State.Snapshot(), c.id())
+	return c.commit(state.DeleteACLRole{RequestID: c.requestID, Name: name, Time: c.s.b.Now()})
 }
 
 func tokenView(snap *state.Snapshot, t *state.ACLToken) api.ACLTokenView {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/varref"
 	"github.com/drover-io/drover/state"
 )
 
@@ -19,17 +20,23 @@ func protoVariables(c *call, req *api.VariablesRequest) (*api.VariablesResponse,
 		return nil, api.NewError(api.CodeForbidden, "", "allocation %s is not running on node %s", req.AllocID,
 			req.NodeID)
 	}
-	found, err := taskVariables(snap, a, req)
+	found, access, err := taskVariables(snap, a, req)
 	if err != nil {
 		return nil, err
 	}
 	resp, size := &api.VariablesResponse{}, 0
 	for _, v := range found {
-		v = snap.VariableAt(a.Namespace, v.Path, max(a.ReadsAt(), req.Index))
+		v = snap.VariableAt(v.Namespace, v.Path, max(a.ReadsAt(), req.Index))
 		if req.Version != 0 {
 			if v = variableVersion(snap, v, req.Version); v == nil {
 				continue
 			}
+		}
+		if !access.Reads(v.Namespace, v.Path) { // the task may only list it
+			listed := api.Variable{VariableMetadata: variableView(snap, v)}
+			listed.ModifyIndex = v.ModifyIndex
+			resp.Variables = append(resp.Variables, listed)
+			continue
 		}
 		if size += len(v.Sealed); size > maxVariablesResponse {
 			return nil, api.NewError(api.CodeInvalid, "read fewer variables at a time",
@@ -55,8 +62,10 @@ func variableVersion(snap *state.Snapshot, of *state.Variable, version uint64) *
 	return nil
 }
 
-// taskVariables returns the newest versions of the requested variables. A list omits those that the task may not read.
-func taskVariables(snap *state.Snapshot, a *state.Alloc, req *api.VariablesRequest) ([]*state.Variable, error) {
+// taskVariables returns the newest versions of the requested variables. A list omits those that the task may not list.
+func taskVariables(
+	snap *state.Snapshot, a *state.Alloc, req *api.VariablesRequest,
+) ([]*state.Variable, *state.TemplateAccess, error) {
 	var g *state.TaskGroup
 	var t *state.Task
 	j := snap.JobVersion(a.Namespace, a.JobID, a.JobVersion)
@@ -66,18 +75,37 @@ func taskVariables(snap *state.Snapshot, a *state.Alloc, req *api.VariablesReque
 	if g != nil {
 		t = g.Task(req.Task)
 	}
+	if t == nil && req.Below {
+		return nil, nil, nil
+	} else if t == nil {
+		return nil, nil, api.NewError(api.CodeForbidden, "", "allocation %s has no task %s", a.ID, req.Task)
+	}
+
+	access := snap.TemplateAccess(j, g, t)
+	namespace, path := varref.Split(req.Path, a.Namespace)
 	switch {
-	case req.Below && t == nil:
-		return nil, nil
-	case req.Below:
-		return slices.Collect(snap.VariablesOfTask(j, g, t, req.Path)), nil
-	case t == nil || !j.ReadsVariable(g, t, req.Path):
-		return nil, api.NewError(api.CodeForbidden,
-			"write the variable's path, or its first segments, as a quoted string in the template's data or in meta",
-			"no template of task %s references the variable %s", req.Task, req.Path)
+	case req.Below && access.Lists(namespace):
+		return slices.Collect(access.List(namespace, path)), access, nil
+	case req.Below || !access.Reads(namespace, path):
+		return nil, nil, errTaskVariable(j, g, t, namespace, path)
 	}
-	if v := snap.Variable(a.Namespace, req.Path); v != nil {
-		return []*state.Variable{v}, nil
+	if v := snap.Variable(namespace, path); v != nil {
+		return []*state.Variable{v}, access, nil
 	}
-	return nil, nil
+	return nil, access, nil
+}
+
+// errTaskVariable explains why the templates of a task may not use a variable.
+func errTaskVariable(j *state.Job, g *state.TaskGroup, t *state.Task, namespace, path string) error {
+	switch {
+	case namespace != j.Namespace:
+		return api.NewError(api.CodeForbidden, "attach one with the --job flag of `drover acl policy apply`",
+			"no policy of task %s grants access to %q in namespace %q", t.Name, path, namespace)
+	case j.ReadsVariable(g, t, path):
+		return api.NewError(api.CodeForbidden, "ask an administrator to change the policy",
+			"a policy that is attached to job %s denies task %s the variable %s", j.ID, t.Name, path)
+	}
+	return api.NewError(api.CodeForbidden,
+		"write the variable's path, or its first segments, as a quoted string in the template's data or in meta",
+		"no template of task %s references the variable %s, and no policy grants it", t.Name, path)
 }

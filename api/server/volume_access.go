@@ -91,6 +91,14 @@ func (c *call) checkMounts(job *state.Job) error {
 	if job == nil || c.grant.All() {
 		return nil
 	}
+
+	restricts, needsGrant := c.grant.MountChecks(job.Namespace)
+	if needsGrant {
+		if err := c.checkHostVolumeRules(job); err != nil || !restricts {
+			return err
+		}
+	}
+
 	for _, use := range job.VolumeUses() {
 		if allowed, _ := c.grant.Mount(use); !allowed {
 			mode := "read-write"
@@ -186,7 +194,10 @@ func (c *call) checkDataAccess(e *volumeEntry, write bool) error {
 		need = api.CapAllocExec
 	}
 	var err *api.Error
-	mounts, _ := c.grant.Mount(state.VolumeUse{Name: e.owner.Name, ReadOnly: !write})
+	mounts, granted := c.grant.Mount(state.VolumeUse{Name: e.owner.Name, ReadOnly: !write})
+	if _, needsGrant := c.grant.MountChecks(e.owner.Namespace); needsGrant {
+		mounts = granted
+	}
 	has := func(namespace string) bool {
 		return c.grant.Allows(need, namespace) && c.grant.Allows(c.rt.Capability, namespace)
 	}

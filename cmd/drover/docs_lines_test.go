@@ -201,7 +201,7 @@ func TestDocsFiles(t *testing.T) {
 					t.Errorf("%s: %v\n%s", page.name, err, block)
 				}
 				continue
-			case first == "namespace":
+			case first == "namespace", first == "semantics":
 				source := jobspecs.Source{Name: page.name, Data: []byte(block)}
 				capabilities := cli.Names(api.NamespaceCapabilities(), func(c api.Capability) string {
 					return string(c)

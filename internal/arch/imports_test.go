@@ -101,7 +101,7 @@ var allowedImports = map[string][]string{
 		"csi", "internal/testing/csiplugin", "internal/soak/jobgen", "internal/testing/alertsink",
 	},
 	"cmd/drover": {
-		"agent", "agent/config", "api", "jobspecs", "jobspecs/compose", "jobspecs/apart",
+		"agent", "agent/config", "api", "api/acl", "jobspecs", "jobspecs/compose", "jobspecs/apart",
 		"state", "runtime", "runtime/containerd", "runtime/watchdog",
 		"runtime/containerd/embedded", "internal/preflight", "volumes", "volumes/pool", "volumes/sharemount",
 		"runtime/exec", "runtime/fake", "runtime/artifacts", "network/edge", "trust", "dist",
@@ -137,6 +137,8 @@ var allowedImports = map[string][]string{
 	"internal/execinit":        {},
 	"internal/arch":            {},
 	"internal/cron":            {},
+	"internal/aclrule":         {},
+	"internal/varref":          {},
 	"internal/hcltext":         {},
 	"internal/testing/image":   {},
 	"internal/testing/testrun": {"internal/testing/tier"},
@@ -177,6 +179,7 @@ var allowedImports = map[string][]string{
 
 // leaves may be imported by every package.
 var leaves = []string{
+	"internal/aclrule", "internal/varref",
 	"internal/procstate", "internal/proctree", "internal/limit", "internal/panics", "internal/pinned",
 	"internal/errs", "internal/nodeattr", "internal/ports", "internal/suggest", "internal/sentence",
 	"internal/netguard",

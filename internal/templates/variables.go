@@ -4,11 +4,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/internal/varref"
 )
 
 // Variable is one version of a cluster variable.
@@ -42,12 +44,21 @@ func SplitVersion(versioned string) (path string, version uint64) {
 // created.
 var ErrMissing = errors.New("does not exist yet")
 
-func missingVariable(path string) error {
+func missingVariable(ref string) error {
+	namespace, path := varref.Split(ref, "")
+	if namespace != "" {
+		return fmt.Errorf("variable %s %w; create it in that namespace with %s", varref.Display(ref), ErrMissing,
+			suggest.Inline("var put", namespace, path))
+	}
 	return fmt.Errorf("variable %s %w; create it in the job's namespace with %s", path, ErrMissing,
 		suggest.Inline("var put", "", path))
 }
 
-func missingBelow(prefix string) error {
+func missingBelow(ref string) error {
+	namespace, prefix := varref.Split(ref, "")
+	if namespace != "" {
+		return fmt.Errorf("a variable below %q %w; create one in namespace %s", prefix, ErrMissing, namespace)
+	}
 	return fmt.Errorf("a variable below %q %w; create one in the job's namespace with `drover var put`", prefix,
 		ErrMissing)
 }
@@ -98,28 +109,26 @@ func splitNamespace(query string) (path, namespace string) {
 	return strings.Trim(path, "/"), namespace
 }
 
-// checkNamespace returns an error if a query names a namespace other than the job's.
-func (r *rendering) checkNamespace(query string) error {
-	_, namespace := splitNamespace(query)
+// reference returns the reference to a path in the namespace that a query names.
+func (r *rendering) reference(path, namespace string) (string, error) {
 	if namespace == "" || namespace == "*" {
-		return nil
+		return path, nil
 	}
 	own, _, err := r.env("NOMAD_NAMESPACE")
-	if err == nil && own != namespace {
-		err = fmt.Errorf("a job in namespace %q cannot read the variables of namespace %q; copy them, and remove @%s",
-			own, namespace, namespace)
-	}
-	return err
+	return varref.Join(namespace, path, own), err
 }
 
 // namedVariable returns the variable that the argument of nomadVar refers to, or nil if it does not exist.
-func (r *rendering) namedVariable(query any) (v *Variable, path string, err error) {
-	if err := r.checkNamespace(fmt.Sprint(query)); err != nil {
+func (r *rendering) namedVariable(query any) (v *Variable, ref string, err error) {
+	path, namespace := splitNamespace(fmt.Sprint(query))
+	if listed, ok := query.(variableMeta); ok && listed.foreign {
+		namespace = listed.Namespace
+	}
+	if ref, err = r.reference(path, namespace); err != nil || path == "" {
 		return nil, "", err
 	}
-	path, _ = splitNamespace(fmt.Sprint(query))
-	v, err = r.variable(path)
-	return v, path, err
+	v, err = r.variable(ref)
+	return v, ref, err
 }
 
 func (r *rendering) nomadVarExists(query any) (bool, error) {
@@ -152,19 +161,36 @@ func (r *rendering) nomadVar(query any) (any, error) {
 
 func (r *rendering) nomadVarList(args []string, required bool) ([]variableMeta, error) {
 	query := strings.Join(args, "")
-	if err := r.checkNamespace(query); err != nil {
+	_, namespace := splitNamespace(query)
+	prefix, _, _ := strings.Cut(strings.TrimLeft(query, "/"), "@")
+	ref, err := r.reference(prefix, namespace)
+	if err != nil {
 		return nil, err
 	}
-	prefix, _, _ := strings.Cut(strings.TrimLeft(query, "/"), "@")
-	all, err := r.variables(prefix)
-	if err == nil && required && len(all) == 0 {
-		err = missingBelow(prefix)
+	refs := []string{ref}
+	if namespace == "*" {
+		refs = append(refs, varref.Join(varref.Others, prefix, ""))
 	}
-	out := make([]variableMeta, len(all))
-	for i := range all {
-		out[i] = metaOf(&all[i])
+
+	out := []variableMeta{}
+	for _, ref := range refs {
+		found, err := r.variables(ref)
+		if err != nil {
+			return nil, err
+		}
+		for i := range found {
+			meta := metaOf(&found[i])
+			meta.foreign = ref != prefix
+			out = append(out, meta)
+		}
 	}
-	return out, err
+	if required && len(out) == 0 {
+		return nil, missingBelow(ref)
+	}
+	if len(refs) > 1 {
+		slices.SortStableFunc(out, func(a, b variableMeta) int { return strings.Compare(a.Namespace, b.Namespace) })
+	}
+	return out, nil
 }
 
 // variableMeta is the metadata of a variable. It prints as the path.
@@ -173,6 +199,8 @@ type variableMeta struct {
 	CreateIndex, ModifyIndex uint64
 	CreateTime, ModifyTime   unixNanos
 	Items                    map[string]string `json:"-" yaml:"-" toml:"-"` // not in Nomad
+
+	foreign bool // it was listed in a namespace other than the job's
 }
 
 func metaOf(v *Variable) variableMeta {

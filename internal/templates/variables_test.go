@@ -98,7 +98,7 @@ func TestVariables(t *testing.T) {
 		`{{ with secret "kv/data/no" }}{{ end }}`:       "variable kv/no does not exist yet",
 		`{{ with secret "pki/issue" "cn=a" }}{{ end }}`: "secret with arguments writes to Vault",
 		`{{ secret "kv/app?version=7" }}`:               "variable kv/app has no version 7",
-		`{{ nomadVar "kv/app@other" }}`:                 `a job in namespace "shop" cannot read the variables of namespace "other"`,
+		`{{ nomadVar "kv/app@other" }}`:                 "variable kv/app@other does not exist yet",
 		`{{ safeLs "no" }}`:                             `a variable below "no" does not exist yet`,
 		`{{ safeTree "no" }}`:                           `a variable below "no" does not exist yet`,
 		`{{ nomadVarListSafe "no" }}`:                   `a variable below "no" does not exist yet`,

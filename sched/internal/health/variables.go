@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -72,13 +73,15 @@ func (o *overview) findStale(j *state.Job, g *state.TaskGroup) (d delivery) {
 // findProgress records when the delivery last advanced. Reports from failing allocations do not count as progress.
 func (o *overview) findProgress(j *state.Job, g *state.TaskGroup, d *delivery) {
 	for _, path := range d.paths {
+		path, namespace, _ := strings.Cut(path, "@")
+		namespace = cmp.Or(namespace, j.Namespace)
 		prefix, listed := strings.CutSuffix(path, "*")
 		if listed {
-			for v := range o.snap.Variables(j.Namespace, prefix) {
+			for v := range o.snap.Variables(namespace, prefix) {
 				d.progress = max(d.progress, v.ModifyTime)
 			}
 		}
-		if v := o.snap.Variable(j.Namespace, path); v != nil {
+		if v := o.snap.Variable(namespace, path); v != nil {
 			d.progress = max(d.progress, v.ModifyTime)
 		}
 	}

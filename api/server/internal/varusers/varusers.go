@@ -44,7 +44,7 @@ func countReaders(snap *state.Snapshot, j *state.Job, path string, modes map[str
 				continue
 			}
 			reported := slices.ContainsFunc(a.TaskStates.Map()[t.Name].Variables, covers)
-			if reported && version.ReadsVariable(g, t, path) || len(naming(t, path)) > 0 {
+			if reported && snap.TemplateAccess(version, g, t).Reads(j.Namespace, path) || len(naming(t, path)) > 0 {
 				reads = true
 				addModes(modes, t, path)
 			}

@@ -12,6 +12,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/cmd/drover/internal/nomadacl"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
 )
@@ -78,6 +79,7 @@ need no ACL token. Applying the policy again without --job detaches it.`,
 			if _, err := c.PutACLPolicy(ctx, p, api.WriteOptions{}); err != nil {
 				return err
 			}
+			warnAboutPolicy(ctx, a, c, p)
 			if jobACL != nil {
 				fmt.Fprintf(a.Out, "Saved policy %q. It applies to %s.\n", p.Name, describeJobACL(jobACL))
 				return nil
@@ -99,6 +101,16 @@ need no ACL token. Applying the policy again without --job detaches it.`,
 	cmd.Flags().StringVar(&workload.Group, "group", "", "with --job, only to the tasks of this `group`")
 	cmd.Flags().StringVar(&workload.Task, "task", "", "with --group, only to this `task`")
 	return cmd
+}
+
+// warnAboutPolicy prints where a policy that was just saved allows more than it would in Nomad.
+func warnAboutPolicy(ctx context.Context, a *cli.App, c *api.Client, p *state.ACLPolicy) {
+	if stored, _, err := c.ACLPolicy(ctx, p.Name, api.QueryOptions{}); err == nil { // an update keeps the semantics
+		p = &stored.ACLPolicy
+	}
+	for _, warning := range nomadacl.Warnings(p) {
+		fmt.Fprintln(a.Err, "Warning:", warning)
+	}
 }
 
 // jobACLOf returns the tasks that the flags select in a namespace, or nil if they select none.

@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/acl"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/nomadacl"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
 )
@@ -27,8 +29,8 @@ type nomadPolicy struct {
 
 // nomadRole is an ACL role in Nomad's format.
 type nomadRole struct {
-	Name, Description string
-	Policies          []struct{ Name string }
+	ID, Name, Description string
+	Policies              []struct{ Name string }
 }
 
 // addACLs adds the policies and roles, and returns the policies. A limited run adds only the policies that are attached
@@ -95,13 +97,13 @@ func (p *nomadPolicy) grantsVariable(namespace, path string) bool {
 }
 
 // policyName returns the name under which a policy is imported. A name that has a meaning in Drover gets a prefix: a
-// built-in policy grants other permissions, and the anonymous policy would open the cluster to everyone.
+// built-in policy grants other permissions, and the anonymous and catalog policies apply without a token.
 func (m *migration) policyName(ctx context.Context, name string, all []nomadPolicy) (string, error) {
 	stored, _, err := m.drover.ACLPolicy(ctx, name, api.QueryOptions{})
 	if err != nil && endsRun(ctx, err) { // the step reports other errors
 		return "", err
 	}
-	taken := name == state.PolicyAnonymous || err == nil && stored.BuiltIn
+	taken := name == state.PolicyAnonymous || name == acl.PolicyCatalog || err == nil && stored.BuiltIn
 	for taken {
 		name = "nomad-" + name
 		taken = slices.ContainsFunc(all, func(p nomadPolicy) bool { return p.Name == name })
@@ -115,10 +117,11 @@ func (m *migration) planPolicy(ctx context.Context, o *object, p *nomadPolicy) (
 	}
 	want := *p.parsed
 	want.Name, want.Description = m.policies[p.Name], p.Description
+	want.Semantics = state.SemanticsNomad
 	if p.JobACL != (state.JobACL{}) {
 		want.JobACL = &p.JobACL
 	}
-	if p.Name == state.PolicyAnonymous {
+	if p.Name == state.PolicyAnonymous || p.Name == acl.PolicyCatalog {
 		o.note("it is named %s in Drover, so requests without a token get no permissions from it", want.Name)
 	} else if want.Name != p.Name {
 		o.note("it is named %s in Drover, which has a built-in policy %s", want.Name, p.Name)
@@ -129,6 +132,10 @@ func (m *migration) planPolicy(ctx context.Context, o *object, p *nomadPolicy) (
 	if err := want.Validate(); err != nil {
 		return nil, err
 	}
+	for _, gain := range nomadacl.Gains(&want) {
+		o.note("%s", gain)
+	}
+
 	stored, _, err := m.drover.ACLPolicy(ctx, want.Name, api.QueryOptions{})
 	c := comparison{readErr: err}
 	if err == nil {
@@ -136,13 +143,14 @@ func (m *migration) planPolicy(ctx context.Context, o *object, p *nomadPolicy) (
 		c.same = sameJSON(stored.ACLPolicy, want)
 	}
 	return m.decide(o, c, func() error {
-		file := &state.ACLPolicy{Name: want.Name, Description: want.Description, Rules: p.Rules, JobACL: want.JobACL}
+		file := &state.ACLPolicy{Name: want.Name, Description: want.Description, Rules: p.Rules, JobACL: want.JobACL,
+			Semantics: want.Semantics}
 		return errOf(m.drover.PutACLPolicy(ctx, file, api.WriteOptions{}))
 	})
 }
 
 func (m *migration) planRole(ctx context.Context, o *object, r nomadRole) (func() error, error) {
-	want := &state.ACLRole{Name: r.Name, Description: r.Description}
+	want := &state.ACLRole{Name: r.Name, Description: r.Description, NomadID: r.ID}
 	var unusable error // a role must not grant more or less than in Nomad
 	for _, link := range r.Policies {
 		policy := m.byKey[objectKey{kindPolicy, "", link.Name}]
@@ -160,6 +168,9 @@ func (m *migration) planRole(ctx context.Context, o *object, r nomadRole) (func(
 	stored, _, err := m.drover.ACLRole(ctx, r.Name, api.QueryOptions{})
 	c := comparison{readErr: err, same: err == nil && stored.Description == want.Description &&
 		slices.Equal(slices.Sorted(slices.Values(stored.Policies)), slices.Sorted(slices.Values(want.Policies)))}
+	if c.same && stored.NomadID == "" && r.ID != "" { // adding the ID changes no permissions
+		c.same, c.blank = false, true
+	}
 	write, err := m.decide(o, c, func() error { return errOf(m.drover.PutACLRole(ctx, want, api.WriteOptions{})) })
 	if write == nil {
 		return nil, err
