@@ -2,10 +2,13 @@ package runtime
 
 import (
 	"context"
+	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/drover-io/drover/internal/netguard"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/state"
 )
 
 // tablePollInterval is how often a task looks for the service table of a node that has just started.
@@ -35,5 +38,32 @@ func (t *task) confineDownloads(ctx context.Context) (context.Context, error) {
 		cfg.Complete(t.a.stepInput(rec), &spec)
 		guard.NetNS, guard.ResolvConf = spec.NetNS, spec.ResolvConf
 	}
+
+	guard.CheckPort = func(to netip.AddrPort) error {
+		if to.Addr().IsLoopback() {
+			return t.a.r.checkLocalPort(rec.Alloc.Namespace, int(to.Port()))
+		}
+		return guard.Probe(to)
+	}
 	return netguard.NewContext(ctx, guard), nil
+}
+
+// checkLocalPort returns an error if a port of this node belongs to a protected allocation of another namespace.
+func (r *Runner) checkLocalPort(namespace string, port int) error {
+	hasPort := func(p state.AllocPort) bool { return p.HostPort == port }
+	for _, a := range r.activeAllocs() {
+		rec := a.record()
+		if rec.Alloc.Namespace == namespace || !slices.ContainsFunc(rec.Alloc.Ports, hasPort) {
+			continue
+		}
+
+		isolated := false
+		if table := r.cfg.Services(); table != nil && table.Isolation != nil {
+			_, isolated = table.Isolation.Pods[rec.Alloc.Namespace]
+		}
+		if isolated || len(rec.group().AllowFrom()) > 0 {
+			return netguard.ErrInternal
+		}
+	}
+	return nil
 }

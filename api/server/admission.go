@@ -151,7 +151,35 @@ func (c *call) downloadContext() context.Context {
 			guard.Nodes = append(guard.Nodes, ip)
 		}
 	}
+
+	guard.CheckPort = func(to netip.AddrPort) error {
+		if protectsPort(snap, c.opts.namespace, int(to.Port())) {
+			return netguard.ErrInternal
+		}
+		return nil
+	}
 	return netguard.NewContext(c.ctx, guard)
+}
+
+// protectsPort reports whether a host port on any node belongs to a protected allocation of another namespace.
+func protectsPort(snap *state.Snapshot, namespace string, port int) bool {
+	hasPort := func(p state.AllocPort) bool { return p.HostPort == port }
+	hasPolicy := func(j *state.Job) bool {
+		return slices.ContainsFunc(j.TaskGroups, func(g state.TaskGroup) bool { return len(g.AllowFrom()) > 0 })
+	}
+
+	for k := range snap.JobsOfAllocs() {
+		protected := snap.IsIsolated(k.Namespace) || slices.ContainsFunc(snap.JobVersions(k.Namespace, k.ID), hasPolicy)
+		if !protected || k.Namespace == namespace {
+			continue
+		}
+		for a := range snap.AllocsByJob(k.Namespace, k.ID) {
+			if !a.TerminalClient() && slices.ContainsFunc(a.Ports, hasPort) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // withoutRunFields removes the fields that make a submitted job a run of another one, whose identity its tasks would

@@ -26,6 +26,9 @@ type Guard struct {
 	// it needs no checks.
 	NetNS      string
 	ResolvConf string // for use in NetNS; "" means the node's
+
+	// CheckPort, if set, returns an error if a network policy protects a port that Exceptions.OnNodes allows.
+	CheckPort func(netip.AddrPort) error `json:"-"`
 }
 
 type contextKey struct{}
@@ -42,7 +45,7 @@ func FromContext(ctx context.Context) *Guard {
 }
 
 // check returns ErrInternal for a pod, a service, a loopback or link-local address, and a port of a node other than
-// those of the ingress. With nodesAllowed, it accepts all ports of nodes and of loopback addresses.
+// those of the ingress. With nodesAllowed, CheckPort decides on nodes and loopback addresses.
 func (g *Guard) check(to netip.AddrPort, nodesAllowed bool) error {
 	local, err := net.InterfaceAddrs()
 	if err != nil {
@@ -59,6 +62,10 @@ func (g *Guard) check(to netip.AddrPort, nodesAllowed bool) error {
 	unroutable := !ip.IsGlobalUnicast() && !ip.IsLoopback()
 	if g.Pods.Contains(ip) || unroutable || onlyForNodes && !nodesAllowed {
 		return ErrInternal
+	}
+
+	if onlyForNodes && g.CheckPort != nil {
+		return g.CheckPort(netip.AddrPortFrom(ip, to.Port()))
 	}
 	return nil
 }

@@ -56,10 +56,13 @@ func TestRedirectsAndProxies(t *testing.T) {
 
 func TestRegistriesOnNodes(t *testing.T) {
 	g := &Guard{Nodes: []netip.Addr{netip.MustParseAddr("198.51.100.1")}}
+	g.CheckPort = func(to netip.AddrPort) error { return map[uint16]error{6000: ErrInternal}[to.Port()] }
 	for _, tt := range []struct {
 		host, resolved string
 		want           error
 	}{
+		{"localhost:6000", "127.0.0.1:6000", ErrInternal},
+		{"registry.test:6000", "198.51.100.1:6000", ErrInternal},
 		{"localhost:5000", "[::1]:5000", nil},
 		{"registry.test:5000", "198.51.100.1:5000", nil},
 		{"registry.test:5000", "127.0.0.1:5000", ErrInternal},

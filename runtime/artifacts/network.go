@@ -42,11 +42,7 @@ func usesPodNetwork(g *netguard.Guard) bool {
 // joinNetwork moves the calling thread into a network namespace, and replaces the DNS configuration in its private
 // mount namespace.
 func joinNetwork(netNS, resolvConf string) error {
-	ns, err := os.Open(netNS)
-	if err == nil {
-		err = errors.Join(unix.Setns(int(ns.Fd()), unix.CLONE_NEWNET), ns.Close())
-	}
-	if err != nil {
+	if err := netguard.Join(netNS); err != nil {
 		return fmt.Errorf("join the allocation's network: %w", err)
 	}
 	if resolvConf == "" {
@@ -54,7 +50,7 @@ func joinNetwork(netNS, resolvConf string) error {
 	}
 
 	const name = "resolv.conf"
-	err = errors.Join(os.WriteFile(name, []byte(resolvConf), 0o644), os.Chmod(name, 0o644))
+	err := errors.Join(os.WriteFile(name, []byte(resolvConf), 0o644), os.Chmod(name, 0o644))
 	if err == nil {
 		err = unix.Mount(name, "/etc/resolv.conf", "", unix.MS_BIND, "")
 	}
