@@ -24,7 +24,7 @@ func (c *RoutingCache) Routing(s *Snapshot, lent Lent) (r *Routing, outdated []S
 	if len(c.obstacles) == 0 {
 		c.ports = nil
 	} else if s.portsChangedSince(c.ports.snap.Index()) {
-		c.ports = s.portUsers(c.ports)
+		c.ports = s.portUsers()
 		for q, before := range c.obstacles {
 			gone := s.ServiceName(q.service.Namespace, q.service.Name) == nil
 			if gone || c.ports.obstacle(q.service.Namespace, q.since, q.use) != before {
@@ -55,7 +55,7 @@ func (s *Snapshot) portsChangedSince(index uint64) bool {
 
 func (c *RoutingCache) obstacle(s *Snapshot, q portQuery) obstacle {
 	if c.ports == nil {
-		c.ports, c.obstacles = s.portUsers(nil), map[portQuery]obstacle{}
+		c.ports, c.obstacles = s.portUsers(), map[portQuery]obstacle{}
 	}
 	c.obstacles[q] = c.ports.obstacle(q.service.Namespace, q.since, q.use)
 	return c.obstacles[q]

@@ -134,7 +134,7 @@ func (s *Snapshot) IngressWarnings(j *Job) (out []string) {
 	if s.usesProxy(j) {
 		r.lent = s.Lent()
 		r.lent.add(j.Namespace, j.middlewareTags(s.meta.Ingress, func(def *Service) []string { return def.Tags }))
-		out = append(out, r.routeWarnings(j)...)
+		out = slices.Concat(out, r.routeWarnings(j), s.interceptionWarnings(j))
 		for _, port := range s.TakenWebPorts(j.Namespace) {
 			out = append(out, "ingress: "+port)
 		}

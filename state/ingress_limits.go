@@ -2,7 +2,9 @@ package state
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -12,6 +14,9 @@ import (
 
 // RouteShare limits the routes of a namespace for which HasShares is true. From level 5 on.
 const RouteShare = 5000
+
+// RouteBytesShare limits the size of those routes, which every node holds in memory.
+const RouteBytesShare = 16 << 20
 
 const (
 	// The limits on a job's services after interpolation, which can multiply their size.
@@ -104,6 +109,59 @@ func (s *Snapshot) checkRouteShare(j *Job, incoming map[JobKey]*Job) error {
 	}
 	return fmt.Errorf("register job %q: ingress: namespace %q would have %d routes, and its share is %d; "+
 		"stop jobs, or combine routers: %w", j.ID, j.Namespace, total, RouteShare, ErrConflict)
+}
+
+// UsesRouteShare reports whether a job has routes or middlewares that count against a share of its namespace.
+func (s *Snapshot) UsesRouteShare(j *Job) bool {
+	if !s.HasShares(j.Namespace) {
+		return false
+	}
+	written := func(def *Service) []string { return def.Tags }
+	return j.routeCount() > 0 || len(j.middlewareTags(s.meta.Ingress, written)) > 0 || s.usesProxy(j)
+}
+
+// RouteBytes estimates the size of a namespace's routes with their middlewares. It stops counting beyond limit.
+func (r *Routing) RouteBytes(namespace string, limit int) (n int) {
+	for j := range r.snap.JobsByPrefix(namespace, "") {
+		if j.Stop || j.ParentID != "" {
+			continue
+		}
+
+		j.eachService(func(g *TaskGroup, def *Service) {
+			if n > limit {
+				return
+			}
+			if def.Ingress != nil {
+				encoded, _ := json.Marshal(def.Ingress.routes(0)) // never fails
+				n += len(encoded)
+			}
+
+			c := r.tagContext(j, new(false))
+			available := *c.budget
+			for _, tags := range [][]string{def.Tags, def.CanaryTags} {
+				c.routes(def.Name, withPlaceholders(j.interpolateTags(g, def, tags)))
+			}
+			n += int(available - max(0, *c.budget))
+		})
+	}
+	return n
+}
+
+// CheckRouteBytes returns an error if a namespace's routes exceed RouteBytesShare in next, and are larger than in s.
+// Like CheckRouters, it reads too much to be part of applying a registration.
+func (s *Snapshot) CheckRouteBytes(next *Snapshot, namespace string) error {
+	after := next.Routing(next.Lent(), nil)
+	if after.RouteBytes(namespace, RouteBytesShare) <= RouteBytesShare {
+		return nil
+	}
+
+	before := s.Routing(s.Lent(), nil).RouteBytes(namespace, math.MaxInt)
+	if before > RouteBytesShare && after.RouteBytes(namespace, before) <= before {
+		return nil
+	}
+	return fmt.Errorf("ingress: the routes of namespace %q would exceed its share of %d MiB, in which a middleware "+
+		"counts once for each router; stop jobs, combine routers, or shorten middlewares: %w",
+		namespace, RouteBytesShare>>20, ErrConflict)
 }
 
 // tagCost rejects services whose routes would take long to derive.

@@ -91,3 +91,17 @@ func TestRouteShare(t *testing.T) {
 	h.job(site("shop", "more", numbered(101, "urlprefix-/%d")...))
 	h.wantDenied(withRule("shop", "last", "Host(`a.test`)"), "would have 5002 routes, and its share is 5000")
 }
+
+func TestIdleRunsAddNoRoutes(t *testing.T) {
+	h := newTestStore(t).raise()
+	j := site("shop", "report", "urlprefix-report.test/")
+	h.job(j)
+	want := len(h.snap().IngressRoutes())
+
+	run := site("shop", "report", "urlprefix-report.test/")
+	run.ID, run.ParentID = "report/dispatch-1", j.ID
+	h.job(run)
+	if got := len(h.snap().IngressRoutes()); got != want {
+		t.Errorf("got %d routes, want %d", got, want)
+	}
+}

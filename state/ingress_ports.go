@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 
@@ -109,6 +110,11 @@ type portUsers struct {
 	snap   *Snapshot
 	owners *HostOwners
 	since  map[int]map[portUser]uint64 // by port: the CreateIndex of each user's oldest job
+}
+
+// portUseCache holds the results of Job.portUses for one configuration. It is immutable.
+type portUseCache struct {
+	config *IngressConfig
 	byJob  map[*Job][]portUse
 }
 
@@ -117,10 +123,10 @@ type portUser struct {
 	kind      useKind
 }
 
-// portUsers reads the routes of all jobs, except those that previous has read. previous may be nil. A stopped job
-// counts because it keeps its host names, but its catch-all routers do not.
-func (s *Snapshot) portUsers(previous *portUsers) *portUsers {
-	p := &portUsers{snap: s, since: map[int]map[portUser]uint64{}, byJob: map[*Job][]portUse{}}
+// portUsers reads the routes of all jobs, except those that the previous call has read. A stopped job counts because it
+// keeps its host names, but its catch-all routers do not.
+func (s *Snapshot) portUsers() *portUsers {
+	p := &portUsers{snap: s, since: map[int]map[portUser]uint64{}}
 	names := []string{portName(httpPort), portName(httpsPort)}
 	for _, port := range s.meta.Ingress.Ports() {
 		names = append(names, portName(port))
@@ -128,19 +134,22 @@ func (s *Snapshot) portUsers(previous *portUsers) *portUsers {
 	p.owners, _ = s.ownersOf("", names)
 
 	var cached map[*Job][]portUse
-	if previous != nil && previous.snap.meta.Ingress == s.meta.Ingress {
+	if previous := s.portUses.Load(); previous != nil && previous.config == s.meta.Ingress {
 		cached = previous.byJob
 	}
+
+	byJob := make(map[*Job][]portUse, len(cached))
 	for j := range s.Jobs() {
 		for _, version := range s.versionsInUse(j) {
 			uses, known := cached[version]
 			if !known {
 				uses = version.portUses(s.meta.Ingress)
 			}
-			p.byJob[version] = uses
+			byJob[version] = uses
 			p.add(j, uses)
 		}
 	}
+	s.portUses.Store(&portUseCache{s.meta.Ingress, byJob})
 	return p
 }
 
@@ -198,6 +207,9 @@ const (
 	portShared
 )
 
+// newRouter stands for the CreateIndex of a router that is not yet stored.
+const newRouter = math.MaxUint64
+
 // obstacle returns what keeps a catch-all router from a port. since is the CreateIndex of its job.
 func (p *portUsers) obstacle(namespace string, since uint64, use portUse) obstacle {
 	owner := p.owners.OfPort(use.port)
@@ -210,8 +222,13 @@ func (p *portUsers) obstacle(namespace string, since uint64, use portUse) obstac
 		return portNotAllowed
 	}
 
+	// Any team can add a route on a default port, which must not turn off the operator's router.
+	keepsPort := namespace == NamespaceDefault && since != newRouter
 	for other, otherSince := range p.since[use.port] {
-		yields := other.kind.isCatchAll() && (len(owner.Namespaces) > 0 || otherSince > since)
+		yields := keepsPort
+		if other.kind.isCatchAll() {
+			yields = len(owner.Namespaces) > 0 || otherSince > since
+		}
 		if other.namespace != namespace && use.kind.intercepts(other.kind) && !yields {
 			return portShared
 		}
@@ -230,7 +247,11 @@ func (p *portUsers) reservedAgainst(namespace string, use portUse) bool {
 	if p.isAssigned(use.port) {
 		return !p.owners.OfPort(use.port).Allows(namespace)
 	}
+	return p.isIntercepted(namespace, use)
+}
 
+// isIntercepted reports whether an active catch-all router of another namespace can receive a route's traffic.
+func (p *portUsers) isIntercepted(namespace string, use portUse) bool {
 	for other, since := range p.since[use.port] {
 		competes := other.namespace != namespace && other.kind.intercepts(use.kind)
 		if competes && p.obstacle(other.namespace, since, portUse{use.port, other.kind}) == noObstacle {
@@ -254,20 +275,35 @@ func (s *Snapshot) CheckRouters(j *Job) error {
 		return nil
 	}
 
-	users := s.portUsers(nil)
+	users := s.portUsers()
 	for _, use := range uses {
 		var reason string
+		keepsPort := use.kind.isCatchAll() && j.Namespace == NamespaceDefault
 		switch {
 		case use.kind.isCatchAll() && !users.mayTake(j.Namespace, use.port):
 			reason = s.explainObstacle(portNotAllowed, j.Namespace, use.port)
 		case users.reservedAgainst(j.Namespace, use):
 			reason = portName(use.port) + " belongs to another namespace; choose another entry point"
+		case keepsPort && users.obstacle(j.Namespace, newRouter, use) == portShared:
+			reason = s.explainObstacle(portShared, j.Namespace, use.port)
 		default:
 			continue
 		}
 		return fmt.Errorf("register job %q: ingress: %s: %w", j.ID, reason, ErrConflict)
 	}
 	return nil
+}
+
+// interceptionWarnings returns a warning for each port that a job shares with another namespace's catch-all router.
+func (s *Snapshot) interceptionWarnings(j *Job) (out []string) {
+	users := s.portUsers()
+	for _, use := range j.portUses(s.meta.Ingress) {
+		if !use.kind.isCatchAll() && users.isIntercepted(j.Namespace, use) {
+			out = append(out, fmt.Sprintf("ingress: another namespace has a router without a host on port %d, which "+
+				"can receive connections that start idle or name no known host", use.port))
+		}
+	}
+	return out
 }
 
 // explainObstacle describes portNotAllowed or portShared.

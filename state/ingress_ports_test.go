@@ -91,3 +91,33 @@ func TestRoutersFollowNamespaceRules(t *testing.T) {
 	}
 	wantRefused(withRule("shop", "x", "Host(`x.test`)", "traefik.http.routers.r.entrypoints=db"), "belongs to another")
 }
+
+func TestTeamCannotTurnOffOperatorsRouter(t *testing.T) {
+	h := newTestStore(t).raise()
+	h.job(site("shop", "site"))
+	h.job(tcpRouter(NamespaceDefault, anyConnection, "tls=true"))
+	routed := withRule("shop", "site", "Host(`shop.test`)")
+	h.job(routed)
+
+	if h.entries(NamespaceDefault, "tcp") == "" {
+		t.Error("the operator's router is inactive")
+	}
+	if got := fmt.Sprint(h.snap().IngressWarnings(routed)); !strings.Contains(got, "without a host on port 443") {
+		t.Errorf("the team's warnings are %s", got)
+	}
+	added := tcpRouter(NamespaceDefault, anyConnection, "entrypoints=web")
+	if err := h.snap().CheckRouters(added); !errors.Is(err, ErrConflict) {
+		t.Errorf("a new router on the team's port: got %v, want a conflict", err)
+	}
+}
+
+func TestCheckRoutersParsesOtherJobsOnce(t *testing.T) {
+	const routers = 400
+	h := newTestStore(t).raise()
+	h.job(site("shop", "many", numbered(routers, "urlprefix-/%d")...))
+
+	j := tcpRouter("bank", anyConnection, "entrypoints=web")
+	if got := testing.AllocsPerRun(3, func() { _ = h.snap().CheckRouters(j) }); got > 2*routers {
+		t.Errorf("a check allocates %v times", got)
+	}
+}

@@ -79,7 +79,7 @@ func (s serviceRoutes) split() (own []Route, others map[string][]Route) {
 // allocations.
 func (r *Routing) routes(row *ServiceName, offers []Offer) (out serviceRoutes) {
 	for _, id := range row.Jobs {
-		if j := r.snap.Job(row.Namespace, id); j != nil && !j.Stop {
+		if j := r.snap.Job(row.Namespace, id); j != nil && !j.Stop && !r.isIdleRun(j, offers) {
 			r.effectiveRoutes(&out, j, row.Name, offers)
 		}
 	}
@@ -113,6 +113,13 @@ func (r *Routing) routes(row *ServiceName, offers []Offer) (out serviceRoutes) {
 	slices.Sort(out.ignored)
 	out.ignored = slices.Compact(out.ignored)
 	return out
+}
+
+// isIdleRun reports whether a job is a run that has none of the offers. It would only repeat the routes of its parent,
+// and no quota limits the number of such runs.
+func (r *Routing) isIdleRun(j *Job, offers []Offer) bool {
+	isOwn := func(o Offer) bool { return o.JobID == j.ID }
+	return j.ParentID != "" && !r.rules.level4 && !slices.ContainsFunc(offers, isOwn)
 }
 
 func (r *Routing) tagContext(j *Job, refers *bool) tagContext {

@@ -4,6 +4,7 @@ import (
 	"iter"
 	"strings"
 	"sync"
+	"sync/atomic"
 )
 
 // Snapshot is an immutable view of all tables at one Raft index. Any goroutine may read it without locking and keep it
@@ -27,6 +28,8 @@ type Snapshot struct {
 	unplanned     unplannedChanges
 	shapes        *shapeCache // shared by all snapshots
 	cloning       *sync.Mutex // held while cloning, because copying a tree writes to the original
+
+	portUses *atomic.Pointer[portUseCache] // shared by all snapshots
 }
 
 func newSnapshot() *Snapshot {
@@ -38,6 +41,7 @@ func newSnapshot() *Snapshot {
 		unplanned:     newUnplannedChanges(),
 		shapes:        new(shapeCache),
 		cloning:       new(sync.Mutex),
+		portUses:      new(atomic.Pointer[portUseCache]),
 	}
 	s.bindTables()
 	return s

@@ -29,7 +29,6 @@ func putNamespace(x *exchange) (any, error) {
 		return nil, err
 	}
 	n.Ingress = cmp.Or(n.Ingress, stored.Ingress)
-	n.Isolated = n.Isolated || stored.Isolated
 	if old := stored.Capabilities; old != nil && (old.StaticPorts != nil || old.MaxPriority > 0 ||
 		old.DisableHostAccess) {
 		c := cmp.Or(n.Capabilities, &state.NamespaceCapabilities{})

@@ -40,6 +40,12 @@ func propose[T any](c *call, cmd state.Command) (T, error) {
 		return zero, err
 	}
 
+	release, err := c.admitRoutes(cmd)
+	defer release()
+	if err != nil {
+		return zero, err
+	}
+
 	value, index, err := c.s.b.Writer.Propose(c.ctx, c.withActor(cmd))
 	if err != nil {
 		return zero, err
@@ -209,7 +215,8 @@ func planJob(c *call, req *planEnvelope) (*api.JobPlanResponse, error) {
 	if err := snap.CheckNamespace(job); err != nil {
 		return nil, err
 	}
-	if err := snap.CheckIngress(job); err != nil {
+	cmd := state.RegisterJob{Job: job, Time: c.s.b.Now()}
+	if err := errs.First(snap.CheckIngress(job), checkRoutes(snap, cmd, routedJobs(snap, cmd))); err != nil {
 		return nil, err
 	}
 	pins, err := pinImages(snap, job, req.Pin)

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"slices"
@@ -85,6 +86,15 @@ func putNamespace(c *call, n *state.Namespace) (*api.WriteResponse, error) {
 	}
 	if err := n.Validate(); err != nil {
 		return nil, api.NewError(api.CodeInvalid, "", "namespace %q: %s", n.Name, err)
+	}
+
+	// Clients that do not know the setting must not turn it off.
+	var sent struct{ Isolated *bool }
+	if err := decodeLenient(bytes.TrimPrefix(c.body, []byte("\ufeff")), &sent); err != nil {
+		return nil, err
+	}
+	if sent.Isolated == nil {
+		n.Isolated = c.s.b.State.Snapshot().IsIsolated(n.Name)
 	}
 	return c.commit(state.PutNamespace{RequestID: c.requestID, Namespace: n, Time: c.s.b.Now()})
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/drover-io/drover/api/acl"
 	"github.com/drover-io/drover/api/server/internal/csiapi"
 	"github.com/drover-io/drover/identity"
+	"github.com/drover-io/drover/internal/keylock"
 	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
@@ -45,6 +46,7 @@ type Server struct {
 	taskConns            gate
 	signing              identity.Keys
 	firstSigningKey      chan struct{} // capacity 1; held while the cluster's first signing key is created
+	routeChanges         keylock.Set   // by namespace; see admitRoutes
 	handshakes           handshakes
 	uploads              limit.Queue[upload]
 	limitedLog           limit.Log            // rate-limits log entries that clients can trigger

@@ -44,3 +44,35 @@ func TestHeldRequestsAreShared(t *testing.T) {
 		}
 	}
 }
+
+// connFrom is a connection that has only a remote address.
+type connFrom struct {
+	net.Conn
+	ip netip.Addr
+}
+
+func (c connFrom) RemoteAddr() net.Addr { return &net.TCPAddr{IP: c.ip.AsSlice(), Port: 1} }
+
+func TestConnectionsAreShared(t *testing.T) {
+	pod := func(slot byte) connFrom { return connFrom{ip: netip.AddrFrom4([4]byte{10, 64, 2, slot})} }
+	l := &listener{proxy: newSite(t).proxy}
+	l.proxy.SetMaxConnsPerClient(maxConnsPerNamespace - 1)
+	l.proxy.SetPods(map[netip.Addr]string{pod(1).ip: "shop", pod(2).ip: "shop", pod(3).ip: "bank"})
+
+	release, opened := l.admit(pod(1)), 1
+	for l.admit(pod(byte(1+opened%2))) != nil {
+		opened++
+	}
+	report := l.proxy.LimitsReached()["ingress connections"]
+	if opened != maxConnsPerNamespace || !strings.Contains(report, "a namespace has its share") {
+		t.Errorf("the namespace opened %d connections, and the report is %q", opened, report)
+	}
+
+	if l.admit(pod(3)) == nil {
+		t.Error("another namespace is refused")
+	}
+	release()
+	if l.admit(pod(2)) == nil {
+		t.Error("a closed connection still counts")
+	}
+}

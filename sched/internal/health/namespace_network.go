@@ -33,19 +33,31 @@ func (o *overview) checkNamespaceNetworks() {
 			o.warn(p)
 		}
 
-		if !o.snap.HasShares(n.Name) {
-			continue
-		}
-		if used := o.snap.RouteCount(n.Name); used >= state.RouteShare*9/10 {
-			p.Kind, p.What = state.ProblemService, "namespace is running out of routes"
-			p.Why = fmt.Sprintf("It has %d routes. Jobs that exceed its share of %d are rejected.",
-				used, state.RouteShare)
+		if usage := o.highRouteUsage(n.Name); usage != "" {
+			p.Kind, p.What, p.Why = state.ProblemService, "namespace is running out of routes", usage
 			p.Suggestions = []state.Suggested{
 				{Text: "List the routes", Command: suggest.Command("ingress list", n.Name)},
 			}
 			o.warn(p)
 		}
 	}
+}
+
+// highRouteUsage describes the share of routes that a namespace has nearly used, or returns "".
+func (o *overview) highRouteUsage(namespace string) string {
+	const manyRoutes, manyBytes = state.RouteShare * 9 / 10, state.RouteBytesShare * 3 / 4
+	if !o.snap.HasShares(namespace) {
+		return ""
+	}
+
+	if used := o.snap.RouteCount(namespace); used >= manyRoutes {
+		return fmt.Sprintf("It has %d routes. Jobs that exceed its share of %d are rejected.", used, state.RouteShare)
+	}
+	if o.snap.Routing(o.sharedMiddlewares(), nil).RouteBytes(namespace, manyBytes) > manyBytes {
+		return fmt.Sprintf("Its routes take more than %d MiB. Jobs that exceed its share of %d MiB are rejected.",
+			manyBytes>>20, state.RouteBytesShare>>20)
+	}
+	return ""
 }
 
 // addOverLimit reports the hosts for which a namespace has no certificate left.
