@@ -1,6 +1,10 @@
 package jobspecs
 
-import "github.com/drover-io/drover/jobspecs/internal/hclfuncs"
+import (
+	"github.com/hashicorp/hcl/v2"
+
+	"github.com/drover-io/drover/jobspecs/internal/hclfuncs"
+)
 
 // Limits of a job file. Each is checked before the work that it limits.
 const (
@@ -22,3 +26,30 @@ const (
 	MaxRegexpPattern = hclfuncs.MaxRegexpPattern // bytes of a regular expression
 	MaxFormatWidth   = hclfuncs.MaxFormatWidth   // width or precision of a format verb
 )
+
+const (
+	// maxChildren limits the blocks directly inside one block. The limits of their kinds add up to less.
+	maxChildren = 2000
+	// maxHints limits the unknown names of a job for which a similar name is searched.
+	maxHints = 1000
+	// maxPatternCost limits the regular expressions, and their ranges, that are parsed to report exact positions.
+	maxPatternCost = 50
+)
+
+// abort reports a limit whose excess would make further work on the job expensive.
+func (c *collector) abort(at hcl.Range, format string, args ...any) {
+	if !c.aborted {
+		c.extraErrorf(at, format, args...)
+	}
+	c.aborted = true
+}
+
+// grow counts bytes that the built job will have, and reports whether it can still fit. Inherited text is repeated in
+// every task, so a job can be thousands of times larger than its file.
+func (c *collector) grow(at hcl.Range, bytes int) bool {
+	c.inherited += bytes
+	if c.inherited > MaxJob {
+		c.abort(at, "the job is larger than %d bytes with all defaults filled in", MaxJob)
+	}
+	return !c.aborted
+}

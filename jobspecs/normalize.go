@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"regexp"
+	"regexp/syntax"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,6 +28,10 @@ func (c *collector) normalize(job *node) {
 		job.attrs["name"] = attr{value: job.label, at: job.at}
 	}
 	c.wrapTasks(job)
+	c.limitCounts(job)
+	if c.aborted {
+		return
+	}
 	c.dropIneffectiveInJob(job)
 	c.placement(job)
 	groups := job.all("group")
@@ -113,21 +117,28 @@ func (c *collector) migrateDisk(g *node) {
 	d.attrs["sticky"] = d.attrs["migrate"]
 }
 
-// checkCounts rejects missing or excessive groups and tasks before a large job is built.
+// limitCounts rejects excessive groups and tasks before each gets its defaults.
+func (c *collector) limitCounts(job *node) {
+	groups := job.all("group")
+	if len(groups) > MaxGroups {
+		c.abort(groups[MaxGroups].at, "%s has %d groups; the limit is %d", job.title(), len(groups), MaxGroups)
+	}
+	for _, g := range groups {
+		if tasks := g.all("task"); len(tasks) > MaxTasks {
+			c.abort(tasks[MaxTasks].at, "%s has %d tasks; the limit is %d", g.title(), len(tasks), MaxTasks)
+		}
+	}
+}
+
+// checkCounts rejects missing groups, tasks and required attributes.
 func (c *collector) checkCounts(job *node, groups []*node) {
 	if len(groups) == 0 && !job.incomplete {
 		c.extraErrorf(job.at, "%s has no group and no task", job.title())
-	}
-	if len(groups) > MaxGroups {
-		c.errorf(groups[MaxGroups].at, "%s has %d groups; the limit is %d", job.title(), len(groups), MaxGroups)
 	}
 	for _, g := range groups {
 		tasks := g.all("task")
 		if len(tasks) == 0 && !g.incomplete {
 			c.extraErrorf(g.at, "%s has no task", g.title())
-		}
-		if len(tasks) > MaxTasks {
-			c.errorf(tasks[MaxTasks].at, "%s has %d tasks; the limit is %d", g.title(), len(tasks), MaxTasks)
 		}
 		for _, t := range tasks {
 			c.checkRequired(t)
@@ -362,14 +373,14 @@ func (c *collector) checkCondition(k, parent *node) {
 	case !k.has("value") && !distinct || value == "" && strings.HasPrefix(op, "set_"):
 		c.errorf(k.at, "the %s has no value", k.Name())
 	case !strings.Contains(value, "${"): // interpolated values are known only on the node
-		if problem := checkOperand(op, value); problem != "" {
+		if problem := c.checkOperand(op, value); problem != "" {
 			c.errorf(k.attrs["value"].at, "%s", problem)
 		}
 	}
 }
 
 // checkOperand returns the problem with a constraint's value, or "".
-func checkOperand(op, value string) string {
+func (c *collector) checkOperand(op, value string) string {
 	switch op {
 	case "distinct_property":
 		if n, err := strconv.Atoi(value); value != "" && (err != nil || n < 1) {
@@ -383,7 +394,11 @@ func checkOperand(op, value string) string {
 		if len(value) > MaxRegexpPattern {
 			return fmt.Sprintf("the regular expression is %d bytes; the limit is %d", len(value), MaxRegexpPattern)
 		}
-		if _, err := regexp.Compile(value); err != nil {
+		if c.patternCost > maxPatternCost { // state.Job.Validate limits their cost before it compiles them
+			return ""
+		}
+		c.patternCost += 1 + strings.Count(value, "-")
+		if _, err := syntax.Parse(value, syntax.Perl); err != nil {
 			return fmt.Sprintf("invalid regular expression: %v", err)
 		}
 	}

@@ -119,8 +119,10 @@ func (c *collector) apiJob(v *jsonValue, text []byte) *node {
 // finish turns a tree into a job.
 func (c *collector) finish(n *node) (*state.Job, Diagnostics) {
 	var j *state.Job
-	if n != nil {
+	if n != nil && !c.aborted {
 		c.normalize(n)
+	}
+	if n != nil && !c.aborted {
 		j = c.build(n)
 	}
 	return j, c.diagnostics()

@@ -19,7 +19,8 @@ import (
 // jsonReader reads a job in the API's JSON format into a tree of nodes, using the JSON names in the field table.
 type jsonReader struct {
 	*collector
-	src []byte
+	src     []byte
+	objects int
 }
 
 // job reads a job, either bare or wrapped as {"Job": …}. It returns nil after an error.
@@ -55,6 +56,12 @@ func (r *jsonReader) node(s *schema, v *jsonValue, path string) *node {
 			values.Describe(v.value()))
 		return nil
 	}
+	r.objects++
+	if r.objects > MaxBlocks {
+		r.abort(v.at, "the job has more than %d blocks", MaxBlocks)
+		return nil
+	}
+
 	at := v.at
 	at.End.Byte = at.Start.Byte + 1
 	n := newNode(s, "", at)
@@ -85,7 +92,12 @@ func (r *jsonReader) node(s *schema, v *jsonValue, path string) *node {
 // unknown reports a member that the schema does not have. Programs write every field that they know, so one that is
 // unset is ignored: it comes from a newer release of Nomad. It gets a warning if it may be a misspelling.
 func (r *jsonReader) unknown(s *schema, m member, path string) {
-	hint := didYouMean(m.name, slices.Sorted(maps.Keys(s.members)))
+	hint := ""
+	if r.hints < maxHints {
+		r.hints++
+		hint = didYouMean(m.name, slices.Sorted(maps.Keys(s.members)))
+	}
+
 	switch {
 	case r.handwritten || !isUnset(m.value):
 		r.errorf(m.nameAt, "unknown name %s%s%s", path, m.name, hint)
@@ -166,8 +178,7 @@ func (r *jsonReader) blocks(n *node, s *schema, m member, path string) {
 		return
 	}
 	for i, e := range m.value.list {
-		if len(n.children) >= MaxBlocks {
-			r.errorf(e.at, "the job has more than %d blocks", MaxBlocks)
+		if r.aborted {
 			return
 		}
 		at := fmt.Sprintf("%s[%d]", path, i)
@@ -182,11 +193,10 @@ func (r *jsonReader) byLabel(n *node, s *schema, m member, path string) {
 		return
 	}
 	for _, e := range m.value.members {
-		if len(n.children) >= MaxBlocks {
-			r.errorf(e.nameAt, "the job has more than %d blocks", MaxBlocks)
+		if r.aborted {
 			return
 		}
-		at := path + "." + e.name
+		at := path + "." + values.Truncate(e.name)
 		child := r.node(s, e.value, at+".")
 		if child != nil {
 			child.label = e.name

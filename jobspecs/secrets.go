@@ -13,9 +13,16 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
+// secretBytes is less than the size of the templates of any secret.
+const secretBytes = 200
+
 // secretFiles converts the secret blocks of a task, its group and its job to templates. Each secret yields one template
 // for its JSON file, and one for ${secret.LABEL.ITEM} and its environment variables.
 func (c *collector) secretFiles(task, job, group *node) {
+	if c.aborted {
+		return
+	}
+
 	all := map[string]*node{}
 	for _, at := range []*node{job, group, task} { // the innermost block with a label wins
 		for _, s := range at.all("secret") {
@@ -24,6 +31,9 @@ func (c *collector) secretFiles(task, job, group *node) {
 	}
 	for _, label := range slices.Sorted(maps.Keys(all)) {
 		s := all[label]
+		if !c.grow(s.at, secretBytes+len(label)+len(s.str("path"))) {
+			return
+		}
 		c.checkRequired(s)
 		path := s.attrs["path"]
 		if path.invalid || !s.has("path") {
@@ -36,6 +46,9 @@ func (c *collector) secretFiles(task, job, group *node) {
 			state.SecretPrefix, s.label)
 		names, _ := values.Map(s.attrs["env"].value) // already converted, or absent
 		for _, name := range slices.Sorted(maps.Keys(names)) {
+			if !c.grow(s.at, len(name)+len(read)+len(names[name])) {
+				return
+			}
 			fmt.Fprintf(&env, "%s={{ index (%s) %q | toJSON }}\n", name, read, names[name])
 		}
 		c.secretFile(task, s, "."+s.label+".env", env.String(), true)
@@ -92,6 +105,10 @@ func RequiredVariables(j *state.Job) []RequiredVariable {
 }
 
 func taskRequirements(j *state.Job, g *state.TaskGroup, t *state.Task) (all []RequiredVariable) {
+	if len(t.Templates) == 0 {
+		return nil
+	}
+
 	env := j.StaticEnv(g, t)
 	if j.Periodic != nil || j.ParameterizedJob != nil { // tasks run in child jobs, which have their own names and meta
 		maps.DeleteFunc(env, func(name, _ string) bool {

@@ -15,6 +15,13 @@ import (
 // maxServiceName is the maximum length of a DNS label.
 const maxServiceName = 63
 
+const (
+	// maxRepeatedName limits the names that are copied into each service and check. Validation allows far less.
+	maxRepeatedName = 1024
+	// serviceBytes is less than the size of any service.
+	serviceBytes = 40
+)
+
 // services normalizes the services of all groups and tasks. It fills in default names and copies service-level settings
 // to the checks.
 func (c *collector) services(job *node, groups []*node) {
@@ -36,6 +43,14 @@ func (c *collector) service(s, job *node, group, task string) {
 		c.warnf(s.attrs["provider"].at,
 			"the service is registered in Drover's own service discovery, which also serves Consul's catalog API")
 	}
+	longest := max(len(job.str("id")), len(job.str("name")), len(job.str("namespace")), len(group), len(task))
+	if longest > maxRepeatedName || len(s.str("name")) > maxRepeatedName {
+		c.abort(s.at, "the name of the service, or of its job, group or task, is longer than %d bytes", maxRepeatedName)
+	}
+	if !c.grow(s.at, serviceBytes) {
+		return
+	}
+
 	base := strings.Trim(job.str("id")+"-"+group+"-"+task, "-")
 	names := serviceNameReplacer(job, group, task, base)
 	if name := s.attrs["name"]; name.value == nil && !name.invalid || name.value == "" {
@@ -56,7 +71,7 @@ func (c *collector) service(s, job *node, group, task string) {
 		if !k.has("on_update") {
 			k.attrs["on_update"] = s.attrs["on_update"]
 		}
-		if k.str("name") == "" {
+		if k.str("name") == "" && c.grow(k.at, len(s.str("name"))) {
 			// This default is stored in jobs. If it changed, running an unchanged file would create a new version.
 			name := fmt.Sprintf("service: %q check", s.str("name"))
 			seen[name]++

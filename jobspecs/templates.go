@@ -26,7 +26,7 @@ func (c *collector) templates(task *node) {
 		}
 		data := t.attrs["data"]
 		text, _ := data.value.(string)
-		if data.invalid || text == "" {
+		if data.invalid || text == "" || len(c.errors) >= MaxDiagnostics {
 			continue
 		}
 		for _, p := range templates.Check(templates.Template{Text: text, Left: t.str("left_delimiter"),

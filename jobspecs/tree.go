@@ -96,9 +96,17 @@ func (n *node) has(name string) bool {
 // adopt adds a nested block to n. It rejects a duplicate of a single block or of a label, except
 // where Nomad accepts one.
 func (c *collector) adopt(n, child *node) {
+	if len(n.children) >= maxChildren {
+		c.abort(child.at, "%s has more than %d blocks", n.Name(), maxChildren)
+		return
+	}
+	if child.Type == TypeBlocks || child.Path == "resources.device" { // may be repeated
+		n.children = append(n.children, child)
+		return
+	}
+
 	for i, k := range n.children {
-		if k.Name() != child.Name() || child.Type == TypeBlocks || child.Path == "resources.device" ||
-			k.label != child.label {
+		if k.label != child.label || k.Name() != child.Name() {
 			continue
 		}
 		switch {

@@ -218,8 +218,10 @@ func (g *groupOutcome) describeResizing(d *jobDiff) (notes []string) {
 	}
 	for i := range declared.Tasks {
 		t := &declared.Tasks[i]
-		if reason := d.job.RestartsToResize(declared, t); reason != "" && g.changesSize(d, t) {
-			notes = append(notes, fmt.Sprintf("Task %q is not resized in place, because %s.", t.Name, reason))
+		if g.changesSize(d, t) {
+			if reason := d.job.RestartsToResize(declared, t); reason != "" {
+				notes = append(notes, fmt.Sprintf("Task %q is not resized in place, because %s.", t.Name, reason))
+			}
 		}
 		for _, p := range t.ScalingPolicies {
 			has, unit := t.Resources.Amount(p.Type)

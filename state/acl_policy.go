@@ -129,7 +129,6 @@ const (
 	maxNamespaceRules   = 1000
 	maxRuleCapabilities = 100
 	maxVariableRules    = 1000
-	maxRulesBytes       = 256 << 10
 	maxPatternBytes     = 256
 	maxPoliciesPerToken = 100
 )
@@ -163,8 +162,8 @@ func (p *ACLPolicy) Validate() error {
 	if len(p.Description) > maxTextBytes {
 		v.errorf("description", "must be at most %d bytes, got %d", maxTextBytes, len(p.Description))
 	}
-	if len(p.Rules) > maxRulesBytes {
-		v.errorf("rules", "must be at most %d bytes, got %d", maxRulesBytes, len(p.Rules))
+	if len(p.Rules) > MaxRulesBytes {
+		v.errorf("rules", "must be at most %d bytes, got %d", MaxRulesBytes, len(p.Rules))
 	}
 	for field, access := range map[string]string{"node": p.Node, "agent": p.Agent, "operator": p.Operator,
 		"image": p.Image, "volume": p.Volume} {
@@ -437,3 +436,6 @@ func (s *Snapshot) Isolated(a *Alloc, task string) bool {
 		return (task == "" || t.Name == task) && t.Driver == "raw_exec"
 	})
 }
+
+// MaxRulesBytes limits the size of a policy file.
+const MaxRulesBytes = 256 << 10

@@ -75,16 +75,16 @@ func (s *Snapshot) forbidsRouterPort(name, namespace string) bool {
 }
 
 // CheckIngress returns an error if the job requests a host name or port that belongs to another job or namespace.
-func (s *Snapshot) CheckIngress(j *Job) error { return s.checkIngress(j, nil) }
+func (s *Snapshot) CheckIngress(j *Job) error { return s.checkIngress(j, nil, nil) }
 
 // checkIngress is like CheckIngress for a job that is registered together with the incoming ones. From level 5 on,
 // their new versions count instead of the stored ones.
-func (s *Snapshot) checkIngress(j *Job, incoming map[JobKey]*Job) error {
+func (s *Snapshot) checkIngress(j *Job, incoming map[JobKey]*Job, routes map[string]int) error {
 	if s.meta.Level < 5 {
 		incoming = nil
 	}
 
-	if err := s.checkRouteShare(j, incoming); err != nil {
+	if err := s.checkRouteShare(j, incoming, routes); err != nil {
 		return err
 	}
 
@@ -105,7 +105,7 @@ func (s *Snapshot) jobConflict(j *Job, incoming map[JobKey]*Job) string {
 	if len(wanted) == 0 && len(static) == 0 || j.StartsRuns() || j.ParentID != "" {
 		return ""
 	}
-	for other := range s.Jobs() {
+	for other := range s.jobs.candidates(conflictLabels(wanted, static)...) {
 		if !j.competes(other) {
 			continue
 		}

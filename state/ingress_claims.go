@@ -32,6 +32,7 @@ type ingressClaim struct {
 func ingressClaimTable() tableSpec[ingressClaim] {
 	return tableSpec[ingressClaim]{
 		name: "ingress-claims", key: func(c *ingressClaim) string { return rowKey(c.Namespace, c.JobID) },
+		labels:  func(c *ingressClaim) []string { return c.Names },
 		backup:  backupPlain,
 		indexes: func(c *ingressClaim) (*uint64, *uint64) { return &c.CreateIndex, &c.ModifyIndex },
 	}
@@ -397,7 +398,7 @@ func (s *Snapshot) ownersOf(namespace string, names []string) (all, active *Host
 			concerned[covering] = true
 		}
 	}
-	for c := range tableOf[ingressClaim](s).all() {
+	for c := range tableOf[ingressClaim](s).candidates(sortedKeys(concerned)...) {
 		for _, name := range c.Names {
 			if !concerned[name] {
 				continue

@@ -118,7 +118,7 @@ func (s *Snapshot) IngressWarnings(j *Job) (out []string) {
 		return out
 	}
 	r := s.Routing(nil, func(namespace string) bool { return namespace == j.Namespace })
-	r.planned = j
+	r.planned, r.owners = j, s.cachedOwners
 	want, _ := j.requestedNames(r.rules)
 	if len(want) > 0 {
 		_, active := s.ownersOf(j.Namespace, sortedKeys(want))
@@ -132,7 +132,7 @@ func (s *Snapshot) IngressWarnings(j *Job) (out []string) {
 		out = append(out, m.String())
 	}
 	if s.usesProxy(j) {
-		r.lent = s.Lent()
+		r.lent = s.lentFor(j)
 		r.lent.add(j.Namespace, j.middlewareTags(s.meta.Ingress, func(def *Service) []string { return def.Tags }))
 		out = slices.Concat(out, r.routeWarnings(j), s.interceptionWarnings(j))
 		for _, port := range s.TakenWebPorts(j.Namespace) {
@@ -195,7 +195,7 @@ func (r *Routing) routeWarnings(j *Job) (out []string) {
 // TakenWebPorts returns a warning for each of the ports 80 and 443 that a job in another namespace uses as a static
 // port without an operator's assignment. Routes receive no traffic on that job's nodes.
 func (s *Snapshot) TakenWebPorts(namespace string) (out []string) {
-	for other := range s.Jobs() {
+	for other := range s.jobs.candidates(staticLabel(portName(httpPort)), staticLabel(portName(httpsPort))) {
 		if other.Stop || other.Namespace == namespace {
 			continue
 		}

@@ -90,7 +90,8 @@ func countRouters(tags []string) int {
 }
 
 // checkRouteShare returns an error if a job adds routes beyond its namespace's share. incoming is as for checkIngress.
-func (s *Snapshot) checkRouteShare(j *Job, incoming map[JobKey]*Job) error {
+// counted keeps the total of each namespace for the later jobs of the same entry. It may be nil.
+func (s *Snapshot) checkRouteShare(j *Job, incoming map[JobKey]*Job, counted map[string]int) error {
 	if s.meta.Level < 5 || !s.HasShares(j.Namespace) {
 		return nil
 	}
@@ -99,11 +100,22 @@ func (s *Snapshot) checkRouteShare(j *Job, incoming map[JobKey]*Job) error {
 		return nil
 	}
 
-	for other := range s.JobsByPrefix(j.Namespace, "") {
-		if other.ID != j.ID {
-			total += cmp.Or(incoming[JobKey{other.Namespace, other.ID}], other).routeCount()
+	switch before, known := counted[j.Namespace]; {
+	case known && s.Job(j.Namespace, j.ID) != nil: // already counted in its incoming version
+		total = before
+	case known:
+		total += before
+	default:
+		for other := range s.JobsByPrefix(j.Namespace, "") {
+			if other.ID != j.ID {
+				total += cmp.Or(incoming[JobKey{other.Namespace, other.ID}], other).routeCount()
+			}
 		}
 	}
+	if counted != nil {
+		counted[j.Namespace] = total
+	}
+
 	if total <= RouteShare {
 		return nil
 	}

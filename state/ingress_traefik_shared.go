@@ -141,7 +141,7 @@ type MissingDefinition struct {
 // kind and name.
 func (s *Snapshot) MissingDefinitions(jobs []*Job) (out []MissingDefinition) {
 	lent := sync.OnceValue(func() Lent {
-		all := s.Lent()
+		all := s.lentFor(jobs...)
 		for _, j := range jobs {
 			j.eachService(func(g *TaskGroup, def *Service) {
 				all.add(j.Namespace, definingTags(s.meta.Ingress, j.interpolateTags(g, def, def.Tags)))

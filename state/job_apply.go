@@ -85,7 +85,7 @@ func jobTable() tableSpec[Job] {
 	return tableSpec[Job]{
 		name: "jobs", key: func(j *Job) string { return rowKey(j.Namespace, j.ID) },
 		backup:  backupPlain,
-		indexes: (*Job).indexes, hash: (*Job).hash, times: (*Job).times,
+		indexes: (*Job).indexes, hash: (*Job).hash, times: (*Job).times, labels: (*Job).labels,
 		commands: []commandKind{
 			command[RegisterJob](), command[StopJob](), command[RunAgain](), command[SteerRollout](),
 			command[TagVersion](), command[UntagVersion](),
@@ -293,7 +293,7 @@ func (t *tx) checkChange(j *Job, scalesDown bool) error {
 		namespaceErr = t.next.CheckNamespace(j)
 	}
 	if err := errors.Join(namespaceErr, t.checkDependencies(j), t.checkServices(j),
-		t.next.checkIngress(j, t.incoming), t.next.CheckCSIPlugins(j)); err != nil {
+		t.next.checkIngress(j, t.incoming, t.routes), t.next.CheckCSIPlugins(j)); err != nil {
 		return err
 	}
 	return t.checkPool(j)

@@ -42,6 +42,59 @@ func (c ApplyJobs) info() commandInfo {
 	}
 }
 
+// maxAppliedBlocks limits the parts of jobs that take the most time.
+const maxAppliedBlocks = 12_000
+
+// ApplySize adds up the jobs of an ApplyJobs command, so that a caller can stop parsing at the first that is too many.
+type ApplySize struct {
+	jobs, blocks, bytes, volumes, conditions, meta int
+
+	// The row of a service lists its jobs, and each of them writes it.
+	definers map[string]int // by service
+	pairs    int            // of jobs that define the same service
+}
+
+// Add counts a job. It returns an error that wraps ErrLimit if the jobs no longer fit into one command.
+func (s *ApplySize) Add(j *Job) error {
+	s.jobs++
+	s.bytes += len(marshal(j))
+	s.volumes += j.volumeCount()
+	s.conditions += j.conditionCost()
+	s.meta += j.metaCost()
+	for i := range j.TaskGroups {
+		g := &j.TaskGroups[i]
+		s.blocks += 1 + len(g.Services)
+		for k := range g.Tasks {
+			s.blocks += 1 + len(g.Tasks[k].Services) + len(g.Tasks[k].Templates)
+		}
+	}
+
+	if s.definers == nil {
+		s.definers = map[string]int{}
+	}
+	for _, name := range j.serviceNames() {
+		s.pairs += s.definers[rowKey(j.Namespace, name)]
+		s.definers[rowKey(j.Namespace, name)]++
+	}
+
+	switch {
+	case s.jobs > maxApplied:
+		return fmt.Errorf("the number of jobs must be between 1 and %d: %w", maxApplied, ErrLimit)
+	case s.bytes > MaxAppliedBytes:
+		return fmt.Errorf("the jobs have more than %d bytes with all defaults filled in: %w", MaxAppliedBytes, ErrLimit)
+	case s.conditions > 2*maxConditionCost, s.meta > 2*maxMetaCost:
+		return fmt.Errorf("the constraints or the meta of the jobs are too expensive to evaluate: %w", ErrLimit)
+	case s.pairs > maxApplied*maxApplied/2:
+		return fmt.Errorf("too many of the jobs define the same services: %w", ErrLimit)
+	case s.blocks > maxAppliedBlocks:
+		return fmt.Errorf("the jobs have more than %d groups, tasks, services and templates: %w", maxAppliedBlocks,
+			ErrLimit)
+	case s.volumes > maxVolumeUses:
+		return fmt.Errorf("the jobs use more than %d volumes: %w", maxVolumeUses, ErrLimit)
+	}
+	return nil
+}
+
 func (c ApplyJobs) validate() error {
 	for _, a := range c.Jobs {
 		if err := (RegisterJob{Job: a.Job}).validate(); err != nil {
@@ -124,9 +177,10 @@ func (t *tx) replaceJobs(stack string, jobs []AppliedJob, stops []JobAt) error {
 		return t.stopAll(stops)
 	}
 
+	pruned := t.next.indexPruned(stops)
 	replaced := make([][]string, len(jobs))
 	for i, a := range jobs {
-		replaced[i] = t.next.replacedJobs(a.Job, stops)
+		replaced[i] = t.next.replacedJobs(a.Job, pruned)
 	}
 
 	if err := t.stopAll(stops); err != nil {
@@ -153,9 +207,11 @@ func (t *tx) stopAll(stops []JobAt) error {
 
 // registerAll registers jobs as members of a stack, or of none if stack is "".
 func (t *tx) registerAll(stack string, jobs []AppliedJob) error {
-	t.incoming = map[JobKey]*Job{}
+	t.incoming, t.acyclic = map[JobKey]*Job{}, map[groupRef]bool{}
+	t.routes = map[string]int{}
 	for _, a := range jobs {
 		t.incoming[JobKey{a.Job.Namespace, a.Job.ID}] = a.Job
+		t.next.jobs.byLabel.add(rowKey(a.Job.Namespace, a.Job.ID), a.Job.labels())
 	}
 	for _, a := range jobs {
 		if err := t.registerIn(stack, a); err != nil {

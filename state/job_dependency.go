@@ -74,72 +74,79 @@ func (v validation) dependency(j *Job, d Dependency) {
 	}
 }
 
-// groupRef identifies a group in the dependency graph of a namespace.
-type groupRef struct{ job, group string }
+// groupRef identifies a group in the dependency graph, or all groups of a job if group is "".
+type groupRef struct{ namespace, job, group string }
+
+// cycleSearch is a depth-first search of the dependency graph.
+type cycleSearch struct {
+	find    func(id string) *Job
+	acyclic map[groupRef]bool // groups from which no cycle is reachable; false for those on path
+	path    []groupRef
+}
 
 // dependencyCycle returns a dependency cycle that is reachable from the job, such as "web.app → db.main → web.app", or
-// "" if there is none. find returns another job of the namespace, or nil if it does not exist.
-func (j *Job) dependencyCycle(find func(id string) *Job) string {
+// "" if there is none. find returns another job of the namespace, or nil if it does not exist. Searches of the same
+// graph may share acyclic until one finds a cycle, so that they visit each group once. It may be nil.
+func (j *Job) dependencyCycle(find func(id string) *Job, acyclic map[groupRef]bool) string {
 	if !j.hasDependencies() { // a job without dependencies cannot close a cycle
 		return ""
 	}
-	jobs := map[string]*Job{j.ID: j}
-	seen, path := map[groupRef]bool{}, []groupRef{}
-	var visit func(w groupRef) bool
-	visit = func(w groupRef) bool {
-		if at := slices.Index(path, w); at >= 0 {
-			path = append(path[at:], w)
-			return true
-		}
-		if seen[w] {
-			return false
-		}
-		seen[w] = true
-		row, g := jobs[w.job], (*TaskGroup)(nil)
-		if row != nil {
-			g = row.Group(w.group)
-		}
-		if g == nil {
-			return false
-		}
-		path = append(path, w)
-		for _, d := range row.Dependencies(g) {
-			on := d.On(row)
-			if _, known := jobs[on]; !known {
-				jobs[on] = find(on)
-			}
-			for _, next := range d.groups(jobs[on]) {
-				if visit(groupRef{on, next}) {
-					return true
-				}
-			}
-		}
-		path = path[:len(path)-1]
-		return false
+	if acyclic == nil {
+		acyclic = map[groupRef]bool{}
 	}
-	for i := range j.TaskGroups {
-		if visit(groupRef{j.ID, j.TaskGroups[i].Name}) {
-			var names []string
-			for _, w := range path {
-				names = append(names, truncate(w.job+"."+w.group, maxNameBytes))
-			}
-			return strings.Join(names, " → ")
+
+	s := cycleSearch{acyclic: acyclic, find: func(id string) *Job {
+		if id == j.ID {
+			return j
 		}
+		return find(id)
+	}}
+	if !s.follow(groupRef{j.Namespace, j.ID, ""}) {
+		return ""
 	}
-	return ""
+
+	var names []string
+	for _, w := range s.path {
+		names = append(names, truncate(w.job+"."+w.group, maxNameBytes))
+	}
+	return strings.Join(names, " → ")
 }
 
-// groups returns the names of the groups of on that the dependency refers to.
-func (d Dependency) groups(on *Job) (names []string) {
-	if on == nil {
-		return nil
+// follow reports whether a cycle is reachable from the groups that a dependency refers to. If so, s.path is that cycle.
+func (s *cycleSearch) follow(to groupRef) bool {
+	if s.acyclic[to] {
+		return false
 	}
-	for i := range on.TaskGroups {
-		if name := on.TaskGroups[i].Name; d.Group == "" || d.Group == name {
-			names = append(names, name)
+	j := s.find(to.job)
+	for i := 0; j != nil && i < len(j.TaskGroups); i++ {
+		g := &j.TaskGroups[i]
+		if referenced := to.group == "" || to.group == g.Name; referenced && s.visit(j, g) {
+			return true
 		}
 	}
-	return names
+	s.acyclic[to] = true
+	return false
+}
+
+// visit is like follow for one group.
+func (s *cycleSearch) visit(j *Job, g *TaskGroup) bool {
+	w := groupRef{j.Namespace, j.ID, g.Name}
+	switch done, started := s.acyclic[w]; {
+	case done:
+		return false
+	case started:
+		s.path = append(s.path[slices.Index(s.path, w):], w)
+		return true
+	}
+
+	s.acyclic[w], s.path = false, append(s.path, w)
+	for _, d := range j.Dependencies(g) {
+		if s.follow(groupRef{j.Namespace, d.On(j), d.Group}) {
+			return true
+		}
+	}
+	s.acyclic[w], s.path = true, s.path[:len(s.path)-1]
+	return false
 }
 
 // startIndex returns the StartIndex of a job that replaces old. A running job keeps its StartIndex.
@@ -160,7 +167,7 @@ func (t *tx) checkDependencies(j *Job) error {
 			return coming
 		}
 		return t.next.Job(j.Namespace, id)
-	})
+	}, t.acyclic)
 	if cycle == "" {
 		return nil
 	}

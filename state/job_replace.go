@@ -20,27 +20,87 @@ func (g *TaskGroup) Continues(old *TaskGroup) bool {
 	return alike || g.Singleton && old.Singleton
 }
 
-// replacedJobs returns the IDs of the pruned jobs whose work a new group of spec continues. It includes the jobs that
-// those have replaced, which may still be stopping.
-func (s *Snapshot) replacedJobs(spec *Job, pruned []JobAt) (ids []string) {
-	running := s.Job(spec.Namespace, spec.ID)
-	continued := func(old TaskGroup) bool {
-		return slices.ContainsFunc(spec.TaskGroups, func(g TaskGroup) bool {
-			isNew := running == nil || running.Stop || running.Group(g.Name) == nil
-			return isNew && g.Continues(&old)
-		})
-	}
+// likeness is something that two groups have in common if one Continues the other.
+type likeness struct {
+	namespace            string
+	trait                int // which list of groupTraits has name
+	name                 string
+	singleton, keepsData bool // of the pruned group
+}
 
+// likenesses returns the keys under which g finds the pruned groups with the given properties that it continues.
+func likenesses(namespace string, g *TaskGroup, singleton, keepsData bool) (all []likeness) {
+	if g.Singleton && singleton {
+		all = append(all, likeness{namespace: namespace, trait: -1})
+	}
+	t := traitsOf(g)
+	for trait, names := range [][]string{t.services, t.volumes, t.tasks} {
+		for _, name := range names {
+			all = append(all, likeness{namespace, trait, name, singleton, keepsData})
+		}
+	}
+	return all
+}
+
+// indexPruned indexes pruned jobs, so that an entry need not compare all pairs of groups. It omits those of which
+// recordReplaced would keep nothing.
+func (s *Snapshot) indexPruned(pruned []JobAt) map[likeness][]*Job {
+	index := map[likeness][]*Job{}
 	for _, at := range pruned {
 		old := s.Job(at.Namespace, at.ID)
-		if old == nil || old.Namespace != spec.Namespace {
+		if old == nil || len(old.Replaces) == 0 && !s.anyAllocs(old.Namespace, old.ID) {
 			continue
 		}
-		if slices.ContainsFunc(s.WithRetainedGroups(old).TaskGroups, continued) {
-			ids = append(append(ids, old.ID), old.Replaces...)
+		for _, g := range s.WithRetainedGroups(old).TaskGroups {
+			for _, key := range likenesses(old.Namespace, &g, g.Singleton, g.KeepsData()) {
+				if jobs := index[key]; len(jobs) == 0 || jobs[len(jobs)-1] != old {
+					index[key] = append(jobs, old)
+				}
+			}
 		}
 	}
-	return ids
+	return index
+}
+
+func (s *Snapshot) anyAllocs(namespace, id string) bool {
+	for range s.AllocsByJob(namespace, id) {
+		return true
+	}
+	return false
+}
+
+// replacedJobs returns the IDs of the pruned jobs whose work a new group of spec continues. It includes the jobs that
+// those have replaced, which may still be stopping.
+func (s *Snapshot) replacedJobs(spec *Job, pruned map[likeness][]*Job) (ids []string) {
+	if len(pruned) == 0 {
+		return nil
+	}
+
+	running, keys := s.Job(spec.Namespace, spec.ID), map[likeness]bool{}
+	for _, g := range spec.TaskGroups {
+		if running != nil && !running.Stop && running.Group(g.Name) != nil {
+			continue
+		}
+		for _, old := range []likeness{{}, {singleton: true}, {keepsData: true}, {singleton: true, keepsData: true}} {
+			if exclusive := g.Singleton || old.singleton || old.keepsData && g.KeepsData(); !exclusive {
+				continue
+			}
+			for _, key := range likenesses(spec.Namespace, &g, old.singleton, old.keepsData) {
+				keys[key] = true
+			}
+		}
+	}
+
+	found := map[*Job]bool{}
+	for key := range keys {
+		for _, old := range pruned[key] {
+			found[old] = true
+		}
+	}
+	for old := range found {
+		ids = append(append(ids, old.ID), old.Replaces...)
+	}
+	return sortedSet(ids)
 }
 
 // recordReplaced adds to the Replaces of a registered job, and drops the jobs that have no allocations.
@@ -53,7 +113,7 @@ func (t *tx) recordReplaced(spec *Job, ids []string) {
 	all := sortedSet(slices.Concat(ids, j.Replaces))
 	j.Replaces = nil
 	for _, id := range all {
-		if id != j.ID && len(slices.Collect(t.next.AllocsByJob(j.Namespace, id))) > 0 {
+		if id != j.ID && t.next.anyAllocs(j.Namespace, id) {
 			j.Replaces = append(j.Replaces, id)
 		}
 	}

@@ -220,7 +220,7 @@ func checkText(s string) error {
 func (j *Job) Validate() error {
 	var errs []error
 	v := validation{errs: &errs}
-	if !j.conditionsFit() { // check this first, because validating them is equally expensive
+	if j.conditionCost() > maxConditionCost { // check this first, because validating them is equally expensive
 		v.errorf("constraint", "constraints and affinities are too expensive to evaluate; use fewer or simpler ones")
 		return errs[0]
 	}
@@ -268,14 +268,32 @@ func (j *Job) Validate() error {
 		v.ordered(j, g)
 		v.scaling(j, g)
 	}
-	if cycle := j.dependencyCycle(func(string) *Job { return nil }); cycle != "" {
+	if cycle := j.dependencyCycle(func(string) *Job { return nil }, nil); cycle != "" {
 		v.errorf("depends_on", "dependency cycle %s; none of these groups could start", cycle)
 	}
 	v.systemJob(j)
 	v.runs(j)
 	v.uniqueRoutes(j)
-	v.tagCost(j)
+	v.expansion(j)
 	return errors.Join(errs...)
+}
+
+// expansion limits the work that is a product of two parts of a job.
+func (v validation) expansion(j *Job) {
+	if n := j.metaCost(); n > maxMetaCost {
+		v.errorf("meta", "the number of keys times the number of references and templates is %d, the limit is %d; "+
+			"use fewer keys, or split the job", n, maxMetaCost)
+		return
+	}
+
+	v.tagCost(j)
+	if len(*v.errs) > 0 { // counting volumes relies on the limits of the lists
+		return
+	}
+	if n := j.volumeCount(); n > maxVolumeUses {
+		v.errorf("volume", "the job uses %d volumes, counting those of each allocation; the limit is %d", n,
+			maxVolumeUses)
+	}
 }
 
 func (v validation) datacenters(dcs []string) {

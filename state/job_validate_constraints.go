@@ -126,9 +126,9 @@ func checkJSON(value any, depth int) string {
 // about one step of a regular expression; a typical constraint costs between a hundred and a few thousand.
 const maxConditionCost = 10_000_000
 
-// conditionsFit reports whether the job's constraints and affinities stay within maxConditionCost. Each is limited
+// conditionCost adds up the job's constraints and affinities until they exceed maxConditionCost. Each is limited
 // individually, but a job may have thousands, and the leader evaluates them while it schedules for all namespaces.
-func (j *Job) conditionsFit() bool {
+func (j *Job) conditionCost() int {
 	left := maxConditionCost
 	charge := func(times int, constraints []Constraint, affinities []Affinity) {
 		all := slices.Clone(constraints)
@@ -149,7 +149,7 @@ func (j *Job) conditionsFit() bool {
 			}
 		}
 	}
-	return left >= 0
+	return maxConditionCost - left
 }
 
 func (c *Constraint) cost() int {

@@ -160,3 +160,20 @@ func (v validation) disk(g *TaskGroup) {
 			"data until it stops; set max_surge = 0")
 	}
 }
+
+// maxVolumeUses limits the volumes of the jobs in one command. With per_alloc, a short job file can name millions.
+const maxVolumeUses = 20_000
+
+// volumeCount returns the length of VolumeUses without building it.
+func (j *Job) volumeCount() (n int) {
+	for i := range j.TaskGroups {
+		g := &j.TaskGroups[i]
+		for _, r := range j.VolumeRequests(g) {
+			n++
+			if r.PerAlloc {
+				n += max(1, min(g.MaxCount(), maxIndexedVolumes)) - 1
+			}
+		}
+	}
+	return n
+}

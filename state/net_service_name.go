@@ -32,6 +32,7 @@ const (
 func serviceTable() tableSpec[ServiceName] {
 	return tableSpec[ServiceName]{
 		name: "services", key: func(s *ServiceName) string { return rowKey(s.Namespace, s.Name) },
+		labels:  func(s *ServiceName) []string { return s.Jobs },
 		backup:  backupPlain,
 		indexes: func(s *ServiceName) (*uint64, *uint64) { return &s.CreateIndex, &s.ModifyIndex },
 		times:   func(s *ServiceName) []int64 { return []int64{s.UnusedSince} },
@@ -82,7 +83,7 @@ func (t *tx) checkServices(j *Job) error {
 		return nil
 	}
 	for row := range tableOf[ServiceName](t.next).all() {
-		if !t.expired(row) && !slices.Contains(names, row.Name) {
+		if !t.expired(row) && !inSorted(names, row.Name) {
 			taken++
 		}
 	}
@@ -103,15 +104,12 @@ func (t *tx) registerServices(j *Job) { t.registerNames(j, j.serviceNames()) }
 
 func (t *tx) registerNames(j *Job, names []string) {
 	table := tableOf[ServiceName](t.next)
-	var taken *serviceNumberSet
 	for _, name := range names {
 		row := ServiceName{Namespace: j.Namespace, Name: name}
 		if old := table.get(rowKey(j.Namespace, name)); old != nil {
 			row = *old
 		} else {
-			if taken == nil {
-				taken = t.serviceNumbers()
-			}
+			taken := t.serviceNumbers()
 			row.Number = freeNumber(taken, rowKey(j.Namespace, name))
 			taken[row.Number] = true
 		}
@@ -126,8 +124,13 @@ func (t *tx) registerNames(j *Job, names []string) {
 // serviceNumberSet is indexed by the number of a service. Filling a map would take most of a registration's time.
 type serviceNumberSet [MaxServices + 1]bool
 
-// serviceNumbers deletes expired services and returns the numbers that remain in use.
+// serviceNumbers deletes expired services and returns the numbers that remain in use. Nothing expires during an
+// entry, so it reads the table once, and callers add the numbers that they assign.
 func (t *tx) serviceNumbers() *serviceNumberSet {
+	if t.takenNumbers != nil {
+		return t.takenNumbers
+	}
+
 	table := tableOf[ServiceName](t.next)
 	taken := new(serviceNumberSet)
 	var expired []string
@@ -141,6 +144,7 @@ func (t *tx) serviceNumbers() *serviceNumberSet {
 	for _, key := range expired {
 		table.remove(t, key)
 	}
+	t.takenNumbers = taken
 	return taken
 }
 
@@ -179,8 +183,8 @@ func (t *tx) releaseNames(namespace, id string, keep []string) {
 	}
 	table := tableOf[ServiceName](t.next)
 	var updated []ServiceName
-	for row := range table.prefixed(rowKey(namespace, "")) {
-		if at, known := slices.BinarySearch(row.Jobs, id); known && !offered[row.Name] {
+	for row := range table.candidates(id) {
+		if at, known := slices.BinarySearch(row.Jobs, id); known && row.Namespace == namespace && !offered[row.Name] {
 			c := *row
 			if c.Jobs = slices.Delete(slices.Clone(row.Jobs), at, at+1); len(c.Jobs) == 0 {
 				c.Jobs, c.UnusedSince = nil, t.now

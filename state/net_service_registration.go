@@ -120,7 +120,7 @@ type serviceScope struct {
 	alloc *Alloc // nil for the variables that all allocations of the group share
 	node  *Node  // nil if alloc is
 
-	ofAlloc, meta map[string]string // built on first use
+	ofAlloc map[string]string // built on first use
 }
 
 // dotted rewrites root["key"] as root.key.
@@ -154,12 +154,10 @@ func (x *serviceScope) lookupMeta(name string) (string, bool) {
 	if !ours || !strings.HasPrefix(suffix, "META_") || x.job == nil {
 		return x.lookupBuiltin(name)
 	}
-	if x.meta == nil {
-		x.meta = x.job.MetaVariables(x.group, x.group.Task(x.task))
-	}
-	v, set := x.meta[suffix]
-	if !set {
-		v, set = x.meta[EnvName(suffix)]
+	t, key := x.group.Task(x.task), strings.TrimPrefix(suffix, "META_")
+	v, set := x.job.metaVariable(x.group, t, key)
+	if !set && key != EnvName(key) {
+		v, set = x.job.metaVariable(x.group, t, EnvName(key))
 	}
 	if !set {
 		return "", false

@@ -51,6 +51,9 @@ const (
 	// ConditionDuplicateNode means that another machine has a copy of a node's data directory. The subject is the
 	// path of the copy, if it can be adopted.
 	ConditionDuplicateNode ConditionCode = "DuplicateNode"
+	// ConditionRequestsLimited means that an agent refuses requests beyond a share. The subject is the client's
+	// namespace, if it has one.
+	ConditionRequestsLimited ConditionCode = "RequestsLimited"
 )
 
 const (

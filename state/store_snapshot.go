@@ -27,6 +27,7 @@ type Snapshot struct {
 	nodesDirty    nodeLog
 	unplanned     unplannedChanges
 	shapes        *shapeCache // shared by all snapshots
+	warnings      *warningCache
 	cloning       *sync.Mutex // held while cloning, because copying a tree writes to the original
 
 	portUses *atomic.Pointer[portUseCache] // shared by all snapshots
@@ -40,6 +41,7 @@ func newSnapshot() *Snapshot {
 		nodesDirty:    nodeLog{newChangeLog()},
 		unplanned:     newUnplannedChanges(),
 		shapes:        new(shapeCache),
+		warnings:      new(warningCache),
 		cloning:       new(sync.Mutex),
 		portUses:      new(atomic.Pointer[portUseCache]),
 	}
@@ -69,7 +71,7 @@ func (s *Snapshot) clone() *Snapshot {
 	c.bindTables()
 	c.requestsByAge = s.requestsByAge.Copy()
 	c.jobsDirty, c.nodesDirty, c.unplanned = s.jobsDirty.clone(), s.nodesDirty.clone(), s.unplanned.clone()
-	c.cloning = new(sync.Mutex)
+	c.cloning, c.warnings = new(sync.Mutex), new(warningCache)
 	return &c
 }
 

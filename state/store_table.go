@@ -14,6 +14,7 @@ type tableSpec[R any] struct {
 	commands []commandKind                        // the commands that change the table
 	hash     func(*R) uint64                      // optional; defaults to hashing the row's JSON
 	times    func(*R) []int64                     // optional; the cluster times in the row
+	labels   func(*R) []string                    // optional; see table.candidates
 
 	topic      string                        // optional event topic, such as "NodePool"
 	payload    func(*R) EventPayload         // the event payload; required with a topic
@@ -57,8 +58,9 @@ type tableInfo struct {
 type table[R any] struct {
 	*tableSpec[R]
 	rows        orderedMap[string, entry[R]]
-	hashes      uint64 // sum of the row hashes
-	modifyIndex uint64 // Raft index at which a row last changed
+	hashes      uint64      // sum of the row hashes
+	modifyIndex uint64      // Raft index at which a row last changed
+	byLabel     *labelIndex // unused without tableSpec.labels
 }
 
 type entry[R any] struct {
@@ -67,7 +69,7 @@ type entry[R any] struct {
 }
 
 func newTable[R any](k tableSpec[R]) *table[R] {
-	return &table[R]{tableSpec: &k, rows: newOrderedMap[string, entry[R]]()}
+	return &table[R]{tableSpec: &k, rows: newOrderedMap[string, entry[R]](), byLabel: new(labelIndex)}
 }
 
 // tableOf returns the table with rows of type R.
@@ -90,6 +92,9 @@ func (t *table[R]) sum() uint64     { return t.hashes }
 func (t *table[R]) clone() anyTable {
 	c := *t
 	c.rows = t.rows.Copy()
+	if t.labels != nil {
+		c.byLabel = new(labelIndex)
+	}
 	return &c
 }
 
@@ -143,6 +148,9 @@ func (t *table[R]) insert(row *R) {
 	hash := t.hashOf(row)
 	old, _ := t.rows.Set(t.key(row), entry[R]{row: row, hash: hash})
 	t.hashes += hash - old.hash
+	if t.byLabel.built() {
+		t.byLabel.add(t.key(row), t.labels(row))
+	}
 }
 
 func (t *table[R]) hashOf(row *R) uint64 {

@@ -19,6 +19,11 @@ type tx struct {
 	isRetry  bool            // the command was already applied, see lookupResult
 
 	scaleMessage string // see RegisterJob
+
+	// Results that all jobs of an entry share, so that its cost is linear in their number.
+	acyclic      map[groupRef]bool // see dependencyCycle; set together with incoming
+	routes       map[string]int    // see checkRouteShare; set together with incoming
+	takenNumbers *serviceNumberSet // see serviceNumbers
 }
 
 // maxTime, in the year 2116, prevents a faulty clock from permanently corrupting cluster time.

@@ -156,8 +156,13 @@ func (j *Job) StaticEnv(g *TaskGroup, t *Task) map[string]string {
 		}
 	}
 	own := map[string]string{}
-	for name, value := range t.Env {
-		own[name] = interpolate(value, func(name string) (string, bool) { v, ok := env[name]; return v, ok })
+	left := maxEnvBytes // references can repeat a large value thousands of times
+	for _, name := range sortedKeys(t.Env) {
+		own[name] = interpolate(t.Env[name], func(name string) (string, bool) {
+			v, ok := env[name]
+			left -= len(v)
+			return v, ok && left >= 0
+		})
 	}
 	maps.Copy(env, own)
 	maps.DeleteFunc(env, func(_, value string) bool { return strings.Contains(value, "${") })

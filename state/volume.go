@@ -92,6 +92,7 @@ type VolumeCopy struct {
 func volumeTable() tableSpec[Volume] {
 	return tableSpec[Volume]{
 		name: "volumes", key: (*Volume).Key,
+		labels:  func(v *Volume) []string { return []string{volumeLabel(v.Name)} },
 		backup:  backupPlain,
 		indexes: func(v *Volume) (*uint64, *uint64) { return &v.CreateIndex, &v.ModifyIndex },
 		commands: []commandKind{

@@ -67,9 +67,19 @@ type taskVariables struct {
 	node  *Node // nil if the node is unknown
 
 	inMeta bool // a meta value is being interpolated, which cannot refer to another
+
+	// values caches references, which multiply if a name refers to env and env refers to meta.
+	values map[reference]string
+}
+
+// reference is a variable in the context in which it is expanded.
+type reference struct {
+	name            string
+	withEnv, inMeta bool
 }
 
 func (x taskVariables) namedVolumes() (out []VolumeRequest) {
+	x.values = map[reference]string{}
 	add := func(name string, writes bool) {
 		out = append(out, VolumeRequest{Name: name, Type: volumeTypeNamed, Source: name, ReadOnly: !writes,
 			PerAlloc: strings.Contains(name, indexPlaceholder)})
@@ -107,8 +117,12 @@ func (x taskVariables) expand(text string, withEnv bool) string {
 		if !opens || !closes {
 			return out.String() + text
 		}
-		name = strings.NewReplacer(`["`, ".", `"]`, "", " ", "").Replace(name)
-		out.WriteString(before + x.value(strings.TrimPrefix(name, "env."), withEnv))
+		ref := reference{name, withEnv, x.inMeta}
+		if _, known := x.values[ref]; !known {
+			name = strings.NewReplacer(`["`, ".", `"]`, "", " ", "").Replace(name)
+			x.values[ref] = x.value(strings.TrimPrefix(name, "env."), withEnv)
+		}
+		out.WriteString(before + x.values[ref])
 		text = after
 	}
 	return anyPlaceholder
@@ -156,10 +170,14 @@ func (x taskVariables) meta(key string) string {
 		if v, set := meta[key]; set {
 			return v
 		}
-		for _, k := range sortedKeys(meta) {
+		var matches []string
+		for k := range meta {
 			if strings.ToUpper(k) == key {
-				return meta[k]
+				matches = append(matches, k)
 			}
+		}
+		if len(matches) > 0 {
+			return meta[slices.Min(matches)]
 		}
 	}
 	return anyPlaceholder
@@ -180,4 +198,10 @@ func (x taskVariables) ofNode(name string) (value string, known bool) {
 			"region": n.Region, "pool": n.NodePool, "class": n.NodeClass}[key]
 	}
 	return value, known
+}
+
+// volumeLabel returns what the names of all volumes of one volume block have in common.
+func volumeLabel(name string) string {
+	label, _, _ := strings.Cut(name, "[")
+	return label
 }

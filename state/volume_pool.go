@@ -401,8 +401,8 @@ func (t *tx) configureRequest(namespace string, before, r *VolumeRequest) error 
 	if !before.ConfiguresPool() && !r.ConfiguresPool() {
 		return nil
 	}
-	for _, v := range slices.Collect(t.next.PoolVolumes()) {
-		if v.Namespace != namespace {
+	for _, v := range slices.Collect(tableOf[Volume](t.next).candidates(volumeLabel(r.SourceOf(0)))) {
+		if v.Pool == nil || v.Namespace != namespace {
 			continue
 		}
 		if err := t.configureVolume(v, before, r); err != nil {

@@ -84,6 +84,10 @@ func (c *call) parseRules(p *state.ACLPolicy) (*state.ACLPolicy, error) {
 		return nil, api.NewError(api.CodeInvalid, "send only one of them",
 			"policy %q has both Rules and the fields that Rules would set", p.Name)
 	}
+	if len(p.Rules) > state.MaxRulesBytes {
+		return nil, api.NewError(api.CodeInvalid, "split it into several policies",
+			"policy %.128q: rules: must be at most %d bytes, got %d", p.Name, state.MaxRulesBytes, len(p.Rules))
+	}
 	parsed, err := c.s.b.ParsePolicy(p.Rules)
 	if err != nil {
 		return nil, api.NewError(api.CodeInvalid, "", "policy %q: %s", p.Name, err)

@@ -70,10 +70,14 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 			return cmd, nil, err
 		}
 	}
+	var size state.ApplySize
 	for _, a := range req.Jobs {
 		job, warnings, err := c.parseJob(a.Job, "")
 		if err != nil {
 			return cmd, nil, err
+		}
+		if err := size.Add(job); err != nil {
+			return cmd, nil, applyError(err)
 		}
 		pins, err := pinImages(snap, job, req.Pin)
 		if err != nil {
@@ -256,6 +260,9 @@ func rejections(snap *state.Snapshot, jobs []*state.Job, stops []state.JobAt, no
 	return out
 }
 
+// maxInvalidTime limits the time that checkApply spends on invalid jobs, which state.ApplySize cannot count.
+const maxInvalidTime = time.Second
+
 // checkApply reports the jobs that would be rejected, and what the cluster lacks for the others.
 func checkApply(c *call, req *applyEnvelope) (*api.ApplyCheckResponse, error) {
 	c.awaitLevel(3)
@@ -275,15 +282,25 @@ func checkApply(c *call, req *applyEnvelope) (*api.ApplyCheckResponse, error) {
 
 	var parsed, accepted []*state.Job
 	var positions []int // in req.Jobs
+	var size state.ApplySize
+	var invalidTime time.Duration
 	next := snap
 	for i, a := range req.Jobs {
+		if invalidTime > maxInvalidTime {
+			return nil, api.NewError(api.CodeTooLarge, "check the jobs in several batches", "too many jobs are invalid")
+		}
+		start := time.Now()
 		job, _, err := c.parseJob(a.Job, "")
 		if errors.Is(err, api.ErrForbidden) {
 			return nil, err
 		}
 		if err != nil {
 			out.Errors[i] = err.Error()
+			invalidTime += time.Since(start)
 			continue
+		}
+		if err := size.Add(job); err != nil {
+			return nil, applyError(err)
 		}
 		if pool := state.PoolOf(job.NodePool); next.NodePool(pool) == nil { // reported as a prerequisite
 			next, _ = next.With(next.Index()+1, next.LeadTerm(),

@@ -27,6 +27,9 @@ func LimitMemory(extra int) error {
 	if err := unix.Setrlimit(unix.RLIMIT_DATA, &unix.Rlimit{Cur: limit, Max: limit}); err != nil {
 		return fmt.Errorf("limit memory: %w", err)
 	}
+
+	// If several such processes exhaust the machine, the kernel kills them before the agent.
+	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0) // not every user may set it
 	debug.SetMemoryLimit(int64(extra / 2))
 	return nil
 }

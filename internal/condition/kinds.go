@@ -111,6 +111,11 @@ func machineKinds() []Kind {
 			Advice:  "That service may report the cluster as down. Check the URL with `drover alert test`.",
 		},
 		{
+			Code: state.ConditionRequestsLimited, ExpireAfter: time.Minute, OnNode: true,
+			Summary: "refuses some requests of a client",
+			Advice:  "Other clients are served. Stop the program that keeps so many open, or revoke its token.",
+		},
+		{
 			Code: state.ConditionDuplicateNode, Combined: true,
 			Summary: "has a clone",
 			Advice:  "That machine is refused. To make it a new node, empty its data directory and join it again.",

@@ -31,7 +31,7 @@ type existence bool
 // its text and from env, which returns the known environment variables. It omits the reads that have a default or
 // depend on a test for existence.
 func (t Template) Requirements(env func(name string) (string, bool)) (all []Requirement) {
-	r := &rendering{}
+	r := &rendering{available: uncalledFunctions()}
 	tmpl, err := r.parse(t)
 	if err != nil {
 		return nil // Check reports it

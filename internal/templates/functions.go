@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"strconv"
 	"strings"
+	"sync"
 	"text/template"
 
 	"github.com/Masterminds/sprig/v3"
@@ -54,8 +55,13 @@ func (r *rendering) functions() template.FuncMap {
 // functionsOf wraps and returns the functions whose names occur in text. Wrapping all functions would take longer than
 // rendering most templates.
 func (r *rendering) functionsOf(text string) template.FuncMap {
+	all := r.available
+	if all == nil {
+		all = r.functions()
+	}
+
 	used := template.FuncMap{}
-	for name, f := range r.functions() {
+	for name, f := range all {
 		switch {
 		case !strings.Contains(text, name):
 		case name == "sprig_set", name == "set", name == "scratch": // these check each value as it is added
@@ -296,3 +302,7 @@ func explode(flat map[string]any) (map[string]any, error) {
 	}
 	return top, nil
 }
+
+// uncalledFunctions serves templates that are parsed but not rendered. A job may have thousands, and building the
+// functions takes far longer than parsing one.
+var uncalledFunctions = sync.OnceValue(func() template.FuncMap { return (&rendering{}).functions() })

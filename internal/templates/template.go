@@ -39,10 +39,10 @@ type Problem struct {
 
 // Check returns the problems that can be found in a template without rendering it.
 func Check(t Template) []Problem {
-	r := &rendering{}
+	r := &rendering{available: uncalledFunctions()}
 	tmpl, err := r.parse(t)
 	if err != nil {
-		return []Problem{toProblem(err, r.functions())}
+		return []Problem{toProblem(err, r.available)}
 	}
 	findings := analyze(tmpl, r.funcs, nil).findings
 	slices.SortStableFunc(findings, func(a, b finding) int { return cmp.Compare(a.pos, b.pos) })
@@ -108,6 +108,8 @@ type rendering struct {
 	analysis *analysis
 
 	executing int // depth of executeTemplate
+
+	available template.FuncMap // nil means functions()
 }
 
 // Render executes the template in this process. Its loops stop when ctx is done.

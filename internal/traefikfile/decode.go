@@ -14,6 +14,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/state"
 )
 
@@ -52,16 +53,45 @@ func decode(name, text string) (root any, moreDocuments bool, err error) {
 		}
 	} else {
 		d := yaml.NewDecoder(strings.NewReader(plain))
-		if err = d.Decode(&root); errors.Is(err, io.EOF) {
+		var first, next yaml.Node
+		if err = d.Decode(&first); errors.Is(err, io.EOF) {
 			return nil, false, nil
 		}
-		var next any
-		moreDocuments = err == nil && d.Decode(&next) == nil && next != nil
+		if err = errs.First(err, checkKeys(&first)); err == nil {
+			err = first.Decode(&root)
+		}
+		moreDocuments = err == nil && d.Decode(&next) == nil && next.Content[0].ShortTag() != "!!null"
 	}
 	if err != nil && plain != text {
 		err = fmt.Errorf("%w (the file uses Go templates, which are not supported)", err)
 	}
 	return root, moreDocuments, err
+}
+
+// maxKeys limits the keys of a YAML mapping, and maxTOMLKeys the keys, tables and lists of all TOML files. Both
+// libraries compare each key with every other.
+const maxKeys, maxTOMLKeys = 2000, 15_000
+
+// checkKeys rejects large mappings, and repeated keys, for each pair of which the decoder would report an error.
+func checkKeys(n *yaml.Node) error {
+	isMapping, lines := n.Kind == yaml.MappingNode, map[string]int{}
+	if isMapping && len(n.Content) > 2*maxKeys {
+		return fmt.Errorf("line %d: the mapping has more than %d keys; split it into several files", n.Line, maxKeys)
+	}
+
+	for i, child := range n.Content {
+		if isMapping && i%2 == 0 {
+			if first, repeated := lines[child.Value]; repeated {
+				return fmt.Errorf("line %d: mapping key %.100q already defined at line %d",
+					child.Line, child.Value, first)
+			}
+			lines[child.Value] = child.Line
+		}
+		if err := checkKeys(child); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // entries returns the entries of a mapping with their keys in lower case. ok is false if v is another kind of value.

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"path"
 	"strings"
 
 	"github.com/drover-io/drover/state"
@@ -25,13 +26,19 @@ type parser struct {
 // Parse returns the configuration that the given files define, without a name. files maps paths to texts. Each warning
 // describes a part that is not used.
 func Parse(files map[string]string, include Include) (config *state.TraefikConfig, warnings []string, err error) {
-	total := 0
+	total, tomlKeys := 0, 0
 	for name, text := range files {
 		total += len(name) + len(text)
+		if strings.EqualFold(path.Ext(name), ".toml") {
+			tomlKeys += strings.Count(text, "=") + strings.Count(text, "[")
+		}
 	}
 	switch {
 	case len(files) == 0:
 		return nil, nil, errors.New("the configuration has no files")
+	case tomlKeys > maxTOMLKeys:
+		return nil, nil, fmt.Errorf("the TOML files have %d keys, tables and lists, the limit is %d", tomlKeys,
+			maxTOMLKeys)
 	case total > state.MaxTraefikConfigBytes:
 		return nil, nil, fmt.Errorf("the files have %d bytes, the limit is %d", total, state.MaxTraefikConfigBytes)
 	}

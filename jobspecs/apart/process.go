@@ -8,12 +8,13 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"runtime/debug"
+	"os/signal"
 	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/capped"
 	"github.com/drover-io/drover/internal/subprocess"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
@@ -23,14 +24,14 @@ import (
 const Command = "job-parse"
 
 const (
-	timeout       = 10 * time.Second // most files take milliseconds, but the node may be busy
-	maxCPUSeconds = 5
-	maxMemory     = 512 << 20
-	maxStdout     = 8 << 20
-	maxStderr     = 1000
-	maxStdin      = 4 << 20
-	killDelay     = time.Second
-	exitFailure   = 125
+	timeout     = 10 * time.Second // most files take milliseconds, but the node may be busy
+	maxCPU      = 1500 * time.Millisecond
+	maxMemory   = 192 << 20
+	maxStdout   = 8 << 20
+	maxStderr   = 1000
+	maxStdin    = 4 << 20
+	killDelay   = time.Second
+	exitFailure = 125
 )
 
 // ErrTooMuch means that parsing exceeded its time or memory limit.
@@ -143,10 +144,25 @@ func (o Order) parse(check jobspecs.Check) (a Answer) {
 // confine sets the resource limits of this process.
 func confine() error {
 	time.Sleep(time.Nanosecond) // makes the runtime open the descriptors that its timers need
-	debug.SetMemoryLimit(maxMemory / 2)
+	if err := capped.LimitMemory(maxMemory); err != nil {
+		return err
+	}
+
+	// RLIMIT_CPU counts only whole seconds.
+	expired := make(chan os.Signal, 1)
+	signal.Notify(expired, unix.SIGVTALRM)
+	go func() { // ends with the process
+		<-expired
+		_ = unix.Kill(os.Getpid(), unix.SIGKILL) // cannot fail
+	}()
+	timer := unix.MakeItimerval(0, maxCPU)
+	if _, err := unix.Setitimer(unix.ItimerVirtual, timer); err != nil {
+		return fmt.Errorf("limit the CPU time: %w", err)
+	}
+
 	for resource, limit := range map[int]uint64{
-		unix.RLIMIT_NOFILE: 0, unix.RLIMIT_FSIZE: 0, unix.RLIMIT_CORE: 0, unix.RLIMIT_DATA: maxMemory,
-		unix.RLIMIT_CPU: maxCPUSeconds,
+		unix.RLIMIT_NOFILE: 0, unix.RLIMIT_FSIZE: 0, unix.RLIMIT_CORE: 0,
+		unix.RLIMIT_CPU: uint64(maxCPU/time.Second) + 1,
 	} {
 		if err := unix.Setrlimit(resource, &unix.Rlimit{Cur: limit, Max: limit}); err != nil {
 			return fmt.Errorf("set resource limits: %w", err)

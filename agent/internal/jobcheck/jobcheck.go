@@ -32,11 +32,16 @@ func CheckResolved(job *state.Job) (warnings []string, err error) {
 }
 
 func checkTasks(job *state.Job) (problems, warnings []*state.FieldError) {
+	const maxProblems = 100 // more would not be shown
+
 	warnings = checkVariables(job)
 	for i := range job.TaskGroups {
 		g := &job.TaskGroups[i]
 		warnings = append(warnings, checkNetwork(g)...)
 		for j := range g.Tasks {
+			if len(problems) > maxProblems {
+				return problems, warnings
+			}
 			f := findings{group: g, task: &g.Tasks[j]}
 			f.checkSecrets()
 			switch runtime.CanonicalDriver(f.task.Driver) {

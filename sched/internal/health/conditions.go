@@ -73,8 +73,12 @@ func (o *overview) checkConditions() {
 	}
 }
 
-// hides reports whether a condition concerns a volume that the reader cannot see or that no longer exists.
+// hides reports whether a condition concerns a volume or client that the reader cannot see, or a deleted volume.
 func (o *overview) hides(c state.Condition) bool {
+	if c.Code == state.ConditionRequestsLimited {
+		return !o.visible(c.Subject)
+	}
+
 	key := condition.VolumeOf(c)
 	if key == "" {
 		return false

@@ -15,6 +15,7 @@ import (
 	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/capped"
 )
 
 // leaveTimeout limits how long an agent may take to leave the cluster after a signal.
@@ -40,6 +41,7 @@ func runAgent(ctx context.Context, a *cli.App, src config.Sources, membership *a
 	log := hclog.NewInterceptLogger(&hclog.LoggerOptions{
 		Name: "drover", Level: hclog.LevelFromString(cfg.LogLevel), JSONFormat: cfg.LogJSON, Output: a.Err,
 	})
+	capped.FollowCgroup()
 	manager := newNotifier(a.Getenv, log)
 	name, _ := cli.BuildVersion()
 	ag, err := agent.Open(ctx, cfg, agent.Options{

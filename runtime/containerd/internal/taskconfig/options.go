@@ -183,6 +183,9 @@ func Decode(config map[string]any) (Options, error) {
 func readOptions(config map[string]any) (o Options, problems, warnings []Problem) {
 	table := optionTable()
 	for _, key := range sortedKeys(config) {
+		if len(problems) > len(table) { // each unknown key costs a search for a similar one
+			break
+		}
 		i := slices.IndexFunc(table, func(e optionEntry) bool { return e.key == key })
 		if i < 0 {
 			p, w := unknownKey(key, config[key], table)

@@ -1,0 +1,21 @@
+package capped
+
+import (
+	"math"
+	"testing"
+	"testing/fstest"
+)
+
+func TestCgroupLimit(t *testing.T) {
+	for own, want := range map[string]int64{"0::/a/b\n": 100, "4:memory:/c\n0::/\n": 200, "0::/\n": math.MaxInt64} {
+		root := fstest.MapFS{
+			"proc/self/cgroup":                             {Data: []byte(own)},
+			"sys/fs/cgroup/a/memory.max":                   {Data: []byte("100\n")},
+			"sys/fs/cgroup/a/b/memory.max":                 {Data: []byte("max\n")},
+			"sys/fs/cgroup/memory/c/memory.limit_in_bytes": {Data: []byte("200\n")},
+		}
+		if got := cgroupLimit(root); got != want {
+			t.Errorf("%q: got %d, want %d", own, got, want)
+		}
+	}
+}
