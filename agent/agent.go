@@ -27,6 +27,7 @@ import (
 	"github.com/drover-io/drover/api/nomad"
 	apiserver "github.com/drover-io/drover/api/server"
 	"github.com/drover-io/drover/csi"
+	"github.com/drover-io/drover/internal/archive"
 	"github.com/drover-io/drover/internal/condition"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/network/proxy"
@@ -333,7 +334,7 @@ func ignoreClosed(err error) error {
 // Run runs the agent until ctx is canceled, the agent leaves the cluster, or a fatal error occurs. Tasks keep running
 // after it returns.
 func (a *Agent) Run(ctx context.Context) error {
-	g, ctx := errgroup.WithContext(condition.NewContext(ctx, &a.conditions))
+	g, ctx := errgroup.WithContext(condition.NewContext(archive.WithBudget(ctx), &a.conditions))
 	a.catalogPorts.Reconcile(ctx)
 	g.Go(func() error { return a.catalogPorts.Run(ctx) })
 	g.Go(func() error { return a.catalog.Run(ctx) })

@@ -8,8 +8,6 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/drover-io/drover/internal/errs"
 )
 
 // holeBytes returns by how much a file's size exceeds the space that it takes.
@@ -32,21 +30,17 @@ func (in *receiver) noteHoles(h *tar.Header, f *os.File) error {
 	if err != nil || fullyAllocated(info) {
 		return err
 	}
-	in.unallocated[h.Name] = h
-	if in.limits != nil {
-		in.limits.retain(h)
-	}
-	return nil
+	return in.unallocated.add(&tar.Header{Name: h.Name, Size: h.Size})
 }
 
 // allocate reserves space for the holes of a file, if there is room. It runs after all data is written, because tar
 // without --sparse stores a sparse file like any other, and that file may be larger than the volume.
 func (in *receiver) allocate(h *tar.Header) error {
 	info, err := in.root.Lstat(h.Name)
-	if err := errs.First(err, in.canceled()); err != nil {
+	if err != nil {
 		return err
 	}
-	if !info.Mode().IsRegular() || info.Size() != h.Size { // a later entry has replaced it through a link
+	if !info.Mode().IsRegular() || info.Size() != h.Size || fullyAllocated(info) { // a later entry has replaced it
 		return nil
 	}
 	if room, err := in.room(); err != nil || room < holeBytes(info) {
@@ -61,6 +55,16 @@ func (in *receiver) allocate(h *tar.Header) error {
 		return err
 	}
 	defer f.Close() // nothing is written
+
+	// fallocate changes the metadata as a write does. It is read from the file, which may be a later version than h.
+	current, err := tar.FileInfoHeader(info, "")
+	if err != nil {
+		return err
+	}
+	if current.PAXRecords, err = xattrs(f); err != nil {
+		return err
+	}
+	current.Name = h.Name
 	if err := unix.Fallocate(int(f.Fd()), 0, 0, h.Size); err != nil && !errors.Is(err, unix.ENOTSUP) {
 		return err
 	}
@@ -68,7 +72,7 @@ func (in *receiver) allocate(h *tar.Header) error {
 	if in.limits != nil {
 		in.limits.Bytes += holeBytes(info)
 	}
-	return in.restoreMetadata(h) // fallocate changes it as a write does
+	return in.restoreMetadata(current)
 }
 
 // room returns how many more bytes may be allocated.

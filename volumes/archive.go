@@ -23,10 +23,9 @@ import (
 // Limits on the archives that users import.
 const (
 	maxPathBytes = 4096
-	maxHoleBytes = 4 << 40   // zeros cost no space, but they have to be read
-	maxDirBytes  = 512 << 20 // memory for the metadata of directories, which is restored last
-	checkBytes   = 4 << 20   // between two checks of the free space
-	entryBytes   = 256       // the least space that an entry takes
+	maxHoleBytes = 4 << 40 // zeros cost no space, but they have to be read
+	checkBytes   = 4 << 20 // between two checks of the free space
+	entryBytes   = 256     // the least space that an entry takes
 )
 
 // Errors of Import.
@@ -70,7 +69,7 @@ func Import(ctx context.Context, dir string, r io.Reader, space Limits) (Content
 		return Contents{}, err
 	}
 	defer root.Close()
-	plain, err := archive.Detect(r)
+	plain, err := archive.Detect(ctx, r)
 	if err != nil {
 		return Contents{}, fmt.Errorf("%w: %w", ErrArchive, err)
 	}
@@ -101,18 +100,16 @@ func importError(ctx context.Context, err error) error {
 // importLimits checks and counts the entries of an untrusted archive.
 type importLimits struct {
 	Contents
-	maxBytes       int64
-	free           func() (int64, error)
-	nextCheck      int64 // free is called when this much has been counted
-	size, dirBytes int64
+	maxBytes  int64
+	free      func() (int64, error)
+	nextCheck int64 // free is called when this much has been counted
+	size      int64
+	deferred  int64 // space that the lists of deferred entries take
 }
 
 func (l *importLimits) checkEntry(h *tar.Header) error {
 	l.Entries++
 	l.size += min(h.Size, math.MaxInt64/2)
-	if h.Typeflag == tar.TypeDir {
-		l.retain(h)
-	}
 	switch {
 	case len(h.Name) > maxPathBytes:
 		return fmt.Errorf("the path is longer than %d bytes", maxPathBytes)
@@ -122,26 +119,16 @@ func (l *importLimits) checkEntry(h *tar.Header) error {
 		return errors.New("devices are not allowed")
 	case min(h.Uid, h.Gid) < 0 || int64(max(h.Uid, h.Gid)) >= math.MaxUint32:
 		return fmt.Errorf("the owner %d:%d is out of range", h.Uid, h.Gid)
-	case l.dirBytes > maxDirBytes:
-		return errors.New("the archive has too many directories and preallocated files")
 	case l.size-maxHoleBytes > l.maxBytes:
 		return ErrTooLarge
 	}
 	return l.add(0)
 }
 
-// retain counts a header that stays in memory until the end of the archive.
-func (l *importLimits) retain(h *tar.Header) {
-	l.dirBytes += int64(entryBytes + len(h.Name))
-	for key, value := range h.PAXRecords {
-		l.dirBytes += int64(entryBytes + len(key) + len(value))
-	}
-}
-
 // add counts n bytes that are about to be written.
 func (l *importLimits) add(n int) error {
 	l.Bytes += int64(n)
-	used := l.Bytes + l.Entries*entryBytes
+	used := l.Bytes + max(l.Entries*entryBytes, l.deferred)
 	if used > l.maxBytes {
 		return fmt.Errorf("%w in %d MiB", ErrTooLarge, l.maxBytes>>20)
 	}

@@ -7,10 +7,8 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"maps"
 	"os"
 	"path"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -85,17 +83,21 @@ type receiver struct {
 	copied, total int64
 	entries       int
 	buffer        []byte
-	dirs          []*tar.Header // their metadata is restored last
+	dirs          deferred // their metadata is restored last
 
-	packed      bool                   // the archive is the output of Pack
-	own         bool                   // this package wrote the archive, in any version
-	unallocated map[string]*tar.Header // files that were written with holes and should have none, by name
-	owners      map[ownerName]int      // the IDs of the names that entries have had
+	packed      bool              // the archive is the output of Pack
+	own         bool              // this package wrote the archive, in any version
+	unallocated deferred          // files that were written with holes and should have none
+	owners      map[ownerName]int // the IDs of the names that entries have had
 }
 
 func (in *receiver) extractAll(r io.Reader) error {
 	tr := archive.NewReader(r, archive.Limits{}) // in.limits counts the space on disk instead
-	in.unallocated, in.owners = map[string]*tar.Header{}, map[ownerName]int{}
+	in.owners = map[ownerName]int{}
+	in.dirs.root, in.unallocated.root = in.root, in.root
+	defer in.dirs.close()
+	defer in.unallocated.close()
+
 	for {
 		h, err := tr.Next()
 		if errors.Is(err, io.EOF) {
@@ -122,17 +124,21 @@ func (in *receiver) extractAll(r io.Reader) error {
 	case in.entries == 0:
 		return ErrSource
 	}
-	for _, name := range slices.Sorted(maps.Keys(in.unallocated)) {
-		if err := in.allocate(in.unallocated[name]); err != nil {
-			return fmt.Errorf("allocate %.300q: %w", name, err)
-		}
+
+	if err := in.finish(&in.unallocated, "allocate", in.allocate); err != nil {
+		return err
 	}
-	for _, h := range slices.Backward(in.dirs) {
-		if err := in.restoreMetadata(h); err != nil {
-			return fmt.Errorf("write %.300q: %w", h.Name, err)
+	return in.finish(&in.dirs, "write", in.restoreMetadata)
+}
+
+// finish does the work that was deferred to the end of the archive.
+func (in *receiver) finish(entries *deferred, verb string, work func(*tar.Header) error) error {
+	return entries.drain(func(h *tar.Header) error {
+		if err := work(h); err != nil {
+			return fmt.Errorf("%s %.300q: %w", verb, h.Name, err)
 		}
-	}
-	return nil
+		return in.canceled()
+	})
 }
 
 func (in *receiver) extract(h *tar.Header, r io.Reader) error {
@@ -141,6 +147,7 @@ func (in *receiver) extract(h *tar.Header, r io.Reader) error {
 		return err
 	}
 	if in.limits != nil {
+		in.limits.deferred = in.dirs.size + in.unallocated.size
 		if err := in.limits.checkEntry(h); err != nil {
 			return err
 		}
@@ -162,8 +169,7 @@ func (in *receiver) extract(h *tar.Header, r io.Reader) error {
 		if total, err := strconv.ParseInt(h.PAXRecords[totalKey], 10, 64); err == nil {
 			in.total = total
 		}
-		in.dirs = append(in.dirs, h)
-		return nil
+		return in.dirs.add(h)
 	}
 	return in.restoreMetadata(h)
 }
@@ -193,7 +199,6 @@ func (in *receiver) replace(h *tar.Header, r io.Reader) error {
 	case old.IsDir(), h.Typeflag == tar.TypeLink && path.Clean(h.Linkname) == h.Name:
 		return nil
 	}
-	delete(in.unallocated, h.Name)
 	if err := in.root.Remove(h.Name); err != nil {
 		return err
 	}

@@ -171,6 +171,7 @@ var allowedImports = map[string][]string{
 	"internal/sources":         {},
 	"internal/atomicfile":      {},
 	"internal/fsfreeze":        {},
+	"internal/jsonsize":        {},
 	"internal/keylock":         {},
 	"internal/subprocess":      {},
 	"examples/hello":           {},
@@ -186,7 +187,7 @@ var leaves = []string{
 	"internal/cron", "internal/hcltext", "internal/nearest", "internal/pause", "internal/rule", "internal/sources",
 	"internal/atomicfile", "internal/keylock", "internal/subprocess", "internal/entrypoint", "internal/machineid",
 	"internal/capped", "internal/mountsafe", "internal/netshare", "internal/redact", "internal/termtext",
-	"internal/templates", "internal/thread", "internal/values", "internal/archive",
+	"internal/templates", "internal/thread", "internal/values", "internal/archive", "internal/jsonsize",
 }
 
 // testImports may be imported by the tests of every package.

@@ -119,7 +119,7 @@ func TestLimits(t *testing.T) {
 func TestDetect(t *testing.T) {
 	skippable := append([]byte("\x50\x2a\x4d\x18\x01\x00\x00\x00x"), sample(t, "zst")...)
 	for i, data := range [][]byte{sample(t, ""), sample(t, "gz"), sample(t, "zst"), skippable} {
-		r, err := Detect(bytes.NewReader(data))
+		r, err := Detect(t.Context(), bytes.NewReader(data))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -144,7 +144,7 @@ func FuzzReader(f *testing.F) {
 		f.Add(sample(f, format))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		r, err := Detect(bytes.NewReader(data))
+		r, err := Detect(t.Context(), bytes.NewReader(data))
 		if err != nil {
 			return
 		}

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"compress/bzip2"
 	"compress/gzip"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -23,9 +24,29 @@ const (
 	errAfterBzip2 = bzip2.StructuralError("bad magic value in continuation file")
 )
 
-// Detect returns the content of r, which is either uncompressed or compressed with gzip or zstd. It uses a bounded
-// amount of memory.
-func Detect(r io.Reader) (io.ReadCloser, error) {
+// Detect returns the content of r, which is either uncompressed or compressed with gzip or zstd. Until it is closed, it
+// holds memory from the context's budget. Detect and Read return ErrBusy if none becomes available.
+func Detect(ctx context.Context, r io.Reader) (io.ReadCloser, error) {
+	claim := newClaim(ctx)
+	reserve := func(window int) error {
+		if err := claim.Grow(ctx, readerMemory+window, memoryWait); err != nil {
+			return fmt.Errorf("%w: %w", ErrBusy, err)
+		}
+		return nil
+	}
+	if err := reserve(0); err != nil {
+		return nil, err
+	}
+
+	plain, err := detect(r, reserve)
+	if err != nil {
+		claim.Release()
+		return nil, err
+	}
+	return claimed{plain, claim}, nil
+}
+
+func detect(r io.Reader, reserve func(window int) error) (io.ReadCloser, error) {
 	in := bufio.NewReaderSize(r, bufferSize)
 	magic, err := in.Peek(4)
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -37,7 +58,7 @@ func Detect(r io.Reader) (io.ReadCloser, error) {
 	case bytes.HasPrefix(magic, []byte(gzipMagic)):
 		return newGzip(in)
 	case string(magic) == zstdMagic || skippableFrame:
-		return newZstd(in, zstd.WithDecoderMaxWindow(maxWindow))
+		return newZstd(&zstdFrames{in: in, reserve: reserve}, zstd.WithDecoderMaxWindow(maxWindow))
 	}
 	return io.NopCloser(in), nil
 }

@@ -104,14 +104,17 @@ func (in *tarInput) readBeforeTrailer(p []byte) (int, error) {
 
 // skipPadding reads the rest of r, and returns io.EOF if it consists of zeros.
 func skipPadding(r io.Reader) error {
-	rest, err := io.ReadAll(io.LimitReader(r, maxPadding+1))
-	switch {
-	case err != nil:
-		return err
-	case len(rest) > maxPadding || len(bytes.Trim(rest, "\x00")) > 0:
-		return errors.New("data follows the end of the archive")
+	buf := make([]byte, 32<<10)
+	for total := 0; ; {
+		n, err := r.Read(buf)
+		total += n
+		if total > maxPadding || len(bytes.Trim(buf[:n], "\x00")) > 0 {
+			return errors.New("data follows the end of the archive")
+		}
+		if err != nil {
+			return err
+		}
 	}
-	return io.EOF
 }
 
 type readerFunc func([]byte) (int, error)

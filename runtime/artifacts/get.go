@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/internal/capped"
 	"github.com/drover-io/drover/internal/sources"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
@@ -82,6 +83,9 @@ func fetchFile(s sources.Source, d order) (string, error) {
 		return to, os.Chmod(to, defaultMode(to))
 	}
 	if err := os.Mkdir(treeDir, 0o755); err != nil {
+		return "", err
+	}
+	if err := capped.LimitMemory(maxUnpackMemory); err != nil {
 		return "", err
 	}
 	if err := unpack(to, s.Archive, treeDir); err != nil {

@@ -17,6 +17,9 @@ import (
 
 const maxFiles = 1_000_000 // per archive
 
+// maxUnpackMemory allows the largest windows that xz and zstd use by default, and the directory of a large zip file.
+const maxUnpackMemory = 384 << 20
+
 // unpack extracts an archive into dir. It rejects entries that would escape dir.
 func unpack(file, kind, dir string) error {
 	root, err := os.OpenRoot(dir)

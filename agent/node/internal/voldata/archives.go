@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
@@ -13,7 +14,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/archive"
+	"github.com/drover-io/drover/internal/condition"
 	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/volumes"
 	"github.com/drover-io/drover/volumes/pool"
 )
@@ -136,12 +140,20 @@ func (m *Manager) Import(ctx context.Context, req *api.VolumeDataRequest, r io.R
 			"another import into volume %s is in progress", req.Key)
 	}
 	defer m.importing.Delete(req.Key)
+
+	namespace, _ := state.SplitVolumeKey(req.Key)
+	namespace = cmp.Or(namespace, state.NamespaceDefault)
 	res := new(api.VolumeReplaced)
 	previous, err := replace(ctx, req, func(dir string, limits volumes.Limits) error {
-		contents, err := volumes.Import(ctx, dir, r, limits)
+		contents, err := volumes.Import(archive.WithOwner(ctx, namespace), dir, r, limits)
 		res.Entries, res.Bytes = contents.Entries, contents.Bytes
 		return err
 	})
+	if errors.Is(err, archive.ErrBusy) {
+		condition.Observe(ctx, state.ConditionRequestsLimited, namespace,
+			fmt.Errorf("namespace %s has reached its share of memory for imports", namespace))
+		return nil, api.NewError(api.CodeBusy, "try again when they have finished", "%s", archive.ErrBusy)
+	}
 	if err != nil {
 		return nil, apiError(req, err)
 	}

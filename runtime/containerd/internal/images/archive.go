@@ -22,6 +22,8 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/drover-io/drover/internal/archive"
+	"github.com/drover-io/drover/internal/errs"
+	"github.com/drover-io/drover/internal/jsonsize"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -33,11 +35,18 @@ const (
 	MaxArchiveJSON = 4 << 20
 	// maxLayers and maxNames limit the layers and names of one image. No file system supports more than 500 layers.
 	maxLayers, maxNames = 1000, 1000
+	// maxPathBytes limits the paths and link targets of an archive together, because they stay in memory.
+	maxPathBytes = 4 << 20
+	// maxJSONElements limits the list elements of a metadata file. It may have four times as many values.
+	maxJSONElements = 50_000
 )
 
 // ReadArchive stores the content of an archive, which may be compressed, and returns its index.
 func ReadArchive(ctx context.Context, in *ImportStore, r io.Reader) (ocispec.Descriptor, error) {
-	plain, err := archive.Detect(r)
+	plain, err := archive.Detect(ctx, r)
+	if errors.Is(err, archive.ErrBusy) {
+		return ocispec.Descriptor{}, err
+	}
 	if err != nil {
 		return ocispec.Descriptor{}, fmt.Errorf("%w: %w", runtime.ErrBadImage, err)
 	}
@@ -52,7 +61,7 @@ func ReadArchive(ctx context.Context, in *ImportStore, r io.Reader) (ocispec.Des
 	}
 
 	switch {
-	case err == nil, errors.Is(err, runtime.ErrBadImage):
+	case err == nil, errors.Is(err, runtime.ErrBadImage), errors.Is(err, archive.ErrBusy):
 		return top, err
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return top, fmt.Errorf("%w: the file is truncated, or not a tar archive: %w", runtime.ErrBadImage, err)
@@ -68,6 +77,8 @@ type archiveReader struct {
 	links  map[string]string             // link targets by path
 	layout ocispec.ImageLayout
 	saved  []savedImage
+
+	pathBytes int
 }
 
 // savedImage is one image of manifest.json, as docker save writes it.
@@ -99,13 +110,18 @@ func (a *archiveReader) store(ctx context.Context, tr *archive.Reader) error {
 
 // storeFile stores one entry. Its path is only a map key and never touches the file system.
 func (a *archiveReader) storeFile(ctx context.Context, hdr *tar.Header, r io.Reader) error {
-	name := path.Clean(hdr.Name)
+	a.pathBytes += len(hdr.Name) + len(hdr.Linkname)
+	if a.pathBytes > maxPathBytes {
+		return fmt.Errorf("the paths in the archive have more than %d bytes in total", maxPathBytes)
+	}
+
+	name := strings.Clone(path.Clean(hdr.Name)) // a substring would keep the whole header in memory
 	switch hdr.Typeflag {
 	case tar.TypeSymlink:
 		a.links[name] = path.Join(path.Dir(name), hdr.Linkname)
 		return nil
 	case tar.TypeLink:
-		a.links[name] = path.Clean(hdr.Linkname)
+		a.links[name] = strings.Clone(path.Clean(hdr.Linkname))
 		return nil
 	case tar.TypeReg:
 	default: // a directory, for example
@@ -136,7 +152,20 @@ func readJSON(r io.Reader, size int64, into any) error {
 	if size > MaxArchiveJSON {
 		return fmt.Errorf("the file has %d bytes; the limit is %d", size, MaxArchiveJSON)
 	}
-	return json.NewDecoder(r).Decode(into)
+	text, err := io.ReadAll(r)
+	if err := errs.First(err, checkValues(text)); err != nil {
+		return err
+	}
+	return json.NewDecoder(bytes.NewReader(text)).Decode(into)
+}
+
+// checkValues rejects a metadata file that would take too much memory to decode.
+func checkValues(text []byte) error {
+	limit := jsonsize.Size{Values: 4 * maxJSONElements, Elements: maxJSONElements}
+	if _, err := jsonsize.Measure(text, limit); err != nil {
+		return fmt.Errorf("%w: a metadata file %w", runtime.ErrBadImage, err)
+	}
+	return nil
 }
 
 // index returns the archive's index, or creates one for the output of docker save, which has none.
@@ -151,7 +180,7 @@ func (a *archiveReader) index(ctx context.Context) (ocispec.Descriptor, error) {
 			return top, errors.New("the OCI layout has no index.json")
 		}
 		top.MediaType = ocispec.MediaTypeImageIndex
-		return top, nil
+		return top, checkSize(ctx, a.cs, top, MaxManifestBytes)
 	}
 	if len(a.saved) == 0 || len(a.saved) > maxArchiveImages {
 		return ocispec.Descriptor{},

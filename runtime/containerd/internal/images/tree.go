@@ -109,7 +109,7 @@ func childrenOf(ctx context.Context, cs content.Store, d ocispec.Descriptor) ([]
 	return children, err
 }
 
-// checkSize rejects a blob that is too large to read into memory, or whose size differs from its descriptor.
+// checkSize rejects a JSON blob that is too large to decode, or whose size differs from its descriptor.
 func checkSize(ctx context.Context, cs content.Store, d ocispec.Descriptor, limit int64) error {
 	info, err := cs.Info(ctx, d.Digest)
 	switch {
@@ -120,7 +120,12 @@ func checkSize(ctx context.Context, cs content.Store, d ocispec.Descriptor, limi
 	case d.Size != info.Size:
 		return fmt.Errorf("%w: %s has %d bytes, not the declared %d", runtime.ErrBadImage, d.Digest, info.Size, d.Size)
 	}
-	return nil
+
+	text, err := content.ReadBlob(ctx, cs, ocispec.Descriptor{Digest: d.Digest, Size: d.Size})
+	if err != nil {
+		return err
+	}
+	return checkValues(text)
 }
 
 // Check verifies that all blobs of the image are in the store.

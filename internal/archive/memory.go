@@ -1,0 +1,134 @@
+package archive
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/klauspost/compress/zstd"
+
+	"github.com/drover-io/drover/internal/limit"
+)
+
+const (
+	// maxMemory is the budget of an agent: one archive with the largest window, and several ordinary ones.
+	maxMemory = 192 << 20
+	// readerMemory is what an archive takes without a window: buffers, one header, and what the caller keeps.
+	readerMemory = 6 << 20
+	// memoryWait is how long an archive waits for others to finish.
+	memoryWait = time.Minute
+)
+
+// ErrBusy indicates that other archives use the memory that an archive needs.
+var ErrBusy = errors.New("other imports are using the memory that this archive needs")
+
+type claimKey struct{}
+
+// WithBudget returns a context in which all readers from Detect share one memory budget.
+func WithBudget(ctx context.Context) context.Context {
+	return context.WithValue(ctx, claimKey{}, limit.Claim{Pool: &limit.Pool{Size: maxMemory}})
+}
+
+// WithOwner returns a context in which those readers count against the share of owner.
+func WithOwner(ctx context.Context, owner string) context.Context {
+	claim := newClaim(ctx)
+	claim.Group = owner
+	return context.WithValue(ctx, claimKey{}, *claim)
+}
+
+// newClaim returns an empty claim on the context's budget, or else on a budget of its own.
+func newClaim(ctx context.Context) *limit.Claim {
+	claim, shared := ctx.Value(claimKey{}).(limit.Claim)
+	if !shared {
+		claim.Pool = &limit.Pool{Size: maxMemory}
+	}
+	return &claim
+}
+
+// claimed is a reader that holds memory until it is closed.
+type claimed struct {
+	io.ReadCloser
+	claim *limit.Claim
+}
+
+// Close implements io.Closer.
+func (c claimed) Close() error {
+	defer c.claim.Release()
+	return c.ReadCloser.Close()
+}
+
+// zstdFrames passes on a zstd stream, and reserves the window of each frame before the decoder allocates it. It leaves
+// malformed input to the decoder. See RFC 8878, section 3.1.
+type zstdFrames struct {
+	in      *bufio.Reader
+	reserve func(window int) error
+
+	left              int64 // bytes before the next header
+	inFrame, checksum bool
+}
+
+// Read implements io.Reader.
+func (z *zstdFrames) Read(p []byte) (n int, err error) {
+	switch {
+	case z.left > 0:
+	case z.inFrame:
+		err = z.startBlock()
+	default:
+		err = z.startFrame()
+	}
+	if err != nil {
+		return 0, err
+	}
+
+	n, err = z.in.Read(p[:min(int64(len(p)), z.left)])
+	z.left -= int64(n)
+	return n, err
+}
+
+func (z *zstdFrames) startFrame() error {
+	head, err := z.in.Peek(2 * zstd.HeaderMaxSize) // that constant omits the magic number
+	if err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+
+	var h zstd.Header
+	if h.Decode(head) != nil { // padding, or the end
+		z.left = bufferSize
+		return nil
+	}
+	z.left = int64(h.HeaderSize) + int64(h.SkippableSize)
+	z.inFrame, z.checksum = !h.Skippable, h.HasCheckSum
+
+	window := h.WindowSize
+	if h.SingleSegment {
+		window = h.FrameContentSize
+	}
+	if window > maxWindow {
+		return fmt.Errorf("%w: the limit is %d MiB; compress it without --long", zstd.ErrWindowSizeExceeded,
+			maxWindow>>20)
+	}
+	return z.reserve(int(window))
+}
+
+func (z *zstdFrames) startBlock() error {
+	const headerBytes, checksumBytes, runLength = 3, 4, 1
+
+	head, err := z.in.Peek(headerBytes)
+	if err != nil {
+		return err
+	}
+	bits := int64(head[0]) | int64(head[1])<<8 | int64(head[2])<<16
+	last, kind, size := bits&1 == 1, bits>>1&3, bits>>3
+
+	if kind == runLength {
+		size = 1
+	}
+	if last && z.checksum {
+		size += checksumBytes
+	}
+	z.left, z.inFrame = headerBytes+size, !last
+	return nil
+}
