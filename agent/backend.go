@@ -221,6 +221,7 @@ func (a *Agent) addConditions(h api.AgentHealth) {
 		switch role := cmp.Or(h.Client, h.Server); {
 		case c.Code == state.ConditionNotReplicating: // concerns another server
 		case condition.VolumeOf(c) != "": // this route needs no token, so it must not name a namespace's volume
+		case c.Code == state.ConditionRequestsLimited: // nor a client
 		case condition.KindOf(c.Code).InFingerprint && role.Message != "ok": // the role already describes it
 		case c.Code == state.ConditionRaftLogFailing:
 			*h.Server = api.RoleHealth{Message: message}

@@ -7,6 +7,7 @@ import (
 	"github.com/drover-io/drover/agent/metrics"
 	apiserver "github.com/drover-io/drover/api/server"
 	"github.com/drover-io/drover/internal/limit"
+	"github.com/drover-io/drover/runtime"
 )
 
 // rejections counts and logs connections that are closed because their client exceeded its limit.
@@ -31,5 +32,6 @@ func (a *Agent) apiLimits() apiserver.Limits {
 	l := apiserver.DefaultLimits()
 	l.MaxConnsPerClient = a.cfg.Limits.HTTPMaxConnsPerClient
 	l.MaxPeerConnsPerClient = a.cfg.Limits.RPCMaxConnsPerClient
+	l.MaxCommands = runtime.MaxCommands
 	return l
 }

@@ -87,7 +87,7 @@ func logRoutes() []Route {
 		},
 		{
 			Name: "node-protocol.logs", Method: put, Path: "/v1/node-protocol/logs", Peer: PeerServer,
-			Capability: CapServer, Where: Here, Stream: true,
+			Capability: CapServer, Where: Here, Stream: true, Concurrency: 10_000,
 			Request: reflect.TypeFor[JobLogsRequest](), Response: reflect.TypeFor[LogLine](),
 			Media: []string{MediaLines}, Doc: "stream the merged logs of allocations on this node",
 		},

@@ -155,13 +155,13 @@ func peerVolumeRoutes() []Route {
 		},
 		{
 			Name: "node-protocol.volume.export", Method: get, Path: "/v1/node-protocol/volume-archive",
-			Peer: PeerServer, Capability: CapServer, Where: Here, Stream: true, Concurrency: maxVolumeStreams,
+			Peer: PeerServer, Capability: CapServer, Where: Here, Stream: true, Concurrency: maxNodeArchives,
 			Query: []string{"volume"}, Media: []string{"application/x-tar"},
 			Doc: "read a volume or a snapshot on a node as a tar archive",
 		},
 		{
 			Name: "node-protocol.volume.import", Method: put, Path: "/v1/node-protocol/volume-archive",
-			Peer: PeerServer, Capability: CapServer, Where: Here, Stream: true, Concurrency: maxVolumeStreams,
+			Peer: PeerServer, Capability: CapServer, Where: Here, Stream: true, Concurrency: maxNodeArchives,
 			Query: []string{"volume"}, MaxBody: maxVolumeArchive, Media: []string{"application/json"},
 			Response: reflect.TypeFor[VolumeReplaced](),
 			Doc:      "replace the contents of a volume on a node with a tar archive",

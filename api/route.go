@@ -71,7 +71,7 @@ type Route struct {
 
 	MaxBody     int64         // bytes; default 1 MiB for PUT, 0 otherwise
 	Timeout     time.Duration // for the whole response; default 30 s, none for streams
-	Concurrency int           // concurrent requests per agent, excluding blocking queries; default 256
+	Concurrency int           // concurrent requests of one client, excluding blocking queries; default 256
 
 	Request  reflect.Type // type of the JSON request body, or nil
 	Response reflect.Type // type of the JSON response body, or nil

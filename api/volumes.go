@@ -302,6 +302,8 @@ const (
 	snapshotTimeout, restoreTimeout = 10 * time.Minute, 48 * time.Hour
 	// maxVolumeStreams limits the concurrent exports, and the concurrent imports, of an agent.
 	maxVolumeStreams = 16
+	// maxNodeArchives covers all listeners of the leader, which enforces the shares.
+	maxNodeArchives = 6 * maxVolumeStreams
 )
 
 // volumeDataRoutes returns the routes that the leader authorizes and passes on to the nodes that have the data.

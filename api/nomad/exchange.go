@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/internal/body"
 	"github.com/drover-io/drover/internal/pause"
 )
 
@@ -80,15 +81,17 @@ func (x *exchange) forward(t translation) {
 // body reads the request body.
 func (x *exchange) body() ([]byte, error) {
 	limit := cmp.Or(x.route.MaxBody, api.DefaultMaxBody)
-	data, err := io.ReadAll(http.MaxBytesReader(x.w, x.r.Body, limit))
+	data, err := body.Read(x.r.Context(), http.MaxBytesReader(x.w, x.r.Body, limit), x.r.ContentLength, limit)
 	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
 		return nil, api.NewError(api.CodeTooLarge, "", "the request body must not exceed %d bytes", limit)
+	} else if errors.Is(err, api.ErrBusy) {
+		return nil, err
 	} else if err != nil {
 		return nil, api.NewError(api.CodeInvalid, "", "the request body is incomplete")
 	}
 	// The deadline for the body would otherwise cancel a request that takes longer.
 	_ = http.NewResponseController(x.w).SetReadDeadline(time.Time{})
-	return bytes.TrimPrefix(data, []byte("\ufeff")), nil
+	return bytes.TrimPrefix(data, []byte("\ufeff")), body.Admit(x.r.Context(), &x.route.Route, data)
 }
 
 func setBody(r *http.Request, data []byte) {

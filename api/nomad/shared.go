@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/internal/body"
 )
 
 const headerToken = "X-Nomad-Token"
@@ -45,13 +46,13 @@ func (l *layer) recognizes(r *http.Request) bool {
 	}
 	switch rt.Name {
 	case "job.plan":
-		return hasField(r, "PolicyOverride")
+		return rt.hasField(r, "PolicyOverride")
 	case "job.dispatch":
-		return hasField(r, "idempotency_token")
+		return rt.hasField(r, "idempotency_token")
 	case "job.stop":
 		return r.URL.Query().Has("global") || r.URL.Query().Has("eval_priority")
 	case "acl.token.create", "acl.token.update":
-		return hasField(r, "Global")
+		return rt.hasField(r, "Global")
 	}
 	return rt.nomadOnly || listsHostVolumes(r)
 }
@@ -61,13 +62,15 @@ func listsHostVolumes(r *http.Request) bool {
 }
 
 // hasField reports whether the body of a request has a field. The body remains readable.
-func hasField(r *http.Request, name string) bool {
-	data, _ := io.ReadAll(io.LimitReader(r.Body, api.DefaultMaxBody)) // the next read reports an error again
+func (rt *route) hasField(r *http.Request, name string) bool {
+	data, err := body.Read(r.Context(), io.LimitReader(r.Body, rt.MaxBody), r.ContentLength, rt.MaxBody)
 	r.Body = struct {
 		io.Reader
 		io.Closer
 	}{io.MultiReader(bytes.NewReader(data), r.Body), r.Body}
-	return objectOf(data)[name] != nil
+
+	// The route reports either error again.
+	return err == nil && body.Admit(r.Context(), &rt.Route, data) == nil && objectOf(data)[name] != nil
 }
 
 // Listener returns a listener whose connections tell SharedLayer whether they come from Nomad's Go client.

@@ -43,11 +43,12 @@ func dropUnset(data []byte, t reflect.Type) []byte {
 		cleaned = items
 	case t.Kind() == reflect.Struct:
 		var fields map[string]json.RawMessage
-		if json.Unmarshal(data, &fields) != nil {
+		if json.Unmarshal(data, &fields) != nil || len(fields) == 0 {
 			return data
 		}
+		known := reflect.VisibleFields(t)
 		for name, value := range fields {
-			if field := fieldType(t, name); field != nil {
+			if field := fieldType(known, name); field != nil {
 				fields[name] = dropUnset(value, field)
 			} else if isUnset(value) {
 				delete(fields, name)
@@ -66,9 +67,9 @@ func dropUnset(data []byte, t reflect.Type) []byte {
 	return bytes.TrimSpace(out.Bytes())
 }
 
-// fieldType returns the type of the field of t that encoding/json decodes name into, or nil.
-func fieldType(t reflect.Type, name string) reflect.Type {
-	for _, f := range reflect.VisibleFields(t) {
+// fieldType returns the type of the field that encoding/json decodes name into, or nil.
+func fieldType(fields []reflect.StructField, name string) reflect.Type {
+	for _, f := range fields {
 		tag, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 		if f.IsExported() && (strings.EqualFold(tag, name) || tag == "" && strings.EqualFold(f.Name, name)) {
 			return f.Type

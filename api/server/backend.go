@@ -341,7 +341,7 @@ type ServerProtocol interface {
 
 // Limits configures the server's limits. A zero field selects the default.
 type Limits struct {
-	MaxWatchers  int           // concurrent blocking queries; default 10,000
+	MaxWatchers  int           // concurrent blocking queries of one client; default 10,000
 	MaxConns     int           // concurrent connections per listener; default 20,000
 	LeaderWait   time.Duration // to wait for a leader, and for the outcome of a write; default 5 s
 	BodyTimeout  time.Duration // to receive a request body, plus a second per KiB; default 30 s
@@ -350,6 +350,7 @@ type Limits struct {
 
 	MaxConnsPerClient     int // per address on a user listener; 0 means no limit
 	MaxPeerConnsPerClient int // per non-member address on the peer listener; 0 means no limit
+	MaxCommands           int // concurrent commands in the tasks of this node; 0 means no limit
 }
 
 // DefaultLimits returns the default limits.

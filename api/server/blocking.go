@@ -27,11 +27,11 @@ func (c *call) snapshot(watch func(c *call) watchFor) (*state.Snapshot, error) {
 	if c.opts.index == 0 || watch == nil {
 		return st.Snapshot(), nil
 	}
-	if !c.s.watchers.enter(c.s.b.Limits.MaxWatchers) {
-		return nil, api.NewError(api.CodeBusy, "try again later, or use another server",
-			"this server has reached its limit of %d blocking queries", c.s.b.Limits.MaxWatchers)
+	slot := c.sender.slot(c.s.watchers, c.s.b.Limits.MaxWatchers)
+	if err := slot.Grow(c.ctx, 1, 0); err != nil {
+		return nil, c.sender.refuse(c.ctx, "blocking queries", err)
 	}
-	defer c.s.watchers.leave()
+	defer slot.Release()
 	ctx, cancel := context.WithCancelCause(c.ctx)
 	defer cancel(nil)
 	if !c.opts.stale { // a deposed leader would keep its clients waiting

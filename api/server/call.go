@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/internal/body"
 	"github.com/drover-io/drover/api/server/internal/fields"
+	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/internal/nearest"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
@@ -31,7 +33,11 @@ type call struct {
 	body   []byte        // the whole body, unless the route is a stream
 	start  time.Time
 
-	gate          *gate                   // the gate that the request entered; nil for blocking queries
+	sender         sender
+	slots          *limit.Pool // of the route, on this listener
+	slot, nodeSlot limit.Claim
+	memory         *body.Reservation // nil if the request needs none, or a middleware layer holds it
+
 	releaseUpload func()                  // releases the slot taken by awaitUpload; nil if none is held
 	revoke        context.CancelCauseFunc // cancels the request
 	early         *earlySocket            // nil unless the token arrives as the first WebSocket message

@@ -9,12 +9,11 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/internal/body"
 	"github.com/drover-io/drover/api/server/internal/fields"
 	"github.com/drover-io/drover/internal/nearest"
+	"github.com/drover-io/drover/state"
 )
-
-// maxNesting limits the nesting depth of a JSON body, because much of its processing is recursive.
-const maxNesting = 64
 
 // decodeStrict decodes a request body from a user and rejects unknown fields.
 func decodeStrict(data []byte, into any) error {
@@ -28,8 +27,8 @@ func decode(data []byte, into any, strict bool) error {
 	if len(bytes.TrimSpace(data)) == 0 {
 		data = []byte("{}")
 	}
-	if nesting(data) > maxNesting {
-		return api.NewError(api.CodeTooLarge, "", "the request body is nested more than %d levels deep", maxNesting)
+	if _, err := body.Measure(data, state.MaxAppliedBytes); err != nil { // admitBody checks the route's own limits
+		return err
 	}
 	dec := json.NewDecoder(bytes.NewReader(data))
 	if strict {
@@ -42,29 +41,6 @@ func decode(data []byte, into any, strict bool) error {
 		return api.NewError(api.CodeInvalid, "", "the request body contains more than one JSON value")
 	}
 	return nil
-}
-
-// nesting returns the maximum bracket depth of a JSON text.
-func nesting(data []byte) int {
-	depth, deepest := 0, 0
-	inString, escaped := false, false
-	for _, b := range data {
-		switch {
-		case escaped:
-			escaped = false
-		case inString:
-			escaped = b == '\\'
-			inString = b != '"'
-		case b == '"':
-			inString = true
-		case b == '{' || b == '[':
-			depth++
-			deepest = max(deepest, depth)
-		case b == '}' || b == ']':
-			depth--
-		}
-	}
-	return deepest
 }
 
 // badBody converts a JSON decoding error into an API error. Released clients match the prefix "the body has an unknown

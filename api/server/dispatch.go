@@ -39,25 +39,30 @@ func (s *Server) dispatch(c *call) error {
 		defer cancel()
 		c.ctx = ctx
 	}
-	var deadline time.Time
-	var last attempt
+
+	t, err := s.allowedTarget(c, attempt{}, 0)
+	if err != nil {
+		return err
+	}
+	if err := c.receive(t); err != nil { // only after the caller is authorized
+		return err
+	}
+
+	if c.commits() {
+		ctx, cancel := context.WithTimeout(c.ctx, s.b.Limits.LeaderWait)
+		defer cancel()
+		c.ctx = ctx
+	}
+	return s.tryTargets(c, t)
+}
+
+// tryTargets sends a request to t, and then to other targets until one serves it.
+func (s *Server) tryTargets(c *call, t target) (err error) {
+	deadline := time.Now().Add(s.b.Limits.LeaderWait)
 	sent := false
 	for try := 0; ; try++ {
-		t, err := s.allowedTarget(c, last, try)
-		if err != nil {
-			return err
-		}
-		if c.forwarded() && !t.local && !s.relays(c, t) {
-			return s.redirect(c, t)
-		}
-		if try == 0 { // read the body only after the caller is authorized
-			if err := c.readBody(); err != nil {
-				return err
-			}
-			deadline = time.Now().Add(s.b.Limits.LeaderWait)
-		}
 		start := time.Now()
-		last = s.attempt(c, t)
+		last := s.attempt(c, t)
 		if last.done {
 			return nil
 		}
@@ -68,6 +73,9 @@ func (s *Server) dispatch(c *call) error {
 		if !last.retryable(c) || !s.waitToRetry(c, deadline, last.hint != "" && try < maxHints) {
 			return s.giveUp(c, sent, last.err)
 		}
+		if t, err = s.allowedTarget(c, last, try+1); err != nil {
+			return err
+		}
 	}
 }
 
@@ -76,6 +84,9 @@ func (s *Server) allowedTarget(c *call, last attempt, try int) (target, error) {
 	t, err := s.authorize(c, s.target(c, last, try), last, try)
 	if err != nil {
 		return t, err
+	}
+	if t.err == nil && c.forwarded() && !t.local && !s.relays(c, t) {
+		return t, s.redirect(c, t)
 	}
 	return t, t.err
 }
@@ -91,6 +102,9 @@ func (s *Server) attempt(c *call, t target) attempt {
 	switch {
 	case t.local:
 		if err := c.checkReceiver(); err != nil {
+			return attempt{err: err, final: true}
+		}
+		if err := c.admitBody(); err != nil { // receive has skipped it if the first target was another agent
 			return attempt{err: err, final: true}
 		}
 		return c.outcome(c.rt.handler(c))
@@ -127,13 +141,12 @@ func (s *Server) giveUp(c *call, sent bool, err error) error {
 	if c.forwarded() {
 		return s.forwardedError(c, err)
 	}
-	outOfTime := errors.Is(err, context.DeadlineExceeded) || c.ctx.Err() != nil
 	noServer := errors.Is(err, api.ErrUnreachable) && c.rt.Where != api.AtOwner && c.rt.Where != api.AtAgent
 	switch {
 	case c.rt.Write && (sent || errors.Is(err, api.ErrUnknownOutcome)):
 		return api.NewError(api.CodeUnknownOutcome, "retry with the header "+api.HeaderRequestID+": "+c.requestID,
 			"the write may or may not have been applied: %s", s.failureReason(c, err))
-	case errors.Is(err, api.ErrNotLeader), errors.Is(err, api.ErrNoLeader), noServer, c.rt.Write && outOfTime:
+	case errors.Is(err, api.ErrNotLeader), errors.Is(err, api.ErrNoLeader), noServer:
 		return api.NewError(api.CodeNoLeader, s.noLeaderAdvice(), "%s", s.failureReason(c, err))
 	}
 	return err

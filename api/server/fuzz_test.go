@@ -49,7 +49,8 @@ func FuzzDecode(f *testing.F) {
 			if err != nil {
 				t.Fatalf("%s of %q cannot be encoded: %v", typ, data, err)
 			}
-			if err := decode(out, reflect.New(typ).Interface(), strict); err != nil && nesting(out) <= maxNesting {
+			if err := decode(out, reflect.New(typ).Interface(), strict); err != nil &&
+				!errors.Is(err, api.ErrTooLarge) {
 				t.Fatalf("%s of %q was encoded as %q, which is rejected: %v", typ, data, out, err)
 			}
 		}

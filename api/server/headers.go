@@ -60,6 +60,7 @@ func (c *call) forwardHeaders(t target) http.Header {
 			h[key] = c.r.Header[key]
 		}
 	}
+	h.Set(headerSender, c.sender.header())
 	h.Set(api.HeaderForwarded, c.s.self().NodeID)
 	for key, v := range map[string]string{api.HeaderNodeID: c.caller.NodeID, api.TokenHeader: c.caller.Token,
 		api.HeaderSpeaker: c.caller.Speaker} {

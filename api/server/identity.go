@@ -193,7 +193,7 @@ func (s *Server) ServeTasks(ctx context.Context, l net.Listener, layer func(http
 	}
 	limited := &limit.Listener{Listener: l, Rejected: func(client string) { s.b.Rejected("http", client) },
 		Limit: func(c net.Conn) (string, int) { return c.RemoteAddr().String(), s.b.Limits.MaxConnsPerClient }}
-	return s.serve(ctx, limited, s.requireToken(layer(s.tasks)), &s.taskConns)
+	return s.serve(ctx, limited, s.requireToken(s.withReservation(layer(s.tasks))), &s.taskConns)
 }
 
 // requireToken rejects the requests of tasks that the anonymous policy or an open cluster would otherwise allow.

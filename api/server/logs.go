@@ -19,6 +19,9 @@ func logHandlers() handlers {
 	}
 }
 
+// maxNodeLogs limits the streams that a node sends to the servers that merge logs.
+const maxNodeLogs = 2048
+
 // maxUnsent limits the bytes that are buffered before a flush.
 const maxUnsent = 32 << 10
 
@@ -89,6 +92,10 @@ func readNodeLogs(c *call) error {
 	}
 	if c.s.b.Owner == nil {
 		return api.NewError(api.CodeNotFound, "", "this agent does not run allocations")
+	}
+	c.sender = sender{client: "a reader", team: req.Namespace} // one merged log may open many streams
+	if err := c.takeNodeSlot(&c.s.nodeLogs, "merged logs from one node"); err != nil {
+		return err
 	}
 	if _, err := req.Matcher(); err != nil {
 		return err

@@ -48,7 +48,7 @@ func newMetrics(reg *prometheus.Registry, s *Server) (*metrics, error) {
 	panics := row("drover_http_panics_total").Counter()
 	slow := row("drover_http_slow_readers_total").Counter()
 	m.panics, m.slowReaders = panics.WithLabelValues(), slow.WithLabelValues()
-	watchers := row("drover_http_watchers").GaugeFunc(func() float64 { return float64(s.watchers.n.Load()) })
+	watchers := row("drover_http_watchers").GaugeFunc(func() float64 { return float64(s.watchers.Used()) })
 	for _, c := range []prometheus.Collector{m.requests, m.seconds, m.hops, panics, slow, watchers} {
 		if err := reg.Register(c); err != nil {
 			return nil, fmt.Errorf("register the API's metrics: %w", err)

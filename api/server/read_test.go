@@ -386,7 +386,7 @@ func TestCanceledReadReturns(t *testing.T) {
 		}
 		synctest.Wait()
 		for _, id := range []string{"s1", "s2"} {
-			if n := h.agents[id].server.watchers.n.Load(); n != 0 {
+			if n := h.agents[id].server.watchers.Used(); n != 0 {
 				t.Errorf("%s has %d watchers left", id, n)
 			}
 		}

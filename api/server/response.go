@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/internal/body"
 	"github.com/drover-io/drover/state"
 )
 
@@ -161,13 +162,7 @@ func (c *call) readBody() error {
 		return nil
 	}
 	var err error
-	if n := c.r.ContentLength; n >= 0 {
-		c.body = make([]byte, n)
-		_, err = io.ReadFull(c.in, c.body)
-	} else {
-		c.body, err = io.ReadAll(c.in)
-	}
-	if err != nil {
+	if c.body, err = body.Read(c.r.Context(), c.in, c.r.ContentLength, c.rt.MaxBody); err != nil {
 		return c.bodyError(err)
 	}
 	return nil
@@ -183,6 +178,8 @@ func (c *call) bodyError(err error) error {
 	var tooLarge *http.MaxBytesError
 	var slow interface{ Timeout() bool }
 	switch {
+	case errors.Is(err, api.ErrBusy):
+		return err
 	case errors.As(err, &tooLarge):
 		return c.tooLarge()
 	case errors.As(err, &slow) && slow.Timeout():

@@ -16,12 +16,12 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/acl"
+	"github.com/drover-io/drover/api/internal/body"
 	"github.com/drover-io/drover/api/server/internal/csiapi"
 	"github.com/drover-io/drover/identity"
 	"github.com/drover-io/drover/internal/keylock"
 	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/internal/panics"
-	"github.com/drover-io/drover/internal/pause"
 )
 
 // Server serves the API on one agent.
@@ -39,7 +39,9 @@ type Server struct {
 	userWithUI           http.Handler // user, with the UI
 	peer                 http.Handler
 	local                http.Handler
-	watchers             gate
+	watchers             *limit.Pool
+	commands, nodeLogs   limit.Pool
+	bodies               *body.Budget
 	userConns, peerConns gate
 	localConns           gate
 	tasks                http.Handler
@@ -81,6 +83,8 @@ func New(b Backend) (*Server, error) {
 	s := &Server{b: b, log: b.Logger.Named("api"), cache: newResponseCache(), codec: newCodecLimiter()}
 	s.shutdownCtx, s.shutdown = context.WithCancel(context.Background())
 	s.firstSigningKey = make(chan struct{}, 1)
+	s.watchers, s.bodies = newSlots(b.Limits.MaxWatchers), body.NewBudget()
+	s.commands.Size, s.nodeLogs.Size = b.Limits.MaxCommands, maxNodeLogs
 	s.self = sync.OnceValue(b.Cluster.Self)
 	var err error
 	if s.metrics, err = newMetrics(b.Metrics, s); err != nil {
@@ -138,12 +142,12 @@ func (s *Server) ServeUser(ctx context.Context, l net.Listener) error {
 
 // ServeUserVia is like ServeUser, but wraps the handler in the middleware layer.
 func (s *Server) ServeUserVia(ctx context.Context, l net.Listener, layer func(http.Handler) http.Handler) error {
-	return s.serve(ctx, s.limitUsers(l), layer(s.user), &s.userConns)
+	return s.serve(ctx, s.limitUsers(l), s.withReservation(layer(s.user)), &s.userConns)
 }
 
 // ServeUserAndUIVia is like ServeUserVia, but also serves the web UI.
 func (s *Server) ServeUserAndUIVia(ctx context.Context, l net.Listener, layer func(http.Handler) http.Handler) error {
-	return s.serve(ctx, s.limitUsers(l), s.withUI(layer(s.user)), &s.userConns)
+	return s.serve(ctx, s.limitUsers(l), s.withUI(s.withReservation(layer(s.user))), &s.userConns)
 }
 
 // ServePeer serves other agents until ctx is done, then waits for running requests to finish.
@@ -157,7 +161,7 @@ func (s *Server) ServeLocal(ctx context.Context, l net.Listener) error {
 }
 
 func (s *Server) serve(ctx context.Context, l net.Listener, h http.Handler, conns *gate) error {
-	base := panics.NewContext(context.Background(), s.b.Panics)
+	base := panics.NewContext(context.WithoutCancel(ctx), s.b.Panics)
 	debugLog := s.log.StandardWriter(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug})
 	hs := &http.Server{
 		Handler:           s.b.Panics.Handler(panics.API, s.withDeadlines(h)),
@@ -213,10 +217,13 @@ func (s *Server) lazyMux(routes []route, identify func(*http.Request) Caller) ht
 // nodes.
 func (s *Server) mux(routes []route, identify func(*http.Request) Caller) http.Handler {
 	byPath := map[string]map[string]*route{}
-	gates := map[string]*gate{}
+	slots := map[string]*limit.Pool{}
 	for i := range routes {
 		r := &routes[i]
-		gates[r.Name] = &gate{}
+		slots[r.Name] = newSlots(r.Concurrency)
+		if r.Capability.OfAgents() {
+			slots[r.Name].Size = r.Concurrency
+		}
 		if byPath[r.Path] == nil {
 			byPath[r.Path] = map[string]*route{}
 		}
@@ -240,7 +247,7 @@ func (s *Server) mux(routes []route, identify func(*http.Request) Caller) http.H
 				s.wrongMethod(w, r, methods)
 				return
 			}
-			s.handle(w, r, rt, gates[rt.Name], identify(r))
+			s.handle(w, r, rt, slots[rt.Name], identify(r))
 		})
 	}
 	for _, m := range []*http.ServeMux{m, pools, csi} {
@@ -287,9 +294,6 @@ func (s *Server) wrongMethod(w http.ResponseWriter, r *http.Request, methods map
 // gate is a non-blocking counting semaphore.
 type gate struct{ n atomic.Int64 }
 
-// gateGracePeriod is how long a request may hold its gate after its response was sent.
-const gateGracePeriod = 100 * time.Millisecond
-
 func (g *gate) enter(limit int) bool {
 	if g.n.Add(1) > int64(limit) {
 		g.n.Add(-1)
@@ -302,13 +306,13 @@ func (g *gate) leave() { g.n.Add(-1) }
 
 // handle serves one request: it admits the request, applies its timeout and dispatches it. Every failure gets a
 // response.
-func (s *Server) handle(w http.ResponseWriter, r *http.Request, rt *route, g *gate, caller Caller) {
+func (s *Server) handle(w http.ResponseWriter, r *http.Request, rt *route, slots *limit.Pool, caller Caller) {
 	start := time.Now()
 	rw := &responseWriter{ResponseWriter: w, rc: http.NewResponseController(w), timeout: s.b.Limits.WriteTimeout}
 	if rt.Stream {
 		rw.timeout = max(rw.timeout, streamStallTimeout)
 	}
-	c := &call{s: s, rt: rt, r: r, w: rw, caller: caller, start: start}
+	c := &call{s: s, rt: rt, r: r, w: rw, caller: caller, start: start, slots: slots}
 	defer func() {
 		if p := recover(); p != nil {
 			if p == http.ErrAbortHandler { //nolint:errorlint // net/http compares it the same way
@@ -322,7 +326,7 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request, rt *route, g *ga
 		s.metrics.observe(rt, rw.code, start)
 	}()
 	defer c.release()
-	if err := s.admit(c, g); err != nil {
+	if err := s.admit(c); err != nil {
 		c.fail(err)
 		return
 	}
@@ -342,8 +346,8 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request, rt *route, g *ga
 	}
 }
 
-// admit performs the checks that need no body: capability, parameters and concurrency.
-func (s *Server) admit(c *call, g *gate) error {
+// admit performs the checks that need no body: capability and parameters.
+func (s *Server) admit(c *call) error {
 	if c.caller.Stranger && !c.caller.Can(c.rt.Capability) {
 		// Membership is checked once per connection, possibly against stale state. Close the connection, so that the
 		// next request is checked again.
@@ -366,42 +370,30 @@ func (s *Server) admit(c *call, g *gate) error {
 			return err
 		}
 	}
-	if err := c.readRequestID(); err != nil {
-		return err
-	}
-	if c.rt.Blocking && c.opts.index > 0 {
-		return nil // limited by s.watchers
-	}
-	if err := c.awaitUpload(); err != nil {
-		return err
-	}
-	// A client that has just read a response may send its next request before the previous one has left the gate.
-	if !g.enter(c.rt.Concurrency) && (pause.For(c.r.Context(), gateGracePeriod) != nil || !g.enter(c.rt.Concurrency)) {
-		return api.NewError(api.CodeBusy, "try again",
-			"this agent is already serving %d requests to %s %s", c.rt.Concurrency, c.rt.Method, c.rt.Path)
-	}
-	c.gate = g
-	return nil
+	return c.readRequestID()
 }
 
-// release frees everything that the request holds, including the gate that admit entered.
+// release frees everything that the request holds.
 func (c *call) release() {
 	c.s.revocable.remove(c)
 	c.endUpload()
 	if c.early != nil {
 		c.early.close()
 	}
-	if c.gate != nil {
-		c.gate.leave()
+	if c.memory != nil {
+		c.memory.Release()
 	}
+	c.nodeSlot.Release()
+	c.slot.Release()
 }
 
-// withTimeout returns ctx with the route's timeout.
+// commits reports whether the request is a write that times out after LeaderWait.
+func (c *call) commits() bool { return c.rt.Write && c.rt.Where != api.AtOwner }
+
+// withTimeout returns ctx with the route's timeout. That of a write starts in dispatch, once its body has arrived.
 func (c *call) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	switch {
-	case c.rt.Write && c.rt.Where != api.AtOwner:
-		return context.WithTimeout(ctx, c.s.b.Limits.LeaderWait)
-	case c.rt.Timeout == 0:
+	case c.rt.Timeout == 0, c.commits():
 		return context.WithCancel(ctx)
 	case c.rt.Blocking && c.opts.index > 0:
 		return context.WithTimeout(ctx, c.rt.Timeout+c.opts.wait)

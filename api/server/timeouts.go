@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/limit"
 )
 
 // withDeadlines limits the time for I/O outside any route: a body that net/http discards because the request was
@@ -36,7 +35,7 @@ func (c *call) awaitUpload() (err error) {
 	}
 	ctx, cancel := context.WithTimeout(c.r.Context(), c.s.b.Limits.BodyTimeout)
 	defer cancel()
-	key := upload{limit.Client(c.r.RemoteAddr), c.rt.Name}
+	key := upload{c.sender.client, c.rt.Name}
 	if c.releaseUpload, err = c.s.uploads.Acquire(ctx, key, max(1, c.rt.Concurrency/4)); err != nil {
 		return api.NewError(api.CodeBusy, "try again", "this client is already sending too many requests to %s %s",
 			c.rt.Method, c.rt.Path)

@@ -133,7 +133,7 @@ func TestNonMemberConnectionIsClosed(t *testing.T) {
 	w := httptest.NewRecorder()
 	c := &call{caller: Caller{Stranger: true}, rt: &route{Route: api.Route{Capability: api.CapNode}},
 		w: &responseWriter{ResponseWriter: w}}
-	wantCode(t, new(Server).admit(c, nil), api.CodeForbidden)
+	wantCode(t, new(Server).admit(c), api.CodeForbidden)
 	if got := w.Header().Get("Connection"); got != "close" {
 		t.Errorf("Connection: %q, want close", got)
 	}

@@ -349,6 +349,9 @@ func (g *grant) visibleNode(snap *state.Snapshot, n *state.Node) *state.Node {
 	}
 
 	shown.Conditions = slices.DeleteFunc(slices.Clone(n.Conditions), func(c state.Condition) bool {
+		if c.Code == state.ConditionRequestsLimited {
+			return !g.Allows(api.CapReadJob, c.Subject)
+		}
 		key := condition.VolumeOf(c)
 		return key != "" && (snap.Volume(key) == nil || !g.canSeeVolume(snap.VolumeOwner(key)))
 	})
