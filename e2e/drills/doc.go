@@ -11,6 +11,10 @@
 // after its restore, and those before the announced period at a failover. The "postgres-wal" drill injects twenty
 // faults, in an order that SEED determines, into a database with two volumes.
 //
+// The "limits" drill sends the largest inputs of every write route of users to a server with 512 MiB of memory. Its
+// time is the server's CPU time for the slowest one, and "lost" counts the failed writes of another client. INPUTS
+// selects inputs with a regular expression.
+//
 // The clusters are secure, except in the "upgrade" drill, whose release supports only open clusters.
 //
 // Drills run in several concurrent lanes, because most of their time is spent waiting for the cluster to detect a

@@ -27,6 +27,7 @@ type drill struct {
 	maxRuns          int           // limits the runs of a slow drill; 0 means no limit
 	runFactor        int           // multiplies the runs of a drill with several kinds of faults
 	config           string        // additional configuration of the agents
+	memoryMB         int           // limits the memory of a single machine; 0 means no limit
 	openCluster      bool          // use an open cluster instead of a secure one
 	released         string        // commit of the release that the agents start with; each run upgrades one
 
@@ -47,7 +48,7 @@ const (
 func drills() []drill {
 	return slices.Concat(writeDrills(), agentDrills(), crashDrills(), partitionDrills(), frozenDrills(), wipedDrills(),
 		outageDrills(), upgradeDrills(), serviceDrills(), replaceDrills(), postgresDrills(), walDrills(),
-		volumeUpgradeDrills())
+		volumeUpgradeDrills(), limitDrills())
 }
 
 // runs returns how many times the fault is injected.
@@ -122,6 +123,12 @@ func (d drill) open(o options) (*rig, error) {
 		opts.Prepare = func(n *testbed.Node) error {
 			n.Binary = o.released[d.released]
 			return nil
+		}
+	}
+	if d.memoryMB > 0 {
+		opts.Prepare = func(n *testbed.Node) (err error) {
+			r.memory, err = n.LimitMemory(d.memoryMB << 20)
+			return err
 		}
 	}
 	if r.bed, err = testbed.New(opts); err != nil {

@@ -30,6 +30,8 @@ type rig struct {
 	dir   string
 	tally tally
 
+	memory *testbed.MemoryLimit // nil without drill.memoryMB
+
 	allocCount int      // number of allocations of the watched job
 	writes     writeLog // acknowledged writes, for the drills that write
 }
@@ -43,6 +45,11 @@ func (r *rig) progress(format string, args ...any) {
 func (r *rig) close(keep bool) error {
 	if err := r.bed.Destroy(); err != nil {
 		return fmt.Errorf("clean up: %w", err)
+	}
+	if r.memory != nil {
+		if err := r.memory.Remove(); err != nil {
+			return fmt.Errorf("clean up: %w", err)
+		}
 	}
 	if keep {
 		r.progress("the cluster's disks are in %s", r.dir)

@@ -1,0 +1,196 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/pause"
+)
+
+// maxRequestCPU is the CPU time that the server may spend on one request.
+const maxRequestCPU = 2 * time.Second
+
+// teamNamespace holds the stacks, so that they pass through the checks of a restricted namespace.
+const teamNamespace = "team"
+
+func limitDrills() []drill {
+	return []drill{{
+		name: "limits", driver: testbed.DriverContainerd, servers: 1, lane: 2, runTime: 3 * time.Minute, once: true,
+		memoryMB: 512, limit: maxRequestCPU, minAcked: 1, run: sendInputs,
+		prepare: func(ctx context.Context, r *rig) error {
+			n := r.bed.Nodes[0]
+			if _, err := n.Drover(ctx, "namespace", "apply", "--restricted", teamNamespace); err != nil {
+				return err
+			}
+			_, err := n.Drover(ctx, "volume", "create", objectID, "--node", n.Name)
+			return err
+		},
+	}}
+}
+
+// input is a request at or above a limit.
+type input struct {
+	name   string
+	body   func() []byte
+	status int  // of the response; 0 allows success and every refusal
+	copies int  // sent at the same time; 0 means 1
+	nomad  bool // sent as Nomad's client does
+}
+
+// sendInputs sends the inputs of every write route while another client writes. It returns the highest CPU time.
+func sendInputs(ctx context.Context, r *rig, _ int) (slowest time.Duration, err error) {
+	only, err := regexp.Compile(os.Getenv("INPUTS"))
+	if err != nil {
+		return 0, err
+	}
+	c, err := newRawClient(r.bed.Nodes[0])
+	if err != nil {
+		return 0, err
+	}
+	stop, err := r.keepWriting(ctx, *c)
+	if err != nil {
+		return 0, err
+	}
+	defer stop()
+
+	var failures []error
+	for _, rt := range api.Routes() {
+		if rt.Method == http.MethodGet || rt.Capability.OfAgents() {
+			continue
+		}
+		for _, in := range slices.Concat(derivedInputs(&rt), craftedInputs(rt.Name)) {
+			name := rt.Name + ": " + in.name
+			if !only.MatchString(name) {
+				continue
+			}
+
+			status, cpu, err := c.measure(ctx, &rt, in)
+			r.progress("%5.2f s  %d  %s", cpu.Seconds(), status, name)
+			slowest = max(slowest, cpu)
+			if err != nil {
+				failures = append(failures, fmt.Errorf("%s: %w", name, err))
+			}
+			if err := cmp.Or(ctx.Err(), r.memory.Check()); err != nil {
+				return slowest, errors.Join(append(failures, fmt.Errorf("%s: %w", name, err))...)
+			}
+		}
+	}
+	return slowest, errors.Join(failures...)
+}
+
+// keepWriting writes a variable with another token until stop is called. A failed write counts as lost.
+func (r *rig) keepWriting(ctx context.Context, c rawClient) (stop func(), err error) {
+	token, err := c.node.API.CreateACLToken(ctx, &api.ACLTokenRequest{Policies: []string{"developer"}})
+	if err != nil {
+		return nil, err
+	}
+	c.token = token.SecretID
+
+	rt := &api.Route{Method: http.MethodPut, Path: "/v1/var/other-client"}
+	running, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for running.Err() == nil {
+			body := fmt.Appendf(nil, `{"Items": {"n": "%d"}}`, r.tally.acked)
+			if _, err := c.send(ctx, rt, input{status: http.StatusOK}, body); err != nil {
+				r.progress("another client's write failed: %s", err)
+				r.tally.lost++
+			} else {
+				r.tally.acked++
+			}
+			_ = pause.For(running, 200*time.Millisecond)
+		}
+	})
+	return func() {
+		cancel()
+		wg.Wait()
+	}, nil
+}
+
+// rawClient sends bodies that api.Client cannot produce, and never retries.
+type rawClient struct {
+	node  *testbed.Node
+	tls   *tls.Config
+	token string
+}
+
+func newRawClient(n *testbed.Node) (*rawClient, error) {
+	env := map[string]string{}
+	for _, pair := range n.Env() {
+		name, value, _ := strings.Cut(pair, "=")
+		env[name] = value
+	}
+
+	ca, err := os.ReadFile(env["SSL_CERT_FILE"])
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(ca)
+	return &rawClient{node: n, tls: &tls.Config{RootCAs: roots}, token: env["DROVER_TOKEN"]}, err
+}
+
+// measure sends an input, and returns the CPU time of the machine for each copy.
+func (c *rawClient) measure(ctx context.Context, rt *api.Route, in input) (status int, cpu time.Duration, err error) {
+	body, copies := in.body(), max(1, in.copies)
+	statuses, failures := make([]int, copies), make([]error, copies)
+
+	before := c.cpuTime()
+	var wg sync.WaitGroup
+	for i := range copies {
+		wg.Go(func() { statuses[i], failures[i] = c.send(ctx, rt, in, body) })
+	}
+	wg.Wait()
+	return slices.Min(statuses), (c.cpuTime() - before) / time.Duration(copies), cmp.Or(failures...)
+}
+
+func (c *rawClient) cpuTime() (sum time.Duration) {
+	for _, p := range c.node.Processes() {
+		sum += p.CPUTime
+	}
+	return sum
+}
+
+// send returns the status of the response, and an error if the input does not allow it.
+func (c *rawClient) send(ctx context.Context, rt *api.Route, in input, body []byte) (status int, err error) {
+	url := c.node.Addr() + strings.Replace(rt.Path, "{id}", objectID, 1)
+	req, err := http.NewRequestWithContext(ctx, rt.Method, url, bytes.NewReader(body))
+	if err != nil {
+		return 0, err
+	}
+	req.Header.Set("Expect", "100-continue") // an early refusal would otherwise reset the connection
+	if in.nomad {
+		req.Header.Set("Accept-Encoding", "gzip")
+		req.Header.Set("X-Nomad-Token", c.token)
+	} else {
+		req.Header.Set(api.TokenHeader, c.token)
+	}
+
+	transport := &http.Transport{TLSClientConfig: c.tls, ExpectContinueTimeout: time.Minute}
+	defer transport.CloseIdleConnections()
+	res, err := (&http.Client{Transport: transport, Timeout: time.Minute}).Do(req)
+	if err != nil {
+		return 0, err
+	}
+	defer res.Body.Close()
+
+	text, err := io.ReadAll(res.Body)
+	unexpected := in.status != 0 && res.StatusCode != in.status
+	failed := res.StatusCode >= http.StatusInternalServerError && res.StatusCode != http.StatusNotImplemented
+	if unexpected || failed {
+		err = fmt.Errorf("status %d: %.300s", res.StatusCode, text)
+	}
+	return res.StatusCode, err
+}
