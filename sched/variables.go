@@ -95,9 +95,14 @@ func mayReadVariables(j *state.Job) bool {
 	if r := j.Rollout; r != nil && !r.Fresh && r.Status != state.RolloutSuccessful {
 		return true
 	}
-	return slices.ContainsFunc(j.TaskGroups, func(g state.TaskGroup) bool {
-		return slices.ContainsFunc(g.Tasks, func(t state.Task) bool { return len(t.Templates) > 0 })
-	})
+	for i := range j.TaskGroups { // by index, because this runs for every job after each change of a variable
+		for k := range j.TaskGroups[i].Tasks {
+			if len(j.TaskGroups[i].Tasks[k].Templates) > 0 {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // need is the kind of grant that an allocation is waiting for.

@@ -40,8 +40,9 @@ func (s *Snapshot) IngressRoutes() (out []IngressRoute) { return s.Routing(s.Len
 
 // List implements Snapshot.IngressRoutes. The result includes namespaces that the caller may not see.
 func (r *Routing) List() (out []IngressRoute) {
+	routed := map[*Job]map[string]bool{}
 	for row := range r.snap.ServiceNames("*", "") {
-		if r.snap.mayRoute(row) {
+		if r.snap.mayRoute(row, routed) {
 			out = append(out, r.ServiceRoutes(row, r.snap.Offers(row.Namespace, row.Name))...)
 		}
 	}
@@ -54,11 +55,14 @@ func (r *Routing) List() (out []IngressRoute) {
 
 // mayRoute reports whether any version of a service has an ingress block or tags. It avoids reading the allocations of
 // other services.
-func (s *Snapshot) mayRoute(row *ServiceName) bool {
-	routes := func(def Service) bool { return def.Ingress != nil || len(def.Tags) > 0 || len(def.CanaryTags) > 0 }
+// routed caches routedServices, because a job may have thousands of services.
+func (s *Snapshot) mayRoute(row *ServiceName, routed map[*Job]map[string]bool) bool {
 	for _, id := range row.Jobs {
 		for _, v := range s.JobVersions(row.Namespace, id) {
-			if slices.ContainsFunc(v.servicesNamed(row.Name), routes) || v.interpolatesNames() {
+			if routed[v] == nil {
+				routed[v] = v.routedServices()
+			}
+			if routed[v][row.Name] || routed[v][anyPlaceholder] {
 				return true
 			}
 		}
@@ -228,4 +232,18 @@ func (v validation) namespaceIngress(in *NamespaceIngress) {
 	for _, port := range in.Ports[:min(len(in.Ports), maxNamespaceNames)] {
 		v.between("ingress.ports", port, 1, 1<<16-1, "")
 	}
+}
+
+// routedServices returns the names of the services with an ingress block or tags, and anyPlaceholder if the job
+// interpolates a name.
+func (j *Job) routedServices() map[string]bool {
+	names := map[string]bool{anyPlaceholder: j.interpolatesNames()}
+	for i := range j.TaskGroups {
+		for _, def := range j.TaskGroups[i].AllServices() {
+			if def.Ingress != nil || len(def.Tags) > 0 || len(def.CanaryTags) > 0 {
+				names[def.Name] = true
+			}
+		}
+	}
+	return names
 }

@@ -43,7 +43,7 @@ func (c ApplyJobs) info() commandInfo {
 }
 
 // maxAppliedBlocks limits the parts of jobs that take the most time.
-const maxAppliedBlocks = 12_000
+const maxAppliedBlocks = 10_000
 
 // ApplySize adds up the jobs of an ApplyJobs command, so that a caller can stop parsing at the first that is too many.
 type ApplySize struct {

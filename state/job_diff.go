@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 	"unicode"
 )
@@ -96,6 +97,32 @@ func jsonKey(field reflect.StructField) string {
 	return cmp.Or(name, field.Name)
 }
 
+// diffField describes a struct field.
+type diffField struct {
+	key string // in JSON
+	tag diffTag
+	typ reflect.Type
+}
+
+// diffFields returns the fields of every struct in a job. Reading them for each block takes most of a large diff.
+var diffFields = sync.OnceValue(func() map[reflect.Type][]diffField {
+	all := map[reflect.Type][]diffField{}
+	var visit func(t reflect.Type)
+	visit = func(t reflect.Type) {
+		switch kind := t.Kind(); {
+		case kind == reflect.Pointer, kind == reflect.Slice, kind == reflect.Map:
+			visit(t.Elem())
+		case kind == reflect.Struct && all[t] == nil:
+			for _, f := range reflect.VisibleFields(t) {
+				all[t] = append(all[t], diffField{jsonKey(f), parseDiffTag(f), f.Type})
+				visit(f.Type)
+			}
+		}
+	}
+	visit(reflect.TypeFor[Job]())
+	return all
+})
+
 // flatJob holds the fields of a job by path.
 type flatJob map[string]flatField
 
@@ -146,10 +173,9 @@ func (f flatJob) addStruct(path string, t reflect.Type, object map[string]any) {
 	if t == reflect.TypeFor[Resources]() && (object["MilliCores"] != nil || object["Cores"] != nil) {
 		delete(object, "CPU") // the request is in cores instead of MHz
 	}
-	for _, field := range reflect.VisibleFields(t) {
-		if value := object[jsonKey(field)]; value != nil {
-			tag := parseDiffTag(field)
-			f.addField(joinPath(path, tag.name), tag, field.Type, value)
+	for _, field := range diffFields()[t] {
+		if value := object[field.key]; value != nil {
+			f.addField(joinPath(path, field.tag.name), field.tag, field.typ, value)
 		}
 	}
 }
@@ -186,8 +212,8 @@ func (f flatJob) addField(path string, tag diffTag, t reflect.Type, value any) {
 // addScalar adds a single value or a list of values. An optional field counts as set even if it has the zero value.
 func (f flatJob) addScalar(path string, tag diffTag, t reflect.Type, value any, optional bool) {
 	field := flatField{text: formatValue(value) + tag.unit, set: true}
-	switch string(marshal(value)) {
-	case `""`, "0", "false", "[]":
+	list, isList := value.([]any)
+	if isZero := value == "" || value == json.Number("0") || value == false; isZero || isList && len(list) == 0 {
 		field.set = optional
 	}
 	if n, ok := value.(json.Number); ok && t == reflect.TypeFor[time.Duration]() {
@@ -226,12 +252,12 @@ func takeLabel(t reflect.Type, object map[string]any) string {
 		}
 		return cmp.Or(job, "group") + "." + group
 	}
-	for _, field := range reflect.VisibleFields(t) {
-		tag := parseDiffTag(field)
+	for _, field := range diffFields()[t] {
+		tag := field.tag
 		if !tag.label {
 			continue
 		}
-		label := takeValue(object, jsonKey(field))
+		label := takeValue(object, field.key)
 		if tag.quoted {
 			return strconv.Quote(label)
 		}
@@ -280,8 +306,11 @@ func joinPath(path, name string) string {
 
 // formatValue returns a string unchanged, and any other value as JSON.
 func formatValue(v any) string {
-	if s, ok := v.(string); ok {
-		return s
+	switch v := v.(type) {
+	case string:
+		return v
+	case json.Number:
+		return v.String()
 	}
 	return string(marshal(v))
 }

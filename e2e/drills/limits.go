@@ -69,7 +69,9 @@ func sendInputs(ctx context.Context, r *rig, _ int) (slowest time.Duration, err 
 	defer stop()
 
 	var failures []error
-	for _, rt := range api.Routes() {
+	routes := api.Routes()
+	slices.SortStableFunc(routes, func(a, b api.Route) int { return cmp.Compare(b.Method, a.Method) }) // DELETE last
+	for _, rt := range routes {
 		if rt.Method == http.MethodGet || rt.Capability.OfAgents() {
 			continue
 		}

@@ -52,9 +52,11 @@ func craftedInputs(route string) []input {
 		}
 	case "volume.import", "image.import":
 		long := strings.Repeat("a", 1_000_000)
+		status := map[string]int{"volume.import": http.StatusOK, "image.import": http.StatusBadRequest}[route]
 		return []input{
 			{name: "windows", copies: 8, body: archiveOf(150, tar.Header{Typeflag: tar.TypeSymlink, Linkname: long})},
-			{name: "long headers", body: archiveOf(400, tar.Header{Typeflag: tar.TypeDir, Linkname: long})},
+			{name: "long headers", status: status,
+				body: archiveOf(400, tar.Header{Typeflag: tar.TypeDir, Linkname: long})},
 		}
 	}
 	return nil
@@ -163,7 +165,7 @@ func stackInputs(prefix string) []input {
 		stack("services", ok, 2000, "", groupOf("g", list("Services", 3, `{"Name":"@-#"}`), "")),
 		stack("hosts", ok, 1000, "", groupOf("g",
 			list("Services", 1, `{"Name":"@","PortLabel":"80","Ingress":{"Hosts":["@.example.test"]}}`), "")),
-		stack("tasks", ok, 6, "", repeat(100, groupOf("g#", "", repeat(19, taskOf("t#", ""))))),
+		stack("tasks", ok, 5, "", repeat(100, groupOf("g#", "", repeat(19, taskOf("t#", ""))))),
 		stack("values", ok, 50, "", groupOf("g", "", taskOf("t", `"Env":{`+repeat(2000, `"k#":"@"`)+"},"))),
 		stack("invalid", 0, 45, "", repeat(100, groupOf("g#", "", repeat(20, `{"Name":"t#"}`)))),
 		stack("excess-jobs", tooLarge, 30_000, "", groupOf("g", "", "")),

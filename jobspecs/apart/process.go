@@ -25,7 +25,7 @@ const Command = "job-parse"
 
 const (
 	timeout     = 10 * time.Second // most files take milliseconds, but the node may be busy
-	maxCPU      = 1500 * time.Millisecond
+	maxCPU      = 1200 * time.Millisecond
 	maxMemory   = 192 << 20
 	maxStdout   = 8 << 20
 	maxStderr   = 1000
