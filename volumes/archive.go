@@ -111,7 +111,7 @@ func (l *importLimits) checkEntry(h *tar.Header) error {
 	l.Entries++
 	l.size += min(h.Size, math.MaxInt64/2)
 	switch {
-	case len(h.Name) > maxPathBytes:
+	case max(len(h.Name), len(h.Linkname)) > maxPathBytes:
 		return fmt.Errorf("the path is longer than %d bytes", maxPathBytes)
 	case !filepath.IsLocal(h.Name), h.Typeflag == tar.TypeLink && !filepath.IsLocal(h.Linkname):
 		return errors.New("the path is outside the volume; create the archive with `tar -C DIRECTORY .`")

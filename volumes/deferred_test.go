@@ -31,7 +31,7 @@ func TestImportKeepsFewDirectoriesInMemory(t *testing.T) {
 	w := tar.NewWriter(&data)
 	for i := range dirs {
 		must(t, w.WriteHeader(&tar.Header{
-			Typeflag: tar.TypeDir, Name: strconv.Itoa(i), Mode: 0o750, ModTime: time.Unix(int64(i), 0), Linkname: long,
+			Typeflag: tar.TypeDir, Name: strconv.Itoa(i), Mode: 0o750, ModTime: time.Unix(int64(i), 0), Uname: long,
 			PAXRecords: map[string]string{aclKey + "access": "user::rwx,group::r-x,other::--- #" + long},
 		}))
 	}

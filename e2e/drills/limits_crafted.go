@@ -54,9 +54,9 @@ func craftedInputs(route string) []input {
 		long := strings.Repeat("a", 1_000_000)
 		status := map[string]int{"volume.import": http.StatusOK, "image.import": http.StatusBadRequest}[route]
 		return []input{
-			{name: "windows", copies: 8, body: archiveOf(150, tar.Header{Typeflag: tar.TypeSymlink, Linkname: long})},
-			{name: "long headers", status: status,
-				body: archiveOf(400, tar.Header{Typeflag: tar.TypeDir, Linkname: long})},
+			{name: "long links", copies: 8,
+				body: archiveOf(400, tar.Header{Typeflag: tar.TypeSymlink, Linkname: long})},
+			{name: "full window", status: status, body: archiveOf(135, tar.Header{Typeflag: tar.TypeDir, Uname: long})},
 		}
 	}
 	return nil
@@ -69,7 +69,7 @@ func archiveOf(n int, h tar.Header) func() []byte {
 		z, _ := zstd.NewWriter(&out, zstd.WithWindowSize(128<<20))
 		w := tar.NewWriter(z)
 		for i := range n {
-			h.Name, h.Mode, h.Format = strconv.Itoa(i), 0o755, tar.FormatGNU
+			h.Name, h.Mode = strconv.Itoa(i), 0o755
 			_ = w.WriteHeader(&h)
 		}
 		_, _ = w.Close(), z.Close()
