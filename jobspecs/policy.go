@@ -55,7 +55,7 @@ func (r *policyReader) readHCL1(f hcltext.File, data []byte) bool {
 	if !ok {
 		return false
 	}
-	body := parseHCL1Policy(f.Name, text)
+	body := f.ParseHCL1(text)
 	if body != nil {
 		r.body(body)
 	}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -46,7 +45,7 @@ func (d *decoder) file(name string, data []byte) {
 
 func parse(f hcltext.File, text []byte) (hcl.Body, hcl.Diagnostics) {
 	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
-		file, diags := json.Parse(blankTrailingCommas(text), f.Name)
+		file, diags := json.Parse(hcltext.BlankTrailingCommas(text), f.Name)
 		if kind := hcltext.Kind(text); kind != "" {
 			return nil, f.WrongKind(kind)
 		}
@@ -54,7 +53,7 @@ func parse(f hcltext.File, text []byte) (hcl.Body, hcl.Diagnostics) {
 	}
 	body, diags := f.Parse(text)
 	if diags.HasErrors() {
-		body = parseHCL1(f.Name, text)
+		body = f.ParseHCL1(text)
 	}
 	if body == nil {
 		return nil, diags
@@ -63,19 +62,6 @@ func parse(f hcltext.File, text []byte) (hcl.Body, hcl.Diagnostics) {
 		return nil, f.WrongKind(kind)
 	}
 	return body, nil
-}
-
-// stringOrTrailingComma matches strings too, so that the commas in them are skipped.
-var stringOrTrailingComma = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|,\s*[}\]]`)
-
-// blankTrailingCommas replaces the commas that Nomad accepts at the end of a JSON object or list. Positions are kept.
-func blankTrailingCommas(text []byte) []byte {
-	return stringOrTrailingComma.ReplaceAllFunc(text, func(match []byte) []byte {
-		if match[0] == ',' {
-			return append([]byte(" "), match[1:]...)
-		}
-		return match
-	})
 }
 
 // body decodes the contents of the block at path. The empty path is the top level of the file.

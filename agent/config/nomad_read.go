@@ -68,7 +68,7 @@ func (r *nomadReader) read(name string, data []byte) error {
 		return fmt.Errorf("%s: %s", name, diags[0].Summary)
 	}
 	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) { // the parser below ignores some syntax errors
-		text = blankTrailingCommas(text)
+		text = hcltext.BlankTrailingCommas(text)
 		if err := json.Unmarshal(text, new(any)); err != nil {
 			return fmt.Errorf("%s: invalid JSON: %w", name, err)
 		}

@@ -83,3 +83,18 @@ func TestTrailingCommas(t *testing.T) {
 		}
 	}
 }
+
+func TestMalformedHCL1IsRefused(t *testing.T) {
+	for _, text := range []string{
+		`client { enabled = true, disable_remote_exec = } }`,
+		`client { enabled = true, enabled = false }`,
+		`client { enabled = true, servers = ["a", {}] }`,
+		`name = "a", datacenter =`,
+	} {
+		d := decoder{cfg: new(Default())}
+		d.file("a", []byte(text))
+		if d.err() == nil {
+			t.Errorf("%s is accepted", text)
+		}
+	}
+}

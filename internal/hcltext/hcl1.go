@@ -1,6 +1,7 @@
-package jobspecs
+package hcltext
 
 import (
+	"bytes"
 	"encoding/json"
 	"regexp"
 	"slices"
@@ -15,20 +16,35 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// maxHCL1Policy limits the size in bytes of a policy in HCL 1. The cluster stores no longer text.
-const maxHCL1Policy = 256 << 10
+// Limits of a file in HCL 1.
+const (
+	maxHCL1Bytes   = 256 << 10 // the cluster stores no longer policy
+	maxHCL1Nesting = 64
+)
 
-var trailingComma = regexp.MustCompile(`,\s*([]}])`)
+// stringOrTrailingComma matches strings too, so that the commas in them are skipped.
+var stringOrTrailingComma = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|,\s*[}\]]`)
 
-// parseHCL1Policy parses a policy as version 1 of HCL, which Nomad uses. That version allows nested blocks on one line,
-// commas between attributes, objects in place of blocks, and names in any case. It returns nil for invalid syntax.
-func parseHCL1Policy(name string, text []byte) (body *hclsyntax.Body) {
+// BlankTrailingCommas replaces the commas that Nomad accepts at the end of a JSON object or list. Positions are kept.
+func BlankTrailingCommas(text []byte) []byte {
+	return stringOrTrailingComma.ReplaceAllFunc(text, func(match []byte) []byte {
+		if match[0] == ',' {
+			return append([]byte(" "), match[1:]...)
+		}
+		return match
+	})
+}
+
+// ParseHCL1 parses a policy or an agent's configuration as version 1 of HCL, which Nomad uses for them. That version
+// allows nested blocks on one line, commas between attributes, and objects in place of blocks. It returns nil if the
+// syntax is invalid or an attribute is set twice.
+func (f File) ParseHCL1(text []byte) (body *hclsyntax.Body) {
 	defer func() {
 		if recover() != nil { // the library panics for some invalid strings
 			body = nil
 		}
 	}()
-	if len(text) > maxHCL1Policy || !wellFormedHCL1(text) {
+	if len(text) > maxHCL1Bytes || !wellFormedHCL1(text) {
 		return nil
 	}
 	file, err := hcl1.ParseBytes(text)
@@ -36,7 +52,7 @@ func parseHCL1Policy(name string, text []byte) (body *hclsyntax.Body) {
 		return nil
 	}
 
-	c := hcl1Converter{file: name}
+	c := hcl1Converter{file: f}
 	body = newBody(c.rangeOf(token.Token{}))
 	for _, item := range file.Node.(*ast.ObjectList).Items {
 		c.item(body, item.Keys, item.Val)
@@ -47,9 +63,9 @@ func parseHCL1Policy(name string, text []byte) (body *hclsyntax.Body) {
 	return body
 }
 
-// wellFormedHCL1 limits the nesting, and finds the errors for which the library would silently drop a rule.
+// wellFormedHCL1 limits the nesting, and finds the errors for which the library would silently drop an item.
 func wellFormedHCL1(text []byte) bool {
-	if isJSON(text) && !json.Valid(trailingComma.ReplaceAll(text, []byte("$1"))) {
+	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) && !json.Valid(BlankTrailingCommas(text)) {
 		return false
 	}
 
@@ -71,7 +87,7 @@ func wellFormedHCL1(text []byte) bool {
 			}
 			closers = closers[:last]
 		}
-		if len(closers) > MaxNesting {
+		if len(closers) > maxHCL1Nesting {
 			return false
 		}
 		previous = t.Type
@@ -79,9 +95,9 @@ func wellFormedHCL1(text []byte) bool {
 	return len(closers) == 0 && previous != token.ASSIGN
 }
 
-// hcl1Converter converts the syntax tree of a policy from version 1 of HCL to version 2.
+// hcl1Converter converts a syntax tree from version 1 of HCL to version 2.
 type hcl1Converter struct {
-	file   string
+	file   File
 	failed bool
 }
 
@@ -91,19 +107,30 @@ func newBody(at hcl.Range) *hclsyntax.Body {
 
 func (c *hcl1Converter) rangeOf(t token.Token) hcl.Range {
 	start := hcl.Pos{Byte: t.Pos.Offset, Line: t.Pos.Line, Column: t.Pos.Column}
-	return hcl.Range{Filename: c.file, Start: start, End: hcl.Pos{Byte: start.Byte + len(t.Text)}}
+	return hcl.Range{Filename: c.file.Name, Start: start, End: hcl.Pos{Byte: start.Byte + len(t.Text)}}
+}
+
+// header returns the name of an item, and how many keys are the type and labels if it is a block.
+func (c *hcl1Converter) header(keys []*ast.ObjectKey) (name string, length int) {
+	name = keys[0].Token.Value().(string)
+	if c.file.Kind != PolicyFile {
+		return name, len(keys)
+	}
+
+	name = strings.ToLower(name)
+	if slices.Contains([]string{"namespace", "host_volume", "node_pool", "path"}, name) {
+		return name, 2
+	}
+	return name, 1
 }
 
 // item adds an attribute or blocks to a body. In HCL 1, `a "b" { … }` and `a = { b = { … } }` are equivalent.
 func (c *hcl1Converter) item(body *hclsyntax.Body, keys []*ast.ObjectKey, value ast.Node) {
-	name, at := strings.ToLower(keys[0].Token.Value().(string)), c.rangeOf(keys[0].Token)
-	header := 1 // the keys that are the block's type and label
-	if slices.Contains([]string{"namespace", "host_volume", "node_pool", "path"}, name) {
-		header = 2
-	}
+	name, header := c.header(keys)
+	at := c.rangeOf(keys[0].Token)
 
 	objects := objectsOf(value)
-	if len(objects) == 0 || len(keys) > MaxNesting {
+	if len(objects) == 0 || len(keys) > maxHCL1Nesting {
 		c.failed = c.failed || len(keys) > 1 || body.Attributes[name] != nil
 		body.Attributes[name] = &hclsyntax.Attribute{Name: name, Expr: c.expression(value), SrcRange: at, NameRange: at}
 		return
@@ -150,7 +177,7 @@ func objectsOf(value ast.Node) (objects []*ast.ObjectType) {
 	return objects
 }
 
-// expression converts a string or a list. Other values, which no policy has, become null.
+// expression converts a literal or a list. An object within a list becomes null.
 func (c *hcl1Converter) expression(value ast.Node) hclsyntax.Expression {
 	at := c.rangeOf(token.Token{Pos: value.Pos()})
 	switch v := value.(type) {
@@ -161,9 +188,19 @@ func (c *hcl1Converter) expression(value ast.Node) hclsyntax.Expression {
 		}
 		return list
 	case *ast.LiteralType:
-		if text, ok := v.Token.Value().(string); ok {
-			return &hclsyntax.LiteralValueExpr{Val: cty.StringVal(text), SrcRange: c.rangeOf(v.Token)}
-		}
+		return &hclsyntax.LiteralValueExpr{Val: literalValue(v.Token), SrcRange: c.rangeOf(v.Token)}
 	}
 	return &hclsyntax.LiteralValueExpr{Val: cty.NullVal(cty.String), SrcRange: at}
+}
+
+func literalValue(t token.Token) cty.Value {
+	switch v := t.Value().(type) {
+	case bool:
+		return cty.BoolVal(v)
+	case int64:
+		return cty.NumberIntVal(v)
+	case string:
+		return cty.StringVal(v)
+	}
+	return cty.MustParseNumberVal(t.Text)
 }
