@@ -17,6 +17,8 @@ type HostVolume struct {
 	// Made is set for a Volume, as opposed to a host_volume in the agent's configuration.
 	Made     bool   `json:",omitempty"`
 	MovingTo string `json:",omitempty"` // target node of a move; the volume cannot be used meanwhile
+	// Hides is set if the Volume takes the place of a host_volume of the same node; from level 5 on.
+	Hides bool `json:",omitempty"`
 }
 
 // Types of volumes.

@@ -163,6 +163,9 @@ func (t *tx) syncNodeVolumes(n *Node) {
 			continue
 		}
 		host := HostVolume{Path: v.Path, Made: true}
+		if old, has := n.HostVolumes[v.Key()]; has && t.next.meta.Level >= 5 {
+			host.Hides = old.Hides || !old.Made
+		}
 		if v.Copy != nil {
 			host.MovingTo = t.next.nodeName(v.Copy.NodeID)
 		}

@@ -136,7 +136,21 @@ func startJob(c *call) (*api.JobRegisterResponse, error) {
 		}
 		return c.registerResponse(res), nil
 	}
-	return c.updateJob(nil, func(_ *state.Snapshot, old *state.Job) (*state.Job, error) { return specOf(old), nil })
+
+	var warnings []string
+	out, err := c.updateJob(nil, func(snap *state.Snapshot, old *state.Job) (*state.Job, error) {
+		warnings = snap.DuplicateMounts(old)
+		if len(warnings) > 0 && old.NeverStarted() && !force { // an imported job expects its data
+			return nil, api.NewError(api.CodeConflict, "to start it on the created volume, add --force",
+				"job %s may start without its data: %s", old.ID, warnings[0])
+		}
+		return specOf(old), nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	out.Warnings = warnings
+	return out, nil
 }
 
 func revertJob(c *call, req *api.RevertRequest) (*api.JobRegisterResponse, error) {

@@ -80,6 +80,7 @@ func (in Input) Overview(
 	o.checkJobs()
 	o.checkQuotas()
 	o.checkPoolVolumes()
+	o.checkVolumeNames()
 	o.checkRoutes()
 	o.checkCertificates()
 	o.checkNamespaceNetworks()

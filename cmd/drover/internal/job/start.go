@@ -42,6 +42,9 @@ func NewStartCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			for _, warning := range resp.Warnings {
+				fmt.Fprintln(a.Err, "Warning:", warning)
+			}
 			if resp.FinishedAt != 0 {
 				printAlreadyFinished(a, resp)
 				return nil
@@ -52,7 +55,7 @@ func NewStartCommand(a *cli.App) *cobra.Command {
 		ValidArgsFunction: a.CompleteJobs,
 	}
 	f.AddFlags(cmd)
-	cmd.Flags().BoolVar(&force, "force", false, "run the job again even if it has already finished")
+	cmd.Flags().BoolVar(&force, "force", false, "start the job even if it has finished, or has a duplicate volume name")
 	cli.AddIgnoredFlags(cmd.Flags(), "consul-token", "vault-token")
 	return cmd
 }
