@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"sort"
 	"time"
 
@@ -58,7 +59,8 @@ func (a *Agent) backend() apiserver.Backend {
 		b.Decider.Prerequisites = prereq.Check
 		schedulerWarnings := b.Decider.Warnings
 		b.Decider.Warnings = func(snap *state.Snapshot, job *state.Job) []string {
-			return append(schedulerWarnings(snap, job), prereq.CatalogWarnings(snap, job)...)
+			return slices.Concat(schedulerWarnings(snap, job), prereq.CatalogWarnings(snap, job),
+				prereq.AccessWarnings(snap, job))
 		}
 		b.Catalog = s.Catalog
 		b.Wake, b.RenewSingletons = s.Wake, s.RenewSingletons

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"net/url"
 	"reflect"
 	"strings"
 	"time"
@@ -58,6 +59,8 @@ type ACLSelf struct {
 	Capabilities []string // in the request's namespace, plus the cluster-wide ones
 	Namespaces   []string // namespaces in which the caller has any permission
 	Open         bool     // the cluster does not enforce access control
+
+	WritesVariable bool `json:",omitempty"` // the caller may write the variable at the path in ?variable
 }
 
 func aclRoutes() []Route {
@@ -143,7 +146,7 @@ func aclTokenRoutes() []Route {
 		},
 		{
 			Name: "acl.self", Method: get, Path: "/v1/acl/token/self",
-			Capability: CapStatus, Where: AtLeader, Stale: true,
+			Capability: CapStatus, Where: AtLeader, Stale: true, Query: []string{"variable"},
 			Response: reflect.TypeFor[ACLSelf](), Doc: "read the caller's identity and permissions",
 		},
 	}
@@ -219,6 +222,12 @@ func (c *Client) RevokeACLToken(ctx context.Context, accessorID string, w WriteO
 // ACLSelf returns the identity and permissions of the client.
 func (c *Client) ACLSelf(ctx context.Context, q QueryOptions) (*ACLSelf, QueryMeta, error) {
 	return readInto[*ACLSelf](ctx, c, "acl.self", "", q, nil)
+}
+
+// MayWriteVariable reports whether the caller has the permission to write a variable.
+func (c *Client) MayWriteVariable(ctx context.Context, path string, q QueryOptions) (bool, error) {
+	self, _, err := readInto[*ACLSelf](ctx, c, "acl.self", "", q, url.Values{"variable": {path}})
+	return err == nil && self.WritesVariable, err
 }
 
 // ScopedPolicy returns the name of a built-in policy that is limited to one namespace: "developer@shop".

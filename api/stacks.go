@@ -26,6 +26,8 @@ type ApplyPreview struct {
 	Namespaces []state.Namespace `json:",omitempty"`
 	Stopped    bool              `json:",omitempty"` // the jobs are registered one by one, as stopped
 	Placement  bool              `json:",omitempty"` // allocations that would not be placed are prerequisites too
+	// Policies are assumed to be written too, with the same requirement.
+	Policies []state.ACLPolicy `json:",omitempty"`
 }
 
 // ApplyJob is a job of an ApplyRequest.

@@ -68,7 +68,7 @@ func (c *collector) secretFile(task, s *node, name, text string, env bool) {
 
 // RequiredVariable is a cluster variable that a task waits for before it starts.
 type RequiredVariable struct {
-	// Namespace is the job's, unless a template names another one, which it is not allowed to read.
+	// Namespace is the job's, unless a template names another one, which needs a policy.
 	Namespace string
 	Path      string
 	Items     []string // the items that are used without a test or a default, sorted
@@ -86,7 +86,7 @@ func RequiredVariables(j *state.Job) []RequiredVariable {
 	for i := range j.TaskGroups {
 		g := &j.TaskGroups[i]
 		for k := range g.Tasks {
-			all = append(all, taskRequirements(j, g, &g.Tasks[k])...)
+			all = append(all, TaskVariables(j, g, &g.Tasks[k])...)
 		}
 	}
 	slices.SortStableFunc(all, func(a, b RequiredVariable) int {
@@ -104,7 +104,8 @@ func RequiredVariables(j *state.Job) []RequiredVariable {
 	return merged
 }
 
-func taskRequirements(j *state.Job, g *state.TaskGroup, t *state.Task) (all []RequiredVariable) {
+// TaskVariables returns the RequiredVariables of one task, unsorted and with duplicates.
+func TaskVariables(j *state.Job, g *state.TaskGroup, t *state.Task) (all []RequiredVariable) {
 	if len(t.Templates) == 0 {
 		return nil
 	}
@@ -123,6 +124,9 @@ func taskRequirements(j *state.Job, g *state.TaskGroup, t *state.Task) (all []Re
 			v := RequiredVariable{
 				Namespace: cmp.Or(r.Namespace, j.Namespace), Path: r.Path, Items: r.Items, Key: r.Key,
 				vaultPath: r.Literal,
+			}
+			if v.Namespace == "*" { // only lists cover all namespaces
+				v.Namespace = j.Namespace
 			}
 			if r.Key {
 				v.Items = []string{"value"}

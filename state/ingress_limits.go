@@ -55,7 +55,7 @@ func (s *Snapshot) RouteCount(namespace string) (n int) {
 
 // routeCount counts the hosts of ingress blocks, the routers and the Fabio tags, without parsing them. j may be nil.
 func (j *Job) routeCount() (n int) {
-	if j == nil || j.Stop || j.ParentID != "" {
+	if j == nil || j.Stop || j.IdentityID() != j.ID {
 		return 0
 	}
 	for i := range j.TaskGroups {

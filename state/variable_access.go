@@ -80,7 +80,7 @@ func pathRanges(patterns []variablePattern, prefix string) (ranges []VariableDep
 
 func (j *Job) readableVariables(g *TaskGroup, t *Task) []variablePattern {
 	patterns := append(j.templateVariables(g, t), variablePattern{path: JobVariables, exact: true})
-	for _, job := range slices.Compact([]string{j.ID, cmp.Or(j.ParentID, j.ID)}) {
+	for _, job := range slices.Compact([]string{j.ID, j.IdentityID()}) {
 		own := JobVariables
 		for _, part := range []string{job, g.Name, t.Name} {
 			own += "/" + part

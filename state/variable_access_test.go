@@ -63,7 +63,7 @@ func TestComputedVariablePaths(t *testing.T) {
 		{`secret (env "OWN")`, "vault/shop", "other/shop"},
 		{`secrets "kv/metadata/app/"`, "kv/app/one", "kv/other"},
 		{`secret "kv/data/app?version=1"`, "kv/app", "kv/apple"},
-		{`env "HOME"`, "nomad/jobs/parent/web", "parent/x"},
+		{`env "HOME"`, "nomad/jobs/shop/web", "nomad/jobs/parent/web"}, // it is not a run of that job
 	} {
 		j := &Job{ID: "shop", Name: "shop", ParentID: "parent", Datacenters: []string{"east"},
 			Meta: map[string]string{"stage": "test"}}

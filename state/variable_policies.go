@@ -1,7 +1,6 @@
 package state
 
 import (
-	"cmp"
 	"iter"
 	"slices"
 	"strings"
@@ -37,9 +36,9 @@ type TemplateAccess struct {
 	patterns func() []variablePattern
 
 	grants aclrule.Variables
-	// denials omits the policies that were written while templates ignored them, so that an upgrade stops no task.
-	denials   aclrule.Variables
-	changedAt uint64 // the highest ModifyIndex of the policies in denials
+	// recent omits the policies that were written while templates ignored them, so that an upgrade stops no task.
+	recent    aclrule.Variables
+	changedAt uint64 // the highest ModifyIndex of the policies in recent
 }
 
 // TemplateAccess returns the access of a task's templates.
@@ -61,7 +60,7 @@ func (s *Snapshot) attachedPolicies() (attached []*ACLPolicy) {
 }
 
 func (s *Snapshot) templateAccess(j *Job, g *TaskGroup, t *Task, policies []*ACLPolicy) *TemplateAccess {
-	task := JobACL{Namespace: j.Namespace, JobID: cmp.Or(j.ParentID, j.ID), Group: g.Name, Task: t.Name}
+	task := JobACL{Namespace: j.Namespace, JobID: j.IdentityID(), Group: g.Name, Task: t.Name}
 	x := &TemplateAccess{
 		snap: s, job: j, ownPath: strings.Join([]string{JobVariables, task.JobID, g.Name, t.Name}, "/"),
 		patterns: sync.OnceValue(func() []variablePattern { return j.readableVariables(g, t) }),
@@ -73,7 +72,7 @@ func (s *Snapshot) templateAccess(j *Job, g *TaskGroup, t *Task, policies []*ACL
 		}
 		p.AddVariableRules(&x.grants)
 		if p.WrittenAtLevel >= semanticsLevel {
-			p.AddVariableRules(&x.denials)
+			p.AddVariableRules(&x.recent)
 			x.changedAt = max(x.changedAt, p.ModifyIndex)
 		}
 	}
@@ -87,13 +86,20 @@ func (x *TemplateAccess) Reads(namespace, path string) bool {
 	}
 
 	named := func(n variablePattern) bool { return n.matches(path) }
-	if namespace != x.job.Namespace || !slices.ContainsFunc(x.patterns(), named) {
+	return !x.Forbids(namespace, path) && slices.ContainsFunc(x.patterns(), named)
+}
+
+// Forbids reports whether the templates may not read a variable even if they name it.
+func (x *TemplateAccess) Forbids(namespace, path string) bool {
+	switch {
+	case x.grants.Allows(namespace, path, VariableRead):
 		return false
+	case namespace != x.job.Namespace:
+		return true
+	case strings.HasPrefix(path, JobVariables) && strings.HasPrefix(x.ownPath+"/", path+"/"):
+		return x.recent.Revokes(namespace, path)
 	}
-	if strings.HasPrefix(path, JobVariables) && strings.HasPrefix(x.ownPath+"/", path+"/") {
-		return !x.denials.Revokes(namespace, path)
-	}
-	return !x.denials.Denies(namespace, path)
+	return x.recent.Denies(namespace, path)
 }
 
 // Lists reports whether the templates may list variables in a namespace.
@@ -107,13 +113,19 @@ func (x *TemplateAccess) List(namespace, prefix string) iter.Seq[*Variable] {
 	return func(yield func(*Variable) bool) {
 		for _, candidates := range x.candidates(namespace, prefix) {
 			for v := range candidates {
-				visible := x.grants.Allows(v.Namespace, v.Path, VariableList) || x.Reads(v.Namespace, v.Path)
-				if visible && !yield(v) {
+				if x.shows(v) && !yield(v) {
 					return
 				}
 			}
 		}
 	}
+}
+
+// shows reports whether a list includes a variable. An older policy adds only those that can be read, because a running
+// template may read every variable that it lists.
+func (x *TemplateAccess) shows(v *Variable) bool {
+	listed := x.recent.Allows(v.Namespace, v.Path, VariableList) && x.grants.Allows(v.Namespace, v.Path, VariableList)
+	return listed || x.Reads(v.Namespace, v.Path)
 }
 
 // candidates returns the variables that List has to check. It scans only namespaces in which a policy grants access.

@@ -35,3 +35,30 @@ func TestTemplateAccess(t *testing.T) {
 		}
 	}
 }
+
+func TestOlderPolicyListsOnlyReadableVariables(t *testing.T) {
+	for level, want := range map[int]bool{0: false, 5: true} {
+		j := testJob("web", 1)
+		p := &ACLPolicy{JobACL: &JobACL{Namespace: "default"}, WrittenAtLevel: level, Namespaces: []NamespaceRule{
+			{Name: "*", Variables: []VariableRule{{Path: "*", Capabilities: []string{VariableList}}}}}}
+
+		access := NewStore().Snapshot().templateAccess(j, group(j), task(j), []*ACLPolicy{p})
+		if got := access.shows(&Variable{Namespace: "default", Path: "mail"}); got != want {
+			t.Errorf("written at level %d: got %t, want %t", level, got, want)
+		}
+	}
+}
+
+func TestOnlyRunsReadTheVariablesOfTheirParent(t *testing.T) {
+	p := AllowAll("all")
+	p.JobACL = &JobACL{Namespace: "default", JobID: "web"}
+	for id, want := range map[string]bool{"other": false, "web/periodic-1": true} {
+		j := testJob(id, 1)
+		j.ParentID = "web"
+
+		access := NewStore().Snapshot().templateAccess(j, group(j), task(j), []*ACLPolicy{p})
+		if access.Reads("common", "mail") != want || access.Reads("default", "nomad/jobs/web") != want {
+			t.Errorf("job %s: want access to be %t", id, want)
+		}
+	}
+}

@@ -256,6 +256,7 @@ const (
 	PrerequisiteNodeSetting   = "node setting"
 	PrerequisiteSetting       = "cluster setting"
 	PrerequisiteVolume        = "volume"
+	PrerequisitePolicy        = "policy"
 	PrerequisiteVariable      = "variable"
 	PrerequisiteEntryPoint    = "entry point"
 	PrerequisiteMiddleware    = "middleware"

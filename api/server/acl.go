@@ -342,6 +342,9 @@ func aclSelf(c *call, snap *state.Snapshot) (*api.ACLSelf, error) {
 	if g.workload != nil {
 		out.ACLTokenView = workloadView(snap, g.workload)
 	}
+	if path := c.query.Get("variable"); path != "" {
+		out.WritesVariable = g.Variable(c.opts.namespace, path, state.VariableWrite)
+	}
 	all := slices.Sorted(maps.Keys(userCapabilities()))
 	for _, capability := range all {
 		if !capability.OfAgents() && g.Allows(capability, c.opts.namespace) {

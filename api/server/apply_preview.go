@@ -41,6 +41,24 @@ func (c *call) previewNamespaces(snap *state.Snapshot, req *applyEnvelope) (*sta
 	return snap, nil
 }
 
+// previewPolicies returns a private snapshot with the policies that a check assumes.
+func (c *call) previewPolicies(snap *state.Snapshot, policies []state.ACLPolicy) (*state.Snapshot, error) {
+	if len(policies) > 0 && !c.grant.Allows(api.CapACLWrite, "") {
+		return nil, api.NewError(api.CodeForbidden, "use a management token", "the token may not change policies")
+	}
+
+	for _, p := range policies {
+		err := p.Validate()
+		if err == nil {
+			snap, err = tryCommand(snap, state.PutACLPolicy{Policy: &p, Time: c.s.b.Now()})
+		}
+		if err != nil {
+			return nil, api.NewError(api.CodeConflict, "", "policy %q: %s", p.Name, trimErrorKind(err))
+		}
+	}
+	return snap, nil
+}
+
 // stoppedRejections returns for each job why registering them in order, as stopped, would refuse it.
 func (c *call) stoppedRejections(snap *state.Snapshot, jobs []*state.Job) []error {
 	out := make([]error, len(jobs))
@@ -55,7 +73,7 @@ func (c *call) stoppedRejections(snap *state.Snapshot, jobs []*state.Job) []erro
 // which a known prerequisite already explains that.
 func (c *call) unplaced(snap *state.Snapshot, jobs []*state.Job, known []state.Prerequisite) []state.Prerequisite {
 	unrelated := []string{state.PrerequisiteVariable, state.PrerequisiteSetting, state.PrerequisiteEntryPoint,
-		state.PrerequisiteMiddleware}
+		state.PrerequisiteMiddleware, state.PrerequisitePolicy}
 	explained := map[state.JobKey]bool{}
 	for _, p := range known {
 		for _, key := range p.Jobs {

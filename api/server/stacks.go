@@ -48,7 +48,7 @@ type jobNotes struct {
 
 // parseApply parses and authorizes the jobs of an apply request.
 func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobNotes, err error) {
-	if p := req.Preview; p.Stopped || p.Placement || len(p.Namespaces) > 0 {
+	if p := req.Preview; p.Stopped || p.Placement || len(p.Namespaces)+len(p.Policies) > 0 {
 		return cmd, nil, api.NewError(api.CodeInvalid, "remove it", "Preview is valid only when jobs are checked")
 	}
 
@@ -276,6 +276,9 @@ func checkApply(c *call, req *applyEnvelope) (*api.ApplyCheckResponse, error) {
 	}
 
 	snap, err := c.previewNamespaces(snap, req)
+	if err == nil {
+		snap, err = c.previewPolicies(snap, req.Preview.Policies)
+	}
 	if err != nil {
 		return nil, err
 	}

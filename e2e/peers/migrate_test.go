@@ -141,7 +141,8 @@ func TestMigration(t *testing.T) {
 	nomad.run(t, 0, "job stop -detach -namespace shop web")
 	drover.run(t, 0, "job start --namespace shop web")
 	drover.run(t, 0, "job status --namespace shop -t {{.JobSummary.Summary.app.Running}} web", "^3")
-	drover.run(t, 0, "job plan --namespace shop --var memory=48 --var count=3 web.nomad.hcl", `^Group "app": 3 unchanged`)
+	drover.run(t, 0, "job plan --namespace shop --var memory=48 --var count=3 web.nomad.hcl",
+		`min_healthy_time: 10s => 1s`, `Group "app": 3 to update in place`)
 	drover.run(t, 0, "job scale --namespace shop web 1")
 	both.run(t, 0, "migrate nomad --apply", `web .* kept\n`)
 	drover.await(t, "job status --namespace shop -t {{.JobSummary.Summary.app.Running}} web", "^1")

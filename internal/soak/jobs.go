@@ -222,6 +222,11 @@ group "g" {
       [[template "server" .]]
       PREPARED = "yes"
     }
+    template {
+      destination = "local/flags.live"
+      data        = "{{ range nomadVarList \"flags@default\" }}{{ .Path }} {{ end }}"
+      change_mode = "noop"
+    }
   }
   task "clean-up" {
     lifecycle { hook = "poststop" }
@@ -232,7 +237,7 @@ group "g" {
   }
 }`,
 		wantValues: func(m *model, _ *view) map[string]string {
-			return map[string]string{"SECRET": m.variables[secondNamespace][secretPath]}
+			return map[string]string{"SECRET": m.variables[secondNamespace][secretPath], "flags.live": m.flags()}
 		}}
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/state"
 )
 
 const timeLayout = "15:04:05.000"
@@ -201,7 +202,7 @@ func (m *model) createVolumeAndNamespace(ctx context.Context) error {
 				}
 				n.id = found.ID
 			}
-			if err := errors.Join(limitSecondNamespace(ctx, c), createEntryPoints(ctx, c),
+			if err := errors.Join(limitSecondNamespace(ctx, c), createEntryPoints(ctx, c), grantFlags(ctx, c),
 				putMiddlewares(ctx, c, 1, api.WriteOptions{})); err != nil {
 				return err
 			}
@@ -209,6 +210,15 @@ func (m *model) createVolumeAndNamespace(ctx context.Context) error {
 				api.WriteOptions{RequestID: "create-volume"}))
 		})
 	})
+}
+
+// grantFlags lets the templates of the job cart read the flags of the default namespace.
+func grantFlags(ctx context.Context, c *api.Client) error {
+	return errOf(c.PutACLPolicy(ctx, &state.ACLPolicy{
+		Name: "flags", Semantics: state.SemanticsNomad,
+		JobACL: &state.JobACL{Namespace: secondNamespace, JobID: "cart"},
+		Rules:  `namespace "default" { variables { path "flags/*" { capabilities = ["read"] } } }`,
+	}, api.WriteOptions{}))
 }
 
 // beginRound resets what the last round or partial fault has allowed.

@@ -3,7 +3,6 @@ package prereq
 import (
 	"fmt"
 
-	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
 )
 
@@ -20,7 +19,7 @@ func (c *checker) checkVariables(jobs []*state.Job, itemNames func(*state.Variab
 	var missing []*missingVariable
 	byPath := map[[2]string]*missingVariable{}
 	for _, job := range jobs {
-		for _, v := range jobspecs.RequiredVariables(job) {
+		for _, v := range c.checkAccess(job) {
 			absent, items := v.Missing(func(path string) ([]string, bool) {
 				if stored := c.snap.Variable(v.Namespace, path); stored != nil {
 					return itemNames(stored), true

@@ -11,6 +11,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
 )
 
@@ -35,7 +36,7 @@ network because of the cluster's default network mode.`,
 			if err != nil {
 				return err
 			}
-			for _, warning := range hostNetworkWarnings(cmd.Context(), a, job) {
+			for _, warning := range append(hostNetworkWarnings(cmd.Context(), a, job), grantWarnings(job)...) {
 				fmt.Fprintln(a.Err, "Warning:", warning)
 			}
 			return s.Print(a.Out, job, func(w io.Writer) error {
@@ -83,6 +84,17 @@ func hostNetworkWarnings(ctx context.Context, a *cli.App, job *state.Job) []stri
 	}
 	if got, _, err := c.JobDefaults(ctx, q); err != nil || got.NetworkMode != state.NetworkHost {
 		return nil
+	}
+	return warnings
+}
+
+// grantWarnings names the variables that a job can read only through a policy.
+func grantWarnings(job *state.Job) (warnings []string) {
+	for _, v := range jobspecs.RequiredVariables(job) {
+		if v.Namespace != job.Namespace {
+			warnings = append(warnings, fmt.Sprintf("reading variable %q in namespace %q needs a policy that is "+
+				"attached to the job; `drover job plan` checks that", v.Path, v.Namespace))
+		}
 	}
 	return warnings
 }

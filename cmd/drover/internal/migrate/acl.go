@@ -23,6 +23,7 @@ type nomadPolicy struct {
 	JobACL                   state.JobACL
 
 	parsed   *state.ACLPolicy // nil if err is set
+	rights   acl.Rights       // what parsed grants
 	warnings jobspecs.Diagnostics
 	err      error
 }
@@ -79,21 +80,15 @@ func (p *nomadPolicy) parse() {
 	p.parsed, p.warnings = jobspecs.ParsePolicy(jobspecs.Source{Name: "rules", Data: []byte(p.Rules)}, capabilities)
 	if p.parsed == nil {
 		p.err = p.warnings
+		return
 	}
+	p.parsed.Semantics = state.SemanticsNomad
+	p.rights = *acl.Of(p.parsed)
 }
 
 // attachedTo reports whether the policy applies to tasks of a job.
 func (p *nomadPolicy) attachedTo(j *nomadJob) bool {
 	return p.JobACL.Namespace == j.Namespace && (p.JobACL.JobID == "" || p.JobACL.JobID == j.ID)
-}
-
-// grantsVariable reports whether the policy has a rule that allows access to a variable.
-func (p *nomadPolicy) grantsVariable(namespace, path string) bool {
-	return p.parsed != nil && slices.ContainsFunc(p.parsed.Namespaces, func(n state.NamespaceRule) bool {
-		return matches(n.Name, namespace) && slices.ContainsFunc(n.Variables, func(v state.VariableRule) bool {
-			return matches(v.Path, path) && !slices.Contains(v.Capabilities, state.VariableDeny)
-		})
-	})
 }
 
 // policyName returns the name under which a policy is imported. A name that has a meaning in Drover gets a prefix: a
@@ -117,7 +112,6 @@ func (m *migration) planPolicy(ctx context.Context, o *object, p *nomadPolicy) (
 	}
 	want := *p.parsed
 	want.Name, want.Description = m.policies[p.Name], p.Description
-	want.Semantics = state.SemanticsNomad
 	if p.JobACL != (state.JobACL{}) {
 		want.JobACL = &p.JobACL
 	}
@@ -142,15 +136,27 @@ func (m *migration) planPolicy(ctx context.Context, o *object, p *nomadPolicy) (
 		stored.CreateIndex, stored.ModifyIndex = 0, 0
 		c.same = sameJSON(stored.ACLPolicy, want)
 	}
-	return m.decide(o, c, func() error {
+	write, err := m.decide(o, c, func() error {
 		file := &state.ACLPolicy{Name: want.Name, Description: want.Description, Rules: p.Rules, JobACL: want.JobACL,
 			Semantics: want.Semantics}
 		return errOf(m.drover.PutACLPolicy(ctx, file, api.WriteOptions{}))
 	})
+
+	if o.Result == resultKept && stored.Semantics != state.SemanticsNomad {
+		o.note("the stored policy has Drover's semantics, so it allows host volumes that it does not list")
+	}
+	if write != nil && !m.apply && want.JobACL != nil {
+		m.attached = append(m.attached, want)
+	}
+	return write, err
 }
 
 func (m *migration) planRole(ctx context.Context, o *object, r nomadRole) (func() error, error) {
-	want := &state.ACLRole{Name: r.Name, Description: r.Description, NomadID: r.ID}
+	want := &state.ACLRole{Name: r.Name, Description: r.Description}
+	if m.oldServer == "" {
+		want.NomadID = r.ID
+	}
+
 	var unusable error // a role must not grant more or less than in Nomad
 	for _, link := range r.Policies {
 		policy := m.byKey[objectKey{kindPolicy, "", link.Name}]
@@ -168,8 +174,8 @@ func (m *migration) planRole(ctx context.Context, o *object, r nomadRole) (func(
 	stored, _, err := m.drover.ACLRole(ctx, r.Name, api.QueryOptions{})
 	c := comparison{readErr: err, same: err == nil && stored.Description == want.Description &&
 		slices.Equal(slices.Sorted(slices.Values(stored.Policies)), slices.Sorted(slices.Values(want.Policies)))}
-	if c.same && stored.NomadID == "" && r.ID != "" { // adding the ID changes no permissions
-		c.same, c.blank = false, true
+	if c.same && stored.NomadID == "" && want.NomadID != "" { // adding the ID changes no permissions
+		c.same, c.blank, unusable = false, true, nil
 	}
 	write, err := m.decide(o, c, func() error { return errOf(m.drover.PutACLRole(ctx, want, api.WriteOptions{})) })
 	if write == nil {

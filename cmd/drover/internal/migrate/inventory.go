@@ -25,10 +25,13 @@ func (m *migration) list(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	namespaces, err := m.listNamespaces(ctx)
+	all, err := m.listNamespaces(ctx)
 	if err != nil {
 		return err
 	}
+	namespaces := slices.DeleteFunc(slices.Clone(all), func(n nomadNamespace) bool {
+		return m.namespace != "" && n.Name != m.namespace
+	})
 	if err := m.listJobs(ctx, namespaces); err != nil {
 		return err
 	}
@@ -47,8 +50,8 @@ func (m *migration) list(ctx context.Context) error {
 			return err
 		}
 	}
-	for _, n := range namespaces {
-		if err := errors.Join(m.addVariables(ctx, n.Name, policies), m.listVolumes(ctx, n.Name)); err != nil {
+	for _, n := range all {
+		if err := m.addContents(ctx, n, policies); err != nil {
 			return err
 		}
 	}
@@ -57,6 +60,20 @@ func (m *migration) list(ctx context.Context) error {
 		return err
 	}
 	return m.listRegions(ctx)
+}
+
+// addContents adds the variables of a namespace and reports its volumes. Of a namespace that is not selected, it adds
+// only the variables that policies grant to the selected jobs.
+func (m *migration) addContents(ctx context.Context, n nomadNamespace, policies []*nomadPolicy) error {
+	if m.byKey[objectKey{kindNamespace, "", n.Name}] != nil {
+		return errors.Join(m.addVariables(ctx, n, policies, len(m.jobs) == 0), m.listVolumes(ctx, n.Name))
+	}
+
+	grants := func(p *nomadPolicy) bool { return p.rights.Allows(api.CapVariables, n.Name) }
+	if !slices.ContainsFunc(policies, grants) {
+		return nil
+	}
+	return m.addVariables(ctx, n, policies, false)
 }
 
 // checkDrover returns an error if the destination cannot be reached or rejects the token.
@@ -69,13 +86,16 @@ func (m *migration) checkDrover(ctx context.Context) error {
 		return errors.New("you have no permissions in any namespace of the Drover cluster\n" +
 			"  Set DROVER_TOKEN or --token, or run `drover login`; this command sends NOMAD_TOKEN only to Nomad")
 	}
+	m.self = self
+
 	agent, err := m.drover.AgentSelf(ctx)
 	if errors.Is(err, api.ErrForbidden) {
 		return nil
-	} else if err == nil {
-		m.region = agent.Region
+	} else if err != nil {
+		return err
 	}
-	return err
+	m.region = agent.Region
+	return m.findOldServer(ctx)
 }
 
 // checkToken reports whether Nomad enforces ACLs. Nomad silently omits from its lists what a token may not read, so

@@ -19,7 +19,7 @@ import (
 const sourceVersions = 10
 
 // findSource sets the job's specification, and its source if Nomad has one that yields the same job. In that case the
-// specification is the source's, so that running the same file in Drover later changes nothing.
+// specification is the source's, so that running the same file in Drover later restarts nothing.
 func (m *migration) findSource(ctx context.Context, j *nomadJob, spec *state.Job) error {
 	j.spec = spec
 	var mismatch error
@@ -37,7 +37,7 @@ func (m *migration) findSource(ctx context.Context, j *nomadJob, spec *state.Job
 			err = j.useSource(stored)
 		}
 		if err == nil {
-			j.noteMigrateTiming(spec)
+			j.keepMigrateTiming(spec)
 			return nil
 		}
 		mismatch = cmp.Or(mismatch, err) // after a revert, the source belongs to an earlier version
@@ -49,12 +49,17 @@ func (m *migration) findSource(ctx context.Context, j *nomadJob, spec *state.Job
 	return nil
 }
 
-// noteMigrateTiming reports the one default in which a job's source yields other values than it did in Nomad.
-func (j *nomadJob) noteMigrateTiming(inNomad *state.Job) {
-	if j.Type == state.JobTypeService && slices.ContainsFunc(state.DiffJobs(j.spec, inNomad), isDefault) {
-		j.object.note("a drain uses the min_healthy_time and healthy_deadline of its update block; set them in a " +
-			"migrate block to keep Nomad's 10s and 5m")
+// keepMigrateTiming restores the one default in which a job's source yields other values than it did in Nomad.
+func (j *nomadJob) keepMigrateTiming(inNomad *state.Job) {
+	if j.Type != state.JobTypeService || !slices.ContainsFunc(state.DiffJobs(j.spec, inNomad), isDefault) {
+		return
 	}
+
+	for _, g := range inNomad.TaskGroups {
+		j.spec.Group(g.Name).Migrate = g.Migrate
+	}
+	j.object.note("it keeps Nomad's timing of drains until you run its file, which takes min_healthy_time and " +
+		"healthy_deadline from the update block unless a migrate block sets them")
 }
 
 // useSource makes a stored source the job's, or returns why it does not reproduce the job.

@@ -28,7 +28,11 @@ type migration struct {
 	policies  map[string]string      // Drover's name of each policy, by Nomad's name
 
 	unwritten []state.Namespace // the namespaces that only --apply would write
+	attached  []state.ACLPolicy // likewise, the policies that are attached to jobs
 	noPreview bool              // the servers are too old for api.ApplyPreview
+
+	self      *api.ACLSelf // the caller in Drover
+	oldServer string       // see findOldServer
 }
 
 type objectKey struct{ kind, namespace, name string }
@@ -140,6 +144,10 @@ func (m *migration) decide(o *object, c comparison, write func() error) (func() 
 	default:
 		o.Result, o.Reason = resultKept, "it differs in Drover; --overwrite replaces it"
 		return nil, nil
+	}
+
+	if err := m.checkWrite(o.Kind); err != nil {
+		return nil, err
 	}
 	return write, nil
 }

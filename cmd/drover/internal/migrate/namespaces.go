@@ -17,7 +17,7 @@ type nomadNamespace struct {
 	VaultConfiguration, ConsulConfiguration *struct{}
 }
 
-// listNamespaces returns the selected namespaces.
+// listNamespaces returns all namespaces, or an error if the selected one is not among them.
 func (m *migration) listNamespaces(ctx context.Context) ([]nomadNamespace, error) {
 	all, err := listFrom[nomadNamespace](ctx, m, "Namespaces", "/v1/namespaces", nil)
 	if err != nil {
@@ -30,7 +30,7 @@ func (m *migration) listNamespaces(ctx context.Context) ([]nomadNamespace, error
 	if m.namespace == "" {
 		return all, nil
 	}
-	if all = slices.DeleteFunc(all, func(n nomadNamespace) bool { return n.Name != m.namespace }); len(all) == 0 {
+	if !slices.ContainsFunc(all, func(n nomadNamespace) bool { return n.Name == m.namespace }) {
 		return nil, fmt.Errorf("namespace %q does not exist in Nomad, or NOMAD_TOKEN may not read it", m.namespace)
 	}
 	return all, nil

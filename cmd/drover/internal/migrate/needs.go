@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -166,12 +167,13 @@ func execNeeds(job *state.Job) (needs []state.Prerequisite) {
 // checkBatch adds what the servers find missing, except variables and pools, which a report has not written yet, and
 // volumes, whose data the servers do not know about.
 func (m *migration) checkBatch(ctx context.Context, jobs []api.ApplyJob) error {
-	res, err := m.preview(ctx, jobs, api.ApplyPreview{Placement: true})
+	res, err := m.preview(ctx, jobs, api.ApplyPreview{Placement: true, Policies: m.attached})
 	if err != nil {
 		return err
 	}
 	for _, p := range res.Prerequisites {
 		if p.Kind != state.PrerequisiteVariable && p.Kind != state.PrerequisiteVolume && !p.Blocking {
+			p.Summary = m.renameWarning(p.Config) + p.Summary
 			m.need(p)
 		}
 	}
@@ -184,6 +186,23 @@ func (m *migration) checkBatch(ctx context.Context, jobs []api.ApplyJob) error {
 	}
 	return nil
 }
+
+// renameWarning returns a warning if the servers suggest giving a node the name of a client that runs a job in Nomad.
+func (m *migration) renameWarning(config string) string {
+	name := nodeNameSetting.FindStringSubmatch(config)
+	if name == nil {
+		return ""
+	}
+	for _, j := range m.selected {
+		if slices.ContainsFunc(j.allocs, func(a nomadAlloc) bool { return a.NodeName == name[1] }) {
+			return fmt.Sprintf("Move Nomad client %s to Drover. Rename a node instead only if no job needs that "+
+				"machine's data. ", name[1])
+		}
+	}
+	return ""
+}
+
+var nodeNameSetting = regexp.MustCompile(`(?m)^name\s*= "(.+)"$`)
 
 // checkVariables adds the variables that a job's templates would wait for after the import.
 func (m *migration) checkVariables(ctx context.Context, job *state.Job) (err error) {

@@ -22,3 +22,12 @@ func TestExecTasksThatRelyOnIsolationAreReported(t *testing.T) {
 		t.Errorf("needs %+v, want one for root and one for /data", needs)
 	}
 }
+
+func TestAdviceToTakeAClientsNameHasAWarning(t *testing.T) {
+	m := migration{selected: []*nomadJob{{allocs: []nomadAlloc{{NodeName: "nas"}}}}}
+	for config, want := range map[string]bool{"name = \"nas\"\n": true, `name = "new"`: false, "": false} {
+		if got := m.renameWarning(config); strings.Contains(got, "Move Nomad client nas") != want {
+			t.Errorf("%q: got %q", config, got)
+		}
+	}
+}

@@ -21,17 +21,22 @@ type nomadVariable struct {
 	ModifyTime int64
 }
 
-// addVariables adds the variables of a namespace. If jobs are selected, it adds only those that they can read.
-func (m *migration) addVariables(ctx context.Context, namespace string, policies []*nomadPolicy) error {
-	list, err := listFrom[nomadVariable](ctx, m, "Variables in namespace "+namespace, "/v1/vars",
-		inNamespace(namespace))
+// addVariables adds all variables of a namespace, or those that the selected jobs can use, and the namespace for them.
+func (m *migration) addVariables(ctx context.Context, n nomadNamespace, policies []*nomadPolicy, all bool) error {
+	list, err := listFrom[nomadVariable](ctx, m, "Variables in namespace "+n.Name, "/v1/vars", inNamespace(n.Name))
 	for _, v := range list {
-		granted := slices.ContainsFunc(policies, func(p *nomadPolicy) bool {
-			return p.grantsVariable(namespace, v.Path)
-		})
-		if len(m.jobs) == 0 || granted || m.readByJobs(namespace, v.Path) {
-			m.add(&object{Kind: kindVariable, Namespace: namespace, Name: v.Path}, m.planVariable)
+		grants := func(p *nomadPolicy) bool {
+			return p.rights.Variable(n.Name, v.Path, state.VariableList) ||
+				p.rights.Variable(n.Name, v.Path, state.VariableWrite)
 		}
+		if !all && !slices.ContainsFunc(policies, grants) && !m.readByJobs(n.Name, v.Path) {
+			continue
+		}
+
+		if m.byKey[objectKey{kindNamespace, "", n.Name}] == nil {
+			m.addNamespaces([]nomadNamespace{n})
+		}
+		m.add(&object{Kind: kindVariable, Namespace: n.Name, Name: v.Path}, m.planVariable)
 	}
 	return err
 }
@@ -81,6 +86,9 @@ func (m *migration) planVariable(ctx context.Context, o *object) (func() error, 
 		return errOf(m.drover.PutVariable(ctx, o.Name, v.Items, &index, api.WriteOptions{Namespace: o.Namespace}))
 	})
 	if write != nil && !m.apply {
+		if err := m.checkVariableWrite(ctx, o); err != nil {
+			return nil, err
+		}
 		m.itemNames[objectKey{kindVariable, o.Namespace, o.Name}] = cli.SortedKeys(v.Items)
 	}
 	if o.Result == resultKept && v.ModifyTime > stored.ModifyTime {
