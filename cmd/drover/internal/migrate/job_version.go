@@ -10,6 +10,7 @@ import (
 	"strconv"
 
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/state"
 )
 
@@ -35,7 +36,7 @@ type nomadGroup struct {
 func (v *nomadVersion) UnmarshalJSON(raw []byte) error {
 	type fields nomadVersion
 	var job jsonObject
-	if err := cmp.Or(json.Unmarshal(raw, (*fields)(v)), json.Unmarshal(raw, &job)); err != nil {
+	if err := errs.First(json.Unmarshal(raw, (*fields)(v)), json.Unmarshal(raw, &job)); err != nil {
 		return err
 	}
 
