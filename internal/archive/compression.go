@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/klauspost/compress/zstd"
 	"github.com/ulikunitz/xz"
@@ -16,7 +17,7 @@ import (
 
 const (
 	bufferSize = 256 << 10
-	maxWindow  = 128 << 20 // memory of a zstd decoder in Detect
+	maxWindow  = 128 << 20 // of a zstd frame in Detect
 
 	gzipMagic = "\x1f\x8b"
 	zstdMagic = "\x28\xb5\x2f\xfd"
@@ -28,13 +29,13 @@ const (
 // holds memory from the context's budget. Detect and Read return ErrBusy if none becomes available.
 func Detect(ctx context.Context, r io.Reader) (io.ReadCloser, error) {
 	claim := newClaim(ctx)
-	reserve := func(window int) error {
-		if err := claim.Grow(ctx, readerMemory+window, memoryWait); err != nil {
+	reserve := func(window int, wait time.Duration) error {
+		if err := claim.Grow(ctx, readerMemory+window, wait); err != nil {
 			return fmt.Errorf("%w: %w", ErrBusy, err)
 		}
 		return nil
 	}
-	if err := reserve(0); err != nil {
+	if err := reserve(0, memoryWait); err != nil {
 		return nil, err
 	}
 
@@ -46,7 +47,7 @@ func Detect(ctx context.Context, r io.Reader) (io.ReadCloser, error) {
 	return claimed{plain, claim}, nil
 }
 
-func detect(r io.Reader, reserve func(window int) error) (io.ReadCloser, error) {
+func detect(r io.Reader, reserve reserveFunc) (io.ReadCloser, error) {
 	in := bufio.NewReaderSize(r, bufferSize)
 	magic, err := in.Peek(4)
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -58,7 +59,7 @@ func detect(r io.Reader, reserve func(window int) error) (io.ReadCloser, error) 
 	case bytes.HasPrefix(magic, []byte(gzipMagic)):
 		return newGzip(in)
 	case string(magic) == zstdMagic || skippableFrame:
-		return newZstd(&zstdFrames{in: in, reserve: reserve}, zstd.WithDecoderMaxWindow(maxWindow))
+		return newZstd(&zstdFrames{in: in, reserve: reserve}, zstd.WithDecoderMaxWindow(maxWindow+maxWindow/4))
 	}
 	return io.NopCloser(in), nil
 }
@@ -84,7 +85,7 @@ func Decompress(r io.Reader, format string) (io.ReadCloser, error) {
 	case "xz":
 		return newXZ(in)
 	case "zst":
-		return newZstd(in)
+		return newZstd(in, zstd.WithDecoderLowmem(false)) // see growHistory
 	}
 	return nil, fmt.Errorf("unsupported compression %q", format)
 }

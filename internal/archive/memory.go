@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/bits"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -14,7 +15,7 @@ import (
 )
 
 const (
-	// maxMemory is the budget of an agent: one archive with the largest window, and several ordinary ones.
+	// maxMemory is the budget of an agent: one archive with the largest window, and a few ordinary ones.
 	maxMemory = 192 << 20
 	// readerMemory is what an archive takes without a window: buffers, one header, and what the caller keeps.
 	readerMemory = 6 << 20
@@ -60,14 +61,20 @@ func (c claimed) Close() error {
 	return c.ReadCloser.Close()
 }
 
+// reserveFunc raises the memory of an archive by the size of a window, waiting at most the given time.
+type reserveFunc func(window int, wait time.Duration) error
+
 // zstdFrames passes on a zstd stream, and reserves the window of each frame before the decoder allocates it. It leaves
 // malformed input to the decoder. See RFC 8878, section 3.1.
 type zstdFrames struct {
 	in      *bufio.Reader
-	reserve func(window int) error
+	reserve reserveFunc
 
 	left              int64 // bytes before the next header
 	inFrame, checksum bool
+
+	history int    // bytes that the decoder has allocated
+	prefix  []byte // an empty frame that precedes the rest of the input; see growHistory
 }
 
 // Read implements io.Reader.
@@ -83,6 +90,11 @@ func (z *zstdFrames) Read(p []byte) (n int, err error) {
 		return 0, err
 	}
 
+	if len(z.prefix) > 0 {
+		n = copy(p, z.prefix)
+		z.prefix = z.prefix[n:]
+		return n, nil
+	}
 	n, err = z.in.Read(p[:min(int64(len(p)), z.left)])
 	z.left -= int64(n)
 	return n, err
@@ -110,7 +122,30 @@ func (z *zstdFrames) startFrame() error {
 		return fmt.Errorf("%w: the limit is %d MiB; compress it without --long", zstd.ErrWindowSizeExceeded,
 			maxWindow>>20)
 	}
-	return z.reserve(int(window))
+	return z.growHistory(int(window))
+}
+
+// growHistory makes room for a window. The decoder would allocate 1 MiB more than the window, and then move the whole
+// window for each MiB of output. But it keeps its buffer, so an empty frame with a larger window makes the moves rare.
+func (z *zstdFrames) growHistory(window int) error {
+	const smallWindow, minLog, oneQuarter, lastBlock = 4 << 20, 10, 2, 1
+
+	var prefix []byte
+	if window > smallWindow {
+		log := bits.Len(uint(window - 1))
+		window = 1<<log + 1<<log/4
+		prefix = append([]byte(zstdMagic), 0, byte((log-minLog)<<3|oneQuarter), lastBlock, 0, 0)
+	}
+	if window <= z.history {
+		return nil
+	}
+
+	wait := memoryWait
+	if z.history > smallWindow { // a waiting claim counts as nothing, but the decoder would keep its buffer
+		wait = 0
+	}
+	z.history, z.prefix = window, prefix
+	return z.reserve(window, wait)
 }
 
 func (z *zstdFrames) startBlock() error {
@@ -120,8 +155,8 @@ func (z *zstdFrames) startBlock() error {
 	if err != nil {
 		return err
 	}
-	bits := int64(head[0]) | int64(head[1])<<8 | int64(head[2])<<16
-	last, kind, size := bits&1 == 1, bits>>1&3, bits>>3
+	fields := int64(head[0]) | int64(head[1])<<8 | int64(head[2])<<16
+	last, kind, size := fields&1 == 1, fields>>1&3, fields>>3
 
 	if kind == runLength {
 		size = 1

@@ -1,10 +1,14 @@
 package archive
 
 import (
+	"archive/tar"
+	"bytes"
 	"errors"
 	"io"
+	"runtime"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/drover-io/drover/internal/testing/simtime"
 )
@@ -38,4 +42,52 @@ func TestWindowsShareOneBudget(t *testing.T) {
 		_ = first.Close()
 		read("shop", large, nil)
 	})
+}
+
+func TestLargeWindowsGetRoomToSlide(t *testing.T) {
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	r, err := Detect(t.Context(), strings.NewReader(strings.Repeat(frameWithWindow(26), 2)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+
+	text, err := io.ReadAll(r)
+	runtime.ReadMemStats(&after)
+	if mib := (after.TotalAlloc - before.TotalAlloc) >> 20; string(text) != "aaaaaa" || err != nil || mib/10 != 8 {
+		t.Errorf("read %q with %d MiB, want one buffer of 80 MiB: %v", text, mib, err)
+	}
+}
+
+func TestArchivesDoNotWaitWithALargeWindow(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		ctx, start := WithOwner(WithBudget(t.Context()), "shop"), time.Now()
+		other, _ := Detect(ctx, strings.NewReader("plain"))
+		defer other.Close()
+		r, _ := Detect(ctx, strings.NewReader(frameWithWindow(24)+frameWithWindow(27)))
+		defer r.Close()
+
+		if _, err := io.ReadAll(r); !errors.Is(err, ErrBusy) || time.Since(start) > 0 {
+			t.Errorf("got %v after %s", err, time.Since(start))
+		}
+	})
+}
+
+func TestHeadersAreLimited(t *testing.T) {
+	var entry bytes.Buffer
+	_ = tar.NewWriter(&entry).WriteHeader(&tar.Header{Name: "a", Uname: strings.Repeat("a", 1_000_000)})
+	var parts []io.Reader
+	for range 80 {
+		parts = append(parts, bytes.NewReader(entry.Bytes()))
+	}
+
+	r := NewReader(io.MultiReader(parts...), Limits{})
+	var err error
+	for err == nil {
+		_, err = r.Next()
+	}
+	if !errors.Is(err, ErrLimit) {
+		t.Errorf("got %v", err)
+	}
 }

@@ -12,6 +12,13 @@ import (
 // maxPadding limits the zeros after the end of an archive.
 const maxPadding = 16 << 20
 
+// The headers of an archive may have entryHeaderBytes per entry, and extraHeaderBytes in addition.
+// Parsing allocates several times their size, and no limit on files counts them.
+const (
+	entryHeaderBytes = 128 << 10
+	extraHeaderBytes = 64 << 20
+)
+
 // ErrLimit indicates that an archive exceeds its Limits.
 var ErrLimit = errors.New("limit exceeded")
 
@@ -46,6 +53,8 @@ func (r *Reader) Next() (*tar.Header, error) {
 		return nil, err
 	}
 
+	const maxSize = 1 << 61 // prevents overflow
+	r.in.declared = min(r.in.declared+entryHeaderBytes+min(max(h.Size, 0), maxSize), maxSize)
 	r.entries++
 	if r.maxEntries > 0 && r.entries > r.maxEntries {
 		return nil, fmt.Errorf("%w: the archive has more than %d files", ErrLimit, r.maxEntries)
@@ -73,6 +82,7 @@ func DirMode(archived fs.FileMode) fs.FileMode {
 type tarInput struct {
 	r               io.Reader
 	bytes, maxBytes int64
+	declared        int64 // bytes that the entries so far account for
 	err             error
 }
 
@@ -86,6 +96,9 @@ func (in *tarInput) Read(p []byte) (n int, err error) {
 	in.bytes += int64(n)
 	if in.maxBytes > 0 && in.bytes > in.maxBytes {
 		in.err = fmt.Errorf("%w: the archive unpacks to more than %g GiB", ErrLimit, float64(in.maxBytes)/(1<<30))
+	}
+	if in.bytes > in.declared+extraHeaderBytes {
+		in.err = fmt.Errorf("%w: the archive has more than %d KiB of headers per file", ErrLimit, entryHeaderBytes>>10)
 	}
 	return n, in.err
 }

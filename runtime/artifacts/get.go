@@ -85,8 +85,10 @@ func fetchFile(s sources.Source, d order) (string, error) {
 	if err := os.Mkdir(treeDir, 0o755); err != nil {
 		return "", err
 	}
-	if err := capped.LimitMemory(maxUnpackMemory); err != nil {
-		return "", err
+	if d.Confined {
+		if err := capped.LimitMemory(maxUnpackMemory); err != nil {
+			return "", err
+		}
 	}
 	if err := unpack(to, s.Archive, treeDir); err != nil {
 		return "", fmt.Errorf("unpack %s: %w", name, err)

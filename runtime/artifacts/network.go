@@ -18,6 +18,8 @@ import (
 type order struct {
 	runtime.Download
 	Guard *netguard.Guard // set if the download is confined but uses the node's network
+
+	Confined bool // its namespace may not use the host network
 }
 
 // usesPodNetwork reports whether a download can be confined by making it from its allocation's network namespace.

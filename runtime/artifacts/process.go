@@ -55,7 +55,8 @@ func Get(ctx context.Context, dir string, d runtime.Download) error {
 		cmd.SysProcAttr.Unshareflags = syscall.CLONE_NEWNS
 	}
 
-	o := order{d, netguard.FromContext(ctx)}
+	guard := netguard.FromContext(ctx)
+	o := order{Download: d, Guard: guard, Confined: guard != nil}
 	if usesPodNetwork(o.Guard) {
 		cmd.Args = append(cmd.Args, o.Guard.NetNS, o.Guard.ResolvConf)
 		o.Guard = nil
@@ -88,6 +89,10 @@ func resultError(ctx context.Context, waitErr error, stdout []byte, stderr strin
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
+	if strings.Contains(stderr, "out of memory") || strings.Contains(stderr, "cannot allocate memory") {
+		return errors.New("the download ran out of memory; compress the archive with a smaller window or dictionary")
+	}
+
 	var res result
 	if err := json.Unmarshal(stdout, &res); err != nil {
 		return fmt.Errorf("the download process exited unexpectedly: %w", errors.Join(waitErr,

@@ -17,7 +17,7 @@ import (
 
 const maxFiles = 1_000_000 // per archive
 
-// maxUnpackMemory allows the largest windows that xz and zstd use by default, and the directory of a large zip file.
+// maxUnpackMemory limits confined downloads. It allows xz -9, zstd --long and the directory of a large zip file.
 const maxUnpackMemory = 384 << 20
 
 // unpack extracts an archive into dir. It rejects entries that would escape dir.
