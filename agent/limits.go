@@ -6,6 +6,7 @@ import (
 
 	"github.com/drover-io/drover/agent/metrics"
 	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/internal/capped"
 	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/runtime"
 )
@@ -33,5 +34,6 @@ func (a *Agent) apiLimits() apiserver.Limits {
 	l.MaxConnsPerClient = a.cfg.Limits.HTTPMaxConnsPerClient
 	l.MaxPeerConnsPerClient = a.cfg.Limits.RPCMaxConnsPerClient
 	l.MaxCommands = runtime.MaxCommands
+	l.MaxJobMemory = capped.AvailableMemory() / 8
 	return l
 }

@@ -124,8 +124,22 @@ func setSimple(field reflect.Value, value any) bool {
 			*list = slices.Clone(v)
 			return true
 		}
+	case map[string]string:
+		if m, ok := field.Addr().Interface().(*map[string]string); ok && *m == nil && validUTF8Map(v) {
+			*m = maps.Clone(v)
+			return true
+		}
 	}
 	return false
+}
+
+func validUTF8Map(m map[string]string) bool {
+	for key, value := range m {
+		if invalidUTF8(key) || invalidUTF8(value) {
+			return false
+		}
+	}
+	return true
 }
 
 func invalidUTF8(s string) bool { return !utf8.ValidString(s) }

@@ -55,7 +55,7 @@ func (c *collector) service(s, job *node, group, task string) {
 	names := serviceNameReplacer(job, group, task, base)
 	if name := s.attrs["name"]; name.value == nil && !name.invalid || name.value == "" {
 		s.attrs["name"] = attr{value: dnsLabel(base), at: s.at}
-	} else if text, ok := name.value.(string); ok {
+	} else if text, ok := name.value.(string); ok && strings.Contains(text, "${") {
 		name.value = names.Replace(text)
 		s.attrs["name"] = name
 	}

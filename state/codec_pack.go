@@ -192,6 +192,15 @@ func mapCodec(t reflect.Type) packCodec {
 	elem := codecOf(t.Elem())
 	return packCodec{
 		pack: func(p *packWriter, v reflect.Value) {
+			if m, ok := reflect.TypeAssert[map[string]string](v); ok { // env and meta, which may be large
+				p.number(uint64(len(m)))
+				for _, key := range sortedKeys(m) {
+					p.text(key)
+					p.text(m[key])
+				}
+				return
+			}
+
 			keys := v.MapKeys()
 			slices.SortFunc(keys, func(a, b reflect.Value) int { return strings.Compare(a.String(), b.String()) })
 			p.number(uint64(len(keys)))

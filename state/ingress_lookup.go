@@ -6,13 +6,21 @@ import (
 	"sync"
 )
 
-// labels returns what other jobs search a job by: its route keys and its static ports.
+// labels returns what other jobs search a job by: its route keys, its CSI plugins and its static ports.
 func (j *Job) labels() []string {
-	all := j.routeKeys()
+	all := append(j.routeKeys(), j.pluginLabels()...)
 	for _, port := range j.staticPorts() {
 		all = append(all, staticLabel(portName(port)))
 	}
 	return all
+}
+
+// storedLabels is like labels for a row. Any number of stopped jobs may have the same route, and none conflicts.
+func (j *Job) storedLabels() []string {
+	if j.Stop {
+		return j.pluginLabels()
+	}
+	return j.labels()
 }
 
 func staticLabel(portKey string) string { return "static " + portKey }
@@ -29,10 +37,11 @@ func conflictLabels(routed, static []string) []string {
 // warningCache holds what the warnings of every job in a stack derive from a whole snapshot. Apply must not use it,
 // because its snapshot still changes.
 type warningCache struct {
-	lentOnce, ownersOnce sync.Once
+	lentOnce, ownersOnce, portsOnce sync.Once
 
 	lent   Lent
 	owners *HostOwners
+	ports  *portUsers
 }
 
 // lentFor is like Lent. The caller may add to the namespaces of the given jobs only.
@@ -54,4 +63,11 @@ func (s *Snapshot) cachedOwners() *HostOwners {
 	c := s.warnings
 	c.ownersOnce.Do(func() { c.owners = s.HostOwners() })
 	return c.owners
+}
+
+// cachedPortUsers is like portUsers.
+func (s *Snapshot) cachedPortUsers() *portUsers {
+	c := s.warnings
+	c.portsOnce.Do(func() { c.ports = s.portUsers() })
+	return c.ports
 }

@@ -275,7 +275,7 @@ func (s *Snapshot) CheckRouters(j *Job) error {
 		return nil
 	}
 
-	users := s.portUsers()
+	users := s.cachedPortUsers()
 	for _, use := range uses {
 		var reason string
 		keepsPort := use.kind.isCatchAll() && j.Namespace == NamespaceDefault
@@ -296,7 +296,7 @@ func (s *Snapshot) CheckRouters(j *Job) error {
 
 // interceptionWarnings returns a warning for each port that a job shares with another namespace's catch-all router.
 func (s *Snapshot) interceptionWarnings(j *Job) (out []string) {
-	users := s.portUsers()
+	users := s.cachedPortUsers()
 	for _, use := range j.portUses(s.meta.Ingress) {
 		if !use.kind.isCatchAll() && users.isIntercepted(j.Namespace, use) {
 			out = append(out, fmt.Sprintf("ingress: another namespace has a router without a host on port %d, which "+

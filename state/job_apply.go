@@ -85,7 +85,7 @@ func jobTable() tableSpec[Job] {
 	return tableSpec[Job]{
 		name: "jobs", key: func(j *Job) string { return rowKey(j.Namespace, j.ID) },
 		backup:  backupPlain,
-		indexes: (*Job).indexes, hash: (*Job).hash, times: (*Job).times, labels: (*Job).labels,
+		indexes: (*Job).indexes, hash: (*Job).hash, times: (*Job).times, labels: (*Job).storedLabels,
 		commands: []commandKind{
 			command[RegisterJob](), command[StopJob](), command[RunAgain](), command[SteerRollout](),
 			command[TagVersion](), command[UntagVersion](),

@@ -45,9 +45,12 @@ func (c ApplyJobs) info() commandInfo {
 // maxAppliedBlocks limits the parts of jobs that take the most time.
 const maxAppliedBlocks = 10_000
 
+// maxAppliedPlugins limits the csi_plugin blocks, each of which is compared with all others of its ID.
+const maxAppliedPlugins = 200
+
 // ApplySize adds up the jobs of an ApplyJobs command, so that a caller can stop parsing at the first that is too many.
 type ApplySize struct {
-	jobs, blocks, bytes, volumes, conditions, meta int
+	jobs, blocks, bytes, volumes, conditions, meta, plugins int
 
 	// The row of a service lists its jobs, and each of them writes it.
 	definers map[string]int // by service
@@ -61,6 +64,7 @@ func (s *ApplySize) Add(j *Job) error {
 	s.volumes += j.volumeCount()
 	s.conditions += j.conditionCost()
 	s.meta += j.metaCost()
+	s.plugins += len(j.CSIPlugins())
 	for i := range j.TaskGroups {
 		g := &j.TaskGroups[i]
 		s.blocks += 1 + len(g.Services)
@@ -89,6 +93,8 @@ func (s *ApplySize) Add(j *Job) error {
 	case s.blocks > maxAppliedBlocks:
 		return fmt.Errorf("the jobs have more than %d groups, tasks, services and templates: %w", maxAppliedBlocks,
 			ErrLimit)
+	case s.plugins > maxAppliedPlugins:
+		return fmt.Errorf("the jobs have more than %d csi_plugin blocks: %w", maxAppliedPlugins, ErrLimit)
 	case s.volumes > maxVolumeUses:
 		return fmt.Errorf("the jobs use more than %d volumes: %w", maxVolumeUses, ErrLimit)
 	}

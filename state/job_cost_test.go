@@ -18,6 +18,7 @@ func TestStackCostIsLinear(t *testing.T) {
 			j.TaskGroups[0].Services = []Service{
 				{Name: j.ID, PortLabel: "80", Ingress: &Ingress{Hosts: []string{j.ID + ".example.com"}}},
 			}
+			j.TaskGroups[0].Tasks[0].CSIPlugin = &CSIPluginConfig{ID: j.ID, Type: CSIPluginNode}
 			jobs = append(jobs, j)
 		}
 
@@ -27,6 +28,7 @@ func TestStackCostIsLinear(t *testing.T) {
 			if err, failed := result.(error); failed {
 				t.Fatal(err)
 			}
+			h.snap().TryRegistrations(jobs, false, cmd.Time)
 			for _, j := range jobs {
 				next.IngressWarnings(j)
 			}
@@ -85,5 +87,50 @@ func TestExpansionIsLimited(t *testing.T) {
 		if err := j.Validate(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
+		if _, err := Encode(RegisterJob{Job: j, Scales: true}); err != nil {
+			t.Errorf("a stored job cannot be scaled: %v", err)
+		}
+	}
+	if volumes.ValidateScaled(testJob("a", 1)) == nil {
+		t.Error("a job was scaled beyond the limit")
+	}
+}
+
+func TestTriedRegistrationsMatchRealOnes(t *testing.T) {
+	h := newTestStore(t).raise()
+	name := rapid.StringMatching("[a-h]")
+	rapid.Check(t, func(t *rapid.T) {
+		snap, stopped := h.snap(), rapid.Bool().Draw(t, "stopped")
+		jobs, want := make([]*Job, 12), make([]error, 12)
+		for i := range jobs {
+			j := testJob(name.Draw(t, "job"), 1)
+			j.DependsOn = []Dependency{{Job: name.Draw(t, "dependency"), Condition: DependsHealthy}}
+			j.TaskGroups[0].Services = []Service{
+				{Name: j.ID, PortLabel: "80", Ingress: &Ingress{Hosts: []string{name.Draw(t, "host") + ".example.com"}}},
+			}
+
+			var result any
+			snap, result = snap.With(snap.Index()+1, snap.LeadTerm(), RegisterJob{Job: j, Stopped: stopped})
+			jobs[i] = j
+			want[i], _ = result.(error)
+		}
+
+		if got := h.snap().TryRegistrations(jobs, stopped, 0); fmt.Sprint(got) != fmt.Sprint(want) {
+			t.Fatalf("got %v, want %v", got, want)
+		}
+	})
+}
+
+func TestEventsKeepFewLargeJobs(t *testing.T) {
+	h := newTestStore(t)
+	small, large := testJob("a", 0), strings.Repeat("a", maxEventJobBytes/4)
+	var log eventLog
+	for i := range uint64(10) {
+		step, _ := h.snap().apply(h.index+1+i, h.snap().LeadTerm(), RegisterJob{Job: small})
+		step.next.Job("default", "a").Name = large
+		log.record([]applyStep{step})
+	}
+	if len(log.batches) != 3 {
+		t.Errorf("%d batches are buffered, want 3", len(log.batches))
 	}
 }

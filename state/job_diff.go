@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"reflect"
 	"slices"
 	"strconv"
@@ -30,20 +29,28 @@ import (
 //	milli     the value is in thousandths
 func DiffJobs(before, after *Job) []DiffLine {
 	oldFields, newFields := flatten(before), flatten(after)
-	both := maps.Clone(oldFields)
-	maps.Copy(both, newFields)
-	paths := sortedKeys(both)
-	setPaths := slices.DeleteFunc(slices.Clone(paths), func(path string) bool {
-		return !oldFields[path].set && !newFields[path].set
-	})
+	setPaths := make([]string, 0, len(newFields))
+	for _, fields := range []flatJob{oldFields, newFields} {
+		for path, field := range fields {
+			if field.set {
+				setPaths = append(setPaths, path)
+			}
+		}
+	}
+	slices.Sort(setPaths)
+	setPaths = slices.Compact(setPaths)
+
 	var out []DiffLine
+	if before == nil {
+		out = slices.Grow(out, len(setPaths))
+	}
 	for _, path := range setPaths {
 		o, n := oldFields[path], newFields[path]
 		switch {
 		case o == n:
 		case o.text == n.text: // only the types differ, as with 1 and "1"
-			out = append(out, DiffLine{Path: path, Old: o.json, New: n.json})
-		case both[path].optional && hasChildPath(setPaths, path): // the block's fields show the change
+			out = append(out, DiffLine{Path: path, Old: o.encoded(), New: n.encoded()})
+		case cmp.Or(n, o).optional && hasChildPath(setPaths, path): // the block's fields show the change
 		default:
 			out = append(out, DiffLine{Path: path, Old: o.text, New: n.text})
 		}
@@ -129,20 +136,30 @@ type flatJob map[string]flatField
 // flatField is one field of a job. The zero value is an absent field.
 type flatField struct {
 	text     string // the value as displayed
-	json     string // the value as JSON, if its type is user-defined
+	json     string // the value as JSON, if its type is user-defined and isString is false
+	isString bool   // the value is text, and its type is user-defined
 	set      bool   // the value is not equivalent to omitting the field
 	optional bool   // the field represents an optional block without a label
+}
+
+func (f flatField) encoded() string {
+	if f.isString {
+		return string(marshal(f.text))
+	}
+	return f.json
 }
 
 // flatten returns the fields of a job's specification. It walks the job's JSON alongside the Go types, so that the diff
 // omits the same fields as the encoding.
 func flatten(j *Job) flatJob {
-	out := flatJob{}
 	if j == nil {
-		return out
+		return nil
 	}
+	text := marshal(j.spec())
+	out := make(flatJob, bytes.Count(text, []byte(`,"`))-bytes.Count(text, []byte(`":null,"`))) // about one per field
+
 	var tree map[string]any
-	d := json.NewDecoder(bytes.NewReader(marshal(j.spec())))
+	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
 	if d.Decode(&tree) == nil {
 		out.addStruct("", reflect.TypeFor[Job](), tree)
@@ -282,6 +299,10 @@ func (f flatJob) addMap(path string, values map[string]any) {
 		value := values[key]
 		if inner, _ := value.(map[string]any); len(inner) > 0 {
 			f.addMap(joinPath(path, key), inner)
+			continue
+		}
+		if text, _ := value.(string); text != "" { // encoded only if a diff shows it
+			f.add(joinPath(path, key), flatField{text: text, isString: true, set: true})
 			continue
 		}
 		encoded := string(marshal(value))

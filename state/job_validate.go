@@ -217,7 +217,11 @@ func checkText(s string) error {
 }
 
 // Validate runs all checks on a job that do not depend on cluster state. The error joins one *FieldError per problem.
-func (j *Job) Validate() error {
+func (j *Job) Validate() error { return j.ValidateScaled(nil) }
+
+// ValidateScaled is like Validate for a job that differs from a stored one only in its counts. It allows what the
+// stored job already exceeds, which may be older than the limits on expansion. stored may be nil.
+func (j *Job) ValidateScaled(stored *Job) error {
 	var errs []error
 	v := validation{errs: &errs}
 	if j.conditionCost() > maxConditionCost { // check this first, because validating them is equally expensive
@@ -274,23 +278,26 @@ func (j *Job) Validate() error {
 	v.systemJob(j)
 	v.runs(j)
 	v.uniqueRoutes(j)
-	v.expansion(j)
+	v.expansion(j, stored)
 	return errors.Join(errs...)
 }
 
 // expansion limits the work that is a product of two parts of a job.
-func (v validation) expansion(j *Job) {
-	if n := j.metaCost(); n > maxMetaCost {
+func (v validation) expansion(j, stored *Job) {
+	allowedVolumes := maxVolumeUses
+	if stored != nil {
+		allowedVolumes = max(allowedVolumes, stored.volumeCount())
+	} else if n := j.metaCost(); n > maxMetaCost {
 		v.errorf("meta", "the number of keys times the number of references and templates is %d, the limit is %d; "+
 			"use fewer keys, or split the job", n, maxMetaCost)
-		return
+	} else {
+		v.tagCost(j)
 	}
 
-	v.tagCost(j)
 	if len(*v.errs) > 0 { // counting volumes relies on the limits of the lists
 		return
 	}
-	if n := j.volumeCount(); n > maxVolumeUses {
+	if n := j.volumeCount(); n > allowedVolumes {
 		v.errorf("volume", "the job uses %d volumes, counting those of each allocation; the limit is %d", n,
 			maxVolumeUses)
 	}

@@ -20,7 +20,12 @@ func (c RegisterJob) validate() error {
 	if c.Job == nil {
 		return fmt.Errorf("register job: job is missing: %w", ErrInvalid)
 	}
-	if err := c.Job.Validate(); err != nil {
+
+	var stored *Job
+	if c.Scales { // the proposer has compared it with the stored job
+		stored = c.Job
+	}
+	if err := c.Job.ValidateScaled(stored); err != nil {
 		return fmt.Errorf("register job %q: %w: %w", truncate(c.Job.ID, maxNameBytes), err, ErrInvalid)
 	}
 	return nil

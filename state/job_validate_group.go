@@ -15,7 +15,9 @@ func sortedKeys[V any](m map[string]V) []string {
 	if len(m) == 0 {
 		return nil // fast path: most maps are empty
 	}
-	return slices.Sorted(maps.Keys(m))
+	keys := slices.AppendSeq(make([]string, 0, len(m)), maps.Keys(m))
+	slices.Sort(keys)
+	return keys
 }
 
 // sortErrors sorts errors that were collected in map order, so that the result is deterministic.

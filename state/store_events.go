@@ -5,6 +5,8 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+
+	"github.com/drover-io/drover/internal/memsize"
 )
 
 // Event topics, which name the table of the changed row. An entry produces one event for each row that it changes.
@@ -51,7 +53,8 @@ const (
 )
 
 const (
-	maxEvents         = 10_000 // buffered per server
+	maxEvents         = 10_000   // buffered per server
+	maxEventJobBytes  = 64 << 20 // memory of the job versions that those events keep alive
 	maxBatchesPerRead = 256
 )
 
@@ -252,6 +255,9 @@ type eventLog struct {
 	count   int          // total number of events
 	floor   uint64       // events up to this index may be missing
 	epoch   uint64       // incremented when the state is replaced
+
+	jobBytes      []int // for each batch, the memory of its jobs
+	totalJobBytes int
 }
 
 // EventCursor is a reader's position in the event stream. Create one with Store.EventCursor.
@@ -328,16 +334,26 @@ func (l *eventLog) record(steps []applyStep) {
 	if len(batch.Events) == 0 {
 		return
 	}
+
+	jobBytes := 0
+	for i := range batch.Events {
+		if e := &batch.Events[i]; e.Topic == TopicJob && e.Type != EventJobUpdated {
+			jobBytes += memsize.Of(e.Payload.Job)
+		}
+	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.batches = append(l.batches, batch)
+	l.batches, l.jobBytes = append(l.batches, batch), append(l.jobBytes, jobBytes)
+	l.totalJobBytes += jobBytes
 	l.count += len(batch.Events)
-	for l.count > maxEvents && len(l.batches) > 1 {
+	for (l.count > maxEvents || l.totalJobBytes > maxEventJobBytes) && len(l.batches) > 1 {
 		oldest := &l.batches[0]
 		l.count -= len(oldest.Events)
 		l.floor = oldest.Index
 		*oldest = EventBatch{} // release the rows while the backing array is still in use
-		l.batches = l.batches[1:]
+		l.totalJobBytes -= l.jobBytes[0]
+		l.batches, l.jobBytes = l.batches[1:], l.jobBytes[1:]
 	}
 }
 
@@ -346,6 +362,7 @@ func (l *eventLog) reset(prev, next *Snapshot) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.batches, l.count = nil, 0
+	l.jobBytes, l.totalJobBytes = nil, 0
 	l.floor = max(l.floor, next.index, prev.index+1) // the restore takes an index that no entry has
 	l.epoch++
 }

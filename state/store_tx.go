@@ -21,8 +21,8 @@ type tx struct {
 	scaleMessage string // see RegisterJob
 
 	// Results that all jobs of an entry share, so that its cost is linear in their number.
-	acyclic      map[groupRef]bool // see dependencyCycle; set together with incoming
-	routes       map[string]int    // see checkRouteShare; set together with incoming
+	acyclic      map[groupRef]bool // see dependencyCycle; may be nil
+	routes       map[string]int    // see checkRouteShare; may be nil
 	takenNumbers *serviceNumberSet // see serviceNumbers
 }
 

@@ -306,7 +306,9 @@ func (s *Snapshot) CSIPlugins() map[string]*CSIPlugin {
 	for j := range s.jobs.all() {
 		for _, c := range j.CSIPlugins() {
 			p := owned(c.ID, j.Namespace)
-			p.Jobs = sortedSet(append(p.Jobs, j.ID))
+			if !inSorted(p.Jobs, j.ID) { // the jobs of a namespace come in order
+				p.Jobs = append(p.Jobs, j.ID)
+			}
 			p.ControllerRequired = p.ControllerRequired || c.Type == CSIPluginController
 			monoliths[p] = monoliths[p] || c.Type == CSIPluginMonolith
 		}
@@ -380,14 +382,43 @@ func (s *Snapshot) CheckCSIPlugins(j *Job) error {
 	if len(declared) == 0 {
 		return nil
 	}
-	all := s.CSIPlugins()
+	owners := s.pluginOwners(j)
 	for _, c := range declared {
-		if p := all[c.ID]; p != nil && p.Namespace != j.Namespace {
+		if owner, taken := owners[c.ID]; taken && owner != j.Namespace {
 			return fmt.Errorf("job %q: the plugin ID %q belongs to namespace %q; choose another ID, or run the job in "+
-				"that namespace: %w", j.ID, c.ID, p.Namespace, ErrConflict)
+				"that namespace: %w", j.ID, c.ID, owner, ErrConflict)
 		}
 	}
 	return nil
+}
+
+// pluginOwners returns the namespaces that CSIPlugins has for the plugins of a job, by ID.
+func (s *Snapshot) pluginOwners(j *Job) map[string]string {
+	owners := map[string]string{}
+	add := func(id, namespace string) {
+		if _, taken := owners[id]; !taken {
+			owners[id] = namespace
+		}
+	}
+
+	for v := range s.Volumes() {
+		if v.CSI != nil {
+			add(v.CSI.PluginID, v.CSI.PluginNamespace)
+		}
+	}
+	for other := range s.jobs.candidates(j.pluginLabels()...) {
+		for _, c := range other.CSIPlugins() {
+			add(c.ID, other.Namespace)
+		}
+	}
+	return owners
+}
+
+func (j *Job) pluginLabels() (all []string) {
+	for _, c := range j.CSIPlugins() {
+		all = append(all, "plugin "+c.ID)
+	}
+	return all
 }
 
 // PluginUser returns an allocation that needs one of the plugins that a runs in order to release a volume from a's

@@ -93,7 +93,7 @@ func (c *call) admit(cmd state.Command) error {
 	if v, nodeID := spaceTaken(snap, cmd); v != nil {
 		return snap.CheckVolumeNode(v, nodeID)
 	}
-	return nil
+	return c.admitJobMemory(snap, cmd)
 }
 
 // spaceTaken returns the volume for which a command takes more space and its node, or nil.

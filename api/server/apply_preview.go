@@ -61,12 +61,10 @@ func (c *call) previewPolicies(snap *state.Snapshot, policies []state.ACLPolicy)
 
 // stoppedRejections returns for each job why registering them in order, as stopped, would refuse it.
 func (c *call) stoppedRejections(snap *state.Snapshot, jobs []*state.Job) []error {
-	out := make([]error, len(jobs))
-	for i, job := range jobs {
+	for _, job := range jobs {
 		snap = c.withClaims(snap, job)
-		snap, out[i] = tryCommand(snap, state.RegisterJob{Job: job, Stopped: true, Time: c.s.b.Now()})
 	}
-	return out
+	return snap.TryRegistrations(jobs, true, c.s.b.Now())
 }
 
 // unplaced returns the groups that would not be placed if the jobs were started in order. It leaves out the jobs for

@@ -351,6 +351,7 @@ type Limits struct {
 	MaxConnsPerClient     int // per address on a user listener; 0 means no limit
 	MaxPeerConnsPerClient int // per non-member address on the peer listener; 0 means no limit
 	MaxCommands           int // concurrent commands in the tasks of this node; 0 means no limit
+	MaxJobMemory          int // bytes for the stored jobs of a namespace that has shares; 0 means no limit
 }
 
 // DefaultLimits returns the default limits.

@@ -36,7 +36,12 @@ func (c *call) updateJob(
 		if err != nil {
 			return nil, err
 		}
-		if err := job.Validate(); err != nil {
+
+		var scaled *state.Job
+		if scale != nil {
+			scaled = old
+		}
+		if err := job.ValidateScaled(scaled); err != nil {
 			return nil, api.NewError(api.CodeInvalid, "", "%s", err)
 		}
 		cmd := state.RegisterJob{

@@ -146,13 +146,13 @@ func decodeUser[Req any](c *call) (*Req, error) {
 	if err == nil || !errors.Is(err, api.ErrInvalid) || json.Unmarshal(c.body, &fields) != nil {
 		return req, err
 	}
-	removed := 0
+	removed, known := 0, nomadFields()
 	for name, raw := range fields {
 		var v any
 		if json.Unmarshal(raw, &v) != nil {
 			return nil, err
 		}
-		ignored, refused := c.ignores(nomadFields(), name, v)
+		ignored, refused := c.ignores(known, name, v)
 		if refused != nil {
 			return nil, refused
 		}

@@ -42,6 +42,7 @@ type Server struct {
 	watchers             *limit.Pool
 	commands, nodeLogs   limit.Pool
 	bodies               *body.Budget
+	jobMemory            sync.Map // *jobMemory by namespace
 	userConns, peerConns gate
 	localConns           gate
 	tasks                http.Handler

@@ -138,3 +138,29 @@ func TestSlowRejectionIsNotBlamedOnTheLeader(t *testing.T) {
 		expectError(t, res, data, api.CodeInvalid)
 	})
 }
+
+func TestStoredJobsHaveAShareOfMemory(t *testing.T) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
+		h.agents["s1"].server.b.Limits.MaxJobMemory = 250_000
+		c := h.tokenClient("s1", "management")
+		register := func(namespace, id, text string, want error) {
+			t.Helper()
+			j := testJob(id, 0)
+			j.Namespace, j.TaskGroups[0].Tasks[0].Env = namespace, map[string]string{"A": strings.Repeat(text, 100_000)}
+			_, err := c.RegisterJob(t.Context(), &api.JobRegisterRequest{Job: j}, api.WriteOptions{Namespace: namespace})
+			if !errors.Is(err, want) {
+				t.Fatalf("%s/%s: got %v, want %v", namespace, id, err, want)
+			}
+		}
+
+		for _, id := range []string{"a", "b", "c"} {
+			register("default", id, "1", nil)
+			register("shop", "a", "1", nil) // stored once
+		}
+		register("shop", "b", "1", nil)
+		register("shop", "c", "1", api.ErrConflict)
+		register("shop", "b", "2", nil)
+		register("shop", "b", "3", api.ErrConflict)
+		register("bank", "a", "1", nil)
+	})
+}

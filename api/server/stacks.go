@@ -248,16 +248,12 @@ func applyAll(snap *state.Snapshot, jobs []*state.Job, stops []state.JobAt, now 
 // rejections returns for each job why applying all of them would be refused, or nil. If they cannot be applied
 // together, it registers them one by one, so that a rejected job does not hide the others.
 func rejections(snap *state.Snapshot, jobs []*state.Job, stops []state.JobAt, now int64) []error {
-	out := make([]error, len(jobs))
 	if _, err := tryCommand(snap, applyAll(snap, jobs, stops, now)); err == nil {
-		return out
+		return make([]error, len(jobs))
 	}
 
 	snap, _ = tryCommand(snap, state.ApplyJobs{Stops: stops, Time: now}) // the plan reports rejected stops
-	for i, job := range jobs {
-		snap, out[i] = tryCommand(snap, state.RegisterJob{Job: job, Time: now})
-	}
-	return out
+	return snap.TryRegistrations(jobs, false, now)
 }
 
 // maxInvalidTime limits the time that checkApply spends on invalid jobs, which state.ApplySize cannot count.

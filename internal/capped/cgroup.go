@@ -5,18 +5,45 @@ import (
 	"math"
 	"os"
 	"path"
+	"runtime"
 	"runtime/debug"
+	"runtime/metrics"
 	"strconv"
 	"strings"
+
+	"golang.org/x/sys/unix"
 )
 
 // FollowCgroup makes the garbage collector stay below the memory limit of this process's cgroup, unless GOMEMLIMIT is
 // set. The heap otherwise grows to twice its live size, whatever the limit is.
 func FollowCgroup() {
 	if limit := cgroupLimit(os.DirFS("/")); limit < math.MaxInt64 && os.Getenv("GOMEMLIMIT") == "" {
-		const childBytes = 192 << 20 // for containerd and the other children in the same cgroup
-		debug.SetMemoryLimit(max(limit/2, limit-limit/10-childBytes))
+		adaptTarget(limit)
 	}
+}
+
+// adaptTarget sets the garbage collector's target now and after each collection.
+func adaptTarget(limit int64) {
+	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	metrics.Read(live)
+	debug.SetMemoryLimit(target(limit, int64(live[0].Value.Uint64()))) //nolint:gosec // less than the address space
+	runtime.AddCleanup(new(*byte), adaptTarget, limit)
+}
+
+// target leaves room for containerd and the other children in the cgroup. A large heap takes some of that room, because
+// the collector runs continuously if its target is close to the live size.
+func target(limit, live int64) int64 {
+	const childBytes, minChildBytes, minGarbage = 192 << 20, 48 << 20, 160 << 20
+
+	usable := limit - limit/10
+	return max(limit/2, usable-childBytes, min(live+minGarbage, usable-minChildBytes))
+}
+
+// AvailableMemory returns the bytes of the machine's memory, or the limit of this process's cgroup if that is lower.
+func AvailableMemory() int {
+	var info unix.Sysinfo_t
+	_ = unix.Sysinfo(&info) // fails only for a bad pointer
+	return int(min(int64(info.Totalram)*int64(info.Unit), cgroupLimit(os.DirFS("/")), math.MaxInt))
 }
 
 // cgroupLimit returns the lowest memory limit of this process's cgroup and its ancestors.

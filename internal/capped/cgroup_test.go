@@ -19,3 +19,11 @@ func TestCgroupLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestTargetStaysAboveALargeHeap(t *testing.T) {
+	for live, want := range map[int64]int64{50: 268, 200: 360, 300: 412} {
+		if got := target(512<<20, live<<20) >> 20; got != want {
+			t.Errorf("%d MiB live: the target is %d MiB, want %d", live, got, want)
+		}
+	}
+}

@@ -113,7 +113,7 @@ func machineKinds() []Kind {
 		{
 			Code: state.ConditionRequestsLimited, ExpireAfter: time.Minute, OnNode: true,
 			Summary: "refuses some requests of a client",
-			Advice:  "Other clients are served. Stop the program that keeps so many open, or revoke its token.",
+			Advice:  "Other clients are served. Stop the program that uses so much, or revoke its token.",
 		},
 		{
 			Code: state.ConditionDuplicateNode, Combined: true,

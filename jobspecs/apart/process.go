@@ -76,7 +76,7 @@ func runChild[T any](ctx context.Context, o request) (*T, error) {
 	}
 	cmd := exec.CommandContext(ctx, "/proc/self/exe", Command)
 	cmd.Dir = "/"
-	cmd.Env = []string{}
+	cmd.Env = []string{"GOMAXPROCS=1", "GOGC=400"} // garbage collection counts against maxCPU, even on idle cores
 	cmd.WaitDelay = killDelay
 	res, runErr := subprocess.Run(cmd, subprocess.Options{Stdin: order, MaxStdout: maxStdout, MaxStderr: maxStderr})
 

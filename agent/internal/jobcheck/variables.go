@@ -61,6 +61,9 @@ func textsInMap[V any](m map[string]V) (texts []string) {
 // namesIn returns the variables that the strings in a JSON value refer to, with dots instead of brackets.
 func namesIn(v any) (names []string) {
 	for _, text := range textsIn(v) {
+		if !strings.Contains(text, "${") {
+			continue
+		}
 		for _, m := range expression.FindAllStringSubmatch(text, -1) {
 			if !strings.HasPrefix(m[0], "$$") {
 				names = append(names, strings.TrimSuffix(m[1]+"."+m[2], "."))
@@ -238,7 +241,10 @@ func (c variableCheck) checkTask(t *state.Task) {
 	check := c.onNode(t)
 	check("meta", leftAsText, t.Meta)
 	check("user", failsTask, t.User)
-	for _, name := range slices.Sorted(maps.Keys(t.Env)) {
+
+	env := maps.Clone(t.Env)
+	maps.DeleteFunc(env, func(_, v string) bool { return !strings.Contains(v, "${") && !strings.Contains(v, "172.") })
+	for _, name := range slices.Sorted(maps.Keys(env)) {
 		check("env."+name, leftAsText, t.Env[name])
 		c.bridgeAddressIn("env."+name, t.Env[name])
 	}
@@ -266,7 +272,12 @@ func (c variableCheck) checkTask(t *state.Task) {
 
 // bridgeAddressIn warns about a value that expects to reach the node at the address of Docker's or Nomad's bridge.
 func (c variableCheck) bridgeAddressIn(field string, v any) {
-	all := bridgeAddress.FindAllString(strings.Join(textsIn(v), " "), -1)
+	text := strings.Join(textsIn(v), " ")
+	if !strings.Contains(text, "172.") {
+		return
+	}
+
+	all := bridgeAddress.FindAllString(text, -1)
 	if i := slices.IndexFunc(all, state.IsBridgeAddress); i >= 0 {
 		c.warn(field, "nodes have no bridge with the address %s; use attr.unique.network.ip-address to reach the node",
 			all[i])

@@ -5,6 +5,7 @@ import (
 	"path"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/drover-io/drover/state"
 )
@@ -15,6 +16,7 @@ const kindAPI = "API client"
 // apiUse is a way in which a task can depend on another program.
 type apiUse struct {
 	pattern  *regexp.Regexp // matches the task's config, env, templates or volume mounts
+	literals []string       // every match contains one of them
 	commands []string       // the program's own clients
 	summary  string
 }
@@ -22,6 +24,7 @@ type apiUse struct {
 var apiUses = []apiUse{
 	{
 		pattern:  regexp.MustCompile(`\b(docker|podman)\.sock\b|\bDOCKER_HOST\b|/var/lib/docker\b`),
+		literals: []string{".sock", "DOCKER_HOST", "/var/lib/docker"},
 		commands: []string{"docker", "docker-compose", "podman", "podman-compose"},
 		summary: "A task uses Docker's or Podman's API or files. Drover runs containers with containerd, so a task " +
 			"that mounts the socket does not start on a node without it, and the API never lists Drover's " +
@@ -31,17 +34,20 @@ var apiUses = []apiUse{
 	{
 		pattern: regexp.MustCompile(`:8500/v1/(kv|session|txn|connect|acl|agent/(service|check)/\w*register)|` +
 			`\bconsul (kv|lock|connect|services|watch|snapshot)\b|\bproviders\.consul[.\]]`),
+		literals: []string{":8500", "consul"},
 		commands: []string{"consul"},
 		summary: "A task uses Consul's keys, locks or other APIs beyond the catalog. Port 8500 serves only a " +
 			"read-only catalog. Use variables and service blocks instead, or run Consul and give the task its address.",
 	},
 	{
-		pattern: regexp.MustCompile(`\b172\.(17\.0|26\.64)\.1:8500\b`),
+		pattern:  regexp.MustCompile(`\b172\.(17\.0|26\.64)\.1:8500\b`),
+		literals: []string{":8500"},
 		summary: "A task expects Consul at the address of a bridge that nodes do not have. Change the address to " +
 			"consul.service.consul:8500, which serves a read-only catalog.",
 	},
 	{
 		pattern:  regexp.MustCompile(`[\w}]:4646\b`),
+		literals: []string{":4646"},
 		commands: []string{"nomad"},
 		summary: "A task calls Nomad's API on port 4646, where Drover requires a token unless the cluster is open. " +
 			"Add identity { env = true } to the task and use the address in ${NOMAD_UNIX_ADDR}, or give it a token " +
@@ -49,10 +55,17 @@ var apiUses = []apiUse{
 	},
 	{
 		pattern:  regexp.MustCompile(`\bVAULT_TOKEN\b|secrets/vault_token\b`),
+		literals: []string{"VAULT_TOKEN", "vault_token"},
 		commands: []string{"vault"},
 		summary: "A task calls Vault's API. Drover does not serve it and issues no Vault tokens. Read the secrets " +
 			"in a template instead, or keep Vault and store a token for the task in a variable.",
 	},
+}
+
+// matches looks for the literals first, because the pattern reads only about 10 MB per second.
+func (u *apiUse) matches(text string) bool {
+	occurs := func(literal string) bool { return strings.Contains(text, literal) }
+	return slices.ContainsFunc(u.literals, occurs) && u.pattern.MatchString(text)
 }
 
 // checkAPIs reports the programs that a new job's tasks call directly. Nodes do not report whether they have them, so
@@ -69,7 +82,7 @@ func (c *checker) checkAPIs(job *state.Job) {
 			for _, use := range apiUses {
 				runsClient := state.DriverOf(t) == "exec" && slices.Contains(use.commands, path.Base(command)) &&
 					len(t.Artifacts) == 0
-				if runsClient || use.pattern.MatchString(text) {
+				if runsClient || use.matches(text) {
 					c.add(job, state.Prerequisite{Kind: kindAPI, Summary: use.summary})
 				}
 			}
@@ -82,7 +95,7 @@ var commentLine = regexp.MustCompile(`(?m)^\s*(#|//).*$`)
 
 // settingsText returns the parts of a task that can name an address or a path.
 func settingsText(t *state.Task) string {
-	parts := []any{t.Config, t.Env}
+	parts := []any{t.Config, envText(t)}
 	for _, tmpl := range t.Templates {
 		parts = append(parts, commentLine.ReplaceAllString(tmpl.EmbeddedTmpl, ""))
 	}
@@ -90,6 +103,17 @@ func settingsText(t *state.Task) string {
 		parts = append(parts, m.Destination)
 	}
 	return fmt.Sprintln(parts...)
+}
+
+// envText returns the env of a task in any order. fmt would take most of its time to sort it.
+func envText(t *state.Task) string {
+	var text strings.Builder
+	for name, value := range t.Env {
+		for _, part := range []string{name, ":", value, "\n"} {
+			text.WriteString(part)
+		}
+	}
+	return text.String()
 }
 
 // checkJava reports the nodes that can get a group which runs the node's Java, and do not have it.

@@ -9,7 +9,7 @@ import (
 )
 
 // metaReference matches a reference to node metadata, and captures the key.
-var metaReference = regexp.MustCompile(`\$?\$\{\s*meta\.([\w.-]+)\s*\}`)
+var metaReference = regexp.MustCompile(`\$\$?\{\s*meta\.([\w.-]+)\s*\}`)
 
 // checkNodeMeta reports the node metadata that a group interpolates and that some of its nodes lack. The scheduler
 // does not consider it, so every node that can get the group needs it.
@@ -62,7 +62,7 @@ func metaKeys(g *state.TaskGroup) (keys []string) {
 	var values []any
 	services := slices.Clone(g.Services)
 	for _, t := range g.Tasks {
-		values = append(values, t.Config, t.Env, t.User)
+		values = append(values, t.Config, envText(&t), t.User)
 		services = append(services, t.Services...)
 	}
 	for _, s := range services {

@@ -66,6 +66,7 @@ func (m *migration) jobsWith(results ...string) []*nomadJob {
 // inBatches passes jobs to check, as many at a time as fit in a request.
 func inBatches(ctx context.Context, jobs []*nomadJob, check func(context.Context, []api.ApplyJob) error) error {
 	var batch []api.ApplyJob
+	var cost state.ApplySize
 	size := 0
 	for _, j := range jobs {
 		text, err := json.Marshal(j.spec)
@@ -74,11 +75,13 @@ func inBatches(ctx context.Context, jobs []*nomadJob, check func(context.Context
 		}
 
 		size += len(text)
-		if full := size > maxCheckedBytes || len(batch) == maxCheckedJobs; full && len(batch) > 0 {
+		full := cost.Add(j.spec) != nil || size > maxCheckedBytes || len(batch) == maxCheckedJobs
+		if full && len(batch) > 0 {
 			if err := check(ctx, batch); err != nil {
 				return err
 			}
-			batch, size = nil, len(text)
+			batch, size, cost = nil, len(text), state.ApplySize{}
+			_ = cost.Add(j.spec) // the server reports a job that is too large by itself
 		}
 		batch = append(batch, api.ApplyJob{Job: j.spec})
 	}

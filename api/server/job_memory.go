@@ -1,0 +1,93 @@
+package server
+
+import (
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/condition"
+	"github.com/drover-io/drover/internal/memsize"
+	"github.com/drover-io/drover/internal/suggest"
+	"github.com/drover-io/drover/state"
+)
+
+// jobMemory estimates the memory of a namespace's jobs. Counting reads all their versions, so the leader adds up what
+// it admits, and counts again only when that sum reaches the share.
+type jobMemory struct {
+	mu        sync.Mutex
+	bytes     int
+	term      uint64    // of the last count
+	nextCount time.Time // keeps a client that retries from using more than a tenth of a core
+}
+
+// add reports whether a namespace has room for n more bytes, and counts them if so.
+func (m *jobMemory) add(snap *state.Snapshot, namespace string, n, share int) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+
+	start := time.Now()
+	if mayCount := !start.Before(m.nextCount); m.term != snap.LeadTerm() || m.bytes+n > share && mayCount {
+		m.bytes, m.term = 0, snap.LeadTerm()
+		for j := range snap.JobsByPrefix(namespace, "") {
+			for _, v := range snap.JobVersions(namespace, j.ID) {
+				m.bytes += memsize.Of(v) + memsize.Of(snap.Submission(namespace, v.ID, v.Version))
+			}
+		}
+		m.nextCount = start.Add(10 * time.Since(start))
+	}
+
+	if m.bytes+n > share {
+		return false
+	}
+	m.bytes += n
+	return true
+}
+
+// storedJobs returns the jobs of which a command may store a version.
+func storedJobs(snap *state.Snapshot, cmd state.Command) []state.AppliedJob {
+	switch cmd := cmd.(type) {
+	case state.RegisterJob:
+		return []state.AppliedJob{{Job: cmd.Job, Submission: cmd.Submission}}
+	case state.ApplyJobs:
+		return cmd.Jobs
+	case state.DispatchJob:
+		if parent := snap.Job(cmd.Namespace, cmd.JobID); parent != nil {
+			run := *parent
+			run.ID, run.Payload, run.Meta = cmd.RunID, cmd.Payload, cmd.Meta
+			return []state.AppliedJob{{Job: &run}}
+		}
+	}
+	return nil
+}
+
+// admitJobMemory refuses jobs beyond their namespace's share of a server's memory. No quota covers that, because a job
+// needs no allocations.
+func (c *call) admitJobMemory(snap *state.Snapshot, cmd state.Command) error {
+	share := c.s.b.Limits.MaxJobMemory
+	added, hasNewJob := map[string]int{}, map[string]bool{}
+	for _, a := range storedJobs(snap, cmd) {
+		if namespace := a.Job.Namespace; share > 0 && snap.HasShares(namespace) {
+			added[namespace] += memsize.Of(a)
+			hasNewJob[namespace] = hasNewJob[namespace] || snap.Job(namespace, a.Job.ID) == nil
+		}
+	}
+
+	for namespace, n := range added {
+		allowed := share
+		if !hasNewJob[namespace] { // a full namespace must still be able to deploy and scale
+			allowed += share / 2
+		}
+		used, _ := c.s.jobMemory.LoadOrStore(namespace, new(jobMemory))
+		if used.(*jobMemory).add(snap, namespace, n, allowed) {
+			continue
+		}
+
+		err := fmt.Errorf("the jobs of namespace %s would exceed its share of %d MiB of a server's memory", namespace,
+			share>>20)
+		condition.Observe(c.r.Context(), state.ConditionRequestsLimited, namespace, err)
+		purge := suggest.Command("job stop --purge", namespace, "JOB")
+		return api.NewError(api.CodeConflict, "delete jobs with `"+purge+"`, or give the servers more memory", "%s", err)
+	}
+	return nil
+}

@@ -1,0 +1,2 @@
+// Package memsize estimates the memory that a decoded value takes.
+package memsize
