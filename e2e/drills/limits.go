@@ -37,8 +37,10 @@ func limitDrills() []drill {
 			if _, err := n.Drover(ctx, "namespace", "apply", "--restricted", teamNamespace); err != nil {
 				return err
 			}
-			_, err := n.Drover(ctx, "volume", "create", objectID, "--node", n.Name)
-			return err
+			if _, err := n.Drover(ctx, "volume", "create", objectID, "--node", n.Name); err != nil {
+				return err
+			}
+			return r.start(ctx, workload{count: 1})
 		},
 	}}
 }
@@ -75,6 +77,12 @@ func sendInputs(ctx context.Context, r *rig, _ int) (slowest time.Duration, err 
 		if rt.Method == http.MethodGet || rt.Capability.OfAgents() {
 			continue
 		}
+		id, err := c.objectOf(ctx, &rt)
+		if err != nil {
+			return slowest, err
+		}
+		rt.Path = strings.Replace(rt.Path, "{id}", id, 1)
+
 		for _, in := range slices.Concat(derivedInputs(&rt), craftedInputs(rt.Name)) {
 			name := rt.Name + ": " + in.name
 			if !only.MatchString(name) {
@@ -144,6 +152,25 @@ func newRawClient(n *testbed.Node) (*rawClient, error) {
 	return &rawClient{node: n, tls: &tls.Config{RootCAs: roots}, token: env["DROVER_TOKEN"]}, err
 }
 
+// objectOf returns the ID in the path of a route.
+func (c *rawClient) objectOf(ctx context.Context, rt *api.Route) (string, error) {
+	switch kind, _, _ := strings.Cut(rt.Name, "."); kind {
+	case "alloc":
+		all, err := allocations(ctx, c.node, jobID)
+		if len(all) == 0 {
+			return "", cmp.Or(err, errors.New("the job has no allocation"))
+		}
+		return append(live(all), all...)[0].ID, nil
+	case "deployment":
+		d, _, err := c.node.API.JobDeployment(ctx, jobID, api.QueryOptions{})
+		if d == nil {
+			return "", cmp.Or(err, errors.New("the job has no deployment"))
+		}
+		return d.ID, nil
+	}
+	return objectID, nil
+}
+
 // measure sends an input, and returns the CPU time of the machine for each copy.
 func (c *rawClient) measure(ctx context.Context, rt *api.Route, in input) (status int, cpu time.Duration, err error) {
 	body, copies := in.body(), max(1, in.copies)
@@ -167,8 +194,7 @@ func (c *rawClient) cpuTime() (sum time.Duration) {
 
 // send returns the status of the response, and an error if the input does not allow it.
 func (c *rawClient) send(ctx context.Context, rt *api.Route, in input, body []byte) (status int, err error) {
-	url := c.node.Addr() + strings.Replace(rt.Path, "{id}", objectID, 1)
-	req, err := http.NewRequestWithContext(ctx, rt.Method, url, bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, rt.Method, c.node.Addr()+rt.Path, bytes.NewReader(body))
 	if err != nil {
 		return 0, err
 	}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -24,8 +25,12 @@ func craftedInputs(route string) []input {
 	switch route {
 	case "job.register", "job.plan":
 		return jobInputs()
-	case "job.apply", "job.apply.plan", "job.apply.check":
-		return stackInputs(strings.ReplaceAll(route, ".", "-"))
+	case "job.apply", "job.apply.plan":
+		return stackInputs(strings.ReplaceAll(route, ".", "-"), "")
+	case "job.apply.check":
+		return slices.Concat(stackInputs("job-apply-check", ""),
+			stackInputs("job-apply-check", `"Preview":{"Stopped":true},`),
+			stackInputs("job-apply-check", `"Preview":{"Placement":true},`))
 	case "job.parse":
 		return []input{
 			file("tokens", "JobHCL", `job "a" { datacenters = `+numbers(500_000)+" }"),
@@ -56,7 +61,9 @@ func craftedInputs(route string) []input {
 		return []input{
 			{name: "long links", copies: 8,
 				body: archiveOf(400, tar.Header{Typeflag: tar.TypeSymlink, Linkname: long})},
-			{name: "full window", status: status, body: archiveOf(135, tar.Header{Typeflag: tar.TypeDir, Uname: long})},
+			{name: "long headers", status: http.StatusBadRequest,
+				body: archiveOf(400, tar.Header{Typeflag: tar.TypeDir, Uname: long})},
+			{name: "full window", status: status, body: archiveOf(4, tar.Header{Size: 100_000_000})},
 		}
 	}
 	return nil
@@ -71,6 +78,7 @@ func archiveOf(n int, h tar.Header) func() []byte {
 		for i := range n {
 			h.Name, h.Mode = strconv.Itoa(i), 0o755
 			_ = w.WriteHeader(&h)
+			_, _ = w.Write(make([]byte, h.Size))
 		}
 		_, _ = w.Close(), z.Close()
 		return out.Bytes()
@@ -143,23 +151,31 @@ func jobInputs() []input {
 }
 
 // stackInputs returns stacks whose names start with prefix.
-func stackInputs(prefix string) []input {
+func stackInputs(prefix, requestFields string) []input {
 	stack := func(name string, status, jobs int, fields, groups string) input {
 		fields += `"Namespace":"` + teamNamespace + `",`
-		return input{name: name + " in a stack", status: status, body: func() []byte {
+		return input{name: name + " in a stack " + requestFields, status: status, body: func() []byte {
 			id := func(i int) string { return fmt.Sprintf("%s-%s-%d", prefix, name, i) }
 			all := make([]string, jobs)
 			for i := range all { // @ is the ID of the next job
 				all[i] = `{"Job":` + strings.ReplaceAll(jobOf(id(i), fields, groups), "@", id(i+1)) + "}"
 			}
-			return fmt.Appendf(nil, `{"Namespace":%q,"Stack":%q,"Jobs":[%s]}`, teamNamespace, id(0),
+			return fmt.Appendf(nil, `{%s"Namespace":%q,"Stack":%q,"Jobs":[%s]}`, requestFields, teamNamespace, id(0),
 				strings.Join(all, ","))
 		}}
 	}
 	const ok, tooLarge = http.StatusOK, http.StatusRequestEntityTooLarge
 	dependency := `{"Job":"@","Condition":"started"}`
 
+	restricted := stack("plugins", ok, 200, "",
+		groupOf("g", "", taskOf("t", `"CSIPluginConfig":{"ID":"p","Type":"controller"},`)))
+	plugins := restricted
+	plugins.body = func() []byte { return bytes.ReplaceAll(restricted.body(), []byte(teamNamespace), []byte("default")) }
+
 	return []input{
+		plugins,
+		stack("conflicts", 0, 2000, "", groupOf("g",
+			list("Services", 1, `{"Name":"@","PortLabel":"80","Ingress":{"Hosts":["same.example.test"]}}`), "")),
 		stack("chain", ok, 2000, list("DependsOn", 1, dependency), groupOf("g", "", "")),
 		stack("groups", ok, 40, list("DependsOn", 20, dependency), repeat(100, groupOf("g#", "", ""))),
 		stack("services", ok, 2000, "", groupOf("g", list("Services", 3, `{"Name":"@-#"}`), "")),

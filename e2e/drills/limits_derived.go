@@ -39,9 +39,6 @@ func derivedInputs(rt *api.Route) []input {
 	}
 
 	size, refused := int(rt.MaxBody), http.StatusRequestEntityTooLarge
-	if rt.Where == api.AtOwner { // the allocation does not exist
-		refused = 0
-	}
 	nested := func(n int) func() []byte { return text(strings.Repeat(`{"a":`, n) + "1" + strings.Repeat("}", n)) }
 	tooWide := text(`{"a":[` + strings.Repeat("{},", size/3-10) + "1]}")
 	all := []input{
