@@ -106,7 +106,7 @@ func TestTriedRegistrationsMatchRealOnes(t *testing.T) {
 			j := testJob(name.Draw(t, "job"), 1)
 			j.DependsOn = []Dependency{{Job: name.Draw(t, "dependency"), Condition: DependsHealthy}}
 			j.TaskGroups[0].Services = []Service{
-				{Name: j.ID, PortLabel: "80", Ingress: &Ingress{Hosts: []string{name.Draw(t, "host") + ".example.com"}}},
+				{Name: j.ID, PortLabel: "80", Ingress: &Ingress{Hosts: []string{name.Draw(t, "host") + ".a.test"}}},
 			}
 
 			var result any

@@ -306,9 +306,7 @@ func (s *Snapshot) CSIPlugins() map[string]*CSIPlugin {
 	for j := range s.jobs.all() {
 		for _, c := range j.CSIPlugins() {
 			p := owned(c.ID, j.Namespace)
-			if !inSorted(p.Jobs, j.ID) { // the jobs of a namespace come in order
-				p.Jobs = append(p.Jobs, j.ID)
-			}
+			p.Jobs = append(p.Jobs, j.ID)
 			p.ControllerRequired = p.ControllerRequired || c.Type == CSIPluginController
 			monoliths[p] = monoliths[p] || c.Type == CSIPluginMonolith
 		}
@@ -323,6 +321,7 @@ func (s *Snapshot) CSIPlugins() map[string]*CSIPlugin {
 	}
 	for _, p := range all {
 		p.ControllerRequired = p.ControllerRequired || monoliths[p]
+		p.Jobs = slices.Compact(p.Jobs) // the jobs of a namespace come in order
 		s.countExpected(p)
 	}
 	return all

@@ -87,7 +87,8 @@ func (c *call) admitJobMemory(snap *state.Snapshot, cmd state.Command) error {
 			share>>20)
 		condition.Observe(c.r.Context(), state.ConditionRequestsLimited, namespace, err)
 		purge := suggest.Command("job stop --purge", namespace, "JOB")
-		return api.NewError(api.CodeConflict, "delete jobs with `"+purge+"`, or give the servers more memory", "%s", err)
+		return api.NewError(api.CodeConflict, "delete jobs with `"+purge+"`, or give the servers more memory",
+			"%s", err)
 	}
 	return nil
 }

@@ -147,7 +147,8 @@ func TestStoredJobsHaveAShareOfMemory(t *testing.T) {
 			t.Helper()
 			j := testJob(id, 0)
 			j.Namespace, j.TaskGroups[0].Tasks[0].Env = namespace, map[string]string{"A": strings.Repeat(text, 100_000)}
-			_, err := c.RegisterJob(t.Context(), &api.JobRegisterRequest{Job: j}, api.WriteOptions{Namespace: namespace})
+			_, err := c.RegisterJob(t.Context(), &api.JobRegisterRequest{Job: j},
+				api.WriteOptions{Namespace: namespace})
 			if !errors.Is(err, want) {
 				t.Fatalf("%s/%s: got %v, want %v", namespace, id, err, want)
 			}

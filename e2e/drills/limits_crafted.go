@@ -58,12 +58,16 @@ func craftedInputs(route string) []input {
 	case "volume.import", "image.import":
 		long := strings.Repeat("a", 1_000_000)
 		status := map[string]int{"volume.import": http.StatusOK, "image.import": http.StatusBadRequest}[route]
+		large := tar.Header{Size: 100_000_000}
+		if route == "image.import" { // decompressed and skipped; storing a layer takes time in proportion to its size
+			large.Typeflag = tar.TypeCont
+		}
 		return []input{
 			{name: "long links", copies: 8,
 				body: archiveOf(400, tar.Header{Typeflag: tar.TypeSymlink, Linkname: long})},
 			{name: "long headers", status: http.StatusBadRequest,
 				body: archiveOf(400, tar.Header{Typeflag: tar.TypeDir, Uname: long})},
-			{name: "full window", status: status, body: archiveOf(4, tar.Header{Size: 100_000_000})},
+			{name: "full window", status: status, body: archiveOf(4, large)},
 		}
 	}
 	return nil
@@ -170,7 +174,9 @@ func stackInputs(prefix, requestFields string) []input {
 	restricted := stack("plugins", ok, 200, "",
 		groupOf("g", "", taskOf("t", `"CSIPluginConfig":{"ID":"p","Type":"controller"},`)))
 	plugins := restricted
-	plugins.body = func() []byte { return bytes.ReplaceAll(restricted.body(), []byte(teamNamespace), []byte("default")) }
+	plugins.body = func() []byte {
+		return bytes.ReplaceAll(restricted.body(), []byte(teamNamespace), []byte("default"))
+	}
 
 	return []input{
 		plugins,

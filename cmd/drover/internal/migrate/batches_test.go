@@ -14,7 +14,8 @@ func TestBatchesStayWithinTheBlocksOfAnApply(t *testing.T) {
 	job := &nomadJob{spec: &state.Job{TaskGroups: []state.TaskGroup{{Tasks: tasks}}}}
 
 	var sizes []int
-	err := inBatches(t.Context(), slices.Repeat([]*nomadJob{job}, 201), func(_ context.Context, b []api.ApplyJob) error {
+	jobs := slices.Repeat([]*nomadJob{job}, 201)
+	err := inBatches(t.Context(), jobs, func(_ context.Context, b []api.ApplyJob) error {
 		sizes = append(sizes, len(b))
 		return nil
 	})
