@@ -19,6 +19,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/internal/pause"
 )
 
@@ -95,7 +96,7 @@ func sendInputs(ctx context.Context, r *rig, _ int) (slowest time.Duration, err 
 			if err != nil {
 				failures = append(failures, fmt.Errorf("%s: %w", name, err))
 			}
-			if err := cmp.Or(ctx.Err(), r.memory.Check()); err != nil {
+			if err := errs.First(ctx.Err(), r.memory.Check()); err != nil {
 				return slowest, errors.Join(append(failures, fmt.Errorf("%s: %w", name, err))...)
 			}
 		}
