@@ -40,7 +40,7 @@ func WithOwner(ctx context.Context, owner string) context.Context {
 	return context.WithValue(ctx, claimKey{}, *claim)
 }
 
-// newClaim returns an empty claim on the context's budget, or else on a budget of its own.
+// newClaim returns an empty claim on the context's budget, or else on a new one.
 func newClaim(ctx context.Context) *limit.Claim {
 	claim, shared := ctx.Value(claimKey{}).(limit.Claim)
 	if !shared {

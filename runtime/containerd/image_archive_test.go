@@ -219,12 +219,13 @@ func TestArchiveLimits(t *testing.T) {
 		data []byte
 		want string
 	}{
-		"names": {saved(`[{"Config":"c.json","RepoTags":[` + many(300_000, `"a:1"`) +
+		"names": {saved(`[{"Config":"c.json","RepoTags":[` + many(30_000, `"a:1"`) +
 			`],"Layers":["l.tar"]}]`), "names"},
-		"layers": {saved(`[{"Config":"c.json","RepoTags":["a:1"],"Layers":[` + many(300_000, `"l.tar"`) +
+		"layers": {saved(`[{"Config":"c.json","RepoTags":["a:1"],"Layers":[` + many(30_000, `"l.tar"`) +
 			`]}]`), "layers"},
-		"images": {saved(`[` + many(50_000, `{"Config":"c.json","Layers":["l.tar"]}`) + `]`),
+		"images": {saved(`[` + many(5_000, `{"Config":"c.json","Layers":["l.tar"]}`) + `]`),
 			"1 to 64 images"},
+		"many elements":   {saved(`[` + many(300_000, `{}`) + `]`), "list elements"},
 		"a long manifest": {saved(`[` + strings.Repeat(" ", images.MaxArchiveJSON) + `]`), "the limit is 4194304"},
 		"links": {tarOf(t, append(links, entry{name: "one more", data: "x"})...),
 			"more than 20000 files"},

@@ -54,6 +54,7 @@ func commonParameters() map[string]queryParameter {
 		"diff_version": {number, "compare every version with this one"},
 		"snapshot":     {text, "name of a volume's snapshot"},
 		"volume":       {text, "a VolumeDataRequest as JSON"},
+		"variable":     {text, "also report whether the caller may write the variable with this path"},
 		"tag":          {text, "name of a tag"},
 		"version":      {number, "version of the job; defaults to the current version"},
 		"filter": {object{"type": "string", "maxLength": listing.MaxFilterLength},
