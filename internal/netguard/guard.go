@@ -76,7 +76,7 @@ type Exceptions struct {
 	Trusted []string // chosen by an operator, and not checked
 }
 
-// allowsNodes reports whether OnNodes covers addr, which has resolved to ip. Whoever controls a DNS name could first
+// allowsNodes reports whether OnNodes covers addr, which has resolved to ip. The owner of a DNS name could first
 // answer with a redirect to any path, and then point the name at loopback.
 func (e Exceptions) allowsNodes(addr string, ip netip.Addr) bool {
 	host, _, _ := net.SplitHostPort(addr) // an invalid address counts as a name

@@ -81,7 +81,7 @@ func inBatches(ctx context.Context, jobs []*nomadJob, check func(context.Context
 				return err
 			}
 			batch, size, cost = nil, len(text), state.ApplySize{}
-			_ = cost.Add(j.spec) // the server reports a job that is too large by itself
+			_ = cost.Add(j.spec) // the server reports a single job that is too large
 		}
 		batch = append(batch, api.ApplyJob{Job: j.spec})
 	}

@@ -23,7 +23,7 @@ func Warnings(p *state.ACLPolicy) []string {
 	}
 
 	shared := *p
-	shared.Image, shared.Volume = "", "" // whoever writes these has Drover in mind
+	shared.Image, shared.Volume = "", "" // these rules exist only in Drover
 	warnings := clusterGains(&shared, state.AccessWrite)
 
 	coversAll := slices.ContainsFunc(p.HostVolumes, func(r state.HostVolumeRule) bool { return r.Name == "*" })
