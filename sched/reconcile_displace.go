@@ -205,12 +205,30 @@ func (d *jobDiff) displaceables(g *groupDiff) (all []displaceable) {
 		}
 	}
 
+	all = append(all, g.abandoned(d)...)
 	for a := range d.snap.AllocsByJob(d.job.Namespace, d.job.ID) {
 		if d.runsOnReachableNode(a) && d.isStopping(a) {
 			all = append(all, displaceable{alloc: a})
 		}
 	}
 	slices.SortStableFunc(all, func(a, b displaceable) int { return cmp.Compare(a.cost(d), b.cost(d)) })
+	return all
+}
+
+// abandoned returns the unready allocations of an added group's earlier versions while it waits for its canaries. They
+// hold room that a predecessor has already given up.
+func (g *groupDiff) abandoned(d *jobDiff) (all []displaceable) {
+	if !g.added || g.system != nil || g.status != state.RolloutRunning || !g.rollout.Canarying() {
+		return nil
+	}
+
+	for i := range g.slots {
+		for _, a := range g.slots[i].live {
+			if !a.Serves() && !d.unreachable[a] && !d.runsVersion(a, d.job) {
+				all = append(all, displaceable{a, g, &g.slots[i]})
+			}
+		}
+	}
 	return all
 }
 

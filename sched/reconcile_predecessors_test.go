@@ -229,3 +229,22 @@ func TestRenameDuringSystemCanariesRetainsOlderAllocations(t *testing.T) {
 		t.Errorf("got %+v, want it retained: %q", p, s.show())
 	}
 }
+
+func TestCanaryTakesTheQuotaOfAHungRename(t *testing.T) {
+	s := newScalingStory(t, "node n0; node n1; node n2")
+	s.w.setQuota(state.QuotaResources{Allocations: 3})
+	for _, group := range []string{"a update=default", "b update=default image=hang", `b update="canary=1"`} {
+		s.w.register(s.job([]string{"web"}, [][]string{split(group + " count=3")}))
+		s.run("play 4s")
+	}
+
+	serving := map[string]int{}
+	for a := range s.w.snap().Allocs() {
+		if s.w.snap().Live(a) && a.Serves() {
+			serving[a.TaskGroup]++
+		}
+	}
+	if serving["a"] != 2 || serving["b"] != 1 {
+		t.Errorf("want two old allocations and the canary: %q", s.show())
+	}
+}
