@@ -36,7 +36,8 @@ func (r *Routing) explainHosts(route *IngressRoute) {
 			route.Conflicts = append(route.Conflicts, r.Belongs(host))
 		}
 	}
-	if !route.Route.IsHTTP() && !parsed.NamesHosts() {
+	isCatchAll := func(use portUse) bool { return use.kind.isCatchAll() }
+	if !route.Route.IsHTTP() && slices.ContainsFunc(streamUses(r.rules.config, &route.Route), isCatchAll) {
 		return // see deactivateCatchAlls
 	}
 	exact := parsed.ExactHosts()

@@ -222,13 +222,9 @@ func (p *portUsers) obstacle(namespace string, since uint64, use portUse) obstac
 		return portNotAllowed
 	}
 
-	// Any team can add a route on a default port, which must not turn off the operator's router.
-	keepsPort := namespace == NamespaceDefault && since != newRouter
+	// CheckRouters keeps later routes away. If both exist anyway, only turning off the router protects their requests.
 	for other, otherSince := range p.since[use.port] {
-		yields := keepsPort
-		if other.kind.isCatchAll() {
-			yields = len(owner.Namespaces) > 0 || otherSince > since
-		}
+		yields := other.kind.isCatchAll() && (len(owner.Namespaces) > 0 || otherSince > since)
 		if other.namespace != namespace && use.kind.intercepts(other.kind) && !yields {
 			return portShared
 		}
@@ -236,18 +232,15 @@ func (p *portUsers) obstacle(namespace string, since uint64, use portUse) obstac
 	return noObstacle
 }
 
-// reservedAgainst reports whether a new route may not use a port, because that is assigned to another namespace or has
-// its active catch-all router. The ports on which routes are served by default stay open to routes for hosts.
+// reservedAgainst reports whether a new route may not use a port, because that is assigned to another namespace. The
+// ports on which routes are served by default stay open to routes for hosts.
 func (p *portUsers) reservedAgainst(namespace string, use portUse) bool {
 	isDefault := func(e *EntryPoint) bool { return e.Default || entrypoint.Class(e.Name) != "" }
 	common := entrypoint.IsWebPort(use.port) || slices.ContainsFunc(p.snap.meta.Ingress.WithPort(use.port), isDefault)
 	if common && !use.kind.isCatchAll() {
 		return false
 	}
-	if p.isAssigned(use.port) {
-		return !p.owners.OfPort(use.port).Allows(namespace)
-	}
-	return p.isIntercepted(namespace, use)
+	return p.isAssigned(use.port) && !p.owners.OfPort(use.port).Allows(namespace)
 }
 
 // isIntercepted reports whether an active catch-all router of another namespace can receive a route's traffic.
@@ -264,11 +257,10 @@ func (p *portUsers) isIntercepted(namespace string, use portUse) bool {
 // CheckRouters returns an error if a job adds a router on a port that its namespace may not use. It may read the tags
 // of all jobs, so it is not part of applying a registration. Routing resolves the conflicts that arise nevertheless.
 func (s *Snapshot) CheckRouters(j *Job) error {
-	uses := slices.DeleteFunc(j.portUses(s.meta.Ingress), func(use portUse) bool {
-		return entrypoint.IsWebPort(use.port) && !use.kind.isCatchAll()
-	})
+	uses := j.portUses(s.meta.Ingress)
 	if old := s.Job(j.Namespace, j.ID); old != nil && len(uses) > 0 {
-		existing := old.portUses(s.meta.Ingress)
+		released := func(use portUse) bool { return old.Stop && use.kind.isCatchAll() }
+		existing := slices.DeleteFunc(old.portUses(s.meta.Ingress), released)
 		uses = slices.DeleteFunc(uses, func(use portUse) bool { return slices.Contains(existing, use) })
 	}
 	if len(uses) == 0 {
@@ -278,13 +270,18 @@ func (s *Snapshot) CheckRouters(j *Job) error {
 	users := s.cachedPortUsers()
 	for _, use := range uses {
 		var reason string
-		keepsPort := use.kind.isCatchAll() && j.Namespace == NamespaceDefault
+		defaultCatchAll := use.kind.isCatchAll() && j.Namespace == NamespaceDefault
 		switch {
 		case use.kind.isCatchAll() && !users.mayTake(j.Namespace, use.port):
 			reason = s.explainObstacle(portNotAllowed, j.Namespace, use.port)
 		case users.reservedAgainst(j.Namespace, use):
 			reason = portName(use.port) + " belongs to another namespace; choose another entry point"
-		case keepsPort && users.obstacle(j.Namespace, newRouter, use) == portShared:
+		case !users.isAssigned(use.port) && users.isIntercepted(j.Namespace, use):
+			reason = fmt.Sprintf("port %d belongs to another namespace, whose router without a host could receive "+
+				"this job's connections; choose another entry point, or ask an operator to move that router, or to "+
+				"accept this by assigning the port to both namespaces with %s", use.port,
+				suggest.Inline("namespace apply --ingress-ports "+strconv.Itoa(use.port), "", "NAMESPACE"))
+		case defaultCatchAll && users.obstacle(j.Namespace, newRouter, use) == portShared:
 			reason = s.explainObstacle(portShared, j.Namespace, use.port)
 		default:
 			continue
@@ -308,7 +305,7 @@ func (s *Snapshot) interceptionWarnings(j *Job) (out []string) {
 
 // explainObstacle describes portNotAllowed or portShared.
 func (s *Snapshot) explainObstacle(o obstacle, namespace string, port int) string {
-	cause := "another namespace has routes there"
+	cause := "another namespace has routes there, whose connections it could receive"
 	if o == portNotAllowed {
 		cause = fmt.Sprintf("static_ports of namespace %q does not include it", namespace)
 	}

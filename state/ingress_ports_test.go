@@ -92,22 +92,52 @@ func TestRoutersFollowNamespaceRules(t *testing.T) {
 	wantRefused(withRule("shop", "x", "Host(`x.test`)", "traefik.http.routers.r.entrypoints=db"), "belongs to another")
 }
 
-func TestTeamCannotTurnOffOperatorsRouter(t *testing.T) {
-	h := newTestStore(t).raise()
-	h.job(site("shop", "site"))
-	h.job(tcpRouter(NamespaceDefault, anyConnection, "tls=true"))
-	routed := withRule("shop", "site", "Host(`shop.test`)")
-	h.job(routed)
+func TestLaterRouteIsRefusedOnPortOfCatchAll(t *testing.T) {
+	for _, owner := range []string{NamespaceDefault, "bank"} {
+		for _, option := range []string{"tls=true", "entrypoints=web"} {
+			h := newTestStore(t).raise()
+			stopped := tcpRouter("shop", anyConnection, option)
+			h.job(stopped)
+			h.must(StopJob{Namespace: "shop", JobID: "tcp"})
+			h.job(site("shop", "site"))
+			h.job(tcpRouter(owner, anyConnection, option))
 
-	if h.entries(NamespaceDefault, "tcp") == "" {
-		t.Error("the operator's router is inactive")
+			routed := withRule("shop", "site", "Host(`shop.test`)")
+			for _, j := range []*Job{routed, stopped} {
+				if err := h.snap().CheckRouters(j); !errors.Is(err, ErrConflict) {
+					t.Errorf("%s, %s: job %s: got %v, want a conflict", owner, option, j.ID, err)
+				}
+			}
+
+			h.job(routed) // as an earlier release did
+			advises := func(r IngressRoute) bool { return r.Inactive && strings.Contains(r.Why, "--ingress-ports") }
+			if h.entries(owner, "tcp") != "" || !slices.ContainsFunc(h.snap().IngressRoutes(), advises) {
+				t.Errorf("%s, %s: the routes on a shared port are %+v", owner, option, h.snap().IngressRoutes())
+			}
+
+			h.list(owner, &NamespaceIngress{Ports: []int{80, 443}})
+			added := withRule("shop", "blog", "Host(`blog.test`)")
+			if err := h.snap().CheckRouters(added); err != nil || h.entries(owner, "tcp") == "" {
+				t.Errorf("%s, %s: an assigned port is not shared: %v", owner, option, err)
+			}
+			if got := fmt.Sprint(h.snap().IngressWarnings(added)); !strings.Contains(got, "without a host on port") {
+				t.Errorf("%s, %s: the team's warnings are %s", owner, option, got)
+			}
+		}
 	}
-	if got := fmt.Sprint(h.snap().IngressWarnings(routed)); !strings.Contains(got, "without a host on port 443") {
-		t.Errorf("the team's warnings are %s", got)
+}
+
+func TestLaterCatchAllOfDefaultNeedsAssignment(t *testing.T) {
+	h := newTestStore(t).raise()
+	h.job(withRule("shop", "site", "Host(`shop.test`)"))
+	j := tcpRouter(NamespaceDefault, "HostSNI(`a.test`) || ALPN(`h2`)", "tls=true")
+	if err := h.snap().CheckRouters(j); !errors.Is(err, ErrConflict) {
+		t.Errorf("got %v, want a conflict", err)
 	}
-	added := tcpRouter(NamespaceDefault, anyConnection, "entrypoints=web")
-	if err := h.snap().CheckRouters(added); !errors.Is(err, ErrConflict) {
-		t.Errorf("a new router on the team's port: got %v, want a conflict", err)
+
+	h.list(NamespaceDefault, &NamespaceIngress{Ports: []int{80, 443}})
+	if got := fmt.Sprint(h.snap().IngressWarnings(j)); strings.Contains(got, "does not match") {
+		t.Errorf("the warnings promise isolation: %s", got)
 	}
 }
 

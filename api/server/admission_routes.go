@@ -1,6 +1,7 @@
 package server
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/drover-io/drover/state"
@@ -16,6 +17,10 @@ func (c *call) admitRoutes(cmd state.Command) (release func(), err error) {
 		}
 	}
 
+	if err := checkRunRouters(c.s.b.State.Snapshot(), cmd); err != nil {
+		return release, err
+	}
+
 	jobs := routedJobs(c.s.b.State.Snapshot(), cmd)
 	for _, namespace := range namespacesOf(jobs) {
 		unlock, err := c.s.routeChanges.LockContext(c.ctx, namespace)
@@ -27,6 +32,24 @@ func (c *call) admitRoutes(cmd state.Command) (release func(), err error) {
 	return release, checkRoutes(c.s.b.State.Snapshot(), cmd, jobs)
 }
 
+// checkRunRouters checks the ports of a dispatched run, whose meta may change the tags of its job.
+func checkRunRouters(snap *state.Snapshot, cmd state.Command) error {
+	dispatch, _ := cmd.(state.DispatchJob)
+	parent := snap.Job(dispatch.Namespace, dispatch.JobID)
+	if parent == nil || parent.ParameterizedJob == nil {
+		return nil
+	}
+
+	run := *parent
+	run.ParameterizedJob, run.Meta = nil, map[string]string{}
+	for _, key := range parent.ParameterizedJob.MetaOptional {
+		run.Meta[key] = ""
+	}
+	maps.Copy(run.Meta, parent.Meta)
+	maps.Copy(run.Meta, dispatch.Meta)
+	return snap.CheckRouters(&run)
+}
+
 // routedJobs returns the jobs that a command stores and that count against a share of the routes.
 func routedJobs(snap *state.Snapshot, cmd state.Command) (jobs []*state.Job) {
 	switch cmd := cmd.(type) {
@@ -36,6 +59,8 @@ func routedJobs(snap *state.Snapshot, cmd state.Command) (jobs []*state.Job) {
 		for _, a := range cmd.Jobs {
 			jobs = append(jobs, a.Job)
 		}
+	case state.RunAgain:
+		jobs = append(jobs, snap.Job(cmd.Namespace, cmd.JobID))
 	case state.RevertStack:
 		next, _ := tryCommand(snap, cmd) // a rejected command changes no job
 		for k := range next.JobsDirtySince(snap.Index()) {

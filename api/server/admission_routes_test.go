@@ -79,6 +79,26 @@ func TestRevertCannotTakePort(t *testing.T) {
 	})
 }
 
+func TestDispatchCannotTakePort(t *testing.T) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
+		h.addTeams()
+		h.check(h.registerTagged("default", "db", "traefik.tcp.routers.r.rule=HostSNI(`*`)",
+			"traefik.tcp.routers.r.entrypoints=web"))
+
+		j := testJob("run", 0)
+		j.Namespace, j.Type = "shop", state.JobTypeBatch
+		j.ParameterizedJob = &state.ParameterizedJob{MetaRequired: []string{"tag"}}
+		j.TaskGroups[0].Services = []state.Service{{Name: "run", PortLabel: "80", Tags: []string{"${NOMAD_META_tag}"}}}
+		h.must(state.RegisterJob{Job: j})
+
+		_, body := h.raw("s1:4646", http.MethodPut, "/v1/job/run/dispatch?namespace=shop", nil,
+			[]byte(`{"Meta":{"tag":"urlprefix-shop.test/"}}`))
+		if !strings.Contains(string(body), "port 80 belongs to another namespace") {
+			t.Errorf("got %s", body)
+		}
+	})
+}
+
 func TestOlderClientKeepsIsolation(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.addTeams()
