@@ -39,7 +39,7 @@ func groupByCause(sorted []state.Problem) []state.Problem {
 		}
 	}
 
-	order = chooseCauses(order, func(id string) string { return groups[id][0].Kind })
+	order = chooseCauses(order, func(id string) *state.Problem { return &groups[id][0] })
 	spare := maxProblems - len(order)
 
 	listed := []state.Problem{}
@@ -51,19 +51,25 @@ func groupByCause(sorted []state.Problem) []state.Problem {
 	return listed
 }
 
-// chooseCauses keeps maxProblems of the IDs, in order. It takes one of each kind in turn, so that many problems of one
-// kind, such as dead nodes, do not hide the others.
-func chooseCauses(ids []string, kindOf func(id string) string) []string {
+// chooseCauses keeps maxProblems of the IDs, in order. Each namespace and each kind of cluster-wide problem gets a
+// turn, as does each kind within a namespace, so that many similar problems, such as dead nodes, do not hide others.
+func chooseCauses(ids []string, problem func(id string) *state.Problem) []string {
 	if len(ids) <= maxProblems {
 		return ids
 	}
 
+	kind := func(id string) string { return problem(id).Subject.Namespace + "/" + problem(id).Kind }
+	owner := func(id string) string { return cmp.Or(problem(id).Subject.Namespace, kind(id)) }
+	chosen := interleave(interleave(ids, kind), owner)[:maxProblems]
+	return slices.DeleteFunc(ids, func(id string) bool { return !slices.Contains(chosen, id) })
+}
+
+// interleave returns the first ID of each group, then the second of each, and so on.
+func interleave(ids []string, group func(id string) string) []string {
 	seen, turn := map[string]int{}, map[string]int{}
 	for _, id := range ids {
-		turn[id] = seen[kindOf(id)]
-		seen[kindOf(id)]++
+		turn[id] = seen[group(id)]
+		seen[group(id)]++
 	}
-
-	chosen := slices.SortedStableFunc(slices.Values(ids), func(a, b string) int { return turn[a] - turn[b] })
-	return slices.DeleteFunc(ids, func(id string) bool { return !slices.Contains(chosen[:maxProblems], id) })
+	return slices.SortedStableFunc(slices.Values(ids), func(a, b string) int { return turn[a] - turn[b] })
 }

@@ -1,6 +1,8 @@
 package health
 
 import (
+	"maps"
+	"strconv"
 	"testing"
 
 	"github.com/drover-io/drover/state"
@@ -15,5 +17,27 @@ func TestDescribeQuorum(t *testing.T) {
 		if got := describeQuorum(&c); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	}
+}
+
+func TestNamespacesShareTheListOfProblems(t *testing.T) {
+	var all []state.Problem
+	add := func(namespace, kind string, n int) {
+		for range n {
+			subject := state.Subject{Namespace: namespace}
+			all = append(all, state.Problem{ID: strconv.Itoa(len(all)), Kind: kind, Subject: subject})
+		}
+	}
+	add("", state.ProblemNode, 2)
+	add("shop", state.ProblemFailing, 100)
+	add("shop", state.ProblemCertificate, 100)
+	add("bank", state.ProblemCertificate, 20)
+
+	got := map[string]int{}
+	for _, p := range groupByCause(all) {
+		got[p.Subject.Namespace]++
+	}
+	if want := map[string]int{"": 2, "shop": 28, "bank": 20}; !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
