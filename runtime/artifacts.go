@@ -36,6 +36,7 @@ type Download struct {
 	Insecure bool
 
 	LocalFiles *LocalFiles // node files that are allowed as the source
+	Namespace  string      // whose share of the node's memory the download uses
 }
 
 // fetchArtifacts downloads the artifacts that the task does not have yet. Each artifact is moved to its destination
@@ -74,6 +75,7 @@ func (t *task) fetchArtifact(ctx context.Context, in envInput, s scope, a *state
 	if err != nil {
 		return err
 	}
+	d.Namespace = t.a.record().Alloc.Namespace
 	shown := sources.Redact(d.Source)
 	t.a.saveBestEffort(t.change(nil, newEvent(EventArtifacts, "downloading %s", shown)))
 	dir, err := t.downloadDir()

@@ -58,7 +58,7 @@ func (c *Client) runnerConfig() runtime.Config {
 	cfg.MaxEnded = c.cfg.Client.GCMaxAllocs
 	cfg.TidyEvery = c.cfg.Client.GCInterval
 	if c.cfg.Simulated == nil { // simulated nodes have no processes
-		cfg.Download, cfg.LocalFiles = artifacts.Get, c.localFiles()
+		cfg.Download, cfg.LocalFiles = artifacts.NewBudget().Get, c.localFiles()
 		cfg.TaskAPI = true
 	}
 	if os.Geteuid() == 0 {

@@ -41,7 +41,7 @@ var allowedImports = map[string][]string{
 
 	"runtime/containerd": {"runtime", "runtime/containerd/exitnote", "runtime/containerd/companion", "state"},
 	"runtime/exec":       {"internal/execinit", "runtime", "state"},
-	"runtime/artifacts":  {"runtime", "state"},
+	"runtime/artifacts":  {"runtime", "state", "internal/condition"},
 	"runtime/fake":       {"runtime", "state"},
 	"runtime/watchdog":   {},
 

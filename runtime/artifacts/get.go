@@ -1,6 +1,7 @@
 package artifacts
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -19,6 +20,9 @@ import (
 
 // errPermanent marks errors that a retry would not fix.
 var errPermanent = errors.New("permanent failure")
+
+// errPacked indicates that an archive was fetched. Another process unpacks it once there is memory for that.
+var errPacked = errors.New("the archive is not unpacked yet")
 
 // permanentError matches errPermanent without adding to the message.
 type permanentError struct{ error }
@@ -39,12 +43,14 @@ func get(d order) error {
 	if err != nil {
 		return permanentError{err}
 	}
-	if err := os.Mkdir(scratchDir, 0o700); err != nil {
+	if err := os.MkdirAll(scratchDir, 0o700); err != nil {
 		return err
 	}
 	from := treeDir
-	switch s.Kind {
-	case sources.Git:
+	switch {
+	case d.Unpack:
+		err = unpackFile(s, d)
+	case s.Kind == sources.Git:
 		err = clone(s, d)
 	default:
 		from, err = fetchFile(s, d)
@@ -58,17 +64,17 @@ func get(d order) error {
 	return redactSecrets(err, s, d)
 }
 
-// fetchFile fetches a file, unpacks it if it is an archive, and returns the path of the result.
+// filePath returns where the file of a source is saved.
+func filePath(s sources.Source) string {
+	return filepath.Join(scratchDir, "file", cmp.Or(s.Name, "index"))
+}
+
+// fetchFile fetches a file and returns its path, or errPacked if it is an archive.
 func fetchFile(s sources.Source, d order) (string, error) {
-	name := s.Name
-	if name == "" {
-		name = "index"
-	}
-	to := filepath.Join(scratchDir, "file")
-	if err := os.Mkdir(to, 0o700); err != nil {
+	to := filePath(s)
+	if err := os.Mkdir(filepath.Dir(to), 0o700); err != nil {
 		return "", err
 	}
-	to = filepath.Join(to, name)
 	isDir, err := fetch(s, d, to)
 	if err != nil || isDir {
 		return to, err
@@ -82,21 +88,25 @@ func fetchFile(s sources.Source, d order) (string, error) {
 		}
 		return to, os.Chmod(to, defaultMode(to))
 	}
+	return "", errPacked
+}
+
+// unpackFile replaces a fetched archive with its content in treeDir.
+func unpackFile(s sources.Source, d order) error {
 	if err := os.Mkdir(treeDir, 0o755); err != nil {
-		return "", err
+		return err
 	}
 	if d.Confined {
 		if err := capped.LimitMemory(maxUnpackMemory); err != nil {
-			return "", err
+			return err
 		}
 	}
-	if err := unpack(to, s.Archive, treeDir); err != nil {
-		return "", fmt.Errorf("unpack %s: %w", name, err)
+
+	file := filePath(s)
+	if err := unpack(file, s.Archive, treeDir); err != nil {
+		return fmt.Errorf("unpack %s: %w", filepath.Base(file), err)
 	}
-	if err := os.Remove(to); err != nil {
-		return "", err
-	}
-	return treeDir, nil
+	return os.Remove(file)
 }
 
 // fetch copies the source to the path to. A local source may be a directory.
@@ -283,8 +293,8 @@ func checkEntries(name string) error {
 
 // redactSecrets removes credentials, the query string and header values from an error message.
 func redactSecrets(err error, s sources.Source, d order) error {
-	if err == nil {
-		return nil
+	if err == nil || errors.Is(err, errPacked) {
+		return err
 	}
 	secrets := []string{s.URL.RawQuery, s.SSHKey}
 	if u := s.URL.User; u != nil {

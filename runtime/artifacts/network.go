@@ -20,6 +20,7 @@ type order struct {
 	Guard *netguard.Guard // set if the download is confined but uses the node's network
 
 	Confined bool // its namespace may not use the host network
+	Unpack   bool // an earlier process has fetched the archive
 }
 
 // usesPodNetwork reports whether a download can be confined by making it from its allocation's network namespace.

@@ -41,12 +41,11 @@ const (
 type result struct {
 	Error     string `json:",omitempty"`
 	Permanent bool   `json:",omitempty"` // a retry would not help
+	Packed    bool   `json:",omitempty"` // see errPacked
 }
 
-// Get fetches an artifact into dir, under the name runtime.Fetched.
-func Get(ctx context.Context, dir string, d runtime.Download) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("the download timed out after %s", timeout))
-	defer cancel()
+// runProcess fetches an artifact into dir, or unpacks the one that is there.
+func runProcess(ctx context.Context, dir string, d runtime.Download, unpack bool) error {
 	cmd := exec.CommandContext(ctx, exe, Command, getArg)
 	cmd.Dir, cmd.Env = dir, environment()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -56,9 +55,13 @@ func Get(ctx context.Context, dir string, d runtime.Download) error {
 	}
 
 	guard := netguard.FromContext(ctx)
-	o := order{Download: d, Guard: guard, Confined: guard != nil}
+	o := order{Download: d, Guard: guard, Confined: guard != nil, Unpack: unpack}
 	if usesPodNetwork(o.Guard) {
-		cmd.Args = append(cmd.Args, o.Guard.NetNS, o.Guard.ResolvConf)
+		resolvConf := o.Guard.ResolvConf
+		if unpack { // root must not write to a directory that the first process has controlled
+			resolvConf = ""
+		}
+		cmd.Args = append(cmd.Args, o.Guard.NetNS, resolvConf)
 		o.Guard = nil
 	}
 	input, err := json.Marshal(o)
@@ -99,6 +102,8 @@ func resultError(ctx context.Context, waitErr error, stdout []byte, stderr strin
 			errors.New(strings.TrimSpace(stderr))))
 	}
 	switch {
+	case res.Packed:
+		return errPacked
 	case res.Permanent:
 		return fmt.Errorf("%s: %w", res.Error, runtime.ErrNotRetryable)
 	case res.Error != "":
@@ -138,7 +143,7 @@ func Main(args []string) int {
 	}
 	res := result{}
 	if err != nil {
-		res = result{Error: err.Error(), Permanent: errors.Is(err, errPermanent)}
+		res = result{Error: err.Error(), Permanent: errors.Is(err, errPermanent), Packed: errors.Is(err, errPacked)}
 	}
 	if err := json.NewEncoder(os.Stdout).Encode(res); err != nil {
 		return exitInternal
