@@ -34,6 +34,6 @@ func (a *Agent) apiLimits() apiserver.Limits {
 	l.MaxConnsPerClient = a.cfg.Limits.HTTPMaxConnsPerClient
 	l.MaxPeerConnsPerClient = a.cfg.Limits.RPCMaxConnsPerClient
 	l.MaxCommands = runtime.MaxCommands
-	l.MaxJobMemory = capped.AvailableMemory() / 8
+	l.MaxJobMemory = capped.JobShare()
 	return l
 }

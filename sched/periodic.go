@@ -40,6 +40,13 @@ type parsedSchedule struct {
 // several launches were missed, only the latest is started. wake is the cluster time at which to call Launches again,
 // or 0 for never.
 func (c *Calendar) Launches(snap *state.Snapshot, now, date int64) (cmds []state.Command, wake int64) {
+	return c.LaunchesExcept(snap, now, date, func(string) bool { return false })
+}
+
+// LaunchesExcept is like Launches, but the jobs of paused namespaces stay due.
+func (c *Calendar) LaunchesExcept(
+	snap *state.Snapshot, now, date int64, paused func(namespace string) bool,
+) (cmds []state.Command, wake int64) {
 	c.advance(snap, date)
 	out := state.LaunchJobs{Term: snap.LeadTerm(), Time: now}
 	c.due.Scan(func(d dueJob) bool {
@@ -52,6 +59,8 @@ func (c *Calendar) Launches(snap *state.Snapshot, now, date int64) (cmds []state
 		case len(out.Launches) == launchBatch:
 			wake = now
 			return false
+		case paused(d.key.Namespace):
+			return true
 		}
 		j := snap.Job(d.key.Namespace, d.key.ID)
 		if stops, wait := stopReplacedRuns(snap, j, now); wait {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/internal/capped"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state"
@@ -52,7 +53,7 @@ type scheduler struct {
 	*term
 	opts           sched.Options
 	cursor         sched.Cursor
-	calendar       sched.Calendar
+	launcher       launcher
 	variables      sched.VariableCursor
 	guard          sched.Guard
 	nextGC         int64         // cluster time of the next garbage scan
@@ -70,7 +71,8 @@ type scheduler struct {
 func newScheduler(t *term) *scheduler {
 	opts := t.s.schedOptions()
 	return &scheduler{term: t, opts: opts, cursor: sched.NewCursor(opts),
-		backoff: pause.Backoff{Initial: minRejectBackoff, Max: maxRejectBackoff}}
+		launcher: launcher{share: capped.JobShare()},
+		backoff:  pause.Backoff{Initial: minRejectBackoff, Max: maxRejectBackoff}}
 }
 
 const (
@@ -152,6 +154,7 @@ func (sc *scheduler) pass(ctx context.Context) (busy bool, wake int64, err error
 		results = append(results, done...)
 		wake = earliest(wake, at)
 	}
+	sc.launcher.report(ctx)
 	if len(results) > 0 {
 		sc.trackProgress(results)
 	}
@@ -160,7 +163,7 @@ func (sc *scheduler) pass(ctx context.Context) (busy bool, wake int64, err error
 
 // launch starts periodic jobs, which follow the wall clock rather than cluster time.
 func (sc *scheduler) launch(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64) {
-	return sc.calendar.Launches(snap, now, time.Now().UnixNano())
+	return sc.launcher.launches(snap, now, time.Now().UnixNano())
 }
 
 // reconcile places and stops allocations, continuing from the previous pass.

@@ -13,7 +13,7 @@ import (
 )
 
 // jobMemory estimates the memory of a namespace's jobs. Counting reads all their versions, so the leader adds up what
-// it admits, and counts again only when that sum reaches the share.
+// it admits, and counts again only when that sum reaches the share, or after a minute to include periodic runs.
 type jobMemory struct {
 	mu        sync.Mutex
 	bytes     int
@@ -27,13 +27,9 @@ func (m *jobMemory) add(snap *state.Snapshot, namespace string, n, share int) bo
 	defer m.mu.Unlock()
 
 	start := time.Now()
-	if mayCount := !start.Before(m.nextCount); m.term != snap.LeadTerm() || m.bytes+n > share && mayCount {
-		m.bytes, m.term = 0, snap.LeadTerm()
-		for j := range snap.JobsByPrefix(namespace, "") {
-			for _, v := range snap.JobVersions(namespace, j.ID) {
-				m.bytes += memsize.Of(v) + memsize.Of(snap.Submission(namespace, v.ID, v.Version))
-			}
-		}
+	outdated := m.term != snap.LeadTerm() || start.Sub(m.nextCount) > time.Minute
+	if mayCount := !start.Before(m.nextCount); outdated || m.bytes+n > share && mayCount {
+		m.bytes, m.term = snap.JobBytes(namespace), snap.LeadTerm()
 		m.nextCount = start.Add(10 * time.Since(start))
 	}
 
@@ -51,6 +47,8 @@ func storedJobs(snap *state.Snapshot, cmd state.Command) []state.AppliedJob {
 		return []state.AppliedJob{{Job: cmd.Job, Submission: cmd.Submission}}
 	case state.ApplyJobs:
 		return cmd.Jobs
+	case state.RevertStack:
+		return revertedJobs(snap, cmd)
 	case state.DispatchJob:
 		if parent := snap.Job(cmd.Namespace, cmd.JobID); parent != nil {
 			run := *parent
@@ -59,6 +57,23 @@ func storedJobs(snap *state.Snapshot, cmd state.Command) []state.AppliedJob {
 		}
 	}
 	return nil
+}
+
+// revertedJobs returns the earlier versions that a command stores again.
+func revertedJobs(snap *state.Snapshot, cmd state.RevertStack) (jobs []state.AppliedJob) {
+	stack := snap.Stack(cmd.Namespace, cmd.Name)
+	if stack == nil || stack.Version(cmd.Version) == nil {
+		return nil
+	}
+
+	for _, member := range stack.Version(cmd.Version).Jobs {
+		current := snap.Job(cmd.Namespace, member.ID)
+		unchanged := current != nil && !current.Stop && current.Version == member.Version
+		if v := snap.JobVersion(cmd.Namespace, member.ID, member.Version); v != nil && !unchanged {
+			jobs = append(jobs, state.AppliedJob{Job: v, Submission: snap.Submission(v.Namespace, v.ID, v.Version)})
+		}
+	}
+	return jobs
 }
 
 // admitJobMemory refuses jobs beyond their namespace's share of a server's memory. No quota covers that, because a job

@@ -165,3 +165,28 @@ func TestStoredJobsHaveAShareOfMemory(t *testing.T) {
 		register("bank", "a", "1", nil)
 	})
 }
+
+func TestStackRevertsCountAgainstShareOfMemory(t *testing.T) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
+		h.addTeams()
+		h.agents["s1"].server.b.Limits.MaxJobMemory = 250_000
+		for _, text := range []string{"1", "2"} {
+			j := testJob("a", 0)
+			j.Namespace, j.TaskGroups[0].Tasks[0].Env = "shop", map[string]string{"A": strings.Repeat(text, 100_000)}
+			apply := state.ApplyJobs{Stack: "app", Namespace: "shop", Jobs: []state.AppliedJob{{Job: j}}}
+			if stack := h.current().Stack("shop", "app"); stack != nil {
+				apply.StackModifyIndex = stack.ModifyIndex
+				apply.Jobs[0].JobModifyIndex = h.current().Job("shop", "a").JobModifyIndex
+			}
+			h.must(apply)
+		}
+
+		for _, want := range []error{nil, api.ErrConflict} {
+			previous := h.current().Stack("shop", "app").Versions[1].Version
+			_, err := h.client("s1").RevertStack(t.Context(), "app", previous, api.WriteOptions{Namespace: "shop"})
+			if !errors.Is(err, want) {
+				t.Fatalf("got %v, want %v", err, want)
+			}
+		}
+	})
+}

@@ -46,6 +46,9 @@ func AvailableMemory() int {
 	return int(min(int64(info.Totalram)*int64(info.Unit), cgroupLimit(os.DirFS("/")), math.MaxInt))
 }
 
+// JobShare returns the bytes that the stored jobs of one namespace may take.
+func JobShare() int { return AvailableMemory() / 8 }
+
 // cgroupLimit returns the lowest memory limit of this process's cgroup and its ancestors.
 func cgroupLimit(root fs.FS) int64 {
 	lowest := int64(math.MaxInt64)

@@ -1,0 +1,13 @@
+package state
+
+import "github.com/drover-io/drover/internal/memsize"
+
+// JobBytes estimates the memory of a namespace's jobs. It reads all their versions and sources.
+func (s *Snapshot) JobBytes(namespace string) (n int) {
+	for j := range s.JobsByPrefix(namespace, "") {
+		for _, v := range s.JobVersions(namespace, j.ID) {
+			n += memsize.Of(v) + memsize.Of(s.Submission(namespace, v.ID, v.Version))
+		}
+	}
+	return n
+}
