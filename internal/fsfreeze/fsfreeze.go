@@ -83,12 +83,26 @@ func ioctl(op, dir string, request uintptr) error {
 
 // Main runs the helper process, and returns its exit code.
 func Main(args []string) int {
-	signal.Ignore(syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGPIPE)
+	outliveCaller()
 	if err := run(args); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
 	return 0
+}
+
+// outliveCaller protects the process from what kills its caller: signals, the OOM killer, and systemd, which signals
+// a service's whole cgroup. Errors are ignored, because a container may forbid the writes.
+func outliveCaller() {
+	signal.Ignore(syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGPIPE, syscall.SIGQUIT, syscall.SIGABRT)
+	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("-1000"), 0)
+
+	for _, root := range []string{"/sys/fs/cgroup", "/sys/fs/cgroup/unified", "/sys/fs/cgroup/systemd"} {
+		if f, err := os.OpenFile(root+"/cgroup.procs", os.O_WRONLY, 0); err == nil {
+			_, _ = f.WriteString("0") // the writing process
+			_ = f.Close()             // nothing is buffered
+		}
+	}
 }
 
 func run(args []string) error {

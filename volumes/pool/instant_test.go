@@ -142,3 +142,35 @@ func TestCommitIsAtomic(t *testing.T) {
 		t.Errorf("crashes leave %v", outcomes)
 	}
 }
+
+// This is what `systemctl kill --signal KILL` does.
+func TestFreezerOutlivesTheAgentsCgroup(t *testing.T) {
+	const env = "DROVER_TEST_KILL_CGROUP"
+	if cgroup, dir, set := strings.Cut(os.Getenv(env), ":"); set {
+		check(t, os.WriteFile(cgroup+"/cgroup.procs", []byte("0"), 0))
+		kill := func() error { return os.WriteFile(cgroup+"/cgroup.kill", []byte("1"), 0) }
+		t.Fatal(fsfreeze.Do([]string{dir}, time.Hour, kill))
+	}
+
+	root := realPool(t, minImageSize).create(vol, 32<<20)
+	mount := "/sys/fs/cgroup"
+	if unix.Access(mount+"/unified", unix.F_OK) == nil {
+		mount += "/unified"
+	}
+	cgroup, err := os.MkdirTemp(mount, "drover-test")
+	defer os.Remove(cgroup)
+	if err != nil || unix.Access(cgroup+"/cgroup.kill", unix.W_OK) != nil {
+		t.Skip("needs a writable cgroup v2 hierarchy with cgroup.kill")
+	}
+
+	cmd := exec.Command("/proc/self/exe", "-test.run=^"+t.Name()+"$")
+	cmd.Env = append(os.Environ(), env+"="+cgroup+":"+root)
+	if err := cmd.Run(); !strings.Contains(fmt.Sprint(err), "killed") {
+		t.Fatalf("the process ended with %v", err)
+	}
+	rescue := time.AfterFunc(20*time.Second, func() { _ = fsfreeze.Thaw(root) })
+	write(t, root, "file", "thawed")
+	if !rescue.Stop() {
+		t.Error("the volume stays frozen")
+	}
+}
