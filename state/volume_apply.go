@@ -136,6 +136,11 @@ func (c CreateVolume) apply(t *tx) (any, error) {
 	if c.Volume.Network != nil {
 		return t.createNetworkVolume(c.Volume)
 	}
+
+	key := t.next.VolumeKey(cmp.Or(c.Volume.Namespace, NamespaceDefault), c.Volume.Name, true)
+	if err := t.next.checkNoImage(key); err != nil && c.Volume.Pool == nil { // a pool volume waits instead
+		return nil, volumeError("create", key)(err)
+	}
 	return c.createOnNode(t)
 }
 

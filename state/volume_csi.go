@@ -59,6 +59,9 @@ type CSIVolume struct {
 	Abandoned []CSIClaim `json:",omitempty"`
 	// SourceTopologies has the Topologies of the volume that SnapshotID or CloneID refers to. From level 5 on.
 	SourceTopologies []CSITopology `json:",omitempty"`
+	// CreatedOn is the ID of the node that has created the volume without a topology, and may have it on a local disk.
+	// Until then, it is that of the volume's source. From level 5 on.
+	CreatedOn string `json:",omitempty"`
 }
 
 // Steps of a CSI volume. Each names the controller call that is due.

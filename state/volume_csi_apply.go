@@ -89,6 +89,9 @@ func (t *tx) addCSIVolume(v *Volume) error {
 	if err := t.checkRemoteKey(v.Key()); err != nil {
 		return err
 	}
+	if err := t.next.checkNoImage(v.Key()); err != nil && !c.Registered {
+		return err
+	}
 	c.PluginNamespace = plugin.Namespace
 	if c.Registered {
 		c.Step, c.Topologies, v.Capacity = CSIStepValidate, c.Required, v.CapacityMinMB<<20
@@ -97,7 +100,7 @@ func (t *tx) addCSIVolume(v *Volume) error {
 		c.ExternalID, c.Context = "", nil
 	}
 	if t.next.Level() >= csiRecoveryLevel {
-		c.SourceTopologies = t.next.sourceTopologies(c)
+		c.SourceTopologies, c.CreatedOn = t.next.sourceLocation(c)
 	}
 	if err := errs.First(t.next.checkSoleOwner(v), t.next.checkVolumeQuota(v)); err != nil {
 		return err
@@ -303,10 +306,16 @@ type FinishCSIStep struct {
 	Attaches      bool              `json:",omitempty"`
 	NodeExpansion bool              `json:",omitempty"`
 	Time          int64
+
+	CreatedOn string `json:",omitempty"` // from level 5 on
 }
 
 func (c FinishCSIStep) info() commandInfo {
-	return commandInfo{kind: "FinishCSIStep", level: csiLevel, at: c.Time, leader: true, term: c.Term}
+	s := commandInfo{kind: "FinishCSIStep", level: csiLevel, at: c.Time, leader: true, term: c.Term}
+	if c.CreatedOn != "" {
+		s.level = csiRecoveryLevel
+	}
+	return s
 }
 
 func (c FinishCSIStep) apply(t *tx) (any, error) {
@@ -355,6 +364,7 @@ func (c FinishCSIStep) complete(t *tx, v *Volume) {
 			return
 		}
 		csi.Context, csi.Topologies, csi.Attaches = c.Context, c.Topologies, c.Attaches
+		csi.CreatedOn = c.CreatedOn
 		v.Capacity = cmp.Or(c.Capacity, v.CapacityMinMB<<20)
 	case CSIStepValidate:
 		csi.Attaches = c.Attaches

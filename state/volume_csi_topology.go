@@ -1,9 +1,12 @@
 package state
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/drover-io/drover/internal/suggest"
 )
 
 // overlaps reports whether two topologies have a key in common, and agree on all such keys.
@@ -49,11 +52,54 @@ func (v *CSIVolume) location() []CSITopology {
 // ControllerTopology returns the topology to which a controller may be limited, or nil. That is its node's topology if
 // it is a monolith, or if each node runs a controller.
 func (p *CSIPlugin) ControllerTopology(t *CSIPluginTask) map[string]string {
-	if len(t.Topology) > 0 || len(p.Controllers) < max(2, len(p.Nodes)) {
+	if len(t.Topology) > 0 || !p.controllerOnEachNode() {
 		return t.Topology
 	}
 	if i := slices.IndexFunc(p.Nodes, func(n CSIPluginTask) bool { return n.HostID == t.HostID }); i >= 0 {
 		return p.Nodes[i].Topology
+	}
+	return nil
+}
+
+func (p *CSIPlugin) controllerOnEachNode() bool { return len(p.Controllers) >= max(2, len(p.Nodes)) }
+
+// ControllerScope identifies the storage to which a controller may be limited: its topology or, without one, its node.
+// It is "" for a controller that serves all nodes.
+func (p *CSIPlugin) ControllerScope(t *CSIPluginTask) string {
+	topology := p.ControllerTopology(t)
+	mayBeLocal := t.Type == CSIPluginMonolith || p.controllerOnEachNode()
+	if len(topology) == 0 && mayBeLocal {
+		return t.HostID
+	}
+	return CSITopology{Segments: topology}.String()
+}
+
+// CheckCSIDeletion returns an error if a volume without a topology, or its snapshot, may remain on a node after the
+// plugin's healthy controllers have deleted it. createdOn is CSIVolume.CreatedOn.
+func (s *Snapshot) CheckCSIDeletion(p *CSIPlugin, createdOn string) error {
+	reached := map[string]bool{} // node IDs and scopes
+	for i := range p.Controllers {
+		if t := &p.Controllers[i]; t.Healthy {
+			reached[t.HostID], reached[p.ControllerScope(t)] = true, true
+		}
+	}
+
+	for n := range s.Nodes() {
+		if reached[n.ID] || n.declaredLost() || createdOn != "" && n.ID != createdOn {
+			continue
+		}
+
+		mayHave := n.ID == createdOn
+		for _, info := range n.CSIPlugins { // unlike p, it includes the tasks that were lost with the node
+			if info.ID == p.ID && info.Namespace == p.Namespace && info.Type != CSIPluginNode {
+				mayHave = !reached[p.ControllerScope(&CSIPluginTask{CSIPluginInfo: info, HostID: n.ID})]
+			}
+		}
+		if mayHave {
+			return fmt.Errorf("the data is deleted from shared storage, but may remain on a local disk of node %s, "+
+				"which has no healthy plugin task; start that task or, if the node is permanently lost, run %s",
+				n.Name, suggest.Inline("node lost", "", n.Name))
+		}
 	}
 	return nil
 }
@@ -78,6 +124,11 @@ func (p *CSIPlugin) ControllerFor(v *CSIVolume) *CSIPluginTask {
 		return nil
 	}
 
+	for _, t := range eligible {
+		if v.CreatedOn != "" && t.HostID == v.CreatedOn {
+			return t
+		}
+	}
 	for _, topology := range slices.Concat(v.Preferred, location) {
 		for _, t := range eligible {
 			if topology.contains(p.ControllerTopology(t)) {
@@ -114,16 +165,16 @@ func (v *CSIVolume) awaitsTopology(p *CSIPlugin) bool {
 	return p.Controller() != nil && p.ControllerFor(v) == nil
 }
 
-// sourceTopologies returns where the initial content of a new volume is, if the cluster knows that.
-func (s *Snapshot) sourceTopologies(v *CSIVolume) []CSITopology {
+// sourceLocation returns where the initial content of a new volume is, if the cluster knows that.
+func (s *Snapshot) sourceLocation(v *CSIVolume) (topologies []CSITopology, createdOn string) {
 	for other := range s.Volumes() {
 		c := other.CSI
 		if c == nil || c.PluginID != v.PluginID || c.ExternalID == "" || c.Step == CSIStepFailed {
 			continue
 		}
 		if c.ExternalID == v.CloneID || slices.Contains(c.Snapshots, v.SnapshotID) {
-			return c.location()
+			return c.location(), c.CreatedOn
 		}
 	}
-	return nil
+	return nil, ""
 }

@@ -29,6 +29,10 @@ type VolumeOwner struct {
 
 	// DataLost is set from the deletion of an unavailable volume until its data is restored; from level 5 on.
 	DataLost bool `json:",omitempty"`
+	// FoundImage is the ID of another cluster's image of this name, until a user adopts or declines it. ImageDeclined
+	// is set in the latter case. From level 5 on.
+	FoundImage    string `json:",omitempty"`
+	ImageDeclined bool   `json:",omitempty"`
 }
 
 func volumeOwnerTable() tableSpec[VolumeOwner] {
@@ -299,6 +303,9 @@ func (j *Job) VolumeUses() (uses []VolumeUse) {
 // owner, and the namespace has no volume of that name.
 func (s *Snapshot) Unowned(namespace, name string) bool {
 	key, bare := s.VolumeKey(namespace, name, true), BareVolumeKey(name)
+	if s.awaitsImage(key) {
+		return false
+	}
 	return key != bare && s.VolumeOwner(bare).Namespace == "" && s.VolumeKey(NamespaceDefault, name, true) == bare &&
 		!s.VolumeExists(key) && s.volumeUserIn(namespace, key) == nil && len(s.VolumeOwner(key).SharedWith) == 0
 }

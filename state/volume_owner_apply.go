@@ -233,7 +233,7 @@ func (t *tx) claimDefaultVolumes(j *Job) {
 // releaseKey deletes the ownership of a deleted volume, unless a job still refers to it.
 func (t *tx) releaseKey(key string) {
 	o := t.next.VolumeOwner(key)
-	if t.next.meta.Level < ownersLevel || t.next.VolumeExists(key) || o.DataLost {
+	if t.next.meta.Level < ownersLevel || t.next.VolumeExists(key) || o.DataLost || o.FoundImage != "" {
 		return
 	}
 	for _, namespace := range o.Namespaces() {

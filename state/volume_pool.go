@@ -118,7 +118,7 @@ func (s *Snapshot) AdoptsImage(r *PoolReport) bool {
 		return false
 	}
 	v := s.Volume(r.Key)
-	if v == nil || v.Pool == nil || v.Pool.Created || v.Deleted || v.Dir != "" {
+	if v == nil || v.Pool == nil || v.Pool.Created || v.Pool.ImageFound || v.Deleted || v.Dir != "" {
 		return false
 	}
 	for other := range s.PoolVolumes() {

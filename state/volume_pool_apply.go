@@ -217,6 +217,7 @@ func (t *tx) initPoolVolume(v *Volume) error {
 	if p.Adopted { // the image has its space already, and only a volume can be deleted to free it
 		return nil
 	}
+	v.Pool.ImageFound = t.next.awaitsImage(v.Key())
 	return t.next.checkPoolCapacity(v.NodeID, p.CapacityMB)
 }
 

@@ -16,8 +16,25 @@ const recoveryLevel = 5
 // AwaitsData reports whether no job may use the volume with a key, because it would be empty by accident. The volume
 // need not exist.
 func (s *Snapshot) AwaitsData(key string) bool {
+	return s.VolumeOwner(key).DataLost || s.awaitsImage(key)
+}
+
+// awaitsImage reports whether the volume with a key must not be created, because another cluster's image has its name.
+func (s *Snapshot) awaitsImage(key string) bool {
 	v := s.Volume(key)
-	return s.VolumeOwner(key).DataLost || v != nil && v.Pool != nil && v.Pool.ImageFound
+	if v != nil && !v.Deleted {
+		return v.Pool != nil && v.Pool.ImageFound
+	}
+	return s.VolumeOwner(key).FoundImage != "" && (v != nil || !s.VolumeExists(key))
+}
+
+// checkNoImage returns an error if a new, empty volume with a key would hide another cluster's image.
+func (s *Snapshot) checkNoImage(key string) error {
+	if !s.awaitsImage(key) {
+		return nil
+	}
+	trouble := s.dataTrouble(key)
+	return fmt.Errorf("%s; %s: %w", trouble.Text, trouble.Remedy, ErrConflict)
 }
 
 // dataTrouble explains AwaitsData or Volume.Missing, or returns nil.
@@ -36,13 +53,30 @@ func (s *Snapshot) dataTrouble(key string) *VolumeTrouble {
 	text := fmt.Sprintf("the data of volume %q was lost", o.Name)
 	remedy := "import a backup with `" + command("import") + " FILE`"
 	switch {
-	case v == nil || v.Deleted:
-		remedy = "run `" + command("create") + "` and " + remedy
-	case v.Pool != nil && v.Pool.ImageFound:
+	case s.awaitsImage(key):
 		text = fmt.Sprintf("a node has data of volume %q from an earlier installation", o.Name)
 		remedy = "use that data with `" + command("adopt") + "`"
+	case v == nil || v.Deleted:
+		remedy = "run `" + command("create") + "` and " + remedy
 	}
 	return &VolumeTrouble{text, remedy + ", or start without the data: " + command("allow-empty")}
+}
+
+// interpolatedImageTrouble explains awaitsImage for a request whose name depends on the node, or returns nil.
+func (s *Snapshot) interpolatedImageTrouble(n *Node, k JobKey, group string, index int,
+	r *VolumeRequest) *VolumeTrouble {
+	if !r.Dynamic() {
+		return nil
+	}
+
+	if j := s.Job(k.Namespace, k.ID); j != nil && j.Group(group) != nil {
+		for _, resolved := range j.volumeRequestsOn(j.Group(group), n) {
+			if key := s.VolumeKey(k.Namespace, resolved.SourceOf(index), resolved.Named()); s.awaitsImage(key) {
+				return s.dataTrouble(key)
+			}
+		}
+	}
+	return nil
 }
 
 // noteDataLoss makes the jobs of a volume that is being deleted wait, if it is deleted because its data is unavailable.
@@ -165,32 +199,57 @@ func (t *tx) applyJobSettings(key string) error {
 	return nil
 }
 
-// HidesImage reports whether a node's report is about data from another cluster, and an empty volume of the same name
-// is about to be created without an operator's consent.
+// HidesImage reports whether a node's report is the first about data from another cluster, which a present or future
+// volume of the same name would hide without an operator's consent.
 func (s *Snapshot) HidesImage(r *PoolReport) bool {
-	v := s.Volume(r.Key)
-	if !r.Foreign || r.Status.Generation == 0 || v == nil || v.Pool == nil || v.Deleted {
+	if !r.Foreign || r.Status.Generation == 0 || r.Status.Removed || !validPoolID(r.ID) {
+		return false
+	}
+	if o := s.VolumeOwner(r.Key); o.FoundImage != "" || o.ImageDeclined || !s.keyInEffect(r.Key) {
 		return false
 	}
 
-	p := v.Pool
-	startsEmpty := !p.Created && v.Dir == "" && p.ID != r.ID
-	return startsEmpty && !p.ImageFound && !p.EmptyAllowed && !s.AdoptsImage(r)
+	for v := range s.PoolVolumes() {
+		choseAnother := v.Pool.Adopted && v.Key() == r.Key
+		if v.Pool.ID == r.ID || choseAnother {
+			return false
+		}
+	}
+	return !s.AdoptsImage(r)
 }
 
-// noteForeignImage suspends the creation of a volume that would hide the image in a report.
+// keyInEffect reports whether a key is valid, and storing its ownership would not change what its name resolves to.
+func (s *Snapshot) keyInEffect(key string) bool {
+	namespace, name := SplitVolumeKey(key)
+	if checkWideName(name, forbiddenInVolume) != nil {
+		return false
+	}
+	resolves := s.VolumeKey(namespace, name, true) == key && s.VolumeKey(namespace, name, false) == key
+	return key == BareVolumeKey(name) || checkName(namespace) == nil && resolves
+}
+
+// noteForeignImage records the image in a report, and suspends the creation of a pool volume that would hide it.
 func (t *tx) noteForeignImage(r *PoolReport) {
 	if !t.next.HidesImage(r) {
 		return
 	}
 
-	v := editPool(t.next.Volume(r.Key))
+	o := *t.next.VolumeOwner(r.Key)
+	o.FoundImage = r.ID
+	t.putOwner(&o)
+
+	old := t.next.Volume(r.Key)
+	if old == nil || old.Pool == nil || old.Deleted || old.Pool.Created || old.Dir != "" {
+		return
+	}
+	v := editPool(old)
 	v.Pool.ImageFound = true
 	t.stopPrimaryUsers(v, fmt.Sprintf("a node has data of volume %q from an earlier installation", v.Name))
 	t.putVolume(v)
 }
 
-// ResumeVolume ends the wait that Snapshot.AwaitsData describes, after an import or at a user's request.
+// ResumeVolume ends the wait that Snapshot.AwaitsData describes, after an import or at a user's request. It also
+// declines VolumeOwner.FoundImage.
 type ResumeVolume struct {
 	RequestID string
 	Key       string
@@ -203,16 +262,20 @@ func (c ResumeVolume) info() commandInfo {
 }
 
 func (c ResumeVolume) apply(t *tx) (any, error) {
-	if !t.next.AwaitsData(c.Key) {
+	if !t.next.AwaitsData(c.Key) && t.next.VolumeOwner(c.Key).FoundImage == "" {
 		return nil, volumeError("resume", c.Key)(fmt.Errorf("it is not waiting for lost data: %w", ErrConflict))
 	}
 
 	if old := t.next.Volume(c.Key); old != nil && old.Pool != nil && old.Pool.ImageFound {
 		v := editPool(old)
-		v.Pool.ImageFound, v.Pool.EmptyAllowed = false, true
+		v.Pool.ImageFound = false
 		t.putVolume(v)
 	}
 	t.clearDataLoss(c.Key)
+	if o := *t.next.VolumeOwner(c.Key); o.FoundImage != "" {
+		o.FoundImage, o.ImageDeclined = "", true
+		t.putOwner(&o)
+	}
 	return Done{Index: t.index}, t.applyJobSettings(c.Key)
 }
 
@@ -266,7 +329,21 @@ func (c AdoptVolume) apply(t *tx) (any, error) {
 	poolvolume.Continue(v.Pool, c.Generation, c.Live)
 	t.putVolume(v)
 	t.clearDataLoss(key)
+	t.clearFoundImage(key, c.ID)
 	return Done{Index: t.index}, t.applyJobSettings(key)
+}
+
+// clearFoundImage records that an image has become the volume with a key. Jobs that wait for it under another name
+// still need consent to start empty.
+func (t *tx) clearFoundImage(key, id string) {
+	for _, old := range slices.Collect(t.next.VolumeOwners()) {
+		keptBoth := old.FoundImage == id && !t.next.awaitsImage(old.Key)
+		if old.Key == key || keptBoth {
+			o := *old
+			o.FoundImage = ""
+			t.putOwner(&o)
+		}
+	}
 }
 
 func (c AdoptVolume) validate() error {

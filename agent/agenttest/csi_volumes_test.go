@@ -621,3 +621,37 @@ func TestCSISecrets(t *testing.T) {
 			c.waitGone("pg")
 		})
 }
+
+func TestCSIDeletionWithoutATopologyAwaitsTheCreator(t *testing.T) {
+	tier.Slow(t, "waits for a node to go down")
+	withStorage(t, Options{Servers: 3}, true, nil, func(t *testing.T, c storageCluster) {
+		ctx, w := t.Context(), api.WriteOptions{}
+		c.create(volumeSpec("tmp", oneWriter))
+		c.must(c.via.API.DeleteVolume(ctx, "tmp", false, w))
+		c.waitGone("tmp")
+		if got := c.storage().Count("DeleteVolume"); got != len(c.Nodes) {
+			t.Errorf("%d nodes got the deletion", got)
+		}
+
+		id := c.create(volumeSpec("pg", oneWriter)).CSI.CreatedOn
+		creator := c.Nodes[slices.IndexFunc(c.Nodes, func(n *Node) bool { return n.ID() == id })]
+		c.via = c.Others(creator)[0]
+		taken, err := c.via.API.CreateCSISnapshot(ctx, api.CSISnapshot{SourceVolumeID: "pg"}, w)
+		c.must(nil, err)
+		creator.Die()
+		time.Sleep(2 * time.Minute)
+
+		remains := "may remain on a local disk of node " + creator.Name
+		_, err = c.via.API.DeleteCSISnapshot(ctx, taken.Snapshots[0], w)
+		wantError(t, err, remains)
+		c.must(c.via.API.DeleteVolume(ctx, "pg", false, w))
+		time.Sleep(5 * time.Second)
+		v, _, err := c.via.API.Volume(ctx, "pg", api.QueryOptions{})
+		if err != nil || !strings.Contains(v.Problem, remains) {
+			t.Fatalf("the volume is %+v, %v", v, err)
+		}
+
+		c.must(c.via.API.DeclareNodeLost(ctx, id, w))
+		c.waitGone("pg")
+	})
+}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/agent/server/internal/load"
+	"github.com/drover-io/drover/agent/server/internal/pools"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/sched/autoscale"
@@ -135,8 +136,12 @@ func (s *Server) overview(
 		}
 	}
 	problems = append(problems, s.verticalProblems(visible)...)
+	problems = append(problems, pools.NameConflicts(snap, s.orphans(snap), visible)...)
 
 	out := sched.OverviewWith(snap, cluster, visible, now, problems)
 	out.Warnings = append(out.Warnings, s.orphanWarning(snap, visible)...)
+	if t := s.term.Load(); t != nil {
+		out.Warnings = append(out.Warnings, t.pools.LossWarnings(snap, visible)...)
+	}
 	return out
 }

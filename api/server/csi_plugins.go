@@ -136,7 +136,7 @@ func (c *call) snapshotController(snap *state.Snapshot, s *api.CSISnapshot,
 // because a plugin for local disks lists only those of its node.
 func (c *call) snapshotPage(p *state.CSIPlugin, controller *state.CSIPluginTask, s *api.CSISnapshot,
 	limit int) (*api.CSISnapshotList, error) {
-	tasks, _ := csiapi.ControllersByTopology(p)
+	tasks := csiapi.ControllersByScope(p)
 	if s.ExternalSourceVolumeID != "" || len(tasks) == 1 {
 		return c.s.b.CSISnapshots.ListSnapshots(c.ctx, controller, s, c.opts.nextToken, limit)
 	}
@@ -285,18 +285,19 @@ func deleteCSISnapshot(c *call) (*api.WriteResponse, error) {
 		return nil, err
 	}
 
-	tasks, missing := []*state.CSIPluginTask{controller}, ""
-	if source == nil { // a task that does not have the snapshot reports success
-		tasks, missing = csiapi.ControllersByTopology(c.csiPlugins(snap)[s.PluginID])
-	}
-	if missing != "" {
-		return nil, api.NewError(api.CodeConflict, "see "+suggest.Inline("plugin status", "", s.PluginID),
-			"plugin %s has no healthy task in the topology %.200s, where the snapshot may be", s.PluginID, missing)
+	tasks, v := []*state.CSIPluginTask{controller}, cmp.Or(source, &state.Volume{CSI: &state.CSIVolume{}}).CSI
+	var incomplete error
+	if len(v.Topologies) == 0 { // a task that does not have the snapshot reports success
+		p := c.csiPlugins(snap)[s.PluginID]
+		tasks, incomplete = csiapi.ControllersByScope(p), snap.CheckCSIDeletion(p, v.CreatedOn)
 	}
 	for _, t := range tasks {
 		if err := c.s.b.CSISnapshots.DeleteSnapshot(c.ctx, t, s); err != nil {
 			return nil, err
 		}
+	}
+	if incomplete != nil {
+		return nil, api.NewError(api.CodeConflict, "then delete it again", "snapshot %.200s: %s", s.ID, incomplete)
 	}
 
 	if source == nil {

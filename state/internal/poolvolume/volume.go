@@ -45,10 +45,9 @@ type PoolVolume struct {
 	LastMove     *PoolMove     `json:",omitempty"` // completed, failed or canceled
 	LastFailover *PoolFailover `json:",omitempty"`
 
-	// ImageFound suspends the creation, because a node has an image of the same name from another cluster. EmptyAllowed
-	// is set if a user has declined that image. From level 5 on.
-	ImageFound   bool `json:",omitempty"`
-	EmptyAllowed bool `json:",omitempty"`
+	// ImageFound suspends the creation, because a node has an image of the same name from another cluster.
+	// From level 5 on.
+	ImageFound bool `json:",omitempty"`
 	// Adopted is set if the volume was made from an orphaned image. From level 5 on.
 	Adopted bool `json:",omitempty"`
 }

@@ -13,6 +13,9 @@ import (
 // Dialer returns a client for the controller that a task runs.
 type Dialer func(t *state.CSIPluginTask) csi.Controller
 
+// createdOnLevel is the feature level of state.CSIVolume.CreatedOn.
+const createdOnLevel = 5
+
 var errControllerLost = errors.New("the controller has become unavailable")
 
 // perform makes a call and commits its result.
@@ -115,6 +118,10 @@ func (l *loop) callForVolume(ctx context.Context, snap *state.Snapshot, c csivol
 	case err != nil:
 	case c.Step == state.CSIStepCreate:
 		err = create(ctx, controller, v, row, &result)
+		mayBeLocal := snap.CSIPlugins()[row.CSI.PluginID].ControllerScope(c.Controller) != ""
+		if mayBeLocal && len(result.Topologies) == 0 && snap.Level() >= createdOnLevel {
+			result.CreatedOn = c.Controller.HostID
+		}
 	case c.Step == state.CSIStepValidate:
 		err = controller.ValidateVolume(ctx, v, row.AccessModes)
 	case c.Step == state.CSIStepExpand:
@@ -122,10 +129,7 @@ func (l *loop) callForVolume(ctx context.Context, snap *state.Snapshot, c csivol
 		grown, err = controller.ExpandVolume(ctx, v, row.AccessModes[0], row.CapacityMinMB<<20, row.CapacityMaxMB<<20)
 		result.Capacity, result.NodeExpansion = grown.Bytes, grown.NodeRequired
 	default:
-		err = controller.DeleteVolume(ctx, v)
-		if err == nil && len(row.CSI.Topologies) == 0 {
-			err = l.deleteElsewhere(ctx, snap.CSIPlugins()[row.CSI.PluginID], c.Controller, v)
-		}
+		err = l.deleteVolume(ctx, snap, c, v)
 	}
 	if err != nil { // what is not found is the volume, or the source of a new one
 		result.Problem, result.Final = err.Error(), csi.Permanent(err) || csi.NotFound(err)
@@ -141,27 +145,32 @@ func (l *loop) callForVolume(ctx context.Context, snap *state.Snapshot, c csivol
 	return result
 }
 
-// deleteElsewhere repeats the deletion of a volume without a topology in the other topologies of a plugin. A plugin for
-// local disks reports success on a node that does not have the volume.
+// deleteVolume deletes a volume. Without a topology, it fails unless it reaches every node that may have the volume.
+func (l *loop) deleteVolume(ctx context.Context, snap *state.Snapshot, c csivolumes.Call, v csi.Volume) error {
+	if err := l.Dial(c.Controller).DeleteVolume(ctx, v); err != nil || len(c.Volume.CSI.Topologies) > 0 {
+		return err
+	}
+
+	p := snap.CSIPlugins()[c.Volume.CSI.PluginID]
+	if err := l.deleteElsewhere(ctx, p, c.Controller, v); err != nil {
+		return err
+	}
+	if err := snap.CheckCSIDeletion(p, c.Volume.CSI.CreatedOn); err != nil {
+		return fmt.Errorf("%w; to stop waiting, deregister the volume", err)
+	}
+	return nil
+}
+
+// deleteElsewhere repeats a deletion in the other scopes of a plugin. A plugin for local disks reports success on a
+// node that does not have the volume.
 func (l *loop) deleteElsewhere(ctx context.Context, p *state.CSIPlugin, done *state.CSIPluginTask, v csi.Volume) error {
-	topologyOf := func(t *state.CSIPluginTask) string {
-		return state.CSITopology{Segments: p.ControllerTopology(t)}.String()
-	}
-
-	deleted := map[string]bool{topologyOf(done): true}
+	deleted := map[string]bool{p.ControllerScope(done): true}
 	for i := range p.Controllers {
-		if t := &p.Controllers[i]; t.Healthy && !deleted[topologyOf(t)] {
+		if t := &p.Controllers[i]; t.Healthy && !deleted[p.ControllerScope(t)] {
 			if err := l.Dial(t).DeleteVolume(ctx, v); err != nil {
-				return err
+				return fmt.Errorf("node %s: %w", t.HostName, err)
 			}
-			deleted[topologyOf(t)] = true
-		}
-	}
-
-	for i := range p.Controllers {
-		if t := &p.Controllers[i]; topologyOf(t) != "" && !deleted[topologyOf(t)] {
-			return fmt.Errorf("the volume has no topology and may be on node %s, whose plugin task is unhealthy; "+
-				"repair that task, or deregister the volume", t.HostName)
+			deleted[p.ControllerScope(t)] = true
 		}
 	}
 	return nil

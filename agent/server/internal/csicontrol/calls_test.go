@@ -41,7 +41,7 @@ func TestDeletionReachesEachTopologyOnce(t *testing.T) {
 
 		called = nil
 		err := l.deleteElsewhere(t.Context(), p, &p.Controllers[0], csi.Volume{ID: "v"})
-		if strings.Join(called, " ") != want || (err != nil) != (unhealthy == "c1") {
+		if strings.Join(called, " ") != want || err != nil {
 			t.Errorf("with %q unhealthy: called %v, want %s; error: %v", unhealthy, called, want, err)
 		}
 	}

@@ -240,3 +240,15 @@ func TestFailedDiskDoesNotHideNewerData(t *testing.T) {
 	w.want("pg:a+b(behind)")
 	w.refused(state.FailoverVolume{Name: "pg", Time: w.now}, "node b cannot read its copy")
 }
+
+func TestReplicaBeyondMaxLossWarnsBeforeItLags(t *testing.T) {
+	w := newWorld(t, "a", "b")
+	w.run("db", strings.ReplaceAll(singleton, "replicas", `max_loss = "30s";replicas`))
+	for want := range 2 {
+		w.now += int64(20 * time.Second)
+		w.report(w.nodes["b"])
+		if got := w.tracker.LossWarnings(w.snap(), func(string) bool { return true }); len(got) != want {
+			t.Errorf("got %v, want %d warnings", got, want)
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/suggest"
@@ -62,15 +63,15 @@ func presentKey(snap *state.Snapshot, s *api.PoolVolumeStatus) string {
 	return s.Key
 }
 
-// HiddenImages returns a warning for each volume that jobs can use although an orphan has its name. That happens if the
-// orphan's node joins after the volume was created.
+// HiddenImages returns a warning for each volume that jobs can use although an orphan has its name. It omits those
+// that NameConflicts reports.
 func HiddenImages(snap *state.Snapshot, orphans []api.OrphanedImage) (warnings []state.Problem) {
 	seen := map[string]bool{}
 	for _, o := range orphans {
 		key := snap.VolumeKey(o.Namespace, o.Name, true)
-		v := snap.Volume(key)
-		declined := v != nil && v.Pool != nil && v.Pool.EmptyAllowed
-		if seen[key] || declined || !snap.VolumeExists(key) || snap.AwaitsData(key) {
+		owner := snap.VolumeOwner(key)
+		foreign := owner.ImageDeclined || owner.FoundImage != ""
+		if seen[key] || foreign || !snap.VolumeExists(key) || snap.AwaitsData(key) {
 			continue
 		}
 
@@ -88,6 +89,59 @@ func HiddenImages(snap *state.Snapshot, orphans []api.OrphanedImage) (warnings [
 		})
 	}
 	return warnings
+}
+
+// NameConflicts returns a problem for each visible volume that was created before a node reported another cluster's
+// image of its name, until a user chooses between them.
+func NameConflicts(snap *state.Snapshot, orphans []api.OrphanedImage, visible func(string) bool) (all []state.Problem) {
+	for o := range snap.VolumeOwners() {
+		namespace := o.Namespaces()[0]
+		if o.FoundImage == "" || !visible(namespace) || snap.AwaitsData(o.Key) {
+			continue
+		}
+
+		p := state.Problem{
+			Kind: state.ProblemVolume, Subject: state.Subject{Type: "volume", Namespace: namespace, ID: o.Name,
+				Name: o.Name},
+			What: "volume was created without its data from an earlier installation",
+			Why:  "To use that data, start the node that has it.",
+			Suggestions: []state.Suggested{{Text: "Keep using the new data, and delete nothing",
+				Command: suggest.Command("volume allow-empty", namespace, o.Name)}},
+		}
+		found := func(image api.OrphanedImage) bool { return image.ID == o.FoundImage && image.Namespace == namespace }
+		if i := slices.IndexFunc(orphans, found); i >= 0 {
+			p.Why = fmt.Sprintf("Node %s has that data. Choose which data its jobs use.", orphans[i].NodeName)
+			if !orphans[i].Primary {
+				p.Why += " That node has only a replica, which may lack the latest writes."
+			}
+			p.Suggestions = append(p.Suggestions, suggestAdoption(snap, o, &orphans[i]))
+		}
+		all = append(all, p)
+	}
+	return all
+}
+
+// suggestAdoption returns the commands that replace a volume with an image.
+func suggestAdoption(snap *state.Snapshot, o *state.VolumeOwner, image *api.OrphanedImage) state.Suggested {
+	command := func(verb, arg string) string { return suggest.Command(verb, image.Namespace, arg) }
+	adopt := fmt.Sprintf("volume adopt --id %.8s --node %s", image.ID, suggest.Quote(image.NodeName))
+	if snap.OffersHostVolume(o.Key) { // it cannot be deleted
+		return state.Suggested{Text: "Make the earlier data a separate volume",
+			Command: command(adopt+" --as "+suggest.Quote("old-"+o.Name), o.Name)}
+	}
+
+	users := snap.VolumeUsersOn(o.Key, o.Nodes...)
+	if v := snap.Volume(o.Key); v != nil {
+		users = append(users, snap.VolumeUsers(v)...)
+	}
+	steps := []string{command("volume delete", o.Name), command(adopt, o.Name)}
+	for _, a := range users {
+		stop := command("job stop", a.JobID)
+		if a.Namespace == image.Namespace && a.IsToRun() && !slices.Contains(steps, stop) {
+			steps = slices.Concat([]string{stop}, steps, []string{command("job start", a.JobID)})
+		}
+	}
+	return state.Suggested{Text: "Delete the new data, and use the earlier data", Command: strings.Join(steps, " && ")}
 }
 
 // resolveName gives a report the key of the new volume that would hide its image. A name outside the default namespace

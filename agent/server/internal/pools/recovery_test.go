@@ -36,12 +36,13 @@ func TestOrphanWithTheNameOfAVolume(t *testing.T) {
 	w := newWorld(t, "a", "b")
 	w.run("db", singleton)
 	w.reportOrphan("a", 1)
-	w.contains(fmt.Sprint(pools.HiddenImages(w.snap(), w.tracker.Orphans(w.snap()))), "volume adopt --as old-pg pg")
+	w.contains(w.conflicts(), "drover volume allow-empty pg", "drover job stop db && drover volume delete pg && "+
+		"drover volume adopt --id old --node a pg && drover job start db")
 
 	w.adopt("old-pg", "a", 1000) // more than is free
 	w.reportOrphan("a", 1)
 	w.reportOrphan("b", 1)
-	if left := w.tracker.Orphans(w.snap()); len(left) > 0 {
+	if left := w.tracker.Orphans(w.snap()); len(left) > 0 || w.conflicts() != "[]" {
 		t.Errorf("orphans after the adoption: %+v", left)
 	}
 }
@@ -95,4 +96,49 @@ func TestOrphanWhoseNameHasAnotherKey(t *testing.T) {
 	if !w.snap().AwaitsData("pg") {
 		t.Error("the job does not wait")
 	}
+}
+
+func (w *world) conflicts() string {
+	return fmt.Sprint(pools.NameConflicts(w.snap(), w.tracker.Orphans(w.snap()), func(string) bool { return true }))
+}
+
+func TestLateImageIsAProblemUntilDeclined(t *testing.T) {
+	w := newWorld(t, "a")
+	w.run("db", plain)
+	w.join("b")
+	w.reportOrphan("b", 1)
+	w.kill("b")
+	w.elect()
+	w.settle()
+	w.want("pg:a db0@a")
+	w.contains(w.conflicts(), "start the node that has it")
+
+	w.must(state.ResumeVolume{Key: "pg", Time: w.now})
+	w.join("b")
+	w.reportOrphan("b", 1)
+	if got := w.conflicts(); got != "[]" {
+		t.Errorf("problems after the choice: %s", got)
+	}
+}
+
+func TestKnownImageBlocksEveryNewVolume(t *testing.T) {
+	w := newWorld(t, "a", "g")
+	w.reportOrphan("a", 1)
+	directory := state.CreateVolume{Volume: &state.Volume{Name: "pg", Copy: &state.VolumeCopy{NodeID: "a", Dir: "d"}}}
+	w.refused(directory, "drover volume adopt pg")
+
+	j := w.job("db", "")
+	g := &j.TaskGroups[0]
+	g.Tasks[0].Driver = "docker"
+	g.Tasks[0].Config = map[string]any{"image": "db", "volumes": []any{"pg:/data", "p${node.unique.name}:/other"}}
+	w.must(state.RegisterJob{Job: j, Time: w.now})
+	key := state.JobKey{Namespace: "default", ID: "db"}
+	for _, r := range j.VolumeRequests(g) {
+		trouble := w.snap().VolumeTrouble(w.snap().Node("g"), key, "g", 0, &r)
+		w.contains(fmt.Sprint(trouble), "drover volume adopt pg", "drover volume allow-empty pg")
+	}
+
+	w.must(state.ResumeVolume{Key: "pg", Time: w.now})
+	w.reportOrphan("a", 1)
+	w.must(directory)
 }

@@ -2,6 +2,7 @@ package pools
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -21,6 +22,8 @@ const (
 	ageJitter = 250 * time.Millisecond
 	// usagePercent is the change of a volume's usage that is stored.
 	usagePercent = 2
+	// maxLossWarnings limits LossWarnings, which the overview does not truncate.
+	maxLossWarnings = 10
 
 	// Limits of what a node can have stored.
 	maxReports      = 32 // per command
@@ -42,6 +45,7 @@ type Tracker struct {
 
 type nodeReport struct {
 	boot, seq uint64
+	date      int64
 	volumes   map[string]state.PoolReport // by ID
 }
 
@@ -58,7 +62,7 @@ func (t *Tracker) Record(snap *state.Snapshot, req *api.PoolSyncRequest, date in
 	if req.Sent > 0 {
 		date = min(date, req.Sent)
 	}
-	next := &nodeReport{boot: req.Boot, seq: req.Seq, volumes: map[string]state.PoolReport{}}
+	next := &nodeReport{boot: req.Boot, seq: req.Seq, date: date, volumes: map[string]state.PoolReport{}}
 	for i := range req.Volumes {
 		status := req.Volumes[i]
 		status.Key = presentKey(snap, &status)
@@ -221,6 +225,32 @@ func (t *Tracker) Live(v *state.Volume) *state.Volume {
 		}
 	}
 	return &live
+}
+
+// LossWarnings returns a warning for each visible replica that is not lagging yet, but was too old for an automatic
+// failover when it last reported.
+func (t *Tracker) LossWarnings(snap *state.Snapshot, visible func(string) bool) (all []state.Problem) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for v := range snap.PoolVolumes() {
+		for _, m := range v.Pool.Replicas() {
+			n, usable := t.nodes[m.NodeID], snap.CopyState(v, m, snap.LatestTime()) == state.CopyUsable
+			if n == nil || !usable || !visible(v.Namespace) || snap.PrimaryFault(v) != "" {
+				continue
+			}
+
+			asOf, limit := n.volumes[v.Pool.ID].AsOf, v.Pool.Policy.LossLimit()
+			if limit > 0 && asOf != 0 && time.Duration(n.date-asOf) > limit { // 0 asks for manual failovers
+				all = append(all, state.Problem{
+					Kind: state.ProblemVolume, What: "a replica is too old for an automatic failover",
+					Subject: state.Subject{Type: "volume", Namespace: v.Namespace, ID: v.Name, Name: v.Name},
+					Why: fmt.Sprintf("Node %s is behind by more than max_loss, which is %s. Raise that, or lower "+
+						"replication_interval.", snap.Node(m.NodeID).Name, limit),
+				})
+			}
+		}
+	}
+	return all[:min(len(all), maxLossWarnings)]
 }
 
 // Response returns a node's assignments.

@@ -93,22 +93,14 @@ func nodeInfo(t *state.CSIPluginTask) *api.CSINodeInfo {
 	return info
 }
 
-// ControllersByTopology returns a healthy controller for each topology that has one, and a topology without one or "".
-func ControllersByTopology(p *state.CSIPlugin) (tasks []*state.CSIPluginTask, missing string) {
+// ControllersByScope returns a healthy controller for each scope that has one, see state.CSIPlugin.ControllerScope.
+func ControllersByScope(p *state.CSIPlugin) (tasks []*state.CSIPluginTask) {
 	served := map[string]bool{}
 	for i := range p.Controllers {
-		t := &p.Controllers[i]
-		topology := state.CSITopology{Segments: p.ControllerTopology(t)}.String()
-		if t.Healthy && !served[topology] {
+		if t := &p.Controllers[i]; t.Healthy && !served[p.ControllerScope(t)] {
 			tasks = append(tasks, t)
-		}
-		served[topology] = served[topology] || t.Healthy
-	}
-
-	for topology, ok := range served {
-		if !ok && !served[""] {
-			missing = max(missing, topology)
+			served[p.ControllerScope(t)] = true
 		}
 	}
-	return tasks, missing
+	return tasks
 }

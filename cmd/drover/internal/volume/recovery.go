@@ -99,7 +99,7 @@ same name from an earlier installation. This command deletes nothing.`,
 			if _, err := c.AllowEmptyVolume(ctx, args[0], api.WriteOptions{}); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(a.Out, "Jobs may start with an empty volume %q.\n", args[0])
+			_, err := fmt.Fprintf(a.Out, "Jobs may use volume %q without its earlier data.\n", args[0])
 			return err
 		}),
 		ValidArgsFunction: completeVolumes(a),
