@@ -76,7 +76,13 @@ func unsetVariableWarnings(snap *state.Snapshot, job *state.Job) (out []string) 
 		texts = append(texts, g.Meta, g.Networks, g.AllServices())
 		for k := range g.Tasks {
 			t := &g.Tasks[k]
-			texts = append(texts, t.Env, t.Meta, t.Config, t.Artifacts)
+			env := map[string]string{}
+			for name, value := range t.Env {
+				if strings.Contains(name, "${") || strings.Contains(value, "${") {
+					env[name] = value
+				}
+			}
+			texts = append(texts, env, t.Meta, t.Config, t.Artifacts)
 		}
 	}
 	encoded, _ := json.Marshal(texts) // a job is always valid JSON

@@ -72,7 +72,10 @@ func encodeJSON(cmd Command, limit int) ([]byte, error) {
 	if string(body) == unencodable {
 		return nil, fmt.Errorf("encode %s: a value cannot be represented as JSON: %w", info.kind, ErrInvalid)
 	}
-	data := marshal(envelope{Kind: info.kind, Level: info.level, Body: body, Actor: actor})
+
+	// The encoder would parse the body again.
+	head, tail, _ := bytes.Cut(marshal(envelope{Kind: info.kind, Level: info.level, Actor: actor}), []byte(":null"))
+	data := bytes.Join([][]byte{head, []byte(":"), body, tail}, nil)
 	if len(data) > limit {
 		return nil, fmt.Errorf("encode %s: %d bytes exceed the maximum of %d: %w", info.kind, len(data), limit,
 			ErrLimit)

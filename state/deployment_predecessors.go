@@ -178,7 +178,7 @@ func traitsOf(g *TaskGroup) (t groupTraits) {
 		return t
 	}
 
-	for _, s := range g.AllServices() {
+	for _, s := range g.sharedServices() {
 		t.services = append(t.services, s.Name)
 		if s.Ingress != nil {
 			t.services = append(t.services, s.Ingress.routeKeys()...)

@@ -126,7 +126,7 @@ func (in *Ingress) routeKeys() (all []string) {
 // routeKeys returns the route keys of all ingress blocks of the job.
 func (j *Job) routeKeys() (all []string) {
 	for i := range j.TaskGroups {
-		for _, s := range j.TaskGroups[i].AllServices() {
+		for _, s := range j.TaskGroups[i].sharedServices() {
 			if s.Ingress != nil {
 				all = append(all, s.Ingress.routeKeys()...)
 			}

@@ -59,7 +59,7 @@ func (j *Job) routeCount() (n int) {
 		return 0
 	}
 	for i := range j.TaskGroups {
-		for _, def := range j.TaskGroups[i].AllServices() {
+		for _, def := range j.TaskGroups[i].sharedServices() {
 			if def.Ingress != nil {
 				n += max(1, len(def.Ingress.Hosts))
 			}

@@ -239,7 +239,7 @@ func (v validation) namespaceIngress(in *NamespaceIngress) {
 func (j *Job) routedServices() map[string]bool {
 	names := map[string]bool{anyPlaceholder: j.interpolatesNames()}
 	for i := range j.TaskGroups {
-		for _, def := range j.TaskGroups[i].AllServices() {
+		for _, def := range j.TaskGroups[i].sharedServices() {
 			if def.Ingress != nil || len(def.Tags) > 0 || len(def.CanaryTags) > 0 {
 				names[def.Name] = true
 			}

@@ -118,7 +118,7 @@ func (w wantedNames) addAllocs(s *Snapshot, allocs []*Alloc) {
 // eachService visits the job's services. Their names are interpolated as far as the job determines them.
 func (j *Job) eachService(visit func(*TaskGroup, *Service)) {
 	for i := range j.TaskGroups {
-		for _, def := range j.TaskGroups[i].AllServices() {
+		for _, def := range j.TaskGroups[i].sharedServices() {
 			if isInterpolated(def.Name) {
 				def.Name = interpolate(def.Name, j.ServiceVariables(&j.TaskGroups[i], def.TaskName, nil, nil))
 			}

@@ -408,7 +408,7 @@ func (j *Job) SleepObstacle(g *TaskGroup) string {
 	if c := g.Callers(j.Namespace); c != nil && !c.Outside {
 		return "network.allow_from does not allow ingress traffic"
 	}
-	for _, def := range g.AllServices() {
+	for _, def := range g.sharedServices() {
 		tags := j.interpolateTags(g, &def, def.Tags)
 		routed := def.Ingress != nil ||
 			slices.ContainsFunc(tags, func(tag string) bool { return strings.Contains(tag, ".routers.") })

@@ -85,6 +85,10 @@ func (c tagContext) routes(service string, tags []string) (routes []serviceRoute
 
 // parsers returns a parser for the tags of each prefix that enables the service, and then one for each Fabio tag.
 func (c tagContext) parsers(service string, tags []string) (all []*tagParser) {
+	if len(tags) == 0 {
+		return nil
+	}
+
 	for _, set := range c.config.Split(tags) {
 		if t := readTags(service, set.Tags); t != nil {
 			t.tagContext, t.set = c, set

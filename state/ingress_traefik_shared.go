@@ -39,7 +39,7 @@ func (s *Snapshot) Lends(k JobKey) []string {
 func (j *Job) middlewareTags(config *IngressConfig, interpolated func(*Service) []string) (out []string) {
 	seen := map[string]bool{}
 	for i := range j.TaskGroups {
-		for _, def := range j.TaskGroups[i].AllServices() {
+		for _, def := range j.TaskGroups[i].sharedServices() {
 			if len(out) > maxMiddlewareTags {
 				return out // stop between services, so that no middleware is incomplete
 			}

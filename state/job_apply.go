@@ -263,12 +263,13 @@ func (t *tx) registerVersion(old, spec *Job, scales bool) RegisterJobResult {
 	}
 	t.putJob(&j)
 	t.ensureNamespace(j.Namespace)
-	version := &j
-	if j.Scaled != nil {
-		version = new(j)
+	if j.Scaled == nil {
+		t.next.versions.putFrom(t, t.next.jobs, &j)
+	} else {
+		version := j
 		version.TaskGroups, version.Scaled = declared, nil
+		t.next.versions.put(t, &version)
 	}
-	t.next.versions.put(t, version)
 	t.registerServices(&j)
 	t.claimDefaultVolumes(&j)
 	if old != nil && !old.Stop && !scales {

@@ -27,7 +27,7 @@ type GroupCheck struct {
 // Checks returns the checks of all services of the group, in the order of the job file.
 func (g *TaskGroup) Checks() []GroupCheck {
 	var out []GroupCheck
-	for _, s := range g.AllServices() {
+	for _, s := range g.sharedServices() {
 		for i := range s.Checks {
 			c := GroupCheck{ServiceCheck: &s.Checks[i], Service: s.Name}
 			c.Port = cmp.Or(c.PortLabel, s.PortLabel)

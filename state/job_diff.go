@@ -332,6 +332,8 @@ func formatValue(v any) string {
 		return v
 	case json.Number:
 		return v.String()
+	case bool:
+		return strconv.FormatBool(v)
 	}
 	return string(marshal(v))
 }

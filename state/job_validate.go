@@ -111,20 +111,26 @@ func (v validation) atMost(field string, n, limit int) {
 
 // pairs checks the total size, keys and values of a string map such as env or meta.
 func (v validation) pairs(field string, m map[string]string, limit int) {
+	isKey := func(k string) bool { return k != "" && !strings.ContainsAny(k, "=\x00") }
 	size := 0
+	var invalid []string
 	for k, s := range m {
 		size += len(k) + len(s)
+		if !isKey(k) || strings.Contains(s, "\x00") {
+			invalid = append(invalid, k)
+		}
 	}
 	if size > limit {
 		v.errorf(field, "must be at most %d bytes in total, got %d", limit, size)
-		return // do not check thousands of keys individually
+		return // do not report thousands of keys individually
 	}
-	for _, k := range sortedKeys(m) {
-		switch {
-		case k == "" || strings.ContainsAny(k, "=\x00"):
-			v.errorf(field, "%q is not a valid key", k)
-		case strings.Contains(m[k], "\x00"):
+
+	slices.Sort(invalid)
+	for _, k := range invalid {
+		if isKey(k) {
 			v.errorf(field+"."+k, "must not contain a NUL byte")
+		} else {
+			v.errorf(field, "%q is not a valid key", k)
 		}
 	}
 }

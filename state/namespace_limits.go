@@ -258,7 +258,7 @@ func (n *Namespace) networkViolations(g *TaskGroup) (violations []string) {
 			violations = append(violations, fmt.Sprintf("static port %d of group %q", p.Value, g.Name))
 		}
 	}
-	for _, s := range g.AllServices() {
+	for _, s := range g.sharedServices() {
 		if s.Ingress != nil && s.Ingress.Port != 0 && !n.allowsIngressPort(s.Ingress.Port) {
 			violations = append(violations, fmt.Sprintf("ingress port %d of service %q", s.Ingress.Port, s.Name))
 		}

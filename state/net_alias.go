@@ -82,7 +82,7 @@ func (j *Job) aliasesOf(service string) (out [][]string) {
 		return nil
 	}
 	for i := range j.TaskGroups {
-		for _, s := range j.TaskGroups[i].AllServices() {
+		for _, s := range j.TaskGroups[i].sharedServices() {
 			if s.Name == service && len(s.Aliases) > 0 {
 				out = append(out, s.Aliases)
 			}

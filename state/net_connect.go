@@ -44,7 +44,7 @@ func (u *Upstream) Address() string { return cmp.Or(u.LocalBindAddress, "127.0.0
 
 // Upstreams returns the upstreams of all services of the group.
 func (g *TaskGroup) Upstreams() (out []Upstream) {
-	for _, s := range g.AllServices() {
+	for _, s := range g.sharedServices() {
 		out = append(out, s.upstreams()...)
 	}
 	return out

@@ -161,6 +161,16 @@ const (
 	maxThreshold   = 1000
 )
 
+// sharedServices is like AllServices, but avoids the copy if it can. The result must not be modified.
+func (g *TaskGroup) sharedServices() []Service {
+	for i := range g.Tasks {
+		if len(g.Tasks[i].Services) > 0 {
+			return g.AllServices()
+		}
+	}
+	return g.Services
+}
+
 // AllServices returns the services of a group and its tasks. TaskName is set for task services, and may be "" for group
 // services.
 func (g *TaskGroup) AllServices() []Service {

@@ -66,7 +66,7 @@ func (s *Snapshot) ServiceNamesIndex() uint64 { return changedAt[ServiceName](s)
 // serviceNames returns the sorted names of a job's services, except interpolated ones.
 func (j *Job) serviceNames() (names []string) {
 	for i := range j.TaskGroups {
-		for _, s := range j.TaskGroups[i].AllServices() {
+		for _, s := range j.TaskGroups[i].sharedServices() {
 			if !strings.Contains(s.Name, "${") {
 				names = append(names, s.Name)
 			}
@@ -229,7 +229,7 @@ func (s *Snapshot) interpolatedOffers(k JobKey) iter.Seq[Offer] {
 			if a.TerminalClient() || !g.interpolatesNames() {
 				continue
 			}
-			for _, def := range g.AllServices() {
+			for _, def := range g.sharedServices() {
 				o := Offer{Alloc: a, Group: g, Service: &def, written: def.Name}
 				s.interpolateOffer(&o)
 				if isInterpolated(o.written) && !yield(o) {

@@ -144,8 +144,16 @@ func (t *table[R]) changed(x *tx, key string) {
 }
 
 // insert stores a row without setting its indexes or recording a change.
-func (t *table[R]) insert(row *R) {
-	hash := t.hashOf(row)
+func (t *table[R]) insert(row *R) { t.insertHashed(row, t.hashOf(row)) }
+
+// putFrom is like put for a row that was just put into a table with the same hash function.
+func (t *table[R]) putFrom(x *tx, from *table[R], row *R) {
+	stored, _ := from.rows.Get(from.key(row))
+	t.insertHashed(row, stored.hash)
+	t.changed(x, t.key(row))
+}
+
+func (t *table[R]) insertHashed(row *R, hash uint64) {
 	old, _ := t.rows.Set(t.key(row), entry[R]{row: row, hash: hash})
 	t.hashes += hash - old.hash
 	if t.byLabel.built() {

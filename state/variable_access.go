@@ -144,17 +144,19 @@ func (j *Job) StaticEnv(g *TaskGroup, t *Task) map[string]string {
 	if len(j.Datacenters) == 1 && !strings.Contains(j.Datacenters[0], "*") {
 		builtin["DC"] = j.Datacenters[0]
 	}
+
+	env := make(map[string]string, 2*(len(builtin)+len(j.Meta)+len(g.Meta)+len(t.Meta))+len(t.Env))
+	for name, value := range builtin {
+		env["NOMAD_"+name], env["DROVER_"+name] = value, value
+	}
 	for _, meta := range []map[string]string{j.Meta, g.Meta, t.Meta} {
 		for key, value := range meta {
-			builtin["META_"+key] = value
+			env["NOMAD_META_"+key], env["DROVER_META_"+key] = value, value
 		}
 	}
-	env := map[string]string{}
-	for name, value := range builtin {
-		if !strings.Contains(value, "${") {
-			env["NOMAD_"+name], env["DROVER_"+name] = value, value
-		}
-	}
+	isDynamic := func(_, value string) bool { return strings.Contains(value, "${") }
+	maps.DeleteFunc(env, isDynamic)
+
 	own := map[string]string{}
 	left := maxEnvBytes // references can repeat a large value thousands of times
 	for _, name := range sortedKeys(t.Env) {
@@ -165,7 +167,7 @@ func (j *Job) StaticEnv(g *TaskGroup, t *Task) map[string]string {
 		})
 	}
 	maps.Copy(env, own)
-	maps.DeleteFunc(env, func(_, value string) bool { return strings.Contains(value, "${") })
+	maps.DeleteFunc(env, isDynamic)
 	return env
 }
 

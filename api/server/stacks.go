@@ -257,7 +257,7 @@ func rejections(snap *state.Snapshot, jobs []*state.Job, stops []state.JobAt, no
 }
 
 // maxInvalidTime limits the time that checkApply spends on invalid jobs, which state.ApplySize cannot count.
-const maxInvalidTime = time.Second
+const maxInvalidTime = 600 * time.Millisecond
 
 // checkApply reports the jobs that would be rejected, and what the cluster lacks for the others.
 func checkApply(c *call, req *applyEnvelope) (*api.ApplyCheckResponse, error) {

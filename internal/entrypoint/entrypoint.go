@@ -39,7 +39,7 @@ type EntryPoint struct {
 
 // Class returns HTTP or HTTPS if name is a customary name for port 80 or 443, and otherwise "".
 func Class(name string) string {
-	switch strings.NewReplacer("-", "", "_", "").Replace(strings.ToLower(name)) {
+	switch strings.ReplaceAll(strings.ReplaceAll(strings.ToLower(name), "-", ""), "_", "") {
 	case "web", "http", "insecure", "webinsecure", "80":
 		return HTTP
 	case "websecure", "https", "secure", "webs", "webtls", "ssl", "tls", "443":

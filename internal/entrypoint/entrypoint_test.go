@@ -11,3 +11,9 @@ func TestLikelyPort(t *testing.T) {
 		}
 	}
 }
+
+func TestClassDoesNotAllocate(t *testing.T) {
+	if allocs := testing.AllocsPerRun(10, func() { Class(HTTPS) }); allocs > 0 {
+		t.Errorf("got %v allocations, want none", allocs)
+	}
+}

@@ -72,6 +72,10 @@ func decode(name, text string) (root any, moreDocuments bool, err error) {
 // libraries compare each key with every other.
 const maxKeys, maxTOMLKeys = 2000, 15_000
 
+// maxTOMLCost limits the comparisons for all TOML files. Each part of a dotted key is compared with the later keys of
+// its file.
+const maxTOMLCost = 400_000_000
+
 // checkKeys rejects large mappings, and repeated keys, for each pair of which the decoder would report an error.
 func checkKeys(n *yaml.Node) error {
 	isMapping, lines := n.Kind == yaml.MappingNode, map[string]int{}

@@ -26,11 +26,13 @@ type parser struct {
 // Parse returns the configuration that the given files define, without a name. files maps paths to texts. Each warning
 // describes a part that is not used.
 func Parse(files map[string]string, include Include) (config *state.TraefikConfig, warnings []string, err error) {
-	total, tomlKeys := 0, 0
+	total, tomlKeys, tomlCost := 0, 0, 0
 	for name, text := range files {
 		total += len(name) + len(text)
 		if strings.EqualFold(path.Ext(name), ".toml") {
-			tomlKeys += strings.Count(text, "=") + strings.Count(text, "[")
+			keys := strings.Count(text, "=") + strings.Count(text, "[")
+			tomlKeys += keys
+			tomlCost += keys * (keys + strings.Count(text, "."))
 		}
 	}
 	switch {
@@ -39,6 +41,8 @@ func Parse(files map[string]string, include Include) (config *state.TraefikConfi
 	case tomlKeys > maxTOMLKeys:
 		return nil, nil, fmt.Errorf("the TOML files have %d keys, tables and lists, the limit is %d", tomlKeys,
 			maxTOMLKeys)
+	case tomlCost > maxTOMLCost:
+		return nil, nil, errors.New("the TOML files have too many dotted keys; split them into smaller files")
 	case total > state.MaxTraefikConfigBytes:
 		return nil, nil, fmt.Errorf("the files have %d bytes, the limit is %d", total, state.MaxTraefikConfigBytes)
 	}

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
 	"math/big"
 	"slices"
@@ -27,6 +26,10 @@ func String(v any) (string, error) {
 		return "", fmt.Errorf("must be a string, not %s", Describe(v))
 	case !Finite(n):
 		return "", errors.New("is a number that is too large to convert to a string")
+	}
+
+	if i, _ := n.Int64(); n.IsInt() && i != 0 && i == int64(int32(i)) { // Text is much slower
+		return strconv.FormatInt(i, 10), nil
 	}
 	return n.Text('f', -1), nil
 }
@@ -151,10 +154,17 @@ func Map(v any) (map[string]string, error) {
 		return nil, fmt.Errorf("must be a map of strings, not %s", Describe(v))
 	}
 	out := make(map[string]string, len(m))
-	for _, k := range slices.Sorted(maps.Keys(m)) {
-		if m[k] == nil {
-			continue
+	var others []string
+	for k, value := range m {
+		if s, ok := value.(string); ok {
+			out[k] = s
+		} else if value != nil {
+			others = append(others, k)
 		}
+	}
+
+	slices.Sort(others) // for a stable error
+	for _, k := range others {
 		s, err := String(m[k])
 		if err != nil {
 			return nil, fmt.Errorf("key %q %w", Truncate(k), err)

@@ -139,3 +139,17 @@ func TestFromHCL(t *testing.T) {
 	check(t, func(any) (any, error) { return FromHCL(v) }, nil, any(map[string]any{"a": []any{"x", true, nil},
 		"b": []any{"y"}}))
 }
+
+func TestStringOfSmallIntegerIsCheap(t *testing.T) {
+	for _, text := range []string{"0", "-0", "1", "-7", "1.5", "2147483648", "100000000000000000000"} {
+		n, _ := new(big.Float).SetPrec(512).SetString(text)
+		if got, err := String(n); got != text {
+			t.Errorf("got %q, %v, want %q", got, err, text)
+		}
+	}
+
+	n := new(big.Float).SetPrec(512).SetInt64(8080)
+	if allocs := testing.AllocsPerRun(10, func() { _, _ = String(n) }); allocs > 4 {
+		t.Errorf("got %v allocations, want at most 4", allocs)
+	}
+}

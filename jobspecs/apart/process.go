@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"os/signal"
 	"strings"
 	"time"
 
@@ -141,6 +140,21 @@ func (o Order) parse(check jobspecs.Check) (a Answer) {
 	return a
 }
 
+// limitCPU kills this process once it has used maxCPU. RLIMIT_CPU counts only whole seconds, and a virtual timer omits
+// the time in the kernel.
+func limitCPU() {
+	used := func() time.Duration {
+		var t unix.Timespec
+		_ = unix.ClockGettime(unix.CLOCK_PROCESS_CPUTIME_ID, &t) // fails only for a bad pointer
+		return time.Duration(t.Nano())
+	}
+
+	for end := used() + maxCPU; used() < end; {
+		time.Sleep(end - used())
+	}
+	_ = unix.Kill(os.Getpid(), unix.SIGKILL) // cannot fail
+}
+
 // confine sets the resource limits of this process.
 func confine() error {
 	time.Sleep(time.Nanosecond) // makes the runtime open the descriptors that its timers need
@@ -148,17 +162,7 @@ func confine() error {
 		return err
 	}
 
-	// RLIMIT_CPU counts only whole seconds.
-	expired := make(chan os.Signal, 1)
-	signal.Notify(expired, unix.SIGVTALRM)
-	go func() { // ends with the process
-		<-expired
-		_ = unix.Kill(os.Getpid(), unix.SIGKILL) // cannot fail
-	}()
-	timer := unix.MakeItimerval(0, maxCPU)
-	if _, err := unix.Setitimer(unix.ItimerVirtual, timer); err != nil {
-		return fmt.Errorf("limit the CPU time: %w", err)
-	}
+	go limitCPU() // ends with the process
 
 	for resource, limit := range map[int]uint64{
 		unix.RLIMIT_NOFILE: 0, unix.RLIMIT_FSIZE: 0, unix.RLIMIT_CORE: 0,

@@ -3,7 +3,6 @@ package jobcheck
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -129,9 +128,20 @@ func (f *findings) checkSecrets() {
 // shellVariable matches a shell-style reference to an environment variable.
 var shellVariable = regexp.MustCompile(`(?:^|[^$])\$\{([A-Z_][A-Z0-9_]*)\}`)
 
+// keysWith returns the sorted keys whose values contain one of parts.
+func keysWith(m map[string]string, parts ...string) (keys []string) {
+	for key, value := range m {
+		if slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(value, part) }) {
+			keys = append(keys, key)
+		}
+	}
+	slices.Sort(keys)
+	return keys
+}
+
 // checkEnvironment warns about references to other environment variables, which are not expanded for a container.
 func (f *findings) checkEnvironment() {
-	for _, name := range slices.Sorted(maps.Keys(f.task.Env)) {
+	for _, name := range keysWith(f.task.Env, "${") {
 		for _, m := range shellVariable.FindAllStringSubmatch(f.task.Env[name], -1) {
 			if other := m[1]; !strings.HasPrefix(other, "NOMAD_") && !strings.HasPrefix(other, "DROVER_") {
 				f.warn("env."+name, "${%s} is not expanded; to use a variable from your shell, write env(%q)",

@@ -242,9 +242,7 @@ func (c variableCheck) checkTask(t *state.Task) {
 	check("meta", leftAsText, t.Meta)
 	check("user", failsTask, t.User)
 
-	env := maps.Clone(t.Env)
-	maps.DeleteFunc(env, func(_, v string) bool { return !strings.Contains(v, "${") && !strings.Contains(v, "172.") })
-	for _, name := range slices.Sorted(maps.Keys(env)) {
+	for _, name := range keysWith(t.Env, "${", "172.") {
 		check("env."+name, leftAsText, t.Env[name])
 		c.bridgeAddressIn("env."+name, t.Env[name])
 	}
