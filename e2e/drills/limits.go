@@ -26,6 +26,9 @@ import (
 // maxRequestCPU is the CPU time that the server may spend on one request.
 const maxRequestCPU = 2 * time.Second
 
+// The additional CPU time for what an image import stores. containerd hashes, writes and commits each file.
+const cpuPerMegabyte, cpuPerFile = 15 * time.Millisecond, 12 * time.Millisecond
+
 // teamNamespace holds the stacks, so that they pass through the checks of a restricted namespace.
 const teamNamespace = "team"
 
@@ -53,9 +56,23 @@ type input struct {
 	status int  // of the response; 0 allows success and every refusal
 	copies int  // sent at the same time; 0 means 1
 	nomad  bool // sent as Nomad's client does
+
+	files, megabytes int // that an image import stores
 }
 
-// sendInputs sends the inputs of every write route while another client writes. It returns the highest CPU time.
+// checkStoring prints the bound of an input that stores files, and returns an error if cpu exceeds it.
+func (r *rig) checkStoring(in input, cpu time.Duration) error {
+	bound := maxRequestCPU + time.Duration(in.megabytes)*cpuPerMegabyte + time.Duration(in.files)*cpuPerFile
+	r.progress("         its bound is %s: %s + %d MB × %s + %d files × %s", bound, maxRequestCPU,
+		in.megabytes, cpuPerMegabyte, in.files, cpuPerFile)
+	if cpu > bound {
+		return fmt.Errorf("took %s of CPU time, want ≤ %s", cpu, bound)
+	}
+	return nil
+}
+
+// sendInputs sends the inputs of every write route while another client writes. It returns the highest CPU time of
+// those that store no image files.
 func sendInputs(ctx context.Context, r *rig, _ int) (slowest time.Duration, err error) {
 	only, err := regexp.Compile(os.Getenv("INPUTS"))
 	if err != nil {
@@ -92,7 +109,11 @@ func sendInputs(ctx context.Context, r *rig, _ int) (slowest time.Duration, err 
 
 			status, cpu, err := c.measure(ctx, &rt, in)
 			r.progress("%5.2f s  %d  %s", cpu.Seconds(), status, name)
-			slowest = max(slowest, cpu)
+			if in.files > 0 {
+				err = errors.Join(err, r.checkStoring(in, cpu))
+			} else {
+				slowest = max(slowest, cpu)
+			}
 			if err != nil {
 				failures = append(failures, fmt.Errorf("%s: %w", name, err))
 			}

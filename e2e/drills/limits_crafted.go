@@ -21,6 +21,7 @@ func craftedInputs(route string) []input {
 	}
 	lines := func(n int, line string) string { return strings.ReplaceAll(repeat(n, line), "\n,", "\n") }
 	numbers := func(n int) string { return "[" + repeat(n, "1") + "]" }
+	large := tar.Header{Size: 100_000_000}
 
 	switch route {
 	case "job.register", "job.plan":
@@ -35,6 +36,7 @@ func craftedInputs(route string) []input {
 		return []input{
 			file("tokens", "JobHCL", `job "a" { datacenters = `+numbers(500_000)+" }"),
 			file("list", "JobHCL", `job "a" { datacenters = `+numbers(wide)+" }"),
+			file("fractions", "JobHCL", `job "a" { datacenters = [`+repeat(50_000, "0.5")+"] }"),
 			file("blocks", "JobHCL", "job \"a\" {\n"+lines(20_000, "task \"t#\" {}\n")+"}"),
 			file("loops", "JobHCL", "locals { a = "+strings.Repeat("[for i in range(1000) : ", 3)+"i]]] }"),
 		}
@@ -49,28 +51,41 @@ func craftedInputs(route string) []input {
 				repeat(1000, `{"Path":"p#","Capabilities":["read"]}`)+"]}") + "]}")},
 		}
 	case "ingress.config.put":
+		tables := func(prefix string, n int) string { return lines(n, "[http.middlewares."+prefix+"#.compress]\n") }
+		dotted := func(n int) map[string]string {
+			return map[string]string{"a.toml": lines(n, "a#"+strings.Repeat(".a", 43)+"=1\n")}
+		}
 		return []input{
 			file("YAML list", "Files", map[string]string{"a.yml": "a: " + numbers(500_000)}),
 			file("YAML keys", "Files", map[string]string{"a.yml": lines(wide, "a#: 1\n")}),
-			file("TOML tables", "Files",
-				map[string]string{"a.toml": lines(15_000, "[http.middlewares.m#.compress]\n")}),
+			file("TOML tables", "Files", map[string]string{"a.toml": tables("a", 10_000)}),
+			file("TOML files", "Files", map[string]string{"a.toml": tables("a", 7000), "b.toml": tables("b", 7000)}),
+			file("too many TOML tables", "Files", map[string]string{"a.toml": tables("a", 15_000)}),
+			file("TOML dots", "Files", dotted(3000)),
+			file("too many TOML dots", "Files", dotted(10_000)),
 		}
-	case "volume.import", "image.import":
-		long := strings.Repeat("a", 1_000_000)
-		status := map[string]int{"volume.import": http.StatusOK, "image.import": http.StatusBadRequest}[route]
-		large := tar.Header{Size: 100_000_000}
-		if route == "image.import" { // decompressed and skipped; storing a layer takes time in proportion to its size
-			large.Typeflag = tar.TypeCont
-		}
-		return []input{
-			{name: "long links", copies: 8,
-				body: archiveOf(400, tar.Header{Typeflag: tar.TypeSymlink, Linkname: long})},
-			{name: "long headers", status: http.StatusBadRequest,
-				body: archiveOf(400, tar.Header{Typeflag: tar.TypeDir, Uname: long})},
-			{name: "full window", status: status, body: archiveOf(4, large)},
-		}
+	case "volume.import":
+		return archiveInputs(input{name: "full window", status: http.StatusOK, body: archiveOf(4, large)})
+	case "image.import": // refused at their end, where the manifest would be
+		const refused = http.StatusBadRequest
+		skipped := tar.Header{Typeflag: tar.TypeCont, Size: large.Size}
+		return archiveInputs(
+			input{name: "full window, skipped", status: refused, body: archiveOf(4, skipped)},
+			input{name: "full window, stored", status: refused, body: archiveOf(4, large), files: 4, megabytes: 400},
+			input{name: "many files", status: refused, body: archiveOf(500, tar.Header{Size: 1}), files: 500},
+		)
 	}
 	return nil
+}
+
+// archiveInputs returns the inputs of every import, followed by more.
+func archiveInputs(more ...input) []input {
+	long := strings.Repeat("a", 1_000_000)
+	return append([]input{
+		{name: "long links", copies: 8, body: archiveOf(400, tar.Header{Typeflag: tar.TypeSymlink, Linkname: long})},
+		{name: "long headers", status: http.StatusBadRequest,
+			body: archiveOf(400, tar.Header{Typeflag: tar.TypeDir, Uname: long})},
+	}, more...)
 }
 
 // archiveOf returns an archive of n entries, compressed with the largest window that an import accepts.
