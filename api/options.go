@@ -99,6 +99,9 @@ func (r AgentRef) query(q url.Values) url.Values {
 type WriteResponse struct {
 	Index     uint64 // Raft index at which the write was committed
 	RequestID string
+
+	// Unconfirmed names the nodes on which a deleted CSI volume or snapshot may remain.
+	Unconfirmed string `json:",omitempty"`
 }
 
 // NewRequestID returns a random ID that lets the cluster deduplicate a retried write.

@@ -655,3 +655,33 @@ func TestCSIDeletionWithoutATopologyAwaitsTheCreator(t *testing.T) {
 		c.waitGone("pg")
 	})
 }
+
+func TestCSIDeletionNamesANodeThatStoppedThePlugin(t *testing.T) {
+	tier.Slow(t, "runs three servers")
+	withStorage(t, Options{Servers: 3}, true, nil, func(t *testing.T, c storageCluster) {
+		ctx, w := t.Context(), api.WriteOptions{}
+		spec := volumeSpec("pg", oneWriter)
+		spec.ExternalID = c.create(spec).CSI.ExternalID
+		c.must(c.via.API.DeregisterCSIVolume(ctx, "pg", false, w))
+		c.waitGone("pg")
+		c.must(c.via.API.RegisterCSIVolume(ctx, spec, w))
+		c.waitFor("", "pg", api.VolumeReady)
+		taken, err := c.via.API.CreateCSISnapshot(ctx, api.CSISnapshot{SourceVolumeID: "pg"}, w)
+		c.must(nil, err)
+
+		c.deploy(onNode(storagePlugin("nodes", state.CSIPluginMonolith, nil), c.via))
+		time.Sleep(time.Minute)
+
+		want := fmt.Sprintf("storage of %s; plugin disk has no healthy controller on %s, %s,", c.via.Name,
+			c.Nodes[0].Name, c.Nodes[1].Name)
+		check := func(done *api.WriteResponse, err error) {
+			t.Helper()
+			if err != nil || !strings.Contains(done.Unconfirmed, want) {
+				t.Errorf("got %+v, %v; want %q", done, err, want)
+			}
+		}
+		check(c.via.API.DeleteCSISnapshot(ctx, taken.Snapshots[0], w))
+		check(c.via.API.DeleteCSIVolume(ctx, "pg", nil, w))
+		c.waitGone("pg")
+	})
+}

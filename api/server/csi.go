@@ -385,6 +385,7 @@ func deleteCSIVolume(c *call) (*api.WriteResponse, error) {
 	}
 	done, err := c.commit(cmd)
 	if err == nil {
+		done.Unconfirmed = csiapi.UnconfirmedVolume(snap, v)
 		_, err = c.awaitPlugin(v.Key(), detach)
 	}
 	return done, err

@@ -286,9 +286,9 @@ func deleteCSISnapshot(c *call) (*api.WriteResponse, error) {
 	}
 
 	tasks, v := []*state.CSIPluginTask{controller}, cmp.Or(source, &state.Volume{CSI: &state.CSIVolume{}}).CSI
+	p := c.csiPlugins(snap)[s.PluginID]
 	var incomplete error
 	if len(v.Topologies) == 0 { // a task that does not have the snapshot reports success
-		p := c.csiPlugins(snap)[s.PluginID]
 		tasks, incomplete = csiapi.ControllersByScope(p), snap.CheckCSIDeletion(p, v.CreatedOn)
 	}
 	for _, t := range tasks {
@@ -302,8 +302,13 @@ func deleteCSISnapshot(c *call) (*api.WriteResponse, error) {
 
 	if source == nil {
 		c.audit("snapshot "+s.ID, nil)
-		return &api.WriteResponse{Index: snap.Index()}, nil
+		return &api.WriteResponse{Index: snap.Index(), Unconfirmed: csiapi.Unconfirmed(snap, p, v)}, nil
 	}
-	return c.commit(state.NoteCSISnapshot{Key: source.Key(), ID: source.CSI.ID, SnapshotID: s.ID, Deleted: true,
+
+	done, err := c.commit(state.NoteCSISnapshot{Key: source.Key(), ID: source.CSI.ID, SnapshotID: s.ID, Deleted: true,
 		Time: c.s.b.Now()})
+	if err == nil {
+		done.Unconfirmed = csiapi.Unconfirmed(snap, p, v)
+	}
+	return done, err
 }

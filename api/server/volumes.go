@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/server/internal/csiapi"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
@@ -341,7 +342,13 @@ func deleteVolume(c *call) (*api.WriteResponse, error) {
 	if e.kind == api.VolumeTypeHost {
 		return nil, errConfiguredVolume(c.id())
 	}
-	return c.commit(state.DeleteVolume{RequestID: c.requestID, Name: e.owner.Key, Force: force, Time: c.s.b.Now()})
+
+	cmd := state.DeleteVolume{RequestID: c.requestID, Name: e.owner.Key, Force: force, Time: c.s.b.Now()}
+	done, err := c.commit(cmd)
+	if err == nil {
+		done.Unconfirmed = csiapi.UnconfirmedVolume(snap, snap.Volume(e.owner.Key))
+	}
+	return done, err
 }
 
 func errNoVolumes() *api.Error {

@@ -208,11 +208,12 @@ func findCSIVolume(ctx context.Context, c *api.Client, name string) *api.VolumeV
 // deleteCSIVolume deletes a volume and waits until the plugin has done so.
 func deleteCSIVolume(ctx context.Context, a *cli.App, c *api.Client, v *api.VolumeView,
 	secrets map[string]string) error {
-	if _, err := c.DeleteCSIVolume(ctx, v.Name, secrets, api.WriteOptions{}); err != nil {
+	done, err := c.DeleteCSIVolume(ctx, v.Name, secrets, api.WriteOptions{})
+	if err != nil {
 		return err
 	}
 	m := &volumeMonitor{App: a, client: c, name: v.Name, namespace: v.Namespace}
-	err := m.until(ctx, func(now *api.VolumeView) (bool, error) {
+	err = m.until(ctx, func(now *api.VolumeView) (bool, error) {
 		switch {
 		case now.CSI == nil || now.CSI.ID != v.CSI.ID:
 			return true, api.ErrNotFound
@@ -225,7 +226,13 @@ func deleteCSIVolume(ctx context.Context, a *cli.App, c *api.Client, v *api.Volu
 		}
 		return false, m.retrying(problem)
 	})
-	if errors.Is(err, api.ErrNotFound) {
+	if !errors.Is(err, api.ErrNotFound) {
+		return err
+	}
+
+	if done.Unconfirmed != "" {
+		_, err = fmt.Fprintf(a.Out, "Removed volume %q from the cluster: %s.\n", v.Name, done.Unconfirmed)
+	} else {
 		_, err = fmt.Fprintf(a.Out, "Deleted volume %q.\n", v.Name)
 	}
 	return err

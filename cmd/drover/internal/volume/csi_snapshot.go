@@ -81,10 +81,16 @@ func snapshotPlugin(ctx context.Context, c *api.Client, arg string) string {
 }
 
 func deleteCSISnapshot(ctx context.Context, a *cli.App, c *api.Client, s api.CSISnapshot) error {
-	if _, err := c.DeleteCSISnapshot(ctx, s, api.WriteOptions{}); err != nil {
+	done, err := c.DeleteCSISnapshot(ctx, s, api.WriteOptions{})
+	if err != nil {
 		return err
 	}
+	if done.Unconfirmed != "" {
+		_, err = fmt.Fprintf(a.Out, "Snapshot %s: %s.\n", s.ID, done.Unconfirmed)
+		return err
+	}
+
 	// A plugin reports success for an ID that it does not know.
-	_, err := fmt.Fprintf(a.Out, "Plugin %s no longer has a snapshot with the ID %s.\n", s.PluginID, s.ID)
+	_, err = fmt.Fprintf(a.Out, "Plugin %s no longer has a snapshot with the ID %s.\n", s.PluginID, s.ID)
 	return err
 }
