@@ -28,7 +28,7 @@ import (
 	apiserver "github.com/drover-io/drover/api/server"
 	"github.com/drover-io/drover/csi"
 	"github.com/drover-io/drover/internal/archive"
-	"github.com/drover-io/drover/internal/condition"
+	"github.com/drover-io/drover/internal/domain/condition"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/network/proxy"
 	"github.com/drover-io/drover/runtime"

@@ -15,7 +15,7 @@ import (
 	"github.com/drover-io/drover/api"
 	apiserver "github.com/drover-io/drover/api/server"
 	"github.com/drover-io/drover/gossip"
-	"github.com/drover-io/drover/internal/condition"
+	"github.com/drover-io/drover/internal/domain/condition"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"

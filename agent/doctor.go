@@ -12,7 +12,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/panics"
-	"github.com/drover-io/drover/internal/preflight"
+	"github.com/drover-io/drover/internal/upper/preflight"
 )
 
 const (

@@ -17,7 +17,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/panics"
-	"github.com/drover-io/drover/internal/preflight"
+	"github.com/drover-io/drover/internal/upper/preflight"
 	"github.com/drover-io/drover/state"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/testbed"
-	"github.com/drover-io/drover/internal/testing/csiplugin"
+	"github.com/drover-io/drover/internal/upper/csiplugin"
 	"github.com/drover-io/drover/state"
 )
 

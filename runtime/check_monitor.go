@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/drover-io/drover/internal/checkstatus"
+	"github.com/drover-io/drover/internal/domain/checkstatus"
 	"github.com/drover-io/drover/state"
 )
 

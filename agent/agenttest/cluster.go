@@ -23,7 +23,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/simnet"
 	"github.com/drover-io/drover/internal/testing/alertsink"
-	"github.com/drover-io/drover/internal/testing/csiplugin"
+	"github.com/drover-io/drover/internal/upper/csiplugin"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
 	"github.com/drover-io/drover/state"

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/soak"
-	"github.com/drover-io/drover/internal/soak/jobgen"
 	"github.com/drover-io/drover/internal/testing/tier"
+	"github.com/drover-io/drover/internal/upper/soak"
+	"github.com/drover-io/drover/internal/upper/soak/jobgen"
 	"github.com/drover-io/drover/state"
 )
 

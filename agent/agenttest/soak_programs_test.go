@@ -16,9 +16,9 @@ import (
 	"syscall"
 
 	"github.com/drover-io/drover/internal/simnet"
-	"github.com/drover-io/drover/internal/soak"
-	"github.com/drover-io/drover/internal/soak/jobgen"
-	"github.com/drover-io/drover/internal/soak/workload"
+	"github.com/drover-io/drover/internal/upper/soak"
+	"github.com/drover-io/drover/internal/upper/soak/jobgen"
+	"github.com/drover-io/drover/internal/upper/soak/workload"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
 )

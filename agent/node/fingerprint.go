@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/agent/node/internal/netsync"
-	"github.com/drover-io/drover/internal/condition"
+	"github.com/drover-io/drover/internal/domain/condition"
 	"github.com/drover-io/drover/internal/redact"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/artifacts"

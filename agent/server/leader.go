@@ -15,7 +15,7 @@ import (
 	"github.com/drover-io/drover/agent/server/internal/fencing"
 	"github.com/drover-io/drover/agent/server/internal/liveness"
 	"github.com/drover-io/drover/agent/server/internal/pools"
-	"github.com/drover-io/drover/internal/condition"
+	"github.com/drover-io/drover/internal/domain/condition"
 	"github.com/drover-io/drover/state"
 )
 

@@ -14,9 +14,9 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/server/internal/routetest"
-	"github.com/drover-io/drover/internal/inbound"
+	"github.com/drover-io/drover/internal/domain/inbound"
+	"github.com/drover-io/drover/internal/domain/traefikfile"
 	"github.com/drover-io/drover/internal/rule"
-	"github.com/drover-io/drover/internal/traefikfile"
 	"github.com/drover-io/drover/state"
 )
 

@@ -19,8 +19,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/testbed"
-	"github.com/drover-io/drover/internal/soak"
-	"github.com/drover-io/drover/internal/testing/csiplugin"
+	"github.com/drover-io/drover/internal/upper/csiplugin"
+	"github.com/drover-io/drover/internal/upper/soak"
 	"github.com/drover-io/drover/network/nft"
 	"github.com/drover-io/drover/state"
 )

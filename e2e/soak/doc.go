@@ -1,5 +1,5 @@
-// Command soak runs the model of package internal/soak against four real agents, each on a machine made of namespaces.
-// The first starts a secure cluster with `drover up`, the others run `drover join`. It needs root.
+// Command soak runs the model of package internal/upper/soak against four real agents, each on a machine made of
+// namespaces. The first starts a secure cluster with `drover up`, the others run `drover join`. It needs root.
 //
 //	make soak SEED=7 ROUNDS=30
 //

@@ -15,8 +15,8 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/drover-io/drover/e2e/testbed"
-	"github.com/drover-io/drover/internal/soak"
-	"github.com/drover-io/drover/internal/soak/jobgen"
+	"github.com/drover-io/drover/internal/upper/soak"
+	"github.com/drover-io/drover/internal/upper/soak/jobgen"
 )
 
 // runJobs runs generated jobs, first those for one node and then those for three.

@@ -19,8 +19,8 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/drover-io/drover/e2e/testbed"
-	"github.com/drover-io/drover/internal/soak"
 	"github.com/drover-io/drover/internal/testing/waitfor"
+	"github.com/drover-io/drover/internal/upper/soak"
 )
 
 // process is an entry of a machine's /proc.

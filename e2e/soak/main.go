@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/e2e/testbed"
-	"github.com/drover-io/drover/internal/soak"
 	"github.com/drover-io/drover/internal/testing/image"
+	"github.com/drover-io/drover/internal/upper/soak"
 )
 
 // options holds the command-line settings.

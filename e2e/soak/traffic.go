@@ -15,8 +15,8 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/drover-io/drover/e2e/testbed"
-	"github.com/drover-io/drover/internal/soak"
-	"github.com/drover-io/drover/internal/soak/workload"
+	"github.com/drover-io/drover/internal/upper/soak"
+	"github.com/drover-io/drover/internal/upper/soak/workload"
 	"github.com/drover-io/drover/state"
 )
 

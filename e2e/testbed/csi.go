@@ -6,8 +6,8 @@ import (
 	"os/exec"
 	"path/filepath"
 
-	"github.com/drover-io/drover/internal/testing/csiplugin"
 	"github.com/drover-io/drover/internal/testing/image"
+	"github.com/drover-io/drover/internal/upper/csiplugin"
 )
 
 // CSIConfig is the agent configuration that a CSIPlugin needs.
@@ -33,7 +33,7 @@ func NewCSIPlugin(dir string) (*CSIPlugin, error) {
 	}
 	program := filepath.Join(dir, "csiplugin")
 	build := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w", "-o", program,
-		"github.com/drover-io/drover/internal/testing/csiplugin/cmd")
+		"github.com/drover-io/drover/internal/upper/csiplugin/cmd")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("build the CSI plugin: %w\n%s", err, out)

@@ -15,15 +15,15 @@ import (
 
 const module = "github.com/drover-io/drover"
 
-// allowedImports lists every package of the module and the packages that it may import.
+// allowedImports lists what each package above the layer of internal/domain may import, besides that layer and the
+// leaves. TestLayers covers the lower layers.
 var allowedImports = map[string][]string{
-	"state":     {},
 	"gossip":    {},
 	"jobspecs":  {"state"},
-	"sched":     {"state", "sched/csivolumes", "sched/autoscale", "internal/condition"},
-	"runtime":   {"state", "internal/checkstatus", "internal/condition"},
+	"sched":     {"state", "sched/csivolumes", "sched/autoscale"},
+	"runtime":   {"state"},
 	"identity":  {"state"},
-	"checks":    {"state", "internal/checkstatus"},
+	"checks":    {"state"},
 	"consensus": {"state"},
 	"api":       {"state"},
 
@@ -33,15 +33,14 @@ var allowedImports = map[string][]string{
 	"jobspecs/compose": {"jobspecs", "state"},
 	"jobspecs/apart":   {"jobspecs", "jobspecs/compose", "state"},
 
-	"api/acl": {"api", "state"},
-	"api/server": {"api", "api/acl", "identity", "internal/inbound", "internal/traefikfile", "state",
-		"internal/condition"},
+	"api/acl":    {"api", "state"},
+	"api/server": {"api", "api/acl", "identity", "state"},
 	"api/nomad":  {"api", "state"},
 	"api/consul": {"api", "state"},
 
 	"runtime/containerd": {"runtime", "runtime/containerd/exitnote", "runtime/containerd/companion", "state"},
-	"runtime/exec":       {"internal/execinit", "runtime", "state"},
-	"runtime/artifacts":  {"runtime", "state", "internal/condition"},
+	"runtime/exec":       {"runtime", "state"},
+	"runtime/artifacts":  {"runtime", "state"},
 	"runtime/fake":       {"runtime", "state"},
 	"runtime/watchdog":   {},
 
@@ -50,13 +49,13 @@ var allowedImports = map[string][]string{
 	"runtime/containerd/companion": {},
 
 	"csi":         {},
-	"csi/manager": {"csi", "runtime", "state", "internal/condition"},
+	"csi/manager": {"csi", "runtime", "state"},
 
 	"trust":      {},
 	"trust/acme": {},
 	"volumes":    {},
 
-	"volumes/pool": {"internal/fsfreeze"},
+	"volumes/pool": {},
 
 	"volumes/sharemount": {},
 
@@ -66,12 +65,12 @@ var allowedImports = map[string][]string{
 
 	"network":       {"network/nft", "state"},
 	"network/nft":   {},
-	"network/edge":  {"internal/netdiff", "network/proxy", "state"},
-	"network/proxy": {"internal/inbound", "internal/netdiff", "state"},
+	"network/edge":  {"network/proxy", "state"},
+	"network/proxy": {"state"},
 
 	"agent/config": {"runtime", "runtime/containerd", "state"},
 
-	"agent/alerts":  {"api", "state", "trust", "internal/condition"},
+	"agent/alerts":  {"api", "state", "trust"},
 	"agent/audit":   {"api", "state"},
 	"agent/metrics": {"api", "api/server", "runtime", "state"},
 	"agent/peers":   {"api"},
@@ -79,17 +78,16 @@ var allowedImports = map[string][]string{
 	"agent/server": {
 		"agent/audit", "agent/config", "agent/metrics", "agent/peers", "state", "gossip", "sched", "consensus", "api",
 		"api/acl", "api/server", "trust", "trust/acme", "sched/autoscale", "sched/csivolumes", "csi",
-		"internal/netdiff", "internal/condition",
 	},
 	"agent/node": {
 		"agent/config", "agent/metrics", "agent/peers", "state", "runtime", "runtime/containerd", "runtime/exec",
 		"runtime/artifacts", "checks", "api", "volumes", "volumes/pool", "network", "network/edge", "network/proxy",
-		"csi", "csi/manager", "internal/netdiff", "internal/condition",
+		"csi", "csi/manager",
 		"api/server", "usage", "runtime/watchdog", "volumes/sharemount",
 	},
 	"agent": {
 		"agent/alerts", "agent/config", "agent/metrics", "agent/peers", "agent/server", "agent/node", "state", "gossip",
-		"jobspecs", "sched", "internal/preflight", "internal/condition",
+		"jobspecs", "sched", "internal/upper/preflight",
 		"jobspecs/apart", "runtime",
 		"runtime/containerd", "runtime/exec", "consensus", "api", "api/server", "api/nomad", "network/edge",
 		"network/proxy", "trust", "ui", "csi", "api/acl", "api/consul",
@@ -97,106 +95,39 @@ var allowedImports = map[string][]string{
 	"agent/agenttest": {
 		"agent", "agent/config", "agent/metrics", "state", "gossip", "jobspecs", "sched", "runtime", "runtime/fake",
 		"consensus", "api", "api/acl", "usage",
-		"api/server", "internal/simnet", "trust", "internal/soak", "internal/soak/workload", "network/proxy",
-		"csi", "internal/testing/csiplugin", "internal/soak/jobgen", "internal/testing/alertsink",
+		"api/server", "internal/simnet", "trust", "internal/upper/soak", "internal/upper/soak/workload",
+		"network/proxy",
+		"csi", "internal/upper/csiplugin", "internal/upper/soak/jobgen", "internal/testing/alertsink",
 	},
 	"cmd/drover": {
 		"agent", "agent/config", "api", "api/acl", "jobspecs", "jobspecs/compose", "jobspecs/apart",
 		"state", "runtime", "runtime/containerd", "runtime/watchdog",
-		"runtime/containerd/embedded", "internal/preflight", "volumes", "volumes/pool", "volumes/sharemount",
+		"runtime/containerd/embedded", "internal/upper/preflight", "volumes", "volumes/pool", "volumes/sharemount",
 		"runtime/exec", "runtime/fake", "runtime/artifacts", "network/edge", "trust", "dist",
-		"internal/clienttls", "internal/failover", "internal/traefikfile", "internal/execinit",
 		"runtime/containerd/companion", "internal/testing/alertsink",
-		"internal/fsfreeze",
 	},
 
-	"internal/soak": {"api", "state", "jobspecs", "internal/soak/workload", "internal/testing/csiplugin",
-		"trust", "internal/soak/jobgen"},
-	"internal/soak/jobgen":   {},
-	"internal/soak/workload": {},
-	"internal/preflight":     {"agent/config", "api", "network/nft", "runtime", "state", "volumes/pool"},
-	"internal/checkstatus":   {"state"},
-	"internal/condition":     {"state"},
-	"internal/machineid":     {},
-	"internal/suggest":       {},
-	"internal/sentence":      {},
-	"internal/clienttls":     {"api", "trust"},
-	"internal/failover":      {"api"},
-	"internal/inbound":       {"state"},
-	"internal/netdiff":       {"state"},
-	"internal/traefikfile":   {"state"},
+	"internal/upper/preflight":     {"agent/config", "api", "network/nft", "runtime", "state", "volumes/pool"},
+	"internal/upper/csiplugin":     {"csi"},
+	"internal/upper/csiplugin/cmd": {"internal/upper/csiplugin"},
+	"internal/upper/soak/jobgen":   {},
+	"internal/upper/soak/workload": {},
+	"internal/upper/soak": {"api", "state", "jobspecs", "trust", "internal/upper/csiplugin",
+		"internal/upper/soak/jobgen", "internal/upper/soak/workload"},
 
-	"internal/testing/alertsink":     {},
-	"internal/testing/csiplugin":     {"csi"},
-	"internal/testing/csiplugin/cmd": {"internal/testing/csiplugin"},
-
-	"internal/simnet":          {},
-	"internal/testing/simtime": {},
-	"internal/procstate":       {},
-	"internal/proctree":        {},
-	"internal/execinit":        {},
-	"internal/arch":            {},
-	"internal/cron":            {},
-	"internal/aclrule":         {},
-	"internal/varref":          {},
-	"internal/hcltext":         {},
-	"internal/testing/image":   {},
-	"internal/testing/testrun": {"internal/testing/tier"},
-	"internal/testing/tier":    {},
-	"internal/testing/need":    {},
-	"internal/errs":            {},
-	"internal/nearest":         {},
-	"internal/nodeattr":        {},
-	"internal/testing/ownnet":  {"internal/testing/need"},
-	"internal/limit":           {},
-	"internal/panics":          {},
-	"internal/pause":           {},
-	"internal/values":          {},
-	"internal/testing/vary":    {},
-	"internal/testing/waitfor": {},
-	"internal/rule":            {},
-	"internal/entrypoint":      {},
-	"internal/testing/story":   {},
-	"internal/templates":       {},
-	"internal/mountsafe":       {},
-	"internal/netguard":        {},
-	"internal/netshare":        {},
-	"internal/ports":           {},
-	"internal/pinned":          {},
-	"internal/thread":          {},
-	"internal/redact":          {},
-	"internal/termtext":        {},
-	"internal/archive":         {},
-	"internal/capped":          {},
-	"internal/sources":         {},
-	"internal/atomicfile":      {},
-	"internal/fsfreeze":        {},
-	"internal/jsonsize":        {},
-	"internal/memsize":         {},
-	"internal/keylock":         {},
-	"internal/subprocess":      {},
-	"examples/hello":           {},
-	"examples/mkimage":         {"internal/testing/image"},
-}
-
-// leaves may be imported by every package.
-var leaves = []string{
-	"internal/aclrule", "internal/varref",
-	"internal/procstate", "internal/proctree", "internal/limit", "internal/panics", "internal/pinned",
-	"internal/errs", "internal/nodeattr", "internal/ports", "internal/suggest", "internal/sentence",
-	"internal/netguard", "internal/memsize",
-	"internal/cron", "internal/hcltext", "internal/nearest", "internal/pause", "internal/rule", "internal/sources",
-	"internal/atomicfile", "internal/keylock", "internal/subprocess", "internal/entrypoint", "internal/machineid",
-	"internal/capped", "internal/mountsafe", "internal/netshare", "internal/redact", "internal/termtext",
-	"internal/templates", "internal/thread", "internal/values", "internal/archive", "internal/jsonsize",
+	"examples/hello":   {},
+	"examples/mkimage": {"internal/testing/image"},
 }
 
 // testImports may be imported by the tests of every package.
-var testImports = []string{"internal/simnet", "internal/testing/story", "internal/testing/image",
-	"internal/testing/waitfor", "internal/testing/ownnet", "internal/testing/tier", "internal/testing/need",
-	"internal/testing/simtime", "runtime/fake", "internal/testing/csiplugin", "internal/testing/vary",
-	"runtime/containerd/embedded", "state", "agent/agenttest", "network/proxy", "jobspecs",
+var testImports = []string{"runtime/fake", "internal/upper/csiplugin", "runtime/containerd/embedded", "state",
+	"agent/agenttest", "network/proxy", "jobspecs",
 	"agent", "jobspecs/apart"} // for a TestMain that serves as the job parser of its agents
+
+// isTestHelper reports whether a package is only for tests, unless allowedImports lists it.
+func isTestHelper(path string) bool {
+	return path == "internal/simnet" || strings.HasPrefix(path, "internal/testing/")
+}
 
 type pkg struct {
 	ImportPath                         string
@@ -243,25 +174,43 @@ func owner(path string) string {
 func TestImports(t *testing.T) {
 	for _, p := range list(t) {
 		path := strings.TrimPrefix(p.ImportPath, module+"/")
-		if path == "e2e" || strings.HasPrefix(path, "e2e/") {
-			continue // end-to-end tests may import everything
+		if path == "e2e" || strings.HasPrefix(path, "e2e/") || isTestHelper(path) {
+			continue
 		}
 		allowed, ok := allowedImports[owner(path)]
-		if !ok {
+		if layerOf(path) <= layerDomain {
+			allowed = []string{"state"}
+		} else if !ok {
 			t.Errorf("%s: unknown package; add it to allowedImports", path)
 			continue
 		}
-		allowed = slices.Concat(leaves, allowed, []string{owner(path)})
-		check := func(imports, allowed []string) {
-			for _, imported := range imports {
-				if to, ours := strings.CutPrefix(imported, module+"/"); ours && !slices.Contains(allowed, owner(to)) {
-					t.Errorf("%s imports %s, which allowedImports does not permit", path, to)
-				}
+
+		permitted := func(to string) bool {
+			leaf := layerOf(to) == layerLeaf && !isTestHelper(to)
+			domain := layerOf(to) == layerDomain && slices.Contains(allowed, "state")
+			return leaf || domain || owner(to) == owner(path) || slices.Contains(allowed, owner(to))
+		}
+		for _, to := range ours(p.Imports) {
+			if !permitted(to) {
+				t.Errorf("%s imports %s, which allowedImports does not permit", path, to)
 			}
 		}
-		check(p.Imports, allowed)
-		check(slices.Concat(p.TestImports, p.XTestImports), slices.Concat(allowed, testImports))
+		for _, to := range ours(slices.Concat(p.TestImports, p.XTestImports)) {
+			if !permitted(to) && !isTestHelper(to) && !slices.Contains(testImports, owner(to)) {
+				t.Errorf("the tests of %s import %s, which allowedImports does not permit", path, to)
+			}
+		}
 	}
+}
+
+// ours returns the imports from this module, relative to its root.
+func ours(imports []string) (paths []string) {
+	for _, imported := range imports {
+		if path, ok := strings.CutPrefix(imported, module+"/"); ok {
+			paths = append(paths, path)
+		}
+	}
+	return paths
 }
 
 // TestCommandsDoNotLinkTheAgent checks indirect imports too. The agent and containerd's client multiply the time that

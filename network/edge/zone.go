@@ -8,7 +8,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/drover-io/drover/internal/netdiff"
+	"github.com/drover-io/drover/internal/domain/netdiff"
 	"github.com/drover-io/drover/state"
 )
 

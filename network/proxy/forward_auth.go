@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/inbound"
+	"github.com/drover-io/drover/internal/domain/inbound"
 	"github.com/drover-io/drover/internal/rule"
 	"github.com/drover-io/drover/state"
 )

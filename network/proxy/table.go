@@ -8,8 +8,8 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/drover-io/drover/internal/domain/netdiff"
 	"github.com/drover-io/drover/internal/entrypoint"
-	"github.com/drover-io/drover/internal/netdiff"
 	"github.com/drover-io/drover/internal/rule"
 	"github.com/drover-io/drover/state"
 )

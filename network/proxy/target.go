@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/drover-io/drover/internal/netdiff"
+	"github.com/drover-io/drover/internal/domain/netdiff"
 	"github.com/drover-io/drover/state"
 )
 

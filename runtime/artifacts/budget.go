@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/capped"
-	"github.com/drover-io/drover/internal/condition"
+	"github.com/drover-io/drover/internal/domain/condition"
 	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/internal/sources"
 	"github.com/drover-io/drover/runtime"

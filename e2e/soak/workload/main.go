@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/drover-io/drover/internal/soak/workload"
+	"github.com/drover-io/drover/internal/upper/soak/workload"
 )
 
 func main() {

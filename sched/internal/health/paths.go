@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/condition"
+	"github.com/drover-io/drover/internal/domain/condition"
 	"github.com/drover-io/drover/state"
 )
 

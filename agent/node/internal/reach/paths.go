@@ -9,7 +9,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/drover-io/drover/internal/netdiff"
+	"github.com/drover-io/drover/internal/domain/netdiff"
 	"github.com/drover-io/drover/state"
 )
 

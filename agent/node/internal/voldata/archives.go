@@ -15,7 +15,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/archive"
-	"github.com/drover-io/drover/internal/condition"
+	"github.com/drover-io/drover/internal/domain/condition"
 	"github.com/drover-io/drover/internal/errs"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/volumes"

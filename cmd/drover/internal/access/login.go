@@ -19,8 +19,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
-	"github.com/drover-io/drover/internal/clienttls"
-	"github.com/drover-io/drover/internal/failover"
+	"github.com/drover-io/drover/cmd/drover/internal/clienttls"
+	"github.com/drover-io/drover/cmd/drover/internal/failover"
 	"github.com/drover-io/drover/internal/ports"
 	"github.com/drover-io/drover/trust"
 )

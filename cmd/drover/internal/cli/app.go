@@ -17,8 +17,8 @@ import (
 	"golang.org/x/term"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/clienttls"
 	"github.com/drover-io/drover/cmd/drover/internal/host"
-	"github.com/drover-io/drover/internal/clienttls"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/runtime"
 )

@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/clienttls"
-	"github.com/drover-io/drover/internal/failover"
+	"github.com/drover-io/drover/cmd/drover/internal/clienttls"
+	"github.com/drover-io/drover/cmd/drover/internal/failover"
 )
 
 // Connection describes how a command reaches its cluster over TCP.

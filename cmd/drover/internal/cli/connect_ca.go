@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/drover-io/drover/internal/clienttls"
+	"github.com/drover-io/drover/cmd/drover/internal/clienttls"
 )
 
 // maxCAFileSize limits the size of a CA file, in bytes. A bundle of all public CAs is about 250 KiB.

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/failover"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/failover"
 	"github.com/drover-io/drover/internal/ports"
 	"github.com/drover-io/drover/trust"
 )

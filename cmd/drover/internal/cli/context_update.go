@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/clienttls"
-	"github.com/drover-io/drover/internal/failover"
+	"github.com/drover-io/drover/cmd/drover/internal/clienttls"
+	"github.com/drover-io/drover/cmd/drover/internal/failover"
 	"github.com/drover-io/drover/trust"
 )
 

@@ -18,7 +18,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/preflight"
+	"github.com/drover-io/drover/internal/upper/preflight"
 )
 
 // doctorReport is the result of `drover doctor`.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/clienttls"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
-	"github.com/drover-io/drover/internal/clienttls"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/soak/workload"
+	"github.com/drover-io/drover/internal/upper/soak/workload"
 	"github.com/drover-io/drover/state"
 )
 

@@ -7,7 +7,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/drover-io/drover/internal/testing/csiplugin"
+	"github.com/drover-io/drover/internal/upper/csiplugin"
 )
 
 func main() {

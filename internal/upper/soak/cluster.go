@@ -7,7 +7,7 @@ import (
 	"net/http"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/testing/csiplugin"
+	"github.com/drover-io/drover/internal/upper/csiplugin"
 	"github.com/drover-io/drover/state"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/soak/jobgen"
+	"github.com/drover-io/drover/internal/upper/soak/jobgen"
 )
 
 // An updateRule must hold at all times while a generated job is edited in a cluster without faults.

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/soak/jobgen"
-	"github.com/drover-io/drover/internal/soak/workload"
+	"github.com/drover-io/drover/internal/upper/soak/jobgen"
+	"github.com/drover-io/drover/internal/upper/soak/workload"
 )
 
 // listener is a port of a running task.

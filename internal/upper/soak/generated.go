@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"github.com/drover-io/drover/internal/soak/jobgen"
+	"github.com/drover-io/drover/internal/upper/soak/jobgen"
 )
 
 // generatedJobs is the number of generated jobs that run beside the job mix.

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/drover-io/drover/internal/soak/jobgen"
+	"github.com/drover-io/drover/internal/upper/soak/jobgen"
 )
 
 // maxFailures is the number of failures after which no further scenario starts.

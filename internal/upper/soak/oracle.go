@@ -14,7 +14,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/soak/jobgen"
+	"github.com/drover-io/drover/internal/upper/soak/jobgen"
 	"github.com/drover-io/drover/state"
 )
 
