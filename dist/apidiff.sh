@@ -7,7 +7,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 export CGO_ENABLED=0
 
-# dc63e9f is not listed, because 3c37025c had to drop some of its names. See docs/upgrading.md.
+# dc63e9f is not listed, because 3c37025c had to drop some of its names. See docs/operate/upgrading.md.
 [ $# -gt 0 ] || set -- 3c37025c 2406dcca
 # Constants whose value may increase from one release to the next.
 growing="./state.MaxLevel ./state.FormatVersion"
@@ -52,6 +52,10 @@ for base in "$@"; do
     { name = ($2 == "package") ? "." substr($3, length(module) + 1) : $2; sub(/:$/, "", name) }
     name ~ /^\.\/(cmd|e2e)([.\/]|$)/ { next }
     index(growing, " " name " ") && /: value changed from [0-9]+ to [0-9]+$/ && $NF + 0 > $(NF - 2) + 0 { next }
+    $3 == "changed" && NF == 7 { # an internal type has moved; no other module can name it
+      from = $5; to = $7
+      if (sub(/\/internal\/.*\//, "/", from) && sub(/\/internal\/.*\//, "/", to) && from == to) next
+    }
     { print }
   ' "$tmp/changes" | sort >"$tmp/incompatible"
 
