@@ -1,5 +1,5 @@
 # A stateful job. Its data is in a volume, which survives restarts of the job and reboots of the node. A shell script
-# takes the place of the database; docs/stateful.md runs PostgreSQL.
+# takes the place of the database; docs/guides/stateful.md runs PostgreSQL.
 #
 #   drover volume create ledger --node <node>
 #   drover job run database.nomad.hcl

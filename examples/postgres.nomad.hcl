@@ -1,5 +1,5 @@
 # PostgreSQL on a replicated volume. If its node is lost, it continues on the replica after 30 seconds. Replication is
-# asynchronous, so that failover loses the last seconds of commits. docs/stateful.md explains each step.
+# asynchronous, so that failover loses the last seconds of commits. docs/guides/stateful.md explains each step.
 #
 #   drover var put nomad/jobs/postgres password=$(openssl rand -hex 16)
 #   drover job run postgres.nomad.hcl

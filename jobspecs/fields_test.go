@@ -133,7 +133,7 @@ func docText() []byte {
 	var b bytes.Buffer
 	b.WriteString(`# The job file
 
-This page lists every block and attribute, with Nomad's names and defaults. [Job files by example](../job-files.md) is the introduction;
+This page lists every block and attribute, with Nomad's names and defaults. [Job files by example](../jobs/job-files.md) is the introduction;
 ` + "`drover explain <name>`" + ` prints an entry.
 
 ` + "```hcl" + `

@@ -11,7 +11,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Evidence is the liveness of a node as determined from its lease and from probes. See docs/failure-detection.md.
+// Evidence is the liveness of a node as determined from its lease and from probes.
+// See docs/internals/failure-detection.md.
 type Evidence string
 
 // Kinds of evidence, best first. A node without evidence keeps its status.
@@ -178,7 +179,7 @@ func (lp *livenessPass) setStatus(n *state.Node, status, reason string) {
 		Description: reason})
 }
 
-// Parameters of the eviction guard; see docs/failure-detection.md.
+// Parameters of the eviction guard; see docs/internals/failure-detection.md.
 const (
 	guardWindow       = 60 * time.Second // period to which the burst applies
 	guardBurstPercent = 10               // percentage of a pool evicted immediately; at least one node

@@ -64,7 +64,7 @@ func serverMetrics() []apiserver.Metric {
 		{Name: "drover_state_divergence_total", Kind: apiserver.KindCounter, On: apiserver.OnServer,
 			Help: "State hash comparisons in which a server differed from the others. Alert on any value above 0."},
 		{Name: "drover_state_level", Kind: apiserver.KindGauge, On: apiserver.OnServer,
-			Help: "Feature level of the cluster; see upgrading.md."},
+			Help: "Feature level of the cluster; see docs/operate/upgrading.md."},
 		{Name: "drover_state_restore_generation", Kind: apiserver.KindGauge, On: apiserver.OnServer,
 			Help: "Increases when a snapshot is restored or the cluster is recovered."},
 		{Name: "drover_snapshot_last_success_timestamp_seconds", Kind: apiserver.KindGauge, Unit: "seconds",

@@ -17,8 +17,8 @@ const routesPage = "../../docs/reference/nomad-routes.md"
 // TestRoutesPage checks that the manual lists the routes that the layer supports. -rewrite regenerates the page.
 func TestRoutesPage(t *testing.T) {
 	want := "# Supported Nomad routes\n\n" +
-		"This page is generated from the compatibility layer. [Nomad's tools](../nomad-tools.md) explains how to " +
-		"connect and\nwhat differs. `POST` is the same as `PUT`. Other Nomad routes fail with status 501.\n\n" +
+		"This page is generated from the compatibility layer. [Nomad's tools](../migrate/nomad-tools.md) explains " +
+		"how to connect and\nwhat differs. `POST` is the same as `PUT`. Other Nomad routes fail with status 501.\n\n" +
 		"| Method | Path | Blocking | Purpose |\n|---|---|---|---|\n"
 	supported := translations()
 	for _, r := range sortedRoutes() {

@@ -21,7 +21,7 @@ import (
 const routesPage = "../../docs/reference/routes.md"
 
 const routesIntro = "# API routes and errors\n\n" +
-	"This page is generated from the route table. See [the API](../api.md) for conventions.\n\n" +
+	"This page is generated from the route table. See [the API](api.md) for conventions.\n\n" +
 	"## Routes\n\n" +
 	"Routes under `/v1/node-protocol/` are used between agents and are served only on the peer port (4647).\n\n" +
 	"The Kind column lists the query parameters that a route accepts and how it behaves:\n\n" +

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -14,24 +15,25 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/resource"
+	"github.com/drover-io/drover/internal/testing/pages"
 	"github.com/drover-io/drover/internal/testing/story"
 	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
 )
 
-// docPage is a hand-written page. The pages in docs/reference are generated.
+// docPage is a hand-written page.
 type docPage struct{ name, text string }
 
 func docPages(t *testing.T) []docPage {
 	t.Helper()
-	paths, err := filepath.Glob("../../docs/*.md")
-	if err != nil || len(paths) < 5 {
-		t.Fatalf("pages: %v, %v", paths, err)
-	}
 	var all []docPage
-	paths = append(paths, "../../README.md", "../../CONTRIBUTING.md", "../../ARCHITECTURE.md")
-	for _, path := range paths {
+	texts := pages.Read(t, "../..")
+	for _, name := range slices.Sorted(maps.Keys(texts)) {
+		all = append(all, docPage{name, texts[name]})
+	}
+
+	for _, path := range []string{"../../CONTRIBUTING.md", "../../ARCHITECTURE.md"} {
 		text, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)

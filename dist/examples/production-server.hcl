@@ -25,6 +25,6 @@ telemetry {
   prometheus_metrics = true
 }
 
-# A stopped server remains a member, because it is expected to return. These are the defaults; see docs/operations.md.
+# A stopped server remains a member, because it is expected to return. These are the defaults; see docs/operate/operations.md.
 leave_on_interrupt = false
 leave_on_terminate = false

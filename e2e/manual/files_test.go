@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+
+	"github.com/drover-io/drover/internal/testing/pages"
 )
 
 // fileBlock matches a code block whose first line is a comment with a file name, such as "# web.nomad.hcl".
@@ -14,13 +16,8 @@ var fileBlock = regexp.MustCompile("(?ms)^```(?:hcl|yaml)\n(# ([\\w.-]+\\.\\w+)\
 // several versions of a file, the first is saved.
 func (m *machine) writePageFiles(page string) {
 	m.lab.t.Helper()
-	dir := "../../docs"
-	if page == "README.md" {
-		dir = "../.."
-	}
-	text, err := os.ReadFile(filepath.Join(dir, page))
-	m.lab.check(err)
-	for _, block := range slices.Backward(fileBlock.FindAllStringSubmatch(string(text), -1)) {
+	text := pages.Read(m.lab.t, "../..")[page]
+	for _, block := range slices.Backward(fileBlock.FindAllStringSubmatch(text, -1)) {
 		m.lab.check(os.WriteFile(filepath.Join(m.Dir, "home", block[2]), []byte(block[1]), 0o600))
 	}
 }

@@ -1,12 +1,13 @@
 package manual
 
 import (
-	"os"
-	"path/filepath"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/drover-io/drover/internal/testing/pages"
 )
 
 // command is a command of a shell block, as written.
@@ -84,17 +85,10 @@ func incomplete(text string) bool {
 // allCommands returns the commands of the README and of all pages that are not generated.
 func allCommands(t *testing.T) []command {
 	t.Helper()
-	paths, err := filepath.Glob("../../docs/*.md")
-	if err != nil || len(paths) == 0 {
-		t.Fatalf("no pages: %v", err)
-	}
 	var all []command
-	for _, path := range append([]string{"../../README.md"}, paths...) {
-		text, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		all = append(all, parsePage(filepath.Base(path), string(text))...)
+	texts := pages.Read(t, "../..")
+	for _, name := range slices.Sorted(maps.Keys(texts)) {
+		all = append(all, parsePage(name, texts[name])...)
 	}
 	return all
 }

@@ -94,7 +94,7 @@ func importRealNginx(m *machine, tag string) {
 func replaceBlock(m *machine, blockType string) {
 	l := m.lab
 	l.t.Helper()
-	page, err := os.ReadFile("../../docs/tutorial.md")
+	page, err := os.ReadFile("../../docs/start/tutorial.md")
 	l.check(err)
 	block := regexp.MustCompile(`(?ms)^` + blockType + ` .*?^}$`).Find(page)
 	file := filepath.Join(m.Dir, "home", "web.nomad.hcl")

@@ -16,7 +16,7 @@ import (
 
 // TestLimitsPage compares each figure of the form 16 KiB<!--api.MaxHeaderBytes--> with the constant that it names.
 func TestLimitsPage(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join(root(t), "docs/limits.md"))
+	page, err := os.ReadFile(filepath.Join(root(t), "docs/reference/limits.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -164,7 +164,7 @@ func TestSymptomsExist(t *testing.T) {
 		t.Fatal(err)
 	}
 	all, quoted := code.String(), 0
-	for line := range strings.Lines(markdown(t)["docs/troubleshooting.md"]) {
+	for line := range strings.Lines(markdown(t)["docs/operate/troubleshooting.md"]) {
 		row, found := strings.CutPrefix(line, "|")
 		if !found {
 			continue
@@ -174,7 +174,7 @@ func TestSymptomsExist(t *testing.T) {
 			for part := range strings.SplitSeq(strings.Trim(m, "`"), "…") {
 				quoted++
 				if part = strings.Trim(part, " ,:"); !strings.Contains(all, part) {
-					t.Errorf("docs/troubleshooting.md: the message %q is not in the code", part)
+					t.Errorf("docs/operate/troubleshooting.md: the message %q is not in the code", part)
 				}
 			}
 		}

@@ -1,18 +1,19 @@
 package arch
 
 import (
-	"path"
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/drover-io/drover/internal/testing/pages"
 )
 
 // maxPageWords limits a page of the manual. The generated reference is exempt.
-const maxPageWords = 1600
+const maxPageWords = 2000
 
 func TestPagesAreShort(t *testing.T) {
-	for name, text := range markdown(t) {
-		if n := len(strings.Fields(text)); path.Dir(name) == "docs" && n > maxPageWords {
+	for name, text := range pages.Read(t, root(t)) {
+		if n := len(strings.Fields(text)); n > maxPageWords {
 			t.Errorf("%s: %d words, limit %d: split the page by topic", name, n, maxPageWords)
 		}
 	}

@@ -2,5 +2,5 @@
 // alerts and metrics read.
 //
 // To report a new kind of failure, add a code to state/node_condition.go, a row to Kinds and one to the table in
-// docs/conditions.md. Then call Set.Observe with the result of every attempt, including the successful ones.
+// docs/reference/conditions.md. Then call Set.Observe with the result of every attempt, including the successful ones.
 package condition

@@ -45,7 +45,7 @@ func TestDamping(t *testing.T) {
 }
 
 func TestManualListsEveryCode(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/conditions.md")
+	page, err := os.ReadFile("../../../docs/reference/conditions.md")
 	if err != nil {
 		t.Fatal(err)
 	}

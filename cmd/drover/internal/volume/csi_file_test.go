@@ -64,7 +64,7 @@ func TestCSIFileErrors(t *testing.T) {
 
 func TestFilesInManual(t *testing.T) {
 	for _, name := range []string{"csi.md", "network-shares.md"} {
-		page, err := os.ReadFile("../../../../docs/" + name)
+		page, err := os.ReadFile("../../../../docs/storage/" + name)
 		block := regexp.MustCompile("(?s)```hcl\n((?:id|name) .*?)```").FindSubmatch(page)
 		if err != nil || block == nil {
 			t.Fatalf("%s has no volume file: %v", name, err)

@@ -12,7 +12,7 @@ var rewrite = goflag.Bool("rewrite", false, "regenerate docs/reference/container
 
 const containersHead = `# Container options
 
-This page lists the keys of the ` + "`config`" + ` block of a container task. [Containers and images](../containers.md) shows
+This page lists the keys of the ` + "`config`" + ` block of a container task. [Containers and images](../jobs/containers.md) shows
 how to use them. Any string may contain ` + "`${…}`" + ` expressions, which are resolved on the node. If a key has a
 *node setting*, some or all of its values work only on nodes that enable that setting in the
 ` + "`drivers { containerd { … } }`" + ` block of the agent's configuration.
@@ -38,7 +38,7 @@ These options are replaced by their equivalents when a job is parsed, so ` + "`d
 |---|---|
 | Podman's working_dir, tmpfs, apparmor_profile, and devices as strings | work_dir, mounts, security_opt, devices |
 | runtime runc or crun, volume_driver local, userns host | Removed: they are the defaults |
-| runtime nvidia | Removed with a warning; request a [device](../placement.md#gpus-and-other-devices) |
+| runtime nvidia | Removed with a warning; request a [device](../jobs/placement.md#gpus-and-other-devices) |
 | A volume of the local driver with the option bind | A bind mount |
 | network_mode that names a Docker network | bridge, with a warning |
 | network_mode that names another task of the group, or its container | The network of that task |
