@@ -52,9 +52,10 @@ test-full: deps-test build $(BIN)/hello ## run all tests, including the slow one
 test-rest: deps-test build $(BIN)/hello ## run only the tests that the last make test left out
 	@$(TESTRUN) rest
 
-test-ui: ## test the web UI in Chromium against real agents; screenshots go to bin/ui
+test-ui: ## lint the web UI and test it in Chromium against real agents; screenshots go to bin/ui
 	@WITH_UI=1 bash dist/deps.sh
 	@WITH_TESTS=1 UI=required bash dist/ui.sh
+	@cd ui && npm run --silent lint
 	@$(GO) build -o $(BIN)/ui-cluster ./e2e/ui
 	@cd ui && node --test --test-reporter=spec test/ui.test.mjs
 	@$(MAKE) -s build

@@ -17,4 +17,5 @@
 //	src/nodes         the node map, the capacity search, node actions and rebalancing
 //	src/volumes       what the pages of volumes share, and the actions on volumes
 //	test              tests in Chromium against real agents: make test-ui
+//	biome.jsonc       the lint rules, which also forbid import cycles: npm run lint
 package ui

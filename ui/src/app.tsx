@@ -12,7 +12,7 @@ import { openPalette, Palette } from "./components/palette";
 import { installShortcuts } from "./shortcuts";
 import { downloadFailure, authenticate, shareToken } from "./auth";
 import { installRouter, currentLocation } from "./router";
-import { matchRoute } from "./routes";
+import { matchRoute, routes } from "./routes";
 import { Nav } from "./nav";
 import type { Overview, UIConfig } from "./types";
 import { pluralize, formatDuration } from "./format";
@@ -181,7 +181,7 @@ function App() {
       </main>
       <Nav data={data} />
       <Palette />
-      <ShortcutHelp />
+      <ShortcutHelp routes={routes} />
     </div>
   );
 }

@@ -1,12 +1,13 @@
 // The progress of a job's deployment, and the actions that manage it.
 import { query, write } from "../api";
 import { now } from "../live";
+import { namespaceFlag } from "../jobs/address";
 import type { JobAllocs } from "../jobs/allocs";
 import type { DeploymentView, JobView } from "../types";
 import { formatCount, formatDuration, pluralize, shellQuote } from "../format";
 import { Panel, AllocStrip, ratioWidth } from "./common";
 import { Action } from "./dialog";
-import { isLive, namespaceFlag } from "./jobactions";
+import { isLive } from "./jobactions";
 import { StatusIcon } from "./icons";
 
 const updateDeployment = (d: DeploymentView, verb: string, body?: object) =>

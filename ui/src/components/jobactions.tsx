@@ -1,6 +1,7 @@
 // Actions on a job.
 import { query, read, request, write } from "../api";
 import { useMissingPermission } from "../auth";
+import { jobPath, namespaceFlag } from "../jobs/address";
 import { Dispatch } from "../jobs/dispatch";
 import { RollBack } from "../jobs/revert";
 import { routeTargets, useJobServices } from "../jobs/urls";
@@ -9,12 +10,6 @@ import type { AllocListItem, DeploymentView, DispatchAnswer, JobView } from "../
 import { formatList, pluralize, shellQuote } from "../format";
 import { Action } from "./dialog";
 import { FavouriteButton } from "./favourite";
-
-/** Returns the CLI flag that selects a namespace, or "" for the default namespace. */
-export const namespaceFlag = (namespace: string) => (namespace === "default" ? "" : ` --namespace ${namespace}`);
-
-export const jobPath = (job: { ID: string; Namespace: string }, tail = "") =>
-  query(`v1/job/${encodeURIComponent(job.ID)}${tail}`, { namespace: job.Namespace });
 
 export const isLive = (a: AllocListItem) =>
   a.DesiredStatus === "run" && !["complete", "failed", "lost"].includes(a.ClientStatus);

@@ -4,7 +4,7 @@ import { write } from "../api";
 import type { JobView, TaskGroup } from "../types";
 import { formatCount, shellQuote } from "../format";
 import { Action } from "./dialog";
-import { jobPath, namespaceFlag } from "./jobactions";
+import { jobPath, namespaceFlag } from "../jobs/address";
 import { PlanPreview } from "./plan";
 import { jobSpec } from "./submission";
 

@@ -1,10 +1,9 @@
 // The list of keyboard shortcuts that "?" opens.
-import { routes } from "../routes";
 import "./shortcuthelp.css";
 
 export const openShortcutHelp = () => document.querySelector<HTMLDialogElement>("dialog.keys")?.showModal();
 
-export function ShortcutHelp() {
+export function ShortcutHelp({ routes }: { routes: { title: string; key?: string }[] }) {
   const shortcuts: [string, string][] = [
     ["Ctrl K", "Jump to any job, allocation, node or page"],
     ["/", "Search on this page"],

@@ -7,7 +7,7 @@ import { pluralize, shellQuote } from "../format";
 import { Ago, Panel } from "./common";
 import { Diff } from "./diff";
 import { Action } from "./dialog";
-import { namespaceFlag } from "./jobactions";
+import { namespaceFlag } from "../jobs/address";
 
 const maxVersions = 6;
 

@@ -2,7 +2,7 @@
 import { useState } from "preact/hooks";
 import { write } from "../api";
 import { Action } from "../components/dialog";
-import { jobPath, namespaceFlag } from "../components/jobactions";
+import { jobPath, namespaceFlag } from "./address";
 import { formatBytes, shellQuote } from "../format";
 import { jobURL, navigate } from "../router";
 import type { DispatchAnswer, JobView } from "../types";

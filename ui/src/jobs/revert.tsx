@@ -4,7 +4,7 @@ import { useRef, useState } from "preact/hooks";
 import { query, write } from "../api";
 import { Action } from "../components/dialog";
 import { Diff } from "../components/diff";
-import { jobPath, namespaceFlag } from "../components/jobactions";
+import { jobPath, namespaceFlag } from "./address";
 import { PlanPreview } from "../components/plan";
 import { jobSpec } from "../components/submission";
 import { formatAge, pluralize, shellQuote } from "../format";

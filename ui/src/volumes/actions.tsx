@@ -2,7 +2,7 @@
 import { useState } from "preact/hooks";
 import { filterString, query, request } from "../api";
 import { Action } from "../components/dialog";
-import { namespaceFlag } from "../components/jobactions";
+import { namespaceFlag } from "../jobs/address";
 import { formatDate, shellQuote } from "../format";
 import { useQuery } from "../live";
 import { DialogButton, useCan } from "../manage/form";
