@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"sync"
 	"syscall"
 
 	"github.com/drover-io/drover/internal/proctree"
@@ -34,7 +33,6 @@ type execServer struct {
 	requests    chan *execSession
 	disconnects chan *execSession // sessions whose connections have closed
 	running     map[int]*execSession
-	wg          sync.WaitGroup // never waited for: the goroutines run until the process exits
 }
 
 // listen starts accepting requests on the control socket.
@@ -45,7 +43,7 @@ func (in *initState) listen() {
 	if err != nil {
 		return // the task runs without a control socket
 	}
-	in.server.wg.Go(func() {
+	go func() { // runs until the process exits
 		slots := make(chan struct{}, maxConns)
 		for {
 			conn, err := accept(l)
@@ -53,12 +51,12 @@ func (in *initState) listen() {
 				return
 			}
 			slots <- struct{}{}
-			in.server.wg.Go(func() {
+			go func() { // ends when the connection closes
 				defer func() { <-slots }()
 				in.server.serve(conn)
-			})
+			}()
 		}
-	})
+	}()
 }
 
 // serve passes one request to the main loop, and notifies it when the connection closes.

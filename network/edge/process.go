@@ -279,8 +279,7 @@ func (p *Process) launch() (pid int, err error) {
 		return 0, err
 	}
 	p.cfg.Log.Info("started drover edge, which serves DNS and ingress traffic", "process", cmd.Process.Pid)
-	var reaped sync.WaitGroup // never waited for: the goroutine finishes when the edge or the agent exits
-	reaped.Go(func() { _ = cmd.Wait() })
+	go func() { _ = cmd.Wait() }() // ends when the edge or the agent exits
 	return cmd.Process.Pid, nil
 }
 

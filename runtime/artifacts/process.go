@@ -10,7 +10,6 @@ import (
 	"os/exec"
 	goruntime "runtime"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 
@@ -195,10 +194,9 @@ func serve(stdin io.Reader) error {
 	if err := in.Decode(&d); err != nil {
 		return fmt.Errorf("read download request: %w", err)
 	}
-	var watch sync.WaitGroup // never waited for: the goroutine runs until the process exits
-	watch.Go(func() {
+	go func() { // runs until the process exits
 		_, _ = io.Copy(io.Discard, stdin)    // the agent writes nothing more, so EOF means that it exited
 		_ = syscall.Kill(0, syscall.SIGKILL) // including the children of this process
-	})
+	}()
 	return get(d)
 }

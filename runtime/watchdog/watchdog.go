@@ -9,7 +9,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
-	"sync"
 	"syscall"
 	"time"
 
@@ -36,10 +35,9 @@ type Config struct {
 // Watchdog is the agent's handle on the watchdog process. It implements runtime.Watchdog. Only Now is safe for
 // concurrent use.
 type Watchdog struct {
-	cfg     Config
-	parent  cgroup
-	leases  leases
-	reapers sync.WaitGroup // never waited for, because the processes outlive the agent
+	cfg    Config
+	parent cgroup
+	leases leases
 }
 
 // Open reads the leases that an earlier agent left. It starts nothing. The error explains why this machine cannot
@@ -152,7 +150,7 @@ func (w *Watchdog) start(dir *os.File) error {
 	if err := errors.Join(cmd.Start(), signal.Close()); err != nil {
 		return err
 	}
-	w.reapers.Go(func() { _ = cmd.Wait() }) // Check notices its exit
+	go func() { _ = cmd.Wait() }() // ends when the process exits, which Check notices
 	w.leaveAgentCgroup(cmd.Process.Pid)
 	if err = ready.SetReadDeadline(time.Now().Add(startTimeout)); err == nil {
 		_, err = ready.Read(make([]byte, 1))

@@ -51,7 +51,6 @@ type Process struct {
 	plugin  *plugin
 	paths   map[string]string
 	done    chan struct{}
-	calls   sync.WaitGroup
 }
 
 // Start starts a plugin that listens in socketDir. paths maps the directories of its container to those of the node.
@@ -109,11 +108,11 @@ func (m *Machine) Connect(dir string) csi.Transport {
 		}
 		var response []byte
 		result := make(chan error, 1)
-		p.calls.Go(func() {
+		go func() { // ends when the plugin has handled the call
 			var err error
 			response, err = p.handle(ctx, method, request)
 			result <- err
-		})
+		}()
 		select {
 		case err := <-result:
 			return response, err
