@@ -183,3 +183,43 @@ func nodesByStatus(snap *state.Snapshot) map[string]int {
 	}
 	return counts
 }
+
+// registerPoolGauges registers the metrics of pool volumes.
+func (s *Server) registerPoolGauges(m *metrics.Registry) {
+	m.Counts("drover_pool_volumes", func() map[string]int {
+		snap := s.store.Snapshot()
+		counts := map[string]int{"healthy": 0, "degraded": 0, "unavailable": 0}
+		for v := range snap.PoolVolumes() {
+			if !v.Deleted {
+				counts[poolVolumeStatus(snap, v)]++
+			}
+		}
+		return counts
+	})
+	m.Gauge("drover_pool_volume_max_loss_seconds", func() float64 {
+		t, snap := s.term.Load(), s.store.Snapshot()
+		var worst time.Duration
+		for v := range snap.PoolVolumes() {
+			if t != nil {
+				worst = max(worst, snap.PoolLoss(t.pools.Live(v), snap.Date(t.clock.Now())).AtMost)
+			}
+		}
+		return worst.Seconds()
+	})
+}
+
+func poolVolumeStatus(snap *state.Snapshot, v *state.Volume) string {
+	good := 0
+	for _, m := range v.Pool.Replicas() {
+		if snap.CopyState(v, m, snap.LatestTime()) == state.CopyUsable {
+			good++
+		}
+	}
+	switch {
+	case snap.PrimaryFault(v) != "" || !v.Pool.Created:
+		return "unavailable"
+	case good < v.Pool.Policy.Replicas:
+		return "degraded"
+	}
+	return "healthy"
+}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/drover-io/drover/api"
@@ -21,36 +20,6 @@ const (
 	// deadAfter is how long gossip must consider a server dead before the leader may remove it.
 	deadAfter = 30 * time.Second
 )
-
-// featureLevels holds the highest feature level that each server has announced in this term.
-type featureLevels struct {
-	mu        sync.Mutex
-	announced map[string]int
-}
-
-func newFeatureLevels() *featureLevels { return &featureLevels{announced: map[string]int{}} }
-
-func (l *featureLevels) set(id string, level int) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.announced[id] = level
-}
-
-// common returns the highest feature level that all servers support. known is false until all have announced theirs.
-func (l *featureLevels) common(servers []consensus.Peer) (level int, known bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for i, s := range servers {
-		announced, ok := l.announced[s.ID]
-		if !ok {
-			return 0, false
-		}
-		if i == 0 || announced < level {
-			level = announced
-		}
-	}
-	return level, len(servers) > 0
-}
 
 // manageServers runs the leader's periodic maintenance. It adds new servers as non-voters, promotes them once they have
 // caught up, removes dead servers that have been replaced, and raises the feature level once all servers support it.
@@ -195,23 +164,6 @@ func (t *term) removeDead(ctx context.Context, since map[string]time.Time) error
 		t.log.Info("removed a dead server that has been replaced", "id", id)
 	}
 	return nil
-}
-
-// raiseLevel raises the feature level once every server in the Raft configuration supports it.
-func (t *term) raiseLevel(ctx context.Context) error {
-	t.levels.set(t.s.cfg.NodeID, state.MaxLevel)
-	level, known := t.levels.common(t.s.raft.Peers())
-	if !known || level <= t.s.store.Snapshot().Level() {
-		return nil
-	}
-	_, _, err := t.s.commit(ctx, state.RaiseLevel{
-		Term: t.number, Level: level, Time: t.clock.Now(), PodRange: t.s.cfg.Network.Range,
-		NewCluster: level >= 4 && t.s.store.Snapshot().IsNew(),
-	})
-	if err == nil {
-		t.log.Info("raised the cluster's feature level", "level", level)
-	}
-	return err
 }
 
 // initSchedulerConfig stores this leader's scheduler settings if the cluster has none, because it is new or its feature

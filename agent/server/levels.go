@@ -1,0 +1,56 @@
+package server
+
+import (
+	"context"
+	"sync"
+
+	"github.com/drover-io/drover/consensus"
+	"github.com/drover-io/drover/state"
+)
+
+// featureLevels holds the highest feature level that each server has announced in this term.
+type featureLevels struct {
+	mu        sync.Mutex
+	announced map[string]int
+}
+
+func newFeatureLevels() *featureLevels { return &featureLevels{announced: map[string]int{}} }
+
+func (l *featureLevels) set(id string, level int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.announced[id] = level
+}
+
+// common returns the highest feature level that all servers support. known is false until all have announced theirs.
+func (l *featureLevels) common(servers []consensus.Peer) (level int, known bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for i, s := range servers {
+		announced, ok := l.announced[s.ID]
+		if !ok {
+			return 0, false
+		}
+		if i == 0 || announced < level {
+			level = announced
+		}
+	}
+	return level, len(servers) > 0
+}
+
+// raiseLevel raises the feature level once every server in the Raft configuration supports it.
+func (t *term) raiseLevel(ctx context.Context) error {
+	t.levels.set(t.s.cfg.NodeID, state.MaxLevel)
+	level, known := t.levels.common(t.s.raft.Peers())
+	if !known || level <= t.s.store.Snapshot().Level() {
+		return nil
+	}
+	_, _, err := t.s.commit(ctx, state.RaiseLevel{
+		Term: t.number, Level: level, Time: t.clock.Now(), PodRange: t.s.cfg.Network.Range,
+		NewCluster: level >= 4 && t.s.store.Snapshot().IsNew(),
+	})
+	if err == nil {
+		t.log.Info("raised the cluster's feature level", "level", level)
+	}
+	return err
+}
