@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -243,3 +244,42 @@ func (c *call) readRequestID() error {
 
 // command returns a command to suggest for an object in the request's namespace, in backquotes.
 func (c *call) command(verb, name string) string { return suggest.Inline(verb, c.opts.namespace, name) }
+
+// propose commits a command and records its index in c.
+func propose[T any](c *call, cmd state.Command) (T, error) {
+	var zero T
+	if err := c.admit(cmd); err != nil {
+		return zero, err
+	}
+
+	release, err := c.admitRoutes(cmd)
+	defer release()
+	if err != nil {
+		return zero, err
+	}
+
+	value, index, err := c.s.b.Writer.Propose(c.ctx, c.withActor(cmd))
+	if err != nil {
+		return zero, err
+	}
+	if err, ok := value.(error); ok {
+		return zero, err
+	}
+	c.index = index
+	if v, ok := value.(T); ok {
+		return v, nil
+	}
+	return zero, fmt.Errorf("propose %T: unexpected result type %T", cmd, value)
+}
+
+// commit proposes a command whose response has no content besides the index.
+func (c *call) commit(cmd state.Command) (*api.WriteResponse, error) {
+	value, err := propose[any](c, cmd)
+	if err != nil {
+		return nil, err
+	}
+	if done, ok := value.(state.Done); ok && done.Index > 0 {
+		c.index = done.Index // index of the first attempt
+	}
+	return &api.WriteResponse{Index: c.index, RequestID: c.requestID}, nil
+}

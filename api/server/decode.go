@@ -5,8 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"net/http"
 	"reflect"
 	"strings"
+	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/internal/body"
@@ -72,4 +74,77 @@ func describeField(field string) string {
 		return "value"
 	}
 	return "field " + field
+}
+
+// readBody applies the size and time limits to the request body. Unless the route is a stream, it also reads the body.
+func (c *call) readBody() error {
+	defer c.endUpload()
+	if c.rt.MaxBody == 0 {
+		return nil
+	}
+	if c.r.ContentLength > c.rt.MaxBody {
+		return c.tooLarge()
+	}
+	// Leave r.Body in place, because net/http uses it to decide whether to send "100 Continue".
+	c.in = &deadlineBody{ReadCloser: http.MaxBytesReader(c.w.ResponseWriter, c.r.Body, c.rt.MaxBody), c: c,
+		start: time.Now()}
+	if c.rt.Stream {
+		return nil
+	}
+	var err error
+	if c.body, err = body.Read(c.r.Context(), c.in, c.r.ContentLength, c.rt.MaxBody); err != nil {
+		return c.bodyError(err)
+	}
+	return nil
+}
+
+func (c *call) tooLarge() *api.Error {
+	return api.NewError(api.CodeTooLarge, "",
+		"the body of %s %s must not exceed %d bytes", c.rt.Method, c.rt.Path, c.rt.MaxBody)
+}
+
+// bodyError converts an error from reading the request body into an API error.
+func (c *call) bodyError(err error) error {
+	var tooLarge *http.MaxBytesError
+	var slow interface{ Timeout() bool }
+	switch {
+	case errors.Is(err, api.ErrBusy):
+		return err
+	case errors.As(err, &tooLarge):
+		return c.tooLarge()
+	case errors.As(err, &slow) && slow.Timeout():
+		return api.NewError(api.CodeTimeout, "", "the request body did not arrive within %s", c.s.b.Limits.BodyTimeout)
+	}
+	return api.NewError(api.CodeInvalid, "", "the request body is incomplete")
+}
+
+// deadlineBody is a request body that must arrive within the body timeout plus a second per KiB.
+type deadlineBody struct {
+	io.ReadCloser
+	c     *call
+	start time.Time
+	read  int64
+}
+
+// Read sets the deadline and reads. At EOF it clears the deadline, which would otherwise cancel the request.
+func (b *deadlineBody) Read(p []byte) (int, error) {
+	deadline := b.start.Add(b.c.s.b.Limits.BodyTimeout + time.Duration(b.read>>10)*time.Second)
+	pause := b.c.s.b.Limits.BodyTimeout // limit each stall, even after a fast start
+	if b.c.rt.Stream {
+		pause = max(pause, streamStallTimeout)
+	}
+	if latest := time.Now().Add(pause); latest.Before(deadline) {
+		deadline = latest
+	}
+	if err := b.c.w.rc.SetReadDeadline(deadline); err != nil && !errors.Is(err, http.ErrNotSupported) {
+		return 0, err
+	}
+	n, err := b.ReadCloser.Read(p)
+	b.read += int64(n)
+	if errors.Is(err, io.EOF) {
+		if e := b.c.w.rc.SetReadDeadline(time.Time{}); e != nil && !errors.Is(e, http.ErrNotSupported) {
+			return n, e
+		}
+	}
+	return n, err
 }

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"net/http"
-	"strings"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/errs"
@@ -31,45 +29,6 @@ func jobHandlers() handlers {
 		"advice":           respond(readAdvice),
 		"job.revert":       withBody(revertJob),
 	}
-}
-
-// propose commits a command and records its index in c.
-func propose[T any](c *call, cmd state.Command) (T, error) {
-	var zero T
-	if err := c.admit(cmd); err != nil {
-		return zero, err
-	}
-
-	release, err := c.admitRoutes(cmd)
-	defer release()
-	if err != nil {
-		return zero, err
-	}
-
-	value, index, err := c.s.b.Writer.Propose(c.ctx, c.withActor(cmd))
-	if err != nil {
-		return zero, err
-	}
-	if err, ok := value.(error); ok {
-		return zero, err
-	}
-	c.index = index
-	if v, ok := value.(T); ok {
-		return v, nil
-	}
-	return zero, fmt.Errorf("propose %T: unexpected result type %T", cmd, value)
-}
-
-// commit proposes a command whose response has no content besides the index.
-func (c *call) commit(cmd state.Command) (*api.WriteResponse, error) {
-	value, err := propose[any](c, cmd)
-	if err != nil {
-		return nil, err
-	}
-	if done, ok := value.(state.Done); ok && done.Index > 0 {
-		c.index = done.Index // index of the first attempt
-	}
-	return &api.WriteResponse{Index: c.index, RequestID: c.requestID}, nil
 }
 
 func (c *call) job(snap *state.Snapshot) (*state.Job, error) {
@@ -322,56 +281,4 @@ func readSummary(c *call, snap *state.Snapshot) (*api.JobSummary, error) {
 	}
 	s := Summarize(snap, j)
 	return &s, nil
-}
-
-const jobPath = "/v1/job/"
-
-// variablePaths returns the URL prefixes that are followed by a variable's path, longest first.
-func variablePaths() []string {
-	return []string{"/v1/vars/history/", "/v1/vars/revert/", "/v1/vars/info/", "/v1/var/"}
-}
-
-// jobSuffixes returns the path suffixes that can follow a job ID, such as "/plan".
-func jobSuffixes(routes []route) []string {
-	var suffixes []string
-	for _, r := range routes {
-		if tail, ok := strings.CutPrefix(r.Path, jobPath+"{id}"); ok && tail != "" {
-			suffixes = append(suffixes, tail)
-		}
-	}
-	return suffixes
-}
-
-// escapeNames lets a URL contain a job ID or variable path with unescaped slashes, as users type it:
-// /v1/job/team/web/plan or /v1/var/app/db.
-func escapeNames(r *http.Request, suffixes []string) *http.Request {
-	id, ok := strings.CutPrefix(r.URL.EscapedPath(), jobPath)
-	if !ok {
-		for _, prefix := range variablePaths() {
-			if path, found := strings.CutPrefix(r.URL.EscapedPath(), prefix); found {
-				return withEscapedID(r, prefix, path, "")
-			}
-		}
-		return r
-	}
-	rest := ""
-	for _, tail := range suffixes {
-		if cut, ends := strings.CutSuffix(id, tail); ends {
-			id, rest = cut, tail
-			break
-		}
-	}
-	return withEscapedID(r, jobPath, id, rest)
-}
-
-// withEscapedID returns a copy of r in whose path the slashes of id are escaped.
-func withEscapedID(r *http.Request, prefix, id, rest string) *http.Request {
-	if !strings.Contains(id, "/") || strings.HasSuffix(id, "/") {
-		return r
-	}
-	u := *r.URL
-	u.RawPath = prefix + strings.ReplaceAll(id, "/", "%2F") + rest
-	clone := r.WithContext(r.Context())
-	clone.URL = &u
-	return clone
 }

@@ -213,20 +213,3 @@ func readState(c *call, snap *state.Snapshot) (*api.StateView, error) {
 func watchState(*call) watchFor {
 	return watchFor{keys: []state.Key{state.KeyIndex()}, changed: func(*state.Snapshot, uint64) bool { return true }}
 }
-
-func recoveryHandlers() handlers {
-	return handlers{
-		"operator.recover.survey": respond(surveyRecovery),
-		"operator.recover":        withBody(recoverCluster),
-	}
-}
-
-func surveyRecovery(c *call) (*api.RecoveryView, error) { return c.s.b.Recovery.Survey(c.ctx) }
-
-func recoverCluster(c *call, req *api.RecoverRequest) (*api.RecoverResponse, error) {
-	if id := c.s.b.Cluster.Self().NodeID; req.NodeID != id {
-		return nil, api.NewError(api.CodeConflict, "use --address http://HOST:4646 of the surviving server",
-			"the request is for server %q, but this server is %s", req.NodeID, id)
-	}
-	return c.s.b.Recovery.Recover(c.ctx, req)
-}

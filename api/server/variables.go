@@ -2,15 +2,11 @@ package server
 
 import (
 	"cmp"
-	"crypto/rand"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
@@ -179,88 +175,6 @@ func putVariable(c *call, v *api.Variable) (*api.Variable, error) {
 	return c.writeOrLock(w, cmp.Or(v.Lock, &api.VariableLock{}))
 }
 
-// writeOrLock performs the lock operation in the query, or else a plain write that keeps the caller's lock.
-func (c *call) writeOrLock(w variableWrite, lock *api.VariableLock) (*api.Variable, error) {
-	p := parser{values: c.query}
-	acquire, renew, release := p.flag("lock-acquire"), p.flag("lock-renew"), p.flag("lock-release")
-	switch {
-	case p.err != nil:
-		return nil, p.err
-	case acquire && (renew || release) || renew && release:
-		return nil, api.NewError(api.CodeInvalid, "use one of them",
-			"the parameters lock-acquire, lock-renew and lock-release are mutually exclusive")
-	case acquire:
-		return c.acquireLock(w, lock)
-	case (renew || release) && w.lockID == "":
-		return nil, api.NewError(api.CodeInvalid, "send the Lock that lock-acquire returned", "Lock.ID is required")
-	case renew:
-		return c.renewLock(w.lockID)
-	case release:
-		w.items, w.keepItems = nil, true
-	case w.lockID != "":
-		w.lock = &state.VariableLock{ID: w.lockID}
-	}
-	return c.writeVariable(w)
-}
-
-// Limits on the TTL and the delay of a lock.
-const (
-	minLockTime     = time.Second
-	defaultLockTime = 15 * time.Second
-	maxLockTime     = 24 * time.Hour
-)
-
-func lockTime(field, text string) (time.Duration, error) {
-	d, err := time.ParseDuration(cmp.Or(text, "0"))
-	if err != nil || d != 0 && d < minLockTime || d > maxLockTime {
-		return 0, api.NewError(api.CodeInvalid, "", "Lock.%s must be a duration between %s and %s, got %.40q", field,
-			minLockTime, maxLockTime, text)
-	}
-	return cmp.Or(d, defaultLockTime), nil
-}
-
-// acquireLock locks a variable, and creates it if necessary. A request without items keeps the stored ones.
-func (c *call) acquireLock(w variableWrite, req *api.VariableLock) (_ *api.Variable, err error) {
-	w.lock = &state.VariableLock{ID: newUUID()}
-	w.lockID, w.keepItems = "", len(w.items) == 0
-	if w.lock.TTL, err = lockTime("TTL", req.TTL); err != nil {
-		return nil, err
-	}
-	if w.lock.Delay, err = lockTime("LockDelay", req.LockDelay); err != nil {
-		return nil, err
-	}
-	snap := c.s.b.State.Snapshot()
-	if _, retried := snap.Answered(c.requestID); !retried { // contenders poll, and need no log entry to be refused
-		if err := snap.Variable(c.opts.namespace, c.id()).CheckLock(c.id(), "", c.clusterNow(snap)); err != nil {
-			return nil, err
-		}
-	}
-	return c.writeVariable(w)
-}
-
-func (c *call) renewLock(id string) (*api.Variable, error) {
-	_, err := c.commit(state.RenewVariableLock{Namespace: c.opts.namespace, Path: c.id(), LockID: id,
-		Time: c.s.b.Now()})
-	if err != nil {
-		return nil, err
-	}
-	return c.writtenVariable(nil, id), nil
-}
-
-// lockView describes the lock of a variable, or returns nil if none is held. The ID is shown to a caller who already
-// has it, and to a management token, which may need to break the lock.
-func (c *call) lockView(snap *state.Snapshot, v *state.Variable, knownID string) *api.VariableLock {
-	lock := v.HeldLock(c.clusterNow(snap))
-	if lock == nil {
-		return nil
-	}
-	view := &api.VariableLock{TTL: lock.TTL.String(), LockDelay: lock.Delay.String()}
-	if lock.ID == knownID || c.grant.All() {
-		view.ID = lock.ID
-	}
-	return view
-}
-
 func deleteVariable(c *call) (*api.WriteResponse, error) {
 	if err := c.checkVariableAccess(state.VariableDestroy); err != nil {
 		return nil, err
@@ -382,69 +296,6 @@ func (c *call) writtenVariable(items map[string]string, lockID string) *api.Vari
 		out.Lock = c.lockView(snap, v, lockID)
 	}
 	return out
-}
-
-// encryptionContext returns the name that binds a ciphertext to one version of one variable, so that it cannot be
-// decrypted as any other. Stored variables depend on this format.
-func encryptionContext(v *state.Variable) string {
-	return strings.Join([]string{v.Namespace, v.Path, fmt.Sprint(v.Version)}, "\x00")
-}
-
-// decryptVariable decrypts one version of a variable.
-func (s *Server) decryptVariable(snap *state.Snapshot, v *state.Variable) (*api.Variable, error) {
-	return DecryptVariable(snap, v, s.b.Unseal)
-}
-
-// DecryptVariable decrypts one version of a variable with the given Backend.Unseal. It does not check permissions.
-func DecryptVariable(
-	snap *state.Snapshot, v *state.Variable, unseal func(key []byte, name string, sealed []byte) ([]byte, error),
-) (*api.Variable, error) {
-	key := snap.DataKey(v.DataKey)
-	if key == nil {
-		return nil, api.NewError(api.CodeConflict,
-			"write the variable again, or restore the snapshot with --recovery-code",
-			"variable %s was restored from another cluster's snapshot without its encryption key", v.Path)
-	}
-	text, err := unseal(key.Key, encryptionContext(v), v.Sealed)
-	if err != nil {
-		return nil, fmt.Errorf("read variable %s: %w", v.Path, err)
-	}
-	out := &api.Variable{VariableMetadata: variableView(snap, v)}
-	if err := json.Unmarshal(text, &out.Items); err != nil {
-		// err could reveal the secret
-		return nil, fmt.Errorf("read variable %s: the decrypted value is not valid JSON", v.Path)
-	}
-	return out, nil
-}
-
-// dataKey returns the current encryption key. The cluster's first write creates it.
-func (c *call) dataKey() (*state.DataKey, error) {
-	if key := c.s.b.State.Snapshot().NewestDataKey(); key != nil {
-		return key, nil
-	}
-	if err := c.rotateDataKey("", "", nil); err != nil {
-		return nil, err
-	}
-	if key := c.s.b.State.Snapshot().NewestDataKey(); key != nil {
-		return key, nil
-	}
-	return nil, errors.New("the cluster has no data key, although one was just created")
-}
-
-// rotateDataKey creates the key that succeeds the key with the ID after. signingKey may be nil.
-func (c *call) rotateDataKey(requestID, after string, signingKey []byte) error {
-	random := make([]byte, 40)
-	_, _ = rand.Read(random) // documented never to fail
-	_, err := c.commit(state.TurnDataKey{RequestID: requestID, After: after, ID: hex.EncodeToString(random[:8]),
-		Key: random[8:], Time: c.s.b.Now(), SigningKey: signingKey})
-	return err
-}
-
-func rotateKeyring(c *call) (*api.WriteResponse, error) {
-	if err := c.rotateKeys(c.requestID); err != nil {
-		return nil, err
-	}
-	return &api.WriteResponse{Index: c.index, RequestID: c.requestID}, nil
 }
 
 // staleAllocs returns the allocations that still have an older value of a variable, sorted by name.
