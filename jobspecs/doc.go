@@ -25,7 +25,7 @@
 // its attributes, and its struct is a field of the enclosing struct. A single block that is allowed in both a job and a
 // group, or in both a group and a task, is inherited attribute by attribute. Rules that involve several attributes
 // belong in Job.Validate, whose errors name the field and so get a source position. Only constructs with several
-// spellings, such as constraints, need code, which belongs in normalize.go. A setting that Nomad accepts but
+// spellings, such as constraints, need code, which normalize.go calls. A setting that Nomad accepts but
 // Job.Validate rejects is dropped with a warning in ineffective.go, or translated in container_options.go.
 //
 // All functions are safe for concurrent use. Calls share only the field table, which is read-only.
