@@ -2,7 +2,6 @@ package containerd
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,10 +10,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/containerd/containerd/v2/core/containers"
-	"github.com/containerd/containerd/v2/core/mount"
-	"github.com/containerd/containerd/v2/pkg/oci"
-	continuity "github.com/containerd/continuity/fs"
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
@@ -264,69 +259,4 @@ func unmountAll(path string) error {
 			return err
 		}
 	}
-}
-
-// withVolumes creates missing named volumes and fills them with the image's content at their targets, as Docker does,
-// so that a non-root program finds a directory that it owns.
-func (d *Driver) withVolumes(o taskconfig.Options) oci.SpecOpts {
-	return func(ctx context.Context, c oci.Client, cc *containers.Container, _ *oci.Spec) error {
-		for _, m := range o.AllMounts() {
-			if m.Type != taskconfig.MountVolume || m.Mounted != "" {
-				continue
-			}
-			if err := d.ensureVolume(ctx, c, cc, m); err != nil {
-				return fmt.Errorf("config.%s: create volume %s: %w", m.Key, m.Source, err)
-			}
-		}
-		return nil
-	}
-}
-
-// ensureVolume atomically creates a named volume if it does not exist.
-func (d *Driver) ensureVolume(ctx context.Context, c oci.Client, cc *containers.Container,
-	m taskconfig.MountOption) error {
-	dir := d.volumeDir(m.Source)
-	defer d.volumes.Lock(m.Source)()
-	if _, err := os.Lstat(dir); err == nil {
-		return nil
-	}
-	if err := os.MkdirAll(filepath.Dir(dir), 0o711); err != nil {
-		return err
-	}
-	tmp, err := os.MkdirTemp(filepath.Dir(dir), ".new-")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(tmp) // a no-op after the rename
-	if err := os.Chmod(tmp, 0o755); err != nil {
-		return err
-	}
-	if !m.NoCopy {
-		mounts, err := c.SnapshotService(cc.Snapshotter).Mounts(ctx, cc.SnapshotKey)
-		if err == nil {
-			err = mount.WithReadonlyTempMount(ctx, mounts, func(root string) error {
-				return copyInitial(root, m.Target,
-					tmp)
-			})
-		}
-		if err != nil {
-			return fmt.Errorf("copy %s from the image: %w", m.Target, err)
-		}
-	}
-	if d.cfg.VolumeCreated != nil {
-		defer d.cfg.VolumeCreated()
-	}
-	return os.Rename(tmp, dir)
-}
-
-// copyInitial copies a directory of an image with its owners and modes, if it exists.
-func copyInitial(root, target, to string) error {
-	from, err := continuity.RootPath(root, target) // resolves the image's symlinks within root
-	if err != nil {
-		return err
-	}
-	if fi, err := os.Lstat(from); err != nil || !fi.IsDir() {
-		return nil
-	}
-	return continuity.CopyDir(to, from)
 }
