@@ -205,3 +205,34 @@ func (d *deviceSpec) problem(total *state.NodeResources, taken *claims) string {
 	}
 	return ""
 }
+
+type deviceFilter struct{}
+
+func (deviceFilter) rejects(spec *groupSpec, n *candidateNode) (out []reason) {
+	if spec.hardwareBytes > maxNamedBytes {
+		return []reason{insufficientDevices{"requests too many cores and devices for one allocation"}}
+	}
+	if len(spec.devices) == 0 {
+		return nil
+	}
+	if _, _, ok := findDevices(spec.devices, &n.node.Resources, n.claims); ok {
+		return nil
+	}
+	for i := range spec.devices {
+		if problem := spec.devices[i].problem(&n.node.Resources, n.claims); problem != "" {
+			out = append(out, insufficientDevices{problem})
+		}
+	}
+	if len(out) == 0 {
+		out = append(out, insufficientDevices{"the device requests fit individually, but not together"})
+	}
+	return out
+}
+
+type insufficientDevices struct{ problem string }
+
+func (insufficientDevices) filter() string           { return filterDevice }
+func (r insufficientDevices) text(*groupSpec) string { return r.problem }
+func (r insufficientDevices) remedy(_ *groupSpec, nodes []*candidateNode) (string, int) {
+	return fmt.Sprintf("add devices to the nodes, or request different devices: %s", r.problem), len(nodes)
+}

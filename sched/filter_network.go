@@ -123,3 +123,53 @@ func (r noHostNetwork) textOn(spec *groupSpec, n *candidateNode) string {
 func (r noHostNetwork) remedy(_ *groupSpec, nodes []*candidateNode) (string, int) {
 	return fmt.Sprintf("add client { host_network %q { … } } to the agent configuration", r.name), len(nodes)
 }
+
+type portFilter struct{}
+
+func (portFilter) rejects(spec *groupSpec, n *candidateNode) (out []reason) {
+	for _, p := range spec.staticPorts {
+		if n.ports.Has(p) {
+			out = append(out, portInUse{p})
+		}
+	}
+	if spec.dynamicPorts > 0 && freeDynamicPorts(spec, n.node, n.ports) < spec.dynamicPorts {
+		out = append(out, insufficientPorts{})
+	}
+	return out
+}
+
+// freeDynamicPorts returns the number of free ports in a node's dynamic range, excluding the group's static ports.
+func freeDynamicPorts(spec *groupSpec, n *state.Node, ports *state.PortSet) int {
+	lo, hi := dynamicRange(n)
+	free := max(0, hi-lo+1-ports.TakenBetween(lo, hi))
+	for _, p := range spec.staticPorts {
+		if p >= lo && p <= hi && !ports.Has(p) {
+			free--
+		}
+	}
+	return free
+}
+
+func dynamicRange(n *state.Node) (lo, hi int) {
+	return max(1, n.Resources.MinDynamicPort), min(65535, n.Resources.MaxDynamicPort)
+}
+
+type portInUse struct{ port int }
+
+func (portInUse) filter() string           { return filterPort }
+func (r portInUse) text(*groupSpec) string { return fmt.Sprintf("port %d is in use", r.port) }
+func (r portInUse) remedy(spec *groupSpec, nodes []*candidateNode) (string, int) {
+	return fmt.Sprintf("free port %d on the nodes, or use a dynamic port in group %s", r.port,
+		spec.group.Name), len(nodes)
+}
+
+type insufficientPorts struct{}
+
+func (insufficientPorts) filter() string { return filterPort }
+func (insufficientPorts) text(spec *groupSpec) string {
+	return fmt.Sprintf("needs %d dynamic ports, more than are free", spec.dynamicPorts)
+}
+func (insufficientPorts) remedy(spec *groupSpec, nodes []*candidateNode) (string, int) {
+	change := "use fewer dynamic ports in group %s, or widen the nodes' dynamic port range"
+	return fmt.Sprintf(change, spec.group.Name), len(nodes)
+}

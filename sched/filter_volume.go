@@ -1,8 +1,6 @@
 package sched
 
 import (
-	"cmp"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -363,41 +361,4 @@ func (s *search) perSlot() bool {
 	group := s.spec.group.Name
 	return len(s.layout.data[group]) > 0 || len(s.layout.disks[group]) > 0 || s.layout.system[group] != nil ||
 		slices.ContainsFunc(s.spec.volumes, func(v state.VolumeRequest) bool { return v.PerAlloc })
-}
-
-// PlaceVolume chooses the node for a new volume among the eligible nodes of a pool that satisfy the constraints. It
-// prefers the node with the fewest volumes, then the one with the most disk space. Flapping nodes come last.
-func PlaceVolume(snap *state.Snapshot, pool string, cs []state.Constraint, now int64) (*state.Node, error) {
-	job := &state.Job{Datacenters: []string{"*"}, NodePool: cmp.Or(pool, state.NodePoolAll), Constraints: cs}
-	spec := newGroupSpec(job, &state.TaskGroup{Name: "volume"})
-	f := newFleet(snap)
-	volumeCount := map[string]int{}
-	for v := range snap.Volumes() {
-		volumeCount[v.NodeID]++
-		if v.Copy != nil {
-			volumeCount[v.Copy.NodeID]++
-		}
-	}
-	var best *state.Node
-	bestFlaps := false
-	err := errors.New("the cluster has no nodes")
-	for pos := range f.nodes {
-		n := &candidateNode{freeNode: f.nodeAt(pos), pos: pos, now: now}
-		if reasons := spec.rejections(n); len(reasons) > 0 {
-			err = fmt.Errorf("no node is feasible; %s: %s", n.node.Name, describeReason(reasons[0], spec, n))
-			continue
-		}
-		flaps := n.isFlapping(now)
-		if best == nil || cmp.Or(
-			sign(bestFlaps, flaps),
-			cmp.Compare(volumeCount[n.node.ID], volumeCount[best.ID]),
-			cmp.Compare(best.Resources.DiskMB, n.node.Resources.DiskMB),
-		) < 0 {
-			best, bestFlaps = n.node, flaps
-		}
-	}
-	if best == nil {
-		return nil, err
-	}
-	return best, nil
 }

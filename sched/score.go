@@ -245,3 +245,32 @@ func (p penaltyScorer) detail(s *search, pos int) string {
 	}
 	return "has not failed on this node"
 }
+
+// replicaScorer places the readers of a snapshot on replicas, where they do not slow the primary down.
+type replicaScorer struct{}
+
+func (replicaScorer) name(*search) string { return "volume-replica" }
+
+func (replicaScorer) applies(s *search) bool {
+	return s.spec.volumeSnap != nil && slices.ContainsFunc(s.spec.volumes, func(r state.VolumeRequest) bool {
+		return r.At != ""
+	})
+}
+
+func (replicaScorer) score(s *search, pos int) float64 {
+	n := s.candidateAt(pos)
+	for i, r := range s.spec.volumes {
+		v := s.spec.volumeSnap.Volume(volumeKey(s.spec, &s.spec.volumes[i], n))
+		if r.At != "" && v != nil && v.NodeID == n.node.ID {
+			return 0
+		}
+	}
+	return stickyWeight
+}
+
+func (sc replicaScorer) detail(s *search, pos int) string {
+	if sc.score(s, pos) > 0 {
+		return "is not the primary node of the volume"
+	}
+	return "is the primary node of the volume"
+}

@@ -1,0 +1,117 @@
+package sched
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/drover-io/drover/sched/autoscale"
+	"github.com/drover-io/drover/sched/internal/constraint"
+	"github.com/drover-io/drover/state"
+)
+
+// cutOffGrace is the extra time, including kill timeouts, that a disconnected node gets to stop its allocations after
+// stop_on_client_after.
+const cutOffGrace = 45 * time.Second
+
+// handleDisconnected applies the group's disconnect block to an allocation on an unreachable node, and reports whether
+// it did. Otherwise the default applies: the allocation is kept while the node is disconnected, and lost once the node
+// is down. Only an allocation that is autoscale.Stranded is stopped at once.
+func (g *groupDiff) handleDisconnected(d *jobDiff, s *slot, a *state.Alloc) bool {
+	if autoscale.Stranded(d.snap, g.spec.group, a) {
+		d.stops = append(d.stops, stop{a, "its node became unreachable before it started"})
+		s.hadStop = true
+		return true
+	}
+	rule, n := g.spec.group.Disconnect, d.snap.Node(a.NodeID)
+	if rule == nil || n == nil || g.system != nil {
+		return false
+	}
+	unreachable := n.Status == state.NodeStatusDisconnected || n.Status == state.NodeStatusDown
+	if !unreachable || a.Canary || a.TerminalDesired() || a.TerminalClient() {
+		return false
+	}
+	if rule.Awaits() {
+		s.disconnected = append(s.disconnected, a)
+		return true
+	}
+	keep := !rule.Replace && !a.Migrate
+	if rule.StopOnClientAfter > 0 {
+		stoppedBy := n.StatusUpdatedAt + int64(rule.StopOnClientAfter+cutOffGrace)
+		if stoppedBy > d.now {
+			keep, d.due = true, earlier(d.due, stoppedBy) // it may still be running
+		}
+	}
+	if keep {
+		d.markUnreachable(a)
+		s.live = append(s.live, a)
+	}
+	return keep
+}
+
+func (d *jobDiff) markUnreachable(a *state.Alloc) {
+	if d.unreachable == nil {
+		d.unreachable = map[*state.Alloc]bool{}
+	}
+	d.unreachable[a] = true
+}
+
+// expireDisconnected decides which disconnected allocations are still expected back. An allocation is lost after
+// lost_after, and each slot keeps only its oldest.
+func (g *groupDiff) expireDisconnected(d *jobDiff) {
+	for i := range g.slots {
+		s := &g.slots[i]
+		for _, a := range s.disconnected {
+			due := d.snap.Node(a.NodeID).StatusUpdatedAt + int64(g.spec.group.Disconnect.LostAfter)
+			switch {
+			case due > d.now && (s.awaited == nil || newer(s.awaited, a)):
+				if s.awaited != nil {
+					d.stops = append(d.stops,
+						stop{s.awaited, "replacement for " + a.ID + ", and its node is also unreachable"})
+				}
+				s.awaited, d.due = a, earlier(d.due, due)
+			case due > d.now:
+				d.stops = append(d.stops,
+					stop{a, "replacement for " + s.awaited.ID + ", and its node is also unreachable"})
+			case len(s.live) == 0 && (s.terminal == nil || newer(a, s.terminal)):
+				s.terminal = a // it will be replaced
+			default:
+				d.stops = append(d.stops, stop{a, "its node was unreachable for longer than lost_after"})
+			}
+		}
+	}
+}
+
+// chooseSurvivor returns which of two allocations of a slot to keep; b may be nil. Both can be valid if one has
+// reconnected and the other is its replacement.
+func (g *groupDiff) chooseSurvivor(d *jobDiff, a, b *state.Alloc) *state.Alloc {
+	rule := g.spec.group.Disconnect
+	if b == nil || !rule.Awaits() || d.unreachable[a] || d.unreachable[b] {
+		return d.better(a, b)
+	}
+	original, replacement := a, b
+	if newer(a, b) {
+		original, replacement = b, a
+	}
+	switch rule.Reconcile {
+	case state.ReconcileKeepOriginal:
+		return original
+	case state.ReconcileKeepReplacement:
+		return replacement
+	case state.ReconcileBestScore:
+		if by := cmp.Compare(g.affinityScore(d, original), g.affinityScore(d, replacement)); by > 0 {
+			return original
+		} else if by < 0 {
+			return replacement
+		}
+	}
+	return d.better(a, b) // the healthy allocation, or the older one if both are healthy
+}
+
+// affinityScore returns the affinity score of an allocation's node.
+func (g *groupDiff) affinityScore(d *jobDiff, a *state.Alloc) float64 {
+	n := d.snap.Node(a.NodeID)
+	if g.spec.affinities == nil || n == nil {
+		return 0
+	}
+	return g.spec.affinities.score(constraint.NodeLookup(n))
+}

@@ -1,0 +1,183 @@
+package sched
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/drover-io/drover/sched/internal/storage"
+	"github.com/drover-io/drover/state"
+)
+
+// Volumes decides the next steps for the pool volumes: their replicas, moves and failovers.
+func Volumes(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64) {
+	return newVolumePlanner(snap, now).Decide()
+}
+
+func newVolumePlanner(snap *state.Snapshot, now int64) *storage.Planner {
+	return storage.NewPlanner(snap, now, &volumePlacer{snap: snap, now: now, searches: map[*state.TaskGroup]*search{},
+		specs: map[*state.TaskGroup]*groupSpec{}})
+}
+
+// volumePlacer implements storage.Placer.
+type volumePlacer struct {
+	snap     *state.Snapshot
+	now      int64
+	pass     *pass // nil until needed
+	specs    map[*state.TaskGroup]*groupSpec
+	searches map[*state.TaskGroup]*search
+}
+
+func (p *volumePlacer) dryPass() *pass {
+	if p.pass == nil {
+		p.pass = newDryPass(p.snap, p.now, Options{}.orDefault().Algorithm)
+	}
+	return p.pass
+}
+
+// place assigns the users to a node, and returns the reasons why the first that does not fit is rejected.
+func (p *volumePlacer) place(users []storage.User, keys []string, nodeID string) (reasons []string, undo func()) {
+	var steps []func()
+	for _, u := range users {
+		s := p.searches[u.Group]
+		if s == nil {
+			s = p.dryPass().searchForGroup(u.Job, u.Group.Name, func(*state.Alloc) bool { return true })
+			p.searches[u.Group] = s
+		}
+		pos, from := s.fleet.position(nodeID), -1
+		if u.Alloc != nil && p.snap.Live(u.Alloc) {
+			from = s.fleet.position(u.Alloc.NodeID)
+		}
+		s.slot, s.layout.ledger().relocating = u.Index+1, keys
+		s.layout.add(u.Group.Name, from, -1)
+		n := s.candidateAt(pos)
+		for _, r := range s.spec.rejections(n) {
+			if keys != nil || r.filter() != filterVolume {
+				reasons = append(reasons, describeReason(r, s.spec, n))
+			}
+		}
+		if len(reasons) > 0 {
+			s.layout.add(u.Group.Name, from, 1)
+			break
+		}
+		reserved := s.capacity.allocate(s.spec, pos, 0)
+		s.layout.add(u.Group.Name, pos, 1)
+		steps = append(steps, func() {
+			s.deallocate(s.spec, pos, reserved)
+			s.layout.add(u.Group.Name, pos, -1)
+			s.layout.add(u.Group.Name, from, 1)
+		})
+	}
+	return reasons, func() {
+		for _, step := range steps {
+			step()
+		}
+	}
+}
+
+func (p *volumePlacer) Rejections(users []storage.User, keys []string, nodeID string) []string {
+	reasons, undo := p.place(users, keys, nodeID)
+	undo()
+	return reasons
+}
+
+func (p *volumePlacer) Reserve(users []storage.User, nodeID string) { p.place(users, nil, nodeID) }
+
+func (p *volumePlacer) Admits(u storage.User, nodeID string) bool {
+	if p.specs[u.Group] == nil {
+		p.specs[u.Group] = newGroupSpec(u.Job, u.Group)
+	}
+	spec, n := p.specs[u.Group], p.snap.Node(nodeID)
+	return spec.admits(n) && fitsIn(spec.resourcesOn(n), nodeResources(&n.Resources)) &&
+		!slices.ContainsFunc(spec.drivers, func(name string) bool { return driverProblem(n, name) == "missing" })
+}
+
+func (p *volumePlacer) InScope(u storage.User, nodeID string) bool {
+	n := p.snap.Node(nodeID)
+	return inPool(u.Job.NodePool, n.NodePool) && inDatacenter(u.Job, n.Datacenter)
+}
+
+func (p *volumePlacer) MayStop(u storage.User) bool {
+	d := diffJob(p.snap, p.snap.Job(u.Job.Namespace, u.Job.ID), p.dryPass().evacuations, p.now)
+	for _, g := range d.groups {
+		if g.spec.group.Name != u.Group.Name || u.Index >= len(g.slots) {
+			continue
+		}
+		g.unready = 0
+		g.countUnready(d)
+		for _, r := range g.requests {
+			if r.first { // a slot that was never placed does not use the budget
+				g.unavailable--
+				g.unready--
+			}
+		}
+		_, _, limit := g.limits(&replacement{slot: &g.slots[u.Index], old: u.Alloc, to: g.spec, migrates: true})
+		return g.mayStop(d, &g.slots[u.Index], u.Alloc, limit)
+	}
+	return true
+}
+
+// PlacePoolVolume chooses the primary node of a new pool volume among the eligible nodes of a node pool that satisfy
+// the constraints. It prefers the most free capacity. Flapping nodes come last.
+func PlacePoolVolume(snap *state.Snapshot, pool string, cs []state.Constraint, capacityMB, now int64) (*state.Node,
+	error) {
+	job := &state.Job{Datacenters: []string{"*"}, NodePool: cmp.Or(pool, state.NodePoolAll), Constraints: cs}
+	spec, f, used := newGroupSpec(job, &state.TaskGroup{Name: "volume"}), newFleet(snap), snap.PoolUsage()
+	var best *candidateNode
+	var poolErr error
+	err := errors.New("the cluster has no nodes")
+	free := func(n *candidateNode) int64 { return n.node.Resources.PoolMB - used[n.node.ID] }
+	for pos := range f.nodes {
+		n := &candidateNode{freeNode: f.nodeAt(pos), pos: pos, now: now}
+		if reasons := spec.rejections(n); len(reasons) > 0 {
+			err = fmt.Errorf("no node is feasible; %s: %s", n.node.Name, describeReason(reasons[0], spec, n))
+		} else if trouble := storage.Trouble(n.node, capacityMB, used[n.node.ID]); trouble != nil {
+			poolErr = fmt.Errorf("no node is feasible; %s: %s; %s", n.node.Name, trouble.Text, trouble.Remedy)
+		} else if best == nil || cmp.Or(sign(best.isFlapping(now), n.isFlapping(now)),
+			cmp.Compare(free(best), free(n))) < 0 {
+			best = n
+		}
+	}
+	if best == nil {
+		return nil, cmp.Or(poolErr, err)
+	}
+	return best.node, nil
+}
+
+// PlaceVolume chooses the node for a new volume among the eligible nodes of a pool that satisfy the constraints. It
+// prefers the node with the fewest volumes, then the one with the most disk space. Flapping nodes come last.
+func PlaceVolume(snap *state.Snapshot, pool string, cs []state.Constraint, now int64) (*state.Node, error) {
+	job := &state.Job{Datacenters: []string{"*"}, NodePool: cmp.Or(pool, state.NodePoolAll), Constraints: cs}
+	spec := newGroupSpec(job, &state.TaskGroup{Name: "volume"})
+	f := newFleet(snap)
+	volumeCount := map[string]int{}
+	for v := range snap.Volumes() {
+		volumeCount[v.NodeID]++
+		if v.Copy != nil {
+			volumeCount[v.Copy.NodeID]++
+		}
+	}
+	var best *state.Node
+	bestFlaps := false
+	err := errors.New("the cluster has no nodes")
+	for pos := range f.nodes {
+		n := &candidateNode{freeNode: f.nodeAt(pos), pos: pos, now: now}
+		if reasons := spec.rejections(n); len(reasons) > 0 {
+			err = fmt.Errorf("no node is feasible; %s: %s", n.node.Name, describeReason(reasons[0], spec, n))
+			continue
+		}
+		flaps := n.isFlapping(now)
+		if best == nil || cmp.Or(
+			sign(bestFlaps, flaps),
+			cmp.Compare(volumeCount[n.node.ID], volumeCount[best.ID]),
+			cmp.Compare(best.Resources.DiskMB, n.node.Resources.DiskMB),
+		) < 0 {
+			best, bestFlaps = n.node, flaps
+		}
+	}
+	if best == nil {
+		return nil, err
+	}
+	return best, nil
+}
