@@ -2,9 +2,7 @@ package state
 
 import (
 	"encoding/binary"
-	"encoding/hex"
 	"fmt"
-	"maps"
 	"slices"
 )
 
@@ -77,33 +75,6 @@ func (r *ReportRun) unpack() []AllocReport {
 		}
 	}
 	return out
-}
-
-// String returns the ID in UUID format.
-func (id idKey) String() string {
-	text := id.text()
-	return string(text[:])
-}
-
-// text returns the ID in UUID format without allocating.
-func (id idKey) text() (out [len(lowestID)]byte) {
-	var b [idBytes]byte
-	id.append(b[:0])
-	hex.Encode(out[0:8], b[0:4])
-	hex.Encode(out[9:13], b[4:6])
-	hex.Encode(out[14:18], b[6:8])
-	hex.Encode(out[19:23], b[8:10])
-	hex.Encode(out[24:36], b[10:16])
-	out[8] = '-'
-	out[13] = '-'
-	out[18] = '-'
-	out[23] = '-'
-	return out
-}
-
-// append appends the 16 bytes of the ID to b.
-func (id idKey) append(b []byte) []byte {
-	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, id.hi), id.lo)
 }
 
 // runPacker groups allocation reports with equal states into runs.
@@ -293,57 +264,4 @@ func (c Report) validate() error {
 // hasValidNodes reports whether the run has a Nodes column and all its entries are positions below nodes.
 func (r *ReportRun) hasValidNodes(nodes int) bool {
 	return len(r.Nodes) > 0 && !slices.ContainsFunc(r.Nodes, func(n int) bool { return n < 0 || n >= nodes })
-}
-
-func (r NodeReport) needsLevel4() bool {
-	return slices.ContainsFunc(r.Runs, ReportRun.needsLevel4) ||
-		slices.ContainsFunc(r.Allocs, func(a AllocReport) bool { return tasksNeedLevel4(a.Tasks) })
-}
-
-func (r ReportRun) needsLevel4() bool { return tasksNeedLevel4(r.Tasks) }
-
-func tasksNeedLevel4(tasks map[string]TaskState) bool {
-	for _, ts := range tasks {
-		if len(ts.Variables) > 0 || ts.AppliedIndex > 0 || ts.RestartPending != "" || ts.Restarting {
-			return true
-		}
-		if ts.SizeIndex > 0 || ts.ResizeError != "" || ts.OOMMemoryMB != 0 {
-			return true
-		}
-		if slices.ContainsFunc(ts.Checks, func(c CheckState) bool { return c.ID != "" || c.Restarting }) {
-			return true
-		}
-	}
-	return false
-}
-
-// withoutLevel4 returns a copy of the report without the fields that level 4 added. None of them is a time, so the
-// columns of runs stay valid.
-func (r NodeReport) withoutLevel4() NodeReport {
-	r.Runs = slices.Clone(r.Runs)
-	r.Allocs = slices.Clone(r.Allocs)
-	for i := range r.Runs {
-		r.Runs[i].Tasks = tasksWithoutLevel4(r.Runs[i].Tasks)
-	}
-	for i := range r.Allocs {
-		r.Allocs[i].Tasks = tasksWithoutLevel4(r.Allocs[i].Tasks)
-	}
-	return r
-}
-
-func tasksWithoutLevel4(tasks map[string]TaskState) map[string]TaskState {
-	out := maps.Clone(tasks)
-	for name, ts := range out {
-		ts.Variables = nil
-		ts.AppliedIndex = 0
-		ts.RestartPending = ""
-		ts.Restarting = false
-		ts.SizeIndex, ts.ResizeError, ts.OOMMemoryMB = 0, "", 0
-		ts.Checks = slices.Clone(ts.Checks)
-		for i := range ts.Checks {
-			ts.Checks[i].ID, ts.Checks[i].Restarting = "", false
-		}
-		out[name] = ts
-	}
-	return out
 }

@@ -267,3 +267,21 @@ func (a *Alloc) HasStarted() bool {
 	}
 	return false
 }
+
+// WaitsForVariable reports whether a task is waiting for a variable that does not exist yet.
+func (a *Alloc) WaitsForVariable() bool { return a.lastEventIs(TaskEventMissing) }
+
+// WaitsForVolume reports whether a task is waiting for a volume that its node could not mount yet.
+func (a *Alloc) WaitsForVolume() bool { return a.lastEventIs(TaskEventWaitingForVolume) }
+
+// WaitsForIdentity reports whether a task is waiting for a server to sign its workload identity.
+func (a *Alloc) WaitsForIdentity() bool { return a.lastEventIs(TaskEventWaitingForIdentity) }
+
+func (a *Alloc) lastEventIs(eventType string) bool {
+	for _, t := range a.TaskStates.Map() {
+		if n := len(t.Events); n > 0 && t.Events[n-1].Type == eventType {
+			return true
+		}
+	}
+	return false
+}

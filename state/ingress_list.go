@@ -4,9 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
-
-	"github.com/drover-io/drover/internal/rule"
 )
 
 // IngressRoute is a route with its target service and status, for display.
@@ -207,32 +204,6 @@ func (r *Routing) shadow(route, by *IngressRoute) {
 
 // SendsOn reports whether the route only redirects HTTP requests to the HTTPS route of the same router.
 func (r *Route) SendsOn() bool { return r.Priority == lastPriority }
-
-// NamespaceIngress lists the host names and ingress TCP ports that an operator has assigned to a namespace. A name that
-// is assigned to several namespaces is shared by them.
-type NamespaceIngress struct {
-	Hosts []string `json:",omitempty"` // *.example.com matches subdomains at any depth
-	Ports []int    `json:",omitempty"`
-}
-
-func (v validation) namespaceIngress(in *NamespaceIngress) {
-	if in == nil {
-		return
-	}
-	v.atMost("ingress.hosts", len(in.Hosts), maxNamespaceNames)
-	for _, host := range in.Hosts[:min(len(in.Hosts), maxNamespaceNames)] {
-		if _, err := rule.ParseHost(truncate(host, maxPath)); err != nil {
-			v.errorf("ingress.hosts", "%v", err)
-		} else if strings.ContainsAny(host, ":/") {
-			v.errorf("ingress.hosts", "must contain host names without a scheme or port, got %q",
-				truncate(host, maxPath))
-		}
-	}
-	v.atMost("ingress.ports", len(in.Ports), maxNamespaceNames)
-	for _, port := range in.Ports[:min(len(in.Ports), maxNamespaceNames)] {
-		v.between("ingress.ports", port, 1, 1<<16-1, "")
-	}
-}
 
 // routedServices returns the names of the services with an ingress block or tags, and anyPlaceholder if the job
 // interpolates a name.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/drover-io/drover/internal/rule"
 	"github.com/drover-io/drover/state/internal/fabio"
 	"github.com/drover-io/drover/state/internal/traefik"
 )
@@ -253,4 +254,63 @@ type RouteRateLimit struct {
 	Period  time.Duration // 0 means one second
 	Burst   int           // 0 means 1
 	Source  *RouteSource  `json:",omitempty"` // nil means each client; level 3 agents ignore it
+}
+
+// Protocols of a route on a named entry point, in addition to EntryHTTP and EntryHTTPS.
+const (
+	EntryAnyHTTP     = "any"         // HTTP with or without TLS
+	EntryTCP         = "tcp"         // TCP without TLS
+	EntryTLS         = "tls"         // TCP after the proxy has terminated TLS
+	EntryPassthrough = "passthrough" // TLS that the backend terminates
+	EntryUDP         = "udp"
+)
+
+// Values of Route.Scheme for TCP routes whose backends expect the PROXY protocol.
+const (
+	SchemeProxyV1 = "proxy-v1"
+	SchemeProxyV2 = "proxy-v2"
+)
+
+// EntryPoint returns the name of the route's entry point and the protocol that it serves there. name is "" for HTTP on
+// the built-in entry points. All other routes have an Entry of the form name/protocol, which level 3 agents do not
+// serve.
+func (r *Route) EntryPoint() (name, protocol string) {
+	if name, protocol, named := strings.Cut(r.Entry, "/"); named {
+		return name, protocol
+	}
+	return "", cmp.Or(r.Entry, EntryAnyHTTP)
+}
+
+// IsHTTP reports whether the route matches HTTP requests, as opposed to TCP connections or UDP packets.
+func (r *Route) IsHTTP() bool {
+	_, protocol := r.EntryPoint()
+	return protocol == EntryAnyHTTP || protocol == EntryHTTP || protocol == EntryHTTPS
+}
+
+// Serves reports whether the route applies to a protocol on an entry point.
+func (r *Route) Serves(e *EntryPoint, protocol string) bool {
+	name, own := r.EntryPoint()
+	if own == EntryAnyHTTP && (protocol == EntryHTTP || protocol == EntryHTTPS) {
+		own = protocol
+	}
+	return own == protocol && (name == e.Name || name == "" && e.BuiltIn && e.Name == protocol)
+}
+
+// coveringEntries returns the values of Entry with which another route would get all of this route's traffic.
+func (r *Route) coveringEntries() []string {
+	switch name, protocol := r.EntryPoint(); {
+	case name == "":
+		return slices.Compact([]string{"", r.Entry})
+	case protocol == EntryHTTP || protocol == EntryHTTPS:
+		return []string{name + "/" + EntryAnyHTTP, r.Entry}
+	}
+	return []string{r.Entry}
+}
+
+// ParseRule parses the route's rule as an HTTP or TCP rule.
+func (r *Route) ParseRule() (*rule.Rule, error) {
+	if r.IsHTTP() {
+		return rule.Parse(r.Rule)
+	}
+	return rule.ParseTCP(r.Rule)
 }

@@ -1,10 +1,8 @@
 package state
 
 import (
-	"encoding/base64"
 	"errors"
 	"fmt"
-	"math"
 	"path"
 	"slices"
 	"strings"
@@ -321,56 +319,4 @@ func (v validation) datacenters(dcs []string) {
 			v.errorf("datacenters", "%q is not a valid pattern: %v", dc, err)
 		}
 	}
-}
-
-// Validate checks a node as its agent reports it. The error has one problem per line.
-func (n *Node) Validate() error {
-	var errs []error
-	v := validation{errs: &errs}
-	v.name("id", n.ID)
-	v.name("name", n.Name)
-	v.name("datacenter", n.Datacenter)
-	v.name("node_pool", n.NodePool)
-	for field, s := range map[string]string{"node_class": n.NodeClass, "region": n.Region} {
-		if s != "" {
-			v.name(field, s)
-		}
-	}
-	for field, s := range map[string]string{"peer address": n.PeerAddr, "http address": n.HTTPAddr, "host ip": n.HostIP,
-		"boot id": n.BootID} {
-		if err := checkText(s); err != nil {
-			v.errorf(field, "%v", err)
-		}
-	}
-	if key, err := base64.StdEncoding.DecodeString(n.NetKey); err != nil || len(key) != 0 && len(key) != netKeyBytes {
-		v.errorf("network key", "must be %d bytes in base64", netKeyBytes)
-	}
-	r := n.Resources
-	v.between("mtu", n.MTU, 0, 1<<16, "")
-	v.between("cpu", r.CPU, 0, maxAmount, " MHz")
-	v.between("memory", r.MemoryMB, 0, maxAmount, " MiB")
-	v.between("disk", r.DiskMB, 0, maxAmount, " MiB")
-	if r.PoolMB < 0 || r.PoolMB > maxVolumeMB {
-		v.errorf("pool", "must be between 0 and %d MiB, got %d", int64(maxVolumeMB), r.PoolMB)
-	}
-	v.between("min_dynamic_port", r.MinDynamicPort, 0, 65535, "")
-	v.between("max_dynamic_port", r.MaxDynamicPort, r.MinDynamicPort, 65535, "")
-	v.atMost("reserved_ports", len(r.ReservedPorts), 65535)
-	if n.Boot > math.MaxInt64 {
-		v.errorf("boot", "%d is out of range", n.Boot)
-	}
-	if size := len(marshal(n.Attributes)) + len(marshal(n.Meta)) + len(marshal(n.Drivers)); size > maxAttributes {
-		v.errorf("attributes", "attributes, meta and drivers must be at most %d bytes in total, got %d",
-			maxAttributes, size)
-	}
-	if n.NodePool == NodePoolAll {
-		v.errorf("node_pool", "%q is reserved for the pool of all nodes; choose another name", NodePoolAll)
-	}
-	v.nodeCores(&r)
-	v.nodeDevices(r.Devices)
-	v.hostVolumes(n.HostVolumes)
-	v.csiPluginInfos(n.CSIPlugins)
-	v.atMost("named volume", len(n.NamedVolumes), MaxNamedVolumes)
-	sortErrors(errs)
-	return errors.Join(errs...)
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/drover-io/drover/internal/rule"
 )
 
 // NamespaceCapabilities limits what the jobs of a namespace may use.
@@ -268,4 +270,30 @@ func (n *Namespace) networkViolations(g *TaskGroup) (violations []string) {
 
 func (n *Namespace) allowsIngressPort(port int) bool {
 	return n.Capabilities.StaticPorts.Has(port) || n.Ingress != nil && slices.Contains(n.Ingress.Ports, port)
+}
+
+// NamespaceIngress lists the host names and ingress TCP ports that an operator has assigned to a namespace. A name that
+// is assigned to several namespaces is shared by them.
+type NamespaceIngress struct {
+	Hosts []string `json:",omitempty"` // *.example.com matches subdomains at any depth
+	Ports []int    `json:",omitempty"`
+}
+
+func (v validation) namespaceIngress(in *NamespaceIngress) {
+	if in == nil {
+		return
+	}
+	v.atMost("ingress.hosts", len(in.Hosts), maxNamespaceNames)
+	for _, host := range in.Hosts[:min(len(in.Hosts), maxNamespaceNames)] {
+		if _, err := rule.ParseHost(truncate(host, maxPath)); err != nil {
+			v.errorf("ingress.hosts", "%v", err)
+		} else if strings.ContainsAny(host, ":/") {
+			v.errorf("ingress.hosts", "must contain host names without a scheme or port, got %q",
+				truncate(host, maxPath))
+		}
+	}
+	v.atMost("ingress.ports", len(in.Ports), maxNamespaceNames)
+	for _, port := range in.Ports[:min(len(in.Ports), maxNamespaceNames)] {
+		v.between("ingress.ports", port, 1, 1<<16-1, "")
+	}
 }

@@ -29,16 +29,16 @@ import (
 //   - interpolated service names and networks, and one static port on several host networks (net_service_name.go)
 //   - stored Traefik configurations, entry points and tag prefixes (ingress_traefik_config.go, ingress_entry_points.go)
 //   - tombstones for removed nodes (node_removed.go)
-//   - the replacement of a failed server by a joining machine (store_meta.go)
-//   - web UI logins for all users, and login tokens that expire and can be renewed (acl_token.go)
+//   - the replacement of a failed server by a joining machine (store_wanted_servers.go)
+//   - web UI logins for all users, and login tokens that expire and can be renewed (acl_login.go, acl_token.go)
 //   - scaling blocks, and counts that change without a new version (job_scaling.go)
-//   - resizing in place and vertical scaling (plan_inplace.go, job_resources.go)
+//   - resizing in place and vertical scaling (plan_resize.go, job_task_scaling.go)
 //   - pool volumes, network shares, and CSI plugins and volumes (volume_pool.go, volume_network.go, volume_csi.go)
 //   - singletons with their fencing, and ordered groups (job_singleton.go)
 //   - actions, and slashes in volume names
-//   - locks on variables, the source of policies, and tokens with a stored secret (variable.go, acl_token.go)
-//   - workload identities, their signing keys and their policies (job_identity.go)
-//   - ACME certificates for the API (ingress_certificate.go)
+//   - locks on variables, the source of policies, and tokens with a stored secret (variable_lock.go, acl_token.go)
+//   - workload identities, their signing keys and their policies (job_identity.go, trust_signing_keys.go)
+//   - ACME certificates for the API (ingress_certificate_api.go)
 //
 // Level 4 also changes existing commands: allocations on a down node keep their volumes (volume_claims.go), garbage
 // collection keeps jobs that others depend on, and enabling a node lifts its hold for flapping.

@@ -1,11 +1,9 @@
 package state
 
 import (
-	"errors"
 	"fmt"
 	"iter"
 	"strings"
-	"time"
 )
 
 // Variable is one version of a cluster variable. Its value is encrypted, and servers decrypt it only for authorized
@@ -214,20 +212,6 @@ func (c PutVariable) apply(t *tx) (any, error) {
 	return Done{Index: t.index}, nil
 }
 
-// replaceLock changes the lock of a variable's newest version.
-func (c PutVariable) replaceLock(t *tx, old *Variable, lock *VariableLock) (any, error) {
-	if old == nil || old.ModifyIndex != c.LockOnlyAt {
-		return nil, fmt.Errorf("write variable %q: %w", c.Variable.Path, ErrOvertaken)
-	}
-
-	all, v := tableOf[Variable](t.next), *old
-	v.Lock, v.LockIndex = lock, t.index
-	all.insert(&v)
-	all.changed(t, all.key(&v))
-	t.changes.dirty = true
-	return Done{Index: t.index}, nil
-}
-
 // versionDroppedBy returns the oldest version of a variable if storing a new one removes it, and otherwise nil.
 func (s *Snapshot) versionDroppedBy(v *Variable) *Variable {
 	if v.Version <= MaxVariableVersions {
@@ -279,176 +263,5 @@ func (c DeleteVariable) apply(t *tx) (any, error) {
 		}
 	}
 	t.changes.dirty = true
-	return Done{Index: t.index}, nil
-}
-
-// VariableLock is a lease on a variable. While it is held, only its holder can write the variable.
-type VariableLock struct {
-	ID    string        // known only to the holder
-	TTL   time.Duration // the holder must renew the lock within this time
-	Delay time.Duration // how long an expired lock still excludes others, so that its holder can stop working
-	Time  int64         // cluster time of the acquisition or the last renewal
-}
-
-// HeldLock returns the lock that excludes other writers at the given cluster time, or nil. v may be nil.
-func (v *Variable) HeldLock(now int64) *VariableLock {
-	if v == nil || v.Lock == nil || v.Lock.Time+int64(v.Lock.TTL+v.Lock.Delay) <= now {
-		return nil
-	}
-	return v.Lock
-}
-
-// CheckLock returns ErrConflict unless id is the ID of the held lock, or "" if none is held. v may be nil.
-func (v *Variable) CheckLock(path, id string, now int64) error {
-	switch held := v.HeldLock(now); {
-	case held == nil && id != "":
-		return fmt.Errorf("variable %q: the lock was released or has expired: %w", path, ErrConflict)
-	case held != nil && held.ID != id:
-		return fmt.Errorf("variable %q: another client holds its lock: %w", path, ErrConflict)
-	}
-	return nil
-}
-
-// applyLock checks that the writer may replace old, and starts the lease of a newly acquired lock.
-func (c PutVariable) applyLock(old, next *Variable, now int64) error {
-	if err := old.CheckLock(next.Path, c.LockID, now); err != nil || next.Lock == nil {
-		return err
-	}
-	if c.LockID != "" {
-		next.Lock = old.Lock
-		return nil
-	}
-	lock := *next.Lock
-	lock.Time = now
-	next.Lock = &lock
-	return nil
-}
-
-// RenewVariableLock restarts the TTL of a lock. The variable's ModifyIndex stays the same, so that a renewal neither
-// wakes its readers nor fails a check-and-set.
-type RenewVariableLock struct {
-	Namespace, Path string
-	LockID          string
-	Time            int64
-}
-
-func (c RenewVariableLock) info() commandInfo {
-	return commandInfo{kind: "RenewVariableLock", level: 4, at: c.Time, object: "variable " + c.Path}
-}
-
-func (c RenewVariableLock) apply(t *tx) (any, error) {
-	old := t.next.Variable(c.Namespace, c.Path)
-	if err := old.CheckLock(c.Path, c.LockID, t.now); err != nil {
-		return nil, err
-	}
-	held := old.HeldLock(t.now)
-	if held == nil || held.Time+int64(held.TTL) <= t.now {
-		return nil, fmt.Errorf("variable %q: the lock has expired: %w", c.Path, ErrConflict)
-	}
-	v, lock := *old, *held
-	lock.Time = t.now
-	v.Lock = &lock
-	tableOf[Variable](t.next).insert(&v)
-	return Done{Index: t.index}, nil
-}
-
-// RenewVariables permits running allocations to read the current values of their variables and, from level 4 on, to
-// carry out their pending restarts.
-type RenewVariables struct {
-	Term   uint64
-	Allocs []string
-	Time   int64
-}
-
-func (c RenewVariables) info() commandInfo {
-	return commandInfo{kind: "RenewVariables", level: 3, at: c.Time, leader: true, term: c.Term}
-}
-
-func (c RenewVariables) apply(t *tx) (any, error) {
-	var renewed []*Alloc
-	for _, id := range c.Allocs {
-		if old := t.next.Alloc(id); old != nil && old.IsToRun() {
-			renewed = append(renewed, t.withHealthReset(old))
-		}
-	}
-	t.changeInPlace(renewed, func(g *AllocGroup) { g.VariablesIndex = t.index })
-	return Done{Index: t.index}, nil
-}
-
-// DataKey is an encryption key for variables. The newest key encrypts new versions, and older keys only decrypt. Keys
-// are stored only in the Raft log and in snapshots.
-type DataKey struct {
-	ID          string // reveals nothing about the key
-	Key         []byte
-	Time        int64 // creation time, in cluster time
-	CreateIndex uint64
-	ModifyIndex uint64
-
-	// SigningKey signs workload identities: an RSA private key in PKCS #8. It is removed once no valid token needs it.
-	// From level 4 on.
-	SigningKey []byte `json:",omitempty"`
-}
-
-// maxDataKeys limits the number of key rotations.
-const maxDataKeys = 1000
-
-func dataKeyTable() tableSpec[DataKey] {
-	return tableSpec[DataKey]{
-		name: "data-keys", key: func(k *DataKey) string { return k.ID },
-		backup:   backupEncrypted,
-		indexes:  func(k *DataKey) (*uint64, *uint64) { return &k.CreateIndex, &k.ModifyIndex },
-		commands: []commandKind{command[TurnDataKey](), command[RetireSigningKeys]()},
-		times:    func(k *DataKey) []int64 { return []int64{k.Time} },
-	}
-}
-
-// DataKey returns the key with the given ID, or nil. A key can be missing after a restore of another cluster's backup.
-func (s *Snapshot) DataKey(id string) *DataKey { return tableOf[DataKey](s).get(id) }
-
-// NewestDataKey returns the active encryption key, or nil before the first variable is written.
-func (s *Snapshot) NewestDataKey() (newest *DataKey) {
-	for k := range tableOf[DataKey](s).all() {
-		if newest == nil || k.CreateIndex > newest.CreateIndex {
-			newest = k
-		}
-	}
-	return newest
-}
-
-// TurnDataKey rotates the data key. If two commands name the same predecessor, only the first has an effect.
-type TurnDataKey struct {
-	RequestID string
-	After     string // ID of the current key, or "" if there is none
-	ID        string
-	Key       []byte
-	Time      int64
-
-	SigningKey []byte `json:",omitempty"` // from level 4 on
-}
-
-func (c TurnDataKey) info() commandInfo {
-	s := commandInfo{kind: "TurnDataKey", level: 3, at: c.Time, request: c.RequestID, object: "the data key"}
-	if len(c.SigningKey) > 0 {
-		s.level = IdentityLevel
-	}
-	return s
-}
-
-func (c TurnDataKey) apply(t *tx) (any, error) {
-	last := ""
-	if k := t.next.NewestDataKey(); k != nil {
-		last = k.ID
-	}
-	all := tableOf[DataKey](t.next)
-	switch {
-	case checkName(c.ID) != nil || len(c.Key) != 32 || all.get(c.ID) != nil:
-		return nil, fmt.Errorf("rotate the data key: %w", errors.Join(errors.New("invalid ID or key"), ErrInvalid))
-	case last != c.After:
-		return Done{Index: t.index}, nil
-	case all.count() >= maxDataKeys:
-		return nil, fmt.Errorf("rotate the data key: the cluster already has %d keys: %w", maxDataKeys, ErrLimit)
-	}
-	all.put(t, &DataKey{ID: c.ID, Key: c.Key, Time: t.now, SigningKey: c.SigningKey})
-	t.ensureRecovery(c.Key)
 	return Done{Index: t.index}, nil
 }

@@ -1,0 +1,109 @@
+package state
+
+import (
+	"maps"
+	"slices"
+)
+
+// AtLevel returns the report without the fields that a cluster at the given level cannot store.
+func (r NodeReport) AtLevel(level int) NodeReport {
+	if level < 4 && r.needsLevel4() {
+		r = r.withoutLevel4()
+	}
+	if level < 3 && r.needsLevel3() {
+		if slices.ContainsFunc(r.Runs, func(run ReportRun) bool { return haveChecks(run.Tasks) }) {
+			r = r.Unpacked() // the Times column includes the times of checks
+		}
+		r.Runs = slices.Clone(r.Runs)
+		r.Allocs = slices.Clone(r.Allocs)
+		for i := range r.Runs {
+			r.Runs[i].Health = HealthUnsaid
+		}
+		for i := range r.Allocs {
+			r.Allocs[i].Health = HealthUnsaid
+			r.Allocs[i].Tasks = withoutChecks(r.Allocs[i].Tasks)
+		}
+	}
+	if level >= 2 || !r.needsLevel2() {
+		return r
+	}
+	r = r.Unpacked()
+	r.Allocs = slices.Clone(r.Allocs)
+	for i := range r.Allocs {
+		r.Allocs[i].Tasks = WithoutCrashTails(r.Allocs[i].Tasks)
+	}
+	return r
+}
+
+func (r NodeReport) needsLevel3() bool {
+	return slices.ContainsFunc(r.Runs, ReportRun.needsLevel3) ||
+		slices.ContainsFunc(r.Allocs, func(a AllocReport) bool {
+			return a.Health != HealthUnsaid || haveChecks(a.Tasks)
+		})
+}
+
+func (r ReportRun) needsLevel3() bool { return r.Health != HealthUnsaid || haveChecks(r.Tasks) }
+
+func (r NodeReport) needsLevel2() bool {
+	return len(r.Runs) > 0 || slices.ContainsFunc(r.Allocs, func(a AllocReport) bool {
+		for _, ts := range a.Tasks {
+			if ts.Crash != nil {
+				return true
+			}
+		}
+		return false
+	})
+}
+
+func (r NodeReport) needsLevel4() bool {
+	return slices.ContainsFunc(r.Runs, ReportRun.needsLevel4) ||
+		slices.ContainsFunc(r.Allocs, func(a AllocReport) bool { return tasksNeedLevel4(a.Tasks) })
+}
+
+func (r ReportRun) needsLevel4() bool { return tasksNeedLevel4(r.Tasks) }
+
+func tasksNeedLevel4(tasks map[string]TaskState) bool {
+	for _, ts := range tasks {
+		if len(ts.Variables) > 0 || ts.AppliedIndex > 0 || ts.RestartPending != "" || ts.Restarting {
+			return true
+		}
+		if ts.SizeIndex > 0 || ts.ResizeError != "" || ts.OOMMemoryMB != 0 {
+			return true
+		}
+		if slices.ContainsFunc(ts.Checks, func(c CheckState) bool { return c.ID != "" || c.Restarting }) {
+			return true
+		}
+	}
+	return false
+}
+
+// withoutLevel4 returns a copy of the report without the fields that level 4 added. None of them is a time, so the
+// columns of runs stay valid.
+func (r NodeReport) withoutLevel4() NodeReport {
+	r.Runs = slices.Clone(r.Runs)
+	r.Allocs = slices.Clone(r.Allocs)
+	for i := range r.Runs {
+		r.Runs[i].Tasks = tasksWithoutLevel4(r.Runs[i].Tasks)
+	}
+	for i := range r.Allocs {
+		r.Allocs[i].Tasks = tasksWithoutLevel4(r.Allocs[i].Tasks)
+	}
+	return r
+}
+
+func tasksWithoutLevel4(tasks map[string]TaskState) map[string]TaskState {
+	out := maps.Clone(tasks)
+	for name, ts := range out {
+		ts.Variables = nil
+		ts.AppliedIndex = 0
+		ts.RestartPending = ""
+		ts.Restarting = false
+		ts.SizeIndex, ts.ResizeError, ts.OOMMemoryMB = 0, "", 0
+		ts.Checks = slices.Clone(ts.Checks)
+		for i := range ts.Checks {
+			ts.Checks[i].ID, ts.Checks[i].Restarting = "", false
+		}
+		out[name] = ts
+	}
+	return out
+}
