@@ -100,7 +100,7 @@ check: ## format, vet, staticcheck, lint limits, allowed imports, documented nam
 fuzz: ## run every fuzz target for FUZZTIME (default 10s) each (FUZZ=regexp selects some)
 	@bash dist/fuzz.sh
 
-test-cli: deps-test build $(BIN)/hello ## run every command against 3 servers and 2 workers (STORY=name,…)
+test-cli: deps-test build $(BIN)/hello ## run the command line in a shell against 3 servers and 2 workers (STORY=name,…)
 	@$(GO) build -o $(BIN)/cli-stories ./e2e/cli
 	@$(BIN)/cli-stories --drover $(BIN)/drover --hello $(BIN)/hello --story "$(STORY)" $(CLI)
 

@@ -167,19 +167,12 @@ func (h *storyCluster) idOf(name string) string {
 
 // testedElsewhere maps the commands that cannot succeed in a story to the tests that cover them.
 var testedElsewhere = map[string]string{
-	"drover agent": "TestAgentCommand",
-	"drover operator raft transfer-leadership": "TestLeadershipMoves",
-	"drover operator raft remove-peer":         "TestLeadershipMoves",
-	"drover acl token renew":                   "TestLoginTokensExpire",
-	"drover volume failover":                   "TestProcedures/volume-failover in e2e/manual",
-	"drover volume adopt":                      "TestProcedures/volume-recovery in e2e/manual",
-	"drover volume allow-empty":                "TestProcedures/volume-recovery in e2e/manual",
-	"drover volume disk list":                  "TestProcedures/volume-recovery in e2e/manual",
-	"drover volume disk check":                 "TestProcedures/volume-recovery in e2e/manual",
-	"drover volume disk export":                "TestProcedures/volume-recovery in e2e/manual",
-	"drover completion":                        "TestCompletion",
-	"drover alloc port-forward":                "TestPortForward",
-	"drover port-forward":                      "TestPortForward",
+	"drover volume failover":    "TestProcedures/volume-failover in e2e/manual",
+	"drover volume adopt":       "TestProcedures/volume-recovery in e2e/manual",
+	"drover volume allow-empty": "TestProcedures/volume-recovery in e2e/manual",
+	"drover volume disk list":   "TestProcedures/volume-recovery in e2e/manual",
+	"drover volume disk check":  "TestProcedures/volume-recovery in e2e/manual",
+	"drover volume disk export": "TestProcedures/volume-recovery in e2e/manual",
 }
 
 // TestEveryCommandIsCovered checks that every command has an example, a story in which it succeeds, a story in which it

@@ -1,7 +1,9 @@
 // Command cli runs the stories in testdata. A story is a transcript of shell commands and their expected output, which
-// is run against a real cluster of three servers and two workers. The program fails if the output differs, or if a
-// drover command lacks a story in which it succeeds, one in which it is used incorrectly or, if it has --json, one with
-// that flag. `-rewrite` accepts the current output, and `-story NAME` runs only the named stories.
+// is run against a real cluster of three servers and two workers. The program fails if the output differs.
+// `-rewrite` accepts the current output, and `-story NAME` runs only the named stories.
+//
+// A story belongs here only if it needs a shell, real tasks or several nodes. The others are in cmd/drover/testdata,
+// and TestEveryCommandIsCovered in cmd/drover checks that both sets together cover every command.
 //
 // The shell runs in testdata, with drover first in its PATH. In addition to the syntax of package story, these lines
 // are supported:

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/drover-io/drover/e2e/testbed"
 )
 
@@ -57,7 +59,7 @@ func main() {
 	}
 }
 
-// run runs each story on a secure or an open cluster, and checks that every command is covered.
+// run runs each story on a secure or an open cluster.
 func run(ctx context.Context, o options, namespaces error) error {
 	paths, err := storyFiles(o)
 	if err != nil {
@@ -83,14 +85,11 @@ func run(ctx context.Context, o options, namespaces error) error {
 		}
 		failed += n
 	}
-	if o.only == "" && !o.rewrite {
-		err = checkCoverage(ctx, o)
-	}
 	fmt.Printf("Stories took %.0f s.\n%d passed, %d failed\n", time.Since(start).Seconds(), len(paths)-failed, failed)
 	if failed > 0 {
-		err = errors.Join(err, fmt.Errorf("%d stories failed", failed))
+		return fmt.Errorf("%d stories failed", failed)
 	}
-	return err
+	return nil
 }
 
 // heading returns the first line of a story.
@@ -148,21 +147,6 @@ func runStories(ctx context.Context, o options, bed *testbed.Testbed, paths []st
 	return failed, nil
 }
 
-// checkCoverage returns an error if a command lacks a story.
-func checkCoverage(ctx context.Context, o options) error {
-	missing, err := coverageGaps(ctx, o)
-	if err != nil {
-		return err
-	}
-	for _, m := range missing {
-		fmt.Println("FAIL ", m)
-	}
-	if len(missing) > 0 {
-		return fmt.Errorf("%d commands or cases have no story", len(missing))
-	}
-	return nil
-}
-
 // runStory runs one story and compares or rewrites its output.
 func runStory(ctx context.Context, o options, bed *testbed.Testbed, path string) error {
 	text, err := os.ReadFile(path)
@@ -185,7 +169,7 @@ func runStory(ctx context.Context, o options, bed *testbed.Testbed, path string)
 		fmt.Printf("wrote %s, %.1f s\n", storyName(path), time.Since(start).Seconds())
 		return nil
 	}
-	if diff := difference(string(text), got); diff != "" {
+	if diff := cmp.Diff(strings.Split(string(text), "\n"), strings.Split(got, "\n")); diff != "" {
 		return fmt.Errorf("(-want +got; use -rewrite to accept)\n%s", diff)
 	}
 	fmt.Printf("ok    %s, %.1f s\n", storyName(path), time.Since(start).Seconds())

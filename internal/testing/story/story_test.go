@@ -3,6 +3,8 @@ package story
 import (
 	"strings"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
 )
 
 // echo is a Runner that prints each command, except that "fail" fails.
@@ -40,6 +42,38 @@ func TestLines(t *testing.T) {
 	}
 	if !RequestsJSON(strings.Fields(lines[1].Text)) || RequestsJSON(strings.Fields(lines[0].Text)) {
 		t.Error("want only the second command to request JSON")
+	}
+}
+
+func TestCalls(t *testing.T) {
+	for line, want := range map[string][][]string{
+		"drover job status | by 2":                       {{"job", "status"}},
+		"timeout 3 drover job status -w > $TMP/x; cat x": {{"job", "status", "-w"}},
+		"script -qec 'drover logs -f x' /dev/null":       {{"logs", "-f", "x"}},
+		"drover logs $(drover ps -o name)":               {{"logs", "$"}, {"ps", "-o", "name"}},
+		"cat x.hcl | drover -namespace=team run -":       {{"-namespace=team", "run", "-"}},
+		"drover":                              {{}},
+		"echo no-drover-here $TMP/drover.hcl": nil,
+	} {
+		if diff := cmp.Diff(want, Calls("drover", line)); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", line, diff)
+		}
+	}
+}
+
+func TestAddCoverage(t *testing.T) {
+	const text = "$ drover version\nDrover 1\n\n$ drover version x\nError: no\n[exit 1]\n\n" +
+		"$ drover ps --json\nJSON: an empty list\n\n$ drover run | tail -1\nError: no\n"
+	got := map[string]*Coverage{}
+	AddCoverage(got, "drover", text, func(words []string) string { return words[0] })
+
+	want := map[string]*Coverage{
+		"version": {Success: true, Failure: true},
+		"ps":      {Success: true, JSON: true},
+		"run":     {},
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
 
