@@ -167,35 +167,20 @@ func readPolicy(a *cli.App, path string) (*state.ACLPolicy, error) {
 }
 
 func newPolicyList(a *cli.App) *cobra.Command {
-	s := cli.Output{ExampleField: "Name"}
-	r := &cli.Query{App: a}
-	cmd := &cobra.Command{
-		Use:        "list",
-		Short:      "List policies",
-		Example:    "  drover acl policy list",
-		SuggestFor: []string{"ls", "status", "get"},
-		Args:       cli.RangeArgs(0, 0),
-		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
-			all, err := cli.FetchAll(ctx, r, api.QueryOptions{}, c.ACLPolicies)
-			if err != nil {
-				return err
-			}
-			return cli.PrintList(a.Out, s, cli.List[api.ACLPolicyView]{
-				Items: all, Empty: "No policies. Create one with `drover acl policy apply <policy> <file>`.",
-				Name: func(p api.ACLPolicyView) string { return p.Name },
-				Columns: []cli.Column[api.ACLPolicyView]{
-					{Header: "Name", Cell: func(p api.ACLPolicyView) string { return p.Name }},
-					{Header: "Built In", Cell: func(p api.ACLPolicyView) string { return humanize.YesNo(p.BuiltIn) }},
-					{Header: "Description", Cell: func(p api.ACLPolicyView) string {
-						return humanize.OrDash(p.Description)
-					}},
-				},
-			})
-		}),
-	}
-	s.AddFlags(cmd)
-	r.AddStaleFlag(cmd)
-	return cmd
+	return cli.NewListCommand(a, cli.ListCommand[api.ACLPolicyView]{
+		Short:        "List policies",
+		Example:      "  drover acl policy list",
+		SuggestFor:   []string{"ls", "status", "get"},
+		ExampleField: "Name",
+		Fetch:        (*api.Client).ACLPolicies,
+		Empty:        "No policies. Create one with `drover acl policy apply <policy> <file>`.",
+		Name:         func(p api.ACLPolicyView) string { return p.Name },
+		Columns: []cli.Column[api.ACLPolicyView]{
+			{Header: "Name", Cell: func(p api.ACLPolicyView) string { return p.Name }},
+			{Header: "Built In", Cell: func(p api.ACLPolicyView) string { return humanize.YesNo(p.BuiltIn) }},
+			{Header: "Description", Cell: func(p api.ACLPolicyView) string { return humanize.OrDash(p.Description) }},
+		},
+	})
 }
 
 func newPolicyInfo(a *cli.App) *cobra.Command {
@@ -210,10 +195,7 @@ func newPolicyInfo(a *cli.App) *cobra.Command {
 		SuggestFor: []string{"describe", "inspect", "show", "read"},
 		Args:       cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			p, err := cli.Fetch(r, api.QueryOptions{},
-				func(q api.QueryOptions) (*api.ACLPolicyView, api.QueryMeta, error) {
-					return c.ACLPolicy(ctx, args[0], q)
-				})
+			p, err := cli.FetchOne(ctx, r, api.QueryOptions{}, args[0], c.ACLPolicy)
 			if err != nil {
 				return err
 			}
@@ -250,12 +232,7 @@ func newPolicyDelete(a *cli.App) *cobra.Command {
 		SuggestFor:        []string{"rm", "remove"},
 		Args:              cli.RangeArgs(1, 1),
 		ValidArgsFunction: policyNames().complete(a),
-		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			if _, err := c.DeleteACLPolicy(ctx, args[0], api.WriteOptions{}); err != nil {
-				return cli.WithHint(err, "list them with `drover acl policy list`")
-			}
-			fmt.Fprintf(a.Out, "Deleted policy %q.\n", args[0])
-			return nil
-		}),
+		RunE: a.RunDelete("policy", (*api.Client).DeleteACLPolicy,
+			"list them with `drover acl policy list`"),
 	}
 }

@@ -117,35 +117,20 @@ func mergeNames(existing, added []string, replace bool) []string {
 }
 
 func newRoleList(a *cli.App) *cobra.Command {
-	s := cli.Output{ExampleField: "Name"}
-	r := &cli.Query{App: a}
-	cmd := &cobra.Command{
-		Use:        "list",
-		Short:      "List roles",
-		Example:    "  drover acl role list",
-		SuggestFor: []string{"ls", "status", "get"},
-		Args:       cli.RangeArgs(0, 0),
-		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
-			all, err := cli.FetchAll(ctx, r, api.QueryOptions{}, c.ACLRoles)
-			if err != nil {
-				return err
-			}
-			return cli.PrintList(a.Out, s, cli.List[state.ACLRole]{
-				Items: all, Empty: "No roles. Create one with `drover acl role create`.",
-				Name: func(r state.ACLRole) string { return r.Name },
-				Columns: []cli.Column[state.ACLRole]{
-					{Header: "Name", Cell: func(r state.ACLRole) string { return r.Name }},
-					{Header: "Policies", Cell: func(r state.ACLRole) string { return joinOrDash(r.Policies) }},
-					{Header: "Description", Cell: func(r state.ACLRole) string {
-						return humanize.OrDash(r.Description)
-					}},
-				},
-			})
-		}),
-	}
-	s.AddFlags(cmd)
-	r.AddStaleFlag(cmd)
-	return cmd
+	return cli.NewListCommand(a, cli.ListCommand[state.ACLRole]{
+		Short:        "List roles",
+		Example:      "  drover acl role list",
+		SuggestFor:   []string{"ls", "status", "get"},
+		ExampleField: "Name",
+		Fetch:        (*api.Client).ACLRoles,
+		Empty:        "No roles. Create one with `drover acl role create`.",
+		Name:         func(r state.ACLRole) string { return r.Name },
+		Columns: []cli.Column[state.ACLRole]{
+			{Header: "Name", Cell: func(r state.ACLRole) string { return r.Name }},
+			{Header: "Policies", Cell: func(r state.ACLRole) string { return joinOrDash(r.Policies) }},
+			{Header: "Description", Cell: func(r state.ACLRole) string { return humanize.OrDash(r.Description) }},
+		},
+	})
 }
 
 func newRoleInfo(a *cli.App) *cobra.Command {
@@ -158,10 +143,7 @@ func newRoleInfo(a *cli.App) *cobra.Command {
 		SuggestFor: []string{"describe", "inspect", "show", "read"},
 		Args:       cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			role, err := cli.Fetch(r, api.QueryOptions{},
-				func(q api.QueryOptions) (*state.ACLRole, api.QueryMeta, error) {
-					return c.ACLRole(ctx, args[0], q)
-				})
+			role, err := cli.FetchOne(ctx, r, api.QueryOptions{}, args[0], c.ACLRole)
 			if err != nil {
 				return err
 			}
@@ -184,12 +166,7 @@ func newRoleDelete(a *cli.App) *cobra.Command {
 		SuggestFor:        []string{"rm", "remove"},
 		Args:              cli.RangeArgs(1, 1),
 		ValidArgsFunction: roleNames().complete(a),
-		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			if _, err := c.DeleteACLRole(ctx, args[0], api.WriteOptions{}); err != nil {
-				return cli.WithHint(err, "list them with `drover acl role list`")
-			}
-			fmt.Fprintf(a.Out, "Deleted role %q.\n", args[0])
-			return nil
-		}),
+		RunE: a.RunDelete("role", (*api.Client).DeleteACLRole,
+			"list them with `drover acl role list`"),
 	}
 }

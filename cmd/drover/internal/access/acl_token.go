@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
@@ -149,37 +148,24 @@ func writeToken(w io.Writer, t *api.ACLTokenView) error {
 }
 
 func newTokenList(a *cli.App) *cobra.Command {
-	s := cli.Output{ExampleField: "AccessorID"}
-	r := &cli.Query{App: a}
-	cmd := &cobra.Command{
-		Use:        "list",
-		Short:      "List tokens",
-		Example:    "  drover acl token list",
-		SuggestFor: []string{"ls", "status", "get"},
-		Args:       cli.RangeArgs(0, 0),
-		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
-			all, err := cli.FetchAll(ctx, r, api.QueryOptions{}, c.ACLTokens)
-			if err != nil {
-				return err
-			}
-			slices.SortStableFunc(all, func(a, b api.ACLTokenView) int { return strings.Compare(a.Name, b.Name) })
-			return cli.PrintList(a.Out, s, cli.List[api.ACLTokenView]{
-				Items: all, Empty: "No tokens. Create one with `drover acl token create`.",
-				Name: func(t api.ACLTokenView) string { return t.AccessorID },
-				Columns: []cli.Column[api.ACLTokenView]{
-					{Header: "Name", Cell: func(t api.ACLTokenView) string { return humanize.OrDash(t.Name) }},
-					{Header: "Type", Cell: func(t api.ACLTokenView) string { return t.Type }},
-					{Header: "Accessor ID", Cell: func(t api.ACLTokenView) string { return t.AccessorID }},
-					{Header: "Policies", Cell: func(t api.ACLTokenView) string { return joinOrDash(t.Policies) }},
-					{Header: "Roles", Cell: func(t api.ACLTokenView) string { return joinOrDash(t.Roles) }},
-					{Header: "Expires", Cell: func(t api.ACLTokenView) string { return formatExpiry(&t) }},
-				},
-			})
-		}),
-	}
-	s.AddFlags(cmd)
-	r.AddStaleFlag(cmd)
-	return cmd
+	return cli.NewListCommand(a, cli.ListCommand[api.ACLTokenView]{
+		Short:        "List tokens",
+		Example:      "  drover acl token list",
+		SuggestFor:   []string{"ls", "status", "get"},
+		ExampleField: "AccessorID",
+		Fetch:        (*api.Client).ACLTokens,
+		Order:        func(a, b api.ACLTokenView) int { return strings.Compare(a.Name, b.Name) },
+		Empty:        "No tokens. Create one with `drover acl token create`.",
+		Name:         func(t api.ACLTokenView) string { return t.AccessorID },
+		Columns: []cli.Column[api.ACLTokenView]{
+			{Header: "Name", Cell: func(t api.ACLTokenView) string { return humanize.OrDash(t.Name) }},
+			{Header: "Type", Cell: func(t api.ACLTokenView) string { return t.Type }},
+			{Header: "Accessor ID", Cell: func(t api.ACLTokenView) string { return t.AccessorID }},
+			{Header: "Policies", Cell: func(t api.ACLTokenView) string { return joinOrDash(t.Policies) }},
+			{Header: "Roles", Cell: func(t api.ACLTokenView) string { return joinOrDash(t.Roles) }},
+			{Header: "Expires", Cell: func(t api.ACLTokenView) string { return formatExpiry(&t) }},
+		},
+	})
 }
 
 func newTokenInfo(a *cli.App) *cobra.Command {

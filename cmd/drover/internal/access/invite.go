@@ -159,41 +159,28 @@ join_token = %q
 }
 
 func newInviteList(a *cli.App) *cobra.Command {
-	s := cli.Output{ExampleField: "ID"}
-	r := &cli.Query{App: a}
-	cmd := &cobra.Command{
-		Use:        "list",
-		Short:      "List invitations",
-		Example:    "  drover invite list",
-		SuggestFor: []string{"ls", "status"},
-		Args:       cli.RangeArgs(0, 0),
-		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
-			all, err := cli.FetchAll(ctx, r, api.QueryOptions{}, c.Invitations)
-			if err != nil {
-				return err
-			}
-			return cli.PrintList(a.Out, s, cli.List[api.InvitationView]{
-				Items: all, Empty: "No active invitations. Create one with `drover invite`.",
-				Name: func(i api.InvitationView) string { return i.ID },
-				Columns: []cli.Column[api.InvitationView]{
-					{Header: "ID", Cell: func(i api.InvitationView) string { return i.ID }},
-					{Header: "For", Cell: invitedRole},
-					{Header: "Uses", Cell: func(i api.InvitationView) string {
-						if i.Uses < 0 {
-							return "unlimited"
-						}
-						return strconv.Itoa(i.Uses)
-					}},
-					{Header: "Expires In", Cell: func(i api.InvitationView) string {
-						return time.Until(time.Unix(0, i.Expires)).Round(time.Minute).String()
-					}},
-				},
-			})
-		}),
-	}
-	s.AddFlags(cmd)
-	r.AddStaleFlag(cmd)
-	return cmd
+	return cli.NewListCommand(a, cli.ListCommand[api.InvitationView]{
+		Short:        "List invitations",
+		Example:      "  drover invite list",
+		SuggestFor:   []string{"ls", "status"},
+		ExampleField: "ID",
+		Fetch:        (*api.Client).Invitations,
+		Empty:        "No active invitations. Create one with `drover invite`.",
+		Name:         func(i api.InvitationView) string { return i.ID },
+		Columns: []cli.Column[api.InvitationView]{
+			{Header: "ID", Cell: func(i api.InvitationView) string { return i.ID }},
+			{Header: "For", Cell: invitedRole},
+			{Header: "Uses", Cell: func(i api.InvitationView) string {
+				if i.Uses < 0 {
+					return "unlimited"
+				}
+				return strconv.Itoa(i.Uses)
+			}},
+			{Header: "Expires In", Cell: func(i api.InvitationView) string {
+				return time.Until(time.Unix(0, i.Expires)).Round(time.Minute).String()
+			}},
+		},
+	})
 }
 
 func invitedRole(i api.InvitationView) string {
@@ -226,15 +213,8 @@ func newInviteRevoke(a *cli.App) *cobra.Command {
 			fmt.Fprintf(a.Out, "Revoked invitation %s.\n", args[0])
 			return nil
 		}),
-		ValidArgsFunction: func(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
-			return a.Complete(cmd, args, func(ctx context.Context, c *api.Client) ([]string, error) {
-				all, _, err := c.Invitations(ctx, api.QueryOptions{Prefix: word, Stale: true, PerPage: 50})
-				var out []string
-				for _, i := range all {
-					out = append(out, i.ID+"\tfor "+invitedRole(i))
-				}
-				return out, err
-			})
-		},
+		ValidArgsFunction: cli.CompleteList(a, (*api.Client).Invitations, func(i api.InvitationView) string {
+			return i.ID + "\tfor " + invitedRole(i)
+		}),
 	}
 }

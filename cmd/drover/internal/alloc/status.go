@@ -74,9 +74,7 @@ func ShowStatus(ctx context.Context, r *cli.Query, c *api.Client, prefix string,
 		return err
 	}
 	q := api.QueryOptions{Namespace: found.Namespace}
-	x, err := cli.Fetch(r, q, func(q api.QueryOptions) (*api.AllocView, api.QueryMeta, error) {
-		return c.Allocation(ctx, found.ID, q)
-	})
+	x, err := cli.FetchOne(ctx, r, q, found.ID, c.Allocation)
 	if err != nil {
 		return err
 	}

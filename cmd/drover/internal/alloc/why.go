@@ -47,10 +47,7 @@ func showAllocWhy(ctx context.Context, r *cli.Query, prefix string, s cli.Output
 	if err != nil {
 		return err
 	}
-	e, err := cli.Fetch(r, api.QueryOptions{Namespace: found.Namespace},
-		func(q api.QueryOptions) (*state.AllocExplanation, api.QueryMeta, error) {
-			return c.ExplainAllocation(ctx, found.ID, q)
-		})
+	e, err := cli.FetchOne(ctx, r, api.QueryOptions{Namespace: found.Namespace}, found.ID, c.ExplainAllocation)
 	if err != nil {
 		return err
 	}

@@ -43,26 +43,14 @@ func (a *App) Complete(
 
 // CompleteJobs completes job IDs.
 func (a *App) CompleteJobs(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
-	return a.Complete(cmd, args, func(ctx context.Context, c *api.Client) ([]string, error) {
-		jobs, _, err := c.Jobs(ctx, api.QueryOptions{Prefix: word, Stale: true, PerPage: 50})
-		var out []string
-		for _, j := range jobs {
-			out = append(out, j.ID+"\t"+j.Status)
-		}
-		return out, err
-	})
+	entry := func(j api.JobListItem) string { return j.ID + "\t" + j.Status }
+	return CompleteList(a, (*api.Client).Jobs, entry)(cmd, args, word)
 }
 
 // CompleteAllocs completes allocation IDs.
 func (a *App) CompleteAllocs(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
-	return a.Complete(cmd, args, func(ctx context.Context, c *api.Client) ([]string, error) {
-		allocs, _, err := c.Allocations(ctx, api.QueryOptions{Prefix: word, Stale: true, PerPage: 50})
-		var out []string
-		for _, x := range allocs {
-			out = append(out, x.ID+"\t"+x.Name+" "+x.ClientStatus)
-		}
-		return out, err
-	})
+	entry := func(x api.AllocListItem) string { return x.ID + "\t" + x.Name + " " + x.ClientStatus }
+	return CompleteList(a, (*api.Client).Allocations, entry)(cmd, args, word)
 }
 
 // CompleteNodes completes node names and IDs.

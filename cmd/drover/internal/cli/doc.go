@@ -4,9 +4,10 @@
 // A command prints to App.Out and App.Err, which escape control characters, and returns errors, which package main
 // turns into exit codes. It is built from these parts:
 //
+//   - NewListCommand, App.RunDelete and CompleteList list, delete and complete plain objects.
 //   - App.WithClient returns a RunE that receives an API client. Commands that contact no agent set AnnotationOffline.
 //   - Output implements -o, --json and -t. PrintList prints a List, and Output.PrintNamed prints one object.
-//   - Query implements --stale and --watch. Fetch, FetchAll and Find read through it.
+//   - Query implements --stale and --watch. Fetch, FetchOne, FetchAll and Find read through it.
 //   - WriteTable and WriteKeyValues print rows and fields.
 //   - App.ByteStream passes logs and files to a pipe unchanged.
 //   - App.ReadInput, App.Confirm and App.NewProgressReader read input, prompt the user and show progress.

@@ -72,6 +72,14 @@ func Fetch[T any](r *Query, q api.QueryOptions, read func(q api.QueryOptions) (T
 	return out, err
 }
 
+// FetchOne is like Fetch, for a method of the client that reads one object, such as c.Job.
+func FetchOne[T any](
+	ctx context.Context, r *Query, q api.QueryOptions, id string,
+	read func(context.Context, string, api.QueryOptions) (T, api.QueryMeta, error),
+) (T, error) {
+	return Fetch(r, q, func(q api.QueryOptions) (T, api.QueryMeta, error) { return read(ctx, id, q) })
+}
+
 // Find resolves a name or an ID prefix.
 func Find[T any](
 	ctx context.Context, r *Query, q api.QueryOptions, prefix string, find func(context.Context, string,

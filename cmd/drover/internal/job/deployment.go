@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -41,44 +40,27 @@ func NewDeploymentCommand(a *cli.App) *cobra.Command {
 }
 
 func newDeploymentList(a *cli.App) *cobra.Command {
-	var s cli.Output
-	r := &cli.Query{App: a}
-	cmd := &cobra.Command{
-		Use:        "list",
+	return cli.NewListCommand(a, cli.ListCommand[api.DeploymentView]{
 		Short:      "List deployments",
 		Example:    "  drover deployment list\n  drover deployment list --filter 'Status == \"running\"'",
 		SuggestFor: []string{"ls", "get"},
-		Args:       cli.RangeArgs(0, 0),
-		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
-			all, err := cli.FetchAll(ctx, r, r.ListOptions(), c.Deployments)
-			if err != nil {
-				return err
-			}
-			if r.Sort == "" {
-				slices.SortStableFunc(all, func(a, b api.DeploymentView) int {
-					return cmp.Compare(b.CreateIndex, a.CreateIndex)
-				})
-			}
-			return cli.PrintList(a.Out, s, cli.List[api.DeploymentView]{
-				Items: all, Empty: "No deployments found.", Name: func(d api.DeploymentView) string { return d.ID },
-				Columns: []cli.Column[api.DeploymentView]{
-					{Header: "ID", Cell: func(d api.DeploymentView) string { return humanize.ShortID(d.ID, false) }},
-					{Header: "Job ID", Cell: func(d api.DeploymentView) string { return d.JobID }},
-					{Header: "Job Version", Cell: func(d api.DeploymentView) string {
-						return strconv.FormatUint(d.JobVersion, 10)
-					}},
-					{Header: "Status", Cell: func(d api.DeploymentView) string { return d.Status }},
-					{Header: "Description", Cell: func(d api.DeploymentView) string {
-						return humanize.OrDash(describeDeployment(&d))
-					}},
-				},
-			})
-		}),
-	}
-	s.AddFlags(cmd)
-	r.AddFlags(cmd)
-	r.AddFilterFlags(cmd)
-	return cmd
+		Queryable:  true,
+		Fetch:      (*api.Client).Deployments,
+		Order:      func(a, b api.DeploymentView) int { return cmp.Compare(b.CreateIndex, a.CreateIndex) },
+		Empty:      "No deployments found.",
+		Name:       func(d api.DeploymentView) string { return d.ID },
+		Columns: []cli.Column[api.DeploymentView]{
+			{Header: "ID", Cell: func(d api.DeploymentView) string { return humanize.ShortID(d.ID, false) }},
+			{Header: "Job ID", Cell: func(d api.DeploymentView) string { return d.JobID }},
+			{Header: "Job Version", Cell: func(d api.DeploymentView) string {
+				return strconv.FormatUint(d.JobVersion, 10)
+			}},
+			{Header: "Status", Cell: func(d api.DeploymentView) string { return d.Status }},
+			{Header: "Description", Cell: func(d api.DeploymentView) string {
+				return humanize.OrDash(describeDeployment(&d))
+			}},
+		},
+	})
 }
 
 // describeDeployment returns what a deployment is waiting for, or the reason for its final status.
@@ -109,10 +91,7 @@ func newDeploymentStatus(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			d, err := cli.Fetch(r, api.QueryOptions{Namespace: found.Namespace},
-				func(q api.QueryOptions) (*api.DeploymentView, api.QueryMeta, error) {
-					return c.Deployment(ctx, found.ID, q)
-				})
+			d, err := cli.FetchOne(ctx, r, api.QueryOptions{Namespace: found.Namespace}, found.ID, c.Deployment)
 			if err != nil {
 				return err
 			}

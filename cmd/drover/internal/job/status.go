@@ -80,9 +80,7 @@ func ShowStatus(ctx context.Context, r *cli.Query, c *api.Client, prefix string,
 		return err
 	}
 	q := api.QueryOptions{Namespace: found.Namespace}
-	job, err := cli.Fetch(r, q, func(q api.QueryOptions) (*api.JobView, api.QueryMeta, error) {
-		return c.Job(ctx, found.ID, q)
-	})
+	job, err := cli.FetchOne(ctx, r, q, found.ID, c.Job)
 	if err != nil {
 		return err
 	}
@@ -92,17 +90,13 @@ func ShowStatus(ctx context.Context, r *cli.Query, c *api.Client, prefix string,
 	}
 	st := jobStatus{JobView: job, Allocations: allocs}
 	if (job.Blocked != nil || mayHoldAllocs(job, allocs)) && !o.short {
-		st.Explanation, err = cli.Fetch(r, q, func(q api.QueryOptions) (*state.Explanation, api.QueryMeta, error) {
-			return c.ExplainJob(ctx, found.ID, q)
-		})
+		st.Explanation, err = cli.FetchOne(ctx, r, q, found.ID, c.ExplainJob)
 		if err != nil {
 			return err
 		}
 	}
 	if hasScaleStatus(job.Job) {
-		st.ScaleStatus, err = cli.Fetch(r, q, func(q api.QueryOptions) (*api.JobScaleStatus, api.QueryMeta, error) {
-			return c.JobScaleStatus(ctx, found.ID, q)
-		})
+		st.ScaleStatus, err = cli.FetchOne(ctx, r, q, found.ID, c.JobScaleStatus)
 		if err != nil {
 			return err
 		}

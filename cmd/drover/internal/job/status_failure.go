@@ -14,9 +14,7 @@ func findCrash(
 	ctx context.Context, r *cli.Query, c *api.Client, q api.QueryOptions, failed []api.AllocListItem,
 ) (*alloc.Crash, error) {
 	return alloc.ReadCrash(failed, func(id string) (*api.AllocView, error) {
-		return cli.Fetch(r, q, func(q api.QueryOptions) (*api.AllocView, api.QueryMeta, error) {
-			return c.Allocation(ctx, id, q)
-		})
+		return cli.FetchOne(ctx, r, q, id, c.Allocation)
 	})
 }
 
@@ -29,9 +27,7 @@ func findFailure(
 	if last == nil || slices.ContainsFunc(failed, func(x api.AllocListItem) bool { return x.ID == last.AllocID }) {
 		return nil, nil
 	}
-	row, err := cli.Fetch(r, q, func(q api.QueryOptions) (*api.AllocView, api.QueryMeta, error) {
-		return c.Allocation(ctx, last.AllocID, q)
-	})
+	row, err := cli.FetchOne(ctx, r, q, last.AllocID, c.Allocation)
 	if cli.IsNotFound(err) {
 		return nil, nil // the allocation was garbage collected after it was listed
 	}

@@ -17,9 +17,7 @@ func (st *jobStatus) readOutcome(ctx context.Context, r *cli.Query, c *api.Clien
 	short bool) error {
 	var err error
 	if st.Rollout != nil {
-		st.Deployment, err = cli.Fetch(r, q, func(q api.QueryOptions) (*api.DeploymentView, api.QueryMeta, error) {
-			return c.JobDeployment(ctx, st.ID, q)
-		})
+		st.Deployment, err = cli.FetchOne(ctx, r, q, st.ID, c.JobDeployment)
 		if err != nil && !cli.IsNotFound(err) {
 			return err
 		}

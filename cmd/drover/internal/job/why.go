@@ -47,9 +47,7 @@ func showWhy(ctx context.Context, r *cli.Query, prefix string, s cli.Output) err
 		return err
 	}
 	q := api.QueryOptions{Namespace: found.Namespace}
-	e, err := cli.Fetch(r, q, func(q api.QueryOptions) (*state.Explanation, api.QueryMeta, error) {
-		return c.ExplainJob(ctx, found.ID, q)
-	})
+	e, err := cli.FetchOne(ctx, r, q, found.ID, c.ExplainJob)
 	if err != nil {
 		return err
 	}
@@ -88,9 +86,7 @@ func isFinished(j api.JobListItem) bool {
 // explainFailures prints why placed allocations failed or are not ready.
 func explainFailures(ctx context.Context, r *cli.Query, c *api.Client, w io.Writer, q api.QueryOptions,
 	id string) error {
-	job, err := cli.Fetch(r, q, func(q api.QueryOptions) (*api.JobView, api.QueryMeta, error) {
-		return c.Job(ctx, id, q)
-	})
+	job, err := cli.FetchOne(ctx, r, q, id, c.Job)
 	if err != nil {
 		return err
 	}

@@ -26,43 +26,24 @@ func NewStackCommand(a *cli.App) *cobra.Command {
 }
 
 func newStackList(a *cli.App) *cobra.Command {
-	s := cli.Output{ExampleField: "Name"}
-	r := &cli.Query{App: a}
-	cmd := &cobra.Command{
-		Use:        "list",
-		Short:      "List stacks",
-		Example:    "  drover stack list\n  drover stack list -o name",
-		SuggestFor: []string{"ls", "get"},
-		Args:       cli.RangeArgs(0, 0),
-		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
-			stacks, err := cli.FetchAll(ctx, r, r.ListOptions(), c.Stacks)
-			if err != nil {
-				return err
-			}
-			return cli.PrintList(a.Out, s, cli.List[api.StackListItem]{
-				Items: stacks, Empty: "No stacks found. Create one with: drover apply -f <directory> --stack <name>",
-				Name: func(stack api.StackListItem) string { return stack.Name },
-				Columns: []cli.Column[api.StackListItem]{
-					{Header: "Name", Cell: func(stack api.StackListItem) string { return stack.Name }},
-					{Header: "Namespace", Cell: func(stack api.StackListItem) string { return stack.Namespace }},
-					{Header: "Version", Cell: func(stack api.StackListItem) string {
-						return fmt.Sprint(stack.Version)
-					}},
-					{Header: "Jobs", Cell: func(stack api.StackListItem) string { return strconv.Itoa(stack.Jobs) }},
-					{Header: "Running", Cell: func(stack api.StackListItem) string {
-						return strconv.Itoa(stack.Running)
-					}},
-					{Header: "Applied", Cell: func(stack api.StackListItem) string {
-						return humanize.Time(stack.SubmitTime)
-					}},
-				},
-			})
-		}),
-	}
-	s.AddFlags(cmd)
-	r.AddFlags(cmd)
-	r.AddFilterFlags(cmd)
-	return cmd
+	return cli.NewListCommand(a, cli.ListCommand[api.StackListItem]{
+		Short:        "List stacks",
+		Example:      "  drover stack list\n  drover stack list -o name",
+		SuggestFor:   []string{"ls", "get"},
+		ExampleField: "Name",
+		Queryable:    true,
+		Fetch:        (*api.Client).Stacks,
+		Empty:        "No stacks found. Create one with: drover apply -f <directory> --stack <name>",
+		Name:         func(stack api.StackListItem) string { return stack.Name },
+		Columns: []cli.Column[api.StackListItem]{
+			{Header: "Name", Cell: func(stack api.StackListItem) string { return stack.Name }},
+			{Header: "Namespace", Cell: func(stack api.StackListItem) string { return stack.Namespace }},
+			{Header: "Version", Cell: func(stack api.StackListItem) string { return fmt.Sprint(stack.Version) }},
+			{Header: "Jobs", Cell: func(stack api.StackListItem) string { return strconv.Itoa(stack.Jobs) }},
+			{Header: "Running", Cell: func(stack api.StackListItem) string { return strconv.Itoa(stack.Running) }},
+			{Header: "Applied", Cell: func(stack api.StackListItem) string { return humanize.Time(stack.SubmitTime) }},
+		},
+	})
 }
 
 func newStackStatus(a *cli.App) *cobra.Command {
@@ -75,10 +56,7 @@ func newStackStatus(a *cli.App) *cobra.Command {
 		SuggestFor: []string{"info", "describe", "inspect", "show", "history"},
 		Args:       cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			stack, err := cli.Fetch(r, api.QueryOptions{},
-				func(q api.QueryOptions) (*api.StackView, api.QueryMeta, error) {
-					return c.Stack(ctx, args[0], q)
-				})
+			stack, err := cli.FetchOne(ctx, r, api.QueryOptions{}, args[0], c.Stack)
 			if err != nil {
 				return err
 			}
@@ -188,14 +166,7 @@ Exit codes are the same as for "drover job run".`,
 }
 
 func completeStacks(a *cli.App) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
-		return a.Complete(cmd, args, func(ctx context.Context, c *api.Client) ([]string, error) {
-			stacks, _, err := c.Stacks(ctx, api.QueryOptions{Prefix: word, Stale: true, PerPage: 50})
-			var out []string
-			for _, stack := range stacks {
-				out = append(out, fmt.Sprintf("%s\t%s", stack.Name, humanize.Plural(stack.Jobs, "job")))
-			}
-			return out, err
-		})
-	}
+	return cli.CompleteList(a, (*api.Client).Stacks, func(stack api.StackListItem) string {
+		return fmt.Sprintf("%s\t%s", stack.Name, humanize.Plural(stack.Jobs, "job"))
+	})
 }

@@ -29,36 +29,21 @@ func newNodePool(a *cli.App) *cobra.Command {
 }
 
 func newPoolList(a *cli.App) *cobra.Command {
-	s := cli.Output{ExampleField: "Name"}
-	r := &cli.Query{App: a}
-	cmd := &cobra.Command{
-		Use:        "list",
-		Short:      "List node pools",
-		Example:    "  drover node pool list\n  drover node pool list -o name",
-		SuggestFor: []string{"ls", "status", "get"},
-		Args:       cli.RangeArgs(0, 0),
-		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
-			pools, err := cli.FetchAll(ctx, r, r.ListOptions(), c.NodePools)
-			if err != nil {
-				return err
-			}
-			return cli.PrintList(a.Out, s, cli.List[api.NodePoolView]{
-				Items: pools, Name: func(p api.NodePoolView) string { return p.Name },
-				Columns: []cli.Column[api.NodePoolView]{
-					{Header: "Name", Cell: func(p api.NodePoolView) string { return p.Name }},
-					{Header: "Nodes", Cell: func(p api.NodePoolView) string { return strconv.Itoa(p.Nodes) }},
-					{Header: "Jobs", Cell: func(p api.NodePoolView) string { return strconv.Itoa(p.Jobs) }},
-					{Header: "Description", Cell: func(p api.NodePoolView) string {
-						return humanize.OrDash(p.Description)
-					}},
-				},
-			})
-		}),
-	}
-	s.AddFlags(cmd)
-	r.AddFlags(cmd)
-	r.AddFilterFlags(cmd)
-	return cmd
+	return cli.NewListCommand(a, cli.ListCommand[api.NodePoolView]{
+		Short:        "List node pools",
+		Example:      "  drover node pool list\n  drover node pool list -o name",
+		SuggestFor:   []string{"ls", "status", "get"},
+		ExampleField: "Name",
+		Queryable:    true,
+		Fetch:        (*api.Client).NodePools,
+		Name:         func(p api.NodePoolView) string { return p.Name },
+		Columns: []cli.Column[api.NodePoolView]{
+			{Header: "Name", Cell: func(p api.NodePoolView) string { return p.Name }},
+			{Header: "Nodes", Cell: func(p api.NodePoolView) string { return strconv.Itoa(p.Nodes) }},
+			{Header: "Jobs", Cell: func(p api.NodePoolView) string { return strconv.Itoa(p.Jobs) }},
+			{Header: "Description", Cell: func(p api.NodePoolView) string { return humanize.OrDash(p.Description) }},
+		},
+	})
 }
 
 func newPoolInfo(a *cli.App) *cobra.Command {
@@ -71,10 +56,7 @@ func newPoolInfo(a *cli.App) *cobra.Command {
 		SuggestFor: []string{"describe", "inspect", "show"},
 		Args:       cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			p, err := cli.Fetch(r, api.QueryOptions{},
-				func(q api.QueryOptions) (*api.NodePoolView, api.QueryMeta, error) {
-					return c.NodePool(ctx, args[0], q)
-				})
+			p, err := cli.FetchOne(ctx, r, api.QueryOptions{}, args[0], c.NodePool)
 			if err != nil {
 				return err
 			}
@@ -244,25 +226,12 @@ func newPoolDelete(a *cli.App) *cobra.Command {
 		SuggestFor:        []string{"rm", "remove"},
 		Args:              cli.RangeArgs(1, 1),
 		ValidArgsFunction: completePools(a),
-		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			if _, err := c.DeleteNodePool(ctx, args[0], api.WriteOptions{}); err != nil {
-				return err
-			}
-			fmt.Fprintf(a.Out, "Deleted node pool %q.\n", args[0])
-			return nil
-		}),
+		RunE:              a.RunDelete("node pool", (*api.Client).DeleteNodePool, ""),
 	}
 }
 
 func completePools(a *cli.App) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
-		return a.Complete(cmd, args, func(ctx context.Context, c *api.Client) ([]string, error) {
-			pools, _, err := c.NodePools(ctx, api.QueryOptions{Prefix: word, Stale: true, PerPage: 50})
-			var out []string
-			for _, p := range pools {
-				out = append(out, p.Name+"\t"+p.Description)
-			}
-			return out, err
-		})
-	}
+	return cli.CompleteList(a, (*api.Client).NodePools, func(p api.NodePoolView) string {
+		return p.Name + "\t" + p.Description
+	})
 }

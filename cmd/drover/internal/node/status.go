@@ -157,9 +157,7 @@ func ShowStatus(ctx context.Context, r *cli.Query, c *api.Client, prefix string,
 	if err != nil {
 		return err
 	}
-	n, err := cli.Fetch(r, api.QueryOptions{}, func(q api.QueryOptions) (*api.NodeView, api.QueryMeta, error) {
-		return c.Node(ctx, found.ID, q)
-	})
+	n, err := cli.FetchOne(ctx, r, api.QueryOptions{}, found.ID, c.Node)
 	if err != nil {
 		return err
 	}

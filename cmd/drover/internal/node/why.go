@@ -46,9 +46,7 @@ func showNodeWhy(ctx context.Context, r *cli.Query, prefix string, s cli.Output)
 	if err != nil {
 		return err
 	}
-	e, err := cli.Fetch(r, api.QueryOptions{}, func(q api.QueryOptions) (*state.NodeExplanation, api.QueryMeta, error) {
-		return c.ExplainNode(ctx, found.ID, q)
-	})
+	e, err := cli.FetchOne(ctx, r, api.QueryOptions{}, found.ID, c.ExplainNode)
 	if err != nil {
 		return err
 	}

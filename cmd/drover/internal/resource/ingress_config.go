@@ -171,37 +171,24 @@ func (u *configUpload) include(dir, path string) (string, error) {
 }
 
 func newIngressConfigList(a *cli.App) *cobra.Command {
-	s := cli.Output{ExampleField: "Name"}
-	r := &cli.Query{App: a}
 	type item = api.TraefikConfigListItem
 	names := func(all []string) string { return humanize.OrDash(strings.Join(all, ", ")) }
-	cmd := &cobra.Command{
-		Use:        "list",
-		Short:      "List the stored configurations and what they define",
-		Example:    "  drover ingress config list",
-		SuggestFor: []string{"ls", "status"},
-		Args:       cli.RangeArgs(0, 0),
-		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
-			found, err := cli.FetchAll(ctx, r, r.ListOptions(), c.TraefikConfigs)
-			if err != nil {
-				return err
-			}
-			return cli.PrintList(a.Out, s, cli.List[item]{
-				Items: found, Empty: "No Traefik configurations. Store one with: " + state.IngressConfigCommand,
-				Name: func(c item) string { return c.Name },
-				Columns: []cli.Column[item]{
-					{Header: "Name", Cell: func(c item) string { return c.Name }},
-					{Header: "TLS Options", Cell: func(c item) string { return names(c.TLSOptions) }},
-					{Header: "Middlewares", Cell: func(c item) string { return names(c.Middlewares) }},
-					{Header: "Files", Wide: true, Cell: func(c item) string { return names(c.Files) }},
-				},
-			})
-		}),
-	}
-	s.AddFlags(cmd)
-	r.AddFlags(cmd)
-	r.AddFilterFlags(cmd)
-	return cmd
+	return cli.NewListCommand(a, cli.ListCommand[item]{
+		Short:        "List the stored configurations and what they define",
+		Example:      "  drover ingress config list",
+		SuggestFor:   []string{"ls", "status"},
+		ExampleField: "Name",
+		Queryable:    true,
+		Fetch:        (*api.Client).TraefikConfigs,
+		Empty:        "No Traefik configurations. Store one with: " + state.IngressConfigCommand,
+		Name:         func(c item) string { return c.Name },
+		Columns: []cli.Column[item]{
+			{Header: "Name", Cell: func(c item) string { return c.Name }},
+			{Header: "TLS Options", Cell: func(c item) string { return names(c.TLSOptions) }},
+			{Header: "Middlewares", Cell: func(c item) string { return names(c.Middlewares) }},
+			{Header: "Files", Wide: true, Cell: func(c item) string { return names(c.Files) }},
+		},
+	})
 }
 
 func newIngressConfigGet(a *cli.App) *cobra.Command {
@@ -259,13 +246,7 @@ func newIngressConfigDelete(a *cli.App) *cobra.Command {
 }
 
 func completeTraefikConfigs(a *cli.App) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
-		return a.Complete(cmd, args, func(ctx context.Context, c *api.Client) (out []string, err error) {
-			found, _, err := c.TraefikConfigs(ctx, api.QueryOptions{Prefix: word, Stale: true, PerPage: 50})
-			for _, config := range found {
-				out = append(out, config.Name)
-			}
-			return out, err
-		})
-	}
+	return cli.CompleteList(a, (*api.Client).TraefikConfigs, func(config api.TraefikConfigListItem) string {
+		return config.Name
+	})
 }

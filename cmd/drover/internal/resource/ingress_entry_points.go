@@ -81,33 +81,16 @@ func newEntryPointSet(a *cli.App) *cobra.Command {
 }
 
 func newEntryPointList(a *cli.App) *cobra.Command {
-	s := cli.Output{ExampleField: "Name"}
-	r := &cli.Query{App: a}
-	cmd := &cobra.Command{
-		Use:        "list",
-		Short:      "List the entry points",
-		Example:    "  drover ingress entrypoint list\n  drover ingress entrypoint list --json",
-		SuggestFor: []string{"ls", "status", "get"},
-		Args:       cli.RangeArgs(0, 0),
-		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
-			found, err := cli.FetchAll(ctx, r, r.ListOptions(), c.EntryPoints)
-			if err != nil {
-				return err
-			}
-			return cli.PrintList(a.Out, s, entryPointList(found))
-		}),
-	}
-	s.AddFlags(cmd)
-	r.AddFlags(cmd)
-	r.AddFilterFlags(cmd)
-	return cmd
-}
-
-func entryPointList(items []state.EntryPoint) cli.List[state.EntryPoint] {
 	networks := func(list []string) string { return cmp.Or(strings.Join(list, ","), "all") }
-	return cli.List[state.EntryPoint]{
-		Items: items, Empty: "No entry points.",
-		Name: func(e state.EntryPoint) string { return e.Name },
+	return cli.NewListCommand(a, cli.ListCommand[state.EntryPoint]{
+		Short:        "List the entry points",
+		Example:      "  drover ingress entrypoint list\n  drover ingress entrypoint list --json",
+		SuggestFor:   []string{"ls", "status", "get"},
+		ExampleField: "Name",
+		Queryable:    true,
+		Fetch:        (*api.Client).EntryPoints,
+		Empty:        "No entry points.",
+		Name:         func(e state.EntryPoint) string { return e.Name },
 		Columns: []cli.Column[state.EntryPoint]{
 			{Header: "Name", Cell: func(e state.EntryPoint) string { return e.Name }},
 			{Header: "Ports", Cell: func(e state.EntryPoint) string {
@@ -123,7 +106,7 @@ func entryPointList(items []state.EntryPoint) cli.List[state.EntryPoint] {
 			{Header: "Redirect", Cell: func(e state.EntryPoint) string { return humanize.OrDash(e.Redirect) }},
 			{Header: "Default", Cell: func(e state.EntryPoint) string { return humanize.YesNo(e.Default) }},
 		},
-	}
+	})
 }
 
 func formatEntryPointTLS(e state.EntryPoint) string {

@@ -52,38 +52,21 @@ to keep its routes off the public entry points.`,
 }
 
 func newPrefixList(a *cli.App) *cobra.Command {
-	s := cli.Output{ExampleField: "Name"}
-	r := &cli.Query{App: a}
-	cmd := &cobra.Command{
-		Use:        "list",
-		Short:      "List the tag prefixes",
-		Example:    "  drover ingress prefix list\n  drover ingress prefix list --json",
-		SuggestFor: []string{"ls", "status", "get"},
-		Args:       cli.RangeArgs(0, 0),
-		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
-			found, err := cli.FetchAll(ctx, r, r.ListOptions(), c.TagPrefixes)
-			if err != nil {
-				return err
-			}
-			return cli.PrintList(a.Out, s, cli.List[state.TagPrefix]{
-				Items: found, Empty: "No tag prefixes.",
-				Name: func(p state.TagPrefix) string { return p.Name },
-				Columns: []cli.Column[state.TagPrefix]{
-					{Header: "Prefix", Cell: func(p state.TagPrefix) string { return p.Name }},
-					{Header: "Entry Point", Cell: func(p state.TagPrefix) string {
-						return humanize.OrDash(p.EntryPoint)
-					}},
-					{Header: "Default Rule", Cell: func(p state.TagPrefix) string {
-						return humanize.OrDash(p.DefaultRule)
-					}},
-				},
-			})
-		}),
-	}
-	s.AddFlags(cmd)
-	r.AddFlags(cmd)
-	r.AddFilterFlags(cmd)
-	return cmd
+	return cli.NewListCommand(a, cli.ListCommand[state.TagPrefix]{
+		Short:        "List the tag prefixes",
+		Example:      "  drover ingress prefix list\n  drover ingress prefix list --json",
+		SuggestFor:   []string{"ls", "status", "get"},
+		ExampleField: "Name",
+		Queryable:    true,
+		Fetch:        (*api.Client).TagPrefixes,
+		Empty:        "No tag prefixes.",
+		Name:         func(p state.TagPrefix) string { return p.Name },
+		Columns: []cli.Column[state.TagPrefix]{
+			{Header: "Prefix", Cell: func(p state.TagPrefix) string { return p.Name }},
+			{Header: "Entry Point", Cell: func(p state.TagPrefix) string { return humanize.OrDash(p.EntryPoint) }},
+			{Header: "Default Rule", Cell: func(p state.TagPrefix) string { return humanize.OrDash(p.DefaultRule) }},
+		},
+	})
 }
 
 func newPrefixDelete(a *cli.App) *cobra.Command {

@@ -29,35 +29,20 @@ func NewNamespaceCommand(a *cli.App) *cobra.Command {
 }
 
 func newNamespaceList(a *cli.App) *cobra.Command {
-	s := cli.Output{ExampleField: "Name"}
-	r := &cli.Query{App: a}
-	cmd := &cobra.Command{
-		Use:        "list",
-		Short:      "List namespaces",
-		Example:    "  drover namespace list",
-		SuggestFor: []string{"ls", "get"},
-		Args:       cli.RangeArgs(0, 0),
-		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
-			all, err := cli.FetchAll(ctx, r, api.QueryOptions{}, c.Namespaces)
-			if err != nil {
-				return err
-			}
-			return cli.PrintList(a.Out, s, cli.List[api.NamespaceView]{
-				Items: all, Empty: "No namespaces in which you are permitted to list jobs.",
-				Name: func(n api.NamespaceView) string { return n.Name },
-				Columns: []cli.Column[api.NamespaceView]{
-					{Header: "Name", Cell: func(n api.NamespaceView) string { return n.Name }},
-					{Header: "Jobs", Cell: func(n api.NamespaceView) string { return strconv.Itoa(n.Jobs) }},
-					{Header: "Description", Cell: func(n api.NamespaceView) string {
-						return humanize.OrDash(n.Description)
-					}},
-				},
-			})
-		}),
-	}
-	s.AddFlags(cmd)
-	r.AddStaleFlag(cmd)
-	return cmd
+	return cli.NewListCommand(a, cli.ListCommand[api.NamespaceView]{
+		Short:        "List namespaces",
+		Example:      "  drover namespace list",
+		SuggestFor:   []string{"ls", "get"},
+		ExampleField: "Name",
+		Fetch:        (*api.Client).Namespaces,
+		Empty:        "No namespaces in which you are permitted to list jobs.",
+		Name:         func(n api.NamespaceView) string { return n.Name },
+		Columns: []cli.Column[api.NamespaceView]{
+			{Header: "Name", Cell: func(n api.NamespaceView) string { return n.Name }},
+			{Header: "Jobs", Cell: func(n api.NamespaceView) string { return strconv.Itoa(n.Jobs) }},
+			{Header: "Description", Cell: func(n api.NamespaceView) string { return humanize.OrDash(n.Description) }},
+		},
+	})
 }
 
 func newNamespaceStatus(a *cli.App) *cobra.Command {
@@ -95,9 +80,7 @@ func configureNamespaceRead(a *cli.App, cmd *cobra.Command, show func(n *api.Nam
 	cmd.Args = cli.RangeArgs(1, 1)
 	cmd.ValidArgsFunction = a.CompleteNamespaces
 	cmd.RunE = a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-		n, err := cli.Fetch(r, api.QueryOptions{}, func(q api.QueryOptions) (*api.NamespaceView, api.QueryMeta, error) {
-			return c.Namespace(ctx, args[0], q)
-		})
+		n, err := cli.FetchOne(ctx, r, api.QueryOptions{}, args[0], c.Namespace)
 		if err != nil {
 			return err
 		}
@@ -169,12 +152,7 @@ invitations lose the policies that are scoped to it, such as developer@shop.`,
 		SuggestFor:        []string{"rm", "remove"},
 		Args:              cli.RangeArgs(1, 1),
 		ValidArgsFunction: a.CompleteNamespaces,
-		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			if _, err := c.DeleteNamespace(ctx, args[0], api.WriteOptions{}); err != nil {
-				return cli.WithHint(err, "list them with `drover namespace list`")
-			}
-			fmt.Fprintf(a.Out, "Deleted namespace %q.\n", args[0])
-			return nil
-		}),
+		RunE: a.RunDelete("namespace", (*api.Client).DeleteNamespace,
+			"list them with `drover namespace list`"),
 	}
 }

@@ -112,33 +112,20 @@ func quotaSummary(q api.QuotaView) string {
 }
 
 func newQuotaList(a *cli.App) *cobra.Command {
-	s := cli.Output{ExampleField: "Name"}
-	r := &cli.Query{App: a}
-	cmd := &cobra.Command{
-		Use:        "list",
-		Short:      "List quotas",
-		Example:    "  drover quota list",
-		SuggestFor: []string{"ls", "get"},
-		Args:       cli.RangeArgs(0, 0),
-		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
-			all, err := cli.FetchAll(ctx, r, api.QueryOptions{}, c.Quotas)
-			if err != nil {
-				return err
-			}
-			return cli.PrintList(a.Out, s, cli.List[api.QuotaView]{
-				Items: all, Empty: "No quotas. `drover quota apply --help` shows how to create one.",
-				Name: func(q api.QuotaView) string { return q.Name },
-				Columns: []cli.Column[api.QuotaView]{
-					{Header: "Name", Cell: func(q api.QuotaView) string { return q.Name }},
-					{Header: "Namespaces", Cell: quotaNamespaces},
-					{Header: "Usage", Cell: quotaSummary},
-				},
-			})
-		}),
-	}
-	s.AddFlags(cmd)
-	r.AddStaleFlag(cmd)
-	return cmd
+	return cli.NewListCommand(a, cli.ListCommand[api.QuotaView]{
+		Short:        "List quotas",
+		Example:      "  drover quota list",
+		SuggestFor:   []string{"ls", "get"},
+		ExampleField: "Name",
+		Fetch:        (*api.Client).Quotas,
+		Empty:        "No quotas. `drover quota apply --help` shows how to create one.",
+		Name:         func(q api.QuotaView) string { return q.Name },
+		Columns: []cli.Column[api.QuotaView]{
+			{Header: "Name", Cell: func(q api.QuotaView) string { return q.Name }},
+			{Header: "Namespaces", Cell: quotaNamespaces},
+			{Header: "Usage", Cell: quotaSummary},
+		},
+	})
 }
 
 func quotaNamespaces(q api.QuotaView) string {
@@ -157,9 +144,7 @@ func newQuotaStatus(a *cli.App) *cobra.Command {
 		Args:              cli.RangeArgs(1, 1),
 		ValidArgsFunction: completeQuotaNames(a),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			q, err := cli.Fetch(r, api.QueryOptions{}, func(o api.QueryOptions) (*api.QuotaView, api.QueryMeta, error) {
-				return c.Quota(ctx, args[0], o)
-			})
+			q, err := cli.FetchOne(ctx, r, api.QueryOptions{}, args[0], c.Quota)
 			if err != nil {
 				return err
 			}
@@ -227,10 +212,5 @@ func newQuotaDelete(a *cli.App) *cobra.Command {
 }
 
 func completeQuotaNames(a *cli.App) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
-		return a.Complete(cmd, args, func(ctx context.Context, c *api.Client) ([]string, error) {
-			all, _, err := c.Quotas(ctx, api.QueryOptions{Prefix: word, Stale: true, PerPage: 50})
-			return cli.Names(all, func(q api.QuotaView) string { return q.Name }), err
-		})
-	}
+	return cli.CompleteList(a, (*api.Client).Quotas, func(q api.QuotaView) string { return q.Name })
 }

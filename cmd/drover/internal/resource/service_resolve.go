@@ -27,8 +27,7 @@ the same service.`,
 		SuggestFor: []string{"dns", "lookup", "dig", "names"},
 		Args:       cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			names, err := cli.Fetch(r, api.QueryOptions{},
-				func(q api.QueryOptions) ([]state.NameMeaning, api.QueryMeta, error) { return c.Name(ctx, args[0], q) })
+			names, err := cli.FetchOne(ctx, r, api.QueryOptions{}, args[0], c.Name)
 			if err != nil {
 				return err
 			}

@@ -41,9 +41,7 @@ func newPluginStatus(a *cli.App) *cobra.Command {
 			if len(args) == 0 {
 				return listPlugins(ctx, a, c, s, r)
 			}
-			p, err := cli.Fetch(r, api.QueryOptions{}, func(q api.QueryOptions) (*api.CSIPlugin, api.QueryMeta, error) {
-				return c.CSIPlugin(ctx, args[0], q)
-			})
+			p, err := cli.FetchOne(ctx, r, api.QueryOptions{}, args[0], c.CSIPlugin)
 			if err != nil {
 				return err
 			}

@@ -160,10 +160,7 @@ func newVolumeStatus(a *cli.App) *cobra.Command {
 			if len(args) == 0 {
 				return listVolumes(ctx, a, c, s, r, only)
 			}
-			v, err := cli.Fetch(r, api.QueryOptions{},
-				func(q api.QueryOptions) (*api.VolumeView, api.QueryMeta, error) {
-					return c.Volume(ctx, args[0], q)
-				})
+			v, err := cli.FetchOne(ctx, r, api.QueryOptions{}, args[0], c.Volume)
 			if err != nil {
 				return err
 			}
@@ -295,14 +292,7 @@ func deleteQuestion(ctx context.Context, c *api.Client, name string) string {
 }
 
 func completeVolumes(a *cli.App) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
-		return a.Complete(cmd, args, func(ctx context.Context, c *api.Client) ([]string, error) {
-			volumes, _, err := c.Volumes(ctx, api.QueryOptions{Prefix: word, Stale: true, PerPage: 50})
-			var out []string
-			for _, v := range volumes {
-				out = append(out, v.Name+"\t"+v.NodeName+" "+v.Status)
-			}
-			return out, err
-		})
-	}
+	return cli.CompleteList(a, (*api.Client).Volumes, func(v api.VolumeView) string {
+		return v.Name + "\t" + v.NodeName + " " + v.Status
+	})
 }
