@@ -5,7 +5,6 @@ import (
 	"context"
 	"net"
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/drover-io/drover/agent/internal/consulports"
@@ -70,11 +69,10 @@ func (a *Agent) catalogAddresses() []string {
 
 // leaderFirst returns the servers in polling order, preceded by the leader if it is known.
 func (a *Agent) leaderFirst() []string {
-	servers := a.pollAddrs()
-	if _, leader, known := a.Leader(); known && leader != "" {
-		return append([]string{leader}, slices.DeleteFunc(servers, func(s string) bool { return s == leader })...)
+	if _, leader, known := a.Leader(); known {
+		return peers.LeaderFirst(leader, a.pollAddrs())
 	}
-	return servers
+	return a.pollAddrs()
 }
 
 func (a *Agent) pollCatalog(ctx context.Context, req *api.CatalogRequest) (u *api.CatalogUpdate, err error) {

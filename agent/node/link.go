@@ -162,35 +162,27 @@ func (l *Link) pollLoop(ctx context.Context) error {
 
 // pollUntilDone registers the node and polls until ctx is canceled or a fatal error occurs.
 func (l *Link) pollUntilDone(ctx context.Context) error {
-	backoff := pause.Backoff{Initial: retryMin, Max: retryMax}
 	registered := false
-	for ctx.Err() == nil {
-		var err error
+	poll := func(ctx context.Context) (err error) {
 		if !registered {
 			err = l.register(ctx)
-			registered = err == nil
 		}
 		if err == nil {
 			registered, err = l.poll(ctx)
 		}
 		l.setHealth(err)
-		if err == nil {
-			backoff.Reset()
-			continue
-		}
-		if ctx.Err() != nil {
-			break
-		}
-		if fatal := l.fatalError(ctx, err); fatal != nil {
-			return fatal
-		}
-		wait := backoff.Next() + l.retrySpread()
-		l.log.Debug("poll failed", "error", err, "retry_in", wait)
-		if pause.For(ctx, wait) != nil {
-			break
-		}
+		return err
 	}
-	return ctx.Err()
+
+	backoff := pause.Backoff{Initial: retryMin, Max: retryMax}
+	return backoff.Poll(ctx, poll, func(err error, wait time.Duration) (time.Duration, error) {
+		if fatal := l.fatalError(ctx, err); fatal != nil {
+			return 0, fatal
+		}
+		wait += l.retrySpread()
+		l.log.Debug("poll failed", "error", err, "retry_in", wait)
+		return wait, nil
+	})
 }
 
 // retrySpread returns a random additional delay for a retry, which grows with the cluster and is 0 in a small one.

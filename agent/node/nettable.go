@@ -126,26 +126,17 @@ func (t *Table) Run(ctx context.Context) error {
 	var saving sync.WaitGroup
 	defer saving.Wait()
 	saving.Go(func() { t.saveLoop(ctx) })
-	for wait := retryMin; ctx.Err() == nil; {
-		err := t.poll(ctx)
-		if err == nil {
-			wait = retryMin
-			continue
-		}
-		if ctx.Err() != nil {
-			break
-		}
+
+	backoff := pause.Backoff{Initial: retryMin, Max: deadNodeInterval}
+	return backoff.Poll(ctx, t.poll, func(err error, wait time.Duration) (time.Duration, error) {
 		t.dropDeadNodes(ctx)
 		if refused := new(api.Error); errors.As(err, &refused) && refused.Code == api.CodeNoRoute {
 			wait = unsupportedRetry // the server runs an older version
+			backoff.SkipToMax()
 		}
 		t.cfg.Logger.Debug("service table poll failed", "error", err, "retry_in", wait)
-		if pause.For(ctx, wait) != nil {
-			break
-		}
-		wait = min(2*wait, deadNodeInterval)
-	}
-	return ctx.Err()
+		return wait, nil
+	})
 }
 
 // poll requests one update from the servers and applies it.

@@ -2,13 +2,19 @@ package node
 
 import (
 	"context"
+	"encoding/json"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/drover-io/drover/agent/peers"
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/simnet"
+	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/state"
 )
 
@@ -37,4 +43,58 @@ func TestEmptyResponseSetsNoTable(t *testing.T) {
 	if table.Heard().IsZero() {
 		t.Error("Heard is zero, so the next poll would not block")
 	}
+}
+
+func TestTableRetryDelays(t *testing.T) {
+	const ms = time.Millisecond
+	steps := []struct {
+		code  string        // of the response; "" is a success
+		delay time.Duration // until the next poll
+	}{
+		{api.CodeInternal, 200 * ms}, {api.CodeInternal, 400 * ms}, {api.CodeInternal, 800 * ms},
+		{api.CodeInternal, time.Second}, {"", 0},
+		{api.CodeNoRoute, 30 * time.Second}, {api.CodeInternal, time.Second}, {"", 0},
+		{api.CodeInternal, 200 * ms}, {"", 0},
+	}
+	simtime.Test(t, func(t *testing.T) {
+		network := simnet.New(simnet.Options{})
+		defer network.Close()
+		host := network.Host("10.0.0.1")
+		listener, err := host.Listen(t.Context(), "10.0.0.1:4647")
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		codes := make(chan string)
+		defer close(codes)
+		server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			if e := api.NewError(<-codes, "", "failed"); e.Code != "" {
+				w.Header().Set("Content-Type", "application/json")
+				w.WriteHeader(e.Status())
+				_ = json.NewEncoder(w).Encode(e)
+			}
+		})}
+		defer server.Close()
+		go server.Serve(listener) // ends with Close
+
+		servers := func() []string { return []string{listener.Addr().String()} }
+		to, err := peers.New(host.Dial, host.Dial, "n", servers)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer to.Close()
+		table := OpenTable(TableConfig{
+			NodeID: "n", ClusterID: anyCluster{}.ClusterID, Servers: servers, Peers: to,
+			Period: func() time.Duration { return time.Minute }, Logger: hclog.NewNullLogger(),
+		})
+		go table.Run(t.Context()) // ends with the test
+
+		for i, step := range steps {
+			start := time.Now()
+			codes <- step.code
+			if got := time.Since(start).Round(100 * ms); i > 0 && got != steps[i-1].delay {
+				t.Errorf("poll %d came after %v, want %v", i, got, steps[i-1].delay)
+			}
+		}
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/drover-io/drover/agent/node/internal/poolvol"
+	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime"
@@ -43,11 +44,8 @@ func (c *Client) poolSession() (poolvol.Session, bool) {
 	if c.clusterLevel() < poolLevel || c.pollCtx.Err() != nil {
 		return poolvol.Session{}, false
 	}
-	servers := c.cfg.Servers()
-	if _, leader := c.Leader(); leader != "" {
-		others := slices.DeleteFunc(slices.Clone(servers), func(addr string) bool { return addr == leader })
-		servers = append([]string{leader}, others...)
-	}
+	_, leader := c.Leader()
+	servers := peers.LeaderFirst(leader, c.cfg.Servers())
 	return poolvol.Session{ClusterID: c.agent.ClusterID(), Boot: c.agent.Boot(), Servers: servers}, true
 }
 

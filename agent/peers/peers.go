@@ -107,6 +107,15 @@ func (p *Peers) EachOf(
 	return errors.Join(errs...)
 }
 
+// LeaderFirst returns servers with the leader's address at the front, unless that is "".
+func LeaderFirst(leader string, servers []string) []string {
+	if leader == "" {
+		return servers
+	}
+	others := slices.DeleteFunc(slices.Clone(servers), func(addr string) bool { return addr == leader })
+	return append([]string{leader}, others...)
+}
+
 // order returns servers with the recently unreachable ones moved to the end.
 func (p *Peers) order(servers []string) []string {
 	p.mu.Lock()

@@ -85,12 +85,9 @@ func (s *Server) Run(ctx context.Context) error {
 	case <-s.started:
 	case <-ctx.Done():
 	}
-	for ctx.Err() == nil {
-		err := s.poll(ctx)
-		if err == nil || ctx.Err() != nil {
-			s.outage.Store(nil)
-			continue
-		}
+
+	backoff := pause.Backoff{Initial: retryDelay, Max: retryDelay}
+	return backoff.Poll(ctx, s.poll, func(err error, wait time.Duration) (time.Duration, error) {
 		failed := &outage{time.Now(), err}
 		if earlier := s.outage.Load(); earlier != nil {
 			failed.since = earlier.since
@@ -99,9 +96,8 @@ func (s *Server) Run(ctx context.Context) error {
 			s.cfg.Logger.Warn("cannot update the Consul catalog; retrying", "error", err)
 		}
 		s.outage.Store(failed)
-		_ = pause.For(ctx, retryDelay) // the loop checks ctx
-	}
-	return ctx.Err()
+		return wait, nil
+	})
 }
 
 func (s *Server) poll(ctx context.Context) error {
@@ -120,6 +116,7 @@ func (s *Server) poll(ctx context.Context) error {
 	} else {
 		close(prev.replaced)
 	}
+	s.outage.Store(nil)
 	return nil
 }
 

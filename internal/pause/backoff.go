@@ -32,3 +32,33 @@ func (b *Backoff) Wait(ctx context.Context) error {
 func (b *Backoff) Reset() {
 	b.next = 0
 }
+
+// SkipToMax makes Max the next delay.
+func (b *Backoff) SkipToMax() {
+	b.next = b.Max
+}
+
+// Poll calls poll, which should block, until ctx is canceled. It resets b after a success, and waits after a failure.
+//
+// If failed is not nil, it receives each failure with the next delay, unless ctx has been canceled. It returns the time
+// to wait instead, or an error that ends the loop.
+func (b *Backoff) Poll(
+	ctx context.Context, poll func(context.Context) error, failed func(error, time.Duration) (time.Duration, error),
+) error {
+	for ctx.Err() == nil {
+		err := poll(ctx)
+		if err == nil || ctx.Err() != nil {
+			b.Reset()
+			continue
+		}
+
+		wait := b.Next()
+		if failed != nil {
+			if wait, err = failed(err, wait); err != nil {
+				return err
+			}
+		}
+		_ = For(ctx, wait) // the loop checks ctx
+	}
+	return ctx.Err()
+}

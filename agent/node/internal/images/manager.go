@@ -85,19 +85,11 @@ func (m *Manager) Run(ctx context.Context) error {
 	defer func() { _ = fetches.Wait() }() // fetches stop with ctx and log their own errors
 
 	backoff := pause.Backoff{Initial: retryMin, Max: retryMax}
-	for ctx.Err() == nil {
-		err := m.reconcile(ctx, &fetches)
-		if err == nil {
-			backoff.Reset()
-			continue
-		}
-		wait := backoff.Next()
+	reconcile := func(ctx context.Context) error { return m.reconcile(ctx, &fetches) }
+	return backoff.Poll(ctx, reconcile, func(err error, wait time.Duration) (time.Duration, error) {
 		m.log.Debug("image poll failed", "error", err, "retry_in", wait)
-		if pause.For(ctx, wait) != nil {
-			break
-		}
-	}
-	return ctx.Err()
+		return wait, nil
+	})
 }
 
 // reconcile polls the servers once and carries out their instructions.

@@ -51,16 +51,17 @@ func (s *syncer) leaderDate() int64 {
 // syncLoop exchanges reports for assignments until ctx is canceled.
 func (m *Manager) syncLoop(ctx context.Context) {
 	s := &syncer{Manager: m}
-	backoff := pause.Backoff{Initial: 100 * time.Millisecond, Max: 2 * time.Second}
-	for discovered := false; ctx.Err() == nil; {
+	discovered := false
+	poll := func(ctx context.Context) error {
 		discovered = discovered || m.discover(ctx)
-		session, ok := m.cfg.Session()
-		if ok && s.exchange(ctx, session) {
-			backoff.Reset()
-		} else {
-			_ = backoff.Wait(ctx) // the loop checks ctx
+		if session, ok := m.cfg.Session(); !ok || !s.exchange(ctx, session) {
+			return errors.New("no assignments were received")
 		}
+		return nil
 	}
+
+	backoff := pause.Backoff{Initial: 100 * time.Millisecond, Max: 2 * time.Second}
+	_ = backoff.Poll(ctx, poll, nil) // fails only with ctx
 }
 
 // discover starts a worker for each volume in the pool. It returns false if the pool cannot be read.
