@@ -6,6 +6,7 @@ import (
 	"hash/fnv"
 	"time"
 
+	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/state"
 )
 
@@ -71,13 +72,7 @@ func formatDuration(d time.Duration) string {
 	if d > time.Second {
 		d = d.Round(100 * time.Millisecond)
 	}
-	s := d.String()
-	for _, cut := range []string{"m0s", "h0m"} {
-		if len(s) > len(cut) && s[len(s)-len(cut):] == cut {
-			s = s[:len(s)-len(cut)+1]
-		}
-	}
-	return s
+	return sentence.Duration(d)
 }
 
 // retryDelay returns the delay before retry n, counted from 0, of an operation that no restart policy governs. It

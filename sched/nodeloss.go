@@ -52,7 +52,7 @@ func NodeLoss(
 		}
 	}
 	next = g.admit(lp, snap.EvictionsAllowedAt())
-	for _, name := range sortedPools(lp.pools) {
+	for _, name := range slices.Sorted(maps.Keys(lp.pools)) {
 		lp.markSuspects(lp.pools[name])
 	}
 	for _, p := range next.pools {
@@ -177,5 +177,3 @@ func (lp *livenessPass) setStatus(n *state.Node, status, reason string) {
 	lp.changes = append(lp.changes, state.NodeStatusChange{NodeID: n.ID, Boot: n.Boot, Status: status,
 		Description: reason})
 }
-
-func sortedPools(pools map[string]*poolLiveness) []string { return slices.Sorted(maps.Keys(pools)) }

@@ -97,7 +97,7 @@ func (g Guard) recentlyEvicted(pool, node string, now int64) bool {
 // admit decides for every pool how many suspects are marked down now, and returns the new state.
 func (g Guard) admit(lp *livenessPass, allowedAt int64) Guard {
 	next := Guard{pools: map[string]poolGuard{}}
-	for _, name := range sortedPools(lp.pools) {
+	for _, name := range slices.Sorted(maps.Keys(lp.pools)) {
 		p := lp.pools[name]
 		slices.SortFunc(p.suspects, func(a, b suspect) int {
 			if a.since != b.since {

@@ -1,2 +1,2 @@
-// Package sentence turns messages, which start in lowercase like Go errors, into sentences.
+// Package sentence turns messages, which start in lowercase like Go errors, into sentences, and formats durations.
 package sentence

@@ -2,6 +2,7 @@ package sentence
 
 import (
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 )
@@ -21,4 +22,15 @@ func Capitalize(text string) string {
 		return ""
 	}
 	return string(unicode.ToUpper(r)) + text[n:]
+}
+
+// Duration formats d without trailing zero units: "1h" instead of "1h0m0s".
+func Duration(d time.Duration) string {
+	text := d.String()
+	for _, zero := range []string{"m0s", "h0m"} {
+		if strings.HasSuffix(text, zero) {
+			text = text[:len(text)-2]
+		}
+	}
+	return text
 }

@@ -2,6 +2,7 @@ package templates
 
 import (
 	"fmt"
+	"maps"
 	"reflect"
 	"regexp"
 	"slices"
@@ -37,7 +38,7 @@ func (t Template) Requirements(env func(name string) (string, bool)) (all []Requ
 		return nil // Check reports it
 	}
 	for _, use := range analyze(tmpl, r.funcs, env).reads {
-		for _, item := range sortedKeys(use.optional) {
+		for _, item := range slices.Sorted(maps.Keys(use.optional)) {
 			if !use.optional[item] {
 				use.Items = append(use.Items, item)
 			}

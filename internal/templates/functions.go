@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -189,7 +190,7 @@ func (s scratch) MapValues(k string) ([]any, error) {
 	}
 	m, err := s.mapAt(k)
 	var all []any
-	for _, key := range sortedKeys(m) {
+	for _, key := range slices.Sorted(maps.Keys(m)) {
 		all = append(all, m[key])
 	}
 	return all, err
@@ -285,7 +286,7 @@ func elements(list any) ([]any, error) {
 // explode converts a map whose keys are paths into nested maps: "a/b" becomes key b in map a.
 func explode(flat map[string]any) (map[string]any, error) {
 	top := map[string]any{}
-	for _, path := range sortedKeys(flat) {
+	for _, path := range slices.Sorted(maps.Keys(flat)) {
 		m := top
 		names := strings.Split(strings.Trim(path, "/"), "/")
 		for _, name := range names[:len(names)-1] {

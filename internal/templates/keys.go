@@ -2,6 +2,7 @@ package templates
 
 import (
 	"cmp"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -106,7 +107,7 @@ func keysBelow(dir string, all []Variable) []keyPair {
 			add(v.Path, value)
 			continue
 		}
-		for _, name := range sortedKeys(v.Items) {
+		for _, name := range slices.Sorted(maps.Keys(v.Items)) {
 			add(v.Path+"/"+name, v.Items[name])
 		}
 	}

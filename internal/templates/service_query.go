@@ -3,6 +3,7 @@ package templates
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/url"
 	"slices"
 	"strconv"
@@ -114,7 +115,7 @@ func parseParameters(query string) (namespace string, err error) {
 	if err != nil {
 		return "", err
 	}
-	for _, name := range sortedKeys(params) {
+	for _, name := range slices.Sorted(maps.Keys(params)) {
 		switch value := params.Get(name); {
 		case value == "default" && (name == "ns" || name == "partition"):
 		case name == "ns":

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -259,11 +260,11 @@ type (
 )
 
 // Keys returns the sorted item names.
-func (m itemMap[T]) Keys() []string { return sortedKeys(m) }
+func (m itemMap[T]) Keys() []string { return slices.Sorted(maps.Keys(m)) }
 
 // Values returns the item values, sorted by name.
 func (m itemMap[T]) Values() (all []string) {
-	for _, name := range sortedKeys(m) {
+	for _, name := range slices.Sorted(maps.Keys(m)) {
 		all = append(all, m[name].String())
 	}
 	return all
@@ -271,7 +272,7 @@ func (m itemMap[T]) Values() (all []string) {
 
 // Tuples returns the names and values, sorted by name.
 func (m itemMap[T]) Tuples() (all []tuple) {
-	for _, name := range sortedKeys(m) {
+	for _, name := range slices.Sorted(maps.Keys(m)) {
 		all = append(all, tuple{name, m[name].String()})
 	}
 	return all

@@ -9,6 +9,8 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/zclconf/go-cty/cty"
+
+	"github.com/drover-io/drover/internal/sentence"
 )
 
 // body is a block of the job file that is being written. It separates blocks with empty lines.
@@ -95,7 +97,7 @@ func expression(value any) string {
 		}
 		return quoted(v)
 	case time.Duration:
-		return quoted(formatDuration(v))
+		return quoted(sentence.Duration(v))
 	case []string:
 		return list(v)
 	case map[string]string:
@@ -165,18 +167,6 @@ func heredoc(text string) string {
 	}
 	text = strings.NewReplacer("${", "$${", "%{", "%%{").Replace(text)
 	return "<<" + end + "\n" + secretMarker.ReplaceAllString(text, "$${var.$1}") + end
-}
-
-// formatDuration formats a duration without trailing zero units.
-func formatDuration(d time.Duration) string {
-	s := d.String()
-	if strings.HasSuffix(s, "m0s") {
-		s = strings.TrimSuffix(s, "0s")
-	}
-	if strings.HasSuffix(s, "h0m") {
-		s = strings.TrimSuffix(s, "0m")
-	}
-	return s
 }
 
 // mebibytes formats a number of bytes in MiB or GiB, rounded up.

@@ -113,13 +113,11 @@ func entries(v any) (all map[string]any, ok bool) {
 		return nil, false
 	}
 	all = make(map[string]any, len(byKey))
-	for _, key := range sortedKeys(byKey) {
+	for _, key := range slices.Sorted(maps.Keys(byKey)) {
 		all[strings.ToLower(key)] = byKey[key]
 	}
 	return all, true
 }
-
-func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
 // flatten adds a value to options, in the form that a service tag would have. The elements of a list are separated by
 // commas, or by newlines if they are regular expressions that contain commas.

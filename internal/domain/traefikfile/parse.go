@@ -4,7 +4,9 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"maps"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/drover-io/drover/state"
@@ -47,7 +49,7 @@ func Parse(files map[string]string, include Include) (config *state.TraefikConfi
 		return nil, nil, fmt.Errorf("the files have %d bytes, the limit is %d", total, state.MaxTraefikConfigBytes)
 	}
 	p := &parser{include: include, skipVerify: map[string]bool{}, config: &state.TraefikConfig{Files: files}}
-	for _, p.file = range sortedKeys(files) {
+	for _, p.file = range slices.Sorted(maps.Keys(files)) {
 		if err := p.parseFile(files[p.file]); err != nil {
 			return nil, nil, fmt.Errorf("%.256s: %w", p.file, err)
 		}
@@ -78,13 +80,13 @@ func (p *parser) parseFile(text string) error {
 	if !ok {
 		return errors.New("expected a Traefik dynamic configuration, with keys such as http and tls")
 	}
-	for _, protocol := range sortedKeys(top) {
+	for _, protocol := range slices.Sorted(maps.Keys(top)) {
 		sections, ok := entries(top[protocol])
 		if !ok || protocol != "http" && protocol != "tcp" && protocol != "udp" && protocol != "tls" {
 			p.warnf("%.64s is not used: it is not part of a dynamic configuration", protocol)
 			continue
 		}
-		for _, name := range sortedKeys(sections) {
+		for _, name := range slices.Sorted(maps.Keys(sections)) {
 			if err := p.parseSection(protocol+"."+name, sections[name]); err != nil {
 				return err
 			}
@@ -105,7 +107,7 @@ func (p *parser) parseSection(section string, v any) error {
 	if !isMap {
 		return fmt.Errorf("%s must map names to definitions", section)
 	}
-	for _, name := range sortedKeys(all) {
+	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if _, defined := (*into)[name]; defined {
 			p.warnf("%s.%s is not used: an earlier file defines it", section, name)
 			continue
@@ -125,14 +127,14 @@ func (p *parser) parseSection(section string, v any) error {
 // reportSection warns about a section that defines nothing which routes can refer to.
 func (p *parser) reportSection(section string, all map[string]any) {
 	const maxNamed = 10
-	names := sortedKeys(all)
+	names := slices.Sorted(maps.Keys(all))
 	if len(names) > maxNamed {
 		names = append(names[:maxNamed], "…")
 	}
 	listed := strings.Join(names, ", ")
 	switch _, kind, _ := strings.Cut(section, "."); {
 	case section == "http.serverstransports":
-		for _, name := range sortedKeys(all) {
+		for _, name := range slices.Sorted(maps.Keys(all)) {
 			options, _ := entries(all[name])
 			p.skipVerify[name] = scalar(options["insecureskipverify"]) == "true"
 			delete(options, "insecureskipverify")
@@ -200,7 +202,7 @@ func (p *parser) finishServices() {
 		used[strings.TrimSuffix(strings.ToLower(options["errors.service"]), "@file")] = true
 	}
 	unused := map[string][]string{}
-	for _, name := range sortedKeys(p.config.Services) {
+	for _, name := range slices.Sorted(maps.Keys(p.config.Services)) {
 		s := p.config.Services[name]
 		p.file = s["file"]
 		if !used[name] {
@@ -211,7 +213,7 @@ func (p *parser) finishServices() {
 		p.config.Services[name] = map[string]string{"url": s["url"], "passhostheader": s["passhostheader"],
 			"insecureskipverify": fmt.Sprint(p.skipVerify[s["serverstransport"]])}
 	}
-	for _, p.file = range sortedKeys(unused) {
+	for _, p.file = range slices.Sorted(maps.Keys(unused)) {
 		p.warnf("http.services is not used (%s): only errors middlewares can refer to these services",
 			strings.Join(unused[p.file], ", "))
 	}

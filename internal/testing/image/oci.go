@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
 
@@ -52,7 +53,7 @@ func writeLayout(out io.Writer, img v1.Image, index v1.ImageIndex) error {
 		}
 	}
 	w := &layerWriter{tar: tar.NewWriter(out)}
-	for _, path := range sortedKeys(blobs) {
+	for _, path := range slices.Sorted(maps.Keys(blobs)) {
 		w.file(path, 0o644, blobs[path])
 	}
 	if w.err != nil {
@@ -97,13 +98,4 @@ func writeAtomically(dst string, write func(io.Writer) error) error {
 		return fmt.Errorf("write image archive %s: %w", dst, err)
 	}
 	return nil
-}
-
-func sortedKeys[V any](m map[string]V) []string {
-	keys := make([]string, 0, len(m))
-	for k := range m {
-		keys = append(keys, k)
-	}
-	slices.Sort(keys)
-	return keys
 }

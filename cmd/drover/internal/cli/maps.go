@@ -1,13 +1,9 @@
 package cli
 
-import "sort"
+import (
+	"maps"
+	"slices"
+)
 
 // SortedKeys returns the keys of m in ascending order.
-func SortedKeys[V any](m map[string]V) []string {
-	var keys []string
-	for t := range m {
-		keys = append(keys, t)
-	}
-	sort.Strings(keys)
-	return keys
-}
+func SortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

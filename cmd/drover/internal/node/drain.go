@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,6 +12,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
@@ -139,7 +139,7 @@ func (d *drainOptions) run(ctx context.Context, a *cli.App, c *api.Client, n api
 
 func (d *drainOptions) start(ctx context.Context, a *cli.App, c *api.Client, n api.NodeListItem, label string) error {
 	spec := &api.DrainSpec{Deadline: d.deadline, IgnoreSystemJobs: d.ignoreSystem}
-	deadlineText := "allocations that remain after " + shortDuration(d.deadline) + " will be stopped"
+	deadlineText := "allocations that remain after " + sentence.Duration(d.deadline) + " will be stopped"
 	switch {
 	case d.force:
 		if !d.yes && cli.IsTerminal(a.In) {
@@ -169,17 +169,6 @@ func (d *drainOptions) start(ctx context.Context, a *cli.App, c *api.Client, n a
 	_, err := fmt.Fprintf(a.Out, "Draining node %s: it accepts no new allocations; %s.\n", label, deadlineText)
 	warnAboutSleeping(ctx, a, c, n.ID, *spec)
 	return err
-}
-
-// shortDuration formats d without trailing zero units, such as "1h" instead of "1h0m0s".
-func shortDuration(d time.Duration) string {
-	text := d.String()
-	for _, zero := range []string{"m0s", "h0m"} {
-		if strings.HasSuffix(text, zero) {
-			text = text[:len(text)-2]
-		}
-	}
-	return text
 }
 
 // formatDrain describes the drain of a node for `node status`.

@@ -14,6 +14,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/internal/suggest"
 )
 
@@ -176,7 +177,7 @@ func (r *remover) remove(ctx context.Context) error {
 		}
 		if time.Since(start) > removalTimeout {
 			return errors.Join(fmt.Errorf("timed out after %s: %s; see `drover operator ca status`",
-				shortDuration(removalTimeout), cmp.Or(lastPending, "the removal is not confirmed")), err)
+				sentence.Duration(removalTimeout), cmp.Or(lastPending, "the removal is not confirmed")), err)
 		}
 		if err := pause.For(ctx, removalPollInterval); err != nil {
 			return err

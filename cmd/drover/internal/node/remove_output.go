@@ -7,6 +7,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/state"
 )
 
@@ -66,7 +67,7 @@ func (r *remover) allocationLines(steps []state.DrainStep) []string {
 			"Power the node off first if it may still write to a shared volume.", humanize.Plural(p.Allocations,
 			"allocation"))}
 	}
-	lines := []string{fmt.Sprintf("It is drained first, for at most %s:", shortDuration(r.deadline))}
+	lines := []string{fmt.Sprintf("It is drained first, for at most %s:", sentence.Duration(r.deadline))}
 	for _, s := range steps[:min(len(steps), maxListed)] {
 		action := formatDrainStep(&s)
 		if s.Does == state.DrainNoRoom && s.AllocID != "" {

@@ -13,6 +13,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/state"
 )
 
@@ -38,7 +39,7 @@ func poolFields(v *api.VolumeView) []string {
 	fields := []string{"Primary Node", humanize.OrDash(v.NodeName), "Capacity", formatUsage(p),
 		"Replicas", fmt.Sprintf("%d of %d ready", r.Verified, p.Policy.Replicas)}
 	if p.Policy.Replicas > 0 {
-		fields = append(fields, "Replication", "asynchronous, every "+formatDuration(p.Policy.Interval()))
+		fields = append(fields, "Replication", "asynchronous, every "+sentence.Duration(p.Policy.Interval()))
 	}
 	return append(fields, "Possible Loss", humanize.OrDash(r.LossText), "Failover", r.FailoverText,
 		"Snapshots", formatSchedules(p.Policy.Snapshots))
@@ -63,25 +64,13 @@ func formatUsage(p *state.PoolVolume) string {
 func formatSchedules(schedules []state.SnapshotSchedule) string {
 	var out []string
 	for _, s := range schedules {
-		when := "every " + formatDuration(s.Every)
+		when := "every " + sentence.Duration(s.Every)
 		if s.Cron != "" {
 			when = fmt.Sprintf("at %q UTC", s.Cron)
 		}
 		out = append(out, fmt.Sprintf("%s, keep %d", when, s.Keep))
 	}
 	return cmp.Or(strings.Join(out, "; "), "no schedule")
-}
-
-// formatDuration formats a duration without trailing zero units: "5m" rather than "5m0s".
-func formatDuration(d time.Duration) string {
-	text := d.String()
-	if strings.HasSuffix(text, "m0s") {
-		text = strings.TrimSuffix(text, "0s")
-	}
-	if strings.HasSuffix(text, "h0m") {
-		text = strings.TrimSuffix(text, "0m")
-	}
-	return text
 }
 
 // writeReplication writes the nodes of a pool volume, and its last move and failover.

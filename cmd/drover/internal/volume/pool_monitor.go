@@ -9,6 +9,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/sentence"
 	"github.com/drover-io/drover/internal/suggest"
 	"github.com/drover-io/drover/state"
 )
@@ -72,7 +73,7 @@ func (m *volumeMonitor) waitForPoolMove(ctx context.Context, before *api.VolumeV
 		case time.Since(switched) > restartWait:
 			return true,
 				fmt.Errorf("volume %q has moved, but its tasks are not running again after %s\n  See `%s`",
-					m.name, formatDuration(restartWait),
+					m.name, sentence.Duration(restartWait),
 					suggest.Command("job why", before.Allocations[0].Namespace, before.Allocations[0].JobID))
 		default:
 			return false, nil

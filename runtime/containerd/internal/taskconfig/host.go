@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -11,8 +12,9 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/drover-io/drover/internal/values"
 	"github.com/opencontainers/runtime-spec/specs-go"
+
+	"github.com/drover-io/drover/internal/values"
 )
 
 // hostEntry is a line of /etc/hosts.
@@ -126,7 +128,7 @@ func (o *Options) readPortMap(v any) error {
 	if err != nil {
 		return err
 	}
-	for _, label := range sortedKeys(m) {
+	for _, label := range slices.Sorted(maps.Keys(m)) {
 		if n, err := strconv.Atoi(m[label]); err != nil || n < 1 || n > 65535 {
 			return fmt.Errorf("%s = %q must be a port: 1 to 65535", label, m[label])
 		}
@@ -265,7 +267,7 @@ func (o *Options) readSysctl(v any) (err error) {
 	if o.Sysctl, err = textMap(v); err != nil {
 		return err
 	}
-	for _, name := range sortedKeys(o.Sysctl) {
+	for _, name := range slices.Sorted(maps.Keys(o.Sysctl)) {
 		if !namespacedSysctl.MatchString(name) {
 			return fmt.Errorf("%s applies to the whole node, not to a container; set it on the node", name)
 		}
@@ -278,7 +280,7 @@ func (o *Options) readUlimit(v any) error {
 	if err != nil {
 		return err
 	}
-	for _, name := range sortedKeys(m) {
+	for _, name := range slices.Sorted(maps.Keys(m)) {
 		if !ulimitName.MatchString(name) {
 			return fmt.Errorf("unknown limit %q; use a name from setrlimit(2), in lower case and without RLIMIT_",
 				name)
@@ -368,7 +370,7 @@ func (o *Options) readLabels(v any) (err error) {
 	if o.Labels, err = textMap(v); err != nil {
 		return err
 	}
-	for _, k := range sortedKeys(o.Labels) {
+	for _, k := range slices.Sorted(maps.Keys(o.Labels)) {
 		if strings.HasPrefix(k, "drover.") || strings.HasPrefix(k, "containerd.io/") {
 			return fmt.Errorf("%q: labels that begin with drover. or containerd.io/ are reserved", k)
 		}

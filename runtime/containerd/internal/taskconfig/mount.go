@@ -3,6 +3,7 @@ package taskconfig
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"path"
 	"regexp"
 	"slices"
@@ -221,7 +222,7 @@ func (m *MountOption) readVolumeDriver(v any) error {
 // readShare decodes the options with which Docker's local driver mounts a file system.
 func (m *MountOption) readShare(options map[string]string) error {
 	kind, device := options["type"], options["device"]
-	for _, key := range sortedKeys(options) {
+	for _, key := range slices.Sorted(maps.Keys(options)) {
 		if key != "type" && key != "device" && key != "o" {
 			return fmt.Errorf("options: %w", unknownField(key, []string{"device", "o", "type"}))
 		}

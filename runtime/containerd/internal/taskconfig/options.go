@@ -182,7 +182,7 @@ func Decode(config map[string]any) (Options, error) {
 // readOptions decodes a config block with the option table.
 func readOptions(config map[string]any) (o Options, problems, warnings []Problem) {
 	table := optionTable()
-	for _, key := range sortedKeys(config) {
+	for _, key := range slices.Sorted(maps.Keys(config)) {
 		if len(problems) > len(table) { // each unknown key costs a search for a similar one
 			break
 		}
@@ -256,7 +256,7 @@ func isZeroValue(v any) bool {
 // CheckNetwork rejects sysctls that would change the node's network. ownNetwork reports whether the task runs in its
 // allocation's own network namespace.
 func (o *Options) CheckNetwork(ownNetwork bool) (problems []Problem) {
-	for _, name := range sortedKeys(o.Sysctl) {
+	for _, name := range slices.Sorted(maps.Keys(o.Sysctl)) {
 		if strings.HasPrefix(name, "net.") && !ownNetwork && o.NetworkMode != "none" {
 			problems = append(problems, Problem{Key: "sysctl", Text: name + " would change the node's network, which " +
 				"the group shares; add network { mode = \"bridge\" } to the group"})

@@ -67,7 +67,7 @@ func textMap(v any) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, k := range sortedKeys(m) {
+	for _, k := range slices.Sorted(maps.Keys(m)) {
 		if _, err := text(m[k]); err != nil {
 			return nil, fmt.Errorf("key %q %w", k, err)
 		}
@@ -156,10 +156,10 @@ func problemsOf(key string, err error) []Problem {
 // readBlock decodes the attributes of a nested block.
 func readBlock(block map[string]any, fields map[string]reader) error {
 	var errs []error
-	for _, key := range sortedKeys(block) {
+	for _, key := range slices.Sorted(maps.Keys(block)) {
 		read, ok := fields[key]
 		if !ok {
-			errs = append(errs, unknownField(key, sortedKeys(fields)))
+			errs = append(errs, unknownField(key, slices.Sorted(maps.Keys(fields))))
 			continue
 		}
 		if block[key] == nil {
@@ -220,5 +220,3 @@ func checkLength(n int) error {
 	}
 	return nil
 }
-
-func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
