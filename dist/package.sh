@@ -35,6 +35,8 @@ install -D "$binary" "$root/usr/bin/drover"
 install -D -m 644 -t "$root/usr/lib/systemd/system" drover.service drover-shutdown.service
 install -D -m 644 drover.hcl "$root/etc/drover.d/drover.hcl"
 install -D -m 644 -t "$share/doc/drover/examples" examples/*.hcl
+install -D -m 644 -t "$share/drover/prometheus" prometheus/drover.rules.yml
+install -D -m 644 -t "$share/drover/grafana" grafana/drover.json
 install -D -m 644 ../LICENSE "$share/doc/drover/copyright"
 mkdir -p "$share"/{bash-completion/completions,zsh/vendor-completions,fish/vendor_completions.d}
 "$drover" completion bash >"$share/bash-completion/completions/drover"
