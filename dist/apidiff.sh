@@ -7,7 +7,8 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 export CGO_ENABLED=0
 
-# dc63e9f is not listed, because 3c37025c had to drop some of its names. See docs/operate/upgrading.md.
+# dc63e9f is not listed, because 3c37025c had to drop some of its names. See "Renamed Go identifiers" in
+# CONTRIBUTING.md.
 [ $# -gt 0 ] || set -- 3c37025c 2406dcca
 # Constants whose value may increase from one release to the next.
 growing="./state.MaxLevel ./state.FormatVersion"
