@@ -40,10 +40,10 @@ test("a resolved problem disappears and new jobs appear without a reload", async
 
 test("a favourite job appears on the overview", async () => {
   await open("jobs/search@default");
-  await page.getByRole("button", { name: "Favourite", exact: true }).click();
+  await page.getByRole("button", { name: "Favorite", exact: true }).click();
   await open("");
   await page
-    .getByRole("region", { name: /Favourites/ })
+    .getByRole("region", { name: /Favorites/ })
     .getByRole("link", { name: "search" })
     .waitFor();
 });

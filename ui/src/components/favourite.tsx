@@ -11,7 +11,7 @@ export function FavouriteButton({ job }: { job: { Namespace: string; ID: string 
       title="Show this job on the overview"
       onClick={() => setFavourite(jobID(job), !isFavourite)}
     >
-      <span aria-hidden="true">{isFavourite ? "★" : "☆"}</span> Favourite
+      <span aria-hidden="true">{isFavourite ? "★" : "☆"}</span> Favorite
     </button>
   );
 }

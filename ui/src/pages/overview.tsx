@@ -107,7 +107,7 @@ function WatchedJobs({ data }: { data: Overview }) {
   const deploying = data.Rollouts ?? [];
   const jobs = useJobs([...deploying, ...favouriteRefs.filter((p) => !deploying.some((r) => jobID(r) === jobID(p)))]);
   if (jobs.length === 0) return null;
-  const title = [deploying.length > 0 && "Active deployments", favouriteRefs.length > 0 && "Favourites"]
+  const title = [deploying.length > 0 && "Active deployments", favouriteRefs.length > 0 && "Favorites"]
     .filter(Boolean)
     .join(" · ");
   return (
