@@ -120,6 +120,7 @@ func TestPackage(t *testing.T) {
 				"usr/share/bash-completion/completions/drover", "usr/share/zsh/vendor-completions/_drover",
 				"usr/share/fish/vendor_completions.d/drover.fish", "usr/share/doc/drover/examples/server.hcl",
 				"usr/lib/systemd/system/drover-shutdown.service", "usr/share/man/man1/drover-agent-shutdown.1.gz",
+				"usr/share/drover/prometheus/drover.rules.yml", "usr/share/drover/grafana/drover.json",
 			} {
 				if info, err := os.Stat(h.path(name)); err != nil || info.Size() == 0 {
 					t.Errorf("%s: %v", name, err)

@@ -1,5 +1,5 @@
 # A cluster whose members start in order, each with its own volume and a stable name. A shell script takes the place of
-# a database such as Cassandra. See docs/storage/ordered-groups.md.
+# a database such as Cassandra. See docs/storage/singletons.md.
 #
 #   drover volume create 'ring[0]' --node <node>
 #   drover volume create 'ring[1]' --node <second node>

@@ -1,4 +1,4 @@
-# PostgreSQL on a replicated volume. If its node is lost, it continues on the replica after 30 seconds. Replication is
+# PostgreSQL on a replicated volume. If its node is lost, it continues on the replica after 5 minutes. Replication is
 # asynchronous, so that failover loses the last seconds of commits. docs/guides/stateful.md explains each step.
 #
 #   drover var put nomad/jobs/postgres password=$(openssl rand -hex 16)
@@ -19,7 +19,7 @@ job "postgres" {
       source         = "postgres" # created by the first placement, and kept when the job is deleted
       capacity       = "1GiB"     # enforced; raise it at any time
       replicas       = 1          # on another node, updated every 10 seconds
-      failover_after = "30s"      # a node that returns within this time has lost nothing
+      failover_after = "5m"       # longer than a reboot: a node that returns in time has lost nothing
 
       snapshot {
         every = "1h"
@@ -60,12 +60,12 @@ job "postgres" {
         destination = "/var/lib/postgresql/data"
       }
 
-      template {
-        destination = "secrets/postgres.env"
-        env         = true
-        data        = <<-EOT
-          POSTGRES_PASSWORD={{ with nomadVar "nomad/jobs/postgres" }}{{ .password | toJSON }}{{ end }}
-        EOT
+      secret "db" {
+        path = "nomad/jobs/postgres"
+      }
+
+      env {
+        POSTGRES_PASSWORD = "${secret.db.password}"
       }
 
       resources {

@@ -103,13 +103,14 @@ const metricsProse = `# Metrics
 Every agent serves these metrics at ` + "`/v1/metrics?format=prometheus`" + `, and as JSON at ` + "`/v1/metrics`" + `,
 along with the standard metrics of the Go runtime (` + "`go_…`) and the process (`process_…`)" + `.
 [Monitoring](../operate/monitoring.md#prometheus) explains how to scrape them and which to alert on.
-[Job metrics](../operate/job-metrics.md) explains those of tasks, groups and hosts; only the leader serves those of groups.
+Only the leader serves those of groups; see
+[Where series come from](../operate/monitoring.md#where-series-come-from).
 `
 
 const nomadProse = "# Nomad's metrics\n\n" +
 	"With `telemetry { nomad_metrics = true }`, agents serve these in addition to [their own](metrics.md). Of the\n" +
-	"servers, only the leader does. [Job metrics](../operate/job-metrics.md#nomads-dashboards-and-alerts) lists the " +
-	"differences.\n\n" +
+	"servers, only the leader does. [Monitoring](../operate/monitoring.md#nomads-dashboards-and-alerts) lists " +
+	"the differences.\n\n" +
 	"Every series has the label `host`. The series of a client that do not describe a task also have `datacenter`,\n" +
 	"`node_id`, `node_class`, `node_pool`, `node_status` and `node_scheduling_eligibility`. Those of a launched job\n" +
 	"have `parent_id`, and `periodic_id` or `dispatch_id`.\n"

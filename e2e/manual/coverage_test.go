@@ -10,15 +10,15 @@ import (
 
 // notRun maps the prefix of each command that cannot run on the test machines to the reason.
 var notRun = map[string]string{
-	"make":                       "works on the repository; TestDocsTargets of cmd/drover checks the target",
-	"apt ":                       "needs apt and systemd; make test-vm installs and removes the package",
-	"ufw ":                       "needs ufw, which the test machines do not have",
-	"docker save":                "needs Docker; the next line of its page imports the same kind of archive",
-	"systemctl reboot":           "needs systemd; make test-vm reboots a node",
-	"drover alert configure":     "needs a receiver on the internet; alerts.txt of cmd/drover has its own",
-	"drover alert test":          "needs a receiver on the internet; alerts.txt of cmd/drover has its own",
-	"drover agent --dev":         "is no secure cluster; TestAgentCommand of cmd/drover runs it",
-	"drover job run -var image=": "needs a registry on the internet; the tests in e2e pull from their own",
+	"make":                        "works on the repository; TestDocsTargets of cmd/drover checks the target",
+	"apt ":                        "needs apt and systemd; make test-vm installs and removes the package",
+	"ufw ":                        "needs ufw, which the test machines do not have",
+	"docker save":                 "needs Docker; the next line of its page imports the same kind of archive",
+	"systemctl reboot":            "needs systemd; make test-vm reboots a node",
+	"drover alert configure":      "needs a receiver on the internet; alerts.txt of cmd/drover has its own",
+	"drover alert test":           "needs a receiver on the internet; alerts.txt of cmd/drover has its own",
+	"drover agent --dev":          "is no secure cluster; TestAgentCommand of cmd/drover runs it",
+	"drover job run --var image=": "needs a registry on the internet; the tests in e2e pull from their own",
 }
 
 var (

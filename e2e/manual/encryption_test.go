@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	transportSection = "network-transport.md: Traffic between nodes"
-	plaintextSection = "network-transport.md: Stop encrypting"
+	transportSection = "network.md: Traffic between nodes"
+	plaintextSection = "network.md: Stop encrypting"
 )
 
 // encryption requires encryption and then turns it off, while every node forwards requests to one allocation. If the

@@ -107,8 +107,8 @@ func (l *lab) bootAs(name string) *machine {
 
 // The sections that describe how to create a cluster.
 const (
-	inForeground = "first-cluster.md: Create a cluster"
-	asService    = "install.md: Create or join a cluster"
+	inForeground = "install.md: Without systemd"
+	asService    = "tutorial.md: Create the cluster"
 )
 
 // form creates a cluster of n machines with the commands of the named section. The first three are servers.

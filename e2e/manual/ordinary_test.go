@@ -10,17 +10,16 @@ import (
 
 // prepare creates the state that a page assumes, in addition to the files in testdata/home.
 var prepare = map[string]func(*machine){
-	"api.md":              runWeb,
-	"api-streams.md":      runWeb,
-	"backup.md":           runHello,
-	"ingress.md":          runShop,
-	"ingress-requests.md": runShop,
-	"logs.md":             runHello,
-	"tasks.md":            runHello,
-	"autoscaling.md":      provideNginx,
-	"containers.md":       provideNginx,
-	"health-checks.md":    provideNginx,
-	"job-files.md":        provideNginx,
+	"api.md":                 runWeb,
+	"backup.md":              runHello,
+	"ingress.md":             runShop,
+	"ingress-requests.md":    runShop,
+	"tasks.md":               runHello,
+	"autoscaling.md":         provideNginx,
+	"containers.md":          provideNginx,
+	"health-checks.md":       provideNginx,
+	"ingress-middlewares.md": provideNginx,
+	"job-files.md":           provideNginx,
 }
 
 func runHello(m *machine) {
@@ -33,7 +32,7 @@ func runWeb(m *machine) {
 	m.sh("drover var put app/db password=x && drover job run --detach web.nomad.hcl")
 }
 
-func runShop(m *machine) { m.sh("drover job run -var hello=" + env.bin + "/hello ingress.nomad.hcl") }
+func runShop(m *machine) { m.sh("drover job run --var hello=" + env.bin + "/hello ingress.nomad.hcl") }
 
 // saveImage writes app.tar, as `docker save` does. The image has no shell.
 func saveImage(m *machine) {

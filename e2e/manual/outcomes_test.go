@@ -13,6 +13,7 @@ type outcome struct {
 
 const (
 	curl         = `curl -H "X-Drover-Token: $DROVER_TOKEN" `
+	curlPrivate  = "curl -fk --resolve private.example.com:443:127.0.0.1 https://private.example.com/"
 	helloRunning = `drover ps hello -t '{{.ClientStatus}}' | grep -c running`
 	n1Eligible   = `drover node list --filter 'Name == "n1"' -t '{{.SchedulingEligibility}}'`
 	getScheduler = "drover operator scheduler get-config"
@@ -38,8 +39,8 @@ var outcomes = []outcome{
 	{command: "drover alloc fs cat proxy", prints: `^listen \d+;`},
 	{command: "drover exec billing", prints: "^correct-horse"},
 	{command: "drover var revert app/db", then: "drover var get --item password app/db", shows: "^correct-horse$"},
-	{command: "drover job plan -var count=4 cache", code: 1, prints: "distinct_hosts"},
-	{command: "drover job plan -var tag=1.28 site", code: 1, prints: `nginx:1\.28`},
+	{command: "drover job plan --var count=4 cache", code: 1, prints: "distinct_hosts"},
+	{command: "drover job plan --var tag=1.28 site", code: 1, prints: `nginx:1\.28`},
 	{command: "drover context use prod", then: "drover context show", shows: "prod"},
 	{command: "drover context use --none", then: "! drover context show"},
 
@@ -79,6 +80,8 @@ var outcomes = []outcome{
 	{command: "drover service resolve web", prints: `^1\.web `},
 	{command: "drover service why backend", prints: "ops/prometheus"},
 	{command: "drover ingress test https", prints: "/admin"},
+	{command: "drover ingress test https://private", prints: "requires a user name",
+		then: "! " + curlPrivate + " && " + curlPrivate + " -u ann:correct-horse"},
 	{command: "drover namespace apply --ingress-hosts '*", then: "drover namespace inspect shop", shows: "5432"},
 
 	// Namespaces and access.

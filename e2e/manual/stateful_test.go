@@ -46,6 +46,7 @@ func stateful(l *lab, _ section) {
 	admin := m[2]
 	importPostgres(admin, dir)
 	admin.writePageFiles("stateful.md")
+	admin.sh(`sed -i 's/"5m"/"30s"/' postgres.nomad.hcl`) // shortens failover_after
 	intact := func() { admin.shows(psql+"'TABLE notes'", `\Ahello$`) }
 
 	admin.follow(readSection(l.t, postgresRun, postgresConnect)...)

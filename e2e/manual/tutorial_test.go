@@ -11,7 +11,6 @@ import (
 )
 
 const (
-	tutorialCluster  = "tutorial.md: Create the cluster"
 	tutorialJob      = "tutorial.md: Run a job"
 	tutorialHTTPS    = "tutorial.md: Add a host name and HTTPS"
 	tutorialSecret   = "tutorial.md: Add a secret"
@@ -21,7 +20,7 @@ const (
 )
 
 var tutorialSections = []string{
-	tutorialCluster, tutorialJob, tutorialHTTPS, tutorialSecret, tutorialUpdate, tutorialRollback, tutorialCleanUp,
+	asService, tutorialJob, tutorialHTTPS, tutorialSecret, tutorialUpdate, tutorialRollback, tutorialCleanUp,
 }
 
 // tutorial follows tutorial.md, with Pebble in place of Let's Encrypt and the host's nginx in place of the images.
@@ -29,7 +28,7 @@ func tutorial(l *lab, s section) {
 	for _, program := range []string{"pebble", "nginx"} {
 		need.Program(l.t, program)
 	}
-	members := l.form(tutorialCluster, 3)
+	members := l.form(asService, 3)
 	n1 := members[0]
 	n1.follow(s.find(l.t, "drover node list"))
 	useTestCA(members, "www.example.com")

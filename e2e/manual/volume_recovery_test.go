@@ -1,9 +1,9 @@
 package manual
 
 const (
-	fromBackupSection = "volume-recovery.md: From a backup"
-	adoptSection      = "volume-recovery.md: From a pool disk, in a new cluster"
-	fromDiskSection   = "volume-recovery.md: From a pool disk, without a cluster"
+	fromBackupSection = "volume-snapshots.md: From a backup"
+	adoptSection      = "volume-snapshots.md: From a pool disk, in a new cluster"
+	fromDiskSection   = "volume-snapshots.md: From a pool disk, without a cluster"
 )
 
 // recoverVolume gets the data of a lost node's volume back from its disk: as an archive, and when the node returns.

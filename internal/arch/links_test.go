@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"unicode/utf8"
 )
 
 var (
@@ -50,15 +51,36 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// TestEveryPageIsListed checks that the README links to every page. The pages of the CLI reference have their own
-// index.
+// TestEveryPageIsListed checks that the manual's index links to every page. The pages of the CLI reference have their
+// own index.
 func TestEveryPageIsListed(t *testing.T) {
 	pages := markdown(t)
-	listed := links(pages["README.md"])
+	listed := append(links(pages["docs/README.md"]), "README.md")
 	for name := range pages {
 		isCommandPage := path.Dir(name) == "docs/reference/cli" && path.Base(name) != "README.md"
-		if strings.HasPrefix(name, "docs/") && !isCommandPage && !slices.Contains(listed, name) {
-			t.Errorf("%s is not in the README's table of pages", name)
+		page, inManual := strings.CutPrefix(name, "docs/")
+		if inManual && !isCommandPage && !slices.Contains(listed, page) {
+			t.Errorf("%s is not listed in docs/README.md", name)
+		}
+	}
+}
+
+func TestPagesAreInFolders(t *testing.T) {
+	const limit = 5
+	top, _ := fs.Glob(os.DirFS(root(t)), "docs/*.md") // the pattern is valid
+	if len(top) > limit {
+		t.Errorf("%v: more than %d pages at the top of docs: move them into the folders of their topics", top, limit)
+	}
+}
+
+// TestNamedPagesExist checks the paths of pages in comments, messages, examples and scripts.
+func TestNamedPagesExist(t *testing.T) {
+	top, pagePath := root(t), regexp.MustCompile(`docs/[\w/-]+\.md\b`)
+	for name, text := range readFiles(t, "") {
+		for _, page := range pagePath.FindAllString(text, -1) {
+			if _, err := os.Stat(filepath.Join(top, page)); err != nil {
+				t.Errorf("%s names %s, which does not exist", name, page)
+			}
 		}
 	}
 }
@@ -88,7 +110,13 @@ func TestAnchors(t *testing.T) {
 // markdown returns the text of every Markdown file in the repository, by path.
 func markdown(t *testing.T) map[string]string {
 	t.Helper()
-	top, pages := root(t), map[string]string{}
+	return readFiles(t, ".md")
+}
+
+// readFiles returns the text of every source file whose name ends in suffix, by path.
+func readFiles(t *testing.T, suffix string) map[string]string {
+	t.Helper()
+	top, texts := root(t), map[string]string{}
 	err := filepath.WalkDir(top, func(at string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -98,21 +126,21 @@ func markdown(t *testing.T) map[string]string {
 			strings.HasPrefix(name, ".")) {
 			return filepath.SkipDir
 		}
-		if d.IsDir() || !strings.HasSuffix(name, ".md") {
+		if !d.Type().IsRegular() || !strings.HasSuffix(name, suffix) {
 			return nil
 		}
 		text, err := os.ReadFile(at)
-		if err != nil {
+		if err != nil || !utf8.Valid(text) {
 			return err
 		}
 		rel, err := filepath.Rel(top, at)
-		pages[filepath.ToSlash(rel)] = string(text)
+		texts[filepath.ToSlash(rel)] = string(text)
 		return err
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return pages
+	return texts
 }
 
 // links returns the targets of a page's links, except those in code.
@@ -152,17 +180,12 @@ func anchors(text string) map[string]bool {
 // TestSymptomsExist checks that every message quoted on the troubleshooting page appears in the code.
 func TestSymptomsExist(t *testing.T) {
 	var code strings.Builder
-	err := filepath.WalkDir(root(t), func(at string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() || !strings.HasSuffix(at, ".go") || strings.HasSuffix(at, "_test.go") {
-			return err
+	for name, text := range readFiles(t, ".go") {
+		if !strings.HasSuffix(name, "_test.go") {
+			code.WriteString(text)
 		}
-		text, err := os.ReadFile(at)
-		code.Write(text)
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
 	}
+
 	all, quoted := code.String(), 0
 	for line := range strings.Lines(markdown(t)["docs/operate/troubleshooting.md"]) {
 		row, found := strings.CutPrefix(line, "|")

@@ -8,13 +8,42 @@ import (
 	"github.com/drover-io/drover/internal/testing/pages"
 )
 
-// maxPageWords limits a page of the manual. The generated reference is exempt.
-const maxPageWords = 2000
+// upgradePage is the only page that describes earlier releases.
+const upgradePage = "upgrading.md"
 
+// TestPagesAreShort limits the pages of the manual. The generated reference is exempt.
 func TestPagesAreShort(t *testing.T) {
 	for name, text := range pages.Read(t, root(t)) {
-		if n := len(strings.Fields(text)); n > maxPageWords {
-			t.Errorf("%s: %d words, limit %d: split the page by topic", name, n, maxPageWords)
+		limit := 2000
+		if name == upgradePage {
+			limit = 3000 // it has a section for each release
+		}
+		if n := len(strings.Fields(text)); n > limit {
+			t.Errorf("%s: %d words, limit %d: split the page by topic", name, n, limit)
+		}
+	}
+}
+
+func TestPagesHaveNoHistory(t *testing.T) {
+	var (
+		featureLevel = regexp.MustCompile(`(?i)feature[\s-]+level`)
+		hexadecimal  = regexp.MustCompile(`\b[0-9a-f]{7,40}\b`)
+		command      = regexp.MustCompile("`drover [^`]*`")
+	)
+	texts := pages.Read(t, root(t))
+	texts["docs/README.md"] = markdown(t)["docs/README.md"]
+
+	for name, text := range texts {
+		if name != upgradePage && featureLevel.MatchString(text) {
+			t.Errorf("%s mentions a feature level: move the sentence to %s", name, upgradePage)
+		}
+
+		// The IDs in commands and their output look like commit hashes.
+		prose := command.ReplaceAllString(mdFence.ReplaceAllString(text, ""), "")
+		for _, word := range hexadecimal.FindAllString(prose, -1) {
+			if strings.ContainsAny(word, "abcdef") && strings.ContainsAny(word, "0123456789") {
+				t.Errorf("%s names the commit %s: describe the current product", name, word)
+			}
 		}
 	}
 }
