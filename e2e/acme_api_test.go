@@ -24,17 +24,10 @@ const apiHost = "drover.test"
 // TestAPICertificate checks that dedicated servers order a certificate for the API in a cluster without ingress routes.
 func TestAPICertificate(t *testing.T) {
 	t.Parallel()
-	ca := &pebble{dir: t.TempDir()}
+	ca := &testbed.ACME{Dir: t.TempDir()}
 	bed := newCluster(t, testbed.Options{Servers: 2, Clients: 1, ServersOnly: true, Driver: testbed.DriverExec,
-		ConfigFor: func(host net.IP) string {
-			return fmt.Sprintf(`ingress {
-  acme {
-    directory = "https://%s:14000/dir"
-    ca_file   = %q
-  }
-}`, host, ca.file("cert.pem"))
-		}})
-	roots := ca.start(t, bed.Wire.HostIP())
+		ConfigFor: ca.AgentConfig})
+	roots := startACME(t, ca, bed.Wire.HostIP())
 	via := bed.Nodes[0]
 	worker := bed.Nodes[2]
 
@@ -43,7 +36,7 @@ func TestAPICertificate(t *testing.T) {
 	out, _ := via.Drover(t.Context(), "health")
 	wantOutput(t, out, apiHost+": has no certificate", "drover operator certificate add "+apiHost)
 
-	ca.names.Store(apiHost+".", bed.Nodes[1].IP)
+	ca.Names.Store(apiHost+".", bed.Nodes[1].IP)
 	orderForAPI(t, via)
 	first := waitServedByAPI(t, roots, "", bed.Nodes[:2])
 	command(t, via, 0, "health")
@@ -75,7 +68,7 @@ func TestAPICertificate(t *testing.T) {
 // key.
 func (s *secureScenario) apiBehindIngress(t *testing.T, roots *x509.CertPool) {
 	t.Helper()
-	s.ca.names.Store(apiHost+".", s.bed.Nodes[1].IP)
+	s.ca.Names.Store(apiHost+".", s.bed.Nodes[1].IP)
 	orderForAPI(t, s.via)
 	waitServedByAPI(t, roots, "", s.bed.Nodes)
 	s.renew(t, "late.test") // once the nodes serve the renewed certificate, they have fetched all certificates again
@@ -83,9 +76,7 @@ func (s *secureScenario) apiBehindIngress(t *testing.T, roots *x509.CertPool) {
 	for _, n := range s.bed.Nodes {
 		var has api.NodeCertificates
 		text, err := os.ReadFile(filepath.Join(n.Dir, "data", "client", "certificates.json"))
-		if err := errors.Join(err, json.Unmarshal(text, &has)); err != nil {
-			t.Fatal(err)
-		}
+		must(t, errors.Join(err, json.Unmarshal(text, &has)))
 		if c := has.Hosts[apiHost]; !c.Wanted || c.Key != nil {
 			t.Errorf("the proxy of %s: answers challenges %v, has the key %v", n.Name, c.Wanted, c.Key != nil)
 		}
@@ -135,17 +126,13 @@ func waitServedByAPI(t *testing.T, roots *x509.CertPool, old string, servers []*
 func checkPinnedClient(t *testing.T, n *testbed.Node) {
 	t.Helper()
 	chain, err := apiCertificate(n, &tls.Config{InsecureSkipVerify: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	authority := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: chain[len(chain)-1].Raw})
 	c, err := api.New(api.Config{Addr: "https://" + apiHost, Authority: string(authority),
 		Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, network, net.JoinHostPort(n.IP.String(), "4646"))
 		}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer c.Close()
 	// This server does not advertise the name, so the certificate that the cluster has signed does not list it.
 	_, err = c.UIConfig(t.Context())

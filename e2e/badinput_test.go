@@ -22,15 +22,8 @@ func TestOneAgent(t *testing.T) {
 
 // badInput submits invalid and failing jobs through the CLI, and checks each message and exit code.
 func badInput(t *testing.T, n *testbed.Node) {
-	hello := fmt.Sprintf("command = %q", env.hello)
 	plain := filepath.Join(t.TempDir(), "plain")
-	if err := os.WriteFile(plain, []byte("#!/bin/sh\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	resources := func(text string) string {
-		return jobFile(t, fmt.Sprintf("job \"x\" {\n  group \"g\" {\n    task \"t\" {\n      driver = \"exec\"\n    "+
-			"  config {\n        %s\n      }\n      resources {\n        %s\n      }\n    }\n  }\n}\n", hello, text))
-	}
+	must(t, os.WriteFile(plain, []byte("#!/bin/sh\n"), 0o644))
 	for _, c := range []struct {
 		name string
 		file string
@@ -44,18 +37,19 @@ func badInput(t *testing.T, n *testbed.Node) {
 			[]string{"cuont", "count"}},
 		{"unsupported block", jobFile(t, "job \"x\" {\n  multiregion {\n    strategy {\n    }\n  }\n}\n"), 1,
 			[]string{"multiregion", "not supported"}},
-		{"count 0", helloJob{id: "none", count: 0}.file(t), 0, []string{"none"}},
-		{"count -1", helloJob{id: "x", count: -1}.file(t), 1, []string{"count"}},
-		{"count 1000000", helloJob{id: "x", count: 1000000}.file(t), 1, []string{"count", "10000"}},
-		{"more memory than any node has", resources("memory = 50000000"), 2, []string{"memory", "cannot be placed"}},
+		{"count 0", helloJob{ID: "none", Count: 0}.file(t), 0, []string{"none"}},
+		{"count -1", helloJob{ID: "x", Count: -1}.file(t), 1, []string{"count"}},
+		{"count 1000000", helloJob{ID: "x", Count: 1000000}.file(t), 1, []string{"count", "10000"}},
+		{"more memory than any node has", helloJob{ID: "x", Count: 1, MemoryMB: 50_000_000}.file(t), 2,
+			[]string{"memory", "cannot be placed"}},
 		{"no such file", filepath.Join(t.TempDir(), "no.nomad.hcl"), 1, []string{"no.nomad.hcl"}},
-		{"no such command", helloJob{id: "nocommand", count: 1, group: noRetries,
-			config: `command = "/nowhere/at/all"`}.file(t), 1, []string{"/nowhere/at/all"}},
-		{"not executable", helloJob{id: "plain", count: 1, group: noRetries, config: fmt.Sprintf("command = %q",
+		{"no such command", helloJob{ID: "nocommand", Count: 1, Group: noRetries,
+			Config: `command = "/nowhere/at/all"`}.file(t), 1, []string{"/nowhere/at/all"}},
+		{"not executable", helloJob{ID: "plain", Count: 1, Group: noRetries, Config: fmt.Sprintf("command = %q",
 			plain)}.file(t), 1, []string{plain, "executable"}},
 		{"crash loop", helloJob{
-			id: "crash", count: 1, config: `command = "/bin/false"`,
-			group: "restart {\n attempts = 1\n interval = \"10m\"\n delay = \"1s\"\n mode = \"fail\"\n}\nreschedule " +
+			ID: "crash", Count: 1, Config: `command = "/bin/false"`,
+			Group: "restart {\n attempts = 1\n interval = \"10m\"\n delay = \"1s\"\n mode = \"fail\"\n}\nreschedule " +
 				"{\n attempts = 0\n unlimited = false\n}\n",
 		}.file(t), 1, []string{"exit code 1"}},
 	} {
@@ -76,8 +70,8 @@ func misbehavingTasks(t *testing.T, n *testbed.Node) {
 	t.Run("a task that ignores SIGTERM is killed after its kill_timeout", func(t *testing.T) {
 		script := `trap "" TERM; while true; do sleep 0.1; done`
 		command(t, n, 0, "job", "run", helloJob{
-			id: "stubborn", count: 1, config: fmt.Sprintf("command = \"/bin/sh\"\nargs = [\"-c\", %q]",
-				script), task: `kill_timeout = "1500ms"`,
+			ID: "stubborn", Count: 1, Config: fmt.Sprintf("command = \"/bin/sh\"\nargs = [\"-c\", %q]",
+				script), Task: `kill_timeout = "1500ms"`,
 		}.file(t))
 		if len(testbed.Named(n.Processes(), "sh")) == 0 {
 			t.Fatal("the task is not running")
@@ -91,33 +85,15 @@ func misbehavingTasks(t *testing.T, n *testbed.Node) {
 			t.Errorf("still running: %v", left)
 		}
 		a, err := onlyAlloc(t.Context(), n, "stubborn")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		wantOutput(t, events(a), "kill")
 	})
 	t.Run("a task whose static port is in use fails with the reason", func(t *testing.T) {
 		if _, err := n.Start("squatter.log", []string{"HELLO_ADDR=:9999"}, env.hello); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, 5*time.Second, "the port is taken", respondsAt(fmt.Sprintf("http://%s:9999/", n.IP)))
-		file := jobFile(t, fmt.Sprintf(`job "port" {
-  group "g" {
-    %s
-    network {
-      port "http" {
-        static = 9999
-      }
-    }
-    task "t" {
-      driver = "exec"
-      config {
-        command = %q
-      }
-    }
-  }
-}
-`, noRetries, env.hello))
+		eventually(t, 5*time.Second, "the port is taken", respondsAt(n.IP.String()+":9999"))
+		file := helloJob{ID: "port", Count: 1, Group: noRetries, Network: `port "http" { static = 9999 }`}.file(t)
 		command(t, n, 0, "job", "run", "--detach", file) // the task may run briefly
 		a := waitAllocStatus(t, n, "port", state.ClientFailed)
 		logs := command(t, n, 0, "alloc", "logs", "--stderr", a.ID)

@@ -72,20 +72,14 @@ func TestSharedContainerd(t *testing.T) {
 		HostContainerd: socket})
 	// where Destroy looks for images to remove
 	s := &containerScenario{bed: bed, image: filepath.Join(bed.Dir, "hello.tar")}
-	if err := os.Rename(helloImage(t), s.image); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Rename(helloImage(t), s.image))
 	runSteps(t, []step{
 		{"containers run and respond", s.run},
 		{"a killed agent reattaches to its containers", s.killAgent},
 	})
-	if err := bed.Destroy(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, bed.Destroy())
 	c, err := client.New(socket)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer func() { _ = c.Close() }() // the daemon is discarded with the test
 	if left, err := c.NamespaceService().List(t.Context()); err != nil || len(left) > 0 {
 		t.Errorf("namespaces left in the host's containerd: %v, %v", left, err)
@@ -100,16 +94,12 @@ func startContainerd(t *testing.T, path string) (socket string) {
 		need.Missing(t, "root to run containers")
 	}
 	dir, err := os.MkdirTemp("", "drover-e2e-ctrd-")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	socket = filepath.Join(dir, "c.sock")
 	cmd := exec.Command(path, "--root", filepath.Join(dir, "root"), "--state", filepath.Join(dir, "state"), "--address",
 		socket)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, cmd.Start())
 	t.Cleanup(func() {
 		if err := cmd.Process.Kill(); err != nil {
 			t.Error(err)
@@ -139,12 +129,12 @@ func newContainerScenario(t *testing.T, o testbed.Options) *containerScenario {
 
 func (s *containerScenario) run(t *testing.T) {
 	n := s.bed.Nodes[0]
-	file := helloJob{id: "hello", count: helloCount, image: s.image,
-		env: map[string]string{"HELLO_TICK": "20ms"}}.file(t)
+	file := helloJob{ID: "hello", Count: helloCount, Image: s.image,
+		Env: map[string]string{"HELLO_TICK": "20ms"}}.file(t)
 	wantOutput(t, command(t, n, 0, "job", "run", file), "all 6 allocations are running")
 	for _, n := range s.bed.Nodes {
 		eventually(t, 10*time.Second, "every allocation responds", allocsRespond("hello", helloCount, n, nil))
-		if len(taskProcesses(n)) == 0 {
+		if len(testbed.Tasks(n)) == 0 {
 			t.Errorf("no allocation is running on %s: the allocations are not spread", n.Name)
 		}
 	}
@@ -165,14 +155,14 @@ func (s *containerScenario) templates(t *testing.T) {
 func (s *containerScenario) permanentFailures(t *testing.T) {
 	n := s.bed.Nodes[0]
 	missing := filepath.Join(s.bed.Dir, "nowhere.tar")
-	out := command(t, n, 1, "job", "run", helloJob{id: "noimage", count: 1, image: missing, group: noRetries}.file(t))
+	out := command(t, n, 1, "job", "run", helloJob{ID: "noimage", Count: 1, Image: missing, Group: noRetries}.file(t))
 	wantOutput(t, out, "nowhere.tar", "does not exist on this node")
-	out = command(t, n, 1, "job", "run", helloJob{id: "nocommand", count: 1, image: s.image, group: noRetries,
-		config: `entrypoint = ["/bin/nowhere"]`}.file(t))
+	out = command(t, n, 1, "job", "run", helloJob{ID: "nocommand", Count: 1, Image: s.image, Group: noRetries,
+		Config: `entrypoint = ["/bin/nowhere"]`}.file(t))
 	wantOutput(t, out, "/bin/nowhere")
 	// The program prints an error and exits immediately, so the shim copies its output after it has exited.
-	out = command(t, n, 1, "job", "run", helloJob{id: "nosense", count: 1, image: s.image, group: noRetries,
-		env: map[string]string{"HELLO_TICK": "often"}}.file(t))
+	out = command(t, n, 1, "job", "run", helloJob{ID: "nosense", Count: 1, Image: s.image, Group: noRetries,
+		Env: map[string]string{"HELLO_TICK": "often"}}.file(t))
 	wantOutput(t, out, `Terminated: exit code 1`, `last output of task "t" of nosense.g[0]:`, "stdout  hello version 1",
 		`parse HELLO_TICK "often"`)
 	for _, id := range []string{"noimage", "nocommand", "nosense"} {
@@ -182,7 +172,7 @@ func (s *containerScenario) permanentFailures(t *testing.T) {
 
 func (s *containerScenario) killAgent(t *testing.T) {
 	victim, other := s.bed.Nodes[1], s.bed.Nodes[0]
-	before := taskProcesses(victim)
+	before := testbed.Tasks(victim)
 	for _, alloc := range before {
 		eventually(t, 5*time.Second, "numbered lines", func(ctx context.Context) error {
 			last, err := lastLine(ctx, other, alloc)
@@ -192,18 +182,14 @@ func (s *containerScenario) killAgent(t *testing.T) {
 			return err
 		})
 	}
-	if err := victim.KillAgent(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, victim.KillAgent(t.Context()))
 	sleep(t, time.Second) // the tasks keep logging meanwhile
-	if now := taskProcesses(victim); !maps.Equal(before, now) {
+	if now := testbed.Tasks(victim); !maps.Equal(before, now) {
 		t.Fatalf("processes while the agent is down: %v, before: %v", now, before)
 	}
-	if err := victim.StartAgent(); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, 20*time.Second, "the agent is healthy again", agentHealthy(victim))
-	if now := taskProcesses(victim); !maps.Equal(before, now) {
+	must(t, victim.StartAgent())
+	eventually(t, 20*time.Second, "the agent is healthy again", victim.CheckHealthy)
+	if now := testbed.Tasks(victim); !maps.Equal(before, now) {
 		t.Fatalf("processes after the agent's restart: %v, before: %v", now, before)
 	}
 	for _, alloc := range before {
@@ -217,9 +203,7 @@ func (s *containerScenario) killAgent(t *testing.T) {
 	}
 	eventually(t, 10*time.Second, "every allocation responds", allocsRespond("hello", helloCount, other, nil))
 	live, err := runningAllocs(t.Context(), other, "hello")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for _, a := range live {
 		if a.TaskStates["t"].Restarts != 0 {
 			t.Errorf("allocation %s was restarted:\n%s", a.ID, events(a))
@@ -234,7 +218,7 @@ func (s *containerScenario) exitWhileDown(t *testing.T) {
 	jobs := []string{"task-killed", "shim-killed"}
 	processes := map[string]testbed.Process{}
 	for _, id := range jobs {
-		file := helloJob{id: id, kind: "batch", count: 1, image: s.image, node: victim.Name, group: noRetries}.file(t)
+		file := helloJob{ID: id, Type: "batch", Count: 1, Image: s.image, Node: victim.Name, Group: noRetries}.file(t)
 		command(t, other, 0, "job", "run", "--detach", file)
 		a := waitAllocStatus(t, other, id, state.ClientRunning)
 		processes[id] = taskProcess(t, victim, a.ID)
@@ -245,9 +229,7 @@ func (s *containerScenario) exitWhileDown(t *testing.T) {
 			return nil
 		})
 	}
-	if err := victim.KillAgent(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, victim.KillAgent(t.Context()))
 	if s.bed.Containerd == "" {
 		s.killDaemon(t, victim)
 	} else if err := victim.KillContainerd(t.Context()); err != nil {
@@ -260,10 +242,8 @@ func (s *containerScenario) exitWhileDown(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := victim.StartAgent(); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, 20*time.Second, "the agent is healthy again", agentHealthy(victim))
+	must(t, victim.StartAgent())
+	eventually(t, 20*time.Second, "the agent is healthy again", victim.CheckHealthy)
 	for _, id := range jobs {
 		a := waitAllocStatus(t, other, id, state.ClientFailed)
 		known := false
@@ -290,15 +270,9 @@ func (s *containerScenario) exitWhileDown(t *testing.T) {
 
 func (s *containerScenario) killDaemon(t *testing.T, n *testbed.Node) {
 	t.Helper()
-	for _, p := range n.Processes() {
-		if len(p.Args) > 1 && p.Args[1] == "containerd" {
-			if err := syscall.Kill(p.PID, syscall.SIGKILL); err != nil {
-				t.Fatal(err)
-			}
-			return
-		}
-	}
-	t.Fatal("containerd is not running")
+	daemon, err := n.Daemon("containerd")
+	must(t, err)
+	must(t, syscall.Kill(daemon.PID, syscall.SIGKILL))
 }
 
 // checkRebooted compares an allocation before and after the reboot of a node. onNode is whether it ran on that node.
@@ -324,16 +298,10 @@ func checkRebooted(before, after api.AllocListItem, onNode bool) error {
 func (s *containerScenario) reboot(t *testing.T) {
 	victim, other := s.bed.Nodes[1], s.bed.Nodes[0]
 	before, err := runningAllocs(t.Context(), other, "hello")
-	if err != nil {
-		t.Fatal(err)
-	}
-	old := taskProcesses(victim)
-	for _, action := range []func() error{victim.PowerOff, victim.Boot, victim.StartAgent} {
-		if err := action(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	eventually(t, 30*time.Second, "the agent is healthy again", agentHealthy(victim))
+	must(t, err)
+	old := testbed.Tasks(victim)
+	must(t, victim.Reboot())
+	eventually(t, 30*time.Second, "the agent is healthy again", victim.CheckHealthy)
 	eventually(t, 20*time.Second, "every allocation responds", allocsRespond("hello", helloCount, other, nil))
 	// An allocation responds before its agent's report of the reboot is committed.
 	eventually(t, 20*time.Second, "the node's allocations have one Rebooted event and no failure",
@@ -349,7 +317,7 @@ func (s *containerScenario) reboot(t *testing.T) {
 			}
 			return nil
 		})
-	for p := range taskProcesses(victim) {
+	for p := range testbed.Tasks(victim) {
 		if old[p] != "" {
 			t.Errorf("process %s is from before the reboot", p)
 		}
@@ -364,39 +332,22 @@ func (s *containerScenario) stop(t *testing.T) {
 
 func (s *containerScenario) nodeFailure(t *testing.T) {
 	leader, err := s.bed.Leader(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	victim, watcher := s.bed.Nodes[2], s.bed.Nodes[0]
 	if leader == victim {
 		victim, watcher = s.bed.Nodes[0], s.bed.Nodes[2]
 	}
-	command(t, watcher, 0, "job", "run", helloJob{id: "again", count: helloCount, image: s.image}.file(t))
-	if len(taskProcesses(victim)) == 0 {
+	command(t, watcher, 0, "job", "run", helloJob{ID: "again", Count: helloCount, Image: s.image}.file(t))
+	if len(testbed.Tasks(victim)) == 0 {
 		t.Fatalf("no allocation is running on %s", victim.Name)
 	}
-	if err := victim.Crash(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, victim.Crash())
 	took := eventually(t, 30*time.Second, "the allocations are rescheduled", allocsRespond("again", helloCount, watcher,
 		victim))
 	t.Logf("rescheduled after %.1f s", took.Seconds())
 	out := command(t, watcher, 0, "node", "status")
 	wantOutput(t, out, victim.Name, "down")
 	command(t, watcher, 0, "job", "stop", "--purge", "again")
-}
-
-// agentHealthy returns a condition that holds when the agent reports that it is healthy in all its roles.
-func agentHealthy(n *testbed.Node) func(context.Context) error {
-	return func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-		defer cancel()
-		health, err := n.API.AgentHealth(ctx)
-		if err == nil && (health.Client == nil || !health.Client.OK) {
-			err = fmt.Errorf("the agent on %s is not healthy yet", n.Name)
-		}
-		return err
-	}
 }
 
 // sleep waits for d of real time, for faults that must last a while.

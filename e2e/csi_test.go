@@ -35,9 +35,7 @@ func TestCSI(t *testing.T) {
 		t.Skip("requires loop devices:", err)
 	}
 	plugin, err := testbed.NewCSIPlugin(bed.Dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	s := &csiScenario{bed: bed, server: bed.Nodes[0], worker: bed.Nodes[1], plugin: plugin, image: helloImage(t)}
 	runSteps(t, []step{
 		{"a volume of a monolith follows its job", func(t *testing.T) {
@@ -101,12 +99,12 @@ func (s *csiScenario) createVolume(t *testing.T, plugin, name string, mib int64,
 // run submits a job that is named after its volume.
 func (s *csiScenario) run(t *testing.T, volume string, on *testbed.Node, group string) {
 	t.Helper()
-	job := helloJob{id: volume, count: 1, image: s.image, node: on.Name, group: group + fmt.Sprintf(`volume "v" {
+	job := helloJob{ID: volume, Count: 1, Image: s.image, Node: on.Name, Group: group + fmt.Sprintf(`volume "v" {
   type            = "csi"
   source          = %q
   access_mode     = "single-node-writer"
   attachment_mode = "file-system"
-}`, volume), task: "volume_mount {\n volume = \"v\"\n destination = \"/data\"\n}"}
+}`, volume), Task: "volume_mount {\n volume = \"v\"\n destination = \"/data\"\n}"}
 	command(t, s.server, 0, "job", "run", "--detach", job.file(t))
 }
 
@@ -115,7 +113,7 @@ func (s *csiScenario) dataFile(t *testing.T, job string, on *testbed.Node) (path
 	t.Helper()
 	eventually(t, 30*time.Second, job+" runs on "+on.Name, func(ctx context.Context) error {
 		for _, p := range testbed.Named(on.Processes(), "hello") {
-			if envOf(p.PID, "DROVER_JOB_ID") == job {
+			if p.Getenv("DROVER_JOB_ID") == job {
 				path = fmt.Sprintf("/proc/%d/root/data/file", p.PID)
 				return nil
 			}
@@ -136,9 +134,7 @@ func writeSynced(t *testing.T, path, text string) {
 		_, err = f.WriteString(text)
 		err = errors.Join(err, f.Close())
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 }
 
 func wantContent(t *testing.T, path, want string) {
@@ -158,9 +154,7 @@ func (s *csiScenario) writeAndMove(t *testing.T, plugin, volume string) {
 
 func (s *csiScenario) restart(t *testing.T) {
 	before := s.dataFile(t, "db", s.worker)
-	if err := errors.Join(s.worker.KillAgent(t.Context()), s.worker.StartAgent()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(s.worker.KillAgent(t.Context()), s.worker.StartAgent()))
 	eventually(t, 20*time.Second, "restart the plugin", func(ctx context.Context) error {
 		allocs, err := runningAllocs(ctx, s.server, "mono-monolith")
 		for id, a := range allocs {
@@ -181,9 +175,7 @@ func (s *csiScenario) restart(t *testing.T) {
 func (s *csiScenario) reboot(t *testing.T) {
 	n := s.worker
 	powerCycle := func() {
-		if err := errors.Join(n.PowerOff(), n.Boot(), shareWorkerMounts(n), n.StartAgent()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, errors.Join(n.PowerOff(), n.Boot(), shareWorkerMounts(n), n.StartAgent()))
 		wantContent(t, s.dataFile(t, "db", n), "first")
 	}
 	powerCycle()
@@ -199,9 +191,7 @@ func (s *csiScenario) reboot(t *testing.T) {
 func (s *csiScenario) state(t *testing.T) *csiplugin.State {
 	t.Helper()
 	st, err := s.plugin.Storage.State()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return st
 }
 
@@ -209,9 +199,7 @@ func (s *csiScenario) expandAndRestore(t *testing.T) {
 	file := s.dataFile(t, "db", s.worker)
 	taken, err := s.server.API.CreateCSISnapshot(t.Context(), api.CSISnapshot{SourceVolumeID: "db", Name: "backup"},
 		api.WriteOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	writeSynced(t, file, "second")
 	s.createVolume(t, "mono", "db", 500, "")
 	s.createVolume(t, "mono", "restored", 300, taken.Snapshots[0].ID)
@@ -230,9 +218,7 @@ func (s *csiScenario) expandAndRestore(t *testing.T) {
 func (s *csiScenario) falseSuccess(t *testing.T) {
 	s.createVolume(t, "mono", "scratch", 300, "")
 	// The plugin then publishes the empty staging directory, so the target is a mount point of the node's own disk.
-	if err := s.plugin.Storage.Inject(csiplugin.Fault{Method: "NodeStageVolume", Skip: true}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.plugin.Storage.Inject(csiplugin.Fault{Method: "NodeStageVolume", Skip: true}))
 	s.run(t, "scratch", s.worker, noRetries)
 	a := waitAllocStatus(t, s.server, "scratch", state.ClientFailed)
 	wantOutput(t, events(a), "reported success without mounting")
@@ -240,9 +226,7 @@ func (s *csiScenario) falseSuccess(t *testing.T) {
 		t.Errorf("the task has started:\n%s", events(a))
 	}
 	command(t, s.server, 0, "job", "stop", "--purge", "--yes", "scratch")
-	if err := s.plugin.Storage.Inject(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.plugin.Storage.Inject())
 }
 
 // unmounted returns an error if a node has a mount or a directory of a volume.

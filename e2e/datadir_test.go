@@ -17,9 +17,7 @@ import (
 func agentLog(t *testing.T, n *testbed.Node) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(n.Dir, "agent.log"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return string(text)
 }
 
@@ -30,7 +28,7 @@ func TestDataDirectories(t *testing.T) {
 	server := bed.Nodes[0]
 	first := bed.Nodes[1]
 	second := bed.Nodes[2]
-	command(t, server, 0, "job", "run", helloJob{id: "hello", count: 6}.file(t))
+	command(t, server, 0, "job", "run", helloJob{ID: "hello", Count: 6}.file(t))
 
 	t.Run("a second agent on one data directory is refused", func(t *testing.T) {
 		out, err := first.Run(t.Context(), env.drover, "up", "--config", filepath.Join(first.Dir, "agent.hcl"))
@@ -38,15 +36,13 @@ func TestDataDirectories(t *testing.T) {
 			t.Fatal("the second agent started")
 		}
 		wantOutput(t, out, "in use by the agent with PID", "--data-dir")
-		eventually(t, 5*time.Second, "the first agent keeps running", agentHealthy(first))
+		eventually(t, 5*time.Second, "the first agent keeps running", first.CheckHealthy)
 	})
 	t.Run("a port conflict is reported", func(t *testing.T) {
 		config := filepath.Join(first.Dir, "other.hcl")
 		text := fmt.Sprintf("data_dir = %q\nbind_addr = %q\ninsecure = true\nclient {\n  enabled = true\n}\n",
 			filepath.Join(first.Dir, "other"), first.IP)
-		if err := os.WriteFile(config, []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(config, []byte(text), 0o644))
 		out, err := first.Run(t.Context(), env.drover, "agent", "--config", config)
 		if err == nil {
 			t.Fatal("the second agent started")
@@ -54,52 +50,36 @@ func TestDataDirectories(t *testing.T) {
 		wantOutput(t, out, "address already in use", ":464")
 	})
 	t.Run("a damaged node file is moved aside and tasks keep running", func(t *testing.T) {
-		before := taskProcesses(first)
+		before := testbed.Tasks(first)
 		if len(before) == 0 {
 			t.Fatalf("no allocation is running on %s", first.Name)
 		}
-		if err := first.KillAgent(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, first.KillAgent(t.Context()))
 		if err := os.WriteFile(filepath.Join(first.Dir, "data", "node.json"), []byte("\x00\x01 garbage"),
 			0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := first.StartAgent(); err != nil {
-			t.Fatal(err)
-		}
-		eventually(t, 20*time.Second, "the agent is healthy again", agentHealthy(first))
+		must(t, first.StartAgent())
+		eventually(t, 20*time.Second, "the agent is healthy again", first.CheckHealthy)
 		eventually(t, 10*time.Second, "every allocation responds", allocsRespond("hello", 6, server, nil))
-		if now := taskProcesses(first); fmt.Sprint(now) != fmt.Sprint(before) {
+		if now := testbed.Tasks(first); fmt.Sprint(now) != fmt.Sprint(before) {
 			t.Errorf("allocations now %v, before %v", now, before)
 		}
 		wantOutput(t, agentLog(t, first), "the node file was corrupt")
 	})
 	t.Run("a copied data directory is refused", func(t *testing.T) {
-		if err := second.KillAgent(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, second.KillAgent(t.Context()))
 		savedDir := filepath.Join(second.Dir, "data.own")
 		dataDir := filepath.Join(second.Dir, "data")
-		if err := os.Rename(dataDir, savedDir); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.Mkdir(dataDir, 0o700); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.Rename(dataDir, savedDir))
+		must(t, os.Mkdir(dataDir, 0o700))
 		for _, name := range []string{"version", "node-id", "node.json", "trust.json"} {
 			text, err := os.ReadFile(filepath.Join(first.Dir, "data", name))
-			if err != nil {
-				t.Fatal(err)
-			}
-			if err := os.WriteFile(filepath.Join(dataDir, name), text, 0o600); err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
+			must(t, os.WriteFile(filepath.Join(dataDir, name), text, 0o600))
 		}
 		logOffset := len(agentLog(t, second))
-		if err := second.StartAgent(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, second.StartAgent())
 		// Either gossip rejects the node, and its agent exits after the grace period for a node that has changed its
 		// address, or the leader refuses to register it, and its agent logs that.
 		eventually(t, 45*time.Second, "the second node is refused", func(context.Context) error {
@@ -111,20 +91,16 @@ func TestDataDirectories(t *testing.T) {
 			}
 			return nil
 		})
-		if err := agentHealthy(second)(t.Context()); err == nil {
+		if err := second.CheckHealthy(t.Context()); err == nil {
 			t.Error("the second node reports that it is healthy")
 		}
 		sleep(t, time.Second)
-		eventually(t, 5*time.Second, "the original agent keeps running", agentHealthy(first))
+		eventually(t, 5*time.Second, "the original agent keeps running", first.CheckHealthy)
 		if second.AgentAlive() {
-			if err := second.KillAgent(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+			must(t, second.KillAgent(t.Context()))
 		}
-		if err := errors.Join(os.RemoveAll(dataDir), os.Rename(savedDir, dataDir), second.StartAgent()); err != nil {
-			t.Fatal(err)
-		}
-		eventually(t, 20*time.Second, "the agent is healthy with its own directory", agentHealthy(second))
+		must(t, errors.Join(os.RemoveAll(dataDir), os.Rename(savedDir, dataDir), second.StartAgent()))
+		eventually(t, 20*time.Second, "the agent is healthy with its own directory", second.CheckHealthy)
 		eventually(t, 20*time.Second, "every allocation responds", allocsRespond("hello", 6, server, nil))
 	})
 }
@@ -151,23 +127,19 @@ func fillDisk(t *testing.T, dir string) {
 	// An allocation reserves 300 MiB of disk by default.
 	small := "ephemeral_disk {\n      size = 5\n    }\n"
 	logs := "logs {\n        max_files = 1\n        max_file_size = 1\n      }\n"
-	command(t, n, 0, "job", "run", helloJob{id: "before", count: 1, group: small, task: logs}.file(t))
+	command(t, n, 0, "job", "run", helloJob{ID: "before", Count: 1, Group: small, Task: logs}.file(t))
 	ballast := n.Path(filepath.Join(n.Dir, dir, "ballast"))
 	f, err := os.Create(ballast)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	chunk := make([]byte, 1<<20)
 	for err == nil {
 		_, err = f.Write(chunk)
 	}
-	if err := f.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, f.Close())
 	var out string
 	eventually(t, 10*time.Second, "writes are refused", func(ctx context.Context) error {
 		var err error
-		if out, err = n.Drover(ctx, "job", "run", "--detach", helloJob{id: "during"}.file(t)); err == nil {
+		if out, err = n.Drover(ctx, "job", "run", "--detach", helloJob{ID: "during"}.file(t)); err == nil {
 			return errors.New("a job was accepted")
 		}
 		return nil
@@ -175,18 +147,12 @@ func fillDisk(t *testing.T, dir string) {
 	wantOutput(t, out, "disk", "full", dir)
 	wantOutput(t, command(t, n, 0, "audit"), "before")
 	wantOutput(t, command(t, n, 0, "job", "status", "before"), "running")
-	if err := os.Remove(ballast); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Remove(ballast))
 	eventually(t, 20*time.Second, "writes are accepted again", func(ctx context.Context) error {
-		out, err := n.Drover(ctx, "job", "run", "--detach", helloJob{id: "after"}.file(t))
-		if err != nil {
-			err = fmt.Errorf("%w: %s", err, out)
-		}
-		return err
+		return n.Do(ctx, "job", "run", "--detach", helloJob{ID: "after"}.file(t))
 	})
 	if !n.AgentAlive() {
 		t.Error("the agent has exited")
 	}
-	command(t, n, 0, "job", "run", helloJob{id: "again", count: 1, group: small, task: logs}.file(t))
+	command(t, n, 0, "job", "run", helloJob{ID: "again", Count: 1, Group: small, Task: logs}.file(t))
 }

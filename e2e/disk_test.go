@@ -19,24 +19,18 @@ func TestWritableLayerCounts(t *testing.T) {
 	n := newCluster(t, testbed.Options{Servers: 1, Driver: testbed.DriverContainerd}).Nodes[0]
 	image := helloImage(t)
 	limit := noRetries + "\nephemeral_disk { size = 3 }\n"
-	command(t, n, 0, "job", "run", helloJob{id: "limited", count: 1, image: image, group: limit,
-		task: "logs {\nmax_files = 1\nmax_file_size = 1\n}"}.file(t))
-	command(t, n, 0, "job", "run", helloJob{id: "unlimited", count: 1, image: image}.file(t))
+	command(t, n, 0, "job", "run", helloJob{ID: "limited", Count: 1, Image: image, Group: limit,
+		Task: "logs {\nmax_files = 1\nmax_file_size = 1\n}"}.file(t))
+	command(t, n, 0, "job", "run", helloJob{ID: "unlimited", Count: 1, Image: image}.file(t))
 	wantOutput(t, command(t, n, 0, "alloc", "stats", "limited"), "KiB of 3")
 	limited := waitAllocStatus(t, n, "limited", state.ClientRunning)
 	unlimited := waitAllocStatus(t, n, "unlimited", state.ClientRunning)
-	if err := n.KillAgent(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, n.KillAgent(t.Context()))
 	for _, id := range []string{limited.ID, unlimited.ID} {
 		file := fmt.Sprintf("/proc/%d/root/filler", taskProcess(t, n, id).PID)
-		if err := os.WriteFile(file, make([]byte, 5<<20), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(file, make([]byte, 5<<20), 0o600))
 	}
-	if err := n.StartAgent(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, n.StartAgent())
 	eventually(t, 45*time.Second, "the allocation fails", func(ctx context.Context) error {
 		out, err := n.Drover(ctx, "alloc", "status", limited.ID)
 		if !strings.Contains(out, "6 MiB (5 MiB in the writable layers of its containers) exceeds the limit of 3 MiB") {

@@ -28,9 +28,7 @@ func tapEncrypted(t *testing.T, bed *testbed.Testbed) *testbed.Tap {
 		t.Fatal(err)
 	}
 	tap, err := bed.Wire.Tap()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(tap.Close)
 	return tap
 }
@@ -59,7 +57,7 @@ func TestEncryption(t *testing.T) {
 	if s.tap == nil {
 		t.Skip(bed.CheckEncryption())
 	}
-	command(t, s.via, 0, "job", "run", jobFile(t, fmt.Sprintf(webJob, "exec", "command", env.hello)))
+	command(t, s.via, 0, "job", "run", webJob(t, ""))
 	s.findPods(t)
 	runSteps(t, []step{
 		{"traffic is encrypted", s.connected}, {"an agent restarts with and without its key", s.restart},
@@ -71,8 +69,8 @@ func TestEncryption(t *testing.T) {
 // checkReachable returns nil if the two allocations can reach each other.
 func (s *encryptionScenario) checkReachable(ctx context.Context) error {
 	a, b := s.pods["m1"], s.pods["m2"]
-	_, forwardErr := getFrom(ctx, a.netns, b.Ports[0].AllocIP+":80")
-	_, backErr := getFrom(ctx, b.netns, a.Ports[0].AllocIP+":80")
+	_, forwardErr := testbed.GetFrom(ctx, a.NetNS, b.Ports[0].AllocIP+":80")
+	_, backErr := testbed.GetFrom(ctx, b.NetNS, a.Ports[0].AllocIP+":80")
 	return errors.Join(forwardErr, backErr)
 }
 
@@ -102,10 +100,8 @@ func (s *encryptionScenario) connected(t *testing.T) {
 func (s *encryptionScenario) restartAgent(t *testing.T, change func(*testbed.Node) error) {
 	t.Helper()
 	n := s.bed.Nodes[1]
-	if err := errors.Join(n.KillAgent(t.Context()), change(n), n.StartAgent()); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, 30*time.Second, "the agent is healthy again", agentHealthy(n))
+	must(t, errors.Join(n.KillAgent(t.Context()), change(n), n.StartAgent()))
+	eventually(t, 30*time.Second, "the agent is healthy again", n.CheckHealthy)
 }
 
 func (s *encryptionScenario) restart(t *testing.T) {
@@ -135,16 +131,12 @@ func (s *encryptionScenario) linkLost(t *testing.T) {
 	if s.checkReachable(t.Context()) == nil {
 		t.Error("the allocations reach each other without WireGuard")
 	}
-	if err := errors.Join(remove(), n.StartWireGuard()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(remove(), n.StartWireGuard()))
 	s.connected(t)
 }
 
 func (s *encryptionScenario) smallMTU(t *testing.T) {
-	if err := s.bed.Nodes[1].SetPortMTU(1400); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.bed.Nodes[1].SetPortMTU(1400))
 	out := s.waitHealth(t, false, "full-size packets are dropped")
 	fix := regexp.MustCompile(`drover (operator network set-config --mtu (\d+))`).FindStringSubmatch(out)
 	if fix == nil {
@@ -157,7 +149,7 @@ func (s *encryptionScenario) smallMTU(t *testing.T) {
 	command(t, s.via, 0, strings.Fields(fix[1])...)
 	for _, p := range s.pods {
 		eventually(t, 20*time.Second, "the running allocation has the MTU", func(context.Context) error {
-			return testbed.InNetNS(p.netns, func() error {
+			return testbed.InNetNS(p.NetNS, func() error {
 				eth, err := net.InterfaceByName("eth0")
 				if err == nil && eth.MTU != mtu {
 					err = fmt.Errorf("the MTU is %d", eth.MTU)
@@ -166,8 +158,8 @@ func (s *encryptionScenario) smallMTU(t *testing.T) {
 			})
 		})
 	}
-	if got, err := send(t.Context(), s.pods["m1"], s.pods["m2"], 1<<20); err != nil || got != 1<<20 {
-		t.Errorf("%d bytes arrived, %v", got, err)
+	if _, err := testbed.Send(t.Context(), s.pods["m1"], s.pods["m2"], 1<<20); err != nil {
+		t.Error(err)
 	}
 	s.connected(t)
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -19,33 +18,20 @@ import (
 // floatingIP is outside the testbed's subnet, whose number is not known when the agents are configured.
 const floatingIP = "192.0.2.10"
 
-// floatingIPJob is a job that the ingress publishes on port 5432. Its arguments are the job type and the path of hello.
-const floatingIPJob = `job "db" {
-  type = %q
-  group "db" {
-    network {
-      mode = "bridge"
-      port "db" { to = 80 }
-    }
-    service {
-      name = "db"
-      port = "db"
-      ingress { port = 5432 }
-    }
-    task "db" {
-      driver = "exec"
-      config { command = %q }
-      env { HELLO_ADDR = ":80" }
-    }
-  }
+// floatingIPJob writes a job that the ingress publishes on port 5432.
+func floatingIPJob(t *testing.T, jobType string) string {
+	return helloJob{ID: "db", Type: jobType, Count: 1, Network: testbed.PodNetwork, Group: `service {
+  name = "db"
+  port = "http"
+  ingress { port = 5432 }
+}`}.file(t)
 }
-`
 
 // floatingIPResponds returns nil if floatingIPJob responds at the floating IP.
 func floatingIPResponds(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()
-	_, err := getFrom(ctx, outside, floatingIP+":5432")
+	_, err := testbed.GetFrom(ctx, outside, floatingIP+":5432")
 	return err
 }
 
@@ -56,12 +42,10 @@ func TestFloatingIP(t *testing.T) {
 		Config: fmt.Sprintf("ingress {\n  address = %q\n}\n", floatingIP)})
 	via, clients := bed.Nodes[0], bed.Nodes[1:]
 	routeFloatingIP(t, bed)
-	command(t, via, 0, "job", "run", "--detach", jobFile(t, fmt.Sprintf(floatingIPJob, "system", env.hello)))
+	command(t, via, 0, "job", "run", "--detach", floatingIPJob(t, "system"))
 	eventually(t, 20*time.Second, "the floating IP responds", floatingIPResponds)
 	first := holder(t, clients)
-	if err := first.PowerOff(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, first.PowerOff())
 	other := clients[1-slices.Index(clients, first)]
 	took := eventually(t, 3*time.Second, "another node has the address", func(context.Context) error {
 		if !hasFloatingIP(t, other) {
@@ -73,26 +57,15 @@ func TestFloatingIP(t *testing.T) {
 	// at first, some connections go to the failed allocation
 	eventually(t, 5*time.Second, "the floating IP responds again", floatingIPResponds)
 	second := holder(t, clients)
-	eventually(t, 5*time.Second, "the list names the holder", func(ctx context.Context) error {
-		out, err := via.Drover(ctx, "ingress", "list")
-		if err == nil && !strings.Contains(out, "Address "+floatingIP+": node "+second.Name) {
-			err = errors.New(out)
-		}
-		return err
-	})
-	for _, action := range []func() error{first.Boot, first.StartAgent} {
-		if err := action(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	eventually(t, 20*time.Second, "the node is healthy again", agentHealthy(first))
+	eventually(t, 5*time.Second, "the list names the holder",
+		prints(via, "Address "+floatingIP+": node "+second.Name, "ingress", "list"))
+	must(t, first.PowerOn())
+	eventually(t, 20*time.Second, "the node is healthy again", first.CheckHealthy)
 	if now := holder(t, clients); now != second {
 		t.Errorf("%s is healthy, but %s has taken the address", second.Name, now.Name)
 	}
 
-	if err := second.CutLink(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, second.CutLink())
 	start, released := time.Now(), time.Duration(0)
 	eventually(t, 3*time.Second, "the other node takes the address", func(context.Context) error {
 		if released == 0 && !hasFloatingIP(t, second) {
@@ -108,10 +81,8 @@ func TestFloatingIP(t *testing.T) {
 	if released == 0 {
 		t.Errorf("%s has the address, and %s, which is cut off, still has it", first.Name, second.Name)
 	}
-	if err := second.HealLink(); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, 20*time.Second, "the node is healthy again", agentHealthy(second))
+	must(t, second.HealLink())
+	eventually(t, 20*time.Second, "the node is healthy again", second.CheckHealthy)
 	if now := holder(t, clients); now != first {
 		t.Errorf("%s is healthy, but %s has taken the address", first.Name, now.Name)
 	}
@@ -132,7 +103,7 @@ func TestFloatingIPOnLeader(t *testing.T) {
 		}
 		return errors.New("no node has it")
 	})
-	others := slices.DeleteFunc(slices.Clone(bed.Nodes), func(n *testbed.Node) bool { return n == first })
+	others := bed.Except(first)
 	eventually(t, 10*time.Second, "the holder is the leader", func(ctx context.Context) error {
 		if self, err := first.API.AgentSelf(ctx); err != nil || self.Leader {
 			return err
@@ -143,9 +114,7 @@ func TestFloatingIPOnLeader(t *testing.T) {
 	if now := holder(t, bed.Nodes); now != first {
 		t.Fatalf("%s is healthy, but %s has taken the address", first.Name, now.Name)
 	}
-	if err := first.Crash(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, first.Crash())
 	took := eventually(t, 3*time.Second, "another node has the address", func(context.Context) error {
 		if !hasFloatingIP(t, others[0]) && !hasFloatingIP(t, others[1]) {
 			return errors.New("no node has it")
@@ -159,14 +128,10 @@ func TestFloatingIPOnLeader(t *testing.T) {
 func routeFloatingIP(t *testing.T, bed *testbed.Testbed) {
 	t.Helper()
 	routes, err := netlink.RouteGet(bed.Nodes[0].IP)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	to := &net.IPNet{IP: net.ParseIP(floatingIP).To4(), Mask: net.CIDRMask(32, 32)}
 	route := &netlink.Route{Dst: to, LinkIndex: routes[0].LinkIndex, Scope: netlink.SCOPE_LINK}
-	if err := netlink.RouteAdd(route); err != nil {
-		t.Fatal(err)
-	}
+	must(t, netlink.RouteAdd(route))
 }
 
 // holder returns the node that has the floating IP, and fails the test unless there is exactly one.
@@ -191,8 +156,6 @@ func hasFloatingIP(t *testing.T, n *testbed.Node) (found bool) {
 		found = slices.ContainsFunc(addrs, func(a net.Addr) bool { return a.String() == floatingIP+"/32" })
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return found
 }

@@ -1,14 +1,10 @@
 package e2e
 
 import (
-	"bufio"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -34,10 +30,8 @@ func allocations(ctx context.Context, n *testbed.Node, job string) ([]api.AllocL
 func runningAllocs(ctx context.Context, n *testbed.Node, job string) (map[string]api.AllocListItem, error) {
 	allocs, err := allocations(ctx, n, job)
 	out := map[string]api.AllocListItem{}
-	for _, a := range allocs {
-		if a.DesiredStatus == state.DesiredRun && a.ClientStatus == state.ClientRunning {
-			out[a.ID] = a
-		}
+	for _, a := range testbed.Live(allocs) {
+		out[a.ID] = a
 	}
 	return out, err
 }
@@ -94,54 +88,12 @@ func countEvents(a api.AllocListItem, event string) int {
 // each responds over HTTP with its own ID.
 func allocsRespond(job string, count int, via *testbed.Node, excluded *testbed.Node) func(context.Context) error {
 	return func(ctx context.Context) error {
-		live, err := runningAllocs(ctx, via, job)
+		allocs, err := allocations(ctx, via, job)
 		if err != nil {
 			return err
 		}
-		if len(live) != count {
-			return fmt.Errorf("%d of %d allocations are running", len(live), count)
-		}
-		for id, a := range live {
-			if excluded != nil && a.NodeName == excluded.Name {
-				return fmt.Errorf("allocation %s is running on %s", id, excluded.Name)
-			}
-			got, err := get(ctx, fmt.Sprintf("http://%s:%d/", a.Ports[0].HostIP, a.Ports[0].HostPort))
-			if err != nil {
-				return err
-			}
-			if got.Alloc != id || got.Node != a.NodeName {
-				return fmt.Errorf("the allocation at port %d responds as %s on %s, want %s on %s", a.Ports[0].HostPort,
-					got.Alloc, got.Node, id, a.NodeName)
-			}
-		}
-		return nil
+		return testbed.CheckResponding(ctx, allocs, count, excluded)
 	}
-}
-
-type reply struct{ Alloc, Node, Version string }
-
-func get(ctx context.Context, url string) (r reply, err error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return r, err
-	}
-	res, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return r, err
-	}
-	defer func() { _ = res.Body.Close() }() // nothing to flush
-	return r, json.NewDecoder(io.LimitReader(res.Body, 1<<16)).Decode(&r)
-}
-
-// taskProcesses returns the allocation ID of each task process on a node, keyed by PID and start time.
-func taskProcesses(n *testbed.Node) map[string]string {
-	out := map[string]string{}
-	for _, p := range testbed.Named(n.Processes(), "hello") {
-		out[fmt.Sprintf("%d started at tick %d", p.PID, p.Start)] = envOf(p.PID, "DROVER_ALLOC_ID")
-	}
-	return out
 }
 
 // taskProcess waits for the process of an allocation on a node and returns it.
@@ -150,7 +102,7 @@ func taskProcess(t *testing.T, n *testbed.Node, alloc string) (hello testbed.Pro
 	// runc reports a task as started before it has executed the task's program.
 	eventually(t, 10*time.Second, "the allocation's program runs", func(context.Context) error {
 		for _, p := range testbed.Named(n.Processes(), "hello") {
-			if envOf(p.PID, "DROVER_ALLOC_ID") == alloc {
+			if p.AllocID() == alloc {
 				hello = p
 				return nil
 			}
@@ -160,32 +112,15 @@ func taskProcess(t *testing.T, n *testbed.Node, alloc string) (hello testbed.Pro
 	return hello
 }
 
-func envOf(pid int, name string) string {
-	environ, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
-	if err != nil {
-		return ""
-	}
-	for kv := range strings.SplitSeq(string(environ), "\x00") {
-		if v, ok := strings.CutPrefix(kv, name+"="); ok {
-			return v
-		}
-	}
-	return ""
-}
-
 // parentOf returns the PID of a process's parent.
 func parentOf(t *testing.T, pid int) int {
 	t.Helper()
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for line := range strings.Lines(string(status)) {
 		if ppid, ok := strings.CutPrefix(line, "PPid:"); ok {
 			n, err := strconv.Atoi(strings.TrimSpace(ppid))
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			return n
 		}
 	}
@@ -195,31 +130,11 @@ func parentOf(t *testing.T, pid int) int {
 
 // lastLine checks that the numbered lines of an allocation's log are consecutive from 1, and returns the last number.
 func lastLine(ctx context.Context, n *testbed.Node, alloc string) (last int, err error) {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-	body, err := n.API.Logs(ctx, api.LogsRequest{AllocID: alloc, Type: api.LogStdout, Origin: api.LogFromStart})
-	if err != nil {
-		return 0, err
+	lost, last, err := n.LinesLost(ctx, alloc, 10*time.Second)
+	if err == nil && lost > 0 {
+		err = fmt.Errorf("%d lines are missing or out of order in the log of %s", lost, alloc)
 	}
-	defer func() { _ = body.Close() }() // nothing to flush
-	in := bufio.NewReader(body)
-	for {
-		text, err := in.ReadString('\n')
-		if errors.Is(err, io.EOF) {
-			return last, nil // a line without a newline is still being written
-		}
-		if err != nil {
-			return last, err
-		}
-		number, ok := strings.CutPrefix(strings.TrimSpace(text), "line ")
-		if !ok {
-			continue
-		}
-		if number != strconv.Itoa(last+1) {
-			return last, fmt.Errorf("line %s follows line %d in the log of %s", number, last, alloc)
-		}
-		last++
-	}
+	return last, err
 }
 
 // nodeResources returns the processes, mounts, cgroups and files on a node that allocations could leave behind. The
@@ -305,10 +220,21 @@ func isRetainedDir(ctx context.Context, n *testbed.Node, desc string) bool {
 	return err == nil && (a.ClientStatus == state.ClientComplete || a.ClientStatus == state.ClientFailed)
 }
 
-// respondsAt returns a condition that holds when hello responds at a URL.
-func respondsAt(url string) func(context.Context) error {
+// respondsAt returns a condition that holds when hello responds at an address.
+func respondsAt(addr string) func(context.Context) error {
 	return func(ctx context.Context) error {
-		_, err := get(ctx, url)
+		_, err := testbed.Get(ctx, addr, "")
 		return err
+	}
+}
+
+// prints returns a condition that holds when a command succeeds and prints text.
+func prints(n *testbed.Node, text string, args ...string) func(context.Context) error {
+	return func(ctx context.Context) error {
+		out, err := n.Drover(ctx, args...)
+		if err != nil || !strings.Contains(out, text) {
+			return errors.Join(err, fmt.Errorf("want %q in:\n%s", text, out))
+		}
+		return nil
 	}
 }

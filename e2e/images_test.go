@@ -24,45 +24,16 @@ func bigImage(t *testing.T, size int, ref string, seed byte) string {
 	noise := make([]byte, size)
 	_, _ = rand.NewChaCha8([32]byte{seed}).Read(noise) // never fails
 	img, err := image.Build(env.hello, image.Config{Files: map[string]string{"/var/noise": string(noise)}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	path := filepath.Join(t.TempDir(), "big.tar")
-	if err := image.WriteTar(img, path, ref); err != nil {
-		t.Fatal(err)
-	}
+	must(t, image.WriteTar(img, path, ref))
 	return path
 }
 
 // imageJob writes a job that runs an image, with each allocation on a different node.
 func imageJob(t *testing.T, id string, count int, image string) string {
-	t.Helper()
-	return jobFile(t, fmt.Sprintf(`job %q {
-  group "g" {
-    count = %d
-    constraint {
-      operator = "distinct_hosts"
-      value    = "true"
-    }
-    network {
-      port "http" {}
-    }
-    task "t" {
-      driver = "docker"
-      config {
-        image = %q
-      }
-      env {
-        HELLO_NODE = "${node.unique.name}"
-      }
-      resources {
-        cpu    = 20
-        memory = 48
-      }
-    }
-  }
-}
-`, id, count, image))
+	const distinctHosts = "constraint {\noperator = \"distinct_hosts\"\nvalue = \"true\"\n}"
+	return helloJob{ID: id, Count: count, Image: image, Group: distinctHosts}.file(t)
 }
 
 // partialBytes returns the total size of a node's incomplete blobs.
@@ -141,18 +112,14 @@ func TestImagesWithoutRegistry(t *testing.T) {
 		command(t, via, 0, "image", "import", "--node", source.Name, "--copies", "1", tar)
 		command(t, via, 0, "job", "run", "--detach", imageJob(t, "only", 5, "only:1"))
 		waitMidTransfer(t, bed, map[string]bool{source.Name: true})
-		if err := source.KillAgent(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, source.KillAgent(t.Context()))
 		sleep(t, 3*time.Second)
 		had := map[string]int64{}
 		for _, n := range bed.Nodes {
 			had[n.Name] = partialBytes(n)
 		}
 		t.Log("fetched so far:", had)
-		if err := source.StartAgent(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, source.StartAgent())
 		eventually(t, 90*time.Second, "all five allocations respond", allocsRespond("only", 5, via, nil))
 		checkUndisturbed(t, via, "only", source)
 		command(t, via, 0, "job", "stop", "--purge", "only")
@@ -173,9 +140,7 @@ func TestImagesWithoutRegistry(t *testing.T) {
 func checkUndisturbed(t *testing.T, via *testbed.Node, job string, killed *testbed.Node) {
 	t.Helper()
 	allocs, err := allocations(t.Context(), via, job)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for _, a := range allocs {
 		if a.NodeName != killed.Name && (a.ClientStatus == state.ClientFailed || a.TaskStates["t"].Restarts > 0) {
 			t.Errorf("allocation %s on %s is %s:\n%s", a.ID, a.NodeName, a.ClientStatus, events(a))
@@ -202,9 +167,7 @@ func largestBlob(n *testbed.Node) (largest int64) {
 func refuseImports(t *testing.T, nodes []*testbed.Node) {
 	via := nodes[len(nodes)-1]
 	intact, err := os.ReadFile(bigImage(t, 8<<20, "app:1", 5))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	dir := t.TempDir()
 	for desc, data := range map[string][]byte{
 		"cut": intact[:len(intact)/2], "flipped": append(append([]byte(nil), intact[:len(intact)/3]...),
@@ -212,9 +175,7 @@ func refuseImports(t *testing.T, nodes []*testbed.Node) {
 		"nonsense": []byte(strings.Repeat("no image ", 10_000)),
 	} {
 		path := filepath.Join(dir, desc+".tar")
-		if err := os.WriteFile(path, data, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(path, data, 0o600))
 		for _, target := range nodes {
 			wantOutput(t, command(t, via, 1, "image", "import", "--node", target.Name, path), "not a usable image")
 		}

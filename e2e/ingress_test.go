@@ -24,18 +24,18 @@ func (s *servingScenario) publish(t *testing.T) {
 	if testbed.OuterUID() != 0 {
 		need.Missing(t, "root to run containers and listen on port 80")
 	}
-	w := helloJob{id: "site", kind: "system", count: 1, group: `service {
+	w := helloJob{ID: "site", Type: "system", Count: 1, Group: `service {
       name = "site"
       port = "http"
       ingress {}
     }`}
-	w.image = s.imagePath()
+	w.Image = s.imagePath()
 	command(t, s.via, 0, "job", "run", w.file(t))
 	nodes := s.bed.Nodes
 	for _, n := range nodes {
 		seen := map[string]bool{}
 		eventually(t, 20*time.Second, "all allocations respond through "+n.Name, func(ctx context.Context) error {
-			r, err := get(ctx, "http://"+n.IP.String())
+			r, err := testbed.Get(ctx, n.IP.String(), "")
 			if err != nil {
 				return err
 			}
@@ -56,27 +56,17 @@ func (s *servingScenario) ingress(t *testing.T) {
 	t.Run("events and a large upload", s.streams)
 	t.Run("a canary gets its share", s.canaryShare)
 	stop := s.startTraffic(t, nodes[0], nodes[1])
-	if err := nodes[1].KillAgent(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if err := nodes[1].StartAgent(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, nodes[1].KillAgent(t.Context()))
+	must(t, nodes[1].StartAgent())
 	last := nodes[len(nodes)-1]
-	if err := last.PowerOff(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, last.PowerOff())
 	eventually(t, 30*time.Second, "the failed node's allocation gets no traffic", func(ctx context.Context) error {
 		for range 20 {
-			if r, err := get(ctx, "http://"+nodes[0].IP.String()); err != nil || r.Node == last.Name {
+			if r, err := testbed.Get(ctx, nodes[0].IP.String(), ""); err != nil || r.Node == last.Name {
 				return fmt.Errorf("%s responds, %w", r.Node, err)
 			}
 		}
-		out, err := s.via.Drover(ctx, "node", "status")
-		if err == nil && !strings.Contains(out, "down") {
-			err = fmt.Errorf("no node is down yet:\n%s", out)
-		}
-		return err
+		return prints(s.via, "down", "node", "status")(ctx)
 	})
 	if n := stop(); n < 100 {
 		t.Errorf("only %d requests were made", n)
@@ -91,14 +81,10 @@ func (s *servingScenario) streams(t *testing.T) {
 	request := func(method string, body io.Reader, accept string) *http.Response {
 		t.Helper()
 		req, err := http.NewRequestWithContext(t.Context(), method, "http://"+n.IP.String(), body)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		req.Header.Set("Accept", accept)
 		res, err := http.DefaultClient.Do(req)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		t.Cleanup(func() { _ = res.Body.Close() })
 		return res
 	}
@@ -119,7 +105,7 @@ func (s *servingScenario) streams(t *testing.T) {
 	const size = 1 << 30
 	before := edgeMemory(t, n)
 	var r struct{ Sent int64 }
-	res := request(http.MethodPost, io.LimitReader(zeros{}, size), "")
+	res := request(http.MethodPost, io.LimitReader(testbed.Zeros{}, size), "")
 	if err := json.NewDecoder(res.Body).Decode(&r); err != nil || r.Sent != size {
 		t.Errorf("%s: %d bytes arrived, %v", res.Status, r.Sent, err)
 	}
@@ -147,7 +133,7 @@ func edgeMemory(t *testing.T, n *testbed.Node) (peakKiB int) {
 
 // canaryShare checks that a canary gets 5% of the requests, regardless of which node receives them.
 func (s *servingScenario) canaryShare(t *testing.T) {
-	w := helloJob{id: "share", count: 3, env: map[string]string{"HELLO_VERSION": "1"}, group: `update {
+	w := helloJob{ID: "share", Count: 3, Env: map[string]string{"HELLO_VERSION": "1"}, Group: `update {
       canary           = 1
       min_healthy_time = "0s"
     }
@@ -159,27 +145,17 @@ func (s *servingScenario) canaryShare(t *testing.T) {
         canary = 5
       }
     }`}
-	w.image = s.imagePath()
+	w.Image = s.imagePath()
 	command(t, s.via, 0, "job", "run", w.file(t))
-	w.env = map[string]string{"HELLO_VERSION": "2"}
+	w.Env = map[string]string{"HELLO_VERSION": "2"}
 	command(t, s.via, 0, "job", "run", w.file(t))
 	const requests, clients = 10_000, 8
 	var canary, failed atomic.Int64
-	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: clients}}
+	client := &http.Transport{MaxIdleConnsPerHost: clients}
 	defer client.CloseIdleConnections()
 	version := func(n *testbed.Node) (string, error) {
-		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+n.IP.String(), nil)
-		if err != nil {
-			return "", err
-		}
-		req.Host = "share.example.com"
-		res, err := client.Do(req)
-		if err != nil {
-			return "", err
-		}
-		defer func() { _ = res.Body.Close() }() // nothing to flush
-		var r reply
-		return r.Version, json.NewDecoder(res.Body).Decode(&r)
+		r, err := testbed.GetVia(t.Context(), client, n.IP.String(), "share.example.com")
+		return r.Version, err
 	}
 	for _, n := range s.bed.Nodes {
 		eventually(t, 20*time.Second, "the canary responds through "+n.Name, func(context.Context) error {
@@ -222,20 +198,14 @@ func (s *servingScenario) startTraffic(t *testing.T, nodes ...*testbed.Node) (st
 	for i := range 8 {
 		at := nodes[i%len(nodes)]
 		all.Go(func() {
-			c := &http.Client{Timeout: 15 * time.Second, Transport: &http.Transport{DisableKeepAlives: i < 4}}
+			c := &http.Transport{DisableKeepAlives: i < 4}
 			defer c.CloseIdleConnections()
 			for ; !done.Load(); requests.Add(1) {
-				res, err := c.Get("http://" + at.IP.String())
-				if err != nil {
+				ctx, cancel := context.WithTimeout(context.Background(), 15*time.Second)
+				if _, err := testbed.GetVia(ctx, c, at.IP.String(), ""); err != nil {
 					t.Errorf("through %s: %v", at.Name, err)
-					continue
 				}
-				var r reply
-				err = json.NewDecoder(io.LimitReader(res.Body, 1<<16)).Decode(&r)
-				if _, copyErr := io.Copy(io.Discard, res.Body); err != nil || copyErr != nil ||
-					res.Body.Close() != nil {
-					t.Errorf("through %s: %s, %v", at.Name, res.Status, err)
-				}
+				cancel()
 			}
 		})
 	}

@@ -46,13 +46,9 @@ func (s *isolation) workerKey(t *testing.T) {
 	} {
 		url := fmt.Sprintf("https://%s:4647/v1/node-protocol/%s", s.server.IP, c.path)
 		req, err := http.NewRequestWithContext(t.Context(), c.method, url, strings.NewReader(c.body))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		res, err := client.Do(req)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if err := res.Body.Close(); err != nil || res.StatusCode != c.want {
 			t.Errorf("%s %s: %s, %v; want status %d", c.method, c.path, res.Status, err, c.want)
 		}
@@ -63,8 +59,8 @@ func (s *isolation) workerKey(t *testing.T) {
 		t.Error("root of a worker has imported an image")
 	}
 	wantOutput(t, out, "image:write")
-	command(t, s.server, 0, "job", "run", s.file(t, container{id: "from", job: `type = "batch"`,
-		conf: `args = ["read", "/from"]`}))
+	command(t, s.server, 0, "job", "run", s.file(t, container{ID: "from", Type: "batch",
+		Config: `args = ["read", "/from"]`}))
 	wantOutput(t, command(t, s.server, 0, "alloc", "logs", "from"), "original")
 }
 
@@ -74,7 +70,7 @@ func (s *isolation) abuse(t *testing.T) {
 		`{{ $s := "a" }}{{ range 60 }}{{ $s = print $s $s }}{{ end }}`,
 	} {
 		template := fmt.Sprintf("template {\n destination = \"local/out\"\n data = %q\n}", text)
-		wantOutput(t, s.fails(t, container{id: "render", conf: `args = ["print", "done"]`, task: template}), "template")
+		wantOutput(t, s.fails(t, container{ID: "render", Config: `args = ["print", "done"]`, Task: template}), "template")
 	}
 
 	tags := []string{"routers.deep.rule=Host(`deep.example.org`)", "routers.deep.middlewares=m0"}
@@ -83,14 +79,12 @@ func (s *isolation) abuse(t *testing.T) {
 		tags = append(tags, fmt.Sprintf("middlewares.m%d.chain.middlewares=%s", i, next))
 	}
 	tags = append(tags, "middlewares.m9.retry.attempts=2")
-	out, _ := s.try(t, "job", "plan", s.file(t, container{id: "deep", group: routed("deep", "", tags...)}))
+	out, _ := s.try(t, "job", "plan", s.file(t, container{ID: "deep", Group: routed("deep", "", tags...)}))
 	wantOutput(t, out, "middleware", "requests that depend on it are rejected")
 
 	// A DNS header without a question must not break an open connection to the ingress.
 	c, err := net.Dial("tcp", net.JoinHostPort(s.server.IP.String(), "80"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer func() { _ = c.Close() }() // nothing to flush
 	responses := bufio.NewReader(c)
 	for range 2 {
@@ -103,9 +97,7 @@ func (s *isolation) abuse(t *testing.T) {
 	}
 
 	api, err := net.Dial("tcp", s.server.HostPort())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer func() { _ = api.Close() }() // nothing to flush
 	header := io.MultiReader(strings.NewReader("GET /v1/jobs HTTP/1.1\r\nX: "), io.LimitReader(letters{}, 64<<20))
 	if n, err := io.Copy(api, header); err == nil {
@@ -122,9 +114,7 @@ func (s *isolation) requests(t *testing.T) {
 	request := func(path string, want int, header ...string) (http.Header, string) {
 		t.Helper()
 		res, body, err := s.request(t.Context(), tenantHost, path, header...)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if res.StatusCode != want {
 			t.Errorf("%s: %s, want status %d", path, res.Status, want)
 		}
@@ -162,10 +152,8 @@ namespace "bank" {
 	s.victim(t, 0, "--token", token, "var", "get", "canary/db")
 	s.victim(t, 1, "--token", token, "var", "get", "canary/secret/key")
 
-	text, err := os.ReadFile(helloJob{id: "canary-raw", count: 1, group: fastUpdate}.file(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	text, err := os.ReadFile(helloJob{ID: "canary-raw", Count: 1, Group: fastUpdate}.file(t))
+	must(t, err)
 	s.victim(t, 0, "job", "run", jobFile(t, strings.Replace(string(text), `"exec"`, `"raw_exec"`, 1)))
 	out, err := s.server.Drover(t.Context(), "--namespace", "bank", "--token", token, "alloc", "exec", "canary-raw",
 		"/bin/true")
@@ -187,19 +175,15 @@ func (s *isolation) output(t *testing.T) {
 			}
 			return err
 		})
-		if err := s.server.KillAgent(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		if err := s.server.StartAgent(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.server.KillAgent(t.Context()))
+		must(t, s.server.StartAgent())
 	}
 	if _, err := s.bed.WaitReady(t.Context(), time.Minute); err != nil {
 		t.Fatal(err)
 	}
 
-	s.tenant(t, 1, "job", "run", s.file(t, container{id: "odd", job: `type = "batch"`, group: noRetries,
-		conf: `entrypoint = ["/none\u001b]0;title\u0007"]`}))
+	s.tenant(t, 1, "job", "run", s.file(t, container{ID: "odd", Type: "batch", Group: noRetries,
+		Config: `entrypoint = ["/none\u001b]0;title\u0007"]`}))
 	for _, args := range [][]string{{"health"}, {"job", "status", "odd"}, {"alloc", "status", "odd"}} {
 		out, _ := s.server.Drover(t.Context(), append([]string{"--namespace", "shop"}, args...)...)
 		wantOutput(t, out, "title")

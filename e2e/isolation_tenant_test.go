@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"context"
 	"fmt"
 	"net"
 	"os"
@@ -17,28 +16,28 @@ import (
 func (s *isolation) limits(t *testing.T) {
 	data := filepath.Join(s.server.Dir, "data")
 	for want, c := range map[string]container{
-		`network mode "host"`: {conf: `network_mode = "host"`},
-		"static port 9000":    {group: "network {\n port \"a\" { static = 9000 }\n}\n"},
-		"priority 51":         {job: "priority = 51"},
-		"privileged":          {conf: "privileged = true"},
-		"volumes = /":         {conf: `volumes = ["/:/host"]`},
-		"artifact":            {task: fmt.Sprintf(`artifact { source = "file://%s" }`, data)},
-		"image = file":        {image: "file://" + filepath.Join(s.bed.Dir, "original.tar")},
+		`network mode "host"`: {Config: `network_mode = "host"`},
+		"static port 9000":    {Group: "network {\n port \"a\" { static = 9000 }\n}\n"},
+		"priority 51":         {Job: "priority = 51"},
+		"privileged":          {Config: "privileged = true"},
+		"volumes = /":         {Config: `volumes = ["/:/host"]`},
+		"artifact":            {Task: fmt.Sprintf(`artifact { source = "file://%s" }`, data)},
+		"image = file":        {Image: "file://" + filepath.Join(s.bed.Dir, "original.tar")},
 	} {
-		c.id = "escape"
+		c.ID = "escape"
 		wantOutput(t, s.tenant(t, 1, "job", "run", s.file(t, c)), "does not allow", want)
 	}
-	wantOutput(t, s.tenant(t, 1, "job", "run", helloJob{id: "escape", count: 1}.file(t)), `driver "exec"`)
+	wantOutput(t, s.tenant(t, 1, "job", "run", helloJob{ID: "escape", Count: 1}.file(t)), `driver "exec"`)
 	for _, args := range [][]string{
 		{"namespace", "apply", "--quota=", "shop"}, {"quota", "delete", "shop"},
 		{"image", "import", s.probeImage(t, "tenant")},
-		{"job", "run", "--namespace", "bank", s.file(t, container{id: "escape"})},
+		{"job", "run", "--namespace", "bank", s.file(t, container{ID: "escape"})},
 	} {
 		wantOutput(t, s.tenant(t, 1, args...), "requires")
 	}
 	// Not even a job of an unrestricted namespace reads the data directory.
-	wantOutput(t, command(t, s.server, 1, "job", "run", s.file(t, container{id: "reader", job: `type = "batch"`, group: noRetries,
-		task: fmt.Sprintf(`artifact { source = "file://%s" }`, data)})), "data directory")
+	wantOutput(t, command(t, s.server, 1, "job", "run", s.file(t, container{ID: "reader", Type: "batch", Group: noRetries,
+		Task: fmt.Sprintf(`artifact { source = "file://%s" }`, data)})), "data directory")
 	command(t, s.server, 0, "job", "stop", "--purge", "reader")
 	if info, err := os.Stat(s.server.Path(data)); err != nil || info.Mode().Perm() != 0o700 {
 		t.Errorf("the data directory: %v, %v; want mode 0700", info.Mode(), err)
@@ -49,9 +48,9 @@ func (s *isolation) volumes(t *testing.T) {
 	wantOutput(t, s.tenant(t, 1, "alloc", "exec", "site", "/bin/probe", "read", "/data/file"), "no such file")
 	s.tenant(t, 0, "alloc", "exec", "site", "/bin/probe", "write", "/data/file", "tenant")
 	s.tenant(t, 1, "volume", "delete", "--yes", canary+"-ledger")
-	thief := container{id: "thief", group: ledger, task: mountLedger, conf: `args = ["read", "/ledger/file"]`}
+	thief := container{ID: "thief", Group: ledger, Task: mountLedger, Config: `args = ["read", "/ledger/file"]`}
 	s.fails(t, thief)
-	s.fails(t, container{id: "thief", conf: `volumes = ["canary-ledger:/l"]` + "\n" + `args = ["read", "/l/file"]`})
+	s.fails(t, container{ID: "thief", Config: `volumes = ["canary-ledger:/l"]` + "\n" + `args = ["read", "/l/file"]`})
 	// deletes the empty volume that the tenant's job created
 	wantOutput(t, s.tenant(t, 0, "volume", "delete", "--yes", canary+"-ledger"), "Deleted")
 
@@ -66,12 +65,12 @@ func (s *isolation) hosts(t *testing.T) {
 		routed("grab", "ingress {\n hosts = [\""+victimHost+"\"]\n path = \"/login\"\n}"),
 		routed("grab", "", "routers.grab.rule=Host(`"+strings.ToUpper(victimHost)+"`)", "routers.grab.priority=1000"),
 	} {
-		out := s.tenant(t, 1, "job", "run", s.file(t, container{id: "grab", group: group}))
+		out := s.tenant(t, 1, "job", "run", s.file(t, container{ID: "grab", Group: group}))
 		wantOutput(t, out, victimHost)
 		wantHidden(t, out, canary)
 	}
-	s.tenant(t, 0, "job", "run", s.file(t, container{id: "grab",
-		group: routed("grab", "", "routers.grab.rule=HostRegexp(`^b.*`)", "routers.grab.priority=1000")}))
+	s.tenant(t, 0, "job", "run", s.file(t, container{ID: "grab",
+		Group: routed("grab", "", "routers.grab.rule=HostRegexp(`^b.*`)", "routers.grab.priority=1000")}))
 	s.waitFor(t, "blog.example.org", "grab")
 	s.waitFor(t, victimHost, canary)
 	s.tenant(t, 0, "job", "stop", "--purge", "grab")
@@ -87,20 +86,13 @@ func (s *isolation) hosts(t *testing.T) {
 	defer func() { _ = listener.Close() }() // may already be closed
 	command(t, s.server, 0, "namespace", "apply", "--ingress-ports", "2222,4646", "shop")
 	port := func(n int) string {
-		return s.file(t, container{id: "port", group: routed("port", fmt.Sprintf("ingress { port = %d }", n))})
+		return s.file(t, container{ID: "port", Group: routed("port", fmt.Sprintf("ingress { port = %d }", n))})
 	}
 	wantOutput(t, s.tenant(t, 1, "job", "run", port(4646)), "4646")
 	s.try(t, "job", "run", port(2222))
-	eventually(t, 20*time.Second, "health names the port", func(ctx context.Context) error {
-		if out, _ := s.server.Drover(ctx, "health"); !strings.Contains(out, "2222") {
-			return fmt.Errorf("the output is %s", out)
-		}
-		return nil
-	})
+	healthShows(t, 20*time.Second, s.server, "2222")
 	c, err := net.Dial("tcp", net.JoinHostPort(s.server.IP.String(), "2222"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer func() { _ = c.Close() }() // nothing to flush
 	defer time.AfterFunc(10*time.Second, func() { _ = listener.Close() }).Stop()
 	if accepted, err := listener.Accept(); err != nil {
@@ -112,16 +104,14 @@ func (s *isolation) hosts(t *testing.T) {
 }
 
 func (s *isolation) images(t *testing.T) {
-	s.victim(t, 0, "job", "run", s.file(t, container{id: canary + "-private", image: s.privateImage, group: fastUpdate,
-		conf: "auth {\n username = \"bank\"\n password = \"canary\"\n}"}))
-	wantOutput(t, s.fails(t, container{id: "cached", image: s.privateImage}), "the registry requires credentials")
+	s.victim(t, 0, "job", "run", s.file(t, container{ID: canary + "-private", Image: s.privateImage, Group: fastUpdate,
+		Config: "auth {\n username = \"bank\"\n password = \"canary\"\n}"}))
+	wantOutput(t, s.fails(t, container{ID: "cached", Image: s.privateImage}), "the registry requires credentials")
 }
 
 func (s *isolation) responses(t *testing.T) {
 	node, err := s.server.API.FindNode(t.Context(), s.server.Name, api.QueryOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for _, path := range []string{
 		"/v1/topology", "/v1/node/" + node.ID, "/v1/node/" + node.ID + "/allocations", "/v1/node/" + node.ID + "/why",
 		"/v1/client/allocations/stats?node_id=" + node.ID, "/v1/jobs?namespace=*",
@@ -131,7 +121,7 @@ func (s *isolation) responses(t *testing.T) {
 	for _, args := range [][]string{
 		{"health"}, {"ps", "-A"}, {"volume", "list", "-A"}, {"ingress", "list", "-A"}, {"service", "list", "-A"},
 		{"var", "list", "-A"}, {"quota", "list"}, {"node", "status", s.server.Name},
-		{"job", "plan", s.file(t, container{id: "big", count: 30})},
+		{"job", "plan", s.file(t, container{ID: "big", Count: 30})},
 	} {
 		out, _ := s.try(t, args...)
 		wantHidden(t, out, canary)
@@ -149,7 +139,7 @@ func (s *isolation) token(t *testing.T, policy string) string {
 
 // privatePorts runs a container without a network block in a namespace without limits.
 func (s *isolation) privatePorts(t *testing.T) {
-	command(t, s.server, 0, "job", "run", s.file(t, container{id: "db", group: fastUpdate}))
+	command(t, s.server, 0, "job", "run", s.file(t, container{ID: "db", Group: fastUpdate}))
 	if c, err := net.DialTimeout("tcp", net.JoinHostPort(s.server.IP.String(), "8080"), 5*time.Second); err == nil {
 		t.Error("port 8080 is reachable at the node's address", c.Close())
 	}
@@ -162,12 +152,12 @@ func (s *isolation) quota(t *testing.T) {
 			"name = \"shop\"\nlimit {\n region_limit {\n allocations = %d\n}\n}\n", allocations)))
 	}
 	limit(3) // the job site has one
-	pair := container{id: "pair", count: 2, group: fastUpdate}
+	pair := container{ID: "pair", Count: 2, Group: fastUpdate}
 	s.tenant(t, 0, "job", "run", s.file(t, pair))
-	extra := s.file(t, container{id: "extra"})
+	extra := s.file(t, container{ID: "extra"})
 	wantOutput(t, s.tenant(t, 1, "job", "plan", extra), `quota "shop"`)
 	s.tenant(t, 0, "job", "run", "--detach", extra)
-	pair.env = `VERSION = "2"`
+	pair.Env = map[string]string{"VERSION": "2"}
 	s.tenant(t, 0, "job", "run", s.file(t, pair))
 	wantOutput(t, s.tenant(t, 0, "job", "why", "extra"), `quota "shop"`, "allocations")
 	health, _ := s.try(t, "health")

@@ -1,12 +1,13 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -69,49 +70,21 @@ func TestIsolation(t *testing.T) {
 	}
 }
 
-// container describes a job with one group of probes.
-type container struct {
-	id                     string
-	count                  int    // defaults to 1
-	image                  string // defaults to the imported probe
-	job, group, task, conf string // additional HCL for the job, the group, the task and its config
-	env                    string
-}
+// container is a job of probes. Count defaults to 1, and Image to the imported probe.
+type container testbed.Job
 
 // file writes the job file. All containers run on the server, where they could interfere with each other.
 func (s *isolation) file(t *testing.T, c container) string {
 	t.Helper()
-	if c.image == "" {
-		c.image = "example.test/probe:1"
-	}
-	return jobFile(t, fmt.Sprintf(`job %q {
-  %s
-  constraint {
-    attribute = "${node.unique.name}"
-    value     = %q
-  }
-  group "%[1]s" {
-    count = %[4]d
-    %[5]s
-    task "%[1]s" {
-      driver = "docker"
-      config {
-        image = %[6]q
-        %[7]s
-      }
-      env {
-        NAME = %[1]q
-        %[9]s
-      }
-      resources {
-        cpu    = 20
-        memory = 48
-      }
-      %[8]s
-    }
-  }
-}
-`, c.id, c.job, s.server.Name, max(1, c.count), c.group, c.image, c.conf, c.task, c.env))
+	c.Name, c.Node = c.ID, s.server.Name
+	c.Count = max(1, c.Count)
+	c.Image = cmp.Or(c.Image, "example.test/probe:1")
+	c.CPU, c.MemoryMB = 20, 48
+
+	vars := map[string]string{"NAME": c.ID}
+	maps.Copy(vars, c.Env)
+	c.Env = vars
+	return jobFile(t, testbed.Job(c).String())
 }
 
 // HCL fragments for a group.
@@ -132,11 +105,7 @@ func routed(name, ingress string, tags ...string) string {
 func buildProbe(t *testing.T) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "probe")
-	build := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w", "-o", path, "./probe")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build the probe: %v\n%s", err, out)
-	}
+	must(t, testbed.Build("./probe", path))
 	return path
 }
 
@@ -149,10 +118,10 @@ func (s *isolation) prepare(t *testing.T) {
 	command(t, s.server, 0, "namespace", "apply", "bank")
 	s.victim(t, 0, "var", "put", canary+"/db", "password="+canary+"-secret")
 	s.victim(t, 0, "volume", "create", "--node", s.server.Name, canary+"-ledger")
-	s.victim(t, 0, "job", "run", s.file(t, container{id: canary, conf: `volumes = ["data:/data"]`,
-		group: routed(canary, `ingress { hosts = ["`+victimHost+`"] }`) + ledger,
-		env:   `PASSWORD = "${secret.db.password}"`,
-		task: mountLedger + `
+	s.victim(t, 0, "job", "run", s.file(t, container{ID: canary, Config: `volumes = ["data:/data"]`,
+		Group: routed(canary, `ingress { hosts = ["`+victimHost+`"] }`) + ledger,
+		Env:   map[string]string{"PASSWORD": "${secret.db.password}"},
+		Task: mountLedger + `
       secret "db" { path = "canary/db" }
       service {
         name = "canary-checked"
@@ -171,8 +140,8 @@ func (s *isolation) prepare(t *testing.T) {
 	command(t, s.server, 0, "namespace", "apply", "--restricted", "shop")
 	login := strings.Fields(command(t, s.server, 0, "invite", "--user", "mallory", "--namespace", "shop"))
 	wantOutput(t, s.tenant(t, 0, login[1:]...), "developer@shop")
-	s.tenant(t, 0, "job", "run", s.file(t, container{id: "site", conf: `volumes = ["data:/data"]`,
-		group: routed("site", "",
+	s.tenant(t, 0, "job", "run", s.file(t, container{ID: "site", Config: `volumes = ["data:/data"]`,
+		Group: routed("site", "",
 			"routers.all.rule=Host(`"+tenantHost+"`)",
 			"routers.admin.rule=Host(`"+tenantHost+"`) && PathPrefix(`/admin`)", "routers.admin.middlewares=auth",
 			"middlewares.auth.basicauth.users=u:{SHA}UWuXg/ylF+7L0dBk2i0WUxCxl1k=",
@@ -198,9 +167,7 @@ func (s *isolation) probeImage(t *testing.T, from string) string {
 	if err == nil {
 		err = image.WriteTar(img, tar, "example.test/probe:1")
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return tar
 }
 
@@ -237,13 +204,13 @@ func (s *isolation) tenant(t *testing.T, wantCode int, args ...string) string {
 // fails runs a batch job of the tenant that must not succeed, and returns all output that the tenant sees.
 func (s *isolation) fails(t *testing.T, c container) string {
 	t.Helper()
-	c.job, c.group = c.job+"\ntype = \"batch\"", c.group+noRetries
+	c.Type, c.Group = "batch", c.Group+noRetries
 	out, code := s.try(t, "job", "run", s.file(t, c))
 	if code == 0 {
-		t.Errorf("job %s has run:\n%s", c.id, out)
+		t.Errorf("job %s has run:\n%s", c.ID, out)
 	}
-	logs, _ := s.try(t, "alloc", "logs", c.id)
-	s.try(t, "job", "stop", "--purge", c.id)
+	logs, _ := s.try(t, "alloc", "logs", c.ID)
+	s.try(t, "job", "stop", "--purge", c.ID)
 	return out + logs
 }
 

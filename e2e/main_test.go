@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -13,7 +14,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/e2e/testbed"
-	"github.com/drover-io/drover/internal/testing/image"
 	"github.com/drover-io/drover/internal/testing/need"
 	"github.com/drover-io/drover/internal/testing/tier"
 	"github.com/drover-io/drover/internal/testing/waitfor"
@@ -58,10 +58,8 @@ func run(m *testing.M) int {
 			continue
 		}
 		*path = filepath.Join(dir, filepath.Base(pkg))
-		build := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w", "-o", *path, pkg)
-		build.Env = append(os.Environ(), "CGO_ENABLED=0")
-		if out, err := build.CombinedOutput(); err != nil {
-			fmt.Fprintf(os.Stderr, "build %s: %v\n%s", pkg, err, out)
+		if err := testbed.Build(pkg, *path); err != nil {
+			fmt.Fprintln(os.Stderr, err)
 			return 1
 		}
 	}
@@ -80,9 +78,7 @@ func newCluster(t *testing.T, o testbed.Options) *testbed.Testbed {
 		need.Missing(t, "root to run containers")
 	}
 	dir, err := os.MkdirTemp("", "drover-e2e-") // short, because a socket path is limited to 107 bytes
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	o.Dir, o.Drover = dir, env.drover
 	bed, err := testbed.New(o)
 	if err != nil {
@@ -96,7 +92,7 @@ func newCluster(t *testing.T, o testbed.Options) *testbed.Testbed {
 			}
 		}
 		if t.Failed() {
-			printLogs(t, dir)
+			t.Log(testbed.LogTails(dir, 15, "[WARN]", "[ERROR]", "[INFO]  drover.client"))
 		}
 		if err := bed.Destroy(); err != nil {
 			t.Error("destroy the cluster:", err)
@@ -131,26 +127,11 @@ func runSteps(t *testing.T, steps []step) {
 	}
 }
 
-// printLogs logs the last warnings, errors and client messages of each agent.
-func printLogs(t *testing.T, dir string) {
+// must stops the test if a step has failed.
+func must(t *testing.T, err error) {
 	t.Helper()
-	logs, err := filepath.Glob(filepath.Join(dir, "*", "agent.log"))
 	if err != nil {
-		return
-	}
-	for _, path := range logs {
-		text, err := os.ReadFile(path)
-		if err != nil {
-			continue
-		}
-		var lines []string
-		for line := range strings.Lines(string(text)) {
-			if strings.Contains(line, "[WARN]") || strings.Contains(line, "[ERROR]") ||
-				strings.Contains(line, "[INFO]  drover.client") {
-				lines = append(lines, line)
-			}
-		}
-		t.Logf("last warnings in %s:\n%s", path, strings.Join(lines[max(0, len(lines)-15):], ""))
+		t.Fatal(err)
 	}
 }
 
@@ -199,77 +180,25 @@ func wantOutput(t *testing.T, text string, parts ...string) {
 func jobFile(t *testing.T, text string) string {
 	t.Helper()
 	f, err := os.CreateTemp(t.TempDir(), "*.nomad.hcl")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if _, err := f.WriteString(text); err != nil {
 		t.Fatal(err)
 	}
-	if err := f.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, f.Close())
 	return f.Name()
 }
 
-// helloJob describes a job that runs hello.
-type helloJob struct {
-	id     string
-	kind   string // "" means service
-	count  int
-	image  string // "" runs hello as a native process
-	node   string // node that all allocations must run on; "" means any
-	group  string // additional HCL for the group
-	task   string // additional HCL for the task
-	config string // additional HCL for the task's config; without an image, it replaces the command
-	env    map[string]string
-}
+// helloJob is a small job with the port http. It runs hello, unless it has another image or a command in Config.
+type helloJob testbed.Job
 
 func (j helloJob) file(t *testing.T) string {
 	t.Helper()
-	if j.kind == "" {
-		j.kind = "service"
+	if j.Config == "" {
+		j.Command = env.hello
 	}
-	driver, config := "exec", j.config
-	switch {
-	case j.image != "":
-		driver, config = "docker", fmt.Sprintf("image = %q\n%s", "file://"+j.image, j.config)
-	case j.config == "":
-		config = fmt.Sprintf("command = %q", env.hello)
-	}
-	if j.node != "" {
-		j.group += fmt.Sprintf("\nconstraint {\n  attribute = \"${node.unique.name}\"\n  value = %q\n}\n",
-			j.node)
-	}
-	vars := ""
-	for k, v := range j.env {
-		vars += fmt.Sprintf("%s = %q\n", k, v)
-	}
-	return jobFile(t, fmt.Sprintf(`job %q {
-  type = %q
-  group "g" {
-    count = %d
-    network {
-      port "http" {}
-    }
-    %s
-    task "t" {
-      driver = %q
-      config {
-        %s
-      }
-      env {
-        HELLO_NODE = "${node.unique.name}"
-        %s
-      }
-      resources {
-        cpu    = 20
-        memory = 48
-      }
-      %s
-    }
-  }
-}
-`, j.id, j.kind, j.count, j.group, driver, config, vars, j.task))
+	j.Network = cmp.Or(j.Network, testbed.HTTPPort)
+	j.CPU, j.MemoryMB = 20, cmp.Or(j.MemoryMB, 48)
+	return jobFile(t, testbed.Job(j).String())
 }
 
 // noRetries is the HCL for a group whose tasks are neither restarted nor rescheduled.
@@ -290,13 +219,7 @@ func helloImage(t *testing.T) string {
 	if env.hello == "" {
 		need.Missing(t, "root or user namespaces: "+env.skipReason)
 	}
-	img, err := image.Build(env.hello, image.Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	tar := filepath.Join(t.TempDir(), "hello.tar")
-	if err := image.WriteTar(img, tar, "example.test/hello:1"); err != nil {
-		t.Fatal(err)
-	}
+	tar, err := testbed.WriteImage(env.hello, t.TempDir(), "hello")
+	must(t, err)
 	return tar
 }

@@ -9,16 +9,13 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/miekg/dns"
 	"github.com/vishvananda/netlink"
 
 	"github.com/drover-io/drover/e2e/testbed"
-	"github.com/drover-io/drover/state"
 )
 
 // localhostConfig defines the loopback interface as a host network on which ports can be published.
@@ -48,56 +45,12 @@ func lowerMTU(n *testbed.Node) error {
 func (s *networkScenario) mixedMTU(t *testing.T) {
 	const size = 100 << 20
 	wide, small := s.pods["m1"], s.pods["m2"]
-	for _, pair := range [][2]pod{{wide, small}, {small, wide}} {
-		if got, err := send(t.Context(), pair[0], pair[1], size); err != nil || got != size {
-			t.Errorf("from %s to %s, %d of %d bytes arrived, %v", pair[0].NodeName, pair[1].NodeName, got, size, err)
+	for _, pair := range [][2]testbed.Pod{{wide, small}, {small, wide}} {
+		if _, err := testbed.Send(t.Context(), pair[0], pair[1], size); err != nil {
+			t.Errorf("from %s to %s: %v", pair[0].NodeName, pair[1].NodeName, err)
 		}
 	}
 }
-
-// send sends size bytes from one allocation to another and returns how many arrived.
-func send(ctx context.Context, from, to pod, size int64) (got int64, err error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	var l net.Listener
-	if err := testbed.InNetNS(to.netns, func() (err error) {
-		l, err = new(net.ListenConfig).Listen(ctx, "tcp4", to.Ports[0].AllocIP+":0")
-		return err
-	}); err != nil {
-		return 0, err
-	}
-	defer context.AfterFunc(ctx, func() { _ = l.Close() })()
-	var sink sync.WaitGroup
-	seen := ""
-	sink.Go(func() {
-		if c, err := l.Accept(); err == nil {
-			seen = c.RemoteAddr().(*net.TCPAddr).IP.String()
-			defer context.AfterFunc(ctx, func() { _ = c.Close() })()
-			got, _ = io.Copy(io.Discard, c) // the caller detects a short count
-		}
-	})
-	err = testbed.InNetNS(from.netns, func() error {
-		c, err := new(net.Dialer).DialContext(ctx, "tcp4", l.Addr().String())
-		if err != nil {
-			return err
-		}
-		defer context.AfterFunc(ctx, func() { _ = c.Close() })()
-		_, err = io.CopyN(c, zeros{}, size)
-		return errors.Join(err, c.Close())
-	})
-	if err != nil {
-		cancel()
-	}
-	sink.Wait()
-	if own := from.Ports[0].AllocIP; err == nil && seen != own {
-		err = fmt.Errorf("the sender is seen as %s, not as %s", seen, own)
-	}
-	return got, errors.Join(err, l.Close())
-}
-
-type zeros struct{}
-
-func (zeros) Read(b []byte) (int, error) { return len(b), nil }
 
 // modes checks an allocation that has only a loopback interface, and one whose port is published only on the node's
 // loopback interface.
@@ -137,7 +90,7 @@ func (s *networkScenario) modes(t *testing.T) {
 			err = fmt.Errorf("%d of 2 are running", len(live))
 		}
 		for _, a := range live {
-			n := s.node(a.NodeName)
+			n := s.bed.Node(a.NodeName)
 			if a.TaskGroup == "alone" {
 				err = errors.Join(err, checkIsolated(ctx, n.PodNetNS(a.NodeID, a.ID), a.ID, n.IP))
 			} else {
@@ -149,31 +102,22 @@ func (s *networkScenario) modes(t *testing.T) {
 	command(t, s.via, 0, "job", "stop", "--purge", "modes")
 }
 
-func (s *networkScenario) node(name string) *testbed.Node {
-	for _, n := range s.bed.Nodes {
-		if n.Name == name {
-			return n
-		}
-	}
-	return nil
-}
-
 func checkIsolated(ctx context.Context, netns, id string, node net.IP) error {
-	if got, err := getFrom(ctx, netns, "127.0.0.1:8080"); err != nil || got.Alloc != id {
+	if got, err := testbed.GetFrom(ctx, netns, "127.0.0.1:8080"); err != nil || got.Alloc != id {
 		return fmt.Errorf("on its own loopback, it responds with %+v, %w", got, err)
 	}
-	if _, err := getFrom(ctx, netns, node.String()+":4646"); !errors.Is(err, syscall.ENETUNREACH) {
+	if _, err := testbed.GetFrom(ctx, netns, node.String()+":4646"); !errors.Is(err, syscall.ENETUNREACH) {
 		return fmt.Errorf("connecting to its node should fail with ENETUNREACH, got: %w", err)
 	}
 	return nil
 }
 
 func checkLoopbackOnly(ctx context.Context, n *testbed.Node, id string) error {
-	if got, err := getFrom(ctx, n.NetNS(), "127.0.0.1:8081"); err != nil || got.Alloc != id {
+	if got, err := testbed.GetFrom(ctx, n.NetNS(), "127.0.0.1:8081"); err != nil || got.Alloc != id {
 		return fmt.Errorf("on its node's loopback, it responds with %+v, %w", got, err)
 	}
 	for _, from := range []string{n.NetNS(), "/proc/self/ns/net"} {
-		if got, err := getFrom(ctx, from, n.IP.String()+":8081"); !errors.Is(err, syscall.ECONNREFUSED) {
+		if got, err := testbed.GetFrom(ctx, from, n.IP.String()+":8081"); !errors.Is(err, syscall.ECONNREFUSED) {
 			return fmt.Errorf("its port is also open at %s: %+v, %w", n.IP, got, err)
 		}
 	}
@@ -205,39 +149,26 @@ func (s *networkScenario) dockerPorts(t *testing.T) {
 
 // resolveWeb queries a node's resolver once for the service. It does nothing without containers, because no resolver is
 // running then.
-func (s *networkScenario) resolveWeb(netns string) error {
+func (s *networkScenario) resolveWeb(ctx context.Context, netns string) error {
 	if s.bed.Driver != testbed.DriverContainerd {
 		return nil
 	}
-	return testbed.InNetNS(netns, func() error {
-		q := new(dns.Msg).SetQuestion("web.default.drover.internal.", dns.TypeA)
-		a, _, err := (&dns.Client{Timeout: 10 * time.Second}).Exchange(q, state.ResolverAddr+":53")
-		if err == nil && (len(a.Answer) != 1 || !strings.HasPrefix(s.web, a.Answer[0].(*dns.A).A.String()+":")) {
-			err = fmt.Errorf("the service resolves to %v", a.Answer)
-		}
-		return err
-	})
+	return resolvesTo(netns, "web.default.drover.internal", strings.TrimSuffix(s.web, ":80"), 10*time.Second)(ctx)
 }
 
 // upgrade stops a node's agent and starts it from a copy of the binary, which simulates another version.
 func upgrade(t *testing.T, n *testbed.Node) {
 	t.Helper()
 	from, err := os.Open(env.drover)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer func() { _ = from.Close() }() // opened read-only
 	n.Binary = filepath.Join(n.Dir, "drover")
 	to, err := os.OpenFile(n.Binary, os.O_CREATE|os.O_WRONLY, 0o755)
 	if err == nil {
 		_, err = io.Copy(to, from)
 	}
-	if err := errors.Join(err, to.Close()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(err, to.Close()))
 	stopAgentWith(t, n, syscall.SIGTERM)
-	if err := n.StartAgent(); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, 15*time.Second, "the upgraded agent is healthy", agentHealthy(n))
+	must(t, n.StartAgent())
+	eventually(t, 15*time.Second, "the upgraded agent is healthy", n.CheckHealthy)
 }

@@ -22,13 +22,11 @@ func TestNetworkManager(t *testing.T) {
 		Config: fmt.Sprintf("ingress {\n  address = %q\n}\n", floatingIP)})
 	via, n := bed.Nodes[0], bed.Nodes[1]
 	routeFloatingIP(t, bed)
-	command(t, via, 0, "job", "run", jobFile(t, fmt.Sprintf(floatingIPJob, "service", env.hello)))
+	command(t, via, 0, "job", "run", floatingIPJob(t, "service"))
 	eventually(t, 20*time.Second, "the floating IP responds", floatingIPResponds)
 	for _, d := range []testbed.Damage{testbed.RemoveAddresses, testbed.RemoveRoutes | testbed.LinksDown,
 		testbed.AllDamage} {
-		if err := n.DamageNetwork(d); err != nil {
-			t.Fatal(err)
-		}
+		must(t, n.DamageNetwork(d))
 		eventually(t, 15*time.Second, fmt.Sprintf("the floating IP responds again after damage %b", d),
 			floatingIPResponds)
 	}
@@ -41,33 +39,26 @@ func TestNetworkManager(t *testing.T) {
 			return err
 		}))
 	})
-	healthShows(t, via, "Node "+n.Name+" has no pod network", "link drover0", "Service db has no endpoints")
-	if err := other.Close(); err != nil {
-		t.Fatal(err)
-	}
-	healthShows(t, via, "Cluster is healthy")
+	healthShows(t, 30*time.Second, via, "Node "+n.Name+" has no pod network", "link drover0",
+		"Service db has no endpoints")
+	must(t, other.Close())
+	healthShows(t, 30*time.Second, via, "Cluster is healthy")
 	eventually(t, 15*time.Second, "the floating IP responds after the recovery", floatingIPResponds)
 
 	command(t, via, 0, "job", "stop", "--purge", "db")
 	vpn := &netlink.Route{Dst: netlink.NewIPNet(net.IPv4(10, 100, 0, 1).To4()), LinkIndex: 1}
-	if err := testbed.InNetNS(n.NetNS(), func() error { return netlink.RouteAdd(vpn) }); err != nil {
-		t.Fatal(err)
-	}
-	healthShows(t, via, n.Name+": pod network is degraded", "10.100.0.1/32")
-	if err := errors.Join(n.KillAgent(t.Context()), n.StartAgent()); err != nil {
-		t.Fatal(err)
-	}
-	healthShows(t, via, "Node "+n.Name+" has no pod network", "10.100.0.1/32")
-	if err := testbed.InNetNS(n.NetNS(), func() error { return netlink.RouteDel(vpn) }); err != nil {
-		t.Fatal(err)
-	}
-	healthShows(t, via, "Cluster is healthy")
+	must(t, testbed.InNetNS(n.NetNS(), func() error { return netlink.RouteAdd(vpn) }))
+	healthShows(t, 30*time.Second, via, n.Name+": pod network is degraded", "10.100.0.1/32")
+	must(t, errors.Join(n.KillAgent(t.Context()), n.StartAgent()))
+	healthShows(t, 30*time.Second, via, "Node "+n.Name+" has no pod network", "10.100.0.1/32")
+	must(t, testbed.InNetNS(n.NetNS(), func() error { return netlink.RouteDel(vpn) }))
+	healthShows(t, 30*time.Second, via, "Cluster is healthy")
 }
 
 // healthShows waits until the output of `drover health` contains all parts.
-func healthShows(t *testing.T, via *testbed.Node, parts ...string) {
+func healthShows(t *testing.T, timeout time.Duration, via *testbed.Node, parts ...string) {
 	t.Helper()
-	eventually(t, 30*time.Second, "health shows "+parts[0], func(ctx context.Context) error {
+	eventually(t, timeout, "health shows "+parts[0], func(ctx context.Context) error {
 		out, err := via.Drover(ctx, "health")
 		for _, part := range parts {
 			if !strings.Contains(fmt.Sprint(out, err), part) {

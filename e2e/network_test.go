@@ -2,13 +2,10 @@ package e2e
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net"
-	"net/http"
 	"os/exec"
 	"slices"
 	"strings"
@@ -23,65 +20,34 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-const webJob = `job "web" {
-  type = "system"
-  group "web" {
-    network {
-      mode = "bridge"
-      port "http" {
-        static = 8080
-        to     = 80
-      }
-    }
-    service {
-      name = "web"
-      port = "http"
-    }
-    task "web" {
-      driver = %q
-      config {
-        %s = %q
-      }
-      env {
-        HELLO_NODE = "${node.unique.name}"
-      }
-      resources {
-        cpu    = 20
-        memory = 48
-      }
-    }
-  }
+// webJob writes a job that publishes port 8080 on every node. Without an image, it runs native processes.
+func webJob(t *testing.T, image string) string {
+	return helloJob{ID: "web", Type: "system", Count: 1, Image: image, Group: testbed.WebService,
+		Network: "mode = \"bridge\"\nport \"http\" {\nstatic = 8080\nto = 80\n}"}.file(t)
 }
-`
 
 // networkScenario is a cluster whose allocations use the pod network.
 type networkScenario struct {
 	bed  *testbed.Testbed
 	via  *testbed.Node
-	pods map[string]pod // by node name
-	web  string         // the service's address and port
+	pods map[string]testbed.Pod // by node name
+	web  string                 // the service's address and port
 
 	image string // image of hello, if the cluster runs containers
-}
-
-type pod struct {
-	api.AllocListItem
-	netns string // path of its network namespace
 }
 
 // TestNetwork checks allocations that have their own IP addresses and published ports.
 func TestNetwork(t *testing.T) {
 	o := testbed.Options{Servers: 1, Clients: 2, Driver: testbed.DriverExec, Config: localhostConfig, Prepare: lowerMTU}
-	job := fmt.Sprintf(webJob, "exec", "command", env.hello)
 	image := ""
 	if testbed.OuterUID() == 0 {
 		image = helloImage(t)
-		o.Driver, job = testbed.DriverContainerd, fmt.Sprintf(webJob, "docker", "image", "file://"+image)
+		o.Driver = testbed.DriverContainerd
 	}
 	s := &networkScenario{bed: newCluster(t, o), image: image}
 	s.via = s.bed.Nodes[0]
 	tap := tapEncrypted(t, s.bed)
-	command(t, s.via, 0, "job", "run", jobFile(t, job))
+	command(t, s.via, 0, "job", "run", webJob(t, image))
 	s.findPods(t)
 	t.Run("a published port responds on its node", s.published)
 	t.Run("allocations reach each other", s.podToPod)
@@ -105,13 +71,9 @@ func (s *networkScenario) findPods(t *testing.T) {
 		if err == nil && len(live) != len(s.bed.Nodes) {
 			err = fmt.Errorf("%d of %d are running", len(live), len(s.bed.Nodes))
 		}
-		s.pods = map[string]pod{}
-		for _, n := range s.bed.Nodes {
-			for _, a := range live {
-				if a.NodeName == n.Name {
-					s.pods[n.Name] = pod{a, n.PodNetNS(a.NodeID, a.ID)}
-				}
-			}
+		s.pods = map[string]testbed.Pod{}
+		for _, a := range live {
+			s.pods[a.NodeName] = s.bed.Pod(a)
 		}
 		return err
 	})
@@ -120,15 +82,16 @@ func (s *networkScenario) findPods(t *testing.T) {
 func (s *networkScenario) published(t *testing.T) {
 	for _, n := range s.bed.Nodes {
 		p := s.pods[n.Name]
-		if got, err := getFrom(t.Context(), p.netns, p.Ports[0].AllocIP+":80"); err != nil || got.Alloc != p.ID {
+		got, err := testbed.GetFrom(t.Context(), p.NetNS, p.Ports[0].AllocIP+":80")
+		if err != nil || got.Alloc != p.ID {
 			t.Errorf("at its own address on %s, the allocation responds with %+v, %v", n.Name, got, err)
 		}
 		for _, addr := range []string{n.IP.String(), "127.0.0.1"} {
-			if got, err := getFrom(t.Context(), n.NetNS(), addr+":8080"); err != nil || got.Alloc != p.ID {
+			if got, err := testbed.GetFrom(t.Context(), n.NetNS(), addr+":8080"); err != nil || got.Alloc != p.ID {
 				t.Errorf("on %s, %s responds with %+v, %v, want allocation %s", n.Name, addr, got, err, p.ID)
 			}
 		}
-		if got, err := get(t.Context(), fmt.Sprintf("http://%s:8080/", n.IP)); err != nil || got.Alloc != p.ID {
+		if got, err := testbed.Get(t.Context(), n.IP.String()+":8080", ""); err != nil || got.Alloc != p.ID {
 			t.Errorf("from outside, %s responds with %+v, %v, want allocation %s", n.Name, got, err, p.ID)
 		}
 	}
@@ -137,7 +100,7 @@ func (s *networkScenario) published(t *testing.T) {
 func (s *networkScenario) podToPod(t *testing.T) {
 	for _, from := range s.pods {
 		for _, to := range s.pods {
-			if got, err := getFrom(t.Context(), from.netns, to.Ports[0].AllocIP+":80"); err != nil ||
+			if got, err := testbed.GetFrom(t.Context(), from.NetNS, to.Ports[0].AllocIP+":80"); err != nil ||
 				got.Alloc != to.ID {
 				t.Errorf("from %s, the allocation on %s responds with %+v, %v", from.NodeName, to.NodeName, got, err)
 			}
@@ -148,12 +111,10 @@ func (s *networkScenario) podToPod(t *testing.T) {
 // service checks that every node and every allocation reaches all allocations through the service's address.
 func (s *networkScenario) service(t *testing.T) {
 	service, err := s.via.API.FindService(t.Context(), "web", api.QueryOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	s.web = service.Address + ":80"
 	for _, n := range s.bed.Nodes {
-		for _, from := range []string{s.pods[n.Name].netns, n.NetNS()} {
+		for _, from := range []string{s.pods[n.Name].NetNS, n.NetNS()} {
 			eventually(t, 5*time.Second, "all allocations respond for the service", s.reachesAll(from, len(s.pods)))
 		}
 	}
@@ -165,7 +126,7 @@ func (s *networkScenario) reachesAll(from string, allocations int) func(context.
 	return func(ctx context.Context) error {
 		seen := map[string]bool{}
 		for range 20 * allocations {
-			got, err := getFrom(ctx, from, s.web)
+			got, err := testbed.GetFrom(ctx, from, s.web)
 			if err != nil {
 				return err
 			}
@@ -182,18 +143,12 @@ func (s *networkScenario) reachesAll(from string, allocations int) func(context.
 // Requests are not retried, and none may fail.
 func (s *networkScenario) rollout(t *testing.T) {
 	file := func(version int) string {
-		return jobFile(t, fmt.Sprintf(`job "many" {
-  group "many" {
-    count          = 10
+		return helloJob{ID: "many", Count: 10, MemoryMB: 32, Network: testbed.PodNetwork + "\nallow_from = [\"web\"]",
+			Env: map[string]string{"HELLO_ADDR": ":80", "HELLO_VERSION": fmt.Sprint(version)}, Group: `
     shutdown_delay = "3s" # while other tests run, a node may need longer than half a second to update its rules
     update {
       max_parallel     = 5
       min_healthy_time = "0s"
-    }
-    network {
-      mode       = "bridge"
-      allow_from = ["web"]
-      port "http" { to = 80 }
     }
     service {
       name = "many"
@@ -204,35 +159,18 @@ func (s *networkScenario) rollout(t *testing.T) {
         interval = "1s"
         timeout  = "5s"
       }
-    }
-    task "many" {
-      driver = "exec"
-      config { command = %q }
-      env {
-        HELLO_ADDR    = ":80"
-        HELLO_VERSION = "%d"
-      }
-      resources {
-        cpu    = 20
-        memory = 32
-      }
-    }
-  }
-}
-`, env.hello, version))
+    }`}.file(t)
 	}
 	watched := servingScenario{bed: s.bed, via: s.via}
 	command(t, s.via, 0, "job", "run", "--detach", file(1))
 	watched.waitDeployed(t, "many")
 	service, err := s.via.API.FindService(t.Context(), "many", api.QueryOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	s.checkPolicyRejects(t, "many")
-	from := s.pods[s.bed.Nodes[1].Name].netns
+	from := s.pods[s.bed.Nodes[1].Name].NetNS
 	addr := service.Address + ":80"
 	got := withTraffic(t, 500, func() (string, error) {
-		r, err := getFrom(t.Context(), from, addr)
+		r, err := testbed.GetFrom(t.Context(), from, addr)
 		return r.Version, err
 	}, func() {
 		command(t, s.via, 0, "job", "run", "--detach", file(2))
@@ -258,16 +196,11 @@ func (s *networkScenario) rollout(t *testing.T) {
 func (s *networkScenario) checkPolicyRejects(t *testing.T, job string) {
 	t.Helper()
 	live, err := runningAllocs(t.Context(), s.via, job)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	all := slices.Collect(maps.Values(live))
 	for i, to := range all {
 		from := all[(i+1)%len(all)]
-		node := s.bed.Nodes[slices.IndexFunc(s.bed.Nodes, func(n *testbed.Node) bool {
-			return n.Name == from.NodeName
-		})]
-		got, err := getFrom(t.Context(), node.PodNetNS(from.NodeID, from.ID), to.Address+":80")
+		got, err := testbed.GetFrom(t.Context(), s.bed.Pod(from).NetNS, to.Address+":80")
 		if !errors.Is(err, syscall.ECONNREFUSED) {
 			t.Errorf("%s on %s calls %s on %s, which allows only others: %+v, %v", from.Name, from.NodeName, to.Name,
 				to.NodeName, got, err)
@@ -320,40 +253,29 @@ func (s *networkScenario) flushed(t *testing.T) {
 	n := s.bed.Nodes[1]
 	need.Program(t, "nft")
 	err := testbed.InNetNS(n.NetNS(), func() error { return exec.Command("nft", "flush", "ruleset").Run() })
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	eventually(t, 2*time.Second, "the service responds again", s.reachesAll(n.NetNS(), len(s.pods)))
-	eventually(t, 2*time.Second, "the allocation's status names the program", func(ctx context.Context) error {
-		out, err := s.via.Drover(ctx, "alloc", "status", s.pods[n.Name].ID)
-		if err == nil && !strings.Contains(out, "nft (process ") {
-			err = fmt.Errorf("the output is %s", out)
-		}
-		return err
-	})
+	eventually(t, 2*time.Second, "the allocation's status names the program",
+		prints(s.via, "nft (process ", "alloc", "status", s.pods[n.Name].ID))
 }
 
 // agentKilled checks that services and DNS work without an agent, and that no query is lost while the old and new
 // versions overlap.
 func (s *networkScenario) agentKilled(t *testing.T) {
 	n := s.bed.Nodes[1]
-	from := s.pods[n.Name].netns
+	from := s.pods[n.Name].NetNS
 	withTraffic(t, 50, func() (string, error) {
-		r, err := getFrom(t.Context(), from, s.web)
-		return r.Node, errors.Join(err, s.resolveWeb(from))
+		r, err := testbed.GetFrom(t.Context(), from, s.web)
+		return r.Node, errors.Join(err, s.resolveWeb(t.Context(), from))
 	}, func() {
-		if err := n.KillAgent(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, n.KillAgent(t.Context()))
 		for _, from := range []string{n.NetNS(), from} {
 			if err := s.reachesAll(from, len(s.pods))(t.Context()); err != nil {
 				t.Errorf("without an agent: %v", err)
 			}
 		}
-		if err := n.StartAgent(); err != nil {
-			t.Fatal(err)
-		}
-		eventually(t, 15*time.Second, "the agent is healthy again", agentHealthy(n))
+		must(t, n.StartAgent())
+		eventually(t, 15*time.Second, "the agent is healthy again", n.CheckHealthy)
 		upgrade(t, n)
 	})
 	if err := s.reachesAll(n.NetNS(), len(s.pods))(t.Context()); err != nil {
@@ -363,20 +285,14 @@ func (s *networkScenario) agentKilled(t *testing.T) {
 
 func (s *networkScenario) nodeFailure(t *testing.T) {
 	n := s.bed.Nodes[2]
-	if err := n.PowerOff(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, n.PowerOff())
 	delete(s.pods, n.Name)
 	eventually(t, 15*time.Second, "only the remaining allocations respond", s.reachesAll(s.via.NetNS(), len(s.pods)))
-	if err := n.Boot(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, n.Boot())
 	if _, err := n.Start("other.log", []string{"HELLO_ADDR=:53"}, env.hello); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.StartAgent(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, n.StartAgent())
 	s.findPods(t)
 	eventually(t, 15*time.Second, "all allocations respond again", s.reachesAll(s.via.NetNS(), len(s.pods)))
 	if s.bed.Driver != testbed.DriverContainerd {
@@ -391,7 +307,7 @@ func (s *networkScenario) nodeFailure(t *testing.T) {
 		}
 		return err
 	})
-	if err := s.resolveWeb(s.via.NetNS()); err != nil {
+	if err := s.resolveWeb(t.Context(), s.via.NetNS()); err != nil {
 		t.Errorf("DNS on another node: %v", err)
 	}
 }
@@ -411,30 +327,4 @@ func (s *networkScenario) stopped(t *testing.T) {
 			})
 		})
 	}
-}
-
-// getFrom sends a request to hello over a new connection from the network namespace at path.
-func getFrom(ctx context.Context, path, addr string) (r reply, err error) {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-	var c net.Conn
-	err = testbed.InNetNS(path, func() (err error) {
-		c, err = new(net.Dialer).DialContext(ctx, "tcp4", addr)
-		return err
-	})
-	if err != nil {
-		return r, err
-	}
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true,
-		DialContext: func(context.Context, string, string) (net.Conn, error) { return c, nil }}}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/", nil)
-	if err != nil {
-		return r, err
-	}
-	res, err := client.Do(req)
-	if err != nil {
-		return r, err
-	}
-	defer func() { _ = res.Body.Close() }() // nothing to flush
-	return r, json.NewDecoder(io.LimitReader(res.Body, 1<<16)).Decode(&r)
 }

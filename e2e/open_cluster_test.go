@@ -32,9 +32,7 @@ func (s *recoveryScenario) secure(t *testing.T) {
 	s.waitRecovered(t)
 	for _, n := range []*testbed.Node{s.servers[1], s.workers[1]} {
 		stopAgentWith(t, n, syscall.SIGTERM)
-		if err := n.StartAgent(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, n.StartAgent())
 	}
 	s.waitRecovered(t)
 }
@@ -42,26 +40,18 @@ func (s *recoveryScenario) secure(t *testing.T) {
 // foreignAgent runs an agent of another cluster in place of a server's.
 func (s *recoveryScenario) foreignAgent(t *testing.T) {
 	server, second := s.servers[0], s.servers[2]
-	if err := second.KillAgent(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, second.KillAgent(t.Context()))
 	// It bootstraps a separate cluster, is stopped, and is then pointed at this one.
 	other := filepath.Join(second.Dir, "other.hcl")
 	text := fmt.Sprintf("data_dir = %q\nname = \"stranger\"\nbind_addr = %q\ninsecure = true\nserver {\n  "+
 		"enabled = true\n  bootstrap_expect = 1\n}\nclient {\n  enabled = true\n}\n",
 		filepath.Join(second.Dir, "stranger"), second.IP)
-	if err := os.WriteFile(other, []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(other, []byte(text), 0o644))
 	// Disconnect it meanwhile. The members look for their failed peer at this address, and would admit a server with an
 	// empty log.
-	if err := second.CutLink(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, second.CutLink())
 	pid, err := second.Start("stranger.log", nil, env.drover, "agent", "--config", other)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	journal := filepath.Join(second.Dir, "stranger.log")
 	eventually(t, 20*time.Second, "a separate cluster", func(context.Context) error {
 		text, err := os.ReadFile(journal)
@@ -70,14 +60,10 @@ func (s *recoveryScenario) foreignAgent(t *testing.T) {
 		}
 		return err
 	})
-	if err := errors.Join(second.Signal(pid, 9), second.HealLink()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(second.Signal(pid, 9), second.HealLink()))
 	joining := strings.Replace(text, "bootstrap_expect = 1",
 		fmt.Sprintf("bootstrap_expect = 1\n  server_join {\n    retry_join = [\"%s:4648\"]\n  }", server.IP), 1)
-	if err := os.WriteFile(other, []byte(joining), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(other, []byte(joining), 0o644))
 	if pid, err = second.Start("stranger.log", nil, env.drover, "agent", "--config", other); err != nil {
 		t.Fatal(err)
 	}
@@ -99,9 +85,7 @@ func (s *recoveryScenario) foreignAgent(t *testing.T) {
 		}
 		return errors.Join(errors.New("it is running"), second.Signal(pid, syscall.SIGKILL))
 	})
-	if err := second.StartAgent(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, second.StartAgent())
 	eventually(t, 20*time.Second, "the server is back", func(ctx context.Context) error {
 		_, err := second.API.StatusLeader(ctx)
 		return err

@@ -3,6 +3,7 @@ package e2e
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -74,9 +75,7 @@ func TestPods(t *testing.T) {
 `, server, name)))
 	eventually(t, 20*time.Second, "published ports reach the allocations", allocsRespond("pods", 2, via, nil))
 	before, err := runningAllocs(t.Context(), via, "pods")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	addPodRoutes(t, bed, before) // the name may resolve to the other node
 	eventually(t, 20*time.Second, "tasks of an allocation reach each other", func(ctx context.Context) (err error) {
 		before, err = runningAllocs(ctx, via, "pods")
@@ -89,8 +88,7 @@ func TestPods(t *testing.T) {
 	})
 	for _, from := range before {
 		for _, to := range before {
-			n := bed.Nodes[slices.IndexFunc(bed.Nodes, func(n *testbed.Node) bool { return n.Name == from.NodeName })]
-			got, err := getFrom(t.Context(), n.PodNetNS(from.NodeID, from.ID), to.Address+":80")
+			got, err := testbed.GetFrom(t.Context(), bed.Pod(from).NetNS, to.Address+":80")
 			if err != nil || got.Alloc != to.ID {
 				t.Errorf("from %s, the allocation on %s responds with %+v, %v", from.NodeName, to.NodeName, got, err)
 			}
@@ -99,28 +97,18 @@ func TestPods(t *testing.T) {
 	s := servingScenario{bed: bed, via: via}
 	s.waitDeployed(t, "pods") // its check passes at the allocations' own addresses
 	s.underLoad(t, "pods", func() {
-		if err := victim.KillAgent(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, victim.KillAgent(t.Context()))
 		sleep(t, time.Second)
-		if err := victim.StartAgent(); err != nil {
-			t.Fatal(err)
-		}
-		eventually(t, 20*time.Second, "the agent is healthy again", agentHealthy(victim))
+		must(t, victim.StartAgent())
+		eventually(t, 20*time.Second, "the agent is healthy again", victim.CheckHealthy)
 		sleep(t, time.Second)
 	})
 	addrs, load := saveRules(t, victim)
-	for _, action := range []func() error{victim.PowerOff, victim.Boot, load, victim.StartAgent} {
-		if err := action(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	eventually(t, 30*time.Second, "the agent is healthy again", agentHealthy(victim))
+	must(t, errors.Join(victim.PowerOff(), victim.Boot(), load(), victim.StartAgent()))
+	eventually(t, 30*time.Second, "the agent is healthy again", victim.CheckHealthy)
 	eventually(t, 30*time.Second, "published ports work after a reboot", allocsRespond("pods", 2, via, nil))
 	after, err := runningAllocs(t.Context(), via, "pods")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for id, a := range before {
 		if after[id].Address != a.Address {
 			t.Errorf("the allocation at %s is at %q after the reboot", a.Address, after[id].Address)
@@ -139,21 +127,11 @@ func TestPods(t *testing.T) {
 // addPodRoutes makes the test's namespace, which is the machines' router, route to the allocations.
 func addPodRoutes(t *testing.T, bed *testbed.Testbed, allocs map[string]api.AllocListItem) {
 	t.Helper()
-	if err := os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0))
 	for _, a := range allocs {
-		addr := net.ParseIP(a.Address).To4()
-		for _, n := range bed.Nodes {
-			if n.Name != a.NodeName {
-				continue
-			}
-			mask := net.CIDRMask(23, 32)
-			pods := &net.IPNet{IP: addr.Mask(mask), Mask: mask}
-			if err := netlink.RouteAdd(&netlink.Route{Gw: n.IP, Dst: pods}); err != nil {
-				t.Fatal(err)
-			}
-		}
+		mask := net.CIDRMask(23, 32)
+		pods := &net.IPNet{IP: net.ParseIP(a.Address).Mask(mask), Mask: mask}
+		must(t, netlink.RouteAdd(&netlink.Route{Gw: bed.Node(a.NodeName).IP, Dst: pods}))
 	}
 }
 
@@ -176,9 +154,7 @@ func addressesOf(n *testbed.Node) (addrs []string, err error) {
 func saveRules(t *testing.T, n *testbed.Node) (addrs []string, load func() error) {
 	t.Helper()
 	addrs, err := addressesOf(n)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if addrs == nil {
 		return nil, func() error { return nil }
 	}

@@ -29,27 +29,21 @@ func TestPoolVolume(t *testing.T) {
 	via, from, to := bed.Nodes[0], bed.Nodes[1], bed.Nodes[2]
 	command(t, via, 0, "volume", "create", "db", "--node", from.Name, "--capacity", "32MiB", "--replicas", "1",
 		"--replication-interval", "1s")
-	command(t, via, 0, "job", "run", helloJob{id: "db", count: 1, image: helloImage(t),
-		group: "volume \"data\" {\nsource = \"db\"\n}",
-		task:  "user = \"1000\"\nvolume_mount {\nvolume = \"data\"\ndestination = \"/data\"\n}"}.file(t))
+	command(t, via, 0, "job", "run", helloJob{ID: "db", Count: 1, Image: helloImage(t),
+		Group: "volume \"data\" {\nsource = \"db\"\n}",
+		Task:  "user = \"1000\"\nvolume_mount {\nvolume = \"data\"\ndestination = \"/data\"\n}"}.file(t))
 
 	dir := poolVolumeInTask(t, via, from)
 	info, err := os.Stat(dir)
 	if entries, _ := os.ReadDir(dir); err != nil || len(entries) > 0 || info.Sys().(*syscall.Stat_t).Uid != 1000 {
 		t.Fatalf("the new volume is not empty or not owned by the task's user: %v, %+v, %v", entries, info, err)
 	}
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	must(os.WriteFile(dir+"/file", []byte("first"), 0o600))
+	must(t, os.WriteFile(dir+"/file", []byte("first"), 0o600))
 	command(t, via, 0, "volume", "snapshot", "create", "db", "early")
 
-	must(from.KillAgent(t.Context()))
-	must(os.WriteFile(dir+"/file", []byte("written without an agent"), 0o600))
-	must(from.StartAgent())
+	must(t, from.KillAgent(t.Context()))
+	must(t, os.WriteFile(dir+"/file", []byte("written without an agent"), 0o600))
+	must(t, from.StartAgent())
 	command(t, via, 0, "volume", "move", "db", "--to", to.Name)
 	wantData := func(when string) {
 		t.Helper()
@@ -61,7 +55,7 @@ func TestPoolVolume(t *testing.T) {
 	wantOutput(t, command(t, via, 0, "volume", "snapshot", "list", "db"), "early")
 
 	devices := loopDevicesOf(to)
-	must(to.PowerOff())
+	must(t, to.PowerOff())
 	if len(devices) != 2 {
 		t.Fatalf("want loop devices for the pool and the volume, got %v", devices)
 	}
@@ -74,8 +68,7 @@ func TestPoolVolume(t *testing.T) {
 		}
 		return nil
 	})
-	must(to.Boot())
-	must(to.StartAgent())
+	must(t, to.PowerOn())
 	wantData("a power failure")
 }
 
@@ -88,7 +81,7 @@ func poolVolumeInTask(t *testing.T, via, n *testbed.Node) (dir string) {
 			return err
 		}
 		for _, p := range n.Processes() {
-			if v.NodeName == n.Name && v.Type == state.VolumeTypePool && envOf(p.PID, "DROVER_ALLOC_ID") != "" {
+			if v.NodeName == n.Name && v.Type == state.VolumeTypePool && p.AllocID() != "" {
 				dir = fmt.Sprintf("/proc/%d/root/data", p.PID)
 				if _, err := os.Stat(dir); err == nil {
 					return nil

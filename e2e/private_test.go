@@ -4,16 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/miekg/dns"
-
 	"github.com/drover-io/drover/e2e/testbed"
-	"github.com/drover-io/drover/state"
 )
 
 // outside is the test's own network namespace, which is not a node.
@@ -29,28 +26,26 @@ func TestPrivateByDefault(t *testing.T) {
 }
 
 // deploy runs a job file, waits for its deployment, and returns its allocations by group.
-func (s *networkScenario) deploy(t *testing.T, id, file string) map[string]pod {
+func (s *networkScenario) deploy(t *testing.T, id, file string) map[string]testbed.Pod {
 	t.Helper()
 	command(t, s.via, 0, "job", "run", file)
 	live, err := runningAllocs(t.Context(), s.via, id)
-	if err != nil {
-		t.Fatal(err)
-	}
-	pods := map[string]pod{}
+	must(t, err)
+	pods := map[string]testbed.Pod{}
 	for _, a := range live {
-		pods[a.TaskGroup] = pod{a, s.node(a.NodeName).PodNetNS(a.NodeID, a.ID)}
+		pods[a.TaskGroup] = s.bed.Pod(a)
 	}
 	return pods
 }
 
-func (s *networkScenario) atNode(p pod, port int) string {
-	return fmt.Sprintf("%s:%d", s.node(p.NodeName).IP, port)
+func (s *networkScenario) atNode(p testbed.Pod, port int) string {
+	return fmt.Sprintf("%s:%d", s.bed.Node(p.NodeName).IP, port)
 }
 
-func wantReply(t *testing.T, from, addr string, p pod) {
+func wantReply(t *testing.T, from, addr string, p testbed.Pod) {
 	t.Helper()
 	eventually(t, 15*time.Second, p.Name+" responds at "+addr, func(ctx context.Context) error {
-		got, err := getFrom(ctx, from, addr)
+		got, err := testbed.GetFrom(ctx, from, addr)
 		if err == nil && got.Alloc != p.ID {
 			err = fmt.Errorf("allocation %s responds", got.Alloc)
 		}
@@ -60,7 +55,7 @@ func wantReply(t *testing.T, from, addr string, p pod) {
 
 func wantRefused(t *testing.T, addr string) {
 	t.Helper()
-	if got, err := getFrom(t.Context(), outside, addr); !errors.Is(err, syscall.ECONNREFUSED) {
+	if got, err := testbed.GetFrom(t.Context(), outside, addr); !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("%s from outside: %+v, %v; want a refused connection", addr, got, err)
 	}
 }
@@ -122,14 +117,14 @@ func (s *networkScenario) dockerJob(t *testing.T) {
 	db := pods["db"]
 	mixed := pods["mixed"]
 	host := pods["host"]
-	wantReply(t, mixed.netns, db.Address+":6379", db)
+	wantReply(t, mixed.NetNS, db.Address+":6379", db)
 	wantRefused(t, s.atNode(db, 6379))
 	wantReply(t, outside, s.atNode(host, 6380), host)
 	if len(mixed.Ports) != 2 {
 		t.Fatalf("ports: %+v", mixed.Ports)
 	}
 	for _, p := range mixed.Ports { // each task reaches the other at its NOMAD_ADDR_label
-		for _, from := range []string{outside, mixed.netns, s.node(mixed.NodeName).NetNS()} {
+		for _, from := range []string{outside, mixed.NetNS, s.bed.Node(mixed.NodeName).NetNS()} {
 			wantReply(t, from, s.atNode(mixed, p.HostPort), mixed)
 		}
 	}
@@ -152,7 +147,7 @@ services:
 `
 
 func (s *networkScenario) composeProjects(t *testing.T) {
-	projects := map[string]map[string]pod{}
+	projects := map[string]map[string]testbed.Pod{}
 	for name, published := range map[string]string{"public": "8088", "local": "127.0.0.1:8089"} {
 		converted := filepath.Join(t.TempDir(), "job.hcl")
 		command(t, s.via, 0, "convert", jobFile(t, fmt.Sprintf(composeFile, name, s.image, published)), "-o", converted)
@@ -161,9 +156,9 @@ func (s *networkScenario) composeProjects(t *testing.T) {
 	for _, pods := range projects {
 		web, db := pods["web"], pods["db"]
 		for _, name := range []string{"db", "shop_db", "postgres.local"} {
-			eventually(t, 10*time.Second, name+" resolves", resolvesTo(web.netns, name, db.Address))
+			eventually(t, 10*time.Second, name+" resolves", resolvesTo(web.NetNS, name, db.Address, 2*time.Second))
 		}
-		wantReply(t, web.netns, db.Address+":5432", db)
+		wantReply(t, web.NetNS, db.Address+":5432", db)
 		wantRefused(t, s.atNode(db, 5432))
 		if len(db.Ports) > 0 {
 			t.Errorf("the database publishes %+v", db.Ports)
@@ -172,18 +167,16 @@ func (s *networkScenario) composeProjects(t *testing.T) {
 	public := projects["public"]["web"]
 	local := projects["local"]["web"]
 	wantReply(t, outside, s.atNode(public, 8088), public)
-	wantReply(t, s.node(local.NodeName).NetNS(), "127.0.0.1:8089", local)
+	wantReply(t, s.bed.Node(local.NodeName).NetNS(), "127.0.0.1:8089", local)
 	wantRefused(t, s.atNode(local, 8089))
 }
 
-func resolvesTo(netns, name, want string) func(context.Context) error {
-	return func(context.Context) error {
-		return testbed.InNetNS(netns, func() error {
-			a, err := dns.Exchange(new(dns.Msg).SetQuestion(name+".", dns.TypeA), state.ResolverAddr+":53")
-			if err == nil && (len(a.Answer) != 1 || !a.Answer[0].(*dns.A).A.Equal(net.ParseIP(want))) {
-				err = fmt.Errorf("the answer is %v, want %s", a.Answer, want)
-			}
-			return err
-		})
+func resolvesTo(netns, name, want string, timeout time.Duration) func(context.Context) error {
+	return func(ctx context.Context) error {
+		addrs, err := testbed.Resolve(ctx, netns, name+".", timeout)
+		if err == nil && !slices.Equal(addrs, []string{want}) {
+			err = fmt.Errorf("%s resolves to %v, want %s", name, addrs, want)
+		}
+		return err
 	}
 }

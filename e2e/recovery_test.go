@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -15,31 +16,30 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/testbed"
-	"github.com/drover-io/drover/state"
 )
 
 // recoveryScenario is a cluster with dedicated servers, so that faults on the servers do not directly affect any task.
 type recoveryScenario struct {
 	bed              *testbed.Testbed
 	servers, workers []*testbed.Node
-	web              helloJob        // the workers' job: containers, or native processes without root
-	processes        map[string]bool // the job's original processes
+	web              helloJob          // the workers' job: containers, or native processes without root
+	processes        map[string]string // the job's original processes
 }
 
 // newRecoveryScenario creates a cluster of three servers and two workers, and runs the job.
 func newRecoveryScenario(t *testing.T, open bool) *recoveryScenario {
 	t.Helper()
-	s := &recoveryScenario{web: helloJob{id: "web", count: 4}}
+	s := &recoveryScenario{web: helloJob{ID: "web", Count: 4}}
 	driver := testbed.DriverExec
 	if testbed.Inside() && testbed.OuterUID() == 0 {
-		s.web.image = helloImage(t)
+		s.web.Image = helloImage(t)
 		driver = testbed.DriverContainerd
 	}
 	s.bed = newCluster(t, testbed.Options{Servers: 3, Clients: 2, Driver: driver, ServersOnly: true, Open: open})
 	s.servers, s.workers = s.bed.Nodes[:3], s.bed.Nodes[3:]
 	command(t, s.workers[0], 0, "job", "run", s.web.file(t))
 	waitResponding(t, s.workers[0], "web", 4)
-	if s.processes = processSet(s.workers); len(s.processes) != 4 {
+	if s.processes = testbed.Tasks(s.workers...); len(s.processes) != 4 {
 		t.Fatalf("processes: %v, want 4", s.processes)
 	}
 	return s
@@ -67,30 +67,11 @@ func (s *recoveryScenario) waitRecovered(t *testing.T) {
 	sameProcesses(t, s.workers, s.processes)
 }
 
-// processSet returns the hello processes on the nodes, identified by node, PID and start time.
-func processSet(nodes []*testbed.Node) map[string]bool {
-	out := map[string]bool{}
-	for _, n := range nodes {
-		for _, p := range testbed.Named(n.Processes(), filepath.Base(env.hello)) {
-			out[fmt.Sprintf("%s/%d@%d", n.Name, p.PID, p.Start)] = true
-		}
-	}
-	return out
-}
-
 // sameProcesses fails the test if the processes on the nodes differ from before.
-func sameProcesses(t *testing.T, nodes []*testbed.Node, before map[string]bool) {
+func sameProcesses(t *testing.T, nodes []*testbed.Node, before map[string]string) {
 	t.Helper()
-	after := processSet(nodes)
-	for p := range before {
-		if !after[p] {
-			t.Errorf("process %s has exited", p)
-		}
-	}
-	for p := range after {
-		if !before[p] {
-			t.Errorf("process %s was started", p)
-		}
+	if after := testbed.Tasks(nodes...); !maps.Equal(after, before) {
+		t.Errorf("the processes are %v, were %v", after, before)
 	}
 }
 
@@ -113,12 +94,7 @@ func waitForFile(t *testing.T, name string, ok func(text string) bool, on ...*te
 
 func stopAgentWith(t *testing.T, n *testbed.Node, sig syscall.Signal) {
 	t.Helper()
-	if err := n.SignalAgent(sig); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := n.WaitAgentExit(t.Context(), 20*time.Second); err != nil {
-		t.Fatal(err)
-	}
+	must(t, n.StopAgent(t.Context(), sig, 20*time.Second))
 }
 
 // waitResponding waits until a job has exactly count running allocations and all respond.
@@ -138,14 +114,10 @@ func (s *recoveryScenario) move(t *testing.T) {
 		stopAgentWith(t, n, syscall.SIGTERM)
 	}
 	for _, n := range servers {
-		if err := n.Move(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, n.Move())
 	}
 	for _, n := range servers {
-		if err := n.StartAgent(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, n.StartAgent())
 	}
 	took := eventually(t, time.Minute, "a leader", func(ctx context.Context) error {
 		_, err := bed.Leader(ctx)
@@ -166,9 +138,9 @@ func (s *recoveryScenario) move(t *testing.T) {
 	})
 	t.Log("every node is connected after", took)
 	s.waitRecovered(t)
-	after := helloJob{id: "after", count: 1, image: s.web.image}
+	after := helloJob{ID: "after", Count: 1, Image: s.web.Image}
 	command(t, workers[1], 0, "job", "run", after.file(t))
-	command(t, workers[1], 0, "job", "stop", "--purge", after.id)
+	command(t, workers[1], 0, "job", "stop", "--purge", after.ID)
 }
 
 // quorumLost stops two of three servers. The third must serve stale reads, mark them as such, and reject writes
@@ -176,9 +148,7 @@ func (s *recoveryScenario) move(t *testing.T) {
 func (s *recoveryScenario) quorumLost(t *testing.T) {
 	left := s.servers[0]
 	for _, n := range s.servers[1:] {
-		if err := n.KillAgent(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, n.KillAgent(t.Context()))
 	}
 	eventually(t, 10*time.Second, "the server has no leader", func(ctx context.Context) error {
 		_, meta, err := left.API.Jobs(ctx, api.QueryOptions{Stale: true})
@@ -194,25 +164,17 @@ func (s *recoveryScenario) quorumLost(t *testing.T) {
 	out := command(t, left, 0, "job", "status", "--stale")
 	wantOutput(t, out, "web", "the cluster has no leader", "ago")
 	start := time.Now()
-	out = command(t, left, 1, "job", "run", "--detach", helloJob{id: "late"}.file(t))
+	out = command(t, left, 1, "job", "run", "--detach", helloJob{ID: "late"}.file(t))
 	if took := time.Since(start); took > loadFactor*5*time.Second {
 		t.Errorf("the write was rejected after %s, want slightly more than 5 s", took)
 	}
 	wantOutput(t, out, "leader", "quorum")
 	sameProcesses(t, s.workers, s.processes)
-	if err := s.servers[1].StartAgent(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.servers[1].StartAgent())
 	eventually(t, 20*time.Second, "writes are accepted again", func(ctx context.Context) error {
-		out, err := left.Drover(ctx, "job", "run", "--detach", helloJob{id: "late"}.file(t))
-		if err != nil {
-			err = fmt.Errorf("%w: %s", err, out)
-		}
-		return err
+		return left.Do(ctx, "job", "run", "--detach", helloJob{ID: "late"}.file(t))
 	})
-	if err := s.servers[2].StartAgent(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.servers[2].StartAgent())
 	s.waitRecovered(t)
 }
 
@@ -223,9 +185,7 @@ func (s *recoveryScenario) recover(t *testing.T) {
 	waitForFile(t, "standing.json", func(text string) bool { return strings.Contains(text, "Commit") }, survivor)
 	for _, n := range bed.Nodes[1:3] {
 		stopAgentWith(t, n, syscall.SIGKILL)
-		if err := os.RemoveAll(filepath.Join(n.Dir, "data")); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.RemoveAll(filepath.Join(n.Dir, "data")))
 	}
 	if err := bed.Nodes[1].StartAgent(); err != nil { // one of them restarts with an empty data directory
 		t.Fatal(err)
@@ -248,24 +208,9 @@ func (s *recoveryScenario) recover(t *testing.T) {
 		}
 		return err
 	})
-	if err := bed.Nodes[2].StartAgent(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, bed.Nodes[2].StartAgent())
 	took := eventually(t, time.Minute, "three servers are voters", func(ctx context.Context) error {
-		conf, _, err := survivor.API.RaftConfiguration(ctx, api.QueryOptions{})
-		if err != nil {
-			return err
-		}
-		voters := 0
-		for _, p := range conf.Servers {
-			if p.Voter {
-				voters++
-			}
-		}
-		if voters != 3 || len(conf.Servers) != 3 {
-			return fmt.Errorf("%d of %d servers are voters", voters, len(conf.Servers))
-		}
-		return nil
+		return testbed.CheckVoters(ctx, survivor.API, 3)
 	})
 	t.Log("three servers are voters after", took)
 	s.waitRecovered(t)
@@ -273,9 +218,7 @@ func (s *recoveryScenario) recover(t *testing.T) {
 
 // withoutSurvivor checks that the two servers that joined after the recovery form a quorum without the survivor.
 func (s *recoveryScenario) withoutSurvivor(t *testing.T) {
-	if err := s.servers[0].KillAgent(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.servers[0].KillAgent(t.Context()))
 	eventually(t, 30*time.Second, "the other two servers accept writes", func(ctx context.Context) error {
 		_, err := s.workers[1].API.StopJob(ctx, "web", true, api.WriteOptions{})
 		return err
@@ -289,12 +232,12 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 	bed := newCluster(t, testbed.Options{Servers: 1, Clients: 1, Driver: testbed.DriverExec})
 	old := bed.Nodes
 	const soon = "update {\n      min_healthy_time = \"0s\"\n    }"
-	command(t, old[1], 0, "job", "run", helloJob{id: "web", count: 3, group: soon}.file(t))
-	command(t, old[1], 0, "job", "run", helloJob{id: "side", count: 1, group: soon}.file(t))
+	command(t, old[1], 0, "job", "run", helloJob{ID: "web", Count: 3, Group: soon}.file(t))
+	command(t, old[1], 0, "job", "run", helloJob{ID: "side", Count: 1, Group: soon}.file(t))
 	waitResponding(t, old[0], "web", 3)
 	waitResponding(t, old[0], "side", 1)
 	waitDeployed(t, old[0], "web", "side")
-	before := processSet(old)
+	before := testbed.Tasks(old...)
 	dir := t.TempDir()
 	first := filepath.Join(dir, "1.snap")
 	second := filepath.Join(dir, "2.snap")
@@ -307,16 +250,14 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 	sameProcesses(t, old, before)
 
 	restored, err := bed.AddCluster(1, 1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if _, err := bed.WaitNodesReady(t.Context(), time.Minute, restored); err != nil {
 		t.Fatal(err)
 	}
 	wantOutput(t, command(t, restored[1], 0, "operator", "snapshot", "restore", first), "restored", "own nodes")
 	waitResponding(t, restored[0], "web", 3)
 	waitResponding(t, restored[1], "side", 1)
-	if got := len(processSet(restored)); got != 4 {
+	if got := len(testbed.Tasks(restored...)); got != 4 {
 		t.Errorf("%d processes are running in the new cluster, want 4", got)
 	}
 	sameProcesses(t, old, before)
@@ -332,26 +273,16 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 func waitDeployed(t *testing.T, via *testbed.Node, jobs ...string) {
 	t.Helper()
 	for _, id := range jobs {
-		eventually(t, 30*time.Second, id+" is deployed", func(ctx context.Context) error {
-			d, _, err := via.API.JobDeployment(ctx, id, api.QueryOptions{})
-			if err == nil && d.Status != state.RolloutSuccessful {
-				err = fmt.Errorf("the deployment is %s", d.Status)
-			}
-			return err
-		})
+		eventually(t, 30*time.Second, id+" is deployed", via.Deployed(id))
 	}
 }
 
 func sameFile(t *testing.T, a, b string) {
 	t.Helper()
 	first, err := os.ReadFile(a)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	second, err := os.ReadFile(b)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if !bytes.Equal(first, second) {
 		t.Errorf("saved, restored and saved again:\n%s\n%s", first, second)
 	}
@@ -361,9 +292,7 @@ func sameFile(t *testing.T, a, b string) {
 func refuseDamaged(t *testing.T, n *testbed.Node, path string) {
 	t.Helper()
 	intact, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	rng := rand.New(rand.NewPCG(1, 2))
 	for i := range 1000 {
 		at := rng.IntN(len(intact))

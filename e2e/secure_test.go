@@ -32,26 +32,20 @@ type secureScenario struct {
 	bed   *testbed.Testbed
 	via   *testbed.Node
 	image string
-	ca    *pebble
+	ca    *testbed.ACME
 }
 
 // TestSecureCluster checks secrets, CA rotation and ACME certificates on three nodes that joined with a token.
 func TestSecureCluster(t *testing.T) {
 	t.Parallel()
-	s := &secureScenario{ca: &pebble{dir: t.TempDir()}}
+	s := &secureScenario{ca: &testbed.ACME{Dir: t.TempDir()}}
 	s.bed = newCluster(t, testbed.Options{Servers: 3, Driver: testbed.DriverContainerd,
 		ConfigFor: func(host net.IP) string {
-			return fmt.Sprintf(`ingress {
-  acme {
-    directory = "https://%s:14000/dir"
-    ca_file   = %q
-  }
-}
-drivers {
+			return s.ca.AgentConfig(host) + fmt.Sprintf(`drivers {
   containerd {
-    registry "%[1]s:5000" { plain_http = true }
+    registry "%s:5000" { plain_http = true }
   }
-}`, host, s.ca.file("cert.pem"))
+}`, host)
 		}})
 	s.via, s.image = s.bed.Nodes[0], helloImage(t)
 	runSteps(t, []step{
@@ -74,24 +68,21 @@ func (s *secureScenario) rotate(t *testing.T) {
 func (s *secureScenario) secrets(t *testing.T) {
 	const canary = "canary-7hq2xw9z"
 	command(t, s.via, 0, "var", "put", "app/db", "user=bob", "password="+canary)
-	w := helloJob{id: "vault", count: 1, image: "-", node: s.via.Name, task: `secret "db" { path = "app/db" }`,
-		env: map[string]string{"HELLO_VERSION": "${secret.db.password}"}, config: `args = ["${secret.db.password}"]
+	w := helloJob{ID: "vault", Count: 1, Node: s.via.Name, Task: `secret "db" { path = "app/db" }`,
+		Env: map[string]string{"HELLO_VERSION": "${secret.db.password}"}, Config: `args = ["${secret.db.password}"]
         auth {
           username = "${secret.db.user}"
           password = "${secret.db.password}"
-        }`, group: `service {
+        }`, Group: `service {
       name = "vault"
       port = "http"
       ingress {}
     }`}
-	text, err := os.ReadFile(w.file(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	file := jobFile(t, strings.Replace(string(text), "file://-", privateImage(t, s.bed, "bob", canary), 1))
+	w.Image = privateImage(t, s.bed, "bob", canary)
+	file := w.file(t)
 	output := command(t, s.via, 0, "job", "run", file)
 	eventually(t, 20*time.Second, "the task has the secret", func(ctx context.Context) error {
-		r, err := get(ctx, "http://"+s.via.IP.String())
+		r, err := testbed.Get(ctx, s.via.IP.String(), "")
 		if err == nil && r.Version != canary {
 			err = fmt.Errorf("it has %q", r.Version)
 		}
@@ -125,9 +116,7 @@ func privateImage(t *testing.T, bed *testbed.Testbed, user, password string) str
 	t.Helper()
 	addr := net.JoinHostPort(bed.Wire.HostIP().String(), "5000")
 	l, err := net.Listen("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	images := registry.New(registry.Logger(log.New(io.Discard, "", 0)))
 	guard := func(w http.ResponseWriter, q *http.Request) {
 		if u, p, _ := q.BasicAuth(); u != user || p != password {
@@ -146,9 +135,7 @@ func privateImage(t *testing.T, bed *testbed.Testbed, user, password string) str
 		err = remote.Write(ref, img, remote.WithAuth(&authn.Basic{Username: user, Password: password}),
 			remote.WithTransport(&http.Transport{}))
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return ref.String()
 }
 
@@ -168,8 +155,6 @@ func filesWith(t *testing.T, dir, text string) (found []string) {
 		}
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return found
 }

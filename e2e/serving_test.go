@@ -1,16 +1,13 @@
 package e2e
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/caller"
 	"github.com/drover-io/drover/e2e/testbed"
-	"github.com/drover-io/drover/state"
 )
 
 // servingScenario is a cluster whose services change under load.
@@ -52,22 +49,14 @@ func (s *servingScenario) imagePath() string {
 // waitDeployed waits until a job's latest deployment has succeeded.
 func (s *servingScenario) waitDeployed(t *testing.T, job string) {
 	t.Helper()
-	eventually(t, 15*time.Second, "deployment of "+job, func(ctx context.Context) error {
-		d, _, err := s.via.API.JobDeployment(ctx, job, api.QueryOptions{})
-		if err == nil && d.Status != state.RolloutSuccessful {
-			err = fmt.Errorf("the deployment is %s", d.Status)
-		}
-		return err
-	})
+	eventually(t, 15*time.Second, "deployment of "+job, s.via.Deployed(job))
 }
 
 // underLoad calls do while the job receives 200 requests per second, none of which may fail.
 func (s *servingScenario) underLoad(t *testing.T, job string, do func()) caller.Stats {
 	t.Helper()
 	c, err := caller.Start(t.Context(), s.via.API, job, 200)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer c.Stop()
 	do()
 	got := c.Stop()
@@ -114,7 +103,7 @@ func (s *servingScenario) drain(t *testing.T) {
 // crash deploys a version that exits shortly after it starts, without canaries. It may replace at most one of four
 // allocations.
 func (s *servingScenario) crash(t *testing.T) {
-	w := helloJob{id: "crash", count: 4, group: noRetries + `shutdown_delay = "500ms" # lets clients switch to other allocations
+	w := helloJob{ID: "crash", Count: 4, Group: noRetries + `shutdown_delay = "500ms" # lets clients switch to other allocations
     update {
       max_parallel      = 1
       max_surge         = 0
@@ -123,10 +112,10 @@ func (s *servingScenario) crash(t *testing.T) {
       auto_revert       = true
     }
     `}
-	w.image = s.imagePath()
+	w.Image = s.imagePath()
 	command(t, s.via, 0, "job", "run", w.file(t))
 	s.waitDeployed(t, "crash")
-	w.env = map[string]string{"HELLO_CRASH": "500ms", "HELLO_VERSION": "2"}
+	w.Env = map[string]string{"HELLO_CRASH": "500ms", "HELLO_VERSION": "2"}
 	got := s.underLoad(t, "crash", func() {
 		wantOutput(t, command(t, s.via, 1, "job", "run", w.file(t)), "Version 1 failed", "exit code 1",
 			"version 0 was restored", "simulated crash",
@@ -143,23 +132,14 @@ func (s *servingScenario) database(t *testing.T) {
 	home, next := s.bed.Nodes[1], s.bed.Nodes[2]
 	started := func(times int, on *testbed.Node) {
 		t.Helper()
-		eventually(t, 20*time.Second, fmt.Sprintf("start %d", times), func(ctx context.Context) error {
-			out, err := s.via.Drover(ctx, "job", "logs", "ledger")
-			if err == nil && !strings.Contains(out, fmt.Sprintf("started %d times", times)) {
-				err = fmt.Errorf("the log is %q", out)
-			}
-			return err
-		})
+		eventually(t, 20*time.Second, fmt.Sprintf("start %d", times),
+			prints(s.via, fmt.Sprintf("started %d times", times), "job", "logs", "ledger"))
 		wantOutput(t, command(t, s.via, 0, "volume", "status", "ledger"), "ledger.db[0]", on.Name)
 	}
 	wantOutput(t, command(t, s.via, 0, "volume", "create", "ledger", "--node", home.Name), "is on node "+home.Name)
 	command(t, s.via, 0, "job", "run", "../examples/database.nomad.hcl")
 	started(1, home)
-	for _, action := range []func() error{home.PowerOff, home.Boot, home.StartAgent} {
-		if err := action(); err != nil {
-			t.Fatal(err)
-		}
-	}
+	must(t, home.Reboot())
 	started(2, home)
 	wantOutput(t, command(t, s.via, 1, "volume", "move", "ledger", "--to", next.Name), "ledger.db[0]",
 		"job stop ledger")

@@ -13,7 +13,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/testbed"
-	"github.com/drover-io/drover/internal/testing/image"
 	"github.com/drover-io/drover/state"
 )
 
@@ -62,14 +61,8 @@ type shutdownScenario struct {
 func TestShutdown(t *testing.T) {
 	t.Parallel()
 	bed := newCluster(t, testbed.Options{Servers: 1, Driver: testbed.DriverContainerd})
-	img, err := image.Build(buildProbe(t), image.Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	tar := filepath.Join(bed.Dir, "probe.tar")
-	if err := image.WriteTar(img, tar, "example.test/probe:1"); err != nil {
-		t.Fatal(err)
-	}
+	tar, err := testbed.WriteImage(buildProbe(t), bed.Dir, "probe")
+	must(t, err)
 	s := &shutdownScenario{bed: bed, n: bed.Nodes[0]}
 	command(t, s.n, 0, "job", "run", jobFile(t, fmt.Sprintf(databaseJob, tar)))
 	s.alloc = waitAllocStatus(t, s.n, "db", state.ClientRunning)
@@ -92,9 +85,7 @@ func (s *shutdownScenario) withAgent(t *testing.T) {
 		}
 		return nil
 	})
-	if err := <-done; err != nil {
-		t.Fatal(err)
-	}
+	must(t, <-done)
 	if code, err := s.n.WaitAgentExit(t.Context(), time.Minute); code != 0 || err != nil {
 		t.Errorf("the agent's exit: %d, %v", code, err)
 	}
@@ -107,9 +98,7 @@ func (s *shutdownScenario) withAgent(t *testing.T) {
 func (s *shutdownScenario) withoutAgent(t *testing.T) {
 	s.clearLog(t)
 	s.stopAgent(t)
-	if err := s.run(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.run(t.Context()))
 	if got := s.log(); got != orderlyShutdownLog {
 		t.Errorf("the tasks logged %q, want %q", got, orderlyShutdownLog)
 	}
@@ -124,9 +113,7 @@ func (s *shutdownScenario) terminateAll(t *testing.T) {
 	isShim := func(p testbed.Process) bool { return slices.Contains(p.Args, "-namespace") }
 	for _, p := range s.n.Processes() {
 		if isShim(p) || p.Comm == "probe" {
-			if err := syscall.Kill(p.PID, syscall.SIGTERM); err != nil {
-				t.Fatal(err)
-			}
+			must(t, syscall.Kill(p.PID, syscall.SIGTERM))
 		}
 	}
 	eventually(t, 10*time.Second, "the shim exits", func(context.Context) error {
@@ -145,12 +132,7 @@ func (s *shutdownScenario) run(ctx context.Context) error {
 
 func (s *shutdownScenario) stopAgent(t *testing.T) {
 	t.Helper()
-	if err := s.n.SignalAgent(syscall.SIGTERM); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := s.n.WaitAgentExit(t.Context(), time.Minute); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.n.StopAgent(t.Context(), syscall.SIGTERM, time.Minute))
 	if got := s.log(); got != "" {
 		t.Fatalf("stopping the agent made the tasks log %q", got)
 	}
@@ -159,11 +141,7 @@ func (s *shutdownScenario) stopAgent(t *testing.T) {
 // reboot checks that the same allocation runs again, and that no restart is counted.
 func (s *shutdownScenario) reboot(t *testing.T) {
 	t.Helper()
-	for _, action := range []func() error{s.n.PowerOff, s.n.Boot, s.n.StartAgent} {
-		if err := action(); err != nil {
-			t.Fatal(err)
-		}
-	}
+	must(t, s.n.Reboot())
 	a := waitAllocStatus(t, s.n, "db", state.ClientRunning)
 	if a.ID != s.alloc.ID || a.TaskStates["main"].Restarts != 0 {
 		t.Errorf("allocation %s runs in place of %s, or was restarted:\n%s", a.ID, s.alloc.ID, events(a))
@@ -188,7 +166,5 @@ func (s *shutdownScenario) clearLog(t *testing.T) {
 		}
 		return nil
 	})
-	if err := os.Truncate(s.logFile(), 0); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Truncate(s.logFile(), 0))
 }

@@ -44,8 +44,8 @@ const singletonsJob = `job "one" {
 func singletonProcesses(n *testbed.Node) map[string]string {
 	tokens := map[string]string{}
 	for _, p := range n.Processes() {
-		if token := envOf(p.PID, "DROVER_FENCE_TOKEN"); token != "" && (p.Comm == "hello" || p.Comm == "sleep") {
-			tokens[envOf(p.PID, "DROVER_GROUP_NAME")] = fmt.Sprint(token, " process ", p.PID)
+		if token := p.Getenv("DROVER_FENCE_TOKEN"); token != "" && (p.Comm == "hello" || p.Comm == "sleep") {
+			tokens[p.Getenv("DROVER_GROUP_NAME")] = fmt.Sprint(token, " process ", p.PID)
 		}
 	}
 	return tokens
@@ -65,12 +65,6 @@ func TestSingleton(t *testing.T) {
 	t.Parallel()
 	bed := newCluster(t, testbed.Options{Servers: 1, Clients: 2, ServersOnly: true, Driver: testbed.DriverContainerd})
 	server, a, b := bed.Nodes[0], bed.Nodes[1], bed.Nodes[2]
-	must := func(t *testing.T, err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	command(t, server, 0, "node", "eligibility", "--disable", b.Name)
 	command(t, server, 0, "job", "run", jobFile(t, fmt.Sprintf(singletonsJob, helloImage(t))))
 	command(t, server, 0, "node", "eligibility", "--enable", b.Name)
@@ -112,9 +106,7 @@ func TestSingleton(t *testing.T) {
 // awaitFencing injects a fault and waits until all singletons have moved, without overlap and with greater tokens.
 func awaitFencing(t *testing.T, from, to *testbed.Node, fault func() error) {
 	before, start := singletonProcesses(from), time.Now()
-	if err := fault(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, fault())
 	var lastSeen time.Duration
 	took := eventually(t, time.Minute, "the singletons have moved", func(context.Context) error {
 		moved, left := singletonProcesses(to), singletonProcesses(from)

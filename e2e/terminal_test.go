@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -52,9 +51,7 @@ func startInTerminal(t *testing.T, n *testbed.Node, rows, columns uint16, args .
 		t.Skip("pseudo-terminals are not available:", err)
 	}
 	slave, err := os.OpenFile(name, os.O_RDWR|unix.O_NOCTTY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	term := &terminal{t: t, master: master, slave: slave, cmd: exec.Command(env.drover, args...),
 		exited: make(chan struct{})}
 	term.resize(rows, columns)
@@ -64,9 +61,7 @@ func startInTerminal(t *testing.T, n *testbed.Node, rows, columns uint16, args .
 	term.cmd.Stderr = slave
 	term.cmd.Env = slices.Concat(os.Environ(), n.Env(), []string{"TERM=xterm", "NO_COLOR=1"})
 	term.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
-	if err := term.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, term.cmd.Start())
 	term.reader.Go(term.read)
 	term.reader.Go(func() {
 		_ = term.cmd.Wait() // wantExit reads the exit code
@@ -169,10 +164,10 @@ func TestTerminal(t *testing.T) {
 	defer signal.Stop(hangups)
 	bed := newCluster(t, testbed.Options{Servers: 1, Clients: 1, Driver: testbed.DriverExec})
 	via, target := bed.Nodes[0], bed.Nodes[1]
-	shell := helloJob{id: "shell", count: 1, node: target.Name, config: `command = "/bin/sh"` + "\n" +
+	shell := helloJob{ID: "shell", Count: 1, Node: target.Name, Config: `command = "/bin/sh"` + "\n" +
 		`args = ["-c", "echo begun; exec sleep 100000"]`}
 	command(t, via, 0, "job", "run", shell.file(t))
-	web := helloJob{id: "web", count: 1, node: target.Name}
+	web := helloJob{ID: "web", Count: 1, Node: target.Name}
 	command(t, via, 0, "job", "run", web.file(t))
 
 	t.Run("a shell inside a task", func(t *testing.T) { testShell(t, via) })
@@ -197,8 +192,8 @@ func TestTerminal(t *testing.T) {
 		}
 	})
 	t.Run("a job keeps waiting after its monitor exits", func(t *testing.T) {
-		slow := helloJob{id: "never", count: 1,
-			group: "constraint {\n attribute = \"${node.class}\"\n value = \"none\"\n}\n"}
+		slow := helloJob{ID: "never", Count: 1,
+			Group: "constraint {\n attribute = \"${node.class}\"\n value = \"none\"\n}\n"}
 		file := slow.file(t)
 		term := startInTerminal(t, via, 24, 100, "job", "run", file)
 		term.waitFor("cannot be placed")
@@ -292,16 +287,8 @@ func testPortForward(t *testing.T, via *testbed.Node) {
 		t.Fatalf("it shows %q", term.screen())
 	}
 	get := func(ctx context.Context) error {
-		req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+at[1]+"/", nil)
-		if err != nil {
-			return err
-		}
-		c := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 10 * time.Second}
-		resp, err := c.Do(req)
-		if err != nil {
-			return err
-		}
-		return resp.Body.Close()
+		_, err := testbed.GetFrom(ctx, outside, at[1])
+		return err
 	}
 	for range 3 {
 		if err := get(t.Context()); err != nil {

@@ -72,11 +72,9 @@ func useMachine(t *testing.T, containerd string) *usedMachine {
 			return err
 		}})
 	id, err := os.ReadFile(filepath.Join(m.data, "node-id"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	m.nodeID = strings.TrimSpace(string(id))
-	command(t, m.Node, 0, "job", "run", helloJob{id: "hello", count: 1, image: helloImage(t)}.file(t))
+	command(t, m.Node, 0, "job", "run", helloJob{ID: "hello", Count: 1, Image: helloImage(t)}.file(t))
 	return m
 }
 
@@ -89,9 +87,7 @@ func (m *usedMachine) uninstall(t *testing.T, args ...string) (string, error) {
 func (m *usedMachine) wantClean(t *testing.T) {
 	t.Helper()
 	now, err := machineState(t.Context(), m.Node)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	groups, _ := filepath.Glob("/sys/fs/cgroup/*/drover/" + m.nodeID)
 	unified, _ := filepath.Glob("/sys/fs/cgroup/drover/" + m.nodeID)
 	for _, line := range slices.Concat(now, groups, unified) {
@@ -124,9 +120,7 @@ func TestUninstallLeavesNothing(t *testing.T) {
 				need.Missing(t, "the program containerd")
 			}
 			m := useMachine(t, daemon)
-			if err := m.KillAgent(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+			must(t, m.KillAgent(t.Context()))
 			if c.killDaemon {
 				(&containerScenario{}).killDaemon(t, m.Node)
 			}
@@ -162,23 +156,17 @@ func TestUninstallWithOtherAgents(t *testing.T) {
 	eventually(t, 10*time.Second, "the job still responds", allocsRespond("hello", 1, m.Node, nil))
 
 	m.data = data
-	if err := m.KillAgent(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, m.KillAgent(t.Context()))
 	if out, err := m.uninstall(t, "--yes", "--force"); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	pid, err := m.Start("dev.log", os.Environ(), env.drover, "agent", "--dev")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	eventually(t, 20*time.Second, "the development agent has its network", func(ctx context.Context) error {
 		_, err := m.Run(ctx, "sh", "-c", "nft list table ip drover && grep 169.254.53.53 /proc/net/fib_trie")
 		return err
 	})
-	if err := m.Signal(pid, syscall.SIGINT); err != nil {
-		t.Fatal(err)
-	}
+	must(t, m.Signal(pid, syscall.SIGINT))
 	eventually(t, 20*time.Second, "the agent exits", func(context.Context) error {
 		if alive, _, err := m.Status(pid); alive || err != nil {
 			return fmt.Errorf("still running (%v)", err)

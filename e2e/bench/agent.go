@@ -5,7 +5,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -14,9 +13,7 @@ import (
 	"github.com/drover-io/drover/e2e/gauge"
 	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/testing/image"
 	"github.com/drover-io/drover/internal/testing/waitfor"
-	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
 )
 
@@ -55,7 +52,7 @@ func measureAgents(ctx context.Context, b *bench, w *testbed.Bridge, idle time.D
 	container := b.newResult("container", "s")
 	memory := b.newTarget("idle-memory", "MB", atMost, 60)
 	cpu := b.newTarget("idle-cpu", "% of a core", atMost, 1)
-	tar, err := b.writeImage()
+	tar, err := testbed.WriteImage(b.hello, b.dir, "hello")
 	if err != nil {
 		return err
 	}
@@ -109,16 +106,6 @@ func measureAgents(ctx context.Context, b *bench, w *testbed.Bridge, idle time.D
 	return err
 }
 
-// writeImage writes an image archive of the example program, and returns its path.
-func (b *bench) writeImage() (string, error) {
-	img, err := image.Build(b.hello, image.Config{})
-	if err != nil {
-		return "", err
-	}
-	tar := filepath.Join(b.dir, "hello.tar")
-	return tar, image.WriteTar(img, tar, "example.test/hello:1")
-}
-
 func usages(pids []int) (out []gauge.Usage, err error) {
 	for _, pid := range pids {
 		u, err := gauge.ReadUsage(pid)
@@ -169,8 +156,7 @@ func (a *devAgent) start(ctx context.Context, drover string) error {
 		return nil
 	})
 	if err != nil {
-		log, _ := os.ReadFile(filepath.Join(a.Dir, "agent.log")) // empty if the log does not exist
-		err = fmt.Errorf("start %s: %w; last lines of its log: %s", a.Name, err, log[max(0, len(log)-2000):])
+		err = a.WithLog(err)
 	}
 	return err
 }
@@ -189,28 +175,9 @@ func agentPID(m *testbed.Machine, drover string) (int, error) {
 func (a *devAgent) runOnce(ctx context.Context, tar string) error {
 	a.jobs++
 	id := fmt.Sprintf("container-%d", a.jobs)
-	job, diags := jobspecs.Parse(jobspecs.Source{Name: id, Data: fmt.Appendf(nil, `job %q {
-  group "g" {
-    network {
-      mode = "host" # the pod network has its own benchmark
-      port "http" {}
-    }
-    task "hello" {
-      driver = "docker"
-      config {
-        image = "file://%s"
-      }
-      resources {
-        cpu    = 10
-        memory = 32
-      }
-    }
-  }
-}`, id, tar)}, jobspecs.Inputs{})
-	if diags.HasErrors() {
-		return diags
-	}
-	if _, err := a.api.RegisterJob(ctx, &api.JobRegisterRequest{Job: job}, api.WriteOptions{}); err != nil {
+	// The pod network has its own benchmark.
+	job := testbed.Job{ID: id, Count: 1, Image: tar, Network: testbed.HostNetwork, CPU: 10, MemoryMB: 32}
+	if err := testbed.Register(ctx, a.api, job.String()); err != nil {
 		return err
 	}
 	_, err := waitfor.Poll(ctx, time.Minute, 2*time.Millisecond, func(ctx context.Context) error {

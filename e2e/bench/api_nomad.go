@@ -17,6 +17,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/fleet"
+	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
@@ -108,7 +109,7 @@ func (l *apiBench) measureNomad(ctx context.Context, binary string, rate *result
 	}
 	defer func() {
 		if err != nil {
-			printLogs(dir)
+			logf("%s", testbed.LogTails(dir, 15))
 		}
 		err = errors.Join(err, os.RemoveAll(dir))
 	}()

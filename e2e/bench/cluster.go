@@ -5,13 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/fleet"
+	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/state"
@@ -48,7 +46,7 @@ func (b *bench) withClusterOf(
 	}
 	defer func() {
 		if err != nil {
-			printLogs(o.Dir)
+			logf("%s", testbed.LogTails(o.Dir, 15))
 		}
 		err = errors.Join(err, os.RemoveAll(o.Dir))
 	}()
@@ -70,23 +68,9 @@ func (b *bench) withClusterOf(
 	return do(c)
 }
 
-func printLogs(dir string) {
-	logs, _ := filepath.Glob(filepath.Join(dir, "s*", "agent.log")) // the pattern is well formed
-	for _, log := range logs {
-		if text, err := os.ReadFile(log); err == nil && len(text) > 0 {
-			logf("\nlast lines of %s:\n%s", log, text[max(0, len(text)-2000):])
-		}
-	}
-}
-
 // submit registers n jobs concurrently, spread over the servers.
 func (c *cluster) submit(ctx context.Context, n int, job func(int) *state.Job) error {
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(submitters)
-	for i := range n {
-		g.Go(func() error { return c.register(ctx, i, job(i)) })
-	}
-	return g.Wait()
+	return concurrently(ctx, n, func(ctx context.Context, i int) error { return c.register(ctx, i, job(i)) })
 }
 
 // register registers one job. Like any client should, it retries a write with an unknown outcome under the same request

@@ -15,33 +15,18 @@ import (
 	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/testing/waitfor"
-	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
 )
 
 // maxFailover is the target, in seconds, from a node's loss of power until its work runs on another node.
 const maxFailover = 4
 
-// failoverJob runs one task on a worker. Its arguments are the path of the program and the names of the workers.
-const failoverJob = `job "failover" {
-  constraint {
-    attribute = "${node.unique.name}"
-    operator  = "set_contains_any"
-    value     = "%[2]s,%[3]s"
-  }
-  group "g" {
-    network {
-      port "http" {}
-    }
-    task "hello" {
-      driver = "exec"
-      config {
-        command = %[1]q
-      }
-    }
-  }
-}
-`
+// onWorkers restricts a job to two nodes.
+const onWorkers = `constraint {
+  attribute = "${node.unique.name}"
+  operator  = "set_contains_any"
+  value     = "%s,%s"
+}`
 
 // failoverBench measures the replacement of an allocation whose worker loses power.
 type failoverBench struct {
@@ -78,11 +63,8 @@ func (m *failoverBench) measure(ctx context.Context, o testbed.Options, results 
 		if o.Dir, err = os.MkdirTemp(m.dir, ""); err != nil {
 			return err
 		}
-		bed, err := testbed.New(o)
-		if err != nil {
-			return err
-		}
-		if err := errors.Join(m.failOver(ctx, bed, results), bed.Destroy()); err != nil {
+		run := func(bed *testbed.Testbed) error { return m.failOver(ctx, bed, results) }
+		if err := testbed.With(ctx, o, time.Minute, run); err != nil {
 			return err
 		}
 	}
@@ -91,12 +73,9 @@ func (m *failoverBench) measure(ctx context.Context, o testbed.Options, results 
 
 func (m *failoverBench) failOver(ctx context.Context, bed *testbed.Testbed, results failoverResults) error {
 	server, workers := bed.Nodes[0].API, bed.Nodes[3:]
-	text := fmt.Sprintf(failoverJob, m.hello, workers[0].Name, workers[1].Name)
-	job, diags := jobspecs.Parse(jobspecs.Source{Data: []byte(text)}, jobspecs.Inputs{})
-	if diags.HasErrors() {
-		return diags
-	}
-	if _, err := bed.WaitReady(ctx, time.Minute); err != nil {
+	job, err := testbed.ParseJob(testbed.Job{ID: "failover", Count: 1, Command: m.hello, Network: testbed.HTTPPort,
+		Job: fmt.Sprintf(onWorkers, workers[0].Name, workers[1].Name)}.String())
+	if err != nil {
 		return err
 	}
 	if _, err := server.RegisterJob(ctx, &api.JobRegisterRequest{Job: job.AtLevel(3)}, api.WriteOptions{}); err != nil {
@@ -112,7 +91,7 @@ func (m *failoverBench) failOver(ctx context.Context, bed *testbed.Testbed, resu
 	if err := pause.For(ctx, 4*time.Second+time.Duration(m.rand.Int64N(int64(time.Second)))); err != nil {
 		return err
 	}
-	victim := workers[slices.IndexFunc(workers, func(n *testbed.Node) bool { return n.Name == first.NodeName })]
+	victim := bed.Node(first.NodeName)
 	begin := time.Now()
 	if err := victim.Crash(); err != nil {
 		return err

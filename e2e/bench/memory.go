@@ -57,7 +57,7 @@ func measureMemory(ctx context.Context, b *bench, tasks, containers int, nomad s
 	idleAnonymous := b.newResult("idle-node-anonymous", "MB")
 	loads := []workload{sleepers(tasks, b.newTarget("raw-exec-task-pss", "MB", atMost, 2))}
 	if testbed.OuterUID() == 0 {
-		tar, err := b.writeImage()
+		tar, err := testbed.WriteImage(b.hello, b.dir, "hello")
 		if err != nil {
 			return err
 		}
@@ -122,23 +122,11 @@ type memoryNode struct {
 }
 
 // withDrover creates a cluster with `drover up`, calls do and destroys the cluster.
-func withDrover(ctx context.Context, exe string, do func(*memoryNode) error) (err error) {
-	dir := filepath.Dir(exe)
-	bed, err := testbed.New(testbed.Options{Dir: dir, Drover: exe, Servers: 1, NoWireGuardGo: true})
-	if err != nil {
-		return errors.Join(err, testbed.RemoveTraces(dir))
-	}
-	defer func() { err = errors.Join(err, bed.Destroy()) }()
-	if _, err := bed.WaitReady(ctx, time.Minute); err != nil {
-		return err
-	}
-	node := bed.Nodes[0]
-	return do(&memoryNode{machine: node.Machine, exe: exe, cli: func(ctx context.Context, args ...string) error {
-		if out, err := node.Drover(ctx, args...); err != nil {
-			return fmt.Errorf("drover %v: %w: %s", args, err, out)
-		}
-		return nil
-	}})
+func withDrover(ctx context.Context, exe string, do func(*memoryNode) error) error {
+	o := testbed.Options{Dir: filepath.Dir(exe), Drover: exe, Servers: 1, NoWireGuardGo: true}
+	return testbed.With(ctx, o, time.Minute, func(bed *testbed.Testbed) error {
+		return do(&memoryNode{machine: bed.Nodes[0].Machine, exe: exe, cli: bed.Nodes[0].Do})
+	})
 }
 
 // measure records the memory of the idle node, and its growth per task as each workload is added.

@@ -68,8 +68,7 @@ func withNomad(ctx context.Context, exe string, do func(*memoryNode) error) (err
 	nomad := []string{"/usr/bin/env", "--chdir", m.Dir, "CHECKPOINT_DISABLE=1", "NOMAD_ADDR=https://127.0.0.1:4646",
 		"NOMAD_CACERT=nomad-agent-ca.pem", "NOMAD_TOKEN=" + token, exe}
 	if err := startMemoryNomad(ctx, m, nomad, token); err != nil {
-		log, _ := os.ReadFile(filepath.Join(m.Dir, "agent.log")) // empty if the log does not exist
-		return fmt.Errorf("start Nomad: %w; last lines of its log: %s", err, log[max(0, len(log)-2000):])
+		return m.WithLog(fmt.Errorf("start Nomad: %w", err))
 	}
 	n := &memoryNode{machine: m, exe: exe, cli: func(ctx context.Context, args ...string) error {
 		_, err := m.Run(ctx, slices.Concat(nomad, args)...)

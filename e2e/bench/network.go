@@ -5,12 +5,9 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"net"
 	"net/netip"
 	"path/filepath"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -22,7 +19,6 @@ import (
 	"github.com/drover-io/drover/e2e/gauge"
 	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/testing/waitfor"
-	"github.com/drover-io/drover/jobspecs"
 	podnet "github.com/drover-io/drover/network"
 	"github.com/drover-io/drover/state"
 )
@@ -33,24 +29,18 @@ func networkFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 	changes := f.Int("changes", 20, "number of service changes per run")
 	calls := f.Int("calls", 4000, "number of connections of each kind per run")
 	size := f.Int("mb", 1000, "megabytes to send between two allocations per run")
-	return func(ctx context.Context) (err error) {
-		bed, err := testbed.New(testbed.Options{NoWireGuardGo: true, // measure the kernel, not wireguard-go
-			Dir: b.dir, Drover: b.drover, Servers: 1, Clients: *nodes - 1,
-			Driver: testbed.DriverExec, Open: true})
-		if err != nil {
-			return err
-		}
-		defer func() { err = errors.Join(err, bed.Destroy()) }()
-		if _, err := bed.WaitReady(ctx, time.Minute); err != nil {
-			return err
-		}
-		n := &networkBench{bench: b, bed: bed}
-		if err := n.startService(ctx); err != nil {
-			return err
-		}
-		return errors.Join(n.measureConnections(*calls), n.measureThroughput(int64(*size)<<20), n.measureDNS(*calls),
-			n.measurePodSetup(),
-			n.measureBinarySize(), n.measureChanges(ctx, *changes)) // last, because it replaces the allocations
+	return func(ctx context.Context) error {
+		o := testbed.Options{NoWireGuardGo: true, // measure the kernel, not wireguard-go
+			Dir: b.dir, Drover: b.drover, Servers: 1, Clients: *nodes - 1, Driver: testbed.DriverExec, Open: true}
+		return testbed.With(ctx, o, time.Minute, func(bed *testbed.Testbed) error {
+			n := &networkBench{bench: b, bed: bed}
+			if err := n.startService(ctx); err != nil {
+				return err
+			}
+			return errors.Join(n.measureConnections(*calls), n.measureThroughput(ctx, int64(*size)<<20),
+				n.measureDNS(*calls), n.measurePodSetup(),
+				n.measureBinarySize(), n.measureChanges(ctx, *changes)) // last, because it replaces the allocations
+		})
 	}
 }
 
@@ -59,77 +49,32 @@ type networkBench struct {
 	*bench
 	bed  *testbed.Testbed
 	web  string // the service's address
-	pods []netPod
+	pods []testbed.Pod
 }
-
-type netPod struct {
-	machine *testbed.Machine
-	netns   string
-	addr    string
-}
-
-const webJob = `job "web" {
-  type = "system"
-  group "web" {
-    update {
-      min_healthy_time = "0s"
-    }
-    network {
-      mode = "bridge"
-      port "http" {
-        to = 80
-      }
-    }
-    service {
-      name = "web"
-      port = "http"
-    }
-    task "web" {
-      driver = "exec"
-      config {
-        command = %q
-      }
-      resources {
-        cpu    = 20
-        memory = 48
-      }
-    }
-  }
-}`
 
 // startService runs the service and waits until it has an address and accepts connections.
 func (n *networkBench) startService(ctx context.Context) error {
-	if err := n.register(ctx); err != nil {
+	job := testbed.Job{ID: "web", Type: "system", Count: 1, Command: n.hello, CPU: 20, MemoryMB: 48,
+		Network: testbed.PodNetwork, Group: testbed.WebService + `update { min_healthy_time = "0s" }`}
+	if err := testbed.Register(ctx, n.bed.Nodes[0].API, job.String()); err != nil {
 		return err
 	}
 	allocs, err := n.waitAllocs(ctx)
 	for _, a := range allocs {
-		i := slices.IndexFunc(n.bed.Nodes, func(m *testbed.Node) bool { return m.Name == a.NodeName })
-		m := n.bed.Nodes[i].Machine
-		n.pods = append(n.pods, netPod{m, m.PodNetNS(a.NodeID, a.ID), a.Ports[0].AllocIP})
+		n.pods = append(n.pods, n.bed.Pod(a))
 	}
 	if err != nil {
 		return err
 	}
 	_, err = waitfor.Poll(ctx, time.Minute, 10*time.Millisecond, func(context.Context) error {
-		return testbed.InNetNS(n.pods[0].netns, func() (err error) {
+		return testbed.InNetNS(n.pods[0].NetNS, func() (err error) {
 			for _, p := range n.pods {
-				_, e := connect(p.addr + ":80")
+				_, e := connect(p.Address + ":80")
 				err = errors.Join(err, e)
 			}
 			return err
 		})
 	})
-	return err
-}
-
-func (n *networkBench) register(ctx context.Context) error {
-	text := fmt.Appendf(nil, webJob, n.hello)
-	job, diags := jobspecs.Parse(jobspecs.Source{Name: "web", Data: text}, jobspecs.Inputs{})
-	if diags.HasErrors() {
-		return diags
-	}
-	_, err := n.bed.Nodes[0].API.RegisterJob(ctx, &api.JobRegisterRequest{Job: job}, api.WriteOptions{})
 	return err
 }
 
@@ -141,9 +86,7 @@ func (n *networkBench) waitAllocs(ctx context.Context) (live []api.AllocListItem
 		if err != nil {
 			return err
 		}
-		live = slices.DeleteFunc(allocs, func(a api.AllocListItem) bool {
-			return a.ClientStatus != state.ClientRunning || a.DesiredStatus != state.DesiredRun
-		})
+		live = testbed.Live(allocs)
 		service, err := c.FindService(ctx, "web", api.QueryOptions{})
 		if err == nil && (len(live) != len(n.bed.Nodes) || service.Serving != len(live)) {
 			err = fmt.Errorf("%d of %d allocations are running, %d are ready", len(live), len(n.bed.Nodes),
@@ -177,11 +120,11 @@ func (n *networkBench) measureConnections(calls int) error {
 	ratio := n.newTarget("connection-service-to-direct", "×", atMost, 1.05)
 	for range n.runs {
 		var took [2][]float64
-		err := testbed.InNetNS(n.pods[0].netns, func() error {
+		err := testbed.InNetNS(n.pods[0].NetNS, func() error {
 			for i := range 2 * calls {
 				to := n.web
 				if i%2 == 0 {
-					to = n.pods[i/2%len(n.pods)].addr + ":80"
+					to = n.pods[i/2%len(n.pods)].Address + ":80"
 				}
 				d, err := connect(to)
 				if err != nil {
@@ -204,7 +147,7 @@ func (n *networkBench) measureConnections(calls int) error {
 
 // measureThroughput compares the throughput between two nodes over the overlay and over plain routes. It alternates
 // between the two, so that other load on the host affects both.
-func (n *networkBench) measureThroughput(size int64) error {
+func (n *networkBench) measureThroughput(ctx context.Context, size int64) error {
 	const rounds = 5
 	overlay := n.newResult("overlay", "MB/s")
 	plain := n.newResult("plain-routes", "MB/s")
@@ -213,16 +156,16 @@ func (n *networkBench) measureThroughput(size int64) error {
 	for range n.runs {
 		var overlayRates, plainRates []float64
 		for range rounds {
-			rate, err := send(from, to, size/rounds)
+			rate, err := send(ctx, from, to, size/rounds)
 			if err != nil {
 				return err
 			}
 			overlayRates = append(overlayRates, rate)
-			undo, err := addPlainRoutes(from, to)
+			undo, err := n.addPlainRoutes(from, to)
 			if err != nil {
 				return err
 			}
-			rate, err = send(from, to, size/rounds)
+			rate, err = send(ctx, from, to, size/rounds)
 			if err := errors.Join(err, undo()); err != nil {
 				return err
 			}
@@ -241,7 +184,7 @@ func (n *networkBench) measureDNS(calls int) error {
 	took := n.newTarget("name", "µs", atMost, 100)
 	for range n.runs {
 		var samples []float64
-		err := testbed.InNetNS(n.pods[0].netns, func() error {
+		err := testbed.InNetNS(n.pods[0].NetNS, func() error {
 			c, err := dns.Dial("udp4", state.ResolverAddr+":53")
 			if err != nil {
 				return err
@@ -301,7 +244,7 @@ func (n *networkBench) measurePodSetup() error {
 }
 
 // addPlainRoutes routes the packets between two pods without encapsulation, until undo is called.
-func addPlainRoutes(a, b netPod) (undo func() error, err error) {
+func (n *networkBench) addPlainRoutes(a, b testbed.Pod) (undo func() error, err error) {
 	var undos []func() error
 	undo = func() (err error) {
 		for _, u := range undos {
@@ -309,8 +252,8 @@ func addPlainRoutes(a, b netPod) (undo func() error, err error) {
 		}
 		return err
 	}
-	for _, pair := range [][2]netPod{{a, b}, {b, a}} {
-		ns, err := netns.GetFromPath(pair[0].machine.NetNS())
+	for _, pair := range [][2]testbed.Pod{{a, b}, {b, a}} {
+		ns, err := netns.GetFromPath(n.bed.Node(pair[0].NodeName).NetNS())
 		if err != nil {
 			return nil, errors.Join(err, undo())
 		}
@@ -318,8 +261,8 @@ func addPlainRoutes(a, b netPod) (undo func() error, err error) {
 		if err := errors.Join(err, ns.Close()); err != nil {
 			return nil, errors.Join(err, undo())
 		}
-		route := &netlink.Route{Gw: pair[1].machine.IP,
-			Dst: &net.IPNet{IP: net.ParseIP(pair[1].addr).To4(), Mask: net.CIDRMask(32, 32)}}
+		route := &netlink.Route{Gw: n.bed.Node(pair[1].NodeName).IP,
+			Dst: &net.IPNet{IP: net.ParseIP(pair[1].Address).To4(), Mask: net.CIDRMask(32, 32)}}
 		if err := h.RouteAdd(route); err != nil {
 			return nil, errors.Join(err, undo())
 		}
@@ -329,41 +272,7 @@ func addPlainRoutes(a, b netPod) (undo func() error, err error) {
 }
 
 // send sends size bytes from one allocation to another and returns the throughput in MB/s.
-func send(from, to netPod, size int64) (float64, error) {
-	var l net.Listener
-	err := testbed.InNetNS(to.netns, func() (err error) {
-		l, err = net.Listen("tcp4", to.addr+":0")
-		return err
-	})
-	if err != nil {
-		return 0, err
-	}
-	var got int64
-	var sink sync.WaitGroup
-	sink.Go(func() {
-		if c, err := l.Accept(); err == nil {
-			got, _ = io.Copy(io.Discard, c)
-		}
-	})
-	begin := time.Now()
-	err = testbed.InNetNS(from.netns, func() error {
-		c, err := net.Dial("tcp4", l.Addr().String())
-		if err != nil {
-			return err
-		}
-		_, err = io.CopyN(c, zeros{}, size)
-		return errors.Join(err, c.Close())
-	})
-	if err != nil {
-		return 0, errors.Join(err, l.Close()) // closing the listener also stops the sink
-	}
-	sink.Wait()
-	if got != size {
-		return 0, errors.Join(fmt.Errorf("%d of %d bytes arrived", got, size), l.Close())
-	}
-	return float64(size) / 1e6 / time.Since(begin).Seconds(), l.Close()
+func send(ctx context.Context, from, to testbed.Pod, size int64) (float64, error) {
+	took, err := testbed.Send(ctx, from, to, size)
+	return float64(size) / 1e6 / took.Seconds(), err
 }
-
-type zeros struct{}
-
-func (zeros) Read(b []byte) (int, error) { return len(b), nil }

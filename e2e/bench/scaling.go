@@ -12,7 +12,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/testing/waitfor"
-	"github.com/drover-io/drover/jobspecs"
 )
 
 // scalingTimeout limits each wait of the scaling benchmarks that is not measured. It allows for a busy host.
@@ -50,7 +49,7 @@ func scalingFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 		case testbed.OuterUID() != 0:
 			return errors.New("the scaling benchmark runs containers: run it as root")
 		}
-		image, err := b.writeImage()
+		image, err := testbed.WriteImage(b.hello, b.dir, "hello")
 		if err != nil {
 			return err
 		}
@@ -66,21 +65,16 @@ func scalingFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 	}
 }
 
-func (p scalingPart) run(ctx context.Context, b *bench, image string) (err error) {
-	bed, err := testbed.New(testbed.Options{Dir: filepath.Join(b.dir, p.name), Drover: b.drover, Servers: p.nodes,
-		Driver: testbed.DriverContainerd, NoWireGuardGo: true})
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, bed.Destroy()) }()
-	if _, err := bed.WaitReady(ctx, scalingTimeout); err != nil {
-		return err
-	}
-	s := &scalingBench{bench: b, bed: bed, image: image}
-	if err := s.loadImage(ctx); err != nil {
-		return err
-	}
-	return p.measure(s, ctx)
+func (p scalingPart) run(ctx context.Context, b *bench, image string) error {
+	o := testbed.Options{Dir: filepath.Join(b.dir, p.name), Drover: b.drover, Servers: p.nodes,
+		Driver: testbed.DriverContainerd, NoWireGuardGo: true}
+	return testbed.With(ctx, o, scalingTimeout, func(bed *testbed.Testbed) error {
+		s := &scalingBench{bench: b, bed: bed, image: image}
+		if err := s.loadImage(ctx); err != nil {
+			return err
+		}
+		return p.measure(s, ctx)
+	})
 }
 
 func (s *scalingBench) api() *api.Client { return s.bed.Nodes[0].API }
@@ -124,13 +118,7 @@ const helloJob = `job %q {
 
 // register registers a helloJob.
 func (s *scalingBench) register(ctx context.Context, id, jobType, blocks, work string) error {
-	text := fmt.Appendf(nil, helloJob, id, jobType, blocks, s.image, work)
-	job, diags := jobspecs.Parse(jobspecs.Source{Name: id, Data: text}, jobspecs.Inputs{})
-	if diags.HasErrors() {
-		return diags
-	}
-	_, err := s.api().RegisterJob(ctx, &api.JobRegisterRequest{Job: job}, api.WriteOptions{})
-	return err
+	return testbed.Register(ctx, s.api(), fmt.Sprintf(helloJob, id, jobType, blocks, s.image, work))
 }
 
 // loadImage runs a container on every node, so that no measurement includes unpacking the image.

@@ -43,41 +43,30 @@ func storageFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 		if s.seconds < 1 {
 			return errors.New("--seconds must be at least 1")
 		}
-		if s.bed, err = testbed.New(testbed.Options{Dir: b.dir, Drover: b.drover, Servers: 3,
-			Driver: testbed.DriverExec, NoWireGuardGo: true, Config: postgres.AgentConfig(4096)}); err != nil {
-			return err
-		}
-		defer func() { err = errors.Join(err, s.bed.Destroy()) }()
-		if err := s.prepare(ctx); err != nil {
-			return err
-		}
-		for _, p := range parts {
-			if err := p.measure(ctx); err != nil {
-				return fmt.Errorf("%s: %w", p.name, err)
+		o := testbed.Options{Dir: b.dir, Drover: b.drover, Servers: 3,
+			Driver: testbed.DriverExec, NoWireGuardGo: true, Config: postgres.AgentConfig(4096)}
+		return testbed.With(ctx, o, time.Minute, func(bed *testbed.Testbed) error {
+			s.bed = bed
+			if err := s.prepare(ctx); err != nil {
+				return err
 			}
-		}
-		return nil
+			for _, p := range parts {
+				if err := p.measure(ctx); err != nil {
+					return fmt.Errorf("%s: %w", p.name, err)
+				}
+			}
+			return nil
+		})
 	}
 }
 
 func (s *storageBench) prepare(ctx context.Context) (err error) {
-	if _, err := s.bed.WaitReady(ctx, time.Minute); err != nil {
-		return err
-	}
 	if s.replicated, err = s.start(ctx, "replicated", "--capacity", "512MiB", "--replicas", "1",
 		"--replication-interval", fmt.Sprint(s.seconds, "s"), "--failover-after", "0s"); err != nil {
 		return err
 	}
 	s.load, err = postgres.NewLoad(ctx, s.replicated)
 	return err
-}
-
-// command runs a command of the CLI that must succeed.
-func (s *storageBench) command(ctx context.Context, args ...string) error {
-	if out, err := s.bed.RunningNodes()[0].Drover(ctx, args...); err != nil {
-		return fmt.Errorf("drover %s: %w\n%s", strings.Join(args, " "), err, out)
-	}
-	return nil
 }
 
 // start creates a volume on the first node, and runs a database with pgbench's tables on it.
@@ -87,7 +76,7 @@ func (s *storageBench) start(ctx context.Context, name string, flags ...string) 
 		return nil, err
 	}
 	create := []string{"volume", "create", name, "--node", s.bed.Nodes[0].Name, "--mode", "0777"}
-	if err := s.command(ctx, append(create, flags...)...); err != nil {
+	if err := s.bed.Nodes[0].Do(ctx, append(create, flags...)...); err != nil {
 		return nil, err
 	}
 	if err := db.Start(ctx); err != nil {
@@ -176,7 +165,7 @@ func (s *storageBench) measureMove(ctx context.Context) error {
 			return err
 		}
 		start := time.Now()
-		if err := s.command(ctx, "volume", "move", s.replicated.Name, "--to", replica.Name); err != nil {
+		if err := s.bed.Nodes[0].Do(ctx, "volume", "move", s.replicated.Name, "--to", replica.Name); err != nil {
 			return err
 		}
 		if _, err := s.load.WaitCommits(ctx, time.Now(), 100); err != nil {
@@ -217,7 +206,7 @@ func (s *storageBench) measureFailover(ctx context.Context) error {
 		logf("failed over from %s in %.1f s; the leader was %s", primary.Name, first.Acked.Sub(died).Seconds(),
 			leader.Name)
 		took.add(first.Acked.Sub(died).Seconds())
-		if err := errors.Join(primary.Boot(), primary.StartAgent()); err != nil {
+		if err := primary.PowerOn(); err != nil {
 			return err
 		}
 		if _, err := s.bed.WaitReady(ctx, time.Minute); err != nil {

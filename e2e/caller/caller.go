@@ -2,10 +2,8 @@ package caller
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net"
 	"net/http"
@@ -14,6 +12,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -37,7 +36,6 @@ type Stats struct {
 
 // Caller sends requests to the healthy allocations of a job in turn, each over a new connection.
 type Caller struct {
-	client *http.Client
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
@@ -52,7 +50,6 @@ type Caller struct {
 func Start(ctx context.Context, agent *api.Client, job string, perSecond int) (*Caller, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	c := &Caller{cancel: cancel, stats: Stats{Versions: map[string]int{}}}
-	c.client = &http.Client{Timeout: requestTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
 	index, err := c.refresh(ctx, agent, job, 0)
 	if err == nil && len(c.addrs) == 0 {
 		err = fmt.Errorf("job %s has no healthy allocation", job)
@@ -80,9 +77,8 @@ func (c *Caller) refresh(ctx context.Context, agent *api.Client, job string, aft
 		return after, err
 	}
 	var addrs []string
-	for _, a := range allocs {
-		if a.DesiredStatus == state.DesiredRun && a.ClientStatus == state.ClientRunning && len(a.Ports) > 0 &&
-			a.Health == state.HealthHealthy {
+	for _, a := range testbed.Live(allocs) {
+		if len(a.Ports) > 0 && a.Health == state.HealthHealthy {
 			addrs = append(addrs, net.JoinHostPort(a.Ports[0].HostIP, fmt.Sprint(a.Ports[0].HostPort)))
 		}
 	}
@@ -148,17 +144,10 @@ func (c *Caller) nextAddress() (string, int) {
 }
 
 func (c *Caller) get(ctx context.Context, addr string) (version string, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/", nil)
-	if err != nil {
-		return "", err
-	}
-	res, err := c.client.Do(req)
-	if err != nil {
-		return "", err
-	}
-	defer func() { _ = res.Body.Close() }() // nothing to flush
-	var body struct{ Version string }
-	return body.Version, json.NewDecoder(io.LimitReader(res.Body, 1<<16)).Decode(&body)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	reply, err := testbed.GetVia(ctx, &http.Transport{DisableKeepAlives: true}, addr, "")
+	return reply.Version, err
 }
 
 // Stats returns the results so far.

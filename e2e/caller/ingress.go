@@ -2,13 +2,11 @@ package caller
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
-	"io"
 	"net/http"
 	"sync"
 	"time"
 
+	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/pause"
 )
 
@@ -22,29 +20,9 @@ type Result struct {
 
 // Get sends one request for a host name to the ingress at addr, over a new connection.
 func Get(ctx context.Context, addr, host string) Result {
-	r := Result{Sent: time.Now()}
-	r.Alloc, r.Err = respondingAlloc(ctx, addr, host)
-	r.Latency = time.Since(r.Sent)
-	return r
-}
-
-func respondingAlloc(ctx context.Context, addr, host string) (string, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/", nil)
-	if err != nil {
-		return "", err
-	}
-	req.Host = host
-	res, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
-	if err != nil {
-		return "", err
-	}
-	defer func() { _ = res.Body.Close() }() // nothing to flush
-	if res.StatusCode != http.StatusOK {
-		return "", errors.New(res.Status)
-	}
-	var body struct{ Alloc string }
-	err = json.NewDecoder(io.LimitReader(res.Body, 1<<16)).Decode(&body)
-	return body.Alloc, err
+	sent := time.Now()
+	reply, err := testbed.GetVia(ctx, &http.Transport{DisableKeepAlives: true}, addr, host)
+	return Result{Sent: sent, Latency: time.Since(sent), Alloc: reply.Alloc, Err: err}
 }
 
 // Load sends requests for a host name to the ingress at each address in turn, until ctx is done. It keeps its rate

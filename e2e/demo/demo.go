@@ -2,11 +2,8 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
 	"os"
 	"path/filepath"
 	"sort"
@@ -16,7 +13,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/postgres"
 	"github.com/drover-io/drover/e2e/testbed"
-	"github.com/drover-io/drover/internal/testing/image"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
@@ -51,7 +47,7 @@ func run(ctx context.Context, o options, namespaces error) (err error) {
 	for _, step := range []func(context.Context) error{d.createCluster, d.runJob, d.deployBrokenVersion, d.killAgent,
 		d.killNode, d.showIngress, d.rebootNode, d.scaleUnderLoad} {
 		if err := step(ctx); err != nil {
-			d.printLogs()
+			quote(testbed.LogTails(d.dir, 25))
 			return err
 		}
 	}
@@ -150,11 +146,8 @@ func (d *demo) driverConfig() (string, error) {
 	if _, err := os.Stat(tar); err == nil {
 		return config, nil
 	}
-	img, err := image.Build(d.opts.hello, image.Config{})
-	if err != nil {
-		return "", err
-	}
-	return config, image.WriteTar(img, tar, "example.test/hello:1")
+	_, err := testbed.WriteImage(d.opts.hello, d.dir, "hello")
+	return config, err
 }
 
 // jobFile writes the demo's job file and returns its path.
@@ -226,75 +219,28 @@ func (d *demo) runJob(ctx context.Context) error {
 	if err := d.runCommand(ctx, d.bed.Nodes[1], "job", "run", d.file); err != nil {
 		return err
 	}
-	got, err := d.waitResponding(ctx)
+	got, err := d.waitResponding(ctx, 20*time.Second)
 	if err != nil {
 		return err
 	}
 	d.printStep("Every allocation responds over HTTP:")
 	var lines []string
-	for id, r := range got {
-		lines = append(lines, fmt.Sprintf("allocation %s on %s\n", id[:8], r.Node))
+	for _, a := range got {
+		lines = append(lines, fmt.Sprintf("allocation %s on %s\n", a.ID[:8], a.NodeName))
 	}
 	sort.Strings(lines)
 	quote(strings.Join(lines, ""))
 	return d.showDNS(ctx)
 }
 
-// reply is the response of examples/hello.
-type reply struct {
-	Alloc, Node, Version string
-	PID                  int
-}
-
-// get sends an HTTP request to addr, which is an allocation's address or, with a host name, a node's ingress.
-func get(ctx context.Context, addr, host string) (reply, error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/", nil)
-	if err != nil {
-		return reply{}, err
-	}
-	req.Host = host
-	res, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return reply{}, err
-	}
-	defer func() { _ = res.Body.Close() }() // nothing to flush
-	var r reply
-	return r, json.NewDecoder(io.LimitReader(res.Body, 1<<16)).Decode(&r)
-}
-
-// getAll sends a request to every running allocation and returns the responses by allocation ID.
-func (d *demo) getAll(ctx context.Context, c *api.Client) (map[string]reply, error) {
-	allocs, _, err := c.JobAllocations(ctx, "hello", api.QueryOptions{})
-	if err != nil {
-		return nil, err
-	}
-	out := map[string]reply{}
-	for _, a := range allocs {
-		if a.ClientStatus != "running" || a.DesiredStatus != "run" || len(a.Ports) == 0 {
-			continue
+// waitResponding waits until every allocation responds, none of them from the failed node, and returns them.
+func (d *demo) waitResponding(ctx context.Context, timeout time.Duration) (allocs []api.AllocListItem, err error) {
+	via := d.bed.Except(d.failedNode)[0]
+	_, err = waitfor.Poll(ctx, timeout, 50*time.Millisecond, func(ctx context.Context) (err error) {
+		if allocs, _, err = via.API.JobAllocations(ctx, "hello", api.QueryOptions{}); err != nil {
+			return err
 		}
-		r, err := get(ctx, fmt.Sprintf("%s:%d", a.Ports[0].HostIP, a.Ports[0].HostPort), "")
-		if err != nil {
-			return out, fmt.Errorf("send a request to %s on %s: %w", a.Name, a.NodeName, err)
-		}
-		if r.Alloc != a.ID {
-			return out, fmt.Errorf("%s on %s responds as allocation %s, want %s", a.Name, a.NodeName, r.Alloc, a.ID)
-		}
-		out[a.ID] = r
-	}
-	return out, nil
-}
-
-// waitResponding waits until every allocation responds.
-func (d *demo) waitResponding(ctx context.Context) (got map[string]reply, err error) {
-	_, err = waitfor.Poll(ctx, 20*time.Second, 50*time.Millisecond, func(ctx context.Context) (err error) {
-		got, err = d.getAll(ctx, d.bed.RunningNodes()[0].API)
-		if err == nil && len(got) != allocations {
-			err = fmt.Errorf("%d of %d allocations respond", len(got), allocations)
-		}
-		return err
+		return testbed.CheckResponding(ctx, allocs, allocations, d.failedNode)
 	})
-	return got, err
+	return testbed.Live(allocs), err
 }

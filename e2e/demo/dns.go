@@ -2,9 +2,7 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"slices"
@@ -27,38 +25,23 @@ const connectTimeout = 250 * time.Millisecond
 // hasDNS reports whether the nodes can provide service DNS, which requires namespaces and root.
 func (d *demo) hasDNS() bool { return d.namespaced && testbed.OuterUID() == 0 }
 
-// clientOn returns an HTTP client that resolves names and connects from inside node n.
-func clientOn(n *testbed.Node) *http.Client {
-	dial := func(ctx context.Context, d *net.Dialer, network, addr string) (c net.Conn, err error) {
-		err = testbed.InNetNS(n.NetNS(), func() (err error) {
-			c, err = d.DialContext(ctx, network, addr)
-			return err
-		})
-		return c, err
-	}
+// transportOn returns a transport that resolves names and connects from inside node n.
+func transportOn(n *testbed.Node) *http.Transport {
 	resolver := &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return dial(ctx, new(net.Dialer), "udp4", net.JoinHostPort(state.ResolverAddr, "53"))
+		return testbed.DialIn(ctx, n.NetNS(), new(net.Dialer), "udp4", net.JoinHostPort(state.ResolverAddr, "53"))
 	}}
-	return &http.Client{Transport: &http.Transport{DisableKeepAlives: true,
+	return &http.Transport{DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
-			return dial(ctx, &net.Dialer{Resolver: resolver, Timeout: connectTimeout}, "tcp4", addr)
-		}}}
+			dialer := &net.Dialer{Resolver: resolver, Timeout: connectTimeout}
+			return testbed.DialIn(ctx, n.NetNS(), dialer, "tcp4", addr)
+		}}
 }
 
 // getByName sends one request to the service's DNS name.
-func getByName(ctx context.Context, c *http.Client) (r reply, err error) {
+func getByName(ctx context.Context, c *http.Transport) (testbed.Reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, serviceURL, nil)
-	if err != nil {
-		return r, err
-	}
-	res, err := c.Do(req)
-	if err != nil {
-		return r, err
-	}
-	defer func() { _ = res.Body.Close() }() // nothing to flush
-	return r, json.NewDecoder(io.LimitReader(res.Body, 1<<16)).Decode(&r)
+	return testbed.GetVia(ctx, c, strings.TrimPrefix(serviceURL, "http://"), "")
 }
 
 // showDNS sends a request to the service's DNS name from every node.
@@ -68,7 +51,7 @@ func (d *demo) showDNS(ctx context.Context) error {
 	}
 	var lines strings.Builder
 	for _, n := range d.bed.RunningNodes() {
-		c, r := clientOn(n), reply{}
+		c, r := transportOn(n), testbed.Reply{}
 		if _, err := waitfor.Poll(ctx, 20*time.Second, 50*time.Millisecond, func(ctx context.Context) (err error) {
 			r, err = getByName(ctx, c)
 			return err
@@ -107,7 +90,7 @@ func (d *demo) startClients(ctx context.Context, victim *testbed.Node) *dnsClien
 	for _, n := range c.from {
 		c.wg.Go(func() {
 			var w clientStats
-			client, last := clientOn(n), time.Now()
+			client, last := transportOn(n), time.Now()
 			for pause.For(ctx, 20*time.Millisecond) == nil {
 				if _, err := getByName(ctx, client); err == nil {
 					w.responses++

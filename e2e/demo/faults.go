@@ -7,7 +7,6 @@ import (
 	"maps"
 	"net"
 	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -24,16 +23,7 @@ func isListening(socket string) bool {
 	return c.Close() == nil
 }
 
-// taskProcesses returns the set of task processes on a node, identified by PID and start time.
-func taskProcesses(n *testbed.Node) map[string]bool {
-	out := map[string]bool{}
-	for _, p := range testbed.Named(n.Processes(), "hello") {
-		out[fmt.Sprintf("%d (started at tick %d)", p.PID, p.Start)] = true
-	}
-	return out
-}
-
-func pidsOf(m map[string]bool) string {
+func pidsOf(m map[string]string) string {
 	var out []string
 	for id := range m {
 		pid, _, _ := strings.Cut(id, " ")
@@ -45,7 +35,7 @@ func pidsOf(m map[string]bool) string {
 // killAgent kills an agent with SIGKILL and restarts it. Its tasks must keep running.
 func (d *demo) killAgent(ctx context.Context) error {
 	victim := d.bed.Nodes[1]
-	before := taskProcesses(victim)
+	before := testbed.Tasks(victim)
 	if len(before) == 0 {
 		return fmt.Errorf("no allocation is running on %s", victim.Name)
 	}
@@ -53,7 +43,7 @@ func (d *demo) killAgent(ctx context.Context) error {
 	if err := victim.KillAgent(ctx); err != nil {
 		return err
 	}
-	if now := taskProcesses(victim); !maps.Equal(before, now) {
+	if now := testbed.Tasks(victim); !maps.Equal(before, now) {
 		return fmt.Errorf("the processes on %s changed while the agent was down: before %v, now %v", victim.Name,
 			before, now)
 	}
@@ -61,21 +51,15 @@ func (d *demo) killAgent(ctx context.Context) error {
 	if err := victim.StartAgent(); err != nil {
 		return err
 	}
-	if _, err := waitfor.Poll(ctx, 30*time.Second, 20*time.Millisecond, func(ctx context.Context) error {
-		bed, err := victim.API.AgentHealth(ctx)
-		if err == nil && (bed.Client == nil || !bed.Client.OK) {
-			err = errors.New("the agent is not healthy yet")
-		}
-		return err
-	}); err != nil {
+	if _, err := waitfor.Poll(ctx, 30*time.Second, 20*time.Millisecond, victim.CheckHealthy); err != nil {
 		return fmt.Errorf("the agent on %s did not recover: %w", victim.Name, err)
 	}
 	took := time.Since(start)
-	after := taskProcesses(victim)
+	after := testbed.Tasks(victim)
 	if !maps.Equal(before, after) {
 		return fmt.Errorf("the processes on %s changed: before %v, after %v", victim.Name, before, after)
 	}
-	if _, err := d.waitResponding(ctx); err != nil {
+	if _, err := d.waitResponding(ctx, 20*time.Second); err != nil {
 		return err
 	}
 	d.printStep("The restarted agent reattached to its allocations in %.1f s. They kept running, with the same PIDs "+
@@ -94,17 +78,12 @@ func (d *demo) killNode(ctx context.Context) error {
 	if victim == leader {
 		victim = d.bed.Nodes[0]
 	}
-	var watcher *testbed.Node
-	for _, n := range d.bed.Nodes {
-		if n != victim {
-			watcher = n
-		}
-	}
+	watcher := d.bed.Except(victim)[1]
 	d.failedNode = victim
 	if err := d.startDatabase(ctx, victim); err != nil {
 		return err
 	}
-	lost := len(taskProcesses(victim))
+	lost := len(testbed.Tasks(victim))
 	if d.namespaced {
 		d.printStep("Powering off %s: its network link is cut, and its agent and %d allocations are killed.",
 			victim.Name,
@@ -123,44 +102,13 @@ func (d *demo) killNode(ctx context.Context) error {
 			return err
 		}
 	}
-	if _, err := waitfor.Poll(ctx, time.Minute, 50*time.Millisecond, func(ctx context.Context) error {
-		got, err := d.getAll(ctx, watcher.API)
-		if err != nil {
-			return err
-		}
-		if len(got) != allocations {
-			return fmt.Errorf("%d of %d allocations respond", len(got), allocations)
-		}
-		for _, r := range got {
-			if r.Node == victim.Name {
-				return fmt.Errorf("an allocation responds from the failed node %s", victim.Name)
-			}
-		}
-		return nil
-	}); err != nil {
+	if _, err := d.waitResponding(ctx, time.Minute); err != nil {
 		return fmt.Errorf("the allocations of %s were not rescheduled: %w", victim.Name, err)
 	}
 	d.printStep("After %.1f s, replacements are running on the other nodes and all %d allocations respond again.",
 		time.Since(start).Seconds(), allocations)
 	return errors.Join(d.reportClients(clients), d.runCommand(ctx, watcher, "node", "status"),
 		d.runCommand(ctx, watcher, "job", "status", "hello"), d.showFailover(ctx, start))
-}
-
-// printLogs prints the tail of each agent's log after a failure.
-func (d *demo) printLogs() {
-	logs, err := filepath.Glob(filepath.Join(d.dir, "*", "agent.log"))
-	if err != nil {
-		return
-	}
-	for _, path := range logs {
-		text, err := os.ReadFile(path)
-		if err != nil {
-			continue
-		}
-		lines := strings.Split(strings.TrimSpace(string(text)), "\n")
-		fmt.Printf("\nLast lines of %s:\n", path)
-		quote(strings.Join(lines[max(0, len(lines)-25):], "\n"))
-	}
 }
 
 // cleanUp stops the jobs, powers off the nodes and verifies that the demo has left nothing behind.
@@ -177,7 +125,7 @@ func (d *demo) cleanUp() error {
 		if _, err := up[0].API.StopJob(ctx, "hello", true, api.WriteOptions{}); err == nil {
 			_, err = waitfor.Poll(ctx, 20*time.Second, 100*time.Millisecond, func(context.Context) error {
 				for _, n := range up {
-					if left := taskProcesses(n); len(left) > 0 {
+					if left := testbed.Tasks(n); len(left) > 0 {
 						return fmt.Errorf("allocations are still running on %s", n.Name)
 					}
 				}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
@@ -22,9 +23,9 @@ func (d *demo) showIngress(ctx context.Context) error {
 	}
 	var lines strings.Builder
 	for _, n := range d.bed.RunningNodes() {
-		var r reply
+		var r testbed.Reply
 		if _, err := waitfor.Poll(ctx, 20*time.Second, 50*time.Millisecond, func(ctx context.Context) (err error) {
-			r, err = get(ctx, n.IP.String(), pageHost)
+			r, err = testbed.Get(ctx, n.IP.String(), pageHost)
 			return err
 		}); err != nil {
 			return fmt.Errorf("send a request to %s for http://%s/: %w", n.Name, pageHost, err)

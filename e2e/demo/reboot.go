@@ -73,7 +73,7 @@ const shopJob = `job "shop" {
 func (d *demo) rebootNode(ctx context.Context) error {
 	node, other := d.failedNode, d.bed.RunningNodes()[0]
 	d.printStep("Powering %s back on and running a service with a health check on it.", node.Name)
-	if err := errors.Join(node.Boot(), node.StartAgent()); err != nil {
+	if err := node.PowerOn(); err != nil {
 		return err
 	}
 	if _, err := d.bed.WaitReady(ctx, time.Minute); err != nil {
@@ -97,7 +97,7 @@ func (d *demo) rebootNode(ctx context.Context) error {
 
 	d.printStep("Rebooting %s: its agent and the service's only allocation are killed.", node.Name)
 	start := time.Now()
-	if err := errors.Join(node.PowerOff(), node.Boot(), node.StartAgent()); err != nil {
+	if err := node.Reboot(); err != nil {
 		return err
 	}
 	after, err := d.waitShopReady(ctx, other, before.started)
@@ -112,7 +112,7 @@ func (d *demo) rebootNode(ctx context.Context) error {
 
 // shopRun is one run of the service's task.
 type shopRun struct {
-	reply
+	testbed.Reply
 	started int64
 }
 
@@ -141,7 +141,7 @@ func (d *demo) waitShopReady(ctx context.Context, via *testbed.Node, after int64
 		if d.hasIngress() {
 			addr = via.IP.String()
 		}
-		if run.reply, err = get(ctx, addr, shopHost); err == nil && run.Alloc != ready[0].AllocID {
+		if run.Reply, err = testbed.Get(ctx, addr, shopHost); err == nil && run.Alloc != ready[0].AllocID {
 			err = fmt.Errorf("allocation %q responds, want %s", run.Alloc, ready[0].AllocID)
 		}
 		return err

@@ -8,10 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/caller"
 	"github.com/drover-io/drover/internal/testing/waitfor"
-	"github.com/drover-io/drover/state"
 )
 
 // requestsPerSecond is the load on the service during the failing deployment.
@@ -21,13 +19,7 @@ const requestsPerSecond = 200
 // old version must be running afterwards.
 func (d *demo) deployBrokenVersion(ctx context.Context) error {
 	via := d.bed.Nodes[0]
-	if _, err := waitfor.Poll(ctx, 30*time.Second, 50*time.Millisecond, func(ctx context.Context) error {
-		deployment, _, err := via.API.JobDeployment(ctx, "hello", api.QueryOptions{})
-		if err == nil && deployment.Status != state.RolloutSuccessful {
-			err = fmt.Errorf("the first deployment is %s", deployment.Status)
-		}
-		return err
-	}); err != nil {
+	if _, err := waitfor.Poll(ctx, 30*time.Second, 50*time.Millisecond, via.Deployed("hello")); err != nil {
 		return err
 	}
 	d.printStep("All allocations are healthy. Updating the job to a version that crashes, while clients send %d "+
@@ -48,7 +40,7 @@ func (d *demo) deployBrokenVersion(ctx context.Context) error {
 	case stats.Versions["good"] != stats.Requests || stats.Requests == 0:
 		return fmt.Errorf("sent %d requests, but got these responses by version: %v", stats.Requests, stats.Versions)
 	}
-	if got, err := d.waitResponding(ctx); err != nil {
+	if got, err := d.waitResponding(ctx, 20*time.Second); err != nil {
 		return fmt.Errorf("only %d of %d allocations are running again: %w", len(got), allocations, err)
 	}
 	d.printStep("The deployment failed and was rolled back automatically. All %d requests succeeded.", stats.Requests)

@@ -1,13 +1,10 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -39,7 +36,7 @@ func agentDrills() []drill {
 }
 
 func startDenseJob(ctx context.Context, r *rig) error {
-	return r.start(ctx, workload{count: denseCount, node: denseNode(r).Name, tick: "50ms"})
+	return r.start(ctx, testbed.Job{Count: denseCount, Node: denseNode(r).Name, Env: numberedLines()})
 }
 
 // killAgent kills and restarts the agent of a node with many containers. It returns the time until the agent is
@@ -61,7 +58,7 @@ func killAgent(ctx context.Context, r *rig, _ int) (time.Duration, error) {
 	if err := victim.StartAgent(); err != nil {
 		return 0, err
 	}
-	if _, err := waitfor.Poll(ctx, time.Minute, 20*time.Millisecond, agentHealthy(victim)); err != nil {
+	if _, err := waitfor.Poll(ctx, time.Minute, 20*time.Millisecond, victim.CheckHealthy); err != nil {
 		return 0, err
 	}
 	took := time.Since(start)
@@ -79,7 +76,7 @@ func killContainerd(ctx context.Context, r *rig, run int) (time.Duration, error)
 	if err != nil {
 		return 0, err
 	}
-	daemon, err := containerdProcess(victim)
+	daemon, err := victim.Daemon("containerd")
 	if err != nil {
 		return 0, err
 	}
@@ -91,7 +88,7 @@ func killContainerd(ctx context.Context, r *rig, run int) (time.Duration, error)
 		return 0, fmt.Errorf("after killing containerd: %w", err)
 	}
 	took := time.Since(start)
-	again, err := containerdProcess(victim)
+	again, err := victim.Daemon("containerd")
 	if err != nil {
 		return 0, err
 	}
@@ -101,28 +98,14 @@ func killContainerd(ctx context.Context, r *rig, run int) (time.Duration, error)
 	return took, r.checkTasksAndLogs(ctx, before)
 }
 
-// containerdProcess returns the node's embedded containerd, which is the drover binary run as "drover containerd".
-func containerdProcess(n *testbed.Node) (testbed.Process, error) {
-	for _, p := range n.Processes() {
-		if len(p.Args) > 1 && p.Args[1] == "containerd" {
-			return p, nil
-		}
-	}
-	return testbed.Process{}, fmt.Errorf("containerd is not running on %s", n.Name)
-}
-
 // newContainer starts and then stops one more container on the node.
 func (r *rig) newContainer(ctx context.Context, on *testbed.Node, id string) error {
-	text, err := r.jobFile(id, workload{count: 1, node: on.Name})
-	if err != nil {
-		return err
-	}
-	if err := r.register(ctx, text); err != nil {
+	if err := r.register(ctx, r.helloJob(testbed.Job{ID: id, Count: 1, Node: on.Name})); err != nil {
 		return err
 	}
 	if _, err := waitfor.Poll(ctx, time.Minute, 20*time.Millisecond, func(ctx context.Context) error {
 		allocs, err := allocations(ctx, on, id)
-		if err == nil && len(live(allocs)) != 1 {
+		if err == nil && len(testbed.Live(allocs)) != 1 {
 			err = fmt.Errorf("the new container of job %s is not running: %s", id, describe(allocs))
 		}
 		return err
@@ -132,7 +115,7 @@ func (r *rig) newContainer(ctx context.Context, on *testbed.Node, id string) err
 	if _, err := on.API.StopJob(ctx, id, true, api.WriteOptions{}); err != nil {
 		return err
 	}
-	_, err = waitfor.Poll(ctx, time.Minute, 20*time.Millisecond, func(ctx context.Context) error {
+	_, err := waitfor.Poll(ctx, time.Minute, 20*time.Millisecond, func(ctx context.Context) error {
 		allocs, err := allocations(ctx, on, id)
 		if errors.Is(err, api.ErrNotFound) || err == nil && !slices.ContainsFunc(allocs,
 			func(a api.AllocListItem) bool {
@@ -160,32 +143,12 @@ func describe(allocs []api.AllocListItem) string {
 	return strings.Join(out, " | ")
 }
 
-// agentHealthy returns a condition that holds when the agent reports that it is healthy in all its roles.
-func agentHealthy(n *testbed.Node) func(context.Context) error {
-	return func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, callTimeout)
-		defer cancel()
-		h, err := n.API.AgentHealth(ctx)
-		if err == nil && (h.Client == nil || !h.Client.OK) {
-			err = fmt.Errorf("the agent on %s is not healthy yet", n.Name)
-		}
-		return err
-	}
-}
-
 // checkTasksAndLogs waits for the job to converge, counts the differences from before, and checks every log for lost
 // lines.
 func (r *rig) checkTasksAndLogs(ctx context.Context, before *snapshot) error {
-	_, convergeErr := waitfor.Poll(ctx, 20*time.Second, 50*time.Millisecond, r.converged(r.bed.Nodes...))
-	after, err := r.takeSnapshot(ctx, r.bed.Nodes...)
-	if err != nil {
-		return errors.Join(convergeErr, err)
-	}
-	r.countDisruptions(before, after)
-	r.tally.extra[countOrphans] += after.orphans
-	r.tally.extra[countDoubled] += after.doubled
+	convergeErr := r.checkTasks(ctx, before)
 	for id := range before.live {
-		lost, last, err := r.linesLost(ctx, id)
+		lost, last, err := r.bed.Nodes[0].LinesLost(ctx, id, 20*time.Second)
 		if err != nil {
 			return fmt.Errorf("read the log of %s: %w", id, err)
 		}
@@ -195,39 +158,4 @@ func (r *rig) checkTasksAndLogs(ctx context.Context, before *snapshot) error {
 		r.tally.extra[countLogLines] += lost
 	}
 	return convergeErr
-}
-
-// linesLost reads an allocation's log through an agent that does not run the allocation. It returns how many numbered
-// lines are missing or out of order, and the last number.
-func (r *rig) linesLost(ctx context.Context, allocID string) (lost, last int, err error) {
-	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
-	defer cancel()
-	body, err := r.bed.Nodes[0].API.Logs(ctx, api.LogsRequest{AllocID: allocID, Type: api.LogStdout,
-		Origin: api.LogFromStart})
-	if err != nil {
-		return 0, 0, err
-	}
-	defer func() { _ = body.Close() }() // nothing to flush
-	in := bufio.NewReader(body)
-	for {
-		text, err := in.ReadString('\n')
-		if errors.Is(err, io.EOF) {
-			return lost, last, nil // a final line without a newline is still being written
-		}
-		if err != nil {
-			return lost, last, err
-		}
-		number, ok := strings.CutPrefix(strings.TrimSpace(text), "line ")
-		if !ok {
-			continue
-		}
-		n, err := strconv.Atoi(number)
-		if err != nil {
-			return lost, last, fmt.Errorf("malformed line %q", text)
-		}
-		if n != last+1 {
-			lost += max(1, n-last-1)
-		}
-		last = n
-	}
 }

@@ -49,7 +49,7 @@ func crashDrills() []drill {
 
 // startSpreadJob runs two allocations per node.
 func startSpreadJob(ctx context.Context, r *rig) error {
-	return r.start(ctx, workload{count: 2 * len(r.bed.Nodes)})
+	return r.start(ctx, testbed.Job{Count: 2 * len(r.bed.Nodes)})
 }
 
 // transferLeadership makes server n the leader, so that the drills do not always kill the same node.
@@ -89,12 +89,7 @@ func crashNode(ctx context.Context, r *rig, victim *testbed.Node) (time.Duration
 	if err := r.ensureAllocs(ctx, victim); err != nil {
 		return 0, err
 	}
-	var others []*testbed.Node
-	for _, n := range r.bed.Nodes {
-		if n != victim {
-			others = append(others, n)
-		}
-	}
+	others := r.bed.Except(victim)
 	dead := len(taskProcesses(victim))
 	start := time.Now()
 	if err := victim.Crash(); err != nil {
@@ -104,10 +99,7 @@ func crashNode(ctx context.Context, r *rig, victim *testbed.Node) (time.Duration
 		return 0, fmt.Errorf("%d allocations of %s were not rescheduled: %w", dead, victim.Name, err)
 	}
 	took := time.Since(start)
-	if err := victim.Boot(); err != nil {
-		return 0, err
-	}
-	if err := victim.StartAgent(); err != nil {
+	if err := victim.PowerOn(); err != nil {
 		return 0, err
 	}
 	if _, err := r.bed.WaitReady(ctx, time.Minute); err != nil {

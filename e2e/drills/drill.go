@@ -131,6 +131,11 @@ func (d drill) open(o options) (*rig, error) {
 			return err
 		}
 	}
+	if d.driver == testbed.DriverContainerd {
+		if r.image, err = testbed.WriteImage(o.hello, dir, "hello"); err != nil {
+			return nil, errors.Join(err, os.RemoveAll(dir))
+		}
+	}
 	if r.bed, err = testbed.New(opts); err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}

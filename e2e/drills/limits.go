@@ -44,7 +44,7 @@ func limitDrills() []drill {
 			if _, err := n.Drover(ctx, "volume", "create", objectID, "--node", n.Name); err != nil {
 				return err
 			}
-			return r.start(ctx, workload{count: 1})
+			return r.start(ctx, testbed.Job{Count: 1})
 		},
 	}}
 }
@@ -182,7 +182,7 @@ func (c *rawClient) objectOf(ctx context.Context, rt *api.Route) (string, error)
 		if len(all) == 0 {
 			return "", cmp.Or(err, errors.New("the job has no allocation"))
 		}
-		return append(live(all), all...)[0].ID, nil
+		return append(testbed.Live(all), all...)[0].ID, nil
 	case "deployment":
 		d, _, err := c.node.API.JobDeployment(ctx, jobID, api.QueryOptions{})
 		if d == nil {

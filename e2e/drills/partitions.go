@@ -22,37 +22,23 @@ const (
 )
 
 func partitionDrills() []drill {
-	base := drill{runTime: 29 * time.Second, counts: []string{countMoved, countDoubled, countOrphans},
-		prepare: startSpreadJob}
-	three := base
-	five := base
-	clients := base
-	// In the first two drills, servers are cut off and the remaining one has no quorum.
-	three.name = "cut-2-of-3"
-	three.driver = testbed.DriverContainerd
-	three.servers = 3
-	three.lane = 3
-	three.run = func(ctx context.Context, r *rig, i int) (time.Duration, error) {
-		return partition(ctx, r, i, r.bed.Nodes[i%3])
+	cut := func(name, driver string, servers, clients, lane int) drill {
+		return drill{
+			name: name, driver: driver, servers: servers, clients: clients, lane: lane, runTime: 29 * time.Second,
+			counts: []string{countMoved, countDoubled, countOrphans}, prepare: startSpreadJob,
+			run: func(ctx context.Context, r *rig, i int) (time.Duration, error) {
+				return partition(ctx, r, i, r.bed.Nodes[i%servers])
+			},
+		}
 	}
-	five.name = "cut-4-of-5"
-	five.driver = testbed.DriverExec
-	five.servers = 5
-	five.lane = 4
-	five.run = func(ctx context.Context, r *rig, i int) (time.Duration, error) {
-		return partition(ctx, r, i, r.bed.Nodes[i%5])
+	return []drill{
+		// Servers are cut off, and the remaining one has no quorum.
+		cut("cut-2-of-3", testbed.DriverContainerd, 3, 0, 3),
+		cut("cut-4-of-5", testbed.DriverExec, 5, 0, 4),
+		// The leader keeps its quorum and sees almost all nodes as unreachable, so only the eviction guard prevents
+		// rescheduling.
+		cut("cut-4-of-5-clients", testbed.DriverExec, 1, 4, 5),
 	}
-	// The leader keeps its quorum and sees almost all nodes as unreachable, so only the eviction guard prevents
-	// rescheduling.
-	clients.name = "cut-4-of-5-clients"
-	clients.driver = testbed.DriverExec
-	clients.servers = 1
-	clients.clients = 4
-	clients.lane = 5
-	clients.run = func(ctx context.Context, r *rig, i int) (time.Duration, error) {
-		return partition(ctx, r, i, r.bed.Nodes[0])
-	}
-	return []drill{three, five, clients}
 }
 
 // partition disconnects all nodes but one at the same time and later reconnects them. It returns the time from
@@ -62,10 +48,7 @@ func partition(ctx context.Context, r *rig, run int, connected *testbed.Node) (t
 	if err != nil {
 		return 0, err
 	}
-	for _, n := range r.bed.Nodes {
-		if n == connected {
-			continue
-		}
+	for _, n := range r.bed.Except(connected) {
 		if err := n.CutLink(); err != nil {
 			return 0, err
 		}
@@ -80,10 +63,7 @@ func partition(ctx context.Context, r *rig, run int, connected *testbed.Node) (t
 			return 0, err
 		}
 	}
-	for _, n := range r.bed.Nodes {
-		if n == connected {
-			continue
-		}
+	for _, n := range r.bed.Except(connected) {
 		if err := n.HealLink(); err != nil {
 			return 0, err
 		}
@@ -103,11 +83,7 @@ func partition(ctx context.Context, r *rig, run int, connected *testbed.Node) (t
 
 // writeOne registers a job with no allocations and reads it back.
 func (r *rig) writeOne(ctx context.Context, id string) error {
-	text, err := r.jobFile(id, workload{})
-	if err != nil {
-		return err
-	}
-	if err := r.register(ctx, text); err != nil {
+	if err := r.register(ctx, r.helloJob(testbed.Job{ID: id})); err != nil {
 		return err
 	}
 	r.tally.acked++

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -43,10 +42,7 @@ func postgresDrills() []drill {
 func (p *postgresDrill) drover(ctx context.Context, args ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
-	if out, err := p.bed.RunningNodes()[0].Drover(ctx, args...); err != nil {
-		return fmt.Errorf("drover %s: %w\n%s", strings.Join(args, " "), err, out)
-	}
-	return nil
+	return p.bed.RunningNodes()[0].Do(ctx, args...)
 }
 
 func (p *postgresDrill) prepare(ctx context.Context, r *rig) (err error) {

@@ -80,7 +80,7 @@ func (p *postgresDrill) failOver(ctx context.Context, victim *testbed.Node) (f f
 
 // bringBack boots a former primary. It must not start the database, and must keep the commits that were lost.
 func (p *postgresDrill) bringBack(ctx context.Context, n *testbed.Node, f failover) error {
-	if err := errors.Join(n.Boot(), n.StartAgent()); err != nil {
+	if err := n.PowerOn(); err != nil {
 		return err
 	}
 	started := false

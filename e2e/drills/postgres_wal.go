@@ -188,7 +188,7 @@ func (w *walDrill) awaitFailover(ctx context.Context, from *testbed.Node) error 
 }
 
 func (w *walDrill) powerFailure(ctx context.Context, n, _ *testbed.Node) error {
-	return errors.Join(n.Crash(), w.awaitFailover(ctx, n), n.Boot(), n.StartAgent())
+	return errors.Join(n.Crash(), w.awaitFailover(ctx, n), n.PowerOn())
 }
 
 func (w *walDrill) partition(ctx context.Context, n, _ *testbed.Node) error {
@@ -220,7 +220,7 @@ func (w *walDrill) deadDisk(ctx context.Context, n, _ *testbed.Node) error {
 	if err := failDisk(ctx, n); err != nil {
 		return err
 	}
-	return errors.Join(w.awaitFailover(ctx, n), n.Crash(), n.Boot(), n.StartAgent())
+	return errors.Join(w.awaitFailover(ctx, n), n.Crash(), n.PowerOn())
 }
 
 func (w *walDrill) deadReplicaDisk(ctx context.Context, _, n *testbed.Node) error {
@@ -228,7 +228,7 @@ func (w *walDrill) deadReplicaDisk(ctx context.Context, _, n *testbed.Node) erro
 		return err
 	}
 	_, err := w.db.WaitReplicated(ctx) // to the third node
-	return errors.Join(err, n.Crash(), n.Boot(), n.StartAgent())
+	return errors.Join(err, n.Crash(), n.PowerOn())
 }
 
 func (w *walDrill) fileSystemError(ctx context.Context, n, _ *testbed.Node) error {

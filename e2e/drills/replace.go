@@ -45,7 +45,8 @@ func replaceServers(ctx context.Context, r *rig, _ int) (longest time.Duration, 
 			return 0, fmt.Errorf("replace %s: %w", victim.Name, err)
 		}
 		longest = max(longest, time.Since(start))
-		if err := errors.Join(r.checkVoters(ctx, victim), r.waitStable(ctx, observationPeriod)); err != nil {
+		votersErr := testbed.CheckVoters(ctx, victim.API, len(servers))
+		if err := errors.Join(votersErr, r.waitStable(ctx, observationPeriod)); err != nil {
 			return 0, fmt.Errorf("after replacing %s: %w", victim.Name, err)
 		}
 		if err := r.checkSurvivesLoss(ctx, servers[2], victim); err != nil {
@@ -107,24 +108,6 @@ func waitHealthy(ctx context.Context, via *testbed.Node) error {
 	return err
 }
 
-// checkVoters checks that the Raft configuration has as many servers as the drill, and that all are voters.
-func (r *rig) checkVoters(ctx context.Context, via *testbed.Node) error {
-	conf, _, err := via.API.RaftConfiguration(ctx, api.QueryOptions{})
-	if err != nil {
-		return err
-	}
-	voters := 0
-	for _, p := range conf.Servers {
-		if p.Voter {
-			voters++
-		}
-	}
-	if voters != r.drill.servers || len(conf.Servers) != voters {
-		return fmt.Errorf("want %d voters, have %+v", r.drill.servers, conf.Servers)
-	}
-	return nil
-}
-
 // checkSurvivesLoss kills a server, so that the quorum depends on the new one, and reboots it once its allocations have
 // been rescheduled.
 func (r *rig) checkSurvivesLoss(ctx context.Context, victim, via *testbed.Node) error {
@@ -141,10 +124,7 @@ func (r *rig) checkSurvivesLoss(ctx context.Context, victim, via *testbed.Node) 
 	if err := r.waitStable(ctx, 0); err != nil {
 		return err
 	}
-	if err := victim.Boot(); err != nil {
-		return err
-	}
-	if err := victim.StartAgent(); err != nil {
+	if err := victim.PowerOn(); err != nil {
 		return err
 	}
 	return waitHealthy(ctx, victim)

@@ -2,18 +2,13 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/testbed"
-	"github.com/drover-io/drover/internal/testing/image"
 	"github.com/drover-io/drover/internal/testing/waitfor"
-	"github.com/drover-io/drover/jobspecs"
-	"github.com/drover-io/drover/state"
 )
 
 // jobID is the job whose allocations a drill watches.
@@ -27,6 +22,7 @@ type rig struct {
 	drill drill
 	bed   *testbed.Testbed
 	hello string
+	image string // the archive of hello, or "" if tasks are native processes
 	dir   string
 	tally tally
 
@@ -58,96 +54,36 @@ func (r *rig) close(keep bool) error {
 	return os.RemoveAll(r.dir)
 }
 
-// workload describes the job whose allocations are watched.
-type workload struct {
-	count int
-	node  string // node that all allocations must run on; "" means any
-	tick  string // how often an allocation prints a numbered line
-	group string // additional HCL for the group
-	task  string // additional HCL for the task
-}
-
 // start runs the job and waits for its allocations.
-func (r *rig) start(ctx context.Context, w workload) error {
-	text, err := r.jobFile(jobID, w)
-	if err != nil {
-		return err
-	}
-	r.allocCount = w.count
+func (r *rig) start(ctx context.Context, w testbed.Job) error {
+	w.ID, r.allocCount = jobID, w.Count
 	start := time.Now()
-	if err := r.register(ctx, text); err != nil {
+	if err := r.register(ctx, r.helloJob(w)); err != nil {
 		return err
 	}
 	if _, err := waitfor.Poll(ctx, 2*time.Minute, 100*time.Millisecond, r.converged(r.bed.Nodes...)); err != nil {
-		return fmt.Errorf("start %d allocations: %w", w.count, err)
+		return fmt.Errorf("start %d allocations: %w", w.Count, err)
 	}
-	r.progress("%d allocations are running after %.1f s", w.count, time.Since(start).Seconds())
+	r.progress("%d allocations are running after %.1f s", w.Count, time.Since(start).Seconds())
 	return nil
 }
 
-func (r *rig) register(ctx context.Context, text string) error {
-	job, diags := jobspecs.Parse(jobspecs.Source{Name: "drill", Data: []byte(text)}, jobspecs.Inputs{})
-	if diags.HasErrors() {
-		return diags
-	}
-	_, err := r.bed.Nodes[0].API.RegisterJob(ctx, &api.JobRegisterRequest{Job: job}, api.WriteOptions{})
-	return err
+// register registers a job with small resources.
+func (r *rig) register(ctx context.Context, job testbed.Job) error {
+	job.CPU, job.MemoryMB = 10, 32
+	return testbed.Register(ctx, r.bed.Nodes[0].API, job.String())
 }
 
-// jobFile returns the text of a job that runs hello.
-func (r *rig) jobFile(id string, w workload) (string, error) {
-	driver := "exec"
-	config := fmt.Sprintf("command = %q", r.hello)
-	if r.drill.driver == testbed.DriverContainerd {
-		tar := filepath.Join(r.dir, "hello.tar")
-		if _, err := os.Stat(tar); errors.Is(err, os.ErrNotExist) {
-			img, err := image.Build(r.hello, image.Config{})
-			if err != nil {
-				return "", err
-			}
-			if err := image.WriteTar(img, tar, "example.test/hello:1"); err != nil {
-				return "", err
-			}
-		}
-		driver, config = "docker", fmt.Sprintf("image = %q", "file://"+tar)
-	}
-	constraint := ""
-	if w.node != "" {
-		constraint = fmt.Sprintf("constraint {\n      attribute = \"${node.unique.name}\"\n      value     = "+
-			"%q\n    }\n", w.node)
-	}
-	tick := ""
-	if w.tick != "" {
-		tick = fmt.Sprintf("HELLO_TICK = %q\n", w.tick)
-	}
-	return fmt.Sprintf(`job %q {
-  group "g" {
-    count = %d
-    %s
-    network {
-      port "http" {}
-    }
-    %s
-    task "hello" {
-      %s
-      driver = %q
-      config {
-        %s
-      }
-      env {
-        HELLO_NODE = "${node.unique.name}"
-        %s
-      }
-      resources {
-        cpu    = 10
-        memory = 32
-      }
-      kill_timeout = "2s"
-    }
-  }
+// helloJob makes a job run hello with the drill's driver.
+func (r *rig) helloJob(job testbed.Job) testbed.Job {
+	job.Image, job.Command = r.image, r.hello
+	job.Network = testbed.HTTPPort
+	job.Task += "\nkill_timeout = \"2s\""
+	return job
 }
-`, id, w.count, constraint, w.group, w.task, driver, config, tick), nil
-}
+
+// numberedLines returns the environment with which hello logs numbered lines.
+func numberedLines() map[string]string { return map[string]string{"HELLO_TICK": "50ms"} }
 
 // allocations returns a job's allocations as reported by node n.
 func allocations(ctx context.Context, n *testbed.Node, id string) ([]api.AllocListItem, error) {
@@ -155,17 +91,6 @@ func allocations(ctx context.Context, n *testbed.Node, id string) ([]api.AllocLi
 	defer cancel()
 	allocs, _, err := n.API.JobAllocations(ctx, id, api.QueryOptions{})
 	return allocs, err
-}
-
-// live returns the allocations that should run and are reported as running.
-func live(allocs []api.AllocListItem) []api.AllocListItem {
-	var out []api.AllocListItem
-	for _, a := range allocs {
-		if a.DesiredStatus == state.DesiredRun && a.ClientStatus == state.ClientRunning {
-			out = append(out, a)
-		}
-	}
-	return out
 }
 
 // converged returns a condition that holds when each of the job's allocations runs exactly once, both as the cluster

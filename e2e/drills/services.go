@@ -4,21 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"net"
-	"net/http"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/miekg/dns"
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/testing/waitfor"
-	"github.com/drover-io/drover/state"
 )
 
 const (
@@ -54,30 +49,9 @@ func serviceDrills() []drill {
 
 // startService runs an allocation of a service on every node, and waits until all nodes reach the service by name.
 func startService(ctx context.Context, r *rig) error {
-	if err := r.register(ctx, fmt.Sprintf(`job "web" {
-  type = "system"
-  group "web" {
-    network {
-      mode = "bridge"
-      port "http" { to = 80 }
-    }
-    service {
-      name = "web"
-      port = "http"
-    }
-    task "web" {
-      driver = "exec"
-      config { command = %q }
-      env {
-        HELLO_ADDR = ":80"
-      }
-      resources {
-        cpu    = 10
-        memory = 32
-      }
-    }
-  }
-}`, r.hello)); err != nil {
+	job := testbed.Job{ID: "web", Type: "system", Count: 1, Command: r.hello, Network: testbed.PodNetwork,
+		Group: testbed.WebService, Env: map[string]string{"HELLO_ADDR": ":80"}}
+	if err := r.register(ctx, job); err != nil {
 		return err
 	}
 	return r.waitServing(ctx, len(r.bed.Nodes))
@@ -106,37 +80,15 @@ func (r *rig) waitServing(ctx context.Context, want int) error {
 func callService(ctx context.Context, n *testbed.Node, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	return testbed.InNetNS(n.NetNS(), func() error {
-		a, _, err := new(dns.Client).ExchangeContext(ctx, new(dns.Msg).SetQuestion(serviceName, dns.TypeA),
-			state.ResolverAddr+":53")
-		if err != nil {
-			return fmt.Errorf("resolve %s: %w", serviceName, err)
-		}
-		if len(a.Answer) != 1 {
-			return fmt.Errorf("resolve %s: %s", serviceName, dns.RcodeToString[a.Rcode])
-		}
-		c, err := new(net.Dialer).DialContext(ctx, "tcp4", a.Answer[0].(*dns.A).A.String()+":80")
-		if err != nil {
-			return err
-		}
-		return get(ctx, c)
-	})
-}
-
-// get makes one request on a connection.
-func get(ctx context.Context, c net.Conn) error {
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true,
-		DialContext: func(context.Context, string, string) (net.Conn, error) { return c, nil }}}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://web/", nil)
-	if err != nil {
-		return errors.Join(err, c.Close())
-	}
-	res, err := client.Do(req)
+	addrs, err := testbed.Resolve(ctx, n.NetNS(), serviceName, 0)
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(io.Discard, res.Body)
-	return errors.Join(err, res.Body.Close())
+	if len(addrs) != 1 {
+		return fmt.Errorf("%s resolves to %v", serviceName, addrs)
+	}
+	_, err = testbed.GetFrom(ctx, n.NetNS(), addrs[0]+":80")
+	return err
 }
 
 // withTraffic calls do while each of nodes sends ten requests per second to the service. Failed requests count as lost.

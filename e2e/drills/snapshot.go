@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"strings"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/testbed"
@@ -49,7 +47,7 @@ func (r *rig) buildSnapshot(allocs []api.AllocListItem) *snapshot {
 			p.restarts += t.Restarts
 		}
 	}
-	for _, a := range live(allocs) {
+	for _, a := range testbed.Live(allocs) {
 		p.live[a.ID] = a
 		slots[a.Name]++
 		if slots[a.Name] > 1 {
@@ -58,9 +56,8 @@ func (r *rig) buildSnapshot(allocs []api.AllocListItem) *snapshot {
 	}
 	running := map[string]int{}
 	for _, n := range r.bed.Nodes {
-		for _, proc := range taskProcesses(n) {
-			id := allocOf(proc.PID)
-			p.processes[fmt.Sprintf("%d started at tick %d on %s", proc.PID, proc.Start, n.Name)] = id
+		for process, id := range testbed.Tasks(n) {
+			p.processes[process] = id
 			if a, ok := p.live[id]; !ok || a.NodeName != n.Name {
 				p.orphans++
 				continue
@@ -81,23 +78,6 @@ func (r *rig) buildSnapshot(allocs []api.AllocListItem) *snapshot {
 
 // taskProcesses returns the task processes on a node.
 func taskProcesses(n *testbed.Node) []testbed.Process { return testbed.Named(n.Processes(), "hello") }
-
-// allocOf returns the allocation ID from a process's environment, or "" if the process is exiting.
-func allocOf(pid int) string { return envOf(pid, "DROVER_ALLOC_ID") }
-
-// envOf returns the value of an environment variable of a process.
-func envOf(pid int, name string) string {
-	environ, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
-	if err != nil {
-		return ""
-	}
-	for kv := range strings.SplitSeq(string(environ), "\x00") {
-		if value, ok := strings.CutPrefix(kv, name+"="); ok {
-			return value
-		}
-	}
-	return ""
-}
 
 // countDisruptions adds the allocations that were rescheduled and the processes that exited between two snapshots to
 // the tally.

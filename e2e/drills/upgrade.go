@@ -31,7 +31,7 @@ func upgradeDrills() []drill {
 		if err := prepareWrites(ctx, r); err != nil {
 			return err
 		}
-		return r.start(ctx, workload{count: 2 * len(r.bed.Nodes), tick: "50ms"})
+		return r.start(ctx, testbed.Job{Count: 2 * len(r.bed.Nodes), Env: numberedLines()})
 	}
 	open.run = upgrade
 	open.finish = func(ctx context.Context, r *rig) error {
@@ -81,10 +81,7 @@ func upgrade(ctx context.Context, r *rig, run int) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	if err := n.SignalAgent(syscall.SIGTERM); err != nil {
-		return 0, err
-	}
-	if _, err := n.WaitAgentExit(ctx, 20*time.Second); err != nil {
+	if err := n.StopAgent(ctx, syscall.SIGTERM, 20*time.Second); err != nil {
 		return 0, err
 	}
 	start := time.Now()
@@ -92,7 +89,7 @@ func upgrade(ctx context.Context, r *rig, run int) (time.Duration, error) {
 	if err := n.StartAgent(); err != nil {
 		return 0, err
 	}
-	if _, err := waitfor.Poll(ctx, time.Minute, 20*time.Millisecond, agentHealthy(n)); err != nil {
+	if _, err := waitfor.Poll(ctx, time.Minute, 20*time.Millisecond, n.CheckHealthy); err != nil {
 		return 0, err
 	}
 	took := time.Since(start)

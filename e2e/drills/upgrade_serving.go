@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/state"
@@ -46,21 +47,18 @@ func prepareServing(ctx context.Context, r *rig) error {
 	if err := errors.Join(prepareWrites(ctx, r), r.putVersion(ctx, "before")); err != nil {
 		return err
 	}
-	w := workload{count: 2 * len(r.bed.Nodes), tick: "50ms", group: checkedService, task: versionTemplate}
+	w := testbed.Job{Count: 2 * len(r.bed.Nodes), Env: numberedLines(), Group: checkedService, Task: versionTemplate}
 	if err := r.start(ctx, w); err != nil {
 		return err
 	}
-	if out, err := r.bed.Nodes[0].Drover(ctx, "job", "wait", "--for", "healthy", jobID); err != nil {
-		return fmt.Errorf("%w: %s", err, out)
+	if err := r.bed.Nodes[0].Do(ctx, "job", "wait", "--for", "healthy", jobID); err != nil {
+		return err
 	}
 	return r.waitServing(ctx, r.allocCount)
 }
 
 func (r *rig) putVersion(ctx context.Context, version string) error {
-	if out, err := r.bed.Nodes[0].Drover(ctx, "var", "put", "--force", "app/web", "version="+version); err != nil {
-		return fmt.Errorf("put the variable: %w: %s", err, out)
-	}
-	return nil
+	return r.bed.Nodes[0].Do(ctx, "var", "put", "--force", "app/web", "version="+version)
 }
 
 // checkLevel returns an error unless the cluster has the given feature level.
@@ -125,7 +123,7 @@ func checkUpgradedServing(ctx context.Context, r *rig) error {
 			updated := 0
 			for _, n := range r.bed.Nodes {
 				for _, p := range taskProcesses(n) {
-					if envOf(p.PID, "HELLO_VERSION") == "after" {
+					if p.Getenv("HELLO_VERSION") == "after" {
 						updated++
 					}
 				}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/testbed"
-	"github.com/drover-io/drover/internal/testing/image"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
@@ -22,35 +21,12 @@ const tenantProgram = "tenant"
 // tenants returns two namespaces that share a named volume and an ingress host. Each also has a private volume.
 func tenants() []string { return []string{"blog", "shop"} }
 
-const tenantJob = `job "site" {
-  namespace = %[1]q
-  constraint {
-    attribute = "${node.unique.name}"
-    value     = %[2]q
-  }
-  group "g" {
-    network {
-      port "http" {}
-    }
-    service {
-      name = "site"
-      port = "http"
-      ingress {
-        hosts = ["www.example.com"]
-        path  = "/%[1]s"
-      }
-    }
-    task "t" {
-      driver = "docker"
-      config {
-        image   = "file://%[3]s"
-        volumes = ["shared:/shared", "%[1]s-data:/own"]
-      }
-      resources {
-        cpu    = 10
-        memory = 32
-      }
-    }
+const tenantService = `service {
+  name = "site"
+  port = "http"
+  ingress {
+    hosts = ["www.example.com"]
+    path  = "/%s"
   }
 }`
 
@@ -62,13 +38,7 @@ func (r *rig) writeTenantImage() (string, error) {
 	if err := os.Symlink(r.hello, program); err != nil {
 		return "", err
 	}
-	img, err := image.Build(program, image.Config{})
-	if err != nil {
-		return "", err
-	}
-
-	tar := filepath.Join(r.dir, "tenant.tar")
-	return tar, image.WriteTar(img, tar, "example.test/tenant:1")
+	return testbed.WriteImage(program, r.dir, tenantProgram)
 }
 
 // prepareTenants starts the tenants' jobs on released agents, and writes a file to each of their volumes.
@@ -78,7 +48,13 @@ func prepareTenants(ctx context.Context, r *rig) error {
 		return err
 	}
 	for _, namespace := range tenants() {
-		if err := r.register(ctx, fmt.Sprintf(tenantJob, namespace, r.tenantNode().Name, tar)); err != nil {
+		job := testbed.Job{
+			ID: "site", Count: 1, Node: r.tenantNode().Name, Image: tar, Network: testbed.HTTPPort,
+			Job:    fmt.Sprintf("namespace = %q", namespace),
+			Group:  fmt.Sprintf(tenantService, namespace),
+			Config: fmt.Sprintf(`volumes = ["shared:/shared", "%s-data:/own"]`, namespace),
+		}
+		if err := r.register(ctx, job); err != nil {
 			return err
 		}
 		p, err := r.tenantProcess(ctx, namespace, "")
@@ -104,7 +80,7 @@ func checkUpgradedTenants(ctx context.Context, r *rig) error {
 		if err != nil {
 			return err
 		}
-		old := allocOf(p.PID)
+		old := p.AllocID()
 		if _, err := r.bed.Nodes[0].API.StopAllocation(ctx, old, api.WriteOptions{}); err != nil {
 			return err
 		}
@@ -129,7 +105,7 @@ func (r *rig) tenantProcess(ctx context.Context, namespace, exceptAlloc string) 
 	_, err = waitfor.Poll(ctx, time.Minute, 100*time.Millisecond, func(context.Context) error {
 		all := testbed.Named(r.tenantNode().Processes(), tenantProgram)
 		i := slices.IndexFunc(all, func(p testbed.Process) bool {
-			return envOf(p.PID, "NOMAD_NAMESPACE") == namespace && allocOf(p.PID) != exceptAlloc
+			return p.Getenv("NOMAD_NAMESPACE") == namespace && p.AllocID() != exceptAlloc
 		})
 		if i < 0 {
 			return fmt.Errorf("namespace %s has no new task", namespace)
@@ -157,17 +133,6 @@ func (r *rig) waitTenantRoutes(ctx context.Context) error {
 func checkRoute(ctx context.Context, n *testbed.Node, path string) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.IP.String()+path, nil)
-	if err != nil {
-		return err
-	}
-	req.Host, req.Close = "www.example.com", true
-	res, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return err
-	}
-	if res.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s responds to %s with %s", n.Name, path, res.Status)
-	}
-	return errors.Join(err, res.Body.Close())
+	_, err := testbed.GetVia(ctx, &http.Transport{DisableKeepAlives: true}, n.IP.String()+path, "www.example.com")
+	return err
 }

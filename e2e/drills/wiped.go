@@ -42,7 +42,7 @@ func wipe(ctx context.Context, r *rig, run int) (time.Duration, error) {
 	if err := victim.StartAgent(); err != nil {
 		return 0, err
 	}
-	if _, err := waitfor.Poll(ctx, time.Minute, 20*time.Millisecond, agentHealthy(victim)); err != nil {
+	if _, err := waitfor.Poll(ctx, time.Minute, 20*time.Millisecond, victim.CheckHealthy); err != nil {
 		return 0, fmt.Errorf("after wiping %s: %w", victim.Name, err)
 	}
 	if _, err := r.bed.WaitReady(ctx, time.Minute); err != nil {

@@ -9,7 +9,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/testing/waitfor"
-	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
 )
 
@@ -59,17 +58,9 @@ func writeDrills() []drill {
 
 // prepareWrites parses the job that is registered repeatedly under different names. It has no allocations, so that only
 // the Raft log is exercised.
-func prepareWrites(_ context.Context, r *rig) error {
-	text, err := r.jobFile("w", workload{})
-	if err != nil {
-		return err
-	}
-	job, diags := jobspecs.Parse(jobspecs.Source{Name: "write", Data: []byte(text)}, jobspecs.Inputs{})
-	if diags.HasErrors() {
-		return diags
-	}
-	r.writes.job = job
-	return nil
+func prepareWrites(_ context.Context, r *rig) (err error) {
+	r.writes.job, err = testbed.ParseJob(r.helloJob(testbed.Job{ID: "w", CPU: 10, MemoryMB: 32}).String())
+	return err
 }
 
 // killUnderWrites kills one agent with SIGKILL while jobs are registered through all agents. It returns the time until

@@ -15,6 +15,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/gauge"
+	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/trust"
 )
@@ -95,18 +96,8 @@ func StartServers(ctx context.Context, o Options) (Servers, error) {
 func (all Servers) waitVoters(ctx context.Context) error {
 	_, err := waitfor.Poll(ctx, electionTimeout, 50*time.Millisecond, func(ctx context.Context) error {
 		for _, s := range all {
-			conf, _, err := s.API.RaftConfiguration(ctx, api.QueryOptions{})
-			if err != nil {
+			if err := testbed.CheckVoters(ctx, s.API, len(all)); err != nil {
 				return err
-			}
-			voters := 0
-			for _, peer := range conf.Servers {
-				if peer.Voter {
-					voters++
-				}
-			}
-			if voters != len(all) {
-				return fmt.Errorf("%d of %d servers are voters", voters, len(all))
 			}
 		}
 		return nil

@@ -178,12 +178,8 @@ http {
 // fetch sends a request from a network namespace, and decodes a response with status 200 into out.
 func fetch(ctx context.Context, netns, url string, out any) (*http.Response, error) {
 	client := http.Client{Timeout: 20 * time.Second, Transport: &http.Transport{DisableKeepAlives: true,
-		DialContext: func(ctx context.Context, _, addr string) (conn net.Conn, err error) {
-			err = testbed.InNetNS(netns, func() error {
-				conn, err = new(net.Dialer).DialContext(ctx, "tcp4", addr)
-				return err
-			})
-			return conn, err
+		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
+			return testbed.DialIn(ctx, netns, new(net.Dialer), "tcp4", addr)
 		}}}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {

@@ -6,7 +6,6 @@ import (
 	"io"
 	"net/http"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -21,7 +20,7 @@ func (c *cluster) placementOf(t *testing.T, job string) (allocID string, node *t
 	out := c.nomad().await(t, "job allocs -t '{{range .}}{{.ID}} {{.NodeName}} {{.ClientStatus}}{{end}}' "+job,
 		"(?m) running$")
 	fields := strings.Fields(out)
-	return fields[0], c.Nodes[slices.IndexFunc(c.Nodes, func(n *testbed.Node) bool { return n.Name == fields[1] })]
+	return fields[0], c.Node(fields[1])
 }
 
 func restartAgent(t *testing.T, n *testbed.Node) {

@@ -16,7 +16,6 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/testing/waitfor"
-	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
 )
 
@@ -173,9 +172,9 @@ func (d *Database) wait(ctx context.Context, f func(context.Context, *api.Client
 
 // Start runs the job and waits until the database responds.
 func (d *Database) Start(ctx context.Context) error {
-	job, diags := jobspecs.Parse(jobspecs.Source{Name: d.Name, Data: d.JobFile()}, jobspecs.Inputs{})
-	if diags.HasErrors() {
-		return diags
+	job, err := testbed.ParseJob(string(d.JobFile()))
+	if err != nil {
+		return err
 	}
 	if err := d.wait(ctx, func(ctx context.Context, c *api.Client) error {
 		_, err := c.RegisterJob(ctx, &api.JobRegisterRequest{Job: job}, api.WriteOptions{})
@@ -249,12 +248,7 @@ func (d *Database) WaitReplicated(ctx context.Context) (*api.VolumeView, error) 
 
 // Node returns the machine of one of the volume's members.
 func (d *Database) Node(v *api.VolumeView, m *state.PoolMember) *testbed.Node {
-	for _, n := range d.bed.Nodes {
-		if n.Name == v.Replication.NodeNames[m.NodeID] {
-			return n
-		}
-	}
-	return nil
+	return d.bed.Node(v.Replication.NodeNames[m.NodeID])
 }
 
 // command returns a client program that connects to the ready endpoint of the database's service.

@@ -104,12 +104,7 @@ func (c *cluster) Exited(node int) error {
 }
 
 func (c *cluster) KillAgent(ctx context.Context, node int) error {
-	n := c.bed.Nodes[node]
-	if err := n.SignalAgent(syscall.SIGKILL); err != nil {
-		return err
-	}
-	_, err := n.WaitAgentExit(ctx, time.Minute)
-	return err
+	return c.bed.Nodes[node].StopAgent(ctx, syscall.SIGKILL, time.Minute)
 }
 
 func (c *cluster) StartAgent(node int) error { return c.bed.Nodes[node].StartAgent() }
@@ -136,12 +131,7 @@ func (c *cluster) PowerOff(node int) error {
 	return removeCgroups(nodeID)
 }
 
-func (c *cluster) PowerOn(node int) error {
-	if err := c.bed.Nodes[node].Boot(); err != nil {
-		return err
-	}
-	return c.StartAgent(node)
-}
+func (c *cluster) PowerOn(node int) error { return c.bed.Nodes[node].PowerOn() }
 
 func (c *cluster) Reinstall(ctx context.Context, node int) error {
 	i, err := c.API((node+1)%len(c.bed.Nodes)).Invite(ctx, &api.InvitationRequest{})

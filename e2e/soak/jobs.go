@@ -52,7 +52,7 @@ func (c *cluster) Workload() (image, command string) { return "file://" + c.imag
 func (c *cluster) IP(node int) string { return c.bed.Nodes[node].IP.String() }
 
 func (c *cluster) Resolve(ctx context.Context, node int, s soak.Service) (string, error) {
-	addrs, err := resolve(ctx, c.bed.Nodes[node], fmt.Sprintf("%s.%s.drover.internal.", s.Name, s.Namespace))
+	addrs, err := testbed.Resolve(ctx, c.bed.Nodes[node].NetNS(), s.Name+"."+s.Namespace+".drover.internal.", 0)
 	if len(addrs) == 0 {
 		return "", err
 	}

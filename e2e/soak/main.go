@@ -9,11 +9,9 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/drover-io/drover/e2e/testbed"
-	"github.com/drover-io/drover/internal/testing/image"
 	"github.com/drover-io/drover/internal/upper/soak"
 )
 
@@ -124,24 +122,14 @@ func runRounds(ctx context.Context, dir string, o options) error {
 }
 
 // withCluster calls f with a new cluster that has the directory and the machines of bed.
-func withCluster(ctx context.Context, bed testbed.Options, o options, f func(*cluster) error) (err error) {
-	dir := bed.Dir
-	c := &cluster{workload: o.workload, image: filepath.Join(dir, "workload.tar")}
-	img, err := image.Build(o.workload, image.Config{})
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(os.Chmod(dir, 0o755), image.WriteTar(img, c.image, "example.test/workload:1")); err != nil {
+func withCluster(ctx context.Context, bed testbed.Options, o options, f func(*cluster) error) error {
+	image, err := testbed.WriteImage(o.workload, bed.Dir, "workload")
+	if err := errors.Join(err, os.Chmod(bed.Dir, 0o755)); err != nil {
 		return err
 	}
 
 	bed.Drover, bed.Driver, bed.Config = o.drover, testbed.DriverContainerd, testbed.CSIConfig
-	if c.bed, err = testbed.New(bed); err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, c.bed.Destroy()) }()
-	if _, err := c.bed.WaitReady(ctx, o.ConvergeTimeout); err != nil {
-		return fmt.Errorf("wait for the cluster: %w", err)
-	}
-	return f(c)
+	return testbed.With(ctx, bed, o.ConvergeTimeout, func(bed *testbed.Testbed) error {
+		return f(&cluster{bed: bed, workload: o.workload, image: image})
+	})
 }

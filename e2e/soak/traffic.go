@@ -12,23 +12,16 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/miekg/dns"
-
 	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/upper/soak"
 	"github.com/drover-io/drover/internal/upper/soak/workload"
-	"github.com/drover-io/drover/state"
 )
 
 // transportIn returns a transport that connects to one address from a network namespace.
 func transportIn(namespace, addr string) *http.Transport {
 	return &http.Transport{DisableKeepAlives: true,
-		DialContext: func(ctx context.Context, _, _ string) (conn net.Conn, err error) {
-			err = testbed.InNetNS(namespace, func() error {
-				conn, err = (&net.Dialer{Timeout: 5 * time.Second}).DialContext(ctx, "tcp4", addr)
-				return err
-			})
-			return conn, err
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return testbed.DialIn(ctx, namespace, &net.Dialer{Timeout: 5 * time.Second}, "tcp4", addr)
 		}}
 }
 
@@ -40,7 +33,7 @@ func (c *cluster) Backends(ctx context.Context, node int, s soak.Service, expect
 	name := fmt.Sprintf("%s.%s.drover.internal.", s.Name, s.Namespace)
 	paths := map[string][]string{"DNS": nil, "load balancer": nil}
 	for path, name := range map[string]string{"DNS": "pods." + name, "load balancer": name} {
-		addrs, err := resolve(ctx, n, name)
+		addrs, err := testbed.Resolve(ctx, n.NetNS(), name, 0)
 		if err != nil {
 			return nil, err
 		}
@@ -95,24 +88,6 @@ func (c *cluster) Ingress(node int) http.RoundTripper { return c.FromOutside(nod
 // Catalog returns a transport to the catalog on a node's loopback interface.
 func (c *cluster) Catalog(node int) http.RoundTripper {
 	return transportIn(c.bed.Nodes[node].NetNS(), "127.0.0.1:8500")
-}
-
-// resolve queries a node's DNS server for A records.
-func resolve(ctx context.Context, n *testbed.Node, name string) (addrs []string, err error) {
-	err = testbed.InNetNS(n.NetNS(), func() error {
-		resp, _, err := new(dns.Client).ExchangeContext(ctx, new(dns.Msg).SetQuestion(name, dns.TypeA),
-			net.JoinHostPort(state.ResolverAddr, "53"))
-		if err != nil {
-			return fmt.Errorf("resolve %s: %w", name, err)
-		}
-		for _, record := range resp.Answer {
-			if a, ok := record.(*dns.A); ok {
-				addrs = append(addrs, a.A.String())
-			}
-		}
-		return nil
-	})
-	return addrs, err
 }
 
 // errNoBackend is returned when a proxy or load balancer has no ready allocation for a service.

@@ -84,23 +84,10 @@ func (c *cluster) createCredentials() error {
 func (c *cluster) waitJoined() error {
 	for _, n := range c.nodes {
 		_, err := waitfor.Poll(context.Background(), joinTimeout, 20*time.Millisecond, func(ctx context.Context) error {
-			conf, _, err := n.API.RaftConfiguration(ctx, api.QueryOptions{})
-			if err != nil {
-				return err
-			}
-			voters := 0
-			for _, s := range conf.Servers {
-				if s.Voter {
-					voters++
-				}
-			}
-			if want := len(c.servers()); voters != want {
-				return fmt.Errorf("%d of %d servers are voters", voters, want)
-			}
-			return nil
+			return CheckVoters(ctx, n.API, len(c.servers()))
 		})
 		if err != nil {
-			return n.withLog(fmt.Errorf("join the cluster: %w", err))
+			return n.WithLog(fmt.Errorf("join the cluster: %w", err))
 		}
 	}
 	return nil
@@ -123,11 +110,4 @@ func (n *Node) Env() []string {
 		env = append(env, "DROVER_TOKEN="+n.cluster.token, "SSL_CERT_FILE="+n.cluster.caFile)
 	}
 	return env
-}
-
-// withLog appends the tail of the agent's log to err. It is for errors from New, whose caller never gets a Testbed to
-// read logs from.
-func (n *Node) withLog(err error) error {
-	text, readErr := os.ReadFile(filepath.Join(n.Dir, "agent.log"))
-	return errors.Join(fmt.Errorf("machine %s: %w\n%s", n.Name, err, text[max(0, len(text)-2000):]), readErr)
 }

@@ -3,10 +3,8 @@ package testbed
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 
-	"github.com/drover-io/drover/internal/testing/image"
 	"github.com/drover-io/drover/internal/upper/csiplugin"
 )
 
@@ -32,25 +30,18 @@ func NewCSIPlugin(dir string) (*CSIPlugin, error) {
 		return nil, err
 	}
 	program := filepath.Join(dir, "csiplugin")
-	build := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w", "-o", program,
-		"github.com/drover-io/drover/internal/upper/csiplugin/cmd")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("build the CSI plugin: %w\n%s", err, out)
-	}
-	img, err := image.Build(program, image.Config{})
-	if err != nil {
+	if err := Build("github.com/drover-io/drover/internal/upper/csiplugin/cmd", program); err != nil {
 		return nil, err
 	}
-	p := &CSIPlugin{Storage: csiplugin.OpenDisk(dir, "/"), dir: dir}
-	return p, image.WriteTar(img, filepath.Join(dir, "image.tar"), "example.test/csiplugin:1")
+	_, err := WriteImage(program, dir, "csiplugin")
+	return &CSIPlugin{Storage: csiplugin.OpenDisk(dir, "/"), dir: dir}, err
 }
 
 // Task returns the driver, config and env of a task that runs the plugin. env is additional HCL for the env block.
 func (p *CSIPlugin) Task(env string) string {
 	return fmt.Sprintf(`driver = "docker"
 config {
-  image      = "file://%s/image.tar"
+  image      = "file://%s/csiplugin.tar"
   privileged = true
   volumes    = ["/:/host"]
 }

@@ -7,6 +7,9 @@
 // The cluster is secure unless Options.Open is set. Node.API, Node.Drover and Node.Env carry its CA certificate and a
 // management token.
 //
+// The package also has what those programs share: a builder of job files (Job), conditions to poll (Check…), requests
+// to examples/hello (Get…), the agents' logs (LogTails) and an ACME server.
+//
 // A program that uses this package must call Main first, because the package re-executes the program inside the
 // bridge's namespace and as each machine's init. Unless Detach was called, nothing that the package creates outlives
 // the program, even if the program is killed.

@@ -99,6 +99,42 @@ func Named(ps []Process, name string) []Process {
 	return out
 }
 
+// Daemon returns the process of the machine that runs as `drover NAME`, such as the embedded containerd.
+func (m *Machine) Daemon(name string) (Process, error) {
+	for _, p := range m.Processes() {
+		if len(p.Args) > 1 && p.Args[1] == name {
+			return p, nil
+		}
+	}
+	return Process{}, fmt.Errorf("%s is not running on %s", name, m.Name)
+}
+
+// Tasks returns the allocation ID of each process of examples/hello on the nodes. The key starts with the PID, and
+// identifies the process uniquely.
+func Tasks(nodes ...*Node) map[string]string {
+	tasks := map[string]string{}
+	for _, n := range nodes {
+		for _, p := range Named(n.Processes(), "hello") {
+			tasks[fmt.Sprintf("%d started at tick %d on %s", p.PID, p.Start, n.Name)] = p.AllocID()
+		}
+	}
+	return tasks
+}
+
+// AllocID returns the ID of the process's allocation, or "" if it has none or is exiting.
+func (p Process) AllocID() string { return p.Getenv("DROVER_ALLOC_ID") }
+
+// Getenv returns the value of one of the process's environment variables.
+func (p Process) Getenv(name string) string {
+	environ, _ := os.ReadFile(fmt.Sprintf("/proc/%d/environ", p.PID)) // empty if it has exited
+	for pair := range strings.SplitSeq(string(environ), "\x00") {
+		if value, ok := strings.CutPrefix(pair, name+"="); ok {
+			return value
+		}
+	}
+	return ""
+}
+
 func pids() []int {
 	entries, err := os.ReadDir("/proc")
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -106,6 +107,20 @@ func New(o Options) (*Testbed, error) {
 	return tb, nil
 }
 
+// With creates a cluster, waits up to timeout until it is ready, calls do and destroys the cluster.
+func With(ctx context.Context, o Options, timeout time.Duration, do func(*Testbed) error) (err error) {
+	tb, err := New(o)
+	if err != nil {
+		return errors.Join(err, RemoveTraces(o.Dir))
+	}
+	defer func() { err = errors.Join(err, tb.Destroy()) }()
+
+	if _, err := tb.WaitReady(ctx, timeout); err != nil {
+		return fmt.Errorf("wait for the cluster: %w", err)
+	}
+	return do(tb)
+}
+
 // AddCluster boots the machines of another cluster on the same bridge and starts their agents.
 func (tb *Testbed) AddCluster(servers, clients int) ([]*Node, error) {
 	c := &cluster{}
@@ -125,7 +140,7 @@ func (tb *Testbed) AddCluster(servers, clients int) ([]*Node, error) {
 		}
 		if i == 0 && !tb.Open {
 			if err := c.createCredentials(); err != nil {
-				return nil, n.withLog(err)
+				return nil, n.WithLog(err)
 			}
 		}
 	}
@@ -258,12 +273,28 @@ func (n *Node) AgentAlive() bool {
 
 // KillAgent sends SIGKILL to the agent and waits for it to exit.
 func (n *Node) KillAgent(ctx context.Context) error {
-	if err := n.SignalAgent(syscall.SIGKILL); err != nil {
+	return n.StopAgent(ctx, syscall.SIGKILL, 5*time.Second)
+}
+
+// StopAgent sends a signal to the agent and waits for it to exit.
+func (n *Node) StopAgent(ctx context.Context, sig syscall.Signal, timeout time.Duration) error {
+	if err := n.SignalAgent(sig); err != nil {
 		return err
 	}
-	_, err := n.WaitAgentExit(ctx, 5*time.Second)
+	_, err := n.WaitAgentExit(ctx, timeout)
 	return err
 }
+
+// PowerOn boots the machine and starts its agent.
+func (n *Node) PowerOn() error {
+	if err := n.Boot(); err != nil {
+		return err
+	}
+	return n.StartAgent()
+}
+
+// Reboot powers the machine off and on.
+func (n *Node) Reboot() error { return errors.Join(n.PowerOff(), n.PowerOn()) }
 
 // Drover runs the CLI on the host against this node's agent and returns its combined output.
 func (n *Node) Drover(ctx context.Context, args ...string) (string, error) {
@@ -271,6 +302,14 @@ func (n *Node) Drover(ctx context.Context, args ...string) (string, error) {
 	cmd.Env = append(os.Environ(), n.Env()...)
 	out, err := cmd.CombinedOutput()
 	return string(out), err
+}
+
+// Do is like Drover for a command that must succeed. The error contains the command and its output.
+func (n *Node) Do(ctx context.Context, args ...string) error {
+	if out, err := n.Drover(ctx, args...); err != nil {
+		return fmt.Errorf("drover %s: %w\n%s", strings.Join(args, " "), err, out)
+	}
+	return nil
 }
 
 // WaitAgentExit waits for the agent to exit and returns its exit code.
@@ -289,6 +328,21 @@ func (n *Node) waitExit(ctx context.Context, pid int, timeout time.Duration) (co
 		return err
 	})
 	return code, err
+}
+
+// Node returns the node with a name, or nil.
+func (tb *Testbed) Node(name string) *Node {
+	for _, n := range tb.Nodes {
+		if n.Name == name {
+			return n
+		}
+	}
+	return nil
+}
+
+// Except returns all nodes but one.
+func (tb *Testbed) Except(n *Node) []*Node {
+	return slices.DeleteFunc(slices.Clone(tb.Nodes), func(other *Node) bool { return other == n })
 }
 
 // RunningNodes returns the nodes whose machine is on and whose agent is running.

@@ -17,6 +17,7 @@ import (
 	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/jobspecs/apart"
 	"github.com/drover-io/drover/runtime"
@@ -179,20 +180,7 @@ func (c *cluster) waitReady() error {
 		if ready < len(c.agents) {
 			return fmt.Errorf("%d of %d nodes are ready", ready, len(c.agents))
 		}
-		conf, _, err := cl.RaftConfiguration(ctx, api.QueryOptions{})
-		if err != nil {
-			return err
-		}
-		voters := 0
-		for _, s := range conf.Servers {
-			if s.Voter {
-				voters++
-			}
-		}
-		if voters < len(c.agents) {
-			return fmt.Errorf("%d of %d servers are voters", voters, len(c.agents))
-		}
-		return nil
+		return testbed.CheckVoters(ctx, cl, len(c.agents))
 	})
 	return err
 }

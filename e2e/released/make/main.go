@@ -56,20 +56,15 @@ func run(ctx context.Context, commit, binary string) error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	bed, err := testbed.New(testbed.Options{
+	o := testbed.Options{
 		Dir: dir, Drover: binary, Servers: 1, Clients: 1, ServersOnly: true, Driver: testbed.DriverContainerd,
 		Open: commit == released.Level2,
+	}
+	return testbed.With(ctx, o, time.Minute, func(bed *testbed.Testbed) error {
+		m := maker{ctx: ctx, commit: commit, dir: dir, staging: filepath.Join(dir, "kept"),
+			server: bed.Nodes[0], client: bed.Nodes[1]}
+		return m.make()
 	})
-	if err != nil {
-		return err
-	}
-	m := maker{ctx: ctx, commit: commit, dir: dir, staging: filepath.Join(dir, "kept"),
-		server: bed.Nodes[0], client: bed.Nodes[1]}
-	_, err = bed.WaitReady(ctx, time.Minute)
-	if err == nil {
-		err = m.make()
-	}
-	return errors.Join(err, bed.Destroy())
 }
 
 // maker drives a small cluster of released agents.

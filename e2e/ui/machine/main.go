@@ -8,11 +8,9 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"regexp"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/drover-io/drover/e2e/testbed"
@@ -25,12 +23,7 @@ const agentConfig = `client {
     size = 512
   }
 }
-ingress {
-  acme {
-    directory = "https://%s:14000/dir"
-    ca_file   = %q
-  }
-}`
+`
 
 func main() {
 	if err := testbed.Main(true); err != nil {
@@ -54,7 +47,7 @@ func run(drover, guestbook string, command []string) (err error) {
 		fmt.Println("SKIPPED: the test on a real machine needs root")
 		return nil
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := testbed.SignalContext()
 	defer stop()
 	if drover, err = filepath.Abs(drover); err != nil {
 		return err
@@ -71,30 +64,29 @@ func run(drover, guestbook string, command []string) (err error) {
 	if err := writeImages(guestbook, dir); err != nil {
 		return err
 	}
-	ca := &acmeServer{dir: dir}
-	bed, err := testbed.New(testbed.Options{
+	ca := &testbed.ACME{Dir: dir, Env: []string{"PEBBLE_WFE_NONCEREJECT=0"}}
+	o := testbed.Options{
 		Dir: dir, Drover: drover, Servers: 1, Driver: testbed.DriverContainerd,
-		ConfigFor: func(host net.IP) string { return fmt.Sprintf(agentConfig, host, ca.file(certFile)) },
-	})
-	if err != nil {
-		return errors.Join(err, testbed.RemoveTraces(dir))
+		ConfigFor: func(host net.IP) string { return agentConfig + ca.AgentConfig(host) },
 	}
-	return errors.Join(runNextTo(ctx, bed, ca, command), bed.Destroy())
+	return testbed.With(ctx, o, time.Minute, func(bed *testbed.Testbed) error {
+		return runNextTo(ctx, bed, ca, command)
+	})
 }
 
-// runNextTo starts the ACME server, and runs the command once the machine is ready.
-func runNextTo(ctx context.Context, bed *testbed.Testbed, ca *acmeServer, command []string) error {
-	node := bed.Nodes[0]
-	defer ca.stop()
-	if err := ca.start(ctx, bed.Wire.HostIP(), node.IP); err != nil {
+// runNextTo starts the ACME server and runs the command.
+func runNextTo(ctx context.Context, bed *testbed.Testbed, ca *testbed.ACME, command []string) error {
+	node, rootFile := bed.Nodes[0], filepath.Join(bed.Dir, "root.pem")
+	ca.Names.Store("shop.test.", node.IP)
+	defer ca.Stop()
+	root, err := ca.Start(ctx, bed.Wire.HostIP(), time.Minute)
+	if err := errors.Join(err, os.WriteFile(rootFile, root, 0o600)); err != nil {
 		return fmt.Errorf("start the ACME server: %w", err)
 	}
-	if _, err := bed.WaitReady(ctx, time.Minute); err != nil {
-		return err
-	}
+
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
-	cmd.Env = slices.Concat(os.Environ(), node.Env(), []string{"IMAGES=" + bed.Dir, "ACME_ROOT=" + ca.file(rootFile)})
+	cmd.Env = slices.Concat(os.Environ(), node.Env(), []string{"IMAGES=" + bed.Dir, "ACME_ROOT=" + rootFile})
 	if err := cmd.Run(); err != nil {
 		log, readErr := os.ReadFile(filepath.Join(node.Dir, "agent.log"))
 		log = regexp.MustCompile(`.*\[DEBUG\].*\n`).ReplaceAll(log, nil)

@@ -1,6 +1,7 @@
-package main
+package testbed
 
 import (
+	"bytes"
 	"context"
 	"crypto/ed25519"
 	"crypto/rand"
@@ -15,6 +16,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
+	"sync"
 	"syscall"
 	"time"
 
@@ -25,39 +28,45 @@ import (
 )
 
 const (
-	siteName = "shop.test."
-
 	certFile   = "acme.pem" // the HTTPS certificate of the ACME server itself
 	keyFile    = "acme.key"
 	configFile = "acme.json"
-	rootFile   = "root.pem" // the root of the certificates that it issues
 
-	pebbleConfig = `{"pebble": {"listenAddress": ":14000", "managementListenAddress": ":15000",
+	pebbleConfig = `{"pebble": {"listenAddress": "%s:14000", "managementListenAddress": "%[1]s:15000",
 	"certificate": %q, "privateKey": %q, "httpPort": 80, "tlsPort": 443}}`
 )
 
-// acmeServer is Pebble, Let's Encrypt's ACME test server, with a DNS server that knows only siteName.
-type acmeServer struct {
-	dir     string
-	site    net.IP
+// ACME is Pebble, Let's Encrypt's ACME test server, with a DNS server for it.
+type ACME struct {
+	Dir   string   // for its files
+	Env   []string // additional environment of Pebble
+	Names sync.Map // the net.IP of each fully qualified name that resolves
+
+	output  bytes.Buffer
 	closers []func() error
 	running errgroup.Group
 }
 
-func (a *acmeServer) file(name string) string { return filepath.Join(a.dir, name) }
+// AgentConfig points agents at the server. It is a value for Options.ConfigFor.
+func (a *ACME) AgentConfig(host net.IP) string {
+	const config = "ingress {\nacme {\ndirectory = \"https://%s:14000/dir\"\nca_file = %q\n}\n}\n"
+	return fmt.Sprintf(config, host, a.file(certFile))
+}
 
-// ServeDNS answers A queries for siteName.
-func (a *acmeServer) ServeDNS(w dns.ResponseWriter, q *dns.Msg) {
+func (a *ACME) file(name string) string { return filepath.Join(a.Dir, name) }
+
+// ServeDNS answers A queries for Names.
+func (a *ACME) ServeDNS(w dns.ResponseWriter, q *dns.Msg) {
 	reply, question := new(dns.Msg).SetReply(q), q.Question[0]
-	if question.Name == siteName && question.Qtype == dns.TypeA {
-		head := dns.RR_Header{Name: siteName, Rrtype: dns.TypeA, Class: dns.ClassINET}
-		reply.Answer = []dns.RR{&dns.A{Hdr: head, A: a.site}}
+	if ip, known := a.Names.Load(question.Name); known && question.Qtype == dns.TypeA {
+		head := dns.RR_Header{Name: question.Name, Rrtype: dns.TypeA, Class: dns.ClassINET}
+		reply.Answer = []dns.RR{&dns.A{Hdr: head, A: ip.(net.IP)}}
 	}
 	_ = w.WriteMsg(reply) // Pebble reports missing responses
 }
 
 // configure writes the files of a server at the given address, and returns its certificate.
-func (a *acmeServer) configure(at net.IP) ([]byte, error) {
+func (a *ACME) configure(at net.IP) ([]byte, error) {
 	public, key, err := ed25519.GenerateKey(nil)
 	if err != nil {
 		return nil, err
@@ -67,56 +76,63 @@ func (a *acmeServer) configure(at net.IP) ([]byte, error) {
 	der, keyErr := x509.MarshalPKCS8PrivateKey(key)
 	cert = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert})
 	return cert, errors.Join(certErr, keyErr,
-		os.WriteFile(a.file(configFile), fmt.Appendf(nil, pebbleConfig, a.file(certFile), a.file(keyFile)), 0o600),
+		os.WriteFile(a.file(configFile), fmt.Appendf(nil, pebbleConfig, at, a.file(certFile), a.file(keyFile)), 0o600),
 		os.WriteFile(a.file(certFile), cert, 0o600),
 		os.WriteFile(a.file(keyFile), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), 0o600))
 }
 
-// start runs the servers on the address at, and writes rootFile. siteName resolves to site.
-func (a *acmeServer) start(ctx context.Context, at, site net.IP) error {
-	a.site = site
+// Start runs the servers on an address, and returns the root of the certificates that they issue, in PEM.
+func (a *ACME) Start(ctx context.Context, at net.IP, timeout time.Duration) (root []byte, err error) {
 	cert, err := a.configure(at)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	resolver := net.JoinHostPort(at.String(), "8053")
 	udp, udpErr := net.ListenPacket("udp", resolver)
 	tcp, tcpErr := net.Listen("tcp", resolver) // newer versions of Pebble query over TCP
 	if err := errors.Join(udpErr, tcpErr); err != nil {
-		return err
+		return nil, err
 	}
 	a.closers = []func() error{udp.Close, tcp.Close}
 	a.running.Go(func() error { return dns.ActivateAndServe(nil, udp, a) })
 	a.running.Go(func() error { return dns.ActivateAndServe(tcp, nil, a) })
 
 	cmd := exec.Command("pebble", "-config", a.file(configFile), "-dnsserver", resolver)
-	cmd.Env = []string{"PEBBLE_VA_NOSLEEP=1", "PEBBLE_WFE_NONCEREJECT=0"}
+	cmd.Env = append([]string{"PEBBLE_VA_NOSLEEP=1"}, a.Env...)
+	cmd.Stdout, cmd.Stderr = &a.output, &a.output
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := cmd.Start(); err != nil {
-		return err
+	started := make(chan error)
+	a.running.Go(func() error {
+		runtime.LockOSThread() // Pdeathsig fires when the starting thread exits, as those of InNetNS do
+		defer runtime.UnlockOSThread()
+		started <- cmd.Start()
+		return cmd.Wait()
+	})
+	if err := <-started; err != nil {
+		return nil, err
 	}
 	a.closers = append(a.closers, cmd.Process.Kill)
-	a.running.Go(cmd.Wait)
 
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(cert)
 	client := &http.Client{Timeout: 5 * time.Second,
 		Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}}
-	_, err = waitfor.Poll(ctx, time.Minute, 50*time.Millisecond, func(context.Context) error {
+	_, err = waitfor.Poll(ctx, timeout, 50*time.Millisecond, func(context.Context) error {
 		res, err := client.Get(fmt.Sprintf("https://%s:15000/roots/0", at))
 		if err != nil {
 			return err
 		}
-		root, err := io.ReadAll(res.Body)
-		return errors.Join(err, res.Body.Close(), os.WriteFile(a.file(rootFile), root, 0o600))
+		root, err = io.ReadAll(res.Body)
+		return errors.Join(err, res.Body.Close())
 	})
-	return err
+	return root, err
 }
 
-// stop stops what start has started. The errors of the servers only say that they were stopped.
-func (a *acmeServer) stop() {
+// Stop stops what Start has started, and returns Pebble's output.
+func (a *ACME) Stop() string {
 	for _, closeServer := range a.closers {
 		_ = closeServer()
 	}
-	_ = a.running.Wait()
+	_ = a.running.Wait() // the errors only say that the servers were stopped
+	return a.output.String()
 }
