@@ -36,8 +36,8 @@ func (s *isolation) limits(t *testing.T) {
 		wantOutput(t, s.tenant(t, 1, args...), "requires")
 	}
 	// Not even a job of an unrestricted namespace reads the data directory.
-	wantOutput(t, command(t, s.server, 1, "job", "run", s.file(t, container{ID: "reader", Type: "batch", Group: noRetries,
-		Task: fmt.Sprintf(`artifact { source = "file://%s" }`, data)})), "data directory")
+	wantOutput(t, command(t, s.server, 1, "job", "run", s.file(t, container{ID: "reader", Type: "batch",
+		Group: noRetries, Task: fmt.Sprintf(`artifact { source = "file://%s" }`, data)})), "data directory")
 	command(t, s.server, 0, "job", "stop", "--purge", "reader")
 	if info, err := os.Stat(s.server.Path(data)); err != nil || info.Mode().Perm() != 0o700 {
 		t.Errorf("the data directory: %v, %v; want mode 0700", info.Mode(), err)
