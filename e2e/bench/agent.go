@@ -138,7 +138,8 @@ func newDevAgent(w *testbed.Bridge, b *bench, name string) (*devAgent, error) {
 
 // start starts the agent and waits until its node is ready and, as root, can run containers.
 func (a *devAgent) start(ctx context.Context, drover string) error {
-	_, err := a.Start("agent.log", nil, drover, "agent", "--dev", "--insecure",
+	_, err := a.Start("agent.log", []string{"DROVER_ALLOW_FILES=" + filepath.Dir(a.Dir)},
+		drover, "agent", "--dev", "--insecure",
 		"--node", a.Name, "--bind", a.IP.String(), "--data-dir", filepath.Join(a.Dir, "data"))
 	if err != nil {
 		return err
